@@ -11,7 +11,7 @@ import (
 	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/check"
 	"github.com/gantrymq/gantry/internal/golden"
-	"github.com/gantrymq/gantry/internal/tool"
+	"github.com/gantrymq/gantry/internal/repair"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/interop/javastore"
 	"github.com/gantrymq/gantry/message"
@@ -69,7 +69,7 @@ func damageLog(t *testing.T, dir string, c golden.Config, all []golden.Message) 
 // from the start gets every surviving message.
 func TestJavaReadsRepaired(t *testing.T) {
 	for _, version := range javastore.Versions {
-		for name, lostMode := range map[string]tool.Lost{"gap": tool.LostGap, "placeholder": tool.LostPlaceholder} {
+		for name, lostMode := range map[string]repair.Lost{"gap": repair.LostGap, "placeholder": repair.LostPlaceholder} {
 			t.Run(version+"/"+name, func(t *testing.T) {
 				t.Parallel()
 				java := javaStore(t, version)
@@ -84,7 +84,7 @@ func TestJavaReadsRepaired(t *testing.T) {
 					t.Fatal(err)
 				}
 				lost := damageLog(t, dir, c, before.Messages)
-				sum, err := tool.Repair(t.Context(), tool.RepairOptions{Dir: dir, Out: out, Lost: lostMode, Store: *repairOptions(dir, c)})
+				sum, err := repair.Repair(t.Context(), repair.Options{Dir: dir, Out: out, Lost: lostMode, Store: *repairOptions(dir, c)})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -111,7 +111,7 @@ func TestJavaReadsRepaired(t *testing.T) {
 					t.Fatal(err)
 				}
 				survivors(t, before, after, lost)
-				consume(t, before, after, lost, lostMode == tool.LostPlaceholder)
+				consume(t, before, after, lost, lostMode == repair.LostPlaceholder)
 
 				// Java goes on, is killed, and recovers.
 				more, err := java.Crash(t.Context(), out, c, nil, puts, 2)

@@ -47,6 +47,7 @@ var levels = []struct {
 	{"internal/check", 4, nil},
 	{"internal/check/checktest", 4, []string{"internal/check"}},
 	{"internal/tool", 5, nil},
+	{"internal/repair", 5, nil},
 	{"internal/inspect", 5, []string{"internal/tool"}},
 	{"namesrv", 5, nil},
 	{"broker", 5, nil},

@@ -7,7 +7,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
-	"github.com/gantrymq/gantry/internal/tool"
+	"github.com/gantrymq/gantry/internal/repair"
 )
 
 // rebuildJSON is the last object that rebuild prints, behind the events.
@@ -25,7 +25,7 @@ type rebuildJSON struct {
 }
 
 func (a *app) storeRebuild() *cobra.Command {
-	var ro tool.RebuildOptions
+	var ro repair.RebuildOptions
 	var inPlace bool
 	cmd := &cobra.Command{
 		Use:   "rebuild",
@@ -57,7 +57,7 @@ maps of queue extensions are not made: brokers then filter message by message.`,
 		}
 		p := a.eventPrinter()
 		ro.Event = p.event
-		sum, err := tool.Rebuild(ctx, ro)
+		sum, err := repair.Rebuild(ctx, ro)
 		if err != nil {
 			return err
 		}
@@ -83,7 +83,7 @@ maps of queue extensions are not made: brokers then filter message by message.`,
 	return cmd
 }
 
-func (a *app) printRebuild(out string, s tool.RebuildSummary, p *eventPrinter) error {
+func (a *app) printRebuild(out string, s repair.RebuildSummary, p *eventPrinter) error {
 	if a.json {
 		return a.printJSON(rebuildJSON{"summary", out, s.Messages, s.Queues, s.Units, s.IndexFiles, s.IndexEntries, s.Misplaced, int64(s.MinOffset), int64(s.EndOffset)})
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/internal/repair"
 	"github.com/gantrymq/gantry/internal/tool"
 )
 
@@ -88,7 +89,7 @@ file (TMPDIR) meanwhile.`,
 		if quarantine {
 			o.Damage = gantry.QuarantineDamage
 		}
-		p, err := tool.Predict(ctx, args[0], o)
+		p, err := repair.Predict(ctx, args[0], o)
 		if err == nil {
 			err = a.printPrediction(p)
 		}
@@ -116,7 +117,7 @@ func (a *app) toolOptions(dir string) (gantry.Options, error) {
 	return o, a.refuseHeld(dir, " first")
 }
 
-func (a *app) printPrediction(p tool.Prediction) error {
+func (a *app) printPrediction(p repair.Prediction) error {
 	r := p.Recovery
 	if a.json {
 		for _, q := range p.Queues {
@@ -200,7 +201,7 @@ func (a *app) printPrediction(p tool.Prediction) error {
 }
 
 // verdictOf says in one sentence what opening would do.
-func verdictOf(p tool.Prediction) string {
+func verdictOf(p repair.Prediction) string {
 	switch {
 	case p.Refused != nil:
 		return "Opening would be refused, and nothing changed."

@@ -9,6 +9,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
+	"github.com/gantrymq/gantry/internal/repair"
 	"github.com/gantrymq/gantry/internal/tool"
 )
 
@@ -48,18 +49,18 @@ read.
 
 --lost says what becomes of the queue offset of a lost message: a gap, which
 Gantry skips, or the place of an empty message with the property
-` + tool.PlaceholderProperty + `, for a store that a Java broker will serve: it skips more than the gap.
+` + repair.PlaceholderProperty + `, for a store that a Java broker will serve: it skips more than the gap.
 
 Exits with 1 when something could not be kept.`,
 		Example: "  gantry store repair ./data --out ./repaired\n  gantry store repair /var/rocketmq/store --out /var/rocketmq/new --lost placeholder",
 	}
 	arguments(cmd, "DIR")
 	cmd.RunE = run(func(ctx context.Context, args []string) error {
-		ro := tool.RepairOptions{Dir: args[0], Out: out}
+		ro := repair.Options{Dir: args[0], Out: out}
 		switch lost {
 		case "gap":
 		case "placeholder":
-			ro.Lost = tool.LostPlaceholder
+			ro.Lost = repair.LostPlaceholder
 		default:
 			return usagef("--lost %s: must be gap or placeholder", lost)
 		}
@@ -75,7 +76,7 @@ Exits with 1 when something could not be kept.`,
 		}
 		p := a.eventPrinter()
 		ro.Event = p.event
-		sum, err := tool.Repair(ctx, ro)
+		sum, err := repair.Repair(ctx, ro)
 		if err != nil {
 			return err
 		}
@@ -93,7 +94,7 @@ Exits with 1 when something could not be kept.`,
 	return cmd
 }
 
-func (a *app) printRepair(out string, s tool.RepairSummary, p *eventPrinter) error {
+func (a *app) printRepair(out string, s repair.Summary, p *eventPrinter) error {
 	if a.json {
 		return a.printJSON(repairJSON{
 			"summary", out, s.Kept(), s.Messages, s.Units, s.LostMessages, s.Placeholders, s.Damaged, s.DamagedBytes, s.TailBytes, s.BehindEnd,
@@ -132,7 +133,7 @@ func (a *app) printRepair(out string, s tool.RepairSummary, p *eventPrinter) err
 // follow each other in a queue become one line.
 type eventPrinter struct {
 	a      *app
-	events []tool.Event
+	events []repair.Event
 	more   int64
 }
 
@@ -141,7 +142,7 @@ const maxEventLines = 30
 
 func (a *app) eventPrinter() *eventPrinter { return &eventPrinter{a: a} }
 
-func (p *eventPrinter) event(e tool.Event) {
+func (p *eventPrinter) event(e repair.Event) {
 	if p.a.json {
 		_ = p.a.printJSON(e) // main looks for the error
 		return
@@ -161,7 +162,7 @@ func (p *eventPrinter) event(e tool.Event) {
 }
 
 // joinLost adds a lost message to the ones before it.
-func joinLost(last *tool.Event, e tool.Event) bool {
+func joinLost(last *repair.Event, e repair.Event) bool {
 	if last.Type != "lost" || e.Type != "lost" || last.Became != e.Became || last.Topic != e.Topic || last.QueueID != e.QueueID ||
 		last.QueueOffset+max(last.Count, 1) != e.QueueOffset {
 		return false
@@ -185,7 +186,7 @@ func (p *eventPrinter) text(where string) string {
 }
 
 // eventText is an event in one line.
-func eventText(e tool.Event) string {
+func eventText(e repair.Event) string {
 	at := e.File
 	if e.Offset > 0 || e.Type == "damage" {
 		at = fmt.Sprintf("%s@%d", e.File, e.Offset)

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/gantrymq/gantry/internal/tool"
+	"github.com/gantrymq/gantry/internal/commitlog"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
@@ -55,7 +55,7 @@ func Open(o Options) (*Store, error) {
 	if s.fs == nil {
 		s.fs = vfs.OS()
 	}
-	if err := tool.RefuseDLedger(s.fs, s.dir); err != nil {
+	if err := commitlog.RefuseDLedger(s.fs, s.dir); err != nil {
 		return nil, err
 	}
 	dirs := append(slices.Clone(o.CommitLogDirs), o.ReadOnlyDirs...)

@@ -1,4 +1,4 @@
-package tool
+package repair
 
 import (
 	"cmp"
@@ -17,6 +17,7 @@ import (
 	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/checkpoint"
+	"github.com/gantrymq/gantry/internal/commitlog"
 	"github.com/gantrymq/gantry/internal/consumequeue"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
@@ -34,8 +35,8 @@ const (
 	LostPlaceholder
 )
 
-// RepairOptions say what to repair.
-type RepairOptions struct {
+// Options say what to repair.
+type Options struct {
 	Dir string // the store; it is only read
 	Out string // the new store: must not exist, or be empty
 	// Lost says what becomes of the queue offsets of lost messages.
@@ -48,8 +49,8 @@ type RepairOptions struct {
 	Event func(Event)
 }
 
-// RepairSummary is how a repair turned out.
-type RepairSummary struct {
+// Summary is how a repair turned out.
+type Summary struct {
 	Messages       int64 // in the new log
 	Units          int64 // of its queues, those for lost messages not counted
 	LostMessages   int64 // queue offsets without a message
@@ -68,7 +69,7 @@ type RepairSummary struct {
 }
 
 // Kept reports whether nothing was lost.
-func (s *RepairSummary) Kept() bool {
+func (s *Summary) Kept() bool {
 	return s.LostMessages == 0 && s.Damaged == 0 && s.TailBytes == 0 && s.BehindEnd == 0 && s.Misplaced == 0 && s.Unreadable == 0
 }
 
@@ -79,12 +80,12 @@ const quarantineDir = "quarantine"
 // and units stay true; fillers cover what lies between (see FillerTopic); queues
 // and index are made anew. The source is only read, and needs no permission to
 // write. Nobody may hold it.
-func Repair(ctx context.Context, o RepairOptions) (sum RepairSummary, err error) {
+func Repair(ctx context.Context, o Options) (sum Summary, err error) {
 	r := &repairer{o: o, fs: o.Store.FS, dir: filepath.Clean(o.Dir)}
 	if err := refuseHeld(r.fs, r.dir); err != nil {
 		return sum, err
 	}
-	if err := RefuseDLedger(r.fs, r.dir); err != nil {
+	if err := commitlog.RefuseDLedger(r.fs, r.dir); err != nil {
 		return sum, err
 	}
 	if r.out, err = makeNewDir(r.fs, r.dir, o.Out); err != nil {
@@ -117,11 +118,11 @@ func refuseHeld(fsys vfs.FS, dir string) error {
 
 // repairer is one run of Repair.
 type repairer struct {
-	o   RepairOptions
+	o   Options
 	fs  vfs.FS
 	dir string
 	out *newDir
-	sum RepairSummary
+	sum Summary
 
 	mu     sync.Mutex // for what workers report
 	report *report

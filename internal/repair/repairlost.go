@@ -1,4 +1,4 @@
-package tool
+package repair
 
 import (
 	"cmp"
@@ -14,7 +14,7 @@ import (
 )
 
 // losses finds the queue offsets whose messages are lost, and gives them what
-// RepairOptions.Lost says. What is known of them comes from the old queues: a
+// Options.Lost says. What is known of them comes from the old queues: a
 // unit that points into a damaged range of the log.
 type losses struct {
 	*repairer

@@ -1,4 +1,4 @@
-package tool
+package repair
 
 import (
 	"fmt"
@@ -53,7 +53,7 @@ func TestRemovedTopic(t *testing.T) {
 			return err
 		},
 		"repair": func(out string) error {
-			_, err := Repair(t.Context(), RepairOptions{Dir: "/s", Out: out, Store: opts})
+			_, err := Repair(t.Context(), Options{Dir: "/s", Out: out, Store: opts})
 			return err
 		},
 		"rebuild in place": func(string) error {

@@ -1,4 +1,4 @@
-package tool
+package repair
 
 import (
 	"github.com/gantrymq/gantry/internal/consumequeue"

@@ -1,4 +1,4 @@
-package tool
+package repair
 
 import (
 	"context"
@@ -29,7 +29,7 @@ type RebuildOptions struct {
 	Queues, Index bool
 	// Topic restricts Queues to those of one topic, or one light queue.
 	Topic string
-	Store gantry.Options // as in RepairOptions
+	Store gantry.Options // as in Options
 	// Event is told of records that got no unit, and of files that are not in
 	// the new store.
 	Event func(Event)
@@ -68,12 +68,12 @@ func Rebuild(ctx context.Context, o RebuildOptions) (sum RebuildSummary, err err
 	if o.Index && o.Topic != "" {
 		return sum, errors.New("the index cannot be made for one topic: it is one for all")
 	}
-	r := &rebuilder{o: o, repairer: &repairer{fs: o.Store.FS, dir: filepath.Clean(o.Dir), o: RepairOptions{Store: o.Store}}}
+	r := &rebuilder{o: o, repairer: &repairer{fs: o.Store.FS, dir: filepath.Clean(o.Dir), o: Options{Store: o.Store}}}
 	r.report = &report{event: o.Event}
 	if err := refuseHeld(r.fs, r.dir); err != nil {
 		return sum, err
 	}
-	if err := RefuseDLedger(r.fs, r.dir); err != nil {
+	if err := commitlog.RefuseDLedger(r.fs, r.dir); err != nil {
 		return sum, err
 	}
 	if o.Out == "" {

@@ -1,4 +1,4 @@
-package tool
+package repair
 
 import (
 	"bytes"
@@ -56,7 +56,7 @@ func TestCorrected(t *testing.T) {
 				d.remove("consumequeue")
 				o.ConsumeQueueFileSize = b.m.Config.ConsumeQueueFileSize
 			}
-			sum, err := Repair(t.Context(), RepairOptions{Dir: "/s", Out: "/n", Store: o, Event: func(e Event) { t.Logf("%+v %+v", e, e.EventMessage) }})
+			sum, err := Repair(t.Context(), Options{Dir: "/s", Out: "/n", Store: o, Event: func(e Event) { t.Logf("%+v %+v", e, e.EventMessage) }})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -82,7 +82,7 @@ func TestNoPlace(t *testing.T) {
 	d.set64(f, at[21]+20, 20)
 	d.remove("consumequeue")
 	var events []Event
-	sum, err := Repair(t.Context(), RepairOptions{Dir: "/s", Out: "/n", Store: gantry.Options{FS: d.fs, Now: now2024}, Event: func(e Event) { events = append(events, e) }})
+	sum, err := Repair(t.Context(), Options{Dir: "/s", Out: "/n", Store: gantry.Options{FS: d.fs, Now: now2024}, Event: func(e Event) { events = append(events, e) }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -141,7 +141,7 @@ func TestPlaceholdersWithoutQueues(t *testing.T) {
 		d.zero(f, at[i], 90)
 	}
 	d.remove("consumequeue")
-	sum, err := Repair(t.Context(), RepairOptions{Dir: "/s", Out: "/n", Lost: LostPlaceholder, Store: gantry.Options{FS: d.fs, Now: now2024}})
+	sum, err := Repair(t.Context(), Options{Dir: "/s", Out: "/n", Lost: LostPlaceholder, Store: gantry.Options{FS: d.fs, Now: now2024}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -177,7 +177,7 @@ func TestLastOffsetsStay(t *testing.T) {
 	for i := 35; i < 40; i++ {
 		d.zero("commitlog/00000000000000000000", at[i], 90)
 	}
-	sum, err := Repair(t.Context(), RepairOptions{Dir: "/s", Out: "/n", Store: gantry.Options{FS: d.fs, Now: now2024}})
+	sum, err := Repair(t.Context(), Options{Dir: "/s", Out: "/n", Store: gantry.Options{FS: d.fs, Now: now2024}})
 	if err != nil || sum.LostMessages != 5 || sum.Placeholders != 1 || sum.Messages != 36 {
 		t.Fatalf("%+v, %v", sum, err)
 	}

@@ -1,4 +1,4 @@
-package tool
+package repair
 
 import (
 	"bytes"
@@ -139,7 +139,7 @@ func BenchmarkRepair(b *testing.B) {
 	b.SetBytes(total)
 	out := filepath.Join(b.TempDir(), "new")
 	for b.Loop() {
-		sum, err := Repair(b.Context(), RepairOptions{Dir: dir, Out: out, Store: gantry.Options{FS: vfs.OS(), IndexSlots: 500_000, IndexEntries: 2_000_000}})
+		sum, err := Repair(b.Context(), Options{Dir: dir, Out: out, Store: gantry.Options{FS: vfs.OS(), IndexSlots: 500_000, IndexEntries: 2_000_000}})
 		if err != nil || sum.Messages != n || !sum.Kept() {
 			b.Fatalf("%+v, %v", sum, err)
 		}

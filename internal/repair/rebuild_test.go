@@ -1,4 +1,4 @@
-package tool
+package repair
 
 import (
 	"bytes"
@@ -257,7 +257,7 @@ func TestRebuildRefuses(t *testing.T) {
 				t.Errorf("out %q: %v", out, err)
 			}
 		}
-		if _, err := Repair(t.Context(), RepairOptions{Dir: "/s", Out: "/n", Store: d.options()}); !errors.Is(err, gantry.ErrLocked) {
+		if _, err := Repair(t.Context(), Options{Dir: "/s", Out: "/n", Store: d.options()}); !errors.Is(err, gantry.ErrLocked) {
 			t.Errorf("repair: %v", err)
 		}
 	})

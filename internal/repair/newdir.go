@@ -1,11 +1,10 @@
-package tool
+package repair
 
 import (
 	"errors"
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"strings"
 	"sync"
 
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -156,20 +155,6 @@ func removeAll(fsys vfs.FS, name string) error {
 	}
 	if err := fsys.Remove(name); !errors.Is(err, fs.ErrNotExist) {
 		return err
-	}
-	return nil
-}
-
-// RefuseDLedger fails for a store whose log is not in commitlog files.
-func RefuseDLedger(fsys vfs.FS, dir string) error {
-	entries, err := fsys.List(dir)
-	if err != nil {
-		return err
-	}
-	for _, e := range entries {
-		if e.IsDir() && strings.HasPrefix(e.Name, "dledger-") {
-			return fmt.Errorf("%s: the commit log is DLedger's: %w", filepath.Join(dir, e.Name), errors.ErrUnsupported)
-		}
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-package tool
+package repair
 
 import (
 	"bytes"
@@ -97,7 +97,7 @@ func (d *damager) judge(b baseStore, rule string, stays []string, lost Lost) (ou
 		d.predict(gantry.QuarantineDamage)
 	}
 	intact := d.intact(b)
-	sum, err := Repair(t.Context(), RepairOptions{Dir: "/s", Out: "/n", Lost: lost, Store: d.options(), Event: func(e Event) { t.Logf("%+v %+v", e, e.EventMessage) }})
+	sum, err := Repair(t.Context(), Options{Dir: "/s", Out: "/n", Lost: lost, Store: d.options(), Event: func(e Event) { t.Logf("%+v %+v", e, e.EventMessage) }})
 	if err != nil {
 		t.Fatal(err)
 	}

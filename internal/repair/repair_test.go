@@ -1,4 +1,4 @@
-package tool
+package repair
 
 import (
 	"bytes"
@@ -42,7 +42,7 @@ func TestRepairGolden(t *testing.T) {
 		was, _ := d.verify("/s", nil)
 		before := d.tree("/s")
 		var events []Event
-		sum, err := Repair(t.Context(), RepairOptions{Dir: "/s", Out: "/n", Store: d.options(), Event: func(e Event) { events = append(events, e) }})
+		sum, err := Repair(t.Context(), Options{Dir: "/s", Out: "/n", Store: d.options(), Event: func(e Event) { events = append(events, e) }})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -92,7 +92,7 @@ func TestCrashMiddle(t *testing.T) {
 	for _, lost := range []Lost{LostGap, LostPlaceholder} {
 		d := b.damager(t)
 		var events []Event
-		sum, err := Repair(t.Context(), RepairOptions{Dir: "/s", Out: "/n", Lost: lost, Store: d.options(), Event: func(e Event) { events = append(events, e) }})
+		sum, err := Repair(t.Context(), Options{Dir: "/s", Out: "/n", Lost: lost, Store: d.options(), Event: func(e Event) { events = append(events, e) }})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -138,7 +138,7 @@ func TestCrashMiddle(t *testing.T) {
 		d.must(s.Close())
 
 		// Repairing it again changes nothing in the log and loses nothing more.
-		sum, err = Repair(t.Context(), RepairOptions{Dir: "/n", Out: "/m", Lost: lost, Store: o})
+		sum, err = Repair(t.Context(), Options{Dir: "/n", Out: "/m", Lost: lost, Store: o})
 		if err != nil || sum.Damaged > 0 || sum.Messages != 561 || sum.Placeholders > 0 {
 			t.Errorf("again: %+v, %v", sum, err)
 		}
@@ -170,7 +170,7 @@ func TestRepairUnreadable(t *testing.T) {
 			o := d.options()
 			o.FS = fsys
 			var bad []Event
-			sum, err := Repair(t.Context(), RepairOptions{Dir: "/s", Out: "/n", Store: o, Event: func(e Event) {
+			sum, err := Repair(t.Context(), Options{Dir: "/s", Out: "/n", Store: o, Event: func(e Event) {
 				if e.Type == "unreadable" {
 					bad = append(bad, e)
 				}
@@ -206,7 +206,7 @@ func TestRepairFails(t *testing.T) {
 				Nth: k, Count: 1, Err: err})
 			o := d.options()
 			o.FS = fsys
-			_, got := Repair(t.Context(), RepairOptions{Dir: "/s", Out: "/n", Store: o})
+			_, got := Repair(t.Context(), Options{Dir: "/s", Out: "/n", Store: o})
 			if hit.Hits() == 0 {
 				if got != nil {
 					t.Fatal(got)
@@ -241,7 +241,7 @@ func TestRepairCrash(t *testing.T) {
 		fsys := faultfs.CrashAt(d.fs, k)
 		o := d.options()
 		o.FS = fsys
-		_, err := Repair(t.Context(), RepairOptions{Dir: "/s", Out: "/n", Store: o})
+		_, err := Repair(t.Context(), Options{Dir: "/s", Out: "/n", Store: o})
 		for _, p := range []memfs.Policy{memfs.LoseUnsynced, memfs.LoseRandomPages} {
 			after := &damager{t, b.m, d.fs.CrashClone(p, int64(k)), d.dirs}
 			if _, serr := after.fs.Stat("/n"); errors.Is(serr, fs.ErrNotExist) {
@@ -276,21 +276,21 @@ func TestRepairRefuses(t *testing.T) {
 	}{
 		{"/empty", true}, {"/full", false}, {"/again", false}, {"/file", false}, {"/s", false}, {"/s/new", false}, {"/t/../s/new", false},
 	} {
-		_, err := Repair(t.Context(), RepairOptions{Dir: "/s", Out: tt.out, Store: d.options()})
+		_, err := Repair(t.Context(), Options{Dir: "/s", Out: tt.out, Store: d.options()})
 		if (err == nil) != tt.ok {
 			t.Errorf("out %s: %v", tt.out, err)
 		}
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := Repair(ctx, RepairOptions{Dir: "/s", Out: "/c", Store: d.options()}); !errors.Is(err, context.Canceled) {
+	if _, err := Repair(ctx, Options{Dir: "/s", Out: "/c", Store: d.options()}); !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}
 	if _, err := d.fs.Stat("/c.partial"); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("after an interruption: %v", err)
 	}
 	d.must(d.fs.MkdirAll("/s/dledger-n0"))
-	if _, err := Repair(t.Context(), RepairOptions{Dir: "/s", Out: "/l", Store: d.options()}); !errors.Is(err, errors.ErrUnsupported) {
+	if _, err := Repair(t.Context(), Options{Dir: "/s", Out: "/l", Store: d.options()}); !errors.Is(err, errors.ErrUnsupported) {
 		t.Error(err)
 	}
 }
@@ -308,7 +308,7 @@ func TestHalfMessages(t *testing.T) {
 			n++
 		}
 	}
-	sum, err := Repair(t.Context(), RepairOptions{Dir: "/s", Out: "/n", Store: d.options()})
+	sum, err := Repair(t.Context(), Options{Dir: "/s", Out: "/n", Store: d.options()})
 	if err != nil || n == 0 || sum.LostMessages+sum.BehindEnd != int64(n) {
 		t.Fatalf("%d half messages, %+v, %v", n, sum, err)
 	}
@@ -330,7 +330,7 @@ func TestRepairRest(t *testing.T) {
 		d.write(name, []byte("{}"))
 	}
 	var left []string
-	_, err := Repair(t.Context(), RepairOptions{Dir: "/s", Out: "/n", Store: d.options(), Event: func(e Event) { left = append(left, e.Type+" "+e.File) }})
+	_, err := Repair(t.Context(), Options{Dir: "/s", Out: "/n", Store: d.options(), Event: func(e Event) { left = append(left, e.Type+" "+e.File) }})
 	if err != nil {
 		t.Fatal(err)
 	}
