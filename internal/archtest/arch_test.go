@@ -25,7 +25,7 @@ var levels = []struct {
 	also  []string // packages of its own level that it may import
 }{
 	{"internal/base", 0, nil},
-	{"remoting", 0, nil},
+	{"remoting", 1, nil},
 	{"internal/vfs", 1, nil},
 	{"internal/vfs/memfs", 1, []string{"internal/vfs"}},
 	{"internal/vfs/faultfs", 1, []string{"internal/vfs"}},
@@ -33,9 +33,9 @@ var levels = []struct {
 	{"internal/vfs/vfstest", 1, []string{"internal/vfs"}},
 	{"internal/vfs/plugfs", 1, []string{"internal/vfs", "internal/vfs/memfs"}},
 	{"message", 1, nil},
+	{"internal/sqlfilter", 1, []string{"message"}},
 	{"internal/mappedfile", 2, nil},
 	{"internal/javajson", 2, nil},
-	{"internal/sqlfilter", 2, nil},
 	{"internal/commitlog", 3, nil},
 	{"internal/consumequeue", 3, nil},
 	{"internal/indexfile", 3, nil},
@@ -43,22 +43,22 @@ var levels = []struct {
 	{"internal/golden", 3, nil},
 	{"internal/metadata", 3, nil},
 	{"internal/membership", 3, nil},
-	{".", 4, nil},
 	{"internal/check", 4, nil},
 	{"internal/check/checktest", 4, []string{"internal/check"}},
-	{"internal/tool", 5, nil},
-	{"internal/repair", 5, nil},
-	{"internal/inspect", 5, []string{"internal/tool"}},
-	{"namesrv", 5, nil},
-	{"broker", 5, nil},
-	{"internal/client", 5, nil},
-	{"gantrytest", 6, nil},
-	{"internal/cli", 6, nil},
-	{"cmd/gantry", 7, nil},
+	{".", 5, nil},
+	{"internal/tool", 6, nil},
+	{"internal/repair", 6, nil},
+	{"internal/inspect", 6, []string{"internal/tool"}},
+	{"internal/client", 6, nil},
+	{"namesrv", 7, nil},
+	{"broker", 7, nil},
+	{"gantrytest", 8, nil},
+	{"internal/cli", 8, nil},
+	{"cmd/gantry", 8, []string{"internal/cli"}},
 }
 
 // core packages depend on the standard library and golang.org/x/sys only.
-const coreMaxLevel = 4
+const coreMaxLevel = 5
 
 func root(t *testing.T) string {
 	t.Helper()
@@ -139,8 +139,7 @@ func mayImport(pkg string, from int, path string, level map[string]int, also map
 	if path != module {
 		var ok bool
 		if rel, ok = strings.CutPrefix(path, module+"/"); !ok {
-			if from <= coreMaxLevel && strings.Contains(strings.SplitN(path, "/", 2)[0], ".") &&
-				!strings.HasPrefix(path, "golang.org/x/sys/") && !testSupport(pkg) {
+			if from <= coreMaxLevel && foreign(path) && !testSupport(pkg) {
 				return fmt.Errorf("the core imports %s; it may use the standard library and golang.org/x/sys only", path)
 			}
 			return nil
@@ -156,6 +155,37 @@ func mayImport(pkg string, from int, path string, level map[string]int, also map
 	return fmt.Errorf("level %d imports %s of level %d", from, path, to)
 }
 
+// TestStoreLinksLittle: a program that embeds the store links nothing of the
+// wire protocol, and no other module than golang.org/x/sys, on any system.
+func TestStoreLinksLittle(t *testing.T) {
+	direct := make(map[string][]string)
+	sources(t, func(pkg, file string) {
+		path := strings.TrimSuffix(module+"/"+pkg, "/.")
+		direct[path] = append(direct[path], imports(t, file)...)
+	})
+	linked := []string{module}
+	for i := 0; i < len(linked); i++ {
+		for _, path := range direct[linked[i]] {
+			if foreign(path) || path == module+"/remoting" {
+				t.Errorf("the store links %s through %s", path, linked[i])
+			}
+			if !slices.Contains(linked, path) {
+				linked = append(linked, path)
+			}
+		}
+	}
+	if !slices.Contains(linked, "golang.org/x/sys/unix") {
+		t.Errorf("imports were not followed: found only %v", linked)
+	}
+}
+
+// foreign reports whether an import path lies outside the standard library,
+// golang.org/x/sys and this module.
+func foreign(path string) bool {
+	host, _, _ := strings.Cut(path, "/")
+	return strings.Contains(host, ".") && !strings.HasPrefix(path, "golang.org/x/sys/") && !strings.HasPrefix(path+"/", module+"/")
+}
+
 // testSupport packages are imported by tests only.
 func testSupport(pkg string) bool {
 	return pkg == "internal/vfs/vfstest" || pkg == "internal/vfs/plugfs" || pkg == "internal/golden" || pkg == "internal/check/checktest"
@@ -165,7 +195,7 @@ func testSupport(pkg string) bool {
 // so that every call can be observed and failed by a test.
 func TestFilesGoThroughVFS(t *testing.T) {
 	for _, l := range levels {
-		if l.level > coreMaxLevel || l.level < 1 || strings.HasPrefix(l.pkg, "internal/vfs") || testSupport(l.pkg) {
+		if l.level > coreMaxLevel || strings.HasPrefix(l.pkg, "internal/vfs") || testSupport(l.pkg) {
 			continue
 		}
 		files, err := filepath.Glob(filepath.Join(root(t), filepath.FromSlash(l.pkg), "*.go"))
