@@ -188,3 +188,25 @@ func TestInnerBatches(t *testing.T) {
 	mustClose(t, s)
 	checkStore(t, crashed)
 }
+
+// Upstream fault A7.
+func TestBatchTooLarge(t *testing.T) {
+	c := newSite(t, inMemory)
+	c.opts.MaxMessageSize = 10_000
+	s := c.open()
+	half := testMessage(strings.Repeat("x", 5000))
+	for name, msgs := range map[string][]*message.Message{
+		"in all":   {half, half, testMessage("x")},
+		"one item": {testMessage("x"), testMessage(strings.Repeat("x", 10_001))},
+	} {
+		if _, err := s.PutBatch(context.Background(), msgs); PutStatusOf(err) != MessageIllegal {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	if _, end := s.Range(); end != 0 {
+		t.Errorf("the end moved to %d", end)
+	}
+	c.putBatch(s, half, half)
+	c.verify(s)
+	mustClose(t, s)
+}

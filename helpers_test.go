@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -184,4 +186,17 @@ func removeAll(t testing.TB, fs vfs.FS, name string) {
 	if err := fs.Remove(name); err != nil {
 		t.Fatal(err)
 	}
+}
+
+func toTopic(topic, body string, props ...string) *message.Message {
+	return &message.Message{Topic: topic, Body: []byte(body), Properties: message.NewProperties(props...)}
+}
+
+// sized is a message to topic T without properties whose record has n bytes.
+func sized(n int) *message.Message {
+	return &message.Message{Topic: "T", Body: []byte(strings.Repeat("x", n-92))}
+}
+
+func allZero(b []byte) bool {
+	return !slices.ContainsFunc(b, func(c byte) bool { return c != 0 })
 }

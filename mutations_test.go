@@ -74,7 +74,7 @@ var mutations = []mutation{
 	{
 		name: "blocks are not reserved", file: "internal/mappedfile/create.go",
 		old: "	switch err := h.Allocate(0, first); {\n", new: "	switch err := error(nil); {\n",
-		run: "TestC37FileSystemFull",
+		run: "TestDiskFullForAllFiles",
 	},
 	{
 		name: "a third log file is begun while the first is not flushed", file: "internal/commitlog/append.go",
@@ -85,7 +85,7 @@ var mutations = []mutation{
 	{
 		name: "the tail is not zeroed", file: "internal/mappedfile/truncate.go",
 		old: "	if !dirty {\n		return nil\n	}\n	err := func() error {", new: "	if true {\n		return nil\n	}\n	err := func() error {",
-		run: "TestFault_L3_OldRecordsComeBack|TestC19TornTail",
+		run: "TestRecoverNeverRevivesCutRecords|TestRecoverTornTail",
 	},
 	{
 		name: "the zeroed tail is not synced", file: "internal/mappedfile/truncate.go",
@@ -125,12 +125,12 @@ var mutations = []mutation{
 	{
 		name: "the lock is taken after reading", file: "open.go",
 		old: "	undo, err := s.enter()\n", new: "	if err := s.openFiles(); err != nil {\n		return err\n	}\n	if err := s.recover(ctx); err != nil {\n		return err\n	}\n	undo, err := s.enter()\n",
-		run: "TestFault_L1_LockBeforeAnything",
+		run: "TestOpenLocksFirst",
 	},
 	{
 		name: "abort comes after the changes", file: "recover.go",
 		old: "	if err := checkpoint.CreateAbort(s.fs, s.dir, os.Getpid()); err != nil {\n		return fmt.Errorf(\"create the abort file: %w\", err)\n	}\n	if s.lock", new: "	defer func() { _ = checkpoint.CreateAbort(s.fs, s.dir, os.Getpid()) }()\n	if s.lock",
-		run: "TestFault_L17_AbortFirst",
+		run: "TestOpenWritesAbortFirst",
 	},
 	{
 		name: "abort goes before the last checkpoint", file: "flush.go",
@@ -140,7 +140,7 @@ var mutations = []mutation{
 	{
 		name: "a failed sync is tried again", file: "internal/mappedfile/flush.go",
 		old: "		return done, f.sh.fail.set(fmt.Errorf(\"sync %s: %w\", f.path, err))\n", new: "		return done, fmt.Errorf(\"sync %s: %w\", f.path, err)\n",
-		run: "TestFault_F1_FailedSyncIsFinal|TestFailureIsSaidEverywhere",
+		run: "TestFlushFailureIsFinal|TestFailedSyncIsReportedEverywhere",
 	},
 	{
 		name: "what recovery found is not written again", file: "recover.go",
@@ -155,12 +155,12 @@ var mutations = []mutation{
 	{
 		name: "the queues' fingerprint is not compared", file: "recover.go",
 		old: "		if count != plan.ext.QueueCount || hash != plan.ext.QueueHash {\n", new: "		if false && (count != 0 || hash != 0) {\n",
-		run: "TestFault_L8_OneQueueMissing",
+		run: "TestRecoverOneMissingQueue",
 	},
 	{
 		name: "the body's checksum is not verified", file: "recover.go",
 		old: "	return message.CheckOptions{BodyCRC: !s.opts.SkipCRC}\n", new: "	return message.CheckOptions{}\n",
-		run: "TestCrashAtEveryOperation/^(sync|async)$|TestC23SectorLost",
+		run: "TestCrashAtEveryOperation/^(sync|async)$|TestRecoverLostSector",
 	},
 	{
 		name: "a torn tail is taken for damage", file: "recover.go",
@@ -170,7 +170,7 @@ var mutations = []mutation{
 	{
 		name: "damage before the flushed position is taken for a torn tail", file: "recover.go",
 		old: "	if tail.PowerLoss && !s.recovery.CleanStop && tail.End >= plan.flushedTo {\n", new: "	if tail.PowerLoss && !s.recovery.CleanStop {\n",
-		run: "TestFault_L2_DamageInTheMiddle|TestC23SectorLost",
+		run: "TestRecoverDamageInTheMiddle|TestRecoverLostSector",
 	},
 	{
 		name: "offsets of delayed messages are taken after the flush", file: "flush.go",
@@ -185,7 +185,7 @@ var mutations = []mutation{
 	{
 		name: "retention does not wait for the dispatcher", file: "retention.go",
 		old: "		if s.dispatchedPosition() < next.Start {\n", new: "		if false {\n",
-		run: "TestFault_D9_CleaningWaitsForDispatch",
+		run: "TestRetentionWaitsForDispatch",
 	},
 	{
 		name: "removed log files' names are not synced one by one", file: "internal/mappedfile/file.go",
@@ -195,7 +195,7 @@ var mutations = []mutation{
 	{
 		name: "units that could not be written are forgotten", file: "internal/consumequeue/table.go",
 		old: "			t.pending.enqueue(q)\n			note(err)\n", new: "			note(err)\n",
-		run: "TestFault_D3_D4_QueueWriteErrors",
+		run: "TestDispatchRetriesQueueWrites",
 	},
 	{
 		name: "a hole in the ring is not noticed", file: "dispatch.go",

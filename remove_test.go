@@ -82,9 +82,11 @@ func TestRemoveTopic(t *testing.T) {
 	}
 }
 
-// TestFault_D6_TopicStaysAway: no folder of the queues after a crash right behind
+// TestRemovedTopicStaysRemoved: no folder of the queues after a crash right behind
 // the removal (store-behaviour D6).
-func TestFault_D6_TopicStaysAway(t *testing.T) {
+//
+// Upstream fault D6.
+func TestRemovedTopicStaysRemoved(t *testing.T) {
 	mem := memfs.NewCrashable(1)
 	opts := smallOptions(mem, newClock())
 	s := mustOpen(t, opts)

@@ -2,12 +2,16 @@ package gantry
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"os"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -174,4 +178,243 @@ func TestCleanKeepsDelayed(t *testing.T) {
 	if r, err := s.Clean(context.Background(), CleanOptions{AnyHour: true}); err != nil || len(r) != 0 {
 		t.Errorf("removed %+v, %v", r, err)
 	}
+}
+
+// Upstream fault C1.
+func TestRetentionUsesAgeOfRecords(t *testing.T) {
+	c := newSite(t, variant{os: true})
+	c.opts.CommitLogFileSize, c.opts.Reserved = 4096, 72*time.Hour
+	now := time.Now()
+	c.clock.set(now.Add(-80 * time.Hour).UnixMilli())
+	s := c.open()
+	c.putMany(s, "TopicTest", 0, 40) // the first file, 80 h old
+	c.clock.set(now.Add(-time.Hour).UnixMilli())
+	c.putMany(s, "TopicTest", 0, 60)
+	c.stop(s, stopClean)
+	names := c.names("commitlog")
+	// The old file looks new, the others look old.
+	must(t, os.Chtimes(c.path("commitlog", names[0]), now, now))
+	for _, name := range names[1:] {
+		must(t, os.Chtimes(c.path("commitlog", name), now.Add(-100*time.Hour), now.Add(-100*time.Hour)))
+	}
+	s = c.open()
+	c.clock.set(now.UnixMilli())
+	gone := c.clean(s, CleanOptions{AnyHour: true})
+	if len(gone) != 1 || gone[0].File != c.path("commitlog", names[0]) {
+		t.Errorf("removed %+v, want the first of %q", gone, names)
+	}
+	mustClose(t, s)
+}
+
+// TestRetentionIsNotBlockedByReaders: results are copies, so that files go at
+// once beside any number of readers, whoever reads what.
+//
+// Upstream faults C2, C3.
+func TestRetentionIsNotBlockedByReaders(t *testing.T) {
+	for _, v := range allVariants[:2] {
+		c := newSite(t, v)
+		c.opts.CommitLogFileSize, c.opts.DeleteBatch = 4096, 1
+		s := c.open()
+		c.putMany(s, "TopicTest", 0, 300)
+		c.clock.add(1000 * time.Hour)
+		c.putMany(s, "TopicTest", 0, 30)
+		waitDispatched(t, s)
+		must(t, s.Sync(context.Background()))
+		held, err := s.Get("TopicTest", 0, 0, GetOptions{})
+		must(t, err)
+		var readers sync.WaitGroup
+		done := make(chan struct{})
+		for range 3 {
+			readers.Go(func() {
+				for {
+					select {
+					case <-done:
+						return
+					default:
+					}
+					lo, _, err := s.QueueRange("TopicTest", 0)
+					if err != nil {
+						t.Error(err)
+						return
+					}
+					res, err := s.Get("TopicTest", 0, lo, GetOptions{})
+					if err != nil || len(res.Damaged) > 0 {
+						t.Errorf("get: %v, %v", err, res.Damaged)
+						return
+					}
+				}
+			})
+		}
+		files := len(c.names("commitlog"))
+		removed := 0
+		for {
+			gone := c.clean(s, CleanOptions{AnyHour: true})
+			if len(gone) == 0 {
+				break
+			}
+			removed += len(gone)
+			if first, _ := s.Range(); int64(first) != int64(removed)*4096 {
+				t.Errorf("after %d removals the log begins at %d", removed, first)
+			}
+			for _, r := range gone {
+				if _, err := c.fs.Stat(r.File); err == nil {
+					t.Errorf("%s is there", r.File)
+				}
+			}
+		}
+		close(done)
+		readers.Wait()
+		if removed < files-3 {
+			t.Errorf("%d of %d files went", removed, files)
+		}
+		if msgs, err := held.Messages(); err != nil || len(msgs) == 0 || string(msgs[0].Body) != "body-0" {
+			t.Errorf("what was read before: %d messages, %v", len(msgs), err)
+		}
+		mustClose(t, s)
+	}
+}
+
+// Upstream fault C6.
+func TestRetentionHonoursThresholds(t *testing.T) {
+	c := newSite(t, inMemory)
+	c.opts.DiskWarningPercent, c.opts.DiskCleanForciblyPercent = 95, 97
+	mem := c.fs.(*memfs.FS)
+	s := c.open()
+	for _, w := range []struct {
+		used int64
+		full bool
+	}{{93, false}, {95, false}, {96, true}, {94, false}} {
+		mem.SetUsage(&vfs.Usage{Total: 100, Used: w.used, Free: 100 - w.used})
+		c.clean(s, CleanOptions{})
+		if _, err := s.Put(context.Background(), keyed(1)); errors.Is(err, ErrDiskFull) != w.full {
+			t.Errorf("at %d %%: %v", w.used, err)
+		}
+	}
+	mustClose(t, s)
+	c.opts.DiskWarningPercent = 101
+	if _, err := Open(context.Background(), c.dir, c.options()); err == nil {
+		t.Error("a threshold of 101 % was taken")
+	} else {
+		holds(t, err, "DiskWarningPercent", "101")
+	}
+}
+
+// TestRetentionKeepsLogStartValid: while several files go in one pass, the start
+// of the log is never inside of one that is gone.
+//
+// Upstream fault C8.
+func TestRetentionKeepsLogStartValid(t *testing.T) {
+	c := newSite(t, inMemory)
+	c.opts.CommitLogFileSize, c.opts.DeleteBatch = 4096, 100
+	c.fault = faultfs.New(c.fs)
+	s := c.open()
+	c.putMany(s, "TopicTest", 0, 300)
+	c.clock.add(1000 * time.Hour)
+	c.putMany(s, "TopicTest", 0, 30)
+	waitDispatched(t, s)
+	must(t, s.Sync(context.Background()))
+	seen := 0
+	c.fault.Inject(faultfs.Rule{Ops: faultfs.OpRemove | faultfs.OpSyncDir, Hook: func(faultfs.Call) {
+		first, _ := s.Range()
+		name, _ := c.logPlace(first)
+		if _, err := c.fs.Stat(c.path(name)); err != nil {
+			t.Errorf("the log begins at %d: %v", first, err)
+		}
+		if _, err := s.MessageAt(first); err != nil && !errors.Is(err, ErrNotFound) {
+			t.Errorf("the message at %d: %v", first, err)
+		}
+		seen++
+	}})
+	gone := c.clean(s, CleanOptions{AnyHour: true})
+	if len(gone) < 5 || seen < len(gone) {
+		t.Errorf("%d files went, looked %d times", len(gone), seen)
+	}
+	c.fault.Clear()
+	mustClose(t, s)
+}
+
+// Upstream fault D9.
+func TestRetentionWaitsForDispatch(t *testing.T) {
+	c := newSite(t, inMemory)
+	c.opts.CommitLogFileSize, c.opts.DeleteBatch = 4096, 100
+	s := c.open()
+	c.putMany(s, "TopicTest", 0, 40)
+	waitDispatched(t, s)
+	s.dispatchMu.Lock()
+	c.putMany(s, "TopicTest", 0, 100)
+	c.clock.add(1000 * time.Hour)
+	gone, err := s.Clean(context.Background(), CleanOptions{AnyHour: true})
+	s.dispatchMu.Unlock()
+	must(t, err)
+	first, _ := s.Range()
+	if first > c.acked[39].physical || len(gone) == 0 {
+		t.Errorf("%d files went, the log begins at %d; dispatched was up to %d", len(gone), first, c.acked[39].physical)
+	}
+	c.forget(func(e entry) bool { return e.physical < first })
+	c.verify(s)
+	mustClose(t, s)
+}
+
+// TestRetentionByAgeWaitsForDispatch is D9 for replication's share: what nobody
+// has taken from the log does not go for its age.
+//
+// Upstream fault C12.
+func TestRetentionByAgeWaitsForDispatch(t *testing.T) {
+	c := newSite(t, inMemory)
+	c.opts.CommitLogFileSize = 4096
+	s := c.open()
+	s.dispatchMu.Lock()
+	c.putMany(s, "TopicTest", 0, 100)
+	c.clock.add(1000 * time.Hour)
+	gone, err := s.Clean(context.Background(), CleanOptions{AnyHour: true})
+	s.dispatchMu.Unlock()
+	if err != nil || len(gone) > 0 {
+		t.Errorf("removed %+v, %v", gone, err)
+	}
+	c.verify(s)
+	mustClose(t, s)
+}
+
+// Upstream fault C14.
+func TestRetentionHours(t *testing.T) {
+	c := newSite(t, inMemory)
+	for _, bad := range []string{"4am", "24", "-1", "04;", ";", "04,16", "04:30", " "} {
+		c.opts.DeleteWhen = bad
+		s, err := Open(context.Background(), c.dir, c.options())
+		if err == nil {
+			s.abandon()
+			t.Errorf("DeleteWhen %q was taken", bad)
+			continue
+		}
+		holds(t, err, "DeleteWhen", fmt.Sprintf("%q", bad))
+		if files := c.tree(); len(files) > 0 {
+			t.Errorf("DeleteWhen %q left %+v", bad, files)
+		}
+	}
+	for _, good := range []string{"", "04", "4", "00;23", "04; 16"} {
+		c.opts.DeleteWhen = good
+		mustClose(t, c.open())
+	}
+}
+
+// TestRetentionCompactsNothing: a topic whose configuration asks for
+// compaction keeps every record of a key, through retention and reopening.
+//
+// Upstream fault T9.
+func TestRetentionCompactsNothing(t *testing.T) {
+	c := newSite(t, inMemory)
+	c.opts.CommitLogFileSize = 4096
+	must(t, c.fs.MkdirAll(c.path("config")))
+	c.create("config/topics.json", []byte(`{"topicConfigTable":{"TopicTest":{"attributes":{"cleanup.policy":"COMPACTION"},"topicName":"TopicTest"}}}`))
+	s := c.open()
+	for i := range 30 {
+		c.put(s, testMessage(fmt.Sprintf("%d-%0200d", i, i), "KEYS", "one"))
+	}
+	waitDispatched(t, s)
+	must(t, s.Sync(context.Background()))
+	c.clean(s, CleanOptions{AnyHour: true})
+	c.verify(s)
+	s = c.reopen(s, stopClean)
+	c.verify(s)
+	mustClose(t, s)
 }

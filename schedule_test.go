@@ -221,3 +221,115 @@ func TestDelayRefusals(t *testing.T) {
 		t.Errorf("refused messages were stored: the log ends at %d", end)
 	}
 }
+
+// TestDelayedMessageLostIsReported: the file with a message that waits for its
+// time is gone, or the message damaged. That is reported; the others come.
+//
+// Upstream fault T4.
+func TestDelayedMessageLostIsReported(t *testing.T) {
+	for _, damage := range []string{"file gone", "body", "size"} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newSite(t, inMemory)
+			c.opts.CommitLogFileSize = 4096
+			c.opts.Now = func() int64 { return time.Now().UnixMilli() }
+			s := c.open()
+			put := func(m *message.Message) PutResult { return mustPut(t, s, m) }
+			lost := put(testMessage("lost", "DELAY", "3"))
+			for range 20 {
+				put(testMessage(strings.Repeat("x", 400)))
+			}
+			synctest.Wait() // the scheduler knows of the level
+			put(testMessage("kept", "DELAY", "3"))
+			for range 20 {
+				put(testMessage(strings.Repeat("x", 400)))
+			}
+			c.stop(s, stopClean)
+			switch damage {
+			case "file gone":
+				name, _ := c.logPlace(lost.PhysicalOffset)
+				c.remove(name)
+			case "body":
+				c.patchLog(lost.PhysicalOffset+recBody, []byte("?"))
+			case "size":
+				c.patchLog(lost.PhysicalOffset, make([]byte, 4))
+			}
+			s = c.open()
+			time.Sleep(time.Minute) // of the bubble
+			synctest.Wait()
+			waitDispatched(t, s)
+			var delivered []string
+			for off := message.QueueOffset(0); ; {
+				res, err := s.Get("TopicTest", 0, off, GetOptions{Max: 100})
+				must(t, err)
+				msgs, err := res.Messages()
+				must(t, err)
+				for _, m := range msgs {
+					if len(m.Body) < 100 {
+						delivered = append(delivered, string(m.Body))
+					}
+				}
+				if res.NextOffset <= off {
+					break
+				}
+				off = res.NextOffset
+			}
+			if !slices.Equal(delivered, []string{"kept"}) {
+				t.Errorf("%s: delivered %q", damage, delivered)
+			}
+			if n := mentions(c.said(s), "delayed message lost"); n != 1 || s.Stats().DamagedReads == 0 {
+				t.Errorf("%s: the loss is reported %d times: %q", damage, n, c.said(s))
+			}
+			s.abandon()
+		})
+	}
+}
+
+// Upstream fault T7.
+func TestDelayLevelsAreValidated(t *testing.T) {
+	c := newSite(t, inMemory)
+	for _, bad := range []string{"1s 5x", "abc", "1s  5s", "s", "-1s", "1s 99999999999999999999d", " "} {
+		c.opts.DelayLevels = bad
+		s, err := Open(context.Background(), c.dir, c.options())
+		if err == nil {
+			s.abandon()
+			t.Errorf("DelayLevels %q was taken", bad)
+			continue
+		}
+		holds(t, err, "DelayLevels")
+		if files := c.tree(); len(files) > 0 {
+			t.Errorf("DelayLevels %q left %+v", bad, files)
+		}
+	}
+	c.opts.DelayLevels = "1s 2d 3h"
+	mustClose(t, c.open())
+}
+
+// TestNoDelivery: a delayed message is stored as one and waits, until somebody
+// opens the store who delivers.
+func TestNoDelivery(t *testing.T) {
+	fsys, clock := memfs.New(), newClock()
+	opts := smallOptions(fsys, clock).with(func(o *Options) { o.NoDelivery = true })
+	s := mustOpen(t, opts)
+	if res := mustPut(t, s, testMessage("later", "DELAY", "1")); res.Topic != message.ScheduleTopic {
+		t.Errorf("stored in %s", res.Topic)
+	}
+	mustClose(t, s)
+	clock.add(1 << 40)
+	s = mustOpen(t, opts)
+	mustPut(t, s, testMessage("now"))
+	mustClose(t, s)
+	arrived := make(chan struct{})
+	s = mustOpen(t, opts.with(func(o *Options) {
+		o.NoDelivery = false
+		o.Events.Arrived = func(a Arrival) {
+			if a.Topic == "TopicTest" {
+				close(arrived)
+			}
+		}
+	}))
+	<-arrived
+	if got := strings.Join(bodies(t, s, "TopicTest", 0, 0), " "); got != "now later" {
+		t.Errorf("read %q", got)
+	}
+	mustClose(t, s)
+}

@@ -1,6 +1,8 @@
 package gantry
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -49,7 +51,7 @@ var indexDamages = []indexDamage{
 	{name: "entries zero", bitRot: true, apply: func(c *site, name string, r *indexfile.Reader) { c.zero(name, r.EntryPos(2), r.EntryPos(6)) }},
 }
 
-func TestC12DamagedIndexFile(t *testing.T) {
+func TestQueryWithDamagedIndex(t *testing.T) {
 	type geometry struct {
 		name           string
 		slots, entries int32
@@ -131,9 +133,9 @@ func damagedIndex(t *testing.T, c *site, d indexDamage, how stop) {
 	mustClose(t, s)
 }
 
-// TestC12DamagedWhileOpen garbles the newest file behind the back of an open
+// TestQueryWithIndexDamagedWhileOpen garbles the newest file behind the back of an open
 // store: queries stay complete and end.
-func TestC12DamagedWhileOpen(t *testing.T) {
+func TestQueryWithIndexDamagedWhileOpen(t *testing.T) {
 	for _, v := range []variant{inMemory, allVariants[1]} {
 		for _, d := range indexDamages {
 			switch {
@@ -161,4 +163,26 @@ func TestC12DamagedWhileOpen(t *testing.T) {
 			})
 		}
 	}
+}
+
+// Upstream fault Q8.
+func TestQueryWithUnreadableIndex(t *testing.T) {
+	c := newSite(t, inMemory)
+	c.opts.IndexEntries = 8
+	s := c.open()
+	c.putMany(s, "TopicTest", 0, 30)
+	waitDispatched(t, s)
+	c.stop(s, stopClean)
+	names := c.names("index")
+	c.fault = faultfs.New(c.fs)
+	s = c.open()
+	c.fault.Fail(faultfs.OpRead|faultfs.OpMapRead|faultfs.OpOpen|faultfs.OpMap, c.path("index", names[1]), faultfs.ErrIO)
+	// A query that passes the file says that its answer may lack something.
+	found, err := s.Query(context.Background(), "TopicTest", "key0", QueryOptions{})
+	if !errors.Is(err, faultfs.ErrIO) || len(found) != 1 {
+		t.Errorf("%d hits, %v", len(found), err)
+	}
+	c.fault.Clear()
+	c.verify(s)
+	mustClose(t, s)
 }

@@ -14,7 +14,8 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-func TestFault_D1_OneBadRecord(t *testing.T) {
+// Upstream fault D1.
+func TestDispatchSkipsOnlyTheBadRecord(t *testing.T) {
 	for _, damage := range []struct {
 		name string
 		pos  int64
@@ -56,7 +57,8 @@ func TestFault_D1_OneBadRecord(t *testing.T) {
 	}
 }
 
-func TestFault_D2_GapKeepsSlots(t *testing.T) {
+// Upstream fault D2.
+func TestDispatchKeepsSlotsAcrossGap(t *testing.T) {
 	c := newSite(t, inMemory)
 	s := c.open()
 	c.putMany(s, "TopicTest", 0, 10)
@@ -100,42 +102,11 @@ func TestFault_D2_GapKeepsSlots(t *testing.T) {
 	mustClose(t, s)
 }
 
-// TestFault_D2_HoleIsNotSilent: units that vanished from the middle of a queue
-// while nobody looks at the queue as a whole. Messages there are said to be
-// unreadable; they are not passed over as if there were none.
-func TestFault_D2_HoleIsNotSilent(t *testing.T) {
-	base := newSite(t, inMemory)
-	base.unchecked = true
-	s := base.open()
-	base.putMany(s, "TopicTest", 0, 900)
-	base.stop(s, stopClean)
-	reported := 0
-	for hole := int64(30); hole < 890; hole += 87 {
-		c := base.fork()
-		c.zero("consumequeue/TopicTest/0/00000000000000000000", hole*20, hole*20+60)
-		s := c.open()
-		got, damaged := 0, 0
-		for off := message.QueueOffset(0); off < 900; {
-			res, err := s.Get("TopicTest", 0, off, GetOptions{Max: 1000})
-			if err != nil || res.NextOffset <= off {
-				t.Fatalf("hole at %d: get at %d: %+v, %v", hole, off, res, err)
-			}
-			got, damaged, off = got+len(res.Records), damaged+len(res.Damaged), res.NextOffset
-		}
-		if got+damaged != 900 {
-			t.Errorf("hole at %d: %d messages and %d reports, want 900 together", hole, got, damaged)
-		}
-		reported += damaged
-		s.abandon()
-	}
-	if reported == 0 {
-		t.Error("opening noticed every hole: the test shows nothing")
-	}
-}
-
-// TestFault_D3_D4_QueueWriteErrors: units that cannot be written are written
+// TestDispatchRetriesQueueWrites: units that cannot be written are written
 // later, to their own slots, and none is dropped.
-func TestFault_D3_D4_QueueWriteErrors(t *testing.T) {
+//
+// Upstream faults D3, D4.
+func TestDispatchRetriesQueueWrites(t *testing.T) {
 	for _, op := range []faultfs.Op{faultfs.OpCreate, faultfs.OpTruncate, faultfs.OpWrite} {
 		for _, cause := range []error{faultfs.ErrNoSpace, faultfs.ErrIO} {
 			for _, count := range []int{1, 5} {
@@ -174,7 +145,8 @@ func TestFault_D3_D4_QueueWriteErrors(t *testing.T) {
 	}
 }
 
-func TestFault_D5_NothingTwiceInTheIndex(t *testing.T) {
+// Upstream fault D5.
+func TestDispatchIndexesNothingTwice(t *testing.T) {
 	eachVariant(t, allVariants, func(t *testing.T, c *site) {
 		c.opts.IndexEntries = 20
 		s := c.open()
@@ -193,65 +165,8 @@ func TestFault_D5_NothingTwiceInTheIndex(t *testing.T) {
 	})
 }
 
-func TestFault_D7_FirstEntryAfterIdleGap(t *testing.T) {
-	c := newSite(t, inMemory)
-	c.opts.IndexEntries = 4
-	s := c.open()
-	c.putMany(s, "TopicTest", 0, 3)
-	c.clock.add(time.Minute)
-	c.put(s, testMessage("late", "KEYS", "late"))
-	waitDispatched(t, s)
-	at := c.acked[3].time
-	if got := c.query(s, "TopicTest", "late", QueryOptions{From: at - 1000, To: at + 1000}); len(got) != 1 {
-		t.Errorf("found %v", got)
-	}
-	mustClose(t, s)
-}
-
-func TestFault_D8_ClockBackAtRoll(t *testing.T) {
-	eachVariant(t, []variant{inMemory, allVariants[3]}, func(t *testing.T, c *site) {
-		c.opts.IndexEntries = 4
-		s := c.open()
-		c.putMany(s, "TopicTest", 0, 3)
-		waitDispatched(t, s)
-		c.clock.add(-time.Hour)
-		c.put(s, testMessage("b", "KEYS", "b"))
-		c.put(s, testMessage("c", "KEYS", "c"))
-		c.verify(s)
-		for _, how := range allStops {
-			s = c.reopen(s, how)
-			c.verify(s)
-		}
-		c.stop(s, stopClean)
-		readers := c.indexReaders()
-		if h := readers[len(readers)-1].Header(); h.EndPhy != c.acked[4].physical {
-			t.Errorf("the last of %q ends at %d, want %d", c.names("index"), h.EndPhy, c.acked[4].physical)
-		}
-	})
-}
-
-func TestFault_D9_CleaningWaitsForDispatch(t *testing.T) {
-	c := newSite(t, inMemory)
-	c.opts.CommitLogFileSize, c.opts.DeleteBatch = 4096, 100
-	s := c.open()
-	c.putMany(s, "TopicTest", 0, 40)
-	waitDispatched(t, s)
-	s.dispatchMu.Lock()
-	c.putMany(s, "TopicTest", 0, 100)
-	c.clock.add(1000 * time.Hour)
-	gone, err := s.Clean(context.Background(), CleanOptions{AnyHour: true})
-	s.dispatchMu.Unlock()
-	must(t, err)
-	first, _ := s.Range()
-	if first > c.acked[39].physical || len(gone) == 0 {
-		t.Errorf("%d files went, the log begins at %d; dispatched was up to %d", len(gone), first, c.acked[39].physical)
-	}
-	c.forget(func(e entry) bool { return e.physical < first })
-	c.verify(s)
-	mustClose(t, s)
-}
-
-func TestFault_D10_IndexCannotRoll(t *testing.T) {
+// Upstream fault D10.
+func TestDispatchContinuesWhenIndexCannotRoll(t *testing.T) {
 	for _, cause := range []error{faultfs.ErrIO, faultfs.ErrNoSpace} {
 		c := newSite(t, inMemory)
 		c.opts.IndexEntries = 4
@@ -281,9 +196,11 @@ func TestFault_D10_IndexCannotRoll(t *testing.T) {
 	}
 }
 
-// TestFault_D11_IndexInsertFails: an insert that fails in a file that is not
+// TestDispatchContinuesWhenIndexInsertFails: an insert that fails in a file that is not
 // full. The index gives up, the queues go on, and the next opening mends it.
-func TestFault_D11_IndexInsertFails(t *testing.T) {
+//
+// Upstream fault D11.
+func TestDispatchContinuesWhenIndexInsertFails(t *testing.T) {
 	for _, count := range []int{1, 0} { // once, and always
 		c := newSite(t, inMemory)
 		c.fault = faultfs.New(c.fs)

@@ -3,23 +3,15 @@ package gantry
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/message"
-)
-
-// Positions in a record with two IPv4 hosts.
-const (
-	recSize     = 0
-	recMagic    = 4
-	recBodyCRC  = 8
-	recPhysical = 28
-	recSysFlag  = 36
-	recBodyLen  = 84
-	recBody     = 88
 )
 
 // tenMessages puts ten messages to topic T, the last one with the key k1 and
@@ -64,7 +56,7 @@ func tornTail(t testing.TB, c *site, again stop) {
 	mustClose(t, s)
 }
 
-func TestC19TornTail(t *testing.T) {
+func TestRecoverTornTail(t *testing.T) {
 	for i, v := range allVariants {
 		// A large file, and one that the last message fills.
 		for j, logSize := range []int64{1 << 20, 9*111 + 139 + 8} {
@@ -126,9 +118,9 @@ func TestC19TornTail(t *testing.T) {
 	}
 }
 
-// TestC19AllOfTheTailGone: the file with the last message has gone, or is
+// TestRecoverLostLastFile: the file with the last message has gone, or is
 // empty, as after a crash of the file system.
-func TestC19AllOfTheTailGone(t *testing.T) {
+func TestRecoverLostLastFile(t *testing.T) {
 	eachVariant(t, allVariants, func(t *testing.T, base *site) {
 		base.opts.CommitLogFileSize = 9*111 + 8 // the tenth goes to the next file
 		s := base.open()
@@ -161,9 +153,9 @@ func TestC19AllOfTheTailGone(t *testing.T) {
 	})
 }
 
-// TestC19FarIntoTheFile: a last message whose file begins so far before it that
+// TestRecoverTornTailFarIntoFile: a last message whose file begins so far before it that
 // opening does not check all of it again.
-func TestC19FarIntoTheFile(t *testing.T) {
+func TestRecoverTornTailFarIntoFile(t *testing.T) {
 	base := newSite(t, inMemory)
 	base.opts.CommitLogFileSize = 256 << 20
 	s := base.open()
@@ -193,7 +185,7 @@ func TestC19FarIntoTheFile(t *testing.T) {
 	}
 }
 
-func TestC21SpecialCRC(t *testing.T) {
+func TestRecoverRecordsWithSpecialCRC(t *testing.T) {
 	bodies := []struct {
 		body string
 		crc  uint32
@@ -244,5 +236,114 @@ func TestC21SpecialCRC(t *testing.T) {
 				t.Errorf("message %d, body %q: CRC %#x, want %#x", i, e.body, got, want[i])
 			}
 		}
+	})
+}
+
+// Upstream fault L3.
+func TestRecoverNeverRevivesCutRecords(t *testing.T) {
+	eachVariant(t, []variant{inMemory, allVariants[1], allVariants[3]}, func(t *testing.T, c *site) {
+		c.opts.Damage = QuarantineDamage
+		s := c.open()
+		for _, body := range []string{"A", "B", "C"} {
+			c.put(s, testMessage(body, "KEYS", body))
+		}
+		c.stop(s, stopKill)
+		a, b := c.acked[0], c.acked[1]
+		c.patchLog(b.physical+recBody, []byte{'?'})
+		c.acked = []entry{a}
+		s = c.open()
+		c.verify(s)
+		if res := c.put(s, testMessage("D", "KEYS", "D")); res.PhysicalOffset != b.physical || res.Size != b.size {
+			t.Fatalf("D: %+v", res)
+		}
+		s = c.reopen(s, stopKill)
+		c.verify(s)
+		if _, end := s.Range(); end != b.physical+message.PhysicalOffset(b.size) {
+			t.Errorf("the log ends at %d behind the message of %d bytes at %d", end, b.size, b.physical)
+		}
+		for _, key := range []string{"B", "C"} {
+			if got := c.query(s, "TopicTest", key, QueryOptions{}); got != nil {
+				t.Errorf("%s is back at %v", key, got)
+			}
+		}
+		mustClose(t, s)
+	})
+}
+
+// Upstream fault L4.
+func TestRecoverWhenRemovalFails(t *testing.T) {
+	for _, v := range allVariants[:2] {
+		c := newSite(t, v)
+		c.opts.CommitLogFileSize, c.opts.Damage = 4096, QuarantineDamage
+		s := c.open()
+		c.putMany(s, "TopicTest", 0, 90) // four files
+		c.stop(s, stopClean)
+		i := slices.IndexFunc(c.acked, func(e entry) bool { return e.physical > 5000 })
+		c.patchLog(c.acked[i].physical+recBody, []byte("BODY"))
+		c.acked = c.acked[:i]
+		c.remove("checkpoint") // so that all of the log is checked
+		c.fault = faultfs.New(c.fs)
+		rule := c.fault.Fail(faultfs.OpRemove, "*8192", faultfs.ErrIO)
+		if s, err := Open(context.Background(), c.dir, c.options()); !errors.Is(err, faultfs.ErrIO) {
+			t.Fatalf("opened %v, %v", s, err)
+		}
+		if rule.Hits() == 0 {
+			t.Fatal("nothing was removed")
+		}
+		rule.Remove()
+		s = c.open()
+		c.verify(s)
+		c.putMany(s, "TopicTest", 0, 40) // beyond 8192
+		s = c.reopen(s, stopKill)
+		c.verify(s)
+		_, end := s.Range()
+		mustClose(t, s)
+		name, off := c.logPlace(end)
+		if rest := c.bytes(name)[off:]; !allZero(rest) {
+			t.Error("old bytes stand behind the end")
+		}
+	}
+}
+
+// Upstream fault L6.
+func TestRecoverIndex(t *testing.T) {
+	eachVariant(t, allVariants, func(t *testing.T, c *site) {
+		c.opts.CommitLogFileSize = 4096
+		s := c.open()
+		c.putMany(s, "TopicTest", 0, 60)
+		waitDispatched(t, s)
+		must(t, s.Sync(context.Background())) // the checkpoint is current
+		c.putMany(s, "TopicTest", 0, 20)
+		c.stop(s, stopKill)
+		if n := len(c.names("index")); n != 1 {
+			t.Fatalf("%d index files", n)
+		}
+		s = c.open()
+		if got := c.query(s, "TopicTest", "key0", QueryOptions{}); !slices.Equal(got, []message.PhysicalOffset{0}) {
+			t.Errorf("the first message by key: %v", got)
+		}
+		c.verify(s)
+		mustClose(t, s)
+	})
+}
+
+// Upstream fault L11.
+func TestRecoverAfterClockSetBack(t *testing.T) {
+	eachVariant(t, allVariants, func(t *testing.T, c *site) {
+		c.opts.CommitLogFileSize = 4096
+		s := c.open()
+		c.clock.add(time.Hour)
+		c.putMany(s, "TopicTest", 0, 40)
+		waitDispatched(t, s)
+		must(t, s.Sync(context.Background()))
+		c.clock.set(testStart)
+		for range 5 { // several files
+			c.putMany(s, "TopicTest", 0, 30)
+			c.putMany(s, "Other", 0, 3)
+		}
+		c.stop(s, stopKill)
+		s = c.open()
+		c.verify(s)
+		mustClose(t, s)
 	})
 }

@@ -5,12 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
-	_ "time/tzdata" // C11 changes the zone
 
 	"github.com/google/go-cmp/cmp"
 
@@ -19,11 +17,7 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-func toTopic(topic, body string, props ...string) *message.Message {
-	return &message.Message{Topic: topic, Body: []byte(body), Properties: message.NewProperties(props...)}
-}
-
-func TestC01CollidingPairs(t *testing.T) {
+func TestQueryCollidingKeys(t *testing.T) {
 	pairs := [][2]string{{"AaTopic", "Aa"}, {"BBTopic", "BB"}, {"AaTopic", "BB"}, {"BBTopic", "Aa"}}
 	for _, p := range pairs {
 		if h := message.JavaHash(p[0] + "#" + p[1]); h != -10606476 {
@@ -59,7 +53,31 @@ func TestC01CollidingPairs(t *testing.T) {
 	})
 }
 
-func TestC02HashMinAndZero(t *testing.T) {
+// TestQueryLimitIgnoresCollisions: the newer of two messages has another key with
+// the same hash.
+//
+// Upstream faults Q3, Q4.
+func TestQueryLimitIgnoresCollisions(t *testing.T) {
+	c := newSite(t, inMemory)
+	s := c.open()
+	want := c.put(s, testMessage("right", "KEYS", "Aa")).PhysicalOffset
+	for range 100 {
+		c.put(s, testMessage("wrong", "KEYS", "BB"))
+	}
+	c.put(s, toTopic("Other", "other topic", "KEYS", "Aa"))
+	waitDispatched(t, s)
+	if message.IndexKeyHash("TopicTest", "Aa") != message.IndexKeyHash("TopicTest", "BB") {
+		t.Fatal("the hashes differ")
+	}
+	for _, limit := range []int{1, 2, 64, 0} {
+		if got := c.query(s, "TopicTest", "Aa", QueryOptions{Max: limit}); !slices.Equal(got, []message.PhysicalOffset{want}) {
+			t.Errorf("max %d: %v, want %d", limit, got, want)
+		}
+	}
+	mustClose(t, s)
+}
+
+func TestQueryKeysWithExtremeHashes(t *testing.T) {
 	if h := message.JavaHash("TopicTest#vlsoaerz"); h != math.MinInt32 {
 		t.Fatalf("hash %d", h)
 	}
@@ -103,7 +121,7 @@ func TestC02HashMinAndZero(t *testing.T) {
 	})
 }
 
-func TestC05KeysWithBlanks(t *testing.T) {
+func TestQueryKeysWithBlanks(t *testing.T) {
 	eachVariant(t, allVariants, func(t *testing.T, c *site) {
 		s := c.open()
 		three := c.put(s, testMessage("1", "KEYS", "order 1  x")).PhysicalOffset
@@ -140,9 +158,9 @@ func TestC05KeysWithBlanks(t *testing.T) {
 	})
 }
 
-// TestC05ManyKeys is the part of C05 with 10 000 tokens, which need five index
+// TestQueryMessageWithManyKeys is the part of C05 with 10 000 tokens, which need five index
 // files, and the part with too many.
-func TestC05ManyKeys(t *testing.T) {
+func TestQueryMessageWithManyKeys(t *testing.T) {
 	tokens := make([]string, 10_000)
 	for i := range tokens { // two characters each, of 100
 		tokens[i] = string([]rune{rune(i%100) + 0xA1, rune(i/100) + 0xA1})
@@ -184,7 +202,7 @@ func TestC05ManyKeys(t *testing.T) {
 	})
 }
 
-func TestC06SameKeyTwice(t *testing.T) {
+func TestQueryRepeatedKey(t *testing.T) {
 	eachVariant(t, allVariants, func(t *testing.T, c *site) {
 		s := c.open()
 		c.put(s, testMessage("1", "KEYS", "k k"))
@@ -212,144 +230,67 @@ func TestC06SameKeyTwice(t *testing.T) {
 	})
 }
 
-func TestC09FirstEntryAfterRoll(t *testing.T) {
-	eachVariant(t, allVariants, func(t *testing.T, c *site) {
-		c.opts.IndexEntries = 4
-		s := c.open()
-		for _, k := range []string{"a", "b", "c"} {
-			c.put(s, testMessage(k, "KEYS", k))
+// Upstream fault Q5.
+func TestQuerySkipsExpiredHits(t *testing.T) {
+	c := newSite(t, inMemory)
+	c.opts.CommitLogFileSize = 4096
+	s := c.open()
+	for range 30 {
+		c.put(s, testMessage("old", "KEYS", "k"))
+	}
+	c.putMany(s, "TopicTest", 0, 20)
+	c.clock.add(1000 * time.Hour)
+	c.putMany(s, "TopicTest", 0, 60)
+	c.retain(s)
+	for range 3 {
+		if got := c.query(s, "TopicTest", "k", QueryOptions{Max: 1}); got != nil {
+			t.Errorf("expired hits: %v", got)
 		}
-		c.clock.add(10 * time.Second)
-		c.put(s, testMessage("d", "KEYS", "d"))
-		check := func() {
-			t.Helper()
-			c.verify(s)
-			at := int64(testStart + 10_000)
-			for _, w := range []struct {
-				from, to int64
-				want     int
-			}{{at, at, 1}, {at - 1, at, 1}, {at, at + 1, 1}, {0, 0, 1}, {at + 1, at + 1, 0}, {at - 5000, at - 1, 0}, {at + 10_000, at + 10_000, 0}} {
-				if got := c.query(s, "TopicTest", "d", QueryOptions{From: w.from, To: w.to}); len(got) != w.want {
-					t.Errorf("d in [%d, %d]: %v, want %d hits", w.from-at, w.to-at, got, w.want)
-				}
-			}
-			if got := c.query(s, "TopicTest", "c", QueryOptions{From: at, To: at}); got != nil {
-				t.Errorf("c is found 10 s late: %v", got)
-			}
-		}
-		check()
-		c.stop(s, stopClean)
-		readers := c.indexReaders()
-		if len(readers) != 2 {
-			t.Fatalf("index files %q, want 2", c.names("index"))
-		}
-		h := readers[1].Header()
-		if h.BeginTime != testStart+10_000 || h.BeginPhy != c.acked[3].physical || h.Count != 2 {
-			t.Errorf("header of the second file: %+v", h)
-		}
-		var first indexfile.Entry
-		must(t, readers[1].Entries(1, 2, func(_ int32, e indexfile.Entry) bool { first = e; return true }))
-		if first.Seconds != 0 && first.Seconds != 10 {
-			t.Errorf("the entry says %d s", first.Seconds)
-		}
-		// As Java writes it: seconds since the end of the file before.
-		name := filepath.Join("index", c.names("index")[1])
-		c.patch32(name, readers[1].EntryPos(1)+12, 10)
-		for _, how := range allStops {
-			s = c.open()
-			check()
-			c.stop(s, how)
-		}
-	})
+	}
+	if said := c.notes.damaged(); len(said) > 0 || s.Stats().DamagedReads > 0 {
+		t.Errorf("expired hits are reported as damage: %v", said)
+	}
+	// They do not use up the limit.
+	kept := c.put(s, testMessage("new", "KEYS", "k")).PhysicalOffset
+	waitDispatched(t, s)
+	if got := c.query(s, "TopicTest", "k", QueryOptions{Max: 2}); !slices.Equal(got, []message.PhysicalOffset{kept}) {
+		t.Errorf("got %v, want %d", got, kept)
+	}
+	mustClose(t, s)
 }
 
-func TestC11ClockAndZoneBack(t *testing.T) {
-	london, err := time.LoadLocation("Europe/London")
-	must(t, err)
-	// At 01:00 UTC London goes back from UTC+1 to UTC.
-	change := time.Date(2023, 10, 29, 1, 0, 0, 0, time.UTC).UnixMilli()
-	eachVariant(t, allVariants, func(t *testing.T, c *site) {
-		c.opts.IndexEntries, c.opts.IndexLocation = 4, london
-		c.clock.set(change - 10*60_000)
-		s := c.open()
-		n := 0
-		three := func() {
-			for range 3 {
-				n++
-				c.put(s, testMessage(fmt.Sprint(n), "KEYS", fmt.Sprintf("k%d", n)))
-			}
-			waitDispatched(t, s)
+// Upstream fault Q6.
+func TestQueryPagesNewestFirst(t *testing.T) {
+	c := newSite(t, inMemory)
+	c.opts.IndexEntries = 30 // several files
+	s := c.open()
+	for i := range 200 {
+		c.clock.add(time.Second)
+		c.put(s, testMessage(fmt.Sprint(i), "KEYS", "k"))
+	}
+	waitDispatched(t, s)
+	all := c.query(s, "TopicTest", "k", QueryOptions{})
+	var want []message.PhysicalOffset
+	for _, e := range slices.Backward(c.acked) {
+		want = append(want, e.physical)
+	}
+	if !slices.Equal(all, want) {
+		t.Errorf("all: %v", all)
+	}
+	if got := c.query(s, "TopicTest", "k", QueryOptions{Max: 10}); !slices.Equal(got, want[:10]) {
+		t.Errorf("max 10: %v, want %v", got, want[:10])
+	}
+	var pages []message.PhysicalOffset
+	for before := message.PhysicalOffset(0); len(pages) < 200; {
+		page := c.query(s, "TopicTest", "k", QueryOptions{Max: 17, Before: before})
+		if len(page) == 0 {
+			break
 		}
-		three()
-		c.clock.add(-time.Hour)
-		three()
-		c.clock.set(change + 5*60_000)
-		three()
-		before := c.names("index")
-		s = c.reopen(s, stopClean)
-		c.verify(s)
-		c.opts.IndexLocation = time.UTC
-		three()
-		c.verify(s)
-		for _, how := range allStops {
-			s = c.reopen(s, how)
-			c.verify(s)
-		}
-		c.stop(s, stopClean)
-
-		names := c.names("index")
-		if len(names) != 4 {
-			t.Fatalf("index files %q, want 4", names)
-		}
-		for _, name := range before {
-			if !slices.Contains(names, name) {
-				t.Errorf("file %s is gone", name)
-			}
-		}
-		newest, last := "", message.PhysicalOffset(-1)
-		for i, r := range c.indexReaders() {
-			if h := r.Header(); h.Count != 4 {
-				t.Errorf("file %s: %+v", names[i], h)
-			} else if h.EndPhy > last {
-				newest, last = names[i], h.EndPhy
-			}
-		}
-		if last != c.acked[11].physical || newest != names[3] {
-			t.Errorf("the newest file is %s, up to %d; files %q, last message at %d", newest, last, names, c.acked[11].physical)
-		}
-	})
-}
-
-// TestC11NamesOutOfOrder: names that a Java broker gave after its clock was
-// set back. The newest file is the one that reaches furthest.
-func TestC11NamesOutOfOrder(t *testing.T) {
-	eachVariant(t, []variant{inMemory, allVariants[3]}, func(t *testing.T, c *site) {
-		c.opts.IndexEntries = 4
-		s := c.open()
-		put := func(n int) {
-			for range n {
-				i := len(c.acked) + 1
-				c.put(s, testMessage(fmt.Sprint(i), "KEYS", fmt.Sprintf("k%d", i)))
-			}
-			c.verify(s)
-		}
-		put(8)
-		c.stop(s, stopClean)
-		names := c.names("index")
-		if len(names) != 3 {
-			t.Fatalf("index files %q, want 3", names)
-		}
-		// The last one becomes the first by name.
-		must(t, c.fs.Rename(c.path("index", names[2]), c.path("index", "20010101000000000")))
-		must(t, c.fs.SyncDir(c.path("index")))
-		for _, how := range allStops {
-			s = c.open()
-			c.verify(s)
-			put(1)
-			c.stop(s, how)
-		}
-		s = c.open()
-		c.verify(s)
-		mustClose(t, s)
-	})
+		pages = append(pages, page...)
+		before = page[len(page)-1]
+	}
+	if !slices.Equal(pages, want[:len(pages)]) || len(pages) < 199 {
+		t.Errorf("pages of 17: %v", pages)
+	}
+	mustClose(t, s)
 }

@@ -2,7 +2,6 @@ package gantry
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -15,127 +14,11 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-const (
-	anySync = faultfs.OpSync | faultfs.OpMapFlush
-	// firstLogFile is the one that is written to; a failing sync of the next,
-	// which is made ahead, is only a file that could not be made.
-	firstLogFile = "commitlog/00000000000000000000"
-)
-
-// powerCut takes what a power cut leaves of the site's files.
-func (c *site) powerCut(s *Store, policy memfs.Policy) {
-	c.t.Helper()
-	clone := c.fs.(*memfs.FS).CrashClone(policy)
-	s.abandon()
-	c.fs, c.fault = clone, nil
-}
-
-func TestFault_F1_FailedSyncIsFinal(t *testing.T) {
-	for _, v := range allVariants[:2] {
-		for _, where := range []string{firstLogFile, "consumequeue/*/0/*", "index/*", "checkpoint"} {
-			t.Run(v.name+"/"+where, func(t *testing.T) {
-				c := newSite(t, v)
-				c.fault = faultfs.New(c.fs)
-				s := c.open()
-				c.putMany(s, "TopicTest", 0, 5)
-				waitDispatched(t, s)
-				rule := c.fault.Inject(faultfs.Rule{Ops: anySync, Name: c.path(where), Count: 1, Err: faultfs.ErrIO})
-				m := keyed(100)
-				res, err := s.Put(context.Background(), m)
-				if where == firstLogFile {
-					if err == nil {
-						t.Fatal("a put was confirmed although its sync failed")
-					}
-				} else {
-					must(t, err)
-					c.note(res, m)
-					waitDispatched(t, s)
-					if err := s.Sync(context.Background()); !errors.Is(err, faultfs.ErrIO) {
-						t.Fatalf("sync: %v", err)
-					}
-				}
-				if rule.Hits() != 1 {
-					t.Fatalf("%d syncs failed", rule.Hits())
-				}
-				// From now on syncs would succeed.
-				for range 3 {
-					if err := s.Sync(context.Background()); !errors.Is(err, ErrReadOnly) || !errors.Is(err, faultfs.ErrIO) {
-						t.Errorf("sync after a failed sync: %v", err)
-					}
-					if _, err := s.Put(context.Background(), keyed(101)); !errors.Is(err, ErrReadOnly) || PutStatusOf(err) != ServiceNotAvailable {
-						t.Errorf("put after a failed sync: %v", err)
-					}
-				}
-				if s.Stats().Failure == nil {
-					t.Error("the statistics do not show it")
-				}
-				if got := bodies(t, s, "TopicTest", 0, 0); len(got) < 5 {
-					t.Errorf("%d messages can be read", len(got))
-				}
-				c.powerCut(s, memfs.LoseUnsynced)
-				if where == firstLogFile { // the last put was not confirmed and may be there or not
-					s = c.open()
-					if got := bodies(t, s, "TopicTest", 0, 0); len(got) != 5 && len(got) != 6 {
-						t.Errorf("%d messages after the crash", len(got))
-					}
-				} else {
-					s = c.open()
-					c.verify(s)
-				}
-				mustClose(t, s)
-			})
-		}
-	}
-}
-
-func TestFault_F2_TimesAndFailedSyncs(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		for _, v := range allVariants[:3] {
-			c := newSite(t, v)
-			c.opts.CheckpointInterval = 2 * time.Second
-			c.fault = faultfs.New(c.fs)
-			s := c.open()
-			c.putMany(s, "TopicTest", 0, 3)
-			waitDispatched(t, s)
-			must(t, s.Sync(context.Background()))
-			before := c.bytes("checkpoint")
-			c.fault.Inject(faultfs.Rule{Ops: anySync, Name: c.path("commitlog/*"), Err: faultfs.ErrIO})
-			c.clock.add(time.Hour)
-			_, _ = s.Put(context.Background(), keyed(7))
-			time.Sleep(30 * time.Second) // of the bubble: all loops have run
-			synctest.Wait()
-			if now := c.bytes("checkpoint"); !slices.Equal(now[:48], before[:48]) {
-				t.Errorf("%s: the checkpoint's times moved from % x to % x", v.name, before[:48], now[:48])
-			}
-			s.abandon()
-		}
-	})
-}
-
-func TestFault_F3_DefaultsStopWriting(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		for _, noMmap := range []bool{false, true} {
-			c := newSite(t, variant{noMmap: noMmap, async: true})
-			c.fault = faultfs.New(c.fs)
-			s := c.open()
-			c.put(s, keyed(0))
-			c.fault.Inject(faultfs.Rule{Ops: anySync, Name: c.path(firstLogFile), Count: 1, Err: faultfs.ErrIO})
-			c.put(s, keyed(1))           // asynchronous: nothing is known yet
-			time.Sleep(20 * time.Second) // of the bubble: the flusher has run
-			synctest.Wait()
-			if _, err := s.Put(context.Background(), keyed(2)); !errors.Is(err, ErrReadOnly) || !errors.Is(err, faultfs.ErrIO) {
-				t.Errorf("mmap %v: put: %v", !noMmap, err)
-			}
-			if err := s.Close(); err == nil {
-				t.Error("closing says nothing")
-			}
-		}
-	})
-}
-
-// TestFault_F4_SlowQueue, which is L10 as well: a queue with few messages
+// TestFlushCoversSlowQueue, which is L10 as well: a queue with few messages
 // beside one that fills several files.
-func TestFault_F4_SlowQueue(t *testing.T) {
+//
+// Upstream fault F4.
+func TestFlushCoversSlowQueue(t *testing.T) {
 	for _, v := range allVariants[:3] {
 		for _, policy := range []memfs.Policy{memfs.LoseUnsynced, memfs.NewestFirst, memfs.LoseRandomPages | memfs.Torn} {
 			t.Run(fmt.Sprintf("%s/%v", v.name, policy), func(t *testing.T) {
@@ -207,7 +90,8 @@ func TestDispatchPositionComesFirst(t *testing.T) {
 	}
 }
 
-func TestFault_F6_OneSlowSync(t *testing.T) {
+// Upstream fault F6.
+func TestFlushOfLogIgnoresSlowQueueSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newSite(t, inMemory)
 		c.fault = faultfs.New(c.fs)
@@ -245,7 +129,8 @@ func TestFault_F6_OneSlowSync(t *testing.T) {
 	})
 }
 
-func TestFault_F7_NamesAreDurable(t *testing.T) {
+// Upstream fault F7.
+func TestFlushMakesNamesDurable(t *testing.T) {
 	for _, v := range allVariants[:2] {
 		c := newSite(t, v)
 		c.opts.CommitLogFileSize, c.keyStep = 4096, 5
@@ -268,7 +153,49 @@ func TestFault_F7_NamesAreDurable(t *testing.T) {
 	}
 }
 
-func TestFault_F8_CloseFlushesAll(t *testing.T) {
+// TestKilledWhileAFileIsMade: a process is killed between making a log file and
+// making its name durable. The next one uses the file, and has to make up for
+// it before it promises anything that is in it.
+func TestKilledWhileAFileIsMade(t *testing.T) {
+	for _, v := range allVariants[:3] {
+		for nth := 1; nth <= 2; nth++ { // of the first and of the second file
+			t.Run(fmt.Sprintf("%s/%d", v.name, nth), func(t *testing.T) {
+				c := newSite(t, v)
+				c.opts.CommitLogFileSize, c.keyStep = 4096, 5
+				c.fault = faultfs.New(c.fs)
+				c.fault.Inject(faultfs.Rule{Ops: faultfs.OpSyncDir, Name: c.path("commitlog"), Nth: nth, Count: 1, Hook: func(faultfs.Call) { c.fault.Crash() }})
+				s := c.open()
+				for i := 0; !c.fault.Crashed() && i < 100; i++ {
+					m := keyed(1000 + i)
+					if res, err := s.Put(context.Background(), m); err == nil {
+						c.note(res, m)
+					}
+				}
+				s.abandon()
+				c.fault = faultfs.New(c.fs)
+				s = c.open()
+				// No file that is made ahead from now on helps it with its sync.
+				release := make(chan struct{})
+				c.fault.Inject(faultfs.Rule{Ops: faultfs.OpSyncDir, Name: c.path("commitlog"), Hook: func(faultfs.Call) { <-release }})
+				inFile := message.PhysicalOffset((nth - 1) * 4096)
+				for i := 0; len(c.acked) == 0 || c.acked[len(c.acked)-1].physical < inFile; i++ {
+					c.put(s, keyed(2000+i))
+				}
+				must(t, s.log.Flush(context.Background()))
+				left := c.fs.(*memfs.FS).CrashClone(memfs.LoseUnsynced)
+				close(release)
+				s.abandon()
+				c.fs, c.fault = left, nil
+				s = c.open()
+				c.verify(s)
+				mustClose(t, s)
+			})
+		}
+	}
+}
+
+// Upstream fault F8.
+func TestCloseFlushesAllFiles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, noMmap := range []bool{false, true} {
 			c := newSite(t, variant{async: true, noMmap: noMmap})
@@ -292,9 +219,11 @@ func TestFault_F8_CloseFlushesAll(t *testing.T) {
 	})
 }
 
-// TestFault_F9_Concurrent: group commit and readers of all kinds, for the race
+// TestConcurrentPutsAndReads: group commit and readers of all kinds, for the race
 // detector, with the offsets that they see checked.
-func TestFault_F9_Concurrent(t *testing.T) {
+//
+// Upstream fault F9.
+func TestConcurrentPutsAndReads(t *testing.T) {
 	for _, v := range allVariants[:3] {
 		c := newSite(t, v)
 		c.opts.CommitLogFileSize = 16 << 10

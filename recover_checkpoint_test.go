@@ -51,7 +51,7 @@ var checkpointDamages = []checkpointDamage{
 	}},
 }
 
-func TestC31CheckpointContent(t *testing.T) {
+func TestRecoverDamagedCheckpoint(t *testing.T) {
 	// 100 records of 400 bytes to a file.
 	put := func(c *site, s *Store, n int) {
 		for range n {

@@ -13,7 +13,8 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-func TestFault_R1_ReadsCreateNothing(t *testing.T) {
+// Upstream fault R1.
+func TestGetCreatesNothing(t *testing.T) {
 	c := newSite(t, inMemory)
 	s := c.open()
 	c.putMany(s, "TopicTest", 0, 3)
@@ -59,7 +60,8 @@ func TestFault_R1_ReadsCreateNothing(t *testing.T) {
 	mustClose(t, s)
 }
 
-func TestFault_R2_OneFailedRead(t *testing.T) {
+// Upstream fault R2.
+func TestGetSkipsNothingAfterFailedRead(t *testing.T) {
 	for _, where := range []string{"commitlog/*", "consumequeue/*/0/*"} {
 		for nth := 1; nth <= 12; nth++ { // the n-th read of one pass fails
 			c := newSite(t, variant{noMmap: true})
@@ -95,7 +97,8 @@ func TestFault_R2_OneFailedRead(t *testing.T) {
 	}
 }
 
-func TestFault_R3_PositionZeroIsGone(t *testing.T) {
+// Upstream fault R3.
+func TestGetOfExpiredPositionZero(t *testing.T) {
 	c := newSite(t, inMemory)
 	c.opts.CommitLogFileSize = 4096
 	s := c.open()
@@ -127,7 +130,8 @@ func TestFault_R3_PositionZeroIsGone(t *testing.T) {
 	mustClose(t, s)
 }
 
-func TestFault_R5_ExpiredQueueGoesOn(t *testing.T) {
+// Upstream fault R5.
+func TestGetFromExpiredQueue(t *testing.T) {
 	c := newSite(t, inMemory)
 	c.opts.CommitLogFileSize, c.opts.DeleteBatch = 4096, 100
 	s := c.open()
@@ -154,7 +158,8 @@ func TestFault_R5_ExpiredQueueGoesOn(t *testing.T) {
 	mustClose(t, s)
 }
 
-func TestFault_R6_ClosedIsAnError(t *testing.T) {
+// Upstream fault R6.
+func TestGetAfterCloseFails(t *testing.T) {
 	c := newSite(t, inMemory)
 	s := c.open()
 	c.putMany(s, "TopicTest", 0, 3)
@@ -192,7 +197,8 @@ func (p *panicAt) MatchRecord(*message.View) bool {
 	return true
 }
 
-func TestFault_R7_FilterPanics(t *testing.T) {
+// Upstream fault R7.
+func TestGetSurvivesFilterPanic(t *testing.T) {
 	for _, v := range allVariants[:2] {
 		c := newSite(t, v)
 		c.opts.CommitLogFileSize = 4096
@@ -219,7 +225,8 @@ func TestFault_R7_FilterPanics(t *testing.T) {
 	}
 }
 
-func TestFault_R8_SelectiveFilter(t *testing.T) {
+// Upstream fault R8.
+func TestGetWithSelectiveFilter(t *testing.T) {
 	const n = 20_000
 	c := newSite(t, inMemory)
 	c.opts.CommitLogFileSize, c.opts.NoIndex = 16<<20, true
@@ -255,5 +262,103 @@ func TestFault_R8_SelectiveFilter(t *testing.T) {
 	if got := calls(GetOptions{Max: n + 1}); got != 1 {
 		t.Errorf("%d calls when one may look at all units", got)
 	}
+	mustClose(t, s)
+}
+
+// TestGetReportsMissingUnits: units that vanished from the middle of a queue
+// while nobody looks at the queue as a whole. Messages there are said to be
+// unreadable; they are not passed over as if there were none.
+//
+// Upstream fault D2.
+func TestGetReportsMissingUnits(t *testing.T) {
+	base := newSite(t, inMemory)
+	base.unchecked = true
+	s := base.open()
+	base.putMany(s, "TopicTest", 0, 900)
+	base.stop(s, stopClean)
+	reported := 0
+	for hole := int64(30); hole < 890; hole += 87 {
+		c := base.fork()
+		c.zero("consumequeue/TopicTest/0/00000000000000000000", hole*20, hole*20+60)
+		s := c.open()
+		got, damaged := 0, 0
+		for off := message.QueueOffset(0); off < 900; {
+			res, err := s.Get("TopicTest", 0, off, GetOptions{Max: 1000})
+			if err != nil || res.NextOffset <= off {
+				t.Fatalf("hole at %d: get at %d: %+v, %v", hole, off, res, err)
+			}
+			got, damaged, off = got+len(res.Records), damaged+len(res.Damaged), res.NextOffset
+		}
+		if got+damaged != 900 {
+			t.Errorf("hole at %d: %d messages and %d reports, want 900 together", hole, got, damaged)
+		}
+		reported += damaged
+		s.abandon()
+	}
+	if reported == 0 {
+		t.Error("opening noticed every hole: the test shows nothing")
+	}
+}
+
+// Upstream fault Q9.
+func TestMessageAtAnyPosition(t *testing.T) {
+	for _, v := range allVariants[:2] {
+		c := newSite(t, v)
+		c.opts.CommitLogFileSize = 4096
+		s := c.open()
+		body := "\xFF\xFF\xFF\xFF\x7F\xFF\xFF\xFF\x00\x00\x00\x00\x00\x00\x00\x5B\xDA\xA3\x20\xA7\x00\x00\x10\x00\xDA\xA3\x20\xA7"
+		for range 50 {
+			c.put(s, testMessage(body+body+body, "KEYS", "k"))
+		}
+		waitDispatched(t, s)
+		_, end := s.Range()
+		valid := make(map[message.PhysicalOffset]bool)
+		for _, e := range c.acked {
+			valid[e.physical] = true
+		}
+		for at := message.PhysicalOffset(-100); at < end+8192; at++ {
+			m, err := s.MessageAt(at)
+			switch {
+			case valid[at]:
+				if err != nil || m.PhysicalOffset != at {
+					t.Errorf("at %d: %+v, %v", at, m, err)
+				}
+			case err == nil:
+				t.Errorf("no message begins at %d, but %+v", at, m)
+			case !errors.Is(err, ErrCorrupt) && !errors.Is(err, ErrNotFound):
+				t.Errorf("at %d: %v", at, err)
+			}
+		}
+		for _, id := range []string{"", "x", "7F00000100002A9F", "7F00000100002A9FFFFFFFFFFFFFFFFF", "7F00000100002A9F000000000000000G", "7F00000100002A9F0000000000000001"} {
+			if m, err := s.MessageByID(id); err == nil {
+				t.Errorf("id %q: %+v", id, m)
+			}
+		}
+		// No file is held.
+		c.clock.add(1000 * time.Hour)
+		c.putMany(s, "TopicTest", 0, 40)
+		c.retain(s)
+		c.verify(s)
+		mustClose(t, s)
+	}
+}
+
+// Upstream fault Q10.
+func TestReadBelowLogStart(t *testing.T) {
+	c := newSite(t, inMemory)
+	c.opts.CommitLogFileSize = 4096
+	s := c.open()
+	c.putMany(s, "TopicTest", 0, 40)
+	c.clock.add(1000 * time.Hour)
+	c.putMany(s, "TopicTest", 0, 40)
+	c.retain(s)
+	first, end := s.Range()
+	buf := make([]byte, 100)
+	for _, at := range []message.PhysicalOffset{0, 1, first - 100, first - 1, end - 99, end, end + 1, -5} {
+		if err := s.log.Read(at, buf); !errors.Is(err, ErrNotFound) {
+			t.Errorf("100 bytes at %d of [%d, %d): %v", at, first, end, err)
+		}
+	}
+	must(t, s.log.Read(first, buf))
 	mustClose(t, s)
 }

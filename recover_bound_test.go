@@ -150,3 +150,64 @@ func manyQueues(t *testing.T, queues, n int) faultfs.Counter {
 	s.abandon()
 	return read
 }
+
+// Upstream fault L7.
+func TestOpenReadsLittleOfTheLog(t *testing.T) {
+	c := newSite(t, inMemory)
+	c.opts.CommitLogFileSize = 16 << 10
+	c.keyStep = 20
+	s := c.open()
+	c.putMany(s, "TopicTest", 0, 1300) // ten files, the index not full
+	c.stop(s, stopClean)
+	if n := len(c.names("commitlog")); n < 10 {
+		t.Fatalf("%d files", n)
+	}
+	c.fault = faultfs.New(c.fs)
+	s = c.open()
+	read := c.fault.Count(faultfs.OpRead|faultfs.OpMapRead, c.path("commitlog", "*"))
+	if read.Bytes > 3*16<<10 {
+		t.Errorf("%d bytes of the log were read", read.Bytes)
+	}
+	if s.Recovery().Replayed > 0 {
+		t.Errorf("%d records were dispatched again", s.Recovery().Replayed)
+	}
+	c.verify(s)
+	mustClose(t, s)
+}
+
+// Upstream fault L15.
+func TestOpenReadsLittleOfTheQueues(t *testing.T) {
+	c := newSite(t, inMemory)
+	c.opts.CommitLogFileSize, c.keyStep = 16<<20, 500
+	s := c.open()
+	const queues, files = 20, 3
+	for i := range queues * files * 100 { // batches, for speed
+		var msgs []*message.Message
+		for range 10 {
+			msgs = append(msgs, toTopic(fmt.Sprintf("T%02d", i%queues), "x"))
+		}
+		c.putBatch(s, msgs...)
+	}
+	c.stop(s, stopClean)
+	for _, how := range []stop{stopClean, stopAbort} {
+		left := c.fork()
+		if how == stopAbort {
+			left.create("abort", nil)
+		}
+		left.fault = faultfs.New(left.fs)
+		s := left.open()
+		var read faultfs.Counter
+		for i := range queues {
+			n := left.fault.Count(faultfs.OpRead|faultfs.OpMapRead, left.path(fmt.Sprintf("consumequeue/T%02d/0/*", i)))
+			read.Bytes, read.Calls = read.Bytes+n.Bytes, read.Calls+n.Calls
+		}
+		// Some pages of the last file; all of a queue's files are 60 000 bytes.
+		if most := int64(queues * 12_288); read.Bytes > most || read.Bytes == 0 {
+			t.Errorf("%s: %d bytes of %d queues were read", how, read.Bytes, queues)
+		}
+		for i := range queues {
+			left.queueRange(s, fmt.Sprintf("T%02d", i), 0, 0, files*1000)
+		}
+		s.abandon()
+	}
+}

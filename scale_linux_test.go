@@ -20,13 +20,13 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-var casesLong = flag.Bool("cases.long", false, "run the cases in their full size, with their limits of time and memory")
+var scaleLong = flag.Bool("scale.long", false, "run the cases in their full size, with their limits of time and memory")
 
-// TestC39ManyTopics: one message in each of 100 000 topics, with -cases.long;
+// TestManyTopics: one message in each of 100 000 topics, with -scale.long;
 // otherwise of 2 000, and without the limits that only make sense for all.
-func TestC39ManyTopics(t *testing.T) {
+func TestManyTopics(t *testing.T) {
 	topics := 2000
-	if *casesLong {
+	if *scaleLong {
 		topics = 100_000
 	}
 	// The usual limit of handles; an attempt to open more fails.
@@ -60,7 +60,7 @@ func TestC39ManyTopics(t *testing.T) {
 		if n := len(s.Queues()); n != topics {
 			t.Errorf("%s: %d queues, want %d", what, n, topics)
 		}
-		if *casesLong && (took > limit || residentMemory(t) > 300<<20) {
+		if *scaleLong && (took > limit || residentMemory(t) > 300<<20) {
 			t.Errorf("%s: took %v, limit %v; resident %d MiB", what, took, limit, residentMemory(t)>>20)
 		}
 		return s
@@ -116,15 +116,47 @@ func TestC39ManyTopics(t *testing.T) {
 	mustClose(t, s)
 
 	// All queues gone: the worst that a crash can leave of them.
-	if *casesLong {
+	if *scaleLong {
 		c.remove("consumequeue")
 		c.create("abort", nil)
 		mustClose(t, open("without queues", time.Hour)) // no limit in the case
 	}
 }
 
-// TestC39IdleMinute: an open store that nobody uses writes nothing.
-func TestC39IdleMinute(t *testing.T) {
+// residentMemory is the process's resident set in bytes.
+func residentMemory(t testing.TB) int64 {
+	t.Helper()
+	f, err := os.Open("/proc/self/status")
+	must(t, err)
+	defer f.Close()
+	for lines := bufio.NewScanner(f); lines.Scan(); {
+		if kb, ok := strings.CutPrefix(lines.Text(), "VmRSS:"); ok {
+			n, err := strconv.ParseInt(strings.TrimSpace(strings.TrimSuffix(kb, "kB")), 10, 64)
+			must(t, err)
+			return n << 10
+		}
+	}
+	t.Fatal("no resident set size")
+	return 0
+}
+
+// processorTime is what the process has used on all processors.
+func processorTime(t testing.TB) time.Duration {
+	t.Helper()
+	var u syscall.Rusage
+	must(t, syscall.Getrusage(syscall.RUSAGE_SELF, &u))
+	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
+}
+
+func openHandles(t testing.TB) int {
+	t.Helper()
+	entries, err := os.ReadDir("/proc/self/fd")
+	must(t, err)
+	return len(entries)
+}
+
+// TestIdleStoreWritesNothing: an open store that nobody uses writes nothing.
+func TestIdleStoreWritesNothing(t *testing.T) {
 	for _, v := range allVariants {
 		for _, how := range []stop{stopClean, stopAbort} {
 			t.Run(fmt.Sprintf("%s/%s", v.name, how), func(t *testing.T) {
@@ -153,36 +185,4 @@ func TestC39IdleMinute(t *testing.T) {
 			})
 		}
 	}
-}
-
-func openHandles(t testing.TB) int {
-	t.Helper()
-	entries, err := os.ReadDir("/proc/self/fd")
-	must(t, err)
-	return len(entries)
-}
-
-// processorTime is what the process has used on all processors.
-func processorTime(t testing.TB) time.Duration {
-	t.Helper()
-	var u syscall.Rusage
-	must(t, syscall.Getrusage(syscall.RUSAGE_SELF, &u))
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
-}
-
-// residentMemory is the process's resident set in bytes.
-func residentMemory(t testing.TB) int64 {
-	t.Helper()
-	f, err := os.Open("/proc/self/status")
-	must(t, err)
-	defer f.Close()
-	for lines := bufio.NewScanner(f); lines.Scan(); {
-		if kb, ok := strings.CutPrefix(lines.Text(), "VmRSS:"); ok {
-			n, err := strconv.ParseInt(strings.TrimSpace(strings.TrimSuffix(kb, "kB")), 10, 64)
-			must(t, err)
-			return n << 10
-		}
-	}
-	t.Fatal("no resident set size")
-	return 0
 }

@@ -10,12 +10,15 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 )
 
-// TestFault_A1_BusyEnds: an append that takes long refuses other puts, and
+// TestPutIsBusyOnlyDuringSlowAppend: an append that takes long refuses other puts, and
 // only as long as it lasts. (An append that panics: commitlog.)
-func TestFault_A1_BusyEnds(t *testing.T) {
+//
+// Upstream fault A1.
+func TestPutIsBusyOnlyDuringSlowAppend(t *testing.T) {
 	c := newSite(t, variant{noMmap: true})
 	c.fault = faultfs.New(c.fs)
 	s := c.open()
@@ -66,42 +69,8 @@ func bodiesAfter(t testing.TB, s *Store) []string {
 	return bodies(t, s, "TopicTest", 0, 0)
 }
 
-func TestFault_A2_RecordLargerThanFile(t *testing.T) {
-	eachVariant(t, allVariants, func(t *testing.T, c *site) {
-		c.opts.CommitLogFileSize, c.opts.LightQueues = 64<<10, true
-		s := c.open()
-		c.put(s, keyed(0))
-		_, end := s.Range()
-		large := strings.Repeat("x", 70<<10)
-		light := testMessage(large, message.PropInnerMultiDispatch, "%LMQ%a,%LMQ%b")
-		for name, put := range map[string]func() error{
-			"message":       func() error { _, err := s.Put(context.Background(), testMessage(large)); return err },
-			"light queues":  func() error { _, err := s.Put(context.Background(), light); return err },
-			"just too long": func() error { _, err := s.Put(context.Background(), sized(64<<10-7)); return err },
-			"batch": func() error {
-				_, err := s.PutBatch(context.Background(), []*message.Message{testMessage(large[:40<<10]), testMessage(large[:30<<10])})
-				return err
-			},
-		} {
-			if err := put(); PutStatusOf(err) != MessageIllegal {
-				t.Errorf("%s: %v", name, err)
-			}
-			if _, now := s.Range(); now != end {
-				t.Errorf("%s: the end moved from %d to %d", name, end, now)
-			}
-		}
-		c.put(s, keyed(1))
-		c.verify(s)
-		if got := s.Stats().Queues; got != 1 {
-			t.Errorf("%d queues", got)
-		}
-		s = c.reopen(s, stopKill)
-		c.verify(s)
-		mustClose(t, s)
-	})
-}
-
-func TestFault_A3_StoreTimeNeverFalls(t *testing.T) {
+// Upstream fault A3.
+func TestPutTimeNeverFalls(t *testing.T) {
 	eachVariant(t, allVariants, func(t *testing.T, c *site) {
 		s := c.open()
 		last := int64(0)
@@ -142,7 +111,8 @@ func TestFault_A3_StoreTimeNeverFalls(t *testing.T) {
 	})
 }
 
-func TestFault_A5_PoisonProperties(t *testing.T) {
+// Upstream fault A5.
+func TestPutRefusesUnparsableProperties(t *testing.T) {
 	// What upstream's parser fails on, and what no reader should trip over.
 	poison := []message.Properties{
 		message.NewProperties("INNER_NUM", "x", "INNER_BASE", "1"),
@@ -212,7 +182,8 @@ func TestFault_A5_PoisonProperties(t *testing.T) {
 	})
 }
 
-func TestFault_A6_PropertiesAndCRC(t *testing.T) {
+// Upstream fault A6.
+func TestPutPropertiesWithCRC(t *testing.T) {
 	for _, crc := range []bool{false, true} {
 		c := newSite(t, inMemory)
 		c.opts.PropertyCRC = crc
@@ -265,28 +236,8 @@ func TestFault_A6_PropertiesAndCRC(t *testing.T) {
 	}
 }
 
-func TestFault_A7_OversizeBatch(t *testing.T) {
-	c := newSite(t, inMemory)
-	c.opts.MaxMessageSize = 10_000
-	s := c.open()
-	half := testMessage(strings.Repeat("x", 5000))
-	for name, msgs := range map[string][]*message.Message{
-		"in all":   {half, half, testMessage("x")},
-		"one item": {testMessage("x"), testMessage(strings.Repeat("x", 10_001))},
-	} {
-		if _, err := s.PutBatch(context.Background(), msgs); PutStatusOf(err) != MessageIllegal {
-			t.Errorf("%s: %v", name, err)
-		}
-	}
-	if _, end := s.Range(); end != 0 {
-		t.Errorf("the end moved to %d", end)
-	}
-	c.putBatch(s, half, half)
-	c.verify(s)
-	mustClose(t, s)
-}
-
-func TestFault_A8_PoolExhausted(t *testing.T) {
+// Upstream fault A8.
+func TestPutWithPoolExhausted(t *testing.T) {
 	for _, size := range []int{1, 2, 5} {
 		c := newSite(t, variant{async: true})
 		c.opts.TransientStorePool, c.opts.TransientStorePoolSize, c.opts.CommitLogFileSize = true, size, 8192
@@ -306,7 +257,8 @@ func TestFault_A8_PoolExhausted(t *testing.T) {
 	}
 }
 
-func TestFault_A9_ShortWrites(t *testing.T) {
+// Upstream fault A9.
+func TestPutSurvivesShortWrites(t *testing.T) {
 	for _, pool := range []bool{false, true} {
 		for _, short := range []int{1, 50} {
 			t.Run(fmt.Sprintf("pool=%v/short=%d", pool, short), func(t *testing.T) {
@@ -341,52 +293,24 @@ func TestFault_A9_ShortWrites(t *testing.T) {
 	}
 }
 
-func TestFault_A10_CreationPanics(t *testing.T) {
-	c := newSite(t, inMemory)
-	c.opts.CommitLogFileSize, c.keyStep = 8192, 10
-	c.fault = faultfs.New(c.fs)
-	hit := false
-	rule := c.fault.Inject(faultfs.Rule{Ops: faultfs.OpCreate, Name: "*16384", Count: 1, Hook: func(faultfs.Call) {
-		hit = true
-		panic("creation")
-	}})
-	s := c.open()
-	for i := 0; i < 200; i++ {
-		m := keyed(i)
-		res, err := s.Put(context.Background(), m)
-		if err != nil {
-			t.Logf("put %d: %v", i, err)
-			continue
-		}
-		c.note(res, m)
+// TestPutLongTopics: topics that brokers refuse can be copied when asked for.
+func TestPutLongTopics(t *testing.T) {
+	fsys, clock := memfs.New(), newClock()
+	opts := smallOptions(fsys, clock)
+	m := testMessage("x")
+	m.Topic = strings.Repeat("t", 200)
+	s := mustOpen(t, opts)
+	if _, err := s.Put(context.Background(), m); !errors.Is(err, ErrMessageIllegal) {
+		t.Errorf("a topic of 200 bytes: %v", err)
 	}
-	if !hit || rule.Hits() != 1 {
-		t.Fatal("nothing panicked")
-	}
-	if len(c.acked) < 195 {
-		t.Errorf("only %d puts succeeded", len(c.acked))
-	}
-	c.verify(s)
 	mustClose(t, s)
-}
-
-func TestFault_A12_LargeBlank(t *testing.T) {
-	for _, v := range allVariants[:3] {
-		c := newSite(t, v)
-		c.opts.CommitLogFileSize, c.opts.MaxMessageSize = 16<<20, 8<<20
-		s := c.open()
-		for range 2 {
-			c.put(s, sized(5<<20))
-		}
-		if res := c.put(s, sized(7<<20)); res.PhysicalOffset != 16<<20 { // 6 MiB were left
-			t.Errorf("%s: the record is at %d", v.name, res.PhysicalOffset)
-		}
-		c.put(s, keyed(1))
-		c.verify(s)
-		c.stop(s, stopKill)
-		s, err := Open(context.Background(), c.dir, c.options()) // large records take memory
-		must(t, err)
-		c.verify(s)
-		mustClose(t, s)
+	s = mustOpen(t, opts.with(func(o *Options) { o.LongTopics = true }))
+	mustPut(t, s, m)
+	mustClose(t, s)
+	s = mustOpen(t, opts)
+	if got := bodies(t, s, m.Topic, 0, 0); len(got) != 1 {
+		t.Errorf("read %q", got)
 	}
+	mustClose(t, s)
+	checkStore(t, fsys)
 }

@@ -1,12 +1,14 @@
 package gantry
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -30,7 +32,7 @@ func (c *site) bounds(s *Store, topic string, id int32, want []boundAt) {
 	}
 }
 
-func TestC15EqualTimesAndFileBoundary(t *testing.T) {
+func TestOffsetByTimeAcrossFiles(t *testing.T) {
 	const t1, t2, t3 = testStart, testStart + 1000, testStart + 2000
 	for _, logSize := range []int64{1 << 20, 512} { // all in one log file; each message in its own
 		for _, batch := range []bool{false, true} {
@@ -84,7 +86,7 @@ func TestC15EqualTimesAndFileBoundary(t *testing.T) {
 	}
 }
 
-func TestC15EmptyQueue(t *testing.T) {
+func TestOffsetByTimeInEmptyQueue(t *testing.T) {
 	eachVariant(t, allVariants, func(t *testing.T, c *site) {
 		c.opts.ConsumeQueueFileSize = 60
 		s := c.open()
@@ -119,7 +121,7 @@ func TestC15EmptyQueue(t *testing.T) {
 	})
 }
 
-func TestC17RangeProperty(t *testing.T) {
+func TestOffsetByTimeBoundsEveryRange(t *testing.T) {
 	for seed := range uint64(3) {
 		for _, logSize := range []int64{1 << 20, 1000} {
 			t.Run(fmt.Sprintf("seed=%d/log=%d", seed, logSize), func(t *testing.T) {
@@ -184,4 +186,130 @@ func (c *site) ranges(s *Store) {
 			}
 		}
 	}
+}
+
+// Upstream fault Q11.
+func TestOffsetByTimeOfAbsentQueue(t *testing.T) {
+	c := queueFrom1000(t, 5)
+	c.unchecked = true       // the times in the index are others
+	for i := range c.acked { // a time of its own for each
+		c.acked[i].time = testStart + int64(i)*1000
+		c.patchLog(c.acked[i].physical+56, binary.BigEndian.AppendUint64(nil, uint64(c.acked[i].time)))
+	}
+	s := c.open()
+	for _, off := range []message.QueueOffset{-1, 0, 5, 999, 1005, 1 << 40} {
+		if at, err := s.PhysicalOffsetOf("TopicTest", 0, off); !errors.Is(err, ErrNotFound) {
+			t.Errorf("position of offset %d: %d, %v", off, at, err)
+		}
+		if at, err := s.StoreTimeAt("TopicTest", 0, off); !errors.Is(err, ErrNotFound) {
+			t.Errorf("time of offset %d: %d, %v", off, at, err)
+		}
+	}
+	if at, err := s.PhysicalOffsetOf("TopicTest", 0, 1000); err != nil || at != 0 {
+		t.Errorf("position of offset 1000: %d, %v", at, err)
+	}
+	c.bounds(s, "TopicTest", 0, []boundAt{
+		{testStart + 4000, 1004, 1004}, {testStart + 3500, 1004, 1003}, {testStart, 1000, 1000}, {testStart - 1, 1000, 1000}, {testStart + 4001, 1005, 1004},
+	})
+	mustClose(t, s)
+}
+
+// TestOffsetByTimeAfterTruncation: nothing that was learned of a file's
+// times survives what is cut off.
+//
+// Upstream fault Q12.
+func TestOffsetByTimeAfterTruncation(t *testing.T) {
+	c := newSite(t, inMemory)
+	c.opts.CommitLogFileSize, c.opts.ConsumeQueueFileSize = 4096, 200
+	s := c.open()
+	c.putMany(s, "TopicTest", 0, 60)
+	c.ranges(s)
+	c.stop(s, stopKill)
+	cut := c.acked[25].physical
+	c.cutLog(cut)
+	c.forget(func(e entry) bool { return e.physical >= cut })
+	s = c.open()
+	c.ranges(s)
+	c.clock.add(time.Second)
+	for range 10 {
+		c.clock.add(20 * time.Millisecond)
+		c.put(s, testMessage("other time"))
+	}
+	waitDispatched(t, s)
+	last := c.acked[len(c.acked)-1]
+	c.bounds(s, "TopicTest", 0, []boundAt{{last.time, last.offset, last.offset}, {last.time - 1, last.offset, last.offset - 1}, {c.acked[24].time + 1, 25, 24}})
+	mustClose(t, s)
+}
+
+// Upstream fault Q13.
+func TestOffsetByTimeWithEqualTimes(t *testing.T) {
+	const n = 20_000
+	c := newSite(t, variant{noMmap: true})
+	c.opts.CommitLogFileSize, c.opts.NoIndex = 16<<20, true
+	s := c.open()
+	for range n / 100 {
+		msgs := make([]*message.Message, 100)
+		for i := range msgs {
+			msgs[i] = testMessage("x")
+		}
+		c.putBatch(s, msgs...)
+	}
+	c.stop(s, stopClean)
+	c.fault = faultfs.New(c.fs)
+	s = c.open()
+	for _, w := range []struct {
+		bound Bound
+		ms    int64
+		want  message.QueueOffset
+	}{{Lower, testStart, 0}, {Upper, testStart, n - 1}, {Lower, testStart + 1, n}, {Upper, testStart - 1, 0}} {
+		c.fault.ResetCounts()
+		off, _, err := s.OffsetByTime("TopicTest", 0, w.ms, w.bound)
+		if err != nil || off != w.want {
+			t.Errorf("bound %d of %d: %d, %v, want %d", w.bound, w.ms-testStart, off, err, w.want)
+		}
+		if calls := c.fault.Count(faultfs.OpRead, c.path("commitlog/*")).Calls; calls > 40 {
+			t.Errorf("bound %d of %d: %d reads of the log", w.bound, w.ms-testStart, calls)
+		}
+	}
+	mustClose(t, s)
+}
+
+// Upstream fault Q14.
+func TestOffsetByTimeBeforeFirstMessage(t *testing.T) {
+	c := newSite(t, inMemory)
+	s := c.open()
+	c.putMany(s, "TopicTest", 0, 5)
+	waitDispatched(t, s)
+	off, found, err := s.OffsetByTime("TopicTest", 0, testStart-3_600_000, Upper)
+	if off != 0 || found || err != nil {
+		t.Errorf("upper an hour before: %d, %v, %v; want 0, none", off, found, err)
+	}
+	if _, found, _ := s.OffsetByTime("TopicTest", 0, c.acked[0].time, Upper); !found {
+		t.Error("upper at the first message: none")
+	}
+	mustClose(t, s)
+}
+
+// TestOffsetByTimeWithFallingTimes: in a log with falling times, which this store
+// does not write, a search ends and answers something within the queue.
+//
+// Upstream fault Q15.
+func TestOffsetByTimeWithFallingTimes(t *testing.T) {
+	c := newSite(t, inMemory)
+	c.unchecked = true
+	s := c.open()
+	c.putMany(s, "TopicTest", 0, 50)
+	c.stop(s, stopClean)
+	for i, e := range c.acked {
+		c.patchLog(e.physical+56, binary.BigEndian.AppendUint64(nil, uint64(testStart+int64(i*7919%50))))
+	}
+	s = c.open()
+	for ms := int64(testStart - 2); ms < testStart+52; ms++ {
+		for _, b := range []Bound{Lower, Upper} {
+			if off, _, err := s.OffsetByTime("TopicTest", 0, ms, b); err != nil || off < 0 || off > 50 {
+				t.Errorf("bound %d of %d: %d, %v", b, ms-testStart, off, err)
+			}
+		}
+	}
+	mustClose(t, s)
 }

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/internal/golden"
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
 )
 
 // threeFiles is a store whose log and queue have three files each and whose
@@ -35,7 +35,7 @@ func threeFiles(t testing.TB, v variant) *site {
 	return c
 }
 
-func TestC33WrongSizes(t *testing.T) {
+func TestOpenFilesOfWrongLength(t *testing.T) {
 	type outcome int
 	const (
 		opens outcome = iota
@@ -120,7 +120,7 @@ func TestC33WrongSizes(t *testing.T) {
 	}
 }
 
-func TestC33ForeignFiles(t *testing.T) {
+func TestOpenIgnoresForeignFiles(t *testing.T) {
 	for _, v := range allVariants {
 		t.Run(v.name, func(t *testing.T) {
 			base := threeFiles(t, v)
@@ -193,7 +193,25 @@ func countNamed(lines []string, path string) int {
 	return n
 }
 
-func TestC33ConfiguredSize(t *testing.T) {
+// Upstream fault L19.
+func TestOpenIgnoresStrayFile(t *testing.T) {
+	c := newSite(t, inMemory)
+	s := c.open()
+	c.putMany(s, "TopicTest", 0, 10)
+	c.stop(s, stopClean)
+	c.create("commitlog/foo.txt", []byte("what is this?"))
+	s = c.open()
+	c.verify(s)
+	if w := s.Recovery().Warnings; len(w) != 1 || !strings.Contains(w[0], "foo.txt") {
+		t.Errorf("warnings %q", w)
+	}
+	mustClose(t, s)
+	if got := string(c.bytes("commitlog", "foo.txt")); got != "what is this?" {
+		t.Errorf("the file holds %q", got)
+	}
+}
+
+func TestOpenWithOtherConfiguredSize(t *testing.T) {
 	for _, v := range []variant{inMemory, allVariants[3]} {
 		t.Run("log/"+v.name, func(t *testing.T) {
 			c := threeFiles(t, v)
@@ -234,115 +252,140 @@ func TestC33ConfiguredSize(t *testing.T) {
 	}
 }
 
-func TestC35TopicExpired(t *testing.T) {
-	for _, by := range []string{"retention", "hand"} {
-		for _, cqSize := range []int64{20_000, 400} {
-			t.Run(fmt.Sprintf("%s/cq=%d", by, cqSize), func(t *testing.T) {
-				eachVariant(t, allVariants, func(t *testing.T, c *site) {
-					c.opts.CommitLogFileSize, c.opts.ConsumeQueueFileSize, c.opts.DeleteBatch = 16<<10, cqSize, 100
-					c.keyStep = 5
-					s := c.open()
-					c.putMany(s, "TopicA", 0, 250)
-					lastA := c.acked[249].physical
-					fill := func(files message.PhysicalOffset) {
-						for c.acked[len(c.acked)-1].physical/(16<<10) < lastA/(16<<10)+files {
-							c.putMany(s, "TopicB", 0, 25)
-						}
-					}
-					fill(1)
-					c.clock.add(100 * time.Hour)
-					fill(6)
-					var gone []entry
-					if by == "retention" {
-						all := slices.Clone(c.acked)
-						c.retain(s)
-						gone = all[:len(all)-len(c.acked)]
-					} else {
-						c.stop(s, stopClean)
-						first := message.PhysicalOffset(0)
-						for first <= lastA {
-							name, _ := c.logPlace(first)
-							c.remove(name)
-							first += 16 << 10
-						}
-						gone = slices.Clone(c.acked)
-						c.forget(func(e entry) bool { return e.physical < first })
-						gone = gone[:len(gone)-len(c.acked)]
-						s = c.open()
-					}
-					if c.acked[0].topic != "TopicB" {
-						t.Fatal("messages of TopicA are left")
-					}
-					check := func(what string) {
-						t.Helper()
-						c.verify(s)
-						c.queueRange(s, "TopicA", 0, 250, 250)
-						c.queueRange(s, "TopicB", 0, c.acked[0].offset, c.acked[len(c.acked)-1].offset+1)
-						for _, off := range []message.QueueOffset{0, 1, 249} {
-							res, err := s.Get("TopicA", 0, off, GetOptions{})
-							if err != nil || res.Status != OffsetTooSmall || res.NextOffset != 250 || res.MinOffset != 250 || res.MaxOffset != 250 {
-								t.Errorf("%s: get at %d: %+v, %v", what, off, res, err)
-							}
-						}
-						if res, err := s.Get("TopicA", 0, 250, GetOptions{}); err != nil || res.Status != OffsetOverflowOne {
-							t.Errorf("%s: get at 250: %+v, %v", what, res, err)
-						}
-						lo, hi, err := s.QueueRange("TopicA", 0)
-						must(t, err)
-						if lag := hi - max(0, lo); lag != 0 { // of a group at offset 0
-							t.Errorf("%s: lag %d", what, lag)
-						}
-						for _, e := range gone[:5] {
-							for k := range e.props.Keys() {
-								if got := c.query(s, e.topic, k, QueryOptions{}); got != nil {
-									t.Errorf("%s: key %s of a deleted message gives %v", what, k, got)
-								}
-							}
-						}
-					}
-					check("after deletion")
-					for _, how := range allStops {
-						s = c.reopen(s, how)
-						check(string(how))
-					}
-					if res := c.put(s, &message.Message{Topic: "TopicA", Body: []byte("next"), Properties: message.NewProperties("KEYS", "next")}); res.QueueOffset != 250 {
-						t.Errorf("the next message of TopicA has offset %d", res.QueueOffset)
-					}
-					for _, how := range []stop{stopKill, stopClean} {
-						s = c.reopen(s, how)
-						c.verify(s)
-						c.queueRange(s, "TopicA", 0, 250, 251)
-					}
-					mustClose(t, s)
-				})
-			})
+// Upstream fault CF1.
+func TestOpenReadsSizesFromFiles(t *testing.T) {
+	for _, to := range [][2]int32{{200, 800}, {50, 20}, {0, 0}} {
+		c := newSite(t, inMemory)
+		c.opts.IndexSlots, c.opts.IndexEntries = 100, 400
+		s := c.open()
+		c.putMany(s, "TopicTest", 0, 150)
+		waitDispatched(t, s)
+		c.stop(s, stopClean)
+		before := c.tree()
+		c.opts.IndexSlots, c.opts.IndexEntries = to[0], to[1]
+		c.opts.CommitLogFileSize, c.opts.ConsumeQueueFileSize = 0, 0 // those of the files
+		for _, how := range allStops {
+			s = c.open()
+			c.verify(s)
+			if how == stopClean && to[0] > 0 && mentions(c.said(s), "100") == 0 {
+				t.Errorf("geometry %v: no warning: %q", to, c.said(s))
+			}
+			c.stop(s, how)
 		}
+		for i, f := range c.tree() {
+			if strings.HasPrefix(f.Path, "index/") && f.Size != before[slices.IndexFunc(before, func(b golden.File) bool { return b.Path == f.Path })].Size {
+				t.Errorf("file %d, %s, has %d bytes", i, f.Path, f.Size)
+			}
+		}
+		// New messages go into the old file until it is full.
+		c.opts.CommitLogFileSize = 1 << 20
+		s = c.open()
+		c.putMany(s, "TopicTest", 0, 20)
+		c.verify(s)
+		s = c.reopen(s, stopKill)
+		c.verify(s)
+		mustClose(t, s)
 	}
 }
 
-// TestC35EverythingExpired: the same when nothing of any topic is left but the
-// newest file.
-func TestC35EverythingExpired(t *testing.T) {
-	c := newSite(t, inMemory)
-	c.opts.CommitLogFileSize = 4096
-	s := c.open()
-	c.putMany(s, "TopicA", 0, 250)
-	c.clock.add(1000 * time.Hour)
-	c.retain(s)
-	for range 5 { // never the newest file, however often
-		if _, err := s.Clean(context.Background(), CleanOptions{AnyHour: true}); err != nil {
-			t.Fatal(err)
+// TestOpenKeepsIndexGeometry: a store that is opened without saying how its index
+// files are made goes on as it was.
+func TestOpenKeepsIndexGeometry(t *testing.T) {
+	for _, tc := range []struct {
+		name           string
+		slots, entries int32 // configured the second time
+		want           IndexFileInfo
+	}{
+		{"nothing", 0, 0, IndexFileInfo{Slots: 50, Capacity: 20}},
+		{"slots", 60, 0, IndexFileInfo{Slots: 60, Capacity: 20}},
+		{"entries", 0, 30, IndexFileInfo{Slots: 50, Capacity: 30}},
+		{"both", 60, 30, IndexFileInfo{Slots: 60, Capacity: 30}},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			fsys, clock := memfs.New(), newClock()
+			opts := smallOptions(fsys, clock)
+			opts.IndexSlots, opts.IndexEntries = 50, 20
+			put := func() {
+				s := mustOpen(t, opts)
+				for i := range 30 {
+					clock.add(1000)
+					mustPut(t, s, testMessage("x", "KEYS", "k"+string(rune('a'+i))))
+				}
+				mustClose(t, s)
+			}
+			put()
+			opts.IndexSlots, opts.IndexEntries = tc.slots, tc.entries
+			put()
+			s := mustOpen(t, opts)
+			defer mustClose(t, s)
+			info, err := s.Info()
+			if err != nil {
+				t.Fatal(err)
+			}
+			newest := info.IndexFiles[len(info.IndexFiles)-1]
+			if len(info.IndexFiles) < 3 || newest.Slots != tc.want.Slots || newest.Capacity != tc.want.Capacity {
+				t.Errorf("%d files, the newest has %d slots and %d entries", len(info.IndexFiles), newest.Slots, newest.Capacity)
+			}
+			if got := queryBodies(t, s, "TopicTest", "ka", QueryOptions{}); len(got) != 2 {
+				t.Errorf("the key of the first message is found %d times", len(got))
+			}
+		})
+	}
+}
+
+// Upstream fault L20.
+func TestOpenWithMissingMiddleFile(t *testing.T) {
+	eachVariant(t, []variant{inMemory, allVariants[1], allVariants[3]}, func(t *testing.T, base *site) {
+		base.opts.CommitLogFileSize = 4096
+		s := base.open()
+		base.putMany(s, "TopicTest", 0, 110) // four files
+		base.stop(s, stopClean)
+		if n := len(base.names("commitlog")); n != 4 {
+			t.Fatalf("%d files", n)
 		}
-	}
-	first, end := s.Range()
-	c.forget(func(e entry) bool { return e.physical < first })
-	if first >= end || len(c.acked) == 0 {
-		t.Fatalf("the log has %d to %d", first, end)
-	}
-	for _, how := range allStops {
-		c.verify(s)
-		c.queueRange(s, "TopicA", 0, c.acked[0].offset, 250)
-		s = c.reopen(s, how)
-	}
-	mustClose(t, s)
+		for i := 1; i <= 2; i++ {
+			for _, how := range []stop{stopClean, stopAbort} {
+				c := base.fork()
+				hole := fmt.Sprintf("%020d", i*4096)
+				c.remove("commitlog", hole)
+				if how == stopAbort {
+					c.create("abort", nil)
+				}
+				s, err := Open(context.Background(), c.dir, c.options())
+				if err != nil {
+					holds(t, err, fmt.Sprint(i*4096))
+					continue
+				}
+				// Then the hole is reported, what is there is served, and what
+				// is not is said to be missing.
+				if mentions(s.Recovery().Warnings, fmt.Sprint(i*4096)) == 0 {
+					t.Errorf("file %d, %s: warnings %q", i, how, s.Recovery().Warnings)
+				}
+				waitDispatched(t, s)
+				got := 0
+				for off := c.acked[0].offset; off < 110; {
+					res, err := s.Get("TopicTest", 0, off, GetOptions{})
+					if err != nil || res.NextOffset <= off {
+						t.Fatalf("get at %d: %+v, %v", off, res, err)
+					}
+					got += len(res.Records)
+					off = res.NextOffset
+				}
+				want := 0
+				for _, e := range c.acked {
+					if name, _ := c.logPlace(e.physical); filepath.Base(name) != hole {
+						want++
+					}
+				}
+				if got != want {
+					t.Errorf("file %d, %s: %d messages are served, %d are there", i, how, got, want)
+				}
+				if _, err := s.Put(context.Background(), fiveHundred(1)); err != nil {
+					t.Errorf("put: %v", err)
+				}
+				waitDispatched(t, s)
+				mustClose(t, s)
+			}
+		}
+	})
 }

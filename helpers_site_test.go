@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -507,4 +508,98 @@ func allocated(f func()) uint64 {
 	f()
 	runtime.ReadMemStats(&after)
 	return after.TotalAlloc - before.TotalAlloc
+}
+
+// Positions in a record with two IPv4 hosts.
+const (
+	recSize     = 0
+	recMagic    = 4
+	recBodyCRC  = 8
+	recPhysical = 28
+	recSysFlag  = 36
+	recBodyLen  = 84
+	recBody     = 88
+)
+
+// powerCut takes what a power cut leaves of the site's files.
+func (c *site) powerCut(s *Store, policy memfs.Policy) {
+	c.t.Helper()
+	clone := c.fs.(*memfs.FS).CrashClone(policy)
+	s.abandon()
+	c.fs, c.fault = clone, nil
+}
+
+// units returns the bytes of the units [from, to) of a queue, as they stand in
+// its files; what has no file is nil.
+func (c *site) units(topic string, id int32, from, to message.QueueOffset) [][]byte {
+	c.t.Helper()
+	files := make(map[string][]byte)
+	var out [][]byte
+	for off := from; off < to; off++ {
+		start := int64(off) * 20 / c.opts.ConsumeQueueFileSize * c.opts.ConsumeQueueFileSize
+		name := filepath.Join("consumequeue", topic, fmt.Sprint(id), fmt.Sprintf("%020d", start))
+		if _, ok := files[name]; !ok {
+			files[name], _ = readFile(c.fs, c.path(name)) // missing: nil
+		}
+		pos := int64(off)*20 - start
+		if int64(len(files[name])) < pos+20 {
+			out = append(out, nil)
+			continue
+		}
+		out = append(out, files[name][pos:pos+20])
+	}
+	return out
+}
+
+// retain removes the log files whose records are older than 72 hours.
+func (c *site) retain(s *Store) {
+	c.t.Helper()
+	waitDispatched(c.t, s)
+	must(c.t, s.Sync(context.Background()))
+	gone, err := s.Clean(context.Background(), CleanOptions{AnyHour: true})
+	must(c.t, err)
+	if len(gone) == 0 {
+		c.t.Fatal("retention removed nothing")
+	}
+	first, _ := s.Range()
+	c.forget(func(e entry) bool { return e.physical < first })
+}
+
+func (c *site) clean(s *Store, o CleanOptions) []Removal {
+	c.t.Helper()
+	gone, err := s.Clean(context.Background(), o)
+	if err != nil {
+		c.t.Fatalf("clean: %v", err)
+	}
+	return gone
+}
+
+// inodes identifies the files of a store on the operating system.
+func (c *site) inodes() []string {
+	c.t.Helper()
+	var out []string
+	if _, ok := c.fs.(*memfs.FS); ok {
+		return nil
+	}
+	must(c.t, filepath.Walk(c.dir, func(path string, info os.FileInfo, err error) error {
+		if err == nil {
+			out = append(out, fmt.Sprintf("%s %d", path, inode(info)))
+		}
+		return err
+	}))
+	return out
+}
+
+// cutLog zeroes the log from a position on.
+func (c *site) cutLog(at message.PhysicalOffset) {
+	c.t.Helper()
+	size := c.opts.CommitLogFileSize
+	for _, name := range c.names("commitlog") {
+		var start int64
+		_, err := fmt.Sscanf(name, "%d", &start)
+		must(c.t, err)
+		if from := max(int64(at)-start, 0); from < size {
+			c.zero(filepath.Join("commitlog", name), from, size)
+		}
+	}
 }

@@ -11,67 +11,128 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 )
 
-// TestReadErrorIsOfOneMessage: the disk cannot read one sector of the log. The
-// message in it gives an error, however it is asked for; its neighbours, which
-// may lie in the same page, do not.
-func TestReadErrorIsOfOneMessage(t *testing.T) {
+const (
+	anySync = faultfs.OpSync | faultfs.OpMapFlush
+	// firstLogFile is the one that is written to; a failing sync of the next,
+	// which is made ahead, is only a file that could not be made.
+	firstLogFile = "commitlog/00000000000000000000"
+)
+
+// Upstream fault F1.
+func TestFlushFailureIsFinal(t *testing.T) {
 	for _, v := range allVariants[:2] {
-		t.Run(v.name, func(t *testing.T) {
-			c := newSite(t, v)
-			c.fault = faultfs.New(c.fs)
-			s := c.open()
-			c.putMany(s, "TopicTest", 0, 60)
-			waitDispatched(t, s)
-			must(t, s.Sync(context.Background()))
-			for bad, b := range c.acked {
-				_, at := c.logPlace(b.physical + 60) // inside the record
-				rule := c.fault.Inject(faultfs.Rule{
-					Ops: faultfs.OpRead | faultfs.OpMapRead, Name: c.path(firstLogFile), Err: faultfs.ErrIO,
-					Match: func(call faultfs.Call) bool { return call.Off <= at && at < call.Off+call.N },
-				})
-				for i, e := range c.acked {
-					wantErr := i == bad
-					res, err := s.Get(e.topic, e.queue, e.offset, GetOptions{Max: 1})
-					if wantErr != errors.Is(err, faultfs.ErrIO) || !wantErr && (len(res.Records) != 1 || res.Records[0].QueueOffset != e.offset) {
-						t.Errorf("get %d with %d unreadable: %+v, %v", i, bad, res, err)
+		for _, where := range []string{firstLogFile, "consumequeue/*/0/*", "index/*", "checkpoint"} {
+			t.Run(v.name+"/"+where, func(t *testing.T) {
+				c := newSite(t, v)
+				c.fault = faultfs.New(c.fs)
+				s := c.open()
+				c.putMany(s, "TopicTest", 0, 5)
+				waitDispatched(t, s)
+				rule := c.fault.Inject(faultfs.Rule{Ops: anySync, Name: c.path(where), Count: 1, Err: faultfs.ErrIO})
+				m := keyed(100)
+				res, err := s.Put(context.Background(), m)
+				if where == firstLogFile {
+					if err == nil {
+						t.Fatal("a put was confirmed although its sync failed")
 					}
-					if _, err := s.MessageAt(e.physical); wantErr != errors.Is(err, faultfs.ErrIO) {
-						t.Errorf("message at %d with %d unreadable: %v", i, bad, err)
-					}
-					if i < bad-1 || i > bad+1 {
-						continue
-					}
-					found, err := s.Query(context.Background(), e.topic, fmt.Sprintf("key%d", i), QueryOptions{})
-					if wantErr != errors.Is(err, faultfs.ErrIO) || wantErr != (len(found) == 0) {
-						t.Errorf("query %d with %d unreadable: %d messages, %v", i, bad, len(found), err)
+				} else {
+					must(t, err)
+					c.note(res, m)
+					waitDispatched(t, s)
+					if err := s.Sync(context.Background()); !errors.Is(err, faultfs.ErrIO) {
+						t.Fatalf("sync: %v", err)
 					}
 				}
-				// A consumer gets what lies before it, and what lies behind when
-				// it goes around.
-				if res, err := s.Get(b.topic, b.queue, 0, GetOptions{Max: 100}); bad > 0 && (err != nil || res.NextOffset != b.offset) {
-					t.Errorf("get from 0 with %d unreadable: next %d, %v", bad, res.NextOffset, err)
+				if rule.Hits() != 1 {
+					t.Fatalf("%d syncs failed", rule.Hits())
 				}
-				rule.Remove()
-			}
-			c.verify(s) // it was the disk's mood
-			if err := s.Writable(); err != nil {
-				t.Errorf("after read errors: %v", err)
-			}
-			mustClose(t, s)
-		})
+				// From now on syncs would succeed.
+				for range 3 {
+					if err := s.Sync(context.Background()); !errors.Is(err, ErrReadOnly) || !errors.Is(err, faultfs.ErrIO) {
+						t.Errorf("sync after a failed sync: %v", err)
+					}
+					if _, err := s.Put(context.Background(), keyed(101)); !errors.Is(err, ErrReadOnly) || PutStatusOf(err) != ServiceNotAvailable {
+						t.Errorf("put after a failed sync: %v", err)
+					}
+				}
+				if s.Stats().Failure == nil {
+					t.Error("the statistics do not show it")
+				}
+				if got := bodies(t, s, "TopicTest", 0, 0); len(got) < 5 {
+					t.Errorf("%d messages can be read", len(got))
+				}
+				c.powerCut(s, memfs.LoseUnsynced)
+				if where == firstLogFile { // the last put was not confirmed and may be there or not
+					s = c.open()
+					if got := bodies(t, s, "TopicTest", 0, 0); len(got) != 5 && len(got) != 6 {
+						t.Errorf("%d messages after the crash", len(got))
+					}
+				} else {
+					s = c.open()
+					c.verify(s)
+				}
+				mustClose(t, s)
+			})
+		}
 	}
 }
 
-// TestFailureIsSaidEverywhere: after a failed sync of any file each further
+// Upstream fault F2.
+func TestFlushFailureKeepsCheckpointTimes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, v := range allVariants[:3] {
+			c := newSite(t, v)
+			c.opts.CheckpointInterval = 2 * time.Second
+			c.fault = faultfs.New(c.fs)
+			s := c.open()
+			c.putMany(s, "TopicTest", 0, 3)
+			waitDispatched(t, s)
+			must(t, s.Sync(context.Background()))
+			before := c.bytes("checkpoint")
+			c.fault.Inject(faultfs.Rule{Ops: anySync, Name: c.path("commitlog/*"), Err: faultfs.ErrIO})
+			c.clock.add(time.Hour)
+			_, _ = s.Put(context.Background(), keyed(7))
+			time.Sleep(30 * time.Second) // of the bubble: all loops have run
+			synctest.Wait()
+			if now := c.bytes("checkpoint"); !slices.Equal(now[:48], before[:48]) {
+				t.Errorf("%s: the checkpoint's times moved from % x to % x", v.name, before[:48], now[:48])
+			}
+			s.abandon()
+		}
+	})
+}
+
+// Upstream fault F3.
+func TestFlushFailureStopsWritesByDefault(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, noMmap := range []bool{false, true} {
+			c := newSite(t, variant{noMmap: noMmap, async: true})
+			c.fault = faultfs.New(c.fs)
+			s := c.open()
+			c.put(s, keyed(0))
+			c.fault.Inject(faultfs.Rule{Ops: anySync, Name: c.path(firstLogFile), Count: 1, Err: faultfs.ErrIO})
+			c.put(s, keyed(1))           // asynchronous: nothing is known yet
+			time.Sleep(20 * time.Second) // of the bubble: the flusher has run
+			synctest.Wait()
+			if _, err := s.Put(context.Background(), keyed(2)); !errors.Is(err, ErrReadOnly) || !errors.Is(err, faultfs.ErrIO) {
+				t.Errorf("mmap %v: put: %v", !noMmap, err)
+			}
+			if err := s.Close(); err == nil {
+				t.Error("closing says nothing")
+			}
+		}
+	})
+}
+
+// TestFailedSyncIsReportedEverywhere: after a failed sync of any file each further
 // answer, the statistics and an event say so, once, with the cause; what was
 // acknowledged is served; closing and opening anew ends it.
-func TestFailureIsSaidEverywhere(t *testing.T) {
+func TestFailedSyncIsReportedEverywhere(t *testing.T) {
 	for _, where := range []string{firstLogFile, "consumequeue/*/0/*", "index/*", "checkpoint"} {
 		t.Run(where, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -178,44 +239,54 @@ func TestFailedSyncThenKillThenPower(t *testing.T) {
 	}
 }
 
-// TestKilledWhileAFileIsMade: a process is killed between making a log file and
-// making its name durable. The next one uses the file, and has to make up for
-// it before it promises anything that is in it.
-func TestKilledWhileAFileIsMade(t *testing.T) {
-	for _, v := range allVariants[:3] {
-		for nth := 1; nth <= 2; nth++ { // of the first and of the second file
-			t.Run(fmt.Sprintf("%s/%d", v.name, nth), func(t *testing.T) {
-				c := newSite(t, v)
-				c.opts.CommitLogFileSize, c.keyStep = 4096, 5
-				c.fault = faultfs.New(c.fs)
-				c.fault.Inject(faultfs.Rule{Ops: faultfs.OpSyncDir, Name: c.path("commitlog"), Nth: nth, Count: 1, Hook: func(faultfs.Call) { c.fault.Crash() }})
-				s := c.open()
-				for i := 0; !c.fault.Crashed() && i < 100; i++ {
-					m := keyed(1000 + i)
-					if res, err := s.Put(context.Background(), m); err == nil {
-						c.note(res, m)
+// TestReadErrorAffectsOneMessage: the disk cannot read one sector of the log. The
+// message in it gives an error, however it is asked for; its neighbours, which
+// may lie in the same page, do not.
+func TestReadErrorAffectsOneMessage(t *testing.T) {
+	for _, v := range allVariants[:2] {
+		t.Run(v.name, func(t *testing.T) {
+			c := newSite(t, v)
+			c.fault = faultfs.New(c.fs)
+			s := c.open()
+			c.putMany(s, "TopicTest", 0, 60)
+			waitDispatched(t, s)
+			must(t, s.Sync(context.Background()))
+			for bad, b := range c.acked {
+				_, at := c.logPlace(b.physical + 60) // inside the record
+				rule := c.fault.Inject(faultfs.Rule{
+					Ops: faultfs.OpRead | faultfs.OpMapRead, Name: c.path(firstLogFile), Err: faultfs.ErrIO,
+					Match: func(call faultfs.Call) bool { return call.Off <= at && at < call.Off+call.N },
+				})
+				for i, e := range c.acked {
+					wantErr := i == bad
+					res, err := s.Get(e.topic, e.queue, e.offset, GetOptions{Max: 1})
+					if wantErr != errors.Is(err, faultfs.ErrIO) || !wantErr && (len(res.Records) != 1 || res.Records[0].QueueOffset != e.offset) {
+						t.Errorf("get %d with %d unreadable: %+v, %v", i, bad, res, err)
+					}
+					if _, err := s.MessageAt(e.physical); wantErr != errors.Is(err, faultfs.ErrIO) {
+						t.Errorf("message at %d with %d unreadable: %v", i, bad, err)
+					}
+					if i < bad-1 || i > bad+1 {
+						continue
+					}
+					found, err := s.Query(context.Background(), e.topic, fmt.Sprintf("key%d", i), QueryOptions{})
+					if wantErr != errors.Is(err, faultfs.ErrIO) || wantErr != (len(found) == 0) {
+						t.Errorf("query %d with %d unreadable: %d messages, %v", i, bad, len(found), err)
 					}
 				}
-				s.abandon()
-				c.fault = faultfs.New(c.fs)
-				s = c.open()
-				// No file that is made ahead from now on helps it with its sync.
-				release := make(chan struct{})
-				c.fault.Inject(faultfs.Rule{Ops: faultfs.OpSyncDir, Name: c.path("commitlog"), Hook: func(faultfs.Call) { <-release }})
-				inFile := message.PhysicalOffset((nth - 1) * 4096)
-				for i := 0; len(c.acked) == 0 || c.acked[len(c.acked)-1].physical < inFile; i++ {
-					c.put(s, keyed(2000+i))
+				// A consumer gets what lies before it, and what lies behind when
+				// it goes around.
+				if res, err := s.Get(b.topic, b.queue, 0, GetOptions{Max: 100}); bad > 0 && (err != nil || res.NextOffset != b.offset) {
+					t.Errorf("get from 0 with %d unreadable: next %d, %v", bad, res.NextOffset, err)
 				}
-				must(t, s.log.Flush(context.Background()))
-				left := c.fs.(*memfs.FS).CrashClone(memfs.LoseUnsynced)
-				close(release)
-				s.abandon()
-				c.fs, c.fault = left, nil
-				s = c.open()
-				c.verify(s)
-				mustClose(t, s)
-			})
-		}
+				rule.Remove()
+			}
+			c.verify(s) // it was the disk's mood
+			if err := s.Writable(); err != nil {
+				t.Errorf("after read errors: %v", err)
+			}
+			mustClose(t, s)
+		})
 	}
 }
 
@@ -259,58 +330,6 @@ func TestUnlinkFails(t *testing.T) {
 		c.verify(s)
 		mustClose(t, s)
 	}
-}
-
-// TestStatfsFails: a disk that does not tell its use neither stops the store
-// nor makes retention remove anything; when it tells again that it is full,
-// puts are refused early, reads go on, and puts come back by themselves.
-func TestStatfsFails(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newSite(t, inMemory)
-		c.opts.CommitLogFileSize, c.opts.CleanInterval = 4096, 10*time.Second
-		mem := c.fs.(*memfs.FS)
-		c.fault = faultfs.New(c.fs)
-		rule := c.fault.Inject(faultfs.Rule{Ops: faultfs.OpDiskUsage, Err: faultfs.ErrIO})
-		s := c.open()
-		c.putMany(s, "TopicTest", 0, 100)
-		c.clock.add(1000 * time.Hour)
-		time.Sleep(time.Minute) // of the bubble
-		c.putMany(s, "TopicTest", 0, 10)
-		if len(c.notes.failedWrites()) == 0 || rule.Hits() == 0 {
-			t.Error("nobody was told")
-		}
-		c.verify(s)
-		rule.Remove()
-		c.clock.set(testStart) // nothing is old
-		mem.SetUsage(&vfs.Usage{Total: 100, Used: 84, Free: 16})
-		full := &vfs.Usage{Total: 100, Used: 95, Free: 5}
-		c.opts.KeepUnexpired = true
-		s = c.reopen(s, stopClean)
-		mem.SetUsage(full)
-		time.Sleep(20 * time.Second) // of the bubble
-		_, end := s.Range()
-		if _, err := s.Put(context.Background(), keyed(1)); !errors.Is(err, ErrDiskFull) {
-			t.Errorf("put on a full disk: %v", err)
-		}
-		if err := s.Writable(); !errors.Is(err, ErrDiskFull) || !s.Stats().DiskFull {
-			t.Errorf("health: %v, statistics %+v", err, s.Stats())
-		}
-		if _, now := s.Range(); now != end {
-			t.Errorf("the log moved from %d to %d", end, now)
-		}
-		c.verify(s)
-		// A store that is opened on the full disk knows at once.
-		s = c.reopen(s, stopClean)
-		synctest.Wait()
-		if _, err := s.Put(context.Background(), keyed(1)); !errors.Is(err, ErrDiskFull) {
-			t.Errorf("put after opening on a full disk: %v", err)
-		}
-		mem.SetUsage(nil)
-		time.Sleep(20 * time.Second) // of the bubble
-		c.putMany(s, "TopicTest", 0, 10)
-		c.verify(s)
-		mustClose(t, s)
-	})
 }
 
 // TestSlowCalls: a disk that takes its time for each call of one kind delays

@@ -10,9 +10,9 @@ import (
 	"testing"
 )
 
-// TestC37RealFileSystemFull fills a real file system of 4 MiB. What a fake
+// TestDiskFullOnRealFileSystem fills a real file system of 4 MiB. What a fake
 // cannot show: the process lives, no store through a mapping faults.
-func TestC37RealFileSystemFull(t *testing.T) {
+func TestDiskFullOnRealFileSystem(t *testing.T) {
 	for _, v := range []variant{{name: "mmap"}, {name: "nommap", noMmap: true}, {name: "async", async: true}} {
 		for _, logSize := range []int64{1 << 20, 128 << 10} {
 			t.Run(fmt.Sprintf("%s/log=%d", v.name, logSize), func(t *testing.T) {

@@ -1,0 +1,363 @@
+package gantry
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/gantrymq/gantry/internal/consumequeue"
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
+)
+
+func TestRecoverMissingQueues(t *testing.T) {
+	for _, expire := range []bool{false, true} {
+		for _, cqSize := range []int64{20_000, 400} {
+			t.Run(fmt.Sprintf("expire=%v/cq=%d", expire, cqSize), func(t *testing.T) {
+				eachVariant(t, allVariants, func(t *testing.T, base *site) {
+					base.opts.CommitLogFileSize, base.opts.ConsumeQueueFileSize, base.opts.DeleteBatch = 16<<10, cqSize, 100
+					s := base.open()
+					for i := range 500 {
+						if i == 300 {
+							base.clock.add(100 * time.Hour)
+						}
+						// Queue 0 of topic C has its messages at the front.
+						topic, id := [...]string{"A", "B", "C"}[i%3], int32(i/3%2)
+						if topic == "C" && id == 0 && i > 350 {
+							topic = "A"
+						}
+						base.putMany(s, topic, id, 1)
+					}
+					if expire {
+						base.retain(s)
+					}
+					base.verify(s)
+					before := s.Queues()
+					base.stop(s, stopClean)
+					for _, how := range []stop{stopClean, stopAbort} {
+						c := base.fork()
+						want := make(map[string][][]byte)
+						for _, q := range before {
+							if expire && q.MinOffset == 0 {
+								t.Errorf("%s/%d still begins at 0", q.Topic, q.QueueID)
+							}
+							want[fmt.Sprint(q)] = c.units(q.Topic, q.QueueID, q.MinOffset, q.MaxOffset)
+						}
+						c.remove("consumequeue")
+						if how == stopAbort {
+							c.create("abort", nil)
+						}
+						s := c.open()
+						if d := cmp.Diff(before, s.Queues()); d != "" {
+							t.Errorf("%s: queues (-before +after)\n%s", how, d)
+						}
+						c.verify(s)
+						c.stop(s, stopClean)
+						got := make(map[string][][]byte)
+						for _, q := range before {
+							got[fmt.Sprint(q)] = c.units(q.Topic, q.QueueID, q.MinOffset, q.MaxOffset)
+						}
+						if d := cmp.Diff(want, got); d != "" {
+							t.Errorf("%s: units (-before +after)\n%s", how, clip(d))
+						}
+					}
+				})
+			})
+		}
+	}
+}
+
+// Upstream fault L8.
+func TestRecoverOneMissingQueue(t *testing.T) {
+	eachVariant(t, []variant{inMemory, allVariants[1], allVariants[3]}, func(t *testing.T, base *site) {
+		base.opts.ConsumeQueueFileSize = 400
+		s := base.open()
+		for i := range 90 {
+			base.putMany(s, fmt.Sprintf("T%d", i%3), int32(i%2), 1)
+		}
+		base.stop(s, stopClean)
+		for _, gone := range []string{"consumequeue/T1", "consumequeue/T0/1", "consumequeue/T2/0/00000000000000000000"} {
+			for _, how := range []stop{stopClean, stopAbort} {
+				c := base.fork()
+				if len(c.names(gone)) == 0 {
+					if _, err := c.fs.Stat(c.path(gone)); err != nil {
+						t.Fatal(err)
+					}
+				}
+				c.remove(gone)
+				if how == stopAbort {
+					c.create("abort", nil)
+				}
+				s := c.open()
+				c.verify(s)
+				for _, q := range s.Queues() {
+					if q.MinOffset != 0 || q.MaxOffset != 15 {
+						t.Errorf("%s, %s: %+v", gone, how, q)
+					}
+				}
+				mustClose(t, s)
+			}
+		}
+	})
+}
+
+// Upstream fault L9.
+func TestRecoverMissingLastUnit(t *testing.T) {
+	eachVariant(t, []variant{inMemory, allVariants[1], allVariants[3]}, func(t *testing.T, base *site) {
+		s := base.open()
+		base.putMany(s, "TopicTest", 0, 10)
+		base.stop(s, stopClean)
+		for n := range int64(10) { // units that are cut off
+			c := base.fork()
+			c.zero("consumequeue/TopicTest/0/00000000000000000000", (10-n)*20, 200)
+			s := c.open()
+			c.queueRange(s, "TopicTest", 0, 0, 10)
+			c.verify(s)
+			mustClose(t, s)
+		}
+	})
+}
+
+func TestRecoverQueueAheadOfLog(t *testing.T) {
+	for _, logSize := range []int64{1 << 20, 3000} {
+		for _, cqSize := range []int64{20_000, 30 * 20} {
+			t.Run(fmt.Sprintf("log=%d/cq=%d", logSize, cqSize), func(t *testing.T) {
+				eachVariant(t, []variant{inMemory, allVariants[1], allVariants[3]}, func(t *testing.T, base *site) {
+					base.opts.CommitLogFileSize, base.opts.ConsumeQueueFileSize = logSize, cqSize
+					s := base.open()
+					base.putMany(s, "TopicTest", 0, 100)
+					waitDispatched(t, s)
+					killed := base.fork()
+					base.stop(s, stopClean)
+					for _, how := range allStops {
+						c := base.fork()
+						switch how {
+						case stopKill:
+							c = killed.fork()
+						case stopAbort:
+							c.create("abort", nil)
+						}
+						cut := c.acked[60].physical
+						c.cutLog(cut)
+						lost := slices.Clone(c.acked[60:])
+						c.forget(func(e entry) bool { return e.physical >= cut })
+						queueAhead(t, c, lost, how)
+						if t.Failed() {
+							t.Fatal(how)
+						}
+					}
+				})
+			})
+		}
+	}
+}
+
+func queueAhead(t *testing.T, c *site, lost []entry, how stop) {
+	s := c.open()
+	c.queueRange(s, "TopicTest", 0, 0, 60)
+	c.verify(s)
+	for _, e := range lost {
+		for k := range e.props.Keys() {
+			if got := c.query(s, "TopicTest", k, QueryOptions{}); got != nil {
+				t.Errorf("key %s of a lost message gives %v", k, got)
+			}
+		}
+	}
+	if s.Stats().DamagedReads > 0 {
+		t.Errorf("damage was met: %q", c.said(s))
+	}
+	res := c.put(s, testMessage("sixty", "KEYS", "sixty"))
+	if res.QueueOffset != 60 || res.PhysicalOffset != lost[0].physical {
+		t.Errorf("the next message has offset %d at %d, want 60 at %d", res.QueueOffset, res.PhysicalOffset, lost[0].physical)
+	}
+	s = c.reopen(s, how)
+	c.verify(s)
+	c.queueRange(s, "TopicTest", 0, 0, 61)
+	mustClose(t, s)
+	for i, u := range c.units("TopicTest", 0, 61, 100) {
+		if u != nil && !allZero(u) {
+			t.Errorf("unit %d is still % x", 61+i, u)
+			break
+		}
+	}
+}
+
+func TestRecoverEmptiedLog(t *testing.T) {
+	eachVariant(t, []variant{inMemory, allVariants[1], allVariants[3]}, func(t *testing.T, base *site) {
+		s := base.open()
+		base.putMany(s, "TopicTest", 0, 100)
+		base.stop(s, stopClean)
+		for _, how := range []stop{stopClean, stopAbort} {
+			for _, damage := range []string{"zeroed", "removed", "directory removed"} {
+				c := base.fork()
+				switch damage {
+				case "zeroed":
+					c.cutLog(0)
+				case "removed":
+					for _, name := range c.names("commitlog") {
+						c.remove("commitlog", name)
+					}
+				default:
+					c.remove("commitlog")
+				}
+				if how == stopAbort {
+					c.create("abort", nil)
+				}
+				if err := c.refused(); !errors.Is(err, ErrQueuesWithoutLog) {
+					t.Errorf("%s, %s: %v", damage, how, err)
+				}
+				c.opts = c.opts.with(func(o *Options) { o.AllowEmptyLog = true })
+				c.acked = nil
+				s := c.open()
+				c.verify(s)
+				if res := c.put(s, testMessage("new", "KEYS", "key7")); res.QueueOffset != 0 || res.PhysicalOffset != 0 {
+					t.Errorf("%s, %s: the first message: %+v", damage, how, res)
+				}
+				s = c.reopen(s, stopKill)
+				c.verify(s)
+				mustClose(t, s)
+			}
+		}
+	})
+}
+
+// Upstream fault L12.
+func TestRecoverAllZeroQueueFile(t *testing.T) {
+	for _, how := range allStops {
+		c := newSite(t, inMemory)
+		c.opts.ConsumeQueueFileSize = 200
+		s := c.open()
+		c.putMany(s, "Full", 0, 10) // exactly one file
+		c.putMany(s, "Other", 0, 5)
+		waitDispatched(t, s)
+		must(t, s.Sync(context.Background()))
+		c.stop(s, how)
+		c.create("consumequeue/Full/0/00000000000000000200", make([]byte, 200))
+		// Another queue has a unit behind the end of the log.
+		unit := consumequeue.AppendUnit(nil, consumequeue.Unit{Physical: 900_000, Size: 100, Tags: 1})
+		c.patch("consumequeue/Other/0/00000000000000000000", 5*20, unit)
+		s = c.open()
+		c.queueRange(s, "Full", 0, 0, 10)
+		c.queueRange(s, "Other", 0, 0, 5)
+		c.verify(s)
+		c.putMany(s, "Full", 0, 1)
+		c.putMany(s, "Other", 0, 1)
+		c.verify(s)
+		mustClose(t, s)
+	}
+}
+
+// Upstream fault L13.
+func TestRecoverQueueOfOnlyFillUnits(t *testing.T) {
+	for _, how := range allStops {
+		c := newSite(t, inMemory)
+		s := c.open()
+		c.putMany(s, "Other", 0, 3)
+		waitDispatched(t, s)
+		must(t, s.Sync(context.Background()))
+		c.stop(s, how)
+		must(t, c.fs.MkdirAll(c.path("consumequeue/Filled/0")))
+		file := make([]byte, 20_000)
+		for i := range 7 {
+			copy(file[i*20:], consumequeue.AppendUnit(nil, consumequeue.FillUnit))
+		}
+		c.create("consumequeue/Filled/0/00000000000000000000", file)
+		s = c.open()
+		c.verify(s)
+		c.putMany(s, "Filled", 0, 2)
+		c.putMany(s, "Other", 0, 1)
+		c.verify(s)
+		s = c.reopen(s, stopKill)
+		c.verify(s)
+		mustClose(t, s)
+	}
+}
+
+// queueFrom1000 is a store whose log begins at 0 with messages whose queue
+// offsets begin at 1000.
+func queueFrom1000(t testing.TB, n int) *site {
+	c := newSite(t, inMemory)
+	s := c.open()
+	c.putMany(s, "TopicTest", 0, n)
+	c.stop(s, stopClean)
+	for i := range c.acked {
+		c.acked[i].offset += 1000
+		c.patchLog(c.acked[i].physical+20, binary.BigEndian.AppendUint64(nil, uint64(c.acked[i].offset)))
+	}
+	c.remove("consumequeue")
+	c.remove("checkpoint")
+	return c
+}
+
+// Upstream fault L14.
+func TestRecoverCountsNoFillUnits(t *testing.T) {
+	c := queueFrom1000(t, 5)
+	s := c.open()
+	for _, how := range []stop{stopClean, stopAbort, stopKill, stopClean} {
+		if lo, _ := s.Range(); lo != 0 {
+			t.Fatalf("the log begins at %d", lo)
+		}
+		c.queueRange(s, "TopicTest", 0, 1000, 1005)
+		c.verify(s)
+		if res, err := s.Get("TopicTest", 0, 0, GetOptions{}); err != nil || res.Status != OffsetTooSmall || res.NextOffset != 1000 {
+			t.Errorf("get at 0: %+v, %v", res, err)
+		}
+		s = c.reopen(s, how)
+	}
+	mustClose(t, s)
+}
+
+// TestRecoverQueueThatRestartedAtZero: a Java broker that deletes a topic leaves its
+// records in the log; a topic made again begins at offset 0. Replaying the
+// whole log gives the new queue, not a mixture.
+func TestRecoverQueueThatRestartedAtZero(t *testing.T) {
+	for name, lose := range map[string][]string{
+		"checkpoint":            {"checkpoint"},
+		"index":                 {"index"},
+		"checkpoint and queues": {"checkpoint", "consumequeue"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			fs := memfs.NewCrashable(1)
+			opts := smallOptions(fs, newClock())
+			s := mustOpen(t, opts)
+			for i := range 5 {
+				mustPut(t, s, testMessage(fmt.Sprintf("old%d", i), "KEYS", "k"))
+			}
+			waitDispatched(t, s)
+			s.dispatchMu.Lock()
+			if err := s.queues.RemoveTopic("TopicTest"); err != nil {
+				t.Fatal(err)
+			}
+			clear(s.table.m)
+			s.dispatchMu.Unlock()
+			want := []string{"new0", "new1"}
+			for _, body := range want {
+				mustPut(t, s, testMessage(body, "KEYS", "k"))
+			}
+			mustClose(t, s)
+			for _, dir := range lose {
+				removeAll(t, fs, testDir+"/"+dir)
+			}
+			for range 2 {
+				s = mustOpen(t, opts)
+				if got := bodies(t, s, "TopicTest", 0, 0); !slices.Equal(got, want) {
+					t.Errorf("the queue holds %q, want %q", got, want)
+				}
+				mustClose(t, s)
+			}
+			s = mustOpen(t, opts)
+			if r := s.Recovery(); r.Replayed > 0 {
+				t.Errorf("a clean store is replayed again: %+v", r)
+			}
+			if res := mustPut(t, s, testMessage("new2")); res.QueueOffset != 2 {
+				t.Errorf("the next message got offset %d", res.QueueOffset)
+			}
+			mustClose(t, s)
+		})
+	}
+}
