@@ -26,7 +26,8 @@ func (s *Store) Sync(ctx context.Context) error {
 // the flushed log, as upstream does, and every CheckpointInterval one that
 // covers queues and index as well, which is what recovery starts from.
 func (s *Store) runCheckpoints(ctx context.Context) {
-	t := time.NewTicker(min(time.Second, s.opts.CheckpointInterval))
+	interval := s.Tuning().CheckpointInterval
+	t := time.NewTicker(min(time.Second, interval))
 	defer t.Stop()
 	last := time.Now()
 	for {
@@ -35,8 +36,12 @@ func (s *Store) runCheckpoints(ctx context.Context) {
 			return
 		case <-t.C:
 		}
+		if tuned := s.Tuning().CheckpointInterval; tuned != interval {
+			interval = tuned
+			t.Reset(min(time.Second, interval))
+		}
 		var err error
-		if time.Since(last) >= s.opts.CheckpointInterval {
+		if time.Since(last) >= interval {
 			err = s.writeCheckpoint(ctx, false)
 			last = time.Now()
 		} else {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -64,7 +65,9 @@ func openStore(ctx context.Context, dir string, opts *Options) (*Store, error) {
 	s.table.m = make(map[queueKey]*topicQueue)
 	s.fs = s.opts.FS
 	s.delays, _ = message.ParseDelayLevels(s.opts.DelayLevels) // validated
-	s.encoder = message.Encoder{PropertyCRC: s.opts.PropertyCRC, MaxMessageSize: s.opts.MaxMessageSize, LongTopics: s.opts.LongTopics}
+	s.tuning.Store(new(s.opts.Tuning()))
+	// Put and PutBatch check MaxMessageSize, which binds new messages only.
+	s.encoder = message.Encoder{PropertyCRC: s.opts.PropertyCRC, MaxMessageSize: math.MaxInt32, LongTopics: s.opts.LongTopics}
 	return s, s.open(ctx)
 }
 
@@ -173,14 +176,10 @@ func (s *Store) refuseForeignKinds() error {
 
 // openFiles lists the log and reads the checkpoint. It changes nothing.
 func (s *Store) openFiles() error {
-	mode := commitlog.FlushAsync
-	if s.opts.Flush == FlushSync {
-		mode = commitlog.FlushSync
-	}
 	o := commitlog.Options{
 		FS: s.fs, Dirs: s.opts.CommitLogDirs, ReadOnlyDirs: s.opts.ReadOnlyCommitLogDirs, DirFull: s.logDirFull,
 		FileSize: s.opts.CommitLogFileSize,
-		Flush:    mode, ReadUnflushed: s.opts.ReadUnflushed,
+		Flush:    s.opts.Flush.ofLog(), ReadUnflushed: s.opts.ReadUnflushed,
 		FlushInterval: s.opts.FlushInterval, FlushThoroughInterval: s.opts.FlushThoroughInterval,
 		FlushLeastPages: s.opts.FlushLeastPages, SyncFlushTimeout: s.opts.SyncFlushTimeout,
 		WriteWithoutMmap: s.opts.WriteWithoutMmap || s.opts.ReadOnly,
@@ -273,7 +272,7 @@ func (s *Store) warnLog(r commitlog.Report) {
 // logDirFull leaves directories out that forced cleaning would be needed for.
 func (s *Store) logDirFull(dir string) bool {
 	u, err := s.diskUsage(dir)
-	return err == nil && u.Ratio()*100 > s.opts.DiskCleanForciblyPercent
+	return err == nil && u.Ratio()*100 > s.tuning.Load().DiskCleanForciblyPercent
 }
 
 // openIndex opens the index and returns from where records have to be indexed

@@ -41,8 +41,11 @@ const (
 )
 
 // Options configure a store. The zero value is ready to use: zero fields have
-// the defaults named here, which are RocketMQ's own where it has one.
+// the defaults named here, which are RocketMQ's own where it has one. The
+// fields that [Tuning] repeats can change while the store is open.
 type Options struct {
+	// --- Files and directories ---
+
 	// CommitLogFileSize is the size of each commit log file in bytes. 0 means
 	// that of the existing files, 1 GiB for a new store. RocketMQ:
 	// mappedFileSizeCommitLog. It must match an existing store.
@@ -63,6 +66,8 @@ type Options struct {
 	// storePathCommitLog. ReadOnlyCommitLogDirs are read but not written.
 	CommitLogDirs, ReadOnlyCommitLogDirs []string
 
+	// --- Durability ---
+
 	Flush FlushMode // zero is FlushAsync
 	// FlushInterval and FlushThoroughInterval are the pauses between flushes
 	// of FlushLeastPages dirty pages of 4 KiB, and of everything. 0 means
@@ -74,6 +79,11 @@ type Options struct {
 	// CheckpointInterval is the pause between checkpoints that cover queues
 	// and index too; 0 means 10 s. It bounds what opening after a crash reads.
 	CheckpointInterval time.Duration
+	// ReadUnflushed lets consumers see messages under FlushSync before they
+	// are on stable storage. RocketMQ: readUnCommitted.
+	ReadUnflushed bool
+
+	// --- Memory and I/O ---
 
 	// WriteWithoutMmap writes the log by positional writes; mappings are not
 	// used at all. RocketMQ: writeWithoutMmap.
@@ -91,8 +101,14 @@ type Options struct {
 	// RandomAccess advises the kernel against read ahead. RocketMQ:
 	// dataReadAheadEnable=false.
 	RandomAccess bool
+	// MaxOpenQueueFiles bounds the file handles for consume queues; 0 means
+	// 256.
+	MaxOpenQueueFiles int
 
-	// MaxMessageSize is the largest body in bytes; 0 means 4 MiB.
+	// --- Messages ---
+
+	// MaxMessageSize is the largest body of a new message in bytes; 0 means
+	// 4 MiB.
 	MaxMessageSize int
 	// BusyTimeout refuses puts with ErrBusy while one append has held the lock
 	// for longer; 0 means 1 s. RocketMQ: osPageCacheBusyTimeOutMills.
@@ -107,6 +123,11 @@ type Options struct {
 	// SkipCRC makes recovery and reading trust bodies. RocketMQ:
 	// checkCRCOnRecover=false.
 	SkipCRC bool
+	// StoreHost is the address that records and message ids carry when the
+	// message has none; the zero value means 127.0.0.1:10911.
+	StoreHost netip.AddrPort
+
+	// --- Index and queues ---
 
 	// NoIndex stores messages without indexing keys. RocketMQ:
 	// messageIndexEnable=false. NoTagIndex leaves out the tags, which RocketMQ
@@ -125,9 +146,8 @@ type Options struct {
 	// with such a queue on disk already and those that config/topics.json
 	// marks with queue.type=BatchCQ. nil means no others.
 	IsBatchTopic func(topic string) bool
-	// ReadUnflushed lets consumers see messages under FlushSync before they
-	// are on stable storage. RocketMQ: readUnCommitted.
-	ReadUnflushed bool
+
+	// --- Delayed messages ---
 
 	// DelayLevels are the delays of the DELAY property; empty means RocketMQ's
 	// eighteen. NoDelay stores messages with a delay level as they are: the
@@ -135,6 +155,8 @@ type Options struct {
 	// messages where they wait: another process will deliver them.
 	DelayLevels         string
 	NoDelay, NoDelivery bool
+
+	// --- Retention ---
 
 	// Reserved is how long records are kept; 0 means 72 h, negative for ever.
 	// RocketMQ: fileReservedTime.
@@ -157,6 +179,8 @@ type Options struct {
 	KeepUnexpired bool
 	KeepBytes     int64
 
+	// --- Scrubbing ---
+
 	// ScrubRate lets the store verify what it holds in the background, before
 	// a consumer meets damage: so many bytes a second, see Store.Scrub. 0 means
 	// not at all, because reading a store through costs page cache and disk
@@ -166,9 +190,7 @@ type Options struct {
 	ScrubRate     int64
 	ScrubInterval time.Duration
 
-	// StoreHost is the address that records and message ids carry when the
-	// message has none; the zero value means 127.0.0.1:10911.
-	StoreHost netip.AddrPort
+	// --- Opening ---
 
 	// Damage says what to do about valid records behind damage.
 	Damage DamagePolicy
@@ -176,9 +198,10 @@ type Options struct {
 	// (see ErrQueuesWithoutLog) and removes the queues.
 	AllowEmptyLog bool
 	// ReadOnly opens without changing anything in the directory: what recovery
-	// would write stays in memory, or in a temporary file when it is much. Puts are refused. It fails with ErrLocked
-	// when another process holds the store. Damage in the middle of the log is
-	// a warning, and what is intact behind it is shown.
+	// would write stays in memory, or in a temporary file when it is large. Puts
+	// are refused. Open fails with ErrLocked when another process holds the
+	// store. Damage in the middle of the log is a warning, and the intact
+	// records behind it are shown.
 	ReadOnly bool
 	// Live, with ReadOnly, reads beside the process that holds the store: what
 	// was there at the moment of opening.
@@ -186,12 +209,10 @@ type Options struct {
 	// NoCreate fails with fs.ErrNotExist when there is no store in dir.
 	NoCreate bool
 
-	// MaxOpenQueueFiles bounds the file handles for consume queues; 0 means
-	// 256.
-	MaxOpenQueueFiles int
+	// --- Environment ---
 
 	Now      func() int64   // ms since 1970; nil: the system clock
-	FS       vfs.FS         // nil: the operating system; internal type, so ours to set
+	FS       vfs.FS         // nil: the operating system; set by tests of this module only
 	Logger   *slog.Logger   // nil: discard
 	Events   Events         // zero: nothing is reported
 	Progress func(Progress) // called about every second of a long opening; nil: nothing
@@ -203,8 +224,6 @@ type Progress struct {
 	Done, Total int64
 	Unit        string // of Done and Total: "bytes" or "queues"
 }
-
-const defaultMaxMessageSize = 4 << 20
 
 func setDefault[T comparable](p *T, v T) {
 	var zero T
@@ -229,7 +248,7 @@ func (o *Options) withDefaults(dir string) Options {
 	setDefault(&d.CheckpointInterval, 10*time.Second)
 	setDefault(&d.TransientStorePoolSize, 5)
 	setDefault(&d.CommitInterval, 200*time.Millisecond)
-	setDefault(&d.MaxMessageSize, defaultMaxMessageSize)
+	setDefault(&d.MaxMessageSize, message.DefaultMaxMessageSize)
 	setDefault(&d.BusyTimeout, time.Second)
 	setDefault(&d.IndexLocation, time.Local)
 	setDefault(&d.DelayLevels, message.DefaultDelayLevels)

@@ -55,8 +55,22 @@ func (r PutResult) MsgID() string {
 // schedule topic and delivered to its own when its time has come, unless
 // Options.NoDelay is set.
 func (s *Store) Put(ctx context.Context, m *message.Message) (PutResult, error) {
+	return s.checkAndPut(ctx, m, s.tuning.Load().MaxMessageSize)
+}
+
+// PutAgain is Put without the limit of Options.MaxMessageSize. It is for a copy
+// of a message that was accepted earlier, such as a retry or the commit of a
+// transaction, which must not be lost because the limit has been lowered since.
+func (s *Store) PutAgain(ctx context.Context, m *message.Message) (PutResult, error) {
+	return s.checkAndPut(ctx, m, len(m.Body))
+}
+
+func (s *Store) checkAndPut(ctx context.Context, m *message.Message, maxBody int) (PutResult, error) {
 	if err := s.mayPut(); err != nil {
 		return PutResult{}, err
+	}
+	if len(m.Body) > maxBody {
+		return PutResult{}, illegal("body", "%d bytes, limit %d", len(m.Body), maxBody)
 	}
 	if m.Body == nil {
 		return PutResult{}, illegal("body", "is nil")
@@ -73,7 +87,7 @@ func (s *Store) Put(ctx context.Context, m *message.Message) (PutResult, error) 
 		}
 		m, props = mm, mm.Properties.Reserved()
 	}
-	return s.put(ctx, m, &props, s.opts.Flush == FlushSync && m.Properties.WaitStoreOK())
+	return s.put(ctx, m, &props, s.tuning.Load().Flush == FlushSync && m.Properties.WaitStoreOK())
 }
 
 // put stores a message that has passed the checks of Put, with the reserved
@@ -127,7 +141,7 @@ func (s *Store) PutBatch(ctx context.Context, msgs []*message.Message) (PutResul
 	}
 	p := s.newPending(s.topicQueue(first.Topic, first.QueueID))
 	defer p.release()
-	total := 0
+	total, limit := 0, s.tuning.Load().MaxMessageSize
 	for i, m := range msgs {
 		switch {
 		case m.Topic != first.Topic || m.QueueID != first.QueueID:
@@ -140,8 +154,8 @@ func (s *Store) PutBatch(ctx context.Context, msgs []*message.Message) (PutResul
 		if level, err := m.DelayLevel(); err != nil || level > 0 && !s.opts.NoDelay {
 			return PutResult{}, illegal("batch", "message %d is delayed", i)
 		}
-		if total += len(m.Body); total > s.opts.MaxMessageSize {
-			return PutResult{}, illegal("batch", "bodies of more than %d bytes in all", s.opts.MaxMessageSize)
+		if total += len(m.Body); total > limit {
+			return PutResult{}, illegal("batch", "bodies of more than %d bytes in all", limit)
 		}
 		props := m.Properties.Reserved()
 		if err := p.add(m, &props, 1); err != nil {
@@ -155,7 +169,7 @@ func (s *Store) PutBatch(ctx context.Context, msgs []*message.Message) (PutResul
 	if err != nil {
 		return res, err
 	}
-	return res, s.waitFlushed(ctx, res, s.opts.Flush == FlushSync && first.Properties.WaitStoreOK())
+	return res, s.waitFlushed(ctx, res, s.tuning.Load().Flush == FlushSync && first.Properties.WaitStoreOK())
 }
 
 // mayPut says whether the store takes messages now.
@@ -170,9 +184,9 @@ func (s *Store) mayPut() error {
 		return fmt.Errorf("%w: %w", ErrReadOnly, err)
 	}
 	if s.diskFull.Load() {
-		return fmt.Errorf("disk use is above %g %%: %w", s.opts.DiskWarningPercent, ErrDiskFull)
+		return fmt.Errorf("disk use is above %g %%: %w", s.tuning.Load().DiskWarningPercent, ErrDiskFull)
 	}
-	if since := s.log.LockedSince(); since > 0 && s.opts.Now()-since > s.opts.BusyTimeout.Milliseconds() {
+	if since := s.log.LockedSince(); since > 0 && s.opts.Now()-since > s.tuning.Load().BusyTimeout.Milliseconds() {
 		return ErrBusy
 	}
 	return nil
@@ -448,7 +462,7 @@ func (s *Store) append(p *pendingPut, m *message.Message) (PutResult, error) {
 // storage.
 func (s *Store) waitFlushed(ctx context.Context, res PutResult, wait bool) error {
 	if !wait {
-		if s.opts.Flush == FlushSync {
+		if s.tuning.Load().Flush == FlushSync {
 			s.log.RequestFlush()
 		}
 		return nil

@@ -28,10 +28,7 @@ func (s *Store) runCleaner(ctx context.Context) {
 	if s.opts.CleanInterval < 0 {
 		return
 	}
-	// A store that is opened on a full disk refuses puts at once.
-	if use, err := s.diskUse(); err == nil {
-		s.setDiskFull(use)
-	}
+	s.checkDiskFull() // a store that is opened on a full disk refuses puts at once
 	t := time.NewTicker(s.opts.CleanInterval)
 	defer t.Stop()
 	for {
@@ -50,7 +47,7 @@ func (s *Store) runCleaner(ctx context.Context) {
 // hours of DeleteWhen or when the disk is used beyond DiskMaxUsedPercent, and
 // files of any age when it is used beyond DiskCleanForciblyPercent; at most
 // DeleteBatch of them, oldest first, never the newest, never one with records
-// that have not been dispatched. Queue and index files that only speak of
+// that have not been dispatched. Queue and index files that only refer to
 // removed records follow. It also decides whether puts are refused for want of
 // space. Age is that of the records, not of the file.
 func (s *Store) Clean(ctx context.Context, opts CleanOptions) ([]Removal, error) {
@@ -134,13 +131,22 @@ func (s *Store) diskUsage(dir string) (vfs.Usage, error) {
 	return s.fs.DiskUsage(dir)
 }
 
+// checkDiskFull decides anew whether puts are refused for want of space. When
+// disk use is unknown the decision stands, and the next Clean reports the error.
+func (s *Store) checkDiskFull() {
+	if use, err := s.diskUse(); err == nil {
+		s.setDiskFull(use)
+	}
+}
+
 func (s *Store) setDiskFull(use float64) {
-	full := use > s.opts.DiskWarningPercent
+	limit := s.Tuning().DiskWarningPercent
+	full := use > limit
 	if s.diskFull.Swap(full) == full {
 		return
 	}
 	if full {
-		s.opts.Logger.Error("disk is nearly full, puts are refused", "usedPercent", use, "limit", s.opts.DiskWarningPercent)
+		s.opts.Logger.Error("disk is nearly full, puts are refused", "usedPercent", use, "limit", limit)
 	} else {
 		s.opts.Logger.Info("disk has space again, puts are taken", "usedPercent", use)
 	}
@@ -148,23 +154,24 @@ func (s *Store) setDiskFull(use float64) {
 
 // planRemoval lists the commit log files to remove, oldest first.
 func (s *Store) planRemoval(use float64, anyHour bool) ([]Removal, error) {
-	hours, err := parseHours(s.opts.DeleteWhen)
+	t := s.Tuning()
+	hours, err := parseHours(t.DeleteWhen)
 	if err != nil {
 		return nil, err
 	}
 	now := s.opts.Now()
-	byAge := s.opts.Reserved >= 0 && (anyHour || hours[time.UnixMilli(now).Hour()] || use > s.opts.DiskMaxUsedPercent)
-	forced := !s.opts.KeepUnexpired && use > s.opts.DiskCleanForciblyPercent
+	byAge := t.Reserved >= 0 && (anyHour || hours[time.UnixMilli(now).Hour()] || use > t.DiskMaxUsedPercent)
+	forced := !t.KeepUnexpired && use > t.DiskCleanForciblyPercent
 	if !byAge && !forced {
 		return nil, nil
 	}
 	files := s.log.Files()
 	pending := message.PhysicalOffset(math.MaxInt64)
-	if !s.opts.NoDelay && !s.opts.NoDelivery { // otherwise nobody here delivers
+	if !s.opts.NoDelay && !s.opts.NoDelivery { // otherwise the scheduler does not run
 		pending = s.scheduler.pendingFrom()
 	}
 	var plan []Removal
-	for i := 0; i+1 < len(files) && len(plan) < s.opts.DeleteBatch; i++ {
+	for i := 0; i+1 < len(files) && len(plan) < t.DeleteBatch; i++ {
 		f, next := files[i], files[i+1]
 		if s.dispatchedPosition() < next.Start {
 			break // queues and index have not seen it yet
@@ -176,10 +183,10 @@ func (s *Store) planRemoval(use float64, anyHour bool) ([]Removal, error) {
 		r := Removal{File: f.Path, Size: int64(f.End - f.Start), LastTimestamp: last, Unread: pending < next.Start}
 		age := time.Duration(now-last) * time.Millisecond
 		switch {
-		case byAge && last > 0 && age >= s.opts.Reserved && !r.Unread:
-			r.Reason = fmt.Sprintf("its records are %v old, kept are %v", age.Truncate(time.Second), s.opts.Reserved)
-		case forced && int64(s.log.End()-next.Start) >= s.opts.KeepBytes:
-			r.Reason = fmt.Sprintf("the disk is %.2f %% used, the limit is %g %%", use, s.opts.DiskCleanForciblyPercent)
+		case byAge && last > 0 && age >= t.Reserved && !r.Unread:
+			r.Reason = fmt.Sprintf("its records are %v old, kept are %v", age.Truncate(time.Second), t.Reserved)
+		case forced && int64(s.log.End()-next.Start) >= t.KeepBytes:
+			r.Reason = fmt.Sprintf("the disk is %.2f %% used, the limit is %g %%", use, t.DiskCleanForciblyPercent)
 		default:
 			return plan, nil
 		}

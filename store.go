@@ -20,11 +20,14 @@ import (
 // may be called concurrently.
 type Store struct {
 	dir     string
-	opts    Options
+	opts    Options // as opened; tuning has the current values of its fields
 	fs      vfs.FS
 	encoder message.Encoder
 	delays  message.DelayLevels
 	memory  int64 // of the machine, in bytes
+
+	tuning atomic.Pointer[Tuning]
+	tuneMu sync.Mutex // serialises Tune
 
 	lock vfs.Lock // nil when opened read-only
 	// emptyLogFiles were found at the end of the log: a crash leaves them when

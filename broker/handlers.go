@@ -14,7 +14,7 @@ func (b *Broker) inline(cmd *remoting.Command) bool {
 	case remoting.ReqUpdateConsumerOffset, remoting.ReqQueryConsumerOffset:
 		return true
 	case remoting.ReqSendMessage, remoting.ReqSendMessageV2, remoting.ReqSendBatchMessage:
-		if b.opts.Store.Flush != gantry.FlushAsync {
+		if b.store.Tuning().Flush != gantry.FlushAsync {
 			return false
 		}
 		topic := remoting.SendTopic(cmd)

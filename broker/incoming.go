@@ -16,12 +16,18 @@ type countedStore struct {
 	stats *stats
 }
 
+// Put stores a message whose size was accepted earlier: a retry, a half message,
+// a commit. A limit that has been lowered since does not apply to it.
 func (s countedStore) Put(ctx context.Context, m *message.Message) (gantry.PutResult, error) {
-	props := m.Properties.Reserved()
-	return s.put(ctx, m, messageKind(&props))
+	res, err := s.PutAgain(ctx, m)
+	if res.Count > 0 {
+		props := m.Properties.Reserved()
+		s.stats.came(m, messageKind(&props), &res)
+	}
+	return res, err
 }
 
-// put is Put for a message whose kind is known.
+// put stores a new message of kind k.
 func (s countedStore) put(ctx context.Context, m *message.Message, k kind) (gantry.PutResult, error) {
 	res, err := s.Store.Put(ctx, m)
 	if res.Count > 0 {

@@ -65,7 +65,7 @@ func (b *Broker) send(ctx context.Context, c *remoting.Conn, cmd *remoting.Comma
 		// 4.9 stores it, 5.x fails with this code.
 		return nil, remoting.Errorf(remoting.CodeSystemError, "the message body is empty")
 	}
-	if most := b.maxMessageSize(); len(cmd.Body) > most {
+	if most := b.store.Tuning().MaxMessageSize; len(cmd.Body) > most {
 		return nil, remoting.Errorf(remoting.CodeMessageIllegal, "the message is illegal, maybe msg body or properties length not matched: the body has %d bytes, at most %d", len(cmd.Body), most)
 	}
 	if len(h.Properties) > message.MaxPropertiesSize {
@@ -99,14 +99,6 @@ func (b *Broker) send(ctx context.Context, c *remoting.Conn, cmd *remoting.Comma
 	}
 	res, err := b.store.put(ctx, m, messageKind(&props))
 	return b.sent(m.Topic, m.QueueID, props.UniqKey, res, err), nil
-}
-
-// maxMessageSize is the largest body, or batch of bodies, in bytes.
-func (b *Broker) maxMessageSize() int {
-	if n := b.opts.Store.MaxMessageSize; n > 0 {
-		return n
-	}
-	return message.DefaultMaxMessageSize
 }
 
 // addProperties adds what each message carries besides its sender's own. r are

@@ -106,12 +106,7 @@ func (t *transactions) ageing() (old []*half) {
 }
 
 // kept is how long records stay in the log; negative: for ever.
-func (t *transactions) kept() time.Duration {
-	if kept := t.b.opts.Store.Reserved; kept != 0 {
-		return kept
-	}
-	return 72 * time.Hour // as gantry.Options has it
-}
+func (t *transactions) kept() time.Duration { return t.b.store.Tuning().Reserved }
 
 // move copies a half message to the end of its queue and changes nothing else.
 func (t *transactions) move(ctx context.Context, h *half) error {

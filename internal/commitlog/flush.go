@@ -16,13 +16,30 @@ import (
 // but whether they survive is not known, and never will be. In a steady state
 // it allocates nothing.
 func (l *Log) WaitFlushed(ctx context.Context, end message.PhysicalOffset) error {
-	return l.waitFlushed(ctx, end, l.opts.SyncFlushTimeout)
+	return l.waitFlushed(ctx, end, time.Duration(l.syncTimeout.Load()))
 }
 
 // Flush brings everything appended so far to stable storage. It waits as long
 // as ctx allows. Errors are those of WaitFlushed.
 func (l *Log) Flush(ctx context.Context) error {
 	return l.waitFlushed(ctx, l.End(), 0)
+}
+
+// SetFlush replaces Options.Flush and Options.SyncFlushTimeout. A change of the
+// mode starts a flush of what has been appended so far.
+func (l *Log) SetFlush(mode FlushMode, timeout time.Duration) {
+	l.syncTimeout.Store(int64(timeout))
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	toSync := mode == FlushSync
+	if toSync == l.syncMode.Load() {
+		return
+	}
+	if toSync {
+		l.asyncEnd.Store(l.end.Load())
+	}
+	l.syncMode.Store(toSync)
+	l.RequestFlush()
 }
 
 // RequestFlush starts a flush and does not wait for it: for a put that wants
@@ -76,7 +93,7 @@ func (l *Log) flushLoop() {
 			return
 		case <-l.wakeFlusher:
 		case now := <-tick.C:
-			if l.opts.Flush == FlushAsync && now.Sub(thorough) < l.opts.FlushThoroughInterval {
+			if !l.syncMode.Load() && now.Sub(thorough) < l.opts.FlushThoroughInterval {
 				pages = l.opts.FlushLeastPages
 			}
 		}

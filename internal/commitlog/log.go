@@ -44,6 +44,13 @@ type Log struct {
 	flushedTime atomic.Int64
 	syncs       atomic.Int64 // rounds of the flusher that moved Flushed
 
+	// The flush mode in force; see SetFlush.
+	syncMode    atomic.Bool
+	syncTimeout atomic.Int64 // a time.Duration
+	// asyncEnd is where the log ended when FlushAsync last gave way to
+	// FlushSync. Records in front of it stay readable, flushed or not.
+	asyncEnd atomic.Int64
+
 	// lockedAt is when the append lock was taken, in ms; 0 while it is free.
 	lockedAt atomic.Int64
 
@@ -101,6 +108,8 @@ func Open(opts Options) (*Log, Report, error) {
 		FailWithoutBuffer: opts.FailWithoutBuffer,
 		Logger:            opts.Logger,
 	}
+	l.syncMode.Store(opts.Flush == FlushSync)
+	l.syncTimeout.Store(int64(opts.SyncFlushTimeout))
 	if !opts.CreateInline {
 		l.alloc = mappedfile.NewAllocator(opts.Allocator)
 		files.Alloc = l.alloc
@@ -167,7 +176,7 @@ func (l *Log) SetEnd(end message.PhysicalOffset, storeTime int64) error {
 	}
 	if from := l.firstUnproven(); from >= 0 && from < int64(end) {
 		l.files.MarkUnflushed(from)
-		if l.opts.Flush == FlushSync {
+		if l.syncMode.Load() {
 			if _, err := l.files.Flush(0); err != nil {
 				return fmt.Errorf("flush what recovery found: %w", err)
 			}
@@ -263,15 +272,18 @@ func (l *Log) LastStoreTime() int64 { return l.storeTime.Load() }
 // Confirmed is the position below which records may be read and dispatched;
 // see the package comment.
 func (l *Log) Confirmed() message.PhysicalOffset {
-	switch {
-	case state(l.state.Load()) == stateOpened:
+	if state(l.state.Load()) == stateOpened {
 		return l.End()
-	case l.opts.Flush == FlushSync && !l.opts.ReadUnflushed:
-		return l.Flushed()
-	case l.wakeCommitter != nil:
-		return min(message.PhysicalOffset(l.files.MaxOffset()), l.End())
 	}
-	return l.End()
+	// Loaded before the mode, so that SetFlush cannot make the result fall.
+	written := l.End()
+	if l.wakeCommitter != nil {
+		written = min(written, message.PhysicalOffset(l.files.MaxOffset()))
+	}
+	if l.syncMode.Load() && !l.opts.ReadUnflushed {
+		return max(l.Flushed(), min(written, message.PhysicalOffset(l.asyncEnd.Load())))
+	}
+	return written
 }
 
 // LockedSince is when the append that is at work now took the append lock, in

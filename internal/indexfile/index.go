@@ -393,6 +393,9 @@ func (x *Index) Files() []FileInfo {
 	return infos
 }
 
+// Geometry is that of new files.
+func (x *Index) Geometry() Geometry { return x.opt.geometry() }
+
 // Degraded returns why the index leaves messages out, or nil.
 func (x *Index) Degraded() error {
 	x.mu.Lock()
