@@ -55,10 +55,10 @@ type Config struct {
 	TransactionTimeout          time.Duration // transactionTimeOut
 	TransactionCheckInterval    time.Duration
 	TransactionCheckMax         int32
-	// InMemoryMaxRatio says how far from the end of the log, in percent of
-	// the memory, a message counts as being in memory
-	// (accessMessageInMemoryMaxRatio). A new group begins a queue whose first
-	// message is in memory at that message.
+	// InMemoryMaxRatio (accessMessageInMemoryMaxRatio) limits the history of a
+	// new group when it is below its default of 40: the group then starts at
+	// the first message of a queue only if that lies within this percentage
+	// of the machine's memory from the end of the log.
 	InMemoryMaxRatio int32
 
 	RegisterPeriod      time.Duration // registerNameServerPeriod

@@ -7,14 +7,11 @@ import (
 
 	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/metadata"
-	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
 // queryConsumerOffset answers 14 QUERY_CONSUMER_OFFSET (upstream:
-// ConsumerManageProcessor). Whether a group that has no offset yet begins with
-// the messages that are there, or where its consumers say, is decided here: the
-// former when the queue's first message was never removed and is recent.
+// ConsumerManageProcessor).
 func (b *Broker) queryConsumerOffset(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
 	var h remoting.QueryOffsetRequest
 	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
@@ -27,21 +24,28 @@ func (b *Broker) queryConsumerOffset(_ context.Context, _ *remoting.Conn, cmd *r
 	if err != nil && !errors.Is(err, gantry.ErrNotFound) {
 		return nil, storeError(err)
 	}
-	if h.SetZeroIfNotFound && err == nil && first <= 0 && end > 0 && b.recent(h.Topic, h.QueueID, 0) {
+	// An empty queue starts at 0 too. After "not found" the client would ask for
+	// the end of the queue and skip what was stored between its two requests.
+	if _, known := b.topics.Get(h.Topic); known && h.SetZeroIfNotFound && first <= 0 && (end == 0 || !b.tooOld(h.Topic, h.QueueID)) {
 		return offsetResponse(0), nil
 	}
 	return nil, remoting.Errorf(remoting.CodeQueryNotFound, "Not found, V3_0_6_SNAPSHOT maybe this group consumer boot first")
 }
 
-// recent reports whether a message lies so near the end of the log that it is
-// probably in memory.
-func (b *Broker) recent(topic string, queueID int32, off message.QueueOffset) bool {
-	at, err := b.store.PhysicalOffsetOf(topic, queueID, off)
-	if err != nil {
+// defaultInMemoryRatio is the default of Config.InMemoryMaxRatio.
+const defaultInMemoryRatio = 40
+
+// tooOld reports whether the first message of a queue lies too far behind the end
+// of the log for a new group to start there. As in RocketMQ 5.x there is no such
+// limit, unless InMemoryMaxRatio was lowered; then the rule of 4.9 applies.
+func (b *Broker) tooOld(topic string, queueID int32) bool {
+	ratio := b.config().InMemoryMaxRatio
+	if ratio >= defaultInMemoryRatio {
 		return false
 	}
+	at, err := b.store.PhysicalOffsetOf(topic, queueID, 0)
 	_, end := b.store.Range()
-	return int64(end-at) <= b.memory/100*int64(b.config().InMemoryMaxRatio)
+	return err != nil || int64(end-at) > b.memory/100*int64(ratio)
 }
 
 func offsetResponse(off int64) *remoting.Command {

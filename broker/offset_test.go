@@ -30,9 +30,11 @@ func TestConsumerOffset(t *testing.T) {
 			t.Errorf("queue %d: %d, %v, want %d", queue, got, err, off)
 		}
 	}
-	want(0, 0)   // a young queue is begun at its first message
-	notFound(1)  // an empty one is not
-	notFound(77) // nor one that there is not
+	want(0, 0)  // a young queue is begun at its first message
+	want(1, 0)  // so is an empty one
+	want(77, 0) // and one that the topic may get later
+	r.b.memory = 100
+	want(0, 0) // and one whose first message is further back than the memory reaches
 	resp := r.call(remoting.ReqQueryConsumerOffset, &remoting.QueryOffsetRequest{ConsumerGroup: "G", Topic: "T"}, nil)
 	if resp.Code != remoting.CodeQueryNotFound {
 		t.Errorf("setZeroIfNotFound=false: %v", resp)
@@ -40,7 +42,8 @@ func TestConsumerOffset(t *testing.T) {
 	func() {
 		defer r.configure(map[string]string{"accessMessageInMemoryMaxRatio": "0"})()
 		r.send("T", 0, "m")
-		notFound(0) // an old one is not begun at its first message
+		notFound(0) // with a lowered ratio an old queue is not begun at its first message
+		want(1, 0)
 	}()
 
 	for _, c := range []struct {
@@ -54,7 +57,7 @@ func TestConsumerOffset(t *testing.T) {
 	if resp := r.commit("G", "T", 1, -1); resp.Code != 0 {
 		t.Error(resp)
 	}
-	notFound(1)
+	r.refused(remoting.CodeQueryNotFound, remoting.ReqQueryConsumerOffset, &remoting.QueryOffsetRequest{ConsumerGroup: "G", Topic: "T", QueueID: 1}, nil)
 
 	for _, c := range []struct {
 		group, topic string

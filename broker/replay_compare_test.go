@@ -272,10 +272,10 @@ var differences = []difference{
 			}
 			return isPull(q.ask.Code) && want.code == 0 && got.code == remoting.CodePullNotFound && want.become(got) // they never come
 		}},
-	{"empty queue, 4.9.4", "code 14 for a queue without messages: 4.9.4 says 0, we say 22 as 5.4.0",
+	{"empty queue", "code 14 for a queue without messages: 5.4.0 says 22, we say 0 as 4.9.4",
 		func(p *player, q *question, want, got *outcome) bool {
-			return p.old && q.ask.Code == remoting.ReqQueryConsumerOffset && want.fields.Value("offset") == "0" &&
-				got.code == remoting.CodeQueryNotFound && want.become(got)
+			return !p.old && q.ask.Code == remoting.ReqQueryConsumerOffset && want.code == remoting.CodeQueryNotFound &&
+				q.ask.ext.Value("setZeroIfNotFound") != "false" && got.fields.Value("offset") == "0" && want.become(got)
 		}},
 	{"fields of 5.x", "4.9.4 has fewer fields and members in its answers",
 		func(p *player, q *question, want, got *outcome) bool {

@@ -44,7 +44,7 @@ func TestTopicMadeAgain(t *testing.T) {
 		if first, end := ends(); first != 0 || end != 0 {
 			t.Errorf("the new topic has offsets %d to %d", first, end)
 		}
-		r.refused(remoting.CodeQueryNotFound, remoting.ReqQueryConsumerOffset, &remoting.QueryOffsetRequest{ConsumerGroup: "CG", Topic: "T", SetZeroIfNotFound: true}, nil)
+		r.refused(remoting.CodeQueryNotFound, remoting.ReqQueryConsumerOffset, &remoting.QueryOffsetRequest{ConsumerGroup: "CG", Topic: "T"}, nil)
 		if res := r.send("T", 0, "new"); res.QueueOffset != 0 {
 			t.Errorf("the first message has offset %d", res.QueueOffset)
 		}
