@@ -92,6 +92,9 @@ func (b *Broker) send(ctx context.Context, c *remoting.Conn, cmd *remoting.Comma
 	}
 	props := m.Properties.Reserved()
 	b.addProperties(m, &props)
+	if props.Priority != "" {
+		applyPriority(m, &props, topic.WriteQueueNums)
+	}
 	// Committed messages keep the property, so one that comes back to be
 	// consumed again may have it too.
 	if strings.EqualFold(props.TransactionPrepared, "true") && !isRetryTopic(h.Topic) {
@@ -99,6 +102,20 @@ func (b *Broker) send(ctx context.Context, c *remoting.Conn, cmd *remoting.Comma
 	}
 	res, err := b.store.put(ctx, m, messageKind(&props))
 	return b.sent(m.Topic, m.QueueID, props.UniqKey, res, err), nil
+}
+
+// applyPriority moves an ordinary message to the queue that its priority names,
+// or to the last one. An ordered, delayed or transactional message keeps its queue
+// and loses the priority. A value that is negative or no number has no effect.
+func applyPriority(m *message.Message, props *message.Reserved, writeQueues int32) {
+	priority, err := strconv.ParseInt(props.Priority, 10, 32)
+	switch {
+	case err != nil || priority < 0:
+	case messageKind(props) != normal:
+		m.Properties = m.Properties.Delete(message.PropPriority)
+	case writeQueues > 0:
+		m.QueueID = min(int32(priority), writeQueues-1)
+	}
 }
 
 // addProperties adds what each message carries besides its sender's own. r are

@@ -467,3 +467,29 @@ func TestInline(t *testing.T) {
 		}
 	}
 }
+
+func TestSendPriority(t *testing.T) {
+	r := startRig(t)
+	r.createTopic("T", 4, func(h *remoting.CreateTopicRequest) { h.ReadQueueNums = 8 })
+	for _, c := range []struct {
+		priority string
+		other    []string
+		queue    int32
+	}{
+		{"0", nil, 0}, {"2", nil, 2}, {"4", nil, 3}, {"2147483647", nil, 3},
+		{"-1", nil, 1}, {"high", nil, 1}, {"2147483648", nil, 1},
+		{"2", []string{message.PropShardingKey, "k"}, 1},
+		{"2", []string{message.PropDelay, "1"}, 1},
+		{"2", []string{message.PropTransactionPrepared, "true"}, 1},
+	} {
+		resp := r.send("T", 1, "m", append(c.other, message.PropPriority, c.priority)...)
+		m, err := r.b.store.MessageByID(resp.MsgID)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, kept := m.Properties.Get(message.PropPriority)
+		if resp.QueueID != c.queue || m.Topic == "T" && m.QueueID != c.queue || kept != (c.other == nil) {
+			t.Errorf("%+v: answered queue %d, stored in %s/%d, priority kept: %v", c, resp.QueueID, m.Topic, m.QueueID, kept)
+		}
+	}
+}

@@ -103,6 +103,7 @@ const (
 	PropMsgRegion             = "MSG_REGION"
 	PropTraceSwitch           = "TRACE_ON"
 	PropShardingKey           = "__SHARDINGKEY"
+	PropPriority              = "_SYS_MSG_PRIORITY_"
 	PropStartDeliverTime      = "__STARTDELIVERTIME"
 	PropPopCheckPoint         = "POP_CK"
 )

@@ -91,6 +91,7 @@ type Reserved struct {
 	InnerNum, InnerBase string
 	TransactionPrepared string
 	ShardingKey         string
+	Priority            string
 	Timed               bool // one that asks for a delay of its own length or for a time
 	OfBroker            bool // a pair, even an empty one, of those that brokers add or take away
 	hasCRC              bool // a pair, even an empty one
@@ -145,6 +146,8 @@ func (r *Reserved) note(name, value string) {
 		r.TransactionPrepared = value
 	case PropShardingKey:
 		r.ShardingKey = value
+	case PropPriority:
+		r.Priority = value
 	case PropTimerDelaySec, PropTimerDelayMS, PropTimerDeliverMS, PropStartDeliverTime:
 		r.Timed = true
 	}

@@ -152,7 +152,7 @@ func TestSetAndDeleteKeepBytes(t *testing.T) {
 func TestReserved(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		names := rapid.SampledFrom([]string{
-			PropKeys, PropTags, PropUniqKey, PropWait, PropDelay, PropInnerNum, PropInnerBase, PropTransactionPrepared, PropShardingKey,
+			PropKeys, PropTags, PropUniqKey, PropWait, PropDelay, PropInnerNum, PropInnerBase, PropTransactionPrepared, PropShardingKey, PropPriority,
 			PropTimerDelaySec, PropTimerDelayMS, PropTimerDeliverMS, PropStartDeliverTime,
 			PropCRC32, PropCluster, PropMsgRegion, PropTraceSwitch, PropPopCheckPoint,
 			"", "K", "KEYSS", " KEYS", "DELA", "INNER", "__CRC32",
@@ -173,7 +173,7 @@ func checkReserved(t interface{ Fatalf(string, ...any) }, p Properties) {
 	}
 	want := Reserved{
 		Keys: value(PropKeys), Tags: value(PropTags), UniqKey: value(PropUniqKey), Delay: value(PropDelay),
-		InnerNum: value(PropInnerNum), InnerBase: value(PropInnerBase), TransactionPrepared: value(PropTransactionPrepared), ShardingKey: value(PropShardingKey),
+		InnerNum: value(PropInnerNum), InnerBase: value(PropInnerBase), TransactionPrepared: value(PropTransactionPrepared), ShardingKey: value(PropShardingKey), Priority: value(PropPriority),
 		Timed:    value(PropTimerDelaySec)+value(PropTimerDelayMS)+value(PropTimerDeliverMS)+value(PropStartDeliverTime) != "",
 		OfBroker: pair(PropCluster, PropMsgRegion, PropTraceSwitch, PropPopCheckPoint) || strings.Contains("\x02"+string(p)+"\x02", "\x02"+PropUniqKey+"\x01\x02"),
 		hasCRC:   pair(PropCRC32),
