@@ -18,7 +18,7 @@ func (b *Broker) filter(topic string, sub *membership.Subscription) (gantry.Filt
 		if sub.All() {
 			return nil, nil
 		}
-		return tagFilter{sub}, nil
+		return tagFilter{sub, b.isBatchTopic(topic)}, nil
 	}
 	cfg := b.config()
 	switch t := sub.Data().ExpressionType; {
@@ -54,15 +54,36 @@ func badExpression(err error) error {
 }
 
 // tagFilter chooses messages by tag.
-type tagFilter struct{ sub *membership.Subscription }
+type tagFilter struct {
+	sub *membership.Subscription
+	// batches says that the topic holds inner batches, whose units do not
+	// have the tags of their items.
+	batches bool
+}
 
 func (f tagFilter) MatchUnit(code message.TagsCode) bool {
-	return code == gantry.AnyTags || f.sub.MatchHash(code)
+	return f.batches || code == gantry.AnyTags || f.sub.MatchHash(code)
 }
 
 func (f tagFilter) MatchRecord(v *message.View) bool {
 	tags, _ := v.GetProp(message.PropTags)
-	return f.sub.MatchTags(string(tags))
+	return f.sub.MatchTags(string(tags)) || anyItem(v, func(p message.Properties) bool {
+		tags, _ := p.Get(message.PropTags)
+		return f.sub.MatchTags(tags)
+	})
+}
+
+// anyItem reports whether v is an inner batch with an item that matches.
+func anyItem(v *message.View, matches func(message.Properties) bool) bool {
+	if v.SysFlag&message.NeedUnwrap == 0 {
+		return false
+	}
+	for item, err := range message.SplitBatch(v.Body()) {
+		if err == nil && matches(item.Properties) {
+			return true
+		}
+	}
+	return false
 }
 
 // sqlFilter chooses messages by their properties.
@@ -74,5 +95,5 @@ func (f sqlFilter) MatchRecord(v *message.View) bool {
 	return f.expr.Matches(func(name string) (string, bool) {
 		value, ok := v.GetProp(name)
 		return string(value), ok
-	})
+	}) || anyItem(v, func(p message.Properties) bool { return f.expr.Matches(p.Get) })
 }

@@ -189,13 +189,47 @@ func (b *Broker) sendBatch(ctx context.Context, first *message.Message) (*remoti
 		}
 		msgs = append(msgs, &m)
 	}
+	if b.isBatchTopic(first.Topic) {
+		return b.sendInnerBatch(ctx, first, msgs)
+	}
 	res, err := b.store.PutBatch(ctx, msgs)
 	return b.sent(first.Topic, first.QueueID, first.Properties.UniqKey(), res, err), nil
+}
+
+// isBatchTopic reports whether a topic has batch consume queues.
+func (b *Broker) isBatchTopic(topic string) bool {
+	also := b.opts.Store.IsBatchTopic
+	return b.topics.IsBatch(topic) || also != nil && also(topic)
+}
+
+// sendInnerBatch stores the batch m as one record that takes a queue offset for
+// each of its items. Consumers unpack it.
+func (b *Broker) sendInnerBatch(ctx context.Context, m *message.Message, items []*message.Message) (*remoting.Command, error) {
+	for i, item := range items {
+		if level, err := item.DelayLevel(); err != nil || level > 0 || item.SysFlag.Transaction() != 0 {
+			return nil, remoting.Errorf(remoting.CodeMessageIllegal, "message %d of the batch is delayed or belongs to a transaction", i)
+		}
+	}
+	props := m.Properties.Reserved()
+	b.addProperties(m, &props)
+	m.SysFlag |= message.InnerBatch | message.NeedUnwrap
+	m.Properties = m.Properties.Set(message.PropInnerNum, strconv.Itoa(len(items)))
+	res, err := b.store.Store.Put(ctx, m)
+	if res.Count > 0 {
+		res.Count = len(items)
+		b.stats.came(m, normal, &res)
+	}
+	return b.sentAs(m.Topic, m.QueueID, props.UniqKey, props.UniqKey, res, err), nil
 }
 
 // sent is the answer to a send, and counts it for a topic. queueID is the queue
 // that the producer meant, wherever the message waits now.
 func (b *Broker) sent(topic string, queueID int32, transactionID string, res gantry.PutResult, err error) *remoting.Command {
+	return b.sentAs(topic, queueID, transactionID, "", res, err)
+}
+
+// sentAs is sent with the id of an inner batch.
+func (b *Broker) sentAs(topic string, queueID int32, transactionID, batchID string, res gantry.PutResult, err error) *remoting.Command {
 	code, remark, stored := putResponse(err)
 	resp := remoting.NewResponse(code, remark)
 	b.stats.put(topic, res.Count, res.Size, code)
@@ -205,7 +239,7 @@ func (b *Broker) sent(topic string, queueID int32, transactionID string, res gan
 	}
 	cfg := b.config()
 	resp.SetTyped(&remoting.SendMessageResponse{
-		MsgID: res.MsgID(), QueueID: queueID, QueueOffset: int64(res.QueueOffset), TransactionID: transactionID,
+		MsgID: res.MsgID(), QueueID: queueID, QueueOffset: int64(res.QueueOffset), TransactionID: transactionID, BatchUniqID: batchID,
 		MsgRegion: cfg.RegionID, TraceOn: strconv.FormatBool(cfg.TraceOn),
 	})
 	return resp
@@ -379,6 +413,11 @@ func (b *Broker) sendBack(ctx context.Context, c *remoting.Conn, cmd *remoting.C
 			return nil, storeError(err)
 		}
 		return nil, remoting.Errorf(remoting.CodeSystemError, "look message by offset failed, %d: %v", h.Offset, err)
+	}
+	if old.SysFlag&message.NeedUnwrap != 0 && old.SysFlag&message.InnerBatch != 0 {
+		// The position does not say which item failed. After a refusal the client
+		// sends that item to the retry topic itself.
+		return nil, remoting.Errorf(remoting.CodeSystemError, "MESSAGE_ILLEGAL: the record at %d is an inner batch", h.Offset)
 	}
 	m, err := b.retryOf(ctx, cmd, &h, g, &old)
 	if err != nil {

@@ -493,3 +493,58 @@ func TestSendPriority(t *testing.T) {
 		}
 	}
 }
+
+// TestSendInnerBatch: a batch for batch queues is one record with many offsets.
+func TestSendInnerBatch(t *testing.T) {
+	r := startRig(t)
+	r.createTopic("T", 1, func(h *remoting.CreateTopicRequest) { h.Attributes = "+queue.type=BatchCQ" })
+	batchWith := func(props ...string) []byte {
+		data, err := message.AppendBatchItem(batchOf(t, "a", "b"), message.BatchItem{Body: []byte("c"), Properties: message.NewProperties(props...)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return data
+	}
+	h := sendHeader("T", 0, message.PropUniqKey, "ID")
+	h.Batch = true
+	for i, tag := range []string{"A", "B"} {
+		resp := decode(t, r.ok(remoting.ReqSendBatchMessage, h, batchWith("TAGS", tag)), new(remoting.SendMessageResponse))
+		if resp.BatchUniqID != "ID" || resp.QueueOffset != int64(3*i) || strings.Contains(resp.MsgID, ",") {
+			t.Errorf("batch %d: %+v", i, resp)
+		}
+	}
+	for _, bad := range [][]byte{batchWith("DELAY", "1"), batchWith()[:30], slices.Repeat(batchOf(t, ""), math.MaxInt16+1)} {
+		r.refused(remoting.CodeMessageIllegal, remoting.ReqSendBatchMessage, h, bad)
+	}
+	h.SysFlag = 4
+	r.refused(remoting.CodeMessageIllegal, remoting.ReqSendBatchMessage, h, batchWith())
+	r.restart()
+	r.send("T", 0, "single")
+
+	for _, c := range []struct {
+		from       int64
+		kind, expr string
+		want       []message.QueueOffset
+	}{
+		{1, "TAG", "*", []message.QueueOffset{0, 3, 6}},
+		{5, "TAG", "*", []message.QueueOffset{3, 6}},
+		{0, "TAG", "B", []message.QueueOffset{3}},
+		{0, "SQL92", "TAGS = 'A'", []message.QueueOffset{0}},
+	} {
+		pull := pullHeader("T", 0, c.from)
+		pull.ExpressionType, pull.Subscription = c.kind, c.expr
+		resp := r.ok(remoting.ReqPullMessage, pull, nil)
+		var got []message.QueueOffset
+		for _, m := range records(t, resp.Body) {
+			got = append(got, m.QueueOffset)
+			if base, n, _ := m.Properties.InnerBatch(); m.QueueOffset < 6 && (base != m.QueueOffset || n != 3 || m.SysFlag&0xc0 != 0xc0) {
+				t.Errorf("not marked for unpacking: %+v", m)
+			}
+		}
+		if next := decode(t, resp, new(remoting.PullMessageResponse)).NextBeginOffset; !slices.Equal(got, c.want) || next != 7 {
+			t.Errorf("%+v: got %v, next %d", c, got, next)
+		}
+	}
+	// A retry of the record would reach the consumer as one message with a packed body.
+	r.refused(remoting.CodeSystemError, remoting.ReqConsumerSendMsgBack, &remoting.SendBackRequest{Group: "CG", MaxReconsumeTimes: -1}, nil)
+}
