@@ -42,6 +42,9 @@ type Options struct {
 	TLSRequired bool
 	// ClientTLS is how the broker connects to its name servers. nil: plainly.
 	ClientTLS *tls.Config
+	// Zone is the zone that the broker registers in; clients in zone mode are sent
+	// to the brokers of their own. "": the environment variable ROCKETMQ_ZONE.
+	Zone string
 	// Proxy and TrustedProxies are those of remoting.ServerOptions.
 	Proxy          remoting.ProxyMode
 	TrustedProxies []netip.Prefix

@@ -1,18 +1,25 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/metadata"
 	"github.com/gantrymq/gantry/remoting"
 )
+
+// zoneEnv is the environment variable that gives the default of Options.Zone.
+const zoneEnv = "ROCKETMQ_ZONE"
 
 // retryRegister is the pause between registrations with a name server that does
 // not answer.
@@ -61,6 +68,8 @@ type nameServer struct {
 	// known is one more than the changes that the name server knows of; 0: it
 	// does not know the broker. knownTopics is the same for changes of topics.
 	known, knownTopics atomic.Uint64
+
+	wipe wipeState // belongs to the running round
 
 	running *round
 	next    *round // waits until the running one is over
@@ -231,7 +240,19 @@ func (r *registrar) registerWith(s *nameServer) error {
 	ctx, cancel := context.WithTimeout(r.ctx, r.b.config().RegisterTimeout)
 	defer cancel()
 	changes, topics := r.changes(), r.b.topics.Changes()
-	body, compressed, err := r.body()
+	if err := r.lookForWipe(ctx, s); err != nil {
+		return fmt.Errorf("register with %s: %w", s.addr, err)
+	}
+	// A name server takes topics only when their version differs, so changes of
+	// the permission count into it.
+	permChanges, perm := r.permissions.Load(), r.b.config().BrokerPermission
+	if s.wipe.wiped {
+		perm &^= remoting.PermWrite
+	}
+	probe, ok := r.b.topics.Get(wipeProbe)
+	writable := ok && probe.Perm&perm&remoting.PermWrite != 0
+	s.wipe.detectable = s.wipe.detectable && writable // a request that fails may still have arrived
+	body, compressed, err := r.body(perm, permChanges)
 	if err != nil {
 		return fmt.Errorf("encode the topics: %w", err)
 	}
@@ -242,6 +263,9 @@ func (r *registrar) registerWith(s *nameServer) error {
 		Compressed:     compressed,
 	})
 	req.Body = body
+	if zone := strings.TrimSpace(cmp.Or(r.b.opts.Zone, os.Getenv(zoneEnv))); zone != "" {
+		req.Ext.Set(remoting.FieldZoneName, zone)
+	}
 	resp, err := r.client.Invoke(ctx, s.addr, req)
 	if err == nil {
 		err = resp.Err()
@@ -249,6 +273,7 @@ func (r *registrar) registerWith(s *nameServer) error {
 	if err != nil {
 		return fmt.Errorf("register with %s: %w", s.addr, err)
 	}
+	s.wipe.detectable = writable && resp.Language != remoting.LanguageGo
 	s.known.Store(changes + 1)
 	s.knownTopics.Store(topics + 1)
 	if len(resp.Body) == 0 {
@@ -264,20 +289,53 @@ func (r *registrar) registerWith(s *nameServer) error {
 	return nil
 }
 
+// wipeState tracks whether an administrator drains this broker at one name server
+// (205 WIPE_WRITE_PERM_OF_BROKER). A Java name server forgets that when a new
+// version of the topics is registered, so the broker registers them read-only
+// there until 327 ADD_WRITE_PERM_OF_BROKER. Gantry's name server needs no help.
+//
+// Registering only the changed topic, as Java brokers do, would delete all others
+// at a name server with deleteTopicWithBrokerRegistration.
+type wipeState struct {
+	detectable bool // wipeProbe was last registered as writable, with a Java name server
+	wiped      bool
+}
+
+// wipeProbe is a topic that every broker has and no request changes.
+const wipeProbe = metadata.SelfTestTopic
+
+// lookForWipe updates s.wipe from the route that s gives for wipeProbe.
+func (r *registrar) lookForWipe(ctx context.Context, s *nameServer) error {
+	if !s.wipe.detectable && !s.wipe.wiped {
+		return nil
+	}
+	resp, err := r.client.Invoke(ctx, s.addr, remoting.NewRequest(remoting.ReqGetRouteInfoByTopic, &remoting.RouteInfoRequest{Topic: wipeProbe}))
+	if err != nil {
+		return err
+	}
+	var route remoting.TopicRouteData
+	switch {
+	case resp.Code == remoting.CodeTopicNotExist: // the name server has forgotten the broker
+		s.wipe.wiped = false
+	case resp.Err() == nil && remoting.DecodeBody(resp.Body, &route) == nil:
+		s.wipe.wiped = slices.ContainsFunc(route.QueueDatas, func(q remoting.QueueData) bool {
+			return q.BrokerName == r.b.config().BrokerName && q.Perm&remoting.PermWrite == 0
+		})
+	}
+	return nil
+}
+
 // maxPlainBody is where registrations begin to be compressed: as JSON, some
 // 80 000 topics fill a frame. The compressed form is a twentieth of that, and
 // lacks what producers and consumers do without: order, system flags, attributes.
 const maxPlainBody = 4 << 20
 
 // body encodes the topics, or returns what it encoded last when none changed.
-func (r *registrar) body() (body []byte, compressed bool, err error) {
+func (r *registrar) body(perm int32, permChanges uint64) (body []byte, compressed bool, err error) {
 	r.encoded.Lock()
 	defer r.encoded.Unlock()
-	// A name server takes topics only when their version is another one.
-	more := r.permissions.Load()
-	perm := r.b.config().BrokerPermission
 	versionOf := func(v remoting.DataVersion) remoting.DataVersion {
-		v.Counter += int64(more)
+		v.Counter += int64(permChanges)
 		return v
 	}
 	if r.encoded.body != nil && r.encoded.version == versionOf(r.b.topics.Version()) && r.encoded.perm == perm {

@@ -190,6 +190,13 @@ func startSlowNames(t testing.TB) *slowNames {
 			return nil, nil
 		}
 	}, remoting.ReqRegisterBroker, remoting.ReqUnregisterBroker)
+	s.addr = serveMux(t, mux)
+	return s
+}
+
+// serveMux serves mux on loopback until the test ends, and returns the address.
+func serveMux(t testing.TB, mux *remoting.Mux) string {
+	t.Helper()
 	srv, err := remoting.NewServer(remoting.ServerOptions{Options: remoting.Options{Mux: mux}})
 	if err != nil {
 		t.Fatal(err)
@@ -198,10 +205,9 @@ func startSlowNames(t testing.TB) *slowNames {
 	if err != nil {
 		t.Fatal(err)
 	}
-	go srv.Serve(l) //nolint:errcheck // ends with the server
-	s.addr = l.Addr().String()
+	go srv.Serve(l)                   //nolint:errcheck // ends with the server
 	t.Cleanup(func() { srv.Close() }) //nolint:errcheck // never fails
-	return s
+	return l.Addr().String()
 }
 
 // TestSlowNameServer: one that does not answer in time does not hold up sends any
@@ -309,5 +315,105 @@ func TestOrderTopics(t *testing.T) {
 	r.createTopic("T", 1)
 	if topic, _ := r.b.topics.Get("T"); !topic.Order {
 		t.Errorf("topic %+v", topic)
+	}
+}
+
+// startJavaNames starts a name server for one broker that treats permissions as
+// Java's does: a new version of the topics overwrites them.
+func startJavaNames(t testing.TB) string {
+	var mu sync.Mutex
+	var version remoting.DataVersion
+	queues := map[string]*remoting.QueueData{}
+	mux := remoting.NewMux()
+	mux.Handle(func(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+		mu.Lock()
+		defer mu.Unlock()
+		resp := remoting.NewResponse(remoting.CodeSuccess, "")
+		resp.Language = remoting.LanguageJava
+		switch cmd.Code {
+		case remoting.ReqRegisterBroker:
+			all, err := remoting.DecodeRegisterBroker(cmd.Body, false, cmd.Version)
+			if err != nil || all.Topics.DataVersion == version {
+				return resp, err
+			}
+			version = all.Topics.DataVersion
+			for name, topic := range all.Topics.Topics {
+				queues[name] = &remoting.QueueData{BrokerName: cmd.Ext.Value("brokerName"), Perm: topic.Perm}
+			}
+		case remoting.ReqGetRouteInfoByTopic:
+			resp.Body = remoting.EncodeBody(&remoting.TopicRouteData{QueueDatas: []remoting.QueueData{*queues[cmd.Ext.Value("topic")]}})
+		case remoting.ReqWipeWritePermOfBroker:
+			for _, q := range queues {
+				q.Perm &^= remoting.PermWrite
+			}
+		case remoting.ReqAddWritePermOfBroker:
+			for _, q := range queues {
+				q.Perm = remoting.PermRead | remoting.PermWrite
+			}
+		}
+		return resp, nil
+	}, remoting.ReqRegisterBroker, remoting.ReqUnregisterBroker, remoting.ReqGetRouteInfoByTopic,
+		remoting.ReqWipeWritePermOfBroker, remoting.ReqAddWritePermOfBroker)
+	return serveMux(t, mux)
+}
+
+// New topics, new groups and changes of brokerPermission leave a drained broker
+// drained.
+func TestWipedBrokerStaysWiped(t *testing.T) {
+	for kind, addr := range map[string]string{"gantry": startNames(t, "127.0.0.1:0").Addr().String(), "java": startJavaNames(t)} {
+		t.Run(kind, func(t *testing.T) {
+			client := remoting.NewClient(remoting.ClientOptions{Timeout: limit})
+			defer client.Close() //nolint:errcheck // never fails
+			r := startRegistered(t, withNames(addr))
+			admin := func(code int32) {
+				req := remoting.NewRequest(code, &remoting.BrokerNameRequest{BrokerName: r.b.config().BrokerName})
+				if resp, err := client.Invoke(t.Context(), addr, req); err != nil || resp.Err() != nil {
+					t.Fatal(resp, err)
+				}
+			}
+			want := func(perm int32, topics ...string) {
+				t.Helper()
+				if err := r.b.registrar.registerAll(t.Context()); err != nil {
+					t.Fatal(err)
+				}
+				for _, topic := range topics {
+					if got := route(t, client, addr, topic).QueueDatas[0].Perm; got != perm {
+						t.Errorf("%s has perm %d, want %d", topic, got, perm)
+					}
+				}
+			}
+			readOnlyAndBack := func() {
+				r.ok(remoting.ReqUpdateBrokerConfig, nil, []byte("brokerPermission=4"))
+				want(4, "Old")
+				r.ok(remoting.ReqUpdateBrokerConfig, nil, []byte("brokerPermission=6"))
+			}
+			r.createTopic("Old", 1)
+			readOnlyAndBack()
+			want(6, "Old")
+
+			admin(remoting.ReqWipeWritePermOfBroker)
+			r.createTopic("New", 1)
+			r.newPeer("c").heartbeat("G", "Old")
+			want(4, "Old", "New", "%RETRY%G")
+			readOnlyAndBack()
+			want(4, "Old")
+
+			admin(remoting.ReqAddWritePermOfBroker)
+			r.createTopic("Later", 1)
+			want(6, "Old", "New", "Later")
+		})
+	}
+}
+
+func TestRegisterZone(t *testing.T) {
+	t.Setenv(zoneEnv, "east")
+	client := remoting.NewClient(remoting.ClientOptions{Timeout: limit})
+	defer client.Close() //nolint:errcheck // never fails
+	for option, want := range map[string]string{"": "east", "west": "west"} {
+		addr := startNames(t, "127.0.0.1:0").Addr().String()
+		startRegistered(t, withNames(addr), func(o *Options) { o.Zone = option })
+		if got := route(t, client, addr, "TBW102").BrokerDatas[0].ZoneName; got != want {
+			t.Errorf("Zone %q: registered in %q, want %q", option, got, want)
+		}
 	}
 }

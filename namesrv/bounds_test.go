@@ -191,7 +191,7 @@ func TestNewRegistration(t *testing.T) {
 			}
 			req := remoting.NewRequest(remoting.ReqRegisterBroker, &h)
 			if tc.zone != "" {
-				req.Ext.Set(zoneField, tc.zone)
+				req.Ext.Set(remoting.FieldZoneName, tc.zone)
 			}
 			if tc.body != nil {
 				req.Body = remoting.EncodeBody(tc.body)

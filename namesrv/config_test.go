@@ -19,6 +19,7 @@ func TestSetProperty(t *testing.T) {
 		err         string
 	}{
 		{"orderMessageEnable", "true", Options{OrderMessageEnable: true}, true, ""},
+		{"clusterTest", "true", Options{ClusterTest: true}, true, ""},
 		{"supportActingMaster", "true", Options{SupportActingMaster: true}, true, ""},
 		{"deleteTopicWithBrokerRegistration", "true", Options{DeleteTopicWithBrokerRegistration: true}, true, ""},
 		{"needWaitForService", "true", Options{NeedWaitForService: true}, true, ""},

@@ -100,7 +100,7 @@ func (s *source) request(codes []int32) *remoting.Command {
 	req := remoting.NewRequest(code, h)
 	req.Body = body
 	if s.byte()%8 == 0 { // fields of the fuzzer's own
-		req.Ext.Set(s.pick("topic", "brokerName", "brokerId", "cluster", zoneField), string(s.bytes()))
+		req.Ext.Set(s.pick("topic", "brokerName", "brokerId", "cluster", remoting.FieldZoneName), string(s.bytes()))
 	}
 	return req
 }

@@ -27,7 +27,7 @@ func startTest(t testing.TB, opts Options) *testClient {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tc := &testClient{t: t, srv: srv, addr: srv.Addr().String(), Client: remoting.NewClient(remoting.ClientOptions{})}
+	tc := &testClient{t: t, srv: srv, addr: srv.Addr().String(), Client: remoting.NewClient(remoting.ClientOptions{Timeout: time.Minute})}
 	t.Cleanup(func() {
 		tc.Client.Close() //nolint:errcheck // never fails
 		if err := srv.Shutdown(context.Background()); err != nil {

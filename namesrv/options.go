@@ -63,6 +63,12 @@ type Options struct {
 	// DisableReturnOrderTopicConfig leaves ORDER_TOPIC_CONFIG out of the
 	// answers to 103 (upstream: returnOrderTopicConfigToBroker=false).
 	DisableReturnOrderTopicConfig bool
+	// ClusterTest makes this the name server of a test cluster: the route of a
+	// topic that no broker has registered here is fetched from
+	// ProductNameServers (host:port each; none means those of the environment
+	// variable NAMESRV_ADDR). As upstream, it implies OrderMessageEnable.
+	ClusterTest        bool
+	ProductNameServers []string
 	// ProductEnvName is only shown. "" means "center".
 	ProductEnvName string
 }
@@ -124,7 +130,7 @@ func (o Options) remoting(mux *remoting.Mux) remoting.ServerOptions {
 	return remoting.ServerOptions{
 		Options: remoting.Options{
 			Mux:    mux,
-			Inline: func(req *remoting.Command) bool { return req.Code == remoting.ReqGetRouteInfoByTopic },
+			Inline: func(req *remoting.Command) bool { return req.Code == remoting.ReqGetRouteInfoByTopic && !o.ClusterTest },
 			Limits: o.Limits,
 			TLS:    o.TLS,
 			Logger: o.Logger,
@@ -153,6 +159,7 @@ type property struct {
 // properties are ordered by name, as 319 shows them.
 var properties = []property{
 	{"bindAddress", bindAddress, setBindAddress, false},
+	boolProperty("clusterTest", true, func(o *Options) *bool { return &o.ClusterTest }).atStartOnly(),
 	{"configBlackList", func(*Options) string { return configBlackList }, nil, false},
 	boolProperty("deleteTopicWithBrokerRegistration", true, func(o *Options) *bool { return &o.DeleteTopicWithBrokerRegistration }),
 	boolProperty("enableAllTopicList", false, func(o *Options) *bool { return &o.DisableAllTopicList }),
@@ -210,6 +217,12 @@ func boolProperty(name string, same bool, field func(*Options) *bool) property {
 			return nil
 		},
 	}
+}
+
+// atStartOnly returns p as a property that 318 cannot change.
+func (p property) atStartOnly() property {
+	p.live = false
+	return p
 }
 
 func parseNumber(value string, low, high int64) (int64, error) {

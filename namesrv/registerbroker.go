@@ -12,9 +12,6 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// zoneField is the ext field with the zone that a broker or client is in.
-const zoneField = "__ZONE_NAME"
-
 // How long a broker may be silent, if it says so itself and if not.
 const (
 	defaultBrokerTimeout = 120 * time.Second
@@ -79,7 +76,7 @@ func newRegistration(h *remoting.RegisterBrokerRequest, req *remoting.Command, b
 		}
 	}
 	r = &registration{BrokerIdentity: h.BrokerIdentity, haAddr: h.HAServerAddr, timeout: brokerTimeout(h.HeartbeatTimeoutMillis)}
-	if zone := req.Ext.Value(zoneField); zone != "" {
+	if zone := req.Ext.Value(remoting.FieldZoneName); zone != "" {
 		if err := checkName("zone", zone, maxNameLen); err != nil {
 			return nil, nil, err
 		}

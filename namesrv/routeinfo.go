@@ -2,15 +2,17 @@ package namesrv
 
 import (
 	"context"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/gantrymq/gantry/remoting"
 )
 
 // getRouteInfoByTopic answers 105 GET_ROUTEINFO_BY_TOPIC. Every client asks it
-// for every topic each 30 s. It runs on the goroutine that reads the connection
-// and waits for nothing but the route table.
-func (s *Server) getRouteInfoByTopic(_ context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
+// for every topic each 30 s. Without ClusterTest it runs on the goroutine that
+// reads the connection and waits for nothing but the route table.
+func (s *Server) getRouteInfoByTopic(ctx context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
 	h, err := decode[remoting.RouteInfoRequest](req)
 	if err != nil {
 		return nil, err
@@ -20,14 +22,53 @@ func (s *Server) getRouteInfoByTopic(_ context.Context, _ *remoting.Conn, req *r
 		return nil, remoting.Errorf(remoting.CodeSystemError, "name server not ready")
 	}
 	orderConf := ""
-	if opts.OrderMessageEnable {
+	if opts.OrderMessageEnable || opts.ClusterTest {
 		orderConf, _ = s.kv.get(orderNamespace, h.Topic)
 	}
-	body := s.routes.route(h.Topic, opts.SupportActingMaster, orderConf)
-	if body == nil {
+	var data *remoting.TopicRouteData
+	zone := wantedZone(req)
+	if zone != "" {
+		data = s.routes.routeData(h.Topic, opts.SupportActingMaster, orderConf)
+	} else if body := s.routes.route(h.Topic, opts.SupportActingMaster, orderConf); body != nil {
+		resp := success()
+		resp.Body = body
+		return resp, nil
+	}
+	if data == nil && s.product != nil && req.Ext.Value(forwardedField) == "" {
+		data = s.product.route(ctx, h.Topic)
+	}
+	if data == nil {
 		return nil, remoting.Errorf(remoting.CodeTopicNotExist, "No topic route info in name server for the topic: %s", clipped(h.Topic))
 	}
-	resp := success()
-	resp.Body = body
-	return resp, nil
+	if zone != "" {
+		keepZone(data, zone)
+	}
+	return successBody(data), nil
+}
+
+// wantedZone returns the zone of a client in zone mode, "" for other clients.
+func wantedZone(req *remoting.Command) string {
+	zone := req.Ext.Value(remoting.FieldZoneName)
+	if strings.TrimSpace(zone) == "" || !strings.EqualFold(req.Ext.Value(remoting.FieldZoneMode), "true") {
+		return ""
+	}
+	return zone
+}
+
+// keepZone removes the brokers of other zones from a route. A broker without a
+// master stays, so that its slaves can be read from any zone (upstream:
+// ZoneRouteRPCHook).
+func keepZone(data *remoting.TopicRouteData, zone string) {
+	removed := make(map[string]bool)
+	for _, b := range data.BrokerDatas {
+		if b.BrokerAddrs[masterID] == "" || strings.EqualFold(b.ZoneName, zone) {
+			continue
+		}
+		removed[b.BrokerName] = true
+		for _, addr := range b.BrokerAddrs {
+			delete(data.FilterServerTable, addr)
+		}
+	}
+	data.BrokerDatas = slices.DeleteFunc(data.BrokerDatas, func(b remoting.BrokerData) bool { return removed[b.BrokerName] })
+	data.QueueDatas = slices.DeleteFunc(data.QueueDatas, func(q remoting.QueueData) bool { return removed[q.BrokerName] })
 }

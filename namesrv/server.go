@@ -20,6 +20,7 @@ type Server struct {
 	started time.Time
 	routes  *routeTable
 	kv      *kvConfig
+	product *productEnv // nil: unknown topics are not looked up elsewhere
 	server  *remoting.Server
 	addr    netip.AddrPort
 
@@ -54,6 +55,7 @@ func Start(ctx context.Context, opts Options) (*Server, error) {
 		return nil, fmt.Errorf("name server: %w", err)
 	}
 	s.setAddr(l.Addr())
+	s.product = newProductEnv(&opts)
 	s.running.Go(func() {
 		if err := s.server.Serve(l); err != nil && !errors.Is(err, remoting.ErrClosed) {
 			s.failed <- err
@@ -182,6 +184,9 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		close(s.stop)
 		err := s.server.Shutdown(ctx)
 		s.shutdown.err = errors.Join(err, s.server.Close())
+		if s.product != nil {
+			s.product.client.Close() //nolint:errcheck // never fails
+		}
 		s.running.Wait()
 		s.log.Info("name server stopped", "addr", s.addr)
 	})

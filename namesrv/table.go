@@ -75,6 +75,7 @@ type broker struct {
 	cluster string
 	zone    string
 	acting  bool      // a slave may act as the master
+	wiped   bool      // by 205: no topic is writable until 327, or until the master restarts
 	members []*member // by id
 	topics  map[string]*topic
 }
@@ -176,6 +177,9 @@ func (t *routeTable) brokerChangedLocked(b *broker) {
 // setQueueLocked sets what b has of the topic. It reports whether there was room.
 func (t *routeTable) setQueueLocked(b *broker, name string, q remoting.QueueData) bool {
 	q.BrokerName = b.name
+	if b.wiped {
+		q.Perm &^= remoting.PermWrite
+	}
 	tp := t.mu.topics[name]
 	if tp != nil {
 		if i, ok := tp.find(b.name); ok {

@@ -67,6 +67,10 @@ func (t *routeTable) register(r *registration) (remoting.RegisterBrokerResponse,
 		t.log.Warn("broker address replaced", "cluster", b.cluster, "broker", b.name, "id", old.id, "addr", r.BrokerAddr, "was", old.addr)
 	}
 	changed := old == nil || moved || old.version != r.version
+	// A master that registers on a new connection is taken to have restarted.
+	if b.wiped && r.BrokerID == masterID && (old == nil || moved || old.owner != r.owner) {
+		b.wiped, changed = false, true
+	}
 	m := t.setMemberLocked(b, r)
 	if m.id == masterID || r.knowsActing && m == b.members[0] {
 		t.registerTopicsLocked(b, m, r, changed)
@@ -184,8 +188,7 @@ func (t *routeTable) setOwnerLocked(m *member, o owner) {
 }
 
 // registerTopicsLocked enters the topics of b as m registers them. A version
-// that has not changed adds what is missing and replaces nothing: so a broker
-// whose write permission was wiped does not get it back by registering again.
+// that has not changed adds what is missing and replaces nothing.
 func (t *routeTable) registerTopicsLocked(b *broker, m *member, r *registration, changed bool) {
 	if r.complete && len(r.mappings) == 0 {
 		listed := make(map[string]struct{}, len(r.topics))
@@ -261,7 +264,7 @@ func (t *routeTable) removeMemberLocked(m *member) {
 		t.removeFromClusterLocked(b)
 		delete(t.mu.brokers, b.name)
 	case b.acting && b.master() == nil:
-		t.setPermsLocked(b, func(perm int32) int32 { return perm &^ remoting.PermWrite })
+		t.setPermsLocked(b, withoutWrite)
 	}
 }
 

@@ -36,9 +36,7 @@ func (t *routeTable) route(name string, acting bool, orderConf string) []byte {
 	if old != nil && old.acting == acting && old.orderConf == orderConf {
 		return old.body
 	}
-	data := t.routeDataRLocked(tp, acting && !strings.HasPrefix(name, syncTopicPrefix))
-	data.OrderTopicConf = orderConf
-	r := &route{acting, orderConf, remoting.EncodeBody(data)}
+	r := &route{acting, orderConf, remoting.EncodeBody(t.routeDataRLocked(name, acting, orderConf))}
 	// Others may do the same at this moment, but nobody changes the table.
 	more := r.size()
 	if old != nil {
@@ -50,8 +48,21 @@ func (t *routeTable) route(name string, acting bool, orderConf string) []byte {
 	return r.body
 }
 
-func (t *routeTable) routeDataRLocked(tp *topic, acting bool) *remoting.TopicRouteData {
+// routeData is route without encoding and cache. The result belongs to the caller.
+func (t *routeTable) routeData(name string, acting bool, orderConf string) *remoting.TopicRouteData {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	if t.mu.topics[name] == nil {
+		return nil
+	}
+	return t.routeDataRLocked(name, acting, orderConf)
+}
+
+func (t *routeTable) routeDataRLocked(name string, acting bool, orderConf string) *remoting.TopicRouteData {
+	tp := t.mu.topics[name]
+	acting = acting && !strings.HasPrefix(name, syncTopicPrefix)
 	data := &remoting.TopicRouteData{
+		OrderTopicConf:    orderConf,
 		QueueDatas:        make([]remoting.QueueData, len(tp.queues)),
 		BrokerDatas:       make([]remoting.BrokerData, len(tp.queues)),
 		FilterServerTable: map[string][]string{},

@@ -95,7 +95,7 @@ func alive(cluster, name, addr string) step {
 func del(topic, cluster string) step { return func(tt *tableTest) { tt.deleteTopic(topic, cluster) } }
 
 func wipe(name string) step {
-	return func(tt *tableTest) { tt.setPerms(name, func(p int32) int32 { return p &^ remoting.PermWrite }) }
+	return func(tt *tableTest) { tt.setWiped(name, true) }
 }
 
 func regTopic(topic string, queues ...remoting.QueueData) step {
@@ -187,7 +187,15 @@ func TestTable(t *testing.T) {
 
 		{"wiped, then the same version", []step{reg(master), wipe("broker-a"), reg(master)},
 			lines("C broker-a 0="+a[0], "T1: broker-a/4/4/4", "T2: broker-a/4/4/4")},
-		{"wiped, then another version", []step{reg(master), wipe("broker-a"), reg(master.having(2, master.topics...))},
+		{"wiped, then a new topic", []step{reg(master), wipe("broker-a"), reg(master.having(2, twoTopics("T1", "T2", "T3")...))},
+			lines("C broker-a 0="+a[0], "T1: broker-a/4/4/4", "T2: broker-a/4/4/4", "T3: broker-a/4/4/4")},
+		{"wiped, then 217", []step{reg(master), wipe("broker-a"), regTopic("T1", remoting.QueueData{BrokerName: "broker-a", Perm: 6})},
+			lines("C broker-a 0="+a[0], "T1: broker-a/0/0/4", "T2: broker-a/4/4/4")},
+		{"wiped, then a slave comes", []step{reg(master), wipe("broker-a"), reg(master.at(1, a[1])), reg(master.having(2, master.topics...))},
+			lines("C broker-a 0="+a[0]+" 1="+a[1], "T1: broker-a/4/4/4", "T2: broker-a/4/4/4")},
+		{"wiped, then the master restarts", []step{reg(master), reg(master.at(1, a[1])), wipe("broker-a"), gone(a[0]), reg(master)},
+			lines("C broker-a 0="+a[0]+" 1="+a[1], "T1: broker-a/4/4/6", "T2: broker-a/4/4/6")},
+		{"wiped, then a restart before the old connection closes", []step{reg(master), wipe("broker-a"), reg(master, func(r *registration) { r.owner = new(fakeConn) })},
 			lines("C broker-a 0="+a[0], "T1: broker-a/4/4/6", "T2: broker-a/4/4/6")},
 		{"wiping one broker leaves the other", []step{reg(master), reg(other), wipe("broker-b"), wipe("nobody")},
 			lines("C broker-a 0="+a[0], "C broker-b 0="+a[2], "T1: broker-a/4/4/6", "T2: broker-a/4/4/6 broker-b/4/4/4", "T3: broker-b/4/4/4")},
@@ -284,7 +292,7 @@ func (tt *tableTest) checkCaches() {
 		for _, acting := range []bool{true, false, true} { // begins with what the last look left
 			got := string(tt.route(name, acting, ""))
 			tt.mu.RLock()
-			want := string(remoting.EncodeBody(tt.routeDataRLocked(tt.mu.topics[name], acting)))
+			want := string(remoting.EncodeBody(tt.routeDataRLocked(name, acting, "")))
 			tt.mu.RUnlock()
 			if got != want {
 				tt.t.Errorf("route of %s, acting %v: %s, want %s", name, acting, got, want)

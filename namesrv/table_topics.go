@@ -21,15 +21,22 @@ func (t *routeTable) setPermsLocked(b *broker, f func(perm int32) int32) int {
 	return len(b.topics)
 }
 
-// setPerms does so for a broker by name.
-func (t *routeTable) setPerms(name string, f func(perm int32) int32) int {
+func withoutWrite(perm int32) int32 { return perm &^ remoting.PermWrite }
+
+// setWiped takes the write permission from all topics of a broker, future ones
+// included, or makes them all readable and writable. It returns their number.
+func (t *routeTable) setWiped(name string, wiped bool) int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	b := t.mu.brokers[name]
 	if b == nil {
 		return 0
 	}
-	return t.setPermsLocked(b, f)
+	b.wiped = wiped
+	if wiped {
+		return t.setPermsLocked(b, withoutWrite)
+	}
+	return t.setPermsLocked(b, func(int32) int32 { return remoting.PermRead | remoting.PermWrite })
 }
 
 // deleteTopic removes a topic from the brokers of a cluster, from all if it is "".

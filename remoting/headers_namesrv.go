@@ -139,3 +139,10 @@ func (h *BrokerHeartbeatRequest) fields(v *fieldVisitor) {
 	v.optI64("brokerId", &h.BrokerID, -1)
 	v.optI64("heartbeatTimeoutMillis", &h.HeartbeatTimeoutMillis, 0)
 }
+
+// Ext fields that Java clients and brokers add to their requests when
+// ROCKETMQ_ZONE and ROCKETMQ_ZONE_MODE are set.
+const (
+	FieldZoneName = "__ZONE_NAME" // the zone of the sender
+	FieldZoneMode = "__ZONE_MODE" // "true": routes name the brokers of that zone only
+)

@@ -1,0 +1,80 @@
+package namesrv
+
+import (
+	"context"
+	"log/slog"
+	"os"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/gantrymq/gantry/remoting"
+)
+
+const (
+	// productAddrEnv is the environment variable that gives the default of
+	// Options.ProductNameServers.
+	productAddrEnv = "NAMESRV_ADDR"
+	// productTimeout bounds a look-up. Clients wait 3 s for a route.
+	productTimeout = 2 * time.Second
+	// forwardedField marks a request that a name server has passed on. It is not
+	// passed on again, so name servers that name each other do not loop.
+	forwardedField = "__FORWARDED"
+)
+
+// productEnv looks up the topics that a test cluster lacks at the name servers of
+// production (upstream: ClusterTestRequestProcessor).
+type productEnv struct {
+	addrs   []string
+	client  *remoting.Client
+	timeout time.Duration
+	log     *slog.Logger
+}
+
+// newProductEnv returns nil unless the options ask for look-ups and say where.
+func newProductEnv(opts *Options) *productEnv {
+	if !opts.ClusterTest {
+		return nil
+	}
+	addrs := opts.ProductNameServers
+	if len(addrs) == 0 {
+		addrs = strings.Fields(strings.ReplaceAll(os.Getenv(productAddrEnv), ";", " "))
+	}
+	if len(addrs) == 0 {
+		opts.Logger.Warn("clusterTest looks up no topics: set " + productAddrEnv + " to the name servers of production")
+		return nil
+	}
+	return &productEnv{addrs, remoting.NewClient(remoting.ClientOptions{}), productTimeout, opts.Logger}
+}
+
+// route asks all name servers at once, so that one that hangs delays no route,
+// and returns the first route that arrives, or nil.
+func (p *productEnv) route(ctx context.Context, topic string) *remoting.TopicRouteData {
+	ctx, cancel := context.WithTimeout(ctx, p.timeout)
+	defer cancel()
+	req := remoting.NewRequest(remoting.ReqGetRouteInfoByTopic, &remoting.RouteInfoRequest{Topic: topic})
+	req.Ext.Set(forwardedField, "true")
+	routes := make(chan *remoting.TopicRouteData, len(p.addrs))
+	var asking sync.WaitGroup
+	for _, addr := range p.addrs {
+		asking.Go(func() {
+			data := new(remoting.TopicRouteData)
+			resp, err := p.client.Invoke(ctx, addr, req)
+			if err == nil {
+				err = resp.Err()
+			}
+			if err == nil {
+				err = remoting.DecodeBody(resp.Body, data)
+			}
+			if err != nil {
+				p.log.Debug("no route from production", "addr", addr, "topic", clipped(topic), "err", err)
+				return
+			}
+			routes <- data
+			cancel()
+		})
+	}
+	asking.Wait()
+	close(routes)
+	return <-routes
+}
