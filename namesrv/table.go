@@ -1,6 +1,7 @@
 package namesrv
 
 import (
+	"context"
 	"log/slog"
 	"slices"
 	"strings"
@@ -42,8 +43,7 @@ var defaultBounds = bounds{
 type owner interface{ Close() error }
 
 // A routeTable knows all brokers and topics (upstream: RouteInfoManager). It
-// does no I/O, except that it logs under its lock when a broker comes, goes or
-// moves.
+// does no I/O under its lock.
 //
 // Always: a broker has at least one member; a topic has at least one queue, and
 // each of its queues belongs to a broker that knows the topic.
@@ -61,6 +61,7 @@ type routeTable struct {
 		clusters map[string]map[string]*broker // by cluster and name
 		topics   map[string]*topic
 		owners   map[owner]map[*member]struct{}
+		logs     []func() // of the change in progress; unlock runs them
 
 		// What bounds limit.
 		members      int
@@ -115,6 +116,22 @@ func newRouteTable(log *slog.Logger, now func() time.Time, b bounds) *routeTable
 	t.mu.topics = make(map[string]*topic)
 	t.mu.owners = make(map[owner]map[*member]struct{})
 	return t
+}
+
+// logLocked queues a log line until unlock, so that a log on a slow disk or a
+// full pipe delays no route.
+func (t *routeTable) logLocked(level slog.Level, msg string, args ...any) {
+	t.mu.logs = append(t.mu.logs, func() { t.log.Log(context.Background(), level, msg, args...) })
+}
+
+// unlock releases the write lock and writes the queued log lines.
+func (t *routeTable) unlock() {
+	logs := t.mu.logs
+	t.mu.logs = nil
+	t.mu.Unlock()
+	for _, write := range logs {
+		write()
+	}
 }
 
 const masterID = 0

@@ -2,6 +2,7 @@ package namesrv
 
 import (
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"time"
@@ -41,7 +42,7 @@ type topicQueues struct {
 // where a slave finds its master.
 func (t *routeTable) register(r *registration) (remoting.RegisterBrokerResponse, error) {
 	t.mu.Lock()
-	defer t.mu.Unlock()
+	defer t.unlock()
 	b := t.mu.brokers[r.BrokerName]
 	if err := t.admitLocked(b, r); err != nil {
 		return remoting.RegisterBrokerResponse{}, err
@@ -60,11 +61,11 @@ func (t *routeTable) register(r *registration) (remoting.RegisterBrokerResponse,
 	moved := old != nil && old.addr != r.BrokerAddr
 	if moved {
 		if old.version.StateVersion > r.version.StateVersion {
-			t.log.Warn("registration ignored: another broker has the id and a newer state", "cluster", b.cluster, "broker", b.name,
+			t.logLocked(slog.LevelWarn, "registration ignored: another broker has the id and a newer state", "cluster", b.cluster, "broker", b.name,
 				"id", old.id, "addr", r.BrokerAddr, "holder", old.addr)
 			return remoting.RegisterBrokerResponse{}, nil
 		}
-		t.log.Warn("broker address replaced", "cluster", b.cluster, "broker", b.name, "id", old.id, "addr", r.BrokerAddr, "was", old.addr)
+		t.logLocked(slog.LevelWarn, "broker address replaced", "cluster", b.cluster, "broker", b.name, "id", old.id, "addr", r.BrokerAddr, "was", old.addr)
 	}
 	changed := old == nil || moved || old.version != r.version
 	// A master that registers on a new connection is taken to have restarted.
@@ -129,7 +130,7 @@ func (t *routeTable) removeFromClusterLocked(b *broker) {
 // moveClusterLocked follows a broker whose cluster was renamed. Upstream leaves it in
 // both clusters for good.
 func (t *routeTable) moveClusterLocked(b *broker, cluster string) {
-	t.log.Warn("broker registers with another cluster", "broker", b.name, "cluster", cluster, "was", b.cluster)
+	t.logLocked(slog.LevelWarn, "broker registers with another cluster", "broker", b.name, "cluster", cluster, "was", b.cluster)
 	t.removeFromClusterLocked(b)
 	b.cluster = strings.Clone(cluster)
 	t.addToClusterLocked(b)
@@ -143,7 +144,7 @@ func (t *routeTable) setMemberLocked(b *broker, r *registration) *member {
 		m := &member{broker: b, id: r.BrokerID}
 		b.members = slices.Insert(b.members, i, m)
 		t.mu.members++
-		t.log.Info("broker registered", "cluster", b.cluster, "broker", b.name, "id", m.id, "addr", r.BrokerAddr)
+		t.logLocked(slog.LevelInfo, "broker registered", "cluster", b.cluster, "broker", b.name, "id", m.id, "addr", r.BrokerAddr)
 	}
 	m := b.members[i]
 	if !ok || m.addr != r.BrokerAddr || b.zone != r.zone || b.acting != r.acting || !slices.Equal(m.filterServers, r.filterServers) {
@@ -224,20 +225,20 @@ func (t *routeTable) registerTopicsLocked(b *broker, m *member, r *registration,
 		}
 	}
 	if refused > 0 {
-		t.log.Error("topics of a broker have no room or do not belong to it", "cluster", b.cluster, "broker", b.name, "topics", refused)
+		t.logLocked(slog.LevelError, "topics of a broker have no room or do not belong to it", "cluster", b.cluster, "broker", b.name, "topics", refused)
 	}
 }
 
 // unregister removes the member of a broker that has an address.
 func (t *routeTable) unregister(name, addr string) {
 	t.mu.Lock()
-	defer t.mu.Unlock()
+	defer t.unlock()
 	b := t.mu.brokers[name]
 	if b == nil {
 		return
 	}
 	if m := b.at(addr); m != nil {
-		t.log.Info("broker unregistered", "cluster", b.cluster, "broker", b.name, "id", m.id, "addr", m.addr)
+		t.logLocked(slog.LevelInfo, "broker unregistered", "cluster", b.cluster, "broker", b.name, "id", m.id, "addr", m.addr)
 		t.removeMemberLocked(m)
 	}
 }
@@ -277,9 +278,9 @@ func (t *routeTable) ownerGone(o owner) {
 		return // a client, as nearly always
 	}
 	t.mu.Lock()
-	defer t.mu.Unlock()
+	defer t.unlock()
 	for m := range t.mu.owners[o] {
-		t.log.Info("broker gone: its connection closed", "cluster", m.broker.cluster, "broker", m.broker.name, "id", m.id, "addr", m.addr)
+		t.logLocked(slog.LevelInfo, "broker gone: its connection closed", "cluster", m.broker.cluster, "broker", m.broker.name, "id", m.id, "addr", m.addr)
 		t.removeMemberLocked(m)
 	}
 }
@@ -288,13 +289,13 @@ func (t *routeTable) ownerGone(o owner) {
 // connections that none of the others registered by.
 func (t *routeTable) expire() []owner {
 	t.mu.Lock()
-	defer t.mu.Unlock()
+	defer t.unlock()
 	now := t.now()
 	var owners []owner
 	for _, b := range t.mu.brokers {
 		for _, m := range slices.Clone(b.members) {
 			if silent := now.Sub(m.seen); silent > m.timeout {
-				t.log.Warn("broker gone: it was silent for too long", "cluster", b.cluster, "broker", b.name, "id", m.id, "addr", m.addr, "silent", silent)
+				t.logLocked(slog.LevelWarn, "broker gone: it was silent for too long", "cluster", b.cluster, "broker", b.name, "id", m.id, "addr", m.addr, "silent", silent)
 				if m.owner != nil {
 					owners = append(owners, m.owner)
 				}
@@ -309,7 +310,7 @@ func (t *routeTable) expire() []owner {
 // touch notes that a member is alive.
 func (t *routeTable) touch(cluster, name, addr string) {
 	t.mu.Lock()
-	defer t.mu.Unlock()
+	defer t.unlock()
 	if m := t.memberLocked(cluster, name, addr); m != nil {
 		m.seen = t.now()
 	}

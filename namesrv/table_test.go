@@ -492,3 +492,31 @@ func TestExpireReturnsOwners(t *testing.T) {
 		t.Errorf("left: %s", got)
 	}
 }
+
+type writerFunc func(p []byte)
+
+func (f writerFunc) Write(p []byte) (int, error) {
+	f(p)
+	return len(p), nil
+}
+
+// A log that blocks must not block routes.
+func TestTableLogsOutsideItsLock(t *testing.T) {
+	tt := newTableTest(t, defaultBounds)
+	written := 0
+	tt.log = slog.New(slog.NewTextHandler(writerFunc(func(line []byte) {
+		written++
+		if !tt.mu.TryLock() {
+			t.Fatalf("logged under the lock: %s", line)
+		}
+		tt.mu.Unlock()
+	}), nil))
+	b := brokerA()
+	steps := []step{reg(b), unreg(b.name, b.addr), reg(b), gone(b.addr), reg(b), reg(b.at(0, "127.0.0.1:1")), wait(time.Hour)}
+	for _, s := range steps {
+		s(tt)
+	}
+	if written != len(steps) {
+		t.Errorf("%d lines for %d changes", written, len(steps))
+	}
+}

@@ -27,7 +27,7 @@ func withoutWrite(perm int32) int32 { return perm &^ remoting.PermWrite }
 // included, or makes them all readable and writable. It returns their number.
 func (t *routeTable) setWiped(name string, wiped bool) int {
 	t.mu.Lock()
-	defer t.mu.Unlock()
+	defer t.unlock()
 	b := t.mu.brokers[name]
 	if b == nil {
 		return 0
@@ -42,7 +42,7 @@ func (t *routeTable) setWiped(name string, wiped bool) int {
 // deleteTopic removes a topic from the brokers of a cluster, from all if it is "".
 func (t *routeTable) deleteTopic(name, cluster string) {
 	t.mu.Lock()
-	defer t.mu.Unlock()
+	defer t.unlock()
 	tp := t.mu.topics[name]
 	if tp == nil {
 		return
@@ -58,7 +58,7 @@ func (t *routeTable) deleteTopic(name, cluster string) {
 // not known, as upstream. It reports whether there was room.
 func (t *routeTable) registerTopic(name string, queues []remoting.QueueData) bool {
 	t.mu.Lock()
-	defer t.mu.Unlock()
+	defer t.unlock()
 	for i := range queues {
 		if t.mu.brokers[queues[i].BrokerName] == nil {
 			return true
