@@ -13,4 +13,9 @@
 //
 // The client programs are in interop/clients. Each runs a scenario by name and
 // checks what it got; TestClients prints which client passed which.
+//
+// TestSuite runs RocketMQ's own integration tests, each class in a network
+// namespace of its own:
+//
+//	go test -tags interop -v -parallel 10 ./interop/cluster -run TestSuite -suite
 package cluster

@@ -51,7 +51,7 @@ func sendCPU(t *testing.T, k kind) (took time.Duration, rate int) {
 			continue
 		}
 		for tests, users := range map[string]string{
-			"-XX:TieredStopAtLevel=1": "-XX:TieredStopAtLevel=4", "-XX:+UseSerialGC": "-XX:+UseG1GC", "-Xms256m": "-Xms2g", "-Xmx512m": "-Xmx2g",
+			"-XX:TieredStopAtLevel=1": "-XX:TieredStopAtLevel=4", "-XX:+UseSerialGC": "-XX:+UseG1GC", "-Xms128m": "-Xms2g", "-Xmx512m": "-Xmx2g",
 		} {
 			i := slices.Index(s.argv, tests)
 			if i < 0 {

@@ -83,10 +83,9 @@ func newJavaClient(t *testing.T, version, namesrv string, properties ...string) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	argv := []string{"java", "-Xms128m", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", "-Dfile.encoding=UTF-8",
-		"-Duser.home=" + home, "-Djava.io.tmpdir=" + home, "-Drocketmq.client.localOffsetStoreDir=" + filepath.Join(home, "offsets"),
-		"-Drocketmq.client.logLevel=WARN", "-Drocketmq.log.level=WARN"}
-	argv = append(append(argv, javaOpens...), properties...)
+	argv := append(jvm(home), "-Drocketmq.client.localOffsetStoreDir="+filepath.Join(home, "offsets"),
+		"-Drocketmq.client.logLevel=WARN", "-Drocketmq.log.level=WARN")
+	argv = append(argv, properties...)
 	argv = append(argv, "-cp", path, "interop.Main", namesrv)
 	c := &javaClient{waiting: make(map[string]chan *result)}
 	log := filepath.Join(home, "output")

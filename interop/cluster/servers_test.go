@@ -289,9 +289,14 @@ const logback = `<configuration>
 </configuration>
 `
 
-// javaOpens is what old RocketMQ wants of a Java that is newer than it.
-var javaOpens = []string{
-	"--add-opens=java.base/java.nio=ALL-UNNAMED", "--add-opens=java.base/sun.nio.ch=ALL-UNNAMED", "--add-opens=java.base/jdk.internal.ref=ALL-UNNAMED",
+// jvm returns the beginning of a Java command line: a small JVM that starts
+// quickly, writes into home only, and opens the modules that RocketMQ 4 needs.
+func jvm(home string) []string {
+	return []string{
+		"java", "-Xms128m", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", "-Dfile.encoding=UTF-8",
+		"-Duser.home=" + home, "-Djava.io.tmpdir=" + home,
+		"--add-opens=java.base/java.nio=ALL-UNNAMED", "--add-opens=java.base/sun.nio.ch=ALL-UNNAMED", "--add-opens=java.base/jdk.internal.ref=ALL-UNNAMED",
+	}
 }
 
 // java returns the command line of a server's main class. Everything that it
@@ -308,10 +313,7 @@ func java(t *testing.T, k kind, dir, class string, args ...string) []string {
 			t.Fatal(err)
 		}
 	}
-	argv := []string{"java", "-Xms256m", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", "-Dfile.encoding=UTF-8",
-		"-Duser.home=" + dir, "-Djava.io.tmpdir=" + dir, "-Drocketmq.home.dir=" + filepath.Join(dir, "home"),
-		"-Drmq.logback.configurationFile=" + filepath.Join(conf, "logback5.xml")}
-	argv = append(argv, javaOpens...)
+	argv := append(jvm(dir), "-Drocketmq.home.dir="+filepath.Join(dir, "home"), "-Drmq.logback.configurationFile="+filepath.Join(conf, "logback5.xml"))
 	return append(append(argv, "-cp", classPath, class), args...)
 }
 
@@ -345,7 +347,7 @@ var buildGantry = sync.OnceValues(func() (string, error) {
 	}
 	binary := filepath.Join(tempDir, "gantry")
 	cmd := exec.Command("go", "build", "-o", binary, "./cmd/gantry")
-	cmd.Dir = root
+	cmd.Dir, cmd.Env = root, append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build gantry: %w\n%s", err, out)
 	}

@@ -48,10 +48,7 @@ type snapshot struct {
 func look(t *testing.T, version string, into any, args ...string) {
 	t.Helper()
 	dir := t.TempDir()
-	argv := []string{"java", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", "-Dfile.encoding=UTF-8",
-		"-Duser.home=" + dir, "-Djava.io.tmpdir=" + dir}
-	argv = append(argv, javaOpens...)
-	argv = append(argv, "-cp", serverClassPath(t, kind("java-"+version)), "gantry.look.Main")
+	argv := append(jvm(dir), "-cp", serverClassPath(t, kind("java-"+version)), "gantry.look.Main")
 	argv = append(argv, args...)
 	cmd := exec.CommandContext(t.Context(), argv[0], argv[1:]...)
 	var stderr strings.Builder
