@@ -67,11 +67,14 @@ func Inflate(body []byte, c message.Compression, limit int64) ([]byte, error) {
 // goroutines of their own, so one that the pool drops leaves nothing behind.
 var zstdReaders sync.Pool
 
+// maxZstdWindow is the window of level 22, and the limit of zstd's own decoder.
+const maxZstdWindow = 128 << 20
+
 func zstdReader() (*zstd.Decoder, error) {
 	if d, ok := zstdReaders.Get().(*zstd.Decoder); ok {
 		return d, nil
 	}
-	return zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(MaxPlainBody), zstd.WithDecoderMaxWindow(32<<20))
+	return zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxZstdWindow))
 }
 
 // deflate compresses a body that was opened.
