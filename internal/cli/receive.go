@@ -86,6 +86,10 @@ Ends with Ctrl-C, after -n messages, or when --idle passes without one; exits wi
 			return failed(err)
 		}
 		position(ctx, c, opts, args[0])
+		if a.terminal && caughtUp(ctx, c, group, args[0]) && !r.printed() {
+			a.note("group %s has consumed everything in %s, or began at its end; waiting for new messages (Ctrl-C stops).\n"+
+				"To read the topic from its beginning, take a new group: --group NAME --from-earliest", group, args[0])
+		}
 		r.wait(ctx, idle)
 		if err := cons.Close(); err != nil {
 			return failed(err)
@@ -134,6 +138,24 @@ func position(ctx context.Context, c *client.Client, opts client.ConsumerOptions
 	}
 }
 
+// caughtUp reports whether a group is known to stand at the end of all queues of a topic.
+func caughtUp(ctx context.Context, c *client.Client, group, topic string) bool {
+	route, err := c.Route(ctx, topic)
+	if err != nil {
+		return false
+	}
+	for _, q := range route.ReadQueues() {
+		next, _, err := c.CommittedOffset(ctx, group, q)
+		if err != nil {
+			return false
+		}
+		if end, err := c.MaxOffset(ctx, q); err != nil || next < end {
+			return false
+		}
+	}
+	return true
+}
+
 // receiver prints messages until it has enough.
 type receiver struct {
 	a    *app
@@ -170,6 +192,12 @@ func (r *receiver) handle(_ context.Context, ms []message.Ext) client.Result {
 	default:
 	}
 	return client.Consumed()
+}
+
+func (r *receiver) printed() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.count > 0
 }
 
 func (r *receiver) endLocked() {
