@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"html"
 	"net"
 	"net/http"
 	"net/http/pprof"
@@ -32,6 +33,7 @@ func startHTTP(addr string, s *servers, profiles bool) (*httpServer, error) {
 		return nil, err
 	}
 	mux := http.NewServeMux()
+	mux.HandleFunc("GET /{$}", index(profiles))
 	mux.Handle("GET /metrics", s.metrics())
 	mux.HandleFunc("GET /healthz", answer(s.healthy))
 	mux.HandleFunc("GET /readyz", answer(s.ready))
@@ -65,6 +67,28 @@ func (h *httpServer) close() {
 		h.server.Close() //nolint:errcheck // nothing is left to be lost
 	}
 	<-h.done
+}
+
+var indexPage = `<!doctype html>
+<html lang="en">
+<title>Gantry</title>
+<h1>Gantry ` + html.EscapeString(version()) + `</h1>
+<p>This port is for monitoring. RocketMQ clients connect to the name server.
+<ul>
+<li><a href="metrics">/metrics</a>: figures for Prometheus
+<li><a href="healthz">/healthz</a>: 200 unless the broker has failed
+<li><a href="readyz">/readyz</a>: 200 while clients are served
+`
+
+// index answers with a page that lists what the port serves.
+func index(profiles bool) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, indexPage)
+		if profiles {
+			fmt.Fprintln(w, `<li><a href="debug/pprof/">/debug/pprof/</a>: profiles`)
+		}
+		fmt.Fprintln(w, "</ul>")
+	}
 }
 
 // answer answers with what check says.

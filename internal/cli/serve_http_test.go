@@ -341,3 +341,17 @@ func TestMetrics(t *testing.T) {
 		}
 	}
 }
+
+func TestHTTPIndex(t *testing.T) {
+	s := newServerBench(t).serve("--http", "127.0.0.1:0", "--pprof")
+	status, page := s.get("/")
+	links := strings.Split(page, `href="`)[1:]
+	if status != http.StatusOK || len(links) != 4 {
+		t.Fatalf("%d: %s", status, page)
+	}
+	for _, link := range links {
+		path, _, _ := strings.Cut(link, `"`)
+		s.until("/"+path, http.StatusOK)
+	}
+	s.until("/other", http.StatusNotFound)
+}
