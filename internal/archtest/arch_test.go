@@ -25,6 +25,7 @@ var levels = []struct {
 	also  []string // packages of its own level that it may import
 }{
 	{"internal/base", 0, nil},
+	{"internal/spelling", 0, nil},
 	{"remoting", 1, nil},
 	{"internal/vfs", 1, nil},
 	{"internal/vfs/memfs", 1, []string{"internal/vfs"}},

@@ -7,6 +7,7 @@ import (
 	"io"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"sync"
 
 	"github.com/gantrymq/gantry/internal/tool"
@@ -15,29 +16,10 @@ import (
 
 // records are the messages of an export as they stand in it. Parsing them takes
 // longer than storing them, so it is done ahead, on all cores.
-type records struct {
-	next   func() ([]byte, error) // the next one; errors are those of tool.Lines
-	number func() int
-	bytes  func() int64 // read so far
-	ready  func() bool  // next need not wait for the input
-	parse  func([]byte) (message.Ext, error)
-}
-
-// newRecords reads lines of JSON, or CSV.
-func newRecords(src io.Reader, isCSV bool, limit int) (*records, error) {
-	lines := tool.NewLines(src, limit)
-	if !isCSV {
-		return &records{lines.Next, lines.Number, lines.Bytes, lines.Buffered, tool.FromJSON}, nil
-	}
-	c, err := tool.NewCSV(lines, limit)
-	if err != nil {
-		return nil, err
-	}
-	return &records{c.Next, c.Number, lines.Bytes, lines.Buffered, c.Parse}, nil
-}
+type records struct{ *tool.Records }
 
 // isCSVName reports whether a file's name says that it is CSV.
-func isCSVName(name string) bool { return filepath.Ext(name) == ".csv" }
+func isCSVName(name string) bool { return strings.EqualFold(filepath.Ext(name), ".csv") }
 
 // lineError is what is wrong with a line before it is a message.
 type lineError struct{ error }
@@ -65,7 +47,7 @@ const (
 
 // each calls store for the records from line first on, in order. It returns the
 // first error of reading or of store. It closes src, which ends reading.
-func (r *records) each(ctx context.Context, src io.Closer, first int, store func(*record) error) error {
+func (r records) each(ctx context.Context, src io.Closer, first int, store func(*record) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var group sync.WaitGroup
 	defer func() {
@@ -97,7 +79,7 @@ func (r *records) each(ctx context.Context, src io.Closer, first int, store func
 			for b := range work {
 				for i := range b.list {
 					if x := &b.list[i]; x.err == nil {
-						if x.m, x.err = r.parse(x.text); x.err != nil {
+						if x.m, x.err = r.Parse(x.text); x.err != nil {
 							x.err = lineError{x.err}
 						}
 					}
@@ -131,23 +113,23 @@ func (r *records) each(ctx context.Context, src io.Closer, first int, store func
 }
 
 // read reads a batch: what there is without waiting, but at least one record.
-func (r *records) read(first int) *recordBatch {
+func (r records) read(first int) *recordBatch {
 	b := &recordBatch{ready: make(chan struct{})}
 	var text []byte
-	for len(b.list) == 0 || len(b.list) < batchRecords && len(text) < batchBytes && r.ready() {
-		line, err := r.next()
+	for len(b.list) == 0 || len(b.list) < batchRecords && len(text) < batchBytes && r.Buffered() {
+		line, err := r.Next()
 		if err != nil && !errors.Is(err, tool.ErrLineTooLong) {
 			if err != io.EOF {
-				err = fmt.Errorf("read line %d: %w", r.number(), err)
+				err = fmt.Errorf("read %s %d: %w", r.Unit, r.Number(), err)
 			}
 			b.err = err
 			break
 		}
-		if r.number() < first {
+		if r.Number() < first {
 			continue
 		}
 		text = append(text, line...)
-		b.list = append(b.list, record{line: r.number(), bytes: r.bytes(), text: text[len(text)-len(line):], err: err})
+		b.list = append(b.list, record{line: r.Number(), bytes: r.Bytes(), text: text[len(text)-len(line):], err: err})
 	}
 	return b
 }

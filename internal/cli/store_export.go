@@ -46,8 +46,8 @@ the exit code is then 1.`,
 	arguments(cmd, "DIR")
 	f := a.filterFlags(cmd)
 	cmd.RunE = run(func(ctx context.Context, args []string) error {
-		if format != formatJSON && format != formatCSV {
-			return usagef("--format %s is neither %s nor %s", format, formatJSON, formatCSV)
+		if format != tool.FormatJSON && format != tool.FormatCSV {
+			return usagef("--format %s is neither %s nor %s", format, tool.FormatJSON, tool.FormatCSV)
 		}
 		if from < 0 {
 			return usagef("--from-physical %d is negative", from)
@@ -66,7 +66,7 @@ the exit code is then 1.`,
 		if err != nil {
 			return err
 		}
-		e := exporter{a: a, raw: raw, csv: format == formatCSV, w: a.console, next: from, whole: from == 0}
+		e := exporter{a: a, raw: raw, csv: format == tool.FormatCSV, w: a.console, next: from, whole: from == 0}
 		switch {
 		case out != "":
 			e.file, err = createOut(out)
@@ -84,18 +84,12 @@ the exit code is then 1.`,
 		return e.run(ctx, s, filter, f.scan)
 	})
 	rawFlag(cmd, &raw)
-	cmd.Flags().StringVar(&format, "format", formatJSON, "`FORMAT`: ndjson or csv")
+	cmd.Flags().StringVar(&format, "format", tool.FormatJSON, "`FORMAT`: ndjson or csv")
 	cmd.Flags().StringVar(&out, "out", "", "`FILE` to write; default: the standard output")
 	cmd.Flags().StringVar(&resume, "resume", "", "go on with `FILE` behind its last whole line")
 	cmd.Flags().Int64Var(&from, "from-physical", 0, "begin at this `OFFSET` in the commit log")
 	return cmd
 }
-
-// The formats of exports.
-const (
-	formatJSON = "ndjson"
-	formatCSV  = "csv"
-)
 
 // exporter is one run of export.
 type exporter struct {

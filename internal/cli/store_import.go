@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,12 +37,16 @@ func (a *app) storeImport() *cobra.Command {
 		Use:   "import",
 		Short: "Append exported messages",
 		Long: `Appends one message for each line of JSON, in the form that export writes and
-the other commands print with --json, or for each record of CSV (--format csv,
-or a FILE named .csv), creating the store if need be. Every field is kept but
+the other commands print with --json, for each object of a JSON array, or for
+each row of CSV, creating the store if need be. Every field is kept but
 the offsets and ids, which are given anew; the end of a transaction then refers
 to the new place of its half message. A message of a delay level is stored as it
 is, in the schedule topic. Topics with inner batches need their
 config/topics.json beforehand.
+
+CSV needs a header with the columns topic and body; tags, keys and those that
+export writes are optional. Commas, semicolons, tabs or | separate the cells. A
+title above the header, empty rows and other columns are passed over.
 
 With --keep-times each message keeps its store time, except that a log's times
 do not go backwards: a message older than the one before it gets that one's
@@ -74,8 +79,8 @@ the command ends. One that was interrupted says how to go on.`,
 		return nil
 	}
 	cmd.RunE = run(func(ctx context.Context, args []string) error {
-		if format != "" && format != formatJSON && format != formatCSV {
-			return usagef("--format %s is neither %s nor %s", format, formatJSON, formatCSV)
+		if format != "" && format != tool.FormatJSON && format != tool.FormatCSV {
+			return usagef("--format %s is neither %s nor %s", format, tool.FormatJSON, tool.FormatCSV)
 		}
 		if first < 1 {
 			return usagef("--from-line %d is no line", first)
@@ -96,19 +101,33 @@ the command ends. One that was interrupted says how to go on.`,
 			}
 			open = func() io.ReadCloser { return interruptible(ctx, f) }
 		}
-		limit := 0
-		var done func() error
+		o := gantry.Options{NoDelay: true, LongTopics: true}
 		if len(args) == 0 {
 			r, err := a.replay(&cf)
 			if err != nil {
 				return err
 			}
-			i.put, done = r.put, r.close
-		} else {
-			o := gantry.Options{NoDelay: true, LongTopics: true}
-			if err := a.options(&o, args[0]); err != nil {
-				return err
-			}
+			defer r.close() // every send has had its answer by then
+			i.put = r.put
+		} else if err := a.options(&o, args[0]); err != nil {
+			return err
+		}
+		if format == "" && isCSVName(in) {
+			format = tool.FormatCSV
+		}
+		src := open()
+		defer src.Close()
+		// The header is read first: a file that is refused creates no store.
+		recs, err := tool.NewRecords(src, format, lineLimit(o.MaxMessageSize))
+		if err != nil {
+			return fmt.Errorf("%s: %w", cmp.Or(in, "standard input"), err)
+		}
+		for _, note := range recs.Notes {
+			a.note("%s", note)
+		}
+		i.unit = recs.Unit
+		done := func() error { return nil }
+		if len(args) > 0 {
 			if keepTimes {
 				o.Now = i.now
 			}
@@ -116,15 +135,10 @@ the command ends. One that was interrupted says how to go on.`,
 			if err != nil {
 				return err
 			}
-			limit, done = o.MaxMessageSize, s.Close
+			done = s.Close
 			i.put = func(ctx context.Context, m *message.Ext) error { return i.store(ctx, s, m) }
 		}
-		src := open()
-		defer src.Close()
-		recs, err := newRecords(src, format == formatCSV || format == "" && isCSVName(in), lineLimit(limit))
-		if err == nil {
-			err = recs.each(ctx, src, first, func(r *record) error { return i.record(ctx, r) })
-		}
+		err = records{recs}.each(ctx, src, first, func(r *record) error { return i.record(ctx, r) })
 		i.storeTime.Store(0) // closing writes the present
 		if err := errors.Join(err, done()); err != nil {
 			a.note("%s stored, %d refused before this; --from-line %d goes on", plural(i.sum.Stored, "message"), i.sum.Refused, i.next)
@@ -142,9 +156,9 @@ the command ends. One that was interrupted says how to go on.`,
 	})
 	cf.add(cmd)
 	cmd.Flags().StringVar(&in, "in", "", "`FILE` to read; default: the standard input")
-	cmd.Flags().StringVar(&format, "format", "", "`FORMAT`: ndjson or csv; default: by the name of the file, else ndjson")
+	cmd.Flags().StringVar(&format, "format", "", "`FORMAT`: ndjson or csv; default: by the name and the beginning of the input")
 	cmd.Flags().BoolVar(&keepTimes, "keep-times", false, "keep the store times")
-	cmd.Flags().IntVar(&first, "from-line", 1, "begin at this `LINE`")
+	cmd.Flags().IntVar(&first, "from-line", 1, "begin at this `LINE`; in a JSON array, at this object")
 	return cmd
 }
 
@@ -164,7 +178,8 @@ type importer struct {
 	total     int64 // bytes of the input; 0: unknown
 	meter     *meter
 	sum       importJSON
-	next      int // line to go on with
+	unit      string // what the numbers of records count
+	next      int    // line to go on with
 	put       func(context.Context, *message.Ext) error
 	// halves are the new places of half messages by their old ones, of the last
 	// maxHalves; order are the old places, oldest first.
@@ -194,9 +209,9 @@ func (i *importer) record(ctx context.Context, r *record) error {
 		i.sum.Stored++
 	case isRefusal(err):
 		i.sum.Refused++
-		i.a.note("line %d refused: %v", r.line, err)
+		i.a.note("%s %d refused: %v", i.unit, r.line, err)
 	default:
-		return fmt.Errorf("line %d: %w", r.line, err)
+		return fmt.Errorf("%s %d: %w", i.unit, r.line, err)
 	}
 	i.next = r.line + 1
 	if i.total > 0 {

@@ -17,7 +17,7 @@ import (
 // readCSV reads all messages of a CSV file.
 func readCSV(t testing.TB, text string) (all []message.Ext) {
 	t.Helper()
-	c, err := NewCSV(NewLines(strings.NewReader(text), 1<<20), 1<<20)
+	c, err := NewCSV(NewLines(strings.NewReader(text), 1<<20))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -84,10 +84,10 @@ func TestCSV(t *testing.T) {
 }
 
 func TestCSVErrors(t *testing.T) {
-	if _, err := NewCSV(NewLines(strings.NewReader("topic,bdy\n"), 100), 100); err == nil || !strings.Contains(err.Error(), "bdy") {
+	if _, err := NewCSV(NewLines(strings.NewReader("topic,bdy\n"), 100)); err == nil || !strings.Contains(err.Error(), "bdy") {
 		t.Errorf("unknown column: %v", err)
 	}
-	c, err := NewCSV(NewLines(strings.NewReader("topic,body,flag\nT\nT,b,x\nT,b,9999999999\n,b,1\nT,\xcd,1\n"+strings.Repeat("x", 60)+"\n\"a\n"+strings.Repeat("y", 48)+"\",b,1\nT,\"open\n"), 50), 50)
+	c, err := NewCSV(NewLines(strings.NewReader("topic,body,flag\nT\nT,b,x\nT,b,9999999999\n,b,1\nT,\xcd,1\n"+strings.Repeat("x", 60)+"\n\"a\n"+strings.Repeat("y", 48)+"\",b,1\nT,\"open\n"), 50))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -116,7 +116,7 @@ func FuzzCSV(f *testing.F) {
 	f.Add(CSVHeader() + string(AppendCSV(nil, &m, false)))
 	f.Add("json\n\"{\"\"topic\"\":\"\"T\"\",\"\"body\"\":\"\"x\"\"}\"\n")
 	f.Fuzz(func(t *testing.T, text string) {
-		c, err := NewCSV(NewLines(strings.NewReader(text), 1<<16), 1<<16)
+		c, err := NewCSV(NewLines(strings.NewReader(text), 1<<16))
 		if err != nil {
 			return
 		}

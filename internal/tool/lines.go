@@ -5,29 +5,34 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"unicode"
+
+	"github.com/gantrymq/gantry/internal/base"
 )
 
 // ErrLineTooLong is the error of a line above the limit; the next call goes on
 // behind it.
 var ErrLineTooLong = errors.New("the line is longer than the limit")
 
-// Lines reads text line by line in constant memory. One goroutine uses it.
+// Lines reads text line by line in constant memory. Lines end with LF or CRLF,
+// and with a lone CR if the first line does. One goroutine uses it.
 type Lines struct {
-	r     *bufio.Reader
-	limit int
-	buf   []byte
-	n     int
-	bytes int64
+	r      *bufio.Reader
+	limit  int
+	buf    []byte
+	n      int
+	bytes  int64
+	onlyLF bool // a lone CR is part of a line
 }
 
 // NewLines reads lines of at most limit bytes from r.
 func NewLines(r io.Reader, limit int) *Lines {
-	return &Lines{r: bufio.NewReaderSize(r, 64<<10), limit: limit}
+	return &Lines{r: bufio.NewReaderSize(base.NewTextReader(r), 64<<10), limit: limit}
 }
 
 // Next returns the next line that is not blank, without surrounding white
 // space and valid until the next call. The last one may lack its end. io.EOF:
-// there is none; ErrLineTooLong: there is, but not to be had.
+// there is none; ErrLineTooLong: it is above the limit.
 func (l *Lines) Next() ([]byte, error) {
 	for {
 		line, err := l.next()
@@ -52,7 +57,7 @@ func (l *Lines) next() (line []byte, err error) {
 	l.buf = l.buf[:0]
 	size := int64(0)
 	for {
-		part, err := l.r.ReadSlice('\n')
+		part, err := l.readSlice()
 		size += int64(len(part))
 		if size <= int64(l.limit) {
 			l.buf = append(l.buf, part...)
@@ -71,5 +76,52 @@ func (l *Lines) next() (line []byte, err error) {
 			return nil, err
 		}
 		return l.buf, nil
+	}
+}
+
+// readSlice is bufio's ReadSlice for any end of a line. A lone CR becomes LF.
+func (l *Lines) readSlice() ([]byte, error) {
+	if l.onlyLF {
+		return l.r.ReadSlice('\n')
+	}
+	if _, err := l.r.Peek(1); err != nil {
+		return nil, err
+	}
+	part, _ := l.r.Peek(l.r.Buffered())
+	end := bytes.IndexAny(part, "\r\n")
+	if end != 0 { // the text first, its end with the next call
+		if end > 0 {
+			part = part[:end]
+		}
+		l.r.Discard(len(part))
+		return part, bufio.ErrBufferFull
+	}
+	if part[0] == '\r' {
+		pair, err := l.r.Peek(2)
+		if err != nil && err != io.EOF {
+			return nil, err
+		}
+		if string(pair) != "\r\n" {
+			l.r.Discard(1)
+			return []byte{'\n'}, nil
+		}
+	}
+	l.onlyLF = l.n == 1
+	return l.r.ReadSlice('\n')
+}
+
+// head returns the beginning of the input without consuming it: what has arrived
+// when the first line with a letter is whole, or a full buffer.
+func (l *Lines) head() ([]byte, error) {
+	for {
+		_, err := l.r.Peek(l.r.Buffered() + 1)
+		text, _ := l.r.Peek(l.r.Buffered())
+		letter := bytes.IndexFunc(text, unicode.IsLetter)
+		if err != nil && err != io.EOF && err != bufio.ErrBufferFull {
+			return nil, err
+		}
+		if err != nil || letter >= 0 && bytes.ContainsAny(text[letter:], "\r\n") {
+			return text, nil
+		}
 	}
 }

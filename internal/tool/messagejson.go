@@ -44,6 +44,9 @@ type Message struct {
 	// is the inflated one, unless BodyRaw says that it is the stored one.
 	BodyCompression string `json:"bodyCompression,omitempty"`
 	BodyRaw         bool   `json:"bodyRaw,omitempty"`
+	// Tags and Keys are read only: a string there is the property TAGS or KEYS.
+	Tags any `json:"tags,omitempty"`
+	Keys any `json:"keys,omitempty"`
 }
 
 // FromJSON converts back. Of the offsets, ids and sizes only the place that the
@@ -54,7 +57,8 @@ func FromJSON(data []byte) (m message.Ext, err error) {
 		return m, errNoUTF8 // json.Unmarshal would put other characters there
 	}
 	var j Message
-	if err := json.Unmarshal(data, &j); err != nil {
+	// Files that were joined have a byte order mark in a later line.
+	if err := json.Unmarshal(bytes.TrimPrefix(data, []byte("\ufeff")), &j); err != nil {
 		if bad, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && bad.Field != "" {
 			err = fmt.Errorf("%s: a %s does not fit", bad.Field, bad.Value)
 		}
@@ -63,8 +67,7 @@ func FromJSON(data []byte) (m message.Ext, err error) {
 	return j.message()
 }
 
-// errNoUTF8: what is no text stands in Base64.
-var errNoUTF8 = errors.New("the record is no UTF-8 text: convert the file, or use the Base64 fields")
+var errNoUTF8 = errors.New("the record is no UTF-8 text: save the file as UTF-8, or use the Base64 fields")
 
 // message checks the fields and makes them a message.
 func (j *Message) message() (m message.Ext, err error) {
@@ -103,8 +106,27 @@ func (j *Message) message() (m message.Ext, err error) {
 		}
 		m.Properties = message.Properties(raw)
 	}
+	if m.Properties, err = withProperty(m.Properties, message.PropTags, j.Tags); err != nil {
+		return m, fmt.Errorf("tags: %w", err)
+	}
+	if m.Properties, err = withProperty(m.Properties, message.PropKeys, j.Keys); err != nil {
+		return m, fmt.Errorf("keys: %w", err)
+	}
 	m.Body, err = j.body()
 	return m, err
+}
+
+// withProperty adds a property that has a field of its own.
+func withProperty(p message.Properties, name string, field any) (message.Properties, error) {
+	value, _ := field.(string)
+	old, ok := p.Get(name)
+	switch {
+	case value == "" || value == old:
+		return p, nil
+	case ok:
+		return p, fmt.Errorf("%q, but the properties have %s %q: remove one", value, name, old)
+	}
+	return p.Set(name, value), message.CheckProperty(name, value)
 }
 
 // body returns the body as it is to be stored.

@@ -1,0 +1,114 @@
+package tool
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"regexp"
+
+	"github.com/gantrymq/gantry/message"
+)
+
+// Records are the messages of an input as they stand in it.
+type Records struct {
+	// Lines tells the position. In a JSON array its Number counts objects.
+	*Lines
+	// Unit is what Number counts: "line" or "object".
+	Unit string
+	// Notes tell what of the input is not imported.
+	Notes []string
+	// Next returns the next record, as Lines.Next returns a line.
+	Next func() ([]byte, error)
+	// Parse converts a record. It may run on several goroutines.
+	Parse func([]byte) (message.Ext, error)
+}
+
+// The formats of export and import.
+const (
+	FormatJSON = "ndjson"
+	FormatCSV  = "csv"
+)
+
+// spreadJSON matches the beginning of an array of objects, or of an indented object.
+var spreadJSON = regexp.MustCompile(`^\s*(\[\s*[{\]]|\{\s*[\r\n]\s*")`)
+
+// NewRecords reads records of at most limit bytes. Without a format, input with
+// a header near its beginning is CSV, and any other is JSON.
+func NewRecords(src io.Reader, format string, limit int) (*Records, error) {
+	lines := NewLines(src, limit)
+	r := &Records{Lines: lines, Unit: "line", Next: lines.Next, Parse: FromJSON}
+	head, err := lines.head()
+	switch {
+	case err != nil:
+		return nil, err
+	case format != FormatCSV && spreadJSON.Match(head):
+		r.Unit, r.Next = "object", (&jsonObjects{Lines: lines}).next
+	case format == FormatCSV || format == "" && hasHeader(head):
+		c, err := NewCSV(lines)
+		if err != nil {
+			return nil, err
+		}
+		r.Notes, r.Next, r.Parse = c.Notes, c.Next, c.Parse
+	}
+	return r, nil
+}
+
+// hasHeader reports whether a CSV header comes before the first line of JSON.
+func hasHeader(text []byte) bool {
+	for line := range bytes.FieldsFuncSeq(text, func(r rune) bool { return r == '\r' || r == '\n' }) {
+		if bytes.ContainsRune(line, '{') {
+			break
+		}
+		if cells, _ := splitHeader(line); cells != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// jsonObjects cuts JSON into its objects, whatever its lines are. Unlike a
+// json.Decoder it bounds the memory for one, and goes on behind a bad one.
+type jsonObjects struct {
+	*Lines
+	inArray bool
+}
+
+func (o *jsonObjects) next() ([]byte, error) {
+	o.n++
+	o.buf = o.buf[:0]
+	depth, inString, escaped := 0, false, false
+	for done := false; !done; {
+		b, err := o.r.ReadByte()
+		if err == io.EOF && (o.inArray || len(o.buf) > 0) {
+			err = fmt.Errorf("the JSON is cut off: %w", io.ErrUnexpectedEOF)
+		}
+		if err != nil {
+			return nil, err
+		}
+		o.bytes++
+		switch {
+		case inString:
+			inString, escaped = escaped || b != '"', !escaped && b == '\\'
+		case b == '"':
+			inString = true
+		case depth == 0 && b == '[' && !o.inArray:
+			o.inArray = true
+			continue
+		case depth == 0 && (b == ',' || b == ']' || b <= ' '):
+			o.inArray, done = o.inArray && b != ']', len(o.buf) > 0
+			continue
+		case b == '{' || b == '[':
+			depth++
+		case b == '}' || b == ']':
+			depth--
+			done = depth <= 0
+		}
+		if len(o.buf) <= o.limit {
+			o.buf = append(o.buf, b)
+		}
+	}
+	if len(o.buf) > o.limit {
+		return nil, ErrLineTooLong
+	}
+	return o.buf, nil
+}
