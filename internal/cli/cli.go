@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"time"
@@ -145,7 +144,7 @@ found; 2 wrong usage; 3 could not run.`,
 	f.StringArrayVar(&a.set, "set", nil, "a property as `KEY=VALUE`, under RocketMQ's name; beats --config; repeatable")
 	_ = cmd.MarkPersistentFlagFilename("config", "conf", "properties") // the flag exists
 	cmd.SetHelpCommand(helpCommand())
-	return group(cmd, a.serve(), a.namesrv(), a.broker(), a.send(), a.receive(), a.query(), a.store(), a.man())
+	return group(cmd, a.serve(), a.namesrv(), a.broker(), a.send(), a.receive(), a.query(), a.store(), a.man(), a.version())
 }
 
 // group makes cmd the parent of others: alone it prints its help.
@@ -190,8 +189,8 @@ func helpCommand() *cobra.Command {
 	}
 }
 
-// arguments wants the named arguments; those in brackets may be left out. The
-// first one is a directory, for whoever completes it.
+// arguments wants the named arguments; those in brackets may be left out. Shells
+// complete the first one as a directory.
 func arguments(cmd *cobra.Command, names ...string) {
 	cmd.Use = cmd.Use + " " + strings.Join(names, " ")
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
@@ -224,12 +223,4 @@ func run(f func(ctx context.Context, args []string) error) func(*cobra.Command, 
 		}
 		return &exitError{exitFound, err}
 	}
-}
-
-// version is that of the module, as the build recorded it.
-func version() string {
-	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" {
-		return info.Main.Version
-	}
-	return "(devel)"
 }
