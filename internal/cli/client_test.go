@@ -88,6 +88,14 @@ func TestSendLines(t *testing.T) {
 	})
 }
 
+func TestSendLinesOfEditors(t *testing.T) {
+	s := newServerBench(t).serve()
+	for _, in := range []string{"\ufeffa\r\n", asUTF16("b\r\n"), "c\rd\r", "e\rf\n"} {
+		s.mustIn(exitOK, in, "send", "Orders", "--lines")
+	}
+	wantBodies(t, s.must(exitOK, "receive", "Orders", "--from-earliest", "-n", "5", "--json"), "a", "b", "c", "d", "e\rf")
+}
+
 // TestSendBody: the body is --body or all of the input, whatever it holds.
 func TestSendBody(t *testing.T) {
 	s := newServerBench(t).serve()

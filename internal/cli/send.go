@@ -2,11 +2,13 @@ package cli
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"fmt"
 
 	"github.com/spf13/cobra"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/tool"
 	"github.com/gantrymq/gantry/message"
@@ -107,9 +109,10 @@ took too long, for instance.`,
 func (a *app) sendLines(ctx context.Context, send func(context.Context, []byte) error) error {
 	in := a.input(ctx, "messages, one per line,")
 	defer in.Close()
-	// A line is sent as it is, white space included. Who forgot the ends of
-	// lines hears so before the memory is full.
-	s := bufio.NewScanner(in)
+	// A line is sent as it is, white space included. The limit stops input
+	// without line ends before it fills the memory.
+	s := bufio.NewScanner(base.NewTextReader(in))
+	s.Split(splitLines())
 	s.Buffer(nil, message.DefaultMaxMessageSize+len("\r\n")+1)
 	n := 1
 	for ; s.Scan(); n++ {
@@ -124,6 +127,24 @@ func (a *app) sendLines(ctx context.Context, send func(context.Context, []byte) 
 		return fmt.Errorf("line %d: %w", n, err)
 	}
 	return nil
+}
+
+// splitLines splits at LF and CRLF. A lone CR is part of a message, unless the
+// input has no LF where its first message would have to end.
+func splitLines() bufio.SplitFunc {
+	var sawLF, onlyCR bool
+	return func(data []byte, atEOF bool) (int, []byte, error) {
+		if !sawLF && !onlyCR {
+			sawLF = bytes.IndexByte(data, '\n') >= 0
+			onlyCR = !sawLF && (atEOF || len(data) > message.DefaultMaxMessageSize+len("\r\n"))
+		}
+		if onlyCR {
+			if line, _, ok := bytes.Cut(data, []byte{'\r'}); ok {
+				return len(line) + 1, line, nil
+			}
+		}
+		return bufio.ScanLines(data, atEOF)
+	}
 }
 
 func (a *app) printSent(topic string, res client.SendResult) error {
