@@ -12,10 +12,14 @@ import (
 // which hold some and wait for more cannot wait for each other for ever, one
 // request at a time may take more than there is: it gets the token, and keeps
 // it until it is done with. The bound is therefore max and one frame.
+//
+// Part of max is a reserve that only takeReserve uses, so that heartbeats and
+// pulls are served while large requests wait for a disk or a slow sender.
 type budget struct {
 	max     int64
 	used    atomic.Int64
-	token   atomic.Bool // some request has it
+	token   atomic.Bool  // some request has it
+	excess  atomic.Int64 // what that request took by the token
 	waiting atomic.Int32
 
 	mu struct {
@@ -23,6 +27,17 @@ type budget struct {
 		freed chan struct{} // closed when something was given back
 	}
 }
+
+const (
+	// reserveShare is the fraction of a budget that is its reserve.
+	reserveShare = 8
+	// reserveInFlight is the number of running requests from which a connection
+	// gets nothing from the reserve.
+	reserveInFlight = 8
+	// connShare is the fraction of a budget above which a connection with running
+	// requests is not read.
+	connShare = 2
+)
 
 // take waits until n bytes fit, the token is free, or stop is closed, and
 // reports whether they were taken. token tells whether the request has the
@@ -51,22 +66,33 @@ func (b *budget) take(n int64, token *bool, stop <-chan struct{}) bool {
 	}
 }
 
+// tryTake is take without waiting.
 func (b *budget) tryTake(n int64, token *bool) bool {
+	if b.takeBelow(n, b.max-b.max/reserveShare) {
+		return true
+	}
+	if *token || b.token.CompareAndSwap(false, true) {
+		*token = true
+		b.excess.Add(n)
+		b.used.Add(n)
+		return true
+	}
+	return false
+}
+
+// takeReserve takes n bytes if the reserve has them.
+func (b *budget) takeReserve(n int64) bool { return b.takeBelow(n, b.max+b.excess.Load()) }
+
+func (b *budget) takeBelow(n, limit int64) bool {
 	for {
 		used := b.used.Load()
-		if used+n > b.max {
-			break
+		if used+n > limit {
+			return false
 		}
 		if b.used.CompareAndSwap(used, used+n) {
 			return true
 		}
 	}
-	if *token || b.token.CompareAndSwap(false, true) {
-		*token = true
-		b.used.Add(n)
-		return true
-	}
-	return false
 }
 
 // give returns n bytes, and the token with them, and wakes who waits.
@@ -76,6 +102,7 @@ func (b *budget) give(n int64, token bool) {
 	}
 	b.used.Add(-n)
 	if token {
+		b.excess.Store(0)
 		b.token.Store(false)
 	}
 	if b.waiting.Load() == 0 {

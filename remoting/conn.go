@@ -137,10 +137,10 @@ func (c *Conn) serve() {
 	c.shut(err)
 	c.in.release()
 	cause := context.Cause(c.ctx)
-	c.logClose(cause)
 	if f := c.ep.opts.OnClose; f != nil && opened {
 		f(c, cause)
 	}
+	c.logClose(cause) // last: the log may block
 }
 
 func (c *Conn) logClose(cause error) {

@@ -80,8 +80,9 @@ type Limits struct {
 	// MaxRequestTotal bounds the memory of all requests that are being
 	// read, handled or held, counted as their bytes and a fixed cost for
 	// each. At the bound connections wait with reading, but one request at
-	// a time may exceed it, so that some request always gets on. 0 means
-	// 256 MiB.
+	// a time may exceed it, so that some request makes progress. One
+	// connection is not read beyond half of it, and an eighth is kept for
+	// requests of up to 4 KiB. 0 means 256 MiB.
 	MaxRequestTotal int64
 	// IdleTimeout closes a connection on which nothing was read or written
 	// for so long. 0 means 120 s; negative, never.

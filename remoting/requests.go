@@ -162,7 +162,7 @@ func (c *Conn) readRequest(h frameHead, in *inbound) (err error) {
 	}
 	cost := int64(requestCost + min(h.headerLen, smallPart) + min(h.bodyLen, smallPart))
 	had := in.token
-	if !c.ep.requests.take(cost, &in.token, c.ctx.Done()) {
+	if !c.admit(in, cost) {
 		return context.Cause(c.ctx)
 	}
 	c.mu.Lock()
@@ -196,10 +196,24 @@ func (c *Conn) readRequest(h frameHead, in *inbound) (err error) {
 	return c.afterInline()
 }
 
+// admit takes the fixed cost of a request that has been read from the budget. It
+// waits for it, and returns false if the connection closes first.
+func (c *Conn) admit(in *inbound, cost int64) bool {
+	b := &c.ep.requests
+	if b.tryTake(cost, &in.token) {
+		return true
+	}
+	c.mu.Lock()
+	few := c.mu.inFlight < reserveInFlight
+	c.mu.Unlock()
+	return few && b.takeReserve(cost) || b.take(cost, &in.token, c.ctx.Done())
+}
+
 // noRoomLocked reports whether so much is going on that the connection must not
 // be read.
 func (c *Conn) noRoomLocked() bool {
-	return c.mu.inFlight >= c.ep.limits.MaxInFlight || c.mu.out.bytes > c.ep.limits.MaxQueued/4
+	return c.mu.inFlight >= c.ep.limits.MaxInFlight || c.mu.out.bytes > c.ep.limits.MaxQueued/4 ||
+		c.mu.inFlight > 0 && c.mu.charged > c.ep.limits.MaxRequestTotal/connShare
 }
 
 // afterInline writes what the reading goroutine has answered itself, once no
