@@ -44,6 +44,7 @@ type Conn struct {
 	headers   headerDecoder
 	spare     *inbound // an inline request that is done with: for the next one
 	unwritten bool     // answers of inline handlers may wait for the next frame
+	wrongPort bool     // the peer speaks gRPC or HTTP; noteWrongPort logs it
 
 	mu struct {
 		sync.Mutex
@@ -145,7 +146,7 @@ func (c *Conn) serve() {
 
 func (c *Conn) logClose(cause error) {
 	log := c.ep.log.Info
-	if errors.Is(cause, io.EOF) || errors.Is(cause, ErrClosed) || errors.Is(cause, ErrShutdown) {
+	if c.wrongPort || errors.Is(cause, io.EOF) || errors.Is(cause, ErrClosed) || errors.Is(cause, ErrShutdown) {
 		log = c.ep.log.Debug
 	}
 	log("connection closed", "conn", c.id, "remote", c.RemoteAddr(), "err", cause)

@@ -81,6 +81,8 @@ type endpoint struct {
 	lastID      atomic.Uint64
 	refused     atomic.Uint64
 
+	grpcClients, httpClients wrongPortLog
+
 	wg    sync.WaitGroup // connections, their handlers and writers
 	stop  chan struct{}  // closed by closeAll
 	once  sync.Once      // closes stop

@@ -30,6 +30,11 @@ const tokenHurry = 6
 
 // readLoop reads frames and has them handled until an error.
 func (c *Conn) readLoop() error {
+	if !c.client { // open has not seen what is behind a PROXY preamble or inside TLS
+		if err := c.refuseHTTP(); err != nil {
+			return err
+		}
+	}
 	for {
 		h, err := c.readHead()
 		if err != nil {

@@ -1,6 +1,7 @@
 package remoting
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -27,6 +28,7 @@ type ServerOptions struct {
 }
 
 type acceptOptions struct {
+	tls         *tls.Config // by serverTLS
 	tlsRequired bool
 	proxy       ProxyMode
 	trusted     []netip.Prefix
@@ -59,7 +61,7 @@ func NewServer(opts ServerOptions) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{ep: newEndpoint(opts.Options)}
-	s.ep.accept = acceptOptions{opts.TLSRequired, opts.Proxy, opts.TrustedProxies}
+	s.ep.accept = acceptOptions{serverTLS(opts.TLS), opts.TLSRequired, opts.Proxy, opts.TrustedProxies}
 	s.mu.listeners = make(map[net.Listener]struct{})
 	return s, nil
 }
@@ -187,8 +189,8 @@ func (s *Server) Close() error {
 // since its length is below 16 MiB.
 const tlsHandshake = 0x16
 
-// open looks at the first bytes of an accepted connection: PROXY preamble, TLS,
-// or a frame already.
+// open looks at the first bytes of an accepted connection: HTTP, a PROXY
+// preamble, TLS, or a frame.
 func (c *Conn) open() error {
 	if c.client {
 		return nil
@@ -198,6 +200,9 @@ func (c *Conn) open() error {
 	}
 	c.handshake.Store(c.ep.clock.Load())
 	defer c.handshake.Store(0)
+	if err := c.refuseHTTP(); err != nil {
+		return err
+	}
 	if err := c.openProxy(); err != nil {
 		return err
 	}
@@ -210,13 +215,20 @@ func (c *Conn) open() error {
 		}
 		return nil
 	}
-	if c.ep.opts.TLS == nil {
-		return frameErrorf("TLS, which is not configured")
-	}
+	return c.openTLS()
+}
+
+func (c *Conn) openTLS() error {
 	prefix := append([]byte(nil), c.in.buffered()...)
 	c.in.r = c.in.w
-	t := tls.Server(&prefixConn{Conn: c.raw, prefix: prefix}, c.ep.opts.TLS)
+	t := tls.Server(&prefixConn{Conn: c.raw, prefix: prefix}, c.ep.accept.tls)
 	if err := t.HandshakeContext(c.ctx); err != nil {
+		switch t.ConnectionState().NegotiatedProtocol { // a client that rejects the certificate
+		case "h2":
+			c.noteWrongPort(errGRPC)
+		case "http/1.1":
+			c.noteWrongPort(errHTTP)
+		}
 		return fmt.Errorf("TLS handshake: %w", err)
 	}
 	c.mu.Lock()
@@ -224,6 +236,9 @@ func (c *Conn) open() error {
 	c.mu.Unlock()
 	c.in.from(t)
 	c.active.Store(c.ep.clock.Load())
+	if c.ep.opts.TLS == nil {
+		return cmp.Or(c.refuseHTTP(), errNoTLS)
+	}
 	return nil
 }
 
