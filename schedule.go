@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -12,33 +13,63 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// timerProps ask for a delay of any length.
+// timerProps ask for a delay of any length. The first one present counts.
 var timerProps = []string{message.PropTimerDelaySec, message.PropTimerDelayMS, message.PropTimerDeliverMS}
 
-// scheduled returns m, or when its DELAY property is a level above 0 a message
-// for the schedule topic, written to space (format: section 16.1).
+// Properties of RocketMQ's timer.
+const (
+	propTimerOut    = "TIMER_OUT_MS"      // the message has been through the timer
+	propTimerCancel = "TIMER_DEL_UNIQKEY" // the message cancels another one
+)
+
+// checkTimer refuses a message that still has to wait for a timer, which this
+// store lacks. A message whose time is over is an ordinary one, and so is a
+// retry or dead letter: it has been consumed before.
+func (s *Store) checkTimer(m *message.Message) error {
+	_, fired := m.Properties.Get(propTimerOut)
+	if fired || strings.HasPrefix(m.Topic, message.RetryPrefix) || strings.HasPrefix(m.Topic, message.DLQPrefix) {
+		return nil
+	}
+	for _, name := range timerProps {
+		text, ok := m.Properties.Get(name)
+		if !ok {
+			continue
+		}
+		n, err := strconv.ParseInt(text, 10, 64)
+		if err != nil {
+			return illegal("properties", "%s=%q is not a number", name, text)
+		}
+		waits := n > 0
+		if name == message.PropTimerDeliverMS {
+			waits = n > s.opts.Now()
+		}
+		if waits {
+			return illegal(name, "asks for a delay of its own length; this store has delay levels only")
+		}
+		if _, cancels := m.Properties.Get(propTimerCancel); cancels {
+			return illegal("properties", "%s cancels a timer whose time is over", propTimerCancel)
+		}
+		break
+	}
+	return nil
+}
+
+// scheduled returns m, or, if its DELAY property is a level above 0, a copy for
+// the schedule topic, which it writes to space.
 func (s *Store) scheduled(m *message.Message, space *message.Message) (*message.Message, error) {
 	level, err := m.DelayLevel()
 	if err != nil {
 		return nil, illegal(message.PropDelay, "%v", err)
 	}
-	timed := false
-	for _, name := range timerProps {
-		if _, ok := m.Properties.Get(name); !ok {
-			continue
-		}
-		if timed = true; level <= 0 {
-			return nil, illegal(name, "asks for a delay of its own length; this store has delay levels only")
-		}
+	if level <= 0 {
+		return m, s.checkTimer(m)
 	}
-	if level <= 0 || m.Topic == message.ScheduleTopic {
+	if m.Topic == message.ScheduleTopic {
 		return m, nil
 	}
 	*space = *m
-	if timed { // the level wins, and nobody is to take the message for a timer later
-		for _, name := range timerProps {
-			space.Properties = space.Properties.Delete(name)
-		}
+	for _, name := range timerProps { // the level overrides a timer
+		space.Properties = space.Properties.Delete(name)
 	}
 	if top := s.delays.Max(); level > top {
 		level = top

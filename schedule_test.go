@@ -2,6 +2,7 @@ package gantry
 
 import (
 	"context"
+	"fmt"
 	"runtime"
 	"slices"
 	"strings"
@@ -209,9 +210,13 @@ func TestDelayRefusals(t *testing.T) {
 	s := mustOpen(t, smallOptions(memfs.New(), newClock()))
 	defer mustClose(t, s)
 	for name, m := range map[string]*message.Message{
-		"level is no number":  testMessage("x", "DELAY", "soon"),
-		"delay of its own":    testMessage("x", "TIMER_DELAY_SEC", "10"),
-		"delivery time given": testMessage("x", "TIMER_DELIVER_MS", "1700000000000"),
+		"level is no number":   testMessage("x", "DELAY", "soon"),
+		"timer is no number":   testMessage("x", "TIMER_DELAY_MS", "soon"),
+		"delay of its own":     testMessage("x", "TIMER_DELAY_SEC", "10"),
+		"longest delay":        testMessage("x", "TIMER_DELAY_SEC", "9223372036854775807"),
+		"future time":          testMessage("x", "TIMER_DELIVER_MS", fmt.Sprint(int64(testStart+1))),
+		"delay overrides time": testMessage("x", "TIMER_DELIVER_MS", "1", "TIMER_DELAY_MS", "1"),
+		"late cancellation":    testMessage("x", "TIMER_DELIVER_MS", "1", "TIMER_DEL_UNIQKEY", "K"),
 	} {
 		if res, err := s.Put(context.Background(), m); PutStatusOf(err) != MessageIllegal {
 			t.Errorf("%s: %+v, %v", name, res, err)
@@ -332,4 +337,24 @@ func TestNoDelivery(t *testing.T) {
 		t.Errorf("read %q", got)
 	}
 	mustClose(t, s)
+}
+
+func TestElapsedTimerIsOrdinaryMessage(t *testing.T) {
+	c := newSite(t, inMemory)
+	s := c.open()
+	defer mustClose(t, s)
+	for _, m := range []*message.Message{
+		testMessage("no delay", "TIMER_DELAY_SEC", "0"),
+		testMessage("negative delay", "TIMER_DELAY_MS", "-5"),
+		testMessage("due now", "TIMER_DELIVER_MS", fmt.Sprint(c.clock.now())),
+		testMessage("seconds override ms", "TIMER_DELAY_MS", "9000", "TIMER_DELAY_SEC", "0"),
+		testMessage("fired", "TIMER_DELAY_SEC", "10", "TIMER_OUT_MS", "1000", "DELAY", "0"),
+		toTopic("%RETRY%G", "retry", "TIMER_DELAY_SEC", "10"),
+		toTopic("%DLQ%G", "dead letter", "TIMER_DELAY_SEC", "10"),
+	} {
+		if res := c.put(s, m); res.Topic != m.Topic {
+			t.Errorf("%s: stored in %s", m.Body, res.Topic)
+		}
+	}
+	c.verify(s)
 }

@@ -110,6 +110,34 @@ func TestRetry(t *testing.T) {
 	}
 }
 
+// A message that a Java broker's timer has delivered keeps its TIMER_*
+// properties. They do not stop a retry or a dead letter.
+func TestRetryOfElapsedTimer(t *testing.T) {
+	r := startRig(t)
+	r.createTopic("T", 1)
+	for i, props := range [][]string{
+		{"TIMER_DELAY_SEC", "30", "TIMER_OUT_MS", "1000", "REAL_TOPIC", "T", "REAL_QID", "0"},
+		{"TIMER_DELIVER_MS", "1000"},
+		{"TIMER_DELAY_SEC", "0"},
+	} {
+		group := "G" + strconv.Itoa(i)
+		id := r.send("T", 0, "m", props...).MsgID
+		r.ok(remoting.ReqConsumerSendMsgBack, sendBack(t, id, group, func(h *remoting.SendBackRequest) { h.DelayLevel = -1 }), nil)
+		r.send("%RETRY%"+group, 0, "m", props...)
+		exhausted := sendHeader("%RETRY%"+group, 0, append(props, "DELAY", "3")...)
+		exhausted.ReconsumeTimes = 17
+		r.ok(remoting.ReqSendMessageV2, exhausted, []byte("m"))
+		for topic, want := range map[string]int{"T": i, "%RETRY%" + group: 0, "%DLQ%" + group: 1} {
+			if m, _ := r.last(topic, 0); int(m.QueueOffset) != want || m.Properties.Map()[props[0]] != props[1] {
+				t.Errorf("%q: the last message of %s is %+v, want offset %d", props, topic, m, want)
+			}
+		}
+	}
+	if resp := r.call(remoting.ReqSendMessageV2, sendHeader("T", 0, "TIMER_DELAY_SEC", "soon"), []byte("m")); resp.Code != remoting.CodeMessageIllegal {
+		t.Errorf("a delay that is no number: code %d", resp.Code)
+	}
+}
+
 // TestSendBack: special wishes and what is refused.
 func TestSendBack(t *testing.T) {
 	r := startRig(t)

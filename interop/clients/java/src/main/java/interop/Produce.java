@@ -276,7 +276,7 @@ final class Produce {
         DefaultMQProducer p = k.producer(k.group("timer"), "p1");
         p.setRetryTimesWhenSendFailed(0);
         MessageQueue q = p.send(msg(t, null, null, "now")).getMessageQueue();
-        long at = System.currentTimeMillis() + 3000;
+        long at = System.currentTimeMillis() + 600_000; // a time that is over would be accepted
         for (String[] kv : new String[][] {{"TIMER_DELAY_MS", "3000"}, {"TIMER_DELAY_SEC", "3"}, {"TIMER_DELIVER_MS", Long.toString(at)}}) {
             Message m = msg(t, null, null, kv[0]);
             MessageAccess.put(m, kv[0], kv[1]);
