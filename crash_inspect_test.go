@@ -124,6 +124,9 @@ func readAll(s *Store) (*crashInspection, error) {
 	return in, nil
 }
 
+// propWasDelayed marks the delayed messages of a scenario: delivery removes DELAY.
+const propWasDelayed = "delayed"
+
 func (in *crashInspection) readQueue(s *Store, q QueueInfo) error {
 	seen := make(map[int]bool)
 	for next := q.MinOffset; next < q.MaxOffset; {
@@ -142,7 +145,7 @@ func (in *crashInspection) readQueue(s *Store, q QueueInfo) error {
 			}
 			// The same message twice in one queue is right only where a
 			// delivery is repeated.
-			_, delayed := m.Properties.Get(message.PropRealTopic)
+			_, delayed := m.Properties.Get(propWasDelayed)
 			off := res.Records[i].QueueOffset
 			if n == 0 || off != next || seen[n] && (!delayed || q.Topic == message.ScheduleTopic) {
 				return fmt.Errorf("at offset %d stands message %d in slot %d, seen before: %v: %q", next, n, off, seen[n], m.Body)

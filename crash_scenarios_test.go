@@ -350,7 +350,7 @@ func (w *crashWork) delayed() error {
 			if i%3 == 0 {
 				err = w.put("TopicTest", 0)
 			} else {
-				err = w.put("TopicTest", 0, message.PropDelay, fmt.Sprint(1+i%3))
+				err = w.put("TopicTest", 0, message.PropDelay, fmt.Sprint(1+i%3), propWasDelayed, "1")
 			}
 			if err != nil {
 				return err

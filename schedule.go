@@ -233,6 +233,8 @@ func (d *scheduler) deliver(ctx context.Context, at message.PhysicalOffset) erro
 		return nil
 	}
 	real.Topic, real.QueueID = topic, int32(queueID)
+	// A consumer that forwards the message with its properties must not delay it again.
+	real.Properties = real.Properties.Delete(message.PropDelay).Delete(message.PropRealTopic).Delete(message.PropRealQueueID)
 	if real.Body == nil {
 		real.Body = []byte{}
 	}

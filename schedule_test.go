@@ -3,6 +3,7 @@ package gantry
 import (
 	"context"
 	"fmt"
+	"maps"
 	"runtime"
 	"slices"
 	"strings"
@@ -357,4 +358,51 @@ func TestElapsedTimerIsOrdinaryMessage(t *testing.T) {
 		}
 	}
 	c.verify(s)
+}
+
+func TestDelayedMessageIsForwardedAtOnce(t *testing.T) {
+	for _, crc := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			fs := memfs.New()
+			s := mustOpen(t, bubbleOptions(fs).with(func(o *Options) { o.PropertyCRC = crc }))
+			mustPut(t, s, testMessage("m", "KEYS", "k", "DELAY", "1", "MY_DELAY", "2"))
+			must(t, s.WaitReadable(t.Context(), "TopicTest", 0, 0))
+			at, err := s.PhysicalOffsetOf("TopicTest", 0, 0)
+			must(t, err)
+			m, err := s.MessageAt(at)
+			must(t, err)
+			want := map[string]string{"KEYS": "k", "MY_DELAY": "2"}
+			if got := m.Properties.Delete(message.PropCRC32).Map(); !maps.Equal(got, want) {
+				t.Errorf("delivered with %q, want %q", got, want)
+			}
+			m.Topic = "Next"
+			if res := mustPut(t, s, &m.Message); res.Topic != "Next" {
+				t.Errorf("the forwarded message was stored in %s", res.Topic)
+			}
+			mustClose(t, s)
+			checkStore(t, fs)
+		})
+	}
+}
+
+// Java and earlier releases leave DELAY, REAL_TOPIC and REAL_QID in the
+// delivered copy. Such a copy counts as a delivery too.
+func TestDelayedCopyWithAllPropertiesIsRecognised(t *testing.T) {
+	for _, key := range [][]string{nil, {"UNIQ_KEY", "U"}} {
+		synctest.Test(t, func(t *testing.T) {
+			opts := bubbleOptions(memfs.New())
+			props := append(key, "DELAY", "1", "REAL_TOPIC", "TopicTest", "REAL_QID", "0")
+			s := mustOpen(t, opts.with(func(o *Options) { o.NoDelay = true }))
+			mustPut(t, s, toTopic(message.ScheduleTopic, "m", props...))
+			time.Sleep(time.Second)
+			mustPut(t, s, testMessage("m", props...))
+			mustClose(t, s)
+			s = mustOpen(t, opts)
+			defer mustClose(t, s)
+			time.Sleep(5 * time.Second)
+			if got := bodies(t, s, "TopicTest", 0, 0); len(got) != 1 {
+				t.Errorf("key %q: delivered %d times", key, len(got))
+			}
+		})
+	}
 }

@@ -83,7 +83,7 @@ func TestRetry(t *testing.T) {
 					}
 					waited += time.Since(start)
 					id = m.MsgID()
-					want := map[string]string{"RETRY_TOPIC": "T", "ORIGIN_MESSAGE_ID": first, "DELAY": strconv.Itoa(3 + i), "KEYS": "k", "REAL_TOPIC": "%RETRY%G", "REAL_QID": "0", "WAIT": "false"}
+					want := map[string]string{"RETRY_TOPIC": "T", "ORIGIN_MESSAGE_ID": first, "DELAY": "", "KEYS": "k", "REAL_TOPIC": "", "REAL_QID": "", "WAIT": "false"}
 					for name, v := range want {
 						if got, _ := m.Properties.Get(name); got != v {
 							t.Fatalf("try %d: property %s=%q, want %q", i, name, got, v)
