@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"unicode/utf8"
 
 	"github.com/gantrymq/gantry/internal/commitlog"
 	"github.com/gantrymq/gantry/message"
@@ -75,7 +74,7 @@ func (s *Store) checkAndPut(ctx context.Context, m *message.Message, maxBody int
 	if m.Body == nil {
 		return PutResult{}, illegal("body", "is nil")
 	}
-	if err := checkNames(m.Topic, m.QueueID); err != nil {
+	if err := s.checkDestinations(m); err != nil {
 		return PutResult{}, err
 	}
 	props := m.Properties.Reserved()
@@ -130,7 +129,7 @@ func (s *Store) PutBatch(ctx context.Context, msgs []*message.Message) (PutResul
 		return PutResult{}, illegal("batch", "is empty")
 	}
 	first := msgs[0]
-	if err := checkNames(first.Topic, first.QueueID); err != nil {
+	if err := checkNewNames(first.Topic, first.QueueID); err != nil {
 		return PutResult{}, err
 	}
 	if s.isBatchTopic(first.Topic) {
@@ -145,7 +144,7 @@ func (s *Store) PutBatch(ctx context.Context, msgs []*message.Message) (PutResul
 	for i, m := range msgs {
 		switch {
 		case m.Topic != first.Topic || m.QueueID != first.QueueID:
-			return PutResult{}, illegal("batch", "message %d is for %s/%d, the first for %s/%d", i, m.Topic, m.QueueID, first.Topic, first.QueueID)
+			return PutResult{}, illegal("batch", "message %d is for %q/%d, the first for %q/%d", i, m.Topic, m.QueueID, first.Topic, first.QueueID)
 		case m.Body == nil:
 			return PutResult{}, illegal("batch", "the body of message %d is nil", i)
 		case m.SysFlag.Transaction() != 0:
@@ -194,22 +193,6 @@ func (s *Store) mayPut() error {
 
 func illegal(field, format string, args ...any) error {
 	return &message.RejectError{Status: ErrMessageIllegal, Field: field, Reason: fmt.Sprintf(format, args...)}
-}
-
-// checkNames refuses what could not be dispatched later: a topic names a
-// directory.
-func checkNames(topic string, queueID int32) error {
-	switch {
-	case topic == "" || topic == "." || topic == "..":
-		return illegal("topic", "is %q", topic)
-	case !utf8.ValidString(topic):
-		return illegal("topic", "is not UTF-8")
-	case strings.ContainsAny(topic, "/\\\x00"):
-		return illegal("topic", "holds a separator or NUL: %q", topic)
-	case queueID < 0:
-		return illegal("queueId", "is %d", queueID)
-	}
-	return nil
 }
 
 // putPrepared stores a message whose properties carry queue offsets: an inner
@@ -285,10 +268,7 @@ func (s *Store) lightTargets(names string) ([]lightTarget, error) {
 	var targets []lightTarget
 	seen := make(map[string]bool)
 	for name := range message.Split(names, message.LightQueueSep) {
-		if !message.IsLight(name) {
-			return nil, illegal(message.PropInnerMultiDispatch, "names %q, which is no light queue", name)
-		}
-		if err := checkNames(name, 0); err != nil {
+		if err := checkLightName(name); err != nil {
 			return nil, err
 		}
 		if seen[name] {

@@ -67,6 +67,11 @@ func (s *Store) scheduled(m *message.Message, space *message.Message) (*message.
 	if m.Topic == message.ScheduleTopic {
 		return m, nil
 	}
+	// Check the message as it will be delivered: a topic that is too long must
+	// be refused now, not after the sender was told that it is stored.
+	if _, err := s.encoder.RecordSize(m); err != nil {
+		return nil, err
+	}
 	*space = *m
 	for _, name := range timerProps { // the level overrides a timer
 		space.Properties = space.Properties.Delete(name)
