@@ -42,6 +42,11 @@ type Header struct {
 	BodyLen                   int32
 }
 
+// HasBodyCRC reports whether the record has a checksum of its body. An empty
+// body has none. Neither has a record whose field is 0: some brokers store and
+// acknowledge the messages of a batch with the 0 that clients send.
+func (h Header) HasBodyCRC() bool { return h.BodyLen > 0 && h.BodyCRC != 0 }
+
 // ParseHeader reads the fixed part of the record, blank or end that b begins
 // with; b may be as short as the fixed part, or longer than the record. It
 // checks what the fixed part alone can tell: the magic, that the size has room
@@ -212,6 +217,9 @@ type CheckOptions struct {
 	// record, and what follows it, so a reader does better without; a
 	// verifier wants to know.
 	Strict bool
+	// AllowMissingBodyCRC lets BodyCRC pass a record whose CRC field is 0: see
+	// Header.HasBodyCRC. The store and its tools read with it.
+	AllowMissingBodyCRC bool
 }
 
 // Check tells whether rec, exactly the bytes from one record's start to its
@@ -225,7 +233,7 @@ func Check(rec []byte, at PhysicalOffset, opt CheckOptions) (View, error) {
 	if v.PhysicalOffset != at {
 		return View{}, badFormat(fieldPhysical, int64(v.PhysicalOffset), "differs from the position,", int64(at))
 	}
-	if opt.BodyCRC && v.BodyLen > 0 {
+	if opt.BodyCRC && v.BodyLen > 0 && (v.HasBodyCRC() || !opt.AllowMissingBodyCRC) {
 		if crc := BodyCRC(v.Body()); crc != v.BodyCRC {
 			return View{}, badFormat(fieldBodyCRC, int64(v.BodyCRC), "differs from that of the body,", int64(crc))
 		}

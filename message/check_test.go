@@ -404,3 +404,19 @@ func TestBatchNum(t *testing.T) {
 		})
 	}
 }
+
+func TestCheckWithoutBodyCRC(t *testing.T) {
+	var enc Encoder
+	rec, err := enc.Append(nil, &Message{Topic: "T", Body: []byte("body")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	clear(rec[posBodyCRC:][:4])
+	if v, err := Check(rec, 0, CheckOptions{BodyCRC: true, AllowMissingBodyCRC: true}); err != nil || v.HasBodyCRC() {
+		t.Errorf("field 0: %+v, %v", v.Header, err)
+	}
+	rec[posBodyCRC+3] = 1
+	if _, err := Check(rec, 0, CheckOptions{BodyCRC: true, AllowMissingBodyCRC: true}); err == nil {
+		t.Error("field 1 was accepted")
+	}
+}
