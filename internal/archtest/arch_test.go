@@ -36,6 +36,7 @@ var levels = []struct {
 	{"message", 1, nil},
 	{"internal/sqlfilter", 1, []string{"message"}},
 	{"internal/mappedfile", 2, nil},
+	{"internal/logwalk", 2, []string{"internal/mappedfile"}},
 	{"internal/javajson", 2, nil},
 	{"internal/commitlog", 3, nil},
 	{"internal/consumequeue", 3, nil},
