@@ -10,6 +10,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/commitlog"
 	"github.com/gantrymq/gantry/internal/consumequeue"
+	"github.com/gantrymq/gantry/internal/derive"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -33,6 +34,11 @@ func (it *dispatchItem) end() message.PhysicalOffset {
 	return it.physical + message.PhysicalOffset(it.size)
 }
 
+// unit returns the record's unit for count queue offsets from off on.
+func (it *dispatchItem) unit(off, count message.QueueOffset, tags message.TagsCode) derive.Unit {
+	return derive.Unit{Physical: it.physical, Size: it.size, Tags: tags, StoreTime: it.storeTime, Base: off, Count: int16(count)}
+}
+
 // ringSize is how many records the dispatcher can be fed with from memory
 // before it has to read the log: some 10 ms at full speed.
 const (
@@ -40,15 +46,15 @@ const (
 	ringPart = 1 << 8
 )
 
-// dispatchRing carries items from the appenders, who hold the append lock, to
-// the dispatcher. An item that does not fit is dropped: the dispatcher sees
-// the hole and reads the log.
+// dispatchRing carries items from puts, under the append lock, to the
+// dispatcher. An item that does not fit is dropped: the dispatcher sees the hole
+// and reads the log.
 type dispatchRing struct {
 	// parts are made when they are first filled, under the append lock; the
 	// position published behind an item publishes its part as well. Most stores
 	// never need more than the first.
 	parts [ringSize / ringPart]*[ringPart]dispatchItem
-	head  atomic.Uint64 // next to take; the dispatcher's
+	head  atomic.Uint64 // next to take; only the dispatcher moves it
 	_     [56]byte      // keeps the two positions on cache lines of their own
 	tail  atomic.Uint64 // next to fill; under the append lock
 }
@@ -129,18 +135,18 @@ func (s *Store) runDispatcher(ctx context.Context) {
 const (
 	dispatchRetryPause = 100 * time.Millisecond
 	dispatchPause      = 200 * time.Microsecond
-	// dispatchBusy is far more than a client does that waits for each message
-	// to come back, in records a second.
+	// dispatchBusy is the rate from which the dispatcher polls, in records a
+	// second. A client that waits for each message to arrive stays far below it.
 	dispatchBusy = 15_000
 )
 
-// dispatchPace tells when waking the dispatcher for each record would cost more
-// than dispatching it: while there are many, it looks by itself now and then.
+// dispatchPace makes the dispatcher poll at high rates, where waking it for each
+// record would cost more than dispatching the record.
 type dispatchPace struct {
 	since   time.Time
 	records int  // since then
-	busy    bool // as of the last look at the rate
-	paused  bool // and nothing was there afterwards
+	busy    bool // the last measured rate reached dispatchBusy
+	paused  bool // the last poll found nothing
 }
 
 // pause reports whether to look again after a short while, rather than to wait
@@ -154,9 +160,9 @@ func (p *dispatchPace) pause(now time.Time) bool {
 	return p.paused
 }
 
-// dispatchSome dispatches the next records, if there are any that readers may
-// see, and says how many, and how far readers could see. Records that come from
-// the log count as one.
+// dispatchSome dispatches the next confirmed records. It returns the confirmed
+// end that it saw and the number of records; a run that was read from the log
+// counts as one.
 func (s *Store) dispatchSome(ctx context.Context) (limit message.PhysicalOffset, n int, err error) {
 	s.dispatchMu.Lock()
 	defer s.dispatchMu.Unlock()
@@ -168,7 +174,11 @@ func (s *Store) dispatchSome(ctx context.Context) (limit message.PhysicalOffset,
 			s.ring.pop() // was read from the log
 			continue
 		case it != nil && it.physical == s.dispatched.to && it.end() <= limit:
-			if err := s.dispatch(it); err != nil {
+			tags := it.tags
+			if it.delay > 0 {
+				tags = message.TagsCode(it.storeTime + it.delay)
+			}
+			if err := s.dispatch(it, tags); err != nil {
 				return limit, n, err
 			}
 			s.ring.pop()
@@ -235,52 +245,28 @@ func (s *Store) dispatchFromLog(ctx context.Context, to message.PhysicalOffset) 
 
 // dispatchView dispatches one record that was read from the log.
 func (s *Store) dispatchView(v *message.View) error {
-	it := dispatchItem{hashes: s.scratch.hashes[:0]}
-	s.itemOf(v, &it)
-	err := s.dispatch(&it)
-	s.scratch.hashes = it.hashes[:0]
-	return err
-}
-
-// itemOf fills it from a record.
-func (s *Store) itemOf(v *message.View, it *dispatchItem) {
+	u := derive.UnitOf(v, s.delays, s.opts.IsBatchTopic)
+	it := dispatchItem{
+		queue: removedQueue, physical: u.Physical, size: u.Size, storeTime: u.StoreTime, tags: u.Tags,
+		queueOffset: u.Base, count: message.QueueOffset(u.Count), dispatchable: u.Count > 0,
+	}
 	topic := s.intern(v.TopicBytes())
-	it.physical, it.size, it.storeTime = v.PhysicalOffset, v.Size, v.StoreTimestamp
-	it.queueOffset, it.count = v.QueueOffset, message.QueueOffset(max(v.BatchNum(), 1))
-	it.dispatchable = v.SysFlag.Queued()
-	it.tags = v.TagsCode(func(level int) int64 {
-		it.delay = s.delayOf(level)
-		return it.delay
-	})
-	if it.queue = removedQueue; !s.removed.cover(topic, v.PhysicalOffset) {
+	if !s.removed.cover(topic, u.Physical) {
 		it.queue = s.topicQueue(topic, v.QueueID)
 	}
-	if !s.opts.NoIndex && (!s.recovering || v.PhysicalOffset > s.indexedTo) {
-		it.hashes = v.IndexHashes(it.hashes, !s.opts.NoTagIndex)
+	if !s.opts.NoIndex && (!s.recovering || u.Physical > s.indexedTo) {
+		s.scratch.hashes = v.IndexHashes(s.scratch.hashes[:0], !s.opts.NoTagIndex)
+		it.hashes = s.scratch.hashes
 	}
-	if s.opts.LightQueues && it.dispatchable {
-		it.light = s.lightOf(v)
-	}
-}
-
-// lightOf returns the light queue places that a stored record names. Lists that
-// do not fit together dispatch nothing, as upstream.
-func (s *Store) lightOf(v *message.View) []lightTarget {
-	if !v.HasLightQueues() {
-		return nil
-	}
-	names, err := v.LightQueues()
-	if err != nil {
-		return nil
-	}
-	targets := make([]lightTarget, 0, len(names))
-	for _, l := range names {
-		if checkNames(l.Name, 0) != nil || l.Offset < 0 || s.removed.cover(l.Name, v.PhysicalOffset) {
-			continue
+	if s.opts.LightQueues {
+		for _, l := range derive.LightUnitsOf(v) {
+			if checkNames(l.Name, 0) == nil && !s.removed.cover(l.Name, u.Physical) {
+				it.tags = l.Tags
+				it.light = append(it.light, lightTarget{s.topicQueue(l.Name, l.QueueID), l.Base})
+			}
 		}
-		targets = append(targets, lightTarget{s.topicQueue(l.Name, l.QueueID(v.QueueID)), l.Offset})
 	}
-	return targets
+	return s.dispatch(&it, u.Tags)
 }
 
 // delayOf returns the delay of a level in ms; 0 for no level.
@@ -291,16 +277,13 @@ func (s *Store) delayOf(level int) int64 {
 	return s.delays.Delay(level)
 }
 
-// dispatch puts one record into its queues and the index and moves on. The
-// caller holds dispatchMu, or is recovery.
-func (s *Store) dispatch(it *dispatchItem) error {
-	tags := it.tags
-	if it.delay > 0 { // the unit of a delayed message says when it is due
-		tags = message.TagsCode(it.storeTime + it.delay)
-	}
+// dispatch puts one record into its queues and the index and moves on. tags is
+// the code for its own queue: the due time of a delayed message, else it.tags.
+// The caller holds dispatchMu, or is recovery.
+func (s *Store) dispatch(it *dispatchItem, tags message.TagsCode) error {
 	if it.dispatchable {
 		if !it.queue.removed.Load() {
-			if err := s.putUnit(it.queue, it.queueOffset, it.count, it, tags); err != nil {
+			if err := s.putUnit(it.queue, it.unit(it.queueOffset, it.count, tags)); err != nil {
 				return err
 			}
 		}
@@ -308,12 +291,12 @@ func (s *Store) dispatch(it *dispatchItem) error {
 			if l.queue.removed.Load() || s.recovering && s.lightHolds(l.queue, it) {
 				continue
 			}
-			if err := s.putUnit(l.queue, l.offset, 1, it, it.tags); err != nil {
+			if err := s.putUnit(l.queue, it.unit(l.offset, 1, it.tags)); err != nil {
 				return err
 			}
 		}
 	}
-	if it.delay > 0 && !s.recovering {
+	if it.queue.topic == message.ScheduleTopic && !s.recovering {
 		s.scheduler.notify()
 	}
 	s.indexRecord(it)
@@ -348,17 +331,17 @@ func (s *Store) arrived(q *topicQueue, off message.QueueOffset, it *dispatchItem
 }
 
 // putUnit writes the unit of a record into one queue. A record that claims an
-// impossible place is reported and passed by: it must not hold up the others.
-func (s *Store) putUnit(q *topicQueue, off, count message.QueueOffset, it *dispatchItem, tags message.TagsCode) error {
-	err := s.tryUnit(q, off, count, it, tags)
-	if err != nil && misplaced(err) {
-		s.reportDamage(fmt.Errorf("record at %d has no place in its queue: %w", it.physical, err))
+// impossible place is reported and skipped: it must not hold up the others.
+func (s *Store) putUnit(q *topicQueue, u derive.Unit) error {
+	err := s.tryUnit(q, u)
+	if err != nil && derive.Misplaced(err) {
+		s.reportDamage(fmt.Errorf("record at %d has no place in its queue: %w", u.Physical, err))
 		return nil
 	}
 	return err
 }
 
-func (s *Store) tryUnit(q *topicQueue, off, count message.QueueOffset, it *dispatchItem, tags message.TagsCode) error {
+func (s *Store) tryUnit(q *topicQueue, u derive.Unit) error {
 	if q.queue == nil {
 		cq, err := s.queues.GetOrCreate(q.topic, q.id, s.queueKind(q.topic))
 		if err != nil {
@@ -367,96 +350,65 @@ func (s *Store) tryUnit(q *topicQueue, off, count message.QueueOffset, it *dispa
 		q.queue = cq
 	}
 	if s.recovering {
-		if q.ahead.holds(q.queue, off, consumequeue.Unit{Physical: it.physical, Size: it.size, Tags: tags}) {
-			return nil // as after most crashes for most records
+		if q.ahead.holds(q.queue, u.Base, u.Simple()) {
+			return nil // the usual case: the unit survived the crash
 		}
 		q.ahead.drop() // what follows may change the queue
-		ours, err := s.settleRestart(q.queue, off, it)
+		ours, err := s.settleRestart(q.queue, u)
 		if err != nil || !ours {
 			return err
 		}
 	}
-	if err := s.putPlace(q.queue, off, count, it, tags); err != nil {
-		return fmt.Errorf("consume queue %s/%d offset %d: %w", q.topic, q.id, off, err)
+	if err := s.writeUnit(q.queue, u); err != nil {
+		return fmt.Errorf("consume queue %s/%d offset %d: %w", q.topic, q.id, u.Base, err)
 	}
 	return nil
 }
 
-// settleRestart is for a queue whose offsets began again: a Java broker deletes
-// a topic's queues and keeps its records in the log. It reports whether the
-// record belongs to the queue as it is now. The caller is recovery, which may
-// replay records from before the deletion.
-func (s *Store) settleRestart(q *consumequeue.Queue, off message.QueueOffset, it *dispatchItem) (bool, error) {
+// settleRestart handles a queue whose offsets began again at 0: a Java broker
+// deletes a topic's queues and keeps its records in the log, and recovery may
+// replay those. It reports whether the record belongs to the queue as it is now.
+func (s *Store) settleRestart(q *consumequeue.Queue, u derive.Unit) (bool, error) {
 	if q.Kind() != consumequeue.Simple || q.Max() == 0 {
 		return true, nil
 	}
-	beyond := q.MaxPhysical() >= it.end() // the queue has later records than this one
-	if off >= q.Max() {
+	beyond := q.MaxPhysical() >= u.End() // the queue has later records than this one
+	if u.Base >= q.Max() {
 		return !beyond, nil
 	}
-	p, err := placeAt(q, off)
-	if err != nil || !p.Valid() || p.Physical == it.physical {
-		return true, nil // missing, expired, unreadable or right: putting it judges
+	p, err := placeAt(q, u.Base)
+	if err != nil || !p.Valid() || p.Physical == u.Physical {
+		return true, nil // missing, expired, unreadable or right: writeUnit decides
 	}
 	h, err := s.log.ReadHeader(p.Physical)
-	if err != nil || h.QueueOffset != off || h.QueueID != q.ID() {
+	if err != nil || h.QueueOffset != u.Base || h.QueueID != q.ID() {
 		return true, nil // what is in the slot does not belong there
 	}
 	if beyond {
 		return false, nil
 	}
-	if off != 0 {
+	if u.Base != 0 {
 		// Offsets only ever begin again at 0. No checksum covers this field:
 		// the record's own is damaged, and the other one keeps its place.
-		return false, base.Corruptf(queueDir, int64(off)*consumequeue.UnitSize, "the records at %d and %d both have offset %d of %s/%d", p.Physical, it.physical, off, q.Topic(), q.ID())
+		return false, base.Corruptf(queueDir, int64(u.Base)*consumequeue.UnitSize, "the records at %d and %d both have offset %d of %s/%d", p.Physical, u.Physical, u.Base, q.Topic(), q.ID())
 	}
 	// Records with this offset and later positions: from here on the queue is
 	// the new one.
-	return true, q.TruncateTo(off)
+	return true, q.TruncateTo(u.Base)
 }
 
-// misplaced reports whether err says that a record claims a place that it
-// cannot have, for a topic that is no folder name or a queue offset far from
-// the others. No checksum covers these fields. Such a record has no place in a
-// queue; it can still be read by position and key.
-func misplaced(err error) bool {
-	_, far := errors.AsType[*consumequeue.GapError](err)
-	return far || errors.Is(err, consumequeue.ErrName) || errors.Is(err, consumequeue.ErrOffset) || errors.Is(err, base.ErrCorrupt)
-}
-
-// putPlace writes a unit in the form that the queue has. While recovering the
-// slot may hold something already: it must hold this unit afterwards.
-func (s *Store) putPlace(q *consumequeue.Queue, off, count message.QueueOffset, it *dispatchItem, tags message.TagsCode) (err error) {
-	u := consumequeue.Unit{Physical: it.physical, Size: it.size, Tags: tags}
-	switch {
-	case q.Kind() == consumequeue.Batch:
-		b := consumequeue.BatchUnit{
-			Physical: it.physical, Size: it.size, Tags: tags, StoreTime: it.storeTime,
-			Base: off, Count: int16(count), Compacted: -1,
-		}
-		if s.recovering {
-			_, err = q.EnsureBatch(b)
+// writeUnit writes u into its slot. While recovering it replaces what the slot
+// holds; later only in a plain queue, and the other unit is reported as damage.
+func (s *Store) writeUnit(q *consumequeue.Queue, u derive.Unit) error {
+	ext := s.opts.QueueExt && !message.IsLight(q.Topic())
+	if !s.recovering {
+		err := derive.Put(q, u, ext)
+		if !errors.Is(err, base.ErrCorrupt) || ext || q.Kind() == consumequeue.Batch {
 			return err
 		}
-		return q.PutBatch(b)
-	case s.opts.QueueExt && !message.IsLight(q.Topic()):
-		x := consumequeue.ExtUnit{Tags: tags, StoreTime: it.storeTime}
-		if s.recovering {
-			_, err = q.EnsureExt(off, u, x)
-			return err
-		}
-		return q.PutExt(off, u, x)
-	case s.recovering:
-		_, err = q.Ensure(off, u)
-		return err
-	}
-	err = q.Put(off, u)
-	if errors.Is(err, base.ErrCorrupt) {
-		// Another unit is in the record's slot. The log decides.
 		s.reportDamage(err)
-		_, err = q.Ensure(off, u)
 	}
-	return err
+	return derive.Ensure(q, u, ext)
 }
 
 // setDispatched publishes the dispatcher's position.
@@ -466,8 +418,8 @@ func (s *Store) setDispatched(to, last message.PhysicalOffset, storeTime int64) 
 }
 
 // indexRecord indexes a record's keys. An index that cannot be written never
-// holds up the queues: it tells through OnDegraded, and fetches what it has
-// missed by itself when it can be written again.
+// holds up the queues: it calls OnDegraded, and catches up through refillIndex
+// later.
 func (s *Store) indexRecord(it *dispatchItem) {
 	if s.index == nil {
 		return

@@ -248,7 +248,8 @@ func TestDispatchRingOverflows(t *testing.T) {
 	s.dispatchMu.Lock()
 	put(ringSize + 10*batch)
 	for range 10 * batch { // what the dispatcher does, so that there is room behind the hole
-		must(t, s.dispatch(s.ring.peek()))
+		it := s.ring.peek()
+		must(t, s.dispatch(it, it.tags))
 		s.ring.pop()
 	}
 	put(10 * batch)

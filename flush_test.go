@@ -73,7 +73,7 @@ func TestDispatchPositionComesFirst(t *testing.T) {
 	if rule.Hits() != 1 {
 		t.Fatal("no queue was synced")
 	}
-	must(t, s.queues.simple.WriteOut()) // as the next checkpoint begins
+	must(t, s.queues.Simple.WriteOut()) // as the next checkpoint begins
 	var left []*memfs.FS
 	for seed := range int64(30) {
 		for _, policy := range memfs.Policies() {

@@ -10,6 +10,7 @@ import (
 	"strconv"
 
 	"github.com/gantrymq/gantry/internal/checkpoint"
+	"github.com/gantrymq/gantry/internal/derive"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -73,7 +74,7 @@ func (s *Store) Info() (Info, error) {
 		return Info{}, ErrClosed
 	}
 	info := Info{
-		Dir: s.dir, CommitLogFileSize: s.log.FileSize(), ConsumeQueueFileSize: s.queues.simple.FileSize(),
+		Dir: s.dir, CommitLogFileSize: s.log.FileSize(), ConsumeQueueFileSize: s.queues.Simple.FileSize(),
 		Queues: s.Queues(), Recovery: s.recovery, Scrub: s.scrubbing.now(),
 	}
 	info.MinOffset, info.EndOffset = s.Range()
@@ -132,7 +133,7 @@ func (s *Store) release(v checkpoint.Values, ours bool) (release, trace string, 
 	}
 	for _, t := range []struct{ name, release string }{
 		{"rocksdbstore", "5.4.0"}, {"brokerIdentity", "5.1.1"},
-		{"abort.bak", "5.0.0"}, {"timerwheel", "5.0.0"}, {"compaction", "5.0.0"}, {batchQueueDir, "5.0.0"},
+		{"abort.bak", "5.0.0"}, {"timerwheel", "5.0.0"}, {"compaction", "5.0.0"}, {derive.BatchQueueDir, "5.0.0"},
 	} {
 		_, err := s.opts.FS.Stat(filepath.Join(s.dir, t.name))
 		if err == nil {

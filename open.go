@@ -1,7 +1,6 @@
 package gantry
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,8 +12,8 @@ import (
 
 	"github.com/gantrymq/gantry/internal/checkpoint"
 	"github.com/gantrymq/gantry/internal/commitlog"
+	"github.com/gantrymq/gantry/internal/derive"
 	"github.com/gantrymq/gantry/internal/indexfile"
-	"github.com/gantrymq/gantry/internal/javajson"
 	"github.com/gantrymq/gantry/internal/mappedfile"
 	"github.com/gantrymq/gantry/internal/vfs/overlayfs"
 	"github.com/gantrymq/gantry/message"
@@ -24,7 +23,7 @@ import (
 const (
 	lockFileName       = "lock"
 	checkpointFileName = "checkpoint"
-	indexDir           = "index"
+	indexDir           = derive.IndexDir
 )
 
 // Open opens or creates the store in dir and recovers it. opts may be nil. The
@@ -212,32 +211,12 @@ func (s *Store) openFiles() error {
 	return nil
 }
 
-// batchTopicsOnDisk finds the topics with batch queues: those that
-// config/topics.json marks and those with a directory of such a queue.
+// batchTopicsOnDisk returns a test for the topics that have batch queues on
+// disk.
 func (s *Store) batchTopicsOnDisk() (func(string) bool, error) {
-	batch := make(map[string]bool)
-	entries, err := s.fs.List(filepath.Join(s.dir, batchQueueDir))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	batch, err := derive.BatchTopics(s.fs, s.dir, s.warn)
+	if err != nil {
 		return nil, err
-	}
-	for _, e := range entries {
-		batch[e.Name] = e.IsDir()
-	}
-	type topics struct {
-		Table map[string]struct {
-			Attributes map[string]string `json:"attributes"`
-		} `json:"topicConfigTable"`
-	}
-	name := filepath.Join(s.dir, "config", "topics.json")
-	used, cause, err := javajson.Load(s.fs, name, func(t topics) {
-		for topic, c := range t.Table {
-			if c.Attributes["queue.type"] == "BatchCQ" {
-				batch[topic] = true
-			}
-		}
-	})
-	if cause = errors.Join(cause, err); cause != nil {
-		s.warn("topic configuration, read from %q: %v", used, cause)
 	}
 	s.batchTopics.Store(&batch)
 	return func(topic string) bool { return (*s.batchTopics.Load())[topic] }, nil
@@ -288,7 +267,7 @@ func (s *Store) openIndex(ctx context.Context, ext *checkpoint.Ext, from, end me
 	}
 	v, _ := s.checkpoint.Load()
 	state.FlushedTime = v.IndexTime
-	geometry, err := s.indexGeometry()
+	geometry, err := indexfile.Geometry{Slots: s.opts.IndexSlots, Entries: s.opts.IndexEntries}.Complete(s.fs, filepath.Join(s.dir, indexDir))
 	if err != nil {
 		return 0, err
 	}
@@ -326,36 +305,6 @@ func (s *Store) openIndex(ctx context.Context, ext *checkpoint.Ext, from, end me
 		replayFrom = max(replayFrom, min(from, ext.DispatchedTo))
 	}
 	return min(from, replayFrom), nil
-}
-
-// indexGeometry is that of new index files: the configured one, what is not
-// configured taken from the newest file. A Java broker has one setting for all
-// files, so a new one must not differ from the others by accident.
-func (s *Store) indexGeometry() (indexfile.Geometry, error) {
-	g := indexfile.Geometry{Slots: s.opts.IndexSlots, Entries: s.opts.IndexEntries}
-	if g.Slots != 0 && g.Entries != 0 {
-		return g, nil
-	}
-	dir := filepath.Join(s.dir, indexDir)
-	entries, err := s.fs.List(dir)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return g, err
-	}
-	for _, e := range slices.Backward(entries) {
-		if !e.IsRegular() || strings.Trim(e.Name, "0123456789") != "" {
-			continue
-		}
-		r, err := indexfile.OpenReader(s.fs, filepath.Join(dir, e.Name))
-		if errors.Is(err, ErrCorrupt) {
-			continue // an older one may tell
-		}
-		if err != nil {
-			return g, err
-		}
-		g.Slots, g.Entries = cmp.Or(g.Slots, r.Geometry().Slots), cmp.Or(g.Entries, r.Geometry().Entries)
-		return g, r.Close()
-	}
-	return g, nil
 }
 
 // start begins the background work of an open store.

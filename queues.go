@@ -2,56 +2,37 @@ package gantry
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"iter"
 	"path/filepath"
 
 	"github.com/gantrymq/gantry/internal/consumequeue"
+	"github.com/gantrymq/gantry/internal/derive"
 	"github.com/gantrymq/gantry/message"
 )
 
-// Directories of consume queues below a store.
-const (
-	queueDir      = "consumequeue"
-	queueExtDir   = "consumequeue_ext"
-	batchQueueDir = "batchconsumequeue"
-)
+// queueDir names the consume queues in errors.
+const queueDir = derive.QueueDir
 
-// queueSet is all consume queues of a store: simple ones, and those of topics
-// with inner batches. It adds nothing but the choice between the two.
-type queueSet struct {
-	simple, batch *consumequeue.Table
-	misfits       bool // some file had another length than the others
-}
-
-func (s *Store) openQueues(ctx context.Context, discardFrom message.PhysicalOffset) error {
-	misfits := false
-	open := func(dir string, kind consumequeue.Kind) (*consumequeue.Table, error) {
-		o := consumequeue.Options{
-			FS: s.fs, Dir: filepath.Join(s.dir, dir), Kind: kind,
-			MaxOpenFiles: s.opts.MaxOpenQueueFiles, Logger: s.opts.Logger,
-			OnGap: func(topic string, id int32, from, to message.QueueOffset) {
-				s.reportDamage(fmt.Errorf("consume queue %s/%d: no messages at offsets %d to %d", topic, id, from, to-1))
-			},
-			Progress: func(done, total int) {
-				s.opts.Progress(Progress{"opening consume queues", int64(done), int64(total), "queues"})
-			},
-		}
-		if kind == consumequeue.Simple {
-			o.FileSize = s.opts.ConsumeQueueFileSize
-			o.ExtFileSize = s.opts.ConsumeQueueExtFileSize
-			if s.opts.QueueExt || s.hasQueueExt() {
-				o.ExtDir = filepath.Join(s.dir, queueExtDir)
-			}
-		}
-		if kind == consumequeue.Batch {
-			o.FileSize = s.opts.BatchConsumeQueueFileSize
-		}
-		table, report, err := consumequeue.OpenTable(ctx, o, discardFrom)
-		if err != nil {
-			return nil, err
-		}
+// openQueues opens the consume queues without the units of records from
+// discardFrom on. misfits says that a file had another length than the others.
+func (s *Store) openQueues(ctx context.Context, discardFrom message.PhysicalOffset) (misfits bool, err error) {
+	// Existing extensions are read whatever the options say.
+	_, err = s.fs.Stat(filepath.Join(s.dir, derive.QueueExtDir))
+	form := derive.Form{
+		FileSize: s.opts.ConsumeQueueFileSize, BatchFileSize: s.opts.BatchConsumeQueueFileSize,
+		ExtFileSize: s.opts.ConsumeQueueExtFileSize, Ext: s.opts.QueueExt || err == nil,
+	}
+	var reports []consumequeue.Report
+	s.queues, reports, err = derive.OpenQueues(ctx, s.dir, form, consumequeue.Options{
+		FS: s.fs, MaxOpenFiles: s.opts.MaxOpenQueueFiles, Logger: s.opts.Logger,
+		OnGap: func(topic string, id int32, from, to message.QueueOffset) {
+			s.reportDamage(fmt.Errorf("consume queue %s/%d: no messages at offsets %d to %d", topic, id, from, to-1))
+		},
+		Progress: func(done, total int) {
+			s.opts.Progress(Progress{"opening consume queues", int64(done), int64(total), "queues"})
+		},
+	}, discardFrom)
+	for _, report := range reports {
 		for _, name := range report.Foreign {
 			s.warn("%s is not part of a consume queue and is ignored", name)
 		}
@@ -68,139 +49,8 @@ func (s *Store) openQueues(ctx context.Context, discardFrom message.PhysicalOffs
 		if report.ConfiguredSize != 0 {
 			s.warn("consume queue files have %d bytes, not the %d configured: theirs is used", report.FileSize, report.ConfiguredSize)
 		}
-		return table, nil
 	}
-	simple, err := open(queueDir, consumequeue.Simple)
-	if err != nil {
-		return err
-	}
-	batch, err := open(batchQueueDir, consumequeue.Batch)
-	if err != nil {
-		simple.Discard() // a refused opening writes nothing
-		return err
-	}
-	s.queues = &queueSet{simple: simple, batch: batch, misfits: misfits}
-	return nil
-}
-
-// hasQueueExt: a store that has extensions is read with them, whatever the
-// options say.
-func (s *Store) hasQueueExt() bool {
-	_, err := s.fs.Stat(filepath.Join(s.dir, queueExtDir))
-	return err == nil
-}
-
-func (q *queueSet) tables() [2]*consumequeue.Table {
-	return [2]*consumequeue.Table{q.simple, q.batch}
-}
-
-// each calls f for both tables and joins the errors.
-func (q *queueSet) each(f func(*consumequeue.Table) error) error {
-	return errors.Join(f(q.simple), f(q.batch))
-}
-
-// Get returns the queue, or nil. It creates nothing.
-func (q *queueSet) Get(topic string, id int32) *consumequeue.Queue {
-	if found := q.simple.Get(topic, id); found != nil {
-		return found
-	}
-	return q.batch.Get(topic, id)
-}
-
-// GetOrCreate returns the queue, made as kind when there is none.
-func (q *queueSet) GetOrCreate(topic string, id int32, kind consumequeue.Kind) (*consumequeue.Queue, error) {
-	if found := q.Get(topic, id); found != nil {
-		return found, nil
-	}
-	if kind == consumequeue.Batch {
-		return q.batch.GetOrCreate(topic, id)
-	}
-	return q.simple.GetOrCreate(topic, id)
-}
-
-// All yields every queue.
-func (q *queueSet) All() iter.Seq[*consumequeue.Queue] {
-	return func(yield func(*consumequeue.Queue) bool) {
-		for _, t := range q.tables() {
-			for queue := range t.All() {
-				if !yield(queue) {
-					return
-				}
-			}
-		}
-	}
-}
-
-// Topic yields the queues of one topic.
-func (q *queueSet) Topic(topic string) iter.Seq[*consumequeue.Queue] {
-	return func(yield func(*consumequeue.Queue) bool) {
-		for _, t := range q.tables() {
-			for queue := range t.Topic(topic) {
-				if !yield(queue) {
-					return
-				}
-			}
-		}
-	}
-}
-
-func (q *queueSet) Len() int { return q.simple.Len() + q.batch.Len() }
-
-// Fingerprint sums up which queues there are and where they end.
-func (q *queueSet) Fingerprint() (count, hash uint64) {
-	c1, h1 := q.simple.Fingerprint()
-	c2, h2 := q.batch.Fingerprint()
-	return c1 + c2, h1 + 31*h2
-}
-
-func (q *queueSet) Sync(ctx context.Context) error {
-	return q.each(func(t *consumequeue.Table) error { return t.Sync(ctx) })
-}
-
-func (q *queueSet) TrimAll(ctx context.Context) error {
-	return q.each(func(t *consumequeue.Table) error { return t.TrimAll(ctx) })
-}
-
-func (q *queueSet) TruncateFrom(ctx context.Context, phy message.PhysicalOffset) error {
-	return q.each(func(t *consumequeue.Table) error { return t.TruncateFrom(ctx, phy) })
-}
-
-func (q *queueSet) CorrectMin(ctx context.Context, minPhy message.PhysicalOffset) error {
-	return q.each(func(t *consumequeue.Table) error { return t.CorrectMin(ctx, minPhy) })
-}
-
-// DeleteBefore removes files that speak only of records before minPhy.
-func (q *queueSet) DeleteBefore(minPhy message.PhysicalOffset) (removed []consumequeue.RemovedFile, err error) {
-	err = q.each(func(t *consumequeue.Table) error {
-		files, err := t.DeleteBefore(minPhy)
-		removed = append(removed, files...)
-		return err
-	})
-	return removed, err
-}
-
-func (q *queueSet) RemoveTopic(topic string) error {
-	return q.each(func(t *consumequeue.Table) error { return t.RemoveTopic(topic) })
-}
-
-// RemoveAll removes every queue.
-func (q *queueSet) RemoveAll() error {
-	topics := make(map[string]bool)
-	for queue := range q.All() {
-		topics[queue.Topic()] = true
-	}
-	var errs []error
-	for topic := range topics {
-		errs = append(errs, q.RemoveTopic(topic))
-	}
-	return errors.Join(errs...)
-}
-
-// Discard closes the tables without writing anything.
-func (q *queueSet) Discard() {
-	for _, t := range q.tables() {
-		t.Discard()
-	}
+	return misfits, err
 }
 
 // place is one unit of a queue of either kind.
@@ -233,7 +83,7 @@ func (r *placeReader) read() (p place, ok bool, err error) {
 	}
 	if r.queue.Kind() == consumequeue.Batch {
 		u := r.batch[r.at]
-		p = place{consumequeue.Unit{Physical: u.Physical, Size: u.Size, Tags: u.Tags}, u.Base, int(u.Count)}
+		p = place{u.Simple(), u.Base, int(u.Count)}
 	} else {
 		p = place{r.units[r.at], r.next, 1}
 	}

@@ -15,7 +15,7 @@ import (
 
 // recover brings log, queues and index into agreement (the argument stands in
 // docs/crash-safety.md, section 5). Up to the decision that the store can be
-// opened it only reads; then abort is written, and only then things change.
+// opened it only reads; then abort is written, and only then files change.
 //
 //  1. From where: the checkpoint's own position, when this store wrote it last
 //     and it still fits the log; else all of the log.
@@ -68,7 +68,8 @@ func (s *Store) recover(ctx context.Context) error {
 	if emptied && !s.opts.AllowEmptyLog {
 		return fmt.Errorf("%s: %w; restore the log, or open with AllowEmptyLog to give the queues up", s.opts.CommitLogDirs[0], ErrQueuesWithoutLog)
 	}
-	if err := s.openQueues(ctx, min(plan.discardFrom, tail.End)); err != nil {
+	misfits, err := s.openQueues(ctx, min(plan.discardFrom, tail.End))
+	if err != nil {
 		return err
 	}
 	if plan.flushedTo > tail.End {
@@ -77,7 +78,7 @@ func (s *Store) recover(ctx context.Context) error {
 	settled := false // nothing can stand behind the ends of the queues
 	if plan.ext != nil {
 		count, hash := s.queues.Fingerprint()
-		settled = s.recovery.CleanStop && plan.ext.Clean && tail.End == plan.ext.DispatchedTo && !s.queues.misfits
+		settled = s.recovery.CleanStop && plan.ext.Clean && tail.End == plan.ext.DispatchedTo && !misfits
 		if count != plan.ext.QueueCount || hash != plan.ext.QueueHash {
 			settled = false
 			s.repaired("the consume queues are not those of the checkpoint; all were compared with the log")
@@ -85,7 +86,7 @@ func (s *Store) recover(ctx context.Context) error {
 		}
 	}
 
-	// The decision is taken: from here on things change.
+	// The store can be opened. From here on files change.
 	if err := checkpoint.CreateAbort(s.fs, s.dir, os.Getpid()); err != nil {
 		return fmt.Errorf("create the abort file: %w", err)
 	}
@@ -120,7 +121,7 @@ func (s *Store) recover(ctx context.Context) error {
 			return err
 		}
 	}
-	if !settled { // else a look into each of perhaps 100 000 queues would find nothing
+	if !settled { // trimming reads every queue, and there may be 100 000
 		if err := s.queues.TrimAll(ctx); err != nil {
 			return fmt.Errorf("trim consume queues: %w", err)
 		}
@@ -138,7 +139,7 @@ func (s *Store) recover(ctx context.Context) error {
 	if err := s.queues.CorrectMin(ctx, s.log.Min()); err != nil {
 		return err
 	}
-	s.table.m = make(map[queueKey]*topicQueue) // entries made while replaying know old ends
+	s.table.m = make(map[queueKey]*topicQueue) // entries made while replaying hold outdated queue ends
 	if err := s.scheduler.load(s); err != nil {
 		return err
 	}
@@ -146,10 +147,10 @@ func (s *Store) recover(ctx context.Context) error {
 	return s.writeCheckpoint(ctx, false)
 }
 
-// settleTail looks again at what seems damaged to a look beside a broker. That
-// appends while the log is read: zeros that were seen may be in front of records
-// that came a moment later. All in front of a record that can be seen was
-// written before it, so damage is only what does not go away.
+// settleTail checks again what looks damaged beside a running broker. The broker
+// appends while the log is read, so zeros that were seen may lie in front of
+// records that came a moment later. Everything before a visible record was
+// written before it: only damage that stays is real.
 func (s *Store) settleTail(ctx context.Context, tail *commitlog.Tail) error {
 	for tail.ValidBehind > 0 || tail.Partial {
 		from := tail.End
@@ -170,7 +171,7 @@ func (s *Store) settleTail(ctx context.Context, tail *commitlog.Tail) error {
 			again.FirstDisorder = tail.FirstDisorder
 		}
 		if *tail = again; tail.End > seen && seen >= 0 {
-			break // all that was there
+			break // the end has passed every record that was seen
 		}
 	}
 	tail.ValidBehind, tail.FirstBehind, tail.LastBehind, tail.Partial = 0, -1, -1, false
@@ -213,7 +214,7 @@ func (s *Store) quarantine(end message.PhysicalOffset) error {
 type recoveryPlan struct {
 	checkFrom   message.PhysicalOffset // records from here on are checked
 	replayFrom  message.PhysicalOffset // records from here on are compared with queues and index
-	discardFrom message.PhysicalOffset // queue units of records from here on are not believed
+	discardFrom message.PhysicalOffset // queue units of records from here on are discarded
 	ext         *checkpoint.Ext        // the checkpoint that the plan rests on; nil: none
 	flushedTo   message.PhysicalOffset // the log before it was on stable storage; -1: not known
 }
@@ -232,7 +233,7 @@ func (s *Store) planRecovery() (recoveryPlan, error) {
 		}
 	}
 	// Another program wrote last, or nothing is known. Units of all queues are
-	// believed as far as they fit the log, and each is compared with it.
+	// kept as far as they fit the log, and each is compared with it.
 	all := recoveryPlan{checkFrom: s.log.Min(), replayFrom: s.log.Min(), discardFrom: math.MaxInt64, flushedTo: -1}
 	if ext != nil {
 		all.flushedTo = ext.FlushedTo
@@ -244,9 +245,9 @@ func (s *Store) planRecovery() (recoveryPlan, error) {
 	if !s.opts.ReadOnly {
 		return all, nil
 	}
-	// A look must not read the whole log of a large store: what upstream
-	// itself relies on has to do, its times after a crash, and the newest file
-	// with records after a clean stop.
+	// A read-only opening must not read the whole log of a large store. It
+	// starts where RocketMQ does: at the checkpoint's times after a crash, at the
+	// newest file with records after a clean stop.
 	upTo := int64(math.MaxInt64)
 	if !s.recovery.CleanStop {
 		upTo = max(0, min(v.PhysicTime, v.LogicsTime)-upstreamTimeMargin)
@@ -260,8 +261,8 @@ func (s *Store) planRecovery() (recoveryPlan, error) {
 }
 
 // checkBack is how far before the checkpoint's position the log is checked
-// again, in bytes: it takes some hundredths of a second and shows damage while
-// the store can still be refused. Deeper down it shows when it is read.
+// again, in bytes. That is quick, and finds recent damage while opening can
+// still refuse. Older damage is reported when it is read.
 const checkBack = 64 << 20
 
 // checkStart returns where checking the log begins: at the start of the file
@@ -297,7 +298,7 @@ func (s *Store) extFits(ext *checkpoint.Ext) (bool, error) {
 		return false, err
 	}
 	if props := v.PropsBytes(); len(props) > 0 && props[len(props)-1] == 0 {
-		return false, nil // no writer ends properties so: its end may have been lost
+		return false, nil // properties never end in a zero byte: the record may be torn
 	}
 	end := ext.LastRecord + message.PhysicalOffset(v.Size)
 	if end == at {
@@ -338,9 +339,9 @@ func (s *Store) judgeTail(tail commitlog.Tail, plan recoveryPlan) (quarantine bo
 		tail.ValidBehind, tail.FirstBehind, corrupt)
 }
 
-// lookBehind moves the end of a log that is only looked at behind its last
-// valid record: who reads a damaged store wants what is intact, and is told of
-// the rest when it comes to it.
+// lookBehind moves the end of a read-only log behind its last valid record, so
+// that intact records behind damage can be read. A read that meets the damage
+// reports it.
 func (s *Store) lookBehind(tail *commitlog.Tail) error {
 	h, err := s.log.ReadHeader(tail.LastBehind)
 	if err != nil {
@@ -356,15 +357,14 @@ func (s *Store) repaired(format string, args ...any) {
 	s.recovery.Repaired = append(s.recovery.Repaired, fmt.Sprintf(format, args...))
 }
 
-// logEmptied reports whether the log has no record although queues speak of
-// some, and although a crash cannot be the reason: the files are on a volume
-// that is not mounted, or somebody removed them (store-behaviour L5).
+// logEmptied reports whether the log is empty although queues point into it and
+// no crash explains that: its volume is not mounted, or its files were removed.
 func (s *Store) logEmptied(ctx context.Context, tail commitlog.Tail, plan recoveryPlan) (bool, error) {
 	if tail.End > s.log.Min() || len(s.log.Files()) > 0 && !s.recovery.CleanStop && plan.flushedTo <= tail.End {
 		return false, nil
 	}
 	warnings := len(s.recovery.Warnings)
-	if err := s.openQueues(ctx, math.MaxInt64); err != nil {
+	if _, err := s.openQueues(ctx, math.MaxInt64); err != nil {
 		return false, err
 	}
 	ahead := false
@@ -404,7 +404,7 @@ func (s *Store) replay(ctx context.Context, from message.PhysicalOffset, tail co
 		from = s.nextRecord(end, tail.End) // see lookBehind
 	}
 	last, t := s.dispatched.last, s.dispatched.storeTime
-	if last < 0 { // nothing was replayed: the checkpoint knows
+	if last < 0 { // nothing was replayed: the checkpoint names the last record
 		if ext := plan.ext; ext != nil && ext.DispatchedTo <= tail.End {
 			last, t = ext.LastRecord, ext.LastStoreTime
 		}
@@ -414,7 +414,7 @@ func (s *Store) replay(ctx context.Context, from message.PhysicalOffset, tail co
 	return s.queues.TruncateFrom(ctx, tail.End)
 }
 
-// reportRecovery tells what was found.
+// reportRecovery logs what recovery found and sends the Recovered event.
 func (s *Store) reportRecovery() {
 	r := s.recovery
 	s.opts.Logger.Info("store opened", "dir", s.dir, "cleanStop", r.CleanStop, "min", r.MinOffset, "end", r.EndOffset,

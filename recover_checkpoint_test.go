@@ -3,6 +3,7 @@ package gantry
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -10,7 +11,6 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/checkpoint"
-	"github.com/gantrymq/gantry/internal/consumequeue"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 )
 
@@ -75,7 +75,7 @@ func TestRecoverDamagedCheckpoint(t *testing.T) {
 					must(t, s.Sync(context.Background()))
 					put(base, s, 300-at)
 					waitDispatched(t, s)
-					must(t, s.queues.each(func(q *consumequeue.Table) error { return q.WriteOut() }))
+					must(t, errors.Join(s.queues.Simple.WriteOut(), s.queues.Batch.WriteOut()))
 					base.stop(s, stopKill)
 					if n := len(base.names("commitlog")); n < 3 {
 						t.Fatalf("%d log files", n)

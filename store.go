@@ -11,6 +11,7 @@ import (
 	"github.com/gantrymq/gantry/internal/checkpoint"
 	"github.com/gantrymq/gantry/internal/commitlog"
 	"github.com/gantrymq/gantry/internal/consumequeue"
+	"github.com/gantrymq/gantry/internal/derive"
 	"github.com/gantrymq/gantry/internal/indexfile"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
@@ -34,7 +35,7 @@ type Store struct {
 	// the name reached the disk and the length did not.
 	emptyLogFiles []string
 	log           *commitlog.Log
-	queues        *queueSet
+	queues        *derive.Queues
 	index         *indexfile.Index // nil with NoIndex
 	checkpoint    *checkpoint.File
 

@@ -88,8 +88,8 @@ func (s *Store) Options() Options {
 	o := s.tunedOptions(s.Tuning())
 	o.CommitLogDirs, o.ReadOnlyCommitLogDirs = slices.Clone(o.CommitLogDirs), slices.Clone(o.ReadOnlyCommitLogDirs)
 	o.CommitLogFileSize = s.log.FileSize()
-	o.ConsumeQueueFileSize = s.queues.simple.FileSize()
-	o.BatchConsumeQueueFileSize = s.queues.batch.FileSize()
+	o.ConsumeQueueFileSize = s.queues.Simple.FileSize()
+	o.BatchConsumeQueueFileSize = s.queues.Batch.FileSize()
 	o.ConsumeQueueExtFileSize = cmp.Or(o.ConsumeQueueExtFileSize, consumequeue.DefaultExtFileSize)
 	g := indexfile.DefaultGeometry
 	if s.index != nil {

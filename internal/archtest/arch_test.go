@@ -45,6 +45,7 @@ var levels = []struct {
 	{"internal/golden", 3, nil},
 	{"internal/metadata", 3, nil},
 	{"internal/membership", 3, nil},
+	{"internal/derive", 4, nil},
 	{"internal/check", 4, nil},
 	{"internal/check/checktest", 4, []string{"internal/check"}},
 	{".", 5, nil},

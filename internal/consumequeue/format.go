@@ -154,6 +154,9 @@ func (u BatchUnit) End() message.PhysicalOffset {
 	return u.Physical + message.PhysicalOffset(u.Size)
 }
 
+// Simple returns the fields that the unit of a simple queue has.
+func (u BatchUnit) Simple() Unit { return Unit{Physical: u.Physical, Size: u.Size, Tags: u.Tags} }
+
 // Next is the queue offset behind the record's last message.
 func (u BatchUnit) Next() message.QueueOffset { return u.Base + message.QueueOffset(u.Count) }
 

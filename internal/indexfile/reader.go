@@ -1,7 +1,11 @@
 package indexfile
 
 import (
+	"cmp"
 	"errors"
+	"io/fs"
+	"path/filepath"
+	"slices"
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -73,3 +77,39 @@ func (r *Reader) SlotPos(slot int32) int64 { return r.ex.geo.slotPos(slot) }
 
 // Close closes the file.
 func (r *Reader) Close() error { return r.f.Close() }
+
+// List returns the paths of the index files in dir, oldest name first. A missing
+// directory has none.
+func List(fsys vfs.FS, dir string) (paths []string, err error) {
+	entries, err := fsys.List(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	for _, e := range entries {
+		if e.IsRegular() && isFileName(e.Name) {
+			paths = append(paths, filepath.Join(dir, e.Name))
+		}
+	}
+	return paths, nil
+}
+
+// Complete fills the zero fields of g from the newest sound file in dir. A Java
+// broker has one setting for all files, so a new file must not differ from the
+// others by accident. Files that cannot be read are skipped and are the error.
+func (g Geometry) Complete(fsys vfs.FS, dir string) (Geometry, error) {
+	if g.Slots != 0 && g.Entries != 0 {
+		return g, nil
+	}
+	paths, failed := List(fsys, dir)
+	for _, path := range slices.Backward(paths) {
+		r, err := OpenReader(fsys, path)
+		if err == nil {
+			g.Slots, g.Entries = cmp.Or(g.Slots, r.Geometry().Slots), cmp.Or(g.Entries, r.Geometry().Entries)
+			return g, errors.Join(failed, r.Close())
+		}
+		if !errors.Is(err, base.ErrCorrupt) {
+			failed = err
+		}
+	}
+	return g, failed
+}
