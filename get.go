@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"math"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -368,9 +369,14 @@ type QueueInfo struct {
 }
 
 // Queues returns all queues, sorted by topic and queue id.
-func (s *Store) Queues() []QueueInfo {
+func (s *Store) Queues() []QueueInfo { return describeQueues(s.queues.All()) }
+
+// TopicQueues returns the queues of one topic, sorted by queue id.
+func (s *Store) TopicQueues(topic string) []QueueInfo { return describeQueues(s.queues.Topic(topic)) }
+
+func describeQueues(queues iter.Seq[*consumequeue.Queue]) []QueueInfo {
 	var out []QueueInfo
-	for q := range s.queues.All() {
+	for q := range queues {
 		out = append(out, QueueInfo{q.Topic(), q.ID(), q.Min(), q.Max(), q.Kind() == consumequeue.Batch})
 	}
 	sortQueues(out)

@@ -12,7 +12,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -81,6 +80,8 @@ type Broker struct {
 	// expressions.
 	offsets *metadata.Offsets
 	filters *metadata.Filters
+	// deliveredTo has the names of the topics that reconcileDelivered looks at next.
+	deliveredTo sync.Map
 
 	clients  *membership.Registry
 	uniqKeys *message.UniqKeys
@@ -248,6 +249,7 @@ func (b *Broker) open(ctx context.Context) (err error) {
 	delivered := so.Events.Delivered
 	so.Events.Delivered = func(topic string, size int) {
 		b.stats.delivered(topic, size)
+		b.deliveredTo.LoadOrStore(topic, nil)
 		if delivered != nil {
 			delivered(topic, size)
 		}
@@ -277,38 +279,13 @@ func (b *Broker) open(ctx context.Context) (err error) {
 	if b.filters, err = metadata.OpenFilters(b.opts.FS, dir, b.log); err != nil {
 		return err
 	}
-	b.clampOffsets()
+	b.reconcile()
 	if err = b.transactions.restore(); err != nil {
 		return err
 	}
 	b.uniqKeys = message.NewUniqKeys(b.storeHost.Addr(), os.Getpid(), rand.Uint32(), time.Local)
 	b.clients = b.newRegistry()
 	return nil
-}
-
-// clampOffsets brings consumer offsets behind the end of their queue back to it.
-// They are left when a machine went down before messages that had been consumed
-// reached the disk: the next messages of the queue take those offsets, and the
-// group must not miss them.
-func (b *Broker) clampOffsets() {
-	table := b.offsets.Table()
-	for key, queues := range table.OffsetTable {
-		topic, group, ok := strings.Cut(key, "@")
-		if !ok {
-			continue
-		}
-		for id, off := range queues {
-			// A queue that is not there begins at 0.
-			_, end, err := b.store.QueueRange(topic, id)
-			if err != nil && !errors.Is(err, gantry.ErrNotFound) {
-				continue
-			}
-			if off > int64(end) {
-				b.log.Warn("consumer offset behind the end of its queue", "topic", topic, "queueID", id, "group", group, "offset", off, "end", end)
-				b.offsets.Commit(group, topic, id, int64(end))
-			}
-		}
-	}
 }
 
 func (b *Broker) topicDefaults() metadata.Defaults {
@@ -426,6 +403,7 @@ func (b *Broker) saveLoop(ctx context.Context) {
 	for {
 		select {
 		case <-time.After(b.config().FlushOffsetInterval):
+			b.reconcileDelivered(ctx)
 			if err := b.save(); err != nil {
 				b.log.Error("cannot save the broker's state", "err", err)
 			}

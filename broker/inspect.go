@@ -3,7 +3,6 @@ package broker
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"strings"
 
@@ -300,9 +299,8 @@ func (b *Broker) allDelayOffsets(context.Context, *remoting.Conn, *remoting.Comm
 	return bodyResponse(&body), nil
 }
 
-// clean answers 306, 316 and 329, which ask for cleaning: consume queues need
-// none, those of topics that are none any more go, and log files whose time has
-// come go now.
+// clean answers the requests for cleaning. 329 removes expired log files, 316 the
+// queues of unused topics. 306 has nothing to do: consume queues expire with the log.
 func (b *Broker) clean(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
 	switch cmd.Code {
 	case remoting.ReqDeleteExpiredCommitLog:
@@ -310,13 +308,9 @@ func (b *Broker) clean(ctx context.Context, _ *remoting.Conn, cmd *remoting.Comm
 			return nil, storeError(err)
 		}
 	case remoting.ReqCleanUnusedTopic:
-		all := make(map[string]bool)
-		for _, q := range b.store.Queues() {
-			all[q.Topic] = true
-		}
-		for _, topic := range slices.Sorted(maps.Keys(all)) {
-			// Only now: the removals take time, and topics are made meanwhile.
-			if _, ok := b.topics.Get(topic); ok || b.topics.IsSystem(topic) {
+		for _, topic := range b.storedTopics() {
+			// Asked for each topic in turn: removals take time, and topics are made meanwhile.
+			if !b.topics.IsUnused(topic) {
 				continue
 			}
 			if err := b.removeQueues(topic); err != nil {

@@ -29,6 +29,9 @@ func (b *Broker) queryConsumerOffset(_ context.Context, _ *remoting.Conn, cmd *r
 	if _, known := b.topics.Get(h.Topic); known && h.SetZeroIfNotFound && first <= 0 && (end == 0 || !b.tooOld(h.Topic, h.QueueID)) {
 		return offsetResponse(0), nil
 	}
+	if h.SetZeroIfNotFound && b.offsets.HasConsumed(h.ConsumerGroup, h.Topic) {
+		return offsetResponse(int64(first)), nil
+	}
 	return nil, remoting.Errorf(remoting.CodeQueryNotFound, "Not found, V3_0_6_SNAPSHOT maybe this group consumer boot first")
 }
 

@@ -80,14 +80,17 @@ func physicalOf(t testing.TB, id string) message.PhysicalOffset {
 	return at
 }
 
-// TestCleanUnusedTopic: 316 removes the queues of topics that are none.
+// TestCleanUnusedTopic: 316 removes the queues of deleted topics, and keeps the
+// messages of a topic that is merely missing.
 func TestCleanUnusedTopic(t *testing.T) {
 	r := startRig(t)
 	r.createTopic("T", 1)
 	r.send("T", 0, "m")
 	r.send("T", 0, "m", "DELAY", "18")
 	r.begin("T", "half")
-	for _, topic := range []string{"Gone", "%LMQ%light"} {
+	r.createTopic("Gone", 1)
+	r.ok(remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{Topic: "Gone"}, nil)
+	for _, topic := range []string{"Gone", "Missing", "%LMQ%light"} {
 		if _, err := r.b.store.Put(t.Context(), &message.Message{Topic: topic, Body: []byte("m")}); err != nil {
 			t.Fatal(err)
 		}
@@ -103,7 +106,7 @@ func TestCleanUnusedTopic(t *testing.T) {
 	before := topics()
 	r.ok(remoting.ReqCleanUnusedTopic, nil, nil)
 	want := slices.DeleteFunc(before, func(name string) bool { return name == "Gone" })
-	if got := topics(); !slices.Equal(got, want) || len(want) != 4 {
+	if got := topics(); !slices.Equal(got, want) || len(want) != 5 {
 		t.Errorf("queues of %q, want %q", got, want)
 	}
 }

@@ -3,6 +3,7 @@ package broker
 import (
 	"errors"
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 
@@ -36,19 +37,76 @@ func (j *javaCopies) forget(h *half) {
 	}
 }
 
-// restore finds the half messages that are open in the store. Nobody uses t yet.
+// restore finds the half messages that are open in the store. It runs before t is
+// shared.
 func (t *transactions) restore() error {
-	r := restoring{t: t, over: make(map[message.QueueOffset]bool), idsOver: make(map[string]bool)}
-	if err := t.scan(message.OpHalfTopic, r.op); err != nil {
-		return err
+	saved := func(topic string) message.QueueOffset {
+		off, _ := t.b.offsets.Query(metadata.TransactionGroup, topic, 0)
+		return message.QueueOffset(off)
 	}
-	if err := t.scan(message.HalfTopic, r.half); err != nil {
+	halves := saved(message.HalfTopic)
+	if t.skipsOpen(halves) {
+		t.b.log.Warn("the offset in consumerOffset.json passes an open transaction: all half messages are read",
+			"group", metadata.TransactionGroup, "topic", message.HalfTopic, "offset", halves)
+		halves = 0
+	}
+	if err := t.restoreFrom(halves, min(saved(message.OpHalfTopic), t.opsSince(halves))); err != nil {
 		return err
 	}
 	if n := len(t.open); n > 0 {
 		t.b.log.Info("transactions are open", "count", n)
 	}
 	return nil
+}
+
+// restoreFrom reads the half messages and the op messages from these offsets on.
+func (t *transactions) restoreFrom(halves, ops message.QueueOffset) error {
+	r := restoring{t: t, over: make(map[message.QueueOffset]bool), idsOver: make(map[string]bool)}
+	if err := t.scan(message.OpHalfTopic, ops, r.op); err != nil {
+		return err
+	}
+	return t.scan(message.HalfTopic, halves, r.half)
+}
+
+// opsSince returns the offset of the first op message that can refer to a half
+// message at offset from or behind it.
+func (t *transactions) opsSince(from message.QueueOffset) message.QueueOffset {
+	first, end := t.b.queueRange(message.HalfTopic, 0)
+	if from = max(from, first); from >= end {
+		return math.MaxInt64
+	}
+	at, _, err := t.b.store.OffsetByTime(message.OpHalfTopic, 0, t.b.timeAt(message.HalfTopic, 0, from), gantry.Lower)
+	if err != nil {
+		return 0
+	}
+	return at
+}
+
+// probedHalves is how many half messages before the saved offset skipsOpen reads.
+const probedHalves = 1024
+
+// skipsOpen reports whether a transaction shortly before the saved offset is open,
+// which shows that the offset does not belong to this log. Java gives transactions
+// up without an op message, so one that was checked counts only if none was given up.
+func (t *transactions) skipsOpen(saved message.QueueOffset) bool {
+	if saved == 0 {
+		return false
+	}
+	probe, from := newTransactions(t.b), max(saved-probedHalves, 0)
+	if probe.restoreFrom(from, t.opsSince(from)) != nil {
+		return false // restore fails if it needs the same messages
+	}
+	_, givenUp := t.b.queueRange(metadata.TransCheckMaxTimeTopic, 0)
+	for _, h := range probe.open {
+		if h.offset >= saved || h.first < from {
+			continue
+		}
+		m, err := t.b.store.MessageAt(h.physical)
+		if err == nil && (checkTimes(m.Properties) == 0 || givenUp == 0 && h.offset != h.first) {
+			return true
+		}
+	}
+	return false
 }
 
 // restoring is what restore knows while it reads.
@@ -106,8 +164,8 @@ func (r *restoring) half(m *message.Ext) {
 	t.moveLocked(h, &at, t.due(&m.Message, m.StoreTimestamp))
 }
 
-// scan calls fn for each message of queue 0 of a topic from the saved offset on.
-func (t *transactions) scan(topic string, fn func(*message.Ext)) error {
+// scan calls fn for each message of queue 0 of a topic from an offset on.
+func (t *transactions) scan(topic string, from message.QueueOffset, fn func(*message.Ext)) error {
 	first, end, err := t.b.store.QueueRange(topic, 0)
 	if errors.Is(err, gantry.ErrNotFound) {
 		return nil
@@ -115,10 +173,7 @@ func (t *transactions) scan(topic string, fn func(*message.Ext)) error {
 	if err != nil {
 		return err
 	}
-	at := first
-	if saved, ok := t.b.offsets.Query(metadata.TransactionGroup, topic, 0); ok {
-		at = min(max(first, message.QueueOffset(saved)), end)
-	}
+	at := min(max(first, from), end)
 	// What lies before is over, and so are offsets that were never reached.
 	if topic == message.HalfTopic {
 		t.halfEnd = at

@@ -27,6 +27,8 @@ type file struct {
 	fsys   vfs.FS
 	path   string
 	logger *slog.Logger
+	// missing says that opening found neither the file nor its .bak.
+	missing bool
 
 	// changes counts the changes of the content. A change is counted after it
 	// was made, so that a content read after the counter has all it counts.
@@ -47,6 +49,11 @@ func (f *file) init(fsys vfs.FS, dir, name string, logger *slog.Logger) {
 	f.fsys, f.path, f.logger = fsys, filepath.Join(dir, name), logger
 }
 
+// warn logs a warning that names the file.
+func (f *file) warn(msg string, args ...any) {
+	f.logger.Warn(msg, append([]any{"file", f.path}, args...)...)
+}
+
 // load reads the file, or its .bak, and hands the content to use. It calls use
 // not at all when there is neither.
 func load[T any](f *file, use func(T)) error {
@@ -55,6 +62,7 @@ func load[T any](f *file, use func(T)) error {
 	case err != nil:
 		return fmt.Errorf("neither %s nor its .bak can be used: put a good copy in place of the first, or move both away to start without: %w", f.path, err)
 	case used == "":
+		f.missing = true
 		f.logger.Info("no configuration file yet", "file", f.path)
 	case used == f.path:
 		f.logger.Info("configuration file read", "file", f.path)

@@ -2,11 +2,8 @@ package metadata
 
 import (
 	"cmp"
-	"errors"
 	"hash/maphash"
-	"io/fs"
 	"log/slog"
-	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -42,6 +39,7 @@ type Offsets struct {
 	shards [offsetShards]offsetShard
 	size   atomic.Int64 // of everything, as MaxOffsetsSize counts
 	resets atomic.Int64 // that are pending
+	lost   []string     // groups whose offsets were lost with the file, sorted; set by Reconcile
 
 	// mu guards version. It is not held while a file is written.
 	mu      sync.Mutex
@@ -66,6 +64,7 @@ type offsetShard struct {
 type groupOffsets struct {
 	queues []queueOffset   // sorted by queue id
 	resets map[int32]int64 // pending, by queue id
+	loaded bool            // the pair was in the file at the start
 }
 
 type queueOffset struct {
@@ -89,26 +88,46 @@ func OpenOffsets(fsys vfs.FS, dir string, logger *slog.Logger) (*Offsets, error)
 		o.shards[i].pairs = make(map[pair]*groupOffsets)
 	}
 	o.version.Timestamp = nowMillis()
-	err := load(&o.file, func(c offsetsContent) {
+	use := func(c offsetsContent) {
 		for p, queues := range c.pairs {
 			o.shard(p).pairs[p] = &groupOffsets{queues: queues}
 		}
 		o.size.Store(c.size)
 		o.version, o.kept = c.version, c.kept
-	})
-	if err != nil {
+		for _, key := range c.negative {
+			o.file.warn("negative offset is ignored, the group begins with the oldest message of that queue", "key", key)
+		}
+	}
+	if err := load(&o.file, use); err != nil {
+		return nil, err
+	}
+	if err := o.loadLight(dir, use); err != nil {
 		return nil, err
 	}
 	for _, key := range sortedKeys(o.kept.unserved) {
 		o.file.logger.Warn("offsets in the file belong to no topic and group", "file", o.file.path, "key", key)
 	}
-	light := filepath.Join(dir, "lmqConsumerOffset.json")
-	if _, err := fsys.Stat(light); err == nil {
-		o.file.logger.Warn("a broker with light queues kept its offsets in a file that is not read", "file", light)
-	} else if !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
-	}
 	return o, nil
+}
+
+// loadLight reads lmqConsumerOffset.json if there is no consumerOffset.json. A Java
+// broker with light queues keeps the offsets of ordinary topics there too. The
+// file is never written.
+func (o *Offsets) loadLight(dir string, use func(offsetsContent)) error {
+	var light file
+	light.init(o.file.fsys, dir, "lmqConsumerOffset.json", nil)
+	if !o.file.missing {
+		if _, err := light.fsys.Stat(light.path); err == nil {
+			o.file.warn("offsets of a broker with light queues are ignored in favour of this file", "ignored", light.path)
+		}
+		return nil
+	}
+	return load(&light, func(c offsetsContent) {
+		c.kept.unknown = nil // the offsets of the light queues stay in their file
+		use(c)
+		o.file.missing = false
+		o.file.warn("offsets of ordinary topics are taken over from a broker with light queues", "from", light.path)
+	})
 }
 
 func (o *Offsets) shard(p pair) *offsetShard {

@@ -21,6 +21,8 @@ type offsetsContent struct {
 	pairs   map[pair][]queueOffset
 	size    int64
 	kept    offsetsKept
+	// negative are the keys with an offset below -1, which no broker writes.
+	negative []string
 }
 
 // offsetsKept is what goes back into the file as it came.
@@ -64,6 +66,11 @@ func (c *offsetsContent) entry(key string, v []byte) error {
 	if err != nil {
 		return in(key, err)
 	}
+	if slices.ContainsFunc(queues, func(q queueOffset) bool { return q.offset < -1 }) {
+		c.negative = append(c.negative, key)
+	}
+	// Upstream stores a commit of -1, which means that there is no offset.
+	queues = slices.DeleteFunc(queues, func(q queueOffset) bool { return q.offset < 0 })
 	p := pair{topic, group}
 	if old, ok := c.pairs[p]; ok { // of several with one name the last counts
 		c.size -= p.cost() + queueCost*int64(len(old))
@@ -75,8 +82,7 @@ func (c *offsetsContent) entry(key string, v []byte) error {
 	return nil
 }
 
-// queueOffsets reads {0:12,1:7} and sorts it by queue id. Upstream stores a
-// commit of -1, which means that there is no offset, so that is left out.
+// queueOffsets reads {0:12,1:7} and sorts it by queue id.
 func queueOffsets(v []byte) ([]queueOffset, error) {
 	var queues []queueOffset
 	sorted := true
@@ -103,7 +109,6 @@ func queueOffsets(v []byte) ([]queueOffset, error) {
 		queues = slices.CompactFunc(queues, func(a, b queueOffset) bool { return a.id == b.id })
 		slices.Reverse(queues)
 	}
-	queues = slices.DeleteFunc(queues, func(q queueOffset) bool { return q.offset < 0 })
 	return slices.Clip(queues), nil
 }
 

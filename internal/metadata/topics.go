@@ -33,10 +33,12 @@ type Topics struct {
 	file   file
 	table  table[*topicEntry]
 	system map[string]bool // names, not changed after opening
+	store  Store           // nil before Attach
 
 	// mu serialises changes. It is not held while a file is written.
 	mu      sync.Mutex
 	version remoting.DataVersion // guarded by mu
+	deleted map[string]bool      // topics deleted since the start; guarded by mu
 	kept    topicsKept           // not changed after opening
 }
 
@@ -45,12 +47,15 @@ type topicEntry struct {
 	config  remoting.TopicConfig
 	unknown unknown
 	change  uint64 // the change that made it what it is; 0: it was so at the start
+	// sizedAt is the latest time at which an administrator may have chosen the
+	// number of queues, in ms since 1970; 0 if the broker chose it.
+	sizedAt int64
 }
 
 // OpenTopics reads topics.json in dir, the directory config of a store, and
 // adds the topics that every broker has.
 func OpenTopics(fsys vfs.FS, dir string, d Defaults, logger *slog.Logger) (*Topics, error) {
-	t := &Topics{system: make(map[string]bool)}
+	t := &Topics{system: make(map[string]bool), deleted: make(map[string]bool)}
 	t.file.init(fsys, dir, "topics.json", logger)
 	builtIn := d.topics()
 	entries := make(map[string]*topicEntry, len(builtIn))
@@ -68,7 +73,14 @@ func OpenTopics(fsys vfs.FS, dir string, d Defaults, logger *slog.Logger) (*Topi
 			if entries[name] != nil {
 				added--
 			}
+			e.sizedAt = c.version.Timestamp
 			entries[name] = e
+		}
+		for name := range c.kept.unserved {
+			if entries[name] != nil && !servable(name) { // named after the cluster or the broker
+				delete(c.kept.unserved, name)
+				added--
+			}
 		}
 		t.version, t.kept = c.version, c.kept
 	})
@@ -77,6 +89,9 @@ func OpenTopics(fsys vfs.FS, dir string, d Defaults, logger *slog.Logger) (*Topi
 	}
 	for _, name := range sortedKeys(t.kept.unserved) {
 		t.file.logger.Error("topic in the file cannot be served", "file", t.file.path, "topic", name, "err", t.kept.unserved[name].err)
+	}
+	if reply := d.ClusterName + replySuffix; ValidTopic(reply) != nil {
+		t.file.logger.Warn("request and reply need a brokerClusterName that is legal in a topic name: letters, digits, %, |, _ and -", "topic", reply)
 	}
 	t.table.fill(entries)
 	if added > 0 {
@@ -150,8 +165,10 @@ func (t *Topics) Get(name string) (*remoting.TopicConfig, bool) {
 // gantry.Options.IsBatchTopic.
 func (t *Topics) IsBatch(name string) bool {
 	e, ok := t.table.get(name)
-	return ok && e.config.Attributes[AttrQueueType] == QueueTypeBatch
+	return ok && isBatch(&e.config)
 }
+
+func isBatch(c *remoting.TopicConfig) bool { return c.Attributes[AttrQueueType] == QueueTypeBatch }
 
 // IsSystem reports whether the topic is one of the broker's own, which clients
 // cannot create, change or delete.
@@ -214,7 +231,7 @@ func (t *Topics) Update(config remoting.TopicConfig) (*remoting.TopicConfig, err
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	old, exists := t.table.get(name)
-	e := &topicEntry{config: config}
+	e := &topicEntry{config: config, sizedAt: nowMillis()}
 	var current map[string]string
 	if exists {
 		e.unknown, current = old.unknown, old.config.Attributes
@@ -224,6 +241,9 @@ func (t *Topics) Update(config remoting.TopicConfig) (*remoting.TopicConfig, err
 	var err error
 	if e.config.Attributes, err = alter(topicAttributes, current, config.Attributes, !exists); err != nil {
 		return nil, err
+	}
+	if !exists {
+		t.coverStored(&e.config)
 	}
 	t.putLocked(e)
 	return &e.config, nil
@@ -253,6 +273,9 @@ func (t *Topics) Delete(name string) (bool, error) {
 		return false, nil
 	}
 	t.table.remove(name)
+	if len(t.deleted) < MaxTopics {
+		t.deleted[name] = true
+	}
 	t.changedLocked()
 	return true, nil
 }

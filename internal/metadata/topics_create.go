@@ -77,6 +77,7 @@ func (t *Topics) create(config remoting.TopicConfig, setOrder bool) (_ *remoting
 		return nil, false, fmt.Errorf("topic %s: %w", config.TopicName, ErrFull)
 	default:
 		e = &topicEntry{config: config}
+		t.coverStored(&e.config)
 	}
 	t.putLocked(e)
 	return &e.config, true, nil

@@ -1,0 +1,80 @@
+package broker
+
+import (
+	"context"
+	"slices"
+
+	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/internal/metadata"
+	"github.com/gantrymq/gantry/message"
+)
+
+// storedQueues implements metadata.Store.
+type storedQueues struct{ store *gantry.Store }
+
+func (s storedQueues) Queues(topic string) (queues []metadata.Queue) {
+	for _, q := range s.store.TopicQueues(topic) {
+		queues = append(queues, metadata.Queue{ID: q.QueueID, First: int64(q.MinOffset), End: int64(q.MaxOffset), Batch: q.Batch})
+	}
+	return queues
+}
+
+func (s storedQueues) StoreTime(topic string, id int32, offset int64) int64 {
+	t, err := s.store.StoreTimeAt(topic, id, message.QueueOffset(offset))
+	if err != nil {
+		return 0
+	}
+	return t
+}
+
+// storedTopics returns the topics that have queues in the store, sorted.
+func (b *Broker) storedTopics() (names []string) {
+	for _, q := range b.store.Queues() {
+		names = append(names, q.Topic)
+	}
+	return slices.Compact(names)
+}
+
+// reconcile compares topics, groups and offsets with the store at the start.
+// Filters need no comparison: pulls use the expression that the consumer sends,
+// and no bit maps.
+func (b *Broker) reconcile() {
+	store := storedQueues{b.store.Store}
+	b.topics.Attach(store)
+	changed := false
+	for _, name := range b.storedTopics() {
+		changed = b.topics.Reconcile(name) || changed
+		b.topics.Report(name)
+	}
+	if changed {
+		b.saveTopics()
+	}
+	b.groups.Reconcile(b.topics, b.offsets)
+	// Saved at once: when the queues have grown, the wrong offsets look right.
+	if b.offsets.Reconcile(b.topics, store, !b.store.Recovery().CleanStop) {
+		if err := b.offsets.Save(); err != nil {
+			b.log.Error("cannot save the corrected consumer offsets", "err", err)
+		}
+	}
+}
+
+// reconcileDelivered repeats the comparison for topics that got delayed messages
+// since the last call. Their queues may not have existed at the start.
+func (b *Broker) reconcileDelivered(ctx context.Context) {
+	var names []string
+	for name := range b.deliveredTo.Range {
+		b.deliveredTo.Delete(name)
+		names = append(names, name.(string))
+	}
+	if len(names) == 0 {
+		return
+	}
+	b.awaitDispatch(ctx)
+	changed := false
+	for _, name := range names {
+		changed = b.topics.Reconcile(name) || changed
+	}
+	if changed {
+		b.topicsChanged(ctx)
+	}
+}
