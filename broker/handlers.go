@@ -92,5 +92,6 @@ func (b *Broker) handlers() *remoting.Mux {
 	m.Handle(b.clean, remoting.ReqCleanExpiredConsumeQueue, remoting.ReqCleanUnusedTopic, remoting.ReqDeleteExpiredCommitLog)
 	m.Handle(b.statsData, remoting.ReqViewBrokerStatsData)
 	m.Handle(b.runtimeInfo, remoting.ReqGetBrokerRuntimeInfo)
+	m.Handle(b.haStatus, remoting.ReqGetBrokerHAStatus)
 	return m
 }

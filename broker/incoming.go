@@ -29,7 +29,9 @@ func (s countedStore) Put(ctx context.Context, m *message.Message) (gantry.PutRe
 
 // put stores a new message of kind k.
 func (s countedStore) put(ctx context.Context, m *message.Message, k kind) (gantry.PutResult, error) {
+	began := s.stats.uptime()
 	res, err := s.Store.Put(ctx, m)
+	s.stats.putLatency.add(s.stats.uptime() - began)
 	if res.Count > 0 {
 		s.stats.came(m, k, &res)
 	}
@@ -37,11 +39,20 @@ func (s countedStore) put(ctx context.Context, m *message.Message, k kind) (gant
 }
 
 func (s countedStore) PutBatch(ctx context.Context, msgs []*message.Message) (gantry.PutResult, error) {
+	began := s.stats.uptime()
 	res, err := s.Store.PutBatch(ctx, msgs)
+	s.stats.putLatency.add(s.stats.uptime() - began)
 	if res.Count > 0 {
 		s.stats.came(msgs[0], normal, &res)
 	}
 	return res, err
+}
+
+func (s countedStore) Get(topic string, id int32, from message.QueueOffset, opts gantry.GetOptions) (gantry.GetResult, error) {
+	began := s.stats.uptime()
+	got, err := s.Store.Get(topic, id, from, opts)
+	s.stats.longestGet.add((s.stats.uptime() - began).Milliseconds())
+	return got, err
 }
 
 // kind is what a message is for (upstream: TopicMessageType).

@@ -101,11 +101,11 @@ func (b *Broker) consumeStats(_ context.Context, _ *remoting.Conn, cmd *remoting
 			topics = append(topics, t)
 		}
 	}
-	if h.Topic != "" {
-		topics = append(topics, h.Topic)
-	}
-	if len(topics) == 0 {
-		topics = b.offsets.Topics(h.ConsumerGroup)
+	if len(topics) == 0 { // a list is answered whatever the group subscribes to
+		if topics = []string{h.Topic}; h.Topic == "" {
+			topics = b.offsets.Topics(h.ConsumerGroup)
+		}
+		topics = slices.DeleteFunc(topics, func(t string) bool { return b.hasLeft(h.ConsumerGroup, t) })
 	}
 	slices.Sort(topics)
 	topics = slices.Compact(topics)
@@ -121,17 +121,10 @@ func (b *Broker) addConsumeStats(to *remoting.ConsumeStats, group, name string) 
 	if !ok {
 		return
 	}
-	// A group that left a topic keeps its offsets; while it is online, what it
-	// subscribes to counts.
-	if _, online := b.clients.Members.Group(group); online &&
-		b.clients.Members.Subscription(group, name) == nil && len(b.offsets.Queues(group, name)) == 0 {
-		return
-	}
 	committed := b.offsets.Queues(group, name)
 	for id := range topic.ReadQueueNums {
 		first, end := b.queueRange(name, id)
-		// What expired is behind the group: it cannot be consumed any more.
-		at := max(committed[id], int64(first))
+		at := committed[id]
 		o := remoting.ConsumeOffset{
 			BrokerOffset: int64(end), ConsumerOffset: at, PullOffset: min(max(at, b.stats.pulledUpTo(group, name, id)), max(at, int64(end))),
 		}
@@ -153,7 +146,7 @@ func (b *Broker) brokerConsumeStats(_ context.Context, _ *remoting.Conn, cmd *re
 	for _, group := range b.groups.Names() {
 		of := remoting.GroupConsumeStats{Group: group, Stats: []remoting.ConsumeStats{}}
 		for _, name := range b.offsets.Topics(group) {
-			if t, ok := b.topics.Get(name); !ok || h.IsOrder && !t.Order {
+			if t, ok := b.topics.Get(name); !ok || h.IsOrder && !t.Order || b.hasLeft(group, name) {
 				continue
 			}
 			s := remoting.ConsumeStats{OffsetTable: make(map[remoting.MessageQueue]remoting.ConsumeOffset)}

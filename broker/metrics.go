@@ -12,7 +12,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/gantrymq/gantry/internal/metadata"
-	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -73,14 +72,14 @@ func (m *metrics) observe(_ *remoting.Conn, req *remoting.Command, code int32, t
 	}
 }
 
-// first returns what counts calls of kind k, of which there may have been none; nil
-// for a request that nobody knows, since its label would be the client's to choose.
+// first returns the histogram for calls of kind k and creates it if need be. It
+// returns nil for an unknown request code, so that clients cannot invent labels.
 func (m *metrics) first(k call) *histogram {
 	if !knownRequests[k.request] {
 		return nil
 	}
 	if !knownResponses[k.response] {
-		k.response = -1 // a client's whose answer was passed on
+		k.response = -1 // the answer of a client, which was relayed
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -331,44 +330,21 @@ func consumeMode(t remoting.ConsumeType) string {
 
 // lag tells how far groups are behind, topic by topic.
 func (c collector) lag() {
-	now := c.b.now()
+	meter := lagMeter{b: c.b, now: c.b.now(), budget: lagBudget}
 	for _, group := range c.b.groups.Names() {
 		for _, name := range c.b.offsets.Topics(group) {
-			if _, ok := c.b.topics.Get(name); !ok || c.b.topics.IsSystem(name) {
+			if _, ok := c.b.topics.Get(name); !ok || c.b.topics.IsSystem(name) || c.b.hasLeft(group, name) {
 				continue
 			}
-			var behind, given, age, waiting int64
-			for id, at := range c.b.offsets.Queues(group, name) {
-				first, end := c.b.queueRange(name, id)
-				at = max(at, int64(first))
-				if at >= int64(end) {
-					continue
-				}
-				next := min(max(at, c.b.stats.pulledUpTo(group, name, id)), int64(end))
-				behind += int64(end) - at
-				given += next - at
-				age = max(age, c.age(name, id, at, now))
-				if next < int64(end) {
-					waiting = max(waiting, c.age(name, id, next, now))
-				}
-			}
+			given, ready := meter.measure(group, name)
 			labels := []string{name, group, yes(isRetryTopic(name)), yes(metadata.IsSystemGroup(group))}
-			c.gauge(descLag, float64(behind), labels...)
-			c.gauge(descInflight, float64(given), labels...)
-			c.gauge(descReady, float64(behind-given), labels...)
-			c.gauge(descLagLatency, float64(age), labels...)
-			c.gauge(descQueueing, float64(waiting), labels...)
+			c.gauge(descLag, float64(given.count+ready.count), labels...)
+			c.gauge(descInflight, float64(given.count), labels...)
+			c.gauge(descReady, float64(ready.count), labels...)
+			c.gauge(descLagLatency, float64(max(given.age, ready.age)), labels...)
+			c.gauge(descQueueing, float64(ready.age), labels...)
 		}
 	}
-}
-
-// age is how long ago a message was stored, in ms, or 0 when that is not known.
-func (c collector) age(topic string, id int32, off, now int64) int64 {
-	stored, err := c.b.store.StoreTimeAt(topic, id, message.QueueOffset(off))
-	if err != nil {
-		return 0
-	}
-	return max(now-stored, 0)
 }
 
 func (c collector) storage() {

@@ -184,6 +184,21 @@ func TestReconcileGroups(t *testing.T) {
 	r.ok(remoting.ReqPullMessage, pullHeader("T", 0, 0), nil)
 }
 
+// startHalfExpired starts a broker in a synctest bubble. Group G subscribes to
+// topic T, whose queue 0 has the offsets 2 and 3 left.
+func startHalfExpired(t *testing.T) *rig {
+	r := startRig(t, smallLog, func(o *Options) { o.Store.Reserved = time.Second })
+	r.newPeer("c").heartbeat("G", "T")
+	for range 4 {
+		r.send("T", 0, strings.Repeat("m", 30<<10))
+	}
+	time.Sleep(2 * time.Second)
+	if _, err := r.b.store.Clean(t.Context(), gantry.CleanOptions{AnyHour: true}); err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
 // TestReconcileOffsets uses a queue whose first messages have expired, where a
 // group without an offset is told to begin at the end.
 func TestReconcileOffsets(t *testing.T) {
@@ -203,15 +218,7 @@ func TestReconcileOffsets(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := startRig(t, smallLog, func(o *Options) { o.Store.Reserved = time.Second })
-				r.newPeer("c").heartbeat("G", "T")
-				for range 4 {
-					r.send("T", 0, strings.Repeat("m", 30<<10))
-				}
-				time.Sleep(2 * time.Second)
-				if _, err := r.b.store.Clean(t.Context(), gantry.CleanOptions{AnyHour: true}); err != nil {
-					t.Fatal(err)
-				}
+				r := startHalfExpired(t)
 				r.restartWithFiles(c.files...).want(t, min(len(c.warning), 1), file, c.warning)
 				if got, err := r.offset("G", "T", 0); got != c.want || err != nil {
 					t.Errorf("the group goes on at %d, %v, want %d", got, err, c.want)
@@ -257,13 +264,10 @@ func TestStaleFilterHidesNothing(t *testing.T) {
 	r.send("T", 0, "m", "a", "1")
 	r.restartWithFiles("consumerFilter.json", `{"filterDataByTopic":{"T":{"groupFilterData":{"CG":{"bloomFilterData":{"bitNum":112,"bitPos":[1,2,3]},
 		"bornTime":1,"clientVersion":99,"expression":"a = 2","expressionType":"SQL92"}}}}}`)
-	p := r.newPeer("c")
-	hb := p.heartbeatOf("CG", "T")
-	hb.Consumers[0].Subscriptions[0].ExpressionType, hb.Consumers[0].Subscriptions[0].SubString = remoting.ExpressionSQL92, "a = 1"
-	p.ok(remoting.ReqHeartBeat, nil, remoting.EncodeBody(hb))
+	r.subscribeWith(remoting.ExpressionSQL92, "a = 1")
 	h := pullHeader("T", 0, 0)
 	h.SysFlag = 0
-	p.ok(remoting.ReqPullMessage, h, nil)
+	r.ok(remoting.ReqPullMessage, h, nil)
 }
 
 func TestClusterNameWithDot(t *testing.T) {

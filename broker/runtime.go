@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -81,7 +80,7 @@ func (b *Broker) runtimeInfo(context.Context, *remoting.Conn, *remoting.Command)
 	for i := range total {
 		total[i] += missed[i]
 	}
-	up := time.Since(b.start)
+	up, latency := b.stats.uptime(), b.stats.putLatency.lastMinute()
 	table := map[string]string{
 		"bootTimestamp":                   decimal(b.start.UnixMilli()),
 		"brokerActive":                    active,
@@ -96,7 +95,7 @@ func (b *Broker) runtimeInfo(context.Context, *remoting.Conn, *remoting.Command)
 		"dispatchMaxBuffer":               "0",
 		"earliestMessageTimeStamp":        decimal(earliest),
 		"getFoundTps":                     threeRates(found),
-		"getMessageEntireTimeMax":         "0",
+		"getMessageEntireTimeMax":         decimal(b.stats.longestGet.Load()),
 		"getMissTps":                      threeRates(missed),
 		"getTotalTps":                     threeRates(total),
 		"getTransferedTps":                threeRates(found), // 4.x
@@ -104,11 +103,11 @@ func (b *Broker) runtimeInfo(context.Context, *remoting.Conn, *remoting.Command)
 		"msgGetTotalTodayNow":             decimal(gets),
 		"msgPutTotalTodayNow":             decimal(puts),
 		"pageCacheLockTimeMills":          "0",
-		"putLatency99":                    "0",
-		"putLatency999":                   "0",
+		"putLatency99":                    fmt.Sprintf("%.2f", latency.quantile(0.99)),
+		"putLatency999":                   fmt.Sprintf("%.2f", latency.quantile(0.999)),
 		"putMessageAverageSize":           strconv.FormatFloat(average, 'f', -1, 64),
-		"putMessageDistributeTime":        "",
-		"putMessageEntireTimeMax":         "0",
+		"putMessageDistributeTime":        latency.distribution(),
+		"putMessageEntireTimeMax":         decimal(b.stats.putLatency.longest.Load()),
 		"putMessageFailedTimes":           decimal(b.stats.failedPuts.Load()),
 		"putMessageSizeTotal":             decimal(st.PutBytes),
 		"putMessageTimesTotal":            decimal(max(st.Puts, 1)),
@@ -129,7 +128,7 @@ func (b *Broker) runtimeInfo(context.Context, *remoting.Conn, *remoting.Command)
 	for _, l := range levels {
 		table["scheduleMessageOffset_"+strconv.Itoa(l.Level)] = fmt.Sprintf("%d,%d", l.Next, l.End)
 	}
-	m := &b.stats.mornings
+	m := &b.stats.dailyTotals
 	m.mu.Lock()
 	table["msgPutTotalTodayMorning"], table["msgPutTotalYesterdayMorning"] = decimal(m.today.puts), decimal(m.yesterday.puts)
 	table["msgGetTotalTodayMorning"], table["msgGetTotalYesterdayMorning"] = decimal(m.today.gets), decimal(m.yesterday.gets)
@@ -141,6 +140,12 @@ func (b *Broker) runtimeInfo(context.Context, *remoting.Conn, *remoting.Command)
 	}
 	table["EndTransactionQueueSize"], table["EndTransactionThreadPoolQueueCapacity"] = "0", "10000"
 	return bodyResponse(&remoting.KVTable{Table: table}), nil
+}
+
+// haStatus answers 907 GET_BROKER_HA_STATUS as a master without slaves.
+func (b *Broker) haStatus(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
+	_, end := b.store.Range()
+	return bodyResponse(&remoting.HAStatus{Master: true, MasterCommitLogMaxOffset: int64(end), Slaves: []remoting.HASlave{}}), nil
 }
 
 func threeRates(r [3]float64) string {
@@ -163,7 +168,7 @@ func decimal(n int64) string { return strconv.FormatInt(n, 10) }
 func (b *Broker) diskUse() (used int64, ratio, capacity string) {
 	u, err := b.opts.FS.DiskUsage(b.opts.Dir)
 	if err != nil {
-		return 0, "-1.0", "unknown"
+		return 0, "-1.0", "Total : 0.0 GiB, Free : 0.0 GiB." // exporters parse the text
 	}
 	const gib = 1 << 30
 	return u.Used, strconv.FormatFloat(u.Ratio(), 'f', 4, 64),

@@ -17,8 +17,10 @@ type stats struct {
 	b *Broker
 
 	puts, gets, missed counter // messages of the whole broker; pulls without one
+	putLatency         putLatency
+	longestGet         maximum // ms
 	failedPuts         atomic.Int64
-	mornings           mornings
+	dailyTotals        dailyTotals
 
 	pulled atomic.Int64 // entries in the pulled of all groups
 
@@ -46,7 +48,7 @@ type groupStats struct {
 	dead                  atomic.Int64 // that went to the dead letters
 
 	mu     sync.Mutex
-	gone   bool            // nobody asks any more
+	gone   bool            // the group or the topic was deleted
 	pulled map[int32]int64 // queue -> the offset up to which messages were given out
 }
 
@@ -154,16 +156,16 @@ func (c *counter) rates() [3]float64 {
 	return [3]float64{item(m[max(0, len(m)-2):]).TPS, item(m).TPS, item(long).TPS}
 }
 
-// mornings are the sums as they stood when the last days began (upstream:
+// dailyTotals are the sums as they stood when the last days began (upstream:
 // BrokerStats): tools show the messages of today and of yesterday by them.
-type mornings struct {
+type dailyTotals struct {
 	mu               sync.Mutex
 	date             string // of today
 	today, yesterday struct{ puts, gets int64 }
 }
 
 // look notes that a day has begun if it has since the last look.
-func (m *mornings) look(now time.Time, puts, gets int64) {
+func (m *dailyTotals) look(now time.Time, puts, gets int64) {
 	date := now.Format(time.DateOnly)
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -180,6 +182,9 @@ func (m *mornings) look(now time.Time, puts, gets int64) {
 func newStats(b *Broker) *stats {
 	return &stats{b: b, topics: make(map[string]*topicStats), groups: make(map[groupTopic]*groupStats)}
 }
+
+// uptime reads only the monotonic clock, which is cheaper than time.Now.
+func (s *stats) uptime() time.Duration { return time.Since(s.b.start) }
 
 func (s *stats) topic(name string) *topicStats {
 	s.mu.RLock()
@@ -314,8 +319,9 @@ func (s *stats) loop(ctx context.Context) {
 }
 
 func (s *stats) sample(n int) {
+	s.putLatency.sample()
 	now := s.b.now()
-	s.mornings.look(time.UnixMilli(now), s.puts.sum.Load(), s.gets.sum.Load())
+	s.dailyTotals.look(time.UnixMilli(now), s.puts.sum.Load(), s.gets.sum.Load())
 	s.mu.Lock()
 	maps.DeleteFunc(s.topics, func(name string, _ *topicStats) bool { _, ok := s.b.topics.Get(name); return !ok })
 	maps.DeleteFunc(s.groups, func(k groupTopic, g *groupStats) bool {

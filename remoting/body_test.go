@@ -64,6 +64,7 @@ var responseBodies = map[int32]func() Body{
 	ReqGetBrokerConsumeStats:           func() Body { return new(BrokerConsumeStats) },
 	ReqQueryConsumeQueue:               func() Body { return new(QueueContent) },
 	ReqQueryDataVersion:                func() Body { return new(DataVersion) },
+	ReqGetBrokerHAStatus:               func() Body { return new(HAStatus) },
 	ReqGetAllProducerInfo:              func() Body { return new(ProducerTable) },
 	ReqQueryTopicsByConsumer:           func() Body { return new(TopicList) },
 	ReqQuerySubscriptionByConsumer:     func() Body { return new(SubscriptionAnswer) },

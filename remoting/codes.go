@@ -99,6 +99,7 @@ const (
 	ReqQueryAssignment                  int32 = 400
 	ReqSetMessageRequestMode            int32 = 401
 	ReqBrokerHeartbeat                  int32 = 904
+	ReqGetBrokerHAStatus                int32 = 907
 	ReqPopMessage                       int32 = 200050
 	ReqAckMessage                       int32 = 200051
 	ReqPeekMessage                      int32 = 200052
@@ -258,7 +259,7 @@ var requestCodes = []CodeInfo{
 	{ReqSetMessageRequestMode, "SET_MESSAGE_REQUEST_MODE", false},
 	{513, "UPDATE_AND_CREATE_STATIC_TOPIC", false},
 	{ReqBrokerHeartbeat, "BROKER_HEARTBEAT", false},
-	{907, "GET_BROKER_HA_STATUS", false},
+	{ReqGetBrokerHAStatus, "GET_BROKER_HA_STATUS", false},
 	{908, "RESET_MASTER_FLUSH_OFFSET", false},
 	{1007, "GET_BROKER_EPOCH_CACHE", false},
 	{2001, "UPDATE_COLD_DATA_FLOW_CTR_CONFIG", false},

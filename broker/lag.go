@@ -1,0 +1,130 @@
+package broker
+
+import (
+	"math"
+
+	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/message"
+)
+
+// hasLeft reports whether a group is online and subscribes to other topics only.
+// It keeps its offsets in such a topic, but they are no lag.
+func (b *Broker) hasLeft(group, topic string) bool {
+	g, online := b.clients.Members.Group(group)
+	return online && g.Subscriptions > 0 && b.clients.Members.Subscription(group, topic) == nil
+}
+
+// A backlog is a number of messages and the age of the oldest, in ms.
+type backlog struct{ count, age int64 }
+
+func (l *backlog) add(other backlog) {
+	l.count += other.count
+	l.age = max(l.age, other.age)
+}
+
+// What a lagMeter may read to apply filters, counted in bytes. Each range of a
+// queue gets a share of what is left, so that a long one does not use it all.
+const (
+	lagBudget = 128 << 20
+	lagShares = 64
+
+	lagUnitCost   = 20
+	lagRecordCost = 1 << 10 // besides its size
+)
+
+// A lagMeter measures the backlogs for one collection of metrics.
+type lagMeter struct {
+	b      *Broker
+	now    int64
+	budget int64
+}
+
+// measure returns the messages of a topic that a group has not consumed: those
+// that it was given, and those that are ready for it. The filter of a group is
+// known only while the group is online.
+func (m *lagMeter) measure(group, topic string) (given, ready backlog) {
+	var filter gantry.Filter
+	byTag := false
+	if sub := m.b.clients.Members.Subscription(group, topic); sub != nil {
+		filter, _ = m.b.filter(topic, sub) // with a broken expression all messages wait
+		byTag = sub.IsTag()
+	}
+	for id, committed := range m.b.offsets.Queues(group, topic) {
+		first, end := m.b.queueRange(topic, id)
+		at := max(message.QueueOffset(committed), first)
+		pulled := min(max(at, message.QueueOffset(m.b.stats.pulledUpTo(group, topic, id))), end)
+		given.add(m.between(topic, id, at, pulled, filter, byTag))
+		ready.add(m.between(topic, id, pulled, end, filter, byTag))
+	}
+	return given, ready
+}
+
+// between returns the messages in a range of a queue that filter chooses. If the
+// budget ends before the range, the rest is estimated from what was read.
+func (m *lagMeter) between(topic string, id int32, from, to message.QueueOffset, filter gantry.Filter, byTag bool) backlog {
+	count := int64(to - from)
+	if share := m.budget / lagShares; filter != nil && share > lagRecordCost {
+		c := matchCounter{filter: filter, byTag: byTag, limit: count, budget: share}
+		for at := from; at < to && !c.done(); {
+			got, err := m.b.Store().Get(topic, id, at, gantry.GetOptions{Filter: &c})
+			if err != nil || got.NextOffset <= at {
+				break
+			}
+			at = got.NextOffset
+		}
+		m.budget -= share - c.budget
+		if c.seen > 0 {
+			count = int64(math.Round(float64(count) * float64(c.matched) / float64(c.seen)))
+			from += message.QueueOffset(c.skipped)
+		}
+	}
+	if count <= 0 {
+		return backlog{}
+	}
+	if stored := m.b.timeAt(topic, id, from); stored > 0 {
+		return backlog{count, max(m.now-stored, 0)}
+	}
+	return backlog{count: count}
+}
+
+// A matchCounter is a gantry.Filter that counts what another filter chooses, and
+// chooses nothing itself.
+type matchCounter struct {
+	filter gantry.Filter
+	byTag  bool  // the hash in the queue decides, the record is not read
+	limit  int64 // messages to look at
+	budget int64
+
+	seen, matched int64
+	skipped       int64 // messages before the first match
+}
+
+func (c *matchCounter) done() bool { return c.seen >= c.limit || c.budget <= 0 }
+
+func (c *matchCounter) MatchUnit(code message.TagsCode) bool {
+	if c.done() {
+		return false
+	}
+	c.budget -= lagUnitCost
+	if !c.byTag || code == gantry.AnyTags {
+		c.budget -= lagRecordCost
+		return true
+	}
+	c.count(c.filter.MatchUnit(code))
+	return false
+}
+
+func (c *matchCounter) MatchRecord(v *message.View) bool {
+	c.budget -= int64(v.Size)
+	c.count(c.filter.MatchRecord(v))
+	return false
+}
+
+func (c *matchCounter) count(matches bool) {
+	c.seen++
+	if matches {
+		c.matched++
+	} else if c.matched == 0 {
+		c.skipped++
+	}
+}
