@@ -9,6 +9,7 @@ import (
 	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/golden"
 	"github.com/gantrymq/gantry/internal/javajson"
+	"github.com/gantrymq/gantry/internal/jsonscan"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -131,7 +132,7 @@ func TestTakeOver(t *testing.T) {
 
 func normalized(t testing.TB, data []byte) []byte {
 	t.Helper()
-	std, err := javajson.Normalize(data)
+	std, err := jsonscan.Normalize(data)
 	if err != nil {
 		t.Fatal(err)
 	}

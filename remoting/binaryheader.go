@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+
+	"github.com/gantrymq/gantry/internal/jsonscan"
 )
 
 // The binary header up to the remark.
@@ -34,7 +36,7 @@ func (d *headerDecoder) binary(b []byte, c *Command) (remark fieldSpan, hasExt b
 	if err != nil {
 		return remark, false, fmt.Errorf("remark: %w", err)
 	}
-	d.arena = repair(d.arena, text)
+	d.arena = jsonscan.RepairUTF8(d.arena, text)
 	remark.end = len(d.arena)
 	entries, _, err := cutBytes(rest, 4)
 	if err != nil {
@@ -52,9 +54,9 @@ func (d *headerDecoder) binary(b []byte, c *Command) (remark fieldSpan, hasExt b
 			continue
 		}
 		s := fieldSpan{start: len(d.arena)}
-		d.arena = repair(d.arena, name)
+		d.arena = jsonscan.RepairUTF8(d.arena, name)
 		s.mid = len(d.arena)
-		d.arena = repair(d.arena, value)
+		d.arena = jsonscan.RepairUTF8(d.arena, value)
 		s.end = len(d.arena)
 		if err := d.add(s); err != nil {
 			return remark, false, err

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/gantrymq/gantry/internal/jsonscan"
 )
 
 // A Body is the JSON body of one kind of command as a struct. As with Header,
@@ -40,23 +42,23 @@ var errNoBody = errors.New("the body is empty")
 // take more than MaxExpansion times the memory of the JSON. The error says in
 // which member it was.
 func DecodeBody(data []byte, b Body) error {
-	i := skipSpace(data, 0)
-	if i == len(data) {
+	if jsonscan.SkipSpace(data, 0) == len(data) {
 		return errNoBody
 	}
-	end, err := valueEnd(data, i, 0)
-	if err == nil {
-		err = atEnd(data, end)
-	}
+	v, err := jsonscan.Value(data)
 	if err != nil {
 		return fmt.Errorf("body: %w", err)
 	}
 	r := bodyReader{left: MaxExpansion*len(data) + freeExpansion}
-	if err := r.object(data[i:end], b); err != nil {
+	if err := r.object(v, b); err != nil {
 		return fmt.Errorf("body: %w", err)
 	}
 	return nil
 }
+
+// A JSONError says where JSON text is malformed. Its fields are Offset, in bytes
+// within the header or the value that was read, and Reason.
+type JSONError = jsonscan.Error
 
 // RawJSON is JSON that is passed on as it came. It is kept as part of the body
 // that was decoded.
@@ -96,12 +98,9 @@ func (r *bodyReader) object(v []byte, b Body) error {
 	if d, ok := b.(withDefaults); ok {
 		d.setDefaults()
 	}
-	if v[0] != '{' {
-		return fmt.Errorf("%s instead of an object", kindOf(v))
-	}
 	base := len(r.stack)
 	defer func() { r.stack = r.stack[:base] }()
-	_, err := eachMember(v, 0, 0, func(name, value []byte) error {
+	err := jsonscan.Members(v, func(name, value []byte) error {
 		if len(r.stack) == base+MaxMembers {
 			return fmt.Errorf("more than %d members", MaxMembers)
 		}
@@ -144,27 +143,11 @@ func plainName(name []byte) []byte {
 		return name
 	}
 	if slices.Contains(name, '\\') {
-		if plain, err := unquote(nil, name); err == nil {
+		if plain, err := jsonscan.Unquote(nil, name); err == nil {
 			return plain
 		}
 	}
 	return name[1 : len(name)-1]
-}
-
-func kindOf(v []byte) string {
-	switch v[0] {
-	case '{':
-		return "an object"
-	case '[':
-		return "a list"
-	case '"':
-		return "text"
-	case 't', 'f':
-		return "a boolean"
-	case 'n':
-		return "null"
-	}
-	return "a number"
 }
 
 // get returns the value of a member, nil if it is missing or null. Of several
@@ -196,38 +179,11 @@ func (o *object) key(name string) {
 		*o.out = append(*o.out, ',')
 	}
 	o.any = true
-	*o.out = appendQuoted(*o.out, name)
+	*o.out = jsonscan.AppendQuoted(*o.out, name)
 	*o.out = append(*o.out, ':')
 }
 
-func readText(v []byte) (string, error) {
-	switch v[0] {
-	case '"':
-		for _, c := range v {
-			if c == '\\' || c >= 0x80 {
-				text, err := unquote(nil, v)
-				return string(text), err
-			}
-		}
-		return string(v[1 : len(v)-1]), nil
-	case '{', '[':
-		return "", fmt.Errorf("%s instead of text", kindOf(v))
-	}
-	return string(v), nil
-}
-
-func readInt(v []byte, bits uint) (int64, error) {
-	if v[0] == '"' {
-		v = v[1 : len(v)-1]
-	}
-	n, ok := parseInt(v, bits)
-	if !ok {
-		return 0, fmt.Errorf("%.40q is not a %d-bit integer", v, bits)
-	}
-	return n, nil
-}
-
-func readInt64(v []byte) (int64, error) { return readInt(v, 64) }
+func readInt64(v []byte) (int64, error) { return jsonscan.Int(v, 64) }
 
 func readBool(v []byte) (bool, error) {
 	if v[0] == '"' {
@@ -246,9 +202,9 @@ func readBool(v []byte) (bool, error) {
 func (o *object) str(name string, p *string) {
 	if o.out != nil {
 		o.key(name)
-		*o.out = appendQuoted(*o.out, *p)
+		*o.out = jsonscan.AppendQuoted(*o.out, *p)
 	} else if v := o.get(name); v != nil {
-		s, err := readText(v)
+		s, err := jsonscan.Text(v)
 		o.fail(name, err)
 		*p = s
 	}
@@ -266,7 +222,7 @@ func (o *object) i32(name string, p *int32) {
 		o.key(name)
 		*o.out = strconv.AppendInt(*o.out, int64(*p), 10)
 	} else if v := o.get(name); v != nil {
-		n, err := readInt(v, 32)
+		n, err := jsonscan.Int(v, 32)
 		o.fail(name, err)
 		*p = int32(n)
 	}
@@ -277,7 +233,7 @@ func (o *object) i64(name string, p *int64) {
 		o.key(name)
 		*o.out = strconv.AppendInt(*o.out, *p, 10)
 	} else if v := o.get(name); v != nil {
-		n, err := readInt(v, 64)
+		n, err := jsonscan.Int(v, 64)
 		o.fail(name, err)
 		*p = n
 	}
@@ -372,7 +328,7 @@ func enum[E ~int8](o *object, name string, p *E, names []string) {
 	if o.out != nil {
 		if i := int(*p); i >= 0 && i < len(names) {
 			o.key(name)
-			*o.out = appendQuoted(*o.out, names[i])
+			*o.out = jsonscan.AppendQuoted(*o.out, names[i])
 		}
 		return
 	}
@@ -388,7 +344,7 @@ func enum[E ~int8](o *object, name string, p *E, names []string) {
 			return
 		}
 	}
-	if n, err := readInt(v, 32); err == nil && n >= 0 && n < int64(len(names)) {
+	if n, err := jsonscan.Int(v, 32); err == nil && n >= 0 && n < int64(len(names)) {
 		*p = E(n)
 	}
 }
@@ -397,13 +353,13 @@ func enum[E ~int8](o *object, name string, p *E, names []string) {
 func (o *object) language(name string, p *Language) {
 	if o.out != nil {
 		o.key(name)
-		*o.out = appendQuoted(*o.out, p.String())
+		*o.out = jsonscan.AppendQuoted(*o.out, p.String())
 		return
 	}
 	*p = LanguageUnknown
 	if v := o.get(name); v == nil {
 		return
-	} else if n, err := readInt(v, 32); err == nil {
+	} else if n, err := jsonscan.Int(v, 32); err == nil {
 		*p = languageOf(n)
 	} else if v[0] == '"' {
 		*p = ParseLanguage(string(v[1 : len(v)-1]))

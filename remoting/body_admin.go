@@ -1,5 +1,7 @@
 package remoting
 
+import "github.com/gantrymq/gantry/internal/jsonscan"
+
 // Bodies of administration: statistics and what is connected.
 
 // Connection is a client that is connected to a broker.
@@ -149,7 +151,7 @@ func (b *GroupConsumeStats) members(o *object) {
 		return
 	}
 	name := o.found[0].name
-	b.Group = string(repair(nil, name))
+	b.Group = string(jsonscan.RepairUTF8(nil, name))
 	list(o, string(name), &b.Stats)
 }
 

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+
+	"github.com/gantrymq/gantry/internal/jsonscan"
 )
 
 // Lists and maps in bodies, for both directions. A list or map that is nil is
@@ -17,11 +19,7 @@ func (o *object) elements(name string, size int, fn func(v []byte) error) {
 	if v == nil {
 		return
 	}
-	if v[0] != '[' {
-		o.fail(name, fmt.Errorf("%s instead of a list", kindOf(v)))
-		return
-	}
-	_, err := eachElement(v, 0, 0, func(e []byte) error {
+	err := jsonscan.Elements(v, func(e []byte) error {
 		if err := o.reader.take(size); err != nil {
 			return err
 		}
@@ -38,10 +36,10 @@ func (o *object) entries(name string, size int, fn func(key, value []byte) error
 		return
 	}
 	if v[0] != '{' {
-		o.fail(name, fmt.Errorf("%s instead of a map", kindOf(v)))
+		o.fail(name, fmt.Errorf("%s instead of a map", jsonscan.Kind(v)))
 		return
 	}
-	_, err := eachMember(v, 0, 0, func(key, value []byte) error {
+	err := jsonscan.Members(v, func(key, value []byte) error {
 		if err := o.reader.take(entrySize + size); err != nil {
 			return err
 		}
@@ -55,7 +53,7 @@ func (o *object) strs(name string, p *[]string) {
 	if o.out == nil {
 		*p = nil
 		o.elements(name, textSize, func(v []byte) error {
-			s, err := readText(v)
+			s, err := jsonscan.Text(v)
 			*p = append(*p, s)
 			return err
 		})
@@ -65,7 +63,7 @@ func (o *object) strs(name string, p *[]string) {
 	*o.out = append(*o.out, '[')
 	for i, s := range *p {
 		o.comma(i)
-		*o.out = appendQuoted(*o.out, s)
+		*o.out = jsonscan.AppendQuoted(*o.out, s)
 	}
 	*o.out = append(*o.out, ']')
 }
@@ -75,7 +73,7 @@ func (o *object) i32s(name string, p *[]int32) {
 	if o.out == nil {
 		*p = nil
 		o.elements(name, int32Size, func(v []byte) error {
-			n, err := readInt(v, 32)
+			n, err := jsonscan.Int(v, 32)
 			*p = append(*p, int32(n))
 			return err
 		})
@@ -135,7 +133,7 @@ func appendMap[K comparable, V any](o *object, name string, keys []K, m map[K]V,
 
 func sortedKeys[K cmp.Ordered, V any](m map[K]V) []K { return slices.Sorted(maps.Keys(m)) }
 
-func (o *object) quoteText(s string) { *o.out = appendQuoted(*o.out, s) }
+func (o *object) quoteText(s string) { *o.out = jsonscan.AppendQuoted(*o.out, s) }
 
 func (o *object) quoteInt(n int64) {
 	*o.out = append(*o.out, '"')
@@ -150,11 +148,11 @@ func (o *object) strMap(name string, p *map[string]string) {
 	if o.out == nil {
 		*p = nil
 		o.entries(name, 2*textSize, func(key, value []byte) error {
-			k, err := readText(key)
+			k, err := jsonscan.Text(key)
 			if err != nil || value[0] == 'n' {
 				return err
 			}
-			s, err := readText(value)
+			s, err := jsonscan.Text(value)
 			put(p, k, s)
 			return err
 		})
@@ -187,7 +185,7 @@ func mapOf[T any, P pointerTo[T]](o *object, name string, p *map[string]T) {
 	if o.out == nil {
 		*p = nil
 		o.entries(name, textSize+sizeOf[T](), func(key, value []byte) error {
-			k, err := readText(key)
+			k, err := jsonscan.Text(key)
 			if err != nil {
 				return err
 			}
@@ -208,7 +206,7 @@ func listsByText[T any, P pointerTo[T]](o *object, name string, p *map[string][]
 	if o.out == nil {
 		*p = nil
 		o.entries(name, textSize+sizeOf[[]T](), func(key, value []byte) error {
-			k, err := readText(key)
+			k, err := jsonscan.Text(key)
 			if err != nil {
 				return err
 			}
@@ -223,11 +221,8 @@ func listsByText[T any, P pointerTo[T]](o *object, name string, p *map[string][]
 
 // readList reads a list of objects.
 func readList[T any, P pointerTo[T]](v []byte, r *bodyReader) (l []T, err error) {
-	if v[0] != '[' {
-		return nil, fmt.Errorf("%s instead of a list", kindOf(v))
-	}
 	size := sizeOf[T]()
-	_, err = eachElement(v, 0, 0, func(e []byte) error {
+	err = jsonscan.Elements(v, func(e []byte) error {
 		if err := r.take(size); err != nil {
 			return err
 		}
@@ -252,19 +247,19 @@ func (o *object) strsByText(name string, p *map[string][]string) {
 	if o.out == nil {
 		*p = nil
 		o.entries(name, textSize+sizeOf[[]string](), func(key, value []byte) error {
-			k, err := readText(key)
+			k, err := jsonscan.Text(key)
 			if err != nil {
 				return err
 			}
 			if value[0] != '[' {
-				return fmt.Errorf("%.100q: %s instead of a list", k, kindOf(value))
+				return fmt.Errorf("%.100q: %s instead of a list", k, jsonscan.Kind(value))
 			}
 			put(p, k, nil)
-			_, err = eachElement(value, 0, 0, func(e []byte) error {
+			err = jsonscan.Elements(value, func(e []byte) error {
 				if err := o.reader.take(textSize); err != nil {
 					return err
 				}
-				s, err := readText(e)
+				s, err := jsonscan.Text(e)
 				(*p)[k] = append((*p)[k], s)
 				return err
 			})
@@ -276,7 +271,7 @@ func (o *object) strsByText(name string, p *map[string][]string) {
 		*o.out = append(*o.out, '[')
 		for i, s := range l {
 			o.comma(i)
-			*o.out = appendQuoted(*o.out, s)
+			*o.out = jsonscan.AppendQuoted(*o.out, s)
 		}
 		*o.out = append(*o.out, ']')
 	})
@@ -287,11 +282,11 @@ func (o *object) addrs(name string, p *map[int64]string) {
 	if o.out == nil {
 		*p = nil
 		o.entries(name, int64Size+textSize, func(key, value []byte) error {
-			k, err := readInt(key, 64)
+			k, err := jsonscan.Int(key, 64)
 			if err != nil {
 				return err
 			}
-			s, err := readText(value)
+			s, err := jsonscan.Text(value)
 			put(p, k, s)
 			return err
 		})
@@ -312,11 +307,11 @@ func (o *object) offsets(name string, p *map[int32]int64) {
 }
 
 func readOffset(p *map[int32]int64, key, value []byte) error {
-	k, err := readInt(key, 32)
+	k, err := jsonscan.Int(key, 32)
 	if err != nil {
 		return err
 	}
-	n, err := readInt(value, 64)
+	n, err := jsonscan.Int(value, 64)
 	put(p, int32(k), n)
 	return err
 }
@@ -337,15 +332,15 @@ func (o *object) offsetsByText(name string, p *map[string]map[int32]int64) {
 	if o.out == nil {
 		*p = nil
 		o.entries(name, textSize+int64Size, func(key, value []byte) error {
-			k, err := readText(key)
+			k, err := jsonscan.Text(key)
 			if err != nil {
 				return err
 			}
 			if value[0] != '{' {
-				return fmt.Errorf("%.100q: %s instead of a map", k, kindOf(value))
+				return fmt.Errorf("%.100q: %s instead of a map", k, jsonscan.Kind(value))
 			}
 			var m map[int32]int64
-			_, err = eachMember(value, 0, 0, func(key, value []byte) error {
+			err = jsonscan.Members(value, func(key, value []byte) error {
 				if err := o.reader.take(entrySize + int32Size + int64Size); err != nil {
 					return err
 				}

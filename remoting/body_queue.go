@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"github.com/gantrymq/gantry/internal/jsonscan"
 )
 
 // MessageQueue names one queue of a topic on one broker.
@@ -73,11 +75,11 @@ func readQueueMap[V any](r *bodyReader, v []byte, read func(v []byte) (V, error)
 	}
 	switch v[0] {
 	case '{':
-		_, err = eachMember(v, 0, 0, entry)
+		err = jsonscan.Members(v, entry)
 	case '[':
-		_, err = eachElement(v, 0, 0, func(e []byte) error { return r.pair(e, entry) })
+		err = jsonscan.Elements(v, func(e []byte) error { return r.pair(e, entry) })
 	default:
-		err = fmt.Errorf("%s instead of a map", kindOf(v))
+		err = fmt.Errorf("%s instead of a map", jsonscan.Kind(v))
 	}
 	return m, err
 }
@@ -85,14 +87,10 @@ func readQueueMap[V any](r *bodyReader, v []byte, read func(v []byte) (V, error)
 // queue reads a queue that is the key of a map.
 func (r *bodyReader) queue(key []byte) (q MessageQueue, err error) {
 	if key[0] == '"' {
-		if key, err = unquote(nil, key); err != nil {
+		if key, err = jsonscan.Unquote(nil, key); err != nil {
 			return q, err
 		}
-		end, err := valueEnd(key, 0, 1)
-		if err == nil {
-			err = atEnd(key, end)
-		}
-		if err != nil {
+		if key, err = jsonscan.Value(key); err != nil {
 			return q, fmt.Errorf("queue: %w", err)
 		}
 	}
@@ -105,7 +103,7 @@ func (r *bodyReader) pair(v []byte, entry func(key, value []byte) error) error {
 	var parts [][]byte
 	switch v[0] {
 	case '[':
-		_, err := eachElement(v, 0, 0, func(e []byte) error {
+		err := jsonscan.Elements(v, func(e []byte) error {
 			if len(parts) == 2 {
 				return fmt.Errorf("more than a queue and a value")
 			}
@@ -120,7 +118,7 @@ func (r *bodyReader) pair(v []byte, entry func(key, value []byte) error) error {
 		}
 	case '{':
 		var offset []byte
-		_, err := eachMember(v, 0, 0, func(name, value []byte) error {
+		err := jsonscan.Members(v, func(name, value []byte) error {
 			if string(plainName(name)) == "offset" {
 				offset = value
 			}
@@ -194,7 +192,7 @@ func (b *ConsumerStatus) members(o *object) {
 	} else {
 		b.ConsumerTable = nil
 		o.entries(name, textSize+int64Size, func(key, value []byte) error {
-			client, err := readText(key)
+			client, err := jsonscan.Text(key)
 			if err != nil {
 				return err
 			}

@@ -11,6 +11,8 @@ import (
 	"io"
 	"strconv"
 	"strings"
+
+	"github.com/gantrymq/gantry/internal/jsonscan"
 )
 
 // RegisterBroker is the body of 103 REGISTER_BROKER.
@@ -63,7 +65,7 @@ func (b *RegisterBroker) EncodeCompressed() ([]byte, error) {
 		if i > 0 {
 			servers = append(servers, ',')
 		}
-		servers = appendQuoted(servers, s)
+		servers = jsonscan.AppendQuoted(servers, s)
 	}
 	w.part(append(servers, ']'))
 	mappings, err := mappingParts(b.Topics.MappingInfos)
@@ -87,7 +89,7 @@ func mappingParts(infos RawJSON) (parts [][]byte, err error) {
 	if len(infos) == 0 {
 		return nil, nil
 	}
-	_, err = eachMember(infos, 0, 0, func(_, value []byte) error {
+	err = jsonscan.Members(infos, func(_, value []byte) error {
 		parts = append(parts, value)
 		return nil
 	})
@@ -132,13 +134,13 @@ func (b *TopicConfig) appendLine(dst []byte) []byte {
 }
 
 func parseTopicLine(line []byte) (t TopicConfig, err error) {
-	p := strings.SplitN(string(repair(nil, line)), " ", topicLineMembers)
+	p := strings.SplitN(string(jsonscan.RepairUTF8(nil, line)), " ", topicLineMembers)
 	if len(p) < topicLineMembers-1 || p[0] == "" {
 		return t, fmt.Errorf("topic %.100q has %d parts", line, len(p))
 	}
 	t.TopicName, t.TopicFilterType = p[0], p[4]
 	for i, n := range []*int32{&t.ReadQueueNums, &t.WriteQueueNums, &t.Perm} {
-		v, ok := parseInt(p[1+i], 32)
+		v, ok := jsonscan.ParseInt(p[1+i], 32)
 		if !ok {
 			return t, fmt.Errorf("topic %.100q: %.40q is not a 32-bit integer", p[0], p[1+i])
 		}
@@ -292,7 +294,7 @@ func (r *partReader) mappings(b *RegisterBroker) {
 		if i > 0 {
 			out = append(out, ',')
 		}
-		out = append(appendQuoted(out, m.topic), ':')
+		out = append(jsonscan.AppendQuoted(out, m.topic), ':')
 		out = append(out, part...)
 	}
 	b.Topics.MappingInfos = append(out, '}')

@@ -12,6 +12,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/gantrymq/gantry/internal/jsonscan"
 )
 
 // requestBodies and responseBodies have the JSON body of each command, by
@@ -144,9 +146,9 @@ func TestRecordedBodies(t *testing.T) {
 // tree reads JSON in fastjson's dialect. Keys of maps that are objects are
 // their text.
 func tree(b []byte) (any, error) {
-	end, err := valueEnd(b, 0, 0)
+	end, err := jsonscan.ValueEnd(b, 0, 0)
 	if err == nil {
-		err = atEnd(b, end)
+		err = jsonscan.AtEnd(b, end)
 	}
 	if err != nil {
 		return nil, err
@@ -154,11 +156,11 @@ func tree(b []byte) (any, error) {
 	switch b[0] {
 	case '{':
 		m := make(map[string]any)
-		_, err := eachMember(b, 0, 0, func(name, value []byte) error {
+		err := jsonscan.Members(b, func(name, value []byte) error {
 			v, err := tree(value)
 			key := string(name)
 			if name[0] == '"' {
-				key, _ = readText(name) //nolint:errcheck // checked by valueEnd
+				key, _ = jsonscan.Text(name) //nolint:errcheck // checked by valueEnd
 			}
 			m[key] = v
 			return err
@@ -166,14 +168,14 @@ func tree(b []byte) (any, error) {
 		return m, err
 	case '[':
 		l := []any{}
-		_, err := eachElement(b, 0, 0, func(value []byte) error {
+		err := jsonscan.Elements(b, func(value []byte) error {
 			v, err := tree(value)
 			l = append(l, v)
 			return err
 		})
 		return l, err
 	case '"':
-		return readText(b)
+		return jsonscan.Text(b)
 	}
 	return json.Number(b[:end]), nil
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strconv"
 	"sync"
+
+	"github.com/gantrymq/gantry/internal/jsonscan"
 )
 
 // A Header is the ext fields of one kind of command as a struct (upstream:
@@ -140,7 +142,7 @@ func (v *fieldVisitor) malformed(name, value, want string) {
 func (v *fieldVisitor) put(name, value string) {
 	if v.mode == fieldsJSON {
 		v.putName(name)
-		v.arena = appendQuoted(v.arena, value)
+		v.arena = jsonscan.AppendQuoted(v.arena, value)
 		return
 	}
 	v.spans = append(v.spans, outField{name: name, value: value})
@@ -174,7 +176,7 @@ func (v *fieldVisitor) integer(name string, bits uint, mandatory bool) (int64, b
 	if !ok || s == "" && !mandatory {
 		return 0, false
 	}
-	n, ok := parseInt(s, bits)
+	n, ok := jsonscan.ParseInt(s, bits)
 	if !ok {
 		want := "a 64-bit integer"
 		if bits == 32 {

@@ -1,5 +1,7 @@
 package remoting
 
+import "github.com/gantrymq/gantry/internal/jsonscan"
+
 // SendMessageRequest is the header of 10 SEND_MESSAGE and 324
 // SEND_REPLY_MESSAGE. SendMessageRequestV2 is the same with one-letter names;
 // DecodeSendMessage reads either.
@@ -97,7 +99,7 @@ func decodeLetters(f Fields) (h SendMessageRequest, ok bool) {
 		case 'f':
 			h.SysFlag, ok = parseInt32(s)
 		case 'g':
-			h.BornTimestamp, ok = parseInt(s, 64)
+			h.BornTimestamp, ok = jsonscan.ParseInt(s, 64)
 		case 'h':
 			h.Flag, ok = parseInt32(s)
 		case 'i':
@@ -122,7 +124,7 @@ func decodeLetters(f Fields) (h SendMessageRequest, ok bool) {
 }
 
 func parseInt32(s string) (int32, bool) {
-	n, ok := parseInt(s, 32)
+	n, ok := jsonscan.ParseInt(s, 32)
 	return int32(n), ok
 }
 

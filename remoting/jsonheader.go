@@ -3,32 +3,34 @@ package remoting
 import (
 	"fmt"
 	"strconv"
+
+	"github.com/gantrymq/gantry/internal/jsonscan"
 )
 
 // json decodes a JSON header. Names that are not known are skipped; null is
 // the same as absent.
 func (d *headerDecoder) json(b []byte, c *Command) (remark fieldSpan, hasExt bool, err error) {
 	c.Language = LanguageUnknown
-	i := skipSpace(b, 0)
+	i := jsonscan.SkipSpace(b, 0)
 	if i >= len(b) || b[i] != '{' {
-		return remark, false, jsonErrorf(i, "not an object")
+		return remark, false, jsonscan.Errorf(i, "not an object")
 	}
-	if i = skipSpace(b, i+1); i < len(b) && b[i] == '}' {
-		return remark, false, atEnd(b, i+1)
+	if i = jsonscan.SkipSpace(b, i+1); i < len(b) && b[i] == '}' {
+		return remark, false, jsonscan.AtEnd(b, i+1)
 	}
 	for more := true; more; {
 		if i >= len(b) || b[i] != '"' {
-			return remark, false, jsonErrorf(i, "no name")
+			return remark, false, jsonscan.Errorf(i, "no name")
 		}
-		end, _, err := stringEnd(b, i)
+		end, err := jsonscan.StringEnd(b, i)
 		if err != nil {
 			return remark, false, err
 		}
 		name := b[i+1 : end-1]
-		if i = skipSpace(b, end); i >= len(b) || b[i] != ':' {
-			return remark, false, jsonErrorf(i, "no colon behind a name")
+		if i = jsonscan.SkipSpace(b, end); i >= len(b) || b[i] != ':' {
+			return remark, false, jsonscan.Errorf(i, "no colon behind a name")
 		}
-		i = skipSpace(b, i+1)
+		i = jsonscan.SkipSpace(b, i+1)
 		if string(name) == "extFields" && i < len(b) && b[i] == '{' {
 			hasExt = true
 			d.spans, d.seen = d.spans[:0], 0
@@ -36,7 +38,7 @@ func (d *headerDecoder) json(b []byte, c *Command) (remark fieldSpan, hasExt boo
 				return remark, false, err
 			}
 		} else {
-			if end, err = valueEnd(b, i, 1); err != nil {
+			if end, err = jsonscan.ValueEnd(b, i, 1); err != nil {
 				return remark, false, err
 			}
 			if err := d.jsonMember(name, b[i:end], c, &remark); err != nil {
@@ -44,19 +46,11 @@ func (d *headerDecoder) json(b []byte, c *Command) (remark fieldSpan, hasExt boo
 			}
 			i = end
 		}
-		if more, i, err = separator(b, i, '}'); err != nil {
+		if more, i, err = jsonscan.Separator(b, i, '}'); err != nil {
 			return remark, false, err
 		}
 	}
-	return remark, hasExt, atEnd(b, i)
-}
-
-// atEnd reports anything but white space at or after i.
-func atEnd(b []byte, i int) error {
-	if i = skipSpace(b, i); i < len(b) {
-		return jsonErrorf(i, "data behind the value")
-	}
-	return nil
+	return remark, hasExt, jsonscan.AtEnd(b, i)
 }
 
 func (d *headerDecoder) jsonMember(name, v []byte, c *Command, remark *fieldSpan) (err error) {
@@ -93,66 +87,36 @@ func (d *headerDecoder) jsonMember(name, v []byte, c *Command, remark *fieldSpan
 
 // jsonInt32 reads an integer, which may stand in quotes.
 func jsonInt32(v []byte) (int32, error) {
-	if len(v) > 2 && v[0] == '"' {
-		v = v[1 : len(v)-1]
-	}
-	if n, ok := parseInt(v, 32); ok {
-		return int32(n), nil
-	}
-	return 0, fmt.Errorf("%.40q is not a 32-bit integer", v)
-}
-
-// parseInt reads a decimal integer of 32 or 64 bits with an optional sign, as
-// Java's parseInt and parseLong do.
-func parseInt[T string | []byte](s T, bits uint) (int64, bool) {
-	i, negative := 0, false
-	if len(s) > 0 && (s[0] == '-' || s[0] == '+') {
-		i, negative = 1, s[0] == '-'
-	}
-	if i == len(s) {
-		return 0, false
-	}
-	limit := uint64(1) << (bits - 1)
-	var n uint64
-	for ; i < len(s); i++ {
-		c := s[i] - '0'
-		if c > 9 || n > (1<<63)/10 {
-			return 0, false
-		}
-		n = n*10 + uint64(c)
-	}
-	if negative {
-		return -int64(n), n <= limit
-	}
-	return int64(n), n < limit
+	n, err := jsonscan.Int(v, 32)
+	return int32(n), err
 }
 
 // jsonFields reads the object of ext fields at i and returns the offset behind.
 func (d *headerDecoder) jsonFields(b []byte, i int) (int, error) {
-	if i = skipSpace(b, i+1); i < len(b) && b[i] == '}' {
+	if i = jsonscan.SkipSpace(b, i+1); i < len(b) && b[i] == '}' {
 		return i + 1, nil
 	}
 	for {
 		if i >= len(b) || b[i] != '"' {
-			return 0, jsonErrorf(i, "no name of an ext field")
+			return 0, jsonscan.Errorf(i, "no name of an ext field")
 		}
 		s := fieldSpan{start: len(d.arena)}
 		var end int
 		var err error
-		if i+2 < len(b) && b[i+2] == '"' && isPlain(b[i+1]) {
+		if i+2 < len(b) && b[i+2] == '"' && jsonscan.IsPlain(b[i+1]) {
 			// Messages are sent with names of one letter.
 			d.arena, end = append(d.arena, b[i+1]), i+3
 		} else if end, err = d.quoted(b, i); err != nil {
 			return 0, err
 		}
 		s.mid = len(d.arena)
-		if i = skipSpace(b, end); i >= len(b) || b[i] != ':' {
-			return 0, jsonErrorf(i, "no colon behind a name")
+		if i = jsonscan.SkipSpace(b, end); i >= len(b) || b[i] != ':' {
+			return 0, jsonscan.Errorf(i, "no colon behind a name")
 		}
-		i = skipSpace(b, i+1)
+		i = jsonscan.SkipSpace(b, i+1)
 		if i < len(b) && b[i] == '"' {
 			end, err = d.quoted(b, i)
-		} else if end, err = valueEnd(b, i, 2); err == nil {
+		} else if end, err = jsonscan.ValueEnd(b, i, 2); err == nil {
 			// Numbers and booleans, as the C++ and the Node client send
 			// them, count as their text; null is absent.
 			d.arena = append(d.arena, b[i:end]...)
@@ -166,7 +130,7 @@ func (d *headerDecoder) jsonFields(b []byte, i int) (int, error) {
 				return 0, err
 			}
 		}
-		more, next, err := separator(b, end, '}')
+		more, next, err := jsonscan.Separator(b, end, '}')
 		if err != nil || !more {
 			return next, err
 		}
@@ -181,14 +145,14 @@ func (d *headerDecoder) text(v []byte) (err error) {
 		d.arena = append(d.arena, v...)
 		return nil
 	}
-	d.arena, err = unquote(d.arena, v)
+	d.arena, err = jsonscan.Unquote(d.arena, v)
 	return err
 }
 
 // quoted appends what the string at b[i] stands for and returns the offset
 // behind it.
 func (d *headerDecoder) quoted(b []byte, i int) (end int, err error) {
-	d.arena, end, err = unquoteAt(d.arena, b, i)
+	d.arena, end, err = jsonscan.UnquoteAt(d.arena, b, i)
 	return end, err
 }
 
@@ -208,9 +172,9 @@ func appendJSONHeader(dst []byte, c *Command) []byte {
 			if i > 0 {
 				dst = append(dst, ',')
 			}
-			dst = appendQuoted(dst, c.Ext[i].Name)
+			dst = jsonscan.AppendQuoted(dst, c.Ext[i].Name)
 			dst = append(dst, ':')
-			dst = appendQuoted(dst, c.Ext[i].Value)
+			dst = jsonscan.AppendQuoted(dst, c.Ext[i].Value)
 		}
 		dst = append(dst, '}')
 	}
@@ -222,7 +186,7 @@ func appendJSONHeader(dst []byte, c *Command) []byte {
 	dst = strconv.AppendInt(dst, int64(c.Opaque), 10)
 	if c.Remark != "" {
 		dst = append(dst, `,"remark":`...)
-		dst = appendQuoted(dst, c.Remark)
+		dst = jsonscan.AppendQuoted(dst, c.Remark)
 	}
 	if !c.IsResponse() {
 		dst = append(dst, `,"serializeTypeCurrentRPC":"JSON"`...)

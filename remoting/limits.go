@@ -3,6 +3,8 @@ package remoting
 import (
 	"fmt"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/jsonscan"
 )
 
 // Bounds of one frame. Each is checked before memory is taken for what it
@@ -19,7 +21,7 @@ const (
 	MaxFields = 512
 	// MaxNesting bounds objects and arrays within each other, in JSON
 	// headers and in JSON bodies.
-	MaxNesting = 32
+	MaxNesting = jsonscan.MaxDepth
 	// MaxExpansion bounds the memory that the lists and maps of a JSON body
 	// take, texts apart, as a multiple of its length.
 	MaxExpansion = 8

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/gantrymq/gantry/internal/jsonscan"
 )
 
 // maxProperties bounds the lines of a properties text.
@@ -136,7 +138,7 @@ func unescapeProperty(b []byte) string {
 		case 'f':
 			s.WriteByte('\f')
 		case 'u':
-			if r, ok := hex4(b, i+1); ok {
+			if r, ok := jsonscan.Hex4(b, i+1); ok {
 				s.WriteRune(r)
 				i += 4
 				continue
@@ -147,7 +149,7 @@ func unescapeProperty(b []byte) string {
 		}
 	}
 	if !utf8.ValidString(s.String()) {
-		return string(repair(nil, []byte(s.String())))
+		return string(jsonscan.RepairUTF8(nil, []byte(s.String())))
 	}
 	return s.String()
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/consumequeue"
+	"github.com/gantrymq/gantry/internal/jsonscan"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -45,27 +46,27 @@ func (c *checker) checkCompaction() error {
 		c.compactionQueue(s, root, topic, id)
 	}
 	const positions = "compaction/position-checkpoint"
-	c.loadJSON(s, positions, func() (func([]string, jsonValue), func()) {
+	c.loadJSON(s, positions, func() (func([]string, jsonscan.Node), func()) {
 		found := c.sink()
-		return func(path []string, v jsonValue) { c.compactionPosition(found, positions, path, v) }, func() { found.flush() }
+		return func(path []string, v jsonscan.Node) { c.compactionPosition(found, positions, path, v) }, func() { found.flush() }
 	})
 	return nil
 }
 
 // compactionPosition looks at one value of position-checkpoint.
-func (c *checker) compactionPosition(s *sink, rel string, path []string, v jsonValue) {
+func (c *checker) compactionPosition(s *sink, rel string, path []string, v jsonscan.Node) {
 	if len(path) != 2 || path[0] != "queueOffsetMap" {
 		return
 	}
 	i := strings.LastIndexByte(path[1], '_')
-	off, ok := v.integer()
+	off, ok := v.Int()
 	if i <= 0 || !ok {
-		s.addAs(ruleCompaction, Warning, rel, v.offset, "%s: %s is no queue and offset", quoteShort(path[1]), quoteShort(v.text))
+		s.addAs(ruleCompaction, Warning, rel, int64(v.Offset), "%s: %s is no queue and offset", quoteShort(path[1]), quoteShort(v.Text))
 		return
 	}
 	id, err := strconv.ParseInt(path[1][i+1:], 10, 32)
 	if end := c.queueEnd(path[1][:i], int32(id)); err != nil || off < 0 || off > end && !c.abort && !c.live && !c.rocksQueues {
-		s.addAs(ruleCompaction, Warning, rel, v.offset, "%s: offset %d, but the queue ends at %d", quoteShort(path[1]), off, end)
+		s.addAs(ruleCompaction, Warning, rel, int64(v.Offset), "%s: offset %d, but the queue ends at %d", quoteShort(path[1]), off, end)
 	}
 }
 

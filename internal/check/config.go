@@ -9,7 +9,10 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/consumequeue"
+	"github.com/gantrymq/gantry/internal/javajson"
+	"github.com/gantrymq/gantry/internal/jsonscan"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -37,21 +40,29 @@ const maxTopics = 1_000_000
 // loadJSON reads config file rel, or its .bak: rule 41. start makes a visitor
 // for one attempt, so that half of a damaged file leaves no trace; done takes
 // over what the last visitor saw. It reports whether there was something.
-func (c *checker) loadJSON(s *sink, rel string, start func() (visit func([]string, jsonValue), done func())) bool {
+func (c *checker) loadJSON(s *sink, rel string, start func() (visit func([]string, jsonscan.Node), done func())) bool {
 	type attempt struct {
 		exists bool
 		err    error
 	}
 	try := func(rel string) attempt {
-		data, ok := c.slurp(s, c.path(rel), maxJSONSize, ruleConfigJSON)
+		data, ok := c.slurp(s, c.path(rel), javajson.MaxSize, ruleConfigJSON)
 		if !ok {
 			return attempt{}
 		}
+		data = base.CleanText(data)
 		if len(bytes.TrimSpace(data)) == 0 {
 			return attempt{true, errors.New("empty")}
 		}
 		visit, done := start()
-		if err := parseJSON(data, visit); err != nil {
+		err := jsonscan.Walk(data, func(path []string, v jsonscan.Node) error {
+			if slices.Contains(path, "$ref") {
+				return jsonscan.Errorf(v.Offset, "a reference ($ref), which is not supported")
+			}
+			visit(path, v)
+			return nil
+		})
+		if err != nil {
 			return attempt{true, err}
 		}
 		done()
@@ -63,9 +74,9 @@ func (c *checker) loadJSON(s *sink, rel string, start func() (visit func([]strin
 	}
 	bak := try(rel + ".bak")
 	off := int64(0)
-	var je *jsonError
+	var je *jsonscan.Error
 	if errors.As(main.err, &je) {
-		off = je.offset
+		off = int64(je.Offset)
 	}
 	why := "missing"
 	if main.err != nil {
@@ -86,8 +97,8 @@ func (c *checker) loadJSON(s *sink, rel string, start func() (visit func([]strin
 }
 
 // ignore is a visitor for files that only have to be readable.
-func ignore() (visit func([]string, jsonValue), done func()) {
-	return func([]string, jsonValue) {}, func() {}
+func ignore() (visit func([]string, jsonscan.Node), done func()) {
+	return func([]string, jsonscan.Node) {}, func() {}
 }
 
 // readConfig reads the topics, which decide about the kinds of queues.
@@ -95,9 +106,9 @@ func (c *checker) readConfig() error {
 	s := c.movingSink()
 	defer s.flush()
 	const table = "topicConfigTable"
-	c.config.haveTopics = c.loadJSON(s, "config/topics.json", func() (func([]string, jsonValue), func()) {
+	c.config.haveTopics = c.loadJSON(s, "config/topics.json", func() (func([]string, jsonscan.Node), func()) {
 		topics := map[string]topicConfig{}
-		visit := func(path []string, v jsonValue) {
+		visit := func(path []string, v jsonscan.Node) {
 			if len(path) < 2 || path[0] != table {
 				return
 			}
@@ -107,23 +118,23 @@ func (c *checker) readConfig() error {
 			}
 			switch {
 			case len(path) == 3 && path[2] == "readQueueNums":
-				n, _ := v.integer()
+				n, _ := v.Int()
 				t.read = int32(n)
 			case len(path) == 3 && path[2] == "writeQueueNums":
-				n, _ := v.integer()
+				n, _ := v.Int()
 				t.write = int32(n)
 			case len(path) == 4 && path[2] == "attributes" && path[3] == "queue.type":
-				t.batch = v.text == "BatchCQ"
+				t.batch = v.Text == "BatchCQ"
 			}
 			topics[path[1]] = t
 		}
 		return visit, func() { c.config.topics = topics }
 	})
-	c.loadJSON(s, removedTopics, func() (func([]string, jsonValue), func()) {
+	c.loadJSON(s, removedTopics, func() (func([]string, jsonscan.Node), func()) {
 		removed := map[string]int64{}
-		visit := func(path []string, v jsonValue) {
+		visit := func(path []string, v jsonscan.Node) {
 			if len(path) == 2 && path[0] == "removedTopics" && len(removed) < maxTopics {
-				removed[path[1]], _ = v.integer()
+				removed[path[1]], _ = v.Int()
 			}
 		}
 		return visit, func() { c.config.removed = removed }
@@ -176,14 +187,14 @@ func (c *checker) configFile(s *sink, name string) {
 	switch name {
 	case "consumerOffset.json", "lmqConsumerOffset.json":
 		// The findings of an attempt that fails halfway are dropped.
-		c.loadJSON(s, rel, func() (func([]string, jsonValue), func()) {
+		c.loadJSON(s, rel, func() (func([]string, jsonscan.Node), func()) {
 			found := c.movingSink()
-			return func(path []string, v jsonValue) { c.consumerOffset(found, rel, path, v) }, func() { found.flush() }
+			return func(path []string, v jsonscan.Node) { c.consumerOffset(found, rel, path, v) }, func() { found.flush() }
 		})
 	case "delayOffset.json":
-		c.loadJSON(s, rel, func() (func([]string, jsonValue), func()) {
+		c.loadJSON(s, rel, func() (func([]string, jsonscan.Node), func()) {
 			found := c.movingSink()
-			return func(path []string, v jsonValue) { c.delayOffset(found, rel, path, v) }, func() { found.flush() }
+			return func(path []string, v jsonscan.Node) { c.delayOffset(found, rel, path, v) }, func() { found.flush() }
 		})
 	default:
 		c.loadJSON(s, rel, ignore)
@@ -208,8 +219,8 @@ func (c *checker) checkTopicFolders(s *sink) {
 }
 
 // consumerOffset looks at one value of the consumer offsets: rules 42 and 43.
-func (c *checker) consumerOffset(s *sink, rel string, path []string, v jsonValue) {
-	if len(path) < 2 || v.kind == jsonNull {
+func (c *checker) consumerOffset(s *sink, rel string, path []string, v jsonscan.Node) {
+	if len(path) < 2 || v.First == 'n' {
 		return
 	}
 	var topicName string
@@ -219,9 +230,9 @@ func (c *checker) consumerOffset(s *sink, rel string, path []string, v jsonValue
 		name, group, ok := strings.Cut(path[1], "@")
 		if len(path) == 2 {
 			if !ok || name == "" || group == "" || strings.Contains(group, "@") {
-				s.add(ruleConfigTopics, rel, v.offset, "key %s is not topic@group", quoteShort(path[1]))
+				s.add(ruleConfigTopics, rel, int64(v.Offset), "key %s is not topic@group", quoteShort(path[1]))
 			} else if !c.topicExists(name) {
-				s.add(ruleConfigTopics, rel, v.offset, "topic %s of key %s does not exist", quoteShort(name), quoteShort(path[1]))
+				s.add(ruleConfigTopics, rel, int64(v.Offset), "topic %s of key %s does not exist", quoteShort(name), quoteShort(path[1]))
 			}
 			return
 		}
@@ -230,34 +241,34 @@ func (c *checker) consumerOffset(s *sink, rel string, path []string, v jsonValue
 			return
 		}
 		if err != nil || n < 0 {
-			s.add(ruleConfigOffsets, rel, v.offset, "%s: %s is no queue id", quoteShort(path[1]), quoteShort(path[2]))
+			s.add(ruleConfigOffsets, rel, int64(v.Offset), "%s: %s is no queue id", quoteShort(path[1]), quoteShort(path[2]))
 			return
 		}
 		topicName, id = name, int32(n)
 	case path[0] == "lmqOffsetTable" && len(path) == 2:
 		name, _, ok := strings.Cut(path[1], "@")
 		if !ok {
-			s.add(ruleConfigTopics, rel, v.offset, "key %s is not topic@group", quoteShort(path[1]))
+			s.add(ruleConfigTopics, rel, int64(v.Offset), "key %s is not topic@group", quoteShort(path[1]))
 			return
 		}
 		topicName = name
 	default:
 		return
 	}
-	off, ok := v.integer()
+	off, ok := v.Int()
 	if !ok {
-		s.add(ruleConfigOffsets, rel, v.offset, "%s queue %d: %s is no offset", quoteShort(path[1]), id, quoteShort(v.text))
+		s.add(ruleConfigOffsets, rel, int64(v.Offset), "%s queue %d: %s is no offset", quoteShort(path[1]), id, quoteShort(v.Text))
 		return
 	}
 	end := c.queueEnd(topicName, id)
 	if t, known := c.config.topics[topicName]; known && off > 0 && id >= max(t.read, t.write) && c.queues.topics[topicName] == nil {
-		s.add(ruleConfigOffsets, rel, v.offset, "%s: the topic has no queue %d", quoteShort(path[1]), id)
+		s.add(ruleConfigOffsets, rel, int64(v.Offset), "%s: the topic has no queue %d", quoteShort(path[1]), id)
 		return
 	}
 	if off < 0 || off > end && !c.rocksQueues && !c.live && !c.abort {
-		s.add(ruleConfigOffsets, rel, v.offset, "%s queue %d: offset %d, but the queue ends at %d", quoteShort(path[1]), id, off, end)
+		s.add(ruleConfigOffsets, rel, int64(v.Offset), "%s queue %d: offset %d, but the queue ends at %d", quoteShort(path[1]), id, off, end)
 	} else if off > end && c.abort && !c.live {
-		s.addAs(ruleConfigOffsets, Info, rel, v.offset, "%s queue %d: offset %d, but the queue ends at %d before recovery", quoteShort(path[1]), id, off, end)
+		s.addAs(ruleConfigOffsets, Info, rel, int64(v.Offset), "%s queue %d: offset %d, but the queue ends at %d before recovery", quoteShort(path[1]), id, off, end)
 	}
 }
 
@@ -286,18 +297,18 @@ func (c *checker) topicExists(name string) bool {
 }
 
 // delayOffset looks at one value of delayOffset.json: rule 44.
-func (c *checker) delayOffset(s *sink, rel string, path []string, v jsonValue) {
+func (c *checker) delayOffset(s *sink, rel string, path []string, v jsonscan.Node) {
 	if len(path) != 2 || path[0] != "offsetTable" {
 		return
 	}
 	level, err := strconv.ParseInt(path[1], 10, 32)
 	if err != nil || level < 1 || c.o.DelayLevels != "" && int(level) > c.delays.Max() {
-		s.add(ruleConfigDelay, rel, v.offset, "%s is no delay level", quoteShort(path[1]))
+		s.add(ruleConfigDelay, rel, int64(v.Offset), "%s is no delay level", quoteShort(path[1]))
 		return
 	}
-	off, ok := v.integer()
+	off, ok := v.Int()
 	if !ok || off < 0 {
-		s.add(ruleConfigDelay, rel, v.offset, "level %d: %s is no offset", level, quoteShort(v.text))
+		s.add(ruleConfigDelay, rel, int64(v.Offset), "level %d: %s is no offset", level, quoteShort(v.Text))
 		return
 	}
 	t := c.queues.topics[message.ScheduleTopic]
@@ -312,7 +323,7 @@ func (c *checker) delayOffset(s *sink, rel string, path []string, v jsonValue) {
 		if c.abort {
 			sev = Info
 		}
-		s.addAs(ruleConfigDelay, sev, rel, v.offset, "level %d: offset %d, but queue %d of %s ends at %d", level, off, level-1, message.ScheduleTopic, end)
+		s.addAs(ruleConfigDelay, sev, rel, int64(v.Offset), "level %d: offset %d, but queue %d of %s ends at %d", level, off, level-1, message.ScheduleTopic, end)
 	}
 }
 

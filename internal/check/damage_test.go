@@ -519,6 +519,11 @@ var damages = []struct {
 
 	// 41 to 44, 47
 	{"JSON torn", func(d *damager) { d.truncate("config/topics.json", 30) }, found{"config.json": fail}, "", "config/topics.json"},
+	{"JSON with a reference", func(d *damager) { d.offsets(`"TopicA@g":{"$ref":"$.b"}`) }, found{"config.json": fail}, "", "config/consumerOffset.json"},
+	{"JSON saved by an editor", func(d *damager) {
+		d.remove("config/topics.json")
+		d.text("config/topics.json", "\ufeff"+`{"topicConfigTable":{"TopicA":{},"TopicB":{}}}`+" \r\n")
+	}, found{"config.topics": warn}, "", "consumequeue/TopicC"},
 	{"JSON torn, but with .bak", func(d *damager) {
 		data := d.get("config/topics.json", 0, int(d.size("config/topics.json")))
 		d.text("config/topics.json.bak", string(data))

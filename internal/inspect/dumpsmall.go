@@ -3,15 +3,16 @@ package inspect
 import (
 	"bytes"
 	"encoding/binary"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"hash/crc32"
-	"io"
 	"strconv"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/checkpoint"
 	"github.com/gantrymq/gantry/internal/javajson"
+	"github.com/gantrymq/gantry/internal/jsonscan"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -271,114 +272,34 @@ func (d *dumper) epochFile() error {
 	return nil
 }
 
-// maxJSONDepth bounds how deep values nest; genuine files have 6 levels.
-const maxJSONDepth = 64
-
 // jsonFile decodes a configuration file: one item for each value, with the keys
-// that lead to it.
+// that lead to it. Offsets count in the text as UTF-8 without a byte order mark.
 func (d *dumper) jsonFile() error {
 	b, err := d.all(javajson.MaxSize)
 	if err != nil {
 		return err
 	}
-	norm, err := javajson.Normalize(b)
-	if err != nil {
-		return d.item(0, "json", err.Error())
-	}
-	w := &jsonWalk{d: d, raw: b, norm: norm, dec: json.NewDecoder(bytes.NewReader(norm))}
-	w.dec.UseNumber()
-	err = w.value("", 0)
-	var syntax *json.SyntaxError
+	b = base.CleanText(b)
+	var keys []string
+	err = jsonscan.Walk(b, func(path []string, n jsonscan.Node) error {
+		if last := len(path) - 1; n.Index >= 0 {
+			keys = append(keys[:last], strconv.Itoa(n.Index))
+		} else if last >= 0 {
+			keys = append(keys[:last], path[last])
+		}
+		if n.First == '"' {
+			n.Text = strconv.Quote(n.Text)
+		} else if n.Text == "" { // its content follows
+			return nil
+		}
+		return d.item(int64(n.Offset), "value", "", Field{"key", strings.Join(keys, ".")}, Field{"value", n.Text})
+	})
+	syntax, ok := errors.AsType[*jsonscan.Error](err)
 	switch {
-	case err == nil:
-		if _, err := w.dec.Token(); err != io.EOF {
-			return d.item(w.offset(w.dec.InputOffset()), "json", "something follows the value")
-		}
-		return nil
-	case err == io.EOF || err == io.ErrUnexpectedEOF:
-		return d.item(d.size, "json", "the file ends too early")
-	case asSyntax(err, &syntax):
-		return d.item(w.offset(syntax.Offset), "json", syntax.Error())
-	}
-	return err
-}
-
-func asSyntax(err error, to **json.SyntaxError) bool {
-	s, ok := err.(*json.SyntaxError)
-	*to = s
-	return ok
-}
-
-// jsonWalk goes through a JSON file. Offsets of the normalized text, in which
-// bare keys have got quotes, are translated back.
-type jsonWalk struct {
-	d         *dumper
-	raw, norm []byte
-	dec       *json.Decoder
-	at, atRaw int64 // a pair of offsets that belong together
-}
-
-// offset translates an offset, which may not fall from call to call.
-func (w *jsonWalk) offset(norm int64) int64 {
-	for w.at < norm && w.at < int64(len(w.norm)) && w.atRaw < int64(len(w.raw)) {
-		if w.norm[w.at] == w.raw[w.atRaw] {
-			w.atRaw++
-		}
-		w.at++
-	}
-	return w.atRaw
-}
-
-// value tells of the next value. path are the keys that lead to it.
-func (w *jsonWalk) value(path string, depth int) error {
-	if depth > maxJSONDepth {
-		return w.d.item(w.offset(w.dec.InputOffset()), "json", "nested too deeply")
-	}
-	begin := w.dec.InputOffset()
-	for begin < int64(len(w.norm)) && strings.IndexByte(" \t\r\n,:", w.norm[begin]) >= 0 {
-		begin++
-	}
-	t, err := w.dec.Token()
-	if err != nil {
+	case !ok:
 		return err
+	case syntax.Offset == len(b):
+		return d.item(d.size, "json", "the file ends too early")
 	}
-	off := w.offset(begin)
-	child := func(key string) string {
-		if path == "" {
-			return key
-		}
-		return path + "." + key
-	}
-	switch t := t.(type) {
-	case json.Delim:
-		n := 0
-		for ; w.dec.More(); n++ {
-			key := strconv.Itoa(n)
-			if t == '{' {
-				k, err := w.dec.Token()
-				if err != nil {
-					return err
-				}
-				key, _ = k.(string)
-			}
-			if err := w.value(child(key), depth+1); err != nil {
-				return err
-			}
-		}
-		if _, err := w.dec.Token(); err != nil {
-			return err
-		}
-		if n == 0 {
-			return w.d.item(off, "value", "", Field{"key", path}, Field{"value", map[json.Delim]string{'{': "{}", '[': "[]"}[t]})
-		}
-		return nil
-	case json.Number:
-		return w.d.item(off, "value", "", Field{"key", path}, Field{"value", t.String()})
-	case string:
-		return w.d.item(off, "value", "", Field{"key", path}, Field{"value", strconv.Quote(t)})
-	}
-	if t == nil {
-		return w.d.item(off, "value", "", Field{"key", path}, Field{"value", "null"})
-	}
-	return w.d.item(off, "value", "", Field{"key", path}, Field{"value", fmt.Sprint(t)})
+	return d.item(int64(syntax.Offset), "json", syntax.Reason)
 }

@@ -1,7 +1,5 @@
-// Package javajson reads the JSON dialect of RocketMQ's configuration files
-// (fastjson 1.x; section 14.1 of the format): map keys that are not strings
-// are written without quotes, {0:12,1:7}. It also finds the file to read: the
-// main one or, when that is missing, empty or damaged, its .bak.
+// Package javajson loads and saves RocketMQ's configuration files. They are JSON
+// in the dialect of package jsonscan, and each has its previous content in a .bak.
 package javajson
 
 import (
@@ -9,11 +7,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"path/filepath"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/jsonscan"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
@@ -21,108 +19,28 @@ import (
 // ones, offsets of 100 000 queues, are some 10 MB.
 const MaxSize = 256 << 20
 
-// maxDepth bounds nesting; encoding/json itself allows 10 000 levels.
-const maxDepth = 64
-
 // Unmarshal decodes data, in the dialect or in plain JSON, into v. Numbers
 // meant for interface values become json.Number.
 func Unmarshal(data []byte, v any) error {
-	std, err := Normalize(data)
+	std, err := jsonscan.Normalize(data)
 	if err != nil {
 		return err
 	}
 	dec := json.NewDecoder(bytes.NewReader(std))
 	dec.UseNumber()
-	if err := dec.Decode(v); err != nil {
-		return err
-	}
-	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-		return errors.New("data after the JSON value")
-	}
-	return nil
+	return dec.Decode(v)
 }
 
-// Normalize returns data with bare integer keys put in quotes; everything else
-// is left as it is for encoding/json to judge. The result aliases data when
-// there was nothing to change.
-func Normalize(data []byte) ([]byte, error) {
-	var out []byte
-	last, depth := 0, 0
-	keyMayFollow := false // after '{' or ',': a key, unless inside an array
-	inObject := make([]bool, 0, maxDepth)
-	for i := 0; i < len(data); {
-		switch c := data[i]; {
-		case c == '"':
-			end := stringEnd(data, i)
-			if end < 0 {
-				return nil, fmt.Errorf("string at offset %d does not end", i)
-			}
-			i, keyMayFollow = end, false
-		case c == '{' || c == '[':
-			depth++
-			if depth > maxDepth {
-				return nil, fmt.Errorf("more than %d levels at offset %d", maxDepth, i)
-			}
-			inObject = append(inObject, c == '{')
-			keyMayFollow = c == '{'
-			i++
-		case c == '}' || c == ']':
-			if depth == 0 {
-				return nil, fmt.Errorf("unexpected %q at offset %d", c, i)
-			}
-			depth--
-			inObject = inObject[:depth]
-			keyMayFollow = false
-			i++
-		case c == ',':
-			keyMayFollow = depth > 0 && inObject[depth-1]
-			i++
-		case c == ' ' || c == '\t' || c == '\n' || c == '\r':
-			i++
-		case keyMayFollow && (c == '-' || c >= '0' && c <= '9'):
-			end := i + 1
-			for end < len(data) && data[end] >= '0' && data[end] <= '9' {
-				end++
-			}
-			out = append(out, data[last:i]...)
-			out = append(out, '"')
-			out = append(out, data[i:end]...)
-			out = append(out, '"')
-			last, i, keyMayFollow = end, end, false
-		default:
-			i++
-			keyMayFollow = false
-		}
-	}
-	if out == nil {
-		return data, nil
-	}
-	return append(out, data[last:]...), nil
-}
-
-// stringEnd returns the offset behind the string literal that starts at i, or
-// -1 when it does not end.
-func stringEnd(data []byte, i int) int {
-	for i++; i < len(data); i++ {
-		switch data[i] {
-		case '\\':
-			i++
-		case '"':
-			return i + 1
-		}
-	}
-	return -1
-}
-
-// Load reads name, or name+".bak" when name is missing, empty or damaged, into
-// v. It returns which of the two was used; "" and nil when neither exists. In
-// the fallback case cause says what was wrong with the main file (nil when it
-// is merely missing). When there is something but nothing usable, the error
-// names the main file. fresh makes the value to decode into, so that a half
-// decoded main file leaves no trace; use takes it when it was decoded whole.
+// Load decodes name, or name+".bak" when name is missing, empty or damaged, and
+// calls use with the first that decodes whole. A byte order mark is allowed.
+//
+// used is the file that was decoded; it is "" with a nil error when neither
+// exists. When it is the .bak, cause says what is wrong with the main file, or is
+// nil if that is missing. err names the files that exist but cannot be used.
 func Load[T any](fsys vfs.FS, name string, use func(T)) (used string, cause, err error) {
 	for _, n := range []string{name, name + ".bak"} {
 		data, rerr := vfs.ReadFile(fsys, n, MaxSize)
+		data = base.CleanText(data)
 		switch {
 		case errors.Is(rerr, fs.ErrNotExist):
 			continue

@@ -1,10 +1,16 @@
 package javajson
 
 import (
+	"encoding/binary"
+	"errors"
 	"strings"
 	"testing"
+	"unicode/utf16"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/gantrymq/gantry/internal/jsonscan"
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
 )
 
 func TestUnmarshal(t *testing.T) {
@@ -57,13 +63,41 @@ func FuzzUnmarshal(f *testing.F) {
 		if Unmarshal(data, &v) != nil {
 			return
 		}
-		again, err := Normalize(data)
+		again, err := jsonscan.Normalize(data)
 		if err != nil {
 			t.Fatal(err)
 		}
-		twice, err := Normalize(again)
+		twice, err := jsonscan.Normalize(again)
 		if err != nil || string(twice) != string(again) {
 			t.Fatalf("normalising is not stable: %q, %q, %v", again, twice, err)
 		}
 	})
+}
+
+// A file that an editor has saved reads like a clean one, and not from its .bak.
+func TestLoadEditedFile(t *testing.T) {
+	const text = "{\n\t\"é😀\":{0:12\n}\n}\n"
+	wide := func(order binary.AppendByteOrder) (b []byte) {
+		for _, u := range utf16.Encode([]rune("\ufeff" + text)) {
+			b = order.AppendUint16(b, u)
+		}
+		return b
+	}
+	for name, data := range map[string][]byte{
+		"UTF-8 mark": []byte("\ufeff" + text),
+		"UTF-16LE":   wide(binary.LittleEndian),
+		"UTF-16BE":   wide(binary.BigEndian),
+		"CRLF":       []byte(strings.ReplaceAll(text, "\n", "\r\n")),
+		"CR, blanks": []byte(strings.ReplaceAll("\n"+text, "\n", " \t\r")),
+	} {
+		fsys := memfs.New()
+		if err := errors.Join(Save(fsys, "/f.json", []byte("{}")), Save(fsys, "/f.json", data)); err != nil {
+			t.Fatal(err)
+		}
+		var got int
+		used, cause, err := Load(fsys, "/f.json", func(v map[string]map[int]int) { got = v["é😀"][0] })
+		if used != "/f.json" || got != 12 {
+			t.Errorf("%s: read %d from %q: %v, %v", name, got, used, cause, err)
+		}
+	}
 }

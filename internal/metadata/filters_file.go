@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/gantrymq/gantry/internal/jsonscan"
 	"github.com/gantrymq/gantry/internal/sqlfilter"
 )
 
@@ -67,11 +68,11 @@ func (c *filtersContent) filter(topic, group string, v []byte) error {
 				err = eachMember(v, func(name string, v []byte) error { return f.readBloom(&bits, name, v) })
 			}
 		case "bornTime":
-			f.BornTime, err = intOf(v, 64)
+			f.BornTime, err = jsonscan.Int(v, 64)
 		case "clientVersion":
-			f.ClientVersion, err = intOf(v, 64)
+			f.ClientVersion, err = jsonscan.Int(v, 64)
 		case "deadTime":
-			f.DeadTime, err = intOf(v, 64)
+			f.DeadTime, err = jsonscan.Int(v, 64)
 		case "expression":
 			f.Expression, err = textOf(v)
 		case "expressionType":
@@ -100,7 +101,7 @@ func (c *filtersContent) filter(topic, group string, v []byte) error {
 func (f *Filter) readBloom(bits *int, name string, v []byte) error {
 	switch name {
 	case "bitNum":
-		n, err := intOf(v, 32)
+		n, err := jsonscan.Int(v, 32)
 		*bits = int(n)
 		return in(name, err)
 	case "bitPos":
@@ -137,7 +138,7 @@ func (f *Filters) encode() []byte {
 		for _, e := range topics[topic] {
 			dst = e.appendTo(appendName(dst, e.Group), f.bloom.Bits())
 		}
-		dst = append(appendText(append(dst, `},"topic":`...), topic), '}')
+		dst = append(jsonscan.AppendQuoted(append(dst, `},"topic":`...), topic), '}')
 	}
 	dst = append(dst, '}', '}')
 	return f.kept.appendTo(dst)
@@ -154,11 +155,11 @@ func (f *Filter) appendTo(dst []byte, bits int) []byte {
 	}
 	dst = strconv.AppendInt(append(dst, `]},"bornTime":`...), f.BornTime, 10)
 	dst = strconv.AppendInt(append(dst, `,"clientVersion":`...), f.ClientVersion, 10)
-	dst = appendText(append(dst, `,"consumerGroup":`...), f.Group)
+	dst = jsonscan.AppendQuoted(append(dst, `,"consumerGroup":`...), f.Group)
 	dst = strconv.AppendBool(append(dst, `,"dead":`...), f.Dead())
 	dst = strconv.AppendInt(append(dst, `,"deadTime":`...), f.DeadTime, 10)
-	dst = appendText(append(dst, `,"expression":`...), f.Expression)
-	dst = appendText(append(dst, `,"expressionType":`...), f.Type)
-	dst = append(appendText(append(dst, `,"topic":`...), f.Topic), '}')
+	dst = jsonscan.AppendQuoted(append(dst, `,"expression":`...), f.Expression)
+	dst = jsonscan.AppendQuoted(append(dst, `,"expressionType":`...), f.Type)
+	dst = append(jsonscan.AppendQuoted(append(dst, `,"topic":`...), f.Topic), '}')
 	return f.unknown.appendTo(dst)
 }

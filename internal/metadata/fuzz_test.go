@@ -2,11 +2,13 @@ package metadata
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/gantrymq/gantry/internal/javajson"
+	"github.com/gantrymq/gantry/internal/jsonscan"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 )
 
@@ -167,11 +169,14 @@ func FuzzMembers(f *testing.F) {
 			}
 			return
 		}
-		if std, err := javajson.Normalize(data); err != nil || string(std) != string(data) {
+		if std, err := jsonscan.Normalize(data); err != nil || string(std) != string(data) {
 			return // with bare keys, which the walk never sees
 		}
 		if walk != nil {
 			t.Fatal(walk)
+		}
+		if strings.ContainsRune(strings.Join(sortedKeys(want), ""), '\ufffd') {
+			return // malformed names are repaired as by Java, not as by encoding/json
 		}
 		if len(got) != len(want) {
 			t.Fatalf("got %d members, want %d", len(got), len(want))

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/gantrymq/gantry/internal/javajson"
+	"github.com/gantrymq/gantry/internal/jsonscan"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -193,28 +193,14 @@ func passedOn(name string, v remoting.RawJSON, first byte) (remoting.RawJSON, er
 	if len(v) > maxPassedOn {
 		return nil, invalid(fmt.Sprintf("%s has %d bytes, %d are allowed", name, len(v), maxPassedOn))
 	}
-	std, err := javajson.Normalize(v)
-	if err != nil || v[0] != first || !json.Valid(std) || depthOf(std) > maxPassedOnDepth {
+	std, err := jsonscan.Normalize(v)
+	if err == nil {
+		_, err = jsonscan.ValueEnd(v, 0, jsonscan.MaxDepth-maxPassedOnDepth)
+	}
+	if err != nil || v[0] != first || !json.Valid(std) {
 		return nil, invalid(name, " is not the expected JSON")
 	}
-	return append(remoting.RawJSON(nil), std...), nil
-}
-
-// depthOf returns how deep objects and lists of well-formed JSON are nested.
-func depthOf(v []byte) (deepest int) {
-	depth := 0
-	for i := 0; i < len(v); i++ {
-		switch v[i] {
-		case '"':
-			i = stringEnd(v, i) - 1
-		case '{', '[':
-			depth++
-			deepest = max(deepest, depth)
-		case '}', ']':
-			depth--
-		}
-	}
-	return deepest
+	return std, nil
 }
 
 // Delete removes a group, with what it is forbidden, and reports whether there

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/gantrymq/gantry/internal/jsonscan"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -93,7 +94,7 @@ func (c *groupsContent) entry(name string, v []byte) error {
 func (c *groupsContent) forbid(group string, v []byte) error {
 	topics := make(map[string]int32)
 	err := eachMember(v, func(topic string, v []byte) error {
-		bits, err := intOf(v, 32)
+		bits, err := jsonscan.Int(v, 32)
 		topics[topic] = int32(bits)
 		return in(topic, err)
 	})

@@ -1,13 +1,15 @@
 package metadata
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
+	"strings"
 
+	"github.com/gantrymq/gantry/internal/jsonscan"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -15,161 +17,38 @@ import (
 // known.
 const maxUnknown = 256
 
-// errCut cannot come from JSON that is well-formed.
-var errCut = errors.New("the JSON ends early")
-
-// eachMember calls fn with the members of obj, a JSON object that
-// encoding/json has found well-formed, in their order. Values alias obj.
+// eachMember calls fn with the members of obj, a well-formed JSON object, in
+// their order. Values alias obj.
 func eachMember(obj []byte, fn func(name string, value []byte) error) error {
-	i := skipSpace(obj, 0)
-	if i == len(obj) || obj[i] != '{' {
-		return fmt.Errorf("%s instead of an object", kindOf(obj))
-	}
-	for i++; ; i++ {
-		if i = skipSpace(obj, i); i < len(obj) && obj[i] == '}' {
-			return nil
-		}
-		end := stringEnd(obj, i)
-		if end < 0 {
-			return errCut
-		}
-		name, err := textOf(obj[i:end])
+	return jsonscan.Members(bytes.TrimSpace(obj), func(key, value []byte) error {
+		name, err := jsonscan.Text(key)
 		if err != nil {
 			return err
 		}
 		if name == "$ref" {
 			return errors.New(`a reference to another object ("$ref"), which is not supported`)
 		}
-		i = skipSpace(obj, skipSpace(obj, end)+1) // the colon
-		if end = valueEnd(obj, i); end < 0 {
-			return errCut
-		}
-		if err := fn(name, obj[i:end]); err != nil {
-			return err
-		}
-		if i = skipSpace(obj, end); i >= len(obj) {
-			return errCut
-		}
-		if obj[i] == '}' {
-			return nil
-		}
-	}
+		return fn(name, value)
+	})
 }
 
-func skipSpace(b []byte, i int) int {
-	for i < len(b) && (b[i] == ' ' || b[i] == '\t' || b[i] == '\n' || b[i] == '\r') {
-		i++
-	}
-	return i
-}
-
-// stringEnd returns the offset behind the string at i, or -1.
-func stringEnd(b []byte, i int) int {
-	if i >= len(b) || b[i] != '"' {
-		return -1
-	}
-	for i++; i < len(b); i++ {
-		switch b[i] {
-		case '\\':
-			i++
-		case '"':
-			return i + 1
-		}
-	}
-	return -1
-}
-
-// valueEnd returns the offset behind the value at i, or -1.
-func valueEnd(b []byte, i int) int {
-	if i < len(b) && b[i] == '"' {
-		return stringEnd(b, i)
-	}
-	start, depth := i, 0
-	for i < len(b) {
-		switch b[i] {
-		case '"':
-			if i = stringEnd(b, i); i < 0 {
-				return -1
-			}
-			continue
-		case '{', '[':
-			depth++
-		case '}', ']':
-			if depth == 0 {
-				return scalarEnd(start, i)
-			}
-			if depth--; depth == 0 {
-				return i + 1
-			}
-		case ',', ' ', '\t', '\n', '\r':
-			if depth == 0 {
-				return scalarEnd(start, i)
-			}
-		}
-		i++
-	}
-	return -1
-}
-
-func scalarEnd(start, end int) int {
-	if start == end {
-		return -1
-	}
-	return end
-}
-
-// textOf returns what a JSON string stands for.
+// textOf returns the content of a JSON string, "" for null.
 func textOf(v []byte) (string, error) {
-	if len(v) >= 2 && v[0] == '"' && isPlain(v[1:len(v)-1]) {
-		return string(v[1 : len(v)-1]), nil
+	switch v[0] {
+	case '"':
+		return jsonscan.Text(v)
+	case 'n':
+		return "", nil
 	}
-	var s string
-	err := json.Unmarshal(v, &s)
-	return s, err
+	return "", fmt.Errorf("%s instead of text", jsonscan.Kind(v))
 }
 
-// isPlain reports whether the bytes of a string stand for themselves in JSON.
-func isPlain[T []byte | string](s T) bool {
-	for i := range len(s) {
-		if c := s[i]; c < ' ' || c > '~' || c == '"' || c == '\\' {
-			return false
-		}
-	}
-	return true
-}
-
-func kindOf(v []byte) string {
-	if i := skipSpace(v, 0); i < len(v) {
-		switch v[i] {
-		case '{':
-			return "an object"
-		case '[':
-			return "a list"
-		case '"':
-			return "text"
-		case 't', 'f':
-			return "a boolean"
-		case 'n':
-			return "null"
-		}
-		return "a number"
-	}
-	return "nothing"
+// isPlain reports whether s is printable ASCII that JSON need not escape.
+func isPlain(s string) bool {
+	return !strings.ContainsFunc(s, func(c rune) bool { return c < ' ' || c > '~' || c == '"' || c == '\\' })
 }
 
 func isNull(v []byte) bool { return len(v) > 0 && v[0] == 'n' }
-
-// intOf reads an integer, with or without quotes.
-func intOf(v []byte, bits int) (int64, error) {
-	if len(v) >= 2 && v[0] == '"' {
-		v = v[1 : len(v)-1]
-	}
-	n, err := strconv.ParseInt(string(v), 10, bits)
-	if err != nil {
-		return 0, fmt.Errorf("%.40q is not a %d-bit integer", v, bits)
-	}
-	return n, nil
-}
 
 // in names the member in which an error is.
 func in(name string, err error) error {
@@ -220,48 +99,18 @@ func appendName(dst []byte, name string) []byte {
 	if dst[len(dst)-1] != '{' {
 		dst = append(dst, ',')
 	}
-	return append(appendText(dst, name), ':')
-}
-
-func appendText(dst []byte, s string) []byte {
-	if isPlain(s) {
-		return append(append(append(dst, '"'), s...), '"')
-	}
-	b, err := json.Marshal(s)
-	if err != nil {
-		panic(err) // a string can be written
-	}
-	return append(dst, b...)
+	return append(jsonscan.AppendQuoted(dst, name), ':')
 }
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
 // eachInt calls fn with the integers of a list.
 func eachInt(list []byte, fn func(int64) error) error {
-	i := skipSpace(list, 0)
-	if i == len(list) || list[i] != '[' {
-		return fmt.Errorf("%s instead of a list", kindOf(list))
-	}
-	for i++; ; i++ {
-		if i = skipSpace(list, i); i < len(list) && list[i] == ']' {
-			return nil
-		}
-		end := valueEnd(list, i)
-		if end < 0 {
-			return errCut
-		}
-		n, err := intOf(list[i:end], 32)
+	return jsonscan.Elements(list, func(v []byte) error {
+		n, err := jsonscan.Int(v, 32)
 		if err != nil {
 			return err
 		}
-		if err := fn(n); err != nil {
-			return err
-		}
-		if i = skipSpace(list, end); i >= len(list) {
-			return errCut
-		}
-		if list[i] == ']' {
-			return nil
-		}
-	}
+		return fn(n)
+	})
 }

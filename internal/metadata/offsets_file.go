@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/jsonscan"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -91,7 +92,7 @@ func queueOffsets(v []byte) ([]queueOffset, error) {
 		if err != nil {
 			return in(key, errors.New("the key is not a queue id"))
 		}
-		offset, err := intOf(v, 64)
+		offset, err := jsonscan.Int(v, 64)
 		if err != nil {
 			return in(key, err)
 		}

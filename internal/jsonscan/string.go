@@ -1,0 +1,288 @@
+package jsonscan
+
+import (
+	"encoding/binary"
+	"fmt"
+	"math/bits"
+	"unicode/utf8"
+)
+
+// Text returns the content of v if it is a string, and the JSON of another scalar.
+func Text(v []byte) (string, error) {
+	switch {
+	case v[0] == '{' || v[0] == '[':
+		return "", fmt.Errorf("%s instead of text", Kind(v))
+	case v[0] != '"':
+		return string(v), nil
+	case plainEnd(v, 1) == len(v)-1:
+		return string(v[1 : len(v)-1]), nil
+	}
+	text, err := Unquote(nil, v)
+	return string(text), err
+}
+
+// StringEnd returns the offset behind the string that begins at i.
+func StringEnd(b []byte, i int) (int, error) {
+	for j := plainEnd(b, i+1); j < len(b); j = plainEnd(b, j+1) {
+		switch b[j] {
+		case '"':
+			return j + 1, nil
+		case '\\':
+			j++
+		}
+	}
+	return 0, Errorf(i, "string does not end")
+}
+
+// Masks for looking at eight bytes at once.
+const (
+	eachByte = 0x0101010101010101
+	eachHigh = 0x8080808080808080
+)
+
+// zeroBytes has the high bit of the first byte of x that is zero, and perhaps of
+// bytes behind it, but of none before.
+func zeroBytes(x uint64) uint64 { return (x - eachByte) &^ x & eachHigh }
+
+// notPlain has the high bit of the first byte of x that is a quote, a backslash
+// or not ASCII, and perhaps of bytes behind it.
+func notPlain(x uint64) uint64 {
+	return zeroBytes(x^eachByte*'"') | zeroBytes(x^eachByte*'\\') | x&eachHigh
+}
+
+// plainEnd returns the offset of the first byte at or after i that is a quote, a
+// backslash or not ASCII; len(b) if there is none.
+func plainEnd(b []byte, i int) int {
+	for ; i+8 <= len(b); i += 8 {
+		if m := notPlain(binary.LittleEndian.Uint64(b[i:])); m != 0 {
+			return i + bits.TrailingZeros64(m)/8
+		}
+	}
+	for ; i < len(b); i++ {
+		if !IsPlain(b[i]) {
+			return i
+		}
+	}
+	return max(i, len(b))
+}
+
+// IsPlain reports whether c is ASCII, and neither a quote nor a backslash.
+func IsPlain(c byte) bool { return c != '"' && c != '\\' && c < utf8.RuneSelf }
+
+// Unquote appends to dst what the quoted string q stands for.
+func Unquote(dst, q []byte) ([]byte, error) {
+	dst, _, err := UnquoteAt(dst, q, 0)
+	return dst, err
+}
+
+// UnquoteAt appends to dst what the string at b[i] stands for and returns the
+// offset behind it. Bytes that are not UTF-8 become U+FFFD as Java's decoder does
+// it.
+func UnquoteAt(dst, b []byte, i int) ([]byte, int, error) {
+	for from := i + 1; ; {
+		var j int
+		if dst, j = appendPlain(dst, b, from); j == len(b) {
+			return dst, 0, Errorf(i, "string does not end")
+		}
+		switch b[j] {
+		case '"':
+			return dst, j + 1, nil
+		case '\\':
+			var err error
+			if dst, from, err = unescape(dst, b, j); err != nil {
+				return dst, 0, err
+			}
+		default:
+			var n int
+			dst, n = appendRepaired(dst, b[j:])
+			from = j + n
+		}
+	}
+}
+
+// appendPlain appends the bytes at and behind i that are plain and returns the
+// offset of the first that is not, or len(b). While dst has spare capacity, it
+// copies eight bytes at a time.
+func appendPlain(dst, b []byte, i int) ([]byte, int) {
+	n, room := len(dst), dst[:cap(dst)]
+	for ; i+8 <= len(b) && n+8 <= len(room); i, n = i+8, n+8 {
+		x := binary.LittleEndian.Uint64(b[i:])
+		binary.LittleEndian.PutUint64(room[n:], x)
+		if m := notPlain(x); m != 0 {
+			k := bits.TrailingZeros64(m) / 8
+			return room[:n+k], i + k
+		}
+	}
+	end := plainEnd(b, i)
+	return append(room[:n], b[i:end]...), end
+}
+
+// unescape appends what the escape at s[i] stands for and returns the offset
+// behind it. Half a surrogate pair becomes "?", as when Java writes UTF-8.
+func unescape(dst, s []byte, i int) ([]byte, int, error) {
+	if i+1 >= len(s) {
+		return dst, 0, Errorf(i, "escape does not end")
+	}
+	switch c := s[i+1]; c {
+	case '"', '\\', '/':
+		return append(dst, c), i + 2, nil
+	case 'b':
+		return append(dst, '\b'), i + 2, nil
+	case 'f':
+		return append(dst, '\f'), i + 2, nil
+	case 'n':
+		return append(dst, '\n'), i + 2, nil
+	case 'r':
+		return append(dst, '\r'), i + 2, nil
+	case 't':
+		return append(dst, '\t'), i + 2, nil
+	case 'u':
+		u, ok := Hex4(s, i+2)
+		if !ok {
+			return dst, 0, Errorf(i, "malformed \\u escape")
+		}
+		i += 6
+		switch {
+		case u < 0xD800 || u > 0xDFFF:
+			return utf8.AppendRune(dst, u), i, nil
+		case u < 0xDC00 && i+1 < len(s) && s[i] == '\\' && s[i+1] == 'u':
+			if low, ok := Hex4(s, i+2); ok && low >= 0xDC00 && low <= 0xDFFF {
+				return utf8.AppendRune(dst, (u-0xD800)<<10+(low-0xDC00)+0x10000), i + 6, nil
+			}
+		}
+		return append(dst, '?'), i, nil
+	default:
+		return dst, 0, Errorf(i, "unknown escape \\%c", c)
+	}
+}
+
+// Hex4 reads four hexadecimal digits at s[i].
+func Hex4(s []byte, i int) (rune, bool) {
+	if len(s)-i < 4 {
+		return 0, false
+	}
+	var r rune
+	for _, c := range s[i : i+4] {
+		switch {
+		case c >= '0' && c <= '9':
+			r = r<<4 | rune(c-'0')
+		case c|0x20 >= 'a' && c|0x20 <= 'f':
+			r = r<<4 | rune(c|0x20-'a'+10)
+		default:
+			return 0, false
+		}
+	}
+	return r, true
+}
+
+// appendRepaired appends the character at the start of s, whose first byte is
+// not ASCII, or U+FFFD for what Java's decoder takes for one malformed
+// sequence. n is how many bytes of s that was.
+func appendRepaired(dst, s []byte) (_ []byte, n int) {
+	r, size := utf8.DecodeRune(s)
+	if r != utf8.RuneError || size > 1 {
+		return append(dst, s[:size]...), size
+	}
+	return utf8.AppendRune(dst, utf8.RuneError), malformed(s)
+}
+
+// malformed returns how many bytes at the start of s, which is not valid UTF-8
+// there, make one malformed sequence for Java: the longest beginning of
+// something valid. An encoded surrogate is one sequence of three.
+func malformed(s []byte) int {
+	want, low, high := 0, byte(0x80), byte(0xBF)
+	switch c := s[0]; {
+	case c >= 0xC2 && c <= 0xDF:
+		want = 2
+	case c >= 0xE0 && c <= 0xEF:
+		want = 3
+		if c == 0xE0 {
+			low = 0xA0
+		}
+	case c >= 0xF0 && c <= 0xF4:
+		want = 4
+		if c == 0xF0 {
+			low = 0x90
+		}
+		if c == 0xF4 {
+			high = 0x8F
+		}
+	}
+	n := 1
+	for n < want && n < len(s) && s[n] >= low && s[n] <= high {
+		low, high = 0x80, 0xBF
+		n++
+	}
+	return n
+}
+
+// RepairUTF8 appends s to dst with U+FFFD for each malformed sequence, as Java does.
+func RepairUTF8(dst, s []byte) []byte {
+	for i := 0; i < len(s); {
+		if s[i] < utf8.RuneSelf {
+			dst = append(dst, s[i])
+			i++
+			continue
+		}
+		var n int
+		dst, n = appendRepaired(dst, s[i:])
+		i += n
+	}
+	return dst
+}
+
+const hexDigits = "0123456789ABCDEF"
+
+// AppendQuoted appends s as a JSON string, escaped as fastjson does.
+func AppendQuoted(dst []byte, s string) []byte {
+	dst = append(dst, '"')
+	from := 0
+	for i := 0; i < len(s); {
+		if i+8 <= len(s) {
+			x := uint64(s[i]) | uint64(s[i+1])<<8 | uint64(s[i+2])<<16 | uint64(s[i+3])<<24 |
+				uint64(s[i+4])<<32 | uint64(s[i+5])<<40 | uint64(s[i+6])<<48 | uint64(s[i+7])<<56
+			// The bytes below a blank are those that the subtraction makes negative.
+			m := notPlain(x) | (x-eachByte*' ')&^x&eachHigh
+			if m == 0 {
+				i += 8
+				continue
+			}
+			i += bits.TrailingZeros64(m) / 8
+		}
+		c := s[i]
+		if c >= ' ' && c != '"' && c != '\\' && c < utf8.RuneSelf {
+			i++
+			continue
+		}
+		if c >= utf8.RuneSelf {
+			r, size := utf8.DecodeRuneInString(s[i:])
+			if r == utf8.RuneError && size == 1 {
+				dst = append(append(dst, s[from:i]...), "\ufffd"...)
+				from = i + 1
+			}
+			i += size
+			continue
+		}
+		dst = append(dst, s[from:i]...)
+		switch c {
+		case '"', '\\':
+			dst = append(dst, '\\', c)
+		case '\b':
+			dst = append(dst, '\\', 'b')
+		case '\f':
+			dst = append(dst, '\\', 'f')
+		case '\n':
+			dst = append(dst, '\\', 'n')
+		case '\r':
+			dst = append(dst, '\\', 'r')
+		case '\t':
+			dst = append(dst, '\\', 't')
+		default:
+			dst = append(dst, '\\', 'u', '0', '0', hexDigits[c>>4], hexDigits[c&15])
+		}
+		i++
+		from = i
+	}
+	dst = append(dst, s[from:]...)
+	return append(dst, '"')
+}
