@@ -1,5 +1,5 @@
-// Package namesrv is RocketMQ's name server: brokers register their topics
-// with it, and clients ask it where a topic lies.
+// Package namesrv is RocketMQ's name server: brokers register their topics with it,
+// and clients ask it which brokers have a topic.
 //
 //	broker ── 103 every 30 s, 904 or 322 in between ──►┌───────────┐
 //	                                                   │ routes    │◄── 105 ── client

@@ -9,15 +9,15 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// A name server, a broker that registers with it, and a client that asks where
-// a topic lies.
+// A name server, a broker that registers with it, and a client that asks which
+// brokers have a topic.
 func Example() {
 	ctx := context.Background()
 	ns, err := namesrv.Start(ctx, namesrv.Options{Listen: "127.0.0.1:0"})
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer ns.Shutdown(ctx) //nolint:errcheck // nothing is left to be lost
+	defer ns.Shutdown(ctx) //nolint:errcheck // the queue is already dropped
 
 	client := remoting.NewClient(remoting.ClientOptions{})
 	defer client.Close() //nolint:errcheck // never fails

@@ -33,7 +33,7 @@ type kvConfig struct {
 	fsys vfs.FS
 	path string // "": no file
 
-	// table is immutable; who changes something replaces it, holding mu.
+	// table is immutable; a change replaces it while holding mu.
 	table atomic.Pointer[kvTable]
 
 	mu struct {
@@ -107,8 +107,8 @@ func (kv *kvConfig) get(namespace, key string) (string, bool) {
 	return v, ok
 }
 
-// namespace returns all keys of a namespace, which nobody may change. One whose
-// keys were all deleted still exists.
+// namespace returns all keys of a namespace, which the caller must not change. A
+// namespace whose keys were all deleted still exists.
 func (kv *kvConfig) namespace(name string) (map[string]string, bool) {
 	entries, ok := (*kv.table.Load())[name]
 	return entries, ok
@@ -163,7 +163,7 @@ func (kv *kvConfig) remove(namespace, key string) error {
 	return kv.replaceLocked(table, namespace, cost, func(entries map[string]string) { delete(entries, key) })
 }
 
-// replaceLocked saves table with one namespace changed, and only then shows it.
+// replaceLocked saves table with one namespace changed, and then publishes it.
 func (kv *kvConfig) replaceLocked(table kvTable, namespace string, cost int, change func(map[string]string)) error {
 	next := maps.Clone(table)
 	entries := make(map[string]string, len(table[namespace])+1)

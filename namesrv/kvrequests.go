@@ -31,8 +31,7 @@ func (s *Server) getKVConfig(_ context.Context, _ *remoting.Conn, req *remoting.
 	return successWith(&remoting.KVResponse{Value: value}), nil
 }
 
-// deleteKVConfig answers 102 DELETE_KV_CONFIG. A key that is not there is deleted
-// already.
+// deleteKVConfig answers 102 DELETE_KV_CONFIG. Deleting a missing key succeeds.
 func (s *Server) deleteKVConfig(_ context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
 	h, err := decode[remoting.KVRequest](req)
 	if err != nil {

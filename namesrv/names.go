@@ -8,17 +8,16 @@ import (
 	"unicode/utf8"
 )
 
-// Bounds of what peers name, in bytes. Upstream's own bounds are 127 for a
-// topic and 255 for a retry topic; it has none for the others.
+// Bounds of names from peers, in bytes. Upstream's own bounds are 127 for a topic
+// and 255 for a retry topic; it has none for the others.
 const (
 	maxTopicLen = 255
 	maxNameLen  = 255 // brokers, clusters, zones
 	maxAddrLen  = 300
 )
 
-// checkName refuses what no broker, cluster or topic can be called: nothing, too
-// much, or text with control characters, which would end up in logs and
-// terminals. Other characters are the broker's affair.
+// checkName refuses a name that is empty, too long, or has control characters, which
+// would reach logs and terminals. The broker checks other characters.
 func checkName(what, name string, limit int) error {
 	switch {
 	case name == "":

@@ -52,8 +52,8 @@ type Options struct {
 	// 45 s.
 	NeedWaitForService    bool
 	WaitSecondsForService int
-	// ScanNotActiveBrokerInterval is the time between two looks for brokers
-	// that have been silent for too long. 0 means 5 s.
+	// ScanNotActiveBrokerInterval is the time between two scans for brokers that have
+	// been silent for too long. 0 means 5 s.
 	ScanNotActiveBrokerInterval time.Duration
 	// DisableTopicList answers 224 and 311 to 313 with SYSTEM_ERROR
 	// (upstream: enableTopicList=false), DisableAllTopicList answers 206 so

@@ -12,7 +12,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// How long a broker may be silent, if it says so itself and if not.
+// How long a broker may be silent: the default, and the most it may ask for.
 const (
 	defaultBrokerTimeout = 120 * time.Second
 	maxBrokerTimeout     = 24 * time.Hour
@@ -39,8 +39,8 @@ func (s *Server) registerBroker(_ context.Context, c *remoting.Conn, req *remoti
 	r.owner = c
 	found, err := s.routes.register(r)
 	if c.Context().Err() != nil {
-		// The connection closed meanwhile, and who removes what it registered
-		// may have been too early.
+		// The connection has closed, and OnClose may have run before the member was
+		// entered.
 		s.routes.ownerGone(c)
 	}
 	if err != nil {
@@ -55,8 +55,8 @@ func (s *Server) registerBroker(_ context.Context, c *remoting.Conn, req *remoti
 	return resp, nil
 }
 
-// newRegistration checks a request. refused is an example of topics that are left
-// out, since one odd topic should not keep a broker away.
+// newRegistration checks a request. Invalid topics are left out and the rest is
+// registered; refused describes one of them.
 func newRegistration(h *remoting.RegisterBrokerRequest, req *remoting.Command, b bounds) (r *registration, refused, err error) {
 	for _, err := range []error{
 		checkName("brokerName", h.BrokerName, maxNameLen),
@@ -133,7 +133,7 @@ func (r *registration) setTopics(body *remoting.RegisterBroker, b bounds) (refus
 	return refused
 }
 
-// checkQueues refuses topics that clients would choke on.
+// checkQueues refuses topics with a name or queue count that clients cannot use.
 func checkQueues(topic string, q remoting.QueueData, b bounds) error {
 	if err := checkName("topic", topic, maxTopicLen); err != nil {
 		return err

@@ -112,7 +112,7 @@ func (s *Server) setAddr(a net.Addr) {
 	s.options.Store(&opts)
 }
 
-// mux has the handler of each code, a file for each or for few.
+// mux returns the handlers of all request codes.
 func (s *Server) mux() *remoting.Mux {
 	m := remoting.NewMux()
 	m.Handle(s.putKVConfig, remoting.ReqPutKVConfig)
@@ -146,7 +146,7 @@ func (s *Server) observe(_ *remoting.Conn, req *remoting.Command, _ int32, _ tim
 	}
 }
 
-// expireLoop calls expire again and again until stop is closed.
+// expireLoop calls expire periodically until stop is closed.
 func expireLoop(stop <-chan struct{}, interval time.Duration, expire func()) {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
@@ -164,7 +164,7 @@ func expireLoop(stop <-chan struct{}, interval time.Duration, expire func()) {
 // was only hung notices.
 func (s *Server) expire() {
 	for _, o := range s.routes.expire() {
-		o.Close() //nolint:errcheck // it is over
+		o.Close() //nolint:errcheck // the broker is gone
 	}
 }
 
@@ -193,7 +193,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	return s.shutdown.err
 }
 
-// Stats are figures of a Server at one moment.
+// Stats are the counts of a Server at one moment.
 type Stats struct {
 	Clusters int
 	Brokers  int // names
@@ -211,7 +211,7 @@ type Stats struct {
 	Remoting remoting.Stats
 }
 
-// Stats returns figures of this moment.
+// Stats returns the current counts.
 func (s *Server) Stats() Stats {
 	c := s.routes.counts()
 	st := Stats{

@@ -63,14 +63,14 @@ type routeTable struct {
 		owners   map[owner]map[*member]struct{}
 		logs     []func() // of the change in progress; unlock runs them
 
-		// What bounds limit.
+		// The totals that bounds limits.
 		members      int
 		queues       int
 		mappingBytes int
 	}
 }
 
-// A broker is what has one name: a master and its replicas.
+// A broker is a master and its replicas, which share a name.
 type broker struct {
 	name    string
 	cluster string
@@ -89,12 +89,12 @@ type member struct {
 	haAddr        string
 	version       remoting.DataVersion // of the topics it registered last
 	filterServers []string
-	owner         owner // nil: none, only time ends the member
+	owner         owner // nil: only the timeout removes the member
 	timeout       time.Duration
 	seen          time.Time
 }
 
-// A topic is where the queues of one topic lie. Its name is the key in the table.
+// A topic lists its queues on each broker. Its name is the key in the table.
 type topic struct {
 	queues []queue // by broker name
 
@@ -103,7 +103,7 @@ type topic struct {
 	route atomic.Pointer[route]
 }
 
-// A queue is what one broker has of a topic.
+// A queue holds the queue counts and permission of a topic on one broker.
 type queue struct {
 	remoting.QueueData
 	mapping []byte // of a static topic, as JSON
@@ -191,7 +191,7 @@ func (t *routeTable) brokerChangedLocked(b *broker) {
 	}
 }
 
-// setQueueLocked sets what b has of the topic. It reports whether there was room.
+// setQueueLocked sets the queues of a topic on b. It reports whether there was room.
 func (t *routeTable) setQueueLocked(b *broker, name string, q remoting.QueueData) bool {
 	q.BrokerName = b.name
 	if b.wiped {
@@ -223,7 +223,8 @@ func (t *routeTable) setQueueLocked(b *broker, name string, q remoting.QueueData
 	return true
 }
 
-// removeQueueLocked takes the topic from b, and the topic if nobody else has it.
+// removeQueueLocked removes the topic from b, and from the table if no other broker
+// has it.
 func (t *routeTable) removeQueueLocked(b *broker, name string) bool {
 	tp := b.topics[name]
 	if tp == nil {

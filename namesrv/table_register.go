@@ -10,7 +10,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// A registration is what one 103 says, checked.
+// A registration is the validated content of a request 103.
 type registration struct {
 	remoting.BrokerIdentity
 	haAddr        string
@@ -27,12 +27,12 @@ type registration struct {
 	// listed is how many topics the body had, those that were refused
 	// included.
 	listed int
-	// complete takes topics from the broker that are not among these.
+	// complete removes the broker's topics that this registration does not list.
 	complete bool
 	owner    owner
 }
 
-// topicQueues is a topic with what the broker has of it.
+// topicQueues is a topic with its queues on the broker.
 type topicQueues struct {
 	name string
 	remoting.QueueData
@@ -83,7 +83,8 @@ func (t *routeTable) register(r *registration) (remoting.RegisterBrokerResponse,
 	return resp, nil
 }
 
-// admitLocked says why a registration is refused. It changes nothing.
+// admitLocked returns an error if a registration must be refused. It changes
+// nothing.
 func (t *routeTable) admitLocked(b *broker, r *registration) error {
 	if b == nil && len(t.mu.brokers) >= t.bounds.brokers {
 		return fmt.Errorf("the name server has %d brokers already", len(t.mu.brokers))
@@ -252,8 +253,9 @@ func (t *routeTable) dropMemberLocked(m *member) {
 	t.brokerChangedLocked(b)
 }
 
-// removeMemberLocked removes a member for good. Without members a broker goes
-// with its topics; without a master one with an acting master can be read only.
+// removeMemberLocked removes a member for good. A broker without members is removed
+// with its topics. A broker with an acting master becomes read-only when its master
+// is gone.
 func (t *routeTable) removeMemberLocked(m *member) {
 	b := m.broker
 	t.dropMemberLocked(m)
@@ -275,7 +277,7 @@ func (t *routeTable) ownerGone(o owner) {
 	_, ok := t.mu.owners[o]
 	t.mu.RUnlock()
 	if !ok {
-		return // a client, as nearly always
+		return // the connection of a client
 	}
 	t.mu.Lock()
 	defer t.unlock()
@@ -285,8 +287,8 @@ func (t *routeTable) ownerGone(o owner) {
 	}
 }
 
-// expire removes members that were silent for too long. It returns the
-// connections that none of the others registered by.
+// expire removes members that were silent for too long. It returns the connections
+// that no remaining member uses.
 func (t *routeTable) expire() []owner {
 	t.mu.Lock()
 	defer t.unlock()

@@ -8,8 +8,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// A route is an encoded answer to 105 and what it was made for, besides the
-// topic.
+// A route is an encoded answer to 105 with the parameters it was encoded for.
 type route struct {
 	acting    bool
 	orderConf string
@@ -20,11 +19,12 @@ type route struct {
 func (r *route) size() int64 { return int64(len(r.body) + len(r.orderConf) + 128) }
 
 // syncTopicPrefix begins the topic by which the members of a broker learn of each
-// other. Its route shows them as they are.
+// other. Its route never shows an acting master.
 const syncTopicPrefix = "rmq_sys_SYNC_BROKER_MEMBER_"
 
-// route returns the encoded route of a topic, nil if nobody has it. Nobody may
-// change it. acting shows acting masters; orderConf, unless empty, is put in.
+// route returns the encoded route of a topic, nil if no broker has it. The caller
+// must not change it. acting shows acting masters; orderConf, unless empty, is put
+// in.
 func (t *routeTable) route(name string, acting bool, orderConf string) []byte {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
@@ -37,7 +37,7 @@ func (t *routeTable) route(name string, acting bool, orderConf string) []byte {
 		return old.body
 	}
 	r := &route{acting, orderConf, remoting.EncodeBody(t.routeDataRLocked(name, acting, orderConf))}
-	// Others may do the same at this moment, but nobody changes the table.
+	// Other readers may cache the same route concurrently; the table cannot change.
 	more := r.size()
 	if old != nil {
 		more -= old.size()

@@ -467,8 +467,8 @@ func TestTopicLists(t *testing.T) {
 	}
 }
 
-// TestExpireReturnsOwners: a connection is to be closed when all who registered by
-// it are silent.
+// TestExpireReturnsOwners: a connection is to be closed when all members that
+// registered on it are silent.
 func TestExpireReturnsOwners(t *testing.T) {
 	tt := newTableTest(t, defaultBounds)
 	shared := tt.conn("shared")

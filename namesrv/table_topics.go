@@ -7,8 +7,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// setPermsLocked changes the permission of everything that b has, and returns
-// how many topics that are.
+// setPermsLocked changes the permission of all topics of b and returns their number.
 func (t *routeTable) setPermsLocked(b *broker, f func(perm int32) int32) int {
 	for _, tp := range b.topics {
 		i, _ := tp.find(b.name)
@@ -54,8 +53,8 @@ func (t *routeTable) deleteTopic(name, cluster string) {
 	}
 }
 
-// registerTopic sets what brokers have of a topic. It does nothing if one of them is
-// not known, as upstream. It reports whether there was room.
+// registerTopic sets the queues of a topic on some brokers. It does nothing if one
+// of them is not known, as upstream. It reports whether there was room.
 func (t *routeTable) registerTopic(name string, queues []remoting.QueueData) bool {
 	t.mu.Lock()
 	defer t.unlock()

@@ -16,8 +16,8 @@ func (s *Server) getAllTopics(context.Context, *remoting.Conn, *remoting.Command
 	return successBody(&remoting.TopicList{TopicList: s.routes.topicNames(everyTopic)}), nil
 }
 
-// getTopicsByCluster answers 224 GET_TOPICS_BY_CLUSTER; of a cluster that nobody
-// knows the list is empty.
+// getTopicsByCluster answers 224 GET_TOPICS_BY_CLUSTER; the list of an unknown
+// cluster is empty.
 func (s *Server) getTopicsByCluster(_ context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
 	if s.options.Load().DisableTopicList {
 		return nil, errDisabled

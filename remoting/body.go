@@ -115,8 +115,8 @@ func (r *bodyReader) object(v []byte, b Body) error {
 	return o.err
 }
 
-// take counts the memory of an element, apart from its text, against the bound
-// of a body: small JSON must not make much of it.
+// take counts the memory of an element, apart from its text, against the bound of a
+// body: short JSON must not cause large allocations.
 func (r *bodyReader) take(size int) error {
 	if r.left -= size; r.left < 0 {
 		return fmt.Errorf("elements take more than %d times the body", MaxExpansion)
@@ -124,7 +124,7 @@ func (r *bodyReader) take(size int) error {
 	return nil
 }
 
-// What elements take, about.
+// Approximate sizes of elements in memory.
 const (
 	textSize  = 16
 	int32Size = 4

@@ -4,7 +4,7 @@ import "cmp"
 
 // Bodies of clients: heartbeats, membership, queue locks.
 
-// ConsumeType says who drives consumption.
+// ConsumeType says whether the application or the client library pulls.
 type ConsumeType int8
 
 const (
@@ -74,8 +74,8 @@ type ProducerData struct{ GroupName string }
 
 func (b *ProducerData) members(o *object) { o.str("groupName", &b.GroupName) }
 
-// ConsumerData is one consumer of a client. An enum is -1 where the peer gave
-// none or one that nobody knows.
+// ConsumerData is one consumer of a client. An enum is -1 where the peer gave none
+// or an unknown one.
 type ConsumerData struct {
 	GroupName     string
 	Type          ConsumeType
@@ -175,7 +175,7 @@ type ConsumeDirectlyResult struct {
 	SpentTimeMills int64
 }
 
-// ConsumeResult is what a listener made of a message.
+// ConsumeResult is a listener's result for a message.
 type ConsumeResult int8
 
 const (
@@ -302,7 +302,7 @@ type Assignments struct{ Queues []QueueAssignment }
 
 func (b *Assignments) members(o *object) { list(o, "messageQueueAssignments", &b.Queues) }
 
-// QueueAssignment says how a consumer gets at a queue.
+// QueueAssignment says how a consumer reads a queue.
 type QueueAssignment struct {
 	Queue MessageQueue
 	Mode  string // PULL or POP

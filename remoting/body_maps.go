@@ -13,7 +13,7 @@ import (
 // Lists and maps in bodies, for both directions. A list or map that is nil is
 // written as empty, unless the name of the method begins with opt.
 
-// elements calls fn with each element of a list, of some size, while reading.
+// elements reads a list: it counts size bytes for each element and calls fn.
 func (o *object) elements(name string, size int, fn func(v []byte) error) {
 	v := o.get(name)
 	if v == nil {
@@ -28,8 +28,8 @@ func (o *object) elements(name string, size int, fn func(v []byte) error) {
 	o.fail(name, err)
 }
 
-// entries calls fn with each name and value of a map, of some size together,
-// while reading. Names are as they stand in the text.
+// entries reads a map: it counts size bytes for each entry and calls fn. Names are
+// as they stand in the text.
 func (o *object) entries(name string, size int, fn func(key, value []byte) error) {
 	v := o.get(name)
 	if v == nil {

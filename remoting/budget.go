@@ -8,10 +8,10 @@ import (
 // A budget bounds the bytes that the requests of many connections take
 // together.
 //
-// A request takes its bytes piece by piece, as they arrive. So that requests
-// which hold some and wait for more cannot wait for each other for ever, one
-// request at a time may take more than there is: it gets the token, and keeps
-// it until it is done with. The bound is therefore max and one frame.
+// A request takes its bytes piece by piece, as they arrive. Requests that hold bytes
+// and wait for more could deadlock, so one request at a time may exceed the budget:
+// it holds the token until it is finished. The bound is therefore max plus one
+// frame.
 //
 // Part of max is a reserve that only takeReserve uses, so that heartbeats and
 // pulls are served while large requests wait for a disk or a slow sender.
@@ -55,7 +55,7 @@ func (b *budget) take(n int64, token *bool, stop <-chan struct{}) bool {
 		}
 		freed := b.mu.freed
 		b.mu.Unlock()
-		if b.tryTake(n, token) { // what was given back before freed was looked at
+		if b.tryTake(n, token) { // bytes may have been returned before freed was read
 			return true
 		}
 		select {
@@ -95,7 +95,7 @@ func (b *budget) takeBelow(n, limit int64) bool {
 	}
 }
 
-// give returns n bytes, and the token with them, and wakes who waits.
+// give returns n bytes, and the token with them, and wakes the waiting goroutines.
 func (b *budget) give(n int64, token bool) {
 	if n == 0 && !token {
 		return

@@ -116,8 +116,8 @@ func (cl *Client) Conn(ctx context.Context, addr string) (*Conn, error) {
 	}
 }
 
-// connect makes the connection d to addr and serves it. It does not depend on
-// who asked first.
+// connect makes the connection d to addr and serves it. It is independent of the
+// context of the call that started it.
 func (cl *Client) connect(addr string, d *dialled) {
 	defer cl.ep.wg.Done()
 	d.conn, d.err = cl.dial(addr)
@@ -131,7 +131,7 @@ func (cl *Client) connect(addr string, d *dialled) {
 	}
 }
 
-// dial connects within the time for that, or until the client is closed.
+// dial connects within DialTimeout, or until the client is closed.
 func (cl *Client) dial(addr string) (*Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), cl.opts.DialTimeout)
 	defer cancel()
@@ -154,7 +154,7 @@ func (cl *Client) dial(addr string) (*Conn, error) {
 		config := cl.opts.TLS
 		if config.ServerName == "" && !config.InsecureSkipVerify {
 			config = config.Clone()
-			config.ServerName, _, _ = net.SplitHostPort(addr) //nolint:errcheck // then TLS says so
+			config.ServerName, _, _ = net.SplitHostPort(addr) //nolint:errcheck // the handshake reports a missing name
 		}
 		t := tls.Client(nc, config)
 		if err := t.HandshakeContext(ctx); err != nil {
@@ -164,7 +164,7 @@ func (cl *Client) dial(addr string) (*Conn, error) {
 		c.nc = t
 		c.in.from(t)
 	}
-	c.mu.opened = true // nobody else has it yet
+	c.mu.opened = true // c is not shared yet
 	if err := cl.ep.add(c); err != nil {
 		c.shut(err)
 		return nil, fmt.Errorf("connect to %s: %w", addr, err)
@@ -181,7 +181,7 @@ func (cl *Client) drop(addr string, d *dialled) {
 	cl.mu.Unlock()
 }
 
-// Stats returns figures of this moment.
+// Stats returns the current counts.
 func (cl *Client) Stats() Stats { return cl.ep.stats() }
 
 // Close closes all connections and waits for what runs on them. It may be

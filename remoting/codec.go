@@ -84,7 +84,7 @@ func checkTotal(total int64) error {
 // has. The body is part of b, strings are not. A frame that is not complete
 // yields io.ErrUnexpectedEOF, anything else that is wrong a *FrameError.
 func DecodeFrame(b []byte) (*Command, int, error) {
-	if len(b) >= wordLen { // a bad length needs no more bytes to be bad
+	if len(b) >= wordLen { // a bad length is an error even if the frame is incomplete
 		if err := checkTotal(totalOf(b)); err != nil {
 			return nil, 0, err
 		}
@@ -195,8 +195,8 @@ func (d *headerDecoder) decode(typ HeaderType, b []byte, in *inbound) error {
 	if d.spans == nil {
 		d.spans = make([]fieldSpan, 0, inlineFields)
 	}
-	// The text of a header is hardly ever longer than the header, and copied word
-	// by word.
+	// Decoded text is rarely longer than the header. The 8 spare bytes allow copying
+	// it a word at a time.
 	d.arena, d.spans, d.seen = slices.Grow(d.arena[:0], len(b)+8), d.spans[:0], 0
 	in.cmd.Header = typ
 	var remark fieldSpan
@@ -226,8 +226,8 @@ func (d *headerDecoder) decode(typ HeaderType, b []byte, in *inbound) error {
 	return nil
 }
 
-// add ends a field whose text has been appended to the arena. A field of the
-// same name before it goes: the last one wins.
+// add ends a field whose text has been appended to the arena. It replaces an earlier
+// field of the same name.
 func (d *headerDecoder) add(s fieldSpan) error {
 	name := d.arena[s.start:s.mid]
 	bit := uint64(1) << nameHash(name)

@@ -15,7 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// hexDump reads the dumps of the protocol description: offset, bytes, text.
+// hexDump reads lines of offset, bytes, text.
 func hexDump(t *testing.T, dump string) []byte {
 	t.Helper()
 	var all []byte
@@ -33,8 +33,7 @@ func hexDump(t *testing.T, dump string) []byte {
 	return all
 }
 
-// TestWorkedExamples has the frames of section 3 of the protocol description,
-// which were computed by another program.
+// TestWorkedExamples has frames that were computed by another program.
 func TestWorkedExamples(t *testing.T) {
 	for _, tt := range []struct {
 		name    string

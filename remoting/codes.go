@@ -157,8 +157,8 @@ type CodeInfo struct {
 	Retriable bool
 }
 
-// requestCodes is ordered by code. It also names codes that nobody here
-// handles, for logs and tools.
+// requestCodes is ordered by code. It also names codes that Gantry does not handle,
+// for logs and tools.
 var requestCodes = []CodeInfo{
 	{ReqSendMessage, "SEND_MESSAGE", false},
 	{ReqPullMessage, "PULL_MESSAGE", false},

@@ -68,14 +68,15 @@ type Command struct {
 	typed Header   // the ext fields in place of Ext: see SetTyped
 }
 
-// NewRequest returns a request of ours. h may be nil.
+// NewRequest returns a request with LanguageGo and CurrentVersion. h may be nil.
 func NewRequest(code int32, h Header) *Command {
 	c := &Command{Code: code, Language: LanguageGo, Version: CurrentVersion}
 	c.SetHeader(h)
 	return c
 }
 
-// NewResponse returns an answer of ours; Conn.Reply fills in the rest.
+// NewResponse returns an answer with LanguageGo and CurrentVersion; Conn.Reply fills
+// in the rest.
 func NewResponse(code int32, remark string) *Command {
 	return &Command{Code: code, Language: LanguageGo, Version: CurrentVersion, Flag: FlagResponse, Remark: remark}
 }
@@ -150,10 +151,10 @@ func Response(err error) *Command {
 // Field is one ext field.
 type Field struct{ Name, Value string }
 
-// Fields are the ext fields of a command in the order of the wire. Names are
-// unique in what was decoded: the last of several wins, as in Java's maps.
-// A slice beats a map here: commands have up to about 15 fields, which are
-// read once each (BenchmarkFields).
+// Fields are the ext fields of a command in the order of the wire. Names are unique
+// in what was decoded: the last of several wins, as in Java's maps. A slice is
+// faster than a map: commands have up to about 15 fields, which are read once each
+// (BenchmarkFields).
 type Fields []Field
 
 // Get returns the value of name and whether it is there.
@@ -206,7 +207,7 @@ func (f Fields) All() iter.Seq2[string, string] {
 	}
 }
 
-// Language is the implementation language of a peer, as it says itself
+// Language is the implementation language of a peer, as the peer states it
 // (upstream: LanguageCode). The value is the byte of the binary header.
 type Language uint8
 

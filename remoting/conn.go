@@ -13,12 +13,12 @@ import (
 	"time"
 )
 
-// A Conn is one connection of a Server or a Client. Both sides may ask and
-// answer on it.
+// A Conn is one connection of a Server or a Client. Both sides may send requests on
+// it.
 //
-// One goroutine reads it. Handlers run on goroutines of their own, and whoever
-// finds bytes to write and nobody writing becomes the writer until nothing is
-// left, so that many answers leave in one system call.
+// One goroutine reads it. Handlers run on goroutines of their own. A goroutine that
+// queues bytes while no other is writing becomes the writer until the queue is
+// empty, so that many answers leave in one system call.
 type Conn struct {
 	ep     *endpoint
 	id     uint64
@@ -32,17 +32,17 @@ type Conn struct {
 	cancel context.CancelCauseFunc
 	value  atomic.Value
 
-	// Times by endpoint.clock for the sweeper; 0: not now.
-	active     atomic.Int64 // something was read or written last
+	// Times by endpoint.clock for the sweeper; 0: not in progress.
+	active     atomic.Int64 // the last read or write
 	handshake  atomic.Int64 // a handshake began
 	frameSince atomic.Int64 // part of a frame arrived, and not yet the rest
 	tokenSince atomic.Int64 // the same, of a frame that has the token of the budget
 	writeSince atomic.Int64 // a piece began to be written
 
-	// Of the goroutine that reads.
+	// Owned by the reading goroutine.
 	in        frameReader
 	headers   headerDecoder
-	spare     *inbound // an inline request that is done with: for the next one
+	spare     *inbound // a finished inline request, reused for the next one
 	unwritten bool     // answers of inline handlers may wait for the next frame
 	wrongPort bool     // the peer speaks gRPC or HTTP; noteWrongPort logs it
 
@@ -55,8 +55,8 @@ type Conn struct {
 		finishing bool
 
 		inFlight int       // requests whose handlers run
-		held     int       // requests put off with Later
-		charged  int64     // of the request budget, for both and what is being read
+		held     int       // requests deferred with Later
+		charged  int64     // bytes of the request budget for running, held and incoming requests
 		token    bool      // one of them has the token of the budget
 		room     sync.Cond // inFlight or out.bytes fell; the reading goroutine waits
 
@@ -80,7 +80,7 @@ func newConn(e *endpoint, nc net.Conn) *Conn {
 	return c
 }
 
-// ID is a number of the connection that no other of its server or client has.
+// ID is unique among the connections of one server or client.
 func (c *Conn) ID() uint64 { return c.id }
 
 // RemoteAddr is the address of the peer: that of a PROXY preamble if there was
@@ -121,7 +121,7 @@ func (c *Conn) Close() error {
 
 func (c *Conn) String() string { return fmt.Sprintf("connection %d with %s", c.id, c.RemoteAddr()) }
 
-// serve reads the connection until it closes. It owns it.
+// serve reads the connection until it closes, then releases it.
 func (c *Conn) serve() {
 	defer c.ep.remove(c)
 	err := c.open()
@@ -166,8 +166,7 @@ func (c *Conn) shut(err error) {
 	c.ep.held.Add(-int64(c.mu.held))
 	c.mu.out = outQueue{}
 	c.mu.room.Signal()
-	// Before anybody else can see that it is closed: OnClose is told then, and
-	// relies on the context having ended.
+	// Cancelled under the lock: OnClose relies on the context having ended.
 	c.cancel(err)
 	c.mu.Unlock()
 
@@ -175,10 +174,10 @@ func (c *Conn) shut(err error) {
 	for _, call := range calls {
 		close(call)
 	}
-	c.raw.Close() //nolint:errcheck // nothing is left to be lost
+	c.raw.Close() //nolint:errcheck // the queue is already dropped
 }
 
-// checkTime closes the connection if one of its times is over.
+// checkTime closes the connection if one of its timeouts has expired.
 func (c *Conn) checkTime(now time.Duration) {
 	l := &c.ep.limits
 	over := func(since *atomic.Int64, limit time.Duration) bool {
@@ -224,7 +223,7 @@ func (c *Conn) finishLocked() {
 	go func() {
 		defer c.ep.wg.Done()
 		if secure {
-			t.CloseWrite() //nolint:errcheck // a courtesy
+			t.CloseWrite() //nolint:errcheck // the connection is closed next
 		}
 		c.shut(ErrShutdown)
 	}()

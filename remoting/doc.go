@@ -24,16 +24,31 @@
 //	i32 length, remark | i32 length, entries
 //	entry: i16 length, name | i32 length, value
 //
-// Requests may be pipelined and answered in any order: opaque, chosen by who
-// asks, pairs them. Both sides of a connection may ask; bit 0 of flag tells an
-// answer from a request, bit 1 marks a request that wants no answer.
+// Requests may be pipelined and answered in any order: opaque, chosen by the sender
+// of the request, pairs them. Both sides of a connection may send requests; bit 0 of
+// flag tells an answer from a request, bit 1 marks a request that wants no answer.
 //
-// Everything that comes from a peer is taken for hostile. What is refused, and
-// at which bound, is in limits.go; docs/remoting.md has it on one page.
+// Input from a peer is never trusted. Limits and the Max constants bound it;
+// docs/remoting.md lists what happens at each bound.
 //
 // Commands and typed headers are plain values without locks. Server, Client
 // and Conn may be used by any number of goroutines.
 //
 // Upstream: RemotingCommand, RemotingSerializable, NettyRemotingServer and
 // NettyRemotingClient, in its remoting module.
+//
+// # Stability
+//
+// No exported name is removed or changes its meaning.
+//
+// The transport is stable: [Command], [Fields], [AppendFrame], [DecodeFrame],
+// [Server], [Client], [Conn], [Mux], their options, the error values and types,
+// and the functions that encode and decode headers and bodies.
+//
+// Codes and the structs of headers and bodies follow RocketMQ. They gain constants
+// and fields, so write struct literals with field names. [CurrentVersion] rises
+// with the features that Gantry serves. Only this package implements [Header] and
+// [Body]; commands of your own use Command.Ext and Command.Body.
+//
+// The texts of errors and log lines and the defaults of [Limits] may change.
 package remoting

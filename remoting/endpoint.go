@@ -37,25 +37,25 @@ type Options struct {
 	// Mux has the handlers of requests that peers send. nil: all are
 	// answered REQUEST_CODE_NOT_SUPPORTED.
 	Mux *Mux
-	// Inline chooses the requests whose handlers run on the goroutine that
-	// reads the connection, one after the other. That is cheapest, and
-	// answers to pipelined requests leave in one write; but such a handler
-	// must not wait for anything, answer Later, or keep the request or its
-	// body. It is asked before the body is there. nil: none.
+	// Inline chooses the requests whose handlers run on the goroutine that reads the
+	// connection, one after the other. That is cheapest, and answers to pipelined
+	// requests leave in one write; but such a handler must not wait for anything,
+	// answer Later, or keep the request or its body. Inline is called before the body
+	// is read. nil: none.
 	Inline func(req *Command) bool
 	// Limits bounds memory and time. Zero: the defaults.
 	Limits Limits
 	// TLS is the configuration of TLS. nil: a server closes connections
 	// that begin with a TLS handshake, a client does not use TLS.
 	TLS *tls.Config
-	// OnConnect and OnClose are told of each connection, OnConnect before
-	// its first request is handled, OnClose when it is closed and will not
-	// be read any more. err says why: io.EOF if the peer closed it.
-	// Handlers of its requests may still run then.
+	// OnConnect and OnClose are called for each connection, OnConnect before its first
+	// request is handled, OnClose when it is closed and will not be read any more. err
+	// says why: io.EOF if the peer closed it. Handlers of its requests may still run
+	// then.
 	OnConnect func(c *Conn)
 	OnClose   func(c *Conn, err error)
-	// Observe is told of each request that has been handled: the code of
-	// the answer and the time since its frame had been read. nil: nobody.
+	// Observe is called for each handled request with the code of the answer and the
+	// time since its frame had been read. It may be nil.
 	Observe func(c *Conn, req *Command, code int32, took time.Duration)
 	Logger  *slog.Logger // nil: discard
 }
@@ -68,15 +68,14 @@ type endpoint struct {
 	log      *slog.Logger
 	handlers map[int32]Handler
 
-	// start is where times are counted from, clock the time as of the last
-	// look of the sweeper in ns, never 0: exact enough for the timeouts, and
-	// reading it costs nothing.
+	// clock is the time since start at the sweeper's last tick, in ns and never 0. It
+	// is exact enough for timeouts and cheaper to read than time.Now.
 	start time.Time
 	clock atomic.Int64
 
 	requests    budget       // memory of requests being read or handled
 	queued      atomic.Int64 // bytes waiting to be written
-	held        atomic.Int64 // requests put off with Later
+	held        atomic.Int64 // requests deferred with Later
 	readBuffers atomic.Int64 // bytes of read buffers beyond the smallest
 	lastID      atomic.Uint64
 	refused     atomic.Uint64
@@ -123,9 +122,8 @@ func newEndpoint(opts Options) *endpoint {
 	return e
 }
 
-// maxIdleWorkers is how many goroutines wait for requests. Their stacks have
-// grown to what handlers need: making one each time took a fifth of the CPU of
-// a send.
+// maxIdleWorkers bounds the goroutines that wait for requests. They are reused
+// because a new goroutine has to grow its stack for each handler.
 const maxIdleWorkers = 64
 
 // A task is a request whose handler runs beside the reading goroutine.
@@ -134,7 +132,7 @@ type task struct {
 	handle Handler
 }
 
-// do has a task done, by an idle worker or a new one.
+// do hands a task to an idle worker or a new one.
 func (e *endpoint) do(t task) {
 	e.wg.Add(1)
 	select {
@@ -145,7 +143,7 @@ func (e *endpoint) do(t task) {
 	}
 }
 
-// work does tasks until too many others wait for one.
+// work runs tasks until more than maxIdleWorkers workers are idle.
 func (e *endpoint) work(t task) {
 	defer e.workers.Done()
 	for {
@@ -174,7 +172,7 @@ func (e *endpoint) wait() {
 // now is the time since the endpoint was made.
 func (e *endpoint) now() time.Duration { return time.Since(e.start) }
 
-// add takes a connection in, or says why not.
+// add registers a connection, or returns why it is refused.
 func (e *endpoint) add(c *Conn) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -209,14 +207,14 @@ func (e *endpoint) all() []*Conn {
 	return conns
 }
 
-// Bounds of the time between two looks at the timeouts.
+// Bounds of the sweeper's tick.
 const (
 	minSweep = 5 * time.Millisecond
 	maxSweep = 2 * time.Second
 )
 
-// sweeper closes connections whose time is over. One goroutine that looks at
-// all of them now and then costs far less than deadlines on each read.
+// sweeper closes connections whose timeout has expired. One goroutine that checks
+// them all periodically costs far less than a deadline on each read.
 func (e *endpoint) sweeper() {
 	defer close(e.swept)
 	tick := maxSweep
@@ -278,12 +276,12 @@ func (e *endpoint) closeAll(err error) {
 	<-e.swept
 }
 
-// Stats are figures of a server or client at one moment.
+// Stats are the counts of a server or client at one moment.
 type Stats struct {
 	Conns        int
 	InFlight     int    // requests whose handlers run
-	Held         int    // requests put off with Later
-	Calls        int    // requests of ours that wait for an answer
+	Held         int    // requests deferred with Later
+	Calls        int    // sent requests that wait for an answer
 	QueuedBytes  int64  // to be written
 	RequestBytes int64  // of Limits.MaxRequestTotal
 	Refused      uint64 // connections beyond Limits.MaxConns so far

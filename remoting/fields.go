@@ -12,8 +12,8 @@ import (
 // CommandCustomHeader). RequestHeader and ResponseHeader know which command
 // has which.
 //
-// The two methods of every header are one: fields names each field with its
-// type once, and reading and writing both follow it.
+// One method of each header names each field with its type once, and reading and
+// writing both follow it.
 type Header interface {
 	fields(v *fieldVisitor)
 }
@@ -79,8 +79,8 @@ func appendTyped(dst []byte, h Header) []byte {
 	return dst
 }
 
-// visitors are reused, since each is passed through an interface and would
-// otherwise be garbage of every request.
+// visitors are pooled: they escape through an interface and would be allocated for
+// each request.
 var visitors = sync.Pool{New: func() any { return new(fieldVisitor) }}
 
 // What a fieldVisitor does with the fields of a header.

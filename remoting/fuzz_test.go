@@ -190,7 +190,7 @@ func FuzzHeaders(f *testing.F) {
 	})
 }
 
-// sameLanguage: one that nobody knows is written as OTHER.
+// sameLanguage: an unknown language is written as OTHER.
 var sameLanguage = cmp.Comparer(func(a, b Language) bool {
 	return a == b || a.String() == b.String()
 })

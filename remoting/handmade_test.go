@@ -294,7 +294,7 @@ func heapInUse() int64 {
 	return int64(m.HeapInuse + m.StackInuse)
 }
 
-// TestBombs: inputs that are small and want to become large, or to take long.
+// TestBombs: inputs that are small but would take much memory or time.
 func TestBombs(t *testing.T) {
 	s := strictServer(t)
 	for name, frame := range map[string][]byte{

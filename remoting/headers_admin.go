@@ -3,9 +3,9 @@ package remoting
 // Headers of administration: requests of tools to a broker, and what the
 // broker passes on to clients for them.
 
-// TopicRequest names a topic: the header of 105's relatives 202
-// GET_TOPIC_STATS_INFO, 215 DELETE_TOPIC_IN_BROKER, 217
-// REGISTER_TOPIC_IN_NAMESRV and 300 QUERY_TOPIC_CONSUME_BY_WHO.
+// TopicRequest names a topic: the header of 202 GET_TOPIC_STATS_INFO, 215
+// DELETE_TOPIC_IN_BROKER, 217 REGISTER_TOPIC_IN_NAMESRV and 300
+// QUERY_TOPIC_CONSUME_BY_WHO.
 type TopicRequest struct{ Topic string }
 
 func (h *TopicRequest) fields(v *fieldVisitor) { v.str("topic", &h.Topic) }

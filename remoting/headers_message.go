@@ -73,9 +73,8 @@ func DecodeSendMessage(c *Command) (SendMessageRequest, error) {
 	return h.SendMessageRequest, err
 }
 
-// decodeLetters reads the fields of a SendMessageRequestV2, of which brokers read
-// more than of any other, in one pass. It leaves what is missing or malformed to
-// DecodeHeader.
+// decodeLetters reads the fields of a SendMessageRequestV2, the most frequent
+// header, in one pass. It leaves what is missing or malformed to DecodeHeader.
 func decodeLetters(f Fields) (h SendMessageRequest, ok bool) {
 	h.MaxReconsumeTimes = -1
 	const mandatory = 1<<('h'-'a'+1) - 1 // a to h
@@ -128,8 +127,8 @@ func parseInt32(s string) (int32, bool) {
 	return int32(n), ok
 }
 
-// SendTopic is the topic of a send or reply request, without the rest of it
-// being looked at; "" if there is none.
+// SendTopic is the topic of a send or reply request, without decoding the other
+// fields; "" if there is none.
 func SendTopic(c *Command) string {
 	switch c.Code {
 	case ReqSendMessage, ReqSendReplyMessage:

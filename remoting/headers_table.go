@@ -112,8 +112,8 @@ var responseHeaders = map[int32]func() Header{
 	ReqChangeMessageInvisibleTime:    newHeader[ChangeInvisibleTimeResponse],
 }
 
-// RequestHeader returns an empty header for requests with code, nil if they
-// have no ext fields of their own or nobody here knows them.
+// RequestHeader returns an empty header for requests with code, nil if they have no
+// ext fields of their own or the code is unknown.
 func RequestHeader(code int32) Header {
 	if make := requestHeaders[code]; make != nil {
 		return make()
@@ -121,8 +121,8 @@ func RequestHeader(code int32) Header {
 	return nil
 }
 
-// ResponseHeader returns an empty header for the answer to requests with code,
-// nil if it has none. Answers that say that nothing was done lack the fields.
+// ResponseHeader returns an empty header for the answer to requests with code, nil
+// if it has none. Error answers lack the fields.
 func ResponseHeader(code int32) Header {
 	if make := responseHeaders[code]; make != nil {
 		return make()

@@ -15,9 +15,9 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestRecordedHeaders decodes the ext fields of every recorded request and
-// answer and encodes them again: what is decoded from that is the same, and
-// nothing of the recorded fields is lost that is not one everybody ignores.
+// TestRecordedHeaders decodes the ext fields of every recorded request and answer
+// and encodes them again: what is decoded from that is the same, and no recorded
+// field is lost except ignoredFields.
 func TestRecordedHeaders(t *testing.T) {
 	requests, answers := make(map[int32]int), make(map[int32]int)
 	for _, r := range loadRecordings(t) {
@@ -65,8 +65,8 @@ func TestRecordedHeaders(t *testing.T) {
 	}
 }
 
-// checkTyped: a header that is written with its command makes the same bytes as
-// one that was made fields of before.
+// checkTyped: a header that is written with its command makes the same bytes as one
+// that was converted to Fields first.
 func checkTyped(t *testing.T, h Header) {
 	t.Helper()
 	for _, typ := range []HeaderType{HeaderJSON, HeaderBinary} {
@@ -111,7 +111,7 @@ func hasHeader(reqCode, code int32) bool {
 	return code == 0
 }
 
-// ignoredFields are fields that peers send and nobody needs.
+// ignoredFields are fields that peers send and no handler reads.
 var ignoredFields = []string{
 	"bname", "n", "ns", "nsd", "oway", "lo", "ReqT", "AccessKey", "Signature", "OnsChannel", "SecurityToken",
 }
@@ -340,7 +340,7 @@ func TestCodeTables(t *testing.T) {
 			}
 		}
 	}
-	// The names that the recorder, which was not written by us, gave.
+	// The names that the recorder gave.
 	for _, r := range loadRecordings(t) {
 		if r.Kind == "close" || r.Kind == "undecodable" || r.CodeName == "UNKNOWN" {
 			continue

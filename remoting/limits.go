@@ -22,8 +22,8 @@ const (
 	// MaxNesting bounds objects and arrays within each other, in JSON
 	// headers and in JSON bodies.
 	MaxNesting = jsonscan.MaxDepth
-	// MaxExpansion bounds the memory that the lists and maps of a JSON body
-	// take, texts apart, as a multiple of its length.
+	// MaxExpansion bounds the memory that the lists and maps of a JSON body take, not
+	// counting strings, as a multiple of its length.
 	MaxExpansion = 8
 	// MaxMembers bounds the members of an object that is not a map.
 	MaxMembers = 1024
@@ -61,9 +61,8 @@ type Limits struct {
 	// MaxInFlight bounds the requests of one connection whose handlers run.
 	// At the bound the connection is not read. 0 means 1024.
 	MaxInFlight int
-	// MaxHeld bounds the requests of one connection that a handler has
-	// put off with Later. At the bound a further request is answered
-	// SYSTEM_BUSY. 0 means 16 384.
+	// MaxHeld bounds the requests of one connection that a handler has deferred with
+	// Later. At the bound a further request is answered SYSTEM_BUSY. 0 means 16 384.
 	MaxHeld int
 	// MaxHeldTotal bounds the same over all connections. 0 means 100 000.
 	MaxHeldTotal int
@@ -93,8 +92,8 @@ type Limits struct {
 	// arrived completely. While memory is at its bound, the frame that
 	// exceeds it has a sixth of that. 0 means 60 s.
 	FrameTimeout time.Duration
-	// WriteTimeout closes a connection whose peer took nothing for so long
-	// although bytes wait. 0 means 60 s.
+	// WriteTimeout closes a connection whose peer has accepted none of the queued
+	// bytes for so long. 0 means 60 s.
 	WriteTimeout time.Duration
 	// HandshakeTimeout bounds the PROXY preamble and the TLS handshake,
 	// counted from the first byte. 0 means 10 s.
@@ -117,7 +116,7 @@ func (l Limits) withDefaults() Limits {
 	return l
 }
 
-// validate names a limit that makes no sense.
+// validate reports a negative limit.
 func (l Limits) validate() error {
 	for name, n := range map[string]int64{
 		"MaxConns": int64(l.MaxConns), "MaxInFlight": int64(l.MaxInFlight), "MaxHeld": int64(l.MaxHeld),

@@ -11,15 +11,15 @@ import (
 // handlers of other requests of the same connection, unless the code is one of
 // Options.Inline.
 //
-// The result is the answer; Conn.Reply fills in what belongs to the request.
-// An error becomes an answer by Response. Later means that the handler, or
-// somebody it told, will call c.Reply; nil and no error, that there will be no
-// answer at all. A oneway request is never answered, whatever comes back.
+// The result is the answer; Conn.Reply fills in what belongs to the request. An
+// error becomes an answer by Response. Later means that the handler, or another
+// goroutine, will call c.Reply; nil and no error, that there will be no answer at
+// all. A oneway request is never answered, whatever the handler returns.
 //
 // ctx ends when the connection closes. The body of req is the handler's.
 type Handler func(ctx context.Context, c *Conn, req *Command) (*Command, error)
 
-// Later is returned by a handler that answers by Conn.Reply in its own time.
+// Later is returned by a handler that answers by Conn.Reply after it has returned.
 var Later = new(Command)
 
 // A Mux has a handler for each code. A server or client copies it when it is

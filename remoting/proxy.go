@@ -44,7 +44,7 @@ const (
 func mayBeProxy(c byte) bool { return c == 'P' || c == proxySignature[0] }
 
 // readProxy reads the preamble at the start of the connection and returns the
-// address of the real peer, the zero value if the preamble names none.
+// address of the real peer, or the zero value if the preamble names none.
 func (f *frameReader) readProxy() (peer netip.AddrPort, err error) {
 	if err := f.fill(1); err != nil {
 		return peer, err

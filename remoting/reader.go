@@ -12,9 +12,8 @@ const (
 	// smallPart is how much of a frame is read without asking the request
 	// budget, and the first piece of memory for a larger part.
 	smallPart = 4 << 10
-	// busyFrames is how many frames come one after the other, without a time
-	// when none was there, on a connection that is busy, and manyFrames is how
-	// many there have to be at once for others to be waited for.
+	// A connection is busy after busyFrames frames without a wait. After a read with
+	// manyFrames frames, a busy connection waits for crowds; see socket.
 	busyFrames = 8
 	manyFrames = 24
 
@@ -34,7 +33,7 @@ type frameReader struct {
 	r, w  int // buf[r:w] has not been consumed
 	spare int // reads in a row that left most of the buffer empty; -1: the last one filled it
 
-	frames  int  // since nothing was there
+	frames  int  // read since the last wait
 	before  int  // of those, before the last read
 	last    int  // bytes of the last read
 	inFrame bool // part of a frame has been consumed, and the rest has to come in time
@@ -96,7 +95,7 @@ func (f *frameReader) receive(p []byte, begun bool) (int, error) {
 	return n, err
 }
 
-// from sets what is read from now on.
+// from switches the reader to src.
 func (f *frameReader) from(src io.Reader) { f.src, f.sock = src, newSocket(src) }
 
 // resize adapts the empty buffer.

@@ -8,13 +8,13 @@ import (
 	"runtime/debug"
 )
 
-// requestState tells who has still to do what with a request.
+// requestState is how far a request has been handled.
 type requestState uint8
 
 const (
-	running  requestState = iota // its handler runs and nobody has answered
+	running  requestState = iota // its handler runs and it has no answer yet
 	held                         // its handler has returned Later
-	answered                     // answered, or never to be
+	answered                     // answered, or finished without an answer
 )
 
 // What a request costs the budget besides its bytes: goroutine, command,
@@ -24,11 +24,11 @@ const (
 	heldCost    = 1 << 10
 )
 
-// tokenHurry is by how much faster than otherwise a frame has to arrive for
-// which the token was taken, since others wait for it.
+// tokenHurry divides FrameTimeout for the frame that holds the token, since other
+// requests wait for it.
 const tokenHurry = 6
 
-// readLoop reads frames and has them handled until an error.
+// readLoop reads and dispatches frames until an error.
 func (c *Conn) readLoop() error {
 	if !c.client { // open has not seen what is behind a PROXY preamble or inside TLS
 		if err := c.refuseHTTP(); err != nil {
@@ -110,9 +110,9 @@ func (c *Conn) frameDone() {
 	}
 }
 
-// readResponse reads the rest of an answer and gives it to who waits for it.
-// The body of an answer that nobody waits for takes no memory. Answers are not
-// charged, since handlers wait for them.
+// readResponse reads the rest of an answer and passes it to the waiting call. The
+// body of an answer without a call takes no memory. Answers are not charged, since
+// handlers wait for them.
 func (c *Conn) readResponse(h frameHead, in *inbound) (err error) {
 	cmd := &in.cmd
 	c.mu.Lock()
@@ -144,15 +144,15 @@ func (c *Conn) readResponse(h frameHead, in *inbound) (err error) {
 	return nil
 }
 
-// readRequest reads the rest of a request and has it handled.
+// readRequest reads the rest of a request and dispatches it.
 func (c *Conn) readRequest(h frameHead, in *inbound) (err error) {
 	handler, ok := c.ep.handlers[in.cmd.Code]
 	inline := ok && c.ep.opts.Inline(&in.cmd)
 	switch {
 	case h.bodyLen == 0:
 	case inline && h.bodyLen <= copiedBody && len(c.in.buffered()) >= h.bodyLen:
-		// It stays as it is until more is read; an answer that has it as its
-		// body is copied before.
+		// The body aliases the read buffer, which is unchanged until the next read. An
+		// answer that shares it is copied before that.
 		in.cmd.Body = c.in.buffered()[:h.bodyLen:h.bodyLen]
 		c.in.r += h.bodyLen
 	default:
@@ -214,17 +214,15 @@ func (c *Conn) admit(in *inbound, cost int64) bool {
 	return few && b.takeReserve(cost) || b.take(cost, &in.token, c.ctx.Done())
 }
 
-// noRoomLocked reports whether so much is going on that the connection must not
-// be read.
+// noRoomLocked reports whether the connection is at a limit that pauses reading.
 func (c *Conn) noRoomLocked() bool {
 	return c.mu.inFlight >= c.ep.limits.MaxInFlight || c.mu.out.bytes > c.ep.limits.MaxQueued/4 ||
 		c.mu.inFlight > 0 && c.mu.charged > c.ep.limits.MaxRequestTotal/connShare
 }
 
-// afterInline writes what the reading goroutine has answered itself, once no
-// further frame is there to be read, and waits until there is room for more:
-// the connection is not read meanwhile, and the peer notices. What it leaves is
-// for the next frame, whatever that is: its own answer may not come for long.
+// afterInline writes the answers of inline handlers unless another frame is
+// buffered, and waits while the connection has no room. Answers left queued are
+// written after the next frame is dispatched, whose own answer may take long.
 func (c *Conn) afterInline() error {
 	more := c.in.hasFrame()
 	c.unwritten = more
@@ -272,7 +270,7 @@ func (c *Conn) call(h Handler, req *Command) (resp *Command, err error) {
 	return h(c.ctx, c, req)
 }
 
-// hold marks a request as put off, unless it has been answered meanwhile.
+// hold marks a request as deferred, unless it has been answered meanwhile.
 func (c *Conn) hold(in *inbound) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -289,10 +287,10 @@ func (c *Conn) hold(in *inbound) {
 	c.mu.room.Signal()
 }
 
-// Reply answers a request for which the handler returned Later. It does not
-// wait for the peer. The body of resp must not be changed afterwards. A oneway
-// request is done with, and nothing sent. Only the first answer counts; the
-// error of further ones is ErrAnswered, that on a closed connection ErrClosed.
+// Reply answers a request for which the handler returned Later. It does not wait for
+// the peer. The body of resp must not be changed afterwards. A oneway request is
+// finished without sending anything. Only the first answer counts; the error of
+// further ones is ErrAnswered, that on a closed connection ErrClosed.
 func (c *Conn) Reply(req, resp *Command) error {
 	if req.in == nil || req.in.conn != c {
 		return ErrAnswered
@@ -310,18 +308,17 @@ func (c *Conn) answer(in *inbound, resp *Command, write bool) {
 	if !writer {
 		return
 	}
-	c.ep.wg.Done() // of writeOnly, which this goroutine stands for
+	c.ep.wg.Done() // settle counted a writeOnly goroutine, which is not started
 	if others {
-		// Handlers that are about to end get their answers into the same
-		// write: a fifth less CPU for 64 pipelined requests (BenchmarkEcho).
+		// Yielding lets handlers that are about to end add their answers to this write.
 		runtime.Gosched()
 	}
 	c.writeAll()
 }
 
-// settle ends a request and queues its answer; nil is none. With write set it
-// may make the caller the writer, who then has to call writeOnly. others says
-// whether handlers of the connection still run.
+// settle ends a request and queues its answer; nil is none. With write set it may
+// make the caller the writer, which must then call writeOnly. others says whether
+// handlers of the connection still run.
 func (c *Conn) settle(in *inbound, resp *Command, write bool) (writer, others bool, err error) {
 	req := &in.cmd
 	c.mu.Lock()
@@ -369,8 +366,8 @@ func (c *Conn) settle(in *inbound, resp *Command, write bool) (writer, others bo
 	return writer, others, err
 }
 
-// charge takes n bytes of the request budget for in, whose frame is being read,
-// and waits until there are as many.
+// charge takes n bytes of the request budget for in, whose frame is being read, and
+// waits until they are free.
 func (c *Conn) charge(in *inbound, n int64) error {
 	if in == nil || n == 0 {
 		return nil

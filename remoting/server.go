@@ -79,7 +79,7 @@ func (s *Server) Serve(l net.Listener) error {
 	s.mu.Lock()
 	if s.mu.closed {
 		s.mu.Unlock()
-		l.Close() //nolint:errcheck // not ours to use
+		l.Close() //nolint:errcheck // the server is closed
 		return ErrClosed
 	}
 	s.mu.listeners[l] = struct{}{}
@@ -138,8 +138,8 @@ func (s *Server) ServeConn(nc net.Conn) {
 	go c.serve()
 }
 
-// Conns returns the open connections, their handshakes over, in no particular
-// order.
+// Conns returns the open connections, whose handshakes are complete, in no
+// particular order.
 func (s *Server) Conns() []*Conn {
 	return slices.DeleteFunc(s.ep.all(), func(c *Conn) bool {
 		c.mu.Lock()
@@ -148,7 +148,7 @@ func (s *Server) Conns() []*Conn {
 	})
 }
 
-// Stats returns figures of this moment.
+// Stats returns the current counts.
 func (s *Server) Stats() Stats { return s.ep.stats() }
 
 // stopAccepting closes the listeners.
@@ -156,7 +156,7 @@ func (s *Server) stopAccepting() {
 	s.mu.Lock()
 	s.mu.closed = true
 	for l := range s.mu.listeners {
-		l.Close() //nolint:errcheck // Serve ends, whatever it says
+		l.Close() //nolint:errcheck // Serve ends either way
 	}
 	s.mu.Unlock()
 }
@@ -167,7 +167,7 @@ func (s *Server) stopAccepting() {
 // closes them at once and returns ctx's error; handlers may still run then,
 // and Close waits for them.
 //
-// Who holds requests should answer them first, or they are waited for.
+// Answer held requests before calling Shutdown; it waits for them.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.stopAccepting()
 	err := s.ep.drain(ctx)

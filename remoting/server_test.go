@@ -269,8 +269,8 @@ func TestServerAnswers(t *testing.T) {
 	}
 }
 
-// TestNoAnswer: a handler without result is not answered, nor is an answer that
-// nobody asked for.
+// TestNoAnswer: a handler without result is not answered, nor is an answer without a
+// request.
 func TestNoAnswer(t *testing.T) {
 	s := startServer(t, ServerOptions{})
 	p := dialRaw(t, s.addr)
@@ -305,8 +305,7 @@ func TestPipelining(t *testing.T) {
 	}
 }
 
-// waitFor looks at the figures of the server until they are right. There is no
-// event for most of them that is not in the way of what is tested.
+// waitFor polls the server's Stats until the condition holds.
 func (s *testServer) waitFor(t *testing.T, what string, ok func(Stats) bool) {
 	t.Helper()
 	tick := time.NewTicker(time.Millisecond)

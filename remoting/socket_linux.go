@@ -13,23 +13,19 @@ import (
 
 const (
 	maxCrowd = 32 << 10 // bytes
-	// crowdTime bounds the wait for a crowd, and restTime is how long none is waited
-	// for after two were in vain. A peer that sends many at once again and again,
-	// and few in between, loses a twelfth of its time at worst.
+	// crowdTime bounds the wait for a crowd. After two waits that timed out, the
+	// reader does not wait for crowds during restTime. A peer that alternates between
+	// many and few requests loses a twelfth of its time at worst.
 	crowdTime = 2 * time.Millisecond
 	restTime  = 50 * time.Millisecond
 )
 
-// A socket reads a plain TCP connection in place of net.Conn.Read, which wakes
-// threads for each small request that comes, only to find little more than that
-// one: on a machine with two processors this took a fifth of what a send costs
-// (TestSendCPU of interop/cluster).
+// A socket reads a plain TCP connection in place of net.Conn.Read, which wakes a
+// thread for each small request.
 //
-// So when a peer is seen to have many requests under way, the reader waits for a
-// crowd: until half as many bytes are there as once were at the same time, which
-// leaves the other half for the peer to be busy with. A peer that no longer has so
-// many under way would wait in vain for its answers; that takes a moment at most,
-// and happens twice.
+// When a peer has many requests under way, the reader waits for a crowd: half as
+// many bytes as it once found in one read. The other half keeps the peer busy. If
+// the peer slows down, two waits time out and the reader stops waiting.
 //
 // It belongs to the goroutine that reads.
 type socket struct {
@@ -41,18 +37,18 @@ type socket struct {
 	n      int
 	err    error
 	want   int  // bytes that end a wait
-	mark   int  // SO_RCVLOWAT, the bytes of which the system says that they are there
+	mark   int  // SO_RCVLOWAT: the socket is readable from this many bytes on
 	waited bool // nothing was there
 
-	crowd int           // bytes; 0: none is waited for
+	crowd int           // bytes; 0: no waiting for crowds
 	time  time.Duration // crowdTime
-	vain  int           // waits in vain since a crowd came
-	rest  time.Time     // until then none is waited for
+	vain  int           // waits that timed out since the last crowd
+	rest  time.Time     // no waiting for crowds until then
 
 	onWait func(want int) // for tests
 }
 
-// newSocket returns nil for what is no TCP connection.
+// newSocket returns nil for anything but a TCP connection.
 func newSocket(src io.Reader) *socket {
 	t, ok := src.(*net.TCPConn)
 	if !ok {
@@ -67,15 +63,15 @@ func newSocket(src io.Reader) *socket {
 	return s
 }
 
-// sawMany notes that n bytes with many requests were there at once.
+// sawMany notes that one read returned n bytes with many requests.
 func (s *socket) sawMany(n int) {
 	if n = min(n/2, maxCrowd); n > s.crowd && time.Now().After(s.rest) {
 		s.crowd = n
 	}
 }
 
-// read is net.Conn.Read, for a crowd if there is to be one. waited says that
-// there was a time when nothing came.
+// read is net.Conn.Read, optionally waiting for a crowd. waited reports that the
+// peer has paused.
 func (s *socket) read(p []byte, crowd bool) (n int, waited bool, err error) {
 	if len(p) == 0 {
 		return 0, false, nil
@@ -99,8 +95,8 @@ func (s *socket) read(p []byte, crowd bool) (n int, waited bool, err error) {
 	return s.n, waited, nil
 }
 
-// readCrowd reads what is there, or when a crowd is. It reports whether none came
-// in time; then it has waited for less.
+// readCrowd reads the available bytes, or waits for a crowd. It reports whether that
+// wait timed out, after which it waits for any byte.
 func (s *socket) readCrowd() (none bool, err error) {
 	err = s.readAt(s.crowd)
 	if s.waited {
@@ -113,15 +109,15 @@ func (s *socket) readCrowd() (none bool, err error) {
 		return false, err
 	}
 	if err = s.readAt(1); !s.waited {
-		if s.vain++; s.vain > 1 { // once, the peer may have been held up
+		if s.vain++; s.vain > 1 { // one timeout may be a short stall of the peer
 			s.crowd, s.vain, s.rest = 0, 0, time.Now().Add(restTime)
 		}
 	}
 	return true, err
 }
 
-// readAt reads what is there, or when n bytes are. If those are more than one it
-// gives up after crowdTime.
+// readAt reads the available bytes, or waits for n of them. For n > 1 it gives up
+// after crowdTime.
 func (s *socket) readAt(n int) error {
 	s.want, s.waited = n, false
 	return s.raw.Read(s.try)
@@ -140,7 +136,7 @@ func (s *socket) receive(fd uintptr) bool {
 			s.err = err // waiting might never end
 			return true
 		}
-		if s.readNow(fd) { // what has come meanwhile was not announced
+		if s.readNow(fd) { // bytes that arrived meanwhile raised no event
 			return true
 		}
 	}

@@ -35,7 +35,7 @@ func tcpPair(t *testing.T) (ours, theirs *net.TCPConn) {
 	return other.(*net.TCPConn), nc.(*net.TCPConn)
 }
 
-// there waits until n bytes have arrived that nobody has read.
+// there waits until n unread bytes have arrived.
 func there(t *testing.T, ours *net.TCPConn, n int) {
 	t.Helper()
 	raw, err := ours.SyscallConn()
@@ -172,8 +172,8 @@ func TestSocketCrowd(t *testing.T) {
 	wantRead(t, done, readResult{1, true, nil})
 }
 
-// TestSocketVain: when requests that make no crowd have waited twice, none is waited
-// for, for a while. A wait during which nothing came does not count.
+// TestSocketVain: after two waits that timed out, the reader stops waiting for
+// crowds for a while. A wait during which nothing came does not count.
 func TestSocketVain(t *testing.T) {
 	s, ours, theirs, waits := crowded(t)
 	s.time = -1
@@ -219,7 +219,7 @@ func TestSocketVain(t *testing.T) {
 		wantRead(t, done, readResult{1, true, nil})
 		s.sawMany(2 * testCrowd)
 	}
-	s.rest = time.Now().Add(-1) // the while is over
+	s.rest = time.Now().Add(-1) // the rest is over
 	s.sawMany(2 * testCrowd)
 	crowd()
 }

@@ -8,14 +8,14 @@ import (
 )
 
 const (
-	// copiedBody is up to which size a body is copied behind its header,
-	// instead of being written from where it is.
+	// copiedBody is the largest body that is copied behind its header. Larger ones are
+	// written in place.
 	copiedBody = 8 << 10
 	// maxPiece bounds the bytes handed to one system call, so that progress
 	// on a slow connection can be seen.
 	maxPiece = 1 << 20
-	// maxInlineQueued is how much inline handlers may leave before it is
-	// written although more requests have been read.
+	// maxInlineQueued is how many bytes of inline answers force a write while further
+	// requests are buffered.
 	maxInlineQueued = 64 << 10
 )
 
@@ -42,7 +42,7 @@ func (c *Conn) queueLocked(cmd *Command) error {
 	before := len(*q.tail)
 	b, err := appendHead(*q.tail, cmd)
 	if errors.Is(err, ErrTooLarge) && cmd.IsResponse() {
-		// The peer waits for an answer, so it gets another one.
+		// The peer waits for an answer, so it gets an error instead.
 		tooLarge := NewResponse(CodeSystemError, err.Error())
 		tooLarge.Opaque, tooLarge.Flag, tooLarge.Header = cmd.Opaque, cmd.Flag, cmd.Header
 		cmd = tooLarge
@@ -55,8 +55,9 @@ func (c *Conn) queueLocked(cmd *Command) error {
 	full := c.ep.queued.Load()+n > c.ep.limits.MaxQueuedTotal
 	switch {
 	case q.bytes > 0 && q.bytes+n > c.ep.limits.MaxQueued, q.bytes > copiedBody && full:
-		// A few bytes may be in a write that is about to return, to a peer that
-		// takes everything; of more, some peer has to be the one.
+		// Over the total limit, a connection that already has more than copiedBody
+		// queued is closed. Less may be in a write to a healthy peer that is about to
+		// return.
 		*q.tail = b[:before]
 		return ErrSlowReader
 	case full && n > copiedBody && !cmd.IsResponse():
@@ -86,8 +87,8 @@ func (c *Conn) queueLocked(cmd *Command) error {
 	return nil
 }
 
-// becomeWriterLocked reports whether something is queued that nobody writes. If
-// so, the caller has to call writeAll.
+// becomeWriterLocked reports whether bytes are queued and no goroutine is writing.
+// If so, the caller has to call writeAll.
 func (c *Conn) becomeWriterLocked() bool {
 	if c.mu.out.bytes == 0 || c.mu.writing || c.mu.closed {
 		return false
@@ -96,7 +97,7 @@ func (c *Conn) becomeWriterLocked() bool {
 	return true
 }
 
-// writeOnly is writeAll on a goroutine of its own, which is counted.
+// writeOnly is writeAll on a goroutine of its own, counted in endpoint.wg.
 func (c *Conn) writeOnly() {
 	defer c.ep.wg.Done()
 	c.writeAll()
