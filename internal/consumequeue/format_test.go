@@ -238,8 +238,8 @@ func TestTopicNames(t *testing.T) {
 		"T": true, "%RETRY%g": true, "SCHEDULE_TOPIC_XXXX": true, "a b": true, "Ünïcode": true, "...": true, ".hidden": true,
 		"": false, ".": false, "..": false, "../x": false, "a/b": false, "/a": false, `a\b`: false, "a\x00b": false,
 	} {
-		if err := checkTopic(topic); (err == nil) != want || !want && !errors.Is(err, ErrName) {
-			t.Errorf("checkTopic(%q) = %v", topic, err)
+		if err := CheckTopic(topic); (err == nil) != want || !want && !errors.Is(err, ErrName) {
+			t.Errorf("CheckTopic(%q) = %v", topic, err)
 		}
 	}
 }

@@ -41,9 +41,9 @@ func parseQueueID(name string) (id int32, ok bool) {
 	return int32(n), true
 }
 
-// checkTopic makes sure that a topic, taken verbatim as the name of a folder,
+// CheckTopic makes sure that a topic, taken verbatim as the name of a folder,
 // stays inside the folder above it on every system.
-func checkTopic(topic string) error {
+func CheckTopic(topic string) error {
 	switch {
 	case topic == "":
 		return fmt.Errorf("empty topic: %w", ErrName)

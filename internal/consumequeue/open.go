@@ -138,7 +138,7 @@ func list(ctx context.Context, opt Options, report *Report) ([]listedQueue, erro
 				return nil, fmt.Errorf("%w (%s)", ErrRocksDB, filepath.Join(opt.Dir, e.Name))
 			}
 			report.Foreign = append(report.Foreign, filepath.Join(opt.Dir, e.Name))
-		} else if checkTopic(e.Name) != nil {
+		} else if CheckTopic(e.Name) != nil {
 			report.Foreign = append(report.Foreign, filepath.Join(opt.Dir, e.Name))
 		} else {
 			topics = append(topics, e.Name)
@@ -212,7 +212,7 @@ func listFiles(fsys vfs.FS, dir string) (files []listed, foreign []string, err e
 // neighbours says it best, unless files between them are missing; where every
 // queue has one file only, the length that most files have counts.
 func fileSize(opt Options, queues []listedQueue) (int64, error) {
-	unit := int64(opt.Kind.unitSize())
+	unit := int64(opt.Kind.UnitSize())
 	step := int64(0) // smallest distance of neighbours
 	var near string  // the file in front of it
 	divisor := int64(0)
@@ -285,7 +285,7 @@ func checkAll(opt Options, queues []listedQueue, size int64, report *Report) err
 			return err
 		}
 		last := len(q.files) - 1
-		if s := q.files[last].size; s > 0 && s != size && s%int64(opt.Kind.unitSize()) == 0 {
+		if s := q.files[last].size; s > 0 && s != size && s%int64(opt.Kind.UnitSize()) == 0 {
 			if odd[s] {
 				return base.Corruptf(q.path(last), min(s, size), "file of %d bytes, others have %d", s, size)
 			}

@@ -21,8 +21,8 @@ const (
 	Batch              // 46-byte units, several messages in one (RocketMQ: BatchCQ)
 )
 
-// unitSize is the number of bytes of a unit.
-func (k Kind) unitSize() int {
+// UnitSize is the length of a unit in bytes.
+func (k Kind) UnitSize() int {
 	if k == Batch {
 		return BatchUnitSize
 	}
@@ -136,7 +136,7 @@ func (o Options) withDefaults() (Options, error) {
 			o.FileSize = DefaultBatchFileSize
 		}
 	}
-	if u := int64(o.Kind.unitSize()); o.FileSize%u != 0 {
+	if u := int64(o.Kind.UnitSize()); o.FileSize%u != 0 {
 		o.FileSize += u - o.FileSize%u
 	}
 	if o.ExtFileSize == 0 {

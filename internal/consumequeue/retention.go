@@ -323,7 +323,7 @@ func (t *Table) RemoveQueue(topic string, id int32) error {
 // remove takes queues of a topic out of the table and then deletes files below
 // each root, while nobody can create queues of that topic.
 func (t *Table) remove(topic string, which func(*topicEntry) []*Queue, files func(root string) error) error {
-	if err := checkTopic(topic); err != nil {
+	if err := CheckTopic(topic); err != nil {
 		return err
 	}
 	if err := t.failure(); err != nil {

@@ -62,7 +62,7 @@ func (e *topicEntry) find(id int32) (int, bool) {
 func newTable(opt Options, fileSize int64) *Table {
 	t := &Table{
 		opt:      opt,
-		unitSize: int64(opt.Kind.unitSize()),
+		unitSize: int64(opt.Kind.UnitSize()),
 		topics:   make(map[string]*topicEntry),
 		removing: make(map[string]bool),
 	}
@@ -111,7 +111,7 @@ func (t *Table) GetOrCreate(topic string, id int32) (*Queue, error) {
 	if q := t.Get(topic, id); q != nil {
 		return q, nil
 	}
-	if err := checkTopic(topic); err != nil {
+	if err := CheckTopic(topic); err != nil {
 		return nil, err
 	}
 	if err := t.failure(); err != nil {
