@@ -7,7 +7,6 @@ import (
 	"math"
 
 	"github.com/gantrymq/gantry/internal/base"
-	"github.com/gantrymq/gantry/internal/consumequeue"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -131,96 +130,4 @@ func hasKey(v *message.View, key string, opts QueryOptions) bool {
 		}
 	}
 	return false
-}
-
-// Bound chooses which message OffsetByTime looks for.
-type Bound int
-
-// The bounds (RocketMQ: BoundaryType).
-const (
-	Lower Bound = iota // the first message with store time >= the time asked for
-	Upper              // the last message with store time <= the time asked for
-)
-
-// OffsetByTime finds a message of a queue by store time in ms. When found is
-// false no message lies on that side, and the offset is upstream's answer: the
-// maximum for Lower, the minimum for Upper. ErrNotFound: no such queue.
-//
-// Store times never go backwards in logs written by this store; in others the
-// answer is one of the possible ones.
-func (s *Store) OffsetByTime(topic string, queueID int32, ms int64, bound Bound) (off message.QueueOffset, found bool, err error) {
-	if s.closed.Load() {
-		return 0, false, ErrClosed
-	}
-	q := s.queues.Get(topic, queueID)
-	if q == nil {
-		return 0, false, fmt.Errorf("queue %s/%d: %w", topic, queueID, ErrNotFound)
-	}
-	lo, hi := q.Min(), q.Max()
-	first, err := s.searchTime(q, lo, hi, func(t int64) bool {
-		return t >= ms && bound == Lower || t > ms
-	})
-	if err != nil {
-		return 0, false, fmt.Errorf("offset by time in %s/%d: %w", topic, queueID, err)
-	}
-	if bound == Lower {
-		return first, first < hi, nil
-	}
-	last, ok, err := s.lastBefore(q, lo, first)
-	if err != nil {
-		return 0, false, fmt.Errorf("offset by time in %s/%d: %w", topic, queueID, err)
-	}
-	return last, ok, nil
-}
-
-// searchTime returns the first offset of [lo, hi) whose message's store time
-// satisfies after, or hi. It reads about log2(hi-lo) records, however many have
-// equal times.
-func (s *Store) searchTime(q *consumequeue.Queue, lo, hi message.QueueOffset, after func(ms int64) bool) (message.QueueOffset, error) {
-	if q.Kind() == consumequeue.Simple {
-		return q.Search(lo, hi, func(_ message.QueueOffset, u consumequeue.Unit) (bool, error) {
-			t, err := s.storeTime(u.Physical)
-			return after(t), err
-		})
-	}
-	for lo < hi {
-		p, err := placeAt(q, lo+(hi-lo)/2)
-		if err != nil {
-			return 0, err
-		}
-		t, err := s.storeTime(p.Physical)
-		switch {
-		case err != nil:
-			return 0, err
-		case after(t):
-			hi = max(lo, p.offset)
-		default:
-			lo = p.next()
-		}
-	}
-	return hi, nil
-}
-
-// lastBefore returns the offset of the last message of q in [lo, end).
-func (s *Store) lastBefore(q *consumequeue.Queue, lo, end message.QueueOffset) (off message.QueueOffset, ok bool, err error) {
-	for off := end - 1; off >= lo; off-- {
-		p, err := placeAt(q, off)
-		if err != nil {
-			return lo, false, err
-		}
-		if p.Valid() {
-			return p.offset, true, nil
-		}
-	}
-	return lo, false, nil
-}
-
-// storeTime returns the store time of the record at a position, in ms. One
-// that has been deleted is older than any other.
-func (s *Store) storeTime(at message.PhysicalOffset) (int64, error) {
-	h, err := s.log.ReadHeader(at)
-	if errors.Is(err, ErrNotFound) && at < s.log.Min() {
-		return math.MinInt64, nil
-	}
-	return h.StoreTimestamp, err
 }

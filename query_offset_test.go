@@ -189,7 +189,7 @@ func (c *site) ranges(s *Store) {
 }
 
 // Upstream fault Q11.
-func TestOffsetByTimeOfAbsentQueue(t *testing.T) {
+func TestAbsentOffsetIsNotFound(t *testing.T) {
 	c := queueFrom1000(t, 5)
 	c.unchecked = true       // the times in the index are others
 	for i := range c.acked { // a time of its own for each
@@ -312,4 +312,92 @@ func TestOffsetByTimeWithFallingTimes(t *testing.T) {
 		}
 	}
 	mustClose(t, s)
+}
+
+// The search answers as if the lost messages had never been there.
+func TestOffsetByTimeSkipsLostMessages(t *testing.T) {
+	const fileSize = 4096
+	second := fmt.Sprintf("commitlog/%020d", fileSize)
+	for name, damage := range map[string]func(c *site){
+		"file missing":      func(c *site) { c.remove(second) },
+		"two files missing": func(c *site) { c.remove(second); c.remove(fmt.Sprintf("commitlog/%020d", 2*fileSize)) },
+		"file zeroed":       func(c *site) { c.zero(second, 0, fileSize) },
+		"time and body zeroed": func(c *site) {
+			for _, e := range c.acked[25:40] {
+				c.patchLog(e.physical+recSysFlag, make([]byte, 60))
+			}
+		},
+	} {
+		for _, batch := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s/batch=%t", name, batch), func(t *testing.T) {
+				c := newSite(t, inMemory)
+				c.opts.CommitLogFileSize, c.unchecked = fileSize, true
+				c.opts.IsBatchTopic = func(string) bool { return batch }
+				s := c.open()
+				c.putMany(s, "SpansGap", 0, 10)
+				c.putMany(s, "EndsInGap", 0, 25)
+				c.putMany(s, "AllInGap", 0, 3)
+				for range 40 {
+					c.putMany(s, "BeginsInGap", 0, 1)
+					c.putMany(s, "SpansGap", 0, 1)
+				}
+				c.stop(s, stopClean)
+				damage(c)
+				s = c.open()
+				defer mustClose(t, s)
+				c.forget(func(e entry) bool {
+					_, err := s.MessageAt(e.physical)
+					return err != nil
+				})
+				for _, q := range s.Queues() {
+					c.everyTime(s, q)
+				}
+				if len(c.notes.damaged()) == 0 {
+					t.Error("the damage was not reported")
+				}
+			})
+		}
+	}
+}
+
+func TestOffsetByTimeSkipsLostUnits(t *testing.T) {
+	c := newSite(t, inMemory)
+	s := c.open()
+	c.putMany(s, "TopicTest", 0, 40)
+	s = c.reopen(s, stopClean)
+	defer s.abandon()
+	c.zero(fmt.Sprintf("consumequeue/TopicTest/0/%020d", 0), 9*20, 25*20)
+	c.forget(func(e entry) bool { return 9 <= e.offset && e.offset < 25 })
+	c.everyTime(s, s.Queues()[0])
+}
+
+// everyTime compares both bounds of every ms so far with a linear search.
+func (c *site) everyTime(s *Store, q QueueInfo) {
+	c.t.Helper()
+	for ms := int64(testStart); ms <= c.clock.now()+1; ms++ {
+		want := boundAt{ms, q.MaxOffset, q.MinOffset}
+		for _, e := range c.acked {
+			if e.topic == q.Topic && e.time >= ms {
+				want.lower = min(want.lower, e.offset)
+			}
+			if e.topic == q.Topic && e.time <= ms {
+				want.upper = e.offset
+			}
+		}
+		c.bounds(s, q.Topic, q.QueueID, []boundAt{want})
+	}
+}
+
+// A read that fails may succeed later, so the search must not skip its message.
+func TestOffsetByTimeReturnsReadError(t *testing.T) {
+	c := newSite(t, variant{noMmap: true})
+	c.fault = faultfs.New(c.fs)
+	s := c.open()
+	defer s.abandon()
+	c.putMany(s, "TopicTest", 0, 5)
+	waitDispatched(t, s)
+	c.fault.Fail(anyRead, c.path("commitlog/*"), faultfs.ErrIO)
+	if _, _, err := s.OffsetByTime("TopicTest", 0, testStart, Lower); !errors.Is(err, faultfs.ErrIO) {
+		t.Errorf("error %v", err)
+	}
 }

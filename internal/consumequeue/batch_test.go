@@ -168,8 +168,7 @@ func TestKindsDoNotMix(t *testing.T) {
 	_, errEnsureBatch := s.EnsureBatch(batchUnit(0))
 	_, errRead := b.Read(0, make([]Unit, 1))
 	_, errReadBatch := s.ReadBatch(0, make([]BatchUnit, 1))
-	_, errSearch := b.Search(0, 1, func(message.QueueOffset, Unit) (bool, error) { return true, nil })
-	for i, err := range []error{b.Put(0, unit(0)), s.PutBatch(batchUnit(0)), errEnsure, errEnsureBatch, errRead, errReadBatch, errSearch} {
+	for i, err := range []error{b.Put(0, unit(0)), s.PutBatch(batchUnit(0)), errEnsure, errEnsureBatch, errRead, errReadBatch} {
 		if err == nil {
 			t.Errorf("call %d was accepted", i)
 		}

@@ -468,7 +468,7 @@ func TestConcurrentUse(t *testing.T) {
 				t.Error(err)
 			}
 			table.Fingerprint()
-			if _, err := table.Get("T", 0).Search(0, n, func(off message.QueueOffset, u Unit) (bool, error) { return u.Physical > 50000, nil }); err != nil && !errors.Is(err, base.ErrNotFound) {
+			if _, err := table.Get("T", 0).Read(n/2, make([]Unit, 8)); err != nil && !errors.Is(err, base.ErrNotFound) {
 				t.Error(err)
 			}
 			if open := table.OpenFiles(); open > opt.MaxOpenFiles+2*queues+opt.Workers+8 {
@@ -561,9 +561,6 @@ func TestReadError(t *testing.T) {
 	n, err := q.Read(0, us)
 	if n != 10 || !errors.Is(err, faultfs.ErrIO) || !slices.Equal(us[:n], units(0, 10)) {
 		t.Errorf("Read = %d, %v", n, err)
-	}
-	if _, err := q.Search(0, 17, func(off message.QueueOffset, u Unit) (bool, error) { return off >= 12, nil }); !errors.Is(err, faultfs.ErrIO) {
-		t.Errorf("Search: %v", err)
 	}
 	if err := q.CorrectMin(1200); !errors.Is(err, faultfs.ErrIO) || q.Min() != 0 {
 		t.Errorf("CorrectMin: %v, minimum %d", err, q.Min())

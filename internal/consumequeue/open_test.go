@@ -413,10 +413,6 @@ func TestMissingFile_L20(t *testing.T) {
 			t.Errorf("slot %d is %+v", off, u)
 		}
 	}
-	got, err := q.Search(0, 17, func(off message.QueueOffset, u Unit) (bool, error) { return off >= 7, nil })
-	if got != 10 || err != nil {
-		t.Errorf("Search over the hole = %d, %v", got, err)
-	}
 	for k := range int64(17) {
 		changed, err := q.Ensure(message.QueueOffset(k), unit(k))
 		if changed != (k >= 5 && k < 10) || err != nil {

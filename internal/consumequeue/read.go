@@ -254,37 +254,3 @@ func (q *Queue) prevUnit(read reader, lo, slot int64) (at int64, raw []byte, ok 
 	}
 	return 0, nil, false, nil
 }
-
-// Search returns the smallest queue offset in [lo, hi) whose unit fulfils pred,
-// or hi when there is none. pred must be false up to some message and true from
-// there on; it is asked about messages only, about O(log(hi-lo)) of them, and
-// its error ends the search. The bounds are clamped to [Min, Max]; slots that
-// belong to no message are never the answer.
-func (q *Queue) Search(lo, hi message.QueueOffset, pred func(off message.QueueOffset, u Unit) (bool, error)) (message.QueueOffset, error) {
-	if q.batch != nil {
-		return hi, fmt.Errorf("queue %s is a batch queue", q)
-	}
-	lo, hi = max(lo, q.Min()), min(hi, q.Max())
-	from, to, found := int64(lo), int64(hi), int64(hi)
-	for from < to {
-		mid := from + (to-from)/2
-		at, raw, err := q.nextUnit(q.read, mid, to)
-		if err != nil {
-			return 0, fmt.Errorf("search consume queue %s at %d: %w", q, mid, err)
-		}
-		if at == to {
-			to = mid
-			continue
-		}
-		ok, err := pred(message.QueueOffset(at), decodeUnit(raw))
-		if err != nil {
-			return 0, err
-		}
-		if ok {
-			found, to = at, mid
-		} else {
-			from = at + 1
-		}
-	}
-	return message.QueueOffset(found), nil
-}

@@ -245,52 +245,6 @@ func TestEnsureReportsChanges(t *testing.T) {
 	wantState(t, q, state{8, 9, 900})
 }
 
-func TestSearch(t *testing.T) {
-	opt := small(memfs.New())
-	table, _ := openTable(t, opt, all)
-	q := queue(t, table, "T", 0)
-	putRange(t, q, 3, 9)
-	must(t, q.Put(20, unit(20)))
-	putRange(t, q, 21, 40)
-	reals := slices.Concat(units(3, 9), units(20, 40))
-	for range 2 {
-		for lo := message.QueueOffset(-1); lo < 42; lo += 3 {
-			for hi := lo; hi < 43; hi += 2 {
-				for at := range int64(42) {
-					asked := 0
-					got, err := q.Search(lo, hi, func(off message.QueueOffset, u Unit) (bool, error) {
-						asked++
-						if int64(u.Physical) != int64(off)*recordSize {
-							t.Fatalf("slot %d was shown as %+v", off, u)
-						}
-						return int64(off) >= at, nil
-					})
-					want := max(min(hi, 40), 3)
-					if hi < 3 {
-						want = hi
-					}
-					for _, u := range reals {
-						if off := message.QueueOffset(u.Physical / recordSize); off >= lo && off < hi && int64(off) >= at {
-							want = off
-							break
-						}
-					}
-					if got != want || err != nil || asked > 7 {
-						t.Fatalf("Search(%d, %d) for %d = %d, %v, want %d; %d questions", lo, hi, at, got, err, want, asked)
-					}
-				}
-			}
-		}
-		table = reopen(t, table, all)
-		q = table.Get("T", 0)
-	}
-	boom := errors.New("boom")
-	if _, err := q.Search(0, 40, func(message.QueueOffset, Unit) (bool, error) { return false, boom }); err != boom {
-		t.Errorf("error of the predicate: %v", err)
-	}
-	must(t, table.Close())
-}
-
 // TestExactFit_C25d: a queue of exactly one full file needs no second one.
 func TestExactFit_C25d(t *testing.T) {
 	mem := memfs.New()
