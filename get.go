@@ -26,6 +26,7 @@ const (
 	OffsetTooSmall
 	NoMatchedLogicQueue
 	NoMessageInQueue
+	GetFailed // Get returned an error; RocketMQ has no such status
 )
 
 var getStatusNames = [...]string{
@@ -38,6 +39,7 @@ var getStatusNames = [...]string{
 	OffsetTooSmall:      "OFFSET_TOO_SMALL",
 	NoMatchedLogicQueue: "NO_MATCHED_LOGIC_QUEUE",
 	NoMessageInQueue:    "NO_MESSAGE_IN_QUEUE",
+	GetFailed:           "GET_FAILED",
 }
 
 // String returns upstream's name.
@@ -120,10 +122,11 @@ func (r GetResult) Messages() ([]message.Ext, error) {
 
 // Get reads messages of one queue from offset on. A queue that does not exist
 // is a status, not an error, and reading does not create it. The error is not
-// nil when the store is closed or the queue cannot be read at all.
+// nil when the store is closed or the queue cannot be read at all; the result
+// then has the status GetFailed, no records, and offset as NextOffset.
 func (s *Store) Get(topic string, queueID int32, offset message.QueueOffset, opts GetOptions) (GetResult, error) {
 	if s.closed.Load() {
-		return GetResult{}, ErrClosed
+		return GetResult{Status: GetFailed, NextOffset: offset}, ErrClosed
 	}
 	q := s.queues.Get(topic, queueID)
 	if q == nil {
@@ -145,6 +148,9 @@ func (s *Store) Get(topic string, queueID int32, offset message.QueueOffset, opt
 		return res, nil
 	}
 	err := s.scanQueue(q, offset, opts, &res)
+	if err != nil {
+		res.Status = GetFailed
+	}
 	return res, err
 }
 
@@ -198,6 +204,9 @@ loop:
 		p, ok, err := r.read()
 		if errors.Is(err, ErrNotFound) || err == nil && !ok {
 			break // fell below the minimum meanwhile, or the end
+		}
+		if err != nil && next > offset {
+			break // return what was read; the next call meets the error
 		}
 		if err != nil {
 			return fmt.Errorf("read consume queue %s/%d at %d: %w", q.Topic(), q.ID(), next, err)

@@ -362,3 +362,25 @@ func TestReadBelowLogStart(t *testing.T) {
 	must(t, s.log.Read(first, buf))
 	mustClose(t, s)
 }
+
+func TestGetResultBesideErrorIsNotFound(t *testing.T) {
+	base := newSite(t, variant{noMmap: true})
+	s := base.open()
+	base.putMany(s, "TopicTest", 0, 3)
+	base.stop(s, stopClean)
+	for _, failing := range []string{"closed", "commitlog/*", "consumequeue/TopicTest/0/*"} {
+		c := base.fork()
+		c.fault = faultfs.New(c.fs)
+		s := c.open()
+		if failing == "closed" {
+			mustClose(t, s)
+		} else {
+			defer s.abandon()
+			c.fault.Fail(anyRead, c.path(failing), faultfs.ErrIO)
+		}
+		res, err := s.Get("TopicTest", 0, 1, GetOptions{})
+		if err == nil || res.Status != GetFailed || res.NextOffset != 1 || len(res.Records) > 0 {
+			t.Errorf("%s: %+v, %v", failing, res, err)
+		}
+	}
+}
