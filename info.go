@@ -187,19 +187,34 @@ func (info *Info) addSizes(fsys vfs.FS, dir string, seen map[string]bool) error 
 	return nil
 }
 
-// LockHolder says who holds the store in dir: the process id that its abort
-// file names, "?" when that names none, "" when nobody holds it. fsys nil is
-// the operating system.
+// LockedBy reports whether a process, Gantry or Java, has the store in dir open,
+// without taking the lock. pid is that process's id, or 0 if the abort file does
+// not record it.
+func LockedBy(dir string) (pid int, locked bool, err error) {
+	return lockedBy(vfs.OS(), dir)
+}
+
+func lockedBy(fsys vfs.FS, dir string) (pid int, locked bool, err error) {
+	if locked, err = fsys.Locked(filepath.Join(dir, lockFileName)); err != nil || !locked {
+		return 0, false, err
+	}
+	pid, _, _ = checkpoint.AbortPID(fsys, dir) // an unreadable file gives 0
+	return pid, true, nil
+}
+
+// LockHolder is [LockedBy] as text: the process id, "?" if that is unknown, ""
+// if the store is not locked. A nil fsys is the operating system. The type of
+// fsys is internal, so programs outside this module should call LockedBy.
 func LockHolder(dir string, fsys vfs.FS) (pid string, err error) {
 	if fsys == nil {
 		fsys = vfs.OS()
 	}
-	held, err := fsys.Locked(filepath.Join(dir, lockFileName))
-	if err != nil || !held {
+	switch id, locked, err := lockedBy(fsys, dir); {
+	case !locked:
 		return "", err
+	case id == 0:
+		return "?", nil
+	default:
+		return strconv.Itoa(id), nil
 	}
-	if pid, ok, err := checkpoint.AbortPID(fsys, dir); err == nil && ok {
-		return strconv.Itoa(pid), nil
-	}
-	return "?", nil
 }

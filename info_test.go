@@ -1,6 +1,7 @@
 package gantry
 
 import (
+	"os"
 	"path"
 	"testing"
 
@@ -70,4 +71,19 @@ func TestLockHolder(t *testing.T) {
 		}
 		lock.Close()
 	}
+}
+
+func TestLockedBy(t *testing.T) {
+	c := newSite(t, variant{os: true})
+	expect := func(when string, want int) {
+		t.Helper()
+		if pid, locked, err := LockedBy(c.dir); pid != want || locked != (want != 0) || err != nil {
+			t.Errorf("%s: pid %d, locked %t, %v; want pid %d", when, pid, locked, err, want)
+		}
+	}
+	expect("no directory", 0)
+	s := c.open()
+	expect("open", os.Getpid())
+	c.stop(s, stopAbort)
+	expect("after a crash", 0)
 }
