@@ -28,9 +28,9 @@ const (
 
 // Open opens or creates the store in dir and recovers it. opts may be nil. The
 // directory is locked against other processes, Java brokers among them, before
-// anything in it is read. When Open fails, the directory is as it was.
-// Cancelling ctx stops recovery; the directory is then left as a crash would
-// leave it.
+// anything in it is read. When Open refuses a store, the directory is as it was.
+// Cancelling ctx, or a write that fails, stops recovery and leaves the directory
+// as a crash would.
 func Open(ctx context.Context, dir string, opts *Options) (*Store, error) {
 	if opts == nil {
 		opts = &Options{}
@@ -55,6 +55,12 @@ func Open(ctx context.Context, dir string, opts *Options) (*Store, error) {
 const liveTries = 10
 
 func openStore(ctx context.Context, dir string, opts *Options) (*Store, error) {
+	s := newStore(dir, opts)
+	return s, s.open(ctx)
+}
+
+// newStore returns a store that has not touched its directory yet.
+func newStore(dir string, opts *Options) *Store {
 	s := &Store{
 		dir:    dir,
 		opts:   opts.withDefaults(dir),
@@ -67,7 +73,7 @@ func openStore(ctx context.Context, dir string, opts *Options) (*Store, error) {
 	s.tuning.Store(new(s.opts.Tuning()))
 	// Put and PutBatch check MaxMessageSize, which binds new messages only.
 	s.encoder = message.Encoder{PropertyCRC: s.opts.PropertyCRC, MaxMessageSize: math.MaxInt32, LongTopics: s.opts.LongTopics}
-	return s, s.open(ctx)
+	return s
 }
 
 func (s *Store) open(ctx context.Context) (err error) {
@@ -254,11 +260,12 @@ func (s *Store) logDirFull(dir string) bool {
 	return err == nil && u.Ratio()*100 > s.tuning.Load().DiskCleanForciblyPercent
 }
 
-// openIndex opens the index and returns from where records have to be indexed
-// again, given that the queues are replayed from from.
-func (s *Store) openIndex(ctx context.Context, ext *checkpoint.Ext, from, end message.PhysicalOffset) (message.PhysicalOffset, error) {
+// planIndex reads the index of a log that ends at end, and returns the position
+// from which records have to be indexed again. It changes nothing. The plan is
+// nil with NoIndex.
+func (s *Store) planIndex(ctx context.Context, ext *checkpoint.Ext, end message.PhysicalOffset) (*indexfile.Plan, message.PhysicalOffset, error) {
 	if s.opts.NoIndex {
-		return from, nil
+		return nil, math.MaxInt64, nil
 	}
 	state := indexfile.OpenState{Clean: s.recovery.CleanStop, LogMin: s.log.Min(), LogEnd: end}
 	if ext != nil {
@@ -269,9 +276,9 @@ func (s *Store) openIndex(ctx context.Context, ext *checkpoint.Ext, from, end me
 	state.FlushedTime = v.IndexTime
 	geometry, err := indexfile.Geometry{Slots: s.opts.IndexSlots, Entries: s.opts.IndexEntries}.Complete(s.fs, filepath.Join(s.dir, indexDir))
 	if err != nil {
-		return 0, err
+		return nil, 0, err
 	}
-	index, replayFrom, report, err := indexfile.Open(ctx, indexfile.Options{
+	plan, err := indexfile.Prepare(ctx, indexfile.Options{
 		FS: s.fs, Dir: filepath.Join(s.dir, indexDir),
 		Slots: geometry.Slots, Entries: geometry.Entries,
 		Now: s.opts.Now, Location: s.opts.IndexLocation, Logger: s.opts.Logger,
@@ -291,7 +298,22 @@ func (s *Store) openIndex(ctx context.Context, ext *checkpoint.Ext, from, end me
 		},
 	}, state)
 	if err != nil {
-		return 0, err
+		return nil, 0, err
+	}
+	if plan.Intact { // all entries up to the checkpoint are there
+		return plan, max(plan.ReplayFrom, ext.DispatchedTo), nil
+	}
+	return plan, plan.ReplayFrom, nil
+}
+
+// openIndex carries out the plan of planIndex.
+func (s *Store) openIndex(plan *indexfile.Plan) error {
+	if plan == nil {
+		return nil
+	}
+	index, report, err := plan.Apply()
+	if err != nil {
+		return err
 	}
 	s.index = index
 	for _, name := range report.Foreign {
@@ -300,11 +322,7 @@ func (s *Store) openIndex(ctx context.Context, ext *checkpoint.Ext, from, end me
 	for _, r := range report.Repairs {
 		s.repaired("index file %s: %s", r.File, r.Reason)
 	}
-	if report.Intact {
-		// All entries up to the checkpoint are there.
-		replayFrom = max(replayFrom, min(from, ext.DispatchedTo))
-	}
-	return min(from, replayFrom), nil
+	return nil
 }
 
 // start begins the background work of an open store.

@@ -33,6 +33,7 @@ func (s *Store) openQueues(ctx context.Context, discardFrom message.PhysicalOffs
 		},
 	}, discardFrom)
 	for _, report := range reports {
+		s.strayNames = s.strayNames || len(report.Foreign) > 0
 		for _, name := range report.Foreign {
 			s.warn("%s is not part of a consume queue and is ignored", name)
 		}

@@ -21,7 +21,8 @@ import (
 //     and it still fits the log; else all of the log.
 //  2. Where the log ends: at the first record that is not valid. Torn tail or
 //     damage in the middle is decided here.
-//  3. Queues are opened without the units of what will be replayed.
+//  3. Queues are opened without the units of what will be replayed, the index
+//     is read, and preflight finds what would make the next steps fail.
 //  4. abort, truncation of the log's tail, index.
 //  5. Replay: every record from the starting point on goes to its queue slot
 //     and the index, unless it is there already.
@@ -85,6 +86,15 @@ func (s *Store) recover(ctx context.Context) error {
 			plan.replayFrom = s.log.Min()
 		}
 	}
+	index, indexFrom, err := s.planIndex(ctx, plan.ext, tail.End)
+	if err != nil {
+		return err
+	}
+	plan.replayFrom = min(plan.replayFrom, indexFrom)
+	s.loadRemovals()
+	if err := s.preflight(ctx, plan, tail.End); err != nil {
+		return err
+	}
 
 	// The store can be opened. From here on files change.
 	if err := checkpoint.CreateAbort(s.fs, s.dir, os.Getpid()); err != nil {
@@ -129,11 +139,10 @@ func (s *Store) recover(ctx context.Context) error {
 	if err := s.recoverRemovals(&plan, tail.End); err != nil {
 		return err
 	}
-	from, err := s.openIndex(ctx, plan.ext, plan.replayFrom, tail.End)
-	if err != nil {
+	if err := s.openIndex(index); err != nil {
 		return err
 	}
-	if err := s.replay(ctx, from, tail, plan); err != nil {
+	if err := s.replay(ctx, plan.replayFrom, tail, plan); err != nil {
 		return err
 	}
 	if err := s.queues.CorrectMin(ctx, s.log.Min()); err != nil {

@@ -160,9 +160,8 @@ func (s *Store) saveRemovals() error {
 	return javajson.Save(s.fs, s.removalsName(), append(data, '\n'))
 }
 
-// recoverRemovals reads the removals before anything is replayed, and ends those
-// that a crash has interrupted: then all records are compared with the queues.
-func (s *Store) recoverRemovals(plan *recoveryPlan, end message.PhysicalOffset) error {
+// loadRemovals reads the removals. It changes no file.
+func (s *Store) loadRemovals() {
 	s.removed = make(removals)
 	used, cause, err := javajson.Load(s.fs, s.removalsName(), func(f removalsFile) {
 		for topic, at := range f.Removed {
@@ -172,6 +171,11 @@ func (s *Store) recoverRemovals(plan *recoveryPlan, end message.PhysicalOffset) 
 	if cause = errors.Join(cause, err); cause != nil {
 		s.warn("topics that were removed, read from %q: %v", used, cause)
 	}
+}
+
+// recoverRemovals finishes the removals that a crash has interrupted; all
+// records are then compared with the queues.
+func (s *Store) recoverRemovals(plan *recoveryPlan, end message.PhysicalOffset) error {
 	changed := false
 	for topic, at := range s.removed {
 		if at > end { // the log is not the one it was: what comes there now is new

@@ -34,6 +34,7 @@ type Store struct {
 	// emptyLogFiles were found at the end of the log: a crash leaves them when
 	// the name reached the disk and the length did not.
 	emptyLogFiles []string
+	strayNames    bool // opening found names among the queues that are not theirs
 	log           *commitlog.Log
 	queues        *derive.Queues
 	index         *indexfile.Index // nil with NoIndex

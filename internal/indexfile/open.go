@@ -34,18 +34,48 @@ const damagedSuffix = ".damaged"
 // is not changed, mapped or allocated; of a clean file a few places are read,
 // of the newest all slots.
 func Open(ctx context.Context, opt Options, st OpenState) (x *Index, replayFrom message.PhysicalOffset, rep Report, err error) {
-	opt, err = opt.withDefaults()
+	p, err := Prepare(ctx, opt, st)
 	if err != nil {
 		return nil, 0, rep, err
+	}
+	x, rep, err = p.Apply()
+	return x, p.ReplayFrom, rep, err
+}
+
+// Plan is an opening that has read the files and changed nothing yet. It holds
+// no file open and may be dropped.
+type Plan struct {
+	ReplayFrom message.PhysicalOffset // as Open returns it
+	Intact     bool                   // as in Report
+
+	opener *opener
+}
+
+// Prepare is the half of Open that only reads. ctx also bounds Apply.
+func Prepare(ctx context.Context, opt Options, st OpenState) (*Plan, error) {
+	opt, err := opt.withDefaults()
+	if err != nil {
+		return nil, err
 	}
 	if st.Trusted != nil && *st.Trusted == (State{}) {
 		st.Trusted = nil // promises nothing
 	}
 	o := &opener{ctx: ctx, st: st, x: &Index{opt: opt}}
-	if replayFrom, err = o.open(); err != nil {
-		return nil, 0, o.rep, fmt.Errorf("open index: %w", err)
+	replayFrom, err := o.plan()
+	if err != nil {
+		return nil, fmt.Errorf("open index: %w", err)
 	}
-	return o.x, replayFrom, o.rep, nil
+	return &Plan{ReplayFrom: replayFrom, Intact: o.rep.Intact, opener: o}, nil
+}
+
+// Apply makes the planned repairs and returns the open index. Call it once.
+func (p *Plan) Apply() (*Index, Report, error) {
+	o := p.opener
+	if err := o.apply(); err != nil {
+		return nil, o.rep, fmt.Errorf("open index: %w", err)
+	}
+	o.finish()
+	return o.x, o.rep, nil
 }
 
 // opener is one run of Open.
@@ -76,7 +106,8 @@ type candidate struct {
 
 func (c *candidate) empty() bool { return !c.ex.lost && c.ex.wrong == "" && !c.ex.hdr.HasEntries() }
 
-func (o *opener) open() (replayFrom message.PhysicalOffset, err error) {
+// plan decides what is kept, cut and dropped.
+func (o *opener) plan() (replayFrom message.PhysicalOffset, err error) {
 	if err := o.list(); err != nil {
 		return 0, err
 	}
@@ -93,14 +124,7 @@ func (o *opener) open() (replayFrom message.PhysicalOffset, err error) {
 	if err != nil {
 		return 0, err
 	}
-	if err := o.checkNewest(); err != nil {
-		return 0, err
-	}
-	if err := o.apply(); err != nil {
-		return 0, err
-	}
-	o.finish()
-	return replayFrom, nil
+	return replayFrom, o.checkNewest()
 }
 
 // list examines all files of the directory and sorts them.
