@@ -27,6 +27,6 @@
 // single goroutine, the dispatcher, carries records from the log to queues and
 // index in order. WaitReadable waits for it.
 //
-// A Store may be used by any number of goroutines. What is promised in a crash
-// stands in docs/crash-safety.md, the layout of the code in ARCHITECTURE.md.
+// A Store may be used by any number of goroutines. docs/crash-safety.md states the
+// guarantees in a crash; ARCHITECTURE.md describes the code.
 package gantry

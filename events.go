@@ -2,10 +2,10 @@ package gantry
 
 import "github.com/gantrymq/gantry/message"
 
-// Events are calls that a store makes to tell what it does: tests wait on them
-// instead of sleeping, metrics count them. All fields are optional. A function
-// is called on the goroutine that did the work, possibly with locks held: it
-// must return quickly and must not call the store.
+// Events are callbacks that report a store's work: tests wait on them instead of
+// sleeping, metrics count them. All fields are optional. A function is called on
+// the goroutine that did the work, possibly with locks held: it must return
+// quickly and must not call the store.
 type Events struct {
 	// Arrived: a message can be read at this queue and offset. The broker
 	// wakes waiting consumers.
@@ -22,17 +22,15 @@ type Events struct {
 	Removed func(Removal)
 	// Recovered: opening has finished.
 	Recovered func(Recovery)
-	// Damage: bytes that violate the format, or cannot be read, were met after
-	// opening. The reader got an error or went around them; or it was a scrub
-	// that met them (Options.ScrubRate), and no reader yet.
+	// Damage: a read or a scrub (Options.ScrubRate) met bytes that violate the
+	// format or cannot be read. A read returns an error or skips them.
 	Damage func(err error)
 	// WriteError: writing queues, index, checkpoint or the offsets of delayed
 	// messages failed. The store tries again and loses nothing meanwhile, unless
 	// errors.Is(err, ErrReadOnly).
 	WriteError func(what string, err error)
-	// Failed: a sync failed. The store takes no more messages until it is
-	// opened anew, and says so in every answer; what was acknowledged stays
-	// readable. Called once.
+	// Failed: a sync failed. The store refuses puts with that error until it is
+	// reopened; acknowledged messages stay readable. Called once.
 	Failed func(err error)
 }
 
@@ -51,7 +49,7 @@ type Removal struct {
 	File          string // path
 	Size          int64  // bytes
 	LastTimestamp int64  // ms; store time of its newest record
-	Reason        string // for people
+	Reason        string // human-readable
 	Unread        bool   // it held delayed messages that were not delivered
 }
 
@@ -66,6 +64,6 @@ type Recovery struct {
 	Truncated     int64                  // bytes behind the end of the log that were removed
 	TailReason    string                 // why the log ends there; empty: nothing but zeros follow
 	Quarantined   []string               // files that now hold valid-looking records from behind the end
-	Repaired      []string               // what else was mended, one sentence each
+	Repaired      []string               // other repairs, one sentence each
 	Warnings      []string               // foreign names, gaps, one sentence each
 }

@@ -53,10 +53,9 @@ func (s *Store) runCheckpoints(ctx context.Context) {
 	}
 }
 
-// writeCheckpoint syncs log, queues and index and then says in the checkpoint
-// how far they reach. The order is what recovery relies on: no value is
-// written before what it speaks of is on stable storage
-// (docs/crash-safety.md).
+// writeCheckpoint syncs log, queues and index and then records in the checkpoint
+// how far they reach. Recovery relies on this order: a position is written only
+// after its data is on stable storage (docs/crash-safety.md).
 func (s *Store) writeCheckpoint(ctx context.Context, clean bool) (err error) {
 	s.checkpointMu.Lock()
 	defer s.checkpointMu.Unlock()
@@ -118,8 +117,8 @@ func (s *Store) writeCheckpoint(ctx context.Context, clean bool) (err error) {
 	return nil
 }
 
-// writeFlushedTime writes only how far the log is flushed. It costs one small
-// sync and keeps what recovery may call a torn tail short.
+// writeFlushedTime writes only how far the log is flushed. It costs one small sync
+// and shortens the part of the log that recovery may treat as a torn tail.
 func (s *Store) writeFlushedTime() error {
 	s.checkpointMu.Lock()
 	defer s.checkpointMu.Unlock()
@@ -151,10 +150,10 @@ const closeDrainTime = 5 * time.Second
 func (s *Store) close() error {
 	s.stop()
 	s.loops.Wait()
-	s.gate.Lock() // the last appends are done, and there will be no more
+	s.gate.Lock() // waits for running appends
 	s.closed.Store(true)
 	s.gate.Unlock()
-	s.cleanMu.Lock() // nor will there be cleaning
+	s.cleanMu.Lock() // waits for a running retention pass
 	defer s.cleanMu.Unlock()
 	s.wakeReaders()
 	if s.opts.ReadOnly {
@@ -197,7 +196,7 @@ func (s *Store) dispatchedPosition() message.PhysicalOffset {
 }
 
 // closeFiles releases mappings and handles. It writes no queue, index or
-// checkpoint: what has to be written was written before.
+// checkpoint.
 func (s *Store) closeFiles() error {
 	var first error
 	keep := func(err error) {

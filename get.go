@@ -50,8 +50,8 @@ func (s GetStatus) String() string {
 	return getStatusNames[s]
 }
 
-// Limits of one Get when nobody asks for others (RocketMQ:
-// maxTransferBytesOnMessageInMemory and its three siblings).
+// Default limits of one Get (RocketMQ: maxTransferBytesOnMessageInMemory and the
+// three related settings).
 const (
 	defaultGetMessages  = 32
 	defaultGetBytes     = 256 << 10
@@ -78,14 +78,14 @@ type GetOptions struct {
 // Filter chooses messages for Get. Implementations are called on the caller's
 // goroutine.
 type Filter interface {
-	// MatchUnit is asked first, with what the consume queue knows.
+	// MatchUnit is called first, with the tags code from the consume queue.
 	MatchUnit(tags message.TagsCode) bool
-	// MatchRecord is asked with the record; v is valid during the call only.
+	// MatchRecord is called with the record; v is valid during the call only.
 	MatchRecord(v *message.View) bool
 }
 
-// Record is one stored message as bytes (format: section 3.1), a copy that the
-// caller owns.
+// Record is one stored message as bytes (docs/format/commitlog.md), a copy that
+// the caller owns.
 type Record struct {
 	QueueOffset message.QueueOffset // the place in the queue that was read
 	Bytes       []byte
@@ -94,16 +94,15 @@ type Record struct {
 // GetResult is what Get found.
 type GetResult struct {
 	Status GetStatus
-	// NextOffset is where to go on.
+	// NextOffset is the offset for the next call.
 	NextOffset message.QueueOffset
 	// MinOffset and MaxOffset are the queue's limits; MaxOffset is the offset
 	// of the next message.
 	MinOffset, MaxOffset message.QueueOffset
 	Records              []Record
-	// Damaged lists the messages on the way that could not be read because
-	// bytes violate the format. Reading went on behind them. (It does not go
-	// on behind a read that failed: that is Get's error, unless there is
-	// something to return before.)
+	// Damaged lists the messages that were skipped because their bytes violate the
+	// format. An I/O error is never skipped: Get returns the messages before it or,
+	// if there are none, the error.
 	Damaged []error
 }
 
@@ -175,8 +174,9 @@ func (s *Store) getLimits(opts GetOptions) getLimits {
 	return l
 }
 
-// full reports whether a record of size bytes at phy, with add messages, does
-// not fit any more beside n messages of used bytes. One record always fits.
+// full reports whether a result of n messages and used bytes has no room for the
+// record at phy, which has size bytes and add messages. The first record always
+// fits.
 func (l getLimits) full(n, used int, phy message.PhysicalOffset, add, size int) bool {
 	if n == 0 {
 		return false
@@ -203,7 +203,7 @@ loop:
 	for range max(maxExamined, limits.max) {
 		p, ok, err := r.read()
 		if errors.Is(err, ErrNotFound) || err == nil && !ok {
-			break // fell below the minimum meanwhile, or the end
+			break // the offset has expired meanwhile, or the queue ends
 		}
 		if err != nil && next > offset {
 			break // return what was read; the next call meets the error
@@ -231,11 +231,11 @@ loop:
 			case p.Physical < s.log.Min():
 				status = MessageWasRemoving
 			case errors.Is(err, errNotYet):
-				break loop // never step over what can be read in a moment (R2)
+				break loop // the record will be readable soon and must not be skipped
 			case errors.Is(err, ErrCorrupt):
 				s.damagedUnit(res, q, p.offset, err)
 			case next > offset:
-				break loop // a read failed: what there is first, then the error
+				break loop // return what was read; the next call meets the error
 			default:
 				return fmt.Errorf("read %s/%d at %d: %w", q.Topic(), q.ID(), p.offset, err)
 			}
@@ -254,7 +254,7 @@ loop:
 	return nil
 }
 
-// damagedUnit notes a message that Get cannot return and goes around.
+// damagedUnit reports a damaged message that Get skips.
 func (s *Store) damagedUnit(res *GetResult, q *consumequeue.Queue, off message.QueueOffset, err error) {
 	err = fmt.Errorf("%s/%d offset %d: %w", q.Topic(), q.ID(), off, err)
 	res.Damaged = append(res.Damaged, err)
@@ -269,12 +269,12 @@ func (s *Store) unitTags(q *consumequeue.Queue, u consumequeue.Unit) message.Tag
 	}
 	e, err := q.GetExt(u.Tags)
 	if err != nil {
-		return AnyTags // only weakly reliable: let the record decide
+		return AnyTags // the filter checks the record instead
 	}
 	return e.Tags
 }
 
-// readCheck says what is verified of a record that is read.
+// readCheck returns the checks that every read applies to a record.
 func (s *Store) readCheck() message.CheckOptions {
 	return message.CheckOptions{BodyCRC: !s.opts.SkipCRC}
 }
@@ -319,8 +319,8 @@ func (s *Store) MessageAt(at message.PhysicalOffset) (message.Ext, error) {
 	return message.Decode(rec)
 }
 
-// RecordAt returns what MessageAt returns as the bytes of its record (format:
-// section 3.1), a copy that the caller may keep.
+// RecordAt returns what MessageAt returns as the bytes of its record
+// (docs/format/commitlog.md), a copy that the caller may keep.
 func (s *Store) RecordAt(at message.PhysicalOffset) ([]byte, error) {
 	if s.closed.Load() {
 		return nil, ErrClosed
@@ -392,8 +392,8 @@ func describeQueues(queues iter.Seq[*consumequeue.Queue]) []QueueInfo {
 	return out
 }
 
-// WaitReadable waits until the queue has a message at offset or behind it, or
-// ctx ends.
+// WaitReadable waits until the queue has a message at or after offset, or ctx
+// ends.
 func (s *Store) WaitReadable(ctx context.Context, topic string, queueID int32, offset message.QueueOffset) error {
 	for {
 		woken := s.readers.wait()

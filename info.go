@@ -30,14 +30,14 @@ type Info struct {
 	EarliestTimestamp    int64 // store time of the first record in ms; 0: the log is empty, or the record damaged
 	LatestTimestamp      int64 // of the last one
 	Checkpoint           CheckpointInfo
-	// Release is the oldest RocketMQ release that leaves what was found in the
-	// directory, Trace what that was: "5.4.0", "rocksdbstore". Empty: nothing
-	// that 4.x does not leave as well. A store has no version stamp.
+	// Release is the oldest RocketMQ release that can have written the directory,
+	// and Trace the evidence: "5.4.0", "rocksdbstore". Both are empty if 4.x can
+	// have written it. A store has no version stamp.
 	Release, Trace string
 	Queues         []QueueInfo
 	Recovery       Recovery
-	// Scrub is the last pass; of a store that was opened read-only, that of
-	// the process that wrote it.
+	// Scrub is the last scrub pass. In a read-only store it is the one that the
+	// writing process saved.
 	Scrub Scrub
 }
 
@@ -84,13 +84,14 @@ func (s *Store) Info() (Info, error) {
 	switch t, err := s.EarliestTime(); {
 	case err == nil:
 		info.EarliestTimestamp, info.LatestTimestamp = t, s.log.LastStoreTime()
-	case errors.Is(err, ErrCorrupt): // an overview of a damaged store is wanted most
+	case errors.Is(err, ErrCorrupt): // Info must work on a damaged store
 		info.LatestTimestamp = s.log.LastStoreTime()
 		info.Recovery.Warnings = append(slices.Clip(info.Recovery.Warnings), fmt.Sprintf("earliest store time: %v", err))
 	case !errors.Is(err, ErrNotFound):
 		return info, err
 	}
-	// s.checkpoint of a store opened read-only holds what recovery made of it.
+	// Read the file again: in a read-only store s.checkpoint holds the values after
+	// recovery, not those on disk.
 	file, err := checkpoint.Open(s.opts.FS, filepath.Join(s.dir, checkpointFileName), s.opts.Now)
 	if err != nil {
 		return info, err
@@ -126,7 +127,8 @@ func (s *Store) Info() (Info, error) {
 	return info, nil
 }
 
-// release looks for the traces of RocketMQ releases (format: section 19).
+// release infers the RocketMQ release from the files that only later releases
+// create.
 func (s *Store) release(v checkpoint.Values, ours bool) (release, trace string, err error) {
 	if !ours && v.LogicsPhysical > 0 { // this store writes the field, too
 		return "5.5.1", "logicsPhysicalOffset in the checkpoint", nil

@@ -1,7 +1,7 @@
 package gantry
 
-// assumedMemory is taken where the system does not tell how much there is. It
-// only steers how many messages a wire client gets at once.
+// assumedMemory is used on systems that do not report their memory. It only
+// affects how many messages a wire client gets at once.
 const assumedMemory = 8 << 30
 
 // Memory returns the machine's memory in bytes, most of which serves as page

@@ -124,7 +124,7 @@ var mutations = []mutation{
 	},
 	{
 		name: "the lock is taken after reading", file: "open.go",
-		old: "	undo, err := s.enter()\n", new: "	if err := s.openFiles(); err != nil {\n		return err\n	}\n	if err := s.recover(ctx); err != nil {\n		return err\n	}\n	undo, err := s.enter()\n",
+		old: "	undo, err := s.lockDir()\n", new: "	if err := s.openFiles(); err != nil {\n		return err\n	}\n	if err := s.recover(ctx); err != nil {\n		return err\n	}\n	undo, err := s.lockDir()\n",
 		run: "TestOpenLocksFirst",
 	},
 	{

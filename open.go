@@ -19,7 +19,7 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// Names below the root of a store; upstream's.
+// RocketMQ's names in the store directory.
 const (
 	lockFileName       = "lock"
 	checkpointFileName = "checkpoint"
@@ -39,7 +39,7 @@ func Open(ctx context.Context, dir string, opts *Options) (*Store, error) {
 		return nil, fmt.Errorf("open store %s: %w", dir, err)
 	}
 	s, err := openStore(ctx, dir, opts)
-	// Beside a broker old files go while they are read.
+	// A running broker may delete an old file while it is being opened here.
 	for tries := 0; opts.Live && errors.Is(err, fs.ErrNotExist) && tries < liveTries && ctx.Err() == nil; tries++ {
 		s, err = openStore(ctx, dir, opts)
 	}
@@ -51,7 +51,7 @@ func Open(ctx context.Context, dir string, opts *Options) (*Store, error) {
 	return s, nil
 }
 
-// liveTries is how often opening beside a broker begins again.
+// liveTries limits the retries of opening beside a running broker.
 const liveTries = 10
 
 func openStore(ctx context.Context, dir string, opts *Options) (*Store, error) {
@@ -77,7 +77,7 @@ func newStore(dir string, opts *Options) *Store {
 }
 
 func (s *Store) open(ctx context.Context) (err error) {
-	undo, err := s.enter()
+	undo, err := s.lockDir()
 	defer func() {
 		if err != nil {
 			_ = s.closeFiles() // the error that ends opening is the one to report
@@ -93,9 +93,9 @@ func (s *Store) open(ctx context.Context) (err error) {
 	return s.recover(ctx)
 }
 
-// enter makes the directory if need be and takes the lock. undo takes back
-// what it did, for an opening that fails.
-func (s *Store) enter() (undo func(), err error) {
+// lockDir creates the directory if needed and takes the lock. undo reverts both when
+// opening fails.
+func (s *Store) lockDir() (undo func(), err error) {
 	undo = func() {}
 	_, err = s.fs.Stat(s.dir)
 	missing := errors.Is(err, fs.ErrNotExist)
@@ -105,7 +105,7 @@ func (s *Store) enter() (undo func(), err error) {
 	case missing && (s.opts.NoCreate || s.opts.ReadOnly):
 		return undo, fmt.Errorf("no such directory: %w", fs.ErrNotExist)
 	case !missing:
-		if err := s.refuseForeignKinds(); err != nil {
+		if err := s.refuseOtherEngines(); err != nil {
 			return undo, err
 		}
 		if s.opts.NoCreate || s.opts.ReadOnly {
@@ -164,9 +164,9 @@ func (s *Store) findLogDir() error {
 	return fmt.Errorf("not a store, no commit log at %s: %w", strings.Join(dirs, ", "), fs.ErrNotExist)
 }
 
-// refuseForeignKinds names directories whose data are elsewhere than this
-// store looks for them.
-func (s *Store) refuseForeignKinds() error {
+// refuseOtherEngines refuses a directory written by a storage engine that this
+// store does not read.
+func (s *Store) refuseOtherEngines() error {
 	entries, err := s.fs.List(s.dir)
 	if err != nil {
 		return err
@@ -228,7 +228,7 @@ func (s *Store) batchTopicsOnDisk() (func(string) bool, error) {
 	return func(topic string) bool { return (*s.batchTopics.Load())[topic] }, nil
 }
 
-// warn notes something that opening lived with.
+// warn records a problem that does not stop opening.
 func (s *Store) warn(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	s.recovery.Warnings = append(s.recovery.Warnings, text)
@@ -254,7 +254,8 @@ func (s *Store) warnLog(r commitlog.Report) {
 	}
 }
 
-// logDirFull leaves directories out that forced cleaning would be needed for.
+// logDirFull reports whether a log directory is above the limit for forced
+// cleaning. New files avoid such a directory.
 func (s *Store) logDirFull(dir string) bool {
 	u, err := s.diskUsage(dir)
 	return err == nil && u.Ratio()*100 > s.tuning.Load().DiskCleanForciblyPercent

@@ -42,17 +42,18 @@ func (r PutResult) MsgID() string {
 	return strings.Join(ids, ",")
 }
 
-// Put stores one message and returns where. Under FlushSync it returns when
-// the message is on stable storage, except when the message's WAIT property is
-// false; ctx bounds that wait only. After an error for which
-// errors.Is(err, ErrFlushTimeout) or ctx's error holds, the message is stored
-// all the same and the result is valid; when the sync failed that it waited for
-// (ErrReadOnly) it may be stored or not, and nobody can know; after every other
-// error nothing was stored. Put does not keep m.
+// Put stores one message and returns where. Under FlushSync it returns when the
+// message is on stable storage, except when the message's WAIT property is false;
+// ctx bounds that wait only. After an error for which errors.Is(err,
+// ErrFlushTimeout) or ctx's error holds, the message is stored all the same and
+// the result is valid; after a failed sync (ErrReadOnly) it may or may not be
+// stored; after every other error nothing was stored. Put does not keep m.
 //
-// A message whose DELAY property is a level above 0 is stored under the
-// schedule topic and delivered to its own when its time has come, unless
-// Options.NoDelay is set.
+// A message whose DELAY property is a level above 0 is stored under the schedule
+// topic and delivered to its own when its time has come, without DELAY, REAL_TOPIC
+// and REAL_QID. A TIMER_* property with a time in the future is refused.
+// Options.NoDelay turns both off. A topic must be a valid directory name without
+// control characters.
 func (s *Store) Put(ctx context.Context, m *message.Message) (PutResult, error) {
 	return s.checkAndPut(ctx, m, s.tuning.Load().MaxMessageSize)
 }
@@ -101,7 +102,7 @@ func (s *Store) put(ctx context.Context, m *message.Message, r *message.Reserved
 		return PutResult{}, illegal("sysFlag", "marks an inner batch, but the queues of the topic are simple ones")
 	}
 	if batchTopic || light != "" || s.opts.LightQueues && message.IsLight(m.Topic) {
-		return s.putPrepared(ctx, m, r, batchTopic, light, wait)
+		return s.putWithOffsets(ctx, m, r, batchTopic, light, wait)
 	}
 	p := s.newPending(s.topicQueue(m.Topic, m.QueueID))
 	defer p.release()
@@ -171,7 +172,7 @@ func (s *Store) PutBatch(ctx context.Context, msgs []*message.Message) (PutResul
 	return res, s.waitFlushed(ctx, res, s.tuning.Load().Flush == FlushSync && first.Properties.WaitStoreOK())
 }
 
-// mayPut says whether the store takes messages now.
+// mayPut returns the reason for refusing puts at the moment, or nil.
 func (s *Store) mayPut() error {
 	if s.closed.Load() {
 		return ErrClosed
@@ -195,13 +196,13 @@ func illegal(field, format string, args ...any) error {
 	return &message.RejectError{Status: ErrMessageIllegal, Field: field, Reason: fmt.Sprintf(format, args...)}
 }
 
-// putPrepared stores a message whose properties carry queue offsets: an inner
+// putWithOffsets stores a message whose properties carry queue offsets: an inner
 // batch, or one for light queues. The offsets have to be known before it is
 // encoded, so such puts exclude each other.
-func (s *Store) putPrepared(ctx context.Context, m *message.Message, r *message.Reserved, batchTopic bool, names string, wait bool) (PutResult, error) {
-	res, err := s.appendPrepared(m, batchTopic, names)
+func (s *Store) putWithOffsets(ctx context.Context, m *message.Message, r *message.Reserved, batchTopic bool, names string, wait bool) (PutResult, error) {
+	res, err := s.appendWithOffsets(m, batchTopic, names)
 	if errors.Is(err, errRetired) {
-		return s.put(ctx, m, r, wait) // the next queues may be of the other kind
+		return s.put(ctx, m, r, wait) // the topic was removed, and its new queues may be of the other kind
 	}
 	if err != nil {
 		return res, err
@@ -209,10 +210,10 @@ func (s *Store) putPrepared(ctx context.Context, m *message.Message, r *message.
 	return res, s.waitFlushed(ctx, res, wait)
 }
 
-// appendPrepared is putPrepared without the wait.
-func (s *Store) appendPrepared(m *message.Message, batchTopic bool, names string) (PutResult, error) {
-	s.prepared.Lock()
-	defer s.prepared.Unlock()
+// appendWithOffsets is putWithOffsets without the wait.
+func (s *Store) appendWithOffsets(m *message.Message, batchTopic bool, names string) (PutResult, error) {
+	s.offsetsMu.Lock()
+	defer s.offsetsMu.Unlock()
 	mm := *m
 	count := message.QueueOffset(1)
 	tq := s.topicQueue(m.Topic, m.QueueID)
@@ -223,7 +224,7 @@ func (s *Store) appendPrepared(m *message.Message, batchTopic bool, names string
 		}
 		count = message.QueueOffset(n)
 		// Nothing else moves the offset of a batch topic: all its puts hold
-		// s.prepared.
+		// s.offsetsMu.
 		mm.Properties = mm.Properties.Set(message.PropInnerBase, strconv.FormatInt(int64(tq.nextOffset()), 10))
 	} else if batchTopic {
 		if _, ok := m.Properties.Get(message.PropInnerNum); ok {
@@ -262,7 +263,7 @@ type lightTarget struct {
 
 // lightTargets assigns the next offset of each light queue in names. A name
 // given twice counts once: the second unit would have no offset of its own
-// (RocketMQ 5.4.0 shifts the queue there). The caller holds s.prepared, which
+// (RocketMQ 5.4.0 shifts the queue there). The caller holds s.offsetsMu, which
 // guards the next offsets of light queues together with the append lock.
 func (s *Store) lightTargets(names string) ([]lightTarget, error) {
 	var targets []lightTarget
@@ -343,7 +344,7 @@ func (p *pendingPut) add(m *message.Message, r *message.Reserved, count message.
 		hashes:       it.hashes[:0],
 	}
 	if m.Topic == message.ScheduleTopic {
-		level, _ := m.DelayLevel() // the encoder has refused what is no number
+		level, _ := m.DelayLevel() // the encoder has checked that it is a number
 		it.delay = p.s.delayOf(level)
 	}
 	if !p.s.opts.NoIndex {
@@ -355,7 +356,8 @@ func (p *pendingPut) add(m *message.Message, r *message.Reserved, count message.
 	return nil
 }
 
-// Fill writes what is only known under the append lock into the records.
+// Fill writes queue offset, position and store time into the records; the append
+// lock is held.
 func (p *pendingPut) Fill(at message.PhysicalOffset, storeTime int64) ([]byte, error) {
 	next := p.queue.nextOffset()
 	rest := p.buf
@@ -389,7 +391,7 @@ func (p *pendingPut) Appended(message.PhysicalOffset, int64) {
 	}
 }
 
-// retired reports whether a queue that p has an offset of was removed.
+// retired reports whether one of p's queues has been removed.
 func (p *pendingPut) retired() bool {
 	for i := range p.items {
 		for _, l := range p.items[i].light {
@@ -403,7 +405,7 @@ func (p *pendingPut) retired() bool {
 
 // append puts p into the log.
 func (s *Store) append(p *pendingPut, m *message.Message) (PutResult, error) {
-	// Close waits for those who are inside, and lets nobody in afterwards.
+	// Close takes the gate to wait for running appends.
 	s.gate.RLock()
 	defer s.gate.RUnlock()
 	if s.closed.Load() {
@@ -415,7 +417,7 @@ func (s *Store) append(p *pendingPut, m *message.Message) (PutResult, error) {
 	at, storeTime, err := s.log.Append(len(p.buf), p)
 	if err != nil {
 		if PutStatusOf(err) == UnknownError {
-			s.stats.writeErrors.Add(1) // neither refused nor full: the disk
+			s.stats.writeErrors.Add(1) // an I/O error
 		}
 		return PutResult{}, fmt.Errorf("put to %s/%d: %w", p.queue.topic, p.queue.id, err)
 	}
@@ -438,8 +440,8 @@ func (s *Store) append(p *pendingPut, m *message.Message) (PutResult, error) {
 	return res, nil
 }
 
-// waitFlushed waits, when wait says so, until what res describes is on stable
-// storage.
+// waitFlushed waits until the records of res are on stable storage, if wait is
+// set.
 func (s *Store) waitFlushed(ctx context.Context, res PutResult, wait bool) error {
 	if !wait {
 		if s.tuning.Load().Flush == FlushSync {

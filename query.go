@@ -43,8 +43,8 @@ func (s *Store) Query(ctx context.Context, topic, key string, opts QueryOptions)
 	return found, err
 }
 
-// QueryRecords calls fn with each record that Query would return. The bytes
-// are fn's to keep. An error of fn ends the query and is returned.
+// QueryRecords calls fn with each record that Query would return. fn may keep the
+// bytes. An error of fn ends the query and is returned.
 func (s *Store) QueryRecords(ctx context.Context, topic, key string, opts QueryOptions, fn func(rec []byte) error) error {
 	switch {
 	case s.closed.Load():

@@ -97,7 +97,7 @@ type scheduler struct {
 
 	mu      sync.Mutex
 	offsets map[int]message.QueueOffset // level -> the next to deliver
-	saved   map[int]message.QueueOffset // as they stand in the file
+	saved   map[int]message.QueueOffset // the offsets in the file
 	version int64                       // of the file
 	// doubtful: messages before these offsets may have been delivered before the
 	// start, whatever the file says. Not changed after load.
@@ -112,7 +112,7 @@ const (
 	scheduleCheck = time.Second
 )
 
-// notify tells that a message has come into the schedule topic.
+// notify wakes the scheduler for a new message in the schedule topic.
 func (d *scheduler) notify() {
 	select {
 	case d.arrived <- struct{}{}:
@@ -140,8 +140,8 @@ func (d *scheduler) run(ctx context.Context) {
 	}
 }
 
-// deliverDue delivers what is due in all levels and returns how long nothing
-// else will be; negative: nothing is waiting.
+// deliverDue delivers the due messages of all levels and returns the time until
+// the next one is due; negative if none is waiting.
 func (d *scheduler) deliverDue(ctx context.Context) time.Duration {
 	next := time.Duration(-1)
 	for _, level := range d.levels {
@@ -160,8 +160,7 @@ func (d *scheduler) deliverDue(ctx context.Context) time.Duration {
 	return next
 }
 
-// deliverLevel delivers what is due in one level and returns the time until
-// its next message is; negative: it has none.
+// deliverLevel is deliverDue for one level.
 func (d *scheduler) deliverLevel(ctx context.Context, level int) (time.Duration, error) {
 	q := d.s.queues.Get(message.ScheduleTopic, int32(level-1))
 	if q == nil {
@@ -193,16 +192,15 @@ func (d *scheduler) deliverLevel(ctx context.Context, level int) (time.Duration,
 	return -1, nil
 }
 
-// wait returns how long a message has to wait still, in ms. One that would have to
-// wait for longer than from the time when it was stored is due: the clock was set
-// back.
+// wait returns the remaining delay of a message in ms. If that exceeds the
+// message's whole delay, the clock was set back, and the message is due at once.
 func (d *scheduler) wait(level int, q *consumequeue.Queue, u place) int64 {
 	due := int64(d.s.unitTags(q, u.Unit))
 	wait := due - d.s.opts.Now()
 	if wait <= 0 || wait <= d.s.delays.Delay(level) {
 		return wait
 	}
-	// The level may have had another delay, too.
+	// The level may have had a longer delay when the message was stored.
 	if stored, err := d.s.storeTime(u.Physical); err != nil || wait > due-stored {
 		return 0
 	}
@@ -218,8 +216,8 @@ func (d *scheduler) set(level int, off message.QueueOffset) {
 }
 
 // deliver appends the message at a position to its own topic. A message that
-// cannot be read, or never could have been stored, is reported and passed by:
-// it must not hold up the others.
+// cannot be read, or never could have been stored, is reported and skipped: it
+// must not hold up the others.
 func (d *scheduler) deliver(ctx context.Context, at message.PhysicalOffset) error {
 	m, err := d.s.MessageAt(at)
 	if errors.Is(err, ErrCorrupt) || errors.Is(err, ErrNotFound) {

@@ -34,29 +34,29 @@ type Store struct {
 	// emptyLogFiles were found at the end of the log: a crash leaves them when
 	// the name reached the disk and the length did not.
 	emptyLogFiles []string
-	strayNames    bool // opening found names among the queues that are not theirs
+	strayNames    bool // the queue directories hold names that belong to no queue
 	log           *commitlog.Log
 	queues        *derive.Queues
 	index         *indexfile.Index // nil with NoIndex
 	checkpoint    *checkpoint.File
 
 	table queueTable
-	// prepared serialises puts whose properties carry queue offsets.
-	prepared sync.Mutex
-	ring     dispatchRing
+	// offsetsMu serialises puts whose properties carry queue offsets.
+	offsetsMu sync.Mutex
+	ring      dispatchRing
 
-	// dispatchMu is held while records are dispatched and while the place that
-	// the dispatcher has reached is read; it guards the fields below.
+	// dispatchMu is held while records are dispatched and while the dispatcher's
+	// position is read; it guards the fields below.
 	dispatchMu sync.Mutex
 	dispatched dispatched
 	scratch    struct{ hashes []int32 }
 	topics     map[string]string // interned topic names
 	removed    removals
-	// removalFailed: the last removal may have left something to be done, which
-	// the next does even if its topic has no queues.
+	// removalFailed: the last RemoveTopic may be incomplete. The next one finishes
+	// it, even if its own topic has no queues.
 	removalFailed bool
 	recovering    bool
-	indexedTo     message.PhysicalOffset // while recovering: what the index has already
+	indexedTo     message.PhysicalOffset // while recovering: the last record in the index
 
 	// batchTopics are those that had batch queues when the store was opened, and
 	// were not removed since.
@@ -66,8 +66,7 @@ type Store struct {
 	readers      broadcast
 	indexFull    atomic.Int64 // end time of the newest full index file that is on disk
 
-	// gate is held for reading by those who append, so that Close can wait for
-	// the last of them.
+	// gate is read-locked during each append, so that Close can wait for them.
 	gate sync.RWMutex
 
 	// checkpointMu serialises checkpoints.
@@ -102,7 +101,7 @@ type Stats struct {
 	EndOffset     message.PhysicalOffset // of the log
 	FlushedOffset message.PhysicalOffset // everything before it is on stable storage
 	DispatchedTo  message.PhysicalOffset // everything before it can be read by queue and key
-	SkippedBytes  int64                  // damaged bytes that the dispatcher went around
+	SkippedBytes  int64                  // damaged bytes that the dispatcher skipped
 	DamagedReads  int64
 	WriteErrors   int64
 	Queues        int
@@ -129,8 +128,8 @@ func (s *Store) Stats() Stats {
 }
 
 // Writable returns nil when the store takes messages now, else the error with
-// which puts are refused: ErrClosed, ErrReadOnly wrapping the failed sync that
-// is the reason, ErrDiskFull, ErrBusy. It is what a health check asks.
+// which puts are refused: ErrClosed, ErrReadOnly wrapping the failed sync that is
+// the reason, ErrDiskFull, ErrBusy. It serves as a health check.
 func (s *Store) Writable() error { return s.mayPut() }
 
 // Dir returns the directory the store was opened on.
@@ -162,7 +161,7 @@ func (s *Store) failure() error {
 	return s.log.Err()
 }
 
-// fail makes the store read-only for good.
+// fail makes the store read-only until it is reopened.
 func (s *Store) fail(err error) {
 	if !s.failed.CompareAndSwap(nil, &err) {
 		return
@@ -194,7 +193,7 @@ func (s *Store) reportDamage(err error) {
 	}
 }
 
-// wakeReaders wakes everybody who waits for the dispatcher.
+// wakeReaders wakes the goroutines that wait for the dispatcher.
 func (s *Store) wakeReaders() { s.readers.wake() }
 
 // intern returns one copy of each topic name that the dispatcher meets.
@@ -241,16 +240,15 @@ func sortQueues(q []QueueInfo) {
 	})
 }
 
-// broadcast wakes any number of waiters; waking costs nothing when nobody
-// waits.
+// broadcast wakes any number of waiters. Without waiters, wake is one atomic load.
 type broadcast struct {
 	waiting atomic.Bool
 	mu      sync.Mutex
 	ch      chan struct{}
 }
 
-// wait returns a channel that the next wake closes. Take it before looking at
-// what you wait for.
+// wait returns a channel that the next wake closes. Call it before checking the
+// condition.
 func (b *broadcast) wait() <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -8,18 +8,18 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// topicQueue is what putting needs to know of one topic and queue id. It comes
-// to life with the first put.
+// topicQueue is the write state of one topic and queue id. The first put creates
+// it.
 type topicQueue struct {
 	topic string
 	id    int32
 	next  atomic.Int64 // next queue offset; changed under the append lock only
-	// queue is the consume queue; the dispatcher's alone, nil until it needed
-	// it. ahead is recovery's.
+	// queue is the consume queue; only the dispatcher uses it, and sets it on first
+	// use. Only recovery uses ahead.
 	queue *consumequeue.Queue
 	ahead unitsAhead
-	// removed: the topic was removed after this came to life; what was put
-	// through it before goes nowhere. Set under Store.dispatchMu and gate.
+	// removed is set, under Store.dispatchMu and gate, when the topic is removed.
+	// Records that were put through this entry then get no unit.
 	removed atomic.Bool
 }
 
@@ -39,8 +39,8 @@ type queueKey struct {
 type queueTable struct {
 	mu sync.RWMutex
 	m  map[queueKey]*topicQueue
-	// removing is a topic whose queues are on their way out: entries that come
-	// to life meanwhile are for the next ones.
+	// removing is the topic that RemoveTopic is working on. Entries created
+	// meanwhile start at offset 0.
 	removing string
 }
 
@@ -71,16 +71,15 @@ func (s *Store) topicQueue(topic string, id int32) *topicQueue {
 
 func (q *topicQueue) nextOffset() message.QueueOffset { return message.QueueOffset(q.next.Load()) }
 
-// unitsAhead are units of a simple queue that recovery has read ahead, to
-// compare the records of the log with: reading them one by one took most of the
-// time of a replay.
+// unitsAhead buffers units of a simple queue, so that replay does not need one
+// read per record to compare them with the log.
 type unitsAhead struct {
 	from  message.QueueOffset
 	units []consumequeue.Unit
 }
 
-// Units are read so many at a time, the more the longer a queue is read in
-// order: with many queues of a few messages there is nothing to gain.
+// The read-ahead doubles within these bounds while a queue is read in order, so
+// short queues cost little memory.
 const (
 	minUnitsAhead = 16
 	maxUnitsAhead = 512
@@ -110,5 +109,5 @@ func (a *unitsAhead) holds(q *consumequeue.Queue, off message.QueueOffset, u con
 	return a.units[off-a.from] == u
 }
 
-// drop forgets what was read.
+// drop empties the buffer.
 func (a *unitsAhead) drop() { a.units = a.units[:0] }
