@@ -12,8 +12,8 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// benchMessage has what the Java measurements have: a tag, two keys and a
-// unique key, so three index entries and one for the tag.
+// benchMessage matches the message of the Java benchmark: a tag, two keys and a
+// unique key, which make four index entries.
 func benchMessage(size int) *message.Message {
 	return &message.Message{
 		Topic: "BenchTopic",

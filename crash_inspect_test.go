@@ -28,16 +28,16 @@ type crashFound struct {
 	physical message.PhysicalOffset
 }
 
-// inspect opens what a crash left and looks at everything: each queue without
-// holes, each message once and found by its key; a second opening finds the
-// same and has nothing to do; puts go on where they should; delayed messages
-// come; and the checker has nothing to say. It does not know what was promised.
+// inspect opens a crash image and checks that it is consistent: queues have no
+// holes, each message is stored once and found by its key, a second opening
+// repairs nothing, puts continue at the right offsets, delayed messages are
+// delivered, and the checker has no finding. It does not compare with the ledger.
 func (r *crashRun) inspect(fsys *memfs.FS, clock *testClock, look bool) (*crashInspection, error) {
 	opts := r.opts.with(func(o *Options) { o.FS, o.Now, o.NoDelivery = fsys, clock.now, true })
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	var before *crashInspection
-	if look { // a look shows what opening gives, and changes nothing; sizes are read off the files
+	if look { // a read-only opening gives the same result and changes nothing
 		opts.CommitLogFileSize, opts.ConsumeQueueFileSize = 0, 0
 		print := fsys.Fingerprint()
 		err := withStore(ctx, opts.with(func(o *Options) { o.ReadOnly = true }), func(s *Store) (err error) {
@@ -168,7 +168,7 @@ func checkKeys(ctx context.Context, s *Store, in *crashInspection) error {
 	for place, m := range in.messages {
 		topic := place.topic
 		if message.IsLight(topic) {
-			continue // the record's topic is another
+			continue // a light queue: the key is indexed under the record's own topic
 		}
 		q := query{topic, crashKey(m.n)}
 		want[q] = append(want[q], m.physical)

@@ -11,13 +11,13 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// crashBody is the body of the n-th message that a crash test sends. What is
-// stored can be compared with it, whoever has the list of what was sent.
+// crashBody is the body of the n-th message that a crash test sends. It depends on
+// n alone, so a stored body can be verified without a list.
 func crashBody(n int) string {
 	return fmt.Sprintf("%d:%s", n, strings.Repeat(strconv.Itoa(n%10), 20+n*37%300))
 }
 
-// crashNumber is the number of a body; 0: it is none of ours.
+// crashNumber returns the n of a crashBody, or 0 for any other body.
 func crashNumber(body string) int {
 	head, _, _ := strings.Cut(body, ":")
 	n, err := strconv.Atoi(head)
@@ -44,18 +44,19 @@ type crashPlace struct {
 	offset message.QueueOffset
 }
 
-// ledger is what a workload tried and what it was promised.
+// ledger records the messages that a workload sent and those that were
+// acknowledged.
 type ledger struct {
 	mu  sync.Mutex
 	now crashClaim
 }
 
-// crashClaim is what a ledger says at one moment.
+// crashClaim is a snapshot of a ledger.
 type crashClaim struct {
 	tried int       // messages 1 … tried were sent
 	acked []promise // only ever appended to
-	// durable of acked are on stable storage whatever the flush mode: Sync or
-	// Close returned after them.
+	// durable counts the leading entries of acked that are on stable storage in any
+	// flush mode: Sync or Close returned after them.
 	durable int
 	// removable is how far retention may have removed the log.
 	removable message.PhysicalOffset
@@ -131,8 +132,8 @@ func (l *ledger) mayRemove(to message.PhysicalOffset) {
 	l.now.removable = max(l.now.removable, to)
 }
 
-// crashState is one way in which an image can have come about: the claim is
-// the least that was promised and the most that was tried by then.
+// crashState is one crash that leads to an image. Its claim has the
+// acknowledgements from before the crash and the attempts up to just after it.
 type crashState struct {
 	claim  crashClaim
 	policy memfs.Policy

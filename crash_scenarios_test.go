@@ -74,7 +74,7 @@ func async(o *Options)       { o.Flush = FlushAsync }
 func threeDelays(o *Options) { o.DelayLevels = "1s 2s 1m" }
 func twoSeconds(o *Options)  { o.Reserved, o.DeleteBatch = 2*time.Second, 2 }
 
-// crashWork is a workload at work.
+// crashWork is the state of a running workload.
 type crashWork struct {
 	ledger *ledger
 	mem    *memfs.FS
@@ -115,8 +115,8 @@ func (w *crashWork) kill() {
 	w.fs = w.wrap(w.mem)
 }
 
-// cut cuts the power: the work goes on with what a crash leaves, and what is
-// lost in it must never come back.
+// cut simulates a power cut and continues on the surviving files. Lost messages
+// must never reappear.
 func (w *crashWork) cut() error {
 	policies := memfs.Policies()
 	policy := policies[w.rng.IntN(len(policies))]
@@ -124,7 +124,7 @@ func (w *crashWork) cut() error {
 	w.kill()
 	w.mem = left
 	w.fs = w.wrap(left)
-	// What is left is seen in a copy: the recovery is part of what is tried.
+	// Inspect a copy, so that the workload still has to recover the original.
 	opts := w.opts.with(func(o *Options) { o.FS, o.NoDelivery = left.CrashClone(memfs.KeepAll), true })
 	return withStore(context.Background(), opts, func(s *Store) error {
 		in, err := readAll(s)
@@ -266,8 +266,8 @@ func (w *crashWork) group() error {
 	return nil
 }
 
-// killed ends the process now and then; the power goes later, when what the
-// process left in the page cache may be lost.
+// killed kills the process now and then. A later power cut may lose what it left
+// in the page cache.
 func (w *crashWork) killed() error {
 	for range 4 {
 		if err := w.open(); err != nil {
@@ -308,7 +308,7 @@ func (w *crashWork) powerCuts() error {
 				return err
 			}
 		}
-		for range w.rng.IntN(6) { // of one size, as what comes instead of them
+		for range w.rng.IntN(6) { // equal sizes, so that new records align with the lost ones
 			if err := w.put("TopicTest", 0, message.PropWait, "false"); err != nil {
 				return err
 			}
@@ -546,7 +546,7 @@ func (w *crashWork) failedSync() error {
 			return fmt.Errorf("a put after a failed sync: %w", err)
 		}
 	}
-	w.kill() // closing answers an error, or not: nothing is promised any more
+	w.kill() // the result of Close does not matter after a failed sync
 	if err := w.open(); err != nil {
 		return err
 	}

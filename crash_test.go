@@ -24,7 +24,8 @@ var (
 	crashSeed   = flag.Int64("crash.seed", 0, "seed of the crash tests; 0: the time")
 )
 
-// crashStatesWanted is what a long run of all scenarios tries at least.
+// crashStatesWanted is the minimum number of crash states in a long run of all
+// scenarios.
 const crashStatesWanted = 100_000
 
 // crashRun is one run of a scenario: the images that a crash at each of its
@@ -54,7 +55,7 @@ type crashImage struct {
 	states []crashState
 }
 
-// crashCount is what a test has tried.
+// crashCount counts the crash states that a test has tried.
 type crashCount struct{ states, images, recoveries, violations atomic.Int64 }
 
 // newCrashRun prepares a run of a scenario. rate is the part of its operations
@@ -174,7 +175,7 @@ func (r *crashRun) verify(t *testing.T, count *crashCount, recoveries float64) {
 	wg.Wait()
 }
 
-// verifyImage opens an image and holds it to what was promised.
+// verifyImage opens an image and compares it with the ledger.
 func (r *crashRun) verifyImage(t *testing.T, count *crashCount, im *crashImage, look bool) {
 	count.images.Add(1)
 	clock := newClock()
@@ -294,10 +295,10 @@ func copyAcross(fs vfs.FS, from, to string, e vfs.Entry) error {
 	return nil
 }
 
-// TestCrashAtEveryOperation runs each scenario, takes what a crash before each
-// of its changes to the file system can leave, and holds that to what was
-// promised by then. The openings that follow are crashed as well, and those
-// that follow them. The short form crashes at some of the operations only.
+// TestCrashAtEveryOperation runs each scenario, takes crash images before each
+// change to the file system, and compares them with the ledger. It also crashes
+// the recovery of those images, two levels deep. The short form samples the
+// operations.
 func TestCrashAtEveryOperation(t *testing.T) {
 	seed := *crashSeed
 	if seed == 0 {

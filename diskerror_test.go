@@ -97,7 +97,7 @@ func TestFlushFailureKeepsCheckpointTimes(t *testing.T) {
 			c.fault.Inject(faultfs.Rule{Ops: anySync, Name: c.path("commitlog/*"), Err: faultfs.ErrIO})
 			c.clock.add(time.Hour)
 			_, _ = s.Put(context.Background(), keyed(7))
-			time.Sleep(30 * time.Second) // of the bubble: all loops have run
+			time.Sleep(30 * time.Second) // virtual time: all loops have run
 			synctest.Wait()
 			if now := c.bytes("checkpoint"); !slices.Equal(now[:48], before[:48]) {
 				t.Errorf("%s: the checkpoint's times moved from % x to % x", v.name, before[:48], now[:48])
@@ -117,7 +117,7 @@ func TestFlushFailureStopsWritesByDefault(t *testing.T) {
 			c.put(s, keyed(0))
 			c.fault.Inject(faultfs.Rule{Ops: anySync, Name: c.path(firstLogFile), Count: 1, Err: faultfs.ErrIO})
 			c.put(s, keyed(1))           // asynchronous: nothing is known yet
-			time.Sleep(20 * time.Second) // of the bubble: the flusher has run
+			time.Sleep(20 * time.Second) // virtual time: the flusher has run
 			synctest.Wait()
 			if _, err := s.Put(context.Background(), keyed(2)); !errors.Is(err, ErrReadOnly) || !errors.Is(err, faultfs.ErrIO) {
 				t.Errorf("mmap %v: put: %v", !noMmap, err)
@@ -129,9 +129,9 @@ func TestFlushFailureStopsWritesByDefault(t *testing.T) {
 	})
 }
 
-// TestFailedSyncIsReportedEverywhere: after a failed sync of any file each further
-// answer, the statistics and an event say so, once, with the cause; what was
-// acknowledged is served; closing and opening anew ends it.
+// TestFailedSyncIsReportedEverywhere: after a failed sync of any file, later
+// calls, Stats and one event report the cause. Acknowledged messages stay
+// readable, and reopening clears the failure.
 func TestFailedSyncIsReportedEverywhere(t *testing.T) {
 	for _, where := range []string{firstLogFile, "consumequeue/*/0/*", "index/*", "checkpoint"} {
 		t.Run(where, func(t *testing.T) {
@@ -162,7 +162,7 @@ func TestFailedSyncIsReportedEverywhere(t *testing.T) {
 				} else if where != firstLogFile || !errors.Is(err, ErrReadOnly) {
 					t.Errorf("put: %v", err)
 				}
-				time.Sleep(time.Minute) // of the bubble: nobody asks for it, the checkpoint loop meets it
+				time.Sleep(time.Minute) // virtual time: the checkpoint loop meets the failure
 				synctest.Wait()
 				if n := failed.Load(); n != 1 {
 					t.Fatalf("the event came %d times", n)
@@ -196,9 +196,9 @@ func TestFailedSyncIsReportedEverywhere(t *testing.T) {
 	}
 }
 
-// TestFailedSyncThenKillThenPower: a failed sync leaves pages that read as
-// written and count as clean. A process that is started on them must not
-// believe them: it writes what it found again before it relies on it.
+// TestFailedSyncThenKillThenPower: a failed sync leaves pages that read as written
+// and count as clean. The next process must write them again before it relies on
+// them.
 func TestFailedSyncThenKillThenPower(t *testing.T) {
 	for _, v := range allVariants[:2] {
 		t.Run(v.name, func(t *testing.T) {
@@ -274,14 +274,13 @@ func TestReadErrorAffectsOneMessage(t *testing.T) {
 						t.Errorf("query %d with %d unreadable: %d messages, %v", i, bad, len(found), err)
 					}
 				}
-				// A consumer gets what lies before it, and what lies behind when
-				// it goes around.
+				// A consumer reads up to the bad message, and can continue after it.
 				if res, err := s.Get(b.topic, b.queue, 0, GetOptions{Max: 100}); bad > 0 && (err != nil || res.NextOffset != b.offset) {
 					t.Errorf("get from 0 with %d unreadable: next %d, %v", bad, res.NextOffset, err)
 				}
 				rule.Remove()
 			}
-			c.verify(s) // it was the disk's mood
+			c.verify(s) // the error was temporary
 			if err := s.Writable(); err != nil {
 				t.Errorf("after read errors: %v", err)
 			}
@@ -332,9 +331,9 @@ func TestUnlinkFails(t *testing.T) {
 	}
 }
 
-// TestSlowCalls: a disk that takes its time for each call of one kind delays
-// things and breaks none: nothing is refused for good, lost or done twice. (In
-// real time: who waits for a lock does not let the time of a bubble pass.)
+// TestSlowCalls: slow calls of any one kind cause no permanent refusal, loss or
+// duplicate. It runs in real time, because waiting for a mutex stops synctest's
+// clock.
 func TestSlowCalls(t *testing.T) {
 	for _, ops := range []faultfs.Op{
 		faultfs.OpCreate, faultfs.OpAllocate | faultfs.OpTruncate, faultfs.OpSyncDir, anySync, faultfs.OpRemove, faultfs.OpRead | faultfs.OpMapRead,
@@ -380,10 +379,10 @@ func TestSlowCalls(t *testing.T) {
 	}
 }
 
-// TestOneCallFails lets each call that a scenario makes fail in turn, reads
-// and lists among them: the store answers errors or goes around them, hangs
-// nowhere, can be closed, and what is left keeps all promises, whether the
-// power goes or not. The short form takes some of the calls.
+// TestOneCallFails fails each file system call of a scenario in turn, reads and
+// lists included. The store must not hang, must close, and must keep every
+// acknowledged message, with or without a power cut. The short form samples the
+// calls.
 func TestOneCallFails(t *testing.T) {
 	step := 60
 	if *crashLong {
@@ -414,7 +413,7 @@ func TestOneCallFails(t *testing.T) {
 					})
 					return fs
 				})
-				// What it answers is its affair; some errors pass unnoticed.
+				// The workload may fail or not: the store tolerates some errors.
 				_ = sc.run(w)
 				if w.s != nil {
 					_ = w.s.Close()

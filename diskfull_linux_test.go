@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// TestDiskFullOnRealFileSystem fills a real file system of 4 MiB. What a fake
-// cannot show: the process lives, no store through a mapping faults.
+// TestDiskFullOnRealFileSystem fills a real file system of 4 MiB. It shows that no
+// write through a mapping raises SIGBUS.
 func TestDiskFullOnRealFileSystem(t *testing.T) {
 	for _, v := range []variant{{name: "mmap"}, {name: "nommap", noMmap: true}, {name: "async", async: true}} {
 		for _, logSize := range []int64{1 << 20, 128 << 10} {

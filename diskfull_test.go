@@ -76,7 +76,7 @@ func noSpaceAtRoll(t *testing.T, v variant, op faultfs.Op, logSize int64) {
 		if !errors.Is(err, ErrDiskFull) {
 			t.Fatal(err)
 		}
-		time.Sleep(100 * time.Millisecond) // of the bubble
+		time.Sleep(100 * time.Millisecond) // virtual time
 	}
 	if healed.QueueOffset != last.offset+1 || healed.PhysicalOffset != message.PhysicalOffset(logSize) {
 		t.Fatalf("the first put with space again: %+v, the last before was %d at %d", healed, last.offset, last.physical)
@@ -97,8 +97,8 @@ func fiveHundred(i int) *message.Message {
 	return testMessage(fmt.Sprintf("%0500d", i), "KEYS", fmt.Sprintf("full%d", i))
 }
 
-// TestDiskFullForFiveCalls: the rule of the case, five failing calls, whoever
-// makes them.
+// TestDiskFullForFiveCalls: the next five calls that need space fail, on any
+// goroutine.
 func TestDiskFullForFiveCalls(t *testing.T) {
 	for _, v := range allVariants[:3] {
 		t.Run(v.name, func(t *testing.T) {
@@ -120,7 +120,7 @@ func TestDiskFullForFiveCalls(t *testing.T) {
 						if !errors.Is(err, ErrDiskFull) {
 							t.Fatal(err)
 						}
-						time.Sleep(time.Second) // of the bubble
+						time.Sleep(time.Second) // virtual time
 						continue
 					}
 					if res.QueueOffset != message.QueueOffset(stored) {
@@ -180,7 +180,7 @@ func fileSystemFull(t *testing.T, v variant, seed int) {
 			c.note(res, m)
 		case errors.Is(err, ErrDiskFull):
 			failed++
-			time.Sleep(10 * time.Second) // of the bubble: dispatcher and checkpoints meet the full disk as well
+			time.Sleep(10 * time.Second) // virtual time: dispatcher and checkpoints meet the full disk as well
 		default:
 			t.Fatal(err)
 		}
@@ -188,7 +188,7 @@ func fileSystemFull(t *testing.T, v variant, seed int) {
 	full := c.fork() // the process ends, and comes back on a full disk
 	full.fs.(*memfs.FS).SetCapacity(mem.Used())
 	if fs, err := Open(context.Background(), full.dir, full.options()); err == nil {
-		// It needed nothing that it could not have.
+		// Opening needed no new space.
 		full.verify(fs)
 		fs.abandon()
 	} else if !errors.Is(err, ErrDiskFull) {
@@ -284,7 +284,7 @@ func TestDiskFullInOneOfTwoLogDirs(t *testing.T) {
 					if !errors.Is(err, ErrDiskFull) {
 						t.Fatalf("put %d: %v", i, err)
 					}
-					time.Sleep(time.Second) // of the bubble
+					time.Sleep(time.Second) // virtual time
 					continue
 				}
 				c.note(res, m)
@@ -300,7 +300,7 @@ func TestDiskFullInOneOfTwoLogDirs(t *testing.T) {
 				if err == nil {
 					c.note(res, m)
 				} else {
-					time.Sleep(time.Second) // of the bubble
+					time.Sleep(time.Second) // virtual time
 				}
 			}
 			s = c.reopen(s, stopKill)
@@ -310,9 +310,9 @@ func TestDiskFullInOneOfTwoLogDirs(t *testing.T) {
 	}
 }
 
-// TestDiskFullAfterUnknownUsage: a disk that does not tell its use neither stops the store
-// nor makes retention remove anything; when it tells again that it is full,
-// puts are refused early, reads go on, and puts come back by themselves.
+// TestDiskFullAfterUnknownUsage: while disk usage is unknown the store keeps
+// working and retention removes nothing. Once the disk reports that it is full,
+// puts are refused and reads continue; puts resume when there is space.
 func TestDiskFullAfterUnknownUsage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newSite(t, inMemory)
@@ -323,7 +323,7 @@ func TestDiskFullAfterUnknownUsage(t *testing.T) {
 		s := c.open()
 		c.putMany(s, "TopicTest", 0, 100)
 		c.clock.add(1000 * time.Hour)
-		time.Sleep(time.Minute) // of the bubble
+		time.Sleep(time.Minute) // virtual time
 		c.putMany(s, "TopicTest", 0, 10)
 		if len(c.notes.failedWrites()) == 0 || rule.Hits() == 0 {
 			t.Error("nobody was told")
@@ -336,7 +336,7 @@ func TestDiskFullAfterUnknownUsage(t *testing.T) {
 		c.opts.KeepUnexpired = true
 		s = c.reopen(s, stopClean)
 		mem.SetUsage(full)
-		time.Sleep(20 * time.Second) // of the bubble
+		time.Sleep(20 * time.Second) // virtual time
 		_, end := s.Range()
 		if _, err := s.Put(context.Background(), keyed(1)); !errors.Is(err, ErrDiskFull) {
 			t.Errorf("put on a full disk: %v", err)
@@ -355,7 +355,7 @@ func TestDiskFullAfterUnknownUsage(t *testing.T) {
 			t.Errorf("put after opening on a full disk: %v", err)
 		}
 		mem.SetUsage(nil)
-		time.Sleep(20 * time.Second) // of the bubble
+		time.Sleep(20 * time.Second) // virtual time
 		c.putMany(s, "TopicTest", 0, 10)
 		c.verify(s)
 		mustClose(t, s)

@@ -121,7 +121,7 @@ func TestDispatchRetriesQueueWrites(t *testing.T) {
 						c.verify(s) // units are seen whether they are in a file or not
 						for range 10 {
 							_ = s.Sync(context.Background())
-							time.Sleep(time.Minute) // of the bubble
+							time.Sleep(time.Minute) // virtual time
 							c.clock.add(time.Minute)
 						}
 						if rule.Hits() != count {
@@ -247,7 +247,7 @@ func TestDispatchRingOverflows(t *testing.T) {
 	}
 	s.dispatchMu.Lock()
 	put(ringSize + 10*batch)
-	for range 10 * batch { // what the dispatcher does, so that there is room behind the hole
+	for range 10 * batch { // dispatch some records, so that the ring has room again
 		it := s.ring.peek()
 		must(t, s.dispatch(it, it.tags))
 		s.ring.pop()

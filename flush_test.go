@@ -14,10 +14,10 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// TestFlushCoversSlowQueue, which is L10 as well: a queue with few messages
-// beside one that fills several files.
+// TestFlushCoversSlowQueue: a queue with few messages beside one that fills
+// several files.
 //
-// Upstream fault F4.
+// Upstream faults F4, L10.
 func TestFlushCoversSlowQueue(t *testing.T) {
 	for _, v := range allVariants[:3] {
 		for _, policy := range []memfs.Policy{memfs.LoseUnsynced, memfs.NewestFirst, memfs.LoseRandomPages | memfs.Torn} {
@@ -30,7 +30,7 @@ func TestFlushCoversSlowQueue(t *testing.T) {
 						c.putMany(s, "Slow", 0, 1)
 						c.putMany(s, "Fast", 0, 40)
 						c.clock.add(time.Second)
-						time.Sleep(time.Second) // of the bubble: flushes and checkpoints happen
+						time.Sleep(time.Second) // virtual time: flushes and checkpoints happen
 					}
 					waitDispatched(t, s)
 					if v.async {
@@ -104,7 +104,7 @@ func TestFlushOfLogIgnoresSlowQueueSync(t *testing.T) {
 		release := make(chan struct{})
 		rule := c.fault.Inject(faultfs.Rule{Ops: anySync, Name: c.path("consumequeue/Blocked/0/*"), Count: 1, Hook: func(faultfs.Call) { <-release }})
 		c.putMany(s, "Blocked", 0, 1)
-		time.Sleep(30 * time.Second) // of the bubble: a checkpoint hangs in the sync
+		time.Sleep(30 * time.Second) // virtual time: a checkpoint hangs in the sync
 		synctest.Wait()
 		if rule.Hits() == 0 {
 			t.Fatal("nothing was blocked")
@@ -112,12 +112,12 @@ func TestFlushOfLogIgnoresSlowQueueSync(t *testing.T) {
 		start := time.Now()
 		c.putMany(s, "TopicTest", 0, 100)
 		c.putMany(s, "Blocked", 0, 100)
-		if d := time.Since(start); d > time.Second { // of the bubble
+		if d := time.Since(start); d > time.Second { // virtual time
 			t.Errorf("puts beside the blocked sync took %v", d)
 		}
 		c.verify(s)
 		close(release)
-		time.Sleep(time.Minute) // of the bubble
+		time.Sleep(time.Minute) // virtual time
 		synctest.Wait()
 		if now := c.bytes("checkpoint"); slices.Equal(now, before) {
 			t.Error("no checkpoint was written")
@@ -154,8 +154,8 @@ func TestFlushMakesNamesDurable(t *testing.T) {
 }
 
 // TestKilledWhileAFileIsMade: a process is killed between making a log file and
-// making its name durable. The next one uses the file, and has to make up for
-// it before it promises anything that is in it.
+// making its name durable. The next one uses the file, and must sync its name
+// before it acknowledges a message in it.
 func TestKilledWhileAFileIsMade(t *testing.T) {
 	for _, v := range allVariants[:3] {
 		for nth := 1; nth <= 2; nth++ { // of the first and of the second file
@@ -174,7 +174,8 @@ func TestKilledWhileAFileIsMade(t *testing.T) {
 				s.abandon()
 				c.fault = faultfs.New(c.fs)
 				s = c.open()
-				// No file that is made ahead from now on helps it with its sync.
+				// Keep the next preallocated file from syncing the directory as a side
+				// effect.
 				release := make(chan struct{})
 				c.fault.Inject(faultfs.Rule{Ops: faultfs.OpSyncDir, Name: c.path("commitlog"), Hook: func(faultfs.Call) { <-release }})
 				inFile := message.PhysicalOffset((nth - 1) * 4096)

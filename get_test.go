@@ -265,9 +265,8 @@ func TestGetWithSelectiveFilter(t *testing.T) {
 	mustClose(t, s)
 }
 
-// TestGetReportsMissingUnits: units that vanished from the middle of a queue
-// while nobody looks at the queue as a whole. Messages there are said to be
-// unreadable; they are not passed over as if there were none.
+// TestGetReportsMissingUnits: units are lost from the middle of a queue, unnoticed
+// by opening. Get reports their messages as damaged.
 //
 // Upstream fault D2.
 func TestGetReportsMissingUnits(t *testing.T) {

@@ -51,7 +51,7 @@ func goldenOptions(m *golden.Manifest, fs vfs.FS) *Options {
 }
 
 // damagedInTheMiddle lists the stores that Java cuts at damage although valid
-// records follow (store-behaviour L2). We refuse to write them.
+// records follow (upstream fault L2). We refuse to write them.
 func damagedInTheMiddle(name string) bool {
 	return strings.HasSuffix(name, "crash-middle") || strings.HasSuffix(name, "badtopic")
 }
@@ -247,8 +247,9 @@ func compareGolden(t *testing.T, s *Store, m *golden.Manifest) {
 	goldenLookups(t, s, m)
 }
 
-// goldenBehind checks a look at a store with damage in the middle: what Java
-// has is there, and so are messages behind the damage, by queue and by key.
+// goldenBehind checks a read-only opening of a store with damage in the middle:
+// what Java has is there, and so are messages behind the damage, by queue and by
+// key.
 func goldenBehind(t *testing.T, s *Store, m *golden.Manifest) {
 	t.Helper()
 	for _, want := range m.Messages {
@@ -365,8 +366,8 @@ func goldenQueues(t *testing.T, s *Store, m *golden.Manifest) {
 	}
 }
 
-// expiredInJava49: 4.9 does not correct the minimum of a queue whose messages
-// are all gone (store-behaviour 1.10).
+// expiredInJava49: 4.9 does not correct the minimum of a queue whose messages are
+// all gone.
 func expiredInJava49(m *golden.Manifest, q golden.Queue) bool {
 	if m.AtLeast("5.0.0") || len(q.Units) == 0 {
 		return false
@@ -539,7 +540,7 @@ func goldenGets(t *testing.T, s *Store, m *golden.Manifest) {
 		mq := m.Queue(g.Topic, g.QueueID)
 		switch {
 		case mq == nil || mq.Max == 0:
-			// A queue that does not exist is not made by asking (R1).
+			// A queue that does not exist is not made by asking (upstream fault R1).
 			if got.Status != NoMatchedLogicQueue && got.Status != NoMessageInQueue {
 				t.Errorf("get %s/%d: %v for a queue without messages", g.Topic, g.QueueID, got.Status)
 			}
@@ -548,7 +549,7 @@ func goldenGets(t *testing.T, s *Store, m *golden.Manifest) {
 			continue // Java's minimum, or maximum, is not that of the files
 		}
 		if fileSize := m.Config.ConsumeQueueFileSize; fileSize > 0 && len(got.Records) > g.Count && int64(g.NextBeginOffset)*consumequeue.UnitSize%fileSize == 0 {
-			// Java stops at the end of a queue file; we go on (R8).
+			// Java stops at the end of a queue file; we go on (upstream fault R8).
 			got.Records, got.NextOffset = got.Records[:g.Count], g.NextBeginOffset
 		}
 		// An inner batch counts as its messages in Java.

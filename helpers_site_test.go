@@ -26,7 +26,7 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// variant is a way to run a case.
+// variant is a combination of file system, write path and flush mode.
 type variant struct {
 	name   string
 	os     bool // on the operating system instead of in memory
@@ -68,8 +68,8 @@ type entry struct {
 	props    message.Properties
 }
 
-// site is a store directory that a case works on: files that can be copied
-// and damaged, and what was promised about them.
+// site is a test's store directory, which can be copied and damaged, and the list
+// of its acknowledged messages.
 type site struct {
 	t     testing.TB
 	fs    vfs.FS
@@ -107,8 +107,8 @@ func (n *notes) failedWrites() []string {
 	return slices.Clone(n.writeErrors)
 }
 
-// newSite returns an empty directory with the options of set-up S. When the
-// test ends and has closed the store that is there, the checker looks at it.
+// newSite returns an empty directory with smallOptions. If the test closes its
+// store, the checker verifies it at the end.
 func newSite(t testing.TB, v variant) *site {
 	c := &site{t: t, dir: testDir, clock: newClock(), notes: new(notes)}
 	t.Cleanup(c.check)
@@ -168,9 +168,8 @@ func (c *site) options() *Options {
 	})
 }
 
-// maxOpenAlloc is what opening a store of the size of these cases may
-// allocate: some 6 MiB that it always does, and 8 MiB that no content of a file
-// may exceed.
+// maxOpenAlloc bounds the bytes that opening a test store allocates: about 6 MiB
+// in any case, and at most 8 MiB more whatever the files contain.
 const maxOpenAlloc = 14 << 20
 
 // open opens the store and fails the test when that does not work.
@@ -291,7 +290,7 @@ func (c *site) patchLog(at message.PhysicalOffset, b []byte) {
 	c.patch(name, off, b)
 }
 
-// put stores m and notes what was promised.
+// put stores m and adds it to c.acked.
 func (c *site) put(s *Store, m *message.Message) PutResult {
 	c.t.Helper()
 	res := mustPut(c.t, s, m)
@@ -299,7 +298,7 @@ func (c *site) put(s *Store, m *message.Message) PutResult {
 	return res
 }
 
-// putBatch stores a batch and notes what was promised.
+// putBatch stores a batch and adds it to c.acked.
 func (c *site) putBatch(s *Store, msgs ...*message.Message) PutResult {
 	c.t.Helper()
 	res, err := s.PutBatch(context.Background(), msgs)
@@ -322,14 +321,13 @@ func (c *site) note(res PutResult, msgs ...*message.Message) {
 	}
 }
 
-// forget takes back what was promised of the messages that gone says.
+// forget removes the entries from c.acked for which gone is true.
 func (c *site) forget(gone func(entry) bool) {
 	c.acked = slices.DeleteFunc(c.acked, gone)
 }
 
-// verify holds the store to what was promised: every message of c.acked is
-// returned exactly once, by its queue offset and by each of its keys, and
-// nothing else is.
+// verify checks that every message of c.acked is returned exactly once, by its
+// queue offset and by each of its keys, and nothing else is.
 func (c *site) verify(s *Store) {
 	c.t.Helper()
 	waitDispatched(c.t, s)
@@ -419,7 +417,7 @@ func (c *site) queueRange(s *Store, topic string, id int32, wantMin, wantMax mes
 	}
 }
 
-// spread moves the clock before each of n puts to queue id of topic.
+// putMany puts n messages into one queue, 1 ms apart.
 func (c *site) putMany(s *Store, topic string, id int32, n int) {
 	c.t.Helper()
 	for range n {

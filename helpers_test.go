@@ -34,8 +34,8 @@ func (c *testClock) now() int64          { return c.ms.Load() }
 func (c *testClock) add(d time.Duration) { c.ms.Add(d.Milliseconds()) }
 func (c *testClock) set(ms int64)        { c.ms.Store(ms) }
 
-// smallOptions are the set-up S of the cases: small files, every put on disk
-// when it returns, a clock that stands still, names in UTC.
+// smallOptions are the options of most tests: small files, every put on disk when
+// it returns, a clock that stands still, names in UTC.
 func smallOptions(fs vfs.FS, clock *testClock) *Options {
 	return &Options{
 		CommitLogFileSize:    1 << 20,
@@ -151,7 +151,7 @@ func (s *Store) abandon() {
 	s.closed.Store(true)
 	s.stop()
 	s.loops.Wait()
-	_ = s.closeFiles() // writes to files that nobody looks at any more
+	_ = s.closeFiles() // the test no longer uses these files
 	if s.lock != nil {
 		_ = s.lock.Close()
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 )
 
-// TestInfoOfCrashedStore: a look shows the checkpoint and the sizes that are on
-// the disk, not what recovery makes of them in memory.
+// TestInfoOfCrashedStore: a read-only opening shows the checkpoint and the sizes
+// that are on the disk, not what recovery makes of them in memory.
 func TestInfoOfCrashedStore(t *testing.T) {
 	for name, want := range map[string]struct{ release, trace string }{
 		"4.9.8-crash-lag":   {},

@@ -25,7 +25,7 @@ import (
 // the store's directory, the first message number and the options.
 const killVariable = "GANTRY_TEST_KILL"
 
-// killOptions are those of the process that is killed and of the one that looks.
+// killOptions are the options of both the killed and the verifying process.
 func killOptions(kind string) *Options {
 	o := &Options{
 		CommitLogFileSize: 64 << 10, ConsumeQueueFileSize: 2000, IndexSlots: 64, IndexEntries: 256,
@@ -40,8 +40,8 @@ func killOptions(kind string) *Options {
 
 var killKinds = []string{"sync", "async", "sync-nommap", "async-nommap"}
 
-// killedProcess puts messages and reports each acknowledgement in a line, until
-// somebody kills it.
+// killedProcess puts messages and reports each acknowledgement in a line, until it
+// is killed.
 func killedProcess(dir string, first int, kind string) error {
 	ctx := context.Background()
 	s, err := Open(ctx, dir, killOptions(kind))
@@ -162,7 +162,7 @@ func runAndKill(t *testing.T, rng *rand.Rand, dir string, first int, kind string
 	return acks
 }
 
-// verifyKilled opens what is left and holds it to what was acknowledged.
+// verifyKilled opens the store and compares it with the acknowledgements.
 func verifyKilled(t *testing.T, dir string, opts *Options, claim crashClaim) {
 	t.Helper()
 	ctx := context.Background()

@@ -30,9 +30,8 @@ type edit struct{ file, old, new string }
 
 func (m *mutation) edits() []edit { return append([]edit{{m.file, m.old, m.new}}, m.more...) }
 
-// mutations hold the argument of docs/crash-safety.md against the code: each is
-// a step that somebody could leave out or do in the wrong order, and the tests
-// must not let that pass.
+// mutations test the tests of docs/crash-safety.md: each omits or reorders a step
+// of the argument, and must make a test fail.
 var mutations = []mutation{
 	{
 		name: "a put is acknowledged before its flush", file: "put.go",
@@ -204,7 +203,7 @@ var mutations = []mutation{
 	},
 }
 
-// TestMutationsApply: the table names code that is there, and tests that are.
+// TestMutationsApply: the code and the tests that the table names exist.
 func TestMutationsApply(t *testing.T) {
 	names := testNames(t)
 	for _, m := range mutations {

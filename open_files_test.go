@@ -227,8 +227,8 @@ func TestOpenWithOtherConfiguredSize(t *testing.T) {
 			mustClose(t, s)
 		})
 		t.Run("queue/"+v.name, func(t *testing.T) {
-			// The files are right and the setting is wrong: theirs is used, and
-			// a warning holds both numbers (store-behaviour CF1).
+			// The files are right and the setting is wrong: their size is used, and a
+			// warning holds both numbers (upstream fault CF1).
 			c := threeFiles(t, v)
 			c.opts = c.opts.with(func(o *Options) { o.ConsumeQueueFileSize = 6_000_000 })
 			s := c.open()

@@ -102,8 +102,8 @@ func TestOpenWritesAbortFirst(t *testing.T) {
 	}
 }
 
-// finished says that closing had got to its end: the checkpoint is a clean one
-// of more than before.
+// finished reports whether Close completed: the checkpoint is clean and beyond
+// before.
 func finished(t testing.TB, fsys vfs.FS, dir string, before message.PhysicalOffset) bool {
 	t.Helper()
 	f, err := checkpoint.Open(fsys, filepath.Join(dir, "checkpoint"), newClock().now)
@@ -208,7 +208,8 @@ func TestOpenRefusedAtBatchQueues(t *testing.T) {
 	unchanged(t, fs, before, "a refused opening")
 }
 
-// TestOpenRefusesWhatIsNoStore: what is no store of ours is said to be none, and not touched.
+// TestOpenRefusesWhatIsNoStore: a directory that holds no store is refused and
+// left unchanged.
 func TestOpenRefusesWhatIsNoStore(t *testing.T) {
 	for _, tc := range []struct {
 		name  string

@@ -33,7 +33,7 @@ type powerSupply interface {
 	dir() string
 	// cut takes the power away; every call fails afterwards.
 	cut(rng *rand.Rand) (string, error)
-	// restore mounts what is left; nobody has files open.
+	// restore mounts the surviving files. All files must be closed.
 	restore() error
 }
 
@@ -60,9 +60,8 @@ func (p plugged) cut(rng *rand.Rand) (string, error) {
 	return fmt.Sprintf("%v, seed %d", policy, seed), p.fs.Pull(policy, seed)
 }
 
-// ext4 is a real file system in a file. Its shutdown call, made for such
-// tests, keeps everything from the disk that is not on it yet, the journal
-// among it.
+// ext4 is a real file system in a file. Its shutdown ioctl drops all pending
+// writes, the journal included.
 type ext4 struct {
 	t     *testing.T
 	image string
@@ -115,8 +114,8 @@ func (e *ext4) restore() error {
 }
 
 // TestPlug cuts the power under a store that works on a file system of the
-// operating system, with true mappings and msync, at random moments, and holds
-// what is left to what was promised. -crash.long makes it many times.
+// operating system, with true mappings and msync, at random moments, and compares
+// the result with the ledger. -crash.long makes it many times.
 func TestPlug(t *testing.T) {
 	rounds := map[string]int{"plugfs": 6, "ext4": 2}
 	if *crashLong {
@@ -162,7 +161,7 @@ func underPower(t *testing.T, power powerSupply, rng *rand.Rand, dir string, opt
 	var s *Store
 	var mu sync.Mutex
 	acks := 0
-	loaders.Go(func() { // opening is part of what the power may be cut under
+	loaders.Go(func() { // the power may also fail during Open
 		opened, err := Open(ctx, dir, opts)
 		if err != nil {
 			select {

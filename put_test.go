@@ -14,8 +14,8 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// TestPutIsBusyOnlyDuringSlowAppend: an append that takes long refuses other puts, and
-// only as long as it lasts. (An append that panics: commitlog.)
+// TestPutIsBusyOnlyDuringSlowAppend: an append that takes long refuses other puts,
+// and only as long as it lasts. Package commitlog tests an append that panics.
 //
 // Upstream fault A1.
 func TestPutIsBusyOnlyDuringSlowAppend(t *testing.T) {
@@ -113,7 +113,7 @@ func TestPutTimeNeverFalls(t *testing.T) {
 
 // Upstream fault A5.
 func TestPutRefusesUnparsableProperties(t *testing.T) {
-	// What upstream's parser fails on, and what no reader should trip over.
+	// Properties that upstream's parser fails on, and other malformed ones.
 	poison := []message.Properties{
 		message.NewProperties("INNER_NUM", "x", "INNER_BASE", "1"),
 		message.NewProperties("INNER_NUM", "1", "INNER_BASE", "x"),
@@ -274,10 +274,10 @@ func TestPutSurvivesShortWrites(t *testing.T) {
 						m := keyed(len(c.acked))
 						res, err := s.Put(context.Background(), m)
 						if err != nil {
-							continue // said so, and nothing is stored
+							continue // refused: nothing was stored
 						}
 						c.note(res, m)
-						time.Sleep(50 * time.Millisecond) // of the bubble: the committer works meanwhile
+						time.Sleep(50 * time.Millisecond) // virtual time: the committer works meanwhile
 					}
 					if len(c.acked) < 90 {
 						t.Errorf("only %d puts succeeded", len(c.acked))

@@ -133,8 +133,8 @@ func damagedIndex(t *testing.T, c *site, d indexDamage, how stop) {
 	mustClose(t, s)
 }
 
-// TestQueryWithIndexDamagedWhileOpen garbles the newest file behind the back of an open
-// store: queries stay complete and end.
+// TestQueryWithIndexDamagedWhileOpen garbles the newest file of an open store:
+// queries stay complete and end.
 func TestQueryWithIndexDamagedWhileOpen(t *testing.T) {
 	for _, v := range []variant{inMemory, allVariants[1]} {
 		for _, d := range indexDamages {

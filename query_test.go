@@ -158,8 +158,8 @@ func TestQueryKeysWithBlanks(t *testing.T) {
 	})
 }
 
-// TestQueryMessageWithManyKeys is the part of C05 with 10 000 tokens, which need five index
-// files, and the part with too many.
+// TestQueryMessageWithManyKeys stores a message with 10 000 keys, which need five
+// index files, and one with more keys than properties can hold.
 func TestQueryMessageWithManyKeys(t *testing.T) {
 	tokens := make([]string, 10_000)
 	for i := range tokens { // two characters each, of 100

@@ -55,7 +55,7 @@ func TestQueryAfterClockSetBack(t *testing.T) {
 		c.verify(s)
 	}
 	check()
-	// As a log without rule A3 has it: the second one's time is earlier.
+	// Java may write falling store times: the second message is the earlier one.
 	c.stop(s, stopClean)
 	c.patchLog(c.acked[1].physical+56, binary.BigEndian.AppendUint64(nil, testStart))
 	c.acked[1].time = testStart

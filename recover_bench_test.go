@@ -37,7 +37,7 @@ func BenchmarkCrashOpen(b *testing.B) {
 	}
 	rec := int(mustPut(b, s, m).Size)
 	total := int(*openGiB * (1 << 30) / float64(rec))
-	for done := 0; done < total; done += 100_000 { // each its own keys, as in life
+	for done := 0; done < total; done += 100_000 { // distinct keys for each message
 		for i := range min(100_000, total-done) {
 			m.Properties = message.NewProperties("TAGS", "TagA", "KEYS", fmt.Sprintf("key-%d order-%d", done+i, i), "UNIQ_KEY", fmt.Sprintf("u%032d", done+i))
 			if _, err := s.Put(ctx, m); err != nil {

@@ -62,8 +62,8 @@ func TestRecoveryIsBounded(t *testing.T) {
 					read := counts.Count(anyRead, c.path(part))
 					cost[part] = append(cost[part], read.Bytes)
 				}
-				// What is replayed is read when the end is looked for and once
-				// more; besides the file with the last record before it.
+				// Replayed records are read twice: to find the end of the log, and to
+				// replay them. The file with the checkpoint's last record is read as well.
 				if log := cost["commitlog/*"][len(cost["commitlog/*"])-1]; log > 3*written+3*fileSize {
 					t.Errorf("%d messages before: %d bytes of the log were read for %d that were written since the checkpoint", before, log, written)
 				}

@@ -116,8 +116,8 @@ func (d lengthDamage) apply(c *site, e entry) {
 	c.patch(name, off+int64(d.pos), b[8-d.n:])
 }
 
-// hostile is an opening of a damaged store, of which nothing may cost more
-// than a fixed part above that of the intact one.
+// hostile opens a damaged store. That may cost only a fixed amount more than
+// opening the intact one.
 func hostile(t testing.TB, c *site, open func()) {
 	t.Helper()
 	c.fault = faultfs.New(c.fs)
@@ -243,9 +243,9 @@ func damagedMiddle(t *testing.T, c *site, d lengthDamage, how stop) {
 	mustClose(t, s)
 }
 
-// TestRecoverLostSector: sectors in the middle are zero. What had reached the disk
-// once was damaged: opening is refused. What never had was torn by a power
-// cut: what follows is set aside.
+// TestRecoverLostSector: sectors in the middle are zero. If they had been flushed,
+// that is damage and opening is refused. Otherwise it is a power cut, and the
+// later records are quarantined.
 func TestRecoverLostSector(t *testing.T) {
 	for _, v := range allVariants[:3] {
 		for _, how := range allStops {

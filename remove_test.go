@@ -82,8 +82,8 @@ func TestRemoveTopic(t *testing.T) {
 	}
 }
 
-// TestRemovedTopicStaysRemoved: no folder of the queues after a crash right behind
-// the removal (store-behaviour D6).
+// TestRemovedTopicStaysRemoved: no folder of the queues after a crash right after
+// the removal.
 //
 // Upstream fault D6.
 func TestRemovedTopicStaysRemoved(t *testing.T) {
@@ -110,8 +110,9 @@ func TestRemovedTopicStaysRemoved(t *testing.T) {
 	mustClose(t, s)
 }
 
-// TestRemovalOutlivesItsRecords: a note goes when retention has removed what it
-// speaks of, and one that points behind the log holds for nothing new.
+// TestRemovalOutlivesItsRecords: an entry of removedTopics.json is dropped when
+// its records have expired. An entry beyond the end of the log does not hide new
+// records.
 func TestRemovalOutlivesItsRecords(t *testing.T) {
 	mem := memfs.NewCrashable(1)
 	clock := newClock()
@@ -180,7 +181,7 @@ func TestRemoveBatchTopic(t *testing.T) {
 }
 
 // TestRemoveUnusedBatchTopic: a topic that topics.json marks, and that had no
-// message yet, is made again as its maker says.
+// message yet, gets the kind of queue that is asked for when it is created again.
 func TestRemoveUnusedBatchTopic(t *testing.T) {
 	mem := memfs.NewCrashable(1)
 	if err := mem.MkdirAll(testDir + "/config"); err != nil {
@@ -201,8 +202,8 @@ func TestRemoveUnusedBatchTopic(t *testing.T) {
 	mustClose(t, s)
 }
 
-// TestRemoveLightQueues: a light queue goes as other queues do, and stays when a
-// topic goes whose messages are in it.
+// TestRemoveLightQueues: a light queue can be removed like any other, and survives
+// the removal of the topic of its messages.
 func TestRemoveLightQueues(t *testing.T) {
 	mem := memfs.NewCrashable(1)
 	opts := smallOptions(mem, newClock()).with(func(o *Options) { o.LightQueues = true })
@@ -384,8 +385,8 @@ func TestRemoveTopicAmongPuts(t *testing.T) {
 	checkStore(t, crashed)
 }
 
-// TestRemoveTopicCrash: crashed at each of its operations, a removal has been or
-// has not; once it was confirmed it has.
+// TestRemoveTopicCrash: a removal is atomic under a crash at any operation, and
+// durable once it has returned.
 func TestRemoveTopicCrash(t *testing.T) {
 	old := []string{"old0", "old1", "old2"}
 	for k := 0; ; k++ {

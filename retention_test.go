@@ -16,7 +16,7 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// usageFS says what the disk use is.
+// usageFS reports a chosen disk usage.
 type usageFS struct {
 	vfs.FS
 	used float64
@@ -206,8 +206,8 @@ func TestRetentionUsesAgeOfRecords(t *testing.T) {
 	mustClose(t, s)
 }
 
-// TestRetentionIsNotBlockedByReaders: results are copies, so that files go at
-// once beside any number of readers, whoever reads what.
+// TestRetentionIsNotBlockedByReaders: results are copies, so files are deleted at
+// once while readers are active.
 //
 // Upstream faults C2, C3.
 func TestRetentionIsNotBlockedByReaders(t *testing.T) {
@@ -355,8 +355,8 @@ func TestRetentionWaitsForDispatch(t *testing.T) {
 	mustClose(t, s)
 }
 
-// TestRetentionByAgeWaitsForDispatch is D9 for replication's share: what nobody
-// has taken from the log does not go for its age.
+// TestRetentionByAgeWaitsForDispatch: a file with records that are not dispatched
+// yet does not expire.
 //
 // Upstream fault C12.
 func TestRetentionByAgeWaitsForDispatch(t *testing.T) {

@@ -119,7 +119,7 @@ func TestManyTopics(t *testing.T) {
 	if *scaleLong {
 		c.remove("consumequeue")
 		c.create("abort", nil)
-		mustClose(t, open("without queues", time.Hour)) // no limit in the case
+		mustClose(t, open("without queues", time.Hour)) // no time limit applies
 	}
 }
 
@@ -174,7 +174,7 @@ func TestIdleStoreWritesNothing(t *testing.T) {
 					s := c.open()
 					synctest.Wait()
 					before := c.fault.Count(faultfs.OpMutating, "").Calls
-					time.Sleep(time.Minute) // of the bubble
+					time.Sleep(time.Minute) // virtual time
 					synctest.Wait()
 					if n := c.fault.Count(faultfs.OpMutating, "").Calls - before; n != 0 {
 						t.Errorf("%d changes in an idle minute", n)

@@ -260,7 +260,7 @@ func TestDelayedMessageLostIsReported(t *testing.T) {
 				c.patchLog(lost.PhysicalOffset, make([]byte, 4))
 			}
 			s = c.open()
-			time.Sleep(time.Minute) // of the bubble
+			time.Sleep(time.Minute) // virtual time
 			synctest.Wait()
 			waitDispatched(t, s)
 			var delivered []string
@@ -310,8 +310,8 @@ func TestDelayLevelsAreValidated(t *testing.T) {
 	mustClose(t, c.open())
 }
 
-// TestNoDelivery: a delayed message is stored as one and waits, until somebody
-// opens the store who delivers.
+// TestNoDelivery: a delayed message is stored as one and waits until the store is
+// opened without NoDelivery.
 func TestNoDelivery(t *testing.T) {
 	fsys, clock := memfs.New(), newClock()
 	opts := smallOptions(fsys, clock).with(func(o *Options) { o.NoDelivery = true })

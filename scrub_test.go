@@ -187,7 +187,7 @@ func TestScrubByItself(t *testing.T) {
 		if state := s.Stats().Scrub; !state.Running || state.Bytes > 100_000 {
 			t.Errorf("at the beginning: %+v", state)
 		}
-		time.Sleep(5 * time.Second) // of the bubble
+		time.Sleep(5 * time.Second) // virtual time
 		synctest.Wait()
 		if state := s.Stats().Scrub; !state.Running || state.Bytes < 20_000 || state.Bytes > 100_000 {
 			t.Errorf("after five seconds: %+v", state)
@@ -228,7 +228,7 @@ func TestScrubIsToldEarly(t *testing.T) {
 		c.stop(s, stopClean)
 		c.opts.ScrubRate, c.opts.ScrubInterval = 5_000, time.Hour // some 30 s for a pass, 4 for a log file
 		s = c.open()
-		time.Sleep(10 * time.Second) // of the bubble
+		time.Sleep(10 * time.Second) // virtual time
 		synctest.Wait()
 		mustClose(t, s)
 		s = mustOpenAt(t, c, func(o *Options) { o.ReadOnly = true })
