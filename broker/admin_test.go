@@ -161,58 +161,6 @@ func TestAdminOnBadDisk(t *testing.T) {
 	}
 }
 
-// TestConfigRequests: 25 and 26.
-func TestConfigRequests(t *testing.T) {
-	r := startRig(t)
-	read := func() remoting.Fields {
-		t.Helper()
-		resp := r.ok(remoting.ReqGetBrokerConfig, nil, nil)
-		props, err := remoting.ParseProperties(resp.Body)
-		if err != nil || !strings.Contains(resp.Ext.Value("version"), "counter") {
-			t.Fatal(err, resp.Ext)
-		}
-		return props
-	}
-	if got := read().Value("brokerName"); got != "broker-a" {
-		t.Errorf("brokerName=%s", got)
-	}
-	for _, c := range []struct {
-		name, text string
-		code       int32
-		remark     string
-	}{
-		{"live", "transactionCheckMax=3\nregionId = Here \n", 0, ""},
-		{"unknown, as mqadmin sends it", "flushDelayOffsetInterval=9000\n", 0, ""},
-		{"nothing", "", 0, ""},
-		{"as it is", "brokerName=broker-a\nlistenPort=10911\nclusterTopicEnable=TRUE\n", 0, ""},
-		{"at the start only", "brokerName=broker-b", remoting.CodeNoPermission, "takes effect at the start"},
-		{"at the start only, queues", "defaultTopicQueueNums=3", remoting.CodeNoPermission, "takes effect at the start"},
-		{"black list", "brokerConfigPath=/x", remoting.CodeNoPermission, "Can not update config in black list."},
-		{"bad value", "transactionCheckMax=many", remoting.CodeInvalidParameter, "transactionCheckMax=many"},
-		{"not supported", "aclEnable=true", remoting.CodeInvalidParameter, "not supported"},
-		{"all or nothing", "transactionCheckMax=7\nbrokerPermission=77", remoting.CodeInvalidParameter, "brokerPermission"},
-		{"control characters", "regionId=a\\u0001b", remoting.CodeInvalidParameter, "control"},
-	} {
-		resp := r.call(remoting.ReqUpdateBrokerConfig, nil, []byte(c.text))
-		if resp.Code != c.code || !strings.Contains(resp.Remark, c.remark) {
-			t.Errorf("%s: %v", c.name, resp)
-		}
-	}
-	got := read()
-	if got.Value("transactionCheckMax") != "3" || got.Value("regionId") != "Here" {
-		t.Errorf("transactionCheckMax=%s regionId=%q", got.Value("transactionCheckMax"), got.Value("regionId"))
-	}
-	r.ok(remoting.ReqUpdateBrokerConfig, nil, []byte("autoCreateTopicEnable=false"))
-	r.refused(remoting.CodeTopicNotExist, remoting.ReqSendMessageV2, sendHeader("New", 0), []byte("m"))
-	r.ok(remoting.ReqUpdateBrokerConfig, nil, []byte("autoCreateTopicEnable=true"))
-	r.send("New", 0, "m")
-
-	// Without the template there is nothing to switch on.
-	r2 := startRig(t, func(o *Options) { o.Config.AutoCreateTopic = false })
-	r2.refused(remoting.CodeNoPermission, remoting.ReqUpdateBrokerConfig, nil, []byte("autoCreateTopicEnable=true"))
-	r2.ok(remoting.ReqUpdateBrokerConfig, nil, []byte("traceOn=false"))
-}
-
 // TestInspect: what tools ask about topics, groups and connections.
 func TestInspect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -19,6 +19,7 @@ import (
 	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/membership"
 	"github.com/gantrymq/gantry/internal/metadata"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -34,6 +35,18 @@ type Options struct {
 	// broker's to set; IsBatchTopic, Events.Arrived and Events.Delivered are
 	// called beside its own.
 	Store gantry.Options
+
+	// ConfigFile is the broker.conf that the options were read from; Load sets
+	// it. Settings that change at run time are written back into it. Without a
+	// writable file they are kept in config/changedSettings.json below Dir, and
+	// hold until a start gives the setting another value than the last did.
+	ConfigFile string
+	// Overrides names the settings that the program sets over those of
+	// ConfigFile. Changes to them are kept below Dir.
+	Overrides []string
+	// MetricsAddr is where the program serves Collector, host:port. The broker
+	// only shows it among its settings.
+	MetricsAddr string
 
 	// TLS serves TLS and plain connections on the same ports; TLSRequired
 	// closes plain ones.
@@ -67,6 +80,7 @@ type Broker struct {
 	cfg  atomic.Pointer[Config]
 	// configuring is held while the configuration is changed.
 	configuring sync.Mutex
+	keeper      settings.Keeper
 	start       time.Time
 
 	addr      string // host:port as routes give it out
@@ -121,7 +135,7 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 		return nil, err
 	}
 	// The ports first: they are cheap to try, and message ids need them.
-	main, vip, err := listen(opts.Config.BindAddress, opts.Config.ListenPort)
+	main, vip, err := listen(b.config().BindAddress, b.config().ListenPort)
 	if err != nil {
 		return nil, err
 	}
@@ -149,11 +163,9 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 	return b, nil
 }
 
-// newBroker checks the options and touches nothing.
+// newBroker completes and checks the options. It writes nothing.
 func newBroker(opts Options) (*Broker, error) {
-	if err := opts.Config.Validate(); err != nil {
-		return nil, err
-	}
+	opts.Config = opts.Config.withDefaults()
 	b := &Broker{
 		opts: opts, log: opts.Logger, now: opts.Now, start: time.Now(), failed: make(chan error, 1),
 		pulls: newGate(maxPulls), queries: newGate(maxQueries), relays: newGate(maxRelays), large: newGate(maxLarge),
@@ -167,8 +179,11 @@ func newBroker(opts Options) (*Broker, error) {
 	if b.opts.FS == nil {
 		b.opts.FS = vfs.OS()
 	}
-	b.cfg.Store(&opts.Config)
-	return b, b.serverOptions().Validate()
+	if err := b.restoreSettings(); err != nil {
+		return nil, err
+	}
+	b.cfg.Store(new(b.opts.Config))
+	return b, errors.Join(b.config().Validate(), b.serverOptions().Validate())
 }
 
 // startRegisterTimeout bounds how long Start waits for name servers. One that
@@ -283,6 +298,7 @@ func (b *Broker) open(ctx context.Context) (err error) {
 	if err = b.transactions.restore(); err != nil {
 		return err
 	}
+	b.keeper.Prune()
 	b.uniqKeys = message.NewUniqKeys(b.storeHost.Addr(), os.Getpid(), rand.Uint32(), time.Local)
 	b.clients = b.newRegistry()
 	return nil

@@ -142,3 +142,38 @@ func TestConfigValidate(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestZeroConfigMeansDefaults(t *testing.T) {
+	defaults := func(change func(*Config)) Config {
+		c := NewConfig()
+		change(&c)
+		return c
+	}
+	switchedOff := defaults(func(c *Config) { c.AutoCreateTopic, c.ListenPort, c.BrokerPermission = false, 0, 0 })
+	complete := Config{ClusterName: "c", BrokerName: "b", Advertise: "h", BrokerPermission: 6}
+	completed := complete
+	completed.RegisterTimeout, completed.FlushOffsetInterval, completed.TransactionCheckInterval = 24*time.Second, 5*time.Second, 30*time.Second
+	var bySet Config
+	if err := bySet.Set("traceOn", "false"); err != nil {
+		t.Fatal(err)
+	}
+	for name, c := range map[string]struct{ given, want Config }{
+		"zero":             {Config{}, NewConfig()},
+		"short literal":    {Config{BrokerName: "b"}, defaults(func(c *Config) { c.BrokerName = "b" })},
+		"Set on zero":      {bySet, defaults(func(c *Config) { c.TraceOn = false })},
+		"switched off":     {switchedOff, switchedOff},
+		"complete literal": {complete, completed},
+		"names only": {
+			Config{ClusterName: "DefaultCluster", BrokerName: "broker-a", Advertise: "127.0.0.1"},
+			defaults(func(c *Config) { c.BindAddress, c.ListenPort = "", 0 }),
+		},
+	} {
+		b, err := newBroker(Options{Dir: t.TempDir(), Config: c.given})
+		if err = errors.Join(err, c.given.Validate()); err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		if d := cmp.Diff(c.want, *b.config()); d != "" {
+			t.Errorf("%s (-want +got):\n%s", name, d)
+		}
+	}
+}

@@ -33,6 +33,8 @@ var handMade = map[string]struct {
 	"header is an empty object":     {3.0, "a request of code 0"},
 	"frame length 0":                {"close", "it cannot be read on"},
 	"frame length 3":                {"close", "it cannot be read on"},
+
+	"update broker config, unknown key": {29.0, "success would hide a typing error"},
 }
 
 // notRecorded are frames that the recorder could not keep as they were.

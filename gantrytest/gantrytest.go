@@ -25,8 +25,8 @@ import (
 type Options struct {
 	// Dir is the broker's data directory; "" is a temporary one.
 	Dir string
-	// Properties are settings of the broker under RocketMQ's names, for
-	// instance "autoCreateTopicEnable": "false".
+	// Properties are settings of the broker and its store under RocketMQ's
+	// names, for instance "autoCreateTopicEnable": "false".
 	Properties map[string]string
 	// Store are the options of the store. By default its files are small.
 	Store gantry.Options
@@ -72,14 +72,14 @@ func Start(tb testing.TB, opts ...Options) *Pair {
 	}
 	p := &Pair{NameServer: names.Addr().String(), Names: names, tb: tb}
 	tb.Cleanup(p.Stop)
-	cfg := broker.NewConfig()
-	cfg.ListenPort, cfg.NameServers = 0, []string{p.NameServer}
+	bo := broker.Options{Dir: o.Dir, Config: broker.NewConfig(), Store: o.Store, Logger: o.Logger}
+	bo.Config.ListenPort, bo.Config.NameServers = 0, []string{p.NameServer}
 	for name, value := range o.Properties {
-		if err := cfg.Set(name, value); err != nil {
+		if err := bo.Set(name, value); err != nil {
 			tb.Fatalf("setting of the broker: %s: %v", name, err)
 		}
 	}
-	p.Broker, err = broker.Start(tb.Context(), broker.Options{Dir: o.Dir, Config: cfg, Store: o.Store, Logger: o.Logger})
+	p.Broker, err = broker.Start(tb.Context(), bo)
 	if err != nil {
 		tb.Fatalf("start a broker: %v", err)
 	}

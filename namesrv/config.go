@@ -1,55 +1,75 @@
 package namesrv
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
 
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// frozenProperties are those that 318 may not touch; upstream's
-// configBlackList and what it adds.
-var frozenProperties = map[string]bool{"configBlackList": true, "configStorePath": true, "kvConfigPath": true, "rocketmqHome": true}
+// Load reads a file of upstream's properties into o and sets o.ConfigFile. An
+// empty o.Dir becomes the directory of kvConfigPath. The notes are lines for the
+// operator about names without effect and doubtful values. After an error o is
+// unchanged.
+func (o *Options) Load(file string) (notes []string, err error) {
+	src, err := settings.Read(file)
+	if err != nil {
+		return nil, err
+	}
+	next := *o
+	dir, err := src.KVConfigDir()
+	if err = errors.Join(err, src.Apply(next.target(), "")); err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	next.ConfigFile, next.Dir = file, cmp.Or(next.Dir, dir)
+	*o = next
+	return src.Notes(), nil
+}
 
-// updateConfig answers 318 UPDATE_NAMESRV_CONFIG. All of it takes effect, or
-// nothing does; what takes effect is forgotten when the server stops.
-// Properties that have no meaning here are ignored, as upstream ignores those
-// that it does not know.
-func (s *Server) updateConfig(_ context.Context, c *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
-	fields, err := remoting.ParseProperties(req.Body)
+// SetProperty sets the option that upstream calls name, as in a file of
+// properties. known is false for a property that has no meaning here.
+// kvConfigPath cannot be set; use Dir.
+func (o *Options) SetProperty(name, value string) (known bool, err error) {
+	if name == settings.KVConfigPath {
+		return true, fmt.Errorf("property %s cannot be set", name)
+	}
+	if err = o.target().Set(name, value); errors.Is(err, settings.ErrUnknown) {
+		return false, nil
+	}
+	return true, err
+}
+
+func (o *Options) target() settings.Target {
+	return settings.Target{NameServer: o, Other: map[string]string{settings.KVConfigPath: o.kvConfigPath()}}
+}
+
+// updateConfig answers 318 UPDATE_NAMESRV_CONFIG. The whole request is saved and
+// takes effect, or the answer names the setting for which it is refused.
+func (s *Server) updateConfig(_ context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
+	request, err := remoting.ParseProperties(req.Body)
 	if err != nil {
 		return nil, err
 	}
 	s.configMu.Lock()
 	defer s.configMu.Unlock()
 	opts := *s.options.Load()
-	for name, value := range fields.All() {
-		if frozenProperties[name] {
-			return nil, remoting.Errorf(remoting.CodeNoPermission, "Can not update config in black list.")
-		}
-		p := findProperty(name)
-		if p == nil || p.get(&opts) == value {
-			continue
-		}
-		if !p.live {
-			return nil, remoting.Errorf(remoting.CodeSystemError, "%s does not change while the name server runs", name)
-		}
-		if _, err := opts.SetProperty(name, value); err != nil {
-			return nil, err
-		}
+	changed, err := opts.target().Change(request)
+	if err != nil {
+		return nil, settings.Answer(remoting.CodeSystemError, err)
+	}
+	if err := s.keeper.Keep(changed); err != nil {
+		return nil, err
 	}
 	s.options.Store(&opts)
-	s.log.Info("properties changed", "text", clipped(string(req.Body)), "remote", c.RemoteAddr())
 	return success(), nil
 }
 
 // getConfig answers 319 GET_NAMESRV_CONFIG.
 func (s *Server) getConfig(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
-	opts := s.options.Load()
-	var fields remoting.Fields
-	for i := range properties {
-		fields.Set(properties[i].name, properties[i].get(opts))
-	}
 	resp := success()
-	resp.Body = remoting.AppendProperties(nil, fields)
+	resp.Body = remoting.AppendProperties(nil, s.options.Load().target().Show())
 	return resp, nil
 }

@@ -1,6 +1,8 @@
 package namesrv
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -35,10 +37,10 @@ func TestSetProperty(t *testing.T) {
 		{"bindAddress", "::1", Options{Listen: "[::1]:9876"}, true, ""},
 		{"productEnvName", "test", Options{ProductEnvName: "test"}, true, ""},
 		{"serverWorkerThreads", "8", Options{}, false, ""},
-		{"orderMessageEnable", "yes", Options{}, true, "neither true nor false"},
-		{"waitSecondsForService", "-1", Options{}, true, "not a number from"},
-		{"scanNotActiveBrokerInterval", "99999999999999999999", Options{}, true, "not a number from"},
-		{"listenPort", "65536", Options{}, true, "not a number from"},
+		{"orderMessageEnable", "yes", Options{}, true, "must be true or false"},
+		{"waitSecondsForService", "-1", Options{}, true, "must be between"},
+		{"scanNotActiveBrokerInterval", "99999999999999999999", Options{}, true, "must be between"},
+		{"listenPort", "65536", Options{}, true, "must be between"},
 		{"productEnvName", "a\nb=c", Options{}, true, "control characters"},
 		{"kvConfigPath", "/x", Options{}, true, "cannot be set"},
 	} {
@@ -51,8 +53,8 @@ func TestSetProperty(t *testing.T) {
 			if diff := cmp.Diff(tc.want, got, cmpopts.IgnoreFields(Options{}, "Logger", "FS", "TLS")); diff != "" {
 				t.Errorf("(-want +got):\n%s", diff)
 			}
-			if p := findProperty(tc.name); err == nil && known && p.get(&got) != tc.value {
-				t.Errorf("shown as %q", p.get(&got))
+			if shown := got.target().Show().Value(tc.name); err == nil && known && shown != tc.value {
+				t.Errorf("shown as %q", shown)
 			}
 		})
 	}
@@ -79,12 +81,13 @@ func TestConfigRequests(t *testing.T) {
 		remark     string
 	}{
 		{"empty", "", 0, ""},
-		{"unknown", "serverWorkerThreads=8\nx=y", 0, ""},
+		{"unknown", "orderMessageEnable=true\nserverWorkerThreads=8", remoting.CodeSystemError, "serverWorkerThreads: unknown setting"},
+		{"misspelt", "orderMesageEnable=true", remoting.CodeSystemError, "did you mean orderMessageEnable?"},
 		{"as it is", "listenPort=" + port, 0, ""},
 		{"black list", "orderMessageEnable=true\nkvConfigPath=/x", remoting.CodeNoPermission, "black list"},
 		{"black list, not ours", "rocketmqHome=/x", remoting.CodeNoPermission, "black list"},
 		{"fixed", "orderMessageEnable=true\nlistenPort=1", remoting.CodeSystemError, "listenPort does not change"},
-		{"malformed", "supportActingMaster=true\norderMessageEnable=1", remoting.CodeSystemError, "neither true nor false"},
+		{"malformed", "supportActingMaster=true\norderMessageEnable=1", remoting.CodeSystemError, "must be true or false"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			resp := tc.call(remoting.ReqUpdateNamesrvConfig, nil, []byte(c.text))
@@ -141,6 +144,32 @@ func TestActingMasterTakesEffect(t *testing.T) {
 		}
 		if diff := cmp.Diff(map[int64]string{c.id: b.addr}, r.BrokerDatas[0].BrokerAddrs); diff != "" {
 			t.Errorf("supportActingMaster=%s (-want +got):\n%s", c.value, diff)
+		}
+	}
+}
+
+func TestChangedSettingsSurviveRestart(t *testing.T) {
+	dir := t.TempDir()
+	file := filepath.Join(dir, "namesrv.conf")
+	if err := os.WriteFile(file, []byte("orderMessageEnable=false\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for name, configure := range map[string]func(*Options) error{
+		"in the file":      func(o *Options) error { _, err := o.Load(file); return err },
+		"in the directory": func(o *Options) error { o.Dir = filepath.Join(dir, "data"); return nil },
+	} {
+		for _, request := range []string{"orderMessageEnable=true", ""} {
+			t.Run(name, func(t *testing.T) {
+				var o Options
+				if err := configure(&o); err != nil {
+					t.Fatal(err)
+				}
+				tc := startTest(t, o)
+				tc.ok(remoting.ReqUpdateNamesrvConfig, nil, []byte(request))
+				if got := tc.config(); !strings.Contains(got, "orderMessageEnable=true\n") {
+					t.Errorf("after request %q:\n%s", request, got)
+				}
+			})
 		}
 	}
 }

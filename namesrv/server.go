@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -27,6 +28,7 @@ type Server struct {
 	// options are replaced as a whole by 318, holding configMu.
 	options  atomic.Pointer[Options]
 	configMu sync.Mutex
+	keeper   settings.Keeper
 
 	requests      map[int32]*atomic.Uint64 // by code; no key is added after start
 	otherRequests atomic.Uint64
@@ -41,7 +43,8 @@ type Server struct {
 }
 
 // Start starts a name server, which serves when it returns. Cancelling ctx later
-// has no effect; the caller has to call Shutdown.
+// has no effect; the caller has to call Shutdown. Unless opts.Listen names a
+// host, the server listens on all interfaces.
 func Start(ctx context.Context, opts Options) (*Server, error) {
 	s, err := newServer(opts)
 	if err != nil {
@@ -55,6 +58,7 @@ func Start(ctx context.Context, opts Options) (*Server, error) {
 		return nil, fmt.Errorf("name server: %w", err)
 	}
 	s.setAddr(l.Addr())
+	s.keeper.Prune()
 	s.product = newProductEnv(&opts)
 	s.running.Go(func() {
 		if err := s.server.Serve(l); err != nil && !errors.Is(err, remoting.ErrClosed) {
@@ -86,6 +90,10 @@ func newServer(opts Options) (*Server, error) {
 		failed:   make(chan error, 1),
 		stop:     make(chan struct{}),
 	}
+	s.keeper = settings.Keeper{ConfigFile: opts.ConfigFile, Overrides: opts.Overrides, FS: opts.FS, Dir: opts.Dir, Log: opts.Logger}
+	if err := s.keeper.Restore(opts.target()); err != nil {
+		return nil, fmt.Errorf("name server: %w", err)
+	}
 	s.options.Store(&opts)
 	mux := s.mux()
 	for _, code := range mux.Codes() {
@@ -107,7 +115,7 @@ func (s *Server) setAddr(a net.Addr) {
 		s.addr = netip.AddrPortFrom(p.Addr().Unmap(), p.Port())
 	}
 	opts := *s.options.Load()
-	host, _ := splitListen(&opts)
+	host, _, _ := net.SplitHostPort(opts.Listen) // validated
 	opts.Listen = net.JoinHostPort(host, fmt.Sprint(s.addr.Port()))
 	s.options.Store(&opts)
 }

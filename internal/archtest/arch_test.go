@@ -53,6 +53,7 @@ var levels = []struct {
 	{"internal/tool", 6, nil},
 	{"internal/repair", 6, nil},
 	{"internal/inspect", 6, []string{"internal/tool"}},
+	{"internal/settings", 6, nil},
 	{"internal/client", 6, nil},
 	{"namesrv", 7, nil},
 	{"broker", 7, nil},

@@ -12,14 +12,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/settings"
 )
 
-const (
-	// namesrvEnv is the environment variable that upstream's clients look at.
-	namesrvEnv = "NAMESRV_ADDR"
-	// namesrvSetting is the property that says the same.
-	namesrvSetting = "namesrvAddr"
-)
+// namesrvEnv is the environment variable that upstream's clients look at.
+const namesrvEnv = "NAMESRV_ADDR"
 
 // clientFlags are the flags of the commands that ask servers.
 type clientFlags struct {
@@ -44,11 +41,12 @@ func (f *clientFlags) addTLS(cmd *cobra.Command, use string) {
 
 // connect returns a client of the cluster. Close it.
 func (a *app) connect(f *clientFlags) (*client.Client, error) {
-	settings, given, err := a.settings()
+	src, err := a.settings()
 	if err != nil {
 		return nil, err
 	}
-	if err := a.unusedSettings(settings, given, map[string]bool{namesrvSetting: true}); err != nil {
+	configured, _ := src.Take(settings.NameServers)
+	if err := a.refuseUnusedSet(src, "it means nothing to this command"); err != nil {
 		return nil, err
 	}
 	o := client.Options{Logger: a.logger(slog.LevelWarn)}
@@ -57,7 +55,7 @@ func (a *app) connect(f *clientFlags) (*client.Client, error) {
 	}
 	addr, from := defaultNamesrvListen, ""
 	for _, source := range []struct{ name, addr string }{
-		{"--namesrv", f.namesrv}, {namesrvSetting, settings[namesrvSetting]}, {namesrvEnv, os.Getenv(namesrvEnv)},
+		{"--namesrv", f.namesrv}, {settings.NameServers, configured}, {namesrvEnv, os.Getenv(namesrvEnv)},
 	} {
 		if source.addr != "" {
 			addr, from = source.addr, source.name
@@ -88,7 +86,7 @@ func (f *clientFlags) tlsConfig() (*tls.Config, error) {
 	if f.ca == "" {
 		return c, nil
 	}
-	pem, err := os.ReadFile(f.ca)
+	pem, err := readPEM(f.ca)
 	if err != nil {
 		return nil, failed(fmt.Errorf("--tls-ca: %w", err))
 	}

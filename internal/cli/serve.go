@@ -18,6 +18,7 @@ import (
 
 	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/broker"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/namesrv"
 )
 
@@ -182,7 +183,7 @@ func (s *servers) start(ctx context.Context, o *serverOptions) error {
 		h, err := startHTTP(o.http, s, o.pprof)
 		if err != nil {
 			if errors.Is(err, syscall.EADDRNOTAVAIL) {
-				err = fmt.Errorf("%w: not an address of this machine: --http or %s names another", err, exporterHostSetting)
+				err = fmt.Errorf("%w: not an address of this machine: --http or %s names another", err, settings.ExporterHost)
 			}
 			return fmt.Errorf("HTTP port: %w", err)
 		}
@@ -198,6 +199,9 @@ func (s *servers) start(ctx context.Context, o *serverOptions) error {
 	if o.broker != nil {
 		if n := s.names.Load(); n != nil {
 			o.broker.Config.NameServers = withOwn(n.Addr(), o.broker.Config.NameServers)
+		}
+		if s.http != nil {
+			o.broker.MetricsAddr = s.http.addr
 		}
 		b, err := broker.Start(ctx, *o.broker)
 		if err != nil {

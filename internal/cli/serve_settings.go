@@ -1,22 +1,21 @@
 package cli
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/broker"
-	"github.com/gantrymq/gantry/internal/tool"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/namesrv"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -27,10 +26,10 @@ type serverOptions struct {
 	broker *broker.Options  // nil: no broker
 	http   string           // "": no HTTP port
 	pprof  bool
-	host   string // that clients are told when the name server listens on all addresses
+	host   string // told to clients when the name server listens on all addresses
 }
 
-// addressFlags names the flags that move what runs.
+// addressFlags names the flags that set the addresses of these servers.
 func (o *serverOptions) addressFlags() string {
 	if o.names != nil && o.broker != nil {
 		return "--listen and --namesrv-listen"
@@ -38,153 +37,55 @@ func (o *serverOptions) addressFlags() string {
 	return "--listen"
 }
 
-// refusedOfServers are properties besides those of store and broker that ask for
-// what would be missed, by the value that is no problem.
-var refusedOfServers = map[string]string{
-	"messageStorePlugIn":              "", // tiered storage: messages are elsewhere
-	"configManagerVersion":            "v1",
-	"indexRocksDBEnable":              "false",
-	"transRocksDBEnable":              "false",
-	"timerRocksDBEnable":              "false",
-	"useSingleRocksDBForAllConfigs":   "false",
-	"fetchNamesrvAddrByAddressServer": "false",
-	"fetchNameSrvAddrByDnsLookup":     "false",
-	"isBrokerContainer":               "false",
-	"isInBrokerContainer":             "false",
-}
-
-// The properties that ask for the HTTP port as upstream's do.
-const (
-	exporterSetting     = "metricsExporterType"
-	exporterHostSetting = "metricsPromExporterHost"
-	exporterPortSetting = "metricsPromExporterPort"
-	defaultExporterPort = "5557"
-)
-
-// kvConfigSetting is where upstream's name server keeps its KV configuration. The
-// file has one name here, so the property can move it only to another directory.
-const kvConfigSetting = "kvConfigPath"
-
-// settings reads --config and --set. given are the names of --set.
-func (a *app) settings() (settings tool.Settings, given map[string]bool, err error) {
-	settings, given = tool.Settings{}, make(map[string]bool)
-	if a.config != "" {
-		if settings, err = tool.ReadSettings(a.config); err != nil {
-			return nil, nil, failed(err)
-		}
-	}
-	for _, pair := range a.set {
-		name, err := settings.Set(pair)
-		if err != nil {
-			return nil, nil, usagef("--set: %v", err)
-		}
-		given[name] = true
-	}
-	return settings, given, nil
-}
-
-// unusedSettings lists the properties of the file that mean nothing here, and
-// refuses such ones of --set.
-func (a *app) unusedSettings(settings tool.Settings, given, used map[string]bool) error {
-	for _, name := range slices.Sorted(maps.Keys(given)) {
-		if !used[name] {
-			return usagef("--set %s: it means nothing to this command", name)
-		}
-	}
-	a.noteUnused(settings, given, used)
-	return nil
-}
-
-// noteUnused lists the properties that mean nothing here, those of the file and
-// those of --set: what a Java broker starts with starts a server.
-func (a *app) noteUnused(settings tool.Settings, given, used map[string]bool) {
-	unused := make(map[string][]string)
-	for _, name := range slices.Sorted(maps.Keys(settings)) {
-		from := a.config
-		if given[name] {
-			from = "--set"
-		}
-		if !used[name] {
-			unused[from] = append(unused[from], name)
-		}
-	}
-	for _, from := range slices.Sorted(maps.Keys(unused)) {
-		a.note("%s: not used here: %s", from, strings.Join(unused[from], ", "))
-	}
-}
-
-// serverSettings are the properties on their way into options.
-type serverSettings struct {
-	tool.Settings
-	given map[string]bool // by --set
-	used  map[string]bool
-	errs  []error
-}
-
-// take returns the value of a property, which counts as used then.
-func (s *serverSettings) take(name string) (value string, ok bool) {
-	value, ok = s.Settings[name]
-	s.used[name] = s.used[name] || ok
-	return strings.TrimSpace(value), ok
-}
-
-func (s *serverSettings) refuse(name, value, why string) {
-	s.errs = append(s.errs, fmt.Errorf("%s=%s: %s", name, value, why))
-}
-
-// serverOptions reads flags, --config and --set: flags that were given beat
+// serverOptions reads flags, --config and --set. A flag that was given beats
 // --set, which beats the file.
 func (a *app) serverOptions(f *serverFlags, names, withBroker bool) (*serverOptions, error) {
-	settings, given, err := a.settings()
+	src, err := a.settings()
 	if err != nil {
 		return nil, err
 	}
-	s := &serverSettings{Settings: settings, given: given, used: make(map[string]bool)}
 	conns, err := f.connections()
 	if err != nil {
 		return nil, err
 	}
-	if withBroker {
-		if root, ok := s.take(tool.RootSetting); ok && root != "" && !f.cmd.Flags().Changed("data") {
-			f.data = root
+	if withBroker && !f.cmd.Flags().Changed("data") {
+		root, err := src.RootDir()
+		if err != nil {
+			return nil, usagef("%v", err)
 		}
+		f.data = cmp.Or(root, f.data)
 	}
 	o := &serverOptions{pprof: f.pprof}
 	logger := a.serverLogger()
-	for name, harmless := range refusedOfServers {
-		if v, ok := s.take(name); ok && !strings.EqualFold(v, harmless) {
-			s.refuse(name, v, "not supported")
-		}
-	}
-	o.http = f.httpAddress(s)
+	o.http, err = f.httpAddress(src)
+	refused := []error{err}
 	if names {
 		o.names = &namesrv.Options{
-			Listen: f.namesrvListen, Logger: logger, FS: a.fs,
+			Listen: f.namesrvListen, ConfigFile: src.File, Overrides: src.Overrides, Logger: logger, FS: a.fs,
 			TLS: conns.tls, TLSRequired: conns.tlsRequired, Proxy: conns.proxy, TrustedProxies: conns.trusted,
 		}
-		if withBroker { // see the help of serve
+		if withBroker { // the broker registers without TLS and without a preamble
 			o.names.TLSRequired = false
 			if conns.proxy == remoting.ProxyRequired {
 				o.names.Proxy = remoting.ProxyOptional
 			}
 		}
-		f.namesrvSettings(o.names, s, withBroker)
+		refused = append(refused, f.namesrvSettings(o.names, src, withBroker))
 	}
 	if withBroker {
 		o.broker = &broker.Options{
-			Dir: f.data, Config: broker.NewConfig(), Logger: logger, FS: a.fs,
+			Dir: f.data, Config: broker.NewConfig(), ConfigFile: src.File, Overrides: src.Overrides, Logger: logger, FS: a.fs,
 			TLS: conns.tls, TLSRequired: conns.tlsRequired, Proxy: conns.proxy, TrustedProxies: conns.trusted,
 		}
 		if o.broker.ClientTLS, err = f.client.tlsConfig(); err != nil {
 			return nil, err
 		}
-		a.brokerSettings(o.broker, s)
+		refused = append(refused, a.brokerSettings(o.broker, src))
 	}
-	slices.SortFunc(s.errs, func(a, b error) int { return strings.Compare(a.Error(), b.Error()) })
-	if err := errors.Join(s.errs...); err != nil {
+	if err := errors.Join(refused...); err != nil {
 		return nil, usagef("%v", err)
 	}
-	if err := f.addresses(o, s); err != nil {
+	if err := f.addresses(o, src); err != nil {
 		return nil, err
 	}
 	if port, ok := strings.CutPrefix(o.http, ":"); ok && f.http == "" {
@@ -193,11 +94,11 @@ func (a *app) serverOptions(f *serverFlags, names, withBroker bool) (*serverOpti
 	if withBroker {
 		a.noteUnreachable(o.broker.Config)
 	}
-	a.noteUnused(settings, given, s.used)
+	a.noteSettings(src)
 	return o, nil
 }
 
-// serverLogger is logger with times: the log of a server is read later.
+// serverLogger returns a logger that, unlike a command's, prints times.
 func (a *app) serverLogger() *slog.Logger {
 	o := &slog.HandlerOptions{Level: slog.LevelInfo}
 	if a.verbose {
@@ -209,88 +110,50 @@ func (a *app) serverLogger() *slog.Logger {
 	return slog.New(slog.NewTextHandler(a.errors(), o))
 }
 
-// httpAddress returns the address of the HTTP port: that of the flag, or what
-// upstream's properties ask for.
-func (f *serverFlags) httpAddress(s *serverSettings) string {
-	exporter, _ := s.take(exporterSetting)
-	host, _ := s.take(exporterHostSetting)
-	port, ok := s.take(exporterPortSetting)
-	if !ok || port == "" {
-		port = defaultExporterPort
+// httpAddress returns the address of the HTTP port: that of --http, or else that
+// of upstream's Prometheus exporter if the settings enable it.
+func (f *serverFlags) httpAddress(src *settings.Source) (string, error) {
+	const defaultPort = "5557"
+	exporter, _ := src.Take(settings.Exporter)
+	host, _ := src.Take(settings.ExporterHost)
+	port, _ := src.Take(settings.ExporterPort)
+	switch strings.ToUpper(exporter) {
+	case "", "DISABLE":
+		return f.http, nil
+	case "PROM":
+		return cmp.Or(f.http, net.JoinHostPort(host, cmp.Or(port, defaultPort))), nil
 	}
-	switch prom := strings.EqualFold(exporter, "PROM"); {
-	case !prom && exporter != "" && !strings.EqualFold(exporter, "DISABLE"):
-		s.refuse(exporterSetting, exporter, "not supported, PROM is")
-	case f.http == "" && prom:
-		return net.JoinHostPort(host, port)
-	}
-	return f.http
+	return "", fmt.Errorf("%s=%s: not supported, PROM is", settings.Exporter, exporter)
 }
 
-// namesrvSettings applies the properties of a name server. Beside a broker,
+// namesrvSettings applies the settings of a name server. Beside a broker,
 // listenPort and bindAddress are the broker's.
-func (f *serverFlags) namesrvSettings(o *namesrv.Options, s *serverSettings, withBroker bool) {
+func (f *serverFlags) namesrvSettings(o *namesrv.Options, src *settings.Source, withBroker bool) (err error) {
 	flags := f.cmd.Flags()
-	o.Dir = filepath.Join(f.data, "namesrv")
-	if path, ok := s.take(kvConfigSetting); ok && path != "" {
-		if filepath.Base(path) != "kvConfig.json" {
-			s.refuse(kvConfigSetting, path, "not supported: the file is called kvConfig.json")
-		} else if !flags.Changed("data") {
-			o.Dir = filepath.Dir(path)
-		}
+	if flags.Changed("data") {
+		src.Take(settings.KVConfigPath) // overruled, not unknown
+	} else {
+		o.Dir, err = src.KVConfigDir()
 	}
-	for name, value := range s.Settings {
-		switch name {
-		case "listenPort", "bindAddress":
-			if withBroker {
-				continue
-			}
-			if flags.Changed("listen") {
-				s.used[name] = true
-				continue
-			}
-		case kvConfigSetting, "configBlackList": // the latter is upstream's own
-			s.used[name] = true
-			continue
-		}
-		known, err := o.SetProperty(name, strings.TrimSpace(value))
-		if err != nil {
-			s.errs = append(s.errs, err)
-		}
-		s.used[name] = s.used[name] || known
+	o.Dir = cmp.Or(o.Dir, filepath.Join(f.data, "namesrv"))
+	var except []string
+	if withBroker || flags.Changed("listen") {
+		except = []string{"listenPort", "bindAddress"}
 	}
+	return errors.Join(err, src.Apply(settings.Target{NameServer: o}, "", except...))
 }
 
-// brokerSettings applies the properties of a store and of a broker.
-func (a *app) brokerSettings(o *broker.Options, s *serverSettings) {
-	unknown, err := s.Apply(&o.Store, o.Dir)
-	if err != nil {
-		s.errs = append(s.errs, err)
-	}
-	known := maps.Clone(s.Settings)
-	for _, name := range unknown {
-		delete(known, name)
-		switch err := o.Config.Set(name, s.Settings[name]); {
-		case errors.Is(err, broker.ErrUnknownSetting):
-		case err != nil:
-			s.errs = append(s.errs, err)
-		default:
-			s.used[name] = true
-		}
-	}
-	for name := range known {
-		s.used[name] = true
-	}
+// brokerSettings applies the settings of a broker and its store.
+func (a *app) brokerSettings(o *broker.Options, src *settings.Source) error {
+	err := src.Apply(settings.Target{Store: &o.Store, Broker: &o.Config}, o.Dir)
 	o.Store.IndexLocation = a.now().Location()
 	m := a.meter()
 	o.Store.Progress = func(p gantry.Progress) { m.show(p.Step, p.Done, p.Total, p.Unit) }
-	if err := o.Store.Validate(); err != nil {
-		s.errs = append(s.errs, err)
-	}
+	return errors.Join(err, o.Store.Validate())
 }
 
-// addresses applies the flags about addresses, and checks what came of it.
-func (f *serverFlags) addresses(o *serverOptions, s *serverSettings) error {
+// addresses applies the address flags and checks the result.
+func (f *serverFlags) addresses(o *serverOptions, src *settings.Source) error {
 	if o.names != nil {
 		host, _, err := splitAddress(o.names.Listen)
 		if err != nil {
@@ -301,22 +164,22 @@ func (f *serverFlags) addresses(o *serverOptions, s *serverSettings) error {
 			return err
 		}
 	}
-	return f.brokerAddresses(o, s)
+	return f.brokerAddresses(o, src)
 }
 
-func (f *serverFlags) brokerAddresses(o *serverOptions, s *serverSettings) error {
+func (f *serverFlags) brokerAddresses(o *serverOptions, src *settings.Source) error {
 	c, flags := &o.broker.Config, f.cmd.Flags()
 	host, port, err := splitAddress(f.listen)
 	if err != nil {
 		return usagef("--listen %s: %v", f.listen, err)
 	}
-	if _, ok := s.take("listenPort"); !ok || flags.Changed("listen") {
+	if _, ok := src.Take("listenPort"); !ok || flags.Changed("listen") {
 		c.ListenPort = port
 	}
-	if _, ok := s.take("bindAddress"); !ok || flags.Changed("listen") {
+	if _, ok := src.Take("bindAddress"); !ok || flags.Changed("listen") {
 		c.BindAddress = host
 	}
-	switch ip, ok := s.take("brokerIP1"); {
+	switch ip, ok := src.Take("brokerIP1"); {
 	case f.advertise != "":
 		c.Advertise = f.advertise
 	case !ok || ip == "":
@@ -428,10 +291,19 @@ func (f *serverFlags) connections() (connectionOptions, error) {
 	case f.certificate == "":
 		return c, nil
 	}
-	cert, err := tls.LoadX509KeyPair(f.certificate, f.key)
+	cert, err := loadKeyPair(f.certificate, f.key)
 	if err != nil {
 		return c, failed(fmt.Errorf("TLS certificate: %w", err))
 	}
 	c.tls = &tls.Config{Certificates: []tls.Certificate{cert}, MinVersion: tls.VersionTLS12}
 	return c, nil
+}
+
+func loadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
+	cert, certErr := readPEM(certFile)
+	key, keyErr := readPEM(keyFile)
+	if err := cmp.Or(certErr, keyErr); err != nil {
+		return tls.Certificate{}, err
+	}
+	return tls.X509KeyPair(cert, key)
 }

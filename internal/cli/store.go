@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"log/slog"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/tool"
 	"github.com/gantrymq/gantry/message"
 )
@@ -31,23 +31,15 @@ that a broker holds unless --live is given.`,
 // options reads --config and --set into o, for the store in dir, and fills in
 // what all commands set. Set o.ReadOnly before.
 func (a *app) options(o *gantry.Options, dir string) error {
-	settings, given, err := a.settings()
+	src, err := a.settings()
 	if err != nil {
 		return err
 	}
-	unknown, err := settings.Apply(o, dir)
-	if err != nil {
+	if err := src.Apply(settings.Target{Store: o}, dir); err != nil {
 		return usagef("%v", err)
 	}
-	var unused []string
-	for _, name := range unknown {
-		if given[name] {
-			return usagef("--set %s: a store has no such property", name)
-		}
-		unused = append(unused, name)
-	}
-	if len(unused) > 0 {
-		a.note("%s: not used here: %s", a.config, strings.Join(unused, ", "))
+	if err := a.refuseUnusedSet(src, "a store has no such property"); err != nil {
+		return err
 	}
 	level := slog.LevelWarn
 	if o.ReadOnly {

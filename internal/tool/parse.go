@@ -58,27 +58,3 @@ func parseDuration(s string) (time.Duration, error) {
 	rest, err := time.ParseDuration(s)
 	return d + rest, err
 }
-
-// ParseSize reads a number of bytes: 4096, 64KiB, 64MiB, 1GB.
-func ParseSize(s string) (int64, error) {
-	units := []struct {
-		suffix string
-		factor int64
-	}{
-		{"KIB", 1 << 10}, {"MIB", 1 << 20}, {"GIB", 1 << 30}, {"TIB", 1 << 40},
-		{"KB", 1e3}, {"MB", 1e6}, {"GB", 1e9}, {"TB", 1e12}, {"B", 1}, {"", 1},
-	}
-	text := strings.ToUpper(strings.TrimSpace(s))
-	for _, u := range units {
-		num, ok := strings.CutSuffix(text, u.suffix)
-		if !ok {
-			continue
-		}
-		n, err := strconv.ParseUint(strings.TrimSpace(num), 10, 63)
-		if err != nil || int64(n) > (1<<62)/u.factor {
-			break
-		}
-		return int64(n) * u.factor, nil
-	}
-	return 0, fmt.Errorf("%q is no size: give bytes, or 64MiB, 1GB", s)
-}

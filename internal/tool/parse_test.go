@@ -46,20 +46,3 @@ func TestParseTime(t *testing.T) {
 		}
 	}
 }
-
-func TestParseSize(t *testing.T) {
-	for in, want := range map[string]int64{
-		"0": 0, "4096": 4096, "64B": 64, "64KiB": 64 << 10, "64MiB": 64 << 20, "1GiB": 1 << 30, "2TiB": 2 << 40,
-		"1KB": 1000, "1GB": 1e9, "1gb": 1e9, "64mib": 64 << 20, " 7 MiB ": 7 << 20, "4611686018427387904": 1 << 62,
-	} {
-		got, err := ParseSize(in)
-		if err != nil || got != want {
-			t.Errorf("ParseSize(%q) = %d, %v, want %d", in, got, err, want)
-		}
-	}
-	for _, in := range []string{"", "B", "-1", "+1", "1.5GiB", "1 2", "1XB", "1M", "9999999TiB", "9223372036854775808", "0x10"} {
-		if got, err := ParseSize(in); err == nil {
-			t.Errorf("ParseSize(%q) = %d, want an error", in, got)
-		}
-	}
-}

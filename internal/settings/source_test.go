@@ -1,6 +1,7 @@
-package tool
+package settings
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,6 +14,20 @@ import (
 
 	"github.com/gantrymq/gantry"
 )
+
+// given are the lines of a file.
+type given map[string]string
+
+func (g given) source() *Source {
+	return &Source{File: "b.conf", values: g, used: make(map[string]bool)}
+}
+
+// apply puts g into the options of a store and returns the names left unused.
+func (g given) apply(o *gantry.Options, dir string) (unused []string, err error) {
+	src := g.source()
+	err = src.Apply(Target{Store: o}, dir)
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(g)), func(name string) bool { return src.used[name] }), err
+}
 
 // diffOptions compares options; functions and interfaces are not set here.
 func diffOptions(want, got gantry.Options) string {
@@ -28,8 +43,6 @@ func TestSettingsReachOptions(t *testing.T) {
 	}{
 		"mappedFileSizeCommitLog":         {"1048576", gantry.Options{CommitLogFileSize: 1 << 20}},
 		"mappedFileSizeConsumeQueue":      {"20000", gantry.Options{ConsumeQueueFileSize: 20000}},
-		"mapedFileSizeCommitLog":          {"1MiB", gantry.Options{CommitLogFileSize: 1 << 20}},
-		"mapedFileSizeConsumeQueue":       {"20KB", gantry.Options{ConsumeQueueFileSize: 20000}},
 		"mapperFileSizeBatchConsumeQueue": {"920", gantry.Options{BatchConsumeQueueFileSize: 920}},
 		"mappedFileSizeConsumeQueueExt":   {"4096", gantry.Options{ConsumeQueueExtFileSize: 4096}},
 		"maxHashSlotNum":                  {"500", gantry.Options{IndexSlots: 500}},
@@ -38,6 +51,7 @@ func TestSettingsReachOptions(t *testing.T) {
 		"flushIntervalCommitLog":          {"250", gantry.Options{FlushInterval: 250 * time.Millisecond}},
 		"flushCommitLogThoroughInterval":  {"3000", gantry.Options{FlushThoroughInterval: 3 * time.Second}},
 		"flushCommitLogLeastPages":        {"8", gantry.Options{FlushLeastPages: 8}},
+		"flushDelayOffsetInterval":        {"9000", gantry.Options{CheckpointInterval: 9 * time.Second}},
 		"syncFlushTimeout":                {"1000", gantry.Options{SyncFlushTimeout: time.Second}},
 		"commitIntervalCommitLog":         {"20", gantry.Options{CommitInterval: 20 * time.Millisecond}},
 		"osPageCacheBusyTimeOutMills":     {"500", gantry.Options{BusyTimeout: 500 * time.Millisecond}},
@@ -68,14 +82,14 @@ func TestSettingsReachOptions(t *testing.T) {
 		"fileReservedTime":                {"48", gantry.Options{Reserved: 48 * time.Hour}},
 		"flushDiskType":                   {"SYNC_FLUSH", gantry.Options{Flush: gantry.FlushSync}},
 	}
-	for name := range storeSettings {
-		if _, ok := tests[name]; !ok {
-			t.Errorf("%s has no test", name)
+	for _, s := range table[Store] {
+		if _, ok := tests[s.name]; !ok && s.field != "" {
+			t.Errorf("%s has no test", s.name)
 		}
 	}
 	for name, tc := range tests {
 		var got gantry.Options
-		unknown, err := Settings{name: " " + tc.value + " "}.Apply(&got, "/store")
+		unknown, err := given{name: " " + tc.value + " "}.apply(&got, "/store")
 		if err != nil || len(unknown) > 0 {
 			t.Errorf("%s=%s: %q, %v", name, tc.value, unknown, err)
 		}
@@ -93,7 +107,7 @@ func TestSettingsZero(t *testing.T) {
 		"flushCommitLogLeastPages": {FlushLeastPages: 1, FlushThoroughInterval: time.Millisecond},
 	} {
 		var got gantry.Options
-		if _, err := (Settings{name: "0"}).Apply(&got, "/store"); err != nil {
+		if _, err := (given{name: "0"}).apply(&got, "/store"); err != nil {
 			t.Errorf("%s=0: %v", name, err)
 		}
 		if d := diffOptions(want, got); d != "" {
@@ -128,10 +142,12 @@ func TestSettingsRefused(t *testing.T) {
 		{"enableLmq", "?", true},
 		{"flushDiskType", "sync", true},
 		{"fileReservedTime", "-1", true},
+		{"fileReservedTime", "48 # hours", true},
+		{"deleteWhen", "${HOUR}", true},
 	} {
-		p := Settings{tc.name: tc.value}
+		p := given{tc.name: tc.value}
 		for _, readOnly := range []bool{false, true} {
-			_, err := p.Apply(&gantry.Options{ReadOnly: readOnly}, "/store")
+			_, err := p.apply(&gantry.Options{ReadOnly: readOnly}, "/store")
 			if refused := err != nil; refused != (tc.reading || !readOnly) {
 				t.Errorf("%s=%s, read-only %v: %v", tc.name, tc.value, readOnly, err)
 			} else if refused && !strings.HasPrefix(err.Error(), tc.name+"="+tc.value+": ") {
@@ -139,60 +155,25 @@ func TestSettingsRefused(t *testing.T) {
 			}
 		}
 	}
-	for name, r := range refusedSettings {
-		if _, err := (Settings{name: strings.ToUpper(r.harmless)}).Apply(&gantry.Options{}, "/store"); err != nil {
-			t.Errorf("%s: %v", name, err)
+	for _, s := range table[Store] {
+		if _, err := (given{s.name: strings.ToUpper(s.kind.value)}).apply(&gantry.Options{}, "/store"); s.mode == fixed && err != nil {
+			t.Errorf("%s: %v", s.name, err)
 		}
 	}
 	// All at once.
-	_, err := Settings{"storeType": "x", "brokerRole": "SLAVE", "maxIndexNum": "x"}.Apply(&gantry.Options{}, "/store")
+	_, err := given{"storeType": "x", "brokerRole": "SLAVE", "maxIndexNum": "x"}.apply(&gantry.Options{}, "/store")
 	if err == nil || strings.Count(err.Error(), "\n") != 2 {
 		t.Errorf("three refusals: %v", err)
 	}
 }
 
-func TestSettingsPaths(t *testing.T) {
-	wd, err := os.Getwd()
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, tc := range []struct {
-		name          string
-		p             Settings
-		dir           string
-		log, readOnly []string // nil: refused
-	}{
-		{"below the root", Settings{RootSetting: "/var/store", "storePathCommitLog": "/var/store/commitlog"}, "/copy", []string{"/copy/commitlog"}, nil},
-		{"several", Settings{RootSetting: "/var/store/", "storePathCommitLog": "/var/store/a,/var/store/b", "readOnlyCommitLogStorePaths": "/var/store/c"}, "copy",
-			[]string{"copy/a", "copy/b"}, []string{"copy/c"}},
-		{"outside, same root", Settings{RootSetting: "/var/store", "storePathCommitLog": "/mnt/log"}, "/var/store/", []string{"/mnt/log"}, nil},
-		{"same root, relative", Settings{RootSetting: filepath.Join(wd, "store"), "storePathCommitLog": "/mnt/log"}, "./store", []string{"/mnt/log"}, nil},
-		{"outside, a copy", Settings{RootSetting: "/var/store", "storePathCommitLog": "/mnt/log"}, "/copy", nil, nil},
-		{"beside the root", Settings{RootSetting: "/var/store", "storePathCommitLog": "/var/store2/log"}, "/copy", nil, nil},
-		{"no root", Settings{"storePathCommitLog": "/mnt/log"}, "/copy", []string{"/mnt/log"}, nil},
-	} {
-		t.Run(tc.name, func(t *testing.T) {
-			var o gantry.Options
-			_, err := tc.p.Apply(&o, tc.dir)
-			if tc.log == nil {
-				if err == nil {
-					t.Errorf("accepted as %q", o.CommitLogDirs)
-				}
-				return
-			}
-			if err != nil || !slices.Equal(o.CommitLogDirs, tc.log) || !slices.Equal(o.ReadOnlyCommitLogDirs, tc.readOnly) {
-				t.Errorf("got %q and %q, %v, want %q and %q", o.CommitLogDirs, o.ReadOnlyCommitLogDirs, err, tc.log, tc.readOnly)
-			}
-		})
-	}
-}
-
 // TestBrokerConf reads a file as operators have it.
 func TestBrokerConf(t *testing.T) {
-	p, err := ReadSettings(filepath.Join("testdata", "broker.conf"))
+	src, err := Read(filepath.Join("testdata", "broker.conf"))
 	if err != nil {
 		t.Fatal(err)
 	}
+	p := given(src.values)
 	for name, want := range map[string]string{
 		"namesrvAddr": "10.20.0.11:9876;10.20.0.12:9876", "brokerId": "0", "brokerIP1": "10.20.0.21", "brokerNote": "für München ${user.home}",
 	} {
@@ -201,7 +182,7 @@ func TestBrokerConf(t *testing.T) {
 		}
 	}
 	var o gantry.Options
-	unknown, err := p.Apply(&o, "/data/rocketmq/store")
+	unknown, err := p.apply(&o, "/data/rocketmq/store")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -226,29 +207,49 @@ func TestBrokerConf(t *testing.T) {
 	}
 }
 
-func TestSettingsSet(t *testing.T) {
-	p := Settings{"maxIndexNum": "1"}
-	for pair, want := range map[string]string{"maxIndexNum=2": "2", " maxHashSlotNum = 3": " 3", "a=b=c": "b=c", "empty=": ""} {
-		name, err := p.Set(pair)
-		if err != nil || p[name] != want {
-			t.Errorf("Set(%q): %s is %q, %v", pair, name, p[name], err)
+func TestOverride(t *testing.T) {
+	p := given{"maxIndexNum": "1"}
+	for pair, want := range map[string]string{"maxIndexNum=2": "2", " maxHashSlotNum = 3": "3", "a=b=c": "b=c", "empty=": ""} {
+		src := p.source()
+		err := src.Override(pair)
+		if name := strings.Join(src.Overrides, ""); err != nil || p[name] != want {
+			t.Errorf("Override(%q): %s is %q, %v", pair, name, p[name], err)
 		}
 	}
 	for _, pair := range []string{"", "x", "=x", "  =x"} {
-		if _, err := p.Set(pair); err == nil {
-			t.Errorf("Set(%q) was accepted", pair)
+		if err := p.source().Override(pair); err == nil {
+			t.Errorf("Override(%q) was accepted", pair)
 		}
 	}
 }
 
 func TestReadSettingsFails(t *testing.T) {
 	huge := filepath.Join(t.TempDir(), "huge")
-	if err := os.WriteFile(huge, make([]byte, maxSettingsFile+1), 0o644); err != nil {
+	if err := os.WriteFile(huge, make([]byte, maxFileSize+1), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range []string{huge, t.TempDir(), filepath.Join(t.TempDir(), "missing")} {
-		if _, err := ReadSettings(name); err == nil || !strings.Contains(err.Error(), name) {
+		if _, err := Read(name); err == nil || !strings.Contains(err.Error(), name) {
 			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestDoubtfulValuesAreNoted(t *testing.T) {
+	for _, c := range []struct{ name, value, want string }{
+		{"syncFlushTimeout", "7000 ", "b.conf: syncFlushTimeout=7000: the line ends in blanks"},
+		{"readUnCommitted", "true\t", "b.conf: readUnCommitted=true: the line ends in blanks"},
+		{"deleteWhen", "04 ", ""},
+		{"syncFlushTimeout", "7000", ""},
+		{RootDir, "/s # fast disk", "a comment needs a line"},
+		{RootDir, `"/s"`, "quotes"},
+		{RootDir, fromLatin1("/存储"), "Latin-1"},
+		{RootDir, "/München", ""},
+	} {
+		src := given{c.name: c.value}.source()
+		must(t, src.Apply(Target{Store: new(gantry.Options)}, "/s"))
+		if got := strings.Join(src.Notes(), "\n"); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("%s=%q: %q, want %q", c.name, c.value, got, c.want)
 		}
 	}
 }

@@ -1,0 +1,177 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"path/filepath"
+	"slices"
+	"strconv"
+
+	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/internal/metadata"
+	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// Load reads a whole broker.conf into o.Store and o.Config and sets o.ConfigFile.
+// Options that the file does not name keep their values. An empty o.Dir becomes
+// the file's storePathRootDir; any other takes its place, also in
+// storePathCommitLog.
+//
+// The notes are lines for the operator: names without effect, the names that
+// were probably meant, and doubtful values. The error names every setting that
+// cannot be honoured, and leaves o unchanged.
+func (o *Options) Load(file string) (notes []string, err error) {
+	src, err := settings.Read(file)
+	if err != nil {
+		return nil, err
+	}
+	next := *o
+	if err := next.load(src); err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	*o = next
+	return src.Notes(), nil
+}
+
+func (o *Options) load(src *settings.Source) (err error) {
+	if o.Dir == "" {
+		if o.Dir, err = src.RootDir(); err != nil {
+			return err
+		}
+	}
+	c := &o.Config
+	o.ConfigFile, *c = src.File, c.withDefaults()
+	if err := src.Apply(o.target(), o.Dir); err != nil {
+		return err
+	}
+	// Without brokerIP1, clients are told the address that the broker listens on.
+	if _, given := src.Take("brokerIP1"); c.Advertise == "" || !given && c.Advertise == NewConfig().Advertise {
+		if c.Advertise, err = AdvertisedHost(c.BindAddress); err != nil {
+			return err
+		}
+	}
+	return errors.Join(c.Validate(), o.Store.Validate())
+}
+
+// Set sets one setting of the store or the broker under RocketMQ's name and adds
+// it to o.Overrides. Call it after Load. Errors are those of [Config.Set].
+func (o *Options) Set(name, value string) error {
+	o.Config = o.Config.withDefaults()
+	if name == settings.RootDir {
+		o.Dir = value
+	} else if err := o.target().Set(name, value); err != nil {
+		return err
+	}
+	o.Overrides = append(slices.Clip(o.Overrides), name)
+	return nil
+}
+
+func (o *Options) target() settings.Target {
+	return settings.Target{Store: &o.Store, Broker: &o.Config}
+}
+
+// restoreSettings applies to b.opts what was changed while the broker last ran.
+func (b *Broker) restoreSettings() error {
+	b.keeper = settings.Keeper{
+		ConfigFile: b.opts.ConfigFile, Overrides: b.opts.Overrides,
+		FS: b.opts.FS, Dir: filepath.Join(b.opts.Dir, "config"), Log: b.log,
+	}
+	return b.keeper.Restore(b.opts.target())
+}
+
+// inForce returns copies of the options in force, and a view of them as settings.
+func (b *Broker) inForce() (*gantry.Options, *Config, settings.Target) {
+	store, cfg := b.store.Options(), *b.config()
+	cfg.ListenPort = cmp.Or(cfg.ListenPort, int(b.storeHost.Port()))
+	other := map[string]string{
+		settings.RootDir:   b.opts.Dir,
+		settings.Exporter:  "DISABLE",
+		"brokerConfigPath": b.opts.ConfigFile,
+		"useTLS":           strconv.FormatBool(b.opts.ClientTLS != nil),
+	}
+	if host, port, err := net.SplitHostPort(b.opts.MetricsAddr); err == nil {
+		other[settings.Exporter], other[settings.ExporterHost], other[settings.ExporterPort] = "PROM", host, port
+	}
+	return &store, &cfg, settings.Target{Store: &store, Broker: &cfg, Other: other}
+}
+
+// Settings returns every setting in force, of the broker and its store, sorted
+// by name. Lines of a broker.conf that have no effect are not among them.
+func (b *Broker) Settings() remoting.Fields {
+	_, _, t := b.inForce()
+	return t.Show()
+}
+
+// UpdateSettings changes settings of the running broker and its store, as
+// mqadmin updateBrokerConfig does. The change is on disk when it returns; see
+// Options.ConfigFile. If one setting is unknown (ErrUnknownSetting), has a bad
+// value or cannot change at run time, the error names it and nothing changes.
+func (b *Broker) UpdateSettings(ctx context.Context, request remoting.Fields) error {
+	changed, err := b.changeSettings(request)
+	if _, ok := changed.Get("brokerPermission"); ok {
+		b.registrar.permissions.Add(1)
+		b.topicsKnown(ctx)
+	}
+	return err
+}
+
+// A refusal is an error of changeSettings that the request has caused.
+type refusal struct{ error }
+
+func (r refusal) Unwrap() error { return r.error }
+
+func (b *Broker) changeSettings(request remoting.Fields) (changed remoting.Fields, err error) {
+	b.configuring.Lock()
+	defer b.configuring.Unlock()
+	if err := b.store.Writable(); errors.Is(err, gantry.ErrClosed) {
+		return nil, err
+	}
+	store, cfg, t := b.inForce()
+	if changed, err = t.Change(request); err != nil {
+		return nil, refusal{err}
+	}
+	if _, ok := b.topics.Get(metadata.TemplateTopic); !ok && cfg.AutoCreateTopic && !b.config().AutoCreateTopic {
+		return nil, refusal{fmt.Errorf("without the topic %s, autoCreateTopicEnable %w", metadata.TemplateTopic, settings.ErrNotLive)}
+	}
+	if err := errors.Join(cfg.Validate(), store.Validate()); err != nil {
+		return nil, refusal{fmt.Errorf("%s: %w", settings.Join(changed), err)}
+	}
+	if err := b.keeper.Keep(changed); err != nil {
+		return nil, err
+	}
+	if err := b.store.Tune(store.Tuning()); err != nil {
+		return nil, err
+	}
+	b.cfg.Store(cfg)
+	return changed, nil
+}
+
+// getConfig answers 26 GET_BROKER_CONFIG.
+func (b *Broker) getConfig(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
+	version := b.topics.Version()
+	resp := remoting.NewResponse(remoting.CodeSuccess, "")
+	resp.SetHeader(&remoting.BrokerConfigResponse{Version: string(remoting.EncodeBody(&version))})
+	resp.Body = remoting.AppendProperties(nil, b.Settings())
+	return resp, nil
+}
+
+// updateConfig answers 25 UPDATE_BROKER_CONFIG.
+func (b *Broker) updateConfig(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+	request, err := remoting.ParseProperties(cmd.Body)
+	if err != nil {
+		return nil, err
+	}
+	switch err := b.UpdateSettings(ctx, request); {
+	case errors.Is(err, settings.ErrNotLive):
+		return nil, settings.Answer(remoting.CodeNoPermission, err)
+	case errors.As(err, new(refusal)):
+		return nil, settings.Answer(remoting.CodeInvalidParameter, err)
+	case err != nil:
+		return nil, err
+	}
+	return remoting.NewResponse(remoting.CodeSuccess, ""), nil
+}

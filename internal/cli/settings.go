@@ -1,0 +1,55 @@
+package cli
+
+import (
+	"bytes"
+	"os"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/settings"
+)
+
+// settings reads --config and --set.
+func (a *app) settings() (*settings.Source, error) {
+	src, err := settings.Read(a.config)
+	if err != nil {
+		return nil, failed(err)
+	}
+	for _, pair := range a.set {
+		if err := src.Override(pair); err != nil {
+			return nil, usagef("--set: %v", err)
+		}
+	}
+	return src, nil
+}
+
+// noteSettings prints the unused names and doubtful values of src.
+func (a *app) noteSettings(src *settings.Source) {
+	for _, line := range src.Notes() {
+		a.note("%s", line)
+	}
+}
+
+// refuseUnusedSet is noteSettings for commands other than servers, to which an
+// unused --set is an error, for the given reason.
+func (a *app) refuseUnusedSet(src *settings.Source, reason string) error {
+	name := src.UnusedOverride()
+	if name == "" {
+		a.noteSettings(src)
+		return nil
+	}
+	if hint := settings.Hint(name); hint != "" {
+		reason += "; " + hint
+	}
+	return usagef("--set %s: %s", name, reason)
+}
+
+// readPEM reads a certificate or key, and removes what editors add and package
+// pem rejects: a byte order mark, CR as a line end, indentation.
+func readPEM(name string) ([]byte, error) {
+	data, err := os.ReadFile(name)
+	var clean []byte
+	for line := range bytes.FieldsFuncSeq(base.CleanText(data), func(c rune) bool { return c == '\r' || c == '\n' }) {
+		clean = append(append(clean, bytes.TrimSpace(line)...), '\n')
+	}
+	return clean, err
+}

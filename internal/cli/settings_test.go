@@ -1,0 +1,49 @@
+package cli
+
+import (
+	"os"
+	"strings"
+	"testing"
+)
+
+func TestMisspeltSettings(t *testing.T) {
+	const hint = "did you mean flushDiskType?"
+	o, notes, err := serveOptions(t, "--config", writeFile(t, "b.conf", "\ufeffbrokerName=b\r\nflushDiskTyp=SYNC_FLUSH\r\n"))
+	if err != nil || o.broker.Config.BrokerName != "b" || !strings.Contains(notes, hint) {
+		t.Errorf("serve: %q, %v", notes, err)
+	}
+	b := newServerBench(t)
+	if got := b.run("store", "info", "/data", "--set", "flushdisktype=SYNC_FLUSH"); got.code != exitUsage || !strings.Contains(got.stderr, hint) {
+		t.Errorf("store info: exit code %d, %s", got.code, got.stderr)
+	}
+}
+
+func TestServersKnowTheSourceOfTheirSettings(t *testing.T) {
+	file := writeFile(t, "b.conf", "")
+	o, _, err := serveOptions(t, "--config", file, "--set", "traceOn=false")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if o.broker.ConfigFile != file || o.names.ConfigFile != file || len(o.broker.Overrides) != 1 || len(o.names.Overrides) != 1 {
+		t.Errorf("%+v\n%+v", o.broker, o.names)
+	}
+}
+
+func TestPEMFromEditors(t *testing.T) {
+	cert, key := certificate(t)
+	for _, lineEnd := range []string{"\r\n", "\r", " \n  "} {
+		saved := func(name string) string {
+			data, err := os.ReadFile(name)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return writeFile(t, "saved.pem", "\ufeff"+strings.ReplaceAll(string(data), "\n", lineEnd))
+		}
+		if _, _, err := serveOptions(t, "--tls-cert", saved(cert), "--tls-key", saved(key)); err != nil {
+			t.Errorf("%q: %v", lineEnd, err)
+		}
+		if _, err := (&clientFlags{ca: saved(cert)}).tlsConfig(); err != nil {
+			t.Errorf("%q as --tls-ca: %v", lineEnd, err)
+		}
+	}
+}

@@ -1,0 +1,189 @@
+package settings
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// A Keeper makes the changes to a running server's settings survive a restart.
+// It writes them into the configuration file, as upstream does. Where that is
+// impossible, or the next start would override the file, it writes them to
+// changedSettings.json in Dir. Either way a request is one atomic write.
+//
+// The later decision wins: an entry of changedSettings.json holds only while the
+// server is started with the value that the entry replaced.
+//
+// Call Restore first. The caller serialises all calls.
+type Keeper struct {
+	ConfigFile string   // on the operating system's file system; "": none
+	Overrides  []string // settings that were given in another way, and beat the file
+	FS         vfs.FS
+	Dir        string // on FS; "": the server stores nothing
+	Log        *slog.Logger
+
+	started  remoting.Fields // before Restore
+	changes  map[string]change
+	outdated bool // changedSettings.json has entries that changes lacks
+}
+
+// A change is an entry of changedSettings.json.
+type change struct {
+	Value    string `json:"value"`
+	Replaces origin `json:"replaces"`
+}
+
+// An origin is the value that a start gives a setting, and its source.
+type origin struct {
+	Value string `json:"value"`
+	From  string `json:"from"` // "override", "file" or "options"
+}
+
+func (k *Keeper) path() string { return filepath.Join(k.Dir, "changedSettings.json") }
+
+// origins returns the origin of each setting for a start like this one.
+func (k *Keeper) origins() map[string]origin {
+	// A pipe cannot be read again. Like a file that has become unreadable, it
+	// leaves the values of the options, which were read from it.
+	var inFile map[string]string
+	if info, err := os.Stat(k.ConfigFile); err == nil && info.Mode().IsRegular() {
+		if f, err := readFile(k.ConfigFile); err == nil {
+			inFile = f.values()
+		}
+	}
+	origins := make(map[string]origin)
+	for name, value := range k.started.All() {
+		switch text, ok := inFile[name]; {
+		case slices.Contains(k.Overrides, name):
+			origins[name] = origin{value, "override"}
+		case ok:
+			origins[name] = origin{strings.TrimSpace(text), "file"}
+		default:
+			origins[name] = origin{value, "options"}
+		}
+	}
+	return origins
+}
+
+// Restore puts the entries of changedSettings.json that still hold into t, the
+// options of a starting server. It writes nothing. A damaged file is an error:
+// without it the server might delete messages early, or stop syncing.
+func (k *Keeper) Restore(t Target) error {
+	k.started = t.Show()
+	if k.Dir == "" {
+		return nil
+	}
+	data, err := vfs.ReadFile(k.FS, k.path(), maxFileSize)
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
+		return nil
+	}
+	if err == nil {
+		err = k.restore(t, data)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w; correct the file, or remove it to give up the settings that were changed at run time", k.path(), err)
+	}
+	return nil
+}
+
+func (k *Keeper) restore(t Target, data []byte) error {
+	if err := json.Unmarshal(base.CleanText(data), &k.changes); err != nil {
+		return err
+	}
+	origins := k.origins()
+	for _, name := range slices.Sorted(maps.Keys(k.changes)) {
+		c := k.changes[name]
+		s, ok := t.find(name)
+		if !ok || s.mode != live {
+			return fmt.Errorf("%s is no setting that changes at run time", forMessage(name))
+		}
+		if c.Replaces.From == "" {
+			return fmt.Errorf(`%s lacks "replaces"`, name)
+		}
+		if c.Replaces != origins[name] {
+			k.Log.Warn("a setting changed at run time is dropped, because it was configured anew since", "name", name, "dropped", c.Value)
+			delete(k.changes, name)
+			k.outdated = true
+			continue
+		}
+		if err := s.set(c.Value); err != nil {
+			return err
+		}
+		k.Log.Info("a setting changed at run time is in force", "name", name, "value", c.Value, "file", k.path())
+	}
+	return nil
+}
+
+// Prune removes the entries that Restore has dropped, so that no later start
+// revives them. Call it once the server owns its directory. A failure is only
+// logged: a server must start on a full disk.
+func (k *Keeper) Prune() {
+	if !k.outdated {
+		return
+	}
+	if err := k.save(k.changes); err != nil {
+		k.Log.Warn("dropped settings are still on disk", "err", err)
+	}
+}
+
+// Keep makes changed durable. After an error the caller must not apply it.
+func (k *Keeper) Keep(changed remoting.Fields) error {
+	if len(changed) == 0 {
+		return nil
+	}
+	file, err := k.write(changed)
+	if err != nil {
+		return fmt.Errorf("%s cannot be saved, so nothing was changed: %w", Join(changed), err)
+	}
+	k.Log.Info("settings changed", "settings", Join(changed), "file", file)
+	return nil
+}
+
+func (k *Keeper) write(changed remoting.Fields) (file string, err error) {
+	beatsFile := func(f remoting.Field) bool {
+		_, kept := k.changes[f.Name]
+		return kept || slices.Contains(k.Overrides, f.Name)
+	}
+	if k.ConfigFile != "" && (k.Dir == "" || !slices.ContainsFunc(changed, beatsFile)) {
+		if err = rewriteFile(k.ConfigFile, changed); err == nil {
+			return k.ConfigFile, nil
+		}
+		k.Log.Warn("the configuration file cannot be rewritten", "file", k.ConfigFile, "err", err)
+	}
+	if k.Dir == "" {
+		return "", err
+	}
+	changes, origins := make(map[string]change), k.origins()
+	maps.Copy(changes, k.changes)
+	for name, value := range changed.All() {
+		changes[name] = change{value, origins[name]}
+	}
+	return k.path(), k.save(changes)
+}
+
+func (k *Keeper) save(changes map[string]change) error {
+	data, err := json.MarshalIndent(changes, "", "\t")
+	if err != nil {
+		return err
+	}
+	if err := k.FS.MkdirAll(k.Dir); err != nil {
+		return err
+	}
+	if err := vfs.WriteFileAtomic(k.FS, k.path(), append(data, '\n')); err != nil {
+		return err
+	}
+	k.changes, k.outdated = changes, false
+	return nil
+}

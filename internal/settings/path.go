@@ -1,0 +1,97 @@
+package settings
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+)
+
+var errPlaceholder = errors.New("variables are not replaced, except ~, ${user.home} and ${" + RootDir + "} at the beginning of a path: write the value out")
+
+// placeholder matches the variables of shells, Windows and Java frameworks.
+var placeholder = regexp.MustCompile(`^~|\$\{|(^|[/\\])(\$[\w(]|%\w+%)`)
+
+// RootDir returns the directory that storePathRootDir names, or "".
+func (src *Source) RootDir() (string, error) {
+	root, _ := src.Take(RootDir)
+	return src.expand(RootDir, root, "")
+}
+
+// KVConfigFile is the name of a name server's KV configuration.
+const KVConfigFile = "kvConfig.json"
+
+// KVConfigDir returns the directory of kvConfigPath, or "".
+func (src *Source) KVConfigDir() (string, error) {
+	name, _ := src.Take(KVConfigPath)
+	if name == "" {
+		return "", nil
+	}
+	if filepath.Base(name) != KVConfigFile {
+		return "", badValue(KVConfigPath, name, errors.New("not supported: the file is called "+KVConfigFile))
+	}
+	return src.expand(KVConfigPath, filepath.Dir(name), "")
+}
+
+// logDir resolves a directory of the commit log for the store in dir. One below
+// storePathRootDir is taken below dir, so that a copy of a store opens with the
+// original's configuration. Any other is refused for a copy: it holds the
+// original's log.
+func (src *Source) logDir(name, logDir, dir string) (string, error) {
+	root, _ := src.Take(RootDir)
+	if rel, ok := below(root, logDir); ok && !placeholder.MatchString(rel) {
+		return filepath.Join(dir, rel), nil
+	}
+	expanded, err := src.expand(name, logDir, dir)
+	if err != nil || root == "" || expanded != logDir && strings.HasPrefix(logDir, rootVariable) {
+		return expanded, err
+	}
+	if root, err = src.RootDir(); err != nil {
+		return "", err
+	}
+	if rel, ok := below(root, expanded); ok {
+		return filepath.Join(dir, rel), nil
+	}
+	a, errA := filepath.Abs(root)
+	b, errB := filepath.Abs(dir)
+	if errA != nil || errB != nil || a != b {
+		return "", fmt.Errorf("%s belongs to the store in %s=%s; if it is that of %s, add %s=%s", logDir, RootDir, root, dir, RootDir, dir)
+	}
+	return expanded, nil
+}
+
+func below(root, dir string) (rel string, ok bool) {
+	rel, err := filepath.Rel(root, dir)
+	return rel, root != "" && err == nil && filepath.IsLocal(rel)
+}
+
+const rootVariable = "${" + RootDir + "}"
+
+// expand replaces the variable that begins dir, the value of the setting name,
+// and refuses variables whose meaning is not certain.
+//
+// RocketMQ and earlier releases of Gantry replace nothing. A directory that they
+// have made under the literal name holds data, and stays in use.
+func (src *Source) expand(name, dir, root string) (string, error) {
+	if !placeholder.MatchString(dir) {
+		return dir, nil
+	}
+	if entries, _ := os.ReadDir(dir); len(entries) > 0 {
+		src.warn(name, "a directory of this very name exists and is used; move it and write its path out")
+		return dir, nil
+	}
+	variable, rest, _ := strings.Cut(filepath.ToSlash(dir), "/")
+	var value string
+	switch variable {
+	case "~", "${user.home}":
+		value, _ = os.UserHomeDir() // refused below when there is none
+	case rootVariable:
+		value = root
+	}
+	if value == "" || placeholder.MatchString(rest) {
+		return "", badValue(name, dir, errPlaceholder)
+	}
+	return filepath.Join(value, rest), nil
+}

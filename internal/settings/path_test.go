@@ -1,0 +1,86 @@
+package settings
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/gantrymq/gantry"
+)
+
+func TestVariablesInPaths(t *testing.T) {
+	t.Setenv("HOME", "/home/u")
+	t.Chdir(t.TempDir())
+	must(t, os.MkdirAll("~/old/commitlog", 0o700))
+	must(t, os.MkdirAll("${storePathRootDir}/oldlog/0", 0o700))
+	for _, c := range []struct{ root, log, data, want string }{
+		{"~/store", "${storePathRootDir}/commitlog", "", "/home/u/store/commitlog"},
+		{"${user.home}/store", "~/store/log", "/copy", "/copy/log"},
+		{"/s", "${storePathRootDir}/log", "/copy", "/copy/log"},
+		{"${X}/s", "${X}/s/log", "/copy", "/copy/log"},
+		{"/s", "~/log", "", "/home/u/log"},
+		{"/s", "/PROGRA~1/c$/log", "", "/PROGRA~1/c$/log"},
+		// Directories that exist under their literal names stay in use.
+		{"~/old", "~/old/commitlog", "", "~/old/commitlog"},
+		{"/s", "${storePathRootDir}/oldlog", "", "${storePathRootDir}/oldlog"},
+
+		{"${ROCKETMQ_HOME}/store", "", "", "storePathRootDir=${ROCKETMQ_HOME}/store: variables"},
+		{"$HOME/store", "", "", "storePathRootDir=$HOME/store: variables"},
+		{"~mq/store", "", "", "storePathRootDir=~mq/store: variables"},
+		{"${storePathRootDir}/s", "", "", "storePathRootDir=${storePathRootDir}/s: variables"},
+		{"/s", "%DATA%/log", "", "storePathCommitLog=%DATA%/log: variables"},
+		{"/s", "/s/${brokerName}", "", "storePathCommitLog=/s/${brokerName}: variables"},
+	} {
+		src := given{RootDir: c.root, "storePathCommitLog": c.log}.source()
+		var o gantry.Options
+		root, err := src.RootDir()
+		if dir := cmp.Or(c.data, root); dir != "" {
+			err = src.Apply(Target{Store: &o}, dir)
+		}
+		if err != nil && !strings.HasPrefix(err.Error(), c.want) || err == nil && !slices.Equal(o.CommitLogDirs, []string{c.want}) {
+			t.Errorf("%+v: %q, %v", c, o.CommitLogDirs, err)
+		}
+		if notes := src.Notes(); err == nil && (len(notes) == 1) != strings.Contains(c.want, "old") {
+			t.Errorf("%+v: notes %q", c, notes)
+		}
+	}
+}
+
+func TestSettingsPaths(t *testing.T) {
+	wd, err := os.Getwd()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, tc := range []struct {
+		name          string
+		p             given
+		dir           string
+		log, readOnly []string // nil: refused
+	}{
+		{"below the root", given{RootDir: "/var/store", "storePathCommitLog": "/var/store/commitlog"}, "/copy", []string{"/copy/commitlog"}, nil},
+		{"several", given{RootDir: "/var/store/", "storePathCommitLog": "/var/store/a,/var/store/b", "readOnlyCommitLogStorePaths": "/var/store/c"}, "copy",
+			[]string{"copy/a", "copy/b"}, []string{"copy/c"}},
+		{"outside, same root", given{RootDir: "/var/store", "storePathCommitLog": "/mnt/log"}, "/var/store/", []string{"/mnt/log"}, nil},
+		{"same root, relative", given{RootDir: filepath.Join(wd, "store"), "storePathCommitLog": "/mnt/log"}, "./store", []string{"/mnt/log"}, nil},
+		{"outside, a copy", given{RootDir: "/var/store", "storePathCommitLog": "/mnt/log"}, "/copy", nil, nil},
+		{"beside the root", given{RootDir: "/var/store", "storePathCommitLog": "/var/store2/log"}, "/copy", nil, nil},
+		{"no root", given{"storePathCommitLog": "/mnt/log"}, "/copy", []string{"/mnt/log"}, nil},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			var o gantry.Options
+			_, err := tc.p.apply(&o, tc.dir)
+			if tc.log == nil {
+				if err == nil {
+					t.Errorf("accepted as %q", o.CommitLogDirs)
+				}
+				return
+			}
+			if err != nil || !slices.Equal(o.CommitLogDirs, tc.log) || !slices.Equal(o.ReadOnlyCommitLogDirs, tc.readOnly) {
+				t.Errorf("got %q and %q, %v, want %q and %q", o.CommitLogDirs, o.ReadOnlyCommitLogDirs, err, tc.log, tc.readOnly)
+			}
+		})
+	}
+}

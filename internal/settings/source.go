@@ -1,0 +1,164 @@
+package settings
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// A Source is the settings that a program was started with: those of a file,
+// and overrides from the command line. It tracks which of them were used.
+type Source struct {
+	File      string   // "": none
+	Overrides []string // the names that Override has set
+
+	values   map[string]string
+	used     map[string]bool
+	warnings []string
+}
+
+// Read returns the settings in a properties file; none if name is "".
+func Read(name string) (*Source, error) {
+	f := new(file)
+	if name != "" {
+		var err error
+		if f, err = readFile(name); err != nil {
+			return nil, err
+		}
+	}
+	return &Source{File: name, values: f.values(), used: make(map[string]bool)}, nil
+}
+
+// Override adds one KEY=VALUE, which beats the file.
+func (src *Source) Override(pair string) error {
+	name, value, ok := strings.Cut(pair, "=")
+	if name = strings.TrimSpace(name); !ok || name == "" {
+		return fmt.Errorf("%q is not KEY=VALUE", pair)
+	}
+	src.values[name] = strings.TrimSpace(value)
+	src.Overrides = append(src.Overrides, name)
+	return nil
+}
+
+// Take returns the trimmed value of a setting and marks it as used.
+func (src *Source) Take(name string) (value string, ok bool) {
+	value, ok = src.values[name]
+	src.used[name] = true
+	return strings.TrimSpace(value), ok
+}
+
+// Apply puts the settings into t, apart from those in except. dir is the
+// directory of t's store; see logDir. The error names every setting that cannot
+// be honoured. A store whose ReadOnly is set accepts settings of replication.
+func (src *Source) Apply(t Target, dir string, except ...string) error {
+	var errs []error
+	for s := range t.slots() {
+		if s.field == "" && s.mode != fixed && s.name != RootDir {
+			continue
+		}
+		if value, ok := src.Take(s.name); ok && !slices.Contains(except, s.name) {
+			if err := src.apply(s, value, dir); err != nil {
+				errs = append(errs, err)
+			}
+		}
+	}
+	slices.SortFunc(errs, func(a, b error) int { return strings.Compare(a.Error(), b.Error()) })
+	return errors.Join(errs...)
+}
+
+func (src *Source) apply(s slot, value, dir string) error {
+	if readOnly := s.owner.FieldByName("ReadOnly"); s.kind.reason == noReplication && readOnly.IsValid() && readOnly.Bool() {
+		return nil
+	}
+	if !s.kind.isPath && strings.Contains(value, "${") {
+		return badValue(s.name, value, errPlaceholder)
+	}
+	err, trap := s.set(value), trapIn(value)
+	switch {
+	case err != nil && trap != "":
+		return fmt.Errorf("%w; %s", err, trap)
+	case err != nil:
+		return err
+	case trap != "":
+		src.warn(s.name, trap)
+	case s.kind.untrimmed && value != src.values[s.name]:
+		src.warn(s.name, "the line ends in blanks; Gantry uses the value, while RocketMQ ignores such a number and reads such a boolean as false")
+	}
+	if s.kind.isPath && s.field != "" {
+		dirs := s.value().Interface().([]string)
+		for i := range dirs {
+			if dirs[i], err = src.logDir(s.name, dirs[i], dir); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// traps are values that Java and Gantry read alike, but not as they look.
+var traps = []struct {
+	pattern *regexp.Regexp
+	warning string
+}{
+	{regexp.MustCompile(`\s#`), "the # is part of the value, a comment needs a line of its own"},
+	{regexp.MustCompile(`^["'].*["']$`), "the quotes are part of the value"},
+	{regexp.MustCompile(`[\x{c2}-\x{f4}][\x{80}-\x{bf}]`), `the file is read as Latin-1, as RocketMQ does; write other characters as \uXXXX`},
+}
+
+func trapIn(value string) string {
+	for _, t := range traps {
+		if t.pattern.MatchString(value) {
+			return t.warning
+		}
+	}
+	return ""
+}
+
+func (src *Source) warn(name, warning string) {
+	value := forMessage(strings.TrimSpace(src.values[name]))
+	if w := fmt.Sprintf("%s: %s=%s: %s", src.origin(name), name, value, warning); !slices.Contains(src.warnings, w) {
+		src.warnings = append(src.warnings, w)
+	}
+}
+
+func (src *Source) origin(name string) string {
+	if slices.Contains(src.Overrides, name) {
+		return "--set"
+	}
+	return src.File
+}
+
+// UnusedOverride returns an override that nothing has taken, or "". Old
+// spellings do not count: earlier releases accepted them.
+func (src *Source) UnusedOverride() string {
+	for _, name := range src.Overrides {
+		if !src.used[name] && renamed[name] == "" {
+			return name
+		}
+	}
+	return ""
+}
+
+// Notes returns lines for the operator: the names that nothing has taken, what
+// they probably mean, and warnings about values.
+func (src *Source) Notes() []string {
+	var lists, hints []string
+	unused := make(map[string][]string)
+	for _, name := range slices.Sorted(maps.Keys(src.values)) {
+		if src.used[name] {
+			continue
+		}
+		from := src.origin(name)
+		unused[from] = append(unused[from], forMessage(name))
+		if hint := Hint(name); hint != "" {
+			hints = append(hints, fmt.Sprintf("%s: %s is not used: %s", from, forMessage(name), hint))
+		}
+	}
+	for _, from := range slices.Sorted(maps.Keys(unused)) {
+		lists = append(lists, fmt.Sprintf("%s: not used here: %s", from, strings.Join(unused[from], ", ")))
+	}
+	return slices.Concat(lists, hints, src.warnings)
+}
