@@ -54,6 +54,7 @@ var classesLeftOut = map[string]string{
 
 // methodsLeftOut are the tests that do not apply in classes that do.
 var methodsLeftOut = []string{
+	"testQueryMax",                                              // expects a query to stop at 64 messages a broker; Gantry returns all that were asked for
 	"testStaticTopicNotAffected",                                // static topics
 	"testCreateOrUpdateTopic_EnableSplitRegistration",           // calls the Java broker's own methods
 	"testSynSendMessageWhenEnableBuildConsumeQueueConcurrently", // restarts the Java broker with another dispatcher
