@@ -154,7 +154,7 @@ func TestResetOffset(t *testing.T) {
 		}{
 			{"to the end", func(h *remoting.ResetOffsetRequest) {}, map[remoting.MessageQueue]int64{q(0): 5, q(1): 0}},
 			{"to a time", func(h *remoting.ResetOffsetRequest) { h.Timestamp = start + 1000 }, map[remoting.MessageQueue]int64{q(0): 1, q(1): 0}},
-			{"only back", func(h *remoting.ResetOffsetRequest) { h.Timestamp, h.IsForce = start+3000, false }, map[remoting.MessageQueue]int64{q(0): 1, q(1): 0}},
+			{"forward without force", func(h *remoting.ResetOffsetRequest) { h.Timestamp, h.IsForce = start+3000, false }, map[remoting.MessageQueue]int64{q(0): 3, q(1): 0}},
 			{"one queue", func(h *remoting.ResetOffsetRequest) { h.QueueID = 1 }, map[remoting.MessageQueue]int64{q(1): 0}},
 			{"to an offset", func(h *remoting.ResetOffsetRequest) { h.QueueID, h.Offset = 0, 2 }, map[remoting.MessageQueue]int64{q(0): 2}},
 			{"one behind the end", func(h *remoting.ResetOffsetRequest) { h.QueueID, h.Offset = 0, 6 }, map[remoting.MessageQueue]int64{q(0): 5}},
@@ -232,6 +232,12 @@ func TestResetClients(t *testing.T) {
 		if string(got.Body) != want || !got.IsOneway() || got.Ext.Value("group") != "G" {
 			t.Errorf("%s gets %v %s, want %s", peer.id, got.Ext, got.Body, want)
 		}
+	}
+	r.send("T", 0, "m")
+	r.commit("G", "T", 0, 0)
+	h.IsForce = false
+	if got := body(t, r.ok(remoting.ReqInvokeBrokerToResetOffset, h, nil), new(remoting.ResetOffset)).OffsetTable; got[r.b.queue("T", 0)] != 0 {
+		t.Errorf("a reset without force skips messages: %v", got)
 	}
 }
 

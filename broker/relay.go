@@ -174,6 +174,10 @@ func (b *Broker) resetOffset(_ context.Context, _ *remoting.Conn, cmd *remoting.
 		if err != nil {
 			return nil, err
 		}
+		// Only a reset through the clients honours isForce, as in RocketMQ.
+		if now, ok := b.offsets.Query(h.Group, h.Topic, id); ok && !h.IsForce && !b.config().UseServerSideResetOffset {
+			to = min(to, now)
+		}
 		table[remoting.MessageQueue{Topic: h.Topic, BrokerName: b.config().BrokerName, QueueID: id}] = to
 	}
 	if b.config().UseServerSideResetOffset {
@@ -211,11 +215,7 @@ func (b *Broker) resetTarget(h *remoting.ResetOffsetRequest, id int32) (int64, e
 	if err != nil && !errors.Is(err, gantry.ErrNotFound) {
 		return 0, storeError(err)
 	}
-	to := int64(off)
-	if now, ok := b.offsets.Query(h.Group, h.Topic, id); ok && !h.IsForce && to > now {
-		to = now // without force nothing is skipped
-	}
-	return to, nil
+	return int64(off), nil
 }
 
 // resetClients sends 220 RESET_CONSUMER_CLIENT_OFFSET to all clients of a group.
