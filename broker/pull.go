@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"strconv"
 	"time"
 
@@ -24,6 +25,7 @@ const (
 	forbiddenBroker       = 1
 	forbiddenGroup        = 2
 	forbiddenTopic        = 3
+	forbiddenBroadcast    = 4
 	forbiddenSubscription = 5
 )
 
@@ -134,6 +136,9 @@ func (p *pull) subscription(group *remoting.GroupConfig) (_ *remoting.Command, e
 		sub, err = membership.NewSubscription(h.Topic, h.Subscription, h.ExpressionType)
 	} else {
 		sub, err = p.b.clients.Members.ForPull(h.ConsumerGroup, h.Topic, h.SubVersion, group.ConsumeBroadcastEnable)
+		if e, ok := errors.AsType[*remoting.Error](err); ok && e.Code == remoting.CodeNoPermission {
+			return forbidden(forbiddenBroadcast, e.Remark)
+		}
 	}
 	if err != nil {
 		return nil, err

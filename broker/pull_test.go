@@ -56,7 +56,7 @@ func TestPullRefused(t *testing.T) {
 		{name: "newer subscription", change: func(h *remoting.PullMessageRequest) {
 			h.SysFlag, h.ConsumerGroup, h.SubVersion = 0, "Member", 2
 		}, code: remoting.CodeSubscriptionNotLatest},
-		{name: "broadcast not allowed", change: func(h *remoting.PullMessageRequest) { h.SysFlag, h.ConsumerGroup = 0, "NoBroadcast" }, code: remoting.CodeNoPermission},
+		{name: "broadcast not allowed", change: func(h *remoting.PullMessageRequest) { h.SysFlag, h.ConsumerGroup = 0, "NoBroadcast" }, code: remoting.CodeNoPermission, why: "4"},
 		{name: "good", code: remoting.CodePullNotFound},
 	} {
 		t.Run(c.name, func(t *testing.T) {
