@@ -3,6 +3,8 @@ package broker
 import (
 	"context"
 	"errors"
+	"math"
+	"slices"
 	"strings"
 
 	"github.com/gantrymq/gantry"
@@ -152,4 +154,31 @@ func (b *Broker) earliestStoreTime(_ context.Context, _ *remoting.Conn, cmd *rem
 	resp := remoting.NewResponse(remoting.CodeSuccess, "")
 	resp.SetHeader(&remoting.TimestampResponse{Timestamp: t})
 	return resp, nil
+}
+
+// correctionOffsets answers 308 QUERY_CORRECTION_OFFSET.
+func (b *Broker) correctionOffsets(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+	var h remoting.CorrectionOffsetRequest
+	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
+		return nil, err
+	}
+	ignored := strings.Split(h.FilterGroups, ",")
+	lowest := make(map[int32]int64)
+	for _, group := range b.offsets.Groups(h.Topic) {
+		if slices.Contains(ignored, group) {
+			continue
+		}
+		for id, off := range b.offsets.Queues(group, h.Topic) {
+			first, _ := b.queueRange(h.Topic, id)
+			if low, ok := lowest[id]; off >= int64(first) && (!ok || off < low) {
+				lowest[id] = off
+			}
+		}
+	}
+	for id, off := range b.offsets.Queues(h.CompareGroup, h.Topic) {
+		if lowest[id] > off {
+			lowest[id] = math.MaxInt64
+		}
+	}
+	return bodyResponse(&remoting.CorrectionOffsets{Offsets: lowest}), nil
 }

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"maps"
 	"math"
 	"strings"
 	"testing"
@@ -382,6 +383,28 @@ func TestViewMessage(t *testing.T) {
 	for _, off := range []int64{int64(at) + 1, int64(end), int64(end) + 1, -1, math.MinInt64, math.MaxInt64, math.MaxInt64 - 50} {
 		if remark := r.refused(remoting.CodeSystemError, remoting.ReqViewMessageByID, &remoting.ViewMessageRequest{Offset: off}, nil); !strings.HasPrefix(remark, "can not find message by the offset") {
 			t.Errorf("position %d: %q", off, remark)
+		}
+	}
+}
+
+func TestCorrectionOffsets(t *testing.T) {
+	r := startRig(t)
+	for group, offsets := range map[string][]int64{"A": {5, 2}, "B": {3, 7}, "C": {1, 9}} {
+		for id, off := range offsets {
+			r.b.offsets.Commit(group, "T", int32(id), off)
+		}
+	}
+	for _, c := range []struct {
+		compare, ignore string
+		want            map[int32]int64
+	}{
+		{"A", "B,C", map[int32]int64{0: 5, 1: 2}},
+		{"C", "C", map[int32]int64{0: math.MaxInt64, 1: 2}},
+		{"A", "", map[int32]int64{0: 1, 1: 2}}, // ignoring a group has not removed its offsets
+	} {
+		resp := r.ok(remoting.ReqQueryCorrectionOffset, &remoting.CorrectionOffsetRequest{Topic: "T", CompareGroup: c.compare, FilterGroups: c.ignore}, nil)
+		if got := body(t, resp, new(remoting.CorrectionOffsets)).Offsets; !maps.Equal(got, c.want) {
+			t.Errorf("%+v: got %v", c, got)
 		}
 	}
 }

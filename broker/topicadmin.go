@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 
 	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/metadata"
@@ -221,6 +222,27 @@ func (b *Broker) groupConfig(_ context.Context, _ *remoting.Conn, cmd *remoting.
 		return nil, remoting.Errorf(remoting.CodeSubscriptionGroupNotExist, "No group in this broker. group: %s", h.Group)
 	}
 	return bodyResponse(g), nil
+}
+
+// groupForbidden answers 353 UPDATE_AND_GET_GROUP_FORBIDDEN.
+func (b *Broker) groupForbidden(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+	var h remoting.GroupForbiddenRequest
+	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
+		return nil, err
+	}
+	if h.Readable != "" {
+		readable, err := strconv.ParseBool(h.Readable)
+		if err != nil {
+			return nil, remoting.Errorf(remoting.CodeInvalidParameter, "readable is %.40q, not true or false", h.Readable)
+		}
+		if err := b.groups.SetForbidden(h.Group, h.Topic, remoting.PermRead, !readable); err != nil {
+			return nil, invalidParameter(err)
+		}
+		if err := b.groups.Save(); err != nil {
+			return nil, err
+		}
+	}
+	return bodyResponse(&remoting.GroupForbidden{Group: h.Group, Topic: h.Topic, Readable: !b.groups.IsForbidden(h.Group, h.Topic, remoting.PermRead)}), nil
 }
 
 // deleteGroup answers 207 DELETE_SUBSCRIPTIONGROUP.

@@ -234,6 +234,52 @@ func (g *Groups) IsForbidden(group, topic string, perm int32) bool {
 	return bits > 0 && bits&perm != 0
 }
 
+// SetForbidden forbids or allows a group the permissions perm on a topic. Errors
+// are *InvalidError or ErrFull (upstream: updateForbidden).
+func (g *Groups) SetForbidden(group, topic string, perm int32, forbid bool) error {
+	if _, ok := g.Get(group); !ok {
+		if err := ValidGroup(group); err != nil {
+			return err
+		}
+	}
+	if err := ValidTopic(topic); err != nil {
+		return err
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	all, entries := make(map[string]map[string]int32), 0
+	for name, topics := range *g.forbidden.Load() {
+		all[name] = topics
+		entries += len(topics)
+	}
+	old, exists := all[group][topic]
+	bits := max(old, 0) &^ perm
+	if forbid {
+		bits |= perm
+	}
+	if bits == old {
+		return nil
+	}
+	if !exists && entries >= maxForbidden {
+		return fmt.Errorf("forbid topic %s for group %s: %w", topic, group, ErrFull)
+	}
+	topics := make(map[string]int32)
+	maps.Copy(topics, all[group])
+	topics[topic], all[group] = bits, topics
+	if bits == 0 {
+		delete(topics, topic)
+	}
+	if len(topics) == 0 {
+		delete(all, group)
+	}
+	g.forbidden.Store(&all)
+	g.changedLocked()
+	return nil
+}
+
+// maxForbidden bounds the pairs of group and topic that SetForbidden adds.
+const maxForbidden = 1 << 16
+
 // Len is the number of groups.
 func (g *Groups) Len() int { return g.table.len() }
 
