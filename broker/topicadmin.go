@@ -221,7 +221,11 @@ func (b *Broker) groupConfig(_ context.Context, _ *remoting.Conn, cmd *remoting.
 	if !ok {
 		return nil, remoting.Errorf(remoting.CodeSubscriptionGroupNotExist, "No group in this broker. group: %s", h.Group)
 	}
-	return bodyResponse(g), nil
+	shown := *g
+	if shown.RetryPolicy == nil {
+		shown.RetryPolicy = remoting.RawJSON(metadata.DefaultRetryPolicy)
+	}
+	return bodyResponse(&shown), nil
 }
 
 // groupForbidden answers 353 UPDATE_AND_GET_GROUP_FORBIDDEN.

@@ -30,3 +30,13 @@ func TestGroupForbidden(t *testing.T) {
 		r.refused(remoting.CodeInvalidParameter, request, &h, nil)
 	}
 }
+
+// TestGroupHasRetryPolicy: tools of 4.x create groups without one.
+func TestGroupHasRetryPolicy(t *testing.T) {
+	r := startRig(t)
+	r.ok(remoting.ReqUpdateAndCreateSubscriptionGroup, nil, []byte(`{"groupName":"G"}`))
+	got := body(t, r.ok(remoting.ReqGetSubscriptionGroupConfig, &remoting.GroupRequest{Group: "G"}, nil), new(remoting.GroupConfig))
+	if string(got.RetryPolicy) != `{"type":"CUSTOMIZED"}` {
+		t.Errorf("groupRetryPolicy is %q", got.RetryPolicy)
+	}
+}
