@@ -403,3 +403,15 @@ func TestReply(t *testing.T) {
 		}
 	})
 }
+
+// TestOneClientIDTwice: an id that is listed twice would leave half of the queues
+// without a consumer.
+func TestOneClientIDTwice(t *testing.T) {
+	r := startRig(t)
+	r.newPeer("same").heartbeat("G", "T")
+	r.newPeer("same").heartbeat("G", "T")
+	resp := r.ok(remoting.ReqGetConsumerListByGroup, &remoting.ConsumerGroupRequest{ConsumerGroup: "G"}, nil)
+	if got := body(t, resp, new(remoting.ConsumerList)).ConsumerIDs; len(got) != 1 {
+		t.Errorf("client ids %q", got)
+	}
+}
