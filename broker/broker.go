@@ -108,6 +108,8 @@ type Broker struct {
 	queries      gate // reads of queries and of messages by id
 	relays       gate // clients that are asked on behalf of others
 	large        gate // large bodies
+	largeAdmin   gate // large bodies of administrators
+	backlogs     gate // pulls far behind the end of their queue
 	transactions *transactions
 	stats        *stats
 	metrics      *metrics
@@ -169,6 +171,7 @@ func newBroker(opts Options) (*Broker, error) {
 	b := &Broker{
 		opts: opts, log: opts.Logger, now: opts.Now, start: time.Now(), failed: make(chan error, 1),
 		pulls: newGate(maxPulls), queries: newGate(maxQueries), relays: newGate(maxRelays), large: newGate(maxLarge),
+		largeAdmin: newGate(1), backlogs: newGate(maxBacklogPulls),
 	}
 	if b.log == nil {
 		b.log = slog.New(slog.DiscardHandler)

@@ -15,6 +15,14 @@ const (
 	maxQueries = 4
 )
 
+// A pull more than farBehind messages behind the end of its queue may have to wait
+// for the disk. Only maxBacklogPulls of them read at a time, which leaves places
+// for the consumers that keep up.
+const (
+	farBehind       = 256
+	maxBacklogPulls = maxPulls * 3 / 4
+)
+
 // Bodies above largeBody bytes are handled maxLarge at a time: decoded, one may
 // take remoting.MaxExpansion times as much.
 const (
@@ -52,14 +60,21 @@ func (g gate) enter(ctx context.Context) bool {
 
 func (g gate) leave() { <-g }
 
-// body wraps a handler of requests that have a body to be decoded.
-func (b *Broker) body(h remoting.Handler) remoting.Handler {
+// body wraps a handler that decodes a body and waits for nothing.
+func (b *Broker) body(h remoting.Handler) remoting.Handler { return limitLarge(b.large, h) }
+
+// adminBody wraps a handler that decodes a body and then waits for the disk or the
+// name servers. These have their own gate, so that they keep no heartbeat out.
+func (b *Broker) adminBody(h remoting.Handler) remoting.Handler { return limitLarge(b.largeAdmin, h) }
+
+// limitLarge makes requests with a large body pass g.
+func limitLarge(g gate, h remoting.Handler) remoting.Handler {
 	return func(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
 		if len(cmd.Body) > largeBody {
-			if !b.large.enter(ctx) {
+			if !g.enter(ctx) {
 				return nil, ctx.Err()
 			}
-			defer b.large.leave()
+			defer g.leave()
 		}
 		return h(ctx, c, cmd)
 	}

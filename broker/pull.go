@@ -68,6 +68,12 @@ func (b *Broker) pullMessage(_ context.Context, c *remoting.Conn, cmd *remoting.
 		}
 		p.deadline = time.Now().Add(wait)
 	}
+	if _, end := b.queueRange(p.req.Topic, p.req.QueueID); p.next < end-farBehind {
+		if !b.backlogs.enter(c.Context()) {
+			return nil, c.Context().Err()
+		}
+		defer b.backlogs.leave()
+	}
 	if resp := p.again(); resp != nil {
 		return resp, nil
 	}

@@ -1,0 +1,90 @@
+package broker
+
+import (
+	"bytes"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/gantrymq/gantry/internal/vfs/faultfs"
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+const syncs = faultfs.OpSync | faultfs.OpMapFlush | faultfs.OpSyncDir
+
+// withFaults gives a rig the file system that stall needs.
+func withFaults(o *Options) { o.FS = faultfs.New(memfs.New()) }
+
+// stall makes calls on files whose name contains part hang until the test ends.
+// It returns the number of calls that hang.
+func (r *rig) stall(calls faultfs.Op, part string) *atomic.Int32 {
+	hanging, end := new(atomic.Int32), make(chan struct{})
+	r.t.Cleanup(func() { close(end) })
+	r.b.opts.FS.(*faultfs.FS).Inject(faultfs.Rule{
+		Ops:   calls,
+		Match: func(c faultfs.Call) bool { return strings.Contains(c.Name, part) },
+		Hook:  func(faultfs.Call) { hanging.Add(1); <-end },
+	})
+	return hanging
+}
+
+// post sends a request and does not wait for its answer.
+func (p *peer) post(code int32, h remoting.Header, body []byte) {
+	p.t.Helper()
+	req := remoting.NewRequest(code, h)
+	req.Body = body
+	if err := p.client.InvokeOneway(p.t.Context(), "broker", req); err != nil {
+		p.t.Fatal(err)
+	}
+}
+
+// TestSlowDiskHoldsUpNoOtherClient: while requests of one client wait for the disk,
+// another client sends, pulls, commits and sends a large heartbeat.
+func TestSlowDiskHoldsUpNoOtherClient(t *testing.T) {
+	large := func(body []byte) []byte { return append(body, bytes.Repeat([]byte(" "), largeBody)...) }
+	for _, c := range []struct {
+		name   string
+		calls  faultfs.Op
+		file   string
+		code   int32
+		header remoting.Header
+		body   []byte
+	}{
+		{"new topic", syncs, "topics.json", remoting.ReqSendMessageV2, sendHeader("New", 0), []byte("m")},
+		{"list of topics", syncs, "topics.json", remoting.ReqUpdateAndCreateTopicList, nil,
+			large([]byte(`{"topicConfigList":[{"topicName":"New","topicFilterType":"SINGLE_TAG"}]}`))},
+		{"list of groups", syncs, "subscriptionGroup.json", remoting.ReqUpdateSubscriptionGroupList, nil, large([]byte(`{"groupConfigList":[{"groupName":"New"}]}`))},
+		{"offsets", syncs, "consumerOffset.json", remoting.ReqDeleteSubscriptionGroup, &remoting.DeleteGroupRequest{GroupName: "Old", CleanOffset: true}, nil},
+		{"backlog", faultfs.OpRead, "consumequeue/Old", remoting.ReqPullMessage, pullHeader("Old", 0, 0), nil},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			r := startRig(t, withFaults)
+			r.createTopic("T", 1)
+			r.createTopic("Old", 1)
+			batch := sendHeader("Old", 0)
+			batch.Batch = true
+			r.ok(remoting.ReqSendBatchMessage, batch, bytes.Repeat(batchOf(t, "m"), 3000))
+			r.restart()
+			r.b.offsets.Commit("Old", "Old", 0, 1)
+			other := r.newPeer("other")
+			other.heartbeat("CG", "T")
+
+			hanging := r.stall(c.calls, c.file)
+			for range 40 { // more than any gate lets in
+				r.post(c.code, c.header, c.body)
+			}
+			waitFor(t, func() bool { return hanging.Load() > 0 })
+
+			pulled := other.later(remoting.ReqPullMessage, holdHeader("T", 0, 0))
+			other.send("T", 0, "m")
+			if resp := await(t, pulled); resp.Code != remoting.CodeSuccess {
+				t.Errorf("pull: %v", resp)
+			}
+			if resp := other.commit("CG", "T", 0, 1); resp.Code != remoting.CodeSuccess {
+				t.Errorf("commit: %v", resp)
+			}
+			other.ok(remoting.ReqHeartBeat, nil, large(remoting.EncodeBody(other.heartbeatOf("CG", "T"))))
+		})
+	}
+}
