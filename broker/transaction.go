@@ -56,11 +56,6 @@ const (
 type transactions struct {
 	b *Broker
 
-	// moving is held for reading while a half or op message is put and
-	// counted: whoever holds it for writing sees every message that is in the
-	// queues.
-	moving sync.RWMutex
-
 	mu      sync.Mutex
 	freed   *sync.Cond // some half is not ending any more; on mu
 	open    map[message.QueueOffset]*half
@@ -69,6 +64,7 @@ type transactions struct {
 	ops     []op                          // those that may be needed, about in order
 	left    []step                        // those that a crash of the machine may undo
 	looking map[string]bool               // transactionIDs whose commit somebody looks for, or applies after that
+	putting map[queueEnds]int             // puts under way, by the ends of the queues when they began
 	halfEnd message.QueueOffset
 	opEnd   message.QueueOffset
 	stats   transactionStats
@@ -123,6 +119,7 @@ func stepBy(from message.QueueOffset, res gantry.PutResult) step {
 
 func newTransactions(b *Broker) *transactions {
 	t := &transactions{b: b, open: make(map[message.QueueOffset]*half), openOf: make(map[unique.Handle[string]]int), looking: make(map[string]bool)}
+	t.putting = make(map[queueEnds]int)
 	t.freed = sync.NewCond(&t.mu)
 	return t
 }
@@ -146,8 +143,7 @@ func (b *Broker) sendHalf(ctx context.Context, m *message.Message) (*remoting.Co
 
 // put stores a new half message and remembers it. restored is that of half.
 func (t *transactions) put(ctx context.Context, m *message.Message, restored bool) (gantry.PutResult, error) {
-	t.moving.RLock()
-	defer t.moving.RUnlock()
+	defer t.endPut(t.beginPut())
 	t.mu.Lock()
 	full := len(t.open) >= maxOpenHalves
 	t.mu.Unlock()
@@ -165,6 +161,27 @@ func (t *transactions) put(ctx context.Context, m *message.Message, restored boo
 	t.moveLocked(h, &res, t.due(m, res.StoreTimestamp))
 	t.stats.Halves++
 	return res, err
+}
+
+// queueEnds are the ends of the half queue and the op queue.
+type queueEnds struct{ half, op message.QueueOffset }
+
+// beginPut keeps the saved offsets from passing a half or op message that is in its
+// queue but not yet in t. The caller passes the result to endPut.
+func (t *transactions) beginPut() queueEnds {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	at := queueEnds{t.halfEnd, t.opEnd}
+	t.putting[at]++
+	return at
+}
+
+func (t *transactions) endPut(at queueEnds) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.putting[at]--; t.putting[at] == 0 {
+		delete(t.putting, at)
+	}
 }
 
 func groupOf(m *message.Message) unique.Handle[string] {
@@ -187,8 +204,7 @@ func (t *transactions) openLocked(h *half) {
 func (t *transactions) copyOf(ctx context.Context, h *half, m *message.Message, due func(storeTime int64) int64) (gantry.PutResult, error) {
 	m.StoreHost = t.b.storeHost
 	m.Properties = m.Properties.Set(propFirst, strconv.FormatInt(int64(h.first), 10)).Set(message.PropWait, "false")
-	t.moving.RLock()
-	defer t.moving.RUnlock()
+	defer t.endPut(t.beginPut())
 	res, err := t.b.store.Put(ctx, m)
 	if _, _, stored := putResponse(err); !stored {
 		return res, err
@@ -381,8 +397,7 @@ func (t *transactions) real(m *message.Ext) (*message.Message, error) {
 // over notes on disk that a claimed half message is over. When that fails, its
 // producer is asked again after the next start, and the answer changes nothing.
 func (t *transactions) over(h *half) {
-	t.moving.RLock()
-	defer t.moving.RUnlock()
+	defer t.endPut(t.beginPut())
 	m := &message.Message{
 		Topic: message.OpHalfTopic, Body: strconv.AppendInt(nil, int64(h.offset), 10),
 		Properties:    message.NewProperties(message.PropTags, opTag, message.PropWait, "false"),
@@ -405,21 +420,21 @@ func (t *transactions) over(h *half) {
 // and with it the commit or copy before: the offsets are saved by a sync of
 // their own, and what the machine forgets has to be found again.
 func (t *transactions) saveOffsets() {
-	t.moving.Lock()
-	defer t.moving.Unlock()
 	flushed := t.b.store.Stats().FlushedOffset
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.halfEnd == 0 {
 		return // no transaction ever
 	}
-	first := t.firstOpenLocked()
+	first, firstOp := t.firstOpenLocked(), t.opEnd
+	for at := range t.putting {
+		first, firstOp = min(first, at.half), min(firstOp, at.op)
+	}
 	t.left = slices.DeleteFunc(t.left, func(s step) bool { return s.end <= flushed })
 	for _, s := range t.left {
 		first = min(first, s.from)
 	}
 	t.ops = slices.DeleteFunc(t.ops, func(o op) bool { return o.half < first })
-	firstOp := t.opEnd
 	for _, o := range t.ops {
 		firstOp = min(firstOp, o.offset)
 	}

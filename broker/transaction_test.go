@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/metadata"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -413,4 +414,23 @@ func TestTransactionLost(t *testing.T) {
 			t.Errorf("counted %+v", s)
 		}
 	})
+}
+
+// TestHalfMessageWaitsAlone: a half message that waits for its sync holds up neither
+// the saving of offsets nor other transactions, and the offsets do not pass it.
+func TestHalfMessageWaitsAlone(t *testing.T) {
+	r := startRig(t, withFaults, func(o *Options) { o.Store.Flush, o.Store.SyncFlushTimeout = gantry.FlushSync, time.Hour })
+	r.createTopic("T", 1)
+	r.send("T", 0, "creates the log")
+	r.stall(syncs, "commitlog/")
+	r.post(remoting.ReqSendMessageV2, sendHeader("T", 0, "TRAN_MSG", "true", "PGROUP", "PG"), []byte("slow"))
+	waitFor(t, func() bool { return r.b.store.Stats().Puts == 2 })
+	r.begin("T", "quick", message.PropWait, "false")
+	saved := make(chan error, 1)
+	go func() { saved <- r.b.save() }()
+	waitFor(t, func() bool { return len(saved) == 1 })
+	r.begin("T", "after the save", message.PropWait, "false")
+	if off, ok := r.b.offsets.Query(metadata.TransactionGroup, message.HalfTopic, 0); !ok || off != 0 {
+		t.Errorf("saved offset %d (%v), want 0", off, ok)
+	}
 }
