@@ -181,7 +181,10 @@ func (d *scheduler) traceByKey(topic, key string, from int64, isCopy func([]byte
 // have.
 func (d *scheduler) traceByTime(topic, id string, due int64, isCopy func([]byte) bool) trace {
 	queueID, err := strconv.ParseInt(id, 10, 32)
-	if _, removed := d.s.removed[topic]; removed || err != nil {
+	d.s.dispatchMu.Lock()
+	_, removed := d.s.removed[topic]
+	d.s.dispatchMu.Unlock()
+	if removed || err != nil {
 		return unclear
 	}
 	at, _, err := d.s.OffsetByTime(topic, int32(queueID), due, Lower)

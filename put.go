@@ -277,6 +277,7 @@ func (s *Store) lightTargets(names string) ([]lightTarget, error) {
 		}
 		seen[name] = true
 		q := s.topicQueue(name, 0)
+		q.awaitUsable()
 		targets = append(targets, lightTarget{q, q.nextOffset()})
 	}
 	return targets, nil
@@ -299,6 +300,7 @@ var pendingPool = sync.Pool{New: func() any { return new(pendingPut) }}
 const maxPooledBuffer = 1 << 20
 
 func (s *Store) newPending(q *topicQueue) *pendingPut {
+	q.awaitUsable()
 	p := pendingPool.Get().(*pendingPut)
 	p.s, p.queue = s, q
 	return p

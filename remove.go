@@ -73,37 +73,46 @@ func (s *Store) RemoveTopic(ctx context.Context, topic string) error {
 	return s.writeCheckpoint(ctx, false)
 }
 
+// removeTopic syncs without dispatchMu, so that the messages of other topics are
+// delivered meanwhile. Puts to the topic itself wait until it returns.
 func (s *Store) removeTopic(topic string) (found bool, err error) {
-	s.dispatchMu.Lock() // nothing is dispatched meanwhile
-	defer s.dispatchMu.Unlock()
-	if batch := *s.batchTopics.Load(); batch[topic] { // made again, it is what its maker says
-		batch = maps.Clone(batch)
-		delete(batch, topic)
-		s.batchTopics.Store(&batch)
-	}
-	end, found, err := s.retire(topic)
+	s.checkpointMu.Lock() // a checkpoint must not count queues that are half removed
+	defer s.checkpointMu.Unlock()
+	found, err = s.stopDispatching(topic)
 	if err != nil || !found && !s.removalFailed {
 		return false, err
 	}
-	defer s.table.settle(topic)
+	defer s.table.settle()
 	// What is removed must be behind the end that a crash could leave, or new
 	// records would take its place in the log.
 	if err := s.log.Flush(context.Background()); err != nil {
 		return true, err // final
-	}
-	if found {
-		next := maps.Clone(s.removed)
-		if next == nil {
-			next = make(removals)
-		}
-		next[topic] = end
-		s.removed = next
 	}
 	// Queues that are gone without a note come back with a replay; a note
 	// whose queues are there still is made good by the next opening.
 	err = errors.Join(s.saveRemovals(), s.queues.RemoveTopic(topic))
 	s.removalFailed = err != nil
 	return true, err
+}
+
+// stopDispatching makes the dispatcher pass over the records that a topic has so far.
+func (s *Store) stopDispatching(topic string) (found bool, err error) {
+	s.dispatchMu.Lock()
+	defer s.dispatchMu.Unlock()
+	if batch := *s.batchTopics.Load(); batch[topic] { // a new topic of this name may have simple queues
+		batch = maps.Clone(batch)
+		delete(batch, topic)
+		s.batchTopics.Store(&batch)
+	}
+	end, found, err := s.retire(topic)
+	if found {
+		next := make(removals)
+		maps.Copy(next, s.removed)
+		next[topic] = end
+		maps.DeleteFunc(next, func(_ string, end message.PhysicalOffset) bool { return end <= s.log.Min() })
+		s.removed = next
+	}
+	return found, err
 }
 
 // retire takes the queues of a topic away from puts. Every record of theirs is in
@@ -127,25 +136,22 @@ func (s *Store) retire(topic string) (end message.PhysicalOffset, found bool, er
 	for q := range s.queues.Topic(topic) {
 		found = found || q.Max() > 0
 	}
-	if found {
-		t.removing = topic
+	if found || s.removalFailed {
+		t.removing, t.removalDone = topic, make(chan struct{})
 	}
 	return s.log.End(), found, nil
 }
 
 // settle ends what retire began: the queues are gone.
-func (t *queueTable) settle(topic string) {
+func (t *queueTable) settle() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.removing == topic {
-		t.removing = ""
-	}
+	t.removing = ""
+	close(t.removalDone)
 }
 
-// saveRemovals writes the removals that still mean something. The caller holds
-// dispatchMu, or is recovery.
+// saveRemovals writes the removals. The caller holds checkpointMu, or is recovery.
 func (s *Store) saveRemovals() error {
-	maps.DeleteFunc(s.removed, func(_ string, end message.PhysicalOffset) bool { return end <= s.log.Min() })
 	file := removalsFile{make(map[string]int64, len(s.removed))}
 	for topic, end := range s.removed {
 		file.Removed[topic] = int64(end)

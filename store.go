@@ -54,7 +54,7 @@ type Store struct {
 	removed    removals
 	// removalFailed: the last RemoveTopic may be incomplete. The next one finishes
 	// it, even if its own topic has no queues.
-	removalFailed bool
+	removalFailed bool // guarded by checkpointMu
 	recovering    bool
 	indexedTo     message.PhysicalOffset // while recovering: the last record in the index
 

@@ -21,6 +21,9 @@ type topicQueue struct {
 	// removed is set, under Store.dispatchMu and gate, when the topic is removed.
 	// Records that were put through this entry then get no unit.
 	removed atomic.Bool
+	// usable is closed when the former queues of the topic are gone; nil if none
+	// were being removed when this entry was made.
+	usable chan struct{}
 }
 
 // removedQueue stands for the queues of records whose topic was removed.
@@ -41,7 +44,8 @@ type queueTable struct {
 	m  map[queueKey]*topicQueue
 	// removing is the topic that RemoveTopic is working on. Entries created
 	// meanwhile start at offset 0.
-	removing string
+	removing    string
+	removalDone chan struct{} // closed when its queues are gone
 }
 
 // topicQueue returns the entry for topic and id. Recovery has dispatched every
@@ -62,11 +66,20 @@ func (s *Store) topicQueue(topic string, id int32) *topicQueue {
 		return q
 	}
 	q = &topicQueue{topic: topic, id: id}
-	if cq := s.queues.Get(topic, id); cq != nil && topic != t.removing {
+	if topic == t.removing {
+		q.usable = t.removalDone
+	} else if cq := s.queues.Get(topic, id); cq != nil {
 		q.next.Store(int64(cq.Max()))
 	}
 	t.m[key] = q
 	return q
+}
+
+// awaitUsable waits for the end of a removal that began before q was made.
+func (q *topicQueue) awaitUsable() {
+	if q.usable != nil {
+		<-q.usable
+	}
 }
 
 func (q *topicQueue) nextOffset() message.QueueOffset { return message.QueueOffset(q.next.Load()) }

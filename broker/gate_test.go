@@ -56,6 +56,8 @@ func TestSlowDiskHoldsUpNoOtherClient(t *testing.T) {
 			large([]byte(`{"topicConfigList":[{"topicName":"New","topicFilterType":"SINGLE_TAG"}]}`))},
 		{"list of groups", syncs, "subscriptionGroup.json", remoting.ReqUpdateSubscriptionGroupList, nil, large([]byte(`{"groupConfigList":[{"groupName":"New"}]}`))},
 		{"offsets", syncs, "consumerOffset.json", remoting.ReqDeleteSubscriptionGroup, &remoting.DeleteGroupRequest{GroupName: "Old", CleanOffset: true}, nil},
+		{"note of a deleted topic", syncs, "removedTopics.json", remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{Topic: "Old"}, nil},
+		{"files of a deleted topic", faultfs.OpRemove, "consumequeue/Old", remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{Topic: "Old"}, nil},
 		{"backlog", faultfs.OpRead, "consumequeue/Old", remoting.ReqPullMessage, pullHeader("Old", 0, 0), nil},
 	} {
 		t.Run(c.name, func(t *testing.T) {
