@@ -231,7 +231,7 @@ func (s *Store) dispatchFromLog(ctx context.Context, to message.PhysicalOffset) 
 		// Bytes that this process, or recovery, has found good are not so any
 		// more. Go around: to the next thing that is a record.
 		s.reportDamage(err)
-		next := s.nextRecord(end, to)
+		next := s.log.NextRecord(end, to)
 		s.stats.skippedBytes.Add(int64(next - end))
 		s.setDispatched(next, s.dispatched.last, s.dispatched.storeTime)
 		return nil
@@ -441,47 +441,6 @@ func (s *Store) refillIndex(from, to message.PhysicalOffset, put func(message.Ph
 	})
 	return err
 }
-
-// nextRecord returns the position of the first valid record behind at, or
-// limit. It is for bytes that were a record once: normally the size field
-// still leads to the next one.
-func (s *Store) nextRecord(at, limit message.PhysicalOffset) message.PhysicalOffset {
-	valid := func(p message.PhysicalOffset) bool {
-		_, _, err := s.log.ReadRecord(p, nil, message.CheckOptions{BodyCRC: true})
-		return err == nil
-	}
-	if h, err := s.log.ReadHeader(at); err == nil {
-		if next := at + message.PhysicalOffset(h.Size); next <= limit && (next == limit || valid(next)) {
-			return next
-		}
-	}
-	chunk := make([]byte, 64<<10)
-	for from := at + 1; from < limit; {
-		part := chunk[:min(int64(len(chunk)), int64(limit-from))]
-		if err := s.log.Read(from, part); err != nil {
-			// A page that cannot be read does not hide those behind it.
-			part = part[:min(len(part), pageBytes-int(from%pageBytes))]
-			if err := s.log.Read(from, part); err != nil {
-				from += message.PhysicalOffset(len(part))
-				continue
-			}
-		}
-		for i := 0; i+8 <= len(part); i++ {
-			if message.IsMagic(part[i+4:]) && valid(from+message.PhysicalOffset(i)) {
-				return from + message.PhysicalOffset(i)
-			}
-		}
-		if len(part) < 8 {
-			from += message.PhysicalOffset(len(part))
-			continue
-		}
-		from += message.PhysicalOffset(len(part) - 7)
-	}
-	return limit
-}
-
-// pageBytes is what a disk or a mapping fails to read in one piece.
-const pageBytes = 4096
 
 // sleep waits for d and reports whether ctx is still alive.
 func sleep(ctx context.Context, d time.Duration) bool {

@@ -175,10 +175,6 @@ func (s *Store) settleTail(ctx context.Context, tail *commitlog.Tail) error {
 			again.Records--
 		}
 		again.Records += tail.Records
-		again.Disorder += tail.Disorder
-		if tail.Disorder > 0 {
-			again.FirstDisorder = tail.FirstDisorder
-		}
 		if *tail = again; tail.End > seen && seen >= 0 {
 			break // the end has passed every record that was seen
 		}
@@ -323,7 +319,12 @@ func (s *Store) extFits(ext *checkpoint.Ext) (bool, error) {
 // reports whether those records are to be set aside.
 func (s *Store) judgeTail(tail commitlog.Tail, plan recoveryPlan) (quarantine bool, err error) {
 	if tail.ValidBehind == 0 && !tail.Partial {
-		return false, nil
+		// A record that was on the disk may have been acknowledged: its body is kept.
+		keep := tail.BodyIntact && !s.opts.ReadOnly && (s.recovery.CleanStop || tail.End < plan.flushedTo)
+		if keep {
+			s.repaired("the last record, at %d, has lost its properties and was set aside", tail.End)
+		}
+		return keep, nil
 	}
 	// Pages reach the disk in any order, so after a power cut valid records
 	// may stand behind lost ones. Those were never promised, unless the log is
@@ -410,7 +411,7 @@ func (s *Store) replay(ctx context.Context, from message.PhysicalOffset, tail co
 		if !s.opts.ReadOnly || failed != nil || !errors.Is(err, ErrCorrupt) {
 			return fmt.Errorf("replay from %d, at %d: %w", from, end, err)
 		}
-		from = s.nextRecord(end, tail.End) // see lookBehind
+		from = s.log.NextRecord(end, tail.End) // see lookBehind
 	}
 	last, t := s.dispatched.last, s.dispatched.storeTime
 	if last < 0 { // nothing was replayed: the checkpoint names the last record

@@ -1,6 +1,7 @@
 package gantry
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -346,4 +347,33 @@ func TestRecoverAfterClockSetBack(t *testing.T) {
 		c.verify(s)
 		mustClose(t, s)
 	})
+}
+
+func TestRecordWithoutBodyCRCIsKept(t *testing.T) {
+	for _, how := range []stop{stopClean, stopAbort} {
+		c := newSite(t, inMemory)
+		s := c.open()
+		tenMessages(c, s)
+		c.stop(s, how)
+		for _, i := range []int{4, 9} {
+			c.patchLog(c.acked[i].physical+recBodyCRC, make([]byte, 4))
+		}
+		s = c.open()
+		c.queueRange(s, "T", 0, 0, 10)
+		c.verify(s)
+		mustClose(t, s)
+	}
+}
+
+func TestLastRecordWithoutPropertiesIsSetAside(t *testing.T) {
+	c := newSite(t, inMemory)
+	s := c.open()
+	tenMessages(c, s)
+	c.stop(s, stopClean)
+	at := c.acked[9].physical
+	c.patchLog(at+124, make([]byte, 15))
+	mustClose(t, c.open())
+	if kept := c.bytes(fmt.Sprintf("quarantine/%020d.quarantine", at)); !bytes.Contains(kept, []byte(c.acked[9].body)) {
+		t.Errorf("the body is not in %q", kept)
+	}
 }

@@ -282,7 +282,7 @@ func (p *scrubPass) scanLog(from, to message.PhysicalOffset) error {
 			return nil // removed meanwhile
 		default:
 			p.finding(fmt.Errorf("scrub: %w", err))
-			from = p.s.nextRecord(end, to)
+			from = p.s.log.NextRecord(end, to)
 		}
 	}
 	if unindexed > 0 {

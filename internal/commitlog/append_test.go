@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/logwalk"
 	"github.com/gantrymq/gantry/internal/mappedfile"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
@@ -119,7 +120,7 @@ func TestAppendBytes(t *testing.T) {
 	if got, want := fmt.Sprintf("%x", file[270:278]), "000002f2cbd43194"; got != want {
 		t.Errorf("blank %s, want %s", got, want)
 	}
-	if n := lastNonZero(file[278:]); n != 0 {
+	if n := logwalk.TrimZeros(file[278:]); n != 0 {
 		t.Errorf("the rest of the file is not zero up to %d", 278+n)
 	}
 	if c.phy != 1024 {
@@ -316,7 +317,7 @@ func TestA3StoreTimeNeverFalls(t *testing.T) {
 	if _, storeTime, err := l.Append(100, newPut(t, 0, sized(100, 0))); err != nil || storeTime != testTime+15 {
 		t.Errorf("store time %d after a restart, want %d; %v", storeTime, testTime+15, err)
 	}
-	if tail.Disorder != 0 || tail.StoreTime != testTime+15 {
+	if timeFalls(t, l, tail) || tail.StoreTime != testTime+15 {
 		t.Errorf("tail %+v", tail)
 	}
 }

@@ -192,27 +192,25 @@ func BenchmarkFindTail(b *testing.B) {
 		if err := l.Close(); err != nil {
 			b.Fatal(err)
 		}
-		for _, workers := range []int{1, 2} {
-			b.Run(fmt.Sprintf("body=%d/workers=%d", body, workers), func(b *testing.B) {
-				var read int64
-				b.ReportAllocs()
-				for b.Loop() {
-					l, _, err := Open(opts)
-					if err != nil {
-						b.Fatal(err)
-					}
-					scan := ScanOptions{Check: message.CheckOptions{BodyCRC: true}, Workers: workers}
-					tail, err := l.FindTail(context.Background(), l.Min(), scan)
-					if err != nil || tail.Reason != nil || tail.Records == 0 {
-						b.Fatal(tail, err)
-					}
-					read += int64(tail.End)
-					l.Close()
+		b.Run(fmt.Sprintf("body=%d", body), func(b *testing.B) {
+			var read int64
+			b.ReportAllocs()
+			for b.Loop() {
+				l, _, err := Open(opts)
+				if err != nil {
+					b.Fatal(err)
 				}
-				gib := float64(read) / (1 << 30)
-				b.ReportMetric(b.Elapsed().Seconds()/gib, "s/GiB")
-				b.ReportMetric(gib/b.Elapsed().Seconds(), "GiB/s")
-			})
-		}
+				scan := ScanOptions{Check: message.CheckOptions{BodyCRC: true}}
+				tail, err := l.FindTail(context.Background(), l.Min(), scan)
+				if err != nil || tail.Reason != nil || tail.Records == 0 {
+					b.Fatal(tail, err)
+				}
+				read += int64(tail.End)
+				l.Close()
+			}
+			gib := float64(read) / (1 << 30)
+			b.ReportMetric(b.Elapsed().Seconds()/gib, "s/GiB")
+			b.ReportMetric(gib/b.Elapsed().Seconds(), "GiB/s")
+		})
 	}
 }

@@ -82,7 +82,7 @@ func (w *workload) verify(t *testing.T, fsys vfs.FS) (recovered int) {
 	if (tail.ValidBehind > 0 || tail.Partial) && !tail.PowerLoss {
 		t.Fatalf("a plain crash looks like damage: %+v", tail)
 	}
-	if tail.Stale != 0 || tail.Disorder != 0 {
+	if tail.Stale != 0 || timeFalls(t, l, tail) {
 		t.Fatalf("a plain crash left old records: %+v", tail)
 	}
 	if tail.ValidBehind > 0 && len(l.Files()) > 0 {

@@ -109,7 +109,7 @@ func FuzzScan(f *testing.F) {
 				t.Fatalf("record at %d: %v", phy, err)
 			}
 		}
-		if _, _, err := l.StartFileByOffset(tail.End, checkAll.Check); err != nil {
+		if _, _, err := l.StartFileByTime(tail.StoreTime, checkAll.Check); err != nil {
 			t.Fatalf("start file: %v", err)
 		}
 		if _, err := l.Quarantine(tail.End, "/store/quarantine"); err != nil {

@@ -47,7 +47,7 @@ func TestGolden(t *testing.T) {
 		if (tail.Reason != nil) != (torn || damaged > 0) || tail.ValidBehind != damaged || tail.PowerLoss != torn {
 			t.Errorf("tail %+v", tail)
 		}
-		if tail.Stale != 0 || tail.Disorder != 0 || tail.Partial {
+		if tail.Stale != 0 || timeFalls(t, l, tail) || tail.Partial {
 			t.Errorf("tail %+v", tail)
 		}
 		var recs [][]byte

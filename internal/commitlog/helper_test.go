@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/netip"
 	"path/filepath"
 	"strings"
@@ -213,7 +214,7 @@ func readFile(t testing.TB, fsys vfs.FS, start int64) []byte {
 		t.Fatal(err)
 	}
 	p := make([]byte, size)
-	if err := readFull(f, p, 0); err != nil {
+	if _, err := f.ReadAt(p, 0); err != nil && err != io.EOF {
 		t.Fatal(err)
 	}
 	return p
@@ -258,4 +259,18 @@ func repeat(n, size int) []int {
 		sizes[i] = size
 	}
 	return sizes
+}
+
+// timeFalls reports whether a record before tail.End is older than its predecessor.
+func timeFalls(t testing.TB, l *Log, tail Tail) (falls bool) {
+	t.Helper()
+	last := int64(0)
+	_, err := l.Scan(context.Background(), l.Min(), tail.End, ScanOptions{}, func(v *message.View) error {
+		falls, last = falls || v.StoreTimestamp < last, v.StoreTimestamp
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return falls
 }

@@ -128,8 +128,6 @@ type ScanOptions struct {
 	// Check names what is verified besides lengths and position.
 	Check message.CheckOptions
 	// Progress is told how many bytes of how many have been read, about every
-	// 16 MiB, by one goroutine at a time; nil: nobody is told.
+	// 16 MiB, by one goroutine at a time; it may be nil.
 	Progress func(done, total int64)
-	// Workers is how many files FindTail reads at a time; 0 means 2.
-	Workers int
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/logwalk"
 	"github.com/gantrymq/gantry/internal/mappedfile"
 	"github.com/gantrymq/gantry/message"
 )
@@ -67,38 +68,28 @@ func (l *Log) Read(phy message.PhysicalOffset, dst []byte) error {
 // outside [Min, Confirmed) and is a *base.CorruptError when no valid record
 // begins there. Nothing is allocated by a size that is merely claimed.
 func (l *Log) ReadRecord(phy message.PhysicalOffset, buf []byte, check message.CheckOptions) (message.View, []byte, error) {
-	f, err := l.find(phy, message.MinRecordSize)
+	buf = slices.Grow(buf[:0], logwalk.FrameSize)[:logwalk.FrameSize]
+	f, it, err := l.frame(phy, message.MinRecordSize, buf)
 	if err != nil {
 		return message.View{}, buf, err
 	}
-	pos := int64(phy) - f.Start()
-	if f.Size()-pos < message.MinRecordSize {
-		return message.View{}, buf, base.Corruptf(f.Path(), pos, "no record: %d bytes left in the file", f.Size()-pos)
+	size := int(it.To - it.From)
+	if it.Kind == logwalk.Record && size > max(logwalk.LargeRecord, cap(buf)) {
+		var w logwalk.Walker // proves the size before it is allocated
+		w.Reset(inUse(f), f.Start(), f.Size())
+		w.Limit = it.To
+		it = w.At(it.From)
 	}
-	// The size first: copying a guess would cost more than a second look.
-	buf = slices.Grow(buf[:0], message.MinRecordSize)[:message.BlankSize]
+	if it.Kind != logwalk.Record {
+		return message.View{}, buf, l.itemError(f, it)
+	}
+	buf = slices.Grow(buf[:0], size)[:size]
 	if err := l.readAt(f, buf, phy); err != nil {
 		return message.View{}, buf, err
 	}
-	size, magic := splitHeader(buf)
-	most := min(f.Size()-pos, int64(l.Confirmed()-phy))
-	switch {
-	case magic != message.MagicV1 && magic != message.MagicV2:
-		return message.View{}, buf, base.Corruptf(f.Path(), pos, "no record: magic %#08x, size %d", magic, size)
-	case size < message.MinRecordSize || size > most:
-		return message.View{}, buf, base.Corruptf(f.Path(), pos, "record size %d is not within %d and %d", size, message.MinRecordSize, most)
-	case size > largeRecord && size > int64(cap(buf)):
-		if err := precheckLarge(f, pos, size); err != nil {
-			return message.View{}, buf, l.readError(f, pos, err)
-		}
-	}
-	buf = slices.Grow(buf[:0], int(size))[:size]
-	if err := l.readAt(f, buf, phy); err != nil {
-		return message.View{}, buf, err
-	}
-	view, err := message.Check(buf, phy, check)
-	if err != nil {
-		return message.View{}, buf, l.readError(f, pos, err)
+	view, err := logwalk.Check(buf, it.From, check)
+	if it.Reason = err; err != nil {
+		return message.View{}, buf, l.itemError(f, it)
 	}
 	return view, buf, nil
 }
@@ -108,38 +99,33 @@ func (l *Log) ReadRecord(phy message.PhysicalOffset, buf []byte, check message.C
 // those of ReadRecord. Size, magic and position have been checked, the rest has
 // not.
 func (l *Log) ReadHeader(phy message.PhysicalOffset) (message.Header, error) {
-	f, err := l.find(phy, message.BlankSize)
+	var head [message.MaxHeaderSize]byte
+	f, it, err := l.frame(phy, message.BlankSize, head[:])
 	if err != nil {
 		return message.Header{}, err
 	}
-	var b [message.MaxHeaderSize]byte
-	pos := int64(phy) - f.Start()
-	rest := f.Size() - pos
-	most := min(rest, int64(l.Confirmed()-phy))
-	head := b[:min(message.MaxHeaderSize, most)]
-	if err := l.readAt(f, head, phy); err != nil {
-		return message.Header{}, err
-	}
-	h, err := message.ParseHeader(head)
-	switch {
-	case err != nil:
-		return message.Header{}, corruptAt(f.Path(), pos, err)
-	case h.Kind == message.KindBlank && int64(h.Size) == rest:
-		return h, nil
-	case h.Kind != message.KindRecord:
-		return message.Header{}, base.Corruptf(f.Path(), pos, "no record: magic %#08x, size %d", h.Magic, h.Size)
-	case int64(h.Size) > most:
-		return message.Header{}, base.Corruptf(f.Path(), pos, "record size %d is not within %d and %d", h.Size, message.MinRecordSize, most)
-	case h.PhysicalOffset != phy:
-		return message.Header{}, base.Corruptf(f.Path(), pos, "physicalOffset %d differs from the position, %d", h.PhysicalOffset, phy)
+	h, err := message.ParseHeader(head[:])
+	if it.Reason = err; err != nil {
+		return h, l.itemError(f, it)
 	}
 	return h, nil
 }
 
-// readError makes of an error of reading or checking what callers expect.
-func (l *Log) readError(f *mappedfile.File, pos int64, err error) error {
-	if errors.Is(err, base.ErrClosed) {
-		return l.missing(message.PhysicalOffset(f.Start() + pos))
+// frame fills head from phy on, as far as the log is confirmed, and returns the
+// record or blank that begins there. The log must have need bytes at phy.
+func (l *Log) frame(phy message.PhysicalOffset, need int, head []byte) (f *mappedfile.File, it logwalk.Item, err error) {
+	if f, err = l.find(phy, need); err != nil {
+		return nil, it, err
 	}
-	return corruptAt(f.Path(), pos, err)
+	end := min(f.End(), int64(l.Confirmed()))
+	if err := l.readAt(f, head[:min(int64(len(head)), end-int64(phy))], phy); err != nil {
+		return nil, it, err
+	}
+	switch it = logwalk.Frame(head, int64(phy), f.End()); {
+	case it.Kind == logwalk.Record && it.To > end:
+		it.Reason = fmt.Errorf("record size %d reaches across the end of the log at %d", it.To-it.From, end)
+	case it.Kind == logwalk.Record || it.Kind == logwalk.Blank:
+		return f, it, nil
+	}
+	return nil, it, l.itemError(f, it)
 }

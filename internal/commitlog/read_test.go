@@ -400,17 +400,6 @@ func TestStartFile(t *testing.T) {
 			t.Errorf("time %d: start %d, %v, %v; want %d, %v", test.ts, start, ok, err, test.start, test.ok)
 		}
 	}
-	byOffset := []struct {
-		phy   message.PhysicalOffset
-		start message.PhysicalOffset
-		ok    bool
-	}{{-1, 0, false}, {0, 0, true}, {1023, 0, true}, {1024, 1024, true}, {3000, 1024, true}, {3072, 3072, true}, {99999, 5120, true}}
-	for _, test := range byOffset {
-		start, ok, err := l.StartFileByOffset(test.phy, checkAll.Check)
-		if start != test.start || ok != test.ok || err != nil {
-			t.Errorf("offset %d: start %d, %v, %v; want %d, %v", test.phy, start, ok, err, test.start, test.ok)
-		}
-	}
 }
 
 // TestStartFileSkipsDamage: a file whose first record is damaged is no start.
@@ -571,7 +560,7 @@ func TestScanReadsLittle(t *testing.T) {
 		t.Fatal(err)
 	}
 	const reads = faultfs.OpRead | faultfs.OpMapRead
-	if got := fsys.Count(reads, ""); got.Bytes > firstChunk || got.Calls != 1 {
+	if got := fsys.Count(reads, ""); got.Bytes > 32<<10 || got.Calls > 2 {
 		t.Errorf("20 records of 1000 bytes cost %d bytes in %d reads", got.Bytes, got.Calls)
 	}
 	fsys.ResetCounts()

@@ -2,11 +2,11 @@ package commitlog
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/logwalk"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -36,9 +36,8 @@ func (p *progress) add(n int64) {
 	}
 }
 
-// scanBuffers keeps chunk buffers, for callers that scan a little again and
-// again.
-var scanBuffers = sync.Pool{New: func() any { return new([]byte) }}
+// scanWalkers keeps walkers with their buffers between short scans.
+var scanWalkers = sync.Pool{New: func() any { return new(logwalk.Walker) }}
 
 // Scan reads the records in [from, to) in order and calls fn for each; blank
 // records are passed over. from must be the start of a record or of a blank.
@@ -55,16 +54,12 @@ var scanBuffers = sync.Pool{New: func() any { return new([]byte) }}
 // Scan may run beside appends and removals. It holds one chunk of about 1 MiB
 // in memory, or one record when that is larger.
 func (l *Log) Scan(ctx context.Context, from, to message.PhysicalOffset, opts ScanOptions, fn func(v *message.View) error) (message.PhysicalOffset, error) {
-	w := newWalker(opts.Check, firstChunk)
-	buf := scanBuffers.Get().(*[]byte)
-	w.buf = (*buf)[:0]
-	defer func() {
-		if cap(w.buf) <= chunkSize {
-			*buf = w.buf[:0]
-		}
-		scanBuffers.Put(buf)
-	}()
-	return l.scan(ctx, w, from, to, opts, fn)
+	w := scanWalkers.Get().(*logwalk.Walker)
+	end, err := l.scan(ctx, w, nil, from, to, opts, fn)
+	if w.File == nil || cap(w.File.Buf) <= chunkSize {
+		scanWalkers.Put(w)
+	}
+	return end, err
 }
 
 // aheadChunks is how many chunks of records ScanAhead holds.
@@ -85,7 +80,7 @@ func (l *Log) ScanAhead(ctx context.Context, from, to message.PhysicalOffset, op
 	ctx, cancel := context.WithCancel(ctx)
 	defer func() {
 		cancel()
-		for range full { // until the other one has ended
+		for range full { // until the reading goroutine has ended
 		}
 	}()
 	var end message.PhysicalOffset
@@ -93,8 +88,7 @@ func (l *Log) ScanAhead(ctx context.Context, from, to message.PhysicalOffset, op
 	go func() {
 		defer close(full)
 		at := <-free
-		w := newWalker(opts.Check, firstChunk)
-		w.fresh = func(used []byte) []byte {
+		swap := func(used []byte) []byte {
 			if len(at.views) == 0 {
 				return used
 			}
@@ -107,7 +101,7 @@ func (l *Log) ScanAhead(ctx context.Context, from, to message.PhysicalOffset, op
 			}
 			return at.buf
 		}
-		end, err = l.scan(ctx, w, from, to, opts, func(v *message.View) error {
+		end, err = l.scan(ctx, new(logwalk.Walker), swap, from, to, opts, func(v *message.View) error {
 			at.views = append(at.views, *v)
 			return nil
 		})
@@ -124,67 +118,35 @@ func (l *Log) ScanAhead(ctx context.Context, from, to message.PhysicalOffset, op
 		c.views = c.views[:0]
 		select {
 		case free <- c:
-		default: // ctx ended, and the other one made a chunk more
+		default: // ctx ended, and the reading goroutine made a chunk more
 		}
 	}
 	return end, err
 }
 
-func (l *Log) scan(ctx context.Context, w *walker, from, to message.PhysicalOffset, opts ScanOptions, fn func(v *message.View) error) (message.PhysicalOffset, error) {
+// scan is Scan with a given walker. swap becomes logwalk.File.Swap.
+func (l *Log) scan(ctx context.Context, w *logwalk.Walker, swap func([]byte) []byte, from, to message.PhysicalOffset, opts ScanOptions, fn func(v *message.View) error) (message.PhysicalOffset, error) {
 	to = min(to, l.Confirmed())
 	p := progress{fn: opts.Progress, total: max(int64(to-from), 0)}
+	w.Options = logwalk.Options{Check: opts.Check, Bodies: true}
 	pos := from
 	for pos < to {
 		f := l.files.Find(int64(pos))
 		if f == nil {
 			return pos, l.missing(pos)
 		}
-		w.reset(f, f.Path(), f.Start(), f.Size(), int64(pos)-f.Start())
-		w.limit = min(w.size, int64(to)-w.start)
-		end, err := l.scanFile(ctx, w, &p, fn)
-		if errors.Is(err, base.ErrClosed) {
-			err = l.missing(end) // closed, or removed under our eyes
+		w.Reset(inUse(f), f.Start(), f.Size())
+		w.File.Swap, w.Pos, w.Limit = swap, int64(pos), min(f.End(), int64(to))
+		it, err := walkFile(ctx, w, &p, fn)
+		switch pos = message.PhysicalOffset(it.From); {
+		case err != nil || it.Kind == logwalk.Limit:
+			return pos, err
+		case it.Kind != logwalk.Blank:
+			return pos, l.itemError(f, it)
 		}
-		if err == errCut || err == nil && end < message.PhysicalOffset(f.End()) {
-			return end, nil
-		}
-		if err != nil {
-			return end, err
-		}
-		pos = end
+		pos = message.PhysicalOffset(it.To)
 	}
 	return pos, nil
-}
-
-// scanFile is Scan within one file. It returns the end of the file when the
-// file is complete.
-func (l *Log) scanFile(ctx context.Context, w *walker, p *progress, fn func(v *message.View) error) (message.PhysicalOffset, error) {
-	mark := w.pos
-	defer func() { p.add(w.pos - mark) }()
-	for w.pos < w.limit {
-		if w.pos-mark >= chunkSize {
-			if err := ctx.Err(); err != nil {
-				return w.phy(), err
-			}
-			p.add(w.pos - mark)
-			mark = w.pos
-		}
-		at := w.phy()
-		found, err := w.next()
-		switch {
-		case err != nil:
-			return at, err
-		case found == stepZero:
-			return at, w.corrupt("zeros where a record should begin")
-		case found == stepBlank:
-			w.pos = w.size
-			return w.phy(), nil
-		}
-		if err := fn(&w.view); err != nil {
-			return at, err
-		}
-	}
-	return w.phy(), ctx.Err()
 }
 
 // missing says why there is no file for a position.

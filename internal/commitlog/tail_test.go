@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"math"
 	"path/filepath"
 	"runtime"
@@ -16,15 +15,16 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/logwalk"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 )
 
-// TestC19TornTailAtEveryByte loses the end of the last record from every byte
+// TestTornTailAtEveryByte loses the end of the last record from every byte
 // on, as zeros and by cutting the file.
-func TestC19TornTailAtEveryByte(t *testing.T) {
+func TestTornTailAtEveryByte(t *testing.T) {
 	lasts := []struct {
 		name string
 		m    *message.Message
@@ -73,7 +73,7 @@ func TestC19TornTailAtEveryByte(t *testing.T) {
 					if int64(tail.End) != wantEnd || tail.Records != int64(want) || tail.ValidBehind+tail.Stale != 0 {
 						t.Fatalf("c=%d cut=%v: tail %+v", c, cut, tail)
 					}
-					if nothing := lastNonZero(torn) == 0; (tail.Reason == nil) != (intact || nothing) {
+					if nothing := logwalk.TrimZeros(torn) == 0; (tail.Reason == nil) != (intact || nothing) {
 						t.Fatalf("c=%d cut=%v: reason %v", c, cut, tail.Reason)
 					}
 					if got := appendSized(t, l, 120, byte(want)); int64(got) != wantEnd {
@@ -89,7 +89,7 @@ func TestC19TornTailAtEveryByte(t *testing.T) {
 	}
 }
 
-func TestC21SpecialCRC(t *testing.T) {
+func TestSpecialCRC(t *testing.T) {
 	bodies := []struct {
 		body string
 		crc  uint32
@@ -119,7 +119,7 @@ func TestC21SpecialCRC(t *testing.T) {
 	}
 }
 
-// hostile are changes to a record of 139 bytes of C19: body of 32, topic T,
+// hostile are changes to a record of 139 bytes: body of 32, topic T,
 // 15 bytes of properties.
 func hostile(rest int64) map[string]func(rec []byte) {
 	be := binary.BigEndian
@@ -155,7 +155,7 @@ func hostile(rest int64) map[string]func(rec []byte) {
 	}
 }
 
-func TestC23HostileLengths(t *testing.T) {
+func TestHostileLengths(t *testing.T) {
 	const fileSize = 1 << 20
 	build := func() (*memfs.FS, []int64, []byte) {
 		mem := memfs.New()
@@ -218,33 +218,27 @@ func TestC23HostileLengths(t *testing.T) {
 	}
 }
 
-// TestL2DamageInTheMiddle: one body byte in the second of five files.
-func TestL2DamageInTheMiddle(t *testing.T) {
-	for _, workers := range []int{1, 2, 8} {
-		t.Run(fmt.Sprint(workers), func(t *testing.T) {
-			mem, at := makeLog(t, 4096, repeat(20, 1000)...)
-			patchFile(t, mem, 4096, 1000+500, []byte{'!'})
-			before := snapshot(t, mem)
-			l, _ := openLog(t, testOptions(mem, 4096))
-			opts := checkAll
-			opts.Workers = workers
-			tail, err := l.FindTail(context.Background(), 0, opts)
-			if err != nil {
-				t.Fatal(err)
-			}
-			wantCorrupt(t, tail.Reason, fmt.Sprintf("%020d", 4096), 1000)
-			want := Tail{
-				End: at[5], Reason: tail.Reason, Records: 5, Last: at[4], StoreTime: testTime, FirstDisorder: -1,
-				ValidBehind: 14, FirstBehind: at[6], LastBehind: at[19], DataEnd: at[19] + 1000,
-			}
-			if diff := cmp.Diff(want, tail, cmp.Comparer(func(a, b error) bool { return a == b })); diff != "" {
-				t.Error(diff)
-			}
-			l.Close()
-			if diff := cmp.Diff(before, snapshot(t, mem)); diff != "" {
-				t.Error("finding the tail changed something", diff)
-			}
-		})
+// TestDamageInTheMiddle: one body byte in the second of five files.
+func TestDamageInTheMiddle(t *testing.T) {
+	mem, at := makeLog(t, 4096, repeat(20, 1000)...)
+	patchFile(t, mem, 4096, 1000+500, []byte{'!'})
+	before := snapshot(t, mem)
+	l, _ := openLog(t, testOptions(mem, 4096))
+	tail, err := l.FindTail(context.Background(), 0, checkAll)
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantCorrupt(t, tail.Reason, fmt.Sprintf("%020d", 4096), 1000)
+	want := Tail{
+		End: at[5], Reason: tail.Reason, Records: 5, Last: at[4], StoreTime: testTime,
+		ValidBehind: 14, FirstBehind: at[6], LastBehind: at[19], DataEnd: at[19] + 1000,
+	}
+	if diff := cmp.Diff(want, tail, cmp.Comparer(func(a, b error) bool { return a == b })); diff != "" {
+		t.Error(diff)
+	}
+	l.Close()
+	if diff := cmp.Diff(before, snapshot(t, mem)); diff != "" {
+		t.Error("finding the tail changed something", diff)
 	}
 }
 
@@ -270,8 +264,8 @@ func TestDamagedBlank(t *testing.T) {
 	}
 }
 
-// TestL20MissingFile: upstream does not notice and hangs later.
-func TestL20MissingFile(t *testing.T) {
+// TestMissingFile: upstream does not notice and hangs later.
+func TestMissingFile(t *testing.T) {
 	mem, at := makeLog(t, 4096, repeat(16, 1000)...)
 	if err := mem.Remove(filepath.Join(testDir, fmt.Sprintf("%020d", 8192))); err != nil {
 		t.Fatal(err)
@@ -297,9 +291,9 @@ func TestL20MissingFile(t *testing.T) {
 	wantCorrupt(t, err, fmt.Sprintf("%020d", 12288), 0)
 }
 
-// TestL3OldRecordsDoNotReturn: A, B, C of equal size; B is damaged, the log is
+// TestOldRecordsDoNotReturn: A, B, C of equal size; B is damaged, the log is
 // cut there, one record of that size is appended. C must not follow it.
-func TestL3OldRecordsDoNotReturn(t *testing.T) {
+func TestOldRecordsDoNotReturn(t *testing.T) {
 	mem, at := makeLog(t, 4096, 200, 200, 200)
 	patchFile(t, mem, 0, int64(at[1])+100, []byte{'!'})
 	l, tail := startLog(t, testOptions(mem, 4096))
@@ -313,8 +307,8 @@ func TestL3OldRecordsDoNotReturn(t *testing.T) {
 	}
 }
 
-// TestL3StaleRecords: the same, cut by a program that leaves the old bytes.
-func TestL3StaleRecords(t *testing.T) {
+// TestStaleRecords: the same, cut by a program that leaves the old bytes.
+func TestStaleRecords(t *testing.T) {
 	restamp := func(t *testing.T, mem *memfs.FS, at message.PhysicalOffset, storeTime int64) {
 		t.Helper()
 		rec := readFile(t, mem, 0)[at:][:200]
@@ -335,7 +329,7 @@ func TestL3StaleRecords(t *testing.T) {
 		mem, at := makeLog(t, 4096, repeat(6, 200)...)
 		restamp(t, mem, at[2], testTime+5)
 		tail := findTail(t, mem, 4096)
-		if tail.Records != 6 || tail.Disorder != 1 || tail.FirstDisorder != at[3] || tail.Reason != nil {
+		if tail.Records != 6 || tail.End != at[5]+200 || tail.Reason != nil {
 			t.Errorf("tail %+v", tail)
 		}
 	})
@@ -345,7 +339,7 @@ func TestL3StaleRecords(t *testing.T) {
 		message.Patch(restamped, 9, 600, testTime+5)
 		patchFile(t, mem, 0, 600, restamped)
 		tail := findTail(t, mem, 1024)
-		if tail.Records != 6 || tail.Disorder != 1 || tail.FirstDisorder != at[3] {
+		if tail.Records != 6 || tail.End != at[5]+300 {
 			t.Errorf("tail %+v", tail)
 		}
 	})
@@ -483,7 +477,7 @@ func TestSearchIsLinear(t *testing.T) {
 	for at := 512; at+100 < fileSize; at += 92 {
 		copy(file[at:], head[:92])
 		binary.BigEndian.PutUint32(file[at:], uint32(min(3<<20, fileSize-at)))
-		binary.BigEndian.PutUint64(file[at+posPhysical:], uint64(at))
+		binary.BigEndian.PutUint64(file[at+28:], uint64(at))
 		binary.BigEndian.PutUint32(file[at+84:], 100)
 	}
 	if err := mem.MkdirAll(testDir); err != nil {
@@ -602,8 +596,8 @@ func TestFindTailReportsErrors(t *testing.T) {
 	})
 }
 
-// TestC33Sizes: files of the wrong length and foreign names.
-func TestC33Sizes(t *testing.T) {
+// TestSizes: files of the wrong length and foreign names.
+func TestSizes(t *testing.T) {
 	resize := func(t *testing.T, mem *memfs.FS, start, size int64) {
 		t.Helper()
 		f, err := mem.Open(filepath.Join(testDir, fmt.Sprintf("%020d", start)), vfs.ReadWrite)
@@ -691,28 +685,6 @@ func TestPropertyCRC(t *testing.T) {
 		tail, err := l.FindTail(context.Background(), 0, ScanOptions{Check: test.check})
 		if err != nil || tail.Records != test.want {
 			t.Errorf("%+v: %+v, %v", test.check, tail, err)
-		}
-	}
-}
-
-func TestPrecheckMatchesCheck(t *testing.T) {
-	rec := newPut(t, 0, msg(strings.Repeat("A", 32), "KEYS", "k1", "TAGS", "a")).recs
-	if err := precheckLarge(bytes.NewReader(rec), 0, int64(len(rec))); err != nil {
-		t.Fatalf("a good record: %v", err)
-	}
-	if crc32.ChecksumIEEE(rec[88:120])&0x7FFFFFFF != binary.BigEndian.Uint32(rec[8:]) {
-		t.Fatal("the test looks at the wrong bytes")
-	}
-	for name, change := range hostile(int64(len(rec))) {
-		bad := bytes.Clone(rec)
-		change(bad)
-		_, want := message.Check(bad, 0, message.CheckOptions{BodyCRC: true})
-		if name == "position +1" {
-			want = nil // the precheck leaves the position to Check
-		}
-		got := precheckLarge(bytes.NewReader(bad), 0, int64(len(bad)))
-		if (got == nil) != (want == nil) {
-			t.Errorf("%s: precheck says %v, Check says %v", name, got, want)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/logwalk"
 	"github.com/gantrymq/gantry/internal/mappedfile"
 	"github.com/gantrymq/gantry/message"
 )
@@ -62,23 +63,23 @@ func (c *timeCache) forget(start int64) {
 // firstRecord returns the header of the record that a file begins with; Kind
 // says when there is none. The file is opened for it and closed again.
 func (l *Log) firstRecord(f *mappedfile.File, check message.CheckOptions) (message.Header, error) {
-	h, err := openHandle(l.opts.FS, f.Path())
+	in, err := l.openFile(f)
 	if err != nil {
 		return message.Header{}, err
 	}
-	defer h.Close()
-	w := newWalker(check, mappedfile.PageSize)
-	w.reset(h, f.Path(), f.Start(), f.Size(), 0)
-	found, err := w.next()
-	switch {
-	case err != nil:
-		return message.Header{}, err
-	case found == stepBlank:
+	defer in.Close()
+	w := logwalk.Walker{Options: logwalk.Options{Check: check}}
+	w.Reset(in, f.Start(), f.Size())
+	switch it := w.Step(); it.Kind {
+	case logwalk.Record:
+		return w.View.Header, nil
+	case logwalk.Blank:
 		return message.Header{Kind: message.KindBlank}, nil
-	case found == stepZero:
+	case logwalk.End:
 		return message.Header{Kind: message.KindEnd}, nil
+	default:
+		return message.Header{}, l.itemError(f, it)
 	}
-	return w.view.Header, nil
 }
 
 // StoreTimeOfFile returns the store time of the first record of the file that
@@ -147,19 +148,7 @@ func (l *Log) gone(f *mappedfile.File, err error) error {
 // CommitLog.isMappedFileMatchedRecover). A file that begins with a blank, or
 // with damage, does not count.
 func (l *Log) StartFileByTime(ts int64, check message.CheckOptions) (start message.PhysicalOffset, ok bool, err error) {
-	return l.startFile(check, func(h *message.Header) bool { return h.StoreTimestamp <= ts })
-}
-
-// StartFileByOffset is StartFileByTime for the position of the first record,
-// which has to be at or before phy.
-func (l *Log) StartFileByOffset(phy message.PhysicalOffset, check message.CheckOptions) (start message.PhysicalOffset, ok bool, err error) {
-	return l.startFile(check, func(h *message.Header) bool { return h.PhysicalOffset <= phy })
-}
-
-// startFile walks backwards, as upstream does: the times of a log that others
-// wrote need not be in order, so the newest match is not to be found by
-// halving.
-func (l *Log) startFile(check message.CheckOptions, match func(h *message.Header) bool) (message.PhysicalOffset, bool, error) {
+	// No binary search: store times in a log of another program may fall.
 	files := l.files.Files()
 	for i := len(files) - 1; i >= 0; i-- {
 		h, err := l.firstRecord(files[i], check)
@@ -169,7 +158,7 @@ func (l *Log) startFile(check message.CheckOptions, match func(h *message.Header
 		case err != nil:
 			return 0, false, l.gone(files[i], err)
 		}
-		if h.Kind == message.KindRecord && h.StoreTimestamp != 0 && match(&h) {
+		if h.Kind == message.KindRecord && h.StoreTimestamp != 0 && h.StoreTimestamp <= ts {
 			return message.PhysicalOffset(files[i].Start()), true, nil
 		}
 	}

@@ -1,11 +1,13 @@
 package commitlog
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"path/filepath"
 
+	"github.com/gantrymq/gantry/internal/logwalk"
 	"github.com/gantrymq/gantry/internal/mappedfile"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
@@ -46,14 +48,14 @@ func (l *Log) Renew(from, end message.PhysicalOffset) error {
 		if l.readOnly(f) {
 			continue
 		}
-		stop := min(int64(end)-f.Start(), f.Size())
+		in, stop := inUse(f), min(int64(end)-f.Start(), f.Size())
 		for off := max(int64(from)-f.Start(), 0); off < stop; {
 			if buf == nil {
 				buf = make([]byte, min(chunkSize, l.size))
 			}
 			chunk := buf[:min(int64(len(buf)), stop-off)]
-			if err := readFull(f, chunk, off); err != nil {
-				return fmt.Errorf("write the commit log from %d again: %w", f.Start()+off, err)
+			if in.Read(chunk, off); in.Err != nil {
+				return fmt.Errorf("write the commit log from %d again: %w", f.Start()+off, in.Err)
 			}
 			if _, err := f.WriteAt(chunk, off); err != nil {
 				return fmt.Errorf("write the commit log from %d again: %w", f.Start()+off, err)
@@ -89,18 +91,18 @@ func (l *Log) Quarantine(end message.PhysicalOffset, dir string) (copies []Quara
 			copies, err = nil, fmt.Errorf("quarantine the commit log from %d on: %w", end, err)
 		}
 	}()
-	buf := make([]byte, min(chunkSize, l.size))
 	for _, f := range l.files.Files() {
 		if f.End() <= int64(end) {
 			continue
 		}
 		from := max(int64(end)-f.Start(), 0)
-		h, err := openHandle(fsys, f.Path())
+		in, err := l.openFile(f)
 		if err != nil {
 			return copies, err
 		}
 		out := copier{fs: fsys, dir: dir, from: message.PhysicalOffset(f.Start() + from)}
-		err = out.copy(h, from, f.Size(), buf)
+		err = out.copy(in, from, f.Size())
+		in.Close()
 		if out.file != nil {
 			copies = append(copies, out.Quarantined)
 			if err == nil {
@@ -108,7 +110,7 @@ func (l *Log) Quarantine(end message.PhysicalOffset, dir string) (copies []Quara
 			}
 			err = errors.Join(err, out.file.Close())
 		}
-		if err = errors.Join(err, h.Close()); err != nil {
+		if err != nil {
 			return copies, err
 		}
 	}
@@ -127,29 +129,18 @@ type copier struct {
 	file vfs.File
 }
 
-// copy copies [from, size) of h except zeros.
-func (c *copier) copy(h *handle, from, size int64, buf []byte) error {
-	for off := from; ; {
-		data, err := h.nextData(off, size)
-		if err != nil || data == size {
+// copy copies [from, size) of in except zeros.
+func (c *copier) copy(in *logwalk.File, from, size int64) error {
+	for off, data := range in.Data(context.Background(), from, size) {
+		if err := c.create(); err != nil {
 			return err
 		}
-		off = data
-		chunk := buf[:min(int64(len(buf)), size-off)]
-		if err := readFull(h, chunk, off); err != nil {
+		if _, err := c.file.WriteAt(data, off-from); err != nil {
 			return err
 		}
-		if n := lastNonZero(chunk); n > 0 {
-			if err := c.create(); err != nil {
-				return err
-			}
-			if _, err := c.file.WriteAt(chunk[:n], off-from); err != nil {
-				return err
-			}
-			c.Size = off - from + int64(n)
-		}
-		off += int64(len(chunk))
+		c.Size = off - from + int64(len(data))
 	}
+	return in.Err
 }
 
 // create makes the file on its first call.

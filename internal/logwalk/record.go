@@ -208,8 +208,9 @@ func (w *Walker) BodyCRC() uint32 {
 }
 
 func (w *Walker) checksum(from, to int64) (sum uint32) {
-	for ; from < to; from += maxAhead {
-		sum = crc32.Update(sum, crc32.IEEETable, w.window(from, min(to-from, maxAhead)))
+	const piece = 256 << 10
+	for ; from < to; from += piece {
+		sum = crc32.Update(sum, crc32.IEEETable, w.File.Window(from-w.file.From, min(to-from, piece), 0))
 	}
 	return sum & crcMask
 }

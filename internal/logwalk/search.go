@@ -29,7 +29,7 @@ type History struct {
 
 func (h *History) add(v *message.View, propCRCVerified bool) {
 	h.StaleBefore = v.StoreTimestamp
-	if h.last != 0 && v.StoreTimestamp > max(h.last, v.BornTimestamp)+maxLeap {
+	if v.StoreTimestamp > max(h.last, v.BornTimestamp)+maxLeap {
 		h.StaleBefore = h.last
 	}
 	h.last = v.StoreTimestamp
