@@ -31,10 +31,9 @@ const (
 	// told to stop.
 	drainTimeout = 10 * time.Second
 
-	// heapFloor is memory that counts as in use and is never touched: the
-	// garbage collector runs when the heap has grown by as much again, which
-	// for the few MiB that a server needs would be many times a second under
-	// load. It takes up to as much real memory, whatever the load.
+	// heapFloor is an allocation that is never touched. It raises the heap size
+	// at which the garbage collector runs; with a server's few MiB it would run
+	// many times a second under load. It costs at most its size in real memory.
 	heapFloor = 16 << 20
 )
 
@@ -136,7 +135,7 @@ Brokers of one cluster need names of their own: --set brokerName=broker-b.`,
 	return f.cmd
 }
 
-// phase is how far servers have come.
+// phase is the state of a server process, as /readyz reports it.
 type phase int32
 
 const (
@@ -176,8 +175,8 @@ func (a *app) runServers(ctx context.Context, f *serverFlags, names, withBroker 
 	return failed(errors.Join(err, s.stop()))
 }
 
-// start starts what o asks for: the HTTP port first, so that it tells how the
-// others are getting on, and the name server before the broker that needs it.
+// start starts what o asks for: the HTTP port first, so that it answers
+// during recovery, and the name server before the broker that needs it.
 func (s *servers) start(ctx context.Context, o *serverOptions) error {
 	if o.http != "" {
 		h, err := startHTTP(o.http, s, o.pprof)
@@ -213,7 +212,7 @@ func (s *servers) start(ctx context.Context, o *serverOptions) error {
 }
 
 // withOwn puts the name server of this process before the others that the
-// configuration names; it may be one of them.
+// configuration names, and drops it from those.
 func withOwn(own netip.AddrPort, others []string) []string {
 	if ip := own.Addr(); ip.IsUnspecified() {
 		loopback := netip.IPv6Loopback()
@@ -233,7 +232,7 @@ func withOwn(own netip.AddrPort, others []string) []string {
 
 // wait returns when ctx ends or a listener has failed.
 func (s *servers) wait(ctx context.Context) error {
-	var ofNames, ofBroker, ofHTTP <-chan error // a nil one never has anything
+	var ofNames, ofBroker, ofHTTP <-chan error // nil for a server that does not run
 	if n := s.names.Load(); n != nil {
 		ofNames = n.Failed()
 	}
@@ -255,8 +254,8 @@ func (s *servers) wait(ctx context.Context) error {
 	}
 }
 
-// stop ends what runs, the broker before the name server that it says goodbye
-// to, and the HTTP port, which has told of it, last.
+// stop ends the broker first, since it unregisters from the name server, and the
+// HTTP port last, since it reports the shutdown.
 func (s *servers) stop() error {
 	s.phase.Store(int32(stopping))
 	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
@@ -268,7 +267,7 @@ func (s *servers) stop() error {
 		}
 	}
 	if n := s.names.Load(); n != nil {
-		// Clients that would not go are no failure: there is nothing to lose.
+		// A timeout only cuts clients off; the name server has nothing to save.
 		if err := n.Shutdown(ctx); err != nil && !errors.Is(err, context.DeadlineExceeded) {
 			errs = append(errs, fmt.Errorf("stop the name server: %w", err))
 		}
@@ -279,7 +278,7 @@ func (s *servers) stop() error {
 	return errors.Join(errs...)
 }
 
-// explain adds to an error of start what to do about it.
+// explain adds advice to an error of start.
 func (a *app) explain(err error, o *serverOptions) error {
 	if errors.Is(err, syscall.EADDRINUSE) {
 		return fmt.Errorf("%w: another server has it: stop that one, or take another address with %s", err, o.addressFlags())
@@ -291,7 +290,7 @@ func (a *app) explain(err error, o *serverOptions) error {
 	switch {
 	case errors.Is(err, gantry.ErrLocked):
 		holder, herr := gantry.LockHolder(dir, a.fs)
-		if herr != nil || holder == "" { // it has gone meanwhile
+		if herr != nil || holder == "" { // the holder has exited meanwhile
 			return err
 		}
 		return fmt.Errorf("%s is held by process %s: stop it, or take another directory with --data: %w", dir, holder, gantry.ErrLocked)

@@ -11,12 +11,12 @@ import (
 	"time"
 )
 
-// httpServer is the port for machines that watch a server.
+// httpServer serves metrics and health checks.
 type httpServer struct {
 	addr   string
 	server *http.Server
-	failed chan error    // why it serves no longer, if not by close
-	done   chan struct{} // closed when nothing runs any more
+	failed chan error    // receives the error of a failed listener
+	done   chan struct{} // closed when Serve has returned
 }
 
 // Bounds of the HTTP port. A profile takes 30 s unless another time is asked for.
@@ -59,7 +59,7 @@ func startHTTP(addr string, s *servers, profiles bool) (*httpServer, error) {
 	return h, nil
 }
 
-// close ends the port. Who asks for something at that moment may get no answer.
+// close ends the port. Requests that outlast httpCloseTimeout are cut off.
 func (h *httpServer) close() {
 	ctx, cancel := context.WithTimeout(context.Background(), httpCloseTimeout)
 	defer cancel()
@@ -91,7 +91,7 @@ func index(profiles bool) http.HandlerFunc {
 	}
 }
 
-// answer answers with what check says.
+// answer returns a handler that answers "ok", or 503 with the error of check.
 func answer(check func() error) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		if err := check(); err != nil {
@@ -102,8 +102,8 @@ func answer(check func() error) http.HandlerFunc {
 	}
 }
 
-// healthy returns why the process is of no use any more. One that starts, which
-// takes long when there is much to be recovered, or stops is not in need of help.
+// healthy returns the broker's failure, if any. A process that is starting or
+// stopping is healthy, so that a supervisor does not interrupt a long recovery.
 func (s *servers) healthy() error {
 	if b := s.broker.Load(); b != nil {
 		return b.Healthy()
@@ -111,7 +111,7 @@ func (s *servers) healthy() error {
 	return nil
 }
 
-// ready returns why no clients should be sent here.
+// ready returns an error unless all servers run and are healthy.
 func (s *servers) ready() error {
 	if p := phase(s.phase.Load()); p != ready {
 		return errors.New(p.String())

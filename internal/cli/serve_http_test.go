@@ -41,8 +41,8 @@ func (r *running) get(path string) (status int, body string) {
 	return resp.StatusCode, string(data)
 }
 
-// until asks again and again until the answer is the wanted status: what makes
-// it so happens in the background, and nothing tells of it.
+// until polls for the wanted status, which changes in the background without an
+// event.
 func (r *running) until(path string, want int) (body string) {
 	r.b.t.Helper()
 	for end := time.Now().Add(patience); ; {
@@ -92,15 +92,14 @@ func TestHealth(t *testing.T) {
 				}
 			}
 			mem.SetUsage(nil)
-			if tc.name == "disk full" { // it passes
+			if tc.name == "disk full" { // the only failure that is temporary
 				s.until("/healthz", http.StatusOK)
 			}
 		})
 	}
 }
 
-// TestReadiness: not before all runs, and no more once it stops; neither is a
-// reason to restart the process.
+// TestReadiness: a process that starts or stops is healthy, but not ready.
 func TestReadiness(t *testing.T) {
 	var s servers
 	ask := func(check func() error) (int, string) {
@@ -195,8 +194,8 @@ func TestNamesrvHTTP(t *testing.T) {
 	}
 }
 
-// TestHTTPEnds: an asker who does not read does not keep the server, and is no
-// failure.
+// TestHTTPEnds: a client that does not read neither delays nor fails the
+// shutdown.
 func TestHTTPEnds(t *testing.T) {
 	s := newServerBench(t).server("namesrv", "--data", "/data", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--pprof")
 	ctx, cancel := context.WithCancel(t.Context())
@@ -255,7 +254,7 @@ func upstreamMetrics(t *testing.T) map[string]upstreamMetric {
 	return all
 }
 
-// TestMetrics: what we show has the names, kinds, labels and bounds of a genuine
+// TestMetrics: the metrics have the names, kinds, labels and bounds of a genuine
 // broker.
 func TestMetrics(t *testing.T) {
 	b := newServerBench(t)
@@ -265,7 +264,7 @@ func TestMetrics(t *testing.T) {
 	s.must(exitOK, "receive", "Orders", "--from-earliest", "-n", "3")
 	s.must(exitOK, "query", "Orders", "k")
 	s.must(exitFailed, "send", "Bad Topic", "--body", "x")
-	// One who is connected.
+	// A connected client.
 	ctx, cancel := context.WithCancel(t.Context())
 	out := &lockedBuffer{lines: make(chan string, 1)}
 	code := make(chan int, 1)

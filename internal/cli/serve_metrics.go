@@ -22,7 +22,7 @@ var (
 	descNamesRequests = prometheus.NewDesc("gantry_namesrv_requests_total", "Requests handled.", []string{"request_code"}, nil)
 )
 
-// metrics serves the metrics of what runs when it is asked, and of the process.
+// metrics serves the metrics of the process and of its running servers.
 func (s *servers) metrics() http.Handler {
 	r := prometheus.NewRegistry()
 	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), serverCollector{s})
@@ -31,7 +31,8 @@ func (s *servers) metrics() http.Handler {
 
 type serverCollector struct{ s *servers }
 
-// Describe implements prometheus.Collector. What there is depends on what runs.
+// Describe implements prometheus.Collector. It describes nothing, because the
+// metrics depend on which servers run.
 func (serverCollector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.

@@ -220,7 +220,7 @@ func (f *serverFlags) nameServers(c *broker.Config) (err error) {
 }
 
 // noteUnreachable warns of a broker that tells clients an address which it does
-// not listen on: upstream's listens on all unless told otherwise.
+// not listen on: a Java broker listens on all addresses by default.
 func (a *app) noteUnreachable(c broker.Config) {
 	listens, err := netip.ParseAddr(c.BindAddress)
 	if told, terr := netip.ParseAddr(c.Advertise); err == nil && terr == nil && listens.IsLoopback() && !told.IsLoopback() {

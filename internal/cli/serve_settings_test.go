@@ -18,7 +18,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// serveOptions returns what "gantry serve ARGS" would run, and what it tells.
+// serveOptions returns what "gantry serve ARGS" would run, and its notes.
 func serveOptions(t *testing.T, args ...string) (o *serverOptions, notes string, err error) {
 	t.Helper()
 	var stdout, stderr bytes.Buffer
@@ -46,7 +46,7 @@ func writeFile(t *testing.T, name, text string) string {
 }
 
 // TestGenuineConfiguration: everything that a genuine broker says of its
-// configuration is accepted as a file; what means nothing is listed, once.
+// configuration is accepted as a file; unused names are listed once.
 func TestGenuineConfiguration(t *testing.T) {
 	for _, version := range []string{"4.9.4", "5.4.0"} {
 		t.Run(version, func(t *testing.T) {
@@ -86,7 +86,7 @@ func TestGenuineConfiguration(t *testing.T) {
 	}
 }
 
-// TestNamesrvConfiguration: the same for a name server's file.
+// TestNamesrvConfiguration: a name server accepts upstream's file and lists unused names.
 func TestNamesrvConfiguration(t *testing.T) {
 	file := writeFile(t, "namesrv.conf", `rocketmqHome=/opt/rocketmq
 kvConfigPath=/kv/kvConfig.json
@@ -156,7 +156,7 @@ func TestRefusedSettings(t *testing.T) {
 	})
 }
 
-// TestUnusedSettings: what means nothing is listed, wherever it stands.
+// TestUnusedSettings: unused names are listed, from a file and from --set.
 func TestUnusedSettings(t *testing.T) {
 	genuine, err := os.ReadFile(filepath.Join("testdata", "brokerconf", "5.4.0.conf"))
 	if err != nil {

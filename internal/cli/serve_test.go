@@ -17,7 +17,7 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
-// TestServe: from the ready line to a store that was closed cleanly, and again.
+// TestServe: serve starts, closes its store cleanly, and starts again.
 func TestServe(t *testing.T) {
 	b := newServerBench(t)
 	for i := range 3 {
@@ -37,7 +37,7 @@ func TestServe(t *testing.T) {
 	b.must(exitOK, "store", "verify", "/data")
 }
 
-// TestReadyLine: what people read.
+// TestReadyLine: the ready line names the addresses for clients.
 func TestReadyLine(t *testing.T) {
 	for _, tc := range []struct {
 		name string
@@ -93,7 +93,7 @@ func TestRoles(t *testing.T) {
 	t.Setenv(namesrvEnv, names.at.NameServer)
 	two := b.server(append([]string{"broker", "--set", "brokerName=broker-b", "--data", "/b", "--listen", "127.0.0.1:0"}, smallSizes...)...)
 
-	// One producer has both make the topic, each when it sends there.
+	// Each broker creates the topic when the producer first sends to it.
 	seen := make(map[string]bool)
 	for _, sent := range jsonLines[sendJSON](t, names.mustIn(exitOK, strings.Repeat("x\n", 16), "send", "Orders", "--lines", "--key", "k", "--json")) {
 		seen[sent.BrokerName] = true
@@ -114,7 +114,7 @@ func TestRoles(t *testing.T) {
 	}
 }
 
-// TestServeFails: each with code 3, and a text that says what to do.
+// TestServeFails: a failed start exits with code 3 and gives advice.
 func TestServeFails(t *testing.T) {
 	busy, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

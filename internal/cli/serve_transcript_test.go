@@ -83,7 +83,7 @@ func (p *serving) command(line, input string) string {
 	switch {
 	case args[0] == "stop":
 		if got = p.server.stop(); got.code == exitOK {
-			return "" // its log says more than anybody wants to compare
+			return "" // the server's log is not compared
 		}
 	case len(args) > 1 && args[1] == "serve" && p.server == nil:
 		p.server = p.serve(args[2:]...)
@@ -110,7 +110,7 @@ func (p *serving) command(line, input string) string {
 
 func (p *serving) setenv(name, value string) { p.t.(*testing.T).Setenv(name, value) }
 
-// varying is what no two runs have in common.
+// varying matches the output that differs from run to run.
 var varying = []struct {
 	what *regexp.Regexp
 	by   string

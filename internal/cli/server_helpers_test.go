@@ -11,7 +11,7 @@ import (
 	"go.uber.org/goleak"
 )
 
-// patience is how long a test waits for what has to come.
+// patience bounds every wait of a test.
 const patience = 30 * time.Second
 
 // running is a server command in this process.
@@ -30,7 +30,7 @@ type running struct {
 type lockedBuffer struct {
 	mu    sync.Mutex
 	text  strings.Builder
-	lines chan string // nil: nobody waits
+	lines chan string // nil: lines are not sent on
 }
 
 func (w *lockedBuffer) Write(p []byte) (int, error) {
@@ -38,7 +38,7 @@ func (w *lockedBuffer) Write(p []byte) (int, error) {
 	defer w.mu.Unlock()
 	select {
 	case w.lines <- string(p):
-	default: // nobody waits for it
+	default: // the channel is full or nil
 	}
 	return w.text.Write(p)
 }
@@ -50,8 +50,8 @@ func (w *lockedBuffer) String() string {
 }
 
 // newServerBench is a bench with the clock of the system, as servers have it.
-// Nothing of its servers runs when all have stopped: one that stops before
-// another cannot tell its goroutines from the other's.
+// It checks for leaked goroutines once all its servers have stopped, because the
+// goroutines of two servers cannot be told apart.
 func newServerBench(t testing.TB) *bench {
 	leaks := goleak.IgnoreCurrent()
 	t.Cleanup(func() { goleak.VerifyNone(t, leaks) })
@@ -60,7 +60,7 @@ func newServerBench(t testing.TB) *bench {
 	return b
 }
 
-// anyPorts has servers listen where there is room, with a store of small files.
+// anyPorts has servers listen on free ports, with a store of small files.
 var anyPorts = append([]string{"--listen", "127.0.0.1:0", "--namesrv-listen", "127.0.0.1:0", "--data", "/data"}, smallSizes...)
 
 // serve runs "gantry serve" on any ports, and returns when it is ready. It stops
