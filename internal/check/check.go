@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -290,42 +291,9 @@ func (c *checker) summary() Summary {
 	return s
 }
 
-// parallel runs task(worker, i) for i from 0 to n-1 on at most o.Workers
-// goroutines, each with its own worker number, and returns the first error.
-// After an error or a cancelled context no further task is started.
+// parallel is base.Parallel with the context and the workers of the run.
 func (c *checker) parallel(n int, task func(worker, i int) error) error {
-	return c.parallelN(c.o.Workers, n, task)
-}
-
-// parallelN is parallel on at most workers goroutines.
-func (c *checker) parallelN(workers, n int, task func(worker, i int) error) error {
-	var (
-		next  atomic.Int64
-		wg    sync.WaitGroup
-		once  sync.Once
-		first error
-		stop  atomic.Bool
-	)
-	for w := range min(c.o.Workers, workers, n) {
-		wg.Go(func() {
-			for !stop.Load() {
-				i := int(next.Add(1) - 1)
-				if i >= n {
-					return
-				}
-				err := c.ctx.Err()
-				if err == nil {
-					err = task(w, i)
-				}
-				if err != nil {
-					stop.Store(true)
-					once.Do(func() { first = err })
-				}
-			}
-		})
-	}
-	wg.Wait()
-	return first
+	return base.Parallel(c.ctx, c.o.Workers, n, task)
 }
 
 // progress adds up the bytes done and tells Options.Progress about every 512th

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/mappedfile"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -95,11 +96,11 @@ func (e *extension) load() {
 	last := files[len(files)-1]
 	for _, f := range files {
 		if f.start%size != 0 || f.size > size {
-			e.broken = base.Corruptf(filepath.Join(dir, fileName(f.start)), 0, "extension file of %d bytes at %d, expected %d bytes", f.size, f.start, size)
+			e.broken = base.Corruptf(filepath.Join(dir, mappedfile.FileName(f.start)), 0, "extension file of %d bytes at %d, expected %d bytes", f.size, f.start, size)
 		}
 	}
 	if n := (last.start-files[0].start)/size + 1; n > int64(len(files))+maxMissing {
-		e.broken = base.Corruptf(filepath.Join(dir, fileName(last.start)), 0, "%d extension files are missing before it", n-int64(len(files)))
+		e.broken = base.Corruptf(filepath.Join(dir, mappedfile.FileName(last.start)), 0, "%d extension files are missing before it", n-int64(len(files)))
 	}
 	if e.broken != nil {
 		t.opt.Logger.Warn("consume queue extension is not usable", "topic", e.q.topic, "queue", e.q.id, "err", e.broken)

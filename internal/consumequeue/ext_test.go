@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/mappedfile"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -51,7 +52,9 @@ func wantExts(tb testing.TB, q *Queue, from int64) {
 	}
 }
 
-func extFile(start int64) string { return filepath.Join(testExtDir, "T", "0", fileName(start)) }
+func extFile(start int64) string {
+	return filepath.Join(testExtDir, "T", "0", mappedfile.FileName(start))
+}
 
 func TestExtension(t *testing.T) {
 	mem := memfs.New()

@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/mappedfile"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -112,8 +113,8 @@ func TestDiskFullKeepsUnits(t *testing.T) {
 		if refused = q.Put(message.QueueOffset(next[q]), unit(next[q])); refused == nil {
 			next[q]++
 		}
-		if table.Buffered() > opt.BufferBytes {
-			t.Fatalf("%d bytes buffered", table.Buffered())
+		if table.pending.buffered() > opt.BufferBytes {
+			t.Fatalf("%d bytes buffered", table.pending.buffered())
 		}
 	}
 	if !errors.Is(refused, base.ErrDiskFull) {
@@ -127,8 +128,8 @@ func TestDiskFullKeepsUnits(t *testing.T) {
 		putRange(t, q, n, n+1)
 	}
 	must(t, table.Sync(context.Background()))
-	if table.Buffered() != 0 {
-		t.Errorf("%d bytes buffered after Sync", table.Buffered())
+	if table.pending.buffered() != 0 {
+		t.Errorf("%d bytes buffered after Sync", table.pending.buffered())
 	}
 	table = reopen(t, table, all)
 	for q, n := range next {
@@ -233,12 +234,10 @@ func TestDeleteBefore(t *testing.T) {
 		{1200, []string{"T/0@5"}, [3]message.QueueOffset{12, 10, 3}},
 		{1 << 40, []string{"Big/0@1005", "Big/0@1010", "T/0@10"}, [3]message.QueueOffset{17, 10, 3}},
 	} {
-		dry, err := table.Expired(tc.before)
-		must(t, err)
 		got, err := table.DeleteBefore(tc.before)
 		must(t, err)
-		if !slices.Equal(deleted(got), tc.want) || !slices.Equal(deleted(dry), tc.want) {
-			t.Errorf("before %d: removed %q, dry run %q, want %q", tc.before, deleted(got), deleted(dry), tc.want)
+		if !slices.Equal(deleted(got), tc.want) {
+			t.Errorf("before %d: removed %q, want %q", tc.before, deleted(got), tc.want)
 		}
 		for _, f := range got {
 			if _, err := mem.Stat(f.Path); !errors.Is(err, fs.ErrNotExist) || f.Size != 100 {
@@ -380,10 +379,8 @@ func TestRemoveTopic_D6(t *testing.T) {
 	putRange(t, queue(t, table, "T", 0), 0, 2)
 	wantState(t, queue(t, table, "T", 0), state{0, 2, 200})
 	must(t, table.RemoveTopic("no such topic"))
-	must(t, table.RemoveQueue("U", 1))
-	must(t, table.RemoveQueue("U", 77))
 	table = reopen(t, table, all)
-	if table.Len() != 3 || table.Get("U", 1) != nil {
+	if table.Len() != 4 || table.Get("U", 1) == nil {
 		t.Errorf("%d queues", table.Len())
 	}
 	must(t, table.Close())
@@ -471,7 +468,7 @@ func TestConcurrentUse(t *testing.T) {
 			if _, err := table.Get("T", 0).Read(n/2, make([]Unit, 8)); err != nil && !errors.Is(err, base.ErrNotFound) {
 				t.Error(err)
 			}
-			if open := table.OpenFiles(); open > opt.MaxOpenFiles+2*queues+opt.Workers+8 {
+			if open := table.files.len(); open > opt.MaxOpenFiles+2*queues+opt.Workers+8 {
 				t.Errorf("%d open files", open)
 			}
 			select {
@@ -484,7 +481,7 @@ func TestConcurrentUse(t *testing.T) {
 	writers.Wait()
 	close(stop)
 	others.Wait()
-	if open := table.OpenFiles(); open > opt.MaxOpenFiles {
+	if open := table.files.len(); open > opt.MaxOpenFiles {
 		t.Errorf("%d open files at rest", open)
 	}
 	table = reopen(t, table, all)
@@ -556,7 +553,7 @@ func TestReadError(t *testing.T) {
 	q := queue(t, table, "T", 0)
 	putRange(t, q, 0, 17)
 	must(t, table.WriteOut())
-	fault := ffs.Fail(faultfs.OpRead, fileName(200), faultfs.ErrIO)
+	fault := ffs.Fail(faultfs.OpRead, mappedfile.FileName(200), faultfs.ErrIO)
 	us := make([]Unit, 17)
 	n, err := q.Read(0, us)
 	if n != 10 || !errors.Is(err, faultfs.ErrIO) || !slices.Equal(us[:n], units(0, 10)) {

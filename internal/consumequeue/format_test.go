@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/mappedfile"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -218,9 +219,9 @@ func TestFileNames(t *testing.T) {
 		{"00000000000٣", 0, false}, // 20 bytes is not 20 digits
 		{"", 0, false},
 	} {
-		start, ok := parseFileName(tc.name)
-		if ok != tc.ok || ok && (start != tc.start || fileName(start) != tc.name) {
-			t.Errorf("parseFileName(%q) = %d, %t, want %d, %t", tc.name, start, ok, tc.start, tc.ok)
+		start, ok := mappedfile.ParseFileName(tc.name)
+		if ok != tc.ok || ok && (start != tc.start || mappedfile.FileName(start) != tc.name) {
+			t.Errorf("mappedfile.ParseFileName(%q) = %d, %t, want %d, %t", tc.name, start, ok, tc.start, tc.ok)
 		}
 	}
 	for name, want := range map[string]bool{

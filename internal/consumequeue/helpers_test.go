@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gantrymq/gantry/internal/mappedfile"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -181,5 +182,5 @@ func appendUnits(us ...Unit) (b []byte) {
 }
 
 func queueFile(topic string, id int32, start int64) string {
-	return filepath.Join(testDir, topic, fmt.Sprint(id), fileName(start))
+	return filepath.Join(testDir, topic, fmt.Sprint(id), mappedfile.FileName(start))
 }

@@ -11,6 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/gantrymq/gantry/internal/mappedfile"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -163,7 +164,7 @@ func TestModel(t *testing.T) {
 					if len(files) == 0 {
 						continue
 					}
-					first, _ := parseFileName(filepath.Base(files[0]))
+					first, _ := mappedfile.ParseFileName(filepath.Base(files[0]))
 					maps.DeleteFunc(m.units, func(slot int64, u Unit) bool {
 						gone := slot < first/UnitSize
 						if gone && u.Physical >= logMin {
@@ -173,10 +174,14 @@ func TestModel(t *testing.T) {
 					})
 				}
 			},
-			"remove queue": func(*rapid.T) {
+			"remove topic": func(*rapid.T) {
 				k := rapid.SampledFrom(keys).Draw(t, "queue")
-				do(table.RemoveQueue(k.topic, k.id))
-				delete(model, k)
+				do(table.RemoveTopic(k.topic))
+				for other := range model {
+					if other.topic == k.topic {
+						delete(model, other)
+					}
+				}
 			},
 			"reopen": func(*rapid.T) {
 				count, hash := table.Fingerprint()
@@ -265,10 +270,10 @@ func TestModel(t *testing.T) {
 						}
 					}
 				}
-				if n := table.OpenFiles(); n > opt.MaxOpenFiles {
+				if n := table.files.len(); n > opt.MaxOpenFiles {
 					t.Fatalf("%d open files", n)
 				}
-				if n := table.Buffered(); n > max(opt.BufferBytes, maxBuffer) {
+				if n := table.pending.buffered(); n > max(opt.BufferBytes, maxBuffer) {
 					t.Fatalf("%d bytes buffered", n)
 				}
 			},
@@ -341,7 +346,7 @@ func TestModelBatch(t *testing.T) {
 					t.Fatal(err)
 				}
 				if files := q.Files(); len(files) > 0 {
-					start, _ := parseFileName(filepath.Base(files[0]))
+					start, _ := mappedfile.ParseFileName(filepath.Base(files[0]))
 					for ; slot < start/BatchUnitSize; slot++ {
 						if model[0].Physical >= logMin {
 							t.Fatalf("slot %d was deleted, %+v", slot, model[0])

@@ -7,30 +7,6 @@ import (
 	"strings"
 )
 
-// fileNameLen is the number of digits of a file name.
-const fileNameLen = 20
-
-// fileName is the name of the file whose first byte is at byte offset start of
-// its queue.
-func fileName(start int64) string {
-	return fmt.Sprintf("%0*d", fileNameLen, start)
-}
-
-// parseFileName is the inverse of fileName. Other digits than ASCII's, other
-// lengths and numbers above 2^63-1 are not file names.
-func parseFileName(name string) (start int64, ok bool) {
-	if len(name) != fileNameLen {
-		return 0, false
-	}
-	for i := range len(name) {
-		if name[i] < '0' || name[i] > '9' {
-			return 0, false
-		}
-	}
-	start, err := strconv.ParseInt(name, 10, 64)
-	return start, err == nil
-}
-
 // parseQueueID reads a queue's folder name: the decimal number as it is
 // printed. Java reads "007" and "+7" as well, but then looks in folder 7.
 func parseQueueID(name string) (id int32, ok bool) {
@@ -51,4 +27,10 @@ func CheckTopic(topic string) error {
 		return fmt.Errorf("topic %q: %w", topic, ErrName)
 	}
 	return nil
+}
+
+// IsRocksDBFile reports whether a file among the folders of topics belongs to a
+// RocksDB database.
+func IsRocksDBFile(name string) bool {
+	return name == "CURRENT" || strings.HasPrefix(name, "MANIFEST-") || strings.HasSuffix(name, ".sst")
 }

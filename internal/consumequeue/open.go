@@ -7,10 +7,11 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"strings"
+	"slices"
 	"sync"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/mappedfile"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -33,7 +34,9 @@ type listedQueue struct {
 	files []listed // ascending, never empty
 }
 
-func (l *listedQueue) path(i int) string { return filepath.Join(l.dir, fileName(l.files[i].start)) }
+func (l *listedQueue) path(i int) string {
+	return filepath.Join(l.dir, mappedfile.FileName(l.files[i].start))
+}
 
 // OpenTable opens the queues below opt.Dir, which need not exist. It reads
 // little and changes nothing: the end of each queue is searched for among the
@@ -85,7 +88,7 @@ func OpenTable(ctx context.Context, opt Options, discardFrom message.PhysicalOff
 	t := newTable(opt, size)
 	qs := make([]*Queue, len(queues))
 	tell := progress(opt.Progress, len(queues))
-	err = parallel(ctx, opt.Workers, len(queues), func(i int) error {
+	err = base.Parallel(ctx, opt.Workers, len(queues), func(_, i int) error {
 		q := t.newQueue(queues[i].topic, queues[i].id)
 		if err := q.load(&queues[i], int64(discardFrom)); err != nil {
 			return fmt.Errorf("open consume queue %s: %w", q, err)
@@ -134,7 +137,7 @@ func list(ctx context.Context, opt Options, report *Report) ([]listedQueue, erro
 	var topics []string
 	for _, e := range entries {
 		if !e.IsDir() {
-			if e.Name == "CURRENT" || strings.HasPrefix(e.Name, "MANIFEST-") || strings.HasSuffix(e.Name, ".sst") {
+			if IsRocksDBFile(e.Name) {
 				return nil, fmt.Errorf("%w (%s)", ErrRocksDB, filepath.Join(opt.Dir, e.Name))
 			}
 			report.Foreign = append(report.Foreign, filepath.Join(opt.Dir, e.Name))
@@ -146,7 +149,7 @@ func list(ctx context.Context, opt Options, report *Report) ([]listedQueue, erro
 	}
 	found := make([][]listedQueue, len(topics))
 	foreign := make([][]string, len(topics))
-	err = parallel(ctx, opt.Workers, len(topics), func(i int) (err error) {
+	err = base.Parallel(ctx, opt.Workers, len(topics), func(_, i int) (err error) {
 		found[i], foreign[i], err = listTopic(opt, topics[i])
 		return err
 	})
@@ -171,13 +174,8 @@ func listTopic(opt Options, topic string) (queues []listedQueue, foreign []strin
 	if err != nil {
 		return nil, nil, err
 	}
-	for _, e := range ids {
-		l := listedQueue{topic: topic, dir: filepath.Join(dir, e.Name)}
-		var ok bool
-		if l.id, ok = parseQueueID(e.Name); !ok || !e.IsDir() {
-			foreign = append(foreign, l.dir)
-			continue
-		}
+	for _, f := range topicFolders(dir, opt.Kind, ids, func(path string) { foreign = append(foreign, path) }) {
+		l := listedQueue{topic: topic, id: f.ID, dir: f.Dir}
 		var names []string
 		if l.files, names, err = listFiles(opt.FS, l.dir); err != nil {
 			return nil, nil, err
@@ -189,6 +187,7 @@ func listTopic(opt Options, topic string) (queues []listedQueue, foreign []strin
 			queues = append(queues, l)
 		}
 	}
+	slices.Sort(foreign)
 	return queues, foreign, nil
 }
 
@@ -199,7 +198,7 @@ func listFiles(fsys vfs.FS, dir string) (files []listed, foreign []string, err e
 		return nil, nil, err
 	}
 	for _, e := range entries {
-		if start, ok := parseFileName(e.Name); ok && e.IsRegular() {
+		if start, ok := mappedfile.ParseFileName(e.Name); ok && e.IsRegular() {
 			files = append(files, listed{start, e.Size})
 		} else {
 			foreign = append(foreign, e.Name)
@@ -315,7 +314,7 @@ func check(q *listedQueue, size int64, report *Report) error {
 				return base.Corruptf(q.path(i+1), 0, "%d files are missing before it", missing)
 			}
 			for k := int64(1); k <= missing; k++ {
-				report.Gaps = append(report.Gaps, filepath.Join(q.dir, fileName(f.start+k*size)))
+				report.Gaps = append(report.Gaps, filepath.Join(q.dir, mappedfile.FileName(f.start+k*size)))
 			}
 			continue
 		}

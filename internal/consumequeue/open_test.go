@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/mappedfile"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -128,7 +129,7 @@ func TestFillsThenOtherFile(t *testing.T) {
 		table = reopen(t, table, all)
 		q := table.Get("T", 0)
 		wantState(t, q, state{message.QueueOffset(off), message.QueueOffset(off) + 1, 400})
-		if got := q.Files(); len(got) != 1 || filepath.Base(got[0]) != fileName(off/5*100) {
+		if got := q.Files(); len(got) != 1 || filepath.Base(got[0]) != mappedfile.FileName(off/5*100) {
 			t.Errorf("offset %d is in files %q", off, got)
 		}
 		must(t, table.Close())
@@ -336,16 +337,16 @@ func TestForeignNames_L19_C33(t *testing.T) {
 	writeFile(t, mem, queueFile("T", 0, 100), appendUnits(units(5, 7)...), 100)
 	foreign := []string{
 		filepath.Join(testDir, "readme.txt"),
-		filepath.Join(testDir, "T", "07", fileName(0)),
-		filepath.Join(testDir, "T", "x", fileName(0)),
-		filepath.Join(testDir, "T", "9999999999", fileName(0)),
+		filepath.Join(testDir, "T", "07", mappedfile.FileName(0)),
+		filepath.Join(testDir, "T", "x", mappedfile.FileName(0)),
+		filepath.Join(testDir, "T", "9999999999", mappedfile.FileName(0)),
 		filepath.Join(testDir, "T", "file"),
 		filepath.Join(testDir, "T", "0", ".DS_Store"),
 		filepath.Join(testDir, "T", "0", "00000000000000000000.bak"),
 		filepath.Join(testDir, "T", "0", "100"),
 		filepath.Join(testDir, "T", "0", "99999999999999999999"),
 		filepath.Join(testDir, "T", "0", "lost+found", "x"),
-		filepath.Join(testDir, "T", "0", fileName(200), "directory"),
+		filepath.Join(testDir, "T", "0", mappedfile.FileName(200), "directory"),
 	}
 	for _, name := range foreign {
 		writeFile(t, mem, name, []byte("x"), 100)
@@ -353,7 +354,7 @@ func TestForeignNames_L19_C33(t *testing.T) {
 	must(t, mem.MkdirAll(filepath.Join(testDir, "NoQueue")))
 	must(t, mem.MkdirAll(filepath.Join(testDir, "Empty", "0")))
 	want := []string{"readme.txt", "T/07", "T/x", "T/9999999999", "T/file", "T/0/.DS_Store", "T/0/00000000000000000000.bak",
-		"T/0/100", "T/0/99999999999999999999", "T/0/lost+found", "T/0/" + fileName(200)}
+		"T/0/100", "T/0/99999999999999999999", "T/0/lost+found", "T/0/" + mappedfile.FileName(200)}
 	for i := range want {
 		want[i] = filepath.Join(testDir, filepath.FromSlash(want[i]))
 	}

@@ -21,6 +21,19 @@ const (
 	Batch              // 46-byte units, several messages in one (RocketMQ: BatchCQ)
 )
 
+// The directories of a store that hold queues.
+const (
+	SimpleDir = "consumequeue"
+	BatchDir  = "batchconsumequeue"
+	ExtDir    = "consumequeue_ext"
+)
+
+// Kinds lists all kinds.
+var Kinds = [...]Kind{Simple, Batch}
+
+// Dir is the directory of a store that holds the queues of this kind.
+func (k Kind) Dir() string { return [...]string{Simple: SimpleDir, Batch: BatchDir}[k] }
+
 // UnitSize is the length of a unit in bytes.
 func (k Kind) UnitSize() int {
 	if k == Batch {
@@ -172,7 +185,7 @@ type Report struct {
 	Long           []string // last files above FileSize with zeros there
 }
 
-// RemovedFile is a file that retention removed, or would remove.
+// RemovedFile is a file that retention removed.
 type RemovedFile struct {
 	Path    string
 	Topic   string
@@ -183,5 +196,5 @@ type RemovedFile struct {
 	Size  int64 // bytes
 }
 
-// errRemoved is the answer of a queue that RemoveTopic or RemoveQueue took away.
+// errRemoved is the answer of a queue that RemoveTopic took away.
 var errRemoved = fmt.Errorf("consume queue was removed: %w", base.ErrNotFound)

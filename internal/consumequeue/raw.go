@@ -1,6 +1,8 @@
 package consumequeue
 
 import (
+	"context"
+	"iter"
 	"math"
 	"path/filepath"
 
@@ -21,20 +23,42 @@ type RawQueue struct {
 
 // ListRaw returns the queues below dir, the folder of the topics. list reads a
 // directory. Names that belong to no queue are skipped.
-func ListRaw(dir string, kind Kind, list func(dir string) []vfs.Entry) (queues []*RawQueue) {
-	for _, topic := range list(dir) {
-		if !topic.IsDir() {
-			continue
-		}
-		for _, e := range list(filepath.Join(dir, topic.Name)) {
-			if id, ok := parseQueueID(e.Name); ok && e.IsDir() {
-				path := filepath.Join(dir, topic.Name, e.Name)
-				queues = append(queues, &RawQueue{kind, topic.Name, id, path, logwalk.List([]string{path}, list, nil)})
-			}
+func ListRaw(dir string, kind Kind, list func(dir string) []vfs.Entry) []*RawQueue {
+	queues := Folders(dir, kind, list, nil)
+	for _, q := range queues {
+		q.Files = logwalk.List([]string{q.Dir}, list, nil)
+	}
+	return queues
+}
+
+// Folders is ListRaw without the files. other, if set, gets the paths that are
+// not the folder of a topic or queue.
+func Folders(dir string, kind Kind, list func(dir string) []vfs.Entry, other func(path string)) (queues []*RawQueue) {
+	for _, e := range list(dir) {
+		if path := filepath.Join(dir, e.Name); e.IsDir() {
+			queues = append(queues, topicFolders(path, kind, list(path), other)...)
+		} else if other != nil {
+			other(path)
 		}
 	}
 	return queues
 }
+
+// topicFolders is Folders for the entries of one topic's folder.
+func topicFolders(dir string, kind Kind, entries []vfs.Entry, other func(path string)) (queues []*RawQueue) {
+	for _, e := range entries {
+		path := filepath.Join(dir, e.Name)
+		if id, ok := parseQueueID(e.Name); ok && e.IsDir() {
+			queues = append(queues, &RawQueue{Kind: kind, Topic: filepath.Base(dir), ID: id, Dir: path})
+		} else if other != nil {
+			other(path)
+		}
+	}
+	return queues
+}
+
+// Len returns the number of slots in one file.
+func (q *RawQueue) Len(file int) int64 { return q.Files[file].Size / int64(q.Kind.UnitSize()) }
 
 // Slots returns the first slot of the first file and the slot behind the last.
 func (q *RawQueue) Slots() (from, to int64) {
@@ -61,6 +85,18 @@ func (k Kind) Decode(b []byte, slot int64) (u BatchUnit) {
 	return u
 }
 
+// Slot is a unit, as Kind.Decode returns it, and its place.
+type Slot struct {
+	BatchUnit
+	Fill bool  // a fill unit, which is not Valid
+	File int   // index into RawQueue.Files
+	Off  int64 // byte offset in that file
+}
+
+// Written reports whether the slot holds a valid unit or a fill unit. A queue ends
+// at the first slot that does not.
+func (s Slot) Written() bool { return s.Fill || s.Valid() }
+
 // RawReader reads the units of RawQueues in any order. It keeps one file open,
 // and is for one goroutine.
 type RawReader struct {
@@ -77,34 +113,96 @@ const rawBlock = 512
 
 // At returns the unit in a slot as Kind.Decode does, or the zero unit when no
 // readable file has the slot.
-func (r *RawReader) At(q *RawQueue, slot int64) BatchUnit {
+func (r *RawReader) At(q *RawQueue, slot int64) BatchUnit { return r.Slot(q, slot).BatchUnit }
+
+// Slot is At with the place of the unit.
+func (r *RawReader) Slot(q *RawQueue, slot int64) Slot {
 	size := int64(q.Kind.UnitSize())
-	i := logwalk.Find(q.Files, slot*size)
-	if slot < 0 || slot >= math.MaxInt64/size || i < 0 || (slot+1)*size > q.Files[i].End() {
-		return BatchUnit{}
+	file := logwalk.Find(q.Files, slot*size)
+	if slot < 0 || slot >= math.MaxInt64/size || file < 0 {
+		return Slot{}
 	}
-	if g := &q.Files[i]; r.segment != g {
+	return r.read(q, file, slot*size-q.Files[file].Start, rawBlock)
+}
+
+// In returns slot i of one file.
+func (r *RawReader) In(q *RawQueue, file int, i int64) Slot {
+	return r.read(q, file, i*int64(q.Kind.UnitSize()), rawBlock)
+}
+
+// read decodes the unit at off, and buffers the block of units around it.
+func (r *RawReader) read(q *RawQueue, file int, off, block int64) Slot {
+	s, size := Slot{File: file, Off: off}, int64(q.Kind.UnitSize())
+	f := r.Enter(q, file)
+	if f == nil || off+size > f.Size {
+		return s
+	}
+	b := f.Buffered(off)
+	if int64(len(b)) < size {
+		inBlock := off % (block * size)
+		b = f.Window(off-inBlock, inBlock+size, block*size)[inBlock:]
+	}
+	s.BatchUnit = q.Kind.Decode(b, (r.segment.Start+off)/UnitSize)
+	s.Fill = q.Kind == Simple && s.Size == fillSize
+	return s
+}
+
+// Enter makes one file the open one and returns it, or nil if it cannot be opened.
+func (r *RawReader) Enter(q *RawQueue, file int) *logwalk.File {
+	if g := &q.Files[file]; r.segment != g {
 		r.Close()
-		if r.file = r.Open(g.Path(q.Dir)); r.file == nil {
-			return BatchUnit{}
+		if r.file = r.Open(g.Path(q.Dir)); r.file != nil {
+			r.segment, r.file.Buf, r.file.Size = g, r.buf, min(r.file.Size, g.Size)
 		}
-		r.segment, r.file.Buf = g, r.buf
 	}
-	off := slot*size - r.segment.Start
-	inBlock := off % (rawBlock * size)
-	return q.Kind.Decode(r.file.Window(off-inBlock, inBlock+size, rawBlock*size)[inBlock:], slot)
+	return r.file
+}
+
+// Units yields the written slots of the files [from, to). It stops at the end of
+// the queue, at a missing file, and when ctx ends.
+func (r *RawReader) Units(ctx context.Context, q *RawQueue, from, to int) iter.Seq[Slot] {
+	return func(yield func(Slot) bool) {
+		for file := from; file < to && (file == from || q.Files[file].Start == q.Files[file-1].End()); file++ {
+			for i := range q.Len(file) {
+				s := r.In(q, file, i)
+				if !s.Written() || i%rawBlock == 0 && ctx.Err() != nil || !yield(s) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// Tail returns the last file that begins with a unit, or else the first file, and
+// the number of its units, by halving.
+func (r *RawReader) Tail(q *RawQueue) (file int, n int64) {
+	if len(q.Files) == 0 {
+		return 0, 0
+	}
+	unwritten := func(i int64) bool { return !r.read(q, file, i*int64(q.Kind.UnitSize()), 1).Written() }
+	for file = len(q.Files) - 1; file > 0 && unwritten(0); {
+		file--
+	}
+	return file, Search(0, q.Len(file), unwritten)
 }
 
 // Search returns the first slot whose unit is not before, by halving. Fill units
 // count as before, unwritten slots do not; before sees only valid units.
 func (r *RawReader) Search(q *RawQueue, before func(BatchUnit) bool) int64 {
 	lo, hi := q.Slots()
+	return Search(lo, hi, func(slot int64) bool {
+		s := r.Slot(q, slot)
+		return !s.Written() || s.Valid() && !before(s.BatchUnit)
+	})
+}
+
+// Search is sort.Search for the slots [lo, hi), whose numbers may exceed an int.
+func Search(lo, hi int64, f func(int64) bool) int64 {
 	for lo < hi {
-		mid := lo + (hi-lo)/2
-		if u := r.At(q, mid); u.Simple().IsFill() || u.Valid() && before(u) {
-			lo = mid + 1
-		} else {
+		if mid := lo + (hi-lo)/2; f(mid) {
 			hi = mid
+		} else {
+			lo = mid + 1
 		}
 	}
 	return lo

@@ -1,11 +1,14 @@
 package consumequeue
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
+	"slices"
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/logwalk"
+	"github.com/gantrymq/gantry/internal/mappedfile"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -31,7 +34,7 @@ func TestRawReader(t *testing.T) {
 		for slot := first; slot < first+perFile; slot++ {
 			b = AppendUnit(b, cmp.Or(unitOf(slot), Unit{Size: 1}))
 		}
-		err = errors.Join(err, vfs.WriteFileAtomic(fsys, "/q/T/7/"+fileName(first*UnitSize), b[:length]))
+		err = errors.Join(err, vfs.WriteFileAtomic(fsys, "/q/T/7/"+mappedfile.FileName(first*UnitSize), b[:length]))
 	}
 	queues := ListRaw("/q", Simple, func(dir string) []vfs.Entry {
 		entries, _ := fsys.List(dir)
@@ -59,4 +62,59 @@ func TestRawReader(t *testing.T) {
 			t.Errorf("position %d: slot %d, want %d", phy, got, want)
 		}
 	}
+}
+
+// rawOf cuts data into files of four slots.
+func rawOf(kind Kind, data []byte) (*RawReader, *RawQueue) {
+	q := &RawQueue{Kind: kind}
+	for at, size := 0, 4*kind.UnitSize(); at < len(data); at += size {
+		q.Files = append(q.Files, logwalk.Segment{Start: int64(at), Size: int64(min(size, len(data)-at))})
+	}
+	return &RawReader{Open: func(path string) *logwalk.File {
+		start, _ := logwalk.ParseName(path)
+		return &logwalk.File{Src: bytes.NewReader(data[start:]), Size: int64(len(data)) - start}
+	}}, q
+}
+
+func TestRawReaderFindsTheEnd(t *testing.T) {
+	data := AppendUnit(nil, FillUnit)
+	for i := range message.PhysicalOffset(9) {
+		data = AppendUnit(data, Unit{Physical: 100 * i, Size: 100})
+	}
+	r, q := rawOf(Simple, append(AppendUnit(data, Unit{Size: -1}), make([]byte, 5*UnitSize)...))
+	if file, n := r.Tail(q); file != 2 || n != 2 {
+		t.Errorf("the tail is file %d with %d units", file, n)
+	}
+	want := func(units int) {
+		t.Helper()
+		defer r.Close()
+		if got := slices.Collect(r.Units(t.Context(), q, 0, len(q.Files))); len(got) != units {
+			t.Errorf("%d units, want %d", len(got), units)
+		}
+	}
+	want(10)
+	q.Files = slices.Delete(q.Files, 1, 2)
+	want(4)
+	r.Open = func(string) *logwalk.File { return nil }
+	want(0)
+}
+
+// Units yields a prefix of the files, byte for byte.
+func FuzzRawReader(f *testing.F) {
+	f.Add(bytes.Repeat([]byte{1}, 333))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		for _, kind := range Kinds {
+			r, q := rawOf(kind, data)
+			var again []byte
+			for s := range r.Units(t.Context(), q, 0, len(q.Files)) {
+				again = append(again, AppendBatchUnit(nil, s.BatchUnit)[:kind.UnitSize()]...)
+			}
+			if !bytes.HasPrefix(data, again) {
+				t.Errorf("%v: read %x", kind, again)
+			}
+			if file, n := r.Tail(q); n > 0 && !r.In(q, file, n-1).Written() {
+				t.Errorf("%v: slot %d of file %d is no unit", kind, n-1, file)
+			}
+		}
+	})
 }

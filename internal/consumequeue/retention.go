@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"slices"
-	"strconv"
 
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/mappedfile"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -77,16 +77,11 @@ func (t *Table) CorrectMin(ctx context.Context, minPhy message.PhysicalOffset) e
 	t.raiseMinPhysical(minPhy)
 	qs := t.snapshot()
 	errs := make([]error, len(qs))
-	err := parallel(ctx, t.opt.Workers, len(qs), func(i int) error {
+	err := base.Parallel(ctx, t.opt.Workers, len(qs), func(_, i int) error {
 		errs[i] = qs[i].CorrectMin(minPhy)
 		return nil
 	})
 	return errors.Join(append(errs, err)...)
-}
-
-// Expired returns the files that DeleteBefore would remove.
-func (t *Table) Expired(minPhy message.PhysicalOffset) ([]RemovedFile, error) {
-	return t.expire(minPhy, true)
 }
 
 // DeleteBefore removes the files at the front of each queue whose messages all
@@ -99,13 +94,10 @@ func (t *Table) DeleteBefore(minPhy message.PhysicalOffset) ([]RemovedFile, erro
 	if err := t.failure(); err != nil {
 		return nil, err
 	}
-	return t.expire(minPhy, false)
-}
-
-func (t *Table) expire(minPhy message.PhysicalOffset, dry bool) (removed []RemovedFile, err error) {
+	var removed []RemovedFile
 	var errs []error
 	for _, q := range t.snapshot() {
-		gone, err := q.expire(minPhy, dry)
+		gone, err := q.expire(minPhy)
 		removed = append(removed, gone...)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("delete from consume queue %s: %w", q, err))
@@ -114,21 +106,12 @@ func (t *Table) expire(minPhy message.PhysicalOffset, dry bool) (removed []Remov
 	return removed, errors.Join(errs...)
 }
 
-func (q *Queue) expire(minPhy message.PhysicalOffset, dry bool) (removed []RemovedFile, err error) {
+func (q *Queue) expire(minPhy message.PhysicalOffset) (removed []RemovedFile, err error) {
 	old := q.min.Load()
-	low := old
-	if dry {
-		if end := q.end.Load(); low < end {
-			if low, _, err = q.lowerBound(q.read, low, end, int64(minPhy)); err != nil {
-				return nil, err
-			}
-		}
-	} else {
-		if err := q.CorrectMin(minPhy); err != nil {
-			return nil, err
-		}
-		low = q.min.Load()
+	if err := q.CorrectMin(minPhy); err != nil {
+		return nil, err
 	}
+	low := q.min.Load()
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.dead || q.files.emptyLocked() || !q.hasUnits {
@@ -142,15 +125,10 @@ func (q *Queue) expire(minPhy message.PhysicalOffset, dry bool) (removed []Remov
 			return removed, err
 		}
 		f := RemovedFile{r.path(n), q.topic, q.id, message.QueueOffset(n * q.t.perFile), r.size}
-		if !dry {
-			if err := r.removeLocked(n); err != nil {
-				return removed, errors.Join(err, r.syncDirLocked())
-			}
+		if err := r.removeLocked(n); err != nil {
+			return removed, errors.Join(err, r.syncDirLocked())
 		}
 		removed = append(removed, f)
-	}
-	if dry {
-		return removed, nil
 	}
 	if err := r.syncDirLocked(); err != nil {
 		return removed, err
@@ -196,7 +174,7 @@ func (q *Queue) TruncateFrom(phy message.PhysicalOffset) error {
 // TruncateFrom is Queue.TruncateFrom for every queue.
 func (t *Table) TruncateFrom(ctx context.Context, phy message.PhysicalOffset) error {
 	qs := t.snapshot()
-	return parallel(ctx, t.opt.Workers, len(qs), func(i int) error { return qs[i].TruncateFrom(phy) })
+	return base.Parallel(ctx, t.opt.Workers, len(qs), func(_, i int) error { return qs[i].TruncateFrom(phy) })
 }
 
 // TruncateTo takes away the units from queue offset off on; see TruncateFrom.
@@ -286,43 +264,6 @@ func (q *Queue) setLastLocked(raw []byte) {
 // and so do the folders that hold them. Queues that the caller still has
 // answer with an error that wraps base.ErrNotFound.
 func (t *Table) RemoveTopic(topic string) error {
-	return t.remove(topic, func(e *topicEntry) []*Queue { return slices.Clone(e.queues) }, func(root string) error {
-		dir := filepath.Join(root, topic)
-		entries, err := t.opt.FS.List(dir)
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		for _, e := range entries {
-			// Without a sync for each: that of the folder above makes all of
-			// it durable.
-			if _, ok := parseQueueID(e.Name); ok && e.IsDir() {
-				if err := t.removeQueueDir(filepath.Join(dir, e.Name), false); err != nil {
-					return err
-				}
-			}
-		}
-		return t.removeDir(dir, true)
-	})
-}
-
-// RemoveQueue is RemoveTopic for one queue. The topic's folder stays.
-func (t *Table) RemoveQueue(topic string, id int32) error {
-	return t.remove(topic, func(e *topicEntry) []*Queue {
-		if i, ok := e.find(id); ok {
-			return []*Queue{e.queues[i]}
-		}
-		return nil
-	}, func(root string) error {
-		return t.removeQueueDir(filepath.Join(root, topic, strconv.FormatInt(int64(id), 10)), true)
-	})
-}
-
-// remove takes queues of a topic out of the table and then deletes files below
-// each root, while nobody can create queues of that topic.
-func (t *Table) remove(topic string, which func(*topicEntry) []*Queue, files func(root string) error) error {
 	if err := CheckTopic(topic); err != nil {
 		return err
 	}
@@ -337,11 +278,8 @@ func (t *Table) remove(topic string, which func(*topicEntry) []*Queue, files fun
 	t.removing[topic] = true
 	var gone []*Queue
 	if e := t.topics[topic]; e != nil {
-		gone = which(e)
-		e.queues = slices.DeleteFunc(e.queues, func(q *Queue) bool { return slices.Contains(gone, q) })
-		if len(e.queues) == 0 {
-			delete(t.topics, topic)
-		}
+		gone = e.queues
+		delete(t.topics, topic)
 		t.queues -= len(gone)
 	}
 	t.mu.Unlock()
@@ -358,7 +296,7 @@ func (t *Table) remove(topic string, which func(*topicEntry) []*Queue, files fun
 		roots = append(roots, t.opt.ExtDir)
 	}
 	for _, root := range roots {
-		if err := files(root); err != nil {
+		if err := t.removeTopicDir(root, topic); err != nil {
 			return fmt.Errorf("remove consume queues of %q: %w", topic, err)
 		}
 	}
@@ -389,9 +327,27 @@ func (q *Queue) kill() {
 	}
 }
 
-// removeQueueDir removes the files of a queue and its folder. With durable set,
-// oldest first so that what a crash leaves still has the largest offset.
-func (t *Table) removeQueueDir(dir string, durable bool) error {
+// removeTopicDir removes the queues of a topic below root. One sync of root makes
+// all of it durable.
+func (t *Table) removeTopicDir(root, topic string) error {
+	dir := filepath.Join(root, topic)
+	entries, err := t.opt.FS.List(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	for _, q := range topicFolders(dir, t.opt.Kind, entries, nil) {
+		if err := t.removeQueueDir(q.Dir); err != nil {
+			return err
+		}
+	}
+	return t.removeDir(dir, true)
+}
+
+// removeQueueDir removes the files of a queue and its folder, without a sync.
+func (t *Table) removeQueueDir(dir string) error {
 	entries, err := t.opt.FS.List(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -400,19 +356,14 @@ func (t *Table) removeQueueDir(dir string, durable bool) error {
 		return err
 	}
 	for _, e := range entries {
-		if _, ok := parseFileName(e.Name); !ok || !e.IsRegular() {
+		if _, ok := mappedfile.ParseFileName(e.Name); !ok || !e.IsRegular() {
 			continue
 		}
 		if err := t.opt.FS.Remove(filepath.Join(dir, e.Name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
-	if durable {
-		if err := t.syncDir(dir); err != nil {
-			return err
-		}
-	}
-	return t.removeDir(dir, durable)
+	return t.removeDir(dir, false)
 }
 
 // removeDir removes a folder unless something is left in it.

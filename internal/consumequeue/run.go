@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/mappedfile"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
@@ -48,7 +49,7 @@ func (r *run) dir() string {
 	return filepath.Join(root, r.q.topic, strconv.FormatInt(int64(r.q.id), 10))
 }
 
-func (r *run) path(n int64) string { return filepath.Join(r.dir(), fileName(n*r.size)) }
+func (r *run) path(n int64) string { return filepath.Join(r.dir(), mappedfile.FileName(n*r.size)) }
 
 func (r *run) emptyLocked() bool { return r.last < r.first }
 

@@ -59,7 +59,7 @@ func TestOpenManyQueues_L15(t *testing.T) {
 	if reads.Bytes > queues*32<<10 || reads.Calls > queues*16 {
 		t.Errorf("opening took %d reads of %d bytes", reads.Calls, reads.Bytes)
 	}
-	if most > 1 || open != 0 || table.OpenFiles() != 0 {
+	if most > 1 || open != 0 || table.files.len() != 0 {
 		t.Errorf("%d files were open, %d are", most, open)
 	}
 	if changes := ffs.Count(faultfs.OpMutating, ""); changes.Calls != 0 {
@@ -114,7 +114,7 @@ func TestManyQueues_C39(t *testing.T) {
 		if n, err := q.Read(0, u[:]); n != 1 || err != nil || u[0] != unit(i) {
 			t.Fatalf("%s: %+v, %v", q, u, err)
 		}
-		if open := table.OpenFiles(); open > opt.MaxOpenFiles {
+		if open := table.files.len(); open > opt.MaxOpenFiles {
 			t.Fatalf("%d open files", open)
 		}
 	}

@@ -82,12 +82,6 @@ func (t *Table) Kind() Kind { return t.opt.Kind }
 // FileSize is the length of the table's files in bytes.
 func (t *Table) FileSize() int64 { return t.opt.FileSize }
 
-// OpenFiles is the number of open handles.
-func (t *Table) OpenFiles() int { return t.files.len() }
-
-// Buffered is the memory in bytes of units that were not yet written out.
-func (t *Table) Buffered() int64 { return t.pending.buffered() }
-
 // Get returns a queue, or nil when there is none. It never creates one, however
 // many unknown names a client asks for.
 func (t *Table) Get(topic string, id int32) *Queue {
@@ -292,7 +286,7 @@ func (t *Table) WriteOut() error {
 	}
 	qs := t.pending.takeAll()
 	errs := make([]error, len(qs))
-	parallel(context.Background(), t.opt.Workers, len(qs), func(i int) error {
+	base.Parallel(context.Background(), t.opt.Workers, len(qs), func(_, i int) error {
 		if errs[i] = qs[i].writeOut(); errs[i] != nil {
 			t.pending.enqueue(qs[i])
 		}
@@ -322,7 +316,7 @@ func (t *Table) Sync(ctx context.Context) error {
 	}
 	qs := t.pending.takeAll()
 	done := make([]bool, len(qs))
-	err := parallel(ctx, t.opt.Workers, len(qs), func(i int) error {
+	err := base.Parallel(ctx, t.opt.Workers, len(qs), func(_, i int) error {
 		done[i] = true
 		q := qs[i]
 		if err := q.writeOut(); err != nil {
@@ -340,7 +334,7 @@ func (t *Table) Sync(ctx context.Context) error {
 	if err == nil {
 		rs := t.pending.takeUnsynced()
 		done := make([]bool, len(rs))
-		err := parallel(ctx, t.opt.Workers, len(rs), func(i int) error {
+		err := base.Parallel(ctx, t.opt.Workers, len(rs), func(_, i int) error {
 			done[i] = true
 			return rs[i].sync()
 		})
@@ -362,7 +356,7 @@ func (t *Table) TrimAll(ctx context.Context) error {
 		return err
 	}
 	qs := t.snapshot()
-	return parallel(ctx, t.opt.Workers, len(qs), func(i int) error { return qs[i].trim() })
+	return base.Parallel(ctx, t.opt.Workers, len(qs), func(_, i int) error { return qs[i].trim() })
 }
 
 // Close writes out and syncs what is pending and closes all files. The first
@@ -385,33 +379,4 @@ func (t *Table) release() {
 	closed := fmt.Errorf("consume queues: %w", base.ErrClosed)
 	t.failed.CompareAndSwap(nil, &closed)
 	t.files.close()
-}
-
-// parallel calls fn for 0 … n-1 on at most workers goroutines and waits for
-// them. The first error, and the end of ctx, stop it from starting more.
-func parallel(ctx context.Context, workers, n int, fn func(i int) error) error {
-	var next atomic.Int64
-	var first atomic.Pointer[error]
-	var wg sync.WaitGroup
-	for range min(workers, n) {
-		wg.Go(func() {
-			for first.Load() == nil && ctx.Err() == nil {
-				i := int(next.Add(1)) - 1
-				if i >= n {
-					return
-				}
-				if err := fn(i); err != nil {
-					first.CompareAndSwap(nil, &err)
-				}
-			}
-		})
-	}
-	wg.Wait()
-	if p := first.Load(); p != nil {
-		return *p
-	}
-	if int(next.Load()) < n {
-		return ctx.Err()
-	}
-	return nil
 }

@@ -57,7 +57,7 @@ func TestPutReadReopen(t *testing.T) {
 	}
 	must(t, table.WriteOut())
 	check(q)
-	if got := table.Buffered(); got != 0 {
+	if got := table.pending.buffered(); got != 0 {
 		t.Errorf("%d bytes buffered after WriteOut", got)
 	}
 	table = reopen(t, table, all)
@@ -280,9 +280,6 @@ func TestNames(t *testing.T) {
 		if err := table.RemoveTopic(topic); !errors.Is(err, ErrName) {
 			t.Errorf("RemoveTopic(%q): %v", topic, err)
 		}
-		if err := table.RemoveQueue(topic, 0); !errors.Is(err, ErrName) {
-			t.Errorf("RemoveQueue(%q): %v", topic, err)
-		}
 	}
 	q := queue(t, table, "%RETRY%g", 5)
 	if q.Topic() != "%RETRY%g" || q.ID() != 5 || q.Kind() != Simple || q.String() != "%RETRY%g/5" {
@@ -356,7 +353,8 @@ func TestFingerprint(t *testing.T) {
 	note("T/0 with 3")
 	putRange(t, queue(t, table, "T", 1), 0, 3)
 	note("T/0 and T/1 with 3")
-	must(t, table.RemoveQueue("T", 0))
+	must(t, table.RemoveTopic("T"))
+	putRange(t, queue(t, table, "T", 1), 0, 3)
 	note("T/1 with 3")
 	putRange(t, queue(t, table, "T", 1), 3, 4)
 	note("T/1 with 4")
@@ -389,7 +387,7 @@ func TestClosed(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if n := table.OpenFiles(); n != 0 {
+	if n := table.files.len(); n != 0 {
 		t.Errorf("%d open files", n)
 	}
 }
