@@ -449,20 +449,3 @@ func (s *Store) Sums(ctx context.Context, report func(RangeSum) error) error {
 	}
 	return nil
 }
-
-// names lists what two sorted lists have, each once.
-func names[T any](a, b []T, cmp func(a, b T) int, each func(a, b *T)) {
-	for len(a) > 0 || len(b) > 0 {
-		switch {
-		case len(b) == 0 || len(a) > 0 && cmp(a[0], b[0]) < 0:
-			each(&a[0], nil)
-			a = a[1:]
-		case len(a) == 0 || cmp(a[0], b[0]) > 0:
-			each(nil, &b[0])
-			b = b[1:]
-		default:
-			each(&a[0], &b[0])
-			a, b = a[1:], b[1:]
-		}
-	}
-}

@@ -1,166 +1,77 @@
 package inspect
 
 import (
-	"context"
-	"encoding/binary"
+	"cmp"
 	"fmt"
-	"slices"
+	"hash/maphash"
+	"iter"
 
 	"github.com/gantrymq/gantry/internal/indexfile"
-	"github.com/gantrymq/gantry/internal/vfs"
-	"github.com/gantrymq/gantry/message"
 )
 
-// index compares the entries of the indexes: for each message the hashes of its
-// keys. In which files they are does not matter.
-func (d *differ) index() error {
-	ia, ib := newEntries(d.ctx, d.a), newEntries(d.ctx, d.b)
-	defer ia.close()
-	defer ib.close()
-	x := Difference{Part: PartIndex, File: "index", Offset: -1}
-	at := func(phy int64, detail string) {
-		if x.Offset < 0 {
-			x.Offset, x.Detail = phy, detail
-		}
-	}
-	for ia.ok || ib.ok {
-		var ua, ub unit
-		ua.Physical, ub.Physical = message.PhysicalOffset(ia.phy), message.PhysicalOffset(ib.phy)
-		if d.moving(ia.ok, ua, ib.ok, ub) {
-			break
-		}
+// index compares, for each message, the hashes of its keys in the two indexes. In
+// which files they are does not matter.
+func (d *differ) index() (err error) {
+	x := Difference{Part: PartIndex, File: "index"}
+	place := func(k *keys) (int64, int64) { return k.phy, k.phy }
+	for a, b := range pairs(d, d.keys(d.a, "first", &err), d.keys(d.b, "second", &err), place) {
 		switch {
-		case !ib.ok || ia.ok && ia.phy < ib.phy:
-			at(ia.phy, fmt.Sprintf("the message at %d is only in the first index", ia.phy))
-			x.OnlyA += int64(len(ia.hashes))
-			ia.next()
-		case !ia.ok || ia.phy > ib.phy:
-			at(ib.phy, fmt.Sprintf("the message at %d is only in the second index", ib.phy))
-			x.OnlyB += int64(len(ib.hashes))
-			ib.next()
+		case b == nil:
+			x.first(a.phy, "the message at %d is only in the first index", a.phy)
+			x.OnlyA += a.count
+		case a == nil:
+			x.first(b.phy, "the message at %d is only in the second index", b.phy)
+			x.OnlyB += b.count
 		default:
-			d.res.IndexEntries += int64(len(ia.hashes))
-			if !slices.Equal(ia.hashes, ib.hashes) {
-				at(ia.phy, fmt.Sprintf("the message at %d has %d keys in the first index, %d in the second, or others", ia.phy, len(ia.hashes), len(ib.hashes)))
+			d.res.IndexEntries += a.count
+			if *a != *b {
+				x.first(a.phy, "the message at %d has %d keys in the first index, %d in the second, or others", a.phy, a.count, b.count)
 				x.Differ++
 			}
-			ia.next()
-			ib.next()
 		}
 	}
-	if err := firstError(ia.err, ib.err); err != nil {
-		return err
-	}
-	for i, list := range [][]string{ia.undecoded, ib.undecoded} {
-		for _, path := range list {
-			s := []*Store{d.a, d.b}[i]
-			d.report(Difference{Part: PartIndex, File: s.show(path), Differ: 1,
-				Detail: fmt.Sprintf("cannot be decoded in the %s store; see gantry store verify", []string{"first", "second"}[i])})
-		}
-	}
-	if x.Offset >= 0 {
+	if err == nil && x.Detail != "" {
 		x.Detail += fmt.Sprintf("; %d entries only in the first, %d only in the second, %d messages differ", x.OnlyA, x.OnlyB, x.Differ)
 		d.report(x)
 	}
-	return d.ctx.Err()
+	return err
 }
 
-// entries goes through the entries of an index, message by message.
-type entries struct {
-	ctx   context.Context
-	s     *Store
-	files []string
-	// undecoded are the files of which nothing can be told.
-	undecoded []string
-
-	f    vfs.File
-	r    *indexfile.Reader
-	e    int32 // next entry to read
-	last int32
-	buf  []byte
-	left []byte
-
-	phy    int64
-	hashes []int32 // sorted
-	ok     bool
-	err    error
+// keys stands for the index entries of one message, in any order.
+type keys struct {
+	phy, count int64
+	sum        uint64 // of the entries' hashes, each hashed with keySeed
 }
 
-// maxHashes bounds the keys of one message that are compared.
-const maxHashes = 1 << 20
+var keySeed = maphash.MakeSeed()
 
-func newEntries(ctx context.Context, s *Store) *entries {
-	x := &entries{ctx: ctx, s: s, files: s.indexFiles()}
-	x.next()
-	return x
-}
-
-func (x *entries) close() {
-	if x.f != nil {
-		x.f.Close() // only read
-		x.r.Close()
-		x.f, x.r = nil, nil
-	}
-}
-
-// next moves to the next message.
-func (x *entries) next() {
-	x.ok, x.hashes = false, x.hashes[:0]
-	for {
-		if len(x.left) < indexEntrySize && !x.fill() {
-			break
-		}
-		phy := int64(binary.BigEndian.Uint64(x.left[posEntryPhy:]))
-		if x.ok && phy != x.phy || len(x.hashes) >= maxHashes {
-			break
-		}
-		x.ok, x.phy = true, phy
-		x.hashes = append(x.hashes, int32(binary.BigEndian.Uint32(x.left)))
-		x.left = x.left[indexEntrySize:]
-	}
-	slices.Sort(x.hashes)
-}
-
-// fill reads on, in the next file if need be.
-func (x *entries) fill() bool {
-	for {
-		if x.err = x.ctx.Err(); x.err != nil {
-			return false
-		}
-		if x.f == nil {
-			if len(x.files) == 0 {
-				return false
-			}
-			path := x.files[0]
-			x.files = x.files[1:]
-			r, err := indexfile.OpenReader(x.s.fs, path)
+// keys yields the entries of a store's index message by message, and keeps an error
+// that ends them in *failed. It reports files that cannot be decoded.
+func (d *differ) keys(s *Store, which string, failed *error) iter.Seq[keys] {
+	return func(yield func(keys) bool) {
+		var k keys
+		more := true
+		for _, path := range s.indexFiles() {
+			r, err := indexfile.OpenReader(s.fs, path)
 			if err != nil {
-				x.undecoded = append(x.undecoded, path)
+				d.report(Difference{Part: PartIndex, File: s.show(path), Differ: 1,
+					Detail: fmt.Sprintf("cannot be decoded in the %s store; see gantry store verify", which)})
 				continue
 			}
-			f, err := x.s.fs.Open(path, vfs.ReadOnly)
-			if err != nil {
-				r.Close()
-				x.undecoded = append(x.undecoded, path)
-				continue
+			err = r.Entries(1, r.Header().Count, func(_ int32, e indexfile.Entry) bool {
+				if k.count > 0 && int64(e.Phy) != k.phy {
+					more, k = yield(k), keys{}
+				}
+				k = keys{int64(e.Phy), k.count + 1, k.sum + maphash.Comparable(keySeed, e.Hash)}
+				return more && d.ctx.Err() == nil
+			})
+			r.Close() // only read
+			if *failed = cmp.Or(*failed, err, d.ctx.Err()); *failed != nil || !more {
+				return
 			}
-			h := r.Header()
-			x.f, x.r, x.e, x.last = f, r, 1, min(max(h.Count, 1), r.Geometry().Entries)-1
 		}
-		n := min(x.last+1-x.e, 4096)
-		if n <= 0 {
-			x.close()
-			continue
+		if k.count > 0 {
+			yield(k)
 		}
-		if x.buf == nil {
-			x.buf = make([]byte, 4096*indexEntrySize)
-		}
-		x.left = x.buf[:int64(n)*indexEntrySize]
-		if x.err = readAt(x.f, x.left, x.r.EntryPos(x.e)); x.err != nil {
-			x.left = nil
-			return false
-		}
-		x.e += n
-		return true
 	}
 }

@@ -10,36 +10,56 @@ import (
 )
 
 // queueFile decodes a file of a consume queue.
-func (d *dumper) queueFile() error {
+func (d *dumper) queueFile() error { return d.units(consumequeue.Simple, false) }
+
+// batchFile decodes a file of a batch consume queue.
+func (d *dumper) batchFile() error { return d.units(consumequeue.Batch, false) }
+
+// sparseFile decodes a queue file of a compaction: offsets have gaps, and a
+// special unit may end it.
+func (d *dumper) sparseFile() error { return d.units(consumequeue.Batch, true) }
+
+func (d *dumper) units(kind consumequeue.Kind, sparse bool) error {
 	start, _ := d.start()
-	const size = consumequeue.UnitSize
-	ended, last := false, int64(-1)
+	size, batch := int64(kind.UnitSize()), kind == consumequeue.Batch
+	ended, next, last := false, int64(-1), int64(-1)
 	err := d.blocks(0, d.size, size, func(off int64, b []byte, n int64, zero bool) error {
+		var fields []Field
 		slot := (start + off) / size
+		if !batch {
+			fields = []Field{{"queueOffset", slot}}
+		}
 		if zero {
 			ended = true
-			return d.item(off, "empty", "", Field{"queueOffset", slot}, Field{"units", n})
+			return d.item(off, "empty", "", append(fields, Field{"units", n})...)
 		}
-		u, _ := consumequeue.DecodeUnit(b) // b is long enough
-		fields := []Field{{"queueOffset", slot}, {"physicalOffset", int64(u.Physical)}, {"size", int64(u.Size)}, {"tagsCode", int64(u.Tags)}}
-		kind, damage := "unit", ""
+		u := kind.Decode(b, slot)
+		fields = append(fields, Field{"physicalOffset", int64(u.Physical)}, Field{"size", int64(u.Size)}, Field{"tagsCode", int64(u.Tags)})
+		what, damage := "unit", ""
+		if batch {
+			fields = append(fields, Field{"storeTimestamp", u.StoreTime}, Field{"queueOffset", int64(u.Base)}, Field{"count", int64(u.Count)},
+				Field{"compactedOffset", int64(u.Compacted)}, Field{"reserved", int64(u.Reserved)})
+		} else if u.Simple().IsFill() {
+			what = "fill"
+		} else if at, ok := consumequeue.ExtOffset(u.Tags); ok {
+			fields = append(fields, Field{"extOffset", at})
+		}
 		switch {
-		case u.IsFill():
-			kind = "fill"
-		case !u.Valid():
+		case sparse && u.Physical == -1 && u.Size == 0:
+			what, ended = "end", true
+		case !u.Valid() && what != "fill":
 			damage, ended = "neither valid nor empty: the queue ends here", true
-		case int64(u.Physical) <= last:
-			damage = fmt.Sprintf("position %d after %d", u.Physical, last)
-		default:
-			last = int64(u.Physical)
-		}
-		if damage == "" && ended {
+		case ended:
 			damage = "behind the queue's end"
+		case u.Valid() && int64(u.Physical) <= last:
+			damage = fmt.Sprintf("position %d after %d", u.Physical, last)
+		case batch && next >= 0 && (int64(u.Base) < next || !sparse && int64(u.Base) > next):
+			damage = fmt.Sprintf("queue offset %d, but the unit before ends at %d", u.Base, next)
 		}
-		if off, ok := consumequeue.ExtOffset(u.Tags); ok && kind == "unit" {
-			fields = append(fields, Field{"extOffset", off})
+		if u.Valid() && (batch || damage == "") {
+			next, last = int64(u.Next()), int64(u.Physical)
 		}
-		return d.item(off, kind, damage, fields...)
+		return d.item(off, what, damage, fields...)
 	})
 	if err != nil {
 		return err
@@ -47,7 +67,7 @@ func (d *dumper) queueFile() error {
 	return d.rest(size)
 }
 
-// rest tells of bytes behind the last whole unit of a file.
+// rest reports bytes behind the last whole unit of a file.
 func (d *dumper) rest(size int64) error {
 	n := d.size % size
 	if n == 0 {
@@ -58,51 +78,6 @@ func (d *dumper) rest(size int64) error {
 		return err
 	}
 	return d.item(d.size-n, "bytes", "less than a unit", Field{"hex", hexOf(b)})
-}
-
-// batchFile decodes a file of a batch consume queue.
-func (d *dumper) batchFile() error { return d.batchUnits(false) }
-
-// sparseFile decodes a queue file of a compaction: offsets have gaps, and a
-// special unit may end it.
-func (d *dumper) sparseFile() error { return d.batchUnits(true) }
-
-func (d *dumper) batchUnits(sparse bool) error {
-	const size = consumequeue.BatchUnitSize
-	ended := false
-	next, last := int64(-1), int64(-1)
-	err := d.blocks(0, d.size, size, func(off int64, b []byte, n int64, zero bool) error {
-		if zero {
-			ended = true
-			return d.item(off, "empty", "", Field{"units", n})
-		}
-		u, _ := consumequeue.DecodeBatchUnit(b) // b is long enough
-		fields := []Field{
-			{"physicalOffset", int64(u.Physical)}, {"size", int64(u.Size)}, {"tagsCode", int64(u.Tags)}, {"storeTimestamp", u.StoreTime},
-			{"queueOffset", int64(u.Base)}, {"count", int64(u.Count)}, {"compactedOffset", int64(u.Compacted)}, {"reserved", int64(u.Reserved)},
-		}
-		kind, damage := "unit", ""
-		switch {
-		case sparse && u.Physical == -1 && u.Size == 0:
-			kind, ended = "end", true
-		case !u.Valid():
-			damage, ended = "neither valid nor empty: the queue ends here", true
-		case ended:
-			damage = "behind the queue's end"
-		case int64(u.Physical) <= last:
-			damage = fmt.Sprintf("position %d after %d", u.Physical, last)
-		case next >= 0 && (sparse && int64(u.Base) < next || !sparse && int64(u.Base) != next):
-			damage = fmt.Sprintf("queue offset %d, but the unit before ends at %d", u.Base, next)
-		}
-		if u.Valid() {
-			next, last = int64(u.Next()), int64(u.Physical)
-		}
-		return d.item(off, kind, damage, fields...)
-	})
-	if err != nil {
-		return err
-	}
-	return d.rest(size)
 }
 
 // extFile decodes a file of a queue's extension, whose units differ in size.
@@ -126,7 +101,7 @@ func (d *dumper) extFile() error {
 			}
 			off += int64(size)
 			continue
-		case err == nil && len(b) >= 2 && int16(binary.BigEndian.Uint16(b)) < 0:
+		case err == nil && size < 0:
 			return d.item(off, "end", "", Field{"bytes", d.size - off})
 		}
 		reason := ""

@@ -119,7 +119,7 @@ func (s *Store) writtenTo(ctx context.Context) (int64, error) {
 
 // planQueues follows the consume queues of the filter's topic.
 func (s *Store) planQueues(ctx context.Context, o *ScanOptions, to, best int64) ([]step, bool) {
-	queues, err := s.Queues()
+	queues, err := s.queues()
 	if err != nil || len(queues) == 0 {
 		return nil, false
 	}
@@ -131,8 +131,7 @@ func (s *Store) planQueues(ctx context.Context, o *ScanOptions, to, best int64) 
 		t := message.HashTags(o.Filter.Tag)
 		tags = &t
 	}
-	for i := range queues {
-		q := &queues[i]
+	for _, q := range queues {
 		if q.Topic != o.Filter.Topic {
 			continue
 		}
@@ -157,9 +156,9 @@ func (s *Store) planQueues(ctx context.Context, o *ScanOptions, to, best int64) 
 	// What no queue reaches is read: the dispatcher may be behind, or may have
 	// stopped at a record that it cannot read.
 	end := o.From
-	for i := range queues {
-		if last, ok := s.queueEnd(&queues[i]); ok {
-			end = max(end, min(last, to))
+	for _, q := range queues {
+		if u, _ := s.lastUnit(q); u.Valid() {
+			end = max(end, min(int64(u.End()), to))
 		}
 	}
 	steps := []step{{from: o.From, to: end, records: list}}
