@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/logwalk"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
@@ -118,7 +119,7 @@ func (c *checker) gantryTraces() {
 	defer f.Close()
 	var b [checkpointSize]byte
 	n, _ := f.ReadAt(b[:], 0)
-	if n > 24 && trimZeros(b[24:n]) > 0 {
+	if n > 24 && logwalk.TrimZeros(b[24:n]) > 0 {
 		c.newer = true
 	}
 }

@@ -1,6 +1,7 @@
 package check
 
 import (
+	"fmt"
 	"math"
 	"sync/atomic"
 
@@ -34,7 +35,9 @@ func (x *expectations) flushBatch(q *queue, ch chain) {
 			u, file, pos = x.units.batchAt(at)
 		}
 		if file < 0 || !u.Valid() || int64(u.Physical) != e.phy {
-			q.note(x.c).miss(missEmpty, e.slot, e.phy)
+			if !e.maybe {
+				q.note(x.c).miss(missEmpty, e.slot, e.phy)
+			}
 			at = -1
 			continue
 		}
@@ -45,6 +48,12 @@ func (x *expectations) flushBatch(q *queue, ch chain) {
 
 func (x *expectations) compareBatch(q *queue, e *expectation, u consumequeue.BatchUnit, file int, off int64) {
 	if u.Size == e.size && int64(u.Tags) == e.tags && int64(u.Base) == e.slot && u.Count == e.num && u.StoreTime == e.time && u.Reserved == 0 {
+		return
+	}
+	if e.zeroed && u.Size == e.size {
+		x.c.log.traces.add(e.phy, func(t *trace) {
+			t.tags, t.places = int64(u.Tags), append(t.places, fmt.Sprintf("%d messages from offset %d", u.Count, u.Base))
+		})
 		return
 	}
 	s, name := q.findings(x.c), x.c.show(x.c.queuePath(q, file))
@@ -84,10 +93,10 @@ func (r *unitReader) batchAt(i int64) (u consumequeue.BatchUnit, file int, off i
 		return u, -1, 0
 	}
 	f, off := int(i/per), i%per*batchSize
-	if off+batchSize > r.q.files[f].size {
+	if off+batchSize > r.q.files[f].Size {
 		return u, -1, 0
 	}
-	b, file := r.bytes(r.q.files[f].start+off, batchSize, math.MaxInt64)
+	b, file := r.bytes(r.q.files[f].Start+off, batchSize, math.MaxInt64)
 	if file < 0 {
 		return u, -1, 0
 	}

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/indexfile"
+	"github.com/gantrymq/gantry/internal/logwalk"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
@@ -110,7 +111,7 @@ func dataParts(b *testing.B, dir string) (parts []dataPart, total int64) {
 					b.Fatal(err)
 				}
 				n, _ := f.ReadAt(p, at) // the length says how it went
-				if k := int64(trimZeros(p[:n])); k > 0 {
+				if k := int64(logwalk.TrimZeros(p[:n])); k > 0 {
 					if last := len(parts) - 1; last >= 0 && parts[last].path == path && parts[last].to == at && at-parts[last].from < 64<<20 {
 						parts[last].to = at + k
 					} else {

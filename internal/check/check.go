@@ -251,6 +251,7 @@ func (c *checker) run() error {
 		c.walkIndex,
 		c.walkLog,
 		c.walkQueues,
+		c.reportTraces,
 		c.checkCheckpoint,
 		c.checkConfig,
 		c.checkTimer,

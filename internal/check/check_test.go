@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/gantrymq/gantry/internal/consumequeue"
+	"github.com/gantrymq/gantry/internal/logwalk"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -223,7 +224,7 @@ func TestSameOrder(t *testing.T) {
 
 // TestLargeRecord checks records that are not held in memory.
 func TestLargeRecord(t *testing.T) {
-	const size = largeRecord + 100_000
+	const size = logwalk.LargeRecord + 100_000
 	build := func(t *testing.T) *damager {
 		d := &damager{builder: newBuilder(t, memfs.New(), "/s")}
 		d.logSize, d.crc = 16<<20, true
@@ -240,13 +241,13 @@ func TestLargeRecord(t *testing.T) {
 		want   found
 	}{
 		{"sound", func(d *damager) {}, found{}},
-		{"body", func(d *damager) { d.in(1, atBody+largeRecord/2, '!') }, found{"log.propcrc": fail, "queue.pointer": fail}},
+		{"body", func(d *damager) { d.in(1, atBody+logwalk.LargeRecord/2, '!') }, found{"log.propcrc": fail, "queue.pointer": fail}},
 		{"flag", func(d *damager) { d.in(1, 16, 1) }, found{"log.propcrc": fail, "queue.pointer": fail}},
-		{"body length", func(d *damager) { d.in(1, atBodyLen+1, 0) }, found{"log.size": fail, "queue.pointer": fail}},
+		{"body length", func(d *damager) { d.in(1, atBodyLen+1, 0) }, found{"log.Size": fail, "queue.pointer": fail}},
 		{"size", func(d *damager) {
 			rel, off := d.record(1)
 			d.set32(rel, off, d.get32(rel, off)-1)
-		}, found{"log.size": fail, "queue.pointer": fail}},
+		}, found{"log.Size": fail, "queue.pointer": fail}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -306,8 +307,8 @@ func TestDocTable(t *testing.T) {
 }
 
 func TestTexts(t *testing.T) {
-	f := Finding{Severity: Error, Rule: "log.size", File: "commitlog/0", Offset: 7, Detail: "bad"}
-	if got, want := f.String(), "error log.size commitlog/0@7: bad"; got != want {
+	f := Finding{Severity: Error, Rule: "log.Size", File: "commitlog/0", Offset: 7, Detail: "bad"}
+	if got, want := f.String(), "error log.Size commitlog/0@7: bad"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	for _, tt := range []struct{ got, want string }{
@@ -366,7 +367,7 @@ func TestScanProps(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		w := &logWorker{view: v}
+		w := &logWorker{Walker: logwalk.Walker{View: v}}
 		w.props.scan(v.PropsBytes())
 		w.keyHashes()
 		if want := v.IndexHashes(nil, true); !cmp.Equal(append([]int32{}, want...), append([]int32{}, w.hashes...)) {

@@ -1,7 +1,7 @@
 package check
 
 import (
-	"math"
+	"cmp"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -9,7 +9,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/consumequeue"
 	"github.com/gantrymq/gantry/internal/jsonscan"
-	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/internal/logwalk"
 )
 
 // The folders that a compaction works in; a crash can leave them.
@@ -90,15 +90,15 @@ func (c *checker) compactionQueue(s *sink, root, topic, id string) {
 	base := int64(-1)
 	for i, j := 0, 0; i < len(logs) || j < len(cqs); {
 		switch {
-		case j == len(cqs) || i < len(logs) && logs[i].start < cqs[j].start:
-			s.addAs(ruleCompaction, sev, c.show(c.segmentPath([]string{logDir}, logs[i])), 0, "the log file has no queue file of the same name")
+		case j == len(cqs) || i < len(logs) && logs[i].Start < cqs[j].Start:
+			s.addAs(ruleCompaction, sev, c.show(logs[i].Path(logDir)), 0, "the log file has no queue file of the same name")
 			i++
-		case i == len(logs) || cqs[j].start < logs[i].start:
-			s.addAs(ruleCompaction, sev, c.show(c.segmentPath([]string{cqDir}, cqs[j])), 0, "the queue file has no log file of the same name")
+		case i == len(logs) || cqs[j].Start < logs[i].Start:
+			s.addAs(ruleCompaction, sev, c.show(cqs[j].Path(cqDir)), 0, "the queue file has no log file of the same name")
 			j++
 		default:
 			if c.o.Level > Quick {
-				base = c.compactionPair(s, sev, topic, id, c.segmentPath([]string{logDir}, logs[i]), c.segmentPath([]string{cqDir}, cqs[j]), logs[i].start, base)
+				base = c.compactionPair(s, sev, topic, id, logs[i].Path(logDir), cqs[j].Path(cqDir), logs[i].Start, base)
 			}
 			i, j = i+1, j+1
 		}
@@ -113,14 +113,17 @@ func (c *checker) compactionPair(s *sink, sev Severity, topic, id, logPath, cqPa
 	if log == nil || cq == nil {
 		return base
 	}
-	for off := int64(0); off+batchSize <= cq.size; off += batchSize {
+	var w logwalk.Walker
+	w.Check.BodyCRC = true // property CRCs no longer hold: positions were changed
+	w.Reset(log.File, start, log.Size)
+	for off := int64(0); off+batchSize <= cq.Size; off += batchSize {
 		if off%(batchSize*256) == 0 && c.ctx.Err() != nil {
 			return base
 		}
-		u, _ := consumequeue.DecodeBatchUnit(cq.window(off, batchSize, unitAhead))
+		u, _ := consumequeue.DecodeBatchUnit(cq.Window(off, batchSize, unitAhead))
 		if !u.Valid() {
 			if r, ok := cq.nonZero(off + batchSize); ok {
-				s.addAs(ruleCompaction, Warning, cq.file, r.from, "data behind the last unit")
+				s.addAs(ruleCompaction, Warning, cq.file, r.From, "data behind the last unit")
 			}
 			return base
 		}
@@ -129,49 +132,18 @@ func (c *checker) compactionPair(s *sink, sev Severity, topic, id, logPath, cqPa
 		}
 		base = int64(u.Base)
 		at := int64(u.Physical) - start
-		if at < 0 || at+int64(u.Size) > log.size {
+		if at < 0 || at+int64(u.Size) > log.Size {
 			s.addAs(ruleCompaction, sev, cq.file, off, "queue offset %d: position %d and size %d are not in the log file", u.Base, u.Physical, u.Size)
 			continue
 		}
-		h, topicName, err := c.compactionRecord(log, at, u.Size, u.Physical)
-		switch {
-		case err != nil:
-			s.addAs(ruleCompaction, sev, log.file, at, "queue offset %d: %v", u.Base, err)
-		case h.QueueOffset != u.Base || topicName != topic || strconv.Itoa(int(h.QueueID)) != id:
-			s.addAs(ruleCompaction, sev, log.file, at, "the record is one of %s/%d, offset %d, the unit says offset %d", quoteShort(topicName), h.QueueID, h.QueueOffset, u.Base)
+		switch it, h := w.At(start+at), &w.View; {
+		case it.Kind != logwalk.Record:
+			s.addAs(ruleCompaction, sev, log.file, at, "queue offset %d: %s", u.Base, cmp.Or(it.Why(), "unused space"))
+		case h.Size != u.Size:
+			s.addAs(ruleCompaction, sev, log.file, at, "queue offset %d: the record has size %d, the unit %d", u.Base, h.Size, u.Size)
+		case h.QueueOffset != u.Base || h.Topic() != topic || strconv.Itoa(int(h.QueueID)) != id:
+			s.addAs(ruleCompaction, sev, log.file, at, "the record is one of %s/%d, offset %d, the unit says offset %d", quoteShort(h.Topic()), h.QueueID, h.QueueOffset, u.Base)
 		}
 	}
 	return base
-}
-
-// compactionRecord reads the record of a unit; its position is that in the
-// compaction log.
-func (c *checker) compactionRecord(log *input, at int64, size int32, phy message.PhysicalOffset) (message.Header, string, error) {
-	if size < message.MinRecordSize {
-		return message.Header{}, "", &message.FormatError{Field: "size", Got: int64(size), Reason: "below the minimum of", Want: message.MinRecordSize}
-	}
-	if size <= largeRecord {
-		v, err := message.Check(log.window(at, int64(size), logAhead), phy, message.CheckOptions{BodyCRC: true})
-		if err != nil {
-			return message.Header{}, "", err
-		}
-		return v.Header, v.Topic(), nil
-	}
-	head := log.window(at, message.MaxHeaderSize, unitAhead)
-	h, err := message.ParseHeader(head)
-	if err != nil {
-		return h, "", err
-	}
-	tail := int64(h.Size) - int64(h.BodyOffset) - int64(h.BodyLen)
-	if h.Kind != message.KindRecord || h.Size != size || tail > maxRecordTail || tail > math.MaxInt32 {
-		return h, "", &message.FormatError{Field: "size", Got: int64(h.Size), Reason: "differs from that of the unit,", Want: int64(size)}
-	}
-	rec := make([]byte, int64(h.BodyOffset)+tail)
-	copy(rec, head[:h.BodyOffset])
-	log.read(rec[h.BodyOffset:], at+int64(size)-tail)
-	v, err := checkBodyless(rec, h, phy)
-	if err != nil {
-		return h, "", err
-	}
-	return h, v.Topic(), nil
 }

@@ -43,7 +43,7 @@
 //	2    log.gap             warning  commit log files follow each other without a gap
 //	3    log.record          error    records follow each other, and each complete file ends with a blank record
 //	3a   log.torn            error    the last record is complete
-//	4    log.size            error    a record's total size equals the size that its fields add up to
+//	4    log.Size            error    a record's total size equals the size that its fields add up to
 //	5    log.position        error    a record's physical offset is its position
 //	6    log.bodycrc         error    a record's body has the CRC that the record states
 //	7    log.propcrc         error    a property CRC is the record's last property and matches

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"hash/crc32"
+	"math"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -62,7 +63,7 @@ func (c *checker) epochs(data []byte) error {
 	if err != nil || crc < 0 {
 		return fmt.Errorf("line 2, %s, is no CRC", quoteShort(string(second)))
 	}
-	if sum := crc32.ChecksumIEEE(data) & crcMask; crc != 0 && int64(sum) != crc {
+	if sum := crc32.ChecksumIEEE(data) & math.MaxInt32; crc != 0 && int64(sum) != crc {
 		return fmt.Errorf("CRC %d, computed %d", crc, sum)
 	}
 	n := int64(0)

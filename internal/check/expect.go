@@ -6,20 +6,22 @@ import (
 	"sync/atomic"
 
 	"github.com/gantrymq/gantry/internal/consumequeue"
+	"github.com/gantrymq/gantry/internal/logwalk"
 	"github.com/gantrymq/gantry/message"
 )
 
 // expectation is the unit that a record should have in a queue.
 type expectation struct {
-	slot  int64 // queue offset
-	phy   int64
-	tags  int64
-	time  int64 // store time
-	size  int32
-	next  int32 // of the same queue in expectations.list, -1
-	level int16 // delay level of a record in the schedule topic, else 0
-	num   int16 // messages, of an inner batch
-	maybe bool  // brokers differ about this unit: it may be missing
+	slot   int64 // queue offset
+	phy    int64
+	tags   int64
+	time   int64 // store time
+	size   int32
+	next   int32 // of the same queue in expectations.list, -1
+	level  int16 // delay level of a record in the schedule topic, else 0
+	num    int16 // messages, of an inner batch
+	maybe  bool  // brokers differ about this unit: it may be missing
+	zeroed bool  // the record may have lost properties
 }
 
 const (
@@ -84,17 +86,19 @@ func (x *expectations) record(v *message.View, p *propScan, t *topic) {
 	if removed && !p.light() {
 		return
 	}
-	if q != nil && q.summed && !x.again && !p.light() {
+	if q != nil && q.summed && !x.again && !p.light() && !p.torn {
 		x.sums.add(q.idx, x.c.sums.unit(int64(v.PhysicalOffset), int64(v.QueueOffset), int64(message.HashTags(text(p.tags))), v.Size))
 		return
 	}
 	e := expectation{
-		slot: int64(v.QueueOffset),
-		phy:  int64(v.PhysicalOffset),
-		tags: int64(message.HashTags(text(p.tags))),
-		time: v.StoreTimestamp,
-		size: v.Size,
-		num:  1,
+		slot:   int64(v.QueueOffset),
+		phy:    int64(v.PhysicalOffset),
+		tags:   int64(message.HashTags(text(p.tags))),
+		time:   v.StoreTimestamp,
+		size:   v.Size,
+		num:    1,
+		maybe:  p.torn,
+		zeroed: zeroed(text(v.PropsBytes())),
 	}
 	plain := e.tags
 	if p.delay != nil && string(v.TopicBytes()) == message.ScheduleTopic {
@@ -128,7 +132,7 @@ func (x *expectations) light(v *message.View, e expectation) {
 		}
 		id := l.QueueID(v.QueueID)
 		e.slot = int64(l.Offset)
-		e.maybe = !allowed || !message.IsLight(l.Name)
+		e.maybe = e.zeroed || !allowed || !message.IsLight(l.Name)
 		var q *queue
 		if t := x.c.queues.topics[l.Name]; t != nil {
 			q = t.find(id, consumequeue.Simple)
@@ -251,7 +255,7 @@ func (q *queueNotes) move(slot, want int64) {
 
 // compare compares a unit with the record it belongs to: rules 18, 21 and 26.
 func (x *expectations) compare(q *queue, e *expectation, u consumequeue.Unit, slot int64, file int) {
-	off := slot*unitSize - q.files[file].start
+	off := slot*unitSize - q.files[file].Start
 	name := func() string { return x.c.show(x.c.queuePath(q, file)) }
 	if u.Size != e.size {
 		q.findings(x.c).add(ruleQueueSize, name(), off, "queue offset %d: the unit has size %d, the record at %d has %d", slot, u.Size, e.phy, e.size)
@@ -263,6 +267,10 @@ func (x *expectations) compare(q *queue, e *expectation, u consumequeue.Unit, sl
 			return
 		}
 		tags = int64(ext.Tags)
+	}
+	if e.zeroed && tags != e.tags {
+		x.c.log.traces.add(e.phy, func(t *trace) { t.tags = tags })
+		return
 	}
 	if e.level == 0 {
 		if tags != e.tags {
@@ -320,7 +328,7 @@ func (r *unitReader) use(q *queue, s *sink) {
 
 func (r *unitReader) close() {
 	if r.in != nil {
-		r.buf = r.in.buf
+		r.buf = r.in.Buf
 		r.in.close()
 		r.in = nil
 	}
@@ -345,9 +353,9 @@ func (r *unitReader) at(slot, want int64) (consumequeue.Unit, int) {
 // bytes returns the n bytes of the unit at a position of the queue.
 func (r *unitReader) bytes(pos, n, want int64) ([]byte, int) {
 	q := r.q
-	if r.file < 0 || pos < q.files[r.file].start || pos+n > q.files[r.file].end() {
-		i := findSegment(q.files, pos)
-		if i < 0 || pos+n > q.files[i].end() {
+	if r.file < 0 || pos < q.files[r.file].Start || pos+n > q.files[r.file].End() {
+		i := logwalk.Find(q.files, pos)
+		if i < 0 || pos+n > q.files[i].End() {
 			return nil, -1
 		}
 		r.close()
@@ -356,15 +364,15 @@ func (r *unitReader) bytes(pos, n, want int64) ([]byte, int) {
 			return nil, -1
 		}
 		r.in.reuse(r.buf)
-		r.in.size = min(r.in.size, q.files[i].size)
+		r.in.Size = min(r.in.Size, q.files[i].Size)
 		r.file = i
 	}
-	off := pos - q.files[r.file].start
-	if off+n > r.in.size {
+	off := pos - q.files[r.file].Start
+	if off+n > r.in.Size {
 		return nil, -1
 	}
 	want = min(max(want, 1), unitAhead/n) * n
-	return r.in.window(off, n, want), r.file
+	return r.in.Window(off, n, want), r.file
 }
 
 // search looks for the unit of a record in another slot than its own: a broker
@@ -381,7 +389,7 @@ func (r *unitReader) search(q *queue, e *expectation) (slot int64, u consumequeu
 		return 0, u, -1, false
 	}
 	// Positions rise along the queue; fill units count as low, nothing as high.
-	lo, hi := q.files[0].start/unitSize, min(e.slot, q.files[len(q.files)-1].end()/unitSize)
+	lo, hi := q.files[0].Start/unitSize, min(e.slot, q.files[len(q.files)-1].End()/unitSize)
 	for lo < hi {
 		mid := lo + (hi-lo)/2
 		m, f := r.at(mid, 1)

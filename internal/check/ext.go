@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/gantrymq/gantry/internal/consumequeue"
+	"github.com/gantrymq/gantry/internal/logwalk"
 )
 
 // extSet is the extension files of one queue.
@@ -23,7 +24,7 @@ type extReader struct {
 
 func (r *extReader) close() {
 	if r.in != nil {
-		r.buf = r.in.buf
+		r.buf = r.in.Buf
 		r.in.close()
 		r.in = nil
 	}
@@ -33,7 +34,7 @@ func (r *extReader) close() {
 // of the queues.
 func (c *checker) listExt(s *sink) {
 	root := filepath.Join(c.dir, dirExt)
-	var tally sizeTally
+	var lists [][]segment
 	var dirs []string
 	c.queues.ext = map[string][]segment{}
 	for _, te := range c.list(s, root) {
@@ -46,19 +47,19 @@ func (c *checker) listExt(s *sink) {
 			}
 			dir := filepath.Join(root, te.Name, qe.Name)
 			segs := c.listSegments(s, ruleQueueFiles, []string{dir})
-			tally.add(segs)
+			lists = append(lists, segs)
 			dirs = append(dirs, dir)
 			c.queues.ext[dir] = segs
 		}
 	}
-	size := tally.best(1)
+	size := logwalk.FileSize(1, lists...)
 	if size == 0 {
 		return
 	}
 	for _, dir := range dirs {
 		_, gaps := c.checkSegments(s, ruleQueueFiles, ruleQueueFiles, []string{dir}, c.queues.ext[dir], size)
 		for _, g := range gaps {
-			s.add(ruleQueueFiles, c.show(dir), 0, "no extension files for the bytes from %d to %d", g.from, g.to)
+			s.add(ruleQueueFiles, c.show(dir), 0, "no extension files for the bytes from %d to %d", g.From, g.To)
 		}
 	}
 }
@@ -86,12 +87,12 @@ func (r *extReader) resolve(q *queue, u consumequeue.Unit, e *expectation, name 
 		}
 		return consumequeue.ExtUnit{}, false
 	}
-	i := findSegment(n.ext.files, addr)
+	i := logwalk.Find(n.ext.files, addr)
 	if i < 0 {
 		s.add(ruleQueueExt, name, off, "the address %d is in no file of the extension", addr)
 		return consumequeue.ExtUnit{}, false
 	}
-	path := filepath.Join(n.ext.dir, segmentName(n.ext.files[i].start))
+	path := filepath.Join(n.ext.dir, segmentName(n.ext.files[i].Start))
 	if r.in == nil || r.in.path != path {
 		r.close()
 		if r.in = c.open(s, path); r.in == nil {
@@ -99,13 +100,13 @@ func (r *extReader) resolve(q *queue, u consumequeue.Unit, e *expectation, name 
 		}
 		r.in.reuse(r.buf)
 	}
-	at := addr - n.ext.files[i].start
-	rest := r.in.size - at
+	at := addr - n.ext.files[i].Start
+	rest := r.in.Size - at
 	if rest < consumequeue.MinExtUnitSize {
 		s.add(ruleQueueExt, name, off, "the address %d is %d bytes before the end of its file", addr, rest)
 		return consumequeue.ExtUnit{}, false
 	}
-	ext, size, err := consumequeue.DecodeExtUnit(r.in.window(at, min(rest, consumequeue.MaxExtUnitSize), unitAhead))
+	ext, size, err := consumequeue.DecodeExtUnit(r.in.Window(at, min(rest, consumequeue.MaxExtUnitSize), unitAhead))
 	if err != nil || size <= 0 {
 		s.add(ruleQueueExt, c.show(path), at, "no extension unit here, but queue offset %d refers to it: size %d, %v", e.slot, size, err)
 		return consumequeue.ExtUnit{}, false

@@ -9,6 +9,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/indexfile"
+	"github.com/gantrymq/gantry/internal/logwalk"
 )
 
 // indexSet is the key index.
@@ -82,7 +83,7 @@ func (c *checker) listIndex() error {
 			s.add(ruleLeftover, c.show(path), 0, "not a file of its own; it is not looked at")
 		case isIndexName(e.Name):
 			x.files = append(x.files, &indexFile{path: path, file: c.show(path), name: e.Name, size: e.Size, sink: c.sink()})
-		case numeric(e.Name):
+		case logwalk.Numeric(e.Name):
 			s.add(ruleIndexFile, c.show(path), 0, "the name is not a date and time of 17 digits")
 		default:
 			s.add(ruleLeftover, c.show(path), 0, "a foreign file; it is not looked at")
@@ -100,7 +101,7 @@ func (c *checker) listIndex() error {
 // form a date and time with milliseconds.
 func isIndexName(name string) bool {
 	const digits = 17
-	if len(name) != digits || !numeric(name) {
+	if len(name) != digits || !logwalk.Numeric(name) {
 		return false
 	}
 	_, err := time.Parse("20060102150405", name[:digits-3])

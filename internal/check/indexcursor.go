@@ -109,12 +109,12 @@ func (fc *fileCursor) advance() bool {
 		}
 		if len(fc.raw) < indexEntrySize {
 			pos := fc.pos()
-			n := min(cursorBlock*indexEntrySize, (fc.f.last+1-fc.next)*indexEntrySize, fc.in.size-pos)
+			n := min(cursorBlock*indexEntrySize, (fc.f.last+1-fc.next)*indexEntrySize, fc.in.Size-pos)
 			if n < indexEntrySize {
 				fc.close()
 				return false
 			}
-			fc.raw = fc.in.window(pos, n, 0)
+			fc.raw = fc.in.Window(pos, n, 0)
 		}
 		fc.phy = int64(binary.BigEndian.Uint64(fc.raw[posIndexPhy:]))
 		return true
@@ -138,9 +138,9 @@ func indexSeconds(t, begin int64) int32 {
 	return int32(min(max((t-begin)/1000, 0), math.MaxInt32))
 }
 
-// record compares the entries of the valid record in w.view with its keys.
+// record compares the entries of the valid record in w.View with its keys.
 func (ic *indexCursor) record(w *logWorker, pos int64) {
-	phy := int64(w.view.PhysicalOffset)
+	phy := int64(w.View.PhysicalOffset)
 	for len(ic.wait) > 0 && ic.wait[0].minPhy <= phy {
 		ic.activate(ic.wait[0].minPhy)
 	}
@@ -163,7 +163,7 @@ func (ic *indexCursor) record(w *logWorker, pos int64) {
 			w.keyHashes()
 			computed = true
 		}
-		seconds := indexSeconds(w.view.StoreTimestamp, fc.f.hdr.BeginTime)
+		seconds := indexSeconds(w.View.StoreTimestamp, fc.f.hdr.BeginTime)
 		ic.allKeys(w, fc, seconds)
 		for fc.in != nil && fc.phy == phy {
 			ic.entry(w, fc, seconds)
@@ -179,7 +179,7 @@ func (ic *indexCursor) record(w *logWorker, pos int64) {
 	if !computed {
 		w.keyHashes()
 	}
-	if missing := w.keysMissing(); missing > 0 {
+	if missing := w.keysMissing(); missing > 0 && !zeroed(text(w.View.PropsBytes())) {
 		if w.r.notIndexed == 0 {
 			w.r.notIndexedAt = pos
 		}
@@ -214,7 +214,7 @@ func (ic *indexCursor) allKeys(w *logWorker, fc *fileCursor, seconds int32) {
 // the order in which they are written: the unique key, the keys and, in some
 // releases only, the tags. The first w.keyCount are there in all releases.
 func (w *logWorker) keyHashes() {
-	v, p := &w.view, &w.props
+	v, p := &w.View, &w.props
 	w.hashes = w.hashes[:0]
 	w.keyCount = 0
 	if v.SysFlag.Indexed() && (p.uniqKey != nil || p.keys != nil || p.tags != nil) {
@@ -313,12 +313,14 @@ func (w *logWorker) scanKeys(hash int32) bool {
 	return any
 }
 
-// entry compares one entry with the record in w.view: rules 34 to 36.
+// entry compares one entry with the record in w.View: rules 34 to 36.
 func (ic *indexCursor) entry(w *logWorker, fc *fileCursor, want int32) {
-	f, t, hash, seconds := fc.f, w.view.StoreTimestamp, fc.hash(), fc.seconds()
-	if !w.matchKey(hash) {
+	f, t, hash, seconds := fc.f, w.View.StoreTimestamp, fc.hash(), fc.seconds()
+	if known := w.matchKey(hash); !known && zeroed(text(w.View.PropsBytes())) {
+		ic.c.log.traces.add(fc.phy, func(t *trace) { t.hashes = append(t.hashes, hash) })
+	} else if !known {
 		what := "fits none of its keys"
-		if !w.view.SysFlag.Indexed() {
+		if !w.View.SysFlag.Indexed() {
 			what = "belongs to a rolled back message, which has no keys"
 		}
 		ic.s.add(ruleIndexKey, f.file, fc.pos(), "entry %d for the record at %d: hash %d %s", fc.next, fc.phy, hash, what)
@@ -354,7 +356,7 @@ func (ic *indexCursor) before(f *indexFile) *indexFile {
 // orphan reports an entry whose position is that of no record.
 func (ic *indexCursor) orphan(r *logFile, fc *fileCursor) {
 	phy := fc.phy
-	if r.inDamaged(phy) {
+	if inSpans(r.damaged, phy) || len(r.damaged) >= maxDamaged {
 		return // the index is right, the log is not
 	}
 	ic.s.add(ruleIndexKey, fc.f.file, fc.pos(), "entry %d: no record begins at %d", fc.next, phy)
@@ -372,18 +374,4 @@ func (ic *indexCursor) finish(r *logFile, end int64) {
 		}
 	}
 	ic.close()
-}
-
-// inDamaged reports whether a position lies in a damaged range of the file.
-func (r *logFile) inDamaged(phy int64) bool {
-	i, _ := slices.BinarySearchFunc(r.damaged, phy, func(d span, phy int64) int {
-		switch {
-		case d.to <= phy:
-			return -1
-		case d.from > phy:
-			return 1
-		}
-		return 0
-	})
-	return i < len(r.damaged) && r.damaged[i].from <= phy && phy < r.damaged[i].to || len(r.damaged) >= maxDamaged
 }

@@ -121,7 +121,7 @@ func (w *indexWalker) block(e, n int64) []byte {
 }
 
 func (w *indexWalker) bytes(pos, n int64) []byte {
-	raw := w.in.window(pos, max(min(n, w.in.size-pos), 0), 0)
+	raw := w.in.Window(pos, max(min(n, w.in.Size-pos), 0), 0)
 	if int64(len(raw)) < n {
 		raw = append(slices.Clone(raw), make([]byte, n-int64(len(raw)))...)
 	}

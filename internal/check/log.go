@@ -1,12 +1,15 @@
 package check
 
 import (
+	"cmp"
 	"errors"
 	"math"
 	"path/filepath"
 	"slices"
+	"sort"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/logwalk"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -22,6 +25,7 @@ type logSet struct {
 	live     int        // files before this one have live records
 
 	damaged []span // ranges whose records are lost, up to maxDamaged of them
+	traces  traces
 }
 
 // maxDamaged bounds the damaged ranges that are remembered.
@@ -41,7 +45,10 @@ type logFile struct {
 	first   int64 // position in the file of the first valid record
 	stop    stop  // why the walk ended, unless full
 
+	validEnd int64 // in the log: end without the damaged records that precede it
+
 	firstTime, lastTime int64 // store times
+	staleBefore         int64 // see logwalk.History
 	maxTime             int64 // also of a last record that is not complete
 
 	disorder     int64 // records older than their predecessor
@@ -65,16 +72,10 @@ type opItem struct {
 
 // stop describes the place where a walk ended before the end of its file.
 type stop struct {
-	err       error  // what is wrong there; nil: eight zero bytes
-	rule      *rule  // that err belongs to
-	complete  bool   // the record's fields add up: only its content is damaged
-	data      span   // bytes in the file that are not zero, from the stop on
-	stale     span   // range in the file of old records
-	nStale    int64  // of them
-	exhausted bool   // the search behind was ended because of its cost
-	blank     int64  // position in the file of a blank record behind, -1
-	sizeThere uint32 // total size that stands there
-	time      int64  // store time that stands there
+	why            string // empty: eight zero bytes stand there
+	rule           *rule
+	complete       bool // the record's fields add up: only its content is damaged
+	logwalk.Passed      // what follows
 }
 
 // commitLogDirs returns the folders of the commit log, writable ones first.
@@ -99,28 +100,27 @@ func (c *checker) commitLogDirs() []string {
 	return dirs
 }
 
-// listLog finds the files of the log and checks names, lengths and gaps:
-// rules 1 and 2.
+// listLog finds the files of the log and checks names, lengths and gaps.
 func (c *checker) listLog() error {
 	s := c.sink()
 	defer s.flush()
-	l := &logSet{dirs: c.commitLogDirs()}
+	l := &logSet{dirs: c.commitLogDirs(), traces: traces{at: map[int64]*trace{}}}
 	c.log = l
 	segs := c.listSegments(s, ruleLogName, l.dirs)
 	l.fileSize = c.o.CommitLogFileSize
 	if l.fileSize == 0 {
-		l.fileSize = inferFileSize(segs, 1)
+		l.fileSize = logwalk.FileSize(1, segs)
 	}
 	if l.fileSize == 0 {
 		for _, g := range segs {
-			s.addAs(ruleLogLength, Warning, c.show(c.segmentPath(l.dirs, g)), 0, "the file is empty")
+			s.addAs(ruleLogLength, Warning, c.show(g.Path(l.dirs...)), 0, "the file is empty")
 		}
 		return nil
 	}
 	l.files, l.gaps = c.checkSegments(s, ruleLogName, ruleLogLength, l.dirs, segs, l.fileSize)
 	l.limit = math.MaxInt64
 	if len(l.files) > 0 {
-		l.min = l.files[0].start
+		l.min = l.files[0].Start
 		l.end = l.min
 		if c.live {
 			c.limitLog(l)
@@ -129,48 +129,33 @@ func (c *checker) listLog() error {
 	return nil
 }
 
-// limitLog finds the end of a log that somebody writes to. What follows is not
-// looked at: if the end moved on while the log is read, parts of it would seem
-// to be missing.
+// limitLog fixes the end of a log that is being written. If the end moved on
+// during the walk, parts of the log would seem to be missing.
 func (c *checker) limitLog(l *logSet) {
-	s := &sink{rep: newReporter(nil, 0)} // walking reports what cannot be read
-	n := len(l.files)
-	for ; n > 0; n-- {
-		g := l.files[n-1]
-		in := c.open(s, c.segmentPath(l.dirs, g))
-		if in == nil {
-			continue
-		}
-		in.size = min(in.size, g.size)
-		end := chainEnd(in, g.start)
-		in.close()
-		if end > 0 || n == 1 {
-			l.limit = g.start + end
+	last := c.lastUsedFile()
+	l.files, l.limit = l.files[:last+1], l.files[last].Start
+	r := logReader{c: c, sink: discard()}
+	defer r.close()
+	for r.enter(l.limit) == nil {
+		it := r.Frame(l.limit)
+		if it.To == it.From {
 			break
 		}
+		l.limit = it.To
 	}
-	l.files = l.files[:max(n, 1)]
 }
 
-// chainEnd follows the sizes of records from the start of a file and returns
-// where they end.
-func chainEnd(in *input, start int64) int64 {
-	for pos := int64(0); ; {
-		rest := in.size - pos
-		if rest < message.BlankSize {
-			return pos
+// lastUsedFile returns the index of the last log file that does not begin with
+// zeros, or 0.
+func (c *checker) lastUsedFile() int {
+	r := logReader{c: c, sink: discard()}
+	defer r.close()
+	for i, g := range slices.Backward(c.log.files) {
+		if r.enter(g.Start) == nil && r.Frame(g.Start).Kind != logwalk.End {
+			return i
 		}
-		h, err := message.ParseHeader(in.window(pos, min(rest, message.MaxHeaderSize), logAhead))
-		switch {
-		case err != nil || h.Kind == message.KindEnd || int64(h.Size) > rest:
-			return pos
-		case h.Kind == message.KindBlank:
-			return in.size
-		case int64(h.PhysicalOffset) != start+pos:
-			return pos
-		}
-		pos += int64(h.Size)
 	}
+	return 0
 }
 
 // top is the highest position that a file of the log covers.
@@ -178,19 +163,18 @@ func (l *logSet) top() int64 {
 	if len(l.files) == 0 {
 		return 0
 	}
-	return l.files[len(l.files)-1].start + l.fileSize
+	return l.files[len(l.files)-1].Start + l.fileSize
 }
 
 // walkLog reads the log, files in parallel, compares each record with its unit
-// and its index entries, and then decides where the log ends: rules 3 to 13,
-// and 17 to 27 and 31 to 37 as far as they start from the record.
+// and its index entries, and then decides where the log ends.
 func (c *checker) walkLog() error {
 	l := c.log
 	workers := make([]*logWorker, c.o.Workers)
 	l.results = make([]*logFile, len(l.files))
 	first := 0
 	if c.o.Level == Quick {
-		first = c.quickStart()
+		first = c.lastUsedFile()
 	}
 	err := c.parallel(len(l.files), func(worker, i int) error {
 		w := workers[worker]
@@ -198,7 +182,7 @@ func (c *checker) walkLog() error {
 			w = newLogWorker(c)
 			workers[worker] = w
 		}
-		r := &logFile{seg: l.files[i], path: c.segmentPath(l.dirs, l.files[i]), sink: c.sink()}
+		r := &logFile{seg: l.files[i], path: l.files[i].Path(l.dirs...), sink: c.sink()}
 		r.file = c.show(r.path)
 		l.results[i] = r
 		if i < first {
@@ -250,18 +234,18 @@ func (c *checker) findEnd() {
 	last := -1
 	lastTime := int64(math.MinInt64)
 	for i, r := range l.results {
-		if r.records == 0 && !r.full {
+		if r.end == 0 && !r.full {
 			continue
 		}
 		if last >= 0 && r.records > 0 && r.firstTime < lastTime && (!l.results[last].full || last < i-1 || r.first > 0) {
-			r.stop.stale = span{r.first, r.end}
-			r.stop.nStale = r.records
-			r.sink = c.sink() // what was found in it concerns nobody
+			r.stop.Stale = span{From: r.seg.Start + r.first, To: r.seg.Start + r.end}
+			r.stop.StaleRecords = r.records
+			r.sink = c.sink() // drops the findings of a leftover
 			continue
 		}
 		last = i
 		if r.records > 0 {
-			lastTime = r.lastTime
+			lastTime = r.staleBefore
 		}
 	}
 	l.live = last + 1
@@ -274,34 +258,20 @@ func (c *checker) findEnd() {
 		case i > last:
 			c.behindEnd(r)
 			continue
+		case i == last && r.full:
+			l.end = r.seg.Start + l.fileSize
 		case i == last:
-			l.end = r.seg.start + r.end
-			if r.full {
-				l.end = r.seg.start + l.fileSize
-			}
-			if !r.full {
-				c.lastFile(r)
-			}
+			l.end = r.seg.Start + r.end
+			c.lastFile(r)
 		case !r.full:
-			rest := span{r.seg.start + r.end, r.seg.start + l.fileSize}
-			if r.stop.blank > r.end {
-				rest.to = r.seg.start + r.stop.blank
-			}
-			ru, why := ruleLogRecord, "zeros"
-			if r.stop.err != nil {
-				ru, why = r.stop.rule, r.stop.err.Error()
-			}
+			rest := span{From: r.seg.Start + r.end, To: r.seg.Start + l.fileSize}
 			r.broken++
-			r.damaged = append(r.damaged, rest)
 			r.lost = append(r.lost, rest)
-			r.sink.add(ru, r.file, r.end, "the records of this file end here (%s), but the log goes on in the next one; %d bytes are lost", why, rest.len())
+			r.sink.add(cmp.Or(r.stop.rule, ruleLogRecord), r.file, r.end, "the records of this file end here (%s), but the log goes on in the next one; %d bytes are lost", cmp.Or(r.stop.why, "zeros"), rest.Len())
 		}
 		if r.records > 0 {
 			if r.firstTime < prevTime {
 				r.disorder++
-				if r.disorder == 1 {
-					r.disorderAt = 0
-				}
 			}
 			prevTime = r.lastTime
 		}
@@ -336,39 +306,38 @@ func have(n int64) string {
 	return plural(n, "record") + " have"
 }
 
+// afterCrash lowers a severity by one step when the last stop was not clean.
+func (c *checker) afterCrash(sev Severity) Severity {
+	if c.abort {
+		return sev - 1
+	}
+	return sev
+}
+
 // lastFile reports how the log ends in its last file.
 func (c *checker) lastFile(r *logFile) {
 	st := &r.stop
-	if st.nStale > 0 {
-		r.sink.put(ruleLogStale, Finding{Severity: Info, File: r.file, Offset: st.stale.from, Count: st.nStale},
-			"behind the end of the log at %d stand %s up to %d, older than the log's last record", r.end, plural(st.nStale, "valid record"), st.stale.to)
-	}
-	soft := Error
-	if c.abort {
-		soft = Warning
+	if st.StaleRecords > 0 {
+		r.sink.put(ruleLogStale, Finding{Severity: Info, File: r.file, Offset: st.Stale.From - r.seg.Start, Count: st.StaleRecords},
+			"behind the end of the log at %d stand %s up to %d, older than the log's last record", r.end, plural(st.StaleRecords, "valid record"), st.Stale.To-r.seg.Start)
 	}
 	switch {
-	case st.err == nil && st.data.len() == 0:
-		return
-	case st.err == nil || st.nStale > 0 && st.stale.from == st.data.from:
-		if st.data.len() > 0 && st.nStale == 0 {
-			sev := Warning
-			if c.abort {
-				sev = Info
-			}
-			r.sink.addAs(ruleLogTail, sev, r.file, st.data.from, "behind the end of the log at %d stand bytes that are not zero and no record, up to %d", r.end, st.data.to)
+	case st.StaleRecords > 0 && (st.why == "" || st.Stale.From == st.Data.From):
+	case st.why == "":
+		if st.Data.Len() > 0 {
+			r.sink.addAs(ruleLogTail, c.afterCrash(Warning), r.file, st.Data.From-r.seg.Start, "behind the end of the log at %d stand bytes that are not zero and no record, up to %d", r.end, st.Data.To-r.seg.Start)
 		}
 	case c.live:
 		r.sink.put(ruleLogTorn, Finding{Severity: Info, File: r.file, Offset: r.end, Count: 1, Repair: repairNone,
-			Meaning: "the store is in use: the record is being written"}, "the last record is not complete: %v", st.err)
+			Meaning: "the store is in use: the record is being written"}, "the last record is not complete: %v", st.why)
 	case st.complete:
 		r.broken++
-		r.sink.addAs(st.rule, soft, r.file, r.end, "the last record is damaged: %v; the log ends before it", st.err)
+		r.sink.addAs(st.rule, c.afterCrash(Error), r.file, r.end, "the last record is damaged: %v; the log ends before it", st.why)
 	default:
 		r.broken++
-		r.sink.addAs(ruleLogTorn, soft, r.file, r.end, "the last record is not complete: %v; the log ends before it", st.err)
+		r.sink.addAs(ruleLogTorn, c.afterCrash(Error), r.file, r.end, "the last record is not complete: %v; the log ends before it", st.why)
 	}
-	if st.exhausted {
+	if st.GaveUp {
 		r.sink.addAs(ruleLogTail, Info, r.file, r.end, "the bytes behind pretend to be records too often: not searched to the end")
 	}
 }
@@ -377,21 +346,17 @@ func (c *checker) lastFile(r *logFile) {
 func (c *checker) behindEnd(r *logFile) {
 	switch {
 	case r.stop.rule == ruleLogPosition:
-		r.sink.add(ruleLogPosition, r.file, r.end, "%v: this is not the file of that name", r.stop.err)
-	case r.stop.nStale > 0:
-		r.sink.put(ruleLogStale, Finding{Severity: Info, File: r.file, Offset: r.stop.stale.from, Count: r.stop.nStale},
-			"a file behind the end of the log with %s, older than the log's last one", plural(r.stop.nStale, "record"))
-	case r.stop.data.len() > 0:
-		sev := Warning
-		if c.abort {
-			sev = Info
-		}
-		r.sink.addAs(ruleLogTail, sev, r.file, r.stop.data.from, "a file behind the end of the log with bytes that are not zero")
+		r.sink.add(ruleLogPosition, r.file, r.end, "%v: this is not the file of that name", r.stop.why)
+	case r.stop.StaleRecords > 0:
+		r.sink.put(ruleLogStale, Finding{Severity: Info, File: r.file, Offset: r.stop.Stale.From - r.seg.Start, Count: r.stop.StaleRecords},
+			"a file behind the end of the log with %s, older than the log's last one", plural(r.stop.StaleRecords, "record"))
+	case r.stop.Data.Len() > 0:
+		r.sink.addAs(ruleLogTail, c.afterCrash(Warning), r.file, r.stop.Data.From-r.seg.Start, "a file behind the end of the log with bytes that are not zero")
 	}
 }
 
 func (l *logSet) summarize(s *Summary) {
-	s.LogMin, s.LogEnd = message.PhysicalOffset(l.min), message.PhysicalOffset(l.end)
+	s.LogMin, s.LogEnd = message.PhysicalOffset(l.min), message.PhysicalOffset(l.min)
 	for i, r := range l.results {
 		if r == nil || i >= l.live && l.live > 0 {
 			continue
@@ -403,6 +368,9 @@ func (l *logSet) summarize(s *Summary) {
 				s.FirstStoreTime = r.firstTime
 			}
 			s.LastStoreTime = r.lastTime
+		}
+		if r.records > 0 || r.full && r.broken == 0 {
+			s.LogEnd = message.PhysicalOffset(r.validEnd)
 		}
 	}
 }
@@ -433,15 +401,10 @@ func fieldRule(err error) *rule {
 }
 
 // isDamaged reports whether a position lies in a damaged range.
-func (l *logSet) isDamaged(phy int64) bool {
-	i, found := slices.BinarySearchFunc(l.damaged, phy, func(d span, phy int64) int {
-		switch {
-		case d.to <= phy:
-			return -1
-		case d.from > phy:
-			return 1
-		}
-		return 0
-	})
-	return found && i < len(l.damaged)
+func (l *logSet) isDamaged(phy int64) bool { return inSpans(l.damaged, phy) }
+
+// inSpans reports whether one of the sorted spans holds pos.
+func inSpans(spans []span, pos int64) bool {
+	i := sort.Search(len(spans), func(i int) bool { return spans[i].To > pos })
+	return i < len(spans) && spans[i].From <= pos
 }

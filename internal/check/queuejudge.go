@@ -17,9 +17,9 @@ func (c *checker) judgeMissing(q *queue) {
 	dir := c.show(c.queueDir(q))
 	slices.SortFunc(list, func(a, b missing) int {
 		switch {
-		case a.phy.from < b.phy.from:
+		case a.phy.From < b.phy.From:
 			return -1
-		case a.phy.from > b.phy.from:
+		case a.phy.From > b.phy.From:
 			return 1
 		}
 		return 0
@@ -28,13 +28,13 @@ func (c *checker) judgeMissing(q *queue) {
 	runs := list[:1]
 	for _, m := range list[1:] {
 		if last := &runs[len(runs)-1]; last.kind == m.kind && last.to == m.from {
-			last.to, last.phy.to, last.n = m.to, m.phy.to, last.n+m.n
+			last.to, last.phy.To, last.n = m.to, m.phy.To, last.n+m.n
 			continue
 		}
 		runs = append(runs, m)
 	}
 	for _, m := range runs {
-		if m.phy.from >= c.log.end {
+		if m.phy.From >= c.log.end {
 			continue // old records behind the end of the log
 		}
 		f := Finding{Severity: Error, File: dir, Offset: m.from * q.unitSize(), Count: m.n}
@@ -45,15 +45,15 @@ func (c *checker) judgeMissing(q *queue) {
 		tail := m.kind == missEmpty && m.from >= q.max
 		// The queue's units are all newer: the records are from before it was
 		// deleted and made anew.
-		older := q.firstPhy >= 0 && m.phy.to-1 < q.firstPhy && m.from >= q.start
+		older := q.firstPhy >= 0 && m.phy.To-1 < q.firstPhy && m.from >= q.start
 		switch {
-		case tail && m.phy.from >= c.queues.end:
+		case tail && m.phy.From >= c.queues.end:
 			f.Severity = Warning
 			if c.abort || c.live {
 				f.Severity = Info
 			}
 			f.Repair, f.Meaning = repairOpen, "consumers get these messages after the next start"
-			s.put(ruleQueueMissing, f, "%s: %s at and behind position %d not yet dispatched", offsets, plural(m.n, "record"), m.phy.from)
+			s.put(ruleQueueMissing, f, "%s: %s at and behind position %d not yet dispatched", offsets, plural(m.n, "record"), m.phy.From)
 		case older && m.kind != missFill:
 			f.Severity, f.Repair = Info, repairNone
 			f.Meaning = "the queue was deleted and made again; these messages are from before"
@@ -61,16 +61,16 @@ func (c *checker) judgeMissing(q *queue) {
 		case tail && (c.abort || c.live):
 			f.Severity, f.Repair = Info, repairOpen
 			f.Meaning = "the units were not on disk when the store stopped; the next start makes them again"
-			s.put(ruleQueueMissing, f, "%s: %s from position %d on have no unit; the queue ends at offset %d", offsets, plural(m.n, "record"), m.phy.from, q.max)
+			s.put(ruleQueueMissing, f, "%s: %s from position %d on have no unit; the queue ends at offset %d", offsets, plural(m.n, "record"), m.phy.From, q.max)
 		case m.kind == missFill:
-			s.put(ruleQueueMissing, f, "%s: a fill unit in the place of the record at %d", offsets, m.phy.from)
+			s.put(ruleQueueMissing, f, "%s: a fill unit in the place of the record at %d", offsets, m.phy.From)
 			s.addAs(ruleQueueFill, Error, dir, f.Offset, "%s: fill units where messages exist", offsets)
 		case m.kind == missOther:
-			s.put(ruleQueueMissing, f, "%s: the unit of another record in the place of the record at %d", offsets, m.phy.from)
+			s.put(ruleQueueMissing, f, "%s: the unit of another record in the place of the record at %d", offsets, m.phy.From)
 		case m.from < q.start:
-			s.put(ruleQueueMissing, f, "%s: the queue begins at offset %d, but the record at %d is still there", offsets, q.start, m.phy.from)
+			s.put(ruleQueueMissing, f, "%s: the queue begins at offset %d, but the record at %d is still there", offsets, q.start, m.phy.From)
 		default:
-			s.put(ruleQueueMissing, f, "%s: no unit for %s from position %d on; the queue ends at offset %d", offsets, plural(m.n, "record"), m.phy.from, q.max)
+			s.put(ruleQueueMissing, f, "%s: no unit for %s from position %d on; the queue ends at offset %d", offsets, plural(m.n, "record"), m.phy.From, q.max)
 		}
 	}
 }
@@ -83,7 +83,7 @@ func (c *checker) judgeLost(s *sink) {
 	}
 	keys := make([]string, 0, len(cat.lost.list))
 	for k, g := range cat.lost.list {
-		if g.phy.from < c.log.end {
+		if g.phy.From < c.log.end {
 			keys = append(keys, k)
 		}
 	}
@@ -117,7 +117,7 @@ func (c *checker) judgeLost(s *sink) {
 		case c.config.haveTopics && !known && len(cat.lost.list) > 0 && !isSystemTopic(g.topic):
 			f.Severity, f.Repair = Info, repairNone
 			f.Meaning = "the topic was deleted"
-		case g.phy.from >= cat.end:
+		case g.phy.From >= cat.end:
 			f.Severity, f.Repair = Warning, repairOpen
 			if c.abort || c.live {
 				f.Severity = Info
@@ -127,7 +127,7 @@ func (c *checker) judgeLost(s *sink) {
 			f.Severity, f.Repair = Info, repairOpen
 			f.Meaning = "the queue was not on disk when the store stopped; the next start makes it again"
 		}
-		s.put(ruleQueueMissing, f, "no such queue, but %s from position %d to %d belong to it", plural(g.n, "record"), g.phy.from, g.phy.to-1)
+		s.put(ruleQueueMissing, f, "no such queue, but %s from position %d to %d belong to it", plural(g.n, "record"), g.phy.From, g.phy.To-1)
 	}
 	if n := cat.lost.more; n > 0 {
 		s.put(ruleQueueMissing, Finding{Severity: Error, File: dirQueue, Count: n}, "%s belong to further queues that are not there", plural(n, "record"))
@@ -149,7 +149,7 @@ func (c *checker) judgeOps(s *sink) {
 				}
 			}
 			if op.offset >= end && !c.abort && !c.live && !c.rocksQueues && c.o.Level > Quick {
-				s.add(ruleTransactionOp, r.file, op.phy-r.seg.start, "names half message %d of queue %d, which ends at %d", op.offset, id, end)
+				s.add(ruleTransactionOp, r.file, op.phy-r.seg.Start, "names half message %d of queue %d, which ends at %d", op.offset, id, end)
 			}
 		}
 	}
@@ -158,13 +158,13 @@ func (c *checker) judgeOps(s *sink) {
 // judgeGaps is rule 2.
 func (c *checker) judgeGaps(s *sink) {
 	for _, g := range c.log.gaps {
-		f := Finding{Severity: Warning, File: "commitlog/" + segmentName(g.from), Count: max(g.len()/max(c.log.fileSize, 1), 1)}
+		f := Finding{Severity: Warning, File: "commitlog/" + segmentName(g.From), Count: max(g.Len()/max(c.log.fileSize, 1), 1)}
 		n := c.queues.inLogGap.Load()
 		if n > 0 {
 			f.Severity = Error
-			s.put(ruleLogGap, f, "no files for positions %d to %d; %s point there", g.from, g.to, plural(n, "unit"))
+			s.put(ruleLogGap, f, "no files for positions %d to %d; %s point there", g.From, g.To, plural(n, "unit"))
 			continue
 		}
-		s.put(ruleLogGap, f, "no files for positions %d to %d", g.from, g.to)
+		s.put(ruleLogGap, f, "no files for positions %d to %d", g.From, g.To)
 	}
 }

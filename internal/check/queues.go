@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/gantrymq/gantry/internal/consumequeue"
+	"github.com/gantrymq/gantry/internal/logwalk"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -129,7 +130,7 @@ func (c *checker) queueDir(q *queue) string {
 }
 
 func (c *checker) queuePath(q *queue, i int) string {
-	return filepath.Join(c.queueDir(q), segmentName(q.files[i].start))
+	return filepath.Join(c.queueDir(q), segmentName(q.files[i].Start))
 }
 
 func (q *queue) unitSize() int64 {
@@ -246,17 +247,17 @@ func (c *checker) checkQueueFiles(s *sink) {
 			size = c.o.ConsumeQueueFileSize
 		}
 		if size == 0 {
-			var tally sizeTally
+			var lists [][]segment
 			unit := int64(1) // a batch file need not be a multiple of its unit
 			for _, q := range cat.queues {
 				if q.kind == kind {
-					tally.add(q.files)
+					lists = append(lists, q.files)
 				}
 			}
 			if kind == consumequeue.Simple {
 				unit = unitSize
 			}
-			size = tally.best(unit)
+			size = logwalk.FileSize(unit, lists...)
 		}
 		cat.fileSize[kind] = size
 	}
@@ -264,7 +265,7 @@ func (c *checker) checkQueueFiles(s *sink) {
 		size := cat.fileSize[q.kind]
 		if size < q.unitSize() {
 			for i := range q.files {
-				s.add(ruleQueueFiles, c.show(c.queuePath(q, i)), 0, "%d bytes: no file size that holds whole units can be made out", q.files[i].size)
+				s.add(ruleQueueFiles, c.show(c.queuePath(q, i)), 0, "%d bytes: no file size that holds whole units can be made out", q.files[i].Size)
 			}
 			q.files = nil
 			continue
@@ -273,10 +274,10 @@ func (c *checker) checkQueueFiles(s *sink) {
 		q.files, gaps = c.checkSegments(s, ruleQueueFiles, ruleQueueFiles, []string{c.queueDir(q)}, q.files, size)
 		q.hits = make([]int32, len(q.files))
 		for _, g := range gaps {
-			s.add(ruleQueueFiles, c.show(c.queueDir(q)), 0, "no files for the bytes from %d to %d of the queue: %s lost", g.from, g.to, plural(g.len()/q.unitSize(), "unit"))
+			s.add(ruleQueueFiles, c.show(c.queueDir(q)), 0, "no files for the bytes from %d to %d of the queue: %s lost", g.From, g.To, plural(g.Len()/q.unitSize(), "unit"))
 		}
 		if len(q.files) > 0 {
-			q.start = q.files[0].start / q.unitSize()
+			q.start = q.files[0].Start / q.unitSize()
 		}
 	}
 }
@@ -338,11 +339,11 @@ func (c *checker) checkTypes(s *sink) {
 func (c *checker) startProgress() {
 	total := int64(0)
 	for _, g := range c.log.files {
-		total += g.size
+		total += g.Size
 	}
 	for _, q := range c.queues.queues {
 		for _, g := range q.files {
-			total += g.size
+			total += g.Size
 		}
 	}
 	c.progress.start(c.o.Progress, max(total, 1))
@@ -381,23 +382,23 @@ func (g *ghosts) add(topic string, id int32, phy int64) {
 		g.more++
 		return
 	case e == nil:
-		e = &ghost{topic: topic, id: id, phy: span{phy, phy + 1}}
+		e = &ghost{topic: topic, id: id, phy: span{From: phy, To: phy + 1}}
 		g.list[key] = e
 	}
 	e.n++
-	e.phy.from, e.phy.to = min(e.phy.from, phy), max(e.phy.to, phy+1)
+	e.phy.From, e.phy.To = min(e.phy.From, phy), max(e.phy.To, phy+1)
 }
 
 // miss notes that the record at phy has no unit in slot.
 func (q *queueNotes) miss(kind missKind, slot, phy int64) {
 	if n := len(q.missing); n > 0 {
 		m := &q.missing[n-1]
-		if m.kind == kind && slot == m.to && phy > m.phy.to-1 || n >= maxMissing {
+		if m.kind == kind && slot == m.to && phy > m.phy.To-1 || n >= maxMissing {
 			m.from, m.to = min(m.from, slot), max(m.to, slot+1)
-			m.phy.from, m.phy.to = min(m.phy.from, phy), max(m.phy.to, phy+1)
+			m.phy.From, m.phy.To = min(m.phy.From, phy), max(m.phy.To, phy+1)
 			m.n++
 			return
 		}
 	}
-	q.missing = append(q.missing, missing{kind: kind, from: slot, to: slot + 1, phy: span{phy, phy + 1}, n: 1})
+	q.missing = append(q.missing, missing{kind: kind, from: slot, to: slot + 1, phy: span{From: phy, To: phy + 1}, n: 1})
 }

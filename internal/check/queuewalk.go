@@ -1,10 +1,12 @@
 package check
 
 import (
+	"fmt"
 	"math"
 	"sync/atomic"
 
 	"github.com/gantrymq/gantry/internal/consumequeue"
+	"github.com/gantrymq/gantry/internal/logwalk"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -180,19 +182,19 @@ func (w *queueWalker) walkFile(s *sink, i int) {
 	defer func() { c.queues.units.Add(units) }()
 	in.reuse(w.buf)
 	defer func() {
-		w.buf = in.buf
+		w.buf = in.Buf
 		in.close()
 	}()
-	in.size = min(in.size, q.files[i].size)
-	w.slot = q.files[i].start / size
+	in.Size = min(in.Size, q.files[i].Size)
+	w.slot = q.files[i].Start / size
 	told := int64(0)
-	defer func() { c.progress.add(q.files[i].size - told) }()
-	for off := int64(0); off+size <= in.size; off += size {
+	defer func() { c.progress.add(q.files[i].Size - told) }()
+	for off := int64(0); off+size <= in.Size; off += size {
 		if w.ended {
 			w.behind(s, in, off)
 			return
 		}
-		if off-told >= logAhead {
+		if off-told >= progressStep {
 			c.progress.add(off - told)
 			told = off
 			if c.ctx.Err() != nil {
@@ -200,7 +202,7 @@ func (w *queueWalker) walkFile(s *sink, i int) {
 			}
 		}
 		// Most queues are short: begin with a little.
-		b := in.window(off, size, min(max(off, pageSize), 4*unitAhead))
+		b := in.Window(off, size, min(max(off, pageSize), 4*unitAhead))
 		if q.kind == consumequeue.Batch {
 			u, _ := consumequeue.DecodeBatchUnit(b)
 			w.batchUnit(s, in.file, i, off, u)
@@ -212,7 +214,7 @@ func (w *queueWalker) walkFile(s *sink, i int) {
 			}
 			continue
 		}
-		if n := w.run(in.buffered(off)); n > 0 {
+		if n := w.run(in.Buffered(off)); n > 0 {
 			units += n
 			off += (n - 1) * size
 			continue
@@ -264,10 +266,10 @@ func (w *queueWalker) behind(s *sink, in *input, off int64) {
 		return
 	}
 	size := w.q.unitSize()
-	at := off + (r.from-off)/size*size
+	at := off + (r.From-off)/size*size
 	valid := false
-	if at+size <= in.size {
-		b := in.window(at, size, size)
+	if at+size <= in.Size {
+		b := in.Window(at, size, size)
 		if w.q.kind == consumequeue.Batch {
 			u, _ := consumequeue.DecodeBatchUnit(b)
 			valid = u.Valid()
@@ -280,7 +282,7 @@ func (w *queueWalker) behind(s *sink, in *input, off int64) {
 	if valid {
 		what = "valid-looking units"
 	}
-	s.put(ruleQueueEnd, Finding{Severity: Warning, File: in.file, Offset: at, Count: max(1, (r.to-at)/size)},
+	s.put(ruleQueueEnd, Finding{Severity: Warning, File: in.file, Offset: at, Count: max(1, (r.To-at)/size)},
 		"%s behind the queue's end at queue offset %d", what, w.q.max)
 }
 
@@ -365,7 +367,7 @@ func (w *queueWalker) valid(s *sink, file string, i int, off int64, u consumeque
 		} else {
 			q.live[i]++
 		}
-		if len(l.gaps) > 0 && findSegment(l.files, phy) < 0 {
+		if len(l.gaps) > 0 && logwalk.Find(l.files, phy) < 0 {
 			c.queues.inLogGap.Add(1)
 			c.queues.lostUnits.Add(1)
 		}
@@ -457,7 +459,7 @@ func (w *queueWalker) doubtful(phy int64) bool {
 	if !q.summed {
 		return true
 	}
-	i := findSegment(c.log.files, phy)
+	i := logwalk.Find(c.log.files, phy)
 	return i >= 0 && c.sums.differs(c.sums.group(i), q.idx)
 }
 
@@ -487,17 +489,17 @@ func (w *queueWalker) eachDoubtful(i int, f func(in *input, off, offset int64, u
 	}
 	in.reuse(w.buf)
 	defer func() {
-		w.buf = in.buf
+		w.buf = in.Buf
 		in.close()
 	}()
-	in.size = min(in.size, q.files[i].size)
+	in.Size = min(in.Size, q.files[i].Size)
 	size := q.unitSize()
-	slot := q.files[i].start / size
-	for off := int64(0); off+size <= in.size; off, slot = off+size, slot+1 {
+	slot := q.files[i].Start / size
+	for off := int64(0); off+size <= in.Size; off, slot = off+size, slot+1 {
 		if slot%256 == 0 && c.ctx.Err() != nil {
 			return
 		}
-		b := in.window(off, size, 4*unitAhead)
+		b := in.Window(off, size, 4*unitAhead)
 		var u consumequeue.BatchUnit
 		offset := slot
 		if q.kind == consumequeue.Batch {
@@ -535,7 +537,7 @@ func (w *queueWalker) verifyUnit(s *sink, file string, off, offset int64, u cons
 	phy := int64(u.Physical)
 	info, err := w.peek.look(phy)
 	if err != nil {
-		if findSegment(c.log.files, phy) < 0 {
+		if logwalk.Find(c.log.files, phy) < 0 {
 			return // rule 2 reports the gap and how many units point into it
 		}
 		if c.log.isDamaged(phy) {
@@ -586,6 +588,10 @@ func (w *queueWalker) verifyUnit(s *sink, file string, off, offset int64, u cons
 	}
 	if info.topic == q.topic.name && info.QueueID == q.id {
 		s.add(ruleQueueOwner, file, off, "queue offset %d: the record at %d has offset %d", offset, phy, base)
+		return
+	}
+	if message.IsLight(q.topic.name) && zeroed(string(info.props)) {
+		c.log.traces.add(phy, func(t *trace) { t.places = append(t.places, fmt.Sprintf("%s offset %d", q.topic.name, offset)) })
 		return
 	}
 	s.add(ruleQueueOwner, file, off, "queue offset %d: the record at %d belongs to %s/%d, offset %d", offset, phy, info.topic, info.QueueID, base)

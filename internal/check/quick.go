@@ -4,51 +4,22 @@ import (
 	"math"
 
 	"github.com/gantrymq/gantry/internal/consumequeue"
-	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/internal/logwalk"
 )
-
-// quickStart returns the index of the last log file that does not begin with
-// zeros: the only one that the quick level walks through.
-func (c *checker) quickStart() int {
-	l := c.log
-	s := c.sink() // walking reports what cannot be read
-	for i := len(l.files) - 1; i > 0; i-- {
-		in := c.open(s, c.segmentPath(l.dirs, l.files[i]))
-		if in == nil {
-			continue
-		}
-		n := min(in.size, message.BlankSize)
-		empty := trimZeros(in.window(0, n, n)) == 0
-		in.close()
-		if !empty {
-			return i
-		}
-	}
-	return 0
-}
 
 // quickFile looks at the first record of a file only, and takes it for full.
 func (w *logWorker) quickFile(r *logFile) {
-	if !w.enter(r) {
-		return
+	r.full, r.end, r.validEnd = true, r.seg.Size, r.seg.End()
+	if w.peek.enter(r.seg.Start) != nil {
+		return // reported as empty or unreadable
 	}
-	defer w.leave()
-	r.full, r.end = true, r.seg.size
-	if w.in.size == 0 {
-		return
-	}
-	head := w.in.window(0, min(w.in.size, message.MaxHeaderSize), pageSize)
-	h, err := message.ParseHeader(head)
-	switch {
-	case err != nil:
-		r.sink.add(fieldRule(err), r.file, 0, "the first record: %v", err)
-	case h.Kind == message.KindEnd:
+	if kind := w.peek.Frame(r.seg.Start).Kind; kind == logwalk.End {
 		r.sink.add(ruleLogRecord, r.file, 0, "the file begins with zeros, but later ones do not")
-	case h.Kind == message.KindRecord && int64(h.PhysicalOffset) != r.seg.start:
-		r.sink.add(ruleLogPosition, r.file, 0, "the first record says position %d instead of %d", h.PhysicalOffset, r.seg.start)
-	case h.Kind == message.KindRecord:
-		r.records = 1
-		r.firstTime, r.lastTime, r.maxTime = h.StoreTimestamp, h.StoreTimestamp, h.StoreTimestamp
+	} else if info, err := w.peek.look(r.seg.Start); err == nil {
+		t := info.StoreTimestamp
+		r.records, r.firstTime, r.lastTime, r.maxTime, r.staleBefore = 1, t, t, t, t
+	} else if kind != logwalk.Blank {
+		r.sink.add(fieldRule(err), r.file, 0, "the first record: %v", err)
 	}
 }
 
@@ -67,7 +38,7 @@ func (w *queueWalker) quick() {
 	defer w.peek.close()
 	size := q.unitSize()
 	get := func(file int, i int64) (consumequeue.BatchUnit, bool) {
-		b, f := w.verify.bytes(q.files[file].start+i*size, size, 1)
+		b, f := w.verify.bytes(q.files[file].Start+i*size, size, 1)
 		if f < 0 {
 			return consumequeue.BatchUnit{}, false
 		}
@@ -85,12 +56,12 @@ func (w *queueWalker) quick() {
 			break
 		}
 	}
-	n := search(0, q.files[file].size/size, func(i int64) bool { _, ok := get(file, i); return !ok })
+	n := search(0, q.files[file].Size/size, func(i int64) bool { _, ok := get(file, i); return !ok })
 	live := search(0, n, func(i int64) bool {
 		u, _ := get(file, i)
 		return u.Size != math.MaxInt32 && int64(u.Physical) >= c.log.end
 	})
-	first := q.files[file].start / size
+	first := q.files[file].Start / size
 	q.max = first + n
 	path := c.show(c.queuePath(q, file))
 	if live < n {

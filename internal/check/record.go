@@ -7,6 +7,7 @@ import (
 	"strings"
 	"unsafe"
 
+	"github.com/gantrymq/gantry/internal/logwalk"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -17,10 +18,11 @@ const bornAhead = 24 * 60 * 60 * 1000
 // knownFlags are the bits of SysFlag that some release defines.
 const knownFlags message.SysFlag = 0x7FF
 
-// accept takes the valid record in w.view, which lies at pos: it checks what
-// does not decide about its validity, and compares it with queues and index.
-func (w *logWorker) accept(pos, last int64) {
-	r, v := w.r, &w.view
+// accept takes the valid record in w.View: it checks what does not decide
+// validity, and compares the record with queues and index.
+func (w *logWorker) accept(it logwalk.Item) {
+	r, v := w.r, &w.View
+	pos, last := it.From-r.seg.Start, r.lastTime
 	if r.records == 0 {
 		r.firstTime, r.first = v.StoreTimestamp, pos
 	}
@@ -28,11 +30,12 @@ func (w *logWorker) accept(pos, last int64) {
 	r.lastTime = v.StoreTimestamp
 	r.maxTime = max(r.maxTime, r.lastTime)
 
-	w.findTopic()
+	w.scanView()
 	if w.expect.again {
 		w.expect.record(v, &w.props, w.topic)
 		return
 	}
+	w.checksums(it, pos)
 	w.times(pos, last)
 	w.checkTopic(pos)
 	w.properties(pos)
@@ -59,9 +62,23 @@ func (w *logWorker) accept(pos, last int64) {
 	w.cursor.record(w, pos)
 }
 
-// times is rule 8.
+// checksums reports the checksums of a valid record that prove nothing.
+func (w *logWorker) checksums(it logwalk.Item, pos int64) {
+	r := w.r
+	if it.Reason != nil {
+		r.sink.put(ruleLogPropCRC, Finding{Severity: Warning, File: r.file, Offset: pos, Count: 1, Repair: repairNone,
+			Meaning: "the records around it have none: the property came from the sender, or a field is damaged"}, "%v", it.Reason)
+	}
+	if w.View.BodyCRC == 0 && w.BodyCRC() != 0 {
+		r.sink.put(ruleLogBodyCRC, Finding{Severity: Info, File: r.file, Offset: pos, Count: 1, Repair: "gantry store repair --out NEW fills the field in",
+			Meaning: "Gantry delivers the message with its body unverified; a Java broker cuts the log there when it recovers"},
+			"body CRC 0, computed %#08x; some writers left the field zero", w.BodyCRC())
+	}
+}
+
+// times checks store time and birth. last is the previous store time.
 func (w *logWorker) times(pos, last int64) {
-	r, v := w.r, &w.view
+	r, v := w.r, &w.View
 	switch {
 	case v.StoreTimestamp <= 0:
 		r.sink.add(ruleLogTime, r.file, pos, "store time %d", v.StoreTimestamp)
@@ -76,9 +93,9 @@ func (w *logWorker) times(pos, last int64) {
 	}
 }
 
-// checkTopic is rule 9, apart from what makes a record unreadable.
+// checkTopic reports a readable topic that brokers would not write.
 func (w *logWorker) checkTopic(pos int64) {
-	r, v := w.r, &w.view
+	r, v := w.r, &w.View
 	t := v.TopicBytes()
 	if v.Magic == message.MagicV2 && len(t) <= math.MaxInt8 {
 		r.sink.put(ruleLogTopic, Finding{Severity: Warning, File: r.file, Offset: pos, Count: 1,
@@ -112,9 +129,9 @@ var topicByte = func() (legal [256]bool) {
 	return legal
 }()
 
-// properties is rule 10 and the rest of rule 7.
+// properties reports properties that readers skip or fail on.
 func (w *logWorker) properties(pos int64) {
-	r, v, p := w.r, &w.view, &w.props
+	r, v, p := w.r, &w.View, &w.props
 	if p.hidden {
 		if r.shortProps == 0 {
 			r.shortPropsAt = pos
@@ -148,6 +165,7 @@ type propScan struct {
 	innerNum, innerBase        []byte
 	lightQueues, lightOffsets  []byte
 	hidden                     bool // some segment is no pair that readers return
+	torn                       bool // the record is torn, so it may lack its units
 
 	names [48][2]uint16 // where the names seen so far are, from … to
 }
@@ -158,7 +176,7 @@ func (p *propScan) light() bool { return p.lightQueues != nil && p.lightOffsets 
 // scan looks through a property string.
 func (r *propScan) scan(p []byte) {
 	r.keys, r.tags, r.uniqKey, r.delay, r.innerNum, r.innerBase, r.lightQueues, r.lightOffsets = nil, nil, nil, nil, nil, nil, nil, nil
-	r.hidden = false
+	r.hidden, r.torn = false, false
 	count := 0
 	for next := 0; next < len(p); {
 		at := next
@@ -212,7 +230,7 @@ func text(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
 
 // strayCRC looks at a property CRC that is not the last property.
 func (w *logWorker) strayCRC(pos int64, at int) {
-	r, v := w.r, &w.view
+	r, v := w.r, &w.View
 	if rec := v.Record(); len(rec) == int(v.Size) {
 		if _, err := message.Check(rec, v.PhysicalOffset, message.CheckOptions{RequirePropertyCRC: true}); err == nil {
 			r.sink.put(ruleLogPropCRC, Finding{Severity: Info, File: r.file, Offset: pos, Count: 1, Repair: repairNone,
@@ -226,9 +244,9 @@ func (w *logWorker) strayCRC(pos int64, at int) {
 		"%q stands at byte %d of the properties, not at their end", message.PropCRC32, at)
 }
 
-// prepared is rule 12.
+// prepared checks that a commit record points at its half message.
 func (w *logWorker) prepared(pos int64) {
-	r, v := w.r, &w.view
+	r, v := w.r, &w.View
 	half := int64(v.PreparedTransactionOffset)
 	if half < w.c.log.min || half >= w.c.log.top() {
 		return
@@ -237,17 +255,17 @@ func (w *logWorker) prepared(pos int64) {
 	switch {
 	case err != nil:
 		r.sink.add(ruleLogPrepared, r.file, pos, "the half message should be at %d: %v", half, err)
-	case half >= r.seg.start+pos:
+	case half >= r.seg.Start+pos:
 		r.sink.add(ruleLogPrepared, r.file, pos, "the half message at %d is behind its commit", half)
 	case info.topic != message.HalfTopic && info.SysFlag.Transaction() != message.TxPrepared:
 		r.sink.add(ruleLogPrepared, r.file, pos, "the record at %d is no half message but one of topic %q", half, info.topic)
 	}
 }
 
-// opItems is rule 47. Brokers up to 5.0 write one queue offset, later ones
-// several, each followed by a comma.
+// opItems checks a transaction op message. Brokers up to 5.0 write one queue
+// offset, later ones several, each followed by a comma.
 func (w *logWorker) opItems(pos int64) {
-	r, v := w.r, &w.view
+	r, v := w.r, &w.View
 	if tags := w.props.tags; string(tags) != "d" {
 		r.sink.add(ruleTransactionOp, r.file, pos, "tags %s instead of \"d\"", quoteShort(string(tags)))
 	}
@@ -265,7 +283,7 @@ func (w *logWorker) opItems(pos int64) {
 			r.ops = map[int32]opItem{}
 		}
 		if op, ok := r.ops[v.QueueID]; (!ok || off > op.offset) && len(r.ops) < 10_000 {
-			r.ops[v.QueueID] = opItem{off, r.seg.start + pos}
+			r.ops[v.QueueID] = opItem{off, r.seg.Start + pos}
 		}
 	}
 }
@@ -282,7 +300,7 @@ func quoteShort(s string) string {
 // innerBatch checks the items in the body of an inner batch, unless it is
 // compressed.
 func (w *logWorker) innerBatch(pos int64) {
-	r, v := w.r, &w.view
+	r, v := w.r, &w.View
 	_, num, ok := v.InnerBatch()
 	if !ok || v.SysFlag&message.Compressed != 0 || len(v.Record()) != int(v.Size) {
 		return

@@ -41,7 +41,7 @@ var (
 	ruleLogTorn = &rule{"3a", "log.torn", Error,
 		"the last record is complete",
 		"the message was being written when the store stopped; it is cut off at the next start", repairOpen}
-	ruleLogSize = &rule{"4", "log.size", Error,
+	ruleLogSize = &rule{"4", "log.Size", Error,
 		"a record's total size equals the size that its fields add up to",
 		"the message cannot be read, and a Java broker cuts the log there", repairLog}
 	ruleLogPosition = &rule{"5", "log.position", Error,

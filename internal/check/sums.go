@@ -4,6 +4,8 @@ import (
 	"math/bits"
 	"math/rand/v2"
 	"sync/atomic"
+
+	"github.com/gantrymq/gantry/internal/logwalk"
 )
 
 // sums proves that queues and log agree without looking anything up: over the
@@ -108,11 +110,11 @@ type unitSums struct {
 func (u *unitSums) add(phy, slot, tags int64, size int32) {
 	if phy < u.from || phy >= u.to {
 		u.settle()
-		i := findSegment(u.files, phy)
+		i := logwalk.Find(u.files, phy)
 		if i < 0 {
 			return
 		}
-		u.from, u.to, u.group = u.files[i].start, u.files[i].end(), u.sums.group(i)
+		u.from, u.to, u.group = u.files[i].Start, u.files[i].End(), u.sums.group(i)
 	}
 	u.sum += u.sums.unit(phy, slot, tags, size)
 }

@@ -22,7 +22,7 @@ func TestSums(t *testing.T) {
 		phy, slot, tags int64
 		size            int32
 	}
-	files := []segment{{start: 0, size: 1000}, {start: 1000, size: 1000}}
+	files := []segment{{Start: 0, Size: 1000}, {Start: 1000, Size: 1000}}
 	for _, tc := range []struct {
 		name    string
 		records [2][]unit // by file, in any order

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 
 	"github.com/gantrymq/gantry/internal/consumequeue"
+	"github.com/gantrymq/gantry/internal/logwalk"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -85,11 +86,11 @@ func (c *checker) checkTimer() error {
 		t.sev = Warning
 	}
 	t.segs = c.listSegments(s, ruleTimerWheel, []string{t.dir})
-	if size := inferFileSize(t.segs, 1); size > 0 {
+	if size := logwalk.FileSize(1, t.segs); size > 0 {
 		var gaps []span
 		t.segs, gaps = c.checkSegments(s, ruleTimerWheel, ruleTimerWheel, []string{t.dir}, t.segs, size)
 		for _, g := range gaps {
-			s.addAs(ruleTimerWheel, t.sev, c.show(t.dir), 0, "no files for the bytes from %d to %d", g.from, g.to)
+			s.addAs(ruleTimerWheel, t.sev, c.show(t.dir), 0, "no files for the bytes from %d to %d", g.From, g.To)
 		}
 	} else {
 		t.segs = nil
@@ -106,24 +107,24 @@ func (c *checker) checkTimer() error {
 func (t *timer) walkLog() {
 	for i := range t.segs {
 		g := t.segs[i]
-		t.end = g.start
+		t.end = g.Start
 		if !t.open(i) {
 			return
 		}
 		off := int64(0)
-		for ; off+timerUnitSize <= t.in.size; off += timerUnitSize {
-			u := decodeTimerUnit(t.in.window(off, timerUnitSize, unitAhead))
+		for ; off+timerUnitSize <= t.in.Size; off += timerUnitSize {
+			u := decodeTimerUnit(t.in.Window(off, timerUnitSize, unitAhead))
 			if !u.valid() {
 				break
 			}
 			t.steps++
-			t.end = g.start + off + timerUnitSize
+			t.end = g.Start + off + timerUnitSize
 		}
 		full := false
-		if off+timerEndSize <= t.in.size {
-			b := t.in.window(off, timerEndSize, unitAhead)
+		if off+timerEndSize <= t.in.Size {
+			b := t.in.Window(off, timerEndSize, unitAhead)
 			full = binary.BigEndian.Uint32(b[12:]) == message.MagicBlank
-			if !full && trimZeros(b) > 0 {
+			if !full && logwalk.TrimZeros(b) > 0 {
 				t.s.addAs(ruleTimerWheel, t.sev, t.in.file, off, "neither a unit nor the end of the file")
 			}
 		}
@@ -142,7 +143,7 @@ func (t *timer) walkLog() {
 // laterEmpty reports whether the files from i on begin with zeros.
 func (t *timer) laterEmpty(i int) bool {
 	for ; i < len(t.segs); i++ {
-		if !t.open(i) || t.in.size >= timerUnitSize && trimZeros(t.in.window(0, timerUnitSize, timerUnitSize)) > 0 {
+		if !t.open(i) || t.in.Size >= timerUnitSize && logwalk.TrimZeros(t.in.Window(0, timerUnitSize, timerUnitSize)) > 0 {
 			return false
 		}
 	}
@@ -155,7 +156,7 @@ func (t *timer) open(i int) bool {
 	}
 	t.in.close()
 	t.file = i
-	t.in = t.c.open(t.s, filepath.Join(t.dir, segmentName(t.segs[i].start)))
+	t.in = t.c.open(t.s, filepath.Join(t.dir, segmentName(t.segs[i].Start)))
 	return t.in != nil
 }
 
@@ -207,25 +208,25 @@ func (t *timer) wheel() {
 		return
 	}
 	defer in.close()
-	if in.size == 0 {
+	if in.Size == 0 {
 		return
 	}
-	if in.size != timerSlots*timerSlotSize {
-		s.addAs(ruleTimerWheel, Error, in.file, 0, "%d bytes instead of %d", in.size, timerSlots*timerSlotSize)
+	if in.Size != timerSlots*timerSlotSize {
+		s.addAs(ruleTimerWheel, Error, in.file, 0, "%d bytes instead of %d", in.Size, timerSlots*timerSlotSize)
 	}
 	t.steps = 4*t.steps + 1_000_000
-	for off := int64(0); off+timerSlotSize <= in.size; off += timerSlotSize {
+	for off := int64(0); off+timerSlotSize <= in.Size; off += timerSlotSize {
 		if off%(1<<20) == 0 {
 			if c.ctx.Err() != nil {
 				return
 			}
-			off = max(off, in.nextData(off)/timerSlotSize*timerSlotSize)
-			if off+timerSlotSize > in.size {
+			off = max(off, in.NextData(off)/timerSlotSize*timerSlotSize)
+			if off+timerSlotSize > in.Size {
 				return
 			}
 		}
-		b := in.window(off, timerSlotSize, unitAhead)
-		if trimZeros(b) == 0 {
+		b := in.Window(off, timerSlotSize, unitAhead)
+		if logwalk.TrimZeros(b) == 0 {
 			continue
 		}
 		be := binary.BigEndian
@@ -259,7 +260,7 @@ func (t *timer) slot(file string, off int64, slot timerSlot) {
 		}
 		past := t.precision > 0 && slot.time*t.precision <= t.read
 		switch {
-		case !ok && (past || len(t.segs) > 0 && pos < t.segs[0].start):
+		case !ok && (past || len(t.segs) > 0 && pos < t.segs[0].Start):
 			return // delivered, and its part of the log was deleted
 		case !ok || !u.valid():
 			if !past {
@@ -300,15 +301,15 @@ func (t *timer) unit(pos int64) (timerUnit, bool) {
 	if pos < 0 || pos >= t.end {
 		return timerUnit{}, false
 	}
-	i := findSegment(t.segs, pos)
+	i := logwalk.Find(t.segs, pos)
 	if i < 0 || !t.open(i) {
 		return timerUnit{}, false
 	}
-	off := pos - t.segs[i].start
-	if off%timerUnitSize != 0 || off+timerUnitSize > t.in.size {
+	off := pos - t.segs[i].Start
+	if off%timerUnitSize != 0 || off+timerUnitSize > t.in.Size {
 		return timerUnit{}, false
 	}
-	return decodeTimerUnit(t.in.window(off, timerUnitSize, timerUnitSize)), true
+	return decodeTimerUnit(t.in.Window(off, timerUnitSize, timerUnitSize)), true
 }
 
 // message compares a unit with the record that it is for.
@@ -317,7 +318,7 @@ func (t *timer) message(pos int64, u timerUnit) {
 	if u.phy < l.min || u.phy >= l.end {
 		return
 	}
-	file, off := t.in.file, pos-t.segs[t.file].start
+	file, off := t.in.file, pos-t.segs[t.file].Start
 	info, err := t.peek.look(u.phy)
 	switch {
 	case err != nil:

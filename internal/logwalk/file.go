@@ -7,6 +7,7 @@ import (
 	"io"
 	"iter"
 	"slices"
+	"sync/atomic"
 
 	"github.com/gantrymq/gantry/internal/vfs"
 )
@@ -44,8 +45,8 @@ type File struct {
 	// costs only its own bytes. When Bad is nil, a failed read sets Err instead.
 	Bad func(off, n int64, err error)
 	Err error
-	// BytesRead counts the bytes requested from Src.
-	BytesRead int64
+	// BytesRead, if set, counts the bytes requested from Src.
+	BytesRead *atomic.Int64
 	// Buf is the buffer of Window. Set it to an empty slice to reuse memory.
 	Buf []byte
 	// Swap, if set, gets Buf before Window overwrites it and returns the buffer
@@ -83,7 +84,9 @@ func (f *File) Read(p []byte, off int64) {
 	inside := min(int64(len(p)), max(f.Size-off, 0))
 	clear(p[inside:])
 	p = p[:inside]
-	f.BytesRead += inside
+	if f.BytesRead != nil {
+		f.BytesRead.Add(inside)
+	}
 	n, err := f.readFull(p, off)
 	switch {
 	case err == nil:
