@@ -7,6 +7,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
+	"github.com/gantrymq/gantry/internal/consumequeue"
 	"github.com/gantrymq/gantry/internal/repair"
 )
 
@@ -44,6 +45,8 @@ maps of queue extensions are not made: brokers then filter message by message.`,
 		switch {
 		case (ro.Out == "") != inPlace:
 			return usagef("either --out or --in-place is needed")
+		case ro.Topic != "" && consumequeue.CheckTopic(ro.Topic) != nil:
+			return usagef("--topic %q: give the name of a topic, not a path", ro.Topic)
 		case ro.Topic != "" && ro.Index:
 			return usagef("--topic and --index exclude each other: there is one index for all topics")
 		}

@@ -107,8 +107,8 @@ file (TMPDIR) meanwhile.`,
 	return cmd
 }
 
-// toolOptions returns the options for a tool that reads a store which nobody may
-// hold meanwhile.
+// toolOptions returns the options for repair and rebuild. It fails for a store
+// that is in use.
 func (a *app) toolOptions(dir string) (gantry.Options, error) {
 	o := gantry.Options{ReadOnly: true, NoDelay: true}
 	if err := a.options(&o, dir); err != nil {

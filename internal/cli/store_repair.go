@@ -43,9 +43,9 @@ func (a *app) storeRepair() *cobra.Command {
 		Long: `Copies a store that may be damaged in any way into a new directory, and keeps
 every intact record at its position in the log, so that message ids and queue
 offsets stay true. Damaged ranges are covered with fillers, records of a topic
-of their own that nobody gets; queues and index are made anew from the log. The
-damaged bytes, and a report, are in NEW/quarantine. The store itself is only
-read.
+of their own that are never delivered; queues and index are made anew from the
+log. The damaged bytes, and a report, are in NEW/quarantine. The store itself is
+only read.
 
 --lost says what becomes of the queue offset of a lost message: a gap, which
 Gantry skips, or the place of an empty message with the property
@@ -128,27 +128,27 @@ func (a *app) printRepair(out string, s repair.Summary, p *eventPrinter) error {
 	return a.printf("%s%s", text, p.text(fmt.Sprintf(", all of them in %s/quarantine/report.ndjson", out)))
 }
 
-// eventPrinter prints the events of a repair or rebuild: for machines as they
-// come, for people it keeps some until the outcome is known. Lost messages that
-// follow each other in a queue become one line.
+// eventPrinter prints the events of a repair or rebuild. JSON is printed at
+// once; text is kept until the summary is known, and consecutive lost messages
+// of a queue become one line.
 type eventPrinter struct {
 	a      *app
 	events []repair.Event
 	more   int64
 }
 
-// maxEventLines bounds what people get to read.
+// maxEventLines bounds the events that are printed as text.
 const maxEventLines = 30
 
 func (a *app) eventPrinter() *eventPrinter { return &eventPrinter{a: a} }
 
 func (p *eventPrinter) event(e repair.Event) {
 	if p.a.json {
-		_ = p.a.printJSON(e) // main looks for the error
+		_ = p.a.printJSON(e) // main reports a failed write
 		return
 	}
 	if e.Type == "lost" {
-		for i := range p.events { // queues take turns in the log
+		for i := range p.events { // events of several queues are interleaved
 			if joinLost(&p.events[i], e) {
 				return
 			}
@@ -173,7 +173,8 @@ func joinLost(last *repair.Event, e repair.Event) bool {
 	return true
 }
 
-// text is what is kept, a line for each. where says where all of it is.
+// text returns a line for each kept event. where names the place of the full
+// list.
 func (p *eventPrinter) text(where string) string {
 	var b strings.Builder
 	for _, e := range p.events {
@@ -191,32 +192,32 @@ func eventText(e repair.Event) string {
 	if e.Offset > 0 || e.Type == "damage" {
 		at = fmt.Sprintf("%s@%d", e.File, e.Offset)
 	}
-	who := ""
+	subject := ""
 	if m := e.EventMessage; m != nil {
-		who = fmt.Sprintf("%s/%d offset %d", m.Topic, m.QueueID, m.QueueOffset)
+		subject = fmt.Sprintf("%s/%d offset %d", m.Topic, m.QueueID, m.QueueOffset)
 		if m.Count > 1 {
-			who = fmt.Sprintf("%s/%d offsets %d to %d", m.Topic, m.QueueID, m.QueueOffset, m.QueueOffset+m.Count-1)
+			subject = fmt.Sprintf("%s/%d offsets %d to %d", m.Topic, m.QueueID, m.QueueOffset, m.QueueOffset+m.Count-1)
 		}
 		if len(m.Keys) > 0 {
-			who += " (keys " + strings.Join(m.Keys, " ") + ")"
+			subject += " (keys " + strings.Join(m.Keys, " ") + ")"
 		}
 	}
 	switch e.Type {
 	case "damage":
 		text := fmt.Sprintf("damage %s, %s: %s", at, plural(e.Length, "byte"), e.Reason)
-		if who != "" {
-			text += "; was " + who
+		if subject != "" {
+			text += "; was " + subject
 		}
 		return text
 	case "tail":
 		return fmt.Sprintf("cut %s, %s: %s", at, plural(e.Length, "byte"), e.Reason)
 	case "lost":
 		now := map[string]string{"gap": "a gap stands there", "placeholder": "an empty message stands there"}[e.Became]
-		return fmt.Sprintf("lost %s: %s", who, cmp.Or(now, "nothing stands there"))
+		return fmt.Sprintf("lost %s: %s", subject, cmp.Or(now, "nothing stands there"))
 	case "behind":
-		return fmt.Sprintf("lost %s: behind the end of the log", who)
+		return fmt.Sprintf("lost %s: behind the end of the log", subject)
 	case "corrected", "misplaced":
-		return fmt.Sprintf("%s %s, position %d: %s", e.Type, who, e.CommitLogOffset, e.Reason)
+		return fmt.Sprintf("%s %s, position %d: %s", e.Type, subject, e.CommitLogOffset, e.Reason)
 	}
 	return fmt.Sprintf("%s %s: %s", e.Type, at, e.Reason)
 }

@@ -168,8 +168,8 @@ func sized(buf []byte, n int64) []byte {
 // NextData returns the first offset from off on that is not known to lie in a
 // hole of the file.
 func (f *File) NextData(off int64) int64 {
-	if f.opened != nil && off < f.Size {
-		if next, err := f.opened.NextData(off); err == nil {
+	if file, ok := f.Src.(vfs.File); ok && off < f.Size {
+		if next, err := file.NextData(off); err == nil {
 			return min(max(next, off), f.Size)
 		}
 	}

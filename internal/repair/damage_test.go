@@ -119,7 +119,7 @@ func (d *damager) judge(b baseStore, rule string, stays []string, lost Lost) (ou
 			t.Errorf("repaired store: %s %s", sev, r)
 		}
 	}
-	d.readAll(b, intact, slices.Contains(stays, "config.json"))
+	d.readAll(b, intact, slices.Contains(stays, "config.json") || after["config.delay"] >= check.Warning)
 	return out
 }
 
@@ -230,7 +230,7 @@ func (d *damager) predict(policy gantry.DamagePolicy) Prediction {
 	slices.Sort(list)
 	c := comparison{before: d.fs, after: real, dir: "/s", p: &want, ends: ends, end: want.Recovery.EndOffset}
 	d.must(c.run(t.Context(), list, &o))
-	if diff := cmp.Diff(want, p, cmpopts.IgnoreUnexported(QueueChange{}), cmpopts.EquateEmpty()); diff != "" {
+	if diff := cmp.Diff(want, p, cmpopts.EquateEmpty()); diff != "" {
 		t.Errorf("dry run (-opening +predicted):\n%s", diff)
 	}
 	return p

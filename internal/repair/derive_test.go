@@ -2,13 +2,19 @@ package repair
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"net/netip"
+	"strings"
 	"testing"
 
 	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/internal/derive"
 	"github.com/gantrymq/gantry/internal/golden"
+	"github.com/gantrymq/gantry/internal/indexfile"
+	"github.com/gantrymq/gantry/internal/mappedfile"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -190,5 +196,127 @@ func TestLastOffsetsStay(t *testing.T) {
 	res, err := s.Put(t.Context(), &message.Message{Topic: "Orders", Body: []byte("x")})
 	if err != nil || res.QueueOffset != 40 {
 		t.Errorf("the next message has offset %d, want 40: %v", res.QueueOffset, err)
+	}
+}
+
+// FuzzReplay: whatever a log holds, a derivation ends, and takes only an unbroken
+// chain of valid records.
+func FuzzReplay(f *testing.F) {
+	const fileSize = 4096
+	var sound []byte
+	enc := message.Encoder{}
+	for i := range 12 {
+		rec, err := enc.Append(nil, &message.Message{Topic: "Topic", Body: []byte(strings.Repeat("b", 20*i)), Properties: message.NewProperties("KEYS", "k", "TAGS", "t")})
+		if err != nil {
+			f.Fatal(err)
+		}
+		message.Patch(rec, message.QueueOffset(i), message.PhysicalOffset(len(sound)), 1_700_000_000_000)
+		sound = append(sound, rec...)
+	}
+	f.Add(sound, 0, byte(0))
+	f.Add(append(sound[:len(sound):len(sound)], message.AppendBlank(nil, int32(fileSize-len(sound)))...), 0, byte(0))
+	for _, at := range []int{0, 1, 4, 8, 28, 84, 90, 300} {
+		f.Add(sound, at, byte(0x81))
+	}
+	f.Fuzz(func(t *testing.T, data []byte, at int, x byte) {
+		p := make([]byte, fileSize)
+		copy(p, data)
+		if at >= 0 && at < len(p) {
+			p[at] ^= x
+		}
+		fsys := memfs.New()
+		writeLogFile(t, fsys, 0, p)
+		d, err := replayLog(t, fsys)
+		if err != nil {
+			t.Fatal(err)
+		}
+		next := message.PhysicalOffset(0)
+		for next <= d.last.Physical {
+			v, err := message.Check(p[next:][:message.Size(p[next:])], next, recoveryCheck)
+			if err != nil {
+				t.Fatal(err)
+			}
+			next += message.PhysicalOffset(v.Size)
+		}
+		if d.end != next && d.end != fileSize {
+			t.Fatalf("the records end at %d, the log at %d", next, d.end)
+		}
+	})
+}
+
+func writeLogFile(t *testing.T, fsys vfs.FS, start int64, p []byte) {
+	t.Helper()
+	if err := errors.Join(fsys.MkdirAll("/s/commitlog"), vfs.WriteFileAtomic(fsys, "/s/commitlog/"+mappedfile.FileName(start), p)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// replayLog derives queues and index from the files of writeLogFile.
+func replayLog(t *testing.T, fsys vfs.FS) (*derivation, error) {
+	t.Helper()
+	log, _, err := openLog(fsys, []string{"/s/commitlog"}, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	s := &shape{tags: true, light: true, geometry: indexfile.Geometry{Slots: 1000, Entries: 50_000}, isBatch: func(string) bool { return false }}
+	d := &derivation{job: &job{fs: fsys, store: gantry.Options{FS: fsys}}, shape: s, log: log, drop: func(queueName, derive.Unit) {}}
+	defer d.discard()
+	if err = d.run(t.Context(), "/new", "", true, true); err == nil {
+		_, _, err = d.finish(t.Context())
+	}
+	return d, err
+}
+
+// TestReplayStops: a derivation indexes all keys of a long log. It ends early when
+// the index cannot be written, and at a damaged record.
+func TestReplayStops(t *testing.T) {
+	const fileSize = 1 << 20
+	fsys := memfs.New()
+	const keysEach = 500
+	keys := make([]string, keysEach)
+	for i := range keys {
+		keys[i] = fmt.Sprint(i)
+	}
+	enc := message.Encoder{}
+	body := []byte(strings.Repeat("b", 100<<10))
+	for start := int64(0); start < 16*fileSize; start += fileSize {
+		var p []byte
+		for {
+			rec, err := enc.Append(nil, &message.Message{Topic: "Topic", Body: body, Properties: message.NewProperties(message.PropKeys, strings.Join(keys, " "))})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if rest := fileSize - len(p); len(rec)+message.BlankSize > rest {
+				p = message.AppendBlank(p, int32(rest))
+				break
+			}
+			message.Patch(rec, 0, message.PhysicalOffset(start+int64(len(p))), 1_700_000_000_000)
+			p = append(p, rec...)
+		}
+		writeLogFile(t, fsys, start, append(p, make([]byte, fileSize-len(p))...))
+	}
+	full := faultfs.New(fsys)
+	full.Inject(faultfs.Rule{Ops: faultfs.OpCreate, Err: faultfs.ErrNoSpace})
+	if d, err := replayLog(t, full); !errors.Is(err, faultfs.ErrNoSpace) || d.end > 8*fileSize {
+		t.Errorf("on a full disk the replay ends at %d with %v", d.end, err)
+	}
+	d, err := replayLog(t, fsys)
+	entries := int64(0)
+	for _, f := range d.index.files {
+		entries += int64(f.Header.Count - 1)
+	}
+	if err != nil || d.end != 16*fileSize || entries != keysEach*d.messages {
+		t.Errorf("%d index entries for %d messages up to %d: %v", entries, d.messages, d.end, err)
+	}
+	f, err := fsys.Open("/s/commitlog/"+mappedfile.FileName(0), vfs.ReadWrite)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := f.WriteAt([]byte("damage"), 1000); err != nil {
+		t.Fatal(err)
+	}
+	if d, err := replayLog(t, fsys); err != nil || d.end != 0 {
+		t.Errorf("the records end at %d: %v", d.end, err)
 	}
 }

@@ -1,223 +1,253 @@
 package repair
 
 import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
 	"github.com/gantrymq/gantry/internal/consumequeue"
+	"github.com/gantrymq/gantry/internal/derive"
 	"github.com/gantrymq/gantry/message"
 )
 
-// outOfTurn takes a record whose queue offset is not the next one of its queue.
-// Messages may have been lost before it, the queue may have been deleted and
-// begun anew, or the offset, which no checksum covers, may be damaged. Where
-// the old queue has a unit for the record, that tells. Otherwise the record
-// that follows it in the queue does.
-func (d *derivation) outOfTurn(q *queueState, p *placed) error {
-	switch {
-	case d.holds(q, p.off, p.phy):
-		return nil // the same again
-	case d.confirmed(q, p):
-		return d.commit(q, p, p.off)
+// claim is a record and the place that it states. No checksum covers that place.
+type claim struct {
+	derive.Unit
+	inner bool // its offset is in the properties, and cannot be corrected
+}
+
+// putOwn puts a record into its own queue.
+func (d *derivation) putOwn(v *message.View, u derive.Unit) (err error) {
+	topic := v.TopicBytes()
+	if int64(u.Physical) < d.removed[string(topic)] || d.topic != "" && d.topic != string(topic) {
+		return nil
 	}
-	if slot, ok := d.old.offsetOf(q.old, p.phy); ok && slot >= q.end && q.end >= 0 {
-		return d.commit(q, p, slot)
+	q := d.states[queueKey{string(topic), v.QueueID}] // this lookup does not allocate
+	if q == nil {
+		if q, err = d.state(v.Topic(), v.QueueID, d.isBatch(v.Topic())); err != nil {
+			return err
+		}
 	}
-	q.held = p
+	if q == nil {
+		d.drop(queueName{topic: v.Topic(), id: v.QueueID}, u)
+		return nil
+	}
+	if err := d.settle(q, u.Base); err != nil {
+		return err
+	}
+	if u.Base == max(q.end, 0) {
+		return d.put(q, u)
+	}
+	// Messages were lost before the record, the queue was deleted and begun
+	// again, or the offset is damaged. The old queue decides if it has the record.
+	_, _, inner := v.InnerBatch()
+	c := &claim{u, inner}
+	if q.holds(u) {
+		return nil
+	}
+	if q.old.has(u.Base, u.Physical) {
+		return d.place(q, c, u.Base)
+	}
+	if off, ok := q.old.offsetOf(u.Physical); ok && off >= q.end && q.end >= 0 {
+		return d.place(q, c, off)
+	}
+	q.held = c
 	return nil
 }
 
-// holds reports whether a slot of the new queue has the record already.
-func (d *derivation) holds(q *queueState, off, phy int64) bool {
-	if off >= q.end || off < 0 {
-		return false
+// settle places the held record of a queue, if any, now that the record behind
+// it states the offset next.
+func (d *derivation) settle(q *queueState, next message.QueueOffset) error {
+	h := q.held
+	q.held = nil
+	switch {
+	case h == nil:
+	case next == h.Next(): // the two confirm each other
+		return d.place(q, h, h.Base)
+	case (q.end < 0 || q.end <= h.Base) && h.Base < next: // in order, with losses on both sides
+		return d.place(q, h, h.Base)
+	case q.end >= 0 && q.end < next: // its neighbours leave room for it
+		return d.place(q, h, q.end)
+	case q.end < 0 && next > 0:
+		return d.place(q, h, next-1)
+	case h.Base >= q.end && q.end >= 0 && next < q.end: // the next record is the damaged one
+		return d.place(q, h, h.Base)
+	case h.Base == 0 && next < q.end: // the queue began again, and its second message is lost
+		return d.place(q, h, 0)
+	default:
+		d.drop(q.queueName, h.Unit)
 	}
-	if q.kind == consumequeue.Batch {
-		var u [1]consumequeue.BatchUnit
-		n, err := q.queue.ReadBatch(message.QueueOffset(off), u[:])
-		return err == nil && n == 1 && int64(u[0].Physical) == phy
-	}
-	u := d.read(q, off)
-	return u.Valid() && int64(u.Physical) == phy
+	return nil
 }
 
-// read returns a unit of the new queue, the zero unit where there is none.
-func (d *derivation) read(q *queueState, off int64) consumequeue.Unit {
-	var u [1]consumequeue.Unit
-	if n, err := q.queue.Read(message.QueueOffset(off), u[:]); err != nil || n == 0 {
-		return consumequeue.Unit{}
+// settleEnd places a held record that is the last of its queue.
+func (d *derivation) settleEnd(q *queueState) error {
+	switch h := q.held; {
+	case h == nil:
+	case h.Base >= q.end || h.Base == 0 && q.old == nil:
+		return d.place(q, h, h.Base)
+	default:
+		d.drop(q.queueName, h.Unit)
 	}
+	return nil
+}
+
+// place gives a record the queue offset off, whichever it states.
+func (d *derivation) place(q *queueState, c *claim, off message.QueueOffset) error {
+	if stated := c.Base; stated != off {
+		if d.correct == nil || c.inner {
+			d.drop(q.queueName, c.Unit)
+			return nil
+		}
+		c.Base = off
+		if err := d.correct(q.queueName, c.Unit, fmt.Sprintf("the record said queue offset %d", stated)); err != nil {
+			return err
+		}
+	}
+	if off < q.end { // the queue began again
+		if err := q.queue.TruncateTo(off); err != nil {
+			return err
+		}
+		q.end = off
+		q.gaps = slices.DeleteFunc(q.gaps, func(g offsetGap) bool { return g.from >= off })
+		for i := range q.gaps {
+			q.gaps[i].to = min(q.gaps[i].to, off)
+		}
+	}
+	return d.put(q, c.Unit)
+}
+
+// putLight puts one unit of a light queue. RocketMQ 5.4.0 can put units into
+// lower slots than the offsets that the records name; the old queue shows that.
+func (d *derivation) putLight(l derive.LightUnit) error {
+	if int64(l.Physical) < d.removed[l.Name] {
+		return nil
+	}
+	q, err := d.state(l.Name, l.QueueID, false)
+	switch {
+	case q == nil:
+		return err
+	case q.lastPhy == l.Physical: // the record names the queue twice
+		return nil
+	case q.end < 0:
+		if off, ok := q.old.offsetOf(l.Physical); ok {
+			l.Base = min(l.Base, off)
+		}
+	case l.Base > q.end && q.old.has(q.end, l.Physical):
+		l.Base = q.end
+	case l.Base < q.end && q.unitAt(l.Base).Valid(): // the slot is taken
+		return nil
+	}
+	return d.put(q, l.Unit)
+}
+
+// put writes the unit of a record, or drops the record if the queue refuses it.
+func (d *derivation) put(q *queueState, u derive.Unit) error {
+	if q.end < 0 {
+		q.first = u.Base
+		if err := d.carryBefore(q, u.Base); err != nil {
+			return err
+		}
+	}
+	switch err := derive.Ensure(q.queue, u, d.form.Ext); {
+	case err == nil:
+		d.units++
+		q.lastPhy, q.end = u.Physical, max(q.end, u.Next())
+	case derive.Misplaced(err):
+		d.drop(q.queueName, u)
+	default:
+		return err
+	}
+	return nil
+}
+
+// unitAt returns the unit of the new queue at an offset, or the zero unit.
+func (q *queueState) unitAt(off message.QueueOffset) consumequeue.Unit {
+	if q.kind == consumequeue.Batch {
+		var u [1]consumequeue.BatchUnit
+		_, _ = q.queue.ReadBatch(off, u[:]) // fails for offsets below the first
+		return u[0].Simple()
+	}
+	var u [1]consumequeue.Unit
+	_, _ = q.queue.Read(off, u[:])
 	return u[0]
 }
 
-// confirmed reports whether the old queue had the record in the place that it
-// claims.
-func (d *derivation) confirmed(q *queueState, p *placed) bool {
-	if q.old == nil {
-		return false
-	}
-	if q.kind == consumequeue.Batch {
-		u := d.old.batchAt(q.old, d.old.batchOf(q.old, p.off))
-		return u.Valid() && int64(u.Base) == p.off && int64(u.Physical) == p.phy
-	}
-	u := d.old.at(q.old, p.off)
-	return u.Valid() && int64(u.Physical) == p.phy
+// holds reports whether the new queue has the record of u at u's offset.
+func (q *queueState) holds(u derive.Unit) bool {
+	have := q.unitAt(u.Base)
+	return u.Valid() && have.Valid() && have.Physical == u.Physical
 }
 
-// settle decides about the held record of a queue, now that the next one, which
-// lies behind it in the log, has the offset next.
-func (d *derivation) settle(q *queueState, next int64) error {
-	h := q.held
-	q.held = nil
-	switch {
-	case next == h.off+int64(h.count): // one confirms the other
-		return d.commit(q, h, h.off)
-	case q.end < 0 && h.off < next, q.end >= 0 && q.end <= h.off && h.off < next:
-		return d.commit(q, h, h.off) // in order, with something lost on both sides
-	case q.end >= 0 && q.end < next:
-		return d.commit(q, h, q.end) // it must be between
-	case q.end < 0 && next > 0:
-		return d.commit(q, h, next-1)
-	case h.off >= q.end && q.end >= 0 && next < q.end:
-		return d.commit(q, h, h.off) // the next one is the odd one
-	case h.off == 0 && next < q.end:
-		return d.commit(q, h, 0) // begun anew, and the second message lost
-	}
-	d.drop(h)
-	return nil
+// fileStart returns the first slot of the simple queue's file that holds slot.
+func (d *derivation) fileStart(slot message.QueueOffset) message.QueueOffset {
+	return slot - slot%message.QueueOffset(d.queues.Simple.FileSize()/consumequeue.UnitSize)
 }
 
-// settleEnd decides about a held record that nothing follows.
-func (d *derivation) settleEnd(q *queueState) error {
-	h := q.held
-	if h == nil {
-		return nil
-	}
-	q.held = nil
-	if h.off >= q.end || h.off == 0 && q.old == nil {
-		return d.commit(q, h, h.off)
-	}
-	d.drop(h)
-	return nil
-}
-
-// commit gives a record its place.
-func (d *derivation) commit(q *queueState, p *placed, slot int64) error {
-	if slot != p.off {
-		if d.correct == nil || p.inner {
-			d.drop(p)
-			return nil
-		}
-		if err := d.correct(p, slot); err != nil {
-			return err
-		}
-	}
-	if slot < q.end { // the queue began anew
-		if err := q.queue.TruncateTo(message.QueueOffset(slot)); err != nil {
-			return err
-		}
-		q.end = slot
-		d.forgetGaps(q, slot)
-	}
-	return d.put(q, slot, p.phy, p.time, p.tags, p.size, p.count)
-}
-
-// forgetGaps forgets what was left out behind slot.
-func (d *derivation) forgetGaps(q *queueState, slot int64) {
-	kept := d.gaps[:0]
-	for _, g := range d.gaps {
-		if g.q == q {
-			g.to = min(g.to, slot)
-		}
-		if g.from < g.to {
-			kept = append(kept, g)
-		}
-	}
-	d.gaps = kept
-}
-
-// carry brings over the units of expired messages that stand in the same file
-// in front of a queue's first message. They speak of records that are gone, but
-// keep the file as it was.
-func (d *derivation) carry(q *queueState, first int64) error {
-	if q.old == nil || q.kind != consumequeue.Simple || first == 0 {
-		return nil
-	}
-	perFile := d.tables[0].FileSize() / consumequeue.UnitSize
+// carryBefore copies the units of expired messages that stand in front of a
+// simple queue's first record in the same file, so that the file stays as it was.
+func (d *derivation) carryBefore(q *queueState, first message.QueueOffset) error {
 	from := first
-	for below := d.logMin; from > first-first%perFile; from-- {
-		u := d.old.at(q.old, from-1)
-		if !u.Valid() || int64(u.End()) > below {
+	for limit := d.log.Min(); q.kind == consumequeue.Simple && from > d.fileStart(first); from-- {
+		u := q.old.at(from - 1)
+		if !u.Valid() || u.End() > limit {
 			break
 		}
-		below = int64(u.Physical)
+		limit = u.Physical
 	}
-	return d.carryRange(q, from, first)
+	return q.carry(from, first)
 }
 
-// carryRange puts the old units of [from, to).
-func (d *derivation) carryRange(q *queueState, from, to int64) error {
+// carry copies the slots [from, to) of the old queue.
+func (q *queueState) carry(from, to message.QueueOffset) error {
 	for slot := from; slot < to; slot++ {
-		u := d.old.at(q.old, slot)
+		u := q.old.at(slot)
 		if consumequeue.IsExtAddress(u.Tags) {
-			u.Tags = 0 // its extension unit is not brought over
+			u.Tags = 0 // its extension unit is not copied
 		}
-		if _, err := q.queue.Ensure(message.QueueOffset(slot), u); err != nil {
+		if err := derive.Ensure(q.queue, u, false); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// light puts a record into the light queues that it names. Lists that do not
-// fit together put it into none, as upstream.
-func (d *derivation) light(b *logBatch, it *logItem) error {
-	v, err := b.view(it)
-	if err != nil {
-		return err
-	}
-	names, err := v.LightQueues()
-	if err != nil {
-		return nil
-	}
-	tags := int64(message.HashTags(v.Props().Tags()))
-	for _, l := range names {
-		if it.phy < d.shape.removed[l.Name] {
-			continue
-		}
-		id := l.QueueID(it.queueID)
-		q, err := d.state([]byte(l.Name), id, true)
-		if err != nil {
+// carryExpired keeps the next offset of each old queue that has no record in the
+// log: it copies the last file of expired units, as a broker keeps it, or the last
+// such unit of a batch queue. rest gets the slot behind them in each simple queue.
+func (d *derivation) carryExpired(ctx context.Context, rest func(*queueState, message.QueueOffset)) error {
+	for _, n := range d.oldNames {
+		q, err := d.state(n.topic, n.id, n.kind == consumequeue.Batch && d.isBatch(n.topic))
+		if err = cmp.Or(err, ctx.Err()); err != nil {
 			return err
 		}
-		if q == nil || l.Offset < 0 {
+		if q == nil || q.kind != n.kind || q.end >= 0 {
 			continue
 		}
-		if err := d.lightUnit(q, int64(l.Offset), it, tags); err != nil {
-			return err
+		first := q.old.skip(q.old.firstSlot(), func(u derive.Unit) bool { return u.Simple().IsFill() })
+		end := q.old.skip(first, func(u derive.Unit) bool { return u.Valid() && u.End() <= d.log.Min() })
+		if end > first {
+			from := end - 1
+			if q.kind == consumequeue.Simple {
+				from = max(first, d.fileStart(from))
+			}
+			if err := q.carry(from, end); err != nil {
+				return err
+			}
+			q.first, q.end = q.old.at(from).Base, q.queue.Max()
+		}
+		if q.kind == consumequeue.Simple {
+			rest(q, end)
 		}
 	}
 	return nil
 }
 
-// lightUnit puts one unit of a light queue. RocketMQ 5.4.0 can put units into
-// lower slots than the offsets that the records name: the old queue shows it.
-func (d *derivation) lightUnit(q *queueState, off int64, it *logItem, tags int64) error {
-	was := func(slot int64) bool {
-		u := d.old.at(q.old, slot)
-		return u.Valid() && int64(u.Physical) == it.phy
+// noteBehind reports the old units from a slot on that point behind the end of
+// the log.
+func (d *derivation) noteBehind(q *queueState, from message.QueueOffset) {
+	if to := q.old.skip(from, func(u derive.Unit) bool { return u.Valid() && u.Physical >= d.end }); to > from {
+		d.note(Event{Type: "behind", CommitLogOffset: int64(d.end), EventMessage: q.message(from, to-from)})
 	}
-	switch {
-	case q.lastPhy == it.phy:
-		return nil // named twice
-	case q.end < 0:
-		if slot, ok := d.old.slotOf(q.old, it.phy); ok && slot < off {
-			off = slot
-		}
-	case off > q.end && was(q.end):
-		off = q.end
-	case off < q.end:
-		u := d.read(q, off)
-		if u.Valid() {
-			return nil // taken, by this record or another
-		}
-	}
-	return d.put(q, off, it.phy, it.time, tags, it.size, 1)
 }

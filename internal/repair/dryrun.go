@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -15,7 +16,9 @@ import (
 	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/commitlog"
 	"github.com/gantrymq/gantry/internal/consumequeue"
+	"github.com/gantrymq/gantry/internal/derive"
 	"github.com/gantrymq/gantry/internal/indexfile"
+	"github.com/gantrymq/gantry/internal/logwalk"
 	"github.com/gantrymq/gantry/internal/mappedfile"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/overlayfs"
@@ -30,7 +33,7 @@ type Prediction struct {
 	Recovery gantry.Recovery
 	Queues   []QueueChange // that would change
 	Index    []IndexChange
-	Removed  []string // files that would go, relative to the store
+	Removed  []string // files that would be removed, relative to the store
 	Created  []string // files that would be made, but for abort, checkpoint and lock
 	// SetAside are valid records behind the new end of the log, which would be
 	// moved to quarantine/.
@@ -44,10 +47,9 @@ type QueueChange struct {
 	Topic     string
 	QueueID   int32
 	Added     int64 // units for messages that had none
-	Removed   int64 // units that would go
+	Removed   int64 // units that would be removed
 	Changed   int64 // units that would be replaced
 	MaxOffset int64 // afterwards; 0 for a queue that is gone
-	lost      int64
 }
 
 // IndexChange is what would happen to one index file.
@@ -63,20 +65,17 @@ func (p *Prediction) Changes() bool {
 		len(p.Queues) > 0 || len(p.Index) > 0
 }
 
-// Predict opens the store in dir for writing, above a file system that keeps all
-// changes to itself, and says what that did. The directory is only read; what
-// is predicted is what the same options would do, because it is the same code.
+// Predict opens the store in dir for writing on an overlay, which keeps all
+// changes in memory or in a temporary file, and reports what changed. The
+// directory is only read. The error is for a store that is in use or missing;
+// other reasons to refuse it are in Prediction.Refused.
 //
-// What opening would write is in memory as far as it is little, else in a
-// temporary file. The error is for what says nothing about
-// the store: it is held, or not there.
-//
-// With o.Live it may be held, and what is predicted is what opening would do if
-// its holder had crashed at the moment.
+// With o.Live the store may be in use, and the prediction is for a crash of its
+// writer at this moment.
 func Predict(ctx context.Context, dir string, o gantry.Options) (p Prediction, err error) {
 	p, err = predict(ctx, dir, o)
 	// Beside a writer, zeros may have been seen in front of a record that came
-	// later, and files go. What is damaged stays so.
+	// later, and old files are removed. Real damage shows in every try.
 	for tries := 0; o.Live && tries < liveTries && ctx.Err() == nil && (p.Refused != nil || errors.Is(err, fs.ErrNotExist)); tries++ {
 		p, err = predict(ctx, dir, o)
 	}
@@ -86,7 +85,7 @@ func Predict(ctx context.Context, dir string, o gantry.Options) (p Prediction, e
 // liveTries is how often Predict looks again beside a writer.
 const liveTries = 5
 
-// notHeld is a file system on which nobody has a lock.
+// notHeld is a file system that reports every lock as free.
 type notHeld struct{ vfs.FS }
 
 // Locked implements vfs.FS.
@@ -127,14 +126,6 @@ func predict(ctx context.Context, dir string, o gantry.Options) (p Prediction, e
 	}
 	c := comparison{before: source, after: over.FS, dir: filepath.Clean(dir), p: &p, ends: ends, end: p.Recovery.EndOffset, live: live}
 	return p, c.run(ctx, over.names(), &o)
-}
-
-// relative is a path below dir with slashes.
-func relative(dir, path string) string {
-	if rel, err := filepath.Rel(dir, path); err == nil && filepath.IsLocal(rel) {
-		return filepath.ToSlash(rel)
-	}
-	return filepath.ToSlash(path)
 }
 
 // watchFS notes which files may have changed.
@@ -180,14 +171,14 @@ func (w *watchFS) Rename(oldName, newName string) error {
 	return w.FS.Rename(oldName, newName)
 }
 
-// comparison holds a store before and after opening against each other.
+// comparison compares a store before and after opening.
 type comparison struct {
 	before, after vfs.FS
 	dir           string
 	p             *Prediction
 	ends          map[queueName]int64
 	end           message.PhysicalOffset
-	live          bool // what is behind end came later
+	live          bool // units behind end were written after the snapshot
 	queues        map[queueName]*QueueChange
 }
 
@@ -206,7 +197,7 @@ func (c *comparison) run(ctx context.Context, names []string, o *gantry.Options)
 		top, _, _ := strings.Cut(rel, "/")
 		switch top {
 		case "abort", "checkpoint", "lock", "quarantine", "config":
-			continue // not data, or told elsewhere
+			continue // not data, or reported in Recovery
 		}
 		switch {
 		case isErr != nil:
@@ -214,24 +205,18 @@ func (c *comparison) run(ctx context.Context, names []string, o *gantry.Options)
 		case wasErr != nil:
 			c.p.Created = append(c.p.Created, rel)
 		}
-		var err error
-		switch top {
-		case queueDirs[consumequeue.Simple]:
-			err = c.queueFile(rel, name, consumequeue.Simple, wasErr == nil, isErr == nil)
-		case queueDirs[consumequeue.Batch]:
-			err = c.queueFile(rel, name, consumequeue.Batch, wasErr == nil, isErr == nil)
-		case "index":
+		if top == derive.IndexDir {
 			c.indexFile(rel, name)
-		}
-		if err != nil {
-			return err
+		} else if kind := slices.Index(queueDirs[:], top); kind >= 0 {
+			if err := c.queueFile(rel, name, consumequeue.Kind(kind)); err != nil {
+				return err
+			}
 		}
 	}
 	for n, q := range c.queues {
 		if q.Added+q.Removed+q.Changed > 0 {
 			q.MaxOffset = c.ends[n]
 			c.p.Queues = append(c.p.Queues, *q)
-			c.p.LostUnits += q.lost
 		}
 	}
 	slices.SortFunc(c.p.Queues, func(a, b QueueChange) int {
@@ -245,8 +230,8 @@ func (c *comparison) run(ctx context.Context, names []string, o *gantry.Options)
 
 // setAside counts the valid records behind the end of the log.
 func (c *comparison) setAside(ctx context.Context, o *gantry.Options) error {
-	dirs, _ := logDirs(c.dir, o.CommitLogDirs, o.ReadOnlyCommitLogDirs)
-	log, _, err := commitlog.Open(commitlog.Options{FS: c.before, Dirs: dirs, FileSize: o.CommitLogFileSize, WriteWithoutMmap: true, CreateInline: true})
+	dirs, _ := logDirs(c.dir, o)
+	log, _, err := openLog(c.before, dirs, o.CommitLogFileSize)
 	if err != nil {
 		return err
 	}
@@ -258,13 +243,13 @@ func (c *comparison) setAside(ctx context.Context, o *gantry.Options) error {
 			break
 		}
 	}
-	tail, err := log.FindTail(ctx, from, commitlog.ScanOptions{Check: message.CheckOptions{BodyCRC: true}})
+	tail, err := log.FindTail(ctx, from, commitlog.ScanOptions{Check: recoveryCheck})
 	c.p.SetAside = tail.Records + int64(tail.ValidBehind)
 	return err
 }
 
 // queueFile compares the units of one file.
-func (c *comparison) queueFile(rel, name string, kind consumequeue.Kind, was, is bool) error {
+func (c *comparison) queueFile(rel, name string, kind consumequeue.Kind) error {
 	parts := strings.Split(rel, "/")
 	if len(parts) != 4 {
 		return nil
@@ -279,77 +264,41 @@ func (c *comparison) queueFile(rel, name string, kind consumequeue.Kind, was, is
 		q = &QueueChange{Topic: n.topic, QueueID: n.id}
 		c.queues[n] = q
 	}
-	nothing := func(string, int64, int64, error) {}
-	var a, b *sourceFile
-	if was {
-		if a, err = openSource(c.before, name, rel, nothing); err != nil {
+	files := [2]*logwalk.File{{}, {}} // a missing file reads as zeros
+	for i, fsys := range []vfs.FS{c.before, c.after} {
+		if f, err := logwalk.Open(fsys, name, func(int64, int64, error) {}); err == nil {
+			defer f.Close()
+			files[i] = f
+		} else if !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		defer a.close()
 	}
-	if is {
-		if b, err = openSource(c.after, name, rel, nothing); err != nil {
-			return err
-		}
-		defer b.close()
-	}
-	size := int64(0)
-	for _, s := range []*sourceFile{a, b} {
-		if s != nil {
-			size = max(size, s.size)
-		}
-	}
-	unit := unitSizeOf(kind)
-	chunk := 1000 * unit
-	x, y := make([]byte, chunk), make([]byte, chunk)
-	for off := int64(0); off+unit <= size; off += chunk {
-		k := min(chunk, (size-off)/unit*unit)
-		for _, r := range []struct {
-			f *sourceFile
-			p []byte
-		}{{a, x[:k]}, {b, y[:k]}} {
-			if r.f == nil {
-				clear(r.p)
-				continue
+	unit, size := int64(kind.UnitSize()), max(files[0].Size, files[1].Size)
+	for off, chunk := int64(0), 1000*unit; off < size; off += chunk {
+		was, is := files[0].Window(off, chunk, 0), files[1].Window(off, chunk, 0)
+		for i := int64(0); i+unit <= min(chunk, size-off); i += unit {
+			if !bytes.Equal(was[i:i+unit], is[i:i+unit]) {
+				c.count(q, kind.Decode(was[i:], 0), kind.Decode(is[i:], 0))
 			}
-			r.f.read(r.p, off)
-		}
-		for i := int64(0); i < k; i += unit {
-			q.compare(kind, x[i:i+unit], y[i:i+unit], c.end, c.live)
 		}
 	}
 	return nil
 }
 
-// compare compares one unit.
-func (q *QueueChange) compare(kind consumequeue.Kind, was, is []byte, end message.PhysicalOffset, live bool) {
-	if string(was) == string(is) {
-		return
-	}
-	validWas, phy := validUnit(kind, was)
-	validIs, _ := validUnit(kind, is)
+// count adds a slot whose unit changes to q.
+func (c *comparison) count(q *QueueChange, was, is derive.Unit) {
 	switch {
-	case live && validWas && phy >= end:
-	case validWas && validIs:
+	case c.live && was.Valid() && was.Physical >= c.end:
+	case was.Valid() && is.Valid():
 		q.Changed++
-	case validWas:
+	case was.Valid():
 		q.Removed++
-		if phy >= end {
-			q.lost++
+		if was.Physical >= c.end {
+			c.p.LostUnits++
 		}
-	case validIs:
+	case is.Valid():
 		q.Added++
 	}
-}
-
-// validUnit decodes a unit of either kind.
-func validUnit(kind consumequeue.Kind, b []byte) (bool, message.PhysicalOffset) {
-	if kind == consumequeue.Batch {
-		u, _ := consumequeue.DecodeBatchUnit(b) // long enough
-		return u.Valid(), u.Physical
-	}
-	u, _ := consumequeue.DecodeUnit(b)
-	return u.Valid(), u.Physical
 }
 
 // indexFile compares the number of entries of one file.

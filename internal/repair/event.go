@@ -2,10 +2,14 @@ package repair
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"io"
+	"io/fs"
 
-	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry"
 )
 
 // Event is one thing that a repair or rebuild found or did. Field names are
@@ -14,13 +18,13 @@ type Event struct {
 	// Type is one of
 	//   damage      a range of the log without a valid record
 	//   tail        bytes behind the end of the log
-	//   lost        a message that a queue knows and the log does not
+	//   lost        a message that has a queue offset and no record
 	//   behind      queue offsets whose messages lay behind the end of the log
 	//   corrected   a record got back the queue offset that its queue proves
 	//   misplaced   a record that cannot have the place that it claims
 	//   moved       a log file under a wrong name
 	//   leftOut     a file that is not in the copy
-	//   unreadable  bytes that the disk does not give
+	//   unreadable  bytes that cannot be read
 	Type            string `json:"type"`
 	File            string `json:"file,omitempty"`
 	Offset          int64  `json:"offset"`
@@ -46,54 +50,74 @@ type EventMessage struct {
 	MsgID       string   `json:"msgId,omitempty"`
 }
 
-// report writes events to a file of the new store, one JSON object per line. It
-// exists only if there is something to tell.
-type report struct {
-	out   *newDir // nil: there is no file
-	event func(Event)
-	file  vfs.File
-	buf   *bufio.Writer
-	at    int64
-	err   error
+// note counts and reports an event. It may be called concurrently.
+func (j *job) note(e Event) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	switch e.Type {
+	case "unreadable":
+		place := fmt.Sprintf("%s@%d", e.File, e.Offset)
+		if j.reported[place] {
+			return // files are opened more than once
+		}
+		if len(j.reported) < maxDetails {
+			j.reported[place] = true
+		}
+		j.sum.Unreadable++
+	case "leftOut":
+		j.sum.LeftOut++
+	case "lost":
+		j.sum.LostMessages += max(e.Count, 1)
+	case "behind":
+		j.sum.BehindEnd += e.Count
+	}
+	if j.event != nil {
+		j.event(e)
+	}
 }
 
-// reportName is the report's file.
+// leftOut reports a file of the source that the new store does not get.
+func (j *job) leftOut(path, reason string) {
+	j.note(Event{Type: "leftOut", File: relative(j.dir, path), CommitLogOffset: -1, Reason: reason})
+}
+
+// unreadable reports bytes of the source that cannot be read. A missing file is
+// not reported: it was removed meanwhile, or is a dangling link.
+func (j *job) unreadable(path string, off, n int64, err error) {
+	if !errors.Is(err, fs.ErrNotExist) {
+		j.note(Event{Type: "unreadable", File: relative(j.dir, path), Offset: off, CommitLogOffset: -1, Length: n, Reason: err.Error()})
+	}
+}
+
+// step begins a step of the work. The function that it returns adds bytes to the
+// step's progress, and may be called concurrently.
+func (j *job) step(name string, total int64) func(n int64) {
+	var done int64
+	return func(n int64) {
+		j.mu.Lock()
+		defer j.mu.Unlock()
+		if done += n; j.store.Progress != nil {
+			j.store.Progress(gantry.Progress{Step: name, Done: min(done, total), Total: total, Unit: "bytes"})
+		}
+	}
+}
+
+// reportName is the file of a repaired store that lists the events, one JSON
+// object per line.
 const reportName = quarantineDir + "/report.ndjson"
 
-func (r *report) add(e Event) {
-	if r.event != nil {
-		r.event(e)
-	}
-	if r.err != nil || r.out == nil {
-		return
-	}
-	if r.file == nil {
-		if r.file, r.err = r.out.create(reportName); r.err != nil {
-			return
-		}
-		r.buf = bufio.NewWriterSize(r, 64<<10)
-	}
-	enc := json.NewEncoder(r.buf)
+// writeReport runs work and writes its events to reportName, if there are any.
+func (j *job) writeReport(work func() error) error {
+	file := &outFile{dir: j.out, rel: reportName}
+	buf := bufio.NewWriterSize(io.NewOffsetWriter(file, 0), 64<<10)
+	enc := json.NewEncoder(buf)
 	enc.SetEscapeHTML(false)
-	r.err = enc.Encode(e)
-}
-
-// Write appends to the file.
-func (r *report) Write(p []byte) (int, error) {
-	n, err := r.file.WriteAt(p, r.at)
-	r.at += int64(n)
-	return n, err
-}
-
-func (r *report) close() error {
-	if r.file == nil {
-		return r.err
+	event := j.event
+	j.event = func(e Event) {
+		if event != nil {
+			event(e)
+		}
+		_ = enc.Encode(e) // Flush returns the error
 	}
-	if r.err == nil {
-		r.err = r.buf.Flush()
-	}
-	if r.err == nil {
-		r.err = r.file.Sync()
-	}
-	return errors.Join(r.err, r.file.Close())
+	return cmp.Or(work(), buf.Flush(), file.close())
 }

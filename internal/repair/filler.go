@@ -2,24 +2,25 @@ package repair
 
 import (
 	"bytes"
-	"encoding/binary"
-	"hash/crc32"
+	"cmp"
+	"context"
 	"io"
 	"math"
 	"strconv"
 	"strings"
-	"sync"
 
+	"github.com/gantrymq/gantry/internal/derive"
+	"github.com/gantrymq/gantry/internal/logwalk"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 )
 
 // A repaired log has records of its own in the place of what was lost, so that
-// whoever scans the log, a Java broker as well, comes through.
+// a scan of the log, a Java broker's too, does not stop there.
 //
 // A filler covers a damaged range. It is a rolled back message of topic
-// FillerTopic with a body of zeros: no broker dispatches those, so it needs no
-// queue, takes no queue offset and is delivered to nobody. A range that is
+// fillerTopic with a body of zeros: no broker dispatches those, so it needs no
+// queue, takes no queue offset and is never delivered. A range that is
 // longer than maxFiller gets several. The smallest has 92 bytes: its topic is
 // cut to what fits, one byte at least. Every message has at least that size, so
 // what lies between two true ends of records can always be filled. A range up
@@ -28,8 +29,8 @@ import (
 // A placeholder is an empty message that takes a lost message's queue offset. It
 // lies where the lost message lay, and has the property PlaceholderProperty.
 const (
-	// FillerTopic is the topic of the records that cover damaged ranges.
-	FillerTopic = "rmq_sys_filler"
+	// fillerTopic is the topic of the records that cover damaged ranges.
+	fillerTopic = "rmq_sys_filler"
 	// PlaceholderProperty marks a message that stands for a lost one.
 	PlaceholderProperty = "GANTRY_LOST"
 
@@ -37,156 +38,71 @@ const (
 	maxFiller  = 1 << 20
 	minFiller  = message.MinRecordSize + 1
 
-	// Positions in a record with two IPv4 hosts.
-	posFlag, posBodyLen, posBody = 16, 84, 88
-	posBodyCRC, posQueueID       = 8, 12
-	posPhysical, posStoreTime    = 28, 56
+	// Positions of fields in a record.
+	posBodyCRC, posQueueID = 8, 12
 )
 
-// crcMask: stored CRCs are Java ints that are not negative.
-const crcMask = math.MaxInt32
+// isFiller reports whether a record covers a damaged range.
+func isFiller(v *message.View) bool {
+	return v.Flag == fillerFlag && v.SysFlag.Transaction() == message.TxRollback && strings.HasPrefix(fillerTopic, v.Topic())
+}
 
-// zeroCRC is the body CRC of n zero bytes.
-func zeroCRC(n int) uint32 {
-	if n == 0 {
-		return 0
+// isPlaceholder reports whether a record stands for a lost message.
+func isPlaceholder(v *message.View) bool {
+	if v.Flag != fillerFlag {
+		return false
 	}
-	if n == maxFiller/2 { // the usual piece of a large range
-		return halfCRC()
-	}
-	return crcOfZeros(n)
+	_, marked := v.GetProp(PlaceholderProperty)
+	return marked
 }
 
-var halfCRC = sync.OnceValue(func() uint32 { return crcOfZeros(maxFiller / 2) })
-
-func crcOfZeros(n int) uint32 {
-	crc := uint32(0)
-	for n > 0 {
-		part := min(n, pageSize)
-		crc = crc32.Update(crc, crc32.IEEETable, []byte(zeroPage)[:part])
-		n -= part
-	}
-	return crc & crcMask
-}
-
-// fillerPieces cuts a range of n bytes into sizes of fillers. n is at least
-// minFiller.
-func fillerPieces(n int64) (sizes []int64) {
-	// A piece has a body of maxFiller/2 bytes, so that its CRC is known.
-	const piece = posBody + maxFiller/2 + 1 + int64(len(FillerTopic)) + 2
-	for n >= piece+maxFiller/2 {
-		sizes = append(sizes, piece)
-		n -= piece
-	}
-	return append(sizes, n)
-}
-
-// fillerParts returns the bytes in front of and behind the body of a filler of
-// size bytes at a position. The body is zeros. topic is FillerTopic, except
-// where a reader looks at who was there.
-func fillerParts(at, size, storeTime int64, topic string) (head, tail []byte) {
-	topic = topic[:min(int64(len(topic)), size-message.MinRecordSize)]
-	body := size - message.MinRecordSize - int64(len(topic))
-	head = make([]byte, posBody)
-	be := binary.BigEndian
-	be.PutUint32(head, uint32(size))
-	be.PutUint32(head[4:], message.MagicV1)
-	be.PutUint32(head[posBodyCRC:], zeroCRC(int(body)))
-	be.PutUint32(head[posFlag:], fillerFlag)
-	be.PutUint64(head[posPhysical:], uint64(at))
-	be.PutUint32(head[36:], uint32(message.TxRollback))
-	be.PutUint64(head[40:], uint64(storeTime)) // born
-	be.PutUint64(head[posStoreTime:], uint64(storeTime))
-	be.PutUint32(head[posBodyLen:], uint32(body))
-	tail = append(tail, byte(len(topic)))
-	tail = append(tail, topic...)
-	return head, append(tail, 0, 0)
-}
-
-// IsFiller reports whether a record covers a damaged range.
-func IsFiller(v *message.View) bool {
-	return v.Flag == fillerFlag && v.SysFlag.Transaction() == message.TxRollback &&
-		strings.HasPrefix(FillerTopic, string(v.TopicBytes())) && isZero(v.Body())
-}
-
-// IsPlaceholder reports whether a record stands for a lost message.
-func IsPlaceholder(v *message.View) bool {
-	_, ok := v.GetProp(PlaceholderProperty)
-	return ok && v.Flag == fillerFlag
-}
-
-// writeFillers covers [from, to), positions in the log, in the file that begins
-// at start. Where a body goes there are zeros already.
-func writeFillers(f io.WriterAt, start, from, to, storeTime int64, topic string) error {
-	at := from
-	for _, size := range fillerPieces(to - from) {
-		head, tail := fillerParts(at, size, storeTime, topic)
-		if _, err := f.WriteAt(head, at-start); err != nil {
+// writeFillers covers the positions [from, to), which hold zeros, in the log file
+// that begins at start. The range is empty or has at least minFiller bytes.
+func writeFillers(f io.WriterAt, start, from, to, storeTime int64, topic string) (err error) {
+	const piece = message.MinRecordSize + maxFiller/2 + int64(len(fillerTopic))
+	var enc message.Encoder
+	var rec []byte
+	for at := from; at < to; at += int64(len(rec)) {
+		size := to - at
+		if size >= piece+maxFiller/2 {
+			size = piece
+		}
+		room := int(size - message.MinRecordSize)
+		m := message.Message{Topic: topic[:min(len(topic), room)], Flag: fillerFlag, SysFlag: message.TxRollback, BornTimestamp: storeTime}
+		m.Body = make([]byte, room-len(m.Topic))
+		if rec, err = enc.Append(rec[:0], &m); err != nil {
 			return err
 		}
-		if _, err := f.WriteAt(tail, at+size-start-int64(len(tail))); err != nil {
+		message.Patch(rec, 0, message.PhysicalOffset(at), storeTime)
+		if _, err := (sparse{f}).WriteAt(rec, at-start); err != nil {
 			return err
 		}
-		at += size
 	}
 	return nil
 }
 
-// clearRange makes a range of a repaired log zeros again: the records in it are
-// ours. Bodies of fillers are zeros already.
-func clearRange(f vfs.File, start, from, to int64) error {
-	for at := from; at < to; {
-		var head [posBody]byte
-		if err := readWhole(f, head[:], at-start); err != nil {
+// clearRange zeroes the bytes [from, to) of a file, and keeps its holes.
+func clearRange(ctx context.Context, f vfs.File, from, to int64) error {
+	in := logwalk.File{Src: f, Size: to}
+	for off, p := range in.Data(ctx, from, to) {
+		clear(p)
+		if _, err := f.WriteAt(p, off); err != nil {
 			return err
 		}
-		size := int64(message.Size(head[:]))
-		h, err := message.ParseHeader(head[:])
-		if err != nil || size <= 0 || size > to-at {
-			size = to - at // cannot be, but must not last for ever
-		}
-		filler := err == nil && h.Kind == message.KindRecord && h.Flag == fillerFlag && h.SysFlag.Transaction() == message.TxRollback
-		parts := [][2]int64{{0, size}}
-		if tail := int64(len(FillerTopic)+len(message.HalfTopic)) + 3; filler && size > posBody+tail {
-			parts = [][2]int64{{0, posBody}, {size - tail, size}}
-		} else if err == nil && h.Kind == message.KindBlank {
-			parts[0][1] = message.BlankSize
-		}
-		for _, p := range parts {
-			if _, err := f.WriteAt(make([]byte, p[1]-p[0]), at-start+p[0]); err != nil {
-				return err
-			}
-		}
-		at += size
 	}
-	return nil
+	return cmp.Or(in.Err, ctx.Err())
 }
 
-// writeBlank ends a file with a blank record over its last n bytes.
-func writeBlank(f io.WriterAt, fileSize, n int64) error {
-	_, err := f.WriteAt(message.AppendBlank(nil, int32(n)), fileSize-n)
-	return err
-}
-
-// lostSlot is what a placeholder stands for.
-type lostSlot struct {
-	topic   string
-	queueID int32
-	offset  int64 // queue offset
-	count   int16 // messages; above 1 an inner batch
-	phy     int64
-	size    int32 // of the lost record
-}
-
-// placeholder returns the record for a lost slot, of at most room bytes. What it
-// leaves of room is nothing or enough for a filler. nil: it does not fit.
-func placeholder(s lostSlot, room, storeTime int64) []byte {
-	m := message.Message{Topic: s.topic, QueueID: s.queueID, Flag: fillerFlag, BornTimestamp: storeTime}
+// placeholder returns the record for the unit of a lost message, or nil if it
+// does not fit into room bytes. It leaves either none of them or enough for a
+// filler.
+func placeholder(q queueName, u derive.Unit, room int64) []byte {
+	m := message.Message{Topic: q.topic, QueueID: q.id, Flag: fillerFlag, BornTimestamp: u.StoreTime}
 	var batch message.Properties
-	if s.count > 1 {
+	if u.Count > 1 {
 		m.SysFlag = message.InnerBatch | message.NeedUnwrap
-		batch = message.NewProperties(message.PropInnerNum, strconv.Itoa(int(s.count)), message.PropInnerBase, strconv.FormatInt(s.offset, 10))
-		for range s.count {
+		batch = message.NewProperties(message.PropInnerNum, strconv.Itoa(int(u.Count)), message.PropInnerBase, strconv.FormatInt(int64(u.Base), 10))
+		for range u.Count {
 			m.Body, _ = message.AppendBatchItem(m.Body, message.BatchItem{}) // always fits
 		}
 	}
@@ -202,7 +118,7 @@ func placeholder(s lostSlot, room, storeTime int64) []byte {
 	case left < 0:
 		return nil
 	case left < mark:
-		// No room to say what it is. Separators alone are no property.
+		// The mark does not fit. Separators pad the record and are no property.
 		m.Properties = batch + message.Properties(bytes.Repeat([]byte{2}, int(left)))
 	case left-mark < minFiller:
 		m.Properties = batch + message.NewProperties(PlaceholderProperty, strings.Repeat("1", int(left-mark)+1))
@@ -213,6 +129,6 @@ func placeholder(s lostSlot, room, storeTime int64) []byte {
 	if err != nil {
 		return nil
 	}
-	message.Patch(rec, message.QueueOffset(s.offset), message.PhysicalOffset(s.phy), storeTime)
+	message.Patch(rec, u.Base, u.Physical, u.StoreTime)
 	return rec
 }

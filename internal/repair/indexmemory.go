@@ -9,10 +9,9 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
-// indexMemory is a file system for making index files. What would be a mapping
-// of a whole file, some 400 MiB, is the header and the slots in memory, some 20,
-// and the entries behind them, which come one after the other, in long writes.
-// Other files pass through.
+// indexMemory is a file system for making index files faster and in less memory
+// than through a mapping of some 400 MiB. It holds header and slots in memory,
+// some 20 MiB, and appends the entries in long writes.
 type indexMemory struct {
 	vfs.FS
 	head  int64 // length of header and slots
@@ -45,9 +44,8 @@ func (m *indexMemory) Create(name string) (vfs.File, error) {
 	return &indexInMemory{File: f, of: m, size: m.head}, nil
 }
 
-// indexInMemory is a new index file. The index has one user for the mapping and
-// the file at a time, and syncs the file when it has given up the mapping or
-// holds its lock.
+// indexInMemory is a new index file. It needs no lock: the index syncs a file
+// only after unmapping it, or when the indexer has stopped putting.
 type indexInMemory struct {
 	vfs.File
 	of   *indexMemory
@@ -90,7 +88,7 @@ func (f *indexInMemory) flush() error {
 func (f *indexInMemory) writeOut() error {
 	err := f.flush()
 	if err == nil && f.head != nil {
-		err = writeData(f.File, f.head, 0)
+		_, err = sparse{f.File}.WriteAt(f.head, 0)
 	}
 	return err
 }
@@ -111,8 +109,7 @@ func (m indexMapping) ReadAt(p []byte, off int64) (int, error) {
 	if off+int64(len(p)) <= m.f.size {
 		return copy(p, m.f.head[off:]), nil
 	}
-	// Nobody reads entries but where a slot turns out to be damaged, which it
-	// cannot be in a new file.
+	// The index reads entries only to mend a damaged slot, so this may be slow.
 	if err := m.f.writeOut(); err != nil {
 		return 0, err
 	}
@@ -140,7 +137,7 @@ func (m indexMapping) WriteAt(p []byte, off int64) (int, error) {
 	return len(p), nil
 }
 
-// Unmap implements vfs.Mapping. What cannot be written stays for Sync to fail on.
+// Unmap implements vfs.Mapping. After a failed write the bytes stay, and Sync tries again.
 func (m indexMapping) Unmap() error {
 	err := m.f.writeOut()
 	if err == nil {
@@ -152,7 +149,7 @@ func (m indexMapping) Unmap() error {
 	return err
 }
 
-// The others have nothing to do.
+// The hints of vfs.Mapping have no effect.
 
 func (m indexMapping) Flush(int64, int64) error            { return m.f.writeOut() }
 func (indexMapping) Populate(int64, int64) error           { return nil }

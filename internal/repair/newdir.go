@@ -13,7 +13,7 @@ import (
 // partialSuffix is behind the name of a directory that is being written.
 const partialSuffix = ".partial"
 
-// newDir is a store directory in the making. Everything is written below
+// newDir is a store that is being made. Everything is written below
 // NEW.partial, which gets its name when it is whole and on stable storage: a
 // full disk, an interruption or a crash leaves nothing that looks like a store.
 type newDir struct {
@@ -22,19 +22,18 @@ type newDir struct {
 	path  string // NEW.partial
 
 	mu   sync.Mutex
-	dirs map[string]bool // that hold files made by create
+	dirs map[string]bool // that hold files made by open
 }
 
-// makeNewDir prepares the making of final from the store in source. final must
-// not exist, or be an empty directory, and must not lie in the source.
+// makeNewDir begins the store final. It must not exist, or be an empty
+// directory, and must not lie in the store source.
 func makeNewDir(fsys vfs.FS, source, final string) (*newDir, error) {
 	final = filepath.Clean(final)
-	if inside(final, source) {
-		return nil, fmt.Errorf("%s lies inside the store %s, which must not change", final, source)
-	}
 	d := &newDir{fs: fsys, final: final, path: final + partialSuffix, dirs: map[string]bool{}}
-	if inside(d.path, source) {
-		return nil, fmt.Errorf("%s lies inside the store %s, which must not change", d.path, source)
+	for _, path := range []string{final, d.path} {
+		if below(realPath(source), realPath(path)) {
+			return nil, fmt.Errorf("%s lies inside the store %s, which must not change", path, source)
+		}
 	}
 	if _, err := fsys.Stat(d.path); err == nil {
 		return nil, fmt.Errorf("%s: an earlier run left it, or another one is at work; remove it first: %w", d.path, fs.ErrExist)
@@ -56,7 +55,7 @@ func makeNewDir(fsys vfs.FS, source, final string) (*newDir, error) {
 		if len(entries) > 0 {
 			return nil, fmt.Errorf("%s is not empty: %w", final, fs.ErrExist)
 		}
-		// Its name is needed at the end: better to fail now.
+		// The rename at the end needs the name, so a mount point fails now.
 		if err := fsys.Remove(final); err != nil {
 			return nil, fmt.Errorf("%s exists and cannot be replaced, name a directory that does not: %w", final, err)
 		}
@@ -64,14 +63,8 @@ func makeNewDir(fsys vfs.FS, source, final string) (*newDir, error) {
 	return d, fsys.MkdirAll(d.path)
 }
 
-// inside reports whether name is dir or lies below it, symbolic links followed.
-func inside(name, dir string) bool {
-	rel, err := filepath.Rel(realPath(dir), realPath(name))
-	return err == nil && filepath.IsLocal(rel)
-}
-
-// realPath is the absolute path of a name, with the links in that part of it
-// that exists followed.
+// realPath returns the absolute path of a name with symbolic links resolved, as
+// far as it exists.
 func realPath(name string) string {
 	abs, err := filepath.Abs(name)
 	if err != nil {
@@ -92,29 +85,66 @@ func realPath(name string) string {
 // at is the path of a slash-separated name in the new directory.
 func (d *newDir) at(rel string) string { return filepath.Join(d.path, filepath.FromSlash(rel)) }
 
-// create makes a file, and the directories above it.
-func (d *newDir) create(rel string) (vfs.File, error) {
+// open opens a file for writing. It makes a missing one, and the directories
+// above it.
+func (d *newDir) open(rel string) (vfs.File, error) {
 	name := d.at(rel)
-	dir := filepath.Dir(name)
-	if err := d.makeDir(dir); err != nil {
-		return nil, err
+	if f, err := d.fs.Open(name, vfs.ReadWrite); !errors.Is(err, fs.ErrNotExist) {
+		return f, err
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if dir := filepath.Dir(name); !d.dirs[dir] {
+		if err := d.fs.MkdirAll(dir); err != nil {
+			return nil, err
+		}
+		d.dirs[dir] = true
 	}
 	return d.fs.Create(name)
 }
 
-func (d *newDir) makeDir(dir string) error {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.dirs[dir] {
+// write opens a file, gives it a length, lets fill write to it, and syncs it.
+func (d *newDir) write(rel string, size int64, fill func(vfs.File) error) error {
+	f, err := d.open(rel)
+	if err != nil {
+		return err
+	}
+	if err = f.Truncate(size); err == nil {
+		err = fill(f)
+	}
+	if err == nil {
+		err = f.Sync()
+	}
+	return errors.Join(err, f.Close())
+}
+
+// outFile is a file of a newDir that the first write opens.
+type outFile struct {
+	dir  *newDir
+	rel  string
+	file vfs.File // nil until then
+}
+
+// WriteAt implements io.WriterAt.
+func (o *outFile) WriteAt(p []byte, off int64) (n int, err error) {
+	if o.file == nil {
+		if o.file, err = o.dir.open(o.rel); err != nil {
+			return 0, err
+		}
+	}
+	return o.file.WriteAt(p, off)
+}
+
+// close syncs and closes the file if it was written to.
+func (o *outFile) close() error {
+	if o.file == nil {
 		return nil
 	}
-	err := d.fs.MkdirAll(dir)
-	d.dirs[dir] = err == nil
-	return err
+	return errors.Join(o.file.Sync(), o.file.Close())
 }
 
 // finish gives the directory its name. Files must have been synced; the names
-// of those that create made are synced here.
+// of those that open made are synced here.
 func (d *newDir) finish() error {
 	for dir := range d.dirs {
 		if err := d.fs.SyncDir(dir); err != nil {
@@ -129,9 +159,6 @@ func (d *newDir) finish() error {
 	}
 	return d.fs.SyncDir(filepath.Dir(d.final))
 }
-
-// abandon removes what was written.
-func (d *newDir) abandon() error { return removeAll(d.fs, d.path) }
 
 // removeAll removes a name and everything below it. What is missing is fine.
 func removeAll(fsys vfs.FS, name string) error {

@@ -13,6 +13,7 @@ import (
 	"github.com/gantrymq/gantry/internal/check"
 	"github.com/gantrymq/gantry/internal/checkpoint"
 	"github.com/gantrymq/gantry/internal/consumequeue"
+	"github.com/gantrymq/gantry/internal/derive"
 	"github.com/gantrymq/gantry/internal/golden"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -98,10 +99,10 @@ func (d *damager) sameQueues() {
 				t.Errorf("%s: %d bytes, want %d", f, b.Size, len(a))
 			}
 			got := d.content(filepath.Join("/n", f))
-			if d.has(queueExtDir) {
+			if d.has(derive.QueueExtDir) {
 				a, got = d.plain("/s", f, a), d.plain("/n", f, got)
 			}
-			unit := unitSizeOf(consumequeue.Simple)
+			unit := int64(consumequeue.UnitSize)
 			if root == queueDirs[consumequeue.Batch] {
 				unit = consumequeue.BatchUnitSize
 			}
@@ -119,7 +120,7 @@ func (d *damager) sameQueues() {
 // units have bit maps that the log does not tell.
 func (d *damager) plain(root, file string, p []byte) []byte {
 	d.tb.Helper()
-	table, _, err := consumequeue.OpenTable(d.tb.Context(), consumequeue.Options{FS: d.fs, Dir: root + "/" + queueDirs[0], ExtDir: root + "/" + queueExtDir}, 1<<62)
+	table, _, err := consumequeue.OpenTable(d.tb.Context(), consumequeue.Options{FS: d.fs, Dir: root + "/" + queueDirs[0], ExtDir: root + "/" + derive.QueueExtDir}, 1<<62)
 	d.must(err)
 	defer table.Discard()
 	parts := strings.Split(file, "/")
@@ -275,6 +276,18 @@ func TestRebuildRefuses(t *testing.T) {
 			t.Errorf("a copy of an unclean store: %v", err)
 		}
 		d.verifyClean("/n")
+	})
+	t.Run("a topic that is a path", func(t *testing.T) {
+		d := b.damager(t)
+		before := d.tree("/s")
+		for _, topic := range []string{"../commitlog", ".", "TopicTest/", "TopicTest/0"} {
+			if _, err := Rebuild(t.Context(), RebuildOptions{Dir: "/s", Topic: topic, Store: d.options()}); !errors.Is(err, consumequeue.ErrName) {
+				t.Errorf("topic %s: %v", topic, err)
+			}
+		}
+		if diff := golden.DiffTrees(before, d.tree("/s")); len(diff) > 0 {
+			t.Errorf("changed: %q", diff)
+		}
 	})
 	t.Run("index of one topic", func(t *testing.T) {
 		d := b.damager(t)

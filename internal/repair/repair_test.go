@@ -150,7 +150,7 @@ func TestCrashMiddle(t *testing.T) {
 	}
 }
 
-// TestRepairUnreadable: what the disk does not give is reported with its place,
+// TestRepairUnreadable: an unreadable range is reported with its place,
 // and costs no more than what is there.
 func TestRepairUnreadable(t *testing.T) {
 	b := loadBase(t, "4.9.4-broker-dir")

@@ -3,133 +3,57 @@ package repair
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"slices"
+	"sort"
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/consumequeue"
+	"github.com/gantrymq/gantry/internal/derive"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 )
 
-// losses finds the queue offsets whose messages are lost, and gives them what
-// Options.Lost says. What is known of them comes from the old queues: a
-// unit that points into a damaged range of the log.
+// losses finds the queue offsets whose messages are lost, and fills them as
+// Options.Lost says. An old unit that points into a damaged range gives position
+// and size of such a message.
 type losses struct {
 	*repairer
-	d       *derivation
-	places  []lostPlace
-	details int // lost messages whose remains are still looked at
+	d         *derivation // nil in placeBatches
+	places    []lostPlace
+	described int // lost messages whose remains were read
 }
 
-// lostPlace is a lost message that gets a record in its place in the log.
+// lostPlace is a lost message that gets a record in the log.
 type lostPlace struct {
-	q         *queueState
-	phy, slot int64
-	size      int32
-	count     int16
-	half      bool // a half message: a filler in its topic, without a unit
-	done      bool // told already, and its unit is made from its record
-	loose     bool // phy is not known; any place from there on will do
+	derive.Unit
+	q        *queueState
+	reported bool // its event was sent
+	loose    bool // its position is not known; Physical is free room
 }
 
-// maxDetails bounds the lost messages whose remains are looked at for keys.
+// maxDetails bounds the lost messages whose remains are read for keys, and other
+// work that is done for each of many faults.
 const maxDetails = 10_000
 
-// lostSlots is called when all records of the new log are in their queues.
-func (r *repairer) lostSlots(ctx context.Context) error {
-	l := &losses{repairer: r, d: r.der, details: maxDetails, places: slices.Clone(r.batches)}
-	gaps := l.d.gaps
-	l.d.gaps = nil
-	slices.SortFunc(gaps, func(a, b slotGap) int {
-		return cmp.Or(compareNames(a.q.queueName, b.q.queueName), cmp.Compare(a.from, b.from))
-	})
-	for _, g := range gaps {
-		if err := ctx.Err(); err != nil {
-			return err
+// fillLost runs when all records of the new log are in their queues.
+func (r *repairer) fillLost(ctx context.Context, d *derivation) error {
+	l := &losses{repairer: r, d: d, places: slices.Clone(r.batches)}
+	for _, q := range d.sorted() {
+		for _, g := range q.gaps {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			l.between(q, g.from, g.to)
 		}
-		l.between(g.q, g.from, g.to)
-	}
-	for _, q := range l.d.sorted() {
-		if q.end >= 0 {
-			l.front(q)
+		if q.end >= 0 && q.kind == consumequeue.Simple {
+			l.before(q)
 			l.behind(q, q.end)
 		}
 	}
-	for _, old := range l.old.sorted() {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		if t := l.d.topics[old.topic]; t != nil && t.queues[old.id] != nil && t.queues[old.id].end >= 0 {
-			continue
-		}
-		if err := l.wholeQueue(old); err != nil {
-			return err
-		}
+	if err := d.carryExpired(ctx, l.behind); err != nil {
+		return err
 	}
-	return l.place()
-}
-
-// lost reports whether an old unit is that of a lost message.
-func (l *losses) lost(phy, end int64) bool {
-	i := l.log.rangeAt(phy)
-	return i >= 0 && end > phy
-}
-
-// contradictions looks for records that the old queues had in another queue than
-// they say: some field of their heads, which no checksum covers, was damaged.
-// They get their places back. It reports whether there were any; then queues
-// and index must be made again.
-func (r *repairer) contradictions(d *derivation) (found bool, err error) {
-	check := func(q *queueState, slot, phy int64, size int32) error {
-		v, ok := r.recordInCopy(phy)
-		if !ok || v.Size != size || len(v.TopicBytes()) != len(q.topic) || !v.SysFlag.Queued() || IsPlaceholder(&v) || v.HasLightQueues() ||
-			string(v.TopicBytes()) == q.topic && v.QueueID == q.id {
-			return nil
-		}
-		off := int64(v.QueueOffset)
-		if b, _, ok := v.InnerBatch(); ok {
-			off = int64(b)
-		}
-		says := queueName{q.kind, v.Topic(), v.QueueID}
-		if other := r.old.get(says); other != nil && d.confirmed(&queueState{queueName: says, old: other}, &placed{phy: phy, off: off}) {
-			return nil // that queue had it, too: it is this one that is wrong
-		}
-		found = true
-		return r.correctTo(phy, q.queueName, slot, fmt.Sprintf("the record said %s/%d offset %d", says.topic, says.id, off))
-	}
-	// An old queue is a witness only where it agrees with the new one around.
-	agrees := func(q *queueState, slot int64) bool {
-		return d.holds(q, slot, int64(r.old.at(q.old, slot).Physical))
-	}
-	for _, g := range d.gaps {
-		if g.q.kind == consumequeue.Batch {
-			i := r.old.batchOf(g.q.old, g.from)
-			u, before := r.old.batchAt(g.q.old, i), r.old.batchAt(g.q.old, i-1)
-			if u.Valid() && int64(u.Base) == g.from && int64(u.Next()) <= g.to && before.Valid() && d.holds(g.q, int64(before.Base), int64(before.Physical)) {
-				err = check(g.q, int64(u.Base), int64(u.Physical), u.Size)
-			}
-		} else if !agrees(g.q, g.from-1) || !agrees(g.q, g.to) {
-			continue
-		}
-		for slot := g.from; slot < min(g.to, g.from+maxDetails) && err == nil; slot++ {
-			if u := r.old.at(g.q.old, slot); u.Valid() && r.log.rangeAt(int64(u.Physical)) < 0 {
-				err = check(g.q, slot, int64(u.Physical), u.Size)
-			}
-		}
-		if err != nil {
-			return found, err
-		}
-	}
-	for _, q := range d.sorted() {
-		if u := r.old.at(q.old, q.end); q.end > 0 && u.Valid() && agrees(q, q.end-1) && r.log.rangeAt(int64(u.Physical)) < 0 {
-			if err := check(q, q.end, int64(u.Physical), u.Size); err != nil {
-				return found, err
-			}
-		}
-	}
-	return found, nil
+	return l.write(ctx)
 }
 
 // interpreted reports whether brokers act on the messages of a topic rather
@@ -138,90 +62,99 @@ func interpreted(topic string) bool {
 	return topic == message.ScheduleTopic || topic == message.HalfTopic || topic == message.OpHalfTopic || strings.HasPrefix(topic, message.SystemPrefix)
 }
 
-// between takes the missing offsets [from, to) between two messages of a queue.
-func (l *losses) between(q *queueState, from, to int64) {
-	lo, hi := l.bounds(q, from, to)
-	unknown := from
-	for slot := from; slot < to; slot++ {
-		u := l.old.at(q.old, slot)
-		if !u.Valid() || !l.lost(int64(u.Physical), int64(u.End())) || int64(u.Physical) < lo || int64(u.End()) > hi {
-			continue
+// between handles the missing offsets [from, to) between two records of a queue.
+func (l *losses) between(q *queueState, from, to message.QueueOffset) {
+	lo, hi := message.PhysicalOffset(0), l.d.end // the messages lay between these
+	if u := q.unitAt(from - 1); u.Valid() {
+		lo = u.End()
+	}
+	if u := q.unitAt(to); u.Valid() {
+		hi = u.Physical
+	}
+	for slot := from; slot < to && q.kind == consumequeue.Simple; slot++ {
+		if u := q.old.at(slot); l.isLost(u) && lo <= u.Physical && u.End() <= hi {
+			l.unknown(q, from, slot, lo, u.Physical)
+			l.known(q, u, false, "gap")
+			from, lo = slot+1, u.End()
 		}
-		l.unknown(q, unknown, slot, lo, int64(u.Physical))
-		unknown, lo = slot+1, int64(u.End())
-		l.known(q, slot, u, false, "gap")
 	}
-	l.unknown(q, unknown, to, lo, hi)
+	l.unknown(q, from, to, lo, hi)
 }
 
-// known takes a lost message that has a unit. always: it needs a record, in any
-// mode. otherwise is what its offset becomes without.
-func (l *losses) known(q *queueState, slot int64, u consumequeue.Unit, always bool, otherwise string) {
-	p := lostPlace{q: q, phy: int64(u.Physical), slot: slot, size: u.Size, count: 1}
-	if (l.o.Lost == LostPlaceholder || always) && !interpreted(q.topic) {
+// before handles the messages that were lost in front of a queue's first record.
+func (l *losses) before(q *queueState) {
+	first := q.first
+	for l.isLost(q.old.at(first - 1)) {
+		first--
+	}
+	if first > 0 && l.log.Min() == 0 && len(l.ranges) > 0 {
+		l.note(Event{Type: "lost", CommitLogOffset: -1, Became: "nothing", EventMessage: q.message(0, first)})
+	}
+	for slot := first; slot < q.first; slot++ {
+		l.known(q, q.old.at(slot), false, "nothing")
+	}
+}
+
+// behind handles the messages that were lost behind a queue's last record. The
+// last of them always gets a placeholder, so that their offsets are not reused.
+func (l *losses) behind(q *queueState, from message.QueueOffset) {
+	to := q.old.skip(from, l.isLost)
+	otherwise := "gap"
+	if interpreted(q.topic) {
+		otherwise = "nothing" // these offsets will be reused
+	}
+	for slot := from; slot < to; slot++ {
+		l.known(q, q.old.at(slot), slot == to-1, otherwise)
+	}
+	l.d.noteBehind(q, to)
+}
+
+// known handles a lost message that has an old unit. With always it gets a
+// placeholder in either mode. otherwise is what its offset becomes without one.
+func (l *losses) known(q *queueState, u derive.Unit, always bool, otherwise string) {
+	p := lostPlace{Unit: u, q: q}
+	if l.lost == LostGap && !always || interpreted(q.topic) {
+		l.report(&p, otherwise)
+	}
+	if !p.reported || q.topic == message.HalfTopic { // a commit record points at the half message
 		l.places = append(l.places, p)
-		return
 	}
-	if p.half = q.topic == message.HalfTopic; p.half {
-		l.places = append(l.places, p) // its commit record points there
-	}
-	l.tell(p, otherwise)
 }
 
-// became is what a queue offset without record becomes: a gap between others, or
-// nothing.
-func became(q *queueState, slot int64) string {
-	if q.end > slot && q.first >= 0 && q.first < slot {
+// unknown handles missing offsets [from, to) without old units. Their messages
+// lay between the positions lo and hi.
+func (l *losses) unknown(q *queueState, from, to message.QueueOffset, lo, hi message.PhysicalOffset) {
+	placeable := l.lost == LostPlaceholder && !interpreted(q.topic) && q.kind == consumequeue.Simple
+	if from < to && !(placeable && l.findRoom(q, from, to, lo, hi)) {
+		l.note(Event{Type: "lost", CommitLogOffset: -1, Became: q.withoutRecord(from), EventMessage: q.message(from, to-from)})
+	}
+}
+
+// withoutRecord returns what a queue offset becomes that gets no placeholder.
+func (q *queueState) withoutRecord(off message.QueueOffset) string {
+	if q.first >= 0 && q.first < off && off < q.end {
 		return "gap"
 	}
 	return "nothing"
 }
 
-// unknown takes missing offsets [from, to) of which nothing is known but that
-// their messages lay between two positions.
-func (l *losses) unknown(q *queueState, from, to, lo, hi int64) {
-	if from >= to {
-		return
-	}
-	if l.o.Lost == LostPlaceholder && !interpreted(q.topic) && l.loose(q, from, to, lo, hi) {
-		return
-	}
-	l.note(Event{Type: "lost", CommitLogOffset: -1, Became: became(q, from),
-		EventMessage: &EventMessage{Topic: q.topic, QueueID: q.id, QueueOffset: from, Count: to - from}})
-}
-
-// bounds returns between which positions the messages [from, to) lay.
-func (l *losses) bounds(q *queueState, from, to int64) (lo, hi int64) {
-	if u := l.d.read(q, from-1); u.Valid() {
-		lo = int64(u.End())
-	}
-	hi = l.log.end
-	if u := l.d.read(q, to); u.Valid() {
-		hi = int64(u.Physical)
-	}
-	return lo, hi
-}
-
-// loose finds room for placeholders whose positions are not known, in damaged
-// ranges between lo and hi that no other lost message needs. It takes all or
-// none.
-func (l *losses) loose(q *queueState, from, to, lo, hi int64) bool {
-	const most = 1000 // records in one place; more are a gap
-	size := int64(len(placeholder(lostSlot{topic: q.topic, queueID: q.id, offset: to, count: 1}, 1<<20, 0)))
-	if size == 0 || to-from > most {
+// findRoom reserves room for the placeholders of the offsets [from, to) in the
+// damaged ranges between lo and hi. It places all of them or none.
+func (l *losses) findRoom(q *queueState, from, to message.QueueOffset, lo, hi message.PhysicalOffset) bool {
+	const most = 1000 // placeholders in one place; more are a gap
+	u := derive.Unit{Base: from, Count: 1}
+	if u.Size = int32(len(placeholder(q.queueName, u, maxFiller))); u.Size == 0 || to-from > most {
 		return false
 	}
-	i, _ := slices.BinarySearchFunc(l.log.ranges, lo, func(r damagedRange, lo int64) int { return cmp.Compare(r.to, lo+1) })
 	var found []lostPlace
-	for slot := from; i < len(l.log.ranges) && l.log.ranges[i].from < hi; i++ {
-		r := &l.log.ranges[i]
-		at := max(r.from, r.loose, lo)
-		for ; slot < to && min(r.to, hi)-at >= size+minFiller; slot++ {
-			found = append(found, lostPlace{q: q, phy: at, slot: slot, size: int32(size), count: 1, loose: true})
-			at += size
+	for i := l.rangeFrom(lo); i < len(l.ranges) && l.ranges[i].from < int64(hi); i++ {
+		d := &l.ranges[i]
+		u.Physical = max(lo, message.PhysicalOffset(max(d.from, d.loose)))
+		for u.Base < to && u.End()+minFiller <= min(hi, message.PhysicalOffset(d.to)) {
+			found = append(found, lostPlace{Unit: u, q: q, loose: true})
+			u.Base, u.Physical = u.Next(), u.End()
 		}
-		r.loose = at
-		if slot == to {
+		if d.loose = int64(u.Physical); u.Base == to {
 			l.places = append(l.places, found...)
 			return true
 		}
@@ -229,193 +162,76 @@ func (l *losses) loose(q *queueState, from, to, lo, hi int64) bool {
 	return false
 }
 
-// front takes the messages that were lost in front of a queue's first one.
-func (l *losses) front(q *queueState) {
-	if q.first <= 0 || q.kind != consumequeue.Simple {
-		return
-	}
-	first := q.first
-	for ; first > 0; first-- {
-		if u := l.old.at(q.old, first-1); !u.Valid() || !l.lost(int64(u.Physical), int64(u.End())) {
-			break
-		}
-	}
-	if first > 0 && l.d.logMin == 0 && len(l.log.ranges) > 0 {
-		l.note(Event{Type: "lost", CommitLogOffset: -1, Became: "nothing",
-			EventMessage: &EventMessage{Topic: q.topic, QueueID: q.id, Count: first}})
-	}
-	for slot := first; slot < q.first; slot++ {
-		l.known(q, slot, l.old.at(q.old, slot), false, "nothing")
-	}
-}
-
-// behind takes the messages that were lost behind a queue's last one. The last
-// of them gets a placeholder in any case: the queue must not give their offsets
-// again.
-func (l *losses) behind(q *queueState, from int64) {
-	if q.kind == consumequeue.Batch {
-		return // see placeBatches
-	}
-	to := from
-	for ; ; to++ {
-		if u := l.old.at(q.old, to); !u.Valid() || !l.lost(int64(u.Physical), int64(u.End())) {
-			break
-		}
-	}
-	otherwise := "gap"
-	if interpreted(q.topic) {
-		otherwise = "nothing" // the offsets will be given again
-	}
-	for slot := from; slot < to; slot++ {
-		l.known(q, slot, l.old.at(q.old, slot), slot == to-1, otherwise)
-	}
-	ahead := to
-	for ; ; ahead++ {
-		if u := l.old.at(q.old, ahead); !u.Valid() || int64(u.Physical) < l.log.end {
-			break
-		}
-	}
-	if ahead > to {
-		l.tellBehind(q.queueName, to, ahead)
-	}
-}
-
-func (l *losses) tellBehind(q queueName, from, to int64) {
-	l.note(Event{Type: "behind", CommitLogOffset: l.log.end,
-		EventMessage: &EventMessage{Topic: q.topic, QueueID: q.id, QueueOffset: from, Count: to - from}})
-}
-
-// placeBatches gives the lost units of batch queues their records, before
-// queues are made: the offsets of such a queue must not have gaps.
-func (r *repairer) placeBatches(ctx context.Context) error {
-	l := &losses{repairer: r, details: maxDetails}
-	told := map[int64]bool{}
+// placeBatches writes placeholders for the lost units of batch queues. It runs
+// before the queues are made, because a batch queue takes no unit in its middle.
+func (r *repairer) placeBatches(ctx context.Context, firstRound bool) error {
+	l := &losses{repairer: r}
+	reported := map[message.PhysicalOffset]bool{}
 	for _, p := range r.batches {
-		told[p.phy] = true
+		reported[p.Physical] = true
 	}
-	first := r.batches == nil
-	r.batches = []lostPlace{}
-	for _, old := range r.old.sorted() {
-		if old.kind != consumequeue.Batch {
+	for _, n := range r.oldNames {
+		if n.kind != consumequeue.Batch || ctx.Err() != nil {
 			continue
 		}
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		q := &queueState{queueName: old.queueName, old: old, first: -1, end: -1}
-		ahead, next := int64(-1), int64(0)
-		for i, to := old.slots(); i < to; i++ {
-			u := r.old.batchAt(old, i)
-			if !u.Valid() {
-				break
-			}
-			if int64(u.Physical) >= r.log.end {
-				if ahead < 0 {
-					ahead = int64(u.Base)
-				}
-				next = int64(u.Next())
-			} else if l.lost(int64(u.Physical), int64(u.End())) {
-				l.places = append(l.places, lostPlace{q: q, phy: int64(u.Physical), slot: int64(u.Base), size: u.Size, count: u.Count, done: told[int64(u.Physical)]})
+		q := &queueState{queueName: n, old: r.old[n], first: -1, end: -1}
+		var first, last derive.Unit // of those behind the end of the log
+		for slot := q.old.firstSlot(); q.old.at(slot).Valid(); slot++ {
+			if u := q.old.at(slot); int64(u.Physical) >= r.end {
+				first, last = cmp.Or(first, u), u
+			} else if r.isLost(u) {
+				l.places = append(l.places, lostPlace{Unit: u, q: q, reported: reported[u.Physical]})
 			}
 		}
-		if ahead >= 0 && first {
-			l.tellBehind(old.queueName, ahead, next)
+		if first.Valid() && firstRound {
+			r.note(Event{Type: "behind", CommitLogOffset: r.end, EventMessage: n.message(first.Base, last.Next()-first.Base)})
 		}
 	}
-	err := l.place()
-	for _, p := range l.places {
-		p.done = true
-		r.batches = append(r.batches, p)
-	}
-	return err
+	r.batches = l.places
+	return cmp.Or(ctx.Err(), l.write(ctx))
 }
 
-// wholeQueue takes a queue of which the log has no record any more: they have
-// expired, or all are lost.
-func (l *losses) wholeQueue(old *oldQueue) error {
-	q, err := l.d.state([]byte(old.topic), old.id, old.kind == consumequeue.Simple)
-	if err != nil || q == nil || q.kind != old.kind {
-		return err
+// report sends the event for a lost message, once.
+func (l *losses) report(p *lostPlace, became string) {
+	if p.reported {
+		return
 	}
-	if old.kind == consumequeue.Batch {
-		return l.wholeBatch(q)
+	if p.reported = true; became == "placeholder" {
+		l.sum.Placeholders++
 	}
-	start, stop := old.slots()
-	slot := start
-	for ; slot < stop && l.old.at(old, slot).IsFill(); slot++ { // before its first message
+	e := Event{Type: "lost", CommitLogOffset: -1, Became: became, EventMessage: p.q.message(p.Base, 0)}
+	if p.Count > 1 {
+		e.Count = int64(p.Count)
 	}
-	expired := slot
-	for ; expired < stop; expired++ {
-		if u := l.old.at(old, expired); !u.Valid() || int64(u.End()) > l.d.logMin {
-			break
-		}
+	if !p.loose {
+		e.CommitLogOffset, e.StoreSize = int64(p.Physical), p.Size
 	}
-	if expired > slot {
-		// The file with the last of them stays, as a broker keeps it.
-		perFile := l.d.tables[0].FileSize() / consumequeue.UnitSize
-		from := max(slot, (expired-1)/perFile*perFile)
-		if err := l.d.carryRange(q, from, expired); err != nil {
-			return err
-		}
-		q.first, q.end = from, expired
-	}
-	l.behind(q, expired)
-	return nil
-}
-
-// wholeBatch is wholeQueue for a batch queue: its last unit is kept.
-func (l *losses) wholeBatch(q *queueState) error {
-	var last consumequeue.BatchUnit
-	from, to := q.old.slots()
-	for i := from; i < to; i++ {
-		u := l.old.batchAt(q.old, i)
-		if !u.Valid() || int64(u.End()) > l.d.logMin {
-			break
-		}
-		last = u
-	}
-	if !last.Valid() {
-		return nil
-	}
-	_, err := q.queue.EnsureBatch(last)
-	q.first, q.end = int64(last.Base), int64(last.Next())
-	return err
-}
-
-// tell reports a lost message.
-func (l *losses) tell(p lostPlace, became string) {
-	e := Event{Type: "lost", CommitLogOffset: p.phy, Became: became,
-		EventMessage: &EventMessage{Topic: p.q.topic, QueueID: p.q.id, QueueOffset: p.slot, StoreSize: p.size}}
-	if p.count > 1 {
-		e.Count = int64(p.count)
-	}
-	if p.loose {
-		e.CommitLogOffset, e.StoreSize = -1, 0
-	}
-	if f := l.log.fileOf(p.phy); f != nil && !p.loose && l.details > 0 {
-		l.details--
-		e.File, e.Offset, e.Quarantine = f.name, p.phy-f.start, f.kept
-		if f.path != "" {
-			if v, ok := readRecord(l.fs, f.path, f.start, p.phy, l.log.fileSize); ok {
-				e.Keys, e.MsgID = recordKeys(&v), v.OffsetID()
-			}
+	if !p.loose && l.described < maxDetails {
+		l.described++
+		f := l.fileOf(e.CommitLogOffset)
+		e.File, e.Offset, e.Quarantine = f.name, e.CommitLogOffset-f.start, f.kept
+		if m := l.remains(e.CommitLogOffset); m != nil {
+			e.Keys, e.MsgID = m.Keys, m.MsgID
 		}
 	}
 	l.note(e)
 }
 
-// place writes the records of lost messages into the damaged ranges, with
-// fillers between, and puts their units.
-func (l *losses) place() error {
-	slices.SortStableFunc(l.places, func(a, b lostPlace) int { return cmp.Compare(a.phy, b.phy) })
+// write writes the records of l.places into the damaged ranges, with fillers
+// between them, and puts their units.
+func (l *losses) write(ctx context.Context) error {
+	slices.SortStableFunc(l.places, func(a, b lostPlace) int { return cmp.Compare(a.Physical, b.Physical) })
 	for rest := l.places; len(rest) > 0; {
-		i := l.log.rangeAt(rest[0].phy)
-		r := l.log.ranges[i]
-		n := 0
-		for n < len(rest) && rest[n].phy < r.to {
-			n++
-		}
-		if err := l.placeIn(r, rest[:n]); err != nil {
+		d := l.ranges[l.rangeFrom(rest[0].Physical)]
+		n := sort.Search(len(rest), func(i int) bool { return int64(rest[i].Physical) >= d.to })
+		f := l.fileOf(d.from)
+		err := l.out.write(f.rel, l.fileSize, func(out vfs.File) error {
+			if err := clearRange(ctx, out, d.from-f.start, d.to-f.start); err != nil {
+				return err
+			}
+			return l.writeRange(out, f.start, d, rest[:n])
+		})
+		if err != nil {
 			return err
 		}
 		rest = rest[n:]
@@ -423,103 +239,69 @@ func (l *losses) place() error {
 	return nil
 }
 
-func (l *losses) placeIn(r damagedRange, places []lostPlace) (err error) {
-	f := l.log.fileOf(r.from)
-	out, err := l.log.openCopy(f)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, out.Close()) }()
-	fileEnd := r.to == f.start+l.log.fileSize
-	if err := clearRange(out, f.start, r.from, r.to); err != nil {
-		return err
-	}
-	limit := r.to
-	if fileEnd {
+// writeRange fills one zeroed range of the file that begins at start.
+func (l *losses) writeRange(out vfs.File, start int64, d damagedRange, places []lostPlace) error {
+	pos, limit := d.from, d.to
+	endsFile := d.to == start+l.fileSize
+	if endsFile {
 		limit -= message.BlankSize
 	}
-	pos := r.from
-	for i, p := range places {
-		next := limit
+	for i := range places {
+		p, at, next := &places[i], int64(places[i].Physical), limit
 		if i+1 < len(places) {
-			next = places[i+1].phy
+			next = min(limit, int64(places[i+1].Physical))
 		}
-		if lead := p.phy - pos; lead < 0 || lead > 0 && lead < minFiller || p.phy >= next {
-			l.unplaced(p)
-			continue
+		room := min(int64(p.Size), next-at)
+		if next-at-room < minFiller && (!endsFile || next < limit) {
+			room = next - at // no filler would fit behind it
 		}
-		room := min(int64(p.size), next-p.phy)
-		if left := next - p.phy - room; left > 0 && left < minFiller && (!fileEnd || next < limit) {
-			room = next - p.phy
+		if at != pos && at < pos+minFiller {
+			room = 0 // no filler would fit in front of it
 		}
-		n, err := l.placeOne(out, f, p, room, r.time)
+		p.StoreTime = d.time
+		size, err := l.writeOne(out, start, p, room)
 		if err != nil {
 			return err
 		}
-		if n == 0 {
-			l.unplaced(p)
+		if size == 0 {
+			l.report(p, p.q.withoutRecord(p.Base))
 			continue
 		}
-		if l.d != nil && p.phy > l.d.last.phy {
-			l.d.last.phy, l.d.last.time = p.phy, r.time
+		l.report(p, "placeholder")
+		if l.d != nil && p.Physical > l.d.last.Physical {
+			l.d.last = p.Unit
 		}
-		if p.phy > pos {
-			if err := writeFillers(out, f.start, pos, p.phy, r.time, FillerTopic); err != nil {
-				return err
-			}
+		if err := l.cover(out, pos, at, d.time); err != nil {
+			return err
 		}
-		pos = p.phy + n
+		pos = at + size
 	}
-	switch {
-	case fileEnd:
-		err = writeBlank(out, l.log.fileSize, r.to-pos)
-	case pos < r.to:
-		err = writeFillers(out, f.start, pos, r.to, r.time, FillerTopic)
-	}
-	if err != nil {
-		return err
-	}
-	return out.Sync()
+	return l.cover(out, pos, d.to, d.time)
 }
 
-// placeOne writes one record, of at most room bytes, and returns its size: 0 if
-// it has no place.
-func (l *losses) placeOne(out vfs.File, f *logFile, p lostPlace, room, time int64) (int64, error) {
-	if p.half {
+// writeOne writes the record of one lost message and returns its size, or 0 if it
+// needs more than room bytes or its queue refuses it.
+func (l *losses) writeOne(out vfs.File, start int64, p *lostPlace, room int64) (int64, error) {
+	at := int64(p.Physical)
+	if p.q.topic == message.HalfTopic { // it becomes a filler of that topic, without a unit
 		if room < minFiller+int64(len(message.HalfTopic)) || room > maxFiller {
 			return 0, nil
 		}
-		return room, writeFillers(out, f.start, p.phy, p.phy+room, time, message.HalfTopic)
+		return room, writeFillers(out, start, at, at+room, p.StoreTime, message.HalfTopic)
 	}
-	rec := placeholder(lostSlot{p.q.topic, p.q.id, p.slot, p.count, p.phy, p.size}, room, time)
+	rec := placeholder(p.q.queueName, p.Unit, room)
 	if rec == nil {
 		return 0, nil
 	}
-	if p.q.kind == consumequeue.Batch {
-		if !p.done {
-			l.sum.Placeholders++
-			l.tell(p, "placeholder")
+	if u := p.Unit; p.q.kind == consumequeue.Simple { // the replay makes the units of batch queues
+		u.Size, u.Tags = int32(len(rec)), 0
+		if err := derive.Ensure(p.q.queue, u, l.form.Ext); derive.Misplaced(err) {
+			return 0, nil
+		} else if err != nil {
+			return 0, err
 		}
-		_, err := out.WriteAt(rec, p.phy-f.start)
-		return int64(len(rec)), err
+		p.q.end, l.d.lastQueued = max(p.q.end, u.Next()), max(l.d.lastQueued, u.Physical)
 	}
-	switch err := l.d.unit(p.q, p.slot, p.phy, time, 0, int32(len(rec)), p.count); {
-	case misplaced(err):
-		return 0, nil
-	case err != nil:
-		return 0, err
-	}
-	p.q.end = max(p.q.end, p.slot+int64(p.count))
-	l.d.lastQueued = max(l.d.lastQueued, p.phy)
-	l.sum.Placeholders++
-	l.tell(p, "placeholder")
-	_, err := out.WriteAt(rec, p.phy-f.start)
+	_, err := out.WriteAt(rec, at-start)
 	return int64(len(rec)), err
-}
-
-// unplaced reports a lost message for which there was no room.
-func (l *losses) unplaced(p lostPlace) {
-	if !p.half && !p.done { // those were told already
-		l.tell(p, became(p.q, p.slot))
-	}
 }

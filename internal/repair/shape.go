@@ -2,133 +2,115 @@ package repair
 
 import (
 	"cmp"
-	"errors"
-	"io/fs"
+	"context"
+	"maps"
 	"path/filepath"
 	"slices"
-	"strings"
 
-	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/internal/commitlog"
+	"github.com/gantrymq/gantry/internal/consumequeue"
+	"github.com/gantrymq/gantry/internal/derive"
 	"github.com/gantrymq/gantry/internal/indexfile"
 	"github.com/gantrymq/gantry/internal/javajson"
+	"github.com/gantrymq/gantry/internal/logwalk"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 )
 
-// storeShape is how queues and index of a store are made: what a broker takes
-// from its configuration, and a tool reads off the files.
-type storeShape struct {
-	queueSize, batchSize, extSize int64 // 0: upstream's defaults
-	hasExt, light                 bool
-	index                         indexfile.Geometry // zero: upstream's default
-	tags                          bool               // tags are indexed
-	delays                        message.DelayLevels
-	isBatch                       func(topic string) bool
+// shape is the source's queues, and the settings that they and the index were
+// made with. A broker has the settings in its configuration; a tool reads them
+// off the files.
+type shape struct {
+	old      map[queueName]*oldQueue
+	oldNames []queueName // sorted
+	reader   consumequeue.RawReader
+
+	form     derive.Form
+	light    bool               // light queues are written
+	geometry indexfile.Geometry // zero: RocketMQ's default
+	tags     bool               // tags are indexed
+	delays   message.DelayLevels
+	isBatch  func(topic string) bool
 	// removed are topics whose queues were removed: records before the position
-	// are in none.
+	// get no unit.
 	removed map[string]int64
 }
 
-// shapeOf finds out the shape of the store in dir. What o says beats the files.
-func shapeOf(fsys vfs.FS, dir string, o *gantry.Options, old *oldQueues) (storeShape, error) {
-	s := storeShape{
-		queueSize: cmp.Or(o.ConsumeQueueFileSize, old.fileSize[0]),
-		batchSize: cmp.Or(o.BatchConsumeQueueFileSize, old.fileSize[1]),
-		extSize:   cmp.Or(o.ConsumeQueueExtFileSize, old.extSize),
-		hasExt:    o.QueueExt || old.hasExt,
-		light:     o.LightQueues || old.light || len(old.m) == 0, // no queues at all: nothing speaks against them
-		index:     indexfile.Geometry{Slots: o.IndexSlots, Entries: o.IndexEntries},
-		tags:      !o.NoTagIndex,
+// readShape reads the shape of the source; options that are set win. Files that
+// cannot be read are ignored here: verify reports them. The caller closes reader.
+func (j *job) readShape(ctx context.Context, log *commitlog.Log) (s *shape, err error) {
+	o := &j.store
+	s = &shape{old: map[queueName]*oldQueue{}, reader: consumequeue.RawReader{Open: j.open}, isBatch: o.IsBatchTopic}
+	list := func(dir string) (entries []vfs.Entry) {
+		if ctx.Err() == nil {
+			entries, _ = j.fs.List(dir)
+		}
+		return entries
 	}
-	var err error
-	if s.delays, err = message.ParseDelayLevels(cmp.Or(o.DelayLevels, message.DefaultDelayLevels)); err != nil {
-		return s, err
-	}
-	if s.isBatch = o.IsBatchTopic; s.isBatch == nil {
-		batch := map[string]bool{}
-		for n := range old.m {
-			if n.kind == 1 {
-				batch[n.topic] = true
+	files := map[string][][]logwalk.Segment{}
+	for kind, dir := range queueDirs {
+		for _, q := range consumequeue.ListRaw(filepath.Join(j.dir, dir), consumequeue.Kind(kind), list) {
+			if len(q.Files) > 0 {
+				s.old[queueName{q.Kind, q.Topic, q.ID}] = &oldQueue{q, &s.reader}
+				s.light = s.light || message.IsLight(q.Topic)
+				files[dir] = append(files[dir], q.Files)
 			}
 		}
-		type topics struct {
-			Table map[string]struct {
-				Attributes map[string]string `json:"attributes"`
-			} `json:"topicConfigTable"`
-		}
-		// A file that cannot be read tells nothing; verify reports it.
-		_, _, _ = javajson.Load(fsys, filepath.Join(dir, "config", "topics.json"), func(t topics) {
-			for topic, c := range t.Table {
-				if c.Attributes["queue.type"] == "BatchCQ" {
-					batch[topic] = true
-				}
-			}
-		})
+	}
+	extDir := filepath.Join(j.dir, derive.QueueExtDir)
+	for _, q := range consumequeue.ListRaw(extDir, consumequeue.Simple, list) {
+		files[derive.QueueExtDir] = append(files[derive.QueueExtDir], q.Files)
+	}
+	s.oldNames = slices.SortedFunc(maps.Keys(s.old), compareNames)
+	s.light = s.light || o.LightQueues || len(s.old) == 0 // without any queue they cannot be ruled out
+	s.form = derive.Form{
+		FileSize:      cmp.Or(o.ConsumeQueueFileSize, logwalk.FileSize(consumequeue.UnitSize, files[derive.QueueDir]...)),
+		BatchFileSize: cmp.Or(o.BatchConsumeQueueFileSize, logwalk.FileSize(1, files[derive.BatchQueueDir]...)),
+		ExtFileSize:   cmp.Or(o.ConsumeQueueExtFileSize, logwalk.FileSize(1, files[derive.QueueExtDir]...)),
+		Ext:           o.QueueExt || len(list(extDir)) > 0,
+	}
+	if s.form.BatchFileSize < consumequeue.BatchUnitSize { // the files were cut
+		s.form.BatchFileSize = o.BatchConsumeQueueFileSize
+	}
+	if s.isBatch == nil {
+		batch, _ := derive.BatchTopics(j.fs, j.dir, func(string, ...any) {})
 		s.isBatch = func(topic string) bool { return batch[topic] }
 	}
 	type removed struct {
 		Topics map[string]int64 `json:"removedTopics"`
 	}
-	_, _, _ = javajson.Load(fsys, filepath.Join(dir, "config", "removedTopics.json"), func(r removed) { s.removed = r.Topics })
-	files, err := indexFiles(fsys, dir)
-	if err != nil {
-		return s, err
-	}
-	for _, name := range slices.Backward(files) {
-		if s.index.Slots != 0 && s.index.Entries != 0 {
-			break
-		}
-		r, err := indexfile.OpenReader(fsys, name)
-		if err != nil {
-			continue // an older one may tell
-		}
-		g := r.Geometry()
-		s.index.Slots, s.index.Entries = cmp.Or(s.index.Slots, g.Slots), cmp.Or(s.index.Entries, g.Entries)
-		r.Close()
-	}
-	return s, nil
+	_, _, _ = javajson.Load(j.fs, filepath.Join(j.dir, "config", "removedTopics.json"), func(r removed) { s.removed = r.Topics })
+	indexDir := filepath.Join(j.dir, derive.IndexDir)
+	s.geometry, _ = indexfile.Geometry{Slots: o.IndexSlots, Entries: o.IndexEntries}.Complete(j.fs, indexDir)
+	s.tags = !o.NoTagIndex && indexedTags(j.fs, indexDir, s.geometry, log)
+	s.delays, err = message.ParseDelayLevels(cmp.Or(o.DelayLevels, message.DefaultDelayLevels))
+	return s, cmp.Or(err, ctx.Err())
 }
 
-// indexFiles lists the index files of a store by name.
-func indexFiles(fsys vfs.FS, dir string) (names []string, err error) {
-	entries, err := fsys.List(filepath.Join(dir, "index"))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
+// indexedTags reports whether the newest entries of the index in dir include
+// tags, as those of brokers from 5.4 on do. Without evidence it is true.
+func indexedTags(fsys vfs.FS, dir string, g indexfile.Geometry, log *commitlog.Log) bool {
+	files, _ := indexfile.List(fsys, dir)
+	if g.Slots == 0 || g.Entries == 0 {
+		g = indexfile.DefaultGeometry
 	}
-	for _, e := range entries {
-		if e.IsRegular() && len(e.Name) == 17 && strings.Trim(e.Name, "0123456789") == "" {
-			names = append(names, filepath.Join(dir, "index", e.Name))
-		}
-	}
-	return names, nil
-}
-
-// indexedTags finds out whether the index of a store has entries for tags,
-// which brokers write from 5.4 on, by looking at its newest entries. known is
-// false when they do not tell.
-func indexedTags(fsys vfs.FS, dir string, hints indexfile.Geometry, record func(phy int64) (message.View, bool)) (tags, known bool) {
-	files, _ := indexFiles(fsys, dir)
 	const look = 500 // entries
 	yes, no := 0, 0
 	for _, name := range slices.Backward(files) {
-		var h []indexfile.Geometry
-		if hints.Slots > 0 && hints.Entries > 0 {
-			h = append(h, hints)
-		}
-		r, err := indexfile.OpenReader(fsys, name, h...)
+		r, err := indexfile.OpenReader(fsys, name, g)
 		if err != nil {
 			continue
 		}
 		count := r.Header().Count
 		hashes := map[message.PhysicalOffset][]int32{}
-		_ = r.Entries(max(1, count-look), count, func(_ int32, en indexfile.Entry) bool { // what cannot be read tells nothing
+		_ = r.Entries(max(1, count-look), count, func(_ int32, en indexfile.Entry) bool { // unreadable entries are no evidence
 			hashes[en.Phy] = append(hashes[en.Phy], en.Hash)
 			return true
 		})
 		r.Close()
 		for phy, have := range hashes {
-			v, ok := record(int64(phy))
-			if !ok {
+			v, _, err := log.ReadRecord(phy, nil, message.CheckOptions{})
+			if err != nil {
 				continue
 			}
 			with, without := v.IndexHashes(nil, true), v.IndexHashes(nil, false)
@@ -144,5 +126,5 @@ func indexedTags(fsys vfs.FS, dir string, hints indexfile.Geometry, record func(
 			break
 		}
 	}
-	return yes >= no, yes+no > 0
+	return yes >= no
 }
