@@ -2,12 +2,14 @@ package check
 
 import (
 	"errors"
+	"io/fs"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/consumequeue"
 	"github.com/gantrymq/gantry/internal/golden"
+	"github.com/gantrymq/gantry/internal/timer"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -77,10 +79,10 @@ var goldenDamages = []struct {
 
 	// Timer
 	{"timer wheel short", "5.4.0-broker-dir", func(d *damager) { d.truncate("timerwheel", 38707200-32) }, found{"timer.wheel": fail}, ""},
-	{"timer slot's time", "5.4.0-broker-dir", func(d *damager) { d.flip("timerwheel", 946998*timerSlotSize+7) }, found{"timer.wheel": fail}, ""},
-	{"timer slot's last position", "5.4.0-broker-dir", func(d *damager) { d.flip("timerwheel", 946998*timerSlotSize+16+7) }, found{"timer.wheel": fail}, ""},
-	{"timer slot's first position", "5.4.0-broker-dir", func(d *damager) { d.set64("timerwheel", 946998*timerSlotSize+8, 52) }, found{"timer.wheel": fail}, ""},
-	{"timer slot's number", "5.4.0-broker-dir", func(d *damager) { d.flip("timerwheel", 946998*timerSlotSize+24+3) }, found{"timer.wheel": fail}, ""},
+	{"timer slot's time", "5.4.0-broker-dir", func(d *damager) { d.flip("timerwheel", 946998*timer.SlotSize+7) }, found{"timer.wheel": fail}, ""},
+	{"timer slot's last position", "5.4.0-broker-dir", func(d *damager) { d.flip("timerwheel", 946998*timer.SlotSize+16+7) }, found{"timer.wheel": fail}, ""},
+	{"timer slot's first position", "5.4.0-broker-dir", func(d *damager) { d.set64("timerwheel", 946998*timer.SlotSize+8, 52) }, found{"timer.wheel": fail}, ""},
+	{"timer slot's number", "5.4.0-broker-dir", func(d *damager) { d.flip("timerwheel", 946998*timer.SlotSize+24+3) }, found{"timer.wheel": fail}, ""},
 	{"timer unit's previous one is itself", "5.4.0-broker-dir", func(d *damager) { d.set64("timerlog/"+segmentName(0), 208+4, 208) }, found{"timer.wheel": fail}, ""},
 	{"timer unit's position", "5.4.0-broker-dir", func(d *damager) { d.flip("timerlog/"+segmentName(0), 208+28+7) }, found{"timer.wheel": fail}, ""},
 	{"timer unit's size", "5.4.0-broker-dir", func(d *damager) { d.flip("timerlog/"+segmentName(0), 208+36+3) }, found{"timer.wheel": fail}, ""},

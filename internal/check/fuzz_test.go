@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"io/fs"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/consumequeue"
+	"github.com/gantrymq/gantry/internal/timer"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -49,15 +51,15 @@ func tinyStore(tb testing.TB) map[string][]byte {
 	b.text("config/consumerOffset.json", `{"offsetTable":{"Ta@g":{0:1}}}`)
 	b.text("config/delayOffset.json", `{"offsetTable":{1:0}}`)
 	b.text("epochFileCheckpoint", "1\n0\n1-0\n")
-	unit := make([]byte, timerUnitSize)
-	binary.BigEndian.PutUint32(unit, timerUnitSize)
+	unit := make([]byte, timer.UnitSize)
+	binary.BigEndian.PutUint32(unit, timer.UnitSize)
 	binary.BigEndian.PutUint64(unit[4:], ^uint64(0))
 	binary.BigEndian.PutUint32(unit[12:], 1)
 	binary.BigEndian.PutUint64(unit[16:], startTime)
-	b.write("timerlog/"+segmentName(0), unit, 3*timerUnitSize)
-	slot := make([]byte, timerSlotSize)
-	binary.BigEndian.PutUint64(slot, 5*timerSlots)
-	b.write("timerwheel", slot, 2*timerSlotSize)
+	b.write("timerlog/"+segmentName(0), unit, 3*timer.UnitSize)
+	slot := make([]byte, timer.SlotSize)
+	binary.BigEndian.PutUint64(slot, 5*timer.Slots)
+	b.write("timerwheel", slot, 2*timer.SlotSize)
 	rec := make([]byte, 0, 200)
 	rec, err := (&message.Encoder{}).Append(rec, msg("Tc", 0, "k", "t", 5))
 	b.must(err)

@@ -1,62 +1,16 @@
 package check
 
 import (
-	"encoding/binary"
 	"path/filepath"
 
 	"github.com/gantrymq/gantry/internal/consumequeue"
 	"github.com/gantrymq/gantry/internal/logwalk"
+	"github.com/gantrymq/gantry/internal/timer"
 	"github.com/gantrymq/gantry/message"
 )
 
-// The timer files, section 12 of the format.
-const (
-	timerSlots     = 7 * 24 * 3600 * 2
-	timerSlotSize  = 32
-	timerUnitSize  = 52
-	timerEndSize   = 16 // of the marker that ends a timer log file
-	timerDelete    = 4  // bit of a unit's magic: it cancels a message
-	timerMagicMask = 0xF
-	timerCheckSize = 4096
-)
-
-// timerSlot is one slot of the wheel.
-type timerSlot struct {
-	time        int64 // of delivery, in units of the precision
-	first, last int64 // positions in the timer log
-	num         int32 // messages, less cancellations
-}
-
-// timerUnit is one unit of the timer log.
-type timerUnit struct {
-	size      int32
-	prev      int64 // of the same slot, -1
-	magic     int32
-	writeTime int64 // ms
-	delay     int32 // ms
-	phy       int64
-	msgSize   int32
-	topicHash int32
-}
-
-func decodeTimerUnit(b []byte) timerUnit {
-	be := binary.BigEndian
-	return timerUnit{
-		size: int32(be.Uint32(b)), prev: int64(be.Uint64(b[4:])), magic: int32(be.Uint32(b[12:])),
-		writeTime: int64(be.Uint64(b[16:])), delay: int32(be.Uint32(b[24:])), phy: int64(be.Uint64(b[28:])),
-		msgSize: int32(be.Uint32(b[36:])), topicHash: int32(be.Uint32(b[40:])),
-	}
-}
-
-func (u timerUnit) valid() bool {
-	return u.size == timerUnitSize && u.magic|timerMagicMask == timerMagicMask
-}
-
-// at is the time of delivery in ms.
-func (u timerUnit) at() int64 { return u.writeTime + int64(u.delay) }
-
-// timer checks wheel and log against each other.
-type timer struct {
+// timerFiles checks wheel and log against each other.
+type timerFiles struct {
 	c         *checker
 	s         *sink
 	sev       Severity
@@ -71,11 +25,11 @@ type timer struct {
 	peek      logReader
 }
 
-// checkTimer is rules 45 and 46.
+// checkTimer checks the timer log, its checkpoint and the wheel.
 func (c *checker) checkTimer() error {
 	s := c.sink()
 	defer s.flush()
-	t := &timer{c: c, s: s, sev: Error, dir: filepath.Join(c.dir, "timerlog"), file: -1}
+	t := &timerFiles{c: c, s: s, sev: Error, dir: filepath.Join(c.dir, timer.LogDir), file: -1}
 	t.peek.c = c
 	defer func() { t.in.close(); t.peek.close() }()
 	switch {
@@ -104,7 +58,7 @@ func (c *checker) checkTimer() error {
 }
 
 // walkLog finds the end of the timer log.
-func (t *timer) walkLog() {
+func (t *timerFiles) walkLog() {
 	for i := range t.segs {
 		g := t.segs[i]
 		t.end = g.Start
@@ -112,18 +66,17 @@ func (t *timer) walkLog() {
 			return
 		}
 		off := int64(0)
-		for ; off+timerUnitSize <= t.in.Size; off += timerUnitSize {
-			u := decodeTimerUnit(t.in.Window(off, timerUnitSize, unitAhead))
-			if !u.valid() {
+		for ; off+timer.UnitSize <= t.in.Size; off += timer.UnitSize {
+			if _, ok := timer.DecodeUnit(t.in.Window(off, timer.UnitSize, unitAhead)); !ok {
 				break
 			}
 			t.steps++
-			t.end = g.Start + off + timerUnitSize
+			t.end = g.Start + off + timer.UnitSize
 		}
 		full := false
-		if off+timerEndSize <= t.in.Size {
-			b := t.in.Window(off, timerEndSize, unitAhead)
-			full = binary.BigEndian.Uint32(b[12:]) == message.MagicBlank
+		if off+timer.EndSize <= t.in.Size {
+			b := t.in.Window(off, timer.EndSize, unitAhead)
+			_, full = timer.DecodeEnd(b)
 			if !full && logwalk.TrimZeros(b) > 0 {
 				t.s.addAs(ruleTimerWheel, t.sev, t.in.file, off, "neither a unit nor the end of the file")
 			}
@@ -141,43 +94,40 @@ func (t *timer) walkLog() {
 }
 
 // laterEmpty reports whether the files from i on begin with zeros.
-func (t *timer) laterEmpty(i int) bool {
+func (t *timerFiles) laterEmpty(i int) bool {
 	for ; i < len(t.segs); i++ {
-		if !t.open(i) || t.in.Size >= timerUnitSize && logwalk.TrimZeros(t.in.Window(0, timerUnitSize, timerUnitSize)) > 0 {
+		if !t.open(i) || t.in.Size >= timer.UnitSize && logwalk.TrimZeros(t.in.Window(0, timer.UnitSize, timer.UnitSize)) > 0 {
 			return false
 		}
 	}
 	return true
 }
 
-func (t *timer) open(i int) bool {
+func (t *timerFiles) open(i int) bool {
 	if t.file == i && t.in != nil {
 		return true
 	}
 	t.in.close()
 	t.file = i
-	t.in = t.c.open(t.s, filepath.Join(t.dir, segmentName(t.segs[i].Start)))
+	t.in = t.c.open(t.s, t.segs[i].Path(t.dir))
 	return t.in != nil
 }
 
-// checkpoint is rule 46.
-func (t *timer) checkpoint() {
+// checkpoint compares the saved progress with the timer log and the timer topic.
+func (t *timerFiles) checkpoint() {
 	c, s := t.c, t.s
-	const file = "config/timercheck"
+	const file = timer.CheckpointFile
 	data, ok := c.slurp(s, c.path(file), 1<<20, ruleTimerCheck)
 	if !ok {
 		return
 	}
-	if len(data) != timerCheckSize {
-		s.add(ruleTimerCheck, file, 0, "%d bytes instead of %d", len(data), timerCheckSize)
-		if len(data) < 24 {
-			return
-		}
+	if len(data) != timer.CheckpointSize {
+		s.add(ruleTimerCheck, file, 0, "%d bytes instead of %d", len(data), timer.CheckpointSize)
 	}
-	t.read = int64(binary.BigEndian.Uint64(data))
-	flushed := int64(binary.BigEndian.Uint64(data[8:]))
-	offset := int64(binary.BigEndian.Uint64(data[16:]))
-	if c.live {
+	saved, ok := timer.DecodeCheckpoint(data)
+	t.read = saved.ReadTime
+	flushed, offset := saved.Flushed, int64(saved.QueueOffset)
+	if !ok || c.live {
 		return
 	}
 	if t.read < 0 || flushed < 0 || flushed > t.end {
@@ -194,11 +144,11 @@ func (t *timer) checkpoint() {
 	}
 }
 
-// wheel is rule 45. A slot is believed only for the time that it states; slots
+// wheel checks every slot. A slot counts only for the time that it states; slots
 // of past times are stale and may point at what is gone.
-func (t *timer) wheel() {
+func (t *timerFiles) wheel() {
 	c, s := t.c, t.s
-	path := filepath.Join(c.dir, "timerwheel")
+	path := filepath.Join(c.dir, timer.WheelFile)
 	e, err := c.fs.Stat(path)
 	if err != nil || !e.IsRegular() {
 		return
@@ -211,28 +161,27 @@ func (t *timer) wheel() {
 	if in.Size == 0 {
 		return
 	}
-	if in.Size != timerSlots*timerSlotSize {
-		s.addAs(ruleTimerWheel, Error, in.file, 0, "%d bytes instead of %d", in.Size, timerSlots*timerSlotSize)
+	if in.Size != timer.WheelSize {
+		s.addAs(ruleTimerWheel, Error, in.file, 0, "%d bytes instead of %d", in.Size, timer.WheelSize)
 	}
 	t.steps = 4*t.steps + 1_000_000
-	for off := int64(0); off+timerSlotSize <= in.Size; off += timerSlotSize {
+	for off := int64(0); off+timer.SlotSize <= in.Size; off += timer.SlotSize {
 		if off%(1<<20) == 0 {
 			if c.ctx.Err() != nil {
 				return
 			}
-			off = max(off, in.NextData(off)/timerSlotSize*timerSlotSize)
-			if off+timerSlotSize > in.Size {
+			off = max(off, in.NextData(off)/timer.SlotSize*timer.SlotSize)
+			if off+timer.SlotSize > in.Size {
 				return
 			}
 		}
-		b := in.Window(off, timerSlotSize, unitAhead)
+		b := in.Window(off, timer.SlotSize, unitAhead)
 		if logwalk.TrimZeros(b) == 0 {
 			continue
 		}
-		be := binary.BigEndian
-		slot := timerSlot{int64(be.Uint64(b)), int64(be.Uint64(b[8:])), int64(be.Uint64(b[16:])), int32(be.Uint32(b[24:]))}
-		if slot.time <= 0 || slot.time%timerSlots != off/timerSlotSize {
-			s.addAs(ruleTimerWheel, t.sev, in.file, off, "slot %d has time %d, which belongs to slot %d", off/timerSlotSize, slot.time, mod(slot.time, timerSlots))
+		slot := timer.DecodeSlot(b)
+		if !slot.BelongsAt(off / timer.SlotSize) {
+			s.addAs(ruleTimerWheel, t.sev, in.file, off, "slot %d has time %d, which belongs to slot %d", off/timer.SlotSize, slot.Time, mod(slot.Time, timer.Slots))
 			continue
 		}
 		t.slot(in.file, off, slot)
@@ -242,41 +191,39 @@ func (t *timer) wheel() {
 func mod(a, b int64) int64 { return (a%b + b) % b }
 
 // slot follows the chain of one slot.
-func (t *timer) slot(file string, off int64, slot timerSlot) {
-	if slot.last < 0 && slot.first < 0 && slot.num == 0 {
+func (t *timerFiles) slot(file string, off int64, slot timer.Slot) {
+	if slot.Last < 0 && slot.First < 0 && slot.Count == 0 {
 		return
 	}
 	report := func(format string, args ...any) { t.s.addAs(ruleTimerWheel, t.sev, file, off, format, args...) }
 	num := int32(0)
-	pos, before := slot.last, int64(1)<<62
+	pos, before := slot.Last, int64(1)<<62
 	for {
 		if pos >= before {
-			report("the chain of time %d goes up from %d to %d", slot.time, before, pos)
+			report("the chain of time %d goes up from %d to %d", slot.Time, before, pos)
 			return
 		}
 		u, ok := t.unit(pos)
-		if t.precision == 0 && ok && u.valid() {
-			t.precision = max(u.at()/slot.time, 1)
+		if t.precision == 0 && ok {
+			t.precision = max(u.Due()/slot.Time, 1)
 		}
-		past := t.precision > 0 && slot.time*t.precision <= t.read
+		past := t.precision > 0 && slot.Time*t.precision <= t.read
 		switch {
 		case !ok && (past || len(t.segs) > 0 && pos < t.segs[0].Start):
 			return // delivered, and its part of the log was deleted
-		case !ok || !u.valid():
-			if !past {
-				report("time %d: no unit of the timer log at %d", slot.time, pos)
-			}
+		case !ok:
+			report("time %d: no unit of the timer log at %d", slot.Time, pos)
 			return
-		case u.at()/t.precision != slot.time:
+		case u.Due()/t.precision != slot.Time:
 			if !past {
-				report("time %d: the unit at %d is for time %d", slot.time, pos, u.at()/t.precision)
+				report("time %d: the unit at %d is for time %d", slot.Time, pos, u.Due()/t.precision)
 			}
 			return
 		}
 		if t.steps--; t.steps < 0 {
 			return // the slots share chains; what is wrong with that was reported
 		}
-		if u.magic&timerDelete != 0 {
+		if u.Cancels() {
 			num--
 		} else {
 			num++
@@ -284,52 +231,52 @@ func (t *timer) slot(file string, off int64, slot timerSlot) {
 		if !past {
 			t.message(pos, u)
 		}
-		if pos == slot.first || u.prev < 0 {
+		if pos == slot.First || u.Prev < 0 {
 			break
 		}
-		before, pos = pos, u.prev
+		before, pos = pos, u.Prev
 	}
-	if pos != slot.first {
-		report("time %d: the chain ends at %d, the slot says %d", slot.time, pos, slot.first)
-	} else if num != slot.num {
-		report("time %d: %d messages, the slot says %d", slot.time, num, slot.num)
+	if pos != slot.First {
+		report("time %d: the chain ends at %d, the slot says %d", slot.Time, pos, slot.First)
+	} else if num != slot.Count {
+		report("time %d: %d messages, the slot says %d", slot.Time, num, slot.Count)
 	}
 }
 
 // unit reads the unit at a position of the timer log.
-func (t *timer) unit(pos int64) (timerUnit, bool) {
+func (t *timerFiles) unit(pos int64) (timer.Unit, bool) {
 	if pos < 0 || pos >= t.end {
-		return timerUnit{}, false
+		return timer.Unit{}, false
 	}
 	i := logwalk.Find(t.segs, pos)
 	if i < 0 || !t.open(i) {
-		return timerUnit{}, false
+		return timer.Unit{}, false
 	}
 	off := pos - t.segs[i].Start
-	if off%timerUnitSize != 0 || off+timerUnitSize > t.in.Size {
-		return timerUnit{}, false
+	if off%timer.UnitSize != 0 || off+timer.UnitSize > t.in.Size {
+		return timer.Unit{}, false
 	}
-	return decodeTimerUnit(t.in.Window(off, timerUnitSize, timerUnitSize)), true
+	return timer.DecodeUnit(t.in.Window(off, timer.UnitSize, timer.UnitSize))
 }
 
 // message compares a unit with the record that it is for.
-func (t *timer) message(pos int64, u timerUnit) {
-	l := t.c.log
-	if u.phy < l.min || u.phy >= l.end {
+func (t *timerFiles) message(pos int64, u timer.Unit) {
+	l, phy := t.c.log, int64(u.Physical)
+	if phy < l.min || phy >= l.end {
 		return
 	}
 	file, off := t.in.file, pos-t.segs[t.file].Start
-	info, err := t.peek.look(u.phy)
+	info, err := t.peek.look(phy)
 	switch {
 	case err != nil:
-		t.s.addAs(ruleTimerWheel, t.sev, file, off, "no record at %d: %v", u.phy, err)
+		t.s.addAs(ruleTimerWheel, t.sev, file, off, "no record at %d: %v", phy, err)
 	case info.topic != message.TimerTopic:
-		t.s.addAs(ruleTimerWheel, t.sev, file, off, "the record at %d is one of topic %s", u.phy, quoteShort(info.topic))
-	case info.Size != u.msgSize:
-		t.s.addAs(ruleTimerWheel, t.sev, file, off, "size %d, the record at %d has %d", u.msgSize, u.phy, info.Size)
+		t.s.addAs(ruleTimerWheel, t.sev, file, off, "the record at %d is one of topic %s", phy, quoteShort(info.topic))
+	case info.Size != u.Size:
+		t.s.addAs(ruleTimerWheel, t.sev, file, off, "size %d, the record at %d has %d", u.Size, phy, info.Size)
 	default:
-		if real, ok := info.props.Get(message.PropRealTopic); ok && message.JavaHash(real) != u.topicHash {
-			t.s.addAs(ruleTimerWheel, t.sev, file, off, "topic hash %d, the real topic of the record at %d has %d", u.topicHash, u.phy, message.JavaHash(real))
+		if real, ok := info.props.Get(message.PropRealTopic); ok && message.JavaHash(real) != u.TopicHash {
+			t.s.addAs(ruleTimerWheel, t.sev, file, off, "topic hash %d, the real topic of the record at %d has %d", u.TopicHash, phy, message.JavaHash(real))
 		}
 	}
 }

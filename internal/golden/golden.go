@@ -7,7 +7,8 @@
 // An archive is NAME.tar.gz with one top folder NAME, which is the store root;
 // its manifest is NAME.json.gz. NAME is the RocketMQ version, a minus sign and
 // the kind of store: 5.4.0-crash-torn. testdata/golden/README.md describes the
-// kinds and how each was made.
+// kinds and how each was made. The stores called waiting/NAME have no manifest:
+// they can be unpacked, but Names and Each leave them out.
 //
 // Nothing is kept between calls, and every call gives its own copy: functions
 // may be called concurrently and results may be changed. Archives are treated
@@ -132,12 +133,12 @@ func unpack(fsys vfs.FS, root, name string, durable bool) (err error) {
 	if err != nil {
 		return err
 	}
-	f, err := os.Open(filepath.Join(dir, filepath.Base(name)+archiveSuffix))
+	f, err := os.Open(filepath.Join(dir, filepath.Clean("/"+name)+archiveSuffix))
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	if err := extract(fsys, root, name, f, durable); err != nil {
+	if err := extract(fsys, root, filepath.Base(name), f, durable); err != nil {
 		return fmt.Errorf("unpack golden store %s: %w", name, err)
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"fmt"
 
+	"github.com/gantrymq/gantry/internal/timer"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -15,10 +16,11 @@ func (d *dumper) sniff() string {
 		return ""
 	}
 	be := binary.BigEndian
+	_, isTimerUnit := timer.DecodeUnit(b)
 	switch {
 	case message.IsMagic(b[posMagic:]) || be.Uint32(b[posMagic:]) == message.MagicBlank:
 		return "commitlog"
-	case len(b) >= 52 && be.Uint32(b) == timerUnitSize && be.Uint32(b[12:]) <= timerMagicMask:
+	case isTimerUnit:
 		return "timerlog"
 	case b[0] == '{':
 		return "json"

@@ -13,17 +13,10 @@ import (
 	"github.com/gantrymq/gantry/internal/checkpoint"
 	"github.com/gantrymq/gantry/internal/javajson"
 	"github.com/gantrymq/gantry/internal/jsonscan"
-	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/internal/timer"
 )
 
-// The timer files, section 12 of the format.
 const (
-	timerSlots     = 7 * 24 * 3600 * 2
-	timerSlotSize  = 32
-	timerUnitSize  = 52
-	timerEndSize   = 16
-	timerMagicMask = 0xF
-	timerCheckSize = 4096
 	checkpointSize = 4096
 	checkpointUsed = 48 // bytes of RocketMQ's fields
 )
@@ -125,22 +118,22 @@ func (d *dumper) identity() error {
 
 // timerWheel decodes the slots of the timer wheel.
 func (d *dumper) timerWheel() error {
-	if d.size != 0 && d.size != timerSlots*timerSlotSize {
-		if err := d.item(0, "length", fmt.Sprintf("%d bytes instead of %d", d.size, timerSlots*timerSlotSize)); err != nil {
+	if d.size != 0 && d.size != timer.WheelSize {
+		if err := d.item(0, "length", fmt.Sprintf("%d bytes instead of %d", d.size, timer.WheelSize)); err != nil {
 			return err
 		}
 	}
-	return d.blocks(0, d.size, timerSlotSize, func(off int64, b []byte, n int64, zero bool) error {
-		slot := off / timerSlotSize
+	return d.blocks(0, d.size, timer.SlotSize, func(off int64, b []byte, n int64, zero bool) error {
+		slot := off / timer.SlotSize
 		if zero {
 			return d.item(off, "empty", "", Field{"slot", slot}, Field{"slots", n})
 		}
-		t, damage := be64(b), ""
-		if t <= 0 || t%timerSlots != slot {
+		s, damage := timer.DecodeSlot(b), ""
+		if !s.BelongsAt(slot) {
 			damage = "the time belongs to another slot"
 		}
-		return d.item(off, "slot", damage, Field{"slot", slot}, Field{"time", t}, Field{"firstPos", be64(b[8:])}, Field{"lastPos", be64(b[16:])},
-			Field{"num", be32(b[24:])}, Field{"magic", be32(b[28:])})
+		return d.item(off, "slot", damage, Field{"slot", slot}, Field{"time", s.Time}, Field{"firstPos", s.First}, Field{"lastPos", s.Last},
+			Field{"num", int64(s.Count)}, Field{"magic", int64(s.Magic)})
 	})
 }
 
@@ -149,7 +142,7 @@ func (d *dumper) timerLog() error {
 	var buf []byte
 	at := int64(0)
 	for off := int64(0); off < d.size; {
-		if at+int64(len(buf)) < min(off+timerUnitSize, d.size) {
+		if at+int64(len(buf)) < min(off+timer.UnitSize, d.size) {
 			var err error
 			if buf, err = d.read(nil, off, 1<<20); err != nil {
 				return err
@@ -157,22 +150,23 @@ func (d *dumper) timerLog() error {
 			at = off
 		}
 		b := buf[off-at:]
-		if len(b) >= timerEndSize && binary.BigEndian.Uint32(b[12:]) == message.MagicBlank {
+		if rest, ok := timer.DecodeEnd(b); ok {
 			damage := ""
-			if be32(b) != d.size-off {
-				damage = fmt.Sprintf("size %d, to the end of the file are %d", be32(b), d.size-off)
+			if int64(rest) != d.size-off {
+				damage = fmt.Sprintf("size %d, to the end of the file are %d", rest, d.size-off)
 			}
-			return d.item(off, "end", damage, Field{"size", be32(b)})
+			return d.item(off, "end", damage, Field{"size", int64(rest)})
 		}
-		if len(b) < timerUnitSize || be32(b) != timerUnitSize || be32(b[12:])|timerMagicMask != timerMagicMask {
+		u, ok := timer.DecodeUnit(b)
+		if !ok {
 			return d.noRecord(off, d.size, "neither a unit nor the end of the file")
 		}
-		if err := d.item(off, "unit", "", Field{"size", be32(b)}, Field{"prevPos", be64(b[4:])}, Field{"magic", be32(b[12:])}, Field{"writeTimestamp", be64(b[16:])},
-			Field{"delay", be32(b[24:])}, Field{"physicalOffset", be64(b[28:])}, Field{"sizePy", be32(b[36:])}, Field{"realTopicHash", be32(b[40:])},
-			Field{"reserved", be64(b[44:])}); err != nil {
+		if err := d.item(off, "unit", "", Field{"size", int64(timer.UnitSize)}, Field{"prevPos", u.Prev}, Field{"magic", int64(u.Magic)},
+			Field{"writeTimestamp", u.Written}, Field{"delay", int64(u.Delay)}, Field{"physicalOffset", int64(u.Physical)},
+			Field{"sizePy", int64(u.Size)}, Field{"realTopicHash", int64(u.TopicHash)}, Field{"reserved", u.Reserved}); err != nil {
 			return err
 		}
-		off += timerUnitSize
+		off += timer.UnitSize
 	}
 	return nil
 }
@@ -184,8 +178,8 @@ func (d *dumper) timerCheck() error {
 		return err
 	}
 	wrong := ""
-	if d.size != timerCheckSize {
-		wrong = fmt.Sprintf("%d bytes instead of %d", d.size, timerCheckSize)
+	if d.size != timer.CheckpointSize {
+		wrong = fmt.Sprintf("%d bytes instead of %d", d.size, timer.CheckpointSize)
 	}
 	for i, name := range []string{"lastReadTimestamp", "lastTimerLogFlushPos", "lastTimerQueueOffset", "masterTimerQueueOffset", "stateVersion", "dataVersionTimestamp", "counter"} {
 		if len(b) < 8*i+8 {

@@ -1,0 +1,34 @@
+package timer
+
+import (
+	"encoding/hex"
+	"testing"
+)
+
+// A cancellation as the timer log of 5.4.0-timer-clean has it at position 7736.
+var cancelUnit, _ = hex.DecodeString("000000340000000000001ccc00000005000001a2a81e32680036ee80000000000000d62d000001719551cdbc0000000000000000")
+
+func TestDecodeUnit(t *testing.T) {
+	want := Unit{Prev: 7372, Magic: 5, Written: 1798116881000, Delay: 3600000, Physical: 54829, Size: 369, TopicHash: -1789801028}
+	if got, ok := DecodeUnit(cancelUnit); !ok || got != want || !got.Cancels() || got.Due() != 1798120481000 {
+		t.Errorf("got %+v, %t, want %+v", got, ok, want)
+	}
+	if _, ok := DecodeUnit(cancelUnit[:UnitSize-1]); ok {
+		t.Error("a short unit was accepted")
+	}
+}
+
+func FuzzDecode(f *testing.F) {
+	f.Add(cancelUnit)
+	f.Add([]byte("\x00\x00\x00\x28\x00\x00\x00\x00\x00\x00\x00\x00\xcb\xd4\x31\x94"))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		_, unit := DecodeUnit(b)
+		if _, end := DecodeEnd(b); unit && end {
+			t.Error("both a unit and an end marker")
+		}
+		DecodeCheckpoint(b)
+		if len(b) >= SlotSize && DecodeSlot(b).BelongsAt(-1) {
+			t.Error("a slot belongs outside the wheel")
+		}
+	})
+}
