@@ -50,7 +50,7 @@ type Removal struct {
 	Size          int64  // bytes
 	LastTimestamp int64  // ms; store time of its newest record
 	Reason        string // human-readable
-	Unread        bool   // it held delayed messages that were not delivered
+	Unread        bool   // it held delayed messages that were not delivered, or records from Options.KeepFrom on
 }
 
 // Recovery is what opening a store found and did.

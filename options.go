@@ -178,6 +178,10 @@ type Options struct {
 	// leaves at least that much of the log.
 	KeepUnexpired bool
 	KeepBytes     int64
+	// KeepFrom returns the position of the oldest record that is still needed.
+	// Its file and later ones are not removed for their age, only by forced
+	// cleaning. nil keeps none.
+	KeepFrom func() message.PhysicalOffset
 
 	// --- Scrubbing ---
 

@@ -86,7 +86,7 @@ func (s *Store) Clean(ctx context.Context, opts CleanOptions) ([]Removal, error)
 		}
 		s.opts.Logger.Info("removed commit log file", "file", r.File, "size", r.Size, "lastTimestamp", r.LastTimestamp, "reason", r.Reason)
 		if r.Unread {
-			s.opts.Logger.Warn("removed a file with delayed messages that were not delivered", "file", r.File)
+			s.opts.Logger.Warn("removed a file with messages that still waited for delivery", "file", r.File)
 		}
 		if s.opts.Events.Removed != nil {
 			s.opts.Events.Removed(r)
@@ -169,6 +169,9 @@ func (s *Store) planRemoval(use float64, anyHour bool) ([]Removal, error) {
 	pending := message.PhysicalOffset(math.MaxInt64)
 	if !s.opts.NoDelay && !s.opts.NoDelivery { // otherwise the scheduler does not run
 		pending = s.scheduler.pendingFrom()
+	}
+	if s.opts.KeepFrom != nil {
+		pending = min(pending, s.opts.KeepFrom())
 	}
 	var plan []Removal
 	for i := 0; i+1 < len(files) && len(plan) < t.DeleteBatch; i++ {

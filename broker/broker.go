@@ -130,7 +130,8 @@ type Broker struct {
 // When it returns, the broker has registered with those of its name servers
 // that answered, and is ready. Cancelling ctx stops the opening only.
 //
-// The directory of a Java broker is taken over as it is.
+// The directory of a Java broker is taken over as it is, unless messages wait
+// in it that this broker would not deliver: see ErrUnservedState.
 func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 	b, err := newBroker(opts)
 	if err != nil {
@@ -271,6 +272,9 @@ func (b *Broker) open(ctx context.Context) (err error) {
 		if delivered != nil {
 			delivered(topic, size)
 		}
+	}
+	if err := b.admitUnserved(ctx, &so); err != nil {
+		return err
 	}
 	store, err := gantry.Open(ctx, b.opts.Dir, &so)
 	if err != nil {

@@ -92,6 +92,14 @@ type Config struct {
 	TransactionTimeout       time.Duration // transactionTimeOut
 	TransactionCheckInterval time.Duration
 	TransactionCheckMax      int32
+
+	// --- Taking over from RocketMQ 5 ---
+
+	// AcceptUnservedState starts on a directory that is otherwise refused with
+	// ErrUnservedState. The state is not served. It is kept for a Java broker,
+	// with the commit log files that it needs, unless ExpireUnservedState lets
+	// those expire as usual.
+	AcceptUnservedState, ExpireUnservedState bool
 }
 
 // NewConfig returns upstream's defaults, except that SQL92 is on and the

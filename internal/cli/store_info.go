@@ -14,6 +14,7 @@ import (
 	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/inspect"
 	"github.com/gantrymq/gantry/internal/tool"
+	"github.com/gantrymq/gantry/internal/unserved"
 )
 
 // infoJSON is the line about the store; queueJSON one about a queue.
@@ -49,8 +50,10 @@ type infoJSON struct {
 	TailReason string   `json:"tailReason,omitempty"`
 	Repaired   []string `json:"repaired,omitempty"`
 	Warnings   []string `json:"warnings,omitempty"`
-	// The background check of the one who has or had the store.
+	// The background check of the process that has or had the store.
 	Scrub *scrubJSON `json:"scrub,omitempty"`
+	// What a RocketMQ 5 broker left and Gantry does not serve.
+	Unserved []unserved.Item `json:"unserved,omitempty"`
 }
 
 // scrubJSON is how far the last pass came. Times are in ms.
@@ -135,10 +138,14 @@ stop was not clean.`,
 		if err != nil {
 			return err
 		}
+		waiting, err := unserved.FindIn(ctx, a.fs, s)
+		if err != nil {
+			return err
+		}
 		if a.json {
-			err = a.infoJSON(info, holder, topics)
+			err = a.infoJSON(info, holder, waiting, topics)
 		} else {
-			err = a.infoText(info, holder, topics, all)
+			err = a.infoText(info, holder, waiting, topics, all)
 		}
 		if err == nil && !info.Recovery.CleanStop && holder == "" {
 			err = found()
@@ -169,7 +176,7 @@ func topicsOf(queues []gantry.QueueInfo) (topics int, messages int64) {
 	return len(seen), messages
 }
 
-func (a *app) infoJSON(info gantry.Info, holder string, sizes []inspect.TopicSize) error {
+func (a *app) infoJSON(info gantry.Info, holder string, waiting unserved.Report, sizes []inspect.TopicSize) error {
 	topics, messages := topicsOf(info.Queues)
 	out := infoJSON{
 		Type: "store", Dir: info.Dir, CleanStop: info.Recovery.CleanStop, LastWriter: lastWriter(info), RocketMQSince: info.Release, RocketMQTrace: info.Trace,
@@ -183,7 +190,7 @@ func (a *app) infoJSON(info gantry.Info, holder string, sizes []inspect.TopicSiz
 		Topics:            topics, Queues: len(info.Queues), Messages: messages,
 		IndexFiles: []indexJSON{}, ConfigFiles: append([]string{}, info.ConfigFiles...), Locked: holder != "", LockPid: holder,
 		Truncated: info.Recovery.Truncated, Replayed: info.Recovery.Replayed, TailReason: info.Recovery.TailReason,
-		Repaired: info.Recovery.Repaired, Warnings: info.Recovery.Warnings,
+		Repaired: info.Recovery.Repaired, Warnings: info.Recovery.Warnings, Unserved: waiting.Items,
 	}
 	if c := info.Scrub; c.Started > 0 {
 		out.Scrub = &scrubJSON{scrubbed(c), c.Started, c.Completed, c.Bytes, c.Records, c.Findings, c.LastFinding}
@@ -210,7 +217,7 @@ func (a *app) infoJSON(info gantry.Info, holder string, sizes []inspect.TopicSiz
 	return nil
 }
 
-func (a *app) infoText(info gantry.Info, holder string, sizes []inspect.TopicSize, all bool) error {
+func (a *app) infoText(info gantry.Info, holder string, waiting unserved.Report, sizes []inspect.TopicSize, all bool) error {
 	var out bytes.Buffer
 	topics, messages := topicsOf(info.Queues)
 	span := "empty"
@@ -237,6 +244,16 @@ func (a *app) infoText(info gantry.Info, holder string, sizes []inspect.TopicSiz
 	row("last writer", "%s", lastWriter(info))
 	if info.Release != "" {
 		row("RocketMQ", "%s or later has used it (%s)", info.Release, info.Trace)
+	}
+	if len(waiting.Items) > 0 {
+		row("not served", "%s; a broker starts only with %s=true", waiting.Summary(), unserved.Setting)
+	}
+	for i, it := range waiting.Items {
+		if !all && i >= maxRows {
+			row("not served", "%s more; --all shows them", humanize.Comma(int64(len(waiting.Items)-i)))
+			break
+		}
+		row("not served", "%s", it)
 	}
 	row("size", "%s on the disk, %s by the lengths of the files", humanize.IBytes(uint64(info.AllocatedBytes)), humanize.IBytes(uint64(info.Bytes)))
 	row("commit log", "positions %d to %d in %s of %s", info.MinOffset, info.EndOffset, plural(len(info.CommitLogFiles), "file"), humanize.IBytes(uint64(info.CommitLogFileSize)))

@@ -16,6 +16,7 @@ import (
 	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/check"
 	"github.com/gantrymq/gantry/internal/tool"
+	"github.com/gantrymq/gantry/internal/unserved"
 )
 
 // findingJSON is a finding, summaryJSON the last line.
@@ -88,13 +89,21 @@ opened, and changes nothing. Exits with 1 when a finding has severity error.`,
 		ctx, cancel := context.WithCancelCause(ctx)
 		defer cancel(nil)
 		var list []check.Finding // for people the verdict comes first
-		sum, err := check.Run(ctx, co, func(f check.Finding) {
+		report := func(f check.Finding) {
 			if !a.json {
 				list = append(list, f)
 			} else if err := a.printJSON(jsonFinding(f)); err != nil {
 				cancel(err) // nobody reads on
 			}
-		})
+		}
+		sum, err := check.Run(ctx, co, report)
+		if err == nil {
+			for _, f := range unservedFindings(ctx, args[0], o) {
+				report(f)
+				sum.Warnings++
+			}
+			err = ctx.Err()
+		}
 		if err == nil {
 			err = a.printVerdict(sum, list, quick)
 		} else if cause := context.Cause(ctx); cause != nil {
@@ -116,6 +125,24 @@ opened, and changes nothing. Exits with 1 when a finding has severity error.`,
 	cmd.Flags().BoolVar(&quick, "quick", false, "names, lengths, headers and ends only")
 	cmd.Flags().BoolVar(&deep, "deep", false, "also look for every key of every message")
 	return cmd
+}
+
+// unservedFindings returns a warning for each reason that a broker would give
+// for not taking the directory over from a RocketMQ 5 broker.
+func unservedFindings(ctx context.Context, dir string, o gantry.Options) []check.Finding {
+	waiting, err := unserved.Find(ctx, dir, o)
+	f := check.Finding{Severity: check.Warning, Rule: "store.unserved", File: ".", Count: 1}
+	if err != nil && ctx.Err() == nil {
+		f.Detail = "whether timers or popped messages wait is not known: " + err.Error()
+		return []check.Finding{f}
+	}
+	f.Meaning, f.Repair = waiting.Summary()+"; its broker refuses to start", unserved.Advice
+	var list []check.Finding
+	for _, it := range waiting.Items {
+		f.File, f.Count, f.Detail = it.File, max(it.Messages, 1), it.String()
+		list = append(list, f)
+	}
+	return list
 }
 
 // findStore fails when nothing in dir looks like a part of a store.

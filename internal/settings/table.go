@@ -163,6 +163,9 @@ var table = map[Owner][]setting{
 		{"transactionCheckInterval", live, "TransactionCheckInterval", millis(1)},
 		{"transactionCheckMax", live, "TransactionCheckMax", number(1, maxInt)},
 
+		{"acceptUnservedState", atStart, "AcceptUnservedState", boolean},
+		{"expireUnservedState", atStart, "ExpireUnservedState", boolean},
+
 		{Exporter, atStart, "", text},
 		{ExporterHost, atStart, "", text},
 		{ExporterPort, atStart, "", text},

@@ -147,6 +147,8 @@ func TestTakeover(t *testing.T) {
 					set[key] = value
 				}
 				delete(set, "haListenPort")
+				// Three timers wait in the store of 5.4.0. Java ignores the name.
+				set["acceptUnservedState"] = "true"
 				// The levels that the store was written with: upstream's own.
 				set["messageDelayLevel"] = "1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h"
 				return brokerConfig{name: goldenBroker, cluster: goldenCluster, dir: dir, set: set, file: true}

@@ -1,0 +1,95 @@
+package unserved
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/internal/golden"
+)
+
+func TestFind(t *testing.T) {
+	const plain = "5.4.0-lmq"
+	timers := []string{"pending timers: 3 messages of topic DelayTopic"}
+	popped := []string{
+		"popped and not acknowledged: 4 messages of topic Batch, group G",
+		"popped and not acknowledged: 1 message of topic Changed, group G",
+		"popped and not acknowledged: 3 messages of topic Invisible, group G",
+		"popped and not acknowledged: 2 messages of topic Ordered, group G",
+		"popped and not acknowledged: 2 messages of topic Retried, group G",
+		"popped and not acknowledged: 1 message of topic Twice, group G",
+	}
+	for _, tc := range []struct {
+		name, store string
+		remove      []string
+		file, text  string
+		want        []string
+	}{
+		{name: "RocketMQ 4", store: "4.9.4-broker-dir"},
+		{name: "empty RocksDB", store: "5.5.1-crash-torn"},
+		{name: "all delivered and acknowledged", store: "waiting/5.4.0-pop-acked"},
+		{name: "timers", store: "5.4.0-broker-dir", want: timers},
+		{name: "timers in the commit log only", store: "5.4.0-broker-dir", remove: []string{"timerlog", "timerwheel", "consumequeue"}, want: timers},
+		{name: "popped", store: "waiting/5.4.0-pop-open", want: popped},
+		{name: "popped, timer files lost", store: "waiting/5.4.0-pop-open", remove: []string{"timerlog", "config/timercheck"}, want: popped},
+		{name: "compaction", store: "5.4.0-compaction", want: []string{"compaction log: 132 messages of topic CompactTopic"}},
+		{name: "static topic", store: "waiting/5.4.0-pop-acked", file: "config/topicQueueMapping.json",
+			text: `{"topicQueueMappingInfoMap":{"Done":{"currIdMap":{0:0}},"Empty":{}}}`,
+			want: []string{"static topic: 4 messages of topic Done", "static topic: topic Empty"}},
+		{name: "no static topic", store: plain, file: "config/topicQueueMapping.json", text: `{"topicQueueMappingInfoMap":{}}`},
+		{name: "empty mapping file", store: plain, file: "config/topicQueueMapping.json"},
+		{name: "tiered", store: plain, file: "config/tieredStoreMetadata.json", text: `{"topicMetadataTable":{"Old":{"topicId":0}}}`,
+			want: []string{"tiered storage: topic Old"}},
+		{name: "timers in RocksDB", store: plain, file: "rocksdbstore/000004.log", text: "x", want: []string{"timers, transactions or keys in RocksDB: rocksdbstore"}},
+		{name: "pops in RocksDB", store: plain, file: "kvStore/000012.sst", text: "x", want: []string{"popped messages in RocksDB: kvStore"}},
+		{name: "offsets in RocksDB", store: plain, file: "config/consumerOffsets/000012.sst", text: "x", want: []string{"consumer offsets in RocksDB: config/consumerOffsets"}},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			dir := golden.Unpack(t, tc.store)
+			for _, name := range tc.remove {
+				if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if tc.file != "" {
+				write(t, filepath.Join(dir, tc.file), tc.text)
+			}
+			report, err := Find(t.Context(), dir, gantry.Options{})
+			var got []string
+			for _, it := range report.Items {
+				got = append(got, it.String())
+			}
+			if err != nil || !slices.Equal(got, tc.want) {
+				t.Errorf("got %q, %v\nwant %q", got, err, tc.want)
+			}
+		})
+	}
+}
+
+func write(t *testing.T, name, text string) {
+	t.Helper()
+	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(name, []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestFindTellsATornFile(t *testing.T) {
+	dir := t.TempDir()
+	write(t, filepath.Join(dir, "config/topicQueueMapping.json"), `{"topicQueueMappingInfoMap":{"St`)
+	if r, err := Find(t.Context(), dir, gantry.Options{}); err != nil || len(r.Items) != 1 || r.Items[0].Kind != Unreadable {
+		t.Errorf("got %+v, %v", r, err)
+	}
+}
+
+func TestOrdinaryStoresAreNotOpened(t *testing.T) {
+	for _, name := range []string{"4.9.4-broker-dir", "5.4.0-crash-torn"} {
+		if newFinder(nil, golden.Unpack(t, name)).needsStore() {
+			t.Errorf("%s would be opened twice at a start", name)
+		}
+	}
+}
