@@ -145,12 +145,12 @@ func crcLog(b *testing.B, s *Store) {
 			p := make([]byte, 256<<10)
 			sum := uint32(0)
 			for i := range next {
-				f, err := s.fs.Open(s.log[i].path, vfs.ReadOnly)
+				f, err := s.fs.Open(s.log[i].Path(s.logDirs...), vfs.ReadOnly)
 				if err != nil {
 					b.Error(err)
 					return
 				}
-				for off := int64(0); off < s.log[i].size; off += int64(len(p)) {
+				for off := int64(0); off < s.log[i].Size; off += int64(len(p)) {
 					n, _ := f.ReadAt(p, off)
 					sum ^= crc32.ChecksumIEEE(p[:n])
 				}

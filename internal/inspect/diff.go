@@ -2,6 +2,7 @@ package inspect
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"hash/crc32"
@@ -10,7 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/logwalk"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -122,7 +123,12 @@ func (d *differ) outside(mine, other logSpan, s *Store, which string, count func
 		if r.from >= r.to {
 			continue
 		}
-		n, err := s.countRecords(d.ctx, r.from, r.to)
+		n := int64(0)
+		err := s.walkLog(d.ctx, r.from, r.to, func(it logwalk.Item, _ *message.View) {
+			if it.Kind == logwalk.Record {
+				n++
+			}
+		})
 		if err != nil {
 			return err
 		}
@@ -138,8 +144,8 @@ func (d *differ) outside(mine, other logSpan, s *Store, which string, count func
 
 // logName is the name of the log file with a position.
 func (s *Store) logName(phy int64) string {
-	if i := s.fileAt(phy); i >= 0 {
-		return s.show(s.log[i].path)
+	if logwalk.Find(s.log, phy) >= 0 {
+		return s.show(s.logPath(phy))
 	}
 	return "commitlog"
 }
@@ -150,22 +156,6 @@ func (s *Store) show(path string) string {
 		return filepath.ToSlash(rel)
 	}
 	return filepath.ToSlash(path)
-}
-
-// countRecords counts the records in a range of the log by their heads.
-func (s *Store) countRecords(ctx context.Context, from, to int64) (n int64, err error) {
-	c := newChain(ctx, s, from, func(Damage) {}, func(int64) {})
-	defer c.close()
-	var r run
-	for {
-		more, err := c.next(&r, to)
-		if err != nil || !more {
-			return n, err
-		}
-		for off := 0; off < r.n; off += int(message.Size(r.buf[off:])) {
-			n++
-		}
-	}
 }
 
 const (
@@ -193,7 +183,7 @@ func (d *differ) common(from, to int64) error {
 				if i >= len(files) {
 					return
 				}
-				lo, hi := max(files[i].start, from), min(files[i].end(), to)
+				lo, hi := max(files[i].Start, from), min(files[i].End(), to)
 				if lo >= hi {
 					continue
 				}
@@ -227,9 +217,9 @@ func (d *differ) common(from, to int64) error {
 
 // file compares a range of the log that lies in one file of A.
 func (d *differ) file(ctx context.Context, lo, hi int64, bufs [2][]byte, told func(int64)) (*Difference, error) {
-	ra, rb := logReader{s: d.a}, logReader{s: d.b}
-	defer ra.close()
-	defer rb.close()
+	ra, rb := d.a.reader(lo, logwalk.Options{}), d.b.reader(lo, logwalk.Options{})
+	defer ra.Close()
+	defer rb.Close()
 	var x *Difference
 	for at := lo; at < hi; {
 		if err := ctx.Err(); err != nil {
@@ -269,140 +259,37 @@ func (d *differ) file(ctx context.Context, lo, hi int64, bufs [2][]byte, told fu
 	if x != nil {
 		x.Detail += fmt.Sprintf("; pages of the file that differ: %d", x.Differ)
 		if ra.bad != nil || rb.bad != nil {
-			x.Detail += fmt.Sprintf("; unreadable bytes count as zeros: %v", firstError(ra.bad, rb.bad))
+			x.Detail += fmt.Sprintf("; unreadable bytes count as zeros: %v", cmp.Or(ra.bad, rb.bad))
 		}
-	} else if err := firstError(ra.bad, rb.bad); err != nil {
+	} else if err := cmp.Or(ra.bad, rb.bad); err != nil {
 		return nil, err
 	}
 	return x, nil
 }
 
-func firstError(errs ...error) error {
-	for _, err := range errs {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // describe says what stands at a position in both logs. fill: only in the rest
 // of a file, behind its records.
 func (d *differ) describe(ctx context.Context, phy int64) (where string, fill bool) {
-	a, ok := d.a.recordAround(ctx, phy)
-	b, okB := d.b.recordAround(ctx, phy)
-	if a.blank && b.blank && a.at == b.at {
-		return "", true
+	a, blank := d.a.itemAround(ctx, phy)
+	if b, _ := d.b.itemAround(ctx, phy); a != b {
+		return fmt.Sprintf("position %d differs: %s in the first, %s in the second", phy, a, b), false
 	}
-	text := func(r around, ok bool) string {
-		switch {
-		case !ok:
-			return "no record"
-		case r.blank:
-			return fmt.Sprintf("the end of the file's records at %d", r.at)
-		}
-		return fmt.Sprintf("a message of %s/%d, offset %d, at %d", r.topic, r.queueID, r.offset, r.at)
-	}
-	ta, tb := text(a, ok), text(b, okB)
-	if ta == tb {
-		return fmt.Sprintf("position %d differs, inside %s", phy, ta), false
-	}
-	return fmt.Sprintf("position %d differs: %s in the first, %s in the second", phy, ta, tb), false
+	return fmt.Sprintf("position %d differs, inside %s", phy, a), blank
 }
 
-// around is the record that holds a position.
-type around struct {
-	at      int64
-	blank   bool
-	topic   string
-	queueID int32
-	offset  int64
-}
-
-// recordAround finds the record that holds a position by walking its file.
-func (s *Store) recordAround(ctx context.Context, phy int64) (r around, ok bool) {
-	i := s.fileAt(phy)
-	if i < 0 {
-		return r, false
-	}
-	f := &s.log[i]
-	c := newChain(ctx, s, f.start, func(Damage) {}, func(int64) {})
-	defer c.close()
-	var piece run
-	for {
-		more, err := c.next(&piece, f.end())
-		if err != nil || !more || piece.base != f.start {
-			break
-		}
-		if phy >= piece.at+int64(piece.n) {
-			r.at = piece.at + int64(piece.n)
-			continue
-		}
-		if phy < piece.at {
-			return r, false
-		}
-		for off := 0; off < piece.n; {
-			size := int(message.Size(piece.buf[off:]))
-			at := piece.at + int64(off)
-			if phy < at+int64(size) {
-				r.at = at
-				if v, err := message.Check(piece.buf[off:off+size], message.PhysicalOffset(at), message.CheckOptions{}); err == nil {
-					r.topic, r.queueID, r.offset = v.Topic(), v.QueueID, int64(v.QueueOffset)
-					return r, true
-				}
-				return r, false
+// itemAround describes what holds a position, by walking its file.
+func (s *Store) itemAround(ctx context.Context, phy int64) (what string, blank bool) {
+	what = "no record"
+	if i := logwalk.Find(s.log, phy); i >= 0 {
+		_ = s.walkLog(ctx, s.log[i].Start, phy+1, func(it logwalk.Item, v *message.View) { // the caller looks at ctx
+			if it.Kind == logwalk.Record && phy < it.To {
+				what = fmt.Sprintf("a message of %s/%d, offset %d, at %d", v.Topic(), v.QueueID, v.QueueOffset, it.From)
+			} else if it.Kind == logwalk.Blank && phy >= it.From+message.BlankSize {
+				what, blank = fmt.Sprintf("the end of the file's records at %d", it.From), true
 			}
-			off += size
-		}
+		})
 	}
-	lr := logReader{s: s}
-	defer lr.close()
-	var head [message.BlankSize]byte
-	lr.read(head[:], r.at)
-	h, err := message.ParseHeader(head[:])
-	r.blank = err == nil && h.Kind == message.KindBlank && phy >= r.at+message.BlankSize
-	return r, r.blank
-}
-
-// logReader reads any bytes of a log.
-type logReader struct {
-	s   *Store
-	f   vfs.File
-	i   int
-	bad error // the first that could not be read
-}
-
-func (r *logReader) close() {
-	if r.f != nil {
-		r.f.Close() // only read
-		r.f = nil
-	}
-}
-
-// read fills p; what no file has, or the disk does not give, is zeros.
-func (r *logReader) read(p []byte, phy int64) {
-	for len(p) > 0 {
-		i := r.s.fileAt(phy)
-		if i < 0 {
-			clear(p)
-			return
-		}
-		if r.f == nil || r.i != i {
-			r.close()
-			f, err := r.s.fs.Open(r.s.log[i].path, vfs.ReadOnly)
-			if err != nil {
-				r.bad = firstError(r.bad, err)
-				clear(p)
-				return
-			}
-			r.f, r.i = f, i
-		}
-		n := min(int64(len(p)), r.s.log[i].end()-phy)
-		if err := readAt(r.f, p[:n], phy-r.s.log[i].start); err != nil {
-			r.bad = firstError(r.bad, err)
-		}
-		p, phy = p[n:], phy+n
-	}
+	return what, blank
 }
 
 // RangeSum is the checksum of a range of the log.
@@ -421,13 +308,13 @@ func (s *Store) Sums(ctx context.Context, report func(RangeSum) error) error {
 	if err != nil {
 		return err
 	}
-	r := logReader{s: s}
-	defer r.close()
+	r := s.reader(0, logwalk.Options{})
+	defer r.Close()
 	buf := make([]byte, diffAt)
 	for from := s.Min(); from < end; {
 		to := min(from/sumRange*sumRange+sumRange, end)
-		if i := s.fileAt(from); i >= 0 {
-			to = min(to, s.log[i].end())
+		if i := logwalk.Find(s.log, from); i >= 0 {
+			to = min(to, s.log[i].End())
 		}
 		crc := uint32(0)
 		for at := from; at < to; {

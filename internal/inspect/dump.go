@@ -1,6 +1,7 @@
 package inspect
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/logwalk"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
@@ -59,11 +61,11 @@ var ErrForeign = errors.New("not decoded")
 type dumper struct {
 	ctx  context.Context
 	o    *DumpOptions
-	f    vfs.File
+	f    *logwalk.File
 	size int64
 	name string // base name
 	res  DumpResult
-	bad  error // the first range that could not be read
+	stop error // from DumpOptions.Item; no further item is passed on
 }
 
 // fileKind is a kind of file that can be decoded.
@@ -119,13 +121,12 @@ func Dump(ctx context.Context, o DumpOptions) (DumpResult, error) {
 		return DumpResult{Kind: what}, fmt.Errorf("%s is %s: %w", o.Path, what, ErrForeign)
 	}
 	var err error
-	if d.f, err = o.FS.Open(o.Path, vfs.ReadOnly); err != nil {
+	unreadable := func(off, n int64, err error) { d.stop = d.item(off, "unreadable", err.Error(), Field{"bytes", n}) }
+	if d.f, err = logwalk.Open(o.FS, o.Path, unreadable); err != nil {
 		return d.res, err
 	}
 	defer d.f.Close()
-	if d.size, err = d.f.Size(); err != nil {
-		return d.res, err
-	}
+	d.size = d.f.Size
 	k := kindNamed(o.As)
 	if o.As == "" {
 		name, foreign := d.recognise()
@@ -141,18 +142,15 @@ func Dump(ctx context.Context, o DumpOptions) (DumpResult, error) {
 	if o.Begin != nil {
 		o.Begin(k.what)
 	}
-	if err = k.dump(d); errors.Is(err, ErrEnough) {
+	if err = cmp.Or(k.dump(d), d.stop); errors.Is(err, ErrEnough) {
 		err = nil
-	}
-	if err == nil && d.bad != nil {
-		err = d.bad
 	}
 	return d.res, err
 }
 
 // item passes an item on.
 func (d *dumper) item(off int64, kind, damage string, fields ...Field) error {
-	if err := d.ctx.Err(); err != nil {
+	if err := cmp.Or(d.stop, d.ctx.Err()); err != nil {
 		return err
 	}
 	if off < d.o.From {
@@ -173,10 +171,8 @@ func (d *dumper) read(buf []byte, off, n int64) ([]byte, error) {
 		buf = make([]byte, n)
 	}
 	buf = buf[:n]
-	if err := readAt(d.f, buf, off); err != nil {
-		return buf, d.item(off, "unreadable", err.Error(), Field{"bytes", n})
-	}
-	return buf, nil
+	d.f.Read(buf, off)
+	return buf, d.stop
 }
 
 // all reads a whole small file.
@@ -191,63 +187,30 @@ func (d *dumper) all(limit int64) ([]byte, error) {
 // reads. Runs of zero blocks are one call, with zero set and b nil; n is how
 // many. What is left at the end of the file is not passed on.
 func (d *dumper) blocks(from, to, size int64, fn func(off int64, b []byte, n int64, zero bool) error) error {
-	chunk := max(64<<10/size, 1) * size
-	var buf []byte
-	zeroFrom := int64(-1)
-	flush := func(off int64) error {
-		if zeroFrom < 0 {
-			return nil
-		}
-		at := zeroFrom
-		zeroFrom = -1
-		return fn(at, nil, (off-at)/size, true)
-	}
 	for off := from; off+size <= to; {
-		if err := d.ctx.Err(); err != nil {
+		b, n := d.f.Window(off, size, readAhead), int64(1)
+		if isZero(b) {
+			for b = nil; off+(n+1)*size <= to; n++ {
+				if len(d.f.Buffered(off+n*size)) < int(size) { // before the next read, skip a hole
+					n = max(n, (min(d.f.NextData(off+n*size), to)-off)/size-1)
+				}
+				if !isZero(d.f.Window(off+n*size, size, readAhead)) {
+					break
+				}
+			}
+		}
+		if err := cmp.Or(fn(off, b, n, b == nil), d.ctx.Err()); err != nil {
 			return err
 		}
-		if next, err := d.f.NextData(off); err == nil && next > off {
-			if n := (min(next, to) - off) / size * size; n > 0 {
-				if zeroFrom < 0 {
-					zeroFrom = off
-				}
-				off += n
-				continue
-			}
-		}
-		var err error
-		if buf, err = d.read(buf, off, min(chunk, (to-off)/size*size)); err != nil {
-			return err
-		}
-		for b := buf; int64(len(b)) >= size; b, off = b[size:], off+size {
-			if isZero(b[:size]) {
-				if zeroFrom < 0 {
-					zeroFrom = off
-				}
-				continue
-			}
-			if err := flush(off); err != nil {
-				return err
-			}
-			if err := fn(off, b[:size], 1, false); err != nil {
-				return err
-			}
-		}
+		off += n * size
 	}
-	return flush(from + (to-from)/size*size)
+	return nil
 }
 
-func isZero(b []byte) bool {
-	for _, c := range b {
-		if c != 0 {
-			return false
-		}
-	}
-	return true
-}
+func isZero(b []byte) bool { return logwalk.TrimZeros(b) == 0 }
 
 // start is the position that a file's name says, and whether it says one.
-func (d *dumper) start() (int64, bool) { return parseSegmentName(d.name) }
+func (d *dumper) start() (int64, bool) { return logwalk.ParseName(d.name) }
 
 // foreignDir names a folder that cannot be dumped.
 func foreignDir(fsys vfs.FS, path string) string {

@@ -1,10 +1,12 @@
 package inspect
 
 import (
+	"cmp"
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
 
+	"github.com/gantrymq/gantry/internal/logwalk"
 	"github.com/gantrymq/gantry/internal/timer"
 	"github.com/gantrymq/gantry/message"
 )
@@ -15,6 +17,7 @@ func (d *dumper) sniff() string {
 	if err != nil || len(b) < message.BlankSize {
 		return ""
 	}
+	const posMagic = 4
 	be := binary.BigEndian
 	_, isTimerUnit := timer.DecodeUnit(b)
 	switch {
@@ -31,7 +34,7 @@ func (d *dumper) sniff() string {
 }
 
 // logFile decodes a file of the commit log.
-func (d *dumper) logFile() error { return d.records(checks) }
+func (d *dumper) logFile() error { return d.records(logwalk.Checksums) }
 
 // compactionLog decodes a file of a compaction log: the same, but that property
 // CRCs no longer hold, because positions were changed.
@@ -42,121 +45,69 @@ func (d *dumper) records(opt message.CheckOptions) error {
 	if !ok {
 		start = d.impliedStart()
 	}
-	s := &Store{fs: d.o.FS, dir: "", logSize: d.size, log: []logFile{{d.o.Path, start, d.size}}}
-	var damage []Damage
-	c := newChain(d.ctx, s, start, func(x Damage) { damage = append(damage, x) }, func(int64) {})
-	defer c.close()
-	c.all = true
-	var r run
-	for {
-		more, err := c.next(&r, maxPosition)
-		if err != nil {
-			return err
-		}
-		for _, x := range damage {
-			if err := d.noRecord(x.From-start, x.To-start, x.Reason); err != nil {
-				return err
-			}
-		}
-		damage = damage[:0]
-		if !more {
-			break
-		}
-		if err := d.run(&r, start, opt); err != nil {
-			return err
+	w := &logwalk.Walker{Options: logwalk.Options{Check: opt, KeepStale: true}}
+	w.Reset(d.f, start, d.size)
+	var err error
+	for err == nil && w.Pos < w.Limit {
+		switch it := w.Next(d.ctx); it.Kind {
+		case logwalk.Record:
+			err = d.item(it.From-start, "record", it.Why(), recordFields(&w.View)...)
+		case logwalk.Blank:
+			err = d.item(it.From-start, "blank", "", Field{"size", it.To - it.From})
+		case logwalk.Failed:
+			err = it.Reason
+		default:
+			w.Pos, err = it.To, d.damagedRange(w, start, it.From, it.To)
 		}
 	}
-	switch end := c.end - start; {
-	case end >= d.size:
-		return nil
-	case c.blank:
-		return d.item(end, "blank", "", Field{"size", d.size - end})
-	default:
-		return d.noRecord(end, d.size, c.reason)
-	}
+	return err
 }
 
 // impliedStart is the position of a file without such a name, by what its first
 // record says.
 func (d *dumper) impliedStart() int64 {
-	var b [message.MaxHeaderSize]byte
-	if readAt(d.f, b[:], 0) != nil {
-		return 0
-	}
-	h, err := message.ParseHeader(b[:])
-	if err != nil || h.Kind != message.KindRecord || h.PhysicalOffset < 0 || h.PhysicalOffset > maxPosition {
+	h, err := message.ParseHeader(d.f.Window(0, message.MaxHeaderSize, 0))
+	if err != nil || h.Kind != message.KindRecord || h.PhysicalOffset < 0 || h.PhysicalOffset > logwalk.MaxPosition {
 		return 0
 	}
 	return int64(h.PhysicalOffset)
 }
 
-// noRecord tells of a range without records: zeros, and what is not.
-func (d *dumper) noRecord(from, to int64, reason string) error {
-	var first, last int64 = -1, 0
-	for off := from; off < to; {
-		if err := d.ctx.Err(); err != nil {
+// damagedRange shows the positions [from, to), which hold no valid record: first
+// the damaged records that can be told apart, then the rest.
+func (d *dumper) damagedRange(w *logwalk.Walker, start, from, to int64) error {
+	for from < to {
+		frame, it := w.Frame(from), w.At(from)
+		if frame.Kind != logwalk.Record || it.Reason == nil {
+			return d.noRecord(from-start, to-start, it.Why())
+		}
+		fields := headFields(&w.View.Header)
+		if it.Whole {
+			fields = recordFields(&w.View)
+		}
+		if err := d.item(from-start, "record", it.Reason.Error(), fields...); err != nil {
 			return err
 		}
-		if next, err := d.f.NextData(off); err == nil && next > off {
-			off = next
-			continue
-		}
-		b, err := d.read(nil, off, min(to-off, readAhead))
-		if err != nil {
-			return err
-		}
-		if len(b) == 0 {
-			break
-		}
-		for i, c := range b {
-			if c != 0 {
-				if first < 0 {
-					first = off + int64(i)
-				}
-				last = off + int64(i) + 1
-			}
-		}
-		off += int64(len(b))
-	}
-	if first < 0 {
-		damage := ""
-		if to < d.size {
-			damage = "zeros between records"
-		}
-		return d.item(from, "zeros", damage, Field{"bytes", to - from})
-	}
-	if reason == "" || reason == "zeros" {
-		reason = "bytes that are no record"
-	}
-	return d.item(from, "bytes", reason, Field{"bytes", to - from}, Field{"dataFrom", first}, Field{"dataTo", last})
-}
-
-// run tells of the records of a piece of the file.
-func (d *dumper) run(r *run, start int64, opt message.CheckOptions) error {
-	for off := 0; off < r.n; {
-		size := int(message.Size(r.buf[off:]))
-		at := r.at + int64(off)
-		rec := r.buf[off : off+size]
-		off += size
-		damage := ""
-		v, err := message.Check(rec, message.PhysicalOffset(at), opt)
-		if err != nil {
-			damage = err.Error()
-			if v, err = message.Check(rec, message.PhysicalOffset(at), message.CheckOptions{}); err != nil {
-				h, _ := message.ParseHeader(rec)
-				if err := d.item(at-start, "record", damage, headFields(&h)...); err != nil {
-					return err
-				}
-				continue
-			}
-		}
-		fields := append(headFields(&v.Header), Field{"topic", v.Topic()}, Field{"bornHost", v.BornHost().String()},
-			Field{"storeHost", v.StoreHost().String()}, Field{"properties", string(v.Props())})
-		if err := d.item(at-start, "record", damage, fields...); err != nil {
-			return err
-		}
+		from = frame.To
 	}
 	return nil
+}
+
+// noRecord shows a range of the file without records.
+func (d *dumper) noRecord(from, to int64, reason string) error {
+	length := Field{"bytes", to - from}
+	switch data := d.f.NonZero(d.ctx, from, to); {
+	case data.Len() > 0:
+		return d.item(from, "bytes", cmp.Or(reason, "bytes that are no record"), length, Field{"dataFrom", data.From}, Field{"dataTo", data.To})
+	case to < d.size:
+		return d.item(from, "zeros", "zeros between records", length)
+	}
+	return d.item(from, "zeros", "", length)
+}
+
+func recordFields(v *message.View) []Field {
+	return append(headFields(&v.Header), Field{"topic", v.Topic()}, Field{"bornHost", v.BornHost().String()},
+		Field{"storeHost", v.StoreHost().String()}, Field{"properties", string(v.Props())})
 }
 
 func headFields(h *message.Header) []Field {

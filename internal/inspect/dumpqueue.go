@@ -82,17 +82,8 @@ func (d *dumper) rest(size int64) error {
 
 // extFile decodes a file of a queue's extension, whose units differ in size.
 func (d *dumper) extFile() error {
-	var buf []byte
-	at := int64(0) // of buf
 	for off := int64(0); off < d.size; {
-		if rest := at + int64(len(buf)) - off; rest < min(consumequeue.MaxExtUnitSize, d.size-off) {
-			var err error
-			if buf, err = d.read(nil, off, 1<<20); err != nil {
-				return err
-			}
-			at = off
-		}
-		b := buf[off-at:]
+		b := d.f.Window(off, min(consumequeue.MaxExtUnitSize, d.size-off), readAhead)
 		u, size, err := consumequeue.DecodeExtUnit(b)
 		switch {
 		case err == nil && size > 0:

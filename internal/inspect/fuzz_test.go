@@ -10,6 +10,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/consumequeue"
 	"github.com/gantrymq/gantry/internal/indexfile"
+	"github.com/gantrymq/gantry/internal/logwalk"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -31,7 +32,7 @@ func FuzzStore(f *testing.F) {
 		be := binary.BigEndian
 		for i := range 18 {
 			at := b.put("T", "a", "key", "some text")
-			v, err := message.Check(b.log[at:], message.PhysicalOffset(at), checks)
+			v, err := message.Check(b.log[at:], message.PhysicalOffset(at), logwalk.Checksums)
 			if err != nil {
 				f.Fatal(err)
 			}
@@ -120,7 +121,7 @@ func FuzzStore(f *testing.F) {
 			}
 		}
 		for _, filter := range []Filter{{Topic: "T"}, {Topic: "T", Key: "key"}, {Topic: "T", Tag: "a"}, {From: 1_700_000_000_050}} {
-			scanAll(t, s, ScanOptions{Filter: filter, Workers: 2})
+			scanAll(t, s, ScanOptions{Filter: filter})
 		}
 		if _, err := s.TopicSizes(ctx); err != nil {
 			t.Fatal(err)

@@ -5,8 +5,7 @@ import (
 	"slices"
 
 	"github.com/gantrymq/gantry/internal/indexfile"
-	"github.com/gantrymq/gantry/internal/vfs"
-	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/internal/logwalk"
 )
 
 // Where the fields of an index file are; package indexfile has the layout.
@@ -35,7 +34,7 @@ func (s *Store) lookIndex(path string, hash int32) (x indexHits, ok bool) {
 	if r.Wrong() != "" || !h.HasEntries() || h.Count > g.Entries || r.Size() < g.Size() || h.BeginPhy > h.EndPhy {
 		return x, false
 	}
-	f, err := s.fs.Open(path, vfs.ReadOnly)
+	f, err := logwalk.Open(s.fs, path, nil)
 	if err != nil {
 		return x, false
 	}
@@ -44,25 +43,19 @@ func (s *Store) lookIndex(path string, hash int32) (x indexHits, ok bool) {
 	if x.end, ok = s.recordEnd(int64(h.EndPhy)); !ok {
 		return x, false
 	}
-	var slot [4]byte
-	if readAt(f, slot[:], r.SlotPos(hash%g.Slots)) != nil {
-		return x, false
-	}
+	slot := f.Window(r.SlotPos(hash%g.Slots), 4, 0)
 	before := h.Count // entries have smaller numbers
-	for e := int32(binary.BigEndian.Uint32(slot[:])); e != 0; {
+	for e := int32(binary.BigEndian.Uint32(slot)); e != 0; {
 		if e < 0 || e >= before {
 			return x, false
 		}
 		before = e
-		var b [indexEntrySize]byte
-		if readAt(f, b[:], r.EntryPos(e)) != nil {
-			return x, false
-		}
+		b := f.Window(r.EntryPos(e), indexEntrySize, 0)
 		phy := int64(binary.BigEndian.Uint64(b[posEntryPhy:]))
 		if phy < x.begin || phy >= x.end {
 			return x, false
 		}
-		if int32(binary.BigEndian.Uint32(b[:])) == hash {
+		if int32(binary.BigEndian.Uint32(b)) == hash {
 			if len(x.list) >= maxPointers {
 				return x, false
 			}
@@ -72,7 +65,7 @@ func (s *Store) lookIndex(path string, hash int32) (x indexHits, ok bool) {
 	}
 	slices.Sort(x.list)
 	x.list = slices.Compact(x.list) // a message may have a key twice
-	return x, true
+	return x, f.Err == nil
 }
 
 // recordEnd returns the position behind the record at phy. Of one that was
@@ -81,22 +74,6 @@ func (s *Store) recordEnd(phy int64) (int64, bool) {
 	if phy < s.Min() {
 		return phy, true
 	}
-	i := s.fileAt(phy)
-	if i < 0 {
-		return 0, false
-	}
-	f, err := s.fs.Open(s.log[i].path, vfs.ReadOnly)
-	if err != nil {
-		return 0, false
-	}
-	defer f.Close()
-	var b [message.MaxHeaderSize]byte
-	if readAt(f, b[:], phy-s.log[i].start) != nil {
-		return 0, false
-	}
-	h, err := message.ParseHeader(b[:])
-	if err != nil || h.Kind != message.KindRecord || int64(h.PhysicalOffset) != phy {
-		return 0, false
-	}
-	return phy + int64(h.Size), true
+	size := s.header(phy).Size
+	return phy + int64(size), size > 0
 }

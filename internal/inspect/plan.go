@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -49,7 +48,7 @@ func (s *Store) inWindow(o *ScanOptions, steps []step) []step {
 	}
 	times := make([]int64, len(s.log)) // 0: not known
 	for i := range s.log {
-		times[i] = s.firstTime(i)
+		times[i] = s.header(s.log[i].Start).StoreTimestamp
 	}
 	first, last := 0, len(s.log)
 	for i := 1; f.From != 0 && i < len(times) && times[i] != 0 && times[i] >= times[i-1] && times[i] < f.From-clockSlack; i++ {
@@ -64,7 +63,7 @@ func (s *Store) inWindow(o *ScanOptions, steps []step) []step {
 			last = i
 		}
 	}
-	lo, hi := s.log[first].start, s.log[last-1].end()
+	lo, hi := s.log[first].Start, s.log[last-1].End()
 	var out []step
 	for _, st := range steps {
 		st.from = max(st.from, lo)
@@ -76,45 +75,6 @@ func (s *Store) inWindow(o *ScanOptions, steps []step) []step {
 		}
 	}
 	return out
-}
-
-// firstTime is the store time of the first record of a log file; 0: there is
-// none.
-func (s *Store) firstTime(i int) int64 {
-	f, err := s.fs.Open(s.log[i].path, vfs.ReadOnly)
-	if err != nil {
-		return 0
-	}
-	defer f.Close()
-	var b [message.MaxHeaderSize]byte
-	if readAt(f, b[:], 0) != nil {
-		return 0
-	}
-	h, err := message.ParseHeader(b[:])
-	if err != nil || h.Kind != message.KindRecord || int64(h.PhysicalOffset) != s.log[i].start {
-		return 0
-	}
-	return h.StoreTimestamp
-}
-
-// writtenTo finds the end of a log that somebody writes to: what is there now.
-func (s *Store) writtenTo(ctx context.Context) (int64, error) {
-	if len(s.log) == 0 {
-		return 0, nil
-	}
-	i := len(s.log) - 1
-	for i > 0 && s.firstTime(i) == 0 {
-		i--
-	}
-	c := newChain(ctx, s, s.log[i].start, func(Damage) {}, func(int64) {})
-	defer c.close()
-	var r run
-	for {
-		more, err := c.next(&r, maxPosition)
-		if err != nil || !more {
-			return c.end, err
-		}
-	}
 }
 
 // planQueues follows the consume queues of the filter's topic.

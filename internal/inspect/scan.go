@@ -1,14 +1,15 @@
 package inspect
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"runtime"
+	"slices"
 	"sync"
 
-	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/logwalk"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -18,21 +19,18 @@ type ScanOptions struct {
 	// From is a position of the log: what lies before it is passed over. It is
 	// the start of a record, or 0.
 	From int64
-	// LogOnly reads the log and believes neither queues nor index.
+	// LogOnly reads the log and uses neither queues nor index.
 	LogOnly bool
-	Workers int // goroutines that look at records; 0: GOMAXPROCS, at most 8
 
 	// Format appends what is to be kept of a message to dst. It is called by
 	// several goroutines. v is valid during the call. An error ends the scan.
 	Format func(dst []byte, v *message.View) ([]byte, error)
 	// Take gets what Format made, in the order of the log. An error ends the
-	// scan; ErrEnough does so in silence.
+	// scan; ErrEnough ends it without an error.
 	Take func(Found) error
-	// Damage is told of ranges of the log without valid records, in order;
-	// nil: nobody is.
+	// Damage gets the ranges of the log without valid records, in order. It may be nil.
 	Damage func(Damage)
-	// Progress is told how many bytes of about total were passed; nil: nobody
-	// is.
+	// Progress gets how many bytes of about total were passed. It may be nil.
 	Progress func(done, total int64)
 }
 
@@ -66,9 +64,6 @@ type ScanResult struct {
 
 // Scan looks for messages.
 func (s *Store) Scan(ctx context.Context, o ScanOptions) (ScanResult, error) {
-	if o.Workers <= 0 {
-		o.Workers = min(runtime.GOMAXPROCS(0), 8)
-	}
 	if o.Damage == nil {
 		o.Damage = func(Damage) {}
 	}
@@ -87,14 +82,13 @@ func (s *Store) Scan(ctx context.Context, o ScanOptions) (ScanResult, error) {
 		return ScanResult{}, err
 	}
 	res.By = by
-	sc := &scan{s: s, o: &o, res: &res, to: to}
+	sc := &scan{s: s, o: &o, res: &res}
 	err = sc.run(ctx, steps)
-	var lie *lieError
 	switch {
-	case errors.As(err, &lie):
+	case err == errWrongPointer:
 		// Everything before that position has been dealt with.
 		res.By = "log"
-		err = sc.run(ctx, s.inWindow(&o, []step{{from: lie.at, to: to}}))
+		err = sc.run(ctx, s.inWindow(&o, []step{{from: sc.followedTo, to: to}}))
 	case err == nil && res.Messages == 0 && res.By != "log":
 		// What is not there is only certain when the log was read.
 		res.By = "log"
@@ -106,19 +100,18 @@ func (s *Store) Scan(ctx context.Context, o ScanOptions) (ScanResult, error) {
 	return res, err
 }
 
-// lieError is a queue or an index that leads to something else than it says. The
-// log from at on has not been looked at.
-type lieError struct {
-	at     int64
-	reason string
-}
-
-func (e *lieError) Error() string { return fmt.Sprintf("from position %d on: %s", e.at, e.reason) }
+// errWrongPointer says that a queue or the index does not fit the log.
+var errWrongPointer = errors.New("a unit or index entry does not fit its record")
 
 // step is a part of a scan: a range of the log, or positions of records.
 type step struct {
 	from, to int64
 	records  []pointer // rising; not nil: these only
+
+	// A step that is repeated after errDamagedRun has the history at from, and
+	// checks the records up to checkTo while it reads.
+	history logwalk.History
+	checkTo int64
 }
 
 // pointer is what a queue or the index says about a record.
@@ -150,25 +143,28 @@ type scan struct {
 	s   *Store
 	o   *ScanOptions
 	res *ScanResult
-	to  int64
 
 	done, total int64
-	last        *Damage // what was met last, if that is damage
+	followedTo  int64 // behind the last record that a pointer led to
 }
 
 // job is a piece of work: a run of records, or positions to read. A worker
 // fills in the rest.
 type job struct {
-	run
+	steps    []step          // the rest of the scan, from this job's step on
+	at       int64           // position of run
+	history  logwalk.History // at that position
+	run      []byte          // records back to back
+	checked  bool            // their checksums have been verified
+	damage   *Damage         // follows them
 	pointers []pointer
-	resume   int64 // where a scan of the log would go on if the pointers lie
+	resume   int64 // where a scan of the log would go on if a pointer is wrong
 	passed   int64 // what it counts for progress
 
 	out      []byte
 	ends     []int
 	nexts    []int64
 	records  int64
-	damage   []Damage
 	unopened int64
 	err      error
 	ready    chan struct{}
@@ -177,36 +173,42 @@ type job struct {
 // jobsAhead is how many jobs are under way for each worker.
 const jobsAhead = 2
 
-// run takes the steps one after the other: one goroutine reads ahead, others
-// look at records, and what they find is passed on in order here.
-func (sc *scan) run(ctx context.Context, steps []step) error {
+// errDamagedRun is a worker's finding that a run holds an invalid record, so
+// that the size fields which the feeder has followed may be wrong.
+var errDamagedRun = errors.New("damaged record")
+
+// checkAhead is how far behind damage the feeder checks records itself.
+const checkAhead = 16 << 20
+
+// run takes the steps one after the other.
+func (sc *scan) run(ctx context.Context, steps []step) (err error) {
 	sc.done, sc.total = 0, sc.s.cost(steps)
+	for len(steps) > 0 {
+		steps, err = sc.pass(ctx, steps)
+	}
+	return err
+}
+
+// pass has one goroutine read ahead and others look at records, and hands out
+// what they find in order. At a damaged run it returns the steps that remain.
+func (sc *scan) pass(ctx context.Context, steps []step) (rest []step, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var group sync.WaitGroup
 	defer group.Wait()
 	defer cancel() // before group.Wait: it ends the reading ahead
-	n := sc.o.Workers * (1 + jobsAhead)
+	workers := min(runtime.GOMAXPROCS(0), 8)
+	n := workers * (1 + jobsAhead)
 	free := make(chan *job, n)
 	for range n {
 		free <- &job{}
 	}
 	work, order := make(chan *job, n), make(chan *job, n)
-	var readErr error
-	var tail struct {
-		end    int64
-		reason string
-	}
-	group.Go(func() {
-		defer close(order)
-		defer close(work)
-		f := &feeder{sc: sc, ctx: ctx, free: free, work: work, order: order}
-		readErr = f.feed(steps)
-		tail.end, tail.reason = f.end, f.reason
-	})
-	for range sc.o.Workers {
+	f := &feeder{s: sc.s, ctx: ctx, free: free, work: work, order: order, steps: steps}
+	group.Go(f.feed)
+	for range workers {
 		group.Go(func() {
-			w := &worker{sc: sc, m: newMatcher(&sc.o.Filter)}
-			defer w.close()
+			w := &worker{sc: sc, m: newMatcher(&sc.o.Filter), log: sc.s.reader(0, messages)}
+			defer w.log.Close()
 			for j := range work {
 				w.do(j)
 				close(j.ready)
@@ -217,39 +219,35 @@ func (sc *scan) run(ctx context.Context, steps []step) error {
 		select {
 		case <-j.ready:
 		case <-ctx.Done():
-			return ctx.Err()
+			return nil, ctx.Err()
+		}
+		if j.err == errDamagedRun {
+			again := step{from: j.at, to: j.steps[0].to, history: j.history, checkTo: j.at + checkAhead}
+			return append([]step{again}, j.steps[1:]...), nil
 		}
 		if err := sc.take(j); err != nil {
-			return err
+			return nil, err
 		}
 		free <- j // never full: there are as many as it holds
 	}
-	if readErr == nil {
-		sc.res.End, sc.res.TailReason = tail.end, tail.reason
-		if d := sc.last; d != nil {
-			// No record follows: the log ends in front of it.
-			sc.res.End, sc.res.TailReason = d.From, d.Reason
-		}
-	}
-	return readErr
+	sc.res.End, sc.res.TailReason = f.end, f.reason
+	return nil, ctx.Err()
 }
 
 // take passes on what a job found.
 func (sc *scan) take(j *job) error {
 	sc.res.Records += j.records
 	sc.res.Unopened += j.unopened
-	for i := range j.damage {
-		sc.damaged()
-		sc.last = &j.damage[i]
-	}
-	if j.n > 0 && (sc.last == nil || sc.last.To != j.at+int64(j.n)) {
-		sc.damaged() // a valid record follows
-	}
+	sc.followedTo = max(sc.followedTo, j.resume)
 	if len(j.ends) > 0 {
 		sc.res.Messages += int64(len(j.ends))
 		if err := sc.o.Take(Found{j.out, j.ends, j.nexts[len(j.nexts)-1], j.nexts}); err != nil {
 			return err
 		}
+	}
+	if j.damage != nil {
+		sc.res.Damaged++
+		sc.o.Damage(*j.damage)
 	}
 	sc.done += j.passed
 	if sc.o.Progress != nil {
@@ -258,52 +256,33 @@ func (sc *scan) take(j *job) error {
 	return j.err
 }
 
-// damaged reports the damage met last.
-func (sc *scan) damaged() {
-	if sc.last != nil {
-		sc.res.Damaged++
-		sc.o.Damage(*sc.last)
-		sc.last = nil
-	}
-}
-
-// feeder is the goroutine that reads ahead.
+// feeder is the goroutine that reads ahead. It stops when ctx ends.
 type feeder struct {
-	sc                *scan
+	s                 *Store
 	ctx               context.Context
 	free, work, order chan *job
-	damage            []Damage // to go with the next job
-	passed            int64
+	steps             []step // the current one and those behind it
 	end               int64
 	reason            string
 }
 
-func (f *feeder) feed(steps []step) error {
-	for i := range steps {
-		st := &steps[i]
-		var err error
-		if st.records != nil {
-			err = f.pointers(st)
+func (f *feeder) feed() {
+	defer close(f.order)
+	defer close(f.work)
+	for ; len(f.steps) > 0; f.steps = f.steps[1:] {
+		if st := f.steps[0]; st.records != nil {
+			f.pointers(st)
 		} else {
-			err = f.log(st)
-		}
-		if err != nil {
-			return err
+			f.log(st)
 		}
 	}
-	if len(f.damage) > 0 || f.passed > 0 {
-		if j := f.job(); j != nil {
-			f.send(j)
-		}
-	}
-	return f.ctx.Err()
 }
 
 // job returns an empty job, nil when ctx has ended.
 func (f *feeder) job() *job {
 	select {
 	case j := <-f.free:
-		*j = job{run: run{buf: j.buf}, pointers: j.pointers[:0], out: j.out[:0], ends: j.ends[:0], nexts: j.nexts[:0], ready: make(chan struct{})}
+		*j = job{steps: f.steps, run: j.run[:0], out: j.out[:0], ends: j.ends[:0], nexts: j.nexts[:0], ready: make(chan struct{})}
 		return j
 	case <-f.ctx.Done():
 		return nil
@@ -312,65 +291,65 @@ func (f *feeder) job() *job {
 
 // send passes a job on. Both channels have room for all jobs.
 func (f *feeder) send(j *job) {
-	j.damage, f.damage = f.damage, nil
-	j.passed, f.passed = f.passed, 0
 	f.work <- j
 	f.order <- j
 }
 
-func (f *feeder) log(st *step) error {
-	c := newChain(f.ctx, f.sc.s, st.from, func(d Damage) { f.damage = append(f.damage, d) }, func(n int64) { f.passed += n })
-	defer c.close()
-	for {
+// log cuts a range of the log into jobs.
+func (f *feeder) log(st step) {
+	r := f.s.reader(st.from, messages)
+	defer r.Close()
+	r.History, f.reason = st.history, ""
+	for r.Pos < st.to {
 		j := f.job()
 		if j == nil {
-			return f.ctx.Err()
+			return
 		}
-		more, err := c.next(&j.run, st.to)
-		if err != nil || !more {
-			f.free <- j
-			f.end, f.reason = c.end, c.reason
-			return err
+		j.at, j.history = r.Pos, r.History
+		if r.Pos >= st.checkTo && r.Enter(r.Pos) == nil {
+			j.run = r.Run(slices.Grow(j.run, readAhead)[:min(readAhead, st.to-r.Pos)])
 		}
+		j.checked = len(j.run) == 0
+		for more := j.checked; more; {
+			it := r.Next(f.ctx)
+			switch it.Kind {
+			case logwalk.Record:
+				j.run = append(j.run, r.View.Record()...)
+			case logwalk.Damage:
+				j.damage = &Damage{f.s.logPath(it.From), it.From, it.To, cmp.Or(r.why(it), "zeros")}
+				st.checkTo = it.To + checkAhead
+			case logwalk.End, logwalk.Failed:
+				f.reason, st.to = r.why(it), it.From
+			}
+			more = it.Kind == logwalk.Record && it.To < st.to && len(j.run) < readAhead
+		}
+		j.passed = r.Pos - j.at
 		f.send(j)
 	}
+	f.end = r.Pos
 }
 
 // pointersAtOnce is how many records a job reads one by one.
 const pointersAtOnce = 64
 
-func (f *feeder) pointers(st *step) error {
-	resume := st.from
-	for list := st.records; len(list) > 0; {
+func (f *feeder) pointers(st step) {
+	f.end = st.from
+	for list := range slices.Chunk(st.records, pointersAtOnce) {
 		j := f.job()
 		if j == nil {
-			return f.ctx.Err()
+			return
 		}
-		n := min(pointersAtOnce, len(list))
-		j.pointers = append(j.pointers, list[:n]...)
-		j.resume = resume
-		resume = list[n-1].phy + 1
-		list = list[n:]
-		f.passed += int64(n) * pointerCost
+		j.pointers, j.resume, j.passed = list, st.from, int64(len(list))*pointerCost
+		f.end = list[len(list)-1].phy + 1
 		f.send(j)
 	}
-	f.end = resume
-	return nil
 }
 
 // worker looks at records.
 type worker struct {
 	sc  *scan
 	m   *matcher
-	f   vfs.File
-	i   int // of the log file that is open
-	buf []byte
-}
-
-func (w *worker) close() {
-	if w.f != nil {
-		w.f.Close() // only read
-	}
+	log *logReader
 }
 
 func (w *worker) do(j *job) {
@@ -385,14 +364,16 @@ func (w *worker) do(j *job) {
 
 // look goes through a run of records.
 func (w *worker) look(j *job) {
-	for off := 0; off < j.n && j.err == nil; {
-		size := int(message.Size(j.buf[off:]))
-		at := j.at + int64(off)
-		v, err := message.Check(j.buf[off:off+size], message.PhysicalOffset(at), checks)
-		off += size
-		if err != nil {
-			j.damage = append(j.damage, Damage{j.path, at, at + int64(size), err.Error()})
-			continue
+	check := logwalk.Checksums
+	if j.checked {
+		check = message.CheckOptions{}
+	}
+	var v message.View
+	for off := 0; off < len(j.run) && j.err == nil; off += int(v.Size) {
+		rec := j.run[off:]
+		if v, j.err = logwalk.Check(rec[:message.Size(rec)], j.at+int64(off), check); j.err != nil {
+			j.err = errDamagedRun
+			return
 		}
 		j.records++
 		if w.m.match(&v) {
