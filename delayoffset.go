@@ -1,6 +1,7 @@
 package gantry
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -16,7 +17,7 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// delayOffsets is delayOffset.json (format: section 14.6).
+// delayOffsets is delayOffset.json (docs/format/config.md).
 type delayOffsets struct {
 	DataVersion struct {
 		Counter int64 `json:"counter"`
@@ -28,13 +29,13 @@ func (d *scheduler) file() string {
 	return filepath.Join(d.s.dir, "config", "delayOffset.json")
 }
 
-// load reads the offsets and holds them against the queues. The file may be
+// load reads the offsets and compares them with the queues. The file may be
 // older or newer than the log, or come from another broker.
 func (d *scheduler) load(s *Store) error {
 	d.s = s
 	d.arrived = make(chan struct{}, 1)
 	d.offsets, d.saved = make(map[int]message.QueueOffset), make(map[int]message.QueueOffset)
-	d.doubtful = make(map[int]message.QueueOffset)
+	d.doubts, d.startEnd = make(map[int]*doubt), s.log.End()
 	used, cause, err := javajson.Load(s.fs, d.file(), func(v delayOffsets) {
 		d.version = v.DataVersion.Counter
 		for level, off := range v.OffsetTable {
@@ -57,7 +58,7 @@ func (d *scheduler) load(s *Store) error {
 		}
 		from, fits := q.Min(), false
 		if known {
-			from, fits = d.start(level, q, off)
+			from, fits = d.start(q, off)
 		}
 		if known && !fits {
 			misfits = append(misfits, fmt.Sprintf("level %d is at %d, its queue has %d to %d and is delivered from %d", level, off, q.Min(), q.Max(), from))
@@ -65,15 +66,15 @@ func (d *scheduler) load(s *Store) error {
 		if known || q.Max() > 0 {
 			d.offsets[level] = from
 		}
-		if !fits || !s.recovery.CleanStop || from < q.Max() && d.trace(level, q, from) == wasDelivered {
-			d.doubtful[level] = q.Max()
+		if !fits || !s.recovery.CleanStop || from < q.Max() && d.trace(q, from, anyCopy) == wasDelivered {
+			d.doubts[level] = d.newDoubt(q, from)
 		}
 		d.next(level, q)
 	}
 	if len(misfits) > 0 {
 		s.warn("%s disagrees with the queues of delayed messages; what was not delivered yet will be: %s", d.file(), strings.Join(misfits, "; "))
 	}
-	if s.opts.NoDelay || s.opts.NoDelivery { // who delivers is to decide anew
+	if s.opts.NoDelay || s.opts.NoDelivery { // the file stays as it is until a start that delivers
 		d.saved = maps.Clone(d.offsets)
 	}
 	return nil
@@ -95,18 +96,18 @@ func (d *scheduler) findLevels() []int {
 	return levels
 }
 
-// start returns where a level goes on whose offset in the file is off. fits says
-// that the file is right: it claims that all before its offset was delivered,
-// which the last of them shows, and the first if the queue has it still.
-// Otherwise the level begins with its queue.
-func (d *scheduler) start(level int, q *consumequeue.Queue, off message.QueueOffset) (from message.QueueOffset, fits bool) {
+// start returns the offset at which a level resumes, and whether off, its offset
+// in the file, is right. The file claims that all messages before off were
+// delivered. That is checked for the last of them, and for the first unless it has
+// expired. If the log lacks a copy, the level begins with its queue.
+func (d *scheduler) start(q *consumequeue.Queue, off message.QueueOffset) (from message.QueueOffset, fits bool) {
 	first, end := q.Min(), q.Max()
 	if off <= first { // next tells what has expired meanwhile
 		return max(off, 0), off >= 0
 	}
-	last := d.trace(level, q, min(off, end)-1)
+	last := d.trace(q, min(off, end)-1, anyCopy)
 	if first == 0 && last != noTrace {
-		last = min(last, d.trace(level, q, first))
+		last = min(last, d.trace(q, first, anyCopy))
 	}
 	switch {
 	case last == wasDelivered:
@@ -126,13 +127,55 @@ const (
 	wasDelivered
 )
 
-// traceSearch is how many messages are looked at for the copy of one that has no
-// unique key.
+// traceSearch bounds the messages that one search for a copy reads.
 const traceSearch = 4096
 
-// trace looks for the copy that the delivery of a message has left in its own
-// topic.
-func (d *scheduler) trace(level int, q *consumequeue.Queue, off message.QueueOffset) trace {
+// A doubt says that messages of a level may have been delivered before the start,
+// whatever the file says. A level is delivered in order, so each message is
+// matched with a copy behind that of its predecessor: equal messages need a copy
+// each.
+type doubt struct {
+	end      message.QueueOffset // of the level's queue at the start
+	lastCopy message.PhysicalOffset
+}
+
+// newDoubt returns the doubt about the messages of q from an offset on.
+func (d *scheduler) newDoubt(q *consumequeue.Queue, from message.QueueOffset) *doubt {
+	x := &doubt{end: q.Max()}
+	if from > q.Min() && from < x.end {
+		d.trace(q, from-1, func(c *message.Ext, _ int64) bool {
+			x.lastCopy = max(x.lastCopy, c.PhysicalOffset) // any of them may be its copy
+			return false
+		})
+	}
+	return x
+}
+
+// deliveredBefore reports whether the log had a copy of a message at the start.
+// Call it for the offsets of a level in rising order.
+func (d *scheduler) deliveredBefore(level int, q *consumequeue.Queue, off message.QueueOffset) bool {
+	x := d.doubts[level]
+	if x == nil || off >= x.end {
+		return false
+	}
+	return d.trace(q, off, func(c *message.Ext, due int64) bool {
+		// Any message with the same body looks like an anonymous one. A crash
+		// repeats few deliveries, so such a copy is not trusted after one.
+		anonymous := c.BornTimestamp == 0 && c.Properties.UniqKey() == ""
+		if anonymous && !d.s.recovery.CleanStop || c.PhysicalOffset <= x.lastCopy || c.StoreTimestamp < due {
+			return false
+		}
+		x.lastCopy = c.PhysicalOffset
+		return true
+	}) == wasDelivered
+}
+
+func anyCopy(*message.Ext, int64) bool { return true }
+
+// trace looks for the copy that the delivery of a message left in its own topic
+// before the start. It passes the messages that look like one to accept, oldest
+// first and with the time when the message was due, until that returns true.
+func (d *scheduler) trace(q *consumequeue.Queue, off message.QueueOffset, accept func(c *message.Ext, due int64) bool) trace {
 	u, err := placeAt(q, off)
 	if err != nil || !u.Valid() {
 		return unclear
@@ -142,43 +185,52 @@ func (d *scheduler) trace(level int, q *consumequeue.Queue, off message.QueueOff
 		return unclear
 	}
 	due := int64(d.s.unitTags(q, u.Unit))
-	if now := d.s.opts.Now(); m.StoreTimestamp <= now && now < due {
-		return noTrace
-	}
 	topic, _ := m.Properties.Get(message.PropRealTopic)
+	id, _ := m.Properties.Get(message.PropRealQueueID)
 	isCopy := func(rec []byte) bool {
-		h, err := message.ParseHeader(rec)
-		return err == nil && h.PhysicalOffset > m.PhysicalOffset && h.BornTimestamp == m.BornTimestamp &&
-			h.ReconsumeTimes == m.ReconsumeTimes && h.BodyCRC == message.BodyCRC(m.Body) && int(h.BodyLen) == len(m.Body)
+		c, err := message.Decode(rec)
+		return err == nil && c.PhysicalOffset > m.PhysicalOffset && c.PhysicalOffset < d.startEnd &&
+			strconv.Itoa(int(c.QueueID)) == id && sameContent(&c.Message, &m.Message) && accept(&c, due)
 	}
 	if key := m.Properties.UniqKey(); key != "" && d.s.index != nil {
 		return d.traceByKey(topic, key, m.StoreTimestamp, isCopy)
 	}
-	id, _ := m.Properties.Get(message.PropRealQueueID)
 	return d.traceByTime(topic, id, due, isCopy)
 }
 
-// errSeen ends a query that has shown what was asked for.
-var errSeen = errors.New("seen")
-
-func (d *scheduler) traceByKey(topic, key string, from int64, isCopy func([]byte) bool) trace {
-	err := d.s.QueryRecords(context.Background(), topic, key, QueryOptions{UniqueKey: true, From: from}, func(rec []byte) error {
-		if isCopy(rec) {
-			return errSeen
+// sameContent compares the fields that no broker changes when it delivers a message.
+func sameContent(a, b *message.Message) bool {
+	for _, name := range []string{message.PropUniqKey, message.PropKeys, message.PropTags} {
+		x, _ := a.Properties.Get(name)
+		if y, _ := b.Properties.Get(name); x != y {
+			return false
 		}
-		return nil
+	}
+	return a.BornTimestamp == b.BornTimestamp && a.ReconsumeTimes == b.ReconsumeTimes && a.Flag == b.Flag && bytes.Equal(a.Body, b.Body)
+}
+
+// traceByKey searches the messages with a unique key that were stored from a time
+// on. The index gives them newest first, so their positions are collected.
+func (d *scheduler) traceByKey(topic, key string, from int64, isCopy func([]byte) bool) trace {
+	var found []message.PhysicalOffset
+	opts := QueryOptions{UniqueKey: true, From: from, Before: d.startEnd, Max: traceSearch}
+	err := d.s.QueryRecords(context.Background(), topic, key, opts, func(rec []byte) error {
+		h, err := message.ParseHeader(rec)
+		found = append(found, h.PhysicalOffset)
+		return err
 	})
-	switch {
-	case errors.Is(err, errSeen):
-		return wasDelivered
-	case err != nil:
+	for _, at := range slices.Backward(found) {
+		if rec, err := d.s.RecordAt(at); err == nil && isCopy(rec) {
+			return wasDelivered
+		}
+	}
+	if err != nil || len(found) == traceSearch {
 		return unclear
 	}
 	return noTrace
 }
 
-// traceByTime looks at the messages that came into the queue when the copy should
-// have.
+// traceByTime searches the queue of the copy from the due time on.
 func (d *scheduler) traceByTime(topic, id string, due int64, isCopy func([]byte) bool) trace {
 	queueID, err := strconv.ParseInt(id, 10, 32)
 	d.s.dispatchMu.Lock()
@@ -192,6 +244,9 @@ func (d *scheduler) traceByTime(topic, id string, due int64, isCopy func([]byte)
 		return noTrace
 	}
 	for looked := 0; err == nil && looked < traceSearch; {
+		if pos, err := d.s.PhysicalOffsetOf(topic, int32(queueID), at); err == nil && pos >= d.startEnd {
+			return noTrace
+		}
 		var got GetResult
 		if got, err = d.s.Get(topic, int32(queueID), at, GetOptions{}); err != nil {
 			break
@@ -253,7 +308,7 @@ func (d *scheduler) save(offsets map[int]message.QueueOffset) error {
 }
 
 // next returns the next offset of a level to deliver. Messages whose files
-// went before their time are reported (store-behaviour T4).
+// expired before they were due are reported.
 func (d *scheduler) next(level int, q *consumequeue.Queue) message.QueueOffset {
 	d.mu.Lock()
 	off, known := d.offsets[level]

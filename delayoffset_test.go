@@ -176,3 +176,38 @@ func TestDelayLevelsShortened(t *testing.T) {
 		mustClose(t, s)
 	})
 }
+
+// TestDelayedTwinsAfterCrash checks that the copy of one message is not taken for
+// that of an equal message which still waits.
+func TestDelayedTwinsAfterCrash(t *testing.T) {
+	for _, file := range []string{"", `{"offsetTable":{1:1}}`, `{"offsetTable":{1:2}}`} {
+		for _, props := range [][]string{nil, {"UNIQ_KEY", "same"}} {
+			synctest.Test(t, func(t *testing.T) {
+				mem := memfs.NewCrashable(1)
+				opts := bubbleOptions(mem)
+				s := mustOpen(t, opts.with(func(o *Options) { o.NoDelivery = true }))
+				var at []PutResult
+				for _, level := range []string{"1", "1", "1", "1", "2"} {
+					m := testMessage("tick", append([]string{"DELAY", level}, props...)...)
+					m.BornTimestamp = 1
+					at = append(at, mustPut(t, s, m))
+				}
+				time.Sleep(time.Second)
+				for _, res := range at[:2] {
+					if err := s.scheduler.deliver(t.Context(), res.PhysicalOffset); err != nil {
+						t.Fatal(err)
+					}
+				}
+				crashed := kill(s, mem).CrashClone(memfs.KeepAll)
+				writeDelayOffsets(t, crashed, file)
+				s = mustOpen(t, opts.with(func(o *Options) { o.FS = crashed }))
+				time.Sleep(time.Minute)
+				// With the offset 1 it is unknown which of the two copies is the first message's.
+				if n := len(bodies(t, s, "TopicTest", 0, 0)); n != 5 && !(n == 6 && strings.Contains(file, "1:1")) {
+					t.Errorf("file %q, properties %q: %d of 5 messages were delivered", file, props, n)
+				}
+				mustClose(t, s)
+			})
+		}
+	}
+}

@@ -99,9 +99,10 @@ type scheduler struct {
 	offsets map[int]message.QueueOffset // level -> the next to deliver
 	saved   map[int]message.QueueOffset // the offsets in the file
 	version int64                       // of the file
-	// doubtful: messages before these offsets may have been delivered before the
-	// start, whatever the file says. Not changed after load.
-	doubtful map[int]message.QueueOffset
+
+	// After load only the goroutine that delivers uses these.
+	doubts   map[int]*doubt         // by level
+	startEnd message.PhysicalOffset // the end of the log at the start
 }
 
 const (
@@ -180,7 +181,7 @@ func (d *scheduler) deliverLevel(ctx context.Context, level int) (time.Duration,
 				d.set(level, off)
 				return time.Duration(wait) * time.Millisecond, nil
 			}
-			if off >= d.doubtful[level] || d.trace(level, q, off) != wasDelivered {
+			if !d.deliveredBefore(level, q, off) {
 				if err := d.deliver(ctx, u.Physical); err != nil {
 					return -1, err
 				}
