@@ -251,7 +251,7 @@ func (s *Store) dispatchView(v *message.View) error {
 		queueOffset: u.Base, count: message.QueueOffset(u.Count), dispatchable: u.Count > 0,
 	}
 	topic := s.intern(v.TopicBytes())
-	if !s.removed.cover(topic, u.Physical) {
+	if !s.removed.Covers(topic, u.Physical) {
 		it.queue = s.topicQueue(topic, v.QueueID)
 	}
 	if !s.opts.NoIndex && (!s.recovering || u.Physical > s.indexedTo) {
@@ -260,7 +260,7 @@ func (s *Store) dispatchView(v *message.View) error {
 	}
 	if s.opts.LightQueues {
 		for _, l := range derive.LightUnitsOf(v) {
-			if checkNames(l.Name, 0) == nil && !s.removed.cover(l.Name, u.Physical) {
+			if checkNames(l.Name, 0) == nil && !s.removed.Covers(l.Name, u.Physical) {
 				it.tags = l.Tags
 				it.light = append(it.light, lightTarget{s.topicQueue(l.Name, l.QueueID), l.Base})
 			}

@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"math"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/checkpoint"
@@ -155,7 +154,7 @@ func (s *Store) lockDir() (undo func(), err error) {
 
 // findLogDir fails when none of the directories of the commit log exists.
 func (s *Store) findLogDir() error {
-	dirs := slices.Concat(s.opts.CommitLogDirs, s.opts.ReadOnlyCommitLogDirs)
+	dirs := s.allLogDirs()
 	for _, dir := range dirs {
 		if _, err := s.fs.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
 			return err

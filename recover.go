@@ -91,7 +91,7 @@ func (s *Store) recover(ctx context.Context) error {
 		return err
 	}
 	plan.replayFrom = min(plan.replayFrom, indexFrom)
-	s.loadRemovals()
+	s.loadRemovals(&plan, tail.End)
 	if err := s.preflight(ctx, plan, tail.End); err != nil {
 		return err
 	}
@@ -136,7 +136,7 @@ func (s *Store) recover(ctx context.Context) error {
 			return fmt.Errorf("trim consume queues: %w", err)
 		}
 	}
-	if err := s.recoverRemovals(&plan, tail.End); err != nil {
+	if err := s.recoverRemovals(&plan); err != nil {
 		return err
 	}
 	if err := s.openIndex(index); err != nil {
@@ -222,6 +222,8 @@ type recoveryPlan struct {
 	discardFrom message.PhysicalOffset // queue units of records from here on are discarded
 	ext         *checkpoint.Ext        // the checkpoint that the plan rests on; nil: none
 	flushedTo   message.PhysicalOffset // the log before it was on stable storage; -1: not known
+
+	removalsDropped bool // the file of removed topics has to be written again
 }
 
 // planRecovery decides from where to check and replay.

@@ -2,38 +2,16 @@ package gantry
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"slices"
 
-	"github.com/gantrymq/gantry/internal/javajson"
+	"github.com/gantrymq/gantry/internal/removals"
 	"github.com/gantrymq/gantry/message"
 )
 
-// removals are the topics whose queues were removed, and where the log ended
-// then: records of a topic before that belong to no queue, however often they are
-// replayed. A topic goes from here when the log has none of them left.
-type removals map[string]message.PhysicalOffset
-
-// cover reports whether a record of the topic was removed with its queues.
-func (r removals) cover(topic string, at message.PhysicalOffset) bool {
-	end, ok := r[topic]
-	return ok && at < end
-}
-
-// removalsFile is removedTopics.json: beside upstream's files, so that it goes
-// where they go.
-type removalsFile struct {
-	Removed map[string]int64 `json:"removedTopics"`
-}
-
-func (s *Store) removalsName() string { return filepath.Join(s.dir, "config", "removedTopics.json") }
-
-// errRetired: the queue that a put was for has been removed; it has to begin
-// again.
+// errRetired tells a put to begin again, because its queue was removed.
 var errRetired = errors.New("the queue was removed meanwhile")
 
 // RemoveTopic removes the queues of a topic: its messages cannot be read by queue
@@ -42,7 +20,7 @@ var errRetired = errors.New("the queue was removed meanwhile")
 // they are found until they expire. A topic without queues is no error. When
 // RemoveTopic returns nil, no crash brings the messages back.
 //
-// A put that runs beside it is before or after it.
+// A concurrent put takes effect either before the removal or after it.
 func (s *Store) RemoveTopic(ctx context.Context, topic string) error {
 	if err := checkNames(topic, 0); err != nil {
 		return err
@@ -59,7 +37,7 @@ func (s *Store) RemoveTopic(ctx context.Context, topic string) error {
 	if err := s.failure(); err != nil {
 		return fmt.Errorf("%w: %w", ErrReadOnly, err)
 	}
-	if err := s.log.Flush(ctx); err != nil { // most of it before others have to wait
+	if err := s.log.Flush(ctx); err != nil { // shortens the flush under dispatchMu
 		return fmt.Errorf("remove topic %s: %w", topic, err)
 	}
 	found, err := s.removeTopic(topic)
@@ -88,8 +66,8 @@ func (s *Store) removeTopic(topic string) (found bool, err error) {
 	if err := s.log.Flush(context.Background()); err != nil {
 		return true, err // final
 	}
-	// Queues that are gone without a note come back with a replay; a note
-	// whose queues are there still is made good by the next opening.
+	// The file comes first: a replay would bring back queues that it does not
+	// name. Queues that a crash leaves behind are removed by the next opening.
 	err = errors.Join(s.saveRemovals(), s.queues.RemoveTopic(topic))
 	s.removalFailed = err != nil
 	return true, err
@@ -106,7 +84,7 @@ func (s *Store) stopDispatching(topic string) (found bool, err error) {
 	}
 	end, found, err := s.retire(topic)
 	if found {
-		next := make(removals)
+		next := make(removals.Table)
 		maps.Copy(next, s.removed)
 		next[topic] = end
 		maps.DeleteFunc(next, func(_ string, end message.PhysicalOffset) bool { return end <= s.log.Min() })
@@ -142,7 +120,7 @@ func (s *Store) retire(topic string) (end message.PhysicalOffset, found bool, er
 	return s.log.End(), found, nil
 }
 
-// settle ends what retire began: the queues are gone.
+// settle lets puts use the queues of a retired topic again.
 func (t *queueTable) settle() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -152,43 +130,40 @@ func (t *queueTable) settle() {
 
 // saveRemovals writes the removals. The caller holds checkpointMu, or is recovery.
 func (s *Store) saveRemovals() error {
-	file := removalsFile{make(map[string]int64, len(s.removed))}
-	for topic, end := range s.removed {
-		file.Removed[topic] = int64(end)
-	}
-	data, err := json.Marshal(file)
-	if err != nil {
-		return err
-	}
-	if err := s.fs.MkdirAll(filepath.Dir(s.removalsName())); err != nil {
-		return err
-	}
-	return javajson.Save(s.fs, s.removalsName(), append(data, '\n'))
+	return removals.Save(s.fs, s.dir, s.allLogDirs(), s.removed)
 }
 
-// loadRemovals reads the removals. It changes no file.
-func (s *Store) loadRemovals() {
-	s.removed = make(removals)
-	used, cause, err := javajson.Load(s.fs, s.removalsName(), func(f removalsFile) {
-		for topic, at := range f.Removed {
-			s.removed[topic] = message.PhysicalOffset(at)
+func (s *Store) allLogDirs() []string {
+	return slices.Concat(s.opts.CommitLogDirs, s.opts.ReadOnlyCommitLogDirs)
+}
+
+// loadRemovals reads the removals and drops those that do not belong to the log,
+// which ends at end. It changes no file.
+func (s *Store) loadRemovals(plan *recoveryPlan, end message.PhysicalOffset) {
+	c, err := removals.Load(s.fs, s.dir, s.allLogDirs())
+	if err != nil {
+		s.warn("messages of deleted topics may come back: %v", err)
+	}
+	s.removed = c.Table
+	for _, topic := range slices.Sorted(maps.Keys(s.removed)) {
+		at := s.removed[topic]
+		_, sealed := c.Seals[topic]
+		// Without a seal, queues are removed only if a crash can have left them.
+		interrupted := !s.recovery.CleanStop && (plan.ext == nil || plan.ext.DispatchedTo <= at)
+		if at > end || !sealed && !interrupted && s.holdsRemoved(topic) {
+			delete(s.removed, topic)
+			c.Foreign = append(c.Foreign, topic)
 		}
-	})
-	if cause = errors.Join(cause, err); cause != nil {
-		s.warn("topics that were removed, read from %q: %v", used, cause)
+	}
+	if len(c.Foreign) > 0 {
+		s.warn("%s does not belong to this log in what it says about the topics %q: their messages are kept", removals.Name, c.Foreign)
+		plan.replayFrom, plan.removalsDropped = s.log.Min(), true
 	}
 }
 
 // recoverRemovals finishes the removals that a crash has interrupted; all
 // records are then compared with the queues.
-func (s *Store) recoverRemovals(plan *recoveryPlan, end message.PhysicalOffset) error {
-	changed := false
-	for topic, at := range s.removed {
-		if at > end { // the log is not the one it was: what comes there now is new
-			s.removed[topic] = end
-			changed = true
-		}
-	}
+func (s *Store) recoverRemovals(plan *recoveryPlan) error {
 	for _, topic := range slices.Sorted(maps.Keys(s.removed)) {
 		if !s.holdsRemoved(topic) {
 			continue
@@ -199,7 +174,7 @@ func (s *Store) recoverRemovals(plan *recoveryPlan, end message.PhysicalOffset) 
 		}
 		plan.replayFrom = s.log.Min()
 	}
-	if changed {
+	if plan.removalsDropped {
 		return s.saveRemovals()
 	}
 	return nil

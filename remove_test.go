@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/removals"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -453,5 +455,87 @@ func TestRemoveTopicCrash(t *testing.T) {
 			}
 			break
 		}
+	}
+}
+
+// TestRemovalsOfAnotherLog puts files beside a log with three messages, none of
+// which was removed.
+func TestRemovalsOfAnotherLog(t *testing.T) {
+	const name = testDir + "/" + removals.Name
+	want := []string{"a", "b", "c"}
+	fill := func(texts []string) (*Store, *memfs.FS) {
+		mem := memfs.NewCrashable(1)
+		s := mustOpen(t, smallOptions(mem, newClock()))
+		for _, text := range texts {
+			mustPut(t, s, testMessage(text))
+		}
+		return s, mem
+	}
+	other, mem := fill([]string{"x", "y"})
+	_, boundary := other.Range()
+	mustRemove(t, other, "TopicTest")
+	mustClose(t, other)
+	sealed, err := vfs.ReadFile(mem, name, 1<<10)
+	if err != nil {
+		t.Fatal(err)
+	}
+	unsealed := func(at message.PhysicalOffset) []byte {
+		return fmt.Appendf(nil, `{"removedTopics":{"TopicTest":%d}}`, at)
+	}
+	derived := []string{"consumequeue", "checkpoint"}
+	for title, c := range map[string]struct {
+		file []byte
+		lost []string
+	}{
+		"sealed":                 {sealed, nil},
+		"sealed, without queues": {sealed, derived},
+		"between two records":    {unsealed(boundary), nil},
+		"within a record":        {unsealed(boundary - 1), derived},
+		"behind the log":         {unsealed(1 << 40), nil},
+	} {
+		t.Run(title, func(t *testing.T) {
+			s, mem := fill(want)
+			mustClose(t, s)
+			if err := errors.Join(mem.MkdirAll(testDir+"/config"), vfs.WriteFileAtomic(mem, name, c.file)); err != nil {
+				t.Fatal(err)
+			}
+			for _, lost := range c.lost {
+				removeAll(t, mem, testDir+"/"+lost)
+			}
+			for _, warned := range []bool{true, false} {
+				s = mustOpen(t, smallOptions(mem, newClock()))
+				if got := bodies(t, s, "TopicTest", 0, 0); !slices.Equal(got, want) {
+					t.Errorf("the queue has %q", got)
+				}
+				if w := fmt.Sprint(s.Recovery().Warnings); strings.Contains(w, removals.Name) != warned {
+					t.Errorf("warnings %s", w)
+				}
+				mustClose(t, s)
+			}
+			checkStore(t, mem)
+		})
+	}
+}
+
+// TestRemovalsLost checks that the records of a removed topic do not displace
+// those of its successor when the log is replayed without the file.
+func TestRemovalsLost(t *testing.T) {
+	for _, lost := range [][]string{{"config", "checkpoint"}, {"config", "consumequeue"}} {
+		mem := memfs.NewCrashable(1)
+		s := mustOpen(t, smallOptions(mem, newClock()))
+		for range 3 {
+			mustPut(t, s, testMessage("old"))
+		}
+		mustRemove(t, s, "TopicTest")
+		mustPut(t, s, testMessage("new"))
+		mustClose(t, s)
+		for _, name := range lost {
+			removeAll(t, mem, testDir+"/"+name)
+		}
+		s = mustOpen(t, smallOptions(mem, newClock()))
+		if got := bodies(t, s, "TopicTest", 0, 0); !slices.Equal(got, []string{"new"}) {
+			t.Errorf("without %q the queue has %q", lost, got)
+		}
+		mustClose(t, s)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/gantrymq/gantry/internal/consumequeue"
 	"github.com/gantrymq/gantry/internal/derive"
 	"github.com/gantrymq/gantry/internal/indexfile"
+	"github.com/gantrymq/gantry/internal/removals"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -51,7 +52,7 @@ type Store struct {
 	dispatched dispatched
 	scratch    struct{ hashes []int32 }
 	topics     map[string]string // interned topic names
-	removed    removals
+	removed    removals.Table
 	// removalFailed: the last RemoveTopic may be incomplete. The next one finishes
 	// it, even if its own topic has no queues.
 	removalFailed bool // guarded by checkpointMu

@@ -44,6 +44,7 @@ var levels = []struct {
 	{"internal/indexfile", 3, nil},
 	{"internal/checkpoint", 3, nil},
 	{"internal/timer", 3, nil},
+	{"internal/removals", 3, nil},
 	{"internal/golden", 3, nil},
 	{"internal/metadata", 3, nil},
 	{"internal/membership", 3, nil},

@@ -20,7 +20,7 @@ type claim struct {
 // putOwn puts a record into its own queue.
 func (d *derivation) putOwn(v *message.View, u derive.Unit) (err error) {
 	topic := v.TopicBytes()
-	if int64(u.Physical) < d.removed[string(topic)] || d.topic != "" && d.topic != string(topic) {
+	if d.removed.Covers(string(topic), u.Physical) || d.topic != "" && d.topic != string(topic) {
 		return nil
 	}
 	q := d.states[queueKey{string(topic), v.QueueID}] // this lookup does not allocate
@@ -121,7 +121,7 @@ func (d *derivation) place(q *queueState, c *claim, off message.QueueOffset) err
 // putLight puts one unit of a light queue. RocketMQ 5.4.0 can put units into
 // lower slots than the offsets that the records name; the old queue shows that.
 func (d *derivation) putLight(l derive.LightUnit) error {
-	if int64(l.Physical) < d.removed[l.Name] {
+	if d.removed.Covers(l.Name, l.Physical) {
 		return nil
 	}
 	q, err := d.state(l.Name, l.QueueID, false)

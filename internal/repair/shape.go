@@ -11,8 +11,8 @@ import (
 	"github.com/gantrymq/gantry/internal/consumequeue"
 	"github.com/gantrymq/gantry/internal/derive"
 	"github.com/gantrymq/gantry/internal/indexfile"
-	"github.com/gantrymq/gantry/internal/javajson"
 	"github.com/gantrymq/gantry/internal/logwalk"
+	"github.com/gantrymq/gantry/internal/removals"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -31,9 +31,7 @@ type shape struct {
 	tags     bool               // tags are indexed
 	delays   message.DelayLevels
 	isBatch  func(topic string) bool
-	// removed are topics whose queues were removed: records before the position
-	// get no unit.
-	removed map[string]int64
+	removed  removals.Table
 }
 
 // readShape reads the shape of the source; options that are set win. Files that
@@ -76,10 +74,8 @@ func (j *job) readShape(ctx context.Context, log *commitlog.Log) (s *shape, err 
 		batch, _ := derive.BatchTopics(j.fs, j.dir, func(string, ...any) {})
 		s.isBatch = func(topic string) bool { return batch[topic] }
 	}
-	type removed struct {
-		Topics map[string]int64 `json:"removedTopics"`
-	}
-	_, _, _ = javajson.Load(j.fs, filepath.Join(j.dir, "config", "removedTopics.json"), func(r removed) { s.removed = r.Topics })
+	removed, _ := removals.Load(j.fs, j.dir, j.logDirs) // verify reports a damaged file
+	s.removed = removed.Table
 	indexDir := filepath.Join(j.dir, derive.IndexDir)
 	s.geometry, _ = indexfile.Geometry{Slots: o.IndexSlots, Entries: o.IndexEntries}.Complete(j.fs, indexDir)
 	s.tags = !o.NoTagIndex && indexedTags(j.fs, indexDir, s.geometry, log)

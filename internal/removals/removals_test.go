@@ -1,0 +1,78 @@
+package removals
+
+import (
+	"encoding/binary"
+	"errors"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/message"
+)
+
+var logDirs = []string{"/s/commitlog"}
+
+func write(t *testing.T, fsys vfs.FS, name string, data []byte) {
+	t.Helper()
+	if err := errors.Join(fsys.MkdirAll(filepath.Dir(name)), vfs.WriteFileAtomic(fsys, name, data)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// writeLog writes the file from 1000 to 2000, with records at 1000 and 1100 that
+// consist of fill besides their frames.
+func writeLog(t *testing.T, fsys vfs.FS, fill byte) {
+	data := append(slices.Repeat([]byte{fill}, 200), make([]byte, 800)...)
+	for _, at := range []int{0, 100} {
+		binary.BigEndian.PutUint32(data[at:], 100)
+		binary.BigEndian.PutUint32(data[at+4:], message.MagicV1)
+		binary.BigEndian.PutUint64(data[at+28:], uint64(1000+at))
+	}
+	write(t, fsys, logDirs[0]+"/00000000000000001000", data)
+}
+
+const unsealed = `{"removedTopics":{"expired":500,"between":1100,"end":1200,"early":1002,"within":1150,"zeros":1500,"beyond":9000}}`
+
+func TestLoadWithoutSeals(t *testing.T) {
+	fsys := memfs.New()
+	writeLog(t, fsys, 1)
+	write(t, fsys, "/s/"+Name, []byte(unsealed))
+	c, err := Load(fsys, "/s", logDirs)
+	if want := []string{"beyond", "early", "within", "zeros"}; err != nil || !slices.Equal(c.Foreign, want) || len(c.Table) != 3 {
+		t.Errorf("%+v, %v, want %q to be foreign", c, err, want)
+	}
+}
+
+func TestSealNamesTheLog(t *testing.T) {
+	fsys := memfs.New()
+	writeLog(t, fsys, 1)
+	if err := Save(fsys, "/s", logDirs, Table{"T": 1100}); err != nil {
+		t.Fatal(err)
+	}
+	if c, err := Load(fsys, "/s", logDirs); err != nil || !c.Table.Covers("T", 1000) || c.Table.Covers("T", 1100) || len(c.Seals) != 1 {
+		t.Errorf("with its own log: %+v, %v", c, err)
+	}
+	writeLog(t, fsys, 2)
+	if c, err := Load(fsys, "/s", logDirs); err != nil || c.Table.Covers("T", 1000) || len(c.Foreign) != 1 {
+		t.Errorf("with another log: %+v, %v", c, err)
+	}
+}
+
+// FuzzLoad checks that no file makes an entry cover positions behind the log.
+func FuzzLoad(f *testing.F) {
+	f.Add(unsealed)
+	f.Add(`{"removedTopics":{"a":-9223372036854775808,"b":1999,"c":2000},"seals":{"a":1,"x":2}}`)
+	f.Fuzz(func(t *testing.T, text string) {
+		fsys := memfs.New()
+		writeLog(t, fsys, 1)
+		write(t, fsys, "/s/"+Name, []byte(text))
+		c, _ := Load(fsys, "/s", logDirs)
+		for topic := range c.Table {
+			if c.Table.Covers(topic, 2000) {
+				t.Errorf("%q covers future records", topic)
+			}
+		}
+	})
+}
