@@ -46,10 +46,7 @@ func (c *checker) checkCompaction() error {
 		c.compactionQueue(s, root, topic, id)
 	}
 	const positions = "compaction/position-checkpoint"
-	c.loadJSON(s, positions, func() (func([]string, jsonscan.Node), func()) {
-		found := c.sink()
-		return func(path []string, v jsonscan.Node) { c.compactionPosition(found, positions, path, v) }, func() { found.flush() }
-	})
+	c.loadJSON(s, positions, func(path []string, v jsonscan.Node) { c.compactionPosition(s, positions, path, v) })
 	return nil
 }
 

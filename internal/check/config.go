@@ -4,142 +4,125 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"path/filepath"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/base"
-	"github.com/gantrymq/gantry/internal/consumequeue"
 	"github.com/gantrymq/gantry/internal/javajson"
 	"github.com/gantrymq/gantry/internal/jsonscan"
+	"github.com/gantrymq/gantry/internal/removals"
 	"github.com/gantrymq/gantry/message"
 )
 
 // config is what the rest of the check needs of the configuration files.
 type config struct {
 	topics     map[string]topicConfig
-	haveTopics bool // topics.json could be read
-	// removed are topics whose queues Gantry removed: records before the
-	// position are in none.
-	removed map[string]int64
+	haveTopics bool            // topics.json could be read
+	groups     map[string]bool // nil if subscriptionGroup.json could not be read
+	removed    removals.Table
 }
 
 // topicConfig is what is needed of one topic.
 type topicConfig struct {
 	read, write int32
 	batch       bool
+	unreadable  bool // by its permissions
 }
 
-// removedTopics is Gantry's own file.
-const removedTopics = "config/removedTopics.json"
+// Files that the check compares with the store.
+const (
+	topicsFile       = "config/topics.json"
+	groupsFile       = "config/subscriptionGroup.json"
+	offsetsFile      = "config/consumerOffset.json"
+	lightOffsetsFile = "config/lmqConsumerOffset.json"
+	delayFile        = "config/delayOffset.json"
+)
 
-// maxTopics bounds the memory for topics.json.
+// maxTopics bounds the memory for the names of topics and of groups.
 const maxTopics = 1_000_000
 
-// loadJSON reads config file rel, or its .bak: rule 41. start makes a visitor
-// for one attempt, so that half of a damaged file leaves no trace; done takes
-// over what the last visitor saw. It reports whether there was something.
-func (c *checker) loadJSON(s *sink, rel string, start func() (visit func([]string, jsonscan.Node), done func())) bool {
-	type attempt struct {
-		exists bool
-		err    error
+var errNoFile = errors.New("missing")
+
+// wellFormed returns the content of a file if a broker can parse it.
+func (c *checker) wellFormed(s *sink, rel string) ([]byte, error) {
+	data, ok := c.slurp(s, c.path(rel), javajson.MaxSize, ruleConfigJSON)
+	if !ok {
+		return nil, errNoFile
 	}
-	try := func(rel string) attempt {
-		data, ok := c.slurp(s, c.path(rel), javajson.MaxSize, ruleConfigJSON)
-		if !ok {
-			return attempt{}
+	if data = base.CleanText(data); len(bytes.TrimSpace(data)) == 0 {
+		return nil, errors.New("empty")
+	}
+	return data, jsonscan.Walk(data, func(path []string, v jsonscan.Node) error {
+		if slices.Contains(path, "$ref") {
+			return jsonscan.Errorf(v.Offset, "a reference ($ref), which is not supported")
 		}
-		data = base.CleanText(data)
-		if len(bytes.TrimSpace(data)) == 0 {
-			return attempt{true, errors.New("empty")}
+		return nil
+	})
+}
+
+// loadJSON reports whether file rel or its .bak can be read, and passes the values
+// of that one to visit, which may be nil.
+func (c *checker) loadJSON(s *sink, rel string, visit func([]string, jsonscan.Node)) bool {
+	data, err := c.wellFormed(s, rel)
+	if why := err; why != nil {
+		off := int64(0)
+		if e, ok := errors.AsType[*jsonscan.Error](why); ok {
+			off = int64(e.Offset)
 		}
-		visit, done := start()
-		err := jsonscan.Walk(data, func(path []string, v jsonscan.Node) error {
-			if slices.Contains(path, "$ref") {
-				return jsonscan.Errorf(v.Offset, "a reference ($ref), which is not supported")
-			}
+		switch data, err = c.wellFormed(s, rel+".bak"); {
+		case err == nil:
+			s.addAs(ruleConfigJSON, Warning, rel, off, "%v; its .bak can be read and is used", why)
+		case err != errNoFile:
+			s.add(ruleConfigJSON, rel, off, "%v, and the .bak is no better: %v", why, err)
+		case why != errNoFile:
+			s.add(ruleConfigJSON, rel, off, "%v, and there is no .bak", why)
+		}
+	}
+	if err == nil && visit != nil {
+		err = jsonscan.Walk(data, func(path []string, v jsonscan.Node) error {
 			visit(path, v)
 			return nil
 		})
-		if err != nil {
-			return attempt{true, err}
-		}
-		done()
-		return attempt{exists: true}
 	}
-	main := try(rel)
-	if main.exists && main.err == nil {
-		return true
-	}
-	bak := try(rel + ".bak")
-	off := int64(0)
-	var je *jsonscan.Error
-	if errors.As(main.err, &je) {
-		off = int64(je.Offset)
-	}
-	why := "missing"
-	if main.err != nil {
-		why = main.err.Error()
-	}
-	switch {
-	case !main.exists && !bak.exists:
-		return false
-	case bak.exists && bak.err == nil:
-		s.addAs(ruleConfigJSON, Warning, rel, off, "%s; its .bak can be read and is used", why)
-		return true
-	case !bak.exists:
-		s.add(ruleConfigJSON, rel, off, "%s, and there is no .bak", why)
-	default:
-		s.add(ruleConfigJSON, rel, off, "%s, and the .bak is no better: %v", why, bak.err)
-	}
-	return false
+	return err == nil
 }
 
-// ignore is a visitor for files that only have to be readable.
-func ignore() (visit func([]string, jsonscan.Node), done func()) {
-	return func([]string, jsonscan.Node) {}, func() {}
-}
-
-// readConfig reads the topics, which decide about the kinds of queues.
+// readConfig reads the topics, which decide about the kinds of queues, and the
+// removals, which decide which records have a queue.
 func (c *checker) readConfig() error {
 	s := c.movingSink()
 	defer s.flush()
-	const table = "topicConfigTable"
-	c.config.haveTopics = c.loadJSON(s, "config/topics.json", func() (func([]string, jsonscan.Node), func()) {
-		topics := map[string]topicConfig{}
-		visit := func(path []string, v jsonscan.Node) {
-			if len(path) < 2 || path[0] != table {
-				return
-			}
-			t, known := topics[path[1]]
-			if !known && len(topics) >= maxTopics {
-				return
-			}
-			switch {
-			case len(path) == 3 && path[2] == "readQueueNums":
-				n, _ := v.Int()
-				t.read = int32(n)
-			case len(path) == 3 && path[2] == "writeQueueNums":
-				n, _ := v.Int()
-				t.write = int32(n)
-			case len(path) == 4 && path[2] == "attributes" && path[3] == "queue.type":
-				t.batch = v.Text == "BatchCQ"
-			}
-			topics[path[1]] = t
-		}
-		return visit, func() { c.config.topics = topics }
-	})
-	c.loadJSON(s, removedTopics, func() (func([]string, jsonscan.Node), func()) {
-		removed := map[string]int64{}
-		visit := func(path []string, v jsonscan.Node) {
-			if len(path) == 2 && path[0] == "removedTopics" && len(removed) < maxTopics {
-				removed[path[1]], _ = v.Int()
-			}
-		}
-		return visit, func() { c.config.removed = removed }
-	})
+	c.config.topics = map[string]topicConfig{}
+	c.config.haveTopics = c.loadJSON(s, topicsFile, c.config.topicValue)
+	removed, _ := removals.Load(c.fs, c.dir, c.commitLogDirs()) // checkConfig reports a damaged file
+	c.config.removed = removed.Table
+	for _, name := range removed.Foreign {
+		s.add(ruleConfigTopics, removals.Name, 0, "the entry of topic %s does not belong to this log and is ignored", quoteShort(name))
+	}
 	return nil
+}
+
+// topicValue takes in one value of topics.json.
+func (c *config) topicValue(path []string, v jsonscan.Node) {
+	if len(path) < 2 || path[0] != "topicConfigTable" || len(c.topics) >= maxTopics {
+		return
+	}
+	const permRead = 4
+	t := c.topics[path[1]]
+	n, isNumber := jsonscan.ParseInt(v.Text, 32)
+	switch strings.Join(path[2:], "/") {
+	case "readQueueNums":
+		t.read = int32(n)
+	case "writeQueueNums":
+		t.write = int32(n)
+	case "perm":
+		t.unreadable = isNumber && n&permRead == 0
+	case "attributes/queue.type":
+		t.batch = v.Text == "BatchCQ"
+	}
+	c.topics[path[1]] = t
 }
 
 // isSystemTopic reports whether brokers know a topic without configuration.
@@ -152,69 +135,72 @@ func isSystemTopic(name string) bool {
 	return strings.HasPrefix(name, message.SystemPrefix)
 }
 
-// checkConfig is rules 41 to 44: the files can be read, and topics, offsets
+// checkConfig checks that the files can be read, and that topics, groups, offsets
 // and queues fit each other.
 func (c *checker) checkConfig() error {
 	s := c.movingSink()
 	defer s.flush()
-	dir := filepath.Join(c.dir, "config")
-	done := map[string]bool{"topics.json": true, filepath.Base(removedTopics): true}
-	for _, e := range c.list(s, dir) {
-		if e.IsDir() {
-			s.add(ruleForeign, "config/"+e.Name, 0, "a folder in config: settings in RocksDB")
-			continue
+	groups := map[string]bool{}
+	if c.loadJSON(s, groupsFile, func(path []string, _ jsonscan.Node) {
+		if len(path) == 2 && path[0] == "subscriptionGroupTable" && len(groups) < maxTopics {
+			groups[path[1]] = true
 		}
+	}) {
+		c.config.groups = groups
+	}
+	present := map[string]bool{}
+	for _, e := range c.list(s, c.path("config")) {
 		name := strings.TrimSuffix(e.Name, ".bak")
+		rel := "config/" + name
 		switch {
-		case done[name]:
-		case strings.HasSuffix(name, ".json") || name == "timermetrics" || name == "transactionMetrics":
-			done[name] = true
-			c.configFile(s, name)
-		case name == "timercheck" || name == "broker.properties" || name == "plain_acl.yml":
-		default:
+		case e.IsDir():
+			s.add(ruleForeign, "config/"+e.Name, 0, "a folder in config: settings in RocksDB")
+		case present[rel], rel == topicsFile, rel == groupsFile: // read already
+		case rel == offsetsFile, rel == lightOffsetsFile:
+			c.loadJSON(s, rel, func(path []string, v jsonscan.Node) { c.consumerOffset(s, rel, path, v) })
+		case rel == delayFile:
+			c.loadJSON(s, rel, func(path []string, v jsonscan.Node) { c.delayOffset(s, rel, path, v) })
+		case strings.HasSuffix(name, ".json"), name == "timermetrics", name == "transactionMetrics":
+			c.loadJSON(s, rel, nil)
+		case name != "timercheck" && name != "broker.properties" && name != "plain_acl.yml":
 			s.add(ruleLeftover, "config/"+e.Name, 0, "no release makes this")
 		}
+		present[rel] = true
 		if c.ctx.Err() != nil {
 			return c.ctx.Err()
 		}
 	}
-	c.checkTopicFolders(s)
+	// A store that no broker has served has none of a broker's files.
+	if c.config.haveTopics || !present[topicsFile] && (present[groupsFile] || present[offsetsFile]) {
+		c.checkTopics(s)
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.config.topics)) {
+		group, isRetry := strings.CutPrefix(name, message.RetryPrefix)
+		if isRetry && !present[offsetsFile] && !present[lightOffsetsFile] {
+			s.addAs(ruleConfigOffsets, Info, offsetsFile, 0, "missing, although group %s has a retry topic", quoteShort(group))
+		}
+		if isRetry && !present[groupsFile] {
+			s.addAs(ruleConfigTopics, Info, groupsFile, 0, "missing, although group %s has a retry topic", quoteShort(group))
+		}
+	}
 	return nil
 }
 
-func (c *checker) configFile(s *sink, name string) {
-	rel := "config/" + name
-	switch name {
-	case "consumerOffset.json", "lmqConsumerOffset.json":
-		// The findings of an attempt that fails halfway are dropped.
-		c.loadJSON(s, rel, func() (func([]string, jsonscan.Node), func()) {
-			found := c.movingSink()
-			return func(path []string, v jsonscan.Node) { c.consumerOffset(found, rel, path, v) }, func() { found.flush() }
-		})
-	case "delayOffset.json":
-		c.loadJSON(s, rel, func() (func([]string, jsonscan.Node), func()) {
-			found := c.movingSink()
-			return func(path []string, v jsonscan.Node) { c.delayOffset(found, rel, path, v) }, func() { found.flush() }
-		})
-	default:
-		c.loadJSON(s, rel, ignore)
-	}
-}
-
-// checkTopicFolders is the first part of rule 42.
-func (c *checker) checkTopicFolders(s *sink) {
-	if !c.config.haveTopics {
-		return
-	}
-	names := make([]string, 0, len(c.queues.topics))
-	for name := range c.queues.topics {
-		if _, ok := c.config.topics[name]; !ok && !message.IsLight(name) && !isSystemTopic(name) {
-			names = append(names, name)
+// checkTopics reports queues that consumers cannot reach. checkTypes reports those
+// that are beyond the write queues too.
+func (c *checker) checkTopics(s *sink) {
+	for _, name := range slices.Sorted(maps.Keys(c.queues.topics)) {
+		t, known := c.config.topics[name]
+		writeOnly := func(q *queue) bool { return q.id >= t.read && (q.id < t.write || t.read < 0) }
+		switch dir := dirQueue + "/" + name; {
+		case message.IsLight(name), isSystemTopic(name):
+		case !known:
+			s.add(ruleConfigTopics, dir, 0, "the topic has queues but is not in topics.json")
+		case slices.ContainsFunc(c.queues.topics[name].queues, writeOnly):
+			s.add(ruleConfigTopics, dir, 0, "the topic has more queues than its readQueueNums in topics.json, %d", t.read)
+		case t.unreadable && !strings.HasPrefix(name, message.DLQPrefix):
+			s.addAs(ruleConfigTopics, Info, dir, 0, "the topic's perm in topics.json does not allow reading")
 		}
-	}
-	slices.Sort(names)
-	for _, name := range names {
-		s.add(ruleConfigTopics, dirQueue+"/"+name, 0, "the topic has queues but is not in topics.json")
 	}
 }
 
@@ -233,6 +219,8 @@ func (c *checker) consumerOffset(s *sink, rel string, path []string, v jsonscan.
 				s.add(ruleConfigTopics, rel, int64(v.Offset), "key %s is not topic@group", quoteShort(path[1]))
 			} else if !c.topicExists(name) {
 				s.add(ruleConfigTopics, rel, int64(v.Offset), "topic %s of key %s does not exist", quoteShort(name), quoteShort(path[1]))
+			} else if c.config.groups != nil && !c.config.groups[group] && !isSystemTopic(name) {
+				s.addAs(ruleConfigTopics, Info, rel, int64(v.Offset), "group %s has offsets but is not in subscriptionGroup.json", quoteShort(group))
 			}
 			return
 		}
@@ -311,13 +299,7 @@ func (c *checker) delayOffset(s *sink, rel string, path []string, v jsonscan.Nod
 		s.add(ruleConfigDelay, rel, int64(v.Offset), "level %d: %s is no offset", level, quoteShort(v.Text))
 		return
 	}
-	t := c.queues.topics[message.ScheduleTopic]
-	end := int64(0)
-	if t != nil {
-		if q := t.find(int32(level-1), consumequeue.Simple); q != nil {
-			end = q.max
-		}
-	}
+	end := c.queueEnd(message.ScheduleTopic, int32(level-1))
 	if off > end && !c.rocksQueues && !c.live {
 		sev := Warning
 		if c.abort {

@@ -538,6 +538,23 @@ var damages = []struct {
 		d.remove("config/topics.json")
 		d.text("config/topics.json", `{"topicConfigTable":{"TopicA":{},"TopicB":{}}}`)
 	}, found{"config.topics": warn}, "", "consumequeue/TopicC"},
+	{"topics lost", func(d *damager) { d.remove("config/topics.json") }, found{"config.topics": warn}, "", "consumequeue/Topic"},
+	{"too few read queues", func(d *damager) {
+		d.remove("config/topics.json")
+		d.text("config/topics.json", `{"topicConfigTable":{"TopicA":{"readQueueNums":1,"writeQueueNums":2},"TopicB":{},"TopicC":{}}}`)
+	}, found{"config.topics": warn}, "", "consumequeue/TopicA"},
+	{"topic without read permission", func(d *damager) {
+		d.remove("config/topics.json")
+		d.text("config/topics.json", `{"topicConfigTable":{"TopicA":{"perm":2},"TopicB":{},"TopicC":{}}}`)
+	}, found{}, "config.topics", ""},
+	{"offsets lost", func(d *damager) {
+		d.removeAll("config")
+		d.text("config/topics.json", `{"topicConfigTable":{"%RETRY%g":{},"TopicA":{},"TopicB":{},"TopicC":{}}}`)
+	}, found{}, "config.offsets", ""},
+	{"group not configured", func(d *damager) { d.text(groupsFile, `{"subscriptionGroupTable":{}}`) }, found{}, "config.topics", ""},
+	{"removals of another log", func(d *damager) {
+		d.text("config/removedTopics.json", `{"removedTopics":{"TopicA":1000},"seals":{"TopicA":1}}`)
+	}, found{"config.topics": warn}, "", "config/removedTopics.json"},
 	{"offset key without group", func(d *damager) { d.offsets(`"TopicA":{0:1}`) }, found{"config.topics": warn}, "", ""},
 	{"offset of an unknown topic", func(d *damager) { d.offsets(`"TopicX@g":{0:0}`) }, found{"config.topics": warn}, "", ""},
 	{"offset too high", func(d *damager) { d.offsets(`"TopicA@g":{0:1000}`) }, found{"config.offsets": warn}, "", ""},

@@ -82,7 +82,7 @@ func (x *expectations) record(v *message.View, p *propScan, t *topic) {
 	if t != nil {
 		q = x.c.queueFor(t, v.QueueID)
 	}
-	removed := int64(v.PhysicalOffset) < x.c.config.removed[string(v.TopicBytes())]
+	removed := x.c.config.removed.Covers(string(v.TopicBytes()), v.PhysicalOffset)
 	if removed && !p.light() {
 		return
 	}
@@ -127,7 +127,7 @@ func (x *expectations) light(v *message.View, e expectation) {
 	}
 	allowed := message.AllowsLightQueues(string(v.TopicBytes()))
 	for i, l := range list {
-		if l.Name == "" || repeated(list[:i], l) || e.phy < x.c.config.removed[l.Name] {
+		if l.Name == "" || repeated(list[:i], l) || x.c.config.removed.Covers(l.Name, message.PhysicalOffset(e.phy)) {
 			continue
 		}
 		id := l.QueueID(v.QueueID)

@@ -167,7 +167,7 @@ var (
 
 	ruleConfigJSON = &rule{"41", "config.json", Error,
 		"each configuration file, or its .bak, can be read",
-		"the broker starts without these settings or offsets", repairConfig}
+		"the broker does not start, or starts without these settings or offsets", repairConfig}
 	ruleConfigTopics = &rule{"42", "config.topics", Warning,
 		"topics with queues are configured, and consumer offsets name topics that exist",
 		"the topic cannot be consumed, or an offset belongs to nothing", repairConfig}
