@@ -168,6 +168,20 @@ func TestPlaceholdersWithoutQueues(t *testing.T) {
 	}
 }
 
+// TestLostBatchWithoutQueues: a lost message of a batch queue that no old unit
+// describes is a gap, because its placeholder would get no unit.
+func TestLostBatchWithoutQueues(t *testing.T) {
+	d := &damager{tb: t, fs: memfs.New()}
+	at := fill(t, d.fs, "/s", 10, 1000)
+	d.zero("commitlog/00000000000000000000", at[5], 90)
+	d.remove("consumequeue")
+	o := gantry.Options{FS: d.fs, Now: now2024, IsBatchTopic: func(string) bool { return true }}
+	sum, err := Repair(t.Context(), Options{Dir: "/s", Out: "/n", Lost: LostPlaceholder, Store: o})
+	if err != nil || sum.LostMessages != 1 || sum.Placeholders != 0 || sum.Units != 9 {
+		t.Errorf("%+v, %v", sum, err)
+	}
+}
+
 // TestLastOffsetsStay: the queue offsets of messages that were lost at the end of
 // their queue are not given again.
 func TestLastOffsetsStay(t *testing.T) {

@@ -38,13 +38,16 @@ const maxDetails = 10_000
 // fillLost runs when all records of the new log are in their queues.
 func (r *repairer) fillLost(ctx context.Context, d *derivation) error {
 	l := &losses{repairer: r, d: d, places: slices.Clone(r.batches)}
-	for _, q := range d.sorted() {
+	queues := d.sorted()
+	for _, q := range queues {
 		for _, g := range q.gaps {
 			if err := ctx.Err(); err != nil {
 				return err
 			}
 			l.between(q, g.from, g.to)
 		}
+	}
+	for _, q := range queues {
 		if q.end >= 0 && q.kind == consumequeue.Simple {
 			l.before(q)
 			l.behind(q, q.end)
