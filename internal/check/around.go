@@ -2,27 +2,25 @@ package check
 
 import (
 	"bytes"
-	"errors"
-	"io/fs"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/consumequeue"
 	"github.com/gantrymq/gantry/internal/logwalk"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
 // Names at the top of a store that some release of RocketMQ or Gantry makes.
 var knownNames = []string{
-	"commitlog", dirQueue, dirBatch, dirExt, "index", "checkpoint", "abort", "abort.bak", "lock",
+	"commitlog", consumequeue.SimpleDir, consumequeue.BatchDir, consumequeue.ExtDir, "index", "checkpoint", "abort", "abort.bak", "lock",
 	"timerwheel", "timerlog", "compaction", "config", "epochFileCheckpoint", "epochFileCheckpoint.bak",
 	"brokerIdentity", "brokerIdentity-temp", "transaction", "rocksdbstore", "kvStore", "quarantine",
 	"namesrv", "scrub.json", // of "gantry serve" and of a scrub
 }
 
-// lookAround reads what decides how the rest is judged: the markers of a clean
-// or unclean stop, the lock, traces of newer releases, and data in other
-// formats. It reports rules 40 and 50.
+// lookAround reads what decides how the rest is judged: the markers of a clean or
+// unclean stop, the lock, traces of newer releases, and data in other formats.
 func (c *checker) lookAround() error {
 	s := c.sink()
 	defer s.flush()
@@ -34,7 +32,7 @@ func (c *checker) lookAround() error {
 	for _, e := range entries {
 		c.topLevel(s, e, has)
 	}
-	c.newer = has("rocksdbstore") || has("abort.bak") || has("timerwheel") || has("compaction") || has(dirBatch)
+	c.newer = has("rocksdbstore") || has("abort.bak") || has("timerwheel") || has("compaction") || has(consumequeue.BatchDir)
 
 	if locked, err := c.fs.Locked(filepath.Join(c.dir, "lock")); err == nil {
 		c.live = locked
@@ -64,10 +62,7 @@ func (c *checker) lookAround() error {
 
 func (c *checker) topLevel(s *sink, e vfs.Entry, has func(string) bool) {
 	switch {
-	case slices.Contains(knownNames, e.Name):
-		return
-	case c.isLogParent(e.Name):
-		return
+	case slices.Contains(knownNames, e.Name), c.isLogParent(e.Name):
 	case strings.HasPrefix(e.Name, "dledger-"):
 		c.dledger = true
 		s.put(ruleForeign, Finding{Severity: Warning, File: e.Name,
@@ -97,14 +92,11 @@ func (c *checker) isLogParent(name string) bool {
 // rocksDB recognises consume queues that are kept in RocksDB, whose files lie
 // between the folders of topics.
 func (c *checker) rocksDB(s *sink) {
-	entries, err := c.fs.List(filepath.Join(c.dir, dirQueue))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return // listing it again will report that
-	}
+	entries, _ := c.fs.List(c.path(consumequeue.SimpleDir)) // listQueues reports the error
 	for _, e := range entries {
-		if e.IsRegular() && (e.Name == "CURRENT" || strings.HasPrefix(e.Name, "MANIFEST-") || strings.HasSuffix(e.Name, ".sst")) {
+		if e.IsRegular() && consumequeue.IsRocksDBFile(e.Name) {
 			c.rocksQueues = true
-			s.add(ruleForeign, dirQueue+"/"+e.Name, 0, "the consume queues are in RocksDB: they are not compared with the log")
+			s.add(ruleForeign, consumequeue.SimpleDir+"/"+e.Name, 0, "the consume queues are in RocksDB: they are not compared with the log")
 			return
 		}
 	}
@@ -131,7 +123,7 @@ func (c *checker) checkEmpty(s *sink) {
 	}
 	units := 0
 	for _, q := range c.queues.queues {
-		units += len(q.files)
+		units += len(q.Files)
 	}
 	n := len(c.index.files)
 	if units == 0 && n == 0 {

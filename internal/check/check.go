@@ -110,8 +110,8 @@ type Options struct {
 	// compared with store times and with each other.
 	DelayLevels string
 
-	// Progress is told now and then how many of about total bytes are done.
-	// Calls do not overlap. nil: nobody is told.
+	// Progress is told now and then how many of about total bytes are done. Calls do
+	// not overlap. It may be nil.
 	Progress func(done, total int64)
 	// MaxFindings limits the findings reported one by one; the others are
 	// counted, and reported as one finding for each rule. 0 means 1000.
@@ -142,7 +142,7 @@ type Summary struct {
 	LastStoreTime  int64 // of the last record, ms; 0 without one
 
 	Abort bool // the file "abort" exists: the last stop was not clean, or the store is in use
-	InUse bool // somebody holds the lock
+	InUse bool // a process holds the lock
 	// Clean: the last stop was clean and there is no finding above Info.
 	Clean bool
 }
@@ -224,7 +224,7 @@ type checker struct {
 
 	delays message.DelayLevels
 
-	abort, live bool // file abort; lock held by somebody
+	abort, live bool // file abort; the lock is held
 	newer       bool // traces of a broker of 5.0 or later, or of Gantry
 	dledger     bool // the log is in DLedger's files
 	rocksQueues bool // consume queues are in RocksDB: no file to compare with

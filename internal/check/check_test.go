@@ -243,11 +243,11 @@ func TestLargeRecord(t *testing.T) {
 		{"sound", func(d *damager) {}, found{}},
 		{"body", func(d *damager) { d.in(1, atBody+logwalk.LargeRecord/2, '!') }, found{"log.propcrc": fail, "queue.pointer": fail}},
 		{"flag", func(d *damager) { d.in(1, 16, 1) }, found{"log.propcrc": fail, "queue.pointer": fail}},
-		{"body length", func(d *damager) { d.in(1, atBodyLen+1, 0) }, found{"log.Size": fail, "queue.pointer": fail}},
+		{"body length", func(d *damager) { d.in(1, atBodyLen+1, 0) }, found{"log.size": fail, "queue.pointer": fail}},
 		{"size", func(d *damager) {
 			rel, off := d.record(1)
 			d.set32(rel, off, d.get32(rel, off)-1)
-		}, found{"log.Size": fail, "queue.pointer": fail}},
+		}, found{"log.size": fail, "queue.pointer": fail}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -289,26 +289,23 @@ func TestDocTable(t *testing.T) {
 	}
 	doc := f.Doc.Text()
 	names := map[string]bool{}
-	for _, r := range Rules() {
-		line := fmt.Sprintf("\t%-4s %-19s %-8s %s\n", r.Number, r.Name, r.Severity, r.What)
-		if !strings.Contains(doc, line) {
-			t.Errorf("the package comment lacks the line %q", line)
+	for _, r := range rules {
+		if line := fmt.Sprintf(" %-19s %-8s ", r.name, r.severity); !strings.Contains(doc, line) {
+			t.Errorf("the package comment lacks a line with %q", line)
 		}
-		if names[r.Name] || r.Meaning == "" || r.Repair == "" {
-			t.Errorf("rule %s: given twice, or without meaning or repair", r.Name)
+		if names[r.name] || r.name != strings.ToLower(r.name) || r.meaning == "" || r.repair == "" {
+			t.Errorf("rule %s: given twice, not in lower case, or without meaning or repair", r.name)
 		}
-		names[r.Name] = true
+		names[r.name] = true
 	}
-	for n := 1; n <= 50; n++ {
-		if !strings.Contains(doc, fmt.Sprintf("\n\t%-4d ", n)) {
-			t.Errorf("no rule for number %d of section 20", n)
-		}
+	if rows := strings.Count(doc, "\n\t"); rows != len(rules) {
+		t.Errorf("the package comment lists %d rules of %d", rows, len(rules))
 	}
 }
 
 func TestTexts(t *testing.T) {
-	f := Finding{Severity: Error, Rule: "log.Size", File: "commitlog/0", Offset: 7, Detail: "bad"}
-	if got, want := f.String(), "error log.Size commitlog/0@7: bad"; got != want {
+	f := Finding{Severity: Error, Rule: "log.size", File: "commitlog/0", Offset: 7, Detail: "bad"}
+	if got, want := f.String(), "error log.size commitlog/0@7: bad"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	for _, tt := range []struct{ got, want string }{

@@ -9,7 +9,7 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// The layout of the checkpoint, section 11 of the format.
+// The layout of the checkpoint.
 const (
 	checkpointSize  = 4096
 	checkpointUsed  = 48 // bytes of RocketMQ's fields
@@ -17,7 +17,8 @@ const (
 	checkpointLast  = 1536 // Gantry keeps its own fields between these
 )
 
-// checkCheckpoint is rules 38 and 39.
+// checkCheckpoint checks the format of the checkpoint and that it is not ahead of
+// the data.
 func (c *checker) checkCheckpoint() error {
 	s := c.sink()
 	defer s.flush()

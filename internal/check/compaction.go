@@ -2,6 +2,7 @@ package check
 
 import (
 	"cmp"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -15,30 +16,18 @@ import (
 // The folders that a compaction works in; a crash can leave them.
 var compactionWork = []string{"compacting", "replicating"}
 
-// checkCompaction is rule 48.
+// checkCompaction checks the logs, queues and positions of compacted topics.
 func (c *checker) checkCompaction() error {
 	s := c.sink()
 	defer s.flush()
 	root := filepath.Join(c.dir, "compaction")
 	queues := map[string]bool{}
-	for _, part := range []string{"compactionLog", "compactionCq"} {
-		for _, t := range c.list(s, filepath.Join(root, part)) {
-			if !t.IsDir() {
-				continue
-			}
-			for _, q := range c.list(s, filepath.Join(root, part, t.Name)) {
-				if _, err := strconv.ParseInt(q.Name, 10, 32); err == nil && q.IsDir() {
-					queues[t.Name+"/"+q.Name] = true
-				}
-			}
+	for _, part := range []string{"compaction/compactionLog", "compaction/compactionCq"} {
+		for _, q := range c.folders(s, part, consumequeue.Batch, nil) {
+			queues[q.Topic+"/"+itoa(int64(q.ID))] = true
 		}
 	}
-	names := make([]string, 0, len(queues))
-	for n := range queues {
-		names = append(names, n)
-	}
-	slices.Sort(names)
-	for _, n := range names {
+	for _, n := range slices.Sorted(maps.Keys(queues)) {
 		if c.ctx.Err() != nil {
 			return c.ctx.Err()
 		}
@@ -117,7 +106,7 @@ func (c *checker) compactionPair(s *sink, sev Severity, topic, id, logPath, cqPa
 		if off%(batchSize*256) == 0 && c.ctx.Err() != nil {
 			return base
 		}
-		u, _ := consumequeue.DecodeBatchUnit(cq.Window(off, batchSize, unitAhead))
+		u := consumequeue.Batch.Decode(cq.Window(off, batchSize, unitAhead), 0)
 		if !u.Valid() {
 			if r, ok := cq.nonZero(off + batchSize); ok {
 				s.addAs(ruleCompaction, Warning, cq.file, r.From, "data behind the last unit")

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/consumequeue"
 	"github.com/gantrymq/gantry/internal/javajson"
 	"github.com/gantrymq/gantry/internal/jsonscan"
 	"github.com/gantrymq/gantry/internal/removals"
@@ -191,8 +192,8 @@ func (c *checker) checkConfig() error {
 func (c *checker) checkTopics(s *sink) {
 	for _, name := range slices.Sorted(maps.Keys(c.queues.topics)) {
 		t, known := c.config.topics[name]
-		writeOnly := func(q *queue) bool { return q.id >= t.read && (q.id < t.write || t.read < 0) }
-		switch dir := dirQueue + "/" + name; {
+		writeOnly := func(q *queue) bool { return q.ID >= t.read && (q.ID < t.write || t.read < 0) }
+		switch dir := consumequeue.SimpleDir + "/" + name; {
 		case message.IsLight(name), isSystemTopic(name):
 		case !known:
 			s.add(ruleConfigTopics, dir, 0, "the topic has queues but is not in topics.json")

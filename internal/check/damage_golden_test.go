@@ -187,7 +187,7 @@ func TestReadErrors(t *testing.T) {
 		name, file string
 		want       found
 	}{
-		{"log", segmentName(8192), found{"io.read": fail, "log.record": mayBe, "log.Size": mayBe, "log.bodycrc": mayBe, "queue.pointer": mayBe}},
+		{"log", segmentName(8192), found{"io.read": fail, "log.record": mayBe, "log.size": mayBe, "log.bodycrc": mayBe, "queue.pointer": mayBe}},
 		{"index", filepath.Base(indexName(1)), found{"io.read": fail, "index.order": mayBe, "index.chain": mayBe, "index.slot": mayBe, "index.count": mayBe, "index.key": mayBe, "index.file": mayBe, "index.times": mayBe, "index.seconds": mayBe}},
 		{"checkpoint", "checkpoint", found{"io.read": fail}},
 	}
@@ -235,9 +235,9 @@ func TestEveryRuleIsTested(t *testing.T) {
 		}
 		tested[d.info] = true
 	}
-	for _, r := range Rules() {
-		if !tested[r.Name] {
-			t.Errorf("no damage for rule %s %s", r.Number, r.Name)
+	for _, r := range rules {
+		if !tested[r.name] {
+			t.Errorf("no damage for rule %s", r.name)
 		}
 	}
 }

@@ -240,18 +240,18 @@ var damages = []struct {
 	}, found{"queue.ahead": fail, "index.ahead": warn, "checkpoint.values": warn}, "", ""},
 
 	// 4 to 7
-	{"size too small", func(d *damager) { d.in(20, atSize, 0, 0, 0, 90) }, found{"log.Size": fail, "queue.pointer": fail}, "", ""},
-	{"size too large", func(d *damager) { d.in(20, atSize, 0x7F, 0xFF, 0xFF, 0xFF) }, found{"log.Size": fail, "queue.pointer": fail}, "", ""},
-	{"size negative", func(d *damager) { d.in(20, atSize, 0x80, 0, 0, 0) }, found{"log.Size": fail, "queue.pointer": fail}, "", ""},
+	{"size too small", func(d *damager) { d.in(20, atSize, 0, 0, 0, 90) }, found{"log.size": fail, "queue.pointer": fail}, "", ""},
+	{"size too large", func(d *damager) { d.in(20, atSize, 0x7F, 0xFF, 0xFF, 0xFF) }, found{"log.size": fail, "queue.pointer": fail}, "", ""},
+	{"size negative", func(d *damager) { d.in(20, atSize, 0x80, 0, 0, 0) }, found{"log.size": fail, "queue.pointer": fail}, "", ""},
 	{"size one more", func(d *damager) {
 		rel, off := d.record(20)
 		d.set32(rel, off, d.get32(rel, off)+1)
-	}, found{"log.Size": fail, "queue.pointer": fail}, "", ""},
-	{"body length negative", func(d *damager) { d.in(20, atBodyLen, 0xFF, 0xFF, 0xFF, 0xFF) }, found{"log.Size": fail, "queue.pointer": fail}, "", ""},
+	}, found{"log.size": fail, "queue.pointer": fail}, "", ""},
+	{"body length negative", func(d *damager) { d.in(20, atBodyLen, 0xFF, 0xFF, 0xFF, 0xFF) }, found{"log.size": fail, "queue.pointer": fail}, "", ""},
 	{"body length off by one", func(d *damager) {
 		rel, off := d.record(20)
 		d.set32(rel, off+atBodyLen, d.get32(rel, off+atBodyLen)+1)
-	}, found{"log.Size": fail, "queue.pointer": fail}, "", ""},
+	}, found{"log.size": fail, "queue.pointer": fail}, "", ""},
 	{"position", func(d *damager) { d.in(20, atPhysical+7, 1) }, found{"log.position": fail, "queue.pointer": fail}, "", ""},
 	{"two log files swapped", func(d *damager) {
 		d.rename("commitlog/"+segmentName(4096), "commitlog/tmp")

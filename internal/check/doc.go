@@ -11,39 +11,37 @@
 //
 // # How it goes
 //
-// First the names: which files there are and how long. Then the index files,
-// each for itself. Then the log, files in parallel, each record once: is it
-// valid, does its queue have its unit, does the index have its keys. Entries
-// of the index are in the order of the log, so comparing them is a merge. Units
-// are looked up in batches, queue by queue, so that a queue is opened once for
-// many records. Then the queues, again in parallel: is their order right, and
-// does every unit belong to a record. The log counted, for each queue file,
-// the units that a record owns; where the count equals the number of units
-// nothing more needs to be looked at, elsewhere each unit's record is read.
-// Memory does not depend on the number of messages: some 16 MiB for each
-// worker, and some 200 bytes for each queue.
+// First the names: which files there are and how long. Then the index files, each
+// for itself. Then the log, files in parallel, each record once: is it valid, does
+// its queue have its unit, does the index have its keys. Entries of the index are in
+// the order of the log, so comparing them is a merge. Units are looked up in
+// batches, queue by queue, so that a queue is opened once for many records. Then the
+// queues, again in parallel: is their order right, and does every unit belong to a
+// record. The log counted, for each queue file, the units that a record owns; where
+// the count equals the number of units nothing more needs to be looked at, elsewhere
+// each unit's record is read. Memory does not depend on the number of messages: some
+// 16 MiB for each worker, and some 400 bytes for each queue.
 //
 // Damage and a torn end are told apart: a range without valid records is damage
 // when valid records follow that are no older than those before it, and the end
 // of the log otherwise. Records behind damage are live; they are compared with
 // queues and index like all others.
 //
-// Unflushed data may be missing after a crash. Where the file abort exists,
-// rules 13, 22a and 23 are therefore milder. Where somebody holds the lock the
-// store changes while it is read: what belongs to that is only information.
+// Unflushed data may be missing after a crash. Where the file abort exists, rules
+// 13, 22a and 23 are therefore milder. While the lock is held the store changes as
+// it is read, and findings that this explains are only information.
 //
 // # Rules
 //
-// The number is that of section 20 of the format; a letter tells parts of a
-// number apart. The severity is the rule's own; a finding may be milder, and
-// says so itself.
+// Comments refer to rules by number, findings by name. The severity is the rule's
+// own; a finding may be milder, and says so itself.
 //
 //	1    log.name            error    commit log file names are 20 ASCII digits and multiples of the file size
 //	1a   log.length          error    all commit log files have the configured length
 //	2    log.gap             warning  commit log files follow each other without a gap
 //	3    log.record          error    records follow each other, and each complete file ends with a blank record
 //	3a   log.torn            error    the last record is complete
-//	4    log.Size            error    a record's total size equals the size that its fields add up to
+//	4    log.size            error    a record's total size equals the size that its fields add up to
 //	5    log.position        error    a record's physical offset is its position
 //	6    log.bodycrc         error    a record's body has the CRC that the record states
 //	7    log.propcrc         error    a property CRC is the record's last property and matches
@@ -97,11 +95,11 @@
 //	-    store.empty         error    a store with queues or an index has a commit log
 //	-    store.foreign       info     the store keeps its data in files that this program knows
 //
-// Where this is milder than section 20, undamaged stores of Java are the
-// reason: they have unknown system flag bits (11), properties that no reader
-// sees (10), retry topics with characters outside the legal set (9), commit
-// records that point at a prepared record of an ordinary topic (12), and an
-// abort file (40); of a queue with only deleted messages Java 4.9 is told as a
-// warning (24), because only 4.9 misreads it. Fill units behind a queue's first
-// unit are Gantry's mark for a lost message when their tags code is not zero.
+// Some findings are milder than their rule because undamaged stores of Java have
+// unknown system flag bits (11), properties that no reader sees (10), retry topics
+// with characters outside the legal set (9), commit records that point at a prepared
+// record of an ordinary topic (12), and an abort file (40); of a queue with only
+// deleted messages Java 4.9 is told as a warning (24), because only 4.9 misreads it.
+// Fill units behind a queue's first unit are Gantry's mark for a lost message when
+// their tags code is not zero.
 package check

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// checkEpoch is rule 49: the epoch file of the controller mode, or its .bak.
+// checkEpoch checks the epoch file of the controller mode, or its .bak.
 func (c *checker) checkEpoch() error {
 	s := c.sink()
 	defer s.flush()

@@ -2,11 +2,10 @@ package check
 
 import (
 	"math"
+	"slices"
 	"strconv"
-	"sync/atomic"
 
 	"github.com/gantrymq/gantry/internal/consumequeue"
-	"github.com/gantrymq/gantry/internal/logwalk"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -43,8 +42,8 @@ type expectations struct {
 	list    []expectation
 	chains  []chain // by queue.idx
 	touched []int32 // queues with a chain
-	units   unitReader
-	ext     extReader
+	units   consumequeue.RawReader
+	ext     consumequeue.RawReader
 	sink    *sink // for read errors
 
 	sums  recordSums
@@ -60,7 +59,7 @@ func (x *expectations) init(c *checker) {
 	if c.sums != nil {
 		x.sums = recordSums{sums: c.sums, own: make([]uint64, len(c.queues.queues))}
 	}
-	x.units.c, x.ext.c = c, c
+	x.units, x.ext = c.unitReader(x.sink), c.unitReader(x.sink)
 	x.chains = make([]chain, len(c.queues.queues))
 	for i := range x.chains {
 		x.chains[i] = chain{-1, -1}
@@ -68,8 +67,6 @@ func (x *expectations) init(c *checker) {
 }
 
 func (x *expectations) close() {
-	x.units.close()
-	x.ext.close()
 	x.sink.flush()
 }
 
@@ -133,10 +130,7 @@ func (x *expectations) light(v *message.View, e expectation) {
 		id := l.QueueID(v.QueueID)
 		e.slot = int64(l.Offset)
 		e.maybe = e.zeroed || !allowed || !message.IsLight(l.Name)
-		var q *queue
-		if t := x.c.queues.topics[l.Name]; t != nil {
-			q = t.find(id, consumequeue.Simple)
-		}
+		q := x.c.queues.topics[l.Name].find(id, consumequeue.Simple)
 		x.expect(q, func() string { return l.Name }, id, e)
 	}
 }
@@ -161,14 +155,10 @@ func (x *expectations) expect(q *queue, topic func() string, id int32, e expecta
 	}
 }
 
+// repeated reports whether l is among the last entries of list.
 func repeated(list []message.LightQueue, l message.LightQueue) bool {
 	const most = 64 // hostile records name thousands
-	for i := max(0, len(list)-most); i < len(list); i++ {
-		if list[i] == l {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(list[max(0, len(list)-most):], l)
 }
 
 func (x *expectations) push(q *queue, e expectation) {
@@ -193,55 +183,67 @@ func (x *expectations) flush() {
 	for _, idx := range x.touched {
 		q := x.c.queues.queues[idx]
 		ch := x.chains[idx]
-		if q.kind == consumequeue.Batch {
+		q.mu.Lock()
+		if q.Kind == consumequeue.Batch {
 			x.flushBatch(q, ch)
 		} else {
 			x.flushSimple(q, ch)
 		}
-		x.units.close()
-		x.ext.close()
+		q.mu.Unlock()
+		x.units.Close()
+		x.ext.Close()
 		x.chains[idx] = chain{-1, -1}
 	}
 	x.list, x.touched = x.list[:0], x.touched[:0]
 }
 
+// is reports whether u is the unit of the record.
+func (e *expectation) is(u consumequeue.Slot) bool { return u.Valid() && int64(u.Physical) == e.phy }
+
+// add reports a finding about a unit. q.mu must be held.
+func (x *expectations) add(r *rule, q *queue, u consumequeue.Slot, format string, args ...any) {
+	q.note(x.c).sink.add(r, x.c.queueFile(q, u.File), u.Off, format, args...)
+}
+
+// flushSimple compares records with the units of a simple queue.
 func (x *expectations) flushSimple(q *queue, ch chain) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	x.units.use(q, x.sink)
 	searches := 0
-	lastSlot := x.list[ch.last].slot
-	for i := ch.first; i >= 0; {
+	for i := ch.first; i >= 0; i = x.list[i].next {
 		e := &x.list[i]
-		i = e.next
-		u, file := x.units.at(e.slot, lastSlot-e.slot+1)
-		switch {
-		case file >= 0 && u.Size > 0 && !u.IsFill() && int64(u.Physical) == e.phy:
-			atomic.AddInt32(&q.hits[file], 1)
-			x.compare(q, e, u, e.slot, file)
-			continue
-		case e.maybe:
-			continue
-		}
-		if searches < maxSearches {
+		u := x.units.Slot(q.RawQueue, e.slot)
+		if !e.is(u) && !e.maybe && searches < maxSearches {
 			searches++
-			if slot, u, file, ok := x.units.search(q, e); ok {
-				atomic.AddInt32(&q.hits[file], 1)
-				q.note(x.c).move(slot, e.slot)
-				x.compare(q, e, u, slot, file)
-				continue
+			if moved := x.search(q, e); e.is(moved) {
+				u = moved
+				q.note(x.c).move(int64(u.Base), e.slot)
 			}
 		}
-		kind := missEmpty
 		switch {
-		case file < 0 || u.Size <= 0 || u.Physical < 0:
-		case u.IsFill():
-			kind = missFill
+		case e.is(u):
+			q.hits[u.File]++
+			x.compare(q, e, u)
+		case e.maybe:
+		case u.Valid():
+			q.note(x.c).miss(missOther, e.slot, e.phy)
+		case u.Fill && u.Physical >= 0:
+			q.note(x.c).miss(missFill, e.slot, e.phy)
 		default:
-			kind = missOther
+			q.note(x.c).miss(missEmpty, e.slot, e.phy)
 		}
-		q.note(x.c).miss(kind, e.slot, e.phy)
 	}
+}
+
+// search returns the slot below the record's own that may hold its unit: a broker
+// that lost a unit puts the following ones into lower slots.
+func (x *expectations) search(q *queue, e *expectation) consumequeue.Slot {
+	if u := x.units.Slot(q.RawQueue, e.slot+q.note(x.c).shift); e.is(u) {
+		return u
+	}
+	from, to := q.Slots()
+	return x.units.Slot(q.RawQueue, consumequeue.Search(min(from, e.slot), min(to, e.slot), func(slot int64) bool {
+		u := x.units.Slot(q.RawQueue, slot)
+		return !u.Written() || u.Valid() && int64(u.Physical) >= e.phy
+	}))
 }
 
 // move notes that a unit stands in slot instead of in want.
@@ -253,157 +255,35 @@ func (q *queueNotes) move(slot, want int64) {
 	q.shift = slot - want
 }
 
-// compare compares a unit with the record it belongs to: rules 18, 21 and 26.
-func (x *expectations) compare(q *queue, e *expectation, u consumequeue.Unit, slot int64, file int) {
-	off := slot*unitSize - q.files[file].Start
-	name := func() string { return x.c.show(x.c.queuePath(q, file)) }
+// compare compares the size and the tags code of a unit with its record.
+func (x *expectations) compare(q *queue, e *expectation, u consumequeue.Slot) {
 	if u.Size != e.size {
-		q.findings(x.c).add(ruleQueueSize, name(), off, "queue offset %d: the unit has size %d, the record at %d has %d", slot, u.Size, e.phy, e.size)
+		x.add(ruleQueueSize, q, u, "queue offset %d: the unit has size %d, the record at %d has %d", u.Base, u.Size, e.phy, e.size)
 	}
 	tags := int64(u.Tags)
-	if consumequeue.IsExtAddress(u.Tags) {
-		ext, ok := x.ext.resolve(q, u, e, name(), off)
-		if !ok {
+	if addr, ok := consumequeue.ExtOffset(u.Tags); ok {
+		if tags, ok = x.extTags(q, e, u, addr); !ok {
 			return
 		}
-		tags = int64(ext.Tags)
 	}
-	if e.zeroed && tags != e.tags {
+	if tags == e.tags {
+		return
+	}
+	// In the schedule topic the tags code is the time of delivery.
+	switch n, delay := q.note(x.c), tags-e.time; {
+	case e.zeroed:
 		x.c.log.traces.add(e.phy, func(t *trace) { t.tags = tags })
-		return
-	}
-	if e.level == 0 {
-		if tags != e.tags {
-			q.findings(x.c).add(ruleQueueTags, name(), off, "queue offset %d: tags code %d, the tags of the record at %d give %d", slot, tags, e.phy, e.tags)
-		}
-		return
-	}
-	x.c.compareDelay(q, e, tags, slot, name, off)
-}
-
-// delayLevel is what the units of one schedule queue say about its delay.
-type delayLevel struct {
-	delay int64 // ms; valid if known
-	known bool
-	odd   bool // a different one was reported
-}
-
-// compareDelay compares a time of delivery with the store time.
-func (c *checker) compareDelay(q *queue, e *expectation, tags, slot int64, name func() string, off int64) {
-	delay := tags - e.time
-	switch {
-	case tags == e.tags:
-		return
+	case e.level == 0:
+		x.add(ruleQueueTags, q, u, "queue offset %d: tags code %d, the tags of the record at %d give %d", u.Base, tags, e.phy, e.tags)
 	case delay < 0:
-		q.findings(c).add(ruleQueueTags, name(), off, "queue offset %d: delivery at %d, before the store time %d", slot, tags, e.time)
-		return
-	case c.o.DelayLevels != "":
-		q.findings(c).add(ruleQueueTags, name(), off, "queue offset %d: delivery %d ms after the store time, level %d has %d", slot, delay, e.level, e.tags-e.time)
-		return
+		x.add(ruleQueueTags, q, u, "queue offset %d: delivery at %d, before the store time %d", u.Base, tags, e.time)
+	case x.c.o.DelayLevels != "":
+		x.add(ruleQueueTags, q, u, "queue offset %d: delivery %d ms after the store time, level %d has %d", u.Base, delay, e.level, e.tags-e.time)
+	case !n.hasDelay: // the broker does not have the default levels
+		n.delay, n.hasDelay = delay, true
+	case delay != n.delay && !n.oddDelay:
+		n.oddDelay = true
+		n.sink.addAs(ruleQueueTags, Info, x.c.queueFile(q, u.File), u.Off,
+			"queue offset %d: delivery %d ms after the store time, other units of this level have %d", u.Base, delay, n.delay)
 	}
-	switch n := q.note(c); {
-	case !n.level.known:
-		// The table of the broker is not the default one.
-		n.level = delayLevel{delay: delay, known: true}
-	case delay != n.level.delay && !n.level.odd:
-		n.level.odd = true
-		n.sink.addAs(ruleQueueTags, Info, name(), off, "queue offset %d: delivery %d ms after the store time, other units of this level have %d", slot, delay, n.level.delay)
-	}
-}
-
-// unitReader reads units of one queue at a time.
-type unitReader struct {
-	c    *checker
-	q    *queue
-	sink *sink
-	in   *input
-	file int // index of the open file; -1
-	buf  []byte
-}
-
-func (r *unitReader) use(q *queue, s *sink) {
-	r.close()
-	r.q, r.sink, r.file = q, s, -1
-}
-
-func (r *unitReader) close() {
-	if r.in != nil {
-		r.buf = r.in.Buf
-		r.in.close()
-		r.in = nil
-	}
-	r.file = -1
-}
-
-// at returns the unit in slot, and the index of its file; -1 when no file has
-// that slot. want is how many units from there on will be asked for next.
-func (r *unitReader) at(slot, want int64) (consumequeue.Unit, int) {
-	if slot < 0 || slot > math.MaxInt64/unitSize-1 {
-		return consumequeue.Unit{}, -1
-	}
-	pos := slot * unitSize
-	b, file := r.bytes(pos, unitSize, want)
-	if file < 0 {
-		return consumequeue.Unit{}, -1
-	}
-	u, _ := consumequeue.DecodeUnit(b) // b is long enough
-	return u, file
-}
-
-// bytes returns the n bytes of the unit at a position of the queue.
-func (r *unitReader) bytes(pos, n, want int64) ([]byte, int) {
-	q := r.q
-	if r.file < 0 || pos < q.files[r.file].Start || pos+n > q.files[r.file].End() {
-		i := logwalk.Find(q.files, pos)
-		if i < 0 || pos+n > q.files[i].End() {
-			return nil, -1
-		}
-		r.close()
-		r.in = r.c.open(r.sink, r.c.queuePath(q, i))
-		if r.in == nil {
-			return nil, -1
-		}
-		r.in.reuse(r.buf)
-		r.in.Size = min(r.in.Size, q.files[i].Size)
-		r.file = i
-	}
-	off := pos - q.files[r.file].Start
-	if off+n > r.in.Size {
-		return nil, -1
-	}
-	want = min(max(want, 1), unitAhead/n) * n
-	return r.in.Window(off, n, want), r.file
-}
-
-// search looks for the unit of a record in another slot than its own: a broker
-// that lost a unit puts the following ones into lower slots.
-func (r *unitReader) search(q *queue, e *expectation) (slot int64, u consumequeue.Unit, file int, ok bool) {
-	hit := func(slot int64) bool {
-		u, file = r.at(slot, 1)
-		return file >= 0 && !u.IsFill() && u.Size > 0 && int64(u.Physical) == e.phy
-	}
-	if n := q.notes; n != nil && n.shift != 0 && hit(e.slot+n.shift) {
-		return e.slot + n.shift, u, file, true
-	}
-	if len(q.files) == 0 {
-		return 0, u, -1, false
-	}
-	// Positions rise along the queue; fill units count as low, nothing as high.
-	lo, hi := q.files[0].Start/unitSize, min(e.slot, q.files[len(q.files)-1].End()/unitSize)
-	for lo < hi {
-		mid := lo + (hi-lo)/2
-		m, f := r.at(mid, 1)
-		switch {
-		case f < 0 || !m.IsFill() && (m.Size <= 0 || m.Physical < 0):
-			hi = mid
-		case m.IsFill() || int64(m.Physical) < e.phy:
-			lo = mid + 1
-		default:
-			hi = mid
-		}
-	}
-	if lo < e.slot && hit(lo) {
-		return lo, u, file, true
-	}
-	return 0, u, -1, false
 }

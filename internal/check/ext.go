@@ -1,118 +1,60 @@
 package check
 
 import (
-	"path/filepath"
-	"strconv"
-
 	"github.com/gantrymq/gantry/internal/consumequeue"
 	"github.com/gantrymq/gantry/internal/logwalk"
 )
 
-// extSet is the extension files of one queue.
-type extSet struct {
-	dir   string
-	files []segment
-	lost  bool // reported that the folder is missing
-}
-
-// extReader reads extension units of one queue at a time.
-type extReader struct {
-	c   *checker
-	in  *input
-	buf []byte
-}
-
-func (r *extReader) close() {
-	if r.in != nil {
-		r.buf = r.in.Buf
-		r.in.close()
-		r.in = nil
-	}
-}
-
 // listExt finds the extension files, and checks names and lengths like those
 // of the queues.
 func (c *checker) listExt(s *sink) {
-	root := filepath.Join(c.dir, dirExt)
-	var lists [][]segment
-	var dirs []string
-	c.queues.ext = map[string][]segment{}
-	for _, te := range c.list(s, root) {
-		if !te.IsDir() || c.ctx.Err() != nil {
+	folders := c.folders(s, consumequeue.ExtDir, consumequeue.Simple, nil)
+	size := c.listFiles(s, folders, 1)
+	for _, ext := range folders {
+		if q := c.queues.topics[ext.Topic].find(ext.ID, consumequeue.Simple); q != nil && len(ext.Files) > 0 {
+			q.ext = ext
+		}
+		if size == 0 {
 			continue
 		}
-		for _, qe := range c.list(s, filepath.Join(root, te.Name)) {
-			if _, err := strconv.ParseInt(qe.Name, 10, 32); err != nil || !qe.IsDir() {
-				continue
-			}
-			dir := filepath.Join(root, te.Name, qe.Name)
-			segs := c.listSegments(s, ruleQueueFiles, []string{dir})
-			lists = append(lists, segs)
-			dirs = append(dirs, dir)
-			c.queues.ext[dir] = segs
-		}
-	}
-	size := logwalk.FileSize(1, lists...)
-	if size == 0 {
-		return
-	}
-	for _, dir := range dirs {
-		_, gaps := c.checkSegments(s, ruleQueueFiles, ruleQueueFiles, []string{dir}, c.queues.ext[dir], size)
+		_, gaps := c.checkSegments(s, ruleQueueFiles, ruleQueueFiles, []string{ext.Dir}, ext.Files, size)
 		for _, g := range gaps {
-			s.add(ruleQueueFiles, c.show(dir), 0, "no extension files for the bytes from %d to %d", g.From, g.To)
+			s.add(ruleQueueFiles, c.show(ext.Dir), 0, "no extension files for the bytes from %d to %d", g.From, g.To)
 		}
 	}
 }
 
-// extDir is the folder of a queue's extension.
-func (c *checker) extDir(q *queue) string {
-	return filepath.Join(c.dir, dirExt, q.topic.name, strconv.Itoa(int(q.id)))
-}
-
-// resolve reads the extension unit that a queue's unit refers to: rule 26. ok
-// is false when there is none, which is reported.
-func (r *extReader) resolve(q *queue, u consumequeue.Unit, e *expectation, name string, off int64) (consumequeue.ExtUnit, bool) {
-	c := r.c
-	n := q.note(c)
-	if n.ext == nil {
-		dir := c.extDir(q)
-		n.ext = &extSet{dir: dir, files: c.queues.ext[dir]}
-	}
-	s := n.sink
-	addr, _ := consumequeue.ExtOffset(u.Tags)
-	if len(n.ext.files) == 0 {
-		if !n.ext.lost {
-			n.ext.lost = true
-			s.addAs(ruleQueueExt, Warning, name, off, "the unit refers to the queue's extension, but there is no folder %s", c.show(n.ext.dir))
+// extTags returns the tags code in the extension unit at addr, to which u refers.
+// It reports a unit that is missing or does not belong to the record.
+func (x *expectations) extTags(q *queue, e *expectation, u consumequeue.Slot, addr int64) (tags int64, ok bool) {
+	c, n := x.c, q.note(x.c)
+	if q.ext == nil {
+		if !n.extLost {
+			n.extLost = true
+			n.sink.addAs(ruleQueueExt, Warning, c.queueFile(q, u.File), u.Off,
+				"the unit refers to the queue's extension, but there is no folder %s/%s/%d", consumequeue.ExtDir, q.Topic, q.ID)
 		}
-		return consumequeue.ExtUnit{}, false
+		return 0, false
 	}
-	i := logwalk.Find(n.ext.files, addr)
+	i := logwalk.Find(q.ext.Files, addr)
 	if i < 0 {
-		s.add(ruleQueueExt, name, off, "the address %d is in no file of the extension", addr)
-		return consumequeue.ExtUnit{}, false
+		x.add(ruleQueueExt, q, u, "the address %d is in no file of the extension", addr)
+		return 0, false
 	}
-	path := filepath.Join(n.ext.dir, segmentName(n.ext.files[i].Start))
-	if r.in == nil || r.in.path != path {
-		r.close()
-		if r.in = c.open(s, path); r.in == nil {
-			return consumequeue.ExtUnit{}, false
-		}
-		r.in.reuse(r.buf)
+	f, g := x.ext.Enter(q.ext, i), q.ext.Files[i]
+	if f == nil {
+		return 0, false
 	}
-	at := addr - n.ext.files[i].Start
-	rest := r.in.Size - at
-	if rest < consumequeue.MinExtUnitSize {
-		s.add(ruleQueueExt, name, off, "the address %d is %d bytes before the end of its file", addr, rest)
-		return consumequeue.ExtUnit{}, false
+	at := addr - g.Start
+	if f.Size-at < consumequeue.MinExtUnitSize {
+		x.add(ruleQueueExt, q, u, "the address %d is %d bytes before the end of its file", addr, f.Size-at)
+		return 0, false
 	}
-	ext, size, err := consumequeue.DecodeExtUnit(r.in.Window(at, min(rest, consumequeue.MaxExtUnitSize), unitAhead))
-	if err != nil || size <= 0 {
-		s.add(ruleQueueExt, c.show(path), at, "no extension unit here, but queue offset %d refers to it: size %d, %v", e.slot, size, err)
-		return consumequeue.ExtUnit{}, false
+	ext, size, err := consumequeue.DecodeExtUnit(f.Window(at, min(f.Size-at, consumequeue.MaxExtUnitSize), unitAhead))
+	if size <= 0 {
+		n.sink.add(ruleQueueExt, c.show(g.Path(q.ext.Dir)), at, "no extension unit here, but queue offset %d refers to it: size %d, %v", e.slot, size, err)
+	} else if ext.StoreTime != e.time {
+		n.sink.add(ruleQueueExt, c.show(g.Path(q.ext.Dir)), at, "store time %d, the record at %d has %d", ext.StoreTime, e.phy, e.time)
 	}
-	if ext.StoreTime != e.time {
-		s.add(ruleQueueExt, c.show(path), at, "store time %d, the record at %d has %d", ext.StoreTime, e.phy, e.time)
-	}
-	return ext, true
+	return int64(ext.Tags), size > 0
 }

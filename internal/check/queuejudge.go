@@ -1,29 +1,22 @@
 package check
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/gantrymq/gantry/internal/consumequeue"
 	"github.com/gantrymq/gantry/message"
 )
 
-// judgeMissing is rule 23 for one queue: it decides what it means that records
-// have no unit.
+// judgeMissing reports the records of one queue that have no unit.
 func (c *checker) judgeMissing(q *queue) {
-	if q.notes == nil || len(q.notes.missing) == 0 || c.rocksQueues {
+	if q.notes == nil || len(q.notes.missing) == 0 {
 		return
 	}
 	s, list := q.notes.sink, q.notes.missing
-	dir := c.show(c.queueDir(q))
-	slices.SortFunc(list, func(a, b missing) int {
-		switch {
-		case a.phy.From < b.phy.From:
-			return -1
-		case a.phy.From > b.phy.From:
-			return 1
-		}
-		return 0
-	})
+	dir := c.show(q.Dir)
+	slices.SortFunc(list, func(a, b missing) int { return cmp.Compare(a.phy.From, b.phy.From) })
 	// Runs that were found in different log files become one.
 	runs := list[:1]
 	for _, m := range list[1:] {
@@ -48,11 +41,7 @@ func (c *checker) judgeMissing(q *queue) {
 		older := q.firstPhy >= 0 && m.phy.To-1 < q.firstPhy && m.from >= q.start
 		switch {
 		case tail && m.phy.From >= c.queues.end:
-			f.Severity = Warning
-			if c.abort || c.live {
-				f.Severity = Info
-			}
-			f.Repair, f.Meaning = repairOpen, "consumers get these messages after the next start"
+			c.undispatched(&f)
 			s.put(ruleQueueMissing, f, "%s: %s at and behind position %d not yet dispatched", offsets, plural(m.n, "record"), m.phy.From)
 		case older && m.kind != missFill:
 			f.Severity, f.Repair = Info, repairNone
@@ -75,28 +64,28 @@ func (c *checker) judgeMissing(q *queue) {
 	}
 }
 
-// judgeLost is rule 23 for records whose queue is not there at all.
+// undispatched makes f a finding about records behind the last unit of all queues.
+func (c *checker) undispatched(f *Finding) {
+	f.Severity, f.Repair, f.Meaning = Warning, repairOpen, "consumers get these messages after the next start"
+	if c.abort || c.live {
+		f.Severity = Info
+	}
+}
+
+// judgeLost reports the records whose queue does not exist.
 func (c *checker) judgeLost(s *sink) {
 	cat := c.queues
-	if c.rocksQueues {
-		return
-	}
-	keys := make([]string, 0, len(cat.lost.list))
-	for k, g := range cat.lost.list {
-		if g.phy.From < c.log.end {
-			keys = append(keys, k)
-		}
-	}
+	maps.DeleteFunc(cat.lost.list, func(_ string, g *ghost) bool { return g.phy.From >= c.log.end })
+	keys := slices.Sorted(maps.Keys(cat.lost.list))
 	if len(keys) == 0 {
 		return
 	}
-	slices.Sort(keys)
 	if len(cat.queues) == 0 {
 		n := cat.lost.more
 		for _, k := range keys {
 			n += cat.lost.list[k].n
 		}
-		f := Finding{Severity: Error, File: dirQueue, Count: n}
+		f := Finding{Severity: Error, File: consumequeue.SimpleDir, Count: n}
 		switch {
 		case c.live:
 			f.Severity, f.Repair, f.Meaning = Info, repairNone, "the store is in use and has not written them yet"
@@ -108,21 +97,17 @@ func (c *checker) judgeLost(s *sink) {
 	}
 	for _, k := range keys {
 		g := cat.lost.list[k]
-		f := Finding{Severity: Error, File: dirQueue + "/" + g.topic + "/" + itoa(int64(g.id)), Count: g.n}
+		f := Finding{Severity: Error, File: consumequeue.SimpleDir + "/" + g.topic + "/" + itoa(int64(g.id)), Count: g.n}
 		_, known := c.config.topics[g.topic]
 		switch {
 		case message.IsLight(g.topic):
 			f.Severity, f.Repair = Info, repairNone
 			f.Meaning = "enableMultiDispatch is off, or the light queue was deleted"
-		case c.config.haveTopics && !known && len(cat.lost.list) > 0 && !isSystemTopic(g.topic):
+		case c.config.haveTopics && !known && !isSystemTopic(g.topic):
 			f.Severity, f.Repair = Info, repairNone
 			f.Meaning = "the topic was deleted"
 		case g.phy.From >= cat.end:
-			f.Severity, f.Repair = Warning, repairOpen
-			if c.abort || c.live {
-				f.Severity = Info
-			}
-			f.Meaning = "consumers get these messages after the next start"
+			c.undispatched(&f)
 		case c.abort || c.live:
 			f.Severity, f.Repair = Info, repairOpen
 			f.Meaning = "the queue was not on disk when the store stopped; the next start makes it again"
@@ -130,24 +115,18 @@ func (c *checker) judgeLost(s *sink) {
 		s.put(ruleQueueMissing, f, "no such queue, but %s from position %d to %d belong to it", plural(g.n, "record"), g.phy.From, g.phy.To-1)
 	}
 	if n := cat.lost.more; n > 0 {
-		s.put(ruleQueueMissing, Finding{Severity: Error, File: dirQueue, Count: n}, "%s belong to further queues that are not there", plural(n, "record"))
+		s.put(ruleQueueMissing, Finding{Severity: Error, File: consumequeue.SimpleDir, Count: n}, "%s belong to further queues that are not there", plural(n, "record"))
 	}
 }
 
-// judgeOps is rule 47: the half messages that op messages name exist.
+// judgeOps checks that the half messages that op messages name exist.
 func (c *checker) judgeOps(s *sink) {
-	half := c.queues.topics[message.HalfTopic]
 	for i, r := range c.log.results {
 		if r == nil || i >= c.log.live {
 			continue
 		}
 		for id, op := range r.ops {
-			end := int64(0)
-			if half != nil {
-				if q := half.find(id, consumequeue.Simple); q != nil {
-					end = q.max
-				}
-			}
+			end := c.queueEnd(message.HalfTopic, id)
 			if op.offset >= end && !c.abort && !c.live && !c.rocksQueues && c.o.Level > Quick {
 				s.add(ruleTransactionOp, r.file, op.phy-r.seg.Start, "names half message %d of queue %d, which ends at %d", op.offset, id, end)
 			}
@@ -155,7 +134,7 @@ func (c *checker) judgeOps(s *sink) {
 	}
 }
 
-// judgeGaps is rule 2.
+// judgeGaps reports missing log files, as an error if units point into them.
 func (c *checker) judgeGaps(s *sink) {
 	for _, g := range c.log.gaps {
 		f := Finding{Severity: Warning, File: "commitlog/" + segmentName(g.From), Count: max(g.Len()/max(c.log.fileSize, 1), 1)}

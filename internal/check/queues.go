@@ -5,12 +5,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 
 	"github.com/gantrymq/gantry/internal/consumequeue"
 	"github.com/gantrymq/gantry/internal/logwalk"
+	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -19,20 +19,12 @@ const (
 	batchSize = consumequeue.BatchUnitSize
 )
 
-// The folders of queues.
-const (
-	dirQueue = "consumequeue"
-	dirBatch = "batchconsumequeue"
-	dirExt   = "consumequeue_ext"
-)
-
 // catalog is all queues on disk.
 type catalog struct {
 	topics   map[string]*topic
-	queues   []*queue             // by topic, kind and id
-	fileSize [2]int64             // by kind
-	ext      map[string][]segment // extension files, by directory
-	end      int64                // end of the last record that some queue has a unit for: how far dispatch got
+	queues   []*queue // by topic, kind and id
+	fileSize [2]int64 // by kind
+	end      int64    // end of the last record that some queue has a unit for: how far dispatch got
 	lost     ghosts
 	units    atomic.Int64
 	inLogGap atomic.Int64 // units that point where no file of the log is
@@ -41,13 +33,14 @@ type catalog struct {
 	lostUnits atomic.Int64
 }
 
-// topic is the queues of one topic, and what each of its records is asked for.
+// topic is the queues of one topic, and values that are needed for each of its
+// records.
 type topic struct {
 	name   string
 	queues []*queue // by kind and id
 	own    []*queue // by id, if that is small: see queueFor
 
-	legal             bool  // as brokers want a topic's name
+	legal             bool  // brokers accept the name
 	keyHash, tagsHash int32 // of the index's text before a key and before the tags
 }
 
@@ -57,14 +50,12 @@ const maxOwn = 256
 // queue is one directory of units. A store can have 100 000 of them: what only
 // few need is in notes.
 type queue struct {
-	topic  *topic
-	files  []segment
-	hits   []int32 // for each file, units that a record was found to own; atomic
-	live   []int32 // for each file, units that point into the log; if not summed
-	idx    int32   // in catalog.queues
-	id     int32
-	kind   consumequeue.Kind
-	summed bool // compared by sums; if not, one by one: see sums
+	*consumequeue.RawQueue
+	ext    *consumequeue.RawQueue // the files of its extension; nil without any
+	hits   []int32                // for each file, units that a record was found to own; under mu
+	live   []int32                // for each file, units that point into the log; if not summed
+	idx    int32                  // in catalog.queues
+	summed bool                   // compared by sums; if not, one by one: see sums
 
 	mu    sync.Mutex
 	notes *queueNotes // nil while there is nothing to note; see note
@@ -77,15 +68,17 @@ type queue struct {
 	expired    int64 // units below the log
 }
 
-// queueNotes is what the records of the log had to say about a queue.
+// queueNotes holds what comparing the records with a queue has found.
 type queueNotes struct {
 	sink    *sink
 	missing []missing // records that have no unit here
 	moved   int64     // units that stand in another slot than their record says
 	movedAt int64
-	shift   int64   // by how many slots the last of them was moved
-	ext     *extSet // nil until an extension address was seen
-	level   delayLevel
+	shift   int64 // by how many slots the last of them was moved
+	extLost bool  // the missing extension has been reported
+
+	delay              int64 // of a schedule queue, in ms, if it is not the default
+	hasDelay, oddDelay bool  // delay is set; a unit with another one has been reported
 }
 
 // note returns the queue's notes. While the log is walked q.mu must be held.
@@ -95,9 +88,6 @@ func (q *queue) note(c *checker) *queueNotes {
 	}
 	return q.notes
 }
-
-// findings is where what is wrong with the queue is reported.
-func (q *queue) findings(c *checker) *sink { return q.note(c).sink }
 
 // missing is a run of records without unit.
 type missing struct {
@@ -120,38 +110,35 @@ const (
 // to the last.
 const maxMissing = 32
 
-// queueDir is the queue's directory.
-func (c *checker) queueDir(q *queue) string {
-	root := dirQueue
-	if q.kind == consumequeue.Batch {
-		root = dirBatch
-	}
-	return filepath.Join(c.dir, root, q.topic.name, strconv.Itoa(int(q.id)))
-}
+func (q *queue) unitSize() int64 { return int64(q.Kind.UnitSize()) }
 
-func (c *checker) queuePath(q *queue, i int) string {
-	return filepath.Join(c.queueDir(q), segmentName(q.files[i].Start))
-}
+// queueFile is the name of one file of a queue, for findings.
+func (c *checker) queueFile(q *queue, file int) string { return c.show(q.Files[file].Path(q.Dir)) }
 
-func (q *queue) unitSize() int64 {
-	if q.kind == consumequeue.Batch {
-		return batchSize
-	}
-	return unitSize
-}
-
-// find returns the queue that a record of the topic belongs to, or nil.
-func (t *topic) find(id int32, kind consumequeue.Kind) *queue {
-	i, ok := slices.BinarySearchFunc(t.queues, id, func(q *queue, id int32) int {
-		if q.kind != kind {
-			return cmp.Compare(q.kind, kind)
+// unitReader returns a reader of queues that reports read errors to s.
+func (c *checker) unitReader(s *sink) consumequeue.RawReader {
+	return consumequeue.RawReader{Open: func(path string) *logwalk.File {
+		if in := c.open(s, path); in != nil {
+			return in.File
 		}
-		return cmp.Compare(q.id, id)
-	})
-	if !ok {
 		return nil
+	}}
+}
+
+// folders lists the directories of queues below root, a path within the store.
+func (c *checker) folders(s *sink, root string, kind consumequeue.Kind, other func(path string)) []*consumequeue.RawQueue {
+	return consumequeue.Folders(c.path(root), kind, func(dir string) []vfs.Entry { return c.list(s, dir) }, other)
+}
+
+// find returns a queue of the topic, or nil. t may be nil.
+func (t *topic) find(id int32, kind consumequeue.Kind) *queue {
+	if t != nil {
+		compare := func(q *queue, id int32) int { return cmp.Or(cmp.Compare(q.Kind, kind), cmp.Compare(q.ID, id)) }
+		if i, ok := slices.BinarySearchFunc(t.queues, id, compare); ok {
+			return t.queues[i]
+		}
 	}
-	return t.queues[i]
+	return nil
 }
 
 // queueFor returns the queue for the records of a topic and queue id. A topic
@@ -167,32 +154,37 @@ func (c *checker) queueFor(t *topic, id int32) *queue {
 	return simple
 }
 
-// listQueues finds the queues: rules 14 and 28.
+// listQueues finds the queues and checks the names and lengths of their files.
 func (c *checker) listQueues() error {
 	cat := &catalog{topics: map[string]*topic{}}
 	c.queues = cat
-	cat.lost.init()
+	cat.lost.list = map[string]*ghost{}
 	s := c.sink()
 	defer s.flush()
-	for _, kind := range []consumequeue.Kind{consumequeue.Simple, consumequeue.Batch} {
-		if err := c.listKind(s, cat, kind); err != nil {
-			return err
+	for _, kind := range consumequeue.Kinds {
+		other := func(path string) {
+			if filepath.Dir(path) != c.path(kind.Dir()) {
+				s.add(ruleLeftover, c.show(path), 0, "not a folder of a queue; it is not looked at")
+			} else if !c.rocksQueues {
+				s.add(ruleLeftover, c.show(path), 0, "not a folder of a topic")
+			}
+		}
+		folders := c.folders(s, kind.Dir(), kind, other)
+		if kind == consumequeue.Batch {
+			cat.fileSize[kind] = c.listFiles(s, folders, 1) // a batch file need not be a multiple of its unit
+		} else {
+			cat.fileSize[kind] = cmp.Or(c.o.ConsumeQueueFileSize, c.listFiles(s, folders, unitSize))
+		}
+		for _, raw := range folders {
+			cat.queues = append(cat.queues, &queue{RawQueue: raw, firstPhy: -1, lastPhy: -1})
 		}
 	}
-	names := make([]string, 0, len(cat.topics))
-	for name := range cat.topics {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	for _, name := range names {
-		t := cat.topics[name]
-		slices.SortFunc(t.queues, func(a, b *queue) int {
-			return cmp.Or(cmp.Compare(a.kind, b.kind), cmp.Compare(a.id, b.id))
-		})
-		for _, q := range t.queues {
-			q.idx = int32(len(cat.queues))
-			cat.queues = append(cat.queues, q)
-		}
+	slices.SortFunc(cat.queues, func(a, b *queue) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.ID, b.ID))
+	})
+	for i, q := range cat.queues {
+		t := cmp.Or(cat.topics[q.Topic], &topic{name: q.Topic})
+		q.idx, t.queues, cat.topics[q.Topic] = int32(i), append(t.queues, q), t
 	}
 	c.checkQueueFiles(s)
 	c.checkTypes(s)
@@ -202,83 +194,38 @@ func (c *checker) listQueues() error {
 	return nil
 }
 
-func (c *checker) listKind(s *sink, cat *catalog, kind consumequeue.Kind) error {
-	root := filepath.Join(c.dir, dirQueue)
-	if kind == consumequeue.Batch {
-		root = filepath.Join(c.dir, dirBatch)
-	}
-	for _, te := range c.list(s, root) {
-		if err := c.ctx.Err(); err != nil {
-			return err
-		}
-		tdir := filepath.Join(root, te.Name)
-		if !te.IsDir() {
-			if !c.rocksQueues {
-				s.add(ruleLeftover, c.show(tdir), 0, "not a folder of a topic")
-			}
-			continue
-		}
-		for _, qe := range c.list(s, tdir) {
-			qdir := filepath.Join(tdir, qe.Name)
-			id, err := strconv.ParseInt(qe.Name, 10, 32)
-			if !qe.IsDir() || err != nil || strconv.Itoa(int(id)) != qe.Name {
-				s.add(ruleLeftover, c.show(qdir), 0, "not a folder of a queue; it is not looked at")
-				continue
-			}
-			t := cat.topics[te.Name]
-			if t == nil {
-				t = &topic{name: strings.Clone(te.Name)}
-				cat.topics[t.name] = t
-			}
-			q := &queue{topic: t, id: int32(id), kind: kind, firstPhy: -1, lastPhy: -1}
-			q.files = slices.Clip(c.listSegments(s, ruleQueueFiles, []string{qdir}))
-			t.queues = append(t.queues, q)
+// listFiles sets the files of queues and returns the length that they were
+// created with, a multiple of unit.
+func (c *checker) listFiles(s *sink, queues []*consumequeue.RawQueue, unit int64) int64 {
+	var lists [][]segment
+	for _, q := range queues {
+		if c.ctx.Err() == nil {
+			q.Files = c.listSegments(s, ruleQueueFiles, []string{q.Dir})
+			lists = append(lists, q.Files)
 		}
 	}
-	return nil
+	return logwalk.FileSize(unit, lists...)
 }
 
-// checkQueueFiles is rule 14: the file size is one for all queues of a kind.
+// checkQueueFiles checks that all files of a kind have one size and leave no gaps.
 func (c *checker) checkQueueFiles(s *sink) {
 	cat := c.queues
-	for _, kind := range []consumequeue.Kind{consumequeue.Simple, consumequeue.Batch} {
-		size := int64(0)
-		if kind == consumequeue.Simple {
-			size = c.o.ConsumeQueueFileSize
-		}
-		if size == 0 {
-			var lists [][]segment
-			unit := int64(1) // a batch file need not be a multiple of its unit
-			for _, q := range cat.queues {
-				if q.kind == kind {
-					lists = append(lists, q.files)
-				}
-			}
-			if kind == consumequeue.Simple {
-				unit = unitSize
-			}
-			size = logwalk.FileSize(unit, lists...)
-		}
-		cat.fileSize[kind] = size
-	}
 	for _, q := range cat.queues {
-		size := cat.fileSize[q.kind]
+		size := cat.fileSize[q.Kind]
 		if size < q.unitSize() {
-			for i := range q.files {
-				s.add(ruleQueueFiles, c.show(c.queuePath(q, i)), 0, "%d bytes: no file size that holds whole units can be made out", q.files[i].Size)
+			for i := range q.Files {
+				s.add(ruleQueueFiles, c.queueFile(q, i), 0, "%d bytes: no file size that holds whole units can be made out", q.Files[i].Size)
 			}
-			q.files = nil
+			q.Files = nil
 			continue
 		}
 		var gaps []span
-		q.files, gaps = c.checkSegments(s, ruleQueueFiles, ruleQueueFiles, []string{c.queueDir(q)}, q.files, size)
-		q.hits = make([]int32, len(q.files))
+		q.Files, gaps = c.checkSegments(s, ruleQueueFiles, ruleQueueFiles, []string{q.Dir}, q.Files, size)
+		q.hits = make([]int32, len(q.Files))
 		for _, g := range gaps {
-			s.add(ruleQueueFiles, c.show(c.queueDir(q)), 0, "no files for the bytes from %d to %d of the queue: %s lost", g.From, g.To, plural(g.Len()/q.unitSize(), "unit"))
+			s.add(ruleQueueFiles, c.show(q.Dir), 0, "no files for the bytes from %d to %d of the queue: %s lost", g.From, g.To, plural(g.Len()/q.unitSize(), "unit"))
 		}
-		if len(q.files) > 0 {
-			q.start = q.files[0].Start / q.unitSize()
-		}
+		q.start, _ = q.Slots()
 	}
 }
 
@@ -294,15 +241,15 @@ func (c *checker) prepareSums() {
 		t.tagsHash = message.HashAppend(t.keyHash, "T#")
 		var own []*queue
 		for _, q := range t.queues {
-			q.summed = q.kind == consumequeue.Simple && c.o.Level > Quick && !c.rocksQueues && t.name != message.ScheduleTopic &&
-				!message.IsLight(t.name) && len(cat.ext[c.extDir(q)]) == 0
-			if q.id < 0 || q.id >= maxOwn {
+			q.summed = q.Kind == consumequeue.Simple && c.o.Level > Quick && !c.rocksQueues && t.name != message.ScheduleTopic &&
+				!message.IsLight(t.name) && q.ext == nil
+			if q.ID < 0 || q.ID >= maxOwn {
 				continue
 			}
-			for int(q.id) >= len(own) {
+			for int(q.ID) >= len(own) {
 				own = append(own, nil)
 			}
-			own[q.id] = c.queueFor(t, q.id)
+			own[q.ID] = c.queueFor(t, q.ID)
 		}
 		t.own = own
 	}
@@ -311,26 +258,26 @@ func (c *checker) prepareSums() {
 	}
 }
 
-// checkTypes is rule 28.
+// checkTypes compares the kind and id of each queue with its topic's configuration.
 func (c *checker) checkTypes(s *sink) {
 	for _, q := range c.queues.queues {
-		t, name := q.topic, q.topic.name
-		if q.kind == consumequeue.Batch && t.find(q.id, consumequeue.Simple) != nil {
-			s.add(ruleQueueType, c.show(c.queueDir(q)), 0, "the queue also exists in %s", dirQueue)
+		t, name := c.queues.topics[q.Topic], q.Topic
+		if q.Kind == consumequeue.Batch && t.find(q.ID, consumequeue.Simple) != nil {
+			s.add(ruleQueueType, c.show(q.Dir), 0, "the queue also exists in %s", consumequeue.SimpleDir)
 		}
 		tc, known := c.config.topics[name]
 		if !known || message.IsLight(name) {
 			continue
 		}
-		if tc.batch != (q.kind == consumequeue.Batch) {
+		if tc.batch != (q.Kind == consumequeue.Batch) {
 			want := "SimpleCQ"
 			if tc.batch {
 				want = "BatchCQ"
 			}
-			s.addAs(ruleQueueType, Error, c.show(c.queueDir(q)), 0, "the topic's queue.type is %s: a Java broker does not start with this folder", want)
+			s.addAs(ruleQueueType, Error, c.show(q.Dir), 0, "the topic's queue.type is %s: a Java broker does not start with this folder", want)
 		}
-		if n := max(tc.read, tc.write); q.id >= n && n > 0 {
-			s.add(ruleQueueType, c.show(c.queueDir(q)), 0, "queue id %d, but the topic has %d queues", q.id, n)
+		if n := max(tc.read, tc.write); q.ID >= n && n > 0 {
+			s.add(ruleQueueType, c.show(q.Dir), 0, "queue id %d, but the topic has %d queues", q.ID, n)
 		}
 	}
 }
@@ -342,7 +289,7 @@ func (c *checker) startProgress() {
 		total += g.Size
 	}
 	for _, q := range c.queues.queues {
-		for _, g := range q.files {
+		for _, g := range q.Files {
 			total += g.Size
 		}
 	}
@@ -369,8 +316,6 @@ type ghost struct {
 
 // maxGhosts bounds the queues that are told apart.
 const maxGhosts = 50_000
-
-func (g *ghosts) init() { g.list = map[string]*ghost{} }
 
 func (g *ghosts) add(topic string, id int32, phy int64) {
 	g.mu.Lock()

@@ -1,8 +1,6 @@
 package check
 
 import (
-	"math"
-
 	"github.com/gantrymq/gantry/internal/consumequeue"
 	"github.com/gantrymq/gantry/internal/logwalk"
 )
@@ -27,81 +25,26 @@ func (w *logWorker) quickFile(r *logFile) {
 // first and the last unit.
 func (w *queueWalker) quick() {
 	c, q := w.c, w.q
-	if len(q.files) == 0 {
+	if len(q.Files) == 0 {
 		return
 	}
-	s := c.sink()
-	defer func() { q.take(c, s) }()
-	w.peek.c, w.verify.c = c, c
-	w.verify.use(q, s)
-	defer w.verify.close()
-	defer w.peek.close()
-	size := q.unitSize()
-	get := func(file int, i int64) (consumequeue.BatchUnit, bool) {
-		b, f := w.verify.bytes(q.files[file].Start+i*size, size, 1)
-		if f < 0 {
-			return consumequeue.BatchUnit{}, false
-		}
-		if q.kind == consumequeue.Batch {
-			u, _ := consumequeue.DecodeBatchUnit(b)
-			return u, u.Valid()
-		}
-		u, _ := consumequeue.DecodeUnit(b)
-		return consumequeue.BatchUnit{Physical: u.Physical, Size: u.Size, Tags: u.Tags}, u.Physical >= 0 && u.Size > 0
-	}
-	// The last file that has a unit.
-	file := len(q.files) - 1
-	for ; file > 0; file-- {
-		if _, ok := get(file, 0); ok {
-			break
-		}
-	}
-	n := search(0, q.files[file].Size/size, func(i int64) bool { _, ok := get(file, i); return !ok })
-	live := search(0, n, func(i int64) bool {
-		u, _ := get(file, i)
-		return u.Size != math.MaxInt32 && int64(u.Physical) >= c.log.end
-	})
-	first := q.files[file].Start / size
-	q.max = first + n
-	path := c.show(c.queuePath(q, file))
-	if live < n {
-		w.ahead, w.aheadAt = n-live, place{path, live * size}
-		q.max = first + live
-	}
+	file, n := w.units.Tail(q.RawQueue)
+	read := func(i int64) consumequeue.Slot { return w.units.In(q.RawQueue, file, i) }
+	live := consumequeue.Search(0, n, func(i int64) bool { return !read(i).Fill && int64(read(i).Physical) >= c.log.end })
+	w.ahead = unitCount{n - live, read(live)}
+	q.max = q.Files[file].Start/q.unitSize() + live
 	c.queues.units.Add(n)
-	if u, ok := get(0, 0); ok && u.Size != math.MaxInt32 {
+	if u := read(max(live-1, 0)); live > 0 && u.Valid() {
+		if w.setLast(u.BatchUnit); q.lastPhy < c.log.min {
+			q.expired = n
+		} else if !c.rocksQueues {
+			w.verify(u)
+		}
+	}
+	if u := w.units.In(q.RawQueue, 0, 0); u.Valid() {
 		q.firstPhy = int64(u.Physical)
 	}
-	if live > 0 {
-		u, _ := get(file, live-1)
-		if u.Size != math.MaxInt32 {
-			q.lastPhy, q.lastEnd = int64(u.Physical), min(int64(u.End()), c.log.end)
-			offset := first + live - 1
-			if q.kind == consumequeue.Batch {
-				offset = int64(u.Base)
-				q.max = int64(u.Next())
-			}
-			if q.lastPhy >= c.log.min && !c.rocksQueues {
-				w.verifyUnit(s, path, (live-1)*size, offset, u)
-			} else if q.lastPhy < c.log.min {
-				q.expired = n
-			}
-		}
-	}
-	w.summarize(s)
-}
-
-// search returns the smallest i in [lo, hi) for which f holds, or hi. f must
-// not hold before and hold behind it.
-func search(lo, hi int64, f func(int64) bool) int64 {
-	for lo < hi {
-		if mid := lo + (hi-lo)/2; f(mid) {
-			hi = mid
-		} else {
-			lo = mid + 1
-		}
-	}
-	return lo
+	w.summarize()
 }
 
 // quick looks at the ends of an index file.

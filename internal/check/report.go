@@ -115,7 +115,7 @@ func (r *reporter) finish() {
 // perFile findings of a rule and file and counts the others.
 type sink struct {
 	rep    *reporter
-	moving bool // about files that somebody writes to: no finding is worse than Info
+	moving bool // about files that are being written: no finding is worse than Info
 	list   []kept
 	groups map[groupKey]*group
 }
@@ -180,7 +180,7 @@ func (s *sink) put(r *rule, f Finding, format string, args ...any) {
 	}
 	g.n++
 	f.Rule = r.name
-	f.Offset = max(f.Offset, 0) // of a queue offset that nobody can mean
+	f.Offset = max(f.Offset, 0) // a damaged queue offset may be negative
 	f.Detail = printable(fmt.Sprintf(format, args...))
 	if f.Meaning == "" {
 		f.Meaning = r.meaning

@@ -11,9 +11,6 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
-// pageSize is the length of a first, small read.
-const pageSize = 4096
-
 // path is the operating system's path of a slash-separated name below the
 // store's directory.
 func (c *checker) path(rel string) string {
@@ -67,9 +64,6 @@ func (c *checker) openFile(s *sink, path string) (*logwalk.File, error) {
 
 // discard returns a sink for reads whose failures another stage reports.
 func discard() *sink { return &sink{rep: newReporter(nil, 0)} }
-
-// reuse gives the input the buffer of a closed one.
-func (in *input) reuse(buf []byte) { in.Buf = buf[:0] }
 
 func (in *input) close() {
 	if in != nil {

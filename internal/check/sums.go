@@ -18,7 +18,7 @@ import (
 // Queues of which not every unit can be told from its record alone are not
 // added up but always compared one by one; see queue.summed.
 type sums struct {
-	seed  [6]uint64 // so that nobody can make a store whose sums agree by design
+	seed  [6]uint64 // random, so that sums cannot be made to agree by design
 	shift int       // 2^shift log files following each other share their sums
 	// differences is, for each such group and queue.idx, the sum of the records
 	// less that of the units. While the log is walked it is added to atomically.
