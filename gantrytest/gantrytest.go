@@ -30,7 +30,7 @@ type Options struct {
 	Properties map[string]string
 	// Store are the options of the store. By default its files are small.
 	Store gantry.Options
-	// Logger is nil for silence.
+	// Logger receives the servers' logs; nil discards them.
 	Logger *slog.Logger
 }
 

@@ -98,8 +98,8 @@ func TestOursReadsJava(t *testing.T) {
 	}
 }
 
-// TestTurns: both write to one directory in turns and die in turns; whoever
-// comes next finds everything that was promised.
+// TestTurns: both write to one directory in turns and die in turns; the next one
+// finds everything that was promised.
 func TestTurns(t *testing.T) {
 	const rounds = 2
 	for _, version := range javastore.Versions {

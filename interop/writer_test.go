@@ -43,7 +43,7 @@ type ack struct {
 	MsgID          string
 }
 
-// maxPuts ends a writer whose killer has gone.
+// maxPuts ends a writer whose parent has died.
 const maxPuts = 200_000
 
 func TestMain(m *testing.M) {
@@ -163,8 +163,8 @@ func runWriter(t *testing.T, task writerTask, killAfter int) []ack {
 
 // removeEmptyFiles does what an operator of Java before 5.1.3 has to do after a
 // crash: a log or queue file that was made but had not got its length yet keeps
-// those versions from starting, whoever made it. Later ones remove it
-// themselves. Such a file holds nothing.
+// those versions from starting. Later ones remove it themselves. Such a file holds
+// nothing.
 func removeEmptyFiles(t *testing.T, dir, version string) {
 	t.Helper()
 	if golden.CompareVersions(version, "5.1.3") >= 0 {

@@ -17,7 +17,7 @@ import (
 //	| props len | properties|
 //	+-----------+-----------+
 //
-// Nobody fills in or reads magic and crc.
+// Writers leave magic and crc at zero, and readers ignore them.
 const (
 	posItemSize = 0
 	posItemFlag = 12

@@ -47,12 +47,11 @@ type Header struct {
 // acknowledge the messages of a batch with the 0 that clients send.
 func (h Header) HasBodyCRC() bool { return h.BodyLen > 0 && h.BodyCRC != 0 }
 
-// ParseHeader reads the fixed part of the record, blank or end that b begins
-// with; b may be as short as the fixed part, or longer than the record. It
-// checks what the fixed part alone can tell: the magic, that the size has room
-// for the fields and the body, and that the ports are ports. Size is not
-// compared with anything outside, so it is not to be allocated by before it was
-// held against the file. Errors are *FormatError.
+// ParseHeader reads the fixed part of the record, blank or end that b begins with;
+// b may be as short as the fixed part, or longer than the record. It checks what
+// the fixed part alone can tell: the magic, that the size has room for the fields
+// and the body, and that the ports are in range. Compare Size with the file before
+// allocating by it. Errors are *FormatError.
 func ParseHeader(b []byte) (Header, error) {
 	be := binary.BigEndian
 	if len(b) < BlankSize {
@@ -114,7 +113,7 @@ func ParseHeader(b []byte) (Header, error) {
 	h.PreparedTransactionOffset = PhysicalOffset(be.Uint64(b[at+4:]))
 	h.BodyLen = int32(be.Uint32(b[at+12:]))
 
-	// The two length fields and a topic of one byte are the least behind it.
+	// At least the two length fields and a topic of one byte follow the body.
 	room := int64(size) - int64(body) - int64(topicHead(magic)) - 1 - 2
 	if room < 0 {
 		return Header{}, badFormat(fieldSize, int64(size), "below the minimum of", int64(size)-room)
@@ -142,9 +141,9 @@ func topicHead(magic uint32) int {
 	return 1
 }
 
-// View is a record in place. Its methods that return byte slices return parts
-// of the record: the view and they live as long as nobody changes that buffer.
-// A View is made by Check; the zero View has no record.
+// View is a record in place. Its methods that return byte slices return parts of
+// the record: they and the view are valid until that buffer changes. A View is
+// made by Check; the zero View has no record.
 type View struct {
 	Header
 	rec      []byte
@@ -191,8 +190,8 @@ func (v *View) parse(rec []byte) error {
 	if !utf8.Valid(v.TopicBytes()) {
 		return &FormatError{Field: fieldTopic, Reason: "is not UTF-8"}
 	}
-	// No topic has one, and no checksum covers the topic: this is how a write
-	// looks that was torn inside it.
+	// A topic never holds a zero byte. No checksum covers it, so a zero is the sign
+	// of a write torn inside it.
 	if bytes.IndexByte(v.TopicBytes(), 0) >= 0 {
 		return &FormatError{Field: fieldTopic, Reason: "contains a zero byte"}
 	}
@@ -212,10 +211,9 @@ type CheckOptions struct {
 	// for batches; without this option such bytes are an ordinary value,
 	// because a sender can make them up.
 	RequirePropertyCRC bool
-	// Strict refuses records that upstream's parser fails on because of a
-	// property that is no number: see View.ParserError. Upstream loses such a
-	// record, and what follows it, so a reader does better without; a
-	// verifier wants to know.
+	// Strict refuses records that upstream's parser fails on because of a property
+	// that is no number: see View.ParserError. Upstream loses such a record, and
+	// what follows it. Set it for verifying, not for reading.
 	Strict bool
 	// AllowMissingBodyCRC lets BodyCRC pass a record whose CRC field is 0: see
 	// Header.HasBodyCRC. The store and its tools read with it.
@@ -282,7 +280,7 @@ func (v *View) HasPropertyCRC() bool {
 func (v *View) ParserError() error {
 	p := v.props()
 	var base, delay string
-	num, ok := p.Get(PropInnerNum) // hardly ever: quicker than a look at all of them
+	num, ok := p.Get(PropInnerNum) // rarely present; cheaper than parsing all properties
 	if ok {
 		base, _ = p.Get(PropInnerBase)
 	}

@@ -55,7 +55,7 @@ func ParseDelayLevels(s string) (DelayLevels, error) {
 func (d DelayLevels) Max() int { return len(d.ms) }
 
 // Delay returns the delay of a level in ms: that of the highest level for all
-// above it, 1000 for a level that there is not.
+// above it, 1000 for a level that does not exist.
 func (d DelayLevels) Delay(level int) int64 {
 	level = min(level, len(d.ms))
 	if level < 1 {

@@ -39,10 +39,10 @@ func illegal(field, format string, args ...any) error {
 // sizeReason is the Reason for something too long.
 func sizeReason(got, limit int) string { return fmt.Sprintf("%d bytes, limit %d", got, limit) }
 
-// FormatError says why bytes are not a record, batch item or message id. It
-// knows nothing of files: a caller that does wraps it into a corruption error.
-// The text is made only when it is asked for, because a search for the end of the log
-// makes many of these and shows one.
+// FormatError says why bytes are not a record, batch item or message id. It names
+// no file; callers wrap it in a corruption error that does. The text is made only
+// when it is asked for, because a search for the end of the log makes many of
+// these and shows one.
 type FormatError struct {
 	Field  string // "size", "magic", "bodyLength", …, or the name of a property
 	Reason string // "below the minimum of"

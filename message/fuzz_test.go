@@ -27,7 +27,7 @@ func FuzzCheck(f *testing.F) {
 	f.Fuzz(func(t *testing.T, rec []byte) {
 		rec = bytes.Clone(rec)
 		if h, err := ParseHeader(rec); err == nil && h.Kind == KindRecord {
-			// Nobody guesses a checksum: put the right one in.
+			// The fuzzer cannot guess a checksum: put the right one in.
 			if v, err := Check(rec, h.PhysicalOffset, CheckOptions{}); err == nil {
 				binary.BigEndian.PutUint32(rec[posBodyCRC:], BodyCRC(v.Body()))
 				if v.HasPropertyCRC() {
@@ -89,8 +89,8 @@ func FuzzCheck(f *testing.F) {
 	})
 }
 
-// isStandard reports whether an Encoder writes the record the way it is: a
-// valid record may be one that other writers make, or that nobody does.
+// isStandard reports whether an Encoder writes the record the way it is: not every
+// valid record has that form.
 func isStandard(v *View) bool {
 	p := v.Props()
 	tail := len(p)

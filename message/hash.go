@@ -15,7 +15,7 @@ func JavaHash(s string) int32 { return HashAppend(0, s) }
 func HashAppend(h int32, s string) int32 {
 	u := uint32(h)
 	for len(s) >= 8 {
-		// Eight characters at once are not a chain of eight multiplications.
+		// Eight characters at a time, so that the multiplications are independent.
 		const (
 			p2 = 31 * 31
 			p3 = p2 * 31
@@ -118,8 +118,7 @@ func IndexHashes(dst []int32, topic string, p Properties, f SysFlag, withTags bo
 	return r.IndexHashes(dst, topic, f, withTags)
 }
 
-// IndexHashes is the function of that name for properties that have been looked
-// through already.
+// IndexHashes is the function of that name for properties that are already parsed.
 func (r *Reserved) IndexHashes(dst []int32, topic string, f SysFlag, withTags bool) []int32 {
 	if !f.Indexed() {
 		return dst
@@ -137,9 +136,9 @@ func (r *Reserved) IndexHashes(dst []int32, topic string, f SysFlag, withTags bo
 	return dst
 }
 
-// stringOf views b as a string without copying. The string must not outlive
-// the call that made it, and nobody may write to b meanwhile.
+// stringOf views b as a string without copying. The string must not outlive the
+// call that made it, and b must not change meanwhile.
 func stringOf(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
 
-// bytesOf views a string of stringOf as the bytes that it is.
+// bytesOf is the inverse of stringOf.
 func bytesOf(s string) []byte { return unsafe.Slice(unsafe.StringData(s), len(s)) }

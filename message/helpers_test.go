@@ -11,8 +11,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// unhex reads the dumps of the format specification: hex pairs with blanks and
-// line ends between them.
+// unhex reads a dump: hex pairs with blanks and line ends between them.
 func unhex(t testing.TB, dump string) []byte {
 	t.Helper()
 	b, err := hex.DecodeString(strings.Join(strings.Fields(dump), ""))
@@ -43,7 +42,7 @@ var (
 	storeA = netip.MustParseAddrPort("127.0.0.1:10911")
 )
 
-// The records of section 18 of the format and the messages they hold.
+// Sample records and the messages they hold.
 func messageA() *Message {
 	return &Message{Topic: "T", Body: []byte("hi"), BornTimestamp: 1704067200000, BornHost: bornA, StoreHost: storeA}
 }

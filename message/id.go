@@ -62,8 +62,8 @@ func ParseOffsetID(id string) (netip.AddrPort, PhysicalOffset, error) {
 // MsgID returns the message's offset id.
 func (e *Ext) MsgID() string { return OffsetID(e.StoreHost, e.PhysicalOffset) }
 
-// UniqKeys makes the ids that senders, and brokers for senders that do not, put
-// into UNIQ_KEY (RocketMQ: MessageClientIDSetter). It may be used concurrently.
+// UniqKeys generates ids for UNIQ_KEY (RocketMQ: MessageClientIDSetter). Senders
+// use it, and brokers for messages that have none. It may be used concurrently.
 type UniqKeys struct {
 	fixed string // address, pid and instance in hex
 	loc   *time.Location

@@ -1,7 +1,7 @@
-// Package message is the vocabulary of a store: messages, their properties and
-// ids, and the commit log record as bytes. It does no I/O. Everything is a
-// value or a pure function and may be used concurrently; byte slices that a
-// function returns alias its argument where its comment says so.
+// Package message defines messages, their properties and ids, and the commit log
+// record as bytes. It does no I/O. Everything is a value or a pure function and
+// may be used concurrently; byte slices that a function returns alias its argument
+// where its comment says so.
 package message
 
 import "net/netip"

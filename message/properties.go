@@ -92,9 +92,9 @@ type Reserved struct {
 	TransactionPrepared string
 	ShardingKey         string
 	Priority            string
-	Timed               bool // one that asks for a delay of its own length or for a time
-	OfBroker            bool // a pair, even an empty one, of those that brokers add or take away
-	hasCRC              bool // a pair, even an empty one
+	Timed               bool // a timer property is present
+	OfBroker            bool // a property that brokers add or remove is present, even if empty
+	hasCRC              bool // the CRC property is present, even if empty
 }
 
 // Reserved returns the reserved properties. The strings are part of p.
@@ -220,7 +220,7 @@ func (p Properties) Delete(name string) Properties {
 		return p
 	}
 	var b strings.Builder
-	kept := 0 // everything before it was decided upon
+	kept := 0 // bytes before it were copied or dropped
 	found := false
 	for at, seg := range p.segments() {
 		if n, _, ok := strings.Cut(seg, "\x01"); !ok || n != name {
@@ -240,8 +240,7 @@ func (p Properties) Delete(name string) Properties {
 	return Properties(b.String())
 }
 
-// PropertyProblems counts what no reader of a property string returns, though
-// the bytes hold it.
+// PropertyProblems counts the segments of a property string that readers ignore.
 type PropertyProblems struct {
 	NoSeparator int // a segment without 0x01
 	EmptyName   int
@@ -423,8 +422,8 @@ type LightQueue struct {
 // is always 0.
 func IsLight(name string) bool { return strings.HasPrefix(name, LightPrefix) }
 
-// QueueID is the id of a queue that a record names besides its own: 0, but what
-// names an ordinary topic, as brokers of 4.9 allow, means the record's id.
+// QueueID returns the id of this queue: 0 for a light queue, the record's own
+// queue id for an ordinary topic, which 4.9 brokers allow here.
 func (l LightQueue) QueueID(own int32) int32 {
 	if IsLight(l.Name) {
 		return 0

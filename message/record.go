@@ -97,9 +97,9 @@ type Encoder struct {
 	// MaxMessageSize limits the body, in bytes; a whole record may be 65536
 	// bytes longer. 0 means DefaultMaxMessageSize (RocketMQ: maxMessageSize).
 	MaxMessageSize int
-	// LongTopics gives every topic the limit of retry topics. Brokers refuse
-	// that, upstream's store alone does not, so that stores exist which hold
-	// such records; it is for copying those.
+	// LongTopics gives every topic the limit of retry topics. It is for copying
+	// stores that hold such records: upstream's broker refuses them, but its store
+	// does not.
 	LongTopics bool
 	// PropertyCRC ends each record with a CRC over all of it as a property
 	// (RocketMQ: enabledAppendPropCRC). Brokers before 5.2 take it for an
@@ -133,8 +133,8 @@ func (e *Encoder) RecordSize(m *Message) (int, error) {
 func (e *Encoder) plan(m *Message, r *Reserved) (plan, error) {
 	p := plan{sysFlag: m.SysFlag, props: m.Properties, magic: MagicV1, topicHead: 1}
 
-	// A CRC that came with the message says nothing about the record it will
-	// be in, and a reader would believe it: drop it whether or not we add one.
+	// A CRC that came with the message does not match the new record, and a reader
+	// would verify it: drop it whether or not we add one.
 	if r.hasCRC {
 		p.props = p.props.Delete(PropCRC32)
 	}
@@ -143,8 +143,8 @@ func (e *Encoder) plan(m *Message, r *Reserved) (plan, error) {
 		p.propsSep = p.props.needsSep()
 		p.propsLen += crcTailSize
 	} else {
-		// No checksum covers the properties, so a zero at their end is how a
-		// torn write is told: see View.LooksTorn. No record of ours has one.
+		// No checksum covers the properties, so a zero at their end marks a torn
+		// write: see View.LooksTorn. The encoder therefore never ends them in one.
 		p.propsSep = p.props != "" && p.props[len(p.props)-1] == 0
 	}
 	if p.propsSep {
@@ -256,8 +256,8 @@ func (e *Encoder) Append(dst []byte, m *Message) ([]byte, error) {
 	return e.AppendReserved(dst, m, &r)
 }
 
-// AppendReserved is Append for a message whose properties have been looked
-// through: r is m.Properties.Reserved().
+// AppendReserved is Append for a message whose properties are already parsed: r is
+// m.Properties.Reserved().
 func (e *Encoder) AppendReserved(dst []byte, m *Message, r *Reserved) ([]byte, error) {
 	p, err := e.plan(m, r)
 	if err != nil {
@@ -305,7 +305,7 @@ func (e *Encoder) AppendReserved(dst []byte, m *Message, r *Reserved) ([]byte, e
 		putCRCTail(rec[at:at+crcTailSize], 0)
 		at += crcTailSize
 	}
-	if at != len(rec) { // a call with values would allocate
+	if at != len(rec) { // Assert's arguments would allocate on every call
 		base.Assert(false, "encoded %d bytes of %d", at, len(rec))
 	}
 	return dst, nil
@@ -389,7 +389,7 @@ func storeSize(f SysFlag) int {
 // needs another call.
 func SealCRC(rec []byte) {
 	tail := rec[len(rec)-crcTailSize:]
-	if !isCRCTail(tail) { // a call with values would allocate
+	if !isCRCTail(tail) { // Assert's arguments would allocate on every call
 		base.Assert(false, "no room for the property CRC in %x", tail)
 	}
 	putCRCTail(tail, propertyCRC(rec))

@@ -181,7 +181,8 @@ func TestRecordSizes(t *testing.T) {
 		{"v1 and IPv6", Message{Topic: "t", BornHost: v6, StoreHost: v6}, 116},
 		{"v1 retry topic of 127", Message{Topic: RetryPrefix + strings.Repeat("g", 120)}, 91 + 127},
 		{"v2 retry topic of 128", Message{Topic: RetryPrefix + strings.Repeat("g", 121)}, 92 + 128},
-		// Upstream writes v1 for these 126 characters, which nobody can read.
+		// Upstream writes v1 for these 126 characters, and cannot read the record
+		// back.
 		{"v2 by bytes, not characters", Message{Topic: RetryPrefix + "组" + strings.Repeat("z", 118)}, 92 + 128},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

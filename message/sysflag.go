@@ -9,8 +9,8 @@ func (f SysFlag) Queued() bool {
 	return t == 0 || t == TxCommit
 }
 
-// Indexed reports whether the keys of a record with this flag are indexed: of
-// all but ROLLBACK they are.
+// Indexed reports whether the keys of a record with this flag are indexed: true
+// for all but ROLLBACK.
 func (f SysFlag) Indexed() bool { return f.Transaction() != TxRollback }
 
 // Compression names how a body is compressed (RocketMQ: CompressionType).

@@ -35,13 +35,13 @@ func (v *View) Props() Properties { return Properties(v.PropsBytes()) }
 // props is Props without the copy, for use inside one call.
 func (v *View) props() Properties { return Properties(stringOf(v.PropsBytes())) }
 
-// LooksTorn reports whether a record that passed Check, and lies at fileOffset
-// in its file, looks like a write that reached the disk in part: the last byte
-// of its properties is zero, or a whole disk sector of them is, up to the
-// record's end. The body's checksum does not cover them, so Check alone does
-// not see it; everywhere else a lost part makes Check fail. A sender can write
-// such properties too (an Encoder puts a separator behind a zero at the end),
-// so the question is only for records that may not have been flushed.
+// LooksTorn reports whether a record that passed Check, and lies at fileOffset in
+// its file, looks like a write that reached the disk in part: the last byte of its
+// properties is zero, or a whole disk sector of them is, up to the record's end.
+// The body's checksum does not cover them, so Check alone does not see it;
+// everywhere else a lost part makes Check fail. A sender can write such properties
+// too (an Encoder puts a separator behind a zero at the end), so call it only for
+// records that may not have been flushed.
 func (v *View) LooksTorn(fileOffset int64) bool {
 	p := v.PropsBytes()
 	if len(p) == 0 {

@@ -50,11 +50,11 @@ type File struct {
 	failed error
 }
 
-// maxAhead is how far behind now a time may lie in the future and still be
-// taken for one: clocks are set back.
+// maxAhead is how far in the future a stored time may be and still count as valid:
+// the clock may have been set back.
 const maxAhead = 24 * 3600 * 1000 // ms
 
-// maxOffset bounds the offsets that are believed.
+// maxOffset is the largest offset that counts as valid.
 const maxOffset = 1 << 60
 
 // Open reads the file at path. A file that is missing, short or garbage is as
@@ -114,7 +114,7 @@ func (f *File) read(now int64) error {
 	return nil
 }
 
-// sane replaces what cannot be by zero, which means unknown.
+// sane replaces impossible values by zero, which means unknown.
 func sane(v Values, now int64) Values {
 	for _, t := range []*int64{&v.PhysicTime, &v.LogicsTime, &v.IndexTime} {
 		if *t < 0 || *t > now && uint64(*t)-uint64(now) > maxAhead {
@@ -140,10 +140,10 @@ func (f *File) Load() (Values, *Ext) {
 	return f.values, &ext
 }
 
-// Save makes v and ext durable together: after a crash Load returns this pair
-// or the one before, never a mixture. The caller has synced what they promise.
-// With ext nil only v is written and the slots are cleared. A file that is
-// missing or has another length is made right.
+// Save makes v and ext durable together: after a crash Load returns this pair or
+// the one before, never a mixture. The caller has synced what they promise. With
+// ext nil only v is written and the slots are cleared. A file that is missing or
+// has another length is created or resized.
 //
 // No space is an error that wraps base.ErrDiskFull; Save may be tried again.
 // A failed sync is final: then and later the error wraps base.ErrReadOnly.

@@ -116,7 +116,7 @@ func same(t *testing.T, f *File, v Values, ext *Ext) {
 	}
 }
 
-// The bytes of section 18.9 of the format.
+// The bytes of a sample checkpoint (docs/format/checkpoint.md).
 func TestGoldenBytes(t *testing.T) {
 	want := "0000018cc251f8d20000018cc251f8d2" + strings.Repeat("00", 16) + "000000000000005e" + strings.Repeat("00", 8)
 	fs := newFS(t)
@@ -241,8 +241,7 @@ func TestOtherWriter(t *testing.T) {
 	}
 }
 
-// Case C31: whatever the file holds, opening it works, and what cannot be is
-// zero.
+// Open accepts any content, and reads impossible values as zero.
 func TestC31Contents(t *testing.T) {
 	good := encodeValues(Values{PhysicTime: start, LogicsTime: start - 5, IndexTime: start - 9, Confirm: 94})
 	full := append(append([]byte(nil), good[:]...), make([]byte, fileSize-valuesSize)...)

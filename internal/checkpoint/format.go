@@ -195,9 +195,9 @@ func decodeSlot(b [slotSize]byte) (s slot, ok bool) {
 	return s, true
 }
 
-// matches says that bytes 0–47 of the file are what they were before or after
-// the save of s, or, when that was torn, each byte is one of the two. If not,
-// another program has changed them since and the slot says nothing any more.
+// matches reports whether bytes 0–47 of the file are what they were before or
+// after the save of s, or, when that was torn, each byte is one of the two. If
+// not, another program has changed them since and the slot is outdated.
 func (s slot) matches(disk [valuesSize]byte) bool {
 	for i, b := range disk {
 		if b != s.values[i] && b != s.before[i] {

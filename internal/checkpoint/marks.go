@@ -20,10 +20,10 @@ const (
 
 const lockContent = "lock"
 
-// TakeLock locks the store directory: the lock that a Java broker takes, on
-// the file lock, which is created when it is missing. When somebody else has
-// it the error wraps base.ErrLocked. Nothing else is changed: the caller does
-// not know yet whether it will open the store.
+// TakeLock locks the store directory: the lock that a Java broker takes, on the
+// file lock, which is created when it is missing. When it is held elsewhere the
+// error wraps base.ErrLocked. Nothing else is changed: the caller does not know
+// yet whether it will open the store.
 func TakeLock(fsys vfs.FS, dir string) (vfs.Lock, error) {
 	l, err := fsys.Lock(filepath.Join(dir, LockName))
 	if err != nil {
@@ -81,9 +81,9 @@ func createAbort(fsys vfs.FS, path, content string) (err error) {
 			err = errors.Join(err, fsys.Remove(path)) // the store is not opened: nothing must have changed
 		}
 	}()
-	// Over the old content, in one sector, and only then to the new length:
-	// where there is no space the old file stays as it is, and no crash leaves
-	// digits of two numbers. Blanks make what stands behind them unreadable.
+	// Overwrite in place, within one sector, and truncate afterwards: on a full disk
+	// the old file stays as it is. The trailing blanks keep a crash from leaving a
+	// number mixed from two process ids.
 	over := content
 	if old {
 		over += "          "

@@ -142,7 +142,7 @@ func TestTransactionCheck(t *testing.T) {
 			}
 			synctest.Wait()
 		}
-		check("other", nil) // has nobody to ask
+		check("other", nil) // no producer of that group
 		check("nobody", nil)
 		check("PG", []byte{1, 2, 3})
 		if len(asked) != 0 || len(a.ended) != 0 {

@@ -24,7 +24,7 @@ type Client struct {
 	sending *limiter // what producers have in flight
 	routes  routeTable
 	server  atomic.Int64  // index of the name server that answered last
-	beatNow chan struct{} // of capacity 1: some broker has to hear of us
+	beatNow chan struct{} // capacity 1: a heartbeat is due
 	states  sync.Map      // *remoting.Conn to *connState
 
 	cancel    context.CancelFunc // ends the loops
@@ -35,8 +35,8 @@ type Client struct {
 		sync.Mutex
 		closed  bool // nothing new is made
 		stopped bool // nothing runs any more
-		// registration counts changes of producers, consumers and what they
-		// subscribe to; brokers have to hear of each.
+		// registration counts changes of producers, consumers and what they subscribe
+		// to; each change needs a heartbeat.
 		registration uint64
 		producers    map[string]*Producer // by group
 		consumers    map[string]*Consumer // by group
@@ -45,17 +45,17 @@ type Client struct {
 	}
 }
 
-// connState is what we remember of a connection.
+// connState is the client's state for one connection.
 type connState struct {
-	// beating is held while a heartbeat or its opposite is under way, so that
-	// an old one cannot arrive behind a new one.
+	// beating is held during a heartbeat or an unregistration, so that they arrive
+	// in order.
 	beating    chan struct{}
-	registered uint64 // what the last heartbeat told; guarded by beating
+	registered uint64 // the registration that the last heartbeat sent; guarded by beating
 	timeouts   atomic.Int32
 }
 
-// maxTimeouts answers in a row that did not come close a connection: the peer
-// may be gone without a word.
+// maxTimeouts is the number of consecutive timeouts that closes a connection: the
+// peer may have vanished.
 const maxTimeouts = 3
 
 // New returns a client. It connects when there is something to send. The caller
@@ -136,7 +136,7 @@ func (c *Client) Close() error {
 	return nil
 }
 
-// spawn runs f on a goroutine that Close waits for, unless it is too late.
+// spawn runs f on a goroutine that Close waits for, unless the client is closed.
 func (c *Client) spawn(f func()) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -147,9 +147,9 @@ func (c *Client) spawn(f func()) bool {
 	return true
 }
 
-// Invoke sends any request to the server at addr and returns its answer; one
-// that is no success is no error, see remoting.Command.Err. Without a deadline
-// in ctx, Options.Timeout bounds it. req is not changed.
+// Invoke sends any request to the server at addr and returns its answer; an error
+// code in the answer is not a Go error, see remoting.Command.Err. Without a
+// deadline in ctx, Options.Timeout bounds it. req is not changed.
 func (c *Client) Invoke(ctx context.Context, addr string, req *remoting.Command) (*remoting.Command, error) {
 	timeout := c.opts.Timeout
 	if d, ok := ctx.Deadline(); ok {
@@ -240,7 +240,7 @@ func (c *Client) callHeader(ctx context.Context, addr string, req *remoting.Comm
 	return nil
 }
 
-// sign returns req as it goes out.
+// sign returns req with the client's signature, if it has credentials.
 func (c *Client) sign(req *remoting.Command) *remoting.Command {
 	if c.opts.Credentials.AccessKey != "" {
 		req = c.opts.Credentials.sign(req)
@@ -265,7 +265,7 @@ func (c *Client) state(conn *remoting.Conn) *connState {
 	return s.(*connState)
 }
 
-// closedError makes the error of a closed remoting client ours.
+// closedError translates the error of a closed remoting client to ErrClosed.
 func closedError(err error) error {
 	if err == remoting.ErrClosed {
 		return ErrClosed
@@ -273,7 +273,7 @@ func closedError(err error) error {
 	return err
 }
 
-// changedLocked notes that brokers have to hear of us again.
+// changedLocked notes that the brokers need a new heartbeat.
 func (c *Client) changedLocked() {
 	c.mu.registration++
 	signal(c.beatNow)

@@ -142,7 +142,7 @@ func TestCloseWhileBusy(t *testing.T) {
 	})
 }
 
-// TestSignature is the example of section 10.4.
+// TestSignature compares with a known signature.
 func TestSignature(t *testing.T) {
 	cr := Credentials{AccessKey: "ak", SecretKey: "sk"}
 	req := &remoting.Command{Code: 14, Ext: remoting.Fields{{Name: "topic", Value: "T"}, {Name: "queueId", Value: "0"}, {Name: "consumerGroup", Value: "CG"}}, Body: []byte("BODY")}
@@ -233,7 +233,7 @@ func TestLimiter(t *testing.T) {
 		has(second, false)
 		l.release(1000)
 		has(second, true)
-		// Who gives up makes way for those behind.
+		// A cancelled waiter unblocks those behind it.
 		has(get(90), true)
 		short, cancel := context.WithCancel(t.Context())
 		given := make(chan error, 1)
@@ -255,7 +255,7 @@ func TestLimiter(t *testing.T) {
 	})
 }
 
-// TestNames: what is printed is what users of upstream know.
+// TestNames: statuses print as upstream's names.
 func TestNames(t *testing.T) {
 	for got, want := range map[string]string{
 		SendOK.String(): "SEND_OK", SlaveNotAvailable.String(): "SLAVE_NOT_AVAILABLE", SendStatus(9).String(): "SendStatus(9)",

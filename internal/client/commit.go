@@ -51,8 +51,8 @@ func (cs *Consumer) commitAll(ctx context.Context, queues map[remoting.MessageQu
 	}
 }
 
-// flush commits up to where a queue was consumed, unless it is dropped or its
-// lock has run out: then that is not ours to say any more.
+// flush commits up to where a queue was consumed, unless it is dropped or its lock
+// has run out: another member may own it then.
 func (cs *Consumer) flush(ctx context.Context, q *queue) error {
 	select {
 	case q.committing <- struct{}{}:
@@ -66,7 +66,7 @@ func (cs *Consumer) flush(ctx context.Context, q *queue) error {
 	return cs.commitLocked(ctx, q, q.consumed())
 }
 
-// commitLast commits what a queue that has been dropped leaves behind.
+// commitLast commits the final offset of a dropped queue.
 func (cs *Consumer) commitLast(ctx context.Context, q *queue, mode dropMode) error {
 	select {
 	case q.committing <- struct{}{}:
@@ -81,9 +81,9 @@ func (cs *Consumer) commitLast(ctx context.Context, q *queue, mode dropMode) err
 	return cs.commitLocked(ctx, q, offset)
 }
 
-// commitLocked tells the broker, or the local table, an offset that it does not
-// know yet. q.committing is held. The request is not given up when ctx ends: it
-// could arrive behind the next one.
+// commitLocked stores a changed offset at the broker or in the local table.
+// q.committing is held. The request is not cancelled with ctx: it could then
+// arrive after the next one.
 func (cs *Consumer) commitLocked(ctx context.Context, q *queue, offset int64) error {
 	if offset == q.committed {
 		return nil
@@ -121,8 +121,8 @@ func (l *localOffsets) set(mq remoting.MessageQueue, offset int64) {
 // maxOffsetFile bounds what is read of a file of offsets.
 const maxOffsetFile = 16 << 20
 
-// readOffsets reads a file of offsets, which is as upstream's broadcasting
-// clients write theirs. That there is none is fine.
+// readOffsets reads a file of offsets in the format of upstream's broadcasting
+// clients. A missing file is no error.
 func readOffsets(name string) (map[remoting.MessageQueue]int64, error) {
 	offsets := make(map[remoting.MessageQueue]int64)
 	if name == "" {

@@ -19,10 +19,10 @@ import (
 const (
 	flushInterval     = 5 * time.Second
 	rebalanceInterval = 20 * time.Second
-	rebalanceAgain    = time.Second // when something could not be done, doubling
+	rebalanceAgain    = time.Second // after an incomplete rebalance; doubles each time
 	rebalancePause    = 100 * time.Millisecond
 	lockInterval      = 20 * time.Second
-	lockLife          = 30 * time.Second // without a refresh we take a lock for lost
+	lockLife          = 30 * time.Second // a lock counts as lost after this long without a refresh
 	lockTimeout       = time.Second
 	suspendPause      = time.Second     // of a queue read in order, after a failure
 	sendBackAgain     = 5 * time.Second // when a failed message could not be given back
@@ -55,12 +55,12 @@ const (
 	resultSuspend
 )
 
-// Consumed is the result for messages that are done with.
+// Consumed is the result for messages that were handled successfully.
 func Consumed() Result { return Result{} }
 
-// RetryLater is the result for messages that are to come again, later and later
-// each time, and after ConsumerOptions.MaxReconsumeTimes go to the dead letters.
-// A consumer that reads in order tries again after a second.
+// RetryLater is the result for messages that are to come again, with a growing
+// delay, and after ConsumerOptions.MaxReconsumeTimes go to the dead letters. A
+// consumer that reads in order tries again after a second.
 func RetryLater() Result { return Result{kind: resultRetry} }
 
 // RetryAtLevel is RetryLater with a delay level of the broker, from 1.
@@ -69,15 +69,15 @@ func RetryAtLevel(level int) Result { return Result{kind: resultRetry, level: in
 // DeadLetter is the result for messages that go to the dead letters at once.
 func DeadLetter() Result { return Result{kind: resultRetry, level: -1} }
 
-// Suspend is the result for a consumer that reads in order: the same messages
-// come again after pause, and nothing else of their queue before. Others take
-// it for RetryLater.
+// Suspend is the result for a consumer that reads in order: the same messages come
+// again after pause, and nothing else of their queue before. Other consumers treat
+// it as RetryLater.
 func Suspend(pause time.Duration) Result { return Result{kind: resultSuspend, pause: pause} }
 
 // A Handler consumes messages of one queue. Bodies compressed by zlib are
 // inflated, and messages that come again have the topic they were sent to. The
-// messages are the handler's. ctx ends when a consumer that is closed waits no
-// longer. A handler must not close its consumer or client.
+// handler may keep the messages. ctx ends when Close has waited for CloseGrace. A
+// handler must not close its consumer or client.
 type Handler func(ctx context.Context, ms []message.Ext) Result
 
 // ConsumerOptions are the options of a Consumer. Zero fields have the defaults.
@@ -98,7 +98,7 @@ type ConsumerOptions struct {
 	// all of a queue start new groups at its beginning nevertheless.
 	From     remoting.ConsumeFrom
 	FromTime time.Time
-	// FromStrict keeps those brokers from it. It has no effect on brokers of
+	// FromStrict makes those brokers honour From too. It has no effect on brokers of
 	// 4.9.
 	FromStrict bool
 	// Orderly handles the messages of a queue one after the other, with the
@@ -266,10 +266,9 @@ func newConsumer(c *Client, opts ConsumerOptions) (*Consumer, error) {
 	return cs, nil
 }
 
-// introduce tells the brokers of the subscribed topics of the consumer before it
-// pulls, as they filter by what they were told. Brokers that do not answer are
-// told later; conditions are checked by them, so that a wrong one is an error
-// here.
+// introduce sends a heartbeat to the brokers of the subscribed topics before the
+// first pull, because they filter by it. Brokers that do not answer get it later.
+// The brokers also check SQL conditions, so a wrong one is an error here.
 func (cs *Consumer) introduce(ctx context.Context) error {
 	for topic, sub := range cs.subs {
 		route, err := cs.c.Route(ctx, topic)

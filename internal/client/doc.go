@@ -6,11 +6,10 @@
 //	Producer   sends: one by one, batches, transactions, requests and replies
 //	Consumer   a member of a group: its share of the queues, handled by a func
 //
-// A Client and everything made from it may be used by any number of
-// goroutines. Each waiting call ends with its ctx; Close of any of them waits
-// for the goroutines that it owns. Everything that a name server or broker
-// sends is taken for hostile: counts and sizes are checked before memory is
-// taken for them.
+// A Client and everything made from it may be used by any number of goroutines.
+// Each waiting call ends with its ctx; Close of any of them waits for the
+// goroutines that it owns. Everything that a name server or broker sends is
+// untrusted: counts and sizes are checked before memory is allocated for them.
 //
 // Upstream: MQClientInstance, DefaultMQProducerImpl, DefaultMQPushConsumerImpl,
 // in its client module.

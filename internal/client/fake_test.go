@@ -13,9 +13,9 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// A cluster is name servers and brokers in memory, joined by pipes, so that
-// tests run in virtual time. It knows just enough to be a peer; each test
-// changes what it is about by answer.
+// A cluster is name servers and brokers in memory, joined by pipes, so that tests
+// run in virtual time. It implements the minimum of the protocol; tests override
+// single requests with answer.
 type cluster struct {
 	t       *testing.T
 	mu      sync.Mutex
@@ -155,7 +155,7 @@ func (cl *cluster) refuse(addr string, refused bool) {
 	}
 }
 
-// dialled returns how often somebody wanted a connection to addr.
+// dialled returns how often addr was dialled.
 func (cl *cluster) dialled(addr string) int {
 	cl.mu.Lock()
 	defer cl.mu.Unlock()

@@ -423,7 +423,7 @@ func (b *fakeBroker) unlock(_ context.Context, _ *remoting.Conn, req *remoting.C
 	return remoting.NewResponse(remoting.CodeSuccess, ""), nil
 }
 
-// lockedBy returns who has a queue locked.
+// lockedBy returns the client that has a queue locked.
 func (b *fakeBroker) lockedBy(group string, mq remoting.MessageQueue) string {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -37,8 +37,8 @@ func (cs *Consumer) acquireSlot(ctx context.Context) bool {
 	}
 }
 
-// handleAny has messages handled, in a slot that was acquired, and gives failed
-// ones back to the broker. What cannot be given back is handled again.
+// handleAny runs the handler in an acquired slot, and gives failed messages back
+// to the broker. What cannot be given back is handled again.
 func (cs *Consumer) handleAny(work, handle context.Context, q *queue, w *work) {
 	for {
 		res := cs.callHandler(handle, q, w.ms)
@@ -60,15 +60,13 @@ func (cs *Consumer) handleAny(work, handle context.Context, q *queue, w *work) {
 	}
 }
 
-// callHandler calls the handler with messages of its own: what it does with the
-// slice does not matter.
+// callHandler calls the handler with a copy of the slice, which it may change.
 func (cs *Consumer) callHandler(ctx context.Context, q *queue, ms []message.Ext) Result {
 	q.lastHandle.Store(time.Now().UnixMilli())
 	return cs.opts.Handler(ctx, slices.Clone(ms))
 }
 
-// settle returns the messages that are not done with after res: those that
-// could not be given back.
+// settle applies res and returns the failed messages that could not be given back.
 func (cs *Consumer) settle(ctx context.Context, q *queue, ms []message.Ext, res Result) (left []message.Ext) {
 	if res.kind == resultConsumed {
 		return nil
@@ -105,8 +103,8 @@ func (cs *Consumer) handOutInOrder(work, handle context.Context, q *queue) {
 			if res.kind == resultConsumed {
 				break
 			}
-			// A handler of a queue that left meanwhile was in order still: the
-			// queue is unlocked only after it.
+			// Order holds even if the queue was dropped meanwhile: it is unlocked only
+			// after the handler has returned.
 			var pause time.Duration
 			if w.ms, pause = cs.settleInOrder(handle, q, w.ms, res); len(w.ms) > 0 && sleep(work, pause) != nil {
 				return
@@ -174,8 +172,8 @@ func (cs *Consumer) sendBack(ctx context.Context, broker string, m *message.Ext,
 
 const sendBackTimeout = 5 * time.Second
 
-// maxReconsumeTimes is the option as it goes out; without end is upstream's
-// largest number.
+// maxReconsumeTimes returns the option's value on the wire; unlimited is
+// upstream's largest number.
 func (cs *Consumer) maxReconsumeTimes() int32 {
 	if cs.opts.MaxReconsumeTimes < 0 {
 		return 1<<31 - 1
@@ -214,7 +212,7 @@ func (cs *Consumer) sendRetry(ctx context.Context, m *message.Ext, level int32) 
 	}
 	limit := cs.maxReconsumeTimes()
 	if level < 0 {
-		limit = m.ReconsumeTimes // it comes with one more: the broker takes it for a dead letter
+		limit = m.ReconsumeTimes // the copy's count is one higher, which makes it a dead letter
 	} else {
 		props = props.Set(message.PropDelay, strconv.Itoa(int(level)))
 	}
@@ -237,7 +235,7 @@ func (cs *Consumer) sendRetry(ctx context.Context, m *message.Ext, level int32) 
 	return err
 }
 
-// retryProducer is a producer that no broker has to know.
+// retryProducer returns a producer that is not registered with brokers.
 func (cs *Consumer) retryProducer() *Producer {
 	return &Producer{c: cs.c, opts: ProducerOptions{
 		Group: innerProducer, Retries: defaultRetries, Timeout: cs.c.opts.Timeout, CompressAbove: defaultCompressAbove,

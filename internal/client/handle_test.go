@@ -280,8 +280,8 @@ func TestFlushDoesNotOvertakeReset(t *testing.T) {
 	})
 }
 
-// TestResultOfLostQueue: what a handler says of a message of a queue that is
-// somebody else's by now does not count.
+// TestResultOfLostQueue: a handler's result is ignored once another member has the
+// queue.
 func TestResultOfLostQueue(t *testing.T) {
 	bubble(t, func(t *testing.T, cl *cluster) {
 		a := cl.brokers["a"]

@@ -14,8 +14,8 @@ import (
 // maxParallel bounds the servers that one loop asks at the same time.
 const maxParallel = 8
 
-// keepHeartbeats tells brokers of our groups: all of them every 30 s, and those
-// that do not know yet at once.
+// keepHeartbeats sends heartbeats: to all brokers every 30 s, and at once to those
+// that lack the current groups.
 func (c *Client) keepHeartbeats(ctx context.Context) {
 	t := time.NewTicker(heartbeatInterval)
 	defer t.Stop()
@@ -66,8 +66,8 @@ func (c *Client) each(ctx context.Context, addrs []string, f func(addr string)) 
 	}
 }
 
-// beat sends a heartbeat to a broker. Without force it does nothing if the
-// broker knows all groups of now.
+// beat sends a heartbeat to a broker. Without force it does nothing if the broker
+// has the current groups.
 func (c *Client) beat(ctx context.Context, addr string, force bool) error {
 	within, cancel := context.WithTimeout(ctx, c.opts.Timeout)
 	defer cancel()
@@ -141,7 +141,7 @@ func (c *Client) unregisterAt(ctx context.Context, addr string, req *remoting.Co
 	}
 	defer func() { <-state.beating }()
 	if state.registered == 0 {
-		return nil // this connection told nothing, and the broker forgets closed ones
+		return nil // no heartbeat was sent on this connection, and the broker forgets closed ones
 	}
 	resp, err := c.invokeOn(ctx, within, conn, req)
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// These tests run against a cluster that lives already, whoever made it:
+// These tests run against an existing cluster, Java's or Gantry's:
 //
 //	GANTRY_CLIENT_NAMESRV=127.0.0.1:9876 go test -tags interop -run Live ./internal/client
 //
@@ -30,7 +30,7 @@ const liveVariable = "GANTRY_CLIENT_NAMESRV"
 
 const liveLimit = 40 * time.Second
 
-// live returns a client of the cluster, and a name that nobody else uses.
+// live returns a client of the cluster, and a unique name.
 func live(t *testing.T) (*Client, string) {
 	t.Helper()
 	ns := os.Getenv(liveVariable)
@@ -225,7 +225,7 @@ func TestLiveConsume(t *testing.T) {
 	opts.Handler = func(_ context.Context, ms []message.Ext) Result { box1.add(ms...); return Consumed() }
 	cs1 := liveConsumer(t, c, opts)
 	box1.wait(t, "made")
-	// What is not committed when the second member comes may be had by both.
+	// What is not committed when the second member comes may be delivered to both.
 	for deadline := time.Now().Add(liveLimit); ; {
 		if offset, ok, err := c.ConsumerOffset(t.Context(), group, made.Queue); err != nil || ok && offset == 1 {
 			break
@@ -384,7 +384,7 @@ func TestLiveOrderly(t *testing.T) {
 	}) {
 		t.Errorf("got %v", got)
 	}
-	// Whoever has the queue leaves; the other one goes on.
+	// The member that has the queue leaves; the other one takes over.
 	for _, one := range cs {
 		if slices.Contains(one.Queues(), q) {
 			one.Close() //nolint:errcheck // never fails

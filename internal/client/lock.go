@@ -39,9 +39,9 @@ func (cs *Consumer) keepLocks(work context.Context) {
 	}
 }
 
-// lock asks the brokers to lock queues for us. It returns those that are, and
-// the brokers that did not answer. Requests are not given up when ctx ends: one
-// that arrives behind the one that unlocks would leave the queue locked.
+// lock asks the brokers to lock queues for us. It returns those that were granted,
+// and the brokers that did not answer. Requests are not cancelled when ctx ends:
+// one that arrives after the unlock would leave the queue locked.
 func (cs *Consumer) lock(ctx context.Context, queues []remoting.MessageQueue) (granted []remoting.MessageQueue, silent []string) {
 	for broker, mqs := range byBroker(queues) {
 		if ctx.Err() != nil {
@@ -83,7 +83,7 @@ func (cs *Consumer) unlock(ctx context.Context, queues []remoting.MessageQueue) 
 		if err == nil {
 			_, err = cs.c.call(ctx, addr, cs.lockRequest(remoting.ReqUnlockBatchMQ, mqs), lockTimeout)
 		}
-		if err != nil { // the broker lets them go after a minute
+		if err != nil { // the locks expire at the broker after a minute
 			cs.log.Info("queues not unlocked", "broker", broker, "err", err)
 		}
 	}

@@ -86,9 +86,8 @@ func deflate(body []byte) ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-// unwrapBatch returns the messages that are in an inner batch of 5.x, or m
-// itself if it is none or does not hold what it says. Those before the offset
-// from were had before.
+// unwrapBatch returns the messages that are in an inner batch of 5.x, or m itself
+// if it is not a well-formed batch. Messages before the offset from are left out.
 func unwrapBatch(m message.Ext, from message.QueueOffset) []message.Ext {
 	base, num, ok := m.Properties.InnerBatch()
 	if !ok || m.SysFlag&(message.InnerBatch|message.NeedUnwrap) != message.InnerBatch|message.NeedUnwrap {

@@ -40,7 +40,7 @@ type Options struct {
 	DialTimeout time.Duration
 	// Dial connects. nil: TCP.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
-	// TLS is the configuration of TLS; nil does without.
+	// TLS is the configuration of TLS; nil turns it off.
 	TLS *tls.Config
 	// Header is the encoding of our requests' headers.
 	Header remoting.HeaderType
@@ -51,18 +51,18 @@ type Options struct {
 	// their bytes. Further sends wait. 0 means 4096 and 32 MiB.
 	MaxInFlight      int
 	MaxInFlightBytes int64
-	// Logger is told what nobody else is told: nil discards it.
+	// Logger receives the errors of background work; nil discards them.
 	Logger *slog.Logger
 }
 
-// Most that a connection of package remoting carries before it refuses or
-// closes; what is in flight has to stay below.
+// The limits at which a connection of package remoting refuses or closes. Sends in
+// flight must stay below them.
 const (
 	maxInFlight      = 8192
 	maxInFlightBytes = 48 << 20
 )
 
-// withDefaults returns o completed, or says what contradicts.
+// withDefaults returns o with its defaults, or an error for contradictory options.
 func (o Options) withDefaults() (Options, error) {
 	var servers []string
 	for _, text := range o.NameServers {
@@ -108,8 +108,8 @@ func (o Options) withDefaults() (Options, error) {
 	return o, nil
 }
 
-// localIP is the first address of this machine that is not a loopback one,
-// IPv4 before IPv6. It is part of ids only, nobody dials it.
+// localIP is the first address of this machine that is not a loopback one, IPv4
+// before IPv6. It is only used in ids.
 func localIP() netip.Addr {
 	found := netip.AddrFrom4([4]byte{127, 0, 0, 1})
 	addrs, err := net.InterfaceAddrs()

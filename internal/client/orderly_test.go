@@ -138,8 +138,8 @@ func TestOrderlyHandOver(t *testing.T) {
 	})
 }
 
-// TestLockLost: a queue that the broker gave to somebody else is not handled and
-// its offset not touched; it comes back with the offset of then.
+// TestLockLost: a queue that the broker gave to another member is not handled and
+// its offset not touched; it comes back with the broker's current offset.
 func TestLockLost(t *testing.T) {
 	bubble(t, func(t *testing.T, cl *cluster) {
 		a := cl.brokers["a"]

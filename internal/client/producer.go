@@ -43,8 +43,8 @@ type ProducerOptions struct {
 	// TopicQueues is how many queues a topic gets on each broker that is made
 	// by the first send to it. 0 means 4.
 	TopicQueues int
-	// Check answers what became of a transaction whose producer did not say
-	// so, by its message. nil leaves them to other members of the group.
+	// Check returns the state of the transaction of a half message when the broker
+	// asks. nil leaves that to other members of the group.
 	Check func(ctx context.Context, m *message.Ext) TransactionState
 }
 
@@ -55,7 +55,7 @@ type Producer struct {
 	wg   sync.WaitGroup // one-way sends, checks of transactions
 	once sync.Once
 
-	onewayBytes atomic.Int64 // sent since the last look at what waits to be written
+	onewayBytes atomic.Int64 // sent since the write backlog was last checked
 
 	mu struct {
 		sync.Mutex
@@ -119,7 +119,7 @@ func (p *Producer) Close() error {
 	return nil
 }
 
-// enter counts a goroutine that Close waits for, unless it is too late.
+// enter counts a goroutine that Close waits for, unless the producer is closed.
 func (p *Producer) enter() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -194,7 +194,7 @@ const (
 	msgTypeReply      = "reply"
 )
 
-// outgoing is a message, or a batch, on its way.
+// outgoing is a message, or a batch, ready for sending.
 type outgoing struct {
 	code   int32
 	header remoting.SendMessageRequestV2
@@ -202,13 +202,13 @@ type outgoing struct {
 	msgID  string
 }
 
-// size is what it counts for the bound of bytes in flight.
+// size returns the bytes that count against MaxInFlightBytes.
 func (o *outgoing) size() int64 {
 	return int64(len(o.body)+len(o.header.Properties)) + 512
 }
 
-// prepare makes what goes out of m, which stays as it is. sysFlag is added to
-// what m says of its body.
+// prepare builds the outgoing form of m without changing it. sysFlag is added to
+// m's flags for its body.
 func (p *Producer) prepare(m *message.Message, sysFlag message.SysFlag) (*outgoing, error) {
 	if err := p.checkSize(m.Topic, len(m.Body)); err != nil {
 		return nil, err

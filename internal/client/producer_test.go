@@ -135,7 +135,7 @@ func TestSendTries(t *testing.T) {
 	}
 }
 
-// stored answers that the message is stored, with a code that says but.
+// stored answers that the message is stored, with a warning code.
 func stored(code int32) answer {
 	return func(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
 		resp := header(&remoting.SendMessageResponse{MsgID: "0A0000010000277F0000000000000001"})
@@ -225,7 +225,7 @@ func TestUnansweredConnectionIsClosed(t *testing.T) {
 		if _, err := c.MaxOffset(t.Context(), cl.brokers["a"].mq("T", 0)); err != nil || cl.dialled(addrA) != 2 {
 			t.Errorf("%d connections, %v", cl.dialled(addrA), err)
 		}
-		// A caller's own short patience says nothing about the peer.
+		// The caller's own deadline does not count as a timeout of the peer.
 		cl.answer(addrA, remoting.ReqGetMaxOffset, silent)
 		for range 2 * maxTimeouts {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)

@@ -13,8 +13,8 @@ import (
 
 const (
 	defaultPullMax = 32
-	// pullSlack is what a held request may take longer than it asked for: a
-	// Java broker looks every 5 s.
+	// pullSlack is the extra time allowed for a held pull: a Java broker checks them
+	// every 5 s.
 	pullSlack = 10 * time.Second
 	// pushMaxBytes and pullMaxBytes are what upstream's clients ask for.
 	pushMaxBytes = 256 << 10

@@ -15,12 +15,12 @@ const (
 	cacheLook     = 50 * time.Millisecond // while the caches are full
 	lockLook      = time.Second           // while the queue is not locked
 	quickPull     = 10 * time.Millisecond // a held request that takes less was not held
-	quickPulls    = 3                     // so many in a row without a message are not chance
+	quickPulls    = 3                     // this many empty ones in a row show that the broker does not hold
 	quickPullWait = 100 * time.Millisecond
 )
 
 // pullLoop pulls the messages of a queue until ctx ends or the offset has to be
-// asked for again. It owns what comes next in the queue.
+// asked for again. It alone advances the queue's pull offset.
 func (cs *Consumer) pullLoop(ctx context.Context, q *queue) {
 	quick := 0
 	for cs.waitRoom(ctx, q) == nil {
@@ -43,7 +43,7 @@ func (cs *Consumer) pullLoop(ctx context.Context, q *queue) {
 			cs.cached.Add(q.put(cs.restore(res.Messages), res.Next))
 		default:
 			q.put(nil, res.Next)
-			// A broker that does not hold would have us ask without end.
+			// Avoid a busy loop with a broker that does not hold pulls.
 			if quick++; time.Since(began) > quickPull {
 				quick = 0
 			} else if quick > quickPulls {
@@ -103,14 +103,14 @@ func (cs *Consumer) pullOnce(ctx context.Context, q *queue) (PullResult, error) 
 	return res, err
 }
 
-// pullFailed does what may help after an error, and returns how long to wait.
+// pullFailed reacts to a failed pull, and returns how long to wait.
 func (cs *Consumer) pullFailed(ctx context.Context, q *queue, err error) time.Duration {
 	code, answered := Code(err)
 	switch {
 	case answered && code == remoting.CodeFlowControl:
 		return pullFlow
 	case answered && (code == remoting.CodeSubscriptionNotExist || code == remoting.CodeSubscriptionNotLatest):
-		// The broker has forgotten us, or has not heard of us yet.
+		// The broker does not know this consumer: send a heartbeat.
 		if route, err := cs.c.Route(ctx, q.mq.Topic); err == nil {
 			if addr, err := route.replica(q.mq.BrokerName, q.replica.Load()); err == nil {
 				err = cs.c.beat(ctx, addr, true)

@@ -42,15 +42,15 @@ type QueryOptions struct {
 type QueryResult struct {
 	// Messages are ordered by store time, the newest first.
 	Messages []message.Ext
-	// Truncated says that there may be more, which could not be had: brokers
-	// answer by pages, and nothing leads to the next one when more than a
-	// page was stored within one second; or the result grew too large.
+	// Truncated says that there may be more, that could not be fetched: brokers
+	// answer by pages, and nothing leads to the next one when more than a page was
+	// stored within one second; or the result grew too large.
 	Truncated bool
 }
 
 // Query asks the masters of all brokers that have the topic for messages with a
-// key. What they return is checked against the key itself, as they go by its
-// hash. If some fail, the result has what the others gave, and err tells.
+// key. What they return is checked against the key itself, as they search by its
+// hash. If some fail, the result has what the others gave, beside the error.
 func (c *Client) Query(ctx context.Context, topic, key string, opts QueryOptions) (QueryResult, error) {
 	route, err := c.Route(ctx, topic)
 	if err != nil {
@@ -76,7 +76,7 @@ func (c *Client) Query(ctx context.Context, topic, key string, opts QueryOptions
 	return q.found, errors.Join(errs...)
 }
 
-// query is a Query that runs.
+// query is the state of one Query.
 type query struct {
 	c     *Client
 	topic string

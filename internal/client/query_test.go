@@ -78,8 +78,8 @@ func TestQuery(t *testing.T) {
 	})
 }
 
-// TestQueryOfOneSecond: more messages of one second than a page has cannot all
-// be had, and the result says so; what is older still is found.
+// TestQueryOfOneSecond: more messages of one second than a page has cannot all be
+// fetched, and the result says so; what is older still is found.
 func TestQueryOfOneSecond(t *testing.T) {
 	bubble(t, func(t *testing.T, cl *cluster) {
 		a := cl.brokers["a"]

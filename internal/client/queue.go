@@ -10,17 +10,17 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// A queue is one that is the consumer's share (upstream: ProcessQueue). It keeps
-// the messages that were pulled, until they are done with.
+// A queue is a message queue assigned to the consumer (upstream: ProcessQueue). It
+// keeps pulled messages until they are handled.
 type queue struct {
 	mq      remoting.MessageQueue
 	sub     remoting.Subscription
 	stop    context.CancelFunc // ends pulling and handing out
 	running sync.WaitGroup     // the two goroutines that do so
 	arrived chan struct{}      // of capacity 1: messages wait
-	room    chan struct{}      // of capacity 1: something is done with
+	room    chan struct{}      // capacity 1: messages were handled
 
-	replica    atomic.Int64 // whom to pull from, as the broker suggested
+	replica    atomic.Int64 // the replica to pull from, as the broker suggested
 	lastPull   atomic.Int64 // ms since 1970
 	lastHandle atomic.Int64
 
@@ -31,7 +31,7 @@ type queue struct {
 
 	mu struct {
 		sync.Mutex
-		dropped bool // what handlers say does not count any more
+		dropped bool // results of handlers are ignored from now on
 		next    int64
 		waiting []message.Ext // ordered by offset
 		handed  map[*work]struct{}
@@ -58,8 +58,7 @@ func newQueue(mq remoting.MessageQueue, sub remoting.Subscription, offset int64)
 	return q
 }
 
-// put takes in what a pull found, and where to go on. It returns the bytes that
-// it holds on to from now on.
+// put adds pulled messages and sets the next offset. It returns the bytes added.
 func (q *queue) put(ms []message.Ext, next int64) (bytes int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -104,8 +103,7 @@ func (q *queue) take(ctx context.Context, n int) *work {
 	}
 }
 
-// done is told when the messages of w are done with. It returns the bytes that
-// this sets free.
+// done marks the messages of w as handled and returns the bytes freed.
 func (q *queue) done(w *work) (bytes int64) {
 	q.mu.Lock()
 	delete(q.mu.handed, w)
@@ -119,7 +117,7 @@ func (q *queue) done(w *work) (bytes int64) {
 	return bytes
 }
 
-// consumed is the offset up to which everything is done with.
+// consumed is the offset up to which everything is handled.
 func (q *queue) consumed() int64 {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -145,8 +143,8 @@ func (q *queue) queued() int {
 	return q.mu.count
 }
 
-// drop makes what handlers still say not count, and returns the bytes that the
-// queue holds on to.
+// drop makes the queue ignore further results of handlers, and returns the bytes
+// that it still holds.
 func (q *queue) drop() int64 {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -163,7 +161,7 @@ func (q *queue) dropped() bool {
 	return q.mu.dropped
 }
 
-// setLocked notes that the broker has the queue locked for us as of then.
+// setLocked records when the broker granted the lock.
 func (q *queue) setLocked(then time.Time) {
 	q.mu.Lock()
 	q.mu.locked = then
@@ -177,7 +175,7 @@ func (q *queue) locked() bool {
 	return !q.mu.locked.IsZero() && time.Since(q.mu.locked) < lockLife
 }
 
-// info returns the queue as 307 describes it.
+// info returns the queue as GET_CONSUMER_RUNNING_INFO describes it.
 func (q *queue) info() remoting.ProcessQueueInfo {
 	consumed := q.consumed()
 	locked := q.locked()

@@ -18,8 +18,8 @@ func (cs *Consumer) keepBalance(work, handle context.Context) {
 	again := rebalanceAgain
 	var last time.Time
 	for {
-		// Many reasons at once are one, and a broker that moves an offset again
-		// and again does not keep us busy.
+		// The pause merges bursts of triggers and limits the rate at which a broker
+		// can force a rebalance.
 		if sleep(work, rebalancePause-time.Since(last)) != nil {
 			return
 		}
@@ -152,8 +152,8 @@ func (cs *Consumer) take(work, handle context.Context, topic string, share []rem
 			left = append(left, mq)
 		}
 	}
-	// A lock that we have now is ours at the next time too, if there is one;
-	// Close knows of queues that were started only.
+	// Close unlocks only started queues. A lock on another one stays valid for the
+	// next rebalance, if there is one.
 	if cs.opts.Orderly && len(left) > 0 && work.Err() != nil {
 		cs.unlock(context.WithoutCancel(work), left) // bounded by lockTimeout
 	}

@@ -61,8 +61,8 @@ func (p *Producer) Request(ctx context.Context, m *message.Message) (message.Ext
 	}
 }
 
-// NewReply returns the message that answers a request which a consumer got; Send
-// brings it back. The error is a message that does not ask for a reply.
+// NewReply returns the message that answers a request which a consumer got; pass
+// it to Send. It fails if the message does not ask for a reply.
 func NewReply(request *message.Ext, body []byte) (*message.Message, error) {
 	cluster, _ := request.Properties.Get(message.PropCluster)
 	id, _ := request.Properties.Get(propCorrelationID)
@@ -117,7 +117,7 @@ func (c *Client) takeReply(_ context.Context, _ *remoting.Conn, req *remoting.Co
 }
 
 // parseHost reads ip:port, also with Java's slash in front; the zero value if it
-// is nothing of that.
+// does not parse.
 func parseHost(s string) netip.AddrPort {
 	p, err := netip.ParseAddrPort(s[strings.IndexByte(s, '/')+1:])
 	if err != nil {

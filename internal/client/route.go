@@ -21,8 +21,8 @@ const (
 	masterID       = 0
 )
 
-// A Route says which brokers have a topic (upstream: TopicRouteData). It does
-// not change; nobody may change what it refers to.
+// A Route says which brokers have a topic (upstream: TopicRouteData). It is
+// immutable; callers must not change the data it refers to.
 type Route struct {
 	Topic string
 	Data  remoting.TopicRouteData
@@ -33,8 +33,8 @@ type Route struct {
 	next    *atomic.Uint32 // counts sends; shared by the routes of a topic
 }
 
-// newRoute looks through what a name server said of a topic. next is that of
-// the route before, or nil.
+// newRoute builds a Route from a name server's answer. next is that of the route
+// before, or nil.
 func newRoute(topic string, data remoting.TopicRouteData, next *atomic.Uint32) (*Route, error) {
 	r := &Route{Topic: topic, Data: data, brokers: make(map[string]map[int64]string), next: next}
 	if next == nil {
@@ -53,7 +53,7 @@ func newRoute(topic string, data remoting.TopicRouteData, next *atomic.Uint32) (
 				return nil, err
 			}
 		}
-		// As upstream: without a master there is nobody to send to.
+		// As upstream: a broker without a master takes no sends.
 		if q.Perm&remoting.PermWrite != 0 && r.brokers[q.BrokerName][masterID] != "" && data.OrderTopicConf == "" {
 			if r.write, err = r.appendQueues(r.write, q.BrokerName, q.WriteQueueNums); err != nil {
 				return nil, err

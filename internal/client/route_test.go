@@ -62,8 +62,8 @@ func TestNameServers(t *testing.T) {
 	}
 }
 
-// TestRouteRefresh: a route in use is refreshed every 30 s, one that nobody uses
-// is forgotten, and many callers make one request.
+// TestRouteRefresh: a route in use is refreshed every 30 s, an unused one is
+// forgotten, and many callers make one request.
 func TestRouteRefresh(t *testing.T) {
 	bubble(t, func(t *testing.T, cl *cluster) {
 		cl.brokers["a"].topic("T", 1)
@@ -104,8 +104,8 @@ func TestRouteRefresh(t *testing.T) {
 	})
 }
 
-// TestRouteWaitEndsWithContext: who waits for a look-up can stop waiting, and
-// the others still get it.
+// TestRouteWaitEndsWithContext: one caller can stop waiting for a look-up, and the
+// others still get its result.
 func TestRouteWaitEndsWithContext(t *testing.T) {
 	bubble(t, func(t *testing.T, cl *cluster) {
 		cl.brokers["a"].topic("T", 1)

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// routeUse is how long a route that nobody asks for is kept up to date.
+	// routeUse is how long an unused route is kept up to date.
 	routeUse = 2 * time.Minute
 	// routeAgain is the least time between two look-ups of a topic that are
 	// caused by errors.
@@ -43,8 +43,8 @@ type topicRoute struct {
 	busy    chan struct{} // closed when the look-up under way is over; nil: there is none
 	next    *atomic.Uint32
 
-	// made is the route for sending as long as the topic does not exist, made
-	// of like for likeNums queues on each broker.
+	// made is the route for sending while the topic does not exist. It derives from
+	// the template route like, with likeNums queues on each broker.
 	made, like *Route
 	likeNums   int32
 }
@@ -58,9 +58,9 @@ func (c *Client) Route(ctx context.Context, topic string) (*Route, error) {
 	return c.lookUp(ctx, topic, false)
 }
 
-// publishRoute is Route for producers: a topic that does not exist has the
-// route of the template topic, cut to nums queues. That there is none is
-// believed until the next refresh, or until an error.
+// publishRoute is Route for producers: a topic that does not exist has the route
+// of the template topic, cut to nums queues. The topic's absence is cached until
+// the next refresh, or until an error.
 func (c *Client) publishRoute(ctx context.Context, topic string, nums int32) (*Route, error) {
 	r, err := c.lookUp(ctx, topic, true)
 	if err == nil || !hasCode(err, remoting.CodeTopicNotExist) || topic == defaultTopic {
@@ -112,7 +112,7 @@ func (e *topicRoute) goodLocked(now time.Time, sent bool) bool {
 	return false
 }
 
-// resultLocked returns the route; an old one is better than none.
+// resultLocked returns the route; after a failed look-up, the previous one.
 func (e *topicRoute) resultLocked() (*Route, error) {
 	if e.route != nil {
 		return e.route, nil

@@ -42,8 +42,8 @@ func (p *Producer) SendTo(ctx context.Context, m *message.Message, q remoting.Me
 	return p.try(ctx, route, out, q)
 }
 
-// SendBatch sends messages of one topic by one request; they come to lie behind
-// each other in one queue. They cannot be delayed or compressed.
+// SendBatch sends messages of one topic by one request; they get consecutive
+// offsets in one queue. They cannot be delayed or compressed.
 func (p *Producer) SendBatch(ctx context.Context, ms []*message.Message) (SendResult, error) {
 	out, err := p.prepareBatch(ms)
 	if err != nil {
@@ -89,8 +89,8 @@ func (p *Producer) sendAsync(ctx context.Context, out *outgoing, done func(SendR
 	return nil
 }
 
-// SendOneway sends m without asking for an answer: nobody will know whether it
-// arrived. It waits while too much is waiting to be written.
+// SendOneway sends m without asking for an answer, so its arrival is not
+// confirmed. It waits while too much is waiting to be written.
 func (p *Producer) SendOneway(ctx context.Context, m *message.Message) error {
 	out, err := p.prepare(m, 0)
 	if err != nil {
@@ -119,9 +119,9 @@ func (p *Producer) SendOneway(ctx context.Context, m *message.Message) error {
 }
 
 const (
-	// onewayLook is after how many bytes SendOneway looks at what waits.
+	// onewayLook is the number of bytes between two checks of the write backlog.
 	onewayLook = 64 << 10
-	// onewayPause is the time between two looks while too much waits.
+	// onewayPause is the time between two checks while the backlog is too large.
 	onewayPause = time.Millisecond
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// mux has what brokers ask of clients.
+// mux returns the handlers for the requests that brokers send to clients.
 func (c *Client) mux() *remoting.Mux {
 	m := remoting.NewMux()
 	m.Handle(c.checkTransaction, remoting.ReqCheckTransactionState)
@@ -74,7 +74,7 @@ func (c *Client) resetOffsets(_ context.Context, _ *remoting.Conn, req *remoting
 	return remoting.NewResponse(remoting.CodeSuccess, ""), nil
 }
 
-// tellOffsets answers 221: an admin asks how far we have come.
+// tellOffsets answers 221: an admin asks for the consumed offsets.
 func (c *Client) tellOffsets(_ context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
 	var h remoting.ConsumerStatusRequest
 	if err := remoting.DecodeHeader(req.Ext, &h); err != nil {
@@ -97,7 +97,7 @@ func (c *Client) tellOffsets(_ context.Context, _ *remoting.Conn, req *remoting.
 	return resp, nil
 }
 
-// tellRunning answers 307: an admin asks what we are doing.
+// tellRunning answers 307: an admin asks for the consumer's state.
 func (c *Client) tellRunning(_ context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
 	var h remoting.RunningInfoRequest
 	if err := remoting.DecodeHeader(req.Ext, &h); err != nil {
@@ -181,7 +181,7 @@ func (c *Client) consumeDirectly(ctx context.Context, _ *remoting.Conn, req *rem
 	return resp, nil
 }
 
-// enter counts a handler that Close waits for, unless it is too late.
+// enter counts a handler that Close waits for, unless the consumer is closed.
 func (cs *Consumer) enter() bool {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()

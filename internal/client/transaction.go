@@ -45,8 +45,8 @@ func (s TransactionState) flag() int32 {
 // what local says. If the half message is not stored safely, local is not
 // called and the message is rolled back. m must not be delayed.
 //
-// An error from telling comes with the result; the broker will ask then, and
-// ProducerOptions.Check answer.
+// If reporting the outcome fails, the error is returned with the result. The
+// broker then asks later, and ProducerOptions.Check answers.
 func (p *Producer) SendInTransaction(ctx context.Context, m *message.Message,
 	local func(ctx context.Context, half SendResult) TransactionState) (SendResult, TransactionState, error) {
 	fail := func(err error) (SendResult, TransactionState, error) {
@@ -61,7 +61,7 @@ func (p *Producer) SendInTransaction(ctx context.Context, m *message.Message,
 	if err != nil {
 		return fail(err)
 	}
-	// The broker asks on a connection that it knows us by.
+	// The broker sends checks only on connections that have sent a heartbeat.
 	if err := p.introduce(ctx, out); err != nil {
 		return fail(err)
 	}
@@ -76,8 +76,8 @@ func (p *Producer) SendInTransaction(ctx context.Context, m *message.Message,
 	return res, state, p.endTransaction(ctx, out, res, state)
 }
 
-// introduce makes sure that the brokers of the topic have heard of the producer,
-// those apart that failed lately. It is an error if none has.
+// introduce registers the producer with the brokers of the topic, except those
+// that failed lately. It fails if no broker has the registration.
 func (p *Producer) introduce(ctx context.Context, out *outgoing) error {
 	route, err := p.route(ctx, out)
 	if err != nil {

@@ -14,9 +14,9 @@ import (
 )
 
 // extension is the packed units that a queue's addresses lead to (RocketMQ:
-// ConsumeQueueExt). It is loaded when it is first used. What it holds can be
-// had from the log again, so damage in it is never an error of the queue:
-// units without an extension then hold the plain tags code.
+// ConsumeQueueExt). It is loaded when it is first used. It can be rebuilt from the
+// log, so damage in it is never an error of the queue: units without an extension
+// then hold the plain tags code.
 //
 // All fields are guarded by the mutex of the queue.
 type extension struct {
@@ -325,8 +325,8 @@ func (e *extension) naturalEnd() (int64, error) {
 	return (n + 1) * e.files.size, nil
 }
 
-// forgetEnd is called when units of the queue are taken away: the end is then
-// found anew. Units that cannot be written stay, and are referred to by none.
+// forgetEnd makes the next append search for the end again, after units of the
+// queue were removed. Extension units that cannot be written stay, unreferenced.
 func (e *extension) forgetEnd() {
 	if e.endKnown && e.writeOut() == nil {
 		e.endKnown = false

@@ -246,7 +246,7 @@ func TestExtensionExpires(t *testing.T) {
 		t.Errorf("error %v", err)
 	}
 	bad.Remove()
-	removed, err := table.DeleteBefore(700) // again, although the minimum stands (C7)
+	removed, err := table.DeleteBefore(700) // again, although the minimum stands
 	must(t, err)
 	var got []string
 	for _, f := range removed {

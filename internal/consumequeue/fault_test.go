@@ -253,10 +253,10 @@ func TestDeleteBefore(t *testing.T) {
 	must(t, table.Close())
 }
 
-// TestExpiredQueueKeepsItsOffset covers C35, C10 and R5: when all messages of a
-// queue are gone its offsets go on, after any kind of reopening.
+// TestExpiredQueueKeepsItsOffset: when all messages of a queue are gone its
+// offsets go on, after any kind of reopening.
 func TestExpiredQueueKeepsItsOffset_C10_C35_R5(t *testing.T) {
-	for _, n := range []int64{1, 250, 254, 255} { // 255: the last file is full (C9)
+	for _, n := range []int64{1, 250, 254, 255} { // 255: the last file is full
 		mem := memfs.New()
 		table, _ := openTable(t, small(mem), all)
 		putRange(t, queue(t, table, "A", 0), 0, n)

@@ -137,8 +137,7 @@ func (f *finder) read(slot int64, p []byte) (int, error) {
 	return int(count), readFull(f.open, p, in*t.unitSize)
 }
 
-// stale reports whether something that is no unit of the queue stands right
-// behind its end.
+// stale reports whether leftover bytes follow the queue's last unit.
 func (f *finder) stale(end int64) (bool, error) {
 	t := f.q.t
 	n := end / t.perFile
@@ -156,10 +155,10 @@ func (f *finder) stale(end int64) (bool, error) {
 	return lo < hi, nil
 }
 
-// prefix returns how many units at the beginning of raw belong to the queue:
-// those before the first that was never written, that lies at or behind
-// discardFrom, or that goes back in the log, as stale units do, from a record
-// at behind. It also returns the position of the last record.
+// prefix returns how many units at the beginning of raw belong to the queue: those
+// before the first that was never written, that lies at or behind discardFrom, or
+// that points before its predecessor, as stale units do; behind is the position of
+// the record before raw. It also returns the position of the last record.
 func (f *finder) prefix(raw []byte, behind int64) (n, last int64) {
 	size := f.q.t.unitSize
 	for ; (n+1)*size <= int64(len(raw)); n++ {

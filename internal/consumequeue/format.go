@@ -111,8 +111,8 @@ func AppendUnit(dst []byte, u Unit) []byte {
 	return append(dst, b[:]...)
 }
 
-// DecodeUnit reads the unit at the beginning of b. It judges nothing: every 20
-// bytes are some unit, see Valid. Less than UnitSize bytes are an error.
+// DecodeUnit reads the unit at the beginning of b. It does not validate the unit;
+// see Valid. Less than UnitSize bytes are an error.
 func DecodeUnit(b []byte) (Unit, error) {
 	if len(b) < UnitSize {
 		return Unit{}, fmt.Errorf("%w: %d bytes are less than a consume queue unit", base.ErrCorrupt, len(b))
@@ -174,8 +174,8 @@ func AppendBatchUnit(dst []byte, u BatchUnit) []byte {
 	return append(dst, b[:]...)
 }
 
-// DecodeBatchUnit reads the batch unit at the beginning of b. It judges
-// nothing, see Valid. Less than BatchUnitSize bytes are an error.
+// DecodeBatchUnit reads the batch unit at the beginning of b. It does not validate
+// the unit; see Valid. Less than BatchUnitSize bytes are an error.
 func DecodeBatchUnit(b []byte) (BatchUnit, error) {
 	if len(b) < BatchUnitSize {
 		return BatchUnit{}, fmt.Errorf("%w: %d bytes are less than a batch consume queue unit", base.ErrCorrupt, len(b))

@@ -24,8 +24,7 @@ func unhex(tb testing.TB, s string) []byte {
 	return b
 }
 
-// The units of record B of the format's worked example: topic TopicTest, queue
-// 3, queue offset 7.
+// The units of a sample record: topic TopicTest, queue 3, queue offset 7.
 const (
 	unitB  = "00 00 00 00 00 00 00 5e  00 00 00 b0  00 00 00 00 00 27 a8 07"
 	batchB = unitB + "00 00 01 8c c2 51 f8 d2 00 00 00 00 00 00 00 07 00 01 ff ff ff ff 00 00 00 00"
@@ -90,7 +89,7 @@ func TestBatchUnitWorkedHex(t *testing.T) {
 }
 
 func TestExtUnit(t *testing.T) {
-	// The bit map of the worked example: positions 55, 9, 75 of 112.
+	// A sample bit map: positions 55, 9, 75 of 112.
 	bits := unhex(t, "00 02 00 00 00 00 80 00 00 08 00 00 00 00")
 	u := ExtUnit{Tags: 2598919, StoreTime: 1704067201234, Bitmap: bits}
 	raw := AppendExtUnit(nil, u)

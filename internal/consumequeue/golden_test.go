@@ -83,7 +83,8 @@ func TestGolden(t *testing.T) {
 	})
 }
 
-// goldenCrash: the files may be behind what Java recovered, never beside it.
+// goldenCrash: the files may lag behind what Java recovered, but never contradict
+// it.
 func goldenCrash(t *testing.T, q *Queue, want golden.Queue) {
 	for i, u := range content(t, q) {
 		off := q.Min() + message.QueueOffset(i)

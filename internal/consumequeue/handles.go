@@ -30,15 +30,15 @@ type handle struct {
 type handles struct {
 	fs  vfs.FS
 	max int
-	// closeFailed is told when closing a file fails: what was written to it
-	// may be lost.
+	// closeFailed is called when closing a file fails: what was written to it may be
+	// lost.
 	closeFailed func(error)
 
 	mu   sync.Mutex
 	open map[fileKey]*handle
 	ring handle // ring.next is the most recently used
-	// drops counts calls of drop. An open that overlaps one is repeated,
-	// because its name may have changed hands in between.
+	// drops counts calls of drop. An open that overlaps one is repeated, because the
+	// name may now belong to another file.
 	drops  uint64
 	closed bool
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// maxMissing bounds the files that may be missing in one place of a queue.
-// More is damage that nothing here should loop over.
+// maxMissing bounds the files that may be missing in one place of a queue. A
+// larger gap is reported as damage.
 const maxMissing = 1000
 
 // listed is a file of a queue as its directory shows it.
@@ -42,12 +42,12 @@ func (l *listedQueue) path(i int) string {
 // little and changes nothing: the end of each queue is searched for among the
 // units of its last file, in a time that does not depend on how full it is.
 //
-// A unit counts when it is one and its record begins before discardFrom, which
-// must hold for all units up to some slot and for none behind it. So that is
-// the end of the log, or the position from which the log will be replayed;
-// math.MaxInt64 takes the queues as they are. Units that do not count are gone
-// for good after the next WriteOut or Sync, and anything else behind the end
-// after TrimAll or before the queue is next written.
+// A unit counts when it is valid and its record begins before discardFrom, which
+// must hold for all units up to some slot and for none behind it. discardFrom is
+// therefore the end of the log, or the position from which the log will be
+// replayed; math.MaxInt64 takes the queues as they are. Units that do not count
+// are gone for good after the next WriteOut or Sync, and anything else behind the
+// end after TrimAll or before the queue is next written.
 //
 // The lengths of existing files decide the table's file size. Files that
 // contradict each other are a *base.CorruptError that names both lengths, a
@@ -191,7 +191,7 @@ func listTopic(opt Options, topic string) (queues []listedQueue, foreign []strin
 	return queues, foreign, nil
 }
 
-// listFiles returns the files of a queue by start and the names that are none.
+// listFiles returns the files of a queue, sorted by start, and the foreign names.
 func listFiles(fsys vfs.FS, dir string) (files []listed, foreign []string, err error) {
 	entries, err := fsys.List(dir) // sorted by name, which is by start
 	if err != nil {
@@ -207,9 +207,9 @@ func listFiles(fsys vfs.FS, dir string) (files []listed, foreign []string, err e
 	return files, foreign, nil
 }
 
-// fileSize finds out the length that the table's files have. The distance of
-// neighbours says it best, unless files between them are missing; where every
-// queue has one file only, the length that most files have counts.
+// fileSize infers the length of the table's files, preferably from the distance
+// between neighbouring names. If every queue has only one file, the most common
+// length counts.
 func fileSize(opt Options, queues []listedQueue) (int64, error) {
 	unit := int64(opt.Kind.UnitSize())
 	step := int64(0) // smallest distance of neighbours
@@ -235,8 +235,8 @@ func fileSize(opt Options, queues []listedQueue) (int64, error) {
 	}
 	most := mostCommon(count, opt.FileSize)
 	if most == 0 && divisor > 0 {
-		// A crash has left names only, and not all of them. The places of those
-		// that are there are multiples of the length.
+		// A crash has left only empty files, and some may be missing. Their starts are
+		// multiples of the length.
 		switch {
 		case divisor%opt.FileSize == 0:
 			return opt.FileSize, nil
@@ -272,10 +272,10 @@ func mostCommon(count map[int64]int, configured int64) (size int64) {
 	return size
 }
 
-// checkAll holds all files against the table's file size. One last file of
-// another length was cut or lengthened by something. Two of one such length, or
-// one of the configured length, were made that way: the table is a mixture that
-// Java would not load.
+// checkAll compares all files with the table's file size. One last file of another
+// length was cut or lengthened afterwards. Two of one such length, or one of the
+// configured length, were made that way: the table is a mixture that Java would
+// not load.
 func checkAll(opt Options, queues []listedQueue, size int64, report *Report) error {
 	odd := map[int64]bool{opt.FileSize: true}
 	for i := range queues {
@@ -298,7 +298,7 @@ func badLength(name string, got, want int64) error {
 	return base.Corruptf(name, min(got, want), "file of %d bytes, expected %d", got, want)
 }
 
-// check holds the files of one queue against the table's file size. Whether a
+// check compares the files of one queue with the table's file size. Whether a
 // short file in the middle matters depends on where the queue ends.
 func check(q *listedQueue, size int64, report *Report) error {
 	for i, f := range q.files {

@@ -46,7 +46,7 @@ func TestFindEnd(t *testing.T) {
 			}
 			for _, discard := range []int64{0, 1, 2, 150, 203, 204, 205, 600, 700, 701, 1000, 1399, 1400, 1500, 2099, 2100, 2400, 2500, 1 << 40} {
 				if tail == "stale" && discard > n || tail == "stale next file" && discard > n+1000 {
-					// Units that no position tells from the queue's.
+					// Stale units whose positions look like those of the queue.
 					continue
 				}
 				counting := faultfs.New(mem)
@@ -155,8 +155,8 @@ func TestFillsAreBelowMin_L14(t *testing.T) {
 	must(t, table.Close())
 }
 
-// TestStaleTailIsZeroed: what stands behind the end is gone before the first
-// write and does not come back when the log passes it (L3 for queues, C29).
+// TestStaleTailIsZeroed: what stands behind the end is gone before the first write
+// and does not come back when the log passes it (upstream fault L3, for queues).
 func TestStaleTailIsZeroed_C29(t *testing.T) {
 	for _, how := range []string{"put", "trim all", "sync", "nothing"} {
 		t.Run(how, func(t *testing.T) {
@@ -196,8 +196,8 @@ func TestStaleTailIsZeroed_C29(t *testing.T) {
 	}
 }
 
-// TestFileSizes covers CF1 and C33: existing files decide, contradictions are
-// refused with both numbers, and a refusal changes nothing.
+// TestFileSizes: existing files decide, contradictions are refused with both
+// numbers, and a refusal changes nothing.
 func TestFileSizes_CF1_C33(t *testing.T) {
 	type file struct {
 		name  string

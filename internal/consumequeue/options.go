@@ -91,10 +91,10 @@ type Options struct {
 	Dir string
 	// Kind is the layout of the units.
 	Kind Kind
-	// FileSize is the length of files in a table that has none yet, rounded
-	// up to a multiple of the unit size. Existing files decide for themselves;
-	// when they differ from FileSize the Report says so. 0 is upstream's
-	// default, DefaultFileSize or DefaultBatchFileSize.
+	// FileSize is the length of files in a table that has none yet, rounded up to a
+	// multiple of the unit size. The length of existing files takes precedence; when
+	// they differ from FileSize the Report says so. 0 is upstream's default,
+	// DefaultFileSize or DefaultBatchFileSize.
 	FileSize int64
 	// ExtDir is the folder consumequeue_ext. Empty means that PutExt stores
 	// plain tags codes and that GetExt finds nothing.
@@ -118,15 +118,15 @@ type Options struct {
 	Workers int
 	// Logger gets warnings about foreign names, sizes and gaps; nil discards.
 	Logger *slog.Logger
-	// OnGap is told about slots [from, to) that a Put left empty. It is called
-	// by the goroutine that puts, with no lock held.
+	// OnGap receives the slots [from, to) that a Put left empty. It is called by the
+	// goroutine that puts, with no lock held.
 	OnGap func(topic string, id int32, from, to message.QueueOffset)
-	// Progress is told by OpenTable how many of how many queues are open. It
-	// is called now and then, never by two goroutines at once.
+	// Progress receives the number of queues that OpenTable has opened, and the
+	// total. It is called now and then, never by two goroutines at once.
 	Progress func(done, total int)
 }
 
-// withDefaults fills in defaults and reports what contradicts itself.
+// withDefaults fills in defaults and reports contradictions.
 func (o Options) withDefaults() (Options, error) {
 	if o.Kind > Batch {
 		return o, fmt.Errorf("consume queue kind %d is unknown", o.Kind)

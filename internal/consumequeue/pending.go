@@ -24,9 +24,9 @@ type pending struct {
 }
 
 // get returns an empty buffer for at least n bytes in exchange for old, whose
-// content it copies; old may be nil. When that would exceed the limit it
-// returns how many bytes it would take: then the caller must first make room.
-// With force, and when nobody has a buffer, it is always granted.
+// content it copies; old may be nil. When that would exceed the limit it returns
+// how many bytes it would take: then the caller must first make room. With force,
+// and when no queue has a buffer, it is always granted.
 func (p *pending) get(q *Queue, n int, old []byte, force bool) (buf []byte, need int64) {
 	class := 0
 	for bufferSizes[class] < n {

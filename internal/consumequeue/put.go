@@ -16,9 +16,9 @@ import (
 // last unit's shows that the last unit is damaged; the unit is stored and the
 // logger warned, and a replay puts the queue right.
 //
-// The unit is in memory and visible when Put returns; WriteOut and Sync bring
-// it further. After an error, which wraps base.ErrDiskFull when there is no
-// space, nothing has changed and the same Put can be repeated.
+// The unit is in memory and visible when Put returns; WriteOut writes it to its
+// file and Sync makes it durable. After an error, which wraps base.ErrDiskFull
+// when there is no space, nothing has changed and the same Put can be repeated.
 func (q *Queue) Put(off message.QueueOffset, u Unit) error {
 	if q.appendFast(off, u) {
 		return nil
@@ -41,8 +41,8 @@ func (q *Queue) Ensure(off message.QueueOffset, u Unit) (changed bool, err error
 	return q.put(off, u, nil, true)
 }
 
-// appendFast does what nearly every call needs: the next slot, and room in the
-// buffer. It reports whether that was so.
+// appendFast handles the common case: the unit is for the next slot and the buffer
+// has room. It reports whether it stored the unit.
 func (q *Queue) appendFast(off message.QueueOffset, u Unit) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -91,7 +91,7 @@ func (t *Table) retry(put func(force bool) error) error {
 	}
 }
 
-// putting is one call of put, over its attempts.
+// putting is the state of one put across its retries.
 type putting struct {
 	slot   int64
 	unit   Unit
@@ -140,7 +140,7 @@ func (q *Queue) gap(from, to message.QueueOffset) {
 	}
 }
 
-// usableLocked is the error of a queue that cannot be written any more.
+// usableLocked returns an error if the queue can no longer be written.
 func (q *Queue) usableLocked() error {
 	if err := q.t.failure(); err != nil {
 		return err
@@ -291,7 +291,7 @@ func (q *Queue) fillLocked(from, to int64, u Unit) error {
 	return nil
 }
 
-// startLocked is the first slot that the queue has a place for.
+// startLocked returns the first slot that the queue's files cover.
 func (q *Queue) startLocked() int64 {
 	if q.files.emptyLocked() {
 		w := q.written.Load()
@@ -310,8 +310,8 @@ func (q *Queue) putBelowLocked(p *putting) error {
 		if int64(p.unit.Physical) < q.t.minPhysical.Load() {
 			return nil // expired
 		}
-		// A live record before the first one that is known: the units are in
-		// the files from now on, so that the slots before it can be reached.
+		// A live record before the first known one. Write the buffer out, so that
+		// earlier slots can be written in the files.
 		if err := q.writeOutLocked(); err != nil {
 			return err
 		}

@@ -51,7 +51,8 @@ type Queue struct {
 	prev, next *Queue
 }
 
-// batchOffsets are the queue offsets of a Batch queue, which its slots are not.
+// batchOffsets are the minimum and maximum queue offsets of a Batch queue; they
+// differ from its slot numbers.
 type batchOffsets struct {
 	min, max atomic.Int64
 }
@@ -111,7 +112,7 @@ func (q *Queue) Files() (paths []string) {
 }
 
 // roomLocked makes sure that n more bytes fit into the buffer. It writes out a
-// full buffer; when a larger one is not to be had it returns a *noRoomError.
+// full buffer; when a larger one is not available it returns a *noRoomError.
 func (q *Queue) roomLocked(n int, force bool) error {
 	if cap(q.buf)-len(q.buf) >= n {
 		return nil

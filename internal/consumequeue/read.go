@@ -57,8 +57,7 @@ func (q *Queue) read(slot int64, p []byte) (int, error) {
 	if c := q.changing.Load(); c&1 == 0 {
 		if written := q.written.Load(); slot < written {
 			n, err := q.readFile(slot, written, p)
-			// Not believed when units changed meanwhile, or when a file is
-			// missing, which can have several reasons.
+			// Read again under the lock if units changed meanwhile or a file is missing.
 			if q.changing.Load() == c && !errors.Is(err, fs.ErrNotExist) {
 				return n, err
 			}
@@ -154,7 +153,7 @@ func (q *Queue) lowerBound(read reader, lo, hi, phy int64) (int64, []byte, error
 		}
 		r, ok := q.rank(one)
 		at := mid
-		if !ok { // damage: ask the next slot that holds something
+		if !ok { // damage: use the next written slot
 			if at, r, err = q.nextRanked(read, mid+1, hi, buf[:]); err != nil {
 				return 0, nil, err
 			}

@@ -140,9 +140,9 @@ func (q *Queue) expire(minPhy message.PhysicalOffset) (removed []RemovedFile, er
 	return removed, nil
 }
 
-// endsLiveLocked reports whether the last slot of file n belongs to a message
-// at or behind minPhy. Then the search for the minimum was led astray by
-// damage, and the file stays.
+// endsLiveLocked reports whether the last slot of file n belongs to a message at
+// or behind minPhy. Then the search for the minimum was misdirected by damage, and
+// the file stays.
 func (q *Queue) endsLiveLocked(n int64, minPhy message.PhysicalOffset) (bool, error) {
 	raw := make([]byte, q.t.unitSize)
 	if _, err := q.readLocked((n+1)*q.t.perFile-1, raw); err != nil {
@@ -248,7 +248,7 @@ func (q *Queue) setEndLocked(slot int64) error {
 	return nil
 }
 
-// setLastLocked takes over what follows from the last unit.
+// setLastLocked updates the fields that derive from the last unit.
 func (q *Queue) setLastLocked(raw []byte) {
 	if q.batch != nil {
 		u := decodeBatchUnit(raw)
@@ -306,7 +306,7 @@ func (t *Table) RemoveTopic(topic string) error {
 	return nil
 }
 
-// kill makes q refuse writes and forget what it has.
+// kill makes q refuse writes and drops its buffered units.
 func (q *Queue) kill() {
 	q.mu.Lock()
 	defer q.mu.Unlock()

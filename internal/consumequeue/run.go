@@ -224,7 +224,7 @@ func (r *run) trimLocked(n, pos int64) error {
 		h, err := r.q.t.files.acquire(r, n)
 		switch {
 		case errors.Is(err, fs.ErrNotExist) && n == r.last:
-			r.last-- // only its name in between was known
+			r.last-- // a missing file: there is nothing to remove
 		case err != nil:
 			return err
 		default:
@@ -378,7 +378,7 @@ func (r *run) sync() error {
 	return nil
 }
 
-// redo puts back what sync took out.
+// redo marks files as dirty again that sync has not reached.
 func (r *run) redo(lo, hi int64, dir bool) {
 	r.q.mu.Lock()
 	defer r.q.mu.Unlock()

@@ -75,8 +75,8 @@ func TestOpenManyQueues_L15(t *testing.T) {
 	must(t, table.Close())
 }
 
-// TestManyQueues_C39: 20 000 queues with a message each. The bounds are those
-// of the case for 100 000, scaled.
+// TestManyQueues_C39: 20 000 queues with a message each. The bounds are scaled
+// down from those for 100 000 queues.
 func TestManyQueues_C39(t *testing.T) {
 	const queues = 20_000
 	mem := memfs.New()

@@ -17,9 +17,8 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// Table is all queues of one kind in a store (RocketMQ: ConsumeQueueStore). A
-// queue that nothing happens to costs a few hundred bytes and neither an open
-// file nor a mapping.
+// Table is all queues of one kind in a store (RocketMQ: ConsumeQueueStore). An
+// idle queue costs a few hundred bytes and neither an open file nor a mapping.
 //
 // Lock order: Table.syncing, Table.relief, Queue.mu, and last the mutexes of
 // pending and handles, under which no other is taken. Table.mu is taken alone or
@@ -250,10 +249,10 @@ func (t *Table) failure() error {
 	return nil
 }
 
-// relieve writes out the oldest queues until there is room for need more bytes
-// and a little more. A queue that cannot be written is passed over; that is an
-// error only when writing the others did not help. force says that there is
-// nothing left to write, because others are at it: the caller goes over the
+// relieve writes out the oldest queues until there is room for need more bytes and
+// a little more. A queue that cannot be written is passed over; that is an error
+// only when writing the others did not help. force says that there is nothing left
+// to write, because other goroutines are writing it: the caller goes over the
 // limit by one buffer rather than wait.
 func (t *Table) relieve(need int64) (force bool, err error) {
 	t.relief.Lock()

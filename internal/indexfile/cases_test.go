@@ -14,8 +14,8 @@ import (
 
 func keyHash(key string) int32 { return message.IndexKeyHash("TopicTest", key) }
 
-// Case C01: keys with equal hashes are candidates for each other; the record
-// decides.
+// Keys with equal hashes are candidates for each other; the caller compares the
+// record.
 func TestC01CollidingKeys(t *testing.T) {
 	a, b := message.IndexKeyHash("AaTopic", "Aa"), message.IndexKeyHash("BBTopic", "BB")
 	if a != b || a != 10606476 {
@@ -29,7 +29,7 @@ func TestC01CollidingKeys(t *testing.T) {
 	}
 }
 
-// Case C02: hash MIN_VALUE and hash 0 hang in slot 0.
+// Hash MIN_VALUE and hash 0 both use slot 0.
 func TestC02HashZero(t *testing.T) {
 	e := newEnv(newMem(), 500, 2000)
 	x, _, _ := e.open(t, everything(true))
@@ -55,8 +55,8 @@ func TestC02HashZero(t *testing.T) {
 	}
 }
 
-// Case C05: a message with more keys than a file has entries continues in the
-// next ones and is found by each key.
+// A message with more keys than a file has entries continues in the next ones and
+// is found by each key.
 func TestC05TenThousandKeys(t *testing.T) {
 	e := newEnv(newMem(), 500, 2000)
 	x, _, _ := e.open(t, everything(true))
@@ -85,8 +85,8 @@ func TestC05TenThousandKeys(t *testing.T) {
 	verify(t, x, slices.Concat(ps[:30], ps[31:]))
 }
 
-// Case C06 and fault D5: a key given twice and a message put again are found
-// once; the bytes are those of upstream, which stores the key twice.
+// Fault D5: a key given twice and a message put again are found once; the bytes
+// are those of upstream, which stores the key twice.
 func TestC06SameKeyTwice(t *testing.T) {
 	e := newEnv(newMem(), 500, 2000)
 	x, _, _ := e.open(t, everything(true))
@@ -122,9 +122,9 @@ func TestC06SameKeyTwice(t *testing.T) {
 	checkAll(t, e)
 }
 
-// Case C09 and fault D7: the first entry of a file after an idle gap. Its
-// seconds are upstream's, against the end of the file before; readers take the
-// header's begin instead.
+// Fault D7: the first entry of a file after an idle gap. Its seconds are
+// upstream's, against the end of the file before; readers take the header's begin
+// instead.
 func TestC09FirstEntryAfterRoll(t *testing.T) {
 	e := newEnv(newMem(), 500, 4)
 	x, _, _ := e.open(t, everything(true))
@@ -164,8 +164,8 @@ func TestC09FirstEntryAfterRoll(t *testing.T) {
 	}
 }
 
-// Case C11: clock and zone go back between rolls. The newest file is the one
-// that ends last in the log, whatever its name.
+// Clock and zone go back between rolls. The newest file is the one that ends last
+// in the log, whatever its name.
 func TestC11ClockBack(t *testing.T) {
 	e := newEnv(newMem(), 500, 4)
 	e.opt.Location = time.FixedZone("UTC+1", 3600)
@@ -190,7 +190,7 @@ func TestC11ClockBack(t *testing.T) {
 		t.Errorf("names %v", n)
 	}
 
-	// A broker did not take that care: its newest file sorts first.
+	// A Java broker's newest file may sort first.
 	if err := x.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -211,7 +211,7 @@ func TestC11ClockBack(t *testing.T) {
 	}
 }
 
-// damages are the ways of case C12 to damage a file of 20 messages, and more.
+// damages are ways to damage a file of 20 messages.
 var damages = []struct {
 	name   string
 	atOpen bool // visible without reading all entries
@@ -269,9 +269,9 @@ func fill(t *testing.T, f vfs.File, pos, n int64, v byte) {
 	}
 }
 
-// Case C12, faults Q7 and Q8: the newest file cut or garbled. Whatever is
-// known of the store, Open succeeds, all keys are found after the replay that
-// it asks for, and a warning names the file.
+// Faults Q7 and Q8: the newest file cut or garbled. Whatever is known of the
+// store, Open succeeds, all keys are found after the replay that it asks for, and
+// a warning names the file.
 func TestC12Damage(t *testing.T) {
 	for _, where := range []struct {
 		name   string
@@ -329,7 +329,7 @@ func testDamage(t *testing.T, geo Geometry, victim int, clean, trusted, atOpen b
 	for _, r := range rep.Repairs {
 		told = told || r.File == path
 	}
-	// Bringing the newest file back to the last sync is no news.
+	// Bringing the newest file back to the last sync needs no warning.
 	routine := trusted && !clean && victim == len(files)-1
 	if changed && !told && !(routine && atOpen) {
 		t.Errorf("no warning names %s: %+v, %v", path, rep.Repairs, e.damage)
@@ -342,7 +342,7 @@ func testDamage(t *testing.T, geo Geometry, victim int, clean, trusted, atOpen b
 	verify(t, x, append(ps, more...))
 }
 
-// Case C33: foreign names are left alone, with one report each.
+// Foreign names are left alone, with one report each.
 func TestC33ForeignNames(t *testing.T) {
 	e := newEnv(newMem(), 500, 2000)
 	x, _, _ := e.open(t, everything(true))

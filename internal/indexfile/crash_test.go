@@ -128,8 +128,8 @@ func verifyAfterCrash(t tb, fs vfs.FS, e *env, run crashRun, trusted bool) {
 	}
 }
 
-// policies are three of all, others for each n: together they see everything,
-// and a test of many crashes stays quick.
+// policies returns three crash policies that rotate with n, so that a test of many
+// crashes covers all and stays quick.
 func policies(n int) []memfs.Policy {
 	all := memfs.Policies()
 	return []memfs.Policy{all[n%len(all)], all[(n+4)%len(all)], memfs.LoseRandomPages | memfs.Torn}

@@ -9,7 +9,7 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
-// examined is what a look at a few places of a file tells.
+// examined is the result of reading a few places of a file.
 type examined struct {
 	size int64
 	hdr  Header
@@ -23,8 +23,8 @@ type examined struct {
 	blank bool
 }
 
-// examine reads the header and finds the geometry: the first of hints that
-// fits length and content, else the one that the content gives away.
+// examine reads the header and finds the geometry: the first of hints that fits
+// length and content, else the one inferred from the content.
 func examine(f vfs.File, hints []Geometry) (examined, error) {
 	var ex examined
 	var err error
@@ -67,9 +67,9 @@ func examine(f vfs.File, hints []Geometry) (examined, error) {
 		return ex, err
 	}
 
-	// Cut, grown or garbled. A geometry under which the entries begin where
-	// the header says is good enough to look at them one by one; else take
-	// one that fits the length, for what the entries are worth.
+	// The file was cut, grown or garbled. Prefer a geometry under which the entries
+	// begin where the header says, then one that fits the length. The entries are
+	// checked one by one later.
 	for _, exact := range []bool{false, true} {
 		for _, g := range hints {
 			if !g.valid() || exact && g.Size() != ex.size {
@@ -209,7 +209,7 @@ func lastWord(f vfs.File, size int64) (last int64, err error) {
 // maxSample bounds how many entries checkSlots looks at.
 const maxSample = 1 << 16
 
-// checkSlots compares the newest entries with the slots they hang in.
+// checkSlots compares the newest entries with their slots.
 func checkSlots(f io.ReaderAt, g Geometry, h Header) (wrong string, err error) {
 	n := 0
 	scanErr := eachEntryDown(f, g, h.Count-1, func(e int32, en Entry) bool {

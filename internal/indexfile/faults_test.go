@@ -322,7 +322,7 @@ func TestD10NoNewFile(t *testing.T) {
 				} else if h := ps[1190].hashes[0]; !slices.Equal(lookupAll(t, x, h), hits(ps, h)) {
 					t.Error("a message put after the outage is not found")
 				}
-				// With or without, the next Open knows.
+				// In both cases the next Open knows whether entries are missing.
 				var from message.PhysicalOffset
 				x, from, _ = e.reopen(t, x)
 				if refill != (from == ps[len(ps)-1].phy) {

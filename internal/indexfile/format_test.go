@@ -22,7 +22,7 @@ func unhex(s string) string {
 	return string(b)
 }
 
-// Section 18.7 of the format: the default geometry, one message with two keys.
+// The bytes of a file of the default geometry with one message of two keys.
 func TestGoldenDefaultSize(t *testing.T) {
 	e := newEnv(newMem(), 0, 0)
 	x, _, _ := e.open(t, everything(true))
@@ -58,7 +58,7 @@ func TestGoldenDefaultSize(t *testing.T) {
 	}
 }
 
-// Section 18.8: a chain in a toy file, then the file after it.
+// The bytes of a chain in a small file, and of the file after it.
 func TestGoldenChain(t *testing.T) {
 	const base = 1704067200000
 	e := newEnv(newMem(), 4, 8)

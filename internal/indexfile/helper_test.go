@@ -261,7 +261,8 @@ func sequence(first message.PhysicalOffset, n int) []put {
 	return ps
 }
 
-// check reads a file raw and verifies invariants 29 to 33 and 36 of the format.
+// check reads a file raw and verifies its header, slots and chains
+// (docs/format/index.md).
 func check(t tb, fs vfs.FS, path string, g Geometry) {
 	t.Helper()
 	r, err := OpenReader(fs, path, g)

@@ -12,10 +12,9 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// rollTries is how often a new file is tried before Put gives up. The tries
-// follow each other at once: they get over a name that is taken, and waiting
-// is left to the back-off of the outage, because the caller's queues must not
-// wait for the index.
+// rollTries is how often a new file is tried before Put gives up. There is no
+// pause between tries, which only get past a name that is taken. Longer waits are
+// the outage's back-off, so that queues never wait for the index.
 const rollTries = 3
 
 // Index is the key index of a store (RocketMQ: IndexService). Put,
@@ -125,8 +124,8 @@ func (x *Index) insertLocked(phy message.PhysicalOffset, storeTime int64, hashes
 	return nil
 }
 
-// noteTimeLocked comes before an entry is visible: a reader that sees it must
-// not skip its file by the header's times when time went backwards.
+// noteTimeLocked must be called before an entry is visible: a reader that sees it
+// must not skip its file by the header's times when time went backwards.
 func (x *Index) noteTimeLocked(phy message.PhysicalOffset, storeTime int64) {
 	if storeTime < x.mu.lastTime {
 		x.monotoneFrom.Store(int64(phy))
@@ -253,8 +252,8 @@ func (x *Index) createLocked(seed Header) (w *writer, err error) {
 		x.mu.dirMissing = false
 	}
 	if x.mu.durable < x.mu.made {
-		// A crash must not leave this file without the one before it: nobody
-		// could tell that something is missing.
+		// A crash must not leave this file without the one before it: Open could not
+		// detect the gap.
 		if err := x.opt.FS.SyncDir(x.opt.Dir); err != nil {
 			return nil, x.failLocked(err)
 		}

@@ -119,8 +119,8 @@ func (o *opener) has(name string) bool {
 	return slices.ContainsFunc(o.all, func(c *candidate) bool { return c.name == name })
 }
 
-// follows says that an empty file is the regular successor of the last kept
-// one. (Alone it says nothing and goes.)
+// follows reports whether an empty file is the regular successor of the last kept
+// one. An empty file without a predecessor is removed.
 func (o *opener) follows(c *candidate) bool {
 	if len(o.kept) == 0 {
 		return false
@@ -132,14 +132,14 @@ func (o *opener) follows(c *candidate) bool {
 	return p.want.Count >= p.geo.Entries && h == seed && c.ex.size == c.geo.Size()
 }
 
-// nothingBefore says that all messages with keys before file c are gone from
+// nothingBefore reports whether all messages with keys before file c are gone from
 // the log. The one at the file's begin may have keys before it.
 func (o *opener) nothingBefore(c *candidate) bool {
 	return c.ex.wrong == "" && c.ex.hdr.HasEntries() && c.ex.hdr.BeginPhy < o.st.LogMin
 }
 
-// judge sets what of a file with entries is kept. It returns true when entries
-// that the file had, or may have had, are not.
+// judge decides which entries of a file are kept. It returns true if entries were,
+// or may have been, lost.
 func (o *opener) judge(i int, c *candidate) (missing bool, err error) {
 	if c.ex.lost {
 		c.want = Header{}
@@ -150,7 +150,7 @@ func (o *opener) judge(i int, c *candidate) (missing bool, err error) {
 		if ok || err != nil {
 			return false, err
 		}
-		o.anchor = -1 // believe the entries only as far as they agree
+		o.anchor = -1 // keep the entries only as far as they are consistent
 	}
 	flushed := o.st.Clean || i < o.anchor ||
 		c.ex.hdr.Count >= c.geo.Entries && c.ex.hdr.EndTime <= o.st.FlushedTime
@@ -188,7 +188,7 @@ func (o *opener) restore(c *candidate) (bool, error) {
 }
 
 // setBegin makes sure that begin time and position of the header are those of
-// entry 1. The header is believed when its begin time passes agree.
+// entry 1. The header is trusted when its begin time passes agree.
 func (o *opener) setBegin(c *candidate, agree func(begin int64) bool) (bool, error) {
 	first, err := c.entry(firstEntry)
 	if err != nil {
@@ -235,7 +235,7 @@ func (o *opener) storeTime(phy message.PhysicalOffset) (int64, bool) {
 	return t, ok && t > 0
 }
 
-// scan believes the entries of a file as far as they agree with each other.
+// scan keeps the entries of a file as far as they are consistent.
 func (o *opener) scan(c *candidate) (missing bool, err error) {
 	h := c.ex.hdr
 	last := Entry{Phy: -1}
@@ -256,7 +256,7 @@ func (o *opener) scan(c *candidate) (missing bool, err error) {
 	}
 	limit := h.Count
 	if c.ex.wrong != "" {
-		limit = c.geo.Entries // the count is no better than the rest
+		limit = c.geo.Entries // the header's count may be damaged too
 	}
 	err = c.with(func(f vfs.File) error {
 		var reason string

@@ -136,7 +136,7 @@ func (q *query) close() {
 	q.open = nil
 }
 
-// skip says that f cannot have a hit.
+// skip reports whether f cannot have a hit.
 func (q *query) skip(f *file) bool {
 	if f.count.Load() <= firstEntry {
 		return true
@@ -148,9 +148,9 @@ func (q *query) skip(f *file) bool {
 	return q.x.isMonotone(f) && (after(b, q.end) || before(e, q.begin))
 }
 
-// isMonotone says that f's store times do not decrease. It must be called
-// after the times were loaded: the writer notes a step back before it
-// publishes the entry.
+// isMonotone reports whether f's store times do not decrease. It must be called
+// after the times were loaded: the writer notes a step back before it publishes
+// the entry.
 func (x *Index) isMonotone(f *file) bool {
 	b := f.beginTime.Load()
 	return b > 0 && b <= f.endTime.Load() && f.beginPhy.Load() >= x.monotoneFrom.Load()
@@ -260,8 +260,8 @@ func (c *cursor) readSlot(q *query) error {
 		v = again
 	}
 	if err == nil && (v < 0 || v >= c.count) {
-		// Perhaps the newest entry is about to be counted. With the writer
-		// out, nothing is.
+		// The writer may be about to publish the newest entry. Read again with the
+		// writer locked out.
 		q.x.mu.Lock()
 		c.count = c.f.count.Load()
 		v, err = readSlot(c.r, c.f.geo, slot)
@@ -276,8 +276,8 @@ func (c *cursor) readSlot(q *query) error {
 	return nil
 }
 
-// jumpAfter is the number of entries of a frequent key that are walked in vain
-// before the walk looks for a shorter way.
+// jumpAfter is the number of entries of a frequent key that are walked without a
+// hit before jump is tried.
 const jumpAfter = 64
 
 // jump moves down the chain of a frequent key to where the limit or the window
@@ -333,8 +333,8 @@ func (c *cursor) wrong(q *query, e int32, en Entry) string {
 	return ""
 }
 
-// scan goes on behind a link that leads nowhere, with all entries below the
-// last good one. In a file that is no longer part of the index nothing is left.
+// scan continues after a broken link by reading all entries below the last good
+// one. In a file that is no longer part of the index nothing is left.
 func (c *cursor) scan(q *query, reason string) {
 	if c.f.isGone() {
 		c.at = 0

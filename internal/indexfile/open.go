@@ -17,14 +17,14 @@ import (
 // damagedSuffix marks a file that was set aside. Java brokers skip such names.
 const damagedSuffix = ".damaged"
 
-// Open opens the index files and brings them into order: what the state says
-// was synced is believed, what was written after it is dropped; without a state
-// entries are believed as far as they agree with each other. Entries at or past
-// LogEnd go. Whatever is dropped lies behind what is kept, in the order of the
-// log, so that putting all messages from replayFrom on again makes the index
-// complete; messages that are still in are skipped. Damage that is found in
-// the middle therefore costs everything behind it, unless the messages that
-// are missing are no longer in the log.
+// Open opens the index files and repairs them. Entries that the state records as
+// synced are kept and later ones dropped; without a state, entries are kept as far
+// as they are consistent. Entries at or past LogEnd are dropped. Whatever is
+// dropped lies behind what is kept, in the order of the log, so that putting all
+// messages from replayFrom on again makes the index complete; messages that are
+// still in are skipped. Damage that is found in the middle therefore costs
+// everything behind it, unless the messages that are missing are no longer in the
+// log.
 //
 // A file keeps the geometry it was made with. Files of which nothing can be
 // read are renamed to NAME.damaged, or removed when they hold no entry.
@@ -90,11 +90,11 @@ type opener struct {
 
 	anchor   int  // index in all of the file that Trusted describes, or -1
 	restored bool // it was brought to that state
-	hole     bool // something behind kept is missing that was there
+	hole     bool // entries after the kept files were lost
 	dropLast bool // the last message may be incomplete
 }
 
-// candidate is a file on the way into the index.
+// candidate is a file that Open is examining.
 type candidate struct {
 	*file
 	ex    examined
@@ -164,7 +164,7 @@ func (o *opener) list() error {
 		}
 		o.all = append(o.all, c)
 	}
-	for _, c := range lost { // perhaps it is like its neighbours
+	for _, c := range lost { // try the geometries of the other files
 		if err := c.examine(hints); err != nil {
 			return err
 		}
@@ -227,8 +227,7 @@ func b2i(b bool) int {
 	return 0
 }
 
-// placeUnordered moves files whose headers do not say where they belong to
-// where their names say.
+// placeUnordered orders files with unusable headers by their names.
 func (o *opener) placeUnordered() {
 	var good, bad []*candidate
 	for _, c := range o.all {
@@ -339,7 +338,7 @@ func (o *opener) giveUpLast() (message.PhysicalOffset, error) {
 		if en.Phy < o.st.LogMin {
 			break
 		}
-		const maxTries = 100 // if the log cannot be asked, do not ask for ever
+		const maxTries = 100 // bounds the loop when the log is unreadable
 		if tries < maxTries && o.x.opt.StoreTime != nil {
 			if _, ok := o.storeTime(en.Phy); !ok {
 				c.note("newest entry at %d, where the log has no record", en.Phy)
@@ -362,7 +361,7 @@ func (o *opener) giveUpLast() (message.PhysicalOffset, error) {
 	return min(from, max(o.st.LogEnd, o.st.LogMin)), nil
 }
 
-// knownEmpty says that there is no file and there was none.
+// knownEmpty reports whether the index has no file and had none at the last sync.
 func (o *opener) knownEmpty() bool {
 	t := o.st.Trusted
 	return len(o.all) == 0 && t != nil && t.Name == "" && t.Complete
@@ -376,7 +375,8 @@ func (o *opener) checkNewest() error {
 	if c == nil || c.want.Count >= c.geo.Entries {
 		return nil
 	}
-	// Nothing was added since all was in order: the header fits the slots.
+	// No entry was added since a clean stop or a sync, so the header must match the
+	// slots.
 	settled := (o.st.Clean || o.restored) && c.want.Count == c.ex.hdr.Count
 	if c.cutIt && !settled {
 		return nil
@@ -431,7 +431,7 @@ func (o *opener) apply() error {
 	return nil
 }
 
-// report tells all that is to say of a file at once.
+// report logs all notes on a file as one repair.
 func (o *opener) report(c *candidate) {
 	if len(c.notes) == 0 {
 		return
@@ -441,8 +441,8 @@ func (o *opener) report(c *candidate) {
 	o.rep.Repairs = append(o.rep.Repairs, Repair{File: c.path, Reason: reason})
 }
 
-// remove takes a file out of the directory for good. One that holds something
-// which nobody understands is only renamed.
+// remove deletes a file durably. A file with content that cannot be decoded is
+// only renamed.
 func (o *opener) remove(c *candidate) error {
 	x := o.x
 	o.report(c)

@@ -90,7 +90,7 @@ func TestNewestEntryFitsLog(t *testing.T) {
 	verify(t, x, ps)
 	checkAll(t, e)
 
-	// A log that cannot be asked does not cost the index.
+	// The index is kept when the log cannot be read.
 	if err := x.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -347,7 +347,7 @@ func TestHandles(t *testing.T) {
 	}
 }
 
-// Entries past the end of the log go, wherever the log ends (invariant 34a).
+// Entries past the end of the log go, wherever the log ends.
 func TestIndexAheadOfLog(t *testing.T) {
 	for end := message.PhysicalOffset(0); end <= 2000; end += 50 {
 		for _, trusted := range []bool{true, false} {
@@ -383,7 +383,7 @@ func TestIndexAheadOfLog(t *testing.T) {
 }
 
 // Every error of the file system during Open is an error of Open, and the next
-// Open is none the worse.
+// Open succeeds.
 func TestOpenErrors(t *testing.T) {
 	for _, op := range []faultfs.Op{
 		faultfs.OpList, faultfs.OpOpen, faultfs.OpSize, faultfs.OpRead, faultfs.OpNextData,

@@ -42,16 +42,17 @@ type Options struct {
 	Location       *time.Location // zone of file names; nil: time.Local
 	Logger         *slog.Logger   // nil: discard
 
-	// OnDamage is told once per file of damage found after Open. nil: only logged.
+	// OnDamage is called once per file for damage found after Open. nil: only
+	// logged.
 	OnDamage func(file, reason string)
-	// OnFull is told the end time of a full file when it and all before it are
-	// on stable storage (checkpoint field indexMsgTimestamp). It is called on a
+	// OnFull receives the end time of a full file when it and all before it are on
+	// stable storage (checkpoint field indexMsgTimestamp). It is called on a
 	// goroutine of the index, which Close waits for: it must not call Close.
 	OnFull func(endTime int64)
-	// OnDegraded is told the cause when the index stops taking entries and nil
-	// when it takes them again. A cause that wraps base.ErrReadOnly is final.
-	// It is called with the writer's lock held, from Put, Sync, TruncateFrom or
-	// a goroutine of the index: it must not call the index.
+	// OnDegraded receives the cause when the index stops taking entries and nil when
+	// it takes them again. A cause that wraps base.ErrReadOnly is final. It is
+	// called with the writer's lock held, from Put, Sync, TruncateFrom or a
+	// goroutine of the index: it must not call the index.
 	OnDegraded func(cause error)
 	// Refill reads the records in [from, to) again, in order, and calls put for
 	// each that has keys; it stops at put's first error and returns it. Records
@@ -96,7 +97,8 @@ type Repair struct {
 	Reason string
 }
 
-// Candidate is a possible hit: the hash fits, the record decides.
+// Candidate is a possible hit: the hash matches, and the caller must compare the
+// record.
 type Candidate struct {
 	Phy message.PhysicalOffset
 }

@@ -27,8 +27,8 @@ const (
 // errEnough ends a portion of a refill.
 var errEnough = errors.New("enough for now")
 
-// degradeLocked begins an outage at the message that could not be put. A
-// failed store is more than that and has been reported.
+// degradeLocked begins an outage at the message that could not be put. A failed
+// write is final instead, and has been reported already.
 func (x *Index) degradeLocked(phy message.PhysicalOffset, err error) error {
 	if x.mu.broken != nil {
 		return err
@@ -47,7 +47,7 @@ func (x *Index) putInOutageLocked(phy message.PhysicalOffset, storeTime int64, h
 		return nil // in already
 	}
 	if phy == o.from && o.skippedTo == o.from {
-		// The caller did not go on: the same message again.
+		// The caller is retrying the same message.
 		if err := x.insertLocked(phy, storeTime, hashes); err != nil {
 			x.tryLaterLocked(err)
 			return err

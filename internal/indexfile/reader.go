@@ -19,8 +19,8 @@ type Reader struct {
 }
 
 // OpenReader opens a file. Its geometry is the first of hints, or the default,
-// that fits length and content, else what the content gives away; when nothing
-// fits, the error is a *base.CorruptError.
+// that fits length and content, else the one inferred from the content; when
+// nothing fits, the error is a *base.CorruptError.
 func OpenReader(fsys vfs.FS, path string, hints ...Geometry) (*Reader, error) {
 	f, err := fsys.Open(path, vfs.ReadOnly)
 	if err != nil {

@@ -17,23 +17,23 @@ const sectorSize = 512
 // maxSlotChunk bounds the slots that a repair keeps in memory at once (4 MiB).
 const maxSlotChunk = 1 << 20
 
-// validPrefix returns the count (number of entries + 1) of the entries from 1
-// on that can be believed without knowing what was synced, at most limit, and
-// why the next one cannot. Links are not looked at: they follow from the rest.
+// validPrefix returns the count (number of entries + 1) of the entries from 1 on
+// that can be trusted without knowing what was synced, at most limit, and why the
+// next one cannot. Links are not looked at: they follow from the rest.
 //
-// Sectors lost in a power cut read as zeros. An entry that was lost whole
-// shows by its position, which must not decrease. (Where it decreases without
-// such a loss, either side may be wrong, and none is believed.) One that crosses a sector
-// border may have lost its first part: then its hash is 0; a key that really
-// has this hash is put again. If it lost its second part, the entry behind it
-// is lost as well, so that it is the last of the prefix, and it is given up
-// when that part is zero.
+// Sectors lost in a power cut read as zeros. An entry that was lost whole shows by
+// its position, which must not decrease. (Where it decreases without such a loss,
+// either side may be wrong, and neither is trusted.) One that crosses a sector
+// border may have lost its first part: then its hash is 0; a key that really has
+// this hash is put again. If it lost its second part, the entry behind it is lost
+// as well, so that it is the last of the prefix, and it is given up when that part
+// is zero.
 func validPrefix(ctx context.Context, f io.ReaderAt, g Geometry, limit int32, end message.PhysicalOffset) (count int32, reason string, err error) {
 	limit = min(max(limit, firstEntry), g.Entries)
 	count = limit
 	last := message.PhysicalOffset(0)
 	half := false                      // the last entry may be there in part only
-	back := message.PhysicalOffset(-1) // entries past it are no better than the one behind them
+	back := message.PhysicalOffset(-1) // entries past this position are not trusted either
 	scanErr := eachEntry(f, g, firstEntry, limit, func(e int32, en Entry) bool {
 		crosses, tailZero := onBorder(g.entryPos(e), en)
 		switch {
@@ -108,17 +108,17 @@ func firstAtOrAfter(f io.ReaderAt, g Geometry, count int32, phy message.Physical
 	return lo, nil
 }
 
-// rebuilt says what a rebuild found wrong.
+// rebuilt counts what a rebuild has corrected.
 type rebuilt struct {
-	slots, links int   // that had another value than they must
+	slots, links int   // that had a wrong value
 	inUse        int32 // slots, afterwards
 }
 
 // rebuild gives every slot the newest of the entries 1 … count-1 that belongs
-// there, so that later entries are forgotten. Without links it believes every
-// slot that holds an entry below count and reads the entries only when there
-// is another; with links it computes all slots and corrects the entries' links
-// as well. It writes only what differs. Hashes below zero must not occur.
+// there, so that later entries are forgotten. Without links it trusts every slot
+// that holds an entry below count and reads the entries only when there is
+// another; with links it computes all slots and corrects the entries' links as
+// well. It writes only what differs. Hashes below zero must not occur.
 func rebuild(ctx context.Context, f vfs.File, g Geometry, count int32, links bool) (rebuilt, error) {
 	var r rebuilt
 	raw := make([]byte, min(g.Slots, maxSlotChunk)*slotSize)

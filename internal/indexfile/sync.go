@@ -9,9 +9,9 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// Sync makes everything durable that was put before the call and says what
-// that is. Puts may go on meanwhile; they wait only while the state is taken.
-// A failed sync is final, see Put.
+// Sync makes everything durable that was put before the call and returns that
+// state. Puts may go on meanwhile; they wait only while the state is taken. A
+// failed sync is final, see Put.
 func (x *Index) Sync() (State, error) {
 	x.syncMu.Lock()
 	defer x.syncMu.Unlock()

@@ -43,7 +43,7 @@ func (x *Index) truncateLocked(phy message.PhysicalOffset) error {
 		if f.endPhy.Load() < int64(phy) {
 			break
 		}
-		// Nobody writes to the file any more, and readers leave it.
+		// Stop writing to the file and close it to new readers.
 		if err := x.releaseLocked(f); err != nil {
 			return err
 		}

@@ -49,8 +49,8 @@ func (o AllocatorOptions) withDefaults() AllocatorOptions {
 // blocks and making pages present in front of the writers.
 //
 // A creation that fails, or panics, is an error for the calls that wait for it;
-// the next request tries again. Prepared files that nobody took are removed by
-// Queue.Close and by Close. All methods may be called concurrently.
+// the next request tries again. Unused prepared files are removed by Queue.Close
+// and by Close. All methods may be called concurrently.
 type Allocator struct {
 	opt   AllocatorOptions
 	wake  chan struct{} // capacity 1: there are jobs
@@ -82,7 +82,7 @@ type job struct {
 	file    *File
 	err     error
 	waiters int  // guarded by Allocator.mu
-	dropped bool // guarded by Allocator.mu: nobody wants the file any more
+	dropped bool // guarded by Allocator.mu: the file is no longer needed
 }
 
 // NewAllocator starts an allocator. Close it after the queues that use it.
@@ -99,9 +99,9 @@ func NewAllocator(opt AllocatorOptions) *Allocator {
 	return a
 }
 
-// next returns the file that begins at start, waiting for it within the
-// timeout, and sees to it that the file at ahead is being made (negative:
-// none). On an error the next call starts over.
+// next returns the file that begins at start, waiting for it within the timeout,
+// and starts creating the file at ahead (negative: none). On an error the next
+// call starts over.
 func (a *Allocator) next(q *Queue, start, ahead int64) (*File, error) {
 	a.mu.Lock()
 	if a.mu.closed {
@@ -162,8 +162,8 @@ func (a *Allocator) requestLocked(s segment) *job {
 	return j
 }
 
-// discard removes the files prepared for q that nobody took, also one that is
-// being made at the moment. It returns the first error of a removal.
+// discard removes the unused files prepared for q, also one that is being made at
+// the moment. It returns the first error of a removal.
 func (a *Allocator) discard(q *Queue) error {
 	var mine []*job
 	a.mu.Lock()
@@ -200,7 +200,7 @@ func (a *Allocator) discard(q *Queue) error {
 		if err := j.file.Remove(); err != nil && first == nil {
 			first = err
 		}
-		_ = j.file.Close() // also when its name stays: nobody else has it
+		_ = j.file.Close() // also if the removal failed: this is the only reference
 	}
 	return first
 }
@@ -218,8 +218,8 @@ func (a *Allocator) kick(f *File) {
 	}
 }
 
-// Close stops the worker, waits for it and removes the prepared files that
-// nobody took. Calling it again does nothing.
+// Close stops the worker, waits for it and removes unused prepared files. Calling
+// it again does nothing.
 func (a *Allocator) Close() error {
 	a.mu.Lock()
 	if a.mu.closed {

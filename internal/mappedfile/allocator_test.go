@@ -35,7 +35,7 @@ func TestAllocatorWorksAhead(t *testing.T) {
 		if len(q.Files()) != 2 {
 			t.Fatalf("files %s", describe(q))
 		}
-		// A clean stop takes back what nobody used.
+		// A clean stop removes the unused files.
 		must(t, q.Close())
 		if got := names(t, mem, testDir); !equal(got, want[:2]) {
 			t.Errorf("after Close: %v", got)
@@ -154,7 +154,7 @@ func TestA10WorkerSurvivesPanic(t *testing.T) {
 	}
 }
 
-// TestFailedCreationIsRetried: the error reaches the writer who waits, leaves
+// TestFailedCreationIsRetried: the error reaches the waiting writer, leaves
 // nothing behind, and the next request tries again.
 func TestFailedCreationIsRetried(t *testing.T) {
 	const size = 2 * PageSize
@@ -299,7 +299,7 @@ func TestWarmUpAndLock(t *testing.T) {
 	}
 }
 
-// TestLockingIsAWish: a system that lets us lock nothing stops nothing.
+// TestLockingIsAWish: the queue works on a system that refuses mlock.
 func TestLockingIsAWish(t *testing.T) {
 	f := faultfs.New(newMem())
 	f.Fail(faultfs.OpMapLockMemory|faultfs.OpMapAdvise|faultfs.OpMapPopulate, "", faultfs.ErrIO)

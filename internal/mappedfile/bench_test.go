@@ -7,9 +7,9 @@ import (
 )
 
 // BenchmarkAppend appends 1 KiB records to files of 64 MiB of the operating
-// system, rolling and removing as it goes, in each way of writing. mode=limit
-// is what the machine can do at best: copying the same bytes into mappings of
-// reserved files, whose pages nobody made present.
+// system, rolling and removing as it goes, in each way of writing. mode=limit is
+// what the machine can do at best: copying the same bytes into mappings of
+// reserved files, without populating their pages.
 //
 //	go test -run xxx -bench Append -count 5 ./internal/mappedfile
 func BenchmarkAppend(b *testing.B) {

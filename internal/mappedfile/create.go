@@ -42,8 +42,8 @@ func (q *Queue) makeFile(f *File, stop func() bool) error {
 		if made { // not so after an error, nor when something panicked
 			return
 		}
-		// Should the name survive its removal, then without content: an
-		// empty file is replaced by the next attempt.
+		// Truncate first, in case the removal fails: the next attempt replaces an
+		// empty file.
 		if err := h.Truncate(0); err != nil {
 			q.sh.log.Debug("empty a segment whose creation failed", "file", f.path, "err", err)
 		}
@@ -73,7 +73,7 @@ func (q *Queue) makeFile(f *File, stop func() bool) error {
 		// append reserves what it needs and gets the error if there is one.
 	}
 	v := f.newView(h, q.size, true)
-	f.view.Store(v) // nobody else knows f yet
+	f.view.Store(v) // f is not shared yet
 	if q.warm && v.mapping != nil {
 		if err := q.warmUp(v.mapping, stop); err != nil {
 			return err
@@ -146,8 +146,8 @@ func (q *Queue) warmUp(m vfs.Mapping, stop func() bool) error {
 	return nil
 }
 
-// stayInMemory locks the pages and asks for them (mlock, MADV_WILLNEED). Both
-// are wishes: a process may lock little, and the store works without.
+// stayInMemory locks the pages and asks for them (mlock, MADV_WILLNEED). Both may
+// fail, for instance at the process's lock limit; the store works without them.
 func (q *Queue) stayInMemory(f *File, m vfs.Mapping) {
 	if err := m.LockMemory(0, q.size); err != nil {
 		q.sh.log.Warn("lock file in memory", "file", f.path, "err", err)

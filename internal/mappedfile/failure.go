@@ -13,7 +13,7 @@ type failure struct {
 	first atomic.Pointer[error]
 }
 
-// err returns nil, or what every write and flush has to answer.
+// err returns nil, or the error that every write and flush must return.
 func (f *failure) err() error {
 	if p := f.first.Load(); p != nil {
 		return *p

@@ -36,7 +36,7 @@ func TestA4NoSpace(t *testing.T) {
 					if q.WroteOffset() != end {
 						t.Fatalf("a failed append moved the end from %d to %d", end, q.WroteOffset())
 					}
-					if failed++; failed%3 == 0 { // somebody makes room
+					if failed++; failed%3 == 0 { // space is freed
 						mem.SetCapacity(mem.Used() + 3*PageSize)
 					}
 					if failed > 1000 {
@@ -389,8 +389,8 @@ func TestF7NamesAreDurable(t *testing.T) {
 	}
 }
 
-// TestC2ReaderHoldsRemovedFile: the name goes at once, the mapping with the
-// last reader. TestC3: the files behind go as well.
+// TestC2C3ReaderHoldsRemovedFile: the name is removed at once, the mapping with
+// the last reader. Later files can be removed meanwhile.
 func TestC2C3ReaderHoldsRemovedFile(t *testing.T) {
 	const size = PageSize
 	for _, mapped := range []bool{true, false} {

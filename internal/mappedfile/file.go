@@ -28,8 +28,8 @@ type shared struct {
 //
 //	0 <= Flushed <= Readable <= Wrote <= Size
 //
-// Append, Stage, Publish and EnsureAllocated belong to the one writer; all
-// other methods may be called by anyone at any time.
+// Append, Stage, Publish and EnsureAllocated belong to the one writer; all other
+// methods may be called concurrently.
 type File struct {
 	sh    *shared
 	path  string
@@ -108,8 +108,8 @@ func (f *File) Full() bool { return f.wrote.Load() == f.size }
 // Allocated is the end of the blocks known to be reserved.
 func (f *File) Allocated() int64 { return f.reserved.Load() }
 
-// setPositions makes pos the end of the content. Of blocks nothing is known:
-// a file that exists may have holes anywhere.
+// setPositions makes pos the end of the content. It assumes no reserved blocks: a
+// file that exists may have holes anywhere.
 func (f *File) setPositions(pos int64) {
 	f.wrote.Store(pos)
 	f.committed.Store(pos)
@@ -161,17 +161,17 @@ func (f *File) Stage(p []byte) error {
 	n, err := v.writeAt(p, at)
 	if err != nil {
 		if v.mapping != nil {
-			n = len(p) // a copy that faulted does not know how far it came
+			n = len(p) // a copy that faulted may have written any part of p
 		}
 		err = f.scrub(v, at, n, err)
 	}
 	return err
 }
 
-// scrub removes what a failed write left behind the end: nobody has been
-// promised those bytes, and a later, shorter append would leave some of them
-// looking like content after a crash. When even that fails the file may not
-// be written any more.
+// scrub removes what a failed write left behind the end: those bytes were not
+// acknowledged, and a later, shorter append would leave some of them looking like
+// content after a crash. When even that fails the file may not be written any
+// more.
 func (f *File) scrub(v *view, at int64, n int, cause error) error {
 	if n == 0 {
 		return cause
@@ -187,7 +187,7 @@ func (f *File) scrub(v *view, at int64, n int, cause error) error {
 // of a file.
 func (f *File) Publish(n int64) {
 	end := f.wrote.Load() + n
-	if n < 0 || end > f.size { // around the call, whose arguments would be allocated each time
+	if n < 0 || end > f.size { // checked here because Assert's arguments would allocate on every call
 		base.Assert(false, "publish %d bytes up to %d of %d in %s", n, end, f.size, f.path)
 	}
 	f.wrote.Store(end)
@@ -207,7 +207,7 @@ func (f *File) WriteAt(p []byte, off int64) (int, error) {
 	if err := f.sh.fail.err(); err != nil {
 		return 0, err
 	}
-	f.reserveMu.Lock() // whose range may begin in the page of the last byte
+	f.reserveMu.Lock() // a reservation may begin in the page of the last byte
 	defer f.reserveMu.Unlock()
 	v, err := f.acquireWritable()
 	if err != nil {
@@ -252,7 +252,7 @@ func (f *File) ReadAt(p []byte, off int64) (int, error) {
 	return len(p), eof
 }
 
-// acquire pins the current view, opening the file when nobody has yet.
+// acquire pins the current view, opening the file on first use.
 func (f *File) acquire() (*view, error) {
 	for {
 		v := f.view.Load()

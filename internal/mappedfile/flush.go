@@ -2,9 +2,10 @@ package mappedfile
 
 import "fmt"
 
-// due says whether the bytes [done, end) of a file are to be moved on now: a
-// full file and 0 pages always, otherwise when at least leastPages pages have
-// been begun since (RocketMQ: isAbleToFlush, isAbleToCommit).
+// due reports whether the bytes [done, end) of a file are to be flushed or
+// committed now: a full file and 0 pages always, otherwise when at least
+// leastPages pages have been begun since (RocketMQ: isAbleToFlush,
+// isAbleToCommit).
 func due(done, end, size int64, leastPages int) bool {
 	if done >= end {
 		return false

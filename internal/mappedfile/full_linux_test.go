@@ -12,8 +12,8 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
-// TestC37RealFileSystemFull fills a file system of 4 MiB. What a fake cannot
-// show: the process lives, no store faults.
+// TestC37RealFileSystemFull fills a file system of 4 MiB. It shows that no write
+// through a mapping raises SIGBUS.
 func TestC37RealFileSystemFull(t *testing.T) {
 	const size = 1 << 20
 	for _, m := range modes {

@@ -18,8 +18,8 @@ import (
 // another file size, and then cutting would be wrong.
 const maxSurplus = 64 << 10
 
-// Report says what OpenQueue noticed and lived with. The caller decides what
-// of it is worth a warning.
+// Report lists the irregularities that OpenQueue tolerated. The caller decides
+// which are worth a warning.
 type Report struct {
 	FileSize int64 // the file size in use
 	Inferred bool  // FileSize was taken from the files
@@ -232,8 +232,8 @@ func inferFileSize(entries []segmentEntry) int64 {
 	return best
 }
 
-// checkSegments refuses what cannot be one queue and reports what is merely
-// odd.
+// checkSegments refuses files that cannot form one queue, and reports lesser
+// irregularities.
 func checkSegments(fsys vfs.FS, entries []segmentEntry, size int64, rep *Report) error {
 	for i, e := range entries {
 		last, err := true, error(nil)

@@ -99,8 +99,7 @@ type Queue struct {
 // FileSize is the length of each file.
 func (q *Queue) FileSize() int64 { return q.size }
 
-// Err returns nil, or the error with which every write answers since a sync
-// failed.
+// Err returns nil, or the error that every write returns after a failed sync.
 func (q *Queue) Err() error { return q.sh.fail.err() }
 
 // Files returns the files, oldest first. The slice is a snapshot and must not
@@ -188,7 +187,7 @@ func (q *Queue) MinOffset() int64 {
 func (q *Queue) MaxOffset() int64 {
 	files := q.Files()
 	for i := len(files) - 1; i >= 0; i-- {
-		// The bytes of a file count when the one before has all of its own.
+		// A file's bytes count only when the previous file is completely readable.
 		if i == 0 || files[i-1].Readable() == q.size {
 			return files[i].start + files[i].Readable()
 		}

@@ -109,7 +109,8 @@ func TestFilePositions(t *testing.T) {
 	}
 }
 
-// TestFlushByLeastPages: rule of store-behaviour 3.1.
+// TestFlushByLeastPages: a flush waits until enough pages are dirty, as upstream's
+// does.
 func TestFlushByLeastPages(t *testing.T) {
 	const size = 8 * PageSize
 	for _, tt := range []struct {

@@ -49,9 +49,9 @@ func (f *File) EnsureAllocated(upTo int64) error {
 
 // prepareAhead keeps blocks reserved and pages present in front of the writer:
 // blocks for a whole step, pages for distance bytes, chunk by chunk until stop
-// says that something more urgent waits. It is a hint as a whole: what it does
-// not manage the writer does itself, and gets the error if there is one. It
-// returns true when it was stopped before it was done.
+// says that something more urgent waits. It is best effort: the writer does what
+// is left undone, and sees any error. It returns true when it was stopped before
+// it was done.
 func (f *File) prepareAhead(distance, chunk int64, stop func() bool) (more bool) {
 	wrote := f.wrote.Load()
 	if want := min(f.size, wrote+max(f.sh.reserveStep, distance)); want > f.reserved.Load() {

@@ -24,9 +24,9 @@ func (q *Queue) dirFor(start int64) string {
 }
 
 // Writable returns the file that the next append goes to (RocketMQ:
-// getLastMappedFile): the last one, or a new one when that is full. When the
-// queue has no file, the new one is that which holds offset start. A new file
-// takes part at once, so that MaxOffset is its start.
+// getLastMappedFile): the last one, or a new one when that is full. When the queue
+// has no file, the new one is that which holds offset start. A new file joins the
+// queue at once, so that MaxOffset is its start.
 //
 // Errors: ErrCreateTimeout, ErrNoBuffer, base.ErrDiskFull and whatever the
 // creation met; the next call tries again. base.ErrReadOnly after a failed
@@ -71,11 +71,11 @@ func (q *Queue) Writable(start int64) (*File, error) {
 	return f, nil
 }
 
-// Prepare makes sure that the file behind the last one can be had without
-// delay and has blocks for its first need bytes, without making it part of the
-// queue. A writer that has to close the last file by a mark calls it before it
-// writes the mark: when there is no space for what follows, nothing changes.
-// Errors are those of Writable. The queue must have a file.
+// Prepare makes sure that the file behind the last one is available without delay
+// and has blocks for its first need bytes, without making it part of the queue. A
+// writer that has to close the last file by a mark calls it before it writes the
+// mark: when there is no space for what follows, nothing changes. Errors are those
+// of Writable. The queue must have a file.
 func (q *Queue) Prepare(need int64) error {
 	if q.closed.Load() {
 		return fmt.Errorf("prepare the next segment: %w", base.ErrClosed)

@@ -132,8 +132,8 @@ func (q *Queue) settle(files, fresh []*File) error {
 	return nil
 }
 
-// checkTruncate looks before anything changes: is there something to cut in
-// the file that is kept, and may all files that change be changed?
+// checkTruncate reports whether the kept file has bytes to cut, and fails if a
+// file that must change is read-only. It changes nothing.
 func (q *Queue) checkTruncate(files []*File, keep int, off int64) (dirty bool, err error) {
 	for _, f := range files[keep+1:] {
 		if f.readOnly {
@@ -170,13 +170,13 @@ func adoptable(f *File, start int64) (*File, error) {
 	return f, nil
 }
 
-// truncate makes pos the end of the file; dirty says that there are bytes
-// other than zero behind it. Those are overwritten, durably. A crash on the way
-// leaves everything in front of pos, and behind it any mixture of old bytes and
-// zeros: the next search for the end of the content then ends at pos or behind
-// it, as before, and the file is truncated again. The file is not cut and extended: a crash
-// in between would leave a length that Java refuses, and that of the only file
-// would pass for the size of them all.
+// truncate makes pos the end of the file; dirty says that there are bytes other
+// than zero behind it. Those are overwritten, durably. A crash on the way leaves
+// everything in front of pos, and behind it any mixture of old bytes and zeros:
+// the next search for the end of the content then ends at pos or behind it, as
+// before, and the file is truncated again. The file is not cut and extended: a
+// crash in between would leave a length that Java refuses, and, with only one
+// file, that length would be inferred as the file size.
 func (f *File) truncate(pos int64, dirty bool) error {
 	f.flushMu.Lock()
 	defer f.flushMu.Unlock()
@@ -190,7 +190,7 @@ func (f *File) truncate(pos int64, dirty bool) error {
 		}
 	}
 
-	// Readers first. They copy, so those still at work see old bytes or zeros.
+	// Move the positions first. Running reads copy, so they see old bytes or zeros.
 	f.commitMu.Lock()
 	if b := f.buf.Load(); b != nil {
 		clear(b.data[pos:max(pos, f.wrote.Load())])

@@ -30,13 +30,12 @@ type view struct {
 	read atomic.Int64
 }
 
-// A process that maps a log soon has gigabytes of page cache counted as its
-// own memory, which says nothing, alarms people and makes them set limits that
-// end it. So the pages far behind the writer, and those of old files when much
-// was read, leave the mapping. They stay in the page cache: reading them
-// again costs a minor fault per 64 KiB.
+// Mapped page cache counts as the process's resident memory, which misleads
+// monitoring and memory limits. Pages far behind the writer, and those of old
+// files after much reading, are therefore dropped from the mapping. They stay in
+// the page cache: reading them again costs a minor fault per 64 KiB.
 const (
-	shedBehind = 16 << 20 // bytes behind the writer that stay mapped: consumers are there
+	shedBehind = 16 << 20 // bytes behind the writer that stay mapped: consumers read there
 	shedStep   = 8 << 20  // bytes written from one shedding to the next
 	shedRead   = 32 << 20 // bytes read, in files that are no longer written
 )
@@ -78,7 +77,7 @@ func (v *view) unpin() {
 	}
 }
 
-// release is the owner's letting go; it is called once.
+// release drops the owner's reference; it is called once.
 func (v *view) release() {
 	if v.pins.Add(1) == 1 {
 		v.free()

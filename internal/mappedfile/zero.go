@@ -64,8 +64,8 @@ func findNonZero(h vfs.File, from, to int64) (int64, error) {
 	return -1, nil
 }
 
-// zeroFrom overwrites [from, to) with zeros, page by page where there is
-// something else: that needs no space, whatever the file has of holes.
+// zeroFrom overwrites [from, to) with zeros, but only the pages that are not zero
+// yet, so holes need no new blocks.
 func zeroFrom(h vfs.File, from, to int64) error {
 	bp := zeroBuffers.Get().(*[]byte)
 	defer zeroBuffers.Put(bp)

@@ -102,8 +102,8 @@ func (b Bloom) Set(bitMap []byte, positions []int) {
 // when the record was dispatched. It is true for a bit map of another length,
 // and so for none.
 //
-// A bit map knows the expressions that the groups had at dispatch: the caller
-// must not ask for records stored before the group's filter was born.
+// A bit map reflects the expressions that the groups had at dispatch: the caller
+// must not ask for records stored before the group's filter was created.
 func (b Bloom) MayMatch(bitMap []byte, positions []int) bool {
 	if len(bitMap)*8 != b.size || !b.Valid(b.size, positions) {
 		return true

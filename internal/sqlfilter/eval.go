@@ -9,7 +9,7 @@ const (
 	False   Truth = iota
 	True          // the message matches
 	Unknown       // null took part
-	Failed        // a property that had to be a number is none
+	Failed        // a property that had to be a number is not one
 )
 
 func (t Truth) String() string {

@@ -69,8 +69,8 @@ type token struct {
 type lexer struct {
 	src string
 	pos int
-	// lineEnd is where the last line of src ends, -1 if src is one line. A
-	// comment begun by -- behind it is none to upstream, see parser.atEnd.
+	// lineEnd is where the last line of src ends, -1 if src is one line. Upstream
+	// does not treat -- after it as a comment; see parser.atEnd.
 	lineEnd int
 }
 

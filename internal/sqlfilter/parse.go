@@ -71,7 +71,8 @@ func (p *parser) peek() (token, error) {
 	return p.ahead, nil
 }
 
-// at reports whether the current token is of kind k, and notes that it may be.
+// at reports whether the current token is of kind k, and adds k to the expected
+// kinds.
 func (p *parser) at(k kind) bool {
 	p.want |= 1 << k
 	return p.tok.kind == k
@@ -84,7 +85,7 @@ func (p *parser) atEnd() bool {
 	return p.at(tokEOF) || p.tok.kind == tokMinus && strings.HasPrefix(p.src[p.tok.pos:], "--")
 }
 
-// expect passes a token of kind k.
+// expect consumes a token of kind k.
 func (p *parser) expect(k kind) error {
 	if !p.at(k) {
 		return p.unexpected()
@@ -217,7 +218,7 @@ func (p *parser) comparison() (*node, error) {
 	return nil, err
 }
 
-// notOperator parses what NOT begins behind an operand.
+// notOperator parses an operator that begins with NOT, such as NOT IN.
 func (p *parser) notOperator(left *node, pos int) (*node, error) {
 	behind, err := p.peek()
 	if err != nil {
@@ -261,7 +262,7 @@ func (p *parser) order(o op, left *node, pos int) (*node, error) {
 	return newNode(o, pos, left, right)
 }
 
-// ordered refuses an operand that can be no number.
+// ordered refuses an operand that cannot be a number.
 func ordered(n *node, pos int) error {
 	if n.op == opText || n.op.isCondition() {
 		return refused(pos, runtimeError, fmt.Sprintf("Value '%s' cannot be compared.", clip(n.String())))
@@ -366,7 +367,7 @@ func (p *parser) in(o op, left *node, pos int) (*node, error) {
 	return n, nil
 }
 
-// str passes a string and returns its value.
+// str consumes a string and returns its value.
 func (p *parser) str() (string, error) {
 	t := p.tok
 	if err := p.expect(tokString); err != nil {
@@ -396,7 +397,7 @@ func (p *parser) unary() (*node, error) {
 	return p.primary()
 }
 
-// prefixed passes a prefix operator and returns its operand.
+// prefixed consumes a prefix operator and returns its operand.
 func (p *parser) prefixed() (*node, error) {
 	if err := p.advance(); err != nil {
 		return nil, err
@@ -468,7 +469,7 @@ func (p *parser) primary() (*node, error) {
 	return nil, p.unexpected()
 }
 
-// leaf passes the token that n was made of.
+// leaf consumes the token that n was made of.
 func (p *parser) leaf(n *node) (*node, error) {
 	n.depth = 1
 	return n, p.advance()

@@ -46,7 +46,7 @@ func WriteFileAtomic(fsys FS, name string, data []byte) error {
 }
 
 // ReadFile returns the content of name. A file of more than limit bytes is an
-// error, so that nobody's file can take all memory.
+// error, which bounds the memory used.
 func ReadFile(fsys FS, name string, limit int64) ([]byte, error) {
 	f, err := fsys.Open(name, ReadOnly)
 	if err != nil {

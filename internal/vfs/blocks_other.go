@@ -4,5 +4,5 @@ package vfs
 
 import "io/fs"
 
-// allocatedOf takes a file for one without holes.
+// allocatedOf assumes that the file has no holes.
 func allocatedOf(fi fs.FileInfo) int64 { return fi.Size() }

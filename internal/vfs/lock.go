@@ -54,7 +54,7 @@ type osLock struct {
 	err  error
 }
 
-// Close may be called again; the answer stays.
+// Close may be called again and returns the same result.
 func (l *osLock) Close() error {
 	l.once.Do(func() {
 		l.err = errors.Join(unlockFile(l.f), l.f.Close())

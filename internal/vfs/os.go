@@ -61,8 +61,8 @@ func (osFS) Open(name string, mode Mode) (File, error) {
 	return newOSFile(f, name, mode == ReadWrite), nil
 }
 
-// openRegular opens an existing regular file. It never waits: a pipe that
-// somebody put where a file was expected must not hang the store.
+// openRegular opens an existing regular file. It never waits: a pipe in the place
+// of a file must not hang the store.
 func openRegular(name string, flag int) (*os.File, error) {
 	f, err := openOS(name, flag|nonBlock, filePerm)
 	if err != nil {
@@ -109,8 +109,8 @@ func (o osFS) MkdirAll(dir string) error {
 	if err := o.MkdirAll(parent); err != nil {
 		return err
 	}
-	// Somebody may make the directory at the same moment. Then it is not ours,
-	// but we cannot know whether its maker has synced the parent: do it here.
+	// Another process may have created the directory just now and not synced the
+	// parent yet, so sync it in any case.
 	if err := os.Mkdir(dir, dirPerm); err != nil && !errors.Is(err, fs.ErrExist) {
 		return diskFull(err)
 	}

@@ -156,10 +156,10 @@ func (f *osFile) mapFile(size int64, writable bool) (Mapping, error) {
 	return m, nil
 }
 
-// ReadAt and WriteAt touch memory that the kernel may refuse to provide: the
-// disk is broken, or somebody cut the file. The signal for that would end the
-// process; SetPanicOnFault makes it a panic of this goroutine, which recovered
-// turns into an error.
+// ReadAt and WriteAt touch memory that the kernel may refuse to provide: the disk
+// is broken, or the file was truncated. The signal for that would end the process;
+// SetPanicOnFault makes it a panic of this goroutine, which recovered turns into
+// an error.
 
 func (m *mapping) ReadAt(p []byte, off int64) (n int, err error) {
 	if off < 0 || off > int64(len(m.data)-len(p)) {

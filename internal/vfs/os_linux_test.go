@@ -49,7 +49,7 @@ func TestFaultIsContained(t *testing.T) {
 		}
 	}
 
-	// A fault outside the mapping is not ours to explain: the caller's buffer
+	// A fault outside the mapping is not turned into an error: the caller's buffer
 	// lies in a mapping that faults, too.
 	_, other := newMapping(t, 4096)
 	defer func() {

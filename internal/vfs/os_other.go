@@ -12,7 +12,7 @@ import (
 // sync writes everything out, on macOS with F_FULLFSYNC.
 func (f *osFile) sync() error { return f.f.Sync() }
 
-// nextData knows nothing of holes.
+// nextData treats the whole file as data.
 func (f *osFile) nextData(off int64) (int64, error) {
 	size, err := f.Size()
 	return min(off, size), err
@@ -109,7 +109,7 @@ func (m *mapping) Advise(off, n int64, _ Advice) error {
 	return nil
 }
 
-// LockMemory has no memory to lock, and says so.
+// LockMemory fails: there is no mapped memory to lock.
 func (m *mapping) LockMemory(off, n int64) error {
 	checkRange(m.name, off, n, m.length)
 	return &fs.PathError{Op: "mlock", Path: m.name, Err: errors.ErrUnsupported}

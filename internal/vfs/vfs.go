@@ -17,9 +17,9 @@ import (
 	"io/fs"
 )
 
-// ErrFault says that a page of a mapping could not be had: the device cannot
-// read it, there is no block left for it, or the file became shorter than the
-// mapping. The process goes on, the page stays as it is.
+// ErrFault says that a page of a mapping is not available: the device cannot read
+// it, there is no block left for it, or the file became shorter than the mapping.
+// The process goes on, the page stays as it is.
 var ErrFault = errors.New("memory fault in a mapped file")
 
 // Mode says what an opened file is for.
@@ -56,14 +56,13 @@ type FS interface {
 	List(dir string) ([]Entry, error)
 	// Stat describes one name without following a symbolic link.
 	Stat(name string) (Entry, error)
-	// Lock takes the exclusive lock that a Java broker takes: a POSIX record
-	// lock on byte 0 of name, as an open-file-description lock where the
-	// system has them. The file is created when it is missing. When somebody
-	// else holds it the error wraps base.ErrLocked. Close releases the lock
-	// and leaves the file.
+	// Lock takes the exclusive lock that a Java broker takes: a POSIX record lock on
+	// byte 0 of name, as an open-file-description lock where the system has them.
+	// The file is created when it is missing. When it is held elsewhere the error
+	// wraps base.ErrLocked. Close releases the lock and leaves the file.
 	Lock(name string) (Lock, error)
-	// Locked says whether somebody holds that lock, without taking it and
-	// without write permission. A missing file is not locked.
+	// Locked reports whether that lock is held, without taking it and without write
+	// permission. A missing file is not locked.
 	Locked(name string) (bool, error)
 	// DiskUsage returns the space of the file system that holds dir.
 	DiskUsage(dir string) (Usage, error)
@@ -102,7 +101,7 @@ func (u Usage) Ratio() float64 {
 	return float64(u.Used) / float64(u.Used+u.Free)
 }
 
-// Lock is a held lock. File gives access to the locked file's content without
+// Lock is a held lock. It gives access to the locked file's content without
 // opening it a second time.
 type Lock interface {
 	io.ReaderAt
@@ -121,21 +120,20 @@ type File interface {
 	// Truncate sets the length. A longer file reads as zeros in the new part
 	// and has no blocks there.
 	Truncate(size int64) error
-	// Allocate reserves blocks for [off, off+n) without changing content or
-	// length, so that a later store through a mapping cannot fault. No space
-	// is an error that wraps base.ErrDiskFull, and then the content is
-	// unchanged. Nobody may write to the range meanwhile: a file system that
-	// cannot reserve gets zeros written where it has none. Behind the end of
-	// the file such a file system reserves nothing.
+	// Allocate reserves blocks for [off, off+n) without changing content or length,
+	// so that a later store through a mapping cannot fault. No space is an error
+	// that wraps base.ErrDiskFull, and then the content is unchanged. The range must
+	// not be written meanwhile: a file system that cannot reserve gets zeros written
+	// where it has none. Behind the end of the file such a file system reserves
+	// nothing.
 	Allocate(off, n int64) error
 	// NextData returns the smallest offset >= off that may hold a byte other
 	// than zero, or the size of the file when there is none. It is a hint for
 	// skipping holes: returning off is always correct.
 	NextData(off int64) (int64, error)
-	// Sync returns nil when content and length are on stable storage,
-	// including what was stored through mappings of the file. After an error
-	// the kernel may have dropped the dirty pages: the caller must not try
-	// again and believe the answer.
+	// Sync returns nil when content and length are on stable storage, including what
+	// was stored through mappings of the file. After an error the kernel may have
+	// dropped the dirty pages: a later Sync that succeeds proves nothing.
 	Sync() error
 	// Map makes a shared mapping of [0, length), writable or not. The file
 	// may be closed before the mapping is unmapped.
@@ -161,11 +159,11 @@ type Mapping interface {
 	// panics; a page that the device cannot give, or that the file no longer
 	// has, is an error that wraps ErrFault.
 	ReadAt(p []byte, off int64) (int, error)
-	// WriteAt copies bytes in. The range must have been allocated. A range
-	// outside the mapping is a bug and panics; a page that cannot be had, and
-	// a mapping that is not writable, are errors, after which a part of the
-	// range may hold the new bytes. The bytes are on stable storage after
-	// Flush of the range or Sync of the file.
+	// WriteAt copies bytes in. The range must have been allocated. A range outside
+	// the mapping is a bug and panics; a page that is not available, and a mapping
+	// that is not writable, are errors, after which a part of the range may hold the
+	// new bytes. The bytes are on stable storage after Flush of the range or Sync of
+	// the file.
 	WriteAt(p []byte, off int64) (int, error)
 	// Flush returns nil when the range is on stable storage, and the length
 	// of the file at least to the end of the range. The remark at File.Sync

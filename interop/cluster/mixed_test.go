@@ -17,9 +17,9 @@ const (
 )
 
 // together reports whether a broker of one kind can be expected to serve with a
-// name server of another. Genuine ones of 5.x and 4.9 do not get on: the broker
-// announces a new topic by a request that the name server ignores, and with the
-// others half a minute later, if their version has changed.
+// name server of another. Genuine ones of 5.x and 4.9 are not compatible: the
+// broker announces a new topic by a request that the name server ignores, and with
+// the others half a minute later, if their version has changed.
 func together(broker, namesrv kind) bool {
 	return broker == gantry || namesrv == gantry || broker == namesrv
 }

@@ -80,7 +80,7 @@ func start(name, log string, argv, env []string, onLine func(line string) bool) 
 	return p, stdin, nil
 }
 
-// waitReady returns the line that said so.
+// waitReady waits for the line that onLine accepted, and returns it.
 func (p *process) waitReady(ctx context.Context) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, startLimit)
 	defer cancel()
@@ -131,8 +131,7 @@ func logTail(t *testing.T, name, file string) {
 	t.Logf("log of %s:\n%s", name, artifacts.Tail(string(b)))
 }
 
-// await waits for what another process does: until ok says so. A test that
-// waits has no event for it, so it asks.
+// await polls until ok is true: another process offers no event to wait for.
 func await(t *testing.T, limit time.Duration, what string, ok func() (done bool, why error)) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), limit)

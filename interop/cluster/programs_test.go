@@ -105,7 +105,7 @@ func newJavaClient(t *testing.T, version, namesrv string, properties ...string) 
 	return c
 }
 
-// line takes a line of output to whom it concerns.
+// line passes a line of output to its scenario.
 func (c *javaClient) line(line string) {
 	var r result
 	if !strings.HasPrefix(line, "{") || json.Unmarshal([]byte(line), &r) != nil {

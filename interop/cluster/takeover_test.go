@@ -30,8 +30,8 @@ var (
 	goldenGroups = []string{"cg_all", "cg_retry", "cg_dlq", "cg_order", "cg_tag"}
 )
 
-// delayTopic has messages that were waiting when the store was made. Whoever
-// opens it delivers those that are due, so it grows.
+// delayTopic has messages that were waiting when the store was made. Each broker
+// that opens it delivers those that are due, so it grows.
 const delayTopic = "DelayTopic"
 
 // snapshot is what genuine clients and the admin library see of a broker.

@@ -63,7 +63,7 @@ func TestReadGolden(t *testing.T) {
 				want, got = golden.Observation{Messages: want.Messages, Blanks: want.Blanks, Queues: want.Queues},
 					golden.Observation{Messages: got.Messages, Blanks: got.Blanks, Queues: got.Queues}
 			}
-			// Which empty queues exist depends on who asked for them before.
+			// Which empty queues exist depends on earlier reads.
 			want.Queues, got.Queues = used(want.Queues), used(got.Queues)
 			if d := cmp.Diff(want, got, options); d != "" {
 				t.Errorf("(-manifest +read):\n%.4000s", d)

@@ -68,8 +68,8 @@ const (
 	// empty file.
 	OpMutating = OpCreate | OpRemove | OpRename | OpMkdirAll | OpSyncDir |
 		OpWrite | OpTruncate | OpAllocate | OpSync | OpMapWrite | OpMapFlush
-	// OpRelease is every call that gives something back. They reach the base
-	// even after a crash.
+	// OpRelease is every call that releases a resource. They reach the base even
+	// after a crash.
 	OpRelease = OpClose | OpMapUnmap
 )
 
@@ -97,9 +97,9 @@ func (o Op) String() string {
 var (
 	// ErrCrashed is the answer to every call after the crash point.
 	ErrCrashed = errors.New("faultfs: crashed")
-	// ErrIO is what a broken disk says.
+	// ErrIO is the error of a broken disk.
 	ErrIO error = syscall.EIO
-	// ErrNoSpace is what a full disk says.
+	// ErrNoSpace is the error of a full disk.
 	ErrNoSpace = fmt.Errorf("%w: %w", base.ErrDiskFull, syscall.ENOSPC)
 )
 
@@ -136,7 +136,7 @@ type Rule struct {
 	KeepDirty bool
 }
 
-// Injection is a rule at work.
+// Injection is an active rule.
 type Injection struct {
 	fs   *FS
 	rule Rule
@@ -285,7 +285,7 @@ func (r *Rule) fits(c Call) bool {
 		(r.Match == nil || r.Match(c))
 }
 
-// fault is what the rules made of a call.
+// fault is the outcome that the rules chose for a call.
 type fault struct {
 	err       error
 	short     int  // bytes that still go through, when err is not nil

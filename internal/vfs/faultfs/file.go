@@ -115,8 +115,8 @@ func (f *file) Map(writable bool) (vfs.Mapping, error) {
 
 func (f *file) Close() error { return f.fs.release(f.call(OpClose, 0, 0), f.base.Close) }
 
-// release runs a call that gives something back. It reaches the base even when
-// it is to fail: a failed close(2) has closed the file, too.
+// release runs a call that releases a resource. It reaches the base even when it
+// is to fail: a failed close(2) has closed the file, too.
 func (f *FS) release(c Call, call func() error) error {
 	fault := f.before(c)
 	err := call()

@@ -60,11 +60,11 @@ func (p Policy) String() string {
 }
 
 // CrashClone returns the crashable file system that a power cut at this moment
-// leaves: everything in it is durable, nobody has a file open or locked. f and
-// its open files stay usable. The choice depends on the policy, on the seed of
+// leaves: everything in it is durable, and no file is open or locked. f and its
+// open files stay usable. The choice depends on the policy, on the seed of
 // NewCrashable, on what was done so far, and on the seeds given here. Pages are
-// shared until one side writes, so a clone costs time and memory for its files
-// and directories and a pointer for each page.
+// shared until one side writes, so a clone costs time and memory for its files and
+// directories and a pointer for each page.
 //
 // It panics when f was not made by NewCrashable or CrashClone.
 func (f *FS) CrashClone(policy Policy, seeds ...int64) *FS {

@@ -632,7 +632,7 @@ func TestDeterministic(t *testing.T) {
 	}
 }
 
-// TestCloneIsSeparate: pages are shared until somebody writes.
+// TestCloneIsSeparate: pages are shared until one side writes.
 func TestCloneIsSeparate(t *testing.T) {
 	m := memfs.NewCrashable(8)
 	f := create(t, m, "/f", fill('o', 3*page))

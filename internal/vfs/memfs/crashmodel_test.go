@@ -45,8 +45,8 @@ type crashFile struct {
 	m     vfs.Mapping // of all pages, made when the file was that long
 	pages [modelPages][][]byte
 	lost  [modelPages]bool // dropped since the last change
-	// unsure: a dropped page was cut that held zeros there already; whether
-	// that counts as a change is not the model's business. Anything goes.
+	// unsure: a dropped page was cut that held zeros there already; the model
+	// accepts either outcome.
 	unsure [modelPages]bool
 	sizes  []int
 }

@@ -107,7 +107,7 @@ func (f *FS) Used() int64 {
 	return f.used
 }
 
-// SetUsage makes DiskUsage answer u; nil: the truth again.
+// SetUsage makes DiskUsage return u; nil restores the real figures.
 func (f *FS) SetUsage(u *vfs.Usage) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -209,7 +209,7 @@ func (f *FS) parentLocked(name string) (dir *node, last string, err error) {
 		return nil, "", err
 	}
 	if len(parts) == 0 {
-		return nil, "", fs.ErrInvalid // the root is nobody's entry
+		return nil, "", fs.ErrInvalid // the root has no parent
 	}
 	dir, err = f.walkLocked(parts[:len(parts)-1])
 	if err != nil {

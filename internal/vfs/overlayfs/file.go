@@ -30,8 +30,7 @@ type content struct {
 	// limit is how much of the base's file still counts: less than its size
 	// after a truncation.
 	limit int64
-	// source is the base's file while somebody has this one open and limit is
-	// not zero.
+	// source is the base's file while this one is open and limit is not zero.
 	source vfs.File
 	// sizeUnknown: the base has a link, and size and limit are not set before
 	// it is opened.
@@ -350,8 +349,8 @@ func (f *file) Close() error {
 	return f.leaveLocked()
 }
 
-// leaveLocked ends one use of the file. A node that nobody uses and that says
-// nothing new is forgotten: reading a large store must not fill the memory.
+// leaveLocked ends one use of the file. An unused, unchanged node is dropped:
+// reading a large store must not fill the memory.
 func (f *file) leaveLocked() error {
 	n := f.node
 	if n.refs--; n.refs > 0 {

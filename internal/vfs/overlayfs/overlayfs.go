@@ -1,13 +1,12 @@
-// Package overlayfs keeps all changes to a file system to itself. The file
-// system below is only read, so a store can be opened, recovered and changed
-// as ever and the directory on the disk stays as it is, byte for byte. That is
-// what a dry run is.
+// Package overlayfs holds all changes to a file system in a private layer. The
+// file system below is only read, so a store can be opened, recovered and changed
+// as usual and the directory on the disk stays as it is, byte for byte. Read-only
+// openings and dry runs use it.
 //
-// Files are copied page by page as they are written: in memory, and above some
-// MiB in a temporary file without a name, which is gone when its process ends.
-// Nothing is ever durable;
-// Sync and SyncDir only answer. A file must be named in one way, either absolute
-// or relative to the current directory.
+// Files are copied page by page as they are written: in memory, and above some MiB
+// in a temporary file without a name, which is gone when its process ends. Nothing
+// is ever durable; Sync and SyncDir do nothing. A file must be named in one way,
+// either absolute or relative to the current directory.
 //
 // The base should not change meanwhile. Where another process adds to it,
 // NewSnapshot keeps the names in each directory as they were when it was first
@@ -53,18 +52,18 @@ func New(base vfs.FS) *FS {
 }
 
 // NewSnapshot is New for a base that another process adds files to: a name that
-// comes into a directory after that was listed, or after somebody has asked for
-// it in vain, does not exist here, and can be created. A file that goes is gone.
-// Entries that are unfinished when a directory is first listed count as coming
-// later.
+// comes into a directory after that was listed, or after a failed lookup of it,
+// does not exist here, and can be created. A file removed from the base disappears
+// here too. Entries that are unfinished when a directory is first listed count as
+// coming later.
 func NewSnapshot(base vfs.FS, unfinished func(vfs.Entry) bool) *FS {
 	f := New(base)
 	f.unfinished = unfinished
 	return f
 }
 
-// node is a file or directory that somebody has opened or changed. What has no
-// node is as in the base. FS.mu guards it.
+// node is a file or directory that was opened or changed. What has no node is as
+// in the base. FS.mu guards it.
 type node struct {
 	mode    fs.FileMode // as in the base
 	dir     bool        // a directory, or a link to one
@@ -156,7 +155,7 @@ func (f *FS) childLocked(dir *node, name string) (*node, error) {
 	below := filepath.Join(dir.below, name)
 	e, err := f.base.Stat(below)
 	if f.unfinished != nil && errors.Is(err, fs.ErrNotExist) {
-		dir.setChild(name, nil) // it may come, and must not come here
+		dir.setChild(name, nil) // stays absent here even if the base gets it later
 	}
 	if err != nil {
 		return nil, err
@@ -218,7 +217,7 @@ func (f *FS) parentLocked(name string) (dir *node, last string, err error) {
 		return nil, "", err
 	}
 	if len(parts) == 0 {
-		return nil, "", fs.ErrInvalid // a root is nobody's entry
+		return nil, "", fs.ErrInvalid // a root has no parent
 	}
 	dir, err = f.walkLocked(root, parts[:len(parts)-1], true)
 	if err == nil && !dir.dir {
@@ -256,8 +255,8 @@ func (f *FS) Create(name string) (vfs.File, error) {
 	return f.createLocked(at), nil
 }
 
-// place is an entry of a directory. The node is nil when there is no such
-// entry, or when nobody has entered it yet: see openLocked.
+// place is an entry of a directory. The node is nil when there is no such entry,
+// or when it has not been entered yet: see openLocked.
 type place struct {
 	dir  *node
 	last string // name in dir
@@ -534,8 +533,8 @@ func (f *FS) Stat(name string) (vfs.Entry, error) {
 	return n.entry(filepath.Base(name)), nil
 }
 
-// Lock implements vfs.FS. It fails when somebody holds the lock in the base,
-// or here. It does not take the lock in the base, so it keeps nobody out.
+// Lock implements vfs.FS. It fails when the lock is held in the base, or here. It
+// does not take the lock in the base, so it does not exclude other processes.
 func (f *FS) Lock(name string) (vfs.Lock, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

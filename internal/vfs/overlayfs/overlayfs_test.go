@@ -214,7 +214,7 @@ func TestLockAsksBase(t *testing.T) {
 	}
 }
 
-// TestLinks: a store may have links to other disks; they lead where they lead.
+// TestLinks: a store may have links to other disks; the overlay follows them.
 func TestLinks(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("links need a privilege there")
@@ -299,8 +299,8 @@ func TestReadErrorOfBase(t *testing.T) {
 	}
 }
 
-// TestReadingForgets: opening and closing many files leaves no base file open,
-// and a changed file keeps its changes while nobody has it open.
+// TestReadingForgets: opening and closing many files leaves no base file open, and
+// a changed file keeps its changes while it is closed.
 func TestReadingForgets(t *testing.T) {
 	mem := memfs.New()
 	for i := range 20 {

@@ -13,13 +13,13 @@ type pageRef int32
 
 const zeros pageRef = -1
 
-// memoryPages is how many pages stay in memory, 32 MiB. Making queues and index
-// of a large log anew is gigabytes.
+// memoryPages is how many pages stay in memory, 32 MiB. Rebuilding the queues and
+// index of a large log writes gigabytes.
 const memoryPages = 8192
 
-// pages are those of all files. Above limit they go to a temporary file, which
-// has no name: what has not been used lately first. Where there is no room for
-// that they stay in memory. FS.mu guards it, held for reading by read only.
+// pages holds the pages of all files. Above limit the least recently used move to
+// an unnamed temporary file, or stay in memory if that has no room. FS.mu guards
+// it; only read may be called under the read lock.
 type pages struct {
 	limit int
 	held  map[pageRef]*frame
@@ -37,7 +37,7 @@ type frame struct {
 	page
 	at    int // in the ring
 	used  atomic.Bool
-	dirty bool // not, or not so, in the temporary file
+	dirty bool // missing or outdated in the temporary file
 }
 
 // add makes a page. What is in it is not defined.

@@ -1,7 +1,7 @@
-// Package plugfs is a real file system with a plug to pull, for tests: a store
-// runs on it through the operating system, with true mappings, page cache and
-// msync, and a power cut takes what the kernel had not handed over, and what it
-// had handed over without a sync, away (package memfs decides about that part).
+// Package plugfs is a mounted file system whose power tests can cut. A store runs
+// on it through the operating system, with real mappings, page cache and msync. A
+// cut loses the kernel's dirty pages; package memfs decides which written but
+// unsynced data survives.
 //
 // It is a FUSE file system that a process of its own serves: a page fault holds
 // up the thread that it happens on, and a Go process that serves its own page

@@ -184,9 +184,9 @@ func (p *FS) ask(format string, args ...any) error {
 	return p.reply()
 }
 
-// Pull cuts the power: what is durable stays, what else survives the policy
-// decides, and every call on the file system fails from now on. The moment of
-// the cut lies inside the call.
+// Pull cuts the power: what is durable stays, the policy decides what else
+// survives, and every call on the file system fails from now on. The moment of the
+// cut lies inside the call.
 func (p *FS) Pull(policy memfs.Policy, seed int64) error {
 	return p.ask("pull %d %d", policy, seed)
 }

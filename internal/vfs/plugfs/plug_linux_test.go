@@ -39,7 +39,8 @@ func start(t *testing.T) *FS {
 	return p
 }
 
-// TestSkipIsHonest: where the pieces are there, the file system is too.
+// TestSkipIsHonest: the tests are not skipped on a machine that can mount the file
+// system.
 func TestSkipIsHonest(t *testing.T) {
 	f, err := os.OpenFile("/dev/fuse", os.O_RDWR, 0)
 	device := err == nil
@@ -150,7 +151,7 @@ func mapExisting(name string) (vfs.Mapping, error) {
 	return m, err
 }
 
-// TestFreeze: changes fail, through every door, and reading goes on.
+// TestFreeze: every kind of change fails, and reading goes on.
 func TestFreeze(t *testing.T) {
 	p := start(t)
 	name := filepath.Join(p.Dir(), "f")

@@ -24,15 +24,14 @@ import (
 type server struct {
 	fsys vfs.FS
 	fuse *fuse.Server
-	// What requests are answered with instead of being done: every one, or
-	// those that change something. 0: none.
+	// The errno for all requests, and for those that change something; 0: none.
 	dead, frozen atomic.Int32
 }
 
 // mount serves fsys at dir.
 func mount(dir string, fsys vfs.FS) (*server, error) {
 	s := &server{fsys: fsys}
-	long := time.Hour // nobody but the kernel changes anything
+	long := time.Hour // all changes come through the kernel
 	never := time.Duration(0)
 	f, err := fusefs.Mount(dir, &node{s: s}, &fusefs.Options{
 		EntryTimeout: &long, AttrTimeout: &long, NegativeTimeout: &never,

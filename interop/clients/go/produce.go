@@ -80,8 +80,8 @@ func produceErrors(k *kit) {
 	k.facts["badTopic"] = fmt.Sprint(err)
 }
 
-// produceKeys sends messages with keys of one and the same Java hash. This
-// client cannot query, so whoever runs it has to.
+// produceKeys sends messages with keys of one and the same Java hash. This client
+// cannot query, so the test does that.
 func produceKeys(k *kit) {
 	t := k.topic("keys")
 	p := k.producer("keys")
