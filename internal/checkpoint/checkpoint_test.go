@@ -242,7 +242,7 @@ func TestOtherWriter(t *testing.T) {
 }
 
 // Open accepts any content, and reads impossible values as zero.
-func TestC31Contents(t *testing.T) {
+func TestOpenAnyContent(t *testing.T) {
 	good := encodeValues(Values{PhysicTime: start, LogicsTime: start - 5, IndexTime: start - 9, Confirm: 94})
 	full := append(append([]byte(nil), good[:]...), make([]byte, fileSize-valuesSize)...)
 	year2100 := encodeValues(Values{PhysicTime: 4102444800000, LogicsTime: 4102444800000, IndexTime: 4102444800000, Confirm: 94})
@@ -405,8 +405,10 @@ func TestTornAnywhere(t *testing.T) {
 	})
 }
 
-// Faults F2 and F1: a failed sync is final and the file keeps what it had.
-func TestF1FailedSyncIsFinal(t *testing.T) {
+// A failed sync is final and the file keeps what it had.
+//
+// Upstream faults F2, F1.
+func TestFailedSyncIsFinal(t *testing.T) {
 	for _, at := range []string{"slot", "values"} {
 		t.Run(at, func(t *testing.T) {
 			mem := newFS(t)

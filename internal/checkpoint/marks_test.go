@@ -9,9 +9,11 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 )
 
-// Fault L1: the lock comes first, changes nothing but its own file, and holds
+// The lock comes first, changes nothing but its own file, and holds
 // off a second owner.
-func TestL1Lock(t *testing.T) {
+//
+// Upstream fault L1.
+func TestLockExcludesSecondOwner(t *testing.T) {
 	fs := newFS(t)
 	l, err := TakeLock(fs, dir)
 	if err != nil {
@@ -50,9 +52,11 @@ func TestL1Lock(t *testing.T) {
 	}
 }
 
-// Fault L17: abort is on stable storage when CreateAbort returns, and gone for
+// abort is on stable storage when CreateAbort returns, and gone for
 // good when RemoveAbort does.
-func TestL17AbortIsDurable(t *testing.T) {
+//
+// Upstream fault L17.
+func TestAbortIsDurable(t *testing.T) {
 	for k := 0; ; k++ {
 		mem := newFS(t)
 		fs := faultfs.CrashAt(mem, k)

@@ -83,9 +83,11 @@ func TestFindEndIgnoresStaleOrder(t *testing.T) {
 	}
 }
 
-// TestAllZeroLastFile_L12: a last file that was made and never written holds no
+// TestAllZeroLastFile: a last file that was made and never written holds no
 // message.
-func TestAllZeroLastFile_L12(t *testing.T) {
+//
+// Upstream fault L12.
+func TestAllZeroLastFile(t *testing.T) {
 	mem := memfs.New()
 	writeFile(t, mem, queueFile("T", 0, 0), appendUnits(units(0, 5)...), 100)
 	writeFile(t, mem, queueFile("T", 0, 100), nil, 100)
@@ -98,8 +100,10 @@ func TestAllZeroLastFile_L12(t *testing.T) {
 	must(t, table.Close())
 }
 
-// TestOnlyFills_L13: fill units are not messages and say nothing of the log.
-func TestOnlyFills_L13(t *testing.T) {
+// TestOnlyFills: fill units are not messages and say nothing of the log.
+//
+// Upstream fault L13.
+func TestOnlyFills(t *testing.T) {
 	mem := memfs.New()
 	writeFile(t, mem, queueFile("T", 0, 100), appendUnits(FillUnit, FillUnit, FillUnit), 100)
 	table, _ := openTable(t, small(mem), all)
@@ -136,9 +140,11 @@ func TestFillsThenOtherFile(t *testing.T) {
 	}
 }
 
-// TestFillsAreBelowMin_L14: with a log that begins at 0, fill units are not the
+// TestFillsAreBelowMin: with a log that begins at 0, fill units are not the
 // beginning of the queue.
-func TestFillsAreBelowMin_L14(t *testing.T) {
+//
+// Upstream fault L14.
+func TestFillsAreBelowMin(t *testing.T) {
 	opt := Options{FS: memfs.New(), Dir: testDir, FileSize: 6_000_000}
 	table, _ := openTable(t, opt, all)
 	putRange(t, queue(t, table, "T", 0), 1000, 1010)
@@ -157,7 +163,7 @@ func TestFillsAreBelowMin_L14(t *testing.T) {
 
 // TestStaleTailIsZeroed: what stands behind the end is gone before the first write
 // and does not come back when the log passes it (upstream fault L3, for queues).
-func TestStaleTailIsZeroed_C29(t *testing.T) {
+func TestStaleTailIsZeroed(t *testing.T) {
 	for _, how := range []string{"put", "trim all", "sync", "nothing"} {
 		t.Run(how, func(t *testing.T) {
 			mem := memfs.New()
@@ -198,7 +204,9 @@ func TestStaleTailIsZeroed_C29(t *testing.T) {
 
 // TestFileSizes: existing files decide, contradictions are refused with both
 // numbers, and a refusal changes nothing.
-func TestFileSizes_CF1_C33(t *testing.T) {
+//
+// Upstream fault CF1.
+func TestFileSizes(t *testing.T) {
 	type file struct {
 		name  string
 		units []Unit
@@ -330,8 +338,10 @@ func TestFileSizesOfNamesOnly(t *testing.T) {
 	}
 }
 
-// TestForeignNames_L19_C33: foreign names are reported, ignored and kept.
-func TestForeignNames_L19_C33(t *testing.T) {
+// TestForeignNames: foreign names are reported, ignored and kept.
+//
+// Upstream fault L19.
+func TestForeignNames(t *testing.T) {
 	mem := memfs.New()
 	writeFile(t, mem, queueFile("T", 0, 0), appendUnits(units(0, 5)...), 100)
 	writeFile(t, mem, queueFile("T", 0, 100), appendUnits(units(5, 7)...), 100)
@@ -397,7 +407,9 @@ func TestRocksDBIsRefused(t *testing.T) {
 
 // TestMissingFile: a hole between files is reported, reads as unwritten slots,
 // and a replay can fill it.
-func TestMissingFile_L20(t *testing.T) {
+//
+// Upstream fault L20.
+func TestMissingFile(t *testing.T) {
 	mem := memfs.New()
 	table, _ := openTable(t, small(mem), all)
 	putRange(t, queue(t, table, "T", 0), 0, 17)
@@ -427,8 +439,10 @@ func TestMissingFile_L20(t *testing.T) {
 	must(t, table.Close())
 }
 
-// TestOpenFails_L16: a queue that cannot be read is an error that names it.
-func TestOpenFails_L16(t *testing.T) {
+// TestOpenFails: a queue that cannot be read is an error that names it.
+//
+// Upstream fault L16.
+func TestOpenFails(t *testing.T) {
 	mem := memfs.New()
 	table, _ := openTable(t, small(mem), all)
 	for i := range int32(20) {

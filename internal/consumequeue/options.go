@@ -196,5 +196,5 @@ type RemovedFile struct {
 	Size  int64 // bytes
 }
 
-// errRemoved is the answer of a queue that RemoveTopic took away.
+// errRemoved is returned by a queue that RemoveTopic has removed.
 var errRemoved = fmt.Errorf("consume queue was removed: %w", base.ErrNotFound)

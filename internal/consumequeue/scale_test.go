@@ -15,9 +15,11 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// TestOpenManyQueues_L15: opening reads a bounded number of bytes for each
+// TestOpenManyQueues: opening reads a bounded number of bytes for each
 // queue, however full it is, and few files are open at a time.
-func TestOpenManyQueues_L15(t *testing.T) {
+//
+// Upstream fault L15.
+func TestOpenManyQueues(t *testing.T) {
 	const queues, perFile, files = 5000, 3000, 3
 	mem := memfs.New()
 	var full, part []byte
@@ -75,9 +77,9 @@ func TestOpenManyQueues_L15(t *testing.T) {
 	must(t, table.Close())
 }
 
-// TestManyQueues_C39: 20 000 queues with a message each. The bounds are scaled
+// TestManyQueues: 20 000 queues with a message each. The bounds are scaled
 // down from those for 100 000 queues.
-func TestManyQueues_C39(t *testing.T) {
+func TestManyQueues(t *testing.T) {
 	const queues = 20_000
 	mem := memfs.New()
 	ffs := faultfs.New(mem)

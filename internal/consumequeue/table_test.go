@@ -72,7 +72,8 @@ func TestPutReadReopen(t *testing.T) {
 	}
 }
 
-func TestNeverCreatesQueues_R1(t *testing.T) {
+// Upstream fault R1.
+func TestNeverCreatesQueues(t *testing.T) {
 	mem := memfs.New()
 	table, _ := openTable(t, small(mem), all)
 	defer table.Close()
@@ -245,8 +246,8 @@ func TestEnsureReportsChanges(t *testing.T) {
 	wantState(t, q, state{8, 9, 900})
 }
 
-// TestExactFit_C25d: a queue of exactly one full file needs no second one.
-func TestExactFit_C25d(t *testing.T) {
+// TestExactFit: a queue of exactly one full file needs no second one.
+func TestExactFit(t *testing.T) {
 	mem := memfs.New()
 	opt := Options{FS: mem, Dir: testDir, FileSize: 20000}
 	table, _ := openTable(t, opt, all)

@@ -135,10 +135,12 @@ func policies(n int) []memfs.Policy {
 	return []memfs.Policy{all[n%len(all)], all[(n+4)%len(all)], memfs.LoseRandomPages | memfs.Torn}
 }
 
-// Fault L6: after a crash at any moment, with any of the unsynced pages and
+// After a crash at any moment, with any of the unsynced pages and
 // sectors lost, all that was indexed before the last Sync is found, nothing
 // wrong is, and the replay restores the rest.
-func TestL6CrashAnywhere(t *testing.T) {
+//
+// Upstream fault L6.
+func TestCrashAnywhere(t *testing.T) {
 	for _, g := range []Geometry{{7, 12}, {2500, 300}} {
 		t.Run(fmt.Sprint(g), func(t *testing.T) {
 			rnd := rand.New(rand.NewPCG(1, uint64(g.Slots)))
@@ -171,7 +173,9 @@ func TestL6CrashAnywhere(t *testing.T) {
 }
 
 // The same for random geometries, messages and crashes.
-func TestL6CrashRandom(t *testing.T) {
+//
+// Upstream fault L6.
+func TestCrashRandom(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		seed := rapid.Int64().Draw(t, "seed")
 		rnd := rand.New(rand.NewPCG(uint64(seed), 1))

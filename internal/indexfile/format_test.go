@@ -167,8 +167,10 @@ func TestEntryTimeNeverExcludes(t *testing.T) {
 	}
 }
 
-// Fault D8: names are unique and increase whatever the clock does.
-func TestD8Names(t *testing.T) {
+// Names are unique and increase whatever the clock does.
+//
+// Upstream fault D8.
+func TestNamesIncrease(t *testing.T) {
 	zone := time.FixedZone("UTC+1", 3600)
 	at := time.Date(2024, 2, 28, 23, 59, 59, 999e6, time.UTC).UnixMilli()
 	for _, tt := range []struct {

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -336,4 +337,43 @@ func phys(ps ...int) []message.PhysicalOffset {
 func ExampleGeometry_Size() {
 	fmt.Println(DefaultGeometry.Size())
 	// Output: 420000040
+}
+
+func keyHash(key string) int32 { return message.IndexKeyHash("TopicTest", key) }
+
+func fileAt(t *testing.T) vfs.FS {
+	fs := memfs.New()
+	f, err := fs.Create(root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	f.Close()
+	return fs
+}
+
+func truncate(t *testing.T, f vfs.File, size int64) {
+	t.Helper()
+	if err := f.Truncate(size); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func poke(t *testing.T, f vfs.File, pos int64, v int32) {
+	t.Helper()
+	var b [slotSize]byte
+	putInt32(&b, v)
+	if _, err := f.WriteAt(b[:], pos); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func fill(t *testing.T, f vfs.File, pos, n int64, v byte) {
+	t.Helper()
+	b := make([]byte, n)
+	for i := range b {
+		b[i] = v
+	}
+	if _, err := f.WriteAt(b, pos); err != nil {
+		t.Fatal(err)
+	}
 }

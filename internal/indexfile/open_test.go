@@ -2,6 +2,8 @@ package indexfile
 
 import (
 	"errors"
+	"fmt"
+	"math"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -412,6 +414,142 @@ func TestOpenErrors(t *testing.T) {
 			y, from, _ := e.open(t, OpenState{Trusted: &st, LogEnd: 4000})
 			replay(t, y, ps, from)
 			verify(t, y, ps)
+		}
+	}
+}
+
+// Foreign names are left alone, with one report each.
+func TestForeignNames(t *testing.T) {
+	e := newEnv(newMem(), 500, 2000)
+	x, _, _ := e.open(t, everything(true))
+	ps := sequence(0, 5)
+	mustPut(t, x, ps...)
+	st := mustSync(t, x)
+	if err := x.Close(); err != nil {
+		t.Fatal(err)
+	}
+	foreign := []string{".DS_Store", "20240101000000000.bak", "readme.txt"}
+	for _, n := range foreign {
+		writeFile(t, e.fs, filepath.Join(root, n), []byte("hello"))
+	}
+	for _, n := range []string{"lost+found", "20990101000000000"} {
+		if err := e.fs.MkdirAll(filepath.Join(root, n)); err != nil {
+			t.Fatal(err)
+		}
+		foreign = append(foreign, n)
+	}
+	x, _, rep := e.open(t, OpenState{Trusted: &st, LogEnd: 500})
+	slices.Sort(foreign)
+	var got []string
+	for _, f := range rep.Foreign {
+		got = append(got, filepath.Base(f))
+	}
+	slices.Sort(got)
+	if !slices.Equal(got, foreign) || len(rep.Repairs) > 0 {
+		t.Errorf("report %+v, want foreign %v", rep, foreign)
+	}
+	verify(t, x, ps)
+	for _, n := range foreign {
+		if _, err := e.fs.Stat(filepath.Join(root, n)); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// A changed setting is for new files only.
+//
+// Upstream fault CF1.
+func TestFilesKeepTheirGeometry(t *testing.T) {
+	for _, was := range []Geometry{{100, 400}, {1, 400}, {399, 30}, {200, 380}} {
+		for _, n := range []int{1, 2, 60} {
+			t.Run(fmt.Sprint(was, n), func(t *testing.T) {
+				e := newEnv(newMem(), was.Slots, was.Entries)
+				x, _, _ := e.open(t, everything(true))
+				ps := sequence(0, n)
+				mustPut(t, x, ps...)
+				before := snapshotAfter(t, e, x)
+				// 200/800, and one whose length is the same as 200/380.
+				for _, now := range []Geometry{{200, 800}, {100, 400}, {5_000_000, 20_000_000}, {100, 400}} {
+					e.opt.Slots, e.opt.Entries = now.Slots, now.Entries
+					y, from, rep := e.open(t, everything(true))
+					if from != ps[n-1].phy {
+						t.Errorf("replay from %d", from)
+					}
+					verify(t, y, ps)
+					if was != now && len(rep.Repairs) == 0 {
+						t.Error("no warning")
+					}
+					if err := y.Close(); err != nil {
+						t.Fatal(err)
+					}
+				}
+				for name, b := range before {
+					if got := string(readFile(t, e.fs, filepath.Join(root, name))); got != b {
+						t.Errorf("%s was changed", name)
+					}
+				}
+				// The current file is filled as it is, the next one is new.
+				e.opt.Slots, e.opt.Entries = 10, 500
+				z, _, _ := e.open(t, everything(true))
+				more := sequence(10_000, 300)
+				mustPut(t, z, more...)
+				verify(t, z, append(ps, more...))
+				for _, f := range z.Files() {
+					want := was
+					if _, old := before[filepath.Base(f.Path)]; !old {
+						want = e.opt.geometry()
+					}
+					if f.Geometry != want || f.Size != want.Size() {
+						t.Errorf("%s has geometry %v, want %v", f.Path, f.Geometry, want)
+					}
+				}
+			})
+		}
+	}
+}
+
+func snapshotAfter(t *testing.T, e *env, x *Index) map[string]string {
+	t.Helper()
+	mustSync(t, x)
+	if err := x.Close(); err != nil {
+		t.Fatal(err)
+	}
+	return snapshot(t, e.fs)
+}
+
+// Opening a big file after an orderly stop reads a bounded part of
+// it and changes nothing; after a crash the state of the last sync saves
+// reading the log again.
+//
+// Upstream fault L7.
+func TestCleanOpenIsCheap(t *testing.T) {
+	mem := newMem()
+	e := newEnv(mem, 0, 0)
+	x, _, _ := e.open(t, everything(true))
+	ps := sequence(0, 3000)
+	mustPut(t, x, ps...)
+	st := mustSync(t, x)
+	if err := x.Close(); err != nil {
+		t.Fatal(err)
+	}
+	for _, clean := range []bool{true, false} {
+		fs := faultfs.New(mem)
+		e = newEnv(fs, 0, 0)
+		x, from, rep := e.open(t, OpenState{Trusted: &st, Clean: clean, LogEnd: math.MaxInt64})
+		if from != st.EndPhy || !rep.Intact || len(rep.Repairs) > 0 {
+			t.Errorf("clean %v: replay from %d, report %+v", clean, from, rep)
+		}
+		reads := fs.Count(faultfs.OpRead, "")
+		if reads.Bytes > 21<<20 {
+			t.Errorf("clean %v: %d bytes read", clean, reads.Bytes)
+		}
+		if n := fs.Changes(); n != 0 {
+			t.Errorf("clean %v: %d changes", clean, n)
+		}
+		for _, i := range []int{0, 1500, 2999} {
+			if h := ps[i].hashes[0]; !slices.Equal(lookupAll(t, x, h), hits(ps, h)) {
+				t.Errorf("message %d is not found", i)
+			}
 		}
 	}
 }

@@ -125,8 +125,10 @@ func TestAllocatorCloseWhileCreating(t *testing.T) {
 	})
 }
 
-// TestA10WorkerSurvivesPanic: a panic in one creation is an error of that one.
-func TestA10WorkerSurvivesPanic(t *testing.T) {
+// TestWorkerSurvivesPanic: a panic in one creation is an error of that one.
+//
+// Upstream fault A10.
+func TestWorkerSurvivesPanic(t *testing.T) {
 	const size = PageSize
 	for _, op := range []faultfs.Op{faultfs.OpCreate, faultfs.OpTruncate, faultfs.OpAllocate, faultfs.OpMap, faultfs.OpSync, faultfs.OpSyncDir, faultfs.OpMapPopulate} {
 		t.Run(op.String(), func(t *testing.T) {
@@ -299,8 +301,8 @@ func TestWarmUpAndLock(t *testing.T) {
 	}
 }
 
-// TestLockingIsAWish: the queue works on a system that refuses mlock.
-func TestLockingIsAWish(t *testing.T) {
+// TestLockingIsOptional: the queue works on a system that refuses mlock.
+func TestLockingIsOptional(t *testing.T) {
 	f := faultfs.New(newMem())
 	f.Fail(faultfs.OpMapLockMemory|faultfs.OpMapAdvise|faultfs.OpMapPopulate, "", faultfs.ErrIO)
 	q := open(t, f, PageSize, func(o *Options) {

@@ -12,9 +12,9 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
-// TestC37RealFileSystemFull fills a file system of 4 MiB. It shows that no write
+// TestRealFileSystemFull fills a file system of 4 MiB. It shows that no write
 // through a mapping raises SIGBUS.
-func TestC37RealFileSystemFull(t *testing.T) {
+func TestRealFileSystemFull(t *testing.T) {
 	const size = 1 << 20
 	for _, m := range modes {
 		t.Run(m.name, func(t *testing.T) {

@@ -15,9 +15,9 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 )
 
-// TestC33WrongSizesAndForeignFiles opens directories that no clean broker
+// TestWrongSizesAndForeignFiles opens directories that no clean broker
 // leaves. Whatever the outcome, opening and closing changes nothing on disk.
-func TestC33WrongSizesAndForeignFiles(t *testing.T) {
+func TestWrongSizesAndForeignFiles(t *testing.T) {
 	const size = 4 * PageSize
 	type file struct {
 		name    string

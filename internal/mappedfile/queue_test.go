@@ -148,8 +148,10 @@ func TestFlushByLeastPages(t *testing.T) {
 	}
 }
 
-// TestF8FlushReachesAcrossFiles: one call flushes any number of files.
-func TestF8FlushReachesAcrossFiles(t *testing.T) {
+// TestFlushReachesAcrossFiles: one call flushes any number of files.
+//
+// Upstream fault F8.
+func TestFlushReachesAcrossFiles(t *testing.T) {
 	const size = 2 * PageSize
 	h := faultfs.New(newMem())
 	q := open(t, h, size)

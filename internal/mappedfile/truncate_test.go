@@ -12,8 +12,10 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 )
 
-// TestL3TailZeroed: what lies behind a truncation does not come back.
-func TestL3TailZeroed(t *testing.T) {
+// TestTailZeroed: what lies behind a truncation does not come back.
+//
+// Upstream fault L3.
+func TestTailZeroed(t *testing.T) {
 	const size = 8 * PageSize
 	for _, m := range modes {
 		t.Run(m.name, func(t *testing.T) {
@@ -120,9 +122,11 @@ func TestTruncatePlaces(t *testing.T) {
 	}
 }
 
-// TestL4StaleNameNotReused: a file that should be gone, but is not, is never
+// TestStaleNameNotReused: a file that should be gone, but is not, is never
 // taken over with its content.
-func TestL4StaleNameNotReused(t *testing.T) {
+//
+// Upstream fault L4.
+func TestStaleNameNotReused(t *testing.T) {
 	const size = PageSize
 	mem := newMem()
 	h := faultfs.New(mem)
