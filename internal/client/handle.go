@@ -117,7 +117,7 @@ func (cs *Consumer) handOutInOrder(work, handle context.Context, q *queue) {
 // waitLocked waits until the queue is locked for us.
 func (cs *Consumer) waitLocked(ctx context.Context, q *queue) bool {
 	for !q.locked() {
-		if sleep(ctx, lockLook) != nil {
+		if sleep(ctx, lockPoll) != nil {
 			return false
 		}
 	}

@@ -13,7 +13,7 @@ const (
 	pullAgain     = time.Second           // after an error
 	pullFlow      = 20 * time.Millisecond // when the broker asks to slow down
 	cacheLook     = 50 * time.Millisecond // while the caches are full
-	lockLook      = time.Second           // while the queue is not locked
+	lockPoll      = time.Second           // while the queue is not locked
 	quickPull     = 10 * time.Millisecond // a held request that takes less was not held
 	quickPulls    = 3                     // this many empty ones in a row show that the broker does not hold
 	quickPullWait = 100 * time.Millisecond
@@ -62,7 +62,7 @@ func (cs *Consumer) waitRoom(ctx context.Context, q *queue) error {
 		look := cacheLook
 		switch {
 		case cs.opts.Orderly && !q.locked():
-			look = lockLook
+			look = lockPoll
 		case q.queued() < cs.opts.MaxQueued && cs.cached.Load() < cs.opts.MaxCacheBytes:
 			return nil
 		}

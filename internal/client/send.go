@@ -119,8 +119,8 @@ func (p *Producer) SendOneway(ctx context.Context, m *message.Message) error {
 }
 
 const (
-	// onewayLook is the number of bytes between two checks of the write backlog.
-	onewayLook = 64 << 10
+	// onewayCheckBytes is the number of bytes between two checks of the write backlog.
+	onewayCheckBytes = 64 << 10
 	// onewayPause is the time between two checks while the backlog is too large.
 	onewayPause = time.Millisecond
 )
@@ -128,7 +128,7 @@ const (
 // waitWritten keeps what is sent without an answer from piling up: a connection
 // on which too much waits is closed.
 func (p *Producer) waitWritten(ctx context.Context, size int64) error {
-	if p.onewayBytes.Add(size) < onewayLook {
+	if p.onewayBytes.Add(size) < onewayCheckBytes {
 		return nil
 	}
 	p.onewayBytes.Store(0)
@@ -196,7 +196,7 @@ func (p *Producer) sendAcquired(ctx context.Context, out *outgoing) (SendResult,
 			continue
 		}
 		last = err
-		if !again(ctx, err) {
+		if !retriable(ctx, err) {
 			break
 		}
 	}
@@ -209,8 +209,8 @@ func (p *Producer) sendAcquired(ctx context.Context, out *outgoing) (SendResult,
 	return SendResult{Tries: tries}, last
 }
 
-// again reports whether another try may help after err.
-func again(ctx context.Context, err error) bool {
+// retriable reports whether another try may help after err.
+func retriable(ctx context.Context, err error) bool {
 	if code, ok := Code(err); ok {
 		return remoting.Retriable(code)
 	}
@@ -250,7 +250,7 @@ func (p *Producer) try(ctx context.Context, route *Route, out *outgoing, q remot
 // failed notes a failed try: the broker, unless "", is passed over for a while,
 // and the route is looked up again if the reason may be there.
 func (p *Producer) failed(ctx context.Context, out *outgoing, broker string, err error) {
-	if !again(ctx, err) || errors.Is(err, remoting.ErrBusy) {
+	if !retriable(ctx, err) || errors.Is(err, remoting.ErrBusy) {
 		return
 	}
 	if broker != "" {

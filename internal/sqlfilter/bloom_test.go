@@ -43,7 +43,7 @@ func TestBloomPositions(t *testing.T) {
 		group, topic string
 		want         []int
 	}{
-		{"g1", "Orders", []int{55, 9, 75}}, // store-format.md section 14.5
+		{"g1", "Orders", []int{55, 9, 75}},
 		{"GID_消费者", "T_订单", []int{56, 16, 88}},
 		{"", "", []int{3, 62, 22}},
 	} {
@@ -73,7 +73,7 @@ func TestBloomBitMap(t *testing.T) {
 	b := defaultBloom(t)
 	bitMap := b.NewBitMap()
 	b.Set(bitMap, b.Positions("g1", "Orders"))
-	want := []byte{0x00, 0x02, 0, 0, 0, 0, 0x80, 0, 0, 0x08, 0, 0, 0, 0} // store-format.md section 7
+	want := []byte{0x00, 0x02, 0, 0, 0, 0, 0x80, 0, 0, 0x08, 0, 0, 0, 0}
 	if !bytes.Equal(bitMap, want) {
 		t.Errorf("got % x, want % x", bitMap, want)
 	}
