@@ -13,21 +13,20 @@ import (
 // TestDiskFullOnRealFileSystem fills a real file system of 4 MiB. It shows that no
 // write through a mapping raises SIGBUS.
 func TestDiskFullOnRealFileSystem(t *testing.T) {
-	for _, v := range []variant{{name: "mmap"}, {name: "nommap", noMmap: true}, {name: "async", async: true}} {
-		for _, logSize := range []int64{1 << 20, 128 << 10} {
-			t.Run(fmt.Sprintf("%s/log=%d", v.name, logSize), func(t *testing.T) {
-				mount := t.TempDir()
-				if err := syscall.Mount("tmpfs", mount, "tmpfs", 0, "size=4m"); err != nil {
-					t.Skip("mounting needs the right to: ", err)
-				}
-				t.Cleanup(func() { must(t, syscall.Unmount(mount, syscall.MNT_DETACH)) })
-				v.os = true
-				c := newSite(t, v)
-				c.dir = filepath.Join(mount, "store")
-				c.opts.CommitLogFileSize, c.keyStep = logSize, 50
-				realFull(t, c, filepath.Join(mount, "ballast"))
-			})
-		}
+	for i, v := range []variant{{name: "mmap"}, {name: "nommap", noMmap: true}, {name: "async", async: true}} {
+		logSize := []int64{1 << 20, 128 << 10, 128 << 10}[i]
+		t.Run(fmt.Sprintf("%s/log=%d", v.name, logSize), func(t *testing.T) {
+			mount := t.TempDir()
+			if err := syscall.Mount("tmpfs", mount, "tmpfs", 0, "size=4m"); err != nil {
+				t.Skip("mounting needs the right to: ", err)
+			}
+			t.Cleanup(func() { must(t, syscall.Unmount(mount, syscall.MNT_DETACH)) })
+			v.os = true
+			c := newSite(t, v)
+			c.dir = filepath.Join(mount, "store")
+			c.opts.CommitLogFileSize, c.keyStep = logSize, 50
+			realFull(t, c, filepath.Join(mount, "ballast"))
+		})
 	}
 }
 

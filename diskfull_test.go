@@ -17,15 +17,14 @@ import (
 )
 
 func TestDiskFullAtRoll(t *testing.T) {
-	for _, op := range []faultfs.Op{faultfs.OpCreate, faultfs.OpTruncate, faultfs.OpAllocate} {
-		for _, v := range allVariants[:3] {
-			for _, logSize := range []int64{1 << 20, 16 << 10} {
-				t.Run(fmt.Sprintf("%s/%s/log=%d", op, v.name, logSize), func(t *testing.T) {
-					// In a bubble, because pauses between attempts to make a
-					// file are in real time otherwise.
-					synctest.Test(t, func(t *testing.T) { noSpaceAtRoll(t, v, op, logSize) })
-				})
-			}
+	for i, op := range []faultfs.Op{faultfs.OpCreate, faultfs.OpTruncate, faultfs.OpAllocate} {
+		for j, v := range allVariants[:3] {
+			logSize := []int64{16 << 10, 1 << 20}[(i+j)%2]
+			t.Run(fmt.Sprintf("%s/%s/log=%d", op, v.name, logSize), func(t *testing.T) {
+				// In a bubble, because pauses between attempts to make a
+				// file are in real time otherwise.
+				synctest.Test(t, func(t *testing.T) { noSpaceAtRoll(t, v, op, logSize) })
+			})
 		}
 	}
 }

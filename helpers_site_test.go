@@ -43,6 +43,9 @@ var (
 		{name: "os", os: true},
 		{name: "os-nommap-async", os: true, noMmap: true, async: true},
 	}
+	// oppositeVariants differ in every respect. They are enough for behaviour that
+	// a lower package tests in full.
+	oppositeVariants = []variant{inMemory, allVariants[4]}
 )
 
 // stop is how a store comes to an end before it is opened again.
@@ -55,6 +58,9 @@ const (
 )
 
 var allStops = []stop{stopClean, stopAbort, stopKill}
+
+// nthStop rotates through allStops, for tables that try one stop per row.
+func nthStop(n int) stop { return allStops[n%len(allStops)] }
 
 // entry is a message that a put acknowledged.
 type entry struct {
@@ -223,6 +229,26 @@ func (c *site) stop(s *Store, how stop) {
 	}
 	if err := s.Close(); err != nil {
 		c.t.Fatalf("close: %v", err)
+	}
+}
+
+// everyStop closes the store, and returns a function that makes a copy of the
+// site, for a subtest, as any kind of stop would have left it.
+func (c *site) everyStop(s *Store) func(testing.TB, stop) *site {
+	c.t.Helper()
+	killed := c.fork()
+	c.stop(s, stopClean)
+	return func(t testing.TB, how stop) *site {
+		from := c
+		if how == stopKill {
+			from = killed
+		}
+		left := from.fork()
+		left.t = t
+		if how == stopAbort {
+			left.create("abort", nil)
+		}
+		return left
 	}
 }
 

@@ -13,12 +13,12 @@ import (
 
 func TestRollAtExactFit(t *testing.T) {
 	const file = 1 << 20
-	eachVariant(t, allVariants, func(t *testing.T, base *site) {
+	eachVariant(t, oppositeVariants, func(t *testing.T, base *site) {
 		s := base.open()
 		if at := base.put(s, sized(1_000_000)).PhysicalOffset; at != 0 {
 			t.Fatalf("the first record is at %d", at)
 		}
-		for _, tt := range []struct {
+		for i, tt := range []struct {
 			name  string
 			size  int
 			at    message.PhysicalOffset // of the record
@@ -31,38 +31,37 @@ func TestRollAtExactFit(t *testing.T) {
 			{"room for one more, exactly", 48_468, 1_000_000, 1_048_468, 0},
 			{"room for one more, not quite", 48_469, 1_000_000, file, 1_048_469},
 		} {
-			for _, how := range allStops {
-				t.Run(tt.name+"/"+string(how), func(t *testing.T) {
-					c := base.fork()
-					c.t = t
-					s := c.open()
-					check := func(res PutResult, at message.PhysicalOffset) {
-						t.Helper()
-						if res.PhysicalOffset != at {
-							t.Errorf("the record is at %d, want %d", res.PhysicalOffset, at)
-						}
+			how := nthStop(i)
+			t.Run(tt.name+"/"+string(how), func(t *testing.T) {
+				c := base.fork()
+				c.t = t
+				s := c.open()
+				check := func(res PutResult, at message.PhysicalOffset) {
+					t.Helper()
+					if res.PhysicalOffset != at {
+						t.Errorf("the record is at %d, want %d", res.PhysicalOffset, at)
 					}
-					check(c.put(s, sized(tt.size)), tt.at)
-					check(c.put(s, sized(100)), tt.next)
-					c.verify(s)
-					s = c.reopen(s, how)
-					c.verify(s)
-					third := tt.next + 100
-					if third+93+8 > file && third < file {
-						third = file
+				}
+				check(c.put(s, sized(tt.size)), tt.at)
+				check(c.put(s, sized(100)), tt.next)
+				c.verify(s)
+				s = c.reopen(s, how)
+				c.verify(s)
+				third := tt.next + 100
+				if third+93+8 > file && third < file {
+					third = file
+				}
+				check(c.put(s, sized(93)), third)
+				c.verify(s)
+				c.stop(s, stopClean)
+				if tt.blank > 0 {
+					name, off := c.logPlace(tt.blank)
+					head := c.bytes(name)[off : off+8]
+					if size, magic := binary.BigEndian.Uint32(head), binary.BigEndian.Uint32(head[4:]); size != uint32(file-tt.blank) || magic != message.MagicBlank {
+						t.Errorf("at %d stand size %d and magic %#x", tt.blank, size, magic)
 					}
-					check(c.put(s, sized(93)), third)
-					c.verify(s)
-					c.stop(s, stopClean)
-					if tt.blank > 0 {
-						name, off := c.logPlace(tt.blank)
-						head := c.bytes(name)[off : off+8]
-						if size, magic := binary.BigEndian.Uint32(head), binary.BigEndian.Uint32(head[4:]); size != uint32(file-tt.blank) || magic != message.MagicBlank {
-							t.Errorf("at %d stand size %d and magic %#x", tt.blank, size, magic)
-						}
-					}
-				})
-			}
+				}
+			})
 		}
 		s.abandon()
 	})

@@ -51,52 +51,32 @@ var indexDamages = []indexDamage{
 	{name: "entries zero", bitRot: true, apply: func(c *site, name string, r *indexfile.Reader) { c.zero(name, r.EntryPos(2), r.EntryPos(6)) }},
 }
 
+// Each damage meets each geometry after one kind of stop. Package indexfile
+// tries all combinations.
 func TestQueryWithDamagedIndex(t *testing.T) {
-	type geometry struct {
+	for n, g := range []struct {
 		name           string
+		variant        variant
 		slots, entries int32
-	}
-	for _, v := range []variant{inMemory, allVariants[4]} {
-		for _, g := range []geometry{{"S", 500, 2000}, {"one chain", 1, 2000}, {"three files", 5, 9}} {
-			if v.os && g.entries == 2000 {
-				continue // the damage is the same; this is about another file system
+	}{{"one file", inMemory, 500, 2000}, {"one chain", inMemory, 1, 2000}, {"three files", allVariants[4], 5, 9}} {
+		base := newSite(t, g.variant)
+		base.opts.IndexSlots, base.opts.IndexEntries = g.slots, g.entries
+		s := base.open()
+		for i := range 20 {
+			base.clock.add(time.Second)
+			base.put(s, testMessage(fmt.Sprint(i), "KEYS", fmt.Sprintf("k%d", i)))
+		}
+		waitDispatched(t, s)
+		stopped := base.everyStop(s)
+		for i, d := range indexDamages {
+			if g.entries == 9 && strings.HasPrefix(d.name, "entr") {
+				continue // the newest file has four entries
 			}
-			t.Run(v.name+"/"+g.name, func(t *testing.T) {
-				base := newSite(t, v)
-				base.opts.IndexSlots, base.opts.IndexEntries = g.slots, g.entries
-				s := base.open()
-				for i := range 20 {
-					base.clock.add(time.Second)
-					base.put(s, testMessage(fmt.Sprint(i), "KEYS", fmt.Sprintf("k%d", i)))
-				}
-				waitDispatched(t, s)
-				killed := base.fork()
-				base.stop(s, stopClean)
-				for i, d := range indexDamages {
-					if v.os && i%4 != 3 {
-						continue
-					}
-					if g.entries == 9 && strings.HasPrefix(d.name, "entr") {
-						continue // the newest file has four entries
-					}
-					for _, how := range allStops {
-						if d.bitRot && how != stopKill {
-							continue
-						}
-						t.Run(d.name+"/"+string(how), func(t *testing.T) {
-							c := base.fork()
-							switch how {
-							case stopKill:
-								c = killed.fork()
-							case stopAbort:
-								c.create("abort", nil)
-							}
-							c.t = t
-							damagedIndex(t, c, d, how)
-						})
-					}
-				}
-			})
+			how := nthStop(n + i)
+			if d.bitRot {
+				how = stopKill
+			}
+			t.Run(g.name+"/"+d.name+"/"+string(how), func(t *testing.T) { damagedIndex(t, stopped(t, how), d, how) })
 		}
 	}
 }

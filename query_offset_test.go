@@ -37,7 +37,7 @@ func TestOffsetByTimeAcrossFiles(t *testing.T) {
 	for _, logSize := range []int64{1 << 20, 512} { // all in one log file; each message in its own
 		for _, batch := range []bool{false, true} {
 			t.Run(fmt.Sprintf("log=%d/batch=%v", logSize, batch), func(t *testing.T) {
-				eachVariant(t, allVariants, func(t *testing.T, c *site) {
+				eachVariant(t, oppositeVariants, func(t *testing.T, c *site) {
 					c.opts.CommitLogFileSize, c.opts.ConsumeQueueFileSize = logSize, 60
 					s := c.open()
 					put := func(ms int64, n int) {
@@ -87,7 +87,7 @@ func TestOffsetByTimeAcrossFiles(t *testing.T) {
 }
 
 func TestOffsetByTimeInEmptyQueue(t *testing.T) {
-	eachVariant(t, allVariants, func(t *testing.T, c *site) {
+	eachVariant(t, oppositeVariants, func(t *testing.T, c *site) {
 		c.opts.ConsumeQueueFileSize = 60
 		s := c.open()
 		empty := func(topic string) {

@@ -24,7 +24,7 @@ func TestQueryCollidingKeys(t *testing.T) {
 			t.Fatalf("%s#%s hashes to %d", p[0], p[1], h)
 		}
 	}
-	eachVariant(t, allVariants, func(t *testing.T, c *site) {
+	eachVariant(t, oppositeVariants, func(t *testing.T, c *site) {
 		s := c.open()
 		first := c.put(s, toTopic("AaTopic", "1", "KEYS", "Aa")).PhysicalOffset
 		second := c.put(s, toTopic("BBTopic", "2", "KEYS", "BB")).PhysicalOffset
@@ -84,7 +84,7 @@ func TestQueryKeysWithExtremeHashes(t *testing.T) {
 	if h := message.JavaHash("TopicTest#flrkafys"); h != 0 {
 		t.Fatalf("hash %d", h)
 	}
-	eachVariant(t, allVariants, func(t *testing.T, c *site) {
+	eachVariant(t, oppositeVariants, func(t *testing.T, c *site) {
 		s := c.open()
 		c.put(s, testMessage("1", "KEYS", "vlsoaerz"))
 		c.put(s, testMessage("2", "KEYS", "flrkafys"))
@@ -122,7 +122,7 @@ func TestQueryKeysWithExtremeHashes(t *testing.T) {
 }
 
 func TestQueryKeysWithBlanks(t *testing.T) {
-	eachVariant(t, allVariants, func(t *testing.T, c *site) {
+	eachVariant(t, oppositeVariants, func(t *testing.T, c *site) {
 		s := c.open()
 		three := c.put(s, testMessage("1", "KEYS", "order 1  x")).PhysicalOffset
 		c.put(s, testMessage("2", "KEYS", " "))
@@ -203,7 +203,7 @@ func TestQueryMessageWithManyKeys(t *testing.T) {
 }
 
 func TestQueryRepeatedKey(t *testing.T) {
-	eachVariant(t, allVariants, func(t *testing.T, c *site) {
+	eachVariant(t, oppositeVariants, func(t *testing.T, c *site) {
 		s := c.open()
 		c.put(s, testMessage("1", "KEYS", "k k"))
 		c.put(s, testMessage("2", "KEYS", "u k", "UNIQ_KEY", "u"))

@@ -67,7 +67,7 @@ func TestQueryAfterClockSetBack(t *testing.T) {
 }
 
 func TestQueryFirstEntryAfterRoll(t *testing.T) {
-	eachVariant(t, allVariants, func(t *testing.T, c *site) {
+	eachVariant(t, oppositeVariants, func(t *testing.T, c *site) {
 		c.opts.IndexEntries = 4
 		s := c.open()
 		for _, k := range []string{"a", "b", "c"} {
@@ -161,7 +161,7 @@ func TestQueryAfterClockAndZoneSetBack(t *testing.T) {
 	must(t, err)
 	// At 01:00 UTC London goes back from UTC+1 to UTC.
 	change := time.Date(2023, 10, 29, 1, 0, 0, 0, time.UTC).UnixMilli()
-	eachVariant(t, allVariants, func(t *testing.T, c *site) {
+	eachVariant(t, oppositeVariants, func(t *testing.T, c *site) {
 		c.opts.IndexEntries, c.opts.IndexLocation = 4, london
 		c.clock.set(change - 10*60_000)
 		s := c.open()

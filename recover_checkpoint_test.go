@@ -62,40 +62,41 @@ func TestRecoverDamagedCheckpoint(t *testing.T) {
 			c.put(s, m)
 		}
 	}
-	for _, v := range []variant{inMemory, allVariants[1], allVariants[4]} {
-		for _, at := range []int{0, 250, 300} { // messages at the last checkpoint
-			for _, units := range []int{300, 250} {
-				t.Run(fmt.Sprintf("%s/checkpoint=%d/units=%d", v.name, at, units), func(t *testing.T) {
-					base := newSite(t, v)
-					base.opts.CommitLogFileSize = 100*400 + 8
-					base.keyStep = 7
-					s := base.open()
-					put(base, s, at)
-					waitDispatched(t, s)
-					must(t, s.Sync(context.Background()))
-					put(base, s, 300-at)
-					waitDispatched(t, s)
-					must(t, errors.Join(s.queues.Simple.WriteOut(), s.queues.Batch.WriteOut()))
-					base.stop(s, stopKill)
-					if n := len(base.names("commitlog")); n < 3 {
-						t.Fatalf("%d log files", n)
+	// One variant for each state: package checkpoint tests the reading of the file.
+	variants := []variant{inMemory, allVariants[1], allVariants[4]}
+	for n, at := range []int{0, 250, 300} { // messages at the last checkpoint
+		for m, units := range []int{300, 250} {
+			v := variants[(n+m)%len(variants)]
+			t.Run(fmt.Sprintf("%s/checkpoint=%d/units=%d", v.name, at, units), func(t *testing.T) {
+				base := newSite(t, v)
+				base.opts.CommitLogFileSize = 100*400 + 8
+				base.keyStep = 7
+				s := base.open()
+				put(base, s, at)
+				waitDispatched(t, s)
+				must(t, s.Sync(context.Background()))
+				put(base, s, 300-at)
+				waitDispatched(t, s)
+				must(t, errors.Join(s.queues.Simple.WriteOut(), s.queues.Batch.WriteOut()))
+				base.stop(s, stopKill)
+				if n := len(base.names("commitlog")); n < 3 {
+					t.Fatalf("%d log files", n)
+				}
+				if units < 300 {
+					base.zero("consumequeue/TopicTest/0/00000000000000000000", int64(units)*20, 300*20)
+				}
+				for i, d := range checkpointDamages {
+					if v.os && i%4 != 0 {
+						continue
 					}
-					if units < 300 {
-						base.zero("consumequeue/TopicTest/0/00000000000000000000", int64(units)*20, 300*20)
+					c := base.fork()
+					d.apply(c)
+					checkpointContent(t, c, d, at > 0 && units >= at)
+					if t.Failed() {
+						t.Fatal(d.name)
 					}
-					for i, d := range checkpointDamages {
-						if v.os && i%4 != 0 {
-							continue
-						}
-						c := base.fork()
-						d.apply(c)
-						checkpointContent(t, c, d, at > 0 && units >= at)
-						if t.Failed() {
-							t.Fatal(d.name)
-						}
-					}
-				})
-			}
+				}
+			})
 		}
 	}
 }

@@ -130,70 +130,39 @@ func hostile(t testing.TB, c *site, open func()) {
 	}
 }
 
-func TestRecoverBadLengthsAtTheEnd(t *testing.T) {
-	for _, v := range []variant{inMemory, allVariants[1], allVariants[3]} {
-		t.Run(v.name, func(t *testing.T) {
-			base := newSite(t, v)
-			s := base.open()
-			tenMessages(base, s)
-			killed := base.fork()
-			base.stop(s, stopClean)
-			for i, d := range lengthDamages {
-				if v.os && i%5 != 0 {
-					continue
-				}
-				for _, how := range allStops {
-					t.Run(d.name+"/"+string(how), func(t *testing.T) {
-						c := base.fork()
-						switch how {
-						case stopKill:
-							c = killed.fork()
-						case stopAbort:
-							c.create("abort", nil)
-						}
-						c.t = t
-						d.apply(c, c.acked[9])
-						hostile(t, c, func() { c.open().abandon() })
-						c.fault = nil
-						tornTail(t, c, how)
-					})
-				}
-			}
-		})
+// eachLengthDamage runs check once for each damage, on a stopped copy of a store
+// that fill has written. Variants and stops take turns: package commitlog shows
+// that each damage is found, and these tests what the store does then.
+func eachLengthDamage(t *testing.T, fill func(*site, *Store), check func(*testing.T, *site, lengthDamage, stop)) {
+	variants := []variant{inMemory, allVariants[1], allVariants[3]}
+	for first, v := range variants {
+		base := newSite(t, v)
+		s := base.open()
+		fill(base, s)
+		stopped := base.everyStop(s)
+		for i := first; i < len(lengthDamages); i += len(variants) {
+			d, how := lengthDamages[i], nthStop(i/len(variants))
+			t.Run(v.name+"/"+d.name+"/"+string(how), func(t *testing.T) { check(t, stopped(t, how), d, how) })
+		}
 	}
 }
 
+func TestRecoverBadLengthsAtTheEnd(t *testing.T) {
+	eachLengthDamage(t, tenMessages, func(t *testing.T, c *site, d lengthDamage, how stop) {
+		d.apply(c, c.acked[9])
+		hostile(t, c, func() { c.open().abandon() })
+		c.fault = nil
+		tornTail(t, c, how)
+	})
+}
+
 func TestRecoverBadLengthsInTheMiddle(t *testing.T) {
-	for _, v := range []variant{inMemory, allVariants[1], allVariants[3]} {
-		t.Run(v.name, func(t *testing.T) {
-			base := newSite(t, v)
-			s := base.open()
-			for i := range 10 { // all like the last one of the other test
-				base.put(s, toTopic("T", strings.Repeat("A", 31)+fmt.Sprint(i), "KEYS", fmt.Sprintf("k%d", i), "TAGS", "a"))
-			}
-			waitDispatched(t, s)
-			killed := base.fork()
-			base.stop(s, stopClean)
-			for i, d := range lengthDamages {
-				if v.os && i%5 != 0 {
-					continue
-				}
-				for _, how := range allStops {
-					t.Run(d.name+"/"+string(how), func(t *testing.T) {
-						c := base.fork()
-						switch how {
-						case stopKill:
-							c = killed.fork()
-						case stopAbort:
-							c.create("abort", nil)
-						}
-						c.t = t
-						damagedMiddle(t, c, d, how)
-					})
-				}
-			}
-		})
-	}
+	eachLengthDamage(t, func(c *site, s *Store) {
+		for i := range 10 { // all like the last one of tenMessages
+			c.put(s, toTopic("T", strings.Repeat("A", 31)+fmt.Sprint(i), "KEYS", fmt.Sprintf("k%d", i), "TAGS", "a"))
+		}
+		waitDispatched(t, s)
+	}, damagedMiddle)
 }
 
 // damagedMiddle damages the fifth of ten messages and opens.

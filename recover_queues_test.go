@@ -19,7 +19,7 @@ func TestRecoverMissingQueues(t *testing.T) {
 	for _, expire := range []bool{false, true} {
 		for _, cqSize := range []int64{20_000, 400} {
 			t.Run(fmt.Sprintf("expire=%v/cq=%d", expire, cqSize), func(t *testing.T) {
-				eachVariant(t, allVariants, func(t *testing.T, base *site) {
+				eachVariant(t, oppositeVariants, func(t *testing.T, base *site) {
 					base.opts.CommitLogFileSize, base.opts.ConsumeQueueFileSize, base.opts.DeleteBatch = 16<<10, cqSize, 100
 					s := base.open()
 					for i := range 500 {

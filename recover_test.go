@@ -57,65 +57,40 @@ func tornTail(t testing.TB, c *site, again stop) {
 	mustClose(t, s)
 }
 
+// The last record is torn in its size, header, body or properties, or at its last
+// byte. Package commitlog tries every byte.
 func TestRecoverTornTail(t *testing.T) {
+	const size = 139 // of the last record
 	for i, v := range allVariants {
-		// A large file, and one that the last message fills.
-		for j, logSize := range []int64{1 << 20, 9*111 + 139 + 8} {
-			step := 1
-			switch {
-			case v.os:
-				step = 29
-			case i+j > 0:
-				step = 7 // the same again, elsewhere
-			}
-			t.Run(fmt.Sprintf("%s/log=%d", v.name, logSize), func(t *testing.T) {
-				base := newSite(t, v)
-				base.opts.CommitLogFileSize = logSize
-				s := base.open()
-				tenMessages(base, s)
-				lost := map[stop]*site{stopKill: base.fork()}
-				base.stop(s, stopClean)
-				lost[stopClean] = base
-				n := 0
-				for c := 0; c <= 139; c += step {
-					for _, how := range allStops {
-						if how == stopKill && c%7 != 0 {
-							continue
-						}
-						for _, cut := range []bool{false, true} {
-							n++
-							from := lost[how]
-							if from == nil {
-								from = base
-							}
-							left := from.fork()
-							if how == stopAbort {
-								left.create("abort", nil)
-							}
-							name, off := left.logPlace(base.acked[9].physical)
-							switch {
-							case c == 139:
-							case cut:
-								left.resize(name, off+int64(c))
-							default:
-								left.zero(name, off+int64(c), off+139)
-							}
-							if c == 139 { // control
-								s := left.open()
-								left.queueRange(s, "T", 0, 0, 10)
-								left.verify(s)
-								mustClose(t, s)
-								continue
-							}
-							tornTail(t, left, allStops[n%3])
-							if t.Failed() {
-								t.Fatalf("c=%d, cut %v, %s", c, cut, how)
-							}
-						}
+		// A large file, or one that the last record fills.
+		logSize := []int64{1 << 20, 9*111 + size + 8}[i%2]
+		t.Run(v.name, func(t *testing.T) {
+			base := newSite(t, v)
+			base.opts.CommitLogFileSize = logSize
+			s := base.open()
+			tenMessages(base, s)
+			stopped := base.everyStop(s)
+			name, off := base.logPlace(base.acked[9].physical)
+			for j, kept := range []int64{0, 4, 50, 100, 130, size - 1} {
+				for k, cut := range []bool{false, true} {
+					how := nthStop(i + j + k)
+					c := stopped(t, how)
+					if cut {
+						c.resize(name, off+kept)
+					} else {
+						c.zero(name, off+kept, off+size)
+					}
+					tornTail(t, c, nthStop(j))
+					if t.Failed() {
+						t.Fatalf("%d bytes kept, cut %v, %s", kept, cut, how)
 					}
 				}
-			})
-		}
+			}
+			intact := stopped(t, nthStop(i))
+			s = intact.open()
+			intact.verify(s)
+			mustClose(t, s)
+		})
 	}
 }
 

@@ -16,7 +16,7 @@ func TestRetentionOfWholeTopic(t *testing.T) {
 	for _, by := range []string{"retention", "hand"} {
 		for _, cqSize := range []int64{20_000, 400} {
 			t.Run(fmt.Sprintf("%s/cq=%d", by, cqSize), func(t *testing.T) {
-				eachVariant(t, allVariants, func(t *testing.T, c *site) {
+				eachVariant(t, oppositeVariants, func(t *testing.T, c *site) {
 					c.opts.CommitLogFileSize, c.opts.ConsumeQueueFileSize, c.opts.DeleteBatch = 16<<10, cqSize, 100
 					c.keyStep = 5
 					s := c.open()
