@@ -124,21 +124,6 @@ func TestUpstreamFaultsAreComplete(t *testing.T) {
 		for _, id := range ids {
 			listed[id[0]] = true
 		}
-		if strings.Contains(cell, "…") { // from … to
-			var from, to int
-			_, _ = fmt.Sscan(ids[0][2], &from)
-			_, _ = fmt.Sscan(ids[1][2], &to)
-			for n := from; n <= to; n++ {
-				listed[ids[0][1]+fmt.Sprint(n)] = true
-			}
-			for n := 2; n+1 < len(ids); n += 2 {
-				_, _ = fmt.Sscan(ids[n][2], &from)
-				_, _ = fmt.Sscan(ids[n+1][2], &to)
-				for k := from; k <= to; k++ {
-					listed[ids[n][1]+fmt.Sprint(k)] = true
-				}
-			}
-		}
 		if checkNamedTests(t, names, "upstream-faults.md", m[0]) == 0 {
 			t.Errorf("%s: no test is named", cell)
 		}
