@@ -6,11 +6,9 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/gantrymq/gantry/internal/consumequeue"
 	"github.com/gantrymq/gantry/message"
 )
-
-// maxNameBytes is the longest directory name that file systems allow.
-const maxNameBytes = 255
 
 // checkNames refuses a topic and queue id that cannot name a queue's directory.
 // It is the rule for names that are already in the log.
@@ -34,8 +32,8 @@ func checkLightName(name string) error {
 	switch {
 	case !message.IsLight(name):
 		return illegal(message.PropInnerMultiDispatch, "names %q, which is no light queue", name)
-	case len(name) > maxNameBytes:
-		return illegal(message.PropInnerMultiDispatch, "has a name of %d bytes, at most %d", len(name), maxNameBytes)
+	case len(name) > consumequeue.MaxTopicBytes:
+		return illegal(message.PropInnerMultiDispatch, "has a name of %d bytes, at most %d", len(name), consumequeue.MaxTopicBytes)
 	}
 	return checkNames(name, 0)
 }

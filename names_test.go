@@ -78,3 +78,17 @@ func TestStoredTopicWithControlCharacter(t *testing.T) {
 		}
 	})
 }
+
+// Earlier releases accepted a light queue name that no directory can have.
+func TestStoredLightNameThatIsTooLong(t *testing.T) {
+	c := newSite(t, variant{os: true})
+	c.unchecked = true
+	s := c.open() // without LightQueues the properties are stored unchecked
+	c.put(s, testMessage("m", message.PropInnerMultiDispatch, "%LMQ%"+strings.Repeat("x", 300), message.PropInnerMultiQueueOffset, "0"))
+	c.stop(s, stopClean)
+	c.remove("checkpoint")
+	c.opts.LightQueues = true
+	s = c.open()
+	c.verify(s)
+	mustClose(t, s)
+}

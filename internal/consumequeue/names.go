@@ -17,12 +17,17 @@ func parseQueueID(name string) (id int32, ok bool) {
 	return int32(n), true
 }
 
+// MaxTopicBytes is the longest folder name that file systems allow.
+const MaxTopicBytes = 255
+
 // CheckTopic makes sure that a topic, taken verbatim as the name of a folder,
 // stays inside the folder above it on every system.
 func CheckTopic(topic string) error {
 	switch {
 	case topic == "":
 		return fmt.Errorf("empty topic: %w", ErrName)
+	case len(topic) > MaxTopicBytes:
+		return fmt.Errorf("topic of %d bytes: %w", len(topic), ErrName)
 	case topic == "." || topic == ".." || strings.ContainsAny(topic, "/\\\x00") || !filepath.IsLocal(topic):
 		return fmt.Errorf("topic %q: %w", topic, ErrName)
 	}
