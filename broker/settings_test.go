@@ -170,6 +170,9 @@ func TestLoad(t *testing.T) {
 			t.Errorf("%s was accepted", bad)
 		}
 	}
+	if _, err := o.Load(brokerConf(t, "brokerName=存储")); err == nil || !strings.Contains(err.Error(), "Latin-1") {
+		t.Errorf("a name in UTF-8: %v", err)
+	}
 	if d := cmp.Diff(want, o.Config); d != "" {
 		t.Error(d)
 	}

@@ -42,8 +42,12 @@ type line struct {
 var (
 	logicalLine = regexp.MustCompile(`(?s)([ \t\f]*[#!][^\r\n]*|(?:\\\r\n|\\.?|[^\\\r\n])*)(\r\n|\r|\n|$)`)
 	escape      = regexp.MustCompile(`(?s)\\(?:u[[:xdigit:]]{4}|.)`)
+	leadingName = regexp.MustCompile(`^\w+`)
 	beforeValue = regexp.MustCompile(`^[ \t]*\w+(?:[ \t]*[=:][ \t]*)`)
 )
+
+// pastedSpaces normalises the spaces of text copied from a web page.
+var pastedSpaces = strings.NewReplacer("\u00a0", " ", "\u3000", " ", "\u200b", "")
 
 func readFile(name string) (*file, error) {
 	r, err := os.Open(name)
@@ -81,6 +85,10 @@ func parseFile(data []byte) (*file, error) {
 	for _, m := range logicalLine.FindAllStringSubmatch(string(clean), -1) {
 		l := line{text: m[1], end: m[2]}
 		text := strings.TrimPrefix(l.text, byteOrderMark) // of files that were concatenated
+		// A directory may exist whose name has such a space.
+		if !isPath(leadingName.FindString(strings.TrimLeft(text, " \t"))) {
+			text = pastedSpaces.Replace(text)
+		}
 		if !f.utf16 {
 			text = fromLatin1(text)
 		}

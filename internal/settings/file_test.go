@@ -26,13 +26,14 @@ func TestFilesFromEditors(t *testing.T) {
 	const clean = "a=1\n# comment \\\nb = 2\\\n   3\n"
 	wide := strings.Join(strings.Split(clean, ""), "\x00")
 	for name, text := range map[string]string{
-		"clean":        clean,
-		"mark":         "\ufeff" + clean,
-		"concatenated": "\ufeffa=1\n\ufeffb=23",
-		"CRLF":         strings.ReplaceAll(clean, "\n", "\r\n"),
-		"CR":           strings.ReplaceAll(clean, "\n", "\r"),
-		"UTF-16LE":     "\xff\xfe" + wide + "\x00",
-		"UTF-16BE":     "\xfe\xff\x00" + wide,
+		"clean":         clean,
+		"mark":          "\ufeff" + clean,
+		"concatenated":  "\ufeffa=1\n\ufeffb=23",
+		"pasted spaces": "a\u00a0=\u00a01\n\u3000b=23\u200b",
+		"CRLF":          strings.ReplaceAll(clean, "\n", "\r\n"),
+		"CR":            strings.ReplaceAll(clean, "\n", "\r"),
+		"UTF-16LE":      "\xff\xfe" + wide + "\x00",
+		"UTF-16BE":      "\xfe\xff\x00" + wide,
 	} {
 		if f, err := parseFile([]byte(text)); err != nil || !maps.Equal(f.values(), map[string]string{"a": "1", "b": "23"}) {
 			t.Errorf("%s: %v, %v", name, f, err)
@@ -42,6 +43,14 @@ func TestFilesFromEditors(t *testing.T) {
 		if _, err := parseFile([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", text, err, want)
 		}
+	}
+}
+
+func TestPathsKeepPastedSpaces(t *testing.T) {
+	f, err := parseFile([]byte(RootDir + "=/a\u00a0b"))
+	must(t, err)
+	if got := f.values()[RootDir]; got != fromLatin1("/a\u00a0b") {
+		t.Errorf("%q is not the directory that Java uses", got)
 	}
 }
 
@@ -100,7 +109,7 @@ func FuzzFile(f *testing.F) {
 		}
 		whole := maps.Collect(fields(fromLatin1(text)).All())
 		delete(whole, "")
-		if !strings.Contains(text, byteOrderMark) && !maps.Equal(file.values(), whole) {
+		if !strings.Contains(text, byteOrderMark) && pastedSpaces.Replace(text) == text && !maps.Equal(file.values(), whole) {
 			t.Errorf("by lines %q, whole %q", file.values(), whole)
 		}
 	})

@@ -48,8 +48,14 @@ type change struct {
 // An origin is the value that a start gives a setting, and its source.
 type origin struct {
 	Value string `json:"value"`
-	From  string `json:"from"` // "override", "file" or "options"
+	From  string `json:"from"`
 }
+
+const (
+	fromOverride = "override"
+	fromFile     = "file"
+	fromOptions  = "options" // a default, or a field that the program has set
+)
 
 func (k *Keeper) path() string { return filepath.Join(k.Dir, "changedSettings.json") }
 
@@ -67,11 +73,11 @@ func (k *Keeper) origins() map[string]origin {
 	for name, value := range k.started.All() {
 		switch text, ok := inFile[name]; {
 		case slices.Contains(k.Overrides, name):
-			origins[name] = origin{value, "override"}
+			origins[name] = origin{value, fromOverride}
 		case ok:
-			origins[name] = origin{strings.TrimSpace(text), "file"}
+			origins[name] = origin{strings.TrimSpace(text), fromFile}
 		default:
-			origins[name] = origin{value, "options"}
+			origins[name] = origin{value, fromOptions}
 		}
 	}
 	return origins
@@ -109,8 +115,8 @@ func (k *Keeper) restore(t Target, data []byte) error {
 		if !ok || s.mode != live {
 			return fmt.Errorf("%s is no setting that changes at run time", forMessage(name))
 		}
-		if c.Replaces.From == "" {
-			return fmt.Errorf(`%s lacks "replaces"`, name)
+		if from := c.Replaces.From; from != fromOverride && from != fromFile && from != fromOptions {
+			return fmt.Errorf("%s: replaces.from is %q, want %s, %s or %s", name, from, fromOverride, fromFile, fromOptions)
 		}
 		if c.Replaces != origins[name] {
 			k.Log.Warn("a setting changed at run time is dropped, because it was configured anew since", "name", name, "dropped", c.Value)

@@ -92,6 +92,7 @@ func TestKeepIsAtomicInACrash(t *testing.T) {
 func TestDamagedChangesStopTheStart(t *testing.T) {
 	for _, text := range []string{
 		"", `{"deleteWhen":{"val`, `{"maxIndexNum":{}}`, `{"nothing":{}}`, `{"deleteWhen":{"value":"05"}}`,
+		`{"deleteWhen":{"value":"05","replaces":{"from":"Options"}}}`,
 		`{"fileReservedTime":{"value":"x","replaces":{"value":"0","from":"options"}}}`,
 	} {
 		k := newKeeper(memfs.New())

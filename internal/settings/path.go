@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -13,6 +14,12 @@ var errPlaceholder = errors.New("variables are not replaced, except ~, ${user.ho
 
 // placeholder matches the variables of shells, Windows and Java frameworks.
 var placeholder = regexp.MustCompile(`^~|\$\{|(^|[/\\])(\$[\w(]|%\w+%)`)
+
+func isPath(name string) bool {
+	return slices.ContainsFunc(owners, func(o Owner) bool {
+		return slices.ContainsFunc(table[o], func(s setting) bool { return s.name == name && s.kind.isPath })
+	})
+}
 
 // RootDir returns the directory that storePathRootDir names, or "".
 func (src *Source) RootDir() (string, error) {

@@ -82,6 +82,8 @@ func (src *Source) apply(s slot, value, dir string) error {
 		return fmt.Errorf("%w; %s", err, trap)
 	case err != nil:
 		return err
+	case trap != "" && !s.kind.isPath && !printable(value):
+		return badValue(s.name, value, errors.New(trap))
 	case trap != "":
 		src.warn(s.name, trap)
 	case s.kind.untrimmed && value != src.values[s.name]:
