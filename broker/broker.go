@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/membership"
 	"github.com/gantrymq/gantry/internal/metadata"
 	"github.com/gantrymq/gantry/internal/settings"
@@ -104,12 +105,12 @@ type Broker struct {
 	server       *remoting.Server
 	registrar    *registrar
 	holds        *holds
-	pulls        gate // reads of pulls, held ones included
-	queries      gate // reads of queries and of messages by id
-	relays       gate // clients that are asked on behalf of others
-	large        gate // large bodies
-	largeAdmin   gate // large bodies of administrators
-	backlogs     gate // pulls far behind the end of their queue
+	pulls        base.Gate // reads of pulls, held ones included
+	queries      base.Gate // reads of queries and of messages by id
+	relays       base.Gate // clients that are asked on behalf of others
+	large        base.Gate // large bodies
+	largeAdmin   base.Gate // large bodies of administrators
+	backlogs     base.Gate // pulls far behind the end of their queue
 	transactions *transactions
 	stats        *stats
 	metrics      *metrics
@@ -171,8 +172,8 @@ func newBroker(opts Options) (*Broker, error) {
 	opts.Config = opts.Config.withDefaults()
 	b := &Broker{
 		opts: opts, log: opts.Logger, now: opts.Now, start: time.Now(), failed: make(chan error, 1),
-		pulls: newGate(maxPulls), queries: newGate(maxQueries), relays: newGate(maxRelays), large: newGate(maxLarge),
-		largeAdmin: newGate(1), backlogs: newGate(maxBacklogPulls),
+		pulls: make(base.Gate, maxPulls), queries: make(base.Gate, maxQueries), relays: make(base.Gate, maxRelays), large: make(base.Gate, maxLarge),
+		largeAdmin: make(base.Gate, 1), backlogs: make(base.Gate, maxBacklogPulls),
 	}
 	if b.log == nil {
 		b.log = slog.New(slog.DiscardHandler)

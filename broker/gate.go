@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -30,36 +31,6 @@ const (
 	maxLarge  = 4
 )
 
-// gate lets a number of goroutines in at a time.
-type gate chan struct{}
-
-func newGate(n int) gate { return make(gate, n) }
-
-// tryEnter reports whether there is a place now.
-func (g gate) tryEnter() bool {
-	select {
-	case g <- struct{}{}:
-		return true
-	default:
-		return false
-	}
-}
-
-// enter waits for a place, or reports false when ctx ends.
-func (g gate) enter(ctx context.Context) bool {
-	if g.tryEnter() {
-		return true
-	}
-	select {
-	case g <- struct{}{}:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
-func (g gate) leave() { <-g }
-
 // body wraps a handler that decodes a body and waits for nothing.
 func (b *Broker) body(h remoting.Handler) remoting.Handler { return limitLarge(b.large, h) }
 
@@ -68,13 +39,13 @@ func (b *Broker) body(h remoting.Handler) remoting.Handler { return limitLarge(b
 func (b *Broker) adminBody(h remoting.Handler) remoting.Handler { return limitLarge(b.largeAdmin, h) }
 
 // limitLarge makes requests with a large body pass g.
-func limitLarge(g gate, h remoting.Handler) remoting.Handler {
+func limitLarge(g base.Gate, h remoting.Handler) remoting.Handler {
 	return func(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
 		if len(cmd.Body) > largeBody {
-			if !g.enter(ctx) {
+			if !g.Enter(ctx.Done()) {
 				return nil, ctx.Err()
 			}
-			defer g.leave()
+			defer g.Leave()
 		}
 		return h(ctx, c, cmd)
 	}

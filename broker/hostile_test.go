@@ -330,7 +330,7 @@ func TestHostileFields(t *testing.T) {
 func TestLargeBodies(t *testing.T) {
 	r := startRig(t)
 	for range maxLarge {
-		r.b.large.enter(t.Context())
+		r.b.large.Enter(t.Context().Done())
 	}
 	big := []byte(`{"clientID":"c","x":"` + strings.Repeat("y", largeBody) + `"}`)
 	req := remoting.NewRequest(remoting.ReqHeartBeat, nil)
@@ -346,7 +346,7 @@ func TestLargeBodies(t *testing.T) {
 		t.Fatalf("a large body does not wait: %v", resp)
 	default:
 	}
-	r.b.large.leave()
+	r.b.large.Leave()
 	if resp := await(t, done); resp == nil || resp.Code != 0 {
 		t.Errorf("answer %v", resp)
 	}

@@ -253,10 +253,10 @@ func (b *Broker) consumeQueue(ctx context.Context, _ *remoting.Conn, cmd *remoti
 	} else if h.ConsumerGroup != "" {
 		body.FilterData = h.ConsumerGroup + " is not online!"
 	}
-	if !b.queries.enter(ctx) {
+	if !b.queries.Enter(ctx.Done()) {
 		return nil, ctx.Err()
 	}
-	defer b.queries.leave()
+	defer b.queries.Leave()
 	got, err := b.store.Get(h.Topic, h.QueueID, message.QueueOffset(max(h.Index, int64(first))), gantry.GetOptions{
 		Max: min(max(int(h.Count), 1), maxUnits), MaxBytes: maxUnitBytes,
 	})

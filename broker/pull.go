@@ -69,10 +69,10 @@ func (b *Broker) pullMessage(_ context.Context, c *remoting.Conn, cmd *remoting.
 		p.deadline = time.Now().Add(wait)
 	}
 	if _, end := b.queueRange(p.req.Topic, p.req.QueueID); p.next < end-farBehind {
-		if !b.backlogs.enter(c.Context()) {
+		if !b.backlogs.Enter(c.Context().Done()) {
 			return nil, c.Context().Err()
 		}
-		defer b.backlogs.leave()
+		defer b.backlogs.Leave()
 	}
 	if resp := p.again(); resp != nil {
 		return resp, nil
@@ -157,11 +157,11 @@ func (p *pull) subscription(group *remoting.GroupConfig) (_ *remoting.Command, e
 // the pull waits, or nobody is left to be answered.
 func (p *pull) again() *remoting.Command {
 	for {
-		if !p.b.pulls.enter(p.conn.Context()) {
+		if !p.b.pulls.Enter(p.conn.Context().Done()) {
 			return nil
 		}
 		resp, end, waits := p.look()
-		p.b.pulls.leave()
+		p.b.pulls.Leave()
 		if !waits {
 			return resp
 		}

@@ -43,10 +43,10 @@ func (b *Broker) queryMessage(ctx context.Context, _ *remoting.Conn, cmd *remoti
 		return nil, err
 	}
 	b.awaitDispatch(ctx)
-	if !b.queries.enter(ctx) {
+	if !b.queries.Enter(ctx.Done()) {
 		return nil, ctx.Err()
 	}
-	defer b.queries.leave()
+	defer b.queries.Leave()
 	opts := gantry.QueryOptions{
 		From: max(h.BeginTimestamp, 0), To: h.EndTimestamp,
 		Max:       min(max(int(h.MaxNum), 1), maxQueryMessages),
@@ -97,10 +97,10 @@ func (b *Broker) viewMessage(ctx context.Context, _ *remoting.Conn, cmd *remotin
 	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
 		return nil, err
 	}
-	if !b.queries.enter(ctx) {
+	if !b.queries.Enter(ctx.Done()) {
 		return nil, ctx.Err()
 	}
-	defer b.queries.leave()
+	defer b.queries.Leave()
 	rec, err := b.store.RecordAt(message.PhysicalOffset(h.Offset))
 	if errors.Is(err, gantry.ErrClosed) {
 		return nil, storeError(err)

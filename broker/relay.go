@@ -42,11 +42,11 @@ func (b *Broker) consumeDirectly(ctx context.Context, _ *remoting.Conn, cmd *rem
 	if err != nil {
 		return nil, remoting.Errorf(remoting.CodeSystemError, "message id %.64q: %v", h.MsgID, err)
 	}
-	if !b.queries.enter(ctx) {
+	if !b.queries.Enter(ctx.Done()) {
 		return nil, ctx.Err()
 	}
 	rec, err := b.store.RecordAt(at)
-	b.queries.leave()
+	b.queries.Leave()
 	if err != nil {
 		return nil, remoting.Errorf(remoting.CodeSystemError, "message id %.64q: %v", h.MsgID, err)
 	}
@@ -70,10 +70,10 @@ func (b *Broker) relay(ctx context.Context, cmd *remoting.Command, group, client
 	req.Ext, req.Body = cmd.Ext, body
 	ctx, cancel := context.WithTimeout(ctx, relayTimeout)
 	defer cancel()
-	if !b.relays.tryEnter() {
+	if !b.relays.TryEnter() {
 		return nil, remoting.Errorf(remoting.CodeSystemBusy, "%d clients are being asked already", maxRelays)
 	}
-	defer b.relays.leave()
+	defer b.relays.Leave()
 	got, err := member.Conn.(*remoting.Conn).Invoke(ctx, req)
 	if remoting.IsTimeout(err) {
 		return nil, remoting.Errorf(remoting.CodeConsumeMsgTimeout, "consumer <%s> <%s> Timeout: %v", group, client, err)
@@ -109,11 +109,11 @@ func (b *Broker) consumerStatus(ctx context.Context, _ *remoting.Conn, cmd *remo
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for _, m := range members {
-		if h.ClientAddr != "" && h.ClientAddr != m.ID || !b.relays.enter(ctx) {
+		if h.ClientAddr != "" && h.ClientAddr != m.ID || !b.relays.Enter(ctx.Done()) {
 			continue
 		}
 		wg.Go(func() {
-			defer b.relays.leave()
+			defer b.relays.Leave()
 			status, err := b.statusOf(ctx, m, &h)
 			if err != nil {
 				b.log.Info("client does not say where it is", "group", h.Group, "client", m.ID, "err", err)
