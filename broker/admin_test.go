@@ -151,12 +151,12 @@ func TestAdminOnBadDisk(t *testing.T) {
 	r.refused(remoting.CodeSystemError, remoting.ReqUpdateAndCreateTopic, h, nil)
 	g := remoting.NewGroupConfig("G")
 	r.refused(remoting.CodeSystemError, remoting.ReqUpdateAndCreateSubscriptionGroup, nil, remoting.EncodeBody(&g))
-	if err := r.b.save(); !errors.Is(err, faultfs.ErrNoSpace) {
+	if err := r.b.ops.Save(); !errors.Is(err, faultfs.ErrNoSpace) {
 		t.Errorf("save: %v", err)
 	}
 	fault.Clear()
 	r.send("T", 0, "m") // it is there, and saved when that is possible
-	if err := r.b.save(); err != nil {
+	if err := r.b.ops.Save(); err != nil {
 		t.Error(err)
 	}
 }

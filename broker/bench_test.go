@@ -181,7 +181,7 @@ func BenchmarkLongPoll(b *testing.B) {
 					}
 					done <- time.Now()
 				}()
-				for br.holds.count.Load() < int64(held) {
+				for br.ops.HeldPulls() < int64(held) {
 					runtime.Gosched()
 				}
 				start := time.Now()
@@ -310,7 +310,7 @@ func TestIdleMemory(t *testing.T) {
 			}
 		}
 	}
-	waitFor(t, func() bool { return b.holds.count.Load() == int64(*idle) })
+	waitFor(t, func() bool { return b.ops.HeldPulls() == int64(*idle) })
 	each := (used() - before) / uint64(*idle)
 	t.Logf("%d connections, each a member of a group with a held pull: %d MiB, %d bytes each", *idle, (each*uint64(*idle))>>20, each)
 	if each > 30<<10 { // 10 000 in 300 MiB

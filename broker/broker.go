@@ -6,10 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"net"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"strconv"
 	"sync"
@@ -20,9 +18,9 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/membership"
 	"github.com/gantrymq/gantry/internal/metadata"
+	"github.com/gantrymq/gantry/internal/ops"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vfs"
-	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -75,10 +73,11 @@ type Options struct {
 
 // Broker is a running broker. Start makes it, Shutdown ends it.
 type Broker struct {
-	opts Options
-	log  *slog.Logger
-	now  func() int64
-	cfg  atomic.Pointer[Config]
+	opts   Options
+	log    *slog.Logger
+	now    func() int64
+	cfg    atomic.Pointer[Config]
+	opsCfg atomic.Pointer[ops.Config] // the part of cfg that operations read
 	// configuring is held while the configuration is changed.
 	configuring sync.Mutex
 	keeper      settings.Keeper
@@ -88,32 +87,26 @@ type Broker struct {
 	listens   netip.Addr
 	storeHost netip.AddrPort // the same with the host resolved: part of message ids
 
-	store  countedStore
+	store  *gantry.Store
 	topics *metadata.Topics
 	groups *metadata.Groups
 	// offsets are what consumers have committed, filters their SQL92
 	// expressions.
 	offsets *metadata.Offsets
 	filters *metadata.Filters
-	// deliveredTo has the names of the topics that reconcileDelivered looks at next.
+	// deliveredTo has the names of the topics that got delayed messages since the last save.
 	deliveredTo sync.Map
 
-	clients  *membership.Registry
-	uniqKeys *message.UniqKeys
-	memory   int64 // of the machine, in bytes
+	clients *membership.Registry
 
-	server       *remoting.Server
-	registrar    *registrar
-	holds        *holds
-	pulls        base.Gate // reads of pulls, held ones included
-	queries      base.Gate // reads of queries and of messages by id
-	relays       base.Gate // clients that are asked on behalf of others
-	large        base.Gate // large bodies
-	largeAdmin   base.Gate // large bodies of administrators
-	backlogs     base.Gate // pulls far behind the end of their queue
-	transactions *transactions
-	stats        *stats
-	metrics      *metrics
+	ops        *ops.Broker // what the handlers call
+	server     *remoting.Server
+	registrar  *registrar
+	relays     base.Gate // clients that are asked on behalf of others
+	large      base.Gate // large bodies
+	largeAdmin base.Gate // large bodies of administrators
+	stats      *stats
+	metrics    *metrics
 
 	stop    context.CancelFunc // of the loops
 	loops   sync.WaitGroup
@@ -172,8 +165,8 @@ func newBroker(opts Options) (*Broker, error) {
 	opts.Config = opts.Config.withDefaults()
 	b := &Broker{
 		opts: opts, log: opts.Logger, now: opts.Now, start: time.Now(), failed: make(chan error, 1),
-		pulls: make(base.Gate, maxPulls), queries: make(base.Gate, maxQueries), relays: make(base.Gate, maxRelays), large: make(base.Gate, maxLarge),
-		largeAdmin: make(base.Gate, 1), backlogs: make(base.Gate, maxBacklogPulls),
+		relays: make(base.Gate, maxRelays), large: make(base.Gate, maxLarge),
+		largeAdmin: make(base.Gate, 1),
 	}
 	if b.log == nil {
 		b.log = slog.New(slog.DiscardHandler)
@@ -187,7 +180,7 @@ func newBroker(opts Options) (*Broker, error) {
 	if err := b.restoreSettings(); err != nil {
 		return nil, err
 	}
-	b.cfg.Store(new(b.opts.Config))
+	b.setConfig(new(b.opts.Config))
 	return b, errors.Join(b.config().Validate(), b.serverOptions().Validate())
 }
 
@@ -243,10 +236,8 @@ func (b *Broker) resolve(ctx context.Context, a net.Addr) error {
 // open opens the store, whose lock keeps others away from the directory, and
 // reads the state beside it.
 func (b *Broker) open(ctx context.Context) (err error) {
-	b.holds = newHolds(b)
 	b.stats = newStats(b)
 	b.metrics = newMetrics(b)
-	b.transactions = newTransactions(b)
 
 	so := b.opts.Store
 	so.StoreHost, so.FS, so.Logger = b.storeHost, b.opts.FS, b.log
@@ -259,9 +250,12 @@ func (b *Broker) open(ctx context.Context) (err error) {
 		t := topics.Load()
 		return t != nil && t.IsBatch(name) || also != nil && also(name)
 	}
+	var operations atomic.Pointer[ops.Broker] // nil while the store opens
 	arrived := so.Events.Arrived
 	so.Events.Arrived = func(a gantry.Arrival) {
-		b.holds.arrived(a)
+		if o := operations.Load(); o != nil {
+			o.Arrived(a)
+		}
 		if arrived != nil {
 			arrived(a)
 		}
@@ -281,13 +275,12 @@ func (b *Broker) open(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	b.store = countedStore{store, b.stats}
+	b.store = store
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, b.store.Close())
 		}
 	}()
-	b.memory = b.store.Memory()
 	dir := filepath.Join(b.opts.Dir, "config")
 	if b.topics, err = metadata.OpenTopics(b.opts.FS, dir, b.topicDefaults(), b.log); err != nil {
 		return err
@@ -302,13 +295,20 @@ func (b *Broker) open(ctx context.Context) (err error) {
 	if b.filters, err = metadata.OpenFilters(b.opts.FS, dir, b.log); err != nil {
 		return err
 	}
-	b.reconcile()
-	if err = b.transactions.restore(); err != nil {
+	b.clients = b.newRegistry()
+	b.ops = ops.New(ops.Env{
+		Store: store, StoreHost: b.storeHost, IsBatchTopic: so.IsBatchTopic,
+		Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Filters: b.filters, Clients: b.clients,
+		Config: b.opsCfg.Load, Now: b.now, Log: b.log, Observer: b.stats, FindProducer: b.findProducer,
+		Register: func(ctx context.Context, change uint64) { b.registrar.awaitTopic(ctx, change) },
+	})
+	operations.Store(b.ops)
+	b.ops.Reconcile()
+	if err = b.ops.RestoreTransactions(); err != nil {
+		b.clients.Close()
 		return err
 	}
 	b.keeper.Prune()
-	b.uniqKeys = message.NewUniqKeys(b.storeHost.Addr(), os.Getpid(), rand.Uint32(), time.Local)
-	b.clients = b.newRegistry()
 	return nil
 }
 
@@ -350,7 +350,7 @@ func (b *Broker) serve(listeners ...net.Listener) error {
 	b.stop = stop
 	b.registrar = newRegistrar(ctx, b, b.config().NameServers)
 	for _, loop := range []func(context.Context){
-		b.registrar.loop, b.saveLoop, b.transactions.loop, b.stats.loop,
+		b.registrar.loop, b.saveLoop, b.ops.CheckTransactions, b.stats.loop,
 	} {
 		b.loops.Go(func() { loop(ctx) })
 	}
@@ -370,6 +370,21 @@ func (b *Broker) serve(listeners ...net.Listener) error {
 // config returns the configuration of this moment. It is not to be changed.
 func (b *Broker) config() *Config { return b.cfg.Load() }
 
+// setConfig puts c in force.
+func (b *Broker) setConfig(c *Config) {
+	b.cfg.Store(c)
+	b.opsCfg.Store(&ops.Config{
+		ClusterName: c.ClusterName, BrokerName: c.BrokerName, RegionID: c.RegionID, Advertise: c.Advertise,
+		BrokerPermission: c.BrokerPermission, TraceOn: c.TraceOn, StoreReplyMessage: c.StoreReplyMessage,
+		AutoCreateTopic: c.AutoCreateTopic, AutoCreateSubscriptionGroup: c.AutoCreateSubscriptionGroup,
+		DefaultTopicQueueNums: c.DefaultTopicQueueNums, InMemoryMaxRatio: c.InMemoryMaxRatio,
+		EnablePropertyFilter: c.EnablePropertyFilter, FilterSupportRetry: c.FilterSupportRetry,
+		LongPolling: c.LongPolling, ShortPolling: c.ShortPolling, UseServerSideResetOffset: c.UseServerSideResetOffset,
+		RejectTransactionMessage: c.RejectTransactionMessage, TransactionTimeout: c.TransactionTimeout,
+		TransactionCheckInterval: c.TransactionCheckInterval, TransactionCheckMax: c.TransactionCheckMax,
+	})
+}
+
 // Addr is the address that clients get from the name server, host:port.
 func (b *Broker) Addr() string { return b.addr }
 
@@ -377,7 +392,7 @@ func (b *Broker) Addr() string { return b.addr }
 func (b *Broker) ListensOn() netip.Addr { return b.listens }
 
 // Store is the broker's store. It is closed by Shutdown.
-func (b *Broker) Store() *gantry.Store { return b.store.Store }
+func (b *Broker) Store() *gantry.Store { return b.store }
 
 // Failed receives an error when a listener failed for good: the broker serves
 // no new connections on it and is to be shut down.
@@ -405,7 +420,7 @@ func (b *Broker) closeParts(ctx context.Context) error {
 	if err := b.registrar.unregister(ctx); err != nil {
 		b.log.Info("name servers will notice by themselves", "err", err)
 	}
-	b.holds.close()
+	b.ops.StopHolding()
 	if err := b.server.Shutdown(ctx); err != nil {
 		b.log.Warn("connections closed before all was answered", "err", err)
 	}
@@ -413,13 +428,7 @@ func (b *Broker) closeParts(ctx context.Context) error {
 	b.serving.Wait()
 	b.loops.Wait()
 	b.clients.Close()
-	return errors.Join(append(errs, b.save(), b.store.Close())...)
-}
-
-// save writes what has changed of topics, groups, offsets and filters.
-func (b *Broker) save() error {
-	b.transactions.saveOffsets()
-	return errors.Join(b.topics.Save(), b.groups.Save(), b.offsets.Save(), b.filters.Save())
+	return errors.Join(append(errs, b.ops.Save(), b.store.Close())...)
 }
 
 // saveLoop saves every FlushOffsetInterval.
@@ -427,12 +436,22 @@ func (b *Broker) saveLoop(ctx context.Context) {
 	for {
 		select {
 		case <-time.After(b.config().FlushOffsetInterval):
-			b.reconcileDelivered(ctx)
-			if err := b.save(); err != nil {
+			b.ops.ReconcileDelivered(ctx, b.takeDelivered())
+			if err := b.ops.Save(); err != nil {
 				b.log.Error("cannot save the broker's state", "err", err)
 			}
 		case <-ctx.Done():
 			return
 		}
 	}
+}
+
+// takeDelivered empties deliveredTo and returns what it held.
+func (b *Broker) takeDelivered() []string {
+	var names []string
+	for name := range b.deliveredTo.Range {
+		b.deliveredTo.Delete(name)
+		names = append(names, name.(string))
+	}
+	return names
 }

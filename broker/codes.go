@@ -1,59 +1,59 @@
 package broker
 
 import (
-	"context"
 	"errors"
-	"strings"
 
 	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/internal/membership"
+	"github.com/gantrymq/gantry/internal/ops"
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// putCodes is what a producer is told for each outcome of a put (upstream:
-// SendMessageProcessor.handlePutMessageResult).
-var putCodes = map[gantry.PutStatus]struct {
-	code   int32
-	stored bool // the message is in the log: the answer says where
-	remark string
+// errorCodes maps the errors of operations to answers. The first row that matches
+// applies; any other error is SYSTEM_ERROR.
+var errorCodes = []struct {
+	err           error
+	code          int32
+	prefix        string // RocketMQ's words, put before the text of the error
+	forbiddenType string // the ext field of that name (upstream: ForbiddenType)
 }{
-	gantry.PutOK:                  {remoting.CodeSuccess, true, ""},
-	gantry.FlushDiskTimeout:       {remoting.CodeFlushDiskTimeout, true, ""},
-	gantry.ServiceNotAvailable:    {remoting.CodeServiceNotAvailable, false, "service not available now"},
-	gantry.MessageIllegal:         {remoting.CodeMessageIllegal, false, "the message is illegal, maybe msg body or properties length not matched"},
-	gantry.PropertiesSizeExceeded: {remoting.CodeMessageIllegal, false, "the message is illegal, maybe msg properties length limit 32k"},
-	gantry.OSPageCacheBusy:        {remoting.CodeSystemBusy, false, "[PC_SYNCHRONIZED]broker busy, start flow control for a while"},
-	gantry.CreateMappedFileFailed: {remoting.CodeSystemError, false, "create mapped file failed, server is busy or broken"},
-	gantry.UnknownError:           {remoting.CodeSystemError, false, "UNKNOWN_ERROR"},
+	{err: ops.ErrInvalid, code: remoting.CodeInvalidParameter},
+	{err: ops.ErrIllegalMessage, code: remoting.CodeMessageIllegal},
+	{err: ops.ErrNoTopic, code: remoting.CodeTopicNotExist},
+	{err: ops.ErrNoGroup, code: remoting.CodeSubscriptionGroupNotExist},
+	{err: ops.ErrNoOffset, code: remoting.CodeQueryNotFound},
+	{err: ops.ErrBeingChecked, code: remoting.CodeIllegalOperation},
+	{err: membership.ErrNotSubscribed, code: remoting.CodeSubscriptionNotExist},
+	{err: membership.ErrOldSubscription, code: remoting.CodeSubscriptionNotLatest},
+	{err: membership.ErrBadSubscription, code: remoting.CodeSubscriptionParseFailed},
+	{err: gantry.ErrClosed, code: remoting.CodeServiceNotAvailable},
+
+	{err: ops.ErrBrokerUnreadable, code: remoting.CodeNoPermission, forbiddenType: "1"},
+	{err: ops.ErrGroupDisabled, code: remoting.CodeNoPermission, forbiddenType: "2"},
+	{err: ops.ErrTopicUnreadable, code: remoting.CodeNoPermission, forbiddenType: "3"},
+	{err: membership.ErrNoBroadcast, code: remoting.CodeNoPermission, forbiddenType: "4"},
+	{err: ops.ErrTopicDenied, code: remoting.CodeNoPermission, forbiddenType: "5"},
+	{err: ops.ErrForbidden, code: remoting.CodeNoPermission},
+
+	{err: ops.ErrNoTimers, code: remoting.CodeSystemError, prefix: "accurate timer message is not enabled, timerWheelEnable is false: "},
+	{err: ops.NotStored(gantry.ServiceNotAvailable), code: remoting.CodeServiceNotAvailable, prefix: "service not available now: "},
+	{err: ops.NotStored(gantry.MessageIllegal), code: remoting.CodeMessageIllegal, prefix: "the message is illegal, maybe msg body or properties length not matched: "},
+	{err: ops.NotStored(gantry.PropertiesSizeExceeded), code: remoting.CodeMessageIllegal, prefix: "the message is illegal, maybe msg properties length limit 32k: "},
+	{err: ops.NotStored(gantry.OSPageCacheBusy), code: remoting.CodeSystemBusy, prefix: "[PC_SYNCHRONIZED]broker busy, start flow control for a while: "},
+	{err: ops.NotStored(gantry.CreateMappedFileFailed), code: remoting.CodeSystemError, prefix: "create mapped file failed, server is busy or broken: "},
+	{err: ops.NotStored(gantry.UnknownError), code: remoting.CodeSystemError, prefix: "UNKNOWN_ERROR: "},
 }
 
-// putResponse returns the code for the error of a put, and the remark: words of
-// upstream for those who search for them, then what happened here. stored says
-// that the message is in the log all the same.
-func putResponse(err error) (code int32, remark string, stored bool) {
-	status := gantry.PutStatusOf(err)
-	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
-		// Who waited for the disk went away; the message is in the log.
-		status = gantry.FlushDiskTimeout
+// errorResponse returns the answer for the error of a handler.
+func errorResponse(err error) *remoting.Command {
+	for _, row := range errorCodes {
+		if errors.Is(err, row.err) {
+			resp := remoting.NewResponse(row.code, row.prefix+err.Error())
+			if row.forbiddenType != "" {
+				resp.Ext.Set("forbiddenType", row.forbiddenType)
+			}
+			return resp
+		}
 	}
-	if r, ok := errors.AsType[*message.RejectError](err); ok && strings.HasPrefix(r.Field, "TIMER_") {
-		// Not the message's fault: as a broker without timerWheelEnable.
-		return remoting.CodeSystemError, "accurate timer message is not enabled, timerWheelEnable is false: " + err.Error(), false
-	}
-	to := putCodes[status]
-	remark = to.remark
-	switch {
-	case err == nil || remark == "":
-	default:
-		remark += ": " + err.Error()
-	}
-	return to.code, remark, to.stored
-}
-
-// storeError makes the error of a read the answer for it.
-func storeError(err error) error {
-	if errors.Is(err, gantry.ErrClosed) {
-		return remoting.Errorf(remoting.CodeServiceNotAvailable, "%v", err)
-	}
-	return remoting.Errorf(remoting.CodeSystemError, "%v", err)
+	return remoting.Response(err)
 }

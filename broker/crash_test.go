@@ -87,7 +87,7 @@ func TestCrashUnderLoad(t *testing.T) {
 			for text, x := range halves {
 				open[text] = x
 			}
-			if err := r.b.save(); err != nil { // the worst moment: the offsets are newer than the log
+			if err := r.b.ops.Save(); err != nil { // the worst moment: the offsets are newer than the log
 				t.Error(err)
 			}
 			mu.Unlock()

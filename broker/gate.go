@@ -7,23 +7,6 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// How much is read from the store at a time, whatever the number of clients that
-// ask: an answer takes memory from then on, until it is on its way. A pull may
-// take 4 MiB, when its first message is as large as that, a query three times as
-// much.
-const (
-	maxPulls   = 32
-	maxQueries = 4
-)
-
-// A pull more than farBehind messages behind the end of its queue may have to wait
-// for the disk. Only maxBacklogPulls of them read at a time, which leaves places
-// for the consumers that keep up.
-const (
-	farBehind       = 256
-	maxBacklogPulls = maxPulls * 3 / 4
-)
-
 // Bodies above largeBody bytes are handled maxLarge at a time: decoded, one may
 // take remoting.MaxExpansion times as much.
 const (

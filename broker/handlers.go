@@ -1,7 +1,10 @@
 package broker
 
 import (
+	"context"
+
 	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/internal/ops"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -18,7 +21,7 @@ func (b *Broker) inline(cmd *remoting.Command) bool {
 			return false
 		}
 		topic := remoting.SendTopic(cmd)
-		if isRetryTopic(topic) {
+		if ops.IsRetryTopic(topic) {
 			return false
 		}
 		_, ok := b.topics.Get(topic)
@@ -32,68 +35,98 @@ func (b *Broker) inline(cmd *remoting.Command) bool {
 // answered REQUEST_CODE_NOT_SUPPORTED.
 func (b *Broker) handlers() *remoting.Mux {
 	m := remoting.NewMux()
-	m.Handle(b.sendMessage, remoting.ReqSendMessage, remoting.ReqSendMessageV2, remoting.ReqSendBatchMessage)
-	m.Handle(b.sendBack, remoting.ReqConsumerSendMsgBack)
-	m.Handle(b.sendReply, remoting.ReqSendReplyMessage, remoting.ReqSendReplyMessageV2)
-	m.Handle(b.endTransaction, remoting.ReqEndTransaction)
-	m.Handle(b.resumeCheck, remoting.ReqResumeCheckHalfMessage)
+	handle := func(h remoting.Handler, codes ...int32) {
+		m.Handle(func(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+			resp, err := h(ctx, c, cmd)
+			if err != nil {
+				return errorResponse(err), nil
+			}
+			return resp, nil
+		}, codes...)
+	}
+	handle(b.sendMessage, remoting.ReqSendMessage, remoting.ReqSendMessageV2, remoting.ReqSendBatchMessage)
+	handle(b.sendBack, remoting.ReqConsumerSendMsgBack)
+	handle(b.sendReply, remoting.ReqSendReplyMessage, remoting.ReqSendReplyMessageV2)
+	handle(b.endTransaction, remoting.ReqEndTransaction)
+	handle(b.resumeCheck, remoting.ReqResumeCheckHalfMessage)
 
-	m.Handle(b.pullMessage, remoting.ReqPullMessage, remoting.ReqLitePullMessage)
-	m.Handle(b.queryConsumerOffset, remoting.ReqQueryConsumerOffset)
-	m.Handle(b.updateConsumerOffset, remoting.ReqUpdateConsumerOffset)
-	m.Handle(b.maxOffset, remoting.ReqGetMaxOffset)
-	m.Handle(b.minOffset, remoting.ReqGetMinOffset)
-	m.Handle(b.searchOffset, remoting.ReqSearchOffsetByTimestamp)
-	m.Handle(b.earliestStoreTime, remoting.ReqGetEarliestMsgStoreTime)
+	handle(b.pullMessage, remoting.ReqPullMessage, remoting.ReqLitePullMessage)
+	handle(b.queryConsumerOffset, remoting.ReqQueryConsumerOffset)
+	handle(b.updateConsumerOffset, remoting.ReqUpdateConsumerOffset)
+	handle(b.maxOffset, remoting.ReqGetMaxOffset)
+	handle(b.minOffset, remoting.ReqGetMinOffset)
+	handle(b.searchOffset, remoting.ReqSearchOffsetByTimestamp)
+	handle(b.earliestStoreTime, remoting.ReqGetEarliestMsgStoreTime)
 
-	m.Handle(b.heartBeat, remoting.ReqHeartBeat)
-	m.Handle(b.unregisterClient, remoting.ReqUnregisterClient)
-	m.Handle(b.consumerList, remoting.ReqGetConsumerListByGroup)
-	m.Handle(b.body(b.checkClientConfig), remoting.ReqCheckClientConfig)
-	m.Handle(b.body(b.lockQueues), remoting.ReqLockBatchMQ)
-	m.Handle(b.body(b.unlockQueues), remoting.ReqUnlockBatchMQ)
+	handle(b.heartBeat, remoting.ReqHeartBeat)
+	handle(b.unregisterClient, remoting.ReqUnregisterClient)
+	handle(b.consumerList, remoting.ReqGetConsumerListByGroup)
+	handle(b.body(b.checkClientConfig), remoting.ReqCheckClientConfig)
+	handle(b.body(b.lockQueues), remoting.ReqLockBatchMQ)
+	handle(b.body(b.unlockQueues), remoting.ReqUnlockBatchMQ)
 
-	m.Handle(b.queryMessage, remoting.ReqQueryMessage)
-	m.Handle(b.viewMessage, remoting.ReqViewMessageByID)
+	handle(b.queryMessage, remoting.ReqQueryMessage)
+	handle(b.viewMessage, remoting.ReqViewMessageByID)
 
-	m.Handle(b.createTopic, remoting.ReqUpdateAndCreateTopic)
-	m.Handle(b.adminBody(b.createTopics), remoting.ReqUpdateAndCreateTopicList)
-	m.Handle(b.deleteTopic, remoting.ReqDeleteTopicInBroker)
-	m.Handle(b.allTopics, remoting.ReqGetAllTopicConfig)
-	m.Handle(b.topicConfig, remoting.ReqGetTopicConfig)
-	m.Handle(b.systemTopics, remoting.ReqGetSystemTopicListFromBroker)
-	m.Handle(b.adminBody(b.updateGroup), remoting.ReqUpdateAndCreateSubscriptionGroup)
-	m.Handle(b.adminBody(b.updateGroups), remoting.ReqUpdateSubscriptionGroupList)
-	m.Handle(b.allGroups, remoting.ReqGetAllSubscriptionGroupConfig)
-	m.Handle(b.groupConfig, remoting.ReqGetSubscriptionGroupConfig)
-	m.Handle(b.groupForbidden, remoting.ReqUpdateAndGetGroupForbidden)
-	m.Handle(b.deleteGroup, remoting.ReqDeleteSubscriptionGroup)
-	m.Handle(b.getConfig, remoting.ReqGetBrokerConfig)
-	m.Handle(b.adminBody(b.updateConfig), remoting.ReqUpdateBrokerConfig)
+	handle(b.createTopic, remoting.ReqUpdateAndCreateTopic)
+	handle(b.adminBody(b.createTopics), remoting.ReqUpdateAndCreateTopicList)
+	handle(b.deleteTopic, remoting.ReqDeleteTopicInBroker)
+	handle(b.allTopics, remoting.ReqGetAllTopicConfig)
+	handle(b.topicConfig, remoting.ReqGetTopicConfig)
+	handle(b.systemTopics, remoting.ReqGetSystemTopicListFromBroker)
+	handle(b.adminBody(b.updateGroup), remoting.ReqUpdateAndCreateSubscriptionGroup)
+	handle(b.adminBody(b.updateGroups), remoting.ReqUpdateSubscriptionGroupList)
+	handle(b.allGroups, remoting.ReqGetAllSubscriptionGroupConfig)
+	handle(b.groupConfig, remoting.ReqGetSubscriptionGroupConfig)
+	handle(b.groupForbidden, remoting.ReqUpdateAndGetGroupForbidden)
+	handle(b.deleteGroup, remoting.ReqDeleteSubscriptionGroup)
+	handle(b.getConfig, remoting.ReqGetBrokerConfig)
+	handle(b.adminBody(b.updateConfig), remoting.ReqUpdateBrokerConfig)
 
-	m.Handle(b.runningInfo, remoting.ReqGetConsumerRunningInfo)
-	m.Handle(b.consumeDirectly, remoting.ReqConsumeMessageDirectly)
-	m.Handle(b.consumerStatus, remoting.ReqInvokeBrokerToGetConsumerStatus)
-	m.Handle(b.resetOffset, remoting.ReqInvokeBrokerToResetOffset)
+	handle(b.runningInfo, remoting.ReqGetConsumerRunningInfo)
+	handle(b.consumeDirectly, remoting.ReqConsumeMessageDirectly)
+	handle(b.consumerStatus, remoting.ReqInvokeBrokerToGetConsumerStatus)
+	handle(b.resetOffset, remoting.ReqInvokeBrokerToResetOffset)
 
-	m.Handle(b.consumerConnections, remoting.ReqGetConsumerConnectionList)
-	m.Handle(b.producerConnections, remoting.ReqGetProducerConnectionList)
-	m.Handle(b.allProducers, remoting.ReqGetAllProducerInfo)
-	m.Handle(b.topicStats, remoting.ReqGetTopicStatsInfo)
-	m.Handle(b.consumeStats, remoting.ReqGetConsumeStats)
-	m.Handle(b.brokerConsumeStats, remoting.ReqGetBrokerConsumeStats)
-	m.Handle(b.topicConsumers, remoting.ReqQueryTopicConsumeByWho)
-	m.Handle(b.consumeTimeSpan, remoting.ReqQueryConsumeTimeSpan)
-	m.Handle(b.groupTopics, remoting.ReqQueryTopicsByConsumer)
-	m.Handle(b.groupSubscription, remoting.ReqQuerySubscriptionByConsumer)
-	m.Handle(b.consumeQueue, remoting.ReqQueryConsumeQueue)
-	m.Handle(b.allConsumerOffsets, remoting.ReqGetAllConsumerOffset)
-	m.Handle(b.allDelayOffsets, remoting.ReqGetAllDelayOffset)
-	m.Handle(b.correctionOffsets, remoting.ReqQueryCorrectionOffset)
-	m.Handle(b.cloneOffsets, remoting.ReqCloneGroupOffset)
-	m.Handle(b.clean, remoting.ReqCleanExpiredConsumeQueue, remoting.ReqCleanUnusedTopic, remoting.ReqDeleteExpiredCommitLog)
-	m.Handle(b.statsData, remoting.ReqViewBrokerStatsData)
-	m.Handle(b.runtimeInfo, remoting.ReqGetBrokerRuntimeInfo)
-	m.Handle(b.haStatus, remoting.ReqGetBrokerHAStatus)
+	handle(b.consumerConnections, remoting.ReqGetConsumerConnectionList)
+	handle(b.producerConnections, remoting.ReqGetProducerConnectionList)
+	handle(b.allProducers, remoting.ReqGetAllProducerInfo)
+	handle(b.topicStats, remoting.ReqGetTopicStatsInfo)
+	handle(b.consumeStats, remoting.ReqGetConsumeStats)
+	handle(b.brokerConsumeStats, remoting.ReqGetBrokerConsumeStats)
+	handle(b.topicConsumers, remoting.ReqQueryTopicConsumeByWho)
+	handle(b.consumeTimeSpan, remoting.ReqQueryConsumeTimeSpan)
+	handle(b.groupTopics, remoting.ReqQueryTopicsByConsumer)
+	handle(b.groupSubscription, remoting.ReqQuerySubscriptionByConsumer)
+	handle(b.consumeQueue, remoting.ReqQueryConsumeQueue)
+	handle(b.allConsumerOffsets, remoting.ReqGetAllConsumerOffset)
+	handle(b.allDelayOffsets, remoting.ReqGetAllDelayOffset)
+	handle(b.correctionOffsets, remoting.ReqQueryCorrectionOffset)
+	handle(b.cloneOffsets, remoting.ReqCloneGroupOffset)
+	handle(b.clean, remoting.ReqCleanExpiredConsumeQueue, remoting.ReqCleanUnusedTopic, remoting.ReqDeleteExpiredCommitLog)
+	handle(b.statsData, remoting.ReqViewBrokerStatsData)
+	handle(b.runtimeInfo, remoting.ReqGetBrokerRuntimeInfo)
+	handle(b.haStatus, remoting.ReqGetBrokerHAStatus)
 	return m
+}
+
+func success() *remoting.Command { return remoting.NewResponse(remoting.CodeSuccess, "") }
+
+func headerResponse(h remoting.Header) *remoting.Command {
+	resp := success()
+	resp.SetHeader(h)
+	return resp
+}
+
+func bodyResponse(body remoting.Body) *remoting.Command {
+	resp := success()
+	resp.Body = remoting.EncodeBody(body)
+	return resp
+}
+
+func bodyOrError(body remoting.Body, err error) (*remoting.Command, error) {
+	if err != nil {
+		return nil, err
+	}
+	return bodyResponse(body), nil
 }

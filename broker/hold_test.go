@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/ops"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -31,7 +32,7 @@ func TestHold(t *testing.T) {
 	}{
 		{name: "nothing comes", after: 15 * time.Second, code: remoting.CodePullNotFound},
 		{name: "nothing comes, long wish", header: func(h *remoting.PullMessageRequest) { h.SuspendTimeoutMillis = 1 << 62 },
-			after: maxHold, code: remoting.CodePullNotFound},
+			after: ops.MaxHold, code: remoting.CodePullNotFound},
 		{name: "no time to wait", header: func(h *remoting.PullMessageRequest) { h.SuspendTimeoutMillis = 0 }, code: remoting.CodePullNotFound},
 		{name: "negative time", header: func(h *remoting.PullMessageRequest) { h.SuspendTimeoutMillis = -1 << 63 }, code: remoting.CodePullNotFound},
 		{name: "a message", meantime: func(r *rig) { r.send("T", 0, "m") }, next: 1, bodies: "m"},
@@ -83,72 +84,8 @@ func TestHold(t *testing.T) {
 				if resp.Code != c.code || got.NextBeginOffset != c.next || strings.Join(bodies, " ") != c.bodies {
 					t.Errorf("answer %v, next %d, bodies %q; want %s, %d, %q", resp, got.NextBeginOffset, bodies, remoting.ResponseName(c.code), c.next, c.bodies)
 				}
-				if n := r.b.holds.count.Load(); n != 0 {
+				if n := r.b.ops.HeldPulls(); n != 0 {
 					t.Errorf("%d are held afterwards", n)
-				}
-			})
-		})
-	}
-}
-
-// TestHoldMovesOn: what was looked at while a pull was held is not looked at
-// again, and not skipped either.
-func TestHoldMovesOn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := startRig(t)
-		r.createTopic("T", 1)
-		h := holdHeader("T", 0, 0)
-		h.Subscription = "x"
-		for range 5 {
-			r.send("T", 0, "m", "TAGS", "y")
-		}
-		done := r.later(remoting.ReqPullMessage, h)
-		synctest.Wait()
-		if n := r.b.holds.count.Load(); n != 1 {
-			t.Fatalf("%d are held, want 1: what does not match is no reason to answer", n)
-		}
-		r.b.holds.mu.Lock()
-		for w := range r.b.holds.queues[queueKey{"T", 0}] {
-			if w.pull.next != 5 {
-				t.Errorf("it would look again from %d on", w.pull.next)
-			}
-		}
-		r.b.holds.mu.Unlock()
-		r.send("T", 0, "n", "TAGS", "x")
-		if got := records(t, await(t, done).Body); len(got) != 1 || got[0].QueueOffset != 5 {
-			t.Fatalf("got %v", got)
-		}
-	})
-}
-
-// TestHoldRaces: a message, or a reset, between the look and the wait is noticed.
-func TestHoldRaces(t *testing.T) {
-	for name, meantime := range map[string]func(*rig){
-		"message": func(r *rig) { r.send("T", 0, "m") },
-		"reset": func(r *rig) {
-			r.b.offsets.AssignReset("CG", "T", 0, 0)
-			r.b.holds.wakeQueue("CG", "T", 0)
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				r := startRig(t)
-				r.createTopic("T", 1)
-				conn := r.b.server.Conns()[0]
-				cmd := remoting.NewRequest(remoting.ReqPullMessage, nil)
-				p := &pull{b: r.b, conn: conn, cmd: cmd, req: *holdHeader("T", 0, 0), held: true, deadline: time.Now().Add(time.Minute)}
-				_, end, waits := p.look()
-				if !waits {
-					t.Fatal("it does not wait")
-				}
-				meantime(r)
-				synctest.Wait()
-				if !r.b.holds.add(p, end) {
-					t.Fatal("not held")
-				}
-				synctest.Wait()
-				if n := r.b.holds.count.Load(); n != 0 {
-					t.Fatal("it waits, though something has come")
 				}
 			})
 		})
@@ -168,7 +105,7 @@ func TestHoldEnds(t *testing.T) {
 		}
 		mine := r.later(remoting.ReqPullMessage, holdHeader("T", 0, 0))
 		synctest.Wait()
-		if n := r.b.holds.count.Load(); n != 11 {
+		if n := r.b.ops.HeldPulls(); n != 11 {
 			t.Fatalf("%d are held, want 11", n)
 		}
 		p.close()
@@ -178,9 +115,8 @@ func TestHoldEnds(t *testing.T) {
 				t.Errorf("answer on a closed connection: %v", resp)
 			}
 		}
-		h := r.b.holds
-		if len(h.conns) != 1 || len(h.queues) != 1 || h.count.Load() != 1 || len(h.woken) != 0 {
-			t.Errorf("what is left: %d connections, %d queues, %d pulls", len(h.conns), len(h.queues), h.count.Load())
+		if n := r.b.ops.HeldPulls(); n != 1 {
+			t.Errorf("%d are held, want 1", n)
 		}
 		if s := r.b.server.Stats(); s.Held != 1 {
 			t.Errorf("the server holds %d requests, want 1", s.Held)
@@ -193,9 +129,6 @@ func TestHoldEnds(t *testing.T) {
 		}
 		if took := time.Since(start); took > 3*time.Second {
 			t.Errorf("the shutdown took %v", took)
-		}
-		if h.add(&pull{}, 0) {
-			t.Error("a pull waits at a broker that is closed")
 		}
 	})
 }
@@ -223,21 +156,14 @@ func TestHoldCrowd(t *testing.T) {
 			}
 		})
 	}
-	waitFor(t, func() bool { return r.b.holds.count.Load() == crowd })
+	waitFor(t, func() bool { return r.b.ops.HeldPulls() == crowd })
 	before, most := runtime.NumGoroutine(), 0
-	for i := range 20 { // nobody wants them, but all have to look
+	for range 20 { // they match no filter, but wake every pull
 		r.send("T", 0, "m", "a", "0")
 		most = max(most, runtime.NumGoroutine())
-		waitFor(t, func() bool { return r.b.holds.count.Load() == crowd })
-		if h := r.b.holds; i == 19 {
-			h.mu.Lock()
-			if h.wakers > maxWakers {
-				t.Errorf("%d wakers, at most %d", h.wakers, maxWakers)
-			}
-			h.mu.Unlock()
-		}
+		waitFor(t, func() bool { return r.b.ops.HeldPulls() == crowd })
 	}
-	if most > before+maxWakers+20 {
+	if most > before+ops.MaxPulls+20 {
 		t.Errorf("%d goroutines, %d before", most, before)
 	}
 	r.send("T", 0, "m", "a", "1")

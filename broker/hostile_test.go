@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/ops"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -184,7 +185,7 @@ func TestNeverReads(t *testing.T) {
 	<-done
 	// Queued answers, one beyond the bound for each connection at most; answers
 	// that are being made; garbage that the collector lets be.
-	bound := uint64(2 * (4*queued + 20*(12<<20) + maxPulls*(2<<20) + maxQueries*(24<<20)))
+	bound := uint64(2 * (4*queued + 20*(12<<20) + ops.MaxPulls*(2<<20) + ops.MaxQueries*(24<<20)))
 	grown := max(most, before) - before
 	if grown > bound {
 		t.Errorf("the heap grew by %d MiB, at most %d MiB", grown>>20, bound>>20)

@@ -1,85 +1,12 @@
 package broker
 
 import (
-	"context"
 	"strings"
 	"sync/atomic"
 
-	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/internal/ops"
 	"github.com/gantrymq/gantry/message"
 )
-
-// countedStore is the store as requests use it: what they put is counted by topic
-// and kind, for the metrics.
-type countedStore struct {
-	*gantry.Store
-	stats *stats
-}
-
-// Put stores a message whose size was accepted earlier: a retry, a half message,
-// a commit. A limit that has been lowered since does not apply to it.
-func (s countedStore) Put(ctx context.Context, m *message.Message) (gantry.PutResult, error) {
-	res, err := s.PutAgain(ctx, m)
-	if res.Count > 0 {
-		props := m.Properties.Reserved()
-		s.stats.came(m, messageKind(&props), &res)
-	}
-	return res, err
-}
-
-// put stores a new message of kind k.
-func (s countedStore) put(ctx context.Context, m *message.Message, k kind) (gantry.PutResult, error) {
-	began := s.stats.uptime()
-	res, err := s.Store.Put(ctx, m)
-	s.stats.putLatency.add(s.stats.uptime() - began)
-	if res.Count > 0 {
-		s.stats.came(m, k, &res)
-	}
-	return res, err
-}
-
-func (s countedStore) PutBatch(ctx context.Context, msgs []*message.Message) (gantry.PutResult, error) {
-	began := s.stats.uptime()
-	res, err := s.Store.PutBatch(ctx, msgs)
-	s.stats.putLatency.add(s.stats.uptime() - began)
-	if res.Count > 0 {
-		s.stats.came(msgs[0], normal, &res)
-	}
-	return res, err
-}
-
-func (s countedStore) Get(topic string, id int32, from message.QueueOffset, opts gantry.GetOptions) (gantry.GetResult, error) {
-	began := s.stats.uptime()
-	got, err := s.Store.Get(topic, id, from, opts)
-	s.stats.longestGet.add((s.stats.uptime() - began).Milliseconds())
-	return got, err
-}
-
-// kind is what a message is for (upstream: TopicMessageType).
-type kind int
-
-const (
-	normal kind = iota
-	fifo
-	delay
-	transaction
-	kinds
-)
-
-func (k kind) String() string { return [...]string{"normal", "fifo", "delay", "transaction"}[k] }
-
-// messageKind tells the kind of a message by its properties.
-func messageKind(r *message.Reserved) kind {
-	switch {
-	case strings.EqualFold(r.TransactionPrepared, "true"):
-		return transaction
-	case r.ShardingKey != "":
-		return fifo
-	case r.Delay != "" || r.Timed:
-		return delay
-	}
-	return normal
-}
 
 // Upper bounds of the sizes of messages, in bytes, and of the times that
 // transactions take, in seconds: upstream's, which calls the latter milliseconds.
@@ -129,38 +56,26 @@ func (h *tally) buckets(bounds []float64) map[float64]uint64 {
 	return of
 }
 
-// came counts messages that were stored for a request: what goes to a retry topic
-// or to the dead letters came before, and what the broker notes for itself never
-// did.
-func (s *stats) came(m *message.Message, k kind, res *gantry.PutResult) {
-	if group, ok := strings.CutPrefix(m.Topic, dlqPrefix); ok {
-		s.gaveUp(group, m)
-		return
-	}
-	if isRetryTopic(m.Topic) || m.Topic == message.OpHalfTopic {
-		return
-	}
-	if k == transaction && m.Topic == message.HalfTopic {
-		if _, again := m.Properties.Get(propFirst); again {
-			return // a copy
-		}
-	}
-	s.topic(res.Topic).in[k].add(res.Count, res.Size)
-}
+// Received implements ops.Observer.
+func (s *stats) Received(topic string, k ops.Kind, n, size int) { s.topic(topic).in[k].add(n, size) }
 
 // delivered counts a message whose delay is over.
 func (s *stats) delivered(topic string, size int) {
-	if !isRetryTopic(topic) && !strings.HasPrefix(topic, dlqPrefix) {
-		s.topic(topic).in[delay].add(1, size)
+	if !ops.IsRetryTopic(topic) && !strings.HasPrefix(topic, message.DLQPrefix) {
+		s.topic(topic).in[ops.Delay].add(1, size)
 	}
 }
 
-// gaveUp counts a message that went to the dead letters of a group, by the topic
-// that it came from. That is a property, so it has to be a topic that exists.
-func (s *stats) gaveUp(group string, m *message.Message) {
-	from, _ := m.Properties.Get(propRetryTopic)
-	if _, ok := s.b.topics.Get(from); !ok {
-		from = retryPrefix + group
+// DeadLettered implements ops.Observer.
+func (s *stats) DeadLettered(group, topic string) { s.group(group, topic).dead.Add(1) }
+
+// TransactionEnded implements ops.Observer.
+func (s *stats) TransactionEnded(topic string, committed bool, age int64) {
+	of := s.topic(topic)
+	if !committed {
+		of.rolledBack.Add(1)
+		return
 	}
-	s.group(group, from).dead.Add(1)
+	of.committed.Add(1)
+	of.finish.add(max(age, 0)/1000, finishBounds)
 }

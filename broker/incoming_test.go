@@ -12,30 +12,6 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// TestMessageKind: as upstream tells them, the first that fits.
-func TestMessageKind(t *testing.T) {
-	for _, tc := range []struct {
-		props []string
-		want  kind
-	}{
-		{nil, normal},
-		{[]string{"KEYS", "DELAY TRAN_MSG __SHARDINGKEY"}, normal},
-		{[]string{"MODEL", "DELAY"}, normal},
-		{[]string{"TRAN_MSG", "false"}, normal},
-		{[]string{"TRAN_MSG", "TRUE", "DELAY", "1"}, transaction},
-		{[]string{"__SHARDINGKEY", "k", "DELAY", "1"}, fifo},
-		{[]string{"DELAY", "1"}, delay},
-		{[]string{"TIMER_DELAY_SEC", "1"}, delay},
-		{[]string{"TIMER_DELIVER_MS", "1"}, delay},
-		{[]string{"__STARTDELIVERTIME", "1"}, delay},
-	} {
-		props := message.NewProperties(tc.props...).Reserved()
-		if got := messageKind(&props); got != tc.want {
-			t.Errorf("%q: %v, want %v", tc.props, got, tc.want)
-		}
-	}
-}
-
 // TestDelayOffsets: 28 and 45 tell how far each delay level has come.
 func TestDelayOffsets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -69,12 +45,12 @@ func TestDelayOffsets(t *testing.T) {
 func TestCountedNames(t *testing.T) {
 	s := newStats(nil)
 	for i := range maxCounted + 10 {
-		s.put(fmt.Sprint("T", i), 1, 1, remoting.CodeSuccess)
-		s.got(fmt.Sprint("CG", i), "T", 1, 1)
-		s.pulledTo(fmt.Sprint("CG", i), "T", 0, 1)
+		s.Sent(fmt.Sprint("T", i), 1, 1, true)
+		s.Pulled(fmt.Sprint("CG", i), "T", 1, 1)
+		s.PulledTo(fmt.Sprint("CG", i), "T", 0, 1)
 	}
 	for i := range int32(maxPulled) {
-		s.pulledTo("CG0", "T", i, 1)
+		s.PulledTo("CG0", "T", i, 1)
 	}
 	topics, groups := s.snapshot()
 	if len(topics) != maxCounted || len(groups) != maxCounted || s.pulled.Load() != maxPulled {

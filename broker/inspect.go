@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/metadata"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -55,10 +54,10 @@ func (b *Broker) topicStats(_ context.Context, _ *remoting.Conn, cmd *remoting.C
 	}
 	body := remoting.TopicStats{OffsetTable: make(map[remoting.MessageQueue]remoting.TopicOffset)}
 	for id := range max(topic.ReadQueueNums, topic.WriteQueueNums) {
-		first, end := b.queueRange(h.Topic, id)
+		first, end := b.ops.QueueRange(h.Topic, id)
 		o := remoting.TopicOffset{MinOffset: int64(first), MaxOffset: int64(end)}
 		if end > first {
-			o.LastUpdateTimestamp = b.timeAt(h.Topic, id, end-1)
+			o.LastUpdateTimestamp = b.ops.TimeAt(h.Topic, id, end-1)
 		}
 		body.OffsetTable[b.queue(h.Topic, id)] = o
 	}
@@ -68,24 +67,6 @@ func (b *Broker) topicStats(_ context.Context, _ *remoting.Conn, cmd *remoting.C
 
 func (b *Broker) queue(topic string, id int32) remoting.MessageQueue {
 	return remoting.MessageQueue{Topic: topic, BrokerName: b.config().BrokerName, QueueID: id}
-}
-
-// queueRange is the range of a queue; that of one without messages is empty.
-func (b *Broker) queueRange(topic string, id int32) (first, end message.QueueOffset) {
-	first, end, err := b.store.QueueRange(topic, id)
-	if err != nil {
-		return 0, 0
-	}
-	return first, end
-}
-
-// timeAt is the store time of a message in ms, 0 when it cannot be read.
-func (b *Broker) timeAt(topic string, id int32, off message.QueueOffset) int64 {
-	t, err := b.store.StoreTimeAt(topic, id, off)
-	if err != nil {
-		return 0
-	}
-	return t
 }
 
 // consumeStats answers 208 GET_CONSUME_STATS: how far a group has come in each
@@ -123,13 +104,13 @@ func (b *Broker) addConsumeStats(to *remoting.ConsumeStats, group, name string) 
 	}
 	committed := b.offsets.Queues(group, name)
 	for id := range topic.ReadQueueNums {
-		first, end := b.queueRange(name, id)
+		first, end := b.ops.QueueRange(name, id)
 		at := committed[id]
 		o := remoting.ConsumeOffset{
 			BrokerOffset: int64(end), ConsumerOffset: at, PullOffset: min(max(at, b.stats.pulledUpTo(group, name, id)), max(at, int64(end))),
 		}
 		if last := message.QueueOffset(at - 1); last >= first && last < end {
-			o.LastTimestamp = b.timeAt(name, id, last)
+			o.LastTimestamp = b.ops.TimeAt(name, id, last)
 		}
 		to.OffsetTable[b.queue(name, id)] = o
 	}
@@ -187,17 +168,17 @@ func (b *Broker) consumeTimeSpan(_ context.Context, _ *remoting.Conn, cmd *remot
 	var body remoting.TimeSpans
 	for id := range topic.WriteQueueNums {
 		s := remoting.TimeSpan{Queue: b.queue(h.Topic, id), MinTimeStamp: -1, MaxTimeStamp: -1}
-		first, end := b.queueRange(h.Topic, id)
+		first, end := b.ops.QueueRange(h.Topic, id)
 		if end > first {
-			s.MinTimeStamp, s.MaxTimeStamp = b.timeAt(h.Topic, id, first), b.timeAt(h.Topic, id, end-1)
+			s.MinTimeStamp, s.MaxTimeStamp = b.ops.TimeAt(h.Topic, id, first), b.ops.TimeAt(h.Topic, id, end-1)
 		}
 		s.ConsumeTimeStamp = s.MinTimeStamp
 		at, ok := b.offsets.Query(h.Group, h.Topic, id)
 		if last := message.QueueOffset(at - 1); ok && last >= first && last < end {
-			s.ConsumeTimeStamp = b.timeAt(h.Topic, id, last)
+			s.ConsumeTimeStamp = b.ops.TimeAt(h.Topic, id, last)
 		}
 		if next := message.QueueOffset(at); next >= first && next < end {
-			s.DelayTime = max(b.now()-b.timeAt(h.Topic, id, next), 0)
+			s.DelayTime = max(b.now()-b.ops.TimeAt(h.Topic, id, next), 0)
 		}
 		body.Spans = append(body.Spans, s)
 	}
@@ -227,12 +208,6 @@ func (b *Broker) groupSubscription(_ context.Context, _ *remoting.Conn, cmd *rem
 	return bodyResponse(&body), nil
 }
 
-// Bounds of one answer to 321.
-const (
-	maxUnits     = 4096
-	maxUnitBytes = 4 << 20 // of their records
-)
-
 // consumeQueue answers 321 QUERY_CONSUME_QUEUE with units of a queue.
 func (b *Broker) consumeQueue(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
 	var h remoting.QueryQueueRequest
@@ -244,7 +219,7 @@ func (b *Broker) consumeQueue(ctx context.Context, _ *remoting.Conn, cmd *remoti
 		return nil, remoting.Errorf(remoting.CodeSystemError, "%d@%s is not exist!", h.QueueID, h.Topic)
 	}
 	if err != nil {
-		return nil, storeError(err)
+		return nil, err
 	}
 	body := remoting.QueueContent{MinQueueIndex: int64(first), MaxQueueIndex: int64(end), Units: []remoting.QueueUnit{}}
 	if s := b.clients.Members.Subscription(h.ConsumerGroup, h.Topic); s != nil {
@@ -253,17 +228,11 @@ func (b *Broker) consumeQueue(ctx context.Context, _ *remoting.Conn, cmd *remoti
 	} else if h.ConsumerGroup != "" {
 		body.FilterData = h.ConsumerGroup + " is not online!"
 	}
-	if !b.queries.Enter(ctx.Done()) {
-		return nil, ctx.Err()
-	}
-	defer b.queries.Leave()
-	got, err := b.store.Get(h.Topic, h.QueueID, message.QueueOffset(max(h.Index, int64(first))), gantry.GetOptions{
-		Max: min(max(int(h.Count), 1), maxUnits), MaxBytes: maxUnitBytes,
-	})
+	records, err := b.ops.Browse(ctx, h.Topic, h.QueueID, message.QueueOffset(h.Index), int(h.Count))
 	if err != nil {
-		return nil, storeError(err)
+		return nil, err
 	}
-	for _, r := range got.Records {
+	for _, r := range records {
 		m, err := message.Decode(r.Bytes)
 		if err != nil {
 			continue
@@ -298,42 +267,10 @@ func (b *Broker) clean(ctx context.Context, _ *remoting.Conn, cmd *remoting.Comm
 	switch cmd.Code {
 	case remoting.ReqDeleteExpiredCommitLog:
 		if _, err := b.store.Clean(ctx, gantry.CleanOptions{AnyHour: true}); err != nil {
-			return nil, storeError(err)
+			return nil, err
 		}
 	case remoting.ReqCleanUnusedTopic:
-		for _, topic := range b.storedTopics() {
-			// Asked for each topic in turn: removals take time, and topics are made meanwhile.
-			if !b.topics.IsUnused(topic) {
-				continue
-			}
-			if err := b.removeQueues(topic); err != nil {
-				return nil, err
-			}
-		}
+		return success(), b.ops.RemoveUnusedTopics()
 	}
-	return remoting.NewResponse(remoting.CodeSuccess, ""), nil
-}
-
-// cloneOffsets answers 314 CLONE_GROUP_OFFSET.
-func (b *Broker) cloneOffsets(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.CloneOffsetRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
-	if err := metadata.ValidGroup(h.DestGroup); err != nil {
-		return nil, invalidParameter(err)
-	}
-	if h.DestGroup == metadata.TransactionGroup {
-		return nil, errBrokersOffsets()
-	}
-	topics := []string{h.Topic}
-	if h.Topic == "" {
-		topics = b.offsets.Topics(h.SrcGroup)
-	}
-	for _, t := range topics {
-		if _, ok := b.topics.Get(t); ok && !isRetryTopic(t) {
-			b.offsets.Clone(h.SrcGroup, h.DestGroup, t)
-		}
-	}
-	return remoting.NewResponse(remoting.CodeSuccess, ""), nil
+	return success(), nil
 }

@@ -46,11 +46,11 @@ func (m *lagMeter) measure(group, topic string) (given, ready backlog) {
 	var filter gantry.Filter
 	byTag := false
 	if sub := m.b.clients.Members.Subscription(group, topic); sub != nil {
-		filter, _ = m.b.filter(topic, sub) // with a broken expression all messages wait
+		filter, _ = m.b.ops.Filter(topic, sub) // with a broken expression all messages wait
 		byTag = sub.IsTag()
 	}
 	for id, committed := range m.b.offsets.Queues(group, topic) {
-		first, end := m.b.queueRange(topic, id)
+		first, end := m.b.ops.QueueRange(topic, id)
 		at := max(message.QueueOffset(committed), first)
 		pulled := min(max(at, message.QueueOffset(m.b.stats.pulledUpTo(group, topic, id))), end)
 		given.add(m.between(topic, id, at, pulled, filter, byTag))
@@ -81,7 +81,7 @@ func (m *lagMeter) between(topic string, id int32, from, to message.QueueOffset,
 	if count <= 0 {
 		return backlog{}
 	}
-	if stored := m.b.timeAt(topic, id, from); stored > 0 {
+	if stored := m.b.ops.TimeAt(topic, id, from); stored > 0 {
 		return backlog{count, max(m.now-stored, 0)}
 	}
 	return backlog{count: count}

@@ -111,3 +111,9 @@ func (c *putCounts) quantile(q float64) float64 {
 	}
 	return lower
 }
+
+// PutTook implements ops.Observer.
+func (s *stats) PutTook(d time.Duration) { s.putLatency.add(d) }
+
+// GetTook implements ops.Observer.
+func (s *stats) GetTook(d time.Duration) { s.longestGet.add(d.Milliseconds()) }

@@ -2,10 +2,10 @@ package broker
 
 import (
 	"context"
-	"strings"
+	"errors"
 
 	"github.com/gantrymq/gantry/internal/membership"
-	"github.com/gantrymq/gantry/internal/sqlfilter"
+	"github.com/gantrymq/gantry/internal/ops"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -32,53 +32,40 @@ func (b *Broker) newRegistry() *membership.Registry {
 // connectionClosed forgets a client, at once: its group has to divide its queues
 // anew.
 func (b *Broker) connectionClosed(c *remoting.Conn, _ error) {
-	b.holds.drop(c)
+	b.ops.DropPulls(c.Context())
 	b.clients.ConnClosed(c)
 }
 
-// heartBeat answers 34 HEART_BEAT (upstream: ClientManageProcessor). The client
-// that made the retry topic of a group, or comes at the same moment, finds it at
-// the name servers when the answer leaves: clients look for it right then. No
-// other heartbeat waits for them.
+// heartBeat answers 34 HEART_BEAT (upstream: ClientManageProcessor).
 func (b *Broker) heartBeat(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	made, change := false, uint64(0)
-	// The wait is outside of body: it would keep large heartbeats of others out.
-	resp, err := b.body(func(context.Context, *remoting.Conn, *remoting.Command) (resp *remoting.Command, err error) {
-		resp, made, change, err = b.takeHeartbeat(c, cmd)
-		return resp, err
+	var pending ops.RetryTopics
+	resp, err := b.body(func(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
+		return b.applyHeartbeat(c, cmd, &pending)
 	})(ctx, c, cmd)
-	if made {
-		b.saveTopics()
-	}
-	if change > 0 {
-		b.registrar.awaitTopic(ctx, change)
-	}
+	// The wait is outside of the gate, where it would keep other large heartbeats out.
+	b.ops.AwaitRetryTopics(ctx, pending)
 	return resp, err
 }
 
-// takeHeartbeat makes what a heartbeat needs and takes it in. made says that a
-// retry topic is new or has changed, change when the latest of them did.
-func (b *Broker) takeHeartbeat(c *remoting.Conn, cmd *remoting.Command) (_ *remoting.Command, made bool, change uint64, err error) {
+// applyHeartbeat enters a client into its groups.
+func (b *Broker) applyHeartbeat(c *remoting.Conn, cmd *remoting.Command, pending *ops.RetryTopics) (*remoting.Command, error) {
 	var hb remoting.Heartbeat
 	if err := remoting.DecodeBody(cmd.Body, &hb); err != nil {
-		return nil, false, 0, err
+		return nil, err
 	}
 	if err := b.clients.Check(c, &hb); err != nil {
-		return nil, false, 0, err
+		return nil, err
 	}
 	consumers := hb.Consumers[:0:0]
 	for _, cd := range hb.Consumers {
-		g, _ := b.groups.Find(cd.GroupName, b.config().AutoCreateSubscriptionGroup)
-		if g == nil {
+		err := b.ops.PrepareGroup(cd.GroupName, cd.UnitMode, pending)
+		if errors.Is(err, ops.ErrNoGroup) {
 			b.log.Warn("heartbeat of a group that does not exist", "group", cd.GroupName, "client", hb.ClientID)
 			continue
 		}
-		topic, changed, err := b.topics.CreateRetry(cd.GroupName, g.RetryQueueNums, g.ConsumeMessageOrderly, retryTopicFlag(cd.UnitMode))
 		if err != nil {
-			return nil, made, change, err
+			return nil, err
 		}
-		made = made || changed
-		change = max(change, b.topics.ChangeOf(topic.TopicName))
 		if !hb.WithoutSub {
 			if err := b.filters.Register(cd.GroupName, cd.Subscriptions); err != nil {
 				// Its pulls are answered with the reason.
@@ -90,11 +77,9 @@ func (b *Broker) takeHeartbeat(c *remoting.Conn, cmd *remoting.Command) (_ *remo
 	hb.Consumers = consumers
 	to, err := b.clients.Heartbeat(c, cmd.Language, cmd.Version, &hb)
 	if err != nil {
-		return nil, made, change, err
+		return nil, err
 	}
-	resp := remoting.NewResponse(remoting.CodeSuccess, "")
-	resp.SetHeader(&to)
-	return resp, made, change, nil
+	return headerResponse(&to), nil
 }
 
 // unregisterClient answers 35 UNREGISTER_CLIENT.
@@ -104,7 +89,7 @@ func (b *Broker) unregisterClient(_ context.Context, c *remoting.Conn, cmd *remo
 		return nil, err
 	}
 	b.clients.Unregister(c, &h)
-	return remoting.NewResponse(remoting.CodeSuccess, ""), nil
+	return success(), nil
 }
 
 // consumerList answers 38 GET_CONSUMER_LIST_BY_GROUP, from which each member
@@ -128,18 +113,7 @@ func (b *Broker) checkClientConfig(_ context.Context, _ *remoting.Conn, cmd *rem
 	if err := remoting.DecodeBody(cmd.Body, &body); err != nil {
 		return nil, err
 	}
-	if s := body.Subscription; !isTagExpression(s.ExpressionType) {
-		if s.ExpressionType != remoting.ExpressionSQL92 {
-			return nil, unknownExpression(s.ExpressionType)
-		}
-		if !b.config().EnablePropertyFilter {
-			return nil, errNoSQL()
-		}
-		if _, err := sqlfilter.Compile(s.SubString); err != nil {
-			return nil, badExpression(err)
-		}
-	}
-	return remoting.NewResponse(remoting.CodeSuccess, ""), nil
+	return success(), b.ops.CheckExpression(body.Subscription.ExpressionType, body.Subscription.SubString)
 }
 
 // lockQueues answers 41 LOCK_BATCH_MQ.
@@ -164,13 +138,5 @@ func (b *Broker) unlockQueues(_ context.Context, _ *remoting.Conn, cmd *remoting
 	if err := b.clients.Locks.Unlock(&body); err != nil {
 		return nil, err
 	}
-	return remoting.NewResponse(remoting.CodeSuccess, ""), nil
+	return success(), nil
 }
-
-func bodyResponse(body remoting.Body) *remoting.Command {
-	resp := remoting.NewResponse(remoting.CodeSuccess, "")
-	resp.Body = remoting.EncodeBody(body)
-	return resp
-}
-
-func isTagExpression(t string) bool { return t == "" || strings.EqualFold(t, remoting.ExpressionTag) }

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/gantrymq/gantry/internal/metadata"
+	"github.com/gantrymq/gantry/internal/ops"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -201,10 +202,10 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 	c.gauge(descPermission, float64(cfg.BrokerPermission))
 	c.gauge(descTopics, float64(m.b.topics.Len()))
 	c.gauge(descGroups, float64(m.b.groups.Len()))
-	for topic, n := range m.b.transactions.openByTopic() {
+	for topic, n := range m.b.ops.OpenTransactions() {
 		c.gauge(descHalf, float64(n), topic)
 	}
-	c.plain(descLostHalves, prometheus.CounterValue, float64(m.b.transactions.snapshot().Lost))
+	c.plain(descLostHalves, prometheus.CounterValue, float64(m.b.ops.TransactionStats().Lost))
 }
 
 // collector sends metrics of one broker.
@@ -236,7 +237,7 @@ func yes(b bool) string { return strconv.FormatBool(b) }
 func (c collector) traffic() {
 	topics, groups := c.b.stats.snapshot()
 	for name, t := range topics {
-		for k := range kinds {
+		for k := range ops.Kinds {
 			in := &t.in[k]
 			if in.count.Load() == 0 {
 				continue
@@ -337,7 +338,7 @@ func (c collector) lag() {
 				continue
 			}
 			given, ready := meter.measure(group, name)
-			labels := []string{name, group, yes(isRetryTopic(name)), yes(metadata.IsSystemGroup(group))}
+			labels := []string{name, group, yes(ops.IsRetryTopic(name)), yes(metadata.IsSystemGroup(group))}
 			c.gauge(descLag, float64(given.count+ready.count), labels...)
 			c.gauge(descInflight, float64(given.count), labels...)
 			c.gauge(descReady, float64(ready.count), labels...)

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/ops"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -34,8 +35,6 @@ func TestConsumerOffset(t *testing.T) {
 	want(0, 0)  // a young queue is begun at its first message
 	want(1, 0)  // so is an empty one
 	want(77, 0) // and one that the topic may get later
-	r.b.memory = 100
-	want(0, 0) // and one whose first message is further back than the memory reaches
 	resp := r.call(remoting.ReqQueryConsumerOffset, &remoting.QueryOffsetRequest{ConsumerGroup: "G", Topic: "T"}, nil)
 	if resp.Code != remoting.CodeQueryNotFound {
 		t.Errorf("setZeroIfNotFound=false: %v", resp)
@@ -260,7 +259,7 @@ func TestClampOffsets(t *testing.T) {
 	r.b.groups.Find("G", true)
 	r.commit("G", "T", 0, 2)
 	r.commit("G", "Gone", 0, 1)
-	if err := r.b.save(); err != nil {
+	if err := r.b.ops.Save(); err != nil {
 		t.Fatal(err)
 	}
 	r.crash(memfs.LoseUnsynced)
@@ -362,7 +361,7 @@ func TestQuery(t *testing.T) {
 		r.send("T", 0, strings.Repeat("z", 3<<20), "KEYS", "large")
 	}
 	_, resp := query(func(h *remoting.QueryMessageRequest) { h.Key = "large" })
-	if got := records(t, resp.Body); len(got) != 2 || len(resp.Body) > maxQueryBytes {
+	if got := records(t, resp.Body); len(got) != 2 || len(resp.Body) > ops.MaxQueryBytes {
 		t.Errorf("%d messages in %d bytes", len(got), len(resp.Body))
 	}
 }

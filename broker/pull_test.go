@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gantrymq/gantry/internal/ops"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -86,8 +87,8 @@ func (r *rig) configure(settings map[string]string) (undo func()) {
 			r.t.Fatal(err)
 		}
 	}
-	r.b.cfg.Store(&next)
-	return func() { r.b.cfg.Store(old) }
+	r.b.setConfig(&next)
+	return func() { r.b.setConfig(old) }
 }
 
 // updateGroup makes a group.
@@ -161,7 +162,7 @@ func TestPullLimits(t *testing.T) {
 		{"as asked", "T", func(h *remoting.PullMessageRequest) { h.MaxMsgNums = 7 }, 7},
 		{"none asked", "T", func(h *remoting.PullMessageRequest) { h.MaxMsgNums = 0 }, 1},
 		{"negative", "T", func(h *remoting.PullMessageRequest) { h.MaxMsgNums = math.MinInt32 }, 1},
-		{"too many", "T", func(h *remoting.PullMessageRequest) { h.MaxMsgNums = math.MaxInt32 }, maxPullMessages},
+		{"too many", "T", func(h *remoting.PullMessageRequest) { h.MaxMsgNums = math.MaxInt32 }, ops.MaxPullMessages},
 		{"bytes asked", "T", func(h *remoting.PullMessageRequest) { h.MaxMsgBytes = 500 }, 2},
 		{"bytes", "Large", func(h *remoting.PullMessageRequest) {}, 1},
 		{"more bytes asked", "Large", func(h *remoting.PullMessageRequest) { h.MaxMsgBytes = math.MaxInt32 }, 1},

@@ -294,3 +294,8 @@ func (p *jsonParser) object(name string) *node {
 	p.at++
 	return n
 }
+
+type queueKey struct {
+	topic   string
+	queueID int32
+}

@@ -2,13 +2,11 @@ package broker
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"time"
 
-	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/membership"
-	"github.com/gantrymq/gantry/internal/metadata"
+	"github.com/gantrymq/gantry/internal/ops"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -42,11 +40,7 @@ func (b *Broker) consumeDirectly(ctx context.Context, _ *remoting.Conn, cmd *rem
 	if err != nil {
 		return nil, remoting.Errorf(remoting.CodeSystemError, "message id %.64q: %v", h.MsgID, err)
 	}
-	if !b.queries.Enter(ctx.Done()) {
-		return nil, ctx.Err()
-	}
-	rec, err := b.store.RecordAt(at)
-	b.queries.Leave()
+	rec, err := b.ops.RecordAt(ctx, at)
 	if err != nil {
 		return nil, remoting.Errorf(remoting.CodeSystemError, "message id %.64q: %v", h.MsgID, err)
 	}
@@ -143,79 +137,29 @@ func (b *Broker) statusOf(ctx context.Context, m membership.Member, h *remoting.
 	return body.MessageQueueTable, err
 }
 
-// resetOffset answers 222 INVOKE_BROKER_TO_RESET_OFFSET. The offsets are reset
-// here, and the next pull of each queue is told; that works with every client.
-// Without useServerSideResetOffset the clients of the group are told to reset
-// theirs, as 4.x does.
+// resetOffset answers 222 INVOKE_BROKER_TO_RESET_OFFSET.
 func (b *Broker) resetOffset(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
 	var h remoting.ResetOffsetRequest
 	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
 		return nil, err
 	}
-	topic, ok := b.topics.Get(h.Topic)
-	if !ok {
-		return nil, remoting.Errorf(remoting.CodeTopicNotExist, "Topic %s does not exist", h.Topic)
+	offsets, applied, err := b.ops.ResetOffsets(ops.ResetRequest{
+		Group: h.Group, Topic: h.Topic, QueueID: h.QueueID, Offset: h.Offset, Timestamp: h.Timestamp, Force: h.IsForce,
+	})
+	if err != nil {
+		return nil, err
 	}
-	if _, ok := b.groups.Get(h.Group); !ok {
-		return nil, remoting.Errorf(remoting.CodeSubscriptionGroupNotExist, "Group %s does not exist", h.Group)
+	table := make(map[remoting.MessageQueue]int64, len(offsets))
+	for id, to := range offsets {
+		table[b.queue(h.Topic, id)] = to
 	}
-	if h.Group == metadata.TransactionGroup {
-		return nil, errBrokersOffsets()
-	}
-	if h.QueueID >= topic.ReadQueueNums {
-		return nil, remoting.Errorf(remoting.CodeSystemError, "queueId[%d] is illegal: topic %s has %d queues to read", h.QueueID, h.Topic, topic.ReadQueueNums)
-	}
-	table := make(map[remoting.MessageQueue]int64)
-	for id := range topic.ReadQueueNums {
-		if h.QueueID >= 0 && id != h.QueueID {
-			continue
-		}
-		to, err := b.resetTarget(&h, id)
-		if err != nil {
+	if !applied {
+		if err := b.resetClients(&h, table); err != nil {
 			return nil, err
 		}
-		// Only a reset through the clients honours isForce, as in RocketMQ.
-		if now, ok := b.offsets.Query(h.Group, h.Topic, id); ok && !h.IsForce && !b.config().UseServerSideResetOffset {
-			to = min(to, now)
-		}
-		table[remoting.MessageQueue{Topic: h.Topic, BrokerName: b.config().BrokerName, QueueID: id}] = to
-	}
-	if b.config().UseServerSideResetOffset {
-		for q, to := range table {
-			if !b.offsets.AssignReset(h.Group, h.Topic, q.QueueID, to) {
-				return nil, remoting.Errorf(remoting.CodeSystemError, "cannot reset queue %d to offset %d", q.QueueID, to)
-			}
-			b.holds.wakeQueue(h.Group, h.Topic, q.QueueID)
-		}
-	} else if err := b.resetClients(&h, table); err != nil {
-		return nil, err
 	}
 	b.log.Info("consumer offsets reset", "topic", h.Topic, "group", h.Group, "queues", len(table))
 	return bodyResponse(&remoting.ResetOffset{OffsetTable: table}), nil
-}
-
-// resetTarget is the offset that a request asks for in one queue.
-func (b *Broker) resetTarget(h *remoting.ResetOffsetRequest, id int32) (int64, error) {
-	first, end, err := b.store.QueueRange(h.Topic, id)
-	if errors.Is(err, gantry.ErrNotFound) {
-		first, end = 0, 0
-	} else if err != nil {
-		return 0, storeError(err)
-	}
-	switch {
-	case h.Offset >= 0 && h.QueueID >= 0:
-		if h.Offset < int64(first) || h.Offset > int64(end)+1 {
-			return 0, remoting.Errorf(remoting.CodeSystemError, "Target offset %d not in consume queue range [%d-%d]", h.Offset, first, end)
-		}
-		return min(h.Offset, int64(end)), nil
-	case h.Timestamp < 0:
-		return int64(end), nil
-	}
-	off, _, err := b.store.OffsetByTime(h.Topic, id, h.Timestamp, gantry.Lower)
-	if err != nil && !errors.Is(err, gantry.ErrNotFound) {
-		return 0, storeError(err)
-	}
-	return int64(off), nil
 }
 
 // resetClients sends 220 RESET_CONSUMER_CLIENT_OFFSET to all clients of a group.

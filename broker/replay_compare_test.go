@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/ops"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -208,7 +209,7 @@ func (p *player) compareRecords(what string, want, got []byte) {
 				delete(props, name)
 			}
 			body := m.Body
-			if isRetryTopic(m.Topic) { // several come back at about the same time, in any order
+			if ops.IsRetryTopic(m.Topic) { // several come back at about the same time, in any order
 				delete(props, message.PropKeys)
 				return fmt.Sprintf("%s/%d@%d reconsumed %d properties %v", m.Topic, m.QueueID, m.QueueOffset, m.ReconsumeTimes, props)
 			}

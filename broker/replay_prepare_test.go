@@ -59,7 +59,7 @@ func (p *player) prepareTopics() {
 			return
 		}
 		decided[c.TopicName] = true
-		if !exists || p.b.topics.IsSystem(c.TopicName) || strings.HasPrefix(c.TopicName, retryPrefix) && !p.mqadmin() {
+		if !exists || p.b.topics.IsSystem(c.TopicName) || strings.HasPrefix(c.TopicName, message.RetryPrefix) && !p.mqadmin() {
 			return
 		}
 		if c.TopicFilterType == "" {
@@ -322,7 +322,7 @@ func (p *player) prepareMessages() {
 				end(topic, ask.ext.Value("queueId"), intOf(l.ext.Value("offset")))
 			case remoting.ReqPullMessage, remoting.ReqLitePullMessage:
 				note(text)
-				if !strings.HasPrefix(topic, retryPrefix) {
+				if !strings.HasPrefix(topic, message.RetryPrefix) {
 					end(topic, ask.ext.Value("queueId"), intOf(l.ext.Value("maxOffset")))
 				}
 			case remoting.ReqQueryConsumeQueue:

@@ -2,9 +2,11 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"strconv"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/ops"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -17,49 +19,21 @@ const (
 // pushReplyTimeout bounds how long a client may take to accept a reply.
 const pushReplyTimeout = 10 * time.Second
 
-// sendReply answers 324 SEND_REPLY_MESSAGE and 325 SEND_REPLY_MESSAGE_V2: the
-// reply is pushed to the client that asked, and kept as a message of the reply
-// topic (upstream: ReplyMessageProcessor).
+// sendReply answers 324 SEND_REPLY_MESSAGE and 325 SEND_REPLY_MESSAGE_V2.
 func (b *Broker) sendReply(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
 	h, err := remoting.DecodeSendMessage(cmd)
 	if err != nil {
 		return nil, err
 	}
-	topic, err := b.topicForSend(ctx, c, &h)
-	if err != nil {
-		return nil, err
+	req := sendRequest(c, cmd, &h)
+	sent, err := b.ops.Reply(ctx, &req, func(m *message.Message) error { return b.pushReply(ctx, m, &h) })
+	resp := b.sendResponse(&sent)
+	if errors.Is(err, ops.ErrNotDelivered) { // this answer has the fields of a send too
+		failed := errorResponse(err)
+		resp.Code, resp.Remark = failed.Code, failed.Remark
+		return resp, nil
 	}
-	if h.QueueID >= max(topic.ReadQueueNums, topic.WriteQueueNums) {
-		return nil, remoting.Errorf(remoting.CodeInvalidParameter, "request queueId[%d] is illegal: topic %s has %d queues", h.QueueID, h.Topic, topic.WriteQueueNums)
-	}
-	if len(h.Properties) > message.MaxPropertiesSize {
-		return nil, remoting.Errorf(remoting.CodeMessageIllegal, "properties of %d bytes", len(h.Properties))
-	}
-	m := &message.Message{
-		Topic: h.Topic, QueueID: max(h.QueueID, 0), Flag: h.Flag, SysFlag: message.SysFlag(h.SysFlag) &^ message.TxRollback, Body: cmd.Body,
-		Properties: message.Properties(h.Properties), BornTimestamp: h.BornTimestamp, BornHost: c.RemoteAddr(), StoreHost: b.storeHost,
-		ReconsumeTimes: h.ReconsumeTimes,
-	}
-	if m.Body == nil { // client-go forgets it
-		m.Body = []byte{}
-	}
-	props := m.Properties.Reserved()
-	b.addProperties(m, &props)
-	resp := remoting.NewResponse(remoting.CodeSuccess, "")
-	if err := b.pushReply(ctx, m, &h); err != nil {
-		resp.Code, resp.Remark = remoting.CodeSystemError, "push reply message to client failed: "+err.Error()
-	}
-	to := remoting.SendMessageResponse{MsgID: "0", QueueID: m.QueueID}
-	if b.config().StoreReplyMessage {
-		res, err := b.store.put(ctx, m, messageKind(&props))
-		answer := b.sent(m.Topic, m.QueueID, "", res, err)
-		if _, _, stored := putResponse(err); stored && resp.Code == remoting.CodeSuccess {
-			return answer, nil
-		}
-	}
-	to.MsgRegion, to.TraceOn = b.config().RegionID, strconv.FormatBool(b.config().TraceOn)
-	resp.SetHeader(&to)
-	return resp, nil
+	return resp, err
 }
 
 // pushReply sends 326 PUSH_REPLY_MESSAGE_TO_CLIENT to the client that asked.

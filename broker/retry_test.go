@@ -30,7 +30,7 @@ func sendBack(t testing.TB, id, group string, change ...func(*remoting.SendBackR
 func (r *rig) last(topic string, queue int32) (message.Ext, string) {
 	r.t.Helper()
 	r.dispatched()
-	_, end := r.b.queueRange(topic, queue)
+	_, end := r.b.ops.QueueRange(topic, queue)
 	at, err := r.b.store.PhysicalOffsetOf(topic, queue, end-1)
 	if err != nil {
 		r.t.Fatal(err)
@@ -245,7 +245,7 @@ func testSendToRetryTopic(t *testing.T) {
 		r.dispatched()
 	}
 	count := func(topic string) int64 {
-		_, end := r.b.queueRange(topic, 0)
+		_, end := r.b.ops.QueueRange(topic, 0)
 		return int64(end)
 	}
 	send("G", 3, 3, "DELAY", "2")
@@ -271,7 +271,7 @@ func testSendToRetryTopic(t *testing.T) {
 	if n := count("%DLQ%G"); n != 3 {
 		t.Errorf("%d dead letters, want 3", n)
 	}
-	if n := r.b.transactions.snapshot().Open; n != 0 {
+	if n := r.b.ops.TransactionStats().Open; n != 0 {
 		t.Errorf("%d transactions are open", n)
 	}
 

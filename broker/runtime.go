@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -80,7 +81,7 @@ func (b *Broker) runtimeInfo(context.Context, *remoting.Conn, *remoting.Command)
 	for i := range total {
 		total[i] += missed[i]
 	}
-	up, latency := b.stats.uptime(), b.stats.putLatency.lastMinute()
+	up, latency := time.Since(b.start), b.stats.putLatency.lastMinute()
 	table := map[string]string{
 		"bootTimestamp":                   decimal(b.start.UnixMilli()),
 		"brokerActive":                    active,

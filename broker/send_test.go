@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/metadata"
+	"github.com/gantrymq/gantry/internal/ops"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -280,7 +280,7 @@ func TestSendBatch(t *testing.T) {
 		{"cut short", nil, batchOf(t, "abc")[:10], remoting.CodeMessageIllegal},
 		{"retry topic", func(h *remoting.SendMessageRequestV2) { h.Topic = "%RETRY%G" }, batchOf(t, "a"), remoting.CodeMessageIllegal},
 		{"of a transaction", func(h *remoting.SendMessageRequestV2) { h.SysFlag = 4 }, batchOf(t, "a"), remoting.CodeMessageIllegal},
-		{"too many", nil, slices.Repeat(many, maxBatch+1), remoting.CodeMessageIllegal},
+		{"too many", nil, slices.Repeat(many, ops.MaxBatch+1), remoting.CodeMessageIllegal},
 		{"too long", nil, make([]byte, 4<<20+1), remoting.CodeMessageIllegal},
 		{"too long with its properties", nil, slices.Repeat(wordy, 4<<20/len(wordy)+1), remoting.CodeMessageIllegal},
 		{"nothing", nil, nil, remoting.CodeSystemError},
@@ -299,9 +299,9 @@ func TestSendBatch(t *testing.T) {
 		})
 	}
 	// As many as are allowed get an answer with all their ids.
-	resp = decode(t, r.ok(remoting.ReqSendBatchMessage, h, slices.Repeat(many, maxBatch)), new(remoting.SendMessageResponse))
-	if n := strings.Count(resp.MsgID, ",") + 1; n != maxBatch {
-		t.Errorf("%d ids, want %d", n, maxBatch)
+	resp = decode(t, r.ok(remoting.ReqSendBatchMessage, h, slices.Repeat(many, ops.MaxBatch)), new(remoting.SendMessageResponse))
+	if n := strings.Count(resp.MsgID, ",") + 1; n != ops.MaxBatch {
+		t.Errorf("%d ids, want %d", n, ops.MaxBatch)
 	}
 }
 
@@ -321,41 +321,6 @@ func TestSendOneway(t *testing.T) {
 	got := r.bodies("T", 0, 0)
 	if slices.Sort(got); !slices.Equal(got, []string{"m0", "m2"}) {
 		t.Errorf("got %q", got)
-	}
-}
-
-// TestPutCodes: the table of outcomes, by itself.
-func TestPutCodes(t *testing.T) {
-	for _, c := range []struct {
-		err    error
-		code   int32
-		stored bool
-		remark string
-	}{
-		{nil, remoting.CodeSuccess, true, ""},
-		{fmt.Errorf("x: %w", gantry.ErrFlushTimeout), remoting.CodeFlushDiskTimeout, true, ""},
-		{context.Canceled, remoting.CodeFlushDiskTimeout, true, ""},
-		{context.DeadlineExceeded, remoting.CodeFlushDiskTimeout, true, ""},
-		{gantry.ErrClosed, remoting.CodeServiceNotAvailable, false, "service not available now"},
-		{gantry.ErrReadOnly, remoting.CodeServiceNotAvailable, false, "service not available now"},
-		{gantry.ErrMessageIllegal, remoting.CodeMessageIllegal, false, "the message is illegal"},
-		{gantry.ErrPropertiesSizeExceeded, remoting.CodeMessageIllegal, false, "32k"},
-		{gantry.ErrBusy, remoting.CodeSystemBusy, false, "[PC_SYNCHRONIZED]"},
-		{gantry.ErrDiskFull, remoting.CodeSystemError, false, "create mapped file failed"},
-		{errors.New("whatever"), remoting.CodeSystemError, false, "UNKNOWN_ERROR"},
-	} {
-		code, remark, stored := putResponse(c.err)
-		if code != c.code || stored != c.stored || !strings.HasPrefix(remark, c.remark) && !strings.Contains(remark, c.remark) {
-			t.Errorf("%v: %d %q %v, want %+v", c.err, code, remark, stored, c)
-		}
-		if c.err != nil && !stored && !strings.Contains(remark, c.err.Error()) {
-			t.Errorf("%v: the remark %q does not say why", c.err, remark)
-		}
-	}
-	for s := gantry.PutOK; s <= gantry.UnknownError; s++ {
-		if _, ok := putCodes[s]; !ok {
-			t.Errorf("no code for %v", s)
-		}
 	}
 }
 
@@ -452,7 +417,7 @@ func TestInline(t *testing.T) {
 			{remoting.ReqSendMessageV2, "New", false}, // is made, saved and told to name servers
 			{remoting.ReqSendMessage, "New", false},
 			{remoting.ReqSendMessageV2, "", false},
-			{remoting.ReqSendMessageV2, retryPrefix + "g", false},
+			{remoting.ReqSendMessageV2, message.RetryPrefix + "g", false},
 			{remoting.ReqConsumerSendMsgBack, "T", false},
 			{remoting.ReqPullMessage, "T", false},
 		} {

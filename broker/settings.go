@@ -114,7 +114,7 @@ func (b *Broker) UpdateSettings(ctx context.Context, request remoting.Fields) er
 	changed, err := b.changeSettings(request)
 	if _, ok := changed.Get("brokerPermission"); ok {
 		b.registrar.permissions.Add(1)
-		b.topicsKnown(ctx)
+		b.registrar.update(ctx)
 	}
 	return err
 }
@@ -146,14 +146,14 @@ func (b *Broker) changeSettings(request remoting.Fields) (changed remoting.Field
 	if err := b.store.Tune(store.Tuning()); err != nil {
 		return nil, err
 	}
-	b.cfg.Store(cfg)
+	b.setConfig(cfg)
 	return changed, nil
 }
 
 // getConfig answers 26 GET_BROKER_CONFIG.
 func (b *Broker) getConfig(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
 	version := b.topics.Version()
-	resp := remoting.NewResponse(remoting.CodeSuccess, "")
+	resp := success()
 	resp.SetHeader(&remoting.BrokerConfigResponse{Version: string(remoting.EncodeBody(&version))})
 	resp.Body = remoting.AppendProperties(nil, b.Settings())
 	return resp, nil
@@ -173,5 +173,5 @@ func (b *Broker) updateConfig(ctx context.Context, _ *remoting.Conn, cmd *remoti
 	case err != nil:
 		return nil, err
 	}
-	return remoting.NewResponse(remoting.CodeSuccess, ""), nil
+	return success(), nil
 }

@@ -350,7 +350,7 @@ func TestDamagedFiles(t *testing.T) {
 				hb := p.heartbeatOf(name("S", i), name("T", i))
 				hb.Consumers[0].Subscriptions[0].ExpressionType, hb.Consumers[0].Subscriptions[0].SubString = remoting.ExpressionSQL92, "a > 1"
 				p.ok(remoting.ReqHeartBeat, nil, remoting.EncodeBody(hb))
-				if err := r.b.save(); err != nil {
+				if err := r.b.ops.Save(); err != nil {
 					t.Fatal(err)
 				}
 				p.close()

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/ops"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -36,7 +37,7 @@ type groupTopic struct{ group, topic string }
 
 type topicStats struct {
 	puts, bytes counter
-	in          [kinds]incoming
+	in          [ops.Kinds]incoming
 	// of transactions: how many ended in which way, and how long it took to
 	// commit them.
 	committed, rolledBack atomic.Int64
@@ -183,9 +184,6 @@ func newStats(b *Broker) *stats {
 	return &stats{b: b, topics: make(map[string]*topicStats), groups: make(map[groupTopic]*groupStats)}
 }
 
-// uptime reads only the monotonic clock, which is cheaper than time.Now.
-func (s *stats) uptime() time.Duration { return time.Since(s.b.start) }
-
 func (s *stats) topic(name string) *topicStats {
 	s.mu.RLock()
 	t := s.topics[name]
@@ -225,9 +223,8 @@ func (s *stats) group(group, topic string) *groupStats {
 	return g
 }
 
-// put counts n messages of size bytes in all for a topic, and the code of the
-// answer. n is 0 when nothing was stored.
-func (s *stats) put(topic string, n, size int, code int32) {
+// Sent implements ops.Observer.
+func (s *stats) Sent(topic string, n, size int, ok bool) {
 	if n == 0 {
 		s.failedPuts.Add(1)
 		return
@@ -236,21 +233,25 @@ func (s *stats) put(topic string, n, size int, code int32) {
 	t.puts.add(int64(n))
 	t.bytes.add(int64(size))
 	s.puts.add(int64(n))
-	if code != remoting.CodeSuccess {
+	if !ok {
 		s.failedPuts.Add(1)
 	}
 }
 
-// got counts n messages of size bytes in all that a group got.
-func (s *stats) got(group, topic string, n, size int) {
+// Pulled implements ops.Observer.
+func (s *stats) Pulled(group, topic string, n, size int) {
+	if n == 0 {
+		s.missed.add(1)
+		return
+	}
 	g := s.group(group, topic)
 	g.gets.add(int64(n))
 	g.bytes.add(int64(size))
 	s.gets.add(int64(n))
 }
 
-// pulledTo notes up to which offset a group was given the messages of a queue.
-func (s *stats) pulledTo(group, topic string, queueID int32, next int64) {
+// PulledTo implements ops.Observer.
+func (s *stats) PulledTo(group, topic string, queueID int32, next int64) {
 	g := s.group(group, topic)
 	if g == &s.otherGroups {
 		return
@@ -269,7 +270,7 @@ func (s *stats) pulledTo(group, topic string, queueID int32, next int64) {
 	g.pulled[queueID] = next
 }
 
-// pulledUpTo is what pulledTo noted, 0 when nothing was given out since the
+// pulledUpTo is what PulledTo noted, 0 when nothing was given out since the
 // start.
 func (s *stats) pulledUpTo(group, topic string, queueID int32) int64 {
 	s.mu.RLock()
@@ -283,8 +284,8 @@ func (s *stats) pulledUpTo(group, topic string, queueID int32) int64 {
 	return g.pulled[queueID]
 }
 
-// queuesGone forgets how far the queues of a topic were given out.
-func (s *stats) queuesGone(topic string) {
+// QueuesRemoved implements ops.Observer.
+func (s *stats) QueuesRemoved(topic string) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	for k, g := range s.groups {
@@ -297,11 +298,8 @@ func (s *stats) queuesGone(topic string) {
 	}
 }
 
-// miss counts a pull that found nothing.
-func (s *stats) miss() { s.missed.add(1) }
-
-// sentBack counts a message that a group wants again later.
-func (s *stats) sentBack(group, topic string) { s.group(group, topic).sentBack.add(1) }
+// SentBack implements ops.Observer.
+func (s *stats) SentBack(group, topic string) { s.group(group, topic).sentBack.add(1) }
 
 // loop takes the samples. What belongs to topics and groups that are gone is
 // forgotten on the way.

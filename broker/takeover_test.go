@@ -16,6 +16,7 @@ import (
 	"github.com/gantrymq/gantry/internal/jsonscan"
 	"github.com/gantrymq/gantry/internal/unserved"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -107,11 +108,9 @@ func TestTakeOver(t *testing.T) {
 			}
 			// One transaction is open, with one question after the other.
 			r.wantOpen(1)
-			for _, h := range r.b.transactions.open {
-				m, err := r.b.store.MessageAt(h.physical)
-				if times := checkTimes(m.Properties); err != nil || times < 5 {
-					t.Errorf("the open one was checked %d times, %+v, %v", times, h, err)
-				}
+			open := records(t, r.ok(remoting.ReqPullMessage, pullHeader(message.HalfTopic, 0, r.savedHalf()), nil).Body)[0]
+			if times := intOf(open.Properties.Map()[propCheckTimes]); times < 5 {
+				t.Errorf("the open one was checked %d times: %+v", times, open)
 			}
 
 			before := r.messages()

@@ -2,25 +2,13 @@ package broker
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strconv"
 
-	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/metadata"
-	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
-
-// invalidParameter makes the errors of names and configurations answers.
-func invalidParameter(err error) error {
-	if e, ok := errors.AsType[*metadata.InvalidError](err); ok {
-		return &remoting.Error{Code: remoting.CodeInvalidParameter, Remark: e.Reason}
-	}
-	return err
-}
 
 // createTopic answers 17 UPDATE_AND_CREATE_TOPIC.
 func (b *Broker) createTopic(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
@@ -30,82 +18,30 @@ func (b *Broker) createTopic(ctx context.Context, _ *remoting.Conn, cmd *remotin
 	}
 	attributes, err := metadata.ParseAttributes(h.Attributes)
 	if err != nil {
-		return nil, invalidParameter(err)
+		return nil, remoting.Errorf(remoting.CodeInvalidParameter, "%v", err)
 	}
-	_, err = b.topics.Update(remoting.TopicConfig{
+	return success(), b.ops.UpdateTopics(ctx, remoting.TopicConfig{
 		TopicName: h.Topic, ReadQueueNums: h.ReadQueueNums, WriteQueueNums: h.WriteQueueNums, Perm: h.Perm,
 		TopicFilterType: h.TopicFilterType, TopicSysFlag: h.TopicSysFlag, Order: h.Order, Attributes: attributes,
 	})
-	if err != nil {
-		return nil, invalidParameter(err)
-	}
-	return b.changedTopics(ctx, nil)
 }
 
-// changedTopics answers a request that changed topics. Unlike what clients cause,
-// a change that cannot be saved is an error. refused goes before it.
-func (b *Broker) changedTopics(ctx context.Context, refused error) (*remoting.Command, error) {
-	err := errors.Join(refused, b.topics.Save())
-	b.topicsKnown(ctx)
-	if err != nil {
-		return nil, invalidParameter(err)
-	}
-	return remoting.NewResponse(remoting.CodeSuccess, ""), nil
-}
-
-// createTopics answers 18 UPDATE_AND_CREATE_TOPIC_LIST. Those before a topic that
-// is refused have been made then, as upstream does.
+// createTopics answers 18 UPDATE_AND_CREATE_TOPIC_LIST.
 func (b *Broker) createTopics(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
 	var body remoting.TopicConfigList
 	if err := remoting.DecodeBody(cmd.Body, &body); err != nil {
 		return nil, err
 	}
-	var refused error
-	for i, t := range body.Topics {
-		if _, err := b.topics.Update(t); err != nil {
-			refused = fmt.Errorf("topic %d of %d: %w", i+1, len(body.Topics), err)
-			break
-		}
-	}
-	return b.changedTopics(ctx, refused)
+	return success(), b.ops.UpdateTopics(ctx, body.Topics...)
 }
 
-// deleteTopic answers 215 DELETE_TOPIC_IN_BROKER. The queues go with the topic: one
-// of the same name that is made later begins at offset 0. The messages stay in the
-// log, and are found by id and key, until they expire.
+// deleteTopic answers 215 DELETE_TOPIC_IN_BROKER.
 func (b *Broker) deleteTopic(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
 	var h remoting.TopicRequest
 	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
 		return nil, err
 	}
-	if h.Topic == "" {
-		return nil, remoting.Errorf(remoting.CodeInvalidParameter, "The specified topic is blank.")
-	}
-	existed, err := b.topics.Delete(h.Topic)
-	if err != nil {
-		return nil, invalidParameter(err)
-	}
-	b.offsets.DeleteTopic(h.Topic)
-	removed := b.removeQueues(h.Topic)
-	if existed {
-		b.log.Info("topic deleted", "topic", h.Topic)
-	}
-	return b.changedTopics(ctx, errors.Join(removed, b.offsets.Save()))
-}
-
-// removeQueues removes the queues of a topic that is none any more, and has those
-// answered who wait for its messages. A client that goes away does not stop it.
-func (b *Broker) removeQueues(topic string) error {
-	if message.IsLight(topic) { // without configuration
-		return nil
-	}
-	err := b.store.RemoveTopic(context.Background(), topic)
-	b.holds.wakeTopic(topic)
-	b.stats.queuesGone(topic)
-	if err != nil && !errors.Is(err, gantry.ErrMessageIllegal) { // else it is no name of a topic
-		return storeError(err)
-	}
-	return nil
+	return success(), b.ops.DeleteTopic(ctx, h.Topic)
 }
 
 // maxPage is the largest answer with all topics or groups, in bytes. Beyond it,
@@ -156,11 +92,7 @@ func (b *Broker) topicConfig(_ context.Context, _ *remoting.Conn, cmd *remoting.
 	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
 		return nil, err
 	}
-	t, ok := b.topics.Get(h.Topic)
-	if !ok {
-		return nil, remoting.Errorf(remoting.CodeTopicNotExist, "No topic in this broker. topic: %s", h.Topic)
-	}
-	return bodyResponse(t), nil
+	return bodyOrError(b.ops.Topic(h.Topic))
 }
 
 // systemTopics answers 305 GET_SYSTEM_TOPIC_LIST_FROM_BROKER.
@@ -174,10 +106,7 @@ func (b *Broker) updateGroup(_ context.Context, _ *remoting.Conn, cmd *remoting.
 	if err := remoting.DecodeBody(cmd.Body, &body); err != nil {
 		return nil, err
 	}
-	if _, err := b.groups.Update(body); err != nil {
-		return nil, invalidParameter(err)
-	}
-	return remoting.NewResponse(remoting.CodeSuccess, ""), b.groups.Save()
+	return success(), b.ops.UpdateGroups(body)
 }
 
 // updateGroups answers 225 UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST.
@@ -186,12 +115,7 @@ func (b *Broker) updateGroups(_ context.Context, _ *remoting.Conn, cmd *remoting
 	if err := remoting.DecodeBody(cmd.Body, &body); err != nil {
 		return nil, err
 	}
-	for i, g := range body.Groups {
-		if _, err := b.groups.Update(g); err != nil {
-			return nil, invalidParameter(errors.Join(fmt.Errorf("group %d of %d: %w", i+1, len(body.Groups), err), b.groups.Save()))
-		}
-	}
-	return remoting.NewResponse(remoting.CodeSuccess, ""), b.groups.Save()
+	return success(), b.ops.UpdateGroups(body.Groups...)
 }
 
 // allGroups answers 201 GET_ALL_SUBSCRIPTIONGROUP_CONFIG, as allTopics does.
@@ -217,15 +141,7 @@ func (b *Broker) groupConfig(_ context.Context, _ *remoting.Conn, cmd *remoting.
 	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
 		return nil, err
 	}
-	g, ok := b.groups.Get(h.Group)
-	if !ok {
-		return nil, remoting.Errorf(remoting.CodeSubscriptionGroupNotExist, "No group in this broker. group: %s", h.Group)
-	}
-	shown := *g
-	if shown.RetryPolicy == nil {
-		shown.RetryPolicy = remoting.RawJSON(metadata.DefaultRetryPolicy)
-	}
-	return bodyResponse(&shown), nil
+	return bodyOrError(b.ops.Group(h.Group))
 }
 
 // groupForbidden answers 353 UPDATE_AND_GET_GROUP_FORBIDDEN.
@@ -239,14 +155,11 @@ func (b *Broker) groupForbidden(_ context.Context, _ *remoting.Conn, cmd *remoti
 		if err != nil {
 			return nil, remoting.Errorf(remoting.CodeInvalidParameter, "readable is %.40q, not true or false", h.Readable)
 		}
-		if err := b.groups.SetForbidden(h.Group, h.Topic, remoting.PermRead, !readable); err != nil {
-			return nil, invalidParameter(err)
-		}
-		if err := b.groups.Save(); err != nil {
+		if err := b.ops.SetReadable(h.Group, h.Topic, readable); err != nil {
 			return nil, err
 		}
 	}
-	return bodyResponse(&remoting.GroupForbidden{Group: h.Group, Topic: h.Topic, Readable: !b.groups.IsForbidden(h.Group, h.Topic, remoting.PermRead)}), nil
+	return bodyResponse(&remoting.GroupForbidden{Group: h.Group, Topic: h.Topic, Readable: b.ops.Readable(h.Group, h.Topic)}), nil
 }
 
 // deleteGroup answers 207 DELETE_SUBSCRIPTIONGROUP.
@@ -255,12 +168,5 @@ func (b *Broker) deleteGroup(_ context.Context, _ *remoting.Conn, cmd *remoting.
 	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
 		return nil, err
 	}
-	if h.GroupName == metadata.TransactionGroup {
-		return nil, errBrokersOffsets()
-	}
-	b.groups.Delete(h.GroupName)
-	if h.CleanOffset {
-		b.offsets.DeleteGroup(h.GroupName)
-	}
-	return remoting.NewResponse(remoting.CodeSuccess, ""), errors.Join(b.groups.Save(), b.offsets.Save())
+	return success(), b.ops.DeleteGroup(h.GroupName, h.CleanOffset)
 }

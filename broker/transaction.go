@@ -2,278 +2,14 @@ package broker
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"math"
-	"slices"
-	"strconv"
-	"sync"
-	"time"
-	"unique"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/metadata"
+	"github.com/gantrymq/gantry/internal/ops"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// Names of transactions (upstream: TransactionalMessageUtil, MessageConst).
-const (
-	opTag = "d"
-
-	propCheckTimes = "TRANSACTION_CHECK_TIMES"
-	propImmunity   = "CHECK_IMMUNITY_TIME_IN_SECONDS"
-	// propFirst is in copies of a half message: the queue offset of the
-	// first. Upstream has it in copies of those with an immunity only.
-	propFirst = "TRAN_PREPARED_QUEUE_OFFSET"
-)
-
-const (
-	// maxOpenHalves bounds the half messages that wait for their outcome, for
-	// each takes some 150 bytes. More are refused.
-	maxOpenHalves = 1 << 20
-	// maxOps is how many transactions may end behind an open half message
-	// before that is moved behind them.
-	maxOps = 1 << 16
-)
-
-// transactions know the half messages whose outcome is open (upstream:
-// TransactionalMessageServiceImpl).
-//
-// A half message waits in queue 0 of the half topic until its producer commits
-// or rolls back; a message in the op topic then says that it is over. The
-// consumer offset of CID_RMQ_SYS_TRANS in the half topic is a position before
-// which none is open, that in the op topic one before which nothing is needed.
-// A half message that has waited for too long is put once more at the end of its
-// queue, and its producer is asked for the outcome of the copy. One whose end is
-// far behind is copied too, so that the positions move on.
-//
-// All copies of a half message are one transaction, known by the offset of the
-// first, which each copy names: an outcome may name any of them. As long as one
-// of them is in the log its producer can commit, also after the broker has given
-// up asking. The message is delivered once: a commit of what is not open any more
-// first looks for the committed message in the log.
-type transactions struct {
-	b *Broker
-
-	mu      sync.Mutex
-	freed   *sync.Cond // some half is not ending any more; on mu
-	open    map[message.QueueOffset]*half
-	openOf  map[unique.Handle[string]]int // by the topic that they are meant for
-	order   []place                       // of open, sorted; may hold places that are left
-	ops     []op                          // those that may be needed, about in order
-	left    []step                        // those that a crash of the machine may undo
-	looking map[string]bool               // transactionIDs whose commit somebody looks for, or applies after that
-	putting map[queueEnds]int             // puts under way, by the ends of the queues when they began
-	halfEnd message.QueueOffset
-	opEnd   message.QueueOffset
-	stats   transactionStats
-	javas   javaCopies
-}
-
-// transactionStats count since the start.
-type transactionStats struct {
-	Halves, Committed, RolledBack, Checks, GivenUp, Lost int64
-	Open                                                 int
-}
-
-// half is an open half message. Its fields are guarded by transactions.mu;
-// whoever has claimed it may read them without.
-type half struct {
-	first    message.QueueOffset // of the half message as it came
-	offset   message.QueueOffset // of its latest copy
-	physical message.PhysicalOffset
-	stored   int64                 // ms: when its latest copy was
-	due      int64                 // ms: to be checked from then on
-	absent   int64                 // ms: since when no producer could be asked; 0: one could
-	group    unique.Handle[string] // of producers
-	topic    unique.Handle[string] // that it is meant for
-	ending   bool                  // somebody has claimed it
-	// restored says that its commit may be in the log already: it comes from
-	// before the last start, or was over before.
-	restored bool
-	looked   bool // a check has looked for that commit
-	late     bool // it is not open; its producer commits it all the same
-}
-
-// place says that a half was at an offset; it is there if that is its offset
-// still.
-type place struct {
-	offset message.QueueOffset
-	half   *half
-}
-
-// op says that the transaction whose latest copy was at half is over.
-type op struct{ offset, half message.QueueOffset }
-
-// step says that a half message has left its place, for a copy or for good, by a
-// record that ends at end.
-type step struct {
-	from message.QueueOffset
-	end  message.PhysicalOffset
-}
-
-func stepBy(from message.QueueOffset, res gantry.PutResult) step {
-	return step{from, res.PhysicalOffset + message.PhysicalOffset(res.Size)}
-}
-
-func newTransactions(b *Broker) *transactions {
-	t := &transactions{b: b, open: make(map[message.QueueOffset]*half), openOf: make(map[unique.Handle[string]]int), looking: make(map[string]bool)}
-	t.putting = make(map[queueEnds]int)
-	t.freed = sync.NewCond(&t.mu)
-	return t
-}
-
-// sendHalf stores a message whose producer will say later whether it counts.
-func (b *Broker) sendHalf(ctx context.Context, m *message.Message) (*remoting.Command, error) {
-	if b.config().RejectTransactionMessage {
-		return nil, remoting.Errorf(remoting.CodeNoPermission, "the broker[%s] sending transaction message is forbidden", b.config().Advertise)
-	}
-	id := m.Properties.UniqKey()
-	h := *m
-	h.Topic, h.QueueID = message.HalfTopic, 0
-	h.SysFlag &^= message.TxRollback
-	// What says of which message this one is a copy is ours to write.
-	h.Properties = setAll(m.Properties.Delete(propFirst).Delete(propCheckTimes).Delete(message.PropDelay), []string{
-		message.PropRealTopic, m.Topic, message.PropRealQueueID, strconv.Itoa(int(m.QueueID)), propTransactionID, id,
-	})
-	res, err := b.transactions.put(ctx, &h, false)
-	return b.sent(message.HalfTopic, m.QueueID, id, res, err), nil
-}
-
-// put stores a new half message and remembers it. restored is that of half.
-func (t *transactions) put(ctx context.Context, m *message.Message, restored bool) (gantry.PutResult, error) {
-	defer t.endPut(t.beginPut())
-	t.mu.Lock()
-	full := len(t.open) >= maxOpenHalves
-	t.mu.Unlock()
-	if full {
-		return gantry.PutResult{}, fmt.Errorf("%d transactions are open: %w", maxOpenHalves, gantry.ErrBusy)
-	}
-	res, err := t.b.store.Put(ctx, m)
-	if _, _, stored := putResponse(err); !stored {
-		return res, err
-	}
-	h := &half{first: res.QueueOffset, group: groupOf(m), topic: meantFor(m), restored: restored}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.openLocked(h)
-	t.moveLocked(h, &res, t.due(m, res.StoreTimestamp))
-	t.stats.Halves++
-	return res, err
-}
-
-// queueEnds are the ends of the half queue and the op queue.
-type queueEnds struct{ half, op message.QueueOffset }
-
-// beginPut keeps the saved offsets from passing a half or op message that is in its
-// queue but not yet in t. The caller passes the result to endPut.
-func (t *transactions) beginPut() queueEnds {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	at := queueEnds{t.halfEnd, t.opEnd}
-	t.putting[at]++
-	return at
-}
-
-func (t *transactions) endPut(at queueEnds) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.putting[at]--; t.putting[at] == 0 {
-		delete(t.putting, at)
-	}
-}
-
-func groupOf(m *message.Message) unique.Handle[string] {
-	group, _ := m.Properties.Get(message.PropProducerGroup)
-	return unique.Make(group)
-}
-
-func meantFor(m *message.Message) unique.Handle[string] {
-	topic, _ := m.Properties.Get(message.PropRealTopic)
-	return unique.Make(topic)
-}
-
-func (t *transactions) openLocked(h *half) {
-	t.open[h.first] = h
-	t.openOf[h.topic]++
-}
-
-// copyOf puts a claimed half message once more, at the end of its queue. m is
-// the copy before this one; it is changed into the new one.
-func (t *transactions) copyOf(ctx context.Context, h *half, m *message.Message, due func(storeTime int64) int64) (gantry.PutResult, error) {
-	m.StoreHost = t.b.storeHost
-	m.Properties = m.Properties.Set(propFirst, strconv.FormatInt(int64(h.first), 10)).Set(message.PropWait, "false")
-	defer t.endPut(t.beginPut())
-	res, err := t.b.store.Put(ctx, m)
-	if _, _, stored := putResponse(err); !stored {
-		return res, err
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.left = append(t.left, stepBy(h.offset, res))
-	t.moveLocked(h, &res, due(res.StoreTimestamp))
-	return res, nil
-}
-
-// moveLocked notes where and when the latest copy of h was stored.
-func (t *transactions) moveLocked(h *half, at *gantry.PutResult, due int64) {
-	off := at.QueueOffset
-	h.offset, h.physical, h.stored, h.due = off, at.PhysicalOffset, at.StoreTimestamp, due
-	t.halfEnd = max(t.halfEnd, off+1)
-	if len(t.order) > 2*len(t.open)+1024 {
-		t.order = slices.DeleteFunc(t.order, func(p place) bool { return !t.currentLocked(p) })
-	}
-	i := len(t.order)
-	for i > 0 && t.order[i-1].offset > off { // puts may overtake each other
-		i--
-	}
-	t.order = slices.Insert(t.order, i, place{off, h})
-}
-
-func (t *transactions) currentLocked(p place) bool {
-	return p.offset == p.half.offset && t.open[p.half.first] == p.half
-}
-
-// due is when a half message that was stored at ms has waited for too long. Its
-// producer's own limit counts from the birth of the message, by the producer's
-// clock, but never from after its storing.
-func (t *transactions) due(m *message.Message, ms int64) int64 {
-	timeout := t.b.config().TransactionTimeout.Milliseconds()
-	own, ok := immunitySeconds(m.Properties)
-	if !ok || own == -1 { // upstream takes -1 for no number
-		return ms + timeout
-	}
-	own = max(own, 0) * 1000
-	if kept := t.kept().Milliseconds(); kept > 0 {
-		own = min(own, kept)
-	}
-	return min(max(ms, m.BornTimestamp+own), ms+own)
-}
-
-// immunity is for how many ms after its birth a transaction may be ended unasked;
-// ok is false when its producer has set no limit. A limit that is no number, or is
-// below the timeout of all transactions, is that timeout (upstream:
-// TransactionalMessageUtil.getImmunityTime).
-func immunity(p message.Properties, timeout time.Duration) (ms int64, ok bool) {
-	if _, ok := p.Get(propImmunity); !ok {
-		return 0, false
-	}
-	own, _ := immunitySeconds(p)
-	return max(own*1000, timeout.Milliseconds()), true
-}
-
-// immunitySeconds is the property as a number. Above a century it is one.
-func immunitySeconds(p message.Properties) (s int64, ok bool) {
-	const century = 100 * 366 * 24 * 3600
-	v, _ := p.Get(propImmunity)
-	s, err := strconv.ParseInt(v, 10, 64)
-	return min(max(s, -century), century), err == nil
-}
-
-// endTransaction answers 37 END_TRANSACTION (upstream: EndTransactionProcessor).
-// An unknown outcome is not answered, as upstream does: the producer will be
-// asked.
+// endTransaction answers 37 END_TRANSACTION. As in RocketMQ, an unknown outcome gets
+// no answer; the producer will be asked later.
 func (b *Broker) endTransaction(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
 	var req remoting.EndTransactionRequest
 	if err := remoting.DecodeHeader(cmd.Ext, &req); err != nil {
@@ -281,7 +17,14 @@ func (b *Broker) endTransaction(ctx context.Context, _ *remoting.Conn, cmd *remo
 	}
 	switch req.CommitOrRollback {
 	case remoting.TransactionCommit, remoting.TransactionRollback:
-		return b.transactions.end(ctx, &req)
+		wasOver, err := b.ops.EndTransaction(ctx, ops.EndRequest{
+			ProducerGroup: req.ProducerGroup, At: message.PhysicalOffset(req.CommitLogOffset), QueueOffset: message.QueueOffset(req.TranStateTableOffset),
+			Commit: req.CommitOrRollback == remoting.TransactionCommit, FromCheck: req.FromTransactionCheck,
+		})
+		if wasOver {
+			return remoting.NewResponse(remoting.CodeSuccess, "the transaction is over"), err
+		}
+		return success(), err
 	case remoting.TransactionUnknown:
 		return nil, nil
 	}
@@ -289,300 +32,38 @@ func (b *Broker) endTransaction(ctx context.Context, _ *remoting.Conn, cmd *remo
 		req.CommitOrRollback, remoting.TransactionUnknown, remoting.TransactionCommit, remoting.TransactionRollback)
 }
 
-func (t *transactions) end(ctx context.Context, req *remoting.EndTransactionRequest) (*remoting.Command, error) {
-	m, err := t.load(req)
-	if err != nil {
+// resumeCheck answers 323 RESUME_CHECK_HALF_MESSAGE.
+func (b *Broker) resumeCheck(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+	var req remoting.ResumeCheckRequest
+	if err := remoting.DecodeHeader(cmd.Ext, &req); err != nil {
 		return nil, err
 	}
-	commit := req.CommitOrRollback == remoting.TransactionCommit
-	h := t.claimFor(m, commit)
-	if h == nil {
-		return remoting.NewResponse(remoting.CodeSuccess, "the transaction is over"), nil
+	if err := b.ops.ResumeCheck(ctx, req.MsgID); err != nil {
+		return nil, remoting.Errorf(remoting.CodeSystemError, "Put message back to %s failed: %v", message.HalfTopic, err)
 	}
-	// Of a late one nobody is asked any more: this answer is its last.
-	if wait, ok := immunity(m.Properties, t.b.config().TransactionTimeout); ok && !h.late && !req.FromTransactionCheck && t.b.now()-m.BornTimestamp > wait {
-		t.release(h, false)
-		return nil, remoting.Errorf(remoting.CodeIllegalOperation, "the transaction is being checked: its immunity of %d ms is over", wait)
-	}
-	again := false
-	if commit {
-		again, err = t.commit(ctx, m, h)
-	}
-	if err == nil && !h.late {
-		t.over(h)
-	}
-	if err == nil && !(h.late && again) {
-		t.count(h, commit, t.b.now()-m.BornTimestamp)
-	}
-	t.release(h, err == nil)
-	switch {
-	case err != nil:
-		return nil, err
-	case again:
-		return remoting.NewResponse(remoting.CodeSuccess, "the transaction is over"), nil
-	}
-	return remoting.NewResponse(remoting.CodeSuccess, ""), nil
+	return success(), nil
 }
 
-// load reads the half message that a request speaks of and makes sure that it
-// is the one.
-func (t *transactions) load(req *remoting.EndTransactionRequest) (*message.Ext, error) {
-	m, err := t.b.store.MessageAt(message.PhysicalOffset(req.CommitLogOffset))
-	if err != nil {
-		if errors.Is(err, gantry.ErrClosed) {
-			return nil, storeError(err)
+// findProducer is ops.Env.FindProducer. Its result sends 39 CHECK_TRANSACTION_STATE.
+func (b *Broker) findProducer(group string) func(ops.Check) error {
+	producer, ok := b.clients.Producers.Pick(group)
+	if !ok {
+		return nil
+	}
+	return func(check ops.Check) error {
+		body, res := check.Message, check.Half
+		enc := message.Encoder{MaxMessageSize: len(body.Body)}
+		rec, err := enc.Append(nil, &body)
+		if err != nil {
+			return err
 		}
-		return nil, remoting.Errorf(remoting.CodeSystemError, "Find prepared transaction message failed: %v", err)
+		message.Patch(rec, res.QueueOffset, res.PhysicalOffset, res.StoreTimestamp)
+		id := body.Properties.UniqKey()
+		req := remoting.NewRequest(remoting.ReqCheckTransactionState, &remoting.CheckTransactionRequest{
+			Topic: message.HalfTopic, TranStateTableOffset: int64(res.QueueOffset), CommitLogOffset: int64(res.PhysicalOffset),
+			MsgID: id, TransactionID: id, OffsetMsgID: res.MsgID(), BrokerName: b.config().BrokerName,
+		})
+		req.Body = rec
+		return producer.Conn.(*remoting.Conn).InvokeOneway(req)
 	}
-	group, _ := m.Properties.Get(message.PropProducerGroup)
-	switch {
-	case m.Topic != message.HalfTopic:
-		return nil, remoting.Errorf(remoting.CodeSystemError, "Find prepared transaction message failed: the message at %d is none", req.CommitLogOffset)
-	case group != req.ProducerGroup:
-		return nil, remoting.Errorf(remoting.CodeSystemError, "The producer group wrong")
-	case int64(m.QueueOffset) != req.TranStateTableOffset:
-		return nil, remoting.Errorf(remoting.CodeSystemError, "The transaction state table offset wrong")
-	}
-	return &m, nil
-}
-
-// commit puts the message where it was meant to go. again says that it was there
-// already.
-func (t *transactions) commit(ctx context.Context, m *message.Ext, h *half) (again bool, err error) {
-	c, err := t.real(m)
-	if err != nil {
-		return false, err
-	}
-	if h.restored {
-		id := transactionID(m)
-		t.look(id)
-		defer t.looked(id)
-		if again, err = t.applied(ctx, m, c); again || err != nil {
-			return again, err
-		}
-	}
-	if err := t.b.reachable(ctx, c); err != nil {
-		return false, err
-	}
-	c.Properties = c.Properties.Delete(message.PropRealTopic).Delete(message.PropRealQueueID)
-	if !c.Properties.WaitStoreOK() { // that of a copy
-		c.Properties = c.Properties.Set(message.PropWait, "true")
-	}
-	c.SysFlag = c.SysFlag&^message.TxRollback | message.TxCommit
-	c.PreparedTransactionOffset = h.physical
-	res, err := t.b.store.Put(ctx, c)
-	code, remark, stored := putResponse(err)
-	t.b.stats.put(c.Topic, res.Count, res.Size, code)
-	if !stored {
-		return false, remoting.Errorf(code, "%s", remark)
-	}
-	return false, nil
-}
-
-// real returns a half message as its producer meant it, its properties apart.
-func (t *transactions) real(m *message.Ext) (*message.Message, error) {
-	topic, _ := m.Properties.Get(message.PropRealTopic)
-	id, _ := m.Properties.Get(message.PropRealQueueID)
-	queueID, err := strconv.ParseInt(id, 10, 32)
-	if topic == "" || err != nil || queueID < 0 {
-		return nil, remoting.Errorf(remoting.CodeSystemError, "the half message at %d has no topic and queue to go to: %s=%q %s=%q",
-			m.PhysicalOffset, message.PropRealTopic, topic, message.PropRealQueueID, id)
-	}
-	c := m.Message
-	c.Topic, c.QueueID = topic, int32(queueID)
-	c.StoreHost = t.b.storeHost
-	return &c, nil
-}
-
-// over notes on disk that a claimed half message is over. When that fails, its
-// producer is asked again after the next start, and the answer changes nothing.
-func (t *transactions) over(h *half) {
-	defer t.endPut(t.beginPut())
-	m := &message.Message{
-		Topic: message.OpHalfTopic, Body: strconv.AppendInt(nil, int64(h.offset), 10),
-		Properties:    message.NewProperties(message.PropTags, opTag, message.PropWait, "false"),
-		BornTimestamp: t.b.now(), BornHost: t.b.storeHost, StoreHost: t.b.storeHost,
-	}
-	res, err := t.b.store.Put(context.Background(), m)
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if _, _, stored := putResponse(err); !stored {
-		t.b.log.Error("cannot note the end of a transaction", "queueOffset", h.offset, "err", err)
-		return
-	}
-	t.ops = append(t.ops, op{res.QueueOffset, h.offset})
-	t.left = append(t.left, stepBy(h.offset, res))
-	t.opEnd = max(t.opEnd, res.QueueOffset+1)
-}
-
-// saveOffsets hands the offsets up to which everything is over to the consumer
-// offsets. A half message has left its place only when that is on stable storage,
-// and with it the commit or copy before: the offsets are saved by a sync of
-// their own, and what the machine forgets has to be found again.
-func (t *transactions) saveOffsets() {
-	flushed := t.b.store.Stats().FlushedOffset
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.halfEnd == 0 {
-		return // no transaction ever
-	}
-	first, firstOp := t.firstOpenLocked(), t.opEnd
-	for at := range t.putting {
-		first, firstOp = min(first, at.half), min(firstOp, at.op)
-	}
-	t.left = slices.DeleteFunc(t.left, func(s step) bool { return s.end <= flushed })
-	for _, s := range t.left {
-		first = min(first, s.from)
-	}
-	t.ops = slices.DeleteFunc(t.ops, func(o op) bool { return o.half < first })
-	for _, o := range t.ops {
-		firstOp = min(firstOp, o.offset)
-	}
-	t.b.offsets.Commit(metadata.TransactionGroup, message.HalfTopic, 0, int64(first))
-	t.b.offsets.Commit(metadata.TransactionGroup, message.OpHalfTopic, 0, int64(firstOp))
-}
-
-// firstOpenLocked is the offset of the first open half message, or the end of
-// their queue.
-func (t *transactions) firstOpenLocked() message.QueueOffset {
-	for len(t.order) > 0 && !t.currentLocked(t.order[0]) {
-		t.order[0] = place{}
-		t.order = t.order[1:]
-	}
-	if len(t.order) == 0 {
-		return t.halfEnd
-	}
-	return t.order[0].offset
-}
-
-// claimFor claims the transaction that m is of, as its first half message or any
-// copy: a producer may answer late. One that is not open is claimed only if late
-// says so; else the result is nil.
-func (t *transactions) claimFor(m *message.Ext, late bool) *half {
-	first, linked := firstOf(m)
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for {
-		h := t.open[first]
-		if h == nil && !linked {
-			h = t.javas.byID[transactionID(m)]
-		}
-		switch {
-		case h == nil && late:
-			return &half{first: first, physical: m.PhysicalOffset, topic: meantFor(&m.Message), restored: true, late: true}
-		case h == nil:
-			return nil
-		case !h.ending:
-			h.ending = true
-			return h
-		}
-		t.freed.Wait()
-	}
-}
-
-// transactionID is the same for all copies of a half message, also for those that
-// a Java broker made, which do not name the first. Another message may have it too:
-// a producer that sends one message twice uses its unique key again.
-func transactionID(m *message.Ext) string {
-	return m.Properties.UniqKey() + "/" + strconv.FormatInt(m.BornTimestamp, 10)
-}
-
-// firstOf returns the offset of the half message that m is a copy of, or m's
-// own. m may also be one that was given up; -1 when that does not name the first.
-func firstOf(m *message.Ext) (first message.QueueOffset, linked bool) {
-	own := m.QueueOffset
-	before := own
-	if m.Topic != message.HalfTopic {
-		own, before = -1, math.MaxInt64
-	}
-	v, _ := m.Properties.Get(propFirst)
-	if n, err := strconv.ParseInt(v, 10, 64); err == nil && n >= 0 && message.QueueOffset(n) < before {
-		return message.QueueOffset(n), true
-	}
-	return own, false
-}
-
-// look waits until nobody else looks for the commit of a transaction, or applies
-// it; looked lets the next one in.
-func (t *transactions) look(id string) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for t.looking[id] {
-		t.freed.Wait()
-	}
-	t.looking[id] = true
-}
-
-func (t *transactions) looked(id string) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	delete(t.looking, id)
-	t.freed.Broadcast()
-}
-
-// claim makes sure that nobody else ends or checks h meanwhile.
-func (t *transactions) claim(h *half) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if h.ending || t.open[h.first] != h {
-		return false
-	}
-	h.ending = true
-	return true
-}
-
-// release ends a claim; gone says that h is over.
-func (t *transactions) release(h *half, gone bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if h.ending = false; gone && t.open[h.first] == h {
-		delete(t.open, h.first)
-		t.javas.forget(h)
-		if t.openOf[h.topic] > 1 {
-			t.openOf[h.topic]--
-		} else {
-			delete(t.openOf, h.topic)
-		}
-	}
-	t.freed.Broadcast()
-}
-
-func (t *transactions) add(n *int64) {
-	t.mu.Lock()
-	*n++
-	t.mu.Unlock()
-}
-
-// count counts a transaction that its producer ended, took ms after its birth.
-func (t *transactions) count(h *half, commit bool, took int64) {
-	of := t.b.stats.topic(h.topic.Value())
-	if !commit {
-		t.add(&t.stats.RolledBack)
-		of.rolledBack.Add(1)
-		return
-	}
-	t.add(&t.stats.Committed)
-	of.committed.Add(1)
-	of.finish.add(max(took, 0)/1000, finishBounds)
-}
-
-// openByTopic returns how many transactions are open, by the topic that they are
-// meant for.
-func (t *transactions) openByTopic() map[string]int {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	of := make(map[string]int, len(t.openOf))
-	for topic, n := range t.openOf {
-		of[topic.Value()] = n
-	}
-	return of
-}
-
-// snapshot returns the counters.
-func (t *transactions) snapshot() transactionStats {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	s := t.stats
-	s.Open = len(t.open)
-	return s
 }

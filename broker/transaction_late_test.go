@@ -218,7 +218,7 @@ func TestOpenHalfOutlivesFile(t *testing.T) {
 		if slices.Sort(got); !slices.Equal(got, []string{"immune", "m"}) {
 			t.Errorf("asked for %q", got)
 		}
-		if s := r.b.transactions.snapshot(); s.Lost != 0 || s.Committed != 2 {
+		if s := r.b.ops.TransactionStats(); s.Lost != 0 || s.Committed != 2 {
 			t.Errorf("counted %+v", s)
 		}
 	})

@@ -15,6 +15,25 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
+// Properties of half messages, as RocketMQ spells them.
+const (
+	propFirst         = "TRAN_PREPARED_QUEUE_OFFSET"
+	propCheckTimes    = "TRANSACTION_CHECK_TIMES"
+	propImmunity      = "CHECK_IMMUNITY_TIME_IN_SECONDS"
+	propTransactionID = "__transactionId__"
+)
+
+// savedHalf saves the broker's state and returns the offset before which no half
+// message is open.
+func (r *rig) savedHalf() int64 {
+	r.t.Helper()
+	if err := r.b.ops.Save(); err != nil {
+		r.t.Fatal(err)
+	}
+	off, _ := r.b.offsets.Query(metadata.TransactionGroup, message.HalfTopic, 0)
+	return off
+}
+
 // TestTransactionRestart: what is open is open after a restart, what is over
 // stays over, also when the half message was copied before.
 func TestTransactionRestart(t *testing.T) {
@@ -75,8 +94,7 @@ func TestTransactionOffsets(t *testing.T) {
 		if err := r.b.store.Sync(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		r.b.transactions.saveOffsets()
-		half, _ = r.b.offsets.Query(metadata.TransactionGroup, message.HalfTopic, 0)
+		half = r.savedHalf()
 		op, _ = r.b.offsets.Query(metadata.TransactionGroup, message.OpHalfTopic, 0)
 		return half, op
 	}
@@ -121,11 +139,10 @@ func TestTransactionNotFlushed(t *testing.T) {
 		}
 		r.commitTx(x)
 		asked(t, p) // y moves behind its own end
-		r.b.transactions.saveOffsets()
-		if half, _ := r.b.offsets.Query(metadata.TransactionGroup, message.HalfTopic, 0); half != x.half {
+		if half := r.savedHalf(); half != x.half {
 			t.Fatalf("saved offset %d, but what lies behind %d may be lost", half, x.half)
 		}
-		if err := r.b.save(); err != nil {
+		if err := r.b.ops.Save(); err != nil {
 			t.Fatal(err)
 		}
 		p.close()
@@ -142,43 +159,6 @@ func TestTransactionNotFlushed(t *testing.T) {
 		r.rollbackTx(y)
 		r.wantVisible("T", "committed")
 	})
-}
-
-// TestTransactionCrashBeforeOp: the broker ends between the commit and the message
-// that says so. After the restart neither a question nor a second commit makes
-// the message visible twice.
-func TestTransactionCrashBeforeOp(t *testing.T) {
-	for _, how := range []string{"commit again", "question"} {
-		t.Run(how, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				r := startRig(t, quickChecks)
-				r.createTopic("T", 1)
-				x, other := r.begin("T", "m"), r.begin("T", "other")
-				r.dispatched()
-				m, err := r.b.store.MessageAt(message.PhysicalOffset(x.offset))
-				if err != nil {
-					t.Fatal(err)
-				}
-				r.b.transactions.mu.Lock()
-				h := r.b.transactions.open[message.QueueOffset(x.half)]
-				r.b.transactions.mu.Unlock()
-				if _, err := r.b.transactions.commit(t.Context(), &m, h); err != nil {
-					t.Fatal(err)
-				}
-				r.restart()
-				r.wantOpen(2)
-				if how == "question" {
-					time.Sleep(time.Minute) // no producer is needed to find out
-					r.wantOpen(1)
-				} else if resp := r.commitTx(x); resp.Code != 0 {
-					t.Errorf("commit: %v", resp)
-				}
-				r.wantVisible("T", "m")
-				r.commitTx(other)
-				r.wantVisible("T", "m", "other")
-			})
-		})
-	}
 }
 
 // TestTransactionSameKey: two half messages with one unique key are two.
@@ -252,9 +232,8 @@ func TestTransactionJavaCopies(t *testing.T) {
 	over(fmt.Sprint(d))
 	r.restart()
 	r.wantOpen(2)
-	tr := r.b.transactions
-	if h := tr.open[0]; h == nil || h.offset != last {
-		t.Errorf("open are %v", tr.open)
+	if got := r.savedHalf(); got != int64(last) {
+		t.Errorf("the first open half message is %d, want %d", got, last)
 	}
 	// A commit of a copy in the middle.
 	at, err := r.b.store.PhysicalOffsetOf(message.HalfTopic, 0, 1)

@@ -77,7 +77,7 @@ func (r *rig) wantVisible(topic string, want ...string) {
 
 func (r *rig) wantOpen(n int) {
 	r.t.Helper()
-	if got := r.b.transactions.snapshot().Open; got != n {
+	if got := r.b.ops.TransactionStats().Open; got != n {
 		r.t.Errorf("%d transactions are open, want %d", got, n)
 	}
 }
@@ -132,7 +132,7 @@ func TestTransaction(t *testing.T) {
 	if m.SysFlag.Transaction() != message.TxCommit || int64(m.PreparedTransactionOffset) != a.offset || m.ReconsumeTimes != 0 {
 		t.Errorf("committed %+v", m)
 	}
-	s := r.b.transactions.snapshot()
+	s := r.b.ops.TransactionStats()
 	if s.Halves != 3 || s.Committed != 1 || s.RolledBack != 1 {
 		t.Errorf("counted %+v", s)
 	}
@@ -257,7 +257,7 @@ func TestTransactionLimits(t *testing.T) {
 		if real, _ := m.Properties.Get("REAL_TOPIC"); real != "T" {
 			t.Errorf("it does not say where it belongs: %v", m.Properties.Map())
 		}
-		if s := r.b.transactions.snapshot(); s.GivenUp != 1 || s.Checks != 3 || s.RolledBack != 0 {
+		if s := r.b.ops.TransactionStats(); s.GivenUp != 1 || s.Checks != 3 || s.RolledBack != 0 {
 			t.Errorf("counted %+v", s)
 		}
 		r.wantVisible("T")
@@ -331,53 +331,6 @@ func TestTransactionImmunity(t *testing.T) {
 	}
 }
 
-// TestTransactionBounds: what is over behind an open half message does not grow
-// without end, and more open ones than there may be are refused.
-func TestTransactionBounds(t *testing.T) {
-	r := startRig(t)
-	r.createTopic("T", 1)
-	tr := r.b.transactions
-	old := r.begin("T", "old")
-	for range 10 {
-		r.commitTx(r.begin("T", "m"))
-	}
-	tr.mu.Lock()
-	ended := tr.ops[len(tr.ops)-1]
-	for range maxOps {
-		tr.ops = append(tr.ops, ended)
-	}
-	tr.mu.Unlock()
-	tr.catchUp(t.Context())
-	if err := r.b.store.Sync(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	tr.saveOffsets()
-	if n := len(tr.ops); n > 0 {
-		t.Errorf("%d ended transactions are remembered", n)
-	}
-	if half, _ := r.b.offsets.Query(metadata.TransactionGroup, message.HalfTopic, 0); half != 11 {
-		t.Errorf("saved offset %d, want 11: the open one has moved", half)
-	}
-	r.restart()
-	r.wantOpen(1)
-	r.commitTx(old)
-	if got := r.visible("T"); len(got) != 11 || got[10] != "old" {
-		t.Errorf("visible are %q", got)
-	}
-
-	tr = r.b.transactions
-	h := &half{}
-	tr.mu.Lock()
-	for i := range maxOpenHalves {
-		tr.open[message.QueueOffset(-1-i)] = h
-	}
-	tr.mu.Unlock()
-	r.refused(remoting.CodeSystemBusy, remoting.ReqSendMessageV2, sendHeader("T", 0, "TRAN_MSG", "true"), []byte("m"))
-	tr.mu.Lock()
-	clear(tr.open)
-	tr.mu.Unlock()
-}
-
 // TestTransactionDisk: a commit that cannot be stored can be tried again.
 func TestTransactionDisk(t *testing.T) {
 	mem := memfs.New()
@@ -395,27 +348,6 @@ func TestTransactionDisk(t *testing.T) {
 	r.wantOpen(0)
 }
 
-// TestTransactionLost: a half message whose bytes are gone does not stop others.
-func TestTransactionLost(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := startRig(t, quickChecks)
-		r.createTopic("T", 1)
-		p := r.newPeer("producer")
-		p.heartbeat("PG")
-		r.begin("T", "lost")
-		good := r.begin("T", "good")
-		r.b.transactions.mu.Lock()
-		r.b.transactions.open[0].physical = 1 // of no message
-		r.b.transactions.mu.Unlock()
-		if x, _ := asked(t, p); x.key != good.key {
-			t.Errorf("asked for %+v", x)
-		}
-		if s := r.b.transactions.snapshot(); s.Lost != 1 || s.Open != 1 {
-			t.Errorf("counted %+v", s)
-		}
-	})
-}
-
 // TestHalfMessageWaitsAlone: a half message that waits for its sync holds up neither
 // the saving of offsets nor other transactions, and the offsets do not pass it.
 func TestHalfMessageWaitsAlone(t *testing.T) {
@@ -427,7 +359,7 @@ func TestHalfMessageWaitsAlone(t *testing.T) {
 	waitFor(t, func() bool { return r.b.store.Stats().Puts == 2 })
 	r.begin("T", "quick", message.PropWait, "false")
 	saved := make(chan error, 1)
-	go func() { saved <- r.b.save() }()
+	go func() { saved <- r.b.ops.Save() }()
 	waitFor(t, func() bool { return len(saved) == 1 })
 	r.begin("T", "after the save", message.PropWait, "false")
 	if off, ok := r.b.offsets.Query(metadata.TransactionGroup, message.HalfTopic, 0); !ok || off != 0 {

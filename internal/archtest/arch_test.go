@@ -58,6 +58,7 @@ var levels = []struct {
 	{"internal/settings", 6, nil},
 	{"internal/pop", 6, nil},
 	{"internal/unserved", 6, []string{"internal/pop"}},
+	{"internal/ops", 6, nil},
 	{"internal/client", 6, nil},
 	{"namesrv", 7, nil},
 	{"broker", 7, nil},

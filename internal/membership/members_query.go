@@ -1,34 +1,41 @@
 package membership
 
 import (
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// ForPull returns the subscription of a group to a topic for a pull that does
-// not bring its own. subVersion is the pull's; broadcasting
-// is whether the group may be one that broadcasts. The errors are
-// *remoting.Error: the group is not known or does not subscribe to the topic
-// (24), may not broadcast (16), or has an older subscription than the pull (25).
+// Errors of ForPull and NewSubscription.
+var (
+	ErrNotSubscribed   = errors.New("no subscription")
+	ErrNoBroadcast     = errors.New("broadcast forbidden")
+	ErrOldSubscription = errors.New("subscription out of date")
+	ErrBadSubscription = errors.New("bad subscription")
+)
+
+// ForPull returns the subscription of a group to a topic for a pull that does not
+// bring its own. subVersion is the pull's; broadcasting says whether the group may
+// broadcast. Errors wrap ErrNotSubscribed, ErrNoBroadcast or ErrOldSubscription.
 func (ms *Members) ForPull(groupName, topic string, subVersion int64, broadcasting bool) (*Subscription, error) {
 	ms.mu.RLock()
 	defer ms.mu.RUnlock()
 	g := ms.mu.groups[groupName]
 	if g == nil {
-		return nil, remoting.Errorf(remoting.CodeSubscriptionNotExist, "consumer group %s has no members: no heartbeat yet", groupName)
+		return nil, fmt.Errorf("consumer group %s has no members: no heartbeat yet: %w", groupName, ErrNotSubscribed)
 	}
 	if !broadcasting && g.info.model == remoting.Broadcasting {
-		return nil, remoting.Errorf(remoting.CodeNoPermission, "consumer group %s may not consume by broadcast", groupName)
+		return nil, fmt.Errorf("consumer group %s may not consume by broadcast: %w", groupName, ErrNoBroadcast)
 	}
 	sub := g.info.subs[topic]
 	if sub == nil {
-		return nil, remoting.Errorf(remoting.CodeSubscriptionNotExist, "consumer group %s does not subscribe to topic %s", groupName, topic)
+		return nil, fmt.Errorf("consumer group %s does not subscribe to topic %s: %w", groupName, topic, ErrNotSubscribed)
 	}
 	if sub.Version() < subVersion {
-		return nil, remoting.Errorf(remoting.CodeSubscriptionNotLatest,
-			"subscription of consumer group %s to topic %s is of version %d, not yet %d", groupName, topic, sub.Version(), subVersion)
+		return nil, fmt.Errorf("subscription of consumer group %s to topic %s is of version %d, not yet %d: %w", groupName, topic, sub.Version(), subVersion, ErrOldSubscription)
 	}
 	return sub, nil
 }

@@ -211,28 +211,27 @@ func TestForPull(t *testing.T) {
 		name, group, topic string
 		version            int64
 		broadcasting       bool
-		code               int32
+		err                error
 	}{
-		{"fits", "G", "T", 5, true, 0},
-		{"stored is newer", "G", "T", 0, false, 0},
-		{"unknown group", "H", "T", 5, true, remoting.CodeSubscriptionNotExist},
-		{"unknown topic", "G", "U", 5, true, remoting.CodeSubscriptionNotExist},
-		{"stored is older", "G", "T", 6, true, remoting.CodeSubscriptionNotLatest},
-		{"broadcast allowed", "B", "T", 1, true, 0},
-		{"broadcast not allowed", "B", "T", 1, false, remoting.CodeNoPermission},
-		{"broadcast not allowed comes first", "B", "U", 1, false, remoting.CodeNoPermission},
+		{"fits", "G", "T", 5, true, nil},
+		{"stored is newer", "G", "T", 0, false, nil},
+		{"unknown group", "H", "T", 5, true, ErrNotSubscribed},
+		{"unknown topic", "G", "U", 5, true, ErrNotSubscribed},
+		{"stored is older", "G", "T", 6, true, ErrOldSubscription},
+		{"broadcast allowed", "B", "T", 1, true, nil},
+		{"broadcast not allowed", "B", "T", 1, false, ErrNoBroadcast},
+		{"broadcast not allowed comes first", "B", "U", 1, false, ErrNoBroadcast},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			s, err := r.Members.ForPull(tt.group, tt.topic, tt.version, tt.broadcasting)
-			var e *remoting.Error
 			switch {
-			case tt.code == 0:
+			case tt.err == nil:
 				if err != nil || s.Topic() != tt.topic {
 					t.Errorf("got %v, %v", s, err)
 				}
-			case !errors.As(err, &e) || e.Code != tt.code || s != nil:
-				t.Errorf("got %v, %v, want code %d", s, err, tt.code)
+			case !errors.Is(err, tt.err) || s != nil:
+				t.Errorf("got %v, %v, want %v", s, err, tt.err)
 			}
 		})
 	}

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -29,7 +30,7 @@ type Subscription struct {
 // NewSubscription makes the subscription of a pull that brings its own (flag
 // 4). No type, and "TAG", mean tags separated by "||"; nothing and "*" mean
 // every message. The expression of another type is taken as it is: see
-// Compiled. An error is a *remoting.Error with SUBSCRIPTION_PARSE_FAILED.
+// Compiled. An error wraps ErrBadSubscription.
 func NewSubscription(topic, expression, expressionType string) (*Subscription, error) {
 	d := remoting.Subscription{Topic: topic, SubString: expression, ExpressionType: expressionType}
 	var err error
@@ -49,7 +50,7 @@ func NewSubscription(topic, expression, expressionType string) (*Subscription, e
 		}
 	}
 	if err != nil {
-		return nil, remoting.Errorf(remoting.CodeSubscriptionParseFailed, "topic %s: %v", topic, err)
+		return nil, fmt.Errorf("topic %s: %v: %w", topic, err, ErrBadSubscription)
 	}
 	return subscribed(&d), nil
 }

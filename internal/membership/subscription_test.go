@@ -46,9 +46,8 @@ func TestNewSubscription(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			s, err := NewSubscription("T", tt.expression, tt.typ)
 			if tt.bad {
-				var e *remoting.Error
-				if !errors.As(err, &e) || e.Code != remoting.CodeSubscriptionParseFailed {
-					t.Fatalf("got %v, %v, want an error with code 23", s, err)
+				if !errors.Is(err, ErrBadSubscription) {
+					t.Fatalf("got %v, %v, want ErrBadSubscription", s, err)
 				}
 				return
 			}

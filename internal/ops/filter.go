@@ -1,7 +1,8 @@
-package broker
+package ops
 
 import (
 	"errors"
+	"strings"
 
 	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/membership"
@@ -10,23 +11,20 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// filter returns how a subscription chooses messages of a topic; nil is all. The
-// SQL92 expression of a group does not apply to its retry topic, unless the
-// configuration says so: what was chosen once is to be tried again.
-func (b *Broker) filter(topic string, sub *membership.Subscription) (gantry.Filter, error) {
+// Filter returns the filter of a subscription; nil passes every message. An SQL92
+// expression applies to a retry topic only with FilterSupportRetry, because its
+// messages have matched before.
+func (b *Broker) Filter(topic string, sub *membership.Subscription) (gantry.Filter, error) {
 	if sub.IsTag() {
 		if sub.All() {
 			return nil, nil
 		}
-		return tagFilter{sub, b.isBatchTopic(topic)}, nil
+		return tagFilter{sub, b.env.IsBatchTopic(topic)}, nil
 	}
-	cfg := b.config()
-	switch t := sub.Data().ExpressionType; {
-	case t != remoting.ExpressionSQL92:
-		return nil, unknownExpression(t)
-	case !cfg.EnablePropertyFilter:
-		return nil, errNoSQL()
-	case isRetryTopic(topic) && !cfg.FilterSupportRetry:
+	if err := b.checkSQLAllowed(sub.Data().ExpressionType); err != nil {
+		return nil, err
+	}
+	if IsRetryTopic(topic) && !b.env.Config().FilterSupportRetry {
 		return nil, nil
 	}
 	expr, err := sub.Compiled(func(text string) (any, error) { return sqlfilter.Compile(text) })
@@ -36,12 +34,29 @@ func (b *Broker) filter(topic string, sub *membership.Subscription) (gantry.Filt
 	return sqlFilter{expr.(*sqlfilter.Expr)}, nil
 }
 
-func unknownExpression(t string) error {
-	return remoting.Errorf(remoting.CodeSubscriptionParseFailed, "parse the consumer's subscription failed: the expression type %.40q is neither TAG nor SQL92", t)
+// CheckExpression returns the error that a pull with this SQL92 expression, or
+// with an unknown type of expression, would get.
+func (b *Broker) CheckExpression(expressionType, expression string) error {
+	if expressionType == "" || strings.EqualFold(expressionType, remoting.ExpressionTag) {
+		return nil
+	}
+	if err := b.checkSQLAllowed(expressionType); err != nil {
+		return err
+	}
+	if _, err := sqlfilter.Compile(expression); err != nil {
+		return badExpression(err)
+	}
+	return nil
 }
 
-func errNoSQL() error {
-	return remoting.Errorf(remoting.CodeSystemError, "The broker does not support consumer to filter message by SQL92")
+func (b *Broker) checkSQLAllowed(expressionType string) error {
+	if expressionType != remoting.ExpressionSQL92 {
+		return errorf(membership.ErrBadSubscription, "parse the consumer's subscription failed: the expression type %.40q is neither TAG nor SQL92", expressionType)
+	}
+	if !b.env.Config().EnablePropertyFilter {
+		return errorf(ErrNoSQL, "The broker does not support consumer to filter message by SQL92")
+	}
+	return nil
 }
 
 // badExpression has the text that clients know from upstream.
@@ -50,7 +65,7 @@ func badExpression(err error) error {
 	if s, ok := errors.AsType[*sqlfilter.SyntaxError](err); ok {
 		remark = s.Remark()
 	}
-	return &remoting.Error{Code: remoting.CodeSubscriptionParseFailed, Remark: remark}
+	return &Error{membership.ErrBadSubscription, remark}
 }
 
 // tagFilter chooses messages by tag.

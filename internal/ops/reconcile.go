@@ -1,4 +1,4 @@
-package broker
+package ops
 
 import (
 	"context"
@@ -29,50 +29,45 @@ func (s storedQueues) StoreTime(topic string, id int32, offset int64) int64 {
 
 // storedTopics returns the topics that have queues in the store, sorted.
 func (b *Broker) storedTopics() (names []string) {
-	for _, q := range b.store.Queues() {
+	for _, q := range b.env.Store.Queues() {
 		names = append(names, q.Topic)
 	}
 	return slices.Compact(names)
 }
 
-// reconcile compares topics, groups and offsets with the store at the start.
+// Reconcile compares topics, groups and offsets with the store at the start.
 // Filters need no comparison: pulls use the expression that the consumer sends,
 // and no bit maps.
-func (b *Broker) reconcile() {
-	store := storedQueues{b.store.Store}
-	b.topics.Attach(store)
+func (b *Broker) Reconcile() {
+	store := storedQueues{b.env.Store}
+	b.env.Topics.Attach(store)
 	changed := false
 	for _, name := range b.storedTopics() {
-		changed = b.topics.Reconcile(name) || changed
-		b.topics.Report(name)
+		changed = b.env.Topics.Reconcile(name) || changed
+		b.env.Topics.Report(name)
 	}
 	if changed {
 		b.saveTopics()
 	}
-	b.groups.Reconcile(b.topics, b.offsets)
+	b.env.Groups.Reconcile(b.env.Topics, b.env.Offsets)
 	// Saved at once: when the queues have grown, the wrong offsets look right.
-	if b.offsets.Reconcile(b.topics, store, !b.store.Recovery().CleanStop) {
-		if err := b.offsets.Save(); err != nil {
-			b.log.Error("cannot save the corrected consumer offsets", "err", err)
+	if b.env.Offsets.Reconcile(b.env.Topics, store, !b.env.Store.Recovery().CleanStop) {
+		if err := b.env.Offsets.Save(); err != nil {
+			b.env.Log.Error("cannot save the corrected consumer offsets", "err", err)
 		}
 	}
 }
 
-// reconcileDelivered repeats the comparison for topics that got delayed messages
-// since the last call. Their queues may not have existed at the start.
-func (b *Broker) reconcileDelivered(ctx context.Context) {
-	var names []string
-	for name := range b.deliveredTo.Range {
-		b.deliveredTo.Delete(name)
-		names = append(names, name.(string))
-	}
+// ReconcileDelivered repeats the comparison for topics that got delayed messages.
+// Their queues may not have existed at the start.
+func (b *Broker) ReconcileDelivered(ctx context.Context, names []string) {
 	if len(names) == 0 {
 		return
 	}
 	b.awaitDispatch(ctx)
 	changed := false
 	for _, name := range names {
-		changed = b.topics.Reconcile(name) || changed
+		changed = b.env.Topics.Reconcile(name) || changed
 	}
 	if changed {
 		b.topicsChanged(ctx)

@@ -1,4 +1,4 @@
-package broker
+package ops
 
 import (
 	"context"
@@ -9,18 +9,24 @@ import (
 
 	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/message"
-	"github.com/gantrymq/gantry/remoting"
 )
 
 // maxAbsence is how long a half message waits for a producer of its group to be
 // connected.
 const maxAbsence = 24 * time.Hour
 
-// loop asks producers every TransactionCheckInterval.
-func (t *transactions) loop(ctx context.Context) {
+// A Check asks a producer for the outcome of a transaction.
+type Check struct {
+	Message message.Message  // with the topic and queue that it is meant for
+	Half    gantry.PutResult // the half message that the answer has to name
+}
+
+// CheckTransactions asks producers every TransactionCheckInterval.
+func (b *Broker) CheckTransactions(ctx context.Context) {
+	t := b.transactions
 	for {
 		select {
-		case <-time.After(t.b.config().TransactionCheckInterval):
+		case <-time.After(b.env.Config().TransactionCheckInterval):
 			t.checkAll(ctx)
 			t.catchUp(ctx)
 		case <-ctx.Done():
@@ -31,7 +37,7 @@ func (t *transactions) loop(ctx context.Context) {
 
 // checkAll asks the producers of all half messages that have waited too long.
 func (t *transactions) checkAll(ctx context.Context) {
-	now := t.b.now()
+	now := t.b.env.Now()
 	var due []*half
 	t.mu.Lock()
 	for _, p := range t.order {
@@ -45,7 +51,7 @@ func (t *transactions) checkAll(ctx context.Context) {
 			return
 		}
 		if err := t.check(ctx, h); err != nil {
-			t.b.log.Warn("cannot check a transaction", "queueOffset", h.first, "err", err)
+			t.b.env.Log.Warn("cannot check a transaction", "queueOffset", h.first, "err", err)
 		}
 	}
 }
@@ -78,7 +84,7 @@ func (t *transactions) catchUp(ctx context.Context) {
 			return
 		}
 		if err := t.move(ctx, h); err != nil {
-			t.b.log.Warn("cannot move an open transaction to the end of its queue", "queueOffset", h.first, "err", err)
+			t.b.env.Log.Warn("cannot move an open transaction to the end of its queue", "queueOffset", h.first, "err", err)
 		}
 	}
 }
@@ -90,7 +96,7 @@ func (t *transactions) ageing() (old []*half) {
 	if kept < 0 {
 		return nil
 	}
-	before := t.b.now() - kept.Milliseconds()/2
+	before := t.b.env.Now() - kept.Milliseconds()/2
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, p := range t.order {
@@ -106,7 +112,7 @@ func (t *transactions) ageing() (old []*half) {
 }
 
 // kept is how long records stay in the log; negative: for ever.
-func (t *transactions) kept() time.Duration { return t.b.store.Tuning().Reserved }
+func (t *transactions) kept() time.Duration { return t.b.env.Store.Tuning().Reserved }
 
 // move copies a half message to the end of its queue and changes nothing else.
 func (t *transactions) move(ctx context.Context, h *half) error {
@@ -115,7 +121,7 @@ func (t *transactions) move(ctx context.Context, h *half) error {
 	}
 	gone := false
 	defer func() { t.release(h, gone) }()
-	m, err := t.b.store.MessageAt(h.physical)
+	m, err := t.b.env.Store.MessageAt(h.physical)
 	if err != nil {
 		gone = t.lost(err)
 		return err
@@ -144,12 +150,13 @@ func (t *transactions) check(ctx context.Context, h *half) error {
 	}
 	gone := false
 	defer func() { t.release(h, gone) }()
-	producer, present := t.b.clients.Producers.Pick(h.group.Value())
+	ask := t.b.env.FindProducer(h.group.Value())
+	present := ask != nil
 	waited := t.wait(h, present)
 	if !present && (!h.restored || h.looked) && waited < maxAbsence {
 		return nil
 	}
-	m, err := t.b.store.MessageAt(h.physical)
+	m, err := t.b.env.Store.MessageAt(h.physical)
 	if err != nil {
 		if gone = t.lost(err); gone {
 			return fmt.Errorf("the half message is lost: %w", err)
@@ -170,14 +177,14 @@ func (t *transactions) check(ctx context.Context, h *half) error {
 		if again {
 			gone = true
 			t.over(h)
-			t.count(h, true, t.b.now()-m.BornTimestamp)
+			t.count(h, true, t.b.env.Now()-m.BornTimestamp)
 			return nil
 		}
 		h.looked = true // later commits look for themselves
 	}
 	times := checkTimes(m.Properties)
 	switch {
-	case times >= int64(t.b.config().TransactionCheckMax), waited >= maxAbsence:
+	case times >= int64(t.b.env.Config().TransactionCheckMax), waited >= maxAbsence:
 		gone, err = t.giveUp(ctx, &m, h)
 		return err
 	case !present:
@@ -192,13 +199,14 @@ func (t *transactions) check(ctx context.Context, h *half) error {
 		return err
 	}
 	t.add(&t.stats.Checks)
-	return t.ask(producer.Conn.(*remoting.Conn), c, &again, res)
+	c.Properties = again.Properties
+	return ask(Check{Message: *c, Half: res})
 }
 
 // wait notes whether a producer could be asked, and returns for how long none
 // could.
 func (t *transactions) wait(h *half, present bool) time.Duration {
-	now := t.b.now()
+	now := t.b.env.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
@@ -224,7 +232,7 @@ func checkTimes(p message.Properties) int64 {
 // for such messages, where an administrator finds it. Nobody is asked any more; the
 // producer can commit it still.
 func (t *transactions) giveUp(ctx context.Context, m *message.Ext, h *half) (bool, error) {
-	topic, created, err := t.b.topics.CreateTransCheckMaxTime()
+	topic, created, err := t.b.env.Topics.CreateTransCheckMaxTime()
 	if err != nil {
 		return false, err
 	}
@@ -232,35 +240,13 @@ func (t *transactions) giveUp(ctx context.Context, m *message.Ext, h *half) (boo
 		t.b.topicsChanged(ctx)
 	}
 	last := m.Message
-	last.Topic, last.QueueID, last.StoreHost = topic.TopicName, 0, t.b.storeHost
+	last.Topic, last.QueueID, last.StoreHost = topic.TopicName, 0, t.b.env.StoreHost
 	last.Properties = last.Properties.Set(propFirst, strconv.FormatInt(int64(h.first), 10)).Set(message.PropWait, "false")
-	if _, err := t.b.store.Put(ctx, &last); err != nil {
-		if _, _, stored := putResponse(err); !stored {
-			return false, err
-		}
+	if _, err := t.b.putAgain(ctx, &last); !isStored(err) {
+		return false, err
 	}
 	t.over(h)
 	t.add(&t.stats.GivenUp)
-	t.b.log.Warn("transaction given up: its producer never gave an outcome", "topic", topic.TopicName, "checks", checkTimes(m.Properties), "uniqKey", m.Properties.UniqKey())
+	t.b.env.Log.Warn("transaction given up: its producer never gave an outcome", "topic", topic.TopicName, "checks", checkTimes(m.Properties), "uniqKey", m.Properties.UniqKey())
 	return true, nil
-}
-
-// ask sends 39 CHECK_TRANSACTION_STATE for the copy that was stored as res. c is
-// the message with its real topic and queue.
-func (t *transactions) ask(conn *remoting.Conn, c, copied *message.Message, res gantry.PutResult) error {
-	body := *c
-	body.Properties, body.SysFlag = copied.Properties, copied.SysFlag
-	enc := message.Encoder{MaxMessageSize: len(body.Body)}
-	rec, err := enc.Append(nil, &body)
-	if err != nil {
-		return err
-	}
-	message.Patch(rec, res.QueueOffset, res.PhysicalOffset, res.StoreTimestamp)
-	id := body.Properties.UniqKey()
-	req := remoting.NewRequest(remoting.ReqCheckTransactionState, &remoting.CheckTransactionRequest{
-		Topic: message.HalfTopic, TranStateTableOffset: int64(res.QueueOffset), CommitLogOffset: int64(res.PhysicalOffset),
-		MsgID: id, TransactionID: id, OffsetMsgID: res.MsgID(), BrokerName: t.b.config().BrokerName,
-	})
-	req.Body = rec
-	return conn.InvokeOneway(req)
 }

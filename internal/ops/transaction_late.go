@@ -1,4 +1,4 @@
-package broker
+package ops
 
 import (
 	"context"
@@ -19,8 +19,8 @@ var errSeen = errors.New("seen")
 func (t *transactions) applied(ctx context.Context, m *message.Ext, c *message.Message) (bool, error) {
 	// The producer may have closed its connection: its commit counts all the same.
 	ctx = context.WithoutCancel(ctx)
-	if err := t.b.store.WaitDispatched(ctx); err != nil {
-		return false, storeError(err)
+	if err := t.b.env.Store.WaitDispatched(ctx); err != nil {
+		return false, err
 	}
 	look := func(rec []byte) error {
 		if t.isCommitOf(rec, m) {
@@ -28,7 +28,7 @@ func (t *transactions) applied(ctx context.Context, m *message.Ext, c *message.M
 		}
 		return nil
 	}
-	err := t.b.store.QueryRecords(ctx, c.Topic, m.Properties.UniqKey(), gantry.QueryOptions{UniqueKey: true}, look)
+	err := t.b.env.Store.QueryRecords(ctx, c.Topic, m.Properties.UniqKey(), gantry.QueryOptions{UniqueKey: true}, look)
 	if errors.Is(err, gantry.ErrUnsupported) { // there is no index
 		err = t.scanSince(min(m.BornTimestamp, m.StoreTimestamp), c, look)
 	}
@@ -36,9 +36,9 @@ func (t *transactions) applied(ctx context.Context, m *message.Ext, c *message.M
 	case errors.Is(err, errSeen):
 		return true, nil
 	case errors.Is(err, gantry.ErrClosed):
-		return false, storeError(err)
+		return false, err
 	case err != nil && !errors.Is(err, gantry.ErrNotFound):
-		t.b.log.Warn("cannot tell whether a transaction was committed before: it is committed", "topic", c.Topic, "physicalOffset", m.PhysicalOffset, "err", err)
+		t.b.env.Log.Warn("cannot tell whether a transaction was committed before: it is committed", "topic", c.Topic, "physicalOffset", m.PhysicalOffset, "err", err)
 	}
 	return false, nil
 }
@@ -46,10 +46,10 @@ func (t *transactions) applied(ctx context.Context, m *message.Ext, c *message.M
 // scanSince calls fn with the committed messages of c's queue that were stored at
 // ms or later.
 func (t *transactions) scanSince(ms int64, c *message.Message, fn func(rec []byte) error) error {
-	at, _, err := t.b.store.OffsetByTime(c.Topic, c.QueueID, ms, gantry.Lower)
+	at, _, err := t.b.env.Store.OffsetByTime(c.Topic, c.QueueID, ms, gantry.Lower)
 	for err == nil {
 		var got gantry.GetResult
-		got, err = t.b.store.Get(c.Topic, c.QueueID, at, gantry.GetOptions{Max: 256, MaxBytes: 4 << 20, Filter: committed{}})
+		got, err = t.b.env.Store.Get(c.Topic, c.QueueID, at, gantry.GetOptions{Max: 256, MaxBytes: 4 << 20, Filter: committed{}})
 		for _, r := range got.Records {
 			if err := fn(r.Bytes); err != nil {
 				return err
@@ -82,7 +82,7 @@ func (t *transactions) isCommitOf(rec []byte, m *message.Ext) bool {
 	if h.PreparedTransactionOffset == m.PhysicalOffset {
 		return true
 	}
-	of, err := t.b.store.MessageAt(h.PreparedTransactionOffset)
+	of, err := t.b.env.Store.MessageAt(h.PreparedTransactionOffset)
 	if err != nil || of.Topic != message.HalfTopic {
 		return h.BornTimestamp == m.BornTimestamp // its half message is gone
 	}
@@ -95,11 +95,11 @@ func (t *transactions) isCommitOf(rec []byte, m *message.Ext) bool {
 // checks: by a Java broker, whose copies do not name the first, or by resume.
 func (t *transactions) isRenewed(m *message.Ext) bool {
 	if first, linked := firstOf(m); linked {
-		at, err := t.b.store.PhysicalOffsetOf(message.HalfTopic, 0, first)
+		at, err := t.b.env.Store.PhysicalOffsetOf(message.HalfTopic, 0, first)
 		if err != nil {
 			return true // nobody can tell
 		}
-		f, err := t.b.store.MessageAt(at)
+		f, err := t.b.env.Store.MessageAt(at)
 		if err != nil {
 			return true
 		}
@@ -112,14 +112,14 @@ func (t *transactions) isRenewed(m *message.Ext) bool {
 // reachable makes sure that consumers will find c where it goes: its topic may
 // have been deleted, or may have fewer queues than when c was sent.
 func (b *Broker) reachable(ctx context.Context, c *message.Message) error {
-	topic, ok := b.topics.Get(c.Topic)
+	topic, ok := b.env.Topics.Get(c.Topic)
 	if !ok {
-		cfg := b.config()
+		cfg := b.env.Config()
 		var created bool
 		var err error
-		topic, created, err = b.topics.CreateForSend(c.Topic, metadata.TemplateTopic, cfg.DefaultTopicQueueNums, 0, cfg.AutoCreateTopic)
+		topic, created, err = b.env.Topics.CreateForSend(c.Topic, metadata.TemplateTopic, cfg.DefaultTopicQueueNums, 0, cfg.AutoCreateTopic)
 		if err != nil {
-			return remoting.Errorf(remoting.CodeTopicNotExist, "topic[%s] not exist: %v", c.Topic, err)
+			return errorf(ErrNoTopic, "topic[%s] not exist: %v", c.Topic, err)
 		}
 		if created {
 			b.topicsChanged(ctx)
@@ -138,29 +138,16 @@ func readableQueue(topic *remoting.TopicConfig, id int32) int32 {
 	return id % topic.ReadQueueNums
 }
 
-// resumeCheck answers 323 RESUME_CHECK_HALF_MESSAGE: the producer of a transaction
-// that was given up is asked again (upstream: AdminBrokerProcessor). The request
-// names the message in the topic for such transactions, or the half message.
-func (b *Broker) resumeCheck(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var req remoting.ResumeCheckRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &req); err != nil {
-		return nil, err
-	}
-	if err := b.transactions.resume(ctx, req.MsgID); err != nil {
-		return nil, remoting.Errorf(remoting.CodeSystemError, "Put message back to %s failed: %v", message.HalfTopic, err)
-	}
-	return remoting.NewResponse(remoting.CodeSuccess, ""), nil
-}
-
-// resume stores a half message once more, as one that was never checked. A commit
+// ResumeCheck stores a half message once more, as one that was never checked. A commit
 // of the one before counts still, and so does one of the new one: whichever comes
 // first.
-func (t *transactions) resume(ctx context.Context, msgID string) error {
+func (b *Broker) ResumeCheck(ctx context.Context, msgID string) error {
+	t := b.transactions
 	_, at, err := message.ParseOffsetID(msgID)
 	if err != nil {
 		return err
 	}
-	m, err := t.b.store.MessageAt(at)
+	m, err := b.env.Store.MessageAt(at)
 	if err != nil {
 		return err
 	}
@@ -183,11 +170,8 @@ func (t *transactions) resume(ctx context.Context, msgID string) error {
 	if over, err := t.applied(ctx, &m, c); over || err != nil {
 		return err
 	}
-	again.Topic, again.QueueID, again.StoreHost = message.HalfTopic, 0, t.b.storeHost
+	again.Topic, again.QueueID, again.StoreHost = message.HalfTopic, 0, b.env.StoreHost
 	again.Properties = again.Properties.Delete(propFirst).Set(message.PropWait, "false")
 	_, err = t.put(ctx, &again, true)
-	if _, _, stored := putResponse(err); stored {
-		return nil
-	}
-	return err
+	return putError(err)
 }

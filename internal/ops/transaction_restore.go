@@ -1,4 +1,4 @@
-package broker
+package ops
 
 import (
 	"errors"
@@ -37,16 +37,17 @@ func (j *javaCopies) forget(h *half) {
 	}
 }
 
-// restore finds the half messages that are open in the store. It runs before t is
+// RestoreTransactions finds the half messages that are open in the store. It runs before t is
 // shared.
-func (t *transactions) restore() error {
+func (b *Broker) RestoreTransactions() error {
+	t := b.transactions
 	saved := func(topic string) message.QueueOffset {
-		off, _ := t.b.offsets.Query(metadata.TransactionGroup, topic, 0)
+		off, _ := b.env.Offsets.Query(metadata.TransactionGroup, topic, 0)
 		return message.QueueOffset(off)
 	}
 	halves := saved(message.HalfTopic)
 	if t.skipsOpen(halves) {
-		t.b.log.Warn("the offset in consumerOffset.json passes an open transaction: all half messages are read",
+		b.env.Log.Warn("the offset in consumerOffset.json passes an open transaction: all half messages are read",
 			"group", metadata.TransactionGroup, "topic", message.HalfTopic, "offset", halves)
 		halves = 0
 	}
@@ -54,7 +55,7 @@ func (t *transactions) restore() error {
 		return err
 	}
 	if n := len(t.open); n > 0 {
-		t.b.log.Info("transactions are open", "count", n)
+		b.env.Log.Info("transactions are open", "count", n)
 	}
 	return nil
 }
@@ -71,11 +72,11 @@ func (t *transactions) restoreFrom(halves, ops message.QueueOffset) error {
 // opsSince returns the offset of the first op message that can refer to a half
 // message at offset from or behind it.
 func (t *transactions) opsSince(from message.QueueOffset) message.QueueOffset {
-	first, end := t.b.queueRange(message.HalfTopic, 0)
+	first, end := t.b.QueueRange(message.HalfTopic, 0)
 	if from = max(from, first); from >= end {
 		return math.MaxInt64
 	}
-	at, _, err := t.b.store.OffsetByTime(message.OpHalfTopic, 0, t.b.timeAt(message.HalfTopic, 0, from), gantry.Lower)
+	at, _, err := t.b.env.Store.OffsetByTime(message.OpHalfTopic, 0, t.b.TimeAt(message.HalfTopic, 0, from), gantry.Lower)
 	if err != nil {
 		return 0
 	}
@@ -94,14 +95,14 @@ func (t *transactions) skipsOpen(saved message.QueueOffset) bool {
 	}
 	probe, from := newTransactions(t.b), max(saved-probedHalves, 0)
 	if probe.restoreFrom(from, t.opsSince(from)) != nil {
-		return false // restore fails if it needs the same messages
+		return false // RestoreTransactions fails if it needs the same messages
 	}
-	_, givenUp := t.b.queueRange(metadata.TransCheckMaxTimeTopic, 0)
+	_, givenUp := t.b.QueueRange(metadata.TransCheckMaxTimeTopic, 0)
 	for _, h := range probe.open {
 		if h.offset >= saved || h.first < from {
 			continue
 		}
-		m, err := t.b.store.MessageAt(h.physical)
+		m, err := t.b.env.Store.MessageAt(h.physical)
 		if err == nil && (checkTimes(m.Properties) == 0 || givenUp == 0 && h.offset != h.first) {
 			return true
 		}
@@ -166,7 +167,7 @@ func (r *restoring) half(m *message.Ext) {
 
 // scan calls fn for each message of queue 0 of a topic from an offset on.
 func (t *transactions) scan(topic string, from message.QueueOffset, fn func(*message.Ext)) error {
-	first, end, err := t.b.store.QueueRange(topic, 0)
+	first, end, err := t.b.env.Store.QueueRange(topic, 0)
 	if errors.Is(err, gantry.ErrNotFound) {
 		return nil
 	}
@@ -181,12 +182,12 @@ func (t *transactions) scan(topic string, from message.QueueOffset, fn func(*mes
 		t.opEnd = at
 	}
 	for at < end {
-		got, err := t.b.store.Get(topic, 0, at, gantry.GetOptions{Max: 256, MaxBytes: 4 << 20})
+		got, err := t.b.env.Store.Get(topic, 0, at, gantry.GetOptions{Max: 256, MaxBytes: 4 << 20})
 		if err != nil {
 			return fmt.Errorf("read %s from offset %d: %w", topic, at, err)
 		}
 		for _, d := range got.Damaged {
-			t.b.log.Error("message of a transaction cannot be read", "topic", topic, "err", d)
+			t.b.env.Log.Error("message of a transaction cannot be read", "topic", topic, "err", d)
 			if topic == message.HalfTopic {
 				t.stats.Lost++
 			}

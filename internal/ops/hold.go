@@ -1,44 +1,42 @@
-package broker
+package ops
 
 import (
+	"context"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/message"
-	"github.com/gantrymq/gantry/remoting"
 )
 
-// maxHold bounds how long a pull is held, whatever its client asks for: clients
+// MaxHold bounds how long a pull is held, whatever its client asks for: clients
 // give up after 30 s.
-const maxHold = 25 * time.Second
+const MaxHold = 25 * time.Second
 
-// maxWakers bounds the goroutines that repeat pulls which were held.
-const maxWakers = maxPulls
+// maxWakers bounds the goroutines that resume held pulls.
+const maxWakers = MaxPulls
 
-// holds are the pulls that wait for a message (upstream:
-// PullRequestHoldService). A pull waits in the list of its queue until a message
-// arrives there that its filter may choose, its time is over, its connection
-// closes, its offset is reset, or the broker shuts down: whoever takes it out of
-// the list has it repeated, in its turn. The bound on their number is
-// remoting's, which answers SYSTEM_BUSY.
+// holds are the pulls that wait for a message (upstream: PullRequestHoldService). A
+// pull stays in the list of its queue until a message arrives that may match, its
+// deadline passes, its offset is reset, its topic is deleted or the broker shuts
+// down. A waker then resumes it. The edges bound the number of held pulls.
 type holds struct {
-	b     *Broker
-	count atomic.Int64 // so that an arrival with nobody waiting costs nothing
+	store *gantry.Store
+	count atomic.Int64 // lets Arrived skip the lock when no pull is held
 	wg    sync.WaitGroup
-	// resets counts resets of offsets: a pull that has looked before one and
-	// begins to wait after it looks again.
+	// resets counts resets of offsets: a pull that read before one and
+	// is held after it reads again.
 	resets atomic.Uint64
 
-	mu     sync.Mutex
-	closed bool
-	queues map[queueKey]map[*hold]struct{}
-	conns  map[*remoting.Conn]map[*hold]struct{}
+	mu      sync.Mutex
+	closed  bool
+	queues  map[queueKey]map[*hold]struct{}
+	callers map[<-chan struct{}]map[*hold]struct{} // by the Done channel of their context
 
-	woken  []*hold // to be repeated, from next on
+	woken  []*hold // to be resumed, from index next on
 	next   int
-	wakers int // goroutines that do so
+	wakers int // goroutines in resumeWoken
 }
 
 type queueKey struct {
@@ -53,23 +51,22 @@ type hold struct {
 	timer *time.Timer
 }
 
-func newHolds(b *Broker) *holds {
-	return &holds{b: b, queues: make(map[queueKey]map[*hold]struct{}), conns: make(map[*remoting.Conn]map[*hold]struct{})}
+func newHolds(store *gantry.Store) *holds {
+	return &holds{store: store, queues: make(map[queueKey]map[*hold]struct{}), callers: make(map[<-chan struct{}]map[*hold]struct{})}
 }
 
-// add lets p wait until its deadline and reports true, unless the broker shuts
-// down or the connection has closed. end is the end of the queue when p looked:
-// a message that has arrived since is noticed, and so is an offset that was
-// reset.
+// add holds p until its deadline. It returns false after StopHolding and for a
+// cancelled pull. end is where the queue ended when p read it; a message or a reset
+// since then wakes p at once.
 func (h *holds) add(p *pull, end message.QueueOffset) bool {
 	w := &hold{pull: p, key: queueKey{p.req.Topic, p.req.QueueID}}
 	h.mu.Lock()
-	if h.closed || p.conn.Context().Err() != nil {
+	if h.closed || p.cancelled() {
 		h.mu.Unlock()
 		return false
 	}
 	insert(h.queues, w.key, w)
-	insert(h.conns, p.conn, w)
+	insert(h.callers, p.done, w)
 	h.count.Add(1)
 	w.timer = time.AfterFunc(time.Until(p.deadline), func() { h.wake(w) })
 	if h.resets.Load() != p.resets {
@@ -77,7 +74,7 @@ func (h *holds) add(p *pull, end message.QueueOffset) bool {
 	}
 	h.mu.Unlock()
 
-	if _, now, err := h.b.store.QueueRange(w.key.topic, w.key.queueID); err == nil && now > end {
+	if _, now, err := h.store.QueueRange(w.key.topic, w.key.queueID); err == nil && now > end {
 		h.wake(w)
 	}
 	return true
@@ -90,7 +87,7 @@ func insert[K comparable](m map[K]map[*hold]struct{}, k K, w *hold) {
 	m[k][w] = struct{}{}
 }
 
-// takeLocked takes w out of the lists. It reports false when somebody else did.
+// takeLocked removes w from the lists and reports whether it was in them.
 func (h *holds) takeLocked(w *hold) bool {
 	waiting := h.queues[w.key]
 	if _, ok := waiting[w]; !ok {
@@ -101,14 +98,14 @@ func (h *holds) takeLocked(w *hold) bool {
 	if delete(waiting, w); len(waiting) == 0 {
 		delete(h.queues, w.key)
 	}
-	of := h.conns[w.pull.conn]
+	of := h.callers[w.pull.done]
 	if delete(of, w); len(of) == 0 {
-		delete(h.conns, w.pull.conn)
+		delete(h.callers, w.pull.done)
 	}
 	return true
 }
 
-// wake has w repeated if it still waits.
+// wake hands w to the wakers if it is still held.
 func (h *holds) wake(w *hold) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -123,12 +120,12 @@ func (h *holds) wakeLocked(w *hold) {
 	if h.wakers < maxWakers {
 		h.wakers++
 		h.wg.Add(1)
-		go h.repeatAll()
+		go h.resumeWoken()
 	}
 }
 
-// repeatAll repeats what was woken, until nothing is left.
-func (h *holds) repeatAll() {
+// resumeWoken resumes woken pulls until none is left.
+func (h *holds) resumeWoken() {
 	defer h.wg.Done()
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -141,30 +138,15 @@ func (h *holds) repeatAll() {
 			h.woken, h.next = append([]*hold(nil), h.woken[h.next:]...), 0
 		}
 		h.mu.Unlock()
-		w.repeat()
+		w.pull.resume()
 		h.mu.Lock()
 	}
 	h.wakers--
 }
 
-func (w *hold) repeat() {
-	p := w.pull
-	if p.conn.Context().Err() != nil {
-		return
-	}
-	resp := p.gone()
-	if resp == nil {
-		resp = p.again()
-	}
-	if resp != nil {
-		p.b.metrics.waited.Store(p.cmd, nil)
-		_ = p.conn.Reply(p.cmd, resp) // it fails when the connection has closed
-		p.b.metrics.waited.Delete(p.cmd)
-	}
-}
-
-// arrived is the store's event.
-func (h *holds) arrived(a gantry.Arrival) {
+// Arrived wakes the pulls that wait for a message; see gantry.Events.Arrived.
+func (b *Broker) Arrived(a gantry.Arrival) {
+	h := b.holds
 	if h.count.Load() == 0 {
 		return
 	}
@@ -182,28 +164,30 @@ func (p *pull) wants(at message.QueueOffset, tags message.TagsCode) bool {
 	return at >= p.next && (p.filter == nil || p.filter.MatchUnit(tags))
 }
 
-// drop forgets the pulls of a connection that has closed.
-func (h *holds) drop(c *remoting.Conn) {
+// DropPulls frees the held pulls of a context that has ended. Otherwise they stay in
+// memory until their deadline.
+func (b *Broker) DropPulls(ctx context.Context) {
+	h := b.holds
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for w := range h.conns[c] {
+	for w := range h.callers[ctx.Done()] {
 		h.takeLocked(w)
 	}
 }
 
-// wakeQueue repeats whatever a group waits for at a queue: its offset was reset.
+// wakeQueue wakes the pulls of a group at a queue after a reset of its offset.
 func (h *holds) wakeQueue(group, topic string, queueID int32) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.resets.Add(1)
 	for w := range h.queues[queueKey{topic, queueID}] {
-		if w.pull.req.ConsumerGroup == group {
+		if w.pull.req.Group == group {
 			h.wakeLocked(w)
 		}
 	}
 }
 
-// wakeTopic repeats whatever waits for a topic.
+// wakeTopic wakes all pulls of a topic.
 func (h *holds) wakeTopic(topic string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -217,9 +201,10 @@ func (h *holds) wakeTopic(topic string) {
 	}
 }
 
-// close answers all that wait and lets nobody wait any more. It may be called
+// StopHolding answers all held pulls and holds no further ones. It may be called
 // more than once.
-func (h *holds) close() {
+func (b *Broker) StopHolding() {
+	h := b.holds
 	h.mu.Lock()
 	h.closed = true
 	for _, waiting := range h.queues {
@@ -230,3 +215,6 @@ func (h *holds) close() {
 	h.mu.Unlock()
 	h.wg.Wait()
 }
+
+// HeldPulls returns the number of pulls that are held.
+func (b *Broker) HeldPulls() int64 { return b.holds.count.Load() }

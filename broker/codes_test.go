@@ -1,0 +1,48 @@
+package broker
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/internal/ops"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// TestPutCodes: each refusal of the store has its code, RocketMQ's words and the cause.
+func TestPutCodes(t *testing.T) {
+	for _, c := range []struct {
+		err    error
+		code   int32
+		remark string
+	}{
+		{gantry.ErrClosed, remoting.CodeServiceNotAvailable, "service not available now"},
+		{gantry.ErrReadOnly, remoting.CodeServiceNotAvailable, "service not available now"},
+		{gantry.ErrMessageIllegal, remoting.CodeMessageIllegal, "the message is illegal"},
+		{gantry.ErrPropertiesSizeExceeded, remoting.CodeMessageIllegal, "32k"},
+		{gantry.ErrBusy, remoting.CodeSystemBusy, "[PC_SYNCHRONIZED]"},
+		{gantry.ErrDiskFull, remoting.CodeSystemError, "create mapped file failed"},
+		{errors.New("other"), remoting.CodeSystemError, "UNKNOWN_ERROR"},
+	} {
+		resp := errorResponse(&ops.Error{Kind: ops.NotStored(gantry.PutStatusOf(c.err)), Text: "the cause"})
+		if resp.Code != c.code || !strings.Contains(resp.Remark, c.remark) || !strings.HasSuffix(resp.Remark, ": the cause") {
+			t.Errorf("%+v: answer %v", c, resp)
+		}
+	}
+	for s := gantry.PutOK + 1; s <= gantry.UnknownError; s++ {
+		if s != gantry.FlushDiskTimeout && errorResponse(ops.NotStored(s)).Remark == s.String() {
+			t.Errorf("no row for %v", s)
+		}
+	}
+}
+
+func TestNoErrorCodeIsShadowed(t *testing.T) {
+	for i, row := range errorCodes {
+		for _, earlier := range errorCodes[:i] {
+			if errors.Is(row.err, earlier.err) {
+				t.Errorf("%q is answered by the row of %q", row.err, earlier.err)
+			}
+		}
+	}
+}

@@ -1,0 +1,127 @@
+package ops
+
+import (
+	"context"
+	"strconv"
+	"strings"
+
+	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// IsRetryTopic reports whether topic holds the retries of a consumer group.
+func IsRetryTopic(topic string) bool { return strings.HasPrefix(topic, message.RetryPrefix) }
+
+// SendBackRequest names a message that a consumer could not handle.
+type SendBackRequest struct {
+	Group string
+	At    message.PhysicalOffset
+	// DelayLevel 0 lets the delay grow with the retries. A negative one makes the
+	// message a dead letter.
+	DelayLevel int32
+	MaxRetries int32 // negative: the group's limit
+	UnitMode   bool
+}
+
+// SendBack stores a copy of a message in the retry topic of a group, or among its
+// dead letters (upstream: AbstractSendMessageProcessor).
+func (b *Broker) SendBack(ctx context.Context, req SendBackRequest) error {
+	g, err := b.findGroup(req.Group)
+	if err != nil {
+		return err
+	}
+	if err := b.checkWritable(); err != nil {
+		return err
+	}
+	if g.RetryQueueNums <= 0 { // the group wants no retries
+		return nil
+	}
+	old, err := b.env.Store.MessageAt(req.At)
+	if err != nil {
+		return noMessage(err, "look message by offset failed, %d", req.At)
+	}
+	if old.SysFlag&message.NeedUnwrap != 0 && old.SysFlag&message.InnerBatch != 0 {
+		// The position does not say which item failed.
+		return errorf(ErrNotSentBack, "MESSAGE_ILLEGAL: the record at %d is an inner batch", req.At)
+	}
+	m, err := b.retryOf(ctx, req, g, &old)
+	if err != nil {
+		return err
+	}
+	res, err := b.putAgain(ctx, m)
+	b.env.Observer.Sent(m.Topic, res.Count, res.Size, err == nil)
+	if !isStored(err) {
+		return errorf(ErrNotSentBack, "%s: %v", gantry.PutStatusOf(err), err)
+	}
+	from, _ := m.Properties.Get(propRetryTopic)
+	b.env.Observer.SentBack(req.Group, from)
+	return nil
+}
+
+// retryLimit returns the limit that a client asks for, or else that of its group.
+func retryLimit(g *remoting.GroupConfig, asked int32) int32 {
+	if asked >= 0 {
+		return asked
+	}
+	return g.RetryMaxTimes
+}
+
+// retryOf makes the copy of a message that is to be consumed again, for the
+// retry topic or the dead letters.
+func (b *Broker) retryOf(ctx context.Context, req SendBackRequest, g *remoting.GroupConfig, old *message.Ext) (*message.Message, error) {
+	m := old.Message
+	level := req.DelayLevel
+	var topic *remoting.TopicConfig
+	var err error
+	if old.ReconsumeTimes >= retryLimit(g, req.MaxRetries) || level < 0 {
+		topic, err = b.createDLQ(ctx, g)
+		level = 0
+	} else {
+		topic, err = b.createRetryTopic(ctx, g, req.UnitMode)
+		if level == 0 {
+			level = 3 + old.ReconsumeTimes
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	if topic.Perm&remoting.PermWrite == 0 {
+		return nil, errorf(ErrForbidden, "the topic[%s] sending message is forbidden", topic.TopicName)
+	}
+	if _, ok := m.Properties.Get(propRetryTopic); !ok {
+		m.Properties = m.Properties.Set(propRetryTopic, old.Topic)
+	}
+	if _, ok := m.Properties.Get(propOriginID); !ok {
+		m.Properties = m.Properties.Set(propOriginID, message.OffsetID(old.StoreHost, old.PhysicalOffset))
+	}
+	// REAL_TOPIC of an earlier delay would redirect the retry.
+	m.Properties = m.Properties.Delete(message.PropRealTopic).Delete(message.PropRealQueueID).
+		Set(message.PropWait, "false").Set(message.PropDelay, strconv.Itoa(int(level)))
+	m.Topic, m.QueueID = topic.TopicName, anyQueue(topic)
+	m.StoreHost = b.env.StoreHost
+	m.ReconsumeTimes++
+	m.SysFlag &^= message.InnerBatch | message.TxRollback
+	m.PreparedTransactionOffset = 0
+	return &m, nil
+}
+
+// retryOrDeadLetter redirects a message for a retry topic to the dead letters if it
+// was tried too often or the group consumes in order. Consumers send such a message
+// when SendBack failed, or when they consume in order and give up.
+func (b *Broker) retryOrDeadLetter(ctx context.Context, m *message.Message, maxRetries int32) error {
+	g, err := b.findGroup(strings.TrimPrefix(m.Topic, message.RetryPrefix))
+	if err != nil {
+		return err
+	}
+	if m.ReconsumeTimes <= retryLimit(g, maxRetries) && !b.env.Clients.Locks.HasLocks(g.GroupName) {
+		return nil
+	}
+	topic, err := b.createDLQ(ctx, g)
+	if err != nil {
+		return err
+	}
+	m.Topic, m.QueueID = topic.TopicName, anyQueue(topic)
+	m.Properties = m.Properties.Set(message.PropDelay, "0")
+	return nil
+}

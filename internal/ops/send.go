@@ -1,0 +1,287 @@
+package ops
+
+import (
+	"context"
+	"math/rand/v2"
+	"strconv"
+	"strings"
+
+	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/internal/metadata"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// Properties that the broker adds to messages, reads from them, or removes.
+const (
+	propTransactionID = "__transactionId__"
+	propRetryTopic    = "RETRY_TOPIC"
+	propOriginID      = "ORIGIN_MESSAGE_ID"
+)
+
+// SendRequest is a message, or a batch, from a producer.
+type SendRequest struct {
+	// Message is completed in place and not kept. A negative QueueID lets the
+	// broker choose.
+	Message message.Message
+	// Batch says that the body holds several messages; see message.SplitBatch.
+	Batch bool
+
+	// A topic that does not exist is created from the topic Template, with at most
+	// Queues queues.
+	Template string
+	Queues   int32
+	UnitMode bool
+
+	// MaxRetries applies to a message for a retry topic. Negative: the group's limit.
+	MaxRetries int32
+}
+
+// SendResult says where a message was stored.
+type SendResult struct {
+	Stored gantry.PutResult
+	// QueueID is the queue in the producer's topic, also when the message waits in
+	// another topic for its delay or its commit.
+	QueueID    int32
+	UniqKey    string
+	InnerBatch bool // the batch is one record
+	// SyncTimedOut says that the message is in the log but perhaps not yet on
+	// stable storage.
+	SyncTimedOut bool
+}
+
+// Send stores a message or a batch. It waits only for a synchronous flush and for
+// the creation of a topic (upstream: SendMessageProcessor).
+func (b *Broker) Send(ctx context.Context, req *SendRequest) (SendResult, error) {
+	m := &req.Message
+	topic, err := b.admit(ctx, req)
+	if err != nil {
+		return SendResult{}, err
+	}
+	switch most := b.env.Store.Tuning().MaxMessageSize; {
+	case m.QueueID < 0 && topic.WriteQueueNums <= 0:
+		return SendResult{}, errorf(ErrInvalid, "the topic[%s] has no queue to write to", m.Topic)
+	case len(m.Body) == 0:
+		return SendResult{}, ErrEmptyBody
+	case len(m.Body) > most:
+		return SendResult{}, errorf(NotStored(gantry.MessageIllegal), "the body has %d bytes, at most %d", len(m.Body), most)
+	}
+	if m.QueueID < 0 {
+		m.QueueID = anyQueue(topic)
+	}
+	if topic.TopicFilterType == "MULTI_TAG" {
+		m.SysFlag |= message.MultiTags
+	}
+	if req.Batch {
+		return b.sendBatch(ctx, m)
+	}
+	isRetry := IsRetryTopic(m.Topic)
+	if isRetry {
+		if err := b.retryOrDeadLetter(ctx, m, req.MaxRetries); err != nil {
+			return SendResult{}, err
+		}
+	}
+	props := m.Properties.Reserved()
+	b.addProperties(m, &props)
+	if props.Priority != "" {
+		applyPriority(m, &props, topic.WriteQueueNums)
+	}
+	// A committed message keeps TRAN_MSG, so its retry may have it too.
+	kind := messageKind(&props)
+	if kind == Transaction && !isRetry {
+		return b.sendHalf(ctx, m)
+	}
+	res, err := b.put(ctx, m, kind, 1)
+	return b.sendResult(m.Topic, m.QueueID, props.UniqKey, res, err)
+}
+
+// admit makes the checks that messages and replies share and returns the topic,
+// which it creates if a template allows that.
+func (b *Broker) admit(ctx context.Context, req *SendRequest) (*remoting.TopicConfig, error) {
+	m := &req.Message
+	if metadata.IsForbiddenForSend(m.Topic) {
+		return nil, errorf(ErrForbidden, "Sending message to topic[%s] is forbidden.", m.Topic)
+	}
+	if err := b.checkWritable(); err != nil {
+		return nil, err
+	}
+	topic, ok := b.env.Topics.Get(m.Topic)
+	if !ok {
+		var err error
+		if topic, err = b.createForSend(ctx, req); err != nil {
+			return nil, err
+		}
+	}
+	switch {
+	case topic.Perm&remoting.PermWrite == 0:
+		return nil, errorf(ErrForbidden, "the topic[%s] sending message is forbidden", m.Topic)
+	case m.QueueID >= max(topic.ReadQueueNums, topic.WriteQueueNums):
+		return nil, errorf(ErrInvalid, "request queueId[%d] is illegal, TopicConfig [topicName=%s, readQueueNums=%d, writeQueueNums=%d] Producer: /%s",
+			m.QueueID, topic.TopicName, topic.ReadQueueNums, topic.WriteQueueNums, m.BornHost)
+	case len(m.Properties) > message.MaxPropertiesSize:
+		return nil, errorf(NotStored(gantry.PropertiesSizeExceeded), "they have %d bytes", len(m.Properties))
+	}
+	// The table's string is used because the caller's may be part of a large buffer.
+	m.Topic, m.StoreHost = topic.TopicName, b.env.StoreHost
+	return topic, nil
+}
+
+func (b *Broker) checkWritable() error {
+	if cfg := b.env.Config(); cfg.BrokerPermission&remoting.PermWrite == 0 {
+		return errorf(ErrForbidden, "the broker[%s] sending message is forbidden", cfg.Advertise)
+	}
+	return nil
+}
+
+// anyQueue chooses a write queue at random.
+func anyQueue(topic *remoting.TopicConfig) int32 { return rand.Int32N(max(topic.WriteQueueNums, 1)) }
+
+// sendResult reports a put for topic to the observer and makes it the result of a send.
+func (b *Broker) sendResult(topic string, queueID int32, uniqKey string, res gantry.PutResult, err error) (SendResult, error) {
+	b.env.Observer.Sent(topic, res.Count, res.Size, err == nil)
+	if err := putError(err); err != nil {
+		return SendResult{}, err
+	}
+	return SendResult{Stored: res, QueueID: queueID, UniqKey: uniqKey, SyncTimedOut: err != nil}, nil
+}
+
+// applyPriority moves an ordinary message to the queue that its priority names,
+// or to the last one. An ordered, delayed or transactional message keeps its queue
+// and loses the priority. A value that is negative or no number has no effect.
+func applyPriority(m *message.Message, props *message.Reserved, writeQueues int32) {
+	priority, err := strconv.ParseInt(props.Priority, 10, 32)
+	switch {
+	case err != nil || priority < 0:
+	case messageKind(props) != Normal:
+		m.Properties = m.Properties.Delete(message.PropPriority)
+	case writeQueues > 0:
+		m.QueueID = min(int32(priority), writeQueues-1)
+	}
+}
+
+// addProperties adds region, trace switch, cluster and a missing unique key to m. r
+// holds the reserved properties of m and gets the new key.
+func (b *Broker) addProperties(m *message.Message, r *message.Reserved) {
+	cfg := b.env.Config()
+	pairs := make([]string, 0, 8)
+	pairs = append(pairs, message.PropMsgRegion, cfg.RegionID, message.PropTraceSwitch, strconv.FormatBool(cfg.TraceOn), message.PropCluster, cfg.ClusterName)
+	if r.UniqKey == "" {
+		r.UniqKey = b.uniqKeys.Next(b.env.Now())
+		pairs = append(pairs, message.PropUniqKey, r.UniqKey)
+	}
+	if !r.OfBroker {
+		m.Properties = appendAll(m.Properties, pairs)
+		return
+	}
+	m.Properties = setAll(m.Properties.Delete(message.PropPopCheckPoint), pairs)
+}
+
+// setAll sets properties, given as name and value in turn.
+func setAll(p message.Properties, pairs []string) message.Properties {
+	for i := 0; i < len(pairs); i += 2 {
+		p = p.Set(pairs[i], pairs[i+1])
+	}
+	return p
+}
+
+// appendAll is setAll for names that p does not have. It copies p only once.
+func appendAll(p message.Properties, pairs []string) message.Properties {
+	n := len(p) + 1
+	for _, s := range pairs {
+		n += len(s) + 1
+	}
+	var out strings.Builder
+	out.Grow(n)
+	out.WriteString(string(p))
+	if p != "" && p[len(p)-1] != 2 {
+		out.WriteByte(2)
+	}
+	for i := 0; i < len(pairs); i += 2 {
+		out.WriteString(pairs[i])
+		out.WriteByte(1)
+		out.WriteString(pairs[i+1])
+		out.WriteByte(2)
+	}
+	return message.Properties(out.String())
+}
+
+// MaxBatch bounds the messages of one batch: the answer lists their ids in its
+// header.
+const MaxBatch = 1 << 16
+
+// sendBatch stores a body of several messages for one queue, all or none. Each
+// keeps the properties that its sender gave it, as upstream does.
+func (b *Broker) sendBatch(ctx context.Context, first *message.Message) (SendResult, error) {
+	if IsRetryTopic(first.Topic) {
+		return SendResult{}, errorf(ErrIllegalMessage, "batch request does not support retry group %s", first.Topic)
+	}
+	var msgs []*message.Message
+	for item, err := range message.SplitBatch(first.Body) {
+		if err != nil {
+			return SendResult{}, errorf(ErrIllegalMessage, "the body is no batch: message %d: %v", len(msgs), err)
+		}
+		if len(msgs) == MaxBatch {
+			return SendResult{}, errorf(ErrIllegalMessage, "a batch of more than %d messages", MaxBatch)
+		}
+		m := *first
+		m.Flag, m.Body, m.Properties = item.Flag, item.Body, item.Properties
+		if m.Body == nil {
+			m.Body = []byte{}
+		}
+		msgs = append(msgs, &m)
+	}
+	if b.env.IsBatchTopic(first.Topic) {
+		return b.sendInnerBatch(ctx, first, msgs)
+	}
+	began := b.uptime()
+	res, err := b.env.Store.PutBatch(ctx, msgs)
+	b.env.Observer.PutTook(b.uptime() - began)
+	b.reportStored(msgs[0], Normal, &res)
+	return b.sendResult(first.Topic, first.QueueID, first.Properties.UniqKey(), res, err)
+}
+
+// sendInnerBatch stores the batch m as one record that takes a queue offset for
+// each of its items. Consumers unpack it.
+func (b *Broker) sendInnerBatch(ctx context.Context, m *message.Message, items []*message.Message) (SendResult, error) {
+	for i, item := range items {
+		if level, err := item.DelayLevel(); err != nil || level > 0 || item.SysFlag.Transaction() != 0 {
+			return SendResult{}, errorf(ErrIllegalMessage, "message %d of the batch is delayed or belongs to a transaction", i)
+		}
+	}
+	props := m.Properties.Reserved()
+	b.addProperties(m, &props)
+	m.SysFlag |= message.InnerBatch | message.NeedUnwrap
+	m.Properties = m.Properties.Set(message.PropInnerNum, strconv.Itoa(len(items)))
+	res, err := b.put(ctx, m, Normal, len(items))
+	sent, err := b.sendResult(m.Topic, m.QueueID, props.UniqKey, res, err)
+	sent.InnerBatch = err == nil
+	return sent, err
+}
+
+// Reply completes the reply to a request message, has push deliver it to the
+// requester, and stores it if StoreReplyMessage is set. A reply that was delivered
+// but not stored is a success with an empty Stored (upstream: ReplyMessageProcessor).
+func (b *Broker) Reply(ctx context.Context, req *SendRequest, push func(*message.Message) error) (SendResult, error) {
+	if _, err := b.admit(ctx, req); err != nil {
+		return SendResult{}, err
+	}
+	m := &req.Message
+	m.QueueID = max(m.QueueID, 0)
+	m.SysFlag &^= message.TxRollback
+	if m.Body == nil { // client-go sends replies without a body
+		m.Body = []byte{}
+	}
+	props := m.Properties.Reserved()
+	b.addProperties(m, &props)
+	pushErr := push(m)
+	if b.env.Config().StoreReplyMessage {
+		res, err := b.put(ctx, m, messageKind(&props), 1)
+		if sent, err := b.sendResult(m.Topic, m.QueueID, "", res, err); err == nil && pushErr == nil {
+			return sent, nil
+		}
+	}
+	if pushErr != nil {
+		pushErr = errorf(ErrNotDelivered, "push reply message to client failed: %v", pushErr)
+	}
+	return SendResult{QueueID: m.QueueID}, pushErr
+}
