@@ -7,8 +7,8 @@
 //	…
 //	err = b.Shutdown(ctx)
 //
-// One file holds the requests of one kind: send.go 10, 310 and 320, pull.go 11
-// and 361, offset.go 14 and 15, and so on; handlers.go lists them all.
+// The handlers, listed in handlers.go, translate between the wire protocol and the
+// operations of internal/ops.
 //
 // A Broker may be used by any number of goroutines.
 //
