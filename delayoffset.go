@@ -330,7 +330,7 @@ type DelayProgress struct {
 	End   message.QueueOffset // of that queue
 }
 
-// Delays returns how far each delay level has come that was ever used, and the
+// Delays returns the progress of each delay level that was ever used, and the
 // version of the offsets as they were last saved.
 func (s *Store) Delays() (levels []DelayProgress, version int64) {
 	d := &s.scheduler

@@ -228,8 +228,7 @@ func (s *Store) dispatchFromLog(ctx context.Context, to message.PhysicalOffset) 
 	case errors.Is(err, errEnough):
 		return nil
 	case errors.Is(err, base.ErrCorrupt):
-		// Bytes that this process, or recovery, has found good are not so any
-		// more. Go around: to the next thing that is a record.
+		// A record that was valid earlier is damaged now. Skip to the next valid one.
 		s.reportDamage(err)
 		next := s.log.NextRecord(end, to)
 		s.stats.skippedBytes.Add(int64(next - end))

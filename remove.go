@@ -61,8 +61,8 @@ func (s *Store) removeTopic(topic string) (found bool, err error) {
 		return false, err
 	}
 	defer s.table.settle()
-	// What is removed must be behind the end that a crash could leave, or new
-	// records would take its place in the log.
+	// Flush the removed records: if a crash lost them, new records would take their
+	// positions and count as removed.
 	if err := s.log.Flush(context.Background()); err != nil {
 		return true, err // final
 	}

@@ -155,7 +155,7 @@ func openHandles(t testing.TB) int {
 	return len(entries)
 }
 
-// TestIdleStoreWritesNothing: an open store that nobody uses writes nothing.
+// TestIdleStoreWritesNothing: an idle store writes nothing.
 func TestIdleStoreWritesNothing(t *testing.T) {
 	for _, v := range allVariants {
 		for _, how := range []stop{stopClean, stopAbort} {

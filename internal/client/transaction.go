@@ -17,7 +17,7 @@ type TransactionState int
 const (
 	TransactionUnknown  TransactionState = iota // the broker will ask later
 	TransactionCommit                           // consumers get the message
-	TransactionRollback                         // nobody does
+	TransactionRollback                         // consumers never get it
 )
 
 var transactionStateNames = [...]string{"UNKNOW", "COMMIT_MESSAGE", "ROLLBACK_MESSAGE"}

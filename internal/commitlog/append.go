@@ -18,8 +18,8 @@ type Appender interface {
 	// error refuses the put. Fill may be called again for another position
 	// when an append is repeated after an error.
 	Fill(phy message.PhysicalOffset, storeTime int64) ([]byte, error)
-	// Appended is called after the bytes are in the log and before anybody
-	// can see them: when it returns they are published.
+	// Appended is called after the bytes are in the log and before readers can see
+	// them: when it returns they are published.
 	Appended(phy message.PhysicalOffset, storeTime int64)
 }
 
@@ -68,7 +68,7 @@ func (e *behindError) Error() string { return fmt.Sprintf("not flushed up to %d"
 func (l *Log) waitBehind(end int64) error {
 	err := l.WaitFlushed(context.Background(), message.PhysicalOffset(end))
 	if errors.Is(err, ErrFlushTimeout) {
-		// The records in question are others: this append stored nothing.
+		// The error concerns earlier records; this append stored nothing.
 		return fmt.Errorf("begin a commit log file before %d is flushed: %w", end, ErrBehind)
 	}
 	return err
@@ -117,7 +117,7 @@ func (l *Log) unlockAppend() {
 	if l.wakeCommitter != nil {
 		wake(l.wakeCommitter)
 	}
-	// Costs one load when nobody waits; with FlushSync the flusher tells.
+	// One load when there is no waiter. With FlushSync the flusher wakes them.
 	if l.confirmWaiters.armed.Load() > 0 {
 		l.confirmWaiters.reached(int64(l.Confirmed()))
 	}

@@ -128,7 +128,7 @@ func TestAppendBytes(t *testing.T) {
 	}
 }
 
-func TestC25ExactFits(t *testing.T) {
+func TestExactFits(t *testing.T) {
 	const fileSize = 1 << 20
 	tests := []struct {
 		name   string
@@ -167,7 +167,8 @@ func TestC25ExactFits(t *testing.T) {
 	}
 }
 
-func TestA2RecordLargerThanFile(t *testing.T) {
+// Upstream fault A2.
+func TestRecordLargerThanFile(t *testing.T) {
 	for _, test := range []struct {
 		size int
 		ok   bool
@@ -220,8 +221,10 @@ func (f *failing) Appended(phy message.PhysicalOffset, storeTime int64) {
 	f.put.Appended(phy, storeTime)
 }
 
-// TestA1PanicInAppend: upstream rejects every put for hours after one.
-func TestA1PanicInAppend(t *testing.T) {
+// TestPanicInAppend: upstream rejects every put for hours after one.
+//
+// Upstream fault A1.
+func TestPanicInAppend(t *testing.T) {
 	for _, where := range []string{"fill", "appended"} {
 		t.Run(where, func(t *testing.T) {
 			l, _ := startLog(t, testOptions(memfs.New(), 8192))
@@ -289,7 +292,8 @@ func (o *observer) Appended(phy message.PhysicalOffset, storeTime int64) {
 	o.put.Appended(phy, storeTime)
 }
 
-func TestA3StoreTimeNeverFalls(t *testing.T) {
+// Upstream fault A3.
+func TestStoreTimeNeverFalls(t *testing.T) {
 	mem := memfs.New()
 	opts := testOptions(mem, 8192)
 	now := int64(testTime)
@@ -345,9 +349,11 @@ func TestBatchIsInOneFile(t *testing.T) {
 	}
 }
 
-// TestA12LargeBlank: upstream cannot write a blank of more than 4 MiB through
+// TestLargeBlank: upstream cannot write a blank of more than 4 MiB through
 // its shared buffers.
-func TestA12LargeBlank(t *testing.T) {
+//
+// Upstream fault A12.
+func TestLargeBlank(t *testing.T) {
 	for _, mode := range writeModes {
 		t.Run(mode.name, func(t *testing.T) {
 			opts := testOptions(memfs.New(), 16<<20)
@@ -369,7 +375,8 @@ func TestA12LargeBlank(t *testing.T) {
 	}
 }
 
-func TestA9ShortWrites(t *testing.T) {
+// Upstream fault A9.
+func TestShortWrites(t *testing.T) {
 	for _, mode := range []string{"positional", "pool"} {
 		t.Run(mode, func(t *testing.T) {
 			fsys := faultfs.New(memfs.New())
@@ -425,8 +432,8 @@ func TestFailedWriteLeavesNothing(t *testing.T) {
 	}
 }
 
-// TestC37NoSpaceAtRoll: creating the next file fails five times.
-func TestC37NoSpaceAtRoll(t *testing.T) {
+// TestNoSpaceAtRoll: creating the next file fails five times.
+func TestNoSpaceAtRoll(t *testing.T) {
 	for _, op := range []faultfs.Op{faultfs.OpCreate, faultfs.OpTruncate, faultfs.OpAllocate, faultfs.OpSync} {
 		t.Run(op.String(), func(t *testing.T) {
 			mem := memfs.New()
@@ -472,9 +479,11 @@ func TestC37NoSpaceAtRoll(t *testing.T) {
 	}
 }
 
-// TestA4FullDisk: a disk that is really full. The file system panics where a
+// TestFullDisk: a disk that is really full. The file system panics where a
 // real one would send SIGBUS.
-func TestA4FullDisk(t *testing.T) {
+//
+// Upstream fault A4.
+func TestFullDisk(t *testing.T) {
 	for _, mode := range writeModes {
 		t.Run(mode.name, func(t *testing.T) {
 			mem := memfs.New()

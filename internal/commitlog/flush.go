@@ -13,8 +13,7 @@ import (
 // SyncFlushTimeout, or wrapped at once when writing out a transient pool has
 // failed and will be tried again; ctx.Err() when ctx ends before; and an error
 // that wraps base.ErrReadOnly when the sync failed: the records are in the log,
-// but whether they survive is not known, and never will be. In a steady state
-// it allocates nothing.
+// but whether they survive is unknown. In a steady state it allocates nothing.
 func (l *Log) WaitFlushed(ctx context.Context, end message.PhysicalOffset) error {
 	return l.waitFlushed(ctx, end, time.Duration(l.syncTimeout.Load()))
 }
@@ -51,8 +50,8 @@ func (l *Log) waitFlushed(ctx context.Context, end message.PhysicalOffset, timeo
 		return nil
 	}
 	w := l.flushWaiters.add(int64(end))
-	// What the flusher said before the waiter was in the list it says to
-	// nobody, so look again.
+	// The flusher may have finished before the waiter was registered, so check
+	// again.
 	if l.Flushed() >= end {
 		return l.flushWaiters.drop(w, nil)
 	}
@@ -62,14 +61,14 @@ func (l *Log) waitFlushed(ctx context.Context, end message.PhysicalOffset, timeo
 	wake(l.wakeFlusher)
 	err := l.flushWaiters.wait(ctx, w, timeout, ErrFlushTimeout)
 	if err != nil && l.Flushed() >= end {
-		return nil // it came to that at the last moment
+		return nil // the flush completed just in time
 	}
 	return err
 }
 
-// WaitConfirmed waits until Confirmed is above beyond. It returns ctx.Err()
-// when ctx ends before and base.ErrClosed when the log is closed. It costs
-// appends nothing while nobody waits.
+// WaitConfirmed waits until Confirmed is above beyond. It returns ctx.Err() when
+// ctx ends before and base.ErrClosed when the log is closed. It costs appends
+// nothing while there is no waiter.
 func (l *Log) WaitConfirmed(ctx context.Context, beyond message.PhysicalOffset) error {
 	if l.Confirmed() > beyond {
 		return nil
@@ -138,7 +137,8 @@ func (l *Log) flush(leastPages int) error {
 	return err
 }
 
-// fail tells everybody that the log can no longer be written.
+// fail reports that the log can no longer be written, to the waiters and to
+// OnFailure.
 func (l *Log) fail(err error) {
 	l.failed.Do(func() {
 		l.opts.Logger.Error("commit log is read-only from now on", "err", err)

@@ -72,10 +72,12 @@ func TestWaitFlushedMeansDurable(t *testing.T) {
 	}
 }
 
-// TestF1FailedSyncIsFinal: the sync fails once, the kernel forgets the pages,
+// TestFailedSyncIsFinal: the sync fails once, the kernel forgets the pages,
 // and every later sync succeeds.
-func TestF1FailedSyncIsFinal(t *testing.T) {
-	for _, mode := range writeModes { // F3: also when the file is mapped
+//
+// Upstream fault F1.
+func TestFailedSyncIsFinal(t *testing.T) {
+	for _, mode := range writeModes { // mapped files too (upstream fault F3)
 		t.Run(mode.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var failures []error
@@ -124,8 +126,10 @@ func TestF1FailedSyncIsFinal(t *testing.T) {
 	}
 }
 
-// TestF2StoreTimeOnlyAfterSync: the time that a checkpoint may claim.
-func TestF2StoreTimeOnlyAfterSync(t *testing.T) {
+// TestStoreTimeOnlyAfterSync: the time that a checkpoint may claim.
+//
+// Upstream fault F2.
+func TestStoreTimeOnlyAfterSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var now atomic.Int64
 		now.Store(testTime)
@@ -169,9 +173,10 @@ func TestF2StoreTimeOnlyAfterSync(t *testing.T) {
 	})
 }
 
-// TestF6OneSyncPerGroup: everybody who comes while a sync is under way shares
-// the next one.
-func TestF6OneSyncPerGroup(t *testing.T) {
+// TestOneSyncPerGroup: all waiters that arrive during a sync share the next one.
+//
+// Upstream fault F6.
+func TestOneSyncPerGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, fsys, _ := startFlushLog(t, 1<<20, syncMode)
 		entered, release := block(fsys)
@@ -264,7 +269,8 @@ func TestAsyncFlushIntervals(t *testing.T) {
 	}
 }
 
-// TestSyncModeFlushesUnasked: nobody waits (WAIT=false).
+// TestSyncModeFlushesUnasked: records are flushed although no put waits
+// (WAIT=false).
 func TestSyncModeFlushesUnasked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, _, _ := startFlushLog(t, 8192, syncMode)
@@ -304,8 +310,10 @@ func TestIdleLogChangesNothing(t *testing.T) {
 	}
 }
 
-// TestF8CloseFlushesEverything: however many files that are.
-func TestF8CloseFlushesEverything(t *testing.T) {
+// TestCloseFlushesEverything: however many files that are.
+//
+// Upstream fault F8.
+func TestCloseFlushesEverything(t *testing.T) {
 	for _, mode := range writeModes {
 		t.Run(mode.name, func(t *testing.T) {
 			l, _, mem := startFlushLog(t, 4096, func(o *Options) {
@@ -424,9 +432,11 @@ func TestConfirmed(t *testing.T) {
 	}
 }
 
-// TestA8PoolExhausted: the files that get no buffer are written directly, and
+// TestPoolExhausted: the files that get no buffer are written directly, and
 // everything can be read and flushed.
-func TestA8PoolExhausted(t *testing.T) {
+//
+// Upstream fault A8.
+func TestPoolExhausted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, _, mem := startFlushLog(t, 4096, func(o *Options) {
 			o.PoolSize = 1
@@ -528,9 +538,11 @@ func TestUnflushedAfterProcessCrash(t *testing.T) {
 	}
 }
 
-// TestF9Concurrent is for the race detector: appends, group commit, reading and
+// TestConcurrentUse is for the race detector: appends, group commit, reading and
 // removal at once.
-func TestF9Concurrent(t *testing.T) {
+//
+// Upstream fault F9.
+func TestConcurrentUse(t *testing.T) {
 	for _, mode := range writeModes {
 		t.Run(mode.name, func(t *testing.T) {
 			opts := testOptions(memfs.New(), 16<<10)

@@ -41,7 +41,7 @@ func TestGolden(t *testing.T) {
 			torn = true
 		case "crash-middle":
 			damaged = 348
-		case "badtopic": // an acknowledged record that nobody can read, and three behind it
+		case "badtopic": // an acknowledged but unreadable record, and three after it
 			damaged = 3
 		}
 		if (tail.Reason != nil) != (torn || damaged > 0) || tail.ValidBehind != damaged || tail.PowerLoss != torn {
@@ -77,7 +77,7 @@ func (c copied) Appended(message.PhysicalOffset, int64)             {}
 // appendGolden appends the records of a golden log to a new one. It must put
 // them at the same places, and blanks between the files, so that the files are
 // equal to the byte. That cannot be for a log in which a whole file was used up
-// for a record that fits into none: we refuse it, see TestA2RecordLargerThanFile.
+// for a record that fits into none: we refuse it, see TestRecordLargerThanFile.
 func appendGolden(t *testing.T, java *Log, end message.PhysicalOffset, m *golden.Manifest, recs [][]byte) {
 	t.Helper()
 	l, _ := openLog(t, testOptions(memfs.New(), java.FileSize()))

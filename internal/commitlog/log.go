@@ -13,7 +13,7 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// state is what a Log can be asked for.
+// state is the phase of a Log's life; it decides which calls are allowed.
 type state int32
 
 const (
@@ -202,8 +202,8 @@ func (l *Log) SetEnd(end message.PhysicalOffset, storeTime int64) error {
 	return nil
 }
 
-// firstUnproven returns from where on recovered records need a sync, -1 for
-// none. Files in directories that are only read are none of ours to sync.
+// firstUnproven returns from where on recovered records need a sync, -1 for none.
+// Files in read-only directories are not synced.
 func (l *Log) firstUnproven() int64 {
 	from := l.unproven.Load()
 	if from < 0 {

@@ -29,7 +29,7 @@ type FlushMode int
 // The flush modes (RocketMQ: flushDiskType).
 const (
 	FlushAsync FlushMode = iota // every FlushInterval
-	FlushSync                   // as soon as somebody waits for it
+	FlushSync                   // as soon as a put waits for it
 )
 
 // DefaultFileSize is the size of the files of a new log: 1 GiB (RocketMQ:
@@ -120,7 +120,7 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// Report says what Open noticed about the files and lived with.
+// Report lists the irregularities that Open tolerated.
 type Report = mappedfile.Report
 
 // ScanOptions say how thoroughly records are checked while the log is read.

@@ -11,9 +11,8 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 )
 
-// TestPublishedAfterWritten: whoever looks at the end of the log finds bytes in
-// front of it that have been written, at every moment, blank records among
-// them.
+// TestPublishedAfterWritten: at every moment, all bytes before the published end
+// have been written, blank records included.
 func TestPublishedAfterWritten(t *testing.T) {
 	for _, noMmap := range []bool{false, true} {
 		writes := 0
@@ -40,8 +39,8 @@ func TestPublishedAfterWritten(t *testing.T) {
 	}
 }
 
-// TestFlushedIsWhatWasSynced: what is appended while a sync is under way has
-// not been synced by it, and nobody may be told so.
+// TestFlushedIsWhatWasSynced: what is appended while a sync is under way has not
+// been synced by it, and must not count as flushed.
 func TestFlushedIsWhatWasSynced(t *testing.T) {
 	for _, noMmap := range []bool{false, true} {
 		fsys := faultfs.New(memfs.New())

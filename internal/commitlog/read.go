@@ -95,9 +95,8 @@ func (l *Log) ReadRecord(phy message.PhysicalOffset, buf []byte, check message.C
 }
 
 // ReadHeader reads the fixed part of the record, or of the blank record, that
-// begins at phy: what a search by time needs. Kind says which it is. Errors are
-// those of ReadRecord. Size, magic and position have been checked, the rest has
-// not.
+// begins at phy. Kind says which it is. Errors are those of ReadRecord. Size,
+// magic and position have been checked, the rest has not.
 func (l *Log) ReadHeader(phy message.PhysicalOffset) (message.Header, error) {
 	var head [message.MaxHeaderSize]byte
 	f, it, err := l.frame(phy, message.BlankSize, head[:])

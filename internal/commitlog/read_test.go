@@ -23,8 +23,10 @@ import (
 
 func always(FileInfo) bool { return true }
 
-// TestR3OffsetZero: upstream answers with bytes of another record.
-func TestR3OffsetZero(t *testing.T) {
+// TestOffsetZero: upstream answers with bytes of another record.
+//
+// Upstream fault R3.
+func TestOffsetZero(t *testing.T) {
 	mem, at := makeLog(t, 4096, repeat(12, 1000)...)
 	l, _ := startLog(t, testOptions(mem, 4096))
 	removed, err := l.RemoveFront(1, always)
@@ -41,7 +43,7 @@ func TestR3OffsetZero(t *testing.T) {
 		if _, err := l.ReadHeader(phy); !errors.Is(err, base.ErrNotFound) {
 			t.Errorf("header at %d: %v", phy, err)
 		}
-		// Q10: upstream never comes back.
+		// Upstream loops for ever here (upstream fault Q10).
 		if err := l.Read(phy, make([]byte, 100)); !errors.Is(err, base.ErrNotFound) {
 			t.Errorf("bytes at %d: %v", phy, err)
 		}
@@ -54,9 +56,11 @@ func TestR3OffsetZero(t *testing.T) {
 	}
 }
 
-// TestQ9ArbitraryOffsets reads at every position of a log, and beyond: only the
+// TestArbitraryOffsets reads at every position of a log, and beyond: only the
 // starts of records give one.
-func TestQ9ArbitraryOffsets(t *testing.T) {
+//
+// Upstream fault Q9.
+func TestArbitraryOffsets(t *testing.T) {
 	mem, at := makeLog(t, 1024, 300, 400, 200, 300)
 	l, _ := startLog(t, testOptions(mem, 1024))
 	starts := map[message.PhysicalOffset]int32{at[0]: 300, at[1]: 400, at[2]: 200, at[3]: 300}
@@ -210,9 +214,8 @@ func TestScan(t *testing.T) {
 
 type scanFunc = func(context.Context, message.PhysicalOffset, message.PhysicalOffset, ScanOptions, func(*message.View) error) (message.PhysicalOffset, error)
 
-// TestScanAhead: the bytes that fn sees are those of the records, although more
-// is read meanwhile; and whoever stops early, for whatever reason, waits for
-// the reader.
+// TestScanAhead: the bytes that fn sees are those of the records, although more is
+// read meanwhile; and a scan that stops early waits for the reader.
 func TestScanAhead(t *testing.T) {
 	var sizes []int
 	for i := range 3000 {
@@ -287,9 +290,11 @@ func TestScanProgress(t *testing.T) {
 	}
 }
 
-// TestD1ScanGoesOn: the caller skips one damaged record by searching from its
+// TestScanGoesOn: the caller skips one damaged record by searching from its
 // end, which FindTail or the queue knows; Scan says where it is.
-func TestD1ScanGoesOn(t *testing.T) {
+//
+// Upstream fault D1.
+func TestScanGoesOn(t *testing.T) {
 	mem, at := makeLog(t, 4096, repeat(10, 300)...)
 	patchFile(t, mem, 0, int64(at[4])+150, []byte{'!'})
 	l, _ := openLog(t, testOptions(mem, 4096))

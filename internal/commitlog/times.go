@@ -134,7 +134,7 @@ func (l *Log) NewestStoreTime(start message.PhysicalOffset) (int64, error) {
 	return l.LastStoreTime(), nil
 }
 
-// gone makes base.ErrNotFound of an error that came because f was removed.
+// gone turns an error caused by the removal of f into base.ErrNotFound.
 func (l *Log) gone(f *mappedfile.File, err error) error {
 	if !errors.Is(err, base.ErrCorrupt) && l.files.Find(f.Start()) != f {
 		return fmt.Errorf("%w: %w", l.missing(message.PhysicalOffset(f.Start())), err)

@@ -14,16 +14,16 @@ import (
 // another.
 type waitList struct {
 	// armed counts the waiters. An advance of the position looks at it first, so
-	// that it costs one load when nobody waits. The order matters:
-	// a waiter counts itself and then looks at the position again, the
-	// advancer moves the position and then looks at the count.
+	// that it costs one load when there is no waiter. The order matters: a waiter
+	// counts itself and then looks at the position again, the advancer moves the
+	// position and then looks at the count.
 	armed atomic.Int32
 
 	mu struct {
 		sync.Mutex
 		waiting []*waiter
 		free    []*waiter
-		final   error // set by shut: the answer to everybody from then on
+		final   error // set by shut: the answer to all later waiters
 	}
 }
 

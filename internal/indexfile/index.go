@@ -133,7 +133,7 @@ func (x *Index) noteTimeLocked(phy message.PhysicalOffset, storeTime int64) {
 }
 
 // openNewestLocked makes cur the newest file if that has room. It is done at
-// the first Put and not by Open, so that opening a store that nobody writes to
+// the first Put and not by Open, so that opening a store that is only read
 // maps nothing and allocates nothing.
 func (x *Index) openNewestLocked() error {
 	fs := x.list()

@@ -73,7 +73,7 @@ final class Pull {
         equal(PullStatus.FOUND, r.getPullStatus(), "held pull");
         equal("late", text(r.getMsgFoundList().get(0)), "held pull");
         later.join();
-        // Every five seconds this client forgets the offsets of queues that nobody gave it.
+        // Every five seconds this client forgets the offsets of queues not assigned to it.
         for (MessageQueue q : mqs) c.updateConsumeOffset(q, 3);
         c.getOffsetStore().persistAll(mqs);
         Thread.sleep(300);
