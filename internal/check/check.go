@@ -113,9 +113,6 @@ type Options struct {
 	// Progress is told now and then how many of about total bytes are done. Calls do
 	// not overlap. It may be nil.
 	Progress func(done, total int64)
-	// MaxFindings limits the findings reported one by one; the others are
-	// counted, and reported as one finding for each rule. 0 means 1000.
-	MaxFindings int
 	// Workers is the number of files read at the same time; 0: GOMAXPROCS, at
 	// most 8. Each takes about 16 MiB.
 	Workers int
@@ -123,7 +120,7 @@ type Options struct {
 
 // Summary is what was looked at and how it turned out.
 type Summary struct {
-	// Findings that were reported or, beyond Options.MaxFindings, counted.
+	// Findings that were reported or, beyond maxFindings, counted.
 	Infos, Warnings, Errors int
 
 	Files        int64 // regular files seen
@@ -167,9 +164,6 @@ func Run(ctx context.Context, o Options, report func(Finding)) (Summary, error) 
 	if o.FS == nil {
 		o.FS = vfs.OS()
 	}
-	if o.MaxFindings <= 0 {
-		o.MaxFindings = 1000
-	}
 	if o.Workers <= 0 {
 		o.Workers = min(runtime.GOMAXPROCS(0), 8)
 	}
@@ -179,7 +173,7 @@ func Run(ctx context.Context, o Options, report func(Finding)) (Summary, error) 
 	if _, err := o.FS.List(o.Dir); err != nil {
 		return Summary{}, fmt.Errorf("check store: %w", err)
 	}
-	c := &checker{ctx: ctx, o: o, fs: o.FS, dir: o.Dir, rep: newReporter(report, o.MaxFindings)}
+	c := &checker{ctx: ctx, o: o, fs: o.FS, dir: o.Dir, rep: newReporter(report)}
 	// validate has parsed it, and the default can be parsed.
 	c.delays, _ = message.ParseDelayLevels(cmp.Or(o.DelayLevels, message.DefaultDelayLevels))
 	err := c.run()

@@ -188,7 +188,7 @@ func TestMany(t *testing.T) {
 	for i := range 300 {
 		d.text(fmt.Sprintf("leftover%03d", i), "")
 	}
-	findings, sum := run(t, Options{FS: d.fs, Dir: "/s", MaxFindings: 250})
+	findings, sum := run(t, Options{FS: d.fs, Dir: "/s"})
 	passed, count := map[string]int{}, map[string]int64{}
 	for _, f := range findings {
 		passed[f.Rule]++

@@ -176,7 +176,7 @@ func FuzzRun(f *testing.F) {
 		defer cancel()
 		for _, level := range []Level{Quick, Full, Deep} {
 			n := 0
-			sum, err := Run(ctx, Options{FS: fs, Dir: "/s", Level: level, Workers: 2, MaxFindings: 100}, func(f Finding) {
+			sum, err := Run(ctx, Options{FS: fs, Dir: "/s", Level: level, Workers: 2}, func(f Finding) {
 				if n++; f.Rule == "" || f.Detail == "" || f.Count < 1 {
 					t.Fatalf("incomplete finding %+v", f)
 				}
@@ -184,7 +184,7 @@ func FuzzRun(f *testing.F) {
 			if err != nil {
 				t.Fatalf("level %v: %v", level, err)
 			}
-			if n > 100+len(rules) || sum.LogEnd < sum.LogMin {
+			if n > maxFindings+len(rules) || sum.LogEnd < sum.LogMin {
 				t.Fatalf("level %v: %d findings, %+v", level, n, sum)
 			}
 		}

@@ -8,11 +8,14 @@ import (
 )
 
 const (
+	// maxFindings limits the findings that are reported one by one. The others
+	// are counted, and reported as one finding for each rule.
+	maxFindings = 1000
 	// perFile is how many findings of one rule in one file are reported one by
 	// one; a damaged range of a million units is a few lines.
 	perFile = 10
 	// perRule is the same for the whole run, so that one rule does not use up
-	// Options.MaxFindings.
+	// maxFindings.
 	perRule = 200
 	// maxKept is how many findings of one rule wait in sinks; what comes
 	// later is only counted, so that a store of 100 000 damaged queues does
@@ -24,7 +27,6 @@ const (
 type reporter struct {
 	mu     sync.Mutex
 	report func(Finding)
-	limit  int
 	passed int
 	counts [Error + 1]int
 	rules  map[*rule]*ruleState
@@ -41,11 +43,11 @@ type ruleState struct {
 	file   string   // of the last of them
 }
 
-func newReporter(report func(Finding), limit int) *reporter {
+func newReporter(report func(Finding)) *reporter {
 	if report == nil {
 		report = func(Finding) {}
 	}
-	return &reporter{report: report, limit: limit, rules: map[*rule]*ruleState{}}
+	return &reporter{report: report, rules: map[*rule]*ruleState{}}
 }
 
 // stateLocked returns what is known of a rule. r.mu is held.
@@ -64,7 +66,7 @@ func (r *reporter) emit(ru *rule, f Finding) {
 	defer r.mu.Unlock()
 	r.counts[f.Severity]++
 	st := r.stateLocked(ru)
-	if st.passed >= perRule || r.passed >= r.limit {
+	if st.passed >= perRule || r.passed >= maxFindings {
 		st.hold(f)
 		return
 	}

@@ -63,7 +63,7 @@ func (c *checker) openFile(s *sink, path string) (*logwalk.File, error) {
 }
 
 // discard returns a sink for reads whose failures another stage reports.
-func discard() *sink { return &sink{rep: newReporter(nil, 0)} }
+func discard() *sink { return &sink{rep: newReporter(nil)} }
 
 func (in *input) close() {
 	if in != nil {

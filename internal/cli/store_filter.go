@@ -80,7 +80,7 @@ func (a *app) openToInspect(dir string, live bool) (*inspect.Store, error) {
 func inspectOptions(o gantry.Options, dir string) inspect.Options {
 	return inspect.Options{
 		FS: o.FS, Dir: dir, CommitLogDirs: o.CommitLogDirs, ReadOnlyDirs: o.ReadOnlyCommitLogDirs,
-		CommitLogFileSize: o.CommitLogFileSize, ConsumeQueueFileSize: o.ConsumeQueueFileSize,
+		CommitLogFileSize: o.CommitLogFileSize,
 	}
 }
 

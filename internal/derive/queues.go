@@ -12,9 +12,9 @@ import (
 
 // The directories below a store whose content follows from the log.
 const (
-	QueueDir      = "consumequeue"
-	BatchQueueDir = "batchconsumequeue"
-	QueueExtDir   = "consumequeue_ext"
+	QueueDir      = consumequeue.SimpleDir
+	BatchQueueDir = consumequeue.BatchDir
+	QueueExtDir   = consumequeue.ExtDir
 	IndexDir      = "index"
 )
 

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/gantrymq/gantry/internal/mappedfile"
 	"github.com/gantrymq/gantry/internal/tool"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
@@ -76,7 +77,7 @@ func writeBenchStore(b *testing.B, fsys vfs.FS, dir string, body int) {
 			enc.Patch(log[at:], message.QueueOffset(i/400), message.PhysicalOffset(n+int64(at)), m.BornTimestamp+1)
 			i++
 		}
-		f, err := fsys.Create(filepath.Join(dir, segmentName(n)))
+		f, err := fsys.Create(filepath.Join(dir, mappedfile.FileName(n)))
 		if err == nil {
 			_, err = f.WriteAt(log, 0)
 		}

@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"runtime"
 	"sync"
-	"sync/atomic"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/logwalk"
 	"github.com/gantrymq/gantry/message"
 )
@@ -35,11 +35,10 @@ const (
 	PartIndex = "index"
 )
 
-// DiffOptions say what becomes of a comparison.
+// DiffOptions receive the results of a comparison.
 type DiffOptions struct {
 	Report   func(Difference)
-	Progress func(done, total int64) // nil: nobody is told
-	Workers  int                     // 0: GOMAXPROCS, at most 8
+	Progress func(done, total int64) // may be nil
 }
 
 // DiffResult is what was compared.
@@ -64,15 +63,11 @@ type differ struct {
 	commonEnd int64
 }
 
-// Diff compares the logs of two stores byte by byte where both have records,
-// their consume queues unit by unit and their indexes entry by entry. What a
-// broker makes anew for itself and no reader sees is left out: bytes behind the
-// end of records, names of index files, addresses in queue extensions. Of a store
-// that somebody writes to, ends of queues and index that are behind do not count.
+// Diff compares the logs of two stores byte by byte where both have records, their
+// consume queues unit by unit and their indexes entry by entry. It ignores what no
+// reader sees: bytes behind the end of records, names of index files, addresses in
+// queue extensions. In a store that is in use, queues and index may lag behind.
 func Diff(ctx context.Context, a, b *Store, o DiffOptions) (DiffResult, error) {
-	if o.Workers <= 0 {
-		o.Workers = min(runtime.GOMAXPROCS(0), 8)
-	}
 	if o.Progress == nil {
 		o.Progress = func(_, _ int64) {}
 	}
@@ -160,51 +155,31 @@ func (s *Store) show(path string) string {
 
 const (
 	// diffPage is the unit in which differing bytes of a log are counted.
-	diffPage = 4096
-	diffAt   = 1 << 20 // bytes read at a time
+	diffPage    = 4096
+	diffAt      = 1 << 20 // bytes read at a time
+	diffWorkers = 8       // files compared at a time, at most
 )
 
 // common compares what both logs have, file of A by file of A, in parallel.
 func (d *differ) common(from, to int64) error {
 	files := d.a.log
 	found := make([]*Difference, len(files))
-	var next, done atomic.Int64
-	var mu sync.Mutex // held for progress
-	var group sync.WaitGroup
-	var once sync.Once
-	var first error
-	ctx, cancel := context.WithCancel(d.ctx)
-	defer cancel()
-	for range d.o.Workers {
-		group.Go(func() {
-			bufs := [2][]byte{make([]byte, diffAt), make([]byte, diffAt)}
-			for {
-				i := int(next.Add(1) - 1)
-				if i >= len(files) {
-					return
-				}
-				lo, hi := max(files[i].Start, from), min(files[i].End(), to)
-				if lo >= hi {
-					continue
-				}
-				x, err := d.file(ctx, lo, hi, bufs, func(n int64) {
-					sum := done.Add(n)
-					mu.Lock()
-					defer mu.Unlock()
-					d.o.Progress(min(sum, to-from), to-from)
-				})
-				if err != nil {
-					once.Do(func() { first = err })
-					cancel()
-					return
-				}
-				found[i] = x
-			}
-		})
+	var mu sync.Mutex // guards done, and keeps calls of Progress apart
+	var done int64
+	told := func(n int64) {
+		mu.Lock()
+		defer mu.Unlock()
+		done += n
+		d.o.Progress(min(done, to-from), to-from)
 	}
-	group.Wait()
-	if first != nil {
-		return first
+	err := base.Parallel(d.ctx, min(runtime.GOMAXPROCS(0), diffWorkers), len(files), func(_, i int) (err error) {
+		if lo, hi := max(files[i].Start, from), min(files[i].End(), to); lo < hi {
+			found[i], err = d.file(d.ctx, lo, hi, told)
+		}
+		return err
+	})
+	if err != nil {
+		return err
 	}
 	d.res.LogBytes = to - from
 	for _, x := range found {
@@ -216,24 +191,20 @@ func (d *differ) common(from, to int64) error {
 }
 
 // file compares a range of the log that lies in one file of A.
-func (d *differ) file(ctx context.Context, lo, hi int64, bufs [2][]byte, told func(int64)) (*Difference, error) {
+func (d *differ) file(ctx context.Context, lo, hi int64, told func(int64)) (*Difference, error) {
 	ra, rb := d.a.reader(lo, logwalk.Options{}), d.b.reader(lo, logwalk.Options{})
 	defer ra.Close()
 	defer rb.Close()
+	bufA, bufB := make([]byte, min(diffAt, hi-lo)), make([]byte, min(diffAt, hi-lo))
 	var x *Difference
 	for at := lo; at < hi; {
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
 		n := min(diffAt, hi-at)
-		pa, pb := bufs[0][:n], bufs[1][:n]
+		pa, pb := bufA[:n], bufB[:n]
 		ra.read(pa, at)
 		rb.read(pb, at)
-		if bytes.Equal(pa, pb) {
-			told(n)
-			at += n
-			continue
-		}
 		end := int64(0) // where the next page to be looked at begins
 		for off := int64(0); off < n; off = end {
 			end = min((at+off)/diffPage*diffPage+diffPage-at, n)
@@ -267,8 +238,8 @@ func (d *differ) file(ctx context.Context, lo, hi int64, bufs [2][]byte, told fu
 	return x, nil
 }
 
-// describe says what stands at a position in both logs. fill: only in the rest
-// of a file, behind its records.
+// describe says what stands at a position in both logs. fill reports that it is the
+// unused rest of a file in both.
 func (d *differ) describe(ctx context.Context, phy int64) (where string, fill bool) {
 	a, blank := d.a.itemAround(ctx, phy)
 	if b, _ := d.b.itemAround(ctx, phy); a != b {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/golden"
+	"github.com/gantrymq/gantry/internal/mappedfile"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -80,7 +81,7 @@ func TestDiff(t *testing.T) {
 			break
 		}
 	}
-	q := "/s/consumequeue/TopicTest/0/" + segmentName(0)
+	q := "/s/consumequeue/TopicTest/0/" + mappedfile.FileName(0)
 	for _, tc := range []struct {
 		name   string
 		change func(fsys vfs.FS)
@@ -89,23 +90,23 @@ func TestDiff(t *testing.T) {
 		{"nothing", func(vfs.FS) {}, nil},
 		{"a byte of a message", func(fsys vfs.FS) {
 			at := int64(rec.PhysicalOffset) + 70
-			patch(t, fsys, "/s/commitlog/"+segmentName(at>>20<<20), at%(1<<20), []byte{0xEE})
-		}, []string{fmt.Sprintf("log commitlog/%s %d inside a message of %s/%d, offset %d, at %d", segmentName(int64(rec.PhysicalOffset)>>20<<20), rec.PhysicalOffset+70,
+			patch(t, fsys, "/s/commitlog/"+mappedfile.FileName(at>>20<<20), at%(1<<20), []byte{0xEE})
+		}, []string{fmt.Sprintf("log commitlog/%s %d inside a message of %s/%d, offset %d, at %d", mappedfile.FileName(int64(rec.PhysicalOffset)>>20<<20), rec.PhysicalOffset+70,
 			rec.Topic, rec.QueueID, rec.QueueOffset, rec.PhysicalOffset)}},
 		{"behind the records of a file", func(fsys vfs.FS) {
 			at := int64(blank.PhysicalOffset)
-			patch(t, fsys, "/s/commitlog/"+segmentName(at>>20<<20), at%(1<<20)+20, []byte("stale"))
+			patch(t, fsys, "/s/commitlog/"+mappedfile.FileName(at>>20<<20), at%(1<<20)+20, []byte("stale"))
 		}, nil},
 		{"behind the end", func(fsys vfs.FS) {
 			end := int64(m.MaxPhysicalOffset)
-			patch(t, fsys, "/s/commitlog/"+segmentName(end>>20<<20), end%(1<<20)+100, []byte("stale"))
+			patch(t, fsys, "/s/commitlog/"+mappedfile.FileName(end>>20<<20), end%(1<<20)+100, []byte("stale"))
 		}, nil},
 		{"an earlier end", func(fsys vfs.FS) {
 			last := m.Messages[len(m.Messages)-1]
-			patch(t, fsys, "/s/commitlog/"+segmentName(int64(last.PhysicalOffset)>>20<<20), int64(last.PhysicalOffset)%(1<<20), make([]byte, last.Size))
-		}, []string{fmt.Sprintf("log commitlog/%s %d only in the first, messages: 1", segmentName(int64(m.MaxPhysicalOffset)>>20<<20), m.Messages[len(m.Messages)-1].PhysicalOffset)}},
-		{"a later start", func(fsys vfs.FS) { remove(t, fsys, "/s/commitlog/"+segmentName(0)) },
-			[]string{fmt.Sprintf("log commitlog/%s 0 positions 0 to 1048576 are only in the first", segmentName(0))}},
+			patch(t, fsys, "/s/commitlog/"+mappedfile.FileName(int64(last.PhysicalOffset)>>20<<20), int64(last.PhysicalOffset)%(1<<20), make([]byte, last.Size))
+		}, []string{fmt.Sprintf("log commitlog/%s %d only in the first, messages: 1", mappedfile.FileName(int64(m.MaxPhysicalOffset)>>20<<20), m.Messages[len(m.Messages)-1].PhysicalOffset)}},
+		{"a later start", func(fsys vfs.FS) { remove(t, fsys, "/s/commitlog/"+mappedfile.FileName(0)) },
+			[]string{fmt.Sprintf("log commitlog/%s 0 positions 0 to 1048576 are only in the first", mappedfile.FileName(0))}},
 		{"a unit", func(fsys vfs.FS) { patch(t, fsys, q, 20*7+19, []byte{0x55}) },
 			[]string{"queue consumequeue/TopicTest/0 7 queue offset 7: position"}},
 		{"the end of a queue", func(fsys vfs.FS) { patch(t, fsys, q, 20*5, make([]byte, 20)) },

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/golden"
+	"github.com/gantrymq/gantry/internal/mappedfile"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -147,19 +148,19 @@ func TestDump(t *testing.T) {
 			[]string{"0 field", "8 field", "16 field", "24 field", "32 field", "40 field", "2000 bytes not zero hex=07"}, "checkpoint"},
 		{"timercheck", "config/timercheck", strings.Repeat("\x00", 4096), []string{"0 field  lastReadTimestamp=0", "8 field", "16 field", "24 field", "32 field", "40 field", "48 field"}, "timer checkpoint"},
 		{"timer wheel", "timerwheel", strings.Repeat("\x00", 64), []string{"0 length 64 bytes instead of", "0 empty"}, "timer wheel"},
-		{"timer log", "timerlog/" + segmentName(0), "\x00\x00\x00\x34" + strings.Repeat("\x00", 48) + "\x00\x00\x00\x01garbage and more",
+		{"timer log", "timerlog/" + mappedfile.FileName(0), "\x00\x00\x00\x34" + strings.Repeat("\x00", 48) + "\x00\x00\x00\x01garbage and more",
 			[]string{"0 unit  size=52", "52 bytes neither a unit nor the end"}, "timer log file"},
-		{"queue", "consumequeue/T/0/" + segmentName(40), strings.Repeat("\x00", 8) + "\x7f\xff\xff\xff" + strings.Repeat("\x00", 8+20) + strings.Repeat("\x00", 7) + "\x05\x00\x00\x00\x63" + strings.Repeat("\x00", 8) + "\x01\x02\x03",
+		{"queue", "consumequeue/T/0/" + mappedfile.FileName(40), strings.Repeat("\x00", 8) + "\x7f\xff\xff\xff" + strings.Repeat("\x00", 8+20) + strings.Repeat("\x00", 7) + "\x05\x00\x00\x00\x63" + strings.Repeat("\x00", 8) + "\x01\x02\x03",
 			[]string{"0 fill  queueOffset=2", "20 empty  queueOffset=3 units=1", "40 unit behind the queue's end queueOffset=4 physicalOffset=5 size=99", "60 bytes less than a unit"}, "consume queue file"},
-		{"log", "commitlog/" + segmentName(0), string(log) + strings.Repeat("\x00", 100), []string{"0 record ", fmt.Sprintf("%d record ", n), fmt.Sprintf("%d record ", 2*n), fmt.Sprintf("%d zeros  bytes=100", 3*n)}, "commit log file"},
+		{"log", "commitlog/" + mappedfile.FileName(0), string(log) + strings.Repeat("\x00", 100), []string{"0 record ", fmt.Sprintf("%d record ", n), fmt.Sprintf("%d record ", 2*n), fmt.Sprintf("%d zeros  bytes=100", 3*n)}, "commit log file"},
 		{"log by content", "some.bin", string(log), []string{"0 record ", fmt.Sprintf("%d record ", n), fmt.Sprintf("%d record ", 2*n)}, "commit log file"},
-		{"damaged log", "commitlog/" + segmentName(0), string(log[:n]) + strings.Repeat("x", int(n)) + string(log[2*n:]),
+		{"damaged log", "commitlog/" + mappedfile.FileName(0), string(log[:n]) + strings.Repeat("x", int(n)) + string(log[2*n:]),
 			[]string{"0 record ", fmt.Sprintf("%d bytes no record begins here", n), fmt.Sprintf("%d record ", 2*n)}, "commit log file"},
-		{"zeros in a log", "commitlog/" + segmentName(0), string(log[:n]) + strings.Repeat("\x00", int(n)) + string(log[2*n:]),
+		{"zeros in a log", "commitlog/" + mappedfile.FileName(0), string(log[:n]) + strings.Repeat("\x00", int(n)) + string(log[2*n:]),
 			[]string{"0 record ", fmt.Sprintf("%d zeros zeros between records", n), fmt.Sprintf("%d record ", 2*n)}, "commit log file"},
-		{"log with blank", "commitlog/" + segmentName(0), string(log) + string(message.AppendBlank(nil, 50)) + strings.Repeat("s", 42),
+		{"log with blank", "commitlog/" + mappedfile.FileName(0), string(log) + string(message.AppendBlank(nil, 50)) + strings.Repeat("s", 42),
 			[]string{"0 record ", fmt.Sprintf("%d record ", n), fmt.Sprintf("%d record ", 2*n), fmt.Sprintf("%d blank  size=50", 3*n)}, "commit log file"},
-		{"body of a log", "commitlog/" + segmentName(0), string(log[:89]) + "X" + string(log[90:n]), []string{"0 record bodyCRC"}, "commit log file"},
+		{"body of a log", "commitlog/" + mappedfile.FileName(0), string(log[:89]) + "X" + string(log[90:n]), []string{"0 record bodyCRC"}, "commit log file"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			b := newBuilder(t, 0)
@@ -197,13 +198,13 @@ func TestDump(t *testing.T) {
 
 func TestDumpForeign(t *testing.T) {
 	b := newBuilder(t, 0)
-	for _, name := range []string{"rocksdbstore/CURRENT", "rocksdbstore/MANIFEST-000004", "rocksdbstore/000008.log", "dledger-n0/data/" + segmentName(0), "tieredStore/x",
-		"commitlog/" + segmentName(0), "other/x", "other/y.sst", "consumequeue/CURRENT", "consumequeue/MANIFEST-1"} {
+	for _, name := range []string{"rocksdbstore/CURRENT", "rocksdbstore/MANIFEST-000004", "rocksdbstore/000008.log", "dledger-n0/data/" + mappedfile.FileName(0), "tieredStore/x",
+		"commitlog/" + mappedfile.FileName(0), "other/x", "other/y.sst", "consumequeue/CURRENT", "consumequeue/MANIFEST-1"} {
 		b.write(name, []byte("1234567890"), 10)
 	}
 	for path, want := range map[string]string{
 		"rocksdbstore": "a RocksDB database", "rocksdbstore/000008.log": "a file of a RocksDB database", "dledger-n0": "the folder of a DLedger log",
-		"dledger-n0/data/" + segmentName(0): "a file of a DLedger log", "tieredStore": "a folder of tiered storage", "tieredStore/x": "a file of tiered storage",
+		"dledger-n0/data/" + mappedfile.FileName(0): "a file of a DLedger log", "tieredStore": "a folder of tiered storage", "tieredStore/x": "a file of tiered storage",
 		"": "a store, a folder", "other": "a folder", "other/y.sst": "a file of a RocksDB database", "consumequeue": "a RocksDB database",
 	} {
 		_, res, err := runDump(t, DumpOptions{FS: b.fs, Path: filepath.Join("/s", path)})
@@ -246,7 +247,7 @@ func FuzzDump(f *testing.F) {
 		if err := fsys.MkdirAll("/s"); err != nil {
 			t.Fatal(err)
 		}
-		file, err := fsys.Create("/s/" + segmentName(0))
+		file, err := fsys.Create("/s/" + mappedfile.FileName(0))
 		if err == nil {
 			_, err = file.WriteAt(data, 0)
 		}
@@ -254,7 +255,7 @@ func FuzzDump(f *testing.F) {
 			t.Fatal(err)
 		}
 		file.Close()
-		items, _, _ := runDump(t, DumpOptions{FS: fsys, Path: "/s/" + segmentName(0), As: fileKinds[int(kind)%len(fileKinds)].name})
+		items, _, _ := runDump(t, DumpOptions{FS: fsys, Path: "/s/" + mappedfile.FileName(0), As: fileKinds[int(kind)%len(fileKinds)].name})
 		if len(items) > len(data)+16 {
 			t.Fatalf("%d items of %d bytes", len(items), len(data))
 		}

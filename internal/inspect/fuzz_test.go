@@ -11,6 +11,7 @@ import (
 	"github.com/gantrymq/gantry/internal/consumequeue"
 	"github.com/gantrymq/gantry/internal/indexfile"
 	"github.com/gantrymq/gantry/internal/logwalk"
+	"github.com/gantrymq/gantry/internal/mappedfile"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -20,8 +21,8 @@ import (
 // number of the file, what to do, offset (2), value (4).
 func FuzzStore(f *testing.F) {
 	const fileSize = 1024
-	names := []string{"commitlog/" + segmentName(0), "commitlog/" + segmentName(fileSize), "commitlog/" + segmentName(2*fileSize),
-		"consumequeue/T/0/" + segmentName(0), "index/20261130120000000"}
+	names := []string{"commitlog/" + mappedfile.FileName(0), "commitlog/" + mappedfile.FileName(fileSize), "commitlog/" + mappedfile.FileName(2*fileSize),
+		"consumequeue/T/0/" + mappedfile.FileName(0), "index/20261130120000000"}
 	sound := map[string][]byte{}
 	var first *Store
 	{

@@ -3,15 +3,12 @@ package inspect
 import (
 	"cmp"
 	"context"
-	"errors"
-	"io/fs"
 	"iter"
 	"path/filepath"
 	"slices"
 
 	"github.com/gantrymq/gantry/internal/consumequeue"
 	"github.com/gantrymq/gantry/internal/logwalk"
-	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -28,27 +25,6 @@ func (s *Store) queues() (queues []*queue, err error) {
 	}
 	slices.SortFunc(queues, compareQueues)
 	return queues, err
-}
-
-// lister returns a function that lists a directory and keeps its first error in
-// *failed. A missing directory is empty; a link to a file counts as that file.
-func (s *Store) lister(failed *error) func(dir string) []vfs.Entry {
-	return func(dir string) []vfs.Entry {
-		entries, err := s.fs.List(dir)
-		if !errors.Is(err, fs.ErrNotExist) {
-			*failed = cmp.Or(*failed, err)
-		}
-		for i, e := range entries {
-			if _, named := logwalk.ParseName(e.Name); !named || e.IsRegular() || e.IsDir() {
-				continue
-			}
-			if f, err := logwalk.Open(s.fs, filepath.Join(dir, e.Name), nil); err == nil {
-				entries[i].Mode, entries[i].Size = 0, f.Size
-				f.Close()
-			}
-		}
-		return entries
-	}
 }
 
 // unitReader returns a reader that keeps its first error in *failed.

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/golden"
+	"github.com/gantrymq/gantry/internal/mappedfile"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -253,7 +254,7 @@ func (b *builder) write(name string, data []byte, size int64) {
 func (b *builder) open() *Store {
 	b.t.Helper()
 	for at := int64(0); at == 0 || at < int64(len(b.log)); at += b.size {
-		b.write("commitlog/"+segmentName(at), b.log[at:min(at+b.size, int64(len(b.log)))], b.size)
+		b.write("commitlog/"+mappedfile.FileName(at), b.log[at:min(at+b.size, int64(len(b.log)))], b.size)
 	}
 	s, err := Open(Options{FS: b.fs, Dir: "/s"})
 	if err != nil {

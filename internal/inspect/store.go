@@ -10,7 +10,6 @@ import (
 
 	"github.com/gantrymq/gantry/internal/commitlog"
 	"github.com/gantrymq/gantry/internal/logwalk"
-	"github.com/gantrymq/gantry/internal/mappedfile"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -22,25 +21,23 @@ type Options struct {
 	// CommitLogDirs hold the files of the log; none: commitlog below Dir.
 	// ReadOnlyDirs hold more of them. Both are paths as they are opened.
 	CommitLogDirs, ReadOnlyDirs []string
-	// CommitLogFileSize and ConsumeQueueFileSize are the lengths of files, 0:
-	// read off the files.
-	CommitLogFileSize, ConsumeQueueFileSize int64
+	// CommitLogFileSize is the length of log files, 0: read off the files.
+	CommitLogFileSize int64
 }
 
 // Store is a store directory. It holds no open files.
 type Store struct {
 	fs      vfs.FS
 	dir     string
-	queueSz int64
 	logDirs []string
 	log     []segment // Size is how much of the log a file covers
-	// abort: the last stop was not clean, or the store is in use; held: it is.
+	// abort is set if the file abort exists, held if a process holds the lock.
 	abort, held bool
 }
 
 // Open finds the files of a store's log.
 func Open(o Options) (*Store, error) {
-	s := &Store{fs: o.FS, dir: o.Dir, queueSz: o.ConsumeQueueFileSize}
+	s := &Store{fs: o.FS, dir: o.Dir}
 	if s.fs == nil {
 		s.fs = vfs.OS()
 	}
@@ -51,7 +48,8 @@ func Open(o Options) (*Store, error) {
 	if len(o.CommitLogDirs) == 0 {
 		dirs = append(dirs, filepath.Join(s.dir, "commitlog"))
 	}
-	segs, err := listSegments(s.fs, dirs...)
+	var err error
+	segs := logwalk.List(dirs, s.lister(&err), nil)
 	if err != nil {
 		return nil, err
 	}
@@ -99,26 +97,23 @@ func (s *Store) logPath(phy int64) string {
 
 type segment = logwalk.Segment
 
-func segmentName(start int64) string { return mappedfile.FileName(start) }
-
-// listSegments lists the segments in dirs, following symbolic links. A missing
-// directory is empty.
-func listSegments(fsys vfs.FS, dirs ...string) (segs []segment, failed error) {
-	segs = logwalk.List(dirs, func(dir string) []vfs.Entry {
-		entries, err := fsys.List(dir)
+// lister returns a function that lists a directory and keeps its first error in
+// *failed. A missing directory is empty; a link to a file counts as that file.
+func (s *Store) lister(failed *error) func(dir string) []vfs.Entry {
+	return func(dir string) []vfs.Entry {
+		entries, err := s.fs.List(dir)
 		if !errors.Is(err, fs.ErrNotExist) {
-			failed = cmp.Or(failed, err)
+			*failed = cmp.Or(*failed, err)
 		}
 		for i, e := range entries {
 			if _, named := logwalk.ParseName(e.Name); !named || e.Mode&fs.ModeSymlink == 0 {
 				continue
 			}
-			if f, err := logwalk.Open(fsys, filepath.Join(dir, e.Name), nil); err == nil {
-				entries[i] = vfs.Entry{Name: e.Name, Size: f.Size}
+			if f, err := logwalk.Open(s.fs, filepath.Join(dir, e.Name), nil); err == nil {
+				entries[i].Mode, entries[i].Size = 0, f.Size
 				f.Close()
 			}
 		}
 		return entries
-	}, nil)
-	return segs, failed
+	}
 }
