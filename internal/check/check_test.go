@@ -111,8 +111,8 @@ func TestReadsOnly(t *testing.T) {
 			t.Errorf("%d calls of %v", n.Calls, op)
 		}
 	}
-	if opened, closed := fs.Count(faultfs.OpOpen, "").Calls, fs.Count(faultfs.OpClose, "").Calls; opened != closed {
-		t.Errorf("%d files opened, %d closed", opened, closed)
+	if opened, closed := fs.Count(faultfs.OpOpen, ""), fs.Count(faultfs.OpClose, "").Calls; opened.Calls-opened.Errors != closed {
+		t.Errorf("%d files opened, %d closed", opened.Calls-opened.Errors, closed)
 	}
 }
 
@@ -124,8 +124,8 @@ func TestCancel(t *testing.T) {
 	if _, err := Run(ctx, Options{FS: fs, Dir: "/s"}, nil); !errors.Is(err, context.Canceled) {
 		t.Errorf("error %v", err)
 	}
-	if opened, closed := fs.Count(faultfs.OpOpen, "").Calls, fs.Count(faultfs.OpClose, "").Calls; opened != closed {
-		t.Errorf("%d files opened, %d closed", opened, closed)
+	if opened, closed := fs.Count(faultfs.OpOpen, ""), fs.Count(faultfs.OpClose, "").Calls; opened.Calls-opened.Errors != closed {
+		t.Errorf("%d files opened, %d closed", opened.Calls-opened.Errors, closed)
 	}
 }
 
