@@ -100,6 +100,7 @@ func TestReconcileTopics(t *testing.T) {
 		{"empty with an old backup", []string{"topics.json", "", "topics.json.bak", file(old, 4, 6)}, 16, 4, "more read queues", true},
 		{"negative queues", []string{"topics.json", file(recent, -1, 6)}, 16, 16, "made from its queues", true},
 		{"old", []string{"topics.json", file(old, 4, 6)}, 16, 4, "more read queues", true},
+		{"saved by an editor", []string{"topics.json", "\ufeff" + file(old, 4, 6) + " \r\n"}, 16, 4, "more read queues", true},
 		{"shrunk", []string{"topics.json", file(recent, 4, 6)}, 4, 4, "1 messages are out of reach", false},
 		{"unreadable", []string{"topics.json", file(recent, 16, 2)}, 16, 16, "perm 2", false},
 	} {
