@@ -14,8 +14,8 @@ type Conn interface {
 	ID() uint64
 	RemoteAddr() netip.AddrPort
 	// Context ends when the connection closes, before Registry.ConnClosed is
-	// called for it. It is how a heartbeat that is still being handled then
-	// finds out.
+	// called for it. A heartbeat in progress checks it, so that it does not
+	// add a closed connection.
 	Context() context.Context
 	Close() error
 }
@@ -73,7 +73,7 @@ type ChangeKind uint8
 const (
 	// Joined: a client is a member now, or on another connection now.
 	Joined ChangeKind = iota
-	// Left: a member has said farewell, or its connection has closed.
+	// Left: a member has unregistered, or its connection has closed.
 	Left
 	// Expired: no heartbeat of a member arrived in time.
 	Expired
@@ -92,13 +92,13 @@ type Change struct {
 	Role     Role
 	Kind     ChangeKind
 	Group    string
-	ClientID string // whose doing it is; of Gone, the last member
+	ClientID string // the client that caused it; for Gone, the last member
 
 	// topics: the set of topics has changed, not only an expression.
 	topics bool
 }
 
-// tells reports whether the members of the group have to hear of c by 40.
+// tells reports whether the members of the group are notified of c.
 func (c *Change) tells() bool {
 	return c.Role == Consumer && c.Kind != Gone && (c.Kind != Subscribed || c.topics)
 }

@@ -1,13 +1,13 @@
-// Package membership knows who is connected to a broker: producer groups and
+// Package membership tracks the clients of a broker: producer groups and
 // consumer groups with their connections, what the consumer groups subscribe
 // to, and which client holds the lock of which queue (upstream:
 // ProducerManager, ConsumerManager, ConsumerGroupInfo,
 // ClientHousekeepingService, RebalanceLockManager). All of it is in memory and
 // made of what clients say; nothing is stored.
 //
-// A Registry takes the heartbeats (34), the farewells (35) and the closing of
-// connections, forgets who is silent, and has NOTIFY_CONSUMER_IDS_CHANGED (40)
-// sent. Its Members, Producers and Locks answer questions.
+// A Registry processes HEART_BEAT, UNREGISTER_CLIENT and closed connections,
+// removes silent members, and triggers NOTIFY_CONSUMER_IDS_CHANGED.
+// Its Members, Producers and Locks answer questions.
 //
 // # Rules
 //
@@ -35,9 +35,9 @@
 //
 // # Bounds
 //
-// Clients may be hostile. The length of names and lists is bounded by
-// constants, what one connection and what all of them may keep in memory by
-// Options. A heartbeat beyond a bound changes nothing and gets an error that
+// Clients may be hostile. The length of names and lists is bounded, and so is
+// the memory for one connection and for all of them.
+// A heartbeat beyond a bound changes nothing and gets an error that
 // names the field. A heartbeat that adds nothing is never refused, so that one
 // client at a bound does not expire others.
 //

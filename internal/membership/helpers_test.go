@@ -3,6 +3,7 @@ package membership
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"sync"
@@ -72,7 +73,7 @@ func (c *clock) add(d time.Duration) {
 
 func newClock() *clock { return &clock{now: time.Now()} }
 
-// notes collects who was sent 40 for what.
+// notes collects the notifications by connection and group.
 type notes struct {
 	mu   sync.Mutex
 	list []string
@@ -145,4 +146,71 @@ func equal[T any, S ~[]T](t testing.TB, what string, got, want S, eq func(a, b T
 func equalStrings(t testing.TB, what string, got []string, want ...string) {
 	t.Helper()
 	equal(t, what, got, want, func(a, b string) bool { return a == b })
+}
+
+// Stats count what a Registry holds.
+type Stats struct {
+	ConsumerGroups, Consumers int
+	ProducerGroups, Producers int
+	Locks                     int   // those that have just expired included
+	Bytes                     int64 // estimated memory for all of it
+}
+
+func (r *Registry) Stats() Stats {
+	var s Stats
+	var members, producers, locks int64
+	s.ConsumerGroups, s.Consumers, members = r.Members.stats()
+	s.ProducerGroups, s.Producers, producers = r.Producers.stats()
+	s.Locks, locks = r.Locks.stats()
+	s.Bytes = members + producers + locks
+	return s
+}
+
+// stats returns how many groups and members there are, and what they cost.
+func (ms *Members) stats() (groups, members int, bytes int64) {
+	ms.mu.RLock()
+	defer ms.mu.RUnlock()
+	return len(ms.mu.groups), ms.mu.members, ms.mu.account.used
+}
+
+func (ps *Producers) stats() (groups, members int, bytes int64) {
+	ps.mu.RLock()
+	defer ps.mu.RUnlock()
+	return len(ps.mu.groups), ps.mu.members, ps.mu.account.used
+}
+
+// stats returns how many locks there are, expired ones included, and what they
+// cost.
+func (l *Locks) stats() (locks int, bytes int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, g := range l.mu.groups {
+		locks += len(g)
+	}
+	return locks, l.mu.bytes
+}
+
+// Subscriptions returns those of a group, ordered by topic.
+func (ms *Members) Subscriptions(groupName string) []*Subscription {
+	ms.mu.RLock()
+	defer ms.mu.RUnlock()
+	g := ms.mu.groups[groupName]
+	if g == nil {
+		return nil
+	}
+	subs := make([]*Subscription, 0, len(g.info.subs))
+	for _, topic := range slices.Sorted(maps.Keys(g.info.subs)) {
+		subs = append(subs, g.info.subs[topic])
+	}
+	return subs
+}
+
+// Topics returns what a group subscribes to, in order (343).
+func (ms *Members) Topics(groupName string) []string {
+	ms.mu.RLock()
+	defer ms.mu.RUnlock()
+	if g := ms.mu.groups[groupName]; g != nil {
+		return slices.Sorted(maps.Keys(g.info.subs))
+	}
+	return nil
 }

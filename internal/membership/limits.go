@@ -11,14 +11,14 @@ import (
 // group names have at most 120 bytes, topics 127 (255 with the prefix of a retry
 // topic), and a process has a few groups.
 const (
-	MaxNameLen       = 255       // of groups, topics, broker names and expression types, in bytes
-	MaxClientIDLen   = 1024      // in bytes
-	MaxGroups        = 1024      // consumer groups of a connection, and as many producer groups
-	MaxSubscriptions = 4096      // topics of a consumer group
-	MaxTags          = 1024      // of a subscription
-	MaxTagLen        = 1<<15 - 1 // in bytes: that of all properties of a message
-	MaxExpressionLen = 1 << 16   // in bytes
-	MaxLockBatch     = 1 << 14   // queues of one request for locks
+	maxNameLen       = 255       // of groups, topics, broker names and expression types, in bytes
+	maxClientIDLen   = 1024      // in bytes
+	maxGroups        = 1024      // consumer groups of a connection, and as many producer groups
+	maxSubscriptions = 4096      // topics of a consumer group
+	maxTags          = 1024      // of a subscription
+	maxTagLen        = 1<<15 - 1 // in bytes: that of all properties of a message
+	maxExpressionLen = 1 << 16   // in bytes
+	maxLockBatch     = 1 << 14   // queues of one request for locks
 )
 
 // A FieldError says which part of a heartbeat or of a request for locks is not
@@ -49,26 +49,26 @@ func checkLen(field string, n, limit int, what string) error {
 
 // checkHeartbeat checks what can be judged without knowing anything else.
 func checkHeartbeat(hb *remoting.Heartbeat) error {
-	if err := checkName("clientID", hb.ClientID, MaxClientIDLen); err != nil {
+	if err := checkName("clientID", hb.ClientID, maxClientIDLen); err != nil {
 		return err
 	}
-	if err := checkLen("producerDataSet", len(hb.Producers), MaxGroups, "groups"); err != nil {
+	if err := checkLen("producerDataSet", len(hb.Producers), maxGroups, "groups"); err != nil {
 		return err
 	}
-	if err := checkLen("consumerDataSet", len(hb.Consumers), MaxGroups, "groups"); err != nil {
+	if err := checkLen("consumerDataSet", len(hb.Consumers), maxGroups, "groups"); err != nil {
 		return err
 	}
 	for i := range hb.Producers {
-		if err := checkName("producerDataSet.groupName", hb.Producers[i].GroupName, MaxNameLen); err != nil {
+		if err := checkName("producerDataSet.groupName", hb.Producers[i].GroupName, maxNameLen); err != nil {
 			return err
 		}
 	}
 	for i := range hb.Consumers {
 		c := &hb.Consumers[i]
-		if err := checkName("consumerDataSet.groupName", c.GroupName, MaxNameLen); err != nil {
+		if err := checkName("consumerDataSet.groupName", c.GroupName, maxNameLen); err != nil {
 			return err
 		}
-		if err := checkLen("subscriptionDataSet", len(c.Subscriptions), MaxSubscriptions, "topics"); err != nil {
+		if err := checkLen("subscriptionDataSet", len(c.Subscriptions), maxSubscriptions, "topics"); err != nil {
 			return err
 		}
 		for j := range c.Subscriptions {
@@ -81,20 +81,20 @@ func checkHeartbeat(hb *remoting.Heartbeat) error {
 }
 
 func checkSubscription(s *remoting.Subscription) error {
-	if err := checkName("subscriptionDataSet.topic", s.Topic, MaxNameLen); err != nil {
+	if err := checkName("subscriptionDataSet.topic", s.Topic, maxNameLen); err != nil {
 		return err
 	}
-	if err := checkLen("subscriptionDataSet.subString", len(s.SubString), MaxExpressionLen, "bytes"); err != nil {
+	if err := checkLen("subscriptionDataSet.subString", len(s.SubString), maxExpressionLen, "bytes"); err != nil {
 		return err
 	}
-	if err := checkLen("subscriptionDataSet.expressionType", len(s.ExpressionType), MaxNameLen, "bytes"); err != nil {
+	if err := checkLen("subscriptionDataSet.expressionType", len(s.ExpressionType), maxNameLen, "bytes"); err != nil {
 		return err
 	}
-	if err := checkLen("subscriptionDataSet.codeSet", len(s.Codes), MaxTags, "codes"); err != nil {
+	if err := checkLen("subscriptionDataSet.codeSet", len(s.Codes), maxTags, "codes"); err != nil {
 		return err
 	}
 	if len(s.Tags) == 0 && isTag(s.ExpressionType) { // then they are taken from the expression
-		if err := checkLen("subscriptionDataSet.subString", strings.Count(s.SubString, "||")+1, MaxTags, "tags"); err != nil {
+		if err := checkLen("subscriptionDataSet.subString", strings.Count(s.SubString, "||")+1, maxTags, "tags"); err != nil {
 			return err
 		}
 	}
@@ -102,11 +102,11 @@ func checkSubscription(s *remoting.Subscription) error {
 }
 
 func checkTags(field string, tags []string) error {
-	if err := checkLen(field, len(tags), MaxTags, "tags"); err != nil {
+	if err := checkLen(field, len(tags), maxTags, "tags"); err != nil {
 		return err
 	}
 	for _, tag := range tags {
-		if err := checkLen(field, len(tag), MaxTagLen, "bytes"); err != nil {
+		if err := checkLen(field, len(tag), maxTagLen, "bytes"); err != nil {
 			return err
 		}
 	}

@@ -49,30 +49,30 @@ func TestBounds(t *testing.T) {
 		field string // "<nil>": fine
 	}{
 		{"no client id", consumers("", push("G")), "clientID"},
-		{"client id", consumers(long(MaxClientIDLen), push("G")), "<nil>"},
-		{"client id too long", consumers(long(MaxClientIDLen+1), push("G")), "clientID"},
-		{"consumer groups", groups(MaxGroups), "<nil>"},
-		{"too many consumer groups", groups(MaxGroups + 1), "consumerDataSet"},
+		{"client id", consumers(long(maxClientIDLen), push("G")), "<nil>"},
+		{"client id too long", consumers(long(maxClientIDLen+1), push("G")), "clientID"},
+		{"consumer groups", groups(maxGroups), "<nil>"},
+		{"too many consumer groups", groups(maxGroups + 1), "consumerDataSet"},
 		{"consumer group without a name", consumers("x", push("")), "consumerDataSet.groupName"},
-		{"consumer group", consumers("x", push(long(MaxNameLen))), "<nil>"},
-		{"consumer group's name too long", consumers("x", push(long(MaxNameLen+1))), "consumerDataSet.groupName"},
-		{"producer groups", producers("x", names(MaxGroups)...), "<nil>"},
-		{"too many producer groups", producers("x", names(MaxGroups+1)...), "producerDataSet"},
+		{"consumer group", consumers("x", push(long(maxNameLen))), "<nil>"},
+		{"consumer group's name too long", consumers("x", push(long(maxNameLen+1))), "consumerDataSet.groupName"},
+		{"producer groups", producers("x", names(maxGroups)...), "<nil>"},
+		{"too many producer groups", producers("x", names(maxGroups+1)...), "producerDataSet"},
 		{"producer group without a name", producers("x", ""), "producerDataSet.groupName"},
-		{"producer group's name too long", producers("x", long(MaxNameLen+1)), "producerDataSet.groupName"},
-		{"topics", topics(MaxSubscriptions), "<nil>"},
-		{"too many topics", topics(MaxSubscriptions + 1), "subscriptionDataSet"},
+		{"producer group's name too long", producers("x", long(maxNameLen+1)), "producerDataSet.groupName"},
+		{"topics", topics(maxSubscriptions), "<nil>"},
+		{"too many topics", topics(maxSubscriptions + 1), "subscriptionDataSet"},
 		{"no topic", with(sub("", "*", 1)), "subscriptionDataSet.topic"},
-		{"topic too long", with(sub(long(MaxNameLen+1), "*", 1)), "subscriptionDataSet.topic"},
-		{"expression", with(remoting.Subscription{Topic: "T", ExpressionType: "SQL92", SubString: long(MaxExpressionLen)}), "<nil>"},
-		{"expression too long", with(sub("T", long(MaxExpressionLen+1), 1)), "subscriptionDataSet.subString"},
-		{"expression type too long", with(remoting.Subscription{Topic: "T", ExpressionType: long(MaxNameLen + 1)}), "subscriptionDataSet.expressionType"},
-		{"tags", with(remoting.Subscription{Topic: "T", SubString: "a", Tags: names(MaxTags)}), "<nil>"},
-		{"too many tags", with(remoting.Subscription{Topic: "T", SubString: "a", Tags: names(MaxTags + 1)}), "subscriptionDataSet.tagsSet"},
-		{"tag too long", with(remoting.Subscription{Topic: "T", SubString: "a", Tags: []string{long(MaxTagLen + 1)}}), "subscriptionDataSet.tagsSet"},
-		{"too many codes", with(remoting.Subscription{Topic: "T", SubString: "a", Codes: make([]int32, MaxTags+1)}), "subscriptionDataSet.codeSet"},
-		{"tags in the expression", with(sub("T", manyTags(MaxTags), 1)), "<nil>"},
-		{"too many tags in the expression", with(sub("T", manyTags(MaxTags+1), 1)), "subscriptionDataSet.subString"},
+		{"topic too long", with(sub(long(maxNameLen+1), "*", 1)), "subscriptionDataSet.topic"},
+		{"expression", with(remoting.Subscription{Topic: "T", ExpressionType: "SQL92", SubString: long(maxExpressionLen)}), "<nil>"},
+		{"expression too long", with(sub("T", long(maxExpressionLen+1), 1)), "subscriptionDataSet.subString"},
+		{"expression type too long", with(remoting.Subscription{Topic: "T", ExpressionType: long(maxNameLen + 1)}), "subscriptionDataSet.expressionType"},
+		{"tags", with(remoting.Subscription{Topic: "T", SubString: "a", Tags: names(maxTags)}), "<nil>"},
+		{"too many tags", with(remoting.Subscription{Topic: "T", SubString: "a", Tags: names(maxTags + 1)}), "subscriptionDataSet.tagsSet"},
+		{"tag too long", with(remoting.Subscription{Topic: "T", SubString: "a", Tags: []string{long(maxTagLen + 1)}}), "subscriptionDataSet.tagsSet"},
+		{"too many codes", with(remoting.Subscription{Topic: "T", SubString: "a", Codes: make([]int32, maxTags+1)}), "subscriptionDataSet.codeSet"},
+		{"tags in the expression", with(sub("T", manyTags(maxTags), 1)), "<nil>"},
+		{"too many tags in the expression", with(sub("T", manyTags(maxTags+1), 1)), "subscriptionDataSet.subString"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -98,9 +98,9 @@ func TestBounds(t *testing.T) {
 
 // TestGroupsOfConnection: the bound is for the connection, not the heartbeat.
 func TestGroupsOfConnection(t *testing.T) {
-	r := newRegistry(t, Options{MaxConnBytes: 1 << 30})
+	r := newRegistry(t, Options{maxConnBytes: 1 << 30})
 	a, b := newConn(), newConn()
-	for i := range MaxGroups {
+	for i := range maxGroups {
 		beat(t, r, a, consumers("x", push(fmt.Sprint("G", i))))
 		beat(t, r, a, producers("x", fmt.Sprint("P", i)))
 	}
@@ -127,7 +127,7 @@ func TestGroupsOfConnection(t *testing.T) {
 // stays alive, and does not disturb others.
 func TestBytesOfConnection(t *testing.T) {
 	const limit = 1 << 16
-	r := newRegistry(t, Options{MaxConnBytes: limit})
+	r := newRegistry(t, Options{maxConnBytes: limit})
 	a, b := newConn(), newConn()
 	big := func(group, topic string, version int64, n int) *remoting.Heartbeat {
 		s := sub(topic, strings.Repeat("x", n), version)
@@ -154,13 +154,13 @@ func TestBytesOfConnection(t *testing.T) {
 	if _, err := r.Heartbeat(a, remoting.LanguageGo, 1, big("G0", "T", 2, 30000)); fieldOf(err) != "consumerDataSet" {
 		t.Errorf("a longer expression: %v", err)
 	}
-	if got := len(r.Members.Subscription("G0", "T").Expression()); got != 4000 {
+	if got := len(r.Members.Subscription("G0", "T").Data().SubString); got != 4000 {
 		t.Errorf("the refused heartbeat has changed the expression: %d bytes", got)
 	}
 	beat(t, r, a, big("G0", "T", 2, 3000))
 	beat(t, r, b, big("H", "T", 1, 4000))
 
-	// What it sent is charged to whoever replaces it.
+	// What it sent is charged to the connection that replaces it.
 	before := r.Members.mu.holders[Conn(a)].used
 	beat(t, r, b, big("G1", "T", 5, 4000)) // also takes x over
 	if after := r.Members.mu.holders[Conn(a)].used; before-after < 4000 {
@@ -171,7 +171,7 @@ func TestBytesOfConnection(t *testing.T) {
 // TestTakeover: a connection that has got beyond its bound, since it replaced
 // what another one paid for, stays alive.
 func TestTakeover(t *testing.T) {
-	r := newRegistry(t, Options{MaxConnBytes: 1 << 14})
+	r := newRegistry(t, Options{maxConnBytes: 1 << 14})
 	conns := newConns(4)
 	last := conns[3]
 	hb := func(i int, version int64) remoting.ConsumerData {
@@ -186,7 +186,7 @@ func TestTakeover(t *testing.T) {
 	for i := range conns[:3] {
 		beat(t, r, last, consumers("last", hb(i, 2)))
 	}
-	if h := r.Members.mu.holders[Conn(last)]; h.used <= r.opts.MaxConnBytes {
+	if h := r.Members.mu.holders[Conn(last)]; h.used <= r.opts.maxConnBytes {
 		t.Fatalf("the connection uses %d bytes", h.used)
 	}
 	beat(t, r, last, consumers("last", hb(0, 2), hb(1, 2), hb(2, 2)))
@@ -200,7 +200,7 @@ func TestTakeover(t *testing.T) {
 
 func TestBytesOfAll(t *testing.T) {
 	const limit = 1 << 18
-	r := newRegistry(t, Options{MaxBytes: limit})
+	r := newRegistry(t, Options{maxBytes: limit})
 	first := newConn()
 	hb := consumers("first", push("G", sub("T", "*", 1)))
 	beat(t, r, first, hb)
@@ -232,7 +232,7 @@ func TestBytesOfAll(t *testing.T) {
 // gone, however they went.
 func TestMemoryReturns(t *testing.T) {
 	ct := newClock()
-	r := newRegistry(t, Options{Now: ct.Now})
+	r := newRegistry(t, Options{now: ct.Now})
 	for round := range 3 {
 		conns := newConns(50)
 		for i, c := range conns {
@@ -251,14 +251,14 @@ func TestMemoryReturns(t *testing.T) {
 			t.Fatalf("%+v", s)
 		}
 		if round == 0 { // all expire
-			ct.add(r.opts.Expiry + 1)
+			ct.add(memberExpiry + 1)
 			r.expire()
 		}
 		for _, c := range conns {
 			hangUp(r, c)
 		}
-		ct.add(r.opts.LockExpiry + 1)
-		r.Locks.Expire()
+		ct.add(lockExpiry + 1)
+		r.Locks.expire()
 		if s := r.Stats(); s != (Stats{}) {
 			t.Fatalf("after all connections have closed: %+v", s)
 		}

@@ -13,9 +13,8 @@ import (
 // for 30 s. The closing of a connection frees no lock: the client may go on
 // consuming, and come back.
 type Locks struct {
-	now    func() time.Time
-	expiry time.Duration
-	max    int64
+	now func() time.Time
+	max int64
 
 	mu struct {
 		sync.Mutex
@@ -27,30 +26,30 @@ type Locks struct {
 
 type lock struct {
 	clientID string
-	at       time.Time // asked for last
+	at       time.Time // of the last request
 }
 
 func newLocks(opts *Options) *Locks {
-	l := &Locks{now: opts.Now, expiry: opts.LockExpiry, max: opts.MaxLockBytes}
+	l := &Locks{now: opts.now, max: opts.maxLockBytes}
 	l.mu.groups = make(map[string]map[remoting.MessageQueue]lock)
 	return l
 }
 
 func checkLocks(b *remoting.LockBatch) error {
-	if err := checkName("consumerGroup", b.ConsumerGroup, MaxNameLen); err != nil {
+	if err := checkName("consumerGroup", b.ConsumerGroup, maxNameLen); err != nil {
 		return err
 	}
-	if err := checkName("clientId", b.ClientID, MaxClientIDLen); err != nil {
+	if err := checkName("clientId", b.ClientID, maxClientIDLen); err != nil {
 		return err
 	}
-	if err := checkLen("mqSet", len(b.Queues), MaxLockBatch, "queues"); err != nil {
+	if err := checkLen("mqSet", len(b.Queues), maxLockBatch, "queues"); err != nil {
 		return err
 	}
 	for i := range b.Queues {
-		if err := checkName("mqSet.topic", b.Queues[i].Topic, MaxNameLen); err != nil {
+		if err := checkName("mqSet.topic", b.Queues[i].Topic, maxNameLen); err != nil {
 			return err
 		}
-		if err := checkLen("mqSet.brokerName", len(b.Queues[i].BrokerName), MaxNameLen, "bytes"); err != nil {
+		if err := checkLen("mqSet.brokerName", len(b.Queues[i].BrokerName), maxNameLen, "bytes"); err != nil {
 			return err
 		}
 	}
@@ -81,7 +80,7 @@ func (l *Locks) TryLock(b *remoting.LockBatch) ([]remoting.MessageQueue, error) 
 		more := l.moreLocked(b, &q)
 		if more > 0 && l.mu.bytes+more > l.max {
 			if now.Sub(l.mu.swept) < time.Second {
-				continue // what can be freed has just been
+				continue // expired locks were freed already
 			}
 			l.sweepLocked(now)
 			locks = l.mu.groups[b.ConsumerGroup]
@@ -113,7 +112,7 @@ func (l *Locks) moreLocked(b *remoting.LockBatch, q *remoting.MessageQueue) int6
 	return more
 }
 
-func (l *Locks) expired(k lock, now time.Time) bool { return now.Sub(k.at) > l.expiry }
+func (l *Locks) expired(k lock, now time.Time) bool { return now.Sub(k.at) > lockExpiry }
 
 // Unlock gives back those of the queues that the client holds (42). The error
 // is a *FieldError.
@@ -157,8 +156,8 @@ func (l *Locks) HasLocks(group string) bool {
 	return false
 }
 
-// Expire forgets expired locks.
-func (l *Locks) Expire() {
+// expire forgets expired locks.
+func (l *Locks) expire() {
 	now := l.now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -174,15 +173,4 @@ func (l *Locks) sweepLocked(now time.Time) {
 			}
 		}
 	}
-}
-
-// stats returns how many locks there are, expired ones included, and what they
-// cost.
-func (l *Locks) stats() (locks int, bytes int64) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, g := range l.mu.groups {
-		locks += len(g)
-	}
-	return locks, l.mu.bytes
 }

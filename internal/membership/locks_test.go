@@ -20,7 +20,7 @@ func queues(topic string, n int) []remoting.MessageQueue {
 }
 
 func newTestLocks(ct *clock, maxBytes int64) *Locks {
-	o := Options{Now: ct.Now, MaxLockBytes: maxBytes}.withDefaults()
+	o := Options{now: ct.Now, maxLockBytes: maxBytes}.withDefaults()
 	return newLocks(&o)
 }
 
@@ -77,7 +77,7 @@ func TestLocks(t *testing.T) {
 	if n, _ := l.stats(); n != 4 {
 		t.Errorf("%d locks kept", n)
 	}
-	l.Expire()
+	l.expire()
 	if n, bytes := l.stats(); n != 0 || bytes != 0 || len(l.mu.groups) != 0 {
 		t.Errorf("%d locks kept, %d bytes", n, bytes)
 	}
@@ -94,7 +94,7 @@ func TestLocksOfOtherBrokers(t *testing.T) {
 }
 
 func TestLockBounds(t *testing.T) {
-	long := strings.Repeat("x", MaxNameLen+1)
+	long := strings.Repeat("x", maxNameLen+1)
 	q := queues("T", 1)
 	tests := []struct {
 		name  string
@@ -106,12 +106,12 @@ func TestLockBounds(t *testing.T) {
 		{"no group", remoting.LockBatch{ClientID: "x", Queues: q}, "consumerGroup"},
 		{"group too long", remoting.LockBatch{ConsumerGroup: long, ClientID: "x", Queues: q}, "consumerGroup"},
 		{"no client", remoting.LockBatch{ConsumerGroup: "G", Queues: q}, "clientId"},
-		{"client too long", remoting.LockBatch{ConsumerGroup: "G", ClientID: strings.Repeat("x", MaxClientIDLen+1), Queues: q}, "clientId"},
+		{"client too long", remoting.LockBatch{ConsumerGroup: "G", ClientID: strings.Repeat("x", maxClientIDLen+1), Queues: q}, "clientId"},
 		{"no topic", remoting.LockBatch{ConsumerGroup: "G", ClientID: "x", Queues: queues("", 1)}, "mqSet.topic"},
 		{"topic too long", remoting.LockBatch{ConsumerGroup: "G", ClientID: "x", Queues: queues(long, 1)}, "mqSet.topic"},
 		{"broker too long", remoting.LockBatch{ConsumerGroup: "G", ClientID: "x", Queues: []remoting.MessageQueue{{Topic: "T", BrokerName: long}}}, "mqSet.brokerName"},
-		{"many queues", remoting.LockBatch{ConsumerGroup: "G", ClientID: "x", Queues: queues("T", MaxLockBatch)}, "<nil>"},
-		{"too many queues", remoting.LockBatch{ConsumerGroup: "G", ClientID: "x", Queues: queues("T", MaxLockBatch+1)}, "mqSet"},
+		{"many queues", remoting.LockBatch{ConsumerGroup: "G", ClientID: "x", Queues: queues("T", maxLockBatch)}, "<nil>"},
+		{"too many queues", remoting.LockBatch{ConsumerGroup: "G", ClientID: "x", Queues: queues("T", maxLockBatch+1)}, "mqSet"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -179,7 +179,7 @@ func TestLocksFullOfOwn(t *testing.T) {
 	}
 }
 
-// TestLocksModel compares with a list of who asked for what when.
+// TestLocksModel compares with a list of the requests, their clients and times.
 func TestLocksModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		type key struct {
@@ -231,7 +231,7 @@ func TestLocksModel(t *testing.T) {
 				}
 			},
 			"wait":   func(t *rapid.T) { ct.add(time.Duration(rapid.IntRange(1, 70).Draw(t, "seconds")) * time.Second) },
-			"expire": func(*rapid.T) { l.Expire() },
+			"expire": func(*rapid.T) { l.expire() },
 			"": func(t *rapid.T) {
 				for i := range 3 {
 					group, want := fmt.Sprint("G", i), false

@@ -20,7 +20,7 @@ type Members struct {
 	}
 }
 
-// consumerGroup is what there is to a consumer group besides its members
+// consumerGroup is the state of a consumer group besides its members
 // (upstream: ConsumerGroupInfo).
 type consumerGroup struct {
 	kind  remoting.ConsumeType // of the last heartbeat that named one; likewise model and from
@@ -30,9 +30,9 @@ type consumerGroup struct {
 	subs        map[string]*Subscription // by topic
 	fingerprint int32                    // of the heartbeat that subs are from; 0: none that has one
 	cost        int64                    // of subs
-	payer       *holder[consumerGroup]   // whom that is charged to; nil: the account only
+	payer       *holder[consumerGroup]   // the connection charged with cost; nil: the account only
 
-	ids    atomic.Pointer[[]string] // client ids of the members, made when asked for; nil: not now
+	ids    atomic.Pointer[[]string] // client ids of the members, cached; nil after a change
 	warned time.Time                // when a conflict was last logged
 }
 
@@ -41,18 +41,18 @@ const warnEvery = time.Minute
 
 func newMembers(opts *Options) *Members {
 	ms := &Members{log: opts.Logger}
-	ms.mu.roster = newRoster[consumerGroup](Consumer, opts.MaxBytes, opts.MaxConnBytes)
+	ms.mu.roster = newRoster[consumerGroup](Consumer, opts.maxBytes, opts.maxConnBytes)
 	ms.mu.left = ms.leftLocked
 	ms.mu.gone = func(g *group[consumerGroup]) { ms.payLocked(g, nil, 0) }
 	return ms
 }
 
-// leftLocked keeps what hangs on a member from outliving it.
+// leftLocked clears the group's references to a member that left.
 func (ms *Members) leftLocked(m *member[consumerGroup]) {
 	i := &m.group.info
 	i.ids.Store(nil)
 	if i.payer == m.holder {
-		m.holder.used -= i.cost // the account goes on to have it
+		m.holder.used -= i.cost // the cost stays in the account
 		i.payer = nil
 	}
 }

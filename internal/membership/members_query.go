@@ -3,7 +3,6 @@ package membership
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/gantrymq/gantry/remoting"
@@ -50,35 +49,6 @@ func (ms *Members) Subscription(groupName, topic string) *Subscription {
 	return nil
 }
 
-// Subscriptions returns those of a group, ordered by topic.
-func (ms *Members) Subscriptions(groupName string) []*Subscription {
-	ms.mu.RLock()
-	defer ms.mu.RUnlock()
-	g := ms.mu.groups[groupName]
-	if g == nil {
-		return nil
-	}
-	subs := make([]*Subscription, 0, len(g.info.subs))
-	for _, topic := range g.info.topics() {
-		subs = append(subs, g.info.subs[topic])
-	}
-	return subs
-}
-
-// Topics returns what a group subscribes to, in order (343).
-func (ms *Members) Topics(groupName string) []string {
-	ms.mu.RLock()
-	defer ms.mu.RUnlock()
-	if g := ms.mu.groups[groupName]; g != nil {
-		return g.info.topics()
-	}
-	return nil
-}
-
-func (g *consumerGroup) topics() []string {
-	return slices.Sorted(maps.Keys(g.subs))
-}
-
 // GroupsOf returns the groups that subscribe to a topic, in order (300). It
 // looks at all groups.
 func (ms *Members) GroupsOf(topic string) []string {
@@ -117,7 +87,7 @@ func (ms *Members) ClientIDs(groupName string) []string {
 	for i, m := range g.members {
 		ids[i] = m.ID
 	}
-	g.info.ids.Store(&ids) // nobody changes the members meanwhile
+	g.info.ids.Store(&ids) // the read lock keeps the members unchanged
 	return ids
 }
 
@@ -188,8 +158,8 @@ func (ms *Members) Connections(groupName string) *remoting.ConsumerConnection {
 	return b
 }
 
-// toTell returns the connections that have to hear of a change in a group. That
-// is nobody where every member consumes everything.
+// toTell returns the connections to notify of a change in a group. A broadcasting
+// group has none, because its members do not divide queues.
 func (ms *Members) toTell(groupName string) []Conn {
 	ms.mu.RLock()
 	defer ms.mu.RUnlock()
@@ -202,11 +172,4 @@ func (ms *Members) toTell(groupName string) []Conn {
 		conns[i] = m.Conn
 	}
 	return conns
-}
-
-// stats returns how many groups and members there are, and what they cost.
-func (ms *Members) stats() (groups, members int, bytes int64) {
-	ms.mu.RLock()
-	defer ms.mu.RUnlock()
-	return len(ms.mu.groups), ms.mu.members, ms.mu.account.used
 }

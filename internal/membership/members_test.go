@@ -119,7 +119,7 @@ func TestMembership(t *testing.T) {
 func TestChanges(t *testing.T) {
 	var got []Change
 	ct := newClock()
-	r := newRegistry(t, Options{Now: ct.Now, OnChange: func(c Change) { got = append(got, c) }})
+	r := newRegistry(t, Options{now: ct.Now, OnChange: func(c Change) { got = append(got, c) }})
 	a, b := newConn(), newConn()
 	steps := []struct {
 		name  string
@@ -175,7 +175,7 @@ func TestSubscriptions(t *testing.T) {
 		t.Helper()
 		var got []string
 		for _, s := range r.Members.Subscriptions("G") {
-			got = append(got, s.Topic()+" "+s.Expression())
+			got = append(got, s.Topic()+" "+s.Data().SubString)
 		}
 		equalStrings(t, what, got, want...)
 	}
@@ -375,7 +375,7 @@ func TestHeartbeatV2Producer(t *testing.T) {
 func TestDescription(t *testing.T) {
 	var log bytes.Buffer
 	ct := newClock()
-	r := newRegistry(t, Options{Now: ct.Now, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	r := newRegistry(t, Options{now: ct.Now, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	a, b := newConn(), newConn()
 	want := func(what string, typ remoting.ConsumeType, m remoting.MessageModel, from remoting.ConsumeFrom, warnings int) {
 		t.Helper()
@@ -411,7 +411,7 @@ func TestDescription(t *testing.T) {
 
 func TestLookups(t *testing.T) {
 	ct := newClock()
-	r := newRegistry(t, Options{Now: ct.Now})
+	r := newRegistry(t, Options{now: ct.Now})
 	a, b := newConn(), newConn()
 	if _, err := r.Heartbeat(a, remoting.LanguageJava, 493, consumers("y", push("G", sub("U", "*", 2), sub("T", "a||b", 1)), push("H", sub("T", "*", 1)))); err != nil {
 		t.Fatal(err)
@@ -424,7 +424,7 @@ func TestLookups(t *testing.T) {
 	equalStrings(t, "groups of T", r.Members.GroupsOf("T"), "G", "H")
 	equalStrings(t, "groups of U", r.Members.GroupsOf("U"), "G")
 	equalStrings(t, "groups of nothing", r.Members.GroupsOf("nothing"))
-	if s := r.Members.Subscription("G", "T"); s == nil || s.Expression() != "a||b" {
+	if s := r.Members.Subscription("G", "T"); s == nil || s.Data().SubString != "a||b" {
 		t.Errorf("subscription of G to T is %v", s)
 	}
 	if s := r.Members.Subscription("G", "V"); s != nil {
@@ -479,7 +479,7 @@ func TestLookups(t *testing.T) {
 // TestRefresh: a heartbeat renews what is known of the client.
 func TestRefresh(t *testing.T) {
 	ct := newClock()
-	r := newRegistry(t, Options{Now: ct.Now})
+	r := newRegistry(t, Options{now: ct.Now})
 	a := newConn()
 	beat(t, r, a, consumers("x", push("G")))
 	ct.add(time.Minute)

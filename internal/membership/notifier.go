@@ -16,7 +16,7 @@ import (
 type notifier struct {
 	window time.Duration
 	max    int                    // groups in a window
-	conns  func(string) []Conn    // whom to tell
+	conns  func(string) []Conn    // the connections to notify
 	send   func(c Conn, g string) // must not wait for the peer
 
 	wake chan struct{} // of capacity 1: the queue was empty
@@ -131,7 +131,7 @@ func (n *notifier) endWindows() (wait time.Duration, ok bool) {
 }
 
 // endWindow ends one and returns its group if that has to be told. The group
-// then gets a new window, lest it is told of the next change at once.
+// then gets a new window, which delays its next notification too.
 func (n *notifier) endWindow() (group string, wait time.Duration, ok bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -152,7 +152,7 @@ func (n *notifier) endWindow() (group string, wait time.Duration, ok bool) {
 		}
 		delete(n.mu.again, end.group)
 	}
-	n.mu.queue = nil // with it the memory of a burst
+	n.mu.queue = nil // frees the memory of a burst
 	return "", 0, false
 }
 

@@ -110,8 +110,8 @@ func TestNotifierGroups(t *testing.T) {
 	})
 }
 
-// TestNotifierAsksLate: whoever is in the group at the end of the window is
-// told, not whoever was in it at the change.
+// TestNotifierAsksLate: the members at the end of the window are notified, not
+// those at the time of the change.
 func TestNotifierAsksLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var sent notes

@@ -22,12 +22,12 @@ type Producers struct {
 }
 
 type producerGroup struct {
-	next atomic.Uint32 // whose turn it is to be picked
+	next atomic.Uint32 // the counter for Pick's round robin
 }
 
 func newProducers(opts *Options) *Producers {
 	ps := new(Producers)
-	ps.mu.roster = newRoster[producerGroup](Producer, opts.MaxBytes, opts.MaxConnBytes)
+	ps.mu.roster = newRoster[producerGroup](Producer, opts.maxBytes, opts.maxConnBytes)
 	ps.mu.byClient = make(map[string]*holder[producerGroup])
 	ps.mu.left = ps.leftLocked
 	return ps
@@ -130,7 +130,7 @@ func (ps *Producers) Client(clientID string) (Conn, bool) {
 }
 
 // Pick returns a member of a group whose connection is open, another one each
-// time: whom to ask about a transaction (39).
+// time. Transaction checks are sent to it.
 func (ps *Producers) Pick(groupName string) (Member, bool) {
 	ps.mu.RLock()
 	defer ps.mu.RUnlock()
@@ -180,7 +180,7 @@ func (ps *Producers) Connections(groupName string) *remoting.ProducerConnection 
 	return b
 }
 
-// Table returns the body of 328: everybody.
+// Table returns all producers, the answer to GET_ALL_PRODUCER_INFO.
 func (ps *Producers) Table() *remoting.ProducerTable {
 	ps.mu.RLock()
 	defer ps.mu.RUnlock()
@@ -196,10 +196,4 @@ func (ps *Producers) Table() *remoting.ProducerTable {
 		b.Data[name] = infos
 	}
 	return b
-}
-
-func (ps *Producers) stats() (groups, members int, bytes int64) {
-	ps.mu.RLock()
-	defer ps.mu.RUnlock()
-	return len(ps.mu.groups), ps.mu.members, ps.mu.account.used
 }

@@ -12,7 +12,7 @@ import (
 
 func TestProducers(t *testing.T) {
 	ct := newClock()
-	r := newRegistry(t, Options{Now: ct.Now})
+	r := newRegistry(t, Options{now: ct.Now})
 	ps := r.Producers
 	a, b := newConn(), newConn()
 	at := func(what, client string, want *testConn) {

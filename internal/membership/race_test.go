@@ -9,7 +9,6 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/remoting"
@@ -19,7 +18,7 @@ import (
 // while their heartbeats are handled; when all are closed nothing is left.
 func TestConcurrent(t *testing.T) {
 	var sent notes
-	r := newRegistry(t, Options{Notify: sent.send, NotifyWindow: time.Millisecond, OnChange: func(Change) {}})
+	r := newRegistry(t, Options{Notify: sent.send, OnChange: func(Change) {}})
 	const workers, rounds = 8, 60
 	var wg sync.WaitGroup
 	var stay sync.Mutex

@@ -73,7 +73,7 @@ func readRecording(t *testing.T, name string) []recorded {
 
 // TestRecordings has the clients of the recordings talk to a Registry, and
 // compares its answers with those of the genuine brokers: the ext fields of 34
-// (5.4.0), the lists of 38, and who was sent 40.
+// (5.4.0), the lists of 38, and the notified clients.
 func TestRecordings(t *testing.T) {
 	var files []string
 	for _, scenario := range []string{"rebalance", "broadcast", "tags", "tags-heartbeatv2", "retry", "sql"} {
@@ -137,7 +137,7 @@ func replay(t *testing.T, lines []recorded, v5 bool) {
 			for k := range hb.Consumers {
 				for _, s := range hb.Consumers[k].Subscriptions {
 					sub, err := r.Members.ForPull(hb.Consumers[k].GroupName, s.Topic, s.SubVersion, true)
-					if err != nil || sub.Expression() != s.SubString || sub.All() != (s.SubString == "*") {
+					if err != nil || sub.Data().SubString != s.SubString || sub.All() != (s.SubString == "*") {
 						t.Errorf("%d ms: subscription to %s is %+v, %v, want %q", l.T, s.Topic, sub, err, s.SubString)
 					}
 				}

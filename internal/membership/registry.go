@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
 	"strconv"
@@ -11,8 +12,18 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// Options are the options of a Registry. The zero value has upstream's times
-// and tells nobody anything.
+// Upstream's times.
+const (
+	memberExpiry = 120 * time.Second // how long a member may be silent
+	scanInterval = 10 * time.Second  // how often silent members are removed
+	lockExpiry   = 60 * time.Second  // how long a queue lock lasts
+)
+
+// notifyWindow is how long further changes of a group are collected after its
+// members were notified of one.
+const notifyWindow = 100 * time.Millisecond
+
+// Options are the options of a Registry. All are optional.
 type Options struct {
 	// Notify sends 40 NOTIFY_CONSUMER_IDS_CHANGED for a group over a
 	// connection. It must not wait for the peer. nil: nothing is sent.
@@ -20,50 +31,22 @@ type Options struct {
 	// NotifyEnabled is whether a group wants that (its configuration's
 	// notifyConsumerIdsChangedEnable). nil: every group does.
 	NotifyEnabled func(group string) bool
-	// NotifyWindow is how long further changes of a group are collected
-	// after its members were notified of one. 0 means 100 ms.
-	NotifyWindow time.Duration
-
-	// Expiry is how long a member may be silent. 0 means 120 s.
-	Expiry time.Duration
-	// ScanInterval is how often silent members are looked for. 0 means 10 s.
-	ScanInterval time.Duration
-	// LockExpiry is how long a queue lock lasts. 0 means 60 s.
-	LockExpiry time.Duration
-
-	// MaxConnBytes bounds what one connection may have us remember of its
-	// consumers, and again of its producers. 0 means 4 MiB.
-	MaxConnBytes int64
-	// MaxBytes bounds the same for all connections. 0 means 128 MiB.
-	MaxBytes int64
-	// MaxLockBytes bounds the memory for queue locks. 0 means 32 MiB.
-	MaxLockBytes int64
-
-	// OnChange is told of changes of groups after they have happened; two at
-	// the same time may be told of in either order. nil: nobody.
+	// OnChange is called after each change of a group. Concurrent changes may be
+	// reported in either order.
 	OnChange func(Change)
-	Now      func() time.Time // nil: time.Now; expiry goes by its monotonic part
-	Logger   *slog.Logger     // nil: discard
+	Logger   *slog.Logger // nil: discard
+
+	// withDefaults sets the clock and the bounds of memory, in bytes.
+	now          func() time.Time
+	maxConnBytes int64 // for the consumers of one connection, and again for its producers
+	maxBytes     int64 // the same for all connections
+	maxLockBytes int64 // for queue locks
 }
 
 func (o Options) withDefaults() Options {
-	or := func(p *time.Duration, d time.Duration) {
-		if *p <= 0 {
-			*p = d
-		}
-	}
-	or(&o.NotifyWindow, 100*time.Millisecond)
-	or(&o.Expiry, 120*time.Second)
-	or(&o.ScanInterval, 10*time.Second)
-	or(&o.LockExpiry, 60*time.Second)
-	orBytes := func(p *int64, n int64) {
-		if *p <= 0 {
-			*p = n
-		}
-	}
-	orBytes(&o.MaxConnBytes, 4<<20)
-	orBytes(&o.MaxBytes, 128<<20)
-	orBytes(&o.MaxLockBytes, 32<<20)
+	o.maxConnBytes = cmp.Or(o.maxConnBytes, 4<<20)
+	o.maxBytes = cmp.Or(o.maxBytes, 128<<20)
+	o.maxLockBytes = cmp.Or(o.maxLockBytes, 32<<20)
 	if o.Notify == nil {
 		o.Notify = func(Conn, string) {}
 	}
@@ -73,8 +56,8 @@ func (o Options) withDefaults() Options {
 	if o.OnChange == nil {
 		o.OnChange = func(Change) {}
 	}
-	if o.Now == nil {
-		o.Now = time.Now
+	if o.now == nil {
+		o.now = time.Now
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -96,7 +79,7 @@ type Registry struct {
 	done sync.WaitGroup
 }
 
-// New returns a Registry that knows nobody. The caller has to call Close.
+// New returns an empty Registry. The caller has to call Close.
 func New(opts Options) *Registry {
 	opts = opts.withDefaults()
 	r := &Registry{
@@ -106,7 +89,7 @@ func New(opts Options) *Registry {
 		opts:      opts,
 		quit:      make(chan struct{}),
 	}
-	r.notifier = newNotifier(opts.NotifyWindow, r.toTell, opts.Notify)
+	r.notifier = newNotifier(notifyWindow, r.toTell, opts.Notify)
 	r.done.Add(1)
 	go r.scan()
 	return r
@@ -154,7 +137,7 @@ func (r *Registry) Heartbeat(conn Conn, lang remoting.Language, version int32, h
 		return remoting.HeartbeatResponse{}, err
 	}
 	c := Client{ID: hb.ClientID, Language: lang, Version: version}
-	now := r.opts.Now()
+	now := r.opts.now()
 	changes, subChanged, err := r.Members.heartbeat(conn, c, hb, now)
 	if err == nil {
 		var more []Change
@@ -171,7 +154,7 @@ func (r *Registry) Heartbeat(conn Conn, lang remoting.Language, version int32, h
 	}, nil
 }
 
-// Unregister takes in a client's farewell (35), which counts on the connection
+// Unregister processes UNREGISTER_CLIENT, which counts on the connection
 // of its heartbeats only: from another one it may be about a connection that
 // has been replaced.
 func (r *Registry) Unregister(conn Conn, req *remoting.UnregisterClientRequest) {
@@ -191,7 +174,7 @@ func (r *Registry) ConnClosed(conn Conn) {
 	r.tell(append(r.Producers.connClosed(conn), r.Members.connClosed(conn)...))
 }
 
-// tell passes changes on: to OnChange all, to the members of each group once.
+// tell passes each change to OnChange and notifies each changed group once.
 func (r *Registry) tell(changes []Change) {
 	for i := range changes {
 		r.opts.OnChange(changes[i])
@@ -208,7 +191,7 @@ func (r *Registry) tell(changes []Change) {
 
 func (r *Registry) scan() {
 	defer r.done.Done()
-	ticker := time.NewTicker(r.opts.ScanInterval)
+	ticker := time.NewTicker(scanInterval)
 	defer ticker.Stop()
 	for {
 		select {
@@ -224,7 +207,7 @@ func (r *Registry) scan() {
 // any. Upstream closes a connection when one of its memberships expires, though
 // others on it may be alive.
 func (r *Registry) expire() {
-	since := r.opts.Now().Add(-r.opts.Expiry)
+	since := r.opts.now().Add(-memberExpiry)
 	changes, conns := r.Members.expire(since)
 	more, moreConns := r.Producers.expire(since)
 	r.tell(append(changes, more...))
@@ -241,24 +224,5 @@ func (r *Registry) expire() {
 			r.opts.Logger.Warn("a silent connection does not close", "conn", conn.ID(), "remote", conn.RemoteAddr(), "err", err)
 		}
 	}
-	r.Locks.Expire()
-}
-
-// Stats are figures of this moment.
-type Stats struct {
-	ConsumerGroups, Consumers int
-	ProducerGroups, Producers int
-	Locks                     int   // those that have just expired included
-	Bytes                     int64 // estimated memory for all of it
-}
-
-// Stats returns figures of this moment.
-func (r *Registry) Stats() Stats {
-	var s Stats
-	var members, producers, locks int64
-	s.ConsumerGroups, s.Consumers, members = r.Members.stats()
-	s.ProducerGroups, s.Producers, producers = r.Producers.stats()
-	s.Locks, locks = r.Locks.stats()
-	s.Bytes = members + producers + locks
-	return s
+	r.Locks.expire()
 }

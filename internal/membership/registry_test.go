@@ -8,7 +8,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// TestNotification: who is sent 40, and when relative to the call that caused
+// TestNotification: which members are notified, and when relative to the call that caused
 // it.
 func TestNotification(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -17,7 +17,7 @@ func TestNotification(t *testing.T) {
 		r := New(Options{Notify: sent.send, NotifyEnabled: func(g string) bool { return !disabled[g] }})
 		defer r.Close()
 		a, b, c := newConn(), newConn(), newConn()
-		// step does something outside of all windows and says who heard of it
+		// step does something outside of all windows and names the notified clients
 		// before it returned.
 		step := func(what string, do func(), want ...string) {
 			t.Helper()
@@ -70,7 +70,7 @@ func TestRejoin(t *testing.T) {
 	})
 }
 
-// TestExpiry: who is silent for 120 s is out at the next scan, its connection
+// TestExpiry: a member that is silent for 120 s is removed at the next scan, its connection
 // is closed, and the others of its groups are told.
 func TestExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -124,7 +124,7 @@ func TestCloseIsIdempotent(t *testing.T) {
 		r.Close()
 		r.Close()
 		time.Sleep(time.Hour)
-		equalStrings(t, "members", r.Members.ClientIDs("G"), "x") // nobody scans any more
+		equalStrings(t, "members", r.Members.ClientIDs("G"), "x") // the scan has stopped
 		beat(t, r, newConn(), consumers("y", push("G")))
 		equalStrings(t, "members", r.Members.ClientIDs("G"), "x", "y")
 	})

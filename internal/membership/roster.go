@@ -90,8 +90,8 @@ func (r *roster[G]) room(conn Conn, field string, groups int, bytes int64) error
 	} else {
 		bytes += connCost
 	}
-	if groups > MaxGroups {
-		return &FieldError{field, fmt.Sprintf("the connection would be in %d %s groups, at most %d", groups, r.role, MaxGroups)}
+	if groups > maxGroups {
+		return &FieldError{field, fmt.Sprintf("the connection would be in %d %s groups, at most %d", groups, r.role, maxGroups)}
 	}
 	return r.account.check(field, used, bytes)
 }

@@ -35,8 +35,8 @@ func NewSubscription(topic, expression, expressionType string) (*Subscription, e
 	d := remoting.Subscription{Topic: topic, SubString: expression, ExpressionType: expressionType}
 	var err error
 	switch {
-	case len(expression) > MaxExpressionLen:
-		err = checkLen("subscription", len(expression), MaxExpressionLen, "bytes")
+	case len(expression) > maxExpressionLen:
+		err = checkLen("subscription", len(expression), maxExpressionLen, "bytes")
 	case !isTag(expressionType):
 		if strings.TrimSpace(expression) == "" {
 			err = &FieldError{"subscription", "missing"}
@@ -103,8 +103,8 @@ func splitTags(expression string) []string {
 		if tag = strings.TrimSpace(tag); tag != "" && !slices.Contains(tags, tag) {
 			tags = append(tags, tag)
 		}
-		if len(tags) > MaxTags {
-			break // the caller refuses more than MaxTags
+		if len(tags) > maxTags {
+			break // the caller refuses more than maxTags
 		}
 	}
 	return tags
@@ -129,9 +129,6 @@ func (s *Subscription) Topic() string { return s.data.Topic }
 
 // Version is the subVersion; only those of one group can be compared.
 func (s *Subscription) Version() int64 { return s.data.SubVersion }
-
-// Expression is the text of it.
-func (s *Subscription) Expression() string { return s.data.SubString }
 
 // IsTag reports whether messages are chosen by tag, and not by an expression
 // that has to be compiled.
@@ -167,7 +164,7 @@ func (s *Subscription) Compiled(compile func(expression string) (any, error)) (a
 	return c.filter, c.err
 }
 
-// wants reports whether s and o choose the same messages by the same words.
+// wants reports whether s and o choose the same messages by the same expression.
 func (s *Subscription) wants(o *Subscription) bool {
 	return s.data.SubString == o.data.SubString && s.data.ExpressionType == o.data.ExpressionType &&
 		s.all == o.all && slices.Equal(s.data.Codes, o.data.Codes)

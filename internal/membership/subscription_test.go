@@ -37,10 +37,10 @@ func TestNewSubscription(t *testing.T) {
 		{name: "only separators", expression: "|| ||", bad: true},
 		{name: "SQL", expression: "a > 5", typ: "SQL92", want: remoting.Subscription{SubString: "a > 5", ExpressionType: "SQL92"}},
 		{name: "SQL without text", expression: " ", typ: "SQL92", bad: true},
-		{name: "too long", expression: strings.Repeat("a", MaxExpressionLen+1), bad: true},
-		{name: "SQL too long", expression: strings.Repeat("a", MaxExpressionLen+1), typ: "SQL92", bad: true},
-		{name: "too many tags", expression: manyTags(MaxTags + 1), bad: true},
-		{name: "tag too long", expression: strings.Repeat("a", MaxTagLen+1), bad: true},
+		{name: "too long", expression: strings.Repeat("a", maxExpressionLen+1), bad: true},
+		{name: "SQL too long", expression: strings.Repeat("a", maxExpressionLen+1), typ: "SQL92", bad: true},
+		{name: "too many tags", expression: manyTags(maxTags + 1), bad: true},
+		{name: "tag too long", expression: strings.Repeat("a", maxTagLen+1), bad: true},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -1,6 +1,6 @@
 // Package metadata is the state of a broker besides its messages: topics,
 // consumer groups, consumer offsets and SQL filters, in memory and in
-// upstream's files below ROOT/config (section 14 of the format).
+// upstream's files below ROOT/config (docs/format/config.md).
 //
 //	topics.json             Topics   TopicConfigManager
 //	subscriptionGroup.json  Groups   SubscriptionGroupManager
@@ -16,6 +16,9 @@
 // A file that is missing, empty or damaged is replaced by its .bak, with an
 // error in the log; when the .bak is no better, opening fails and changes
 // nothing. The first Save after a fallback moves the damaged file to .damaged.
+//
+// The Reconcile methods compare what was read with the store's queues. They
+// correct what is certainly wrong and log the rest.
 //
 // Integer keys are written bare, {0:12}, as every release of Java writes them,
 // members and entries in the order of their names.

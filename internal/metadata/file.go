@@ -54,8 +54,8 @@ func (f *file) warn(msg string, args ...any) {
 	f.logger.Warn(msg, append([]any{"file", f.path}, args...)...)
 }
 
-// load reads the file, or its .bak, and hands the content to use. It calls use
-// not at all when there is neither.
+// load reads the file, or its .bak, and hands the content to use. It does not
+// call use when neither exists.
 func load[T any](f *file, use func(T)) error {
 	used, cause, err := javajson.Load(f.fsys, f.path, use)
 	switch {

@@ -16,10 +16,10 @@ import (
 // Bounds of the filters that one broker keeps. Where one is reached, those that
 // have been dead longest make room.
 const (
-	MaxFilters = 1 << 16
-	// MaxExpressions bounds all expressions together, in bytes. Compiled they
+	maxFilters = 1 << 16
+	// maxExpressions bounds all expressions together, in bytes. Compiled they
 	// take some fifty times as much.
-	MaxExpressions = 16 << 20
+	maxExpressions = 16 << 20
 )
 
 const (
@@ -56,10 +56,6 @@ type Filter struct {
 // Dead reports whether the group has gone.
 func (f *Filter) Dead() bool { return f.DeadTime != 0 }
 
-// Covers reports whether the bit map of a record stored at storeTime knows the
-// filter (upstream: isMsgInLive).
-func (f *Filter) Covers(storeTime int64) bool { return storeTime > f.BornTime }
-
 // Filters are the SQL filters of a broker's consumer groups, the content of
 // consumerFilter.json (upstream: ConsumerFilterManager).
 type Filters struct {
@@ -80,7 +76,7 @@ type Filters struct {
 
 // OpenFilters reads consumerFilter.json in dir, the directory config of a
 // store. All filters in it are dead until their groups register again. If it
-// was written with other parameters of the Bloom filter it is worth nothing:
+// was written with other parameters of the Bloom filter it is discarded:
 // that is logged, and the next Save begins anew.
 func OpenFilters(fsys vfs.FS, dir string, logger *slog.Logger) (*Filters, error) {
 	bloom, err := sqlfilter.NewBloom(sqlfilter.DefaultErrorRate, sqlfilter.DefaultExpectedGroups)
@@ -137,9 +133,6 @@ func compile(typ, expression string) (*sqlfilter.Expr, error) {
 	return sqlfilter.Compile(expression)
 }
 
-// Bloom returns the Bloom filter that positions and bit maps belong to.
-func (f *Filters) Bloom() sqlfilter.Bloom { return f.bloom }
-
 // Get returns the filter of a group on a topic. It takes no lock.
 func (f *Filters) Get(topic, group string) (*Filter, bool) {
 	list, _ := f.table.get(topic)
@@ -150,23 +143,11 @@ func (f *Filters) Get(topic, group string) (*Filter, bool) {
 	return list[i], true
 }
 
-// OnTopic returns all filters on a topic, dead ones included, by group. It
+// onTopic returns all filters on a topic, dead ones included, by group. It
 // takes no lock; the slice is shared.
-func (f *Filters) OnTopic(topic string) []*Filter {
+func (f *Filters) onTopic(topic string) []*Filter {
 	list, _ := f.table.get(topic)
 	return list
-}
-
-// OfGroup returns all filters of a group, dead ones included, by topic.
-func (f *Filters) OfGroup(group string) []*Filter {
-	var found []*Filter
-	for topic := range f.table.all() {
-		if e, ok := f.Get(topic, group); ok {
-			found = append(found, e)
-		}
-	}
-	slices.SortFunc(found, func(a, b *Filter) int { return strings.Compare(a.Topic, b.Topic) })
-	return found
 }
 
 // Register takes what a group subscribes to now. Expressions that are not about
@@ -212,7 +193,7 @@ func (f *Filters) registerLocked(group string, s *remoting.Subscription) error {
 	}
 	expr, err := compile(s.ExpressionType, s.SubString)
 	if known {
-		// Whatever comes of it, pulls must not go on with the old expression.
+		// The old expression is removed even if the new one does not compile.
 		f.removeLocked(s.Topic, old)
 	}
 	if err != nil {
@@ -230,7 +211,7 @@ func (f *Filters) registerLocked(group string, s *remoting.Subscription) error {
 
 // putLocked adds a filter or replaces one.
 func (f *Filters) putLocked(e *Filter) {
-	list := slices.Clone(f.OnTopic(e.Topic))
+	list := slices.Clone(f.onTopic(e.Topic))
 	i, exists := slices.BinarySearchFunc(list, e, byGroup)
 	if exists {
 		f.mu.bytes -= len(list[i].Expression)
@@ -248,7 +229,7 @@ func (f *Filters) putLocked(e *Filter) {
 // filters that have been dead longest are dropped, a quarter of the dead ones
 // at a time.
 func (f *Filters) makeRoomLocked(bytes int) bool {
-	fits := func() bool { return f.mu.count < MaxFilters && f.mu.bytes+bytes <= MaxExpressions }
+	fits := func() bool { return f.mu.count < maxFilters && f.mu.bytes+bytes <= maxExpressions }
 	for !fits() {
 		var dead []int64
 		for _, list := range f.table.all() {
@@ -268,7 +249,7 @@ func (f *Filters) makeRoomLocked(bytes int) bool {
 	return true
 }
 
-// Unregister lets a group's filters die: its last member has gone.
+// Unregister marks a group's filters as dead. Call it when the last member has left.
 func (f *Filters) Unregister(group string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -299,7 +280,7 @@ func (f *Filters) forgetLocked(limit int64) {
 
 // removeLocked removes one filter of a topic.
 func (f *Filters) removeLocked(topic string, e *Filter) {
-	list := slices.DeleteFunc(slices.Clone(f.OnTopic(topic)), func(x *Filter) bool { return x == e })
+	list := slices.DeleteFunc(slices.Clone(f.onTopic(topic)), func(x *Filter) bool { return x == e })
 	f.setLocked(topic, list)
 	f.mu.count--
 	f.mu.bytes -= len(e.Expression)
@@ -314,8 +295,7 @@ func (f *Filters) setLocked(topic string, list []*Filter) {
 	}
 }
 
-// replaceLocked puts what fn returns in the place of each filter, nothing for
-// nil.
+// replaceLocked replaces each filter by the result of fn; nil removes it.
 func (f *Filters) replaceLocked(fn func(*Filter) *Filter) {
 	for topic, list := range f.table.all() { // changes make copies of what is walked over
 		var replaced []*Filter // nil: all of list stays
@@ -337,16 +317,6 @@ func (f *Filters) replaceLocked(fn func(*Filter) *Filter) {
 		}
 	}
 }
-
-// Len is the number of filters, dead ones included.
-func (f *Filters) Len() int {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.mu.count
-}
-
-// Changes counts the changes of filters since they were opened.
-func (f *Filters) Changes() uint64 { return f.file.changes.Load() }
 
 // Save forgets filters that have been dead for a day and writes
 // consumerFilter.json if there were changes since the last Save.

@@ -87,13 +87,13 @@ func (c *filtersContent) filter(topic, group string, v []byte) error {
 		return err
 	}
 	key := [2]string{topic, group}
-	if old := c.filters[key]; old != nil { // of several with one name the last counts
+	if old := c.filters[key]; old != nil { // the last duplicate wins
 		c.bytes -= len(old.Expression)
 	}
 	c.filters[key], c.bits[key] = f, bits
 	c.bytes += len(f.Expression)
-	if len(c.filters) > MaxFilters || c.bytes > MaxExpressions {
-		return fmt.Errorf("more than %d filters or %d bytes of expressions", MaxFilters, MaxExpressions)
+	if len(c.filters) > maxFilters || c.bytes > maxExpressions {
+		return fmt.Errorf("more than %d filters or %d bytes of expressions", maxFilters, maxExpressions)
 	}
 	return nil
 }

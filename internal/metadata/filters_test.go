@@ -153,29 +153,22 @@ func TestFilterListings(t *testing.T) {
 		}
 	}
 	var groups, topics []string
-	for _, e := range f.OnTopic("T") {
+	for _, e := range f.onTopic("T") {
 		groups = append(groups, e.Group)
-		if want := f.Bloom().Positions(e.Group, "T"); !slices.Equal(e.Positions, want) {
+		if want := f.bloom.Positions(e.Group, "T"); !slices.Equal(e.Positions, want) {
 			t.Errorf("positions of %s: %v, want %v", e.Group, e.Positions, want)
 		}
 	}
-	for _, e := range f.OfGroup("g") {
-		topics = append(topics, e.Topic)
+	for _, topic := range []string{"T", "Ug", "Uh"} {
+		if e, ok := f.Get(topic, "g"); ok {
+			topics = append(topics, e.Topic)
+		}
 	}
 	if !slices.Equal(groups, []string{"g", "h", "i"}) || !slices.Equal(topics, []string{"T", "Ug"}) {
 		t.Errorf("groups %v, topics %v", groups, topics)
 	}
-	if f.OnTopic("none") != nil || f.OfGroup("none") != nil {
+	if f.onTopic("none") != nil {
 		t.Error("something from nowhere")
-	}
-}
-
-func TestFilterCovers(t *testing.T) {
-	e := &Filter{BornTime: 100}
-	for at, want := range map[int64]bool{99: false, 100: false, 101: true} {
-		if got := e.Covers(at); got != want {
-			t.Errorf("%d: got %t, want %t", at, got, want)
-		}
 	}
 }
 
@@ -221,7 +214,7 @@ func TestFiltersMakeRoom(t *testing.T) {
 		c.now = int64(100 - i) // g5 dies first
 		f.Unregister(fmt.Sprint("g", i))
 	}
-	f.mu.bytes += MaxExpressions - 8*5 // as if there were more of them
+	f.mu.bytes += maxExpressions - 8*5 // as if there were more of them
 	if err := f.Register("new", []remoting.Subscription{sql("T", "a = 2", 1)}); err != nil {
 		t.Fatal(err)
 	}
@@ -230,7 +223,7 @@ func TestFiltersMakeRoom(t *testing.T) {
 			t.Errorf("g%d is there: %t", i, got)
 		}
 	}
-	f.mu.bytes += MaxExpressions
+	f.mu.bytes += maxExpressions
 	err := f.Register("newer", []remoting.Subscription{sql("T", "a = 3", 1)})
 	if !errors.Is(err, ErrFull) || shapeOf(f, "T", "newer") != nil {
 		t.Errorf("no room: %v", err)
@@ -279,8 +272,8 @@ func TestLoadFilters(t *testing.T) {
 			if d := cmp.Diff(tt.want, got); d != "" {
 				t.Errorf("(-want +got)\n%s", d)
 			}
-			if dirty := f.Changes() > 0; dirty != tt.dirty {
-				t.Errorf("%d changes", f.Changes())
+			if dirty := f.file.changes.Load() > 0; dirty != tt.dirty {
+				t.Errorf("%d changes", f.file.changes.Load())
 			}
 			if (l.String() != "") != (tt.log != "") || !strings.Contains(l.String(), tt.log) {
 				t.Errorf("log %q, want %q", &l, tt.log)
@@ -305,7 +298,7 @@ func TestSaveFilters(t *testing.T) {
 	if err := f.Save(); err != nil {
 		t.Fatal(err)
 	}
-	positions := f.Bloom().Positions("h", "Orders")
+	positions := f.bloom.Positions("h", "Orders")
 	h := fmt.Sprintf(`"h":{"bloomFilterData":{"bitNum":112,"bitPos":[%d,%d,%d]},"bornTime":1704067300001,"clientVersion":7,"consumerGroup":"h","dead":true,`+
 		`"deadTime":1704067300001,"expression":"a = 'ü\"'","expressionType":"SQL92","topic":"Orders"}`, positions[0], positions[1], positions[2])
 	want := strings.Replace(text, `{"a":[1]}}}`, `{"a":[1]}},`+h+`}`, 1)
@@ -313,4 +306,11 @@ func TestSaveFilters(t *testing.T) {
 	if got := readFile(t, fsys, "consumerFilter.json"); got != want {
 		t.Errorf("saved\n got %s\nwant %s", got, want)
 	}
+}
+
+// Len is the number of filters, dead ones included.
+func (f *Filters) Len() int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.mu.count
 }

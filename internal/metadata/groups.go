@@ -16,14 +16,14 @@ import (
 
 // Names of groups that every broker has.
 const (
-	ToolsGroup       = "TOOLS_CONSUMER"
-	TransactionGroup = "CID_RMQ_SYS_TRANS" // whose offsets are those of the transaction check
+	toolsGroup       = "TOOLS_CONSUMER"
+	TransactionGroup = "CID_RMQ_SYS_TRANS" // its offsets say where the open transactions begin
 
 	sysGroupPrefix = "CID_RMQ_SYS_"
 )
 
 var systemGroups = []string{
-	ToolsGroup, "FILTERSRV_CONSUMER", "SELF_TEST_C_GROUP", "CID_ONS-HTTP-PROXY", "CID_ONSAPI_PULL",
+	toolsGroup, "FILTERSRV_CONSUMER", "SELF_TEST_C_GROUP", "CID_ONS-HTTP-PROXY", "CID_ONSAPI_PULL",
 	"CID_ONSAPI_PERMISSION", "CID_ONSAPI_OWNER", TransactionGroup,
 }
 
@@ -78,7 +78,7 @@ func OpenGroups(fsys vfs.FS, dir string, logger *slog.Logger) (*Groups, error) {
 	g.table.fill(entries)
 	g.forbidden.Store(&forbidden)
 	if added > 0 {
-		g.changedLocked() // nobody else has g yet
+		g.changedLocked() // g is not shared yet
 	}
 	return g, nil
 }
@@ -110,7 +110,7 @@ func (g *Groups) Get(name string) (*remoting.GroupConfig, bool) {
 }
 
 // Find returns the configuration of a group and creates it with default values
-// if need be: if autoCreate, or for a group of the broker's own kind. created
+// if need be: if autoCreate, or for a system group. created
 // says that the group is new. It returns nil if there is none: it may not be
 // created, its name is not allowed or so long that its retry topic's would not
 // be, or there are MaxGroups (upstream: findSubscriptionGroupConfig).
@@ -177,7 +177,7 @@ func (g *Groups) Update(config remoting.GroupConfig) (*remoting.GroupConfig, err
 	return &e.config, nil
 }
 
-// IsSystemGroup reports whether a group is of the broker's own kind.
+// IsSystemGroup reports whether a name has the prefix of the broker's own groups.
 func IsSystemGroup(name string) bool { return strings.HasPrefix(name, sysGroupPrefix) }
 
 // Bounds of JSON that is passed on. They keep the file readable.
@@ -206,7 +206,7 @@ func passedOn(name string, v remoting.RawJSON, first byte) (remoting.RawJSON, er
 	return std, nil
 }
 
-// Delete removes a group, with what it is forbidden, and reports whether there
+// Delete removes a group and its forbidden topics, and reports whether there
 // was one.
 func (g *Groups) Delete(name string) bool {
 	g.mu.Lock()
@@ -297,7 +297,7 @@ func (g *Groups) Version() remoting.DataVersion {
 }
 
 // Table returns all groups and the version that they belong to, for 201. The
-// map is the caller's; what is in the configurations is not.
+// caller may change the map, but not what the configurations point to.
 func (g *Groups) Table() remoting.GroupConfigTable {
 	entries, forbidden, version := g.snapshot()
 	groups := make(map[string]remoting.GroupConfig, len(entries))
@@ -312,9 +312,6 @@ func (g *Groups) snapshot() (map[string]*groupEntry, map[string]map[string]int32
 	defer g.mu.Unlock()
 	return g.table.collect(), *g.forbidden.Load(), g.version
 }
-
-// Changes counts the changes of the table since it was opened.
-func (g *Groups) Changes() uint64 { return g.file.changes.Load() }
 
 // Save writes subscriptionGroup.json if there were changes since the last Save.
 func (g *Groups) Save() error { return g.file.save(g.encode) }

@@ -22,7 +22,7 @@ type groupsContent struct {
 	kept      groupsKept
 }
 
-// groupsKept is what goes back into the file as it came.
+// groupsKept holds the parts of the file that are written back unchanged.
 type groupsKept struct {
 	unknown  unknown
 	unserved map[string]unserved
@@ -78,7 +78,7 @@ func (c *groupsContent) entry(name string, v []byte) error {
 	if err != nil {
 		return in(name, err)
 	}
-	delete(c.entries, name) // of several with one name the last counts
+	delete(c.entries, name) // the last duplicate wins
 	delete(c.kept.unserved, name)
 	if servable(name) {
 		c.entries[name] = e

@@ -7,10 +7,9 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// Names of topics with a meaning (section 17 of the format), those apart that
-// package message has.
+// Names of system topics. Package message has those that the store uses.
 const (
-	TemplateTopic          = "TBW102" // whose configuration new topics get
+	TemplateTopic          = "TBW102" // the model for topics that a send creates
 	SelfTestTopic          = "SELF_TEST_TOPIC"
 	BenchmarkTopic         = "BenchmarkTest"
 	OffsetMovedTopic       = "OFFSET_MOVED_EVENT"
@@ -68,7 +67,7 @@ func servable(name string) bool {
 	return name != "" && len(name) <= MaxRetryTopicLength && legal(name)
 }
 
-// ValidTopic refuses what is no name for a topic. Errors are *InvalidError
+// ValidTopic checks the name of a topic. Errors are *InvalidError
 // (upstream: TopicValidator.validateTopic).
 func ValidTopic(name string) error {
 	limit := MaxTopicLength
@@ -88,7 +87,7 @@ func ValidTopic(name string) error {
 	return invalid("The specified topic is DLQ or Retry topic: ", name, ", and it's longer than topic max length: ", strconv.Itoa(limit))
 }
 
-// ValidGroup refuses what is no name for a new group of consumers or producers
+// ValidGroup checks the name of a new group of consumers or producers
 // (upstream: TopicValidator.validateGroup). Errors are *InvalidError.
 func ValidGroup(name string) error {
 	switch {

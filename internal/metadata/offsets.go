@@ -12,11 +12,11 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// MaxOffsetsSize bounds the consumer offsets that one broker keeps, in bytes:
+// maxOffsetsSize bounds the consumer offsets that one broker keeps, in bytes:
 // some 4 million queues. The file stays below javajson.MaxSize with it.
-const MaxOffsetsSize = 128 << 20
+const maxOffsetsSize = 128 << 20
 
-// What counts against MaxOffsetsSize: at least the memory, and at least the
+// What counts against maxOffsetsSize: at least the memory, and at least the
 // bytes in the file.
 const (
 	pairCost  = 128 // and the names
@@ -37,7 +37,7 @@ type Offsets struct {
 	file   file
 	seed   maphash.Seed
 	shards [offsetShards]offsetShard
-	size   atomic.Int64 // of everything, as MaxOffsetsSize counts
+	size   atomic.Int64 // of everything, as maxOffsetsSize counts
 	resets atomic.Int64 // that are pending
 	lost   []string     // groups whose offsets were lost with the file, sorted; set by Reconcile
 
@@ -134,7 +134,7 @@ func (o *Offsets) shard(p pair) *offsetShard {
 	return &o.shards[(maphash.String(o.seed, p.topic)+31*maphash.String(o.seed, p.group))%offsetShards]
 }
 
-// Committed is what became of a commit.
+// Committed is the result of Commit.
 type Committed int
 
 const (
@@ -197,7 +197,7 @@ func (o *Offsets) storeLocked(s *offsetShard, p pair, g *groupOffsets, id int32,
 		}
 		cost += p.cost()
 	}
-	if o.size.Add(cost) > MaxOffsetsSize {
+	if o.size.Add(cost) > maxOffsetsSize {
 		o.size.Add(-cost)
 		return false
 	}
@@ -329,8 +329,8 @@ func (g *groupOffsets) byID() map[int32]int64 {
 	return m
 }
 
-// Clone gives group to the offsets that group from has in a topic, in place of
-// its own and with no reset pending, and reports whether there were any and
+// Clone copies the offsets in a topic from one group to another, replacing that
+// group's offsets and pending resets. It reports whether there were any and
 // there was room (upstream: cloneOffset).
 func (o *Offsets) Clone(from, to, topic string) bool {
 	source, target := pair{topic, from}, pair{topic, to}
@@ -353,7 +353,7 @@ func (o *Offsets) Clone(from, to, topic string) bool {
 	defer s.Unlock()
 	c := &groupOffsets{queues: queues}
 	cost := target.cost() + c.cost()
-	if o.size.Add(cost) > MaxOffsetsSize {
+	if o.size.Add(cost) > maxOffsetsSize {
 		o.size.Add(-cost)
 		return false
 	}
@@ -361,16 +361,6 @@ func (o *Offsets) Clone(from, to, topic string) bool {
 	s.pairs[target] = c
 	o.file.changes.Add(1)
 	return true
-}
-
-// Delete removes the offsets of a group in a topic, pending resets included,
-// and reports whether there were any.
-func (o *Offsets) Delete(group, topic string) bool {
-	p := pair{topic, group}
-	s := o.shard(p)
-	s.Lock()
-	defer s.Unlock()
-	return o.deleteLocked(s, p)
 }
 
 // DeleteGroup removes all offsets of a group and returns in how many topics
@@ -418,8 +408,8 @@ func (o *Offsets) Version() remoting.DataVersion {
 	return o.version
 }
 
-// Table returns all offsets, for 43. It is the caller's. Commits go on
-// meanwhile; which of them it has differs from queue to queue.
+// Table returns a copy of all offsets. Commits continue meanwhile, so the copy is
+// not a snapshot of one moment.
 func (o *Offsets) Table() *remoting.ConsumerOffsets {
 	version := o.Version()
 	table := make(map[string]map[int32]int64)
@@ -433,10 +423,6 @@ func (o *Offsets) Table() *remoting.ConsumerOffsets {
 	}
 	return &remoting.ConsumerOffsets{DataVersion: &version, OffsetTable: table}
 }
-
-// Changes counts the changes of offsets since the table was opened. A commit of
-// the offset that was stored already is none.
-func (o *Offsets) Changes() uint64 { return o.file.changes.Load() }
 
 // Save writes consumerOffset.json if an offset changed since the last Save.
 // Commits wait at most while a 64th of the table is copied.

@@ -26,7 +26,7 @@ type offsetsContent struct {
 	negative []string
 }
 
-// offsetsKept is what goes back into the file as it came.
+// offsetsKept holds the parts of the file that are written back unchanged.
 type offsetsKept struct {
 	unknown  unknown
 	unserved map[string][]byte // entries of offsetTable whose keys are not topic@group
@@ -73,11 +73,11 @@ func (c *offsetsContent) entry(key string, v []byte) error {
 	// Upstream stores a commit of -1, which means that there is no offset.
 	queues = slices.DeleteFunc(queues, func(q queueOffset) bool { return q.offset < 0 })
 	p := pair{topic, group}
-	if old, ok := c.pairs[p]; ok { // of several with one name the last counts
+	if old, ok := c.pairs[p]; ok { // the last duplicate wins
 		c.size -= p.cost() + queueCost*int64(len(old))
 	}
 	c.pairs[p] = queues
-	if c.size += p.cost() + queueCost*int64(len(queues)); c.size > MaxOffsetsSize {
+	if c.size += p.cost() + queueCost*int64(len(queues)); c.size > maxOffsetsSize {
 		return errors.New("more offsets than a broker keeps")
 	}
 	return nil

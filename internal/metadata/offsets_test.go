@@ -293,7 +293,7 @@ func TestOffsetsFull(t *testing.T) {
 	o.Commit("g", "T", 0, 1)
 	o.Commit("g", "T", 1, 1)
 	used := o.size.Load()
-	o.size.Store(MaxOffsetsSize)
+	o.size.Store(maxOffsetsSize)
 	if got := o.Commit("g", "T", 0, 2); got != Stored {
 		t.Errorf("known queue: %v", got)
 	}
@@ -305,11 +305,11 @@ func TestOffsetsFull(t *testing.T) {
 	if o.AssignReset("g", "U", 0, 2) || o.Clone("g", "h", "T") {
 		t.Error("a reset or a clone found room")
 	}
-	if got := o.size.Load(); got != MaxOffsetsSize {
+	if got := o.size.Load(); got != maxOffsetsSize {
 		t.Errorf("size %d after refusals", got)
 	}
 	o.Delete("g", "T")
-	if got := o.size.Load(); got != MaxOffsetsSize-used {
+	if got := o.size.Load(); got != maxOffsetsSize-used {
 		t.Errorf("size %d after deleting", got)
 	}
 	if got := o.Commit("h", "T", 0, 2); got != Stored {
@@ -418,4 +418,14 @@ func TestCommitsWhileSaving(t *testing.T) {
 	if d := cmp.Diff(o.Table().OffsetTable, openOffsets(t, fsys).Table().OffsetTable); d != "" {
 		t.Errorf("(-memory +file)\n%s", d)
 	}
+}
+
+// Delete removes the offsets of a group in a topic, pending resets included,
+// and reports whether there were any.
+func (o *Offsets) Delete(group, topic string) bool {
+	p := pair{topic, group}
+	s := o.shard(p)
+	s.Lock()
+	defer s.Unlock()
+	return o.deleteLocked(s, p)
 }

@@ -17,8 +17,8 @@ type Queue struct {
 	Batch      bool
 }
 
-// HasMessages reports whether the queue has messages that have not expired.
-func (q Queue) HasMessages() bool { return q.End > q.First }
+// hasMessages reports whether the queue has messages that have not expired.
+func (q Queue) hasMessages() bool { return q.End > q.First }
 
 // Store is the message store that the files are compared with.
 type Store interface {
@@ -55,7 +55,7 @@ func (t *Topics) IsUnused(name string) bool {
 	if _, ok := t.Get(name); ok || t.IsSystem(name) {
 		return false
 	}
-	return t.wasDeleted(name) || !slices.ContainsFunc(t.store.Queues(name), Queue.HasMessages)
+	return t.wasDeleted(name) || !slices.ContainsFunc(t.store.Queues(name), Queue.hasMessages)
 }
 
 func (t *Topics) wasDeleted(name string) bool {
@@ -74,7 +74,7 @@ func (t *Topics) Reconcile(name string) (changed bool) {
 	if message.IsLight(name) || strings.HasPrefix(name, message.SystemPrefix) {
 		return false
 	}
-	queues := slices.DeleteFunc(t.store.Queues(name), func(q Queue) bool { return !q.HasMessages() || !validQueueID(q.ID) })
+	queues := slices.DeleteFunc(t.store.Queues(name), func(q Queue) bool { return !q.hasMessages() || !validQueueID(q.ID) })
 	e, ok := t.table.get(name)
 	switch {
 	case len(queues) == 0:
@@ -117,21 +117,21 @@ func (t *Topics) Report(name string) {
 	}
 	queues := t.store.Queues(name)
 	if c, ok := t.Get(name); ok {
-		if why := Disagreement(c, queues); why != "" {
+		if why := disagreement(c, queues); why != "" {
 			t.file.warn("topic disagrees with its queues; change it with updateTopic unless that is intended", "topic", name, "reason", why)
 		}
-	} else if slices.ContainsFunc(queues, Queue.HasMessages) {
+	} else if slices.ContainsFunc(queues, Queue.hasMessages) {
 		t.file.warn("topic has messages but cannot be made; export them with the store commands", "topic", name, "err", ValidTopic(name))
 	}
 }
 
-// Disagreement says how the configuration of a topic does not fit the messages in
+// disagreement says how the configuration of a topic does not fit the messages in
 // its queues. It returns "" if it fits.
-func Disagreement(c *remoting.TopicConfig, queues []Queue) string {
+func disagreement(c *remoting.TopicConfig, queues []Queue) string {
 	var all, beyond, needed int64
 	otherKind := false
 	for _, q := range queues {
-		if !q.HasMessages() {
+		if !q.hasMessages() {
 			continue
 		}
 		all += q.End - q.First

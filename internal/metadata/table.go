@@ -10,14 +10,14 @@ import (
 // tableShards makes a change of a table with 100 000 names copy some 1600.
 const tableShards = 64
 
-// table is a map by name for many readers, who take no lock, and few writers,
-// who copy a part of it for each change. The owner serialises writers.
+// table is a map by name for many reads and few writes. A read takes no lock; a
+// write copies one shard. The owner serialises writers.
 type table[V any] struct {
 	seed   maphash.Seed
 	shards [tableShards]atomic.Pointer[map[string]V]
 }
 
-// fill replaces the content of a table that nobody reads yet.
+// fill replaces the content of a table that is not shared yet.
 func (t *table[V]) fill(m map[string]V) {
 	t.seed = maphash.MakeSeed()
 	parts := make([]map[string]V, tableShards)
@@ -57,7 +57,7 @@ func (t *table[V]) remove(name string) {
 	t.change(name, func(m map[string]V) { delete(m, name) })
 }
 
-// all yields the content, in no order; one moment's only while no writer runs.
+// all yields the content, in no order. It is a snapshot only if no writer runs.
 func (t *table[V]) all() iter.Seq2[string, V] {
 	return func(yield func(string, V) bool) {
 		for i := range t.shards {

@@ -274,8 +274,8 @@ func TestDefaults(t *testing.T) {
 	if _, ok := plain.Get(TemplateTopic); ok {
 		t.Error("TBW102 exists without AutoCreateTopic")
 	}
-	full := open(Defaults{ClusterName: "c", BrokerName: "b", AutoCreateTopic: true, DefaultTopicQueueNums: 3, ReviveQueueNums: 2, TraceTopic: "MyTrace"})
-	for name, queues := range map[string]int32{TemplateTopic: 3, "rmq_sys_REVIVE_LOG_c": 2, "MyTrace": 1} {
+	full := open(Defaults{ClusterName: "c", BrokerName: "b", AutoCreateTopic: true, DefaultTopicQueueNums: 3, TraceTopic: "MyTrace"})
+	for name, queues := range map[string]int32{TemplateTopic: 3, "rmq_sys_REVIVE_LOG_c": 8, "MyTrace": 1} {
 		if c, ok := full.Get(name); !ok || c.WriteQueueNums != queues {
 			t.Errorf("topic %s: %+v, want %d queues", name, c, queues)
 		}

@@ -15,7 +15,7 @@ import (
 )
 
 // Defaults says which topics a broker has from the start (upstream:
-// TopicConfigManager.init). What the file says of such a topic goes before.
+// TopicConfigManager.init). An entry in the file overrides the default.
 type Defaults struct {
 	ClusterName, BrokerName string
 
@@ -23,7 +23,6 @@ type Defaults struct {
 	DefaultTopicQueueNums int32  // of TBW102; 0 means 8
 	ClusterTopic          bool   // the topic named like the cluster can be read and written
 	BrokerTopic           bool   // the same for the broker's
-	ReviveQueueNums       int32  // of the topic for pop consumption; 0 means 8
 	TraceTopic            string // "": none
 }
 
@@ -46,7 +45,7 @@ type Topics struct {
 type topicEntry struct {
 	config  remoting.TopicConfig
 	unknown unknown
-	change  uint64 // the change that made it what it is; 0: it was so at the start
+	change  uint64 // the number of its last change; 0 if unchanged since the start
 	// sizedAt is the latest time at which an administrator may have chosen the
 	// number of queues, in ms since 1970; 0 if the broker chose it.
 	sizedAt int64
@@ -95,7 +94,7 @@ func OpenTopics(fsys vfs.FS, dir string, d Defaults, logger *slog.Logger) (*Topi
 	}
 	t.table.fill(entries)
 	if added > 0 {
-		t.changedLocked() // nobody else has t yet
+		t.changedLocked() // t is not shared yet
 	}
 	return t, nil
 }
@@ -123,7 +122,7 @@ func (d Defaults) topics() []remoting.TopicConfig {
 		newTopic(OffsetMovedTopic, 1, readWrite),
 		newTopic(message.ScheduleTopic, 18, readWrite),
 		newTopic(d.ClusterName+replySuffix, 1, readWrite),
-		newTopic(revivePrefix+d.ClusterName, orEight(d.ReviveQueueNums), readWrite),
+		newTopic(revivePrefix+d.ClusterName, 8, readWrite),
 		newTopic(syncMemberPrefix+d.BrokerName, 1, remoting.PermInherit),
 		newTopic(message.HalfTopic, 1, readWrite),
 		newTopic(message.OpHalfTopic, 1, readWrite),
@@ -145,7 +144,7 @@ func newTopic(name string, queues, perm int32) remoting.TopicConfig {
 	}
 }
 
-// changedLocked makes the next version. The change it is for has been made.
+// changedLocked advances the version. Call it after the change.
 func (t *Topics) changedLocked() {
 	advance(&t.version)
 	t.file.changes.Add(1)
@@ -194,7 +193,7 @@ func (t *Topics) Version() remoting.DataVersion {
 }
 
 // Table returns all topics and the version that they belong to, for 21 and
-// 103. The map is the caller's; the attributes in it are not.
+// 103. The caller may change the map, but not the attributes in it.
 func (t *Topics) Table() remoting.TopicConfigTable {
 	entries, version := t.snapshot()
 	topics := make(map[string]remoting.TopicConfig, len(entries))
@@ -281,7 +280,7 @@ func (t *Topics) Delete(name string) (bool, error) {
 }
 
 // SetOrder marks as ordered those of the topics in order that exist, as the
-// answer to a registration asks for; nothing takes the mark away but Update.
+// answer to a registration asks for; only Update removes the mark.
 func (t *Topics) SetOrder(order map[string]string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -307,8 +306,8 @@ func (e *topicEntry) with(change func(*remoting.TopicConfig)) *topicEntry {
 // Changes counts the changes of the table since it was opened.
 func (t *Topics) Changes() uint64 { return t.file.changes.Load() }
 
-// ChangeOf returns which change made a topic what it is: Changes is at least that
-// then. It is 0 for a topic that was so at the start, or that does not exist.
+// ChangeOf returns the value of Changes after a topic's last change, or 0 if the
+// topic is unchanged since the start or does not exist.
 func (t *Topics) ChangeOf(name string) uint64 {
 	e, ok := t.table.get(name)
 	if !ok {

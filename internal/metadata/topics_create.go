@@ -23,8 +23,8 @@ const (
 // needs no template and has one queue then. created says that the topic is new,
 // to be saved and registered.
 //
-// An error wraps base.ErrNotFound, when the template is missing or gives
-// nothing, or ErrFull, or is an *InvalidError about the name (upstream:
+// An error wraps base.ErrNotFound, when the template is missing or cannot be
+// inherited, or ErrFull, or is an *InvalidError about the name (upstream:
 // createTopicInSendMessageMethod).
 func (t *Topics) CreateForSend(topic, template string, queues, sysFlag int32, autoCreate bool) (_ *remoting.TopicConfig, created bool, err error) {
 	if c, ok := t.Get(topic); ok {

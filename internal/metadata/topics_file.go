@@ -20,7 +20,7 @@ type topicsContent struct {
 	kept    topicsKept
 }
 
-// topicsKept is what goes back into the file as it came.
+// topicsKept holds the parts of the file that are written back unchanged.
 type topicsKept struct {
 	unknown  unknown
 	unserved map[string]unserved
@@ -61,7 +61,7 @@ func (c *topicsContent) entry(name string, v []byte) error {
 	if err != nil {
 		return in(name, err)
 	}
-	delete(c.entries, name) // of several with one name the last counts
+	delete(c.entries, name) // the last duplicate wins
 	delete(c.kept.unserved, name)
 	if err := e.servable(); err != nil {
 		c.kept.unserved[name] = unserved{append([]byte(nil), v...), err}
@@ -118,8 +118,8 @@ func (t *Topics) encode() []byte {
 	return t.kept.unknown.appendTo(dst)
 }
 
-// namesOf returns the names of both, sorted. What was created since under the
-// name of an entry that could not be served takes its place.
+// namesOf returns the names of both, sorted. A new entry replaces an unserved
+// one of the same name.
 func namesOf[V any](entries map[string]V, unserved map[string]unserved) []string {
 	names := make([]string, 0, len(entries)+len(unserved))
 	names = slices.AppendSeq(names, maps.Keys(entries))
