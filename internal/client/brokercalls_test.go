@@ -168,7 +168,7 @@ func TestRequestReply(t *testing.T) {
 		asker, answerer := cl.client("asker"), cl.client("answerer")
 		defer asker.Close()    //nolint:errcheck // never fails
 		defer answerer.Close() //nolint:errcheck // never fails
-		p, q := newProducer(t, asker, ProducerOptions{}), newProducer(t, answerer, ProducerOptions{CompressAbove: 5})
+		p, q := newProducer(t, asker, ProducerOptions{}), newProducer(t, answerer, ProducerOptions{compressAbove: 5})
 		// The broker hands a reply to the connection that the asker is known by.
 		cl.answer(addrA, remoting.ReqSendReplyMessageV2, func(ctx context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
 			h, err := remoting.DecodeSendMessage(req)

@@ -85,9 +85,8 @@ func New(opts Options) (*Client, error) {
 			OnClose:   func(conn *remoting.Conn, _ error) { c.states.Delete(conn) },
 			Logger:    opts.Logger,
 		},
-		DialTimeout: opts.DialTimeout,
-		Timeout:     opts.Timeout,
-		Dial:        opts.Dial,
+		Timeout: opts.Timeout,
+		Dial:    opts.Dial,
 	})
 	ctx, cancel := context.WithCancel(context.Background())
 	c.cancel = cancel
@@ -158,9 +157,9 @@ func (c *Client) Invoke(ctx context.Context, addr string, req *remoting.Command)
 	return c.invoke(ctx, addr, req, timeout)
 }
 
-// InvokeNameServer sends a request to the name server that answered last and,
+// invokeNameServer sends a request to the name server that answered last and,
 // as long as one does not answer or is about to stop, to the others.
-func (c *Client) InvokeNameServer(ctx context.Context, req *remoting.Command) (*remoting.Command, error) {
+func (c *Client) invokeNameServer(ctx context.Context, req *remoting.Command) (*remoting.Command, error) {
 	var errs []error
 	first := int(c.server.Load())
 	for i := range c.opts.NameServers {

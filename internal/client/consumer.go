@@ -105,17 +105,17 @@ type ConsumerOptions struct {
 	// queue locked against other members.
 	Orderly bool
 
-	// Concurrency bounds the handlers that run at a time. 0 means 20.
-	Concurrency int
+	// concurrency bounds the handlers that run at a time. 0 means 20.
+	concurrency int
 	// BatchSize bounds the messages that a handler is given. 0 means 1.
 	BatchSize int
-	// PullMax bounds the messages of one pull. 0 means 32.
-	PullMax int
+	// pullMax bounds the messages of one pull. 0 means 32.
+	pullMax int
 	// MaxQueued bounds the messages of one queue that wait or are handled,
-	// MaxCacheBytes the bodies of all queues; at the bound, or one pull above
+	// maxCacheBytes the bodies of all queues; at the bound, or one pull above
 	// it, nothing is pulled. 0 means 1000 and 256 MiB.
 	MaxQueued     int
-	MaxCacheBytes int64
+	maxCacheBytes int64
 	// MaxReconsumeTimes is how often a message comes again. 0 means 16, or
 	// without end for Orderly; negative, never.
 	MaxReconsumeTimes int
@@ -136,18 +136,18 @@ func (o ConsumerOptions) withDefaults() (ConsumerOptions, error) {
 		return o, errors.New("broadcasting consumers cannot read in order: there is nothing to lock")
 	case o.From != remoting.FromLastOffset && o.From != remoting.FromFirstOffset && o.From != remoting.FromTimestamp:
 		return o, fmt.Errorf("unknown From %d", o.From)
-	case o.Concurrency < 0, o.BatchSize < 0, o.PullMax < 0, o.MaxQueued < 0, o.MaxCacheBytes < 0, o.CloseGrace < 0:
+	case o.concurrency < 0, o.BatchSize < 0, o.pullMax < 0, o.MaxQueued < 0, o.maxCacheBytes < 0, o.CloseGrace < 0:
 		return o, errors.New("a number is negative")
 	}
 	for v, d := range map[*int]int{
-		&o.Concurrency: defaultConcurrency, &o.BatchSize: 1, &o.PullMax: defaultPullMax, &o.MaxQueued: defaultMaxQueued,
+		&o.concurrency: defaultConcurrency, &o.BatchSize: 1, &o.pullMax: defaultPullMax, &o.MaxQueued: defaultMaxQueued,
 	} {
 		if *v == 0 {
 			*v = d
 		}
 	}
-	if o.MaxCacheBytes == 0 {
-		o.MaxCacheBytes = defaultMaxCacheBytes
+	if o.maxCacheBytes == 0 {
+		o.maxCacheBytes = defaultMaxCacheBytes
 	}
 	if o.CloseGrace == 0 {
 		o.CloseGrace = defaultCloseGrace
@@ -241,7 +241,7 @@ func newConsumer(c *Client, opts ConsumerOptions) (*Consumer, error) {
 	cs := &Consumer{
 		c: c, opts: opts, started: time.Now(), log: c.log.With("consumerGroup", opts.Group),
 		subs:         make(map[string]remoting.Subscription),
-		slots:        make(chan struct{}, opts.Concurrency),
+		slots:        make(chan struct{}, opts.concurrency),
 		rebalanceNow: make(chan struct{}, 1),
 	}
 	version := time.Now().UnixMilli()

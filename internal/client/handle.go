@@ -238,7 +238,7 @@ func (cs *Consumer) sendRetry(ctx context.Context, m *message.Ext, level int32) 
 // retryProducer returns a producer that is not registered with brokers.
 func (cs *Consumer) retryProducer() *Producer {
 	return &Producer{c: cs.c, opts: ProducerOptions{
-		Group: innerProducer, Retries: defaultRetries, Timeout: cs.c.opts.Timeout, CompressAbove: defaultCompressAbove,
-		MaxMessageSize: maxPlainBody, TopicQueues: defaultTopicQueues,
+		Group: innerProducer, retries: defaultRetries, Timeout: cs.c.opts.Timeout, compressAbove: defaultCompressAbove,
+		maxMessageSize: maxPlainBody, topicQueues: defaultTopicQueues,
 	}}
 }

@@ -187,8 +187,8 @@ func TestCloseGrace(t *testing.T) {
 // end.
 func TestFlowControl(t *testing.T) {
 	for name, opts := range map[string]ConsumerOptions{
-		"count": {MaxQueued: 10, PullMax: 4},
-		"bytes": {MaxCacheBytes: 1000, PullMax: 4},
+		"count": {MaxQueued: 10, pullMax: 4},
+		"bytes": {maxCacheBytes: 1000, pullMax: 4},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, cl *cluster) {
@@ -201,7 +201,7 @@ func TestFlowControl(t *testing.T) {
 				defer c.Close() //nolint:errcheck // never fails
 				gate := make(chan struct{})
 				var got collector
-				opts.From, opts.Concurrency = remoting.FromFirstOffset, 3
+				opts.From, opts.concurrency = remoting.FromFirstOffset, 3
 				running := make(chan struct{}, 3)
 				opts.Handler = func(ctx context.Context, ms []message.Ext) Result {
 					running <- struct{}{} // a fourth one would not get by

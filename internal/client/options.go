@@ -36,8 +36,6 @@ type Options struct {
 	// Timeout bounds one request to one server unless its ctx ends sooner.
 	// 0 means 3 s.
 	Timeout time.Duration
-	// DialTimeout bounds connecting. 0 means 3 s.
-	DialTimeout time.Duration
 	// Dial connects. nil: TCP.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 	// TLS is the configuration of TLS; nil turns it off.
@@ -93,7 +91,7 @@ func (o Options) withDefaults() (Options, error) {
 		o.MaxInFlightBytes = 32 << 20
 	}
 	switch {
-	case o.Timeout < 0 || o.DialTimeout < 0:
+	case o.Timeout < 0:
 		return o, errors.New("a timeout is negative")
 	case o.MaxInFlight < 0 || o.MaxInFlight > maxInFlight:
 		return o, fmt.Errorf("MaxInFlight %d is not within 1 and %d", o.MaxInFlight, maxInFlight)

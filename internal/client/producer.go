@@ -25,24 +25,24 @@ type ProducerOptions struct {
 	// Group is the producer group. Brokers ask any member of it about
 	// transactions. A client has one producer of a group.
 	Group string
-	// Retries is how often a send that failed is tried again, on another
+	// retries is how often a send that failed is tried again, on another
 	// broker if there is one. 0 means 2; negative, never.
-	Retries int
-	// RetryNotStored also tries again when the broker has the message, but
+	retries int
+	// retryNotStored also tries again when the broker has the message, but
 	// reports that flushing it or copying it to a replica took too long. The
 	// message is there twice then.
-	RetryNotStored bool
+	retryNotStored bool
 	// Timeout bounds each try. 0 means Options.Timeout of the client.
 	Timeout time.Duration
-	// CompressAbove is the size in bytes above which a body is compressed.
+	// compressAbove is the size in bytes above which a body is compressed.
 	// 0 means 4096; negative, never.
-	CompressAbove int
-	// MaxMessageSize bounds the body of a message or batch as it is given.
+	compressAbove int
+	// maxMessageSize bounds the body of a message or batch as it is given.
 	// 0 means 4 MiB.
-	MaxMessageSize int
-	// TopicQueues is how many queues a topic gets on each broker that is made
+	maxMessageSize int
+	// topicQueues is how many queues a topic gets on each broker that is made
 	// by the first send to it. 0 means 4.
-	TopicQueues int
+	topicQueues int
 	// Check returns the state of the transaction of a half message when the broker
 	// asks. nil leaves that to other members of the group.
 	Check func(ctx context.Context, m *message.Ext) TransactionState
@@ -69,25 +69,25 @@ func NewProducer(c *Client, opts ProducerOptions) (*Producer, error) {
 	switch {
 	case opts.Group == "":
 		return nil, errors.New("producer options: no group")
-	case opts.Timeout < 0, opts.MaxMessageSize < 0, opts.TopicQueues < 0:
+	case opts.Timeout < 0, opts.maxMessageSize < 0, opts.topicQueues < 0:
 		return nil, errors.New("producer options: a number is negative")
 	}
-	if opts.Retries == 0 {
-		opts.Retries = defaultRetries
+	if opts.retries == 0 {
+		opts.retries = defaultRetries
 	}
 	if opts.Timeout == 0 {
 		opts.Timeout = c.opts.Timeout
 	}
-	if opts.CompressAbove == 0 {
-		opts.CompressAbove = defaultCompressAbove
+	if opts.compressAbove == 0 {
+		opts.compressAbove = defaultCompressAbove
 	}
-	if opts.MaxMessageSize == 0 {
-		opts.MaxMessageSize = message.DefaultMaxMessageSize
+	if opts.maxMessageSize == 0 {
+		opts.maxMessageSize = message.DefaultMaxMessageSize
 	}
-	if opts.TopicQueues == 0 {
-		opts.TopicQueues = defaultTopicQueues
+	if opts.topicQueues == 0 {
+		opts.topicQueues = defaultTopicQueues
 	}
-	opts.Retries = max(opts.Retries, 0)
+	opts.retries = max(opts.retries, 0)
 	p := &Producer{c: c, opts: opts}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -226,7 +226,7 @@ func (p *Producer) prepare(m *message.Message, sysFlag message.SysFlag) (*outgoi
 	kept := m.SysFlag & (message.Compressed | message.MultiTags)
 	if c := m.SysFlag.CompressionType(); c != message.CompressionNone && c != message.CompressionUnknown {
 		kept = kept.WithCompression(c)
-	} else if above := p.opts.CompressAbove; c == message.CompressionNone && above >= 0 && len(m.Body) > above {
+	} else if above := p.opts.compressAbove; c == message.CompressionNone && above >= 0 && len(m.Body) > above {
 		small, err := deflate(m.Body)
 		if err != nil {
 			return nil, fmt.Errorf("compress body: %w", err)
@@ -246,15 +246,15 @@ func (p *Producer) checkSize(topic string, body int) error {
 	switch {
 	case topic == "":
 		return errors.New("message without a topic")
-	case body > p.opts.MaxMessageSize:
-		return fmt.Errorf("body of %d bytes, limit %d", body, p.opts.MaxMessageSize)
+	case body > p.opts.maxMessageSize:
+		return fmt.Errorf("body of %d bytes, limit %d", body, p.opts.maxMessageSize)
 	}
 	return nil
 }
 
 func (p *Producer) header(m *message.Message, props message.Properties, sysFlag message.SysFlag, now int64) remoting.SendMessageRequestV2 {
 	h := remoting.SendMessageRequest{
-		ProducerGroup: p.opts.Group, Topic: m.Topic, DefaultTopic: defaultTopic, DefaultTopicQueueNums: int32(p.opts.TopicQueues),
+		ProducerGroup: p.opts.Group, Topic: m.Topic, DefaultTopic: defaultTopic, DefaultTopicQueueNums: int32(p.opts.topicQueues),
 		SysFlag: int32(sysFlag), BornTimestamp: m.BornTimestamp, Flag: m.Flag, Properties: string(props),
 		ReconsumeTimes: m.ReconsumeTimes, MaxReconsumeTimes: -1,
 	}

@@ -85,15 +85,15 @@ func TestSendTries(t *testing.T) {
 		{"no permission", always(remoting.CodeNoPermission), ProducerOptions{}, 2, SendOK, -1, 0},
 		{"going away", always(remoting.CodeGoAway), ProducerOptions{}, 2, SendOK, -1, 0},
 		{"illegal message", always(remoting.CodeMessageIllegal), ProducerOptions{}, 1, 0, remoting.CodeMessageIllegal, 0},
-		{"no tries left", always(remoting.CodeSystemBusy), ProducerOptions{Retries: -1}, 1, 0, remoting.CodeSystemBusy, 0},
+		{"no tries left", always(remoting.CodeSystemBusy), ProducerOptions{retries: -1}, 1, 0, remoting.CodeSystemBusy, 0},
 		{"hangs up", hangUp, ProducerOptions{}, 2, SendOK, -1, 0},
 		{"silent", silent, ProducerOptions{}, 2, SendOK, -1, 3 * time.Second},
 		{"silent, own time", silent, ProducerOptions{Timeout: time.Second}, 2, SendOK, -1, time.Second},
 		{"not flushed", stored(remoting.CodeFlushDiskTimeout), ProducerOptions{}, 1, FlushDiskTimeout, -1, 0},
 		{"no replica", stored(remoting.CodeSlaveNotAvailable), ProducerOptions{}, 1, SlaveNotAvailable, -1, 0},
 		{"not copied", stored(remoting.CodeFlushSlaveTimeout), ProducerOptions{}, 1, FlushSlaveTimeout, -1, 0},
-		{"not copied, tried again", stored(remoting.CodeFlushSlaveTimeout), ProducerOptions{RetryNotStored: true}, 2, SendOK, -1, 0},
-		{"not copied, no other try", stored(remoting.CodeFlushSlaveTimeout), ProducerOptions{RetryNotStored: true, Retries: -1}, 1, FlushSlaveTimeout, -1, 0},
+		{"not copied, tried again", stored(remoting.CodeFlushSlaveTimeout), ProducerOptions{retryNotStored: true}, 2, SendOK, -1, 0},
+		{"not copied, no other try", stored(remoting.CodeFlushSlaveTimeout), ProducerOptions{retryNotStored: true, retries: -1}, 1, FlushSlaveTimeout, -1, 0},
 		{"answer without its fields", always(remoting.CodeSuccess), ProducerOptions{}, 1, 0, -2, 0},
 	}
 	for _, test := range tests {
@@ -263,7 +263,7 @@ func TestNewTopic(t *testing.T) {
 				}
 				c := cl.client("c1")
 				defer c.Close() //nolint:errcheck // never fails
-				p := newProducer(t, c, ProducerOptions{TopicQueues: test.nums})
+				p := newProducer(t, c, ProducerOptions{topicQueues: test.nums})
 				seen := make(map[int32]bool)
 				for range 8 {
 					res, err := p.Send(t.Context(), &message.Message{Topic: "New", Body: []byte("x")})
@@ -323,7 +323,7 @@ func TestSendAsyncIsBounded(t *testing.T) {
 			t.Errorf("third send: %v", err)
 		}
 		third := make(chan error)
-		go func() { third <- p.SendBatchAsync(t.Context(), []*message.Message{m, m}, done) }()
+		go func() { third <- p.SendAsync(t.Context(), m, done) }()
 		synctest.Wait()
 		if len(third) != 0 || len(results) != 0 {
 			t.Error("there is no room, but a send went on")
@@ -348,7 +348,7 @@ func TestSendAsyncIsBounded(t *testing.T) {
 		if _, err := p.Send(t.Context(), m); !errors.Is(err, ErrClosed) {
 			t.Errorf("after Close: %v", err)
 		}
-		if n := len(cl.brokers["a"].stored(cl.brokers["a"].mq("T", 0))); n != 4 {
+		if n := len(cl.brokers["a"].stored(cl.brokers["a"].mq("T", 0))); n != 3 {
 			t.Errorf("%d messages stored", n)
 		}
 	})
@@ -361,7 +361,7 @@ func TestSendOneway(t *testing.T) {
 		a.topic("T", 1)
 		c := cl.client("c1", func(o *Options) { o.MaxInFlightBytes = 4 << 10 })
 		defer c.Close() //nolint:errcheck // never fails
-		p := newProducer(t, c, ProducerOptions{CompressAbove: -1})
+		p := newProducer(t, c, ProducerOptions{compressAbove: -1})
 		for range 100 {
 			if err := p.SendOneway(t.Context(), &message.Message{Topic: "T", Body: make([]byte, 3000)}); err != nil {
 				t.Fatal(err)
@@ -382,7 +382,7 @@ func TestSendBatch(t *testing.T) {
 		a.topic("T", 1)
 		c := cl.client("c1")
 		defer c.Close() //nolint:errcheck // never fails
-		p := newProducer(t, c, ProducerOptions{MaxMessageSize: 5000})
+		p := newProducer(t, c, ProducerOptions{maxMessageSize: 5000})
 		var ms []*message.Message
 		for i := range 3 {
 			ms = append(ms, &message.Message{Topic: "T", Body: fmt.Append(nil, i), Flag: int32(i), Properties: message.NewProperties(message.PropKeys, fmt.Sprint("k", i))})
@@ -440,9 +440,9 @@ func TestCompression(t *testing.T) {
 	}{
 		{"large", ProducerOptions{}, message.Message{Body: large}, true, large},
 		{"below the limit", ProducerOptions{}, message.Message{Body: large[:4096]}, false, large[:4096]},
-		{"other limit", ProducerOptions{CompressAbove: 100}, message.Message{Body: large[:4096]}, true, large[:4096]},
+		{"other limit", ProducerOptions{compressAbove: 100}, message.Message{Body: large[:4096]}, true, large[:4096]},
 		{"would grow", ProducerOptions{}, message.Message{Body: noise}, false, noise},
-		{"never", ProducerOptions{CompressAbove: -1}, message.Message{Body: large}, false, large},
+		{"never", ProducerOptions{compressAbove: -1}, message.Message{Body: large}, false, large},
 		{"compressed already", ProducerOptions{}, message.Message{Body: small, SysFlag: message.Compressed}, true, large},
 	}
 	for _, test := range tests {
@@ -476,7 +476,7 @@ func TestSendRefusedHere(t *testing.T) {
 		cl.brokers["a"].topic("T", 1)
 		c := cl.client("c1")
 		defer c.Close() //nolint:errcheck // never fails
-		p := newProducer(t, c, ProducerOptions{MaxMessageSize: 10})
+		p := newProducer(t, c, ProducerOptions{maxMessageSize: 10})
 		for name, m := range map[string]*message.Message{
 			"no topic":         {Body: []byte("x")},
 			"body":             {Topic: "T", Body: make([]byte, 11)},

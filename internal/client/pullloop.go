@@ -63,7 +63,7 @@ func (cs *Consumer) waitRoom(ctx context.Context, q *queue) error {
 		switch {
 		case cs.opts.Orderly && !q.locked():
 			look = lockPoll
-		case q.queued() < cs.opts.MaxQueued && cs.cached.Load() < cs.opts.MaxCacheBytes:
+		case q.queued() < cs.opts.MaxQueued && cs.cached.Load() < cs.opts.maxCacheBytes:
 			return nil
 		}
 		t := time.NewTimer(look)
@@ -91,7 +91,7 @@ func (cs *Consumer) pullOnce(ctx context.Context, q *queue) (PullResult, error) 
 	// overtaken by a commit, would set the group back.
 	h := &remoting.PullMessageRequest{
 		ConsumerGroup: cs.opts.Group, Topic: q.mq.Topic, QueueID: q.mq.QueueID, QueueOffset: q.next(),
-		MaxMsgNums: int32(cs.opts.PullMax), SysFlag: remoting.PullSuspend, SuspendTimeoutMillis: holdTime.Milliseconds(),
+		MaxMsgNums: int32(cs.opts.pullMax), SysFlag: remoting.PullSuspend, SuspendTimeoutMillis: holdTime.Milliseconds(),
 		SubVersion: q.sub.SubVersion, ExpressionType: q.sub.ExpressionType, MaxMsgBytes: pushMaxBytes, RequestSource: -1,
 	}
 	res, suggested, err := cs.c.pull(ctx, addr, h, &q.sub, holdTimeout)

@@ -183,12 +183,12 @@ func (c *Client) ViewMessage(ctx context.Context, msgID string) (message.Ext, er
 	if err != nil {
 		return message.Ext{}, err
 	}
-	return c.ViewMessageAt(ctx, host.String(), at)
+	return c.viewMessageAt(ctx, host.String(), at)
 }
 
-// ViewMessageAt returns the message at a position of the commit log of the
+// viewMessageAt returns the message at a position of the commit log of the
 // broker at addr.
-func (c *Client) ViewMessageAt(ctx context.Context, addr string, at message.PhysicalOffset) (message.Ext, error) {
+func (c *Client) viewMessageAt(ctx context.Context, addr string, at message.PhysicalOffset) (message.Ext, error) {
 	resp, err := c.call(ctx, addr, remoting.NewRequest(remoting.ReqViewMessageByID, &remoting.ViewMessageRequest{Offset: int64(at)}), c.opts.Timeout)
 	if err != nil {
 		return message.Ext{}, err

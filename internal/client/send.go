@@ -63,15 +63,6 @@ func (p *Producer) SendAsync(ctx context.Context, m *message.Message, done func(
 	return p.sendAsync(ctx, out, done)
 }
 
-// SendBatchAsync is to SendBatch what SendAsync is to Send.
-func (p *Producer) SendBatchAsync(ctx context.Context, ms []*message.Message, done func(SendResult, error)) error {
-	out, err := p.prepareBatch(ms)
-	if err != nil {
-		return err
-	}
-	return p.sendAsync(ctx, out, done)
-}
-
 func (p *Producer) sendAsync(ctx context.Context, out *outgoing, done func(SendResult, error)) error {
 	if err := p.acquire(ctx, out); err != nil {
 		return err
@@ -173,7 +164,7 @@ func (p *Producer) sendAcquired(ctx context.Context, out *outgoing) (SendResult,
 	var last error
 	var broker string
 	tries := 0
-	for tries <= p.opts.Retries {
+	for tries <= p.opts.retries {
 		route, err := p.route(ctx, out)
 		if err != nil {
 			last = errors.Join(last, err)
@@ -189,7 +180,7 @@ func (p *Producer) sendAcquired(ctx context.Context, out *outgoing) (SendResult,
 		res, err := p.try(ctx, route, out, q)
 		res.Tries = tries
 		if err == nil {
-			if res.Status == SendOK || !p.opts.RetryNotStored {
+			if res.Status == SendOK || !p.opts.retryNotStored {
 				return res, nil
 			}
 			kept, last = res, nil

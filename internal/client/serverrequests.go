@@ -112,7 +112,7 @@ func (c *Client) tellRunning(_ context.Context, _ *remoting.Conn, req *remoting.
 			"PROP_NAMESERVER_ADDR":          strings.Join(c.opts.NameServers, ";"),
 			"PROP_CONSUME_TYPE":             remoting.ConsumePassively.String(),
 			"PROP_CONSUMEORDERLY":           strconv.FormatBool(cs.opts.Orderly),
-			"PROP_THREADPOOL_CORE_SIZE":     strconv.Itoa(cs.opts.Concurrency),
+			"PROP_THREADPOOL_CORE_SIZE":     strconv.Itoa(cs.opts.concurrency),
 			"PROP_CONSUMER_START_TIMESTAMP": strconv.FormatInt(cs.started.UnixMilli(), 10),
 			"PROP_CLIENT_VERSION":           "V5_3_3", // that of remoting.CurrentVersion
 		},

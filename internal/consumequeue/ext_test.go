@@ -276,7 +276,7 @@ func TestExtensionWriteError(t *testing.T) {
 		for nth := 1; ; nth++ {
 			ffs := faultfs.New(memfs.New())
 			opt := withExtension(ffs)
-			opt.BufferBytes = 1
+			opt.bufferBytes = 1
 			table, _ := openTable(t, opt, all)
 			q := queue(t, table, "T", 0)
 			fault := ffs.Inject(faultfs.Rule{Ops: op, Nth: nth, Count: 1, Err: faultfs.ErrNoSpace, Short: 9})

@@ -49,7 +49,7 @@ func TestModel(t *testing.T) {
 			Dir:          testDir,
 			FileSize:     rapid.Int64Range(2, 300).Draw(t, "unitsPerFile") * UnitSize,
 			MaxOpenFiles: rapid.IntRange(1, 3).Draw(t, "maxOpenFiles"),
-			BufferBytes:  rapid.Int64Range(1, 3000).Draw(t, "bufferBytes"),
+			bufferBytes:  rapid.Int64Range(1, 3000).Draw(t, "bufferBytes"),
 			Workers:      2,
 		}
 		ctx := context.Background()
@@ -273,7 +273,7 @@ func TestModel(t *testing.T) {
 				if n := table.files.len(); n > opt.MaxOpenFiles {
 					t.Fatalf("%d open files", n)
 				}
-				if n := table.pending.buffered(); n > max(opt.BufferBytes, maxBuffer) {
+				if n := table.pending.buffered(); n > max(opt.bufferBytes, maxBuffer) {
 					t.Fatalf("%d bytes buffered", n)
 				}
 			},

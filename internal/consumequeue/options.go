@@ -56,7 +56,7 @@ const (
 	DefaultBatchFileSize = 300_000 * BatchUnitSize // mapperFileSizeBatchConsumeQueue
 	DefaultExtFileSize   = 48 << 20                // mappedFileSizeConsumeQueueExt
 	DefaultMaxOpenFiles  = 256
-	DefaultBufferBytes   = 16 << 20
+	defaultBufferBytes   = 16 << 20
 	DefaultMaxGap        = 3_000_000
 )
 
@@ -105,10 +105,10 @@ type Options struct {
 	// MaxOpenFiles bounds the open handles. 0 is DefaultMaxOpenFiles. Each
 	// goroutine inside a call may hold one more.
 	MaxOpenFiles int
-	// BufferBytes bounds the memory of units that were put and not yet handed
+	// bufferBytes bounds the memory of units that were put and not yet handed
 	// to the operating system, over all queues. At the bound a Put writes out
-	// the oldest. 0 is DefaultBufferBytes.
-	BufferBytes int64
+	// the oldest. 0 is defaultBufferBytes.
+	bufferBytes int64
 	// MaxGap is the largest number of slots that one Put may leave empty; more
 	// is a *GapError, because the queue offset in a record may be damaged.
 	// 0 is DefaultMaxGap.
@@ -158,8 +158,8 @@ func (o Options) withDefaults() (Options, error) {
 	if o.MaxOpenFiles <= 0 {
 		o.MaxOpenFiles = DefaultMaxOpenFiles
 	}
-	if o.BufferBytes <= 0 {
-		o.BufferBytes = DefaultBufferBytes
+	if o.bufferBytes <= 0 {
+		o.bufferBytes = defaultBufferBytes
 	}
 	if o.MaxGap <= 0 {
 		o.MaxGap = DefaultMaxGap

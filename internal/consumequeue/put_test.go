@@ -101,7 +101,7 @@ func TestWriteError(t *testing.T) {
 // when there is space again nothing is missing.
 func TestDiskFullKeepsUnits(t *testing.T) {
 	ffs := faultfs.New(memfs.New())
-	opt := Options{FS: ffs, Dir: testDir, FileSize: 20000, BufferBytes: 20000}
+	opt := Options{FS: ffs, Dir: testDir, FileSize: 20000, bufferBytes: 20000}
 	table, _ := openTable(t, opt, all)
 	full := ffs.Fail(faultfs.OpWrite, "", faultfs.ErrNoSpace)
 	next := make(map[*Queue]int64)
@@ -111,7 +111,7 @@ func TestDiskFullKeepsUnits(t *testing.T) {
 		if refused = q.Put(message.QueueOffset(next[q]), unit(next[q])); refused == nil {
 			next[q]++
 		}
-		if table.pending.buffered() > opt.BufferBytes {
+		if table.pending.buffered() > opt.bufferBytes {
 			t.Fatalf("%d bytes buffered", table.pending.buffered())
 		}
 	}
@@ -142,7 +142,7 @@ func TestDiskFullKeepsUnits(t *testing.T) {
 // written is passed over.
 func TestOneBadQueueHoldsUpNoOther(t *testing.T) {
 	ffs := faultfs.New(memfs.New())
-	opt := Options{FS: ffs, Dir: testDir, FileSize: 20000, BufferBytes: 2000}
+	opt := Options{FS: ffs, Dir: testDir, FileSize: 20000, bufferBytes: 2000}
 	table, _ := openTable(t, opt, all)
 	bad := queue(t, table, "bad", 0)
 	putRange(t, bad, 0, 3)

@@ -16,7 +16,7 @@ import (
 
 // TestConcurrentUse runs writers, readers, retention and syncs side by side.
 func TestConcurrentUse(t *testing.T) {
-	opt := Options{FS: memfs.New(), Dir: testDir, FileSize: 2000, MaxOpenFiles: 4, BufferBytes: 10_000}
+	opt := Options{FS: memfs.New(), Dir: testDir, FileSize: 2000, MaxOpenFiles: 4, bufferBytes: 10_000}
 	table, _ := openTable(t, opt, all)
 	const queues, n = 6, 1500
 	var writers, others sync.WaitGroup

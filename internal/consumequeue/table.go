@@ -68,7 +68,7 @@ func newTable(opt Options, fileSize int64) *Table {
 	t.opt.FileSize = fileSize
 	t.perFile = fileSize / t.unitSize
 	t.maxSlot = (math.MaxInt64/fileSize - 1) * t.perFile
-	t.pending.limit = opt.BufferBytes
+	t.pending.limit = opt.bufferBytes
 	t.files = newHandles(opt.FS, opt.MaxOpenFiles, func(err error) {
 		t.fail(fmt.Errorf("close consume queue file: %w", err))
 	})

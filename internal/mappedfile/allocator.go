@@ -16,13 +16,13 @@ type AllocatorOptions struct {
 	// Timeout is how long a writer waits for the file that it needs; 0 means
 	// 5 s. After it the writer gets ErrCreateTimeout and may ask again.
 	Timeout time.Duration
-	// PopulateDistance is how many bytes in front of the writer have their
+	// populateDistance is how many bytes in front of the writer have their
 	// pages present; 0 means 16 MiB, negative none.
-	PopulateDistance int64
-	// PopulateChunk is how many bytes are made present in one go; 0 means
+	populateDistance int64
+	// populateChunk is how many bytes are made present in one go; 0 means
 	// 1 MiB. Between chunks the worker looks for more urgent work, and the
 	// address space of the process is free for others to change.
-	PopulateChunk int64
+	populateChunk int64
 	Logger        *slog.Logger // nil: discard
 }
 
@@ -30,12 +30,12 @@ func (o AllocatorOptions) withDefaults() AllocatorOptions {
 	if o.Timeout <= 0 {
 		o.Timeout = 5 * time.Second
 	}
-	if o.PopulateDistance == 0 {
-		o.PopulateDistance = 16 << 20
+	if o.populateDistance == 0 {
+		o.populateDistance = 16 << 20
 	}
-	o.PopulateDistance = max(o.PopulateDistance, 0)
-	if o.PopulateChunk <= 0 {
-		o.PopulateChunk = 1 << 20
+	o.populateDistance = max(o.populateDistance, 0)
+	if o.populateChunk <= 0 {
+		o.populateChunk = 1 << 20
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -258,7 +258,7 @@ func (a *Allocator) run() {
 		case <-a.wake:
 		case f := <-a.kicks:
 			f.kicked.Store(false)
-			if a.ahead(f, a.opt.PopulateDistance) {
+			if a.ahead(f, a.opt.populateDistance) {
 				a.kick(f)
 			}
 		}
@@ -283,7 +283,7 @@ func (a *Allocator) finish(j *job) {
 	j.file, j.err = a.create(j)
 	if j.err == nil {
 		// The first pages, so that the writer does not begin with faults.
-		if a.ahead(j.file, min(a.opt.PopulateDistance, a.opt.PopulateChunk)) {
+		if a.ahead(j.file, min(a.opt.populateDistance, a.opt.populateChunk)) {
 			a.kick(j.file)
 		}
 	}
@@ -317,7 +317,7 @@ func (a *Allocator) ahead(f *File, distance int64) (more bool) {
 			a.opt.Logger.Error("prepare pages ahead of the writer: panic", "file", f.path, "err", r)
 		}
 	}()
-	return f.prepareAhead(distance, a.opt.PopulateChunk, func() bool {
+	return f.prepareAhead(distance, a.opt.populateChunk, func() bool {
 		return a.urgent.Load() > 0 || a.stopping()
 	})
 }

@@ -210,7 +210,7 @@ func TestReservesAheadOfTheWriter(t *testing.T) {
 	const step, distance, chunk = 8 * PageSize, 4 * PageSize, 2 * PageSize
 	synctest.Test(t, func(t *testing.T) {
 		f := faultfs.New(newMem())
-		a := newAlloc(t, AllocatorOptions{PopulateDistance: distance, PopulateChunk: chunk})
+		a := newAlloc(t, AllocatorOptions{populateDistance: distance, populateChunk: chunk})
 		q := open(t, f, 64*PageSize, func(o *Options) { o.Alloc, o.ReserveStep = a, step })
 		file, err := q.Writable(0)
 		must(t, err)

@@ -192,7 +192,7 @@ func (f *File) Publish(n int64) {
 	}
 	f.wrote.Store(end)
 	if end >= f.nextKick && f.sh.alloc != nil {
-		f.nextKick = end + f.sh.alloc.opt.PopulateChunk/2
+		f.nextKick = end + f.sh.alloc.opt.populateChunk/2
 		f.sh.alloc.kick(f)
 	}
 }

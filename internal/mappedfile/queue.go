@@ -146,32 +146,6 @@ func indexAfter(files []*File, off int64) int {
 	return sort.Search(len(files), func(i int) bool { return files[i].start > off })
 }
 
-// FindByTime returns the newest file whose time is before ts, the first file
-// when there is none, nil when there are no files. With timeOf the time of a
-// file's first record, the first record at or after ts is in that file or is
-// the first of the next one. timeOf is called for about log2(n) files and must
-// not fall from one file to the next; its error ends the search.
-func (q *Queue) FindByTime(ts int64, timeOf func(*File) (int64, error)) (*File, error) {
-	files := q.Files()
-	if len(files) == 0 {
-		return nil, nil
-	}
-	lo, hi := 0, len(files) // files[:lo+1] qualify or lo is 0; files[hi:] do not
-	for hi-lo > 1 {
-		mid := lo + (hi-lo)/2
-		t, err := timeOf(files[mid])
-		if err != nil {
-			return nil, err
-		}
-		if t < ts {
-			lo = mid
-		} else {
-			hi = mid
-		}
-	}
-	return files[lo], nil
-}
-
 // MinOffset is the offset of the first byte, 0 when there is no file. It never
 // points into a file that is being removed.
 func (q *Queue) MinOffset() int64 {

@@ -332,32 +332,6 @@ func TestFind(t *testing.T) {
 	}
 }
 
-func TestFindByTime(t *testing.T) {
-	mem := newMem()
-	for i := range int64(5) {
-		writeFile(t, mem, seg(i*100), nil, 100)
-	}
-	q := open(t, mem, 100)
-	times := []int64{10, 20, 20, 30, 40}
-	timeOf := func(f *File) (int64, error) { return times[f.Start()/100], nil }
-	for _, tt := range []struct{ ts, want int64 }{
-		{5, 0}, {10, 0}, {11, 0}, {20, 0}, {21, 2}, {30, 2}, {31, 3}, {40, 3}, {41, 4}, {1 << 60, 4},
-	} {
-		f, err := q.FindByTime(tt.ts, timeOf)
-		if err != nil || f.Start() != tt.want*100 {
-			t.Errorf("time %d: file %d, %v, want %d", tt.ts, f.Start()/100, err, tt.want)
-		}
-	}
-	broken := errors.New("broken")
-	if _, err := q.FindByTime(25, func(*File) (int64, error) { return 0, broken }); err != broken {
-		t.Errorf("error of timeOf: got %v", err)
-	}
-	empty := open(t, newMem(), 100)
-	if f, err := empty.FindByTime(1, timeOf); f != nil || err != nil {
-		t.Errorf("without files: %v, %v", f, err)
-	}
-}
-
 func TestReadAtLimits(t *testing.T) {
 	mem := newMem()
 	for _, start := range []int64{1000, 2000, 4000} {
