@@ -14,12 +14,12 @@ const (
 	maxLarge  = 4
 )
 
-// body wraps a handler that decodes a body and waits for nothing.
-func (b *Broker) body(h remoting.Handler) remoting.Handler { return limitLarge(b.large, h) }
+// gated wraps a handler that decodes a body and waits for nothing.
+func (b *Broker) gated(h remoting.Handler) remoting.Handler { return limitLarge(b.large, h) }
 
-// adminBody wraps a handler that decodes a body and then waits for the disk or the
+// adminGated wraps a handler that decodes a body and then waits for the disk or the
 // name servers. These have their own gate, so that they keep no heartbeat out.
-func (b *Broker) adminBody(h remoting.Handler) remoting.Handler { return limitLarge(b.largeAdmin, h) }
+func (b *Broker) adminGated(h remoting.Handler) remoting.Handler { return limitLarge(b.largeAdmin, h) }
 
 // limitLarge makes requests with a large body pass g.
 func limitLarge(g base.Gate, h remoting.Handler) remoting.Handler {

@@ -47,67 +47,95 @@ func (b *Broker) handlers() *remoting.Mux {
 	handle(b.sendMessage, remoting.ReqSendMessage, remoting.ReqSendMessageV2, remoting.ReqSendBatchMessage)
 	handle(b.sendBack, remoting.ReqConsumerSendMsgBack)
 	handle(b.sendReply, remoting.ReqSendReplyMessage, remoting.ReqSendReplyMessageV2)
-	handle(b.endTransaction, remoting.ReqEndTransaction)
-	handle(b.resumeCheck, remoting.ReqResumeCheckHalfMessage)
+	handle(withHeader(b.endTransaction), remoting.ReqEndTransaction)
+	handle(withHeader(b.resumeCheck), remoting.ReqResumeCheckHalfMessage)
 
 	handle(b.pullMessage, remoting.ReqPullMessage, remoting.ReqLitePullMessage)
-	handle(b.queryConsumerOffset, remoting.ReqQueryConsumerOffset)
-	handle(b.updateConsumerOffset, remoting.ReqUpdateConsumerOffset)
-	handle(b.maxOffset, remoting.ReqGetMaxOffset)
-	handle(b.minOffset, remoting.ReqGetMinOffset)
-	handle(b.searchOffset, remoting.ReqSearchOffsetByTimestamp)
-	handle(b.earliestStoreTime, remoting.ReqGetEarliestMsgStoreTime)
+	handle(withHeader(b.queryConsumerOffset), remoting.ReqQueryConsumerOffset)
+	handle(withHeader(b.updateConsumerOffset), remoting.ReqUpdateConsumerOffset)
+	handle(withHeader(b.maxOffset), remoting.ReqGetMaxOffset)
+	handle(withHeader(b.minOffset), remoting.ReqGetMinOffset)
+	handle(withHeader(b.searchOffset), remoting.ReqSearchOffsetByTimestamp)
+	handle(withHeader(b.earliestStoreTime), remoting.ReqGetEarliestMsgStoreTime)
 
 	handle(b.heartBeat, remoting.ReqHeartBeat)
 	handle(b.unregisterClient, remoting.ReqUnregisterClient)
-	handle(b.consumerList, remoting.ReqGetConsumerListByGroup)
-	handle(b.body(b.checkClientConfig), remoting.ReqCheckClientConfig)
-	handle(b.body(b.lockQueues), remoting.ReqLockBatchMQ)
-	handle(b.body(b.unlockQueues), remoting.ReqUnlockBatchMQ)
+	handle(withHeader(b.consumerList), remoting.ReqGetConsumerListByGroup)
+	handle(b.gated(withBody(b.checkClientConfig)), remoting.ReqCheckClientConfig)
+	handle(b.gated(withBody(b.lockQueues)), remoting.ReqLockBatchMQ)
+	handle(b.gated(withBody(b.unlockQueues)), remoting.ReqUnlockBatchMQ)
 
-	handle(b.queryMessage, remoting.ReqQueryMessage)
-	handle(b.viewMessage, remoting.ReqViewMessageByID)
+	handle(withHeader(b.queryMessage), remoting.ReqQueryMessage)
+	handle(withHeader(b.viewMessage), remoting.ReqViewMessageByID)
 
-	handle(b.createTopic, remoting.ReqUpdateAndCreateTopic)
-	handle(b.adminBody(b.createTopics), remoting.ReqUpdateAndCreateTopicList)
-	handle(b.deleteTopic, remoting.ReqDeleteTopicInBroker)
-	handle(b.allTopics, remoting.ReqGetAllTopicConfig)
-	handle(b.topicConfig, remoting.ReqGetTopicConfig)
+	handle(withHeader(b.createTopic), remoting.ReqUpdateAndCreateTopic)
+	handle(b.adminGated(withBody(b.createTopics)), remoting.ReqUpdateAndCreateTopicList)
+	handle(withHeader(b.deleteTopic), remoting.ReqDeleteTopicInBroker)
+	handle(withHeader(b.allTopics), remoting.ReqGetAllTopicConfig)
+	handle(withHeader(b.topicConfig), remoting.ReqGetTopicConfig)
 	handle(b.systemTopics, remoting.ReqGetSystemTopicListFromBroker)
-	handle(b.adminBody(b.updateGroup), remoting.ReqUpdateAndCreateSubscriptionGroup)
-	handle(b.adminBody(b.updateGroups), remoting.ReqUpdateSubscriptionGroupList)
-	handle(b.allGroups, remoting.ReqGetAllSubscriptionGroupConfig)
-	handle(b.groupConfig, remoting.ReqGetSubscriptionGroupConfig)
-	handle(b.groupForbidden, remoting.ReqUpdateAndGetGroupForbidden)
-	handle(b.deleteGroup, remoting.ReqDeleteSubscriptionGroup)
+	handle(b.adminGated(withBody(b.updateGroup)), remoting.ReqUpdateAndCreateSubscriptionGroup)
+	handle(b.adminGated(withBody(b.updateGroups)), remoting.ReqUpdateSubscriptionGroupList)
+	handle(withHeader(b.allGroups), remoting.ReqGetAllSubscriptionGroupConfig)
+	handle(withHeader(b.groupConfig), remoting.ReqGetSubscriptionGroupConfig)
+	handle(withHeader(b.groupForbidden), remoting.ReqUpdateAndGetGroupForbidden)
+	handle(withHeader(b.deleteGroup), remoting.ReqDeleteSubscriptionGroup)
 	handle(b.getConfig, remoting.ReqGetBrokerConfig)
-	handle(b.adminBody(b.updateConfig), remoting.ReqUpdateBrokerConfig)
+	handle(b.adminGated(b.updateConfig), remoting.ReqUpdateBrokerConfig)
 
 	handle(b.runningInfo, remoting.ReqGetConsumerRunningInfo)
 	handle(b.consumeDirectly, remoting.ReqConsumeMessageDirectly)
-	handle(b.consumerStatus, remoting.ReqInvokeBrokerToGetConsumerStatus)
-	handle(b.resetOffset, remoting.ReqInvokeBrokerToResetOffset)
+	handle(withHeader(b.consumerStatus), remoting.ReqInvokeBrokerToGetConsumerStatus)
+	handle(withHeader(b.resetOffset), remoting.ReqInvokeBrokerToResetOffset)
 
-	handle(b.consumerConnections, remoting.ReqGetConsumerConnectionList)
-	handle(b.producerConnections, remoting.ReqGetProducerConnectionList)
+	handle(withHeader(b.consumerConnections), remoting.ReqGetConsumerConnectionList)
+	handle(withHeader(b.producerConnections), remoting.ReqGetProducerConnectionList)
 	handle(b.allProducers, remoting.ReqGetAllProducerInfo)
-	handle(b.topicStats, remoting.ReqGetTopicStatsInfo)
-	handle(b.consumeStats, remoting.ReqGetConsumeStats)
-	handle(b.brokerConsumeStats, remoting.ReqGetBrokerConsumeStats)
-	handle(b.topicConsumers, remoting.ReqQueryTopicConsumeByWho)
-	handle(b.consumeTimeSpan, remoting.ReqQueryConsumeTimeSpan)
-	handle(b.groupTopics, remoting.ReqQueryTopicsByConsumer)
-	handle(b.groupSubscription, remoting.ReqQuerySubscriptionByConsumer)
-	handle(b.consumeQueue, remoting.ReqQueryConsumeQueue)
+	handle(withHeader(b.topicStats), remoting.ReqGetTopicStatsInfo)
+	handle(withHeader(b.consumeStats), remoting.ReqGetConsumeStats)
+	handle(withHeader(b.brokerConsumeStats), remoting.ReqGetBrokerConsumeStats)
+	handle(withHeader(b.topicConsumers), remoting.ReqQueryTopicConsumeByWho)
+	handle(withHeader(b.consumeTimeSpan), remoting.ReqQueryConsumeTimeSpan)
+	handle(withHeader(b.groupTopics), remoting.ReqQueryTopicsByConsumer)
+	handle(withHeader(b.groupSubscription), remoting.ReqQuerySubscriptionByConsumer)
+	handle(withHeader(b.consumeQueue), remoting.ReqQueryConsumeQueue)
 	handle(b.allConsumerOffsets, remoting.ReqGetAllConsumerOffset)
 	handle(b.allDelayOffsets, remoting.ReqGetAllDelayOffset)
-	handle(b.correctionOffsets, remoting.ReqQueryCorrectionOffset)
-	handle(b.cloneOffsets, remoting.ReqCloneGroupOffset)
+	handle(withHeader(b.correctionOffsets), remoting.ReqQueryCorrectionOffset)
+	handle(withHeader(b.cloneOffsets), remoting.ReqCloneGroupOffset)
 	handle(b.clean, remoting.ReqCleanExpiredConsumeQueue, remoting.ReqCleanUnusedTopic, remoting.ReqDeleteExpiredCommitLog)
-	handle(b.statsData, remoting.ReqViewBrokerStatsData)
+	handle(withHeader(b.statsData), remoting.ReqViewBrokerStatsData)
 	handle(b.runtimeInfo, remoting.ReqGetBrokerRuntimeInfo)
 	handle(b.haStatus, remoting.ReqGetBrokerHAStatus)
 	return m
+}
+
+// withHeader makes a handler of a func that needs only the decoded header.
+func withHeader[T any, P interface {
+	*T
+	remoting.Header
+}](h func(context.Context, P) (*remoting.Command, error)) remoting.Handler {
+	return func(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+		req := P(new(T))
+		if err := remoting.DecodeHeader(cmd.Ext, req); err != nil {
+			return nil, err
+		}
+		return h(ctx, req)
+	}
+}
+
+// withBody makes a handler of a func that needs only the decoded body.
+func withBody[T any, P interface {
+	*T
+	remoting.Body
+}](h func(context.Context, P) (*remoting.Command, error)) remoting.Handler {
+	return func(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+		req := P(new(T))
+		if err := remoting.DecodeBody(cmd.Body, req); err != nil {
+			return nil, err
+		}
+		return h(ctx, req)
+	}
 }
 
 func success() *remoting.Command { return remoting.NewResponse(remoting.CodeSuccess, "") }

@@ -12,11 +12,7 @@ import (
 )
 
 // consumerConnections answers 203 GET_CONSUMER_CONNECTION_LIST.
-func (b *Broker) consumerConnections(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.ConsumerGroupRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (b *Broker) consumerConnections(_ context.Context, h *remoting.ConsumerGroupRequest) (*remoting.Command, error) {
 	body := b.clients.Members.Connections(h.ConsumerGroup)
 	if body == nil {
 		return nil, remoting.Errorf(remoting.CodeConsumerNotOnline, "the consumer group[%s] not online", h.ConsumerGroup)
@@ -25,11 +21,7 @@ func (b *Broker) consumerConnections(_ context.Context, _ *remoting.Conn, cmd *r
 }
 
 // producerConnections answers 204 GET_PRODUCER_CONNECTION_LIST.
-func (b *Broker) producerConnections(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.ProducerGroupRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (b *Broker) producerConnections(_ context.Context, h *remoting.ProducerGroupRequest) (*remoting.Command, error) {
 	body := b.clients.Producers.Connections(h.ProducerGroup)
 	if body == nil {
 		return nil, remoting.Errorf(remoting.CodeSystemError, "the producer group[%s] not exist", h.ProducerGroup)
@@ -43,11 +35,7 @@ func (b *Broker) allProducers(context.Context, *remoting.Conn, *remoting.Command
 }
 
 // topicStats answers 202 GET_TOPIC_STATS_INFO.
-func (b *Broker) topicStats(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.TopicRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (b *Broker) topicStats(_ context.Context, h *remoting.TopicRequest) (*remoting.Command, error) {
 	topic, ok := b.topics.Get(h.Topic)
 	if !ok {
 		return nil, remoting.Errorf(remoting.CodeTopicNotExist, "topic[%s] not exist", h.Topic)
@@ -71,11 +59,7 @@ func (b *Broker) queue(topic string, id int32) remoting.MessageQueue {
 
 // consumeStats answers 208 GET_CONSUME_STATS: how far a group has come in each
 // queue, and how far it could.
-func (b *Broker) consumeStats(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.ConsumeStatsRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (b *Broker) consumeStats(_ context.Context, h *remoting.ConsumeStatsRequest) (*remoting.Command, error) {
 	var topics []string
 	for t := range strings.SplitSeq(h.TopicList, ";") {
 		if t = strings.TrimSpace(t); t != "" {
@@ -118,11 +102,7 @@ func (b *Broker) addConsumeStats(to *remoting.ConsumeStats, group, name string) 
 }
 
 // brokerConsumeStats answers 317 GET_BROKER_CONSUME_STATS.
-func (b *Broker) brokerConsumeStats(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.BrokerConsumeStatsRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (b *Broker) brokerConsumeStats(_ context.Context, h *remoting.BrokerConsumeStatsRequest) (*remoting.Command, error) {
 	body := remoting.BrokerConsumeStats{BrokerAddr: b.addr}
 	for _, group := range b.groups.Names() {
 		of := remoting.GroupConsumeStats{Group: group, Stats: []remoting.ConsumeStats{}}
@@ -145,22 +125,14 @@ func (b *Broker) brokerConsumeStats(_ context.Context, _ *remoting.Conn, cmd *re
 
 // topicConsumers answers 300 QUERY_TOPIC_CONSUME_BY_WHO: groups that subscribe to
 // a topic now or have offsets in it.
-func (b *Broker) topicConsumers(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.TopicRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (b *Broker) topicConsumers(_ context.Context, h *remoting.TopicRequest) (*remoting.Command, error) {
 	groups := append(b.clients.Members.GroupsOf(h.Topic), b.offsets.Groups(h.Topic)...)
 	slices.Sort(groups)
 	return bodyResponse(&remoting.GroupList{Groups: slices.Compact(groups)}), nil
 }
 
 // consumeTimeSpan answers 303 QUERY_CONSUME_TIME_SPAN.
-func (b *Broker) consumeTimeSpan(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.TopicGroupRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (b *Broker) consumeTimeSpan(_ context.Context, h *remoting.TopicGroupRequest) (*remoting.Command, error) {
 	topic, ok := b.topics.Get(h.Topic)
 	if !ok {
 		return nil, remoting.Errorf(remoting.CodeTopicNotExist, "topic[%s] not exist", h.Topic)
@@ -186,20 +158,12 @@ func (b *Broker) consumeTimeSpan(_ context.Context, _ *remoting.Conn, cmd *remot
 }
 
 // groupTopics answers 343 QUERY_TOPICS_BY_CONSUMER.
-func (b *Broker) groupTopics(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.GroupRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (b *Broker) groupTopics(_ context.Context, h *remoting.GroupRequest) (*remoting.Command, error) {
 	return bodyResponse(&remoting.TopicList{TopicList: b.offsets.Topics(h.Group), BrokerAddr: b.addr}), nil
 }
 
 // groupSubscription answers 345 QUERY_SUBSCRIPTION_BY_CONSUMER.
-func (b *Broker) groupSubscription(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.SubscriptionRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (b *Broker) groupSubscription(_ context.Context, h *remoting.SubscriptionRequest) (*remoting.Command, error) {
 	body := remoting.SubscriptionAnswer{Group: h.Group, Topic: h.Topic}
 	if s := b.clients.Members.Subscription(h.Group, h.Topic); s != nil {
 		d := s.Data()
@@ -209,11 +173,7 @@ func (b *Broker) groupSubscription(_ context.Context, _ *remoting.Conn, cmd *rem
 }
 
 // consumeQueue answers 321 QUERY_CONSUME_QUEUE with units of a queue.
-func (b *Broker) consumeQueue(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.QueryQueueRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (b *Broker) consumeQueue(ctx context.Context, h *remoting.QueryQueueRequest) (*remoting.Command, error) {
 	first, end, err := b.store.QueueRange(h.Topic, h.QueueID)
 	if errors.Is(err, gantry.ErrNotFound) {
 		return nil, remoting.Errorf(remoting.CodeSystemError, "%d@%s is not exist!", h.QueueID, h.Topic)

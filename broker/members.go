@@ -39,7 +39,7 @@ func (b *Broker) connectionClosed(c *remoting.Conn, _ error) {
 // heartBeat answers 34 HEART_BEAT (upstream: ClientManageProcessor).
 func (b *Broker) heartBeat(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
 	var pending ops.RetryTopics
-	resp, err := b.body(func(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
+	resp, err := b.gated(func(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
 		return b.applyHeartbeat(c, cmd, &pending)
 	})(ctx, c, cmd)
 	// The wait is outside of the gate, where it would keep other large heartbeats out.
@@ -94,11 +94,7 @@ func (b *Broker) unregisterClient(_ context.Context, c *remoting.Conn, cmd *remo
 
 // consumerList answers 38 GET_CONSUMER_LIST_BY_GROUP, from which each member
 // computes which queues are its own.
-func (b *Broker) consumerList(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.ConsumerGroupRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (b *Broker) consumerList(_ context.Context, h *remoting.ConsumerGroupRequest) (*remoting.Command, error) {
 	ids := b.clients.Members.ClientIDs(h.ConsumerGroup)
 	if len(ids) == 0 {
 		return nil, remoting.Errorf(remoting.CodeSystemError, "no consumer for this group, %s", h.ConsumerGroup)
@@ -108,21 +104,13 @@ func (b *Broker) consumerList(_ context.Context, _ *remoting.Conn, cmd *remoting
 
 // checkClientConfig answers 46 CHECK_CLIENT_CONFIG: whether the expression of a
 // subscription is one.
-func (b *Broker) checkClientConfig(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var body remoting.CheckClient
-	if err := remoting.DecodeBody(cmd.Body, &body); err != nil {
-		return nil, err
-	}
+func (b *Broker) checkClientConfig(_ context.Context, body *remoting.CheckClient) (*remoting.Command, error) {
 	return success(), b.ops.CheckExpression(body.Subscription.ExpressionType, body.Subscription.SubString)
 }
 
 // lockQueues answers 41 LOCK_BATCH_MQ.
-func (b *Broker) lockQueues(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var body remoting.LockBatch
-	if err := remoting.DecodeBody(cmd.Body, &body); err != nil {
-		return nil, err
-	}
-	got, err := b.clients.Locks.TryLock(&body)
+func (b *Broker) lockQueues(_ context.Context, body *remoting.LockBatch) (*remoting.Command, error) {
+	got, err := b.clients.Locks.TryLock(body)
 	if err != nil {
 		return nil, err
 	}
@@ -130,12 +118,8 @@ func (b *Broker) lockQueues(_ context.Context, _ *remoting.Conn, cmd *remoting.C
 }
 
 // unlockQueues answers 42 UNLOCK_BATCH_MQ.
-func (b *Broker) unlockQueues(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var body remoting.LockBatch
-	if err := remoting.DecodeBody(cmd.Body, &body); err != nil {
-		return nil, err
-	}
-	if err := b.clients.Locks.Unlock(&body); err != nil {
+func (b *Broker) unlockQueues(_ context.Context, body *remoting.LockBatch) (*remoting.Command, error) {
+	if err := b.clients.Locks.Unlock(body); err != nil {
 		return nil, err
 	}
 	return success(), nil

@@ -9,11 +9,7 @@ import (
 )
 
 // queryConsumerOffset answers 14 QUERY_CONSUMER_OFFSET.
-func (b *Broker) queryConsumerOffset(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.QueryOffsetRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (b *Broker) queryConsumerOffset(_ context.Context, h *remoting.QueryOffsetRequest) (*remoting.Command, error) {
 	off, err := b.ops.ConsumerOffset(h.ConsumerGroup, h.Topic, h.QueueID, h.SetZeroIfNotFound)
 	return offsetResponse(off), err
 }
@@ -23,11 +19,7 @@ func offsetResponse(off int64) *remoting.Command {
 }
 
 // updateConsumerOffset answers 15 UPDATE_CONSUMER_OFFSET.
-func (b *Broker) updateConsumerOffset(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.UpdateOffsetRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (b *Broker) updateConsumerOffset(_ context.Context, h *remoting.UpdateOffsetRequest) (*remoting.Command, error) {
 	resetPending, err := b.ops.CommitOffset(h.ConsumerGroup, h.Topic, h.QueueID, h.CommitOffset)
 	if resetPending {
 		return remoting.NewResponse(remoting.CodeSuccess, "Offset has been previously reset"), nil
@@ -36,30 +28,18 @@ func (b *Broker) updateConsumerOffset(_ context.Context, _ *remoting.Conn, cmd *
 }
 
 // maxOffset answers 30 GET_MAX_OFFSET; that of a queue without messages is 0.
-func (b *Broker) maxOffset(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.MaxOffsetRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (b *Broker) maxOffset(ctx context.Context, h *remoting.MaxOffsetRequest) (*remoting.Command, error) {
 	return offsetResponse(int64(b.ops.QueueEnd(ctx, h.Topic, h.QueueID))), nil
 }
 
 // minOffset answers 31 GET_MIN_OFFSET.
-func (b *Broker) minOffset(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.QueueRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (b *Broker) minOffset(_ context.Context, h *remoting.QueueRequest) (*remoting.Command, error) {
 	first, _ := b.ops.QueueRange(h.Topic, h.QueueID)
 	return offsetResponse(int64(first)), nil
 }
 
 // searchOffset answers 29 SEARCH_OFFSET_BY_TIMESTAMP as 5.x does.
-func (b *Broker) searchOffset(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.SearchOffsetRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (b *Broker) searchOffset(_ context.Context, h *remoting.SearchOffsetRequest) (*remoting.Command, error) {
 	bound := gantry.Lower
 	if strings.EqualFold(h.BoundaryType, "upper") {
 		bound = gantry.Upper
@@ -70,29 +50,17 @@ func (b *Broker) searchOffset(_ context.Context, _ *remoting.Conn, cmd *remoting
 
 // earliestStoreTime answers 32 GET_EARLIEST_MSG_STORETIME: -1 for a queue
 // without messages.
-func (b *Broker) earliestStoreTime(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.QueueRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (b *Broker) earliestStoreTime(_ context.Context, h *remoting.QueueRequest) (*remoting.Command, error) {
 	return headerResponse(&remoting.TimestampResponse{Timestamp: b.ops.EarliestTime(h.Topic, h.QueueID)}), nil
 }
 
 // correctionOffsets answers 308 QUERY_CORRECTION_OFFSET.
-func (b *Broker) correctionOffsets(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.CorrectionOffsetRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (b *Broker) correctionOffsets(_ context.Context, h *remoting.CorrectionOffsetRequest) (*remoting.Command, error) {
 	offsets := b.ops.CorrectionOffsets(h.Topic, h.CompareGroup, strings.Split(h.FilterGroups, ","))
 	return bodyResponse(&remoting.CorrectionOffsets{Offsets: offsets}), nil
 }
 
 // cloneOffsets answers 314 CLONE_GROUP_OFFSET.
-func (b *Broker) cloneOffsets(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.CloneOffsetRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (b *Broker) cloneOffsets(_ context.Context, h *remoting.CloneOffsetRequest) (*remoting.Command, error) {
 	return success(), b.ops.CloneOffsets(h.SrcGroup, h.DestGroup, h.Topic)
 }

@@ -11,11 +11,7 @@ import (
 
 // queryMessage answers 12 QUERY_MESSAGE. A client gets older messages by asking
 // again with lastKey set to the position of the first one that it got.
-func (b *Broker) queryMessage(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.QueryMessageRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (b *Broker) queryMessage(ctx context.Context, h *remoting.QueryMessageRequest) (*remoting.Command, error) {
 	opts := gantry.QueryOptions{
 		From: max(h.BeginTimestamp, 0), To: h.EndTimestamp,
 		Max:       int(h.MaxNum),
@@ -43,11 +39,7 @@ func (b *Broker) queryMessage(ctx context.Context, _ *remoting.Conn, cmd *remoti
 }
 
 // viewMessage answers 33 VIEW_MESSAGE_BY_ID.
-func (b *Broker) viewMessage(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.ViewMessageRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (b *Broker) viewMessage(ctx context.Context, h *remoting.ViewMessageRequest) (*remoting.Command, error) {
 	rec, err := b.ops.RecordAt(ctx, message.PhysicalOffset(h.Offset))
 	resp := success()
 	resp.Body = rec

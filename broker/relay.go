@@ -82,11 +82,7 @@ func (b *Broker) relay(ctx context.Context, cmd *remoting.Command, group, client
 
 // consumerStatus answers 223 INVOKE_BROKER_TO_GET_CONSUMER_STATUS: the offsets
 // that the clients of a group have in memory.
-func (b *Broker) consumerStatus(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.ConsumerStatusRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (b *Broker) consumerStatus(ctx context.Context, h *remoting.ConsumerStatusRequest) (*remoting.Command, error) {
 	members := b.clients.Members.Of(h.Group)
 	if len(members) == 0 {
 		return nil, remoting.Errorf(remoting.CodeSystemError, "No Any Consumer online in the consumer group: [%s]", h.Group)
@@ -108,7 +104,7 @@ func (b *Broker) consumerStatus(ctx context.Context, _ *remoting.Conn, cmd *remo
 		}
 		wg.Go(func() {
 			defer b.relays.Leave()
-			status, err := b.statusOf(ctx, m, &h)
+			status, err := b.statusOf(ctx, m, h)
 			if err != nil {
 				b.log.Info("client does not say where it is", "group", h.Group, "client", m.ID, "err", err)
 				return
@@ -138,11 +134,7 @@ func (b *Broker) statusOf(ctx context.Context, m membership.Member, h *remoting.
 }
 
 // resetOffset answers 222 INVOKE_BROKER_TO_RESET_OFFSET.
-func (b *Broker) resetOffset(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.ResetOffsetRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (b *Broker) resetOffset(_ context.Context, h *remoting.ResetOffsetRequest) (*remoting.Command, error) {
 	offsets, applied, err := b.ops.ResetOffsets(ops.ResetRequest{
 		Group: h.Group, Topic: h.Topic, QueueID: h.QueueID, Offset: h.Offset, Timestamp: h.Timestamp, Force: h.IsForce,
 	})
@@ -154,7 +146,7 @@ func (b *Broker) resetOffset(_ context.Context, _ *remoting.Conn, cmd *remoting.
 		table[b.queue(h.Topic, id)] = to
 	}
 	if !applied {
-		if err := b.resetClients(&h, table); err != nil {
+		if err := b.resetClients(h, table); err != nil {
 			return nil, err
 		}
 	}

@@ -16,11 +16,7 @@ import (
 const versionDesc = "V5_3_3"
 
 // statsData answers 315 VIEW_BROKER_STATS_DATA.
-func (b *Broker) statsData(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.StatsDataRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (b *Broker) statsData(_ context.Context, h *remoting.StatsDataRequest) (*remoting.Command, error) {
 	c := b.stats.find(h.StatsName, h.StatsKey)
 	if c == nil {
 		return nil, remoting.Errorf(remoting.CodeSystemError, "The stats <%s> <%s> not exist", h.StatsName, h.StatsKey)

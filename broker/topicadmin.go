@@ -11,11 +11,7 @@ import (
 )
 
 // createTopic answers 17 UPDATE_AND_CREATE_TOPIC.
-func (b *Broker) createTopic(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.CreateTopicRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (b *Broker) createTopic(ctx context.Context, h *remoting.CreateTopicRequest) (*remoting.Command, error) {
 	attributes, err := metadata.ParseAttributes(h.Attributes)
 	if err != nil {
 		return nil, remoting.Errorf(remoting.CodeInvalidParameter, "%v", err)
@@ -27,20 +23,12 @@ func (b *Broker) createTopic(ctx context.Context, _ *remoting.Conn, cmd *remotin
 }
 
 // createTopics answers 18 UPDATE_AND_CREATE_TOPIC_LIST.
-func (b *Broker) createTopics(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var body remoting.TopicConfigList
-	if err := remoting.DecodeBody(cmd.Body, &body); err != nil {
-		return nil, err
-	}
+func (b *Broker) createTopics(ctx context.Context, body *remoting.TopicConfigList) (*remoting.Command, error) {
 	return success(), b.ops.UpdateTopics(ctx, body.Topics...)
 }
 
 // deleteTopic answers 215 DELETE_TOPIC_IN_BROKER.
-func (b *Broker) deleteTopic(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.TopicRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (b *Broker) deleteTopic(ctx context.Context, h *remoting.TopicRequest) (*remoting.Command, error) {
 	return success(), b.ops.DeleteTopic(ctx, h.Topic)
 }
 
@@ -70,11 +58,7 @@ func page[T any](all map[string]T, asked string, version remoting.DataVersion, f
 
 // allTopics answers 21 GET_ALL_TOPIC_CONFIG, with one page that has them all
 // unless that is too long.
-func (b *Broker) allTopics(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.AllTopicConfigRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (b *Broker) allTopics(_ context.Context, h *remoting.AllTopicConfigRequest) (*remoting.Command, error) {
 	table := b.topics.Table()
 	total := int32(len(table.Topics))
 	resp := bodyResponse(&table)
@@ -87,11 +71,7 @@ func (b *Broker) allTopics(_ context.Context, _ *remoting.Conn, cmd *remoting.Co
 }
 
 // topicConfig answers 351 GET_TOPIC_CONFIG.
-func (b *Broker) topicConfig(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.GetTopicConfigRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (b *Broker) topicConfig(_ context.Context, h *remoting.GetTopicConfigRequest) (*remoting.Command, error) {
 	return bodyOrError(b.ops.Topic(h.Topic))
 }
 
@@ -101,29 +81,17 @@ func (b *Broker) systemTopics(context.Context, *remoting.Conn, *remoting.Command
 }
 
 // updateGroup answers 200 UPDATE_AND_CREATE_SUBSCRIPTIONGROUP.
-func (b *Broker) updateGroup(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var body remoting.GroupConfig
-	if err := remoting.DecodeBody(cmd.Body, &body); err != nil {
-		return nil, err
-	}
-	return success(), b.ops.UpdateGroups(body)
+func (b *Broker) updateGroup(_ context.Context, body *remoting.GroupConfig) (*remoting.Command, error) {
+	return success(), b.ops.UpdateGroups(*body)
 }
 
 // updateGroups answers 225 UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST.
-func (b *Broker) updateGroups(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var body remoting.GroupConfigList
-	if err := remoting.DecodeBody(cmd.Body, &body); err != nil {
-		return nil, err
-	}
+func (b *Broker) updateGroups(_ context.Context, body *remoting.GroupConfigList) (*remoting.Command, error) {
 	return success(), b.ops.UpdateGroups(body.Groups...)
 }
 
 // allGroups answers 201 GET_ALL_SUBSCRIPTIONGROUP_CONFIG, as allTopics does.
-func (b *Broker) allGroups(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.AllGroupConfigRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (b *Broker) allGroups(_ context.Context, h *remoting.AllGroupConfigRequest) (*remoting.Command, error) {
 	table := b.groups.Table()
 	total := int32(len(table.Groups))
 	resp := bodyResponse(&table)
@@ -136,20 +104,12 @@ func (b *Broker) allGroups(_ context.Context, _ *remoting.Conn, cmd *remoting.Co
 }
 
 // groupConfig answers 352 GET_SUBSCRIPTIONGROUP_CONFIG.
-func (b *Broker) groupConfig(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.GroupRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (b *Broker) groupConfig(_ context.Context, h *remoting.GroupRequest) (*remoting.Command, error) {
 	return bodyOrError(b.ops.Group(h.Group))
 }
 
 // groupForbidden answers 353 UPDATE_AND_GET_GROUP_FORBIDDEN.
-func (b *Broker) groupForbidden(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.GroupForbiddenRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (b *Broker) groupForbidden(_ context.Context, h *remoting.GroupForbiddenRequest) (*remoting.Command, error) {
 	if h.Readable != "" {
 		readable, err := strconv.ParseBool(h.Readable)
 		if err != nil {
@@ -163,10 +123,6 @@ func (b *Broker) groupForbidden(_ context.Context, _ *remoting.Conn, cmd *remoti
 }
 
 // deleteGroup answers 207 DELETE_SUBSCRIPTIONGROUP.
-func (b *Broker) deleteGroup(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.DeleteGroupRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (b *Broker) deleteGroup(_ context.Context, h *remoting.DeleteGroupRequest) (*remoting.Command, error) {
 	return success(), b.ops.DeleteGroup(h.GroupName, h.CleanOffset)
 }

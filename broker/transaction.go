@@ -10,11 +10,7 @@ import (
 
 // endTransaction answers 37 END_TRANSACTION. As in RocketMQ, an unknown outcome gets
 // no answer; the producer will be asked later.
-func (b *Broker) endTransaction(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var req remoting.EndTransactionRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &req); err != nil {
-		return nil, err
-	}
+func (b *Broker) endTransaction(ctx context.Context, req *remoting.EndTransactionRequest) (*remoting.Command, error) {
 	switch req.CommitOrRollback {
 	case remoting.TransactionCommit, remoting.TransactionRollback:
 		wasOver, err := b.ops.EndTransaction(ctx, ops.EndRequest{
@@ -33,11 +29,7 @@ func (b *Broker) endTransaction(ctx context.Context, _ *remoting.Conn, cmd *remo
 }
 
 // resumeCheck answers 323 RESUME_CHECK_HALF_MESSAGE.
-func (b *Broker) resumeCheck(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var req remoting.ResumeCheckRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &req); err != nil {
-		return nil, err
-	}
+func (b *Broker) resumeCheck(ctx context.Context, req *remoting.ResumeCheckRequest) (*remoting.Command, error) {
 	if err := b.ops.ResumeCheck(ctx, req.MsgID); err != nil {
 		return nil, remoting.Errorf(remoting.CodeSystemError, "Put message back to %s failed: %v", message.HalfTopic, err)
 	}
