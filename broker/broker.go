@@ -63,12 +63,12 @@ type Options struct {
 	// configuration's.
 	Limits remoting.Limits
 
-	FS     vfs.FS       // nil: the operating system; internal type, so ours to set
+	FS     vfs.FS       // nil: the operating system; only this module can set it
 	Logger *slog.Logger // nil: discard
 	// Now is the clock in ms since 1970; nil is the system's.
 	Now func() int64
 
-	dialNames func(ctx context.Context, network, addr string) (net.Conn, error) // to name servers; nil but in tests
+	dialNames func(ctx context.Context, network, addr string) (net.Conn, error) // set by tests
 }
 
 // Broker is a running broker. Start makes it, Shutdown ends it.
@@ -131,7 +131,7 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 	if err != nil {
 		return nil, err
 	}
-	// The ports first: they are cheap to try, and message ids need them.
+	// The ports are opened first: that fails fast, and message ids contain the port.
 	main, vip, err := listen(b.config().BindAddress, b.config().ListenPort)
 	if err != nil {
 		return nil, err
@@ -222,7 +222,7 @@ func (b *Broker) resolve(ctx context.Context, a net.Addr) error {
 		}
 		ip = ips[0]
 		for _, other := range ips {
-			if other.Unmap().Is4() { // which every client reads
+			if other.Unmap().Is4() { // some clients read only IPv4
 				ip = other
 				break
 			}
@@ -233,8 +233,7 @@ func (b *Broker) resolve(ctx context.Context, a net.Addr) error {
 	return nil
 }
 
-// open opens the store, whose lock keeps others away from the directory, and
-// reads the state beside it.
+// open opens and locks the store, then reads the files under config/.
 func (b *Broker) open(ctx context.Context) (err error) {
 	b.stats = newStats(b)
 	b.metrics = newMetrics(b)
@@ -244,7 +243,7 @@ func (b *Broker) open(ctx context.Context) (err error) {
 	if so.Now == nil {
 		so.Now = b.opts.Now
 	}
-	var topics atomic.Pointer[metadata.Topics] // until then the store itself knows from the file
+	var topics atomic.Pointer[metadata.Topics] // nil while the store opens and reads topics.json itself
 	also := so.IsBatchTopic
 	so.IsBatchTopic = func(name string) bool {
 		t := topics.Load()
@@ -325,7 +324,7 @@ func (b *Broker) topicDefaults() metadata.Defaults {
 	return d
 }
 
-// serverOptions are what the server is made with, handlers apart.
+// serverOptions returns the options of the server, without the handlers.
 func (b *Broker) serverOptions() remoting.ServerOptions {
 	limits := b.opts.Limits
 	limits.IdleTimeout = b.config().IdleTimeout
@@ -337,7 +336,7 @@ func (b *Broker) serverOptions() remoting.ServerOptions {
 	}
 }
 
-// serve starts everything that runs beside the requests, and the listeners.
+// serve starts the background loops and the listeners.
 func (b *Broker) serve(listeners ...net.Listener) error {
 	opts := b.serverOptions()
 	opts.Mux, opts.Observe = b.handlers(), b.metrics.observe
@@ -367,7 +366,7 @@ func (b *Broker) serve(listeners ...net.Listener) error {
 	return nil
 }
 
-// config returns the configuration of this moment. It is not to be changed.
+// config returns the configuration in force. The caller must not change it.
 func (b *Broker) config() *Config { return b.cfg.Load() }
 
 // setConfig puts c in force.

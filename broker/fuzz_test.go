@@ -41,7 +41,7 @@ func (z *fuzzed) get(t testing.TB) *remoting.Client {
 		t.Fatal(err)
 	}
 	r := &rig{t: t, b: b}
-	p := r.newPeerOf("c") // who answers what the broker asks
+	p := r.newPeerOf("c") // answers the broker's requests
 	z.b, z.client, z.used = b, p.client, 0
 	return z.client
 }

@@ -8,10 +8,9 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// inline chooses the requests that are answered on the goroutine that reads the
-// connection since they wait for nothing: the commits of a client, which so take
-// effect in the order in which it sent them, and sends that wait for no sync and
-// make no topic.
+// inline chooses the requests that run on the goroutine that reads the connection:
+// offset commits and queries, which then keep the client's order, and sends that
+// wait for no sync and create no topic.
 func (b *Broker) inline(cmd *remoting.Command) bool {
 	switch cmd.Code {
 	case remoting.ReqUpdateConsumerOffset, remoting.ReqQueryConsumerOffset:

@@ -193,7 +193,7 @@ func TestHoldBound(t *testing.T) {
 			synctest.Wait()
 		}
 		r.refused(remoting.CodeSystemBusy, remoting.ReqPullMessage, holdHeader("T", 0, 0), nil)
-		// Who waits is answered in time, and then there is room.
+		// The held pulls are answered in time, and then there is room.
 		for i, d := range done {
 			if resp := await(t, d); resp.Code != remoting.CodePullNotFound {
 				t.Errorf("held pull %d: %v", i, resp)

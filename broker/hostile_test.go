@@ -194,8 +194,8 @@ func TestNeverReads(t *testing.T) {
 	waitFor(t, func() bool { return b.server.Stats().Conns == 1 }) // the silent ones are closed
 }
 
-// TestJSONBombs: bodies that are small and mean much are refused, whoever reads
-// them, without taking much memory.
+// TestJSONBombs: every handler refuses small bodies that decode to much,
+// without taking much memory.
 func TestJSONBombs(t *testing.T) {
 	r := startRig(t)
 	deep := func(open, shut string) []byte {
@@ -226,7 +226,7 @@ func TestJSONBombs(t *testing.T) {
 		remoting.ReqUpdateAndCreateTopicList, remoting.ReqUpdateAndCreateSubscriptionGroup, remoting.ReqUpdateSubscriptionGroupList,
 		remoting.ReqUpdateBrokerConfig,
 	}
-	// In lists of configurations members that nobody knows are ignored, and then
+	// In lists of configurations unknown members are ignored, and then
 	// nothing is left.
 	strict := []int32{remoting.ReqHeartBeat, remoting.ReqLockBatchMQ, remoting.ReqUnlockBatchMQ, remoting.ReqUpdateAndCreateSubscriptionGroup}
 	var heap runtime.MemStats
@@ -401,7 +401,7 @@ var allFieldNames = strings.Fields(`a b c d e f g h i j l n topic group groupNam
 	brokerName topicSeq dataVersion maxTopicNum groupSeq maxGroupNum name value namespace compareGroup filterGroups`)
 
 // TestSlowFrames: a frame that arrives byte by byte, or never to its end, holds up
-// nobody else and is not waited for without end.
+// no other client and is not waited for without end.
 func TestSlowFrames(t *testing.T) {
 	b := startTCP(t, func(o *Options) { o.Limits.FrameTimeout = 300 * time.Millisecond })
 	half := dialTCP(t, b)

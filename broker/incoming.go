@@ -8,8 +8,8 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// Upper bounds of the sizes of messages, in bytes, and of the times that
-// transactions take, in seconds: upstream's, which calls the latter milliseconds.
+// Bucket bounds of message sizes in bytes and of transaction times in seconds. They
+// are those of RocketMQ, which labels the seconds as milliseconds.
 var (
 	sizeBounds   = []float64{1 << 10, 4 << 10, 512 << 10, 1 << 20, 2 << 20, 4 << 20}
 	finishBounds = []float64{5, 60, 600, 3600, 12 * 3600, 24 * 3600}

@@ -130,7 +130,7 @@ func (r *rig) crash(policy memfs.Policy, change ...func(*Options)) {
 		f(&opts)
 	}
 	r.peer.close()
-	stopBroker(r.t, r.b) // writes into the file system that nobody looks at any more
+	stopBroker(r.t, r.b) // writes into the abandoned file system
 	r.b = openRig(r.t, opts)
 	r.peer = r.newPeer("")
 }
@@ -165,7 +165,7 @@ func (r *rig) newPeerOf(id string) *peer {
 	mux.Handle(func(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
 		select {
 		case p.pushes <- cmd:
-		default: // nobody looks
+		default: // the test does not read them
 		}
 		if p.answer != nil {
 			return p.answer(cmd), nil

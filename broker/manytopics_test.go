@@ -13,7 +13,7 @@ import (
 )
 
 // TestManyTopics: more topics than fit into a frame are registered, and listed
-// for who asks for pages.
+// in pages on request.
 func TestManyTopics(t *testing.T) {
 	const count = 50_000
 	long := strings.Repeat("x", 100)

@@ -29,8 +29,7 @@ func (b *Broker) newRegistry() *membership.Registry {
 	})
 }
 
-// connectionClosed forgets a client, at once: its group has to divide its queues
-// anew.
+// connectionClosed removes a client at once, so that its group can rebalance.
 func (b *Broker) connectionClosed(c *remoting.Conn, _ error) {
 	b.ops.DropPulls(c.Context())
 	b.clients.ConnClosed(c)
@@ -102,8 +101,8 @@ func (b *Broker) consumerList(_ context.Context, h *remoting.ConsumerGroupReques
 	return bodyResponse(&remoting.ConsumerList{ConsumerIDs: ids}), nil
 }
 
-// checkClientConfig answers 46 CHECK_CLIENT_CONFIG: whether the expression of a
-// subscription is one.
+// checkClientConfig answers 46 CHECK_CLIENT_CONFIG, which validates a filter
+// expression.
 func (b *Broker) checkClientConfig(_ context.Context, body *remoting.CheckClient) (*remoting.Command, error) {
 	return success(), b.ops.CheckExpression(body.Subscription.ExpressionType, body.Subscription.SubString)
 }

@@ -22,7 +22,7 @@ func (p *peer) members(group string) ([]string, error) {
 	return body(p.t, resp, new(remoting.ConsumerList)).ConsumerIDs, nil
 }
 
-// TestHeartbeat: what a heartbeat makes, and who hears of it.
+// TestHeartbeat: a heartbeat creates group and retry topic, and notifies the members.
 func TestHeartbeat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startRig(t)
@@ -62,7 +62,7 @@ func TestHeartbeat(t *testing.T) {
 		if ids, _ := a.members("G"); !slices.Equal(ids, []string{"a"}) {
 			t.Errorf("members %v", ids)
 		}
-		// And so is who says farewell; with the last member the group goes.
+		// So is a client that unregisters; with the last member the group goes.
 		a.ok(remoting.ReqUnregisterClient, &remoting.UnregisterClientRequest{ClientID: "a", ConsumerGroup: "G"}, nil)
 		if remark := r.refused(remoting.CodeSystemError, remoting.ReqGetConsumerListByGroup, &remoting.ConsumerGroupRequest{ConsumerGroup: "G"}, nil); remark != "no consumer for this group, G" {
 			t.Errorf("remark %q", remark)
@@ -343,7 +343,7 @@ func TestConsumerStatus(t *testing.T) {
 	})
 }
 
-// TestReply: a reply is pushed to who asked, and kept.
+// TestReply: a reply is pushed to the requester, and kept.
 func TestReply(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startRig(t)

@@ -16,10 +16,9 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// metrics are what Prometheus gets: names and labels are those that a broker of
-// RocketMQ 5.4 shows (upstream: BrokerMetricsConstant, to whose names its
-// exporter adds the unit), so that its dashboards work. What can be read off when
-// it is asked for is; only latencies are kept here.
+// metrics is the Prometheus collector. Names and labels are those of RocketMQ 5.4,
+// so that its dashboards work (upstream: BrokerMetricsConstant). It keeps only
+// latencies; all other values are read during a scrape.
 type metrics struct {
 	b *Broker
 
@@ -47,7 +46,7 @@ type histogram struct {
 
 func newMetrics(b *Broker) *metrics { return &metrics{b: b, latencies: make(map[call]*histogram)} }
 
-// observe is told of each request.
+// observe records the latency of a request.
 func (m *metrics) observe(_ *remoting.Conn, req *remoting.Command, code int32, took time.Duration) {
 	k := call{request: req.Code, response: code, oneway: req.IsOneway()}
 	if isPullCode(req.Code) {
@@ -296,8 +295,8 @@ func (c collector) connections() {
 	}
 }
 
-// versionLabel names the version that a client sends as a number (upstream:
-// MQVersion). The number is the client's to choose, the names are not.
+// versionLabel names the version number of a client (upstream: MQVersion). The set
+// of names is bounded, whatever numbers clients send.
 func versionLabel(v int32) string {
 	const v310, v331, v400, above = 46, 86, 212, 612 // the snapshots before those releases
 	name := ""

@@ -41,7 +41,7 @@ type registrar struct {
 	wg      sync.WaitGroup  // rounds that run
 	lost    chan struct{}   // of capacity 1: a connection has closed
 	failed  chan struct{}   // of capacity 1: a registration has failed
-	// patience is registerPatience but in tests.
+	// patience is registerPatience, except in tests.
 	patience time.Duration
 	// permissions counts the changes of the broker's permission, which is part
 	// of what is registered but no change of a topic.
@@ -82,7 +82,7 @@ type round struct {
 	err    error
 }
 
-// errRegistrarClosed: the broker leaves the name servers.
+// errRegistrarClosed ends the rounds that begin during the shutdown.
 var errRegistrarClosed = errors.New("the broker shuts down")
 
 func newRegistrar(ctx context.Context, b *Broker, addrs []string) *registrar {
@@ -94,7 +94,7 @@ func newRegistrar(ctx context.Context, b *Broker, addrs []string) *registrar {
 	}
 	r.client = remoting.NewClient(remoting.ClientOptions{Options: remoting.Options{
 		Logger: b.log, TLS: b.opts.ClientTLS,
-		// A name server forgets us with the connection.
+		// A name server forgets a broker when its connection closes.
 		OnClose: func(*remoting.Conn, error) {
 			signal(r.lost)
 		},
@@ -102,7 +102,7 @@ func newRegistrar(ctx context.Context, b *Broker, addrs []string) *registrar {
 	return r
 }
 
-// signal sends on a channel of capacity 1, which says that something happened.
+// signal sends on a channel of capacity 1 without blocking.
 func signal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -113,22 +113,22 @@ func signal(c chan struct{}) {
 // changes counts the changes of what is registered.
 func (r *registrar) changes() uint64 { return r.b.topics.Changes() + r.permissions.Load() }
 
-// update has the name servers told what changed before the call, and waits for
-// those that answer as a rule, for a moment only: the others get to know later.
+// update registers all changes made before the call; see registerAndWait.
 func (r *registrar) update(ctx context.Context) {
 	want := r.changes()
-	r.tell(ctx, func(s *nameServer) bool { return s.known.Load() <= want })
+	r.registerAndWait(ctx, func(s *nameServer) bool { return s.known.Load() <= want })
 }
 
-// awaitTopic waits, as update does, until the name servers know a topic, as of
-// a change of the topics. It costs next to nothing when they do.
+// awaitTopic is update for the topics up to one change. It returns at once if the
+// name servers know that change.
 func (r *registrar) awaitTopic(ctx context.Context, change uint64) {
-	r.tell(ctx, func(s *nameServer) bool { return s.knownTopics.Load() <= change })
+	r.registerAndWait(ctx, func(s *nameServer) bool { return s.knownTopics.Load() <= change })
 }
 
-// tell registers with those name servers that lack something and waits for them
-// as long as a client may wait. Failing ones are left to loop.
-func (r *registrar) tell(ctx context.Context, lacks func(*nameServer) bool) {
+// registerAndWait registers with the name servers for which lacks is true and waits
+// at most r.patience. It does not wait for late ones, and leaves failing ones to
+// loop.
+func (r *registrar) registerAndWait(ctx context.Context, lacks func(*nameServer) bool) {
 	var rounds []*round
 	for _, s := range r.servers {
 		if !lacks(s) || s.failing.Load() {
@@ -147,7 +147,7 @@ func (r *registrar) tell(ctx context.Context, lacks func(*nameServer) bool) {
 		select {
 		case <-rd.done:
 		case <-limit.C:
-			r.givenUp(rounds[i:])
+			r.markLate(rounds[i:])
 			return
 		case <-ctx.Done():
 			return
@@ -155,8 +155,8 @@ func (r *registrar) tell(ctx context.Context, lacks func(*nameServer) bool) {
 	}
 }
 
-// givenUp notes which name servers let a request wait in vain.
-func (r *registrar) givenUp(rounds []*round) {
+// markLate marks the name servers whose rounds have not ended.
+func (r *registrar) markLate(rounds []*round) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, rd := range rounds {
@@ -394,9 +394,9 @@ func (r *registrar) loop(ctx context.Context) {
 					r.begin(s)
 				}
 			}
-		case <-r.failed: // the pause is another one
+		case <-r.failed: // recompute the pause
 		case <-r.lost:
-			// At once, but not again and again.
+			// Register at once, but at most once per retryRegister.
 			if now := time.Now(); now.Sub(lost) < retryRegister {
 				if soon := now.Add(retryRegister); soon.Before(next) {
 					next = soon
@@ -425,7 +425,7 @@ func (r *registrar) period() time.Duration {
 	return min(max(r.b.config().RegisterPeriod, 10*time.Second), time.Minute)
 }
 
-// close ends registering: no round runs any more, and none will.
+// close waits for the running rounds and prevents new ones.
 func (r *registrar) close() {
 	r.mu.Lock()
 	r.closed = true
@@ -433,9 +433,8 @@ func (r *registrar) close() {
 	r.wg.Wait()
 }
 
-// unregister takes this broker's topics out of the name servers, as far as they
-// answer soon: the shutdown needs the rest of its time for clients. The registrar
-// is closed.
+// unregister removes this broker from the name servers, after close. It waits only
+// briefly, because the shutdown needs its time for clients.
 func (r *registrar) unregister(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, r.patience)
 	defer cancel()
@@ -460,14 +459,14 @@ func (r *registrar) unregister(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// identity is how this broker calls itself before name servers.
+// identity names this broker in requests to name servers.
 func (b *Broker) identity() remoting.BrokerIdentity {
 	cfg := b.config()
 	return remoting.BrokerIdentity{BrokerName: cfg.BrokerName, BrokerAddr: b.addr, ClusterName: cfg.ClusterName, BrokerID: cfg.BrokerID}
 }
 
-// haAddr is where a slave would ask for replication. Nobody listens there, but
-// registrations name it.
+// haAddr is the replication address that registrations must name. The broker does
+// not listen on it.
 func (b *Broker) haAddr() string {
 	return net.JoinHostPort(b.config().Advertise, strconv.Itoa(int(b.storeHost.Port())+1))
 }

@@ -219,7 +219,7 @@ func TestSlowNameServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	down := l.Addr().String()
-	l.Close() //nolint:errcheck // nobody listens there then
+	l.Close() //nolint:errcheck // leaves a closed port
 	r := startRegistered(t, func(o *Options) {
 		o.Config.NameServers = []string{slow.addr, down}
 		o.Config.RegisterTimeout = 50 * time.Millisecond
@@ -237,7 +237,7 @@ func TestSlowNameServer(t *testing.T) {
 	close(slow.answer)
 	waitFor(t, func() bool { return !r.b.registrar.servers[0].failing.Load() }) // tried again by itself
 	stopBroker(t, r.b)
-	// Whoever asks later gets an error and starts nothing.
+	// A later registration gets an error and starts nothing.
 	rd := r.b.registrar.begin(r.b.registrar.servers[0])
 	if <-rd.done; rd.err == nil {
 		t.Error("a broker that is closed registers")

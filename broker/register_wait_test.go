@@ -75,7 +75,7 @@ func (f *fakeNames) knows(addr, topic string) bool {
 	return slices.Contains(f.known[addr], topic)
 }
 
-// took is how long do runs, in the bubble's time: 0 when it waits for nobody.
+// took is how long do runs, in the bubble's time: 0 when it does not wait.
 func took(do func()) time.Duration {
 	start := time.Now()
 	do()

@@ -93,7 +93,7 @@ func (b *Broker) consumerStatus(ctx context.Context, h *remoting.ConsumerStatusR
 			return nil, remoting.Errorf(remoting.CodeSystemError, "the client does not support this feature. version=%d", m.Version)
 		}
 	}
-	// Asked side by side, so that silent ones cost one wait.
+	// The clients are asked concurrently, so that silent ones cost one timeout.
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	var mu sync.Mutex

@@ -51,7 +51,7 @@ func topicOf(ask *frameRecord) string {
 	return ""
 }
 
-// prepareTopics makes the topics that were there before anybody made them.
+// prepareTopics makes the topics that existed before the recording began.
 func (p *player) prepareTopics() {
 	decided := make(map[string]bool)
 	decide := func(c remoting.TopicConfig, exists bool) {
@@ -94,7 +94,7 @@ func (p *player) prepareTopics() {
 			decide(c, answer.Code == 0)
 		}
 	}
-	// Those whose route nobody asked for.
+	// Topics whose route the recording does not ask for.
 	for ask, answer := range p.exchanges {
 		if ask.ofBroker() && answer.Code != remoting.CodeTopicNotExist && answer.Code != remoting.CodeInvalidParameter && metadata.ValidTopic(topicOf(ask)) == nil {
 			decide(remoting.TopicConfig{TopicName: topicOf(ask), ReadQueueNums: 4, WriteQueueNums: 4, Perm: 6}, ask.Code != remoting.ReqGetTopicConfig || answer.Code == 0)

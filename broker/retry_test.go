@@ -275,7 +275,7 @@ func testSendToRetryTopic(t *testing.T) {
 		t.Errorf("%d transactions are open", n)
 	}
 
-	// Consumption in order: whoever holds a queue gives up.
+	// Consumption in order: the consumer that holds the queue gives up.
 	lock := remoting.LockBatch{ConsumerGroup: "O", ClientID: "c", Queues: []remoting.MessageQueue{{Topic: "T", BrokerName: "broker-a"}}}
 	r.ok(remoting.ReqLockBatchMQ, nil, remoting.EncodeBody(&lock))
 	send("O", 1, math.MaxInt32, "DELAY", "3")

@@ -149,7 +149,7 @@ func threeRates(r [3]float64) string {
 	return fmt.Sprintf("%s %s %s", rate(r[0]), rate(r[1]), rate(r[2]))
 }
 
-// rate prints as Java does: with a point.
+// rate formats a number as Java does, always with a decimal point.
 func rate(f float64) string {
 	s := strconv.FormatFloat(f, 'f', -1, 64)
 	if !strings.Contains(s, ".") {

@@ -11,9 +11,9 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// stats count what the broker does, per topic and per group (upstream:
-// BrokerStatsManager). What is counted on the way of a message costs a lookup
-// and some atomic additions; rates are computed from samples that a loop takes.
+// stats counts messages per topic and per group (upstream: BrokerStatsManager).
+// Counting costs a lookup and some atomic additions; rates are computed from samples
+// that a loop takes.
 type stats struct {
 	b *Broker
 
@@ -53,9 +53,8 @@ type groupStats struct {
 	pulled map[int32]int64 // queue -> the offset up to which messages were given out
 }
 
-// Bounds of what is counted by name, which is the clients' to choose: the samples
-// of a topic or of a group at a topic take some 3 KiB. What comes beyond is
-// counted together, and shown nowhere.
+// Clients choose the names, and the samples of one take some 3 KiB. Names beyond
+// these bounds share one counter that is not shown.
 const (
 	maxCounted = 1 << 14
 	maxPulled  = 1 << 18 // queues with an offset of pulls, of all groups
@@ -116,7 +115,7 @@ func push(ring []sample, s sample, most int) []sample {
 	return append(ring, s)
 }
 
-// item is what happened between the first and the last of some samples.
+// item returns the difference between the first and the last sample.
 func item(ring []sample) remoting.StatsItem {
 	if len(ring) < 2 {
 		return remoting.StatsItem{}
@@ -165,8 +164,8 @@ type dailyTotals struct {
 	today, yesterday struct{ puts, gets int64 }
 }
 
-// look notes that a day has begun if it has since the last look.
-func (m *dailyTotals) look(now time.Time, puts, gets int64) {
+// roll starts a new day if the date has changed since the last call.
+func (m *dailyTotals) roll(now time.Time, puts, gets int64) {
 	date := now.Format(time.DateOnly)
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -301,8 +300,7 @@ func (s *stats) QueuesRemoved(topic string) {
 // SentBack implements ops.Observer.
 func (s *stats) SentBack(group, topic string) { s.group(group, topic).sentBack.add(1) }
 
-// loop takes the samples. What belongs to topics and groups that are gone is
-// forgotten on the way.
+// loop takes the samples and drops the counters of deleted topics and groups.
 func (s *stats) loop(ctx context.Context) {
 	t := time.NewTicker(samplePause)
 	defer t.Stop()
@@ -319,7 +317,7 @@ func (s *stats) loop(ctx context.Context) {
 func (s *stats) sample(n int) {
 	s.putLatency.sample()
 	now := s.b.now()
-	s.dailyTotals.look(time.UnixMilli(now), s.puts.sum.Load(), s.gets.sum.Load())
+	s.dailyTotals.roll(time.UnixMilli(now), s.puts.sum.Load(), s.gets.sum.Load())
 	s.mu.Lock()
 	maps.DeleteFunc(s.topics, func(name string, _ *topicStats) bool { _, ok := s.b.topics.Get(name); return !ok })
 	maps.DeleteFunc(s.groups, func(k groupTopic, g *groupStats) bool {

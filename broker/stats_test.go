@@ -167,7 +167,7 @@ func TestMetrics(t *testing.T) {
 		held := r.later(remoting.ReqPullMessage, holdHeader("T", 1, 0))
 		synctest.Wait()
 
-		// Codes of nobody, and answers of a client with codes of its own.
+		// Unknown codes, and answers of a client with codes of its own.
 		r.call(123456, nil, nil)
 		i := int32(0)
 		p.answer = func(*remoting.Command) *remoting.Command { i++; return remoting.NewResponse(7000+i, "") }

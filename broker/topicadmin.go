@@ -32,13 +32,13 @@ func (b *Broker) deleteTopic(ctx context.Context, h *remoting.TopicRequest) (*re
 	return success(), b.ops.DeleteTopic(ctx, h.Topic)
 }
 
-// maxPage is the largest answer with all topics or groups, in bytes. Beyond it,
-// who asks for pages gets them; a frame would have no room for much more.
+// maxPage is the size in bytes above which the list of topics or groups is split
+// into pages, if the client supports pages. A frame holds little more.
 const maxPage = 8 << 20
 
-// page returns the part of all that a request for a page means: from the given
-// one on, by name, at most most of them. It begins anew when the request speaks
-// of another version. Java's client ends when one is left, so that comes along.
+// page returns up to most entries from index from on, sorted by name. It starts over
+// if the request names another version. A single remaining entry is included,
+// because Java's client would not ask for it.
 func page[T any](all map[string]T, asked string, version remoting.DataVersion, from, most int32) map[string]T {
 	var v remoting.DataVersion
 	if err := remoting.DecodeBody([]byte(asked), &v); err != nil || v != version || from < 0 {

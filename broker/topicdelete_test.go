@@ -12,7 +12,7 @@ import (
 )
 
 // TestTopicMadeAgain: a topic that was deleted and made again begins at offset 0
-// and shows nothing of the one before, also after a crash; whoever waited for its
+// and shows nothing of the one before, also after a crash; a pull held for its
 // messages is answered.
 func TestTopicMadeAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

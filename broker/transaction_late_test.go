@@ -96,7 +96,7 @@ func TestLateCommitsAtOnce(t *testing.T) {
 	})
 }
 
-// TestLateCommitWithImmunity: when nobody is asked any more, a commit counts also
+// TestLateCommitWithImmunity: after the last check, a commit counts also
 // after the time in which it may come unasked.
 func TestLateCommitWithImmunity(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -200,7 +200,7 @@ func TestOpenHalfOutlivesFile(t *testing.T) {
 		r.createTopic("T", 1)
 		r.begin("T", "m")
 		r.begin("T", "immune", propImmunity, "99999999")
-		for range 6 { // nobody of the group is there
+		for range 6 { // no producer is connected
 			r.send("T", 0, strings.Repeat("x", 40<<10))
 			time.Sleep(45 * time.Minute)
 			if _, err := r.b.store.Clean(t.Context(), gantry.CleanOptions{AnyHour: true}); err != nil {

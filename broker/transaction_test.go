@@ -232,14 +232,14 @@ func TestTransactionCheck(t *testing.T) {
 }
 
 // TestTransactionLimits: after so many questions without an answer a half message
-// is put aside, where nobody is asked any more; while no producer is connected no
+// is put aside and no longer checked; while no producer is connected no
 // question is used up, but not for ever.
 func TestTransactionLimits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startRig(t, quickChecks, func(o *Options) { o.Config.TransactionCheckMax = 3 })
 		r.createTopic("T", 1)
 		x := r.begin("T", "m")
-		time.Sleep(10 * time.Minute) // nobody is there
+		time.Sleep(10 * time.Minute) // no producer is connected
 		r.wantOpen(1)
 		p := r.newPeer("producer")
 		p.heartbeat("PG")

@@ -35,38 +35,35 @@ const (
 	maxOps = 1 << 16
 )
 
-// transactions know the half messages whose outcome is open (upstream:
+// transactions tracks the half messages whose outcome is open (upstream:
 // TransactionalMessageServiceImpl).
 //
-// A half message waits in queue 0 of the half topic until its producer commits
-// or rolls back; a message in the op topic then says that it is over. The
-// consumer offset of CID_RMQ_SYS_TRANS in the half topic is a position before
-// which none is open, that in the op topic one before which nothing is needed.
-// A half message that has waited for too long is put once more at the end of its
-// queue, and its producer is asked for the outcome of the copy. One whose end is
-// far behind is copied too, so that the positions move on.
+// A half message waits in queue 0 of the half topic until its producer commits or
+// rolls back; a message in the op topic then marks it as ended. A start reads both
+// topics from the consumer offsets of CID_RMQ_SYS_TRANS. A half message that has
+// waited too long is copied to the end of its queue, and its producer is asked about
+// the copy. One that lies far behind is copied too, so that the offsets can advance.
 //
-// All copies of a half message are one transaction, known by the offset of the
-// first, which each copy names: an outcome may name any of them. As long as one
-// of them is in the log its producer can commit, also after the broker has given
-// up asking. The message is delivered once: a commit of what is not open any more
-// first looks for the committed message in the log.
+// All copies of a half message are one transaction, identified by the offset of the
+// first; an outcome may name any of them. The producer can commit as long as one
+// copy is in the log, also after the broker has stopped asking. Such a late commit
+// first searches the log for an earlier one, so the message is delivered once.
 type transactions struct {
 	b *Broker
 
-	mu      sync.Mutex
-	freed   *sync.Cond // some half is not ending any more; on mu
-	open    map[message.QueueOffset]*half
-	openOf  map[unique.Handle[string]]int // by the topic that they are meant for
-	order   []place                       // of open, sorted; may hold places that are left
-	ops     []op                          // those that may be needed, about in order
-	left    []step                        // those that a crash of the machine may undo
-	looking map[string]bool               // transactionIDs whose commit somebody looks for, or applies after that
-	putting map[queueEnds]int             // puts under way, by the ends of the queues when they began
-	halfEnd message.QueueOffset
-	opEnd   message.QueueOffset
-	stats   TransactionStats
-	javas   javaCopies
+	mu         sync.Mutex
+	freed      *sync.Cond // on mu; signalled when a claim or a commit lock is released
+	open       map[message.QueueOffset]*half
+	openOf     map[unique.Handle[string]]int // by the topic that they are meant for
+	order      []place                       // of the open halves, sorted; may hold stale places
+	ops        []op                          // op messages that a start may need, roughly in order
+	unsynced   []step                        // steps that a crash of the machine may undo
+	committing map[string]bool               // by transactionID; see lockCommit
+	putting    map[queueEnds]int             // puts under way, by the ends of the queues when they began
+	halfEnd    message.QueueOffset
+	opEnd      message.QueueOffset
+	stats      TransactionStats
+	javaCopies javaCopies
 }
 
 // TransactionStats count since the start.
@@ -75,27 +72,27 @@ type TransactionStats struct {
 	Open                                                 int
 }
 
-// half is an open half message. Its fields are guarded by transactions.mu;
-// whoever has claimed it may read them without.
+// half is an open half message. transactions.mu guards its fields; the goroutine
+// that has claimed it may read them without the lock.
 type half struct {
 	first    message.QueueOffset // of the half message as it came
 	offset   message.QueueOffset // of its latest copy
 	physical message.PhysicalOffset
-	stored   int64                 // ms: when its latest copy was
+	stored   int64                 // ms: store time of its latest copy
 	due      int64                 // ms: to be checked from then on
-	absent   int64                 // ms: since when no producer could be asked; 0: one could
+	absent   int64                 // ms: since when no producer is connected; 0 if one is
 	group    unique.Handle[string] // of producers
-	topic    unique.Handle[string] // that it is meant for
-	ending   bool                  // somebody has claimed it
+	topic    unique.Handle[string] // where a commit delivers it
+	claimed  bool                  // a goroutine is ending, checking or moving it
 	// restored says that its commit may be in the log already: it comes from
 	// before the last start, or was over before.
 	restored bool
-	looked   bool // a check has looked for that commit
+	searched bool // a check has looked for that commit
 	late     bool // it is not open; its producer commits it all the same
 }
 
-// place says that a half was at an offset; it is there if that is its offset
-// still.
+// place is an offset that a half has had. It is stale once the half has moved or
+// ended.
 type place struct {
 	offset message.QueueOffset
 	half   *half
@@ -104,8 +101,8 @@ type place struct {
 // op says that the transaction whose latest copy was at half is over.
 type op struct{ offset, half message.QueueOffset }
 
-// step says that a half message has left its place, for a copy or for good, by a
-// record that ends at end.
+// step records that the half message at from was copied or ended by a record that
+// ends at end.
 type step struct {
 	from message.QueueOffset
 	end  message.PhysicalOffset
@@ -116,7 +113,7 @@ func stepBy(from message.QueueOffset, res gantry.PutResult) step {
 }
 
 func newTransactions(b *Broker) *transactions {
-	t := &transactions{b: b, open: make(map[message.QueueOffset]*half), openOf: make(map[unique.Handle[string]]int), looking: make(map[string]bool)}
+	t := &transactions{b: b, open: make(map[message.QueueOffset]*half), openOf: make(map[unique.Handle[string]]int), committing: make(map[string]bool)}
 	t.putting = make(map[queueEnds]int)
 	t.freed = sync.NewCond(&t.mu)
 	return t
@@ -131,7 +128,7 @@ func (b *Broker) sendHalf(ctx context.Context, m *message.Message) (SendResult, 
 	h := *m
 	h.Topic, h.QueueID = message.HalfTopic, 0
 	h.SysFlag &^= message.TxRollback
-	// What says of which message this one is a copy is ours to write.
+	// A client must not make its message pass for a copy of another.
 	h.Properties = setAll(m.Properties.Delete(propFirst).Delete(propCheckTimes).Delete(message.PropDelay), []string{
 		message.PropRealTopic, m.Topic, message.PropRealQueueID, strconv.Itoa(int(m.QueueID)), propTransactionID, id,
 	})
@@ -139,7 +136,7 @@ func (b *Broker) sendHalf(ctx context.Context, m *message.Message) (SendResult, 
 	return b.sendResult(message.HalfTopic, m.QueueID, id, res, err)
 }
 
-// put stores a new half message and remembers it. restored is that of half.
+// put stores a new half message and tracks it. restored sets half.restored.
 func (t *transactions) put(ctx context.Context, m *message.Message, restored bool) (gantry.PutResult, error) {
 	defer t.endPut(t.beginPut())
 	t.mu.Lock()
@@ -152,7 +149,7 @@ func (t *transactions) put(ctx context.Context, m *message.Message, restored boo
 	if !isStored(err) {
 		return res, err
 	}
-	h := &half{first: res.QueueOffset, group: groupOf(m), topic: meantFor(m), restored: restored}
+	h := &half{first: res.QueueOffset, group: groupOf(m), topic: realTopic(m), restored: restored}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.openLocked(h)
@@ -187,7 +184,7 @@ func groupOf(m *message.Message) unique.Handle[string] {
 	return unique.Make(group)
 }
 
-func meantFor(m *message.Message) unique.Handle[string] {
+func realTopic(m *message.Message) unique.Handle[string] {
 	topic, _ := m.Properties.Get(message.PropRealTopic)
 	return unique.Make(topic)
 }
@@ -197,9 +194,9 @@ func (t *transactions) openLocked(h *half) {
 	t.openOf[h.topic]++
 }
 
-// copyOf puts a claimed half message once more, at the end of its queue. m is
+// putCopy puts a claimed half message once more, at the end of its queue. m is
 // the copy before this one; it is changed into the new one.
-func (t *transactions) copyOf(ctx context.Context, h *half, m *message.Message, due func(storeTime int64) int64) (gantry.PutResult, error) {
+func (t *transactions) putCopy(ctx context.Context, h *half, m *message.Message, due func(storeTime int64) int64) (gantry.PutResult, error) {
 	m.StoreHost = t.b.env.StoreHost
 	m.Properties = m.Properties.Set(propFirst, strconv.FormatInt(int64(h.first), 10)).Set(message.PropWait, "false")
 	defer t.endPut(t.beginPut())
@@ -209,7 +206,7 @@ func (t *transactions) copyOf(ctx context.Context, h *half, m *message.Message, 
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.left = append(t.left, stepBy(h.offset, res))
+	t.unsynced = append(t.unsynced, stepBy(h.offset, res))
 	t.moveLocked(h, &res, due(res.StoreTimestamp))
 	return res, nil
 }
@@ -233,9 +230,9 @@ func (t *transactions) currentLocked(p place) bool {
 	return p.offset == p.half.offset && t.open[p.half.first] == p.half
 }
 
-// due is when a half message that was stored at ms has waited for too long. Its
-// producer's own limit counts from the birth of the message, by the producer's
-// clock, but never from after its storing.
+// due returns when a half message stored at ms is to be checked. A producer's own
+// limit counts from the birth of the message, or from ms if the producer's clock is
+// ahead.
 func (t *transactions) due(m *message.Message, ms int64) int64 {
 	timeout := t.b.env.Config().TransactionTimeout.Milliseconds()
 	own, ok := immunitySeconds(m.Properties)
@@ -243,7 +240,7 @@ func (t *transactions) due(m *message.Message, ms int64) int64 {
 		return ms + timeout
 	}
 	own = max(own, 0) * 1000
-	if kept := t.kept().Milliseconds(); kept > 0 {
+	if kept := t.retention().Milliseconds(); kept > 0 {
 		own = min(own, kept)
 	}
 	return min(max(ms, m.BornTimestamp+own), ms+own)
@@ -261,7 +258,7 @@ func immunity(p message.Properties, timeout time.Duration) (ms int64, ok bool) {
 	return max(own*1000, timeout.Milliseconds()), true
 }
 
-// immunitySeconds is the property as a number. Above a century it is one.
+// immunitySeconds parses the immunity property and limits it to a century.
 func immunitySeconds(p message.Properties) (s int64, ok bool) {
 	const century = 100 * 366 * 24 * 3600
 	v, _ := p.Get(propImmunity)
@@ -303,7 +300,7 @@ func (b *Broker) EndTransaction(ctx context.Context, req EndRequest) (wasOver bo
 		}
 	}
 	if !h.late {
-		t.over(h)
+		t.putOp(h)
 	}
 	if !h.late || !wasOver {
 		t.count(h, req.Commit, age)
@@ -311,8 +308,7 @@ func (b *Broker) EndTransaction(ctx context.Context, req EndRequest) (wasOver bo
 	return wasOver, nil
 }
 
-// load reads the half message that a request speaks of and makes sure that it
-// is the one.
+// load reads the half message that a request names and compares it with the request.
 func (t *transactions) load(req EndRequest) (*message.Ext, error) {
 	m, err := t.b.env.Store.MessageAt(req.At)
 	if err != nil {
@@ -330,26 +326,25 @@ func (t *transactions) load(req EndRequest) (*message.Ext, error) {
 	return &m, nil
 }
 
-// commit puts the message where it was meant to go. again says that it was there
-// already.
-func (t *transactions) commit(ctx context.Context, m *message.Ext, h *half) (again bool, err error) {
-	c, err := t.real(m)
+// commit stores the message in its real topic, unless it was committed before.
+func (t *transactions) commit(ctx context.Context, m *message.Ext, h *half) (before bool, err error) {
+	c, err := t.unwrap(m)
 	if err != nil {
 		return false, err
 	}
 	if h.restored {
 		id := transactionID(m)
-		t.look(id)
-		defer t.looked(id)
-		if again, err = t.applied(ctx, m, c); again || err != nil {
-			return again, err
+		t.lockCommit(id)
+		defer t.unlockCommit(id)
+		if before, err = t.isCommitted(ctx, m, c); before || err != nil {
+			return before, err
 		}
 	}
-	if err := t.b.reachable(ctx, c); err != nil {
+	if err := t.b.makeReachable(ctx, c); err != nil {
 		return false, err
 	}
 	c.Properties = c.Properties.Delete(message.PropRealTopic).Delete(message.PropRealQueueID)
-	if !c.Properties.WaitStoreOK() { // that of a copy
+	if !c.Properties.WaitStoreOK() { // copies are stored with WAIT=false
 		c.Properties = c.Properties.Set(message.PropWait, "true")
 	}
 	c.SysFlag = c.SysFlag&^message.TxRollback | message.TxCommit
@@ -359,8 +354,9 @@ func (t *transactions) commit(ctx context.Context, m *message.Ext, h *half) (aga
 	return false, putError(err)
 }
 
-// real returns a half message as its producer meant it, its properties apart.
-func (t *transactions) real(m *message.Ext) (*message.Message, error) {
+// unwrap returns a half message with its real topic and queue. The properties are
+// unchanged.
+func (t *transactions) unwrap(m *message.Ext) (*message.Message, error) {
 	topic, _ := m.Properties.Get(message.PropRealTopic)
 	id, _ := m.Properties.Get(message.PropRealQueueID)
 	queueID, err := strconv.ParseInt(id, 10, 32)
@@ -374,9 +370,9 @@ func (t *transactions) real(m *message.Ext) (*message.Message, error) {
 	return &c, nil
 }
 
-// over notes on disk that a claimed half message is over. When that fails, its
-// producer is asked again after the next start, and the answer changes nothing.
-func (t *transactions) over(h *half) {
+// putOp stores the op message that ends a claimed half. If that fails, the producer
+// is asked again after the next start.
+func (t *transactions) putOp(h *half) {
 	defer t.endPut(t.beginPut())
 	m := &message.Message{
 		Topic: message.OpHalfTopic, Body: strconv.AppendInt(nil, int64(h.offset), 10),
@@ -391,14 +387,13 @@ func (t *transactions) over(h *half) {
 		return
 	}
 	t.ops = append(t.ops, op{res.QueueOffset, h.offset})
-	t.left = append(t.left, stepBy(h.offset, res))
+	t.unsynced = append(t.unsynced, stepBy(h.offset, res))
 	t.opEnd = max(t.opEnd, res.QueueOffset+1)
 }
 
-// saveOffsets hands the offsets up to which everything is over to the consumer
-// offsets. A half message has left its place only when that is on stable storage,
-// and with it the commit or copy before: the offsets are saved by a sync of
-// their own, and what the machine forgets has to be found again.
+// saveOffsets commits the offsets from which the next start reads the half and op
+// topics. They pass a half message only when its op message or its copy is on stable
+// storage, because the offsets file is synced independently of the log.
 func (t *transactions) saveOffsets() {
 	flushed := t.b.env.Store.Stats().FlushedOffset
 	t.mu.Lock()
@@ -410,8 +405,8 @@ func (t *transactions) saveOffsets() {
 	for at := range t.putting {
 		first, firstOp = min(first, at.half), min(firstOp, at.op)
 	}
-	t.left = slices.DeleteFunc(t.left, func(s step) bool { return s.end <= flushed })
-	for _, s := range t.left {
+	t.unsynced = slices.DeleteFunc(t.unsynced, func(s step) bool { return s.end <= flushed })
+	for _, s := range t.unsynced {
 		first = min(first, s.from)
 	}
 	t.ops = slices.DeleteFunc(t.ops, func(o op) bool { return o.half < first })
@@ -435,9 +430,9 @@ func (t *transactions) firstOpenLocked() message.QueueOffset {
 	return t.order[0].offset
 }
 
-// claimFor claims the transaction that m is of, as its first half message or any
-// copy: a producer may answer late. One that is not open is claimed only if late
-// says so; else the result is nil.
+// claimFor claims the transaction of m, which may be any of its copies, and waits
+// for another claim to end. For a transaction that is not open it returns nil, or
+// with late a half that is not tracked.
 func (t *transactions) claimFor(m *message.Ext, late bool) *half {
 	first, linked := firstOf(m)
 	t.mu.Lock()
@@ -445,15 +440,15 @@ func (t *transactions) claimFor(m *message.Ext, late bool) *half {
 	for {
 		h := t.open[first]
 		if h == nil && !linked {
-			h = t.javas.byID[transactionID(m)]
+			h = t.javaCopies.byID[transactionID(m)]
 		}
 		switch {
 		case h == nil && late:
-			return &half{first: first, physical: m.PhysicalOffset, topic: meantFor(&m.Message), restored: true, late: true}
+			return &half{first: first, physical: m.PhysicalOffset, topic: realTopic(&m.Message), restored: true, late: true}
 		case h == nil:
 			return nil
-		case !h.ending:
-			h.ending = true
+		case !h.claimed:
+			h.claimed = true
 			return h
 		}
 		t.freed.Wait()
@@ -482,32 +477,32 @@ func firstOf(m *message.Ext) (first message.QueueOffset, linked bool) {
 	return own, false
 }
 
-// look waits until nobody else looks for the commit of a transaction, or applies
-// it; looked lets the next one in.
-func (t *transactions) look(id string) {
+// lockCommit lets one goroutine at a time search for the commit of a transaction and
+// apply it.
+func (t *transactions) lockCommit(id string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for t.looking[id] {
+	for t.committing[id] {
 		t.freed.Wait()
 	}
-	t.looking[id] = true
+	t.committing[id] = true
 }
 
-func (t *transactions) looked(id string) {
+func (t *transactions) unlockCommit(id string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	delete(t.looking, id)
+	delete(t.committing, id)
 	t.freed.Broadcast()
 }
 
-// claim makes sure that nobody else ends or checks h meanwhile.
+// claim takes h for the caller alone. It fails if h is claimed or has ended.
 func (t *transactions) claim(h *half) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if h.ending || t.open[h.first] != h {
+	if h.claimed || t.open[h.first] != h {
 		return false
 	}
-	h.ending = true
+	h.claimed = true
 	return true
 }
 
@@ -515,9 +510,9 @@ func (t *transactions) claim(h *half) bool {
 func (t *transactions) release(h *half, gone bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if h.ending = false; gone && t.open[h.first] == h {
+	if h.claimed = false; gone && t.open[h.first] == h {
 		delete(t.open, h.first)
-		t.javas.forget(h)
+		t.javaCopies.forget(h)
 		if t.openOf[h.topic] > 1 {
 			t.openOf[h.topic]--
 		} else {

@@ -41,7 +41,7 @@ func (t *transactions) checkAll(ctx context.Context) {
 	var due []*half
 	t.mu.Lock()
 	for _, p := range t.order {
-		if h := p.half; t.currentLocked(p) && !h.ending && h.due <= now {
+		if h := p.half; t.currentLocked(p) && !h.claimed && h.due <= now {
 			due = append(due, h)
 		}
 	}
@@ -56,10 +56,10 @@ func (t *transactions) checkAll(ctx context.Context) {
 	}
 }
 
-// catchUp moves half messages to the end of their queue that are far behind those
-// that have ended, or would go with their file before their outcome is known. What
-// has ended behind the first open one has to be remembered, and read at the next
-// start; nothing is moved for that while more are open than it would save.
+// catchUp copies old open half messages to the end of their queue. That saves them
+// from retention, and lets the broker forget the transactions that ended behind
+// them. The latter is skipped if it would take more than one copy for two ended
+// transactions.
 func (t *transactions) catchUp(ctx context.Context) {
 	var behind []*half
 	t.mu.Lock()
@@ -78,7 +78,7 @@ func (t *transactions) catchUp(ctx context.Context) {
 		}
 	}
 	t.mu.Unlock()
-	behind = append(behind, t.ageing()...)
+	behind = append(behind, t.nearExpiry()...)
 	for _, h := range behind {
 		if ctx.Err() != nil {
 			return
@@ -89,10 +89,10 @@ func (t *transactions) catchUp(ctx context.Context) {
 	}
 }
 
-// ageing returns the open half messages that have been in the log for half of the
+// nearExpiry returns the open half messages that have been in the log for half of the
 // time for which its files are kept.
-func (t *transactions) ageing() (old []*half) {
-	kept := t.kept()
+func (t *transactions) nearExpiry() (old []*half) {
+	kept := t.retention()
 	if kept < 0 {
 		return nil
 	}
@@ -111,8 +111,8 @@ func (t *transactions) ageing() (old []*half) {
 	return old
 }
 
-// kept is how long records stay in the log; negative: for ever.
-func (t *transactions) kept() time.Duration { return t.b.env.Store.Tuning().Reserved }
+// retention is how long records stay in the log; negative: for ever.
+func (t *transactions) retention() time.Duration { return t.b.env.Store.Tuning().Reserved }
 
 // move copies a half message to the end of its queue and changes nothing else.
 func (t *transactions) move(ctx context.Context, h *half) error {
@@ -123,17 +123,17 @@ func (t *transactions) move(ctx context.Context, h *half) error {
 	defer func() { t.release(h, gone) }()
 	m, err := t.b.env.Store.MessageAt(h.physical)
 	if err != nil {
-		gone = t.lost(err)
+		gone = t.countIfLost(err)
 		return err
 	}
 	due := h.due
-	_, err = t.copyOf(ctx, h, &m.Message, func(int64) int64 { return due })
+	_, err = t.putCopy(ctx, h, &m.Message, func(int64) int64 { return due })
 	return err
 }
 
-// lost reports whether err says that a half message was removed or damaged
+// countIfLost reports whether err says that a half message was removed or damaged
 // before its outcome was known, and counts that.
-func (t *transactions) lost(err error) bool {
+func (t *transactions) countIfLost(err error) bool {
 	if !errors.Is(err, gantry.ErrNotFound) && !errors.Is(err, gantry.ErrCorrupt) {
 		return false
 	}
@@ -141,9 +141,8 @@ func (t *transactions) lost(err error) bool {
 	return true
 }
 
-// check asks the producer for the outcome of h. While none of its group is
-// connected, h waits on, for a day: an absent producer does not use up the
-// checks.
+// check asks a producer for the outcome of h. While none of its group is connected,
+// h waits up to maxAbsence without using up its checks.
 func (t *transactions) check(ctx context.Context, h *half) error {
 	if !t.claim(h) {
 		return nil
@@ -152,35 +151,35 @@ func (t *transactions) check(ctx context.Context, h *half) error {
 	defer func() { t.release(h, gone) }()
 	ask := t.b.env.FindProducer(h.group.Value())
 	present := ask != nil
-	waited := t.wait(h, present)
-	if !present && (!h.restored || h.looked) && waited < maxAbsence {
+	waited := t.noteAbsence(h, present)
+	if !present && (!h.restored || h.searched) && waited < maxAbsence {
 		return nil
 	}
 	m, err := t.b.env.Store.MessageAt(h.physical)
 	if err != nil {
-		if gone = t.lost(err); gone {
+		if gone = t.countIfLost(err); gone {
 			return fmt.Errorf("the half message is lost: %w", err)
 		}
 		return err
 	}
-	c, err := t.real(&m)
+	c, err := t.unwrap(&m)
 	if err != nil {
 		gone = true
 		t.add(&t.stats.Lost)
 		return err
 	}
-	if h.restored && !h.looked {
-		again, err := t.applied(ctx, &m, c)
+	if h.restored && !h.searched {
+		before, err := t.isCommitted(ctx, &m, c)
 		if err != nil {
 			return err
 		}
-		if again {
+		if before {
 			gone = true
-			t.over(h)
+			t.putOp(h)
 			t.count(h, true, t.b.env.Now()-m.BornTimestamp)
 			return nil
 		}
-		h.looked = true // later commits look for themselves
+		h.searched = true // later commits look for themselves
 	}
 	times := checkTimes(m.Properties)
 	switch {
@@ -190,22 +189,22 @@ func (t *transactions) check(ctx context.Context, h *half) error {
 	case !present:
 		return nil
 	}
-	// Upstream asks for a copy, whose number of checks is one higher, and so
-	// do we: the queue moves on, and the number survives a crash.
-	again := m.Message
-	again.Properties = again.Properties.Set(propCheckTimes, strconv.FormatInt(times+1, 10))
-	res, err := t.copyOf(ctx, h, &again, func(ms int64) int64 { return t.due(&again, ms) })
+	// As in RocketMQ the check names a new copy with a higher count, so the queue
+	// advances and the count survives a crash.
+	copied := m.Message
+	copied.Properties = copied.Properties.Set(propCheckTimes, strconv.FormatInt(times+1, 10))
+	res, err := t.putCopy(ctx, h, &copied, func(ms int64) int64 { return t.due(&copied, ms) })
 	if err != nil {
 		return err
 	}
 	t.add(&t.stats.Checks)
-	c.Properties = again.Properties
+	c.Properties = copied.Properties
 	return ask(Check{Message: *c, Half: res})
 }
 
-// wait notes whether a producer could be asked, and returns for how long none
-// could.
-func (t *transactions) wait(h *half, present bool) time.Duration {
+// noteAbsence records whether a producer is connected, and returns for how long none
+// has been.
+func (t *transactions) noteAbsence(h *half, present bool) time.Duration {
 	now := t.b.env.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -228,9 +227,8 @@ func checkTimes(p message.Properties) int64 {
 	return max(n, 0)
 }
 
-// giveUp moves a half message whose producer never gave an outcome to the topic
-// for such messages, where an administrator finds it. Nobody is asked any more; the
-// producer can commit it still.
+// giveUp moves a half message without an outcome to TRANS_CHECK_MAX_TIME_TOPIC. The
+// checks stop, but the producer can still commit it.
 func (t *transactions) giveUp(ctx context.Context, m *message.Ext, h *half) (bool, error) {
 	topic, created, err := t.b.env.Topics.CreateTransCheckMaxTime()
 	if err != nil {
@@ -245,7 +243,7 @@ func (t *transactions) giveUp(ctx context.Context, m *message.Ext, h *half) (boo
 	if _, err := t.b.putAgain(ctx, &last); !isStored(err) {
 		return false, err
 	}
-	t.over(h)
+	t.putOp(h)
 	t.add(&t.stats.GivenUp)
 	t.b.env.Log.Warn("transaction given up: its producer never gave an outcome", "topic", topic.TopicName, "checks", checkTimes(m.Properties), "uniqKey", m.Properties.UniqKey())
 	return true, nil

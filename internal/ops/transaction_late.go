@@ -11,12 +11,12 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// errSeen ends a search when it has shown what was asked for.
-var errSeen = errors.New("seen")
+// errFound stops a search at its first match.
+var errFound = errors.New("found")
 
-// applied reports whether the commit of a half message m, or of another copy of
+// isCommitted reports whether the commit of a half message m, or of another copy of
 // it, is in the log already. c is m with its real topic and queue.
-func (t *transactions) applied(ctx context.Context, m *message.Ext, c *message.Message) (bool, error) {
+func (t *transactions) isCommitted(ctx context.Context, m *message.Ext, c *message.Message) (bool, error) {
 	// The producer may have closed its connection: its commit counts all the same.
 	ctx = context.WithoutCancel(ctx)
 	if err := t.b.env.Store.WaitDispatched(ctx); err != nil {
@@ -24,7 +24,7 @@ func (t *transactions) applied(ctx context.Context, m *message.Ext, c *message.M
 	}
 	look := func(rec []byte) error {
 		if t.isCommitOf(rec, m) {
-			return errSeen
+			return errFound
 		}
 		return nil
 	}
@@ -33,7 +33,7 @@ func (t *transactions) applied(ctx context.Context, m *message.Ext, c *message.M
 		err = t.scanSince(min(m.BornTimestamp, m.StoreTimestamp), c, look)
 	}
 	switch {
-	case errors.Is(err, errSeen):
+	case errors.Is(err, errFound):
 		return true, nil
 	case errors.Is(err, gantry.ErrClosed):
 		return false, err
@@ -92,12 +92,12 @@ func (t *transactions) isCommitOf(rec []byte, m *message.Ext) bool {
 }
 
 // isRenewed reports whether m, or what it is a copy of, was itself stored after
-// checks: by a Java broker, whose copies do not name the first, or by resume.
+// checks: by a Java broker, whose copies do not name the first, or by ResumeCheck.
 func (t *transactions) isRenewed(m *message.Ext) bool {
 	if first, linked := firstOf(m); linked {
 		at, err := t.b.env.Store.PhysicalOffsetOf(message.HalfTopic, 0, first)
 		if err != nil {
-			return true // nobody can tell
+			return true // the first has expired
 		}
 		f, err := t.b.env.Store.MessageAt(at)
 		if err != nil {
@@ -109,9 +109,9 @@ func (t *transactions) isRenewed(m *message.Ext) bool {
 	return checked
 }
 
-// reachable makes sure that consumers will find c where it goes: its topic may
+// makeReachable makes sure that consumers will find c where it goes: its topic may
 // have been deleted, or may have fewer queues than when c was sent.
-func (b *Broker) reachable(ctx context.Context, c *message.Message) error {
+func (b *Broker) makeReachable(ctx context.Context, c *message.Message) error {
 	topic, ok := b.env.Topics.Get(c.Topic)
 	if !ok {
 		cfg := b.env.Config()
@@ -138,9 +138,9 @@ func readableQueue(topic *remoting.TopicConfig, id int32) int32 {
 	return id % topic.ReadQueueNums
 }
 
-// ResumeCheck stores a half message once more, as one that was never checked. A commit
-// of the one before counts still, and so does one of the new one: whichever comes
-// first.
+// ResumeCheck restarts the checks of a transaction. msgID names a half message or a
+// message in TRANS_CHECK_MAX_TIME_TOPIC. The first commit of the old or the new half
+// message delivers it.
 func (b *Broker) ResumeCheck(ctx context.Context, msgID string) error {
 	t := b.transactions
 	_, at, err := message.ParseOffsetID(msgID)
@@ -154,24 +154,24 @@ func (b *Broker) ResumeCheck(ctx context.Context, msgID string) error {
 	if m.Topic != message.HalfTopic && m.Topic != metadata.TransCheckMaxTimeTopic {
 		return fmt.Errorf("message %s of topic %s belongs to no transaction", msgID, m.Topic)
 	}
-	c, err := t.real(&m)
+	c, err := t.unwrap(&m)
 	if err != nil {
 		return err
 	}
-	again := m.Message
-	again.Properties = again.Properties.Set(propCheckTimes, "0")
+	copied := m.Message
+	copied.Properties = copied.Properties.Set(propCheckTimes, "0")
 	if m.Topic == message.HalfTopic {
 		if h := t.claimFor(&m, false); h != nil { // it is open
 			defer t.release(h, false)
-			_, err := t.copyOf(ctx, h, &again, func(ms int64) int64 { return t.due(&again, ms) })
+			_, err := t.putCopy(ctx, h, &copied, func(ms int64) int64 { return t.due(&copied, ms) })
 			return err
 		}
 	}
-	if over, err := t.applied(ctx, &m, c); over || err != nil {
+	if over, err := t.isCommitted(ctx, &m, c); over || err != nil {
 		return err
 	}
-	again.Topic, again.QueueID, again.StoreHost = message.HalfTopic, 0, b.env.StoreHost
-	again.Properties = again.Properties.Delete(propFirst).Set(message.PropWait, "false")
-	_, err = t.put(ctx, &again, true)
+	copied.Topic, copied.QueueID, copied.StoreHost = message.HalfTopic, 0, b.env.StoreHost
+	copied.Properties = copied.Properties.Delete(propFirst).Set(message.PropWait, "false")
+	_, err = t.put(ctx, &copied, true)
 	return putError(err)
 }

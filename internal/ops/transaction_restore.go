@@ -110,14 +110,14 @@ func (t *transactions) skipsOpen(saved message.QueueOffset) bool {
 	return false
 }
 
-// restoring is what restore knows while it reads.
+// restoring is the state of restoreFrom.
 type restoring struct {
 	t       *transactions
 	over    map[message.QueueOffset]bool // by the offset of any copy
 	idsOver map[string]bool              // of half messages that are over and name no first
 }
 
-// op takes in an op message.
+// op applies an op message.
 func (r *restoring) op(m *message.Ext) {
 	r.t.opEnd = m.QueueOffset + 1
 	if m.Tags() != opTag {
@@ -131,19 +131,19 @@ func (r *restoring) op(m *message.Ext) {
 	}
 }
 
-// half takes in a half message or copy: it takes the place of what it is a copy
-// of. When one of several is over, all are.
+// half applies a half message. A copy replaces its original, and the end of any copy
+// ends the transaction.
 func (r *restoring) half(m *message.Ext) {
 	t := r.t
 	t.halfEnd = m.QueueOffset + 1
 	first, linked := firstOf(m)
 	id := transactionID(m)
-	javas := !linked && checkTimes(m.Properties) > 0
+	isJavaCopy := !linked && checkTimes(m.Properties) > 0
 	h := t.open[first]
-	if h == nil && javas {
-		h = t.javas.byID[id]
+	if h == nil && isJavaCopy {
+		h = t.javaCopies.byID[id]
 	}
-	if r.over[m.QueueOffset] || r.over[first] || javas && r.idsOver[id] {
+	if r.over[m.QueueOffset] || r.over[first] || isJavaCopy && r.idsOver[id] {
 		r.over[first] = true
 		if !linked {
 			r.idsOver[id] = true
@@ -155,10 +155,10 @@ func (r *restoring) half(m *message.Ext) {
 		return
 	}
 	if h == nil {
-		h = &half{first: first, group: groupOf(&m.Message), topic: meantFor(&m.Message), restored: true}
+		h = &half{first: first, group: groupOf(&m.Message), topic: realTopic(&m.Message), restored: true}
 		t.openLocked(h)
 		if !linked {
-			t.javas.add(id, h)
+			t.javaCopies.add(id, h)
 		}
 	}
 	at := gantry.PutResult{QueueOffset: m.QueueOffset, PhysicalOffset: m.PhysicalOffset, StoreTimestamp: m.StoreTimestamp}
@@ -175,7 +175,7 @@ func (t *transactions) scan(topic string, from message.QueueOffset, fn func(*mes
 		return err
 	}
 	at := min(max(first, from), end)
-	// What lies before is over, and so are offsets that were never reached.
+	// All transactions before this offset have ended.
 	if topic == message.HalfTopic {
 		t.halfEnd = at
 	} else {
