@@ -64,9 +64,10 @@ func TestCountedNames(t *testing.T) {
 	}
 }
 
-// TestMornings: the sums that tools subtract from those of now.
-func TestMornings(t *testing.T) {
+// TestDailyTotals: the sums that tools subtract from those of now.
+func TestDailyTotals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(5 * time.Minute) // the bubble starts at midnight, where sends race with the sample
 		r := startRig(t)
 		r.createTopic("T", 1)
 		for day, want := range [][3]string{{"1", "0", "0"}, {"3", "1", "0"}, {"6", "3", "1"}} { // now, this morning, yesterday's
