@@ -152,14 +152,14 @@ func (b *builder) indexPut(hash int32) {
 	x := b.index
 	if x == nil {
 		x = &builtIndex{slots: make([]int32, b.slots), count: 1, begin: b.prev, end: b.prev}
-		x.entries = make([]byte, indexEntrySize)
+		x.entries = make([]byte, indexfile.EntrySize)
 		b.index = x
 	}
 	slot := hash % b.slots
-	e := make([]byte, indexEntrySize)
+	e := make([]byte, indexfile.EntrySize)
 	binary.BigEndian.PutUint32(e, uint32(hash))
 	binary.BigEndian.PutUint64(e[4:], uint64(b.phy))
-	binary.BigEndian.PutUint32(e[12:], uint32(indexSeconds(b.now, x.begin[1])))
+	binary.BigEndian.PutUint32(e[12:], uint32(indexfile.Seconds(b.now, x.begin[1])))
 	binary.BigEndian.PutUint32(e[16:], uint32(x.slots[slot]))
 	if x.slots[slot] == 0 {
 		x.used++

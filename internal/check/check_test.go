@@ -364,19 +364,13 @@ func TestScanProps(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		w := &logWorker{Walker: logwalk.Walker{View: v}}
-		w.props.scan(v.PropsBytes())
-		w.keyHashes()
-		if want := v.IndexHashes(nil, true); !cmp.Equal(append([]int32{}, want...), append([]int32{}, w.hashes...)) {
-			t.Errorf("%q: hashes %v, want %v", s, w.hashes, want)
+		var keys recordKeys
+		keys.reset(&v, &r)
+		if want := v.IndexHashes(nil, true); !cmp.Equal(append([]int32{}, want...), append([]int32{}, keys.hashes...)) {
+			t.Errorf("%q: hashes %v, want %v", s, keys.hashes, want)
 		}
-		if want := len(v.IndexHashes(nil, false)); w.keyCount != want {
-			t.Errorf("%q: %d keys, want %d", s, w.keyCount, want)
-		}
-	}
-	for _, key := range []string{"vlsoaerz", "flrkafys", "polygenelubricants", "😀"} {
-		if got, want := keyHash(message.HashAppend(message.JavaHash("TopicTest"), "#"), []byte(key)), message.IndexKeyHash("TopicTest", key); got != want {
-			t.Errorf("hash of %s: %d, want %d", key, got, want)
+		if want := len(v.IndexHashes(nil, false)); keys.required != want {
+			t.Errorf("%q: %d keys, want %d", s, keys.required, want)
 		}
 	}
 }

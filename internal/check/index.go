@@ -5,7 +5,6 @@ import (
 	"errors"
 	"path/filepath"
 	"slices"
-	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/indexfile"
@@ -21,55 +20,49 @@ type indexSet struct {
 
 // indexFile is one index file and what walking it found.
 type indexFile struct {
-	path string
-	file string // for findings
-	name string
-	size int64
-	hdr  indexfile.Header
-	geo  indexfile.Geometry
-	ok   bool  // the geometry is known
-	last int64 // number of the last entry, 0 when there is none
-	base int64 // where entry 0 lies
-	sink *sink
+	path   string
+	file   string // for findings
+	name   string
+	size   int64
+	hdr    indexfile.Header
+	geo    indexfile.Geometry
+	misfit string // how the header disagrees with the first or the last entry
+	ok     bool   // the geometry is known
+	last   int32  // number of the last entry, 0 when there is none
+	sink   *sink
 
-	// Of a file whose entries are in the order of positions, apart from a few:
-	ordered        bool
-	minPhy, maxPhy int64
-	samples        []indexSample // every sampleEvery-th entry
-	bad            []int64       // numbers of entries that are out of order
+	samples     []indexSample // let a cursor begin near a position
+	bad         []int32       // entries that are out of order
+	maxPhy      int64         // of the entries in order
+	previousEnd int64         // end time of the file that this one continues, or 0
 }
 
-// indexSample lets a cursor begin near a position.
 type indexSample struct {
-	entry int64
+	entry int32
 	phy   int64
 }
 
-const (
-	sampleEvery = 4096
-	// maxBad is how many entries out of order a file may have before it is
-	// only reported and no longer compared with the log.
-	maxBad = 1000
-)
+// maxBad is how many entries out of order a file may have before it is only
+// reported and no longer compared with the log.
+const maxBad = 1000
 
-// Where the fields of an index file are, for findings; package indexfile has
-// the layout.
-const (
-	posIndexBeginTime = 0
-	posIndexEndTime   = 8
-	posIndexBeginPhy  = 16
-	posIndexEndPhy    = 24
-	posIndexSlotCount = 32
-	posIndexCount     = 36
-	indexSlotSize     = 4
-	indexEntrySize    = 20
-	posIndexPhy       = 4 // in an entry
-	posIndexSeconds   = 12
-	posIndexPrev      = 16
-)
+// ordered reports whether the file has entries that can be compared with the log.
+func (f *indexFile) ordered() bool { return len(f.samples) > 0 && len(f.bad) <= maxBad }
 
-// listIndex finds the index files and their geometry: rules 29 and 30 as far
-// as names, lengths and headers go.
+// minPhy is the first position of an ordered file.
+func (f *indexFile) minPhy() int64 { return f.samples[0].phy }
+
+func (f *indexFile) add(r *rule, off int64, format string, args ...any) {
+	f.sink.add(r, f.file, off, format, args...)
+}
+
+func (f *indexFile) reportMisfit() {
+	if f.misfit != "" {
+		f.add(ruleIndexOrder, 0, "header and entries do not fit: %s", f.misfit)
+	}
+}
+
+// listIndex finds the index files and checks their names and lengths.
 func (c *checker) listIndex() error {
 	x := &indexSet{}
 	c.index = x
@@ -78,10 +71,10 @@ func (c *checker) listIndex() error {
 	dir := filepath.Join(c.dir, "index")
 	for _, e := range c.list(s, dir) {
 		path := filepath.Join(dir, e.Name)
-		switch {
+		switch _, dated := indexfile.ParseFileName(e.Name); {
 		case !e.IsRegular():
 			s.add(ruleLeftover, c.show(path), 0, "not a file of its own; it is not looked at")
-		case isIndexName(e.Name):
+		case dated:
 			x.files = append(x.files, &indexFile{path: path, file: c.show(path), name: e.Name, size: e.Size, sink: c.sink()})
 		case logwalk.Numeric(e.Name):
 			s.add(ruleIndexFile, c.show(path), 0, "the name is not a date and time of 17 digits")
@@ -97,20 +90,16 @@ func (c *checker) listIndex() error {
 	return c.ctx.Err()
 }
 
-// isIndexName reports whether name is a file name of the index: 17 digits that
-// form a date and time with milliseconds.
-func isIndexName(name string) bool {
-	const digits = 17
-	if len(name) != digits || !logwalk.Numeric(name) {
-		return false
+// examineIndex reads the header of a file and finds its geometry, preferring the
+// known ones.
+func (c *checker) examineIndex(f *indexFile, known ...indexfile.Geometry) error {
+	r, err := indexfile.OpenReader(tolerant{c.fs, c, f.sink}, f.path, known...)
+	if err != nil {
+		return err
 	}
-	_, err := time.Parse("20060102150405", name[:digits-3])
-	return err == nil
-}
-
-// openIndex opens an index file; see indexfile.OpenReader for known.
-func (c *checker) openIndex(f *indexFile, s *sink, known ...indexfile.Geometry) (*indexfile.Reader, error) {
-	return indexfile.OpenReader(tolerant{c.fs, c, s}, f.path, known...)
+	defer r.Close()
+	f.hdr, f.geo, f.size, f.misfit = r.Header(), r.Geometry(), r.Size(), r.Wrong()
+	return nil
 }
 
 // indexGeometries finds the number of slots and entries of each file, which
@@ -128,19 +117,13 @@ func (c *checker) indexGeometries(x *indexSet) {
 			if f.ok || c.ctx.Err() != nil {
 				continue
 			}
-			r, err := c.openIndex(f, f.sink, known...)
-			if err != nil {
-				if round > 0 {
-					f.sink.add(ruleIndexFile, f.file, 0, "length %d: %v", f.size, cause(err))
-				}
+			err := c.examineIndex(f, known...)
+			if err != nil && round > 0 {
+				f.add(ruleIndexFile, 0, "length %d: %v", f.size, cause(err))
+			}
+			if f.ok = err == nil && (round > 0 || configured || f.misfit == ""); !f.ok {
 				continue
 			}
-			if round == 0 && r.Wrong() != "" && !configured {
-				r.Close()
-				continue
-			}
-			f.ok, f.hdr, f.geo, f.size = true, r.Header(), r.Geometry(), r.Size()
-			r.Close()
 			if f.hdr.HasEntries() {
 				votes[f.geo]++
 			}
@@ -162,30 +145,28 @@ func (c *checker) indexGeometries(x *indexSet) {
 		switch {
 		case !f.ok:
 		case f.size != f.geo.Size():
-			f.sink.add(ruleIndexFile, f.file, 0, "length %d instead of %d for %d slots and %d entries", f.size, f.geo.Size(), f.geo.Slots, f.geo.Entries)
+			f.add(ruleIndexFile, 0, "length %d instead of %d for %d slots and %d entries", f.size, f.geo.Size(), f.geo.Slots, f.geo.Entries)
 			f.ok = f.size > f.geo.Size() // what is behind is ignored by all readers
 		case most.Slots > 0 && f.geo != most && f.hdr.HasEntries():
-			f.sink.add(ruleIndexFile, f.file, 0, "%d slots and %d entries; the other files have %d and %d", f.geo.Slots, f.geo.Entries, most.Slots, most.Entries)
+			f.add(ruleIndexFile, 0, "%d slots and %d entries; the other files have %d and %d", f.geo.Slots, f.geo.Entries, most.Slots, most.Entries)
 		}
 	}
 }
 
 // cause returns the reason in a corruption error, which names the file too.
 func cause(err error) string {
-	var ce *base.CorruptError
-	if errors.As(err, &ce) {
+	if ce, ok := errors.AsType[*base.CorruptError](err); ok {
 		return ce.Reason
 	}
 	return err.Error()
 }
 
-// walkIndex reads the index files, in parallel: rules 30 to 33 and 36.
+// walkIndex reads the index files, in parallel.
 func (c *checker) walkIndex() error {
 	x := c.index
 	err := c.parallel(len(x.files), func(_, i int) error {
 		if f := x.files[i]; f.ok {
-			w := &indexWalker{c: c, f: f, s: f.sink}
-			w.walk()
+			c.walkIndexFile(f)
 		}
 		return c.ctx.Err()
 	})
@@ -193,16 +174,17 @@ func (c *checker) walkIndex() error {
 		return err
 	}
 	for _, f := range x.files {
-		x.n += f.last
-		if f.ordered && f.last > 0 {
+		x.n += int64(f.last)
+		if f.ordered() {
 			x.byPhy = append(x.byPhy, f)
 		}
 	}
-	slices.SortStableFunc(x.byPhy, func(a, b *indexFile) int { return cmp.Compare(a.minPhy, b.minPhy) })
+	slices.SortStableFunc(x.byPhy, func(a, b *indexFile) int { return cmp.Compare(a.minPhy(), b.minPhy()) })
 	for i := 1; i < len(x.byPhy); i++ {
 		a, b := x.byPhy[i-1], x.byPhy[i]
-		if b.minPhy < a.maxPhy {
-			b.sink.add(ruleIndexTimes, b.file, 16, "begins at position %d, before file %s ends at %d", b.minPhy, a.name, a.maxPhy)
+		b.previousEnd = a.hdr.EndTime
+		if b.minPhy() < a.maxPhy {
+			b.add(ruleIndexTimes, indexfile.PosBeginPhy, "begins at position %d, before file %s ends at %d", b.minPhy(), a.name, a.maxPhy)
 		}
 		if b.name < a.name {
 			b.sink.addAs(ruleIndexTimes, Info, b.file, 0, "continues file %s, but its name is older: the clock was set back", a.name)
@@ -218,7 +200,7 @@ func (x *indexSet) summarize(s *Summary) {
 	s.IndexFiles, s.IndexEntries = int64(len(x.files)), x.n
 }
 
-// indexAheadOf reports the entries behind the end of the log: rule 34a.
+// indexAheadOf reports the entries behind the end of the log.
 func (c *checker) indexAheadOf() {
 	s := c.sink()
 	defer s.flush()
@@ -235,14 +217,12 @@ func (c *checker) indexAheadOf() {
 			sev = Info
 		}
 		n := int64(0)
-		if f.ordered {
-			cur := fileCursor{f: f}
-			if cur.open(c, s, end) {
-				n = f.last - cur.next + 1
-				cur.close()
-			}
+		if f.ordered() {
+			cur := f.cursor(c, s, end)
+			n = int64(f.last - cur.number + 1)
+			cur.close()
 		}
-		s.put(ruleIndexAhead, Finding{Severity: sev, File: f.file, Offset: posIndexEndPhy, Count: max(n, 1)},
+		s.put(ruleIndexAhead, Finding{Severity: sev, File: f.file, Offset: indexfile.PosEndPhy, Count: max(n, 1)},
 			"%d entries at and behind the end of the log at %d, up to %d", n, end, f.hdr.EndPhy)
 	}
 }

@@ -1,58 +1,48 @@
 package check
 
 import (
-	"bytes"
-	"cmp"
-	"encoding/binary"
 	"math"
 	"slices"
+	"sort"
 
+	"github.com/gantrymq/gantry/internal/indexfile"
 	"github.com/gantrymq/gantry/message"
 )
 
-// indexCursor walks the index beside a log file: entries and records are both
-// in the order of positions, so that comparing them needs no searching: rules
-// 34 to 37.
+// indexCursor walks the index beside a log file. Entries and records are both in
+// the order of positions, so comparing them needs no searching.
 type indexCursor struct {
 	c      *checker
 	s      *sink
+	from   int64         // where the log file begins
 	wait   []*indexFile  // not reached yet
-	active []*fileCursor // in order of files
+	active []*fileCursor // in the order of the files
+	keys   recordKeys
 }
-
-// fileCursor is the next entry of one index file.
-type fileCursor struct {
-	f    *indexFile
-	in   *input  // nil behind the last entry
-	next int64   // number of the entry
-	phy  int64   // its position
-	raw  []byte  // the entry, and those behind it that have been read
-	bad  []int64 // numbers to skip, behind next
-}
-
-// cursorBlock is how many entries a cursor reads at a time.
-const cursorBlock = 2048
 
 // cursor begins at a position of the log.
 func (x *indexSet) cursor(c *checker, s *sink, from int64) *indexCursor {
-	ic := &indexCursor{c: c, s: s}
-	for _, f := range x.byPhy {
-		if f.maxPhy >= from {
-			ic.wait = append(ic.wait, f)
-		}
-	}
-	for len(ic.wait) > 0 && ic.wait[0].minPhy <= from {
-		ic.activate(from)
-	}
-	return ic
+	return &indexCursor{c: c, s: s, from: from, wait: x.byPhy}
 }
 
-func (ic *indexCursor) activate(from int64) {
-	f := ic.wait[0]
-	ic.wait = ic.wait[1:]
-	fc := &fileCursor{f: f}
-	if fc.open(ic.c, ic.s, from) {
-		ic.active = append(ic.active, fc)
+// reach moves to the entries at position phy of log file r, and reports those on
+// the way: no record has claimed them.
+func (ic *indexCursor) reach(r *logFile, phy int64) {
+	for ; len(ic.wait) > 0 && ic.wait[0].minPhy() <= phy; ic.wait = ic.wait[1:] {
+		if f := ic.wait[0]; f.maxPhy >= ic.from {
+			ic.active = append(ic.active, f.cursor(ic.c, ic.s, ic.from))
+		}
+	}
+	for _, fc := range ic.active {
+		for ; int64(fc.Phy) < phy; fc.advance() {
+			// In a damaged range the index is right and the log is not.
+			if !inSpans(r.damaged, int64(fc.Phy)) && len(r.damaged) < maxDamaged {
+				ic.s.add(ruleIndexKey, fc.f.file, fc.pos(), "entry %d: no record begins at %d", fc.number, fc.Phy)
+			}
+		}
+	}
+	for len(ic.active) > 0 && ic.active[0].in == nil {
+		ic.active = ic.active[1:]
 	}
 }
 
@@ -60,318 +50,153 @@ func (ic *indexCursor) close() {
 	for _, fc := range ic.active {
 		fc.close()
 	}
-	ic.active, ic.wait = nil, nil
 }
 
-// open places the cursor at the first entry at or behind a position. It
-// returns false when there is none.
-func (fc *fileCursor) open(c *checker, s *sink, from int64) bool {
-	f := fc.f
-	if fc.in = c.open(s, f.path); fc.in == nil {
-		return false
-	}
-	i, _ := slices.BinarySearchFunc(f.samples, from, func(p indexSample, from int64) int { return cmp.Compare(p.phy, from) })
-	// Entries before sample i-1 are below from, and entries of one record may
-	// begin anywhere behind it.
-	fc.next = 1
-	if i > 0 {
-		fc.next = f.samples[i-1].entry
-	}
-	j, _ := slices.BinarySearch(f.bad, fc.next)
-	fc.bad = f.bad[j:]
-	fc.next--
-	for fc.advance() {
-		if fc.phy >= from {
-			return true
-		}
-	}
-	return false
-}
-
-func (fc *fileCursor) close() {
-	fc.in.close()
-	fc.in = nil
-}
-
-// advance moves to the next entry that is in order; at the end it closes the
-// cursor.
-func (fc *fileCursor) advance() bool {
-	for {
-		fc.next++
-		fc.raw = fc.raw[min(indexEntrySize, len(fc.raw)):]
-		if fc.next > fc.f.last {
-			fc.close()
-			return false
-		}
-		if len(fc.bad) > 0 && fc.bad[0] == fc.next {
-			fc.bad = fc.bad[1:]
-			continue
-		}
-		if len(fc.raw) < indexEntrySize {
-			pos := fc.pos()
-			n := min(cursorBlock*indexEntrySize, (fc.f.last+1-fc.next)*indexEntrySize, fc.in.Size-pos)
-			if n < indexEntrySize {
-				fc.close()
-				return false
-			}
-			fc.raw = fc.in.Window(pos, n, 0)
-		}
-		fc.phy = int64(binary.BigEndian.Uint64(fc.raw[posIndexPhy:]))
-		return true
-	}
-}
-
-func (fc *fileCursor) hash() int32 { return int32(binary.BigEndian.Uint32(fc.raw)) }
-func (fc *fileCursor) seconds() int32 {
-	return int32(binary.BigEndian.Uint32(fc.raw[posIndexSeconds:]))
-}
-
-// pos is where the entry lies in the file.
-func (fc *fileCursor) pos() int64 { return fc.f.base + fc.next*indexEntrySize }
-
-// indexSeconds is the time field of an entry for a record stored at t, in a
-// file that begins at begin; both in ms.
-func indexSeconds(t, begin int64) int32 {
-	if begin <= 0 {
-		return 0
-	}
-	return int32(min(max((t-begin)/1000, 0), math.MaxInt32))
-}
-
-// record compares the entries of the valid record in w.View with its keys.
+// record compares the entries of the record in w.View with its keys.
 func (ic *indexCursor) record(w *logWorker, pos int64) {
 	phy := int64(w.View.PhysicalOffset)
-	for len(ic.wait) > 0 && ic.wait[0].minPhy <= phy {
-		ic.activate(ic.wait[0].minPhy)
-	}
-	if len(ic.active) == 0 {
+	if ic.reach(w.r, phy); len(ic.active) == 0 {
 		return
 	}
-	covered, computed, closed := false, false, false
+	ic.keys.reset(&w.View, &w.props)
+	covered := false // the entries of a file's first and last record may be in two files
 	for _, fc := range ic.active {
-		if f := fc.f; f.minPhy < phy && phy < f.maxPhy {
-			covered = true
-		}
-		for fc.in != nil && fc.phy < phy {
-			ic.orphan(w.r, fc)
-			closed = !fc.advance() || closed
-		}
-		if fc.in == nil || fc.phy > phy {
-			continue
-		}
-		if !computed {
-			w.keyHashes()
-			computed = true
-		}
-		seconds := indexSeconds(w.View.StoreTimestamp, fc.f.hdr.BeginTime)
-		ic.allKeys(w, fc, seconds)
-		for fc.in != nil && fc.phy == phy {
-			ic.entry(w, fc, seconds)
-			closed = !fc.advance() || closed
+		covered = covered || fc.in != nil && fc.f.minPhy() < phy && phy < fc.f.maxPhy
+		for ; int64(fc.Phy) == phy; fc.advance() {
+			ic.entry(&w.View, fc)
 		}
 	}
-	if closed {
-		ic.active = slices.DeleteFunc(ic.active, func(fc *fileCursor) bool { return fc.in == nil })
-	}
-	if !covered {
-		return
-	}
-	if !computed {
-		w.keyHashes()
-	}
-	if missing := w.keysMissing(); missing > 0 && !zeroed(text(w.View.PropsBytes())) {
+	if missing := ic.keys.missing(); covered && missing > 0 && !zeroed(text(w.View.PropsBytes())) {
 		if w.r.notIndexed == 0 {
 			w.r.notIndexedAt = pos
 		}
 		w.r.notIndexed++
 		if ic.c.o.Level == Deep {
-			ic.s.add(ruleIndexMissing, w.r.file, pos, "%d of %d keys of the record do not lead to it", missing, w.keyCount)
+			ic.s.add(ruleIndexMissing, w.r.file, pos, "%d of %d keys of the record do not lead to it", missing, ic.keys.required)
 		}
 	}
 }
 
-// allKeys takes entries as long as they are the record's keys one after the
-// other, which they almost always are.
-func (ic *indexCursor) allKeys(w *logWorker, fc *fileCursor, seconds int32) {
-	if w.expectAt > 0 || len(fc.bad) > 0 || fc.next == 1 {
+// entry compares the hash and the time of one entry with its record.
+func (ic *indexCursor) entry(v *message.View, fc *fileCursor) {
+	f, t := fc.f, v.StoreTimestamp
+	const noKey = "entry %d for the record at %d: hash %d %s"
+	switch {
+	case ic.keys.match(fc.Hash):
+	case zeroed(text(v.PropsBytes())):
+		ic.c.log.traces.add(int64(fc.Phy), func(t *trace) { t.hashes = append(t.hashes, fc.Hash) })
+	case v.SysFlag.Indexed():
+		ic.s.add(ruleIndexKey, f.file, fc.pos(), noKey, fc.number, fc.Phy, fc.Hash, "fits none of its keys")
+	default:
+		ic.s.add(ruleIndexKey, f.file, fc.pos(), noKey, fc.number, fc.Phy, fc.Hash, "belongs to a rolled back message, which has no keys")
+	}
+	if fc.number == 1 {
+		if f.hdr.BeginTime != t {
+			ic.s.add(ruleIndexTimes, f.file, indexfile.PosBeginTime, "begin time %d, the first record has %d", f.hdr.BeginTime, t)
+		}
+		// Java counts the first entry from the end of the previous file.
+		if want := indexfile.Seconds(t, f.previousEnd); fc.Seconds != 0 && f.previousEnd != 0 && fc.Seconds != want {
+			ic.s.add(ruleIndexSeconds, f.file, fc.pos()+indexfile.PosSeconds, "entry 1: %d seconds, neither 0 nor the %d since the end of the file before", fc.Seconds, want)
+		}
+	} else if want := indexfile.Seconds(t, f.hdr.BeginTime); fc.Seconds != want {
+		ic.s.add(ruleIndexSeconds, f.file, fc.pos()+indexfile.PosSeconds, "entry %d for the record at %d: %d seconds instead of %d", fc.number, fc.Phy, fc.Seconds, want)
+	}
+	if fc.number == f.last && f.hdr.EndTime != t {
+		ic.s.add(ruleIndexTimes, f.file, indexfile.PosEndTime, "end time %d, the last record has %d", f.hdr.EndTime, t)
+	}
+}
+
+// fileCursor stands on one entry of an ordered index file. Behind the last entry
+// it is closed, and its position is beyond every log.
+type fileCursor struct {
+	indexfile.Entry
+	number int32
+	f      *indexFile
+	in     *input  // nil when closed
+	raw    []byte  // the following entries, as far as they are read
+	bad    []int32 // the following entries that are out of order
+}
+
+// cursor returns a cursor on the first entry at or behind a position.
+func (f *indexFile) cursor(c *checker, s *sink, from int64) *fileCursor {
+	// The entries of a record may begin before the sample that has its position.
+	i := sort.Search(len(f.samples), func(i int) bool { return f.samples[i].phy >= from })
+	first := f.samples[max(i-1, 0)].entry
+	skipped, _ := slices.BinarySearch(f.bad, first)
+	fc := &fileCursor{number: first - 1, f: f, in: c.open(s, f.path), bad: f.bad[skipped:]}
+	for fc.advance(); int64(fc.Phy) < from; {
+		fc.advance()
+	}
+	return fc
+}
+
+// advance moves to the next entry that is in order.
+func (fc *fileCursor) advance() {
+	for fc.number++; len(fc.bad) > 0 && fc.bad[0] == fc.number; fc.number++ {
+		fc.bad, fc.raw = fc.bad[1:], nil
+	}
+	if fc.in == nil || fc.number > fc.f.last {
+		fc.close()
 		return
 	}
-	be := binary.BigEndian
-	n, raw := 0, fc.raw
-	for n < len(w.hashes) && len(raw) >= 2*indexEntrySize && int32(be.Uint32(raw)) == w.hashes[n] &&
-		int64(be.Uint64(raw[posIndexPhy:])) == fc.phy && int32(be.Uint32(raw[posIndexSeconds:])) == seconds {
-		w.found[n] = true
-		n++
-		raw = raw[indexEntrySize:]
+	if len(fc.raw) == 0 {
+		fc.raw = fc.in.Window(fc.pos(), min(blockSize, fc.f.geo.EntryPos(fc.f.last+1)-fc.pos()), 0)
 	}
-	if next := fc.next + int64(n); n > 0 && next <= fc.f.last {
-		w.expectAt = n
-		fc.next, fc.raw, fc.phy = next, raw, int64(be.Uint64(raw[posIndexPhy:]))
+	fc.Entry, fc.raw = indexfile.DecodeEntry(fc.raw), fc.raw[indexfile.EntrySize:]
+}
+
+func (fc *fileCursor) close() {
+	fc.in.close()
+	fc.in, fc.Phy = nil, math.MaxInt64
+}
+
+// pos is where the entry lies in the file.
+func (fc *fileCursor) pos() int64 { return fc.f.geo.EntryPos(fc.number) }
+
+// recordKeys ticks off the index entries of one record.
+type recordKeys struct {
+	hashes   []int32       // in the order in which they are written
+	required int           // all but the last, that of the tags, which only some releases index
+	inOrder  int           // the first so many were matched in turn, as nearly all are
+	others   map[int32]int // how often each hash was matched out of turn
+}
+
+func (k *recordKeys) reset(v *message.View, p *propScan) {
+	keys := message.Reserved{UniqKey: text(p.uniqKey), Keys: text(p.keys), Tags: text(p.tags)}
+	k.hashes = keys.IndexHashes(k.hashes[:0], text(v.TopicBytes()), v.SysFlag, true)
+	k.required, k.inOrder, k.others = len(k.hashes), 0, nil
+	if p.tags != nil && k.required > 0 {
+		k.required--
 	}
 }
 
-// keyHashes computes the hashes under which the index should have the view, in
-// the order in which they are written: the unique key, the keys and, in some
-// releases only, the tags. The first w.keyCount are there in all releases.
-func (w *logWorker) keyHashes() {
-	v, p := &w.View, &w.props
-	w.hashes = w.hashes[:0]
-	w.keyCount = 0
-	if v.SysFlag.Indexed() && (p.uniqKey != nil || p.keys != nil || p.tags != nil) {
-		var prefix, tagsPrefix int32
-		if t := w.topic; t != nil {
-			prefix, tagsPrefix = t.keyHash, t.tagsHash
-		} else {
-			prefix = message.HashAppend(message.JavaHash(text(v.TopicBytes())), "#")
-			tagsPrefix = message.HashAppend(prefix, "T#")
-		}
-		if p.uniqKey != nil {
-			w.hashes = append(w.hashes, keyHash(prefix, p.uniqKey))
-		}
-		for keys := p.keys; len(keys) > 0; {
-			key := keys
-			if i := bytes.IndexByte(keys, ' '); i >= 0 {
-				key, keys = keys[:i], keys[i+1:]
-			} else {
-				keys = nil
-			}
-			if len(key) > 0 {
-				w.hashes = append(w.hashes, keyHash(prefix, key))
-			}
-		}
-		w.keyCount = len(w.hashes)
-		if p.tags != nil {
-			w.hashes = append(w.hashes, keyHash(tagsPrefix, p.tags))
+// match reports whether hash is that of one of the keys.
+func (k *recordKeys) match(hash int32) bool {
+	if k.inOrder < len(k.hashes) && k.hashes[k.inOrder] == hash {
+		k.inOrder++
+		return true
+	}
+	if k.others == nil {
+		k.others = make(map[int32]int, len(k.hashes))
+		for _, h := range k.hashes {
+			k.others[h] = 0
 		}
 	}
-	w.found = slices.Grow(w.found[:0], len(w.hashes))[:len(w.hashes)]
-	clear(w.found)
-	w.expectAt = 0
-	w.byHash = nil
-}
-
-// keyHash is message.IndexKeyHash of a topic and key whose first part is
-// already hashed.
-func keyHash(prefix int32, key []byte) int32 {
-	h := message.HashAppend(prefix, text(key))
-	if h < 0 {
-		h = -h
+	n, ok := k.others[hash]
+	if ok {
+		k.others[hash] = n + 1
 	}
-	return max(h, 0) // -2^31 is its own negative, and counts as 0
+	return ok
 }
 
-// keysMissing counts the keys, without the tags, that no entry was found for.
-func (w *logWorker) keysMissing() int {
-	n := 0
-	for _, found := range w.found[:w.keyCount] {
-		if !found {
+// missing counts the required keys that were not matched. It uses the matches up.
+func (k *recordKeys) missing() (n int) {
+	for _, h := range k.hashes[min(k.inOrder, k.required):k.required] {
+		if k.others[h] == 0 {
 			n++
+		} else {
+			k.others[h]--
 		}
 	}
 	return n
-}
-
-// matchKey reports whether the hash is that of one of the view's keys. Entries
-// usually come in the order of the keys.
-func (w *logWorker) matchKey(hash int32) bool {
-	if w.expectAt < len(w.hashes) && w.hashes[w.expectAt] == hash {
-		w.found[w.expectAt] = true
-		w.expectAt++
-		return true
-	}
-	if len(w.hashes) <= 16 {
-		return w.scanKeys(hash)
-	}
-	if w.byHash == nil {
-		w.byHash = make(map[int32]int32, len(w.hashes))
-		for i, h := range w.hashes {
-			w.byHash[h] = int32(i)
-		}
-	}
-	i, ok := w.byHash[hash]
-	if !ok {
-		return false
-	}
-	w.found[i] = true
-	w.expectAt = int(i) + 1
-	return true
-}
-
-func (w *logWorker) scanKeys(hash int32) bool {
-	any := false
-	for i, h := range w.hashes {
-		if h != hash {
-			continue
-		}
-		any = true
-		if !w.found[i] {
-			w.found[i] = true
-			w.expectAt = i + 1
-			return true
-		}
-	}
-	return any
-}
-
-// entry compares one entry with the record in w.View: rules 34 to 36.
-func (ic *indexCursor) entry(w *logWorker, fc *fileCursor, want int32) {
-	f, t, hash, seconds := fc.f, w.View.StoreTimestamp, fc.hash(), fc.seconds()
-	if known := w.matchKey(hash); !known && zeroed(text(w.View.PropsBytes())) {
-		ic.c.log.traces.add(fc.phy, func(t *trace) { t.hashes = append(t.hashes, hash) })
-	} else if !known {
-		what := "fits none of its keys"
-		if !w.View.SysFlag.Indexed() {
-			what = "belongs to a rolled back message, which has no keys"
-		}
-		ic.s.add(ruleIndexKey, f.file, fc.pos(), "entry %d for the record at %d: hash %d %s", fc.next, fc.phy, hash, what)
-	}
-	if fc.next == 1 {
-		if f.hdr.BeginTime != t {
-			ic.s.add(ruleIndexTimes, f.file, posIndexBeginTime, "begin time %d, the first record has %d", f.hdr.BeginTime, t)
-		}
-		// The first entry of a file that follows a full one counts from that
-		// one's end, in files written by Java.
-		if prev := ic.before(f); seconds != 0 && prev != nil && seconds != indexSeconds(t, prev.hdr.EndTime) {
-			ic.s.add(ruleIndexSeconds, f.file, fc.pos()+posIndexSeconds, "entry 1: %d seconds, neither 0 nor the %d since the end of the file before", seconds, indexSeconds(t, prev.hdr.EndTime))
-		}
-	} else if seconds != want {
-		ic.s.add(ruleIndexSeconds, f.file, fc.pos()+posIndexSeconds, "entry %d for the record at %d: %d seconds instead of %d", fc.next, fc.phy, seconds, want)
-	}
-	if fc.next == f.last && f.hdr.EndTime != t {
-		ic.s.add(ruleIndexTimes, f.file, posIndexEndTime, "end time %d, the last record has %d", f.hdr.EndTime, t)
-	}
-}
-
-// before returns the file whose entries precede those of f.
-func (ic *indexCursor) before(f *indexFile) *indexFile {
-	list := ic.c.index.byPhy
-	for i := 1; i < len(list); i++ {
-		if list[i] == f {
-			return list[i-1]
-		}
-	}
-	return nil
-}
-
-// orphan reports an entry whose position is that of no record.
-func (ic *indexCursor) orphan(r *logFile, fc *fileCursor) {
-	phy := fc.phy
-	if inSpans(r.damaged, phy) || len(r.damaged) >= maxDamaged {
-		return // the index is right, the log is not
-	}
-	ic.s.add(ruleIndexKey, fc.f.file, fc.pos(), "entry %d: no record begins at %d", fc.next, phy)
-}
-
-// finish takes the entries up to the end of the file's data.
-func (ic *indexCursor) finish(r *logFile, end int64) {
-	for len(ic.wait) > 0 && ic.wait[0].minPhy < end {
-		ic.activate(ic.wait[0].minPhy)
-	}
-	for _, fc := range ic.active {
-		for fc.in != nil && fc.phy < end {
-			ic.orphan(r, fc)
-			fc.advance()
-		}
-	}
-	ic.close()
 }

@@ -1,403 +1,270 @@
 package check
 
 import (
-	"encoding/binary"
+	"errors"
 	"math"
 	"math/rand/v2"
 	"slices"
-	"sync"
+	"sync/atomic"
 
 	"github.com/gantrymq/gantry/internal/indexfile"
 )
 
-// indexWalker reads one index file.
-type indexWalker struct {
-	c  *checker
-	f  *indexFile
-	s  *sink
-	r  *indexfile.Reader
-	in *input
+const (
+	// entryBlock is how many entries are read at a time. An index file keeps one
+	// sample for each block.
+	entryBlock = 4096
+	blockSize  = entryBlock * indexfile.EntrySize
+	// partEntries is how many entries one goroutine adds up at a time.
+	partEntries = 16 * entryBlock
+	// slotsAtOnce bounds the memory for following chains to 20 MB, which holds
+	// all slots of the default geometry.
+	slotsAtOnce = 5_000_000
+)
 
-	// The order of positions:
-	good, before int64 // position of the last entry in order, and of the one before
-	goodEntry    int64
+// indexWalker checks one index file in itself.
+type indexWalker struct {
+	*indexFile
+	c    *checker
+	in   *input
+	seed [2]uint64
 }
 
-func (w *indexWalker) walk() {
-	f, s := w.f, w.s
-	r, err := w.c.openIndex(f, s, f.geo)
-	if err != nil {
-		s.add(ruleIndexFile, f.file, 0, "%v", cause(err))
-		return
-	}
-	defer r.Close()
-	w.r = r
-	f.base = r.EntryPos(0)
-	if w.in = w.c.open(s, f.path); w.in == nil {
+// walkIndexFile checks a file whose geometry is known. One fast pass proves a
+// sound file sound; only another one is read again, to find the places.
+func (c *checker) walkIndexFile(f *indexFile) {
+	w := &indexWalker{indexFile: f, c: c, in: c.open(f.sink, f.path), seed: [2]uint64{rand.Uint64(), rand.Uint64()}}
+	if w.in == nil {
 		return
 	}
 	defer w.in.close()
 	h, g := f.hdr, f.geo
+	countFits := h.Count >= 0 && h.Count <= g.Entries
 	switch {
-	case h.Count < 0 || h.Count > g.Entries:
-		s.add(ruleIndexCount, f.file, posIndexCount, "index count %d; the file has room for %d", h.Count, g.Entries)
+	case !countFits:
+		f.add(ruleIndexCount, indexfile.PosCount, "index count %d; the file has room for %d", h.Count, g.Entries)
 	case h.BeginTime > h.EndTime:
-		s.add(ruleIndexTimes, f.file, posIndexBeginTime, "begin time %d behind end time %d", h.BeginTime, h.EndTime)
+		f.add(ruleIndexTimes, indexfile.PosBeginTime, "begin time %d behind end time %d", h.BeginTime, h.EndTime)
 	}
-	f.last = int64(min(max(h.Count-1, 0), g.Entries-1))
-	if w.c.o.Level == Quick {
-		w.quick()
+	f.last = min(max(h.Count, 1), g.Entries) - 1
+	if c.o.Level == Quick {
+		f.reportMisfit()
+		f.maxPhy = int64(w.entry(f.last, 0).Phy)
 		return
 	}
-	w.behind()
-	chains := chainSums{rand.Uint64(), rand.Uint64(), 0, true}
-	w.entries(&chains)
-	used := w.slots(&chains)
-	if !chains.sound || chains.sum != 0 {
+	if countFits && f.last+1 < g.Entries && w.entry(f.last+1, 0) != (indexfile.Entry{}) {
+		f.sink.addAs(ruleIndexCount, c.unlessUnflushed(Warning), f.file, indexfile.PosCount, "index count %d, but entry %d is not empty", h.Count, f.last+1)
+	}
+	slotSum, used := w.sumSlots()
+	entrySum, inOrder := w.sumEntries()
+	if !inOrder {
+		w.findDisorder()
+	}
+	if !inOrder || entrySum != slotSum {
 		w.followChains()
 	}
-	if w.c.ctx.Err() != nil {
+	if c.ctx.Err() != nil {
 		return
 	}
-	if f.last > 0 {
-		w.ends()
+	if first := w.entry(1, 0); f.last > 0 && first.Phy != h.BeginPhy {
+		f.add(ruleIndexOrder, indexfile.PosBeginPhy, "begins at position %d, the header says %d", first.Phy, h.BeginPhy)
 	}
-	if used != int64(h.SlotCount) {
-		s.addAs(ruleIndexCount, Warning, f.file, posIndexSlotCount, "hash slot count %d, but %d slots are in use", h.SlotCount, used)
+	if last := w.entry(f.last, 0); f.last > 0 && last.Phy != h.EndPhy && countFits {
+		f.add(ruleIndexOrder, indexfile.PosEndPhy, "ends at position %d, the header says %d", last.Phy, h.EndPhy)
+	}
+	if used != h.SlotCount {
+		f.sink.addAs(ruleIndexCount, Warning, f.file, indexfile.PosSlotCount, "hash slot count %d, but %d slots are in use", h.SlotCount, used)
 	}
 }
 
-// chainSums proves that the chains of a file are as they should be, in one pass
-// without looking anything up. It adds a hash for each entry with its slot and
-// subtracts one for each reference to an entry: that of a slot to its newest,
-// and that of an entry to the one before it in the same slot. If nothing is left
-// then, to one chance in 2^64, each entry is referred to once, from its own
-// slot. As entries only refer to smaller numbers, which is looked at besides,
-// that makes one chain for each slot, downwards and with all of its entries.
-type chainSums struct {
-	seed1, seed2 uint64
-	sum          uint64
-	sound        bool
+// unlessUnflushed returns sev, or Info if pages of a file may have reached the
+// disk before its header.
+func (c *checker) unlessUnflushed(sev Severity) Severity {
+	if c.abort || c.live {
+		return Info
+	}
+	return sev
 }
 
-func (c *chainSums) hash(slot, entry uint32) uint64 {
-	x := uint64(slot)<<32 | uint64(entry)
-	return fold(x^c.seed1, x+c.seed2)
+// entry returns entry e. If that is not buffered, ahead bytes are read.
+func (w *indexWalker) entry(e int32, ahead int64) indexfile.Entry {
+	return indexfile.DecodeEntry(w.in.Window(w.geo.EntryPos(e), indexfile.EntrySize, ahead))
 }
 
-// entry reads one entry.
-func (w *indexWalker) entry(e int64) (en indexfile.Entry) {
-	// Reading cannot fail: see tolerant.
-	_ = w.r.Entries(int32(e), int32(e)+1, func(_ int32, x indexfile.Entry) bool {
-		en = x
-		return false
-	})
-	return en
+// slots returns the bytes of up to entryBlock slots, from slot first on.
+func (w *indexWalker) slots(first int64) []byte {
+	return w.in.Window(w.geo.SlotPos(int32(first)), min(entryBlock, int64(w.geo.Slots)-first)*indexfile.SlotSize, 0)
 }
 
-// behind looks at the entry that would come next: where it is not empty the
-// header counts too few.
-func (w *indexWalker) behind() {
-	f := w.f
-	if f.last+1 >= int64(f.geo.Entries) || w.r.EntryPos(int32(f.last+2)) > f.size || f.hdr.Count < 0 || f.hdr.Count > f.geo.Entries {
-		return
-	}
-	if w.entry(f.last+1) == (indexfile.Entry{}) {
-		return
-	}
-	sev := Warning
-	if w.c.abort || w.c.live {
-		sev = Info
-	}
-	w.s.addAs(ruleIndexCount, sev, f.file, posIndexCount, "index count %d, but entry %d is not empty", f.hdr.Count, f.last+1)
+// link is the hash of a reference to an entry from within a slot's chain.
+//
+// The chains are proved by sums, without looking anything up. If the links of
+// all entries, less those that entries refer to, add up to the links in the
+// slots, then (to one chance in 2^64) each entry is referred to once, from its
+// own slot. Since entries refer only to smaller numbers, each slot then has one
+// chain that leads downwards through all of its entries.
+func (w *indexWalker) link(slot, entry int32) uint64 {
+	x := uint64(slot)<<32 | uint64(uint32(entry))
+	return fold(x^w.seed[0], x+w.seed[1])
 }
 
-// entryBlock is how many entries, or slots, are read and looked at together.
-const entryBlock = 4096
-
-// block returns n entries from e on; what the file does not have is zero.
-func (w *indexWalker) block(e, n int64) []byte {
-	return w.bytes(w.r.EntryPos(int32(e)), n*indexEntrySize)
-}
-
-func (w *indexWalker) bytes(pos, n int64) []byte {
-	raw := w.in.Window(pos, max(min(n, w.in.Size-pos), 0), 0)
-	if int64(len(raw)) < n {
-		raw = append(slices.Clone(raw), make([]byte, n-int64(len(raw)))...)
-	}
-	return raw
-}
-
-// entries reads all entries, adds them up, and looks at the order of their
-// positions.
-func (w *indexWalker) entries(c *chainSums) {
-	f := w.f
-	f.ordered = true
-	w.good, w.before = math.MinInt64, math.MinInt64
-	if w.orderly(c) {
-		return
-	}
-	for e := int64(1); e <= f.last && w.c.ctx.Err() == nil; e += entryBlock {
-		n := min(entryBlock, f.last+1-e)
-		raw := w.block(e, n)
-		if w.inOrder(raw, e, n, c) {
-			continue
-		}
-		c.sound = false
-		for i := range n {
-			en := raw[i*indexEntrySize:]
-			switch hash := int32(binary.BigEndian.Uint32(en)); {
-			case hash < 0:
-				w.s.add(ruleIndexOrder, f.file, w.r.EntryPos(int32(e+i)), "entry %d: negative hash %d", e+i, hash)
-				w.bad(e + i)
-			case f.ordered:
-				w.order(e+i, int64(binary.BigEndian.Uint64(en[posIndexPhy:])))
-			}
-		}
-	}
-	slices.Sort(f.bad)
-}
-
-// partEntries is how many entries are worth a goroutine.
-const partEntries = 16 * entryBlock
-
-// orderly is entries for a large file in which all is well, by several
-// goroutines: the newest files are few, and the log has to wait for them. It
-// reports false, and has noted nothing, when something is not well.
-func (w *indexWalker) orderly(c *chainSums) bool {
-	f := w.f
-	n := min(int64(w.c.o.Workers), f.last/partEntries)
-	if n < 2 {
-		return false
-	}
-	type part struct {
-		w    indexWalker
-		f    indexFile
-		sums chainSums
-		ok   bool
-	}
-	parts := make([]part, n)
-	blocks := (f.last + entryBlock - 1) / entryBlock
-	var wg sync.WaitGroup
-	for i := range n {
-		wg.Go(func() {
-			p := &parts[i]
-			p.f = indexFile{geo: f.geo, ordered: true}
-			p.sums = chainSums{seed1: c.seed1, seed2: c.seed2}
-			s := w.c.sink() // what is found now is found again
-			p.w = indexWalker{c: w.c, f: &p.f, s: s, r: w.r, in: w.c.open(s, f.path), good: math.MinInt64, before: math.MinInt64}
-			if p.w.in == nil {
-				return
-			}
-			defer p.w.in.close()
-			end := min(1+blocks*(i+1)/n*entryBlock, f.last+1)
-			for e := 1 + blocks*i/n*entryBlock; e < end; e += entryBlock {
-				size := min(entryBlock, end-e)
-				if w.c.ctx.Err() != nil || !p.w.inOrder(p.w.block(e, size), e, size, &p.sums) {
-					return
+// sumSlots adds up the links in the slots and counts the slots in use.
+func (w *indexWalker) sumSlots() (sum uint64, used int32) {
+	for slot := int64(0); slot < int64(w.geo.Slots) && w.c.ctx.Err() == nil; {
+		for raw := w.slots(slot); len(raw) > 0; raw, slot = raw[indexfile.SlotSize:], slot+1 {
+			if v := indexfile.DecodeSlot(raw); v != 0 {
+				sum += w.link(int32(slot), v)
+				if v > 0 && v <= w.last {
+					used++
 				}
 			}
-			p.ok = len(s.list) == 0
-		})
-	}
-	wg.Wait()
-	last := int64(math.MinInt64)
-	for i := range parts {
-		p := &parts[i]
-		if !p.ok || p.f.samples[0].phy < last {
-			return false
 		}
-		last = p.f.maxPhy
 	}
-	for i := range parts {
-		c.sum += parts[i].sums.sum
-		f.samples = append(f.samples, parts[i].f.samples...)
-	}
-	end := &parts[n-1].w
-	w.good, w.before, w.goodEntry, f.maxPhy = end.good, end.before, end.goodEntry, last
-	return true
+	return sum, used
 }
 
-// inOrder adds up n entries from number e on and reports whether no hash is
-// negative and every position in order, which it then notes.
-func (w *indexWalker) inOrder(raw []byte, e, n int64, c *chainSums) bool {
-	f := w.f
-	be := binary.BigEndian
-	slots, last, sum, wrong := uint32(f.geo.Slots), max(w.good, 0), c.sum, !f.ordered
-	number := uint32(e)
-	for en := raw[:n*indexEntrySize]; len(en) >= indexEntrySize; en = en[indexEntrySize:] {
-		hash, prev, phy := be.Uint32(en), be.Uint32(en[posIndexPrev:]), int64(be.Uint64(en[posIndexPhy:]))
-		if hash > math.MaxInt32 || phy < last || prev >= number {
-			wrong = true
+var errDisorder = errors.New("an index entry is out of order or unreadable")
+
+// sumEntries adds up the links of the entries and takes the samples, in parallel:
+// the files are few, and the walk of the log waits for them. It reports nothing;
+// without inOrder its results are void.
+func (w *indexWalker) sumEntries() (sum uint64, inOrder bool) {
+	last := int64(w.last)
+	w.samples = make([]indexSample, (last+entryBlock-1)/entryBlock)
+	w.maxPhy = int64(w.entry(w.last, 0).Phy)
+	var total atomic.Uint64
+	err := w.c.parallel(int((last+partEntries-1)/partEntries), func(_, i int) error {
+		s, part := discard(), *w
+		if part.in = w.c.open(s, w.path); part.in == nil {
+			return errDisorder
 		}
-		last = phy
-		slot := hash % slots
-		sum += c.hash(slot, number)
-		if prev != 0 {
-			sum -= c.hash(slot, prev)
-		}
-		number++
-	}
-	if wrong {
-		return false
-	}
-	c.sum = sum
-	phyOf := func(i int64) int64 { return int64(be.Uint64(raw[i*indexEntrySize+posIndexPhy:])) }
-	due := e
-	if k := len(f.samples); k > 0 {
-		due = max(due, f.samples[k-1].entry+sampleEvery)
-	}
-	for ; due < e+n; due += sampleEvery {
-		f.samples = append(f.samples, indexSample{due, phyOf(due - e)})
-	}
-	w.before = w.good
-	if n > 1 {
-		w.before = phyOf(n - 2)
-	}
-	w.good, w.goodEntry, f.maxPhy = last, e+n-1, last
-	return true
-}
-
-// order looks at the position of one entry: rule 33.
-func (w *indexWalker) order(e, phy int64) {
-	f := w.f
-	switch {
-	case phy >= w.good && phy >= 0:
-		w.before = w.good
-	case phy >= 0 && phy >= w.before && w.goodEntry > 0:
-		// The one before was out of line.
-		w.s.add(ruleIndexOrder, f.file, w.r.EntryPos(int32(w.goodEntry))+posIndexPhy, "entry %d: position %d before %d", w.goodEntry, w.good, phy)
-		w.bad(w.goodEntry)
-		if n := len(f.samples); n > 0 && f.samples[n-1].entry == w.goodEntry {
-			f.samples = f.samples[:n-1]
-		}
-	default:
-		w.s.add(ruleIndexOrder, f.file, w.r.EntryPos(int32(e))+posIndexPhy, "entry %d: position %d behind %d", e, phy, w.good)
-		w.bad(e)
-		return
-	}
-	w.good, w.goodEntry = phy, e
-	if n := len(f.samples); n == 0 || e-f.samples[n-1].entry >= sampleEvery {
-		f.samples = append(f.samples, indexSample{e, phy})
-	}
-	f.maxPhy = phy
-}
-
-func (w *indexWalker) bad(e int64) {
-	w.f.bad = append(w.f.bad, e)
-	if len(w.f.bad) > maxBad {
-		w.f.ordered = false
-	}
-}
-
-// ends compares the first and the last entry with the header.
-func (w *indexWalker) ends() {
-	f, s := w.f, w.s
-	if len(f.samples) > 0 {
-		f.minPhy = f.samples[0].phy
-	} else {
-		f.ordered = false
-	}
-	if first := w.entry(1); first.Phy != f.hdr.BeginPhy {
-		s.add(ruleIndexOrder, f.file, posIndexBeginPhy, "begins at position %d, the header says %d", first.Phy, f.hdr.BeginPhy)
-	}
-	if last := w.entry(f.last); last.Phy != f.hdr.EndPhy && f.hdr.Count <= f.geo.Entries {
-		s.add(ruleIndexOrder, f.file, posIndexEndPhy, "ends at position %d, the header says %d", last.Phy, f.hdr.EndPhy)
-	}
-}
-
-// slots adds up the slots and returns how many are in use.
-func (w *indexWalker) slots(c *chainSums) (used int64) {
-	for from := int64(0); from < int64(w.f.geo.Slots) && w.c.ctx.Err() == nil; from += entryBlock {
-		n := min(entryBlock, int64(w.f.geo.Slots)-from)
-		raw := w.bytes(w.r.SlotPos(int32(from)), n*indexSlotSize)
-		for i := range n {
-			v := binary.BigEndian.Uint32(raw[i*indexSlotSize:])
-			if v == 0 {
-				continue
+		defer part.in.close()
+		end := min(last, int64(i+1)*partEntries) + 1
+		for e := int64(i)*partEntries + 1; e < end; e += entryBlock {
+			sum, ok := part.sumBlock(int32(e), min(entryBlock, end-e))
+			if !ok || s.readErr != nil {
+				return errDisorder
 			}
-			if int64(v) > w.f.last {
-				c.sound = false
-				continue
-			}
-			used++
-			c.sum -= c.hash(uint32(from+i), v)
+			total.Add(sum)
 		}
-	}
-	return used
+		return nil
+	})
+	return total.Load(), err == nil
 }
 
-// slotsAtOnce bounds the memory for following chains: 20 MB, which is enough
-// for the default geometry in one go.
-const slotsAtOnce = 5_000_000
+// sumBlock is sumEntries for the n entries from e on.
+func (w *indexWalker) sumBlock(e int32, n int64) (sum uint64, inOrder bool) {
+	raw := w.in.Window(w.geo.EntryPos(e-1), (n+1)*indexfile.EntrySize, 0)
+	before, raw := max(indexfile.DecodeEntry(raw).Phy, 0), raw[indexfile.EntrySize:]
+	w.samples[e/entryBlock] = indexSample{e, int64(indexfile.DecodeEntry(raw).Phy)}
+	for slots := uint32(w.geo.Slots); len(raw) > 0; raw, e = raw[indexfile.EntrySize:], e+1 {
+		en := indexfile.DecodeEntry(raw)
+		if en.Hash < 0 || en.Phy < before || en.Prev < 0 || en.Prev >= e {
+			return 0, false
+		}
+		before = en.Phy
+		slot := int32(uint32(en.Hash) % slots)
+		sum += w.link(slot, e)
+		if en.Prev != 0 {
+			sum -= w.link(slot, en.Prev)
+		}
+	}
+	return sum, true
+}
 
-// followChains finds out what is wrong with the chains: rules 31 and 32. Each
-// entry's previous one must be the newest of its slot so far, and each slot
-// must hold the newest of all.
+// entries yields all entries, until the context ends.
+func (w *indexWalker) entries(yield func(int32, indexfile.Entry) bool) {
+	for e := int32(1); e <= w.last; e++ {
+		if e%entryBlock == 1 && w.c.ctx.Err() != nil || !yield(e, w.entry(e, blockSize)) {
+			return
+		}
+	}
+}
+
+// findDisorder reports the entries whose hash is negative or whose position is
+// out of order, and takes the samples from the others.
+func (w *indexWalker) findDisorder() {
+	w.samples, w.maxPhy = nil, 0
+	good, before := indexSample{phy: math.MinInt64}, int64(math.MinInt64) // the last two in order
+	reject := func(e int32, field int64, format string, args ...any) {
+		w.add(ruleIndexOrder, w.geo.EntryPos(e)+field, format, args...)
+		if len(w.bad) <= maxBad {
+			w.bad = append(w.bad, e)
+		}
+	}
+	for e, en := range w.entries {
+		phy := int64(en.Phy)
+		switch {
+		case en.Hash < 0:
+			reject(e, 0, "entry %d: negative hash %d", e, en.Hash)
+			continue
+		case len(w.bad) > maxBad:
+			continue
+		case phy < max(before, 0):
+			reject(e, indexfile.PosPhy, "entry %d: position %d behind %d", e, phy, good.phy)
+			continue
+		case phy < good.phy: // the previous one was out of line
+			reject(good.entry, indexfile.PosPhy, "entry %d: position %d before %d", good.entry, good.phy, phy)
+			w.samples = slices.DeleteFunc(w.samples, func(s indexSample) bool { return s == good })
+		default:
+			before = good.phy
+		}
+		good, w.maxPhy = indexSample{e, phy}, phy
+		if n := len(w.samples); n == 0 || e-w.samples[n-1].entry >= entryBlock {
+			w.samples = append(w.samples, good)
+		}
+	}
+	slices.Sort(w.bad)
+}
+
+// followChains finds what is wrong with the chains. Each entry must refer to the
+// newest of its slot so far, and each slot to the newest of all.
 func (w *indexWalker) followChains() {
 	w.c.following.Lock() // one file at a time takes the memory
 	defer w.c.following.Unlock()
-	f := w.f
-	be := binary.BigEndian
-	slots := int64(f.geo.Slots)
-	newest := make([]int32, min(slots, slotsAtOnce))
+	slots := int64(w.geo.Slots)
 	for from := int64(0); from < slots; from += slotsAtOnce {
-		newest = newest[:min(slotsAtOnce, slots-from)]
-		clear(newest)
-		for e := int64(1); e <= f.last; e += entryBlock {
-			if w.c.ctx.Err() != nil {
-				return
-			}
-			n := min(entryBlock, f.last+1-e)
-			raw := w.block(e, n)
-			for i := range n {
-				en := raw[i*indexEntrySize:]
-				hash, prev := int32(be.Uint32(en)), int32(be.Uint32(en[posIndexPrev:]))
-				slot := int64(hash)%slots - from
-				if hash < 0 || slot < 0 || slot >= int64(len(newest)) {
-					continue
-				}
-				if newest[slot] != prev {
-					w.brokenChain(e+i, from+slot, prev, newest[slot])
-				}
-				newest[slot] = int32(e + i)
+		newest := make([]int32, min(slotsAtOnce, slots-from))
+		for e, en := range w.entries {
+			if i := int64(en.Hash)%slots - from; en.Hash >= 0 && i >= 0 && i < slotsAtOnce {
+				w.checkPrevious(e, en, newest[i])
+				newest[i] = e
 			}
 		}
-		for at := int64(0); at < int64(len(newest)); at += entryBlock {
-			n := min(entryBlock, int64(len(newest))-at)
-			raw := w.bytes(w.r.SlotPos(int32(from+at)), n*indexSlotSize)
-			for i := range n {
-				if v := int32(be.Uint32(raw[i*indexSlotSize:])); v != newest[at+i] {
-					w.wrongSlot(from+at+i, v, newest[at+i])
-				}
-			}
+		if w.c.ctx.Err() != nil {
+			return
+		}
+		for i, want := range newest {
+			w.checkSlot(int32(from)+int32(i), want)
 		}
 	}
 }
 
-func (w *indexWalker) brokenChain(e, slot int64, prev, want int32) {
-	what := "skips entries, which are then on no chain"
-	if prev > want {
-		what = "does not lead downwards within its slot"
+func (w *indexWalker) checkPrevious(e int32, en indexfile.Entry, want int32) {
+	const format = "entry %d of slot %d: the previous one is %d instead of %d: the chain %s"
+	switch pos, slot := w.geo.EntryPos(e)+indexfile.PosPrev, en.Hash%w.geo.Slots; {
+	case en.Prev < want:
+		w.add(ruleIndexChain, pos, format, e, slot, en.Prev, want, "skips entries, which are then on no chain")
+	case en.Prev > want:
+		w.add(ruleIndexChain, pos, format, e, slot, en.Prev, want, "does not lead downwards within its slot")
 	}
-	w.s.add(ruleIndexChain, w.f.file, w.r.EntryPos(int32(e))+posIndexPrev, "entry %d of slot %d: the previous one is %d instead of %d: the chain %s", e, slot, prev, want, what)
 }
 
-func (w *indexWalker) wrongSlot(slot int64, v, want int32) {
-	f, s := w.f, w.s
-	pos := w.r.SlotPos(int32(slot))
-	switch {
+func (w *indexWalker) checkSlot(slot, want int32) {
+	pos := w.geo.SlotPos(slot)
+	switch v := indexfile.DecodeSlot(w.in.Window(pos, indexfile.SlotSize, blockSize)); {
+	case v == want:
 	case v == 0:
-		s.add(ruleIndexSlot, f.file, pos, "slot %d is empty instead of holding its newest entry %d", slot, want)
-	case v < 0 || int64(v) > f.last:
+		w.add(ruleIndexSlot, pos, "slot %d is empty instead of holding its newest entry %d", slot, want)
+	case v < 0 || v > w.last:
 		sev := Error
-		if want == 0 && (w.c.abort || w.c.live) {
-			sev = Info // the slot was on disk before the header: readers take it for empty
+		if want == 0 { // readers take the slot for empty, which is right
+			sev = w.c.unlessUnflushed(Error)
 		}
-		s.addAs(ruleIndexSlot, sev, f.file, pos, "slot %d holds %d, but there are %d entries", slot, v, f.last)
+		w.sink.addAs(ruleIndexSlot, sev, w.file, pos, "slot %d holds %d, but there are %d entries", slot, v, w.last)
 	case want == 0:
-		s.add(ruleIndexSlot, f.file, pos, "slot %d holds entry %d, whose hash belongs to another slot", slot, v)
+		w.add(ruleIndexSlot, pos, "slot %d holds entry %d, whose hash belongs to another slot", slot, v)
 	default:
-		s.add(ruleIndexSlot, f.file, pos, "slot %d holds %d instead of its newest entry %d", slot, v, want)
+		w.add(ruleIndexSlot, pos, "slot %d holds %d instead of its newest entry %d", slot, v, want)
 	}
 }

@@ -26,12 +26,6 @@ type logWorker struct {
 	expect expectations
 	cursor *indexCursor
 	peek   logReader // for looking at other records
-	// Keys of the View, as the index has them: see keyHashes.
-	hashes   []int32
-	keyCount int
-	found    []bool
-	expectAt int
-	byHash   map[int32]int32
 }
 
 func newLogWorker(c *checker) *logWorker {
@@ -81,7 +75,7 @@ func (w *logWorker) walkFile(r *logFile) {
 		}
 	}
 	w.endFile(it)
-	w.cursor.finish(r, start+r.end)
+	w.cursor.reach(r, start+r.end)
 	tell(r.seg.End() - told)
 }
 

@@ -40,8 +40,7 @@ type topic struct {
 	queues []*queue // by kind and id
 	own    []*queue // by id, if that is small: see queueFor
 
-	legal             bool  // brokers accept the name
-	keyHash, tagsHash int32 // of the index's text before a key and before the tags
+	legal bool // brokers accept the name
 }
 
 // maxOwn is the first queue id that is not in topic.own.
@@ -237,8 +236,6 @@ func (c *checker) prepareSums() {
 	cat := c.queues
 	for _, t := range cat.topics {
 		t.legal = legalTopic([]byte(t.name))
-		t.keyHash = message.HashAppend(message.JavaHash(t.name), "#")
-		t.tagsHash = message.HashAppend(t.keyHash, "T#")
 		var own []*queue
 		for _, q := range t.queues {
 			q.summed = q.Kind == consumequeue.Simple && c.o.Level > Quick && !c.rocksQueues && t.name != message.ScheduleTopic &&

@@ -46,14 +46,3 @@ func (w *queueWalker) quick() {
 	}
 	w.summarize()
 }
-
-// quick looks at the ends of an index file.
-func (w *indexWalker) quick() {
-	f, s := w.f, w.s
-	if wrong := w.r.Wrong(); wrong != "" {
-		s.add(ruleIndexOrder, f.file, 0, "header and entries do not fit: %s", wrong)
-	}
-	if f.last > 0 {
-		f.maxPhy = int64(w.entry(f.last).Phy)
-	}
-}

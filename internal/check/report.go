@@ -116,10 +116,11 @@ func (r *reporter) finish() {
 // their sinks are flushed in the order of the files. A sink keeps at most
 // perFile findings of a rule and file and counts the others.
 type sink struct {
-	rep    *reporter
-	moving bool // about files that are being written: no finding is worse than Info
-	list   []kept
-	groups map[groupKey]*group
+	rep     *reporter
+	moving  bool  // about files that are being written: no finding is worse than Info
+	readErr error // behind the last finding of ruleRead
+	list    []kept
+	groups  map[groupKey]*group
 }
 
 type kept struct {

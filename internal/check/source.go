@@ -41,6 +41,7 @@ type span = logwalk.Span
 func (c *checker) open(s *sink, path string) *input {
 	f, err := c.openFile(s, path)
 	if err != nil {
+		s.readErr = err
 		s.add(ruleRead, c.show(path), 0, "cannot be opened: %v", err)
 		return nil
 	}
@@ -54,7 +55,7 @@ func (c *checker) openFile(s *sink, path string) (*logwalk.File, error) {
 		if off != reportedTo { // adjoining ranges are one finding
 			s.add(ruleRead, c.show(path), off, "cannot be read: %v", err)
 		}
-		reportedTo = off + n
+		s.readErr, reportedTo = err, off+n
 	})
 	if err == nil {
 		f.BytesRead = &c.bytes

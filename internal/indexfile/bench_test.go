@@ -72,18 +72,18 @@ func BenchmarkPutLimit(b *testing.B) {
 		}
 		defer m.Unmap()
 		rnd := rand.New(rand.NewPCG(1, 1))
-		var entries [3 * entrySize]byte
-		var slot [slotSize]byte
+		var entries [3 * EntrySize]byte
+		var slot [SlotSize]byte
 		var header [headerSize]byte
-		at := g.entryPos(1)
+		at := g.EntryPos(1)
 		for b.Loop() {
 			for range 3 {
-				pos := g.slotPos(rnd.Int32N(g.Slots))
+				pos := g.SlotPos(rnd.Int32N(g.Slots))
 				m.ReadAt(slot[:], pos)
 				m.WriteAt(slot[:], pos)
 			}
 			if at+int64(len(entries)) > g.Size() {
-				at = g.entryPos(1)
+				at = g.EntryPos(1)
 			}
 			m.WriteAt(entries[:], at)
 			at += int64(len(entries))

@@ -150,7 +150,7 @@ func timesAgree(begin, end int64, e, secs int32) bool {
 	case e == firstEntry:
 		return begin == end
 	}
-	return seconds(end, begin) == secs
+	return Seconds(end, begin) == secs
 }
 
 // inferGeometry finds where the entries begin from the last word of the file
@@ -162,13 +162,13 @@ func inferGeometry(f vfs.File, size int64, h Header) (g Geometry, ok bool, err e
 	if err != nil {
 		return g, false, err
 	}
-	for field := int64(0); field < entrySize; field += wordSize {
-		entries := last - field - entrySize*int64(h.Count-1)
-		slots := (entries - headerSize) / slotSize
-		if slots < 1 || (entries-headerSize)%slotSize != 0 || (size-entries)%entrySize != 0 {
+	for field := int64(0); field < EntrySize; field += wordSize {
+		entries := last - field - EntrySize*int64(h.Count-1)
+		slots := (entries - headerSize) / SlotSize
+		if slots < 1 || (entries-headerSize)%SlotSize != 0 || (size-entries)%EntrySize != 0 {
 			continue
 		}
-		n := (size - entries) / entrySize
+		n := (size - entries) / EntrySize
 		if slots > math.MaxInt32 || n > math.MaxInt32 || n < int64(h.Count) {
 			continue
 		}

@@ -160,9 +160,9 @@ type writer struct {
 	synced   bool   // under Index.syncMu: full and on stable storage
 
 	slots [batchKeys]int32
-	buf   [batchKeys * entrySize]byte
+	buf   [batchKeys * EntrySize]byte
 	head  [headerSize]byte
-	one   [slotSize]byte
+	one   [SlotSize]byte
 }
 
 const (
@@ -206,13 +206,13 @@ func (w *writer) room() int { return int(w.geo.Entries - w.hdr.next()) }
 // reserve makes sure that the slots and the next n entries have blocks, so that
 // no store can fault for lack of space.
 func (w *writer) reserve(n int) error {
-	start := w.geo.entryPos(w.hdr.next())
-	end := start + int64(n)*entrySize
+	start := w.geo.EntryPos(w.hdr.next())
+	end := start + int64(n)*EntrySize
 	if end <= w.reserved {
 		return nil
 	}
 	if w.reserved == 0 {
-		if err := w.h.Allocate(0, w.geo.entryPos(0)); err != nil {
+		if err := w.h.Allocate(0, w.geo.EntryPos(0)); err != nil {
 			return err
 		}
 	} else {
@@ -253,18 +253,18 @@ func (w *writer) write(phy message.PhysicalOffset, storeTime int64, hashes []int
 			if prev == 0 {
 				h.SlotCount++
 			}
-			secs := seconds(storeTime, h.BeginTime)
+			secs := Seconds(storeTime, h.BeginTime)
 			if e == firstEntry {
 				h.BeginTime, h.BeginPhy = storeTime, phy
 			}
-			putEntry(w.buf[i*entrySize:], Entry{Hash: hash, Phy: phy, Seconds: secs, Prev: prev})
+			putEntry(w.buf[i*EntrySize:], Entry{Hash: hash, Phy: phy, Seconds: secs, Prev: prev})
 		}
-		if _, err := w.rw.WriteAt(w.buf[:k*entrySize], w.geo.entryPos(next)); err != nil {
+		if _, err := w.rw.WriteAt(w.buf[:k*EntrySize], w.geo.EntryPos(next)); err != nil {
 			return err
 		}
 		for i, slot := range w.slots[:k] {
 			putInt32(&w.one, next+int32(i))
-			if _, err := w.rw.WriteAt(w.one[:], w.geo.slotPos(slot)); err != nil {
+			if _, err := w.rw.WriteAt(w.one[:], w.geo.SlotPos(slot)); err != nil {
 				return err
 			}
 		}
@@ -284,10 +284,10 @@ func (w *writer) newest(slot int32, i int, next int32) (int32, error) {
 			return next + int32(j), nil
 		}
 	}
-	if _, err := w.rw.ReadAt(w.one[:], w.geo.slotPos(slot)); err != nil {
+	if _, err := w.rw.ReadAt(w.one[:], w.geo.SlotPos(slot)); err != nil {
 		return 0, err
 	}
-	return int32Of(w.one[:]), nil
+	return DecodeSlot(w.one[:]), nil
 }
 
 // publish counts what write stored.
@@ -330,11 +330,6 @@ func (w *writer) close() error {
 	return errors.Join(w.unmap(), w.h.Close())
 }
 
-func putInt32(b *[slotSize]byte, v int32) {
+func putInt32(b *[SlotSize]byte, v int32) {
 	b[0], b[1], b[2], b[3] = byte(v>>24), byte(v>>16), byte(v>>8), byte(v)
-}
-
-func int32Of(b []byte) int32 {
-	_ = b[3]
-	return int32(uint32(b[0])<<24 | uint32(b[1])<<16 | uint32(b[2])<<8 | uint32(b[3]))
 }

@@ -43,21 +43,21 @@ import (
 
 // The disk format. Changing a value here breaks every existing store.
 const (
-	posBeginTime = 0
-	posEndTime   = 8
-	posBeginPhy  = 16
-	posEndPhy    = 24
-	posSlotCount = 32
-	posCount     = 36
+	PosBeginTime = 0
+	PosEndTime   = 8
+	PosBeginPhy  = 16
+	PosEndPhy    = 24
+	PosSlotCount = 32
+	PosCount     = 36
 	headerSize   = 40
 
-	slotSize = 4
+	SlotSize = 4
 
-	posHash      = 0
-	posPhy       = 4
-	posSeconds   = 12
-	posPrev      = 16
-	entrySize    = 20
+	PosHash      = 0
+	PosPhy       = 4
+	PosSeconds   = 12
+	PosPrev      = 16
+	EntrySize    = 20
 	firstEntry   = 1 // entry 0 is never used: a slot of 0 is empty
 	nameDigits   = 17
 	maxSeconds   = math.MaxInt32
@@ -77,16 +77,18 @@ var DefaultGeometry = Geometry{Slots: defaultSlots, Entries: defaultCount}
 
 // Size is the length of a file of this geometry.
 func (g Geometry) Size() int64 {
-	return headerSize + slotSize*int64(g.Slots) + entrySize*int64(g.Entries)
+	return headerSize + SlotSize*int64(g.Slots) + EntrySize*int64(g.Entries)
 }
 
 // valid says whether a file of this geometry can hold an entry.
 func (g Geometry) valid() bool { return g.Slots >= 1 && g.Entries >= 2 }
 
-func (g Geometry) slotPos(slot int32) int64 { return headerSize + slotSize*int64(slot) }
+// SlotPos is the position of a slot in the file.
+func (g Geometry) SlotPos(slot int32) int64 { return headerSize + SlotSize*int64(slot) }
 
-func (g Geometry) entryPos(e int32) int64 {
-	return headerSize + slotSize*int64(g.Slots) + entrySize*int64(e)
+// EntryPos is the position of entry e in the file.
+func (g Geometry) EntryPos(e int32) int64 {
+	return headerSize + SlotSize*int64(g.Slots) + EntrySize*int64(e)
 }
 
 // Header is the header of a file (RocketMQ: IndexHeader). A file that follows
@@ -107,24 +109,27 @@ func (h Header) next() int32 { return max(h.Count, firstEntry) }
 func (h Header) HasEntries() bool { return h.Count > firstEntry }
 
 func putHeader(b *[headerSize]byte, h Header) {
-	binary.BigEndian.PutUint64(b[posBeginTime:], uint64(h.BeginTime))
-	binary.BigEndian.PutUint64(b[posEndTime:], uint64(h.EndTime))
-	binary.BigEndian.PutUint64(b[posBeginPhy:], uint64(h.BeginPhy))
-	binary.BigEndian.PutUint64(b[posEndPhy:], uint64(h.EndPhy))
-	binary.BigEndian.PutUint32(b[posSlotCount:], uint32(h.SlotCount))
-	binary.BigEndian.PutUint32(b[posCount:], uint32(h.Count))
+	binary.BigEndian.PutUint64(b[PosBeginTime:], uint64(h.BeginTime))
+	binary.BigEndian.PutUint64(b[PosEndTime:], uint64(h.EndTime))
+	binary.BigEndian.PutUint64(b[PosBeginPhy:], uint64(h.BeginPhy))
+	binary.BigEndian.PutUint64(b[PosEndPhy:], uint64(h.EndPhy))
+	binary.BigEndian.PutUint32(b[PosSlotCount:], uint32(h.SlotCount))
+	binary.BigEndian.PutUint32(b[PosCount:], uint32(h.Count))
 }
 
 func decodeHeader(b *[headerSize]byte) Header {
 	return Header{
-		BeginTime: int64(binary.BigEndian.Uint64(b[posBeginTime:])),
-		EndTime:   int64(binary.BigEndian.Uint64(b[posEndTime:])),
-		BeginPhy:  message.PhysicalOffset(binary.BigEndian.Uint64(b[posBeginPhy:])),
-		EndPhy:    message.PhysicalOffset(binary.BigEndian.Uint64(b[posEndPhy:])),
-		SlotCount: int32(binary.BigEndian.Uint32(b[posSlotCount:])),
-		Count:     int32(binary.BigEndian.Uint32(b[posCount:])),
+		BeginTime: int64(binary.BigEndian.Uint64(b[PosBeginTime:])),
+		EndTime:   int64(binary.BigEndian.Uint64(b[PosEndTime:])),
+		BeginPhy:  message.PhysicalOffset(binary.BigEndian.Uint64(b[PosBeginPhy:])),
+		EndPhy:    message.PhysicalOffset(binary.BigEndian.Uint64(b[PosEndPhy:])),
+		SlotCount: int32(binary.BigEndian.Uint32(b[PosSlotCount:])),
+		Count:     int32(binary.BigEndian.Uint32(b[PosCount:])),
 	}
 }
+
+// DecodeSlot reads the first SlotSize bytes of b: the number of an entry, or 0.
+func DecodeSlot(b []byte) int32 { return int32(binary.BigEndian.Uint32(b)) }
 
 // Entry is one key of one message.
 type Entry struct {
@@ -135,28 +140,28 @@ type Entry struct {
 }
 
 func putEntry(b []byte, e Entry) {
-	_ = b[entrySize-1]
-	binary.BigEndian.PutUint32(b[posHash:], uint32(e.Hash))
-	binary.BigEndian.PutUint64(b[posPhy:], uint64(e.Phy))
-	binary.BigEndian.PutUint32(b[posSeconds:], uint32(e.Seconds))
-	binary.BigEndian.PutUint32(b[posPrev:], uint32(e.Prev))
+	_ = b[EntrySize-1]
+	binary.BigEndian.PutUint32(b[PosHash:], uint32(e.Hash))
+	binary.BigEndian.PutUint64(b[PosPhy:], uint64(e.Phy))
+	binary.BigEndian.PutUint32(b[PosSeconds:], uint32(e.Seconds))
+	binary.BigEndian.PutUint32(b[PosPrev:], uint32(e.Prev))
 }
 
-// decodeEntry reads the first entrySize bytes of b, which must be there.
-func decodeEntry(b []byte) Entry {
-	_ = b[entrySize-1]
+// DecodeEntry reads the first EntrySize bytes of b, which must be there.
+func DecodeEntry(b []byte) Entry {
+	_ = b[EntrySize-1]
 	return Entry{
-		Hash:    int32(binary.BigEndian.Uint32(b[posHash:])),
-		Phy:     message.PhysicalOffset(binary.BigEndian.Uint64(b[posPhy:])),
-		Seconds: int32(binary.BigEndian.Uint32(b[posSeconds:])),
-		Prev:    int32(binary.BigEndian.Uint32(b[posPrev:])),
+		Hash:    int32(binary.BigEndian.Uint32(b[PosHash:])),
+		Phy:     message.PhysicalOffset(binary.BigEndian.Uint64(b[PosPhy:])),
+		Seconds: int32(binary.BigEndian.Uint32(b[PosSeconds:])),
+		Prev:    int32(binary.BigEndian.Uint32(b[PosPrev:])),
 	}
 }
 
-// seconds is the time field of an entry: whole seconds since begin, which is
+// Seconds is the time field of an entry: whole seconds since begin, which is
 // what the header holds before the entry is counted. The subtraction may wrap,
 // as upstream's does.
-func seconds(storeTime, begin int64) int32 {
+func Seconds(storeTime, begin int64) int32 {
 	if begin <= 0 {
 		return 0
 	}
@@ -218,8 +223,8 @@ func civilName(t time.Time) string {
 	return string(append(b, byte('0'+ms/100), byte('0'+ms/10%10), byte('0'+ms%10)))
 }
 
-// parseFileName reads the wall clock time of a name, without its zone.
-func parseFileName(name string) (time.Time, bool) {
+// ParseFileName reads the wall clock time of a name, without its zone.
+func ParseFileName(name string) (time.Time, bool) {
 	if !isFileName(name) {
 		return time.Time{}, false
 	}
@@ -241,7 +246,7 @@ func nameAfter(last string, ms int64, loc *time.Location) (string, error) {
 	if name > last {
 		return name, nil
 	}
-	if t, ok := parseFileName(last); ok {
+	if t, ok := ParseFileName(last); ok {
 		if name = civilName(t.Add(time.Millisecond)); name > last {
 			return name, nil
 		}

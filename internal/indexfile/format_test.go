@@ -118,7 +118,7 @@ func TestHeaderRoundTrip(t *testing.T) {
 		}
 		e := Entry{Hash: rapid.Int32().Draw(t, "h"), Phy: h.BeginPhy, Seconds: h.SlotCount, Prev: h.Count}
 		putEntry(b[:], e)
-		if got := decodeEntry(b[:]); got != e {
+		if got := DecodeEntry(b[:]); got != e {
 			t.Fatalf("%+v came back as %+v", e, got)
 		}
 	})
@@ -140,8 +140,8 @@ func TestSeconds(t *testing.T) {
 		{"no begin", start, 0, 0},
 		{"negative begin", start, -1, 0},
 	} {
-		if got := seconds(tt.time, tt.begin); got != tt.want {
-			t.Errorf("%s: seconds(%d, %d) = %d, want %d", tt.name, tt.time, tt.begin, got, tt.want)
+		if got := Seconds(tt.time, tt.begin); got != tt.want {
+			t.Errorf("%s: Seconds(%d, %d) = %d, want %d", tt.name, tt.time, tt.begin, got, tt.want)
 		}
 	}
 }
@@ -154,7 +154,7 @@ func TestEntryTimeNeverExcludes(t *testing.T) {
 		e := rapid.Int32Range(2, 9).Draw(t, "e")
 		from := rapid.OneOf(rapid.Just(at), rapid.Int64Range(math.MinInt64, at)).Draw(t, "from")
 		to := rapid.OneOf(rapid.Just(at), rapid.Int64Range(at, math.MaxInt64)).Draw(t, "to")
-		secs := seconds(at, begin)
+		secs := Seconds(at, begin)
 		if (at-begin)/1000 != int64(secs) || at < begin || at-begin < 0 {
 			t.Skip("clamped or wrapped")
 		}
@@ -209,7 +209,7 @@ func TestNamesIncrease(t *testing.T) {
 			t.Errorf("%q is taken for an index file", n)
 		}
 	}
-	got, ok := parseFileName("20240228235959999")
+	got, ok := ParseFileName("20240228235959999")
 	if want := time.UnixMilli(at).UTC(); !ok || !got.Equal(want) {
 		t.Errorf("parsed %v %v, want %v", got, ok, want)
 	}

@@ -54,7 +54,7 @@ func FuzzOpen(f *testing.F) {
 				if c.Phy < 0 || c.Phy == last {
 					t.Fatalf("candidate %d after %d", c.Phy, last)
 				}
-				if n++; n > len(b)/entrySize {
+				if n++; n > len(b)/EntrySize {
 					t.Fatalf("%d candidates in %d bytes", n, len(b))
 				}
 				last = c.Phy

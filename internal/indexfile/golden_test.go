@@ -79,7 +79,7 @@ func TestGoldenBytesOfJava(t *testing.T) {
 			want := readFile(t, jfs, path)
 			h := decodeHeader((*[headerSize]byte)(want))
 			if h.Count == firstEntry {
-				putInt32((*[slotSize]byte)(want[posCount:]), 0)
+				putInt32((*[SlotSize]byte)(want[PosCount:]), 0)
 			}
 			if !h.HasEntries() && i == len(ours) {
 				continue // Java makes the next file when it closes
@@ -92,12 +92,12 @@ func TestGoldenBytesOfJava(t *testing.T) {
 				// The archive's index is older than its log.
 				n := h.Count
 				g := ours[i].Geometry
-				got, want = got[g.entryPos(1):g.entryPos(n)], want[g.entryPos(1):g.entryPos(n)]
+				got, want = got[g.EntryPos(1):g.EntryPos(n)], want[g.EntryPos(1):g.EntryPos(n)]
 			} else if strings.HasPrefix(kind, "crash-torn") && i == len(files)-1 {
 				// The index knows the record that was torn afterwards.
 				n := ours[i].Header.Count
 				g := ours[i].Geometry
-				got, want = got[g.entryPos(1):g.entryPos(n)], want[g.entryPos(1):g.entryPos(n)]
+				got, want = got[g.EntryPos(1):g.EntryPos(n)], want[g.EntryPos(1):g.EntryPos(n)]
 			}
 			compared.Add(1)
 			if !bytes.Equal(got, want) {

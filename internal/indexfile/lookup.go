@@ -185,11 +185,11 @@ type cursor struct {
 
 	block     []byte // entries blockFrom …, for dense chains and scans
 	blockFrom int32
-	one       [entrySize]byte
+	one       [EntrySize]byte
 }
 
 // denseEntries is the length of a block of a chain whose links are short.
-const denseEntries = 4096 / entrySize
+const denseEntries = 4096 / EntrySize
 
 // advance moves to the next candidate or sets done.
 func (c *cursor) advance(q *query) error {
@@ -289,10 +289,10 @@ func (c *cursor) jump(q *query, beginTime int64) error {
 	lo, hi := int32(firstEntry), c.at+1 // lo … hi-1 may hold the first entry that is too new
 	for lo < hi {
 		mid := lo + (hi-lo)/2
-		if err := readFull(c.r, c.one[:], c.f.geo.entryPos(mid)); err != nil {
+		if err := readFull(c.r, c.one[:], c.f.geo.EntryPos(mid)); err != nil {
 			return err
 		}
-		en := decodeEntry(c.one[:])
+		en := DecodeEntry(c.one[:])
 		t, timed := entryTime(mid, en.Seconds, beginTime)
 		if en.Phy >= q.limit || sorted && timed && after(t, q.end) {
 			hi = mid
@@ -349,8 +349,8 @@ func (c *cursor) scan(q *query, reason string) {
 // entry reads one entry, or a block that ends with it when its neighbours are
 // wanted as well.
 func (c *cursor) entry(e int32) (Entry, error) {
-	if e >= c.blockFrom && int(e-c.blockFrom) < len(c.block)/entrySize {
-		return decodeEntry(c.block[int(e-c.blockFrom)*entrySize:]), nil
+	if e >= c.blockFrom && int(e-c.blockFrom) < len(c.block)/EntrySize {
+		return DecodeEntry(c.block[int(e-c.blockFrom)*EntrySize:]), nil
 	}
 	n := int32(1)
 	if c.scanning {
@@ -360,17 +360,17 @@ func (c *cursor) entry(e int32) (Entry, error) {
 	}
 	n = min(n, e) // entry 0 is not used
 	if n <= 1 {
-		err := readFull(c.r, c.one[:], c.f.geo.entryPos(e))
-		return decodeEntry(c.one[:]), err
+		err := readFull(c.r, c.one[:], c.f.geo.EntryPos(e))
+		return DecodeEntry(c.one[:]), err
 	}
-	if cap(c.block) < int(n)*entrySize {
-		c.block = make([]byte, n*entrySize)
+	if cap(c.block) < int(n)*EntrySize {
+		c.block = make([]byte, n*EntrySize)
 	}
-	c.block = c.block[:n*entrySize]
+	c.block = c.block[:n*EntrySize]
 	c.blockFrom = e - n + 1
-	if err := readFull(c.r, c.block, c.f.geo.entryPos(c.blockFrom)); err != nil {
+	if err := readFull(c.r, c.block, c.f.geo.EntryPos(c.blockFrom)); err != nil {
 		c.block = c.block[:0]
 		return Entry{}, err
 	}
-	return decodeEntry(c.block[int(e-c.blockFrom)*entrySize:]), nil
+	return DecodeEntry(c.block[int(e-c.blockFrom)*EntrySize:]), nil
 }

@@ -126,7 +126,7 @@ func TestLookupEndsInCycle(t *testing.T) {
 			fs := e.fs.(*memfs.FS).CrashClone(memfs.KeepAll)
 			change(t, fs, path, func(f vfs.File) {
 				for _, l := range links {
-					poke(t, f, g.entryPos(l[0])+posPrev, l[1])
+					poke(t, f, g.EntryPos(l[0])+PosPrev, l[1])
 				}
 			})
 			for _, clean := range []bool{true, false} {

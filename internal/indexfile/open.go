@@ -145,7 +145,7 @@ func (o *opener) list() error {
 			return err
 		}
 		path := filepath.Join(x.opt.Dir, e.Name)
-		if _, ok := parseFileName(e.Name); ok {
+		if _, ok := ParseFileName(e.Name); ok {
 			x.mu.lastName = max(x.mu.lastName, e.Name) // foreign or not, the name is taken
 		}
 		if !isFileName(e.Name) || !e.IsRegular() {
@@ -397,7 +397,7 @@ func (o *opener) checkNewest() error {
 			c.note("%d slots in use, the header says %d", used, c.ex.hdr.SlotCount)
 		}
 		if !o.st.Clean && !c.cutIt {
-			zero, err := isZeroFrom(f, c.ex.size, c.geo.entryPos(c.want.Count))
+			zero, err := isZeroFrom(f, c.ex.size, c.geo.EntryPos(c.want.Count))
 			c.cutIt = !zero
 			return err
 		}

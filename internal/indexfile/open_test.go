@@ -49,10 +49,10 @@ func storeTimeOf(ps []put) func(message.PhysicalOffset) (int64, bool) {
 func TestHeaderFromLog(t *testing.T) {
 	for name, damage := range map[string]func(f vfs.File){
 		"zero":           func(f vfs.File) { fill(t, f, 0, headerSize, 0) },
-		"begin time":     func(f vfs.File) { fill(t, f, posBeginTime, 4, 0x31) },
-		"begin position": func(f vfs.File) { poke(t, f, posBeginPhy+4, 77) },
-		"end":            func(f vfs.File) { fill(t, f, posEndTime, 4, 0x31); fill(t, f, posEndPhy, 8, 0x31) },
-		"counts":         func(f vfs.File) { fill(t, f, posSlotCount, 8, 0xee) },
+		"begin time":     func(f vfs.File) { fill(t, f, PosBeginTime, 4, 0x31) },
+		"begin position": func(f vfs.File) { poke(t, f, PosBeginPhy+4, 77) },
+		"end":            func(f vfs.File) { fill(t, f, PosEndTime, 4, 0x31); fill(t, f, PosEndPhy, 8, 0x31) },
+		"counts":         func(f vfs.File) { fill(t, f, PosSlotCount, 8, 0xee) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			e, ps, st, files := closedIndex(t, 40)
@@ -80,8 +80,8 @@ func TestNewestEntryFitsLog(t *testing.T) {
 	newest := files[len(files)-1]
 	g := e.opt.geometry()
 	change(t, e.fs, newest.Path, func(f vfs.File) {
-		poke(t, f, g.entryPos(newest.Header.Count-1)+posPhy+4, 2950)
-		poke(t, f, posEndPhy+4, 2950)
+		poke(t, f, g.EntryPos(newest.Header.Count-1)+PosPhy+4, 2950)
+		poke(t, f, PosEndPhy+4, 2950)
 	})
 	e.opt.StoreTime = storeTimeOf(ps)
 	x, from, rep := e.open(t, OpenState{Clean: true, LogEnd: 3000})
@@ -224,7 +224,7 @@ func TestGapIsClosedByOpen(t *testing.T) {
 				t.Fatal(err)
 			}
 			if damage && n > 0 {
-				change(t, mem, filepath.Join(root, st.Name), func(f vfs.File) { poke(t, f, posBeginPhy, 1) })
+				change(t, mem, filepath.Join(root, st.Name), func(f vfs.File) { poke(t, f, PosBeginPhy, 1) })
 			}
 			x, from, rep := e.open(t, OpenState{Trusted: &st, LogEnd: 4000})
 			if from > ps[n].phy || rep.Intact {
@@ -249,7 +249,7 @@ func TestBadSlotWhilePutting(t *testing.T) {
 	g := e.opt.geometry()
 	change(t, e.fs, x.Files()[0].Path, func(f vfs.File) {
 		for slot := range g.Slots {
-			poke(t, f, g.slotPos(slot), 150+slot)
+			poke(t, f, g.SlotPos(slot), 150+slot)
 		}
 	})
 	verify(t, x, ps[:20])

@@ -58,10 +58,10 @@ func (r *Reader) Entries(from, to int32, fn func(e int32, en Entry) bool) error 
 // Slots calls fn for the slots that are not zero until it returns false.
 func (r *Reader) Slots(fn func(slot, v int32) bool) error {
 	g := r.ex.geo
-	return eachChunk(r.f, g.slotPos(0), min(g.entryPos(0), r.ex.size), func(pos int64, b []byte) (bool, error) {
-		slot := int32((pos - headerSize) / slotSize)
-		for ; len(b) >= slotSize; b, slot = b[slotSize:], slot+1 {
-			if v := int32Of(b); v != 0 && !fn(slot, v) {
+	return eachChunk(r.f, g.SlotPos(0), min(g.EntryPos(0), r.ex.size), func(pos int64, b []byte) (bool, error) {
+		slot := int32((pos - headerSize) / SlotSize)
+		for ; len(b) >= SlotSize; b, slot = b[SlotSize:], slot+1 {
+			if v := DecodeSlot(b); v != 0 && !fn(slot, v) {
 				return false, nil
 			}
 		}
@@ -69,11 +69,26 @@ func (r *Reader) Slots(fn func(slot, v int32) bool) error {
 	})
 }
 
+// Chain calls fn for the entries in the slot of a hash, newest first. It reports
+// whether it reached the end of the chain: it stops when fn returns false, a
+// read fails or the chain does not lead downwards.
+func (r *Reader) Chain(hash int32, fn func(Entry) bool) bool {
+	e, err := readSlot(r.f, r.ex.geo, hash%r.ex.geo.Slots)
+	for above := r.ex.hdr.Count; err == nil && e > 0 && e < above; {
+		en, err := readEntry(r.f, r.ex.geo, e)
+		if err != nil || !fn(en) {
+			return false
+		}
+		above, e = e, en.Prev
+	}
+	return err == nil && e == 0
+}
+
 // EntryPos is the position of entry e in the file.
-func (r *Reader) EntryPos(e int32) int64 { return r.ex.geo.entryPos(e) }
+func (r *Reader) EntryPos(e int32) int64 { return r.ex.geo.EntryPos(e) }
 
 // SlotPos is the position of a slot in the file.
-func (r *Reader) SlotPos(slot int32) int64 { return r.ex.geo.slotPos(slot) }
+func (r *Reader) SlotPos(slot int32) int64 { return r.ex.geo.SlotPos(slot) }
 
 // Close closes the file.
 func (r *Reader) Close() error { return r.f.Close() }

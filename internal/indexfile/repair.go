@@ -35,7 +35,7 @@ func validPrefix(ctx context.Context, f io.ReaderAt, g Geometry, limit int32, en
 	half := false                      // the last entry may be there in part only
 	back := message.PhysicalOffset(-1) // entries past this position are not trusted either
 	scanErr := eachEntry(f, g, firstEntry, limit, func(e int32, en Entry) bool {
-		crosses, tailZero := onBorder(g.entryPos(e), en)
+		crosses, tailZero := onBorder(g.EntryPos(e), en)
 		switch {
 		case en == Entry{Prev: en.Prev}: // what a lost entry may become
 			reason = fmt.Sprintf("entry %d is empty", e)
@@ -81,10 +81,10 @@ func validPrefix(ctx context.Context, f io.ReaderAt, g Geometry, limit int32, en
 // the part behind the border is zero.
 func onBorder(pos int64, en Entry) (crosses, tailZero bool) {
 	border := (pos/sectorSize + 1) * sectorSize
-	if pos+entrySize <= border {
+	if pos+EntrySize <= border {
 		return false, false
 	}
-	var b [entrySize]byte
+	var b [EntrySize]byte
 	putEntry(b[:], en)
 	return true, allZero(b[border-pos:])
 }
@@ -121,17 +121,17 @@ type rebuilt struct {
 // well. It writes only what differs. Hashes below zero must not occur.
 func rebuild(ctx context.Context, f vfs.File, g Geometry, count int32, links bool) (rebuilt, error) {
 	var r rebuilt
-	raw := make([]byte, min(g.Slots, maxSlotChunk)*slotSize)
+	raw := make([]byte, min(g.Slots, maxSlotChunk)*SlotSize)
 	var newest []int32
 	for from := int32(0); from < g.Slots; {
 		n := min(g.Slots-from, maxSlotChunk)
-		b := raw[:n*slotSize]
-		if err := readFull(f, b, g.slotPos(from)); err != nil {
+		b := raw[:n*SlotSize]
+		if err := readFull(f, b, g.SlotPos(from)); err != nil {
 			return r, err
 		}
 		bad := 0
 		for i := range n {
-			if v := int32Of(b[i*slotSize:]); v < 0 || v >= count {
+			if v := DecodeSlot(b[i*SlotSize:]); v < 0 || v >= count {
 				bad++
 			} else if v > 0 {
 				r.inUse++
@@ -139,7 +139,7 @@ func rebuild(ctx context.Context, f vfs.File, g Geometry, count int32, links boo
 		}
 		if links || bad > 0 {
 			if newest == nil {
-				newest = make([]int32, len(raw)/slotSize)
+				newest = make([]int32, len(raw)/SlotSize)
 			}
 			r.inUse -= inUse(b, count) // counted anew below
 			clear(newest)
@@ -160,8 +160,8 @@ func rebuild(ctx context.Context, f vfs.File, g Geometry, count int32, links boo
 
 // inUse counts the slots that hold an entry below count.
 func inUse(slots []byte, count int32) (n int32) {
-	for ; len(slots) >= slotSize; slots = slots[slotSize:] {
-		if v := int32Of(slots); v > 0 && v < count {
+	for ; len(slots) >= SlotSize; slots = slots[SlotSize:] {
+		if v := DecodeSlot(slots); v > 0 && v < count {
 			n++
 		}
 	}
@@ -178,9 +178,9 @@ func chains(ctx context.Context, f vfs.File, g Geometry, count, from int32, newe
 			if i := uint32(en.Hash%g.Slots - from); i < uint32(len(newest)) {
 				if prev := newest[i]; links && en.Prev != prev {
 					r.links++
-					var b [slotSize]byte
+					var b [SlotSize]byte
 					putInt32(&b, prev)
-					if _, err = f.WriteAt(b[:], g.entryPos(e)+posPrev); err != nil {
+					if _, err = f.WriteAt(b[:], g.EntryPos(e)+PosPrev); err != nil {
 						return false
 					}
 				}
@@ -206,7 +206,7 @@ func (r *rebuilt) storeSlots(f vfs.File, g Geometry, count, from int32, b []byte
 		n := min(page, len(newest))
 		before := r.slots
 		for i, want := range newest[:n] {
-			v := int32Of(b[i*slotSize:])
+			v := DecodeSlot(b[i*SlotSize:])
 			if !links && v >= 0 && v < count {
 				want = v
 			}
@@ -215,15 +215,15 @@ func (r *rebuilt) storeSlots(f vfs.File, g Geometry, count, from int32, b []byte
 			}
 			if v != want {
 				r.slots++
-				putInt32((*[slotSize]byte)(b[i*slotSize:]), want)
+				putInt32((*[SlotSize]byte)(b[i*SlotSize:]), want)
 			}
 		}
 		if r.slots > before {
-			if _, err := f.WriteAt(b[:n*slotSize], g.slotPos(from)); err != nil {
+			if _, err := f.WriteAt(b[:n*SlotSize], g.SlotPos(from)); err != nil {
 				return err
 			}
 		}
-		b, newest, from = b[n*slotSize:], newest[n:], from+int32(n)
+		b, newest, from = b[n*SlotSize:], newest[n:], from+int32(n)
 	}
 	return nil
 }
@@ -231,11 +231,11 @@ func (r *rebuilt) storeSlots(f vfs.File, g Geometry, count, from int32, b []byte
 // badSlots counts the slots that do not hold an entry below count, and those
 // in use that do.
 func badSlots(f vfs.File, g Geometry, count int32) (bad int, used int32, err error) {
-	err = eachChunk(f, g.slotPos(0), g.entryPos(0), func(pos int64, b []byte) (bool, error) {
+	err = eachChunk(f, g.SlotPos(0), g.EntryPos(0), func(pos int64, b []byte) (bool, error) {
 		// A chunk begins where data may begin, which is at a slot: blocks
 		// and slots are both multiples of four bytes.
-		for ; len(b) >= slotSize; b = b[slotSize:] {
-			switch v := int32Of(b); {
+		for ; len(b) >= SlotSize; b = b[SlotSize:] {
+			switch v := DecodeSlot(b); {
 			case v < 0 || v >= count:
 				bad++
 			case v > 0:
@@ -292,7 +292,7 @@ func (f *file) cutIn(ctx context.Context, w vfs.File, count int32, links bool, h
 	if err != nil {
 		return r, err
 	}
-	if _, err := zeroFrom(w, size, f.geo.entryPos(count)); err != nil {
+	if _, err := zeroFrom(w, size, f.geo.EntryPos(count)); err != nil {
 		return r, err
 	}
 	h.Count, h.SlotCount = count, r.inUse

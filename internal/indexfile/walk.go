@@ -11,15 +11,15 @@ func eachEntry(r io.ReaderAt, g Geometry, from, to int32, fn func(e int32, en En
 	if from >= to {
 		return nil
 	}
-	buf := make([]byte, min(int(to-from), blockEntries)*entrySize)
+	buf := make([]byte, min(int(to-from), blockEntries)*EntrySize)
 	for from < to {
 		n := min(int(to-from), blockEntries)
-		b := buf[:n*entrySize]
-		if err := readFull(r, b, g.entryPos(from)); err != nil {
+		b := buf[:n*EntrySize]
+		if err := readFull(r, b, g.EntryPos(from)); err != nil {
 			return err
 		}
 		for i := range n {
-			if !fn(from+int32(i), decodeEntry(b[i*entrySize:])) {
+			if !fn(from+int32(i), DecodeEntry(b[i*EntrySize:])) {
 				return nil
 			}
 		}
@@ -33,16 +33,16 @@ func eachEntryDown(r io.ReaderAt, g Geometry, last int32, fn func(e int32, en En
 	if last < firstEntry {
 		return nil
 	}
-	buf := make([]byte, min(int(last), blockEntries)*entrySize)
+	buf := make([]byte, min(int(last), blockEntries)*EntrySize)
 	for last >= firstEntry {
 		n := min(int(last), blockEntries)
 		from := last - int32(n) + 1
-		b := buf[:n*entrySize]
-		if err := readFull(r, b, g.entryPos(from)); err != nil {
+		b := buf[:n*EntrySize]
+		if err := readFull(r, b, g.EntryPos(from)); err != nil {
 			return err
 		}
 		for i := n - 1; i >= 0; i-- {
-			if !fn(from+int32(i), decodeEntry(b[i*entrySize:])) {
+			if !fn(from+int32(i), DecodeEntry(b[i*EntrySize:])) {
 				return nil
 			}
 		}
@@ -53,20 +53,20 @@ func eachEntryDown(r io.ReaderAt, g Geometry, last int32, fn func(e int32, en En
 
 // readEntry reads one entry.
 func readEntry(r io.ReaderAt, g Geometry, e int32) (Entry, error) {
-	var b [entrySize]byte
-	if err := readFull(r, b[:], g.entryPos(e)); err != nil {
+	var b [EntrySize]byte
+	if err := readFull(r, b[:], g.EntryPos(e)); err != nil {
 		return Entry{}, err
 	}
-	return decodeEntry(b[:]), nil
+	return DecodeEntry(b[:]), nil
 }
 
 // readSlot reads one slot.
 func readSlot(r io.ReaderAt, g Geometry, slot int32) (int32, error) {
-	var b [slotSize]byte
-	if err := readFull(r, b[:], g.slotPos(slot)); err != nil {
+	var b [SlotSize]byte
+	if err := readFull(r, b[:], g.SlotPos(slot)); err != nil {
 		return 0, err
 	}
-	return int32Of(b[:]), nil
+	return DecodeSlot(b[:]), nil
 }
 
 // readHeader reads the header; ok is false when the file is too short for one.

@@ -1,7 +1,6 @@
 package inspect
 
 import (
-	"encoding/binary"
 	"fmt"
 	"math"
 
@@ -122,30 +121,29 @@ func (d *dumper) indexFile() error {
 		return err
 	}
 	count := int64(min(max(h.Count, 1), g.Entries))
-	be := binary.BigEndian
-	if err := d.blocks(r.SlotPos(0), min(r.EntryPos(0), d.size), 4, func(off int64, b []byte, _ int64, zero bool) error {
+	if err := d.blocks(r.SlotPos(0), min(r.EntryPos(0), d.size), indexfile.SlotSize, func(off int64, b []byte, _ int64, zero bool) error {
 		if zero {
 			return nil
 		}
-		v, damage := int64(int32(be.Uint32(b))), ""
+		v, damage := int64(indexfile.DecodeSlot(b)), ""
 		if v < 0 || v >= count {
 			damage = fmt.Sprintf("there are %d entries", count-1)
 		}
-		return d.item(off, "slot", damage, Field{"slot", (off - r.SlotPos(0)) / 4}, Field{"entry", v})
+		return d.item(off, "slot", damage, Field{"slot", (off - r.SlotPos(0)) / indexfile.SlotSize}, Field{"entry", v})
 	}); err != nil {
 		return err
 	}
 	last := int64(math.MinInt64)
-	return d.blocks(r.EntryPos(1), d.size, indexEntrySize, func(off int64, b []byte, n int64, zero bool) error {
-		e := (off - r.EntryPos(0)) / indexEntrySize
+	return d.blocks(r.EntryPos(1), d.size, indexfile.EntrySize, func(off int64, b []byte, n int64, zero bool) error {
+		e := (off - r.EntryPos(0)) / indexfile.EntrySize
 		if zero {
 			if e >= count {
 				return d.item(off, "empty", "", Field{"entry", e}, Field{"entries", n})
 			}
 			return d.item(off, "empty", "empty entries in front of the end", Field{"entry", e}, Field{"entries", n})
 		}
-		hash, phy, prev := int32(be.Uint32(b)), int64(be.Uint64(b[posEntryPhy:])), int32(be.Uint32(b[posEntryPrev:]))
-		damage := ""
+		en := indexfile.DecodeEntry(b)
+		hash, phy, prev, damage := en.Hash, int64(en.Phy), en.Prev, ""
 		switch {
 		case e >= count:
 			damage = "behind the end that the header says"
@@ -158,6 +156,6 @@ func (d *dumper) indexFile() error {
 		}
 		last = max(last, phy)
 		return d.item(off, "entry", damage, Field{"entry", e}, Field{"hash", int64(hash)}, Field{"physicalOffset", phy},
-			Field{"seconds", int64(int32(be.Uint32(b[posEntrySeconds:])))}, Field{"previous", int64(prev)}, Field{"slot", int64(uint32(hash) % uint32(g.Slots))})
+			Field{"seconds", int64(en.Seconds)}, Field{"previous", int64(prev)}, Field{"slot", int64(uint32(hash) % uint32(g.Slots))})
 	})
 }

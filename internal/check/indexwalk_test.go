@@ -39,18 +39,20 @@ func TestIndexInParts(t *testing.T) {
 		t.Errorf("undamaged: by one %q, by %d %q", sound, parts, got)
 	}
 	geo := indexfile.Geometry{Slots: b.slots, Entries: b.entries}
-	entry := func(e int64) int64 { return geo.Size() - int64(geo.Entries)*indexEntrySize + e*indexEntrySize }
-	boundary := int64(1 + (2*messages+entryBlock-1)/entryBlock/parts*entryBlock) // the first entry of the second part
+	entry := func(e int64) int64 {
+		return geo.Size() - int64(geo.Entries)*indexfile.EntrySize + e*indexfile.EntrySize
+	}
+	boundary := int64(1 + partEntries) // the first entry of the second part
 	for _, at := range []int64{1, 2, 5000, boundary - 1, boundary, boundary + 1, 2*messages - 3, 2 * messages} {
 		for name, damage := range map[string]func(e []byte){
 			"negative hash":    func(e []byte) { e[0] |= 0x80 },
 			"another hash":     func(e []byte) { e[3] ^= 1 },
-			"position behind":  func(e []byte) { binary.BigEndian.PutUint64(e[posIndexPhy:], 1<<40) },
-			"position before":  func(e []byte) { clear(e[posIndexPhy : posIndexPhy+8]) },
-			"previous forward": func(e []byte) { binary.BigEndian.PutUint32(e[posIndexPrev:], uint32(at)+7) },
+			"position behind":  func(e []byte) { binary.BigEndian.PutUint64(e[indexfile.PosPhy:], 1<<40) },
+			"position before":  func(e []byte) { clear(e[indexfile.PosPhy : indexfile.PosPhy+8]) },
+			"previous forward": func(e []byte) { binary.BigEndian.PutUint32(e[indexfile.PosPrev:], uint32(at)+7) },
 			"empty":            func(e []byte) { clear(e) },
 		} {
-			was, e := make([]byte, indexEntrySize), make([]byte, indexEntrySize)
+			was, e := make([]byte, indexfile.EntrySize), make([]byte, indexfile.EntrySize)
 			_, err := f.ReadAt(was, entry(at))
 			b.must(err)
 			copy(e, was)
