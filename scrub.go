@@ -7,17 +7,19 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/check"
 	"github.com/gantrymq/gantry/internal/commitlog"
 	"github.com/gantrymq/gantry/internal/consumequeue"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 )
 
-// Scrub is what scrubbing has come to: the pass that is running or, between
+// Scrub is the state of scrubbing: the pass that is running or, between
 // passes, the last one. Times are in ms, 0 for never.
 type Scrub struct {
 	Running     bool   `json:"-"`
@@ -30,11 +32,11 @@ type Scrub struct {
 	LastFinding string `json:"lastFinding,omitempty"`
 }
 
-// scrubFileName holds a Scrub for those who look at the store from outside.
+// scrubFileName holds a Scrub for other processes, such as "store info".
 // Nothing depends on it.
 const scrubFileName = "scrub.json"
 
-// scrubbing is the state of scrubbing.
+// scrubbing guards the Scrub of a store.
 type scrubbing struct {
 	pass sync.Mutex // one pass at a time
 
@@ -85,11 +87,12 @@ func (s *Store) Scrub(ctx context.Context) (Scrub, error) {
 	s.scrubbing.change(func(c *Scrub) {
 		*c = Scrub{Running: true, Started: s.opts.Now(), Passes: c.Passes, Completed: c.Completed}
 	})
-	p := scrubPass{s: s, ctx: ctx, queues: make(map[queueKey]*scrubQueue), began: time.Now()}
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	p := scrubPass{s: s, ctx: ctx, stop: stop, queues: make(map[queueKey]*placeReader), began: time.Now()}
 	err := p.run()
-	p.pause(0)
 	s.scrubbing.change(func(c *Scrub) {
-		c.Running = false
+		c.Running, c.Bytes = false, p.read
 		if err == nil {
 			c.Passes++
 			c.Completed = s.opts.Now()
@@ -103,7 +106,7 @@ func (s *Store) Scrub(ctx context.Context) (Scrub, error) {
 	return state, err
 }
 
-// saveScrub leaves the outcome where it can be seen from outside.
+// saveScrub writes the state to scrubFileName.
 func (s *Store) saveScrub(state Scrub) error {
 	if s.opts.ReadOnly || s.failure() != nil {
 		return nil
@@ -118,7 +121,7 @@ func (s *Store) saveScrub(state Scrub) error {
 	return nil
 }
 
-// loadScrub reads the outcome of the last pass of whoever had the store before.
+// loadScrub reads the outcome of the last pass before this opening.
 // A file that cannot be read counts as none.
 func (s *Store) loadScrub() {
 	data, err := vfs.ReadFile(s.fs, filepath.Join(s.dir, scrubFileName), 1<<16)
@@ -137,17 +140,17 @@ func (s *Store) loadScrub() {
 	s.scrubbing.change(func(c *Scrub) { *c = state })
 }
 
-// scrubPass is one pass.
+// scrubPass is one pass. The checker reads log and index; the units come from the
+// open queues, because the newest of them are not in their files yet.
 type scrubPass struct {
 	s      *Store
-	ctx    context.Context // of the call that the pass serves
+	ctx    context.Context // of the call that the pass serves; ends when the store closes
+	stop   context.CancelFunc
 	began  time.Time
 	read   int64 // bytes
 	unpaid int64 // of them, not yet made up for by a pause
-	told   int64 // findings that are noted in the file
-	index  scrubIndex
-	queues map[queueKey]*scrubQueue
-	hashes []int32
+	saved  int64 // findings that scrubFileName holds
+	queues map[queueKey]*placeReader
 }
 
 const (
@@ -160,45 +163,84 @@ const (
 	maxScrubQueues = 1024
 )
 
-// pause notes that n bytes were read and keeps to the rate. It reports whether
-// the pass may go on.
-func (p *scrubPass) pause(n int64) bool {
-	p.read += n
-	if p.unpaid += n; p.unpaid < scrubStep && n > 0 {
-		return true
-	}
-	p.unpaid = 0
-	read := p.read
-	p.s.scrubbing.change(func(c *Scrub) { c.Bytes = read })
-	if rate := p.s.opts.ScrubRate; rate > 0 && n > 0 {
-		due := time.Duration(float64(read) / float64(rate) * float64(time.Second))
-		if ahead := due - time.Since(p.began); ahead > 0 {
-			return sleep(p.ctx, ahead)
+func (p *scrubPass) run() error {
+	s, verify := p.s, p.s.readCheck()
+	verify.PropertyCRC = true
+	checker := check.NewScrubber(p.ctx, pacedFS{s.fs, p.pace}, verify)
+	if s.index != nil {
+		complete := s.index.Degraded() == nil
+		for files := s.index.Files(); len(files) > 1 && p.err() == nil; files = files[1:] {
+			p.report(checker.IndexFile(files[0].Path, files[0].Geometry, complete))
+			p.saveFindings()
 		}
 	}
-	return p.err() == nil
+	// The files are listed anew for each: retention removes some, others fill up.
+	for at := s.log.Min(); p.err() == nil; {
+		files := s.log.Files()
+		i := slices.IndexFunc(files, func(f commitlog.FileInfo) bool { return f.End > at })
+		if i < 0 || i == len(files)-1 || files[i].End > min(s.dispatchedPosition(), s.log.Confirmed()) {
+			break
+		}
+		at = files[i].End
+		for _, err := range checker.LogFile(files[i].Path, int64(files[i].Start), int64(at), p.record) {
+			p.report(err)
+		}
+		p.saveFindings()
+	}
+	return p.err()
 }
 
 // err says why the pass may not go on, or nil.
 func (p *scrubPass) err() error {
 	if p.s.closed.Load() {
+		p.stop()
 		return ErrClosed
 	}
 	return p.ctx.Err()
 }
 
-// finding reports something that is wrong.
-func (p *scrubPass) finding(err error) {
-	if p.err() != nil {
-		return // what is closed meanwhile cannot be read
+// pace notes that n bytes are read and sleeps to keep to the rate.
+func (p *scrubPass) pace(n int64) {
+	p.read += n
+	if p.unpaid += n; p.unpaid < scrubStep {
+		return
 	}
-	var n int64
-	p.s.scrubbing.change(func(c *Scrub) {
-		c.Findings++
-		c.LastFinding = err.Error()
-		n = c.Findings
-	})
-	if n > maxScrubReports {
+	p.unpaid = 0
+	p.s.scrubbing.change(func(c *Scrub) { c.Bytes = p.read })
+	if rate := p.s.opts.ScrubRate; p.err() == nil && rate > 0 {
+		sleep(p.ctx, time.Duration(float64(p.read)/float64(rate)*float64(time.Second))-time.Since(p.began))
+	}
+}
+
+// pacedFS calls pace before each read.
+type pacedFS struct {
+	vfs.FS
+	pace func(n int64)
+}
+
+func (p pacedFS) Open(name string, mode vfs.Mode) (vfs.File, error) {
+	f, err := p.FS.Open(name, mode)
+	return pacedFile{f, p.pace}, err
+}
+
+type pacedFile struct {
+	vfs.File
+	pace func(n int64)
+}
+
+func (f pacedFile) ReadAt(b []byte, off int64) (int, error) {
+	f.pace(int64(len(b)))
+	return f.File.ReadAt(b, off)
+}
+
+// report passes damage on. err may be nil.
+func (p *scrubPass) report(err error) {
+	if err == nil || p.err() != nil { // a pass that ends early sees files in part
+		return
+	}
+	err = fmt.Errorf("scrub: %w", err)
+	p.s.scrubbing.change(func(c *Scrub) { c.Findings, c.LastFinding = c.Findings+1, err.Error() })
+	if p.s.scrubbing.now().Findings > maxScrubReports {
 		return
 	}
 	p.s.opts.Logger.Error("scrub found damage", "err", err)
@@ -207,141 +249,51 @@ func (p *scrubPass) finding(err error) {
 	}
 }
 
-func (p *scrubPass) run() error {
-	p.index.open(p)
-	defer p.index.close()
-	// One file after the other, as they are when their turn comes: retention
-	// removes some meanwhile, others become full.
-	at := p.s.log.Min()
-	for {
-		end, ok := p.closedFile(&at)
-		if !ok {
-			break
+// saveFindings saves the state if it has new findings: the end of the pass may be
+// hours away.
+func (p *scrubPass) saveFindings() {
+	if state := p.s.scrubbing.now(); state.Findings > p.saved && p.err() == nil {
+		p.saved = state.Findings
+		if err := p.s.saveScrub(state); err != nil {
+			p.s.opts.Logger.Warn("scrub", "err", err)
 		}
-		if err := p.scanLog(at, end); err != nil {
-			return err
-		}
-		at = end
-		p.tell()
 	}
-	return p.scanIndexes()
 }
 
-// tell leaves what was found so far where it can be seen from outside: the end
-// of the pass may be hours away.
-func (p *scrubPass) tell() {
-	state := p.s.scrubbing.now()
-	if state.Findings == p.told {
+// record counts a valid record and verifies its unit.
+func (p *scrubPass) record(v *message.View) {
+	p.s.scrubbing.change(func(c *Scrub) { c.Records++ })
+	key, off := queueKey{v.Topic(), v.QueueID}, v.QueueOffset
+	// A removed topic has no queue, or a new one with fewer messages. The units
+	// of a light queue point at records of other topics.
+	q := p.s.queues.Get(key.topic, key.id)
+	if q == nil || off < q.Min() || off >= q.Max() || !v.SysFlag.Queued() || message.IsLight(key.topic) {
 		return
 	}
-	p.told = state.Findings
-	if err := p.s.saveScrub(state); err != nil {
-		p.s.opts.Logger.Warn("scrub", "err", err)
-	}
-}
-
-// closedFile returns the end of the file that at begins, if the file is
-// complete and dispatched. When retention has removed it, at moves forward.
-func (p *scrubPass) closedFile(at *message.PhysicalOffset) (end message.PhysicalOffset, ok bool) {
-	files := p.s.log.Files()
-	for i, f := range files {
-		if f.End > *at && i+1 < len(files) {
-			*at = max(*at, f.Start)
-			return f.End, p.s.dispatchedPosition() >= f.End
-		}
-	}
-	return 0, false
-}
-
-// scanLog verifies the records of one file and all that is made of them.
-func (p *scrubPass) scanLog(from, to message.PhysicalOffset) error {
-	check := p.s.readCheck()
-	check.PropertyCRC = true
-	unindexed, firstUnindexed := 0, message.PhysicalOffset(0)
-	for from < to {
-		end, err := p.s.log.Scan(p.ctx, from, to, commitlog.ScanOptions{Check: check}, func(v *message.View) error {
-			if !p.pause(int64(v.Size)) {
-				return p.err()
-			}
-			p.s.scrubbing.change(func(c *Scrub) { c.Records++ })
-			p.unit(v)
-			if p.index.misses(p, v) {
-				if unindexed == 0 {
-					firstUnindexed = v.PhysicalOffset
-				}
-				unindexed++
-			}
-			return nil
-		})
-		switch {
-		case p.err() != nil:
-			return p.err()
-		case err == nil:
-			from = to
-		case end < p.s.log.Min():
-			return nil // removed meanwhile
-		default:
-			p.finding(fmt.Errorf("scrub: %w", err))
-			from = p.s.log.NextRecord(end, to)
-		}
-	}
-	if unindexed > 0 {
-		p.finding(fmt.Errorf("scrub: %d records are not found by one of their keys, the first at %d: %w", unindexed, firstUnindexed,
-			base.Corruptf(indexDir, 0, "entries are missing")))
-	}
-	return nil
-}
-
-// scrubQueue reads units of one queue some ahead.
-type scrubQueue struct{ r placeReader }
-
-// unit verifies that the record's queue has the unit that it should have.
-func (p *scrubPass) unit(v *message.View) {
-	if !v.SysFlag.Queued() {
-		return
-	}
-	key := queueKey{string(v.TopicBytes()), v.QueueID}
-	q := p.queues[key]
-	if q == nil {
-		cq := p.s.queues.Get(key.topic, key.id)
-		if cq == nil || message.IsLight(key.topic) {
-			return // its topic was removed; or positions need not be its own
-		}
+	r := p.queues[key]
+	if r == nil || r.queue != q || r.next != off {
 		if len(p.queues) >= maxScrubQueues {
 			clear(p.queues)
 		}
-		q = &scrubQueue{r: placeReader{queue: cq, next: -1}}
-		p.queues[key] = q
+		r = &placeReader{queue: q, next: off}
+		p.queues[key] = r
 	}
-	off := v.QueueOffset
-	if off < q.r.queue.Min() || off >= q.r.queue.Max() {
-		// Below: the queue begins later. Above: a queue that was removed and
-		// made again has fewer messages.
-		return
+	u, ok, err := r.read()
+	if err == nil && (!ok || !p.fits(u, v)) {
+		err = base.Corruptf(queueDir, int64(off)*consumequeue.UnitSize, "the unit is %+v, the record at %d has %d bytes", u.Unit, v.PhysicalOffset, v.Size)
 	}
-	if off != q.r.next {
-		q.r = placeReader{queue: q.r.queue, next: off}
+	if err != nil && !errors.Is(err, ErrNotFound) { // not found: expired meanwhile
+		p.report(fmt.Errorf("consume queue %s/%d at offset %d: %w", key.topic, key.id, off, err))
 	}
-	u, ok, err := q.r.read()
-	if errors.Is(err, ErrNotFound) {
-		return // expired meanwhile
-	}
-	p.pause(consumequeue.UnitSize)
-	switch {
-	case err != nil:
-		p.finding(fmt.Errorf("scrub: consume queue %s/%d at offset %d: %w", key.topic, key.id, off, err))
-	case !ok || !u.Valid() || u.Physical != v.PhysicalOffset || u.Size != v.Size:
-		if ok && u.Valid() && p.otherRecord(u, v) {
-			return
-		}
-		p.finding(fmt.Errorf("scrub: consume queue %s/%d: %w", key.topic, key.id, base.Corruptf(queueDir, int64(off)*consumequeue.UnitSize,
-			"the unit of queue offset %d is %+v, the record at %d has %d bytes", off, u.Unit, v.PhysicalOffset, v.Size)))
-	}
+	p.pace(consumequeue.UnitSize)
 }
 
-// otherRecord reports whether the unit rightly belongs to another record of the
-// same place: the offsets of a queue that was removed began again.
-func (p *scrubPass) otherRecord(u place, v *message.View) bool {
+// fits reports whether u is the unit of the record, or of another one with the
+// same place: the offsets of a queue that was removed begin again.
+func (p *scrubPass) fits(u place, v *message.View) bool {
+	if u.Physical == v.PhysicalOffset {
+		return u.Size == v.Size
+	}
 	h, err := p.s.log.ReadHeader(u.Physical)
-	return err == nil && u.Physical != v.PhysicalOffset && h.QueueOffset == v.QueueOffset && h.QueueID == v.QueueID && h.Size == u.Size
+	return err == nil && u.Valid() && h.QueueOffset == v.QueueOffset && h.QueueID == v.QueueID && h.Size == u.Size
 }

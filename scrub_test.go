@@ -38,7 +38,7 @@ func scrub(t *testing.T, s *Store) Scrub {
 }
 
 // TestScrubFindsDamage damages one closed file of each kind in each way under
-// an open store. A pass says so, before anybody reads, and names the place.
+// an open store. A pass says so, before any read, and names the place.
 func TestScrubFindsDamage(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
@@ -66,6 +66,19 @@ func TestScrubFindsDamage(t *testing.T) {
 				c.zero(name, 4096, 8192)
 			},
 			texts: []string{"commitlog"},
+		},
+		{
+			name: "the end of a log file",
+			damage: func(c *site) {
+				name, _ := c.logPlace(c.acked[0].physical)
+				c.zero(name, 12<<10, 16<<10)
+			},
+			texts: []string{"commitlog", "the records of this file end here"},
+		},
+		{
+			name:   "the end time of an index file",
+			damage: func(c *site) { c.damageIndex(func(indexPlaces) (int64, []byte) { return 8, []byte{0x01} }) },
+			texts:  []string{"index", "header times"},
 		},
 		{
 			name:   "position in a unit",
@@ -208,7 +221,7 @@ func TestScrubByItself(t *testing.T) {
 		if d := time.Since(start); d > time.Second {
 			t.Errorf("closing waited %v for the scrub", d)
 		}
-		// The one who looks from outside sees the last pass that was completed.
+		// A read-only store shows the last pass that was completed.
 		s = mustOpenAt(t, c, func(o *Options) { o.ReadOnly = true })
 		info, err := s.Info()
 		if err != nil || info.Scrub.Completed == 0 || info.Scrub.Bytes != state.Bytes || info.Scrub.Running {
