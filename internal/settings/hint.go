@@ -3,6 +3,8 @@ package settings
 import (
 	"slices"
 	"strings"
+
+	"github.com/gantrymq/gantry/internal/spelling"
 )
 
 // Hint says which setting an unknown name probably means. It returns "" for a
@@ -26,7 +28,7 @@ func Hint(name string) string {
 			if strings.Replace(known, "enable", "", 1) == strings.Replace(typed, "enable", "", 1) {
 				best, least = s.name, 0 // "enable" is missing, or at the other end
 			} else if len(typed) < len(known)+least {
-				if d := editDistance(typed, known); d < least || d == least && best != "" && strings.HasPrefix(known, typed) { // a prefix wins a tie
+				if d := spelling.Slips(typed, known); d < least || d == least && best != "" && strings.HasPrefix(known, typed) { // a prefix wins a tie
 					best, least = s.name, d
 				}
 			}
@@ -39,22 +41,3 @@ func Hint(name string) string {
 }
 
 var separators = strings.NewReplacer("_", "", "-", "", ".", "")
-
-// editDistance counts the bytes to insert, delete or replace to turn a into b.
-func editDistance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0]++
-		for j := range len(b) {
-			if a[i] != b[j] {
-				diagonal++
-			}
-			diagonal, row[j+1] = row[j+1], min(diagonal, row[j]+1, row[j+1]+1)
-		}
-	}
-	return row[len(b)]
-}

@@ -12,15 +12,15 @@ func Closest(typed string, names []string) (closest string) {
 		if len(typed) > len(name)+limit {
 			continue
 		}
-		if n := slips(typed, strings.ToLower(name)); n <= limit {
+		if n := Slips(typed, strings.ToLower(name)); n <= limit {
 			closest, limit = name, n-1
 		}
 	}
 	return closest
 }
 
-// slips counts the letters to add, drop, replace or swap to make b of a.
-func slips(a, b string) int {
+// Slips counts the letters to add, drop, replace or swap to make b of a.
+func Slips(a, b string) int {
 	d := make([][]int, len(a)+1)
 	for i := range d {
 		d[i] = make([]int, len(b)+1)
