@@ -76,7 +76,7 @@ func (w *logWorker) walkFile(r *logFile) {
 	}
 	w.endFile(it)
 	w.cursor.reach(r, start+r.end)
-	tell(r.seg.End() - told)
+	tell(r.seg.Start + r.end - told)
 }
 
 // walkAgain compares the records of log file i with the units of the queues

@@ -279,15 +279,19 @@ func (c *checker) checkTypes(s *sink) {
 	}
 }
 
-// startProgress adds up what there is to read.
+// startProgress adds up what there is to read. The last file of a queue is
+// mostly reserved space and does not count.
 func (c *checker) startProgress() {
+	if c.o.Progress == nil {
+		return
+	}
 	total := int64(0)
 	for _, g := range c.log.files {
-		total += g.Size
+		total += logwalk.Used(c.fs, g.Path(c.log.dirs...), g.Size)
 	}
 	for _, q := range c.queues.queues {
-		for _, g := range q.Files {
-			total += g.Size
+		for i := range len(q.Files) - 1 {
+			total += q.Files[i].Size
 		}
 	}
 	c.progress.start(c.o.Progress, max(total, 1))

@@ -160,7 +160,9 @@ func (w *queueWalker) walkFile(file int) {
 		w.behind(file, f.NonZero(c.ctx, i*size, f.Size))
 	}
 	c.queues.units.Add(valid)
-	c.progress.add(q.Files[file].Size)
+	if file < len(q.Files)-1 {
+		c.progress.add(q.Files[file].Size)
+	}
 }
 
 // run is the fast path of valid for the units in b, which follow w.prev. It takes

@@ -106,7 +106,7 @@ type fileResult struct {
 func (l *Log) checkFiles(ctx context.Context, files []*mappedfile.File, from message.PhysicalOffset, opts ScanOptions, t *Tail) (history logwalk.History, err error) {
 	p := &progress{fn: opts.Progress}
 	for _, f := range files {
-		p.total += f.End() - max(f.Start(), int64(from))
+		p.total += max(logwalk.Used(l.opts.FS, f.Path(), f.Size())-max(int64(from)-f.Start(), 0), 0)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	var group sync.WaitGroup
@@ -157,6 +157,7 @@ func (l *Log) checkFiles(ctx context.Context, files []*mappedfile.File, from mes
 		}
 		t.End = message.PhysicalOffset(f.End())
 	}
+	p.add(p.total) // an estimate may not be reached
 	return history, nil
 }
 
@@ -178,6 +179,5 @@ func (l *Log) checkFile(ctx context.Context, w *logwalk.Walker, f *mappedfile.Fi
 		r.err = l.itemError(f, r.stop)
 	}
 	r.history = w.History
-	p.add(f.End() - w.Pos)
 	return r
 }

@@ -22,13 +22,13 @@ func (s *Store) plan(ctx context.Context, o *ScanOptions, to int64) (steps []ste
 	if o.LogOnly || f.Topic == "" || f.Prepared || message.IsLight(f.Topic) || s.abort && !s.held {
 		return steps, by, ctx.Err()
 	}
-	best := s.cost(steps) / 2 // shortcuts have to be worth it
+	best := s.cost(steps, s.Top()) / 2 // shortcuts have to be worth it
 	if f.Key != "" {
-		if p, ok := s.planIndex(ctx, o, to); ok && s.cost(p) < best {
-			steps, by, best = p, "index", s.cost(p)
+		if p, ok := s.planIndex(ctx, o, to); ok && s.cost(p, s.Top()) < best {
+			steps, by, best = p, "index", s.cost(p, s.Top())
 		}
 	}
-	if p, ok := s.planQueues(ctx, o, to, best); ok && s.cost(p) < best {
+	if p, ok := s.planQueues(ctx, o, to, best); ok && s.cost(p, s.Top()) < best {
 		steps, by = p, "queues"
 	}
 	return steps, by, ctx.Err()

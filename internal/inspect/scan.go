@@ -127,12 +127,12 @@ type pointer struct {
 const pointerCost = 16 << 10
 
 // cost is about how many bytes are read.
-func (s *Store) cost(steps []step) (n int64) {
+func (s *Store) cost(steps []step, end int64) (n int64) {
 	for _, st := range steps {
 		if st.records != nil {
 			n += int64(len(st.records)) * pointerCost
 		} else {
-			n += max(min(st.to, s.Top())-max(st.from, s.Min()), 0)
+			n += max(min(st.to, end)-max(st.from, s.Min()), 0)
 		}
 	}
 	return n
@@ -182,7 +182,9 @@ const checkAhead = 16 << 20
 
 // run takes the steps one after the other.
 func (sc *scan) run(ctx context.Context, steps []step) (err error) {
-	sc.done, sc.total = 0, sc.s.cost(steps)
+	if sc.o.Progress != nil {
+		sc.done, sc.total = 0, sc.s.cost(steps, sc.s.usedEnd())
+	}
 	for len(steps) > 0 {
 		steps, err = sc.pass(ctx, steps)
 	}

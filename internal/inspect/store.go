@@ -89,6 +89,17 @@ func (s *Store) Top() int64 {
 	return s.log[len(s.log)-1].End()
 }
 
+// usedEnd estimates where the records of the log end, for progress reports.
+func (s *Store) usedEnd() int64 {
+	for i := len(s.log) - 1; i >= 0; i-- {
+		g := s.log[i]
+		if used := logwalk.Used(s.fs, g.Path(s.logDirs...), g.Size); used > 0 {
+			return g.Start + used
+		}
+	}
+	return s.Min()
+}
+
 // logPath returns the path of the last log file that begins at or before phy.
 func (s *Store) logPath(phy int64) string {
 	i := sort.Search(len(s.log), func(i int) bool { return s.log[i].Start > phy })

@@ -49,7 +49,13 @@ type walked struct {
 
 // copyLog copies the valid records of all files, several files at a time.
 func (r *repairer) copyLog(ctx context.Context) error {
-	progress := r.step("copying the log", int64(len(r.files))*r.fileSize)
+	var used int64
+	for _, f := range r.files {
+		if f.path != "" {
+			used += logwalk.Used(r.fs, f.path, r.fileSize)
+		}
+	}
+	progress := r.step("copying the log", used)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var group sync.WaitGroup
@@ -66,6 +72,7 @@ func (r *repairer) copyLog(ctx context.Context) error {
 		})
 	}
 	group.Wait()
+	progress(used) // an estimate may not be reached
 	return context.Cause(ctx)
 }
 
@@ -74,7 +81,6 @@ func (r *repairer) copyLog(ctx context.Context) error {
 func (r *repairer) copyLogFile(ctx context.Context, f *logFile, dst vfs.File, progress func(int64)) error {
 	if f.end = f.start; f.path == "" {
 		f.reason = "the file is missing"
-		progress(r.fileSize)
 		return nil
 	}
 	src := r.open(f.path)
@@ -97,7 +103,7 @@ func (f *logFile) walk(ctx context.Context, src *logwalk.File, dst io.WriterAt, 
 	w.Reset(src, f.start, size)
 	out := bufio.NewWriterSize(io.NewOffsetWriter(sparse{dst}, 0), int(min(copyChunk, size)))
 	counted := f.start
-	defer func() { progress(w.Limit - counted) }()
+	defer func() { progress(w.Pos - counted) }()
 	for {
 		it := w.Next(ctx)
 		if it.Whole && restoreBodyCRC(&w, it.From, f.start) {
