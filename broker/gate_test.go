@@ -5,7 +5,9 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
+	"github.com/gantrymq/gantry/internal/ops"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/remoting"
@@ -58,15 +60,12 @@ func TestSlowDiskHoldsUpNoOtherClient(t *testing.T) {
 		{"offsets", syncs, "consumerOffset.json", remoting.ReqDeleteSubscriptionGroup, &remoting.DeleteGroupRequest{GroupName: "Old", CleanOffset: true}, nil},
 		{"note of a deleted topic", syncs, "removedTopics.json", remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{Topic: "Old"}, nil},
 		{"files of a deleted topic", faultfs.OpRemove, "consumequeue/Old", remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{Topic: "Old"}, nil},
-		{"backlog", faultfs.OpRead, "consumequeue/Old", remoting.ReqPullMessage, pullHeader("Old", 0, 0), nil},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := startRig(t, withFaults)
 			r.createTopic("T", 1)
 			r.createTopic("Old", 1)
-			batch := sendHeader("Old", 0)
-			batch.Batch = true
-			r.ok(remoting.ReqSendBatchMessage, batch, bytes.Repeat(batchOf(t, "m"), 3000))
+			r.send("Old", 0, "m")
 			r.restart()
 			r.b.offsets.Commit("Old", "Old", 0, 1)
 			other := r.newPeer("other")
@@ -89,4 +88,27 @@ func TestSlowDiskHoldsUpNoOtherClient(t *testing.T) {
 			other.ok(remoting.ReqHeartBeat, nil, large(remoting.EncodeBody(other.heartbeatOf("CG", "T"))))
 		})
 	}
+}
+
+// TestSlowBacklogHoldsUpNoOtherPull: pulls of old messages that wait for the disk
+// leave places for a consumer at the end of its queue.
+func TestSlowBacklogHoldsUpNoOtherPull(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startRig(t, withFaults)
+		batch := sendHeader("Old", 0)
+		batch.Batch = true
+		r.ok(remoting.ReqSendBatchMessage, batch, bytes.Repeat(batchOf(t, "m"), 3000))
+		r.restart()
+		r.ok(remoting.ReqPullMessage, pullHeader("Old", 0, 0), nil) // opens the file
+		r.send("T", 0, "m")
+		hanging := r.stall(faultfs.OpRead, "consumequeue/Old")
+		for range ops.MaxPulls {
+			r.post(remoting.ReqPullMessage, pullHeader("Old", 0, 0), nil)
+		}
+		synctest.Wait()
+		if n := hanging.Load(); n == 0 || n == ops.MaxPulls {
+			t.Fatalf("%d of %d places wait for the disk", n, ops.MaxPulls)
+		}
+		r.newPeer("other").ok(remoting.ReqPullMessage, pullHeader("T", 0, 0), nil)
+	})
 }
