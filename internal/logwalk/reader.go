@@ -35,7 +35,9 @@ func (r *Reader) Enter(pos int64) error {
 			return err
 		}
 		history, passed := r.History, r.Passed
-		history.sealed = history.sealed && pos > r.Files[i].Start
+		if pos == r.Files[i].Start { // judged as by a Walker that sees only this file
+			history = History{StaleBefore: history.StaleBefore}
+		}
 		r.Reset(f, r.Files[i].Start, r.Files[i].Size)
 		r.History, r.Passed = history, passed
 	}

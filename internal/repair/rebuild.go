@@ -166,6 +166,9 @@ func (r *rebuilder) misplaced(q queueName, u derive.Unit) {
 // A torn tail is an end, except in place, where the log is not cut.
 func (r *rebuilder) checkEnd(ctx context.Context, log *commitlog.Log, last message.PhysicalOffset) error {
 	tail, err := log.FindTail(ctx, last, commitlog.ScanOptions{Check: recoveryCheck})
+	if err == nil && tail.ValidBehind > 0 { // the records before last may show that those are stale
+		tail, err = log.FindTail(ctx, last-last%(log.Files()[0].End-log.Files()[0].Start), commitlog.ScanOptions{Check: recoveryCheck})
+	}
 	if err != nil {
 		return err
 	}
