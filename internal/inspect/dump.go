@@ -163,24 +163,12 @@ func (d *dumper) item(off int64, kind, damage string, fields ...Field) error {
 	return d.o.Item(Item{off, kind, fields, damage})
 }
 
-// read returns n bytes at off, fewer at the end of the file. What the disk does
-// not give is zeros, and told as an item.
-func (d *dumper) read(buf []byte, off, n int64) ([]byte, error) {
-	n = max(min(n, d.size-off), 0)
-	if int64(cap(buf)) < n {
-		buf = make([]byte, n)
-	}
-	buf = buf[:n]
-	d.f.Read(buf, off)
-	return buf, d.stop
-}
-
 // all reads a whole small file.
 func (d *dumper) all(limit int64) ([]byte, error) {
 	if d.size > limit {
 		return nil, fmt.Errorf("%s has %d bytes, more than the %d that such a file can have", d.o.Path, d.size, limit)
 	}
-	return d.read(nil, 0, d.size)
+	return d.f.Window(0, d.size, 0), nil
 }
 
 // blocks calls fn for each block of a file of blocks of one size, in long

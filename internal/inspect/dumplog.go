@@ -13,8 +13,8 @@ import (
 
 // sniff makes out the kind of a file from its first bytes.
 func (d *dumper) sniff() string {
-	b, err := d.read(nil, 0, 64)
-	if err != nil || len(b) < message.BlankSize {
+	b := d.f.Window(0, min(64, d.size), 0)
+	if len(b) < message.BlankSize {
 		return ""
 	}
 	const posMagic = 4

@@ -72,9 +72,9 @@ func (d *dumper) rest(size int64) error {
 	if n == 0 {
 		return nil
 	}
-	b, err := d.read(nil, d.size-n, n)
-	if err != nil || isZero(b) {
-		return err
+	b := d.f.Window(d.size-n, n, 0)
+	if isZero(b) {
+		return nil
 	}
 	return d.item(d.size-n, "bytes", "less than a unit", Field{"hex", hexOf(b)})
 }

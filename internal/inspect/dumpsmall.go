@@ -139,17 +139,8 @@ func (d *dumper) timerWheel() error {
 
 // timerLog decodes a file of the timer log.
 func (d *dumper) timerLog() error {
-	var buf []byte
-	at := int64(0)
 	for off := int64(0); off < d.size; {
-		if at+int64(len(buf)) < min(off+timer.UnitSize, d.size) {
-			var err error
-			if buf, err = d.read(nil, off, 1<<20); err != nil {
-				return err
-			}
-			at = off
-		}
-		b := buf[off-at:]
+		b := d.f.Window(off, min(timer.UnitSize, d.size-off), readAhead)
 		if rest, ok := timer.DecodeEnd(b); ok {
 			damage := ""
 			if int64(rest) != d.size-off {
