@@ -119,6 +119,9 @@ func (w *Walker) window(pos, n int64) []byte {
 
 // Step returns the item at Pos as At does, and moves behind a Record or Blank.
 func (w *Walker) Step() Item {
+	if from := w.Pos; w.stepBuffered() {
+		return Item{Kind: Record, From: from, To: w.Pos}
+	}
 	it := w.At(w.Pos)
 	switch it.Kind {
 	case Record:
@@ -130,10 +133,31 @@ func (w *Walker) Step() Item {
 	return it
 }
 
+// stepBuffered is the fast path: it moves behind a record that is in the buffer
+// and leaves no doubt. Everything else is for At to judge.
+func (w *Walker) stepBuffered() bool {
+	b := w.File.Buffered(w.Pos - w.file.From)
+	size := int64(message.Size(b))
+	if size <= 0 || size > min(int64(len(b)), w.Limit-w.Pos, LargeRecord) || w.File.Err != nil {
+		return false
+	}
+	var err error
+	w.View, err = message.Check(b[:size], message.PhysicalOffset(w.Pos), w.Check)
+	if err != nil || b[size-1] == 0 && len(w.View.PropsBytes()) > 0 {
+		return false
+	}
+	w.History.add(&w.View, w.Check.PropertyCRC)
+	w.Pos += size
+	return true
+}
+
 // Next is Step that searches for the next valid record where none begins. The
 // walk of a file goes on after Record and Damage and is over after any other
 // kind. Only a search looks at ctx.
 func (w *Walker) Next(ctx context.Context) Item {
+	if from := w.Pos; w.stepBuffered() {
+		return Item{Kind: Record, From: from, To: w.Pos}
+	}
 	it := w.Step()
 	if it.Kind != Damage && it.Kind != End {
 		return it
