@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/tool"
+	"github.com/gantrymq/gantry/internal/msgtext"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -57,7 +57,7 @@ func TestInterrupt(t *testing.T) {
 			if code := a.main(ctx, append([]string{"store"}, verb...)); code != exitFailed || stderr.String() != "gantry: interrupted\n" {
 				t.Errorf("exit code %d, %q", code, stderr.String())
 			}
-			if n := len(jsonLines[tool.Message](t, stdout.String())); n < 10 || n >= 200 {
+			if n := len(jsonLines[msgtext.Message](t, stdout.String())); n < 10 || n >= 200 {
 				t.Errorf("%d messages were printed", n)
 			}
 		})
@@ -310,7 +310,7 @@ func TestPutDelayed(t *testing.T) {
 	}
 	b.now = b.now.Add(time.Hour)
 	b.must(exitOK, "store", "put", "/data", "Orders", "--body", "now")
-	if out := b.must(exitOK, "store", "get", "/data", "Orders", "0", "-n", "0", "--json"); len(jsonLines[tool.Message](t, out)) != 1 {
+	if out := b.must(exitOK, "store", "get", "/data", "Orders", "0", "-n", "0", "--json"); len(jsonLines[msgtext.Message](t, out)) != 1 {
 		t.Errorf("the queue holds %s", out)
 	}
 }

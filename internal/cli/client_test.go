@@ -15,7 +15,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/gantrymq/gantry/internal/tool"
+	"github.com/gantrymq/gantry/internal/msgtext"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -24,14 +24,14 @@ import (
 func bodies(t *testing.T, out string) []string {
 	t.Helper()
 	got := []string{}
-	for _, m := range jsonLines[tool.Message](t, out) {
+	for _, m := range jsonLines[msgtext.Message](t, out) {
 		got = append(got, bodyOf(t, m))
 	}
 	slices.Sort(got)
 	return got
 }
 
-func bodyOf(t *testing.T, m tool.Message) string {
+func bodyOf(t *testing.T, m msgtext.Message) string {
 	t.Helper()
 	if m.Body != nil {
 		return *m.Body
@@ -104,7 +104,7 @@ func TestSendBody(t *testing.T) {
 	s.mustIn(exitOK, "\xff\x00", "send", "Orders", "--property", "color=red", "--key", "a", "--key", "b", "--tag", "t")
 	out := s.must(exitOK, "receive", "Orders", "--from-earliest", "-n", "3", "--json")
 	wantBodies(t, out, "\xff\x00", "flag", "two\nlines\n")
-	for _, m := range jsonLines[tool.Message](t, out) {
+	for _, m := range jsonLines[msgtext.Message](t, out) {
 		if p := message.Properties(m.Properties).Map(); bodyOf(t, m) == "\xff\x00" && (p["KEYS"] != "a b" || p["TAGS"] != "t" || p["color"] != "red") {
 			t.Errorf("properties %v", p)
 		}
@@ -162,7 +162,7 @@ func TestReceive(t *testing.T) {
 	})
 	t.Run("in order", func(t *testing.T) {
 		last := make(map[int32]int64)
-		for _, m := range jsonLines[tool.Message](t, s.must(exitOK, "receive", "Orders", "--group", "order", "--from-earliest", "-n", "40", "--json")) {
+		for _, m := range jsonLines[msgtext.Message](t, s.must(exitOK, "receive", "Orders", "--group", "order", "--from-earliest", "-n", "40", "--json")) {
 			if at, ok := last[m.QueueID]; ok && m.QueueOffset != at+1 {
 				t.Errorf("queue %d: %d after %d", m.QueueID, m.QueueOffset, at)
 			}

@@ -14,7 +14,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"golang.org/x/term"
 
-	"github.com/gantrymq/gantry/internal/tool"
+	"github.com/gantrymq/gantry/internal/msgtext"
 )
 
 // console is where a command writes. Every result is written whole, so that an
@@ -115,7 +115,7 @@ func (c *console) note(format string, args ...any) {
 	var b strings.Builder
 	b.WriteString("gantry: ")
 	for line := range strings.SplitSeq(fmt.Sprintf(format, args...), "\n") {
-		b.WriteString(tool.Printable(line))
+		b.WriteString(msgtext.Printable(line))
 		b.WriteByte('\n')
 	}
 	io.WriteString(c.errors(), b.String())

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/golden"
-	"github.com/gantrymq/gantry/internal/tool"
+	"github.com/gantrymq/gantry/internal/msgtext"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -94,7 +94,7 @@ func (g goldenStore) gets() {
 			g.on(exitFound, "get", args...)
 			continue
 		}
-		got := jsonLines[tool.Message](g.t, g.on(exitOK, "get", args...))
+		got := jsonLines[msgtext.Message](g.t, g.on(exitOK, "get", args...))
 		if len(got) != 1 || got[0].CommitLogOffset != int64(want.PhysicalOffset) || got[0].MsgID != want.ID || got[0].BodyCRC != want.BodyCRC ||
 			got[0].StoreTimestamp != want.StoreTimestamp || got[0].StoreSize != want.Size {
 			g.t.Errorf("get %s/%d printed %+v, want the message at %d", q.Topic, q.ID, got, want.PhysicalOffset)
@@ -109,8 +109,8 @@ func (g goldenStore) query() {
 		if len(keys) == 0 || !want.SysFlag.Indexed() {
 			continue
 		}
-		got := jsonLines[tool.Message](g.t, g.on(exitOK, "query", want.Topic, keys[0], "-n", "0", "--json"))
-		if !slices.ContainsFunc(got, func(m tool.Message) bool { return m.CommitLogOffset == int64(want.PhysicalOffset) }) {
+		got := jsonLines[msgtext.Message](g.t, g.on(exitOK, "query", want.Topic, keys[0], "-n", "0", "--json"))
+		if !slices.ContainsFunc(got, func(m msgtext.Message) bool { return m.CommitLogOffset == int64(want.PhysicalOffset) }) {
 			g.t.Errorf("query %s %s did not print the message at %d", want.Topic, keys[0], want.PhysicalOffset)
 		}
 		g.on(exitOK, "query", want.Topic, keys[0], "-n", "1")
@@ -201,7 +201,7 @@ func TestGoldenPut(t *testing.T) {
 					t.Fatalf("put %d printed %+v", i, got)
 				}
 			}
-			hit := jsonLines[tool.Message](t, b.must(exitOK, "store", "query", "/store", "TopicTest", "new-39-59", "--json"))
+			hit := jsonLines[msgtext.Message](t, b.must(exitOK, "store", "query", "/store", "TopicTest", "new-39-59", "--json"))
 			if len(hit) != 1 || hit[0].QueueOffset != int64(next)+39 {
 				t.Errorf("query printed %+v", hit)
 			}

@@ -10,13 +10,13 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/gantrymq/gantry/internal/tool"
+	"github.com/gantrymq/gantry/internal/msgtext"
 	"github.com/gantrymq/gantry/message"
 )
 
 // records are the messages of an export as they stand in it. Parsing them takes
 // longer than storing them, so it is done ahead, on all cores.
-type records struct{ *tool.Records }
+type records struct{ *msgtext.Records }
 
 // isCSVName reports whether a file's name says that it is CSV.
 func isCSVName(name string) bool { return strings.EqualFold(filepath.Ext(name), ".csv") }
@@ -118,7 +118,7 @@ func (r records) read(first int) *recordBatch {
 	var text []byte
 	for len(b.list) == 0 || len(b.list) < batchRecords && len(text) < batchBytes && r.Buffered() {
 		line, err := r.Next()
-		if err != nil && !errors.Is(err, tool.ErrLineTooLong) {
+		if err != nil && !errors.Is(err, msgtext.ErrLineTooLong) {
 			if err != io.EOF {
 				err = fmt.Errorf("read %s %d: %w", r.Unit, r.Number(), err)
 			}

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gantrymq/gantry/internal/tool"
+	"github.com/gantrymq/gantry/internal/msgtext"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -32,7 +32,7 @@ not JSON
 		}
 	}
 	queues := map[string][]int32{}
-	for _, m := range jsonLines[tool.Message](t, s.must(exitOK, "receive", "Orders", "--from-earliest", "-n", "5", "--json")) {
+	for _, m := range jsonLines[msgtext.Message](t, s.must(exitOK, "receive", "Orders", "--from-earliest", "-n", "5", "--json")) {
 		body := *m.Body
 		queues[body] = append(queues[body], m.QueueID)
 		props := message.Properties(m.Properties).Map()

@@ -15,16 +15,16 @@ import (
 	gocmp "github.com/google/go-cmp/cmp"
 
 	"github.com/gantrymq/gantry/internal/golden"
-	"github.com/gantrymq/gantry/internal/tool"
+	"github.com/gantrymq/gantry/internal/msgtext"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 )
 
 // export returns what export writes, and the messages.
-func (b *bench) export(dir string, flags ...string) (text string, all []tool.Message) {
+func (b *bench) export(dir string, flags ...string) (text string, all []msgtext.Message) {
 	b.t.Helper()
 	lines := b.run(append([]string{"store", "export", dir}, flags...)...).stdout
-	all = jsonLines[tool.Message](b.t, lines)
+	all = jsonLines[msgtext.Message](b.t, lines)
 	if len(all) == 0 {
 		b.t.Fatalf("%s exports nothing", dir)
 	}
@@ -85,7 +85,7 @@ func TestImportRoundTrip(t *testing.T) {
 // comparable takes out what a store gives anew, and the CRC that the store
 // adds as a property. A body that was inflated may be compressed to other
 // bytes.
-func comparable(m *tool.Message, inflated bool) {
+func comparable(m *msgtext.Message, inflated bool) {
 	m.QueueOffset, m.CommitLogOffset, m.PreparedTransactionOffset, m.StoreSize, m.MsgID = 0, 0, 0, 0, ""
 	if m.BodyCompression != "" && inflated {
 		m.BodyCRC = 0

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/tool"
+	"github.com/gantrymq/gantry/internal/msgtext"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -61,7 +61,7 @@ func TestLiveBesideWriter(t *testing.T) {
 			t.Fatalf("export: exit code %d, %s", got.code, got.stderr)
 		}
 		end := int64(0)
-		all := jsonLines[tool.Message](t, got.stdout)
+		all := jsonLines[msgtext.Message](t, got.stdout)
 		for _, m := range all {
 			if m.CommitLogOffset != end && m.CommitLogOffset != end>>20<<20+1<<20 {
 				t.Fatalf("a message at %d behind one that ends at %d", m.CommitLogOffset, end)

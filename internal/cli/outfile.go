@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/gantrymq/gantry/internal/tool"
+	"github.com/gantrymq/gantry/internal/msgtext"
 )
 
 // outFile is a file for results that becomes whole at once: until finish it is
@@ -42,19 +42,19 @@ func newOut(name string, f *os.File) *outFile {
 
 // resumeOut goes on with a file, whole or part, behind its last whole record.
 // Without one it begins it.
-func resumeOut(name string, isCSV bool) (*outFile, tool.Exported, error) {
+func resumeOut(name string, isCSV bool) (*outFile, msgtext.Exported, error) {
 	part := name + partSuffix
 	if _, err := os.Lstat(part); errors.Is(err, fs.ErrNotExist) {
 		if err := os.Rename(name, part); errors.Is(err, fs.ErrNotExist) {
 			out, err := createOut(name)
-			return out, tool.Exported{}, err
+			return out, msgtext.Exported{}, err
 		} else if err != nil {
-			return nil, tool.Exported{}, err
+			return nil, msgtext.Exported{}, err
 		}
 	}
 	f, err := os.OpenFile(part, os.O_RDWR, 0)
 	if err != nil {
-		return nil, tool.Exported{}, err
+		return nil, msgtext.Exported{}, err
 	}
 	e, err := exportedTo(f, isCSV)
 	if err != nil {
@@ -63,12 +63,12 @@ func resumeOut(name string, isCSV bool) (*outFile, tool.Exported, error) {
 	return newOut(name, f), e, nil
 }
 
-func exportedTo(f *os.File, isCSV bool) (e tool.Exported, err error) {
+func exportedTo(f *os.File, isCSV bool) (e msgtext.Exported, err error) {
 	fi, err := f.Stat()
 	if err != nil {
 		return e, err
 	}
-	if e, err = tool.ReadExported(f, fi.Size(), isCSV); err != nil {
+	if e, err = msgtext.ReadExported(f, fi.Size(), isCSV); err != nil {
 		return e, err
 	}
 	if err := f.Truncate(e.Size); err != nil {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/client"
-	"github.com/gantrymq/gantry/internal/tool"
+	"github.com/gantrymq/gantry/internal/msgtext"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -151,5 +151,5 @@ func (a *app) printSent(topic string, res client.SendResult) error {
 	if a.json {
 		return a.printJSON(sendJSON{topic, res.Queue.BrokerName, res.Queue.QueueID, res.QueueOffset, res.MsgID, res.OffsetMsgID, res.Status.String()})
 	}
-	return a.printf("%s %s queue %d offset %d  %s  id %s\n", tool.Printable(topic), res.Queue.BrokerName, res.Queue.QueueID, res.QueueOffset, res.Status, res.OffsetMsgID)
+	return a.printf("%s %s queue %d offset %d  %s  id %s\n", msgtext.Printable(topic), res.Queue.BrokerName, res.Queue.QueueID, res.QueueOffset, res.Status, res.OffsetMsgID)
 }

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/tool"
+	"github.com/gantrymq/gantry/internal/msgtext"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -57,7 +57,7 @@ func TestTLS(t *testing.T) {
 		s.must(exitOK, append([]string{"send", "Orders", "--body", "x"}, args...)...)
 	}
 	out := s.must(exitOK, "receive", "Orders", "--from-earliest", "-n", "2", "--json", "--tls-ca", cert)
-	if n := len(jsonLines[tool.Message](t, out)); n != 2 {
+	if n := len(jsonLines[msgtext.Message](t, out)); n != 2 {
 		t.Errorf("%d messages", n)
 	}
 	for name, args := range map[string][]string{

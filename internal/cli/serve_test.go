@@ -13,7 +13,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/gantrymq/gantry/internal/tool"
+	"github.com/gantrymq/gantry/internal/msgtext"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
@@ -101,10 +101,10 @@ func TestRoles(t *testing.T) {
 	if len(seen) != 2 {
 		t.Errorf("16 messages went to %v", seen)
 	}
-	if n := len(jsonLines[tool.Message](t, names.must(exitOK, "query", "Orders", "k", "--json"))); n != 16 {
+	if n := len(jsonLines[msgtext.Message](t, names.must(exitOK, "query", "Orders", "k", "--json"))); n != 16 {
 		t.Errorf("%d messages of both brokers", n)
 	}
-	if n := len(jsonLines[tool.Message](t, names.must(exitOK, "receive", "Orders", "--from-earliest", "-n", "16", "--json"))); n != 16 {
+	if n := len(jsonLines[msgtext.Message](t, names.must(exitOK, "receive", "Orders", "--from-earliest", "-n", "16", "--json"))); n != 16 {
 		t.Errorf("%d messages received", n)
 	}
 	two.stop()
@@ -210,7 +210,7 @@ func TestTakeover(t *testing.T) {
 					continue
 				}
 				out := s.must(exitOK, "receive", topic, "--from-earliest", "--group", "new", "-n", fmt.Sprint(n), "--json")
-				if got := len(jsonLines[tool.Message](t, out)); got != int(n) {
+				if got := len(jsonLines[msgtext.Message](t, out)); got != int(n) {
 					t.Errorf("%d of %d messages of %s", got, n, topic)
 				}
 				received += int(n)

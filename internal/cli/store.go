@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/internal/msgtext"
 	"github.com/gantrymq/gantry/internal/settings"
-	"github.com/gantrymq/gantry/internal/tool"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -134,7 +134,7 @@ func (t *timeFlag) Type() string   { return "time" }
 
 func (t *timeFlag) Set(s string) (err error) {
 	t.text = s
-	t.ms, err = tool.ParseTime(s, t.a.now())
+	t.ms, err = msgtext.ParseTime(s, t.a.now())
 	return err
 }
 
@@ -163,10 +163,10 @@ func window(from, to *timeFlag) (lo, hi int64, err error) {
 // printMessage writes a message for people or machines.
 func (a *app) printMessage(m message.Ext, raw bool) error {
 	if a.json {
-		_, err := a.Write(append(tool.AppendJSON(nil, &m, raw), '\n'))
+		_, err := a.Write(append(msgtext.AppendJSON(nil, &m, raw), '\n'))
 		return err
 	}
-	return a.printf("%s", tool.Text(m, raw, a.now().Location()))
+	return a.printf("%s", msgtext.Text(m, raw, a.now().Location()))
 }
 
 // clock writes a time for people, to the second.

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry/internal/inspect"
-	"github.com/gantrymq/gantry/internal/tool"
+	"github.com/gantrymq/gantry/internal/msgtext"
 )
 
 // differenceJSON is a difference, diffJSON the last line.
@@ -130,7 +130,7 @@ func (a *app) printDiff(res inspect.DiffResult, list []inspect.Difference) error
 	var out strings.Builder
 	fmt.Fprintf(&out, "%s\n%s\n", a.paint(red, verdict), compared)
 	for _, d := range list {
-		fmt.Fprintf(&out, "%s %s: %s\n", d.Part, tool.Printable(d.File), tool.Printable(d.Detail))
+		fmt.Fprintf(&out, "%s %s: %s\n", d.Part, msgtext.Printable(d.File), msgtext.Printable(d.Detail))
 	}
 	return a.printf("%s", out.String())
 }

@@ -11,7 +11,7 @@ import (
 
 	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/inspect"
-	"github.com/gantrymq/gantry/internal/tool"
+	"github.com/gantrymq/gantry/internal/msgtext"
 )
 
 func (a *app) storeDump() *cobra.Command {
@@ -65,14 +65,14 @@ damaged.`,
 			FS: a.fs, Path: args[0], As: as, From: from, IndexSlots: o.IndexSlots, IndexEntries: o.IndexEntries,
 			Begin: func(kind string) {
 				if !a.json {
-					a.printf("%s: %s\n", kind, tool.Printable(args[0]))
+					a.printf("%s: %s\n", kind, msgtext.Printable(args[0]))
 				}
 			},
 			Item: func(i inspect.Item) error {
 				if a.json {
 					line = itemJSON(line[:0], i)
 				} else {
-					line = append(line[:0], a.itemText(i, func(ms int64) string { return tool.Clock(ms, loc) })...)
+					line = append(line[:0], a.itemText(i, func(ms int64) string { return msgtext.Clock(ms, loc) })...)
 				}
 				if _, err := a.Write(line); err != nil {
 					return err
@@ -108,10 +108,10 @@ func (a *app) itemText(i inspect.Item, clock func(int64) string) string {
 		if ms, ok := f.Value.(int64); ok && strings.HasSuffix(f.Name, "Timestamp") && ms > 0 {
 			text += " (" + clock(ms) + ")"
 		}
-		fmt.Fprintf(&b, " %s=%s", f.Name, tool.Printable(text))
+		fmt.Fprintf(&b, " %s=%s", f.Name, msgtext.Printable(text))
 	}
 	if i.Damage != "" {
-		b.WriteString(" " + a.paint(red, "! "+tool.Printable(i.Damage)))
+		b.WriteString(" " + a.paint(red, "! "+msgtext.Printable(i.Damage)))
 	}
 	b.WriteByte('\n')
 	return b.String()
@@ -121,7 +121,7 @@ func (a *app) itemText(i inspect.Item, clock func(int64) string) string {
 func itemJSON(dst []byte, i inspect.Item) []byte {
 	dst = strconv.AppendInt(append(dst, `{"offset":`...), i.Offset, 10)
 	text := func(name, value string) {
-		dst = tool.AppendString(append(tool.AppendString(append(dst, ','), name), ':'), value)
+		dst = msgtext.AppendString(append(msgtext.AppendString(append(dst, ','), name), ':'), value)
 	}
 	text("kind", i.Kind)
 	for _, f := range i.Fields {
@@ -129,7 +129,7 @@ func itemJSON(dst []byte, i inspect.Item) []byte {
 		case string:
 			text(f.Name, v)
 		default:
-			dst = append(tool.AppendString(append(dst, ','), f.Name), ':')
+			dst = append(msgtext.AppendString(append(dst, ','), f.Name), ':')
 			dst = fmt.Append(dst, v)
 		}
 	}

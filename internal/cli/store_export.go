@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry/internal/inspect"
-	"github.com/gantrymq/gantry/internal/tool"
+	"github.com/gantrymq/gantry/internal/msgtext"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -46,8 +46,8 @@ the exit code is then 1.`,
 	arguments(cmd, "DIR")
 	f := a.filterFlags(cmd)
 	cmd.RunE = run(func(ctx context.Context, args []string) error {
-		if format != tool.FormatJSON && format != tool.FormatCSV {
-			return usagef("--format %s is neither %s nor %s", format, tool.FormatJSON, tool.FormatCSV)
+		if format != msgtext.FormatJSON && format != msgtext.FormatCSV {
+			return usagef("--format %s is neither %s nor %s", format, msgtext.FormatJSON, msgtext.FormatCSV)
 		}
 		if from < 0 {
 			return usagef("--from-physical %d is negative", from)
@@ -66,12 +66,12 @@ the exit code is then 1.`,
 		if err != nil {
 			return err
 		}
-		e := exporter{a: a, raw: raw, csv: format == tool.FormatCSV, w: a.console, next: from, whole: from == 0}
+		e := exporter{a: a, raw: raw, csv: format == msgtext.FormatCSV, w: a.console, next: from, whole: from == 0}
 		switch {
 		case out != "":
 			e.file, err = createOut(out)
 		case resume != "":
-			var old tool.Exported
+			var old msgtext.Exported
 			e.file, old, err = resumeOut(resume, e.csv)
 			e.next, e.whole = old.Next, old.Size == 0
 		}
@@ -84,7 +84,7 @@ the exit code is then 1.`,
 		return e.run(ctx, s, filter, f.scan)
 	})
 	rawFlag(cmd, &raw)
-	cmd.Flags().StringVar(&format, "format", tool.FormatJSON, "`FORMAT`: ndjson or csv")
+	cmd.Flags().StringVar(&format, "format", msgtext.FormatJSON, "`FORMAT`: ndjson or csv")
 	cmd.Flags().StringVar(&out, "out", "", "`FILE` to write; default: the standard output")
 	cmd.Flags().StringVar(&resume, "resume", "", "go on with `FILE` behind its last whole line")
 	cmd.Flags().Int64Var(&from, "from-physical", 0, "begin at this `OFFSET` in the commit log")
@@ -107,7 +107,7 @@ func (e *exporter) run(ctx context.Context, s *inspect.Store, filter inspect.Fil
 	meter := a.meter()
 	var err error
 	if e.csv && e.whole {
-		_, err = io.WriteString(e.w, tool.CSVHeader())
+		_, err = io.WriteString(e.w, msgtext.CSVHeader())
 	}
 	var res inspect.ScanResult
 	if err == nil {
@@ -143,7 +143,7 @@ func (e *exporter) run(ctx context.Context, s *inspect.Store, filter inspect.Fil
 	case a.json:
 		err = a.printJSON(sum)
 	default:
-		err = a.printf("%s, %s written to %s\n", plural(sum.Messages, "message"), humanize.IBytes(uint64(sum.Bytes)), tool.Printable(e.file.name))
+		err = a.printf("%s, %s written to %s\n", plural(sum.Messages, "message"), humanize.IBytes(uint64(sum.Bytes)), msgtext.Printable(e.file.name))
 	}
 	if err == nil && res.Damaged > 0 {
 		err = found()
@@ -154,7 +154,7 @@ func (e *exporter) run(ctx context.Context, s *inspect.Store, filter inspect.Fil
 func (e *exporter) format(dst []byte, v *message.View) ([]byte, error) {
 	m := v.Decode()
 	if e.csv {
-		return tool.AppendCSV(dst, &m, e.raw), nil
+		return msgtext.AppendCSV(dst, &m, e.raw), nil
 	}
-	return append(tool.AppendJSON(dst, &m, e.raw), '\n'), nil
+	return append(msgtext.AppendJSON(dst, &m, e.raw), '\n'), nil
 }

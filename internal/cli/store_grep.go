@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry/internal/inspect"
-	"github.com/gantrymq/gantry/internal/tool"
+	"github.com/gantrymq/gantry/internal/msgtext"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -105,8 +105,8 @@ func (a *app) messageFormat(raw bool) func(dst []byte, v *message.View) ([]byte,
 	return func(dst []byte, v *message.View) ([]byte, error) {
 		m := v.Decode()
 		if a.json {
-			return append(tool.AppendJSON(dst, &m, raw), '\n'), nil
+			return append(msgtext.AppendJSON(dst, &m, raw), '\n'), nil
 		}
-		return append(dst, tool.Text(m, raw, loc)...), nil
+		return append(dst, msgtext.Text(m, raw, loc)...), nil
 	}
 }

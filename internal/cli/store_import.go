@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/tool"
+	"github.com/gantrymq/gantry/internal/msgtext"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -79,8 +79,8 @@ the command ends. One that was interrupted says how to go on.`,
 		return nil
 	}
 	cmd.RunE = run(func(ctx context.Context, args []string) error {
-		if format != "" && format != tool.FormatJSON && format != tool.FormatCSV {
-			return usagef("--format %s is neither %s nor %s", format, tool.FormatJSON, tool.FormatCSV)
+		if format != "" && format != msgtext.FormatJSON && format != msgtext.FormatCSV {
+			return usagef("--format %s is neither %s nor %s", format, msgtext.FormatJSON, msgtext.FormatCSV)
 		}
 		if first < 1 {
 			return usagef("--from-line %d is no line", first)
@@ -113,12 +113,12 @@ the command ends. One that was interrupted says how to go on.`,
 			return err
 		}
 		if format == "" && isCSVName(in) {
-			format = tool.FormatCSV
+			format = msgtext.FormatCSV
 		}
 		src := open()
 		defer src.Close()
 		// The header is read first: a file that is refused creates no store.
-		recs, err := tool.NewRecords(src, format, lineLimit(o.MaxMessageSize))
+		recs, err := msgtext.NewRecords(src, format, lineLimit(o.MaxMessageSize))
 		if err != nil {
 			return fmt.Errorf("%s: %w", cmp.Or(in, "standard input"), err)
 		}
@@ -224,7 +224,7 @@ func (i *importer) record(ctx context.Context, r *record) error {
 
 func isRefusal(err error) bool {
 	var bad lineError
-	return errors.As(err, &bad) || errors.Is(err, tool.ErrLineTooLong) ||
+	return errors.As(err, &bad) || errors.Is(err, msgtext.ErrLineTooLong) ||
 		errors.Is(err, gantry.ErrMessageIllegal) || errors.Is(err, gantry.ErrPropertiesSizeExceeded)
 }
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/inspect"
-	"github.com/gantrymq/gantry/internal/tool"
+	"github.com/gantrymq/gantry/internal/msgtext"
 	"github.com/gantrymq/gantry/internal/unserved"
 )
 
@@ -227,16 +227,16 @@ func (a *app) infoText(info gantry.Info, holder string, waiting unserved.Report,
 	state := a.paint(green, "stopped cleanly")
 	switch {
 	case holder != "":
-		state = "in use by process " + tool.Printable(holder)
+		state = "in use by process " + msgtext.Printable(holder)
 	case !info.Recovery.CleanStop:
 		state = a.paint(red, "not stopped cleanly")
 	}
-	fmt.Fprintf(&out, "%s: %s in %s of %s, %s, %s; %s\n", tool.Printable(info.Dir), plural(messages, "message"), plural(len(info.Queues), "queue"),
+	fmt.Fprintf(&out, "%s: %s in %s of %s, %s, %s; %s\n", msgtext.Printable(info.Dir), plural(messages, "message"), plural(len(info.Queues), "queue"),
 		plural(topics, "topic"), humanize.IBytes(uint64(info.EndOffset-info.MinOffset)), span, state)
 
 	w := tabwriter.NewWriter(&out, 0, 8, 2, ' ', 0)
 	row := func(name, format string, args ...any) {
-		fmt.Fprintf(w, "  %s\t%s\n", name, tool.Printable(fmt.Sprintf(format, args...)))
+		fmt.Fprintf(w, "  %s\t%s\n", name, msgtext.Printable(fmt.Sprintf(format, args...)))
 	}
 	if holder == "" && !info.Recovery.CleanStop {
 		row("state", "the abort file is there: what follows is what opening the store would give")
@@ -324,7 +324,7 @@ func (a *app) topicTable(out *bytes.Buffer, sizes []inspect.TopicSize, all bool)
 			about = "~"
 		}
 		fmt.Fprintf(w, "%s%s\t%.1f%%\t%s%s\t%d\t  %s\n", about, humanize.IBytes(uint64(max(t.Bytes, 0))), 100*float64(t.Bytes)/float64(max(total, 1)),
-			about, humanize.Comma(t.Messages), t.Queues, a.fit(tool.Printable(t.Topic), 44))
+			about, humanize.Comma(t.Messages), t.Queues, a.fit(msgtext.Printable(t.Topic), 44))
 	}
 	w.Flush()
 }
@@ -343,7 +343,7 @@ func (a *app) queueTable(out *bytes.Buffer, queues []gantry.QueueInfo, all bool)
 			fmt.Fprintf(out, "and %s more; --all shows them\n", plural(len(queues)-i, "queue"))
 			return
 		}
-		fmt.Fprintf(w, "%d\t%d\t%d\t%d\t  %s\n", q.QueueID, q.MinOffset, q.MaxOffset, q.MaxOffset-q.MinOffset, a.fit(tool.Printable(q.Topic), 50))
+		fmt.Fprintf(w, "%d\t%d\t%d\t%d\t  %s\n", q.QueueID, q.MinOffset, q.MaxOffset, q.MaxOffset-q.MinOffset, a.fit(msgtext.Printable(q.Topic), 50))
 	}
 	w.Flush()
 }

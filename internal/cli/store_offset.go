@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/tool"
+	"github.com/gantrymq/gantry/internal/msgtext"
 )
 
 const offsetName = "offset"
@@ -38,7 +38,7 @@ ago. Exits with 1 when the queue is unknown.`,
 		if err != nil {
 			return err
 		}
-		ms, err := tool.ParseTime(args[3], a.now())
+		ms, err := msgtext.ParseTime(args[3], a.now())
 		if err != nil {
 			return usagef("TIME %v", err)
 		}
@@ -58,7 +58,7 @@ ago. Exits with 1 when the queue is unknown.`,
 		case a.json:
 			return a.printJSON(offsetJSON{args[1], queueID, ms, int64(off), ok})
 		case !ok:
-			return a.printf("%d (no message on that side of %s)\n", off, tool.Clock(ms, a.now().Location()))
+			return a.printf("%d (no message on that side of %s)\n", off, msgtext.Clock(ms, a.now().Location()))
 		}
 		return a.printf("%d\n", off)
 	})

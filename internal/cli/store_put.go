@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/tool"
+	"github.com/gantrymq/gantry/internal/msgtext"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -77,8 +77,8 @@ to deliver it.`,
 				res.Topic, res.QueueID, int64(res.QueueOffset), int64(res.PhysicalOffset), res.Size, res.StoreTimestamp, res.MsgID(), gantry.PutOK.String(),
 			})
 		}
-		return a.printf("%s queue %d offset %d  stored %s  position %d  size %d  id %s\n", tool.Printable(res.Topic), res.QueueID, res.QueueOffset,
-			tool.Clock(res.StoreTimestamp, a.now().Location()), res.PhysicalOffset, res.Size, res.MsgID())
+		return a.printf("%s queue %d offset %d  stored %s  position %d  size %d  id %s\n", msgtext.Printable(res.Topic), res.QueueID, res.QueueOffset,
+			msgtext.Clock(res.StoreTimestamp, a.now().Location()), res.PhysicalOffset, res.Size, res.MsgID())
 	})
 	f := cmd.Flags()
 	f.Int32Var(&queue, "queue", 0, "queue `ID`")

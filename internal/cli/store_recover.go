@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/internal/msgtext"
 	"github.com/gantrymq/gantry/internal/repair"
-	"github.com/gantrymq/gantry/internal/tool"
 )
 
 // The objects that recover --dry-run prints: one for each queue, index file and
@@ -154,7 +154,7 @@ func (a *app) printPrediction(p repair.Prediction) error {
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "%s\n", verdictOf(p))
 	if p.Refused != nil {
-		fmt.Fprintf(&b, "  %s\n", tool.Printable(p.Refused.Error()))
+		fmt.Fprintf(&b, "  %s\n", msgtext.Printable(p.Refused.Error()))
 		return a.printf("%s", b.String())
 	}
 	stop := "clean"
@@ -163,7 +163,7 @@ func (a *app) printPrediction(p repair.Prediction) error {
 	}
 	fmt.Fprintf(&b, "  the last stop was %s; the log goes from %s to %s, %s would be compared with queues and index\n",
 		stop, humanize.Comma(int64(r.MinOffset)), humanize.Comma(int64(r.EndOffset)), plural(r.Replayed, "record"))
-	line := func(name, text string) { fmt.Fprintf(&b, "  %s: %s\n", name, tool.Printable(text)) }
+	line := func(name, text string) { fmt.Fprintf(&b, "  %s: %s\n", name, msgtext.Printable(text)) }
 	if r.TailReason != "" {
 		line("the log ends there because", r.TailReason)
 	}
@@ -186,7 +186,7 @@ func (a *app) printPrediction(p repair.Prediction) error {
 		w := tabwriter.NewWriter(&b, 0, 8, 2, ' ', 0)
 		fmt.Fprintln(w, "  TOPIC\tQUEUE\tADDED\tREMOVED\tREPLACED\tNEXT OFFSET")
 		for _, q := range p.Queues {
-			fmt.Fprintf(w, "  %s\t%d\t%d\t%d\t%d\t%d\n", tool.Printable(q.Topic), q.QueueID, q.Added, q.Removed, q.Changed, q.MaxOffset)
+			fmt.Fprintf(w, "  %s\t%d\t%d\t%d\t%d\t%d\n", msgtext.Printable(q.Topic), q.QueueID, q.Added, q.Removed, q.Changed, q.MaxOffset)
 		}
 		w.Flush()
 	}

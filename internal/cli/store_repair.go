@@ -9,8 +9,8 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
+	"github.com/gantrymq/gantry/internal/msgtext"
 	"github.com/gantrymq/gantry/internal/repair"
-	"github.com/gantrymq/gantry/internal/tool"
 )
 
 // repairJSON is the last object that repair prints, behind the events.
@@ -178,7 +178,7 @@ func joinLost(last *repair.Event, e repair.Event) bool {
 func (p *eventPrinter) text(where string) string {
 	var b strings.Builder
 	for _, e := range p.events {
-		fmt.Fprintf(&b, "  %s\n", tool.Printable(eventText(e)))
+		fmt.Fprintf(&b, "  %s\n", msgtext.Printable(eventText(e)))
 	}
 	if p.more > 0 {
 		fmt.Fprintf(&b, "  and %s more%s\n", humanize.Comma(p.more), where)

@@ -15,7 +15,7 @@ import (
 
 	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/check"
-	"github.com/gantrymq/gantry/internal/tool"
+	"github.com/gantrymq/gantry/internal/msgtext"
 	"github.com/gantrymq/gantry/internal/unserved"
 )
 
@@ -206,12 +206,12 @@ func (a *app) printFindings(list []check.Finding) error {
 	var out strings.Builder
 	for _, f := range list {
 		out.WriteString(a.paint(severityColor[f.Severity], f.Severity.String()))
-		fmt.Fprintf(&out, " %s\n", tool.Printable(strings.TrimPrefix(f.String(), f.Severity.String()+" ")))
+		fmt.Fprintf(&out, " %s\n", msgtext.Printable(strings.TrimPrefix(f.String(), f.Severity.String()+" ")))
 		if k := (kind{f.Rule, f.Meaning, f.Repair}); !told[k] {
 			told[k] = true
 			for _, line := range []struct{ name, text string }{{"means", f.Meaning}, {"repair", f.Repair}} {
 				if line.text != "" {
-					fmt.Fprintf(&out, "    %s: %s\n", line.name, tool.Printable(line.text))
+					fmt.Fprintf(&out, "    %s: %s\n", line.name, msgtext.Printable(line.text))
 				}
 			}
 		}

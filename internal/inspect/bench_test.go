@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/mappedfile"
-	"github.com/gantrymq/gantry/internal/tool"
+	"github.com/gantrymq/gantry/internal/msgtext"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -108,7 +108,7 @@ func BenchmarkScan(b *testing.B) {
 			})
 			json := func(dst []byte, v *message.View) ([]byte, error) {
 				m := v.Decode()
-				return append(tool.AppendJSON(dst, &m, false), '\n'), nil
+				return append(msgtext.AppendJSON(dst, &m, false), '\n'), nil
 			}
 			for _, bm := range []struct {
 				name string

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/gantrymq/gantry/internal/tool"
+	"github.com/gantrymq/gantry/internal/msgtext"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -95,7 +95,7 @@ func (m *matcher) hasKey(v *message.View) bool {
 func (m *matcher) matchBody(v *message.View) bool {
 	body := v.Body()
 	if c := v.SysFlag.CompressionType(); c != message.CompressionNone {
-		plain, err := tool.Inflate(body, c, tool.MaxPlainBody)
+		plain, err := msgtext.Inflate(body, c, msgtext.MaxPlainBody)
 		if err != nil {
 			m.unopened++
 			return false
