@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/checkpoint"
 	"github.com/gantrymq/gantry/internal/consumequeue"
 	"github.com/gantrymq/gantry/internal/logwalk"
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -109,7 +110,7 @@ func (c *checker) gantryTraces() {
 		return
 	}
 	defer f.Close()
-	var b [checkpointSize]byte
+	var b [checkpoint.FileSize]byte
 	n, _ := f.ReadAt(b[:], 0)
 	if n > 24 && logwalk.TrimZeros(b[24:n]) > 0 {
 		c.newer = true

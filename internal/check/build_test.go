@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/gantrymq/gantry/internal/checkpoint"
 	"github.com/gantrymq/gantry/internal/consumequeue"
 	"github.com/gantrymq/gantry/internal/indexfile"
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -210,10 +211,10 @@ func (b *builder) close() {
 		}
 	}
 	b.writeIndex()
-	cp := make([]byte, checkpointSize)
+	cp := make([]byte, checkpoint.FileSize)
 	binary.BigEndian.PutUint64(cp, uint64(b.now-7))
 	binary.BigEndian.PutUint64(cp[8:], uint64(b.now-7))
-	b.write("checkpoint", cp, checkpointSize)
+	b.write("checkpoint", cp, checkpoint.FileSize)
 	b.write("lock", []byte("lock"), 4)
 }
 

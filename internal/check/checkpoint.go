@@ -9,14 +9,6 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// The layout of the checkpoint.
-const (
-	checkpointSize  = 4096
-	checkpointUsed  = 48 // bytes of RocketMQ's fields
-	checkpointFirst = 512
-	checkpointLast  = 1536 // Gantry keeps its own fields between these
-)
-
 // checkCheckpoint checks the format of the checkpoint and that it is not ahead of
 // the data.
 func (c *checker) checkCheckpoint() error {
@@ -30,23 +22,18 @@ func (c *checker) checkCheckpoint() error {
 		}
 		return nil
 	}
-	if len(data) != checkpointSize {
-		s.add(ruleCheckpointFormat, file, 0, "%d bytes instead of %d", len(data), checkpointSize)
+	if len(data) != checkpoint.FileSize {
+		s.add(ruleCheckpointFormat, file, 0, "%d bytes instead of %d", len(data), checkpoint.FileSize)
 	}
-	var v [checkpointUsed / 8]int64
-	for i := range v {
-		if 8*i+8 <= len(data) {
-			v[i] = int64(binary.BigEndian.Uint64(data[8*i:]))
+	names := checkpoint.ValueNames
+	v := make([]int64, len(names))
+	for i := range min(len(v), len(data)/8) {
+		if v[i] = int64(binary.BigEndian.Uint64(data[8*i:])); v[i] < 0 {
+			s.add(ruleCheckpointFormat, file, int64(8*i), "%s is %d", names[i], v[i])
 		}
 	}
-	names := []string{"physicMsgTimestamp", "logicsMsgTimestamp", "indexMsgTimestamp", "masterFlushedOffset", "confirmPhyOffset", "logicsPhysicalOffset"}
-	for i, n := range v {
-		if n < 0 {
-			s.add(ruleCheckpointFormat, file, int64(8*i), "%s is %d", names[i], n)
-		}
-	}
-	if len(data) > checkpointUsed {
-		c.checkpointRest(s, file, data)
+	if off := checkpoint.StrayByte(data); off >= 0 {
+		s.addAs(ruleCheckpointFormat, Warning, file, int64(off), "byte %d is not zero", off)
 	}
 	if c.live {
 		return nil // the values move while the log is read
@@ -95,27 +82,10 @@ func (c *checker) checkpointExt(s *sink, file string) {
 	}
 	end := message.PhysicalOffset(c.log.end)
 	if ext.FlushedTo > end {
-		s.add(ruleCheckpointValues, file, checkpointFirst, "the log was flushed up to %d, but ends at %d: it has lost its end", ext.FlushedTo, end)
+		s.add(ruleCheckpointValues, file, checkpoint.ExtStart, "the log was flushed up to %d, but ends at %d: it has lost its end", ext.FlushedTo, end)
 	}
 	if ext.DispatchedTo > end {
-		s.add(ruleCheckpointValues, file, checkpointFirst, "queues and index were complete up to %d, but the log ends at %d", ext.DispatchedTo, end)
-	}
-}
-
-// checkpointRest looks at what is behind RocketMQ's fields: zeros, but for the
-// place where Gantry keeps its own.
-func (c *checker) checkpointRest(s *sink, file string, data []byte) {
-	for off := checkpointUsed; off < len(data); off++ {
-		if off == checkpointFirst {
-			off = checkpointLast
-			if off >= len(data) {
-				break
-			}
-		}
-		if data[off] != 0 {
-			s.addAs(ruleCheckpointFormat, Warning, file, int64(off), "byte %d is not zero", off)
-			return
-		}
+		s.add(ruleCheckpointValues, file, checkpoint.ExtStart, "queues and index were complete up to %d, but the log ends at %d", ext.DispatchedTo, end)
 	}
 }
 

@@ -42,7 +42,7 @@ type File struct {
 	path string
 
 	f      vfs.File         // open for writing; nil before the first Save
-	disk   [valuesSize]byte // bytes 0–47 as they are in the file
+	disk   [ValuesSize]byte // bytes 0–47 as they are in the file
 	seq    uint64           // of the newest slot in the file, matching or not
 	target int              // the slot that Save writes next
 	values Values
@@ -73,7 +73,7 @@ func Open(fsys vfs.FS, path string, now func() int64) (*File, error) {
 }
 
 func (f *File) read(now int64) error {
-	var b [fileSize]byte
+	var b [FileSize]byte
 	h, err := f.fs.Open(f.path, vfs.ReadOnly)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -93,7 +93,7 @@ func (f *File) read(now int64) error {
 	copy(f.disk[:], b[:])
 	var newest *slot
 	for i := range slotCount {
-		s, ok := decodeSlot([slotSize]byte(b[firstSlot+i*slotSize:]))
+		s, ok := decodeSlot([slotSize]byte(b[ExtStart+i*slotSize:]))
 		if !ok {
 			continue
 		}
@@ -166,7 +166,7 @@ func (f *File) save(v Values, ext *Ext) error {
 	values := encodeValues(v)
 	if ext == nil {
 		var zero [slotCount * slotSize]byte
-		if err := f.store(zero[:], firstSlot); err != nil {
+		if err := f.store(zero[:], ExtStart); err != nil {
 			return err
 		}
 	} else {
@@ -176,7 +176,7 @@ func (f *File) save(v Values, ext *Ext) error {
 		s := slot{ext: *ext, values: values, before: f.disk}
 		s.ext.Seq = f.seq + 1
 		b := encodeSlot(s)
-		if err := f.store(b[:], firstSlot+int64(f.target)*slotSize); err != nil {
+		if err := f.store(b[:], ExtStart+int64(f.target)*slotSize); err != nil {
 			return err
 		}
 		f.seq, f.target = s.ext.Seq, 1-f.target
@@ -216,11 +216,11 @@ func (f *File) prepare() error {
 	}
 	f.f = h
 	size, err := h.Size()
-	if err == nil && size != fileSize {
-		err = h.Truncate(fileSize)
+	if err == nil && size != FileSize {
+		err = h.Truncate(FileSize)
 	}
 	if err == nil {
-		err = h.Allocate(0, fileSize)
+		err = h.Allocate(0, FileSize)
 	}
 	if err == nil {
 		err = f.sync()

@@ -158,7 +158,7 @@ func TestLayout(t *testing.T) {
 		}
 	}
 	for i, seq := range []uint64{3, 2} {
-		s, ok := decodeSlot([slotSize]byte(b[firstSlot+i*slotSize:]))
+		s, ok := decodeSlot([slotSize]byte(b[ExtStart+i*slotSize:]))
 		if !ok || s.ext.Seq != seq {
 			t.Errorf("slot %d: valid %v, seq %d, want %d", i, ok, s.ext.Seq, seq)
 		}
@@ -244,7 +244,7 @@ func TestOtherWriter(t *testing.T) {
 // Open accepts any content, and reads impossible values as zero.
 func TestOpenAnyContent(t *testing.T) {
 	good := encodeValues(Values{PhysicTime: start, LogicsTime: start - 5, IndexTime: start - 9, Confirm: 94})
-	full := append(append([]byte(nil), good[:]...), make([]byte, fileSize-valuesSize)...)
+	full := append(append([]byte(nil), good[:]...), make([]byte, FileSize-ValuesSize)...)
 	year2100 := encodeValues(Values{PhysicTime: 4102444800000, LogicsTime: 4102444800000, IndexTime: 4102444800000, Confirm: 94})
 	indexOnly := encodeValues(Values{IndexTime: start})
 	confirm := encodeValues(Values{PhysicTime: start, Confirm: math.MaxInt64})
@@ -258,8 +258,8 @@ func TestOpenAnyContent(t *testing.T) {
 		{"empty", []byte{}, Values{}},
 		{"8 bytes", good[:8], Values{PhysicTime: start}},
 		{"7 bytes", good[:7], Values{PhysicTime: start &^ 0xff}},
-		{"zeros", make([]byte, fileSize), Values{}},
-		{"ones", bytes.Repeat([]byte{0xff}, fileSize), Values{}},
+		{"zeros", make([]byte, FileSize), Values{}},
+		{"ones", bytes.Repeat([]byte{0xff}, FileSize), Values{}},
 		{"year 2100", year2100[:], Values{Confirm: 94}},
 		{"index time only", indexOnly[:], Values{IndexTime: start}},
 		{"confirm max", confirm[:], Values{PhysicTime: start}},
@@ -286,8 +286,8 @@ func TestOpenAnyContent(t *testing.T) {
 			if err := f.Save(v, ext); err != nil {
 				t.Fatal(err)
 			}
-			if got := len(content(t, fs, path)); got != fileSize {
-				t.Errorf("length %d after Save, want %d", got, fileSize)
+			if got := len(content(t, fs, path)); got != FileSize {
+				t.Errorf("length %d after Save, want %d", got, FileSize)
 			}
 			same(t, mustOpen(t, fs), v, ext)
 		})
@@ -373,10 +373,10 @@ func TestTornAnywhere(t *testing.T) {
 		want := []int64{3}
 		if rapid.Bool().Draw(t, "slot") {
 			want = []int64{2, 3}
-			mix(valuesSize, fileSize)
+			mix(ValuesSize, FileSize)
 		} else {
-			copy(b[valuesSize:], after[valuesSize:])
-			mix(0, valuesSize)
+			copy(b[ValuesSize:], after[ValuesSize:])
+			mix(0, ValuesSize)
 		}
 		mem := memfs.New()
 		if err := mem.MkdirAll(dir); err != nil {
@@ -463,7 +463,7 @@ func TestNoSpaceCanBeTriedAgain(t *testing.T) {
 
 func TestUnreadable(t *testing.T) {
 	mem := newFS(t)
-	setContent(t, mem, path, make([]byte, fileSize))
+	setContent(t, mem, path, make([]byte, FileSize))
 	fs := faultfs.New(mem)
 	fs.Inject(faultfs.Rule{Ops: faultfs.OpRead, Err: faultfs.ErrIO})
 	if _, err := Open(fs, path, clock); !errors.Is(err, faultfs.ErrIO) {
@@ -511,7 +511,7 @@ func FuzzOpen(f *testing.F) {
 			s := slot{ext: *ext, values: encodeValues(v)}
 			copy(s.before[:], b)
 			for i := range slotCount {
-				have, ok := decodeSlot([slotSize]byte(append(b[firstSlot+i*slotSize:], make([]byte, slotSize)...)))
+				have, ok := decodeSlot([slotSize]byte(append(b[ExtStart+i*slotSize:], make([]byte, slotSize)...)))
 				if ok && have.ext.Seq == ext.Seq && have.values == s.values {
 					s.before = have.before
 					again, ok := decodeSlot(encodeSlot(s))

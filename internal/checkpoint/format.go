@@ -10,7 +10,7 @@ import (
 
 // The disk format. Changing a value here breaks every existing store.
 const (
-	fileSize = 4096
+	FileSize = 4096
 
 	// RocketMQ's part.
 	posPhysicTime     = 0
@@ -19,12 +19,13 @@ const (
 	posMasterFlushed  = 24
 	posConfirm        = 32
 	posLogicsPhysical = 40
-	valuesSize        = 48
+	ValuesSize        = 48
 
 	// Our part: two slots, each in a disk sector of its own.
 	slotSize  = 512
 	slotCount = 2
-	firstSlot = 512
+	ExtStart  = 512
+	ExtEnd    = ExtStart + slotCount*slotSize
 
 	slotPosMagic         = 0
 	slotPosVersion       = 8
@@ -69,6 +70,20 @@ type Values struct {
 	LogicsPhysical message.PhysicalOffset // logicsPhysicalOffset: newest dispatched record; since 5.5.1
 }
 
+// ValueNames are RocketMQ's names of the fields of Values, in their order.
+var ValueNames = []string{"physicMsgTimestamp", "logicsMsgTimestamp", "indexMsgTimestamp", "masterFlushedOffset", "confirmPhyOffset", "logicsPhysicalOffset"}
+
+// StrayByte returns the offset of the first byte of a checkpoint file that belongs
+// neither to Values nor to Ext and is not zero, or -1.
+func StrayByte(file []byte) int {
+	for off := ValuesSize; off < len(file); off++ {
+		if file[off] != 0 && (off < ExtStart || off >= ExtEnd) {
+			return off
+		}
+	}
+	return -1
+}
+
 // Ext is our own part of the file: what was on stable storage when Save was
 // called. Java brokers neither read nor change it.
 type Ext struct {
@@ -104,7 +119,7 @@ type IndexState struct {
 func putInt64(b []byte, pos int, v int64) { binary.BigEndian.PutUint64(b[pos:], uint64(v)) }
 func int64At(b []byte, pos int) int64     { return int64(binary.BigEndian.Uint64(b[pos:])) }
 
-func encodeValues(v Values) (b [valuesSize]byte) {
+func encodeValues(v Values) (b [ValuesSize]byte) {
 	putInt64(b[:], posPhysicTime, v.PhysicTime)
 	putInt64(b[:], posLogicsTime, v.LogicsTime)
 	putInt64(b[:], posIndexTime, v.IndexTime)
@@ -114,7 +129,7 @@ func encodeValues(v Values) (b [valuesSize]byte) {
 	return b
 }
 
-func decodeValues(b [valuesSize]byte) Values {
+func decodeValues(b [ValuesSize]byte) Values {
 	return Values{
 		PhysicTime:     int64At(b[:], posPhysicTime),
 		LogicsTime:     int64At(b[:], posLogicsTime),
@@ -128,8 +143,8 @@ func decodeValues(b [valuesSize]byte) Values {
 // slot is one of the two copies of our part.
 type slot struct {
 	ext    Ext
-	values [valuesSize]byte // bytes 0–47 after the save
-	before [valuesSize]byte // bytes 0–47 before the save
+	values [ValuesSize]byte // bytes 0–47 after the save
+	before [ValuesSize]byte // bytes 0–47 before the save
 }
 
 func encodeSlot(s slot) (b [slotSize]byte) {
@@ -198,7 +213,7 @@ func decodeSlot(b [slotSize]byte) (s slot, ok bool) {
 // matches reports whether bytes 0–47 of the file are what they were before or
 // after the save of s, or, when that was torn, each byte is one of the two. If
 // not, another program has changed them since and the slot is outdated.
-func (s slot) matches(disk [valuesSize]byte) bool {
+func (s slot) matches(disk [ValuesSize]byte) bool {
 	for i, b := range disk {
 		if b != s.values[i] && b != s.before[i] {
 			return false

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/checkpoint"
+	"github.com/gantrymq/gantry/internal/javajson"
 	"github.com/gantrymq/gantry/internal/logwalk"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
@@ -40,8 +42,8 @@ type DumpOptions struct {
 	IndexSlots, IndexEntries int32
 	// From passes over what begins before this offset in the file.
 	From int64
-	// Begin is told the kind of the file, in words, before the first item; nil:
-	// nobody is.
+	// Begin is told the kind of the file, in words, before the first item. It may
+	// be nil.
 	Begin func(kind string)
 	Item  func(Item) error // an error ends the dump; ErrEnough in silence
 }
@@ -81,17 +83,17 @@ var fileKinds = []fileKind{
 	{"batchconsumequeue", "batch consume queue file", (*dumper).batchFile},
 	{"consumequeue_ext", "consume queue extension file", (*dumper).extFile},
 	{"index", "index file", (*dumper).indexFile},
-	{"checkpoint", "checkpoint", (*dumper).checkpoint},
-	{"abort", "abort file", (*dumper).abortFile},
-	{"lock", "lock file", (*dumper).textFile},
+	{"checkpoint", "checkpoint", whole(1<<20, (*dumper).checkpoint)},
+	{"abort", "abort file", whole(1<<10, (*dumper).abortFile)},
+	{"lock", "lock file", whole(1<<10, (*dumper).textFile)},
 	{"timerwheel", "timer wheel", (*dumper).timerWheel},
 	{"timerlog", "timer log file", (*dumper).timerLog},
-	{"timercheck", "timer checkpoint", (*dumper).timerCheck},
+	{"timercheck", "timer checkpoint", whole(1<<20, (*dumper).timerCheck)},
 	{"compactionlog", "compaction log file", (*dumper).compactionLog},
 	{"compactioncq", "compaction queue file", (*dumper).sparseFile},
-	{"epoch", "epoch file", (*dumper).epochFile},
-	{"identity", "broker identity", (*dumper).identity},
-	{"json", "JSON file", (*dumper).jsonFile},
+	{"epoch", "epoch file", whole(checkpoint.MaxEpochFileSize, (*dumper).epochFile)},
+	{"identity", "broker identity", whole(1<<16, (*dumper).identity)},
+	{"json", "JSON file", whole(javajson.MaxSize, (*dumper).jsonFile)},
 }
 
 // DumpKinds are the names of the kinds of files.
@@ -121,7 +123,7 @@ func Dump(ctx context.Context, o DumpOptions) (DumpResult, error) {
 		return DumpResult{Kind: what}, fmt.Errorf("%s is %s: %w", o.Path, what, ErrForeign)
 	}
 	var err error
-	unreadable := func(off, n int64, err error) { d.stop = d.item(off, "unreadable", err.Error(), Field{"bytes", n}) }
+	unreadable := func(off, n int64, err error) { d.item(off, "unreadable", err.Error(), Field{"bytes", n}) }
 	if d.f, err = logwalk.Open(o.FS, o.Path, unreadable); err != nil {
 		return d.res, err
 	}
@@ -142,33 +144,35 @@ func Dump(ctx context.Context, o DumpOptions) (DumpResult, error) {
 	if o.Begin != nil {
 		o.Begin(k.what)
 	}
-	if err = cmp.Or(k.dump(d), d.stop); errors.Is(err, ErrEnough) {
+	err = k.dump(d)
+	if err = cmp.Or(d.stop, err); errors.Is(err, ErrEnough) {
 		err = nil
 	}
 	return d.res, err
 }
 
-// item passes an item on.
+// item passes an item on. The first error ends the dump: it is kept in d.stop and
+// later items are dropped, so only long loops need to look at the result.
 func (d *dumper) item(off int64, kind, damage string, fields ...Field) error {
-	if err := cmp.Or(d.stop, d.ctx.Err()); err != nil {
-		return err
-	}
-	if off < d.o.From {
-		return nil
+	if d.stop = cmp.Or(d.stop, d.ctx.Err()); d.stop != nil || off < d.o.From {
+		return d.stop
 	}
 	d.res.Items++
 	if damage != "" {
 		d.res.Damaged++
 	}
-	return d.o.Item(Item{off, kind, fields, damage})
+	d.stop = d.o.Item(Item{off, kind, fields, damage})
+	return d.stop
 }
 
-// all reads a whole small file.
-func (d *dumper) all(limit int64) ([]byte, error) {
-	if d.size > limit {
-		return nil, fmt.Errorf("%s has %d bytes, more than the %d that such a file can have", d.o.Path, d.size, limit)
+// whole makes a decoder of fn, which takes the bytes of a file of at most limit.
+func whole(limit int64, fn func(*dumper, []byte) error) func(*dumper) error {
+	return func(d *dumper) error {
+		if d.size > limit {
+			return fmt.Errorf("%s has %d bytes, more than the %d that such a file can have", d.o.Path, d.size, limit)
+		}
+		return fn(d, d.f.Window(0, d.size, 0))
 	}
-	return d.f.Window(0, d.size, 0), nil
 }
 
 // blocks calls fn for each block of a file of blocks of one size, in long

@@ -115,11 +115,9 @@ func (d *dumper) indexFile() error {
 	}
 	defer r.Close()
 	h, g := r.Header(), r.Geometry()
-	if err := d.item(0, "header", r.Wrong(), Field{"beginTimestamp", h.BeginTime}, Field{"endTimestamp", h.EndTime}, Field{"beginPhyOffset", int64(h.BeginPhy)},
+	d.item(0, "header", r.Wrong(), Field{"beginTimestamp", h.BeginTime}, Field{"endTimestamp", h.EndTime}, Field{"beginPhyOffset", int64(h.BeginPhy)},
 		Field{"endPhyOffset", int64(h.EndPhy)}, Field{"hashSlotCount", int64(h.SlotCount)}, Field{"indexCount", int64(h.Count)},
-		Field{"maxHashSlotNum", int64(g.Slots)}, Field{"maxIndexNum", int64(g.Entries)}); err != nil {
-		return err
-	}
+		Field{"maxHashSlotNum", int64(g.Slots)}, Field{"maxIndexNum", int64(g.Entries)})
 	count := int64(min(max(h.Count, 1), g.Entries))
 	if err := d.blocks(r.SlotPos(0), min(r.EntryPos(0), d.size), indexfile.SlotSize, func(off int64, b []byte, _ int64, zero bool) error {
 		if zero {
