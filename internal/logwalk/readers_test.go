@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/gantrymq/gantry"
@@ -288,5 +289,14 @@ func TestReadersAgreeOnRandomDamage(t *testing.T) {
 			}
 			l.compare(t, verdict{})
 		})
+	}
+}
+
+func TestRebuildInPlaceKeepsTheTraceOfLostProperties(t *testing.T) {
+	l := smallLog(t)
+	clear(l.record(24)[386:])
+	_, err := repair.Rebuild(t.Context(), repair.RebuildOptions{Dir: "/s", Store: l.store(t)})
+	if !errors.Is(err, gantry.ErrCorrupt) || !strings.Contains(err.Error(), "gantry store verify") {
+		t.Errorf("got %v, want a refusal that points to verify", err)
 	}
 }

@@ -179,6 +179,9 @@ func (r *rebuilder) checkEnd(ctx context.Context, log *commitlog.Log, last messa
 	if r.out != nil {
 		return nil
 	}
+	if tail.BodyIntact {
+		return fmt.Errorf("queues and index hold the last trace of the last record's properties; gantry store verify shows it, --out leaves it alone: %w", reason)
+	}
 	next := make([]byte, min(message.BlankSize, log.End()-tail.End))
 	if err := log.Read(tail.End, next); err != nil || isZero(next) {
 		return err
