@@ -55,11 +55,10 @@ func Cache() (string, error) {
 // maven runs one at a time: the local repository is not made for more.
 var maven sync.Mutex
 
-// Java returns the class path of a Maven project of ours in a version of
-// RocketMQ: the artifacts that its pom.xml names and the classes of its
-// sources. The cache has both after the first time; name begins what is kept
-// there.
-func Java(ctx context.Context, name, project, version, release string) (string, error) {
+// Jars returns the directory with the artifacts that the pom.xml of a Maven
+// project of ours names for a version of RocketMQ. The cache has them after the
+// first time, in a directory whose name begins with name.
+func Jars(ctx context.Context, name, project, version string) (string, error) {
 	cache, err := Cache()
 	if err != nil {
 		return "", err
@@ -69,18 +68,26 @@ func Java(ctx context.Context, name, project, version, release string) (string, 
 	if err != nil {
 		return "", err
 	}
-	base := filepath.Join(cache, name+"-"+version+"-"+pomHash)
-	lib := filepath.Join(base, "lib")
+	lib := filepath.Join(cache, name+"-"+version+"-"+pomHash, "lib")
 	maven.Lock()
+	defer maven.Unlock()
 	err = Made(lib, func(dir string) error {
 		return Run(ctx, "", "mvn", "-q", "-B", "-f", pom, "-Drocketmq.version="+version,
 			"dependency:copy-dependencies", "-DincludeScope=runtime", "-DoutputDirectory="+dir)
 	})
-	maven.Unlock()
 	if err != nil {
 		return "", fmt.Errorf("fetch RocketMQ %s: %w", version, err)
 	}
+	return lib, nil
+}
 
+// Java returns the class path of such a project: its Jars, and the classes of its
+// sources, which are cached beside them.
+func Java(ctx context.Context, name, project, version, release string) (string, error) {
+	lib, err := Jars(ctx, name, project, version)
+	if err != nil {
+		return "", err
+	}
 	var sources []string
 	err = filepath.WalkDir(filepath.Join(project, "src"), func(path string, d fs.DirEntry, err error) error {
 		if err == nil && filepath.Ext(path) == ".java" {
@@ -96,7 +103,7 @@ func Java(ctx context.Context, name, project, version, release string) (string, 
 		return "", err
 	}
 	jars := filepath.Join(lib, "*")
-	classes := filepath.Join(base, "classes-"+sourceHash)
+	classes := filepath.Join(filepath.Dir(lib), "classes-"+sourceHash)
 	err = Made(classes, func(dir string) error {
 		args := []string{"--release", release, "-nowarn", "-Xlint:-options", "-proc:none", "-encoding", "UTF-8", "-d", dir, "-cp", jars}
 		return Run(ctx, "", "javac", append(args, sources...)...)

@@ -17,6 +17,7 @@ import (
 	"sync"
 
 	"github.com/gantrymq/gantry/internal/golden"
+	"github.com/gantrymq/gantry/interop/artifacts"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -148,11 +149,11 @@ func (s *Store) run(ctx context.Context, exit int, c golden.Config, q Questions,
 		return nil, err
 	}
 	if code != exit {
-		return nil, fmt.Errorf("RocketMQ %s, %q: exit code %d, want %d\n%s", s.Version, args, code, exit, tail(stderr.String()))
+		return nil, fmt.Errorf("RocketMQ %s, %q: exit code %d, want %d\n%s", s.Version, args, code, exit, artifacts.Tail(stderr.String()))
 	}
-	a := &Answer{Log: tail(stderr.String())}
+	a := &Answer{Log: artifacts.Tail(stderr.String())}
 	if err := golden.DecodeObservation(stdout.Bytes(), a); err != nil {
-		return nil, fmt.Errorf("RocketMQ %s, %q: answer: %w\n%s", s.Version, args, err, tail(stderr.String()))
+		return nil, fmt.Errorf("RocketMQ %s, %q: answer: %w\n%s", s.Version, args, err, artifacts.Tail(stderr.String()))
 	}
 	return a, nil
 }
