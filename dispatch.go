@@ -113,7 +113,7 @@ func (s *Store) runDispatcher(ctx context.Context) {
 			return
 		case err != nil:
 			s.reportWriteError("dispatch", err)
-			if !sleep(ctx, dispatchRetryPause) {
+			if !base.Sleep(ctx, dispatchRetryPause) {
 				return
 			}
 		case n > 0:
@@ -439,16 +439,4 @@ func (s *Store) refillIndex(from, to message.PhysicalOffset, put func(message.Ph
 		return put(v.PhysicalOffset, v.StoreTimestamp, hashes)
 	})
 	return err
-}
-
-// sleep waits for d and reports whether ctx is still alive.
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-t.C:
-		return true
-	}
 }

@@ -395,29 +395,24 @@ func describeQueues(queues iter.Seq[*consumequeue.Queue]) []QueueInfo {
 // WaitReadable waits until the queue has a message at or after offset, or ctx
 // ends.
 func (s *Store) WaitReadable(ctx context.Context, topic string, queueID int32, offset message.QueueOffset) error {
-	for {
-		woken := s.readers.wait()
-		if q := s.queues.Get(topic, queueID); q != nil && q.Max() > offset {
-			return nil
-		}
-		if s.closed.Load() {
-			return ErrClosed
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-woken:
-		}
-	}
+	return s.waitUntil(ctx, func() bool {
+		q := s.queues.Get(topic, queueID)
+		return q != nil && q.Max() > offset
+	})
 }
 
 // WaitDispatched waits until everything that was put before the call can be
 // read by queue and key, or ctx ends.
 func (s *Store) WaitDispatched(ctx context.Context) error {
 	end := s.log.End()
+	return s.waitUntil(ctx, func() bool { return message.PhysicalOffset(s.dispatchedTo.Load()) >= end })
+}
+
+// waitUntil waits until done holds. It asks each time that readers are woken.
+func (s *Store) waitUntil(ctx context.Context, done func() bool) error {
 	for {
 		woken := s.readers.wait()
-		if message.PhysicalOffset(s.dispatchedTo.Load()) >= end {
+		if done() {
 			return nil
 		}
 		if s.closed.Load() {

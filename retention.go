@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/commitlog"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
@@ -29,18 +30,11 @@ func (s *Store) runCleaner(ctx context.Context) {
 		return
 	}
 	s.checkDiskFull() // a store that is opened on a full disk refuses puts at once
-	t := time.NewTicker(s.opts.CleanInterval)
-	defer t.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-t.C:
-			if _, err := s.Clean(ctx, CleanOptions{}); err != nil && ctx.Err() == nil {
-				s.reportWriteError("cleaning", err)
-			}
+	base.Every(ctx.Done(), s.opts.CleanInterval, func() {
+		if _, err := s.Clean(ctx, CleanOptions{}); err != nil && ctx.Err() == nil {
+			s.reportWriteError("cleaning", err)
 		}
-	}
+	})
 }
 
 // Clean removes commit log files that are older than Options.Reserved, in the

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/consumequeue"
 	"github.com/gantrymq/gantry/message"
 )
@@ -115,10 +116,7 @@ const (
 
 // notify wakes the scheduler for a new message in the schedule topic.
 func (d *scheduler) notify() {
-	select {
-	case d.arrived <- struct{}{}:
-	default:
-	}
+	base.Signal(d.arrived)
 }
 
 // run delivers until ctx ends.

@@ -62,7 +62,7 @@ func (s *Store) runScrub(ctx context.Context) {
 		if _, err := s.Scrub(ctx); err != nil && ctx.Err() == nil {
 			s.opts.Logger.Error("scrub did not come to its end", "err", err)
 		}
-		if !sleep(ctx, s.opts.ScrubInterval) {
+		if !base.Sleep(ctx, s.opts.ScrubInterval) {
 			return
 		}
 	}
@@ -208,7 +208,7 @@ func (p *scrubPass) pace(n int64) {
 	p.unpaid = 0
 	p.s.scrubbing.change(func(c *Scrub) { c.Bytes = p.read })
 	if rate := p.s.opts.ScrubRate; p.err() == nil && rate > 0 {
-		sleep(p.ctx, time.Duration(float64(p.read)/float64(rate)*float64(time.Second))-time.Since(p.began))
+		base.Sleep(p.ctx, time.Duration(float64(p.read)/float64(rate)*float64(time.Second))-time.Since(p.began))
 	}
 }
 

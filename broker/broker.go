@@ -432,15 +432,10 @@ func (b *Broker) closeParts(ctx context.Context) error {
 
 // saveLoop saves every FlushOffsetInterval.
 func (b *Broker) saveLoop(ctx context.Context) {
-	for {
-		select {
-		case <-time.After(b.config().FlushOffsetInterval):
-			b.ops.ReconcileDelivered(ctx, b.takeDelivered())
-			if err := b.ops.Save(); err != nil {
-				b.log.Error("cannot save the broker's state", "err", err)
-			}
-		case <-ctx.Done():
-			return
+	for base.Sleep(ctx, b.config().FlushOffsetInterval) {
+		b.ops.ReconcileDelivered(ctx, b.takeDelivered())
+		if err := b.ops.Save(); err != nil {
+			b.log.Error("cannot save the broker's state", "err", err)
 		}
 	}
 }

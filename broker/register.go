@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/metadata"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -96,18 +97,10 @@ func newRegistrar(ctx context.Context, b *Broker, addrs []string) *registrar {
 		Logger: b.log, TLS: b.opts.ClientTLS,
 		// A name server forgets a broker when its connection closes.
 		OnClose: func(*remoting.Conn, error) {
-			signal(r.lost)
+			base.Signal(r.lost)
 		},
 	}, Dial: b.opts.dialNames})
 	return r
-}
-
-// signal sends on a channel of capacity 1 without blocking.
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // changes counts the changes of what is registered.
@@ -225,7 +218,7 @@ func (r *registrar) run(s *nameServer, rd *round) {
 		if rd.err == nil {
 			s.late.Store(false)
 		} else {
-			signal(r.failed)
+			base.Signal(r.failed)
 		}
 		s.running, s.next = s.next, nil
 		rd = s.running

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -65,7 +66,7 @@ func Start(ctx context.Context, opts Options) (*Server, error) {
 			s.failed <- err
 		}
 	})
-	s.running.Go(func() { expireLoop(s.stop, opts.ScanNotActiveBrokerInterval, s.expire) })
+	s.running.Go(func() { base.Every(s.stop, opts.ScanNotActiveBrokerInterval, s.expire) })
 	s.log.Info("name server started", "addr", s.addr, "kvConfig", s.kv.path)
 	return s, nil
 }
@@ -151,20 +152,6 @@ func (s *Server) observe(_ *remoting.Conn, req *remoting.Command, _ int32, _ tim
 		n.Add(1)
 	} else {
 		s.otherRequests.Add(1)
-	}
-}
-
-// expireLoop calls expire periodically until stop is closed.
-func expireLoop(stop <-chan struct{}, interval time.Duration, expire func()) {
-	tick := time.NewTicker(interval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-stop:
-			return
-		case <-tick.C:
-			expire()
-		}
 	}
 }
 

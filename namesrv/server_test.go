@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -187,7 +188,7 @@ func TestExpiry(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.running.Go(func() { expireLoop(s.stop, s.options.Load().ScanNotActiveBrokerInterval, s.expire) })
+		s.running.Go(func() { base.Every(s.stop, s.options.Load().ScanNotActiveBrokerInterval, s.expire) })
 		dial := func(context.Context, string, string) (net.Conn, error) {
 			ours, theirs := net.Pipe()
 			s.server.ServeConn(theirs)

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
 )
 
 var (
@@ -223,20 +225,13 @@ func (e *endpoint) sweeper() {
 			tick = min(tick, max(d/10, minSweep))
 		}
 	}
-	t := time.NewTicker(tick)
-	defer t.Stop()
-	for {
-		select {
-		case <-e.stop:
-			return
-		case <-t.C:
-			now := e.now()
-			e.clock.Store(max(int64(now), 1))
-			for _, c := range e.all() {
-				c.checkTime(now)
-			}
+	base.Every(e.stop, tick, func() {
+		now := e.now()
+		e.clock.Store(max(int64(now), 1))
+		for _, c := range e.all() {
+			c.checkTime(now)
 		}
-	}
+	})
 }
 
 // drain stops new requests and waits for the running and the held ones, at most

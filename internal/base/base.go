@@ -1,6 +1,6 @@
 // Package base holds what every layer needs and nothing else: the error values
-// that the public package re-exports, the corruption error, assertions, and the
-// reading of byte order marks. It imports the standard library only.
+// that the public package re-exports, the corruption error, assertions, and small
+// functions for text, bytes and goroutines. It imports the standard library only.
 package base
 
 import (

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -187,10 +188,7 @@ func (r *receiver) handle(_ context.Context, ms []message.Ext) client.Result {
 			r.endLocked()
 		}
 	}
-	select {
-	case r.more <- struct{}{}:
-	default:
-	}
+	base.Signal(r.more)
 	return client.Consumed()
 }
 

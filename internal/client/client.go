@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -81,7 +82,7 @@ func New(opts Options) (*Client, error) {
 		Options: remoting.Options{
 			Mux:       c.mux(),
 			TLS:       opts.TLS,
-			OnConnect: func(*remoting.Conn) { signal(c.beatNow) },
+			OnConnect: func(*remoting.Conn) { base.Signal(c.beatNow) },
 			OnClose:   func(conn *remoting.Conn, _ error) { c.states.Delete(conn) },
 			Logger:    opts.Logger,
 		},
@@ -275,25 +276,5 @@ func closedError(err error) error {
 // changedLocked notes that the brokers need a new heartbeat.
 func (c *Client) changedLocked() {
 	c.mu.registration++
-	signal(c.beatNow)
-}
-
-// signal wakes the goroutine that waits for ch, which has capacity 1.
-func signal(ch chan struct{}) {
-	select {
-	case ch <- struct{}{}:
-	default:
-	}
-}
-
-// sleep waits for d, or until ctx ends, which it reports.
-func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	base.Signal(c.beatNow)
 }

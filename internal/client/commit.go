@@ -9,26 +9,19 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
-	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/remoting"
 )
 
 // keepFlushing commits the offsets that have changed every 5 s.
 func (cs *Consumer) keepFlushing(work context.Context) {
-	t := time.NewTicker(flushInterval)
-	defer t.Stop()
-	for {
-		select {
-		case <-work.Done():
-			return
-		case <-t.C:
-		}
+	base.Every(work.Done(), flushInterval, func() {
 		cs.mu.Lock()
 		queues := maps.Clone(cs.mu.queues)
 		cs.mu.Unlock()
 		cs.commitAll(work, queues)
-	}
+	})
 }
 
 // commitAll commits the offsets of queues. A broker that fails is left out for

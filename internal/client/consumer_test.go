@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -269,7 +270,7 @@ func TestBrokerForgetsMember(t *testing.T) {
 		clear(a.members)
 		a.members["G"] = map[*remoting.Conn]string{nil: "other"}
 		a.mu.Unlock()
-		signal(c.mu.consumers["G"].rebalanceNow)
+		base.Signal(c.mu.consumers["G"].rebalanceNow)
 		synctest.Wait()
 		a.store(a.mq("T", 0), texts("1")...)
 		a.mu.Lock()

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -51,7 +52,7 @@ func (cs *Consumer) handleAny(work, handle context.Context, q *queue, w *work) {
 			cs.cached.Add(-q.done(w))
 			return
 		}
-		if sleep(work, sendBackAgain) != nil || !cs.acquireSlot(work) {
+		if !base.Sleep(work, sendBackAgain) || !cs.acquireSlot(work) {
 			return // they stay unfinished, and come again
 		}
 		for i := range w.ms {
@@ -106,7 +107,7 @@ func (cs *Consumer) handOutInOrder(work, handle context.Context, q *queue) {
 			// Order holds even if the queue was dropped meanwhile: it is unlocked only
 			// after the handler has returned.
 			var pause time.Duration
-			if w.ms, pause = cs.settleInOrder(handle, q, w.ms, res); len(w.ms) > 0 && sleep(work, pause) != nil {
+			if w.ms, pause = cs.settleInOrder(handle, q, w.ms, res); len(w.ms) > 0 && !base.Sleep(work, pause) {
 				return
 			}
 		}
@@ -117,7 +118,7 @@ func (cs *Consumer) handOutInOrder(work, handle context.Context, q *queue) {
 // waitLocked waits until the queue is locked for us.
 func (cs *Consumer) waitLocked(ctx context.Context, q *queue) bool {
 	for !q.locked() {
-		if sleep(ctx, lockPoll) != nil {
+		if !base.Sleep(ctx, lockPoll) {
 			return false
 		}
 	}

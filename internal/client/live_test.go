@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -62,7 +63,7 @@ func (b *inbox) add(ms ...message.Ext) {
 	b.mu.Lock()
 	b.got = append(b.got, ms...)
 	b.mu.Unlock()
-	signal(b.new)
+	base.Signal(b.new)
 }
 
 func (b *inbox) bodies() []string {
@@ -233,7 +234,7 @@ func TestLiveConsume(t *testing.T) {
 		if time.Now().After(deadline) {
 			t.Fatal("nothing is committed")
 		}
-		sleep(t.Context(), 100*time.Millisecond) //nolint:errcheck // then the test ends
+		base.Sleep(t.Context(), 100*time.Millisecond)
 	}
 	opts.Handler = func(_ context.Context, ms []message.Ext) Result { box2.add(ms...); return Consumed() }
 	cs2 := liveConsumer(t, other, opts)
@@ -346,7 +347,7 @@ func TestLiveRetry(t *testing.T) {
 		if time.Now().After(deadline) {
 			t.Fatalf("%d dead letters", n)
 		}
-		sleep(t.Context(), 100*time.Millisecond) //nolint:errcheck // then the test ends
+		base.Sleep(t.Context(), 100*time.Millisecond)
 	}
 }
 
@@ -464,7 +465,7 @@ func TestLiveTransaction(t *testing.T) {
 		if time.Now().After(deadline) {
 			t.Fatalf("asked about %v", checked.bodies())
 		}
-		sleep(t.Context(), 100*time.Millisecond) //nolint:errcheck // then the test ends
+		base.Sleep(t.Context(), 100*time.Millisecond)
 	}
 	box.wait(t, "made", "yes", "ask-yes")
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -14,14 +15,7 @@ import (
 // When a broker does not answer, its queues are not handled after 30 s, and go
 // on with the next answer.
 func (cs *Consumer) keepLocks(work context.Context) {
-	t := time.NewTicker(lockInterval)
-	defer t.Stop()
-	for {
-		select {
-		case <-work.Done():
-			return
-		case <-t.C:
-		}
+	base.Every(work.Done(), lockInterval, func() {
 		cs.mu.Lock()
 		queues := maps.Clone(cs.mu.queues)
 		cs.mu.Unlock()
@@ -36,7 +30,7 @@ func (cs *Consumer) keepLocks(work context.Context) {
 				cs.drop(q, dropLost)
 			}
 		}
-	}
+	})
 }
 
 // lock asks the brokers to lock queues for us. It returns those that were granted,

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -50,7 +51,7 @@ func (cs *Consumer) pullLoop(ctx context.Context, q *queue) {
 				pause = quickPullWait
 			}
 		}
-		if pause > 0 && sleep(ctx, pause) != nil {
+		if pause > 0 && !base.Sleep(ctx, pause) {
 			return
 		}
 	}

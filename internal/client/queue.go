@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -73,7 +74,7 @@ func (q *queue) put(ms []message.Ext, next int64) (bytes int64) {
 	q.mu.bytes += bytes
 	q.mu.next = next
 	if len(ms) > 0 {
-		signal(q.arrived)
+		base.Signal(q.arrived)
 	}
 	return bytes
 }
@@ -113,7 +114,7 @@ func (q *queue) done(w *work) (bytes int64) {
 		bytes = w.bytes
 	}
 	q.mu.Unlock()
-	signal(q.room)
+	base.Signal(q.room)
 	return bytes
 }
 

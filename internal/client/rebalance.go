@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -20,7 +21,7 @@ func (cs *Consumer) keepBalance(work, handle context.Context) {
 	for {
 		// The pause merges bursts of triggers and limits the rate at which a broker
 		// can force a rebalance.
-		if sleep(work, rebalancePause-time.Since(last)) != nil {
+		if !base.Sleep(work, rebalancePause-time.Since(last)) {
 			return
 		}
 		last = time.Now()
@@ -232,7 +233,7 @@ func (cs *Consumer) drop(q *queue, mode dropMode) {
 		delete(cs.mu.leaving, q.mq)
 		cs.mu.Unlock()
 		if mode != dropCommit {
-			signal(cs.rebalanceNow)
+			base.Signal(cs.rebalanceNow)
 		}
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -301,7 +302,7 @@ func TestHeartbeats(t *testing.T) {
 			t.Error("a replica hears of producers")
 		}
 		n := len(got)
-		signal(c.beatNow)
+		base.Signal(c.beatNow)
 		if len(beats(addrA)) != n {
 			t.Error("another heartbeat with nothing new")
 		}

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -179,12 +180,12 @@ func (c *Client) askRoute(topic string) (*remoting.TopicRouteData, error) {
 // routeChanged tells the consumers and the heartbeat that the brokers or queues
 // of a topic have changed.
 func (c *Client) routeChanged(topic string) {
-	signal(c.beatNow)
+	base.Signal(c.beatNow)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, cs := range c.mu.consumers {
 		if _, ok := cs.subs[topic]; ok {
-			signal(cs.rebalanceNow)
+			base.Signal(cs.rebalanceNow)
 		}
 	}
 }
@@ -200,19 +201,12 @@ func (c *Client) doubtRoute(topic string) {
 
 // keepRoutes refreshes routes in use, and forgets the others.
 func (c *Client) keepRoutes(ctx context.Context) {
-	t := time.NewTicker(routeInterval)
-	defer t.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-t.C:
-		}
+	base.Every(ctx.Done(), routeInterval, func() {
 		c.mu.Lock()
 		producers := len(c.mu.producers) > 0
 		c.mu.Unlock()
 		c.each(ctx, c.routes.inUse(producers), c.refreshRoute)
-	}
+	})
 }
 
 func (c *Client) refreshRoute(topic string) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -124,8 +125,8 @@ func (p *Producer) waitWritten(ctx context.Context, size int64) error {
 	}
 	p.onewayBytes.Store(0)
 	for p.c.rc.Stats().QueuedBytes > p.c.opts.MaxInFlightBytes {
-		if err := sleep(ctx, onewayPause); err != nil {
-			return err
+		if !base.Sleep(ctx, onewayPause) {
+			return ctx.Err()
 		}
 	}
 	return nil

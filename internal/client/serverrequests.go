@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -45,7 +46,7 @@ func (c *Client) membersChanged(_ context.Context, _ *remoting.Conn, req *remoti
 	if err != nil {
 		return nil, err
 	}
-	signal(cs.rebalanceNow)
+	base.Signal(cs.rebalanceNow)
 	return remoting.NewResponse(remoting.CodeSuccess, ""), nil
 }
 

@@ -115,7 +115,7 @@ func (l *Log) unlockAppend() {
 	l.lockedAt.Store(0)
 	l.mu.Unlock()
 	if l.wakeCommitter != nil {
-		wake(l.wakeCommitter)
+		base.Signal(l.wakeCommitter)
 	}
 	// One load when there is no waiter. With FlushSync the flusher wakes them.
 	if l.confirmWaiters.armed.Load() > 0 {
@@ -160,15 +160,7 @@ func (l *Log) rollLocked(size int) (*mappedfile.File, error) {
 		"file %s begins at %d, wrote %d, log ends at %d", next.Path(), next.Start(), next.Wrote(), l.end.Load())
 	l.mu.file = next
 	if f != nil {
-		wake(l.wakeFlusher) // for the full file, while the next one is being written
+		base.Signal(l.wakeFlusher) // for the full file, while the next one is being written
 	}
 	return next, nil
-}
-
-// wake sends to a channel of capacity 1 unless something waits there already.
-func wake(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

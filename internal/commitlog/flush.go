@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -43,7 +44,7 @@ func (l *Log) SetFlush(mode FlushMode, timeout time.Duration) {
 
 // RequestFlush starts a flush and does not wait for it: for a put that wants
 // FlushSync but no confirmation (property WAIT=false).
-func (l *Log) RequestFlush() { wake(l.wakeFlusher) }
+func (l *Log) RequestFlush() { base.Signal(l.wakeFlusher) }
 
 func (l *Log) waitFlushed(ctx context.Context, end message.PhysicalOffset, timeout time.Duration) error {
 	if l.Flushed() >= end {
@@ -58,7 +59,7 @@ func (l *Log) waitFlushed(ctx context.Context, end message.PhysicalOffset, timeo
 	if s := state(l.state.Load()); s == stateOpened {
 		return l.flushWaiters.drop(w, l.stateError(s))
 	}
-	wake(l.wakeFlusher)
+	base.Signal(l.wakeFlusher)
 	err := l.flushWaiters.wait(ctx, w, timeout, ErrFlushTimeout)
 	if err != nil && l.Flushed() >= end {
 		return nil // the flush completed just in time

@@ -155,10 +155,7 @@ func (a *Allocator) requestLocked(s segment) *job {
 	a.mu.files[s] = j
 	a.mu.jobs = append(a.mu.jobs, j)
 	a.urgent.Add(1)
-	select {
-	case a.wake <- struct{}{}:
-	default:
-	}
+	base.Signal(a.wake)
 	return j
 }
 

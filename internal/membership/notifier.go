@@ -3,6 +3,8 @@ package membership
 import (
 	"sync"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
 )
 
 // A notifier tells the members of groups that their groups have changed, but
@@ -85,10 +87,7 @@ func (n *notifier) first(group string) bool {
 func (n *notifier) pushLocked(group string) {
 	n.mu.queue = append(n.mu.queue, windowEnd{group, time.Now().Add(n.window)})
 	if len(n.mu.queue) == 1 {
-		select {
-		case n.wake <- struct{}{}:
-		default:
-		}
+		base.Signal(n.wake)
 	}
 }
 

@@ -191,16 +191,7 @@ func (r *Registry) tell(changes []Change) {
 
 func (r *Registry) scan() {
 	defer r.done.Done()
-	ticker := time.NewTicker(scanInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-r.quit:
-			return
-		case <-ticker.C:
-			r.expire()
-		}
-	}
+	base.Every(r.quit, scanInterval, r.expire)
 }
 
 // expire removes silent members and closes connections that are left without

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -24,14 +25,9 @@ type Check struct {
 // CheckTransactions asks producers every TransactionCheckInterval.
 func (b *Broker) CheckTransactions(ctx context.Context) {
 	t := b.transactions
-	for {
-		select {
-		case <-time.After(b.env.Config().TransactionCheckInterval):
-			t.checkAll(ctx)
-			t.catchUp(ctx)
-		case <-ctx.Done():
-			return
-		}
+	for base.Sleep(ctx, b.env.Config().TransactionCheckInterval) {
+		t.checkAll(ctx)
+		t.catchUp(ctx)
 	}
 }
 
