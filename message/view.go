@@ -3,6 +3,8 @@ package message
 import (
 	"bytes"
 	"net/netip"
+
+	"github.com/gantrymq/gantry/internal/base"
 )
 
 // Record returns the bytes of the whole record.
@@ -52,7 +54,7 @@ func (v *View) LooksTorn(fileOffset int64) bool {
 	}
 	start := int((fileOffset + int64(v.propsAt)) % sectorSize)
 	for at := (sectorSize - start) % sectorSize; at < len(p); at += sectorSize {
-		if allZero(p[at:min(at+sectorSize, len(p))]) {
+		if base.AllZero(p[at:min(at+sectorSize, len(p))]) {
 			return true
 		}
 	}
@@ -61,8 +63,6 @@ func (v *View) LooksTorn(fileOffset int64) bool {
 
 // sectorSize is the smallest unit that a disk writes.
 const sectorSize = 512
-
-func allZero(b []byte) bool { return len(bytes.TrimLeft(b, "\x00")) == 0 }
 
 // GetProp returns the value of a property by the rules of Properties.Get.
 // Nothing is copied or allocated.

@@ -134,7 +134,7 @@ func (f *finder) read(slot int64, p []byte) (int, error) {
 	if err := f.use(i); err != nil {
 		return 0, err
 	}
-	return int(count), readFull(f.open, p, in*t.unitSize)
+	return int(count), base.ReadPadded(f.open, p, in*t.unitSize)
 }
 
 // stale reports whether leftover bytes follow the queue's last unit.

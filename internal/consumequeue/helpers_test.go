@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/mappedfile"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
@@ -142,7 +143,7 @@ func readFile(tb testing.TB, fsys vfs.FS, name string) []byte {
 	must(tb, err)
 	b := make([]byte, size)
 	if size > 0 {
-		must(tb, readFull(f, b, 0))
+		must(tb, base.ReadPadded(f, b, 0))
 	}
 	return b
 }

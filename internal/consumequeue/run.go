@@ -3,7 +3,6 @@ package consumequeue
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"path/filepath"
 	"strconv"
@@ -64,19 +63,7 @@ func (r *run) readAt(n int64, p []byte, pos int64) error {
 		return err
 	}
 	defer r.q.t.files.release(h)
-	return readFull(h.file, p, pos)
-}
-
-// readFull fills p from pos on, with zeros behind the end of the file.
-func readFull(f io.ReaderAt, p []byte, pos int64) error {
-	n, err := f.ReadAt(p, pos)
-	if n < len(p) {
-		if err != nil && !errors.Is(err, io.EOF) {
-			return err
-		}
-		clear(p[n:])
-	}
-	return nil
+	return base.ReadPadded(h.file, p, pos)
 }
 
 // writeAtLocked writes p at pos of file n, which exists, or is the next or
@@ -283,7 +270,7 @@ func zeroTail(f vfs.File, pos, end int64) (dirty bool, err error) {
 			buf = make([]byte, min(chunk, end-pos))
 		}
 		p := buf[:min(int64(len(buf)), end-pos)]
-		if err := readFull(f, p, pos); err != nil {
+		if err := base.ReadPadded(f, p, pos); err != nil {
 			return dirty, err
 		}
 		if lo, hi := nonZero(p); lo < hi {
@@ -313,7 +300,7 @@ func allZero(f vfs.File, pos, end int64) (bool, error) {
 		}
 		pos = max(pos, next)
 		p := buf[:min(int64(len(buf)), end-pos)]
-		if err := readFull(f, p, pos); err != nil {
+		if err := base.ReadPadded(f, p, pos); err != nil {
 			return false, err
 		}
 		if lo, hi := nonZero(p); lo < hi {

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
@@ -132,7 +133,7 @@ func writeFile(fsys vfs.FS, target string, r io.Reader, size int64, durable bool
 		}
 		for i := 0; i < n; i += pageSize {
 			page := buf[i:min(i+pageSize, n)]
-			if allZero(page) {
+			if base.AllZero(page) {
 				continue
 			}
 			if _, err := f.WriteAt(page, off+int64(i)); err != nil {
@@ -145,13 +146,4 @@ func writeFile(fsys vfs.FS, target string, r io.Reader, size int64, durable bool
 		return f.Sync()
 	}
 	return nil
-}
-
-func allZero(p []byte) bool {
-	for _, b := range p {
-		if b != 0 {
-			return false
-		}
-	}
-	return true
 }

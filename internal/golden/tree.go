@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
@@ -77,7 +78,7 @@ func hashFile(fsys vfs.FS, root, name string) (file File, err error) {
 			}
 			return File{}, err
 		}
-		zero = zero && allZero(buf[:n])
+		zero = zero && base.AllZero(buf[:n])
 		h.Write(buf[:n])
 		off += int64(n)
 	}

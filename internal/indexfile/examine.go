@@ -1,11 +1,11 @@
 package indexfile
 
 import (
-	"encoding/binary"
 	"fmt"
 	"io"
 	"math"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
@@ -256,7 +256,7 @@ func eachChunk(f vfs.File, from, size int64, fn func(pos int64, b []byte) (bool,
 			return nil
 		}
 		b := buf[:min(int64(len(buf)), size-from)]
-		if err := readFull(f, b, from); err != nil {
+		if err := base.ReadPadded(f, b, from); err != nil {
 			return err
 		}
 		more, err := fn(from, b)
@@ -272,23 +272,8 @@ func eachChunk(f vfs.File, from, size int64, fn func(pos int64, b []byte) (bool,
 func isZeroFrom(f vfs.File, size, off int64) (bool, error) {
 	zero := true
 	err := eachChunk(f, off, size, func(_ int64, b []byte) (bool, error) {
-		zero = allZero(b)
+		zero = base.AllZero(b)
 		return zero, nil
 	})
 	return zero, err
-}
-
-func allZero(b []byte) bool {
-	for len(b) >= 8 {
-		if binary.LittleEndian.Uint64(b) != 0 {
-			return false
-		}
-		b = b[8:]
-	}
-	for _, c := range b {
-		if c != 0 {
-			return false
-		}
-	}
-	return true
 }

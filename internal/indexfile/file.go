@@ -122,20 +122,6 @@ func (f *file) retire() {
 	f.closeIdleLocked()
 }
 
-// readFull fills p from r at off; what lies behind the end of the file reads
-// as zeros, because a file may have been cut.
-func readFull(r io.ReaderAt, p []byte, off int64) error {
-	n, err := r.ReadAt(p, off)
-	if n == len(p) {
-		return nil
-	}
-	if err == io.EOF || err == nil {
-		clear(p[n:])
-		return nil
-	}
-	return err
-}
-
 // isGone says that the file was removed, rewritten or closed.
 func (f *file) isGone() bool {
 	f.handle.Lock()

@@ -289,7 +289,7 @@ func (c *cursor) jump(q *query, beginTime int64) error {
 	lo, hi := int32(firstEntry), c.at+1 // lo … hi-1 may hold the first entry that is too new
 	for lo < hi {
 		mid := lo + (hi-lo)/2
-		if err := readFull(c.r, c.one[:], c.f.geo.EntryPos(mid)); err != nil {
+		if err := base.ReadPadded(c.r, c.one[:], c.f.geo.EntryPos(mid)); err != nil {
 			return err
 		}
 		en := DecodeEntry(c.one[:])
@@ -360,7 +360,7 @@ func (c *cursor) entry(e int32) (Entry, error) {
 	}
 	n = min(n, e) // entry 0 is not used
 	if n <= 1 {
-		err := readFull(c.r, c.one[:], c.f.geo.EntryPos(e))
+		err := base.ReadPadded(c.r, c.one[:], c.f.geo.EntryPos(e))
 		return DecodeEntry(c.one[:]), err
 	}
 	if cap(c.block) < int(n)*EntrySize {
@@ -368,7 +368,7 @@ func (c *cursor) entry(e int32) (Entry, error) {
 	}
 	c.block = c.block[:n*EntrySize]
 	c.blockFrom = e - n + 1
-	if err := readFull(c.r, c.block, c.f.geo.EntryPos(c.blockFrom)); err != nil {
+	if err := base.ReadPadded(c.r, c.block, c.f.geo.EntryPos(c.blockFrom)); err != nil {
 		c.block = c.block[:0]
 		return Entry{}, err
 	}

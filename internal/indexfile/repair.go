@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -86,7 +87,7 @@ func onBorder(pos int64, en Entry) (crosses, tailZero bool) {
 	}
 	var b [EntrySize]byte
 	putEntry(b[:], en)
-	return true, allZero(b[border-pos:])
+	return true, base.AllZero(b[border-pos:])
 }
 
 // firstAtOrAfter returns the number of the first of the entries below count
@@ -126,7 +127,7 @@ func rebuild(ctx context.Context, f vfs.File, g Geometry, count int32, links boo
 	for from := int32(0); from < g.Slots; {
 		n := min(g.Slots-from, maxSlotChunk)
 		b := raw[:n*SlotSize]
-		if err := readFull(f, b, g.SlotPos(from)); err != nil {
+		if err := base.ReadPadded(f, b, g.SlotPos(from)); err != nil {
 			return r, err
 		}
 		bad := 0
@@ -252,7 +253,7 @@ func badSlots(f vfs.File, g Geometry, count int32) (bad int, used int32, err err
 func zeroFrom(f vfs.File, size, off int64) (changed bool, err error) {
 	var zeros []byte
 	err = eachChunk(f, off, size, func(pos int64, b []byte) (bool, error) {
-		if allZero(b) {
+		if base.AllZero(b) {
 			return true, nil
 		}
 		if zeros == nil {

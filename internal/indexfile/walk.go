@@ -1,6 +1,10 @@
 package indexfile
 
-import "io"
+import (
+	"io"
+
+	"github.com/gantrymq/gantry/internal/base"
+)
 
 // blockEntries is how many entries a sequential read takes at once.
 const blockEntries = 8192
@@ -15,7 +19,7 @@ func eachEntry(r io.ReaderAt, g Geometry, from, to int32, fn func(e int32, en En
 	for from < to {
 		n := min(int(to-from), blockEntries)
 		b := buf[:n*EntrySize]
-		if err := readFull(r, b, g.EntryPos(from)); err != nil {
+		if err := base.ReadPadded(r, b, g.EntryPos(from)); err != nil {
 			return err
 		}
 		for i := range n {
@@ -38,7 +42,7 @@ func eachEntryDown(r io.ReaderAt, g Geometry, last int32, fn func(e int32, en En
 		n := min(int(last), blockEntries)
 		from := last - int32(n) + 1
 		b := buf[:n*EntrySize]
-		if err := readFull(r, b, g.EntryPos(from)); err != nil {
+		if err := base.ReadPadded(r, b, g.EntryPos(from)); err != nil {
 			return err
 		}
 		for i := n - 1; i >= 0; i-- {
@@ -54,7 +58,7 @@ func eachEntryDown(r io.ReaderAt, g Geometry, last int32, fn func(e int32, en En
 // readEntry reads one entry.
 func readEntry(r io.ReaderAt, g Geometry, e int32) (Entry, error) {
 	var b [EntrySize]byte
-	if err := readFull(r, b[:], g.EntryPos(e)); err != nil {
+	if err := base.ReadPadded(r, b[:], g.EntryPos(e)); err != nil {
 		return Entry{}, err
 	}
 	return DecodeEntry(b[:]), nil
@@ -63,7 +67,7 @@ func readEntry(r io.ReaderAt, g Geometry, e int32) (Entry, error) {
 // readSlot reads one slot.
 func readSlot(r io.ReaderAt, g Geometry, slot int32) (int32, error) {
 	var b [SlotSize]byte
-	if err := readFull(r, b[:], g.SlotPos(slot)); err != nil {
+	if err := base.ReadPadded(r, b[:], g.SlotPos(slot)); err != nil {
 		return 0, err
 	}
 	return DecodeSlot(b[:]), nil
@@ -75,7 +79,7 @@ func readHeader(r io.ReaderAt, size int64) (h Header, ok bool, err error) {
 		return Header{}, false, nil
 	}
 	var b [headerSize]byte
-	if err := readFull(r, b[:], 0); err != nil {
+	if err := base.ReadPadded(r, b[:], 0); err != nil {
 		return Header{}, false, err
 	}
 	return decodeHeader(&b), true, nil

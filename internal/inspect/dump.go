@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/checkpoint"
 	"github.com/gantrymq/gantry/internal/javajson"
 	"github.com/gantrymq/gantry/internal/logwalk"
@@ -181,12 +182,12 @@ func whole(limit int64, fn func(*dumper, []byte) error) func(*dumper) error {
 func (d *dumper) blocks(from, to, size int64, fn func(off int64, b []byte, n int64, zero bool) error) error {
 	for off := from; off+size <= to; {
 		b, n := d.f.Window(off, size, readAhead), int64(1)
-		if isZero(b) {
+		if base.AllZero(b) {
 			for b = nil; off+(n+1)*size <= to; n++ {
 				if len(d.f.Buffered(off+n*size)) < int(size) { // before the next read, skip a hole
 					n = max(n, (min(d.f.NextData(off+n*size), to)-off)/size-1)
 				}
-				if !isZero(d.f.Window(off+n*size, size, readAhead)) {
+				if !base.AllZero(d.f.Window(off+n*size, size, readAhead)) {
 					break
 				}
 			}
@@ -198,8 +199,6 @@ func (d *dumper) blocks(from, to, size int64, fn func(off int64, b []byte, n int
 	}
 	return nil
 }
-
-func isZero(b []byte) bool { return logwalk.TrimZeros(b) == 0 }
 
 // start is the position that a file's name says, and whether it says one.
 func (d *dumper) start() (int64, bool) { return logwalk.ParseName(d.name) }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/consumequeue"
 	"github.com/gantrymq/gantry/internal/indexfile"
 )
@@ -73,7 +74,7 @@ func (d *dumper) rest(size int64) error {
 		return nil
 	}
 	b := d.f.Window(d.size-n, n, 0)
-	if isZero(b) {
+	if base.AllZero(b) {
 		return nil
 	}
 	return d.item(d.size-n, "bytes", "less than a unit", Field{"hex", hexOf(b)})

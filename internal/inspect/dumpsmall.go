@@ -53,7 +53,7 @@ func (d *dumper) checkpoint(b []byte) error {
 	if off := checkpoint.StrayByte(b); off >= 0 {
 		return d.item(int64(off), "bytes", "not zero", Field{"hex", hexOf(b[off:min(off+16, len(b))])})
 	}
-	if !isZero(b[checkpoint.ValuesSize:]) {
+	if !base.AllZero(b[checkpoint.ValuesSize:]) {
 		return d.item(checkpoint.ExtStart, "gantry", "", Field{"stale", true}) // another program has written since
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/checkpoint"
 	"github.com/gantrymq/gantry/internal/derive"
 	"github.com/gantrymq/gantry/internal/logwalk"
@@ -25,8 +26,6 @@ const (
 	maxDepth = 12
 )
 
-func isZero(p []byte) bool { return logwalk.TrimZeros(p) == 0 }
-
 // sparse writes to ranges of a file that hold zeros. It leaves out pages of
 // zeros, so that they take no room on the disk.
 type sparse struct{ file io.WriterAt }
@@ -36,7 +35,7 @@ func (s sparse) WriteAt(p []byte, off int64) (int, error) {
 	pageEnd := func(i int) int { return min(len(p), i+pageSize-int((off+int64(i))%pageSize)) }
 	for from := 0; from < len(p); {
 		to := from
-		for !isZero(p[to:pageEnd(to)]) {
+		for !base.AllZero(p[to:pageEnd(to)]) {
 			to = pageEnd(to)
 		}
 		if to > from {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/derive"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -33,7 +34,7 @@ func TestFillers(t *testing.T) {
 		if err := writeFillers(b, start, start+10, start+10+n, 1_700_000_000_000, fillerTopic); err != nil {
 			t.Fatal(err)
 		}
-		if !isZero(b[:10]) || !isZero(b[10+n:]) {
+		if !base.AllZero(b[:10]) || !base.AllZero(b[10+n:]) {
 			t.Fatalf("%d bytes: something is written outside", n)
 		}
 		for off := int64(10); off < 10+n; {
@@ -45,7 +46,7 @@ func TestFillers(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%d bytes, record at %d: %v", n, off, err)
 			}
-			if v.SysFlag.Queued() || v.SysFlag.Indexed() || v.QueueOffset != 0 || v.StoreTimestamp != 1_700_000_000_000 || !isFiller(&v) || !isZero(v.Body()) {
+			if v.SysFlag.Queued() || v.SysFlag.Indexed() || v.QueueOffset != 0 || v.StoreTimestamp != 1_700_000_000_000 || !isFiller(&v) || !base.AllZero(v.Body()) {
 				t.Fatalf("%d bytes: %+v", n, v.Header)
 			}
 			off += size
@@ -125,7 +126,7 @@ func TestClearRange(t *testing.T) {
 	if _, err := f.ReadAt(p, 0); err != nil && err != io.EOF {
 		t.Fatal(err)
 	}
-	if !isZero(p) {
+	if !base.AllZero(p) {
 		t.Errorf("something is left at %d", bytes.IndexFunc(p, func(r rune) bool { return r != 0 }))
 	}
 }

@@ -183,7 +183,7 @@ func (r *rebuilder) checkEnd(ctx context.Context, log *commitlog.Log, last messa
 		return fmt.Errorf("queues and index hold the last trace of the last record's properties; gantry store verify shows it, --out leaves it alone: %w", reason)
 	}
 	next := make([]byte, min(message.BlankSize, log.End()-tail.End))
-	if err := log.Read(tail.End, next); err != nil || isZero(next) {
+	if err := log.Read(tail.End, next); err != nil || base.AllZero(next) {
 		return err
 	}
 	return fmt.Errorf("the log does not end cleanly; open the store once, or make a copy with --out: %w", reason)

@@ -11,14 +11,13 @@ import (
 	"sync"
 	"syscall"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
 const pageSize = 4096
 
 type page [pageSize]byte
-
-var zeroPage page
 
 // content is what is in a file: the pages of the overlay, then, up to limit,
 // the bytes of the base, then zeros. FS.mu guards it.
@@ -100,7 +99,7 @@ func (f *FS) writeLocked(c *content, p []byte, off int64) (n int, err error) {
 	for n < len(p) {
 		idx, in := (off+int64(n))/pageSize, (off+int64(n))%pageSize
 		chunk := p[n:min(len(p), n+int(pageSize-in))]
-		if len(chunk) == pageSize && isZero(chunk) {
+		if len(chunk) == pageSize && base.AllZero(chunk) {
 			f.pages.remove(c.pages[idx])
 			c.setPage(idx, zeros) // clearing a file must not cost memory
 		} else {
@@ -143,8 +142,6 @@ func (c *content) setPage(idx int64, ref pageRef) {
 	}
 	c.pages[idx] = ref
 }
-
-func isZero(p []byte) bool { return string(p) == string(zeroPage[:len(p)]) }
 
 func (f *FS) truncateLocked(c *content, size int64) error {
 	if size < c.size {
