@@ -3,6 +3,8 @@ package message
 import (
 	"unicode/utf8"
 	"unsafe"
+
+	"github.com/gantrymq/gantry/internal/base"
 )
 
 // JavaHash is String.hashCode of s read as UTF-8: 31*h + c over its UTF-16
@@ -40,7 +42,7 @@ func HashAppend(h int32, s string) int32 {
 		}
 		r, n := utf8.DecodeRuneInString(s[i:])
 		if r == utf8.RuneError && n == 1 {
-			n = malformedLen(s[i:])
+			n = base.MalformedLen(s[i:])
 		}
 		i += n
 		if r < 0x10000 {
@@ -52,37 +54,6 @@ func HashAppend(h int32, s string) int32 {
 		u = 31*u + uint32(0xDC00+r&0x3FF)
 	}
 	return int32(u)
-}
-
-// malformedLen returns how many bytes at the start of s, which is malformed
-// there, Java's decoder replaces by one U+FFFD: the longest beginning of some
-// character, and all three bytes of an encoded surrogate. Go's decoder counts
-// each of those bytes alone, which would give another hash.
-func malformedLen(s string) int {
-	var want int // bytes that the first byte announces
-	lo, hi := byte(0x80), byte(0xBF)
-	switch b := s[0]; {
-	case b >= 0xE0 && b <= 0xEF:
-		want = 3
-		if b == 0xE0 {
-			lo = 0xA0
-		}
-	case b >= 0xF0 && b <= 0xF4:
-		want = 4
-		if b == 0xF0 {
-			lo = 0x90
-		} else if b == 0xF4 {
-			hi = 0x8F
-		}
-	default:
-		return 1
-	}
-	n := 1
-	for n < want && n < len(s) && s[n] >= lo && s[n] <= hi {
-		lo, hi = 0x80, 0xBF
-		n++
-	}
-	return n
 }
 
 // HashTags is the tags code of a TAGS property: the hash of the whole value,

@@ -26,7 +26,7 @@ var levels = []struct {
 }{
 	{"internal/base", 0, nil},
 	{"internal/spelling", 0, nil},
-	{"internal/jsonscan", 0, nil},
+	{"internal/jsonscan", 0, []string{"internal/base"}},
 	{"remoting", 1, nil},
 	{"internal/vfs", 1, nil},
 	{"internal/vfs/memfs", 1, []string{"internal/vfs"}},

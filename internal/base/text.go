@@ -105,3 +105,33 @@ func (t *textReader) decode() error {
 	_, err = t.r.Discard(size)
 	return err
 }
+
+// MalformedLen returns how many bytes at the start of s, which is not valid UTF-8
+// there, make one malformed sequence for Java: the longest beginning of
+// something valid. An encoded surrogate is one sequence of three.
+func MalformedLen[T string | []byte](s T) int {
+	want, low, high := 0, byte(0x80), byte(0xBF)
+	switch c := s[0]; {
+	case c >= 0xC2 && c <= 0xDF:
+		want = 2
+	case c >= 0xE0 && c <= 0xEF:
+		want = 3
+		if c == 0xE0 {
+			low = 0xA0
+		}
+	case c >= 0xF0 && c <= 0xF4:
+		want = 4
+		if c == 0xF0 {
+			low = 0x90
+		}
+		if c == 0xF4 {
+			high = 0x8F
+		}
+	}
+	n := 1
+	for n < want && n < len(s) && s[n] >= low && s[n] <= high {
+		low, high = 0x80, 0xBF
+		n++
+	}
+	return n
+}

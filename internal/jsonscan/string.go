@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math/bits"
 	"unicode/utf8"
+
+	"github.com/gantrymq/gantry/internal/base"
 )
 
 // Text returns the content of v if it is a string, and the JSON of another scalar.
@@ -183,37 +185,7 @@ func appendRepaired(dst, s []byte) (_ []byte, n int) {
 	if r != utf8.RuneError || size > 1 {
 		return append(dst, s[:size]...), size
 	}
-	return utf8.AppendRune(dst, utf8.RuneError), malformed(s)
-}
-
-// malformed returns how many bytes at the start of s, which is not valid UTF-8
-// there, make one malformed sequence for Java: the longest beginning of
-// something valid. An encoded surrogate is one sequence of three.
-func malformed(s []byte) int {
-	want, low, high := 0, byte(0x80), byte(0xBF)
-	switch c := s[0]; {
-	case c >= 0xC2 && c <= 0xDF:
-		want = 2
-	case c >= 0xE0 && c <= 0xEF:
-		want = 3
-		if c == 0xE0 {
-			low = 0xA0
-		}
-	case c >= 0xF0 && c <= 0xF4:
-		want = 4
-		if c == 0xF0 {
-			low = 0x90
-		}
-		if c == 0xF4 {
-			high = 0x8F
-		}
-	}
-	n := 1
-	for n < want && n < len(s) && s[n] >= low && s[n] <= high {
-		low, high = 0x80, 0xBF
-		n++
-	}
-	return n
+	return utf8.AppendRune(dst, utf8.RuneError), base.MalformedLen(s)
 }
 
 // RepairUTF8 appends s to dst with U+FFFD for each malformed sequence, as Java does.
