@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/internal/handler"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -17,7 +18,7 @@ func (b *Broker) consumerConnections(_ context.Context, h *remoting.ConsumerGrou
 	if body == nil {
 		return nil, remoting.Errorf(remoting.CodeConsumerNotOnline, "the consumer group[%s] not online", h.ConsumerGroup)
 	}
-	return bodyResponse(body), nil
+	return handler.BodyResponse(body), nil
 }
 
 // producerConnections answers 204 GET_PRODUCER_CONNECTION_LIST.
@@ -26,12 +27,12 @@ func (b *Broker) producerConnections(_ context.Context, h *remoting.ProducerGrou
 	if body == nil {
 		return nil, remoting.Errorf(remoting.CodeSystemError, "the producer group[%s] not exist", h.ProducerGroup)
 	}
-	return bodyResponse(body), nil
+	return handler.BodyResponse(body), nil
 }
 
 // allProducers answers 328 GET_ALL_PRODUCER_INFO.
 func (b *Broker) allProducers(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
-	return bodyResponse(b.clients.Producers.Table()), nil
+	return handler.BodyResponse(b.clients.Producers.Table()), nil
 }
 
 // topicStats answers 202 GET_TOPIC_STATS_INFO.
@@ -50,7 +51,7 @@ func (b *Broker) topicStats(_ context.Context, h *remoting.TopicRequest) (*remot
 		body.OffsetTable[b.queue(h.Topic, id)] = o
 	}
 	body.TopicPutTPS = b.stats.putRate(h.Topic)
-	return bodyResponse(&body), nil
+	return handler.BodyResponse(&body), nil
 }
 
 func (b *Broker) queue(topic string, id int32) remoting.MessageQueue {
@@ -78,7 +79,7 @@ func (b *Broker) consumeStats(_ context.Context, h *remoting.ConsumeStatsRequest
 	for _, t := range topics {
 		b.addConsumeStats(&body, h.ConsumerGroup, t)
 	}
-	return bodyResponse(&body), nil
+	return handler.BodyResponse(&body), nil
 }
 
 func (b *Broker) addConsumeStats(to *remoting.ConsumeStats, group, name string) {
@@ -120,7 +121,7 @@ func (b *Broker) brokerConsumeStats(_ context.Context, h *remoting.BrokerConsume
 		}
 		body.Groups = append(body.Groups, of)
 	}
-	return bodyResponse(&body), nil
+	return handler.BodyResponse(&body), nil
 }
 
 // topicConsumers answers 300 QUERY_TOPIC_CONSUME_BY_WHO: groups that subscribe to
@@ -128,7 +129,7 @@ func (b *Broker) brokerConsumeStats(_ context.Context, h *remoting.BrokerConsume
 func (b *Broker) topicConsumers(_ context.Context, h *remoting.TopicRequest) (*remoting.Command, error) {
 	groups := append(b.clients.Members.GroupsOf(h.Topic), b.offsets.Groups(h.Topic)...)
 	slices.Sort(groups)
-	return bodyResponse(&remoting.GroupList{Groups: slices.Compact(groups)}), nil
+	return handler.BodyResponse(&remoting.GroupList{Groups: slices.Compact(groups)}), nil
 }
 
 // consumeTimeSpan answers 303 QUERY_CONSUME_TIME_SPAN.
@@ -154,12 +155,12 @@ func (b *Broker) consumeTimeSpan(_ context.Context, h *remoting.TopicGroupReques
 		}
 		body.Spans = append(body.Spans, s)
 	}
-	return bodyResponse(&body), nil
+	return handler.BodyResponse(&body), nil
 }
 
 // groupTopics answers 343 QUERY_TOPICS_BY_CONSUMER.
 func (b *Broker) groupTopics(_ context.Context, h *remoting.GroupRequest) (*remoting.Command, error) {
-	return bodyResponse(&remoting.TopicList{TopicList: b.offsets.Topics(h.Group), BrokerAddr: b.addr}), nil
+	return handler.BodyResponse(&remoting.TopicList{TopicList: b.offsets.Topics(h.Group), BrokerAddr: b.addr}), nil
 }
 
 // groupSubscription answers 345 QUERY_SUBSCRIPTION_BY_CONSUMER.
@@ -169,7 +170,7 @@ func (b *Broker) groupSubscription(_ context.Context, h *remoting.SubscriptionRe
 		d := s.Data()
 		body.Subscription = &d
 	}
-	return bodyResponse(&body), nil
+	return handler.BodyResponse(&body), nil
 }
 
 // consumeQueue answers 321 QUERY_CONSUME_QUEUE with units of a queue.
@@ -201,12 +202,12 @@ func (b *Broker) consumeQueue(ctx context.Context, h *remoting.QueryQueueRequest
 			PhysicOffset: int64(m.PhysicalOffset), PhysicSize: m.StoreSize, TagsCode: int64(message.HashTags(m.Tags())),
 		})
 	}
-	return bodyResponse(&body), nil
+	return handler.BodyResponse(&body), nil
 }
 
 // allConsumerOffsets answers 43 GET_ALL_CONSUMER_OFFSET.
 func (b *Broker) allConsumerOffsets(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
-	return bodyResponse(b.offsets.Table()), nil
+	return handler.BodyResponse(b.offsets.Table()), nil
 }
 
 // allDelayOffsets answers 45 GET_ALL_DELAY_OFFSET.
@@ -218,7 +219,7 @@ func (b *Broker) allDelayOffsets(context.Context, *remoting.Conn, *remoting.Comm
 	for _, l := range levels {
 		body.OffsetTable[int32(l.Level)] = int64(l.Next)
 	}
-	return bodyResponse(&body), nil
+	return handler.BodyResponse(&body), nil
 }
 
 // clean answers the requests for cleaning. 329 removes expired log files, 316 the
@@ -230,7 +231,7 @@ func (b *Broker) clean(ctx context.Context, _ *remoting.Conn, cmd *remoting.Comm
 			return nil, err
 		}
 	case remoting.ReqCleanUnusedTopic:
-		return success(), b.ops.RemoveUnusedTopics()
+		return handler.Success(), b.ops.RemoveUnusedTopics()
 	}
-	return success(), nil
+	return handler.Success(), nil
 }

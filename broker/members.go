@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/gantrymq/gantry/internal/handler"
 	"github.com/gantrymq/gantry/internal/membership"
 	"github.com/gantrymq/gantry/internal/ops"
 	"github.com/gantrymq/gantry/remoting"
@@ -78,7 +79,7 @@ func (b *Broker) applyHeartbeat(c *remoting.Conn, cmd *remoting.Command, pending
 	if err != nil {
 		return nil, err
 	}
-	return headerResponse(&to), nil
+	return handler.HeaderResponse(&to), nil
 }
 
 // unregisterClient answers 35 UNREGISTER_CLIENT.
@@ -88,7 +89,7 @@ func (b *Broker) unregisterClient(_ context.Context, c *remoting.Conn, cmd *remo
 		return nil, err
 	}
 	b.clients.Unregister(c, &h)
-	return success(), nil
+	return handler.Success(), nil
 }
 
 // consumerList answers 38 GET_CONSUMER_LIST_BY_GROUP, from which each member
@@ -98,13 +99,13 @@ func (b *Broker) consumerList(_ context.Context, h *remoting.ConsumerGroupReques
 	if len(ids) == 0 {
 		return nil, remoting.Errorf(remoting.CodeSystemError, "no consumer for this group, %s", h.ConsumerGroup)
 	}
-	return bodyResponse(&remoting.ConsumerList{ConsumerIDs: ids}), nil
+	return handler.BodyResponse(&remoting.ConsumerList{ConsumerIDs: ids}), nil
 }
 
 // checkClientConfig answers 46 CHECK_CLIENT_CONFIG, which validates a filter
 // expression.
 func (b *Broker) checkClientConfig(_ context.Context, body *remoting.CheckClient) (*remoting.Command, error) {
-	return success(), b.ops.CheckExpression(body.Subscription.ExpressionType, body.Subscription.SubString)
+	return handler.Success(), b.ops.CheckExpression(body.Subscription.ExpressionType, body.Subscription.SubString)
 }
 
 // lockQueues answers 41 LOCK_BATCH_MQ.
@@ -113,7 +114,7 @@ func (b *Broker) lockQueues(_ context.Context, body *remoting.LockBatch) (*remot
 	if err != nil {
 		return nil, err
 	}
-	return bodyResponse(&remoting.LockBatchResult{Locked: got}), nil
+	return handler.BodyResponse(&remoting.LockBatchResult{Locked: got}), nil
 }
 
 // unlockQueues answers 42 UNLOCK_BATCH_MQ.
@@ -121,5 +122,5 @@ func (b *Broker) unlockQueues(_ context.Context, body *remoting.LockBatch) (*rem
 	if err := b.clients.Locks.Unlock(body); err != nil {
 		return nil, err
 	}
-	return success(), nil
+	return handler.Success(), nil
 }

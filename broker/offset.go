@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/internal/handler"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -15,7 +16,7 @@ func (b *Broker) queryConsumerOffset(_ context.Context, h *remoting.QueryOffsetR
 }
 
 func offsetResponse(off int64) *remoting.Command {
-	return headerResponse(&remoting.OffsetResponse{Offset: off})
+	return handler.HeaderResponse(&remoting.OffsetResponse{Offset: off})
 }
 
 // updateConsumerOffset answers 15 UPDATE_CONSUMER_OFFSET.
@@ -24,7 +25,7 @@ func (b *Broker) updateConsumerOffset(_ context.Context, h *remoting.UpdateOffse
 	if resetPending {
 		return remoting.NewResponse(remoting.CodeSuccess, "Offset has been previously reset"), nil
 	}
-	return success(), err
+	return handler.Success(), err
 }
 
 // maxOffset answers 30 GET_MAX_OFFSET; that of a queue without messages is 0.
@@ -51,16 +52,16 @@ func (b *Broker) searchOffset(_ context.Context, h *remoting.SearchOffsetRequest
 // earliestStoreTime answers 32 GET_EARLIEST_MSG_STORETIME: -1 for a queue
 // without messages.
 func (b *Broker) earliestStoreTime(_ context.Context, h *remoting.QueueRequest) (*remoting.Command, error) {
-	return headerResponse(&remoting.TimestampResponse{Timestamp: b.ops.EarliestTime(h.Topic, h.QueueID)}), nil
+	return handler.HeaderResponse(&remoting.TimestampResponse{Timestamp: b.ops.EarliestTime(h.Topic, h.QueueID)}), nil
 }
 
 // correctionOffsets answers 308 QUERY_CORRECTION_OFFSET.
 func (b *Broker) correctionOffsets(_ context.Context, h *remoting.CorrectionOffsetRequest) (*remoting.Command, error) {
 	offsets := b.ops.CorrectionOffsets(h.Topic, h.CompareGroup, strings.Split(h.FilterGroups, ","))
-	return bodyResponse(&remoting.CorrectionOffsets{Offsets: offsets}), nil
+	return handler.BodyResponse(&remoting.CorrectionOffsets{Offsets: offsets}), nil
 }
 
 // cloneOffsets answers 314 CLONE_GROUP_OFFSET.
 func (b *Broker) cloneOffsets(_ context.Context, h *remoting.CloneOffsetRequest) (*remoting.Command, error) {
-	return success(), b.ops.CloneOffsets(h.SrcGroup, h.DestGroup, h.Topic)
+	return handler.Success(), b.ops.CloneOffsets(h.SrcGroup, h.DestGroup, h.Topic)
 }

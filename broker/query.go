@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/internal/handler"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -26,7 +27,7 @@ func (b *Broker) queryMessage(ctx context.Context, h *remoting.QueryMessageReque
 		return nil, err
 	}
 	var to remoting.QueryMessageResponse
-	resp := success()
+	resp := handler.Success()
 	if len(body) == 0 {
 		resp.Code, resp.Remark = remoting.CodeQueryNotFound, "can not find message, maybe time range not correct"
 	} else {
@@ -41,7 +42,7 @@ func (b *Broker) queryMessage(ctx context.Context, h *remoting.QueryMessageReque
 // viewMessage answers 33 VIEW_MESSAGE_BY_ID.
 func (b *Broker) viewMessage(ctx context.Context, h *remoting.ViewMessageRequest) (*remoting.Command, error) {
 	rec, err := b.ops.RecordAt(ctx, message.PhysicalOffset(h.Offset))
-	resp := success()
+	resp := handler.Success()
 	resp.Body = rec
 	return resp, err
 }

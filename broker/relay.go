@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/handler"
 	"github.com/gantrymq/gantry/internal/membership"
 	"github.com/gantrymq/gantry/internal/ops"
 	"github.com/gantrymq/gantry/message"
@@ -115,7 +116,7 @@ func (b *Broker) consumerStatus(ctx context.Context, h *remoting.ConsumerStatusR
 		})
 	}
 	wg.Wait()
-	return bodyResponse(&all), nil
+	return handler.BodyResponse(&all), nil
 }
 
 // statusOf asks one client by 221 GET_CONSUMER_STATUS_FROM_CLIENT.
@@ -151,7 +152,7 @@ func (b *Broker) resetOffset(_ context.Context, h *remoting.ResetOffsetRequest) 
 		}
 	}
 	b.log.Info("consumer offsets reset", "topic", h.Topic, "group", h.Group, "queues", len(table))
-	return bodyResponse(&remoting.ResetOffset{OffsetTable: table}), nil
+	return handler.BodyResponse(&remoting.ResetOffset{OffsetTable: table}), nil
 }
 
 // resetClients sends 220 RESET_CONSUMER_CLIENT_OFFSET to all clients of a group.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/handler"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -21,7 +22,7 @@ func (b *Broker) statsData(_ context.Context, h *remoting.StatsDataRequest) (*re
 	if c == nil {
 		return nil, remoting.Errorf(remoting.CodeSystemError, "The stats <%s> <%s> not exist", h.StatsName, h.StatsKey)
 	}
-	return bodyResponse(c.data()), nil
+	return handler.BodyResponse(c.data()), nil
 }
 
 // find returns the counter that upstream knows by a name and a key: a topic, or
@@ -136,13 +137,13 @@ func (b *Broker) runtimeInfo(context.Context, *remoting.Conn, *remoting.Command)
 		table[pool+"ThreadPoolQueueHeadWaitTimeMills"] = "0"
 	}
 	table["EndTransactionQueueSize"], table["EndTransactionThreadPoolQueueCapacity"] = "0", "10000"
-	return bodyResponse(&remoting.KVTable{Table: table}), nil
+	return handler.BodyResponse(&remoting.KVTable{Table: table}), nil
 }
 
 // haStatus answers 907 GET_BROKER_HA_STATUS as a master without slaves.
 func (b *Broker) haStatus(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
 	_, end := b.store.Range()
-	return bodyResponse(&remoting.HAStatus{Master: true, MasterCommitLogMaxOffset: int64(end), Slaves: []remoting.HASlave{}}), nil
+	return handler.BodyResponse(&remoting.HAStatus{Master: true, MasterCommitLogMaxOffset: int64(end), Slaves: []remoting.HASlave{}}), nil
 }
 
 func threeRates(r [3]float64) string {

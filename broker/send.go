@@ -4,6 +4,7 @@ import (
 	"context"
 	"strconv"
 
+	"github.com/gantrymq/gantry/internal/handler"
 	"github.com/gantrymq/gantry/internal/ops"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -49,7 +50,7 @@ func maxRetries(cmd *remoting.Command, field int32) int32 {
 }
 
 func (b *Broker) sendResponse(sent *ops.SendResult) *remoting.Command {
-	resp, cfg := success(), b.config()
+	resp, cfg := handler.Success(), b.config()
 	if sent.SyncTimedOut {
 		resp.Code = remoting.CodeFlushDiskTimeout
 	}
@@ -73,7 +74,7 @@ func (b *Broker) sendBack(ctx context.Context, _ *remoting.Conn, cmd *remoting.C
 	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
 		return nil, err
 	}
-	return success(), b.ops.SendBack(ctx, ops.SendBackRequest{
+	return handler.Success(), b.ops.SendBack(ctx, ops.SendBackRequest{
 		Group: h.Group, At: message.PhysicalOffset(h.Offset), DelayLevel: h.DelayLevel,
 		MaxRetries: maxRetries(cmd, h.MaxReconsumeTimes), UnitMode: h.UnitMode,
 	})

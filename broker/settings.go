@@ -11,6 +11,7 @@ import (
 	"strconv"
 
 	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/internal/handler"
 	"github.com/gantrymq/gantry/internal/metadata"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
@@ -153,7 +154,7 @@ func (b *Broker) changeSettings(request remoting.Fields) (changed remoting.Field
 // getConfig answers 26 GET_BROKER_CONFIG.
 func (b *Broker) getConfig(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
 	version := b.topics.Version()
-	resp := success()
+	resp := handler.Success()
 	resp.SetHeader(&remoting.BrokerConfigResponse{Version: string(remoting.EncodeBody(&version))})
 	resp.Body = remoting.AppendProperties(nil, b.Settings())
 	return resp, nil
@@ -173,5 +174,5 @@ func (b *Broker) updateConfig(ctx context.Context, _ *remoting.Conn, cmd *remoti
 	case err != nil:
 		return nil, err
 	}
-	return success(), nil
+	return handler.Success(), nil
 }

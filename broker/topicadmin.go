@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/gantrymq/gantry/internal/handler"
 	"github.com/gantrymq/gantry/internal/metadata"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -16,7 +17,7 @@ func (b *Broker) createTopic(ctx context.Context, h *remoting.CreateTopicRequest
 	if err != nil {
 		return nil, remoting.Errorf(remoting.CodeInvalidParameter, "%v", err)
 	}
-	return success(), b.ops.UpdateTopics(ctx, remoting.TopicConfig{
+	return handler.Success(), b.ops.UpdateTopics(ctx, remoting.TopicConfig{
 		TopicName: h.Topic, ReadQueueNums: h.ReadQueueNums, WriteQueueNums: h.WriteQueueNums, Perm: h.Perm,
 		TopicFilterType: h.TopicFilterType, TopicSysFlag: h.TopicSysFlag, Order: h.Order, Attributes: attributes,
 	})
@@ -24,12 +25,12 @@ func (b *Broker) createTopic(ctx context.Context, h *remoting.CreateTopicRequest
 
 // createTopics answers 18 UPDATE_AND_CREATE_TOPIC_LIST.
 func (b *Broker) createTopics(ctx context.Context, body *remoting.TopicConfigList) (*remoting.Command, error) {
-	return success(), b.ops.UpdateTopics(ctx, body.Topics...)
+	return handler.Success(), b.ops.UpdateTopics(ctx, body.Topics...)
 }
 
 // deleteTopic answers 215 DELETE_TOPIC_IN_BROKER.
 func (b *Broker) deleteTopic(ctx context.Context, h *remoting.TopicRequest) (*remoting.Command, error) {
-	return success(), b.ops.DeleteTopic(ctx, h.Topic)
+	return handler.Success(), b.ops.DeleteTopic(ctx, h.Topic)
 }
 
 // maxPage is the size in bytes above which the list of topics or groups is split
@@ -61,10 +62,10 @@ func page[T any](all map[string]T, asked string, version remoting.DataVersion, f
 func (b *Broker) allTopics(_ context.Context, h *remoting.AllTopicConfigRequest) (*remoting.Command, error) {
 	table := b.topics.Table()
 	total := int32(len(table.Topics))
-	resp := bodyResponse(&table)
+	resp := handler.BodyResponse(&table)
 	if h.MaxTopicNum > 0 && len(resp.Body) > maxPage {
 		table.Topics = page(table.Topics, h.DataVersion, table.DataVersion, h.TopicSeq, h.MaxTopicNum)
-		resp = bodyResponse(&table)
+		resp = handler.BodyResponse(&table)
 	}
 	resp.SetHeader(&remoting.AllTopicConfigResponse{TotalTopicNum: total})
 	return resp, nil
@@ -77,27 +78,27 @@ func (b *Broker) topicConfig(_ context.Context, h *remoting.GetTopicConfigReques
 
 // systemTopics answers 305 GET_SYSTEM_TOPIC_LIST_FROM_BROKER.
 func (b *Broker) systemTopics(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
-	return bodyResponse(&remoting.TopicList{TopicList: b.topics.System()}), nil
+	return handler.BodyResponse(&remoting.TopicList{TopicList: b.topics.System()}), nil
 }
 
 // updateGroup answers 200 UPDATE_AND_CREATE_SUBSCRIPTIONGROUP.
 func (b *Broker) updateGroup(_ context.Context, body *remoting.GroupConfig) (*remoting.Command, error) {
-	return success(), b.ops.UpdateGroups(*body)
+	return handler.Success(), b.ops.UpdateGroups(*body)
 }
 
 // updateGroups answers 225 UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST.
 func (b *Broker) updateGroups(_ context.Context, body *remoting.GroupConfigList) (*remoting.Command, error) {
-	return success(), b.ops.UpdateGroups(body.Groups...)
+	return handler.Success(), b.ops.UpdateGroups(body.Groups...)
 }
 
 // allGroups answers 201 GET_ALL_SUBSCRIPTIONGROUP_CONFIG, as allTopics does.
 func (b *Broker) allGroups(_ context.Context, h *remoting.AllGroupConfigRequest) (*remoting.Command, error) {
 	table := b.groups.Table()
 	total := int32(len(table.Groups))
-	resp := bodyResponse(&table)
+	resp := handler.BodyResponse(&table)
 	if h.MaxGroupNum > 0 && len(resp.Body) > maxPage {
 		table.Groups = page(table.Groups, h.DataVersion, table.DataVersion, h.GroupSeq, h.MaxGroupNum)
-		resp = bodyResponse(&table)
+		resp = handler.BodyResponse(&table)
 	}
 	resp.SetHeader(&remoting.AllGroupConfigResponse{TotalGroupNum: total})
 	return resp, nil
@@ -119,10 +120,10 @@ func (b *Broker) groupForbidden(_ context.Context, h *remoting.GroupForbiddenReq
 			return nil, err
 		}
 	}
-	return bodyResponse(&remoting.GroupForbidden{Group: h.Group, Topic: h.Topic, Readable: b.ops.Readable(h.Group, h.Topic)}), nil
+	return handler.BodyResponse(&remoting.GroupForbidden{Group: h.Group, Topic: h.Topic, Readable: b.ops.Readable(h.Group, h.Topic)}), nil
 }
 
 // deleteGroup answers 207 DELETE_SUBSCRIPTIONGROUP.
 func (b *Broker) deleteGroup(_ context.Context, h *remoting.DeleteGroupRequest) (*remoting.Command, error) {
-	return success(), b.ops.DeleteGroup(h.GroupName, h.CleanOffset)
+	return handler.Success(), b.ops.DeleteGroup(h.GroupName, h.CleanOffset)
 }

@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 
+	"github.com/gantrymq/gantry/internal/handler"
 	"github.com/gantrymq/gantry/internal/ops"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -20,7 +21,7 @@ func (b *Broker) endTransaction(ctx context.Context, req *remoting.EndTransactio
 		if wasOver {
 			return remoting.NewResponse(remoting.CodeSuccess, "the transaction is over"), err
 		}
-		return success(), err
+		return handler.Success(), err
 	case remoting.TransactionUnknown:
 		return nil, nil
 	}
@@ -33,7 +34,7 @@ func (b *Broker) resumeCheck(ctx context.Context, req *remoting.ResumeCheckReque
 	if err := b.ops.ResumeCheck(ctx, req.MsgID); err != nil {
 		return nil, remoting.Errorf(remoting.CodeSystemError, "Put message back to %s failed: %v", message.HalfTopic, err)
 	}
-	return success(), nil
+	return handler.Success(), nil
 }
 
 // findProducer is ops.Env.FindProducer. Its result sends 39 CHECK_TRANSACTION_STATE.

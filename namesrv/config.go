@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/gantrymq/gantry/internal/handler"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -64,12 +65,12 @@ func (s *Server) updateConfig(_ context.Context, _ *remoting.Conn, req *remoting
 		return nil, err
 	}
 	s.options.Store(&opts)
-	return success(), nil
+	return handler.Success(), nil
 }
 
 // getConfig answers 319 GET_NAMESRV_CONFIG.
 func (s *Server) getConfig(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
-	resp := success()
+	resp := handler.Success()
 	resp.Body = remoting.AppendProperties(nil, s.options.Load().target().Show())
 	return resp, nil
 }

@@ -3,25 +3,22 @@ package namesrv
 import (
 	"context"
 
+	"github.com/gantrymq/gantry/internal/handler"
 	"github.com/gantrymq/gantry/remoting"
 )
 
 // brokerHeartbeat answers 904 BROKER_HEARTBEAT.
-func (s *Server) brokerHeartbeat(_ context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
-	h, err := decode[remoting.BrokerHeartbeatRequest](req)
-	if err != nil {
-		return nil, err
-	}
+func (s *Server) brokerHeartbeat(_ context.Context, h *remoting.BrokerHeartbeatRequest) (*remoting.Command, error) {
 	s.routes.touch(h.ClusterName, h.BrokerName, h.BrokerAddr)
-	return success(), nil
+	return handler.Success(), nil
 }
 
 // queryDataVersion answers 322 QUERY_DATA_VERSION, by which a broker asks whether
 // it has to register again. It is a sign of life as well; brokers of 5.x that
 // want nothing else send it oneway.
 func (s *Server) queryDataVersion(_ context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
-	h, err := decode[remoting.BrokerIdentity](req)
-	if err != nil {
+	var h remoting.BrokerIdentity
+	if err := remoting.DecodeHeader(req.Ext, &h); err != nil {
 		return nil, err
 	}
 	var theirs remoting.DataVersion
@@ -30,7 +27,7 @@ func (s *Server) queryDataVersion(_ context.Context, _ *remoting.Conn, req *remo
 	}
 	s.routes.touch(h.ClusterName, h.BrokerName, h.BrokerAddr)
 	ours, ok := s.routes.version(h.ClusterName, h.BrokerName, h.BrokerAddr)
-	resp := successWith(&remoting.QueryDataVersionResponse{Changed: !ok || ours != theirs})
+	resp := handler.HeaderResponse(&remoting.QueryDataVersionResponse{Changed: !ok || ours != theirs})
 	if ok {
 		resp.Body = remoting.EncodeBody(&ours)
 	}

@@ -3,55 +3,40 @@ package namesrv
 import (
 	"context"
 
+	"github.com/gantrymq/gantry/internal/handler"
 	"github.com/gantrymq/gantry/remoting"
 )
 
 // putKVConfig answers 100 PUT_KV_CONFIG.
-func (s *Server) putKVConfig(_ context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
-	h, err := decode[remoting.PutKVRequest](req)
-	if err != nil {
-		return nil, err
-	}
+func (s *Server) putKVConfig(_ context.Context, h *remoting.PutKVRequest) (*remoting.Command, error) {
 	if err := s.kv.put(h.Namespace, h.Key, h.Value); err != nil {
 		return nil, err
 	}
-	return success(), nil
+	return handler.Success(), nil
 }
 
 // getKVConfig answers 101 GET_KV_CONFIG.
-func (s *Server) getKVConfig(_ context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
-	h, err := decode[remoting.KVRequest](req)
-	if err != nil {
-		return nil, err
-	}
+func (s *Server) getKVConfig(_ context.Context, h *remoting.KVRequest) (*remoting.Command, error) {
 	value, ok := s.kv.get(h.Namespace, h.Key)
 	if !ok {
 		return nil, remoting.Errorf(remoting.CodeQueryNotFound, "No config item, Namespace: %s Key: %s", clipped(h.Namespace), clipped(h.Key))
 	}
-	return successWith(&remoting.KVResponse{Value: value}), nil
+	return handler.HeaderResponse(&remoting.KVResponse{Value: value}), nil
 }
 
 // deleteKVConfig answers 102 DELETE_KV_CONFIG. Deleting a missing key succeeds.
-func (s *Server) deleteKVConfig(_ context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
-	h, err := decode[remoting.KVRequest](req)
-	if err != nil {
-		return nil, err
-	}
+func (s *Server) deleteKVConfig(_ context.Context, h *remoting.KVRequest) (*remoting.Command, error) {
 	if err := s.kv.remove(h.Namespace, h.Key); err != nil {
 		return nil, err
 	}
-	return success(), nil
+	return handler.Success(), nil
 }
 
 // getKVListByNamespace answers 219 GET_KVLIST_BY_NAMESPACE.
-func (s *Server) getKVListByNamespace(_ context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
-	h, err := decode[remoting.NamespaceRequest](req)
-	if err != nil {
-		return nil, err
-	}
+func (s *Server) getKVListByNamespace(_ context.Context, h *remoting.NamespaceRequest) (*remoting.Command, error) {
 	entries, ok := s.kv.namespace(h.Namespace)
 	if !ok {
 		return nil, remoting.Errorf(remoting.CodeQueryNotFound, "No config item, Namespace: %s", clipped(h.Namespace))
 	}
-	return successBody(&remoting.KVTable{Table: entries}), nil
+	return handler.BodyResponse(&remoting.KVTable{Table: entries}), nil
 }

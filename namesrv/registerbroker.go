@@ -8,6 +8,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/handler"
 	"github.com/gantrymq/gantry/internal/javajson"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -20,8 +21,8 @@ const (
 
 // registerBroker answers 103 REGISTER_BROKER.
 func (s *Server) registerBroker(_ context.Context, c *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
-	h, err := decode[remoting.RegisterBrokerRequest](req)
-	if err != nil {
+	var h remoting.RegisterBrokerRequest
+	if err := remoting.DecodeHeader(req.Ext, &h); err != nil {
 		return nil, err
 	}
 	if h.BodyCRC32 != 0 && h.BodyCRC32 != remoting.BodyCRC(req.Body) {
@@ -46,7 +47,7 @@ func (s *Server) registerBroker(_ context.Context, c *remoting.Conn, req *remoti
 	if err != nil {
 		return nil, err
 	}
-	resp := successWith(&found)
+	resp := handler.HeaderResponse(&found)
 	if !opts.DisableReturnOrderTopicConfig {
 		if entries, ok := s.kv.namespace(orderNamespace); ok {
 			resp.Body = remoting.EncodeBody(&remoting.KVTable{Table: entries})

@@ -3,14 +3,15 @@ package namesrv
 import (
 	"context"
 
+	"github.com/gantrymq/gantry/internal/handler"
 	"github.com/gantrymq/gantry/remoting"
 )
 
 // registerTopic answers 217 REGISTER_TOPIC_IN_NAMESRV: a single topic, of brokers
 // that are known.
 func (s *Server) registerTopic(_ context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
-	h, err := decode[remoting.TopicRequest](req)
-	if err != nil {
+	var h remoting.TopicRequest
+	if err := remoting.DecodeHeader(req.Ext, &h); err != nil {
 		return nil, err
 	}
 	var body remoting.TopicRouteData
@@ -25,5 +26,5 @@ func (s *Server) registerTopic(_ context.Context, _ *remoting.Conn, req *remotin
 	if !s.routes.registerTopic(h.Topic, body.QueueDatas) {
 		return nil, remoting.Errorf(remoting.CodeSystemError, "the name server has no room for further topics")
 	}
-	return success(), nil
+	return handler.Success(), nil
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/handler"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -13,8 +14,8 @@ import (
 // for every topic each 30 s. Without ClusterTest it runs on the goroutine that
 // reads the connection and waits for nothing but the route table.
 func (s *Server) getRouteInfoByTopic(ctx context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
-	h, err := decode[remoting.RouteInfoRequest](req)
-	if err != nil {
+	var h remoting.RouteInfoRequest
+	if err := remoting.DecodeHeader(req.Ext, &h); err != nil {
 		return nil, err
 	}
 	opts := s.options.Load()
@@ -30,7 +31,7 @@ func (s *Server) getRouteInfoByTopic(ctx context.Context, _ *remoting.Conn, req 
 	if zone != "" {
 		data = s.routes.routeData(h.Topic, opts.SupportActingMaster, orderConf)
 	} else if body := s.routes.route(h.Topic, opts.SupportActingMaster, orderConf); body != nil {
-		resp := success()
+		resp := handler.Success()
 		resp.Body = body
 		return resp, nil
 	}
@@ -43,7 +44,7 @@ func (s *Server) getRouteInfoByTopic(ctx context.Context, _ *remoting.Conn, req 
 	if zone != "" {
 		keepZone(data, zone)
 	}
-	return successBody(data), nil
+	return handler.BodyResponse(data), nil
 }
 
 // wantedZone returns the zone of a client in zone mode, "" for other clients.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/handler"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -124,23 +125,23 @@ func (s *Server) setAddr(a net.Addr) {
 // mux returns the handlers of all request codes.
 func (s *Server) mux() *remoting.Mux {
 	m := remoting.NewMux()
-	m.Handle(s.putKVConfig, remoting.ReqPutKVConfig)
-	m.Handle(s.getKVConfig, remoting.ReqGetKVConfig)
-	m.Handle(s.deleteKVConfig, remoting.ReqDeleteKVConfig)
-	m.Handle(s.getKVListByNamespace, remoting.ReqGetKVListByNamespace)
+	m.Handle(handler.WithHeader(s.putKVConfig), remoting.ReqPutKVConfig)
+	m.Handle(handler.WithHeader(s.getKVConfig), remoting.ReqGetKVConfig)
+	m.Handle(handler.WithHeader(s.deleteKVConfig), remoting.ReqDeleteKVConfig)
+	m.Handle(handler.WithHeader(s.getKVListByNamespace), remoting.ReqGetKVListByNamespace)
 	m.Handle(s.registerBroker, remoting.ReqRegisterBroker)
-	m.Handle(s.unregisterBroker, remoting.ReqUnregisterBroker)
-	m.Handle(s.brokerHeartbeat, remoting.ReqBrokerHeartbeat)
+	m.Handle(handler.WithHeader(s.unregisterBroker), remoting.ReqUnregisterBroker)
+	m.Handle(handler.WithHeader(s.brokerHeartbeat), remoting.ReqBrokerHeartbeat)
 	m.Handle(s.queryDataVersion, remoting.ReqQueryDataVersion)
 	m.Handle(s.getRouteInfoByTopic, remoting.ReqGetRouteInfoByTopic)
 	m.Handle(s.getBrokerClusterInfo, remoting.ReqGetBrokerClusterInfo)
-	m.Handle(s.wipeWritePerm, remoting.ReqWipeWritePermOfBroker)
-	m.Handle(s.addWritePerm, remoting.ReqAddWritePermOfBroker)
+	m.Handle(handler.WithHeader(s.wipeWritePerm), remoting.ReqWipeWritePermOfBroker)
+	m.Handle(handler.WithHeader(s.addWritePerm), remoting.ReqAddWritePermOfBroker)
 	m.Handle(s.getAllTopics, remoting.ReqGetAllTopicListFromNameServer)
 	m.Handle(s.getTopicsByCluster, remoting.ReqGetTopicsByCluster)
 	m.Handle(s.getSystemTopics, remoting.ReqGetSystemTopicListFromNS)
 	m.Handle(s.getUnitTopics, remoting.ReqGetUnitTopicList, remoting.ReqGetHasUnitSubTopicList, remoting.ReqGetHasUnitSubUnunitTopicList)
-	m.Handle(s.deleteTopic, remoting.ReqDeleteTopicInNamesrv)
+	m.Handle(handler.WithHeader(s.deleteTopic), remoting.ReqDeleteTopicInNamesrv)
 	m.Handle(s.registerTopic, remoting.ReqRegisterTopicInNamesrv)
 	m.Handle(s.updateConfig, remoting.ReqUpdateNamesrvConfig)
 	m.Handle(s.getConfig, remoting.ReqGetNamesrvConfig)
@@ -221,31 +222,4 @@ func (s *Server) Stats() Stats {
 		st.Requests[code] = n.Load()
 	}
 	return st
-}
-
-// headerOf constrains P to a pointer to H that is a header.
-type headerOf[H any] interface {
-	*H
-	remoting.Header
-}
-
-// decode reads the header of a request.
-func decode[H any, P headerOf[H]](req *remoting.Command) (H, error) {
-	var h H
-	err := remoting.DecodeHeader(req.Ext, P(&h))
-	return h, err
-}
-
-func success() *remoting.Command { return remoting.NewResponse(remoting.CodeSuccess, "") }
-
-func successWith(h remoting.Header) *remoting.Command {
-	resp := success()
-	resp.SetHeader(h)
-	return resp
-}
-
-func successBody(b remoting.Body) *remoting.Command {
-	resp := success()
-	resp.Body = remoting.EncodeBody(b)
-	return resp
 }

@@ -3,6 +3,7 @@ package namesrv
 import (
 	"context"
 
+	"github.com/gantrymq/gantry/internal/handler"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -13,7 +14,7 @@ func (s *Server) getAllTopics(context.Context, *remoting.Conn, *remoting.Command
 	if s.options.Load().DisableAllTopicList {
 		return nil, errDisabled
 	}
-	return successBody(&remoting.TopicList{TopicList: s.routes.topicNames(everyTopic)}), nil
+	return handler.BodyResponse(&remoting.TopicList{TopicList: s.routes.topicNames(everyTopic)}), nil
 }
 
 // getTopicsByCluster answers 224 GET_TOPICS_BY_CLUSTER; the list of an unknown
@@ -22,18 +23,18 @@ func (s *Server) getTopicsByCluster(_ context.Context, _ *remoting.Conn, req *re
 	if s.options.Load().DisableTopicList {
 		return nil, errDisabled
 	}
-	h, err := decode[remoting.ClusterRequest](req)
-	if err != nil {
+	var h remoting.ClusterRequest
+	if err := remoting.DecodeHeader(req.Ext, &h); err != nil {
 		return nil, err
 	}
-	return successBody(&remoting.TopicList{TopicList: s.routes.topicsOfCluster(h.Cluster)}), nil
+	return handler.BodyResponse(&remoting.TopicList{TopicList: s.routes.topicsOfCluster(h.Cluster)}), nil
 }
 
 // getSystemTopics answers 304 GET_SYSTEM_TOPIC_LIST_FROM_NS. Tools ask the broker
 // at the address for further ones.
 func (s *Server) getSystemTopics(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
 	names, addr := s.routes.systemTopics()
-	return successBody(&remoting.TopicList{TopicList: names, BrokerAddr: addr}), nil
+	return handler.BodyResponse(&remoting.TopicList{TopicList: names, BrokerAddr: addr}), nil
 }
 
 // getUnitTopics answers 311 GET_UNIT_TOPIC_LIST, 312 GET_HAS_UNIT_SUB_TOPIC_LIST
@@ -49,5 +50,5 @@ func (s *Server) getUnitTopics(_ context.Context, _ *remoting.Conn, req *remotin
 	case remoting.ReqGetHasUnitSubUnunitTopicList:
 		match = withFlags(topicFlagUnit|topicFlagUnitSub, topicFlagUnitSub)
 	}
-	return successBody(&remoting.TopicList{TopicList: s.routes.topicNames(match)}), nil
+	return handler.BodyResponse(&remoting.TopicList{TopicList: s.routes.topicNames(match)}), nil
 }

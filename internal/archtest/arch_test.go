@@ -39,6 +39,7 @@ var levels = []struct {
 	{"internal/mappedfile", 2, nil},
 	{"internal/logwalk", 2, []string{"internal/mappedfile"}},
 	{"internal/javajson", 2, nil},
+	{"internal/handler", 2, nil},
 	{"internal/commitlog", 3, nil},
 	{"internal/consumequeue", 3, nil},
 	{"internal/indexfile", 3, nil},

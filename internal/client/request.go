@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/handler"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -110,10 +111,10 @@ func (c *Client) takeReply(_ context.Context, _ *remoting.Conn, req *remoting.Co
 	c.mu.Unlock()
 	if reply == nil {
 		c.log.Debug("reply that nobody waits for", "topic", h.Topic)
-		return remoting.NewResponse(remoting.CodeSuccess, ""), nil // as upstream
+		return handler.Success(), nil // as upstream
 	}
 	reply <- m
-	return remoting.NewResponse(remoting.CodeSuccess, ""), nil
+	return handler.Success(), nil
 }
 
 // parseHost reads ip:port, also with Java's slash in front; the zero value if it

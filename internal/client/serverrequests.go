@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/handler"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -18,10 +19,10 @@ func (c *Client) mux() *remoting.Mux {
 	m := remoting.NewMux()
 	m.Handle(c.checkTransaction, remoting.ReqCheckTransactionState)
 	m.Handle(c.takeReply, remoting.ReqPushReplyMessageToClient)
-	m.Handle(c.membersChanged, remoting.ReqNotifyConsumerIDsChanged)
+	m.Handle(handler.WithHeader(c.membersChanged), remoting.ReqNotifyConsumerIDsChanged)
 	m.Handle(c.resetOffsets, remoting.ReqResetConsumerClientOffset)
-	m.Handle(c.tellOffsets, remoting.ReqGetConsumerStatusFromClient)
-	m.Handle(c.tellRunning, remoting.ReqGetConsumerRunningInfo)
+	m.Handle(handler.WithHeader(c.tellOffsets), remoting.ReqGetConsumerStatusFromClient)
+	m.Handle(handler.WithHeader(c.tellRunning), remoting.ReqGetConsumerRunningInfo)
 	m.Handle(c.consumeDirectly, remoting.ReqConsumeMessageDirectly)
 	return m
 }
@@ -37,17 +38,13 @@ func (c *Client) consumer(group string) (*Consumer, error) {
 }
 
 // membersChanged answers 40: the members of a group have changed.
-func (c *Client) membersChanged(_ context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
-	var h remoting.ConsumerGroupRequest
-	if err := remoting.DecodeHeader(req.Ext, &h); err != nil {
-		return nil, err
-	}
+func (c *Client) membersChanged(_ context.Context, h *remoting.ConsumerGroupRequest) (*remoting.Command, error) {
 	cs, err := c.consumer(h.ConsumerGroup)
 	if err != nil {
 		return nil, err
 	}
 	base.Signal(cs.rebalanceNow)
-	return remoting.NewResponse(remoting.CodeSuccess, ""), nil
+	return handler.Success(), nil
 }
 
 // resetOffsets answers 220: a broker of 4.9 sets where the group reads on.
@@ -72,15 +69,11 @@ func (c *Client) resetOffsets(_ context.Context, _ *remoting.Conn, req *remoting
 			cs.drop(q, dropTo(offset))
 		}
 	}
-	return remoting.NewResponse(remoting.CodeSuccess, ""), nil
+	return handler.Success(), nil
 }
 
 // tellOffsets answers 221: an admin asks for the consumed offsets.
-func (c *Client) tellOffsets(_ context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
-	var h remoting.ConsumerStatusRequest
-	if err := remoting.DecodeHeader(req.Ext, &h); err != nil {
-		return nil, err
-	}
+func (c *Client) tellOffsets(_ context.Context, h *remoting.ConsumerStatusRequest) (*remoting.Command, error) {
 	cs, err := c.consumer(h.Group)
 	if err != nil {
 		return nil, err
@@ -93,17 +86,11 @@ func (c *Client) tellOffsets(_ context.Context, _ *remoting.Conn, req *remoting.
 		}
 	}
 	cs.mu.Unlock()
-	resp := remoting.NewResponse(remoting.CodeSuccess, "")
-	resp.Body = remoting.EncodeBody(&status)
-	return resp, nil
+	return handler.BodyResponse(&status), nil
 }
 
 // tellRunning answers 307: an admin asks for the consumer's state.
-func (c *Client) tellRunning(_ context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
-	var h remoting.RunningInfoRequest
-	if err := remoting.DecodeHeader(req.Ext, &h); err != nil {
-		return nil, err
-	}
+func (c *Client) tellRunning(_ context.Context, h *remoting.RunningInfoRequest) (*remoting.Command, error) {
 	cs, err := c.consumer(h.ConsumerGroup)
 	if err != nil {
 		return nil, err
@@ -129,9 +116,7 @@ func (c *Client) tellRunning(_ context.Context, _ *remoting.Conn, req *remoting.
 		info.MQTable[mq] = q.info()
 	}
 	cs.mu.Unlock()
-	resp := remoting.NewResponse(remoting.CodeSuccess, "")
-	resp.Body = remoting.EncodeBody(&info)
-	return resp, nil
+	return handler.BodyResponse(&info), nil
 }
 
 // consumeDirectly answers 309: an admin has us handle a message again. It does
@@ -177,9 +162,7 @@ func (c *Client) consumeDirectly(ctx context.Context, _ *remoting.Conn, req *rem
 	if res.kind == resultConsumed {
 		answer.Result = remoting.ConsumedSuccess
 	}
-	resp := remoting.NewResponse(remoting.CodeSuccess, "")
-	resp.Body = remoting.EncodeBody(&answer)
-	return resp, nil
+	return handler.BodyResponse(&answer), nil
 }
 
 // enter counts a handler that Close waits for, unless the consumer is closed.
