@@ -34,7 +34,8 @@ func (r *rig) giveUp(text string, props ...string) (first, last tx) {
 func askedOnce(o *Options) { o.Config.TransactionCheckMax = 1 }
 
 // TestLateCommit: what was given up can be committed by the name of each copy, and
-// is delivered once, whatever happened between.
+// is delivered once, whatever happened between. What the producer rolled back unasked
+// is never delivered.
 func TestLateCommit(t *testing.T) {
 	nothing := func(*rig) {}
 	restart := func(r *rig) { r.restart() }
@@ -55,7 +56,9 @@ func TestLateCommit(t *testing.T) {
 					r.createTopic("T", 1)
 					a, a2 := r.giveUp("a")
 					b, b2 := r.giveUp("b")
-					n, _ := r.giveUp("never")
+					n, n2 := r.giveUp("never")
+					undone := r.begin("T", "rolled back while open")
+					r.rollbackTx(undone)
 					c.before(r)
 					for _, x := range []tx{a, b2} {
 						if resp := r.commitTx(x); resp.Code != 0 {
@@ -67,7 +70,7 @@ func TestLateCommit(t *testing.T) {
 					}
 					r.wantVisible("T", "a", "b")
 					c.after(r)
-					for _, x := range []tx{a, a2, b, b2} {
+					for _, x := range []tx{a, a2, b, b2, n, n2, undone} {
 						if resp := r.commitTx(x); resp.Code != 0 || !strings.Contains(resp.Remark, "over") {
 							t.Errorf("commit again: %v", resp)
 						}

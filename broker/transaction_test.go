@@ -160,7 +160,7 @@ func TestTransaction(t *testing.T) {
 }
 
 // TestTransactionOnce: a second commit, one at the same time, and a rollback after
-// it change nothing. A commit after a rollback counts, as upstream's does: producers
+// it change nothing. A commit overrules a rollback that answered a check: producers
 // that are asked too early say rollback, and commit when they have ended.
 func TestTransactionOnce(t *testing.T) {
 	r := startRig(t)
@@ -184,7 +184,7 @@ func TestTransactionOnce(t *testing.T) {
 		t.Errorf("visible are %q", got)
 	}
 	x := r.begin("T", "z")
-	r.rollbackTx(x)
+	r.call(remoting.ReqEndTransaction, x.end(remoting.TransactionRollback, true), nil)
 	r.commitTx(x)
 	r.commitTx(x)
 	if got := r.visible("T"); len(got) != 21 || got[20] != "z" {

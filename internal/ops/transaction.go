@@ -48,6 +48,9 @@ const (
 // first; an outcome may name any of them. The producer can commit as long as one
 // copy is in the log, also after the broker has stopped asking. Such a late commit
 // first searches the log for an earlier one, so the message is delivered once.
+//
+// A rollback that answers a check may come before the local transaction has ended,
+// so a later commit overrules it. A rollback that the producer sends unasked is final.
 type transactions struct {
 	b *Broker
 
@@ -88,7 +91,7 @@ type half struct {
 	// before the last start, or was over before.
 	restored bool
 	searched bool // a check has looked for that commit
-	late     bool // it is not open; its producer commits it all the same
+	late     bool // it is not open; its producer ends it all the same
 }
 
 // place is an offset that a half has had. It is stale once the half has moved or
@@ -284,7 +287,8 @@ func (b *Broker) EndTransaction(ctx context.Context, req EndRequest) (wasOver bo
 	if err != nil {
 		return false, err
 	}
-	h := t.claimFor(m, req.Commit)
+	final := !req.Commit && !req.FromCheck
+	h := t.claimFor(m, req.Commit || final)
 	if h == nil {
 		return true, nil
 	}
@@ -299,7 +303,12 @@ func (b *Broker) EndTransaction(ctx context.Context, req EndRequest) (wasOver bo
 			return false, err
 		}
 	}
-	if !h.late {
+	switch {
+	case final && h.late:
+		return true, t.rollBackLate(ctx, m)
+	case final:
+		t.putOp(h, message.PropKeys, rollbackKey(m))
+	case !h.late:
 		t.putOp(h)
 	}
 	if !h.late || !wasOver {
@@ -326,7 +335,8 @@ func (t *transactions) load(req EndRequest) (*message.Ext, error) {
 	return &m, nil
 }
 
-// commit stores the message in its real topic, unless it was committed before.
+// commit stores the message in its real topic, unless it was committed before or
+// its rollback is final.
 func (t *transactions) commit(ctx context.Context, m *message.Ext, h *half) (before bool, err error) {
 	c, err := t.unwrap(m)
 	if err != nil {
@@ -337,6 +347,11 @@ func (t *transactions) commit(ctx context.Context, m *message.Ext, h *half) (bef
 		t.lockCommit(id)
 		defer t.unlockCommit(id)
 		if before, err = t.isCommitted(ctx, m, c); before || err != nil {
+			return before, err
+		}
+	}
+	if h.late {
+		if before, err = t.isRolledBack(ctx, m); before || err != nil {
 			return before, err
 		}
 	}
@@ -370,16 +385,21 @@ func (t *transactions) unwrap(m *message.Ext) (*message.Message, error) {
 	return &c, nil
 }
 
-// putOp stores the op message that ends a claimed half. If that fails, the producer
-// is asked again after the next start.
-func (t *transactions) putOp(h *half) {
-	defer t.endPut(t.beginPut())
-	m := &message.Message{
-		Topic: message.OpHalfTopic, Body: strconv.AppendInt(nil, int64(h.offset), 10),
-		Properties:    message.NewProperties(message.PropTags, opTag, message.PropWait, "false"),
+// opMessage returns the op message for the half message at an offset. props are the
+// names and values of further properties.
+func (t *transactions) opMessage(at message.QueueOffset, props ...string) *message.Message {
+	return &message.Message{
+		Topic: message.OpHalfTopic, Body: strconv.AppendInt(nil, int64(at), 10),
+		Properties:    message.NewProperties(append([]string{message.PropTags, opTag, message.PropWait, "false"}, props...)...),
 		BornTimestamp: t.b.env.Now(), BornHost: t.b.env.StoreHost, StoreHost: t.b.env.StoreHost,
 	}
-	res, err := t.b.putAgain(context.Background(), m)
+}
+
+// putOp stores the op message that ends a claimed half. If that fails, the producer
+// is asked again after the next start.
+func (t *transactions) putOp(h *half, props ...string) {
+	defer t.endPut(t.beginPut())
+	res, err := t.b.putAgain(context.Background(), t.opMessage(h.offset, props...))
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !isStored(err) {

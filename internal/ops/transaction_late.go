@@ -17,20 +17,48 @@ var errFound = errors.New("found")
 // isCommitted reports whether the commit of a half message m, or of another copy of
 // it, is in the log already. c is m with its real topic and queue.
 func (t *transactions) isCommitted(ctx context.Context, m *message.Ext, c *message.Message) (bool, error) {
+	return t.hasOutcome(ctx, m, c.Topic, c.QueueID, m.Properties.UniqKey(), func(rec []byte) bool { return t.isCommitOf(rec, m) })
+}
+
+// rollbackKey is the key of the op message that makes the rollback of m final.
+func rollbackKey(m *message.Ext) string {
+	first, _ := firstOf(m)
+	return fmt.Sprintf("rollback-%d-%d", first, m.BornTimestamp)
+}
+
+// isRolledBack reports whether the log has a final rollback of the half message m.
+func (t *transactions) isRolledBack(ctx context.Context, m *message.Ext) (bool, error) {
+	key := rollbackKey(m)
+	return t.hasOutcome(ctx, m, message.OpHalfTopic, 0, key, func(rec []byte) bool {
+		op, err := message.Decode(rec)
+		keys, _ := op.Properties.Get(message.PropKeys)
+		return err == nil && keys == key
+	})
+}
+
+// rollBackLate stores the final rollback of a transaction that is no longer open.
+func (t *transactions) rollBackLate(ctx context.Context, m *message.Ext) error {
+	_, err := t.b.putAgain(context.WithoutCancel(ctx), t.opMessage(m.QueueOffset, message.PropKeys, rollbackKey(m)))
+	return putError(err)
+}
+
+// hasOutcome reports whether a topic has a record that ended the half message m. It
+// passes the records with a key to match, or without an index those of one queue.
+func (t *transactions) hasOutcome(ctx context.Context, m *message.Ext, topic string, queueID int32, key string, match func(rec []byte) bool) (bool, error) {
 	// The producer may have closed its connection: its commit counts all the same.
 	ctx = context.WithoutCancel(ctx)
 	if err := t.b.env.Store.WaitDispatched(ctx); err != nil {
 		return false, err
 	}
 	look := func(rec []byte) error {
-		if t.isCommitOf(rec, m) {
+		if match(rec) {
 			return errFound
 		}
 		return nil
 	}
-	err := t.b.env.Store.QueryRecords(ctx, c.Topic, m.Properties.UniqKey(), gantry.QueryOptions{UniqueKey: true}, look)
+	err := t.b.env.Store.QueryRecords(ctx, topic, key, gantry.QueryOptions{UniqueKey: topic != message.OpHalfTopic}, look)
 	if errors.Is(err, gantry.ErrUnsupported) { // there is no index
-		err = t.scanSince(min(m.BornTimestamp, m.StoreTimestamp), c, look)
+		err = t.scanSince(min(m.BornTimestamp, m.StoreTimestamp), topic, queueID, look)
 	}
 	switch {
 	case errors.Is(err, errFound):
@@ -38,18 +66,17 @@ func (t *transactions) isCommitted(ctx context.Context, m *message.Ext, c *messa
 	case errors.Is(err, gantry.ErrClosed):
 		return false, err
 	case err != nil && !errors.Is(err, gantry.ErrNotFound):
-		t.b.env.Log.Warn("cannot tell whether a transaction was committed before: it is committed", "topic", c.Topic, "physicalOffset", m.PhysicalOffset, "err", err)
+		t.b.env.Log.Warn("cannot tell whether a transaction had ended before: it is committed", "topic", topic, "physicalOffset", m.PhysicalOffset, "err", err)
 	}
 	return false, nil
 }
 
-// scanSince calls fn with the committed messages of c's queue that were stored at
-// ms or later.
-func (t *transactions) scanSince(ms int64, c *message.Message, fn func(rec []byte) error) error {
-	at, _, err := t.b.env.Store.OffsetByTime(c.Topic, c.QueueID, ms, gantry.Lower)
+// scanSince calls fn with the messages of a queue that were stored at ms or later.
+func (t *transactions) scanSince(ms int64, topic string, queueID int32, fn func(rec []byte) error) error {
+	at, _, err := t.b.env.Store.OffsetByTime(topic, queueID, ms, gantry.Lower)
 	for err == nil {
 		var got gantry.GetResult
-		got, err = t.b.env.Store.Get(c.Topic, c.QueueID, at, gantry.GetOptions{Max: 256, MaxBytes: 4 << 20, Filter: committed{}})
+		got, err = t.b.env.Store.Get(topic, queueID, at, gantry.GetOptions{Max: 256, MaxBytes: 4 << 20})
 		for _, r := range got.Records {
 			if err := fn(r.Bytes); err != nil {
 				return err
@@ -61,14 +88,6 @@ func (t *transactions) scanSince(ms int64, c *message.Message, fn func(rec []byt
 		at = got.NextOffset
 	}
 	return err
-}
-
-// committed is a filter for messages of transactions.
-type committed struct{}
-
-func (committed) MatchUnit(message.TagsCode) bool { return true }
-func (committed) MatchRecord(v *message.View) bool {
-	return v.SysFlag.Transaction() == message.TxCommit
 }
 
 // isCommitOf reports whether rec, which has the unique key of the half message m,
