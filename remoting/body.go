@@ -47,18 +47,36 @@ func DecodeBody(data []byte, b Body) error {
 	}
 	v, err := jsonscan.Value(data)
 	if err != nil {
-		return fmt.Errorf("body: %w", err)
+		return fmt.Errorf("body: %w", scanError{err})
 	}
 	r := bodyReader{left: MaxExpansion*len(data) + freeExpansion}
 	if err := r.object(v, b); err != nil {
-		return fmt.Errorf("body: %w", err)
+		return fmt.Errorf("body: %w", scanError{err})
 	}
 	return nil
 }
 
-// A JSONError says where JSON text is malformed. Its fields are Offset, in bytes
-// within the header or the value that was read, and Reason.
-type JSONError = jsonscan.Error
+// A JSONError says where JSON text is malformed.
+type JSONError struct {
+	Offset int // in bytes, within the header or the value that was read
+	Reason string
+}
+
+func (e *JSONError) Error() string { return (*jsonscan.Error)(e).Error() }
+
+// scanError lets errors.As find an error of the scanner as a *JSONError.
+type scanError struct{ error }
+
+func (e scanError) Unwrap() error { return e.error }
+
+func (e scanError) As(target any) bool {
+	public, wanted := target.(**JSONError)
+	cause, found := errors.AsType[*jsonscan.Error](e.error)
+	if wanted && found {
+		*public = (*JSONError)(cause)
+	}
+	return wanted && found
+}
 
 // RawJSON is JSON that is passed on as it came. It is kept as part of the body
 // that was decoded.

@@ -93,7 +93,10 @@ func mappingParts(infos RawJSON) (parts [][]byte, err error) {
 		parts = append(parts, value)
 		return nil
 	})
-	return parts, err
+	if err != nil {
+		return nil, scanError{err}
+	}
+	return parts, nil
 }
 
 // partWriter writes to a buffer before a compressor in memory; errors show at

@@ -426,7 +426,7 @@ func TestBodyErrors(t *testing.T) {
 		})
 	}
 	var j *JSONError
-	if err := DecodeBody([]byte(`{"a"`), new(TopicList)); !errors.As(err, &j) {
+	if err := DecodeBody([]byte(`{"a"`), new(TopicList)); !errors.As(err, &j) || j.Offset != 4 || fmt.Sprintf("%T", j) != "*remoting.JSONError" {
 		t.Errorf("%v is no JSONError", err)
 	}
 }

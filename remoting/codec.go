@@ -204,8 +204,8 @@ func (d *headerDecoder) decode(typ HeaderType, b []byte, in *inbound) error {
 	var err error
 	if typ == HeaderBinary {
 		remark, hasExt, err = d.binary(b, &in.cmd)
-	} else {
-		remark, hasExt, err = d.json(b, &in.cmd)
+	} else if remark, hasExt, err = d.json(b, &in.cmd); err != nil {
+		err = scanError{err}
 	}
 	if err != nil {
 		return &FrameError{Reason: typ.String() + " header", Err: err}
