@@ -156,6 +156,17 @@ func TestRefusedSettings(t *testing.T) {
 	})
 }
 
+// TestVariableInName: a broker keeps a name that looks like a variable.
+func TestVariableInName(t *testing.T) {
+	o, notes, err := serveOptions(t, "--config", writeFile(t, "b.conf", "brokerName=${HOSTNAME}"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if name := o.broker.Config.BrokerName; name != "${HOSTNAME}" || !strings.Contains(notes, "brokerName=${HOSTNAME}: the variable is not replaced") {
+		t.Errorf("name %q, notes %q", name, notes)
+	}
+}
+
 // TestUnusedSettings: unused names are listed, from a file and from --set.
 func TestUnusedSettings(t *testing.T) {
 	genuine, err := os.ReadFile(filepath.Join("testdata", "brokerconf", "5.4.0.conf"))

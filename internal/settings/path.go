@@ -12,6 +12,8 @@ import (
 
 var errPlaceholder = errors.New("variables are not replaced, except ~, ${user.home} and ${" + RootDir + "} at the beginning of a path: write the value out")
 
+var errBackslash = errors.New(`the path has a control character: a backslash begins an escape such as \r or \t, so write / or \\`)
+
 // placeholder matches the variables of shells, Windows and Java frameworks.
 var placeholder = regexp.MustCompile(`^~|\$\{|(^|[/\\])(\$[\w(]|%\w+%)`)
 
@@ -77,17 +79,21 @@ func below(root, dir string) (rel string, ok bool) {
 const rootVariable = "${" + RootDir + "}"
 
 // expand replaces the variable that begins dir, the value of the setting name,
-// and refuses variables whose meaning is not certain.
+// and refuses variables whose meaning is not certain, and unintended escapes.
 //
 // RocketMQ and earlier releases of Gantry replace nothing. A directory that they
 // have made under the literal name holds data, and stays in use.
 func (src *Source) expand(name, dir, root string) (string, error) {
-	if !placeholder.MatchString(dir) {
+	escaped := strings.ContainsAny(dir, "\t\n\f\r")
+	if !escaped && !placeholder.MatchString(dir) {
 		return dir, nil
 	}
 	if entries, _ := os.ReadDir(dir); len(entries) > 0 {
 		src.warn(name, "a directory of this very name exists and is used; move it and write its path out")
 		return dir, nil
+	}
+	if escaped {
+		return "", badValue(name, dir, errBackslash)
 	}
 	variable, rest, _ := strings.Cut(filepath.ToSlash(dir), "/")
 	var value string

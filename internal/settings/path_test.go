@@ -29,6 +29,7 @@ func TestVariablesInPaths(t *testing.T) {
 
 		{"${ROCKETMQ_HOME}/store", "", "", "storePathRootDir=${ROCKETMQ_HOME}/store: variables"},
 		{"$HOME/store", "", "", "storePathRootDir=$HOME/store: variables"},
+		{"D:\rocketmq", "", "", `storePathRootDir="D:\rocketmq": the path has a control character`},
 		{"~mq/store", "", "", "storePathRootDir=~mq/store: variables"},
 		{"${storePathRootDir}/s", "", "", "storePathRootDir=${storePathRootDir}/s: variables"},
 		{"/s", "%DATA%/log", "", "storePathCommitLog=%DATA%/log: variables"},

@@ -73,7 +73,7 @@ func (src *Source) apply(s slot, value, dir string) error {
 	if readOnly := s.owner.FieldByName("ReadOnly"); s.kind.reason == noReplication && readOnly.IsValid() && readOnly.Bool() {
 		return nil
 	}
-	if !s.kind.isPath && strings.Contains(value, "${") {
+	if !s.kind.isPath && strings.Contains(value, "${") && !slices.Contains(labels, s.name) {
 		return badValue(s.name, value, errPlaceholder)
 	}
 	err, trap := s.set(value), trapIn(value)
@@ -86,6 +86,8 @@ func (src *Source) apply(s slot, value, dir string) error {
 		return badValue(s.name, value, errors.New(trap))
 	case trap != "":
 		src.warn(s.name, trap)
+	case slices.Contains(labels, s.name) && strings.Contains(value, "${"):
+		src.warn(s.name, "the variable is not replaced, it is part of the name")
 	case s.kind.untrimmed && value != src.values[s.name]:
 		src.warn(s.name, "the line ends in blanks; Gantry uses the value, while RocketMQ ignores such a number and reads such a boolean as false")
 	}
@@ -99,6 +101,10 @@ func (src *Source) apply(s slot, value, dir string) error {
 	}
 	return nil
 }
+
+// labels are the settings that work with any text. A broker that has run under a
+// name like ${HOSTNAME} must be able to keep it.
+var labels = []string{"brokerName", "brokerClusterName", "regionId"}
 
 // traps are values that Java and Gantry read alike, but not as they look.
 var traps = []struct {

@@ -173,7 +173,7 @@ func (t Target) Change(request remoting.Fields) (changed remoting.Fields, err er
 			return nil, fmt.Errorf("%s %w", name, ErrNotLive)
 		case len(value) > maxLiveValue || !printable(value):
 			return nil, badValue(name, value, fmt.Errorf("must be at most %d bytes without control characters", maxLiveValue))
-		case strings.Contains(value, "${"): // the next start would refuse it
+		case strings.Contains(value, "${"): // nothing would replace the variable
 			return nil, badValue(name, value, errPlaceholder)
 		}
 		if err := s.set(value); err != nil {
