@@ -1,12 +1,14 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"runtime"
 	"strconv"
 	"strings"
@@ -19,6 +21,7 @@ import (
 	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/broker"
 	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/namesrv"
 )
 
@@ -177,7 +180,7 @@ func (a *app) runServers(ctx context.Context, f *serverFlags, names, withBroker 
 
 // start starts what o asks for: the HTTP port first, so that it answers
 // during recovery, and the name server before the broker that needs it.
-func (s *servers) start(ctx context.Context, o *serverOptions) error {
+func (s *servers) start(ctx context.Context, o *serverOptions) (err error) {
 	if o.http != "" {
 		h, err := startHTTP(o.http, s, o.pprof)
 		if err != nil {
@@ -189,6 +192,15 @@ func (s *servers) start(ctx context.Context, o *serverOptions) error {
 		s.http = h
 	}
 	if o.names != nil {
+		// A refused start leaves no empty folder of the name server in the store.
+		fsys := cmp.Or(o.names.FS, vfs.OS())
+		if _, missing := fsys.Stat(o.names.Dir); errors.Is(missing, os.ErrNotExist) {
+			defer func() {
+				if err != nil {
+					_ = fsys.Remove(o.names.Dir) // a folder with files stays
+				}
+			}()
+		}
 		n, err := namesrv.Start(ctx, *o.names)
 		if err != nil {
 			return err
@@ -287,6 +299,9 @@ func (a *app) explain(err error, o *serverOptions) error {
 		return err
 	}
 	dir := o.broker.Dir
+	if e, ok := errors.AsType[*gantry.CorruptError](err); ok && filepath.Dir(e.File) == filepath.Join(dir, "config") {
+		return err // it says what to do; repair would copy the file as it is
+	}
 	switch {
 	case errors.Is(err, gantry.ErrLocked):
 		holder, herr := gantry.LockHolder(dir, a.fs)

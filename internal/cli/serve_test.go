@@ -13,6 +13,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/gantrymq/gantry/internal/javajson"
 	"github.com/gantrymq/gantry/internal/msgtext"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
@@ -187,6 +188,22 @@ func TestServeDamage(t *testing.T) {
 		if !strings.Contains(got.stderr, want) {
 			t.Errorf("%q is not in\n%s", want, got.stderr)
 		}
+	}
+}
+
+// TestServeDamagedConfig: the refusal does not advise repair, which cannot mend the
+// file, and the name server leaves no folder behind.
+func TestServeDamagedConfig(t *testing.T) {
+	b := newServerBench(t)
+	if err := errors.Join(b.fs.MkdirAll("/data/config"), javajson.Save(b.fs, "/data/config/topics.json", []byte("{"))); err != nil {
+		t.Fatal(err)
+	}
+	got := b.start(append([]string{"serve"}, anyPorts...)...).wait()
+	if got.code != exitFailed || !strings.Contains(got.stderr, "move both away") || strings.Contains(got.stderr, "store repair") {
+		t.Errorf("exit code %d:\n%s", got.code, got.stderr)
+	}
+	if _, err := b.fs.Stat("/data/namesrv"); err == nil {
+		t.Error("the refused start left /data/namesrv")
 	}
 }
 
