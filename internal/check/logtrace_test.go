@@ -86,3 +86,35 @@ func TestLostPropertiesAreTheRecordsFinding(t *testing.T) {
 		})
 	}
 }
+
+// A file that ends inside a record has lost the message, not just its properties.
+func TestFileCutInProperties(t *testing.T) {
+	fsys := memfs.New()
+	s, err := gantry.Open(t.Context(), "/s", &gantry.Options{FS: fsys, CommitLogFileSize: 4096, IndexSlots: 16, IndexEntries: 100})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var last gantry.PutResult
+	for range 10 { // into the third file
+		if last, err = s.Put(t.Context(), &message.Message{Topic: "T", Body: make([]byte, 850), Properties: message.NewProperties("TAGS", "paid")}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	f, err := fsys.Open(fmt.Sprintf("/s/commitlog/%020d", 8192), vfs.ReadWrite)
+	if err = errors.Join(err, s.Close()); err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(f.Truncate(int64(last.PhysicalOffset)%4096+int64(last.Size)-3), f.Close()); err != nil {
+		t.Fatal(err)
+	}
+	for _, level := range []check.Level{check.Quick, check.Deep} {
+		sum, err := check.Run(t.Context(), check.Options{FS: fsys, Dir: "/s", Level: level}, func(f check.Finding) {
+			if f.Rule == "queue.pointer" || strings.Contains(f.Detail, "zeros") {
+				t.Errorf("level %v: %v", level, f)
+			}
+		})
+		if err != nil || sum.Lost != 1 {
+			t.Errorf("level %v: %d messages lost, %v", level, sum.Lost, err)
+		}
+	}
+}

@@ -117,7 +117,7 @@ func (w *logWorker) endFile(it logwalk.Item) {
 func (w *logWorker) damagedRecords(damage logwalk.Item) logwalk.Item {
 	r := w.r
 	for it := w.At(damage.From); ; it = w.At(it.To) {
-		if !it.Whole || it.From >= damage.To {
+		if !it.Whole || it.From >= damage.To || it.To > r.seg.End() {
 			return it
 		}
 		torn, next := it.Reason == logwalk.ErrTorn, w.Frame(it.To).Kind
@@ -147,6 +147,9 @@ func (r *logFile) addDamaged(d span) {
 
 // describe names the rule that the item read last violates.
 func (w *logWorker) describe(it logwalk.Item) stop {
+	if end := w.r.seg.End(); it.Whole && it.To > end { // the walker reads zeros behind a short file
+		return stop{why: fmt.Sprintf("record size %d, but %d bytes are left in the file", it.To-it.From, end-it.From), rule: ruleLogSize}
+	}
 	st := stop{why: it.Why(), rule: fieldRule(it.Reason)}
 	if st.rule == ruleLogBodyCRC && w.View.HasPropertyCRC() {
 		st.rule = ruleLogPropCRC // it covers the body too, and no longer proves the other fields
