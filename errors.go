@@ -95,7 +95,7 @@ func PutStatusOf(err error) PutStatus {
 		return OSPageCacheBusy
 	case errors.Is(err, ErrClosed), errors.Is(err, ErrReadOnly):
 		return ServiceNotAvailable
-	case errors.Is(err, ErrDiskFull), errors.Is(err, mappedfile.ErrCreateTimeout), errors.Is(err, mappedfile.ErrNoBuffer), errors.Is(err, commitlog.ErrBehind):
+	case errors.Is(err, ErrDiskFull), errors.Is(err, mappedfile.ErrCreateTimeout), errors.Is(err, commitlog.ErrBehind):
 		return CreateMappedFileFailed
 	}
 	return UnknownError

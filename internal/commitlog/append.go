@@ -29,7 +29,7 @@ type Appender interface {
 //
 // On an error nothing has been added: message.ErrMessageIllegal when the
 // records can never fit into a file, base.ErrDiskFull,
-// mappedfile.ErrCreateTimeout, mappedfile.ErrNoBuffer and ErrBehind when
+// mappedfile.ErrCreateTimeout and ErrBehind when
 // there is no room now, base.ErrReadOnly after a failed sync, base.ErrClosed,
 // and what Fill returned.
 func (l *Log) Append(size int, a Appender) (message.PhysicalOffset, int64, error) {
@@ -134,9 +134,6 @@ func (l *Log) rollLocked(size int) (*mappedfile.File, error) {
 		// are flushed.
 		if l.files.Flushed() < f.Start() {
 			return nil, &behindError{f.Start()}
-		}
-		if l.opts.FailWithoutBuffer && l.pool != nil && l.pool.Free() == 0 {
-			return nil, fmt.Errorf("begin a commit log file: %w", mappedfile.ErrNoBuffer)
 		}
 		if err := l.files.Prepare(int64(size)); err != nil {
 			return nil, err

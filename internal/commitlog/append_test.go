@@ -622,7 +622,7 @@ func TestSetEndInsideMissingFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if l.Min() != 8192 || l.End() != 8192 || l.Flushed() != 8192 || l.Confirmed() != 8192 {
-		t.Errorf("stats %+v", l.Stats())
+		t.Errorf("end %d, flushed %d, confirmed %d", l.End(), l.Flushed(), l.Confirmed())
 	}
 	if got := appendSized(t, l, 100, 0); got != 8192 {
 		t.Errorf("first record at %d", got)

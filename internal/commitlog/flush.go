@@ -155,7 +155,7 @@ func (l *Log) commitLoop() {
 	defer tick.Stop()
 	thorough := time.Now()
 	for {
-		pages := l.opts.CommitLeastPages
+		pages := commitLeastPages
 		select {
 		case <-l.quit:
 			return

@@ -58,7 +58,7 @@ func TestWaitFlushedMeansDurable(t *testing.T) {
 						t.Fatal(err)
 					}
 					if l.Flushed() < phy+1000 || l.FlushedStoreTime() != testTime {
-						t.Fatalf("stats %+v", l.Stats())
+						t.Fatalf("end %d, flushed %d, confirmed %d", l.End(), l.Flushed(), l.Confirmed())
 					}
 					if i%5 == 4 {
 						tail := findTail(t, mem.CrashClone(memfs.LoseUnsynced), 0)
@@ -113,7 +113,7 @@ func TestFailedSyncIsFinal(t *testing.T) {
 					t.Errorf("what had been flushed before: %v", err)
 				}
 				if l.Err() == nil || len(failures) != 1 || l.Flushed() != 1000 || l.Confirmed() != 1000 {
-					t.Errorf("err %v, reported %v, stats %+v", l.Err(), failures, l.Stats())
+					t.Errorf("err %v, reported %v, end %d, flushed %d, confirmed %d", l.Err(), failures, l.End(), l.Flushed(), l.Confirmed())
 				}
 				if err := l.Close(); !errors.Is(err, base.ErrReadOnly) {
 					t.Errorf("close: %v", err)
@@ -195,7 +195,7 @@ func TestOneSyncPerGroup(t *testing.T) {
 			wait(appendSized(t, l, 200, byte(i)))
 		}
 		synctest.Wait()
-		if got := l.Stats().Waiting; got != 101 {
+		if got := l.flushWaiters.len(); got != 101 {
 			t.Errorf("%d goroutines wait", got)
 		}
 		release()
@@ -203,8 +203,8 @@ func TestOneSyncPerGroup(t *testing.T) {
 		if got := fsys.Count(opSyncs, "").Calls - before; got != 2 {
 			t.Errorf("%d syncs for two groups", got)
 		}
-		if s := l.Stats(); s.Waiting != 0 || s.Syncs != 2 {
-			t.Errorf("stats %+v", s)
+		if waiting, syncs := l.flushWaiters.len(), l.syncs.Load(); waiting != 0 || syncs != 2 {
+			t.Errorf("%d waiters after %d syncs", waiting, syncs)
 		}
 		l.Close()
 	})
@@ -226,14 +226,14 @@ func TestSyncFlushTimeout(t *testing.T) {
 			t.Errorf("got %v after %v", err, time.Since(start))
 		}
 		if l.Flushed() != 0 || l.Confirmed() != 0 || l.End() != 200 {
-			t.Errorf("stats %+v", l.Stats())
+			t.Errorf("end %d, flushed %d, confirmed %d", l.End(), l.Flushed(), l.Confirmed())
 		}
 		release()
 		if err := l.WaitFlushed(t.Context(), phy+200); err != nil {
 			t.Errorf("the record stayed, but: %v", err)
 		}
 		if l.Confirmed() != 200 {
-			t.Errorf("stats %+v", l.Stats())
+			t.Errorf("end %d, flushed %d, confirmed %d", l.End(), l.Flushed(), l.Confirmed())
 		}
 		l.Close()
 	})
@@ -449,7 +449,7 @@ func TestPoolExhausted(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := scanAll(t, l); len(got) != 12 || l.Flushed() != l.End() {
-			t.Errorf("%d records, stats %+v", len(got), l.Stats())
+			t.Errorf("%d records, end %d, flushed %d, confirmed %d", len(got), l.End(), l.Flushed(), l.Confirmed())
 		}
 		if tail := findTail(t, mem.CrashClone(memfs.LoseUnsynced), 0); tail.Records != 12 {
 			t.Errorf("after a crash: %+v", tail)
@@ -522,14 +522,14 @@ func TestUnflushedAfterProcessCrash(t *testing.T) {
 			}
 			if flush == FlushAsync {
 				if l.Flushed() >= l.End() || l.FlushedStoreTime() != 0 {
-					t.Errorf("claims to be flushed: %+v", l.Stats())
+					t.Errorf("claims to be flushed: end %d, flushed %d, confirmed %d", l.End(), l.Flushed(), l.Confirmed())
 				}
 				if err := l.Flush(context.Background()); err != nil {
 					t.Fatal(err)
 				}
 			}
 			if l.Flushed() != l.End() || l.FlushedStoreTime() != testTime {
-				t.Errorf("stats %+v", l.Stats())
+				t.Errorf("end %d, flushed %d, confirmed %d", l.End(), l.Flushed(), l.Confirmed())
 			}
 			if after := findTail(t, mem.CrashClone(memfs.LoseUnsynced), 0); after.Records != 12 {
 				t.Errorf("the machine crashes later: %+v", after)

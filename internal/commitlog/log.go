@@ -93,20 +93,18 @@ func Open(opts Options) (*Log, Report, error) {
 	}
 	l.unproven.Store(-1)
 	files := mappedfile.Options{
-		FS:                opts.FS,
-		Dirs:              opts.Dirs,
-		ReadOnlyDirs:      opts.ReadOnlyDirs,
-		DirFull:           opts.DirFull,
-		FileSize:          opts.FileSize,
-		DefaultFileSize:   DefaultFileSize,
-		Mapped:            !opts.WriteWithoutMmap,
-		RandomAccess:      opts.RandomAccess,
-		ReserveStep:       opts.ReserveStep,
-		Warm:              opts.Warm,
-		WarmSyncPages:     opts.WarmSyncPages,
-		LockMemory:        opts.LockMemory,
-		FailWithoutBuffer: opts.FailWithoutBuffer,
-		Logger:            opts.Logger,
+		FS:              opts.FS,
+		Dirs:            opts.Dirs,
+		ReadOnlyDirs:    opts.ReadOnlyDirs,
+		DirFull:         opts.DirFull,
+		FileSize:        opts.FileSize,
+		DefaultFileSize: DefaultFileSize,
+		Mapped:          !opts.WriteWithoutMmap,
+		RandomAccess:    opts.RandomAccess,
+		ReserveStep:     opts.ReserveStep,
+		Warm:            opts.Warm,
+		LockMemory:      opts.LockMemory,
+		Logger:          opts.Logger,
 	}
 	l.syncMode.Store(opts.Flush == FlushSync)
 	l.syncTimeout.Store(int64(opts.SyncFlushTimeout))
@@ -294,31 +292,6 @@ func (l *Log) LockedSince() int64 { return l.lockedAt.Load() }
 
 // Err returns nil, or the error that made the log read-only.
 func (l *Log) Err() error { return l.files.Err() }
-
-// Stats are figures about a log at one moment.
-type Stats struct {
-	Min, End, Flushed, Confirmed message.PhysicalOffset
-	LastStoreTime                int64 // ms
-	FlushedStoreTime             int64 // ms
-	Files                        int
-	Syncs                        int64 // flushes that brought something to stable storage
-	Waiting                      int   // goroutines that wait for a flush
-}
-
-// Stats returns the current figures. They are not from one instant.
-func (l *Log) Stats() Stats {
-	return Stats{
-		Min:              l.Min(),
-		End:              l.End(),
-		Flushed:          l.Flushed(),
-		Confirmed:        l.Confirmed(),
-		LastStoreTime:    l.LastStoreTime(),
-		FlushedStoreTime: l.FlushedStoreTime(),
-		Files:            len(l.files.Files()),
-		Syncs:            l.syncs.Load(),
-		Waiting:          l.flushWaiters.len(),
-	}
-}
 
 // Close stops appends, brings everything to stable storage, however many files
 // that are, and closes the files. Waiters get their answer from that last

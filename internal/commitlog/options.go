@@ -36,6 +36,8 @@ const (
 // mappedFileSizeCommitLog).
 const DefaultFileSize = 1 << 30
 
+const commitLeastPages = 4 // RocketMQ: commitCommitLogLeastPages
+
 // Options say where a Log lies and how it is written. FS and Dirs are
 // required, zero fields have the defaults named here.
 type Options struct {
@@ -64,17 +66,14 @@ type Options struct {
 	// WriteWithoutMmap writes and reads positionally.
 	WriteWithoutMmap bool
 	// PoolSize buffers of FileSize take the appends and are committed to the
-	// files every CommitInterval (200 ms), when CommitLeastPages (4) pages
+	// files every CommitInterval (200 ms), when commitLeastPages pages
 	// wait or, once per CommitThoroughInterval (200 ms), in any case. 0
 	// buffers: appends go to the files. RocketMQ: transientStorePoolEnable.
 	PoolSize                               int
-	FailWithoutBuffer                      bool // RocketMQ: fastFailIfNoBufferInStorePool
 	CommitInterval, CommitThoroughInterval time.Duration
-	CommitLeastPages                       int
 
 	// See mappedfile.Options.
 	Warm, LockMemory, RandomAccess bool
-	WarmSyncPages                  int
 	ReserveStep                    int64
 	// Allocator configures the goroutine that makes files ahead of need;
 	// CreateInline does without it: the append that needs a file makes it.
@@ -101,9 +100,6 @@ func (o Options) withDefaults() Options {
 	duration(&o.CommitThoroughInterval, 200*time.Millisecond)
 	if o.FlushLeastPages <= 0 {
 		o.FlushLeastPages = 4
-	}
-	if o.CommitLeastPages <= 0 {
-		o.CommitLeastPages = 4
 	}
 	if o.Now == nil {
 		o.Now = func() int64 { return time.Now().UnixMilli() }

@@ -264,7 +264,7 @@ func TestWarmUpAndLock(t *testing.T) {
 				advice = append(advice, vfs.WillNeed)
 			}})
 			q := open(t, f, size, func(o *Options) {
-				o.Warm, o.WarmSyncPages, o.LockMemory, o.ReserveStep = true, 8, true, PageSize
+				o.Warm, o.LockMemory, o.ReserveStep = true, true, PageSize
 				if withAlloc {
 					o.Alloc = newAlloc(t, AllocatorOptions{})
 				}
@@ -279,8 +279,8 @@ func TestWarmUpAndLock(t *testing.T) {
 			if n := count(faultfs.OpMapWrite); n != pages {
 				t.Errorf("touched %d pages, want %d", n, pages)
 			}
-			if n := count(faultfs.OpMapFlush); n != pages/8 {
-				t.Errorf("synced %d times, want %d", n, pages/8)
+			if n := count(faultfs.OpMapFlush); n != 0 {
+				t.Errorf("synced %d times while warming up", n)
 			}
 			if n := count(faultfs.OpMapLockMemory); n != 1 || len(advice) != 1 {
 				t.Errorf("locked %d times, advised %d times", n, len(advice))

@@ -123,11 +123,10 @@ func (q *Queue) createName(dir, path string) (vfs.File, error) {
 }
 
 // warmUp stores one zero byte per page (RocketMQ: warmMappedFile), so that
-// later stores find every page present. With warmSyncPages the pages go to
-// disk as it proceeds instead of all at once at some later moment.
+// later stores find every page present.
 func (q *Queue) warmUp(m vfs.Mapping, stop func() bool) error {
 	zero := []byte{0}
-	pages, synced := 0, int64(0)
+	pages := 0
 	for off := int64(0); off < q.size; off += PageSize {
 		if _, err := m.WriteAt(zero, off); err != nil {
 			return err
@@ -135,12 +134,6 @@ func (q *Queue) warmUp(m vfs.Mapping, stop func() bool) error {
 		pages++
 		if pages%1024 == 0 && stop() {
 			return base.ErrClosed
-		}
-		if q.warmSyncPages > 0 && pages%q.warmSyncPages == 0 {
-			if err := m.Flush(synced, off+1-synced); err != nil {
-				return err
-			}
-			synced = off + PageSize
 		}
 	}
 	return nil

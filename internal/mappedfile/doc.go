@@ -45,7 +45,4 @@ var (
 	// ErrCreateTimeout says that the next file was not ready in time. It is
 	// still being made; a later call gets it.
 	ErrCreateTimeout = errors.New("timed out waiting for the next file")
-	// ErrNoBuffer says that the transient pool has no free buffer and the
-	// queue was told to fail then (RocketMQ: fastFailIfNoBufferInStorePool).
-	ErrNoBuffer = errors.New("no free buffer in the transient pool")
 )

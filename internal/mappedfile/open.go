@@ -112,14 +112,12 @@ func newQueue(opt Options, size int64, entries []segmentEntry, rep Report) *Queu
 			alloc:       opt.Alloc,
 			log:         opt.Logger,
 		},
-		dirs:              slices.Sorted(slices.Values(opt.Dirs)),
-		full:              opt.DirFull,
-		size:              size,
-		pool:              opt.Pool,
-		failWithoutBuffer: opt.FailWithoutBuffer,
-		warm:              opt.Warm,
-		warmSyncPages:     opt.WarmSyncPages,
-		lockMemory:        opt.LockMemory,
+		dirs:       slices.Sorted(slices.Values(opt.Dirs)),
+		full:       opt.DirFull,
+		size:       size,
+		pool:       opt.Pool,
+		warm:       opt.Warm,
+		lockMemory: opt.LockMemory,
 	}
 	if q.sh.reserveStep == 0 {
 		q.sh.reserveStep = 16 << 20

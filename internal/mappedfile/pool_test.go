@@ -44,23 +44,6 @@ func TestPoolExhausted(t *testing.T) {
 	}
 }
 
-func TestFailWithoutBuffer(t *testing.T) {
-	const size = PageSize
-	pool := NewTransientPool(1, size)
-	q := open(t, newMem(), size, func(o *Options) { o.Pool, o.FailWithoutBuffer = pool, true })
-	must(t, errOf(put(q, record(0, size))))
-	for range 2 {
-		if _, err := q.Writable(0); !errors.Is(err, ErrNoBuffer) {
-			t.Fatalf("got %v", err)
-		}
-	}
-	must(t, errOf(q.Commit(0)))
-	at, err := put(q, record(1, 10))
-	if at != size || err != nil {
-		t.Fatalf("after a commit: append at %d, %v", at, err)
-	}
-}
-
 // TestPoolBuffersAreZeroed: a range that is claimed but not stored must not
 // show what an earlier file had there.
 func TestPoolBuffersAreZeroed(t *testing.T) {

@@ -45,11 +45,8 @@ type Options struct {
 	// front of the writer; 0 means 16 MiB.
 	ReserveStep int64
 	// Warm stores a zero byte into each page of a new file, whose blocks are
-	// then all reserved (RocketMQ: warmMapedFileEnable). WarmSyncPages is after
-	// how many pages they are synced meanwhile, 0 for not at all (RocketMQ:
-	// flushLeastPagesWhenWarmMapedFile, with synchronous flushing only).
-	Warm          bool
-	WarmSyncPages int
+	// then all reserved (RocketMQ: warmMapedFileEnable).
+	Warm bool
 	// LockMemory locks new files in memory until they are full and flushed.
 	// Their blocks are then all reserved.
 	LockMemory bool
@@ -57,10 +54,8 @@ type Options struct {
 	// Alloc makes files ahead; nil: the writer makes them when it needs them.
 	Alloc *Allocator
 	// Pool gives a new file a buffer in memory to be written to; nil: none.
-	// When it is empty the file is written directly, or, with FailWithoutBuffer,
-	// not made (RocketMQ: fastFailIfNoBufferInStorePool).
-	Pool              *TransientPool
-	FailWithoutBuffer bool
+	// When it is empty the file is written directly.
+	Pool *TransientPool
 
 	Logger *slog.Logger // nil: discard
 }
@@ -75,10 +70,8 @@ type Queue struct {
 	size int64
 	pool *TransientPool
 
-	failWithoutBuffer bool
-	warm              bool
-	warmSyncPages     int
-	lockMemory        bool
+	warm       bool
+	lockMemory bool
 
 	// files is an immutable snapshot, oldest first.
 	files   atomic.Pointer[[]*File]

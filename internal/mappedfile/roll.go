@@ -28,7 +28,7 @@ func (q *Queue) dirFor(start int64) string {
 // has no file, the new one is that which holds offset start. A new file joins the
 // queue at once, so that MaxOffset is its start.
 //
-// Errors: ErrCreateTimeout, ErrNoBuffer, base.ErrDiskFull and whatever the
+// Errors: ErrCreateTimeout, base.ErrDiskFull and whatever the
 // creation met; the next call tries again. base.ErrReadOnly after a failed
 // sync, or when the last file may not be written.
 func (q *Queue) Writable(start int64) (*File, error) {
@@ -55,8 +55,6 @@ func (q *Queue) Writable(start int64) (*File, error) {
 		if b := q.pool.borrow(); b != nil {
 			f.committed.Store(0)
 			f.buf.Store(b)
-		} else if q.failWithoutBuffer {
-			return nil, fmt.Errorf("%s: %w", f.path, ErrNoBuffer)
 		}
 	}
 	q.next = nil
