@@ -86,36 +86,6 @@ func (b Bloom) Valid(bitNum int, positions []int) bool {
 	return true
 }
 
-// NewBitMap returns an empty bit map.
-func (b Bloom) NewBitMap() []byte { return make([]byte, b.size/8) }
-
-// Set notes in a bit map from NewBitMap that the expression of the group with
-// these valid positions matches.
-func (b Bloom) Set(bitMap []byte, positions []int) {
-	for _, pos := range positions {
-		bitMap[pos/8] |= 1 << (pos % 8)
-	}
-}
-
-// MayMatch reports whether the expression of the group with these positions
-// may match the record with this bit map; false means that it did not match
-// when the record was dispatched. It is true for a bit map of another length,
-// and so for none.
-//
-// A bit map reflects the expressions that the groups had at dispatch: the caller
-// must not ask for records stored before the group's filter was created.
-func (b Bloom) MayMatch(bitMap []byte, positions []int) bool {
-	if len(bitMap)*8 != b.size || !b.Valid(b.size, positions) {
-		return true
-	}
-	for _, pos := range positions {
-		if bitMap[pos/8]&(1<<(pos%8)) == 0 {
-			return false
-		}
-	}
-	return true
-}
-
 // The constants of MurmurHash3 x64 128.
 const (
 	murmurC1 = 0x87c37b91114253d5

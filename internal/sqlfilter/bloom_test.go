@@ -1,8 +1,6 @@
 package sqlfilter
 
 import (
-	"bytes"
-	"fmt"
 	"math"
 	"slices"
 	"testing"
@@ -66,69 +64,6 @@ func TestMurmur3(t *testing.T) {
 		if got := murmur3([]byte(tt.text)); got != tt.want {
 			t.Errorf("%q: %#x, want %#x", tt.text, got, tt.want)
 		}
-	}
-}
-
-func TestBloomBitMap(t *testing.T) {
-	b := defaultBloom(t)
-	bitMap := b.NewBitMap()
-	b.Set(bitMap, b.Positions("g1", "Orders"))
-	want := []byte{0x00, 0x02, 0, 0, 0, 0, 0x80, 0, 0, 0x08, 0, 0, 0, 0}
-	if !bytes.Equal(bitMap, want) {
-		t.Errorf("got % x, want % x", bitMap, want)
-	}
-}
-
-func TestMayMatch(t *testing.T) {
-	b := defaultBloom(t)
-	bitMap := b.NewBitMap()
-	b.Set(bitMap, []int{55, 9, 75})
-	for _, tt := range []struct {
-		name      string
-		bitMap    []byte
-		positions []int
-		want      bool
-	}{
-		{"set", bitMap, []int{55, 9, 75}, true},
-		{"other order", bitMap, []int{75, 55, 9}, true},
-		{"one not set", bitMap, []int{55, 9, 76}, false},
-		{"nothing set", b.NewBitMap(), []int{55, 9, 75}, false},
-		{"no bit map", nil, []int{55, 9, 75}, true},
-		{"shorter bit map", make([]byte, 13), []int{55, 9, 75}, true},
-		{"longer bit map", make([]byte, 15), []int{55, 9, 75}, true},
-		{"no positions", bitMap, nil, true},
-		{"position out of range", bitMap, []int{55, 9, 112}, true},
-		{"negative position", bitMap, []int{55, 9, -1}, true},
-	} {
-		t.Run(tt.name, func(t *testing.T) {
-			if got := b.MayMatch(tt.bitMap, tt.positions); got != tt.want {
-				t.Errorf("%t, want %t", got, tt.want)
-			}
-		})
-	}
-}
-
-// TestBloomFalseHits: no group is lost, and there are about as many false hits as asked for.
-func TestBloomFalseHits(t *testing.T) {
-	b := defaultBloom(t)
-	bitMap := b.NewBitMap()
-	for i := range DefaultExpectedGroups {
-		b.Set(bitMap, b.Positions(fmt.Sprint("in", i), "T"))
-	}
-	for i := range DefaultExpectedGroups {
-		if !b.MayMatch(bitMap, b.Positions(fmt.Sprint("in", i), "T")) {
-			t.Errorf("group in%d was lost", i)
-		}
-	}
-	const asked = 2000
-	hits := 0
-	for i := range asked {
-		if b.MayMatch(bitMap, b.Positions(fmt.Sprint("out", i), "T")) {
-			hits++
-		}
-	}
-	if rate := hits * 100 / asked; rate > 2*DefaultErrorRate {
-		t.Errorf("%d %% false hits", rate)
 	}
 }
 

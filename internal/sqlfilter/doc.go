@@ -1,6 +1,6 @@
 // Package sqlfilter compiles and evaluates the SQL92 expressions by which
 // consumers choose messages (RocketMQ: module filter, SqlFilter), and computes
-// the Bloom filter bit maps that spare their evaluation.
+// the Bloom filter positions that Java brokers expect in consumerFilter.json.
 //
 // # Language
 //

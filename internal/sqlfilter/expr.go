@@ -1,6 +1,7 @@
 package sqlfilter
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -77,12 +78,7 @@ func (n *node) holds(s string) bool {
 		_, ok := n.set[s]
 		return ok
 	}
-	for _, e := range n.list {
-		if e == s {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(n.list, s)
 }
 
 // Expr is a compiled expression. It is immutable: any number of goroutines may
@@ -94,11 +90,7 @@ type Expr struct {
 // String returns the expression in its shortest standard form: keywords in
 // capitals, no comments, only the parentheses that are needed. Compiled again,
 // it has the same meaning and the same String. It may be longer than MaxLength.
-func (e *Expr) String() string {
-	var b strings.Builder
-	e.root.print(&b, levelOr)
-	return b.String()
-}
+func (e *Expr) String() string { return e.root.String() }
 
 // How tightly an operator binds, for print. NOT stands below the comparisons,
 // where upstream has it above them, because it is refused before one.
