@@ -168,7 +168,7 @@ func TestRequestReply(t *testing.T) {
 		asker, answerer := cl.client("asker"), cl.client("answerer")
 		defer asker.Close()    //nolint:errcheck // never fails
 		defer answerer.Close() //nolint:errcheck // never fails
-		p, q := newProducer(t, asker, ProducerOptions{}), newProducer(t, answerer, ProducerOptions{compressAbove: 5})
+		p, q := newProducer(t, asker, ProducerOptions{}), newProducer(t, answerer, ProducerOptions{})
 		// The broker hands a reply to the connection that the asker is known by.
 		cl.answer(addrA, remoting.ReqSendReplyMessageV2, func(ctx context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
 			h, err := remoting.DecodeSendMessage(req)
@@ -195,8 +195,8 @@ func TestRequestReply(t *testing.T) {
 			}
 			return Consumed()
 		}})
-		got, err := p.Request(t.Context(), &message.Message{Topic: "T", Body: []byte(strings.Repeat("question ", 10))})
-		if err != nil || string(got.Body) != "answer to "+strings.Repeat("question ", 10) || got.SysFlag != 0 {
+		got, err := p.Request(t.Context(), &message.Message{Topic: "T", Body: []byte(strings.Repeat("question ", compressAbove))})
+		if err != nil || string(got.Body) != "answer to "+strings.Repeat("question ", compressAbove) || got.SysFlag != 0 {
 			t.Errorf("got %q, flag %#x, %v", got.Body, got.SysFlag, err)
 		}
 		if got.BornHost.String() != "1.2.3.4:5" || got.StoreHost.String() != "5.6.7.8:9" || got.StoreTimestamp != 12 {

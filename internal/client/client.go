@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -95,12 +94,6 @@ func New(opts Options) (*Client, error) {
 	c.wg.Go(func() { c.keepHeartbeats(ctx) })
 	return c, nil
 }
-
-// ID returns the client id.
-func (c *Client) ID() string { return c.opts.ClientID }
-
-// NameServers returns the addresses of the name servers.
-func (c *Client) NameServers() []string { return slices.Clone(c.opts.NameServers) }
 
 // Close closes consumers and producers as their Close does, and then all
 // connections. It may be called more than once; it must not be called by a
@@ -226,18 +219,6 @@ func (c *Client) call(ctx context.Context, addr string, req *remoting.Command, t
 		return nil, fmt.Errorf("%s to %s: %w", remoting.RequestName(req.Code), addr, err)
 	}
 	return resp, nil
-}
-
-// callHeader is call and reads the header of the answer.
-func (c *Client) callHeader(ctx context.Context, addr string, req *remoting.Command, h remoting.Header) error {
-	resp, err := c.call(ctx, addr, req, c.opts.Timeout)
-	if err != nil {
-		return err
-	}
-	if err := remoting.DecodeHeader(resp.Ext, h); err != nil {
-		return fmt.Errorf("answer to %s of %s: %w", remoting.RequestName(req.Code), addr, err)
-	}
-	return nil
 }
 
 // sign returns req with the client's signature, if it has credentials.

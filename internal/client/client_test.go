@@ -48,8 +48,8 @@ func TestOptions(t *testing.T) {
 				return
 			}
 			defer c.Close() //nolint:errcheck // never fails
-			if test.err != "" || strings.Join(c.NameServers(), " ") != "a:1 b:2 [::1]:3" || !strings.Contains(c.ID(), "@") {
-				t.Errorf("name servers %q, id %s", c.NameServers(), c.ID())
+			if test.err != "" || strings.Join(c.opts.NameServers, " ") != "a:1 b:2 [::1]:3" || !strings.Contains(c.opts.ClientID, "@") {
+				t.Errorf("name servers %q, id %s", c.opts.NameServers, c.opts.ClientID)
 			}
 		})
 	}
@@ -61,14 +61,13 @@ func TestConsumerOptions(t *testing.T) {
 		return ConsumerOptions{Group: "G", Handler: handle, Subscriptions: map[string]Expression{"T": {}}}
 	}
 	tests := map[string]func(o *ConsumerOptions){
-		"no group":              func(o *ConsumerOptions) { o.Group = "" },
-		"no handler":            func(o *ConsumerOptions) { o.Handler = nil },
-		"no subscription":       func(o *ConsumerOptions) { o.Subscriptions = nil },
-		"bad expression":        func(o *ConsumerOptions) { o.Subscriptions = map[string]Expression{"T": {Text: "||"}} },
-		"ordered broadcast":     func(o *ConsumerOptions) { o.Orderly, o.Broadcast = true, true },
-		"unknown start":         func(o *ConsumerOptions) { o.From = 77 },
-		"negative":              func(o *ConsumerOptions) { o.BatchSize = -1 },
-		"offsets that are none": func(o *ConsumerOptions) { o.Broadcast, o.OffsetFile = true, "consumer.go" },
+		"no group":          func(o *ConsumerOptions) { o.Group = "" },
+		"no handler":        func(o *ConsumerOptions) { o.Handler = nil },
+		"no subscription":   func(o *ConsumerOptions) { o.Subscriptions = nil },
+		"bad expression":    func(o *ConsumerOptions) { o.Subscriptions = map[string]Expression{"T": {Text: "||"}} },
+		"ordered broadcast": func(o *ConsumerOptions) { o.Orderly, o.Broadcast = true, true },
+		"unknown start":     func(o *ConsumerOptions) { o.From = 77 },
+		"negative":          func(o *ConsumerOptions) { o.BatchSize = -1 },
 	}
 	for name, spoil := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -260,7 +259,6 @@ func TestNames(t *testing.T) {
 	for got, want := range map[string]string{
 		SendOK.String(): "SEND_OK", SlaveNotAvailable.String(): "SLAVE_NOT_AVAILABLE", SendStatus(9).String(): "SendStatus(9)",
 		PullFound.String(): "FOUND", PullMoved.String(): "OFFSET_ILLEGAL", PullStatus(-1).String(): "PullStatus(-1)",
-		TransactionUnknown.String(): "UNKNOW", TransactionState(7).String(): "TransactionState(7)",
 	} {
 		if got != want {
 			t.Errorf("%s, want %s", got, want)

@@ -2,12 +2,7 @@ package client
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"io/fs"
 	"maps"
-	"os"
-	"path/filepath"
 	"sync"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -35,11 +30,6 @@ func (cs *Consumer) commitAll(ctx context.Context, queues map[remoting.MessageQu
 		if err := cs.flush(ctx, q); err != nil && ctx.Err() == nil {
 			failed[mq.BrokerName] = true
 			cs.log.Info("offset not committed", "topic", mq.Topic, "broker", mq.BrokerName, "queueId", mq.QueueID, "err", err)
-		}
-	}
-	if cs.opts.Broadcast {
-		if err := cs.local.write(cs.opts.OffsetFile); err != nil {
-			cs.log.Error("offsets not written", "file", cs.opts.OffsetFile, "err", err)
 		}
 	}
 }
@@ -94,7 +84,6 @@ func (cs *Consumer) commitLocked(ctx context.Context, q *queue, offset int64) er
 type localOffsets struct {
 	mu      sync.Mutex
 	offsets map[remoting.MessageQueue]int64
-	changed bool
 }
 
 func (l *localOffsets) get(mq remoting.MessageQueue) (int64, bool) {
@@ -108,62 +97,4 @@ func (l *localOffsets) set(mq remoting.MessageQueue, offset int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.offsets[mq] = offset
-	l.changed = true
-}
-
-// maxOffsetFile bounds what is read of a file of offsets.
-const maxOffsetFile = 16 << 20
-
-// readOffsets reads a file of offsets in the format of upstream's broadcasting
-// clients. A missing file is no error.
-func readOffsets(name string) (map[remoting.MessageQueue]int64, error) {
-	offsets := make(map[remoting.MessageQueue]int64)
-	if name == "" {
-		return offsets, nil
-	}
-	info, err := os.Stat(name)
-	if errors.Is(err, fs.ErrNotExist) {
-		return offsets, nil
-	}
-	if err == nil && info.Size() > maxOffsetFile {
-		err = fmt.Errorf("offsets %s: %d bytes, limit %d", name, info.Size(), maxOffsetFile)
-	}
-	if err != nil {
-		return nil, err
-	}
-	text, err := os.ReadFile(name)
-	if err != nil {
-		return nil, err
-	}
-	var table remoting.ResetOffset
-	if err := remoting.DecodeBody(text, &table); err != nil {
-		return nil, fmt.Errorf("offsets %s: %w", name, err)
-	}
-	maps.Copy(offsets, table.OffsetTable)
-	return offsets, nil
-}
-
-// write replaces the file of offsets if some have changed; with "" it does
-// nothing.
-func (l *localOffsets) write(name string) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if !l.changed || name == "" {
-		return nil
-	}
-	text := remoting.EncodeBody(&remoting.ResetOffset{OffsetTable: l.offsets})
-	temp, err := os.CreateTemp(filepath.Dir(name), filepath.Base(name)+".*")
-	if err != nil {
-		return err
-	}
-	_, err = temp.Write(text)
-	err = errors.Join(err, temp.Close())
-	if err == nil {
-		err = os.Rename(temp.Name(), name)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(temp.Name()))
-	}
-	l.changed = false
-	return nil
 }

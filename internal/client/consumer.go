@@ -89,10 +89,8 @@ type ConsumerOptions struct {
 	Handler       Handler
 
 	// Broadcast gives every member all messages, instead of sharing them out.
-	// Failed messages do not come again. Offsets are kept in OffsetFile; ""
-	// keeps them in memory only.
-	Broadcast  bool
-	OffsetFile string
+	// Failed messages do not come again. Offsets are kept in memory only.
+	Broadcast bool
 	// From says where a group starts that has no offset: at the end by
 	// default. FromTime belongs to remoting.FromTimestamp. Brokers that have
 	// all of a queue start new groups at its beginning nevertheless.
@@ -256,11 +254,7 @@ func newConsumer(c *Client, opts ConsumerOptions) (*Consumer, error) {
 			return nil, err
 		}
 	}
-	if opts.Broadcast {
-		if cs.local.offsets, err = readOffsets(opts.OffsetFile); err != nil {
-			return nil, err
-		}
-	}
+	cs.local.offsets = make(map[remoting.MessageQueue]int64)
 	cs.mu.queues = make(map[remoting.MessageQueue]*queue)
 	cs.mu.leaving = make(map[remoting.MessageQueue]struct{})
 	return cs, nil

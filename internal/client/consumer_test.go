@@ -492,18 +492,17 @@ func TestBrokerThatDoesNotHold(t *testing.T) {
 }
 
 // TestBroadcast: every member gets everything, nothing comes again, and the
-// offsets are kept in a file.
+// broker is not asked for offsets.
 func TestBroadcast(t *testing.T) {
-	file := t.TempDir() + "/offsets.json"
 	bubble(t, func(t *testing.T, cl *cluster) {
 		a := cl.brokers["a"]
 		a.topic("T", 2)
 		c1, c2 := cl.client("c1"), cl.client("c2")
 		defer c1.Close() //nolint:errcheck // never fails
 		defer c2.Close() //nolint:errcheck // never fails
-		var got1, got2, again collector
+		var got1, got2 collector
 		got2.result = func(message.Ext) Result { return RetryLater() }
-		cs1 := startConsumer(t, c1, ConsumerOptions{Handler: got1.handle, Broadcast: true, OffsetFile: file})
+		cs1 := startConsumer(t, c1, ConsumerOptions{Handler: got1.handle, Broadcast: true})
 		startConsumer(t, c2, ConsumerOptions{Handler: got2.handle, Broadcast: true})
 		synctest.Wait()
 		a.store(a.mq("T", 0), texts("1")...)
@@ -513,12 +512,6 @@ func TestBroadcast(t *testing.T) {
 			t.Errorf("got %s and %s", got1.sorted(), got2.sorted())
 		}
 		cs1.Close() //nolint:errcheck // never fails
-		a.store(a.mq("T", 0), texts("3")...)
-		startConsumer(t, c1, ConsumerOptions{Handler: again.handle, Broadcast: true, OffsetFile: file})
-		time.Sleep(time.Second)
-		if again.sorted() != "3" {
-			t.Errorf("the second one got %s", again.sorted())
-		}
 		for _, code := range []int32{remoting.ReqGetConsumerListByGroup, remoting.ReqUpdateConsumerOffset, remoting.ReqConsumerSendMsgBack, remoting.ReqQueryConsumerOffset} {
 			if n := len(cl.requests(addrA, code)); n != 0 {
 				t.Errorf("%d requests %s", n, remoting.RequestName(code))

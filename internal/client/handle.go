@@ -222,7 +222,7 @@ func (cs *Consumer) sendRetry(ctx context.Context, m *message.Ext, level int32) 
 		BornTimestamp: m.BornTimestamp, ReconsumeTimes: m.ReconsumeTimes + 1,
 	}
 	copied.Properties = copied.Properties.Set(propMaxReconsume, strconv.Itoa(int(limit))).Delete(message.PropTransactionPrepared)
-	p := cs.retryProducer()
+	p := &Producer{c: cs.c, opts: ProducerOptions{Group: innerProducer}, maxBody: maxPlainBody} // not registered with brokers
 	out, err := p.prepare(&copied, 0)
 	if err != nil {
 		return err
@@ -234,12 +234,4 @@ func (cs *Consumer) sendRetry(ctx context.Context, m *message.Ext, level int32) 
 	defer cs.c.sending.release(out.size())
 	_, err = p.sendAcquired(ctx, out)
 	return err
-}
-
-// retryProducer returns a producer that is not registered with brokers.
-func (cs *Consumer) retryProducer() *Producer {
-	return &Producer{c: cs.c, opts: ProducerOptions{
-		Group: innerProducer, retries: defaultRetries, Timeout: cs.c.opts.Timeout, compressAbove: defaultCompressAbove,
-		maxMessageSize: maxPlainBody, topicQueues: defaultTopicQueues,
-	}}
 }

@@ -196,9 +196,6 @@ func TestLiveProduce(t *testing.T) {
 	if res, err := c.Query(ctx, topic, first.MsgID, QueryOptions{Unique: true}); err != nil || len(res.Messages) != 1 {
 		t.Errorf("unique: %d messages, %v", len(res.Messages), err)
 	}
-	if at, err := c.EarliestTime(ctx, first.Queue); err != nil || time.Since(at) > time.Minute {
-		t.Errorf("earliest %v, %v", at, err)
-	}
 	if offset, err := c.SearchOffset(ctx, first.Queue, time.Now().Add(time.Hour), false); err != nil || offset < 1 {
 		t.Errorf("search: %d, %v", offset, err)
 	}

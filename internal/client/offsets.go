@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/gantrymq/gantry/remoting"
@@ -26,21 +27,6 @@ func (c *Client) SearchOffset(ctx context.Context, q remoting.MessageQueue, t ti
 		h.BoundaryType = "upper"
 	}
 	return c.offset(ctx, q, remoting.ReqSearchOffsetByTimestamp, h)
-}
-
-// EarliestTime returns when the first message of a queue was stored. The zero
-// time means that there is none.
-func (c *Client) EarliestTime(ctx context.Context, q remoting.MessageQueue) (time.Time, error) {
-	addr, err := c.masterOf(ctx, q)
-	if err != nil {
-		return time.Time{}, err
-	}
-	var h remoting.TimestampResponse
-	req := remoting.NewRequest(remoting.ReqGetEarliestMsgStoreTime, &remoting.QueueRequest{Topic: q.Topic, QueueID: q.QueueID})
-	if err := c.callHeader(ctx, addr, req, &h); err != nil || h.Timestamp < 0 {
-		return time.Time{}, err
-	}
-	return time.UnixMilli(h.Timestamp), nil
 }
 
 // ConsumerOffset returns the offset from which a group reads on in a queue. ok
@@ -88,7 +74,13 @@ func (c *Client) offset(ctx context.Context, q remoting.MessageQueue, code int32
 	if err != nil {
 		return 0, err
 	}
-	var resp remoting.OffsetResponse
-	err = c.callHeader(ctx, addr, remoting.NewRequest(code, h), &resp)
-	return resp.Offset, err
+	resp, err := c.call(ctx, addr, remoting.NewRequest(code, h), c.opts.Timeout)
+	if err != nil {
+		return 0, err
+	}
+	var answer remoting.OffsetResponse
+	if err := remoting.DecodeHeader(resp.Ext, &answer); err != nil {
+		return 0, fmt.Errorf("answer to %s of %s: %w", remoting.RequestName(code), addr, err)
+	}
+	return answer.Offset, nil
 }

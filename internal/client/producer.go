@@ -14,10 +14,11 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
+// What upstream's producers do by default.
 const (
-	defaultRetries       = 2
-	defaultCompressAbove = 4096
-	defaultTopicQueues   = 4
+	sendRetries    = 2    // further tries of a failed send, on another broker if there is one
+	compressAbove  = 4096 // bytes of a body
+	newTopicQueues = 4    // on each broker, of a topic that its first send creates
 )
 
 // ProducerOptions are the options of a Producer. Zero fields have the defaults.
@@ -25,24 +26,6 @@ type ProducerOptions struct {
 	// Group is the producer group. Brokers ask any member of it about
 	// transactions. A client has one producer of a group.
 	Group string
-	// retries is how often a send that failed is tried again, on another
-	// broker if there is one. 0 means 2; negative, never.
-	retries int
-	// retryNotStored also tries again when the broker has the message, but
-	// reports that flushing it or copying it to a replica took too long. The
-	// message is there twice then.
-	retryNotStored bool
-	// Timeout bounds each try. 0 means Options.Timeout of the client.
-	Timeout time.Duration
-	// compressAbove is the size in bytes above which a body is compressed.
-	// 0 means 4096; negative, never.
-	compressAbove int
-	// maxMessageSize bounds the body of a message or batch as it is given.
-	// 0 means 4 MiB.
-	maxMessageSize int
-	// topicQueues is how many queues a topic gets on each broker that is made
-	// by the first send to it. 0 means 4.
-	topicQueues int
 	// Check returns the state of the transaction of a half message when the broker
 	// asks. nil leaves that to other members of the group.
 	Check func(ctx context.Context, m *message.Ext) TransactionState
@@ -50,10 +33,11 @@ type ProducerOptions struct {
 
 // A Producer sends messages.
 type Producer struct {
-	c    *Client
-	opts ProducerOptions
-	wg   sync.WaitGroup // one-way sends, checks of transactions
-	once sync.Once
+	c       *Client
+	opts    ProducerOptions
+	maxBody int            // of a message or batch, before compression
+	wg      sync.WaitGroup // one-way sends, checks of transactions
+	once    sync.Once
 
 	onewayBytes atomic.Int64 // sent since the write backlog was last checked
 
@@ -66,29 +50,10 @@ type Producer struct {
 // NewProducer returns a producer of a group. The caller has to call Close, or
 // close the client.
 func NewProducer(c *Client, opts ProducerOptions) (*Producer, error) {
-	switch {
-	case opts.Group == "":
+	if opts.Group == "" {
 		return nil, errors.New("producer options: no group")
-	case opts.Timeout < 0, opts.maxMessageSize < 0, opts.topicQueues < 0:
-		return nil, errors.New("producer options: a number is negative")
 	}
-	if opts.retries == 0 {
-		opts.retries = defaultRetries
-	}
-	if opts.Timeout == 0 {
-		opts.Timeout = c.opts.Timeout
-	}
-	if opts.compressAbove == 0 {
-		opts.compressAbove = defaultCompressAbove
-	}
-	if opts.maxMessageSize == 0 {
-		opts.maxMessageSize = message.DefaultMaxMessageSize
-	}
-	if opts.topicQueues == 0 {
-		opts.topicQueues = defaultTopicQueues
-	}
-	opts.retries = max(opts.retries, 0)
-	p := &Producer{c: c, opts: opts}
+	p := &Producer{c: c, opts: opts, maxBody: message.DefaultMaxMessageSize}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.mu.closed {
@@ -176,7 +141,6 @@ type SendResult struct {
 	// message; of half messages, that in their own queue.
 	QueueOffset   int64
 	TransactionID string
-	RecallHandle  string // of timed messages, to take them back
 	Region        string
 	// Tries is how many brokers were asked.
 	Tries int
@@ -184,7 +148,6 @@ type SendResult struct {
 
 // Names of properties that clients give each other.
 const (
-	propTransactionID = "__transactionId__"
 	propMsgType       = "MSG_TYPE"
 	propCorrelationID = "CORRELATION_ID"
 	propReplyTo       = "REPLY_TO_CLIENT"
@@ -226,7 +189,7 @@ func (p *Producer) prepare(m *message.Message, sysFlag message.SysFlag) (*outgoi
 	kept := m.SysFlag & (message.Compressed | message.MultiTags)
 	if c := m.SysFlag.CompressionType(); c != message.CompressionNone && c != message.CompressionUnknown {
 		kept = kept.WithCompression(c)
-	} else if above := p.opts.compressAbove; c == message.CompressionNone && above >= 0 && len(m.Body) > above {
+	} else if c == message.CompressionNone && len(m.Body) > compressAbove {
 		small, err := deflate(m.Body)
 		if err != nil {
 			return nil, fmt.Errorf("compress body: %w", err)
@@ -246,15 +209,15 @@ func (p *Producer) checkSize(topic string, body int) error {
 	switch {
 	case topic == "":
 		return errors.New("message without a topic")
-	case body > p.opts.maxMessageSize:
-		return fmt.Errorf("body of %d bytes, limit %d", body, p.opts.maxMessageSize)
+	case body > p.maxBody:
+		return fmt.Errorf("body of %d bytes, limit %d", body, p.maxBody)
 	}
 	return nil
 }
 
 func (p *Producer) header(m *message.Message, props message.Properties, sysFlag message.SysFlag, now int64) remoting.SendMessageRequestV2 {
 	h := remoting.SendMessageRequest{
-		ProducerGroup: p.opts.Group, Topic: m.Topic, DefaultTopic: defaultTopic, DefaultTopicQueueNums: int32(p.opts.topicQueues),
+		ProducerGroup: p.opts.Group, Topic: m.Topic, DefaultTopic: defaultTopic, DefaultTopicQueueNums: newTopicQueues,
 		SysFlag: int32(sysFlag), BornTimestamp: m.BornTimestamp, Flag: m.Flag, Properties: string(props),
 		ReconsumeTimes: m.ReconsumeTimes, MaxReconsumeTimes: -1,
 	}

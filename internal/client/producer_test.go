@@ -73,28 +73,23 @@ func TestSendTries(t *testing.T) {
 	tests := []struct {
 		name   string
 		first  answer // of the broker that is asked first
-		opts   ProducerOptions
 		tries  int
 		status SendStatus
 		code   int32 // of the error, -1: none
 		took   time.Duration
 	}{
-		{"success", nil, ProducerOptions{}, 1, SendOK, -1, 0},
-		{"system error", always(remoting.CodeSystemError), ProducerOptions{}, 2, SendOK, -1, 0},
-		{"busy", always(remoting.CodeSystemBusy), ProducerOptions{}, 2, SendOK, -1, 0},
-		{"no permission", always(remoting.CodeNoPermission), ProducerOptions{}, 2, SendOK, -1, 0},
-		{"going away", always(remoting.CodeGoAway), ProducerOptions{}, 2, SendOK, -1, 0},
-		{"illegal message", always(remoting.CodeMessageIllegal), ProducerOptions{}, 1, 0, remoting.CodeMessageIllegal, 0},
-		{"no tries left", always(remoting.CodeSystemBusy), ProducerOptions{retries: -1}, 1, 0, remoting.CodeSystemBusy, 0},
-		{"hangs up", hangUp, ProducerOptions{}, 2, SendOK, -1, 0},
-		{"silent", silent, ProducerOptions{}, 2, SendOK, -1, 3 * time.Second},
-		{"silent, own time", silent, ProducerOptions{Timeout: time.Second}, 2, SendOK, -1, time.Second},
-		{"not flushed", stored(remoting.CodeFlushDiskTimeout), ProducerOptions{}, 1, FlushDiskTimeout, -1, 0},
-		{"no replica", stored(remoting.CodeSlaveNotAvailable), ProducerOptions{}, 1, SlaveNotAvailable, -1, 0},
-		{"not copied", stored(remoting.CodeFlushSlaveTimeout), ProducerOptions{}, 1, FlushSlaveTimeout, -1, 0},
-		{"not copied, tried again", stored(remoting.CodeFlushSlaveTimeout), ProducerOptions{retryNotStored: true}, 2, SendOK, -1, 0},
-		{"not copied, no other try", stored(remoting.CodeFlushSlaveTimeout), ProducerOptions{retryNotStored: true, retries: -1}, 1, FlushSlaveTimeout, -1, 0},
-		{"answer without its fields", always(remoting.CodeSuccess), ProducerOptions{}, 1, 0, -2, 0},
+		{"success", nil, 1, SendOK, -1, 0},
+		{"system error", always(remoting.CodeSystemError), 2, SendOK, -1, 0},
+		{"busy", always(remoting.CodeSystemBusy), 2, SendOK, -1, 0},
+		{"no permission", always(remoting.CodeNoPermission), 2, SendOK, -1, 0},
+		{"going away", always(remoting.CodeGoAway), 2, SendOK, -1, 0},
+		{"illegal message", always(remoting.CodeMessageIllegal), 1, 0, remoting.CodeMessageIllegal, 0},
+		{"hangs up", hangUp, 2, SendOK, -1, 0},
+		{"silent", silent, 2, SendOK, -1, 3 * time.Second},
+		{"not flushed", stored(remoting.CodeFlushDiskTimeout), 1, FlushDiskTimeout, -1, 0},
+		{"no replica", stored(remoting.CodeSlaveNotAvailable), 1, SlaveNotAvailable, -1, 0},
+		{"not copied", stored(remoting.CodeFlushSlaveTimeout), 1, FlushSlaveTimeout, -1, 0},
+		{"answer without its fields", always(remoting.CodeSuccess), 1, 0, -2, 0},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -103,7 +98,7 @@ func TestSendTries(t *testing.T) {
 				cl.brokers["b"].topic("T", 1)
 				c := cl.client("c1")
 				defer c.Close() //nolint:errcheck // never fails
-				p := newProducer(t, c, test.opts)
+				p := newProducer(t, c, ProducerOptions{})
 				once := func(ctx context.Context, conn *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
 					if len(cl.requests(addrA, remoting.ReqSendMessageV2))+len(cl.requests(addrB, remoting.ReqSendMessageV2)) > 1 || test.first == nil {
 						return remoting.Later, nil
@@ -247,13 +242,11 @@ func TestNewTopic(t *testing.T) {
 	tests := []struct {
 		name     string
 		template int32 // queues of TBW102, 0: there is none
-		nums     int
 		want     int32
 	}{
-		{"template with more queues", 8, 0, 4},
-		{"template with fewer queues", 2, 0, 2},
-		{"other number", 8, 6, 6},
-		{"no template", 0, 0, 0},
+		{"template with more queues", 8, 4},
+		{"template with fewer queues", 2, 2},
+		{"no template", 0, 0},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -263,7 +256,7 @@ func TestNewTopic(t *testing.T) {
 				}
 				c := cl.client("c1")
 				defer c.Close() //nolint:errcheck // never fails
-				p := newProducer(t, c, ProducerOptions{topicQueues: test.nums})
+				p := newProducer(t, c, ProducerOptions{})
 				seen := make(map[int32]bool)
 				for range 8 {
 					res, err := p.Send(t.Context(), &message.Message{Topic: "New", Body: []byte("x")})
@@ -306,9 +299,9 @@ func TestSendAsyncIsBounded(t *testing.T) {
 			<-gate
 			return remoting.Later, nil
 		})
-		c := cl.client("c1", func(o *Options) { o.MaxInFlight = 2 })
+		c := cl.client("c1", func(o *Options) { o.MaxInFlight, o.Timeout = 2, time.Hour })
 		defer c.Close() //nolint:errcheck // never fails
-		p := newProducer(t, c, ProducerOptions{Timeout: time.Hour})
+		p := newProducer(t, c, ProducerOptions{})
 		results := make(chan error, 10)
 		done := func(_ SendResult, err error) { results <- err }
 		m := &message.Message{Topic: "T", Body: []byte("x")}
@@ -361,7 +354,7 @@ func TestSendOneway(t *testing.T) {
 		a.topic("T", 1)
 		c := cl.client("c1", func(o *Options) { o.MaxInFlightBytes = 4 << 10 })
 		defer c.Close() //nolint:errcheck // never fails
-		p := newProducer(t, c, ProducerOptions{compressAbove: -1})
+		p := newProducer(t, c, ProducerOptions{})
 		for range 100 {
 			if err := p.SendOneway(t.Context(), &message.Message{Topic: "T", Body: make([]byte, 3000)}); err != nil {
 				t.Fatal(err)
@@ -382,7 +375,7 @@ func TestSendBatch(t *testing.T) {
 		a.topic("T", 1)
 		c := cl.client("c1")
 		defer c.Close() //nolint:errcheck // never fails
-		p := newProducer(t, c, ProducerOptions{maxMessageSize: 5000})
+		p := newProducer(t, c, ProducerOptions{})
 		var ms []*message.Message
 		for i := range 3 {
 			ms = append(ms, &message.Message{Topic: "T", Body: fmt.Append(nil, i), Flag: int32(i), Properties: message.NewProperties(message.PropKeys, fmt.Sprint("k", i))})
@@ -408,7 +401,7 @@ func TestSendBatch(t *testing.T) {
 			"retry":      {{Topic: "%RETRY%G", Body: []byte("x")}},
 			"compressed": {{Topic: "T", Body: []byte("x"), SysFlag: message.Compressed}},
 			"wait":       {ms[0], {Topic: "T", Body: []byte("x"), Properties: message.NewProperties(message.PropWait, "false")}},
-			"too large":  {{Topic: "T", Body: make([]byte, 3000)}, {Topic: "T", Body: make([]byte, 3000)}},
+			"too large":  {{Topic: "T", Body: make([]byte, 3<<20)}, {Topic: "T", Body: make([]byte, 3<<20)}},
 			"no topic":   {{Body: []byte("x")}},
 		}
 		for name, ms := range bad {
@@ -433,17 +426,15 @@ func TestCompression(t *testing.T) {
 	}
 	tests := []struct {
 		name       string
-		opts       ProducerOptions
 		m          message.Message
 		compressed bool
 		plain      []byte
 	}{
-		{"large", ProducerOptions{}, message.Message{Body: large}, true, large},
-		{"below the limit", ProducerOptions{}, message.Message{Body: large[:4096]}, false, large[:4096]},
-		{"other limit", ProducerOptions{compressAbove: 100}, message.Message{Body: large[:4096]}, true, large[:4096]},
-		{"would grow", ProducerOptions{}, message.Message{Body: noise}, false, noise},
-		{"never", ProducerOptions{compressAbove: -1}, message.Message{Body: large}, false, large},
-		{"compressed already", ProducerOptions{}, message.Message{Body: small, SysFlag: message.Compressed}, true, large},
+		{"large", message.Message{Body: large}, true, large},
+		{"below the limit", message.Message{Body: large[:4096]}, false, large[:4096]},
+		{"just above the limit", message.Message{Body: large[:4097]}, true, large[:4097]},
+		{"would grow", message.Message{Body: noise}, false, noise},
+		{"compressed already", message.Message{Body: small, SysFlag: message.Compressed}, true, large},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -452,7 +443,7 @@ func TestCompression(t *testing.T) {
 				a.topic("T", 1)
 				c := cl.client("c1")
 				defer c.Close() //nolint:errcheck // never fails
-				p := newProducer(t, c, test.opts)
+				p := newProducer(t, c, ProducerOptions{})
 				test.m.Topic = "T"
 				if _, err := p.Send(t.Context(), &test.m); err != nil {
 					t.Fatal(err)
@@ -476,10 +467,10 @@ func TestSendRefusedHere(t *testing.T) {
 		cl.brokers["a"].topic("T", 1)
 		c := cl.client("c1")
 		defer c.Close() //nolint:errcheck // never fails
-		p := newProducer(t, c, ProducerOptions{maxMessageSize: 10})
+		p := newProducer(t, c, ProducerOptions{})
 		for name, m := range map[string]*message.Message{
 			"no topic":         {Body: []byte("x")},
-			"body":             {Topic: "T", Body: make([]byte, 11)},
+			"body":             {Topic: "T", Body: make([]byte, message.DefaultMaxMessageSize+1)},
 			"large properties": {Topic: "T", Properties: message.NewProperties("k", strings.Repeat("v", 33000))},
 		} {
 			if res, err := p.Send(t.Context(), m); err == nil {

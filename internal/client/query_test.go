@@ -127,7 +127,7 @@ func TestOffsets(t *testing.T) {
 	bubble(t, func(t *testing.T, cl *cluster) {
 		a := cl.brokers["a"]
 		a.topic("T", 2)
-		mq, empty := a.mq("T", 0), a.mq("T", 1)
+		mq := a.mq("T", 0)
 		began := time.Now()
 		a.store(mq, texts("1")...)
 		time.Sleep(time.Minute)
@@ -147,12 +147,6 @@ func TestOffsets(t *testing.T) {
 		check("min", 0)(c.MinOffset(ctx, mq))
 		check("lower", 1)(c.SearchOffset(ctx, mq, began.Add(time.Second), false))
 		check("upper", 0)(c.SearchOffset(ctx, mq, began.Add(time.Second), true))
-		if got, err := c.EarliestTime(ctx, mq); err != nil || !got.Equal(began) {
-			t.Errorf("earliest %v, %v", got, err)
-		}
-		if got, err := c.EarliestTime(ctx, empty); err != nil || !got.IsZero() {
-			t.Errorf("earliest of nothing %v, %v", got, err)
-		}
 		if got, ok, err := c.ConsumerOffset(ctx, "G", mq); ok || err != nil {
 			t.Errorf("no offset: %d, %v, %v", got, ok, err)
 		}

@@ -92,14 +92,14 @@ func (r *Route) orderQueues(conf string) error {
 }
 
 // as returns r as the route of a topic that does not exist yet and will be made
-// like r's, with at most nums queues on each broker.
-func (r *Route) as(topic string, nums int32, next *atomic.Uint32) (*Route, error) {
+// like r's, with at most newTopicQueues on each broker.
+func (r *Route) as(topic string, next *atomic.Uint32) (*Route, error) {
 	data := r.Data
 	data.OrderTopicConf = ""
 	data.QueueDatas = slices.Clone(data.QueueDatas)
 	for i := range data.QueueDatas {
 		q := &data.QueueDatas[i]
-		n := min(nums, q.ReadQueueNums)
+		n := min(newTopicQueues, q.ReadQueueNums)
 		q.ReadQueueNums, q.WriteQueueNums = n, n
 	}
 	return newRoute(topic, data, next)

@@ -45,9 +45,8 @@ type topicRoute struct {
 	next    *atomic.Uint32
 
 	// made is the route for sending while the topic does not exist. It derives from
-	// the template route like, with likeNums queues on each broker.
+	// the template route like.
 	made, like *Route
-	likeNums   int32
 }
 
 func (t *routeTable) init() { t.mu.topics = make(map[string]*topicRoute) }
@@ -60,9 +59,9 @@ func (c *Client) Route(ctx context.Context, topic string) (*Route, error) {
 }
 
 // publishRoute is Route for producers: a topic that does not exist has the route
-// of the template topic, cut to nums queues. The topic's absence is cached until
+// of the template topic, cut to newTopicQueues. The topic's absence is cached until
 // the next refresh, or until an error.
-func (c *Client) publishRoute(ctx context.Context, topic string, nums int32) (*Route, error) {
+func (c *Client) publishRoute(ctx context.Context, topic string) (*Route, error) {
 	r, err := c.lookUp(ctx, topic, true)
 	if err == nil || !hasCode(err, remoting.CodeTopicNotExist) || topic == defaultTopic {
 		return r, err
@@ -71,7 +70,7 @@ func (c *Client) publishRoute(ctx context.Context, topic string, nums int32) (*R
 	if terr != nil {
 		return nil, fmt.Errorf("%w (nor the topic %s, by which it would be made: %w)", err, defaultTopic, terr)
 	}
-	return c.routes.likeTemplate(topic, template, nums)
+	return c.routes.likeTemplate(topic, template)
 }
 
 // lookUp returns the route of a topic, from the table if what is there is good
@@ -250,16 +249,16 @@ func (t *routeTable) entryLocked(topic string) *topicRoute {
 }
 
 // likeTemplate returns the route of a topic that will be made like template.
-func (t *routeTable) likeTemplate(topic string, template *Route, nums int32) (*Route, error) {
+func (t *routeTable) likeTemplate(topic string, template *Route) (*Route, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	e := t.entryLocked(topic)
-	if e.like == template && e.likeNums == nums {
+	if e.like == template {
 		return e.made, nil
 	}
-	r, err := template.as(topic, nums, e.next)
+	r, err := template.as(topic, e.next)
 	if err == nil {
-		e.like, e.likeNums, e.made, e.next = template, nums, r, r.next
+		e.like, e.made, e.next = template, r, r.next
 	}
 	return r, err
 }

@@ -36,7 +36,7 @@ func (p *Producer) SendTo(ctx context.Context, m *message.Message, q remoting.Me
 		return SendResult{}, err
 	}
 	defer p.c.sending.release(out.size())
-	route, err := p.route(ctx, out)
+	route, err := p.c.publishRoute(ctx, out.header.Topic)
 	if err != nil {
 		return SendResult{}, err
 	}
@@ -61,10 +61,6 @@ func (p *Producer) SendAsync(ctx context.Context, m *message.Message, done func(
 	if err != nil {
 		return fmt.Errorf("send to topic %s: %w", m.Topic, err)
 	}
-	return p.sendAsync(ctx, out, done)
-}
-
-func (p *Producer) sendAsync(ctx context.Context, out *outgoing, done func(SendResult, error)) error {
 	if err := p.acquire(ctx, out); err != nil {
 		return err
 	}
@@ -91,7 +87,7 @@ func (p *Producer) SendOneway(ctx context.Context, m *message.Message) error {
 	if err := p.waitWritten(ctx, out.size()); err != nil {
 		return err
 	}
-	route, err := p.route(ctx, out)
+	route, err := p.c.publishRoute(ctx, out.header.Topic)
 	if err != nil {
 		return err
 	}
@@ -146,10 +142,6 @@ func (p *Producer) acquire(ctx context.Context, out *outgoing) error {
 	return nil
 }
 
-func (p *Producer) route(ctx context.Context, out *outgoing) (*Route, error) {
-	return p.c.publishRoute(ctx, out.header.Topic, out.header.DefaultTopicQueueNums)
-}
-
 func (p *Producer) send(ctx context.Context, out *outgoing) (SendResult, error) {
 	if err := p.acquire(ctx, out); err != nil {
 		return SendResult{}, err
@@ -161,12 +153,11 @@ func (p *Producer) send(ctx context.Context, out *outgoing) (SendResult, error) 
 // sendAcquired tries until a broker has the message, or no try is left, or the
 // error will not go away.
 func (p *Producer) sendAcquired(ctx context.Context, out *outgoing) (SendResult, error) {
-	var kept SendResult // that of a try whose status was not SendOK
 	var last error
 	var broker string
 	tries := 0
-	for tries <= p.opts.retries {
-		route, err := p.route(ctx, out)
+	for tries <= sendRetries {
+		route, err := p.c.publishRoute(ctx, out.header.Topic)
 		if err != nil {
 			last = errors.Join(last, err)
 			break
@@ -181,19 +172,12 @@ func (p *Producer) sendAcquired(ctx context.Context, out *outgoing) (SendResult,
 		res, err := p.try(ctx, route, out, q)
 		res.Tries = tries
 		if err == nil {
-			if res.Status == SendOK || !p.opts.retryNotStored {
-				return res, nil
-			}
-			kept, last = res, nil
-			continue
+			return res, nil
 		}
 		last = err
 		if !retriable(ctx, err) {
 			break
 		}
-	}
-	if kept.Tries > 0 {
-		return kept, nil
 	}
 	if tries > 1 {
 		last = fmt.Errorf("after %d tries: %w", tries, last)
@@ -216,7 +200,7 @@ func (p *Producer) try(ctx context.Context, route *Route, out *outgoing, q remot
 	if err != nil {
 		return SendResult{}, err
 	}
-	resp, err := p.c.invoke(ctx, addr, out.request(q.QueueID), p.opts.Timeout)
+	resp, err := p.c.invoke(ctx, addr, out.request(q.QueueID), p.c.opts.Timeout)
 	if err != nil {
 		err = fmt.Errorf("send to topic %s at %s: %w", q.Topic, addr, err)
 		p.failed(ctx, out, q.BrokerName, err)
@@ -235,7 +219,7 @@ func (p *Producer) try(ctx context.Context, route *Route, out *outgoing, q remot
 	q.QueueID = h.QueueID
 	return SendResult{
 		Status: status, MsgID: out.msgID, OffsetMsgID: h.MsgID, Queue: q, QueueOffset: h.QueueOffset,
-		TransactionID: h.TransactionID, RecallHandle: h.RecallHandle, Region: h.MsgRegion,
+		TransactionID: h.TransactionID, Region: h.MsgRegion,
 	}, nil
 }
 

@@ -20,16 +20,6 @@ const (
 	TransactionRollback                         // consumers never get it
 )
 
-var transactionStateNames = [...]string{"UNKNOW", "COMMIT_MESSAGE", "ROLLBACK_MESSAGE"}
-
-// String returns upstream's name.
-func (s TransactionState) String() string {
-	if s >= 0 && int(s) < len(transactionStateNames) {
-		return transactionStateNames[s]
-	}
-	return fmt.Sprintf("TransactionState(%d)", int(s))
-}
-
 // flag returns s as END_TRANSACTION carries it.
 func (s TransactionState) flag() int32 {
 	switch s {
@@ -79,7 +69,7 @@ func (p *Producer) SendInTransaction(ctx context.Context, m *message.Message,
 // introduce registers the producer with the brokers of the topic, except those
 // that failed lately. It fails if no broker has the registration.
 func (p *Producer) introduce(ctx context.Context, out *outgoing) error {
-	route, err := p.route(ctx, out)
+	route, err := p.c.publishRoute(ctx, out.header.Topic)
 	if err != nil {
 		return err
 	}
@@ -110,7 +100,7 @@ func (p *Producer) endTransaction(ctx context.Context, out *outgoing, res SendRe
 	if err != nil {
 		return fail(err)
 	}
-	route, err := p.route(ctx, out)
+	route, err := p.c.publishRoute(ctx, out.header.Topic)
 	if err != nil {
 		return fail(err)
 	}
