@@ -3,7 +3,7 @@ package client
 import (
 	"cmp"
 	"slices"
-	"unicode/utf8"
+	"unicode/utf16"
 
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -37,29 +37,5 @@ func compareQueues(a, b remoting.MessageQueue) int {
 // compareJava orders strings as Java does, by their UTF-16 units: characters
 // above U+FFFF come before those from U+E000 on.
 func compareJava(a, b string) int {
-	for len(a) > 0 && len(b) > 0 {
-		if a[0] < utf8.RuneSelf && b[0] < utf8.RuneSelf {
-			if a[0] != b[0] {
-				return cmp.Compare(a[0], b[0])
-			}
-			a, b = a[1:], b[1:]
-			continue
-		}
-		x, n := utf8.DecodeRuneInString(a)
-		y, m := utf8.DecodeRuneInString(b)
-		if x != y {
-			return cmp.Compare(javaRank(x), javaRank(y))
-		}
-		a, b = a[n:], b[m:]
-	}
-	return cmp.Compare(len(a), len(b))
-}
-
-// javaRank moves the characters that are two units in Java to where their first
-// unit is.
-func javaRank(r rune) int64 {
-	if r > 0xFFFF {
-		return 0xD800<<24 + int64(r)
-	}
-	return int64(r) << 24
+	return slices.Compare(utf16.Encode([]rune(a)), utf16.Encode([]rune(b)))
 }

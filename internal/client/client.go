@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
+	"math/rand/v2"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -68,7 +70,7 @@ func New(opts Options) (*Client, error) {
 	c := &Client{
 		opts:    opts,
 		log:     opts.Logger,
-		uniq:    message.NewUniqKeys(localIP(), os.Getpid(), randomUint32(), nil),
+		uniq:    message.NewUniqKeys(localIP(), os.Getpid(), rand.Uint32(), nil),
 		sending: newLimiter(opts.MaxInFlight, opts.MaxInFlightBytes),
 		beatNow: make(chan struct{}, 1),
 	}
@@ -102,14 +104,7 @@ func (c *Client) Close() error {
 	c.closeOnce.Do(func() {
 		c.mu.Lock()
 		c.mu.closed = true
-		var producers []*Producer
-		for _, p := range c.mu.producers {
-			producers = append(producers, p)
-		}
-		var consumers []*Consumer
-		for _, cs := range c.mu.consumers {
-			consumers = append(consumers, cs)
-		}
+		producers, consumers := maps.Clone(c.mu.producers), maps.Clone(c.mu.consumers)
 		c.mu.Unlock()
 		var wg sync.WaitGroup
 		for _, cs := range consumers {

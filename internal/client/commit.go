@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"maps"
 	"sync"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -11,12 +10,7 @@ import (
 
 // keepFlushing commits the offsets that have changed every 5 s.
 func (cs *Consumer) keepFlushing(work context.Context) {
-	base.Every(work.Done(), flushInterval, func() {
-		cs.mu.Lock()
-		queues := maps.Clone(cs.mu.queues)
-		cs.mu.Unlock()
-		cs.commitAll(work, queues)
-	})
+	base.Every(work.Done(), flushInterval, func() { cs.commitAll(work, cs.queues()) })
 }
 
 // commitAll commits the offsets of queues. A broker that fails is left out for

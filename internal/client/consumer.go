@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -137,19 +138,12 @@ func (o ConsumerOptions) withDefaults() (ConsumerOptions, error) {
 	case o.concurrency < 0, o.BatchSize < 0, o.pullMax < 0, o.MaxQueued < 0, o.maxCacheBytes < 0, o.CloseGrace < 0:
 		return o, errors.New("a number is negative")
 	}
-	for v, d := range map[*int]int{
-		&o.concurrency: defaultConcurrency, &o.BatchSize: 1, &o.pullMax: defaultPullMax, &o.MaxQueued: defaultMaxQueued,
-	} {
-		if *v == 0 {
-			*v = d
-		}
-	}
-	if o.maxCacheBytes == 0 {
-		o.maxCacheBytes = defaultMaxCacheBytes
-	}
-	if o.CloseGrace == 0 {
-		o.CloseGrace = defaultCloseGrace
-	}
+	o.concurrency = cmp.Or(o.concurrency, defaultConcurrency)
+	o.BatchSize = cmp.Or(o.BatchSize, 1)
+	o.pullMax = cmp.Or(o.pullMax, defaultPullMax)
+	o.MaxQueued = cmp.Or(o.MaxQueued, defaultMaxQueued)
+	o.maxCacheBytes = cmp.Or(o.maxCacheBytes, defaultMaxCacheBytes)
+	o.CloseGrace = cmp.Or(o.CloseGrace, defaultCloseGrace)
 	switch {
 	case o.MaxReconsumeTimes < 0:
 		o.MaxReconsumeTimes = 0
@@ -352,7 +346,12 @@ func (cs *Consumer) leaveAll(ctx context.Context) {
 
 // Queues returns the queues that are the consumer's share now, in order.
 func (cs *Consumer) Queues() []remoting.MessageQueue {
+	return slices.SortedFunc(maps.Keys(cs.queues()), compareQueues)
+}
+
+// queues returns a copy of the table of those queues.
+func (cs *Consumer) queues() map[remoting.MessageQueue]*queue {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	return slices.SortedFunc(maps.Keys(cs.mu.queues), compareQueues)
+	return maps.Clone(cs.mu.queues)
 }

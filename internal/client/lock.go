@@ -16,9 +16,7 @@ import (
 // on with the next answer.
 func (cs *Consumer) keepLocks(work context.Context) {
 	base.Every(work.Done(), lockInterval, func() {
-		cs.mu.Lock()
-		queues := maps.Clone(cs.mu.queues)
-		cs.mu.Unlock()
+		queues := cs.queues()
 		began := time.Now()
 		granted, silent := cs.lock(work, slices.Collect(maps.Keys(queues)))
 		for mq, q := range queues {

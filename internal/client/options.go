@@ -1,13 +1,13 @@
 package client
 
 import (
+	"cmp"
 	"context"
-	"crypto/rand"
 	"crypto/tls"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"net"
 	"net/netip"
 	"os"
@@ -79,17 +79,11 @@ func (o Options) withDefaults() (Options, error) {
 	}
 	o.NameServers = servers
 	if o.ClientID == "" {
-		o.ClientID = fmt.Sprintf("%s@%d#%08x", localIP(), os.Getpid(), randomUint32())
+		o.ClientID = fmt.Sprintf("%s@%d#%08x", localIP(), os.Getpid(), rand.Uint32())
 	}
-	if o.Timeout == 0 {
-		o.Timeout = defaultTimeout
-	}
-	if o.MaxInFlight == 0 {
-		o.MaxInFlight = 4096
-	}
-	if o.MaxInFlightBytes == 0 {
-		o.MaxInFlightBytes = 32 << 20
-	}
+	o.Timeout = cmp.Or(o.Timeout, defaultTimeout)
+	o.MaxInFlight = cmp.Or(o.MaxInFlight, 4096)
+	o.MaxInFlightBytes = cmp.Or(o.MaxInFlightBytes, 32<<20)
 	switch {
 	case o.Timeout < 0:
 		return o, errors.New("a timeout is negative")
@@ -126,10 +120,4 @@ func localIP() netip.Addr {
 		}
 	}
 	return found
-}
-
-func randomUint32() uint32 {
-	var b [4]byte
-	rand.Read(b[:]) //nolint:errcheck // never fails
-	return binary.BigEndian.Uint32(b[:])
 }

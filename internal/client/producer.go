@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -218,11 +219,8 @@ func (p *Producer) checkSize(topic string, body int) error {
 func (p *Producer) header(m *message.Message, props message.Properties, sysFlag message.SysFlag, now int64) remoting.SendMessageRequestV2 {
 	h := remoting.SendMessageRequest{
 		ProducerGroup: p.opts.Group, Topic: m.Topic, DefaultTopic: defaultTopic, DefaultTopicQueueNums: newTopicQueues,
-		SysFlag: int32(sysFlag), BornTimestamp: m.BornTimestamp, Flag: m.Flag, Properties: string(props),
+		SysFlag: int32(sysFlag), BornTimestamp: cmp.Or(m.BornTimestamp, now), Flag: m.Flag, Properties: string(props),
 		ReconsumeTimes: m.ReconsumeTimes, MaxReconsumeTimes: -1,
-	}
-	if h.BornTimestamp == 0 {
-		h.BornTimestamp = now
 	}
 	return remoting.SendMessageRequestV2{SendMessageRequest: h}
 }

@@ -183,12 +183,7 @@ func (c *Client) ViewMessage(ctx context.Context, msgID string) (message.Ext, er
 	if err != nil {
 		return message.Ext{}, err
 	}
-	return c.viewMessageAt(ctx, host.String(), at)
-}
-
-// viewMessageAt returns the message at a position of the commit log of the
-// broker at addr.
-func (c *Client) viewMessageAt(ctx context.Context, addr string, at message.PhysicalOffset) (message.Ext, error) {
+	addr := host.String()
 	resp, err := c.call(ctx, addr, remoting.NewRequest(remoting.ReqViewMessageByID, &remoting.ViewMessageRequest{Offset: int64(at)}), c.opts.Timeout)
 	if err != nil {
 		return message.Ext{}, err

@@ -110,7 +110,7 @@ func (c *Client) takeReply(_ context.Context, _ *remoting.Conn, req *remoting.Co
 	delete(c.mu.requests, id) // a second one is not wanted
 	c.mu.Unlock()
 	if reply == nil {
-		c.log.Debug("reply that nobody waits for", "topic", h.Topic)
+		c.log.Debug("reply without a waiting request", "topic", h.Topic)
 		return handler.Success(), nil // as upstream
 	}
 	reply <- m

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -114,12 +115,7 @@ func (r *Route) ReadQueues() []remoting.MessageQueue { return slices.Clone(r.rea
 
 // Brokers returns the names of the brokers, in order.
 func (r *Route) Brokers() []string {
-	names := make([]string, 0, len(r.brokers))
-	for name := range r.brokers {
-		names = append(names, name)
-	}
-	slices.SortFunc(names, compareJava)
-	return names
+	return slices.SortedFunc(maps.Keys(r.brokers), compareJava)
 }
 
 // Master returns the address of a broker's master.

@@ -61,9 +61,7 @@ func (c *Client) resetOffsets(_ context.Context, _ *remoting.Conn, req *remoting
 	if err != nil {
 		return nil, err
 	}
-	cs.mu.Lock()
-	queues := maps.Clone(cs.mu.queues)
-	cs.mu.Unlock()
+	queues := cs.queues()
 	for mq, offset := range table.OffsetTable {
 		if q := queues[mq]; q != nil && mq.Topic == h.Topic && offset >= 0 {
 			cs.drop(q, dropTo(offset))
@@ -79,13 +77,11 @@ func (c *Client) tellOffsets(_ context.Context, h *remoting.ConsumerStatusReques
 		return nil, err
 	}
 	status := remoting.ConsumerStatus{MessageQueueTable: make(map[remoting.MessageQueue]int64)}
-	cs.mu.Lock()
-	for mq, q := range cs.mu.queues {
+	for mq, q := range cs.queues() {
 		if mq.Topic == h.Topic {
 			status.MessageQueueTable[mq] = q.consumed()
 		}
 	}
-	cs.mu.Unlock()
 	return handler.BodyResponse(&status), nil
 }
 
@@ -111,11 +107,9 @@ func (c *Client) tellRunning(_ context.Context, h *remoting.RunningInfoRequest) 
 		info.Subscriptions = append(info.Subscriptions, cs.subs[topic])
 		info.StatusTable[topic] = remoting.ConsumeStatus{} // rates are not measured
 	}
-	cs.mu.Lock()
-	for mq, q := range cs.mu.queues {
+	for mq, q := range cs.queues() {
 		info.MQTable[mq] = q.info()
 	}
-	cs.mu.Unlock()
 	return handler.BodyResponse(&info), nil
 }
 

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -135,14 +136,11 @@ func (c *Client) checkTransaction(ctx context.Context, conn *remoting.Conn, req 
 	p := c.mu.producers[group]
 	c.mu.Unlock()
 	if p == nil || p.opts.Check == nil || !p.enter() {
-		c.log.Debug("transaction check for a group that has nobody to ask", "producerGroup", group)
+		c.log.Debug("transaction check for a group without a producer that can answer", "producerGroup", group)
 		return nil, nil
 	}
 	defer p.wg.Done()
-	id := m.UniqKey()
-	if id == "" {
-		id = h.MsgID
-	}
+	id := cmp.Or(m.UniqKey(), h.MsgID)
 	state := p.opts.Check(ctx, m)
 	end := remoting.NewRequest(remoting.ReqEndTransaction, &remoting.EndTransactionRequest{
 		Topic: h.Topic, ProducerGroup: group, TranStateTableOffset: h.TranStateTableOffset, CommitLogOffset: h.CommitLogOffset,
