@@ -90,7 +90,7 @@ func (r *replayer) send(ctx context.Context, m *message.Message) error {
 	if err == nil && m.QueueID >= 0 {
 		queues := route.WriteQueues()
 		if made {
-			queues = slices.DeleteFunc(slices.Clone(queues), func(q remoting.MessageQueue) bool { return q.QueueID >= madeQueues })
+			queues = slices.DeleteFunc(queues, func(q remoting.MessageQueue) bool { return q.QueueID >= madeQueues })
 		}
 		if len(queues) > 0 {
 			q := queues[int(m.QueueID)%len(queues)]

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -47,11 +48,7 @@ damaged.`,
 		case from < 0:
 			return usagef("--from-offset %d is negative", from)
 		}
-		known := as == ""
-		for _, k := range kinds {
-			known = known || k == as
-		}
-		if !known {
+		if as != "" && !slices.Contains(kinds, as) {
 			return usagef("--as %s: no such kind of file; there are %s", as, strings.Join(kinds, ", "))
 		}
 		o := gantry.Options{ReadOnly: true}

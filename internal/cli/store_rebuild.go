@@ -55,9 +55,6 @@ maps of queue extensions are not made: brokers then filter message by message.`,
 		if ro.Store, err = a.toolOptions(args[0]); err != nil {
 			return err
 		}
-		if err := a.findStore(args[0], ro.Store); err != nil {
-			return failed(err)
-		}
 		p := a.eventPrinter()
 		ro.Event = p.event
 		sum, err := repair.Rebuild(ctx, ro)

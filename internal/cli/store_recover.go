@@ -108,13 +108,16 @@ file (TMPDIR) meanwhile.`,
 }
 
 // toolOptions returns the options for repair and rebuild. It fails for a store
-// that is in use.
+// that is in use, and for a directory that is no store.
 func (a *app) toolOptions(dir string) (gantry.Options, error) {
 	o := gantry.Options{ReadOnly: true, NoDelay: true}
 	if err := a.options(&o, dir); err != nil {
 		return o, err
 	}
-	return o, a.refuseHeld(dir, " first")
+	if err := a.refuseHeld(dir, " first"); err != nil {
+		return o, err
+	}
+	return o, failed(a.findStore(dir, o))
 }
 
 func (a *app) printPrediction(p repair.Prediction) error {

@@ -71,9 +71,6 @@ Exits with 1 when something could not be kept.`,
 		if ro.Store, err = a.toolOptions(args[0]); err != nil {
 			return err
 		}
-		if err := a.findStore(args[0], ro.Store); err != nil {
-			return failed(err)
-		}
 		p := a.eventPrinter()
 		ro.Event = p.event
 		sum, err := repair.Repair(ctx, ro)
