@@ -60,8 +60,12 @@ func (o *object) strs(name string, p *[]string) {
 		return
 	}
 	o.key(name)
+	o.writeStrs(*p)
+}
+
+func (o *object) writeStrs(l []string) {
 	*o.out = append(*o.out, '[')
-	for i, s := range *p {
+	for i, s := range l {
 		o.comma(i)
 		*o.out = jsonscan.AppendQuoted(*o.out, s)
 	}
@@ -180,43 +184,38 @@ func put[K comparable, V any](p *map[K]V, k K, v V) {
 	(*p)[k] = v
 }
 
-// mapOf is a map of objects by text that is always written.
-func mapOf[T any, P pointerTo[T]](o *object, name string, p *map[string]T) {
-	if o.out == nil {
-		*p = nil
-		o.entries(name, textSize+sizeOf[T](), func(key, value []byte) error {
-			k, err := jsonscan.Text(key)
-			if err != nil {
-				return err
-			}
-			e, err := readValue[T, P](value, o.reader)
-			if err != nil {
-				return fmt.Errorf("%.100q: %w", k, err)
-			}
-			put(p, k, e)
-			return nil
-		})
+// byText is a map by text that is always written. size is what a value takes in
+// memory; read and write handle one.
+func byText[V any](o *object, name string, p *map[string]V, size int, read func(v []byte) (V, error), write func(V)) {
+	if o.out != nil {
+		appendMap(o, name, sortedKeys(*p), *p, o.quoteText, write)
 		return
 	}
-	appendMap(o, name, sortedKeys(*p), *p, o.quoteText, func(e T) { o.write(P(&e)) })
+	*p = nil
+	o.entries(name, textSize+size, func(key, value []byte) error {
+		k, err := jsonscan.Text(key)
+		if err != nil {
+			return err
+		}
+		e, err := read(value)
+		if err != nil {
+			return fmt.Errorf("%.100q: %w", k, err)
+		}
+		put(p, k, e)
+		return nil
+	})
+}
+
+// mapOf is a map of objects by text.
+func mapOf[T any, P pointerTo[T]](o *object, name string, p *map[string]T) {
+	read := func(v []byte) (T, error) { return readValue[T, P](v, o.reader) }
+	byText(o, name, p, sizeOf[T](), read, func(e T) { o.write(P(&e)) })
 }
 
 // listsByText is a map of lists of objects by text.
 func listsByText[T any, P pointerTo[T]](o *object, name string, p *map[string][]T) {
-	if o.out == nil {
-		*p = nil
-		o.entries(name, textSize+sizeOf[[]T](), func(key, value []byte) error {
-			k, err := jsonscan.Text(key)
-			if err != nil {
-				return err
-			}
-			l, err := readList[T, P](value, o.reader)
-			put(p, k, l)
-			return err
-		})
-		return
-	}
-	appendMap(o, name, sortedKeys(*p), *p, o.quoteText, func(l []T) { writeList[T, P](o, l) })
+	read := func(v []byte) ([]T, error) { return readList[T, P](v, o.reader) }
+	byText(o, name, p, sizeOf[[]T](), read, func(l []T) { writeList[T, P](o, l) })
 }
 
 // readList reads a list of objects.
@@ -244,37 +243,21 @@ func writeList[T any, P pointerTo[T]](o *object, l []T) {
 
 // strsByText is a map of lists of texts by text.
 func (o *object) strsByText(name string, p *map[string][]string) {
-	if o.out == nil {
-		*p = nil
-		o.entries(name, textSize+sizeOf[[]string](), func(key, value []byte) error {
-			k, err := jsonscan.Text(key)
-			if err != nil {
+	read := func(v []byte) (l []string, err error) {
+		if v[0] != '[' {
+			return nil, fmt.Errorf("%s instead of a list", jsonscan.Kind(v))
+		}
+		err = jsonscan.Elements(v, func(e []byte) error {
+			if err := o.reader.take(textSize); err != nil {
 				return err
 			}
-			if value[0] != '[' {
-				return fmt.Errorf("%.100q: %s instead of a list", k, jsonscan.Kind(value))
-			}
-			put(p, k, nil)
-			err = jsonscan.Elements(value, func(e []byte) error {
-				if err := o.reader.take(textSize); err != nil {
-					return err
-				}
-				s, err := jsonscan.Text(e)
-				(*p)[k] = append((*p)[k], s)
-				return err
-			})
+			s, err := jsonscan.Text(e)
+			l = append(l, s)
 			return err
 		})
-		return
+		return l, err
 	}
-	appendMap(o, name, sortedKeys(*p), *p, o.quoteText, func(l []string) {
-		*o.out = append(*o.out, '[')
-		for i, s := range l {
-			o.comma(i)
-			*o.out = jsonscan.AppendQuoted(*o.out, s)
-		}
-		*o.out = append(*o.out, ']')
-	})
+	byText(o, name, p, sizeOf[[]string](), read, o.writeStrs)
 }
 
 // addrs is a map of texts by integer.
@@ -329,27 +312,17 @@ func (o *object) writeOffsets(m map[int32]int64) {
 
 // offsetsByText is a map of such maps by text.
 func (o *object) offsetsByText(name string, p *map[string]map[int32]int64) {
-	if o.out == nil {
-		*p = nil
-		o.entries(name, textSize+int64Size, func(key, value []byte) error {
-			k, err := jsonscan.Text(key)
-			if err != nil {
+	read := func(v []byte) (m map[int32]int64, err error) {
+		if v[0] != '{' {
+			return nil, fmt.Errorf("%s instead of a map", jsonscan.Kind(v))
+		}
+		err = jsonscan.Members(v, func(key, value []byte) error {
+			if err := o.reader.take(entrySize + int32Size + int64Size); err != nil {
 				return err
 			}
-			if value[0] != '{' {
-				return fmt.Errorf("%.100q: %s instead of a map", k, jsonscan.Kind(value))
-			}
-			var m map[int32]int64
-			err = jsonscan.Members(value, func(key, value []byte) error {
-				if err := o.reader.take(entrySize + int32Size + int64Size); err != nil {
-					return err
-				}
-				return readOffset(&m, key, value)
-			})
-			put(p, k, m)
-			return err
+			return readOffset(&m, key, value)
 		})
-		return
+		return m, err
 	}
-	appendMap(o, name, sortedKeys(*p), *p, o.quoteText, o.writeOffsets)
+	byText(o, name, p, int64Size, read, o.writeOffsets)
 }
