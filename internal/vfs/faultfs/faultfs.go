@@ -394,6 +394,15 @@ func (f *FS) do(c Call, call func() error) (err error) {
 	return err
 }
 
+// get is do for a call with a result.
+func get[T any](f *FS, c Call, call func() (T, error)) (result T, err error) {
+	err = f.do(c, func() (err error) {
+		result, err = call()
+		return err
+	})
+	return result, err
+}
+
 // Create implements vfs.FS.
 func (f *FS) Create(name string) (vfs.File, error) {
 	return f.open(Call{Op: OpCreate, Name: name}, func() (vfs.File, error) { return f.base.Create(name) })
@@ -405,11 +414,7 @@ func (f *FS) Open(name string, mode vfs.Mode) (vfs.File, error) {
 }
 
 func (f *FS) open(c Call, call func() (vfs.File, error)) (vfs.File, error) {
-	var opened vfs.File
-	err := f.do(c, func() (err error) {
-		opened, err = call()
-		return err
-	})
+	opened, err := get(f, c, call)
 	if err != nil {
 		return nil, err
 	}
@@ -439,30 +444,18 @@ func (f *FS) SyncDir(dir string) error {
 }
 
 // List implements vfs.FS.
-func (f *FS) List(dir string) (entries []vfs.Entry, err error) {
-	err = f.do(Call{Op: OpList, Name: dir}, func() (err error) {
-		entries, err = f.base.List(dir)
-		return err
-	})
-	return entries, err
+func (f *FS) List(dir string) ([]vfs.Entry, error) {
+	return get(f, Call{Op: OpList, Name: dir}, func() ([]vfs.Entry, error) { return f.base.List(dir) })
 }
 
 // Stat implements vfs.FS.
-func (f *FS) Stat(name string) (entry vfs.Entry, err error) {
-	err = f.do(Call{Op: OpStat, Name: name}, func() (err error) {
-		entry, err = f.base.Stat(name)
-		return err
-	})
-	return entry, err
+func (f *FS) Stat(name string) (vfs.Entry, error) {
+	return get(f, Call{Op: OpStat, Name: name}, func() (vfs.Entry, error) { return f.base.Stat(name) })
 }
 
 // Lock implements vfs.FS.
 func (f *FS) Lock(name string) (vfs.Lock, error) {
-	var held vfs.Lock
-	err := f.do(Call{Op: OpLock, Name: name}, func() (err error) {
-		held, err = f.base.Lock(name)
-		return err
-	})
+	held, err := get(f, Call{Op: OpLock, Name: name}, func() (vfs.Lock, error) { return f.base.Lock(name) })
 	if err != nil {
 		return nil, err
 	}
@@ -470,19 +463,11 @@ func (f *FS) Lock(name string) (vfs.Lock, error) {
 }
 
 // Locked implements vfs.FS.
-func (f *FS) Locked(name string) (held bool, err error) {
-	err = f.do(Call{Op: OpLocked, Name: name}, func() (err error) {
-		held, err = f.base.Locked(name)
-		return err
-	})
-	return held, err
+func (f *FS) Locked(name string) (bool, error) {
+	return get(f, Call{Op: OpLocked, Name: name}, func() (bool, error) { return f.base.Locked(name) })
 }
 
 // DiskUsage implements vfs.FS.
-func (f *FS) DiskUsage(dir string) (usage vfs.Usage, err error) {
-	err = f.do(Call{Op: OpDiskUsage, Name: dir}, func() (err error) {
-		usage, err = f.base.DiskUsage(dir)
-		return err
-	})
-	return usage, err
+func (f *FS) DiskUsage(dir string) (vfs.Usage, error) {
+	return get(f, Call{Op: OpDiskUsage, Name: dir}, func() (vfs.Usage, error) { return f.base.DiskUsage(dir) })
 }

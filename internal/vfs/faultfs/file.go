@@ -70,12 +70,8 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 	return f.fs.write(f.call(OpWrite, off, int64(len(p))), f.base, p)
 }
 
-func (f *file) Size() (size int64, err error) {
-	err = f.fs.do(f.call(OpSize, 0, 0), func() (err error) {
-		size, err = f.base.Size()
-		return err
-	})
-	return size, err
+func (f *file) Size() (int64, error) {
+	return get(f.fs, f.call(OpSize, 0, 0), func() (int64, error) { return f.base.Size() })
 }
 
 func (f *file) Truncate(size int64) error {
@@ -86,12 +82,8 @@ func (f *file) Allocate(off, n int64) error {
 	return f.fs.do(f.call(OpAllocate, off, n), func() error { return f.base.Allocate(off, n) })
 }
 
-func (f *file) NextData(off int64) (next int64, err error) {
-	err = f.fs.do(f.call(OpNextData, off, 0), func() (err error) {
-		next, err = f.base.NextData(off)
-		return err
-	})
-	return next, err
+func (f *file) NextData(off int64) (int64, error) {
+	return get(f.fs, f.call(OpNextData, off, 0), func() (int64, error) { return f.base.NextData(off) })
 }
 
 func (f *file) Sync() error {
@@ -102,11 +94,7 @@ func (f *file) Sync() error {
 func (f *file) DropDirty(off, n int64) { dropDirty(f.base, off, n) }
 
 func (f *file) Map(writable bool) (vfs.Mapping, error) {
-	var mapped vfs.Mapping
-	err := f.fs.do(f.call(OpMap, 0, 0), func() (err error) {
-		mapped, err = f.base.Map(writable)
-		return err
-	})
+	mapped, err := get(f.fs, f.call(OpMap, 0, 0), func() (vfs.Mapping, error) { return f.base.Map(writable) })
 	if err != nil {
 		return nil, err
 	}
