@@ -33,28 +33,29 @@ const (
 	manifestSuffix = ".json.gz"
 )
 
-// Dir returns the absolute path of testdata/golden. It is looked for from the
-// working directory upwards, beside go.mod, because go test runs a test in its
-// package's directory.
-func Dir() (string, error) {
+// Root returns the directory of the repository. It looks for go.mod from the
+// working directory upwards, because go test runs a test in its package's directory.
+func Root() (string, error) {
 	dir, err := os.Getwd()
 	if err != nil {
 		return "", err
 	}
 	for {
 		if _, err := os.Stat(filepath.Join(dir, "go.mod")); err == nil {
-			golden := filepath.Join(dir, "testdata", "golden")
-			if _, err := os.Stat(golden); err != nil {
-				return "", err
-			}
-			return golden, nil
+			return dir, nil
 		}
 		parent := filepath.Dir(dir)
 		if parent == dir {
-			return "", errors.New("golden: no go.mod above the working directory")
+			return "", errors.New("no go.mod above the working directory")
 		}
 		dir = parent
 	}
+}
+
+// Dir returns the absolute path of testdata/golden.
+func Dir() (string, error) {
+	root, err := Root()
+	return filepath.Join(root, "testdata", "golden"), err
 }
 
 // Names returns the names of all golden stores, sorted. A store without its

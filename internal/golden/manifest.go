@@ -90,20 +90,20 @@ type TopicConfig struct {
 
 // Damage says what was done to a copied store.
 type Damage struct {
-	Note string // the description of a copy that was not damaged
+	Note string `json:"checkpoint"` // the description of a copy that was not damaged
 
 	// Crash-torn: the record at Torn, of TornSize bytes, is zero from
 	// ZeroedFrom to ZeroedTo, positions in the log.
-	Torn       message.PhysicalOffset
-	TornSize   int32
-	ZeroedFrom message.PhysicalOffset
-	ZeroedTo   message.PhysicalOffset
+	Torn       message.PhysicalOffset `json:"tornRecord"`
+	TornSize   int32                  `json:"size"`
+	ZeroedFrom message.PhysicalOffset `json:"zeroedFrom"`
+	ZeroedTo   message.PhysicalOffset `json:"zeroedTo"`
 
 	// Crash-middle: the byte at FlippedAt, in the body of the record at
 	// Flipped, was XORed with XOR. The checkpoint's first 48 bytes are zero.
-	Flipped   message.PhysicalOffset
-	FlippedAt message.PhysicalOffset
-	XOR       byte
+	Flipped   message.PhysicalOffset `json:"damagedRecord"`
+	FlippedAt message.PhysicalOffset `json:"flippedByteAt"`
+	XOR       byte                   `json:"xor"`
 }
 
 // UnmarshalJSON accepts a text or an object.
@@ -111,22 +111,8 @@ func (d *Damage) UnmarshalJSON(b []byte) error {
 	if len(b) > 0 && b[0] != '{' {
 		return json.Unmarshal(b, &d.Note)
 	}
-	var v struct {
-		TornRecord    message.PhysicalOffset `json:"tornRecord"`
-		Size          int32                  `json:"size"`
-		ZeroedFrom    message.PhysicalOffset `json:"zeroedFrom"`
-		ZeroedTo      message.PhysicalOffset `json:"zeroedTo"`
-		DamagedRecord message.PhysicalOffset `json:"damagedRecord"`
-		FlippedByteAt message.PhysicalOffset `json:"flippedByteAt"`
-		XOR           byte                   `json:"xor"`
-		Checkpoint    string                 `json:"checkpoint"`
-	}
-	if err := strict(b, &v); err != nil {
-		return err
-	}
-	*d = Damage{Note: v.Checkpoint, Torn: v.TornRecord, TornSize: v.Size, ZeroedFrom: v.ZeroedFrom, ZeroedTo: v.ZeroedTo,
-		Flipped: v.DamagedRecord, FlippedAt: v.FlippedByteAt, XOR: v.XOR}
-	return nil
+	type fields Damage // without this method
+	return strict(b, (*fields)(d))
 }
 
 // Checkpoint is the checkpoint file as Java reads it. The last three are zero

@@ -21,25 +21,6 @@ import (
 // cacheVariable names the environment variable that chooses the cache.
 const cacheVariable = "GANTRY_INTEROP_CACHE"
 
-// Root returns the directory of the repository: the one with go.mod, from the
-// working directory upwards.
-func Root() (string, error) {
-	dir, err := os.Getwd()
-	if err != nil {
-		return "", err
-	}
-	for {
-		if _, err := os.Stat(filepath.Join(dir, "go.mod")); err == nil {
-			return dir, nil
-		}
-		parent := filepath.Dir(dir)
-		if parent == dir {
-			return "", errors.New("no go.mod above the working directory")
-		}
-		dir = parent
-	}
-}
-
 // Cache returns the directory of the cache, which may not exist yet.
 func Cache() (string, error) {
 	if dir := os.Getenv(cacheVariable); dir != "" {

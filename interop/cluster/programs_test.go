@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/golden"
 	"github.com/gantrymq/gantry/interop/artifacts"
 )
 
@@ -199,7 +200,7 @@ func (c *command) wait(t *testing.T, p *process) {
 }
 
 var buildGoClient = sync.OnceValues(func() (string, error) {
-	root, err := artifacts.Root()
+	root, err := golden.Root()
 	if err != nil {
 		return "", err
 	}
@@ -225,7 +226,7 @@ func newGoClient(t *testing.T, namesrv, broker string) *command {
 }
 
 var installNodeClient = sync.OnceValues(func() (dir string, err error) {
-	root, err := artifacts.Root()
+	root, err := golden.Root()
 	if err != nil {
 		return "", err
 	}
@@ -257,7 +258,7 @@ var installNodeClient = sync.OnceValues(func() (dir string, err error) {
 func newNodeClient(t *testing.T, namesrv string) *command {
 	t.Helper()
 	dir, err := installNodeClient()
-	root, rootErr := artifacts.Root()
+	root, rootErr := golden.Root()
 	if err := errors.Join(err, rootErr); err != nil {
 		t.Fatal(err)
 	}

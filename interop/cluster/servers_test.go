@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/golden"
 	"github.com/gantrymq/gantry/interop/artifacts"
 )
 
@@ -326,7 +327,7 @@ func serverClassPath(t *testing.T, k kind) string {
 
 func classPath(t *testing.T, name, version, release string, project ...string) string {
 	t.Helper()
-	root, err := artifacts.Root()
+	root, err := golden.Root()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -341,7 +342,7 @@ var buildGantry = sync.OnceValues(func() (string, error) {
 	if binary := os.Getenv("GANTRY_INTEROP_BINARY"); binary != "" {
 		return filepath.Abs(binary)
 	}
-	root, err := artifacts.Root()
+	root, err := golden.Root()
 	if err != nil {
 		return "", err
 	}

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"sync"
 
+	"github.com/gantrymq/gantry/internal/golden"
 	"github.com/gantrymq/gantry/interop/artifacts"
 )
 
@@ -33,7 +34,7 @@ func Build(ctx context.Context, version string) (*Store, error) {
 }
 
 func build(ctx context.Context, version string) (*Store, error) {
-	root, err := artifacts.Root()
+	root, err := golden.Root()
 	if err != nil {
 		return nil, err
 	}
