@@ -161,7 +161,7 @@ func TestKindsDoNotMix(t *testing.T) {
 	simple, _ := openTable(t, small(memfs.New()), all)
 	batch, _ := openTable(t, smallBatch(memfs.New()), all)
 	s, b := queue(t, simple, "T", 0), queue(t, batch, "T", 0)
-	if s.Kind() != Simple || b.Kind() != Batch || simple.Kind() != Simple || batch.Kind() != Batch || Batch.String() != "BatchCQ" || Simple.String() != "SimpleCQ" {
+	if s.Kind() != Simple || b.Kind() != Batch || Batch.String() != "BatchCQ" || Simple.String() != "SimpleCQ" {
 		t.Error("kinds are wrong")
 	}
 	_, errEnsure := b.Ensure(0, unit(0))

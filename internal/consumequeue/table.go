@@ -75,9 +75,6 @@ func newTable(opt Options, fileSize int64) *Table {
 	return t
 }
 
-// Kind is the layout of the table's units.
-func (t *Table) Kind() Kind { return t.opt.Kind }
-
 // FileSize is the length of the table's files in bytes.
 func (t *Table) FileSize() int64 { return t.opt.FileSize }
 

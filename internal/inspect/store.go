@@ -70,9 +70,6 @@ func Open(o Options) (*Store, error) {
 	return s, nil
 }
 
-// Empty reports whether the store has no file of a log.
-func (s *Store) Empty() bool { return len(s.log) == 0 }
-
 // Min is where the log begins.
 func (s *Store) Min() int64 {
 	if len(s.log) == 0 {

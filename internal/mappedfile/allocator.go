@@ -11,11 +11,12 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 )
 
+// createTimeout is how long a writer waits for the file that it needs. After it
+// the writer gets ErrCreateTimeout and may ask again.
+const createTimeout = 5 * time.Second
+
 // AllocatorOptions configure an Allocator. The zero value is ready for use.
 type AllocatorOptions struct {
-	// Timeout is how long a writer waits for the file that it needs; 0 means
-	// 5 s. After it the writer gets ErrCreateTimeout and may ask again.
-	Timeout time.Duration
 	// populateDistance is how many bytes in front of the writer have their
 	// pages present; 0 means 16 MiB, negative none.
 	populateDistance int64
@@ -27,9 +28,6 @@ type AllocatorOptions struct {
 }
 
 func (o AllocatorOptions) withDefaults() AllocatorOptions {
-	if o.Timeout <= 0 {
-		o.Timeout = 5 * time.Second
-	}
 	if o.populateDistance == 0 {
 		o.populateDistance = 16 << 20
 	}
@@ -115,7 +113,7 @@ func (a *Allocator) next(q *Queue, start, ahead int64) (*File, error) {
 	j.waiters++
 	a.mu.Unlock()
 
-	t := time.NewTimer(a.opt.Timeout)
+	t := time.NewTimer(createTimeout)
 	defer t.Stop()
 	select {
 	case <-j.done:
@@ -127,7 +125,7 @@ func (a *Allocator) next(q *Queue, start, ahead int64) (*File, error) {
 	select {
 	case <-j.done:
 	default:
-		return nil, fmt.Errorf("segment %d: %w after %v", start, ErrCreateTimeout, a.opt.Timeout)
+		return nil, fmt.Errorf("segment %d: %w after %v", start, ErrCreateTimeout, createTimeout)
 	}
 	if j.err != nil {
 		return nil, j.err

@@ -39,7 +39,7 @@ type Groups struct {
 	// mu serialises changes. It is not held while a file is written.
 	mu      sync.Mutex
 	version remoting.DataVersion // guarded by mu
-	kept    groupsKept           // not changed after opening
+	kept    keptParts            // not changed after opening
 }
 
 // groupEntry is immutable.

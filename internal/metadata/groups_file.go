@@ -19,13 +19,7 @@ type groupsContent struct {
 	version   remoting.DataVersion
 	entries   map[string]*groupEntry
 	forbidden map[string]map[string]int32
-	kept      groupsKept
-}
-
-// groupsKept holds the parts of the file that are written back unchanged.
-type groupsKept struct {
-	unknown  unknown
-	unserved map[string]unserved
+	kept      keptParts
 }
 
 // groupMembers are the members of an entry that remoting.GroupConfig has.

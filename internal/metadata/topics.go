@@ -38,7 +38,7 @@ type Topics struct {
 	mu      sync.Mutex
 	version remoting.DataVersion // guarded by mu
 	deleted map[string]bool      // topics deleted since the start; guarded by mu
-	kept    topicsKept           // not changed after opening
+	kept    keptParts            // not changed after opening
 }
 
 // topicEntry is immutable.

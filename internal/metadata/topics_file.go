@@ -17,11 +17,12 @@ import (
 type topicsContent struct {
 	version remoting.DataVersion
 	entries map[string]*topicEntry
-	kept    topicsKept
+	kept    keptParts
 }
 
-// topicsKept holds the parts of the file that are written back unchanged.
-type topicsKept struct {
+// keptParts are the parts of a file of topics or groups that are written back
+// unchanged.
+type keptParts struct {
 	unknown  unknown
 	unserved map[string]unserved
 }

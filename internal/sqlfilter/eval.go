@@ -1,6 +1,9 @@
 package sqlfilter
 
-import "strings"
+import (
+	"cmp"
+	"strings"
+)
 
 // Truth is the result of an expression or of a part of it.
 type Truth uint8
@@ -347,7 +350,7 @@ func isNumber(v value) bool { return v.kind == integerValue || v.kind == decimal
 // compareNumbers orders two numbers, as decimals unless both are integers.
 func compareNumbers(a, b value) int {
 	if a.kind == integerValue && b.kind == integerValue {
-		return compareIntegers(a.integer, b.integer)
+		return cmp.Compare(a.integer, b.integer)
 	}
 	return compareDecimals(a.asDecimal(), b.asDecimal())
 }

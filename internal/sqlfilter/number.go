@@ -1,6 +1,7 @@
 package sqlfilter
 
 import (
+	"cmp"
 	"math"
 	"strconv"
 	"unicode"
@@ -149,7 +150,7 @@ func compareDecimals(a, b float64) int {
 	case a > b:
 		return 1
 	}
-	return compareIntegers(decimalRank(a), decimalRank(b))
+	return cmp.Compare(decimalRank(a), decimalRank(b))
 }
 
 // decimalRank orders what < and > do not: equal numbers, both zeros, NaN.
@@ -161,14 +162,4 @@ func decimalRank(f float64) int64 {
 		return 0
 	}
 	return 1
-}
-
-func compareIntegers(a, b int64) int {
-	switch {
-	case a < b:
-		return -1
-	case a > b:
-		return 1
-	}
-	return 0
 }

@@ -1,6 +1,7 @@
 package sqlfilter
 
 import (
+	"cmp"
 	"math"
 	"strconv"
 	"testing"
@@ -54,7 +55,7 @@ func TestCompareDecimals(t *testing.T) {
 	ordered := []float64{math.Inf(-1), -5, math.Copysign(0, -1), 0, 5, math.Inf(1), math.NaN()}
 	for i, a := range ordered {
 		for j, b := range ordered {
-			if got, want := compareDecimals(a, b), compareIntegers(int64(i), int64(j)); got != want {
+			if got, want := compareDecimals(a, b), cmp.Compare(int64(i), int64(j)); got != want {
 				t.Errorf("%v and %v: %d, want %d", a, b, got, want)
 			}
 		}
