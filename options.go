@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -272,9 +273,7 @@ func (o *Options) withDefaults(dir string) Options {
 	if d.FS == nil {
 		d.FS = vfs.OS()
 	}
-	if d.Logger == nil {
-		d.Logger = slog.New(slog.DiscardHandler)
-	}
+	d.Logger = base.LoggerOrDiscard(d.Logger)
 	if d.Progress == nil {
 		d.Progress = func(Progress) {}
 	}

@@ -164,12 +164,9 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 func newBroker(opts Options) (*Broker, error) {
 	opts.Config = opts.Config.withDefaults()
 	b := &Broker{
-		opts: opts, log: opts.Logger, now: opts.Now, start: time.Now(), failed: make(chan error, 1),
+		opts: opts, log: base.LoggerOrDiscard(opts.Logger), now: opts.Now, start: time.Now(), failed: make(chan error, 1),
 		relays: make(base.Gate, maxRelays), large: make(base.Gate, maxLarge),
 		largeAdmin: make(base.Gate, 1),
-	}
-	if b.log == nil {
-		b.log = slog.New(slog.DiscardHandler)
 	}
 	if b.now == nil {
 		b.now = func() int64 { return time.Now().UnixMilli() }

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/remoting"
@@ -96,9 +97,7 @@ const (
 )
 
 func (o Options) withDefaults() Options {
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Logger = base.LoggerOrDiscard(o.Logger)
 	if o.FS == nil {
 		o.FS = vfs.OS()
 	}

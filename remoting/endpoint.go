@@ -106,10 +106,7 @@ type endpoint struct {
 const maxReadBuffers = 64 << 20
 
 func newEndpoint(opts Options) *endpoint {
-	e := &endpoint{opts: opts, limits: opts.Limits.withDefaults(), log: opts.Logger, start: time.Now()}
-	if e.log == nil {
-		e.log = slog.New(slog.DiscardHandler)
-	}
+	e := &endpoint{opts: opts, limits: opts.Limits.withDefaults(), log: base.LoggerOrDiscard(opts.Logger), start: time.Now()}
 	if opts.Mux != nil {
 		e.handlers = maps.Clone(opts.Mux.handlers)
 	}

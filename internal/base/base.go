@@ -4,8 +4,10 @@
 package base
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"log/slog"
 )
 
 // The sentinels of the module. The root package aliases them; recovery and
@@ -56,4 +58,9 @@ func (e *CorruptError) Unwrap() []error {
 // Corruptf makes a *CorruptError with a formatted reason.
 func Corruptf(file string, offset int64, format string, args ...any) error {
 	return &CorruptError{File: file, Offset: offset, Reason: fmt.Sprintf(format, args...)}
+}
+
+// LoggerOrDiscard returns l, or a logger that discards everything if l is nil.
+func LoggerOrDiscard(l *slog.Logger) *slog.Logger {
+	return cmp.Or(l, slog.New(slog.DiscardHandler))
 }

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -94,9 +95,7 @@ func (o Options) withDefaults() (Options, error) {
 	case (o.Credentials.AccessKey == "") != (o.Credentials.SecretKey == ""):
 		return o, errors.New("an access key needs a secret key, and the reverse")
 	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Logger = base.LoggerOrDiscard(o.Logger)
 	return o, nil
 }
 

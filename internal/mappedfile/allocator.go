@@ -35,9 +35,7 @@ func (o AllocatorOptions) withDefaults() AllocatorOptions {
 	if o.populateChunk <= 0 {
 		o.populateChunk = 1 << 20
 	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Logger = base.LoggerOrDiscard(o.Logger)
 	return o
 }
 

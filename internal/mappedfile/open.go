@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"log/slog"
 	"path/filepath"
 	"slices"
 
@@ -110,7 +109,7 @@ func newQueue(opt Options, size int64, entries []segmentEntry, rep Report) *Queu
 			random:      opt.RandomAccess,
 			reserveStep: opt.ReserveStep,
 			alloc:       opt.Alloc,
-			log:         opt.Logger,
+			log:         base.LoggerOrDiscard(opt.Logger),
 		},
 		dirs:       slices.Sorted(slices.Values(opt.Dirs)),
 		full:       opt.DirFull,
@@ -124,9 +123,6 @@ func newQueue(opt Options, size int64, entries []segmentEntry, rep Report) *Queu
 	}
 	// Whole pages, so that the reserved end is never inside one.
 	q.sh.reserveStep = (q.sh.reserveStep + PageSize - 1) &^ (PageSize - 1)
-	if q.sh.log == nil {
-		q.sh.log = slog.New(slog.DiscardHandler)
-	}
 	files := make([]*File, len(entries))
 	for i, e := range entries {
 		f := newFile(&q.sh, e.dir, e.path, e.start, size)

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/javajson"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/remoting"
@@ -43,9 +44,7 @@ type file struct {
 }
 
 func (f *file) init(fsys vfs.FS, dir, name string, logger *slog.Logger) {
-	if logger == nil {
-		logger = slog.New(slog.DiscardHandler)
-	}
+	logger = base.LoggerOrDiscard(logger)
 	f.fsys, f.path, f.logger = fsys, filepath.Join(dir, name), logger
 }
 
