@@ -72,7 +72,7 @@ type inbox struct {
 
 func newInbox() *inbox { return &inbox{new: make(chan struct{}, 1)} }
 
-func (b *inbox) add(ms []message.Ext) {
+func (b *inbox) add(ms ...message.Ext) {
 	b.mu.Lock()
 	b.got = append(b.got, ms...)
 	b.mu.Unlock()
@@ -82,8 +82,8 @@ func (b *inbox) add(ms []message.Ext) {
 	}
 }
 
-func (b *inbox) take(_ context.Context, ms []message.Ext) client.Result {
-	b.add(ms)
+func (b *inbox) take(_ context.Context, m message.Ext) client.Result {
+	b.add(m)
 	return client.Consumed()
 }
 
@@ -255,9 +255,9 @@ func TestRetryAndDeadLetters(t *testing.T) {
 	p := newProducer(t, c)
 	send(t, p, "T", "fine")
 	box, dead := newInbox(), newInbox()
-	consume(t, c, "G", "T", func(_ context.Context, ms []message.Ext) client.Result {
-		box.add(ms)
-		switch m := ms[0]; string(m.Body) {
+	consume(t, c, "G", "T", func(_ context.Context, m message.Ext) client.Result {
+		box.add(m)
+		switch string(m.Body) {
 		case "always":
 			return client.RetryLater()
 		case "once":
@@ -298,9 +298,9 @@ func TestOrderly(t *testing.T) {
 	}
 	box, dead := newInbox(), newInbox()
 	for range 2 {
-		consume(t, newClient(t, pair), "G", "T", func(_ context.Context, ms []message.Ext) client.Result {
-			box.add(ms)
-			if string(ms[0].Body) == "07" {
+		consume(t, newClient(t, pair), "G", "T", func(_ context.Context, m message.Ext) client.Result {
+			box.add(m)
+			if string(m.Body) == "07" {
 				return client.Suspend(50 * time.Millisecond)
 			}
 			return client.Consumed()
@@ -332,7 +332,7 @@ func TestTransactions(t *testing.T) {
 	asked := newInbox()
 	p := newProducer(t, c, func(o *client.ProducerOptions) {
 		o.Check = func(_ context.Context, m *message.Ext) client.TransactionState {
-			asked.add([]message.Ext{*m})
+			asked.add(*m)
 			if m.Topic != "T" {
 				t.Errorf("asked for a message of topic %s", m.Topic)
 			}
@@ -368,14 +368,12 @@ func TestRequestReply(t *testing.T) {
 	asker, answerer := newClient(t, pair), newClient(t, pair)
 	p, replier := newProducer(t, asker), newProducer(t, answerer, func(o *client.ProducerOptions) { o.Group = "Replier" })
 	send(t, p, "T", "made", "TAGS", "made")
-	consume(t, answerer, "G", "T", func(ctx context.Context, ms []message.Ext) client.Result {
-		for i := range ms {
-			if ms[i].Tags() == "made" {
-				continue
-			}
-			if _, err := replier.Reply(ctx, &ms[i], append([]byte("re: "), ms[i].Body...)); err != nil {
-				t.Errorf("reply: %v", err)
-			}
+	consume(t, answerer, "G", "T", func(ctx context.Context, m message.Ext) client.Result {
+		if m.Tags() == "made" {
+			return client.Consumed()
+		}
+		if _, err := replier.Reply(ctx, &m, append([]byte("re: "), m.Body...)); err != nil {
+			t.Errorf("reply: %v", err)
 		}
 		return client.Consumed()
 	})

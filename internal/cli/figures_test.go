@@ -160,7 +160,7 @@ func BenchmarkLongPoll(b *testing.B) {
 	came := make(chan time.Time)
 	cons, err := client.NewConsumer(b.Context(), receiver, client.ConsumerOptions{
 		Group: "c", Subscriptions: map[string]client.Expression{m.Topic: {}}, From: remoting.FromFirstOffset,
-		Handler: func(context.Context, []message.Ext) client.Result {
+		Handler: func(context.Context, message.Ext) client.Result {
 			came <- time.Now()
 			return client.Consumed()
 		},

@@ -172,21 +172,19 @@ type receiver struct {
 	err   error // why a message could not be printed
 }
 
-// handle prints messages. Those beyond the last one wanted stay in their queue.
-func (r *receiver) handle(_ context.Context, ms []message.Ext) client.Result {
+// handle prints a message. Those beyond the last one wanted stay in their queue.
+func (r *receiver) handle(_ context.Context, m message.Ext) client.Result {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for i := range ms { // one at a time: BatchSize is 1
-		if r.ended || r.interrupted() {
-			return client.Suspend(time.Minute)
-		}
-		if r.err = r.a.printMessage(ms[i], false); r.err != nil {
-			r.endLocked()
-			return client.Suspend(time.Minute)
-		}
-		if r.count++; r.count == r.max {
-			r.endLocked()
-		}
+	if r.ended || r.interrupted() {
+		return client.Suspend(time.Minute)
+	}
+	if r.err = r.a.printMessage(m, false); r.err != nil {
+		r.endLocked()
+		return client.Suspend(time.Minute)
+	}
+	if r.count++; r.count == r.max {
+		r.endLocked()
 	}
 	base.Signal(r.more)
 	return client.Consumed()

@@ -186,11 +186,11 @@ func TestRequestReply(t *testing.T) {
 			}
 			return remoting.Later, nil
 		})
-		startConsumer(t, answerer, ConsumerOptions{From: remoting.FromFirstOffset, Handler: func(ctx context.Context, ms []message.Ext) Result {
-			if string(ms[0].Body) == "no answer" {
+		startConsumer(t, answerer, ConsumerOptions{From: remoting.FromFirstOffset, Handler: func(ctx context.Context, m message.Ext) Result {
+			if string(m.Body) == "no answer" {
 				return Consumed()
 			}
-			if _, err := q.Reply(ctx, &ms[0], append([]byte("answer to "), ms[0].Body...)); err != nil {
+			if _, err := q.Reply(ctx, &m, append([]byte("answer to "), m.Body...)); err != nil {
 				t.Error(err)
 			}
 			return Consumed()

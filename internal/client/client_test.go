@@ -67,7 +67,7 @@ func TestConsumerOptions(t *testing.T) {
 		"bad expression":    func(o *ConsumerOptions) { o.Subscriptions = map[string]Expression{"T": {Text: "||"}} },
 		"ordered broadcast": func(o *ConsumerOptions) { o.Orderly, o.Broadcast = true, true },
 		"unknown start":     func(o *ConsumerOptions) { o.From = 77 },
-		"negative":          func(o *ConsumerOptions) { o.BatchSize = -1 },
+		"negative":          func(o *ConsumerOptions) { o.CloseGrace = -1 },
 	}
 	for name, spoil := range tests {
 		t.Run(name, func(t *testing.T) {

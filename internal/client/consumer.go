@@ -40,21 +40,13 @@ const (
 	defaultMaxCacheBytes = 256 << 20
 )
 
-// A Result says what becomes of the messages that a handler was given. The zero
-// value: they are consumed.
+// A Result says what becomes of the message that a handler was given. The zero
+// value: it is consumed.
 type Result struct {
-	kind  resultKind
-	level int32
-	pause time.Duration
+	failed bool
+	level  int32
+	pause  time.Duration
 }
-
-type resultKind uint8
-
-const (
-	resultConsumed resultKind = iota
-	resultRetry
-	resultSuspend
-)
 
 // Consumed is the result for messages that were handled successfully.
 func Consumed() Result { return Result{} }
@@ -62,24 +54,24 @@ func Consumed() Result { return Result{} }
 // RetryLater is the result for messages that are to come again, with a growing
 // delay, and after ConsumerOptions.MaxReconsumeTimes go to the dead letters. A
 // consumer that reads in order tries again after a second.
-func RetryLater() Result { return Result{kind: resultRetry} }
+func RetryLater() Result { return Result{failed: true} }
 
 // RetryAtLevel is RetryLater with a delay level of the broker, from 1.
-func RetryAtLevel(level int) Result { return Result{kind: resultRetry, level: int32(max(level, 1))} }
+func RetryAtLevel(level int) Result { return Result{failed: true, level: int32(max(level, 1))} }
 
 // DeadLetter is the result for messages that go to the dead letters at once.
-func DeadLetter() Result { return Result{kind: resultRetry, level: -1} }
+func DeadLetter() Result { return Result{failed: true, level: -1} }
 
 // Suspend is the result for a consumer that reads in order: the same messages come
 // again after pause, and nothing else of their queue before. Other consumers treat
 // it as RetryLater.
-func Suspend(pause time.Duration) Result { return Result{kind: resultSuspend, pause: pause} }
+func Suspend(pause time.Duration) Result { return Result{failed: true, pause: max(pause, 0)} }
 
-// A Handler consumes messages of one queue. Bodies compressed by zlib are
+// A Handler consumes a message. Bodies compressed by zlib are
 // inflated, and messages that come again have the topic they were sent to. The
-// handler may keep the messages. ctx ends when Close has waited for CloseGrace. A
+// handler may keep the message. ctx ends when Close has waited for CloseGrace. A
 // handler must not close its consumer or client.
-type Handler func(ctx context.Context, ms []message.Ext) Result
+type Handler func(ctx context.Context, m message.Ext) Result
 
 // ConsumerOptions are the options of a Consumer. Zero fields have the defaults.
 type ConsumerOptions struct {
@@ -106,14 +98,12 @@ type ConsumerOptions struct {
 
 	// concurrency bounds the handlers that run at a time. 0 means 20.
 	concurrency int
-	// BatchSize bounds the messages that a handler is given. 0 means 1.
-	BatchSize int
 	// pullMax bounds the messages of one pull. 0 means 32.
 	pullMax int
-	// MaxQueued bounds the messages of one queue that wait or are handled,
+	// maxQueued bounds the messages of one queue that wait or are handled,
 	// maxCacheBytes the bodies of all queues; at the bound, or one pull above
 	// it, nothing is pulled. 0 means 1000 and 256 MiB.
-	MaxQueued     int
+	maxQueued     int
 	maxCacheBytes int64
 	// MaxReconsumeTimes is how often a message comes again. 0 means 16, or
 	// without end for Orderly; negative, never.
@@ -135,13 +125,12 @@ func (o ConsumerOptions) withDefaults() (ConsumerOptions, error) {
 		return o, errors.New("broadcasting consumers cannot read in order: there is nothing to lock")
 	case o.From != remoting.FromLastOffset && o.From != remoting.FromFirstOffset && o.From != remoting.FromTimestamp:
 		return o, fmt.Errorf("unknown From %d", o.From)
-	case o.concurrency < 0, o.BatchSize < 0, o.pullMax < 0, o.MaxQueued < 0, o.maxCacheBytes < 0, o.CloseGrace < 0:
+	case o.concurrency < 0, o.pullMax < 0, o.maxQueued < 0, o.maxCacheBytes < 0, o.CloseGrace < 0:
 		return o, errors.New("a number is negative")
 	}
 	o.concurrency = cmp.Or(o.concurrency, defaultConcurrency)
-	o.BatchSize = cmp.Or(o.BatchSize, 1)
 	o.pullMax = cmp.Or(o.pullMax, defaultPullMax)
-	o.MaxQueued = cmp.Or(o.MaxQueued, defaultMaxQueued)
+	o.maxQueued = cmp.Or(o.maxQueued, defaultMaxQueued)
 	o.maxCacheBytes = cmp.Or(o.maxCacheBytes, defaultMaxCacheBytes)
 	o.CloseGrace = cmp.Or(o.CloseGrace, defaultCloseGrace)
 	switch {

@@ -22,12 +22,12 @@ type collector struct {
 	result func(m message.Ext) Result
 }
 
-func (c *collector) handle(_ context.Context, ms []message.Ext) Result {
+func (c *collector) handle(_ context.Context, m message.Ext) Result {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.all = append(c.all, ms...)
+	c.all = append(c.all, m)
 	if c.result != nil {
-		return c.result(ms[0])
+		return c.result(m)
 	}
 	return Consumed()
 }

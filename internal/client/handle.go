@@ -1,9 +1,9 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"strconv"
 	"time"
 
@@ -21,11 +21,11 @@ const propMaxReconsume = "MAX_RECONSUME_TIMES"
 // work ends. Handlers that run then go on.
 func (cs *Consumer) handOut(work, handle context.Context, q *queue) {
 	for {
-		w := q.take(work, cs.opts.BatchSize)
-		if w == nil || !cs.acquireSlot(work) {
+		m := q.take(work)
+		if m == nil || !cs.acquireSlot(work) {
 			return
 		}
-		cs.handlers.Go(func() { cs.handleAny(work, handle, q, w) })
+		cs.handlers.Go(func() { cs.handleAny(work, handle, q, m) })
 	}
 }
 
@@ -38,80 +38,71 @@ func (cs *Consumer) acquireSlot(ctx context.Context) bool {
 	}
 }
 
-// handleAny runs the handler in an acquired slot, and gives failed messages back
-// to the broker. What cannot be given back is handled again.
-func (cs *Consumer) handleAny(work, handle context.Context, q *queue, w *work) {
+// handleAny runs the handler in an acquired slot, and gives a failed message back
+// to the broker. One that cannot be given back is handled again.
+func (cs *Consumer) handleAny(work, handle context.Context, q *queue, m *message.Ext) {
 	for {
-		res := cs.callHandler(handle, q, w.ms)
+		res := cs.callHandler(handle, q, m)
 		<-cs.slots
-		if q.dropped() {
-			cs.cached.Add(-q.done(w)) // another member has them
-			return
-		}
-		if w.ms = cs.settle(handle, q, w.ms, res); len(w.ms) == 0 {
-			cs.cached.Add(-q.done(w))
+		// The messages of a dropped queue are another member's.
+		if q.dropped() || cs.settle(handle, q, m, res) {
+			cs.cached.Add(-q.done(m))
 			return
 		}
 		if !base.Sleep(work, sendBackAgain) || !cs.acquireSlot(work) {
-			return // they stay unfinished, and come again
+			return // it stays unfinished, and comes again
 		}
-		for i := range w.ms {
-			w.ms[i].ReconsumeTimes++
-		}
+		m.ReconsumeTimes++
 	}
 }
 
-// callHandler calls the handler with a copy of the slice, which it may change.
-func (cs *Consumer) callHandler(ctx context.Context, q *queue, ms []message.Ext) Result {
+func (cs *Consumer) callHandler(ctx context.Context, q *queue, m *message.Ext) Result {
 	q.lastHandle.Store(time.Now().UnixMilli())
-	return cs.opts.Handler(ctx, slices.Clone(ms))
+	return cs.opts.Handler(ctx, *m)
 }
 
-// settle applies res and returns the failed messages that could not be given back.
-func (cs *Consumer) settle(ctx context.Context, q *queue, ms []message.Ext, res Result) (left []message.Ext) {
-	if res.kind == resultConsumed {
-		return nil
+// settle applies res. It returns false for a failed message that could not be
+// given back.
+func (cs *Consumer) settle(ctx context.Context, q *queue, m *message.Ext, res Result) bool {
+	if !res.failed {
+		return true
 	}
+	log := cs.log.With("topic", m.Topic, "broker", q.mq.BrokerName, "queueId", q.mq.QueueID, "queueOffset", m.QueueOffset)
 	if cs.opts.Broadcast {
-		cs.log.Warn("messages failed, and broadcast ones do not come again", "topic", q.mq.Topic, "broker", q.mq.BrokerName,
-			"queueId", q.mq.QueueID, "queueOffset", ms[0].QueueOffset, "count", len(ms))
-		return nil
+		log.Warn("message failed, and broadcast ones do not come again")
+		return true
 	}
-	for i := range ms {
-		if err := cs.sendBack(ctx, q.mq.BrokerName, &ms[i], res.level); err != nil {
-			cs.log.Warn("failed message not given back, handling it again", "topic", ms[i].Topic, "broker", q.mq.BrokerName,
-				"queueId", q.mq.QueueID, "queueOffset", ms[i].QueueOffset, "err", err)
-			left = append(left, ms[i])
-		}
+	err := cs.sendBack(ctx, q.mq.BrokerName, m, res.level)
+	if err != nil {
+		log.Warn("failed message not given back, handling it again", "err", err)
 	}
-	return left
+	return err == nil
 }
 
 // handOutInOrder gives the messages of a queue to one handler at a time, until
 // work ends, and only while the queue is locked.
 func (cs *Consumer) handOutInOrder(work, handle context.Context, q *queue) {
 	for {
-		w := q.take(work, cs.opts.BatchSize)
-		if w == nil {
+		m := q.take(work)
+		if m == nil {
 			return
 		}
-		for len(w.ms) > 0 {
+		for {
 			if !cs.waitLocked(work, q) || !cs.acquireSlot(work) {
 				return
 			}
-			res := cs.callHandler(handle, q, w.ms)
+			res := cs.callHandler(handle, q, m)
 			<-cs.slots
-			if res.kind == resultConsumed {
+			if !res.failed || cs.settleInOrder(handle, q, m, res) {
 				break
 			}
 			// Order holds even if the queue was dropped meanwhile: it is unlocked only
 			// after the handler has returned.
-			var pause time.Duration
-			if w.ms, pause = cs.settleInOrder(handle, q, w.ms, res); len(w.ms) > 0 && !base.Sleep(work, pause) {
+			if !base.Sleep(work, cmp.Or(res.pause, suspendPause)) {
 				return
 			}
 		}
-		cs.cached.Add(-q.done(w))
+		cs.cached.Add(-q.done(m))
 	}
 }
 
@@ -125,29 +116,15 @@ func (cs *Consumer) waitLocked(ctx context.Context, q *queue) bool {
 	return ctx.Err() == nil
 }
 
-// settleInOrder returns the messages that have to be handled again, and when.
-// Those that failed too often go to the dead letters.
-func (cs *Consumer) settleInOrder(ctx context.Context, q *queue, ms []message.Ext, res Result) (left []message.Ext, pause time.Duration) {
-	for i := range ms {
-		m := &ms[i]
-		over := cs.opts.MaxReconsumeTimes >= 0 && int(m.ReconsumeTimes) >= cs.opts.MaxReconsumeTimes
-		if over || res.level < 0 {
-			err := cs.sendBack(ctx, q.mq.BrokerName, m, -1)
-			if err == nil {
-				continue
-			}
-			cs.log.Warn("dead letter not given back, handling it again", "topic", m.Topic, "broker", q.mq.BrokerName,
-				"queueId", q.mq.QueueID, "queueOffset", m.QueueOffset, "err", err)
-		} else {
-			m.ReconsumeTimes++
-		}
-		left = append(left, *m)
+// settleInOrder sends a message that failed too often to the dead letters. It
+// returns false if the message has to be handled again.
+func (cs *Consumer) settleInOrder(ctx context.Context, q *queue, m *message.Ext, res Result) bool {
+	over := cs.opts.MaxReconsumeTimes >= 0 && int(m.ReconsumeTimes) >= cs.opts.MaxReconsumeTimes
+	if over || res.level < 0 {
+		return cs.settle(ctx, q, m, DeadLetter())
 	}
-	pause = suspendPause
-	if res.kind == resultSuspend && res.pause > 0 {
-		pause = res.pause
-	}
-	return left, pause
+	m.ReconsumeTimes++
+	return false
 }
 
 // sendBack gives a failed message back to the broker, which makes it come again.

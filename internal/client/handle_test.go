@@ -129,11 +129,11 @@ func TestOffsetStaysBehindUnfinished(t *testing.T) {
 		defer c.Close() //nolint:errcheck // never fails
 		gate := make(chan struct{})
 		var got collector
-		handle := func(ctx context.Context, ms []message.Ext) Result {
-			if string(ms[0].Body) == "slow" {
+		handle := func(ctx context.Context, m message.Ext) Result {
+			if string(m.Body) == "slow" {
 				<-gate
 			}
-			return got.handle(ctx, ms)
+			return got.handle(ctx, m)
 		}
 		cs := startConsumer(t, c, ConsumerOptions{Handler: handle, From: remoting.FromFirstOffset})
 		time.Sleep(flushInterval + time.Second)
@@ -166,7 +166,7 @@ func TestCloseGrace(t *testing.T) {
 		defer c.Close() //nolint:errcheck // never fails
 		cs := startConsumer(t, c, ConsumerOptions{
 			From: remoting.FromFirstOffset, CloseGrace: 2 * time.Second,
-			Handler: func(ctx context.Context, _ []message.Ext) Result {
+			Handler: func(ctx context.Context, _ message.Ext) Result {
 				<-ctx.Done()
 				return RetryLater()
 			},
@@ -187,7 +187,7 @@ func TestCloseGrace(t *testing.T) {
 // end.
 func TestFlowControl(t *testing.T) {
 	for name, opts := range map[string]ConsumerOptions{
-		"count": {MaxQueued: 10, pullMax: 4},
+		"count": {maxQueued: 10, pullMax: 4},
 		"bytes": {maxCacheBytes: 1000, pullMax: 4},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -203,11 +203,11 @@ func TestFlowControl(t *testing.T) {
 				var got collector
 				opts.From, opts.concurrency = remoting.FromFirstOffset, 3
 				running := make(chan struct{}, 3)
-				opts.Handler = func(ctx context.Context, ms []message.Ext) Result {
+				opts.Handler = func(ctx context.Context, m message.Ext) Result {
 					running <- struct{}{} // a fourth one would not get by
 					<-gate
 					<-running
-					return got.handle(ctx, ms)
+					return got.handle(ctx, m)
 				}
 				startConsumer(t, c, opts)
 				time.Sleep(time.Minute)
@@ -247,7 +247,7 @@ func TestFlushDoesNotOvertakeReset(t *testing.T) {
 		c := cl.client("c1")
 		defer c.Close() //nolint:errcheck // never fails
 		var handled atomic.Int32
-		wait := func(ctx context.Context, _ []message.Ext) Result {
+		wait := func(ctx context.Context, _ message.Ext) Result {
 			if handled.Add(1) > 12 {
 				<-ctx.Done() // after the reset nothing gets on
 			}
@@ -292,7 +292,7 @@ func TestResultOfLostQueue(t *testing.T) {
 		defer c2.Close() //nolint:errcheck // never fails
 		gate := make(chan struct{})
 		var got collector
-		startConsumer(t, c1, ConsumerOptions{From: remoting.FromFirstOffset, Handler: func(context.Context, []message.Ext) Result {
+		startConsumer(t, c1, ConsumerOptions{From: remoting.FromFirstOffset, Handler: func(context.Context, message.Ext) Result {
 			<-gate
 			return RetryLater()
 		}})

@@ -220,7 +220,7 @@ func TestLiveConsume(t *testing.T) {
 	other, _ := live(t)
 	box1, box2 := newInbox(), newInbox()
 	opts := ConsumerOptions{Group: group, Subscriptions: map[string]Expression{topic: {}}, From: remoting.FromFirstOffset}
-	opts.Handler = func(_ context.Context, ms []message.Ext) Result { box1.add(ms...); return Consumed() }
+	opts.Handler = func(_ context.Context, m message.Ext) Result { box1.add(m); return Consumed() }
 	cs1 := liveConsumer(t, c, opts)
 	box1.wait(t, "made")
 	// What is not committed when the second member comes may be delivered to both.
@@ -233,7 +233,7 @@ func TestLiveConsume(t *testing.T) {
 		}
 		base.Sleep(t.Context(), 100*time.Millisecond)
 	}
-	opts.Handler = func(_ context.Context, ms []message.Ext) Result { box2.add(ms...); return Consumed() }
+	opts.Handler = func(_ context.Context, m message.Ext) Result { box2.add(m); return Consumed() }
 	cs2 := liveConsumer(t, other, opts)
 	share := func(cs *Consumer) (n int) {
 		for _, q := range cs.Queues() {
@@ -307,8 +307,7 @@ func TestLiveRetry(t *testing.T) {
 	group := "C" + topic
 	liveConsumer(t, c, ConsumerOptions{
 		Group: group, Subscriptions: map[string]Expression{topic: {}}, From: remoting.FromFirstOffset, MaxReconsumeTimes: 2,
-		Handler: func(_ context.Context, ms []message.Ext) Result {
-			m := ms[0]
+		Handler: func(_ context.Context, m message.Ext) Result {
 			if m.Topic != topic {
 				t.Errorf("topic %s", m.Topic)
 			}
@@ -365,11 +364,11 @@ func TestLiveOrderly(t *testing.T) {
 	box := newInbox()
 	opts := ConsumerOptions{
 		Group: "C" + topic, Subscriptions: map[string]Expression{topic: {}}, From: remoting.FromFirstOffset, Orderly: true,
-		Handler: func(_ context.Context, ms []message.Ext) Result {
-			if string(ms[0].Body) == "5" && ms[0].ReconsumeTimes == 0 {
+		Handler: func(_ context.Context, m message.Ext) Result {
+			if string(m.Body) == "5" && m.ReconsumeTimes == 0 {
 				return Suspend(100 * time.Millisecond)
 			}
-			box.add(ms...)
+			box.add(m)
 			return Consumed()
 		},
 	}
@@ -402,11 +401,11 @@ func TestLiveFilter(t *testing.T) {
 	tags, sql := newInbox(), newInbox()
 	liveConsumer(t, c, ConsumerOptions{
 		Group: "C1" + topic, Subscriptions: map[string]Expression{topic: Tags("a", "c")}, From: remoting.FromFirstOffset,
-		Handler: func(_ context.Context, ms []message.Ext) Result { tags.add(ms...); return Consumed() },
+		Handler: func(_ context.Context, m message.Ext) Result { tags.add(m); return Consumed() },
 	})
 	liveConsumer(t, c, ConsumerOptions{
 		Group: "C2" + topic, Subscriptions: map[string]Expression{topic: SQL("n > 1 AND TAGS <> 'a'")}, From: remoting.FromFirstOffset,
-		Handler: func(_ context.Context, ms []message.Ext) Result { sql.add(ms...); return Consumed() },
+		Handler: func(_ context.Context, m message.Ext) Result { sql.add(m); return Consumed() },
 	})
 	for i, tag := range []string{"a", "b", "c", "Aa", "BB", "a"} {
 		mustSend(t, p, &message.Message{Topic: topic, Body: fmt.Append(nil, tag, i),
@@ -416,7 +415,7 @@ func TestLiveFilter(t *testing.T) {
 	sql.wait(t, "c2", "Aa3", "BB4")
 	_, err := NewConsumer(t.Context(), c, ConsumerOptions{
 		Group: "C3" + topic, Subscriptions: map[string]Expression{topic: SQL("n >")},
-		Handler: func(context.Context, []message.Ext) Result { return Consumed() },
+		Handler: func(context.Context, message.Ext) Result { return Consumed() },
 	})
 	if !hasCode(err, remoting.CodeSubscriptionParseFailed) {
 		t.Errorf("broken condition: %v", err)
@@ -441,7 +440,7 @@ func TestLiveTransaction(t *testing.T) {
 	box := newInbox()
 	liveConsumer(t, c, ConsumerOptions{
 		Group: "C" + topic, Subscriptions: map[string]Expression{topic: {}}, From: remoting.FromFirstOffset,
-		Handler: func(_ context.Context, ms []message.Ext) Result { box.add(ms...); return Consumed() },
+		Handler: func(_ context.Context, m message.Ext) Result { box.add(m); return Consumed() },
 	})
 	for body, state := range map[string]TransactionState{
 		"yes": TransactionCommit, "no": TransactionRollback, "ask-yes": TransactionUnknown, "ask-no": TransactionUnknown,
@@ -476,10 +475,10 @@ func TestLiveRequestReply(t *testing.T) {
 	ready := newInbox()
 	liveConsumer(t, other, ConsumerOptions{
 		Group: "C" + topic, Subscriptions: map[string]Expression{topic: {}}, From: remoting.FromFirstOffset,
-		Handler: func(ctx context.Context, ms []message.Ext) Result {
-			ready.add(ms...)
-			if string(ms[0].Body) != "made" {
-				if _, err := answerer.Reply(ctx, &ms[0], append([]byte("re: "), ms[0].Body...)); err != nil {
+		Handler: func(ctx context.Context, m message.Ext) Result {
+			ready.add(m)
+			if string(m.Body) != "made" {
+				if _, err := answerer.Reply(ctx, &m, append([]byte("re: "), m.Body...)); err != nil {
 					t.Error(err)
 				}
 			}
@@ -508,7 +507,7 @@ func TestLiveBroadcast(t *testing.T) {
 		boxes = append(boxes, box)
 		liveConsumer(t, member, ConsumerOptions{
 			Group: "C" + topic, Subscriptions: map[string]Expression{topic: {}}, From: remoting.FromFirstOffset, Broadcast: true,
-			Handler: func(_ context.Context, ms []message.Ext) Result { box.add(ms...); return Consumed() },
+			Handler: func(_ context.Context, m message.Ext) Result { box.add(m); return Consumed() },
 		})
 	}
 	for i := range 4 {

@@ -116,9 +116,9 @@ func TestOrderlyHandOver(t *testing.T) {
 		defer c2.Close() //nolint:errcheck // never fails
 		gate := make(chan struct{})
 		var got1, got2 collector
-		handle1 := func(ctx context.Context, ms []message.Ext) Result {
+		handle1 := func(ctx context.Context, m message.Ext) Result {
 			<-gate
-			return got1.handle(ctx, ms)
+			return got1.handle(ctx, m)
 		}
 		startConsumer(t, c1, ConsumerOptions{Handler: handle1, Orderly: true, From: remoting.FromFirstOffset})
 		synctest.Wait()
@@ -215,7 +215,7 @@ func TestNothingIsCommittedWithoutLock(t *testing.T) {
 		c := cl.client("c1")
 		defer c.Close() //nolint:errcheck // never fails
 		startConsumer(t, c, ConsumerOptions{Orderly: true, From: remoting.FromFirstOffset,
-			Handler: func(context.Context, []message.Ext) Result {
+			Handler: func(context.Context, message.Ext) Result {
 				time.Sleep(lockLife + 10*time.Second)
 				return Consumed()
 			}})

@@ -64,7 +64,7 @@ func (cs *Consumer) waitRoom(ctx context.Context, q *queue) error {
 		switch {
 		case cs.opts.Orderly && !q.locked():
 			look = lockPoll
-		case q.queued() < cs.opts.MaxQueued && cs.cached.Load() < cs.opts.maxCacheBytes:
+		case q.queued() < cs.opts.maxQueued && cs.cached.Load() < cs.opts.maxCacheBytes:
 			return nil
 		}
 		t := time.NewTimer(look)

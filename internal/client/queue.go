@@ -35,19 +35,10 @@ type queue struct {
 		dropped bool // results of handlers are ignored from now on
 		next    int64
 		waiting []message.Ext // ordered by offset
-		handed  map[*work]struct{}
-		count   int   // messages that wait or were handed out
-		bytes   int64 // of their bodies
+		handed  map[*message.Ext]struct{}
+		bytes   int64 // of the bodies of both
 		locked  time.Time
 	}
-}
-
-// work is what was handed out to one handler.
-type work struct {
-	ms    []message.Ext
-	first int64 // the lowest offset
-	count int
-	bytes int64
 }
 
 func newQueue(mq remoting.MessageQueue, sub remoting.Subscription, offset int64) *queue {
@@ -55,7 +46,7 @@ func newQueue(mq remoting.MessageQueue, sub remoting.Subscription, offset int64)
 		mq: mq, sub: sub, arrived: make(chan struct{}, 1), room: make(chan struct{}, 1), committing: make(chan struct{}, 1), committed: -1,
 	}
 	q.mu.next = offset
-	q.mu.handed = make(map[*work]struct{})
+	q.mu.handed = make(map[*message.Ext]struct{})
 	return q
 }
 
@@ -70,7 +61,6 @@ func (q *queue) put(ms []message.Ext, next int64) (bytes int64) {
 		bytes += int64(len(ms[i].Body))
 	}
 	q.mu.waiting = append(q.mu.waiting, ms...)
-	q.mu.count += len(ms)
 	q.mu.bytes += bytes
 	q.mu.next = next
 	if len(ms) > 0 {
@@ -79,21 +69,18 @@ func (q *queue) put(ms []message.Ext, next int64) (bytes int64) {
 	return bytes
 }
 
-// take waits for messages and hands out up to n of them; nil when ctx ends.
-func (q *queue) take(ctx context.Context, n int) *work {
+// take waits for a message and hands it out; nil when ctx ends.
+func (q *queue) take(ctx context.Context) *message.Ext {
 	for {
 		q.mu.Lock()
-		if k := min(n, len(q.mu.waiting)); k > 0 {
-			w := &work{ms: q.mu.waiting[:k:k], first: int64(q.mu.waiting[0].QueueOffset), count: k}
-			for i := range w.ms {
-				w.bytes += int64(len(w.ms[i].Body))
-			}
-			if q.mu.waiting = q.mu.waiting[k:]; len(q.mu.waiting) == 0 {
+		if len(q.mu.waiting) > 0 {
+			m := &q.mu.waiting[0]
+			if q.mu.waiting = q.mu.waiting[1:]; len(q.mu.waiting) == 0 {
 				q.mu.waiting = nil
 			}
-			q.mu.handed[w] = struct{}{}
+			q.mu.handed[m] = struct{}{}
 			q.mu.Unlock()
-			return w
+			return m
 		}
 		q.mu.Unlock()
 		select {
@@ -104,14 +91,13 @@ func (q *queue) take(ctx context.Context, n int) *work {
 	}
 }
 
-// done marks the messages of w as handled and returns the bytes freed.
-func (q *queue) done(w *work) (bytes int64) {
+// done marks m as handled and returns the bytes freed.
+func (q *queue) done(m *message.Ext) (bytes int64) {
 	q.mu.Lock()
-	delete(q.mu.handed, w)
-	q.mu.count -= w.count
-	q.mu.bytes -= w.bytes
+	delete(q.mu.handed, m)
+	q.mu.bytes -= int64(len(m.Body))
 	if !q.mu.dropped {
-		bytes = w.bytes
+		bytes = int64(len(m.Body))
 	}
 	q.mu.Unlock()
 	base.Signal(q.room)
@@ -126,8 +112,8 @@ func (q *queue) consumed() int64 {
 	if len(q.mu.waiting) > 0 {
 		low = min(low, int64(q.mu.waiting[0].QueueOffset))
 	}
-	for w := range q.mu.handed {
-		low = min(low, w.first)
+	for m := range q.mu.handed {
+		low = min(low, int64(m.QueueOffset))
 	}
 	return low
 }
@@ -141,7 +127,7 @@ func (q *queue) next() int64 {
 func (q *queue) queued() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.mu.count
+	return len(q.mu.waiting) + len(q.mu.handed)
 }
 
 // drop makes the queue ignore further results of handlers, and returns the bytes
@@ -184,7 +170,7 @@ func (q *queue) info() remoting.ProcessQueueInfo {
 	defer q.mu.Unlock()
 	p := remoting.ProcessQueueInfo{
 		CommitOffset: consumed, CachedMsgMinOffset: consumed, CachedMsgMaxOffset: max(q.mu.next-1, consumed),
-		CachedMsgCount: int32(q.mu.count), CachedMsgSizeInMiB: int32(q.mu.bytes >> 20), Locked: locked, Dropped: q.mu.dropped,
+		CachedMsgCount: int32(len(q.mu.waiting) + len(q.mu.handed)), CachedMsgSizeInMiB: int32(q.mu.bytes >> 20), Locked: locked, Dropped: q.mu.dropped,
 		LastPullTimestamp: q.lastPull.Load(), LastConsumeTimestamp: q.lastHandle.Load(),
 	}
 	if !q.mu.locked.IsZero() {

@@ -148,12 +148,12 @@ func (c *Client) consumeDirectly(ctx context.Context, _ *remoting.Conn, req *rem
 		return nil, ctx.Err()
 	}
 	began := time.Now()
-	res := cs.opts.Handler(ctx, cs.restore(all))
+	res := cs.opts.Handler(ctx, cs.restore(all)[0])
 	<-cs.slots
 	answer := remoting.ConsumeDirectlyResult{
 		Order: cs.opts.Orderly, AutoCommit: true, Result: remoting.ConsumedLater, SpentTimeMills: time.Since(began).Milliseconds(),
 	}
-	if res.kind == resultConsumed {
+	if !res.failed {
 		answer.Result = remoting.ConsumedSuccess
 	}
 	return handler.BodyResponse(&answer), nil
