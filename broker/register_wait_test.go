@@ -83,7 +83,7 @@ func took(do func()) time.Duration {
 }
 
 // TestNameServersThatHang: only the requests that make a topic wait for name
-// servers, for less than their clients have patience, and everybody else goes on.
+// servers, for less than the clients' timeout, and other requests go on.
 func TestNameServersThatHang(t *testing.T) {
 	for name, servers := range map[string]map[string]time.Duration{
 		"silent":                   {"a": hang},

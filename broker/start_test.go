@@ -99,7 +99,7 @@ func TestStartCancelled(t *testing.T) {
 	opts := Options{Dir: "/store", Config: NewConfig(), FS: memfs.New(), Store: smallStore()}
 	opts.Config.ListenPort = 0
 	b, err := Start(ctx, opts)
-	if err == nil { // an empty store is opened before anybody looks
+	if err == nil { // an empty store is opened before the context is checked
 		stopBroker(t, b)
 	} else if !errors.Is(err, context.Canceled) {
 		t.Errorf("error %v", err)

@@ -31,7 +31,7 @@ func TestTopicMadeAgain(t *testing.T) {
 		before := time.Now()
 		r.ok(remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{Topic: "T"}, nil)
 		if resp := await(t, held); resp.Code != remoting.CodeTopicNotExist || time.Since(before) > time.Second {
-			t.Errorf("who waited got %v after %v", resp, time.Since(before))
+			t.Errorf("the held pull got %v after %v", resp, time.Since(before))
 		}
 		r.createTopic("T", 2)
 		ends := func() (first, end int64) {

@@ -229,7 +229,7 @@ func TestTable(t *testing.T) {
 			lines("C broker-b 0="+a[2], "T2: broker-b/4/4/6", "T3: broker-b/4/4/6")},
 		{"a heartbeat counts", []step{reg(master), wait(100 * time.Second), alive("C", "broker-a", a[0]), wait(100 * time.Second)},
 			lines("C broker-a 0="+a[0], "T1: broker-a/4/4/6", "T2: broker-a/4/4/6")},
-		{"a heartbeat of somebody else does not", []step{
+		{"a heartbeat of another broker does not", []step{
 			reg(master), wait(100 * time.Second), alive("C", "broker-a", a[1]), alive("D", "broker-a", a[0]), alive("C", "broker-b", a[0]), wait(100 * time.Second)}, ""},
 		{"a registration counts", []step{reg(master), wait(100 * time.Second), reg(master), wait(100 * time.Second)},
 			lines("C broker-a 0="+a[0], "T1: broker-a/4/4/6", "T2: broker-a/4/4/6")},

@@ -144,7 +144,7 @@ func TestProgress(t *testing.T) {
 	}
 }
 
-// TestInUse checks that a store which somebody has open is not blamed for what
+// TestInUse checks that a store that is open is not blamed for what
 // is being written.
 func TestInUse(t *testing.T) {
 	d := smallStore(t)

@@ -26,8 +26,8 @@ const (
 	exitFailed = 3 // could not run
 )
 
-// exitError ends a command with a code. A nil err ends it silently: what there
-// was to say has been said.
+// exitError ends a command with a code. A nil err ends it silently: the command
+// has printed its result.
 type exitError struct {
 	code int
 	err  error

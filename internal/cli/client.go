@@ -36,7 +36,7 @@ func (f *clientFlags) addTLS(cmd *cobra.Command, use string) {
 	fl := cmd.Flags()
 	fl.BoolVar(&f.tls, "tls", false, use)
 	fl.StringVar(&f.ca, "tls-ca", "", use+", and trust the certificates in this PEM `file` instead of the system's")
-	fl.BoolVar(&f.skipVerify, "tls-skip-verify", false, use+", and trust anybody")
+	fl.BoolVar(&f.skipVerify, "tls-skip-verify", false, use+", and accept any certificate")
 }
 
 // connect returns a client of the cluster. Close it.

@@ -82,7 +82,7 @@ func (c *console) Write(p []byte) (int, error) {
 	return n, c.err
 }
 
-// writeError returns the error of Write, for commands that did not look.
+// writeError returns the error of Write, for commands that did not check it.
 func (c *console) writeError() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -204,8 +204,8 @@ func (m *meter) show(step string, done, total int64, unit string) {
 	fmt.Fprintln(m.c.stderr, line)
 }
 
-// input is the standard input, interruptible. A user who forgot about it is
-// told what the command waits for.
+// input is the standard input, interruptible. On a terminal it prints
+// what the command waits for.
 func (a *app) input(ctx context.Context, what string) io.ReadCloser {
 	if isTerminal(a.stdin) {
 		a.note("reading %s from the terminal; Ctrl-D ends it", what)

@@ -72,8 +72,8 @@ func (r *replayer) put(ctx context.Context, m *message.Ext) error {
 // compressed.
 const compressionFlags message.SysFlag = 0x701
 
-// The topic after whose model brokers make others, and the queues that one gets
-// on each broker when a message for it comes.
+// The template of topics that a send creates, and the queues that such a topic
+// gets on each broker.
 const (
 	templateTopic = "TBW102"
 	madeQueues    = 4

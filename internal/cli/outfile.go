@@ -12,7 +12,7 @@ import (
 )
 
 // outFile is a file for results that becomes whole at once: until finish it is
-// called FILE.part, so that nobody takes a part for the whole.
+// called FILE.part, so that a part is not mistaken for the whole.
 type outFile struct {
 	name string
 	f    *os.File
@@ -109,6 +109,6 @@ func (o *outFile) finish() error {
 
 // abandon leaves the part as it is, to be gone on with.
 func (o *outFile) abandon() {
-	_ = o.w.Flush() // what is cut by a full disk, resuming cuts off
+	_ = o.w.Flush() // resuming drops a record that a full disk has cut
 	o.f.Close()
 }

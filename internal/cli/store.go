@@ -53,8 +53,8 @@ func (a *app) options(o *gantry.Options, dir string) error {
 	if err := o.Validate(); err != nil {
 		return usagef("%v", err)
 	}
-	// What makes a broker fast takes memory, and disk, that a command for one
-	// look or a few messages has no use for. The bytes are the same without.
+	// These options cost memory and disk and gain nothing in a short command.
+	// They do not change the bytes that are written.
 	o.TransientStorePool, o.WarmUpFiles, o.LockMemory = false, false, false
 	return nil
 }
@@ -69,7 +69,7 @@ func rawFlag(cmd *cobra.Command, raw *bool) {
 	cmd.Flags().BoolVar(raw, "raw", false, "leave compressed bodies as they are stored")
 }
 
-// refuseHeld fails when somebody holds the store in dir.
+// refuseHeld fails when a process holds the store in dir.
 func (a *app) refuseHeld(dir, hint string) error {
 	holder, err := gantry.LockHolder(dir, a.fs)
 	if err == nil && holder != "" {
@@ -79,7 +79,7 @@ func (a *app) refuseHeld(dir, hint string) error {
 }
 
 // readOptions returns options for a store that is only looked at; with live
-// also while somebody else holds it.
+// also while another process holds it.
 func (a *app) readOptions(dir string, live bool) (gantry.Options, error) {
 	o := gantry.Options{ReadOnly: true, Live: live, NoDelay: true}
 	if err := a.options(&o, dir); err != nil {

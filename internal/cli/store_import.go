@@ -55,7 +55,7 @@ time, and the end says how many did.
 With --namesrv and without DIR the messages are sent to the brokers of a
 cluster, in the order of the lines, each to the queue of the same number as far
 as there is one: so that what a dead broker has left can be consumed. They get
-the time of now. Refused are messages that are a broker's own, such as delayed
+the current time. Refused are messages that are a broker's own, such as delayed
 ones that were still waiting, and those that were not committed.
 
 Lines that cannot be stored are refused with their number and the reason, the
@@ -86,7 +86,7 @@ the command ends. One that was interrupted says how to go on.`,
 			return usagef("--from-line %d is no line", first)
 		}
 		if keepTimes && len(args) == 0 {
-			return usagef("--keep-times is for DIR: servers give messages the time of now")
+			return usagef("--keep-times is for DIR: servers give messages the current time")
 		}
 		i := importer{a: a, keepTimes: keepTimes, meter: a.meter(), next: first, halves: make(map[message.PhysicalOffset]message.PhysicalOffset)}
 		open := func() io.ReadCloser { return a.input(ctx, "messages") }

@@ -126,7 +126,7 @@ stop was not clean.`,
 		if err != nil {
 			return err
 		}
-		o, err := a.readOptions(args[0], true) // who holds it was looked at
+		o, err := a.readOptions(args[0], true) // openToRead has checked the lock
 		if err != nil {
 			return err
 		}

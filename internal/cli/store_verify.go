@@ -60,7 +60,7 @@ func (a *app) storeVerify() *cobra.Command {
 		Use:   "verify",
 		Short: "Check a store directory against the format's invariants",
 		Long: `Reads every record, queue unit and index entry and compares them with each
-other. A sentence says how it turned out; then comes each finding, with file and
+other. The first line is the verdict; then comes each finding, with file and
 offset, what it means for messages and which command mends it. --quick looks at
 names, lengths and ends only; --deep also names each message that some key of it
 does not lead to, and looks into batches. It works on directories that cannot be
@@ -93,7 +93,7 @@ opened, and changes nothing. Exits with 1 when a finding has severity error.`,
 			if !a.json {
 				list = append(list, f)
 			} else if err := a.printJSON(jsonFinding(f)); err != nil {
-				cancel(err) // nobody reads on
+				cancel(err) // the output is closed
 			}
 		}
 		sum, err := check.Run(ctx, co, report)
@@ -221,7 +221,7 @@ func (a *app) printFindings(list []check.Finding) error {
 
 var severityColor = map[check.Severity]color{check.Info: faint, check.Warning: yellow, check.Error: red}
 
-// printVerdict says in one sentence how it turned out, and then what was found;
+// printVerdict prints the verdict in one sentence, and then the findings;
 // for machines it is the last object.
 func (a *app) printVerdict(s check.Summary, list []check.Finding, quick bool) error {
 	if a.json {
@@ -259,7 +259,7 @@ func (a *app) printVerdict(s check.Summary, list []check.Finding, quick bool) er
 	return a.printFindings(list)
 }
 
-// mends is the command that mends most of what is worse than information.
+// mends returns the most thorough command that a warning or an error advises.
 func mends(list []check.Finding) string {
 	best, rank := "", 0
 	for _, f := range list {

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// noteZone warns of a time zone in the environment that nobody knows. The
+// noteZone warns of an unknown time zone in the environment. The
 // process then runs in UTC, and hours of the day mean something else than the
 // operator thinks.
 func (a *app) noteZone() {

@@ -47,7 +47,7 @@ func TestTransaction(t *testing.T) {
 				a.topic("T", 1)
 				cl.answer(addrA, remoting.ReqSendMessageV2, func(ctx context.Context, conn *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
 					if len(cl.requests(addrA, remoting.ReqHeartBeat)) == 0 {
-						t.Error("a half message comes before the broker knows whom to ask")
+						t.Error("a half message comes before the broker knows the producer")
 					}
 					if test.answer == nil {
 						return remoting.Later, nil

@@ -55,16 +55,16 @@ func TestOrderly(t *testing.T) {
 			t.Errorf("%d messages given back", n)
 		}
 		// Locked now, and refreshed every 20 s; unlocked at the end.
-		if who := a.lockedBy("G", a.mq("T", 0)); who != "c1" {
-			t.Errorf("locked by %q", who)
+		if holder := a.lockedBy("G", a.mq("T", 0)); holder != "c1" {
+			t.Errorf("locked by %q", holder)
 		}
 		if n := len(cl.requests(addrA, remoting.ReqLockBatchMQ)); n < 4 {
 			t.Errorf("%d lock requests in a minute", n)
 		}
 		cs.Close() //nolint:errcheck // never fails
 		for _, mq := range []remoting.MessageQueue{a.mq("T", 0), a.mq("T", 1), a.mq("%RETRY%G", 0)} {
-			if who := a.lockedBy("G", mq); who != "" {
-				t.Errorf("%v is still locked by %s", mq, who)
+			if holder := a.lockedBy("G", mq); holder != "" {
+				t.Errorf("%v is still locked by %s", mq, holder)
 			}
 		}
 		if offset, _ := a.committed("G", a.mq("T", 0)); offset != 3 {
@@ -124,16 +124,16 @@ func TestOrderlyHandOver(t *testing.T) {
 		synctest.Wait()
 		cs2 := startConsumer(t, c2, ConsumerOptions{Handler: got2.handle, Orderly: true, From: remoting.FromFirstOffset})
 		time.Sleep(10 * time.Second)
-		if who := a.lockedBy("G", mq); who != "c1" || len(got2.bodies()) != 0 || slices.Contains(cs2.Queues(), mq) {
-			t.Fatalf("locked by %s, the other got %v", who, got2.bodies())
+		if holder := a.lockedBy("G", mq); holder != "c1" || len(got2.bodies()) != 0 || slices.Contains(cs2.Queues(), mq) {
+			t.Fatalf("locked by %s, the other got %v", holder, got2.bodies())
 		}
 		close(gate)
 		time.Sleep(20 * time.Second)
 		if s := got1.sorted() + "|" + got2.sorted(); s != "1|2" {
 			t.Errorf("got %s", s)
 		}
-		if who := a.lockedBy("G", mq); who != "c2" {
-			t.Errorf("locked by %s", who)
+		if holder := a.lockedBy("G", mq); holder != "c2" {
+			t.Errorf("locked by %s", holder)
 		}
 	})
 }
@@ -251,8 +251,8 @@ func TestCloseWhileLocking(t *testing.T) {
 		time.Sleep(time.Second + lockTimeout/4)
 		cs.Close() //nolint:errcheck // never fails
 		time.Sleep(lockTimeout)
-		if who := a.lockedBy("G", a.mq("T", 0)); who != "" {
-			t.Errorf("locked by %s", who)
+		if holder := a.lockedBy("G", a.mq("T", 0)); holder != "" {
+			t.Errorf("locked by %s", holder)
 		}
 	})
 }

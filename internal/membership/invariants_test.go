@@ -35,7 +35,7 @@ func broken(r *Registry) string {
 		}
 		paid[i.payer] += cost
 		if i.payer.members[name] == nil {
-			return fmt.Sprintf("who pays for %s is not in it", name)
+			return fmt.Sprintf("the payer of %s is not a member", name)
 		}
 	}
 	if problem := brokenRoster(&r.Members.mu.roster, paid, unpaid); problem != "" {

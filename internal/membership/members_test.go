@@ -190,7 +190,7 @@ func TestSubscriptions(t *testing.T) {
 	beat(t, r, a, consumers("x", push("G", sub("V", "p", 2), sub("V", "q", 3), sub("V", "r", 1))))
 	have("a topic twice", "V q")
 	hangUp(r, a)
-	have("they outlive who sent them", "V q")
+	have("they outlive their sender", "V q")
 	hangUp(r, b)
 	have("but not the group")
 

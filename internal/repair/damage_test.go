@@ -51,10 +51,10 @@ func TestDamages(t *testing.T) {
 			if i%2 == 1 {
 				lost = LostPlaceholder
 			}
-			t.Run(damage.rule+" "+damage.name+"/"+name, func(t *testing.T) {
+			t.Run(damage.name+"/"+name, func(t *testing.T) {
 				d.tb = t
 				got := d.judge(b, damage.found, damage.stays, lost)
-				key := damage.rule + " | " + damage.name
+				key := damage.name
 				if table[key] == nil {
 					table[key] = &tally{}
 				}
@@ -70,10 +70,10 @@ func TestDamages(t *testing.T) {
 		}
 	}
 	if *allDamages {
-		fmt.Fprintln(os.Stdout, "\n| rule | damage | stores | found | mended |\n|---|---|---|---|---|")
+		fmt.Fprintln(os.Stdout, "\n| damage | stores | found | mended |\n|---|---|---|---|")
 		for _, damage := range damages {
-			if c := table[damage.rule+" | "+damage.name]; c != nil {
-				fmt.Fprintf(os.Stdout, "| %s | %s | %d | %d | %d |\n", damage.rule, damage.name, c.cases, c.found, c.mended)
+			if c := table[damage.name]; c != nil {
+				fmt.Fprintf(os.Stdout, "| %s | %d | %d | %d |\n", damage.name, c.cases, c.found, c.mended)
 			}
 		}
 	}

@@ -133,7 +133,7 @@ func (r *repairer) repair(ctx context.Context) (err error) {
 		return err
 	}
 	if err := r.refuseHeld(); err != nil {
-		return fmt.Errorf("somebody opened the store while it was read: %w", err)
+		return fmt.Errorf("another process opened the store while it was read: %w", err)
 	}
 	return nil
 }
