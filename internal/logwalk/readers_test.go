@@ -247,6 +247,7 @@ func TestReadersAgreeOnALog(t *testing.T) {
 		{"damaged time before damage", func(l *testLog) { l.record(21)[atTime+1]++; clear(l.record(22)) }, 24, 24, true},
 		{"damaged time before damage that ends a file", func(l *testLog) { l.record(18)[atTime+1]++; clear(l.record(19)) }, 24, 24, true},
 		{"stale records", func(l *testLog) {
+			binary.BigEndian.PutUint64(l.record(11)[atTime:], startTime+1000) // repair does not trust a single time
 			binary.BigEndian.PutUint64(l.record(12)[atTime:], startTime+1000)
 			l.record(13)[atMagic]++
 		}, 13, 12, false},

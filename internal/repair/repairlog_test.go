@@ -131,3 +131,35 @@ func TestFileBehindTheEnd(t *testing.T) {
 		}
 	}
 }
+
+// TestDamagedTimeBeforeDamage: one store time that is a little too late does not
+// make the records behind damage stale, in its own file or in the next.
+func TestDamagedTimeBeforeDamage(t *testing.T) {
+	const fileSize, perFile = 4096, 5
+	for _, zeroed := range []int{2, perFile - 1} {
+		fsys := memfs.New()
+		for file := range 2 {
+			p := make([]byte, 0, fileSize)
+			for i := file * perFile; i < (file+1)*perFile; i++ {
+				rec, err := new(message.Encoder).Append(nil, &message.Message{Topic: "T", Body: []byte("x")})
+				if err != nil {
+					t.Fatal(err)
+				}
+				time := now2024() + int64(i)
+				if i == zeroed-1 {
+					time += 1 << 15
+				}
+				message.Patch(rec, message.QueueOffset(i), message.PhysicalOffset(file*fileSize+len(p)), time)
+				if i == zeroed {
+					clear(rec)
+				}
+				p = append(p, rec...)
+			}
+			writeLogFile(t, fsys, int64(file*fileSize), p[:fileSize])
+		}
+		sum, err := Repair(t.Context(), Options{Dir: "/s", Out: "/n", Store: gantry.Options{FS: fsys, Now: now2024}})
+		if err != nil || sum.Messages != 2*perFile-1 {
+			t.Errorf("record %d zeroed: %+v, %v, want all other messages", zeroed, sum, err)
+		}
+	}
+}
