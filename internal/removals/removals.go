@@ -120,6 +120,21 @@ func (l *logFiles) read(g logwalk.Segment, pos, n int64) []byte {
 	return b
 }
 
+// head returns the beginning of a segment's first record, or nil if that record
+// is damaged.
+func (l *logFiles) head(g logwalk.Segment) []byte {
+	f, err := logwalk.Open(l.fsys, g.Path(l.dirs...), nil)
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+	w := logwalk.Walker{Options: logwalk.Options{Check: logwalk.Checksums}}
+	if w.Reset(f, g.Start, g.Size); w.At(g.Start).Kind != logwalk.Record {
+		return nil
+	}
+	return l.read(g, g.Start, message.MinRecordSize)
+}
+
 // seal returns the checksum of an entry and of the beginning of the file in which
 // the log ended. That is a record's header, with its times, hosts and body CRC.
 func (l *logFiles) seal(topic string, end int64) (seal uint32, ok bool) {
@@ -129,10 +144,10 @@ func (l *logFiles) seal(topic string, end int64) (seal uint32, ok bool) {
 	}
 	g := l.segments[i]
 	if l.heads[g] == nil {
-		l.heads[g] = l.read(g, g.Start, message.MinRecordSize)
+		l.heads[g] = l.head(g)
 	}
 	head := l.heads[g]
-	if head == nil || logwalk.Frame(head, g.Start, g.End()).Kind != logwalk.Record {
+	if head == nil {
 		return 0, false
 	}
 	return crc32.ChecksumIEEE(fmt.Appendf(nil, "%s %d %s", topic, end, head)), true

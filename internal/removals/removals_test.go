@@ -1,7 +1,6 @@
 package removals
 
 import (
-	"encoding/binary"
 	"errors"
 	"path/filepath"
 	"slices"
@@ -22,13 +21,16 @@ func write(t *testing.T, fsys vfs.FS, name string, data []byte) {
 }
 
 // writeLog writes the file from 1000 to 2000, with records at 1000 and 1100 that
-// consist of fill besides their frames.
+// have bodies of fill.
 func writeLog(t *testing.T, fsys vfs.FS, fill byte) {
-	data := append(slices.Repeat([]byte{fill}, 200), make([]byte, 800)...)
-	for _, at := range []int{0, 100} {
-		binary.BigEndian.PutUint32(data[at:], 100)
-		binary.BigEndian.PutUint32(data[at+4:], message.MagicV1)
-		binary.BigEndian.PutUint64(data[at+28:], uint64(1000+at))
+	rec, err := new(message.Encoder).Append(nil, &message.Message{Topic: "T", Body: slices.Repeat([]byte{fill}, 8)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	data := make([]byte, 1000)
+	for _, at := range []message.PhysicalOffset{0, 100} {
+		message.Patch(rec, 0, 1000+at, 1)
+		copy(data[at:], rec)
 	}
 	write(t, fsys, logDirs[0]+"/00000000000000001000", data)
 }

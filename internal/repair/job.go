@@ -110,13 +110,17 @@ func openLog(fsys vfs.FS, dirs []string, fileSize int64) (*commitlog.Log, commit
 	return commitlog.Open(commitlog.Options{FS: fsys, Dirs: dirs, FileSize: fileSize, WriteWithoutMmap: true, CreateInline: true})
 }
 
-// openNewLog opens the log of the new store.
-func (j *job) openNewLog(fileSize int64) (*commitlog.Log, error) {
-	var dirs []string
+// newLogDirs returns the directories of the new store's log.
+func (j *job) newLogDirs() (dirs []string) {
 	for _, rel := range slices.Compact(slices.Clone(j.logRel)) {
 		dirs = append(dirs, j.out.at(rel))
 	}
-	log, _, err := openLog(j.fs, dirs, fileSize)
+	return dirs
+}
+
+// openNewLog opens the log of the new store.
+func (j *job) openNewLog(fileSize int64) (*commitlog.Log, error) {
+	log, _, err := openLog(j.fs, j.newLogDirs(), fileSize)
 	return log, err
 }
 

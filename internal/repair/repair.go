@@ -9,6 +9,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/commitlog"
 	"github.com/gantrymq/gantry/internal/derive"
+	"github.com/gantrymq/gantry/internal/removals"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -132,10 +133,22 @@ func (r *repairer) repair(ctx context.Context) (err error) {
 	if err := r.copyRest(ctx, quarantineDir+"/earlier", append([]string{"commitlog", "scrub.json"}, derivedParts...)); err != nil {
 		return err
 	}
+	if err := r.resealRemovals(); err != nil {
+		return err
+	}
 	if err := r.refuseHeld(); err != nil {
 		return fmt.Errorf("another process opened the store while it was read: %w", err)
 	}
 	return nil
+}
+
+// resealRemovals ties the removed topics to the new log, in which a filler may
+// have replaced the record that a seal covers.
+func (r *repairer) resealRemovals() error {
+	if len(r.removed) == 0 {
+		return nil
+	}
+	return removals.Save(r.fs, r.out.path, r.newLogDirs(), r.removed)
 }
 
 // deriveOnce makes queues, index and checkpoint from the new log. done is false

@@ -368,3 +368,60 @@ func TestPredictMissingFile(t *testing.T) {
 		t.Errorf("%d records would be set aside, want %d", p.SetAside, want)
 	}
 }
+
+// TestRepairKeepsRemovals damages the record that ties a removal to its log. The
+// log has five records of the removed topics Gone and Again each, then two of Again.
+func TestRepairKeepsRemovals(t *testing.T) {
+	for _, tt := range []struct {
+		name   string
+		offset int64 // in the first record
+	}{{"magic", 4}, {"body CRC", posBodyCRC + 1}, {"body", 88}} {
+		t.Run(tt.name, func(t *testing.T) {
+			must := func(err error) {
+				t.Helper()
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			o := gantry.Options{FS: memfs.New(), Now: now2024, CommitLogFileSize: 4096, ConsumeQueueFileSize: 200, NoIndex: true}
+			s, err := gantry.Open(t.Context(), "/s", &o)
+			must(err)
+			put := func(topic, body string, n int) {
+				for range n {
+					_, err := s.Put(t.Context(), &message.Message{Topic: topic, Body: []byte(body)})
+					must(err)
+				}
+			}
+			for _, topic := range []string{"Gone", "Again"} {
+				put(topic, "old", 5)
+				must(s.RemoveTopic(t.Context(), topic))
+			}
+			put("Again", "new", 2)
+			must(s.Close())
+			f, err := o.FS.Open("/s/commitlog/00000000000000000000", vfs.ReadWrite)
+			must(err)
+			_, err = f.WriteAt([]byte{1}, tt.offset)
+			must(errors.Join(err, f.Close()))
+
+			_, err = Repair(t.Context(), Options{Dir: "/s", Out: "/n", Store: o})
+			must(err)
+			s, err = gantry.Open(t.Context(), "/n", &o)
+			must(err)
+			defer s.Close()
+			for topic, want := range map[string]string{"Gone": "", "Again": "newnew"} {
+				first, _, _ := s.QueueRange(topic, 0) // 0 without a queue
+				res, err := s.Get(topic, 0, first, gantry.GetOptions{})
+				must(err)
+				got := ""
+				for _, r := range res.Records {
+					m, err := message.Decode(r.Bytes)
+					must(err)
+					got += string(m.Body)
+				}
+				if got != want {
+					t.Errorf("%s has the bodies %q, want %q", topic, got, want)
+				}
+			}
+		})
+	}
+}
