@@ -41,7 +41,7 @@ func broken(r *Registry) string {
 	if problem := brokenRoster(&r.Members.mu.roster, paid, unpaid); problem != "" {
 		return "consumers: " + problem
 	}
-	for id, h := range r.Producers.mu.byClient {
+	for id, h := range r.Producers.byClient {
 		if r.Producers.mu.holders[h.conn] != h || h.client.ID != id {
 			return fmt.Sprintf("producer %s is where %s is", id, h.client.ID)
 		}

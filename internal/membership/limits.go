@@ -31,13 +31,10 @@ type FieldError struct {
 func (e *FieldError) Error() string { return e.Field + ": " + e.Reason }
 
 func checkName(field, name string, limit int) error {
-	switch {
-	case name == "":
+	if name == "" {
 		return &FieldError{field, "missing"}
-	case len(name) > limit:
-		return &FieldError{field, fmt.Sprintf("%d bytes, at most %d", len(name), limit)}
 	}
-	return nil
+	return checkLen(field, len(name), limit, "bytes")
 }
 
 func checkLen(field string, n, limit int, what string) error {

@@ -262,7 +262,7 @@ func TestMemoryReturns(t *testing.T) {
 		if s := r.Stats(); s != (Stats{}) {
 			t.Fatalf("after all connections have closed: %+v", s)
 		}
-		if n := len(r.Members.mu.holders) + len(r.Producers.mu.holders) + len(r.Producers.mu.byClient) + len(r.Locks.mu.groups); n != 0 {
+		if n := len(r.Members.mu.holders) + len(r.Producers.mu.holders) + len(r.Producers.byClient) + len(r.Locks.mu.groups); n != 0 {
 			t.Fatalf("%d entries are left", n)
 		}
 	}

@@ -2,7 +2,6 @@ package membership
 
 import (
 	"log/slog"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -12,12 +11,8 @@ import (
 
 // Members are the consumer groups (upstream: ConsumerManager).
 type Members struct {
+	lockedRoster[consumerGroup]
 	log *slog.Logger
-
-	mu struct {
-		sync.RWMutex
-		roster[consumerGroup]
-	}
 }
 
 // consumerGroup is the state of a consumer group besides its members
@@ -261,29 +256,4 @@ func (g *consumerGroup) agree(hb *remoting.Heartbeat, changed bool) bool {
 		g.fingerprint = f
 		return differs
 	}
-}
-
-func (ms *Members) unregister(conn Conn, clientID, groupName string) []Change {
-	ms.mu.Lock()
-	defer ms.mu.Unlock()
-	return ms.mu.unregister(conn, clientID, groupName)
-}
-
-func (ms *Members) connClosed(conn Conn) []Change {
-	ms.mu.Lock()
-	defer ms.mu.Unlock()
-	return ms.mu.connClosed(conn)
-}
-
-func (ms *Members) expire(since time.Time) ([]Change, []Conn) {
-	ms.mu.Lock()
-	defer ms.mu.Unlock()
-	return ms.mu.expire(since)
-}
-
-// holds reports whether conn has memberships.
-func (ms *Members) holds(conn Conn) bool {
-	ms.mu.RLock()
-	defer ms.mu.RUnlock()
-	return ms.mu.holders[conn] != nil
 }

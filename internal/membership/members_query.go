@@ -64,13 +64,6 @@ func (ms *Members) GroupsOf(topic string) []string {
 	return names
 }
 
-// Groups returns the groups that have members, in order.
-func (ms *Members) Groups() []string {
-	ms.mu.RLock()
-	defer ms.mu.RUnlock()
-	return ms.mu.names()
-}
-
 // ClientIDs returns the client ids of a group, in order and each once (38);
 // nil if there is no such group. The result must not be changed.
 func (ms *Members) ClientIDs(groupName string) []string {
@@ -101,16 +94,6 @@ func (ms *Members) Find(groupName, clientID string) (Member, bool) {
 		}
 	}
 	return Member{}, false
-}
-
-// Of returns the members of a group, ordered by client id.
-func (ms *Members) Of(groupName string) []Member {
-	ms.mu.RLock()
-	defer ms.mu.RUnlock()
-	if g := ms.mu.groups[groupName]; g != nil {
-		return g.list()
-	}
-	return nil
 }
 
 // A ConsumerGroup is what the heartbeats of a consumer group say of it as a

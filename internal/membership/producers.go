@@ -1,7 +1,6 @@
 package membership
 
 import (
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -11,14 +10,11 @@ import (
 
 // Producers are the producer groups (upstream: ProducerManager).
 type Producers struct {
-	mu struct {
-		sync.RWMutex
-		roster[producerGroup]
+	lockedRoster[producerGroup]
 
-		// byClient has the connection over which a client last sent a
-		// heartbeat with producers.
-		byClient map[string]*holder[producerGroup]
-	}
+	// byClient has the connection over which a client last sent a
+	// heartbeat with producers. mu guards it.
+	byClient map[string]*holder[producerGroup]
 }
 
 type producerGroup struct {
@@ -28,7 +24,7 @@ type producerGroup struct {
 func newProducers(opts *Options) *Producers {
 	ps := new(Producers)
 	ps.mu.roster = newRoster[producerGroup](Producer, opts.maxBytes, opts.maxConnBytes)
-	ps.mu.byClient = make(map[string]*holder[producerGroup])
+	ps.byClient = make(map[string]*holder[producerGroup])
 	ps.mu.left = ps.leftLocked
 	return ps
 }
@@ -36,8 +32,8 @@ func newProducers(opts *Options) *Producers {
 // leftLocked forgets where a client is when its last membership ends there.
 func (ps *Producers) leftLocked(m *member[producerGroup]) {
 	h := m.holder
-	if len(h.members) == 0 && ps.mu.byClient[h.client.ID] == h {
-		delete(ps.mu.byClient, h.client.ID)
+	if len(h.members) == 0 && ps.byClient[h.client.ID] == h {
+		delete(ps.byClient, h.client.ID)
 	}
 }
 
@@ -76,8 +72,8 @@ func (ps *Producers) heartbeat(conn Conn, c Client, producers []remoting.Produce
 	if err := ps.checkLocked(conn, &c, producers); err != nil {
 		return nil, err
 	}
-	if h := ps.mu.holders[conn]; h != nil && h.client.ID != c.ID && ps.mu.byClient[h.client.ID] == h {
-		delete(ps.mu.byClient, h.client.ID)
+	if h := ps.mu.holders[conn]; h != nil && h.client.ID != c.ID && ps.byClient[h.client.ID] == h {
+		delete(ps.byClient, h.client.ID)
 	}
 	for i := range producers {
 		m, isNew, before := ps.mu.join(conn, c, producers[i].GroupName, now)
@@ -87,34 +83,9 @@ func (ps *Producers) heartbeat(conn Conn, c Client, producers []remoting.Produce
 		if isNew {
 			changes = append(changes, Change{Role: Producer, Kind: Joined, Group: m.group.name, ClientID: c.ID})
 		}
-		ps.mu.byClient[c.ID] = m.holder
+		ps.byClient[c.ID] = m.holder
 	}
 	return changes, nil
-}
-
-func (ps *Producers) unregister(conn Conn, clientID, groupName string) []Change {
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
-	return ps.mu.unregister(conn, clientID, groupName)
-}
-
-func (ps *Producers) connClosed(conn Conn) []Change {
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
-	return ps.mu.connClosed(conn)
-}
-
-func (ps *Producers) expire(since time.Time) ([]Change, []Conn) {
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
-	return ps.mu.expire(since)
-}
-
-// holds reports whether conn has memberships.
-func (ps *Producers) holds(conn Conn) bool {
-	ps.mu.RLock()
-	defer ps.mu.RUnlock()
-	return ps.mu.holders[conn] != nil
 }
 
 // Client returns the connection of a client that has producers: where a reply
@@ -122,7 +93,7 @@ func (ps *Producers) holds(conn Conn) bool {
 func (ps *Producers) Client(clientID string) (Conn, bool) {
 	ps.mu.RLock()
 	defer ps.mu.RUnlock()
-	h := ps.mu.byClient[clientID]
+	h := ps.byClient[clientID]
 	if h == nil || closed(h.conn) {
 		return nil, false
 	}
@@ -146,23 +117,6 @@ func (ps *Producers) Pick(groupName string) (Member, bool) {
 		}
 	}
 	return Member{}, false
-}
-
-// Of returns the members of a group, ordered by client id.
-func (ps *Producers) Of(groupName string) []Member {
-	ps.mu.RLock()
-	defer ps.mu.RUnlock()
-	if g := ps.mu.groups[groupName]; g != nil {
-		return g.list()
-	}
-	return nil
-}
-
-// Groups returns the groups that have members, in order.
-func (ps *Producers) Groups() []string {
-	ps.mu.RLock()
-	defer ps.mu.RUnlock()
-	return ps.mu.names()
 }
 
 // Connections returns the body of 204, or nil if no member is online.

@@ -140,8 +140,8 @@ func TestProducerMoves(t *testing.T) {
 			equalStrings(t, "members of P", ids, tt.p...)
 			hangUp(e.Registry, e.a)
 			hangUp(e.Registry, e.b)
-			if s := e.Stats(); s != (Stats{}) || len(e.Producers.mu.byClient) != 0 {
-				t.Errorf("left are %+v, %d clients", s, len(e.Producers.mu.byClient))
+			if s := e.Stats(); s != (Stats{}) || len(e.Producers.byClient) != 0 {
+				t.Errorf("left are %+v, %d clients", s, len(e.Producers.byClient))
 			}
 		})
 	}

@@ -88,8 +88,7 @@ func New(opts Options) *Registry {
 		quit:      make(chan struct{}),
 	}
 	r.notifier = newNotifier(notifyWindow, r.toTell, opts.Notify)
-	r.done.Add(1)
-	go r.scan()
+	r.done.Go(func() { base.Every(r.quit, scanInterval, r.expire) })
 	return r
 }
 
@@ -185,11 +184,6 @@ func (r *Registry) tell(changes []Change) {
 			r.notifier.notify(c.Group)
 		}
 	}
-}
-
-func (r *Registry) scan() {
-	defer r.done.Done()
-	base.Every(r.quit, scanInterval, r.expire)
 }
 
 // expire removes silent members and closes connections that are left without

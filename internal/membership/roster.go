@@ -5,11 +5,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 )
 
 // A roster says which client is in which group over which connection. G is
-// what its owner keeps with a group; the owner also has the lock for all of it.
+// what its owner keeps with a group. Its methods need the lock of its lockedRoster.
 type roster[G any] struct {
 	role    Role
 	groups  map[string]*group[G]
@@ -182,41 +183,6 @@ func (r *roster[G]) leave(changes []Change, m *member[G], kind ChangeKind) []Cha
 	return append(changes, Change{Role: r.role, Kind: Gone, Group: g.name, ClientID: m.ID})
 }
 
-// unregister removes a client from a group if it is in it over conn.
-func (r *roster[G]) unregister(conn Conn, clientID, name string) []Change {
-	h := r.holders[conn]
-	if h == nil {
-		return nil
-	}
-	m := h.members[name]
-	if m == nil || m.ID != clientID {
-		return nil
-	}
-	return r.leave(nil, m, Left)
-}
-
-// connClosed removes conn from all groups, in the order of their names.
-func (r *roster[G]) connClosed(conn Conn) (changes []Change) {
-	h := r.holders[conn]
-	if h == nil {
-		return nil
-	}
-	for _, name := range slices.Sorted(maps.Keys(h.members)) {
-		changes = r.leave(changes, h.members[name], Left)
-	}
-	return changes
-}
-
-// expire removes the members not seen since a time, and returns their
-// connections, once for each membership. It looks at no others.
-func (r *roster[G]) expire(since time.Time) (changes []Change, conns []Conn) {
-	for m := r.oldest; m != nil && m.LastSeen.Before(since); m = r.oldest {
-		changes = r.leave(changes, m, Expired)
-		conns = append(conns, m.Conn)
-	}
-	return changes, conns
-}
-
 // link makes m the one that was seen last.
 func (r *roster[G]) link(m *member[G]) {
 	m.older, m.newer = r.newest, nil
@@ -242,14 +208,78 @@ func (r *roster[G]) unlink(m *member[G]) {
 	m.older, m.newer = nil, nil
 }
 
-func (r *roster[G]) names() []string {
-	return slices.Sorted(maps.Keys(r.groups))
+// A lockedRoster is a roster with its lock, and the operations that are the same
+// for consumers and producers.
+type lockedRoster[G any] struct {
+	mu struct {
+		sync.RWMutex
+		roster[G]
+	}
 }
 
-func (g *group[G]) list() []Member {
-	members := make([]Member, len(g.members))
-	for i, m := range g.members {
-		members[i] = m.Member
+// unregister removes a client from a group if it is in it over conn.
+func (r *lockedRoster[G]) unregister(conn Conn, clientID, name string) []Change {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	h := r.mu.holders[conn]
+	if h == nil {
+		return nil
+	}
+	m := h.members[name]
+	if m == nil || m.ID != clientID {
+		return nil
+	}
+	return r.mu.leave(nil, m, Left)
+}
+
+// connClosed removes conn from all groups, in the order of their names.
+func (r *lockedRoster[G]) connClosed(conn Conn) (changes []Change) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	h := r.mu.holders[conn]
+	if h == nil {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(h.members)) {
+		changes = r.mu.leave(changes, h.members[name], Left)
+	}
+	return changes
+}
+
+// expire removes the members not seen since a time, and returns their
+// connections, once for each membership. It looks at no others.
+func (r *lockedRoster[G]) expire(since time.Time) (changes []Change, conns []Conn) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for m := r.mu.oldest; m != nil && m.LastSeen.Before(since); m = r.mu.oldest {
+		changes = r.mu.leave(changes, m, Expired)
+		conns = append(conns, m.Conn)
+	}
+	return changes, conns
+}
+
+// holds reports whether conn has memberships.
+func (r *lockedRoster[G]) holds(conn Conn) bool {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.mu.holders[conn] != nil
+}
+
+// Groups returns the groups that have members, in order.
+func (r *lockedRoster[G]) Groups() []string {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return slices.Sorted(maps.Keys(r.mu.groups))
+}
+
+// Of returns the members of a group, ordered by client id.
+func (r *lockedRoster[G]) Of(groupName string) (members []Member) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	if g := r.mu.groups[groupName]; g != nil {
+		for _, m := range g.members {
+			members = append(members, m.Member)
+		}
 	}
 	return members
 }
