@@ -122,9 +122,8 @@ func readValue[T any, P pointerTo[T]](v []byte, r *bodyReader) (T, error) {
 	return e, r.object(v, P(&e))
 }
 
-// appendMap writes a map in the order that keys yields, each key by quote.
-func appendMap[K comparable, V any](o *object, name string, keys []K, m map[K]V, quote func(K), value func(V)) {
-	o.key(name)
+// writeMap writes a map in the order that keys yields, each key by quote.
+func writeMap[K comparable, V any](o *object, keys []K, m map[K]V, quote func(K), value func(V)) {
 	*o.out = append(*o.out, '{')
 	for i, k := range keys {
 		o.comma(i)
@@ -162,7 +161,8 @@ func (o *object) strMap(name string, p *map[string]string) {
 		})
 		return
 	}
-	appendMap(o, name, sortedKeys(*p), *p, o.quoteText, o.quoteText)
+	o.key(name)
+	writeMap(o, sortedKeys(*p), *p, o.quoteText, o.quoteText)
 }
 
 // optStrMap is a map of texts that is written unless it is nil.
@@ -188,7 +188,8 @@ func put[K comparable, V any](p *map[K]V, k K, v V) {
 // memory; read and write handle one.
 func byText[V any](o *object, name string, p *map[string]V, size int, read func(v []byte) (V, error), write func(V)) {
 	if o.out != nil {
-		appendMap(o, name, sortedKeys(*p), *p, o.quoteText, write)
+		o.key(name)
+		writeMap(o, sortedKeys(*p), *p, o.quoteText, write)
 		return
 	}
 	*p = nil
@@ -275,7 +276,8 @@ func (o *object) addrs(name string, p *map[int64]string) {
 		})
 		return
 	}
-	appendMap(o, name, sortedKeys(*p), *p, o.quoteInt, o.quoteText)
+	o.key(name)
+	writeMap(o, sortedKeys(*p), *p, o.quoteInt, o.quoteText)
 }
 
 // offsets is a map of offsets by queue id.
@@ -300,14 +302,7 @@ func readOffset(p *map[int32]int64, key, value []byte) error {
 }
 
 func (o *object) writeOffsets(m map[int32]int64) {
-	*o.out = append(*o.out, '{')
-	for i, k := range sortedKeys(m) {
-		o.comma(i)
-		o.quoteInt(int64(k))
-		*o.out = append(*o.out, ':')
-		o.int(m[k])
-	}
-	*o.out = append(*o.out, '}')
+	writeMap(o, sortedKeys(m), m, func(id int32) { o.quoteInt(int64(id)) }, o.int)
 }
 
 // offsetsByText is a map of such maps by text.

@@ -44,14 +44,8 @@ func queueMap[V any](o *object, name string, p *map[MessageQueue]V, write func(V
 // writeQueueMap writes a map as fastjson does, with the queue as a bare object,
 // which all clients read.
 func writeQueueMap[V any](o *object, m map[MessageQueue]V, write func(V)) {
-	*o.out = append(*o.out, '{')
-	for i, q := range slices.SortedFunc(maps.Keys(m), compareQueues) {
-		o.comma(i)
-		o.write(&q)
-		*o.out = append(*o.out, ':')
-		write(m[q])
-	}
-	*o.out = append(*o.out, '}')
+	queues := slices.SortedFunc(maps.Keys(m), compareQueues)
+	writeMap(o, queues, m, func(q MessageQueue) { o.write(&q) }, write)
 }
 
 // readQueueMap reads a map in that form, with the queue in a string, or as a
@@ -185,21 +179,8 @@ type ConsumerStatus struct {
 }
 
 func (b *ConsumerStatus) members(o *object) {
-	const name = "consumerTable"
-	if o.out != nil {
-		appendMap(o, name, sortedKeys(b.ConsumerTable), b.ConsumerTable, o.quoteText,
-			func(m map[MessageQueue]int64) { writeQueueMap(o, m, o.int) })
-	} else {
-		b.ConsumerTable = nil
-		o.entries(name, textSize+int64Size, func(key, value []byte) error {
-			client, err := jsonscan.Text(key)
-			if err != nil {
-				return err
-			}
-			m, err := readQueueMap(o.reader, value, readInt64)
-			put(&b.ConsumerTable, client, m)
-			return err
-		})
-	}
+	read := func(v []byte) (map[MessageQueue]int64, error) { return readQueueMap(o.reader, v, readInt64) }
+	write := func(m map[MessageQueue]int64) { writeQueueMap(o, m, o.int) }
+	byText(o, "consumerTable", &b.ConsumerTable, int64Size, read, write)
 	o.queueOffsets("messageQueueTable", &b.MessageQueueTable)
 }

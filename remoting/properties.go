@@ -1,6 +1,7 @@
 package remoting
 
 import (
+	"bytes"
 	"fmt"
 	"strings"
 	"unicode/utf8"
@@ -54,13 +55,6 @@ func ParseProperties(text []byte) (Fields, error) {
 
 func propertySpace(c byte) bool { return c == ' ' || c == '\t' || c == '\f' }
 
-func trimProperty(b []byte) []byte {
-	for len(b) > 0 && propertySpace(b[0]) {
-		b = b[1:]
-	}
-	return b
-}
-
 // propertyLine returns the next line with its continuations joined, empty for
 // blank lines and comments, and what comes behind it.
 func propertyLine(text []byte) (line, rest []byte) {
@@ -76,7 +70,7 @@ func propertyLine(text []byte) (line, rest []byte) {
 				break
 			}
 		}
-		part = trimProperty(part)
+		part = bytes.TrimLeft(part, " \t\f")
 		if first && (len(part) == 0 || part[0] == '#' || part[0] == '!') {
 			return nil, rest
 		}
