@@ -39,7 +39,7 @@ var (
 
 	// ErrUnsupported: the directory uses a storage kind that this store does
 	// not read (RocksDB consume queues, DLedger).
-	ErrUnsupported = errors.New("not supported")
+	ErrUnsupported = base.ErrUnsupported
 )
 
 // CorruptError says where and why stored bytes violate the format.

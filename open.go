@@ -104,7 +104,7 @@ func (s *Store) lockDir() (undo func(), err error) {
 	case missing && (s.opts.NoCreate || s.opts.ReadOnly):
 		return undo, fmt.Errorf("no such directory: %w", fs.ErrNotExist)
 	case !missing:
-		if err := s.refuseOtherEngines(); err != nil {
+		if err := commitlog.RefuseDLedger(s.fs, s.dir); err != nil {
 			return undo, err
 		}
 		if s.opts.NoCreate || s.opts.ReadOnly {
@@ -161,21 +161,6 @@ func (s *Store) findLogDir() error {
 		}
 	}
 	return fmt.Errorf("not a store, no commit log at %s: %w", strings.Join(dirs, ", "), fs.ErrNotExist)
-}
-
-// refuseOtherEngines refuses a directory written by a storage engine that this
-// store does not read.
-func (s *Store) refuseOtherEngines() error {
-	entries, err := s.fs.List(s.dir)
-	if err != nil {
-		return err
-	}
-	for _, e := range entries {
-		if e.IsDir() && strings.HasPrefix(e.Name, "dledger-") {
-			return fmt.Errorf("%s: the commit log is DLedger's: %w", filepath.Join(s.dir, e.Name), ErrUnsupported)
-		}
-	}
-	return nil
 }
 
 // openFiles lists the log and reads the checkpoint. It changes nothing.

@@ -27,6 +27,8 @@ var (
 	// ErrDiskFull: no space left for what was to be written. Nothing was
 	// written; the operation can be repeated when there is space again.
 	ErrDiskFull = errors.New("disk full")
+	// ErrUnsupported: the directory uses a kind of storage that is not read.
+	ErrUnsupported = errors.New("not supported")
 )
 
 // CorruptError says where and why stored bytes violate the format;

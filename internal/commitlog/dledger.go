@@ -1,11 +1,11 @@
 package commitlog
 
 import (
-	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
@@ -17,7 +17,7 @@ func RefuseDLedger(fsys vfs.FS, dir string) error {
 	}
 	for _, e := range entries {
 		if e.IsDir() && strings.HasPrefix(e.Name, "dledger-") {
-			return fmt.Errorf("%s: the commit log is DLedger's: %w", filepath.Join(dir, e.Name), errors.ErrUnsupported)
+			return fmt.Errorf("%s: the commit log is DLedger's: %w", filepath.Join(dir, e.Name), base.ErrUnsupported)
 		}
 	}
 	return nil

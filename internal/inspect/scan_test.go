@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/golden"
 	"github.com/gantrymq/gantry/internal/mappedfile"
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -483,7 +484,7 @@ func TestOpenDLedger(t *testing.T) {
 	if err := fsys.MkdirAll("/s/dledger-n0/data"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Open(Options{FS: fsys, Dir: "/s"}); !errors.Is(err, errors.ErrUnsupported) {
-		t.Errorf("got %v, want %v", err, errors.ErrUnsupported)
+	if _, err := Open(Options{FS: fsys, Dir: "/s"}); !errors.Is(err, gantry.ErrUnsupported) {
+		t.Errorf("got %v, want %v", err, gantry.ErrUnsupported)
 	}
 }

@@ -290,7 +290,7 @@ func TestRepairRefuses(t *testing.T) {
 		t.Errorf("after an interruption: %v", err)
 	}
 	d.must(d.fs.MkdirAll("/s/dledger-n0"))
-	if _, err := Repair(t.Context(), Options{Dir: "/s", Out: "/l", Store: d.options()}); !errors.Is(err, errors.ErrUnsupported) {
+	if _, err := Repair(t.Context(), Options{Dir: "/s", Out: "/l", Store: d.options()}); !errors.Is(err, gantry.ErrUnsupported) {
 		t.Error(err)
 	}
 }
