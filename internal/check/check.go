@@ -144,17 +144,6 @@ type Summary struct {
 	Clean bool
 }
 
-// Count returns the number of findings of a severity.
-func (s *Summary) Count(sev Severity) int {
-	switch sev {
-	case Info:
-		return s.Infos
-	case Warning:
-		return s.Warnings
-	}
-	return s.Errors
-}
-
 // Run checks the store in o.Dir and calls report for each finding, from one
 // goroutine at a time. It only reads. What is wrong with the store, read
 // errors included, is a finding; the error is for what kept Run from doing its

@@ -319,10 +319,6 @@ func TestTexts(t *testing.T) {
 			t.Errorf("got %q, want %q", tt.got, tt.want)
 		}
 	}
-	s := Summary{Infos: 1, Warnings: 2, Errors: 3}
-	if s.Count(Info) != 1 || s.Count(Warning) != 2 || s.Count(Error) != 3 {
-		t.Errorf("counts of %+v", s)
-	}
 }
 
 var _ vfs.FS = tolerant{}
