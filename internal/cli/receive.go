@@ -131,7 +131,7 @@ func position(ctx context.Context, c *client.Client, opts client.ConsumerOptions
 		}
 		offset, err := c.MinOffset(ctx, q)
 		if opts.From == remoting.FromTimestamp {
-			offset, err = c.SearchOffset(ctx, q, opts.FromTime, false)
+			offset, err = c.SearchOffset(ctx, q, opts.FromTime)
 		}
 		if err == nil {
 			_ = c.CommitOffset(ctx, opts.Group, q, offset)

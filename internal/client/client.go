@@ -71,7 +71,7 @@ func New(opts Options) (*Client, error) {
 		opts:    opts,
 		log:     opts.Logger,
 		uniq:    message.NewUniqKeys(localIP(), os.Getpid(), rand.Uint32(), nil),
-		sending: newLimiter(opts.MaxInFlight, opts.MaxInFlightBytes),
+		sending: newLimiter(opts.maxInFlight, opts.maxInFlightBytes),
 		beatNow: make(chan struct{}, 1),
 	}
 	c.routes.init()
@@ -220,11 +220,6 @@ func (c *Client) call(ctx context.Context, addr string, req *remoting.Command, t
 func (c *Client) sign(req *remoting.Command) *remoting.Command {
 	if c.opts.Credentials.AccessKey != "" {
 		req = c.opts.Credentials.sign(req)
-	}
-	if req.Header != c.opts.Header {
-		cmd := *req
-		cmd.Header = c.opts.Header
-		req = &cmd
 	}
 	return req
 }

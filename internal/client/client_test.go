@@ -34,8 +34,6 @@ func TestOptions(t *testing.T) {
 		{"only separators", Options{NameServers: []string{" ; "}}, "no name server"},
 		{"without a port", Options{NameServers: []string{"a"}}, "missing port"},
 		{"negative time", Options{NameServers: ns, Timeout: -1}, "negative"},
-		{"too many in flight", Options{NameServers: ns, MaxInFlight: 1 << 20}, "MaxInFlight"},
-		{"too many bytes in flight", Options{NameServers: ns, MaxInFlightBytes: 1 << 40}, "MaxInFlightBytes"},
 		{"half of the credentials", Options{NameServers: ns, Credentials: Credentials{AccessKey: "x"}}, "secret"},
 	}
 	for _, test := range tests {
@@ -166,7 +164,6 @@ func TestSignedRequests(t *testing.T) {
 		cl.brokers["a"].topic("T", 1)
 		c := cl.client("c1", func(o *Options) {
 			o.Credentials = Credentials{AccessKey: "ak", SecretKey: "sk"}
-			o.Header = remoting.HeaderBinary
 		})
 		defer c.Close() //nolint:errcheck // never fails
 		p := newProducer(t, c, ProducerOptions{})
@@ -183,8 +180,8 @@ func TestSignedRequests(t *testing.T) {
 		for addr, reqs := range cl.calls {
 			for _, req := range reqs {
 				n++
-				if len(req.Ext.Value("Signature")) != 28 || req.Header != remoting.HeaderBinary {
-					t.Errorf("%s: %v with %v, %v", addr, req, req.Ext, req.Header)
+				if len(req.Ext.Value("Signature")) != 28 {
+					t.Errorf("%s: %v with %v", addr, req, req.Ext)
 				}
 			}
 		}

@@ -196,10 +196,10 @@ func TestLiveProduce(t *testing.T) {
 	if res, err := c.Query(ctx, topic, first.MsgID, QueryOptions{Unique: true}); err != nil || len(res.Messages) != 1 {
 		t.Errorf("unique: %d messages, %v", len(res.Messages), err)
 	}
-	if offset, err := c.SearchOffset(ctx, first.Queue, time.Now().Add(time.Hour), false); err != nil || offset < 1 {
+	if offset, err := c.SearchOffset(ctx, first.Queue, time.Now().Add(time.Hour)); err != nil || offset < 1 {
 		t.Errorf("search: %d, %v", offset, err)
 	}
-	if offset, err := c.SearchOffset(ctx, first.Queue, time.Now().Add(-time.Hour), false); err != nil || offset != 0 {
+	if offset, err := c.SearchOffset(ctx, first.Queue, time.Now().Add(-time.Hour)); err != nil || offset != 0 {
 		t.Errorf("search: %d, %v", offset, err)
 	}
 	pulled, err := c.Pull(ctx, PullRequest{Group: "C" + topic, Queue: first.Queue, Offset: first.QueueOffset, Max: 1, Expression: Tags("t")})

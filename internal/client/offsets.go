@@ -19,13 +19,9 @@ func (c *Client) MinOffset(ctx context.Context, q remoting.MessageQueue) (int64,
 }
 
 // SearchOffset returns the offset of the first message of a queue stored at
-// time t or later; with upper, of the last one stored at t or before. Java
-// brokers of 4.9 answer with the one nearest in time.
-func (c *Client) SearchOffset(ctx context.Context, q remoting.MessageQueue, t time.Time, upper bool) (int64, error) {
+// time t or later. Java brokers of 4.9 answer with the one nearest in time.
+func (c *Client) SearchOffset(ctx context.Context, q remoting.MessageQueue, t time.Time) (int64, error) {
 	h := &remoting.SearchOffsetRequest{Topic: q.Topic, QueueID: q.QueueID, Timestamp: t.UnixMilli(), BoundaryType: "lower"}
-	if upper {
-		h.BoundaryType = "upper"
-	}
 	return c.offset(ctx, q, remoting.ReqSearchOffsetByTimestamp, h)
 }
 

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
-	"github.com/gantrymq/gantry/remoting"
 )
 
 // Times that upstream's clients use.
@@ -41,25 +40,17 @@ type Options struct {
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 	// TLS is the configuration of TLS; nil turns it off.
 	TLS *tls.Config
-	// Header is the encoding of our requests' headers.
-	Header remoting.HeaderType
 	// Credentials sign the requests, unless they are empty.
 	Credentials Credentials
-	// MaxInFlight and MaxInFlightBytes bound what all producers of the client
+	// maxInFlight and maxInFlightBytes bound what all producers of the client
 	// have sent and not yet got an answer for: messages or batches, and
-	// their bytes. Further sends wait. 0 means 4096 and 32 MiB.
-	MaxInFlight      int
-	MaxInFlightBytes int64
+	// their bytes. Further sends wait. 0 means 4096 and 32 MiB, which is below
+	// the limits at which a connection of package remoting refuses or closes.
+	maxInFlight      int
+	maxInFlightBytes int64
 	// Logger receives the errors of background work; nil discards them.
 	Logger *slog.Logger
 }
-
-// The limits at which a connection of package remoting refuses or closes. Sends in
-// flight must stay below them.
-const (
-	maxInFlight      = 8192
-	maxInFlightBytes = 48 << 20
-)
 
 // withDefaults returns o with its defaults, or an error for contradictory options.
 func (o Options) withDefaults() (Options, error) {
@@ -83,15 +74,11 @@ func (o Options) withDefaults() (Options, error) {
 		o.ClientID = fmt.Sprintf("%s@%d#%08x", localIP(), os.Getpid(), rand.Uint32())
 	}
 	o.Timeout = cmp.Or(o.Timeout, defaultTimeout)
-	o.MaxInFlight = cmp.Or(o.MaxInFlight, 4096)
-	o.MaxInFlightBytes = cmp.Or(o.MaxInFlightBytes, 32<<20)
+	o.maxInFlight = cmp.Or(o.maxInFlight, 4096)
+	o.maxInFlightBytes = cmp.Or(o.maxInFlightBytes, 32<<20)
 	switch {
 	case o.Timeout < 0:
 		return o, errors.New("a timeout is negative")
-	case o.MaxInFlight < 0 || o.MaxInFlight > maxInFlight:
-		return o, fmt.Errorf("MaxInFlight %d is not within 1 and %d", o.MaxInFlight, maxInFlight)
-	case o.MaxInFlightBytes < 0 || o.MaxInFlightBytes > maxInFlightBytes:
-		return o, fmt.Errorf("MaxInFlightBytes %d is not within 1 and %d", o.MaxInFlightBytes, maxInFlightBytes)
 	case (o.Credentials.AccessKey == "") != (o.Credentials.SecretKey == ""):
 		return o, errors.New("an access key needs a secret key, and the reverse")
 	}

@@ -166,7 +166,7 @@ type outgoing struct {
 	msgID  string
 }
 
-// size returns the bytes that count against MaxInFlightBytes.
+// size returns the bytes that count against maxInFlightBytes.
 func (o *outgoing) size() int64 {
 	return int64(len(o.body)+len(o.header.Properties)) + 512
 }

@@ -290,7 +290,7 @@ func TestNewTopic(t *testing.T) {
 	}
 }
 
-// TestSendAsyncIsBounded: no more than MaxInFlight messages are under way.
+// TestSendAsyncIsBounded: no more than maxInFlight messages are under way.
 func TestSendAsyncIsBounded(t *testing.T) {
 	bubble(t, func(t *testing.T, cl *cluster) {
 		cl.brokers["a"].topic("T", 1)
@@ -299,7 +299,7 @@ func TestSendAsyncIsBounded(t *testing.T) {
 			<-gate
 			return remoting.Later, nil
 		})
-		c := cl.client("c1", func(o *Options) { o.MaxInFlight, o.Timeout = 2, time.Hour })
+		c := cl.client("c1", func(o *Options) { o.maxInFlight, o.Timeout = 2, time.Hour })
 		defer c.Close() //nolint:errcheck // never fails
 		p := newProducer(t, c, ProducerOptions{})
 		results := make(chan error, 10)
@@ -352,7 +352,7 @@ func TestSendOneway(t *testing.T) {
 	bubble(t, func(t *testing.T, cl *cluster) {
 		a := cl.brokers["a"]
 		a.topic("T", 1)
-		c := cl.client("c1", func(o *Options) { o.MaxInFlightBytes = 4 << 10 })
+		c := cl.client("c1", func(o *Options) { o.maxInFlightBytes = 4 << 10 })
 		defer c.Close() //nolint:errcheck // never fails
 		p := newProducer(t, c, ProducerOptions{})
 		for range 100 {

@@ -145,8 +145,7 @@ func TestOffsets(t *testing.T) {
 		}
 		check("max", 3)(c.MaxOffset(ctx, mq))
 		check("min", 0)(c.MinOffset(ctx, mq))
-		check("lower", 1)(c.SearchOffset(ctx, mq, began.Add(time.Second), false))
-		check("upper", 0)(c.SearchOffset(ctx, mq, began.Add(time.Second), true))
+		check("lower", 1)(c.SearchOffset(ctx, mq, began.Add(time.Second)))
 		if got, ok, err := c.ConsumerOffset(ctx, "G", mq); ok || err != nil {
 			t.Errorf("no offset: %d, %v, %v", got, ok, err)
 		}

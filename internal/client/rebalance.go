@@ -254,7 +254,7 @@ func (cs *Consumer) startOffset(ctx context.Context, mq remoting.MessageQueue) (
 	retry := strings.HasPrefix(mq.Topic, message.RetryPrefix)
 	switch {
 	case cs.opts.From == remoting.FromTimestamp && !retry:
-		offset, err = cs.c.SearchOffset(ctx, mq, cs.opts.FromTime, false)
+		offset, err = cs.c.SearchOffset(ctx, mq, cs.opts.FromTime)
 	case cs.opts.From == remoting.FromLastOffset && !retry:
 		offset, err = cs.c.MaxOffset(ctx, mq)
 	default: // of retried messages all

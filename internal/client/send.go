@@ -120,7 +120,7 @@ func (p *Producer) waitWritten(ctx context.Context, size int64) error {
 		return nil
 	}
 	p.onewayBytes.Store(0)
-	for p.c.rc.Stats().QueuedBytes > p.c.opts.MaxInFlightBytes {
+	for p.c.rc.Stats().QueuedBytes > p.c.opts.maxInFlightBytes {
 		if !base.Sleep(ctx, onewayPause) {
 			return ctx.Err()
 		}
