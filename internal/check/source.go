@@ -31,7 +31,6 @@ func (c *checker) show(path string) string {
 type input struct {
 	*logwalk.File
 	c    *checker
-	path string // operating system path
 	file string // for findings
 }
 
@@ -45,7 +44,7 @@ func (c *checker) open(s *sink, path string) *input {
 		s.add(ruleRead, c.show(path), 0, "cannot be opened: %v", err)
 		return nil
 	}
-	return &input{f, c, path, c.show(path)}
+	return &input{f, c, c.show(path)}
 }
 
 // openFile opens a file whose unreadable ranges are reported to s.

@@ -109,9 +109,6 @@ func TestOnlyFills(t *testing.T) {
 	table, _ := openTable(t, small(mem), all)
 	q := table.Get("T", 0)
 	wantState(t, q, state{8, 8, 0})
-	if phy := table.MaxPhysical(); phy != 0 {
-		t.Errorf("MaxPhysical %d", phy)
-	}
 	must(t, q.Put(8, unit(3)))
 	wantState(t, q, state{8, 9, 400})
 	table = reopen(t, table, all)

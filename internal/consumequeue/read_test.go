@@ -62,7 +62,7 @@ func TestConcurrentUse(t *testing.T) {
 			if err := table.Sync(context.Background()); err != nil {
 				t.Error(err)
 			}
-			if _, err := table.DeleteBefore(table.MaxPhysical() / 2); err != nil {
+			if _, err := table.DeleteBefore(table.Get("T", 0).MaxPhysical() / 2); err != nil {
 				t.Error(err)
 			}
 			table.Fingerprint()

@@ -249,7 +249,7 @@ func BenchmarkOpenTable(b *testing.B) {
 	b.ResetTimer()
 	for b.Loop() {
 		table, report := openTable(b, opt, all)
-		if report.Queues != queues || table.MaxPhysical() != units*recordSize {
+		if report.Queues != queues || table.Get("topic-0", 0).MaxPhysical() != units*recordSize {
 			b.Fatalf("%+v", report)
 		}
 	}

@@ -14,7 +14,6 @@ import (
 	"sync/atomic"
 
 	"github.com/gantrymq/gantry/internal/base"
-	"github.com/gantrymq/gantry/message"
 )
 
 // Table is all queues of one kind in a store (RocketMQ: ConsumeQueueStore). An
@@ -181,19 +180,6 @@ func (t *Table) snapshot() []*Queue {
 		qs = append(qs, e.queues...)
 	}
 	return qs
-}
-
-// MaxPhysical is the largest end of a record in any queue, 0 when there is
-// none.
-func (t *Table) MaxPhysical() (phy message.PhysicalOffset) {
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	for _, e := range t.topics {
-		for _, q := range e.queues {
-			phy = max(phy, q.MaxPhysical())
-		}
-	}
-	return phy
 }
 
 // Fingerprint identifies the ends of all queues: how many there are and a hash

@@ -182,9 +182,6 @@ func (t *Topics) System() []string { return slices.Sorted(maps.Keys(t.system)) }
 // Len is the number of topics.
 func (t *Topics) Len() int { return t.table.len() }
 
-// Names returns the names of all topics, sorted.
-func (t *Topics) Names() []string { return sortedKeys(t.table.collect()) }
-
 // Version is the version of the table. It differs after every change.
 func (t *Topics) Version() remoting.DataVersion {
 	t.mu.Lock()

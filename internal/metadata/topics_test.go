@@ -230,7 +230,7 @@ func TestIsBatch(t *testing.T) {
 func TestTableIsACopy(t *testing.T) {
 	topics := mustOpen(t, memfs.New()).topics
 	table := topics.Table()
-	if table.DataVersion != topics.Version() || !slices.Equal(sortedKeys(table.Topics), topics.Names()) || len(table.Topics) != topics.Len() {
+	if table.DataVersion != topics.Version() || !slices.Equal(sortedKeys(table.Topics), sortedKeys(topics.table.collect())) || len(table.Topics) != topics.Len() {
 		t.Error("the table is not the topics")
 	}
 	c := table.Topics["TBW102"]
