@@ -271,8 +271,8 @@ func diskFull(err error) error {
 	return fmt.Errorf("%w: %w", base.ErrDiskFull, err)
 }
 
-// checkRange panics when [off, off+n) is not part of a mapping of size bytes.
-func checkRange(name string, off, n, size int64) {
+// CheckRange panics when [off, off+n) is not part of a mapping of size bytes.
+func CheckRange(name string, off, n, size int64) {
 	if off < 0 || n < 0 || off > size-n {
 		panic(fmt.Sprintf("vfs: range [%d, %d+%d) outside the mapping of %s (%d bytes)", off, off, n, name, size))
 	}

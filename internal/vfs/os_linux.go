@@ -194,7 +194,7 @@ func (m *mapping) WriteAt(p []byte, off int64) (n int, err error) {
 	return copy(dst, p), nil
 }
 
-func (m *mapping) outOfRange(off, n int64) { checkRange(m.name, off, n, int64(len(m.data))) }
+func (m *mapping) outOfRange(off, n int64) { CheckRange(m.name, off, n, int64(len(m.data))) }
 
 // fault turns the recovered value of a memory fault inside the mapping into an
 // error. Any other panic goes on.
@@ -216,7 +216,7 @@ func (m *mapping) fault(op string, r any) error {
 
 // pages returns the bytes of all pages that [off, off+n) touches.
 func (m *mapping) pages(off, n int64) []byte {
-	checkRange(m.name, off, n, int64(len(m.data)))
+	CheckRange(m.name, off, n, int64(len(m.data)))
 	if n == 0 {
 		return nil
 	}

@@ -58,7 +58,7 @@ func (m *mapping) inFile(op string, off, n int64) (int64, error) {
 }
 
 func (m *mapping) ReadAt(p []byte, off int64) (int, error) {
-	checkRange(m.name, off, int64(len(p)), m.length)
+	CheckRange(m.name, off, int64(len(p)), m.length)
 	n, err := m.inFile("read mapped", off, int64(len(p)))
 	if err != nil {
 		return 0, err
@@ -76,7 +76,7 @@ func (m *mapping) ReadAt(p []byte, off int64) (int, error) {
 }
 
 func (m *mapping) WriteAt(p []byte, off int64) (int, error) {
-	checkRange(m.name, off, int64(len(p)), m.length)
+	CheckRange(m.name, off, int64(len(p)), m.length)
 	if !m.writable {
 		return 0, &fs.PathError{Op: "write mapped", Path: m.name, Err: fs.ErrPermission}
 	}
@@ -92,7 +92,7 @@ func (m *mapping) WriteAt(p []byte, off int64) (int, error) {
 }
 
 func (m *mapping) Flush(off, n int64) error {
-	checkRange(m.name, off, n, m.length)
+	CheckRange(m.name, off, n, m.length)
 	if n == 0 || !m.writable {
 		return nil
 	}
@@ -100,23 +100,23 @@ func (m *mapping) Flush(off, n int64) error {
 }
 
 func (m *mapping) Populate(off, n int64) error {
-	checkRange(m.name, off, n, m.length)
+	CheckRange(m.name, off, n, m.length)
 	return nil
 }
 
 func (m *mapping) Advise(off, n int64, _ Advice) error {
-	checkRange(m.name, off, n, m.length)
+	CheckRange(m.name, off, n, m.length)
 	return nil
 }
 
 // LockMemory fails: there is no mapped memory to lock.
 func (m *mapping) LockMemory(off, n int64) error {
-	checkRange(m.name, off, n, m.length)
+	CheckRange(m.name, off, n, m.length)
 	return &fs.PathError{Op: "mlock", Path: m.name, Err: errors.ErrUnsupported}
 }
 
 func (m *mapping) UnlockMemory(off, n int64) error {
-	checkRange(m.name, off, n, m.length)
+	CheckRange(m.name, off, n, m.length)
 	return &fs.PathError{Op: "munlock", Path: m.name, Err: errors.ErrUnsupported}
 }
 

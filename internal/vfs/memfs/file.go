@@ -220,9 +220,7 @@ func (m *mapping) checkLocked(off, n int64) {
 	if m.unmapped {
 		panic("memfs: mapping of " + m.name + " used after Unmap")
 	}
-	if off < 0 || n < 0 || off > m.length-n {
-		panic(fmt.Sprintf("memfs: range [%d, %d+%d) outside the mapping of %s (%d bytes)", off, off, n, m.name, m.length))
-	}
+	vfs.CheckRange(m.name, off, n, m.length)
 }
 
 // faultsLocked reports whether the range has a page behind the end of the file.

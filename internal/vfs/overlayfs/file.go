@@ -2,7 +2,6 @@ package overlayfs
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"maps"
@@ -396,9 +395,7 @@ func (m *mapping) checkLocked(off, n int64) {
 	if m.unmapped {
 		panic("overlayfs: mapping of " + m.file.name + " used after Unmap")
 	}
-	if off < 0 || n < 0 || off > m.length-n {
-		panic(fmt.Sprintf("overlayfs: range [%d, %d+%d) outside the mapping of %s (%d bytes)", off, off, n, m.file.name, m.length))
-	}
+	vfs.CheckRange(m.file.name, off, n, m.length)
 }
 
 // faultsLocked reports whether the range has a page behind the end of the file.
