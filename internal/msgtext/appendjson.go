@@ -2,6 +2,7 @@ package msgtext
 
 import (
 	"encoding/base64"
+	"slices"
 	"strconv"
 	"unicode/utf8"
 
@@ -133,10 +134,8 @@ func doubled(p message.Properties) bool {
 			more[name] = true
 			continue
 		}
-		for _, o := range names[:n] {
-			if o == name {
-				return true
-			}
+		if slices.Contains(names[:n], name) {
+			return true
 		}
 		if n == len(names) {
 			more = make(map[string]bool, 2*n)
@@ -185,10 +184,6 @@ func AppendString(dst []byte, s string) []byte {
 		}
 		c := s[i]
 		if c < utf8.RuneSelf {
-			if c >= ' ' && c != '"' && c != '\\' {
-				i++
-				continue
-			}
 			dst = append(dst, s[from:i]...)
 			switch c {
 			case '"', '\\':

@@ -1,6 +1,7 @@
 package msgtext
 
 import (
+	"bytes"
 	"encoding/base64"
 	"strconv"
 	"strings"
@@ -74,12 +75,7 @@ func AppendCSV(dst []byte, m *message.Ext, raw bool) []byte {
 // csvExact reports whether a cell gives a text back: readers of CSV make one
 // line end of two characters.
 func csvExact(s []byte) bool {
-	for _, c := range s {
-		if c == '\r' || c == 0 {
-			return false
-		}
-	}
-	return utf8.Valid(s)
+	return bytes.IndexByte(s, '\r') < 0 && bytes.IndexByte(s, 0) < 0 && utf8.Valid(s)
 }
 
 // appendCell appends a cell, in quotes where they are needed.
