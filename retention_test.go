@@ -377,8 +377,11 @@ func TestRetentionByAgeWaitsForDispatch(t *testing.T) {
 
 // Upstream fault C14.
 func TestRetentionHours(t *testing.T) {
+	if hours, err := parseHours("04;16; "); err != nil || hours != [24]bool{4: true, 16: true} {
+		t.Errorf("a list that ends with its separator: %v, %v", hours, err)
+	}
 	c := newSite(t, inMemory)
-	for _, bad := range []string{"4am", "24", "-1", "04;", ";", "04,16", "04:30", " "} {
+	for _, bad := range []string{"4am", "24", "-1", "04;;16", ";", "04,16", "04:30", " "} {
 		c.opts.DeleteWhen = bad
 		s, err := Open(context.Background(), c.dir, c.options())
 		if err == nil {
