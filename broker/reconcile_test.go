@@ -232,6 +232,26 @@ func TestReconcileOffsets(t *testing.T) {
 	}
 }
 
+func TestOffsetsAheadAfterCrash(t *testing.T) {
+	for ahead, want := range map[int64]int64{4: 3, 6012: 0} {
+		r := startRig(t, smallLog, func(o *Options) { o.FS = memfs.NewCrashable(1) })
+		for range 3 {
+			r.send("T", 0, "m")
+		}
+		r.b.groups.Find("G", true)
+		if resp := r.commit("G", "T", 0, ahead); resp.Code != remoting.CodeSuccess {
+			t.Fatal(resp.Remark)
+		}
+		if err := r.b.offsets.Save(); err != nil {
+			t.Fatal(err)
+		}
+		r.crash(memfs.KeepAll)
+		if got, err := r.offset("G", "T", 0); got != want || err != nil {
+			t.Errorf("offset %d became %d, %v, want %d", ahead, got, err, want)
+		}
+	}
+}
+
 func TestCorrectedOffsetsSurviveCrash(t *testing.T) {
 	r := startRig(t, smallLog, func(o *Options) { o.FS, o.Config.FlushOffsetInterval = memfs.NewCrashable(1), time.Hour })
 	r.restartWithFiles("consumerOffset.json", `{"offsetTable":{"T@G":{0:1}}}`)

@@ -193,8 +193,9 @@ func (g *Groups) Reconcile(topics *Topics, offsets *Offsets) {
 // changed. Call it once, before o is shared.
 //
 // A crash can lose messages that were consumed already, so after one such an
-// offset becomes the end of the queue. After a clean stop the offset cannot stem
-// from this queue, and the group begins with the first message.
+// offset becomes the end of the queue. After a clean stop, or when it is ahead by
+// more messages than the queue has, it is taken to stem from another queue, and the
+// group begins with the first message.
 func (o *Offsets) Reconcile(topics *Topics, store Store, crashed bool) (changed bool) {
 	for i := range o.shards {
 		for p, g := range o.shards[i].pairs {
@@ -214,7 +215,7 @@ func (o *Offsets) Reconcile(topics *Topics, store Store, crashed bool) (changed 
 
 // correct moves the offsets in g that are beyond their queue to its end or to its
 // first message.
-func (o *Offsets) correct(p pair, g *groupOffsets, queues []Queue, toEnd bool) (changed bool) {
+func (o *Offsets) correct(p pair, g *groupOffsets, queues []Queue, crashed bool) (changed bool) {
 	byID := make(map[int32]Queue, len(queues))
 	for _, q := range queues {
 		byID[q.ID] = q
@@ -225,7 +226,7 @@ func (o *Offsets) correct(p pair, g *groupOffsets, queues []Queue, toEnd bool) (
 			continue
 		}
 		next := q.First
-		if toEnd {
+		if crashed && at.offset-q.End <= q.End-q.First {
 			next = q.End
 		}
 		o.file.warn("consumer offset is beyond the end of its queue and is set back",
