@@ -2,6 +2,7 @@ package gantry
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,7 +44,7 @@ func (d *scheduler) load(s *Store) error {
 		}
 	})
 	if cause = errors.Join(cause, err); cause != nil {
-		s.warn("offsets of delayed messages, read from %q: %v", used, cause)
+		s.warn("offsets of delayed messages, read from %s: %v", cmp.Or(used, "no file"), cause)
 	}
 	d.levels = d.findLevels()
 	var misfits []string

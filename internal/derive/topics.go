@@ -1,6 +1,7 @@
 package derive
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"path/filepath"
@@ -36,7 +37,7 @@ func BatchTopics(fsys vfs.FS, dir string, warn func(format string, args ...any))
 		}
 	})
 	if cause = errors.Join(cause, err); cause != nil {
-		warn("topic configuration, read from %q: %v", used, cause)
+		warn("topic configuration, read from %s: %v", cmp.Or(used, "no file"), cause)
 	}
 	return batch, listErr
 }

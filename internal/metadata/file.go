@@ -62,7 +62,7 @@ func load[T any](f *file, use func(T)) error {
 		return fmt.Errorf("neither %s nor its .bak can be used: put a good copy in place of the first, or move both away to start without: %w", f.path, err)
 	case used == "":
 		f.missing = true
-		f.logger.Info("no configuration file yet", "file", f.path)
+		f.logger.Debug("no such file yet", "file", f.path)
 	case used == f.path:
 		f.logger.Info("configuration file read", "file", f.path)
 	default:
