@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -328,10 +329,10 @@ type readyJSON struct {
 func (a *app) printReady(s *servers, o *serverOptions) error {
 	r := readyJSON{ProcessID: os.Getpid()}
 	var parts, flags []string
-	open := true
+	var open []bool // for each server, whether other machines reach it
 	if n := s.names.Load(); n != nil {
 		addr := n.Addr()
-		open = open && !addr.Addr().IsLoopback()
+		open = append(open, !addr.Addr().IsLoopback())
 		r.NameServer = addr.String()
 		if addr.Addr().IsUnspecified() {
 			r.NameServer = net.JoinHostPort(o.host, strconv.Itoa(int(addr.Port())))
@@ -339,7 +340,7 @@ func (a *app) printReady(s *servers, o *serverOptions) error {
 		parts = append(parts, "name server "+r.NameServer)
 	}
 	if b := s.broker.Load(); b != nil {
-		open = open && !b.ListensOn().IsLoopback()
+		open = append(open, !b.ListensOn().IsLoopback())
 		r.Broker, r.Data = b.Addr(), b.Store().Dir()
 		parts = append(parts, "broker "+r.Broker, "data "+r.Data)
 		flags = append(flags, "--advertise HOST")
@@ -352,8 +353,12 @@ func (a *app) printReady(s *servers, o *serverOptions) error {
 		return a.printJSON(r)
 	}
 	hint := ""
-	if !open {
-		hint = "; for this machine only, others need " + strings.Join(append([]string{o.addressFlags()}, flags...), " and ")
+	if slices.Contains(open, false) {
+		hint = "; for this machine only"
+		if slices.Contains(open, true) {
+			hint = "; one of the two is for this machine only"
+		}
+		hint += ", others need " + strings.Join(append([]string{o.addressFlags()}, flags...), " and ")
 	}
 	return a.printf("gantry is ready: %s%s\n", strings.Join(parts, ", "), hint)
 }

@@ -50,6 +50,9 @@ func TestReadyLine(t *testing.T) {
 				"for this machine only, others need --listen and --namesrv-listen and --advertise HOST\n"},
 		{"serve, open", append([]string{"serve", "--advertise", "127.0.0.9"}, append(anyPorts, "--listen", "0.0.0.0:0", "--namesrv-listen", "0.0.0.0:0")...),
 			"gantry is ready: name server 127.0.0.9:N, broker 127.0.0.9:N, data /data\n"},
+		{"serve, half open", append([]string{"serve", "--advertise", "127.0.0.9"}, append(anyPorts, "--listen", "0.0.0.0:0")...),
+			"gantry is ready: name server 127.0.0.1:N, broker 127.0.0.9:N, data /data; " +
+				"one of the two is for this machine only, others need --listen and --namesrv-listen and --advertise HOST\n"},
 		{"namesrv", []string{"namesrv", "--data", "/data", "--listen", "127.0.0.1:0"},
 			"gantry is ready: name server 127.0.0.1:N; for this machine only, others need --listen\n"},
 		{"broker", append([]string{"broker", "--namesrv", "127.0.0.1:1", "--data", "/data", "--listen", "127.0.0.1:0"}, smallSizes...),
