@@ -28,6 +28,7 @@ type repairJSON struct {
 	BehindEnd         int64  `json:"messagesBehindEnd"`
 	Corrected         int64  `json:"correctedRecords"`
 	Misplaced         int64  `json:"misplacedRecords"`
+	LostProperties    int64  `json:"recordsWithLostProperties,omitempty"`
 	ChecksumsAdded    int64  `json:"checksumsAdded"`
 	Unreadable        int    `json:"unreadablePlaces"`
 	LeftOut           int    `json:"filesLeftOut"`
@@ -95,7 +96,7 @@ func (a *app) printRepair(out string, s repair.Summary, p *eventPrinter) error {
 	if a.json {
 		return a.printJSON(repairJSON{
 			"summary", out, s.Kept(), s.Messages, s.Units, s.LostMessages, s.Placeholders, s.Damaged, s.DamagedBytes, s.TailBytes, s.BehindEnd,
-			s.Corrected, s.Misplaced, s.ChecksumsAdded, s.Unreadable, s.LeftOut, int64(s.MinOffset), int64(s.EndOffset),
+			s.Corrected, s.Misplaced, s.LostProperties, s.ChecksumsAdded, s.Unreadable, s.LeftOut, int64(s.MinOffset), int64(s.EndOffset),
 		})
 	}
 	var bad []string
@@ -113,6 +114,9 @@ func (a *app) printRepair(out string, s repair.Summary, p *eventPrinter) error {
 		default:
 			bad = append(bad, plural(x.n, x.what))
 		}
+	}
+	if s.LostProperties > 0 {
+		bad = append(bad, plural(s.LostProperties, "message")+" with lost properties (verify the old store for what is known of them)")
 	}
 	if s.TailBytes > 0 {
 		bad = append(bad, fmt.Sprintf("%s cut behind the end of the log", plural(s.TailBytes, "byte")))

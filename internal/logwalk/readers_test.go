@@ -301,3 +301,12 @@ func TestRebuildInPlaceKeepsTheTraceOfLostProperties(t *testing.T) {
 		t.Errorf("got %v, want a refusal that points to verify", err)
 	}
 }
+
+func TestRepairCountsLostProperties(t *testing.T) {
+	l := smallLog(t)
+	clear(l.record(22)[386:])
+	sum, err := repair.Repair(t.Context(), repair.Options{Dir: "/s", Out: "/n", Store: l.store(t)})
+	if err != nil || sum.Kept() || sum.LostProperties != 1 || sum.Messages != 25 {
+		t.Errorf("got %+v, %v", sum, err)
+	}
+}

@@ -51,6 +51,7 @@ type Summary struct {
 	BehindEnd      int64 // messages that queues have behind the end of the log
 	Corrected      int64
 	Misplaced      int64
+	LostProperties int64 // records that are kept with zeros in place of properties
 	ChecksumsAdded int64 // records without a body CRC got one
 	Unreadable     int   // places
 	LeftOut        int   // files
@@ -60,7 +61,7 @@ type Summary struct {
 
 // Kept reports whether nothing was lost.
 func (s *Summary) Kept() bool {
-	return s.LostMessages == 0 && s.Damaged == 0 && s.TailBytes == 0 && s.BehindEnd == 0 && s.Misplaced == 0 && s.Unreadable == 0
+	return s.LostMessages == 0 && s.Damaged == 0 && s.TailBytes == 0 && s.BehindEnd == 0 && s.Misplaced == 0 && s.Unreadable == 0 && s.LostProperties == 0
 }
 
 const quarantineDir = "quarantine"

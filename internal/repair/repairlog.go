@@ -2,6 +2,7 @@ package repair
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/binary"
@@ -35,6 +36,7 @@ type damagedRange struct {
 // walked is the result of copying one log file. Positions are in the log.
 type walked struct {
 	records        int64
+	lostProperties int64 // records whose properties end in zeros
 	checksumsAdded int64 // records that had no body CRC
 	// Store times: of the first and the last record, and the greatest.
 	firstTime, lastTime, newest int64
@@ -169,6 +171,9 @@ func restoreBodyCRC(w *logwalk.Walker, pos, start int64) bool {
 func (w *walked) take(v *message.View, sealed bool) []byte {
 	w.records++
 	w.firstTime, w.lastTime, w.newest = cmp.Or(w.firstTime, v.StoreTimestamp), v.StoreTimestamp, max(w.newest, v.StoreTimestamp)
+	if bytes.HasSuffix(v.PropsBytes(), []byte{0, 0}) {
+		w.lostProperties++
+	}
 	rec := v.Record()
 	if v.BodyCRC == 0 && message.BodyCRC(v.Body()) != 0 {
 		w.checksumsAdded++
@@ -236,6 +241,7 @@ func (r *repairer) joinLog() error {
 			return err
 		}
 		time, r.end = cmp.Or(f.lastTime, time), f.end
+		r.sum.LostProperties += f.lostProperties
 		r.sum.ChecksumsAdded += f.checksumsAdded
 	}
 	for _, f := range r.files[last+1:] {
