@@ -67,7 +67,9 @@ func (d *scheduler) load(s *Store) error {
 		if known || q.Max() > 0 {
 			d.offsets[level] = from
 		}
-		if !fits || !s.recovery.CleanStop || from < q.Max() && d.trace(q, from, anyCopy) == wasDelivered {
+		// A crash alone is no reason to look for copies: it repeats few deliveries,
+		// and the copy of an equal message of another level would cost a message.
+		if known && !fits || s.recovery.CleanStop && (!known || from < q.Max() && d.trace(q, from, anyCopy) == wasDelivered) {
 			d.doubts[level] = d.newDoubt(q, from)
 		}
 		d.next(level, q)

@@ -180,7 +180,7 @@ func TestDelayLevelsShortened(t *testing.T) {
 // TestDelayedTwinsAfterCrash checks that the copy of one message is not taken for
 // that of an equal message which still waits.
 func TestDelayedTwinsAfterCrash(t *testing.T) {
-	for _, file := range []string{"", `{"offsetTable":{1:1}}`, `{"offsetTable":{1:2}}`} {
+	for saved, file := range []string{"", `{"offsetTable":{1:1}}`, `{"offsetTable":{1:2}}`} {
 		for _, props := range [][]string{nil, {"UNIQ_KEY", "same"}} {
 			synctest.Test(t, func(t *testing.T) {
 				mem := memfs.NewCrashable(1)
@@ -192,7 +192,7 @@ func TestDelayedTwinsAfterCrash(t *testing.T) {
 					m.BornTimestamp = 1
 					at = append(at, mustPut(t, s, m))
 				}
-				time.Sleep(time.Second)
+				time.Sleep(10 * time.Second) // both levels are due
 				for _, res := range at[:2] {
 					if err := s.scheduler.deliver(t.Context(), res.PhysicalOffset); err != nil {
 						t.Fatal(err)
@@ -202,8 +202,8 @@ func TestDelayedTwinsAfterCrash(t *testing.T) {
 				writeDelayOffsets(t, crashed, file)
 				s = mustOpen(t, opts.with(func(o *Options) { o.FS = crashed }))
 				time.Sleep(time.Minute)
-				// With the offset 1 it is unknown which of the two copies is the first message's.
-				if n := len(bodies(t, s, "TopicTest", 0, 0)); n != 5 && !(n == 6 && strings.Contains(file, "1:1")) {
+				// Of the two deliveries, those that the file does not have are repeated.
+				if n := len(bodies(t, s, "TopicTest", 0, 0)); n != 5+2-saved {
 					t.Errorf("file %q, properties %q: %d of 5 messages were delivered", file, props, n)
 				}
 				mustClose(t, s)
