@@ -489,7 +489,6 @@ func TestFullDisk(t *testing.T) {
 			mem := memfs.New()
 			mem.SetCapacity(80 << 10)
 			opts := testOptions(mem, 32<<10)
-			opts.ReserveStep = 8 << 10
 			mode.set(&opts)
 			l, _ := startLog(t, opts)
 			want, full := 0, 0

@@ -101,7 +101,6 @@ func Open(opts Options) (*Log, Report, error) {
 		DefaultFileSize: DefaultFileSize,
 		Mapped:          !opts.WriteWithoutMmap,
 		RandomAccess:    opts.RandomAccess,
-		ReserveStep:     opts.ReserveStep,
 		Warm:            opts.Warm,
 		LockMemory:      opts.LockMemory,
 		Logger:          opts.Logger,

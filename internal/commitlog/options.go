@@ -75,7 +75,6 @@ type Options struct {
 
 	// See mappedfile.Options.
 	Warm, LockMemory, RandomAccess bool
-	ReserveStep                    int64
 	// Allocator configures the goroutine that makes files ahead of need;
 	// CreateInline does without it: the append that needs a file makes it.
 	Allocator    mappedfile.AllocatorOptions

@@ -26,7 +26,7 @@ func batchUnit(k int64) BatchUnit {
 }
 
 func smallBatch(fsys vfs.FS) Options {
-	return Options{FS: fsys, Dir: testDir, Kind: Batch, FileSize: 5 * BatchUnitSize, Workers: 2}
+	return Options{FS: fsys, Dir: testDir, Kind: Batch, FileSize: 5 * BatchUnitSize, workers: 2}
 }
 
 func batchContent(tb testing.TB, q *Queue) []BatchUnit {

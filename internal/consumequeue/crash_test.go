@@ -56,7 +56,7 @@ func (l *crashLog) cut(end message.PhysicalOffset) {
 }
 
 func crashOptions(fsys vfs.FS) Options {
-	return Options{FS: fsys, Dir: testDir, ExtDir: testExtDir, FileSize: 15 * UnitSize, ExtFileSize: 300, Workers: 1, MaxOpenFiles: 2, bufferBytes: 400}
+	return Options{FS: fsys, Dir: testDir, ExtDir: testExtDir, FileSize: 15 * UnitSize, ExtFileSize: 300, workers: 1, MaxOpenFiles: 2, bufferBytes: 400}
 }
 
 func withExt(q crashQueue) bool { return q.topic == "Ext" }

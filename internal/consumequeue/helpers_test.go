@@ -37,7 +37,7 @@ func units(from, to int64) (us []Unit) {
 
 // small has five units in a file.
 func small(fsys vfs.FS) Options {
-	return Options{FS: fsys, Dir: testDir, FileSize: 5 * UnitSize, Workers: 2}
+	return Options{FS: fsys, Dir: testDir, FileSize: 5 * UnitSize, workers: 2}
 }
 
 func openTable(tb testing.TB, opt Options, discardFrom message.PhysicalOffset) (*Table, Report) {

@@ -50,7 +50,7 @@ func TestModel(t *testing.T) {
 			FileSize:     rapid.Int64Range(2, 300).Draw(t, "unitsPerFile") * UnitSize,
 			MaxOpenFiles: rapid.IntRange(1, 3).Draw(t, "maxOpenFiles"),
 			bufferBytes:  rapid.Int64Range(1, 3000).Draw(t, "bufferBytes"),
-			Workers:      2,
+			workers:      2,
 		}
 		ctx := context.Background()
 		table, _, err := OpenTable(ctx, opt, all)
@@ -288,7 +288,7 @@ func TestModelBatch(t *testing.T) {
 		opt := Options{
 			FS: memfs.New(), Dir: testDir, Kind: Batch,
 			FileSize: rapid.Int64Range(2, 30).Draw(t, "unitsPerFile") * BatchUnitSize,
-			Workers:  2,
+			workers:  2,
 		}
 		table, _, err := OpenTable(ctx, opt, all)
 		if err != nil {

@@ -88,7 +88,7 @@ func OpenTable(ctx context.Context, opt Options, discardFrom message.PhysicalOff
 	t := newTable(opt, size)
 	qs := make([]*Queue, len(queues))
 	tell := progress(opt.Progress, len(queues))
-	err = base.Parallel(ctx, opt.Workers, len(queues), func(_, i int) error {
+	err = base.Parallel(ctx, opt.workers, len(queues), func(_, i int) error {
 		q := t.newQueue(queues[i].topic, queues[i].id)
 		if err := q.load(&queues[i], int64(discardFrom)); err != nil {
 			return fmt.Errorf("open consume queue %s: %w", q, err)
@@ -149,7 +149,7 @@ func list(ctx context.Context, opt Options, report *Report) ([]listedQueue, erro
 	}
 	found := make([][]listedQueue, len(topics))
 	foreign := make([][]string, len(topics))
-	err = base.Parallel(ctx, opt.Workers, len(topics), func(_, i int) (err error) {
+	err = base.Parallel(ctx, opt.workers, len(topics), func(_, i int) (err error) {
 		found[i], foreign[i], err = listTopic(opt, topics[i])
 		return err
 	})

@@ -50,7 +50,7 @@ func TestFindEnd(t *testing.T) {
 					continue
 				}
 				counting := faultfs.New(mem)
-				opt := Options{FS: counting, Dir: testDir, FileSize: perFile * UnitSize, Workers: 1}
+				opt := Options{FS: counting, Dir: testDir, FileSize: perFile * UnitSize, workers: 1}
 				table, _ := openTable(t, opt, message.PhysicalOffset(discard*recordSize))
 				want := min(n, discard)
 				q := table.Get("T", 0)
@@ -450,7 +450,7 @@ func TestOpenFails(t *testing.T) {
 		ffs := faultfs.New(mem)
 		ffs.Inject(faultfs.Rule{Ops: op, Match: func(c faultfs.Call) bool { return strings.Contains(c.Name, "/T/13") }, Err: faultfs.ErrIO})
 		opt := small(ffs)
-		opt.Workers = 4
+		opt.workers = 4
 		_, _, err := OpenTable(context.Background(), opt, all)
 		if !errors.Is(err, faultfs.ErrIO) || !strings.Contains(err.Error(), "T/13") {
 			t.Errorf("%s fails: %v", op, err)
@@ -467,7 +467,7 @@ func TestProgress(t *testing.T) {
 	must(t, table.Close())
 	var got []int
 	opt := small(mem)
-	opt.Workers = 4
+	opt.workers = 4
 	opt.Progress = func(done, total int) {
 		if total != 2500 {
 			t.Errorf("total %d", total)

@@ -113,9 +113,9 @@ type Options struct {
 	// is a *GapError, because the queue offset in a record may be damaged.
 	// 0 is DefaultMaxGap.
 	MaxGap int64
-	// Workers is the number of goroutines for opening, syncing and trimming.
+	// workers is the number of goroutines for opening, syncing and trimming.
 	// 0 is twice GOMAXPROCS.
-	Workers int
+	workers int
 	// Logger gets warnings about foreign names, sizes and gaps; nil discards.
 	Logger *slog.Logger
 	// OnGap receives the slots [from, to) that a Put left empty. It is called by the
@@ -164,8 +164,8 @@ func (o Options) withDefaults() (Options, error) {
 	if o.MaxGap <= 0 {
 		o.MaxGap = DefaultMaxGap
 	}
-	if o.Workers <= 0 {
-		o.Workers = 2 * runtime.GOMAXPROCS(0)
+	if o.workers <= 0 {
+		o.workers = 2 * runtime.GOMAXPROCS(0)
 	}
 	o.Logger = base.LoggerOrDiscard(o.Logger)
 	return o, nil

@@ -69,7 +69,7 @@ func TestConcurrentUse(t *testing.T) {
 			if _, err := table.Get("T", 0).Read(n/2, make([]Unit, 8)); err != nil && !errors.Is(err, base.ErrNotFound) {
 				t.Error(err)
 			}
-			if open := table.files.len(); open > opt.MaxOpenFiles+2*queues+opt.Workers+8 {
+			if open := table.files.len(); open > opt.MaxOpenFiles+2*queues+opt.workers+8 {
 				t.Errorf("%d open files", open)
 			}
 			select {

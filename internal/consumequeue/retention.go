@@ -77,7 +77,7 @@ func (t *Table) CorrectMin(ctx context.Context, minPhy message.PhysicalOffset) e
 	t.raiseMinPhysical(minPhy)
 	qs := t.snapshot()
 	errs := make([]error, len(qs))
-	err := base.Parallel(ctx, t.opt.Workers, len(qs), func(_, i int) error {
+	err := base.Parallel(ctx, t.opt.workers, len(qs), func(_, i int) error {
 		errs[i] = qs[i].CorrectMin(minPhy)
 		return nil
 	})
@@ -174,7 +174,7 @@ func (q *Queue) TruncateFrom(phy message.PhysicalOffset) error {
 // TruncateFrom is Queue.TruncateFrom for every queue.
 func (t *Table) TruncateFrom(ctx context.Context, phy message.PhysicalOffset) error {
 	qs := t.snapshot()
-	return base.Parallel(ctx, t.opt.Workers, len(qs), func(_, i int) error { return qs[i].TruncateFrom(phy) })
+	return base.Parallel(ctx, t.opt.workers, len(qs), func(_, i int) error { return qs[i].TruncateFrom(phy) })
 }
 
 // TruncateTo takes away the units from queue offset off on; see TruncateFrom.

@@ -268,7 +268,7 @@ func (t *Table) WriteOut() error {
 	}
 	qs := t.pending.takeAll()
 	errs := make([]error, len(qs))
-	base.Parallel(context.Background(), t.opt.Workers, len(qs), func(_, i int) error {
+	base.Parallel(context.Background(), t.opt.workers, len(qs), func(_, i int) error {
 		if errs[i] = qs[i].writeOut(); errs[i] != nil {
 			t.pending.enqueue(qs[i])
 		}
@@ -298,7 +298,7 @@ func (t *Table) Sync(ctx context.Context) error {
 	}
 	qs := t.pending.takeAll()
 	done := make([]bool, len(qs))
-	err := base.Parallel(ctx, t.opt.Workers, len(qs), func(_, i int) error {
+	err := base.Parallel(ctx, t.opt.workers, len(qs), func(_, i int) error {
 		done[i] = true
 		q := qs[i]
 		if err := q.writeOut(); err != nil {
@@ -316,7 +316,7 @@ func (t *Table) Sync(ctx context.Context) error {
 	if err == nil {
 		rs := t.pending.takeUnsynced()
 		done := make([]bool, len(rs))
-		err := base.Parallel(ctx, t.opt.Workers, len(rs), func(_, i int) error {
+		err := base.Parallel(ctx, t.opt.workers, len(rs), func(_, i int) error {
 			done[i] = true
 			return rs[i].sync()
 		})
@@ -338,7 +338,7 @@ func (t *Table) TrimAll(ctx context.Context) error {
 		return err
 	}
 	qs := t.snapshot()
-	return base.Parallel(ctx, t.opt.Workers, len(qs), func(_, i int) error { return qs[i].trim() })
+	return base.Parallel(ctx, t.opt.workers, len(qs), func(_, i int) error { return qs[i].trim() })
 }
 
 // Close writes out and syncs what is pending and closes all files. The first

@@ -48,7 +48,7 @@ type promise struct {
 func crashWorkload(fsys vfs.FS, set func(*Options)) *promise {
 	const size = 2 * PageSize
 	pr := &promise{at: [2]map[int64]int{{}, {}}, cut: -1}
-	opt := Options{FS: fsys, Dirs: []string{testDir}, FileSize: size, Mapped: true, ReserveStep: PageSize}
+	opt := Options{FS: fsys, Dirs: []string{testDir}, FileSize: size, Mapped: true, reserveStep: PageSize}
 	set(&opt)
 	if opt.Alloc != nil {
 		defer opt.Alloc.Close()

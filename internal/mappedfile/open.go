@@ -71,9 +71,9 @@ func OpenQueue(opt Options) (*Queue, Report, error) {
 	if opt.FS == nil || len(opt.Dirs) == 0 {
 		return nil, rep, errors.New("open segments: no file system or no directory given")
 	}
-	if opt.FileSize < 0 || opt.DefaultFileSize < 0 || opt.ReserveStep < 0 {
+	if opt.FileSize < 0 || opt.DefaultFileSize < 0 || opt.reserveStep < 0 {
 		return nil, rep, fmt.Errorf("open segments: negative size: file size %d, default %d, reserve step %d",
-			opt.FileSize, opt.DefaultFileSize, opt.ReserveStep)
+			opt.FileSize, opt.DefaultFileSize, opt.reserveStep)
 	}
 	entries, err := listSegments(opt, &rep)
 	if err != nil {
@@ -107,7 +107,7 @@ func newQueue(opt Options, size int64, entries []segmentEntry, rep Report) *Queu
 			fs:          opt.FS,
 			mapped:      opt.Mapped,
 			random:      opt.RandomAccess,
-			reserveStep: opt.ReserveStep,
+			reserveStep: opt.reserveStep,
 			alloc:       opt.Alloc,
 			log:         base.LoggerOrDiscard(opt.Logger),
 		},

@@ -41,9 +41,9 @@ type Options struct {
 	// RandomAccess advises the system against reading ahead (RocketMQ:
 	// dataReadAheadEnable=false).
 	RandomAccess bool
-	// ReserveStep is how many bytes have their blocks reserved at a time in
+	// reserveStep is how many bytes have their blocks reserved at a time in
 	// front of the writer; 0 means 16 MiB.
-	ReserveStep int64
+	reserveStep int64
 	// Warm stores a zero byte into each page of a new file, whose blocks are
 	// then all reserved (RocketMQ: warmMapedFileEnable).
 	Warm bool

@@ -8,7 +8,7 @@ import (
 )
 
 // EnsureAllocated reserves the blocks of the file up to position upTo, and
-// some more: the next ReserveStep bytes, so that it seldom has work to do. No
+// some more: the next reserveStep bytes, so that it seldom has work to do. No
 // space is an error that wraps base.ErrDiskFull; then nothing has changed and
 // the call may be repeated. Append calls it itself; a caller that must not
 // fail half way calls it before it begins.
