@@ -14,7 +14,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// TestTopicAdmin: 17, 18, 21, 215, 305, 351.
+// TestTopicAdmin creates, lists and deletes topics.
 func TestTopicAdmin(t *testing.T) {
 	r := startRig(t)
 	get := func(name string) *remoting.TopicConfig {
@@ -96,7 +96,7 @@ func TestTopicAdmin(t *testing.T) {
 	r.refused(remoting.CodeInvalidParameter, remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{}, nil)
 }
 
-// TestGroupAdmin: 200, 201, 207, 225, 352.
+// TestGroupAdmin creates, lists and deletes groups.
 func TestGroupAdmin(t *testing.T) {
 	r := startRig(t)
 	r.createTopic("T", 1)

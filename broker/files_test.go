@@ -35,7 +35,7 @@ func writeFile(t testing.TB, fsys vfs.FS, name string, data []byte) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer f.Close() //nolint:errcheck // Sync tells
+	defer f.Close() //nolint:errcheck // a failure shows in Sync
 	if err := f.Truncate(0); err != nil {
 		t.Fatal(err)
 	}

@@ -62,7 +62,7 @@ func TestTooManyConnections(t *testing.T) {
 	b := startTCP(t, func(o *Options) { o.Limits.MaxConns = most })
 	ping := frameOf(t, remoting.ReqGetMaxOffset, 1, &remoting.MaxOffsetRequest{Topic: "T", Committed: true}, nil)
 	works := func(nc net.Conn) bool {
-		nc.SetDeadline(time.Now().Add(limit)) //nolint:errcheck // the read tells
+		nc.SetDeadline(time.Now().Add(limit)) //nolint:errcheck // a failure shows in the read
 		if _, err := nc.Write(ping); err != nil {
 			return false
 		}
@@ -152,7 +152,7 @@ func TestNeverReads(t *testing.T) {
 		nc := dialTCP(t, b)
 		wg.Go(func() {
 			for range 200 { // until it is closed, or not read any more
-				nc.SetWriteDeadline(time.Now().Add(2 * time.Second)) //nolint:errcheck // the write tells
+				nc.SetWriteDeadline(time.Now().Add(2 * time.Second)) //nolint:errcheck // a failure shows in the write
 				if _, err := nc.Write(append(slices.Clone(pull), query...)); err != nil {
 					return
 				}
@@ -184,7 +184,7 @@ func TestNeverReads(t *testing.T) {
 	close(stop)
 	<-done
 	// Queued answers, one beyond the bound for each connection at most; answers
-	// that are being made; garbage that the collector lets be.
+	// that are being made; garbage that is not collected yet.
 	bound := uint64(2 * (4*queued + 20*(12<<20) + ops.MaxPulls*(2<<20) + ops.MaxQueries*(24<<20)))
 	grown := max(most, before) - before
 	if grown > bound {
@@ -240,7 +240,7 @@ func TestJSONBombs(t *testing.T) {
 				t.Errorf("%s to %s took %v", name, remoting.RequestName(code), took)
 			}
 			runtime.ReadMemStats(&heap)
-			// All that was ever taken, with what slices were before they grew.
+			// The total of allocations includes the arrays that slices have outgrown.
 			if used := heap.TotalAlloc - before; used > 80*uint64(len(bomb))+32<<20 {
 				t.Errorf("%s to %s took %d MiB for %d KiB", name, remoting.RequestName(code), used>>20, len(bomb)>>10)
 			}
@@ -254,7 +254,7 @@ func TestJSONBombs(t *testing.T) {
 	}
 }
 
-// hostileNames are no names of topics and groups, or such of none.
+// hostileNames are invalid or unknown as names of topics and groups.
 var hostileNames = []string{
 	"", ".", "..", "../x", "a/b", `a\b`, "a\x00b", "a b", "a.b", "\xff", "%RETRY%", "%DLQ%", "%RETRY%../x", "a@b", "a\x01b\x02",
 	strings.Repeat("x", 128), strings.Repeat("x", 300), strings.Repeat("x", 1<<16), "TBW102", message.HalfTopic, "CID_RMQ_SYS_TRANS",
@@ -338,7 +338,7 @@ func TestLargeBodies(t *testing.T) {
 	req.Body = big
 	done := make(chan *remoting.Command, 1)
 	go func() {
-		resp, _ := r.newPeer("big").invoke(context.Background(), req) //nolint:errcheck // nil says it
+		resp, _ := r.newPeer("big").invoke(context.Background(), req) //nolint:errcheck // a failure shows as a nil answer
 		done <- resp
 	}()
 	r.newPeer("c").heartbeat("G", "T")
@@ -416,14 +416,14 @@ func TestSlowFrames(t *testing.T) {
 	if c, err := readFrame(good); err != nil || c.Code != 0 {
 		t.Errorf("a good client gets %v, %v", c, err)
 	}
-	half.SetReadDeadline(time.Now().Add(limit)) //nolint:errcheck // the read tells
+	half.SetReadDeadline(time.Now().Add(limit)) //nolint:errcheck // a failure shows in the read
 	if _, err := io.ReadAll(half); err != nil {
 		t.Errorf("half a frame: %v", err) // closed by the broker: no error
 	}
 	lengths := []uint32{1<<31 - 1, 1 << 31, math.MaxUint32, 16<<20 + 1}
 	for _, n := range lengths {
 		nc := dialTCP(t, b)
-		nc.SetReadDeadline(time.Now().Add(limit)) //nolint:errcheck // the read tells
+		nc.SetReadDeadline(time.Now().Add(limit)) //nolint:errcheck // a failure shows in the read
 		if _, err := nc.Write(binary.BigEndian.AppendUint32(nil, n)); err != nil {
 			t.Fatal(err)
 		}

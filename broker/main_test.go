@@ -246,7 +246,7 @@ func (p *peer) later(code int32, h remoting.Header) <-chan *remoting.Command {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	go func() {
 		defer cancel()
-		resp, _ := p.invoke(ctx, remoting.NewRequest(code, h)) //nolint:errcheck // nil says it
+		resp, _ := p.invoke(ctx, remoting.NewRequest(code, h)) //nolint:errcheck // a failure shows as a nil answer
 		done <- resp
 	}()
 	return done

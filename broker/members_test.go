@@ -195,7 +195,7 @@ func TestHeartbeatKinds(t *testing.T) {
 	})
 }
 
-// TestCheckClientConfig: 46.
+// TestCheckClientConfig has the broker validate a subscription.
 func TestCheckClientConfig(t *testing.T) {
 	r := startRig(t)
 	for _, c := range []struct {

@@ -14,7 +14,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// TestConsumerOffset: 14 and 15, all their codes.
+// TestConsumerOffset queries and commits offsets, with every response code.
 func TestConsumerOffset(t *testing.T) {
 	r := startRig(t)
 	r.createTopic("T", 3)
@@ -77,7 +77,7 @@ func TestConsumerOffset(t *testing.T) {
 	}
 }
 
-// TestQueueOffsets: 29 to 32.
+// TestQueueOffsets asks for the ends of a queue, and for offsets by time.
 func TestQueueOffsets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startRig(t)

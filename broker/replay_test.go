@@ -228,7 +228,7 @@ func (w *wire) answer(opaque int32) *remoting.Command {
 	return c
 }
 
-// sameMessage reports whether two records have the same body; others are.
+// sameMessage reports whether two records have the same body.
 func sameMessage(a, b []byte) bool {
 	x, y := wholeRecords(a), wholeRecords(b)
 	return len(x) != len(y) || len(x) == 0 || bytes.Equal(x[0].Body, y[0].Body)
@@ -311,7 +311,7 @@ func (p *player) write(conn string, c *remoting.Command, l *frameRecord, changed
 	if _, err := p.wire(conn).nc.Write(frame); err != nil {
 		p.t.Fatalf("%s: %v", l.where, err)
 	}
-	synctest.Wait() // what one connection sent before is done with before another sends
+	synctest.Wait() // requests of one connection finish before another connection sends
 }
 
 // patch puts our positions in the place of recorded ones.

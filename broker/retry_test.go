@@ -266,7 +266,7 @@ func testSendToRetryTopic(t *testing.T) {
 	if n := count("%DLQ%G"); n != 2 {
 		t.Errorf("%d dead letters, want 2", n)
 	}
-	// A dead letter that was a transaction's message is none any more.
+	// A dead letter that carries TRAN_MSG starts no transaction.
 	send("G", 17, 3, "TRAN_MSG", "true", "PGROUP", "PG")
 	if n := count("%DLQ%G"); n != 3 {
 		t.Errorf("%d dead letters, want 3", n)

@@ -181,7 +181,7 @@ func TestLoad(t *testing.T) {
 	}
 }
 
-// TestConfigRequests: 25 and 26.
+// TestConfigRequests reads and updates settings over the wire.
 func TestConfigRequests(t *testing.T) {
 	r := startRig(t)
 	read := func() remoting.Fields {
