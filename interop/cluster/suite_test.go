@@ -136,7 +136,6 @@ func runClass(t *testing.T, classPath, class string) (ran int64, err error) {
 	argv := slices.Concat(isolated, jvm(home), []string{
 		"-Dgantry.binary=" + gantryBinary(t), "-Dgantry.certificate=" + writeCertificate(t, home),
 		"-Drocketmq.client.logLevel=WARN", "-Drocketmq.log.level=WARN",
-		"-XX:-BytecodeVerificationRemote", // most of a run is the loading of classes
 		"-cp", classPath, "gantry.suite.Main", suitePackage + class,
 	}, methodsLeftOut)
 	ctx, cancel := context.WithTimeout(t.Context(), classLimit)
