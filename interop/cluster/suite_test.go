@@ -60,6 +60,10 @@ var methodsLeftOut = []string{
 	"testSynSendMessageWhenEnableBuildConsumeQueueConcurrently", // restarts the Java broker with another dispatcher
 }
 
+// extraTries are for classes with a race of their own. OffsetResetIT compares two
+// readings of an offset while its consumer commits, and fails one run in five.
+var extraTries = map[string]int{"offset.OffsetResetIT": 3}
+
 // TestSuite runs RocketMQ's published integration tests against gantry serve.
 func TestSuite(t *testing.T) {
 	if !*runSuite {
@@ -79,7 +83,7 @@ func TestSuite(t *testing.T) {
 			for _, class := range suiteClasses(t, path, version) {
 				t.Run(class, func(t *testing.T) {
 					t.Parallel()
-					for try := range *suiteTries {
+					for try := range *suiteTries + extraTries[class] {
 						ran, err := runClass(t, path, class)
 						if err == nil {
 							classes.Add(1)
