@@ -73,12 +73,15 @@ func (o *object) writeStrs(l []string) {
 }
 
 // i32s is a list of integers.
-func (o *object) i32s(name string, p *[]int32) {
+func (o *object) i32s(name string, p *[]int32) { ints(o, name, p) }
+
+// ints is a list of integers of either width.
+func ints[N int32 | int64](o *object, name string, p *[]N) {
 	if o.out == nil {
 		*p = nil
-		o.elements(name, int32Size, func(v []byte) error {
-			n, err := jsonscan.Int(v, 32)
-			*p = append(*p, int32(n))
+		o.elements(name, sizeOf[N](), func(v []byte) error {
+			n, err := jsonscan.Int(v, 8*uint(sizeOf[N]()))
+			*p = append(*p, N(n))
 			return err
 		})
 		return

@@ -147,6 +147,41 @@ const (
 	CodeGoAway                    int32 = 1500
 )
 
+// Request codes of controllers.
+const (
+	ReqAlterSyncStateSet       int32 = 1001
+	ReqElectMaster             int32 = 1002
+	ReqRegisterReplica         int32 = 1003
+	ReqGetReplicaInfo          int32 = 1004
+	ReqGetControllerMetadata   int32 = 1005
+	ReqGetSyncStateData        int32 = 1006
+	ReqNotifyBrokerRoleChanged int32 = 1008
+	ReqUpdateControllerConfig  int32 = 1009
+	ReqGetControllerConfig     int32 = 1010
+	ReqCleanBrokerData         int32 = 1011
+	ReqGetNextBrokerID         int32 = 1012
+	ReqApplyBrokerID           int32 = 1013
+)
+
+// Response codes of controllers.
+const (
+	CodeFencedMasterEpoch          int32 = 2000
+	CodeFencedSyncStateSetEpoch    int32 = 2001
+	CodeInvalidMaster              int32 = 2002
+	CodeInvalidReplicas            int32 = 2003
+	CodeMasterNotAvailable         int32 = 2004
+	CodeInvalidRequest             int32 = 2005
+	CodeBrokerNotAlive             int32 = 2006
+	CodeNotLeader                  int32 = 2007
+	CodeBrokerMetadataNotExist     int32 = 2008
+	CodeInvalidCleanBrokerMetadata int32 = 2009
+	CodeBrokerNeedToBeRegistered   int32 = 2010
+	CodeMasterStillExist           int32 = 2011
+	CodeElectMasterFailed          int32 = 2012
+	CodeAlterSyncStateSetFailed    int32 = 2013
+	CodeBrokerIDInvalid            int32 = 2014
+)
+
 // CodeInfo is a line of the code tables.
 type CodeInfo struct {
 	Code int32
@@ -261,7 +296,19 @@ var requestCodes = []CodeInfo{
 	{ReqBrokerHeartbeat, "BROKER_HEARTBEAT", false},
 	{ReqGetBrokerHAStatus, "GET_BROKER_HA_STATUS", false},
 	{908, "RESET_MASTER_FLUSH_OFFSET", false},
+	{ReqAlterSyncStateSet, "CONTROLLER_ALTER_SYNC_STATE_SET", false},
+	{ReqElectMaster, "CONTROLLER_ELECT_MASTER", false},
+	{ReqRegisterReplica, "CONTROLLER_REGISTER_BROKER", false},
+	{ReqGetReplicaInfo, "CONTROLLER_GET_REPLICA_INFO", false},
+	{ReqGetControllerMetadata, "CONTROLLER_GET_METADATA_INFO", false},
+	{ReqGetSyncStateData, "CONTROLLER_GET_SYNC_STATE_DATA", false},
 	{1007, "GET_BROKER_EPOCH_CACHE", false},
+	{ReqNotifyBrokerRoleChanged, "NOTIFY_BROKER_ROLE_CHANGED", false},
+	{ReqUpdateControllerConfig, "UPDATE_CONTROLLER_CONFIG", false},
+	{ReqGetControllerConfig, "GET_CONTROLLER_CONFIG", false},
+	{ReqCleanBrokerData, "CLEAN_BROKER_DATA", false},
+	{ReqGetNextBrokerID, "CONTROLLER_GET_NEXT_BROKER_ID", false},
+	{ReqApplyBrokerID, "CONTROLLER_APPLY_BROKER_ID", false},
 	{2001, "UPDATE_COLD_DATA_FLOW_CTR_CONFIG", false},
 	{2002, "REMOVE_COLD_DATA_FLOW_CTR_CONFIG", false},
 	{2003, "GET_COLD_DATA_FLOW_CTR_INFO", false},
@@ -327,6 +374,21 @@ var responseCodes = []CodeInfo{
 	{CodeNotLeaderForQueue, "NOT_LEADER_FOR_QUEUE", false},
 	{CodeIllegalOperation, "ILLEGAL_OPERATION", false},
 	{CodeGoAway, "GO_AWAY", true},
+	{CodeFencedMasterEpoch, "CONTROLLER_FENCED_MASTER_EPOCH", false},
+	{CodeFencedSyncStateSetEpoch, "CONTROLLER_FENCED_SYNC_STATE_SET_EPOCH", false},
+	{CodeInvalidMaster, "CONTROLLER_INVALID_MASTER", false},
+	{CodeInvalidReplicas, "CONTROLLER_INVALID_REPLICAS", false},
+	{CodeMasterNotAvailable, "CONTROLLER_MASTER_NOT_AVAILABLE", false},
+	{CodeInvalidRequest, "CONTROLLER_INVALID_REQUEST", false},
+	{CodeBrokerNotAlive, "CONTROLLER_BROKER_NOT_ALIVE", false},
+	{CodeNotLeader, "CONTROLLER_NOT_LEADER", false},
+	{CodeBrokerMetadataNotExist, "CONTROLLER_BROKER_METADATA_NOT_EXIST", false},
+	{CodeInvalidCleanBrokerMetadata, "CONTROLLER_INVALID_CLEAN_BROKER_METADATA", false},
+	{CodeBrokerNeedToBeRegistered, "CONTROLLER_BROKER_NEED_TO_BE_REGISTERED", false},
+	{CodeMasterStillExist, "CONTROLLER_MASTER_STILL_EXIST", false},
+	{CodeElectMasterFailed, "CONTROLLER_ELECT_MASTER_FAILED", false},
+	{CodeAlterSyncStateSetFailed, "CONTROLLER_ALTER_SYNC_STATE_SET_FAILED", false},
+	{CodeBrokerIDInvalid, "CONTROLLER_BROKER_ID_INVALID", false},
 }
 
 // RequestCodes returns the table of request codes, ordered by code.
