@@ -54,6 +54,7 @@ var levels = []struct {
 	{"internal/check/checktest", 4, []string{"internal/check"}},
 	{".", 5, nil},
 	{"internal/msgtext", 6, nil},
+	{"internal/trace", 6, nil},
 	{"internal/repair", 6, nil},
 	{"internal/inspect", 6, []string{"internal/msgtext"}},
 	{"internal/settings", 6, nil},
