@@ -371,7 +371,7 @@ func (b *Broker) setConfig(c *Config) {
 	b.cfg.Store(c)
 	b.opsCfg.Store(&ops.Config{
 		ClusterName: c.ClusterName, BrokerName: c.BrokerName, RegionID: c.RegionID, Advertise: c.Advertise,
-		BrokerPermission: c.BrokerPermission, TraceOn: c.TraceOn, StoreReplyMessage: c.StoreReplyMessage,
+		BrokerPermission: c.BrokerPermission, TraceOn: c.TraceOn, TraceTopic: c.TraceTopicName, StoreReplyMessage: c.StoreReplyMessage,
 		AutoCreateTopic: c.AutoCreateTopic, AutoCreateSubscriptionGroup: c.AutoCreateSubscriptionGroup,
 		DefaultTopicQueueNums: c.DefaultTopicQueueNums, InMemoryMaxRatio: c.InMemoryMaxRatio,
 		EnablePropertyFilter: c.EnablePropertyFilter, FilterSupportRetry: c.FilterSupportRetry,

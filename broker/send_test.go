@@ -256,7 +256,7 @@ func TestSendBatch(t *testing.T) {
 	}
 	for i, id := range strings.Split(resp.MsgID, ",") {
 		m, err := r.b.store.MessageByID(id)
-		if err != nil || int64(m.QueueOffset) != int64(1+i) || m.Flag != int32(i) || m.Properties != message.NewProperties("KEYS", fmt.Sprint("k", i)) {
+		if err != nil || int64(m.QueueOffset) != int64(1+i) || m.Flag != int32(i) || m.Properties != message.NewProperties("KEYS", fmt.Sprint("k", i), "MSG_REGION", "DefaultRegion", "TRACE_ON", "true") {
 			t.Errorf("message %d: %+v, %v", i, m, err)
 		}
 	}

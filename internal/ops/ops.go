@@ -32,6 +32,7 @@ type Config struct {
 
 	AutoCreateTopic, AutoCreateSubscriptionGroup bool
 	DefaultTopicQueueNums                        int32
+	TraceTopic                                   string
 	TraceOn, StoreReplyMessage                   bool
 
 	EnablePropertyFilter, FilterSupportRetry bool

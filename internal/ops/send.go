@@ -75,6 +75,9 @@ func (b *Broker) Send(ctx context.Context, req *SendRequest) (SendResult, error)
 	if req.Batch {
 		return b.sendBatch(ctx, m)
 	}
+	if m.Topic == b.env.Config().TraceTopic {
+		splitBatchKeys(m)
+	}
 	isRetry := IsRetryTopic(m.Topic)
 	if isRetry {
 		if err := b.retryOrDeadLetter(ctx, m, req.MaxRetries); err != nil {
@@ -209,8 +212,7 @@ func appendAll(p message.Properties, pairs []string) message.Properties {
 // header.
 const MaxBatch = 1 << 16
 
-// sendBatch stores a body of several messages for one queue, all or none. Each
-// keeps the properties that its sender gave it, as upstream does.
+// sendBatch stores a body of several messages for one queue, all or none.
 func (b *Broker) sendBatch(ctx context.Context, first *message.Message) (SendResult, error) {
 	if IsRetryTopic(first.Topic) {
 		return SendResult{}, errorf(ErrIllegalMessage, "batch request does not support retry group %s", first.Topic)
@@ -233,6 +235,7 @@ func (b *Broker) sendBatch(ctx context.Context, first *message.Message) (SendRes
 	if b.env.IsBatchTopic(first.Topic) {
 		return b.sendInnerBatch(ctx, first, msgs)
 	}
+	b.markForTrace(msgs)
 	began := b.uptime()
 	res, err := b.env.Store.PutBatch(ctx, msgs)
 	b.env.Observer.PutTook(b.uptime() - began)
