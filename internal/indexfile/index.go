@@ -17,9 +17,9 @@ import (
 // the outage's back-off, so that queues never wait for the index.
 const rollTries = 3
 
-// Index is the key index of a store (RocketMQ: IndexService). Put and
-// DeleteBefore are called by one goroutine each at most. Everything may run beside
-// lookups.
+// Index is the key index of a store (RocketMQ: IndexService). Put,
+// TruncateFrom and DeleteBefore are called by one goroutine each at most; Put
+// must not run beside TruncateFrom. Everything may run beside lookups.
 type Index struct {
 	opt Options
 
@@ -35,7 +35,8 @@ type Index struct {
 	// so that at most one such operation runs. It comes before mu.
 	syncMu sync.Mutex
 
-	// mu serialises changes of the index. It is not held across a sync.
+	// mu serialises changes of the index. It is not held across a sync, except
+	// by TruncateFrom.
 	mu struct {
 		sync.Mutex
 		cur        *writer   // the newest file; nil: none, or not opened for writing

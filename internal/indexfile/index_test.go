@@ -214,6 +214,9 @@ func TestClosed(t *testing.T) {
 	if _, err := x.DeleteBefore(100); !errors.Is(err, base.ErrClosed) {
 		t.Errorf("DeleteBefore: %v", err)
 	}
+	if err := x.TruncateFrom(100); !errors.Is(err, base.ErrClosed) {
+		t.Errorf("TruncateFrom: %v", err)
+	}
 	n := 0
 	for _, err := range next {
 		if n++; !errors.Is(err, base.ErrClosed) {

@@ -190,9 +190,13 @@ func TestModel(t *testing.T) {
 					n--
 				}
 				m.ps, m.gone = m.ps[:n], min(m.gone, n)
-				st := m.state()
-				m.fatal(m.x.Close())
-				m.replay(m.open(OpenState{Trusted: st}))
+				if rapid.Bool().Draw(t, "by Open") {
+					st := m.state()
+					m.fatal(m.x.Close())
+					m.replay(m.open(OpenState{Trusted: st}))
+				} else {
+					m.fatal(m.x.TruncateFrom(m.phy))
+				}
 			},
 			"delete": func(t *rapid.T) {
 				if len(m.ps) == 0 {
@@ -389,25 +393,23 @@ func TestDeleteBefore(t *testing.T) {
 	}
 }
 
-// Open cuts the index where the log ends: at every message, of one file or several.
-func TestOpenCutsAtLogEnd(t *testing.T) {
+// TruncateFrom at every message, of one file or several.
+func TestTruncateFrom(t *testing.T) {
 	ps := sequence(0, 30)
 	ps[7].hashes = append(ps[7].hashes, 900, 901, 902, 903, 904, 905, 906, 907, 908, 909, 910, 911, 912, 913, 914)
 	for i := range 32 {
-		for _, clean := range []bool{true, false} {
-			t.Run(fmt.Sprint(i, clean), func(t *testing.T) {
+		for _, dirty := range []bool{true, false} {
+			t.Run(fmt.Sprint(i, dirty), func(t *testing.T) {
 				e := newEnv(newMem(), 50, 12)
 				x, _, _ := e.open(t, everything(true))
 				mustPut(t, x, ps...)
-				st := mustSync(t, x)
-				if err := x.Close(); err != nil {
+				if !dirty {
+					mustSync(t, x)
+				}
+				if err := x.TruncateFrom(message.PhysicalOffset(100 * i)); err != nil {
 					t.Fatal(err)
 				}
-				x, from, _ := e.open(t, OpenState{Trusted: &st, Clean: clean, LogEnd: message.PhysicalOffset(100 * i)})
 				rest := ps[:min(i, len(ps))]
-				if n := len(rest); n > 0 && rest[n-1].phy >= from {
-					mustPut(t, x, rest[n-1]) // Open may ask for the last message again
-				}
 				verify(t, x, rest)
 				checkAll(t, e)
 				_, last := x.Last()

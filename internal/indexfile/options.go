@@ -52,8 +52,8 @@ type Options struct {
 	OnFull func(endTime int64)
 	// OnDegraded receives the cause when the index stops taking entries and nil when
 	// it takes them again. A cause that wraps base.ErrReadOnly is final. It is
-	// called with the writer's lock held, from Put, Sync or a goroutine of the
-	// index: it must not call the index.
+	// called with the writer's lock held, from Put, Sync, TruncateFrom or a
+	// goroutine of the index: it must not call the index.
 	OnDegraded func(cause error)
 	// Refill reads the records in [from, to) again, in order, and calls put for
 	// each that has keys; it stops at put's first error and returns it. Records

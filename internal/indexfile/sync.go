@@ -152,8 +152,9 @@ func (x *Index) DeleteBefore(minPhy message.PhysicalOffset) (removed []string, e
 		return nil, base.ErrClosed
 	}
 
-	// Only this method takes files out of the list, under syncMu; a roll appends.
-	// The names go without mu: freeing the blocks of a big file takes a while.
+	// Only this method and TruncateFrom take files out of the list, both under
+	// syncMu; a roll appends. The names go without mu: freeing the blocks of a
+	// big file takes a while.
 	list := x.list()
 	n := 0
 	for n < len(list)-1 && list[n].endPhy.Load() < int64(minPhy) {

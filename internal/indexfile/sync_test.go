@@ -37,6 +37,9 @@ func TestFailedSyncIsFinal(t *testing.T) {
 		if err := x.Put(ps[15].phy, ps[15].time, ps[15].hashes); !errors.Is(err, base.ErrReadOnly) {
 			t.Errorf("Put after a failed sync: %v", err)
 		}
+		if err := x.TruncateFrom(0); !errors.Is(err, base.ErrReadOnly) {
+			t.Errorf("TruncateFrom after a failed sync: %v", err)
+		}
 		after := newEnv(mem.CrashClone(memfs.KeepAll), 50, 200)
 		y, from, _ := after.open(t, OpenState{Trusted: st, LogEnd: ps[14].phy + 1})
 		verify(t, y, ps[:done])
