@@ -83,6 +83,32 @@ func (d *scheduler) load(s *Store) error {
 	return nil
 }
 
+// replace sets all offsets. Nothing is being delivered.
+func (d *scheduler) replace(offsets map[int]message.QueueOffset) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	clear(d.offsets)
+	maps.Copy(d.offsets, offsets)
+}
+
+// resume compares the offsets of a follower with its log, which may lack the last
+// deliveries that they count.
+func (d *scheduler) resume() {
+	d.levels, d.startEnd = d.findLevels(), d.s.log.End()
+	clear(d.doubts)
+	offsets := make(map[int]message.QueueOffset)
+	claimed, _ := d.s.Delays()
+	for _, c := range claimed {
+		if q := d.s.queues.Get(message.ScheduleTopic, int32(c.Level-1)); q != nil {
+			from, fits := d.start(q, c.Next)
+			if offsets[c.Level] = from; !fits {
+				d.doubts[c.Level] = d.newDoubt(q, from)
+			}
+		}
+	}
+	d.replace(offsets)
+}
+
 // findLevels returns the levels of the table, and those above it that have a
 // queue: the table may have been longer.
 func (d *scheduler) findLevels() []int {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"sync/atomic"
 	"time"
 
@@ -125,7 +126,7 @@ func (s *Store) runDispatcher(ctx context.Context) {
 		case pace.pause(time.Now()):
 			time.Sleep(dispatchPause)
 		default:
-			if err := s.log.WaitConfirmed(ctx, seen); err != nil {
+			if err := s.replication.awaitVisible(ctx, seen); err != nil {
 				return
 			}
 		}
@@ -166,7 +167,7 @@ func (p *dispatchPace) pause(now time.Time) bool {
 func (s *Store) dispatchSome(ctx context.Context) (limit message.PhysicalOffset, n int, err error) {
 	s.dispatchMu.Lock()
 	defer s.dispatchMu.Unlock()
-	limit = s.log.Confirmed() // before peeking: every record below it was pushed or dropped by then
+	limit = s.replication.visibleEnd() // before peeking: every record below it was pushed or dropped by then
 	for range dispatchBatch {
 		it := s.ring.peek()
 		switch {
@@ -203,6 +204,22 @@ func (s *Store) dispatchSome(ctx context.Context) (limit message.PhysicalOffset,
 		n++
 	}
 	return limit, n, nil
+}
+
+// dispatchAll dispatches the rest of a log that is readable to its end.
+func (s *Store) dispatchAll(ctx context.Context) error {
+	s.replication.Confirm(math.MaxInt64)
+	defer s.wakeReaders()
+	for end := s.log.End(); s.dispatchedPosition() < end; {
+		_, n, err := s.dispatchSome(ctx)
+		if err != nil {
+			return fmt.Errorf("dispatch the last records: %w", err)
+		}
+		if n == 0 && s.dispatchedPosition() < end {
+			return fmt.Errorf("dispatch stopped at %d, the log ends at %d", s.dispatchedPosition(), end)
+		}
+	}
+	return nil
 }
 
 // errEnough ends a scan.
@@ -355,6 +372,11 @@ func (s *Store) tryUnit(q *topicQueue, u derive.Unit) error {
 		q.ahead.drop() // what follows may change the queue
 		ours, err := s.settleRestart(q.queue, u)
 		if err != nil || !ours {
+			return err
+		}
+	} else if u.Base == 0 && s.replication.following.Load() {
+		// If the queue has units, the leader has removed the topic since.
+		if err := q.queue.TruncateTo(0); err != nil {
 			return err
 		}
 	}

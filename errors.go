@@ -33,6 +33,9 @@ var (
 	// (RocketMQ: OS_PAGE_CACHE_BUSY).
 	ErrBusy = errors.New("store is busy")
 
+	// ErrFollower: the store copies the log of another and takes no puts.
+	ErrFollower = errors.New("the store is a replica and takes no messages")
+
 	// ErrQueuesWithoutLog: there are consume queues with messages but no
 	// commit log, as when a volume is not mounted.
 	ErrQueuesWithoutLog = errors.New("consume queues exist but the commit log is empty")
@@ -93,7 +96,7 @@ func PutStatusOf(err error) PutStatus {
 		return PropertiesSizeExceeded
 	case errors.Is(err, ErrBusy):
 		return OSPageCacheBusy
-	case errors.Is(err, ErrClosed), errors.Is(err, ErrReadOnly):
+	case errors.Is(err, ErrClosed), errors.Is(err, ErrReadOnly), errors.Is(err, ErrFollower):
 		return ServiceNotAvailable
 	case errors.Is(err, ErrDiskFull), errors.Is(err, mappedfile.ErrCreateTimeout), errors.Is(err, commitlog.ErrBehind):
 		return CreateMappedFileFailed

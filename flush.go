@@ -148,6 +148,8 @@ func (s *Store) Close() error {
 const closeDrainTime = 5 * time.Second
 
 func (s *Store) close() error {
+	s.replication.mu.Lock()
+	defer s.replication.mu.Unlock()
 	s.stop()
 	s.loops.Wait()
 	s.gate.Lock() // waits for running appends
@@ -179,14 +181,8 @@ func (s *Store) finish() error {
 	if err := s.log.Flush(context.Background()); err != nil {
 		return fmt.Errorf("flush the commit log: %w", err)
 	}
-	for end := s.log.End(); s.dispatchedPosition() < end; {
-		_, n, err := s.dispatchSome(ctx)
-		if err != nil {
-			return fmt.Errorf("dispatch the last records: %w", err)
-		}
-		if n == 0 {
-			return fmt.Errorf("dispatch stopped at %d, the log ends at %d", s.dispatchedPosition(), end)
-		}
+	if err := s.dispatchAll(ctx); err != nil {
+		return err
 	}
 	return s.writeCheckpoint(context.Background(), true)
 }

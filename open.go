@@ -67,6 +67,9 @@ func newStore(dir string, opts *Options) *Store {
 		memory: physicalMemory(),
 	}
 	s.table.m = make(map[queueKey]*topicQueue)
+	s.replication.s = s
+	s.replication.following.Store(opts.Follower)
+	s.replication.Confirm(math.MaxInt64)
 	s.fs = s.opts.FS
 	s.delays, _ = message.ParseDelayLevels(s.opts.DelayLevels) // validated
 	s.tuning.Store(new(s.opts.Tuning()))
@@ -317,10 +320,16 @@ func (s *Store) start() {
 	if s.opts.ReadOnly {
 		return
 	}
-	loops := []func(context.Context){s.runDispatcher, s.runCheckpoints, s.runCleaner}
+	s.dispatcher = task{ctx: ctx, group: &s.loops, loops: []func(context.Context){s.runDispatcher}}
+	s.delivery = task{ctx: ctx, group: &s.loops}
 	if !s.opts.NoDelay && !s.opts.NoDelivery {
-		loops = append(loops, s.scheduler.run)
+		s.delivery.loops = append(s.delivery.loops, s.scheduler.run)
 	}
+	s.dispatcher.start()
+	if !s.opts.Follower {
+		s.delivery.start()
+	}
+	loops := []func(context.Context){s.runCheckpoints, s.runCleaner}
 	if s.opts.ScrubRate > 0 {
 		loops = append(loops, s.runScrub)
 	}

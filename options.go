@@ -156,6 +156,8 @@ type Options struct {
 	// messages where they wait: another process will deliver them.
 	DelayLevels         string
 	NoDelay, NoDelivery bool
+	// Follower opens the store as after Replication.Follow.
+	Follower bool
 
 	// --- Retention ---
 

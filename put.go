@@ -174,14 +174,8 @@ func (s *Store) PutBatch(ctx context.Context, msgs []*message.Message) (PutResul
 
 // mayPut returns the reason for refusing puts at the moment, or nil.
 func (s *Store) mayPut() error {
-	if s.closed.Load() {
-		return ErrClosed
-	}
-	if s.opts.ReadOnly {
-		return fmt.Errorf("the store was opened read-only: %w", ErrReadOnly)
-	}
-	if err := s.failure(); err != nil {
-		return fmt.Errorf("%w: %w", ErrReadOnly, err)
+	if err := s.mayChange(); err != nil {
+		return err
 	}
 	if s.diskFull.Load() {
 		return fmt.Errorf("disk use is above %g %%: %w", s.tuning.Load().DiskWarningPercent, ErrDiskFull)
@@ -412,6 +406,9 @@ func (s *Store) append(p *pendingPut, m *message.Message) (PutResult, error) {
 	defer s.gate.RUnlock()
 	if s.closed.Load() {
 		return PutResult{}, ErrClosed
+	}
+	if s.replication.following.Load() {
+		return PutResult{}, ErrFollower
 	}
 	if p.retired() {
 		return PutResult{}, errRetired

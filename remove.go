@@ -28,14 +28,8 @@ func (s *Store) RemoveTopic(ctx context.Context, topic string) error {
 	if topic == message.ScheduleTopic {
 		return illegal("topic", "is where delayed messages wait")
 	}
-	if s.closed.Load() {
-		return ErrClosed
-	}
-	if s.opts.ReadOnly {
-		return fmt.Errorf("the store was opened read-only: %w", ErrReadOnly)
-	}
-	if err := s.failure(); err != nil {
-		return fmt.Errorf("%w: %w", ErrReadOnly, err)
+	if err := s.mayChange(); err != nil {
+		return err
 	}
 	if err := s.log.Flush(ctx); err != nil { // shortens the flush under dispatchMu
 		return fmt.Errorf("remove topic %s: %w", topic, err)

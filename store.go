@@ -75,6 +75,10 @@ type Store struct {
 	// cleanMu serialises retention.
 	cleanMu sync.Mutex
 
+	replication Replication
+	// dispatcher and delivery are started and stopped under replication.mu.
+	dispatcher, delivery task
+
 	scheduler scheduler
 	scrubbing scrubbing
 	stats     stats
@@ -130,8 +134,23 @@ func (s *Store) Stats() Stats {
 
 // Writable returns nil when the store takes messages now, else the error with
 // which puts are refused: ErrClosed, ErrReadOnly wrapping the failed sync that is
-// the reason, ErrDiskFull, ErrBusy. It serves as a health check.
+// the reason, ErrDiskFull, ErrBusy. It serves as a health check: a follower that
+// takes its leader's messages is writable.
 func (s *Store) Writable() error { return s.mayPut() }
+
+// mayChange returns the lasting reason for refusing every change, or nil.
+func (s *Store) mayChange() error {
+	if s.closed.Load() {
+		return ErrClosed
+	}
+	if s.opts.ReadOnly {
+		return fmt.Errorf("the store was opened read-only: %w", ErrReadOnly)
+	}
+	if err := s.failure(); err != nil {
+		return fmt.Errorf("%w: %w", ErrReadOnly, err)
+	}
+	return nil
+}
 
 // Dir returns the directory the store was opened on.
 func (s *Store) Dir() string { return s.dir }

@@ -1,6 +1,8 @@
 package gantry
 
 import (
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -73,6 +75,24 @@ func (s *Store) topicQueue(topic string, id int32) *topicQueue {
 	}
 	t.m[key] = q
 	return q
+}
+
+func (t *queueTable) all() []*topicQueue {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return slices.Collect(maps.Values(t.m))
+}
+
+// resetQueueTable takes the next offsets from the consume queues. The whole log is
+// dispatched, and no put runs.
+func (s *Store) resetQueueTable() {
+	for _, q := range s.table.all() {
+		q.awaitUsable()
+		q.next.Store(0)
+		if cq := s.queues.Get(q.topic, q.id); cq != nil {
+			q.next.Store(int64(cq.Max()))
+		}
+	}
 }
 
 // awaitUsable waits for the end of a removal that began before q was made.

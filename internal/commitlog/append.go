@@ -45,17 +45,22 @@ func (l *Log) Append(size int, a Appender) (message.PhysicalOffset, int64, error
 		if err == nil {
 			return phy, storeTime, nil
 		}
-		if failure := l.Err(); failure != nil {
-			l.fail(failure)
-		}
-		var behind *behindError
-		if !errors.As(err, &behind) {
-			return 0, 0, err
-		}
-		if err := l.waitBehind(behind.flushed); err != nil {
+		if err := l.awaitRoom(err); err != nil {
 			return 0, 0, err
 		}
 	}
+}
+
+// awaitRoom takes the error of an append. It returns nil if the append only had to
+// wait for the flusher and can be repeated now.
+func (l *Log) awaitRoom(err error) error {
+	if failure := l.Err(); failure != nil {
+		l.fail(failure)
+	}
+	if behind, ok := errors.AsType[*behindError](err); ok {
+		return l.waitBehind(behind.flushed)
+	}
+	return err
 }
 
 // behindError: the file in front of the current one has to be flushed up to

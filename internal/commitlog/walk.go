@@ -68,18 +68,24 @@ func walkFile(ctx context.Context, w *logwalk.Walker, p *progress, fn func(v *me
 // itemError returns the error for an item of f where a valid record was
 // expected: a *base.CorruptError unless reading failed.
 func (l *Log) itemError(f *mappedfile.File, it logwalk.Item) error {
-	reason := "zeros where a record should begin"
 	switch {
 	case errors.Is(it.Reason, base.ErrClosed): // the log was closed, or the file removed
 		return l.missing(message.PhysicalOffset(it.From))
 	case it.Kind == logwalk.Failed:
 		return fmt.Errorf("read commit log: %w", it.Reason)
-	case it.Reason != nil:
-		reason = it.Reason.Error()
-	case it.Kind == logwalk.Blank:
-		reason = "no record: the rest of the file is blank"
 	}
-	return &base.CorruptError{File: f.Path(), Offset: it.From - f.Start(), Reason: reason}
+	return &base.CorruptError{File: f.Path(), Offset: it.From - f.Start(), Reason: itemReason(it)}
+}
+
+// itemReason says why an item is no valid record.
+func itemReason(it logwalk.Item) string {
+	switch {
+	case it.Reason != nil:
+		return it.Reason.Error()
+	case it.Kind == logwalk.Blank:
+		return "no record: the rest of the file is blank"
+	}
+	return "zeros where a record should begin"
 }
 
 // NextRecord returns the position of the first valid record behind the damaged

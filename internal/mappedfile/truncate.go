@@ -237,6 +237,33 @@ func (f *File) truncate(pos int64, dirty bool) error {
 	return nil
 }
 
+// MoveBack removes the files that begin at or behind off, newest first. Each is
+// passed to save before, which may copy or rename it. The caller's writer is not
+// running.
+func (q *Queue) MoveBack(off int64, save func(*File) error) error {
+	q.removeMu.Lock()
+	defer q.removeMu.Unlock()
+	if err := q.discardNext(); err != nil {
+		return err
+	}
+	q.flushMu.Lock()
+	defer q.flushMu.Unlock()
+	for f := q.Last(); f != nil && f.start >= off; f = q.Last() {
+		if f.readOnly {
+			return fmt.Errorf("%s is in a directory that is only read: %w", f.path, base.ErrReadOnly)
+		}
+		if err := save(f); err != nil {
+			return err
+		}
+		q.replaceFiles(func(list []*File) []*File { return list[:len(list)-1] })
+		q.lowerFlushed(f.start)
+		if err := f.Remove(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // RemoveFront removes up to n files from the front, as long as due says so
 // (nil: always), but never the last one (RocketMQ: deleteExpiredFile). A file
 // leaves the list before its name goes, and its name goes at once, even while
