@@ -408,7 +408,7 @@ func TestQueries(t *testing.T) {
 	if got, err := c.Query(t.Context(), "T", ea.MsgID, client.QueryOptions{Unique: true}); err != nil || len(got.Messages) != 1 {
 		t.Errorf("unique key: %v, %v", got.Messages, err)
 	}
-	if m, err := c.ViewMessage(t.Context(), ea.OffsetMsgID); err != nil || string(m.Body) != "ea" {
+	if m, err := c.ViewMessage(t.Context(), "", ea.OffsetMsgID); err != nil || string(m.Body) != "ea" {
 		t.Errorf("by id: %q, %v", m.Body, err)
 	}
 	for range 130 { // more than two answers of a Java broker

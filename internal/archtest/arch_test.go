@@ -62,6 +62,7 @@ var levels = []struct {
 	{"internal/unserved", 6, []string{"internal/pop"}},
 	{"internal/ops", 6, nil},
 	{"internal/client", 6, nil},
+	{"internal/admin", 7, nil},
 	{"namesrv", 7, nil},
 	{"broker", 7, nil},
 	{"gantrytest", 8, nil},

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -146,9 +147,12 @@ func (c *Client) Invoke(ctx context.Context, addr string, req *remoting.Command)
 	return c.invoke(ctx, addr, req, timeout)
 }
 
-// invokeNameServer sends a request to the name server that answered last and,
+// NameServers returns the addresses of the name servers.
+func (c *Client) NameServers() []string { return slices.Clone(c.opts.NameServers) }
+
+// InvokeNameServer sends a request to the name server that answered last and,
 // as long as one does not answer or is about to stop, to the others.
-func (c *Client) invokeNameServer(ctx context.Context, req *remoting.Command) (*remoting.Command, error) {
+func (c *Client) InvokeNameServer(ctx context.Context, req *remoting.Command) (*remoting.Command, error) {
 	var errs []error
 	first := int(c.server.Load())
 	for i := range c.opts.NameServers {

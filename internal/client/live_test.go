@@ -135,7 +135,7 @@ func TestLiveProduce(t *testing.T) {
 	large := bytes.Repeat([]byte("body "), 10_000)
 	first := mustSend(t, p, &message.Message{Topic: topic, Body: large, Flag: 3,
 		Properties: message.NewProperties(message.PropKeys, "k1 k2", message.PropTags, "t")})
-	got, err := c.ViewMessage(ctx, first.OffsetMsgID)
+	got, err := c.ViewMessage(ctx, "", first.OffsetMsgID)
 	if err != nil || !bytes.Equal(got.Body, large) || got.Flag != 3 || got.UniqKey() != first.MsgID {
 		t.Errorf("view: %d bytes, %v", len(got.Body), err)
 	}

@@ -48,7 +48,7 @@ func TestSendInTurn(t *testing.T) {
 			if m.UniqKey() != "" {
 				t.Error("the message was changed")
 			}
-			got, err := c.ViewMessage(t.Context(), res.OffsetMsgID)
+			got, err := c.ViewMessage(t.Context(), "", res.OffsetMsgID)
 			if err != nil {
 				t.Fatal(err)
 			}

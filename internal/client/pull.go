@@ -47,6 +47,8 @@ type PullRequest struct {
 	Group  string
 	Queue  remoting.MessageQueue
 	Offset int64
+	// Addr is the broker to ask; "" means the master in the topic's route.
+	Addr string
 	// Max bounds the messages; 0 means 32. Brokers have bounds of their own.
 	Max        int
 	Expression Expression
@@ -69,9 +71,11 @@ func (c *Client) Pull(ctx context.Context, req PullRequest) (PullResult, error) 
 	if err != nil {
 		return PullResult{}, err
 	}
-	addr, err := c.masterOf(ctx, req.Queue)
-	if err != nil {
-		return PullResult{}, err
+	addr := req.Addr
+	if addr == "" {
+		if addr, err = c.masterOf(ctx, req.Queue); err != nil {
+			return PullResult{}, err
+		}
 	}
 	h := &remoting.PullMessageRequest{
 		ConsumerGroup: req.Group, Topic: req.Queue.Topic, QueueID: req.Queue.QueueID, QueueOffset: req.Offset,

@@ -177,14 +177,14 @@ func (q *query) matches(m *message.Ext) bool {
 }
 
 // ViewMessage returns the message with an offset id, from the broker that the
-// id names.
-func (c *Client) ViewMessage(ctx context.Context, msgID string) (message.Ext, error) {
+// id names. Brokers with access control need the topic; otherwise it may be "".
+func (c *Client) ViewMessage(ctx context.Context, topic, msgID string) (message.Ext, error) {
 	host, at, err := message.ParseOffsetID(msgID)
 	if err != nil {
 		return message.Ext{}, err
 	}
 	addr := host.String()
-	resp, err := c.call(ctx, addr, remoting.NewRequest(remoting.ReqViewMessageByID, &remoting.ViewMessageRequest{Offset: int64(at)}), c.opts.Timeout)
+	resp, err := c.call(ctx, addr, remoting.NewRequest(remoting.ReqViewMessageByID, &remoting.ViewMessageRequest{Topic: topic, Offset: int64(at)}), c.opts.Timeout)
 	if err != nil {
 		return message.Ext{}, err
 	}

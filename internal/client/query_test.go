@@ -105,18 +105,18 @@ func TestViewMessage(t *testing.T) {
 		_, ids := a.store(a.mq("T", 0), texts("1", "2")...)
 		c := cl.client("c1")
 		defer c.Close() //nolint:errcheck // never fails
-		if m, err := c.ViewMessage(t.Context(), ids[1]); err != nil || string(m.Body) != "2" || m.MsgID() != ids[1] {
+		if m, err := c.ViewMessage(t.Context(), "", ids[1]); err != nil || string(m.Body) != "2" || m.MsgID() != ids[1] {
 			t.Errorf("got %+v, %v", m, err)
 		}
 		missing := message.OffsetID(parseHost(addrA), 7)
-		if _, err := c.ViewMessage(t.Context(), missing); !hasCode(err, remoting.CodeSystemError) {
+		if _, err := c.ViewMessage(t.Context(), "", missing); !hasCode(err, remoting.CodeSystemError) {
 			t.Errorf("missing: %v", err)
 		}
-		if _, err := c.ViewMessage(t.Context(), "XYZ"); err == nil {
+		if _, err := c.ViewMessage(t.Context(), "", "XYZ"); err == nil {
 			t.Error("a bad id was accepted")
 		}
 		cl.answer(addrA, remoting.ReqViewMessageByID, always(remoting.CodeSuccess))
-		if _, err := c.ViewMessage(t.Context(), ids[1]); err == nil {
+		if _, err := c.ViewMessage(t.Context(), "", ids[1]); err == nil {
 			t.Error("an answer without a message was accepted")
 		}
 	})

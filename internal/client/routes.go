@@ -162,7 +162,7 @@ func (c *Client) fetchRoute(topic string, e *topicRoute) (changed bool) {
 
 func (c *Client) askRoute(topic string) (*remoting.TopicRouteData, error) {
 	req := remoting.NewRequest(remoting.ReqGetRouteInfoByTopic, &remoting.RouteInfoRequest{Topic: topic})
-	resp, err := c.invokeNameServer(context.Background(), req) // bounded by its timeouts, and by Close
+	resp, err := c.InvokeNameServer(context.Background(), req) // bounded by its timeouts, and by Close
 	if err == nil {
 		err = resp.Err()
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -179,6 +180,11 @@ func (g *Groups) Update(config remoting.GroupConfig) (*remoting.GroupConfig, err
 
 // IsSystemGroup reports whether a name has the prefix of the broker's own groups.
 func IsSystemGroup(name string) bool { return strings.HasPrefix(name, sysGroupPrefix) }
+
+// IsBuiltInGroup reports whether a group belongs to the brokers and their tools.
+func IsBuiltInGroup(name string) bool {
+	return IsSystemGroup(name) || slices.Contains(systemGroups, name)
+}
 
 // Bounds of JSON that is passed on. They keep the file readable.
 const (

@@ -1,0 +1,122 @@
+// Package admin does what administrators do to a cluster, over remoting alone. It
+// works on Java's brokers and name servers as on ours (upstream: DefaultMQAdminExt).
+//
+// A call that needs several brokers asks them concurrently. If some fail, it returns
+// what the others gave together with an error for which Partial is true.
+//
+// An Admin may be used by any number of goroutines.
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+const (
+	// toolsGroup exists on every broker. Messages are read in its name.
+	toolsGroup    = "TOOLS_CONSUMER"
+	producerGroup = "gantry_admin"
+)
+
+// An Admin administers the cluster of a client, with that client's credentials.
+type Admin struct {
+	c        *client.Client
+	producer func() (*client.Producer, error) // made by the first send, closed with c
+}
+
+// New returns the Admin of c. It is usable until c is closed.
+func New(c *client.Client) *Admin {
+	return &Admin{c: c, producer: sync.OnceValues(func() (*client.Producer, error) {
+		return client.NewProducer(c, client.ProducerOptions{Group: producerGroup})
+	})}
+}
+
+// ErrNotFound matches the errors for a topic, broker, cluster, client or message
+// that does not exist.
+var ErrNotFound = errors.New("not found")
+
+type notFound struct{ error }
+
+func (e notFound) Is(target error) bool { return target == ErrNotFound }
+func (e notFound) Unwrap() error        { return e.error }
+
+// NotFoundf returns an error that matches ErrNotFound.
+func NotFoundf(format string, args ...any) error { return notFound{fmt.Errorf(format, args...)} }
+
+// HasCode reports whether err is a server's answer with the response code.
+func HasCode(err error, code int32) bool {
+	got, ok := client.Code(err)
+	return ok && got == code
+}
+
+// AnyNameServer, used as an address, stands for the first name server that answers.
+const AnyNameServer = "the name server"
+
+// NameServers returns the addresses of the name servers.
+func (a *Admin) NameServers() []string { return a.c.NameServers() }
+
+// Call sends one request; h and body may be nil. An answer other than success is an
+// error that wraps a *remoting.Error.
+func (a *Admin) Call(ctx context.Context, addr string, code int32, h remoting.Header, body []byte) (resp *remoting.Command, err error) {
+	req := remoting.NewRequest(code, h)
+	req.Body = body
+	if addr == AnyNameServer {
+		resp, err = a.c.InvokeNameServer(ctx, req)
+	} else {
+		resp, err = a.c.Invoke(ctx, addr, req)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if resp.Code == remoting.CodeSuccess {
+		return resp, nil
+	}
+	err = fmt.Errorf("%s answers: %w", addr, resp.Err())
+	switch resp.Code {
+	case remoting.CodeTopicNotExist, remoting.CodeQueryNotFound, remoting.CodeConsumerNotOnline, remoting.CodeSubscriptionGroupNotExist:
+		err = notFound{err}
+	}
+	return nil, err
+}
+
+// Do is Call for a request whose answer carries nothing.
+func (a *Admin) Do(ctx context.Context, addr string, code int32, h remoting.Header, body []byte) error {
+	_, err := a.Call(ctx, addr, code, h, body)
+	return err
+}
+
+// Ask sends a request without a body and returns the body of the answer.
+func Ask[T any, P interface {
+	*T
+	remoting.Body
+}](ctx context.Context, a *Admin, addr string, code int32, h remoting.Header) (body T, err error) {
+	resp, err := a.Call(ctx, addr, code, h, nil)
+	if err != nil {
+		return body, err
+	}
+	return body, badAnswer(addr, code, remoting.DecodeBody(resp.Body, P(&body)))
+}
+
+// AskHeader sends a request without a body and returns the header of the answer.
+func AskHeader[T any, P interface {
+	*T
+	remoting.Header
+}](ctx context.Context, a *Admin, addr string, code int32, h remoting.Header) (header T, err error) {
+	resp, err := a.Call(ctx, addr, code, h, nil)
+	if err != nil {
+		return header, err
+	}
+	return header, badAnswer(addr, code, remoting.DecodeHeader(resp.Ext, P(&header)))
+}
+
+func badAnswer(addr string, code int32, err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("answer of %s to %s: %w", addr, remoting.RequestName(code), err)
+}

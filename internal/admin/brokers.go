@@ -1,0 +1,106 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// A Broker is one process that is registered with the name server.
+type Broker struct {
+	Cluster string `json:"clusterName,omitempty"`
+	Name    string `json:"brokerName,omitempty"`
+	ID      int64  `json:"brokerId"` // 0 is the master
+	Addr    string `json:"brokerAddr"`
+}
+
+// Brokers returns all masters and slaves, ordered by cluster, name and id.
+func (a *Admin) Brokers(ctx context.Context) ([]Broker, error) {
+	info, err := Ask[remoting.ClusterInfo](ctx, a, AnyNameServer, remoting.ReqGetBrokerClusterInfo, nil)
+	return brokersOf(slices.Collect(maps.Values(info.BrokerAddrTable))), err
+}
+
+func brokersOf(sets []remoting.BrokerData) []Broker {
+	var all []Broker
+	for _, set := range sets {
+		for id, addr := range set.BrokerAddrs {
+			all = append(all, Broker{set.Cluster, set.BrokerName, id, addr})
+		}
+	}
+	slices.SortFunc(all, func(a, b Broker) int {
+		return cmp.Or(cmp.Compare(a.Cluster, b.Cluster), cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
+	})
+	return all
+}
+
+// Leaders returns one of the ordered brokers for each name: the master, or the
+// first slave while there is no master.
+func Leaders(brokers []Broker) []Broker {
+	return slices.CompactFunc(slices.Clone(brokers), func(a, b Broker) bool { return a.Name == b.Name })
+}
+
+// fromLeaders asks one broker of each name.
+func fromLeaders[T any](ctx context.Context, a *Admin, ask func(Broker) ([]T, error)) ([]T, error) {
+	brokers, err := a.Brokers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return fromBrokers(Leaders(brokers), ask)
+}
+
+// Runtime is the table of figures that a broker reports, under upstream's names.
+type Runtime map[string]string
+
+// Number returns the first number of an entry, or 0 if it has none. Entries with
+// rates begin with that of the last ten seconds.
+func (r Runtime) Number(name string) float64 {
+	first, _, _ := strings.Cut(r[name], " ")
+	if strings.ContainsAny(first, "nN") { // NaN or Infinity
+		return 0
+	}
+	n, err := strconv.ParseFloat(first, 64)
+	if err != nil {
+		return 0
+	}
+	return n
+}
+
+// Runtime returns the figures of the broker at addr.
+func (a *Admin) Runtime(ctx context.Context, addr string) (Runtime, error) {
+	body, err := Ask[remoting.KVTable](ctx, a, addr, remoting.ReqGetBrokerRuntimeInfo, nil)
+	return body.Table, err
+}
+
+// BrokerStatus is a broker with its main figures.
+type BrokerStatus struct {
+	Broker
+	Version   string  `json:"version"`
+	InTPS     float64 `json:"inTps"` // messages per second
+	OutTPS    float64 `json:"outTps"`
+	InTotal   int64   `json:"inTotal"` // messages since its start
+	OutTotal  int64   `json:"outTotal"`
+	DiskRatio float64 `json:"diskRatio"` // 0 to 1
+	Runtime   Runtime `json:"runtime,omitempty"`
+	Err       error   `json:"-"` // why the figures are missing
+}
+
+// Status returns the figures of brokers, with a row also for those that fail.
+func (a *Admin) Status(ctx context.Context, brokers []Broker) ([]BrokerStatus, error) {
+	return fromBrokers(brokers, func(b Broker) ([]BrokerStatus, error) {
+		r, err := a.Runtime(ctx, b.Addr)
+		return []BrokerStatus{{
+			Broker: b, Runtime: r, Err: err,
+			Version:   r["brokerVersionDesc"],
+			InTPS:     r.Number("putTps"),
+			OutTPS:    cmp.Or(r.Number("getTransferredTps"), r.Number("getTransferedTps")), // 5.x, 4.x
+			InTotal:   int64(r.Number("msgPutTotalTodayNow")),
+			OutTotal:  int64(r.Number("msgGetTotalTodayNow")),
+			DiskRatio: r.Number("commitLogDiskRatio"),
+		}}, err
+	})
+}

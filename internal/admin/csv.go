@@ -1,0 +1,65 @@
+package admin
+
+import (
+	"encoding/base64"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/gantrymq/gantry/internal/msgtext"
+	"github.com/gantrymq/gantry/message"
+)
+
+// CSVHeader is the first line of a file of AppendCSV's records.
+const CSVHeader = "msgId,uniqueKey,topic,originTopic,queueId,queueOffset,storeTime,reconsumeTimes,tags,keys,body,bodyBase64\n"
+
+// maxCSVBody bounds an inflated body; a larger one is written as it is stored.
+const maxCSVBody = 64 << 20
+
+// AppendCSV appends a message as a record for spreadsheets: no cell can start a
+// formula. A body that had to be changed for that is also in bodyBase64, exactly.
+func AppendCSV(dst []byte, m *message.Ext) []byte {
+	body := m.Body
+	if c := m.SysFlag.CompressionType(); c != message.CompressionNone {
+		if plain, err := msgtext.Inflate(body, c, maxCSVBody); err == nil {
+			body = plain
+		}
+	}
+	text, exact := string(body), ""
+	if inert(text) != text {
+		exact = base64.StdEncoding.EncodeToString(body)
+	}
+	if !utf8.Valid(body) {
+		text = ""
+	}
+	keys, _ := m.Properties.Get(message.PropKeys)
+	for _, cell := range []string{
+		m.MsgID(), m.UniqKey(), m.Topic, OriginTopic(m), strconv.Itoa(int(m.QueueID)), strconv.FormatInt(int64(m.QueueOffset), 10),
+		m.StoreTime().UTC().Format(time.RFC3339Nano), strconv.Itoa(int(m.ReconsumeTimes)), m.Tags(), keys, text, exact,
+	} {
+		dst = append(dst, `"`+strings.ReplaceAll(inert(cell), `"`, `""`)+`",`...)
+	}
+	dst[len(dst)-1] = '\n'
+	return dst
+}
+
+// inert puts an apostrophe before each character that could start a formula, and
+// replaces control characters. A cell may also start after a semicolon, tab or line
+// end: a spreadsheet that splits at those does not honour our quotes.
+func inert(s string) string {
+	var b strings.Builder
+	atStart := true
+	for _, r := range s {
+		if unicode.IsControl(r) && r != '\n' && r != '\t' {
+			r = utf8.RuneError
+		}
+		if atStart && strings.ContainsRune("=+-@＝＋－＠", r) || b.Len() == 0 && r == '\t' {
+			b.WriteByte('\'')
+		}
+		b.WriteRune(r)
+		atStart = strings.ContainsRune(";\t\n", r) || atStart && (unicode.IsSpace(r) || r == '"')
+	}
+	return b.String()
+}

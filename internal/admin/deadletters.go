@@ -1,0 +1,125 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"iter"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/metadata"
+	"github.com/gantrymq/gantry/message"
+)
+
+// propRetryTopic names the topic from which a message went to a retry topic.
+const propRetryTopic = "RETRY_TOPIC"
+
+// DeadLetterCount says how many dead letters of a group are stored.
+type DeadLetterCount struct {
+	Group         string `json:"group"`
+	Count         int64  `json:"count"`
+	LastTimestamp int64  `json:"lastTimestamp"` // store time of the newest, in ms
+}
+
+// DeadLetterCounts returns the groups that have dead letters, ordered by name.
+func (a *Admin) DeadLetterCounts(ctx context.Context) ([]DeadLetterCount, error) {
+	queues, err := fromLeaders(ctx, a, func(b Broker) ([]Queue, error) {
+		table, err := a.TopicConfigs(ctx, b.Addr)
+		if err != nil {
+			return nil, err
+		}
+		var topics []string
+		for name := range table.Topics {
+			if strings.HasPrefix(name, message.DLQPrefix) {
+				topics = append(topics, name)
+			}
+		}
+		return Gather(topics, func(topic string) ([]Queue, error) { return a.QueuesAt(ctx, b.Addr, topic) })
+	})
+	var counts []DeadLetterCount
+	for _, same := range runs(queues, func(a, b Queue) int { return cmp.Compare(a.Topic, b.Topic) }) {
+		c := DeadLetterCount{Group: strings.TrimPrefix(same[0].Topic, message.DLQPrefix)}
+		for _, q := range same {
+			c.Count += q.MaxOffset - q.MinOffset
+			c.LastTimestamp = max(c.LastTimestamp, q.LastTimestamp)
+		}
+		if c.Count > 0 {
+			counts = append(counts, c)
+		}
+	}
+	return counts, err
+}
+
+// A DeadLetter is a message that a group has given up on.
+type DeadLetter struct {
+	message.Ext
+	Queue QueueRef
+}
+
+// DeadLetters yields the dead letters that a group has when the sequence starts,
+// queue by queue. After the error of one broker it goes on with the others.
+func (a *Admin) DeadLetters(ctx context.Context, group string, f Filter) iter.Seq2[DeadLetter, error] {
+	return func(yield func(DeadLetter, error) bool) {
+		queues, err := a.Queues(ctx, metadata.DLQTopic(group))
+		if ignoreNotFound(err) != nil && !yield(DeadLetter{}, err) {
+			return
+		}
+		for _, q := range queues {
+			for m, err := range a.Read(ctx, q, f) {
+				if !yield(DeadLetter{m, q.QueueRef}, err) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// DeadLetter returns the dead letter of a group with an offset id or a unique key.
+func (a *Admin) DeadLetter(ctx context.Context, group, id string) (DeadLetter, error) {
+	if m, err := a.MessageByID(ctx, metadata.DLQTopic(group), id); err == nil && m.Topic == metadata.DLQTopic(group) {
+		if d, ok := a.locate(ctx, m); ok {
+			return d, nil
+		}
+	}
+	// The id may name a broker that has moved or was replaced by its slave.
+	var errs []error
+	for d, err := range a.DeadLetters(ctx, group, Filter{}) {
+		if err != nil {
+			errs = append(errs, err)
+		} else if strings.EqualFold(d.MsgID(), id) || d.UniqKey() == id && id != "" {
+			return d, nil
+		}
+	}
+	return DeadLetter{}, cmp.Or(errors.Join(errs...), NotFoundf("group %q has no dead letter with id %q", group, id))
+}
+
+// locate finds the broker that has m now.
+func (a *Admin) locate(ctx context.Context, m message.Ext) (DeadLetter, bool) {
+	brokers, _ := a.TopicBrokers(ctx, m.Topic) // the caller's search reports the error
+	for _, b := range brokers {
+		q := Queue{QueueRef: QueueRef{m.Topic, b.Name, m.QueueID, b.Addr}, MinOffset: int64(m.QueueOffset), MaxOffset: int64(m.QueueOffset) + 1}
+		for there, err := range a.Read(ctx, q, Filter{}) {
+			if err == nil && there.MsgID() == m.MsgID() {
+				return DeadLetter{there, q.QueueRef}, true
+			}
+		}
+	}
+	return DeadLetter{}, false
+}
+
+// OriginTopic returns the topic that a dead letter was first sent to, or "" if it
+// does not say.
+func OriginTopic(m *message.Ext) string {
+	topic, _ := m.Properties.Get(propRetryTopic)
+	for _, prefix := range popRetryPrefixes(strings.TrimPrefix(m.Topic, message.DLQPrefix)) {
+		if origin, ok := strings.CutPrefix(topic, prefix); ok {
+			return origin
+		}
+	}
+	return topic
+}
+
+// popRetryPrefixes returns what precedes a topic in the two forms of its POP retry topic.
+func popRetryPrefixes(group string) []string {
+	return []string{metadata.RetryTopic(group) + "+", metadata.RetryTopic(group) + "_"}
+}

@@ -1,0 +1,86 @@
+package admin
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+)
+
+// maxParallel bounds the concurrent calls of one Gather.
+const maxParallel = 16
+
+type partialError struct{ error }
+
+func (e partialError) Unwrap() error { return e.error }
+
+// Partial reports whether err came with a usable result: some brokers failed and
+// others answered. The text of err has a line for each failure.
+func Partial(err error) bool {
+	_, ok := errors.AsType[partialError](err)
+	return ok
+}
+
+// Failed reports whether err came without a usable result.
+func Failed(err error) bool { return err != nil && !Partial(err) }
+
+// Gather calls ask for all items concurrently and joins the results in the order of
+// the items. Errors with the same text are reported once.
+func Gather[I, T any](items []I, ask func(I) ([]T, error)) ([]T, error) {
+	results, errs := make([][]T, len(items)), make([]error, len(items))
+	var next atomic.Int64
+	var wg sync.WaitGroup
+	for range min(maxParallel, len(items)) {
+		wg.Go(func() {
+			for i := next.Add(1) - 1; i < int64(len(items)); i = next.Add(1) - 1 {
+				results[i], errs[i] = ask(items[i])
+			}
+		})
+	}
+	wg.Wait()
+	all := slices.Concat(results...)
+	err := joinDistinct(errs...)
+	if err != nil && (len(all) > 0 || slices.Contains(errs, nil)) {
+		err = partialError{err}
+	}
+	return all, err
+}
+
+func joinDistinct(errs ...error) error {
+	var distinct []error
+	seen := make(map[string]bool)
+	for _, err := range errs {
+		if err != nil && !seen[err.Error()] {
+			seen[err.Error()] = true
+			distinct = append(distinct, err)
+		}
+	}
+	return errors.Join(distinct...)
+}
+
+// fromBrokers is Gather with the broker's name in each error.
+func fromBrokers[T any](brokers []Broker, ask func(Broker) ([]T, error)) ([]T, error) {
+	return Gather(brokers, func(b Broker) ([]T, error) {
+		got, err := ask(b)
+		if err != nil {
+			err = fmt.Errorf("broker %s: %w", b.Name, err)
+		}
+		return got, err
+	})
+}
+
+// runs sorts items, keeping the order of equal ones, and splits them into runs of
+// equal items.
+func runs[T any](items []T, compare func(a, b T) int) [][]T {
+	slices.SortStableFunc(items, compare)
+	var all [][]T
+	for len(items) > 0 {
+		n := 1
+		for n < len(items) && compare(items[0], items[n]) == 0 {
+			n++
+		}
+		all, items = append(all, items[:n:n]), items[n:]
+	}
+	return all
+}

@@ -1,0 +1,114 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/metadata"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// GroupConfigs returns the groups of the broker at addr.
+func (a *Admin) GroupConfigs(ctx context.Context, addr string) (table remoting.GroupConfigTable, err error) {
+	table.Groups, table.DataVersion, err = allPages(func(from int32, version string) (map[string]remoting.GroupConfig, remoting.DataVersion, error) {
+		page, err := Ask[remoting.GroupConfigTable](ctx, a, addr, remoting.ReqGetAllSubscriptionGroupConfig,
+			&remoting.AllGroupConfigRequest{GroupSeq: from, MaxGroupNum: tablePage, DataVersion: version})
+		return page.Groups, page.DataVersion, err
+	})
+	return table, err
+}
+
+// Consumers are the connected members of a group, ordered by client id.
+type Consumers struct {
+	Group string
+	Addr  string // a broker that they are connected to
+	remoting.ConsumerConnection
+}
+
+// Consumers returns the members of a group on all brokers. A group that is offline
+// has no Connections.
+func (a *Admin) Consumers(ctx context.Context, group string) (Consumers, error) {
+	parts, err := fromLeaders(ctx, a, func(b Broker) ([]Consumers, error) { return a.ConsumersAt(ctx, b.Addr, group) })
+	if len(parts) == 0 {
+		return Consumers{Group: group}, err
+	}
+	return mergeConsumers(parts)[0], err
+}
+
+// AllConsumers returns the groups that are online, ordered by name.
+func (a *Admin) AllConsumers(ctx context.Context) ([]Consumers, error) {
+	parts, err := fromLeaders(ctx, a, func(b Broker) ([]Consumers, error) {
+		table, err := a.GroupConfigs(ctx, b.Addr)
+		if err != nil {
+			return nil, err
+		}
+		return a.ConsumersAt(ctx, b.Addr, slices.DeleteFunc(slices.Collect(maps.Keys(table.Groups)), metadata.IsBuiltInGroup)...)
+	})
+	return mergeConsumers(parts), err
+}
+
+// ConsumersAt returns those of the groups that are connected to the broker at addr.
+func (a *Admin) ConsumersAt(ctx context.Context, addr string, groups ...string) ([]Consumers, error) {
+	online, err := Gather(groups, func(group string) ([]Consumers, error) {
+		body, err := Ask[remoting.ConsumerConnection](ctx, a, addr, remoting.ReqGetConsumerConnectionList, &remoting.ConsumerGroupRequest{ConsumerGroup: group})
+		if err != nil || len(body.Connections) == 0 {
+			return nil, ignoreNotFound(err)
+		}
+		return []Consumers{{group, addr, body}}, nil
+	})
+	return mergeConsumers(online), err
+}
+
+func ignoreNotFound(err error) error {
+	if errors.Is(err, ErrNotFound) {
+		return nil
+	}
+	return err
+}
+
+func mergeConsumers(parts []Consumers) []Consumers {
+	var all []Consumers
+	for _, same := range runs(parts, func(a, b Consumers) int { return cmp.Compare(a.Group, b.Group) }) {
+		c := same[0]
+		for _, part := range same[1:] {
+			c.Connections = append(c.Connections, part.Connections...)
+		}
+		c.Connections = distinct(c.Connections, func(a, b remoting.Connection) int { return cmp.Compare(a.ClientID, b.ClientID) })
+		all = append(all, c)
+	}
+	return all
+}
+
+// distinct sorts items and keeps the first of equal ones.
+func distinct[T any](items []T, compare func(a, b T) int) []T {
+	slices.SortStableFunc(items, compare)
+	return slices.CompactFunc(items, func(a, b T) bool { return compare(a, b) == 0 })
+}
+
+// A Producer is a connected member of a producer group.
+type Producer struct {
+	Group string
+	remoting.Connection
+}
+
+// Producers returns the producers on all brokers, ordered by group and client id.
+func (a *Admin) Producers(ctx context.Context) ([]Producer, error) {
+	all, err := fromLeaders(ctx, a, func(b Broker) (found []Producer, err error) {
+		table, err := Ask[remoting.ProducerTable](ctx, a, b.Addr, remoting.ReqGetAllProducerInfo, nil)
+		for group, members := range table.Data {
+			for _, m := range members {
+				found = append(found, Producer{group, remoting.Connection{
+					ClientID: m.ClientID, ClientAddr: strings.TrimPrefix(m.RemoteIP, "/"), Language: m.Language, Version: m.Version,
+				}})
+			}
+		}
+		return found, err
+	})
+	return distinct(all, func(a, b Producer) int {
+		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.ClientID, b.ClientID))
+	}), err
+}

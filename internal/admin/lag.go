@@ -1,0 +1,186 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/metadata"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// QueueProgress says how far a group has come in one queue.
+type QueueProgress struct {
+	QueueRef
+	BrokerOffset   int64 `json:"brokerOffset"`   // the end of the queue
+	ConsumerOffset int64 `json:"consumerOffset"` // committed
+	PullOffset     int64 `json:"pullOffset"`     // handed out
+	LastTimestamp  int64 `json:"lastTimestamp"`  // store time of the last consumed message in ms; 0: none
+	// Lag counts the stored messages from ConsumerOffset on, whatever the group's filter.
+	Lag int64 `json:"lag"`
+	// Age is how long the oldest of them has waited.
+	Age time.Duration `json:"-"`
+}
+
+// Progress says how far a group has come.
+type Progress struct {
+	Group  string
+	Queues []QueueProgress // ordered by topic, broker and id
+	Lag    int64           // sum over the queues
+	Age    time.Duration   // maximum over the queues
+	TPS    float64         // messages handed out per second
+}
+
+// ByTopic splits p by topic. The parts have no TPS.
+func (p Progress) ByTopic() []Progress {
+	var parts []Progress
+	for _, queues := range runs(p.Queues, func(a, b QueueProgress) int { return cmp.Compare(a.Topic, b.Topic) }) {
+		parts = append(parts, sum(p.Group, []Progress{{Queues: queues}}))
+	}
+	return parts
+}
+
+// WorstFirst orders by lag in messages, then in time, then by group.
+func WorstFirst(a, b Progress) int {
+	return cmp.Or(cmp.Compare(b.Lag, a.Lag), cmp.Compare(b.Age, a.Age), cmp.Compare(a.Group, b.Group))
+}
+
+// Lag returns the progress of all groups but the brokers' own, the worst first.
+func (a *Admin) Lag(ctx context.Context) ([]Progress, error) {
+	parts, err := fromLeaders(ctx, a, func(b Broker) ([]Progress, error) {
+		groups, err := a.OffsetsAt(ctx, b.Addr, false)
+		if err != nil {
+			return nil, err
+		}
+		groups = slices.DeleteFunc(groups, func(p Progress) bool { return metadata.IsBuiltInGroup(p.Group) })
+		return groups, a.measure(ctx, groups)
+	})
+	var all []Progress
+	for _, same := range runs(parts, func(a, b Progress) int { return cmp.Compare(a.Group, b.Group) }) {
+		all = append(all, sum(same[0].Group, same))
+	}
+	slices.SortFunc(all, WorstFirst)
+	return all, err
+}
+
+// OffsetsAt returns the offsets of all groups on the broker at addr, with one request.
+// Age is not measured, and Lag includes expired messages.
+func (a *Admin) OffsetsAt(ctx context.Context, addr string, orderedTopicsOnly bool) ([]Progress, error) {
+	stats, err := Ask[remoting.BrokerConsumeStats](ctx, a, addr, remoting.ReqGetBrokerConsumeStats,
+		&remoting.BrokerConsumeStatsRequest{IsOrder: orderedTopicsOnly})
+	var groups []Progress
+	for _, g := range stats.Groups {
+		groups = append(groups, progressOf(g.Group, addr, g.Stats...))
+	}
+	slices.SortFunc(groups, func(a, b Progress) int { return cmp.Compare(a.Group, b.Group) })
+	return groups, err
+}
+
+// Progress returns the progress of a group in a topic, or in all its topics if topic is "".
+func (a *Admin) Progress(ctx context.Context, group, topic string) (Progress, error) {
+	ask := func(b Broker) ([]Progress, error) {
+		p, err := a.GroupOffsetsAt(ctx, b.Addr, group, topic)
+		if err != nil {
+			return nil, err
+		}
+		parts := []Progress{p}
+		return parts, a.measure(ctx, parts)
+	}
+	if topic == "" {
+		parts, err := fromLeaders(ctx, a, ask)
+		return sum(group, parts), err
+	}
+	parts, err := fromTopicBrokers(ctx, a, topic, ask)
+	return sum(group, parts), err
+}
+
+// GroupOffsetsAt is OffsetsAt for one group, and for one topic unless that is "".
+func (a *Admin) GroupOffsetsAt(ctx context.Context, addr, group, topic string) (Progress, error) {
+	stats, err := Ask[remoting.ConsumeStats](ctx, a, addr, remoting.ReqGetConsumeStats, &remoting.ConsumeStatsRequest{ConsumerGroup: group, Topic: topic})
+	return progressOf(group, addr, stats), err
+}
+
+func progressOf(group, addr string, stats ...remoting.ConsumeStats) Progress {
+	var p Progress
+	for _, s := range stats {
+		p.TPS += s.ConsumeTPS
+		for q, o := range s.OffsetTable {
+			p.Queues = append(p.Queues, QueueProgress{
+				QueueRef: refOf(q, addr), BrokerOffset: o.BrokerOffset, ConsumerOffset: o.ConsumerOffset,
+				PullOffset:    max(o.PullOffset, o.ConsumerOffset), // 4.x reports none
+				LastTimestamp: o.LastTimestamp, Lag: max(o.BrokerOffset-o.ConsumerOffset, 0),
+			})
+		}
+	}
+	return sum(group, []Progress{p})
+}
+
+// sum joins parts and computes the totals from their queues.
+func sum(group string, parts []Progress) Progress {
+	p := Progress{Group: group}
+	for _, part := range parts {
+		p.Queues = append(p.Queues, part.Queues...)
+		p.TPS += part.TPS
+	}
+	slices.SortFunc(p.Queues, func(a, b QueueProgress) int { return a.Compare(b.QueueRef) })
+	for _, q := range p.Queues {
+		p.Lag += q.Lag
+		p.Age = max(p.Age, q.Age)
+	}
+	return p
+}
+
+// measure completes the queues that lag, all of one broker. It stops at the first
+// error, so a broker that falls silent costs one timeout.
+func (a *Admin) measure(ctx context.Context, groups []Progress) error {
+	var lagging []Progress // their queues alias those of groups
+	for _, p := range groups {
+		for _, queues := range runs(p.Queues, func(a, b QueueProgress) int { return cmp.Compare(a.Topic, b.Topic) }) {
+			if slices.ContainsFunc(queues, func(q QueueProgress) bool { return q.Lag > 0 }) {
+				lagging = append(lagging, Progress{Group: p.Group, Queues: queues})
+			}
+		}
+	}
+	return base.Parallel(ctx, maxParallel, len(lagging), func(_, i int) error {
+		if err := a.measureTopic(ctx, lagging[i].Group, lagging[i].Queues); !errors.Is(err, ErrNotFound) {
+			return err
+		}
+		return nil // the topic was deleted meanwhile
+	})
+}
+
+// measureTopic sets Age in the queues of one topic and takes expired messages out of Lag.
+func (a *Admin) measureTopic(ctx context.Context, group string, queues []QueueProgress) error {
+	addr, topic := queues[0].Addr, queues[0].Topic
+	times, err := Ask[remoting.TimeSpans](ctx, a, addr, remoting.ReqQueryConsumeTimeSpan, &remoting.TopicGroupRequest{Topic: topic, Group: group})
+	if err != nil {
+		return err
+	}
+	ends, err := Ask[remoting.TopicStats](ctx, a, addr, remoting.ReqGetTopicStatsInfo, &remoting.TopicRequest{Topic: topic})
+	if err != nil {
+		return err
+	}
+	spans := make(map[int32]remoting.TimeSpan, len(times.Spans))
+	for _, s := range times.Spans {
+		spans[s.Queue.QueueID] = s
+	}
+	for i := range queues {
+		q := &queues[i]
+		q.setLag(ends.OffsetTable[q.MessageQueue()].MinOffset, spans[q.QueueID], time.Now())
+	}
+	return nil
+}
+
+func (q *QueueProgress) setLag(first int64, span remoting.TimeSpan, now time.Time) {
+	q.Lag = max(q.BrokerOffset-max(q.ConsumerOffset, first), 0)
+	switch {
+	case q.Lag == 0:
+	case q.ConsumerOffset > first:
+		q.Age = time.Duration(max(span.DelayTime, 0)) * time.Millisecond
+	case span.MinTimeStamp > 0: // Java counts DelayTime from 1970 for a missing or expired offset
+		q.Age = max(now.Sub(time.UnixMilli(span.MinTimeStamp)), 0)
+	}
+}

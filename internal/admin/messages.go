@@ -1,0 +1,96 @@
+package admin
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+
+	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// MessagesByKey returns the messages of a topic with a key, the newest first.
+func (a *Admin) MessagesByKey(ctx context.Context, topic, key string, opts client.QueryOptions) (client.QueryResult, error) {
+	found, err := a.c.Query(ctx, topic, key, opts)
+	if err != nil && len(found.Messages) > 0 {
+		return found, partialError{err}
+	}
+	return found, noSuchTopic(topic, err)
+}
+
+// MessageByID returns the message with an offset id or, if topic is not "", with a
+// unique key. The address in an offset id is dialled only if it is a registered broker's.
+func (a *Admin) MessageByID(ctx context.Context, topic, id string) (message.Ext, error) {
+	m, err := a.messageByOffsetID(ctx, topic, id)
+	if topic == "" || ignoreNotFound(err) != nil || err == nil {
+		return m, err
+	}
+	found, err := a.MessagesByKey(ctx, topic, id, client.QueryOptions{Unique: true, Max: 1})
+	if len(found.Messages) > 0 {
+		return found.Messages[0], nil
+	}
+	if err == nil {
+		err = NotFoundf("topic %q has no message with id %q", topic, id)
+	}
+	return message.Ext{}, err
+}
+
+func (a *Admin) messageByOffsetID(ctx context.Context, topic, id string) (message.Ext, error) {
+	host, _, err := message.ParseOffsetID(id)
+	if err != nil {
+		return message.Ext{}, NotFoundf("%q is not an offset id; name the topic to search for it as a unique key", id)
+	}
+	if _, err := a.BrokerAt(ctx, host); err != nil {
+		return message.Ext{}, err
+	}
+	m, err := a.c.ViewMessage(ctx, topic, id)
+	if HasCode(err, remoting.CodeSystemError) { // brokers have no better code for it
+		err = notFound{err}
+	}
+	return m, err
+}
+
+// BrokerAt returns the registered broker whose address is the store host of a message.
+func (a *Admin) BrokerAt(ctx context.Context, storeHost netip.AddrPort) (Broker, error) {
+	brokers, err := a.Brokers(ctx)
+	if err != nil {
+		return Broker{}, err
+	}
+	for _, b := range brokers {
+		if resolvesTo(ctx, b.Addr, storeHost) {
+			return b, nil
+		}
+	}
+	return Broker{}, NotFoundf("no registered broker has the address %s of the message id", storeHost)
+}
+
+// resolvesTo reports whether addr, which may have a host name, stands for want.
+func resolvesTo(ctx context.Context, addr string, want netip.AddrPort) bool {
+	host, port, err := net.SplitHostPort(addr)
+	if err != nil || port != strconv.Itoa(int(want.Port())) {
+		return false
+	}
+	ips, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host) // an unknown name matches nothing
+	return slices.ContainsFunc(ips, func(ip netip.Addr) bool { return ip.Unmap() == want.Addr().Unmap() })
+}
+
+// Send sends a message to any queue of its topic.
+func (a *Admin) Send(ctx context.Context, m *message.Message) (client.SendResult, error) {
+	p, err := a.producer()
+	if err != nil {
+		return client.SendResult{}, err
+	}
+	return p.Send(ctx, m)
+}
+
+// SendTo sends a message to a queue of its topic.
+func (a *Admin) SendTo(ctx context.Context, m *message.Message, brokerName string, queueID int32) (client.SendResult, error) {
+	p, err := a.producer()
+	if err != nil {
+		return client.SendResult{}, err
+	}
+	return p.SendTo(ctx, m, remoting.MessageQueue{Topic: m.Topic, BrokerName: brokerName, QueueID: queueID})
+}

@@ -1,0 +1,132 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// readPage is the number of messages that one pull asks for.
+const readPage = 256
+
+// A Filter chooses messages. The zero value chooses all.
+type Filter struct {
+	From, To   time.Time // of the store time, both included; zero: no bound
+	Expression client.Expression
+}
+
+func (f Filter) covers(m *message.Ext) bool {
+	return (f.From.IsZero() || m.StoreTimestamp >= f.From.UnixMilli()) && (f.To.IsZero() || m.StoreTimestamp <= f.To.UnixMilli())
+}
+
+func (a *Admin) searchOffset(ctx context.Context, q QueueRef, t time.Time) (int64, error) {
+	found, err := AskHeader[remoting.OffsetResponse](ctx, a, q.Addr, remoting.ReqSearchOffsetByTimestamp,
+		&remoting.SearchOffsetRequest{Topic: q.Topic, QueueID: q.QueueID, Timestamp: t.UnixMilli(), BoundaryType: "lower"})
+	return found.Offset, err
+}
+
+// narrow cuts q to the times of f. It may leave a few more messages at both ends:
+// brokers of 4.x answer with any message that is nearest in time.
+func (a *Admin) narrow(ctx context.Context, q Queue, f Filter) (Queue, error) {
+	if !f.From.IsZero() && q.MinOffset < q.MaxOffset {
+		from, err := a.searchOffset(ctx, q.QueueRef, f.From.Add(-time.Millisecond))
+		if err != nil {
+			return q, err
+		}
+		q.MinOffset = max(q.MinOffset, from)
+	}
+	if !f.To.IsZero() && q.MinOffset < q.MaxOffset {
+		to, err := a.searchOffset(ctx, q.QueueRef, f.To.Add(time.Millisecond))
+		if err != nil {
+			return q, err
+		}
+		q.MaxOffset = min(q.MaxOffset, to+1)
+	}
+	return q, nil
+}
+
+// Read yields the messages between the offsets of q that f chooses, the oldest first.
+// It commits nothing. An error ends the sequence.
+func (a *Admin) Read(ctx context.Context, q Queue, f Filter) iter.Seq2[message.Ext, error] {
+	return func(yield func(message.Ext, error) bool) {
+		q, err := a.narrow(ctx, q, f)
+		if err == nil {
+			err = a.scan(ctx, q, f, func(m message.Ext) bool { return yield(m, nil) })
+		}
+		if err != nil {
+			yield(message.Ext{}, err)
+		}
+	}
+}
+
+func (a *Admin) scan(ctx context.Context, q Queue, f Filter, visit func(message.Ext) bool) error {
+	for at := q.MinOffset; at < q.MaxOffset; {
+		got, err := a.c.Pull(ctx, client.PullRequest{
+			Group: toolsGroup, Queue: q.MessageQueue(), Addr: q.Addr, Offset: at, Max: int(min(q.MaxOffset-at, readPage)), Expression: f.Expression,
+		})
+		if err != nil {
+			return fmt.Errorf("queue %d of %s on %s: %w", q.QueueID, q.Topic, q.BrokerName, err)
+		}
+		for _, m := range got.Messages {
+			if int64(m.QueueOffset) >= q.MaxOffset || f.covers(&m) && !visit(m) {
+				return nil
+			}
+		}
+		if got.Next <= at {
+			break
+		}
+		at = got.Next
+	}
+	return nil
+}
+
+// Messages returns the n newest messages of a topic that f chooses, the newest first.
+func (a *Admin) Messages(ctx context.Context, topic string, f Filter, n int) ([]message.Ext, error) {
+	all, err := fromTopicBrokers(ctx, a, topic, func(b Broker) ([]message.Ext, error) {
+		queues, err := a.QueuesAt(ctx, b.Addr, topic)
+		if err != nil {
+			return nil, err
+		}
+		return a.newest(ctx, queues, f, n)
+	})
+	return keepNewest(all, n), err
+}
+
+// newest reads queues backwards until it has the n newest messages that f chooses.
+func (a *Admin) newest(ctx context.Context, queues []Queue, f Filter, n int) (found []message.Ext, err error) {
+	for _, q := range queues {
+		if n > 0 && len(found) == n { // older messages would be dropped anyway
+			f.From = found[n-1].StoreTime()
+		}
+		if q, err = a.narrow(ctx, q, f); err != nil {
+			return found, err
+		}
+		for hits, step := 0, n; hits < n && q.MinOffset < q.MaxOffset; step = min(2*step, readPage) {
+			part := q
+			part.MinOffset = max(q.MinOffset, q.MaxOffset-int64(step))
+			err := a.scan(ctx, part, f, func(m message.Ext) bool {
+				found, hits = append(found, m), hits+1
+				return true
+			})
+			if found = keepNewest(found, n); err != nil {
+				return found, err
+			}
+			q.MaxOffset = part.MinOffset
+		}
+	}
+	return found, nil
+}
+
+func keepNewest(ms []message.Ext, n int) []message.Ext {
+	slices.SortFunc(ms, func(a, b message.Ext) int {
+		return cmp.Or(cmp.Compare(b.StoreTimestamp, a.StoreTimestamp), cmp.Compare(b.PhysicalOffset, a.PhysicalOffset), cmp.Compare(b.QueueOffset, a.QueueOffset))
+	})
+	return slices.Delete(ms, min(max(n, 0), len(ms)), len(ms))
+}

@@ -1,0 +1,148 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// A Reset moves a group to another place in a topic.
+type Reset struct {
+	Group, Topic string
+	// To is the store time from which the group reads on; zero means the end.
+	To time.Time
+	// BackOnly leaves a queue alone if the reset would skip messages in it.
+	BackOnly bool
+	// Cluster restricts the reset to the brokers of a cluster, unless it is "".
+	Cluster string
+}
+
+// A Move is what a reset does in one queue. The group skips messages if To > From,
+// and gets messages again if To < From.
+type Move struct {
+	QueueRef
+	From int64 `json:"previousOffset"`
+	To   int64 `json:"offset"`
+}
+
+// PreviewReset returns what ResetOffsets would do now, and changes nothing.
+func (a *Admin) PreviewReset(ctx context.Context, r Reset) ([]Move, error) {
+	route, err := a.Route(ctx, r.Topic)
+	if err != nil {
+		return nil, err
+	}
+	readable := make(map[string]int32)
+	for _, q := range route.QueueDatas {
+		readable[q.BrokerName] = q.ReadQueueNums
+	}
+	brokers := slices.DeleteFunc(Leaders(brokersOf(route.BrokerDatas)), func(b Broker) bool { return r.Cluster != "" && b.Cluster != r.Cluster })
+	moves, err := fromBrokers(brokers, func(b Broker) ([]Move, error) { return a.planReset(ctx, b, readable[b.Name], r) })
+	if err == nil && len(moves) == 0 {
+		err = NotFoundf("group %q does not exist on the brokers of topic %q", r.Group, r.Topic)
+	}
+	return moves, err
+}
+
+// planReset returns the moves on one broker; there are none if it lacks the group.
+func (a *Admin) planReset(ctx context.Context, b Broker, queues int32, r Reset) ([]Move, error) {
+	if b.ID != 0 {
+		return nil, fmt.Errorf("there is no master, only the slave %s", b.Addr)
+	}
+	groups, err := a.GroupConfigs(ctx, b.Addr)
+	if _, known := groups.Groups[r.Group]; err != nil || !known {
+		return nil, err
+	}
+	var moves []Move
+	for id := range queues {
+		m, err := a.planMove(ctx, QueueRef{r.Topic, b.Name, id, b.Addr}, r)
+		if err != nil {
+			return nil, err
+		}
+		moves = append(moves, m)
+	}
+	return moves, nil
+}
+
+func (a *Admin) planMove(ctx context.Context, q QueueRef, r Reset) (Move, error) {
+	at, err := AskHeader[remoting.OffsetResponse](ctx, a, q.Addr, remoting.ReqQueryConsumerOffset,
+		&remoting.QueryOffsetRequest{ConsumerGroup: r.Group, Topic: q.Topic, QueueID: q.QueueID})
+	if ignoreNotFound(err) != nil {
+		return Move{}, err
+	}
+	m := Move{QueueRef: q, From: max(at.Offset, 0)}
+	if r.To.IsZero() {
+		at, err = AskHeader[remoting.OffsetResponse](ctx, a, q.Addr, remoting.ReqGetMaxOffset,
+			&remoting.MaxOffsetRequest{Topic: q.Topic, QueueID: q.QueueID, Committed: true})
+		m.To = at.Offset
+	} else {
+		m.To, err = a.searchOffset(ctx, q, r.To)
+	}
+	if r.BackOnly {
+		m.To = min(m.To, m.From)
+	}
+	return m, err
+}
+
+// ResetOffsets moves a group, online or not, and returns the moves that were made.
+// It changes nothing unless all brokers of the topic answer the preview.
+func (a *Admin) ResetOffsets(ctx context.Context, r Reset) ([]Move, error) {
+	moves, err := a.PreviewReset(ctx, r)
+	if Partial(err) {
+		return nil, fmt.Errorf("nothing was reset: %v", err) // not wrapped: there is no partial result
+	}
+	if err != nil {
+		return nil, err
+	}
+	// Brokers of 5.x ignore isForce, so BackOnly takes one request for each queue.
+	requests := runs(moves, func(a, b Move) int {
+		if !r.BackOnly {
+			a.QueueID = b.QueueID
+		}
+		return a.Compare(b.QueueRef)
+	})
+	return Gather(requests, func(moves []Move) ([]Move, error) { return a.applyReset(ctx, r, moves) })
+}
+
+func (a *Admin) applyReset(ctx context.Context, r Reset, moves []Move) ([]Move, error) {
+	h := &remoting.ResetOffsetRequest{Topic: r.Topic, Group: r.Group, Timestamp: -1, IsForce: !r.BackOnly, QueueID: -1, Offset: -1}
+	if !r.To.IsZero() {
+		h.Timestamp = max(r.To.UnixMilli(), 0) // a negative time would mean the end
+	}
+	if r.BackOnly {
+		if moves[0].To == moves[0].From {
+			return moves, nil
+		}
+		h.QueueID = moves[0].QueueID
+	}
+	done, err := Ask[remoting.ResetOffset](ctx, a, moves[0].Addr, remoting.ReqInvokeBrokerToResetOffset, h)
+	if HasCode(err, remoting.CodeConsumerNotOnline) { // the broker leaves resets to the clients, and there are none
+		return a.commitMoves(ctx, r.Group, moves)
+	}
+	if err != nil {
+		return nil, err
+	}
+	for i, m := range moves {
+		if to, ok := done.OffsetTable[m.MessageQueue()]; ok {
+			moves[i].To = to
+		}
+	}
+	return moves, nil
+}
+
+func (a *Admin) commitMoves(ctx context.Context, group string, moves []Move) ([]Move, error) {
+	for i, m := range moves {
+		if err := a.Commit(ctx, group, m.QueueRef, m.To); err != nil {
+			return moves[:i], err
+		}
+	}
+	return moves, nil
+}
+
+// Commit sets the offset of a group in a queue. Members that are online overwrite it.
+func (a *Admin) Commit(ctx context.Context, group string, q QueueRef, offset int64) error {
+	return a.Do(ctx, q.Addr, remoting.ReqUpdateConsumerOffset,
+		&remoting.UpdateOffsetRequest{ConsumerGroup: group, Topic: q.Topic, QueueID: q.QueueID, CommitOffset: offset}, nil)
+}

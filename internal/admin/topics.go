@@ -1,0 +1,177 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// tablePage is the number of topics or groups in one request. Older brokers
+// ignore it and answer with all.
+const tablePage = 10_000
+
+// A Topic is a topic on all brokers that have it.
+type Topic struct {
+	Name                    string
+	Brokers                 []Broker
+	ReadQueues, WriteQueues int   // of all brokers together
+	Perm                    int32 // the bits that any broker grants
+	System                  bool  // a broker's own; false for retry and dead-letter topics
+}
+
+// Topics returns all topics, ordered by name. It takes two requests per broker.
+func (a *Admin) Topics(ctx context.Context) ([]Topic, error) {
+	parts, err := fromLeaders(ctx, a, func(b Broker) (topics []Topic, err error) {
+		table, err := a.TopicConfigs(ctx, b.Addr)
+		if err != nil {
+			return nil, err
+		}
+		isSystem, err := a.SystemTopics(ctx, b.Addr)
+		for name, t := range table.Topics {
+			topics = append(topics, Topic{name, []Broker{b}, int(t.ReadQueueNums), int(t.WriteQueueNums), t.Perm, isSystem(name)})
+		}
+		return topics, err
+	})
+	var all []Topic
+	for _, same := range runs(parts, func(a, b Topic) int { return cmp.Compare(a.Name, b.Name) }) {
+		t := same[0]
+		for _, part := range same[1:] {
+			t.Brokers = append(t.Brokers, part.Brokers...)
+			t.ReadQueues += part.ReadQueues
+			t.WriteQueues += part.WriteQueues
+			t.Perm |= part.Perm
+		}
+		all = append(all, t)
+	}
+	return all, err
+}
+
+// SystemTopics returns a test for the topics that the broker at addr keeps for itself.
+func (a *Admin) SystemTopics(ctx context.Context, addr string) (func(topic string) bool, error) {
+	list, err := Ask[remoting.TopicList](ctx, a, addr, remoting.ReqGetSystemTopicListFromBroker, nil)
+	return func(topic string) bool {
+		return strings.HasPrefix(topic, "rmq_sys_") || slices.Contains(list.TopicList, topic)
+	}, err
+}
+
+// TopicConfigs returns the topics of the broker at addr.
+func (a *Admin) TopicConfigs(ctx context.Context, addr string) (table remoting.TopicConfigTable, err error) {
+	table.Topics, table.DataVersion, err = allPages(func(from int32, version string) (map[string]remoting.TopicConfig, remoting.DataVersion, error) {
+		page, err := Ask[remoting.TopicConfigTable](ctx, a, addr, remoting.ReqGetAllTopicConfig,
+			&remoting.AllTopicConfigRequest{TopicSeq: from, MaxTopicNum: tablePage, DataVersion: version})
+		return page.Topics, page.DataVersion, err
+	})
+	return table, err
+}
+
+// allPages reads a table until a page is short or adds nothing. A broker whose table
+// has changed starts over with a new version.
+func allPages[T any](read func(from int32, version string) (map[string]T, remoting.DataVersion, error)) (map[string]T, remoting.DataVersion, error) {
+	all, version, err := read(0, "")
+	for more := len(all) == tablePage; more && err == nil; {
+		var page map[string]T
+		asked := version
+		page, version, err = read(int32(len(all)), string(remoting.EncodeBody(&asked)))
+		if version != asked {
+			clear(all)
+		}
+		before := len(all)
+		maps.Copy(all, page)
+		more = len(page) == tablePage && len(all) > before
+	}
+	return all, version, err
+}
+
+// Route returns the name server's present route of a topic.
+func (a *Admin) Route(ctx context.Context, topic string) (remoting.TopicRouteData, error) {
+	route, err := Ask[remoting.TopicRouteData](ctx, a, AnyNameServer, remoting.ReqGetRouteInfoByTopic, &remoting.RouteInfoRequest{Topic: topic})
+	return route, noSuchTopic(topic, err)
+}
+
+func noSuchTopic(topic string, err error) error {
+	if HasCode(err, remoting.CodeTopicNotExist) {
+		return NotFoundf("topic %q does not exist", topic)
+	}
+	return err
+}
+
+// TopicBrokers returns one broker of each name that has the topic; see Leaders.
+func (a *Admin) TopicBrokers(ctx context.Context, topic string) ([]Broker, error) {
+	route, err := a.Route(ctx, topic)
+	return Leaders(brokersOf(route.BrokerDatas)), err
+}
+
+func fromTopicBrokers[T any](ctx context.Context, a *Admin, topic string, ask func(Broker) ([]T, error)) ([]T, error) {
+	brokers, err := a.TopicBrokers(ctx, topic)
+	if err != nil {
+		return nil, err
+	}
+	return fromBrokers(brokers, ask)
+}
+
+// A QueueRef names a queue and the broker that was asked about it.
+type QueueRef struct {
+	Topic      string `json:"topic"`
+	BrokerName string `json:"brokerName"`
+	QueueID    int32  `json:"queueId"`
+	Addr       string `json:"-"`
+}
+
+func refOf(q remoting.MessageQueue, addr string) QueueRef {
+	return QueueRef{q.Topic, q.BrokerName, q.QueueID, addr}
+}
+
+// MessageQueue returns q as the protocol names it.
+func (q QueueRef) MessageQueue() remoting.MessageQueue {
+	return remoting.MessageQueue{Topic: q.Topic, BrokerName: q.BrokerName, QueueID: q.QueueID}
+}
+
+// Compare orders queues by topic, broker and id.
+func (q QueueRef) Compare(o QueueRef) int {
+	return cmp.Or(cmp.Compare(q.Topic, o.Topic), cmp.Compare(q.BrokerName, o.BrokerName), cmp.Compare(q.QueueID, o.QueueID))
+}
+
+// A Queue holds the messages from MinOffset up to, but without, MaxOffset.
+type Queue struct {
+	QueueRef
+	MinOffset     int64 `json:"minOffset"`
+	MaxOffset     int64 `json:"maxOffset"`
+	LastTimestamp int64 `json:"lastUpdateTimestamp"` // store time of its last message in ms; 0: none
+}
+
+// Queues returns the queues of a topic, ordered by broker and id.
+func (a *Admin) Queues(ctx context.Context, topic string) ([]Queue, error) {
+	return fromTopicBrokers(ctx, a, topic, func(b Broker) ([]Queue, error) { return a.QueuesAt(ctx, b.Addr, topic) })
+}
+
+// QueuesAt returns the queues of a topic on the broker at addr.
+func (a *Admin) QueuesAt(ctx context.Context, addr, topic string) ([]Queue, error) {
+	stats, err := Ask[remoting.TopicStats](ctx, a, addr, remoting.ReqGetTopicStatsInfo, &remoting.TopicRequest{Topic: topic})
+	return queuesOf(stats, addr), err
+}
+
+func queuesOf(stats remoting.TopicStats, addr string) []Queue {
+	var queues []Queue
+	for q, o := range stats.OffsetTable {
+		queues = append(queues, Queue{refOf(q, addr), o.MinOffset, o.MaxOffset, max(o.LastUpdateTimestamp, 0)})
+	}
+	slices.SortFunc(queues, func(a, b Queue) int { return a.Compare(b.QueueRef) })
+	return queues
+}
+
+// TopicGroups returns the groups that subscribe to a topic or have offsets in it.
+func (a *Admin) TopicGroups(ctx context.Context, topic string) ([]string, error) {
+	groups, err := fromTopicBrokers(ctx, a, topic, func(b Broker) ([]string, error) { return a.GroupsAt(ctx, b.Addr, topic) })
+	slices.Sort(groups)
+	return slices.Compact(groups), err
+}
+
+// GroupsAt is TopicGroups for the broker at addr.
+func (a *Admin) GroupsAt(ctx context.Context, addr, topic string) ([]string, error) {
+	list, err := Ask[remoting.GroupList](ctx, a, addr, remoting.ReqQueryTopicConsumeByWho, &remoting.TopicRequest{Topic: topic})
+	return list.Groups, err
+}
