@@ -313,6 +313,7 @@ func TestStaleRecords(t *testing.T) {
 		t.Helper()
 		rec := readFile(t, mem, 0)[at:][:200]
 		message.Patch(rec, 9, at, storeTime)
+		binary.BigEndian.PutUint64(rec[40:], uint64(storeTime)) // its birth
 		patchFile(t, mem, 0, int64(at), rec)
 	}
 	t.Run("behind the end", func(t *testing.T) {

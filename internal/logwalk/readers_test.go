@@ -247,10 +247,20 @@ func TestReadersAgreeOnALog(t *testing.T) {
 		{"damaged time before damage", func(l *testLog) { l.record(21)[atTime+1]++; clear(l.record(22)) }, 24, 24, true},
 		{"damaged time before damage that ends a file", func(l *testLog) { l.record(18)[atTime+1]++; clear(l.record(19)) }, 24, 24, true},
 		{"stale records", func(l *testLog) {
-			binary.BigEndian.PutUint64(l.record(11)[atTime:], startTime+1000) // repair does not trust a single time
+			binary.BigEndian.PutUint64(l.record(11)[atTime:], startTime+1000)
 			binary.BigEndian.PutUint64(l.record(12)[atTime:], startTime+1000)
 			l.record(13)[atMagic]++
 		}, 13, 12, false},
+		{"stale records behind one new record", func(l *testLog) {
+			const atBirth = 40
+			binary.BigEndian.PutUint64(l.record(12)[atBirth:], startTime+999)
+			binary.BigEndian.PutUint64(l.record(12)[atTime:], startTime+1000)
+			l.record(13)[atMagic]++
+		}, 13, 12, false},
+		{"slightly late time before damage", func(l *testLog) {
+			binary.BigEndian.PutUint64(l.record(12)[atTime:], startTime+1000)
+			l.record(13)[atMagic]++
+		}, 24, 24, true},
 		{"property CRC of a sender", func(l *testLog) {
 			rec := l.record(5) // the body gives six bytes to the properties
 			binary.BigEndian.PutUint32(rec[atBodyLen:], 288)

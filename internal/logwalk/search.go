@@ -8,30 +8,23 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-const (
-	// searchCredit is how many bytes the searches in one file may check in vain,
-	// beyond the bytes that lie before their position.
-	searchCredit = 64 << 20
-	// maxLeap is how far, in ms, a store time may lie after both the record's
-	// birth and the previous store time and still be trusted.
-	maxLeap = 60_000
-)
+// searchCredit is how many bytes the searches in one file may check in vain,
+// beyond the bytes that lie before their position.
+const searchCredit = 64 << 20
 
 // History is what the records read so far say about the following ones.
 type History struct {
 	// StaleBefore is the store time below which a record behind damage is a
-	// leftover of a log that was cut and not zeroed. It is the time of the last
-	// record or, if that time leaps, of the one before: no checksum covers it.
+	// leftover of a log that was cut and not zeroed. No checksum covers times, so
+	// the last record's store time counts only as far as its birth or the store
+	// time of the record before it reaches.
 	StaleBefore int64
 	last        int64 // store time of the last record
 	sealed      bool  // a record had a right property CRC
 }
 
 func (h *History) add(v *message.View, propCRCVerified bool) {
-	h.StaleBefore = v.StoreTimestamp
-	if v.StoreTimestamp > max(h.last, v.BornTimestamp)+maxLeap {
-		h.StaleBefore = h.last
-	}
+	h.StaleBefore = min(v.StoreTimestamp, max(h.last, v.BornTimestamp))
 	h.last = v.StoreTimestamp
 	h.sealed = h.sealed || propCRCVerified && v.HasPropertyCRC()
 }

@@ -81,7 +81,8 @@ func TestNext(t *testing.T) {
 		{"record inside one without magic", plain, func(b []byte) { nest(b); b[404]++ }, second},
 		{"torn properties", plain, func(b []byte) { clear(b[1595:]) }, "R0 R400 R800 E1200"},
 		{"zero properties before a record", plain, func(b []byte) { clear(b[795:800]) }, all},
-		{"stale records", plain, func(b []byte) { be.PutUint64(b[456:], testTime+500); b[804]++ }, "R0 R400 E800"},
+		{"stale records", plain, func(b []byte) { be.PutUint64(b[456:], testTime+500); copy(b[440:448], b[456:]); b[804]++ }, "R0 R400 E800"},
+		{"one late store time", plain, func(b []byte) { be.PutUint64(b[456:], testTime+500); b[804]++ }, "R0 R400 D800 R1200 E1600"},
 		{"damaged time before damage", plain, func(b []byte) { b[457]++; b[804]++ }, "R0 R400 D800 R1200 E1600"},
 		{"property CRC", sealed, func(b []byte) { b[416]++ }, second},
 		{"first property CRC", sealed, func(b []byte) { b[16]++ }, "D0 R400 R800 R1200 E1600"},
@@ -114,7 +115,7 @@ func TestRunLeavesTheLastRecordToNext(t *testing.T) {
 			t.Fatalf("a run of %d bytes, want %d", len(got), len(want))
 		}
 	}
-	if it := w.Next(t.Context()); it.Reason != ErrTorn || w.History.StaleBefore != testTime+8 {
+	if it := w.Next(t.Context()); it.Reason != ErrTorn || w.History.last != testTime+8 {
 		t.Errorf("%+v after %+v", it, w.History)
 	}
 }

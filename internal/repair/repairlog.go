@@ -120,9 +120,6 @@ func (f *logFile) walk(ctx context.Context, src *logwalk.File, dst io.WriterAt, 
 				f.reason = fmt.Sprintf("the record leaves %d bytes in its file, too few for a blank record", left)
 				return out.Flush()
 			}
-			if f.records > 0 { // one store time may be damaged, so it takes two to make records stale
-				w.History.StaleBefore = min(w.History.StaleBefore, f.lastTime)
-			}
 			f.staleBefore = w.History.StaleBefore
 			_, err = out.Write(f.take(&w.View, it.Reason == nil))
 		case logwalk.Damage:
