@@ -73,12 +73,17 @@ func TestDispatchPositionComesFirst(t *testing.T) {
 	if rule.Hits() != 1 {
 		t.Fatal("no queue was synced")
 	}
-	must(t, s.queues.Simple.WriteOut()) // as the next checkpoint begins
-	var left []*memfs.FS
-	for seed := range int64(30) {
-		for _, policy := range memfs.Policies() {
-			left = append(left, mem.CrashClone(policy, seed))
+	var left []*memfs.FS // when the next checkpoint has written the units and not synced them
+	fault.Inject(faultfs.Rule{Ops: faultfs.OpSync, Name: testDir + "/consumequeue/*/*/*", Hook: func(faultfs.Call) {
+		for seed := range int64(10) {
+			for _, policy := range memfs.Policies() {
+				left = append(left, mem.CrashClone(policy, int64(len(left))+seed))
+			}
 		}
+	}})
+	must(t, s.Sync(t.Context()))
+	if len(left) == 0 {
+		t.Fatal("no queue was synced again")
 	}
 	s.abandon()
 	for _, fs := range left {

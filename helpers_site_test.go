@@ -627,3 +627,15 @@ func (c *site) cutLog(at message.PhysicalOffset) {
 		}
 	}
 }
+
+// usedSlots returns the slots of an index file that are not zero.
+func (c *site) usedSlots(name string, r *indexfile.Reader) map[int32]int32 {
+	b := c.bytes(name)
+	slots := make(map[int32]int32)
+	for slot := range r.Geometry().Slots {
+		if v := indexfile.DecodeSlot(b[r.SlotPos(slot):]); v != 0 {
+			slots[slot] = v
+		}
+	}
+	return slots
+}

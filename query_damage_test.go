@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -40,10 +42,10 @@ var indexDamages = []indexDamage{
 	{name: "end phy max", apply: func(c *site, name string, _ *indexfile.Reader) { c.patch32(name, 24, 0x7FFFFFFF) }},
 	{name: "first slot max", apply: func(c *site, name string, r *indexfile.Reader) { c.patch32(name, r.SlotPos(0), 0x7FFFFFFF) }},
 	{name: "used slot max", apply: func(c *site, name string, r *indexfile.Reader) {
-		must(c.t, r.Slots(func(slot, _ int32) bool { c.patch32(name, r.SlotPos(slot), 0x7FFFFFFF); return false }))
+		c.patch32(name, r.SlotPos(slices.Sorted(maps.Keys(c.usedSlots(name, r)))[0]), 0x7FFFFFFF)
 	}},
 	{name: "used slot negative", apply: func(c *site, name string, r *indexfile.Reader) {
-		must(c.t, r.Slots(func(slot, _ int32) bool { c.patch32(name, r.SlotPos(slot), 0x80000001); return false }))
+		c.patch32(name, r.SlotPos(slices.Sorted(maps.Keys(c.usedSlots(name, r)))[0]), 0x80000001)
 	}},
 	{name: "entry 5 previous 5", apply: func(c *site, name string, r *indexfile.Reader) { c.patch32(name, r.EntryPos(5)+16, 5) }},
 	{name: "entry 5 previous 1999", apply: func(c *site, name string, r *indexfile.Reader) { c.patch32(name, r.EntryPos(5)+16, 1999) }},

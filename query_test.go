@@ -110,11 +110,7 @@ func TestQueryKeysWithExtremeHashes(t *testing.T) {
 		if d := cmp.Diff(want, got); d != "" {
 			t.Errorf("entries (-want +got)\n%s", d)
 		}
-		slots := make(map[int32]int32)
-		must(t, readers[0].Slots(func(slot, v int32) bool {
-			slots[slot] = v
-			return true
-		}))
+		slots := c.usedSlots(indexDir+"/"+c.names(indexDir)[0], readers[0])
 		if d := cmp.Diff(map[int32]int32{0: 2}, slots); d != "" {
 			t.Errorf("slots (-want +got)\n%s", d)
 		}

@@ -77,7 +77,7 @@ func TestRecoverDamagedCheckpoint(t *testing.T) {
 				must(t, s.Sync(context.Background()))
 				put(base, s, 300-at)
 				waitDispatched(t, s)
-				must(t, errors.Join(s.queues.Simple.WriteOut(), s.queues.Batch.WriteOut()))
+				must(t, errors.Join(s.queues.Simple.Sync(t.Context()), s.queues.Batch.Sync(t.Context())))
 				base.stop(s, stopKill)
 				if n := len(base.names("commitlog")); n < 3 {
 					t.Fatalf("%d log files", n)

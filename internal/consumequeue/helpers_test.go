@@ -185,3 +185,29 @@ func appendUnits(us ...Unit) (b []byte) {
 func queueFile(topic string, id int32, start int64) string {
 	return filepath.Join(testDir, topic, fmt.Sprint(id), mappedfile.FileName(start))
 }
+
+// WriteOut hands all buffered units to the operating system. Queues that
+// cannot be written keep their units for the next time; the error names them.
+func (t *Table) WriteOut() error {
+	if err := t.failure(); err != nil {
+		return err
+	}
+	qs := t.pending.takeAll()
+	errs := make([]error, len(qs))
+	base.Parallel(context.Background(), t.opt.workers, len(qs), func(_, i int) error {
+		if errs[i] = qs[i].writeOut(); errs[i] != nil {
+			t.pending.enqueue(qs[i])
+		}
+		return nil
+	})
+	return errors.Join(errs...)
+}
+
+// Close syncs and discards the table.
+func (t *Table) Close() (err error) {
+	t.closing.Do(func() {
+		err = t.Sync(context.Background())
+		t.release()
+	})
+	return err
+}

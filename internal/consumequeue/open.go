@@ -46,7 +46,7 @@ func (l *listedQueue) path(i int) string {
 // must hold for all units up to some slot and for none behind it. discardFrom is
 // therefore the end of the log, or the position from which the log will be
 // replayed; math.MaxInt64 takes the queues as they are. Units that do not count
-// are gone for good after the next WriteOut or Sync, and anything else behind the
+// are gone for good after the next Sync, and anything else behind the
 // end after TrimAll or before the queue is next written.
 //
 // The lengths of existing files decide the table's file size. Files that

@@ -16,8 +16,8 @@ import (
 // last unit's shows that the last unit is damaged; the unit is stored and the
 // logger warned, and a replay puts the queue right.
 //
-// The unit is in memory and visible when Put returns; WriteOut writes it to its
-// file and Sync makes it durable. After an error, which wraps base.ErrDiskFull
+// The unit is in memory and visible when Put returns; Sync writes it to its
+// file and makes it durable. After an error, which wraps base.ErrDiskFull
 // when there is no space, nothing has changed and the same Put can be repeated.
 func (q *Queue) Put(off message.QueueOffset, u Unit) error {
 	if q.appendFast(off, u) {

@@ -153,8 +153,7 @@ func (q *Queue) endsLiveLocked(n int64, minPhy message.PhysicalOffset) (bool, er
 }
 
 // TruncateFrom takes away all units whose record begins at or behind phy, after
-// the log was cut there. What is left of them in files goes with the next
-// WriteOut or Sync.
+// the log was cut there. What is left of them in files goes with the next Sync.
 func (q *Queue) TruncateFrom(phy message.PhysicalOffset) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -41,10 +41,9 @@ type Table struct {
 	queues   int
 	removing map[string]bool // topics that RemoveTopic or RemoveQueue is at work on
 
-	syncing  sync.Mutex // one Sync at a time: each must cover all before it
-	relief   sync.Mutex // one goroutine at a time makes room in pending
-	closing  sync.Once
-	closeErr error
+	syncing sync.Mutex // one Sync at a time: each must cover all before it
+	relief  sync.Mutex // one goroutine at a time makes room in pending
+	closing sync.Once
 }
 
 // topicEntry is the queues of one topic by id.
@@ -260,23 +259,6 @@ func (t *Table) relieve(need int64) (force bool, err error) {
 	return true, errors.Join(errs...)
 }
 
-// WriteOut hands all buffered units to the operating system. Queues that
-// cannot be written keep their units for the next time; the error names them.
-func (t *Table) WriteOut() error {
-	if err := t.failure(); err != nil {
-		return err
-	}
-	qs := t.pending.takeAll()
-	errs := make([]error, len(qs))
-	base.Parallel(context.Background(), t.opt.workers, len(qs), func(_, i int) error {
-		if errs[i] = qs[i].writeOut(); errs[i] != nil {
-			t.pending.enqueue(qs[i])
-		}
-		return nil
-	})
-	return errors.Join(errs...)
-}
-
 // Sync makes everything durable that was put before the call. A unit that
 // cannot be written for lack of space stays buffered and is an error that
 // wraps base.ErrDiskFull; a failed sync is final and wraps base.ErrReadOnly.
@@ -341,20 +323,10 @@ func (t *Table) TrimAll(ctx context.Context) error {
 	return base.Parallel(ctx, t.opt.workers, len(qs), func(_, i int) error { return qs[i].trim() })
 }
 
-// Close writes out and syncs what is pending and closes all files. The first
-// error is returned, also by later calls. Reads that are under way finish.
-func (t *Table) Close() error {
-	t.closing.Do(func() {
-		t.closeErr = t.Sync(context.Background())
-		t.release()
-	})
-	return t.closeErr
-}
-
 // Discard closes the table without writing anything: what was put since the
 // last Sync is lost. It is for opening a store that turns out not to be
-// openable, and for a store that has been synced. Calling it after Close, or
-// again, does nothing.
+// openable, and for a store that has been synced. Calling it again
+// does nothing.
 func (t *Table) Discard() { t.closing.Do(t.release) }
 
 func (t *Table) release() {

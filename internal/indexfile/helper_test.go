@@ -377,3 +377,17 @@ func fill(t *testing.T, f vfs.File, pos, n int64, v byte) {
 		t.Fatal(err)
 	}
 }
+
+// Slots calls fn for the slots that are not zero until it returns false.
+func (r *Reader) Slots(fn func(slot, v int32) bool) error {
+	g := r.ex.geo
+	return eachChunk(r.f, g.SlotPos(0), min(g.EntryPos(0), r.ex.size), func(pos int64, b []byte) (bool, error) {
+		slot := int32((pos - headerSize) / SlotSize)
+		for ; len(b) >= SlotSize; b, slot = b[SlotSize:], slot+1 {
+			if v := DecodeSlot(b); v != 0 && !fn(slot, v) {
+				return false, nil
+			}
+		}
+		return true, nil
+	})
+}

@@ -55,20 +55,6 @@ func (r *Reader) Entries(from, to int32, fn func(e int32, en Entry) bool) error 
 	return eachEntry(r.f, r.ex.geo, max(from, 0), min(to, r.ex.geo.Entries), fn)
 }
 
-// Slots calls fn for the slots that are not zero until it returns false.
-func (r *Reader) Slots(fn func(slot, v int32) bool) error {
-	g := r.ex.geo
-	return eachChunk(r.f, g.SlotPos(0), min(g.EntryPos(0), r.ex.size), func(pos int64, b []byte) (bool, error) {
-		slot := int32((pos - headerSize) / SlotSize)
-		for ; len(b) >= SlotSize; b, slot = b[SlotSize:], slot+1 {
-			if v := DecodeSlot(b); v != 0 && !fn(slot, v) {
-				return false, nil
-			}
-		}
-		return true, nil
-	})
-}
-
 // Chain calls fn for the entries in the slot of a hash, newest first. It reports
 // whether it reached the end of the chain: it stops when fn returns false, a
 // read fails or the chain does not lead downwards.

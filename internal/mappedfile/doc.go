@@ -16,7 +16,7 @@
 //
 // # Concurrency
 //
-// One writer: File.Append, Stage and Publish, Queue.Writable, Prepare and
+// One writer: File.Stage and Publish, Queue.Writable, Prepare and
 // TruncateTo are serialised by the caller (the append lock). Everything else
 // may run beside it and beside each other: reads, Commit, Flush, RemoveFront.
 // Bytes are stored first and the atomic position is moved afterwards, so a

@@ -28,7 +28,7 @@ type shared struct {
 //
 //	0 <= Flushed <= Readable <= Wrote <= Size
 //
-// Append, Stage, Publish and EnsureAllocated belong to the one writer; all other
+// Stage, Publish and EnsureAllocated belong to the one writer; all other
 // methods may be called concurrently.
 type File struct {
 	sh    *shared
@@ -119,22 +119,10 @@ func (f *File) setPositions(pos int64) {
 	f.nextKick = 0
 }
 
-// Append stores p at Wrote and publishes it. It returns the position of the
-// first byte. On an error nothing has been appended: ErrFull when p does not
-// fit, base.ErrDiskFull when there is no space, base.ErrReadOnly after a
-// failed sync.
-func (f *File) Append(p []byte) (int64, error) {
-	if err := f.Stage(p); err != nil {
-		return 0, err
-	}
-	at := f.wrote.Load()
-	f.Publish(int64(len(p)))
-	return at, nil
-}
-
 // Stage stores p at Wrote without moving the position, so that readers do not
 // see it and the next Stage overwrites it. A caller that stages bytes must
-// publish them; after an error there is nothing to publish.
+// publish them; after an error there is nothing to publish: ErrFull when p does not
+// fit, base.ErrDiskFull when there is no space, base.ErrReadOnly after a failed sync.
 func (f *File) Stage(p []byte) error {
 	at := f.wrote.Load()
 	end := at + int64(len(p))

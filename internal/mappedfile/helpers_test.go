@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -205,4 +206,44 @@ func describe(q *Queue) string {
 		fmt.Fprintf(&b, "%d:%d/%d/%d ", f.Start(), f.Flushed(), f.Readable(), f.Wrote())
 	}
 	return b.String()
+}
+
+// Append stores p at Wrote and publishes it. It returns the position of the
+// first byte. On an error nothing has been appended: ErrFull when p does not
+// fit, base.ErrDiskFull when there is no space, base.ErrReadOnly after a
+// failed sync.
+func (f *File) Append(p []byte) (int64, error) {
+	if err := f.Stage(p); err != nil {
+		return 0, err
+	}
+	at := f.wrote.Load()
+	f.Publish(int64(len(p)))
+	return at, nil
+}
+
+// ReadAt copies bytes from offset off on, across files. It returns io.EOF when
+// it reaches the readable end, and an error that wraps base.ErrNotFound when
+// off, or a byte on the way, is in front of MinOffset or in a gap.
+func (q *Queue) ReadAt(p []byte, off int64) (int, error) {
+	n := 0
+	for n < len(p) {
+		at := off + int64(n)
+		f := q.Find(at)
+		if f == nil {
+			if last := q.Last(); last != nil && at >= last.End() {
+				return n, io.EOF
+			}
+			return n, fmt.Errorf("offset %d in [%d, %d): %w", at, q.MinOffset(), q.MaxOffset(), base.ErrNotFound)
+		}
+		want := p[n:min(int64(len(p)), int64(n)+f.End()-at)]
+		m, err := f.ReadAt(want, at-f.start)
+		n += m
+		switch {
+		case errors.Is(err, base.ErrClosed) && !q.closed.Load() && q.Find(at) != f:
+			// Removed between Find and ReadAt: look again.
+		case err != nil:
+			return n, err
+		}
+	}
+	return n, nil
 }

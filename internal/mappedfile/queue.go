@@ -1,16 +1,13 @@
 package mappedfile
 
 import (
-	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"slices"
 	"sort"
 	"sync"
 	"sync/atomic"
 
-	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
@@ -173,33 +170,6 @@ func (q *Queue) WroteOffset() int64 {
 
 // Flushed is the offset below which everything is on stable storage.
 func (q *Queue) Flushed() int64 { return q.flushed.Load() }
-
-// ReadAt copies bytes from offset off on, across files. It returns io.EOF when
-// it reaches the readable end, and an error that wraps base.ErrNotFound when
-// off, or a byte on the way, is in front of MinOffset or in a gap.
-func (q *Queue) ReadAt(p []byte, off int64) (int, error) {
-	n := 0
-	for n < len(p) {
-		at := off + int64(n)
-		f := q.Find(at)
-		if f == nil {
-			if last := q.Last(); last != nil && at >= last.End() {
-				return n, io.EOF
-			}
-			return n, fmt.Errorf("offset %d in [%d, %d): %w", at, q.MinOffset(), q.MaxOffset(), base.ErrNotFound)
-		}
-		want := p[n:min(int64(len(p)), int64(n)+f.End()-at)]
-		m, err := f.ReadAt(want, at-f.start)
-		n += m
-		switch {
-		case errors.Is(err, base.ErrClosed) && !q.closed.Load() && q.Find(at) != f:
-			// Removed between Find and ReadAt: look again.
-		case err != nil:
-			return n, err
-		}
-	}
-	return n, nil
-}
 
 // Commit writes what waits in transient buffers to the files, file by file
 // (RocketMQ: MappedFileQueue.commit). It returns MaxOffset.

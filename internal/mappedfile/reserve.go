@@ -10,7 +10,7 @@ import (
 // EnsureAllocated reserves the blocks of the file up to position upTo, and
 // some more: the next reserveStep bytes, so that it seldom has work to do. No
 // space is an error that wraps base.ErrDiskFull; then nothing has changed and
-// the call may be repeated. Append calls it itself; a caller that must not
+// the call may be repeated. Stage calls it itself; a caller that must not
 // fail half way calls it before it begins.
 func (f *File) EnsureAllocated(upTo int64) error {
 	if upTo <= f.reserved.Load() {
