@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/gantrymq/gantry/internal/commitlog"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -195,4 +196,31 @@ func (r *Replication) SetDelayOffsets(next map[int]message.QueueOffset) {
 	if r.following.Load() {
 		r.s.scheduler.replace(next)
 	}
+}
+
+// RemoveTopic is Store.RemoveTopic for a topic that the leader no longer had when
+// this follower's log ended at since. It does nothing if a later record shows that
+// the leader has made the topic again.
+func (r *Replication) RemoveTopic(ctx context.Context, topic string, since message.PhysicalOffset) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.following.Load() {
+		return errLeading
+	}
+	if err := r.Flush(ctx); err != nil {
+		return err
+	}
+	_, err := r.s.log.Scan(ctx, max(since, r.s.log.Min()), r.s.log.End(), commitlog.ScanOptions{}, func(v *message.View) error {
+		if string(v.TopicBytes()) == topic {
+			return errEnough
+		}
+		return nil
+	})
+	switch {
+	case err == errEnough:
+		return nil
+	case err != nil:
+		return err
+	}
+	return r.s.RemoveTopic(ctx, topic)
 }

@@ -164,9 +164,15 @@ func TestFollowerOfARemovedTopic(t *testing.T) {
 	leader, follower := openReplica(t, newClock(), false), openReplica(t, newClock(), true)
 	putNamed(t, leader, "old", 12)
 	must(t, leader.RemoveTopic(t.Context(), "TopicTest"))
+	removedAt := leader.log.End()
 	putNamed(t, leader, "new", 3)
 	copyLog(t, leader, follower, 0, 1000)
+	must(t, follower.Replication().RemoveTopic(t.Context(), "TopicTest", removedAt))
 	sameMessages(t, leader, follower)
+	must(t, follower.Replication().RemoveTopic(t.Context(), "TopicTest", follower.log.End()))
+	if _, _, err := follower.QueueRange("TopicTest", 0); !errors.Is(err, ErrNotFound) {
+		t.Fatalf("the queue of a removed topic: %v", err)
+	}
 }
 
 // The leader's offsets may count a delivery that the follower never got.
