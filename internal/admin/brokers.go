@@ -104,3 +104,17 @@ func (a *Admin) Status(ctx context.Context, brokers []Broker) ([]BrokerStatus, e
 		}}, err
 	})
 }
+
+// Config returns the settings of a server; code is the request for its kind.
+func (a *Admin) Config(ctx context.Context, addr string, code int32) (map[string]string, error) {
+	resp, err := a.Call(ctx, addr, code, nil, nil)
+	if err != nil {
+		return nil, err
+	}
+	fields, err := remoting.ParseProperties(resp.Body)
+	config := make(map[string]string, len(fields))
+	for _, f := range fields {
+		config[f.Name] = f.Value
+	}
+	return config, badAnswer(addr, code, err)
+}

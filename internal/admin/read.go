@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"slices"
@@ -89,14 +90,10 @@ func (a *Admin) scan(ctx context.Context, q Queue, f Filter, visit func(message.
 
 // Messages returns the n newest messages of a topic that f chooses, the newest first.
 func (a *Admin) Messages(ctx context.Context, topic string, f Filter, n int) ([]message.Ext, error) {
-	all, err := fromTopicBrokers(ctx, a, topic, func(b Broker) ([]message.Ext, error) {
-		queues, err := a.QueuesAt(ctx, b.Addr, topic)
-		if err != nil {
-			return nil, err
-		}
-		return a.newest(ctx, queues, f, n)
-	})
-	return keepNewest(all, n), err
+	queues, listErr := a.ReadableQueues(ctx, topic)
+	byBroker := runs(queues, func(a, b Queue) int { return cmp.Compare(a.Addr, b.Addr) })
+	all, err := Gather(byBroker, func(queues []Queue) ([]message.Ext, error) { return a.newest(ctx, queues, f, n) })
+	return keepNewest(all, n), errors.Join(listErr, err)
 }
 
 // newest reads queues backwards until it has the n newest messages that f chooses.

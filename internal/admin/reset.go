@@ -34,12 +34,8 @@ func (a *Admin) PreviewReset(ctx context.Context, r Reset) ([]Move, error) {
 	if err != nil {
 		return nil, err
 	}
-	readable := make(map[string]int32)
-	for _, q := range route.QueueDatas {
-		readable[q.BrokerName] = q.ReadQueueNums
-	}
 	brokers := slices.DeleteFunc(Leaders(brokersOf(route.BrokerDatas)), func(b Broker) bool { return r.Cluster != "" && b.Cluster != r.Cluster })
-	moves, err := fromBrokers(brokers, func(b Broker) ([]Move, error) { return a.planReset(ctx, b, readable[b.Name], r) })
+	moves, err := fromBrokers(brokers, func(b Broker) ([]Move, error) { return a.planReset(ctx, b, readQueueNums(route, b), r) })
 	if err == nil && len(moves) == 0 {
 		err = NotFoundf("group %q does not exist on the brokers of topic %q", r.Group, r.Topic)
 	}

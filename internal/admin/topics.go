@@ -86,6 +86,22 @@ func allPages[T any](read func(from int32, version string) (map[string]T, remoti
 	return all, version, err
 }
 
+// UpdateTopic creates or replaces a topic on the broker at addr. The attributes of t
+// are changes: "+name" sets one and "-name" removes one.
+func (a *Admin) UpdateTopic(ctx context.Context, addr string, t remoting.TopicConfig) error {
+	var changes []string
+	for name, value := range t.Attributes {
+		if value != "" {
+			name += "=" + value
+		}
+		changes = append(changes, name)
+	}
+	return a.Do(ctx, addr, remoting.ReqUpdateAndCreateTopic, &remoting.CreateTopicRequest{
+		Topic: t.TopicName, DefaultTopic: "TBW102", ReadQueueNums: t.ReadQueueNums, WriteQueueNums: t.WriteQueueNums, Perm: t.Perm,
+		TopicFilterType: t.TopicFilterType, TopicSysFlag: t.TopicSysFlag, Order: t.Order, Attributes: strings.Join(changes, ","),
+	}, nil)
+}
+
 // Route returns the name server's present route of a topic.
 func (a *Admin) Route(ctx context.Context, topic string) (remoting.TopicRouteData, error) {
 	route, err := Ask[remoting.TopicRouteData](ctx, a, AnyNameServer, remoting.ReqGetRouteInfoByTopic, &remoting.RouteInfoRequest{Topic: topic})
@@ -111,56 +127,6 @@ func fromTopicBrokers[T any](ctx context.Context, a *Admin, topic string, ask fu
 		return nil, err
 	}
 	return fromBrokers(brokers, ask)
-}
-
-// A QueueRef names a queue and the broker that was asked about it.
-type QueueRef struct {
-	Topic      string `json:"topic"`
-	BrokerName string `json:"brokerName"`
-	QueueID    int32  `json:"queueId"`
-	Addr       string `json:"-"`
-}
-
-func refOf(q remoting.MessageQueue, addr string) QueueRef {
-	return QueueRef{q.Topic, q.BrokerName, q.QueueID, addr}
-}
-
-// MessageQueue returns q as the protocol names it.
-func (q QueueRef) MessageQueue() remoting.MessageQueue {
-	return remoting.MessageQueue{Topic: q.Topic, BrokerName: q.BrokerName, QueueID: q.QueueID}
-}
-
-// Compare orders queues by topic, broker and id.
-func (q QueueRef) Compare(o QueueRef) int {
-	return cmp.Or(cmp.Compare(q.Topic, o.Topic), cmp.Compare(q.BrokerName, o.BrokerName), cmp.Compare(q.QueueID, o.QueueID))
-}
-
-// A Queue holds the messages from MinOffset up to, but without, MaxOffset.
-type Queue struct {
-	QueueRef
-	MinOffset     int64 `json:"minOffset"`
-	MaxOffset     int64 `json:"maxOffset"`
-	LastTimestamp int64 `json:"lastUpdateTimestamp"` // store time of its last message in ms; 0: none
-}
-
-// Queues returns the queues of a topic, ordered by broker and id.
-func (a *Admin) Queues(ctx context.Context, topic string) ([]Queue, error) {
-	return fromTopicBrokers(ctx, a, topic, func(b Broker) ([]Queue, error) { return a.QueuesAt(ctx, b.Addr, topic) })
-}
-
-// QueuesAt returns the queues of a topic on the broker at addr.
-func (a *Admin) QueuesAt(ctx context.Context, addr, topic string) ([]Queue, error) {
-	stats, err := Ask[remoting.TopicStats](ctx, a, addr, remoting.ReqGetTopicStatsInfo, &remoting.TopicRequest{Topic: topic})
-	return queuesOf(stats, addr), err
-}
-
-func queuesOf(stats remoting.TopicStats, addr string) []Queue {
-	var queues []Queue
-	for q, o := range stats.OffsetTable {
-		queues = append(queues, Queue{refOf(q, addr), o.MinOffset, o.MaxOffset, max(o.LastUpdateTimestamp, 0)})
-	}
-	slices.SortFunc(queues, func(a, b Queue) int { return a.Compare(b.QueueRef) })
-	return queues
 }
 
 // TopicGroups returns the groups that subscribe to a topic or have offsets in it.

@@ -66,7 +66,8 @@ var levels = []struct {
 	{"namesrv", 7, nil},
 	{"broker", 7, nil},
 	{"gantrytest", 8, nil},
-	{"internal/cli", 8, nil},
+	{"internal/cli/admincmd", 8, nil},
+	{"internal/cli", 8, []string{"internal/cli/admincmd"}},
 	{"cmd/gantry", 8, []string{"internal/cli"}},
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/internal/cli/admincmd"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
@@ -81,7 +82,7 @@ func Main(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io
 func (a *app) main(ctx context.Context, args []string) int {
 	a.noteZone()
 	root := a.root()
-	root.SetArgs(timesAsArguments(root, args))
+	root.SetArgs(admincmd.Respell(root, timesAsArguments(root, args)))
 	root.SetIn(a.stdin)
 	root.SetOut(a.console)
 	root.SetErr(a.errors())
@@ -144,7 +145,7 @@ found; 2 wrong usage; 3 could not run.`,
 	f.StringArrayVar(&a.set, "set", nil, "a property as `KEY=VALUE`, under RocketMQ's name; beats --config; repeatable")
 	_ = cmd.MarkPersistentFlagFilename("config", "conf", "properties") // the flag exists
 	cmd.SetHelpCommand(helpCommand())
-	return group(cmd, a.serve(), a.namesrv(), a.broker(), a.send(), a.receive(), a.query(), a.store(), a.man(), a.version())
+	return group(cmd, a.serve(), a.namesrv(), a.broker(), a.send(), a.receive(), a.query(), a.admin(), a.store(), a.man(), a.version())
 }
 
 // group makes cmd the parent of others: alone it prints its help.

@@ -56,15 +56,23 @@ func (c *console) paint(col color, text string) string {
 
 // width is how many characters a line of results may have; 0: any number.
 func (c *console) width() int {
-	f, ok := c.stdout.(*os.File)
-	if !ok {
-		return 0
-	}
-	w, _, err := term.GetSize(int(f.Fd()))
-	if err != nil {
-		return 0
-	}
+	w, _ := c.size()
 	return w
+}
+
+// height is how many lines of results the screen shows; 0: there is no screen.
+func (c *console) height() int {
+	_, h := c.size()
+	return h
+}
+
+func (c *console) size() (width, height int) {
+	if f, ok := c.stdout.(*os.File); ok {
+		if w, h, err := term.GetSize(int(f.Fd())); err == nil {
+			return w, h
+		}
+	}
+	return 0, 0
 }
 
 // Write writes results. After an error nothing more is written.

@@ -8,12 +8,12 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// allocate returns the part of the queues of one topic that a member of a group
+// Allocate returns the part of the queues of one topic that a member of a group
 // reads. All members compute it from the same two lists, so it has to be what
 // upstream's AllocateMessageQueueAveragely computes: both lists sorted, every
 // member a run of neighbours, the first ones one queue more if it does not come
 // out even. A member that is not in the list gets nothing.
-func allocate(queues []remoting.MessageQueue, members []string, self string) []remoting.MessageQueue {
+func Allocate(queues []remoting.MessageQueue, members []string, self string) []remoting.MessageQueue {
 	queues, members = slices.Clone(queues), slices.Clone(members)
 	slices.SortFunc(queues, compareQueues)
 	slices.SortFunc(members, compareJava)

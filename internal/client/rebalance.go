@@ -85,7 +85,7 @@ func (cs *Consumer) share(ctx context.Context, topic string) (share []remoting.M
 		}
 		return nil, false, nil
 	}
-	return allocate(queues, members, cs.c.opts.ClientID), true, nil
+	return Allocate(queues, members, cs.c.opts.ClientID), true, nil
 }
 
 // members returns the client ids of the group, from one of the brokers that have

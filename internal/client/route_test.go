@@ -234,7 +234,7 @@ func TestAllocate(t *testing.T) {
 		for s := range strings.SplitSeq(parts[2], " ") {
 			member, want, _ := strings.Cut(s, "=")
 			var got []string
-			for _, q := range allocate(queues, members, member) {
+			for _, q := range Allocate(queues, members, member) {
 				got = append(got, fmt.Sprint(q.BrokerName, "/", q.QueueID))
 			}
 			if strings.Join(got, ",") != want {

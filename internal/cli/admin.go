@@ -1,0 +1,49 @@
+package cli
+
+import (
+	"errors"
+
+	"github.com/spf13/cobra"
+
+	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/cli/admincmd"
+	"github.com/gantrymq/gantry/internal/client"
+)
+
+func (a *app) admin() *cobra.Command {
+	var cf clientFlags
+	cmd := &cobra.Command{
+		Use:   "admin",
+		Short: "Administer a cluster, with the verbs and flags of mqadmin",
+		Long: `Administers brokers and name servers, Gantry's or Java's. Verbs, flags and
+output are those of mqadmin; --json prints the same facts as JSON lines.
+Exits with 1 when a topic, group or message is not there, and with 3 when a
+server refuses or does not answer.`,
+		Example: "  gantry admin topicList -n 127.0.0.1:9876\n  gantry admin lag",
+	}
+	cf.add(cmd)
+	cmd.Flags().StringVarP(&cf.namesrv, "namesrvAddr", "n", "", "mqadmin's name for --namesrv `ADDR`")
+	cmd.PersistentFlags().AddFlagSet(cmd.Flags())
+	admincmd.Add(cmd, admincmd.Env{
+		Out: a.console, Note: a.note, Now: a.now, JSON: &a.json, ScreenRows: a.height,
+		Connect: func() (*client.Client, error) { return a.connect(&cf) },
+		Exit:    adminExit,
+	})
+	for _, verb := range cmd.Commands() {
+		if verb.Flags().ShorthandLookup("v") != nil { // mqadmin's -v hides the global one
+			verb.Flags().BoolVar(&a.verbose, "verbose", false, "log what happens to the standard error")
+		}
+	}
+	return group(cmd)
+}
+
+// adminExit gives the error of a verb its exit code.
+func adminExit(err error) error {
+	if _, wrong := errors.AsType[admincmd.UsageError](err); wrong {
+		return &exitError{exitUsage, err}
+	}
+	if errors.Is(err, admin.ErrNotFound) && !admin.Partial(err) {
+		return &exitError{exitFound, err}
+	}
+	return unanswered(err)
+}

@@ -1,0 +1,84 @@
+package admincmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"slices"
+
+	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// A target is the brokers that -b or -c name. Without either it is all brokers.
+type target struct{ addr, cluster *string }
+
+// target declares -b and -c, one of which is required. As in mqadmin, -b wins over -c.
+func (f flags) target() target {
+	t := f.optionalTarget("clusterName")
+	f.cmd.MarkFlagsOneRequired("brokerAddr", "clusterName")
+	return t
+}
+
+// optionalTarget declares -b and -c; mqadmin's long name of -c varies.
+func (f flags) optionalTarget(cluster string) target {
+	return target{f.name("b,brokerAddr", "one broker, as `host:port`"), f.name("c,"+cluster, "the brokers of this cluster")}
+}
+
+// inCluster returns the target of a verb that has no -b.
+func inCluster(cluster *string) target { return target{new(string), cluster} }
+
+// single reports whether -b was given. Only the address of that broker is known.
+func (t target) single() bool { return *t.addr != "" }
+
+// brokers returns the masters and slaves of a target.
+func (s *session) brokers(ctx context.Context, t target) ([]admin.Broker, error) {
+	if t.single() {
+		if _, _, err := net.SplitHostPort(*t.addr); err != nil {
+			return nil, usagef("-b %q is not host:port; \"gantry admin clusterList\" shows the addresses", *t.addr)
+		}
+		return []admin.Broker{{Addr: *t.addr}}, nil
+	}
+	all, err := s.Brokers(ctx)
+	if err != nil || *t.cluster == "" {
+		return all, err
+	}
+	all = slices.DeleteFunc(all, func(b admin.Broker) bool { return b.Cluster != *t.cluster })
+	if len(all) == 0 {
+		return nil, admin.NotFoundf("cluster %q has no brokers; \"gantry admin clusterList\" shows the clusters", *t.cluster)
+	}
+	return all, nil
+}
+
+// onBrokers calls do for the masters and slaves of a target.
+func (s *session) onBrokers(ctx context.Context, t target, do func(admin.Broker) error) error {
+	brokers, err := s.brokers(ctx, t)
+	return cmp.Or(err, each(brokers, do))
+}
+
+// onMasters calls do for the masters of a target. A broker without one is an error.
+func (s *session) onMasters(ctx context.Context, t target, do func(admin.Broker) error) error {
+	brokers, err := s.brokers(ctx, t)
+	return cmp.Or(err, each(admin.Leaders(brokers), func(b admin.Broker) error {
+		if b.ID != 0 {
+			return fmt.Errorf("broker %s has no master and was left out", b.Name)
+		}
+		return do(b)
+	}))
+}
+
+// onNameServers sends a request to every name server.
+func (s *session) onNameServers(ctx context.Context, code int32, h remoting.Header, body []byte) error {
+	return each(s.NameServers(), func(addr string) error { return s.Do(ctx, addr, code, h, body) })
+}
+
+// named completes a broker of which only the address is known.
+func (s *session) named(ctx context.Context, b admin.Broker) (admin.Broker, error) {
+	if b.Name != "" {
+		return b, nil
+	}
+	config, err := s.Config(ctx, b.Addr, remoting.ReqGetBrokerConfig)
+	b.Cluster, b.Name = config["brokerClusterName"], config["brokerName"]
+	return b, err
+}

@@ -1,0 +1,187 @@
+package admincmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/metadata"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// Bits of a topic's sysFlag.
+const (
+	topicUnit       = 1
+	topicHasUnitSub = 2
+)
+
+const permUsage = "2 to write, 4 to read, 6 for both"
+
+// attributes declares a flag for changes of attributes.
+func (f flags) attributes(spec string) *map[string]string {
+	return declare(f, spec, "changes", nil, "attributes to set and remove, as +a=b,-c", metadata.ParseAttributes)
+}
+
+func updateTopic(f flags) action {
+	var (
+		where, topic = f.target(), f.topic()
+		read         = f.number("r,readQueueNums", 8, "queues to read on each broker")
+		write        = f.number("w,writeQueueNums", 8, "queues to write on each broker")
+		perm         = within[int32](f, "p,perm", 6, 0, 7, permUsage)
+		order        = f.truth("o,order", false, "fix the list of queues in the name server")
+		unit         = f.truth("u,unit", false, "mark it as a unit topic")
+		hasUnitSub   = f.truth("s,hasUnitSub", false, "mark it as having a unit subscription")
+		attributes   = f.attributes("a,attributes")
+	)
+	return func(ctx context.Context, s *session) error {
+		t := remoting.TopicConfig{
+			TopicName: *topic, ReadQueueNums: *read, WriteQueueNums: *write, Perm: *perm,
+			TopicFilterType: "SINGLE_TAG", Order: *order, Attributes: *attributes,
+		}
+		if *unit {
+			t.TopicSysFlag |= topicUnit
+		}
+		if *hasUnitSub {
+			t.TopicSysFlag |= topicHasUnitSub
+		}
+		return s.createTopic(ctx, where, t)
+	}
+}
+
+func (s *session) createTopic(ctx context.Context, where target, t remoting.TopicConfig) error {
+	var order []string
+	err := s.onMasters(ctx, where, func(b admin.Broker) error {
+		if err := s.UpdateTopic(ctx, b.Addr, t); err != nil {
+			return err
+		}
+		if t.Order && where.single() {
+			if err := s.addToOrder(ctx, b, t); err != nil {
+				return err
+			}
+		}
+		order = append(order, orderEntry(b, t))
+		s.row(object{"brokerAddr": b.Addr, "topicConfig": wire(&t)}, "create topic to %s success.\n", b.Addr)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if t.Order && !where.single() {
+		if err := s.putOrder(ctx, t.TopicName, strings.Join(order, ";")); err != nil {
+			return err
+		}
+		s.text("set cluster orderConf. isOrder=true, orderConf=[%s]\n", strings.Join(order, ";"))
+	}
+	s.text("%s\n", topicText(t))
+	return nil
+}
+
+// orderNamespace holds the queues of ordered topics in the name servers, as "broker-a:4;broker-b:4".
+const orderNamespace = "ORDER_TOPIC_CONFIG"
+
+func orderEntry(b admin.Broker, t remoting.TopicConfig) string {
+	return fmt.Sprintf("%s:%d", b.Name, t.WriteQueueNums)
+}
+
+func (s *session) order(ctx context.Context, topic string) (string, error) {
+	got, err := admin.AskHeader[remoting.KVResponse](ctx, s.Admin, admin.AnyNameServer, remoting.ReqGetKVConfig, &remoting.KVRequest{Namespace: orderNamespace, Key: topic})
+	return got.Value, err
+}
+
+func (s *session) putOrder(ctx context.Context, topic, order string) error {
+	return s.onNameServers(ctx, remoting.ReqPutKVConfig, &remoting.PutKVRequest{Namespace: orderNamespace, Key: topic, Value: order}, nil)
+}
+
+// addToOrder sets the entry of one broker and leaves the others in their places.
+func (s *session) addToOrder(ctx context.Context, b admin.Broker, t remoting.TopicConfig) error {
+	b, err := s.named(ctx, b)
+	if err != nil {
+		return err
+	}
+	old, err := s.order(ctx, t.TopicName)
+	if err != nil && !errors.Is(err, admin.ErrNotFound) {
+		return err
+	}
+	entries := strings.FieldsFunc(old, func(r rune) bool { return r == ';' })
+	if i := slices.IndexFunc(entries, func(e string) bool { return strings.HasPrefix(e, b.Name+":") }); i >= 0 {
+		entries[i] = orderEntry(b, t)
+	} else {
+		entries = append(entries, orderEntry(b, t))
+	}
+	if err := s.putOrder(ctx, t.TopicName, strings.Join(entries, ";")); err != nil {
+		return err
+	}
+	s.text("set broker orderConf. isOrder=true, orderConf=[%s]\n", orderEntry(b, t))
+	return nil
+}
+
+func updateTopicList(f flags) action {
+	where, file := f.target(), f.name("f,filename!", "a `file` with a JSON array of topic configurations")
+	return func(ctx context.Context, s *session) error {
+		topics, err := readList[remoting.TopicConfig](*file)
+		if err != nil {
+			return err
+		}
+		return s.submitList(ctx, where, "topic", remoting.ReqUpdateAndCreateTopicList, &remoting.TopicConfigList{Topics: topics})
+	}
+}
+
+func (s *session) submitList(ctx context.Context, where target, what string, code int32, list remoting.Body) error {
+	return s.onMasters(ctx, where, func(b admin.Broker) error {
+		return s.report(s.Do(ctx, b.Addr, code, nil, wire(list)), b, "submit batch of %s config to %s success, please check the result later.\n", what, b.Addr)
+	})
+}
+
+func updateTopicPerm(f flags) action {
+	where, topic, perm := f.target(), f.topic(), within[int32](f, "p,perm!", 0, 0, 7, permUsage)
+	return func(ctx context.Context, s *session) error {
+		missing := admin.NotFoundf("topic %q does not exist on these brokers", *topic)
+		err := s.onMasters(ctx, where, func(b admin.Broker) error {
+			table, err := s.TopicConfigs(ctx, b.Addr)
+			t, ok := table.Topics[*topic]
+			if err != nil || !ok {
+				return err
+			}
+			missing = nil
+			return s.changePerm(ctx, b, t, *perm, where.single())
+		})
+		return cmp.Or(err, missing)
+	}
+}
+
+func (s *session) changePerm(ctx context.Context, b admin.Broker, t remoting.TopicConfig, perm int32, showTopic bool) error {
+	old := t.Perm
+	result := object{"brokerAddr": b.Addr, "topic": t.TopicName, "previousPerm": old, "perm": perm}
+	if old == perm {
+		s.row(result, "new perm equals to the old one!\n")
+		return nil
+	}
+	t.Perm, t.Attributes = perm, nil // a request holds changes of attributes only
+	err := s.report(s.UpdateTopic(ctx, b.Addr, t), result, "update topic perm from %d to %d in %s success.\n", old, perm, b.Addr)
+	if err == nil && showTopic {
+		s.text("%s.\n", topicText(t))
+	}
+	return err
+}
+
+func deleteTopic(f flags) action {
+	topic, cluster := f.topic(), f.name("c,clusterName!", "the cluster")
+	return func(ctx context.Context, s *session) error {
+		return s.report(s.removeTopic(ctx, *cluster, *topic), object{"topic": *topic, "clusterName": *cluster},
+			"delete topic [%s] from cluster [%s] success.\ndelete topic [%[1]s] from NameServer success.\n", *topic, *cluster)
+	}
+}
+
+func (s *session) removeTopic(ctx context.Context, cluster, topic string) error {
+	err := s.onMasters(ctx, inCluster(&cluster), func(b admin.Broker) error {
+		return s.Do(ctx, b.Addr, remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{Topic: topic}, nil)
+	})
+	if err != nil {
+		return err
+	}
+	return s.onNameServers(ctx, remoting.ReqDeleteTopicInNamesrv, &remoting.DeleteTopicRequest{Topic: topic, ClusterName: cluster}, nil)
+}
