@@ -1,0 +1,139 @@
+// Package consensus keeps a small map equal on a fixed group of members, with
+// go.etcd.io/raft/v3. The leader reads the map with Read, decides, and changes one
+// key with Put, which fails if the map has changed in between.
+//
+// The caller brings the network: Options.Call carries bytes to the Receive of
+// another member. All methods may be called concurrently.
+package consensus
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/gantrymq/gantry/internal/vfs"
+)
+
+var (
+	// ErrNotLeader says that this member does not lead. Nothing was changed.
+	ErrNotLeader = errors.New("this member is not the leader")
+	// ErrConflict says that the map changed after it was read. Nothing was changed.
+	ErrConflict = errors.New("the state has changed meanwhile")
+
+	errDeposed = errors.New("this member stopped leading before the outcome was known")
+)
+
+// Options describe one member.
+type Options struct {
+	FS      vfs.FS
+	Dir     string
+	Group   string   // members of other groups are refused
+	Members []string // the names of all members
+	Self    string   // one of Members
+	// Call passes request to Receive of a member and returns the result.
+	Call func(ctx context.Context, member string, request []byte) ([]byte, error)
+	Log  *slog.Logger
+}
+
+// A Node is one member. V is the type of the map's values; it is stored as JSON.
+type Node[V any] struct {
+	opts Options // Members is sorted; a member's raft id is its index plus 1
+	lock vfs.Lock
+
+	state  atomic.Pointer[State[V]]
+	stored atomic.Pointer[image] // what the file holds; nil until the member has joined
+	leader atomic.Uint64         // raft id; 0: none
+
+	tasks    chan func() // run by the loop
+	outboxes map[uint64]chan *pb.Message
+	stop     context.CancelFunc
+	stopped  <-chan struct{}
+	failed   chan error
+	wg       sync.WaitGroup
+
+	// The loop owns the rest.
+	raft    *raft.RawNode
+	storage *raft.MemoryStorage
+	applied uint64
+	waiting map[string]*waiter // by the random id of a read or a change
+}
+
+// Open locks and reads the directory, creating it if need be, and starts the member.
+func Open[V any](opts Options) (*Node[V], error) {
+	opts.Members = slices.Sorted(slices.Values(opts.Members))
+	if err := opts.FS.MkdirAll(opts.Dir); err != nil {
+		return nil, err
+	}
+	lock, err := opts.FS.Lock(filepath.Join(opts.Dir, "lock"))
+	if err != nil {
+		return nil, err
+	}
+	n := &Node[V]{
+		opts: opts, lock: lock, tasks: make(chan func()), failed: make(chan error, 1),
+		outboxes: make(map[uint64]chan *pb.Message), waiting: make(map[string]*waiter),
+	}
+	n.state.Store(new(State[V]))
+	if err := n.load(); err != nil {
+		return nil, errors.Join(err, lock.Close())
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	n.stop, n.stopped = stop, ctx.Done()
+	for _, member := range n.others() {
+		outbox := make(chan *pb.Message, outboxSize)
+		n.outboxes[n.id(member)] = outbox
+		n.wg.Go(func() { n.deliver(ctx, member, outbox) })
+	}
+	n.wg.Go(func() {
+		defer stop()
+		defer n.leader.Store(raft.None)
+		if err := n.run(ctx); ctx.Err() == nil {
+			n.failed <- fmt.Errorf("%s: %w", n.path(), err)
+		}
+	})
+	return n, nil
+}
+
+// id returns the raft id of a member, 0 for an unknown name.
+func (n *Node[V]) id(member string) uint64 { return uint64(slices.Index(n.opts.Members, member) + 1) }
+
+func (n *Node[V]) others() []string {
+	return slices.DeleteFunc(slices.Clone(n.opts.Members), func(m string) bool { return m == n.opts.Self })
+}
+
+// Leader returns the name of the leader as far as this member knows, or "".
+func (n *Node[V]) Leader() string {
+	if id := n.leader.Load(); id != raft.None {
+		return n.opts.Members[id-1]
+	}
+	return ""
+}
+
+// Failed receives an error when the member has stopped by itself.
+func (n *Node[V]) Failed() <-chan error { return n.failed }
+
+// Close stops the member and releases its directory.
+func (n *Node[V]) Close() error {
+	n.stop()
+	n.wg.Wait()
+	return n.lock.Close()
+}
+
+// inLoop hands a task to the loop. It does not wait for the task to end.
+func (n *Node[V]) inLoop(ctx context.Context, task func()) error {
+	select {
+	case n.tasks <- task:
+		return nil
+	case <-n.stopped:
+		return ErrNotLeader
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}

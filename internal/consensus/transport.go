@@ -1,0 +1,135 @@
+package consensus
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+)
+
+const (
+	outboxSize  = 256 // messages for one member; more are dropped, and raft repeats them
+	callTimeout = 2 * time.Second
+)
+
+// A request goes from one member to another. Without messages it asks for the
+// receiver's image.
+type request struct {
+	From     identity `json:"from"`
+	To       string   `json:"to"`
+	Messages [][]byte `json:"messages"`
+}
+
+// peerMessages are the kinds of messages that members send each other.
+var peerMessages = []pb.MessageType{
+	pb.MsgApp, pb.MsgAppResp, pb.MsgSnap, pb.MsgHeartbeat, pb.MsgHeartbeatResp,
+	pb.MsgPreVote, pb.MsgPreVoteResp, pb.MsgVote, pb.MsgVoteResp,
+}
+
+// post queues a message. It runs in the loop.
+func (n *Node[V]) post(m *pb.Message) {
+	select {
+	case n.outboxes[m.GetTo()] <- m:
+	default:
+		n.reportLoss(m.GetTo())
+	}
+}
+
+// reportLoss tells raft that messages to a member were lost. It runs in the loop.
+func (n *Node[V]) reportLoss(id uint64) {
+	n.raft.ReportUnreachable(id)
+	n.raft.ReportSnapshot(id, raft.SnapshotFailure) // ignored unless one is on its way
+}
+
+// deliver sends the messages for one member until ctx ends.
+func (n *Node[V]) deliver(ctx context.Context, member string, outbox <-chan *pb.Message) {
+	id, reachable := n.id(member), true
+	for {
+		var batch []*pb.Message
+		select {
+		case m := <-outbox:
+			batch = append(batch, m)
+		case <-ctx.Done():
+			return
+		}
+		for range len(outbox) {
+			batch = append(batch, <-outbox)
+		}
+		_, err := n.call(ctx, member, batch)
+		if err != nil && reachable && ctx.Err() == nil {
+			n.opts.Log.Warn("cannot reach a member of the group", "member", member, "err", err)
+		}
+		// inLoop fails only when the member stops.
+		if reachable = err == nil; !reachable {
+			_ = n.inLoop(ctx, func() { n.reportLoss(id) })
+		} else if slices.ContainsFunc(batch, func(m *pb.Message) bool { return m.GetType() == pb.MsgSnap }) {
+			_ = n.inLoop(ctx, func() { n.raft.ReportSnapshot(id, raft.SnapshotFinish) })
+		}
+	}
+}
+
+func (n *Node[V]) call(ctx context.Context, member string, batch []*pb.Message) ([]byte, error) {
+	req := request{From: n.identity(), To: member}
+	for _, m := range batch {
+		data, err := proto.Marshal(m)
+		if err != nil {
+			return nil, err
+		}
+		req.Messages = append(req.Messages, data)
+	}
+	data, err := json.Marshal(req)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	return n.opts.Call(ctx, member, data)
+}
+
+// Receive handles what another member passed to its Options.Call.
+func (n *Node[V]) Receive(ctx context.Context, data []byte) ([]byte, error) {
+	batch, err := n.decodeRequest(data)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(batch) == 0:
+		return cmp.Or(n.stored.Load(), firstImage(n.identity())).encode()
+	case n.stored.Load() == nil:
+		return nil, errors.New("the member has not joined yet")
+	}
+	return nil, n.inLoop(ctx, func() {
+		for _, m := range batch {
+			_ = n.raft.Step(m) // a message that raft refuses counts as lost
+		}
+	})
+}
+
+func (n *Node[V]) decodeRequest(data []byte) ([]*pb.Message, error) {
+	var req request
+	if err := json.Unmarshal(data, &req); err != nil {
+		return nil, err
+	}
+	own := n.identity()
+	if !own.sameGroup(req.From) || req.To != own.Self || !slices.Contains(n.others(), req.From.Self) {
+		return nil, fmt.Errorf("this is %s; the request is for %.100q, from %.500s", own.describe(), req.To, req.From.describe())
+	}
+	var batch []*pb.Message
+	for _, data := range req.Messages {
+		m := new(pb.Message)
+		if err := proto.Unmarshal(data, m); err != nil {
+			return nil, err
+		}
+		if m.GetFrom() != n.id(req.From.Self) || m.GetTerm() == 0 || !slices.Contains(peerMessages, m.GetType()) {
+			return nil, fmt.Errorf("unexpected message %v from %d", m.GetType(), m.GetFrom())
+		}
+		batch = append(batch, m)
+	}
+	return batch, nil
+}
