@@ -161,6 +161,7 @@ const (
 	ReqCleanBrokerData         int32 = 1011
 	ReqGetNextBrokerID         int32 = 1012
 	ReqApplyBrokerID           int32 = 1013
+	ReqControllerRaft          int32 = 1900 // between Gantry's controllers; not in RocketMQ
 )
 
 // Response codes of controllers.
@@ -309,6 +310,7 @@ var requestCodes = []CodeInfo{
 	{ReqCleanBrokerData, "CLEAN_BROKER_DATA", false},
 	{ReqGetNextBrokerID, "CONTROLLER_GET_NEXT_BROKER_ID", false},
 	{ReqApplyBrokerID, "CONTROLLER_APPLY_BROKER_ID", false},
+	{ReqControllerRaft, "GANTRY_CONTROLLER_RAFT", false},
 	{2001, "UPDATE_COLD_DATA_FLOW_CTR_CONFIG", false},
 	{2002, "REMOVE_COLD_DATA_FLOW_CTR_CONFIG", false},
 	{2003, "GET_COLD_DATA_FLOW_CTR_INFO", false},

@@ -60,6 +60,8 @@ type RegisterReplicaRequest struct {
 	BrokerID      int64
 	BrokerAddress string
 	InvokeTime    int64 // ms since 1970
+	// Restarted, a field of Gantry's own, marks the first registration of a process.
+	Restarted bool
 }
 
 func (h *RegisterReplicaRequest) fields(v *fieldVisitor) {
@@ -67,6 +69,7 @@ func (h *RegisterReplicaRequest) fields(v *fieldVisitor) {
 	v.i64("brokerId", &h.BrokerID)
 	v.str("brokerAddress", &h.BrokerAddress)
 	v.optI64("invokeTime", &h.InvokeTime, 0)
+	v.optBool("restarted", &h.Restarted, false)
 }
 
 // ElectMasterRequest is the header of 1002 CONTROLLER_ELECT_MASTER.
@@ -104,12 +107,16 @@ type AlterSyncStateSetRequest struct {
 	BrokerName     string
 	MasterBrokerID int64
 	MasterEpoch    int32
+	// Renew, a field of Gantry's own, allows an unchanged set. Its new epoch voids
+	// earlier proposals that got no answer.
+	Renew bool
 }
 
 func (h *AlterSyncStateSetRequest) fields(v *fieldVisitor) {
 	v.str("brokerName", &h.BrokerName)
 	v.i64("masterBrokerId", &h.MasterBrokerID)
 	v.i32("masterEpoch", &h.MasterEpoch)
+	v.optBool("renew", &h.Renew, false)
 }
 
 // AlterSyncStateSetResponse answers 1001.
@@ -141,6 +148,9 @@ type ReplicaHeartbeatRequest struct {
 	MaxOffset, ConfirmOffset int64 // -1: not given
 	TimeoutMillis            int64 // 0: not given
 	ElectionPriority         int32 // the smallest wins
+	// MayLack, a field of Gantry's own, says that a crash may have taken confirmed
+	// messages from the log.
+	MayLack bool
 }
 
 func (h *ReplicaHeartbeatRequest) fields(v *fieldVisitor) {
@@ -152,4 +162,5 @@ func (h *ReplicaHeartbeatRequest) fields(v *fieldVisitor) {
 	v.optI64("confirmOffset", &h.ConfirmOffset, -1)
 	v.optI64("heartbeatTimeoutMills", &h.TimeoutMillis, 0) // upstream's spelling
 	v.optI32("electionPriority", &h.ElectionPriority, math.MaxInt32)
+	v.optBool("mayLack", &h.MayLack, false)
 }

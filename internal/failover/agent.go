@@ -1,0 +1,176 @@
+// Package failover is a broker's side of the talk with controllers, Gantry's or
+// RocketMQ's (upstream: ReplicasManager). An Agent gets the broker an id, sends
+// heartbeats, applies the role that the controller decides, and carries the master's
+// proposals for the in-sync set.
+package failover
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// A Replica is the part of a broker that copies the log and confirms messages.
+type Replica interface {
+	BecomeMaster(ctx context.Context, id int64, epoch, setEpoch int32, set []int64) error
+	// BecomeSlave gets "" as masterAddr while there is no master.
+	BecomeSlave(ctx context.Context, id int64, epoch int32, masterAddr string) error
+	Position() (epoch int32, end, confirm int64)
+	// Healthy returns an error while the log cannot be written.
+	Healthy() error
+	// MayLack reports that a crash may have taken confirmed messages from the log.
+	MayLack() bool
+
+	// SetChanged signals that Propose has something new.
+	SetChanged() <-chan struct{}
+	// Propose returns the wanted in-sync set. The master waits for its members from
+	// then on, until Refused or Agreed settles the proposal.
+	Propose() (epoch, setEpoch int32, set []int64, ok bool)
+	Refused(epoch, setEpoch int32, set []int64)
+	Agreed(epoch, setEpoch int32, set []int64)
+}
+
+// Options describe the broker and its controllers.
+type Options struct {
+	Group       remoting.ReplicaGroup
+	Addr        string // of the broker
+	Controllers []string
+	Replica     Replica
+	Learner     bool // the broker never asks to be the master
+
+	HeartbeatInterval time.Duration
+	HeartbeatTimeout  time.Duration // after which controllers take the broker for dead
+	PollInterval      time.Duration
+	Priority          int32
+
+	FS     vfs.FS
+	Dir    string // of the store
+	Client remoting.ClientOptions
+	Log    *slog.Logger
+}
+
+// retryPause follows a failed round.
+const retryPause = 250 * time.Millisecond
+
+// An Agent talks to the controllers on behalf of one broker.
+type Agent struct {
+	opts      Options
+	wake      chan struct{}
+	assigned  chan struct{} // closed when the broker has its first role
+	firstRole sync.Once
+	// beatsAs is the id in heartbeats. While it is 0 none are sent, so that the broker
+	// cannot be elected.
+	beatsAs atomic.Int64
+	wg      sync.WaitGroup
+
+	// Heartbeats have connections of their own: a controller takes their closing for
+	// the death of the broker.
+	requests, heartbeats *remoting.Client
+
+	// Run owns the rest.
+	identity     identity
+	controllers  []string // those of opts, and leaders that they have named
+	leader       string   // "": to be looked for
+	registered   bool
+	registeredAt time.Time // of the first registration
+	role         remoting.MasterInfo
+}
+
+// New reads the broker's identity. It refuses the store of another group.
+func New(opts Options) (*Agent, error) {
+	a := &Agent{opts: opts, wake: make(chan struct{}, 1), assigned: make(chan struct{})}
+	if err := a.loadIdentity(); err != nil {
+		return nil, err
+	}
+	return a, nil
+}
+
+// Wake makes the agent ask for the broker's role at once.
+func (a *Agent) Wake() { base.Signal(a.wake) }
+
+// Assigned is closed when the broker has got its first role.
+func (a *Agent) Assigned() <-chan struct{} { return a.assigned }
+
+// Run works until ctx ends. It then closes its connections, on which the controller
+// replaces a master.
+func (a *Agent) Run(ctx context.Context) {
+	a.requests, a.heartbeats = remoting.NewClient(a.opts.Client), remoting.NewClient(a.opts.Client)
+	defer a.wg.Wait()
+	defer a.requests.Close()
+	defer a.heartbeats.Close()
+	for _, addr := range a.opts.Controllers {
+		a.addController(ctx, addr)
+	}
+	problems := problemLog{log: a.opts.Log}
+	for {
+		err := a.round(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+		problems.note(err)
+		pause, setChanged := a.opts.PollInterval, a.opts.Replica.SetChanged()
+		if err != nil {
+			pause, setChanged = min(pause, retryPause), nil
+		}
+		select {
+		case <-time.After(pause):
+		case <-a.wake:
+		case <-setChanged:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// round brings the broker up to date with the controller, and the controller with
+// the master's in-sync set.
+func (a *Agent) round(ctx context.Context) error {
+	if err := a.findLeader(ctx); err != nil {
+		return err
+	}
+	if err := a.register(ctx); err != nil {
+		return err
+	}
+	v, err := a.fetchView(ctx)
+	if err != nil {
+		return err
+	}
+	if err := a.offer(ctx, v); err != nil {
+		return err
+	}
+	if err := a.assume(ctx, v); err != nil {
+		return err
+	}
+	switch {
+	case v.MasterBrokerID == 0:
+		return a.askForElection(ctx)
+	case a.isMaster(v):
+		return errors.Join(a.handOver(ctx, v), a.propose(ctx))
+	}
+	return nil
+}
+
+// A problemLog logs a lasting problem once a minute, and its end.
+type problemLog struct {
+	log  *slog.Logger
+	code int32     // of the problem logged last
+	at   time.Time // when it was logged; zero: all is well
+}
+
+func (p *problemLog) note(err error) {
+	switch {
+	case err == nil && !p.at.IsZero():
+		p.log.Info("in step with the controller")
+		p.at = time.Time{}
+	case err != nil && (codeOf(err) != p.code || time.Since(p.at) > time.Minute):
+		p.log.Warn("not in step with the controller", "err", err)
+		p.code, p.at = codeOf(err), time.Now()
+	}
+}

@@ -1,0 +1,139 @@
+package failover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// The files of a broker's id, as RocketMQ writes them. Neither ends in a newline.
+const (
+	identityFile    = "brokerIdentity"      // cluster#name#id
+	applicationFile = "brokerIdentity-temp" // cluster#name#id#checkCode, until the id is granted
+
+	maxIdentitySize = 64 << 10
+)
+
+// An identity is the id of a broker within its group.
+type identity struct {
+	id        int64  // 0: none
+	checkCode string // not empty while the controller has not granted the id
+}
+
+func prefixOf(g remoting.ReplicaGroup) string { return g.ClusterName + "#" + g.BrokerName + "#" }
+
+func (i identity) format(g remoting.ReplicaGroup) []byte {
+	return []byte(strings.TrimSuffix(fmt.Sprintf("%s%d#%s", prefixOf(g), i.id, i.checkCode), "#"))
+}
+
+func parseIdentity(data []byte, g remoting.ReplicaGroup, application bool) (identity, error) {
+	text := strings.TrimSpace(string(base.CleanText(data)))
+	rest, ours := strings.CutPrefix(text, prefixOf(g))
+	number, checkCode, _ := strings.Cut(rest, "#")
+	id, err := strconv.ParseInt(number, 10, 64)
+	if !ours || err != nil || id < 1 || application != (checkCode != "") {
+		return identity{}, fmt.Errorf("%.200q does not name a broker %s of cluster %s: correct brokerName and brokerClusterName, or remove the file to join as a new replica",
+			text, g.BrokerName, g.ClusterName)
+	}
+	return identity{id, checkCode}, nil
+}
+
+func (a *Agent) loadIdentity() error {
+	for _, name := range []string{identityFile, applicationFile} {
+		path := filepath.Join(a.opts.Dir, name)
+		data, err := vfs.ReadFile(a.opts.FS, path, maxIdentitySize)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err == nil {
+			a.identity, err = parseIdentity(data, a.opts.Group, name == applicationFile)
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", path, err)
+		}
+		break
+	}
+	return nil
+}
+
+func (a *Agent) saveIdentity(name string, i identity) error {
+	if err := vfs.WriteFileAtomic(a.opts.FS, filepath.Join(a.opts.Dir, name), i.format(a.opts.Group)); err != nil {
+		return err
+	}
+	a.identity = i
+	return nil
+}
+
+// obtainID applies for an id, unless the broker has one. The application is saved
+// first, so that after a crash the broker asks for the same id again.
+func (a *Agent) obtainID(ctx context.Context) error {
+	if a.identity.id == 0 {
+		resp, err := a.ask(ctx, remoting.ReqGetNextBrokerID, &a.opts.Group, nil)
+		if err != nil {
+			return err
+		}
+		var next remoting.NextBrokerIDResponse
+		if err := remoting.DecodeHeader(resp.Ext, &next); err != nil {
+			return err
+		}
+		if err := a.saveIdentity(applicationFile, identity{next.NextBrokerID, a.newCheckCode()}); err != nil {
+			return err
+		}
+	}
+	if a.identity.checkCode == "" {
+		return nil
+	}
+	if err := a.apply(ctx, a.identity.checkCode); err != nil {
+		if codeOf(err) == remoting.CodeBrokerIDInvalid { // another broker was faster
+			a.identity = identity{}
+		}
+		return err
+	}
+	if err := a.saveIdentity(identityFile, identity{id: a.identity.id}); err != nil {
+		return err
+	}
+	return a.opts.FS.Remove(filepath.Join(a.opts.Dir, applicationFile))
+}
+
+func (a *Agent) newCheckCode() string {
+	return fmt.Sprintf("%s;%d", a.opts.Addr, time.Now().UnixMilli())
+}
+
+func (a *Agent) apply(ctx context.Context, checkCode string) error {
+	h := remoting.ApplyBrokerIDRequest{ReplicaGroup: a.opts.Group, BrokerID: a.identity.id, CheckCode: checkCode}
+	_, err := a.ask(ctx, remoting.ReqApplyBrokerID, &h, nil)
+	return err
+}
+
+// register tells the controller the broker's address, unless it knows it.
+func (a *Agent) register(ctx context.Context) error {
+	if a.registered {
+		return nil
+	}
+	if err := a.obtainID(ctx); err != nil {
+		return err
+	}
+	h := remoting.RegisterReplicaRequest{
+		ReplicaGroup: a.opts.Group, BrokerID: a.identity.id, BrokerAddress: a.opts.Addr,
+		InvokeTime: time.Now().UnixMilli(), Restarted: a.registeredAt.IsZero(),
+	}
+	_, err := a.ask(ctx, remoting.ReqRegisterReplica, &h, nil)
+	if codeOf(err) == remoting.CodeBrokerNeedToBeRegistered {
+		// The controller is new, or the id was removed from it. The broker claims the
+		// id again, and registers in the next round.
+		return errors.Join(err, a.beat(ctx, a.leader, h.BrokerID), a.apply(ctx, a.newCheckCode()))
+	}
+	if a.registered = err == nil; a.registered && h.Restarted {
+		a.registeredAt = time.Now()
+	}
+	return err
+}
