@@ -57,11 +57,7 @@ func (s *Server) updateConfig(_ context.Context, _ *remoting.Conn, req *remoting
 	s.configMu.Lock()
 	defer s.configMu.Unlock()
 	opts := *s.options.Load()
-	changed, err := opts.target().Change(request)
-	if err != nil {
-		return nil, settings.Answer(remoting.CodeSystemError, err)
-	}
-	if err := s.keeper.Keep(changed); err != nil {
+	if err := s.keeper.Change(opts.target(), request); err != nil {
 		return nil, err
 	}
 	s.options.Store(&opts)

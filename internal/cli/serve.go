@@ -21,6 +21,7 @@ import (
 
 	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/broker"
+	"github.com/gantrymq/gantry/internal/controller"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/namesrv"
@@ -41,9 +42,10 @@ const (
 	heapFloor = 16 << 20
 )
 
-// serverFlags are the flags of serve, namesrv and broker.
+// serverFlags are the flags of serve, namesrv, broker and controller.
 type serverFlags struct {
-	cmd *cobra.Command
+	cmd        *cobra.Command
+	controller controllerFlags
 
 	data, listen, namesrvListen, advertise, namesrv string
 	certificate, key                                string
@@ -63,7 +65,7 @@ func (f *serverFlags) brokerFlags() {
 	_ = f.cmd.MarkFlagDirname("data") // the flag exists
 }
 
-// commonFlags are those of all three commands.
+// commonFlags are those of all server commands.
 func (f *serverFlags) commonFlags() {
 	fl := f.cmd.Flags()
 	fl.StringVar(&f.certificate, "tls-cert", "", "serve TLS beside plain connections, with the certificate in this PEM `file`")
@@ -94,6 +96,7 @@ beside it takes such connections too, whatever is required of the broker's.`,
 	}}
 	f.brokerFlags()
 	f.cmd.Flags().StringVar(&f.namesrvListen, "namesrv-listen", defaultNamesrvListen, "the name server's `address`")
+	f.innerControllerFlags("run a controller too, and the broker under it with two copies of each message")
 	f.commonFlags()
 	f.cmd.RunE = run(func(ctx context.Context, _ []string) error { return a.runServers(ctx, f, true, true) })
 	return f.cmd
@@ -112,6 +115,7 @@ stops it cleanly.`,
 	fl := f.cmd.Flags()
 	fl.StringVar(&f.data, "data", defaultData, "the `directory` of the KV configuration, made if need be")
 	fl.StringVar(&f.namesrvListen, "listen", defaultNamesrvListen, "the `address` to listen on")
+	f.innerControllerFlags("run a controller too")
 	_ = f.cmd.MarkFlagDirname("data") // the flag exists
 	f.commonFlags()
 	f.cmd.RunE = run(func(ctx context.Context, _ []string) error { return a.runServers(ctx, f, true, false) })
@@ -157,6 +161,8 @@ type servers struct {
 	names  atomic.Pointer[namesrv.Server]
 	broker atomic.Pointer[broker.Broker]
 	http   *httpServer
+
+	controller atomic.Pointer[controller.Server]
 }
 
 // runServers runs a name server, a broker or both until ctx ends.
@@ -208,6 +214,9 @@ func (s *servers) start(ctx context.Context, o *serverOptions) (err error) {
 		}
 		s.names.Store(n)
 	}
+	if err := s.startController(ctx, o); err != nil {
+		return err
+	}
 	if o.broker != nil {
 		if n := s.names.Load(); n != nil {
 			o.broker.Config.NameServers = withOwn(n.Addr(), o.broker.Config.NameServers)
@@ -245,12 +254,15 @@ func withOwn(own netip.AddrPort, others []string) []string {
 
 // wait returns when ctx ends or a listener has failed.
 func (s *servers) wait(ctx context.Context) error {
-	var ofNames, ofBroker, ofHTTP <-chan error // nil for a server that does not run
+	var ofNames, ofBroker, ofController, ofHTTP <-chan error // nil for a server that does not run
 	if n := s.names.Load(); n != nil {
 		ofNames = n.Failed()
 	}
 	if b := s.broker.Load(); b != nil {
 		ofBroker = b.Failed()
+	}
+	if c := s.controller.Load(); c != nil {
+		ofController = c.Failed()
 	}
 	if s.http != nil {
 		ofHTTP = s.http.failed
@@ -262,6 +274,8 @@ func (s *servers) wait(ctx context.Context) error {
 		return fmt.Errorf("name server: %w", err)
 	case err := <-ofBroker:
 		return fmt.Errorf("broker: %w", err)
+	case err := <-ofController:
+		return fmt.Errorf("controller: %w", err)
 	case err := <-ofHTTP:
 		return fmt.Errorf("HTTP port: %w", err)
 	}
@@ -278,6 +292,9 @@ func (s *servers) stop() error {
 		if err := b.Shutdown(ctx); err != nil {
 			errs = append(errs, fmt.Errorf("stop the broker: %w", err))
 		}
+	}
+	if c := s.controller.Load(); c != nil {
+		errs = append(errs, c.Close())
 	}
 	if n := s.names.Load(); n != nil {
 		// A timeout only cuts clients off; the name server has nothing to save.
@@ -296,7 +313,7 @@ func (a *app) explain(err error, o *serverOptions) error {
 	if errors.Is(err, syscall.EADDRINUSE) {
 		return fmt.Errorf("%w: another server has it: stop that one, or take another address with %s", err, o.addressFlags())
 	}
-	if o.broker == nil {
+	if o.broker == nil || errors.Is(err, errController) {
 		return err
 	}
 	dir := o.broker.Dir
@@ -320,6 +337,7 @@ func (a *app) explain(err error, o *serverOptions) error {
 type readyJSON struct {
 	NameServer string `json:"nameServer,omitempty"`
 	Broker     string `json:"broker,omitempty"`
+	Controller string `json:"controller,omitempty"`
 	HTTP       string `json:"http,omitempty"`
 	Data       string `json:"data,omitempty"`
 	ProcessID  int    `json:"pid"`
@@ -338,6 +356,11 @@ func (a *app) printReady(s *servers, o *serverOptions) error {
 			r.NameServer = net.JoinHostPort(o.host, strconv.Itoa(int(addr.Port())))
 		}
 		parts = append(parts, "name server "+r.NameServer)
+	}
+	if c := s.controller.Load(); c != nil {
+		open = append(open, !c.Addr().Addr().IsLoopback())
+		r.Controller = c.Addr().String()
+		parts = append(parts, "controller "+r.Controller)
 	}
 	if b := s.broker.Load(); b != nil {
 		open = append(open, !b.ListensOn().IsLoopback())

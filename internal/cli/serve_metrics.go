@@ -22,6 +22,8 @@ var (
 	descNamesRequests = prometheus.NewDesc("gantry_namesrv_requests_total", "Requests handled.", []string{"request_code"}, nil)
 )
 
+var descHasLeader = prometheus.NewDesc("gantry_controller_has_leader", "1 while this controller knows a leader; without one no master is replaced.", nil, nil)
+
 // metrics serves the metrics of the process and of its running servers.
 func (s *servers) metrics() http.Handler {
 	r := prometheus.NewRegistry()
@@ -42,6 +44,13 @@ func (c serverCollector) Collect(out chan<- prometheus.Metric) {
 	}
 	if n := c.s.names.Load(); n != nil {
 		collectNames(n.Stats(), out)
+	}
+	if ctl := c.s.controller.Load(); ctl != nil {
+		hasLeader := 0.0
+		if ctl.Leader() != "" {
+			hasLeader = 1
+		}
+		out <- prometheus.MustNewConstMetric(descHasLeader, prometheus.GaugeValue, hasLeader)
 	}
 }
 

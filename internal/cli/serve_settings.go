@@ -15,6 +15,7 @@ import (
 
 	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/broker"
+	"github.com/gantrymq/gantry/internal/controller"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/namesrv"
 	"github.com/gantrymq/gantry/remoting"
@@ -27,14 +28,20 @@ type serverOptions struct {
 	http   string           // "": no HTTP port
 	pprof  bool
 	host   string // told to clients when the name server listens on all addresses
+
+	controller *controller.Options // nil: no controller
 }
 
 // addressFlags names the flags that set the addresses of these servers.
 func (o *serverOptions) addressFlags() string {
+	flags := "--listen"
 	if o.names != nil && o.broker != nil {
-		return "--listen and --namesrv-listen"
+		flags += " and --namesrv-listen"
 	}
-	return "--listen"
+	if o.names != nil && o.controller != nil {
+		flags += " and --controller-listen"
+	}
+	return flags
 }
 
 // serverOptions reads flags, --config and --set. A flag that was given beats
@@ -82,6 +89,7 @@ func (a *app) serverOptions(f *serverFlags, names, withBroker bool) (*serverOpti
 		}
 		refused = append(refused, a.brokerSettings(o.broker, src))
 	}
+	refused = append(refused, a.controllerSettings(o, f, src, conns))
 	if err := errors.Join(refused...); err != nil {
 		return nil, usagef("%v", err)
 	}
@@ -163,6 +171,10 @@ func (f *serverFlags) addresses(o *serverOptions, src *settings.Source) error {
 			o.host, err = advertised(host)
 			return err
 		}
+	}
+	if o.broker == nil {
+		o.host = "127.0.0.1"
+		return nil
 	}
 	return f.brokerAddresses(o, src)
 }

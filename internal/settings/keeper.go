@@ -104,6 +104,16 @@ func (k *Keeper) Restore(t Target) error {
 	return nil
 }
 
+// Change applies a request to t, as Target.Change does, and keeps what has changed.
+// The error is the answer to the request.
+func (k *Keeper) Change(t Target, request remoting.Fields) error {
+	changed, err := t.Change(request)
+	if err != nil {
+		return Answer(remoting.CodeSystemError, err)
+	}
+	return k.Keep(changed)
+}
+
 func (k *Keeper) restore(t Target, data []byte) error {
 	if err := json.Unmarshal(base.CleanText(data), &k.changes); err != nil {
 		return err

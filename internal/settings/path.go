@@ -29,6 +29,12 @@ func (src *Source) RootDir() (string, error) {
 	return src.expand(RootDir, root, "")
 }
 
+// ControllerDir returns the directory that controllerStorePath names, or "".
+func (src *Source) ControllerDir() (string, error) {
+	dir, _ := src.Take(ControllerStorePath)
+	return src.expand(ControllerStorePath, dir, "")
+}
+
 // KVConfigFile is the name of a name server's KV configuration.
 const KVConfigFile = "kvConfig.json"
 

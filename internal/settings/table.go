@@ -21,6 +21,7 @@ const (
 	Store      Owner = "store"       // gantry.Options
 	Broker     Owner = "broker"      // broker.Config
 	NameServer Owner = "name server" // namesrv.Options
+	Controller Owner = "controller"  // controller.Options
 )
 
 // mode says when a setting can be given a value.
@@ -55,6 +56,9 @@ const (
 	Exporter     = "metricsExporterType"
 	ExporterHost = "metricsPromExporterHost"
 	ExporterPort = "metricsPromExporterPort"
+
+	ControllerStorePath = "controllerStorePath"
+	ControllerInNamesrv = "enableControllerInNamesrv"
 )
 
 const (
@@ -211,10 +215,21 @@ var table = map[Owner][]setting{
 		{"enableAllTopicList", live, "DisableAllTopicList", negated},
 		{"productEnvName", live, "ProductEnvName", label},
 	},
+	Controller: {
+		{"controllerDLegerGroup", atStart, "Group", text},
+		{"controllerDLegerPeers", atStart, "Peers", text},
+		{"controllerDLegerSelfId", atStart, "SelfID", text},
+		{ControllerStorePath, atStart, "", path},
+		{ControllerInNamesrv, atStart, "", boolean},
+		{BlackList, atStart, "BlackList", text},
+		{"enableElectUncleanMaster", live, "ElectUnclean", boolean},
+		{"notifyBrokerRoleChanged", live, "DisableNotify", negated},
+		{"controllerType", fixed, "", only("DLedger", "the settings of jRaft are not read; name the group in controllerDLegerPeers")},
+	},
 }
 
 // owners lists the keys of table in a fixed order.
-var owners = []Owner{Store, Broker, NameServer}
+var owners = []Owner{Store, Broker, NameServer, Controller}
 
 // alwaysBlackListed are names that no request may contain, whatever
 // configBlackList says.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/broker"
+	"github.com/gantrymq/gantry/internal/controller"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/namesrv"
@@ -41,7 +42,8 @@ func defaults(t *testing.T) map[settings.Owner]remoting.Fields {
 	ofNames.Set("listenPort", "9876")
 	ofBroker := settings.Target{Store: new(store.Options()), Broker: new(broker.NewConfig()), Other: map[string]string{}}.Show()
 	ofBroker.Set("storePathCommitLog", "")
-	return map[settings.Owner]remoting.Fields{settings.Store: ofBroker, settings.Broker: ofBroker, settings.NameServer: ofNames}
+	ofController := settings.Target{Controller: new(controller.Options), Other: map[string]string{}}.Show()
+	return map[settings.Owner]remoting.Fields{settings.Store: ofBroker, settings.Broker: ofBroker, settings.NameServer: ofNames, settings.Controller: ofController}
 }
 
 // Under the heading of each owner, docs/settings.md lists exactly its settings,

@@ -23,7 +23,7 @@ var (
 // A Target is the options of one server or store, seen as settings.
 type Target struct {
 	// Pointers to the owners' options; nil for an owner that is absent.
-	Store, Broker, NameServer any
+	Store, Broker, NameServer, Controller any
 	// Other has the values of settings without a field, for showing.
 	Other map[string]string
 }
@@ -36,7 +36,7 @@ type slot struct {
 
 // slots yields the settings of t in the order of the table, each name once.
 func (t Target) slots() iter.Seq[slot] {
-	options := map[Owner]any{Store: t.Store, Broker: t.Broker, NameServer: t.NameServer}
+	options := map[Owner]any{Store: t.Store, Broker: t.Broker, NameServer: t.NameServer, Controller: t.Controller}
 	return func(yield func(slot) bool) {
 		seen := make(map[string]bool)
 		for _, owner := range owners {

@@ -1,0 +1,116 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/gantrymq/gantry/internal/controller"
+	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// controllerFlags say whether a server process runs a controller, and where.
+type controllerFlags struct {
+	on          bool
+	listen      string
+	peers, self string
+}
+
+func (a *app) controller() *cobra.Command {
+	f := &serverFlags{controller: controllerFlags{on: true}, cmd: &cobra.Command{
+		Use:   "controller",
+		Short: "Run a controller, which replaces a master that has died",
+		Long: `Runs a controller for brokers of Gantry and of Java RocketMQ 5 that have
+enableControllerMode=true and its address in controllerAddr. It runs alone, or in
+a group of three that goes on when one fails. --config takes a controller.conf of
+RocketMQ. One line on the standard output says when it is ready, and where.`,
+		Example: "  gantry controller\n  gantry controller --peers 'n0-host0:9878;n1-host1:9878;n2-host2:9878' --id n0 --data /var/lib/gantry",
+		Args:    cobra.NoArgs,
+	}}
+	fl := f.cmd.Flags()
+	fl.StringVar(&f.data, "data", defaultData, "the `directory` whose folder controller holds the raft log, made if need be")
+	fl.StringVar(&f.controller.listen, "listen", "", "the `address` to listen on (default: its own in --peers, or "+controller.DefaultListen+")")
+	fl.StringVar(&f.controller.peers, "peers", "", "all controllers of the group, `ID-HOST:PORT[;…]` (controllerDLegerPeers)")
+	fl.StringVar(&f.controller.self, "id", "", "the `ID` of this one (controllerDLegerSelfId)")
+	_ = f.cmd.MarkFlagDirname("data") // the flag exists
+	f.client.addTLS(f.cmd, "connect to other controllers and to brokers by TLS")
+	f.commonFlags()
+	f.cmd.RunE = run(func(ctx context.Context, _ []string) error { return a.runServers(ctx, f, false, false) })
+	return f.cmd
+}
+
+// innerControllerFlags are the flags for a controller beside a name server.
+func (f *serverFlags) innerControllerFlags(usage string) {
+	fl := f.cmd.Flags()
+	fl.BoolVar(&f.controller.on, "controller", false, usage)
+	fl.StringVar(&f.controller.listen, "controller-listen", "", "its `address`; implies --controller (default: port 9878 of the name server's host)")
+}
+
+// controllerSettings sets o.controller if flags or settings ask for one.
+func (a *app) controllerSettings(o *serverOptions, f *serverFlags, src *settings.Source, conns connectionOptions) error {
+	if on, err := f.runsController(o, src); err != nil || !on {
+		return err
+	}
+	c := &controller.Options{Logger: a.serverLogger().With("part", "controller"), FS: a.fs}
+	dir, err := src.ControllerDir()
+	if err = errors.Join(err, src.Apply(settings.Target{Controller: c}, "")); err != nil {
+		return err
+	}
+	if c.Dir = dir; dir == "" || f.cmd.Flags().Changed("data") {
+		c.Dir = filepath.Join(f.data, "controller")
+	}
+	c.ConfigFile, c.Overrides = src.File, src.Overrides
+	c.Listen, c.Peers, c.SelfID = f.controller.listen, cmp.Or(f.controller.peers, c.Peers), cmp.Or(f.controller.self, c.SelfID)
+	if _, _, err := splitAddress(c.Listen); c.Listen != "" && err != nil {
+		return fmt.Errorf("the controller's address %s: %w", c.Listen, err)
+	}
+	c.Server = remoting.ServerOptions{Options: remoting.Options{TLS: conns.tls}, TLSRequired: conns.tlsRequired, Proxy: conns.proxy, TrustedProxies: conns.trusted}
+	if n := o.names; n != nil { // a broker in this process connects to both alike
+		c.Server.TLSRequired, c.Server.Proxy = n.TLSRequired, n.Proxy
+		if host, _, err := splitAddress(n.Listen); err == nil && c.Listen == "" && c.Peers == "" {
+			c.Listen = net.JoinHostPort(host, "9878")
+		}
+	}
+	o.controller = c
+	c.Client.TLS, err = f.client.tlsConfig()
+	return errors.Join(err, c.Validate())
+}
+
+func (f *controllerFlags) given() bool { return f.on || f.listen != "" }
+
+func (f *serverFlags) runsController(o *serverOptions, src *settings.Source) (bool, error) {
+	if o.names == nil {
+		return f.controller.on, nil
+	}
+	switch value, _ := src.Take(settings.ControllerInNamesrv); strings.ToLower(value) {
+	case "true":
+		return true, nil
+	case "", "false":
+		return f.controller.given(), nil
+	default:
+		return false, fmt.Errorf("%s=%s: want true or false", settings.ControllerInNamesrv, value)
+	}
+}
+
+// errController marks errors to which advice about the broker's store does not apply.
+var errController = errors.New("controller")
+
+// startController starts the controller, if o has one.
+func (s *servers) startController(ctx context.Context, o *serverOptions) error {
+	if o.controller == nil {
+		return nil
+	}
+	c, err := controller.Start(ctx, *o.controller)
+	if err != nil {
+		return fmt.Errorf("%w: %w", errController, err)
+	}
+	s.controller.Store(c)
+	return nil
+}

@@ -1,0 +1,100 @@
+package controller
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/gantrymq/gantry/remoting"
+)
+
+type hb = remoting.ReplicaHeartbeatRequest
+
+var named = remoting.ReplicaGroup{ClusterName: "c", BrokerName: "b"}
+
+// fourBrokers returns a group whose master is 1, in epoch 5, with 1 to 3 in sync.
+// The brokers in living have sent a heartbeat.
+func fourBrokers(living map[int64]hb) election {
+	g := &group{Cluster: "c", Name: "b", LastID: 4, Replicas: map[int64]replica{}, Master: 1, Epoch: 5, Set: []int64{1, 2, 3}, SetEpoch: 7}
+	beats := &heartbeats{last: map[sender]beat{}}
+	for id := int64(1); id <= 4; id++ {
+		g.Replicas[id] = replica{fmt.Sprint("addr", id), "code"}
+		if h, ok := living[id]; ok {
+			h.ReplicaGroup, h.BrokerID, h.BrokerAddr = named, id, g.Replicas[id].Addr
+			beats.record(h, nil)
+		}
+	}
+	return election{group: g, beats: beats}
+}
+
+func codeOf(err error) int32 {
+	switch {
+	case err == nil:
+		return 0
+	case errors.Is(err, errMasterLives):
+		return remoting.CodeMasterStillExist
+	}
+	return remoting.Response(err).Code
+}
+
+func TestReplaceDeadMaster(t *testing.T) {
+	const long = 3600_000
+	for name, c := range map[string]struct {
+		living                    map[int64]hb
+		after                     time.Duration
+		unclean, started, deposed bool
+		want                      int64
+	}{
+		"the master lives":           {living: map[int64]hb{1: {}, 2: {MaxOffset: 9}}, want: 1},
+		"the master is silent":       {living: map[int64]hb{1: {TimeoutMillis: 500}, 2: {}}, after: time.Second, want: 2},
+		"not heard since the start":  {living: map[int64]hb{2: {}}, started: true, want: 1},
+		"never heard":                {living: map[int64]hb{2: {TimeoutMillis: long}}, started: true, after: defaultBeatTimeout, want: 2},
+		"ends 3 GiB apart":           {living: map[int64]hb{2: {MaxOffset: 1}, 3: {MaxOffset: 3 << 30}}, want: 3},
+		"epoch before end":           {living: map[int64]hb{2: {Epoch: 4, MaxOffset: 9}, 3: {Epoch: 5}}, want: 3},
+		"smallest priority":          {living: map[int64]hb{2: {ElectionPriority: 2}, 3: {ElectionPriority: 1}}, want: 3},
+		"only outside the set":       {living: map[int64]hb{4: {}}},
+		"unclean":                    {living: map[int64]hb{4: {}}, unclean: true, want: 4},
+		"unclean prefers the set":    {living: map[int64]hb{2: {}, 4: {MaxOffset: 9}}, unclean: true, want: 2},
+		"unclean waits at the start": {living: map[int64]hb{4: {}}, unclean: true, started: true, deposed: true},
+		"intact before crashed":      {living: map[int64]hb{2: {MayLack: true, MaxOffset: 9}, 3: {}}, want: 3},
+		"crashed waits for absent":   {living: map[int64]hb{2: {MayLack: true}}},
+		"crashed has waited":         {living: map[int64]hb{2: {MayLack: true, TimeoutMillis: long}}, after: crashPatience, want: 2},
+		"all crashed":                {living: map[int64]hb{1: {MayLack: true}, 2: {MayLack: true, MaxOffset: 9}, 3: {MayLack: true}}, deposed: true, want: 2},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			e := fourBrokers(c.living)
+			if e.unclean = c.unclean; c.started {
+				e.beats.started = time.Now()
+			}
+			if c.deposed {
+				e.depose()
+			}
+			time.Sleep(c.after)
+			e.replaceDeadMaster()
+			set := []int64{1, 2, 3}
+			if c.want > 1 {
+				set = []int64{c.want}
+			}
+			if e.Master != c.want || !slices.Equal(e.Set, set) || (e.Epoch == 5) != (c.want == 1) {
+				t.Errorf("%s: want master %d, got %+v", name, c.want, e.group)
+			}
+		})
+	}
+}
+
+func TestControllerWithoutHistoryLetsTheOperatorChoose(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := fourBrokers(map[int64]hb{1: {Epoch: 3}, 2: {Epoch: 8}})
+		e.Master, e.Epoch, e.Set = 0, 0, nil
+		e.replaceDeadMaster()
+		if err := e.request(1, false); codeOf(err) != remoting.CodeElectMasterFailed {
+			t.Errorf("a broker asks: %v", err)
+		}
+		if err := e.request(2, true); err != nil || e.Master != 2 || e.Epoch != 9 {
+			t.Errorf("the operator asks: %v, %+v", err, e.group)
+		}
+	})
+}

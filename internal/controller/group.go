@@ -1,0 +1,196 @@
+package controller
+
+import (
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// Bounds of what requests can make a controller store.
+const (
+	maxGroups   = 4096
+	maxReplicas = 256 // of one group
+	maxNameLen  = 512
+)
+
+// A group is what the controllers have agreed on about the brokers of one name. A
+// group without replicas does not exist. The JSON names are the disk format.
+type group struct {
+	Cluster  string            `json:"cluster"`
+	Name     string            `json:"name"`
+	LastID   int64             `json:"lastId"`
+	Replicas map[int64]replica `json:"replicas"`
+	Master   int64             `json:"master"` // 0: none
+	Epoch    int32             `json:"epoch"`  // 0: there has never been a master
+	Set      []int64           `json:"set"`    // sorted
+	SetEpoch int32             `json:"setEpoch"`
+}
+
+type replica struct {
+	Addr      string `json:"addr"`
+	CheckCode string `json:"checkCode"`
+}
+
+func (g *group) clone() *group {
+	c := *g
+	c.Replicas, c.Set = maps.Clone(g.Replicas), slices.Clone(g.Set)
+	return &c
+}
+
+func (g *group) exists() bool { return len(g.Replicas) > 0 }
+
+func (g *group) has(id int64) bool {
+	_, ok := g.Replicas[id]
+	return ok
+}
+
+func (g *group) ids() []int64 { return slices.Sorted(maps.Keys(g.Replicas)) }
+
+func (g *group) sender(id int64) sender {
+	return sender{remoting.ReplicaGroup{ClusterName: g.Cluster, BrokerName: g.Name}, id, g.Replicas[id].Addr}
+}
+
+func (g *group) masterInfo() *remoting.MasterInfo {
+	return &remoting.MasterInfo{
+		MasterBrokerID: g.Master, MasterAddress: g.Replicas[g.Master].Addr, MasterEpoch: g.Epoch, SyncStateSetEpoch: g.SetEpoch,
+	}
+}
+
+func (g *group) syncStateSet() *remoting.SyncStateSet {
+	return &remoting.SyncStateSet{Members: g.Set, Epoch: g.SetEpoch}
+}
+
+func checkNames(names ...string) error {
+	for _, name := range names {
+		if name == "" || len(name) > maxNameLen || !utf8.ValidString(name) {
+			return remoting.Errorf(remoting.CodeInvalidRequest, "%.40q: names and addresses must be 1 to %d bytes of UTF-8", name, maxNameLen)
+		}
+	}
+	return nil
+}
+
+func (g *group) checkCluster(cluster string) error {
+	if g.exists() && cluster != g.Cluster {
+		return remoting.Errorf(remoting.CodeInvalidRequest, "%s belongs to cluster %s, not to %s: correct brokerClusterName, or take another brokerName",
+			g.Name, g.Cluster, cluster)
+	}
+	return nil
+}
+
+// applyID gives a broker the id that it asks for, unless another has it.
+func (g *group) applyID(req *remoting.ApplyBrokerIDRequest, beats *heartbeats) error {
+	id := req.BrokerID
+	addr, _, _ := strings.Cut(req.CheckCode, ";")
+	if err := checkNames(req.ClusterName, req.BrokerName, req.CheckCode); err != nil {
+		return err
+	}
+	if err := g.checkCluster(req.ClusterName); err != nil {
+		return err
+	}
+	switch {
+	case g.has(id) && g.Replicas[id].CheckCode == req.CheckCode:
+		return nil
+	case g.has(id) || id < 1 || id > math.MaxInt32:
+		return remoting.Errorf(remoting.CodeBrokerIDInvalid, "id %d of %s is not free", id, g.Name)
+	// A broker that already sends heartbeats has its id from an earlier controller.
+	case !g.exists() && id != 1 && !beats.alive(sender{req.ReplicaGroup, id, addr}):
+		return remoting.Errorf(remoting.CodeBrokerIDInvalid, "the first id of %s is 1, not %d", g.Name, id)
+	case len(g.Replicas) >= maxReplicas:
+		return remoting.Errorf(remoting.CodeInvalidRequest, "%s has %d ids: remove unused ones with cleanBrokerMetadata", g.Name, maxReplicas)
+	case !g.exists():
+		g.Cluster, g.Replicas = req.ClusterName, make(map[int64]replica)
+	}
+	g.Replicas[id], g.LastID = replica{addr, req.CheckCode}, max(g.LastID, id)
+	return nil
+}
+
+// register notes the address of a starting broker. A master that has restarted may
+// have lost the end of its log, so it has to win a new election.
+func (g *group) register(req *remoting.RegisterReplicaRequest, beats *heartbeats) error {
+	id := req.BrokerID
+	if err := checkNames(req.BrokerAddress); err != nil {
+		return err
+	}
+	if err := g.checkCluster(req.ClusterName); err != nil {
+		return err
+	}
+	if !g.has(id) {
+		return remoting.Errorf(remoting.CodeBrokerNeedToBeRegistered, "%s has no broker with id %d", g.Name, id)
+	}
+	old, alive := g.Replicas[id], beats.alive(g.sender(id))
+	if alive && old.Addr != req.BrokerAddress {
+		return remoting.Errorf(remoting.CodeBrokerIDInvalid,
+			"id %d of %s is in use at %s: if this store is a copy of that one, remove its file brokerIdentity", id, g.Name, old.Addr)
+	}
+	g.Replicas[id] = replica{req.BrokerAddress, old.CheckCode}
+	if req.Restarted {
+		beats.expire(g.sender(id))
+	}
+	if id == g.Master && (req.Restarted || !alive) {
+		g.depose()
+	}
+	return nil
+}
+
+// alterSet replaces the in-sync set at the request of the master.
+func (g *group) alterSet(req *remoting.AlterSyncStateSetRequest, wanted remoting.SyncStateSet, beats *heartbeats) error {
+	set := slices.Compact(slices.Sorted(slices.Values(wanted.Members)))
+	switch {
+	case !g.exists():
+		return g.unknown(remoting.CodeAlterSyncStateSetFailed)
+	case slices.Equal(set, g.Set) && !req.Renew:
+		return remoting.Errorf(remoting.CodeAlterSyncStateSetFailed, "the in-sync set is %v already", set)
+	case g.Master == 0 || req.MasterBrokerID != g.Master:
+		return remoting.Errorf(remoting.CodeInvalidMaster, "broker %d is not the master", req.MasterBrokerID)
+	case req.MasterEpoch != g.Epoch:
+		return remoting.Errorf(remoting.CodeFencedMasterEpoch, "the master epoch is %d, not %d", g.Epoch, req.MasterEpoch)
+	case wanted.Epoch != g.SetEpoch:
+		return remoting.Errorf(remoting.CodeFencedSyncStateSetEpoch, "the epoch of the set is %d, not %d", g.SetEpoch, wanted.Epoch)
+	}
+	for _, id := range set {
+		if !g.has(id) {
+			return remoting.Errorf(remoting.CodeInvalidReplicas, "%s has no broker with id %d", g.Name, id)
+		}
+		if !slices.Contains(g.Set, id) && !beats.alive(g.sender(id)) {
+			return remoting.Errorf(remoting.CodeBrokerNotAlive, "broker %d sends no heartbeats", id)
+		}
+	}
+	if !slices.Contains(set, g.Master) {
+		return remoting.Errorf(remoting.CodeAlterSyncStateSetFailed, "the set %v lacks the master", set)
+	}
+	g.Set = set
+	g.SetEpoch++
+	return nil
+}
+
+// clean removes some brokers, or all if ids is empty.
+func (g *group) clean(ids []int64, evenLiving bool, beats *heartbeats) error {
+	if !g.exists() {
+		return g.unknown(remoting.CodeInvalidCleanBrokerMetadata)
+	}
+	if len(ids) == 0 {
+		ids = g.ids()
+	}
+	for _, id := range ids {
+		if g.has(id) && !evenLiving && !beats.dead(g.sender(id)) {
+			return remoting.Errorf(remoting.CodeInvalidCleanBrokerMetadata, "broker %d of %s is still alive", id, g.Name)
+		}
+		delete(g.Replicas, id)
+		if i := slices.Index(g.Set, id); i >= 0 {
+			g.Set = slices.Delete(g.Set, i, i+1)
+			g.SetEpoch++
+		}
+		if id == g.Master {
+			g.depose()
+		}
+	}
+	return nil
+}
+
+func (g *group) unknown(code int32) error {
+	return remoting.Errorf(code, "no broker named %.100q has registered with the controller", g.Name)
+}

@@ -1,0 +1,105 @@
+package controller
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// DefaultListen is the address of a controller without Peers.
+const DefaultListen = "127.0.0.1:9878"
+
+// Options are what a controller is started with.
+type Options struct {
+	Dir string // of the raft log
+	// Listen is host:port. "" means the own address in Peers, or DefaultListen.
+	Listen string
+
+	Group  string // controllerDLegerGroup; "" means DefaultControllerGroup
+	Peers  string // controllerDLegerPeers, "n0-host:port;n1-host:port"; "": alone
+	SelfID string // controllerDLegerSelfId; a controller that is alone needs none
+
+	ElectUnclean  bool   // enableElectUncleanMaster
+	DisableNotify bool   // the opposite of notifyBrokerRoleChanged
+	BlackList     string // configBlackList
+
+	// ConfigFile and Overrides are those of settings.Keeper.
+	ConfigFile string
+	Overrides  []string
+
+	// Server has TLS and access control of the port; Client has those of the
+	// connections to other controllers and to brokers.
+	Server remoting.ServerOptions
+	Client remoting.Options
+
+	FS     vfs.FS       // nil: the operating system
+	Logger *slog.Logger // nil: discard
+}
+
+// A peer is one controller of the group.
+type peer struct{ id, addr string }
+
+// Validate reports settings that are malformed or contradict each other.
+func (o Options) Validate() error {
+	_, err := o.complete()
+	return err
+}
+
+// complete fills in the defaults and returns the group. Without Peers, its only
+// member has no address.
+func (o *Options) complete() ([]peer, error) {
+	peers, err := parsePeers(o.Peers)
+	if err != nil {
+		return nil, fmt.Errorf("controllerDLegerPeers: %w", err)
+	}
+	if len(peers) == 0 {
+		peers = []peer{{id: cmp.Or(o.SelfID, "n0")}}
+	}
+	if len(peers) == 1 {
+		o.SelfID = cmp.Or(o.SelfID, peers[0].id)
+	}
+	i := slices.IndexFunc(peers, func(p peer) bool { return p.id == o.SelfID })
+	if i < 0 {
+		return nil, fmt.Errorf("controllerDLegerSelfId is %q: want one of the ids in controllerDLegerPeers=%s", o.SelfID, o.Peers)
+	}
+	if o.Dir == "" {
+		return nil, errors.New("the controller has no directory")
+	}
+	o.Listen = cmp.Or(o.Listen, peers[i].addr, DefaultListen)
+	o.Group = cmp.Or(o.Group, "DefaultControllerGroup")
+	o.FS, o.Logger = cmp.Or(o.FS, vfs.OS()), base.LoggerOrDiscard(o.Logger)
+	return peers, nil
+}
+
+func parsePeers(text string) ([]peer, error) {
+	var peers []peer
+	for item := range strings.SplitSeq(text, ";") {
+		if item = strings.TrimSpace(item); item == "" {
+			continue
+		}
+		id, addr, _ := strings.Cut(item, "-")
+		if id == "" || !isAddress(addr) {
+			return nil, fmt.Errorf("%q is not ID-HOST:PORT; write for instance n0-host0:9878;n1-host1:9878;n2-host2:9878", item)
+		}
+		if slices.ContainsFunc(peers, func(p peer) bool { return p.id == id || p.addr == addr }) {
+			return nil, fmt.Errorf("%q repeats an id or an address", item)
+		}
+		peers = append(peers, peer{id, addr})
+	}
+	return peers, nil
+}
+
+func isAddress(addr string) bool {
+	host, text, err := net.SplitHostPort(addr)
+	port, portErr := strconv.ParseUint(text, 10, 16)
+	return err == nil && portErr == nil && host != "" && port != 0
+}
