@@ -150,6 +150,7 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 	}
 	if err := b.serve(main, vip); err != nil {
 		b.clients.Close()
+		b.ops.StopPop()
 		return nil, errors.Join(err, b.store.Close())
 	}
 	rctx, cancel := context.WithTimeout(ctx, startRegisterTimeout)
@@ -256,6 +257,7 @@ func (b *Broker) open(ctx context.Context) (err error) {
 			arrived(a)
 		}
 	}
+	keepPopped(&so, &operations)
 	delivered := so.Events.Delivered
 	so.Events.Delivered = func(topic string, size int) {
 		b.stats.delivered(topic, size)
@@ -300,7 +302,10 @@ func (b *Broker) open(ctx context.Context) (err error) {
 	})
 	operations.Store(b.ops)
 	b.ops.Reconcile()
-	if err = b.ops.RestoreTransactions(); err != nil {
+	if err = b.ops.RestoreTransactions(); err == nil {
+		err = b.ops.StartPop(ctx)
+	}
+	if err != nil {
 		b.clients.Close()
 		return err
 	}
@@ -424,7 +429,9 @@ func (b *Broker) closeParts(ctx context.Context) error {
 	b.serving.Wait()
 	b.loops.Wait()
 	b.clients.Close()
-	return errors.Join(append(errs, b.ops.Save(), b.store.Close())...)
+	errs = append(errs, b.ops.Save())
+	b.ops.StopPop()
+	return errors.Join(append(errs, b.store.Close())...)
 }
 
 // saveLoop saves every FlushOffsetInterval.

@@ -178,7 +178,6 @@ func TestUnservedStateIsRefused(t *testing.T) {
 	for store, texts := range map[string][]string{
 		"waiting/5.4.0-timer-clean":  {"137 messages", "of topic TimerA", "of topic TimerB"},
 		"waiting/5.4.0-timer-killed": {"196 messages", "of topic TimerA", "of topic TimerB"},
-		"waiting/5.4.0-pop-open":     {"13 messages", "3 messages of topic Invisible, group G"},
 	} {
 		t.Run(store, func(t *testing.T) {
 			o := javaOptions(t, store)
@@ -205,7 +204,7 @@ func TestUnservedStateIsRefused(t *testing.T) {
 }
 
 func TestAcceptedStateSurvivesCleaning(t *testing.T) {
-	for _, store := range []string{"waiting/5.4.0-timer-killed", "waiting/5.4.0-pop-open"} {
+	for _, store := range []string{"waiting/5.4.0-timer-killed"} {
 		t.Run(store, func(t *testing.T) {
 			o := javaOptions(t, store)
 			waiting := func() []unserved.Item {

@@ -24,22 +24,34 @@ const (
 // Compressed bodies are inflated, and the sysFlag says so then; those that
 // cannot be, or would be too large, stay as they are.
 func decodeMessages(body []byte) ([]message.Ext, error) {
+	records, err := splitRecords(body)
+	if err != nil {
+		return nil, err
+	}
 	var all []message.Ext
-	budget := int64(maxPlainTotal)
+	budget, at := int64(maxPlainTotal), 0
+	for _, record := range records {
+		m, err := message.Decode(record)
+		if err != nil {
+			return nil, fmt.Errorf("message at byte %d of %d: %w", at, len(body), err)
+		}
+		at += len(record)
+		budget -= inflate(&m.Message, budget)
+		all = append(all, m)
+	}
+	return all, nil
+}
+
+// splitRecords cuts the body of an answer into its records.
+func splitRecords(body []byte) (records [][]byte, err error) {
 	for rest := body; len(rest) > 0; {
 		size := int64(message.Size(rest))
 		if size < message.MinRecordSize || size > int64(len(rest)) {
 			return nil, fmt.Errorf("message at byte %d of %d: size %d", len(body)-len(rest), len(body), size)
 		}
-		m, err := message.Decode(rest[:size])
-		if err != nil {
-			return nil, fmt.Errorf("message at byte %d of %d: %w", len(body)-len(rest), len(body), err)
-		}
-		rest = rest[size:]
-		budget -= inflate(&m.Message, budget)
-		all = append(all, m)
+		records, rest = append(records, rest[:size]), rest[size:]
 	}
-	return all, nil
+	return records, nil
 }
 
 // inflate replaces a body compressed by zlib by the plain one, and returns its

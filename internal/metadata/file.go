@@ -30,6 +30,8 @@ type file struct {
 	logger *slog.Logger
 	// missing says that opening found neither the file nor its .bak.
 	missing bool
+	// beforeWrite, if set, runs between encoding the content and writing it.
+	beforeWrite func() error
 
 	// changes counts the changes of the content. A change is counted after it
 	// was made, so that a content read after the counter has all it counts.
@@ -92,6 +94,11 @@ func (f *file) save(encode func() []byte) error {
 	data := encode()
 	if len(data) > javajson.MaxSize {
 		return fmt.Errorf("save %s: %d bytes are more than the %d that could be read again", f.path, len(data), javajson.MaxSize)
+	}
+	if f.beforeWrite != nil {
+		if err := f.beforeWrite(); err != nil {
+			return fmt.Errorf("save %s: %w", f.path, err)
+		}
 	}
 	if err := f.replaceLocked(data); err != nil {
 		s.dirExists = false

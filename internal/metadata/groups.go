@@ -18,7 +18,8 @@ import (
 // Names of groups that every broker has.
 const (
 	toolsGroup       = "TOOLS_CONSUMER"
-	TransactionGroup = "CID_RMQ_SYS_TRANS" // its offsets say where the open transactions begin
+	TransactionGroup = "CID_RMQ_SYS_TRANS"        // its offsets say where the open transactions begin
+	ReviveGroup      = "CID_RMQ_SYS_REVIVE_GROUP" // its offsets say where the notes about popped messages begin
 
 	sysGroupPrefix = "CID_RMQ_SYS_"
 )
@@ -177,6 +178,9 @@ func (g *Groups) Update(config remoting.GroupConfig) (*remoting.GroupConfig, err
 	g.putLocked(e)
 	return &e.config, nil
 }
+
+// HasOwnOffsets reports whether only the broker may change the offsets of a group.
+func HasOwnOffsets(name string) bool { return name == TransactionGroup || name == ReviveGroup }
 
 // IsSystemGroup reports whether a name has the prefix of the broker's own groups.
 func IsSystemGroup(name string) bool { return strings.HasPrefix(name, sysGroupPrefix) }

@@ -16,12 +16,12 @@ const (
 	TransCheckMaxTimeTopic = "TRANS_CHECK_MAX_TIME_TOPIC"
 	TraceTopic             = "RMQ_SYS_TRACE_TOPIC"
 	CheckpointTopic        = "CHECKPOINT_TOPIC"
+	RevivePrefix           = message.SystemPrefix + "REVIVE_LOG_" // and the cluster: notes about popped messages
 
 	rocksDBHalfTopic   = "RMQ_SYS_ROCKSDB_TRANS_HALF_TOPIC"
 	rocksDBOpHalfTopic = "RMQ_SYS_ROCKSDB_TRANS_OP_HALF_TOPIC"
 
 	syncMemberPrefix = message.SystemPrefix + "SYNC_BROKER_MEMBER_"
-	revivePrefix     = message.SystemPrefix + "REVIVE_LOG_"
 	replySuffix      = "_REPLY_TOPIC"
 )
 
@@ -64,6 +64,9 @@ func legal(name string) bool {
 
 // servable reports whether a name from a file is one that requests can name.
 func servable(name string) bool {
+	if strings.HasPrefix(name, message.RetryPrefix) { // %RETRY%group+topic holds retries of pops
+		name = strings.Replace(name, "+", "_", 1)
+	}
 	return name != "" && len(name) <= MaxRetryTopicLength && legal(name)
 }
 
@@ -108,8 +111,11 @@ func IsForbiddenForSend(topic string) bool {
 		TransCheckMaxTimeTopic, SelfTestTopic, OffsetMovedTopic:
 		return true
 	}
-	return false
+	return IsReviveTopic(topic)
 }
+
+// IsReviveTopic reports whether topic is the revive topic of some cluster.
+func IsReviveTopic(topic string) bool { return strings.HasPrefix(topic, RevivePrefix) }
 
 // systemTopics are those of every broker.
 var systemTopics = []string{

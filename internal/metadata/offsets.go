@@ -427,3 +427,10 @@ func (o *Offsets) Table() *remoting.ConsumerOffsets {
 // Save writes consumerOffset.json if an offset changed since the last Save.
 // Commits wait at most while a 64th of the table is copied.
 func (o *Offsets) Save() error { return o.file.save(o.encode) }
+
+// BeforeSave makes Save call fn after it has copied the offsets, and write them only
+// if fn succeeds. Call it before o is shared.
+func (o *Offsets) BeforeSave(fn func() error) { o.file.beforeWrite = fn }
+
+// Changes counts the changes of offsets.
+func (o *Offsets) Changes() uint64 { return o.file.changes.Load() }

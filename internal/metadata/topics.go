@@ -122,7 +122,7 @@ func (d Defaults) topics() []remoting.TopicConfig {
 		newTopic(OffsetMovedTopic, 1, readWrite),
 		newTopic(message.ScheduleTopic, 18, readWrite),
 		newTopic(d.ClusterName+replySuffix, 1, readWrite),
-		newTopic(revivePrefix+d.ClusterName, 8, readWrite),
+		newTopic(RevivePrefix+d.ClusterName, 8, readWrite),
 		newTopic(syncMemberPrefix+d.BrokerName, 1, remoting.PermInherit),
 		newTopic(message.HalfTopic, 1, readWrite),
 		newTopic(message.OpHalfTopic, 1, readWrite),
@@ -178,6 +178,17 @@ func (t *Topics) IsSystem(name string) bool {
 // System returns the names of the broker's own topics, sorted: the answer to
 // 305. Not all of them exist.
 func (t *Topics) System() []string { return slices.Sorted(maps.Keys(t.system)) }
+
+// ReviveTopics returns the revive topic of a cluster, and those of other cluster names.
+func (t *Topics) ReviveTopics(cluster string) []string {
+	names := []string{RevivePrefix + cluster}
+	for name := range t.table.all() {
+		if IsReviveTopic(name) && name != names[0] {
+			names = append(names, name)
+		}
+	}
+	return names
+}
 
 // Len is the number of topics.
 func (t *Topics) Len() int { return t.table.len() }

@@ -99,6 +99,12 @@ func (t *Topics) CreateDLQ(group string) (_ *remoting.TopicConfig, created bool,
 	return t.create(newTopic(DLQTopic(group), 1, remoting.PermRead|remoting.PermWrite), false)
 }
 
+// CreatePopRetry creates the retry topic of a group that pops, unless it exists.
+func (t *Topics) CreatePopRetry(name string) error {
+	_, _, err := t.create(newTopic(name, 1, remoting.PermRead|remoting.PermWrite), false)
+	return err
+}
+
 // CreateTransCheckMaxTime returns the topic of half messages that were given
 // up, and creates it if need be.
 func (t *Topics) CreateTransCheckMaxTime() (_ *remoting.TopicConfig, created bool, err error) {

@@ -26,6 +26,9 @@ var (
 	ErrNoOffset   = errors.New("the group has no offset")
 	ErrNoMessage  = errors.New("no such message")
 	ErrOutOfRange = errors.New("queue or offset out of range")
+	// These say that a receipt handle names no message.
+	ErrNoQueue      = errors.New("no such queue")
+	ErrNoSuchOffset = errors.New("no such offset")
 
 	ErrForbidden = errors.New("forbidden")
 	// These say which permission forbids a pull.

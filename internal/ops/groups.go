@@ -44,16 +44,26 @@ func (b *Broker) UpdateGroups(groups ...remoting.GroupConfig) error {
 	return errors.Join(invalidParameter(refused), b.env.Groups.Save())
 }
 
-// DeleteGroup deletes a consumer group, and its offsets if withOffsets is set.
+// DeleteGroup deletes a consumer group. With withOffsets it deletes its offsets too,
+// and the messages that it has popped and would get again.
 func (b *Broker) DeleteGroup(name string, withOffsets bool) error {
-	if name == metadata.TransactionGroup {
-		return errOwnOffsets
+	if metadata.HasOwnOffsets(name) {
+		return errOwnOffsets(name)
 	}
 	b.env.Groups.Delete(name)
+	var removed error
 	if withOffsets {
+		b.dropPops(func(group, _ string) bool { return group == name })
+		before := b.env.Topics.Changes()
+		for _, topic := range b.env.Offsets.Topics(name) {
+			removed = errors.Join(removed, b.deletePopRetries(name, topic))
+		}
+		if b.env.Topics.Changes() != before {
+			b.topicsChanged(context.Background())
+		}
 		b.env.Offsets.DeleteGroup(name)
 	}
-	return errors.Join(b.env.Groups.Save(), b.env.Offsets.Save())
+	return errors.Join(removed, b.env.Groups.Save(), b.env.Offsets.Save())
 }
 
 // SetReadable allows or forbids a group to pull a topic.

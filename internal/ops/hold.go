@@ -144,8 +144,9 @@ func (h *holds) resumeWoken() {
 	h.wakers--
 }
 
-// Arrived wakes the pulls that wait for a message; see gantry.Events.Arrived.
+// Arrived wakes the pulls and pops that wait for a message; see gantry.Events.Arrived.
 func (b *Broker) Arrived(a gantry.Arrival) {
+	b.pops.Arrived(a)
 	h := b.holds
 	if h.count.Load() == 0 {
 		return
@@ -201,9 +202,10 @@ func (h *holds) wakeTopic(topic string) {
 	}
 }
 
-// StopHolding answers all held pulls and holds no further ones. It may be called
+// StopHolding answers all held pulls and pops and holds no further ones. It may be called
 // more than once.
 func (b *Broker) StopHolding() {
+	b.pops.EndWaits()
 	h := b.holds
 	h.mu.Lock()
 	h.closed = true

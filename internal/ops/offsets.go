@@ -9,8 +9,10 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// errOwnOffsets protects the offsets from which open transactions are restored.
-var errOwnOffsets = errorf(ErrForbidden, "the offsets of group %s are the broker's own", metadata.TransactionGroup)
+// errOwnOffsets protects the offsets from which transactions and pops are restored.
+func errOwnOffsets(group string) error {
+	return errorf(ErrForbidden, "the offsets of group %s are the broker's own", group)
+}
 
 // ConsumerOffset returns the offset at which a group goes on in a queue. With
 // zeroIfNew, a group without an offset gets 0 as long as the queue has lost no
@@ -51,8 +53,8 @@ func (b *Broker) tooOld(topic string, queueID int32) bool {
 // CommitOffset stores the offset at which a group goes on in a queue. The commit is
 // ignored while a reset is pending that no pull has learned of.
 func (b *Broker) CommitOffset(group, topic string, queueID int32, offset int64) (resetPending bool, err error) {
-	if group == metadata.TransactionGroup {
-		return false, errOwnOffsets
+	if metadata.HasOwnOffsets(group) {
+		return false, errOwnOffsets(group)
 	}
 	if _, ok := b.env.Groups.Get(group); !ok {
 		return false, errorf(ErrNoGroup, "Group %s not exist!", group)
@@ -84,18 +86,28 @@ type ResetRequest struct {
 
 // ResetOffsets returns the new offsets by queue id. With UseServerSideResetOffset it
 // applies them, and the next pull of each queue learns of it. Otherwise applied is
-// false and the caller passes them on to the consumers.
+// false and the caller passes them on to the consumers. For a group that pops they are
+// always applied, and its messages in flight in those queues count as acknowledged.
 func (b *Broker) ResetOffsets(req ResetRequest) (offsets map[int32]int64, applied bool, err error) {
-	applied = b.env.Config().UseServerSideResetOffset
+	pops := b.pops.Pops(req.Group, req.Topic)
+	applied = b.env.Config().UseServerSideResetOffset || pops
 	req.Force = req.Force || applied
 	if offsets, err = b.resetTargets(req); err != nil || !applied {
 		return offsets, false, err
 	}
 	for id, to := range offsets {
-		if !b.env.Offsets.AssignReset(req.Group, req.Topic, id, to) {
-			return nil, false, errorf(metadata.ErrFull, "cannot reset queue %d to offset %d", id, to)
+		if err := b.pops.Reset(req.Group, req.Topic, id, func() error {
+			if !b.env.Offsets.AssignReset(req.Group, req.Topic, id, to) {
+				return errorf(metadata.ErrFull, "cannot reset queue %d to offset %d", id, to)
+			}
+			return nil
+		}); err != nil {
+			return nil, false, err
 		}
 		b.holds.wakeQueue(req.Group, req.Topic, id)
+	}
+	if pops { // the acks of the reset must not outlive its offsets in a crash
+		b.saveOffsets()
 	}
 	return offsets, true, nil
 }
@@ -109,8 +121,8 @@ func (b *Broker) resetTargets(req ResetRequest) (map[int32]int64, error) {
 	if _, ok := b.env.Groups.Get(req.Group); !ok {
 		return nil, errorf(ErrNoGroup, "Group %s does not exist", req.Group)
 	}
-	if req.Group == metadata.TransactionGroup {
-		return nil, errOwnOffsets
+	if metadata.HasOwnOffsets(req.Group) {
+		return nil, errOwnOffsets(req.Group)
 	}
 	if req.QueueID >= topic.ReadQueueNums {
 		return nil, errorf(ErrOutOfRange, "queueId[%d] is illegal: topic %s has %d queues to read", req.QueueID, req.Topic, topic.ReadQueueNums)
@@ -153,8 +165,8 @@ func (b *Broker) CloneOffsets(from, to, topic string) error {
 	if err := metadata.ValidGroup(to); err != nil {
 		return invalidParameter(err)
 	}
-	if to == metadata.TransactionGroup {
-		return errOwnOffsets
+	if metadata.HasOwnOffsets(to) {
+		return errOwnOffsets(to)
 	}
 	topics := []string{topic}
 	if topic == "" {

@@ -1,4 +1,4 @@
-// Package ops holds the operations of a broker: send, pull, send back, end a
+// Package ops holds the operations of a broker: send, pull, pop, send back, end a
 // transaction, commit and query offsets, query messages, change topics and groups.
 //
 // An operation takes Go values and returns Go values and typed errors. It knows
@@ -22,6 +22,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/membership"
 	"github.com/gantrymq/gantry/internal/metadata"
+	"github.com/gantrymq/gantry/internal/pop"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -40,6 +41,8 @@ type Config struct {
 	ShortPolling                             time.Duration
 	UseServerSideResetOffset                 bool
 	InMemoryMaxRatio                         int32
+
+	Pop PopConfig
 
 	RejectTransactionMessage                     bool
 	TransactionTimeout, TransactionCheckInterval time.Duration
@@ -120,10 +123,11 @@ type Broker struct {
 
 	holds        *holds
 	transactions *transactions
+	pops         *pop.Account
 }
 
-// New returns the operations on env. The caller then calls RestoreTransactions,
-// runs CheckTransactions, and passes the store's arrivals to Arrived.
+// New returns the operations on env. The caller then calls RestoreTransactions and
+// StartPop, runs CheckTransactions, and passes the store's arrivals to Arrived.
 func New(env Env) *Broker {
 	b := &Broker{
 		env: env, start: time.Now(), memory: env.Store.Memory(),
@@ -132,6 +136,7 @@ func New(env Env) *Broker {
 		holds: newHolds(env.Store),
 	}
 	b.transactions = newTransactions(b)
+	b.pops = newPops(b)
 	return b
 }
 
@@ -141,5 +146,5 @@ func (b *Broker) uptime() time.Duration { return time.Since(b.start) }
 // Save writes what has changed of topics, groups, offsets and filters.
 func (b *Broker) Save() error {
 	b.transactions.saveOffsets()
-	return errors.Join(b.env.Topics.Save(), b.env.Groups.Save(), b.env.Offsets.Save(), b.env.Filters.Save())
+	return errors.Join(b.settlePops(), b.env.Topics.Save(), b.env.Groups.Save(), b.env.Offsets.Save(), b.env.Filters.Save())
 }

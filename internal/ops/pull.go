@@ -96,7 +96,7 @@ func (b *Broker) Pull(ctx context.Context, req PullRequest, later func(PullResul
 	if err := p.admit(); err != nil {
 		return PullResult{}, err
 	}
-	if req.Commit && req.Group != metadata.TransactionGroup {
+	if req.Commit && !metadata.HasOwnOffsets(req.Group) {
 		b.env.Offsets.Commit(req.Group, req.Topic, req.QueueID, req.CommitOffset)
 	}
 	if req.Wait > 0 {
@@ -118,24 +118,11 @@ func (b *Broker) Pull(ctx context.Context, req PullRequest, later func(PullResul
 // admit checks that the group may read the queue, and sets the filter.
 func (p *pull) admit() error {
 	b, req := p.b, &p.req
-	if cfg := b.env.Config(); cfg.BrokerPermission&remoting.PermRead == 0 {
-		return errorf(ErrBrokerUnreadable, "the broker[%s] pulling message is forbidden", cfg.BrokerName)
-	}
-	group, err := b.findGroup(req.Group)
+	group, topic, err := b.checkReadable(req.Group, req.Topic)
 	if err != nil {
 		return err
 	}
-	topic, ok := b.env.Topics.Get(req.Topic)
-	switch {
-	case !group.ConsumeEnable:
-		return errorf(ErrGroupDisabled, "subscription group no permission, %s", req.Group)
-	case !b.Readable(req.Group, req.Topic):
-		return errorf(ErrTopicDenied, "the consumer group[%s] is forbidden for topic[%s]", req.Group, req.Topic)
-	case !ok:
-		return noTopic(req.Topic)
-	case topic.Perm&remoting.PermRead == 0:
-		return errorf(ErrTopicUnreadable, "the topic[%s] pulling message is forbidden", req.Topic)
-	case req.QueueID < 0 || req.QueueID >= topic.ReadQueueNums:
+	if req.QueueID < 0 || req.QueueID >= topic.ReadQueueNums {
 		return errorf(ErrInvalid, "queueId[%d] is illegal, topic:[%s] topicConfig.readQueueNums:[%d] consumer:[/%s]",
 			req.QueueID, req.Topic, topic.ReadQueueNums, req.Consumer)
 	}
@@ -152,6 +139,29 @@ func (p *pull) admit() error {
 	}
 	p.filter, err = b.Filter(req.Topic, sub)
 	return err
+}
+
+// checkReadable checks that a group may read a topic, and returns the configuration of both.
+func (b *Broker) checkReadable(groupName, topicName string) (*remoting.GroupConfig, *remoting.TopicConfig, error) {
+	if cfg := b.env.Config(); cfg.BrokerPermission&remoting.PermRead == 0 {
+		return nil, nil, errorf(ErrBrokerUnreadable, "the broker[%s] pulling message is forbidden", cfg.BrokerName)
+	}
+	group, err := b.findGroup(groupName)
+	if err != nil {
+		return nil, nil, err
+	}
+	topic, ok := b.env.Topics.Get(topicName)
+	switch {
+	case !group.ConsumeEnable:
+		return nil, nil, errorf(ErrGroupDisabled, "subscription group no permission, %s", groupName)
+	case !b.Readable(groupName, topicName):
+		return nil, nil, errorf(ErrTopicDenied, "the consumer group[%s] is forbidden for topic[%s]", groupName, topicName)
+	case !ok:
+		return nil, nil, noTopic(topicName)
+	case topic.Perm&remoting.PermRead == 0:
+		return nil, nil, errorf(ErrTopicUnreadable, "the topic[%s] pulling message is forbidden", topicName)
+	}
+	return group, topic, nil
 }
 
 func noTopic(name string) error {

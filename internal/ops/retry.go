@@ -89,12 +89,7 @@ func (b *Broker) retryOf(ctx context.Context, req SendBackRequest, g *remoting.G
 	if topic.Perm&remoting.PermWrite == 0 {
 		return nil, errorf(ErrForbidden, "the topic[%s] sending message is forbidden", topic.TopicName)
 	}
-	if _, ok := m.Properties.Get(propRetryTopic); !ok {
-		m.Properties = m.Properties.Set(propRetryTopic, old.Topic)
-	}
-	if _, ok := m.Properties.Get(propOriginID); !ok {
-		m.Properties = m.Properties.Set(propOriginID, message.OffsetID(old.StoreHost, old.PhysicalOffset))
-	}
+	m.Properties = withOrigin(old)
 	// REAL_TOPIC of an earlier delay would redirect the retry.
 	m.Properties = m.Properties.Delete(message.PropRealTopic).Delete(message.PropRealQueueID).
 		Set(message.PropWait, "false").Set(message.PropDelay, strconv.Itoa(int(level)))
@@ -104,6 +99,18 @@ func (b *Broker) retryOf(ctx context.Context, req SendBackRequest, g *remoting.G
 	m.SysFlag &^= message.InnerBatch | message.TxRollback
 	m.PreparedTransactionOffset = 0
 	return &m, nil
+}
+
+// withOrigin returns the properties for a copy of m: they name the first topic and id.
+func withOrigin(m *message.Ext) message.Properties {
+	p := m.Properties
+	if _, ok := p.Get(propRetryTopic); !ok {
+		p = p.Set(propRetryTopic, m.Topic)
+	}
+	if _, ok := p.Get(propOriginID); !ok {
+		p = p.Set(propOriginID, m.MsgID())
+	}
+	return p
 }
 
 // retryOrDeadLetter redirects a message for a retry topic to the dead letters if it

@@ -32,8 +32,8 @@ func (b *Broker) UpdateTopics(ctx context.Context, topics ...remoting.TopicConfi
 	return errors.Join(invalidParameter(refused), b.saveAndRegister(ctx))
 }
 
-// DeleteTopic deletes a topic with its queues and consumer offsets, so a new topic
-// of that name begins at offset 0. The messages can be found by id and key until
+// DeleteTopic deletes a topic with its queues, consumer offsets and popped messages, so a
+// new topic of that name begins at offset 0. The messages can be found by id and key until
 // they expire.
 func (b *Broker) DeleteTopic(ctx context.Context, topic string) error {
 	if topic == "" {
@@ -43,8 +43,9 @@ func (b *Broker) DeleteTopic(ctx context.Context, topic string) error {
 	if err != nil {
 		return invalidParameter(err)
 	}
+	removed := b.deletePops(topic)
 	b.env.Offsets.DeleteTopic(topic)
-	removed := b.removeQueues(topic)
+	removed = errors.Join(removed, b.removeQueues(topic))
 	if existed {
 		b.env.Log.Info("topic deleted", "topic", topic)
 	}

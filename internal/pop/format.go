@@ -1,130 +1,163 @@
-// Package pop reads the account that a RocketMQ 5 broker keeps of POP
-// consumption: which messages it handed out, and which were acknowledged
-// (RocketMQ: PopReviveService, ConsumerOrderInfoManager).
-//
-// Each pop leaves a check point and each acknowledgement an ack. Both notes are
-// timers, delivered to a revive topic when the message becomes visible again.
-// The broker then copies messages without an ack to a retry topic of the group.
-// Ordered groups have a file instead. docs/format/pop.md has the fields.
-//
-// The package keeps no state and writes nothing.
 package pop
 
 import (
+	"encoding/json"
 	"errors"
-	"strings"
+	"fmt"
+	"strconv"
 
 	"github.com/gantrymq/gantry/internal/javajson"
+	"github.com/gantrymq/gantry/internal/jsonscan"
 	"github.com/gantrymq/gantry/message"
 )
 
-// OrderFile, below the root of a store, holds the last pop of ordered groups.
-const OrderFile = "config/consumerOrderInfo.json"
-
+// The disk format; see docs/format/pop.md.
 const (
-	revivePrefix = message.SystemPrefix + "REVIVE_LOG_"
-	// reviveGroup reads the revive topic. Unlike other groups it commits the
-	// offset of the last check point that it has judged, not of the next one.
-	reviveGroup = "CID_RMQ_SYS_REVIVE_GROUP"
+	orderFile = "config/consumerOrderInfo.json"
 
+	// Tags of RocketMQ's notes.
 	tagCheckPoint = "ck"
 	tagAck        = "ack"
 	tagBatchAck   = "bAck"
+	// Tags of notes that a Java broker skips.
+	tagProgress = "progress"
+	tagReset    = "reset"
 
 	// Properties of a copy in a retry topic.
 	propFirstPop    = "1ST_POP_TIME"
-	propOriginGroup = "ORIGIN_GROUP" // since 5.4.0
-	propSentBack    = "RETRY_TOPIC"  // of retries of consumers that pull
+	propOriginGroup = "ORIGIN_GROUP"
+	propCopyOf      = "POP_CK_OFFSET" // a name that RocketMQ reserves and does not use
+	propSentBack    = "RETRY_TOPIC"   // of retries of consumers that pull
+
+	// checkPointLead is how long before the end of the invisible time, in ms, the
+	// timer of a check point is due. So it arrives before its acks.
+	checkPointLead = 1000
 )
-
-// IsReviveTopic reports whether topic is the revive topic of some cluster.
-func IsReviveTopic(topic string) bool { return strings.HasPrefix(topic, revivePrefix) }
-
-// originOf returns the topic whose retries for group go to retryTopic. If
-// retryTopic is no POP retry topic of the group, it is returned itself.
-func originOf(retryTopic, group string) (topic string, ok bool) {
-	rest, ok := strings.CutPrefix(retryTopic, message.RetryPrefix+group)
-	if !ok || len(rest) < 2 || rest[0] != '_' && rest[0] != '+' {
-		return retryTopic, false
-	}
-	return rest[1:], true
-}
 
 // popID names one pop of one queue. It joins acks to their check point.
 type popID struct {
-	Topic   string              `json:"t"`
+	Topic   string              `json:"t"` // that holds the messages
 	Group   string              `json:"c"`
 	QueueID int32               `json:"q"`
 	Start   message.QueueOffset `json:"so"`
 	Time    int64               `json:"pt"`
 }
 
-// note is what a check point or an ack says about the messages of a pop.
+// note is the body of a record for the revive topic.
 type note struct {
-	pop           popID
-	popped, acked []message.QueueOffset
+	tag string
+	popID
+	Broker string `json:"bn"`
+
+	// Of a check point.
+	Invisible int64                 `json:"it"`
+	Count     int                   `json:"n"`
+	Distances []message.QueueOffset `json:"d"`
+	AckedBits int32                 `json:"bm"`
+	// Of an ack or a batch ack.
+	Acked     message.QueueOffset   `json:"ao"`
+	AckedList []message.QueueOffset `json:"aol"`
+
+	// Gantry's additions.
+	Since int64               `json:"since"` // time of the pop, in a check point that a change made
+	Next  message.QueueOffset `json:"next"`  // the consumer offset from this note on
+	Order *orderedPop         `json:"order"`
 }
 
-// decodeNote reads the body of a record for the revive topic. Records with other
-// tags than those of notes say nothing.
-func decodeNote(tag string, body []byte) (note, error) {
-	if tag != tagCheckPoint && tag != tagAck && tag != tagBatchAck {
-		return note{}, nil
+func appendInt[N ~int | ~int32 | ~int64](b []byte, before string, n N) []byte {
+	return strconv.AppendInt(append(b, before...), int64(n), 10)
+}
+
+func appendList(b []byte, before string, list []message.QueueOffset) []byte {
+	for _, n := range list {
+		b, before = appendInt(b, before, n), ","
 	}
-	var b struct {
-		popID
-		Count     uint8                 `json:"n"`
-		Distances []message.QueueOffset `json:"d"`
-		AckedBits int32                 `json:"bm"`
-		Acked     message.QueueOffset   `json:"ao"`
-		AckedList []message.QueueOffset `json:"aol"`
+	return b
+}
+
+// appendTo appends the JSON of the fields that belong to the note's tag.
+func (n *note) appendTo(b []byte) []byte {
+	b = jsonscan.AppendQuoted(append(b, `{"t":`...), n.Topic)
+	b = jsonscan.AppendQuoted(append(b, `,"c":`...), n.Group)
+	b = appendInt(b, `,"q":`, n.QueueID)
+	if n.tag != tagProgress && n.tag != tagReset {
+		b = appendInt(appendInt(b, `,"so":`, n.Start), `,"pt":`, n.Time)
+		b = jsonscan.AppendQuoted(append(b, `,"bn":`...), n.Broker)
 	}
-	if err := javajson.Unmarshal(body, &b); err != nil {
-		return note{}, err
-	}
-	if b.Topic == "" || b.Group == "" {
-		return note{}, errors.New("a note without topic or group")
-	}
-	n := note{pop: b.popID}
-	switch tag {
-	case tagAck:
-		n.acked = []message.QueueOffset{b.Acked}
-	case tagBatchAck:
-		n.acked = b.AckedList
+	switch n.tag {
 	case tagCheckPoint:
-		for i := range int(b.Count) {
-			off := b.Start + message.QueueOffset(i)
-			if i < len(b.Distances) {
-				off = b.Start + b.Distances[i]
-			}
-			n.popped = append(n.popped, off)
-			if uint32(b.AckedBits)>>i&1 != 0 {
-				n.acked = append(n.acked, off)
-			}
+		b = appendInt(appendInt(b, `,"it":`, n.Invisible), `,"bm":`, n.AckedBits)
+		b = append(appendList(appendInt(b, `,"n":`, len(n.Distances)), `,"d":[`, n.Distances), ']')
+	case tagAck:
+		b = appendInt(b, `,"ao":`, n.AckedList[0])
+	case tagBatchAck:
+		b = append(appendList(b, `,"ao":-1,"aol":[`, n.AckedList), ']')
+	}
+	if n.Since != 0 {
+		b = appendInt(b, `,"since":`, n.Since)
+	}
+	if n.Next != 0 {
+		b = appendInt(b, `,"next":`, n.Next)
+	}
+	if n.Order != nil {
+		order, _ := json.Marshal(n.Order) // it has only numbers and text
+		b = append(append(b, `,"order":`...), order...)
+	}
+	return append(b, '}')
+}
+
+// uniqKey returns the key that RocketMQ gives the timer of a check point or an ack.
+func (n *note) uniqKey() string {
+	off := n.Start
+	if n.tag != tagCheckPoint {
+		off = n.AckedList[0]
+	}
+	return fmt.Sprintf("%s@%d@%d@%s@%d@%s@%s", n.Topic, n.QueueID, off, n.Group, n.Time, n.Broker, n.tag)
+}
+
+// decodeNote reads a note. A check point then has a distance for each message, and
+// AckedList has the offsets that the note acknowledges in any way.
+func decodeNote(tag string, body []byte) (*note, error) {
+	n := &note{tag: tag}
+	if err := javajson.Unmarshal(body, n); err != nil {
+		return nil, err
+	}
+	switch {
+	case n.Topic == "" || n.Group == "":
+		return nil, errors.New("a note without topic or group")
+	case n.Count < 0 || n.Count > MaxMessages:
+		return nil, fmt.Errorf("a check point of %d messages", n.Count)
+	case tag == tagAck:
+		n.AckedList = []message.QueueOffset{n.Acked}
+	}
+	for i := range n.Count {
+		if i == len(n.Distances) {
+			n.Distances = append(n.Distances, message.QueueOffset(i))
+		}
+		if n.AckedBits>>i&1 != 0 {
+			n.AckedList = append(n.AckedList, n.Start+n.Distances[i])
 		}
 	}
+	n.Distances = n.Distances[:n.Count]
 	return n, nil
 }
 
-// Orders is the content of OrderFile.
-type Orders struct {
-	Table map[string]map[int32]orderedPop `json:"table"` // by topic@group and queue id
+// orders is the content of orderFile.
+type orders struct {
+	Table map[string]map[int32]*orderedPop `json:"table"` // by topic@group and queue id
 }
 
+// orderedPop is the last pop of a queue by an ordered group. A value that a queue
+// refers to is not changed, only replaced.
 type orderedPop struct {
-	Offsets   []message.QueueOffset `json:"o"` // the first, then distances from it
-	AckedBits int64                 `json:"cm"`
-}
-
-func (p orderedPop) unacked() []message.QueueOffset {
-	var list []message.QueueOffset
-	for i, off := range p.Offsets {
-		if i > 0 {
-			off += p.Offsets[0]
-		}
-		if uint64(p.AckedBits)>>i&1 == 0 {
-			list = append(list, off)
-		}
-	}
-	return list
+	Time      int64                         `json:"popTime"`
+	Invisible int64                         `json:"i"`
+	Written   int64                         `json:"l"`
+	Offsets   []message.QueueOffset         `json:"o"` // the first, then distances from it
+	AckedBits int64                         `json:"cm"`
+	VisibleAt map[message.QueueOffset]int64 `json:"ot,omitempty"` // where it is not Time+Invisible
+	Repeats   map[message.QueueOffset]int32 `json:"oc,omitempty"`
+	Attempt   string                        `json:"a,omitempty"`
+	// End is Gantry's addition: the offset at which reading goes on.
+	End message.QueueOffset `json:"end,omitempty"`
 }

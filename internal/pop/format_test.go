@@ -1,10 +1,9 @@
 package pop
 
 import (
-	"reflect"
+	"slices"
 	"testing"
 
-	"github.com/gantrymq/gantry/internal/javajson"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -14,37 +13,48 @@ const onePop = `{"t":"T","c":"G","q":1,"so":10,"pt":7,`
 
 func TestDecodeNote(t *testing.T) {
 	for _, tc := range []struct {
-		name, tag, rest string
-		popped, acked   offsets
+		name, tag, rest  string
+		distances, acked offsets
 	}{
-		{"filtered pop", "ck", `"n":3,"d":[0,2,9],"bm":0}`, offsets{10, 12, 19}, nil},
-		{"without distances", "ck", `"n":2}`, offsets{10, 11}, nil},
-		{"acknowledged in memory", "ck", `"n":3,"d":[0,2,9],"bm":-2}`, offsets{10, 12, 19}, offsets{12, 19}},
+		{"filtered pop", "ck", `"n":3,"d":[0,2,9],"bm":0}`, offsets{0, 2, 9}, nil},
+		{"without distances", "ck", `"n":2}`, offsets{0, 1}, nil},
+		{"acknowledged in memory", "ck", `"n":3,"d":[0,2,9],"bm":-2}`, offsets{0, 2, 9}, offsets{12, 19}},
 		{"ack", "ack", `"ao":12}`, nil, offsets{12}},
 		{"batch ack", "bAck", `"ao":-1,"aol":[10,19]}`, nil, offsets{10, 19}},
 	} {
-		want := note{popID{"T", "G", 1, 10, 7}, tc.popped, tc.acked}
-		if got, err := decodeNote(tc.tag, []byte(onePop+tc.rest)); err != nil || !reflect.DeepEqual(got, want) {
-			t.Errorf("%s: got %+v, %v, want %+v", tc.name, got, err, want)
+		body := []byte(onePop + tc.rest)
+		for range 2 { // as Java writes it, then as we do
+			got, err := decodeNote(tc.tag, body)
+			if err != nil || got.popID != (popID{"T", "G", 1, 10, 7}) || !slices.Equal(got.Distances, tc.distances) || !slices.Equal(got.AckedList, tc.acked) {
+				t.Fatalf("%s: %s gives %+v, %v", tc.name, body, got, err)
+			}
+			body = got.appendTo(nil)
 		}
 	}
-	for _, body := range []string{"", "{}", onePop, onePop + `"n":1000000000}`} {
+	for _, body := range []string{"", "{}", onePop, onePop + `"n":33}`, onePop + `"n":-1}`} {
 		if _, err := decodeNote("ck", []byte(body)); err == nil {
 			t.Errorf("%q was accepted", body)
 		}
 	}
 }
 
+// FuzzDecode covers notes, handles and the texts of a pop's answer.
 func FuzzDecode(f *testing.F) {
-	f.Add("ck", []byte(onePop+`"n":200,"d":[0,2],"bm":-1}`))
-	f.Add("", []byte(`{"cm":1,"o":[40,1,2]}`))
-	f.Fuzz(func(t *testing.T, tag string, body []byte) {
-		if n, _ := decodeNote(tag, body); len(n.popped) > 255 {
-			t.Errorf("one pop of %d messages", len(n.popped))
+	f.Add("ck", []byte(onePop+`"n":20,"d":[0,2],"bm":-1,"order":{"cm":1,"o":[40,1,2]}}`))
+	f.Add("0 1798121328517 20000 2 0 broker-a 0 1", []byte(nil))
+	record, _ := new(message.Encoder).Append(nil, &message.Message{Topic: "T", Body: []byte("m")})
+	f.Add("0 qo0%0 1;0 0 0", record)
+	f.Fuzz(func(t *testing.T, text string, body []byte) {
+		if n, err := decodeNote(text, body); err == nil {
+			if n.Order.freeAt(); len(n.Distances) > MaxMessages {
+				t.Errorf("one pop of %d messages", len(n.Distances))
+			}
 		}
-		var p orderedPop
-		if javajson.Unmarshal(body, &p) == nil {
-			p.unacked()
+		if h, err := ParseHandle(text); err == nil {
+			if again, err := ParseHandle(h.String()); again != h {
+				t.Errorf("%+v became %+v, %v", h, again, err)
+			}
 		}
+		_, _ = Offsets{Starts: text, Repeats: text}.Decode([][]byte{body}, "G", Handle{ReviveQueue: OrderedQueue})
 	})
 }

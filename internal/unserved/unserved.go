@@ -1,5 +1,5 @@
 // Package unserved finds what a RocketMQ 5 broker left in a store and Gantry does
-// not serve: timers, popped messages, static and compacted topics, and the data
+// not serve: timers, static and compacted topics, and the data
 // of other engines. The broker, "store verify" and "store info" all tell its
 // [Report]. It changes nothing in the directory.
 package unserved
@@ -33,7 +33,6 @@ type Kind string
 // The kinds.
 const (
 	Timers     Kind = "timer"
-	Popped     Kind = "pop"
 	Static     Kind = "staticTopic"
 	Compacted  Kind = "compaction"
 	Tiered     Kind = "tieredStore"

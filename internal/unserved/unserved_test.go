@@ -13,14 +13,6 @@ import (
 func TestFind(t *testing.T) {
 	const plain = "5.4.0-lmq"
 	timers := []string{"pending timers: 3 messages of topic DelayTopic"}
-	popped := []string{
-		"popped and not acknowledged: 4 messages of topic Batch, group G",
-		"popped and not acknowledged: 1 message of topic Changed, group G",
-		"popped and not acknowledged: 3 messages of topic Invisible, group G",
-		"popped and not acknowledged: 2 messages of topic Ordered, group G",
-		"popped and not acknowledged: 2 messages of topic Retried, group G",
-		"popped and not acknowledged: 1 message of topic Twice, group G",
-	}
 	for _, tc := range []struct {
 		name, store string
 		remove      []string
@@ -32,8 +24,8 @@ func TestFind(t *testing.T) {
 		{name: "all delivered and acknowledged", store: "waiting/5.4.0-pop-acked"},
 		{name: "timers", store: "5.4.0-broker-dir", want: timers},
 		{name: "timers in the commit log only", store: "5.4.0-broker-dir", remove: []string{"timerlog", "timerwheel", "consumequeue"}, want: timers},
-		{name: "popped", store: "waiting/5.4.0-pop-open", want: popped},
-		{name: "popped, timer files lost", store: "waiting/5.4.0-pop-open", remove: []string{"timerlog", "config/timercheck"}, want: popped},
+		{name: "popped", store: "waiting/5.4.0-pop-open"},
+		{name: "popped, timer files lost", store: "waiting/5.4.0-pop-open", remove: []string{"timerlog", "config/timercheck"}},
 		{name: "compaction", store: "5.4.0-compaction", want: []string{"compaction log: 132 messages of topic CompactTopic"}},
 		{name: "static topic", store: "waiting/5.4.0-pop-acked", file: "config/topicQueueMapping.json",
 			text: `{"topicQueueMappingInfoMap":{"Done":{"currIdMap":{0:0}},"Empty":{}}}`,

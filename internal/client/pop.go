@@ -1,0 +1,103 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/pop"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// Pop asks the broker of that name at addr for messages once, and waits up to h.PollTime.
+func (c *Client) Pop(ctx context.Context, addr, broker string, h *remoting.PopMessageRequest) (pop.Result, error) {
+	resp, err := c.invoke(ctx, addr, remoting.NewRequest(remoting.ReqPopMessage, h), time.Duration(h.PollTime)*time.Millisecond+pullSlack)
+	if err != nil {
+		return pop.Result{}, err
+	}
+	res, err := DecodePop(resp, broker, h.ConsumerGroup)
+	if err != nil {
+		return res, fmt.Errorf("pop from %s: %w", addr, err)
+	}
+	return res, nil
+}
+
+// Ack acknowledges a message that a group popped from a topic at addr.
+func (c *Client) Ack(ctx context.Context, addr, group, topic string, h pop.Handle) error {
+	_, err := c.call(ctx, addr, AckRequest(group, topic, h), c.opts.Timeout)
+	return err
+}
+
+// DecodePop reads a broker's answer to the pop of a group. No messages are no error.
+func DecodePop(resp *remoting.Command, broker, group string) (pop.Result, error) {
+	switch resp.Code {
+	case remoting.CodeSuccess:
+	case remoting.CodePollingTimeout, remoting.CodePullNotFound:
+		return pop.Result{}, nil
+	case remoting.CodePollingFull:
+		return pop.Result{}, pop.ErrTooManyWaiting
+	default:
+		return pop.Result{}, resp.Err()
+	}
+	var h remoting.PopMessageResponse
+	if err := remoting.DecodeHeader(resp.Ext, &h); err != nil {
+		return pop.Result{}, err
+	}
+	records, err := splitRecords(resp.Body)
+	if err != nil {
+		return pop.Result{}, err
+	}
+	messages, err := pop.Offsets{Starts: h.StartOffsetInfo, Repeats: h.OrderCountInfo}.
+		Decode(records, group, pop.Handle{PopTime: h.PopTime, Invisible: h.InvisibleTime, ReviveQueue: h.ReviveQid, Broker: broker})
+	return pop.Result{Messages: messages, Time: h.PopTime, Rest: h.RestNum}, err
+}
+
+// Unpack returns a popped message inflated, or the items of an inner batch.
+func Unpack(m pop.Message, topic string) ([]message.Ext, error) {
+	e, err := m.Decode(topic)
+	if err != nil {
+		return nil, err
+	}
+	inflate(&e.Message, maxPlainBody)
+	if e.SysFlag&message.NeedUnwrap != 0 { // a retry has lost the other mark of a batch
+		e.SysFlag |= message.InnerBatch
+	}
+	return unwrapBatch(e, math.MinInt64), nil
+}
+
+func ackHeader(group, topic string, h pop.Handle) remoting.AckMessageRequest {
+	return remoting.AckMessageRequest{ConsumerGroup: group, Topic: h.StoredIn(group, topic), QueueID: h.QueueID, Offset: int64(h.Offset), ExtraInfo: h.String()}
+}
+
+// AckRequest returns the request that acknowledges a popped message.
+func AckRequest(group, topic string, h pop.Handle) *remoting.Command {
+	return remoting.NewRequest(remoting.ReqAckMessage, new(ackHeader(group, topic, h)))
+}
+
+// ChangeRequest returns the request that makes a popped message visible after d.
+func ChangeRequest(group, topic string, h pop.Handle, d time.Duration) *remoting.Command {
+	return remoting.NewRequest(remoting.ReqChangeMessageInvisibleTime,
+		&remoting.ChangeInvisibleTimeRequest{AckMessageRequest: ackHeader(group, topic, h), InvisibleTime: d.Milliseconds()})
+}
+
+// DecodeAck returns the error in the answer to an AckRequest. Only a Gantry broker
+// tells of a stale handle.
+func DecodeAck(resp *remoting.Command) error {
+	if resp.Code == remoting.CodeSuccess && resp.Remark == pop.ErrStaleHandle.Error() {
+		return pop.ErrStaleHandle
+	}
+	return resp.Err()
+}
+
+// DecodeChange returns the new handle from the answer to a ChangeRequest for h.
+func DecodeChange(resp *remoting.Command, h pop.Handle) (pop.Handle, error) {
+	if err := DecodeAck(resp); err != nil {
+		return pop.Handle{}, err
+	}
+	var changed remoting.ChangeInvisibleTimeResponse
+	err := remoting.DecodeHeader(resp.Ext, &changed)
+	h.Start, h.PopTime, h.Invisible, h.ReviveQueue = h.Offset, changed.PopTime, changed.InvisibleTime, changed.ReviveQid
+	return h, err
+}

@@ -1,0 +1,120 @@
+package pop
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/gantrymq/gantry/message"
+)
+
+var (
+	// ErrBadHandle says that a text is no receipt handle.
+	ErrBadHandle = errors.New("the receipt handle is invalid")
+	// ErrStaleHandle says that the group does not hold a message under this handle:
+	// its time is over, or it was never given out.
+	ErrStaleHandle = errors.New("the receipt handle is expired or unknown")
+)
+
+// Values of Handle.Retry.
+const (
+	notRetried = iota
+	retriedV1  // %RETRY%group_topic
+	retriedV2  // %RETRY%group+topic; only Java brokers create it
+)
+
+// OrderedQueue is the revive queue in the handles of ordered pops.
+const OrderedQueue = 999
+
+// Handle names a message that was handed out (RocketMQ: extraInfo, POP_CK).
+type Handle struct {
+	Start              message.QueueOffset // of the pop in this queue
+	PopTime, Invisible int64               // ms
+	ReviveQueue        int32
+	Retry              int32 // 0: the message lies in the topic; 1, 2: in a retry topic
+	Broker             string
+	QueueID            int32
+	Offset             message.QueueOffset
+}
+
+// String returns the fields in their order, with blanks between them.
+func (h Handle) String() string {
+	b := make([]byte, 0, 96)
+	for _, n := range [...]int64{int64(h.Start), h.PopTime, h.Invisible, int64(h.ReviveQueue), int64(h.Retry)} {
+		b = append(strconv.AppendInt(b, n, 10), ' ')
+	}
+	b = appendInt(append(b, h.Broker...), " ", h.QueueID)
+	return string(appendInt(b, " ", h.Offset))
+}
+
+// ParseHandle reads the result of String. It ignores further words.
+func ParseHandle(text string) (Handle, error) {
+	var p numbers
+	rest := text
+	word := func() (w string) {
+		w, rest, _ = strings.Cut(rest, " ")
+		return w
+	}
+	h := Handle{
+		Start: p.offset(word()), PopTime: p.int(word(), 63), Invisible: p.int(word(), 62),
+		ReviveQueue: p.int32(word()), Retry: p.int32(word()), Broker: word(), QueueID: p.int32(word()), Offset: p.offset(word()),
+	}
+	if p.bad || h.Retry > retriedV2 {
+		return Handle{}, fmt.Errorf("%w: %.100q; pass it on as it was received", ErrBadHandle, text)
+	}
+	return h, nil
+}
+
+// numbers parses numbers without a sign and remembers whether one was malformed.
+type numbers struct{ bad bool }
+
+func (p *numbers) int(word string, bits int) int64 {
+	n, err := strconv.ParseUint(word, 10, bits)
+	p.bad = p.bad || err != nil
+	return int64(n)
+}
+
+func (p *numbers) int32(word string) int32 { return int32(p.int(word, 31)) }
+
+func (p *numbers) offset(word string) message.QueueOffset {
+	return message.QueueOffset(p.int(word, 63))
+}
+
+// VisibleAt returns when the invisible time of the handle ends, in ms.
+func (h Handle) VisibleAt() int64 { return h.PopTime + h.Invisible }
+
+// Ordered reports whether the handle comes from an ordered pop.
+func (h Handle) Ordered() bool { return h.ReviveQueue == OrderedQueue }
+
+// StoredIn returns the topic that holds the message which group popped from topic.
+func (h Handle) StoredIn(group, topic string) string {
+	switch h.Retry {
+	case retriedV1:
+		return message.RetryPrefix + group + "_" + topic
+	case retriedV2:
+		return message.RetryPrefix + group + "+" + topic
+	}
+	return topic
+}
+
+func (h Handle) source() source { return source{h.Retry, h.QueueID} }
+
+// Origin is the reverse of StoredIn: it returns the topic that group pops to get
+// the messages of the topic stored, and Handle.Retry.
+func Origin(group, stored string) (topic string, retry int32) {
+	if rest, ok := strings.CutPrefix(stored, message.RetryPrefix+group); ok && len(rest) > 1 {
+		switch rest[0] {
+		case '_':
+			return rest[1:], retriedV1
+		case '+':
+			return rest[1:], retriedV2
+		}
+	}
+	return stored, notRetried
+}
+
+// RetryTopics returns the two names that the retry topic of a group and a topic may have.
+func RetryTopics(group, topic string) [2]string {
+	return [...]string{Handle{Retry: retriedV1}.StoredIn(group, topic), Handle{Retry: retriedV2}.StoredIn(group, topic)}
+}

@@ -1,0 +1,176 @@
+package pop
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/internal/javajson"
+	"github.com/gantrymq/gantry/internal/metadata"
+	"github.com/gantrymq/gantry/message"
+)
+
+// ledger is what the disk says about the account, collected for Start.
+type ledger struct {
+	a           *Account
+	revive      map[reviveQueue]bool
+	checkPoints map[checkPointID]*storedCheckPoint
+	acked       map[popID][]message.QueueOffset
+	progress    map[place]progress
+}
+
+// checkPointID is equal in all records of one check point.
+type checkPointID struct {
+	popID
+	invisible int64
+}
+
+type storedCheckPoint struct {
+	*note
+	written int64 // ms
+	revive  reviveQueue
+	parked  bool
+	pin     message.QueueOffset
+}
+
+// place is a group on a queue.
+type place struct {
+	group, topic string
+	id           int32
+}
+
+func (p popID) place() place { return place{p.Group, p.Topic, p.QueueID} }
+
+// progress is the last word on a place.
+type progress struct {
+	next  message.QueueOffset
+	at    message.PhysicalOffset // of the note with next
+	order *orderedPop
+}
+
+// readLedger reads the ordered pops, the notes that wait as timers, and those in the
+// revive queues that are not settled.
+func (a *Account) readLedger(ctx context.Context) (*ledger, error) {
+	l := &ledger{
+		a: a, revive: map[reviveQueue]bool{a.journal.own: true}, checkPoints: make(map[checkPointID]*storedCheckPoint),
+		acked: make(map[popID][]message.QueueOffset), progress: make(map[place]progress),
+	}
+	l.readOrders()
+	// Timers come first: one that is delivered meanwhile is then found in its queue.
+	topics := a.env.ReviveTopics()
+	for _, topic := range topics {
+		if err := a.env.Store.PendingTimers(ctx, topic, func(m *message.Ext) error {
+			id, _ := m.Properties.Get(message.PropRealQueueID)
+			q := reviveQueue{topic, new(numbers).int32(id)}
+			l.revive[q] = true
+			l.add(m, q, true)
+			return nil
+		}); err != nil {
+			return nil, err
+		}
+	}
+	if err := a.env.Store.WaitDispatched(ctx); err != nil {
+		return nil, err
+	}
+	for _, topic := range topics {
+		for _, q := range a.env.Store.TopicQueues(topic) {
+			if err := l.readQueue(ctx, reviveQueue{topic, q.QueueID}); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return l, nil
+}
+
+// readOrders reads orderFile. Damage loses no message: the consumer offset of an
+// ordered group stays at its first message without an ack.
+func (l *ledger) readOrders() {
+	name := filepath.Join(l.a.env.Dir, orderFile)
+	if _, _, err := javajson.Load(l.a.env.FS, name, func(o orders) {
+		for key, pops := range o.Table {
+			topic, group, _ := strings.Cut(key, "@")
+			for id, p := range pops {
+				l.progress[place{group, topic, id}] = progress{order: p}
+			}
+		}
+	}); err != nil {
+		l.a.env.Log.Warn("file cannot be read, ordered groups get their unacknowledged messages again at once", "file", name, "err", err)
+	}
+}
+
+// firstUnsettled returns the offset from which a revive queue counts. The revive
+// group commits the offset of the last note that it is done with.
+func (a *Account) firstUnsettled(q reviveQueue) message.QueueOffset {
+	if off, ok := a.env.Offsets.Query(metadata.ReviveGroup, q.topic, q.id); ok {
+		return message.QueueOffset(off + 1)
+	}
+	return 0
+}
+
+func (l *ledger) readQueue(ctx context.Context, q reviveQueue) error {
+	l.revive[q] = true
+	_, end := l.a.queueRange(q.topic, q.id)
+	for off := l.a.firstUnsettled(q); off < end && ctx.Err() == nil; {
+		got, err := l.a.env.Store.Get(q.topic, q.id, off, gantry.GetOptions{Max: 1024})
+		if err != nil {
+			return err
+		}
+		notes, err := got.Messages()
+		if err != nil {
+			return err
+		}
+		if got.NextOffset <= off {
+			return fmt.Errorf("offset %d of %s/%d cannot be read: %v", off, q.topic, q.id, got.Status)
+		}
+		for _, d := range got.Damaged {
+			l.damaged(d)
+		}
+		for i := range notes {
+			l.add(&notes[i], q, false)
+		}
+		off = got.NextOffset
+	}
+	return ctx.Err()
+}
+
+func (l *ledger) damaged(err error) {
+	l.a.env.Log.Error("note about popped messages is damaged; they may come twice, or only after a reset of the offset", "err", err)
+}
+
+// add takes a record for the revive queue q; parked says that it waits as a timer.
+func (l *ledger) add(m *message.Ext, q reviveQueue, parked bool) {
+	if _, isNote := directProperties[m.Tags()]; !isNote {
+		return
+	}
+	n, err := decodeNote(m.Tags(), m.Body)
+	if err != nil {
+		l.damaged(fmt.Errorf("record at %d: %w", m.PhysicalOffset, err))
+		return
+	}
+	l.acked[n.popID] = append(l.acked[n.popID], n.AckedList...)
+	if id := (checkPointID{n.popID, n.Invisible}); n.tag == tagCheckPoint && l.checkPoints[id] == nil {
+		k := &storedCheckPoint{note: n, written: m.BornTimestamp, revive: q, parked: parked, pin: m.QueueOffset}
+		if parked {
+			k.pin = l.a.firstUnsettled(q)
+		}
+		l.checkPoints[id] = k
+	}
+	p := l.progress[n.place()]
+	if n.Next > 0 {
+		p.next, p.at = n.Next, m.PhysicalOffset
+	}
+	if n.Order != nil && (p.order == nil || p.order.Written <= n.Order.Written) {
+		p.order = n.Order
+	}
+	if n.tag == tagReset {
+		p = progress{}
+	}
+	l.progress[n.place()] = p
+}
+
+func (l *ledger) isAcked(id popID, off message.QueueOffset) bool {
+	return slices.Contains(l.acked[id], off)
+}

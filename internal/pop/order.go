@@ -1,0 +1,218 @@
+package pop
+
+import (
+	"iter"
+	"maps"
+
+	"github.com/gantrymq/gantry/message"
+)
+
+func (p *orderedPop) offset(i int) message.QueueOffset {
+	if i == 0 {
+		return p.Offsets[0]
+	}
+	return p.Offsets[0] + p.Offsets[i]
+}
+
+func (p *orderedPop) append(off message.QueueOffset) {
+	if len(p.Offsets) > 0 {
+		off -= p.Offsets[0]
+	}
+	p.Offsets = append(p.Offsets, off)
+}
+
+func (p *orderedPop) isAcked(i int) bool { return p.AckedBits>>i&1 != 0 }
+
+// indexOf returns the entry of an offset, or -1. p may be nil.
+func (p *orderedPop) indexOf(off message.QueueOffset) int {
+	for i := 0; p != nil && i < len(p.Offsets); i++ {
+		if p.offset(i) == off {
+			return i
+		}
+	}
+	return -1
+}
+
+// unacked returns the entries without an ack, with their offsets. p may be nil.
+func (p *orderedPop) unacked() iter.Seq2[int, message.QueueOffset] {
+	return func(yield func(int, message.QueueOffset) bool) {
+		for i := 0; p != nil && i < len(p.Offsets); i++ {
+			if !p.isAcked(i) && !yield(i, p.offset(i)) {
+				return
+			}
+		}
+	}
+}
+
+func (p *orderedPop) end() message.QueueOffset { return max(p.End, p.offset(len(p.Offsets)-1)+1) }
+
+// next returns the consumer offset that belongs to p.
+func (p *orderedPop) next() message.QueueOffset {
+	for _, off := range p.unacked() {
+		return off
+	}
+	return p.end()
+}
+
+// freeAt returns when all messages without an ack are visible again.
+func (p *orderedPop) freeAt() (at int64) {
+	for _, off := range p.unacked() {
+		visible, ok := p.VisibleAt[off]
+		if !ok {
+			visible = p.Time + p.Invisible
+		}
+		at = max(at, visible)
+	}
+	return at
+}
+
+func (p *orderedPop) isAttempt(attempt string) bool { return attempt != "" && attempt == p.Attempt }
+
+func (p *orderedPop) blocks(attempt string, now int64) bool {
+	return p != nil && !p.isAttempt(attempt) && now < p.freeAt()
+}
+
+func (p *orderedPop) holds(h Handle) bool {
+	i := p.indexOf(h.Offset)
+	return i >= 0 && !p.isAcked(i) && h.PopTime == p.Time
+}
+
+// lastOrdered returns the open ordered pop of a queue, or nil. The consumer offset
+// overrules it: an administrator may have moved that, or a Java broker saved it later.
+func (c *consumer) lastOrdered(q *queue) *orderedPop {
+	if q.order == nil {
+		return nil
+	}
+	if committed, _ := c.committed(q); committed < q.order.next() {
+		c.setOrder(q, nil)
+	} else if committed > q.order.next() {
+		p := *q.order
+		for i, off := range q.order.unacked() {
+			if off < committed {
+				p.AckedBits |= 1 << i
+			}
+		}
+		c.setOrder(q, &p)
+	}
+	return q.order
+}
+
+func (c *consumer) setOrder(q *queue, p *orderedPop) {
+	if q.order = p; p != nil && p.next() == p.end() {
+		q.order = nil
+	}
+	c.a.ordersChanged.Store(true)
+}
+
+// writeOrder makes p the last pop of a queue, in the log and in memory.
+func (c *consumer) writeOrder(q *queue, p *orderedPop) error {
+	p.Written = c.a.env.Now()
+	if err := c.mark(q, note{tag: tagProgress, Next: p.next(), Order: p}); err != nil {
+		return err
+	}
+	c.setOrder(q, p)
+	c.latest = max(c.latest, p.Time)
+	if at := p.freeAt(); at > p.Written {
+		c.setAlarm(at)
+	} else {
+		c.a.waiting.wakeGroup(c.group, q.topic, q.id)
+	}
+	return c.commit(q, p.next())
+}
+
+// popOrdered hands out messages of one queue, unless its last pop blocks it.
+func (r *reading) popOrdered(q *queue) error {
+	from, err := r.position(q)
+	last := r.lastOrdered(q)
+	if err != nil || last.blocks(r.req.Attempt, r.res.Time) {
+		return err
+	}
+	if r.room() <= 0 {
+		_, _, err = r.get(q, from, 0)
+		return err
+	}
+	before := len(r.res.Messages)
+	p := &orderedPop{Time: r.res.Time, Invisible: r.req.Invisible.Milliseconds(), Attempt: r.req.Attempt, End: from}
+	if err = r.fillOrdered(q, p, last); err == nil && len(p.Offsets) == 0 {
+		return r.commit(q, p.End)
+	}
+	if err == nil {
+		err = r.writeOrder(q, p)
+	}
+	if err != nil {
+		r.res.Messages = r.res.Messages[:before]
+	}
+	return err
+}
+
+// fillOrdered adds to p and to the result what the last pop left, and then new messages.
+func (r *reading) fillOrdered(q *queue, p, last *orderedPop) error {
+	if last != nil {
+		if err := r.repeat(q, p, last); err != nil {
+			return err
+		}
+	}
+	records, next, err := r.get(q, p.End, r.room())
+	for _, rec := range records {
+		r.addOrdered(q, p, rec.QueueOffset, rec.Bytes)
+	}
+	p.End = next
+	return err
+}
+
+// repeat carries the messages without an ack from the last pop over to p. Those that
+// the request has no room for stay visible.
+func (r *reading) repeat(q *queue, p, last *orderedPop) error {
+	p.End, p.Repeats, p.VisibleAt = last.end(), make(map[message.QueueOffset]int32), make(map[message.QueueOffset]int64)
+	for _, off := range last.unacked() {
+		p.Repeats[off] = last.Repeats[off]
+		if r.room() <= 0 {
+			p.append(off)
+			p.VisibleAt[off] = p.Time
+			continue
+		}
+		record, err := r.record(q, off)
+		if err != nil {
+			return err
+		}
+		if !last.isAttempt(p.Attempt) {
+			p.Repeats[off]++
+		}
+		if record != nil {
+			r.addOrdered(q, p, off, record)
+			r.counts.Redelivered++
+		}
+	}
+	return nil
+}
+
+func (r *reading) addOrdered(q *queue, p *orderedPop, off message.QueueOffset, record []byte) {
+	p.append(off)
+	r.add(Message{Record: record, Repeats: p.Repeats[off], Handle: Handle{
+		Start: p.Offsets[0], PopTime: p.Time, Invisible: p.Invisible, ReviveQueue: OrderedQueue, Broker: r.a.env.Broker, QueueID: q.id, Offset: off,
+	}})
+}
+
+// ackOrdered is ackSome for the handles of an ordered pop.
+func (c *consumer) ackOrdered(handles []Handle) (n int, err error) {
+	q := c.queue(handles[0].source())
+	if !c.lastOrdered(q).holds(handles[0]) {
+		return 0, nil
+	}
+	p := *q.order
+	for ; n < len(handles) && handles[n].source() == q.source && p.holds(handles[n]); n++ {
+		p.AckedBits |= 1 << p.indexOf(handles[n].Offset)
+	}
+	return n, c.writeOrder(q, &p)
+}
+
+// changeOrdered sets when a message of an ordered pop is visible. The pop time stays.
+func (c *consumer) changeOrdered(h Handle, visibleAt int64) (Handle, error) {
+	q := c.queue(h.source())
+	p := *q.order
+	p.VisibleAt = make(map[message.QueueOffset]int64)
+	maps.Copy(p.VisibleAt, q.order.VisibleAt)
+	p.VisibleAt[h.Offset] = visibleAt
+	h.Start, h.Invisible = h.Offset, max(visibleAt-h.PopTime, 0)
+	return h, c.writeOrder(q, &p)
+}

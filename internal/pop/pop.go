@@ -1,0 +1,284 @@
+package pop
+
+import (
+	"errors"
+	"fmt"
+	"iter"
+	"math/rand/v2"
+	"time"
+
+	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/internal/metadata"
+	"github.com/gantrymq/gantry/message"
+)
+
+// Bounds of a pop.
+const (
+	MaxMessages  = 32
+	MaxInvisible = 72 * time.Hour
+	maxBytes     = 1 << 20 // the last message may go beyond it
+	// retriesFirstEvery makes every fifth pop begin with the retry topics, so
+	// neither they nor the topic starve.
+	retriesFirstEvery = 5
+)
+
+// ErrInvisibleTime says that an invisible time is out of bounds.
+var ErrInvisibleTime = errors.New("the invisible time must be between 0 and 72 hours")
+
+func checkInvisible(d time.Duration) error {
+	if d < 0 || d > MaxInvisible {
+		return fmt.Errorf("%w, not %v", ErrInvisibleTime, d)
+	}
+	return nil
+}
+
+// Request asks for messages.
+type Request struct {
+	Group, Topic string
+	QueueID      int32 // negative: all queues
+	Max          int   // MaxMessages at most
+	Invisible    time.Duration
+	// Filter applies to the topic. The group passes over what it refuses.
+	Filter gantry.Filter
+	// Ordered blocks a queue until its messages are acknowledged or visible again.
+	// A request with the Attempt that got them gets them again at once.
+	Ordered bool
+	Attempt string
+	// MaxInFlight is the number of messages in flight at which a queue gives no more.
+	MaxInFlight int
+	// Begin returns where the group begins in a queue of the topic in which it has
+	// no offset. nil: at the first message.
+	Begin func(queueID int32) message.QueueOffset
+}
+
+// Result is what a pop found.
+type Result struct {
+	Messages []Message // those of one queue are adjacent
+	Time     int64     // of the pop, ms
+	Rest     int64     // messages that another pop could read now
+	// Skipped says that messages were passed over. Without Messages and with a
+	// Rest, another pop may find some.
+	Skipped bool
+}
+
+// Message is a message that was handed out.
+type Message struct {
+	Record  []byte // as in the commit log
+	Handle  Handle
+	Repeats int32 // earlier deliveries by ordered pops
+}
+
+// Decode returns the message as a consumer of topic sees it.
+func (m Message) Decode(topic string) (message.Ext, error) {
+	e, err := message.Decode(m.Record)
+	e.Topic = topic
+	if m.Repeats > 0 {
+		e.ReconsumeTimes = m.Repeats
+	}
+	return e, err
+}
+
+// reading is a pop or a peek in progress. The consumer is locked.
+type reading struct {
+	*consumer
+	req   *Request
+	res   Result
+	bytes int
+}
+
+// Pop hands out messages without waiting. An error in one queue is returned only
+// if no other has messages.
+func (a *Account) Pop(req *Request) (Result, error) {
+	if err := checkInvisible(req.Invisible); err != nil {
+		return Result{}, err
+	}
+	if req.Ordered {
+		return a.read(req, (*reading).popOrdered)
+	}
+	return a.read(req, (*reading).pop)
+}
+
+// Peek returns messages that Pop would hand out, without handles, and takes none.
+// With Max 0 it only counts the Rest.
+func (a *Account) Peek(req *Request) (Result, error) { return a.read(req, (*reading).peek) }
+
+func (a *Account) read(req *Request, read func(*reading, *queue) error) (Result, error) {
+	c, err := a.lock(req.Group, req.Topic)
+	if err != nil {
+		return Result{}, err
+	}
+	defer c.Unlock()
+	r := reading{consumer: c, req: req, res: Result{Time: max(c.used, c.notBefore)}}
+	for s := range c.sources(req) {
+		if e := read(&r, c.queue(s)); e != nil {
+			err = e
+		}
+	}
+	if len(r.res.Messages) > 0 {
+		err = nil
+	}
+	return r.res, err
+}
+
+// sources returns the queues that a request reads. Their order differs from call to call.
+func (c *consumer) sources(req *Request) iter.Seq[source] {
+	return func(yield func(source) bool) {
+		c.turn++
+		kinds := []int32{notRetried, retriedV1, retriedV2}
+		if req.Ordered {
+			kinds = kinds[:1]
+		} else if c.turn%retriesFirstEvery == 0 {
+			kinds = []int32{retriedV2, retriedV1, notRetried}
+		}
+		for _, retry := range kinds {
+			n := c.a.env.Queues(c.stored[retry])
+			if retry == notRetried && req.QueueID >= 0 {
+				if req.QueueID < n && !yield(source{retry, req.QueueID}) {
+					return
+				}
+				continue
+			}
+			first := rand.Int32N(max(n, 1))
+			for i := range n {
+				if !yield(source{retry, (first + i) % n}) {
+					return
+				}
+			}
+		}
+	}
+}
+
+func (r *reading) room() int {
+	if r.bytes >= maxBytes {
+		return 0
+	}
+	return r.req.Max - len(r.res.Messages)
+}
+
+func (r *reading) add(m Message) {
+	if r.res.Messages == nil {
+		r.res.Messages = make([]Message, 0, r.req.Max)
+	}
+	r.res.Messages = append(r.res.Messages, m)
+	r.bytes += len(m.Record)
+}
+
+// committed returns the consumer offset of a queue.
+func (c *consumer) committed(q *queue) (message.QueueOffset, bool) {
+	off, ok := c.a.env.Offsets.Query(c.group, q.topic, q.id)
+	return message.QueueOffset(off), ok
+}
+
+func (c *consumer) commit(q *queue, off message.QueueOffset) error {
+	if c.a.env.Offsets.Commit(c.group, q.topic, q.id, int64(off)) == metadata.Refused {
+		return fmt.Errorf("there is no room for more consumer offsets: %w", metadata.ErrFull)
+	}
+	return nil
+}
+
+// position returns where a pop reads a queue. It commits that for a new queue.
+func (r *reading) position(q *queue) (message.QueueOffset, error) {
+	r.a.env.Offsets.TakeReset(r.group, q.topic, q.id)
+	off, ok := r.committed(q)
+	if ok {
+		return off, nil
+	}
+	if off, _ = r.a.queueRange(q.topic, q.id); r.req.Begin != nil && q.retry == notRetried {
+		off = r.req.Begin(q.id)
+	}
+	return off, r.commit(q, off)
+}
+
+// get reads up to n messages from an offset on, and adds what lies behind them to Rest.
+func (r *reading) get(q *queue, from message.QueueOffset, n int) ([]gantry.Record, message.QueueOffset, error) {
+	if n <= 0 {
+		first, end := r.a.queueRange(q.topic, q.id)
+		r.res.Rest += int64(max(end-max(from, first), 0))
+		return nil, from, nil
+	}
+	opts := gantry.GetOptions{Max: n, MaxBytes: maxBytes - r.bytes, Filter: r.req.Filter}
+	if q.retry != notRetried {
+		opts.Filter = ownRetries{r.group}
+	}
+	got, err := r.a.env.Store.Get(q.topic, q.id, from, opts)
+	if err != nil {
+		return nil, from, err
+	}
+	for _, d := range got.Damaged {
+		r.a.env.Log.Error("message cannot be read", "topic", q.topic, "queueID", q.id, "err", d)
+	}
+	r.res.Rest += int64(max(got.MaxOffset-got.NextOffset, 0))
+	r.res.Skipped = r.res.Skipped || len(got.Records) == 0 && got.NextOffset > from
+	return got.Records, got.NextOffset, nil
+}
+
+// pop hands out messages of one queue. The check point is written before the offset
+// moves, so a failure repeats messages and loses none.
+func (r *reading) pop(q *queue) error {
+	from, err := r.position(q)
+	if q.full = len(q.held) >= r.req.MaxInFlight; err != nil || q.full {
+		return err
+	}
+	records, next, err := r.get(q, from, min(r.room(), r.req.MaxInFlight-len(q.held)))
+	if err != nil || next == from {
+		return err
+	}
+	if len(records) > 0 {
+		k := r.newCheckPoint(q, records[0].QueueOffset, r.res.Time, r.req.Invisible.Milliseconds())
+		k.distances = make([]message.QueueOffset, len(records))
+		for i, rec := range records {
+			k.distances[i] = rec.QueueOffset - k.Start
+		}
+		if err := r.begin(k, next); err != nil {
+			return err
+		}
+		for _, rec := range records {
+			r.add(Message{Record: rec.Bytes, Handle: k.handle(rec.QueueOffset)})
+		}
+	}
+	return r.commit(q, next)
+}
+
+func (r *reading) peek(q *queue) error {
+	if r.req.Ordered && r.lastOrdered(q).blocks(r.req.Attempt, r.res.Time) {
+		return nil
+	}
+	from, _ := r.committed(q)
+	first, _ := r.a.queueRange(q.topic, q.id)
+	records, _, err := r.get(q, max(from, first), r.room())
+	for _, rec := range records {
+		r.add(Message{Record: rec.Bytes})
+	}
+	return err
+}
+
+// ownRetries chooses the copies of one group in a retry topic. The name may be
+// shared: %RETRY%a_b_c serves the groups a and a_b, and a_b_c if it pulls.
+type ownRetries struct{ group string }
+
+func (ownRetries) MatchUnit(message.TagsCode) bool { return true }
+
+func (f ownRetries) MatchRecord(v *message.View) bool {
+	if group, ok := v.GetProp(propOriginGroup); ok {
+		return string(group) == f.group
+	}
+	_, popped := v.GetProp(propFirstPop)
+	_, sentBack := v.GetProp(propSentBack)
+	return popped || !sentBack
+}
+
+// record reads one message. The result is nil if it has expired or is damaged.
+func (c *consumer) record(q *queue, off message.QueueOffset) ([]byte, error) {
+	got, err := c.a.env.Store.Get(q.topic, q.id, off, gantry.GetOptions{Max: 1})
+	switch {
+	case err != nil:
+		return nil, err
+	case len(got.Records) > 0 && got.Records[0].QueueOffset <= off:
+		return got.Records[0].Bytes, nil
+	case got.Status == gantry.OffsetFoundNull:
+		return nil, fmt.Errorf("offset %d of %s/%d is not readable yet", off, q.topic, q.id)
+	}
+	c.a.env.Log.Error("unacknowledged message is gone or damaged and cannot be delivered again",
+		"group", c.group, "topic", q.topic, "queueID", q.id, "queueOffset", off, "err", errors.Join(got.Damaged...))
+	return nil, nil
+}

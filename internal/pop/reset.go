@@ -1,0 +1,68 @@
+package pop
+
+import (
+	"cmp"
+	"slices"
+)
+
+// Pops reports whether a group has popped a topic lately or has messages of it in flight.
+func (a *Account) Pops(group, topic string) bool {
+	c := a.find(pair{group, topic})
+	if c == nil {
+		return false
+	}
+	c.Lock()
+	defer c.Unlock()
+	return c.latest != 0
+}
+
+// Reset ends the flight of a group's messages in one queue, and calls move to set
+// the consumer offset while no pop runs.
+func (a *Account) Reset(group, topic string, queueID int32, move func() error) error {
+	c, err := a.lock(group, topic)
+	if err != nil {
+		return move() // a stopped account has nothing in flight
+	}
+	defer c.Unlock()
+	if err := move(); err != nil || c.latest == 0 {
+		return err
+	}
+	a.waiting.wakeGroup(group, topic, queueID)
+	return c.forget(c.queue(source{id: queueID}))
+}
+
+// Drop ends the flight of all messages of the groups and topics that match. It does
+// so in memory even if it returns an error.
+func (a *Account) Drop(match func(group, topic string) bool) (err error) {
+	a.each(func(c *consumer) {
+		for _, q := range c.queues {
+			if c.latest != 0 && (match(c.group, c.topic) || match(c.group, q.topic)) {
+				err = cmp.Or(err, c.forget(q))
+			}
+		}
+	})
+	a.waiting.wakeAll(match)
+	return err
+}
+
+// forget acknowledges all messages of a queue, and notes that earlier notes no
+// longer tell its consumer offset.
+func (c *consumer) forget(q *queue) error {
+	c.notBefore = c.latest + 1
+	if q.order != nil {
+		c.setOrder(q, nil)
+	}
+	err := c.mark(q, note{tag: tagReset})
+	for _, k := range slices.Clone(c.open) {
+		if k.queue != q {
+			continue
+		}
+		if err == nil {
+			err = c.acknowledge(k, k.unacked()...)
+		}
+		if err != nil {
+			c.release(k, k.unacked()...)
+		}
+	}
+	return err
+}

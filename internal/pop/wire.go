@@ -1,0 +1,124 @@
+package pop
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+
+	"github.com/gantrymq/gantry/message"
+)
+
+// Offsets are the texts from which a remoting client makes the handles of a pop. Each
+// has entries "retry queue value" between semicolons (RocketMQ: ExtraInfoUtil).
+type Offsets struct {
+	Starts   string // Handle.Start of each queue
+	Messages string // the offsets of each queue, between commas
+	Repeats  string // ordered pops: for a queue, or for "qo<queue>%<offset>"
+}
+
+// Encode returns the records of a pop from a topic, one after the other, and their offsets.
+func (r *Result) Encode(topic string) ([]byte, Offsets) {
+	size := 0
+	for _, m := range r.Messages {
+		size += len(m.Record)
+	}
+	body := make([]byte, 0, size)
+	var starts, offsets, repeats []byte
+	for rest := r.Messages; len(rest) > 0; {
+		h, least := rest[0].Handle, rest[0].Repeats
+		starts = appendInt(appendEntry(starts, h, " "), " ", h.Start)
+		offsets = appendEntry(offsets, h, " ")
+		for sep := " "; len(rest) > 0 && rest[0].Handle.source() == h.source(); rest, sep = rest[1:], "," {
+			m := &rest[0]
+			body, offsets = m.appendRecord(body, topic), appendInt(offsets, sep, m.Handle.Offset)
+			if least = min(least, m.Repeats); m.Repeats > 0 {
+				repeats = appendInt(appendInt(appendEntry(repeats, h, " qo"), "%", m.Handle.Offset), " ", m.Repeats)
+			}
+		}
+		if h.Ordered() {
+			repeats = appendInt(appendEntry(repeats, h, " "), " ", least)
+		}
+	}
+	return body, Offsets{string(starts), string(offsets), string(repeats)}
+}
+
+func appendEntry(b []byte, h Handle, beforeQueue string) []byte {
+	if len(b) > 0 {
+		b = append(b, ';')
+	}
+	return appendInt(appendInt(b, "", h.Retry), beforeQueue, h.QueueID)
+}
+
+// appendRecord appends the record as a client needs it. A retry names the topic that
+// was popped and carries its handle. So does a message that its sender left an old
+// handle in, because clients prefer the property.
+func (m *Message) appendRecord(dst []byte, topic string) []byte {
+	if m.Handle.Retry == notRetried && !mayHaveHandle(m.Record) {
+		return append(dst, m.Record...)
+	}
+	e, err := m.Decode(topic)
+	e.Properties = e.Properties.Delete(propCopyOf).Set(message.PropPopCheckPoint, m.Handle.String())
+	encoder := message.Encoder{MaxMessageSize: len(m.Record)}
+	out, tooLong := encoder.Append(dst, &e.Message)
+	if err != nil || tooLong != nil { // clients also take a retry as it is stored
+		return append(dst, m.Record...)
+	}
+	message.Patch(out[len(dst):], e.QueueOffset, e.PhysicalOffset, e.StoreTimestamp)
+	return out
+}
+
+func mayHaveHandle(record []byte) bool {
+	h, err := message.ParseHeader(record)
+	return err == nil && bytes.Contains(record[h.BodyOffset+h.BodyLen:], []byte(message.PropPopCheckPoint+"\x01"))
+}
+
+// Decode is the reverse of Encode for the records that a group popped. base has the
+// fields that all their handles share.
+func (o Offsets) Decode(records [][]byte, group string, base Handle) ([]Message, error) {
+	starts, repeats := entries(o.Starts), entries(o.Repeats)
+	messages := make([]Message, len(records))
+	for i, record := range records {
+		e, err := message.Decode(record)
+		if err != nil {
+			return nil, err
+		}
+		m := Message{Record: record, Handle: base}
+		h := &m.Handle
+		if text, ok := e.Properties.Get(message.PropPopCheckPoint); ok {
+			if *h, err = ParseHandle(text); err != nil {
+				return nil, err
+			}
+		} else {
+			_, h.Retry = Origin(group, e.Topic)
+			h.QueueID, h.Offset = e.QueueID, e.QueueOffset
+			var p numbers
+			if h.Start = p.offset(starts[string(appendEntry(nil, *h, " "))]); p.bad {
+				return nil, fmt.Errorf("startOffsetInfo %.100q has no offset for %s/%d", o.Starts, e.Topic, e.QueueID)
+			}
+		}
+		if h.Ordered() {
+			m.Repeats = repeatsOf(repeats, *h)
+		}
+		messages[i] = m
+	}
+	return messages, nil
+}
+
+func repeatsOf(repeats map[string]string, h Handle) int32 {
+	text, ok := repeats[string(appendInt(appendEntry(nil, h, " qo"), "%", h.Offset))]
+	if !ok {
+		text = repeats[string(appendEntry(nil, h, " "))]
+	}
+	return new(numbers).int32(text)
+}
+
+// entries returns the last word of each entry by the words before it.
+func entries(text string) map[string]string {
+	values := make(map[string]string)
+	for entry := range strings.SplitSeq(text, ";") {
+		if i := strings.LastIndexByte(entry, ' '); i > 0 {
+			values[entry[:i]] = entry[i+1:]
+		}
+	}
+	return values
+}
