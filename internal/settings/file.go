@@ -8,7 +8,6 @@ import (
 	"io"
 	"maps"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -177,15 +176,7 @@ var rewriting sync.Mutex
 func rewriteFile(name string, changed remoting.Fields) error {
 	rewriting.Lock()
 	defer rewriting.Unlock()
-	name, err := filepath.EvalSymlinks(name)
-	if err != nil {
-		return err
-	}
-	info, err := os.Stat(name)
-	if err != nil {
-		return err
-	}
-	if !info.Mode().IsRegular() || info.Mode().Perm()&0o200 == 0 {
+	if info, err := os.Stat(name); err == nil && !info.Mode().IsRegular() { // reading a pipe again would block
 		return errors.New("it is read-only")
 	}
 	f, err := readFile(name)
@@ -196,19 +187,5 @@ func rewriteFile(name string, changed remoting.Fields) error {
 	if err != nil {
 		return err
 	}
-	// Not vfs.WriteFileAtomic: its temporary file is readable by all, and a
-	// broker.conf may hold passwords.
-	dir := filepath.Dir(name)
-	tmp, err := os.CreateTemp(dir, "."+filepath.Base(name)+".*")
-	if err != nil {
-		return err
-	}
-	_, err = tmp.Write(data)
-	if err = errors.Join(err, copyOwner(tmp, info), tmp.Chmod(info.Mode().Perm()), tmp.Sync(), tmp.Close()); err == nil {
-		err = os.Rename(tmp.Name(), name)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(tmp.Name()))
-	}
-	return vfs.OS().SyncDir(dir)
+	return vfs.ReplaceFile(name, data)
 }

@@ -29,8 +29,10 @@ var errNotRegular = errors.New("not a regular file")
 
 type osFS struct{}
 
-func (osFS) Create(name string) (File, error) {
-	f, err := openOS(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, filePerm)
+func (osFS) Create(name string) (File, error) { return createOS(name, filePerm) }
+
+func createOS(name string, perm os.FileMode) (File, error) {
+	f, err := openOS(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, perm)
 	if err != nil {
 		return nil, diskFull(err)
 	}

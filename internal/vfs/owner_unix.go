@@ -1,0 +1,14 @@
+//go:build unix
+
+package vfs
+
+import (
+	"os"
+	"syscall"
+)
+
+// copyOwner gives f the user and group of another file.
+func copyOwner(f *os.File, from os.FileInfo) error {
+	st := from.Sys().(*syscall.Stat_t)
+	return f.Chown(int(st.Uid), int(st.Gid))
+}
