@@ -2,12 +2,13 @@ package remoting
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
 	"sync"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/certs"
 )
 
 // Defaults of ClientOptions.
@@ -151,15 +152,9 @@ func (cl *Client) dial(addr string) (*Conn, error) {
 	c := newConn(cl.ep, nc)
 	c.client = true
 	if cl.opts.TLS != nil {
-		config := cl.opts.TLS
-		if config.ServerName == "" && !config.InsecureSkipVerify {
-			config = config.Clone()
-			config.ServerName, _, _ = net.SplitHostPort(addr) //nolint:errcheck // the handshake reports a missing name
-		}
-		t := tls.Client(nc, config)
-		if err := t.HandshakeContext(ctx); err != nil {
-			nc.Close() //nolint:errcheck // the handshake's error counts
-			return nil, fmt.Errorf("connect to %s: TLS handshake: %w", addr, err)
+		t, err := certs.Client(ctx, nc, addr, cl.opts.TLS)
+		if err != nil {
+			return nil, fmt.Errorf("connect to %s: %w", addr, err)
 		}
 		c.nc = t
 		c.in.from(t)

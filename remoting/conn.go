@@ -259,6 +259,13 @@ func (c *Conn) InvokeOneway(req *Command) error {
 
 // send queues a request. call, unless nil, gets its answer.
 func (c *Conn) send(req *Command, call chan *Command) (opaque int32, err error) {
+	if sign := c.ep.opts.Sign; sign != nil {
+		plain := *req
+		if plain.typed != nil {
+			plain.SetHeader(plain.typed)
+		}
+		req = sign(&plain)
+	}
 	cmd := *req
 	cmd.sign()
 	cmd.Flag = 0

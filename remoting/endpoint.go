@@ -45,6 +45,12 @@ type Options struct {
 	// answer Later, or keep the request or its body. Inline is called before the body
 	// is read. nil: none.
 	Inline func(req *Command) bool
+	// Admit is called before each handler, on its goroutine. An error is the answer,
+	// and the handler does not run. nil: all requests are admitted.
+	Admit func(c *Conn, req *Command) error
+	// Sign returns the command to be sent in place of an outgoing request, which it
+	// must not change. nil: requests are sent as they are.
+	Sign func(req *Command) *Command
 	// Limits bounds memory and time. Zero: the defaults.
 	Limits Limits
 	// TLS is the configuration of TLS. nil: a server closes connections

@@ -2,7 +2,6 @@ package remoting
 
 import (
 	"io"
-	"net"
 )
 
 const (
@@ -207,19 +206,4 @@ func (f *frameReader) discard(n int) error {
 		}
 	}
 	return nil
-}
-
-// A prefixConn is a connection of which some bytes have been read already.
-type prefixConn struct {
-	net.Conn
-	prefix []byte
-}
-
-func (p *prefixConn) Read(b []byte) (int, error) {
-	if len(p.prefix) > 0 {
-		n := copy(b, p.prefix)
-		p.prefix = p.prefix[n:]
-		return n, nil
-	}
-	return p.Conn.Read(b)
 }

@@ -267,6 +267,11 @@ func (c *Conn) call(h Handler, req *Command) (resp *Command, err error) {
 			resp, err = nil, Errorf(CodeSystemError, "internal error: %v", p)
 		}
 	}()
+	if admit := c.ep.opts.Admit; admit != nil {
+		if err := admit(c, req); err != nil {
+			return nil, err
+		}
+	}
 	return h(c.ctx, c, req)
 }
 

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/certs"
 )
 
 // ServerOptions are the options of a Server.
@@ -221,7 +223,7 @@ func (c *Conn) open() error {
 func (c *Conn) openTLS() error {
 	prefix := append([]byte(nil), c.in.buffered()...)
 	c.in.r = c.in.w
-	t := tls.Server(&prefixConn{Conn: c.raw, prefix: prefix}, c.ep.accept.tls)
+	t := tls.Server(&certs.PrefixConn{Conn: c.raw, Prefix: prefix}, c.ep.accept.tls)
 	if err := t.HandshakeContext(c.ctx); err != nil {
 		switch t.ConnectionState().NegotiatedProtocol { // a client that rejects the certificate
 		case "h2":

@@ -1,0 +1,142 @@
+package certs
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"sync"
+	"time"
+)
+
+// Client begins TLS on a connection to addr, and closes it if that fails. With a nil
+// config it returns conn.
+func Client(ctx context.Context, conn net.Conn, addr string, config *tls.Config) (net.Conn, error) {
+	if config == nil {
+		return conn, nil
+	}
+	config = config.Clone()
+	host, _, _ := net.SplitHostPort(addr) //nolint:errcheck // the handshake reports a missing name
+	config.ServerName = cmp.Or(config.ServerName, host)
+	if verify := config.VerifyConnection; verify != nil {
+		config.VerifyConnection = func(state tls.ConnectionState) error {
+			state.ServerName = config.ServerName // crypto/tls leaves IP addresses out
+			return verify(state)
+		}
+	}
+	t := tls.Client(conn, config)
+	if err := t.HandshakeContext(ctx); err != nil {
+		conn.Close() //nolint:errcheck // the handshake's error counts
+		return nil, fmt.Errorf("TLS handshake: %w", err)
+	}
+	return t, nil
+}
+
+const (
+	handshakeRecord  = 0x16 // the first byte of a TLS connection
+	handshakeTimeout = 30 * time.Second
+)
+
+// Listener serves TLS on l, and plain connections too unless required is set. It is
+// for protocols in which the client speaks first. Accept returns a *tls.Conn after its
+// handshake; a slow client delays no other. With a nil config the result is l.
+func Listener(l net.Listener, config *tls.Config, required bool) net.Listener {
+	if config == nil {
+		return l
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	s := &listener{Listener: l, config: config, required: required, ready: make(chan accepted), closed: ctx.Done(), stop: stop}
+	s.running.Go(func() { s.run(ctx) })
+	return s
+}
+
+type listener struct {
+	net.Listener
+	config   *tls.Config
+	required bool
+
+	ready   chan accepted
+	closed  <-chan struct{}
+	stop    context.CancelFunc
+	running sync.WaitGroup
+}
+
+type accepted struct {
+	conn net.Conn
+	err  error
+}
+
+func (l *listener) run(ctx context.Context) {
+	for ctx.Err() == nil {
+		conn, err := l.Listener.Accept()
+		if err != nil {
+			l.deliver(accepted{err: err}) // the caller decides whether to go on
+			continue
+		}
+		l.running.Go(func() {
+			if opened, err := l.open(ctx, conn); err != nil || !l.deliver(accepted{conn: opened}) {
+				conn.Close() //nolint:errcheck // nothing was served on it
+			}
+		})
+	}
+}
+
+func (l *listener) deliver(a accepted) bool {
+	select {
+	case l.ready <- a:
+		return true
+	case <-l.closed:
+		return false
+	}
+}
+
+func (l *listener) open(ctx context.Context, raw net.Conn) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	defer cancel()
+	keep := context.AfterFunc(ctx, func() { raw.Close() }) //nolint:errcheck // the read reports it
+	defer keep()
+	conn := &PrefixConn{Conn: raw, Prefix: make([]byte, 1)}
+	switch _, err := io.ReadFull(raw, conn.Prefix); {
+	case err != nil:
+		return nil, err
+	case conn.Prefix[0] == handshakeRecord:
+		t := tls.Server(conn, l.config)
+		return t, t.Handshake()
+	case l.required:
+		return nil, errors.New("no TLS, which is required")
+	}
+	return conn, nil
+}
+
+func (l *listener) Accept() (net.Conn, error) {
+	select {
+	case a := <-l.ready:
+		return a.conn, a.err
+	case <-l.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+func (l *listener) Close() error {
+	l.stop()
+	defer l.running.Wait()
+	return l.Listener.Close()
+}
+
+// A PrefixConn is a connection whose first bytes have been read already.
+type PrefixConn struct {
+	net.Conn
+	Prefix []byte
+}
+
+func (c *PrefixConn) Read(p []byte) (int, error) {
+	if len(c.Prefix) == 0 {
+		return c.Conn.Read(p)
+	}
+	n := copy(p, c.Prefix)
+	c.Prefix = c.Prefix[n:]
+	return n, nil
+}
