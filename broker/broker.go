@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/membership"
 	"github.com/gantrymq/gantry/internal/metadata"
@@ -51,7 +52,7 @@ type Options struct {
 	// closes plain ones.
 	TLS         *tls.Config
 	TLSRequired bool
-	// ClientTLS is how the broker connects to its name servers. nil: plainly.
+	// ClientTLS is how the broker connects to other servers. nil: plainly.
 	ClientTLS *tls.Config
 	// Zone is the zone that the broker registers in; clients in zone mode are sent
 	// to the brokers of their own. "": the environment variable ROCKETMQ_ZONE.
@@ -62,6 +63,10 @@ type Options struct {
 	// Limits bounds what connections may take. IdleTimeout is the
 	// configuration's.
 	Limits remoting.Limits
+
+	// Control is the access control of a process with several servers; only this
+	// module can set it. nil: the broker opens and watches its own, by Config.Access.
+	Control *access.Control
 
 	FS     vfs.FS       // nil: the operating system; only this module can set it
 	Logger *slog.Logger // nil: discard
@@ -98,6 +103,7 @@ type Broker struct {
 	deliveredTo sync.Map
 
 	clients *membership.Registry
+	access  *access.Control // nil: off
 
 	ops        *ops.Broker // what the handlers call
 	server     *remoting.Server
@@ -179,7 +185,10 @@ func newBroker(opts Options) (*Broker, error) {
 		return nil, err
 	}
 	b.setConfig(new(b.opts.Config))
-	return b, errors.Join(b.config().Validate(), b.serverOptions().Validate())
+	if err := errors.Join(b.config().Validate(), b.serverOptions().Validate()); err != nil {
+		return nil, err
+	}
+	return b, b.openAccess()
 }
 
 // startRegisterTimeout bounds how long Start waits for name servers. One that
@@ -279,6 +288,9 @@ func (b *Broker) open(ctx context.Context) (err error) {
 			err = errors.Join(err, b.store.Close())
 		}
 	}()
+	if err := b.access.Prepare(); err != nil {
+		return err
+	}
 	dir := filepath.Join(b.opts.Dir, "config")
 	if b.topics, err = metadata.OpenTopics(b.opts.FS, dir, b.topicDefaults(), b.log); err != nil {
 		return err
@@ -342,6 +354,7 @@ func (b *Broker) serverOptions() remoting.ServerOptions {
 func (b *Broker) serve(listeners ...net.Listener) error {
 	opts := b.serverOptions()
 	opts.Mux, opts.Observe = b.handlers(), b.metrics.observe
+	opts.Admit = b.access.Admit(b.store.MessageAt)
 	server, err := remoting.NewServer(opts)
 	if err != nil {
 		return err
@@ -354,6 +367,9 @@ func (b *Broker) serve(listeners ...net.Listener) error {
 		b.registrar.loop, b.saveLoop, b.ops.CheckTransactions, b.stats.loop,
 	} {
 		b.loops.Go(func() { loop(ctx) })
+	}
+	if b.opts.Control == nil {
+		b.loops.Go(func() { b.access.Watch(ctx.Done()) })
 	}
 	for _, l := range listeners {
 		b.serving.Go(func() {

@@ -56,6 +56,7 @@ type Config struct {
 	// BlackList names settings that may not change at run time, separated by
 	// semicolons (configBlackList).
 	BlackList string
+	Access    AccessConfig
 
 	// --- Topics and groups ---
 
@@ -186,6 +187,9 @@ func (c *Config) Validate() error {
 		return fmt.Errorf("listenPort=%d: the VIP channel needs the port minus two", c.ListenPort)
 	case c.Advertise == "":
 		return errors.New("brokerIP1 must not be empty")
+	}
+	if err := c.Access.Validate(); err != nil {
+		return err
 	}
 	if ip, err := netip.ParseAddr(c.Advertise); err == nil && ip.IsUnspecified() {
 		return fmt.Errorf("brokerIP1=%s: clients cannot connect to it", c.Advertise)

@@ -49,8 +49,9 @@ func TestConfigSet(t *testing.T) {
 		{"namesrvAddr", "a", nil, nil},
 		{"namesrvAddr", ":9876", nil, nil},
 		{"namesrvAddr", "a:", nil, nil},
-		{"aclEnable", "false", func(c *Config) any { return c.BrokerName }, "broker-a"},
-		{"aclEnable", "true", nil, nil},
+		{"aclEnable", "true", func(c *Config) any { return c.Access.ACL }, true},
+		{"indexRocksDBEnable", "false", func(c *Config) any { return c.BrokerName }, "broker-a"},
+		{"indexRocksDBEnable", "true", nil, nil},
 		{"enableControllerMode", "TRUE", nil, nil},
 	} {
 		cfg := NewConfig()

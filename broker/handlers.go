@@ -80,6 +80,7 @@ func (b *Broker) handlers() *remoting.Mux {
 	handle(handler.WithHeader(b.groupConfig), remoting.ReqGetSubscriptionGroupConfig)
 	handle(handler.WithHeader(b.groupForbidden), remoting.ReqUpdateAndGetGroupForbidden)
 	handle(handler.WithHeader(b.deleteGroup), remoting.ReqDeleteSubscriptionGroup)
+	b.access.Handle(m, b.config().BrokerName, b.addr)
 	handle(b.getConfig, remoting.ReqGetBrokerConfig)
 	handle(b.adminGated(b.updateConfig), remoting.ReqUpdateBrokerConfig)
 

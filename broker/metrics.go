@@ -197,6 +197,7 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 	c.connections()
 	c.lag()
 	c.storage()
+	c.access()
 	m.rpc(c)
 	c.gauge(descPermission, float64(cfg.BrokerPermission))
 	c.gauge(descTopics, float64(m.b.topics.Len()))

@@ -93,13 +93,10 @@ func newRegistrar(ctx context.Context, b *Broker, addrs []string) *registrar {
 			r.servers = append(r.servers, &nameServer{addr: a})
 		}
 	}
-	r.client = remoting.NewClient(remoting.ClientOptions{Options: remoting.Options{
-		Logger: b.log, TLS: b.opts.ClientTLS,
-		// A name server forgets a broker when its connection closes.
-		OnClose: func(*remoting.Conn, error) {
-			base.Signal(r.lost)
-		},
-	}, Dial: b.opts.dialNames})
+	opts := b.clientOptions()
+	// A name server forgets a broker when its connection closes.
+	opts.OnClose = func(*remoting.Conn, error) { base.Signal(r.lost) }
+	r.client = remoting.NewClient(remoting.ClientOptions{Options: opts, Dial: b.opts.dialNames})
 	return r
 }
 

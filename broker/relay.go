@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/handler"
 	"github.com/gantrymq/gantry/internal/membership"
 	"github.com/gantrymq/gantry/internal/ops"
@@ -62,7 +63,7 @@ func (b *Broker) relay(ctx context.Context, cmd *remoting.Command, group, client
 		return nil, remoting.Errorf(remoting.CodeSystemError, "The Consumer <%s> Version <%d> too low to finish, please upgrade it to V3_1_8_SNAPSHOT", client, member.Version)
 	}
 	req := remoting.NewRequest(cmd.Code, nil)
-	req.Ext, req.Body = cmd.Ext, body
+	req.Ext, req.Body = access.WithoutCredentials(cmd.Ext), body
 	ctx, cancel := context.WithTimeout(ctx, relayTimeout)
 	defer cancel()
 	if !b.relays.TryEnter() {

@@ -225,10 +225,8 @@ func (p *player) compareRecords(what string, want, got []byte) {
 // upstreamOnly are requests for what this broker does not do: it says so, by code
 // 3, where upstream does it or has other words.
 var upstreamOnly = map[int32]bool{
-	50: true, 51: true, 52: true, 53: true, 54: true, // access control of 4.x
 	354: true, 370: true, 400: true, 401: true, 513: true, 908: true, 1007: true,
 	2001: true, 2002: true, 2003: true, 2004: true, // cold data
-	3001: true, 3002: true, 3003: true, 3004: true, 3005: true, 3006: true, 3007: true, 3008: true, 3009: true, 3010: true, // access control of 5.x
 	5001: true, 200050: true, 200051: true, 200053: true, 200056: true, // timer engine, pop
 }
 
@@ -258,7 +256,12 @@ func (o *outcome) become(got *outcome) bool {
 }
 
 var differences = []difference{
-	{"not supported", "ACLs, pop, static topics, replication, cold data: answered with code 3",
+	{"access control off", "its requests are answered with code 1 and the setting that they need",
+		func(_ *player, q *question, want, got *outcome) bool {
+			c := q.ask.Code
+			return (c >= 50 && c <= 54 || c >= 3001 && c <= 3010) && got.code == remoting.CodeSystemError && want.become(got)
+		}},
+	{"not supported", "pop, static topics, replication, cold data: answered with code 3",
 		func(_ *player, q *question, want, got *outcome) bool {
 			return upstreamOnly[q.ask.Code] && got.code == remoting.CodeRequestCodeNotSupported && want.become(got)
 		}},

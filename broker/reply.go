@@ -26,6 +26,9 @@ func (b *Broker) sendReply(ctx context.Context, c *remoting.Conn, cmd *remoting.
 		return nil, err
 	}
 	req := sendRequest(c, cmd, &h)
+	if !b.access.MayStoreReply(c, cmd) {
+		return b.sendResponse(new(ops.SendResult)), b.pushReply(ctx, &req.Message, &h)
+	}
 	sent, err := b.ops.Reply(ctx, &req, func(m *message.Message) error { return b.pushReply(ctx, m, &h) })
 	resp := b.sendResponse(&sent)
 	if errors.Is(err, ops.ErrNotDelivered) { // this answer has the fields of a send too

@@ -113,11 +113,33 @@ func (b *Broker) Settings() remoting.Fields {
 // value or cannot change at run time, the error names it and nothing changes.
 func (b *Broker) UpdateSettings(ctx context.Context, request remoting.Fields) error {
 	changed, err := b.changeSettings(request)
+	b.announceSettings(ctx, changed)
+	return err
+}
+
+// ReloadSettings reads Options.ConfigFile again and applies the edited lines of
+// settings that change at run time; a removed line gives the default. Other edits
+// are logged. If a line is invalid, the error names it and nothing changes.
+func (b *Broker) ReloadSettings(ctx context.Context) error {
+	b.configuring.Lock()
+	store, cfg, t := b.inForce()
+	changed, err := b.keeper.Reload(t, (&Options{Config: NewConfig()}).target(), func() error {
+		if err := errors.Join(b.checkTemplate(cfg), cfg.Validate(), store.Validate()); err != nil {
+			return err
+		}
+		return b.putInForce(store, cfg)
+	})
+	b.configuring.Unlock()
+	b.announceSettings(ctx, changed)
+	return err
+}
+
+// announceSettings tells the name servers of a change that concerns them.
+func (b *Broker) announceSettings(ctx context.Context, changed remoting.Fields) {
 	if _, ok := changed.Get("brokerPermission"); ok {
 		b.registrar.permissions.Add(1)
 		b.registrar.update(ctx)
 	}
-	return err
 }
 
 // A refusal is an error of changeSettings that the request has caused.
@@ -135,8 +157,8 @@ func (b *Broker) changeSettings(request remoting.Fields) (changed remoting.Field
 	if changed, err = t.Change(request); err != nil {
 		return nil, refusal{err}
 	}
-	if _, ok := b.topics.Get(metadata.TemplateTopic); !ok && cfg.AutoCreateTopic && !b.config().AutoCreateTopic {
-		return nil, refusal{fmt.Errorf("without the topic %s, autoCreateTopicEnable %w", metadata.TemplateTopic, settings.ErrNotLive)}
+	if err := b.checkTemplate(cfg); err != nil {
+		return nil, refusal{err}
 	}
 	if err := errors.Join(cfg.Validate(), store.Validate()); err != nil {
 		return nil, refusal{fmt.Errorf("%s: %w", settings.Join(changed), err)}
@@ -144,11 +166,23 @@ func (b *Broker) changeSettings(request remoting.Fields) (changed remoting.Field
 	if err := b.keeper.Keep(changed); err != nil {
 		return nil, err
 	}
+	return changed, b.putInForce(store, cfg)
+}
+
+// checkTemplate refuses to switch the creation of topics on without their template.
+func (b *Broker) checkTemplate(cfg *Config) error {
+	if _, ok := b.topics.Get(metadata.TemplateTopic); !ok && cfg.AutoCreateTopic && !b.config().AutoCreateTopic {
+		return fmt.Errorf("without the topic %s, autoCreateTopicEnable %w", metadata.TemplateTopic, settings.ErrNotLive)
+	}
+	return nil
+}
+
+func (b *Broker) putInForce(store *gantry.Options, cfg *Config) error {
 	if err := b.store.Tune(store.Tuning()); err != nil {
-		return nil, err
+		return err
 	}
 	b.setConfig(cfg)
-	return changed, nil
+	return nil
 }
 
 // getConfig answers 26 GET_BROKER_CONFIG.

@@ -165,7 +165,7 @@ func TestLoad(t *testing.T) {
 	if err != nil || o.Dir != "/s" || o.Store.Flush != gantry.FlushSync || !strings.Contains(strings.Join(notes, "\n"), "did you mean deleteWhen?") {
 		t.Errorf("%q, %v, %+v", notes, err, o)
 	}
-	for _, bad := range []string{"aclEnable=true", "brokerId=1", "deleteWhen=25", "brokerName="} {
+	for _, bad := range []string{"indexRocksDBEnable=true", "brokerId=1", "deleteWhen=25", "brokerName="} {
 		if _, err := o.Load(brokerConf(t, "traceOn=true\n"+bad)); err == nil {
 			t.Errorf("%s was accepted", bad)
 		}
@@ -216,7 +216,7 @@ func TestConfigRequests(t *testing.T) {
 		{"at the start only, queues", "defaultTopicQueueNums=3", remoting.CodeNoPermission, "takes effect at the start"},
 		{"black list", "brokerConfigPath=/x", remoting.CodeNoPermission, "Can not update config in black list."},
 		{"bad value", "transactionCheckMax=many", remoting.CodeInvalidParameter, "transactionCheckMax=many"},
-		{"not supported", "aclEnable=true", remoting.CodeInvalidParameter, "not supported"},
+		{"not supported", "indexRocksDBEnable=true", remoting.CodeInvalidParameter, "not supported"},
 		{"all or nothing", "transactionCheckMax=7\nbrokerPermission=77", remoting.CodeInvalidParameter, "brokerPermission"},
 		{"control characters", "regionId=a\\u0001b", remoting.CodeInvalidParameter, "control"},
 	} {

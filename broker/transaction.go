@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 
+	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/handler"
 	"github.com/gantrymq/gantry/internal/ops"
 	"github.com/gantrymq/gantry/message"
@@ -45,6 +46,12 @@ func (b *Broker) findProducer(group string) func(ops.Check) error {
 	}
 	return func(check ops.Check) error {
 		body, res := check.Message, check.Half
+		// Any user can join a producer group, and the question contains the message.
+		if conn, ok := producer.Conn.(*remoting.Conn); ok {
+			if err := b.access.CheckClient(conn, access.Topic(access.TopicOf(&body), access.Pub)); err != nil {
+				return err
+			}
+		}
 		enc := message.Encoder{MaxMessageSize: len(body.Body)}
 		rec, err := enc.Append(nil, &body)
 		if err != nil {

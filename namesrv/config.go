@@ -64,6 +64,19 @@ func (s *Server) updateConfig(_ context.Context, _ *remoting.Conn, req *remoting
 	return handler.Success(), nil
 }
 
+// ReloadSettings reads Options.ConfigFile again and applies the edited lines of
+// settings that change at run time. If a line is invalid, nothing changes.
+func (s *Server) ReloadSettings() error {
+	s.configMu.Lock()
+	defer s.configMu.Unlock()
+	opts, defaults := *s.options.Load(), Options{}.withDefaults()
+	_, err := s.keeper.Reload(opts.target(), defaults.target(), func() error {
+		s.options.Store(&opts)
+		return nil
+	})
+	return err
+}
+
 // getConfig answers 319 GET_NAMESRV_CONFIG.
 func (s *Server) getConfig(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
 	resp := handler.Success()

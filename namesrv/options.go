@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -38,6 +39,14 @@ type Options struct {
 	// BlackList names settings that may not change at run time, separated by
 	// semicolons (upstream: configBlackList).
 	BlackList string
+
+	// Access decides which requests are served. ClusterName is the cluster that its
+	// policies name; "" means DefaultCluster. Users are kept in Dir.
+	Access      AccessConfig
+	ClusterName string
+	// Control is the access control of a process with several servers; only this
+	// module can set it. nil: the server opens and watches its own.
+	Control *access.Control
 
 	Logger *slog.Logger // nil: discard
 	FS     vfs.FS       // nil: the operating system

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -44,7 +45,8 @@ func newProductEnv(opts *Options) *productEnv {
 		opts.Logger.Warn("clusterTest looks up no topics: set " + productAddrEnv + " to the name servers of production")
 		return nil
 	}
-	return &productEnv{addrs, remoting.NewClient(remoting.ClientOptions{}), productTimeout, opts.Logger}
+	signed := remoting.Options{Sign: access.Own(opts.Access, nil).Sign}
+	return &productEnv{addrs, remoting.NewClient(remoting.ClientOptions{Options: signed}), productTimeout, opts.Logger}
 }
 
 // route asks all name servers at once, so that one that hangs delays no route,

@@ -235,7 +235,7 @@ func commonProperties(want, got string) string {
 	}
 	for i := range ours {
 		switch ours[i].Name {
-		case "kvConfigPath", "listenPort", "bindAddress", "deleteTopicWithBrokerRegistration":
+		case "kvConfigPath", "rocketmqHome", "listenPort", "bindAddress", "deleteTopicWithBrokerRegistration":
 			continue
 		}
 		if v, ok := theirs.Get(ours[i].Name); ok {

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/handler"
 	"github.com/gantrymq/gantry/internal/settings"
@@ -23,7 +24,8 @@ type Server struct {
 	started time.Time
 	routes  *routeTable
 	kv      *kvConfig
-	product *productEnv // nil: unknown topics are not looked up elsewhere
+	product *productEnv     // nil: unknown topics are not looked up elsewhere
+	access  *access.Control // nil: off
 	server  *remoting.Server
 	addr    netip.AddrPort
 
@@ -68,6 +70,9 @@ func Start(ctx context.Context, opts Options) (*Server, error) {
 		}
 	})
 	s.running.Go(func() { base.Every(s.stop, opts.ScanNotActiveBrokerInterval, s.expire) })
+	if opts.Control == nil {
+		s.running.Go(func() { s.access.Watch(s.stop) })
+	}
 	s.log.Info("name server started", "addr", s.addr, "kvConfig", s.kv.path)
 	return s, nil
 }
@@ -97,13 +102,19 @@ func newServer(opts Options) (*Server, error) {
 		return nil, fmt.Errorf("name server: %w", err)
 	}
 	s.options.Store(&opts)
+	if s.access, err = openAccess(&opts); err != nil {
+		return nil, fmt.Errorf("name server: %w", err)
+	}
 	mux := s.mux()
+	if s.access != nil {
+		s.access.Handle(mux, "namesrv", opts.Listen)
+	}
 	for _, code := range mux.Codes() {
 		s.requests[code] = new(atomic.Uint64)
 	}
 	ro := opts.remoting(mux)
 	ro.OnClose = func(c *remoting.Conn, _ error) { s.routes.ownerGone(c) }
-	ro.Observe = s.observe
+	ro.Observe, ro.Admit = s.observe, s.access.Admit(nil)
 	if s.server, err = remoting.NewServer(ro); err != nil {
 		return nil, fmt.Errorf("name server: %w", err)
 	}

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -11,6 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/gantrymq/gantry/internal/access"
+	"github.com/gantrymq/gantry/internal/certs"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/settings"
 )
@@ -24,11 +25,16 @@ type clientFlags struct {
 	tls        bool
 	ca         string
 	skipVerify bool
+
+	certificate, key string
+	keys             access.Credentials
+	keysFile         string
 }
 
 func (f *clientFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.namesrv, "namesrv", "", "name servers, `ADDR[;ADDR]` (default: "+namesrvEnv+" in the environment, else "+defaultNamesrvListen+")")
 	f.addTLS(cmd, "use TLS")
+	f.addIdentity(cmd)
 }
 
 // addTLS adds the flags of tlsConfig; use says what for.
@@ -51,6 +57,9 @@ func (a *app) connect(f *clientFlags) (*client.Client, error) {
 	}
 	o := client.Options{Logger: a.logger(slog.LevelWarn)}
 	if o.TLS, err = f.tlsConfig(); err != nil {
+		return nil, err
+	}
+	if o.Credentials, err = f.credentials(); err != nil {
 		return nil, err
 	}
 	addr, from := defaultNamesrvListen, ""
@@ -78,21 +87,27 @@ func unanswered(err error) error {
 	return failed(err)
 }
 
+func (f *clientFlags) usesTLS() bool {
+	return f.tls || f.ca != "" || f.skipVerify || f.certificate != ""
+}
+
 func (f *clientFlags) tlsConfig() (*tls.Config, error) {
-	if !f.tls && f.ca == "" && !f.skipVerify {
-		return nil, nil
+	source, err := loadCertificates(certs.Files{Cert: f.certificate, Key: f.key, ServerCA: f.ca})
+	if err != nil || !f.usesTLS() {
+		return nil, err
 	}
-	c := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: f.skipVerify}
-	if f.ca == "" {
-		return c, nil
+	return source.Client(f.skipVerify), nil
+}
+
+func loadCertificates(files certs.Files) (*certs.Source, error) {
+	if (files.Cert == "") != (files.Key == "") {
+		return nil, usagef("--tls-cert and --tls-key go together")
 	}
-	pem, err := readPEM(f.ca)
-	if err != nil {
-		return nil, failed(fmt.Errorf("--tls-ca: %w", err))
+	source, err := certs.Load(files)
+	if e, ok := errors.AsType[*os.PathError](err); ok {
+		flags := map[string]string{files.Cert: "--tls-cert", files.Key: "--tls-key", files.ServerCA: "--tls-ca"}
+		flags[files.ClientCA] = "--tls-client-ca" // also the default of --tls-ca
+		err = fmt.Errorf("%s: %w", flags[e.Path], err)
 	}
-	c.RootCAs = x509.NewCertPool()
-	if !c.RootCAs.AppendCertsFromPEM(pem) {
-		return nil, failed(fmt.Errorf("--tls-ca %s: no certificate in it", f.ca))
-	}
-	return c, nil
+	return source, failed(err)
 }

@@ -79,8 +79,8 @@ func (a *app) controllerSettings(o *serverOptions, f *serverFlags, src *settings
 		}
 	}
 	o.controller = c
-	c.Client.TLS, err = f.client.tlsConfig()
-	return errors.Join(err, c.Validate())
+	c.Client.TLS = conns.clientTLS
+	return c.Validate()
 }
 
 func (f *controllerFlags) given() bool { return f.on || f.listen != "" }

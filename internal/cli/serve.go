@@ -48,13 +48,13 @@ type serverFlags struct {
 	controller controllerFlags
 
 	data, listen, namesrvListen, advertise, namesrv string
-	certificate, key                                string
+	certificate, key, clientCA                      string
 	tlsRequired                                     bool
 	proxy                                           string
 	proxyFrom                                       []string
 	http                                            string
 	pprof                                           bool
-	client                                          clientFlags // of connections to name servers
+	client                                          clientFlags // of connections to other servers
 }
 
 func (f *serverFlags) brokerFlags() {
@@ -62,6 +62,7 @@ func (f *serverFlags) brokerFlags() {
 	fl.StringVar(&f.data, "data", defaultData, "the `directory` of the store, made if need be")
 	fl.StringVar(&f.listen, "listen", defaultListen, "the broker's `address`; two ports below it is the VIP channel")
 	fl.StringVar(&f.advertise, "advertise", "", "the `host` that clients are told to connect to (default: that of --listen)")
+	f.client.addTLS(f.cmd, "connect to other servers by TLS")
 	_ = f.cmd.MarkFlagDirname("data") // the flag exists
 }
 
@@ -71,6 +72,7 @@ func (f *serverFlags) commonFlags() {
 	fl.StringVar(&f.certificate, "tls-cert", "", "serve TLS beside plain connections, with the certificate in this PEM `file`")
 	fl.StringVar(&f.key, "tls-key", "", "its key, a PEM `file`")
 	fl.BoolVar(&f.tlsRequired, "tls-required", false, "close connections without TLS")
+	fl.StringVar(&f.clientCA, "tls-client-ca", "", "require TLS with a client certificate of an authority in this PEM `file`")
 	fl.StringVar(&f.proxy, "proxy-protocol", "off", "PROXY preambles of a load balancer: off, optional or required")
 	fl.StringSliceVar(&f.proxyFrom, "proxy-from", nil, "`networks` whose preambles are believed, 10.0.0.0/8 for instance (default: all)")
 	fl.StringVar(&f.http, "http", "", "the `address` of an HTTP port with /metrics, /healthz and /readyz (default: none)")
@@ -84,13 +86,14 @@ func (a *app) serve() *cobra.Command {
 		Short: "Run name server and broker in one process",
 		Long: `Runs a name server and a broker for unmodified RocketMQ clients. One line on the
 standard output says when both are ready, and where; with --json it is an object,
-and so is each line of the log. SIGTERM or Ctrl-C stops them cleanly.
+and so is each line of the log. SIGTERM or Ctrl-C stops them cleanly. SIGHUP
+reloads run-time settings, ACL files and certificates.
 
-Nothing asks for a password, so both listen on this machine only. To open them to
-others: --listen 0.0.0.0:10911 --namesrv-listen 0.0.0.0:9876 --advertise HOST.
+Access control is off by default, so both listen on this machine only. To open them
+to others: --listen 0.0.0.0:10911 --namesrv-listen 0.0.0.0:9876 --advertise HOST.
 
-The broker registers without TLS and without a PROXY preamble. So the name server
-beside it takes such connections too, whatever is required of the broker's.`,
+The broker registers without a PROXY preamble and, unless --tls or --tls-client-ca is
+given, without TLS. So the name server beside it takes such connections too.`,
 		Example: "  gantry serve\n  gantry serve --data /var/lib/gantry --config broker.conf --http 127.0.0.1:5557",
 		Args:    cobra.NoArgs,
 	}}
@@ -113,6 +116,7 @@ stops it cleanly.`,
 		Args:    cobra.NoArgs,
 	}}
 	fl := f.cmd.Flags()
+	f.client.addTLS(f.cmd, "let the controller connect to other servers by TLS")
 	fl.StringVar(&f.data, "data", defaultData, "the `directory` of the KV configuration, made if need be")
 	fl.StringVar(&f.namesrvListen, "listen", defaultNamesrvListen, "the `address` to listen on")
 	f.innerControllerFlags("run a controller too")
@@ -137,7 +141,6 @@ Brokers of one cluster need names of their own: --set brokerName=broker-b.`,
 	}}
 	f.brokerFlags()
 	f.cmd.Flags().StringVar(&f.namesrv, "namesrv", "", "name servers, `ADDR[;ADDR]`")
-	f.client.addTLS(f.cmd, "connect to name servers by TLS")
 	f.commonFlags()
 	f.cmd.RunE = run(func(ctx context.Context, _ []string) error { return a.runServers(ctx, f, false, true) })
 	return f.cmd
@@ -167,6 +170,8 @@ type servers struct {
 
 // runServers runs a name server, a broker or both until ctx ends.
 func (a *app) runServers(ctx context.Context, f *serverFlags, names, withBroker bool) error {
+	reloads := catchHangups()
+	defer reloads.stop()
 	o, err := a.serverOptions(f, names, withBroker)
 	if err != nil {
 		return failed(err)
@@ -178,6 +183,7 @@ func (a *app) runServers(ctx context.Context, f *serverFlags, names, withBroker 
 		err = a.explain(err, o)
 	} else {
 		s.phase.Store(int32(ready))
+		reloads.start(ctx, o, func(ctx context.Context) error { return s.reloadSettings(ctx, o) })
 		if err = a.printReady(&s, o); err == nil {
 			err = s.wait(ctx)
 		}

@@ -15,6 +15,8 @@ import (
 
 	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/broker"
+	"github.com/gantrymq/gantry/internal/access"
+	"github.com/gantrymq/gantry/internal/certs"
 	"github.com/gantrymq/gantry/internal/controller"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/namesrv"
@@ -29,7 +31,11 @@ type serverOptions struct {
 	pprof  bool
 	host   string // told to clients when the name server listens on all addresses
 
-	controller *controller.Options // nil: no controller
+	controller  *controller.Options // nil: no controller
+	log         *slog.Logger
+	conns       connectionOptions
+	access      *access.Control    // nil: off
+	credentials access.Credentials // of the process's own requests
 }
 
 // addressFlags names the flags that set the addresses of these servers.
@@ -64,6 +70,7 @@ func (a *app) serverOptions(f *serverFlags, names, withBroker bool) (*serverOpti
 	}
 	o := &serverOptions{pprof: f.pprof}
 	logger := a.serverLogger()
+	o.log, o.conns = logger, conns
 	o.http, err = f.httpAddress(src)
 	refused := []error{err}
 	if names {
@@ -71,8 +78,8 @@ func (a *app) serverOptions(f *serverFlags, names, withBroker bool) (*serverOpti
 			Listen: f.namesrvListen, ConfigFile: src.File, Overrides: src.Overrides, Logger: logger, FS: a.fs,
 			TLS: conns.tls, TLSRequired: conns.tlsRequired, Proxy: conns.proxy, TrustedProxies: conns.trusted,
 		}
-		if withBroker { // the broker registers without TLS and without a preamble
-			o.names.TLSRequired = false
+		if withBroker { // the broker registers without a preamble, and by TLS only if asked to
+			o.names.TLSRequired = conns.tlsRequired && conns.clientTLS != nil
 			if conns.proxy == remoting.ProxyRequired {
 				o.names.Proxy = remoting.ProxyOptional
 			}
@@ -84,9 +91,7 @@ func (a *app) serverOptions(f *serverFlags, names, withBroker bool) (*serverOpti
 			Dir: f.data, Config: broker.NewConfig(), ConfigFile: src.File, Overrides: src.Overrides, Logger: logger, FS: a.fs,
 			TLS: conns.tls, TLSRequired: conns.tlsRequired, Proxy: conns.proxy, TrustedProxies: conns.trusted,
 		}
-		if o.broker.ClientTLS, err = f.client.tlsConfig(); err != nil {
-			return nil, err
-		}
+		o.broker.ClientTLS = conns.clientTLS
 		refused = append(refused, a.brokerSettings(o.broker, src))
 	}
 	refused = append(refused, a.controllerSettings(o, f, src, conns))
@@ -102,8 +107,9 @@ func (a *app) serverOptions(f *serverFlags, names, withBroker bool) (*serverOpti
 	if withBroker {
 		a.noteUnreachable(o.broker.Config)
 	}
+	err = a.openAccess(o, src)
 	a.noteSettings(src)
-	return o, nil
+	return o, err
 }
 
 // serverLogger returns a logger that, unlike a command's, prints times.
@@ -273,7 +279,9 @@ func advertised(listen string) (string, error) {
 
 // connectionOptions are what the flags about TLS and PROXY preambles say.
 type connectionOptions struct {
-	tls         *tls.Config
+	certs       *certs.Source // of the two configurations
+	tls         *tls.Config   // nil: no certificate
+	clientTLS   *tls.Config   // nil: plain connections to other servers
 	tlsRequired bool
 	proxy       remoting.ProxyMode
 	trusted     []netip.Prefix
@@ -281,7 +289,7 @@ type connectionOptions struct {
 
 func (f *serverFlags) connections() (connectionOptions, error) {
 	modes := map[string]remoting.ProxyMode{"off": remoting.ProxyOff, "optional": remoting.ProxyOptional, "required": remoting.ProxyRequired}
-	c := connectionOptions{tlsRequired: f.tlsRequired}
+	c := connectionOptions{tlsRequired: f.tlsRequired || f.clientCA != ""}
 	var ok bool
 	if c.proxy, ok = modes[f.proxy]; !ok {
 		return c, usagef("--proxy-protocol %s: want off, optional or required", f.proxy)
@@ -293,29 +301,32 @@ func (f *serverFlags) connections() (connectionOptions, error) {
 		}
 		c.trusted = append(c.trusted, p.Masked())
 	}
-	switch {
-	case len(f.proxyFrom) > 0 && c.proxy == remoting.ProxyOff:
+	if len(f.proxyFrom) > 0 && c.proxy == remoting.ProxyOff {
 		return c, usagef("--proxy-from wants --proxy-protocol optional or required")
-	case (f.certificate == "") != (f.key == ""):
-		return c, usagef("--tls-cert and --tls-key go together")
-	case f.certificate == "" && f.tlsRequired:
-		return c, usagef("--tls-required wants --tls-cert and --tls-key")
-	case f.certificate == "":
-		return c, nil
 	}
-	cert, err := loadKeyPair(f.certificate, f.key)
-	if err != nil {
-		return c, failed(fmt.Errorf("TLS certificate: %w", err))
-	}
-	c.tls = &tls.Config{Certificates: []tls.Certificate{cert}, MinVersion: tls.VersionTLS12}
-	return c, nil
+	err := f.loadTLS(&c)
+	return c, err
 }
 
-func loadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
-	cert, certErr := readPEM(certFile)
-	key, keyErr := readPEM(keyFile)
-	if err := cmp.Or(certErr, keyErr); err != nil {
-		return tls.Certificate{}, err
+func (f *serverFlags) loadTLS(c *connectionOptions) (err error) {
+	// Under "serve" the broker is a client of the name server beside it.
+	both := f.cmd.Name() == "serve"
+	switch {
+	case f.certificate != "" || f.key != "":
+	case f.tlsRequired:
+		return usagef("--tls-required wants --tls-cert and --tls-key")
+	case f.clientCA != "":
+		return usagef("--tls-client-ca wants --tls-cert and --tls-key")
+	case both && f.client.usesTLS():
+		return usagef("--tls wants --tls-cert and --tls-key, for the name server of this process")
 	}
-	return tls.X509KeyPair(cert, key)
+	files := certs.Files{Cert: f.certificate, Key: f.key, ClientCA: f.clientCA, ServerCA: cmp.Or(f.client.ca, f.clientCA)}
+	if c.certs, err = loadCertificates(files); err != nil {
+		return err
+	}
+	c.tls = c.certs.Server()
+	if f.client.usesTLS() || both && f.clientCA != "" {
+		c.clientTLS = c.certs.Client(f.client.skipVerify)
+	}
+	return nil
 }

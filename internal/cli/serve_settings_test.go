@@ -101,7 +101,7 @@ serverWorkerThreads=8
 	if !strings.Contains(got.stderr, "gantry: --set: not used here: brokerName\n") {
 		t.Errorf("%s", got.stderr)
 	}
-	if want := "gantry: " + file + ": not used here: rocketmqHome, serverWorkerThreads\n"; !strings.Contains(got.stderr, want) || !strings.Contains(got.stderr, "/kv/kvConfig.json") {
+	if want := "gantry: " + file + ": not used here: serverWorkerThreads\n"; !strings.Contains(got.stderr, want) || !strings.Contains(got.stderr, "/kv/kvConfig.json") {
 		t.Errorf("%s", got.stderr)
 	}
 }
@@ -142,8 +142,8 @@ func TestRefusedSettings(t *testing.T) {
 		})
 	}
 	t.Run("all are named", func(t *testing.T) {
-		_, _, err := serveOptions(t, "--config", writeFile(t, "b.conf", "aclEnable=true\nstoreType=defaultRocksDB\nindexRocksDBEnable=true\n"))
-		for _, name := range []string{"aclEnable=true", "storeType=defaultRocksDB", "indexRocksDBEnable=true"} {
+		_, _, err := serveOptions(t, "--config", writeFile(t, "b.conf", "transRocksDBEnable=true\nstoreType=defaultRocksDB\nindexRocksDBEnable=true\n"))
+		for _, name := range []string{"transRocksDBEnable=true", "storeType=defaultRocksDB", "indexRocksDBEnable=true"} {
 			if err == nil || !strings.Contains(err.Error(), name) {
 				t.Errorf("no %s in: %v", name, err)
 			}

@@ -1,10 +1,6 @@
 package cli
 
 import (
-	"bytes"
-	"os"
-
-	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/settings"
 )
 
@@ -41,15 +37,4 @@ func (a *app) refuseUnusedSet(src *settings.Source, reason string) error {
 		reason += "; " + hint
 	}
 	return usagef("--set %s: %s", name, reason)
-}
-
-// readPEM reads a certificate or key, and removes what editors add and package
-// pem rejects: a byte order mark, CR as a line end, indentation.
-func readPEM(name string) ([]byte, error) {
-	data, err := os.ReadFile(name)
-	var clean []byte
-	for line := range bytes.FieldsFuncSeq(base.CleanText(data), func(c rune) bool { return c == '\r' || c == '\n' }) {
-		clean = append(append(clean, bytes.TrimSpace(line)...), '\n')
-	}
-	return clean, err
 }

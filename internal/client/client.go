@@ -222,10 +222,7 @@ func (c *Client) call(ctx context.Context, addr string, req *remoting.Command, t
 
 // sign returns req with the client's signature, if it has credentials.
 func (c *Client) sign(req *remoting.Command) *remoting.Command {
-	if c.opts.Credentials.AccessKey != "" {
-		req = c.opts.Credentials.sign(req)
-	}
-	return req
+	return c.opts.Credentials.Sign(req)
 }
 
 // state returns what is remembered of a connection.

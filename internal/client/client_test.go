@@ -144,13 +144,13 @@ func TestSignature(t *testing.T) {
 	cr := Credentials{AccessKey: "ak", SecretKey: "sk"}
 	req := &remoting.Command{Code: 14, Ext: remoting.Fields{{Name: "topic", Value: "T"}, {Name: "queueId", Value: "0"}, {Name: "consumerGroup", Value: "CG"}}, Body: []byte("BODY")}
 	for range 2 { // a request that was signed before
-		req = cr.sign(req)
+		req = cr.Sign(req)
 		if got := req.Ext.Value("Signature"); got != "AQrQONzZqoGX2Em2En38U7vUqXc=" || req.Ext.Value("AccessKey") != "ak" {
 			t.Errorf("got %q, %v", got, req.Ext)
 		}
 	}
 	cr.SecurityToken = "token"
-	if got := cr.sign(req); got.Ext.Value("SecurityToken") != "token" || got.Ext.Value("Signature") == req.Ext.Value("Signature") {
+	if got := cr.Sign(req); got.Ext.Value("SecurityToken") != "token" || got.Ext.Value("Signature") == req.Ext.Value("Signature") {
 		t.Errorf("got %v", got.Ext)
 	}
 	if _, ok := req.Ext.Get("SecurityToken"); ok {

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/base"
 )
 
@@ -107,3 +108,6 @@ func localIP() netip.Addr {
 	}
 	return found
 }
+
+// Credentials are the keys that requests are signed with.
+type Credentials = access.Credentials

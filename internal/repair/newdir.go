@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"strings"
 	"sync"
 
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -99,6 +100,9 @@ func (d *newDir) open(rel string) (vfs.File, error) {
 			return nil, err
 		}
 		d.dirs[dir] = true
+	}
+	if strings.HasPrefix(rel, "config/users") || strings.HasPrefix(rel, "config/acls") { // passwords and rights
+		return vfs.Private(d.fs).Create(name)
 	}
 	return d.fs.Create(name)
 }

@@ -34,7 +34,8 @@ type Keeper struct {
 	Dir        string // on FS; "": the server stores nothing
 	Log        *slog.Logger
 
-	started  remoting.Fields // before Restore
+	started  remoting.Fields   // before Restore
+	inFile   map[string]string // the lines in force; nil if the file cannot be read again
 	changes  map[string]change
 	outdated bool // changedSettings.json has entries that changes lacks
 }
@@ -59,16 +60,20 @@ const (
 
 func (k *Keeper) path() string { return filepath.Join(k.Dir, "changedSettings.json") }
 
-// origins returns the origin of each setting for a start like this one.
-func (k *Keeper) origins() map[string]origin {
-	// A pipe cannot be read again. Like a file that has become unreadable, it
-	// leaves the values of the options, which were read from it.
-	var inFile map[string]string
+// readConfigFile returns the lines of ConfigFile. It returns nil for an unreadable
+// file and for a pipe, which cannot be read again.
+func (k *Keeper) readConfigFile() map[string]string {
 	if info, err := os.Stat(k.ConfigFile); err == nil && info.Mode().IsRegular() {
 		if f, err := readFile(k.ConfigFile); err == nil {
-			inFile = f.values()
+			return f.values()
 		}
 	}
+	return nil
+}
+
+// origins returns the origin of each setting for a start like this one.
+func (k *Keeper) origins() map[string]origin {
+	inFile := k.readConfigFile() // if nil, the options stand for the file that they were read from
 	origins := make(map[string]origin)
 	for name, value := range k.started.All() {
 		switch text, ok := inFile[name]; {
@@ -87,7 +92,7 @@ func (k *Keeper) origins() map[string]origin {
 // options of a starting server. It writes nothing. A damaged file is an error:
 // without it the server might delete messages early, or stop syncing.
 func (k *Keeper) Restore(t Target) error {
-	k.started = t.Show()
+	k.started, k.inFile = t.Show(), k.readConfigFile()
 	if k.Dir == "" {
 		return nil
 	}
@@ -174,6 +179,9 @@ func (k *Keeper) write(changed remoting.Fields) (file string, err error) {
 	}
 	if k.ConfigFile != "" && (k.Dir == "" || !slices.ContainsFunc(changed, beatsFile)) {
 		if err = rewriteFile(k.ConfigFile, changed); err == nil {
+			if k.inFile != nil {
+				maps.Insert(k.inFile, changed.All())
+			}
 			return k.ConfigFile, nil
 		}
 		k.Log.Warn("the configuration file cannot be rewritten", "file", k.ConfigFile, "err", err)

@@ -27,6 +27,7 @@ type kind struct {
 	checkedOnly bool // the text is parsed, but another setting decides the field
 	untrimmed   bool // Java does not remove blanks behind the value
 	isPath      bool // ~ and ${…} are replaced
+	verbatim    bool // the text is not examined for variables and traps, nor quoted in a message
 
 	// A setting without a choice has this value, for this reason.
 	value, reason string
@@ -47,6 +48,20 @@ func (k kind) with(also func(owner reflect.Value, text string)) kind {
 var text = kind{
 	parse: func(v reflect.Value, s string) error { v.SetString(s); return nil },
 	show:  reflect.Value.String,
+}
+
+var verbatim = kind{parse: text.parse, show: text.show, verbatim: true}
+
+// secret is a text with a password. Only whether it is set is shown.
+var secret = kind{
+	parse: text.parse,
+	show: func(v reflect.Value) string {
+		if v.String() == "" {
+			return ""
+		}
+		return "******"
+	},
+	verbatim: true,
 }
 
 // label is a short, printable text.

@@ -73,6 +73,9 @@ func (src *Source) apply(s slot, value, dir string) error {
 	if readOnly := s.owner.FieldByName("ReadOnly"); s.kind.reason == noReplication && readOnly.IsValid() && readOnly.Bool() {
 		return nil
 	}
+	if s.kind.verbatim {
+		return s.set(value)
+	}
 	if !s.kind.isPath && strings.Contains(value, "${") && !slices.Contains(labels, s.name) {
 		return badValue(s.name, value, errPlaceholder)
 	}

@@ -18,10 +18,11 @@ type Owner string
 
 // The owners, and the types that hold their settings.
 const (
-	Store      Owner = "store"       // gantry.Options
-	Broker     Owner = "broker"      // broker.Config
-	NameServer Owner = "name server" // namesrv.Options
-	Controller Owner = "controller"  // controller.Options
+	Store      Owner = "store"          // gantry.Options
+	Broker     Owner = "broker"         // broker.Config
+	NameServer Owner = "name server"    // namesrv.Options
+	Controller Owner = "controller"     // controller.Options
+	Access     Owner = "access control" // access.Config, the field Access of a server's options
 )
 
 // mode says when a setting can be given a value.
@@ -65,7 +66,6 @@ const (
 	maxInt = math.MaxInt32 // most numbers are ints in Java
 
 	noReplication = "replication is not supported"
-	noAccessRules = "access control is not supported"
 	noRocksDB     = "RocksDB is not supported"
 	noContainer   = "broker containers are not supported"
 	noLookup      = "looking name servers up is not supported; list them in " + NameServers
@@ -178,9 +178,6 @@ var table = map[Owner][]setting{
 		{"useTLS", shownOnly, "", boolean},
 		{"filterServerNums", shownOnly, "", only("0", "filter servers are not supported")},
 
-		{"aclEnable", fixed, "", only("false", noAccessRules)},
-		{"authenticationEnabled", fixed, "", only("false", noAccessRules)},
-		{"authorizationEnabled", fixed, "", only("false", noAccessRules)},
 		{"enableControllerMode", fixed, "", only("false", noReplication)},
 		{"enableSlaveActingMaster", fixed, "", only("false", noReplication)},
 		{"enableRemoteEscape", fixed, "", only("false", noReplication)},
@@ -197,6 +194,24 @@ var table = map[Owner][]setting{
 		{"isBrokerContainer", fixed, "", only("false", noContainer)},
 		{"isInBrokerContainer", fixed, "", only("false", noContainer)},
 	},
+	Access: {
+		{"aclEnable", atStart, "ACL", boolean},
+		{"rocketmqHome", atStart, "Home", verbatim},
+		{"aclFile", atStart, "ACLFile", text},
+		{"aclStrictWhiteList", atStart, "StrictWhiteList", boolean},
+		{"authenticationEnabled", atStart, "Authentication", boolean},
+		{"authorizationEnabled", atStart, "Authorization", boolean},
+		{"authenticationWhitelist", atStart, "AuthenticationWhitelist", verbatim},
+		{"authorizationWhitelist", atStart, "AuthorizationWhitelist", verbatim},
+		{"initAuthenticationUser", atStart, "InitUser", secret},
+		{"innerClientAuthenticationCredentials", atStart, "InnerCredentials", secret},
+		{"migrateAuthFromV1Enabled", atStart, "Migrate", boolean},
+		{"authenticationProvider", atStart, "AuthenticationProvider", verbatim},
+		{"authenticationMetadataProvider", atStart, "AuthenticationMetadataProvider", verbatim},
+		{"authorizationProvider", atStart, "AuthorizationProvider", verbatim},
+		{"authorizationMetadataProvider", atStart, "AuthorizationMetadataProvider", verbatim},
+		{"namesrvAclEnable", atStart, "NameServer", boolean},
+	},
 	NameServer: {
 		{"bindAddress", atStart, "Listen", listenHost},
 		{"listenPort", atStart, "Listen", listenPort},
@@ -204,6 +219,7 @@ var table = map[Owner][]setting{
 		{"scanNotActiveBrokerInterval", atStart, "ScanNotActiveBrokerInterval", duration(time.Millisecond, 1, 3600*1000)},
 		{KVConfigPath, atStart, "", path},
 		{BlackList, atStart, "BlackList", text},
+		{"brokerClusterName", atStart, "ClusterName", text},
 		{"clusterTest", atStart, "ClusterTest", boolean},
 		{"orderMessageEnable", live, "OrderMessageEnable", boolean},
 		{"returnOrderTopicConfigToBroker", live, "DisableReturnOrderTopicConfig", negated},
@@ -229,7 +245,7 @@ var table = map[Owner][]setting{
 }
 
 // owners lists the keys of table in a fixed order.
-var owners = []Owner{Store, Broker, NameServer, Controller}
+var owners = []Owner{Store, Broker, NameServer, Controller, Access}
 
 // alwaysBlackListed are names that no request may contain, whatever
 // configBlackList says.

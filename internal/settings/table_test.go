@@ -43,7 +43,7 @@ func defaults(t *testing.T) map[settings.Owner]remoting.Fields {
 	ofBroker := settings.Target{Store: new(store.Options()), Broker: new(broker.NewConfig()), Other: map[string]string{}}.Show()
 	ofBroker.Set("storePathCommitLog", "")
 	ofController := settings.Target{Controller: new(controller.Options), Other: map[string]string{}}.Show()
-	return map[settings.Owner]remoting.Fields{settings.Store: ofBroker, settings.Broker: ofBroker, settings.NameServer: ofNames, settings.Controller: ofController}
+	return map[settings.Owner]remoting.Fields{settings.Store: ofBroker, settings.Broker: ofBroker, settings.Access: ofBroker, settings.NameServer: ofNames, settings.Controller: ofController}
 }
 
 // Under the heading of each owner, docs/settings.md lists exactly its settings,
@@ -83,7 +83,7 @@ func TestLiveStoreSettingsAreTunable(t *testing.T) {
 
 func TestEveryConfigFieldHasASetting(t *testing.T) {
 	for f := range reflect.TypeFor[broker.Config]().Fields() {
-		if !slices.ContainsFunc(settings.Rows(settings.Broker), func(r settings.Row) bool { return r.Field == f.Name }) {
+		if f.Name != "Access" && !slices.ContainsFunc(settings.Rows(settings.Broker), func(r settings.Row) bool { return r.Field == f.Name }) {
 			t.Errorf("%s has none", f.Name)
 		}
 	}

@@ -23,7 +23,7 @@ var (
 // A Target is the options of one server or store, seen as settings.
 type Target struct {
 	// Pointers to the owners' options; nil for an owner that is absent.
-	Store, Broker, NameServer, Controller any
+	Store, Broker, NameServer, Controller, Access any
 	// Other has the values of settings without a field, for showing.
 	Other map[string]string
 }
@@ -36,7 +36,14 @@ type slot struct {
 
 // slots yields the settings of t in the order of the table, each name once.
 func (t Target) slots() iter.Seq[slot] {
-	options := map[Owner]any{Store: t.Store, Broker: t.Broker, NameServer: t.NameServer, Controller: t.Controller}
+	options := map[Owner]any{Store: t.Store, Broker: t.Broker, NameServer: t.NameServer, Controller: t.Controller, Access: t.Access}
+	for _, owner := range owners {
+		if o := options[owner]; o != nil && options[Access] == nil {
+			if field := reflect.ValueOf(o).Elem().FieldByName("Access"); field.IsValid() {
+				options[Access] = field.Addr().Interface()
+			}
+		}
+	}
 	return func(yield func(slot) bool) {
 		seen := make(map[string]bool)
 		for _, owner := range owners {
@@ -167,7 +174,7 @@ func (t Target) Change(request remoting.Fields) (changed remoting.Fields, err er
 		switch {
 		case err != nil:
 			return nil, err
-		case shown == before.Value(name):
+		case shown == before.Value(name) && !s.kind.verbatim:
 			continue
 		case s.mode != live:
 			return nil, fmt.Errorf("%s %w", name, ErrNotLive)

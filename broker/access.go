@@ -1,0 +1,51 @@
+package broker
+
+import (
+	"path/filepath"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/gantrymq/gantry/internal/access"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// AccessConfig holds the settings of access control; the zero value switches it off.
+// [Config.Set] sets them under RocketMQ's names, such as aclEnable.
+type AccessConfig = access.Config
+
+// openAccess reads accounts or users, unless the program has done so.
+func (b *Broker) openAccess() (err error) {
+	if b.access = b.opts.Control; b.access == nil {
+		b.access, err = access.Open(b.config().Access, access.Env{
+			Cluster: b.config().ClusterName, FS: b.opts.FS, Dir: filepath.Join(b.opts.Dir, "config"), ConfigFile: b.opts.ConfigFile, Log: b.log,
+		})
+	}
+	return err
+}
+
+// credentials are what the broker signs its requests to other servers with.
+func (b *Broker) credentials() access.Credentials { return access.Own(b.config().Access, b.access) }
+
+// clientOptions are the options of every connection to another server.
+func (b *Broker) clientOptions() remoting.Options {
+	return remoting.Options{Logger: b.log, TLS: b.opts.ClientTLS, Sign: b.credentials().Sign}
+}
+
+var (
+	descRefusals   = prometheus.NewDesc("gantry_access_refusals_total", "Requests that access control has refused.", []string{"reason"}, nil)
+	descStaleRules = prometheus.NewDesc("gantry_access_rules_stale", "1 while an invalid file leaves older access rules in force.", nil, nil)
+)
+
+func (c collector) access() {
+	if c.b.access == nil {
+		return
+	}
+	for reason, n := range c.b.access.Refusals() {
+		c.out <- prometheus.MustNewConstMetric(descRefusals, prometheus.CounterValue, float64(n), reason)
+	}
+	var stale float64
+	if c.b.access.Stale() {
+		stale = 1
+	}
+	c.plain(descStaleRules, prometheus.GaugeValue, stale)
+}

@@ -1,0 +1,90 @@
+package access
+
+import (
+	"fmt"
+
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// Bodies above largeBody bytes are decoded maxLargeBodies at a time, because one
+// may take remoting.MaxExpansion times its size.
+const (
+	largeBody      = 64 << 10
+	maxLargeBodies = 2
+)
+
+// MessageAt reads the message at a position of the commit log.
+type MessageAt func(message.PhysicalOffset) (message.Ext, error)
+
+// Admit returns the check for remoting.Options.Admit, or nil if access control is
+// off. messageAt is nil for a server without a store.
+func (c *Control) Admit(messageAt MessageAt) func(*remoting.Conn, *remoting.Command) error {
+	if c == nil {
+		return nil
+	}
+	return func(conn *remoting.Conn, cmd *remoting.Command) error {
+		caller, err := c.Authenticate(cmd, conn.RemoteAddr().Addr())
+		if err != nil {
+			return err
+		}
+		if !c.unchecked[cmd.Code] {
+			if err := (request{caller, cmd, messageAt}).check(); err != nil {
+				return err
+			}
+		}
+		c.peers.note(conn, caller, cmd.Code)
+		return nil
+	}
+}
+
+// A request is a command with what its rules need to decide.
+type request struct {
+	Caller
+	cmd       *remoting.Command
+	messageAt MessageAt
+}
+
+// CheckRequest checks a request that is made on the caller's behalf. If it refers
+// to a stored message, the topic of that message is left to be checked.
+func (c Caller) CheckRequest(cmd *remoting.Command) error { return request{c, cmd, nil}.check() }
+
+func (r request) check() error {
+	if r.mayDoAll() {
+		return nil
+	}
+	rules, ok := requests[r.cmd.Code]
+	if !ok || r.control == nil {
+		return administrator(r)
+	}
+	for _, rule := range rules {
+		if err := rule(r); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// HasRule reports whether the table of requests has a row for code. Any other
+// request is for administrators only.
+func HasRule(code int32) bool {
+	_, ok := requests[code]
+	return ok
+}
+
+func administrator(r request) error {
+	if r.who != nil && r.who.admin {
+		return nil
+	}
+	return r.deny(fmt.Sprintf("Need admin permission for request code=%d, but accessKey=%s is not", r.cmd.Code, shorten(r.cmd.Ext.Value(fieldAccessKey))))
+}
+
+// MayStoreReply reports whether a reply may be stored besides being delivered. Every
+// user may reply, so a reply must not be a way to write to any topic.
+func (c *Control) MayStoreReply(conn *remoting.Conn, cmd *remoting.Command) bool {
+	if c == nil || remoting.SendTopic(cmd) == c.env.Cluster+replySuffix {
+		return true
+	}
+	caller, err := c.Authenticate(cmd, conn.RemoteAddr().Addr())
+	return err == nil && (caller.mayDoAll() || caller.refusal(Topic(remoting.SendTopic(cmd), Pub)) == "")
+}

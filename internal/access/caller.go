@@ -1,0 +1,150 @@
+package access
+
+import (
+	"crypto/hmac"
+	"errors"
+	"net/netip"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// A Caller is the sender of one request, with the rights that it had then. The zero
+// Caller has none.
+type Caller struct {
+	control *Control
+	who     *principal // nil: anonymous
+	from    netip.Addr
+	proven  bool // the signature or password was right
+	exempt  bool // permissions are not checked
+}
+
+// A claim is what a client presents.
+type claim struct {
+	name   string
+	proves func(secret string) bool
+	from   netip.Addr
+
+	expired  bool // the proof is too old
+	optional bool // the settings ask for no proof
+	login    bool // no white address replaces the proof
+}
+
+func (c *Control) authenticate(cl claim) (Caller, error) {
+	r := c.rules.Load()
+	who := r.principals[cl.name]
+	if who == nil && cl.name == c.own.AccessKey {
+		who = c.self
+	}
+	caller := Caller{
+		control: c, who: who, from: cl.from.Unmap().WithZone(""),
+		exempt: c.cfg.hasUsers() && !c.cfg.Authorization,
+	}
+	white := r.white.contains(caller.from) || who != nil && who.white.contains(caller.from)
+	var why reason
+	switch {
+	case cl.name == "":
+		why = noCredentials
+	case who == nil:
+		why = unknownUser
+	case who.disabled:
+		why, caller.who = disabledUser, nil
+	case !cl.proves(who.secret):
+		why = badSignature
+	case cl.expired:
+		why = oldDate
+	case c.cfg.StrictWhiteList && !white && len(r.white)+len(who.white) > 0 && who != c.self:
+		why = badAddress
+	default:
+		caller.proven = true
+	}
+	if white && !c.cfg.StrictWhiteList && !cl.login {
+		caller.exempt = true
+	} else if !caller.proven && !cl.optional {
+		return Caller{}, c.refuse(why, strings.Replace(c.texts[why], "NAME", shorten(cl.name), 1), caller.from)
+	}
+	return caller, nil
+}
+
+// trustsNames reports whether authorization is on without authentication.
+func (c *Control) trustsNames() bool { return c.cfg.Authorization && !c.cfg.Authentication }
+
+// Authenticate identifies the sender of a remoting request.
+func (c *Control) Authenticate(cmd *remoting.Command, from netip.Addr) (Caller, error) {
+	if c == nil {
+		return Caller{exempt: true}, nil
+	}
+	caller, err := c.authenticate(claim{
+		name: cmd.Ext.Value(fieldAccessKey), from: from, optional: c.trustsNames() || c.unsigned[cmd.Code],
+		proves: func(secret string) bool { return isSigned(cmd, secret) },
+	})
+	if r, ok := errors.AsType[*refusal](err); ok && r.reason == badSignature && slices.ContainsFunc(cmd.Ext, isGarbled) {
+		r.text += " (a field has bytes that are not UTF-8; they change on the way, so the signature cannot match)"
+	}
+	return caller, err
+}
+
+func isGarbled(f remoting.Field) bool { return strings.ContainsRune(f.Value, utf8.RuneError) }
+
+// AuthenticateCall identifies the sender of a gRPC call by its metadata
+// authorization and x-mq-date-time.
+func (c *Control) AuthenticateCall(authorization, dateTime string, from netip.Addr) (Caller, error) {
+	if c == nil {
+		return Caller{exempt: true}, nil
+	}
+	name, sum := parseAuthorization(authorization)
+	return c.authenticate(claim{
+		name: name, from: from, optional: c.trustsNames(), expired: !isRecent(dateTime),
+		proves: func(secret string) bool { return hmac.Equal(sum, digest(secret, []byte(dateTime))) },
+	})
+}
+
+// Login identifies a person by name and password. A white address replaces neither
+// the password nor a permission.
+func (c *Control) Login(name, password string, from netip.Addr) (Caller, error) {
+	if c == nil {
+		return Caller{exempt: true}, nil
+	}
+	return c.authenticate(claim{
+		name: name, from: from, login: true,
+		proves: func(secret string) bool { return equal(password, secret) },
+	})
+}
+
+// Check returns a refusal for the first need that the caller has no permission for.
+func (c Caller) Check(needs ...Need) error {
+	if c.mayDoAll() {
+		return nil
+	}
+	for _, n := range needs {
+		if text := c.refusal(n); text != "" {
+			return c.deny(text)
+		}
+	}
+	return nil
+}
+
+func (c Caller) refusal(n Need) string {
+	if c.who == nil {
+		return "The request names no user that is enabled."
+	}
+	if n.kind == clusterKind {
+		n.name = c.control.env.Cluster
+	}
+	return c.who.rights.refusal(c.who, n, c.from)
+}
+
+func (c Caller) deny(text string) error {
+	if c.control == nil {
+		return &refusal{noPermission, text}
+	}
+	return c.control.refuse(noPermission, text, c.from)
+}
+
+func (c Caller) mayDoAll() bool { return c.exempt || c.who != nil && c.who.rights == nil }
+
+// isSuper reports whether the caller may see secrets and make super users. No white
+// list and no setting replaces the signature for that.
+func (c Caller) isSuper() bool { return c.proven && c.who.admin }

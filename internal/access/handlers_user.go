@@ -1,0 +1,158 @@
+package access
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/handler"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// UserInfo is a user in requests and answers.
+type UserInfo struct {
+	Password string `json:"password,omitempty"`
+	Status   string `json:"userStatus,omitempty"`
+	Type     string `json:"userType,omitempty"`
+	Name     string `json:"username"`
+}
+
+func (u *user) info(withPassword bool) UserInfo {
+	info := UserInfo{Name: u.Name, Status: statusNames[u.Status], Type: typeNames[u.Type]}
+	if withPassword {
+		info.Password = u.Password
+	}
+	return info
+}
+
+// update sets the members of the request's body that are not blank.
+func (u *user) update(r request) error {
+	var info UserInfo
+	if err := r.decodeBody(&info); err != nil {
+		return err
+	}
+	if !isBlank(info.Password) {
+		u.Password = info.Password
+	}
+	if !isBlank(info.Type) {
+		u.Type = typeNames.number(info.Type)
+	}
+	if !isBlank(info.Status) {
+		u.Status = statusNames.number(info.Status)
+	}
+	return u.validate()
+}
+
+// changingUsers makes an operation of a change to users or policies.
+func changingUsers(change func(request, users) error) operation {
+	return func(c *Control, r request) (*remoting.Command, error) {
+		c.changing.Lock()
+		defer c.changing.Unlock()
+		if err := c.changeUsersLocked(func(all users) error { return change(r, all) }); err != nil {
+			return nil, asAnswer(err)
+		}
+		r.logChange()
+		return handler.Success(), nil
+	}
+}
+
+// asAnswer gives a sentence the code NO_PERMISSION, which RocketMQ uses for invalid
+// users and policies.
+func asAnswer(err error) error {
+	if s, ok := errors.AsType[sentence](err); ok {
+		return &remoting.Error{Code: remoting.CodeNoPermission, Remark: string(s)}
+	}
+	return err
+}
+
+func (r request) username() (string, error) {
+	name := r.cmd.Ext.Value("username")
+	if isBlank(name) {
+		return "", remoting.Errorf(remoting.CodeInvalidParameter, "The username is blank")
+	}
+	return strings.Clone(name), nil
+}
+
+// checkOutranks keeps operators from taking over or locking out other administrators.
+func (r request) checkOutranks(u *user) error {
+	switch {
+	case r.isSuper():
+	case u.Type == superUser:
+		return r.deny("The super user can only be update by super user")
+	case slices.ContainsFunc(u.policies.entries(), coversCluster) && (!r.proven || r.who.name != u.Name):
+		return r.deny("A user with policies for * or Cluster can only be changed by a super user.")
+	}
+	return nil
+}
+
+func createUser(r request, all users) error {
+	name, err := r.username()
+	if err != nil {
+		return err
+	}
+	u := newUser(name, "", normalUser)
+	if err := u.update(r); err != nil {
+		return err
+	}
+	if u.Type == superUser && !r.isSuper() {
+		return remoting.Errorf(remoting.CodeSystemError, "The super user can only be create by super user")
+	}
+	if _, ok := all[name]; ok {
+		return sentence("The user is existed")
+	}
+	all[name] = u
+	return nil
+}
+
+func updateUser(r request, all users) error {
+	name, err := r.username()
+	if err != nil {
+		return err
+	}
+	u, ok := all[name]
+	if !ok {
+		return sentence("The user is not exist")
+	}
+	if err := r.checkOutranks(&u); err != nil {
+		return err
+	}
+	if err := u.update(r); err != nil {
+		return err
+	}
+	all[name] = u
+	return r.checkOutranks(&u)
+}
+
+func deleteUser(r request, all users) error {
+	name, err := r.username()
+	if err != nil {
+		return err
+	}
+	u := all[name]
+	delete(all, name)
+	return r.checkOutranks(&u)
+}
+
+func (c *Control) getUser(r request) (*remoting.Command, error) {
+	name, err := r.username()
+	u, ok := c.rules.Load().users[name]
+	if !ok {
+		return handler.Success(), err
+	}
+	return jsonResponse(u.info(r.isSuper()))
+}
+
+func (c *Control) listUsers(r request) (*remoting.Command, error) {
+	var list []UserInfo
+	for _, u := range c.rules.Load().users.sorted() {
+		if strings.Contains(u.Name, r.cmd.Ext.Value("filter")) {
+			list = append(list, u.info(r.isSuper()))
+		}
+	}
+	return listResponse(list)
+}
+
+func (all users) sorted() []user {
+	return slices.SortedFunc(maps.Values(all), func(a, b user) int { return strings.Compare(a.Name, b.Name) })
+}

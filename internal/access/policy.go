@@ -1,0 +1,217 @@
+package access
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+)
+
+// The types here are those of acls.json, with RocketMQ's names and numbers.
+
+// How a resource matches names.
+const (
+	anyName = iota + 1
+	literal
+	prefixed
+)
+
+// Types of policies, in the order in which they are asked, and decisions.
+const (
+	customPolicy, defaultPolicy = 1, 2
+	allow, deny                 = 1, 2
+)
+
+// An enum has the names of numbers that begin at 1.
+type enum []string
+
+var (
+	kindNames     = enum{1: "Any", "Cluster", "Namespace", "Topic", "Group"}
+	actionNames   = enum{1: "All", "Any", "Pub", "Sub", "Create", "Update", "Delete", "Get", "List"}
+	policyNames   = enum{1: "Custom", "Default"}
+	decisionNames = enum{1: "Allow", "Deny"}
+)
+
+// number returns 0 for an unknown name.
+func (e enum) number(name string) int {
+	return max(0, slices.IndexFunc(e, func(s string) bool { return strings.EqualFold(s, strings.TrimSpace(name)) }))
+}
+
+func (e enum) has(number int) bool { return number > 0 && number < len(e) }
+
+// A sentence is an error in RocketMQ's words.
+type sentence string
+
+func (s sentence) Error() string { return string(s) }
+
+type resource struct {
+	Name    string `json:"resourceName,omitempty"`
+	Pattern int    `json:"resourcePattern"`
+	Kind    kind   `json:"resourceType"`
+}
+
+// parseResource reads *, Topic:*, Topic:Ord* or Topic:Orders. The result may be invalid.
+func parseResource(text string) resource {
+	if text = strings.TrimSpace(text); text == "*" {
+		return resource{"", anyName, anyKind}
+	}
+	typ, name, _ := strings.Cut(text, ":")
+	r := resource{name, literal, kind(kindNames.number(typ))}
+	if name == "*" {
+		r.Name, r.Pattern = "", anyName
+	} else if prefix, ok := strings.CutSuffix(name, "*"); ok {
+		r.Name, r.Pattern = prefix, prefixed
+	}
+	return r
+}
+
+func (r resource) validate() error {
+	named := (r.Pattern == literal || r.Pattern == prefixed) && r.Kind != anyKind && r.Name != "" && len(r.Name) <= maxName
+	if !kindNames.has(int(r.Kind)) || !named && (r.Pattern != anyName || r.Name != "") {
+		return sentence("The resource is null. Examples: Topic:Orders, Group:billing*, Cluster:*, *")
+	}
+	return nil
+}
+
+func (r resource) String() string {
+	switch {
+	case r.Kind == anyKind:
+		return "*"
+	case r.Pattern == literal:
+		return kindNames[r.Kind] + ":" + r.Name
+	}
+	return kindNames[r.Kind] + ":" + r.Name + "*"
+}
+
+func (r resource) matches(n Need) bool {
+	if r.Pattern == literal {
+		return r.Kind == n.kind && r.Name == n.name
+	}
+	return r.Kind == anyKind || r.Kind == n.kind && !n.explicit && strings.HasPrefix(n.name, r.Name)
+}
+
+// precision orders resources: *, then Topic:*, prefixes by length, and whole names.
+func (r resource) precision() int {
+	switch {
+	case r.Kind == anyKind:
+		return -1
+	case r.Pattern == literal:
+		return maxName + 1
+	}
+	return len(r.Name)
+}
+
+type entry struct {
+	Actions     []int `json:"actions"`
+	Decision    int   `json:"decision"`
+	Environment struct {
+		SourceIPs []string `json:"sourceIps"`
+	} `json:"environment,omitzero"`
+	Resource resource `json:"resource"`
+
+	// Set by compile.
+	actions  Action
+	networks []netip.Prefix
+}
+
+// compile validates an entry and prepares it for matching.
+func (e *entry) compile() error {
+	if err := e.Resource.validate(); err != nil {
+		return err
+	}
+	for _, a := range e.Actions {
+		if !actionNames.has(a) {
+			return sentence("The actions has an unknown name. Known are All, Pub, Sub, Create, Update, Delete, Get and List.")
+		}
+		e.actions |= 1 << a
+	}
+	switch {
+	case e.actions == 0:
+		return sentence("The actions is empty.")
+	case e.actions&anyAction != 0:
+		return sentence("The actions can not be Any.")
+	case !decisionNames.has(e.Decision):
+		return sentence("The decision is null or illegal.")
+	}
+	for _, text := range e.Environment.SourceIPs {
+		network, _ := netip.ParsePrefix(text) // invalid for a single address
+		if addr, err := netip.ParseAddr(text); err == nil {
+			network = netip.PrefixFrom(addr.Unmap(), addr.Unmap().BitLen())
+		}
+		if !network.IsValid() {
+			return sentence("The source ip is invalid.")
+		}
+		e.networks = append(e.networks, network)
+	}
+	return nil
+}
+
+func (e *entry) matches(n Need, from netip.Addr) bool {
+	return e.actions&(allActions|n.actions) != 0 && e.Resource.matches(n) &&
+		(len(e.networks) == 0 || slices.ContainsFunc(e.networks, func(p netip.Prefix) bool { return p.Contains(from) }))
+}
+
+// beats reports whether e is more precise than other, or denies what that allows.
+func (e *entry) beats(other *entry) bool {
+	return cmp.Or(e.Resource.precision()-other.Resource.precision(), e.Decision-other.Decision) > 0
+}
+
+// coversCluster reports whether an entry concerns the administration of the cluster.
+func coversCluster(e entry) bool { return e.Resource.Kind == anyKind || e.Resource.Kind == clusterKind }
+
+// policies are the entries of a user by type of policy. Snapshots share the slices.
+type policies [defaultPolicy + 1][]entry
+
+func (p *policies) refusal(who *principal, n Need, from netip.Addr) string {
+	why := "no matched policies"
+	if e := p.deciding(n, from); e != nil && e.Decision == allow {
+		return ""
+	} else if e != nil {
+		why = "the decision is deny"
+	}
+	return fmt.Sprintf("User:%s has no permission to access %s:%s from %s, %s.", who.name, kindNames[n.kind], n.shownName(), from, why)
+}
+
+// deciding returns the best match of the first policy that has one, or nil.
+func (p *policies) deciding(n Need, from netip.Addr) (best *entry) {
+	for _, entries := range p {
+		for i := range entries {
+			if e := &entries[i]; e.matches(n, from) && (best == nil || e.beats(best)) {
+				best = e
+			}
+		}
+		if best != nil {
+			break
+		}
+	}
+	return best
+}
+
+var errPolicyType = sentence("The policy type must be Custom or Default.")
+
+// put validates entries and adds them to a policy. Each replaces the entry for its resource.
+func (p *policies) put(typ int, entries ...entry) error {
+	if !policyNames.has(typ) {
+		return errPolicyType
+	}
+	next, index := slices.Clone(p[typ]), make(map[resource]int)
+	for i, e := range next {
+		index[e.Resource] = i
+	}
+	for _, e := range entries {
+		if err := e.compile(); err != nil {
+			return err
+		}
+		if i, ok := index[e.Resource]; ok {
+			next[i] = e
+		} else {
+			index[e.Resource] = len(next)
+			next = append(next, e)
+		}
+	}
+	p[typ] = next
+	return nil
+}
+
+func (p *policies) entries() []entry { return slices.Concat(p[:]...) }

@@ -1,0 +1,111 @@
+package access
+
+import (
+	"errors"
+	"net/netip"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// Every refusal wraps one of these errors, and a *remoting.Error with NO_PERMISSION.
+var (
+	ErrUnauthenticated = errors.New("not authenticated")
+	ErrDenied          = errors.New("no permission")
+)
+
+type reason int
+
+const (
+	noCredentials reason = iota
+	unknownUser
+	disabledUser
+	badSignature
+	oldDate
+	badAddress
+	noPermission
+)
+
+var reasonNames = [...]string{"no_credentials", "unknown_user", "disabled_user", "bad_signature", "old_date", "address", "no_permission"}
+
+// texts are RocketMQ's sentences for a failed authentication. NAME is replaced.
+type texts [badAddress + 1]string
+
+const oldDateText = "x-mq-date-time is no time within a day of the server's clock."
+
+var (
+	accountTexts = texts{
+		noCredentials: "No accessKey is configured",
+		unknownUser:   "No acl config for NAME",
+		badSignature:  "Check signature failed for accessKey=NAME",
+		oldDate:       oldDateText,
+		badAddress:    "The address is not in the white list for accessKey=NAME",
+	}
+	userTexts = texts{
+		noCredentials: "username cannot be null.",
+		unknownUser:   "User:NAME is not found.",
+		disabledUser:  "User:NAME is disabled.",
+		badSignature:  "check signature failed.",
+		oldDate:       oldDateText,
+	}
+)
+
+type refusal struct {
+	reason reason
+	text   string
+}
+
+func (r *refusal) Error() string { return r.text }
+
+func (r *refusal) Unwrap() []error {
+	class := ErrUnauthenticated
+	if r.reason == noPermission {
+		class = ErrDenied
+	}
+	return []error{class, &remoting.Error{Code: remoting.CodeNoPermission, Remark: r.text}}
+}
+
+// refusals counts what was refused.
+type refusals struct {
+	counts [len(reasonNames)]atomic.Uint64
+	logged [len(reasonNames)]atomic.Int64 // the second of the last log line
+}
+
+// refuse counts a refusal and logs at most one a second for each reason. For oneway
+// requests and traces the log is the only sign.
+func (c *Control) refuse(why reason, text string, from netip.Addr) error {
+	total := c.refusals.counts[why].Add(1)
+	if now := time.Now().Unix(); c.refusals.logged[why].Swap(now) != now {
+		attrs := []any{"reason", reasonNames[why], "remote", from, "total", total}
+		if why != unknownUser { // the name may be a secret in the wrong field
+			attrs = append(attrs, "answer", text)
+		}
+		c.env.Log.Warn("request refused", attrs...)
+	}
+	return &refusal{why, text}
+}
+
+// Refusals returns the number of refusals by reason.
+func (c *Control) Refusals() map[string]uint64 {
+	if c == nil {
+		return nil
+	}
+	counts := make(map[string]uint64)
+	for i, name := range reasonNames {
+		counts[name] = c.refusals.counts[i].Load()
+	}
+	return counts
+}
+
+// maxName bounds, in bytes, the names of users and resources, and passwords.
+const maxName = 1024
+
+// shorten bounds a client's text for an answer or the log.
+func shorten(s string) string {
+	if len(s) > maxName {
+		return strings.ToValidUTF8(s[:maxName], "") + "…"
+	}
+	return s
+}

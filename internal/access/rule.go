@@ -1,0 +1,196 @@
+package access
+
+import (
+	"strconv"
+	"strings"
+
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// A rule checks one thing that a request needs.
+type rule func(request) error
+
+const (
+	templateTopic = "TBW102"
+	traceTopic    = "RMQ_SYS_TRACE_TOPIC"
+	replySuffix   = "_REPLY_TOPIC"
+)
+
+func cluster(actions Action) rule {
+	return func(r request) error { return r.Check(Cluster(actions)) }
+}
+
+func topic(actions Action) rule { return named(Topic, "topic", actions) }
+
+func group(field string, actions Action) rule { return named(Group, field, actions) }
+
+// named checks the resource that a field names. Without the field a request may
+// concern all topics or groups, so it needs permission for the cluster.
+func named(need func(string, Action) Need, field string, actions Action) rule {
+	return func(r request) error {
+		switch name := r.cmd.Ext.Value(field); {
+		case name != "":
+			return r.Check(need(name, actions))
+		case actions == Get:
+			return r.Check(Cluster(Get))
+		}
+		return r.Check(Cluster(Update))
+	}
+}
+
+// optional checks a field whose absence does not widen the request.
+func optional(need func(string, Action) Need, field string, actions Action) rule {
+	return func(r request) error {
+		if name := r.cmd.Ext.Value(field); name != "" {
+			return r.Check(need(name, actions))
+		}
+		return nil
+	}
+}
+
+// topicList checks the topics in topicList, or else the one in topic.
+func topicList(r request) error {
+	var needs []Need
+	for name := range strings.SplitSeq(r.cmd.Ext.Value("topicList"), ";") {
+		if name = strings.TrimSpace(name); name != "" {
+			needs = append(needs, Topic(name, Get))
+		}
+	}
+	if len(needs) == 0 {
+		return topic(Get)(r)
+	}
+	return r.Check(needs...)
+}
+
+// route lets every user find the brokers that create topics and take replies.
+func route(r request) error {
+	if name := r.cmd.Ext.Value("topic"); name == templateTopic || strings.HasSuffix(name, replySuffix) {
+		return nil
+	}
+	return topic(Pub | Sub | Get)(r)
+}
+
+// lightQueues checks the further queues that the properties in field send a message to.
+func lightQueues(field string) rule {
+	return func(r request) error {
+		names, _ := message.Properties(r.cmd.Ext.Value(field)).Get(message.PropInnerMultiDispatch)
+		for name := range strings.FieldsFuncSeq(names, func(c rune) bool { return c == ',' }) {
+			if err := r.Check(Topic(name, Pub)); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+// poppedTopic checks the topic of an acknowledgement.
+func poppedTopic(r request) error {
+	return r.Check(Topic(originalTopic(r.cmd.Ext.Value("topic"), r.cmd.Ext.Value("consumerGroup")), Sub))
+}
+
+// originalTopic returns T for the POP retry topics %RETRY%group_T and %RETRY%group+T.
+func originalTopic(topic, group string) string {
+	if rest, ok := strings.CutPrefix(topic, message.RetryPrefix+group); ok && len(rest) > 1 && (rest[0] == '_' || rest[0] == '+') {
+		return rest[1:]
+	}
+	return topic
+}
+
+// storedAt checks the topic of the message whose position is in field. The topic that
+// such a request names is no evidence.
+func storedAt(field string, actions Action) rule {
+	return func(r request) error {
+		at, err := strconv.ParseInt(r.cmd.Ext.Value(field), 10, 64)
+		if err != nil {
+			return remoting.Errorf(remoting.CodeSystemError, "the field %s must be a position in the commit log", field)
+		}
+		return r.checkMessage(message.PhysicalOffset(at), actions)
+	}
+}
+
+// storedAs is storedAt for the message id in msgId.
+func storedAs(actions Action) rule {
+	return func(r request) error {
+		_, at, err := message.ParseOffsetID(r.cmd.Ext.Value("msgId"))
+		if err != nil {
+			return remoting.Errorf(remoting.CodeSystemError, "the field msgId: %v", err)
+		}
+		return r.checkMessage(at, actions)
+	}
+}
+
+func (r request) checkMessage(at message.PhysicalOffset, actions Action) error {
+	if r.messageAt == nil {
+		return nil
+	}
+	m, err := r.messageAt(at)
+	if err != nil { // the handler must not run: it might find a message that has just arrived
+		return remoting.Errorf(remoting.CodeSystemError, "can not find message by the offset, %d", at)
+	}
+	n := Topic(TopicOf(&m.Message), actions)
+	n.alias = "(of the message)"
+	return r.Check(n)
+}
+
+// body checks what a request's body names. It decodes the type that the handler
+// decodes, so that both see the same names.
+func body[T any, P interface {
+	*T
+	remoting.Body
+}](needs func(P) []Need) rule {
+	return func(r request) error {
+		if len(r.cmd.Body) > largeBody && r.control.decoding.Enter(nil) {
+			defer r.control.decoding.Leave()
+		}
+		b := P(new(T))
+		if err := remoting.DecodeBody(r.cmd.Body, b); err != nil {
+			return err
+		}
+		return r.Check(needs(b)...)
+	}
+}
+
+func consuming(topic, group string) []Need { return []Need{Topic(topic, Sub), Group(group, Sub)} }
+
+func heartbeat(b *remoting.Heartbeat) (needs []Need) {
+	for _, c := range b.Consumers {
+		needs = append(needs, Group(c.GroupName, Sub))
+		for _, s := range c.Subscriptions {
+			needs = append(needs, Topic(s.Topic, Sub))
+		}
+	}
+	return needs
+}
+
+func locks(b *remoting.LockBatch) []Need {
+	needs := []Need{Group(b.ConsumerGroup, Sub)}
+	for _, q := range b.Queues {
+		needs = append(needs, Topic(q.Topic, Sub))
+	}
+	return needs
+}
+
+func clientConfig(b *remoting.CheckClient) []Need { return consuming(b.Subscription.Topic, b.Group) }
+
+func assignment(b *remoting.QueryAssignment) []Need { return consuming(b.Topic, b.ConsumerGroup) }
+
+func requestMode(b *remoting.RequestMode) []Need {
+	return []Need{Group(b.ConsumerGroup, Create|Update)}
+}
+
+func groupConfig(b *remoting.GroupConfig) []Need { return []Need{Group(b.GroupName, Create|Update)} }
+
+func groupConfigs(b *remoting.GroupConfigList) (needs []Need) {
+	for i := range b.Groups {
+		needs = append(needs, groupConfig(&b.Groups[i])...)
+	}
+	return needs
+}
+
+func topicConfigs(b *remoting.TopicConfigList) (needs []Need) {
+	for _, t := range b.Topics {
+		needs = append(needs, Topic(t.TopicName, Create))
+	}
+	return needs
+}

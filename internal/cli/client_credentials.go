@@ -1,0 +1,62 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"github.com/gantrymq/gantry/internal/access"
+)
+
+const (
+	accessKeyEnv = "GANTRY_ACCESS_KEY"
+	secretKeyEnv = "GANTRY_SECRET_KEY"
+)
+
+// addIdentity adds the flags by which a client proves its identity.
+func (f *clientFlags) addIdentity(cmd *cobra.Command) {
+	fl := cmd.Flags()
+	fl.StringVar(&f.keys.AccessKey, "access-key", "", "sign requests as this `user` (default: "+accessKeyEnv+" in the environment)")
+	fl.StringVar(&f.keys.SecretKey, "secret-key", "", "its `password`; "+secretKeyEnv+" in the environment keeps it out of the process list")
+	fl.StringVar(&f.keysFile, "credentials", "", "a YAML `file` with accessKey and secretKey (default: conf/tools.yml below "+access.HomeEnv+")")
+	fl.StringVar(&f.certificate, "tls-cert", "", "use TLS, and present the certificate in this PEM `file`")
+	fl.StringVar(&f.key, "tls-key", "", "its key, a PEM `file`")
+}
+
+// credentials returns those of the flags, else of the environment, else mqadmin's.
+func (f *clientFlags) credentials() (access.Credentials, error) {
+	if f.keysFile != "" {
+		return f.credentialsInFile()
+	}
+	keys := access.Credentials{
+		AccessKey: cmp.Or(f.keys.AccessKey, os.Getenv(accessKeyEnv)), SecretKey: cmp.Or(f.keys.SecretKey, os.Getenv(secretKeyEnv)),
+	}
+	if (keys.AccessKey == "") != (keys.SecretKey == "") {
+		return keys, usagef("--access-key (or %s) and --secret-key (or %s) go together", accessKeyEnv, secretKeyEnv)
+	}
+	home := os.Getenv(access.HomeEnv)
+	if keys.AccessKey != "" || home == "" {
+		return keys, nil
+	}
+	keys, err := access.ReadCredentials(filepath.Join(home, "conf", "tools.yml"))
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) { // the server may need none
+		err = nil
+	}
+	return keys, failed(err)
+}
+
+func (f *clientFlags) credentialsInFile() (access.Credentials, error) {
+	if f.keys != (access.Credentials{}) {
+		return f.keys, usagef("--credentials does not go with --access-key or --secret-key")
+	}
+	keys, err := access.ReadCredentials(f.keysFile)
+	if err == nil && keys.AccessKey == "" {
+		err = fmt.Errorf("%s: no accessKey and secretKey in it", f.keysFile)
+	}
+	return keys, failed(err)
+}

@@ -1,8 +1,0 @@
-//go:build !unix
-
-package settings
-
-import "os"
-
-// copyOwner does nothing: a new file inherits the rights of its directory.
-func copyOwner(*os.File, os.FileInfo) error { return nil }
