@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -289,4 +290,26 @@ func TestQueryPagesNewestFirst(t *testing.T) {
 		t.Errorf("pages of 17: %v", pages)
 	}
 	mustClose(t, s)
+}
+
+// Frequent queries read the index through a mapping, which must show new entries,
+// and must not crash the process when the file is cut under it.
+func TestFrequentQueries(t *testing.T) {
+	dir := t.TempDir()
+	s, err := Open(t.Context(), dir, smallOptions(nil, newClock()))
+	must(t, err)
+	defer s.abandon()
+	for i := range 3 {
+		mustPut(t, s, keyed(i))
+		waitDispatched(t, s)
+		for range 1000 {
+			if got := queryBodies(t, s, "TopicTest", fmt.Sprint("k", i), QueryOptions{}); len(got) != 1 {
+				t.Fatalf("key %d finds %q", i, got)
+			}
+		}
+	}
+	must(t, os.Truncate(s.index.Files()[0].Path, 0))
+	if got, _ := s.Query(t.Context(), "TopicTest", "k0", QueryOptions{}); len(got) != 0 {
+		t.Fatalf("an empty index finds %d messages", len(got))
+	}
 }

@@ -3,19 +3,13 @@ package indexfile
 import (
 	"errors"
 	"io"
-	"sync"
 	"sync/atomic"
 
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 )
 
-// errGone: the file was removed, or the index closed.
-var errGone = errors.New("index file is gone")
-
-// file is one index file as readers see it. Reads copy from the file, never
-// from a mapping, so a reader needs no more than an open handle and a bad
-// sector is an error.
+// file is one index file as readers see it.
 type file struct {
 	fs   vfs.FS
 	path string
@@ -38,13 +32,7 @@ type file struct {
 	slotCount int32
 	size      int64
 
-	handle struct {
-		sync.Mutex
-		f    vfs.File // nil: not open
-		pins int
-		gone bool
-		keep bool // stays open between lookups
-	}
+	handle handle
 }
 
 func (f *file) setHeader(h Header) {
@@ -69,65 +57,6 @@ func (f *file) header() Header {
 }
 
 func (f *file) full() bool { return f.count.Load() >= f.geo.Entries }
-
-// pin opens the file or keeps it open until unpin. It fails with errGone after
-// retire.
-func (f *file) pin() (vfs.File, error) {
-	h := &f.handle
-	h.Lock()
-	defer h.Unlock()
-	if h.gone {
-		return nil, errGone
-	}
-	if h.f == nil {
-		var err error
-		if h.f, err = f.fs.Open(f.path, vfs.ReadOnly); err != nil {
-			return nil, err
-		}
-	}
-	h.pins++
-	return h.f, nil
-}
-
-func (f *file) unpin() {
-	h := &f.handle
-	h.Lock()
-	defer h.Unlock()
-	h.pins--
-	f.closeIdleLocked()
-}
-
-// keepOpen says whether the handle stays open between lookups.
-func (f *file) keepOpen(keep bool) {
-	h := &f.handle
-	h.Lock()
-	defer h.Unlock()
-	h.keep = keep
-	f.closeIdleLocked()
-}
-
-func (f *file) closeIdleLocked() {
-	if h := &f.handle; h.f != nil && h.pins == 0 && (h.gone || !h.keep) {
-		h.f.Close() // opened for reading: nothing can be lost
-		h.f = nil
-	}
-}
-
-// retire lets no new reader in. The last reader closes the handle.
-func (f *file) retire() {
-	h := &f.handle
-	h.Lock()
-	defer h.Unlock()
-	h.gone = true
-	f.closeIdleLocked()
-}
-
-// isGone says that the file was removed, rewritten or closed.
-func (f *file) isGone() bool {
-	f.handle.Lock()
-	defer f.handle.Unlock()
-	return f.handle.gone
-}
 
 // writer is the newest file as the writer sees it. All of it is guarded by
 // Index.mu.

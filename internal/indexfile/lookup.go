@@ -3,13 +3,13 @@ package indexfile
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"iter"
 	"math"
 	"slices"
 
 	"github.com/gantrymq/gantry/internal/base"
-	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -172,7 +172,7 @@ func (q *query) openFile(f *file) (*cursor, error) {
 // cursor walks one file's chain of the query's slot.
 type cursor struct {
 	f    *file
-	r    vfs.File
+	r    io.ReaderAt
 	cand message.PhysicalOffset
 	done bool
 

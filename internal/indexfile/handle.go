@@ -1,0 +1,128 @@
+package indexfile
+
+import (
+	"errors"
+	"io"
+	"math/bits"
+	"sync"
+
+	"github.com/gantrymq/gantry/internal/vfs"
+)
+
+// errGone: the file was removed, or the index closed.
+var errGone = errors.New("index file is gone")
+
+// mapAfter is the number of lookups after which a file is read through a mapping.
+// That saves a system call for each entry, but mapped pages count as the memory of
+// the process, so occasional queries do without it.
+const mapAfter = 1000
+
+// handle is the opening of a file that its lookups share.
+type handle struct {
+	sync.Mutex
+	f       vfs.File      // nil: not open
+	mapped  *mappedReader // nil: not mapped
+	lookups int           // since f was opened
+	pins    int
+	gone    bool
+	keep    bool // stays open between lookups
+}
+
+// mappedReader reads through a mapping, and from the file where that fails.
+type mappedReader struct {
+	file    vfs.File
+	mapping vfs.Mapping
+	size    int64
+}
+
+// newMappedReader returns nil if the file cannot be mapped, or if address space is
+// scarce.
+func newMappedReader(f vfs.File) *mappedReader {
+	if bits.UintSize < 64 {
+		return nil
+	}
+	size, _ := f.Size() // with 0 all reads go to the file
+	m, err := f.Map(false)
+	if err != nil {
+		return nil
+	}
+	_ = m.Advise(0, size, vfs.Random) // a hint
+	return &mappedReader{f, m, size}
+}
+
+func (r *mappedReader) ReadAt(p []byte, off int64) (int, error) {
+	if off >= 0 && off+int64(len(p)) <= r.size {
+		if n, err := r.mapping.ReadAt(p, off); err == nil {
+			return n, nil
+		}
+	}
+	return r.file.ReadAt(p, off)
+}
+
+// pin opens the file or keeps it open until unpin. It fails with errGone after
+// retire.
+func (f *file) pin() (io.ReaderAt, error) {
+	h := &f.handle
+	h.Lock()
+	defer h.Unlock()
+	if h.gone {
+		return nil, errGone
+	}
+	if h.f == nil {
+		var err error
+		if h.f, err = f.fs.Open(f.path, vfs.ReadOnly); err != nil {
+			return nil, err
+		}
+	}
+	h.pins++
+	if h.lookups++; h.lookups == mapAfter {
+		h.mapped = newMappedReader(h.f)
+	}
+	if h.mapped != nil {
+		return h.mapped, nil
+	}
+	return h.f, nil
+}
+
+func (f *file) unpin() {
+	h := &f.handle
+	h.Lock()
+	defer h.Unlock()
+	h.pins--
+	f.closeIdleLocked()
+}
+
+// keepOpen says whether the handle stays open between lookups.
+func (f *file) keepOpen(keep bool) {
+	h := &f.handle
+	h.Lock()
+	defer h.Unlock()
+	h.keep = keep
+	f.closeIdleLocked()
+}
+
+func (f *file) closeIdleLocked() {
+	if h := &f.handle; h.f != nil && h.pins == 0 && (h.gone || !h.keep) {
+		h.f.Close() // opened for reading: nothing can be lost
+		if h.mapped != nil {
+			_ = h.mapped.mapping.Unmap()
+		}
+		h.f, h.mapped, h.lookups = nil, nil, 0
+	}
+}
+
+// retire lets no new reader in. The last reader closes the handle.
+func (f *file) retire() {
+	h := &f.handle
+	h.Lock()
+	defer h.Unlock()
+	h.gone = true
+	f.closeIdleLocked()
+}
+
+// isGone says that the file was removed, rewritten or closed.
+func (f *file) isGone() bool {
+	f.handle.Lock()
+	defer f.handle.Unlock()
+	return f.handle.gone
+}
