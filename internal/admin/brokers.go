@@ -118,3 +118,27 @@ func (a *Admin) Config(ctx context.Context, addr string, code int32) (map[string
 	}
 	return config, badAnswer(addr, code, err)
 }
+
+// Traffic counts messages on one broker.
+type Traffic struct {
+	TPS float64 // over the last minute
+	Day int64   // in the last 24 hours
+}
+
+// TopicTraffic returns what was sent to a topic on the broker at addr.
+func (a *Admin) TopicTraffic(ctx context.Context, addr, topic string) (Traffic, error) {
+	return a.traffic(ctx, addr, "TOPIC_PUT_NUMS", topic)
+}
+
+// GroupTraffic returns what a group got from a topic on the broker at addr.
+func (a *Admin) GroupTraffic(ctx context.Context, addr, topic, group string) (Traffic, error) {
+	return a.traffic(ctx, addr, "GROUP_GET_NUMS", topic+"@"+group)
+}
+
+func (a *Admin) traffic(ctx context.Context, addr, name, key string) (Traffic, error) {
+	d, err := Ask[remoting.StatsData](ctx, a, addr, remoting.ReqViewBrokerStatsData, &remoting.StatsDataRequest{StatsName: name, StatsKey: key})
+	if HasCode(err, remoting.CodeSystemError) { // the counter is made by its first message
+		err = nil
+	}
+	return Traffic{d.Minute.TPS, cmp.Or(d.Day.Sum, d.Hour.Sum, d.Minute.Sum)}, err
+}

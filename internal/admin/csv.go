@@ -8,25 +8,16 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/gantrymq/gantry/internal/msgtext"
 	"github.com/gantrymq/gantry/message"
 )
 
 // CSVHeader is the first line of a file of AppendCSV's records.
 const CSVHeader = "msgId,uniqueKey,topic,originTopic,queueId,queueOffset,storeTime,reconsumeTimes,tags,keys,body,bodyBase64\n"
 
-// maxCSVBody bounds an inflated body; a larger one is written as it is stored.
-const maxCSVBody = 64 << 20
-
 // AppendCSV appends a message as a record for spreadsheets: no cell can start a
 // formula. A body that had to be changed for that is also in bodyBase64, exactly.
 func AppendCSV(dst []byte, m *message.Ext) []byte {
-	body := m.Body
-	if c := m.SysFlag.CompressionType(); c != message.CompressionNone {
-		if plain, err := msgtext.Inflate(body, c, maxCSVBody); err == nil {
-			body = plain
-		}
-	}
+	body := PlainBody(m)
 	text, exact := string(body), ""
 	if inert(text) != text {
 		exact = base64.StdEncoding.EncodeToString(body)

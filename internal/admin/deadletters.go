@@ -77,8 +77,8 @@ func (a *Admin) DeadLetters(ctx context.Context, group string, f Filter) iter.Se
 // DeadLetter returns the dead letter of a group with an offset id or a unique key.
 func (a *Admin) DeadLetter(ctx context.Context, group, id string) (DeadLetter, error) {
 	if m, err := a.MessageByID(ctx, metadata.DLQTopic(group), id); err == nil && m.Topic == metadata.DLQTopic(group) {
-		if d, ok := a.locate(ctx, m); ok {
-			return d, nil
+		if q, err := a.Locate(ctx, &m); err == nil {
+			return DeadLetter{m, q}, nil
 		}
 	}
 	// The id may name a broker that has moved or was replaced by its slave.
@@ -91,20 +91,6 @@ func (a *Admin) DeadLetter(ctx context.Context, group, id string) (DeadLetter, e
 		}
 	}
 	return DeadLetter{}, cmp.Or(errors.Join(errs...), NotFoundf("group %q has no dead letter with id %q", group, id))
-}
-
-// locate finds the broker that has m now.
-func (a *Admin) locate(ctx context.Context, m message.Ext) (DeadLetter, bool) {
-	brokers, _ := a.TopicBrokers(ctx, m.Topic) // the caller's search reports the error
-	for _, b := range brokers {
-		q := Queue{QueueRef: QueueRef{m.Topic, b.Name, m.QueueID, b.Addr}, MinOffset: int64(m.QueueOffset), MaxOffset: int64(m.QueueOffset) + 1}
-		for there, err := range a.Read(ctx, q, Filter{}) {
-			if err == nil && there.MsgID() == m.MsgID() {
-				return DeadLetter{there, q.QueueRef}, true
-			}
-		}
-	}
-	return DeadLetter{}, false
 }
 
 // OriginTopic returns the topic that a dead letter was first sent to, or "" if it

@@ -1,13 +1,18 @@
 package admin
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"net"
 	"net/netip"
 	"slices"
 	"strconv"
+	"strings"
+	"time"
 
 	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/msgtext"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -77,6 +82,40 @@ func resolvesTo(ctx context.Context, addr string, want netip.AddrPort) bool {
 	return slices.ContainsFunc(ips, func(ip netip.Addr) bool { return ip.Unmap() == want.Addr().Unmap() })
 }
 
+// Locate returns the queue of a stored message, with the broker that has it now. That
+// need not be its store host: brokers move, and slaves take over.
+func (a *Admin) Locate(ctx context.Context, m *message.Ext) (QueueRef, error) {
+	found, err := fromTopicBrokers(ctx, a, m.Topic, func(b Broker) ([]QueueRef, error) {
+		q := Queue{QueueRef: QueueRef{m.Topic, b.Name, m.QueueID, b.Addr}, MinOffset: int64(m.QueueOffset), MaxOffset: int64(m.QueueOffset) + 1}
+		for there, err := range a.Read(ctx, q, Filter{}) {
+			if err != nil {
+				return nil, err
+			}
+			if there.MsgID() == m.MsgID() {
+				return []QueueRef{q.QueueRef}, nil
+			}
+		}
+		return nil, nil
+	})
+	if len(found) == 0 {
+		return QueueRef{}, cmp.Or(err, NotFoundf("no queue of topic %q has message %s", m.Topic, m.MsgID()))
+	}
+	return found[0], nil
+}
+
+// maxPlainBody bounds an inflated body.
+const maxPlainBody = 64 << 20
+
+// PlainBody returns the inflated body of m, or the stored one if it cannot be inflated.
+func PlainBody(m *message.Ext) []byte {
+	if c := m.SysFlag.CompressionType(); c != message.CompressionNone {
+		if plain, err := msgtext.Inflate(m.Body, c, maxPlainBody); err == nil {
+			return plain
+		}
+	}
+	return m.Body
+}
+
 // Send sends a message to any queue of its topic.
 func (a *Admin) Send(ctx context.Context, m *message.Message) (client.SendResult, error) {
 	p, err := a.producer()
@@ -93,4 +132,21 @@ func (a *Admin) SendTo(ctx context.Context, m *message.Message, brokerName strin
 		return client.SendResult{}, err
 	}
 	return p.SendTo(ctx, m, remoting.MessageQueue{Topic: m.Topic, BrokerName: brokerName, QueueID: queueID})
+}
+
+// TraceSend records a send that began at start in the trace topic, as a Java producer does.
+func (a *Admin) TraceSend(ctx context.Context, m *message.Message, sent client.SendResult, start time.Time) error {
+	const topic = "RMQ_SYS_TRACE_TOPIC"
+	keys, _ := m.Properties.Get(message.PropKeys)
+	host, _, _ := message.ParseOffsetID(sent.OffsetMsgID) // the trace is useful without a host too
+	line := strings.Join([]string{
+		"Pub", fmt.Sprint(start.UnixMilli()), sent.Region, producerGroup, m.Topic, sent.MsgID, m.Tags(), keys, host.String(),
+		fmt.Sprint(len(m.Body)), fmt.Sprint(time.Since(start).Milliseconds()), "0", sent.OffsetMsgID, fmt.Sprint(sent.Status == client.SendOK),
+	}, "\x01") + "\x02"
+	if _, err := a.Route(ctx, topic); err != nil { // a send would create it
+		return err
+	}
+	return confirmed(a.Send(ctx, &message.Message{
+		Topic: topic, Body: []byte(line), Properties: message.NewProperties(message.PropKeys, strings.TrimSpace(sent.MsgID+" "+keys)),
+	}))
 }

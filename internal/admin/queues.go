@@ -86,3 +86,19 @@ func (a *Admin) TopicStatsAt(ctx context.Context, addr, topic string) (TopicStat
 	slices.SortFunc(queues, func(a, b Queue) int { return a.Compare(b.QueueRef) })
 	return TopicStats{queues, body.TopicPutTPS}, err
 }
+
+// QueueAt returns the ends of one queue. It also works for light queues, which have no topic.
+func (a *Admin) QueueAt(ctx context.Context, q QueueRef) (Queue, error) {
+	first, err := AskHeader[remoting.OffsetResponse](ctx, a, q.Addr, remoting.ReqGetMinOffset, &remoting.QueueRequest{Topic: q.Topic, QueueID: q.QueueID})
+	if err != nil {
+		return Queue{}, err
+	}
+	end, err := a.maxOffset(ctx, q)
+	return Queue{QueueRef: q, MinOffset: max(first.Offset, 0), MaxOffset: end}, err
+}
+
+func (a *Admin) maxOffset(ctx context.Context, q QueueRef) (int64, error) {
+	end, err := AskHeader[remoting.OffsetResponse](ctx, a, q.Addr, remoting.ReqGetMaxOffset,
+		&remoting.MaxOffsetRequest{Topic: q.Topic, QueueID: q.QueueID, Committed: true})
+	return end.Offset, err
+}

@@ -21,6 +21,7 @@ const readPage = 256
 type Filter struct {
 	From, To   time.Time // of the store time, both included; zero: no bound
 	Expression client.Expression
+	Group      string // in whose name the brokers are asked; "" is the tools' group
 }
 
 func (f Filter) covers(m *message.Ext) bool {
@@ -67,16 +68,19 @@ func (a *Admin) Read(ctx context.Context, q Queue, f Filter) iter.Seq2[message.E
 	}
 }
 
+func pullRequest(q QueueRef, at int64, most int, f Filter) client.PullRequest {
+	return client.PullRequest{Group: cmp.Or(f.Group, toolsGroup), Queue: q.MessageQueue(), Addr: q.Addr, Offset: at, Max: most, Expression: f.Expression}
+}
+
 func (a *Admin) scan(ctx context.Context, q Queue, f Filter, visit func(message.Ext) bool) error {
 	for at := q.MinOffset; at < q.MaxOffset; {
-		got, err := a.c.Pull(ctx, client.PullRequest{
-			Group: toolsGroup, Queue: q.MessageQueue(), Addr: q.Addr, Offset: at, Max: int(min(q.MaxOffset-at, readPage)), Expression: f.Expression,
-		})
+		got, err := a.c.Pull(ctx, pullRequest(q.QueueRef, at, int(min(q.MaxOffset-at, readPage)), f))
 		if err != nil {
 			return fmt.Errorf("queue %d of %s on %s: %w", q.QueueID, q.Topic, q.BrokerName, err)
 		}
 		for _, m := range got.Messages {
-			if int64(m.QueueOffset) >= q.MaxOffset || f.covers(&m) && !visit(m) {
+			// A message in a light queue carries the offset of its own topic.
+			if m.Topic == q.Topic && int64(m.QueueOffset) >= q.MaxOffset || f.covers(&m) && !visit(m) {
 				return nil
 			}
 		}

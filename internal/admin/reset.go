@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -70,9 +71,7 @@ func (a *Admin) planMove(ctx context.Context, q QueueRef, r Reset) (Move, error)
 	}
 	m := Move{QueueRef: q, From: max(at.Offset, 0)}
 	if r.To.IsZero() {
-		at, err = AskHeader[remoting.OffsetResponse](ctx, a, q.Addr, remoting.ReqGetMaxOffset,
-			&remoting.MaxOffsetRequest{Topic: q.Topic, QueueID: q.QueueID, Committed: true})
-		m.To = at.Offset
+		m.To, err = a.maxOffset(ctx, q)
 	} else {
 		m.To, err = a.searchOffset(ctx, q, r.To)
 	}
@@ -141,4 +140,47 @@ func (a *Admin) commitMoves(ctx context.Context, group string, moves []Move) ([]
 func (a *Admin) Commit(ctx context.Context, group string, q QueueRef, offset int64) error {
 	return a.Do(ctx, q.Addr, remoting.ReqUpdateConsumerOffset,
 		&remoting.UpdateOffsetRequest{ConsumerGroup: group, Topic: q.Topic, QueueID: q.QueueID, CommitOffset: offset}, nil)
+}
+
+// ResetQueue moves a group in one queue: to offset or, if that is negative, as r says.
+// With preview it only returns the move.
+func (a *Admin) ResetQueue(ctx context.Context, r Reset, q Queue, offset int64, preview bool) (Move, error) {
+	m, err := a.planMove(ctx, q.QueueRef, r)
+	if offset >= 0 {
+		m.To = offset
+	}
+	switch {
+	case err != nil:
+		return m, err
+	case offset >= 0 && (offset < q.MinOffset || offset > q.MaxOffset):
+		return m, fmt.Errorf("offset %d is outside of queue %d, which has %d to %d", offset, q.QueueID, q.MinOffset, q.MaxOffset)
+	case preview:
+		return m, nil
+	}
+	// Without this setting Java's brokers ignore the queue id and reset all queues.
+	config, err := a.Config(ctx, q.Addr, remoting.ReqGetBrokerConfig)
+	if err != nil {
+		return m, err
+	}
+	if config["useServerSideResetOffset"] == "true" {
+		return m, a.Do(ctx, q.Addr, remoting.ReqInvokeBrokerToResetOffset,
+			&remoting.ResetOffsetRequest{Topic: q.Topic, Group: r.Group, IsForce: true, QueueID: q.QueueID, Offset: m.To}, nil)
+	}
+	if online, err := a.ConsumersAt(ctx, q.Addr, r.Group); err != nil || len(online) > 0 {
+		return m, cmp.Or(err, fmt.Errorf("%s cannot reset a single queue of a group that is online; stop group %q first", q.Addr, r.Group))
+	}
+	return m, a.Commit(ctx, r.Group, q.QueueRef, m.To)
+}
+
+// CloneOffsets copies the offsets of a group in a topic to another group. It changes
+// nothing unless all brokers of the topic answer a first question.
+func (a *Admin) CloneOffsets(ctx context.Context, from, to, topic string) error {
+	groups, err := a.TopicGroups(ctx, topic)
+	if err != nil || !slices.Contains(groups, from) {
+		return cmp.Or(err, NotFoundf("group %q has no offsets in topic %q", from, topic))
+	}
+	_, err = fromTopicBrokers(ctx, a, topic, func(b Broker) ([]struct{}, error) {
+		return nil, a.Do(ctx, b.Addr, remoting.ReqCloneGroupOffset, &remoting.CloneOffsetRequest{SrcGroup: from, DestGroup: to, Topic: topic, Offline: true}, nil)
+	})
+	return err
 }

@@ -15,7 +15,7 @@ import (
 // out even. A member that is not in the list gets nothing.
 func Allocate(queues []remoting.MessageQueue, members []string, self string) []remoting.MessageQueue {
 	queues, members = slices.Clone(queues), slices.Clone(members)
-	slices.SortFunc(queues, compareQueues)
+	slices.SortFunc(queues, CompareQueues)
 	slices.SortFunc(members, compareJava)
 	at := slices.Index(members, self)
 	if at < 0 {
@@ -29,8 +29,8 @@ func Allocate(queues []remoting.MessageQueue, members []string, self string) []r
 	return queues[from : from+share]
 }
 
-// compareQueues orders queues as Java's MessageQueue does.
-func compareQueues(a, b remoting.MessageQueue) int {
+// CompareQueues orders queues as Java's MessageQueue does.
+func CompareQueues(a, b remoting.MessageQueue) int {
 	return cmp.Or(compareJava(a.Topic, b.Topic), compareJava(a.BrokerName, b.BrokerName), cmp.Compare(a.QueueID, b.QueueID))
 }
 

@@ -335,7 +335,7 @@ func (cs *Consumer) leaveAll(ctx context.Context) {
 
 // Queues returns the queues that are the consumer's share now, in order.
 func (cs *Consumer) Queues() []remoting.MessageQueue {
-	return slices.SortedFunc(maps.Keys(cs.queues()), compareQueues)
+	return slices.SortedFunc(maps.Keys(cs.queues()), CompareQueues)
 }
 
 // queues returns a copy of the table of those queues.

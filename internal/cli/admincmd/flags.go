@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"net"
 	"reflect"
 	"strconv"
 	"strings"
@@ -77,12 +78,23 @@ func (f flags) text(spec, usage string) *string {
 	return declare(f, spec, "text", "", usage, func(s string) (string, error) { return s, nil })
 }
 
-// name declares a flag for a name or an address. An empty one is refused: it is
+// name declares a flag for a name. An empty one is refused: it is
 // mostly an unset shell variable, and would widen the verb to everything.
 func (f flags) name(spec, usage string) *string {
 	return declare(f, spec, "name", "", usage, func(s string) (string, error) {
 		if s = strings.TrimSpace(s); s == "" {
 			return "", errors.New("it is empty")
+		}
+		return s, nil
+	})
+}
+
+// address declares a flag for the address of a server.
+func (f flags) address(spec, usage string) *string {
+	return declare(f, spec, "host:port", "", usage, func(s string) (string, error) {
+		s = strings.TrimSpace(s)
+		if _, _, err := net.SplitHostPort(s); err != nil {
+			return "", errors.New(`give host:port; "gantry admin clusterList" shows the brokers' addresses`)
 		}
 		return s, nil
 	})
@@ -182,6 +194,9 @@ func (f flags) interval(initial time.Duration) *time.Duration {
 		return d, nil
 	})
 }
+
+// ignored declares a flag that mqadmin's scripts may pass and that has no effect here.
+func (f flags) ignored(spec string) { f.text(spec, "accepted as in mqadmin; it has no effect") }
 
 // either requires exactly one of two flags.
 func (f flags) either(long, other string) {

@@ -5,11 +5,15 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/jsonscan"
 	"github.com/gantrymq/gantry/internal/msgtext"
+	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -94,3 +98,61 @@ func topicText(t remoting.TopicConfig) string {
 	return fmt.Sprintf("TopicConfig [topicName=%s, readQueueNums=%d, writeQueueNums=%d, perm=%s, topicFilterType=%s, topicSysFlag=%d, order=%t, attributes=%s]",
 		t.TopicName, t.ReadQueueNums, t.WriteQueueNums, perm, t.TopicFilterType, t.TopicSysFlag, t.Order, javaMap(t.Attributes))
 }
+
+// A field is a member of a Java object; "" stands for null.
+type field struct {
+	name  string
+	value any
+}
+
+func joinFields(fields []field) string {
+	parts := make([]string, len(fields))
+	for i, f := range fields {
+		parts[i] = f.name + "=" + orNull(fmt.Sprint(f.value))
+	}
+	return strings.Join(parts, ", ")
+}
+
+func queueText(q remoting.MessageQueue) string {
+	return fmt.Sprintf("MessageQueue [topic=%s, brokerName=%s, queueId=%d]", q.Topic, q.BrokerName, q.QueueID)
+}
+
+func sentText(r client.SendResult) string {
+	return fmt.Sprintf("SendResult [sendStatus=%v, msgId=%s, offsetMsgId=%s, messageQueue=%s, queueOffset=%d, recallHandle=null]",
+		r.Status, r.MsgID, r.OffsetMsgID, queueText(r.Queue), r.QueueOffset)
+}
+
+// propertiesText lists properties in the order of Java's hash map of 128 buckets.
+func propertiesText(p message.Properties) string {
+	var buckets [128][]string
+	for name, value := range p.All() {
+		h := uint32(message.JavaHash(name))
+		b := &buckets[(h^h>>16)%uint32(len(buckets))]
+		*b = append(*b, name+"="+value)
+	}
+	return "{" + strings.Join(slices.Concat(buckets[:]...), ", ") + "}"
+}
+
+// withQueueEnds adds the properties that Java's client adds to a pulled message.
+func withQueueEnds(p message.Properties, q admin.Queue) message.Properties {
+	return p.Set("MIN_OFFSET", fmt.Sprint(q.MinOffset)).Set("MAX_OFFSET", fmt.Sprint(q.MaxOffset))
+}
+
+func messageText(m *message.Ext, q admin.Queue, body []byte) string {
+	var numbers []byte
+	for _, b := range body {
+		numbers = append(strconv.AppendInt(numbers, int64(int8(b)), 10), ", "...)
+	}
+	inner := fmt.Sprintf("Message{topic='%s', flag=%d, properties=%s, body=[%s], transactionId='null'}",
+		m.Topic, m.Flag, propertiesText(withQueueEnds(m.Properties, q)), bytes.TrimSuffix(numbers, []byte(", ")))
+	return "MessageExt [" + joinFields([]field{
+		{"brokerName", q.BrokerName}, {"queueId", m.QueueID}, {"storeSize", m.StoreSize}, {"queueOffset", m.QueueOffset},
+		{"sysFlag", int32(m.SysFlag)}, {"bornTimestamp", m.BornTimestamp}, {"bornHost", "/" + m.BornHost.String()},
+		{"storeTimestamp", m.StoreTimestamp}, {"storeHost", "/" + m.StoreHost.String()}, {"msgId", m.MsgID()},
+		{"commitLogOffset", m.PhysicalOffset}, {"bodyCRC", m.BodyCRC}, {"reconsumeTimes", m.ReconsumeTimes},
+		{"preparedTransactionOffset", m.PreparedTransactionOffset}, {"toString()", inner},
+	}) + "]"
+}
+
+// messageID returns what Java's client calls the id of a message: its unique key, if it has one.
+func messageID(m *message.Ext) string { return cmp.Or(m.UniqKey(), m.MsgID()) }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net"
 	"slices"
 
 	"github.com/gantrymq/gantry/internal/admin"
@@ -23,7 +22,7 @@ func (f flags) target() target {
 
 // optionalTarget declares -b and -c; mqadmin's long name of -c varies.
 func (f flags) optionalTarget(cluster string) target {
-	return target{f.name("b,brokerAddr", "one broker, as `host:port`"), f.name("c,"+cluster, "the brokers of this cluster")}
+	return target{f.address("b,brokerAddr", "one broker"), f.name("c,"+cluster, "the brokers of this cluster")}
 }
 
 // inCluster returns the target of a verb that has no -b.
@@ -35,9 +34,6 @@ func (t target) single() bool { return *t.addr != "" }
 // brokers returns the masters and slaves of a target.
 func (s *session) brokers(ctx context.Context, t target) ([]admin.Broker, error) {
 	if t.single() {
-		if _, _, err := net.SplitHostPort(*t.addr); err != nil {
-			return nil, usagef("-b %q is not host:port; \"gantry admin clusterList\" shows the addresses", *t.addr)
-		}
 		return []admin.Broker{{Addr: *t.addr}}, nil
 	}
 	all, err := s.Brokers(ctx)

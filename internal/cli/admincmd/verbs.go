@@ -44,7 +44,14 @@ var sections = []struct {
 	title string
 	verbs []verb
 }{
+	{"Watching", watchVerbs},
+	{"Dead letters", deadLetterVerbs},
 	{"Topics", topicVerbs},
+	{"Consumer groups", slices.Concat(groupVerbs, progressVerbs, offsetVerbs)},
+	{"Clients", clientVerbs},
+	{"Messages", slices.Concat(queryVerbs, readVerbs, sendVerbs)},
+	{"Brokers", slices.Concat(brokerVerbs, exportVerbs)},
+	{"Name servers", nameServerVerbs},
 }
 
 // Add adds all verbs to parent.

@@ -1,0 +1,142 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+const (
+	followHold    = 15 * time.Second // how long a broker holds a pull
+	followRefresh = 2 * time.Second  // between two looks for new and recovered queues
+)
+
+// Follow yields the last n messages of a topic that f chooses, then those that arrive,
+// until ctx ends. With f.From it begins there instead. It commits nothing. After an
+// error for which Partial is true it goes on, and resumes the queue where it stopped.
+func (a *Admin) Follow(ctx context.Context, topic string, f Filter, n int) iter.Seq2[message.Ext, error] {
+	return func(yield func(message.Ext, error) bool) {
+		w := follower{a: a, topic: topic, filter: f, since: f.From, pulls: make(chan pulled), cursors: make(map[remoting.MessageQueue]*cursor)}
+		defer w.wg.Wait()
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		refresh := time.NewTicker(followRefresh)
+		defer refresh.Stop()
+		for ms, err := w.begin(ctx, n); ctx.Err() == nil; ms, err = w.next(ctx, refresh.C) {
+			for _, m := range ms {
+				if f.covers(&m) && !yield(m, nil) {
+					return
+				}
+			}
+			if err != nil && (!yield(message.Ext{}, err) || Failed(err)) {
+				return
+			}
+		}
+	}
+}
+
+// A follower is the state of one Follow. Only Follow's goroutine touches it; each
+// queue has at most one pull under way, which reports through pulls.
+type follower struct {
+	a       *Admin
+	topic   string
+	filter  Filter
+	since   time.Time // where a queue without a cursor is entered
+	cursors map[remoting.MessageQueue]*cursor
+	pulls   chan pulled
+	wg      sync.WaitGroup
+}
+
+type cursor struct {
+	queue   QueueRef
+	at      int64
+	pulling bool
+}
+
+type pulled struct {
+	cursor *cursor
+	result client.PullResult
+	err    error
+}
+
+// begin starts the pulls and returns the last n messages before them.
+func (w *follower) begin(ctx context.Context, n int) ([]message.Ext, error) {
+	start := time.Now()
+	queues, listErr := w.a.ReadableQueues(ctx, w.topic)
+	if !w.since.IsZero() {
+		return nil, errors.Join(listErr, w.resume(ctx, queues))
+	}
+	w.since = start
+	for _, q := range queues {
+		w.cursors[q.MessageQueue()] = &cursor{at: q.MaxOffset}
+	}
+	last, err := w.a.newest(ctx, queues, w.filter, n)
+	slices.Reverse(last)
+	return last, errors.Join(listErr, err, w.resume(ctx, queues))
+}
+
+// resume starts a pull for each of the queues that has none.
+func (w *follower) resume(ctx context.Context, queues []Queue) error {
+	for _, q := range queues {
+		c := w.cursors[q.MessageQueue()]
+		if c == nil {
+			rest, err := w.a.narrow(ctx, q, Filter{From: w.since})
+			if err != nil {
+				return err
+			}
+			c = &cursor{at: rest.MinOffset}
+			w.cursors[q.MessageQueue()] = c
+		}
+		if c.queue = q.QueueRef; !c.pulling {
+			w.pull(ctx, c)
+		}
+	}
+	return nil
+}
+
+func (w *follower) pull(ctx context.Context, c *cursor) {
+	c.pulling = true
+	req := pullRequest(c.queue, c.at, readPage, w.filter)
+	req.Hold = followHold
+	w.wg.Go(func() {
+		result, err := w.a.c.Pull(ctx, req)
+		select {
+		case w.pulls <- pulled{c, result, err}:
+		case <-ctx.Done():
+		}
+	})
+}
+
+// next waits for the end of a pull or for the next refresh.
+func (w *follower) next(ctx context.Context, refresh <-chan time.Time) ([]message.Ext, error) {
+	select {
+	case <-ctx.Done():
+		return nil, nil
+	case <-refresh:
+		queues, err := w.a.ReadableQueues(ctx, w.topic)
+		return nil, passing(errors.Join(err, w.resume(ctx, queues)))
+	case p := <-w.pulls:
+		p.cursor.pulling = false
+		// A pull that made no progress waits for the refresh, so it cannot spin.
+		if p.err == nil && (p.result.Next != p.cursor.at || p.result.Status == client.PullNoNew) {
+			p.cursor.at = p.result.Next
+			w.pull(ctx, p.cursor)
+		}
+		return p.result.Messages, passing(p.err)
+	}
+}
+
+// passing marks an error as Partial unless a broker refuses the request itself.
+func passing(err error) error {
+	if err == nil || HasCode(err, remoting.CodeNoPermission) || HasCode(err, remoting.CodeSubscriptionParseFailed) {
+		return err
+	}
+	return partialError{err}
+}

@@ -1,0 +1,178 @@
+package admincmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/jsonscan"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// relayTimeout bounds a question that a broker passes on to a client. Brokers wait 10 s.
+const relayTimeout = 15 * time.Second
+
+// A member is a consumer with what it says about itself.
+type member struct {
+	remoting.Connection
+	info remoting.ConsumerRunningInfo
+}
+
+func (s *session) askMembers(ctx context.Context, c admin.Consumers, stacks bool) ([]member, error) {
+	return admin.Gather(c.Connections, func(m remoting.Connection) ([]member, error) {
+		ctx, cancel := context.WithTimeout(ctx, relayTimeout)
+		defer cancel()
+		info, err := admin.Ask[remoting.ConsumerRunningInfo](ctx, s.Admin, c.Addr, remoting.ReqGetConsumerRunningInfo,
+			&remoting.RunningInfoRequest{ConsumerGroup: c.Group, ClientID: m.ClientID, JstackEnable: stacks})
+		return one(member{m, info}, err)
+	})
+}
+
+func consumerStatus(f flags) action {
+	group, id := f.group("consumerGroup"), f.name("i,clientId", "print the state of this member")
+	addr, stacks := f.address("b,brokerAddr", "ask through this broker"), f.toggle("s,jstack", "include the stacks of its threads")
+	return func(ctx context.Context, s *session) error {
+		c, listErr := s.online(ctx, *group, *addr)
+		c.Connections = slices.DeleteFunc(c.Connections, func(m remoting.Connection) bool { return *id != "" && m.ClientID != *id })
+		members, err := s.askMembers(ctx, c, *stacks)
+		switch err = errors.Join(listErr, err); {
+		case len(members) == 0:
+			return cmp.Or(err, admin.NotFoundf("client %q is not online in group %q", *id, *group))
+		case *id == "" && !*s.env.JSON:
+			return errors.Join(err, s.saveMembers(members))
+		}
+		for _, m := range members {
+			s.row(m.object(), "%s", verbatim(s.memberText(m.info)))
+		}
+		return err
+	}
+}
+
+// object lists the queues apart: the protocol uses them as keys, which is not JSON.
+func (m member) object() object {
+	queues := []object{}
+	for _, q := range sortedQueues(m.info.MQTable) {
+		queues = append(queues, object{"messageQueue": wire(&q), "processQueueInfo": wire(new(m.info.MQTable[q]))})
+	}
+	m.info.MQTable, m.info.MQPopTable = nil, nil
+	return object{"clientId": m.ClientID, "version": versionName(m.Version), "runningInfo": wire(&m.info), "queues": queues}
+}
+
+func sortedQueues[V any](m map[remoting.MessageQueue]V) []remoting.MessageQueue {
+	return slices.SortedFunc(maps.Keys(m), client.CompareQueues)
+}
+
+// saveMembers writes each member's state to a file and compares the members.
+func (s *session) saveMembers(members []member) error {
+	const format = "%-10v %-40s %-20s %s\n"
+	dir := fmt.Sprint(s.env.Now().UnixMilli())
+	s.text(format, "#Index", "#ClientId", "#Version", "#ConsumerRunningInfoFile")
+	for i, m := range members {
+		name := filepath.Join(dir, fileName(m.ClientID))
+		if err := writeBytes(name, s.memberText(m.info)); err != nil {
+			return err
+		}
+		s.text(format, i+1, m.ClientID, versionName(m.Version), name)
+	}
+	if slices.ContainsFunc(members, func(m member) bool { return !maps.Equal(m.subscriptions(), members[0].subscriptions()) }) {
+		s.text("\n\nWARN: Different subscription in the same group of consumer!!!\n")
+	} else {
+		s.text("\n\nSame subscription in the same group of consumer\n\nRebalance %s\n", rebalanceVerdict(members))
+	}
+	return nil
+}
+
+func (m member) subscriptions() map[string]string {
+	byTopic := make(map[string]string)
+	for _, sub := range m.info.Subscriptions {
+		byTopic[sub.Topic] = sub.ExpressionType + " " + sub.SubString
+	}
+	return byTopic
+}
+
+// rebalanceVerdict says whether members that should share the queues read one twice.
+func rebalanceVerdict(members []member) string {
+	taken := make(map[remoting.MessageQueue]bool)
+	for _, m := range members {
+		for q, state := range m.info.MQTable {
+			if state.Dropped || m.info.Properties["messageModel"] != remoting.Clustering.String() {
+				continue
+			}
+			if taken[q] {
+				return "Failed"
+			}
+			taken[q] = true
+		}
+	}
+	return "OK"
+}
+
+func (s *session) memberText(info remoting.ConsumerRunningInfo) []byte {
+	b := appendSettings([]byte("#Consumer Properties#\n"), info.Properties)
+	b = append(b, "\n\n#Consumer Subscription#\n"...)
+	for i, sub := range info.Subscriptions {
+		b = appendText(b, "%03d Topic: %-40s ClassFilter: %-8t SubExpression: %s\n", i+1, sub.Topic, sub.ClassFilterMode, sub.SubString)
+	}
+	b = s.appendQueues(b, info)
+	b = appendText(b, "\n\n#Consumer RT&TPS#\n%-64s  %14s %14s %14s %14s %18s %25s\n",
+		"#Topic", "#Pull RT", "#Pull TPS", "#Consume RT", "#ConsumeOK TPS", "#ConsumeFailed TPS", "#ConsumeFailedMsgsInHour")
+	for topic, c := range sorted(info.StatusTable) {
+		b = appendText(b, "%-32s  %14.2f %14.2f %14.2f %14.2f %18.2f %25d\n", topic, c.PullRT, c.PullTPS, c.ConsumeRT, c.ConsumeOKTPS, c.ConsumeFailedTPS, c.ConsumeFailedMsgs)
+	}
+	b = appendSettings(append(b, "\n\n#User Consume Info#\n"...), info.UserConsumeInfo)
+	if info.Jstack != "" {
+		b = append(b, "\n\n#Consumer jstack#\n"...)
+	}
+	for line := range strings.Lines(info.Jstack) {
+		b = appendText(b, "%s\n", strings.TrimRight(line, "\r\n"))
+	}
+	return b
+}
+
+func appendSettings(b []byte, settings map[string]string) []byte {
+	for name, value := range sorted(settings) {
+		b = appendText(b, "%-40s: %s\n", name, value)
+	}
+	return b
+}
+
+func (s *session) appendQueues(b []byte, info remoting.ConsumerRunningInfo) []byte {
+	const narrow, wide = "%-32s  %-32s  %-4v  %-20v\n", "%-64s  %-32s  %-4v  %-20v\n"
+	queues := sortedQueues(info.MQTable)
+	b = appendText(b, "\n\n#Consumer Offset#\n"+wide, "#Topic", "#Broker Name", "#QID", "#Consumer Offset")
+	for _, q := range queues {
+		b = appendText(b, narrow, q.Topic, q.BrokerName, q.QueueID, info.MQTable[q].CommitOffset)
+	}
+	b = appendText(b, "\n\n#Consumer MQ Detail#\n"+wide, "#Topic", "#Broker Name", "#QID", "#ProcessQueueInfo")
+	for _, q := range queues {
+		b = appendText(b, wide, q.Topic, q.BrokerName, q.QueueID, s.processQueueText(info.MQTable[q]))
+	}
+	b = appendText(b, "\n\n#Consumer Pop Detail#\n"+narrow, "#Topic", "#Broker Name", "#QID", "#ProcessQueueInfo")
+	_ = jsonscan.Members(info.MQPopTable, func(key, state []byte) error { // most clients send no such table
+		var q remoting.MessageQueue
+		err := remoting.DecodeBody(key, &q)
+		b = appendText(b, narrow, q.Topic, q.BrokerName, q.QueueID, string(state))
+		return err
+	})
+	return b
+}
+
+func (s *session) processQueueText(p remoting.ProcessQueueInfo) string {
+	clock := func(ms int64) string { return strings.ReplaceAll(s.clock(ms, "20060102150405.000"), ".", "") }
+	return "ProcessQueueInfo [" + joinFields([]field{
+		{"commitOffset", p.CommitOffset}, {"cachedMsgMinOffset", p.CachedMsgMinOffset}, {"cachedMsgMaxOffset", p.CachedMsgMaxOffset},
+		{"cachedMsgCount", p.CachedMsgCount}, {"cachedMsgSizeInMiB", p.CachedMsgSizeInMiB},
+		{"transactionMsgMinOffset", p.TransactionMsgMinOffset}, {"transactionMsgMaxOffset", p.TransactionMsgMaxOffset},
+		{"transactionMsgCount", p.TransactionMsgCount}, {"locked", p.Locked}, {"tryUnlockTimes", p.TryUnlockTimes},
+		{"lastLockTimestamp", clock(p.LastLockTimestamp)}, {"droped", p.Dropped},
+		{"lastPullTimestamp", clock(p.LastPullTimestamp)}, {"lastConsumeTimestamp", clock(p.LastConsumeTimestamp)},
+	}) + "]"
+}

@@ -1,0 +1,30 @@
+package admincmd
+
+import (
+	"strings"
+	"text/tabwriter"
+)
+
+// A table has columns as wide as their cells. The verbs that mqadmin lacks print these.
+type table struct {
+	s     *session
+	cells []byte
+}
+
+func (s *session) table(headings ...string) *table {
+	return &table{s, []byte(strings.Join(headings, "\t") + "\n")}
+}
+
+// row adds a line; with --json it prints v instead.
+func (t *table) row(v any, cells ...any) {
+	t.s.object(v)
+	t.cells = appendText(t.cells, strings.Repeat("%v\t", len(cells)-1)+"%v\n", cells...)
+}
+
+func (t *table) print() {
+	var b strings.Builder
+	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
+	w.Write(t.cells) //nolint:errcheck // a Builder does not fail
+	w.Flush()        //nolint:errcheck // likewise
+	t.s.text("%s", verbatim(b.String()))
+}

@@ -1,0 +1,112 @@
+package admincmd
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/msgtext"
+	"github.com/gantrymq/gantry/message"
+)
+
+var watchVerbs = []verb{
+	{"lag", "Show how far all groups are behind, the worst first\nLAG counts the stored messages that are not consumed; AGE is how long the oldest\nof them has waited.", "--by age", lag},
+	{"top", "Show brokers, rates and lag live, until interrupted", "-i 1", top},
+	{"tail TOPIC", "Print the last messages of a topic, then new ones as they arrive\nNo group is joined and no offset is committed.", "Orders --tag paid", tail},
+}
+
+// A lagRow is the lag of a group in a topic.
+type lagRow struct {
+	Group     string `json:"group"`
+	Topic     string `json:"topic"`
+	Lag       int64  `json:"lag"`
+	AgeMillis int64  `json:"lagMillis"`
+	queues    []admin.QueueProgress
+}
+
+func (r lagRow) age() string {
+	if r.Lag == 0 {
+		return "-"
+	}
+	return (time.Duration(r.AgeMillis) * time.Millisecond).Round(time.Second).String()
+}
+
+// lagRows returns a row for each group and topic, the worst first. Retry topics are
+// left out while nothing waits in them.
+func (s *session) lagRows(ctx context.Context) ([]lagRow, error) {
+	groups, err := s.Lag(ctx)
+	var parts []admin.Progress
+	for _, p := range groups {
+		parts = append(parts, p.ByTopic()...)
+	}
+	slices.SortStableFunc(parts, admin.WorstFirst)
+	var rows []lagRow
+	for _, p := range parts {
+		if topic := p.Queues[0].Topic; p.Lag > 0 || !strings.HasPrefix(topic, message.RetryPrefix) {
+			rows = append(rows, lagRow{p.Group, topic, p.Lag, p.Age.Milliseconds(), p.Queues})
+		}
+	}
+	return rows, err
+}
+
+func lag(f flags) action {
+	group, topic := f.name("g,group", "only this group"), f.name("t,topic", "only this topic")
+	by := f.choice("by", "what counts as worst; by default lag", "lag", "age")
+	return func(ctx context.Context, s *session) error {
+		rows, err := s.lagRows(ctx)
+		rows = slices.DeleteFunc(rows, func(r lagRow) bool { return *group != "" && r.Group != *group || *topic != "" && r.Topic != *topic })
+		if admin.Failed(err) || len(rows) == 0 && *group+*topic != "" {
+			return cmp.Or(err, admin.NotFoundf("no such group has offsets in such a topic"))
+		}
+		if *by == "age" {
+			slices.SortStableFunc(rows, func(a, b lagRow) int { return cmp.Compare(b.AgeMillis, a.AgeMillis) })
+		}
+		t := s.table("GROUP", "TOPIC", "LAG", "AGE")
+		for _, r := range rows {
+			t.row(r, r.Group, r.Topic, r.Lag, r.age())
+		}
+		t.print()
+		return err
+	}
+}
+
+func tail(f flags) action {
+	var (
+		last  = f.number("last", 10, "begin with so many stored messages")
+		from  = f.moment("from", "begin with the messages stored since this time")
+		tags  = f.text("tag", "only these tags, as \"a || b\"")
+		count = f.offset("count", 0, "end after so many messages")
+	)
+	f.cmd.MarkFlagsMutuallyExclusive("last", "from")
+	return func(ctx context.Context, s *session) error {
+		noted := make(map[string]bool) // a broker that is down fails again every few seconds
+		for m, err := range s.Follow(ctx, s.args[0], admin.Filter{From: *from, Expression: client.Expression{Text: *tags}}, int(*last)) {
+			switch {
+			case admin.Failed(err):
+				return err
+			case err == nil:
+				s.printPlain(&m)
+				if *count--; *count == 0 || s.err != nil {
+					return nil
+				}
+			case !noted[err.Error()]:
+				noted[err.Error()] = true
+				s.env.Note("%v; trying again", err)
+			}
+		}
+		return nil
+	}
+}
+
+// printPlain prints a message as the commands outside of "gantry admin" do.
+func (s *session) printPlain(m *message.Ext) {
+	if *s.env.JSON {
+		s.object(messageJSON(m))
+	} else {
+		s.write([]byte(msgtext.Text(*m, false, s.env.Now().Location())))
+	}
+}
