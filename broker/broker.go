@@ -20,6 +20,7 @@ import (
 	"github.com/gantrymq/gantry/internal/membership"
 	"github.com/gantrymq/gantry/internal/metadata"
 	"github.com/gantrymq/gantry/internal/ops"
+	"github.com/gantrymq/gantry/internal/replica"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/remoting"
@@ -105,6 +106,12 @@ type Broker struct {
 	clients *membership.Registry
 	access  *access.Control // nil: off
 
+	replica    *replica.Node
+	replicaCfg atomic.Pointer[replica.Config] // the part of cfg that it reads
+	peers      *remoting.Client               // for its requests
+	haPort     int
+	inGroup    bool // the settings or the directory say that there may be other replicas
+
 	ops        *ops.Broker // what the handlers call
 	server     *remoting.Server
 	registrar  *registrar
@@ -151,14 +158,23 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 	if err := b.resolve(ctx, main.Addr()); err != nil {
 		return nil, err
 	}
+	ha, err := b.listenForReplicas()
+	if err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			ha.Close() //nolint:errcheck
+		}
+	}()
 	if err := b.open(ctx); err != nil {
 		return nil, err
 	}
 	if err := b.serve(main, vip); err != nil {
 		b.clients.Close()
-		b.ops.StopPop()
-		return nil, errors.Join(err, b.store.Close())
+		return nil, errors.Join(err, b.closeReplica(ctx), b.store.Close())
 	}
+	b.replica.Serve(ha)
 	rctx, cancel := context.WithTimeout(ctx, startRegisterTimeout)
 	defer cancel()
 	if err := b.registrar.registerAll(rctx); err != nil {
@@ -236,6 +252,7 @@ func (b *Broker) resolve(ctx context.Context, a net.Addr) error {
 		}
 	}
 	b.storeHost = netip.AddrPortFrom(ip.Unmap(), port)
+	b.haPort = int(port) + 1 // until the port is open
 	b.addr = net.JoinHostPort(host, strconv.Itoa(int(port)))
 	return nil
 }
@@ -278,6 +295,8 @@ func (b *Broker) open(ctx context.Context) (err error) {
 	if err := b.admitUnserved(ctx, &so); err != nil {
 		return err
 	}
+	b.inGroup = b.config().BrokerRole != "" || b.config().mayFollow() || replica.HadReplicas(b.opts.FS, b.opts.Dir)
+	so.Follower = b.inGroup
 	store, err := gantry.Open(ctx, b.opts.Dir, &so)
 	if err != nil {
 		return err
@@ -305,21 +324,21 @@ func (b *Broker) open(ctx context.Context) (err error) {
 	if b.filters, err = metadata.OpenFilters(b.opts.FS, dir, b.log); err != nil {
 		return err
 	}
+	replicas, err := b.openReplica()
+	if err != nil {
+		return err
+	}
 	b.clients = b.newRegistry()
 	b.ops = ops.New(ops.Env{
-		Store: store, StoreHost: b.storeHost, IsBatchTopic: so.IsBatchTopic,
+		Store: store, StoreHost: b.storeHost, IsBatchTopic: so.IsBatchTopic, Replicas: replicas,
 		Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Filters: b.filters, Clients: b.clients,
 		Config: b.opsCfg.Load, Now: b.now, Log: b.log, Observer: b.stats, FindProducer: b.findProducer,
 		Register: func(ctx context.Context, change uint64) { b.registrar.awaitTopic(ctx, change) },
 	})
 	operations.Store(b.ops)
-	b.ops.Reconcile()
-	if err = b.ops.RestoreTransactions(); err == nil {
-		err = b.ops.StartPop(ctx)
-	}
-	if err != nil {
+	if err = b.takeRole(ctx); err != nil {
 		b.clients.Close()
-		return err
+		return errors.Join(err, b.closeReplica(ctx))
 	}
 	b.keeper.Prune()
 	return nil
@@ -363,8 +382,11 @@ func (b *Broker) serve(listeners ...net.Listener) error {
 	ctx, stop := context.WithCancel(context.Background())
 	b.stop = stop
 	b.registrar = newRegistrar(ctx, b, b.config().NameServers)
+	if cfg := b.config(); cfg.BrokerRole == Slave && !cfg.EnableControllerMode {
+		b.replica.StartSlave(cfg.BrokerID)
+	}
 	for _, loop := range []func(context.Context){
-		b.registrar.loop, b.saveLoop, b.ops.CheckTransactions, b.stats.loop,
+		b.registrar.loop, b.saveLoop, b.stats.loop,
 	} {
 		b.loops.Go(func() { loop(ctx) })
 	}
@@ -390,11 +412,12 @@ func (b *Broker) config() *Config { return b.cfg.Load() }
 // setConfig puts c in force.
 func (b *Broker) setConfig(c *Config) {
 	b.cfg.Store(c)
+	b.replicaCfg.Store(c.forReplica())
 	b.opsCfg.Store(&ops.Config{
 		ClusterName: c.ClusterName, BrokerName: c.BrokerName, RegionID: c.RegionID, Advertise: c.Advertise,
 		BrokerPermission: c.BrokerPermission, TraceOn: c.TraceOn, TraceTopic: c.TraceTopicName, StoreReplyMessage: c.StoreReplyMessage,
 		AutoCreateTopic: c.AutoCreateTopic, AutoCreateSubscriptionGroup: c.AutoCreateSubscriptionGroup,
-		DefaultTopicQueueNums: c.DefaultTopicQueueNums, InMemoryMaxRatio: c.InMemoryMaxRatio,
+		DefaultTopicQueueNums: c.DefaultTopicQueueNums, InMemoryMaxRatio: c.InMemoryMaxRatio, SlaveReadEnable: c.SlaveReadEnable,
 		EnablePropertyFilter: c.EnablePropertyFilter, FilterSupportRetry: c.FilterSupportRetry,
 		LongPolling: c.LongPolling, ShortPolling: c.ShortPolling, UseServerSideResetOffset: c.UseServerSideResetOffset,
 		RejectTransactionMessage: c.RejectTransactionMessage, TransactionTimeout: c.TransactionTimeout,
@@ -445,9 +468,7 @@ func (b *Broker) closeParts(ctx context.Context) error {
 	b.serving.Wait()
 	b.loops.Wait()
 	b.clients.Close()
-	errs = append(errs, b.ops.Save())
-	b.ops.StopPop()
-	return errors.Join(append(errs, b.store.Close())...)
+	return errors.Join(append(errs, b.ops.Save(), b.closeReplica(ctx), b.store.Close())...)
 }
 
 // saveLoop saves every FlushOffsetInterval.

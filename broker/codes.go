@@ -26,6 +26,10 @@ var errorCodes = []struct {
 	{err: membership.ErrNotSubscribed, code: remoting.CodeSubscriptionNotExist},
 	{err: membership.ErrOldSubscription, code: remoting.CodeSubscriptionNotLatest},
 	{err: membership.ErrBadSubscription, code: remoting.CodeSubscriptionParseFailed},
+	{err: ops.ErrNoSlave, code: remoting.CodeSlaveNotAvailable},
+	{err: ops.ErrSlaveTimeout, code: remoting.CodeFlushSlaveTimeout},
+	{err: ops.ErrNotMaster, code: remoting.CodeServiceNotAvailable},
+	{err: ops.ErrCatchingUp, code: remoting.CodeServiceNotAvailable},
 	{err: gantry.ErrClosed, code: remoting.CodeServiceNotAvailable},
 
 	{err: ops.ErrBrokerUnreadable, code: remoting.CodeNoPermission, forbiddenType: "1"},

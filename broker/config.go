@@ -94,6 +94,34 @@ type Config struct {
 	TransactionCheckInterval time.Duration
 	TransactionCheckMax      int32
 
+	// --- Replication ---
+
+	// BrokerRole is AsyncMaster if empty. A Slave needs a BrokerID above 0. With
+	// EnableControllerMode a controller gives both.
+	BrokerRole           Role
+	EnableControllerMode bool
+	// InSyncReplicas is how many brokers, the master included, must have a message
+	// before it is confirmed; 0 means 2 for a SyncMaster. MinInSyncReplicas is a lower
+	// bound for that, and the smallest in-sync set that takes messages.
+	InSyncReplicas, MinInSyncReplicas int
+	NoAllAckInSyncStateSet            bool // allAckInSyncStateSet=false: a fail-over can lose messages
+	SlaveTimeout                      time.Duration
+	SlaveReadEnable                   bool // consumers that are far behind are sent to a slave
+	AsyncLearner                      bool // the broker never joins the in-sync set
+	SyncFromLastFile                  bool // an empty slave copies only the master's last log file
+
+	// HAListenPort is the replication port. 0 means ListenPort + 1 if BrokerRole or
+	// EnableControllerMode is set, and else a free port.
+	HAListenPort        int
+	HABindAddress       string // "": BindAddress
+	HAAdvertise         string // brokerIP2; "": Advertise
+	HAAllowedAddresses  string // addresses and networks that are served besides the cluster's brokers
+	HAMasterAddress     string // a slave's fixed source, host:port
+	HATransferBatchSize int
+	HAHeartbeat         time.Duration // haSendHeartbeatInterval
+	HAMaxSilence        time.Duration // haHousekeepingInterval
+	HAMaxLag            time.Duration // haMaxTimeSlaveNotCatchup
+
 	// --- Taking over from RocketMQ 5 ---
 
 	// AcceptUnservedState starts on a directory that is otherwise refused with
@@ -122,6 +150,9 @@ func NewConfig() Config {
 		RegisterPeriod:   30 * time.Second, RegisterTimeout: 24 * time.Second,
 		FlushOffsetInterval: 5 * time.Second,
 		IdleTimeout:         120 * time.Second,
+
+		MinInSyncReplicas: 1, SlaveTimeout: 3 * time.Second, HATransferBatchSize: 32 << 10,
+		HAHeartbeat: 5 * time.Second, HAMaxSilence: 20 * time.Second, HAMaxLag: 5 * time.Second,
 	}
 }
 
@@ -181,8 +212,6 @@ func (c *Config) Validate() error {
 	switch {
 	case c.ClusterName == "" || c.BrokerName == "":
 		return errors.New("brokerClusterName and brokerName must not be empty")
-	case c.BrokerID != 0:
-		return fmt.Errorf("brokerId=%d: not supported: this broker is a master, whose id is 0", c.BrokerID)
 	case c.ListenPort == 1 || c.ListenPort == 2:
 		return fmt.Errorf("listenPort=%d: the VIP channel needs the port minus two", c.ListenPort)
 	case c.Advertise == "":
@@ -194,7 +223,7 @@ func (c *Config) Validate() error {
 	if ip, err := netip.ParseAddr(c.Advertise); err == nil && ip.IsUnspecified() {
 		return fmt.Errorf("brokerIP1=%s: clients cannot connect to it", c.Advertise)
 	}
-	return nil
+	return c.validateReplication()
 }
 
 // ParseAddresses splits "host:port;host:port".

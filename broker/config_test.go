@@ -52,7 +52,7 @@ func TestConfigSet(t *testing.T) {
 		{"aclEnable", "true", func(c *Config) any { return c.Access.ACL }, true},
 		{"indexRocksDBEnable", "false", func(c *Config) any { return c.BrokerName }, "broker-a"},
 		{"indexRocksDBEnable", "true", nil, nil},
-		{"enableControllerMode", "TRUE", nil, nil},
+		{"enableSlaveActingMaster", "TRUE", nil, nil},
 	} {
 		cfg := NewConfig()
 		err := cfg.Set(c.name, c.value)

@@ -11,13 +11,13 @@ import (
 
 // inline chooses the requests that run on the goroutine that reads the connection:
 // offset commits and queries, which then keep the client's order, and sends that
-// wait for no sync and create no topic.
+// wait for no sync or slave and create no topic.
 func (b *Broker) inline(cmd *remoting.Command) bool {
 	switch cmd.Code {
 	case remoting.ReqUpdateConsumerOffset, remoting.ReqQueryConsumerOffset:
 		return true
 	case remoting.ReqSendMessage, remoting.ReqSendMessageV2, remoting.ReqSendBatchMessage:
-		if b.store.Tuning().Flush != gantry.FlushAsync {
+		if b.store.Tuning().Flush != gantry.FlushAsync || b.config().waitsForSlaves() {
 			return false
 		}
 		topic := remoting.SendTopic(cmd)
@@ -107,6 +107,8 @@ func (b *Broker) handlers() *remoting.Mux {
 	handle(b.clean, remoting.ReqCleanExpiredConsumeQueue, remoting.ReqCleanUnusedTopic, remoting.ReqDeleteExpiredCommitLog)
 	handle(handler.WithHeader(b.statsData), remoting.ReqViewBrokerStatsData)
 	handle(b.runtimeInfo, remoting.ReqGetBrokerRuntimeInfo)
+	handle(handler.WithHeader(b.exchangeHAInfo), remoting.ReqExchangeBrokerHAInfo)
+	handle(b.epochCache, remoting.ReqGetBrokerEpochCache)
 	handle(b.haStatus, remoting.ReqGetBrokerHAStatus)
 	return m
 }

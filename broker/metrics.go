@@ -198,6 +198,7 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 	c.lag()
 	c.storage()
 	c.access()
+	c.replication()
 	m.rpc(c)
 	c.gauge(descPermission, float64(cfg.BrokerPermission))
 	c.gauge(descTopics, float64(m.b.topics.Len()))

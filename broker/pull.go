@@ -49,7 +49,7 @@ func pullResponse(res *ops.PullResult, err error) *remoting.Command {
 		return errorResponse(err)
 	}
 	resp := remoting.NewResponse(pullCodes[res.Status], res.Detail)
-	resp.SetHeader(&remoting.PullMessageResponse{NextBeginOffset: int64(res.Next), MinOffset: int64(res.First), MaxOffset: int64(res.End)})
+	resp.SetHeader(&remoting.PullMessageResponse{SuggestWhichBrokerID: res.SuggestedBroker, NextBeginOffset: int64(res.Next), MinOffset: int64(res.First), MaxOffset: int64(res.End)})
 	// RocketMQ 5.x sends the flags also when they are 0.
 	resp.Ext = append(resp.Ext,
 		remoting.Field{Name: "topicSysFlag", Value: strconv.Itoa(int(res.TopicSysFlag))},

@@ -5,10 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -16,6 +14,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/metadata"
+	"github.com/gantrymq/gantry/internal/replica"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -44,7 +43,7 @@ type registrar struct {
 	failed  chan struct{}   // of capacity 1: a registration has failed
 	// patience is registerPatience, except in tests.
 	patience time.Duration
-	// permissions counts the changes of the broker's permission, which is part
+	// permissions counts the changes of the broker's permission and role, which are part
 	// of what is registered but no change of a topic.
 	permissions atomic.Uint64
 
@@ -230,6 +229,10 @@ func (r *registrar) registerWith(s *nameServer) error {
 	ctx, cancel := context.WithTimeout(r.ctx, r.b.config().RegisterTimeout)
 	defer cancel()
 	changes, topics := r.changes(), r.b.topics.Changes()
+	role := r.b.replica.Role()
+	if !role.Master && !role.Slave {
+		return nil
+	}
 	if err := r.lookForWipe(ctx, s); err != nil {
 		return fmt.Errorf("register with %s: %w", s.addr, err)
 	}
@@ -242,12 +245,12 @@ func (r *registrar) registerWith(s *nameServer) error {
 	probe, ok := r.b.topics.Get(wipeProbe)
 	writable := ok && probe.Perm&perm&remoting.PermWrite != 0
 	s.wipe.detectable = s.wipe.detectable && writable // a request that fails may still have arrived
-	body, compressed, err := r.body(perm, permChanges)
+	body, compressed, err := r.body(perm, permChanges, role.Epoch)
 	if err != nil {
 		return fmt.Errorf("encode the topics: %w", err)
 	}
 	req := remoting.NewRequest(remoting.ReqRegisterBroker, &remoting.RegisterBrokerRequest{
-		BrokerIdentity: r.b.identity(),
+		BrokerIdentity: r.b.identity(role),
 		HAServerAddr:   r.b.haAddr(),
 		BodyCRC32:      remoting.BodyCRC(body),
 		Compressed:     compressed,
@@ -321,11 +324,14 @@ func (r *registrar) lookForWipe(ctx context.Context, s *nameServer) error {
 const maxPlainBody = 4 << 20
 
 // body encodes the topics, or returns what it encoded last when none changed.
-func (r *registrar) body(perm int32, permChanges uint64) (body []byte, compressed bool, err error) {
+func (r *registrar) body(perm int32, permChanges uint64, epoch int32) (body []byte, compressed bool, err error) {
 	r.encoded.Lock()
 	defer r.encoded.Unlock()
 	versionOf := func(v remoting.DataVersion) remoting.DataVersion {
 		v.Counter += int64(permChanges)
+		if epoch > 0 { // keeps a deposed master out of the routes
+			v.StateVersion = int64(epoch)
+		}
 		return v
 	}
 	if r.encoded.body != nil && r.encoded.version == versionOf(r.b.topics.Version()) && r.encoded.perm == perm {
@@ -435,7 +441,7 @@ func (r *registrar) unregister(ctx context.Context) error {
 			continue
 		}
 		wg.Go(func() {
-			id := r.b.identity()
+			id := r.b.identity(r.b.replica.Role())
 			resp, err := r.client.Invoke(ctx, s.addr, remoting.NewRequest(remoting.ReqUnregisterBroker, &id))
 			if err == nil {
 				err = resp.Err()
@@ -450,13 +456,7 @@ func (r *registrar) unregister(ctx context.Context) error {
 }
 
 // identity names this broker in requests to name servers.
-func (b *Broker) identity() remoting.BrokerIdentity {
+func (b *Broker) identity(role replica.Role) remoting.BrokerIdentity {
 	cfg := b.config()
-	return remoting.BrokerIdentity{BrokerName: cfg.BrokerName, BrokerAddr: b.addr, ClusterName: cfg.ClusterName, BrokerID: cfg.BrokerID}
-}
-
-// haAddr is the replication address that registrations must name. The broker does
-// not listen on it.
-func (b *Broker) haAddr() string {
-	return net.JoinHostPort(b.config().Advertise, strconv.Itoa(int(b.storeHost.Port())+1))
+	return remoting.BrokerIdentity{BrokerName: cfg.BrokerName, BrokerAddr: b.addr, ClusterName: cfg.ClusterName, BrokerID: routeID(role)}
 }

@@ -140,12 +140,6 @@ func (b *Broker) runtimeInfo(context.Context, *remoting.Conn, *remoting.Command)
 	return handler.BodyResponse(&remoting.KVTable{Table: table}), nil
 }
 
-// haStatus answers 907 GET_BROKER_HA_STATUS as a master without slaves.
-func (b *Broker) haStatus(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
-	_, end := b.store.Range()
-	return handler.BodyResponse(&remoting.HAStatus{Master: true, MasterCommitLogMaxOffset: int64(end), Slaves: []remoting.HASlave{}}), nil
-}
-
 func threeRates(r [3]float64) string {
 	return fmt.Sprintf("%s %s %s", rate(r[0]), rate(r[1]), rate(r[2]))
 }

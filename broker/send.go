@@ -51,7 +51,9 @@ func maxRetries(cmd *remoting.Command, field int32) int32 {
 
 func (b *Broker) sendResponse(sent *ops.SendResult) *remoting.Command {
 	resp, cfg := handler.Success(), b.config()
-	if sent.SyncTimedOut {
+	if sent.Unreplicated != nil {
+		resp.Code = errorResponse(sent.Unreplicated).Code
+	} else if sent.SyncTimedOut {
 		resp.Code = remoting.CodeFlushDiskTimeout
 	}
 	h := &remoting.SendMessageResponse{

@@ -88,6 +88,7 @@ func (b *Broker) restoreSettings() error {
 func (b *Broker) inForce() (*gantry.Options, *Config, settings.Target) {
 	store, cfg := b.store.Options(), *b.config()
 	cfg.ListenPort = cmp.Or(cfg.ListenPort, int(b.storeHost.Port()))
+	cfg.HAListenPort, cfg.BrokerRole = b.haPort, cmp.Or(cfg.BrokerRole, AsyncMaster)
 	other := map[string]string{
 		settings.RootDir:   b.opts.Dir,
 		settings.Exporter:  "DISABLE",
@@ -103,7 +104,8 @@ func (b *Broker) inForce() (*gantry.Options, *Config, settings.Target) {
 // Settings returns every setting in force, of the broker and its store, sorted
 // by name. Lines of a broker.conf that have no effect are not among them.
 func (b *Broker) Settings() remoting.Fields {
-	_, _, t := b.inForce()
+	_, cfg, t := b.inForce()
+	b.showReplication(cfg)
 	return t.Show()
 }
 

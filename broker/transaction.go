@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/handler"
@@ -19,6 +20,9 @@ func (b *Broker) endTransaction(ctx context.Context, req *remoting.EndTransactio
 			ProducerGroup: req.ProducerGroup, At: message.PhysicalOffset(req.CommitLogOffset), QueueOffset: message.QueueOffset(req.TranStateTableOffset),
 			Commit: req.CommitOrRollback == remoting.TransactionCommit, FromCheck: req.FromTransactionCheck,
 		})
+		if errors.Is(err, ops.ErrNotMaster) {
+			return nil, remoting.Errorf(remoting.CodeSlaveNotAvailable, "%v", err)
+		}
 		if wasOver {
 			return remoting.NewResponse(remoting.CodeSuccess, "the transaction is over"), err
 		}

@@ -50,3 +50,30 @@ func (b *HAClient) members(o *object) {
 	o.i64("maxOffset", &b.MaxOffset)
 	o.i64("transferredByteInSecond", &b.BytesPerSecond)
 }
+
+// EpochCache is the answer to 1007 GET_BROKER_EPOCH_CACHE (RocketMQ: EpochEntryCache).
+type EpochCache struct {
+	ClusterName, BrokerName string
+	BrokerID, MaxOffset     int64
+	Epochs                  []EpochEntry
+}
+
+func (b *EpochCache) members(o *object) {
+	o.i64("brokerId", &b.BrokerID)
+	o.str("brokerName", &b.BrokerName)
+	o.str("clusterName", &b.ClusterName)
+	list(o, "epochList", &b.Epochs)
+	o.i64("maxOffset", &b.MaxOffset)
+}
+
+// EpochEntry is the part of the log that one master wrote. The last one ends at math.MaxInt64.
+type EpochEntry struct {
+	Epoch                  int32
+	StartOffset, EndOffset int64
+}
+
+func (b *EpochEntry) members(o *object) {
+	o.i64("endOffset", &b.EndOffset)
+	o.i32("epoch", &b.Epoch)
+	o.i64("startOffset", &b.StartOffset)
+}

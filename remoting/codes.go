@@ -99,6 +99,8 @@ const (
 	ReqQueryAssignment                  int32 = 400
 	ReqSetMessageRequestMode            int32 = 401
 	ReqBrokerHeartbeat                  int32 = 904
+	ReqExchangeBrokerHAInfo             int32 = 906
+	ReqGetBrokerEpochCache              int32 = 1007
 	ReqGetBrokerHAStatus                int32 = 907
 	ReqPopMessage                       int32 = 200050
 	ReqAckMessage                       int32 = 200051
@@ -295,6 +297,7 @@ var requestCodes = []CodeInfo{
 	{ReqSetMessageRequestMode, "SET_MESSAGE_REQUEST_MODE", false},
 	{513, "UPDATE_AND_CREATE_STATIC_TOPIC", false},
 	{ReqBrokerHeartbeat, "BROKER_HEARTBEAT", false},
+	{ReqExchangeBrokerHAInfo, "EXCHANGE_BROKER_HA_INFO", false},
 	{ReqGetBrokerHAStatus, "GET_BROKER_HA_STATUS", false},
 	{908, "RESET_MASTER_FLUSH_OFFSET", false},
 	{ReqAlterSyncStateSet, "CONTROLLER_ALTER_SYNC_STATE_SET", false},
@@ -303,7 +306,7 @@ var requestCodes = []CodeInfo{
 	{ReqGetReplicaInfo, "CONTROLLER_GET_REPLICA_INFO", false},
 	{ReqGetControllerMetadata, "CONTROLLER_GET_METADATA_INFO", false},
 	{ReqGetSyncStateData, "CONTROLLER_GET_SYNC_STATE_DATA", false},
-	{1007, "GET_BROKER_EPOCH_CACHE", false},
+	{ReqGetBrokerEpochCache, "GET_BROKER_EPOCH_CACHE", false},
 	{ReqNotifyBrokerRoleChanged, "NOTIFY_BROKER_ROLE_CHANGED", false},
 	{ReqUpdateControllerConfig, "UPDATE_CONTROLLER_CONFIG", false},
 	{ReqGetControllerConfig, "GET_CONTROLLER_CONFIG", false},

@@ -164,3 +164,16 @@ func (h *ReplicaHeartbeatRequest) fields(v *fieldVisitor) {
 	v.optI32("electionPriority", &h.ElectionPriority, math.MaxInt32)
 	v.optBool("mayLack", &h.MayLack, false)
 }
+
+// HAInfo is the header of 906 EXCHANGE_BROKER_HA_INFO and of its answer. A request
+// without MasterHAAddress asks a master for the three fields.
+type HAInfo struct {
+	MasterHAAddress, MasterAddress string
+	MasterFlushOffset              int64 // -1 is absent
+}
+
+func (h *HAInfo) fields(v *fieldVisitor) {
+	v.optStr("masterHaAddress", &h.MasterHAAddress)
+	v.optStr("masterAddress", &h.MasterAddress)
+	v.optI64("masterFlushOffset", &h.MasterFlushOffset, -1)
+}

@@ -11,6 +11,7 @@ func newHeader[T any, P interface {
 // its own.
 var requestHeaders = map[int32]func() Header{
 	ReqSendMessage:                     newHeader[SendMessageRequest],
+	ReqExchangeBrokerHAInfo:            newHeader[HAInfo],
 	ReqPullMessage:                     newHeader[PullMessageRequest],
 	ReqQueryMessage:                    newHeader[QueryMessageRequest],
 	ReqQueryConsumerOffset:             newHeader[QueryOffsetRequest],

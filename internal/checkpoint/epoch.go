@@ -49,7 +49,7 @@ func EpochLines(data []byte) iter.Seq[EpochLine] {
 		more, entries := yield(count) && yield(crc), int64(0)
 		for before := (EpochLine{Value: -1, Start: -1}); more && rest != ""; entries++ {
 			l := next("epoch", "no epoch and position")
-			if l.Value > before.Value && l.Start > before.Start {
+			if l.Value > before.Value && l.Start >= before.Start { // an epoch may be empty
 				before = l
 			} else if l.Damage == "" {
 				l.Damage = "does not follow the entry before"

@@ -111,7 +111,7 @@ serverWorkerThreads=8
 func TestRefusedSettings(t *testing.T) {
 	for _, tc := range []struct{ name, harmless, harmful string }{
 		{"brokerRole", "ASYNC_MASTER", "SLAVE"},
-		{"brokerRole", "ASYNC_MASTER", "SYNC_MASTER"},
+		{"brokerRole", "SYNC_MASTER", "BOSS"},
 		{"brokerId", "0", "1"},
 		{"aclEnable", "false", "true"},
 		{"authenticationEnabled", "false", "true"},

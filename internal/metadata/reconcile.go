@@ -197,18 +197,27 @@ func (g *Groups) Reconcile(topics *Topics, offsets *Offsets) {
 // more messages than the queue has, it is taken to stem from another queue, and the
 // group begins with the first message.
 func (o *Offsets) Reconcile(topics *Topics, store Store, crashed bool) (changed bool) {
-	for i := range o.shards {
-		for p, g := range o.shards[i].pairs {
-			g.loaded = true
-			// The offsets of transactions never pass what a crash can lose.
-			changed = o.correct(p, g, store.Queues(p.topic), crashed && p.group != TransactionGroup) || changed
-		}
-	}
+	changed = o.Correct(store, crashed)
 	if o.file.missing {
 		o.lost = topics.consumers()
 		for _, group := range o.lost {
 			o.file.warn("file is missing, the group begins with the oldest messages", "group", group)
 		}
+	}
+	return changed
+}
+
+// Correct is the part of Reconcile that a replica repeats when its role or its log changes.
+func (o *Offsets) Correct(store Store, crashed bool) (changed bool) {
+	for i := range o.shards {
+		s := &o.shards[i]
+		s.Lock()
+		for p, g := range s.pairs {
+			g.loaded = true
+			// The offsets of transactions never pass what a crash can lose.
+			changed = o.correct(p, g, store.Queues(p.topic), crashed && p.group != TransactionGroup) || changed
+		}
+		s.Unlock()
 	}
 	return changed
 }

@@ -20,6 +20,11 @@ type table[V any] struct {
 // fill replaces the content of a table that is not shared yet.
 func (t *table[V]) fill(m map[string]V) {
 	t.seed = maphash.MakeSeed()
+	t.replace(m)
+}
+
+// replace replaces the content, one shard after the other.
+func (t *table[V]) replace(m map[string]V) {
 	parts := make([]map[string]V, tableShards)
 	for i := range parts {
 		parts[i] = make(map[string]V, len(m)/tableShards)

@@ -74,8 +74,15 @@ func (b *Broker) checkHandles(group, topic string, handles ...pop.Handle) error 
 
 // awaitNotes waits until the changes of the account are as durable as a sent message.
 func (b *Broker) awaitNotes(ctx context.Context) error {
-	if b.env.Store.Tuning().Flush == gantry.FlushSync {
-		return b.flushNotes(ctx)
+	quorum, err := b.admitWrite()
+	if err == nil && b.env.Store.Tuning().Flush == gantry.FlushSync {
+		err = b.flushNotes(ctx)
+	}
+	if quorum == nil || err != nil {
+		return err
+	}
+	if note := b.pops.LastNote(); note.Count > 0 {
+		return awaitCopies(ctx, quorum, &note, nil)
 	}
 	return nil
 }

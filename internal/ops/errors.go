@@ -87,15 +87,18 @@ func noMessage(cause error, format string, args ...any) error {
 }
 
 // isStored reports whether a put that returned err has left its message in the
-// log. That includes a put that stopped waiting for the sync.
+// log. That includes a put that stopped waiting for the sync or the slaves.
 func isStored(err error) bool {
-	return err == nil || errors.Is(err, gantry.ErrFlushTimeout) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
+	return err == nil || unreplicated(err) != nil || errors.Is(err, gantry.ErrFlushTimeout) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
 }
 
 // putError gives the error of a put its kind. It is nil if the message is stored.
 func putError(err error) error {
 	if isStored(err) {
 		return nil
+	}
+	if errors.Is(err, ErrNotMaster) || errors.Is(err, ErrTooFewInSync) {
+		return err
 	}
 	if r, ok := errors.AsType[*message.RejectError](err); ok && strings.HasPrefix(r.Field, "TIMER_") {
 		return &Error{ErrNoTimers, err.Error()}

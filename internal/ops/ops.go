@@ -16,6 +16,7 @@ import (
 	"math/rand/v2"
 	"net/netip"
 	"os"
+	"sync"
 	"time"
 
 	"github.com/gantrymq/gantry"
@@ -40,6 +41,7 @@ type Config struct {
 	LongPolling                              bool
 	ShortPolling                             time.Duration
 	UseServerSideResetOffset                 bool
+	SlaveReadEnable                          bool
 	InMemoryMaxRatio                         int32
 
 	Pop PopConfig
@@ -61,6 +63,9 @@ type Env struct {
 	Offsets *metadata.Offsets
 	Filters *metadata.Filters
 	Clients *membership.Registry // read for subscriptions and queue locks
+
+	// Replicas is nil on a broker that is always a master and waits for no slave.
+	Replicas Replicas
 
 	// Config returns the settings in force. Operations do not change the result.
 	Config   func() *Config
@@ -123,7 +128,9 @@ type Broker struct {
 
 	holds        *holds
 	transactions *transactions
-	pops         *pop.Account
+	// transactionsMu is held for reading while transactions is used, and for writing to replace it.
+	transactionsMu sync.RWMutex
+	pops           *pop.Account
 }
 
 // New returns the operations on env. The caller then calls RestoreTransactions and
@@ -145,6 +152,8 @@ func (b *Broker) uptime() time.Duration { return time.Since(b.start) }
 
 // Save writes what has changed of topics, groups, offsets and filters.
 func (b *Broker) Save() error {
+	b.transactionsMu.RLock()
 	b.transactions.saveOffsets()
+	b.transactionsMu.RUnlock()
 	return errors.Join(b.settlePops(), b.env.Topics.Save(), b.env.Groups.Save(), b.env.Offsets.Save(), b.env.Filters.Save())
 }

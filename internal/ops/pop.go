@@ -119,6 +119,9 @@ func (b *Broker) popWait(d time.Duration, watch bool) pop.Wait {
 // popNow pops until it has messages or the queues have no more.
 func (b *Broker) popNow(ctx context.Context, r *pop.Request, fromEnd bool) (pop.Result, error) {
 	for ctx.Err() == nil {
+		if err := cmp.Or(b.checkMaster(), b.checkCaughtUp()); err != nil {
+			return pop.Result{}, err
+		}
 		// Group and topic may be deleted or changed while a pop waits.
 		if _, ok := b.env.Groups.Get(r.Group); !ok {
 			return pop.Result{}, errorf(ErrNoGroup, "subscription group [%s] was deleted", r.Group)

@@ -70,6 +70,7 @@ type PullResult struct {
 	Next, First, End message.QueueOffset
 
 	TopicSysFlag, GroupSysFlag int32
+	SuggestedBroker            int64 // the id of the replica for the next pull
 }
 
 // pull is the state of one pull from its request to its result.
@@ -208,6 +209,9 @@ func (p *pull) cancelled() bool {
 func (p *pull) read() (PullResult, error) {
 	b, req := p.b, &p.req
 	res := PullResult{TopicSysFlag: p.topicSysFlag, GroupSysFlag: p.groupSysFlag}
+	if err := b.checkCaughtUp(); err != nil {
+		return PullResult{}, err
+	}
 	p.resets = b.holds.resets.Load()
 	if target, ok := b.env.Offsets.TakeReset(req.Group, req.Topic, req.QueueID); ok {
 		res.Status, res.Detail, res.Next = PullOffsetMoved, "OFFSET_RESET", message.QueueOffset(target)
@@ -220,6 +224,10 @@ func (p *pull) read() (PullResult, error) {
 	}
 	res.Status, res.Detail = pullStatus(got.Status, p.next), got.Status.String()
 	res.Next, res.First, res.End = got.NextOffset, got.MinOffset, got.MaxOffset
+	if res.Status == PullOffsetMoved && !b.isMaster() { // the master may have that offset
+		res.Status, res.Next = PullNoMatch, p.next
+	}
+	res.SuggestedBroker = b.suggestBroker(req.Group, got.Records)
 
 	skippedToEnd := got.Status == gantry.NoMatchedMessage && res.Next >= res.End
 	if (res.Status == PullNothingNew || skippedToEnd) && time.Now().Before(p.deadline) {

@@ -41,6 +41,17 @@ func (b *Broker) storedTopics() (names []string) {
 func (b *Broker) Reconcile() {
 	store := storedQueues{b.env.Store}
 	b.env.Topics.Attach(store)
+	b.reconcileTopics()
+	b.env.Groups.Reconcile(b.env.Topics, b.env.Offsets)
+	// Saved at once: when the queues have grown, the wrong offsets look right.
+	if b.env.Offsets.Reconcile(b.env.Topics, store, !b.env.Store.Recovery().CleanStop) {
+		if err := b.env.Offsets.Save(); err != nil {
+			b.env.Log.Error("cannot save the corrected consumer offsets", "err", err)
+		}
+	}
+}
+
+func (b *Broker) reconcileTopics() {
 	changed := false
 	for _, name := range b.storedTopics() {
 		changed = b.env.Topics.Reconcile(name) || changed
@@ -48,13 +59,6 @@ func (b *Broker) Reconcile() {
 	}
 	if changed {
 		b.saveTopics()
-	}
-	b.env.Groups.Reconcile(b.env.Topics, b.env.Offsets)
-	// Saved at once: when the queues have grown, the wrong offsets look right.
-	if b.env.Offsets.Reconcile(b.env.Topics, store, !b.env.Store.Recovery().CleanStop) {
-		if err := b.env.Offsets.Save(); err != nil {
-			b.env.Log.Error("cannot save the corrected consumer offsets", "err", err)
-		}
 	}
 }
 

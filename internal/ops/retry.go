@@ -49,7 +49,15 @@ func (b *Broker) SendBack(ctx context.Context, req SendBackRequest) error {
 	if err != nil {
 		return err
 	}
+	// The copy waits for no flush, but for the slaves: the consumer commits past the original.
+	quorum, err := b.admitWrite()
+	if err != nil {
+		return err
+	}
 	res, err := b.putAgain(ctx, m)
+	if err := unreplicated(awaitCopies(ctx, quorum, &res, err)); err != nil {
+		return errorf(ErrNotSentBack, "%v", err)
+	}
 	b.env.Observer.Sent(m.Topic, res.Count, res.Size, err == nil)
 	if !isStored(err) {
 		return errorf(ErrNotSentBack, "%s: %v", gantry.PutStatusOf(err), err)

@@ -48,9 +48,12 @@ type SendResult struct {
 	// SyncTimedOut says that the message is in the log but perhaps not yet on
 	// stable storage.
 	SyncTimedOut bool
+	// Unreplicated is ErrNoSlave or ErrSlaveTimeout if the message is in this log but
+	// has too few copies. SyncTimedOut is then set too.
+	Unreplicated error
 }
 
-// Send stores a message or a batch. It waits only for a synchronous flush and for
+// Send stores a message or a batch. It waits only for a synchronous flush, slaves and
 // the creation of a topic (upstream: SendMessageProcessor).
 func (b *Broker) Send(ctx context.Context, req *SendRequest) (SendResult, error) {
 	m := &req.Message
@@ -133,7 +136,7 @@ func (b *Broker) checkWritable() error {
 	if cfg := b.env.Config(); cfg.BrokerPermission&remoting.PermWrite == 0 {
 		return errorf(ErrForbidden, "the broker[%s] sending message is forbidden", cfg.Advertise)
 	}
-	return nil
+	return b.checkMaster()
 }
 
 // anyQueue chooses a write queue at random.
@@ -145,7 +148,7 @@ func (b *Broker) sendResult(topic string, queueID int32, uniqKey string, res gan
 	if err := putError(err); err != nil {
 		return SendResult{}, err
 	}
-	return SendResult{Stored: res, QueueID: queueID, UniqKey: uniqKey, SyncTimedOut: err != nil}, nil
+	return SendResult{Stored: res, QueueID: queueID, UniqKey: uniqKey, SyncTimedOut: err != nil, Unreplicated: unreplicated(err)}, nil
 }
 
 // applyPriority moves an ordinary message to the queue that its priority names,
@@ -237,7 +240,7 @@ func (b *Broker) sendBatch(ctx context.Context, first *message.Message) (SendRes
 	}
 	b.markForTrace(msgs)
 	began := b.uptime()
-	res, err := b.env.Store.PutBatch(ctx, msgs)
+	res, err := b.replicate(ctx, first, func() (gantry.PutResult, error) { return b.env.Store.PutBatch(ctx, msgs) })
 	b.env.Observer.PutTook(b.uptime() - began)
 	b.reportStored(msgs[0], Normal, &res)
 	return b.sendResult(first.Topic, first.QueueID, first.Properties.UniqKey(), res, err)

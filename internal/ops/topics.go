@@ -23,6 +23,9 @@ func (b *Broker) Topic(name string) (*remoting.TopicConfig, error) {
 // UpdateTopics creates or changes topics; see metadata.Topics.Update. It stops at
 // the first that is refused and keeps those before it, as RocketMQ does.
 func (b *Broker) UpdateTopics(ctx context.Context, topics ...remoting.TopicConfig) error {
+	if !b.isMaster() {
+		return errChangeAtMaster
+	}
 	var refused error
 	for _, t := range topics {
 		if _, refused = b.env.Topics.Update(t); refused != nil {
@@ -36,6 +39,9 @@ func (b *Broker) UpdateTopics(ctx context.Context, topics ...remoting.TopicConfi
 // new topic of that name begins at offset 0. The messages can be found by id and key until
 // they expire.
 func (b *Broker) DeleteTopic(ctx context.Context, topic string) error {
+	if !b.isMaster() {
+		return errChangeAtMaster
+	}
 	if topic == "" {
 		return errorf(ErrInvalid, "The specified topic is blank.")
 	}
@@ -54,6 +60,9 @@ func (b *Broker) DeleteTopic(ctx context.Context, topic string) error {
 
 // RemoveUnusedTopics removes the queues of topics that are no longer configured.
 func (b *Broker) RemoveUnusedTopics() error {
+	if !b.isMaster() {
+		return errChangeAtMaster
+	}
 	for _, topic := range b.storedTopics() {
 		// Asked for each topic in turn: removals take time, and topics are made meanwhile.
 		if !b.env.Topics.IsUnused(topic) {

@@ -53,6 +53,9 @@ const (
 // so a later commit overrules it. A rollback that the producer sends unasked is final.
 type transactions struct {
 	b *Broker
+	// term ends when the broker stops being master.
+	term    context.Context
+	endTerm context.CancelFunc
 
 	mu         sync.Mutex
 	freed      *sync.Cond // on mu; signalled when a claim or a commit lock is released
@@ -118,6 +121,7 @@ func stepBy(from message.QueueOffset, res gantry.PutResult) step {
 func newTransactions(b *Broker) *transactions {
 	t := &transactions{b: b, open: make(map[message.QueueOffset]*half), openOf: make(map[unique.Handle[string]]int), committing: make(map[string]bool)}
 	t.putting = make(map[queueEnds]int)
+	t.term, t.endTerm = context.WithCancel(context.Background())
 	t.freed = sync.NewCond(&t.mu)
 	return t
 }
@@ -135,6 +139,8 @@ func (b *Broker) sendHalf(ctx context.Context, m *message.Message) (SendResult, 
 	h.Properties = setAll(m.Properties.Delete(propFirst).Delete(propCheckTimes).Delete(message.PropDelay), []string{
 		message.PropRealTopic, m.Topic, message.PropRealQueueID, strconv.Itoa(int(m.QueueID)), propTransactionID, id,
 	})
+	b.transactionsMu.RLock()
+	defer b.transactionsMu.RUnlock()
 	res, err := b.transactions.put(ctx, &h, false)
 	return b.sendResult(message.HalfTopic, m.QueueID, id, res, err)
 }
@@ -282,7 +288,12 @@ type EndRequest struct {
 // EndTransaction applies the outcome of a transaction. wasOver says that it had
 // ended before and nothing was stored (upstream: EndTransactionProcessor).
 func (b *Broker) EndTransaction(ctx context.Context, req EndRequest) (wasOver bool, err error) {
+	b.transactionsMu.RLock()
+	defer b.transactionsMu.RUnlock()
 	t := b.transactions
+	if err := b.checkMaster(); err != nil {
+		return false, err
+	}
 	m, err := t.load(req)
 	if err != nil {
 		return false, err
@@ -561,6 +572,8 @@ func (t *transactions) count(h *half, commit bool, age int64) {
 // OpenTransactions returns how many transactions are open, by the topic that they are
 // meant for.
 func (b *Broker) OpenTransactions() map[string]int {
+	b.transactionsMu.RLock()
+	defer b.transactionsMu.RUnlock()
 	t := b.transactions
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -573,6 +586,8 @@ func (b *Broker) OpenTransactions() map[string]int {
 
 // TransactionStats returns the counters.
 func (b *Broker) TransactionStats() TransactionStats {
+	b.transactionsMu.RLock()
+	defer b.transactionsMu.RUnlock()
 	t := b.transactions
 	t.mu.Lock()
 	defer t.mu.Unlock()

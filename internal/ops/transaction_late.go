@@ -47,7 +47,7 @@ func (t *transactions) rollBackLate(ctx context.Context, m *message.Ext) error {
 func (t *transactions) hasOutcome(ctx context.Context, m *message.Ext, topic string, queueID int32, key string, match func(rec []byte) bool) (bool, error) {
 	// The producer may have closed its connection: its commit counts all the same.
 	ctx = context.WithoutCancel(ctx)
-	if err := t.b.env.Store.WaitDispatched(ctx); err != nil {
+	if err := t.waitDispatched(ctx); err != nil {
 		return false, err
 	}
 	look := func(rec []byte) error {
@@ -161,6 +161,8 @@ func readableQueue(topic *remoting.TopicConfig, id int32) int32 {
 // message in TRANS_CHECK_MAX_TIME_TOPIC. The first commit of the old or the new half
 // message delivers it.
 func (b *Broker) ResumeCheck(ctx context.Context, msgID string) error {
+	b.transactionsMu.RLock()
+	defer b.transactionsMu.RUnlock()
 	t := b.transactions
 	_, at, err := message.ParseOffsetID(msgID)
 	if err != nil {
@@ -193,4 +195,12 @@ func (b *Broker) ResumeCheck(ctx context.Context, msgID string) error {
 	copied.Properties = copied.Properties.Delete(propFirst).Set(message.PropWait, "false")
 	_, err = t.put(ctx, &copied, true)
 	return putError(err)
+}
+
+// waitDispatched also ends with the term: a deposed master never dispatches its unconfirmed end.
+func (t *transactions) waitDispatched(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(t.term, cancel)()
+	return t.b.env.Store.WaitDispatched(ctx)
 }

@@ -37,10 +37,10 @@ func (j *javaCopies) forget(h *half) {
 	}
 }
 
-// RestoreTransactions finds the half messages that are open in the store. It runs before t is
-// shared.
+// RestoreTransactions finds the half messages that are open in the store. Call it
+// whenever the broker becomes master, before CheckTransactions.
 func (b *Broker) RestoreTransactions() error {
-	t := b.transactions
+	t := newTransactions(b)
 	saved := func(topic string) message.QueueOffset {
 		off, _ := b.env.Offsets.Query(metadata.TransactionGroup, topic, 0)
 		return message.QueueOffset(off)
@@ -57,7 +57,20 @@ func (b *Broker) RestoreTransactions() error {
 	if n := len(t.open); n > 0 {
 		b.env.Log.Info("transactions are open", "count", n)
 	}
+	b.replaceTransactions(t)
 	return nil
+}
+
+// ForgetTransactions drops the open transactions of a broker that is no longer master.
+// CheckTransactions must have returned.
+func (b *Broker) ForgetTransactions() { b.replaceTransactions(newTransactions(b)) }
+
+func (b *Broker) replaceTransactions(t *transactions) {
+	b.transactions.endTerm()
+	b.transactionsMu.Lock()
+	defer b.transactionsMu.Unlock()
+	b.transactions.saveOffsets()
+	b.transactions = t
 }
 
 // restoreFrom reads the half messages and the op messages from these offsets on.

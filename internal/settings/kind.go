@@ -76,6 +76,12 @@ var label = kind{
 	show: text.show,
 }
 
+// upperCase is a word in any case. Its owner validates it.
+var upperCase = kind{show: text.show, parse: func(v reflect.Value, s string) error { return text.parse(v, strings.ToUpper(s)) }}
+
+// portOrNone takes a negative number for 0, as RocketMQ does.
+var portOrNone = decimal(-maxInt, math.MaxUint16, func(v reflect.Value, n int64) { v.SetInt(max(n, 0)) }, showInt)
+
 func printable(s string) bool {
 	return utf8.ValidString(s) && !strings.ContainsFunc(s, unicode.IsControl)
 }

@@ -70,7 +70,7 @@ func (src *Source) Apply(t Target, dir string, except ...string) error {
 }
 
 func (src *Source) apply(s slot, value, dir string) error {
-	if readOnly := s.owner.FieldByName("ReadOnly"); s.kind.reason == noReplication && readOnly.IsValid() && readOnly.Bool() {
+	if readOnly := s.owner.FieldByName("ReadOnly"); (s.kind.reason == noReplication || s.kind.reason == needsBroker) && readOnly.IsValid() && readOnly.Bool() {
 		return nil
 	}
 	if s.kind.verbatim {

@@ -65,7 +65,8 @@ const (
 const (
 	maxInt = math.MaxInt32 // most numbers are ints in Java
 
-	noReplication = "replication is not supported"
+	noReplication = "this kind of replication is not supported"
+	needsBroker   = "replication is not supported" // by the store alone; the broker has rows of its own
 	noRocksDB     = "RocksDB is not supported"
 	noContainer   = "broker containers are not supported"
 	noLookup      = "looking name servers up is not supported; list them in " + NameServers
@@ -124,14 +125,14 @@ var table = map[Owner][]setting{
 		{"storeType", fixed, "", only("default", "consume queues in RocksDB are not supported")},
 		{"enableDLegerCommitLog", fixed, "", only("false", "DLedger commit logs are not supported")},
 		{"multiPathSplitter", fixed, "", only(",", "only a comma separates paths")},
-		{"brokerRole", fixed, "", only("ASYNC_MASTER", noReplication)},
+		{"brokerRole", fixed, "", only("ASYNC_MASTER", needsBroker)},
 		{"duplicationEnable", fixed, "", only("false", noReplication)},
-		{"enableControllerMode", fixed, "", only("false", noReplication)},
+		{"enableControllerMode", fixed, "", only("false", needsBroker)},
 	},
 	Broker: {
 		{"brokerClusterName", atStart, "ClusterName", text},
 		{"brokerName", atStart, "BrokerName", text},
-		{"brokerId", atStart, "BrokerID", number(0, math.MaxInt64)},
+		{"brokerId", atStart, "BrokerID", number(-1, math.MaxInt64)},
 		{"regionId", live, "RegionID", text},
 
 		{"brokerIP1", atStart, "Advertise", text},
@@ -167,6 +168,25 @@ var table = map[Owner][]setting{
 		{"transactionCheckInterval", live, "TransactionCheckInterval", millis(1)},
 		{"transactionCheckMax", live, "TransactionCheckMax", number(1, maxInt)},
 
+		{"brokerRole", atStart, "BrokerRole", upperCase},
+		{"enableControllerMode", atStart, "EnableControllerMode", boolean},
+		{"inSyncReplicas", live, "InSyncReplicas", number(0, maxInt)},
+		{"minInSyncReplicas", live, "MinInSyncReplicas", number(0, maxInt)},
+		{"allAckInSyncStateSet", atStart, "NoAllAckInSyncStateSet", negated},
+		{"slaveTimeout", live, "SlaveTimeout", millis(0)},
+		{"slaveReadEnable", live, "SlaveReadEnable", boolean},
+		{"asyncLearner", atStart, "AsyncLearner", boolean},
+		{"syncFromLastFile", atStart, "SyncFromLastFile", boolean},
+		{"haListenPort", atStart, "HAListenPort", portOrNone},
+		{"haBindAddress", atStart, "HABindAddress", text},
+		{"brokerIP2", atStart, "HAAdvertise", text},
+		{"haAllowedAddresses", live, "HAAllowedAddresses", text},
+		{"haMasterAddress", atStart, "HAMasterAddress", text},
+		{"haTransferBatchSize", atStart, "HATransferBatchSize", size(1)},
+		{"haSendHeartbeatInterval", atStart, "HAHeartbeat", millis(0)},
+		{"haHousekeepingInterval", atStart, "HAMaxSilence", millis(0)},
+		{"haMaxTimeSlaveNotCatchup", live, "HAMaxLag", millis(0)},
+
 		{"acceptUnservedState", atStart, "AcceptUnservedState", boolean},
 		{"expireUnservedState", atStart, "ExpireUnservedState", boolean},
 
@@ -178,10 +198,8 @@ var table = map[Owner][]setting{
 		{"useTLS", shownOnly, "", boolean},
 		{"filterServerNums", shownOnly, "", only("0", "filter servers are not supported")},
 
-		{"enableControllerMode", fixed, "", only("false", noReplication)},
 		{"enableSlaveActingMaster", fixed, "", only("false", noReplication)},
 		{"enableRemoteEscape", fixed, "", only("false", noReplication)},
-		{"slaveReadEnable", fixed, "", only("false", noReplication)},
 		{"messageStorePlugIn", fixed, "", only("", "plug-ins such as tiered storage are not supported")},
 		{"configManagerVersion", fixed, "", only("v1", noRocksDB)},
 		{"indexRocksDBEnable", fixed, "", only("false", noRocksDB)},
@@ -260,4 +278,4 @@ var renamed = map[string]string{
 
 // lookalikes are settings of RocketMQ that have no effect here and resemble a
 // name in the table. They are not reported as typing errors.
-var lookalikes = []string{"brokerIP2", "haListenPort", "accessMessageInMemoryHotRatio"}
+var lookalikes = []string{"accessMessageInMemoryHotRatio"}

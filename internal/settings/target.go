@@ -48,7 +48,7 @@ func (t Target) slots() iter.Seq[slot] {
 		seen := make(map[string]bool)
 		for _, owner := range owners {
 			for i, s := range table[owner] {
-				if options[owner] == nil || seen[s.name] {
+				if options[owner] == nil || seen[s.name] || s.kind.reason == needsBroker && t.Broker != nil {
 					continue
 				}
 				seen[s.name] = true

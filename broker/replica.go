@@ -1,0 +1,97 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strconv"
+
+	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/internal/ops"
+	"github.com/gantrymq/gantry/internal/replica"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// listenForReplicas opens the replication port. A broker whose settings do not mention
+// replication takes a free port, so that it is in no other server's way; slaves learn it
+// from the name servers.
+func (b *Broker) listenForReplicas() (net.Listener, error) {
+	cfg := b.config()
+	host, port := cmp.Or(cfg.HABindAddress, cfg.BindAddress), cfg.HAListenPort
+	if port == 0 && cfg.ListenPort != 0 && (cfg.BrokerRole != "" || cfg.EnableControllerMode) {
+		port = cfg.ListenPort + 1
+	}
+	l, err := net.Listen("tcp", net.JoinHostPort(host, strconv.Itoa(port)))
+	if err != nil && !cfg.mayFollow() && cfg.BrokerRole != SyncMaster {
+		b.log.Warn("the replication port is taken, a free one is used", "err", err)
+		l, err = net.Listen("tcp", net.JoinHostPort(host, "0"))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("listen for replicas (haListenPort): %w", err)
+	}
+	b.haPort = l.Addr().(*net.TCPAddr).Port
+	return l, nil
+}
+
+// haAddr is the address of the replication port that slaves are told.
+func (b *Broker) haAddr() string {
+	cfg := b.config()
+	return net.JoinHostPort(cmp.Or(cfg.HAAdvertise, cfg.Advertise), strconv.Itoa(b.haPort))
+}
+
+// openReplica makes the node, still fenced. It returns what operations need of it: nothing
+// if the broker is always a master and never waits.
+func (b *Broker) openReplica() (_ ops.Replicas, err error) {
+	cfg := b.config()
+	b.peers = remoting.NewClient(remoting.ClientOptions{Options: b.clientOptions(), Dial: b.opts.dialNames})
+	b.replica, err = replica.New(replica.Env{
+		Log: replicaLog{b.store.Replication(), b.store}, Crashed: !b.store.Recovery().CleanStop, FS: b.opts.FS, Dir: b.opts.Dir,
+		Broker: &roles{b: b}, Addr: b.addr, HAAddr: b.haAddr(), TrustOwnHost: b.access == nil,
+		Config: b.replicaCfg.Load, Invoke: b.peers.Invoke, Dial: b.dialReplica, Logger: b.log,
+	})
+	if err != nil {
+		_ = b.peers.Close() // it has no connection yet
+		return nil, err
+	}
+	if cfg.BrokerRole == SyncMaster && cfg.InSyncReplicas == 0 && !cfg.EnableControllerMode {
+		b.log.Info("SYNC_MASTER waits for a slave: inSyncReplicas is 2 unless it is set")
+	}
+	if cfg.mayFollow() || cfg.BrokerRole == SyncMaster {
+		return b.replica, nil
+	}
+	return nil, nil
+}
+
+// dialReplica connects from the address that the broker listens on, by which a master knows it.
+func (b *Broker) dialReplica(ctx context.Context, network, addr string) (net.Conn, error) {
+	var d net.Dialer
+	if !b.listens.IsUnspecified() && !b.listens.IsLoopback() {
+		d.LocalAddr = &net.TCPAddr{IP: b.listens.AsSlice()}
+	}
+	return d.DialContext(ctx, network, addr)
+}
+
+func (b *Broker) closeReplica(ctx context.Context) error {
+	b.replica.Close(ctx)
+	return errors.Join(b.peers.Close(), b.offsets.Save()) // a slave copies offsets to the last
+}
+
+// replicaLog implements replica.Log.
+type replicaLog struct {
+	*gantry.Replication
+	store *gantry.Store
+}
+
+func (l replicaLog) Range() (first, end message.PhysicalOffset) { return l.store.Range() }
+
+func (l replicaLog) SyncFlush() bool { return l.store.Tuning().Flush == gantry.FlushSync }
+
+func (l replicaLog) Failure() error {
+	if err := l.store.Writable(); !errors.Is(err, gantry.ErrBusy) {
+		return err
+	}
+	return nil
+}

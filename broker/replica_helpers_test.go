@@ -1,0 +1,284 @@
+package broker
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/namesrv"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+const replicaFileSize = 64 << 10
+
+// A replicaGroup is a name server and brokers of one name, on real ports.
+type replicaGroup struct {
+	t     testing.TB
+	names string
+}
+
+func newReplicaGroup(t testing.TB) *replicaGroup {
+	if t, ok := t.(*testing.T); ok {
+		t.Parallel()
+	}
+	names, err := namesrv.Start(t.Context(), namesrv.Options{Listen: "127.0.0.1:0"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = names.Shutdown(context.Background()) })
+	return &replicaGroup{t, names.Addr().String()}
+}
+
+// A groupMember is a broker of a replicaGroup, with what it has logged.
+type groupMember struct {
+	*rig
+	mu     sync.Mutex
+	logged strings.Builder
+}
+
+func (m *groupMember) Write(p []byte) (int, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.logged.Write(p)
+}
+
+func (m *groupMember) logText() string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.logged.String()
+}
+
+const (
+	asSyncMaster = "brokerRole=SYNC_MASTER"
+	asSlave      = "brokerRole=SLAVE brokerId=1"
+	asControlled = "enableControllerMode=true"
+)
+
+// options are those of a member with settings such as "a=1 b=2". A nil disk is a new one.
+func (g *replicaGroup) options(disk *memfs.FS, settings string) Options {
+	if disk == nil {
+		disk = memfs.NewCrashable(1)
+	}
+	o := Options{Dir: "/store", Config: NewConfig(), FS: disk, Store: smallStore()}
+	o.Store.CommitLogFileSize, o.Store.MaxMessageSize = replicaFileSize, replicaFileSize*3/4
+	o.Config.ListenPort, o.Config.NameServers, o.Config.SlaveTimeout = 0, []string{g.names}, limit
+	for setting := range strings.FieldsSeq(settings) {
+		name, value, _ := strings.Cut(setting, "=")
+		if err := o.Set(name, value); err != nil {
+			g.t.Fatal(err)
+		}
+	}
+	return o
+}
+
+func (g *replicaGroup) start(disk *memfs.FS, settings string) *groupMember {
+	g.t.Helper()
+	return g.startWith(g.options(disk, settings))
+}
+
+func (g *replicaGroup) startWith(o Options) *groupMember {
+	g.t.Helper()
+	m, err := g.try(o)
+	if err != nil {
+		g.t.Fatal(err)
+	}
+	return m
+}
+
+func (g *replicaGroup) try(o Options) (*groupMember, error) {
+	m := new(groupMember)
+	o.Logger = slog.New(slog.NewTextHandler(m, nil))
+	b, err := Start(g.t.Context(), o)
+	if err != nil {
+		return nil, err
+	}
+	g.t.Cleanup(func() {
+		if stopBroker(g.t, b); g.t.Failed() {
+			g.t.Logf("log of %s:\n%s", b.addr, m.logText())
+		}
+	})
+	m.rig = &rig{t: g.t, b: b}
+	m.peer = m.newPeer("")
+	return m, nil
+}
+
+// pair starts a synchronous master with the topic T, and a slave that is connected to it.
+func (g *replicaGroup) pair() (master, slave *groupMember) {
+	master = g.start(nil, asSyncMaster)
+	master.createTopic("T", 1)
+	slave = g.start(nil, asSlave)
+	master.awaitSlaves(1)
+	return master, slave
+}
+
+// stop shuts the broker down and returns its disk.
+func (m *groupMember) stop() *memfs.FS {
+	stopBroker(m.t, m.b)
+	return m.b.opts.FS.(*memfs.FS)
+}
+
+// snapshot returns the disk as a power cut now would leave it.
+func (m *groupMember) snapshot() *memfs.FS {
+	return m.b.opts.FS.(*memfs.FS).CrashClone(memfs.LoseUnsynced)
+}
+
+func (m *groupMember) must(err error) {
+	m.t.Helper()
+	if err != nil {
+		m.t.Fatal(err)
+	}
+}
+
+func (m *groupMember) until(what string, done func() bool) {
+	m.t.Helper()
+	for deadline := time.Now().Add(limit); !done(); time.Sleep(2 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			m.t.Fatalf("waited in vain for %s", what)
+		}
+	}
+}
+
+func (m *groupMember) awaitSlaves(n int) {
+	m.t.Helper()
+	m.until("the number of slaves", func() bool { return len(m.b.replica.Status().Slaves) == n })
+}
+
+func (m *groupMember) awaitLogged(text string) {
+	m.t.Helper()
+	m.until(text, func() bool { return strings.Contains(m.logText(), text) })
+}
+
+func (m *groupMember) awaitBodies(want ...string) {
+	m.t.Helper()
+	m.until(strings.Join(want, ","), func() bool { return slices.Equal(m.bodies("T", 0, 0), want) })
+}
+
+func (m *groupMember) awaitOffset(want int64) {
+	m.t.Helper()
+	m.until("the consumer offset", func() bool {
+		got, ok := m.b.offsets.Query("CG", "T", 0)
+		return ok && got == want
+	})
+}
+
+func (m *groupMember) logEnd() int64 {
+	_, end := m.b.store.Range()
+	return int64(end)
+}
+
+func (m *groupMember) logBytes() (all []byte) {
+	first, _ := m.b.store.Range()
+	for buf := make([]byte, replicaFileSize); ; {
+		part, _ := m.b.store.Replication().Read(first+message.PhysicalOffset(len(all)), buf)
+		if len(part) == 0 {
+			return all
+		}
+		all = append(all, part...)
+	}
+}
+
+func (m *groupMember) awaitLogOf(other *groupMember) {
+	m.t.Helper()
+	m.until("equal logs", func() bool { return m.logEnd() == other.logEnd() && bytes.Equal(m.logBytes(), other.logBytes()) })
+}
+
+// fill writes about that many log files to the topic F.
+func (m *groupMember) fill(files int) {
+	m.t.Helper()
+	for range files * 7 {
+		m.send("F", 0, strings.Repeat("x", 9000))
+	}
+}
+
+// sendCode sends to the topic T and returns the code of the answer.
+func (m *groupMember) sendCode(text string, props ...string) int32 {
+	m.t.Helper()
+	return m.call(remoting.ReqSendMessageV2, sendHeader("T", 0, props...), []byte(text)).Code
+}
+
+// rawSlave connects to the replication port and writes first.
+func (m *groupMember) rawSlave(first []byte) net.Conn {
+	m.t.Helper()
+	c, err := net.Dial("tcp", m.b.haAddr())
+	m.must(err)
+	m.t.Cleanup(func() { _ = c.Close() })
+	m.must(c.SetDeadline(time.Now().Add(limit / 2)))
+	_, err = c.Write(first)
+	m.must(err)
+	return c
+}
+
+func classicReport(end int64) []byte { return binary.BigEndian.AppendUint64(nil, uint64(end)) }
+
+// readFrame reads a frame of the classic stream.
+func (m *groupMember) readFrame(c net.Conn) (at int64, data []byte) {
+	m.t.Helper()
+	var head struct {
+		At   int64
+		Size int32
+	}
+	m.must(binary.Read(c, binary.BigEndian, &head))
+	data = make([]byte, head.Size)
+	_, err := io.ReadFull(c, data)
+	m.must(err)
+	return head.At, data
+}
+
+// awaitClosed returns how many bytes came until the broker closed c.
+func (m *groupMember) awaitClosed(c net.Conn) int64 {
+	m.t.Helper()
+	n, err := io.Copy(io.Discard, c)
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		m.t.Fatal("the connection stays open")
+	}
+	return n
+}
+
+// lead, follow and agree play the controller.
+func (m *groupMember) lead(id int64, epoch int32) {
+	m.t.Helper()
+	m.must(m.b.replica.BecomeMaster(m.t.Context(), id, epoch, 100*epoch, []int64{id}))
+}
+
+func (m *groupMember) follow(id int64, master *groupMember) {
+	m.t.Helper()
+	m.must(m.b.replica.BecomeSlave(m.t.Context(), id, master.b.replica.Role().Epoch, master.b.addr))
+}
+
+func (m *groupMember) agree(want ...int64) {
+	m.t.Helper()
+	m.until("a proposal", func() bool {
+		epoch, setEpoch, set, ok := m.b.replica.Propose()
+		if ok {
+			m.b.replica.Agreed(epoch, setEpoch+1, set)
+		}
+		return slices.Equal(set, want)
+	})
+}
+
+// controlledPair starts the master 1 with the topic T, and the slave 2 in its in-sync set.
+func (g *replicaGroup) controlledPair() (a, b *groupMember) {
+	a, b = g.start(nil, asControlled), g.start(nil, asControlled)
+	a.lead(1, 1)
+	a.createTopic("T", 1)
+	b.follow(2, a)
+	a.agree(1, 2)
+	return a, b
+}
+
+func (m *groupMember) set(name, value string) {
+	m.t.Helper()
+	m.must(m.b.UpdateSettings(m.t.Context(), remoting.Fields{{Name: name, Value: value}}))
+}

@@ -1,0 +1,293 @@
+package broker
+
+import (
+	"math/rand/v2"
+	"net"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+func TestEmptySlaveGetsEveryFileAndCatchesUpAfterRestarts(t *testing.T) {
+	g := newReplicaGroup(t)
+	master := g.start(nil, "")
+	master.fill(3)
+	slave := g.start(nil, asSlave)
+	slave.awaitLogOf(master)
+	disk := slave.stop()
+	master.fill(2)
+	slave = g.start(disk, asSlave)
+	slave.awaitLogOf(master)
+	master = g.start(master.stop(), "")
+	master.send("T", 0, "later")
+	slave.awaitBodies("later")
+	slave.awaitLogOf(master)
+	if n := slave.b.replica.Status().SetAside; n != 0 {
+		t.Errorf("%d bytes were set aside", n)
+	}
+}
+
+func TestSyncMasterWaitsForASlaveByDefault(t *testing.T) {
+	master, slave := newReplicaGroup(t).pair()
+	for range 20 {
+		if master.peer.send("T", 0, "x"); slave.logEnd() != master.logEnd() {
+			t.Fatal("confirmed before the slave had it")
+		}
+	}
+	slave.stop()
+	master.awaitSlaves(0)
+	resp := master.call(remoting.ReqSendMessageV2, sendHeader("T", 0), []byte("x"))
+	if resp.Code != remoting.CodeSlaveNotAvailable || resp.Ext.Value("queueOffset") != "20" {
+		t.Errorf("without a slave: %v", resp)
+	}
+	master.send("T", 0, "x", "WAIT", "false")
+	master.set("inSyncReplicas", "1")
+	master.send("T", 0, "x")
+}
+
+func TestEveryKindOfWriteWaitsForTheSlave(t *testing.T) {
+	master := newReplicaGroup(t).start(nil, asSyncMaster+" slaveTimeout=20")
+	master.rawSlave(classicReport(0)) // never acknowledges
+	master.awaitSlaves(1)
+	for _, props := range [][]string{nil, {"DELAY", "1"}, {"TRAN_MSG", "true", "PGROUP", "PG"}} {
+		master.refused(remoting.CodeFlushSlaveTimeout, remoting.ReqSendMessageV2, sendHeader("T", 0, props...), []byte("x"))
+	}
+	batch := sendHeader("T", 0)
+	batch.Batch = true
+	items, err := message.AppendBatchItem(nil, message.BatchItem{Body: []byte("x")})
+	master.must(err)
+	master.refused(remoting.CodeFlushSlaveTimeout, remoting.ReqSendBatchMessage, batch, items)
+	if why := master.refused(remoting.CodeSystemError, remoting.ReqConsumerSendMsgBack, &remoting.SendBackRequest{Group: "CG"}, nil); !strings.Contains(why, "slaves") {
+		t.Error(why)
+	}
+}
+
+func TestStrayBytesOnTheReplicationPortCountForNothing(t *testing.T) {
+	master := newReplicaGroup(t).start(nil, asSyncMaster)
+	master.send("T", 0, "x", "WAIT", "false")
+	master.send("T", 0, "y", "WAIT", "false")
+	noise := make([]byte, 300)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
+	for name, first := range map[string][]byte{
+		"health check":     []byte("GET / HTTP/1.1\r\n\r\n"),
+		"random":           noise,
+		"ahead":            classicReport(master.logEnd() + 1),
+		"inside a record":  classicReport(master.logEnd() - 1),
+		"negative":         classicReport(-1),
+		"the other stream": append(classicReport(1<<32), classicReport(2)...),
+	} {
+		if n := master.awaitClosed(master.rawSlave(first)); n > 0 {
+			t.Errorf("%s was sent %d bytes", name, n)
+		}
+	}
+	master.awaitLogged("enableControllerMode must be the same")
+	master.awaitClosed(master.rawSlave(append(classicReport(0), classicReport(1<<40)...)))
+	master.awaitLogged("acknowledges position 1099511627776")
+	master.rawSlave(nil)
+	if code := master.sendCode("z"); code != remoting.CodeSlaveNotAvailable {
+		t.Errorf("send: code %d", code)
+	}
+}
+
+func TestFramesEndAtRecordBorders(t *testing.T) {
+	master := newReplicaGroup(t).start(nil, "")
+	master.send("F", 0, strings.Repeat("x", 40_000))
+	master.send("F", 0, strings.Repeat("y", 20_000))
+	c := master.rawSlave(classicReport(0))
+	defer c.Close()
+	for i, want := range []int{0, 1, 1} {
+		if _, data := master.readFrame(c); len(records(t, data)) != want {
+			t.Errorf("frame %d has %d bytes", i, len(data))
+		}
+	}
+}
+
+func TestSlaveBeforeTheFirstFileGetsAllThereIs(t *testing.T) {
+	g := newReplicaGroup(t)
+	master, slave := g.start(nil, ""), g.start(nil, asSlave)
+	master.send("F", 0, "old")
+	slave.awaitLogOf(master)
+	end, disk := slave.logEnd(), slave.stop()
+	master.fill(3)
+	master.must(master.b.store.Sync(t.Context()))
+	master.set("fileReservedTime", "0")
+	master.until("retention", func() bool {
+		_, err := master.b.store.Clean(t.Context(), gantry.CleanOptions{AnyHour: true})
+		master.must(err)
+		return master.b.store.Stats().MinOffset > 0
+	})
+	master.set("fileReservedTime", "72")
+	c := master.rawSlave(classicReport(end))
+	defer c.Close()
+	if at, _ := master.readFrame(c); at != int64(master.b.store.Stats().MinOffset) {
+		t.Errorf("the stream begins at %d", at)
+	}
+	slave = g.start(disk, asSlave)
+	slave.awaitLogOf(master)
+	slave.awaitLogged("set aside")
+}
+
+func TestDivergedEndIsSetAside(t *testing.T) {
+	for name, others := range map[string][]string{"ahead": nil, "same length": {"B", "C"}, "behind": {"BB", "CC", "DD"}} {
+		t.Run(name, func(t *testing.T) {
+			g := newReplicaGroup(t)
+			master, slave := g.pair()
+			master.fill(2)
+			master.send("T", 0, "a")
+			master.must(master.b.store.Sync(t.Context()))
+			older, common := master.snapshot(), master.logEnd()
+			master.send("T", 0, "b")
+			master.send("T", 0, "c")
+			slave.awaitBodies("a", "b", "c")
+			slave.b.offsets.Commit("CG", "T", 0, 3)
+			end, disk := slave.logEnd(), slave.stop()
+			master.stop()
+
+			master = g.start(older, "")
+			for _, text := range others {
+				master.send("T", 0, text)
+			}
+			slave = g.start(disk, asSlave)
+			slave.awaitLogged("diverged")
+			slave.awaitLogOf(master)
+			slave.awaitBodies(append([]string{"a"}, others...)...)
+			if kept, err := disk.List("/store/diverged"); len(kept) != 1 || slave.b.replica.Status().SetAside != end-common {
+				t.Errorf("kept %v, %v, %d bytes instead of %d", kept, err, slave.b.replica.Status().SetAside, end-common)
+			}
+			slave.until("the group to skip nothing", func() bool {
+				at, _ := slave.b.offsets.Query("CG", "T", 0)
+				return at <= 1
+			})
+		})
+	}
+}
+
+// A Java slave does not compare. Here a broker that cannot follow stands for its port.
+func TestMasterRefusesASlaveWithAnotherHistory(t *testing.T) {
+	g := newReplicaGroup(t)
+	const stuck = " mappedFileSizeCommitLog=128KiB"
+	other := g.start(nil, stuck)
+	other.send("T", 0, "a")
+	other = g.start(other.stop(), asSlave+stuck)
+	master := g.start(nil, "")
+	master.send("T", 0, "b")
+	master.awaitClosed(master.rawSlave(classicReport(other.logEnd())))
+	master.awaitLogged("another history")
+}
+
+func TestSlaveRefusesAnUnfitMaster(t *testing.T) {
+	for told, settings := range map[string]string{
+		"mappedFileSizeCommitLog is 65536": "mappedFileSizeCommitLog=128KiB",
+		"belongs to another group":         "brokerClusterName=Other",
+	} {
+		t.Run(told, func(t *testing.T) {
+			g := newReplicaGroup(t)
+			master := g.start(nil, "")
+			master.send("T", 0, "a")
+			slave := g.start(nil, asSlave+" namesrvAddr= "+settings)
+			slave.ok(remoting.ReqExchangeBrokerHAInfo, &remoting.HAInfo{MasterHAAddress: master.b.haAddr(), MasterAddress: master.b.addr}, nil)
+			if slave.awaitLogged(told); slave.logEnd() != 0 {
+				t.Error("it has copied")
+			}
+		})
+	}
+}
+
+func TestSecondMasterOfOneNameDoesNotStart(t *testing.T) {
+	g := newReplicaGroup(t)
+	first := g.start(nil, asSyncMaster)
+	if _, err := Start(t.Context(), g.options(nil, asSyncMaster)); err == nil || !strings.Contains(err.Error(), first.b.addr+": the group has a master already") {
+		t.Error(err)
+	}
+}
+
+func TestFixedMasterAddressNeedsNoNameServer(t *testing.T) {
+	g := newReplicaGroup(t)
+	var master *groupMember
+	for master == nil || master.b.haPort != master.b.config().ListenPort+1 { // a neighbouring port may be taken
+		free, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		o := g.options(nil, "brokerRole=ASYNC_MASTER namesrvAddr=")
+		o.Config.ListenPort = free.Addr().(*net.TCPAddr).Port
+		_ = free.Close()
+		if master, err = g.try(o); err != nil && !strings.Contains(err.Error(), "listen") {
+			t.Fatal(err)
+		}
+	}
+	master.send("T", 0, "a")
+	g.start(nil, asSlave+" namesrvAddr= haMasterAddress="+master.b.haAddr()).awaitBodies("a")
+}
+
+func TestSlaveWithSyncFlushAcknowledgesWhatIsOnItsDisk(t *testing.T) {
+	g := newReplicaGroup(t)
+	master, slave := g.start(nil, asSyncMaster), g.start(nil, asSlave+" flushDiskType=SYNC_FLUSH")
+	master.awaitSlaves(1)
+	for range 50 {
+		master.peer.send("T", 0, "a")
+		if flushed := slave.b.store.Replication().Flushed(); int64(flushed) != master.logEnd() {
+			t.Fatalf("flushed to %d of %d", flushed, master.logEnd())
+		}
+	}
+}
+
+func TestReturningMasterFetchesItsLostEndAndOffsets(t *testing.T) {
+	for _, loss := range []string{"nothing", "end", "disk"} {
+		t.Run(loss, func(t *testing.T) {
+			g := newReplicaGroup(t)
+			master, slave := g.pair()
+			master.send("T", 0, "a")
+			master.must(master.b.store.Sync(t.Context()))
+			disks := map[string]*memfs.FS{"end": master.snapshot()}
+			master.fill(2)
+			master.send("T", 0, "b")
+			master.awaitBodies("a", "b")
+			master.commit("CG", "T", 0, 1)
+			slave.awaitOffset(1)
+			disks["nothing"] = master.stop()
+			slave.awaitBodies("a", "b")
+			slave.commit("CG", "T", 0, 2)
+
+			master = g.start(disks[loss], asSyncMaster)
+			if at, err := master.offset("CG", "T", 0); at != 2 || master.logEnd() != slave.logEnd() {
+				t.Fatalf("offset %d, %v; log to %d of %d", at, err, master.logEnd(), slave.logEnd())
+			}
+			master.awaitSlaves(1)
+			master.send("T", 0, "c")
+			master.awaitBodies("a", "b", "c")
+			slave.awaitLogOf(master)
+		})
+	}
+}
+
+func TestStatusAndMetricsShowLagAndAStoppedReplica(t *testing.T) {
+	master, slave := newReplicaGroup(t).pair()
+	shows := func(m *groupMember, line string) {
+		t.Helper()
+		m.until(line, func() bool {
+			w := httptest.NewRecorder()
+			m.b.Metrics().ServeHTTP(w, httptest.NewRequest("GET", "/", nil))
+			return strings.Contains(w.Body.String(), "\ngantry_replica_"+line+"\n")
+		})
+	}
+	master.send("T", 0, "a")
+	if st := body(t, master.ok(remoting.ReqGetBrokerHAStatus, nil, nil), new(remoting.HAStatus)); st.InSyncSlaveNums != 1 || st.Slaves[0].SlaveAckOffset != master.logEnd() {
+		t.Errorf("master: %+v", st)
+	}
+	if st := body(t, slave.ok(remoting.ReqGetBrokerHAStatus, nil, nil), new(remoting.HAStatus)); st.Master || st.Client.MasterAddr != master.b.haAddr() {
+		t.Errorf("slave: %+v", st)
+	}
+	shows(master, "stopped 0")
+	shows(slave, "stopped 0")
+	c := master.rawSlave(classicReport(0))
+	shows(master, "lag_bytes "+decimal(master.logEnd()))
+	master.must(c.Close())
+	slave.stop()
+	shows(master, "stopped 1")
+}

@@ -1,0 +1,81 @@
+package broker
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+
+	"github.com/gantrymq/gantry/internal/replica"
+)
+
+// roles implements replica.Broker. The node changes the role from one goroutine at a time.
+type roles struct {
+	b        *Broker
+	stopWork func() // of a master; nil while there is none
+	// cut says that the log was cut since the offsets were last copied.
+	cut atomic.Bool
+}
+
+// takeRole makes a configured master ready. Any other broker stays fenced until it serves.
+func (b *Broker) takeRole(ctx context.Context) error {
+	cfg := b.config()
+	if !cfg.mayFollow() {
+		return b.replica.StartMaster(ctx, b.inGroup)
+	}
+	b.ops.Reconcile()
+	return nil
+}
+
+func (r *roles) Promote(ctx context.Context) error {
+	b := r.b
+	if err := b.store.Replication().Lead(ctx); err != nil {
+		return err
+	}
+	if !b.config().mayFollow() {
+		b.ops.Reconcile()
+	} else if err := b.ops.ReconcileCopy(); err != nil {
+		return err
+	}
+	if err := b.ops.RestoreTransactions(); err != nil {
+		return err
+	}
+	if err := b.ops.StartPop(ctx); err != nil {
+		return err
+	}
+	var work sync.WaitGroup
+	working, stop := context.WithCancel(context.Background())
+	work.Go(func() { b.ops.CheckTransactions(working) })
+	r.stopWork = func() { stop(); work.Wait() }
+	return nil
+}
+
+func (r *roles) Demote() {
+	if r.stopWork != nil {
+		r.stopWork()
+		r.stopWork = nil
+	}
+	r.b.ops.StopPop()
+	r.b.store.Replication().Follow()
+	r.b.ops.ForgetTransactions()
+}
+
+func (r *roles) RoleChanged(ctx context.Context) {
+	r.b.registrar.permissions.Add(1)
+	r.b.registrar.update(ctx)
+}
+
+func (r *roles) LogCut(ctx context.Context) error {
+	r.cut.Store(true)
+	return r.b.ops.ReconcileCut(ctx)
+}
+
+// routeID is the id under which routes show a broker. A fenced one has none.
+func routeID(r replica.Role) int64 {
+	switch {
+	case r.Master:
+		return 0
+	case r.Slave:
+		return r.ID
+	}
+	return -1
+}

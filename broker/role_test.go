@@ -1,0 +1,175 @@
+package broker
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/gantrymq/gantry/internal/ops"
+	"github.com/gantrymq/gantry/internal/replica"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+func TestSlaveServesReadsAndRefusesWrites(t *testing.T) {
+	master, slave := newReplicaGroup(t).pair()
+	held := slave.later(remoting.ReqPullMessage, holdHeader("T", 0, 0))
+	master.send("T", 0, "a")
+	if resp := await(t, held); resp.Code != remoting.CodeSuccess {
+		t.Errorf("held pull: %v", resp)
+	}
+	if resp := slave.call(remoting.ReqPullMessage, pullHeader("T", 0, 9), nil); resp.Code != remoting.CodePullRetryImmediately || resp.Ext.Value("nextBeginOffset") != "9" {
+		t.Errorf("pull behind the end: %v", resp)
+	}
+	slave.refused(remoting.CodeServiceNotAvailable, remoting.ReqSendMessageV2, sendHeader("New", 0), []byte("x"))
+	slave.refused(remoting.CodeServiceNotAvailable, remoting.ReqConsumerSendMsgBack, &remoting.SendBackRequest{Group: "CG"}, nil)
+	slave.refused(remoting.CodeSlaveNotAvailable, remoting.ReqEndTransaction, &remoting.EndTransactionRequest{CommitOrRollback: remoting.TransactionCommit}, nil)
+	slave.refused(remoting.CodeSystemError, remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{Topic: "T"}, nil)
+
+	master.set("accessMessageInMemoryMaxRatio", "0")
+	for enabled, want := range map[string]string{"false": "0", "true": "1"} {
+		master.set("slaveReadEnable", enabled)
+		if got := master.ok(remoting.ReqPullMessage, pullHeader("T", 0, 0), nil).Ext.Value("suggestWhichBrokerId"); got != want {
+			t.Errorf("slaveReadEnable=%s suggests %s", enabled, got)
+		}
+	}
+}
+
+func TestBrokerIsFencedUntilItHasARoleAndThenRegistersAtOnce(t *testing.T) {
+	g := newReplicaGroup(t)
+	a, b := g.start(nil, asControlled), g.start(nil, asControlled)
+	master := func() string {
+		resp, err := a.b.peers.Invoke(t.Context(), g.names, remoting.NewRequest(remoting.ReqGetBrokerClusterInfo, nil))
+		a.must(err)
+		return body(t, resp, new(remoting.ClusterInfo)).BrokerAddrTable["broker-a"].BrokerAddrs[0]
+	}
+	if code := a.sendCode("x"); code != remoting.CodeServiceNotAvailable || master() != "" {
+		t.Fatalf("code %d, master %q", code, master())
+	}
+	a.lead(1, 1)
+	b.lead(2, 2)
+	b.until("the route", func() bool { return master() == b.b.addr })
+	if a.must(a.b.registrar.registerAll(t.Context())); master() != b.b.addr {
+		t.Error("the deposed master is back in the route")
+	}
+	if b.follow(2, a); !b.b.replica.Role().Master {
+		t.Error("an older epoch was obeyed")
+	}
+}
+
+func TestCutOffMasterConfirmsNothingAndShowsNothing(t *testing.T) {
+	a, b := newReplicaGroup(t).controlledPair()
+	a.send("T", 0, "confirmed")
+	b.lead(2, 2) // a hears nothing of it
+	a.awaitSlaves(0)
+	a.set("slaveTimeout", "30")
+	a.b.replica.Propose()
+	if code := a.sendCode("alone"); code != remoting.CodeFlushSlaveTimeout {
+		t.Errorf("code %d", code)
+	}
+	a.awaitBodies("confirmed")
+	if got := b.send("T", 0, "next").QueueOffset; got != 1 {
+		t.Errorf("queue offset %d", got)
+	}
+	a.follow(1, b)
+	b.agree(1, 2)
+	a.awaitBodies("confirmed", "next")
+	a.awaitLogOf(b)
+}
+
+func TestEpochsWithoutMessagesAreKept(t *testing.T) {
+	g := newReplicaGroup(t)
+	a, b := g.controlledPair()
+	b.lead(2, 2)
+	a.awaitSlaves(0)
+	a.peer.send("T", 0, "a", "WAIT", "false")
+	b.send("T", 0, "b")
+	a.follow(1, b)
+	a.awaitBodies("b")
+	end := message.PhysicalOffset(b.logEnd())
+	b.lead(2, 3) // the master stays
+	b.send("T", 0, "c")
+	a.awaitBodies("b", "c")
+	a = g.start(a.stop(), asControlled)
+	if got := a.b.replica.Epochs(); !slices.Equal(got, []replica.Epoch{{Number: 1}, {Number: 2}, {Number: 3, Start: end}}) {
+		t.Error(got)
+	}
+	if got := body(t, b.ok(remoting.ReqGetBrokerEpochCache, nil, nil), new(remoting.EpochCache)); len(got.Epochs) != 3 || got.Epochs[1].EndOffset != int64(end) {
+		t.Errorf("%+v", got)
+	}
+}
+
+func TestRestartedMasterOfAnEpochFetchesItsLostEnd(t *testing.T) {
+	g := newReplicaGroup(t)
+	a, b := g.controlledPair()
+	older := a.snapshot()
+	a.send("T", 0, "confirmed")
+	a.stop()
+	if a = g.start(older, asControlled); !a.b.replica.MayLack() {
+		t.Error("a crashed broker claims to be whole")
+	}
+	a.must(a.b.replica.BecomeMaster(t.Context(), 1, 1, 101, []int64{1, 2}))
+	b.follow(2, a)
+	a.awaitBodies("confirmed")
+}
+
+func TestTransactionStaysOpenUntilItsCommitIsWritten(t *testing.T) {
+	a, b := newReplicaGroup(t).controlledPair()
+	a.send("T", 0, "half", "TRAN_MSG", "true", "PGROUP", "PG")
+	b.set("minInSyncReplicas", "2")
+	b.lead(2, 2)
+	if why := b.refused(remoting.CodeSystemError, remoting.ReqSendMessageV2, sendHeader("T", 0), []byte("x")); why != "in-sync replicas not enough" {
+		t.Error(why)
+	}
+	commit := ops.EndRequest{ProducerGroup: "PG", Commit: true}
+	if _, err := b.b.ops.EndTransaction(t.Context(), commit); err == nil || b.b.ops.TransactionStats().Open != 1 {
+		t.Fatalf("%v, %+v", err, b.b.ops.TransactionStats())
+	}
+	a.follow(1, b)
+	b.agree(1, 2)
+	_, err := b.b.ops.EndTransaction(t.Context(), commit)
+	b.must(err)
+	if a.awaitBodies("half"); a.b.ops.TransactionStats().Open != 0 {
+		t.Error("the slave tracks transactions")
+	}
+}
+
+func TestRolesChangeWithATransientPool(t *testing.T) {
+	g := newReplicaGroup(t)
+	const pooled = asControlled + " transientStorePoolEnable=true commitIntervalCommitLog=1"
+	members := []*groupMember{g.start(nil, pooled), g.start(nil, pooled)}
+	for i := range 3 {
+		master, slave := members[i%2], members[1-i%2]
+		master.lead(int64(1+i%2), int32(1+i))
+		slave.follow(int64(2-i%2), master)
+		master.agree(1, 2)
+		master.fill(1)
+		slave.awaitLogOf(master)
+	}
+}
+
+func TestSlaveOfTheOtherModeIsTold(t *testing.T) {
+	g := newReplicaGroup(t)
+	master := g.start(nil, asControlled)
+	master.lead(1, 1)
+	master.awaitClosed(master.rawSlave(classicReport(0)))
+	master.awaitLogged("enableControllerMode must be the same")
+	g.start(nil, asSlave).awaitLogged("enableControllerMode must be the same")
+}
+
+func TestContradictoryReplicationSettingsAreRefused(t *testing.T) {
+	g := newReplicaGroup(t)
+	for settings, want := range map[string]string{
+		"brokerRole=SLAVE":                    "brokerId above 0",
+		"brokerRole=boss":                     "must be ASYNC_MASTER",
+		"brokerId=1":                          "brokerRole=SLAVE",
+		asSlave + " haMasterAddress=x":        "HOST:PORT",
+		asControlled + " haMasterAddress=x:1": "contradicts",
+		"haAllowedAddresses=10.0.0.0/33":      "10.0.0.0/33",
+	} {
+		o := g.options(nil, settings)
+		if err := o.Config.Validate(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v", settings, err)
+		}
+	}
+}

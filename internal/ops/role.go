@@ -1,0 +1,106 @@
+package ops
+
+import (
+	"context"
+	"errors"
+
+	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/internal/replica"
+	"github.com/gantrymq/gantry/message"
+)
+
+// The errors of replication. The last two leave the message in this broker's log.
+var (
+	ErrNotMaster    = replica.ErrNotMaster
+	ErrTooFewInSync = replica.ErrTooFewInSync
+	ErrNoSlave      = replica.ErrNoSlave
+	ErrSlaveTimeout = replica.ErrSlaveTimeout
+
+	// ErrCatchingUp refuses to read queues that may differ from the group's.
+	ErrCatchingUp = errors.New("this broker has not compared its log with its group yet")
+
+	errChangeAtMaster = errors.New("Can't modify topic or subscription group from slave broker, please execute it from master broker.") //lint:ignore ST1005 RocketMQ's text
+)
+
+// Replicas is the part of replica.Node that operations use.
+type Replicas interface {
+	Role() replica.Role
+	Admit() (*replica.Quorum, error)
+	Readable() bool
+}
+
+func (b *Broker) isMaster() bool { return b.env.Replicas == nil || b.env.Replicas.Role().Master }
+
+func (b *Broker) checkMaster() error {
+	if !b.isMaster() {
+		return ErrNotMaster
+	}
+	return nil
+}
+
+func (b *Broker) checkCaughtUp() error {
+	if b.env.Replicas != nil && !b.env.Replicas.Readable() {
+		return ErrCatchingUp
+	}
+	return nil
+}
+
+// admitWrite is called before a write whose sender is told that it is safe. The quorum is
+// for awaitCopies; it is nil on a broker that waits for no slave.
+func (b *Broker) admitWrite() (*replica.Quorum, error) {
+	if b.env.Replicas == nil {
+		return nil, nil
+	}
+	return b.env.Replicas.Admit()
+}
+
+// awaitCopies waits for the slaves after a put that returned res and err. Their error
+// takes the place of a flush timeout.
+func awaitCopies(ctx context.Context, q *replica.Quorum, res *gantry.PutResult, err error) error {
+	if q == nil || !isStored(err) {
+		return err
+	}
+	if missing := q.Await(ctx, res.PhysicalOffset+message.PhysicalOffset(res.Size)); missing != nil {
+		return missing
+	}
+	return err
+}
+
+// replicate runs put and waits for the slaves, unless m has the property WAIT=false.
+func (b *Broker) replicate(ctx context.Context, m *message.Message, put func() (gantry.PutResult, error)) (gantry.PutResult, error) {
+	q, err := b.admitWrite()
+	if err != nil {
+		return gantry.PutResult{}, err
+	}
+	res, err := put()
+	if q != nil && m.Properties.WaitStoreOK() {
+		err = awaitCopies(ctx, q, &res, err)
+	}
+	return res, err
+}
+
+// unreplicated returns err if it says that a stored message has too few copies, else nil.
+func unreplicated(err error) error {
+	if errors.Is(err, ErrNoSlave) || errors.Is(err, ErrSlaveTimeout) {
+		return err
+	}
+	return nil
+}
+
+// suggestBroker returns the id of the replica at which a group should read on behind
+// records: a slave if they are too old to be in memory.
+func (b *Broker) suggestBroker(group string, records []gantry.Record) int64 {
+	cfg := b.env.Config()
+	if !cfg.SlaveReadEnable || len(records) == 0 {
+		return 0
+	}
+	g, ok := b.env.Groups.Get(group)
+	last, err := message.ParseHeader(records[len(records)-1].Bytes)
+	if !ok || err != nil {
+		return 0
+	}
+	if _, end := b.env.Store.Range(); int64(end-last.PhysicalOffset) > b.memory/100*int64(cfg.InMemoryMaxRatio) {
+		return g.WhichBrokerWhenConsumeSlowly
+	}
+	return g.BrokerID
+}

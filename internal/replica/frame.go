@@ -1,0 +1,201 @@
+package replica
+
+import (
+	"bufio"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+)
+
+// A dialect is one of RocketMQ's two streams. Integers are big-endian.
+//
+//	classic     report     i64 end
+//	            data       i64 offset | i32 size | bytes
+//	controlled  hello      i32 1 | i16 from last file | i16 learner | i64 id
+//	            welcome    i32 1 | i32 12·n | i64 end | i32 last epoch | n × (i32 epoch | i64 start)
+//	            report     i32 2 | i64 end
+//	            data       i32 2 | i32 size | i64 offset | i32 epoch | i64 its start | i64 confirm offset | bytes
+//
+// The slave sends hellos and reports. Data of size 0 is a heartbeat.
+type dialect bool
+
+const (
+	classic    dialect = false
+	controlled dialect = true
+)
+
+const (
+	stateHandshake = 1
+	stateTransfer  = 2
+
+	epochSize = 12
+	maxEpochs = 1 << 18
+	// maxFrame bounds the data of a frame that is sent. A frame of 4 MiB stops a Java slave.
+	maxFrame = 4<<20 - 1<<10
+)
+
+var be = binary.BigEndian
+
+var errOtherDialect = errors.New("not this broker's replication stream; enableControllerMode must be the same on master and slave")
+
+// take consumes n bytes. They are valid until the next read.
+func take(r *bufio.Reader, n int) ([]byte, error) {
+	b, err := r.Peek(n)
+	if err != nil {
+		return nil, err
+	}
+	_, err = r.Discard(n)
+	return b, err
+}
+
+// takeAfterState consumes the given state word and the n bytes behind it.
+func takeAfterState(r *bufio.Reader, state uint32, n int) ([]byte, error) {
+	b, err := take(r, 4)
+	if err != nil {
+		return nil, err
+	}
+	if be.Uint32(b) != state {
+		return nil, errOtherDialect
+	}
+	return take(r, n)
+}
+
+func offsetOf(b []byte) offset { return offset(be.Uint64(b)) }
+
+func appendOffset(dst []byte, at offset) []byte { return be.AppendUint64(dst, uint64(at)) }
+
+func (d dialect) appendReport(dst []byte, end offset) []byte {
+	if d == controlled {
+		dst = be.AppendUint32(dst, stateTransfer)
+	}
+	return appendOffset(dst, end)
+}
+
+func (d dialect) readReport(r *bufio.Reader) (end offset, err error) {
+	var b []byte
+	if d == controlled {
+		b, err = takeAfterState(r, stateTransfer, 8)
+	} else {
+		b, err = take(r, 8)
+	}
+	if err != nil {
+		return 0, err
+	}
+	return offsetOf(b), nil
+}
+
+// header precedes the bytes of a data frame. The classic stream has only at and size.
+type header struct {
+	at      offset
+	size    int32
+	epoch   Epoch
+	confirm offset
+}
+
+func (d dialect) appendHeader(dst []byte, h header) []byte {
+	if d == classic {
+		return be.AppendUint32(appendOffset(dst, h.at), uint32(h.size))
+	}
+	dst = be.AppendUint32(be.AppendUint32(dst, stateTransfer), uint32(h.size))
+	return appendOffset(appendEpoch(appendOffset(dst, h.at), h.epoch), h.confirm)
+}
+
+func (d dialect) readHeader(r *bufio.Reader) (h header, err error) {
+	var b []byte
+	if d == classic {
+		if b, err = take(r, 12); err == nil {
+			h = header{at: offsetOf(b), size: int32(be.Uint32(b[8:]))}
+		}
+	} else if b, err = takeAfterState(r, stateTransfer, 32); err == nil {
+		h = header{size: int32(be.Uint32(b)), at: offsetOf(b[4:]), epoch: epochOf(b[12:]), confirm: offsetOf(b[24:])}
+	}
+	if h.at < 0 || h.size < 0 {
+		err = fmt.Errorf("a frame claims %d bytes at position %d", h.size, h.at)
+	}
+	return h, err
+}
+
+func epochOf(b []byte) Epoch { return Epoch{int32(be.Uint32(b)), offsetOf(b[4:])} }
+
+func appendEpoch(dst []byte, e Epoch) []byte {
+	return appendOffset(be.AppendUint32(dst, uint32(e.Number)), e.Start)
+}
+
+// hello opens the controlled stream.
+type hello struct {
+	fromLastFile bool // an empty slave wants only the last log file
+	learner      bool // the slave never joins the in-sync set
+	id           int64
+}
+
+const helloSize = 16
+
+func appendHello(dst []byte, h hello) []byte {
+	var flags uint32
+	if h.fromLastFile {
+		flags |= 1 << 16
+	}
+	if h.learner {
+		flags |= 1
+	}
+	return be.AppendUint64(be.AppendUint32(be.AppendUint32(dst, stateHandshake), flags), uint64(h.id))
+}
+
+// parseHello reports false unless b begins with a hello.
+func parseHello(b []byte) (hello, bool) {
+	if len(b) < helloSize {
+		return hello{}, false
+	}
+	h := hello{fromLastFile: b[5] == 1, learner: b[7] == 1, id: int64(be.Uint64(b[8:]))}
+	return h, be.Uint32(b) == stateHandshake && be.Uint32(b[4:])&^(1<<16|1) == 0 && h.id > 0 && h.id < 1<<32
+}
+
+// helloFollows reports whether the next frame of the controlled stream is a hello.
+func helloFollows(r *bufio.Reader) bool {
+	b, err := r.Peek(4)
+	return err == nil && be.Uint32(b) == stateHandshake
+}
+
+func readHello(r *bufio.Reader) (hello, error) {
+	b, err := take(r, helloSize)
+	if err != nil {
+		return hello{}, err
+	}
+	h, ok := parseHello(b)
+	if !ok {
+		return h, errOtherDialect
+	}
+	return h, nil
+}
+
+func appendWelcome(dst []byte, end offset, list epochs) []byte {
+	dst = be.AppendUint32(be.AppendUint32(dst, stateHandshake), uint32(len(list)*epochSize))
+	dst = be.AppendUint32(appendOffset(dst, end), uint32(list.last().Number))
+	for _, e := range list {
+		dst = appendEpoch(dst, e)
+	}
+	return dst
+}
+
+func readWelcome(r *bufio.Reader) (list epochs, err error) {
+	b, err := takeAfterState(r, stateHandshake, 16)
+	if err != nil {
+		return nil, err
+	}
+	size := be.Uint32(b)
+	if size%epochSize != 0 || size > maxEpochs*epochSize {
+		return nil, fmt.Errorf("a list of epochs claims %d bytes", size)
+	}
+	for range size / epochSize {
+		if b, err = take(r, epochSize); err != nil {
+			return nil, io.ErrUnexpectedEOF
+		}
+		e := epochOf(b)
+		if !list.accepts(e) {
+			return nil, fmt.Errorf("epoch %d from position %d does not follow the one before", e.Number, e.Start)
+		}
+		list = append(list, e)
+	}
+	return list, nil
+}

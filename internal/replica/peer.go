@@ -1,0 +1,146 @@
+package replica
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/gantrymq/gantry/remoting"
+)
+
+const (
+	requestTimeout = 10 * time.Second
+	// probeTimeout is for a server that may be down while a start or a slave waits.
+	probeTimeout = 2 * time.Second
+)
+
+// A Peer is another broker, or a name server.
+type Peer struct {
+	Addr   string
+	invoke func(ctx context.Context, addr string, req *remoting.Command) (*remoting.Command, error)
+}
+
+func (e *Env) peer(addr string) Peer { return Peer{addr, e.Invoke} }
+
+// Ask sends a request and decodes the answer into body unless that is nil. An answer
+// other than success is a *remoting.Error.
+func (p Peer) Ask(ctx context.Context, code int32, h remoting.Header, body remoting.Body) (*remoting.Command, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	resp, err := p.invoke(ctx, p.Addr, remoting.NewRequest(code, h))
+	if err == nil {
+		err = resp.Err()
+	}
+	if err == nil && body != nil {
+		err = remoting.DecodeBody(resp.Body, body)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s at %s: %w", remoting.RequestName(code), p.Addr, err)
+	}
+	return resp, nil
+}
+
+// Answered reports whether an error of Ask is an answer with the given code.
+func Answered(err error, code int32) bool {
+	e, ok := errors.AsType[*remoting.Error](err)
+	return ok && e.Code == code
+}
+
+// profile is what a broker says about itself.
+type profile struct {
+	Peer
+	settings remoting.Fields
+	haAddr   string
+	master   bool // and ready
+	java     bool
+}
+
+func (p Peer) profile(ctx context.Context) (*profile, error) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	resp, err := p.Ask(ctx, remoting.ReqGetBrokerConfig, nil, nil)
+	if err != nil {
+		return nil, err
+	}
+	f := &profile{Peer: p, java: resp.Language != remoting.LanguageGo}
+	for line := range strings.Lines(string(resp.Body)) { // Java does not escape the values
+		name, value, _ := strings.Cut(strings.TrimSpace(line), "=")
+		f.settings = append(f.settings, remoting.Field{Name: name, Value: value})
+	}
+	if parsed, err := remoting.ParseProperties(resp.Body); err == nil && !f.java {
+		f.settings = parsed
+	}
+	var info remoting.HAInfo
+	switch resp, err = p.Ask(ctx, remoting.ReqExchangeBrokerHAInfo, &remoting.HAInfo{}, nil); {
+	case err == nil:
+		err = remoting.DecodeHeader(resp.Ext, &info)
+		f.master = info.MasterHAAddress != ""
+	case Answered(err, remoting.CodeRequestCodeNotSupported): // RocketMQ 4
+		f.master, err = f.settings.Value("brokerId") == "0", nil
+	}
+	host, _, _ := net.SplitHostPort(p.Addr)
+	f.haAddr = cmp.Or(info.MasterHAAddress, net.JoinHostPort(host, f.settings.Value("haListenPort")))
+	return f, err
+}
+
+// errStranger says that a broker belongs to another group.
+var errStranger = errors.New("it belongs to another group")
+
+// matches returns why the broker cannot share a log with this one, or nil.
+func (f *profile) matches(cfg *Config, fileSize int64) error {
+	if cluster, name := f.settings.Value("brokerClusterName"), f.settings.Value("brokerName"); cluster != cfg.Cluster || name != cfg.Name {
+		return fmt.Errorf("%s: %w: it is %s of cluster %s, this is %s of cluster %s", f.Addr, errStranger, name, cluster, cfg.Name, cfg.Cluster)
+	}
+	if theirs := f.settings.Value("mappedFileSizeCommitLog"); theirs != strconv.FormatInt(fileSize, 10) {
+		return fmt.Errorf("mappedFileSizeCommitLog is %s at %s and %d here; it must be the same", theirs, f.Addr, fileSize)
+	}
+	if strings.EqualFold(f.settings.Value("enableControllerMode"), "true") != cfg.Controlled {
+		return fmt.Errorf("%s: %w", f.Addr, errOtherDialect)
+	}
+	return nil
+}
+
+// remoteLog is the log of a peer, with its range at one moment.
+type remoteLog struct {
+	Peer
+	first, end offset
+}
+
+func (p Peer) log(ctx context.Context) (remoteLog, error) {
+	var info remoting.KVTable
+	if _, err := p.Ask(ctx, remoting.ReqGetBrokerRuntimeInfo, nil, &info); err != nil {
+		return remoteLog{}, err
+	}
+	first, err1 := strconv.ParseInt(info.Table["commitLogMinOffset"], 10, 64) // Java's is -1 for an empty log
+	end, err2 := strconv.ParseInt(info.Table["commitLogMaxOffset"], 10, 64)
+	if err := errors.Join(err1, err2); err != nil {
+		return remoteLog{}, fmt.Errorf("the range of the log at %s: %w", p.Addr, err)
+	}
+	return remoteLog{p, offset(max(first, 0)), offset(end)}, nil
+}
+
+// record returns what the peer takes for the record at a position, or nil.
+func (l remoteLog) record(ctx context.Context, at offset) ([]byte, error) {
+	for range 3 {
+		resp, err := l.Ask(ctx, remoting.ReqViewMessageByID, &remoting.ViewMessageRequest{Offset: int64(at)}, nil)
+		switch {
+		case err == nil:
+			return resp.Body, nil
+		case Answered(err, remoting.CodeSystemError):
+			return nil, nil
+		case errors.As(err, new(*remoting.Error)), remoting.IsTimeout(err):
+			return nil, err
+		}
+		// Inside a record Java takes any four bytes for a size, and an oversized answer
+		// breaks the connection. That is assumed if only this request keeps failing.
+		if _, err := l.log(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return nil, nil
+}

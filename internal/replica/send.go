@@ -1,0 +1,133 @@
+package replica
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
+)
+
+// confirmInterval is how soon an idle slave learns of a new confirm offset.
+const confirmInterval = 50 * time.Millisecond
+
+// A sender sends the log over one connection and reads the acknowledgements.
+type sender struct {
+	conn    *conn
+	dialect dialect
+	log     Log
+	config  *Config
+	epochs  epochs // fixed, because a new epoch closes the connection
+	quorum  *Quorum
+	slave   *slave
+
+	mu       sync.Mutex // held while a frame is written
+	head     []byte
+	lastTime time.Time
+	lastHead header
+}
+
+// greet answers a slave up to its first report, which it returns.
+func (s *sender) greet() (end offset, err error) {
+	in := s.conn.in
+	if s.dialect == classic {
+		arrived, _ := in.Peek(in.Buffered())
+		if _, ok := parseHello(arrived); ok {
+			return 0, errOtherDialect
+		}
+		return classic.readReport(in)
+	}
+	if !helloFollows(in) {
+		return 0, errOtherDialect
+	}
+	for answered := false; helloFollows(in); answered = true { // Java repeats it if the answer is slow
+		if s.slave.hello, err = readHello(in); err == nil && !answered {
+			err = s.conn.write(appendWelcome(nil, endOf(s.log), s.epochs))
+		}
+		if err != nil {
+			return 0, err
+		}
+	}
+	return controlled.readReport(in)
+}
+
+func (s *sender) run(ctx context.Context) error {
+	s.slave.sent.Store(int64(s.slave.start))
+	s.quorum.add(s.slave)
+	defer s.quorum.remove(s.slave)
+	if err := s.write(nil); err != nil {
+		return err
+	}
+	return untilFirst(ctx, s.conn.close, s.sendLog, s.sendHeartbeats, s.readReports)
+}
+
+func (s *sender) sendLog(ctx context.Context) error {
+	buf := make([]byte, min(max(s.config.BatchSize, 1<<10), maxFrame))
+	for at := s.slave.start; ; {
+		if err := s.log.Wait(ctx, at); err != nil {
+			return err
+		}
+		data, err := s.log.Read(at, buf)
+		if err != nil {
+			return fmt.Errorf("read the log at %d: %w", at, err)
+		}
+		for len(data) > 0 {
+			_, epochEnd := s.epochs.at(at)
+			n := min(offset(len(data)), maxFrame, epochEnd-at)
+			if err := s.write(data[:n]); err != nil {
+				return err
+			}
+			at, data = at+n, data[n:]
+		}
+	}
+}
+
+// write sends the next bytes of the log as one frame.
+func (s *sender) write(data []byte) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	h := header{at: offset(s.slave.sent.Load()), size: int32(len(data))}
+	if s.dialect == controlled {
+		h.epoch, _ = s.epochs.at(h.at)
+		h.confirm = s.quorum.confirmed()
+	}
+	s.slave.sent.Add(int64(len(data))) // first, because the report may come before the write returns
+	s.head, s.lastHead, s.lastTime = s.dialect.appendHeader(s.head[:0], h), h, time.Now()
+	s.slave.rate.add(s.lastTime, len(data))
+	_, err := (&net.Buffers{s.head, data}).WriteTo(s.conn.socket)
+	return err
+}
+
+func (s *sender) sendHeartbeats(ctx context.Context) error {
+	for base.Sleep(ctx, confirmInterval) {
+		s.mu.Lock()
+		due := time.Since(s.lastTime) >= s.config.Heartbeat || s.dialect == controlled && s.lastHead.confirm != s.quorum.confirmed()
+		s.mu.Unlock()
+		if due {
+			if err := s.write(nil); err != nil {
+				return err
+			}
+		}
+	}
+	return ctx.Err()
+}
+
+// readReports counts acknowledgements. Only bytes that this connection carried can be acknowledged.
+func (s *sender) readReports(context.Context) error {
+	for last := s.slave.acked; ; {
+		end, err := s.dialect.readReport(s.conn.in)
+		if err != nil {
+			return err
+		}
+		if end == last {
+			continue
+		}
+		if from, to := max(last, s.slave.start), offset(s.slave.sent.Load()); end < from || end > to {
+			return fmt.Errorf("it acknowledges position %d, but was sent %d to %d", end, from, to)
+		}
+		last = end
+		s.quorum.acknowledge(s.slave, end)
+	}
+}

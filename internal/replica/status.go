@@ -1,0 +1,139 @@
+package replica
+
+import (
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// upstream is what a slave knows about its master.
+type upstream struct {
+	addr               atomic.Value           // string: where the master answers requests
+	connectedTo        atomic.Pointer[string] // the address of the stream while it runs
+	masterEnd, confirm atomic.Int64
+	lastReport         atomic.Int64 // ms since 1970
+	received           meter
+}
+
+func (u *upstream) setMaster(addr string) { u.addr.Store(addr) }
+
+func (u *upstream) master() string {
+	addr, _ := u.addr.Load().(string)
+	return addr
+}
+
+// Status is the state of replication, for tools and metrics.
+type Status struct {
+	remoting.HAStatus
+	Stopped  bool  // a slave has no stream, or a master has fewer slaves than it needs or had
+	Lag      int64 // bytes that a slave, or a master's slowest slave, is behind
+	Refused  int64 // connections to the replication port
+	SetAside int64 // bytes
+}
+
+// Status returns the present state.
+func (n *Node) Status() Status {
+	t, u, end := n.term.Load(), &n.upstream, int64(endOf(n.env.Log))
+	st := Status{Refused: n.refusals.count.Load(), SetAside: n.setAside.Load()}
+	st.Slaves = []remoting.HASlave{}
+	if t.Master {
+		t.quorum.describe(&st)
+		return st
+	}
+	st.Lag = max(u.masterEnd.Load()-end, 0)
+	st.Client = remoting.HAClient{MaxOffset: end, LastWriteTimestamp: u.lastReport.Load()}
+	st.Client.LastReadTimestamp, st.Client.BytesPerSecond = u.received.read()
+	addr := u.connectedTo.Load()
+	if st.Stopped = addr == nil; addr != nil {
+		st.Client.MasterAddr = *addr
+	}
+	return st
+}
+
+func (q *Quorum) describe(st *Status) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	end := endOf(q.log)
+	st.Master, st.MasterCommitLogMaxOffset = true, int64(end)
+	st.Stopped = len(q.slaves) < max(q.config().Copies-1, q.most)
+	for _, s := range q.slaves {
+		row := remoting.HASlave{
+			Addr: s.addr, InSync: s.near(end), SlaveAckOffset: int64(s.acked),
+			Diff: int64(end - max(s.acked, s.start)), TransferFromWhere: s.sent.Load(),
+		}
+		_, row.BytesPerSecond = s.rate.read()
+		if q.set != nil {
+			row.InSync = slices.Contains(q.set.agreed, s.id)
+		}
+		if row.InSync {
+			st.InSyncSlaveNums++
+		}
+		st.Slaves, st.Lag = append(st.Slaves, row), max(st.Lag, row.Diff)
+	}
+}
+
+// A meter counts bytes by the second.
+type meter struct {
+	mu                sync.Mutex
+	last              int64 // ms since 1970
+	current, previous int64 // bytes in the second of last, and in the one before
+}
+
+func (m *meter) add(now time.Time, n int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if now.Unix() != m.last/1000 {
+		m.previous, m.current = m.beforeLocked(now), 0
+	}
+	m.last, m.current = now.UnixMilli(), m.current+int64(n)
+}
+
+// read returns the time of the last add and the bytes of the last full second.
+func (m *meter) read() (last, perSecond int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.last, m.beforeLocked(time.Now())
+}
+
+func (m *meter) beforeLocked(now time.Time) int64 {
+	switch now.Unix() - m.last/1000 {
+	case 0:
+		return m.previous
+	case 1:
+		return m.current
+	}
+	return 0
+}
+
+// complaints keeps a failure that repeats from flooding the log.
+type complaints struct {
+	count atomic.Int64
+
+	mu    sync.Mutex
+	since time.Time
+	told  []string
+}
+
+// add counts a failure and reports whether to log it: once a minute for each source and
+// innermost cause, and no more than 32 in all.
+func (c *complaints) add(source string, err error) bool {
+	c.count.Add(1)
+	for errors.Unwrap(err) != nil {
+		err = errors.Unwrap(err)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if time.Since(c.since) > time.Minute {
+		c.since, c.told = time.Now(), nil
+	}
+	key := source + " " + err.Error()
+	if len(c.told) == 32 || slices.Contains(c.told, key) {
+		return false
+	}
+	c.told = append(c.told, key)
+	return true
+}
