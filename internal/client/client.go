@@ -187,6 +187,11 @@ func (c *Client) invoke(ctx context.Context, addr string, req *remoting.Command,
 
 // invokeOn sends a request on a connection. within is ctx with our own bound.
 func (c *Client) invokeOn(ctx, within context.Context, conn *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
+	if c.opts.Check != nil {
+		if err := c.opts.Check(req); err != nil {
+			return nil, err
+		}
+	}
 	resp, err := conn.Invoke(within, c.sign(req))
 	state := c.state(conn)
 	if err == nil {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/remoting"
 )
 
 // Times that upstream's clients use.
@@ -43,6 +44,9 @@ type Options struct {
 	TLS *tls.Config
 	// Credentials sign the requests, unless they are empty.
 	Credentials Credentials
+	// Check, unless it is nil, sees each request that expects an answer. An error
+	// is returned to the caller, and the request is not sent.
+	Check func(*remoting.Command) error
 	// maxInFlight and maxInFlightBytes bound what all producers of the client
 	// have sent and not yet got an answer for: messages or batches, and
 	// their bytes. Further sends wait. 0 means 4096 and 32 MiB, which is below

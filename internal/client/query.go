@@ -67,13 +67,25 @@ func (c *Client) Query(ctx context.Context, topic, key string, opts QueryOptions
 			errs = append(errs, fmt.Errorf("query broker %s: %w", broker, err))
 		}
 	}
+	return q.result(), errors.Join(errs...)
+}
+
+// QueryAt is Query for the broker at addr.
+func (c *Client) QueryAt(ctx context.Context, addr, topic, key string, opts QueryOptions) (QueryResult, error) {
+	q := query{c: c, topic: topic, key: key, opts: opts}
+	err := q.ask(ctx, addr)
+	return q.result(), err
+}
+
+// result orders what was found and cuts it to the number asked for.
+func (q *query) result() QueryResult {
 	slices.SortStableFunc(q.found.Messages, func(a, b message.Ext) int {
 		return cmp.Or(cmp.Compare(b.StoreTimestamp, a.StoreTimestamp), cmp.Compare(b.PhysicalOffset, a.PhysicalOffset))
 	})
-	if opts.Max > 0 && len(q.found.Messages) > opts.Max {
-		q.found.Messages = q.found.Messages[:opts.Max]
+	if q.opts.Max > 0 && len(q.found.Messages) > q.opts.Max {
+		q.found.Messages = q.found.Messages[:q.opts.Max]
 	}
-	return q.found, errors.Join(errs...)
+	return q.found
 }
 
 // query is the state of one Query.
