@@ -52,6 +52,7 @@ var sections = []struct {
 	{"Messages", slices.Concat(queryVerbs, readVerbs, sendVerbs)},
 	{"Brokers", slices.Concat(brokerVerbs, exportVerbs)},
 	{"Name servers", nameServerVerbs},
+	{"Trace", traceVerbs},
 }
 
 // Add adds all verbs to parent.

@@ -1,0 +1,113 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// waitingTopics hold a message until it is due or committed.
+var waitingTopics = []string{message.ScheduleTopic, message.TimerTopic, message.HalfTopic}
+
+// destination returns the topic that m is in or waits for.
+func destination(m *message.Ext) string {
+	if topic, ok := m.Properties.Get(message.PropRealTopic); ok && slices.Contains(waitingTopics, m.Topic) {
+		return topic
+	}
+	return m.Topic
+}
+
+// A place is a topic on one broker.
+type place struct {
+	Broker
+	topic string
+}
+
+func placesOn(b Broker, topics ...string) (places []place) {
+	for _, topic := range topics {
+		places = append(places, place{b, topic})
+	}
+	return places
+}
+
+// Find returns the newest opts.Max messages that have text as offset id, else as key,
+// else as unique key. It includes those that wait for their time or their commit. If
+// topic is "" it searches all topics, with a request or two for each.
+func (a *Admin) Find(ctx context.Context, topic, text string, opts client.QueryOptions) (client.QueryResult, error) {
+	m, idErr := a.messageByOffsetID(ctx, topic, text)
+	if idErr == nil {
+		return client.QueryResult{Messages: []message.Ext{m}}, nil
+	}
+	places, listErr := a.placesToSearch(ctx, topic)
+	if Failed(listErr) {
+		return client.QueryResult{}, listErr
+	}
+	found, err := a.search(ctx, places, topic, text, opts)
+	if len(found.Messages) == 0 && !Failed(err) {
+		opts.Unique = true
+		found, err = a.search(ctx, places, topic, text, opts)
+	}
+	if len(found.Messages) == 0 {
+		err = errors.Join(err, ignoreNotFound(idErr))
+	}
+	return found, errors.Join(listErr, err)
+}
+
+func (a *Admin) placesToSearch(ctx context.Context, topic string) (places []place, err error) {
+	if topic != "" {
+		topics := distinct(append([]string{topic}, waitingTopics...), strings.Compare)
+		return fromTopicBrokers(ctx, a, topic, func(b Broker) ([]place, error) { return placesOn(b, topics...), nil })
+	}
+	topics, err := a.Topics(ctx)
+	for _, t := range topics {
+		if !t.System || slices.Contains(waitingTopics, t.Name) {
+			for _, b := range t.Brokers {
+				places = append(places, place{b, t.Name})
+			}
+		}
+	}
+	return places, err
+}
+
+func (a *Admin) search(ctx context.Context, places []place, topic, key string, opts client.QueryOptions) (client.QueryResult, error) {
+	var truncated atomic.Bool
+	all, err := Gather(places, func(p place) ([]message.Ext, error) {
+		found, err := a.c.QueryAt(ctx, p.Addr, p.topic, key, opts)
+		truncated.CompareAndSwap(false, found.Truncated)
+		if topic == "" || p.topic == topic {
+			return found.Messages, err
+		}
+		if HasCode(err, remoting.CodeNoPermission) { // few users may read the waiting topics
+			err = nil
+		}
+		return slices.DeleteFunc(found.Messages, func(m message.Ext) bool { return destination(&m) != topic }), err
+	})
+	return client.QueryResult{Messages: keepNewest(all, opts.Max), Truncated: truncated.Load()}, err
+}
+
+// StoredMessage is MessageByID that also finds an offset id from a time when the
+// broker had another address. It asks each broker of the topic for that position.
+func (a *Admin) StoredMessage(ctx context.Context, topic, id string) (message.Ext, error) {
+	m, err := a.MessageByID(ctx, topic, id)
+	_, at, malformed := message.ParseOffsetID(id)
+	if topic == "" || malformed != nil || err == nil {
+		return m, err
+	}
+	brokers, _ := a.TopicBrokers(ctx, topic) // err reports a missing topic
+	for _, b := range brokers {
+		resp, err := a.Call(ctx, b.Addr, remoting.ReqViewMessageByID, &remoting.ViewMessageRequest{Topic: topic, Offset: int64(at)}, nil)
+		if err != nil {
+			continue
+		}
+		if m, err := message.Decode(resp.Body); err == nil && strings.EqualFold(m.MsgID(), id) {
+			return m, nil
+		}
+	}
+	return m, err
+}

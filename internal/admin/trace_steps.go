@@ -1,0 +1,84 @@
+package admin
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/trace"
+	"github.com/gantrymq/gantry/message"
+)
+
+// A Step is one event in the life of a message. It comes from a record on a broker or
+// from the report of a client.
+type Step struct {
+	Timestamp int64  `json:"eventTimestamp"`
+	Event     string `json:"event"`
+	Group     string `json:"group,omitempty"`
+	Detail    string `json:"detail"`
+	Due       int64  `json:"dueTimestamp,omitempty"` // of a timer
+
+	Topic    string      `json:"topic,omitempty"` // of the record
+	OffsetID string      `json:"offsetMsgId,omitempty"`
+	Report   *trace.Line `json:"report,omitempty"`
+}
+
+func storedStep(p path, m *message.Ext) Step {
+	s := Step{
+		Timestamp: m.StoreTimestamp, Event: "stored", Group: p.group, Topic: m.Topic, OffsetID: m.MsgID(),
+		Detail: fmt.Sprintf("on %s in %s, queue %d, offset %d", p.Name, m.Topic, m.QueueID, m.QueueOffset),
+	}
+	_, recalls := m.Properties.Get("TIMER_DEL_UNIQKEY")
+	switch {
+	case m.Topic == message.HalfTopic:
+		s.Event, s.Detail = "prepared", "on "+p.Name+", hidden until its transaction commits"
+	case m.Topic == message.TimerTopic && recalls:
+		s.Event, s.Detail = "recalled", "on "+p.Name
+	case m.Topic == message.TimerTopic:
+		due, _ := m.Properties.Get("TIMER_OUT_MS")
+		s.Due, _ = strconv.ParseInt(due, 10, 64) // 0 if the record does not say
+		s.Event, s.Detail = "scheduled", "on "+p.Name+" with a timer"
+	case m.Topic == message.ScheduleTopic:
+		s.Event, s.Detail = "scheduled", fmt.Sprintf("on %s with delay level %d", p.Name, m.QueueID+1)
+	case strings.HasPrefix(m.Topic, message.DLQPrefix):
+		s.Event = stateDead
+	case p.group != "":
+		s.Event = "retried"
+	case m.SysFlag.Transaction() == message.TxCommit:
+		s.Event = "committed"
+	}
+	if s.Event == "scheduled" && p.group != "" {
+		s.Event = stateRetry
+	}
+	return s
+}
+
+func reportedStep(l trace.Line) Step {
+	s := Step{Timestamp: l.Timestamp, Group: l.Group, Detail: "by " + l.ClientHost, Report: &l}
+	switch l.Kind {
+	case trace.Pub:
+		s.Event = "sent"
+		s.Detail += fmt.Sprintf(" in %d ms", l.Cost)
+	case trace.SubBefore:
+		s.Event = "received"
+		s.Detail += fmt.Sprintf(", attempt %d, no result reported", l.Retries+1)
+	case trace.SubAfter:
+		s.Event = stateConsumed
+		if !l.Success {
+			s.Event = "not consumed"
+		}
+		s.Detail += fmt.Sprintf(" in %d ms, attempt %d", l.Cost, l.Retries+1)
+	case trace.EndTransaction:
+		s.Event = "transaction ended"
+		if l.FromCheck {
+			s.Event = "transaction checked"
+		}
+	case trace.Recall:
+		s.Event = "recall sent"
+	}
+	if l.Result != "" || !l.Success {
+		s.Detail += ": " + cmp.Or(l.Result, "failed")
+	}
+	return s
+}

@@ -1,0 +1,108 @@
+package admincmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/metadata"
+	"github.com/gantrymq/gantry/internal/trace"
+)
+
+var traceVerbs = []verb{
+	{"trace KEY", `Show what became of the messages with a key or an id
+Tells where each was stored, which groups have it, and its retries and dead letters.
+The clients need not trace; if they do, their reports are shown too.`, "order-4711 -t Orders", traceKey},
+	{"queryMsgTraceById", "Show what tracing clients have reported about a message", "-i 7F000001489D60E53B93796933170000", queryMsgTraceByID},
+}
+
+const traceTopicUsage = "the topic that the clients trace to (default " + metadata.TraceTopic + ")"
+
+func traceKey(f flags) action {
+	topic := f.name("t,topic", "the topic (default: search all)")
+	traceTopic := f.name("traceTopic", traceTopicUsage)
+	from, to := f.moment("from", "only messages stored from this time on"), f.moment("to", "only messages stored up to this time")
+	most := within[int32](f, "c,maxNum", 16, 1, 10_000, "the number of messages, the newest first")
+	return func(ctx context.Context, s *session) error {
+		if s.args[0] == "" {
+			return usagef("KEY is empty")
+		}
+		traces, more, err := s.Trace(ctx, admin.TraceQuery{
+			Key: s.args[0], Topic: *topic, TraceTopic: cmp.Or(*traceTopic, metadata.TraceTopic),
+			QueryOptions: client.QueryOptions{From: *from, To: *to, Max: int(*most)},
+		})
+		if len(traces) == 0 {
+			return cmp.Or(err, admin.NotFoundf("no message has the key or id %q", s.args[0]))
+		}
+		for _, t := range traces {
+			s.printTrace(t)
+		}
+		if more {
+			s.env.Note("there are more; -c, --from and --to choose others")
+		}
+		s.text("%s\n", admin.TraceCaveat)
+		return err
+	}
+}
+
+func (s *session) printTrace(t admin.Trace) {
+	s.row(t, "message %s of topic %s\n", t.MsgID, cmp.Or(t.Topic, "(unknown)"))
+	for _, step := range t.Steps {
+		if step.Due > 0 {
+			step.Detail += ", due " + s.clock(step.Due, toMilli)
+		}
+		if step.Group != "" {
+			step.Detail = step.Group + ": " + step.Detail
+		}
+		s.text("  %-23s  %-19s %s\n", s.clock(step.Timestamp, toMilli), step.Event, step.Detail)
+	}
+	for _, g := range t.Groups {
+		s.text("  group %-17s  %-19s %s", g.Group, g.State, g.Detail)
+		if g.Retries > 0 {
+			s.text("; retries: %d", g.Retries)
+		}
+		s.text("\n")
+	}
+	s.text("\n")
+}
+
+func queryMsgTraceByID(f flags) action {
+	id, topic := f.name("i,msgId!", "the unique key of the message"), f.name("t,traceTopic", traceTopicUsage)
+	from, to := f.moment("b,beginTimestamp", "only reports from this time on"), f.moment("e,endTimestamp", "only reports up to this time")
+	most := f.positive("c,maxNum", 64, "the number of trace messages to read")
+	return func(ctx context.Context, s *session) error {
+		lines, err := s.TraceLines(ctx, cmp.Or(*topic, metadata.TraceTopic), *id, client.QueryOptions{From: *from, To: *to, Max: int(*most)})
+		if lines = slices.DeleteFunc(lines, func(l trace.Line) bool { return !l.HasID(*id) }); len(lines) == 0 {
+			return cmp.Or(err, admin.NotFoundf("no client has reported on the id %q; \"gantry admin trace\" also takes keys, and needs no reports", *id))
+		}
+		consumed := make(map[string][]trace.Line)
+		for _, l := range lines {
+			switch s.object(l); l.Kind {
+			case trace.Pub:
+				s.traceTable("Pub", "#ProducerGroup", "#SendTime", l)
+			case trace.SubAfter:
+				consumed[l.Group] = append(consumed[l.Group], l)
+			}
+		}
+		for _, ofGroup := range sorted(consumed) {
+			s.traceTable("Sub", "#ConsumerGroup", "#ConsumerTime", ofGroup...)
+		}
+		return err
+	}
+}
+
+func (s *session) traceTable(kind, groupHeading, timeHeading string, lines ...trace.Line) {
+	const row = "%-10s %-20s %-20s %-20s %-10s %-10s\n"
+	s.text(row, "#Type", groupHeading, "#ClientHost", timeHeading, "#CostTimes", "#Status")
+	for _, l := range lines {
+		status := "failed"
+		if l.Success {
+			status = "success"
+		}
+		s.text(row, kind, orNull(l.Group), l.ClientHost, s.clock(l.Timestamp, toSecond), fmt.Sprintf("%dms", l.Cost), status)
+	}
+	s.text("\n")
+}
