@@ -70,6 +70,7 @@ var levels = []struct {
 	{"internal/ops", 6, []string{"internal/pop", "internal/replica"}},
 	{"internal/client", 6, []string{"internal/pop"}},
 	{"internal/admin", 7, nil},
+	{"internal/console", 7, []string{"internal/admin"}},
 	{"namesrv", 7, nil},
 	{"broker", 7, nil},
 	{"gantrytest", 8, nil},

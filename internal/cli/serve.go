@@ -53,7 +53,7 @@ type serverFlags struct {
 	proxy                                           string
 	proxyFrom                                       []string
 	http                                            string
-	pprof                                           bool
+	httpReadOnly, pprof                             bool
 	client                                          clientFlags // of connections to other servers
 }
 
@@ -75,7 +75,8 @@ func (f *serverFlags) commonFlags() {
 	fl.StringVar(&f.clientCA, "tls-client-ca", "", "require TLS with a client certificate of an authority in this PEM `file`")
 	fl.StringVar(&f.proxy, "proxy-protocol", "off", "PROXY preambles of a load balancer: off, optional or required")
 	fl.StringSliceVar(&f.proxyFrom, "proxy-from", nil, "`networks` whose preambles are believed, 10.0.0.0/8 for instance (default: all)")
-	fl.StringVar(&f.http, "http", "", "the `address` of an HTTP port with /metrics, /healthz and /readyz (default: none)")
+	fl.StringVar(&f.http, "http", "", "the `address` of an HTTP port with the console, /metrics, /healthz and /readyz (default: none)")
+	fl.BoolVar(&f.httpReadOnly, "http-readonly", false, "let the console change nothing")
 	fl.BoolVar(&f.pprof, "pprof", false, "serve Go's profiles on the HTTP port, below /debug/pprof/")
 	_ = fl.MarkHidden("pprof") // the flag exists
 }
@@ -195,7 +196,7 @@ func (a *app) runServers(ctx context.Context, f *serverFlags, names, withBroker 
 // during recovery, and the name server before the broker that needs it.
 func (s *servers) start(ctx context.Context, o *serverOptions) (err error) {
 	if o.http != "" {
-		h, err := startHTTP(o.http, s, o.pprof)
+		h, err := startHTTP(s, o)
 		if err != nil {
 			if errors.Is(err, syscall.EADDRNOTAVAIL) {
 				err = fmt.Errorf("%w: not an address of this machine: --http or %s names another", err, settings.ExporterHost)
@@ -236,19 +237,13 @@ func (s *servers) start(ctx context.Context, o *serverOptions) (err error) {
 		}
 		s.broker.Store(b)
 	}
-	return nil
+	return s.startConsole(o)
 }
 
 // withOwn puts the name server of this process before the others that the
 // configuration names, and drops it from those.
 func withOwn(own netip.AddrPort, others []string) []string {
-	if ip := own.Addr(); ip.IsUnspecified() {
-		loopback := netip.IPv6Loopback()
-		if ip.Is4() {
-			loopback = netip.AddrFrom4([4]byte{127, 0, 0, 1})
-		}
-		own = netip.AddrPortFrom(loopback, own.Port())
-	}
+	own = locally(own)
 	all := []string{own.String()}
 	for _, addr := range others {
 		if addr != own.String() {
@@ -256,6 +251,17 @@ func withOwn(own netip.AddrPort, others []string) []string {
 		}
 	}
 	return all
+}
+
+// locally returns the address at which this process reaches a listener of its own.
+func locally(own netip.AddrPort) netip.AddrPort {
+	switch ip := own.Addr(); {
+	case !ip.IsUnspecified():
+		return own
+	case ip.Is4():
+		return netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), own.Port())
+	}
+	return netip.AddrPortFrom(netip.IPv6Loopback(), own.Port())
 }
 
 // wait returns when ctx ends or a listener has failed.
@@ -345,6 +351,7 @@ type readyJSON struct {
 	Broker     string `json:"broker,omitempty"`
 	Controller string `json:"controller,omitempty"`
 	HTTP       string `json:"http,omitempty"`
+	Console    string `json:"console,omitempty"`
 	Data       string `json:"data,omitempty"`
 	ProcessID  int    `json:"pid"`
 }
@@ -376,7 +383,11 @@ func (a *app) printReady(s *servers, o *serverOptions) error {
 	}
 	if s.http != nil {
 		r.HTTP = s.http.addr
-		parts = append(parts, "http://"+r.HTTP+"/metrics")
+		parts = append(parts, s.http.url+"/metrics")
+		if s.http.console.Load() != nil {
+			r.Console = s.http.url + "/"
+			parts = append(parts, "console "+r.Console)
+		}
 	}
 	if a.json {
 		return a.printJSON(r)

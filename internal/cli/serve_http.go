@@ -2,21 +2,29 @@ package cli
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"html"
 	"net"
 	"net/http"
 	"net/http/pprof"
+	"sync/atomic"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/certs"
+	web "github.com/gantrymq/gantry/internal/console"
+	"github.com/gantrymq/gantry/remoting"
 )
 
-// httpServer serves metrics and health checks.
+// httpServer serves the console, metrics and health checks.
 type httpServer struct {
-	addr   string
-	server *http.Server
-	failed chan error    // receives the error of a failed listener
-	done   chan struct{} // closed when Serve has returned
+	addr, url string
+	loopback  bool
+	console   atomic.Pointer[web.Console] // nil while the servers start, and on a port without one
+	server    *http.Server
+	failed    chan error    // receives the error of a failed listener
+	done      chan struct{} // closed when Serve has returned
 }
 
 // Bounds of the HTTP port. A profile takes 30 s unless another time is asked for.
@@ -27,28 +35,21 @@ const (
 	httpCloseTimeout = time.Second
 )
 
-func startHTTP(addr string, s *servers, profiles bool) (*httpServer, error) {
-	l, err := net.Listen("tcp", addr)
+func startHTTP(s *servers, o *serverOptions) (*httpServer, error) {
+	l, err := net.Listen("tcp", o.http)
 	if err != nil {
 		return nil, err
 	}
-	mux := http.NewServeMux()
-	mux.HandleFunc("GET /{$}", index(profiles))
-	mux.Handle("GET /metrics", s.metrics())
-	mux.HandleFunc("GET /healthz", answer(s.healthy))
-	mux.HandleFunc("GET /readyz", answer(s.ready))
-	if profiles {
-		mux.HandleFunc("GET /debug/pprof/", pprof.Index)
-		mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
-		mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
-	}
 	h := &httpServer{
-		addr: l.Addr().String(),
-		server: &http.Server{
-			Handler: mux, ReadTimeout: httpReadTimeout, WriteTimeout: httpWriteTimeout, MaxHeaderBytes: httpMaxHeader,
-		},
-		failed: make(chan error, 1),
-		done:   make(chan struct{}),
+		addr: l.Addr().String(), loopback: l.Addr().(*net.TCPAddr).IP.IsLoopback(),
+		failed: make(chan error, 1), done: make(chan struct{}),
+	}
+	h.server = &http.Server{Handler: h.routes(s, o), ReadTimeout: httpReadTimeout, WriteTimeout: httpWriteTimeout, MaxHeaderBytes: httpMaxHeader}
+	// Monitoring may stay plain under --tls-required, but not under mutual TLS.
+	mutual := o.conns.tls != nil && o.conns.tls.ClientAuth != tls.NoClientCert
+	l = certs.Listener(l, o.conns.tls, mutual)
+	if h.url = "http://" + h.addr; mutual || o.conns.tlsRequired && o.httpUsers().Any() {
+		h.url = "https://" + h.addr
 	}
 	go func() {
 		defer close(h.done)
@@ -59,6 +60,39 @@ func startHTTP(addr string, s *servers, profiles bool) (*httpServer, error) {
 	return h, nil
 }
 
+// routes lists what the port serves. Under access control, metrics need the right to
+// read a broker's figures, and profiles the right to change its settings.
+func (h *httpServer) routes(s *servers, o *serverOptions) http.Handler {
+	users := o.httpUsers()
+	withoutConsole := http.NewServeMux()
+	withoutConsole.Handle("GET /{$}", users.Require(remoting.ReqGetBrokerRuntimeInfo, index(o.pprof)))
+	mux := http.NewServeMux()
+	mux.Handle("/", h.pages(o, withoutConsole))
+	mux.Handle("GET /metrics", users.Require(remoting.ReqGetBrokerRuntimeInfo, s.metrics()))
+	for pattern, check := range map[string]func() error{"GET /healthz": s.healthy, "GET /readyz": s.ready} {
+		if o.access != nil {
+			check = withoutReason(check)
+		}
+		mux.Handle(pattern, answer(check))
+	}
+	if o.pprof {
+		for name, profile := range map[string]http.HandlerFunc{"": pprof.Index, "profile": pprof.Profile, "trace": pprof.Trace} {
+			mux.Handle("GET /debug/pprof/"+name, users.Require(remoting.ReqUpdateBrokerConfig, profile))
+		}
+	}
+	return mux
+}
+
+// withoutReason hides why a check fails. Supervisors ask without a user.
+func withoutReason(check func() error) func() error {
+	return func() error {
+		if check() != nil {
+			return errors.New("unavailable")
+		}
+		return nil
+	}
+}
+
 // close ends the port. Requests that outlast httpCloseTimeout are cut off.
 func (h *httpServer) close() {
 	ctx, cancel := context.WithTimeout(context.Background(), httpCloseTimeout)
@@ -67,6 +101,9 @@ func (h *httpServer) close() {
 		h.server.Close() //nolint:errcheck // nothing is left to be lost
 	}
 	<-h.done
+	if c := h.console.Load(); c != nil {
+		c.Close()
+	}
 }
 
 var indexPage = `<!doctype html>
@@ -74,6 +111,8 @@ var indexPage = `<!doctype html>
 <title>Gantry</title>
 <h1>Gantry ` + html.EscapeString(version()) + `</h1>
 <p>This port is for monitoring. RocketMQ clients connect to the name server.
+<p>The console appears on the port of --http once the server is ready. That port must be on a loopback address, or
+have users: those of access control, or consoleUser with consolePassword.
 <ul>
 <li><a href="metrics">/metrics</a>: figures for Prometheus
 <li><a href="healthz">/healthz</a>: 200 unless the broker has failed

@@ -341,8 +341,9 @@ func TestMetrics(t *testing.T) {
 	}
 }
 
+// TestHTTPIndex: the exporter's port lists its routes and has no console.
 func TestHTTPIndex(t *testing.T) {
-	s := newServerBench(t).serve("--http", "127.0.0.1:0", "--pprof")
+	s := newServerBench(t).serve("--set", "metricsExporterType=PROM", "--set", "metricsPromExporterPort=0", "--pprof")
 	status, page := s.get("/")
 	links := strings.Split(page, `href="`)[1:]
 	if status != http.StatusOK || len(links) != 4 {
@@ -352,5 +353,5 @@ func TestHTTPIndex(t *testing.T) {
 		path, _, _ := strings.Cut(link, `"`)
 		s.until("/"+path, http.StatusOK)
 	}
-	s.until("/other", http.StatusNotFound)
+	s.until("/topics", http.StatusNotFound)
 }

@@ -31,6 +31,7 @@ type serverOptions struct {
 	pprof  bool
 	host   string // told to clients when the name server listens on all addresses
 
+	console     consoleOptions
 	controller  *controller.Options // nil: no controller
 	log         *slog.Logger
 	conns       connectionOptions
@@ -95,6 +96,7 @@ func (a *app) serverOptions(f *serverFlags, names, withBroker bool) (*serverOpti
 		refused = append(refused, a.brokerSettings(o.broker, src))
 	}
 	refused = append(refused, a.controllerSettings(o, f, src, conns))
+	refused = append(refused, f.consoleSettings(o, src))
 	if err := errors.Join(refused...); err != nil {
 		return nil, usagef("%v", err)
 	}

@@ -46,7 +46,7 @@ func TestReadyLine(t *testing.T) {
 		want string
 	}{
 		{"serve", append([]string{"serve", "--http", "127.0.0.1:0"}, anyPorts...),
-			"gantry is ready: name server 127.0.0.1:N, broker 127.0.0.1:N, data /data, http://127.0.0.1:N/metrics; " +
+			"gantry is ready: name server 127.0.0.1:N, broker 127.0.0.1:N, data /data, http://127.0.0.1:N/metrics, console http://127.0.0.1:N/; " +
 				"for this machine only, others need --listen and --namesrv-listen and --advertise HOST\n"},
 		{"serve, open", append([]string{"serve", "--advertise", "127.0.0.9"}, append(anyPorts, "--listen", "0.0.0.0:0", "--namesrv-listen", "0.0.0.0:0")...),
 			"gantry is ready: name server 127.0.0.9:N, broker 127.0.0.9:N, data /data\n"},

@@ -58,6 +58,9 @@ const (
 	ExporterHost = "metricsPromExporterHost"
 	ExporterPort = "metricsPromExporterPort"
 
+	ConsoleUser     = "consoleUser"
+	ConsolePassword = "consolePassword"
+
 	ControllerStorePath = "controllerStorePath"
 	ControllerInNamesrv = "enableControllerInNamesrv"
 )
@@ -193,6 +196,8 @@ var table = map[Owner][]setting{
 		{Exporter, atStart, "", text},
 		{ExporterHost, atStart, "", text},
 		{ExporterPort, atStart, "", text},
+		{ConsoleUser, atStart, "", text},
+		{ConsolePassword, atStart, "", secret},
 		{"brokerConfigPath", shownOnly, "", path},
 		// exportConfigs of mqadmin 4.9 fails without these two.
 		{"useTLS", shownOnly, "", boolean},

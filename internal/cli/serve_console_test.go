@@ -1,0 +1,131 @@
+package cli
+
+import (
+	"crypto/tls"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/gantrymq/gantry/internal/certs"
+	"github.com/gantrymq/gantry/namesrv"
+)
+
+// wantPage asks for an address, which may contain a user, and checks the answer.
+func wantPage(t *testing.T, config *tls.Config, address string, status int, text string) {
+	t.Helper()
+	c := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: config}, Timeout: patience}
+	resp, err := c.Get(address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	if page, err := io.ReadAll(resp.Body); err != nil || resp.StatusCode != status || !strings.Contains(string(page), text) {
+		t.Errorf("%s: %d, %v, want %d and %q\n%.3000s", address, resp.StatusCode, err, status, text, page)
+	}
+}
+
+func TestConsoleReachesItsOwnServers(t *testing.T) {
+	cert, key := certificate(t)
+	source, err := certs.Load(certs.Files{Cert: cert, Key: key})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, args := range map[string][]string{
+		"advertised elsewhere": {"--advertise", "127.0.0.9"},
+		"TLS and preamble":     {"--tls-cert", cert, "--tls-key", key, "--tls-required", "--proxy-protocol", "required"},
+		"mutual TLS":           {"--tls-cert", cert, "--tls-key", key, "--tls-client-ca", cert},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newServerBench(t).serve(append(args, "--http", "127.0.0.1:0", "--http-readonly")...)
+			wantPage(t, source.Client(true), s.at.Console+"topics?all=on", 200, "TBW102")
+			wantPage(t, source.Client(true), s.at.Console+"send", 403, "--http-readonly")
+			resp, err := (&http.Client{Transport: &http.Transport{DisableKeepAlives: true}}).Get("http://" + s.at.HTTP + "/metrics")
+			if err == nil {
+				resp.Body.Close()
+			}
+			if (err != nil) != (name == "mutual TLS") {
+				t.Errorf("plain metrics: %v", err)
+			}
+		})
+	}
+}
+
+func TestConsoleBeyondLoopback(t *testing.T) {
+	b := newServerBench(t)
+	for _, tc := range []struct {
+		user        string
+		tlsRequired bool
+		root, page  int
+	}{{"", false, 200, 404}, {"op", false, 401, 401}, {"op", true, 403, 403}} {
+		o := &serverOptions{
+			http: "127.0.0.1:0", names: &namesrv.Options{Listen: "127.0.0.1:0", Dir: "/names", FS: b.fs}, log: slog.New(slog.DiscardHandler),
+			console: consoleOptions{user: tc.user, password: tc.user},
+		}
+		var s servers
+		err := s.start(t.Context(), o)
+		if err == nil {
+			s.http.loopback, o.console.wanted = false, true
+			err = s.startConsole(o)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		o.conns.tlsRequired = tc.tlsRequired
+		for path, want := range map[string]int{"/": tc.root, "/topics": tc.page, "/metrics": 200} {
+			w := httptest.NewRecorder()
+			if s.http.server.Handler.ServeHTTP(w, httptest.NewRequest("GET", "http://localhost"+path, nil)); w.Code != want {
+				t.Errorf("%+v: %s: %d", tc, path, w.Code)
+			}
+		}
+		if err := s.stop(); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func TestConsoleUnderAccessControl(t *testing.T) {
+	const accounts = `accounts:
+- {accessKey: manager, secretKey: hush-one, admin: true}
+- {accessKey: visitor, secretKey: hush-two, topicPerms: [Orders=SUB]}
+`
+	for name, whiteList := range map[string]string{"signed": "", "console on the white list": "globalWhiteRemoteAddresses: [127.0.0.1]\n"} {
+		t.Run(name, func(t *testing.T) {
+			file := filepath.Join(t.TempDir(), "acl.yml")
+			if err := os.WriteFile(file, []byte(whiteList+accounts), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			s := newServerBench(t).serve("--http", "127.0.0.1:0", "--pprof", "--set", "aclEnable=true", "--set", "aclFile="+file,
+				"--set", "consoleUser=op", "--set", "consolePassword=hush-three")
+			for _, topic := range []string{"Orders", "Wages"} {
+				s.must(exitOK, "send", topic, "--key", "k", "--body", "body of "+topic, "--access-key", "manager", "--secret-key", "hush-one")
+			}
+			at := func(user, path string) string { return "http://" + user + s.at.HTTP + path }
+			for user, status := range map[string]int{"": 401, "manager:wrong@": 401, "visitor:hush-two@": 403, "manager:hush-one@": 200, "op:hush-three@": 200} {
+				for _, path := range []string{"/metrics", "/debug/pprof/", "/topics", "/messages?topic=Wages"} {
+					wantPage(t, nil, at(user, path), status, "")
+				}
+			}
+			wantPage(t, nil, at("visitor:hush-two@", "/messages?topic=Orders&key=k"), 200, "body of Orders")
+			wantPage(t, nil, at("", "/"), 401, "")
+			wantPage(t, nil, at("", "/readyz"), 200, "ok")
+			if got := s.stop(); strings.Contains(got.stdout+got.stderr, "hush") {
+				t.Errorf("a password in the output:\n%s", got.stderr)
+			}
+		})
+	}
+}
+
+func TestConsoleSettingsRefused(t *testing.T) {
+	for text, pair := range map[string][2]string{"go together": {"", "hush"}, "colon": {"a:b", "hush"}, "not replaced": {"op", "${hush}"}} {
+		args := append([]string{"serve", "--set", "consoleUser=" + pair[0], "--set", "consolePassword=" + pair[1]}, anyPorts...)
+		got := newServerBench(t).start(args...).wait()
+		if got.code != exitUsage || !strings.Contains(got.stderr, text) || strings.Contains(got.stderr, "hush") {
+			t.Errorf("%q: exit code %d: %s", pair, got.code, got.stderr)
+		}
+	}
+}

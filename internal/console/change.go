@@ -1,0 +1,103 @@
+package console
+
+import (
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	confirmWithin = 10 * time.Minute
+	maxAsked      = 16 // per user; one more displaces the oldest
+)
+
+// A change is what the visitor is asked to confirm. It stays on the server, so the
+// confirmation can neither alter it nor run it twice.
+type change struct {
+	Question, Button string
+	Back             string // the address of the page that shows the effect
+	// run makes the change for the confirming visit. It says what it has done, also
+	// beside an error.
+	run func(*visit) (done string, err error)
+
+	Ticket  string
+	expires time.Time
+}
+
+// askedChanges are the changes that wait for their confirmation.
+type askedChanges struct {
+	mu     sync.Mutex
+	byUser map[string][]change
+}
+
+func (a *askedChanges) add(user string, c change) change {
+	c.Ticket, c.expires = rand.Text(), time.Now().Add(confirmWithin)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.byUser == nil {
+		a.byUser = make(map[string][]change)
+	}
+	asked := append(a.byUser[user], c)
+	a.byUser[user] = slices.Delete(asked, 0, max(len(asked)-maxAsked, 0))
+	return c
+}
+
+func (a *askedChanges) take(user, ticket string) (change, bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for i, c := range a.byUser[user] {
+		if sameSecret(c.Ticket, ticket) {
+			a.byUser[user] = slices.Delete(a.byUser[user], i, i+1)
+			return c, time.Now().Before(c.expires)
+		}
+	}
+	return change{}, false
+}
+
+// Token proves that a form comes from a page that this process gave to this user.
+func (v *visit) Token() string {
+	mac := hmac.New(sha256.New, []byte(v.c.secret))
+	mac.Write([]byte(v.user.name))
+	return hex.EncodeToString(mac.Sum(nil))
+}
+
+// changing guards a page that leads to a change.
+func changing(page func(*visit)) func(*visit) {
+	return func(v *visit) {
+		switch {
+		case v.c.opts.ReadOnly:
+			v.refuse(refusal{http.StatusForbidden, "This console changes nothing: it was started with --http-readonly."})
+		case v.r.Method == http.MethodPost && !sameSecret(v.r.PostForm.Get("token"), v.Token()):
+			v.refuse(refusal{http.StatusForbidden, "The form's token is missing or from before a restart. Nothing was changed. Load the form again."})
+		default:
+			page(v)
+		}
+	}
+}
+
+// ask shows what c would do, with a template that ends in the button to confirm it.
+func (v *visit) ask(template, section string, c change, d data) {
+	d["Change"] = v.c.asked.add(v.user.name, c)
+	v.render(template, section, c.Question, d)
+}
+
+func (v *visit) confirm() {
+	c, ok := v.c.asked.take(v.user.name, v.Field("ticket"))
+	if !ok {
+		v.refuse(refusal{http.StatusConflict, "This confirmation was used already or is too old. It has changed nothing now."})
+		return
+	}
+	done, err := c.run(v)
+	log, title := v.c.opts.Logger.With("user", v.user.name, "remote", v.r.RemoteAddr, "asked", c.Question, "done", done), "Done"
+	if err != nil {
+		v.fail(err)
+		log, title = log.With("err", err), "Not completed"
+	}
+	log.Info("change by the console")
+	v.render("done", "", title, data{"Done": done, "Back": c.Back})
+}

@@ -1,0 +1,101 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+)
+
+// chartPoints bounds the points of a chart. A point that stands for several samples
+// shows the highest.
+const chartPoints = 120
+
+// A chart is a line in a box of 100 by 100.
+type chart struct {
+	Title, Path string
+	Peak, Top   float64
+	From, To    string
+	Points      []chartPoint
+}
+
+// A chartPoint is a strip of the box that tells its value under the pointer.
+type chartPoint struct {
+	Left, Width, Time string
+	Value             float64
+}
+
+type figure struct {
+	title string
+	of    func(sample) float64
+}
+
+type chartWindow struct {
+	Name    string
+	Minutes int64
+}
+
+var chartWindows = []chartWindow{{"15 min", 15}, {"1 h", 60}, {"6 h", 360}}
+
+// charts draws figures for the time that the parameter "minutes" chooses.
+func (v *visit) charts(figures ...figure) data {
+	minutes := cmp.Or(v.number("minutes", int64(historyLength/time.Minute)), 60)
+	samples, err := v.c.history.since(time.Now().Add(-time.Duration(minutes) * time.Minute))
+	var charts []chart
+	for _, f := range figures {
+		if c := draw(f, samples); c.Path != "" {
+			charts = append(charts, c)
+		}
+	}
+	return data{"V": v, "Charts": charts, "Windows": chartWindows, "Minutes": minutes, "Err": err}
+}
+
+// draw returns the chart of a figure, with gaps where it is unknown. It needs two samples.
+func draw(f figure, samples []sample) chart {
+	c := chart{Title: f.title}
+	if len(samples) < 2 {
+		return c
+	}
+	from, to := samples[0].at, samples[len(samples)-1].at
+	c.From, c.To = from.Format("15:04"), to.Format("15:04")
+	c.Peak, _ = peak(f, samples)
+	c.Top = roundUp(c.Peak)
+	parts := slices.Collect(slices.Chunk(samples, (len(samples)+chartPoints-1)/chartPoints))
+	const begin, proceed = "M%.1f %.1fh0", "L%.1f %.1f" // h0 makes a single point visible
+	step, reach := begin, 50/float64(len(parts)-1)
+	for _, part := range parts {
+		value, known := peak(f, part)
+		if !known {
+			step = begin
+			continue
+		}
+		at := part[len(part)-1].at
+		x := 100 * float64(at.Sub(from)) / float64(to.Sub(from))
+		c.Path += fmt.Sprintf(step, x, 100-100*value/c.Top)
+		step = proceed
+		left, right := max(x-reach, 0), min(x+reach, 100)
+		c.Points = append(c.Points, chartPoint{fmt.Sprintf("%.2f", left), fmt.Sprintf("%.2f", right-left), at.Format(time.TimeOnly), value})
+	}
+	return c
+}
+
+func peak(f figure, samples []sample) (highest float64, known bool) {
+	for _, s := range samples {
+		if value := f.of(s); !math.IsNaN(value) {
+			highest, known = max(highest, value), true
+		}
+	}
+	return highest, known
+}
+
+// roundUp returns the first of 1, 2, 5, 10, 20 and so on that is at least f.
+func roundUp(f float64) float64 {
+	for unit := 1.0; ; unit *= 10 {
+		for _, n := range []float64{1, 2, 5} {
+			if n*unit >= f {
+				return n * unit
+			}
+		}
+	}
+}

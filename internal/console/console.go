@@ -1,0 +1,120 @@
+// Package console serves the web pages that show a cluster and change it. The pages
+// are rendered here and have no script.
+//
+// Each request gets a client of its own that signs as the visitor, so the console can
+// do what the visitor could do with mqadmin, on Java's brokers too. Only the history
+// for the charts is read with the server's own credentials.
+//
+// All pages lie directly below the root and link to each other relatively, so a
+// reverse proxy may put them under a prefix.
+package console
+
+import (
+	"context"
+	"crypto/rand"
+	"embed"
+	"log/slog"
+	"net/http"
+	"sync"
+
+	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/client"
+)
+
+//go:embed pages static
+var files embed.FS
+
+// Options configure a Console.
+type Options struct {
+	// Client says how the cluster is reached. A user of access control replaces
+	// its credentials.
+	Client client.Options
+	Users  Users
+	// Host is a name of this machine besides localhost. Without users, requests for
+	// other names are refused.
+	Host       string
+	ReadOnly   bool
+	TraceTopic string
+	Version    string
+	Logger     *slog.Logger // receives a line for each change
+}
+
+// A Console is the handler of the pages.
+type Console struct {
+	opts    Options
+	handler http.Handler
+	secret  string // the key of the forms' tokens
+	asked   askedChanges
+	history history
+
+	stop     context.CancelFunc
+	sampling sync.WaitGroup
+}
+
+// New returns a console that records the history of the cluster until Close.
+func New(opts Options) (*Console, error) {
+	own, err := client.New(opts.Client)
+	if err != nil {
+		return nil, err
+	}
+	opts.Logger = base.LoggerOrDiscard(opts.Logger)
+	ctx, stop := context.WithCancel(context.Background())
+	c := &Console{opts: opts, secret: rand.Text(), stop: stop}
+	c.handler = http.NewCrossOriginProtection().Handler(c.routes())
+	c.sampling.Go(func() {
+		defer own.Close()
+		c.history.record(ctx, admin.New(own))
+	})
+	return c, nil
+}
+
+// Close stops recording.
+func (c *Console) Close() {
+	c.stop()
+	c.sampling.Wait()
+}
+
+func (c *Console) routes() http.Handler {
+	mux := http.NewServeMux()
+	for pattern, page := range map[string]func(*visit){
+		"GET /{$}":          (*visit).overview,
+		"GET /topics":       (*visit).topics,
+		"GET /topic":        (*visit).topic,
+		"GET /groups":       (*visit).groups,
+		"GET /group":        (*visit).group,
+		"GET /clients":      (*visit).clients,
+		"GET /messages":     (*visit).messages,
+		"GET /message":      (*visit).message,
+		"GET /body":         (*visit).body,
+		"GET /dead-letters": (*visit).deadLetters,
+		"GET /export":       (*visit).export,
+		"GET /":             func(v *visit) { v.refuse(admin.NotFoundf("There is no such page.")) },
+
+		"GET /send":     changing((*visit).sendForm),
+		"POST /send":    changing((*visit).askSend),
+		"GET /reset":    changing((*visit).resetForm),
+		"POST /reset":   changing((*visit).askReset),
+		"POST /resend":  changing((*visit).askResend),
+		"POST /confirm": changing((*visit).confirm),
+	} {
+		mux.Handle(pattern, c.serve(page))
+	}
+	mux.Handle("GET /static/{file}", http.FileServerFS(files))
+	return mux
+}
+
+// ServeHTTP implements http.Handler.
+func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	h := w.Header()
+	h.Set("Content-Security-Policy", "default-src 'none'; style-src 'self'; img-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'")
+	h.Set("X-Content-Type-Options", "nosniff")
+	h.Set("Cross-Origin-Resource-Policy", "same-origin")
+	h.Set("Referrer-Policy", "same-origin")
+	h.Set("Cache-Control", "no-store")
+	if !c.opts.Users.Any() && !isLocalHost(r.Host, c.opts.Host) {
+		http.Error(w, "The console has no user, so it answers only as localhost or 127.0.0.1. Set consoleUser and consolePassword to use another name.", http.StatusForbidden)
+		return
+	}
+	c.handler.ServeHTTP(w, r)
+}

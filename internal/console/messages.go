@@ -1,0 +1,135 @@
+package console
+
+import (
+	"errors"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+const (
+	messagesPerPage = 25
+	maxSkip         = 1 << 17 // messages of one millisecond
+)
+
+// A listing is a page of messages, the newest first.
+type listing struct {
+	Rows  []messageRow
+	Older string // the address of the next page, if there is one
+}
+
+type messageRow struct {
+	ID, Topic, Origin, Tag, Keys, Body string
+	Stored                             int64
+	Queue                              int32
+	Offset                             message.QueueOffset
+}
+
+func (v *visit) messages() {
+	var list listing
+	switch topic, key := v.Field("topic"), v.Field("key"); {
+	case topic == "" && key == "":
+	case topic != "" && !v.need(v.mayRead(topic)):
+	case v.Field("queue") != "":
+		list = v.listQueue(topic)
+	default:
+		list = v.listByTime(topic, key)
+	}
+	v.render("messages", "Messages", "Messages", data{"List": list})
+}
+
+// mayRead checks the visitor's right to a topic. A request by offset id needs this
+// afterwards too, because only the answer names the topic.
+func (v *visit) mayRead(topic string) error {
+	return v.user.check(remoting.NewRequest(remoting.ReqQueryMessage, &remoting.QueryMessageRequest{Topic: topic}))
+}
+
+// listByTime lists the messages between "from" and "to". A later page continues at the
+// millisecond "at", behind the "skip" messages of it that were shown.
+func (v *visit) listByTime(topic, key string) listing {
+	from, to, at, skip := v.time("from"), v.time("to"), v.time("at"), int(v.number("skip", maxSkip))
+	if v.OK() && !to.IsZero() && to.Before(from) {
+		v.fail(invalidf("The time under From is after the one under To."))
+	}
+	var found []message.Ext
+	if !at.IsZero() {
+		found = v.newest(topic, key, at, at, skip+messagesPerPage+1)
+		found, to = found[min(skip, len(found)):], at.Add(-time.Millisecond)
+	}
+	if missing := messagesPerPage + 1 - len(found); missing > 0 {
+		found = append(found, v.newest(topic, key, from, to, missing)...)
+	}
+	if len(found) <= messagesPerPage {
+		return listing{Rows: v.messageRows(found)}
+	}
+	found = found[:messagesPerPage]
+	last := found[messagesPerPage-1].StoreTimestamp
+	if last != at.UnixMilli() {
+		skip = 0
+	}
+	skip += messagesPerPage - slices.IndexFunc(found, func(m message.Ext) bool { return m.StoreTimestamp == last })
+	return listing{v.messageRows(found), v.With("at", last, "skip", skip)}
+}
+
+// newest returns up to n messages, unless the visit has failed.
+func (v *visit) newest(topic, key string, from, to time.Time, n int) []message.Ext {
+	if !v.OK() {
+		return nil
+	}
+	if key == "" {
+		found, err := v.admin.Messages(v.ctx(), topic, admin.Filter{From: from, To: to}, n)
+		v.need(err)
+		return found
+	}
+	found, err := v.admin.Find(v.ctx(), topic, key, client.QueryOptions{From: from, To: to, Max: n})
+	if v.need(err) && found.Truncated {
+		v.note(errors.New("a broker may have more messages with this key in one second than it returns; search by time to see all"))
+	}
+	return found.Messages
+}
+
+// listQueue lists the messages of one queue up to "offset", or up to its end.
+func (v *visit) listQueue(topic string) (list listing) {
+	id, broker, last := int32(v.number("queue", math.MaxInt32)), v.required("broker"), v.number("offset", math.MaxInt64-1)
+	queues := v.queues(topic)
+	i := slices.IndexFunc(queues, func(q admin.Queue) bool { return q.BrokerName == broker && q.QueueID == id })
+	if i < 0 {
+		v.fail(admin.NotFoundf("Queue %d on %s was not found.", id, broker))
+		return list
+	}
+	q := queues[i]
+	if v.Field("offset") != "" {
+		q.MaxOffset = min(q.MaxOffset, last+1)
+	}
+	if first := q.MaxOffset - messagesPerPage; first > q.MinOffset {
+		q.MinOffset, list.Older = first, v.With("offset", first-1)
+	}
+	var found []message.Ext
+	for m, err := range v.admin.Read(v.ctx(), q, admin.Filter{}) {
+		if v.need(err) {
+			found = append(found, m)
+		}
+	}
+	slices.Reverse(found)
+	list.Rows = v.messageRows(found)
+	return list
+}
+
+func (v *visit) messageRows(found []message.Ext) (rows []messageRow) {
+	for _, m := range found {
+		if v.mayRead(m.Topic) != nil {
+			continue
+		}
+		keys, _ := m.Properties.Get(message.PropKeys)
+		rows = append(rows, messageRow{
+			ID: m.MsgID(), Topic: m.Topic, Origin: admin.OriginTopic(&m), Tag: shorten(m.Tags(), 40), Keys: shorten(keys, 60),
+			Body: previewOf(&m.Message), Stored: m.StoreTimestamp, Queue: m.QueueID, Offset: m.QueueOffset,
+		})
+	}
+	return rows
+}

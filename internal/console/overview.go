@@ -1,0 +1,46 @@
+package console
+
+import (
+	"slices"
+
+	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// worstGroups is the number of lagging groups on the first page.
+const worstGroups = 5
+
+func (v *visit) overview() {
+	d := data{"NameServers": v.admin.NameServers(), "Live": v.Field("live") != ""}
+	defer v.render("overview", "Overview", "Overview", d)
+	if v.user.check(remoting.NewRequest(remoting.ReqGetBrokerRuntimeInfo, nil)) != nil {
+		d["Restricted"] = true
+		return
+	}
+	brokers, err := brokerStatus(v.ctx(), v.admin)
+	if d["Brokers"] = brokers; !v.need(err) {
+		return
+	}
+	topics, topicsErr := v.admin.Topics(v.ctx())
+	groups, groupsErr := v.admin.Lag(v.ctx())
+	dead, deadErr := v.admin.DeadLetterCounts(v.ctx())
+	if !v.note(topicsErr) || !v.note(groupsErr) || !v.note(deadErr) {
+		return
+	}
+	d["Topics"], d["Groups"] = len(slices.DeleteFunc(topics, isInternal)), len(groups)
+	d["Lag"] = total(groups, func(p admin.Progress) int64 { return p.Lag })
+	d["Dead"] = total(dead, func(c admin.DeadLetterCount) int64 { return c.Count })
+	d["Worst"] = v.groupRows(slices.DeleteFunc(groups[:min(len(groups), worstGroups)], func(p admin.Progress) bool { return p.Lag == 0 }))
+	d["Charts"] = v.charts(
+		figure{"Stored per second", func(s sample) float64 { return s.in }},
+		figure{"Delivered per second", func(s sample) float64 { return s.out }},
+		figure{"Lag in messages", func(s sample) float64 { return s.lag }},
+	)
+}
+
+func total[T any](items []T, of func(T) int64) (sum int64) {
+	for _, item := range items {
+		sum += of(item)
+	}
+	return sum
+}

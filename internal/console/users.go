@@ -1,0 +1,99 @@
+package console
+
+import (
+	"crypto/sha256"
+	"crypto/subtle"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"strings"
+
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// Rights returns an error for a request that a user may not send.
+type Rights func(*remoting.Command) error
+
+// Users are the accounts that may log in, by HTTP basic authentication. The zero
+// value lets everybody in.
+type Users struct {
+	// Name and Password are the user from the settings, who has the server's own rights.
+	Name, Password string
+	// Login checks a user of access control. It is nil while that is off.
+	Login func(name, password string, from netip.Addr) (Rights, error)
+}
+
+// Any reports whether visitors have to log in.
+func (u Users) Any() bool { return u.Name != "" || u.Login != nil }
+
+type user struct {
+	name, password string
+	rights         Rights // nil: the server's own
+}
+
+// check applies the user's rights before a broker does. The broker sees the console's
+// address, for which its white list and policies may allow more than for the visitor's.
+func (u user) check(req *remoting.Command) error {
+	// Where to find brokers is left to the name server, which is open by default.
+	if u.rights == nil || req.Code == remoting.ReqGetBrokerClusterInfo || req.Code == remoting.ReqGetRouteInfoByTopic {
+		return nil
+	}
+	if err := u.rights(req); err != nil {
+		return remoting.Errorf(remoting.CodeNoPermission, "%v", err)
+	}
+	return nil
+}
+
+// identify returns the user of a request, or asks for one and returns false.
+func (u Users) identify(w http.ResponseWriter, r *http.Request) (user, bool) {
+	if !u.Any() {
+		return user{}, true
+	}
+	name, password, given := r.BasicAuth()
+	if u.Name != "" && sameSecret(name+":"+password, u.Name+":"+u.Password) {
+		return user{name: name}, true
+	}
+	if from, err := netip.ParseAddrPort(r.RemoteAddr); err == nil && given && u.Login != nil {
+		if rights, err := u.Login(name, password, from.Addr().Unmap()); err == nil {
+			return user{name, password, rights}, true
+		}
+	}
+	w.Header().Set("WWW-Authenticate", `Basic realm="Gantry", charset="UTF-8"`)
+	http.Error(w, "This port needs a user and a password.", http.StatusUnauthorized)
+	return user{}, false
+}
+
+// Require restricts next to the users that may send a request with the code. It
+// restricts nothing while access control is off.
+func (u Users) Require(code int32, next http.Handler) http.Handler {
+	if u.Login == nil {
+		return next
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		visitor, ok := u.identify(w, r)
+		if !ok {
+			return
+		}
+		if err := visitor.check(remoting.NewRequest(code, nil)); err != nil {
+			http.Error(w, err.Error(), http.StatusForbidden)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// sameSecret compares in a time that depends on neither content nor common length.
+func sameSecret(a, b string) bool {
+	x, y := sha256.Sum256([]byte(a)), sha256.Sum256([]byte(b))
+	return subtle.ConstantTimeCompare(x[:], y[:]) == 1
+}
+
+// isLocalHost reports whether a Host header names this machine. A foreign site that
+// points its own name at 127.0.0.1 could otherwise read the pages.
+func isLocalHost(header, own string) bool {
+	host := (&url.URL{Host: header}).Hostname()
+	if ip, err := netip.ParseAddr(host); err == nil {
+		return ip.IsLoopback()
+	}
+	return strings.EqualFold(host, "localhost") || own != "" && strings.EqualFold(host, own)
+}
