@@ -317,6 +317,9 @@ func (s *Store) dispatch(it *dispatchItem, tags message.TagsCode) error {
 	}
 	s.indexRecord(it)
 	s.setDispatched(it.end(), it.physical, it.storeTime)
+	if it.queue.topic == message.TimerTopic && !s.recovering {
+		s.timers.Notify()
+	}
 	if it.dispatchable && s.opts.Events.Arrived != nil && !s.recovering {
 		s.arrived(it.queue, it.queueOffset, it, tags)
 		for _, l := range it.light {

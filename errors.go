@@ -36,6 +36,10 @@ var (
 	// ErrFollower: the store copies the log of another and takes no puts.
 	ErrFollower = errors.New("the store is a replica and takes no messages")
 
+	// ErrTimerCongested: the timer's slot has reached Options.TimerSlotLimit; nothing
+	// was stored (RocketMQ: WHEEL_TIMER_FLOW_CONTROL).
+	ErrTimerCongested = errors.New("too many timers for one time")
+
 	// ErrQueuesWithoutLog: there are consume queues with messages but no
 	// commit log, as when a volume is not mounted.
 	ErrQueuesWithoutLog = errors.New("consume queues exist but the commit log is empty")

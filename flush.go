@@ -1,6 +1,7 @@
 package gantry
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -184,7 +185,11 @@ func (s *Store) finish() error {
 	if err := s.dispatchAll(ctx); err != nil {
 		return err
 	}
-	return s.writeCheckpoint(context.Background(), true)
+	var timersErr error
+	if s.runsTimers() {
+		timersErr = s.timers.Finish(ctx)
+	}
+	return cmp.Or(s.writeCheckpoint(context.Background(), true), timersErr)
 }
 
 func (s *Store) dispatchedPosition() message.PhysicalOffset {
@@ -199,6 +204,9 @@ func (s *Store) closeFiles() error {
 		if err != nil && first == nil {
 			first = err
 		}
+	}
+	if s.timers != nil {
+		s.timers.Close()
 	}
 	if s.index != nil {
 		keep(s.index.Close())

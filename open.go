@@ -330,6 +330,9 @@ func (s *Store) start() {
 		s.delivery.start()
 	}
 	loops := []func(context.Context){s.runCheckpoints, s.runCleaner}
+	if s.runsTimers() { // also on a follower
+		loops = append(loops, s.timers.Run)
+	}
 	if s.opts.ScrubRate > 0 {
 		loops = append(loops, s.runScrub)
 	}

@@ -4,11 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"net/netip"
 	"path/filepath"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/timer"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -159,6 +161,26 @@ type Options struct {
 	// Follower opens the store as after Replication.Follow.
 	Follower bool
 
+	// Timers makes the store accept and deliver messages for any time (see Put), also
+	// those that a Java broker has left. Their files appear with the first one.
+	// NoDelay and NoDelivery apply to timers too.
+	Timers bool
+	// TimerMaxDelay is how far ahead a timer may be; 0 means 72 h. TimerSlotLimit
+	// refuses timers for a slot that has about so many; 0 means no limit. RocketMQ:
+	// timerMaxDelaySec, timerCongestNumEachSlot.
+	TimerMaxDelay  time.Duration
+	TimerSlotLimit int
+	// TimerPrecision is the length of a slot in the files: 100, 200, 500 ms or 1 s,
+	// rounded down; 0 means 1 s. Delivery is by the ms whatever it is. A timer that
+	// is TimerRollSlots ahead is copied on the way, so that old log files can go; 0
+	// means 172 800, and a value outside 2 to 604 740 means the latter. RocketMQ:
+	// timerPrecisionMs, timerRollWindowSlot.
+	TimerPrecision time.Duration
+	TimerRollSlots int
+	// TimerLogFileSize is the size of each file of the timer log. 0 means that of the
+	// existing files, else 100 MiB. RocketMQ: mappedFileSizeTimerLog.
+	TimerLogFileSize int64
+
 	// --- Retention ---
 
 	// Reserved is how long records are kept; 0 means 72 h, negative for ever.
@@ -259,6 +281,9 @@ func (o *Options) withDefaults(dir string) Options {
 	setDefault(&d.BusyTimeout, time.Second)
 	setDefault(&d.IndexLocation, time.Local)
 	setDefault(&d.DelayLevels, message.DefaultDelayLevels)
+	setDefault(&d.TimerMaxDelay, 72*time.Hour)
+	setDefault(&d.TimerSlotLimit, math.MaxInt32)
+	d.TimerPrecision, d.TimerRollSlots = timer.Precision(d.TimerPrecision), timer.RollSlots(d.TimerRollSlots)
 	setDefault(&d.Reserved, 72*time.Hour)
 	setDefault(&d.DeleteWhen, "04")
 	setDefault(&d.CleanInterval, 10*time.Second)
@@ -300,6 +325,7 @@ func (o *Options) Validate() error {
 	positive("IndexSlots", int64(d.IndexSlots))
 	positive("MaxMessageSize", int64(d.MaxMessageSize))
 	positive("KeepBytes", d.KeepBytes)
+	positive("TimerSlotLimit", int64(d.TimerSlotLimit))
 	positive("ScrubRate", d.ScrubRate)
 	positive("FlushLeastPages", int64(d.FlushLeastPages))
 	positive("TransientStorePoolSize", int64(d.TransientStorePoolSize))
@@ -312,7 +338,7 @@ func (o *Options) Validate() error {
 		{"FlushInterval", d.FlushInterval}, {"FlushThoroughInterval", d.FlushThoroughInterval},
 		{"SyncFlushTimeout", d.SyncFlushTimeout}, {"CheckpointInterval", d.CheckpointInterval},
 		{"CommitInterval", d.CommitInterval}, {"BusyTimeout", d.BusyTimeout},
-		{"ScrubInterval", d.ScrubInterval},
+		{"ScrubInterval", d.ScrubInterval}, {"TimerMaxDelay", d.TimerMaxDelay},
 	} {
 		if p.v < 0 {
 			bad("%s is %v; it must not be negative", p.name, p.v)
@@ -323,6 +349,9 @@ func (o *Options) Validate() error {
 	}
 	if s := d.CommitLogFileSize; s != 0 && s < message.MinRecordSize+8 {
 		bad("CommitLogFileSize is %d; not even one record fits", s)
+	}
+	if s := d.TimerLogFileSize; s != 0 && s < timer.MinLogFileSize {
+		bad("TimerLogFileSize is %d; not even one unit fits", s)
 	}
 	if d.TransientStorePool && d.WriteWithoutMmap {
 		bad("TransientStorePool and WriteWithoutMmap exclude each other")

@@ -10,18 +10,20 @@ import (
 	"sync"
 
 	"github.com/gantrymq/gantry/internal/commitlog"
+	"github.com/gantrymq/gantry/internal/timer"
 	"github.com/gantrymq/gantry/message"
 )
 
 // PutResult says where a message was stored.
 type PutResult struct {
-	Topic          string // as stored: the schedule topic for a delayed message
+	Topic          string // as stored: the schedule or timer topic for a delayed message
 	QueueID        int32
 	QueueOffset    message.QueueOffset // of the first message of a batch
 	PhysicalOffset message.PhysicalOffset
 	StoreTimestamp int64 // ms
 	Size           int   // bytes of all records
 	Count          int   // messages: 1, or the length of a batch
+	Due            int64 // ms: when a timer is delivered; 0 for other messages
 
 	storeHost netip.AddrPort
 	sizes     []int32 // of each record of a batch; nil for one
@@ -51,25 +53,27 @@ func (r PutResult) MsgID() string {
 //
 // A message whose DELAY property is a level above 0 is stored under the schedule
 // topic and delivered to its own when its time has come, without DELAY, REAL_TOPIC
-// and REAL_QID. A TIMER_* property with a time in the future is refused.
-// Options.NoDelay turns both off. A topic must be a valid directory name without
-// control characters.
+// and REAL_QID. A message that asks for a time in the future by TIMER_DELAY_SEC,
+// TIMER_DELAY_MS or TIMER_DELIVER_MS waits in the timer topic likewise if
+// Options.Timers is set, and is refused otherwise. Options.NoDelay stores both as
+// they are. A topic must be a valid directory name without control characters.
 func (s *Store) Put(ctx context.Context, m *message.Message) (PutResult, error) {
-	return s.checkAndPut(ctx, m, s.tuning.Load().MaxMessageSize)
+	return s.checkAndPut(ctx, m, true)
 }
 
 // PutAgain is Put without the limit of Options.MaxMessageSize. It is for a copy
 // of a message that was accepted earlier, such as a retry or the commit of a
 // transaction, which must not be lost because the limit has been lowered since.
+// TimerMaxDelay and TimerSlotLimit do not bind it either.
 func (s *Store) PutAgain(ctx context.Context, m *message.Message) (PutResult, error) {
-	return s.checkAndPut(ctx, m, len(m.Body))
+	return s.checkAndPut(ctx, m, false)
 }
 
-func (s *Store) checkAndPut(ctx context.Context, m *message.Message, maxBody int) (PutResult, error) {
+func (s *Store) checkAndPut(ctx context.Context, m *message.Message, isNew bool) (PutResult, error) {
 	if err := s.mayPut(); err != nil {
 		return PutResult{}, err
 	}
-	if len(m.Body) > maxBody {
+	if maxBody := s.tuning.Load().MaxMessageSize; isNew && len(m.Body) > maxBody {
 		return PutResult{}, illegal("body", "%d bytes, limit %d", len(m.Body), maxBody)
 	}
 	if m.Body == nil {
@@ -79,15 +83,21 @@ func (s *Store) checkAndPut(ctx context.Context, m *message.Message, maxBody int
 		return PutResult{}, err
 	}
 	props := m.Properties.Reserved()
-	if !s.opts.NoDelay && (props.Delay != "" || props.Timed) && m.SysFlag.Queued() {
-		var delayed message.Message
-		mm, err := s.scheduled(m, &delayed)
-		if err != nil {
-			return PutResult{}, err
-		}
-		m, props = mm, mm.Properties.Reserved()
+	wait := s.tuning.Load().Flush == FlushSync && m.Properties.WaitStoreOK()
+	if s.opts.NoDelay || props.Delay == "" && !props.Timed || !m.SysFlag.Queued() {
+		return s.put(ctx, m, &props, wait)
 	}
-	return s.put(ctx, m, &props, s.tuning.Load().Flush == FlushSync && m.Properties.WaitStoreOK())
+	delayed := *m
+	due, err := s.delay(&delayed, isNew)
+	if err != nil {
+		return PutResult{}, err
+	}
+	props = delayed.Properties.Reserved()
+	res, err := s.put(ctx, &delayed, &props, wait)
+	if res.Count > 0 {
+		res.Due = due
+	}
+	return res, err
 }
 
 // put stores a message that has passed the checks of Put, with the reserved
@@ -158,6 +168,9 @@ func (s *Store) PutBatch(ctx context.Context, msgs []*message.Message) (PutResul
 			return PutResult{}, illegal("batch", "bodies of more than %d bytes in all", limit)
 		}
 		props := m.Properties.Reserved()
+		if props.Timed && s.opts.Timers && !s.opts.NoDelay && timer.Waits(m, s.opts.Now()) {
+			return PutResult{}, illegal("batch", "message %d is a timer", i)
+		}
 		if err := p.add(m, &props, 1); err != nil {
 			return PutResult{}, fmt.Errorf("message %d of the batch: %w", i, err)
 		}

@@ -152,6 +152,9 @@ func (s *Store) recover(ctx context.Context) error {
 	if err := s.scheduler.load(s); err != nil {
 		return err
 	}
+	if err := s.openTimers(); err != nil {
+		return err
+	}
 	s.reportRecovery()
 	return s.writeCheckpoint(ctx, false)
 }

@@ -25,7 +25,7 @@ func (s *Store) RemoveTopic(ctx context.Context, topic string) error {
 	if err := checkNames(topic, 0); err != nil {
 		return err
 	}
-	if topic == message.ScheduleTopic {
+	if topic == message.ScheduleTopic || topic == message.TimerTopic && (s.opts.Timers || s.timers.HasCheckpoint()) {
 		return illegal("topic", "is where delayed messages wait")
 	}
 	if err := s.mayChange(); err != nil {

@@ -38,6 +38,7 @@ func (r *Replication) Follow() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.s.delivery.stop()
+	r.s.timers.Follow(true)
 	r.setFollowing(true)
 }
 
@@ -74,6 +75,7 @@ func (r *Replication) Lead(ctx context.Context) error {
 	s.cleanMu.Unlock()
 	r.setFollowing(false)
 	s.delivery.start()
+	s.timers.Follow(false)
 	return nil
 }
 

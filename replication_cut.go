@@ -53,7 +53,8 @@ func (r *Replication) Cut(ctx context.Context, to message.PhysicalOffset) (dir s
 		_, _ = s.fs.Remove(files), s.fs.Remove(dir) // both are empty
 		return "", fmt.Errorf("keep the commit log from %d on in %s: %w", to, dir, err)
 	}
-	if err := s.withoutDispatcher(func() error { return s.cut(end, files) }); err != nil {
+	cut := func() error { return s.cut(end, files) }
+	if err := s.timers.Cut(to, func() error { return s.withoutDispatcher(cut) }); err != nil {
 		return dir, err
 	}
 	return dir, s.writeCheckpoint(ctx, false)

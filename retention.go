@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"math"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/commitlog"
+	"github.com/gantrymq/gantry/internal/timer"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -41,8 +43,10 @@ func (s *Store) runCleaner(ctx context.Context) {
 // hours of DeleteWhen or when the disk is used beyond DiskMaxUsedPercent, and
 // files of any age when it is used beyond DiskCleanForciblyPercent; at most
 // DeleteBatch of them, oldest first, never the newest, never one with records
-// that have not been dispatched. Queue and index files that only refer to
-// removed records follow. It also decides whether puts are refused for want of
+// that have not been dispatched, never one with a pending timer: such timers are
+// copied to the end of the log, and a later pass removes the file. Queue and index
+// files that only refer to removed records follow.
+// It also decides whether puts are refused for want of
 // space. Age is that of the records, not of the file.
 func (s *Store) Clean(ctx context.Context, opts CleanOptions) ([]Removal, error) {
 	if s.closed.Load() {
@@ -60,7 +64,7 @@ func (s *Store) Clean(ctx context.Context, opts CleanOptions) ([]Removal, error)
 	if !opts.DryRun {
 		s.setDiskFull(use)
 	}
-	plan, err := s.planRemoval(use, opts.AnyHour)
+	plan, err := s.planRemoval(use, opts)
 	if err != nil {
 		return nil, err
 	}
@@ -147,14 +151,14 @@ func (s *Store) setDiskFull(use float64) {
 }
 
 // planRemoval lists the commit log files to remove, oldest first.
-func (s *Store) planRemoval(use float64, anyHour bool) ([]Removal, error) {
+func (s *Store) planRemoval(use float64, opts CleanOptions) ([]Removal, error) {
 	t := s.Tuning()
 	hours, err := parseHours(t.DeleteWhen)
 	if err != nil {
 		return nil, err
 	}
 	now := s.opts.Now()
-	byAge := t.Reserved >= 0 && (anyHour || hours[time.UnixMilli(now).Hour()] || use > t.DiskMaxUsedPercent)
+	byAge := t.Reserved >= 0 && (opts.AnyHour || hours[time.UnixMilli(now).Hour()] || use > t.DiskMaxUsedPercent)
 	forced := !t.KeepUnexpired && use > t.DiskCleanForciblyPercent
 	if !byAge && !forced {
 		return nil, nil
@@ -185,11 +189,28 @@ func (s *Store) planRemoval(use float64, anyHour bool) ([]Removal, error) {
 		case forced && int64(s.log.End()-next.Start) >= t.KeepBytes:
 			r.Reason = fmt.Sprintf("the disk is %.2f %% used, the limit is %g %%", use, t.DiskCleanForciblyPercent)
 		default:
-			return plan, nil
+			return s.spareTimers(plan, files, opts.DryRun)
 		}
 		plan = append(plan, r)
 	}
-	return plan, nil
+	return s.spareTimers(plan, files, opts.DryRun)
+}
+
+// spareTimers ends a plan for the first of files before one that holds a pending
+// timer, and has the timers copied out of the rest.
+func (s *Store) spareTimers(plan []Removal, files []commitlog.FileInfo, dryRun bool) ([]Removal, error) {
+	from, err := s.timersFrom()
+	if err != nil {
+		return nil, fmt.Errorf("the oldest pending timer is not known: %w", err)
+	}
+	i := slices.IndexFunc(files[:len(plan)], func(f commitlog.FileInfo) bool { return from < f.End })
+	if i < 0 {
+		return plan, nil
+	}
+	if !dryRun {
+		s.timers.Vacate(timer.Range{From: files[i].Start, To: files[len(plan)].Start})
+	}
+	return plan[:i], nil
 }
 
 // parseHours reads a list of hours like "04" or "04;16".

@@ -5,87 +5,43 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/consumequeue"
+	"github.com/gantrymq/gantry/internal/timer"
 	"github.com/gantrymq/gantry/message"
 )
 
-// timerProps ask for a delay of any length. The first one present counts.
-var timerProps = []string{message.PropTimerDelaySec, message.PropTimerDelayMS, message.PropTimerDeliverMS}
-
-// Properties of RocketMQ's timer.
-const (
-	propTimerOut    = "TIMER_OUT_MS"      // the message has been through the timer
-	propTimerCancel = "TIMER_DEL_UNIQKEY" // the message cancels another one
-)
-
-// checkTimer refuses a message that still has to wait for a timer, which this
-// store lacks. A message whose time is over is an ordinary one, and so is a
-// retry or dead letter: it has been consumed before.
-func (s *Store) checkTimer(m *message.Message) error {
-	_, fired := m.Properties.Get(propTimerOut)
-	if fired || strings.HasPrefix(m.Topic, message.RetryPrefix) || strings.HasPrefix(m.Topic, message.DLQPrefix) {
-		return nil
-	}
-	for _, name := range timerProps {
-		text, ok := m.Properties.Get(name)
-		if !ok {
-			continue
-		}
-		n, err := strconv.ParseInt(text, 10, 64)
-		if err != nil {
-			return illegal("properties", "%s=%q is not a number", name, text)
-		}
-		waits := n > 0
-		if name == message.PropTimerDeliverMS {
-			waits = n > s.opts.Now()
-		}
-		if waits {
-			return illegal(name, "asks for a delay of its own length; this store has delay levels only")
-		}
-		if _, cancels := m.Properties.Get(propTimerCancel); cancels {
-			return illegal("properties", "%s cancels a timer whose time is over", propTimerCancel)
-		}
-		break
-	}
-	return nil
-}
-
-// scheduled returns m, or, if its DELAY property is a level above 0, a copy for
-// the schedule topic, which it writes to space.
-func (s *Store) scheduled(m *message.Message, space *message.Message) (*message.Message, error) {
+// delay turns m into a record of the schedule topic if its DELAY property is a level
+// above 0, and otherwise leaves it to wrapTimer.
+func (s *Store) delay(m *message.Message, isNew bool) (timerDue int64, err error) {
 	level, err := m.DelayLevel()
 	if err != nil {
-		return nil, illegal(message.PropDelay, "%v", err)
+		return 0, illegal(message.PropDelay, "%v", err)
 	}
 	if level <= 0 {
-		return m, s.checkTimer(m)
+		return s.wrapTimer(m, isNew)
 	}
 	if m.Topic == message.ScheduleTopic {
-		return m, nil
+		return 0, nil
 	}
 	// Check the message as it will be delivered: a topic that is too long must
 	// be refused now, not after the sender was told that it is stored.
 	if _, err := s.encoder.RecordSize(m); err != nil {
-		return nil, err
+		return 0, err
 	}
-	*space = *m
-	for _, name := range timerProps { // the level overrides a timer
-		space.Properties = space.Properties.Delete(name)
-	}
+	m.Properties = timer.WithoutRequest(m.Properties) // the level overrides a timer
 	if top := s.delays.Max(); level > top {
 		level = top
-		space.Properties = space.Properties.Set(message.PropDelay, strconv.Itoa(level))
+		m.Properties = m.Properties.Set(message.PropDelay, strconv.Itoa(level))
 	}
-	space.Properties = space.Properties.
+	m.Properties = m.Properties.
 		Set(message.PropRealTopic, m.Topic).
 		Set(message.PropRealQueueID, strconv.Itoa(int(m.QueueID)))
-	space.Topic, space.QueueID = message.ScheduleTopic, int32(level-1)
-	return space, nil
+	m.Topic, m.QueueID = message.ScheduleTopic, int32(level-1)
+	return 0, nil
 }
 
 // scheduler delivers the messages of the schedule topic when their time has
@@ -121,21 +77,21 @@ func (d *scheduler) notify() {
 
 // run delivers until ctx ends.
 func (d *scheduler) run(ctx context.Context) {
-	timer := time.NewTimer(0)
-	defer timer.Stop()
+	alarm := time.NewTimer(0)
+	defer alarm.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-d.arrived:
-		case <-timer.C:
+		case <-alarm.C:
 		}
 		wait := d.deliverDue(ctx)
 		if wait < 0 {
-			timer.Stop() // nothing is waiting: the next arrival wakes us
+			alarm.Stop() // nothing is waiting: the next arrival wakes us
 			continue
 		}
-		timer.Reset(min(wait, scheduleCheck))
+		alarm.Reset(min(wait, scheduleCheck))
 	}
 }
 
@@ -237,20 +193,23 @@ func (d *scheduler) deliver(ctx context.Context, at message.PhysicalOffset) erro
 	real.Topic, real.QueueID = topic, int32(queueID)
 	// A consumer that forwards the message with its properties must not delay it again.
 	real.Properties = real.Properties.Delete(message.PropDelay).Delete(message.PropRealTopic).Delete(message.PropRealQueueID)
-	if real.Body == nil {
-		real.Body = []byte{}
+	err = d.s.putDelayed(ctx, &real)
+	if errors.Is(err, ErrMessageIllegal) || errors.Is(err, ErrPropertiesSizeExceeded) {
+		d.s.reportDamage(fmt.Errorf("delayed message at %d cannot be delivered: %w", at, err))
+		return nil
 	}
-	props := real.Properties.Reserved()
-	res, err := d.s.put(ctx, &real, &props, false)
-	if err != nil {
-		if errors.Is(err, ErrMessageIllegal) || errors.Is(err, ErrPropertiesSizeExceeded) {
-			d.s.reportDamage(fmt.Errorf("delayed message at %d cannot be delivered: %w", at, err))
-			return nil
-		}
-		return err
+	return err
+}
+
+// putDelayed appends a message whose delay is over, or the rolled copy of a timer.
+func (s *Store) putDelayed(ctx context.Context, m *message.Message) error {
+	if m.Body == nil {
+		m.Body = []byte{}
 	}
-	if d.s.opts.Events.Delivered != nil {
-		d.s.opts.Events.Delivered(topic, res.Size)
+	props := m.Properties.Reserved()
+	res, err := s.put(ctx, m, &props, false)
+	if err == nil && s.opts.Events.Delivered != nil && m.Topic != message.TimerTopic {
+		s.opts.Events.Delivered(m.Topic, res.Size)
 	}
-	return nil
+	return err
 }

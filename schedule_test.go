@@ -197,7 +197,7 @@ func TestDelayLevelWins(t *testing.T) {
 	if err != nil || m.Topic != message.ScheduleTopic || m.QueueID != 1 {
 		t.Fatalf("%+v, %v", m, err)
 	}
-	for _, name := range timerProps {
+	for _, name := range []string{"TIMER_DELAY_SEC", "TIMER_DELAY_MS", "TIMER_DELIVER_MS"} {
 		if v, ok := m.Properties.Get(name); ok {
 			t.Errorf("%s=%s", name, v)
 		}

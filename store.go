@@ -14,6 +14,7 @@ import (
 	"github.com/gantrymq/gantry/internal/derive"
 	"github.com/gantrymq/gantry/internal/indexfile"
 	"github.com/gantrymq/gantry/internal/removals"
+	"github.com/gantrymq/gantry/internal/timer"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -80,6 +81,7 @@ type Store struct {
 	dispatcher, delivery task
 
 	scheduler scheduler
+	timers    *timer.Engine
 	scrubbing scrubbing
 	stats     stats
 	recovery  Recovery

@@ -28,6 +28,8 @@ type Tuning struct {
 	DiskWarningPercent       float64
 	KeepUnexpired            bool
 	KeepBytes                int64
+
+	TimerMaxDelay time.Duration
 }
 
 // Tuning returns the part of o that can change while a store is open.
@@ -38,6 +40,7 @@ func (o *Options) Tuning() Tuning {
 		o.Reserved, o.DeleteWhen, o.DeleteBatch,
 		o.DiskMaxUsedPercent, o.DiskCleanForciblyPercent, o.DiskWarningPercent,
 		o.KeepUnexpired, o.KeepBytes,
+		o.TimerMaxDelay,
 	}
 }
 
@@ -49,6 +52,7 @@ func (s *Store) tunedOptions(t Tuning) Options {
 	o.Reserved, o.DeleteWhen, o.DeleteBatch = t.Reserved, t.DeleteWhen, t.DeleteBatch
 	o.DiskMaxUsedPercent, o.DiskCleanForciblyPercent, o.DiskWarningPercent = t.DiskMaxUsedPercent, t.DiskCleanForciblyPercent, t.DiskWarningPercent
 	o.KeepUnexpired, o.KeepBytes = t.KeepUnexpired, t.KeepBytes
+	o.TimerMaxDelay = t.TimerMaxDelay
 	return o.withDefaults(s.dir)
 }
 
@@ -91,6 +95,7 @@ func (s *Store) Options() Options {
 	o.ConsumeQueueFileSize = s.queues.Simple.FileSize()
 	o.BatchConsumeQueueFileSize = s.queues.Batch.FileSize()
 	o.ConsumeQueueExtFileSize = cmp.Or(o.ConsumeQueueExtFileSize, consumequeue.DefaultExtFileSize)
+	o.TimerLogFileSize = s.timers.LogFileSize()
 	g := indexfile.DefaultGeometry
 	if s.index != nil {
 		g = s.index.Geometry()

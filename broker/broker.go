@@ -264,6 +264,7 @@ func (b *Broker) open(ctx context.Context) (err error) {
 
 	so := b.opts.Store
 	so.StoreHost, so.FS, so.Logger = b.storeHost, b.opts.FS, b.log
+	so.Timers = true // Config.NoTimers only refuses new ones
 	if so.Now == nil {
 		so.Now = b.opts.Now
 	}
@@ -292,7 +293,7 @@ func (b *Broker) open(ctx context.Context) (err error) {
 			delivered(topic, size)
 		}
 	}
-	if err := b.admitUnserved(ctx, &so); err != nil {
+	if err := b.admitUnserved(); err != nil {
 		return err
 	}
 	b.inGroup = b.config().BrokerRole != "" || b.config().mayFollow() || replica.HadReplicas(b.opts.FS, b.opts.Dir)
@@ -416,6 +417,7 @@ func (b *Broker) setConfig(c *Config) {
 	b.opsCfg.Store(&ops.Config{
 		ClusterName: c.ClusterName, BrokerName: c.BrokerName, RegionID: c.RegionID, Advertise: c.Advertise,
 		BrokerPermission: c.BrokerPermission, TraceOn: c.TraceOn, TraceTopic: c.TraceTopicName, StoreReplyMessage: c.StoreReplyMessage,
+		NoTimers: c.NoTimers, NoRecall: c.NoRecall || b.opts.Store.NoDelay, RecallNeedsWrite: c.RecallNeedsWrite,
 		AutoCreateTopic: c.AutoCreateTopic, AutoCreateSubscriptionGroup: c.AutoCreateSubscriptionGroup,
 		DefaultTopicQueueNums: c.DefaultTopicQueueNums, InMemoryMaxRatio: c.InMemoryMaxRatio, SlaveReadEnable: c.SlaveReadEnable,
 		EnablePropertyFilter: c.EnablePropertyFilter, FilterSupportRetry: c.FilterSupportRetry,

@@ -40,6 +40,8 @@ var errorCodes = []struct {
 	{err: ops.ErrForbidden, code: remoting.CodeNoPermission},
 
 	{err: ops.ErrNoTimers, code: remoting.CodeSystemError, prefix: "accurate timer message is not enabled, timerWheelEnable is false: "},
+	{err: ops.ErrTimerCongested, code: remoting.CodeSystemError, prefix: "timer message is under flow control, "},
+	{err: ops.ErrBadRecall, code: remoting.CodeIllegalOperation},
 	{err: ops.NotStored(gantry.ServiceNotAvailable), code: remoting.CodeServiceNotAvailable, prefix: "service not available now: "},
 	{err: ops.NotStored(gantry.MessageIllegal), code: remoting.CodeMessageIllegal, prefix: "the message is illegal, maybe msg body or properties length not matched: "},
 	{err: ops.NotStored(gantry.PropertiesSizeExceeded), code: remoting.CodeMessageIllegal, prefix: "the message is illegal, maybe msg properties length limit 32k: "},

@@ -73,6 +73,12 @@ type Config struct {
 	TraceOn           bool   // the property TRACE_ON of messages
 	StoreReplyMessage bool   // storeReplyMessageEnable
 
+	// --- Timers ---
+
+	NoTimers         bool // timerWheelEnable=false: new timers are refused, pending ones are delivered
+	NoRecall         bool // recallMessageEnable=false
+	RecallNeedsWrite bool // allowRecallWhenBrokerNotWriteable=false
+
 	// --- Consumers ---
 
 	EnablePropertyFilter     bool          // SQL92
@@ -125,10 +131,10 @@ type Config struct {
 	// --- Taking over from RocketMQ 5 ---
 
 	// AcceptUnservedState starts on a directory that is otherwise refused with
-	// ErrUnservedState. The state is not served. It is kept for a Java broker,
-	// with the commit log files that it needs, unless ExpireUnservedState lets
-	// those expire as usual.
-	AcceptUnservedState, ExpireUnservedState bool
+	// ErrUnservedState. The state is not served. It is kept for a Java broker.
+	AcceptUnservedState bool
+	// ExpireUnservedState has no effect: no unserved state needs the commit log.
+	ExpireUnservedState bool
 }
 
 // NewConfig returns upstream's defaults, except that SQL92 is on and the

@@ -49,6 +49,9 @@ func (b *Broker) handlers() *remoting.Mux {
 	handle(b.sendReply, remoting.ReqSendReplyMessage, remoting.ReqSendReplyMessageV2)
 	handle(handler.WithHeader(b.endTransaction), remoting.ReqEndTransaction)
 	handle(handler.WithHeader(b.resumeCheck), remoting.ReqResumeCheckHalfMessage)
+	handle(b.recall, remoting.ReqRecallMessage)
+	handle(b.timerCheckpoint, remoting.ReqGetTimerCheckPoint)
+	handle(b.timerMetrics, remoting.ReqGetTimerMetrics)
 
 	handle(b.pullMessage, remoting.ReqPullMessage, remoting.ReqLitePullMessage)
 	handle(handler.WithHeader(b.queryConsumerOffset), remoting.ReqQueryConsumerOffset)

@@ -362,7 +362,7 @@ func fullHeader(t testing.TB, code int32) remoting.Fields {
 	good := map[string]string{
 		"topic": "T", "b": "T", "consumerGroup": "G", "group": "G", "groupName": "G", "producerGroup": "PG", "a": "PG", "defaultTopic": "TBW102", "c": "TBW102",
 		"key": "k", "clientId": "c", "srcGroup": "G", "destGroup": "G2", "statsName": "TOPIC_PUT_NUMS", "statsKey": "T", "topicFilterType": "SINGLE_TAG",
-		"subscription": "*", "commitOrRollback": "8", "properties": "a\x01b\x02", "i": "a\x01b\x02", "perm": "6", "sysFlag": "4",
+		"recallHandle": "h", "subscription": "*", "commitOrRollback": "8", "properties": "a\x01b\x02", "i": "a\x01b\x02", "perm": "6", "sysFlag": "4",
 	}
 	// Names of all fields, optional ones too, from a header whose fields are not
 	// their defaults: what is decoded from text that fits everything.

@@ -199,6 +199,7 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 	c.storage()
 	c.access()
 	c.replication()
+	c.timers()
 	m.rpc(c)
 	c.gauge(descPermission, float64(cfg.BrokerPermission))
 	c.gauge(descTopics, float64(m.b.topics.Len()))

@@ -72,8 +72,9 @@ func (p *player) compareFields(what string, q *question, want, got *outcome) {
 		p.t.Errorf("%s: fields %v, recorded %v", what, b, a)
 		return
 	}
+	isTimer := want.fields.Value("recallHandle") != "" // the recorded timer topic was not empty
 	for name, v := range want.fields.All() {
-		if ours := got.fields.Value(name); ours != v && !volatile[name] {
+		if ours := got.fields.Value(name); ours != v && !volatile[name] && !(isTimer && name == "queueOffset") {
 			p.t.Errorf("%s: field %s=%s, recorded %s", what, name, ours, v)
 		}
 	}
@@ -208,6 +209,13 @@ func (p *player) compareRecords(what string, want, got []byte) {
 			for _, name := range laterProperties {
 				delete(props, name)
 			}
+			// Ours notes the exact time of a timer. The other times depend on the run.
+			if props["TIMER_OUT_MS"] != "" {
+				delete(props, message.PropTimerDeliverMS)
+				for _, name := range []string{"TIMER_OUT_MS", "TIMER_ENQUEUE_MS", "TIMER_DEQUEUE_MS"} {
+					props[name] = fmt.Sprint(len(props[name]), " digits")
+				}
+			}
 			body := m.Body
 			if ops.IsRetryTopic(m.Topic) { // several come back at about the same time, in any order
 				delete(props, message.PropKeys)
@@ -225,7 +233,7 @@ func (p *player) compareRecords(what string, want, got []byte) {
 // upstreamOnly are requests for what this broker does not do: it says so, by code
 // 3, where upstream does it or has other words.
 var upstreamOnly = map[int32]bool{
-	354: true, 370: true, 400: true, 401: true, 513: true, 908: true, 1007: true,
+	354: true, 400: true, 401: true, 513: true, 908: true, 1007: true,
 	2001: true, 2002: true, 2003: true, 2004: true, // cold data
 	5001: true, 200050: true, 200051: true, 200053: true, 200056: true, // timer engine, pop
 }
@@ -268,16 +276,6 @@ var differences = []difference{
 	{"static topics", "there are none: a topic that is asked for by name is an ordinary one",
 		func(p *player, q *question, want, got *outcome) bool {
 			return q.ask.Code == remoting.ReqGetTopicConfig && strings.Contains(p.scenario, "tatic") && want.become(got)
-		}},
-	{"timers", "delays of any length are refused with 1, as by a broker without timers",
-		func(p *player, q *question, want, got *outcome) bool {
-			if !strings.Contains(p.scenario, "producer-timer") {
-				return false
-			}
-			if isSend(q.ask.Code) && strings.Contains(q.ask.ext.Value("i"), "TIMER_") && got.code == remoting.CodeSystemError {
-				return want.become(got)
-			}
-			return isPull(q.ask.Code) && want.code == 0 && got.code == remoting.CodePullNotFound && want.become(got) // they never come
 		}},
 	{"empty queue", "code 14 for a queue without messages: 5.4.0 says 22, we say 0 as 4.9.4",
 		func(p *player, q *question, want, got *outcome) bool {

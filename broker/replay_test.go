@@ -143,6 +143,7 @@ func newPlayer(t *testing.T, scenario string, lines []*frameRecord, seen *seen) 
 			return epoch + time.Since(began).Milliseconds()
 		}
 		o.Config.TraceTopic = strings.Contains(strings.ToLower(scenario), "trace")
+		o.Config.NoRecall = !strings.HasSuffix(scenario, "recall")
 		o.Config.TransactionTimeout, o.Config.TransactionCheckInterval = 2*time.Second, 3*time.Second
 		if strings.HasSuffix(scenario, "consumer-from-old") {
 			o.Config.InMemoryMaxRatio = 0

@@ -116,7 +116,7 @@ func TestRetryOfElapsedTimer(t *testing.T) {
 	r := startRig(t)
 	r.createTopic("T", 1)
 	for i, props := range [][]string{
-		{"TIMER_DELAY_SEC", "30", "TIMER_OUT_MS", "1000", "REAL_TOPIC", "T", "REAL_QID", "0"},
+		{"TIMER_DELIVER_MS", "1001", "TIMER_OUT_MS", "1000", "REAL_TOPIC", "T", "REAL_QID", "0"},
 		{"TIMER_DELIVER_MS", "1000"},
 		{"TIMER_DELAY_SEC", "0"},
 	} {

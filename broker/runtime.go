@@ -115,12 +115,8 @@ func (b *Broker) runtimeInfo(context.Context, *remoting.Conn, *remoting.Command)
 		"runtime": fmt.Sprintf("[ %d days, %d hours, %d minutes, %d seconds ]",
 			int(up.Hours())/24, int(up.Hours())%24, int(up.Minutes())%60, int(up.Seconds())%60),
 		"startAcceptSendRequestTimeStamp": "0",
-		"timerCongestNum":                 "0",
-		"timerDequeueTps":                 "0.0",
-		"timerEnqueueTps":                 "0.0",
-		"timerOffsetBehind":               "0",
-		"timerReadBehind":                 "0",
 	}
+	b.addTimerInfo(table)
 	table["commitLogDiskRatio_"+filepath.Join(b.opts.Dir, "commitlog")] = ratio
 	levels, _ := b.store.Delays()
 	for _, l := range levels {

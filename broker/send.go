@@ -58,7 +58,7 @@ func (b *Broker) sendResponse(sent *ops.SendResult) *remoting.Command {
 	}
 	h := &remoting.SendMessageResponse{
 		MsgID: "0", QueueID: sent.QueueID, QueueOffset: int64(sent.Stored.QueueOffset), TransactionID: sent.UniqKey,
-		MsgRegion: cfg.RegionID, TraceOn: strconv.FormatBool(cfg.TraceOn),
+		MsgRegion: cfg.RegionID, TraceOn: strconv.FormatBool(cfg.TraceOn), RecallHandle: sent.RecallHandle,
 	}
 	if sent.Stored.Count > 0 { // a reply need not be stored
 		h.MsgID = sent.Stored.MsgID()

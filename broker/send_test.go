@@ -125,7 +125,7 @@ func TestSendRefused(t *testing.T) {
 		{name: "properties above the bound", change: func(h *remoting.SendMessageRequestV2) { h.Properties = "k\x01" + long }, code: remoting.CodeMessageIllegal, remark: "32k"},
 		{name: "properties above with ours", change: func(h *remoting.SendMessageRequestV2) { h.Properties = "k\x01" + long[3:] }, code: remoting.CodeMessageIllegal, remark: "32k"},
 		{name: "delay that is no number", change: func(h *remoting.SendMessageRequestV2) { h.Properties = "DELAY\x01soon\x02" }, code: remoting.CodeMessageIllegal},
-		{name: "timer", change: func(h *remoting.SendMessageRequestV2) { h.Properties = "TIMER_DELAY_SEC\x013\x02" }, code: remoting.CodeSystemError, remark: "levels only"},
+		{name: "timer", change: func(h *remoting.SendMessageRequestV2) { h.Properties = "TIMER_DELAY_SEC\x01259201\x02" }, code: remoting.CodeMessageIllegal, remark: "max delay 259200000ms"},
 		{name: "inner batch to an ordinary topic", change: func(h *remoting.SendMessageRequestV2) { h.SysFlag = 0x80 }, code: remoting.CodeMessageIllegal},
 		{name: "read-only topic", change: func(h *remoting.SendMessageRequestV2) { h.Topic = "ReadOnly" }, code: remoting.CodeNoPermission, remark: "the topic[ReadOnly] sending message is forbidden"},
 		{name: "read-only broker", config: map[string]string{"brokerPermission": "4"}, code: remoting.CodeNoPermission, remark: "the broker[127.0.0.1] sending message is forbidden"},

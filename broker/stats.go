@@ -22,6 +22,7 @@ type stats struct {
 	longestGet         maximum // ms
 	failedPuts         atomic.Int64
 	dailyTotals        dailyTotals
+	timers             timerRates
 
 	pulled atomic.Int64 // entries in the pulled of all groups
 
@@ -316,6 +317,7 @@ func (s *stats) loop(ctx context.Context) {
 
 func (s *stats) sample(n int) {
 	s.putLatency.sample()
+	s.timers.update(s.b.store.Timers())
 	now := s.b.now()
 	s.dailyTotals.roll(time.UnixMilli(now), s.puts.sum.Load(), s.gets.sum.Load())
 	s.mu.Lock()
@@ -332,7 +334,7 @@ func (s *stats) sample(n int) {
 		g.gone, g.pulled = true, nil
 		return true
 	})
-	counters := []*counter{&s.puts, &s.gets, &s.missed}
+	counters := []*counter{&s.puts, &s.gets, &s.missed, &s.timers.scheduled, &s.timers.delivered}
 	for _, t := range s.topics {
 		counters = append(counters, &t.puts, &t.bytes)
 	}

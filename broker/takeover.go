@@ -1,31 +1,28 @@
 package broker
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strings"
 
-	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/unserved"
-	"github.com/gantrymq/gantry/message"
 )
 
 // ErrUnservedState is wrapped by the error of Start for a directory in which a
-// RocketMQ 5 broker left state that this broker does not serve, such as pending
-// timers or popped messages. The directory is unchanged. See
+// RocketMQ 5 broker left state that this broker does not serve, such as compacted
+// topics or data in RocksDB. The directory is unchanged. See
 // Config.AcceptUnservedState.
 var ErrUnservedState = errors.New("the directory is not taken over")
 
 // maxItemsTold bounds the lines about unserved state at the start.
 const maxItemsTold = 50
 
-// admitUnserved looks for unserved state before the store is opened with so. If
-// the configuration accepts the state, it is logged and protected from cleaning.
-func (b *Broker) admitUnserved(ctx context.Context, so *gantry.Options) error {
-	report, err := unserved.Find(ctx, b.opts.Dir, *so)
-	if err != nil || len(report.Items) == 0 {
-		return err
+// admitUnserved looks for unserved state before the store is opened. If the
+// configuration accepts the state, it is logged.
+func (b *Broker) admitUnserved() error {
+	report := unserved.Find(b.opts.FS, b.opts.Dir)
+	if len(report.Items) == 0 {
+		return nil
 	}
 	var lines []string
 	for _, it := range report.Items[:min(len(report.Items), maxItemsTold)] {
@@ -41,16 +38,6 @@ func (b *Broker) admitUnserved(ctx context.Context, so *gantry.Options) error {
 	b.log.Warn("starting because of "+unserved.Setting, "found", report.Summary())
 	for _, line := range lines {
 		b.log.Warn("not served", "state", line)
-	}
-	if !cfg.ExpireUnservedState && report.KeepFrom != unserved.Nowhere {
-		b.log.Warn("the commit log is kept beyond its age for the messages that wait; expireUnservedState=true gives them up", "physicalOffset", report.KeepFrom)
-		also := so.KeepFrom
-		so.KeepFrom = func() message.PhysicalOffset {
-			if also != nil {
-				return min(report.KeepFrom, also())
-			}
-			return report.KeepFrom
-		}
 	}
 	return nil
 }

@@ -3,18 +3,14 @@ package broker
 import (
 	"encoding/json"
 	"errors"
-	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/golden"
 	"github.com/gantrymq/gantry/internal/javajson"
 	"github.com/gantrymq/gantry/internal/jsonscan"
-	"github.com/gantrymq/gantry/internal/unserved"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -54,7 +50,6 @@ func TestTakeOver(t *testing.T) {
 
 			r := startRig(t, func(o *Options) {
 				o.FS, o.Config.ClusterName = mem, "GoldenCluster"
-				o.Config.AcceptUnservedState = store == "5.4.0-broker-dir" // three timers wait
 				o.Store = gantry.Options{CleanInterval: -1, NoDelivery: true}
 			})
 			check := func() {
@@ -176,8 +171,7 @@ func javaOptions(t *testing.T, store string) Options {
 
 func TestUnservedStateIsRefused(t *testing.T) {
 	for store, texts := range map[string][]string{
-		"waiting/5.4.0-timer-clean":  {"137 messages", "of topic TimerA", "of topic TimerB"},
-		"waiting/5.4.0-timer-killed": {"196 messages", "of topic TimerA", "of topic TimerB"},
+		"5.4.0-compaction": {"132 messages", "of topic CompactTopic"},
 	} {
 		t.Run(store, func(t *testing.T) {
 			o := javaOptions(t, store)
@@ -199,45 +193,6 @@ func TestUnservedStateIsRefused(t *testing.T) {
 			if d := golden.DiffTrees(before, after); err != nil || len(d) > 0 {
 				t.Errorf("the directory has changed: %q, %v", d, err)
 			}
-		})
-	}
-}
-
-func TestAcceptedStateSurvivesCleaning(t *testing.T) {
-	for _, store := range []string{"waiting/5.4.0-timer-killed"} {
-		t.Run(store, func(t *testing.T) {
-			o := javaOptions(t, store)
-			waiting := func() []unserved.Item {
-				report, err := unserved.Find(t.Context(), o.Dir, gantry.Options{FS: o.FS, Live: true})
-				if err != nil {
-					t.Fatal(err)
-				}
-				return report.Items
-			}
-			want := waiting()
-			// Without the file every topic looks unused.
-			if err := errors.Join(o.FS.Remove("/store/config/topics.json"), o.FS.Remove("/store/config/topics.json.bak")); err != nil {
-				t.Fatal(err)
-			}
-			var now atomic.Int64
-			now.Store(1_800_000_000_000) // weeks after the stores were written
-			o.Now, o.Config.AcceptUnservedState = now.Load, true
-			r := startRig(t, func(to *Options) { *to = o })
-			r.createTopic("Filler", 1)
-			for range 3 {
-				r.send("Filler", 0, strings.Repeat("x", 600<<10))
-			}
-			r.restart()
-			now.Add((1000 * time.Hour).Milliseconds())
-			r.ok(remoting.ReqCleanUnusedTopic, nil, nil)
-			r.ok(remoting.ReqDeleteExpiredCommitLog, nil, nil)
-			r.restart(func(o *Options) { o.Config.ExpireUnservedState = true })
-			if got := waiting(); len(got) == 0 || !slices.Equal(got, want) {
-				t.Errorf("after cleaning: %v, want %v", got, want)
-			}
-
-			r.ok(remoting.ReqDeleteExpiredCommitLog, nil, nil)
-			r.restart(func(o *Options) { o.Config.AcceptUnservedState = false }) // nothing waits any more
 		})
 	}
 }

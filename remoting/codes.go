@@ -35,6 +35,8 @@ const (
 	ReqGetAllConsumerOffset             int32 = 43
 	ReqGetAllDelayOffset                int32 = 45
 	ReqCheckClientConfig                int32 = 46
+	ReqGetTimerCheckPoint               int32 = 60
+	ReqGetTimerMetrics                  int32 = 61
 	ReqPutKVConfig                      int32 = 100
 	ReqGetKVConfig                      int32 = 101
 	ReqDeleteKVConfig                   int32 = 102
@@ -231,6 +233,8 @@ var requestCodes = []CodeInfo{
 	{52, "GET_BROKER_CLUSTER_ACL_INFO", false},
 	{53, "UPDATE_GLOBAL_WHITE_ADDRS_CONFIG", false},
 	{54, "GET_BROKER_CLUSTER_ACL_CONFIG", false},
+	{ReqGetTimerCheckPoint, "GET_TIMER_CHECK_POINT", false},
+	{ReqGetTimerMetrics, "GET_TIMER_METRICS", false},
 	{ReqPutKVConfig, "PUT_KV_CONFIG", false},
 	{ReqGetKVConfig, "GET_KV_CONFIG", false},
 	{ReqDeleteKVConfig, "DELETE_KV_CONFIG", false},

@@ -134,7 +134,7 @@ var (
 	ruleConfigDelay = newRule("config.delay", Warning,
 		"delayed messages are delivered again or not at all", repairBroker)
 	ruleTimerWheel = newRule("timer.wheel", Error,
-		"timed messages are not delivered at their time", "remove timerwheel, timerlog and config/timercheck: a Java broker makes them anew from the timer topic")
+		"a Java broker would not deliver timers at their time", "start Gantry's broker on the directory: it makes the timer files anew from the commit log")
 	ruleTimerCheck = newRule("timer.check", Warning,
 		"timed messages are delivered again or not at all", repairBroker)
 	ruleTransactionOp = newRule("transaction.op", Warning,

@@ -46,12 +46,16 @@ that was refused.
 
 Exits with 1 when a broker has the message but reports a doubt: that flushing it
 took too long, for instance.`,
-		Example: "  gantry send Orders --tag new --key order-4711 --body hello\n  tail -f app.log | gantry send Logs --lines",
+		Example: "  gantry send Orders --tag new --key order-4711 --body hello\n  gantry send Orders --delay 37m --body reminder\n  tail -f app.log | gantry send Logs --lines",
 	}
 	arguments(cmd, "TOPIC")
 	cmd.ValidArgsFunction = cobra.NoFileCompletions
+	withTimer := a.timerFlags(cmd)
 	cmd.RunE = run(func(ctx context.Context, args []string) error {
 		props, err := putProperties(tag, keys, properties)
+		if err == nil {
+			props, err = withTimer(props)
+		}
 		if err != nil {
 			return err
 		}

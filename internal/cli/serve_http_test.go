@@ -312,7 +312,7 @@ func TestMetrics(t *testing.T) {
 		}
 	}
 	missing := slices.DeleteFunc(slices.Sorted(maps.Keys(genuine)), func(name string) bool {
-		return strings.HasPrefix(name, "rocketmq_pop_") || strings.HasPrefix(name, "rocketmq_timer_") // there is neither
+		return strings.HasPrefix(name, "rocketmq_pop_")
 	})
 	if d := cmp.Diff([]string{
 		"rocketmq_commit_messages_total", "rocketmq_finish_message_latency_milliseconds", "rocketmq_half_messages",

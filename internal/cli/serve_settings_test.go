@@ -189,7 +189,7 @@ func TestUnusedSettings(t *testing.T) {
 		t.Fatal(err, serr)
 	}
 	want := strings.Replace(ofFile, file, "--set", 1)
-	if ofSet != want || !strings.Contains(ofSet, "mappedFileSizeTimerLog") {
+	if ofSet != want || !strings.Contains(ofSet, "not used here") {
 		t.Errorf("of --set: %s\nof the file: %s", ofSet, ofFile)
 	}
 	_, notes, err := serveOptions(t, "--config", writeFile(t, "c.conf", "sendMessageThreadPoolNums=1\npullThreadPoolNums=2"), "--set", "pullThreadPoolNums=3", "--set", "x=y")

@@ -222,8 +222,7 @@ func TestTakeover(t *testing.T) {
 					before[q.Topic] += q.Count
 				}
 			}
-			s := b.server("serve", "--listen", "127.0.0.1:0", "--namesrv-listen", "127.0.0.1:0", "--data", "/data", "--set", "fileReservedTime=1000000",
-				"--set", "acceptUnservedState=true") // three timers wait in the store of 5.4.0
+			s := b.server("serve", "--listen", "127.0.0.1:0", "--namesrv-listen", "127.0.0.1:0", "--data", "/data", "--set", "fileReservedTime=1000000")
 			received := 0
 			for topic, n := range before {
 				if strings.HasPrefix(topic, "%") || strings.HasPrefix(topic, "SCHEDULE") || strings.HasPrefix(topic, "RMQ_SYS") || n == 0 {

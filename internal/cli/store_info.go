@@ -54,6 +54,8 @@ type infoJSON struct {
 	Scrub *scrubJSON `json:"scrub,omitempty"`
 	// What a RocketMQ 5 broker left and Gantry does not serve.
 	Unserved []unserved.Item `json:"unserved,omitempty"`
+	// The pending timers.
+	Timers []timersJSON `json:"timers,omitempty"`
 }
 
 // scrubJSON is how far the last pass came. Times are in ms.
@@ -138,7 +140,7 @@ stop was not clean.`,
 		if err != nil {
 			return err
 		}
-		waiting, err := unserved.FindIn(ctx, a.fs, s)
+		waiting, err := a.waitingIn(ctx, s)
 		if err != nil {
 			return err
 		}
@@ -176,7 +178,7 @@ func topicsOf(queues []gantry.QueueInfo) (topics int, messages int64) {
 	return len(seen), messages
 }
 
-func (a *app) infoJSON(info gantry.Info, holder string, waiting unserved.Report, sizes []inspect.TopicSize) error {
+func (a *app) infoJSON(info gantry.Info, holder string, waiting waitingState, sizes []inspect.TopicSize) error {
 	topics, messages := topicsOf(info.Queues)
 	out := infoJSON{
 		Type: "store", Dir: info.Dir, CleanStop: info.Recovery.CleanStop, LastWriter: lastWriter(info), RocketMQSince: info.Release, RocketMQTrace: info.Trace,
@@ -190,7 +192,7 @@ func (a *app) infoJSON(info gantry.Info, holder string, waiting unserved.Report,
 		Topics:            topics, Queues: len(info.Queues), Messages: messages,
 		IndexFiles: []indexJSON{}, ConfigFiles: append([]string{}, info.ConfigFiles...), Locked: holder != "", LockPid: holder,
 		Truncated: info.Recovery.Truncated, Replayed: info.Recovery.Replayed, TailReason: info.Recovery.TailReason,
-		Repaired: info.Recovery.Repaired, Warnings: info.Recovery.Warnings, Unserved: waiting.Items,
+		Repaired: info.Recovery.Repaired, Warnings: info.Recovery.Warnings, Unserved: waiting.Items, Timers: waiting.timers,
 	}
 	if c := info.Scrub; c.Started > 0 {
 		out.Scrub = &scrubJSON{scrubbed(c), c.Started, c.Completed, c.Bytes, c.Records, c.Findings, c.LastFinding}
@@ -217,7 +219,7 @@ func (a *app) infoJSON(info gantry.Info, holder string, waiting unserved.Report,
 	return nil
 }
 
-func (a *app) infoText(info gantry.Info, holder string, waiting unserved.Report, sizes []inspect.TopicSize, all bool) error {
+func (a *app) infoText(info gantry.Info, holder string, waiting waitingState, sizes []inspect.TopicSize, all bool) error {
 	var out bytes.Buffer
 	topics, messages := topicsOf(info.Queues)
 	span := "empty"
@@ -244,6 +246,13 @@ func (a *app) infoText(info gantry.Info, holder string, waiting unserved.Report,
 	row("last writer", "%s", lastWriter(info))
 	if info.Release != "" {
 		row("RocketMQ", "%s or later has used it (%s)", info.Release, info.Trace)
+	}
+	for i, t := range waiting.timers {
+		if !all && i >= maxRows {
+			row("timers", "for %s more topics; --all shows them", humanize.Comma(int64(len(waiting.timers)-i)))
+			break
+		}
+		row("timers", "%s pending for topic %s", humanize.Comma(t.Messages), msgtext.Printable(t.Topic))
 	}
 	if len(waiting.Items) > 0 {
 		row("not served", "%s; a broker starts only with %s=true", waiting.Summary(), unserved.Setting)

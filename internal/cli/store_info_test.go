@@ -53,9 +53,9 @@ func TestInfoTellsOfScrub(t *testing.T) {
 
 // The servers, verify and info say the same about what a Java broker left.
 func TestUnservedStateIsTold(t *testing.T) {
-	const told = "pending timers: 3 messages of topic DelayTopic"
+	const told = "compaction log: 132 messages of topic CompactTopic"
 	b := newServerBench(t)
-	b.unpack("/data", "5.4.0-broker-dir")
+	b.unpack("/data", "5.4.0-compaction")
 	serve := []string{"serve", "--listen", "127.0.0.1:0", "--namesrv-listen", "127.0.0.1:0", "--data"}
 	refused := b.run(append(serve, "/data")...)
 	if refused.code != exitFailed {
@@ -72,14 +72,14 @@ func TestUnservedStateIsTold(t *testing.T) {
 			t.Errorf("%s says\n%s", name, out)
 		}
 	}
-	const item = `"unserved":[{"kind":"timer","topic":"DelayTopic","messages":3,`
+	const item = `"unserved":[{"kind":"compaction","topic":"CompactTopic","messages":132,`
 	if out := b.must(exitOK, "store", "info", "--json", "/data"); !strings.Contains(out, item) {
 		t.Errorf("%s is not in\n%s", item, out)
 	}
 
-	b.unpack("/done", "waiting/5.4.0-pop-acked")
+	b.unpack("/done", "waiting/5.4.0-timer-clean")
 	out := b.run("store", "info", "/done").stdout + b.must(exitOK, "store", "verify", "/done") + b.server(append(serve, "/done")...).stop().stderr
 	if strings.Contains(out, "not serve") {
-		t.Errorf("nothing waits, but:\n%s", out)
+		t.Errorf("timers are served, but:\n%s", out)
 	}
 }

@@ -38,8 +38,8 @@ func (a *app) storePut() *cobra.Command {
 		Short: "Append one message, creating the store if need be",
 		Long: `Appends one message and prints where it was stored. The body is --body or what
 comes on the standard input. The message is on stable storage when the command
-ends. A message with a DELAY property waits in the schedule topic for a broker
-to deliver it.`,
+ends. A message with a DELAY or TIMER_… property waits for a broker to deliver
+it.`,
 		Example: "  gantry store put ./data Orders --tag new --key order-4711 --body hello\n  gantry store put ./data Orders < body.bin",
 	}
 	arguments(cmd, "DIR", "TOPIC")
@@ -51,7 +51,7 @@ to deliver it.`,
 		if queue < 0 {
 			return usagef("--queue %d is negative", queue)
 		}
-		var o gantry.Options
+		o := gantry.Options{Timers: true}
 		if err := a.options(&o, args[0]); err != nil {
 			return err
 		}

@@ -98,7 +98,7 @@ opened, and changes nothing. Exits with 1 when a finding has severity error.`,
 		}
 		sum, err := check.Run(ctx, co, report)
 		if err == nil {
-			for _, f := range unservedFindings(ctx, args[0], o) {
+			for _, f := range unservedFindings(unserved.Find(a.fs, args[0])) {
 				report(f)
 				sum.Warnings++
 			}
@@ -129,13 +129,8 @@ opened, and changes nothing. Exits with 1 when a finding has severity error.`,
 
 // unservedFindings returns a warning for each reason that a broker would give
 // for not taking the directory over from a RocketMQ 5 broker.
-func unservedFindings(ctx context.Context, dir string, o gantry.Options) []check.Finding {
-	waiting, err := unserved.Find(ctx, dir, o)
+func unservedFindings(waiting unserved.Report) []check.Finding {
 	f := check.Finding{Severity: check.Warning, Rule: "store.unserved", File: ".", Count: 1}
-	if err != nil && ctx.Err() == nil {
-		f.Detail = "whether timers or popped messages wait is not known: " + err.Error()
-		return []check.Finding{f}
-	}
 	f.Meaning, f.Repair = waiting.Summary()+"; its broker refuses to start", unserved.Advice
 	var list []check.Finding
 	for _, it := range waiting.Items {

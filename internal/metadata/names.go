@@ -108,7 +108,7 @@ func ValidGroup(name string) error {
 func IsForbiddenForSend(topic string) bool {
 	switch topic {
 	case message.ScheduleTopic, message.HalfTopic, message.OpHalfTopic, rocksDBHalfTopic, rocksDBOpHalfTopic,
-		TransCheckMaxTimeTopic, SelfTestTopic, OffsetMovedTopic:
+		TransCheckMaxTimeTopic, SelfTestTopic, OffsetMovedTopic, message.TimerTopic:
 		return true
 	}
 	return IsReviveTopic(topic)

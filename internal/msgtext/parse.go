@@ -16,7 +16,7 @@ func ParseTime(s string, now time.Time) (ms int64, err error) {
 		return int64(n), nil
 	}
 	if ago, ok := strings.CutPrefix(s, "-"); ok {
-		d, err := parseDuration(ago)
+		d, err := ParseDuration(ago)
 		if err != nil {
 			return 0, fmt.Errorf("%q is no time before now, like -2h or -90m", s)
 		}
@@ -38,9 +38,9 @@ func ParseTime(s string, now time.Time) (ms int64, err error) {
 	return 0, fmt.Errorf("%q is no time: give ms since 1970, RFC 3339, \"2006-01-02 15:04:05\", or -2h for two hours ago", s)
 }
 
-// parseDuration is time.ParseDuration, without a sign and with days, which
+// ParseDuration is time.ParseDuration, without a sign and with days, which
 // come first.
-func parseDuration(s string) (time.Duration, error) {
+func ParseDuration(s string) (time.Duration, error) {
 	const day = 24 * time.Hour
 	var d time.Duration
 	if days, rest, ok := strings.Cut(s, "d"); ok {

@@ -18,8 +18,13 @@ var (
 	ErrInvalid        = errors.New("invalid parameter")
 	ErrIllegalMessage = errors.New("illegal message")
 	ErrEmptyBody      = errors.New("the message body is empty")
-	ErrNoTimers       = errors.New("timers are not supported")
 	ErrNoSQL          = errors.New("SQL92 filters are switched off")
+
+	ErrNoTimers       = errors.New("timers are switched off")
+	ErrIllegalTimer   = fmt.Errorf("illegal timer: %w", ErrIllegalMessage)
+	ErrTimerCongested = gantry.ErrTimerCongested
+	// ErrBadRecall says that a handle is invalid, names something else, or comes too late.
+	ErrBadRecall = errors.New("the message cannot be recalled")
 
 	ErrNoTopic    = errors.New("no such topic")
 	ErrNoGroup    = errors.New("no such consumer group")
@@ -101,7 +106,10 @@ func putError(err error) error {
 		return err
 	}
 	if r, ok := errors.AsType[*message.RejectError](err); ok && strings.HasPrefix(r.Field, "TIMER_") {
-		return &Error{ErrNoTimers, err.Error()}
+		return errorf(ErrIllegalTimer, "timer message illegal, %s (%s)", r.Reason, r.Field)
+	}
+	if errors.Is(err, ErrTimerCongested) {
+		return err
 	}
 	return &Error{NotStored(gantry.PutStatusOf(err)), err.Error()}
 }

@@ -44,7 +44,8 @@ type Config struct {
 	SlaveReadEnable                          bool
 	InMemoryMaxRatio                         int32
 
-	Pop PopConfig
+	Pop                                  PopConfig
+	NoTimers, NoRecall, RecallNeedsWrite bool
 
 	RejectTransactionMessage                     bool
 	TransactionTimeout, TransactionCheckInterval time.Duration
@@ -122,6 +123,8 @@ type Broker struct {
 	memory   int64 // of the machine, in bytes
 	uniqKeys *message.UniqKeys
 
+	timerPrecision int64 // ms
+
 	pulls    base.Gate
 	backlogs base.Gate // pulls far behind the end of their queue; entered before pulls
 	queries  base.Gate
@@ -142,6 +145,7 @@ func New(env Env) *Broker {
 		pulls:    make(base.Gate, MaxPulls), backlogs: make(base.Gate, maxBacklogPulls), queries: make(base.Gate, MaxQueries),
 		holds: newHolds(env.Store),
 	}
+	b.timerPrecision = env.Store.Options().TimerPrecision.Milliseconds()
 	b.transactions = newTransactions(b)
 	b.pops = newPops(b)
 	return b

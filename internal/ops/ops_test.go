@@ -42,7 +42,7 @@ func newRig(t *testing.T) *rig {
 	}}
 	fs, log := memfs.New(), slog.New(slog.DiscardHandler)
 	store := must(gantry.Open(t.Context(), "/store", &gantry.Options{
-		FS: fs, CommitLogFileSize: 1 << 20, ConsumeQueueFileSize: 2000, IndexSlots: 100, IndexEntries: 400,
+		Timers: true, FS: fs, CommitLogFileSize: 1 << 20, ConsumeQueueFileSize: 2000, IndexSlots: 100, IndexEntries: 400,
 		Events: gantry.Events{Arrived: func(a gantry.Arrival) { r.Arrived(a) }},
 	}))
 	const dir = "/store/config"

@@ -16,7 +16,7 @@ func newPops(b *Broker) *pop.Account {
 	// A pop moves the consumer offset. Saved without its check point, that would lose the messages.
 	env.Offsets.BeforeSave(func() error { return b.flushNotes(context.Background()) })
 	return pop.New(pop.Env{
-		Store: withTimers{env.Store}, Offsets: env.Offsets, FS: env.Store.Options().FS, Dir: env.Store.Dir(), Now: env.Now, Log: env.Log,
+		Store: env.Store, Offsets: env.Offsets, FS: env.Store.Options().FS, Dir: env.Store.Dir(), Now: env.Now, Log: env.Log,
 		Cluster: cfg.ClusterName, Broker: cfg.BrokerName, Queues: b.readQueues,
 		ReviveTopics: func() []string { return env.Topics.ReviveTopics(cfg.ClusterName) },
 		CreateRetry: func(topic string) error {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/metadata"
+	"github.com/gantrymq/gantry/internal/timer"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -42,9 +43,10 @@ type SendResult struct {
 	Stored gantry.PutResult
 	// QueueID is the queue in the producer's topic, also when the message waits in
 	// another topic for its delay or its commit.
-	QueueID    int32
-	UniqKey    string
-	InnerBatch bool // the batch is one record
+	QueueID      int32
+	UniqKey      string
+	InnerBatch   bool   // the batch is one record
+	RecallHandle string // of a timer
 	// SyncTimedOut says that the message is in the log but perhaps not yet on
 	// stable storage.
 	SyncTimedOut bool
@@ -94,6 +96,11 @@ func (b *Broker) Send(ctx context.Context, req *SendRequest) (SendResult, error)
 	}
 	// A committed message keeps TRAN_MSG, so its retry may have it too.
 	kind := messageKind(&props)
+	if props.Timed {
+		if err := b.admitTimer(m, kind); err != nil {
+			return SendResult{}, err
+		}
+	}
 	if kind == Transaction && !isRetry {
 		return b.sendHalf(ctx, m)
 	}
@@ -148,7 +155,10 @@ func (b *Broker) sendResult(topic string, queueID int32, uniqKey string, res gan
 	if err := putError(err); err != nil {
 		return SendResult{}, err
 	}
-	return SendResult{Stored: res, QueueID: queueID, UniqKey: uniqKey, SyncTimedOut: err != nil, Unreplicated: unreplicated(err)}, nil
+	return SendResult{
+		Stored: res, QueueID: queueID, UniqKey: uniqKey, RecallHandle: b.recallHandle(topic, uniqKey, res.Due),
+		SyncTimedOut: err != nil, Unreplicated: unreplicated(err),
+	}, nil
 }
 
 // applyPriority moves an ordinary message to the queue that its priority names,
@@ -250,7 +260,7 @@ func (b *Broker) sendBatch(ctx context.Context, first *message.Message) (SendRes
 // each of its items. Consumers unpack it.
 func (b *Broker) sendInnerBatch(ctx context.Context, m *message.Message, items []*message.Message) (SendResult, error) {
 	for i, item := range items {
-		if level, err := item.DelayLevel(); err != nil || level > 0 || item.SysFlag.Transaction() != 0 {
+		if level, err := item.DelayLevel(); err != nil || level > 0 || timer.Waits(item, b.env.Now()) || item.SysFlag.Transaction() != 0 {
 			return SendResult{}, errorf(ErrIllegalMessage, "message %d of the batch is delayed or belongs to a transaction", i)
 		}
 	}

@@ -80,6 +80,11 @@ func TestSettingsReachOptions(t *testing.T) {
 		"storePathCommitLog":              {"/a/log, /b/log/,", gantry.Options{CommitLogDirs: []string{"/a/log", "/b/log"}}},
 		"readOnlyCommitLogStorePaths":     {"/old/log", gantry.Options{ReadOnlyCommitLogDirs: []string{"/old/log"}}},
 		"fileReservedTime":                {"48", gantry.Options{Reserved: 48 * time.Hour}},
+		"timerMaxDelaySec":                {"60", gantry.Options{TimerMaxDelay: time.Minute}},
+		"timerCongestNumEachSlot":         {"20", gantry.Options{TimerSlotLimit: 20}},
+		"timerPrecisionMs":                {"200", gantry.Options{TimerPrecision: 200 * time.Millisecond}},
+		"timerRollWindowSlot":             {"10", gantry.Options{TimerRollSlots: 10}},
+		"mappedFileSizeTimerLog":          {"4096", gantry.Options{TimerLogFileSize: 4096}},
 		"flushDiskType":                   {"SYNC_FLUSH", gantry.Options{Flush: gantry.FlushSync}},
 	}
 	for _, s := range table[Store] {

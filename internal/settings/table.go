@@ -115,6 +115,12 @@ var table = map[Owner][]setting{
 		{"enableMultiDispatch", atStart, "LightQueues", boolean},
 		{"enableLmq", atStart, "LightQueues", checkedOnly(boolean)},
 
+		{"timerMaxDelaySec", live, "TimerMaxDelay", duration(time.Second, 1, maxInt)},
+		{"timerCongestNumEachSlot", atStart, "TimerSlotLimit", number(1, maxInt)},
+		{"timerPrecisionMs", atStart, "TimerPrecision", millis(1)},
+		{"timerRollWindowSlot", atStart, "TimerRollSlots", number(1, maxInt)},
+		{"mappedFileSizeTimerLog", atStart, "TimerLogFileSize", size(1)},
+
 		{"fileReservedTime", live, "Reserved", hours},
 		{"deleteWhen", live, "DeleteWhen", text},
 		{"deleteFileBatchMax", live, "DeleteBatch", number(1, maxInt)},
@@ -165,6 +171,10 @@ var table = map[Owner][]setting{
 		{"useServerSideResetOffset", live, "UseServerSideResetOffset", boolean},
 		{"accessMessageInMemoryMaxRatio", live, "InMemoryMaxRatio", number(0, 100)},
 		{"flushConsumerOffsetInterval", live, "FlushOffsetInterval", millis(1)},
+
+		{"timerWheelEnable", live, "NoTimers", negated},
+		{"recallMessageEnable", live, "NoRecall", negated},
+		{"allowRecallWhenBrokerNotWriteable", live, "RecallNeedsWrite", negated},
 
 		{"rejectTransactionMessage", live, "RejectTransactionMessage", boolean},
 		{"transactionTimeOut", live, "TransactionTimeout", millis(1)},

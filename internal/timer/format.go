@@ -1,16 +1,8 @@
-// Package timer reads the timers of a RocketMQ 5 broker: messages that are to be
-// delivered at a given time (RocketMQ: TimerMessageStore).
-//
-// A timer is a record in queue 0 of message.TimerTopic. Three files schedule the
-// records: the timer log has a [Unit] for each, the wheel has a [Slot] for each
-// step of time, and the [Checkpoint] says how far the broker has come. Integers
-// are big-endian; docs/format/timer.md has the layouts.
-//
-// The package keeps no state and writes nothing.
 package timer
 
 import (
 	"encoding/binary"
+	"hash/crc32"
 
 	"github.com/gantrymq/gantry/message"
 )
@@ -20,6 +12,7 @@ const (
 	WheelFile      = "timerwheel"
 	LogDir         = "timerlog"
 	CheckpointFile = "config/timercheck"
+	MetricsFile    = "config/timermetrics"
 )
 
 // The disk format. Sizes are in bytes.
@@ -31,12 +24,23 @@ const (
 	EndSize        = 16 // of the marker that ends a file of the timer log
 	CheckpointSize = 4096
 
+	magicUnit   = 1
+	magicRoll   = 2
 	magicCancel = 4
 	magicMask   = 0xF
 )
 
 func int64At(b []byte, pos int) int64 { return int64(binary.BigEndian.Uint64(b[pos:])) }
 func int32At(b []byte, pos int) int32 { return int32(binary.BigEndian.Uint32(b[pos:])) }
+
+func append32(b []byte, v int32) []byte { return binary.BigEndian.AppendUint32(b, uint32(v)) }
+
+func append64(b []byte, values ...int64) []byte {
+	for _, v := range values {
+		b = binary.BigEndian.AppendUint64(b, uint64(v))
+	}
+	return b
+}
 
 // Slot heads the chain of the units that are due in one step of time.
 //
@@ -54,6 +58,10 @@ type Slot struct {
 // DecodeSlot reads the slot in the first SlotSize bytes of b.
 func DecodeSlot(b []byte) Slot {
 	return Slot{Time: int64At(b, 0), First: int64At(b, 8), Last: int64At(b, 16), Count: int32At(b, 24), Magic: int32At(b, 28)}
+}
+
+func appendSlot(b []byte, s Slot) []byte {
+	return append32(append32(append64(b, s.Time, s.First, s.Last), s.Count), s.Magic)
 }
 
 // BelongsAt reports whether the slot's time is one of those that share place i
@@ -88,12 +96,27 @@ func DecodeUnit(b []byte) (u Unit, ok bool) {
 	}, true
 }
 
+func appendUnit(b []byte, u Unit) []byte {
+	b = append64(append32(b, UnitSize), u.Prev)
+	b = append64(append32(b, u.Magic), u.Written)
+	b = append64(append32(b, u.Delay), int64(u.Physical))
+	return append64(append32(append32(b, u.Size), u.TopicHash), u.Reserved)
+}
+
 // Due is the time of the unit's slot in ms. The record is delivered then, or
 // rolled: written to the timer topic again, to wait on.
 func (u Unit) Due() int64 { return u.Written + int64(u.Delay) }
 
 // Cancels reports whether the unit's record cancels another timer.
 func (u Unit) Cancels() bool { return u.Magic&magicCancel != 0 }
+
+func (u Unit) rolls() bool { return u.Magic&magicRoll != 0 }
+
+// appendEnd fills the rest of a file of the timer log: the marker, then zeros.
+func appendEnd(b []byte, rest int64) []byte {
+	b = binary.BigEndian.AppendUint32(append64(append32(b, int32(rest)), 0), message.MagicBlank)
+	return append(b, make([]byte, rest-EndSize)...)
+}
 
 // DecodeEnd reads the marker that ends a file of the timer log, if b begins with
 // one. rest is the distance to the end of the file that the marker states.
@@ -127,4 +150,49 @@ func DecodeCheckpoint(b []byte) (c Checkpoint, ok bool) {
 		ReadTime: int64At(b, 0), Flushed: int64At(b, 8),
 		QueueOffset: message.QueueOffset(int64At(b, 16)), MasterOffset: message.QueueOffset(int64At(b, 24)),
 	}, true
+}
+
+// Encode returns the 56 bytes of c, with the time now as its data version.
+func (c Checkpoint) Encode(now int64) []byte {
+	return append64(nil, c.ReadTime, c.Flushed, int64(c.QueueOffset), int64(c.MasterOffset), 0, now, 0)
+}
+
+// progress is a Checkpoint with the extension that an Engine writes behind it: a
+// magic number, the fields below with 8 bytes each, and a CRC of all bytes before
+// it. A Java broker leaves the extension in place, so its first checkpoint makes
+// the CRC wrong.
+type progress struct {
+	Checkpoint
+	precision int64
+	firstUnit int64 // no unit before this position is pending
+	sum       int64 // of the CRCs of the pending units
+	doubts    int64 // see schedule.doubts
+
+	logEnd   message.PhysicalOffset // nothing saved depends on the commit log from here on
+	scanFrom message.PhysicalOffset // no pending unit was delivered or rolled before this position
+	keepFrom message.PhysicalOffset // the oldest record of a pending unit
+	vacated  message.PhysicalOffset // see wheel.vacated
+}
+
+const (
+	posExtension   = 56
+	posCRC         = posExtension + 9*8
+	magicExtension = 0x47414e5452595431 // "GANTRYT1"
+)
+
+func (p progress) encode(now int64) []byte {
+	b := append64(p.Encode(now), magicExtension, p.precision, p.firstUnit, p.sum, p.doubts,
+		int64(p.logEnd), int64(p.scanFrom), int64(p.keepFrom), int64(p.vacated))
+	return binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(b))
+}
+
+// decodeProgress reads the content of CheckpointFile, if an Engine wrote it last.
+func decodeProgress(b []byte) (p progress, ok bool) {
+	if len(b) < posCRC+4 || int64At(b, posExtension) != magicExtension || uint32(int32At(b, posCRC)) != crc32.ChecksumIEEE(b[:posCRC]) {
+		return progress{}, false
+	}
+	field := func(i int) int64 { return int64At(b, posExtension+8*i) }
+	position := func(i int) message.PhysicalOffset { return message.PhysicalOffset(field(i)) }
+	c, _ := DecodeCheckpoint(b)
+	return progress{c, field(1), field(2), field(3), field(4), position(5), position(6), position(7), position(8)}, true
 }

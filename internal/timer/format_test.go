@@ -1,8 +1,12 @@
 package timer
 
 import (
+	"bytes"
 	"encoding/hex"
+	"strings"
 	"testing"
+
+	"github.com/gantrymq/gantry/message"
 )
 
 // A cancellation as the timer log of 5.4.0-timer-clean has it at position 7736.
@@ -20,6 +24,8 @@ func TestDecodeUnit(t *testing.T) {
 
 func FuzzDecode(f *testing.F) {
 	f.Add(cancelUnit)
+	f.Add(progress{Checkpoint{1, 2, 3, 4}, 5, 6, 7, 8, 9, 10, 11, 12}.encode(13))
+	f.Add([]byte("TIMER_DELAY_SEC\x019223372036854775\x02"))
 	f.Add([]byte("\x00\x00\x00\x28\x00\x00\x00\x00\x00\x00\x00\x00\xcb\xd4\x31\x94"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		_, unit := DecodeUnit(b)
@@ -27,6 +33,18 @@ func FuzzDecode(f *testing.F) {
 			t.Error("both a unit and an end marker")
 		}
 		DecodeCheckpoint(b)
+		if u, ok := DecodeUnit(b); ok && !bytes.HasPrefix(b, appendUnit(nil, u)) {
+			t.Errorf("%+v is written with other bytes", u)
+		}
+		if p, ok := decodeProgress(b); ok {
+			if again, _ := decodeProgress(p.encode(0)); again != p {
+				t.Errorf("%+v is read back as %+v", p, again)
+			}
+		}
+		const now = 1 << 40
+		if r, err := Requested(message.Properties(b), now); err == nil && strings.Contains(r.Property, "DELAY") && r.Due < now {
+			t.Errorf("the delay has overflowed: %+v", r)
+		}
 		if len(b) >= SlotSize && DecodeSlot(b).BelongsAt(-1) {
 			t.Error("a slot belongs outside the wheel")
 		}

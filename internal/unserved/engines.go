@@ -63,8 +63,7 @@ func (f *finder) findStatic() {
 		Topics map[string]struct{} `json:"topicQueueMappingInfoMap"`
 	}
 	for topic := range load[content](f, file).Topics {
-		f.static[topic] = Item{Kind: Static, Topic: topic, File: file, What: "static topic"}
-		f.add(f.static[topic], 0)
+		f.add(Item{Kind: Static, Topic: topic, File: file, What: "static topic"}, 0)
 	}
 }
 

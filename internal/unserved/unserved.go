@@ -1,38 +1,31 @@
 // Package unserved finds what a RocketMQ 5 broker left in a store and Gantry does
-// not serve: timers, static and compacted topics, and the data
-// of other engines. The broker, "store verify" and "store info" all tell its
-// [Report]. It changes nothing in the directory.
+// not serve: static and compacted topics, and the data of other engines. The
+// broker, "store verify" and "store info" all tell its [Report]. It changes nothing
+// in the directory.
 package unserved
 
 import (
 	"cmp"
-	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
-	"math"
 	"path/filepath"
 	"slices"
 	"strings"
 
-	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/vfs"
-	"github.com/gantrymq/gantry/message"
 )
 
 // Setting is the broker's setting that accepts such state.
 const Setting = "acceptUnservedState"
 
 // Advice says what an operator can do about it.
-const Advice = "let the Java broker run until nothing waits, or set " + Setting + "=true to start without serving it"
+const Advice = "move the data with the Java broker first, or set " + Setting + "=true to start without serving it"
 
 // Kind is a kind of state. The values appear in JSON output.
 type Kind string
 
 // The kinds.
 const (
-	Timers     Kind = "timer"
 	Static     Kind = "staticTopic"
 	Compacted  Kind = "compaction"
 	Tiered     Kind = "tieredStore"
@@ -40,17 +33,16 @@ const (
 	Unreadable Kind = "unreadable"
 )
 
-// Item is the state of one kind for one topic and group.
+// Item is the state of one kind for one topic.
 type Item struct {
 	Kind     Kind   `json:"kind"`
 	Topic    string `json:"topic,omitempty"`
-	Group    string `json:"group,omitempty"`
 	Messages int64  `json:"messages,omitempty"` // 0 where they cannot be counted
 	File     string `json:"file"`               // where the state is kept, below the store
 	What     string `json:"detail"`
 }
 
-// String describes the item: "pending timers: 3 messages of topic Orders".
+// String describes the item: "compaction log: 3 messages of topic Orders".
 func (it Item) String() string {
 	text := it.What + ": "
 	if it.Messages > 0 {
@@ -59,11 +51,7 @@ func (it Item) String() string {
 	if it.Topic == "" {
 		return text + it.File
 	}
-	text += "topic " + it.Topic
-	if it.Group != "" {
-		text += ", group " + it.Group
-	}
-	return text
+	return text + "topic " + it.Topic
 }
 
 func messages(n int64) string {
@@ -75,14 +63,8 @@ func messages(n int64) string {
 
 // Report is the state that a store holds. Without items there is none.
 type Report struct {
-	Items []Item // sorted by kind, topic and group
-	// KeepFrom is the first position of the commit log that a Java broker needs
-	// to serve the state.
-	KeepFrom message.PhysicalOffset
+	Items []Item // sorted by kind and topic
 }
-
-// Nowhere is Report.KeepFrom when nothing in the commit log is needed.
-const Nowhere message.PhysicalOffset = math.MaxInt64
 
 // Summary sums the items up in one line.
 func (r Report) Summary() string {
@@ -97,59 +79,21 @@ func (r Report) Summary() string {
 	return messages(total) + " waiting in " + text
 }
 
-// Find looks at the store in dir. It opens the store, read-only with the layout
-// that o describes, only if the names in the directory show traces of such state.
-func Find(ctx context.Context, dir string, o gantry.Options) (Report, error) {
-	f := newFinder(o.FS, dir)
-	if f.needsStore() {
-		o.ReadOnly, o.NoIndex, o.NoDelay = true, true, true
-		o.Events, o.Logger = gantry.Events{}, nil
-		o.WarmUpFiles, o.LockMemory = false, false
-		s, err := gantry.Open(ctx, dir, &o)
-		if err == nil {
-			err = errors.Join(f.readStore(ctx, s), s.Close())
-		} else if errors.Is(err, fs.ErrNotExist) {
-			err = nil // no commit log, so no messages
-		}
-		if err != nil {
-			return Report{}, err
-		}
-	}
-	return f.report(), nil
-}
-
-// FindIn is Find for a store that is open.
-func FindIn(ctx context.Context, fsys vfs.FS, s *gantry.Store) (Report, error) {
-	f := newFinder(fsys, s.Dir())
-	if f.needsStore() {
-		if err := f.readStore(ctx, s); err != nil {
-			return Report{}, err
-		}
-	}
-	return f.report(), nil
-}
-
-// finder collects a report.
-type finder struct {
-	fs  vfs.FS
-	dir string
-
-	counts   map[Item]int64 // the keys have no Messages
-	static   map[string]Item
-	keepFrom message.PhysicalOffset
-}
-
-// newFinder finds the state that shows without opening the store.
-func newFinder(fsys vfs.FS, dir string) *finder {
-	f := &finder{
-		fs: cmp.Or(fsys, vfs.OS()), dir: dir,
-		counts: make(map[Item]int64), static: make(map[string]Item), keepFrom: Nowhere,
-	}
+// Find looks at the store in dir. fsys may be nil for the operating system.
+func Find(fsys vfs.FS, dir string) Report {
+	f := &finder{fs: cmp.Or(fsys, vfs.OS()), dir: dir, counts: make(map[Item]int64)}
 	f.findRocksDB()
 	f.findTiered()
 	f.findCompacted()
 	f.findStatic()
-	return f
+	return f.report()
+}
+
+// finder collects a report.
+type finder struct {
+	fs     vfs.FS
+	dir    string
+	counts map[Item]int64 // the keys have no Messages
 }
 
 func (f *finder) add(it Item, messages int64) { f.counts[it] += messages }
@@ -160,11 +104,6 @@ func (f *finder) unreadable(file string, err error) {
 }
 
 func (f *finder) path(name string) string { return filepath.Join(f.dir, name) }
-
-func (f *finder) exists(name string) bool {
-	_, err := f.fs.Stat(f.path(name))
-	return err == nil
-}
 
 // list returns the entries of a folder, if there is one of that name.
 func (f *finder) list(name string) []vfs.Entry {
@@ -180,10 +119,10 @@ func (f *finder) list(name string) []vfs.Entry {
 
 func (f *finder) report() Report {
 	items := slices.SortedFunc(maps.Keys(f.counts), func(a, b Item) int {
-		return cmp.Or(cmp.Compare(a.Kind, b.Kind), strings.Compare(a.Topic, b.Topic), strings.Compare(a.Group, b.Group), strings.Compare(a.File, b.File))
+		return cmp.Or(cmp.Compare(a.Kind, b.Kind), strings.Compare(a.Topic, b.Topic), strings.Compare(a.File, b.File))
 	})
 	for i, it := range items {
 		items[i].Messages = f.counts[it]
 	}
-	return Report{Items: items, KeepFrom: f.keepFrom}
+	return Report{Items: items}
 }

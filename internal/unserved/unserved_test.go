@@ -6,30 +6,23 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/golden"
 )
 
 func TestFind(t *testing.T) {
 	const plain = "5.4.0-lmq"
-	timers := []string{"pending timers: 3 messages of topic DelayTopic"}
 	for _, tc := range []struct {
 		name, store string
-		remove      []string
 		file, text  string
 		want        []string
 	}{
 		{name: "RocketMQ 4", store: "4.9.4-broker-dir"},
 		{name: "empty RocksDB", store: "5.5.1-crash-torn"},
-		{name: "all delivered and acknowledged", store: "waiting/5.4.0-pop-acked"},
-		{name: "timers", store: "5.4.0-broker-dir", want: timers},
-		{name: "timers in the commit log only", store: "5.4.0-broker-dir", remove: []string{"timerlog", "timerwheel", "consumequeue"}, want: timers},
-		{name: "popped", store: "waiting/5.4.0-pop-open"},
-		{name: "popped, timer files lost", store: "waiting/5.4.0-pop-open", remove: []string{"timerlog", "config/timercheck"}},
+		{name: "timers and popped messages", store: "waiting/5.4.0-pop-open"},
 		{name: "compaction", store: "5.4.0-compaction", want: []string{"compaction log: 132 messages of topic CompactTopic"}},
 		{name: "static topic", store: "waiting/5.4.0-pop-acked", file: "config/topicQueueMapping.json",
 			text: `{"topicQueueMappingInfoMap":{"Done":{"currIdMap":{0:0}},"Empty":{}}}`,
-			want: []string{"static topic: 4 messages of topic Done", "static topic: topic Empty"}},
+			want: []string{"static topic: topic Done", "static topic: topic Empty"}},
 		{name: "no static topic", store: plain, file: "config/topicQueueMapping.json", text: `{"topicQueueMappingInfoMap":{}}`},
 		{name: "empty mapping file", store: plain, file: "config/topicQueueMapping.json"},
 		{name: "tiered", store: plain, file: "config/tieredStoreMetadata.json", text: `{"topicMetadataTable":{"Old":{"topicId":0}}}`,
@@ -40,21 +33,16 @@ func TestFind(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			dir := golden.Unpack(t, tc.store)
-			for _, name := range tc.remove {
-				if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {
-					t.Fatal(err)
-				}
-			}
 			if tc.file != "" {
 				write(t, filepath.Join(dir, tc.file), tc.text)
 			}
-			report, err := Find(t.Context(), dir, gantry.Options{})
+			report := Find(nil, dir)
 			var got []string
 			for _, it := range report.Items {
 				got = append(got, it.String())
 			}
-			if err != nil || !slices.Equal(got, tc.want) {
-				t.Errorf("got %q, %v\nwant %q", got, err, tc.want)
+			if !slices.Equal(got, tc.want) {
+				t.Errorf("got %q\nwant %q", got, tc.want)
 			}
 		})
 	}
@@ -73,15 +61,7 @@ func write(t *testing.T, name, text string) {
 func TestFindTellsATornFile(t *testing.T) {
 	dir := t.TempDir()
 	write(t, filepath.Join(dir, "config/topicQueueMapping.json"), `{"topicQueueMappingInfoMap":{"St`)
-	if r, err := Find(t.Context(), dir, gantry.Options{}); err != nil || len(r.Items) != 1 || r.Items[0].Kind != Unreadable {
-		t.Errorf("got %+v, %v", r, err)
-	}
-}
-
-func TestOrdinaryStoresAreNotOpened(t *testing.T) {
-	for _, name := range []string{"4.9.4-broker-dir", "5.4.0-crash-torn"} {
-		if newFinder(nil, golden.Unpack(t, name)).needsStore() {
-			t.Errorf("%s would be opened twice at a start", name)
-		}
+	if r := Find(nil, dir); len(r.Items) != 1 || r.Items[0].Kind != Unreadable {
+		t.Errorf("got %+v", r)
 	}
 }

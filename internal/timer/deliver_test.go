@@ -1,0 +1,167 @@
+package timer_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/internal/timer"
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/message"
+)
+
+func TestDeliveryIsOnTimeAndInOrder(t *testing.T) {
+	for _, flush := range []gantry.FlushMode{gantry.FlushAsync, gantry.FlushSync} {
+		run(t, func(r *rig) {
+			r.opts.Flush = flush
+			r.open()
+			const n = 2000 // several portions in each slot
+			for i := range n {
+				r.put(msg(fmt.Sprintf("%04d", i), "TIMER_DELIVER_MS", fmt.Sprint(start+500+int64(i*37%350*10))))
+			}
+			r.pass(5 * time.Second)
+			var order []string
+			for _, m := range r.messages("T", 0) {
+				if due := prop(&m, "TIMER_DELIVER_MS"); fmt.Sprint(m.StoreTimestamp) != due {
+					r.t.Fatalf("due at %s, delivered at %d", due, m.StoreTimestamp)
+				}
+				order = append(order, fmt.Sprint(m.StoreTimestamp, m.UniqKey()))
+			}
+			if len(order) != n || !slices.IsSorted(order) {
+				r.t.Errorf("%d deliveries, sorted: %t", len(order), slices.IsSorted(order))
+			}
+			want := []gantry.TimerTopicStats{{Topic: "T", Scheduled: n, Delivered: n}}
+			if st := r.Timers(); !slices.Equal(st.Topics, want) || st.DeliveredTo != r.now() {
+				r.t.Errorf("got %+v", st)
+			}
+			r.stop()
+			if files, _ := r.fs.List("/s/timerlog"); len(files) != 1 {
+				r.t.Errorf("%d files of the timer log are left", len(files))
+			}
+		})
+	}
+}
+
+func TestCancel(t *testing.T) {
+	run(t, func(r *rig) {
+		r.open()
+		const d = 5500 * time.Millisecond
+		due := r.send("stays", d)
+		for _, key := range []string{"twice", "late", "old"} {
+			r.send(key, d)
+		}
+		for _, key := range []string{"twice", "twice", "T+old", "unknown"} {
+			r.cancel(key, due)
+		}
+		r.cancel("stays", due+1000)
+		r.must(r.CancelTimer(t.Context(), "Other", "stays", due))
+		r.wantPending("late stays")
+		r.pass(d - time.Millisecond)
+		r.cancel("late", due)
+		r.want("")
+		r.pass(d)
+		r.want("stays")
+		r.stop()
+	})
+}
+
+func TestRolling(t *testing.T) {
+	for name, wait := range map[string]func(*rig){
+		"running": func(r *rig) {
+			for range 10 {
+				r.jump(day)
+			}
+		},
+		"down for days":   func(r *rig) { r.stop(); r.jump(6 * day); r.open(); r.jump(4 * day) },
+		"down for a year": func(r *rig) { r.stop(); r.jump(365 * day); r.open() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(r *rig) {
+				r.opts.TimerMaxDelay = 30 * day
+				r.open()
+				r.send("c", 9*day)
+				r.send("b", 3*day)
+				r.send("a", 2*day+time.Minute)
+				r.cancel("before", r.send("before", 5*day))
+				due := r.send("between", 5*day)
+				r.jump(2 * day)
+				r.cancel("between", due)
+				r.want("")
+				r.wantPending("a b c")
+				wait(r)
+				r.pass(time.Second)
+				r.want("a b c")
+				if m := r.messages("T", 0)[0]; prop(&m, "TIMER_ROLL_TIMES") != "1" {
+					r.t.Errorf("got %q, want one roll", m.Properties)
+				}
+				r.stop()
+			})
+		})
+	}
+}
+
+func TestClockSetBack(t *testing.T) {
+	for _, by := range []time.Duration{time.Minute, 400 * day} {
+		run(t, func(r *rig) {
+			r.open()
+			r.send("a", time.Second)
+			r.send("c", 10*time.Second)
+			r.pass(3 * time.Second)
+			r.jump(-by)
+			r.send("b", time.Second)
+			r.pass(20 * time.Second)
+			r.want("a b")
+			r.jump(by)
+			r.want("a b c")
+			r.stop()
+		})
+	}
+}
+
+// A Java broker delivers the whole slot of the read time.
+func TestCleanStopLeavesNoSlotHalfDelivered(t *testing.T) {
+	run(t, func(r *rig) {
+		r.open()
+		r.send("a", 100*time.Millisecond)
+		r.send("b", 900*time.Millisecond)
+		r.cancel("x", r.send("x", 900*time.Millisecond))
+		r.pass(500 * time.Millisecond)
+		r.stop()
+		data, err := vfs.ReadFile(r.fs, "/s/"+timer.CheckpointFile, timer.CheckpointSize)
+		r.must(err)
+		want := timer.Checkpoint{ReadTime: start + 1000, Flushed: 5 * timer.UnitSize, QueueOffset: 4, MasterOffset: 4}
+		if got, _ := timer.DecodeCheckpoint(data); got != want {
+			r.t.Errorf("got %+v, want %+v", got, want)
+		}
+		r.open()
+		r.pass(400 * time.Millisecond)
+		r.want("a b")
+		r.wantRebuilds(0)
+	})
+}
+
+func TestUnusableRecordsHoldUpNothing(t *testing.T) {
+	run(t, func(r *rig) {
+		r.open()
+		r.send("damaged", 5*time.Second)
+		slot := fmt.Sprint(int64(start))
+		for _, m := range []*message.Message{
+			msg("no slot", "REAL_TOPIC", "T"),
+			msg("bad topic", "REAL_TOPIC", "../T", "TIMER_OUT_MS", slot),
+			msg("loop", "REAL_TOPIC", message.TimerTopic, "TIMER_OUT_MS", slot),
+		} {
+			m.Topic = message.TimerTopic
+			r.put(m)
+		}
+		r.send("a", 5*time.Second)
+		r.pass(time.Second)
+		r.flip("commitlog/00000000000000000000", 90)
+		r.pass(5 * time.Second)
+		r.want("a")
+		if n := r.losses.Load(); n != 4 {
+			r.t.Errorf("%d losses were reported, want 4", n)
+		}
+	})
+}

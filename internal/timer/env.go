@@ -1,0 +1,97 @@
+package timer
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/message"
+)
+
+// Sizes of a file of the timer log.
+const (
+	DefaultLogFileSize = 100 << 20
+	MinLogFileSize     = UnitSize + EndSize
+)
+
+// Precision returns the length of a slot that RocketMQ makes of a setting; for 0 its
+// default.
+func Precision(d time.Duration) time.Duration {
+	for _, p := range []time.Duration{time.Second, 500 * time.Millisecond, 200 * time.Millisecond} {
+		if d >= p || d == 0 {
+			return p
+		}
+	}
+	return 100 * time.Millisecond
+}
+
+// RollSlots does the same for the roll window.
+func RollSlots(n int) int {
+	const most = Slots/2 - 60
+	switch {
+	case n == 0:
+		return 2 * 24 * 3600
+	case n < 2 || n > most:
+		return most
+	}
+	return n
+}
+
+// Env is what an Engine works with.
+type Env struct {
+	FS  vfs.FS
+	Dir string // of the store
+	Log Log
+
+	Precision   int64 // the length of a slot
+	RollSlots   int64 // a timer that is so many slots ahead is rolled
+	LogFileSize int64 // 0: that of the existing files, or DefaultLogFileSize
+
+	Now    func() int64
+	Logger *slog.Logger
+	Damage func(error) // a timer is lost
+	Failed func(error) // a read or write failed and will be tried again
+}
+
+// floor rounds a time down to that of a slot.
+func (e *Env) floor(t int64) int64 { return t / e.Precision * e.Precision }
+
+// place returns the slot in which a timer for the slot final waits from a time on.
+// A far timer gets an earlier slot, in which it is rolled.
+func (e *Env) place(final, from int64) int64 {
+	from = e.floor(from)
+	switch beyond := (final-from)/e.Precision - e.RollSlots; {
+	case beyond < 0:
+		return final
+	case beyond < e.RollSlots/3: // keeps the last roll well before the delivery
+		return from + e.RollSlots/2*e.Precision
+	}
+	return from + e.RollSlots*e.Precision
+}
+
+// Log is the commit log and the consume queue of the timer topic.
+type Log interface {
+	Bounds() Bounds
+	// Positions appends the positions of the records from a queue offset on to dst,
+	// up to its capacity; -1 for an offset without a record.
+	Positions(from message.QueueOffset, dst []message.PhysicalOffset) ([]message.PhysicalOffset, error)
+	// Read reads a record into buf, or into a larger buffer, which it returns.
+	Read(at message.PhysicalOffset, buf []byte) (message.View, []byte, error)
+	// Scan visits the intact records of a range until visit returns false. It returns
+	// the position behind the last one visited, or to.
+	Scan(ctx context.Context, from, to message.PhysicalOffset, visit func(*message.View) bool) (message.PhysicalOffset, error)
+	// Put appends a message without waiting for a flush.
+	Put(ctx context.Context, m *message.Message) error
+	Flush(ctx context.Context) error
+	WaitDispatched(ctx context.Context) error
+}
+
+// Bounds are the limits of a Log at one moment.
+type Bounds struct {
+	Dispatched message.PhysicalOffset // all timers before it are below QueueEnd
+	End        message.PhysicalOffset
+
+	QueueFirst, QueueEnd message.QueueOffset
+	Assigned             message.QueueOffset // QueueEnd once all that was put is dispatched
+}

@@ -1,0 +1,183 @@
+package timer
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/message"
+)
+
+// loaded returns a usable schedule, or nil while the store has never had a timer.
+func (e *Engine) loaded(ctx context.Context) (*schedule, error) {
+	if e.closed {
+		return nil, base.ErrClosed
+	}
+	if e.roleChanged.Swap(false) {
+		e.unload()
+	}
+	var why string
+	if e.schedule == nil {
+		if e.env.Log.Bounds().QueueEnd == 0 {
+			return nil, nil
+		}
+		var err error
+		if why, err = e.restore(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if e.schedule != nil {
+		if why = e.schedule.whyRebuild(); why == "" {
+			return e.schedule, nil
+		}
+	}
+	e.unload()
+	e.saved.Store(nil)
+	e.env.Logger.Info("deriving the timers from the commit log", "reason", why)
+	err := e.load(ctx, func(s *schedule) error { return s.rebuild(ctx) })
+	return e.schedule, err
+}
+
+// restore loads the schedule from the files, or says why they cannot be used.
+func (e *Engine) restore(ctx context.Context) (whyNot string, err error) {
+	p, err := readProgress(e.env.FS, e.env.Dir)
+	if p == nil {
+		return "there is no timer checkpoint that Gantry wrote", err
+	}
+	e.saved.Store(p)
+	err = e.load(ctx, func(s *schedule) error { return s.restore(ctx, p) })
+	if errors.Is(err, base.ErrCorrupt) {
+		e.env.Logger.Warn("the timer files cannot be used", "err", err)
+		return "the timer files do not fit", nil
+	}
+	return "", err
+}
+
+func (e *Engine) load(ctx context.Context, fill func(*schedule) error) error {
+	s := newSchedule(&e.env, e.following.Load())
+	e.schedule, e.savedAt = s, time.Time{}
+	err := fill(s)
+	if err == nil {
+		err = s.resume(ctx)
+	}
+	if err != nil {
+		e.unload()
+		return err
+	}
+	e.show()
+	e.env.Logger.Info("timers loaded", "queueOffset", s.next, "readTime", base.Time(s.wheel.readTime), "following", s.following)
+	return nil
+}
+
+// unload drops the schedule without saving it.
+func (e *Engine) unload() {
+	if e.schedule == nil {
+		return
+	}
+	if err := e.schedule.close(); err != nil {
+		e.env.Failed(err)
+	}
+	e.schedule = nil
+}
+
+// caughtUp is loaded, with units for all records that have been dispatched.
+func (e *Engine) caughtUp(ctx context.Context) (*schedule, error) {
+	s, err := e.loaded(ctx)
+	if s == nil {
+		return nil, err
+	}
+	end := e.env.Log.Bounds().End
+	if s.following {
+		end = e.env.Log.Bounds().Dispatched
+		err = s.outcomes.read(ctx, e.env.Log, end, 0, s.wheel.readTime)
+	}
+	if err == nil {
+		err = s.enqueueAll(ctx, end)
+	}
+	if err != nil {
+		e.unload()
+		return nil, err
+	}
+	e.show()
+	return s, nil
+}
+
+// restore brings the schedule and the files back to the checkpoint p. It derives the
+// wheel from the timer log. base.ErrCorrupt: the files cannot be used.
+func (s *schedule) restore(ctx context.Context, p *progress) (err error) {
+	switch b := s.env.Log.Bounds(); {
+	case p.precision != s.env.Precision:
+		return base.Corruptf(CheckpointFile, posExtension, "written with a precision of %d ms", p.precision)
+	case p.logEnd > b.End || p.QueueOffset > b.Assigned || p.firstUnit < 0 || p.firstUnit > p.Flushed:
+		return base.Corruptf(CheckpointFile, 0, "ahead of the log")
+	}
+	if s.units, err = openUnitLog(s.env, p.Flushed); err != nil {
+		return err
+	}
+	s.wheel.readTime, s.wheel.vacated = p.ReadTime, p.vacated
+	if err := s.units.walk(ctx, p.firstUnit, s.restoreUnit); err != nil {
+		return err
+	}
+	if s.wheel.progress(p.Flushed).sum != p.sum {
+		return base.Corruptf(LogDir, p.firstUnit, "the pending units are not those of the checkpoint")
+	}
+	// The wheel file comes first: it may point at the units that are cut off.
+	if err := restoreWheel(s.env, s.wheel.takeDirty()); err != nil {
+		return err
+	}
+	s.next, s.doubts, s.saver.last = p.QueueOffset, p.doubts, *p
+	s.outcomes.readTo = p.scanFrom
+	if s.wheel.empty() {
+		if s.outcomes.readTo, err = firstRecord(s.env.Log, s.next); err != nil {
+			return err
+		}
+	}
+	return s.units.files.TruncateTo(p.Flushed)
+}
+
+func (s *schedule) restoreUnit(pos int64, u Unit, raw []byte) error {
+	if u.Due() < s.wheel.readTime {
+		return nil
+	}
+	s.wheel.add(pos, u, raw)
+	if u.Cancels() || u.Physical < s.wheel.vacated {
+		return nil
+	}
+	one := TopicStats{Pending: 1}
+	if t := s.wheel.topics[u.TopicHash]; t == nil || t.Topic == "" {
+		// An error shows again when the timer is due.
+		if v, _, err := s.env.Log.Read(u.Physical, nil); err == nil {
+			one.Topic, _ = v.Props().Get(message.PropRealTopic)
+		}
+	}
+	s.wheel.count(u.TopicHash, one)
+	return nil
+}
+
+// firstRecord returns a position at or before all records of the timer topic from
+// an offset on, also those that are still to come.
+func firstRecord(log Log, from message.QueueOffset) (message.PhysicalOffset, error) {
+	b := log.Bounds()
+	for off := max(from, b.QueueFirst); off < b.QueueEnd; off++ {
+		at, err := log.Positions(off, make([]message.PhysicalOffset, 0, 1))
+		if err != nil {
+			return 0, err
+		}
+		if len(at) == 1 && at[0] >= 0 {
+			return at[0], nil
+		}
+	}
+	return b.Dispatched, nil
+}
+
+// resume reads the outcomes that the restored or rebuilt wheel does not reflect. A
+// follower reads them as it goes.
+func (s *schedule) resume(ctx context.Context) error {
+	s.deliveredTo = s.wheel.readTime - s.env.Precision // settle may have moved timers on by a slot
+	s.slotBegan = s.outcomes.readTo
+	if s.following {
+		return nil
+	}
+	return s.outcomes.read(ctx, s.env.Log, s.env.Log.Bounds().End, 0, s.wheel.readTime)
+}

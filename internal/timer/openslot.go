@@ -1,0 +1,159 @@
+package timer
+
+import (
+	"container/heap"
+	"slices"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/message"
+)
+
+// maxEntries bounds the timers of a slot that are in memory. A fuller slot is read
+// in the order of sending as room becomes free.
+const maxEntries = 1 << 18
+
+// entry is a unit of an open slot, with what its record says.
+type entry struct {
+	due            int64
+	at             message.PhysicalOffset
+	id, target     digest
+	written        int64
+	topicHash      int32
+	rolls, cancels bool
+}
+
+// entries is a heap in the order of time, then of sending.
+type entries []entry
+
+func (h entries) Len() int      { return len(h) }
+func (h entries) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
+func (h entries) Less(i, j int) bool {
+	return h[i].due < h[j].due || h[i].due == h[j].due && h[i].at < h[j].at
+}
+func (h *entries) Push(x any) { *h = append(*h, x.(entry)) }
+
+// Pop returns nothing: callers read the first entry beforehand.
+func (h *entries) Pop() any {
+	*h = (*h)[:len(*h)-1]
+	return nil
+}
+
+// run is a piece of a chain: n units, of which the newest is at last.
+type run struct {
+	last int64
+	n    int
+}
+
+// openSlot is a slot on its way into memory. A chain links from the newest unit to
+// the oldest, so it is walked twice: first to collect the cancellations and to cut
+// it into runs, then run by run, oldest first, to make entries.
+type openSlot struct {
+	time      int64
+	unwalked  int64 // the position at which the first walk goes on, or -1
+	runs      []run // without entries yet, newest first
+	cancelled cancellations
+	entries   entries
+	begun     bool // an entry has been taken
+	// unseen is the sum of the CRCs of the units that the first walk has still to
+	// meet. It shows damage that the timer log has suffered since the start.
+	unseen int64
+}
+
+func (s *schedule) open(slot int64) *openSlot {
+	o := &openSlot{time: slot, unwalked: -1, cancelled: make(cancellations)}
+	if c := s.wheel.chains[slot]; c != nil {
+		o.unwalked, o.unseen = c.Last, c.sum
+	}
+	return o
+}
+
+// ready reports whether the first entry is the next to be delivered.
+func (o *openSlot) ready() bool {
+	return o.unwalked < 0 && (len(o.runs) == 0 || len(o.entries) >= maxEntries)
+}
+
+// extend takes a new unit of the slot.
+func (o *openSlot) extend(pos int64, u Unit, r *record) {
+	switch {
+	case u.Cancels() && !u.rolls():
+		o.cancelled.add(r)
+	case len(o.runs) > 0 && o.runs[0].last == u.Prev && o.runs[0].n < portion:
+		o.runs[0] = run{pos, o.runs[0].n + 1}
+	default:
+		o.runs = slices.Insert(o.runs, 0, run{pos, 1})
+	}
+}
+
+// fill takes the next step towards making o ready.
+func (s *schedule) fill(o *openSlot) error {
+	if o.unwalked < 0 {
+		oldest := o.runs[len(o.runs)-1]
+		o.runs = o.runs[:len(o.runs)-1]
+		_, err := s.walkRun(oldest, func(u Unit) error { return s.makeEntry(o, u) })
+		return err
+	}
+	next := run{o.unwalked, portion}
+	o.runs = append(o.runs, next)
+	var err error
+	o.unwalked, err = s.walkRun(next, func(u Unit) error {
+		o.unseen -= unitSum(s.units.lastRead[:])
+		if !u.Cancels() || u.rolls() || u.Physical < s.wheel.vacated {
+			return nil
+		}
+		return s.addCancellation(o.cancelled, u)
+	})
+	if err == nil && o.unwalked < 0 && o.unseen != 0 {
+		return base.Corruptf(LogDir, next.last, "the units for time %d have changed", o.time)
+	}
+	return err
+}
+
+func (s *schedule) addCancellation(c cancellations, u Unit) error {
+	r, ok, err := s.read(u.Physical)
+	if ok {
+		c.add(&r)
+	}
+	return err
+}
+
+// walkRun visits the units of a run, which the chain's end may cut short. It returns
+// the position of the unit before them, or -1.
+func (s *schedule) walkRun(r run, visit func(Unit) error) (int64, error) {
+	pos := r.last
+	for i := 0; i < r.n && pos >= 0; i++ {
+		u, err := s.units.unit(pos)
+		if err == nil {
+			err = visit(u)
+		}
+		if err != nil {
+			return 0, err
+		}
+		pos = u.Prev
+	}
+	return pos, nil
+}
+
+func (s *schedule) makeEntry(o *openSlot, u Unit) error {
+	if u.Cancels() && !u.rolls() || u.Physical < s.wheel.vacated {
+		return nil
+	}
+	e := entry{at: u.Physical, written: u.Written, topicHash: u.TopicHash, rolls: u.rolls(), cancels: u.Cancels()}
+	r, ok, err := s.read(u.Physical)
+	if !ok {
+		s.uncount(e)
+		return err
+	}
+	e.due, e.id, e.target = r.due(s.env.Precision), r.digest(), r.target(r.key)
+	if e.rolls { // spread over the slot as they were sent
+		e.due = o.time + 1 + r.stored%s.env.Precision
+	}
+	heap.Push(&o.entries, e)
+	return nil
+}
+
+// uncount takes an entry out of the pending timers of its topic.
+func (s *schedule) uncount(e entry) {
+	if !e.cancels {
+		s.wheel.count(e.topicHash, TopicStats{Pending: -1})
+	}
+}

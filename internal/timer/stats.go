@@ -1,0 +1,92 @@
+package timer
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/gantrymq/gantry/message"
+)
+
+// TopicStats counts the timers for one topic. Units know only the hash of a topic,
+// so two topics with one hash are counted under one name.
+type TopicStats struct {
+	Topic string
+	// Pending includes a cancelled timer until its time has come.
+	Pending int64
+	// Scheduled and Delivered count since the timers were last loaded.
+	Scheduled, Delivered int64
+}
+
+// Stats says how far an Engine has come.
+type Stats struct {
+	Topics      []TopicStats // by name
+	DeliveredTo int64        // the timers up to this time are delivered
+	// The records of the timer topic from Next to End are not scheduled yet.
+	Next, End message.QueueOffset
+}
+
+// Stats returns the figures of the last step. It does not wait for the engine.
+func (e *Engine) Stats() Stats {
+	now := e.env.Now()
+	st := Stats{Next: message.QueueOffset(e.shown.next.Load()), DeliveredTo: e.shown.deliveredTo.Load()}
+	// In this order a timer that is being scheduled or rolled shows at least once.
+	st.Topics = e.shown.wheel.Load().topicStats()
+	b := e.env.Log.Bounds()
+	st.Next, st.End = min(max(st.Next, b.QueueFirst), b.Assigned), b.Assigned
+	if st.Next == st.End && !slices.ContainsFunc(st.Topics, func(t TopicStats) bool { return t.Pending > 0 }) {
+		st.DeliveredTo = now
+	}
+	return st
+}
+
+func (w *wheel) topicStats() []TopicStats {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	var list []TopicStats
+	for _, t := range w.topics {
+		if t.Topic != "" {
+			list = append(list, *t)
+		}
+	}
+	slices.SortFunc(list, func(a, b TopicStats) int { return strings.Compare(a.Topic, b.Topic) })
+	return list
+}
+
+// CountBefore returns the timers, less the cancellations, in the slots before a time.
+func (e *Engine) CountBefore(t int64) (n int64) {
+	w := e.shown.wheel.Load()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for slot, c := range w.chains {
+		if slot < t {
+			n += int64(max(c.Count, 0))
+		}
+	}
+	return n
+}
+
+// Crowd returns the slot that a new timer would get, and the timers that it has.
+func (e *Engine) Crowd(due int64) (slot int64, timers int) {
+	slot = e.env.place(SlotOf(due, e.env.Precision), e.env.Now())
+	w := e.shown.wheel.Load()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if c := w.chains[slot]; c != nil {
+		timers = int(c.Count)
+	}
+	return slot, timers
+}
+
+// EncodeMetrics returns the content of MetricsFile at the time now.
+func EncodeMetrics(topics []TopicStats, now int64) []byte {
+	counts := make(map[string]any, len(topics))
+	for _, t := range topics {
+		counts[t.Topic] = map[string]int64{"count": t.Pending, "timeStamp": now}
+	}
+	data, _ := json.Marshal(map[string]any{ // numbers and strings cannot fail
+		"dataVersion": map[string]int64{"counter": 0, "stateVersion": 0, "timestamp": now},
+		"timingCount": counts,
+	})
+	return data
+}

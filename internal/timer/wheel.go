@@ -1,0 +1,153 @@
+package timer
+
+import (
+	"hash/crc32"
+	"math"
+	"strings"
+	"sync"
+
+	"github.com/gantrymq/gantry/message"
+)
+
+// nowhere is behind every position of the commit log.
+const nowhere message.PhysicalOffset = math.MaxInt64
+
+// The wheel file is written in pages.
+const (
+	pageSlots = 128
+	pageSize  = pageSlots * SlotSize
+)
+
+// chain is a slot that has units.
+type chain struct {
+	Slot
+	sum    int64                  // of the CRCs of its units
+	oldest message.PhysicalOffset // of their records
+}
+
+func unitSum(raw []byte) int64 { return int64(crc32.ChecksumIEEE(raw)) }
+
+// wheel holds the slots from the read time on. Its size depends on the roll
+// window, not on the number of timers. The engine changes it under mu and reads it
+// without; other goroutines read it under mu.
+type wheel struct {
+	mu        sync.Mutex
+	precision int64
+	readTime  int64            // of the slot that is being delivered
+	chains    map[int64]*chain // by the time of the slot
+	topics    map[int32]*TopicStats
+	dirty     map[int64]bool // the numbers of the pages that the file lacks
+	// The pending records before vacated were copied, and their units do not count.
+	vacated message.PhysicalOffset
+}
+
+func newWheel(precision int64) *wheel {
+	return &wheel{precision: precision, chains: make(map[int64]*chain), topics: make(map[int32]*TopicStats), dirty: make(map[int64]bool)}
+}
+
+func (w *wheel) empty() bool { return len(w.chains) == 0 }
+
+// last returns the position of the newest unit of a slot, or -1.
+func (w *wheel) last(slot int64) int64 {
+	if c := w.chains[slot]; c != nil {
+		return c.Last
+	}
+	return -1
+}
+
+// add makes the unit at pos, whose bytes are raw, the newest of its slot.
+func (w *wheel) add(pos int64, u Unit, raw []byte) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	c := w.chains[u.Due()]
+	if c == nil {
+		c = &chain{Slot: Slot{Time: u.Due() / w.precision, First: pos}, oldest: nowhere}
+		w.chains[u.Due()] = c
+	}
+	c.Last = pos
+	c.sum += unitSum(raw)
+	if u.Cancels() {
+		c.Count--
+	} else {
+		c.Count++
+	}
+	if u.Physical >= w.vacated {
+		c.oldest = min(c.oldest, u.Physical)
+	}
+	w.dirty[c.Time%Slots/pageSlots] = true
+}
+
+// count adds to the figures of the topic with a hash. d.Topic may be empty.
+func (w *wheel) count(hash int32, d TopicStats) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	t := w.topics[hash]
+	if t == nil {
+		t = new(TopicStats)
+		w.topics[hash] = t
+	}
+	if t.Topic == "" {
+		t.Topic = strings.Clone(d.Topic)
+	}
+	t.Pending += d.Pending
+	t.Scheduled += d.Scheduled
+	t.Delivered += d.Delivered
+}
+
+// moveTo drops the slot of the read time and sets another read time.
+func (w *wheel) moveTo(readTime int64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if c := w.chains[w.readTime]; c != nil {
+		w.dirty[c.Time%Slots/pageSlots] = true
+		delete(w.chains, w.readTime)
+	}
+	w.readTime = readTime
+}
+
+// nextUsed returns the first slot behind the read time that has units, or limit.
+func (w *wheel) nextUsed(limit int64) int64 {
+	for t := w.readTime + w.precision; t < limit && !w.empty(); t += w.precision {
+		if w.chains[t] != nil {
+			return t
+		}
+	}
+	return limit
+}
+
+// page returns page n of the wheel file.
+func (w *wheel) page(n int64) []byte {
+	b, first := make([]byte, 0, pageSize), w.readTime/w.precision
+	for i := n * pageSlots; len(b) < pageSize; i++ {
+		var s Slot
+		if c := w.chains[w.readTime+(i-first%Slots+Slots)%Slots*w.precision]; c != nil {
+			s = c.Slot
+		}
+		b = appendSlot(b, s)
+	}
+	return b
+}
+
+// takeDirty returns the pages that have changed since the last call, by number.
+func (w *wheel) takeDirty() map[int64][]byte {
+	pages := make(map[int64][]byte, len(w.dirty))
+	for n := range w.dirty {
+		pages[n] = w.page(n)
+	}
+	clear(w.dirty)
+	return pages
+}
+
+// progress returns what a checkpoint says of the wheel, for a timer log that ends
+// at end.
+func (w *wheel) progress(end int64) progress {
+	p := progress{
+		Checkpoint: Checkpoint{ReadTime: w.readTime, Flushed: end},
+		precision:  w.precision, firstUnit: end, keepFrom: nowhere, vacated: w.vacated,
+	}
+	for _, c := range w.chains {
+		p.firstUnit, p.keepFrom = min(p.firstUnit, c.First), min(p.keepFrom, c.oldest)
+		p.sum += c.sum
+	}
+	return p
+}
