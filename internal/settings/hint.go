@@ -28,7 +28,7 @@ func Hint(name string) string {
 			if strings.Replace(known, "enable", "", 1) == strings.Replace(typed, "enable", "", 1) {
 				best, least = s.name, 0 // "enable" is missing, or at the other end
 			} else if len(typed) < len(known)+least {
-				if d := spelling.Slips(typed, known); d < least || d == least && best != "" && strings.HasPrefix(known, typed) { // a prefix wins a tie
+				if d := spelling.Slips(typed, known); d < least || d == least && best != "" && strings.HasPrefix(known, typed) && !strings.HasPrefix(strings.ToLower(best), typed) { // the first prefix wins a tie
 					best, least = s.name, d
 				}
 			}
