@@ -79,7 +79,7 @@ func (n *Node) followOnce(ctx context.Context) error {
 		return err
 	}
 	defer n.upstream.connectedTo.Store(nil)
-	return untilFirst(ctx, r.conn.close, r.sendHeartbeats,
+	return untilFirst(ctx, r.conn.close, r.sendHeartbeats, n.group.keepCurrent,
 		func(ctx context.Context) error { return n.keepMirroring(ctx, master.Peer, mirror) },
 		func(ctx context.Context) error {
 			if _, err := r.conn.in.Peek(1); err != nil {

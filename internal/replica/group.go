@@ -118,6 +118,15 @@ func (g *group) lookup(ctx context.Context) view {
 	return next
 }
 
+// keepCurrent lets a slave know the other slaves, so that as a master it admits them
+// even while the name servers are down.
+func (g *group) keepCurrent(ctx context.Context) error {
+	for pause := time.Second; base.Sleep(ctx, pause); pause = min(2*pause, time.Minute) {
+		g.lookup(ctx)
+	}
+	return ctx.Err()
+}
+
 func clusterInfo(ctx context.Context, nameServer Peer) (info remoting.ClusterInfo, err error) {
 	_, err = nameServer.Ask(ctx, remoting.ReqGetBrokerClusterInfo, nil, &info)
 	return info, err

@@ -25,6 +25,7 @@ type Quorum struct {
 	// unconfirmed says that the log was dispatched further at the start of the term
 	// than the in-sync set is known to have it.
 	unconfirmed atomic.Bool
+	spare       sync.Pool // of waiters
 
 	mu      sync.Mutex
 	closed  bool
@@ -58,8 +59,6 @@ type waiter struct {
 	done     chan error // of capacity 1
 }
 
-var waiterPool = sync.Pool{New: func() any { return &waiter{done: make(chan error, 1)} }}
-
 // Await waits until the log up to end has the copies that the settings ask for. It
 // returns ErrNoSlave or ErrSlaveTimeout if it does not get them.
 func (q *Quorum) Await(ctx context.Context, end offset) error {
@@ -69,7 +68,7 @@ func (q *Quorum) Await(ctx context.Context, end offset) error {
 	}
 	select {
 	case err = <-w.done:
-		waiterPool.Put(w)
+		q.spare.Put(w)
 		return err
 	case <-ctx.Done():
 		return ErrSlaveTimeout
@@ -89,7 +88,10 @@ func (q *Quorum) enqueue(end offset) (*waiter, error) {
 	case q.set == nil && 1+q.countLocked(func(s *slave) bool { return s.near(end) }) < cfg.Copies:
 		return nil, ErrNoSlave
 	}
-	w := waiterPool.Get().(*waiter)
+	w, _ := q.spare.Get().(*waiter)
+	if w == nil {
+		w = &waiter{done: make(chan error, 1)}
+	}
 	w.end, w.deadline = end, time.Now().Add(cfg.AckTimeout)
 	q.waiters = append(q.waiters, w)
 	if q.expiry == nil {

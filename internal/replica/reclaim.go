@@ -22,7 +22,7 @@ var errSecondMaster = errors.New("the group has a master already; stop that one,
 // returnAsMaster is reclaim for a classic master. A synchronous one that crashed or is
 // empty waits for its slaves, which may hold confirmed messages.
 func (n *Node) returnAsMaster(ctx context.Context) error {
-	mayLack := n.env.Config().Copies > 1 && (n.env.Crashed || isEmpty(n.env.Log))
+	mayLack := n.env.Config().Copies > 1 && (n.MayLack() || isEmpty(n.env.Log))
 	for {
 		all, err := n.reclaim(ctx, 0)
 		switch {

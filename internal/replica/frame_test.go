@@ -1,0 +1,52 @@
+package replica
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/hex"
+	"strings"
+	"testing"
+)
+
+// recorded pairs frames of RocketMQ 5.4.0 with ours.
+var recorded = map[string][]byte{
+	"00000000000000f4":                    classic.appendReport(nil, 244),
+	"00000000000000f4 000000f4":           classic.appendHeader(nil, header{at: 244, size: 244}),
+	"00000001 0000 0000 0000000000000002": appendHello(nil, hello{id: 2}),
+	"00000002 0000000000000450":           controlled.appendReport(nil, 1104),
+
+	"00000001 0000000c 0000000000000450 00000001 00000001 0000000000000000":         appendWelcome(nil, 1104, epochs{{1, 0}}),
+	"00000002 00000450 0000000000000000 00000001 0000000000000000 0000000000000450": controlled.appendHeader(nil, header{0, 1104, Epoch{1, 0}, 1104}),
+}
+
+func TestFramesAreJavas(t *testing.T) {
+	for want, got := range recorded {
+		if hex.EncodeToString(got) != strings.ReplaceAll(want, " ", "") {
+			t.Errorf("got %x, want %s", got, want)
+		}
+	}
+}
+
+func FuzzFrames(f *testing.F) {
+	for _, frame := range recorded {
+		f.Add(frame)
+	}
+	f.Fuzz(func(t *testing.T, data []byte) {
+		in := func() *bufio.Reader { return bufio.NewReader(bytes.NewReader(data)) }
+		same := func(from int, again []byte, err error) {
+			if err == nil && !bytes.HasPrefix(data[from:], again[from:]) {
+				t.Errorf("read as %x", again)
+			}
+		}
+		for _, d := range []dialect{classic, controlled} {
+			end, err := d.readReport(in())
+			same(0, d.appendReport(nil, end), err)
+			h, err := d.readHeader(in())
+			same(0, d.appendHeader(nil, h), err)
+		}
+		h, err := readHello(in())
+		same(0, appendHello(nil, h), err)
+		list, err := readWelcome(in())
+		same(20, appendWelcome(nil, 0, list), err)
+	})
+}

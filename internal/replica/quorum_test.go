@@ -1,0 +1,88 @@
+package replica
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// rig is a quorum over a log that is only an end and a confirm offset.
+type rig struct {
+	*Quorum
+	t            *testing.T
+	cfg          Config
+	end, visible offset
+}
+
+func (r *rig) Range() (first, end offset) { return 0, r.end }
+func (r *rig) Confirm(to offset)          { r.visible = to }
+
+// withRig runs f under a fake clock. In controller mode the master has id 1 and is alone.
+func withRig(t *testing.T, d dialect, copies int, f func(*rig)) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &rig{t: t, cfg: Config{Copies: copies, AllAck: true, AckTimeout: 3 * time.Second, MaxLag: 5 * time.Second}}
+		r.Quorum = &Quorum{log: r, config: func() *Config { return &r.cfg }}
+		if d == controlled {
+			r.Quorum = newControlledQuorum(r, r.config, 1, nil)
+			r.agree(1, []int64{1})
+		}
+		defer r.close()
+		f(r)
+	})
+}
+
+func (r *rig) connect(id int64, at offset) *slave {
+	s := &slave{hello: hello{id: id}, start: at, acked: at, stop: func() {}}
+	r.add(s)
+	return s
+}
+
+// put appends a message, runs meanwhile while it waits, and checks the outcome.
+func (r *rig) put(want error, meanwhile func()) {
+	r.t.Helper()
+	r.end += 100
+	done := make(chan error)
+	go func() { done <- r.Await(r.t.Context(), r.end) }()
+	synctest.Wait()
+	meanwhile()
+	if err := <-done; !errors.Is(err, want) {
+		r.t.Fatalf("message up to %d: %v, want %v", r.end, err, want)
+	}
+}
+
+func (r *rig) ackedBy(slaves ...*slave) func() {
+	return func() {
+		for _, s := range slaves {
+			r.acknowledge(s, r.end)
+		}
+	}
+}
+
+func TestClassicQuorumCountsEachSlaveOnce(t *testing.T) {
+	withRig(t, classic, 3, func(r *rig) {
+		a := r.connect(0, 0)
+		r.put(ErrNoSlave, r.ackedBy(a))
+		b := r.connect(0, 0)
+		r.put(nil, r.ackedBy(a, b))
+		began := time.Now()
+		r.put(ErrSlaveTimeout, func() {
+			r.acknowledge(a, r.end)
+			r.connect(0, r.end) // a again
+		})
+		if took := time.Since(began); took != r.cfg.AckTimeout {
+			r.t.Errorf("waited %v", took)
+		}
+		r.end += maxGap
+		r.put(ErrNoSlave, r.ackedBy())
+	})
+}
+
+func TestNothingIsConfirmedAfterTheTerm(t *testing.T) {
+	withRig(t, classic, 2, func(r *rig) {
+		s := r.connect(0, 0)
+		r.put(ErrSlaveTimeout, func() { r.close(); r.acknowledge(s, r.end) })
+		r.cfg.Copies = 1
+		r.put(ErrSlaveTimeout, r.ackedBy(s))
+	})
+}

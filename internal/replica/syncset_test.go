@@ -1,0 +1,123 @@
+package replica
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+)
+
+func (r *rig) proposes(want ...int64) {
+	r.t.Helper()
+	if _, got := r.propose(); !slices.Equal(got, want) {
+		r.t.Fatalf("proposes %v, want %v", got, want)
+	}
+}
+
+func TestMemberWithoutAConnectionIsAwaitedUntilTheControllerAnswers(t *testing.T) {
+	withRig(t, controlled, 1, func(r *rig) {
+		a, b := r.connect(2, 0), r.connect(3, 0)
+		r.proposes(1, 2, 3)
+		r.agree(2, []int64{1, 2, 3})
+		r.put(nil, r.ackedBy(a, b))
+		r.remove(a)
+		r.put(ErrSlaveTimeout, r.ackedBy(b))
+		r.remove(b)
+		r.proposes(1)
+		r.put(ErrSlaveTimeout, func() { r.agree(1, []int64{1}) }) // an outdated answer
+		if r.visible != 100 {
+			r.t.Errorf("consumers see the log up to %d", r.visible)
+		}
+		r.put(nil, func() { r.agree(3, []int64{1}) })
+	})
+}
+
+func TestUnansweredProposalIsAwaited(t *testing.T) {
+	withRig(t, controlled, 1, func(r *rig) {
+		s := r.connect(2, 0)
+		r.proposes(1, 2)
+		r.proposes(1, 2)
+		r.refused(1, []int64{1, 2}) // only one of the two
+		r.remove(s)
+		r.put(ErrSlaveTimeout, func() { r.agree(1, []int64{1}) })
+		r.proposes(1)
+		r.put(nil, func() { r.agree(2, []int64{1}) })
+	})
+}
+
+func TestShrinkingConfirmsNothingBelowTheMinimum(t *testing.T) {
+	withRig(t, controlled, 2, func(r *rig) {
+		r.agree(2, []int64{1, 2})
+		r.put(ErrSlaveTimeout, func() { r.agree(3, []int64{1}) })
+	})
+}
+
+func TestSlaveJoinsUnderLoadAndLeavesWhenItStandsStill(t *testing.T) {
+	withRig(t, controlled, 1, func(r *rig) {
+		r.add(&slave{hello: hello{id: 3, learner: true}})
+		r.put(nil, r.ackedBy())
+		s := r.connect(2, 0)
+		r.put(nil, r.ackedBy())
+		r.acknowledge(s, 100)
+		r.proposes() // it lacks a confirmed message
+		r.put(ErrSlaveTimeout, func() { r.acknowledge(s, 200) })
+		r.proposes(1, 2)
+		r.agree(2, []int64{1, 2})
+		time.Sleep(r.cfg.MaxLag)
+		r.proposes(1)
+	})
+}
+
+// Proposals arrive late or never and answers get lost. Every member of the controller's
+// set must have every message that was confirmed or shown to consumers.
+func TestEveryElectableMemberHasAllThatWasConfirmed(t *testing.T) {
+	type proposal struct {
+		epoch int32
+		set   []int64
+	}
+	for seed := range uint64(100) {
+		withRig(t, controlled, 1, func(r *rig) {
+			random := rand.New(rand.NewPCG(seed, 0))
+			held, underWay := proposal{1, []int64{1}}, []proposal(nil)
+			has, conns, confirmed := map[int64]offset{}, map[int64]*slave{}, offset(0)
+			for range 400 {
+				switch id, step := 2+random.Int64N(2), random.IntN(10); {
+				case step < 2:
+					r.end++
+				case step < 5 && conns[id] != nil:
+					has[id] = max(has[id], r.end-offset(random.IntN(2)))
+					r.acknowledge(conns[id], has[id])
+				case step < 5:
+					conns[id] = r.connect(id, has[id])
+				case step == 5:
+					r.remove(conns[id])
+					delete(conns, id)
+				case step == 6:
+					if epoch, set := r.propose(); set != nil {
+						underWay = append(underWay, proposal{epoch, set})
+					}
+				case step == 7 && len(underWay) > 0:
+					i := random.IntN(len(underWay))
+					if p := underWay[i]; p.epoch == held.epoch && id == 2 {
+						held = proposal{p.epoch + 1, p.set}
+					} else {
+						r.refused(p.epoch, p.set)
+					}
+					underWay = slices.Delete(underWay, i, i+1)
+				case step == 8:
+					r.agree(held.epoch, held.set)
+				default:
+					time.Sleep(2 * time.Second)
+				}
+				for confirmed < r.end && (r.storedLocked(&r.cfg, confirmed+1) || confirmed < r.visible) {
+					confirmed++
+				}
+				for _, id := range held.set[1:] {
+					if has[id] < confirmed {
+						r.t.Fatalf("seed %d: member %d has %d of %d", seed, id, has[id], confirmed)
+					}
+				}
+			}
+		})
+	}
+}
