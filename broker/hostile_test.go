@@ -362,7 +362,7 @@ func fullHeader(t testing.TB, code int32) remoting.Fields {
 	good := map[string]string{
 		"topic": "T", "b": "T", "consumerGroup": "G", "group": "G", "groupName": "G", "producerGroup": "PG", "a": "PG", "defaultTopic": "TBW102", "c": "TBW102",
 		"key": "k", "clientId": "c", "srcGroup": "G", "destGroup": "G2", "statsName": "TOPIC_PUT_NUMS", "statsKey": "T", "topicFilterType": "SINGLE_TAG",
-		"recallHandle": "h", "subscription": "*", "commitOrRollback": "8", "properties": "a\x01b\x02", "i": "a\x01b\x02", "perm": "6", "sysFlag": "4",
+		"subscription": "*", "commitOrRollback": "8", "properties": "a\x01b\x02", "i": "a\x01b\x02", "perm": "6", "sysFlag": "4",
 	}
 	// Names of all fields, optional ones too, from a header whose fields are not
 	// their defaults: what is decoded from text that fits everything.
@@ -393,7 +393,7 @@ func fullHeader(t testing.TB, code int32) remoting.Fields {
 	return fields
 }
 
-var allFieldNames = strings.Fields(`a b c d e f g h i j l n topic group groupName consumerGroup producerGroup defaultTopic defaultTopicQueueNums queueId sysFlag
+var allFieldNames = strings.Fields(`a b c d e f g h i j l n topic group groupName consumerGroup producerGroup recallHandle defaultTopic defaultTopicQueueNums queueId sysFlag
 	bornTimestamp flag properties reconsumeTimes maxReconsumeTimes queueOffset maxMsgNums commitOffset suspendTimeoutMillis subscription subVersion
 	expressionType maxMsgBytes requestSource proxyFrowardClientId key maxNum beginTimestamp endTimestamp indexType lastKey offset timestamp boundaryType
 	clientID clientId clientAddr delayLevel originMsgId originTopic tranStateTableOffset commitLogOffset commitOrRollback msgId transactionId
