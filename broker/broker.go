@@ -100,6 +100,7 @@ type Broker struct {
 	// expressions.
 	offsets *metadata.Offsets
 	filters *metadata.Filters
+	modes   *metadata.Modes
 	// deliveredTo has the names of the topics that got delayed messages since the last save.
 	deliveredTo sync.Map
 
@@ -124,7 +125,8 @@ type Broker struct {
 	stop    context.CancelFunc // of the loops
 	loops   sync.WaitGroup
 	serving sync.WaitGroup
-	failed  chan error // the first listener that failed
+	polls   sync.WaitGroup // pops that wait
+	failed  chan error     // the first listener that failed
 
 	shutdown struct {
 		sync.Mutex
@@ -325,6 +327,7 @@ func (b *Broker) open(ctx context.Context) (err error) {
 	if b.filters, err = metadata.OpenFilters(b.opts.FS, dir, b.log); err != nil {
 		return err
 	}
+	b.modes = metadata.OpenModes(b.opts.FS, dir, b.log)
 	replicas, err := b.openReplica()
 	if err != nil {
 		return err
@@ -332,7 +335,7 @@ func (b *Broker) open(ctx context.Context) (err error) {
 	b.clients = b.newRegistry()
 	b.ops = ops.New(ops.Env{
 		Store: store, StoreHost: b.storeHost, IsBatchTopic: so.IsBatchTopic, Replicas: replicas,
-		Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Filters: b.filters, Clients: b.clients,
+		Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Filters: b.filters, Modes: b.modes, Clients: b.clients,
 		Config: b.opsCfg.Load, Now: b.now, Log: b.log, Observer: b.stats, FindProducer: b.findProducer,
 		Register: func(ctx context.Context, change uint64) { b.registrar.awaitTopic(ctx, change) },
 	})
@@ -422,6 +425,10 @@ func (b *Broker) setConfig(c *Config) {
 		DefaultTopicQueueNums: c.DefaultTopicQueueNums, InMemoryMaxRatio: c.InMemoryMaxRatio, SlaveReadEnable: c.SlaveReadEnable,
 		EnablePropertyFilter: c.EnablePropertyFilter, FilterSupportRetry: c.FilterSupportRetry,
 		LongPolling: c.LongPolling, ShortPolling: c.ShortPolling, UseServerSideResetOffset: c.UseServerSideResetOffset,
+		Pop: ops.PopConfig{
+			ByDefault: c.PopByDefault, DefaultShare: c.PopShareQueueNum, PollingSize: c.PopPollingSize, MaxPollingSize: c.MaxPopPollingSize,
+			LimitInFlight: c.LimitPopInFlight, MaxInFlight: c.MaxPopInFlight,
+		},
 		RejectTransactionMessage: c.RejectTransactionMessage, TransactionTimeout: c.TransactionTimeout,
 		TransactionCheckInterval: c.TransactionCheckInterval, TransactionCheckMax: c.TransactionCheckMax,
 	})
@@ -468,6 +475,7 @@ func (b *Broker) closeParts(ctx context.Context) error {
 	}
 	errs := []error{b.server.Close(), b.registrar.client.Close()}
 	b.serving.Wait()
+	b.polls.Wait()
 	b.loops.Wait()
 	b.clients.Close()
 	return errors.Join(append(errs, b.ops.Save(), b.closeReplica(ctx), b.store.Close())...)

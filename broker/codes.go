@@ -6,6 +6,7 @@ import (
 	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/membership"
 	"github.com/gantrymq/gantry/internal/ops"
+	"github.com/gantrymq/gantry/internal/pop"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -31,6 +32,13 @@ var errorCodes = []struct {
 	{err: ops.ErrNotMaster, code: remoting.CodeServiceNotAvailable},
 	{err: ops.ErrCatchingUp, code: remoting.CodeServiceNotAvailable},
 	{err: gantry.ErrClosed, code: remoting.CodeServiceNotAvailable},
+
+	{err: ops.ErrNoQueue, code: remoting.CodeMessageIllegal},
+	{err: ops.ErrNoSuchOffset, code: remoting.CodeNoMessage},
+	{err: pop.ErrStaleHandle, code: remoting.CodeSuccess}, // as in RocketMQ; the remark tells
+	{err: pop.ErrInvisibleTime, code: remoting.CodeInvalidParameter},
+	{err: pop.ErrTooManyWaiting, code: remoting.CodePollingFull},
+	{err: pop.ErrStopped, code: remoting.CodeServiceNotAvailable},
 
 	{err: ops.ErrBrokerUnreadable, code: remoting.CodeNoPermission, forbiddenType: "1"},
 	{err: ops.ErrGroupDisabled, code: remoting.CodeNoPermission, forbiddenType: "2"},

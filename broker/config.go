@@ -11,6 +11,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/gantrymq/gantry/internal/ops"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -93,6 +94,20 @@ type Config struct {
 	// of the machine's memory from the end of the log.
 	InMemoryMaxRatio int32
 
+	// --- POP ---
+
+	// PopByDefault (defaultMessageRequestMode=POP) and PopShareQueueNum
+	// (defaultPopShareQueueNum) apply to a group and topic without a consume mode.
+	PopByDefault     bool
+	PopShareQueueNum int32
+	// PopPollingSize bounds the waiting pops of one group, topic and queue,
+	// MaxPopPollingSize those of the broker. 0 is the default.
+	PopPollingSize, MaxPopPollingSize int32
+	// With LimitPopInFlight (enablePopMessageThreshold) a group holds at most
+	// MaxPopInFlight (popInflightMessageThreshold) messages of a queue.
+	LimitPopInFlight bool
+	MaxPopInFlight   int32
+
 	// --- Transactions ---
 
 	RejectTransactionMessage bool
@@ -152,6 +167,7 @@ func NewConfig() Config {
 		LongPolling:          true, ShortPolling: time.Second,
 		UseServerSideResetOffset: true, StoreReplyMessage: true,
 		TransactionTimeout: 6 * time.Second, TransactionCheckInterval: 30 * time.Second, TransactionCheckMax: 15,
+		PopShareQueueNum: -1, PopPollingSize: ops.DefaultPopPollingSize, MaxPopPollingSize: ops.DefaultMaxPopPollingSize, MaxPopInFlight: ops.DefaultPopInFlight,
 		InMemoryMaxRatio: 40,
 		RegisterPeriod:   30 * time.Second, RegisterTimeout: 24 * time.Second,
 		FlushOffsetInterval: 5 * time.Second,

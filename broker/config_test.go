@@ -104,6 +104,8 @@ func TestConfigProperties(t *testing.T) {
 			v = strconv.FormatBool(!b)
 		} else if name == "namesrvAddr" {
 			v = "h:1"
+		} else if old == remoting.ModePull {
+			v = remoting.ModePop
 		}
 		if err := changed.Set(name, v); err != nil {
 			t.Errorf("%s=%s: %v", name, v, err)

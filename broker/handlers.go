@@ -61,6 +61,18 @@ func (b *Broker) handlers() *remoting.Mux {
 	handle(handler.WithHeader(b.searchOffset), remoting.ReqSearchOffsetByTimestamp)
 	handle(handler.WithHeader(b.earliestStoreTime), remoting.ReqGetEarliestMsgStoreTime)
 
+	handle(b.popMessage, remoting.ReqPopMessage)
+	handle(handler.WithHeader(b.ackMessage), remoting.ReqAckMessage)
+	handle(b.adminGated(b.batchAck), remoting.ReqBatchAckMessage)
+	handle(handler.WithHeader(b.changeInvisibleTime), remoting.ReqChangeMessageInvisibleTime)
+	handle(handler.WithHeader(b.peekMessage), remoting.ReqPeekMessage)
+	handle(b.notification, remoting.ReqNotification)
+	handle(handler.WithHeader(b.pollingInfo), remoting.ReqPollingInfo)
+	handle(b.exportPops, remoting.ReqPopRollback)
+	handle(b.adminGated(handler.WithBody(b.queryAssignment)), remoting.ReqQueryAssignment)
+	handle(b.adminGated(handler.WithBody(b.setRequestMode)), remoting.ReqSetMessageRequestMode)
+	handle(b.allRequestModes, remoting.ReqGetAllMessageRequestMode)
+
 	handle(b.heartBeat, remoting.ReqHeartBeat)
 	handle(b.unregisterClient, remoting.ReqUnregisterClient)
 	handle(handler.WithHeader(b.consumerList), remoting.ReqGetConsumerListByGroup)

@@ -28,7 +28,6 @@ var handMade = map[string]struct {
 	"batch code with a single body": {13.0, "what is no batch is an illegal message"},
 	"pull, broken SQL":              {23.0, "not unfiltered"},
 	"pull, unknown expression type": {23.0, "not unfiltered"},
-	"pop before setting the mode":   {3.0, "pop is not supported"},
 	"serialize type 5":              {"close", "it cannot be read on"},
 	"header is an empty object":     {3.0, "a request of code 0"},
 	"frame length 0":                {"close", "it cannot be read on"},

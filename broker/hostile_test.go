@@ -210,6 +210,7 @@ func TestJSONBombs(t *testing.T) {
 		"many tags":        []byte(`{"clientID":"c","consumerDataSet":[{"groupName":"G","subscriptionDataSet":[{"topic":"T","tagsSet":[` + strings.Repeat(`"",`, million) + `""]}]}]}`),
 		"many queues":      []byte(`{"clientId":"c","consumerGroup":"G","mqSet":[` + strings.Repeat(`{},`, million) + `{}]}`),
 		"many topics":      []byte(`{"topicConfigList":[` + strings.Repeat(`{},`, million) + `{}]}`),
+		"many acks":        []byte(`{"acks":[` + strings.Repeat(`{},`, million) + `{}]}`),
 		"many configs":     []byte(`{"groupConfigList":[` + strings.Repeat(`{},`, million) + `{}]}`),
 		"many attributes":  []byte(`{"groupName":"G","attributes":{` + strings.Repeat(`"a":"",`, million) + `"b":""}}`),
 		"long number":      []byte(`{"clientID":` + strings.Repeat("9", 4*million) + `}`),
@@ -224,7 +225,7 @@ func TestJSONBombs(t *testing.T) {
 	codes := []int32{
 		remoting.ReqHeartBeat, remoting.ReqLockBatchMQ, remoting.ReqUnlockBatchMQ, remoting.ReqCheckClientConfig,
 		remoting.ReqUpdateAndCreateTopicList, remoting.ReqUpdateAndCreateSubscriptionGroup, remoting.ReqUpdateSubscriptionGroupList,
-		remoting.ReqUpdateBrokerConfig,
+		remoting.ReqUpdateBrokerConfig, remoting.ReqBatchAckMessage,
 	}
 	// In lists of configurations unknown members are ignored, and then
 	// nothing is left.
@@ -363,6 +364,7 @@ func fullHeader(t testing.TB, code int32) remoting.Fields {
 		"topic": "T", "b": "T", "consumerGroup": "G", "group": "G", "groupName": "G", "producerGroup": "PG", "a": "PG", "defaultTopic": "TBW102", "c": "TBW102",
 		"key": "k", "clientId": "c", "srcGroup": "G", "destGroup": "G2", "statsName": "TOPIC_PUT_NUMS", "statsKey": "T", "topicFilterType": "SINGLE_TAG",
 		"subscription": "*", "commitOrRollback": "8", "properties": "a\x01b\x02", "i": "a\x01b\x02", "perm": "6", "sysFlag": "4",
+		"bornTime": "0", "exp": "*", "expType": "TAG", "extraInfo": "0 1 1 0 0 broker-a 0 0",
 	}
 	// Names of all fields, optional ones too, from a header whose fields are not
 	// their defaults: what is decoded from text that fits everything.
@@ -393,7 +395,8 @@ func fullHeader(t testing.TB, code int32) remoting.Fields {
 	return fields
 }
 
-var allFieldNames = strings.Fields(`a b c d e f g h i j l n topic group groupName consumerGroup producerGroup recallHandle defaultTopic defaultTopicQueueNums queueId sysFlag
+var allFieldNames = strings.Fields(`invisibleTime pollTime bornTime initMode exp expType attemptId extraInfo
+	a b c d e f g h i j l n topic group groupName consumerGroup producerGroup recallHandle defaultTopic defaultTopicQueueNums queueId sysFlag
 	bornTimestamp flag properties reconsumeTimes maxReconsumeTimes queueOffset maxMsgNums commitOffset suspendTimeoutMillis subscription subVersion
 	expressionType maxMsgBytes requestSource proxyFrowardClientId key maxNum beginTimestamp endTimestamp indexType lastKey offset timestamp boundaryType
 	clientID clientId clientAddr delayLevel originMsgId originTopic tranStateTableOffset commitLogOffset commitOrRollback msgId transactionId

@@ -94,7 +94,10 @@ func (b *Broker) addConsumeStats(to *remoting.ConsumeStats, group, name string) 
 		o := remoting.ConsumeOffset{
 			BrokerOffset: int64(end), ConsumerOffset: at, PullOffset: min(max(at, b.stats.pulledUpTo(group, name, id)), max(at, int64(end))),
 		}
-		if last := message.QueueOffset(at - 1); last >= first && last < end {
+		if popped := b.ops.InFlight(group, name, id); popped.Count > 0 {
+			o.ConsumerOffset, o.PullOffset = min(at, int64(popped.First)), max(at, int64(popped.End))
+		}
+		if last := message.QueueOffset(o.ConsumerOffset - 1); last >= first && last < end {
 			o.LastTimestamp = b.ops.TimeAt(name, id, last)
 		}
 		to.OffsetTable[b.queue(name, id)] = o

@@ -4,12 +4,14 @@ import (
 	"math"
 
 	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/internal/pop"
 	"github.com/gantrymq/gantry/message"
 )
 
 // hasLeft reports whether a group is online and subscribes to other topics only.
 // It keeps its offsets in such a topic, but they are no lag.
 func (b *Broker) hasLeft(group, topic string) bool {
+	topic, _ = pop.Origin(group, topic)
 	g, online := b.clients.Members.Group(group)
 	return online && g.Subscriptions > 0 && b.clients.Members.Subscription(group, topic) == nil
 }
@@ -53,7 +55,12 @@ func (m *lagMeter) measure(group, topic string) (given, ready backlog) {
 		first, end := m.b.ops.QueueRange(topic, id)
 		at := max(message.QueueOffset(committed), first)
 		pulled := min(max(at, message.QueueOffset(m.b.stats.pulledUpTo(group, topic, id))), end)
-		given.add(m.between(topic, id, at, pulled, filter, byTag))
+		if popped := m.b.ops.InFlight(group, topic, id); popped.Count > 0 {
+			pulled = max(at, popped.End)
+			given.add(m.backlog(topic, id, popped.First, int64(popped.Count)))
+		} else {
+			given.add(m.between(topic, id, at, pulled, filter, byTag))
+		}
 		ready.add(m.between(topic, id, pulled, end, filter, byTag))
 	}
 	return given, ready
@@ -78,6 +85,11 @@ func (m *lagMeter) between(topic string, id int32, from, to message.QueueOffset,
 			from += message.QueueOffset(c.skipped)
 		}
 	}
+	return m.backlog(topic, id, from, count)
+}
+
+// backlog returns count messages, the oldest of which is at an offset.
+func (m *lagMeter) backlog(topic string, id int32, from message.QueueOffset, count int64) backlog {
 	if count <= 0 {
 		return backlog{}
 	}

@@ -49,7 +49,7 @@ func newMetrics(b *Broker) *metrics { return &metrics{b: b, latencies: make(map[
 // observe records the latency of a request.
 func (m *metrics) observe(_ *remoting.Conn, req *remoting.Command, code int32, took time.Duration) {
 	k := call{request: req.Code, response: code, oneway: req.IsOneway()}
-	if isPullCode(req.Code) {
+	if mayBeHeld(req.Code) {
 		_, k.held = m.waited.Load(req)
 	}
 	m.mu.RLock()
@@ -97,8 +97,8 @@ var processors = []string{
 	"send", "async_put", "pull", "ack", "query_message", "client_manager", "heartbeat", "lite_pull", "transaction", "consumer_manager", "admin", "reply",
 }
 
-func isPullCode(code int32) bool {
-	return code == remoting.ReqPullMessage || code == remoting.ReqLitePullMessage
+func mayBeHeld(code int32) bool {
+	return code == remoting.ReqPullMessage || code == remoting.ReqLitePullMessage || code == remoting.ReqPopMessage || code == remoting.ReqNotification
 }
 
 var knownRequests = func() map[int32]bool {
@@ -196,6 +196,7 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 	c.traffic()
 	c.connections()
 	c.lag()
+	c.pops()
 	c.storage()
 	c.access()
 	c.replication()

@@ -27,14 +27,19 @@ func (b *Broker) pullMessage(_ context.Context, c *remoting.Conn, cmd *remoting.
 		req.Wait = time.Duration(min(h.SuspendTimeoutMillis, math.MaxInt32)) * time.Millisecond
 	}
 	res, err := b.ops.Pull(c.Context(), req, func(res ops.PullResult, err error) {
-		b.metrics.waited.Store(cmd, nil)
-		_ = c.Reply(cmd, pullResponse(&res, err)) // it fails when the connection has closed
-		b.metrics.waited.Delete(cmd)
+		b.replyHeld(c, cmd, pullResponse(&res, err))
 	})
 	if res.Status == ops.PullHeld {
 		return remoting.Later, nil
 	}
 	return pullResponse(&res, err), nil
+}
+
+// replyHeld answers a request that has waited for messages.
+func (b *Broker) replyHeld(c *remoting.Conn, cmd, resp *remoting.Command) {
+	b.metrics.waited.Store(cmd, nil)
+	_ = c.Reply(cmd, resp) // it fails when the connection has closed
+	b.metrics.waited.Delete(cmd)
 }
 
 var pullCodes = [...]int32{

@@ -184,7 +184,7 @@ func kindOf(n *node) string {
 
 // laterProperties are those whose values, or presence, depend on the version of
 // the broker or on the time.
-var laterProperties = []string{"MSG_REGION", "TRACE_ON", "CLUSTER", "UNIQ_KEY", "ORIGIN_MESSAGE_ID", "PUSH_REPLY_TIME", propFirst, message.PropRealTopic, message.PropRealQueueID, "1ST_POP_TIME", propCheckTimes, propTransactionID}
+var laterProperties = []string{"MSG_REGION", "TRACE_ON", "CLUSTER", "UNIQ_KEY", "ORIGIN_MESSAGE_ID", "PUSH_REPLY_TIME", propFirst, message.PropRealTopic, message.PropRealQueueID, "1ST_POP_TIME", "POP_CK", propCheckTimes, propTransactionID}
 
 // compareRecords compares messages, those apart that stand for unknown ones.
 func (p *player) compareRecords(what string, want, got []byte) {
@@ -233,9 +233,9 @@ func (p *player) compareRecords(what string, want, got []byte) {
 // upstreamOnly are requests for what this broker does not do: it says so, by code
 // 3, where upstream does it or has other words.
 var upstreamOnly = map[int32]bool{
-	354: true, 400: true, 401: true, 513: true, 908: true, 1007: true,
+	354: true, 513: true, 908: true, 1007: true,
 	2001: true, 2002: true, 2003: true, 2004: true, // cold data
-	5001: true, 200050: true, 200051: true, 200053: true, 200056: true, // timer engine, pop
+	5001: true, // timer engine
 }
 
 func isSend(code int32) bool {
@@ -264,12 +264,13 @@ func (o *outcome) become(got *outcome) bool {
 }
 
 var differences = []difference{
+	{"pops", "times, revive queues and the order of queues vary", alignPops},
 	{"access control off", "its requests are answered with code 1 and the setting that they need",
 		func(_ *player, q *question, want, got *outcome) bool {
 			c := q.ask.Code
 			return (c >= 50 && c <= 54 || c >= 3001 && c <= 3010) && got.code == remoting.CodeSystemError && want.become(got)
 		}},
-	{"not supported", "pop, static topics, replication, cold data: answered with code 3",
+	{"not supported", "static topics, replication, cold data: answered with code 3",
 		func(_ *player, q *question, want, got *outcome) bool {
 			return upstreamOnly[q.ask.Code] && got.code == remoting.CodeRequestCodeNotSupported && want.become(got)
 		}},

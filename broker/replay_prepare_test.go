@@ -48,7 +48,11 @@ func topicOf(ask *frameRecord) string {
 			return v
 		}
 	}
-	return ""
+	var mode remoting.RequestMode
+	if ask.Code == remoting.ReqSetMessageRequestMode {
+		_ = remoting.DecodeBody(ask.Body, &mode)
+	}
+	return mode.Topic
 }
 
 // prepareTopics makes the topics that existed before the recording began.

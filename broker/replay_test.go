@@ -27,7 +27,7 @@ func TestRecordings(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	more, err := filepath.Glob(filepath.Join(wireDir, "mqadmin", "*.ndjson.gz"))
+	more, err := filepath.Glob(filepath.Join(wireDir, "*", "*__*__*.ndjson.gz"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -98,6 +98,7 @@ type player struct {
 	places   map[int64]place3
 	half     map[int64]int64 // queue offsets of half messages
 	fillers  map[queueKey]int64
+	popTimes map[string]string
 }
 
 // place3 is where a message lies.
@@ -317,6 +318,9 @@ func (p *player) write(conn string, c *remoting.Command, l *frameRecord, changed
 
 // patch puts our positions in the place of recorded ones.
 func (p *player) patch(c *remoting.Command) (changed bool) {
+	if p.patchHandle(c) {
+		return true
+	}
 	number := func(name string, to func(int64) (int64, bool)) {
 		v, _ := c.Ext.Get(name)
 		n, err := strconv.ParseInt(v, 10, 64)

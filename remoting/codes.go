@@ -100,6 +100,7 @@ const (
 	ReqRecallMessage                    int32 = 370
 	ReqQueryAssignment                  int32 = 400
 	ReqSetMessageRequestMode            int32 = 401
+	ReqGetAllMessageRequestMode         int32 = 402
 	ReqBrokerHeartbeat                  int32 = 904
 	ReqExchangeBrokerHAInfo             int32 = 906
 	ReqGetBrokerEpochCache              int32 = 1007
@@ -110,6 +111,7 @@ const (
 	ReqChangeMessageInvisibleTime       int32 = 200053
 	ReqNotification                     int32 = 200054
 	ReqPollingInfo                      int32 = 200055
+	ReqPopRollback                      int32 = 200056
 	ReqBatchAckMessage                  int32 = 200151
 )
 
@@ -299,6 +301,7 @@ var requestCodes = []CodeInfo{
 	{ReqRecallMessage, "RECALL_MESSAGE", false},
 	{ReqQueryAssignment, "QUERY_ASSIGNMENT", false},
 	{ReqSetMessageRequestMode, "SET_MESSAGE_REQUEST_MODE", false},
+	{ReqGetAllMessageRequestMode, "GET_ALL_MESSAGE_REQUEST_MODE", false},
 	{513, "UPDATE_AND_CREATE_STATIC_TOPIC", false},
 	{ReqBrokerHeartbeat, "BROKER_HEARTBEAT", false},
 	{ReqExchangeBrokerHAInfo, "EXCHANGE_BROKER_HA_INFO", false},
@@ -339,7 +342,7 @@ var requestCodes = []CodeInfo{
 	{ReqChangeMessageInvisibleTime, "CHANGE_MESSAGE_INVISIBLETIME", false},
 	{ReqNotification, "NOTIFICATION", false},
 	{ReqPollingInfo, "POLLING_INFO", false},
-	{200056, "POP_ROLLBACK", false},
+	{ReqPopRollback, "POP_ROLLBACK", false},
 	{ReqBatchAckMessage, "BATCH_ACK_MESSAGE", false},
 }
 

@@ -37,7 +37,7 @@ func selectors(t *testing.T, pkg string, fn func(at token.Position, expr string)
 // the configuration files hold.
 func TestOperationsKnowNoProtocol(t *testing.T) {
 	protocol := regexp.MustCompile(`^(remoting|net|http)\.|\.Conn$`)
-	allowed := regexp.MustCompile(`^remoting\.(TopicConfig|GroupConfig|RawJSON|Perm\w+|Expression\w+)$`)
+	allowed := regexp.MustCompile(`^remoting\.(TopicConfig|GroupConfig|RawJSON|Perm\w+|Mode(Pull|Pop)|Expression\w+)$`)
 	selectors(t, "internal/ops", func(at token.Position, expr string) {
 		if protocol.MatchString(expr) && !allowed.MatchString(expr) {
 			t.Errorf("%s: %s belongs to an edge", at, expr)

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/pop"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -21,11 +23,11 @@ const receiveGroup = "gantry_receive"
 
 func (a *app) receive() *cobra.Command {
 	var (
-		cf              clientFlags
-		group, tag, sql string
-		fromEarliest    bool
-		n               int
-		idle            time.Duration
+		cf                  clientFlags
+		group, tag, sql     string
+		fromEarliest, byPop bool
+		n                   int
+		idle, invisible     time.Duration
 	)
 	cmd := &cobra.Command{
 		Use:   "receive",
@@ -36,6 +38,9 @@ begins with the messages stored from now on, or with --from-earliest with those
 that are there. (Brokers of RocketMQ 4.x also give a new group what they still have
 in memory.) The messages of a queue come in order, and to one member of the group at
 a time.
+
+With --pop any number of members share all queues, in no order (RocketMQ 5). A message
+is acknowledged when it is printed; otherwise it comes again after --invisible.
 
 Ends with Ctrl-C, after -n messages, or when --idle passes without one; exits with
 1 when there was none.`,
@@ -53,6 +58,10 @@ Ends with Ctrl-C, after -n messages, or when --idle passes without one; exits wi
 			return usagef("--tag and --sql exclude each other")
 		case group == "":
 			return usagef("--group is empty")
+		case cmd.Flags().Changed("invisible") && !byPop:
+			return usagef("--invisible needs --pop")
+		case invisible < time.Second || invisible > pop.MaxInvisible:
+			return usagef("--invisible %v is not between 1s and 72h", invisible)
 		}
 		began := a.now()
 		expr := client.Expression{Text: tag}
@@ -82,26 +91,32 @@ Ends with Ctrl-C, after -n messages, or when --idle passes without one; exits wi
 		if fromEarliest {
 			opts.From, opts.FromTime = remoting.FromFirstOffset, time.Time{}
 		}
+		begin := func() {
+			position(ctx, c, opts, args[0])
+			if a.terminal && caughtUp(ctx, c, group, args[0]) && !r.printed() {
+				a.note("group %s has consumed everything in %s, or began at its end; waiting for new messages (Ctrl-C stops).\n"+
+					"To read the topic from its beginning, take a new group: --group NAME --from-earliest", group, args[0])
+			}
+		}
+		if byPop {
+			p := popper{r, c, remoting.PopMessageRequest{
+				ConsumerGroup: group, Topic: args[0], QueueID: -1, InvisibleTime: invisible.Milliseconds(), Exp: expr.Text, ExpType: cmp.Or(expr.Type, remoting.ExpressionTag),
+			}}
+			p.announce(ctx)
+			begin()
+			p.run(ctx, idle)
+			return r.outcome()
+		}
 		cons, err := client.NewConsumer(ctx, c, opts)
 		if err != nil {
 			return failed(err)
 		}
-		position(ctx, c, opts, args[0])
-		if a.terminal && caughtUp(ctx, c, group, args[0]) && !r.printed() {
-			a.note("group %s has consumed everything in %s, or began at its end; waiting for new messages (Ctrl-C stops).\n"+
-				"To read the topic from its beginning, take a new group: --group NAME --from-earliest", group, args[0])
-		}
+		begin()
 		r.wait(ctx, idle)
 		if err := cons.Close(); err != nil {
 			return failed(err)
 		}
-		if r.err != nil {
-			return failed(r.err)
-		}
-		if r.count == 0 {
-			return found()
-		}
-		return nil
+		return r.outcome()
 	})
 	f := cmd.Flags()
 	cf.add(cmd)
@@ -109,6 +124,8 @@ Ends with Ctrl-C, after -n messages, or when --idle passes without one; exits wi
 	f.StringVar(&tag, "tag", "", "only messages with one of these tags, `\"a || b\"`")
 	f.StringVar(&sql, "sql", "", "only messages whose properties meet this SQL92 `condition`")
 	f.BoolVar(&fromEarliest, "from-earliest", false, "a new group begins with the messages that are there")
+	f.BoolVar(&byPop, "pop", false, "take single messages from all queues, and acknowledge each")
+	f.DurationVar(&invisible, "invisible", time.Minute, "with --pop: hide a message from other members for this `long`")
 	f.IntVarP(&n, "number", "n", 0, "stop after `N` messages; 0 means never")
 	f.DurationVar(&idle, "idle", 0, "stop when no message came for this `long` (5s, 1m); 0 means never")
 	return cmd
@@ -179,15 +196,34 @@ func (r *receiver) handle(_ context.Context, m message.Ext) client.Result {
 	if r.ended || r.interrupted() {
 		return client.Suspend(time.Minute)
 	}
-	if r.err = r.a.printMessage(m, false); r.err != nil {
-		r.endLocked()
+	if r.printLocked(m); r.err != nil {
 		return client.Suspend(time.Minute)
+	}
+	return client.Consumed()
+}
+
+// printLocked prints and counts a message, and ends after the last one or a failure.
+func (r *receiver) printLocked(m message.Ext) {
+	if err := r.a.printMessage(m, false); err != nil {
+		r.err = err
+		r.endLocked()
+		return
 	}
 	if r.count++; r.count == r.max {
 		r.endLocked()
 	}
 	base.Signal(r.more)
-	return client.Consumed()
+}
+
+// outcome returns the error that the command ends with.
+func (r *receiver) outcome() error {
+	if r.err != nil {
+		return failed(r.err)
+	}
+	if r.count == 0 {
+		return found()
+	}
+	return nil
 }
 
 func (r *receiver) printed() bool {
@@ -197,8 +233,10 @@ func (r *receiver) printed() bool {
 }
 
 func (r *receiver) endLocked() {
-	r.ended = true
-	close(r.done)
+	if !r.ended {
+		r.ended = true
+		close(r.done)
+	}
 }
 
 // wait returns when it is enough.
@@ -217,9 +255,7 @@ func (r *receiver) wait(ctx context.Context, idle time.Duration) {
 		case <-timeout:
 			r.mu.Lock()
 			defer r.mu.Unlock()
-			if !r.ended {
-				r.endLocked()
-			}
+			r.endLocked()
 			return
 		}
 	}

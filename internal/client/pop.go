@@ -24,6 +24,16 @@ func (c *Client) Pop(ctx context.Context, addr, broker string, h *remoting.PopMe
 	return res, nil
 }
 
+// AwaitMessages waits until a pop at addr may find messages, or wait has passed.
+func (c *Client) AwaitMessages(ctx context.Context, addr, group, topic string, wait time.Duration) error {
+	h := &remoting.NotificationRequest{ConsumerGroup: group, Topic: topic, QueueID: -1, PollTime: wait.Milliseconds()} // without a born time the broker's clock counts
+	resp, err := c.call(ctx, addr, remoting.NewRequest(remoting.ReqNotification, h), wait+pullSlack)
+	if err == nil && resp.Ext.Value("pollingFull") == "true" {
+		return pop.ErrTooManyWaiting
+	}
+	return err
+}
+
 // Ack acknowledges a message that a group popped from a topic at addr.
 func (c *Client) Ack(ctx context.Context, addr, group, topic string, h pop.Handle) error {
 	_, err := c.call(ctx, addr, AckRequest(group, topic, h), c.opts.Timeout)

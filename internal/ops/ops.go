@@ -63,6 +63,7 @@ type Env struct {
 	Groups  *metadata.Groups
 	Offsets *metadata.Offsets
 	Filters *metadata.Filters
+	Modes   *metadata.Modes
 	Clients *membership.Registry // read for subscriptions and queue locks
 
 	// Replicas is nil on a broker that is always a master and waits for no slave.

@@ -27,6 +27,8 @@ const (
 
 // PopConfig holds the settings of POP. broker.Config documents them; 0 is the default.
 type PopConfig struct {
+	ByDefault                   bool
+	DefaultShare                int32
 	PollingSize, MaxPollingSize int32
 	LimitInFlight               bool
 	MaxInFlight                 int32
@@ -109,6 +111,9 @@ func (b *Broker) admitPop(req *PopRequest) (*pop.Request, error) {
 }
 
 func (b *Broker) popWait(d time.Duration, watch bool) pop.Wait {
+	if c := b.env.Config(); !c.LongPolling {
+		d = min(d, c.ShortPolling)
+	}
 	cfg := b.env.Config().Pop
 	return pop.Wait{
 		For: min(d, MaxPopWait), Watch: watch,
@@ -168,7 +173,7 @@ func (b *Broker) Peek(req PopRequest) (pop.Result, error) {
 // AwaitMessages waits like Pop and takes nothing. It reports whether there are
 // messages (RocketMQ: NotificationProcessor).
 func (b *Broker) AwaitMessages(ctx context.Context, req PopRequest) (found bool, err error) {
-	req.MaxMessages = 0
+	req.MaxMessages = 1
 	r, err := b.admitPop(&req)
 	if err != nil {
 		return false, err
@@ -176,9 +181,10 @@ func (b *Broker) AwaitMessages(ctx context.Context, req PopRequest) (found bool,
 	var res pop.Result
 	waitErr := b.pops.Await(ctx, r, b.popWait(req.Wait, true), func() (done, more bool) {
 		res, err = b.pops.Peek(r)
-		return err != nil || res.Rest > 0, false
+		found = len(res.Messages) > 0 || res.Rest > 0 // a filter is tried on the first messages only
+		return err != nil || found, false
 	})
-	return res.Rest > 0, errors.Join(err, waitErr)
+	return found, errors.Join(err, waitErr)
 }
 
 // WaitingPops returns how many requests wait for the group, topic and queue of req.

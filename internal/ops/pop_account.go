@@ -80,12 +80,12 @@ func (b *Broker) settlePops() error {
 func (b *Broker) KeepFrom() message.PhysicalOffset { return b.pops.KeepFrom() }
 
 // InFlight returns the popped messages of a queue that have no ack; see pop.Account.InFlight.
-func (b *Broker) InFlight(group, topic string, queueID int32) (n int, oldest message.QueueOffset) {
+func (b *Broker) InFlight(group, topic string, queueID int32) pop.Flight {
 	return b.pops.InFlight(group, topic, queueID)
 }
 
-// PopCounts calls fn for each group and topic that is popped.
-func (b *Broker) PopCounts(fn func(group, topic string, n pop.Counts)) { b.pops.Counts(fn) }
+// PopCounts returns the counts of each group and topic that is popped.
+func (b *Broker) PopCounts() []pop.Counts { return b.pops.Counts() }
 
 // dropPops forgets the popped messages of a deleted group or topic. A store that takes
 // no notes must not prevent the deletion, so a failure is only logged.

@@ -195,9 +195,9 @@ func (a *Account) KeepFrom() message.PhysicalOffset {
 	from := message.PhysicalOffset(math.MaxInt64)
 	a.each(func(c *consumer) {
 		for _, q := range c.queues {
-			if n, oldest := q.inFlight(); n > 0 {
+			if f := q.inFlight(); f.Count > 0 {
 				first, _ := a.queueRange(q.topic, q.id)
-				if at, err := a.env.Store.PhysicalOffsetOf(q.topic, q.id, max(oldest, first)); err == nil {
+				if at, err := a.env.Store.PhysicalOffsetOf(q.topic, q.id, max(f.First, first)); err == nil {
 					from = min(from, at)
 				}
 			}

@@ -9,40 +9,49 @@ import (
 // Counts are what happened to the messages of a group and a topic. They begin at 0
 // with a start, and after an hour without requests.
 type Counts struct {
+	Group, Topic       string
 	Acked, Redelivered int64
 	Stale              int64 // acks and changes that got ErrStaleHandle
 }
 
-// Counts calls fn for each group and topic. fn must not call the account.
-func (a *Account) Counts(fn func(group, topic string, n Counts)) {
+// Counts returns the counts of each group and topic.
+func (a *Account) Counts() (all []Counts) {
 	a.each(func(c *consumer) {
 		if c.latest != 0 {
-			fn(c.group, c.topic, c.counts)
+			c.counts.Group, c.counts.Topic = c.group, c.topic
+			all = append(all, c.counts)
 		}
 	})
+	return all
 }
 
-// InFlight returns how many messages of a queue a group holds and the offset of the
-// oldest. They lie before the consumer offset, unless they were popped in order. The
-// topic may be a retry topic.
-func (a *Account) InFlight(group, stored string, queueID int32) (n int, oldest message.QueueOffset) {
+// Flight describes the messages of a queue that a group holds. Their offsets are at
+// least First and below End.
+type Flight struct {
+	Count      int
+	First, End message.QueueOffset
+}
+
+// InFlight returns what a group holds of a queue. The topic may be a retry topic.
+func (a *Account) InFlight(group, stored string, queueID int32) Flight {
 	topic, retry := Origin(group, stored)
 	c := a.find(pair{group, topic})
 	if c == nil {
-		return 0, 0
+		return Flight{}
 	}
 	c.Lock()
 	defer c.Unlock()
 	return c.queue(source{retry, queueID}).inFlight()
 }
 
-func (q *queue) inFlight() (n int, oldest message.QueueOffset) {
-	n, oldest = len(q.held), math.MaxInt64
+func (q *queue) inFlight() Flight {
+	f := Flight{First: math.MaxInt64}
+	add := func(off message.QueueOffset) { f = Flight{f.Count + 1, min(f.First, off), max(f.End, off+1)} }
 	for off := range q.held {
-		oldest = min(oldest, off)
+		add(off)
 	}
 	for _, off := range q.order.unacked() {
-		n, oldest = n+1, min(oldest, off)
+		add(off)
 	}
-	return n, oldest
+	return f
 }

@@ -120,77 +120,55 @@ func (c *consumer) writeOrder(q *queue, p *orderedPop) error {
 	return c.commit(q, p.next())
 }
 
-// popOrdered hands out messages of one queue, unless its last pop blocks it.
+// popOrdered hands out messages of one queue, unless its last pop blocks it. It begins
+// at the first message without an ack. Acknowledged messages behind that one come
+// again, so the last deliveries of all are in the order of the queue.
 func (r *reading) popOrdered(q *queue) error {
 	from, err := r.position(q)
 	last := r.lastOrdered(q)
 	if err != nil || last.blocks(r.req.Attempt, r.res.Time) {
 		return err
 	}
-	if r.room() <= 0 {
-		_, _, err = r.get(q, from, 0)
+	records, next, err := r.get(q, from, r.room())
+	if err != nil || next == from {
 		return err
 	}
-	before := len(r.res.Messages)
-	p := &orderedPop{Time: r.res.Time, Invisible: r.req.Invisible.Milliseconds(), Attempt: r.req.Attempt, End: from}
-	if err = r.fillOrdered(q, p, last); err == nil && len(p.Offsets) == 0 {
-		return r.commit(q, p.End)
+	if len(records) == 0 {
+		return r.commit(q, next)
 	}
-	if err == nil {
-		err = r.writeOrder(q, p)
-	}
-	if err != nil {
-		r.res.Messages = r.res.Messages[:before]
-	}
-	return err
-}
-
-// fillOrdered adds to p and to the result what the last pop left, and then new messages.
-func (r *reading) fillOrdered(q *queue, p, last *orderedPop) error {
-	if last != nil {
-		if err := r.repeat(q, p, last); err != nil {
-			return err
-		}
-	}
-	records, next, err := r.get(q, p.End, r.room())
+	p := &orderedPop{Time: r.res.Time, Invisible: r.req.Invisible.Milliseconds(), Attempt: r.req.Attempt, End: next}
 	for _, rec := range records {
-		r.addOrdered(q, p, rec.QueueOffset, rec.Bytes)
+		p.append(rec.QueueOffset)
 	}
-	p.End = next
-	return err
-}
-
-// repeat carries the messages without an ack from the last pop over to p. Those that
-// the request has no room for stay visible.
-func (r *reading) repeat(q *queue, p, last *orderedPop) error {
-	p.End, p.Repeats, p.VisibleAt = last.end(), make(map[message.QueueOffset]int32), make(map[message.QueueOffset]int64)
-	for _, off := range last.unacked() {
-		p.Repeats[off] = last.Repeats[off]
-		if r.room() <= 0 {
-			p.append(off)
-			p.VisibleAt[off] = p.Time
-			continue
-		}
-		record, err := r.record(q, off)
-		if err != nil {
-			return err
-		}
-		if !last.isAttempt(p.Attempt) {
-			p.Repeats[off]++
-		}
-		if record != nil {
-			r.addOrdered(q, p, off, record)
-			r.counts.Redelivered++
-		}
+	p.countRepeats(last)
+	if err := r.writeOrder(q, p); err != nil {
+		return err
+	}
+	r.counts.Redelivered += int64(len(p.Repeats))
+	h := Handle{Start: p.Offsets[0], PopTime: p.Time, Invisible: p.Invisible, ReviveQueue: OrderedQueue, Broker: r.a.env.Broker, QueueID: q.id}
+	for _, rec := range records {
+		h.Offset = rec.QueueOffset
+		r.add(Message{Record: rec.Bytes, Handle: h, Repeats: p.Repeats[h.Offset]})
 	}
 	return nil
 }
 
-func (r *reading) addOrdered(q *queue, p *orderedPop, off message.QueueOffset, record []byte) {
-	p.append(off)
-	r.add(Message{Record: record, Repeats: p.Repeats[off], Handle: Handle{
-		Start: p.Offsets[0], PopTime: p.Time, Invisible: p.Invisible, ReviveQueue: OrderedQueue, Broker: r.a.env.Broker, QueueID: q.id, Offset: off,
-	}})
+// countRepeats counts one more delivery for the messages that were in the last pop,
+// unless p repeats its attempt.
+func (p *orderedPop) countRepeats(last *orderedPop) {
+	if last == nil {
+		return
+	}
+	p.Repeats = make(map[message.QueueOffset]int32)
+	for _, off := range p.unacked() {
+		n := last.Repeats[off]
+		if last.indexOf(off) >= 0 && !last.isAttempt(p.Attempt) {
+			n++
+		}
+		if n > 0 {
+			p.Repeats[off] = n
+		}
+	}
 }
 
 // ackOrdered is ackSome for the handles of an ordered pop.

@@ -99,7 +99,6 @@ func (a *Account) Pop(req *Request) (Result, error) {
 }
 
 // Peek returns messages that Pop would hand out, without handles, and takes none.
-// With Max 0 it only counts the Rest.
 func (a *Account) Peek(req *Request) (Result, error) { return a.read(req, (*reading).peek) }
 
 func (a *Account) read(req *Request, read func(*reading, *queue) error) (Result, error) {
@@ -265,20 +264,4 @@ func (f ownRetries) MatchRecord(v *message.View) bool {
 	_, popped := v.GetProp(propFirstPop)
 	_, sentBack := v.GetProp(propSentBack)
 	return popped || !sentBack
-}
-
-// record reads one message. The result is nil if it has expired or is damaged.
-func (c *consumer) record(q *queue, off message.QueueOffset) ([]byte, error) {
-	got, err := c.a.env.Store.Get(q.topic, q.id, off, gantry.GetOptions{Max: 1})
-	switch {
-	case err != nil:
-		return nil, err
-	case len(got.Records) > 0 && got.Records[0].QueueOffset <= off:
-		return got.Records[0].Bytes, nil
-	case got.Status == gantry.OffsetFoundNull:
-		return nil, fmt.Errorf("offset %d of %s/%d is not readable yet", off, q.topic, q.id)
-	}
-	c.a.env.Log.Error("unacknowledged message is gone or damaged and cannot be delivered again",
-		"group", c.group, "topic", q.topic, "queueID", q.id, "queueOffset", off, "err", errors.Join(got.Damaged...))
-	return nil, nil
 }

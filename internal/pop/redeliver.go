@@ -3,11 +3,13 @@ package pop
 import (
 	"cmp"
 	"container/heap"
+	"errors"
 	"fmt"
 	"net/netip"
 	"strconv"
 	"time"
 
+	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -146,4 +148,20 @@ func (c *consumer) copyOf(q *queue, off message.QueueOffset) (*message.Ext, erro
 	m.SysFlag &^= message.InnerBatch | message.TxRollback
 	m.PreparedTransactionOffset = 0
 	return &m, nil
+}
+
+// record reads one message. The result is nil if it has expired or is damaged.
+func (c *consumer) record(q *queue, off message.QueueOffset) ([]byte, error) {
+	got, err := c.a.env.Store.Get(q.topic, q.id, off, gantry.GetOptions{Max: 1})
+	switch {
+	case err != nil:
+		return nil, err
+	case len(got.Records) > 0 && got.Records[0].QueueOffset <= off:
+		return got.Records[0].Bytes, nil
+	case got.Status == gantry.OffsetFoundNull:
+		return nil, fmt.Errorf("offset %d of %s/%d is not readable yet", off, q.topic, q.id)
+	}
+	c.a.env.Log.Error("unacknowledged message is gone or damaged and cannot be delivered again",
+		"group", c.group, "topic", q.topic, "queueID", q.id, "queueOffset", off, "err", errors.Join(got.Damaged...))
+	return nil, nil
 }

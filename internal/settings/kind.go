@@ -86,6 +86,25 @@ func printable(s string) bool {
 	return utf8.ValidString(s) && !strings.ContainsFunc(s, unicode.IsControl)
 }
 
+// either is for a bool whose two values have names.
+func either(off, on string) kind {
+	return kind{
+		parse: func(v reflect.Value, s string) error {
+			if s != off && s != on {
+				return errors.New("must be " + off + " or " + on)
+			}
+			v.SetBool(s == on)
+			return nil
+		},
+		show: func(v reflect.Value) string {
+			if v.Bool() {
+				return on
+			}
+			return off
+		},
+	}
+}
+
 // oneOf is for an enumeration whose constants count up from 0 like names.
 func oneOf(names ...string) kind {
 	return kind{

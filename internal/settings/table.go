@@ -176,6 +176,13 @@ var table = map[Owner][]setting{
 		{"recallMessageEnable", live, "NoRecall", negated},
 		{"allowRecallWhenBrokerNotWriteable", live, "RecallNeedsWrite", negated},
 
+		{"defaultMessageRequestMode", live, "PopByDefault", either("PULL", "POP")},
+		{"defaultPopShareQueueNum", live, "PopShareQueueNum", number(-maxInt, maxInt)},
+		{"popPollingSize", live, "PopPollingSize", number(0, maxInt)},
+		{"maxPopPollingSize", live, "MaxPopPollingSize", number(0, maxInt)},
+		{"enablePopMessageThreshold", live, "LimitPopInFlight", boolean},
+		{"popInflightMessageThreshold", live, "MaxPopInFlight", number(0, maxInt)},
+
 		{"rejectTransactionMessage", live, "RejectTransactionMessage", boolean},
 		{"transactionTimeOut", live, "TransactionTimeout", millis(1)},
 		{"transactionCheckInterval", live, "TransactionCheckInterval", millis(1)},

@@ -97,9 +97,9 @@ func fromOld(k kind) scenario {
 }
 
 // pop: a consumer that wants the broker to choose queues and hand out messages.
-// Only Java 5.x does; the others tell it.
+// Java 4.9 refuses that.
 func pop(k kind) scenario {
-	if k == java540 {
+	if k != java494 {
 		return scenario{name: "consumer-pop", before: setPop}
 	}
 	return scenario{name: "consumer-pop", run: "consumer-pop-refused", cell: "refused", before: refusePop, after: func(t *testing.T, p *pair, r *result) {

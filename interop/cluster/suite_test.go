@@ -38,18 +38,16 @@ const (
 // classesLeftOut gives the reason for each class that does not apply, by the
 // beginning of its name. Every other class in the jar runs.
 var classesLeftOut = map[string]string{
-	"base.dledger.":                  "DLedger",
-	"dledger.":                       "DLedger",
-	"container.":                     "replication",
-	"grpc.":                          "gRPC",
-	"client.consumer.pop.":           "POP",
-	"retry.PopConsumerRetryIT":       "POP",
-	"offset.OffsetResetForPopIT":     "POP",
-	"recall.":                        "timers",
-	"statictopic.":                   "static topics",
-	"offset.LagCalculationIT":        "calls the Java store's own methods",
-	"offset.OffsetNotFoundIT":        "installs a hook in the Java broker",
-	"client.consumer.broadcast.Base": "a base class without tests",
+	"base.dledger.":                     "DLedger",
+	"dledger.":                          "DLedger",
+	"container.":                        "replication",
+	"grpc.":                             "gRPC",
+	"recall.":                           "timers",
+	"statictopic.":                      "static topics",
+	"client.consumer.pop.PopPriorityIT": "priority topics",
+	"offset.LagCalculationIT":           "calls the Java store's own methods",
+	"offset.OffsetNotFoundIT":           "installs a hook in the Java broker",
+	"client.consumer.broadcast.Base":    "a base class without tests",
 }
 
 // methodsLeftOut are the tests that do not apply in classes that do.
@@ -57,6 +55,8 @@ var methodsLeftOut = []string{
 	"testQueryMax",                                              // expects a query to stop at 64 messages a broker; Gantry returns all that were asked for
 	"testStaticTopicNotAffected",                                // static topics
 	"testCreateOrUpdateTopic_EnableSplitRegistration",           // calls the Java broker's own methods
+	"testResetOffsetThenAckOldForPopOrderly",                    // calls the Java broker's own methods
+	"testRestOffsetToSkipMsgForPopOrderly",                      // the same
 	"testSynSendMessageWhenEnableBuildConsumeQueueConcurrently", // restarts the Java broker with another dispatcher
 }
 

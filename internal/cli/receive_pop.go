@@ -1,0 +1,143 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/pop"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+const (
+	popWait  = 15 * time.Second // of one request that waits for messages
+	popPause = time.Second      // after a failure, and between looks at the route
+)
+
+// popper is "receive --pop". It takes only messages that it will print: it waits
+// with requests that take nothing, and pops at one broker at a time.
+type popper struct {
+	*receiver
+	c   *client.Client
+	req remoting.PopMessageRequest
+}
+
+// announce makes the brokers create the group, so that its beginning can be committed.
+// Failures show again in run.
+func (p *popper) announce(ctx context.Context) {
+	route, err := p.c.Route(ctx, p.req.Topic)
+	if err != nil {
+		return
+	}
+	for _, broker := range route.Brokers() {
+		if addr, err := route.Master(broker); err == nil {
+			_ = p.c.AwaitMessages(ctx, addr, p.req.ConsumerGroup, p.req.Topic, 0)
+		}
+	}
+}
+
+// run pops at all brokers of the topic until the receiver has enough.
+func (p *popper) run(ctx context.Context, idle time.Duration) {
+	ctx, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		var known []string
+		for more := true; more; more = base.Sleep(ctx, popPause) {
+			route, err := p.c.Route(ctx, p.req.Topic)
+			if err != nil {
+				continue
+			}
+			for _, q := range route.ReadQueues() {
+				if !slices.Contains(known, q.BrokerName) {
+					known = append(known, q.BrokerName)
+					wg.Go(func() { p.follow(ctx, q.BrokerName) })
+				}
+			}
+		}
+	})
+	p.wait(ctx, idle)
+	cancel()
+	wg.Wait()
+}
+
+// follow pops at one broker until ctx ends. A refusal ends the command; a broker that
+// is away is tried again.
+func (p *popper) follow(ctx context.Context, broker string) {
+	for failing := false; ctx.Err() == nil; {
+		err := p.round(ctx, broker)
+		if refusesPop(err) {
+			p.fail(err)
+			return
+		}
+		if err != nil && ctx.Err() == nil {
+			if !failing {
+				p.mu.Lock()
+				p.a.note("%v; trying again", err)
+				p.mu.Unlock()
+			}
+			base.Sleep(ctx, popPause)
+		}
+		failing = err != nil
+	}
+}
+
+func refusesPop(err error) bool {
+	e, ok := errors.AsType[*remoting.Error](err)
+	return ok && e.Code != remoting.CodeSystemBusy && e.Code != remoting.CodeServiceNotAvailable
+}
+
+func (p *popper) fail(err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.endLocked()
+	p.err = cmp.Or(p.err, err)
+}
+
+// round pops once, and waits for messages if there were none.
+func (p *popper) round(ctx context.Context, broker string) error {
+	route, err := p.c.Route(ctx, p.req.Topic)
+	if err != nil {
+		return err
+	}
+	addr, err := route.Master(broker)
+	if err != nil {
+		return err
+	}
+	// Ctrl-C does not interrupt this, or printed messages would come again.
+	if n, err := p.take(context.WithoutCancel(ctx), addr, broker); n > 0 || err != nil {
+		return err
+	}
+	return p.c.AwaitMessages(ctx, addr, p.req.ConsumerGroup, p.req.Topic, popWait)
+}
+
+// take pops as many messages as are still wanted, and acknowledges each when it is printed.
+func (p *popper) take(ctx context.Context, addr, broker string) (n int, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.ended {
+		return 0, nil
+	}
+	req := p.req
+	if req.MaxMsgNums = pop.MaxMessages; p.max > 0 {
+		req.MaxMsgNums = int32(min(p.max-p.count, pop.MaxMessages))
+	}
+	res, err := p.c.Pop(ctx, addr, broker, &req)
+	for _, m := range res.Messages {
+		items, err := client.Unpack(m, req.Topic)
+		for _, item := range items {
+			p.printLocked(item)
+		}
+		if err == nil && p.err == nil {
+			err = p.c.Ack(ctx, addr, req.ConsumerGroup, req.Topic, m.Handle)
+		}
+		if err != nil || p.err != nil {
+			return 0, err
+		}
+	}
+	return len(res.Messages), err
+}

@@ -1,0 +1,39 @@
+package ops
+
+import "testing"
+
+func TestDeletionTakesPopsAlong(t *testing.T) {
+	for name, tc := range map[string]struct {
+		remove           func(*rig) error
+		queues, inFlight int
+	}{
+		"topic":               {func(r *rig) error { return r.DeleteTopic(r.t.Context(), "T") }, 0, 0},
+		"retry topic":         {func(r *rig) error { return r.DeleteTopic(r.t.Context(), "%RETRY%G_T") }, 0, 0},
+		"group":               {func(r *rig) error { return r.DeleteGroup("G", true) }, 0, 0},
+		"group, offsets kept": {func(r *rig) error { return r.DeleteGroup("G", false) }, 1, 1},
+		"shared name":         {func(r *rig) error { must(r.findGroup("G_T")); return r.DeleteGroup("G", true) }, 1, 0},
+	} {
+		r := newPopRig(t)
+		r.send("a")
+		r.popRetry("G", "a")
+		r.want(tc.remove(r), nil)
+		for range 2 {
+			if queues, f := r.readQueues("%RETRY%G_T"), r.InFlight("G", "%RETRY%G_T", 0); int(queues) != tc.queues || f.Count != tc.inFlight {
+				t.Errorf("%s: the retry topic has %d queues, in flight: %+v", name, queues, f)
+			}
+			r.want(r.StartPop(t.Context()), nil)
+		}
+	}
+}
+
+func TestResetOfAGroupThatPops(t *testing.T) {
+	r := newPopRig(t)
+	r.cfg.UseServerSideResetOffset = false
+	r.send("a")
+	r.popOne("G", "a")
+	if _, applied, err := r.ResetOffsets(ResetRequest{Group: "G", Topic: "T"}); err != nil || !applied || r.InFlight("G", "T", 0).Count != 0 {
+		t.Fatalf("applied %v, %v, or the message is still in flight", applied, err)
+	}
+	r.want(r.StartPop(t.Context()), nil)
+	r.popOne("G", "a")
+}

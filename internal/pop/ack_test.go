@@ -1,0 +1,84 @@
+package pop
+
+import (
+	"testing"
+	"time"
+)
+
+func TestWrongHandlesChangeNothing(t *testing.T) {
+	for _, ordered := range []bool{false, true} {
+		withRig(t, func(r *rig) {
+			r.topics.Store("U", int32(1))
+			r.send("a b")
+			r.put("U", 0, "u")
+			ofGroup, ofTopic := r.pop(Request{Group: "H", Ordered: ordered}, "a b")[0], r.pop(Request{Topic: "U", Ordered: ordered}, "u")[0]
+			r.pass(time.Millisecond)
+			req := Request{Max: 1, Ordered: ordered}
+			h := r.pop(req, "a")[0]
+			later, ahead, elsewhere, retry := h, h, h, h
+			later.PopTime, ahead.Offset, elsewhere.QueueID, retry.Retry = h.PopTime+1, 1, 1, retriedV1
+			for _, wrong := range []Handle{ofGroup, ofTopic, later, ahead, elsewhere, retry} {
+				r.want(r.ack(wrong), ErrStaleHandle)
+				_, err := r.Change("G", "T", wrong, 0)
+				r.want(err, ErrStaleHandle)
+				_, err = r.Copy("G", "T", wrong)
+				r.want(err, ErrStaleHandle)
+			}
+			r.pass(10 * time.Second)
+			req.Filter = tagIs("a")
+			again := r.pop(req, "a'")[0]
+			r.want(r.ack(h, again), ErrStaleHandle) // h is old
+			r.want(r.ack(again), nil)
+			r.pass(10 * time.Second)
+			r.pop(req, "")
+		})
+	}
+}
+
+func TestEveryHandleOfADeliveryAcknowledges(t *testing.T) {
+	for i := range 3 {
+		withRig(t, func(r *rig) {
+			r.send("a b")
+			handles := r.pop(Request{}, "a b")[1:]
+			handles = append(handles, r.change(handles[0], time.Hour))
+			handles = append(handles, r.change(handles[0], 20*time.Second))
+			r.pass(15 * time.Second)
+			r.save()
+			r.kill()
+			r.want(r.ack(handles[i]), nil)
+			r.kill()
+			r.pass(10 * time.Second)
+			r.pop(Request{}, "a'")
+		})
+	}
+}
+
+// The change comes in the millisecond of the pop, and the message is the pop's first.
+func TestChangeAtOnceSurvivesAKill(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.send("a")
+		r.change(r.pop(Request{}, "a")[0], time.Second)
+		r.kill()
+		r.pass(2 * time.Second)
+		r.pop(Request{}, "a'")
+	})
+}
+
+func TestInvisibleTimeBounds(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.send("a b")
+		h := r.pop(Request{Max: 1, Invisible: MaxInvisible}, "a")[0]
+		for _, d := range []time.Duration{-time.Millisecond, MaxInvisible + time.Millisecond} {
+			_, err := r.Pop(complete(Request{Invisible: d}))
+			r.want(err, ErrInvisibleTime)
+			_, err = r.Change("G", "T", h, d)
+			r.want(err, ErrInvisibleTime)
+		}
+		r.change(h, MaxInvisible)
+		r.pass(time.Second)
+		r.pop(Request{}, "b")
+		r.change(h, 0)
+		r.pass(0)
+		r.pop(Request{}, "a'")
+	})
+}

@@ -1,0 +1,47 @@
+package pop
+
+import (
+	"testing"
+	"time"
+)
+
+func inOrder(attempt string, n int) Request { return Request{Ordered: true, Attempt: attempt, Max: n} }
+
+func TestOrderedQueue(t *testing.T) {
+	for _, between := range []func(*rig){func(*rig) {}, (*rig).kill, func(r *rig) { r.save(); r.kill() }} {
+		withRig(t, func(r *rig) {
+			r.send("a b c d e f")
+			r.pop(inOrder("one", 4), "a b c d")
+			between(r)
+			h := r.pop(inOrder("one", 4), "a b c d")
+			r.pop(inOrder("two", 4), "")
+			r.want(r.ack(h[0], h[2]), nil)
+			r.change(h[1], time.Second)
+			r.change(h[3], 2*time.Second)
+			between(r)
+			r.pass(time.Second)
+			r.pop(inOrder("", 4), "")
+			r.pass(time.Second)
+			r.want(r.ack(r.pop(inOrder("", 3), "b' c' d'")[:2]...), nil)
+			between(r)
+			r.pass(10 * time.Second)
+			r.pop(inOrder("", 2), "d'' e")
+			between(r)
+			r.pass(10 * time.Second)
+			r.want(r.ack(r.pop(inOrder("", 2), "d''' e'")...), nil)
+			between(r)
+			r.pop(inOrder("", 2), "f")
+		})
+	}
+}
+
+func TestConsumerOffsetOverrulesAnOrderedPop(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.send("a b c")
+		r.want(r.ack(r.pop(inOrder("", 2), "a b")[0]), nil)
+		r.env.Offsets.Commit("G", "T", 0, 0)
+		r.pop(inOrder("", 2), "a b")
+		r.env.Offsets.Commit("G", "T", 0, 2)
+		r.pop(inOrder("", 2), "c")
+	})
+}

@@ -1,0 +1,86 @@
+package pop
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/message"
+)
+
+type tagIs string
+
+func (f tagIs) MatchUnit(code message.TagsCode) bool {
+	return code == gantry.AnyTags || code == message.HashTags(string(f))
+}
+func (tagIs) MatchRecord(*message.View) bool { return true }
+
+func TestPopChoosesMessages(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.send("a b c b d")
+		r.put("T", 1, "e")
+		if res := must(r.Peek(complete(Request{Max: 2}))); words(res.Messages...) != "a b" || res.Rest != 3 {
+			r.t.Errorf("peeked %q, rest %d", words(res.Messages...), res.Rest)
+		}
+		r.pop(Request{Max: 1}, "a")
+		r.pop(Request{Filter: tagIs("b")}, "b b")
+		r.pop(Request{QueueID: -1}, "e")
+		r.pop(Request{Group: "H", Begin: func(int32) message.QueueOffset { return 4 }}, "d")
+	})
+}
+
+func TestPopBoundsBytes(t *testing.T) {
+	withRig(t, func(r *rig) {
+		for range 3 {
+			r.put("T", 0, strings.Repeat("x", maxBytes*2/5))
+		}
+		if res := must(r.Pop(complete(Request{}))); len(res.Messages) != 2 || res.Rest != 1 {
+			r.t.Errorf("%d messages, rest %d", len(res.Messages), res.Rest)
+		}
+	})
+}
+
+func TestRetriesDoNotStarve(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.send("a b b b b b")
+		r.pop(Request{Max: 1, Invisible: time.Second}, "a")
+		r.pass(time.Second)
+		for _, want := range []string{"b", "b", "b", "a'", "b"} {
+			r.pop(Request{Max: 1}, want)
+		}
+	})
+}
+
+func TestRetryTopicsOfOtherForms(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.topics.Store("x_T", int32(1))
+		r.send("a")
+		r.put("x_T", 0, "b")
+		one, other := Request{Group: "G_x"}, Request{Topic: "x_T"} // both retry in %RETRY%G_x_T
+		r.pop(one, "a")
+		r.pop(other, "b")
+		r.put("%RETRY%G_x_T", 0, "pulled", propSentBack, "U")
+		r.pass(10 * time.Second)
+		r.pop(one, "a'")
+		r.pop(other, "b'")
+
+		r.topics.Store("%RETRY%G+T", int32(2))
+		r.put("%RETRY%G+T", 1, "c")
+		r.want(r.ack(r.pop(Request{QueueID: 1}, "c")...), nil)
+		r.pop(Request{QueueID: 1}, "")
+	})
+}
+
+func TestFailedPopTakesNothing(t *testing.T) {
+	for _, req := range []Request{{}, {Ordered: true}} {
+		withRig(t, func(r *rig) {
+			r.send("a")
+			r.store.left.Store(0)
+			_, err := r.Pop(complete(req))
+			r.want(err, gantry.ErrDiskFull)
+			r.store.left.Store(1)
+			r.want(r.ack(r.pop(req, "a")...), gantry.ErrDiskFull)
+		})
+	}
+}

@@ -1,0 +1,69 @@
+package pop
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/message"
+)
+
+func TestRedeliveryIsOnTime(t *testing.T) {
+	for _, timers := range []bool{true, false} {
+		for _, d := range []time.Duration{time.Second, 61 * time.Second} {
+			withRig(t, func(r *rig) {
+				r.send("a b c")
+				r.want(r.ack(r.pop(Request{Invisible: d}, "a b c")[1]), nil)
+				for _, want := range []string{"a' c'", "a'' c''"} {
+					r.save()
+					r.kill()
+					r.pass(d - time.Millisecond)
+					r.pop(Request{}, "")
+					r.save()
+					r.kill()
+					r.pass(time.Millisecond)
+					r.pop(Request{Invisible: d}, want)
+				}
+			}, func(o *gantry.Options) { o.Timers = timers })
+		}
+	}
+}
+
+func TestRedeliveryOutlastsAFullDisk(t *testing.T) {
+	for puts := range int64(4) {
+		withRig(t, func(r *rig) {
+			r.send("a b")
+			r.pop(Request{}, "a b")
+			r.store.left.Store(puts)
+			r.pass(15 * time.Second)
+			r.store.left.Store(100)
+			r.pass(time.Second)
+			r.pop(Request{}, "a' b'")
+		})
+	}
+}
+
+func TestOddMessagesAreRedelivered(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.put("T", 0, "")
+		r.put("T", 0, "full", "k", strings.Repeat("v", message.MaxPropertiesSize-4))
+		r.put("T", 0, "timer", message.PropTimerDelaySec, "1")
+		r.pass(2 * time.Second)
+		r.pop(Request{}, " full timer")
+		r.pass(10 * time.Second)
+		r.pop(Request{}, "' full' timer'")
+	})
+}
+
+func TestLostMessageHoldsUpNothing(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.send("a")
+		r.pop(Request{}, "a")
+		r.want(r.store.RemoveTopic(r.t.Context(), "T"), nil)
+		r.pass(10 * time.Second)
+		if f := r.InFlight("G", "T", 0); f.Count != 0 {
+			r.t.Errorf("in flight: %+v", f)
+		}
+	})
+}

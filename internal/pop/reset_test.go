@@ -1,0 +1,38 @@
+package pop
+
+import (
+	"testing"
+	"time"
+)
+
+func TestResetSurvivesAKill(t *testing.T) {
+	for _, req := range []Request{{}, {Invisible: 61 * time.Second}, {Ordered: true}} {
+		withRig(t, func(r *rig) {
+			r.send("a b c")
+			old := r.pop(req, "a b c")
+			r.want(r.ack(old[0]), nil)
+			r.want(r.Reset("G", "T", 0, func() error { r.env.Offsets.AssignReset("G", "T", 0, 0); return nil }), nil)
+			r.want(r.env.Offsets.Save(), nil)
+			r.pass(time.Millisecond)
+			r.kill()
+			req.Max = 2
+			r.pop(req, "a b")
+			r.want(r.ack(old[1]), ErrStaleHandle)
+			r.kill()
+			r.pass(62 * time.Second)
+			r.pop(Request{Ordered: req.Ordered}, map[bool]string{false: "c a' b'", true: "a' b' c"}[req.Ordered])
+		})
+	}
+}
+
+func TestPopInTheMillisecondOfAResetIsNotLost(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.send("a")
+		r.pop(Request{}, "a")
+		r.want(r.Reset("G", "T", 0, func() error { r.env.Offsets.AssignReset("G", "T", 0, 0); return nil }), nil)
+		r.pop(Request{}, "a")
+		r.kill()
+		r.pass(11 * time.Second)
+		r.pop(Request{}, "a'")
+	})
+}

@@ -1,0 +1,33 @@
+package pop
+
+import (
+	"testing"
+)
+
+func TestSettleLeavesOnlyWhatIsOpen(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.send("straggler a a a")
+		r.pop(Request{Max: 1}, "straggler")
+		for range 3 {
+			r.want(r.ack(r.pop(Request{Max: 1}, "a")...), nil)
+		}
+		r.save()
+		if l := must(r.readLedger(r.t.Context())); len(l.checkPoints) != 1 {
+			r.t.Errorf("a start would read %d check points", len(l.checkPoints))
+		}
+	})
+}
+
+func TestIdleConsumersAreForgotten(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.send("a")
+		r.want(r.ack(r.pop(Request{}, "a")...), nil)
+		r.pop(Request{Group: "H"}, "a")
+		r.each(func(c *consumer) { c.used -= idleConsumer + 1 })
+		r.save()
+		if r.Pops("G", "T") || !r.Pops("H", "T") {
+			r.t.Errorf("left: %+v", r.Counts())
+		}
+		r.pop(Request{}, "")
+	})
+}

@@ -1,0 +1,94 @@
+package pop
+
+import (
+	"context"
+	"testing"
+	"time"
+)
+
+// await starts a pop that waits for 20 s. Its words or its error come on the channel.
+func (r *rig) await(ctx context.Context, req Request) <-chan string {
+	got := make(chan string, 1)
+	go func() {
+		var res Result
+		if err := r.Await(ctx, complete(req), Wait{For: 20 * time.Second, MaxInLine: 2, MaxInAll: 3}, func() (done, more bool) {
+			res = must(r.Pop(complete(req)))
+			return len(res.Messages) > 0, res.Rest > 0
+		}); err != nil {
+			got <- err.Error()
+			return
+		}
+		got <- words(res.Messages...)
+	}()
+	r.pass(0)
+	return got
+}
+
+const waits = "(waits)"
+
+func (r *rig) expect(pop <-chan string, want string) {
+	r.t.Helper()
+	r.pass(0)
+	got := waits
+	if len(pop) > 0 {
+		got = <-pop
+	}
+	if got != want {
+		r.t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestWhatWakesAPop(t *testing.T) {
+	for name, tc := range map[string]struct {
+		req  Request
+		then func(*rig, Handle)
+		want string
+	}{
+		"message":         {Request{}, func(r *rig, _ Handle) { r.send("b") }, "b"},
+		"in any queue":    {Request{QueueID: -1}, func(r *rig, _ Handle) { r.put("T", 1, "b") }, "b"},
+		"redelivery":      {Request{Filter: tagIs("a")}, func(r *rig, _ Handle) { r.pass(10 * time.Second) }, "a'"},
+		"room in flight":  {Request{MaxInFlight: 1}, func(r *rig, h Handle) { r.send("b c"); r.want(r.ack(h), nil) }, "b"},
+		"ordered ack":     {Request{Ordered: true}, func(r *rig, h Handle) { r.send("b c"); r.want(r.ack(h), nil) }, "b c"},
+		"ordered timeout": {Request{Ordered: true}, func(r *rig, _ Handle) { r.pass(10 * time.Second) }, "a'"},
+		"ordered change":  {Request{Ordered: true}, func(r *rig, h Handle) { r.change(h, 0) }, "a'"},
+		"deadline":        {Request{Invisible: time.Minute}, func(r *rig, _ Handle) { r.pass(20 * time.Second) }, ""},
+		"shutdown":        {Request{}, func(r *rig, _ Handle) { r.EndWaits() }, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withRig(t, func(r *rig) {
+				r.send("a")
+				h := r.pop(tc.req, "a")[0]
+				pop := r.await(r.t.Context(), tc.req)
+				r.expect(pop, waits)
+				tc.then(r, h)
+				r.expect(pop, tc.want)
+			})
+		})
+	}
+}
+
+func TestWaitingLines(t *testing.T) {
+	withRig(t, func(r *rig) {
+		ctx, cancel := context.WithCancel(r.t.Context())
+		defer cancel()
+		forA, forB := r.await(ctx, Request{Filter: tagIs("a")}), r.await(ctx, Request{Filter: tagIs("b")})
+		r.expect(r.await(ctx, Request{}), "too many pops are waiting: 2 of group G for topic T (popPollingSize)")
+		other := r.await(ctx, Request{Group: "H"})
+		r.expect(r.await(ctx, Request{Group: "I"}), "too many pops are waiting: 3 in this broker (maxPopPollingSize)")
+		r.send("b")
+		r.expect(forB, "b")
+		r.expect(other, "b")
+		cancel()
+		r.expect(forA, context.Canceled.Error())
+
+		r.send("c")
+		r.pop(Request{}, "c")
+		first, second := r.await(r.t.Context(), Request{Max: 1}), r.await(r.t.Context(), Request{Max: 1})
+		r.want(r.Reset("G", "T", 0, func() error { r.env.Offsets.Commit("G", "T", 0, 0); return nil }), nil)
+		r.expect(first, "b")
+		r.expect(second, "c")
+		if n := len(r.waiting.lines) + len(r.waiting.watched); n > 0 {
+			r.t.Errorf("%d entries are left", n)
+		}
+	})
+}
