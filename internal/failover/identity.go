@@ -32,7 +32,11 @@ type identity struct {
 func prefixOf(g remoting.ReplicaGroup) string { return g.ClusterName + "#" + g.BrokerName + "#" }
 
 func (i identity) format(g remoting.ReplicaGroup) []byte {
-	return []byte(strings.TrimSuffix(fmt.Sprintf("%s%d#%s", prefixOf(g), i.id, i.checkCode), "#"))
+	text := prefixOf(g) + strconv.FormatInt(i.id, 10)
+	if i.checkCode != "" {
+		text += "#" + i.checkCode
+	}
+	return []byte(text)
 }
 
 func parseIdentity(data []byte, g remoting.ReplicaGroup, application bool) (identity, error) {
