@@ -17,6 +17,7 @@ import (
 	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/failover"
 	"github.com/gantrymq/gantry/internal/membership"
 	"github.com/gantrymq/gantry/internal/metadata"
 	"github.com/gantrymq/gantry/internal/ops"
@@ -108,6 +109,7 @@ type Broker struct {
 	access  *access.Control // nil: off
 
 	replica    *replica.Node
+	agent      *failover.Agent                // nil without controllers
 	replicaCfg atomic.Pointer[replica.Config] // the part of cfg that it reads
 	peers      *remoting.Client               // for its requests
 	haPort     int
@@ -179,6 +181,9 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 	b.replica.Serve(ha)
 	rctx, cancel := context.WithTimeout(ctx, startRegisterTimeout)
 	defer cancel()
+	if b.agent != nil {
+		b.agent.AwaitFirstAnswer(rctx)
+	}
 	if err := b.registrar.registerAll(rctx); err != nil {
 		b.log.Warn("not registered with every name server yet", "err", err)
 	}
@@ -393,6 +398,9 @@ func (b *Broker) serve(listeners ...net.Listener) error {
 		b.registrar.loop, b.saveLoop, b.stats.loop,
 	} {
 		b.loops.Go(func() { loop(ctx) })
+	}
+	if b.agent != nil {
+		b.loops.Go(func() { b.agent.Run(ctx) })
 	}
 	if b.opts.Control == nil {
 		b.loops.Go(func() { b.access.Watch(ctx.Done()) })

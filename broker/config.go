@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"net/netip"
 	"reflect"
 	"strings"
@@ -143,6 +144,12 @@ type Config struct {
 	HAMaxSilence        time.Duration // haHousekeepingInterval
 	HAMaxLag            time.Duration // haMaxTimeSlaveNotCatchup
 
+	Controllers         []string      // controllerAddr
+	ControllerHeartbeat time.Duration // brokerHeartbeatInterval
+	ControllerTimeout   time.Duration // controllerHeartBeatTimeoutMills: a master that is silent for so long is replaced
+	ControllerPoll      time.Duration // syncBrokerMetadataPeriod
+	ElectionPriority    int32         // brokerElectionPriority: of equal logs, the smallest wins
+
 	// --- Taking over from RocketMQ 5 ---
 
 	// AcceptUnservedState starts on a directory that is otherwise refused with
@@ -175,6 +182,7 @@ func NewConfig() Config {
 
 		MinInSyncReplicas: 1, SlaveTimeout: 3 * time.Second, HATransferBatchSize: 32 << 10,
 		HAHeartbeat: 5 * time.Second, HAMaxSilence: 20 * time.Second, HAMaxLag: 5 * time.Second,
+		ControllerHeartbeat: time.Second, ControllerTimeout: 4 * time.Second, ControllerPoll: time.Second, ElectionPriority: math.MaxInt32,
 	}
 }
 
@@ -245,7 +253,7 @@ func (c *Config) Validate() error {
 	if ip, err := netip.ParseAddr(c.Advertise); err == nil && ip.IsUnspecified() {
 		return fmt.Errorf("brokerIP1=%s: clients cannot connect to it", c.Advertise)
 	}
-	return c.validateReplication()
+	return cmp.Or(c.validateReplication(), c.validateControllers())
 }
 
 // ParseAddresses splits "host:port;host:port".

@@ -102,7 +102,7 @@ func TestConfigProperties(t *testing.T) {
 			v = strconv.FormatInt((n+1)%5+1, 10)
 		} else if b, err := strconv.ParseBool(old); err == nil {
 			v = strconv.FormatBool(!b)
-		} else if name == "namesrvAddr" {
+		} else if name == "namesrvAddr" || name == "controllerAddr" {
 			v = "h:1"
 		} else if old == remoting.ModePull {
 			v = remoting.ModePop

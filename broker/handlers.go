@@ -125,6 +125,7 @@ func (b *Broker) handlers() *remoting.Mux {
 	handle(handler.WithHeader(b.exchangeHAInfo), remoting.ReqExchangeBrokerHAInfo)
 	handle(b.epochCache, remoting.ReqGetBrokerEpochCache)
 	handle(b.haStatus, remoting.ReqGetBrokerHAStatus)
+	handle(b.roleChanged, remoting.ReqNotifyBrokerRoleChanged)
 	return m
 }
 

@@ -74,6 +74,7 @@ func (g *replicaGroup) options(disk *memfs.FS, settings string) Options {
 	o := Options{Dir: "/store", Config: NewConfig(), FS: disk, Store: smallStore()}
 	o.Store.CommitLogFileSize, o.Store.MaxMessageSize = replicaFileSize, replicaFileSize*3/4
 	o.Config.ListenPort, o.Config.NameServers, o.Config.SlaveTimeout = 0, []string{g.names}, limit
+	o.Config.Controllers = o.Config.NameServers // never leads, so that a test can play the controller
 	for setting := range strings.FieldsSeq(settings) {
 		name, value, _ := strings.Cut(setting, "=")
 		if err := o.Set(name, value); err != nil {

@@ -22,6 +22,9 @@ func (b *Broker) takeRole(ctx context.Context) error {
 	if !cfg.mayFollow() {
 		return b.replica.StartMaster(ctx, b.inGroup)
 	}
+	if err := b.openAgent(); err != nil {
+		return err
+	}
 	b.ops.Reconcile()
 	return nil
 }

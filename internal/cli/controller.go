@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/gantrymq/gantry/broker"
 	"github.com/gantrymq/gantry/internal/controller"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
@@ -80,7 +81,26 @@ func (a *app) controllerSettings(o *serverOptions, f *serverFlags, src *settings
 	}
 	o.controller = c
 	c.Client.TLS = conns.clientTLS
-	return c.Validate()
+	addrs, err := c.Addresses()
+	if err != nil || o.broker == nil {
+		return err
+	}
+	if f.controller.given() {
+		a.askForTwoCopies(&o.broker.Config, src)
+	}
+	if len(o.broker.Config.Controllers) == 0 {
+		o.broker.Config.Controllers, o.soleController = addrs, c.Peers == ""
+	}
+	return nil
+}
+
+// askForTwoCopies sets the defaults of the broker in "serve --controller".
+func (a *app) askForTwoCopies(c *broker.Config, src *settings.Source) {
+	c.EnableControllerMode = true
+	if _, given := src.Take("minInSyncReplicas"); !given {
+		c.MinInSyncReplicas = 2
+		a.note("sends are refused until a second broker has joined, with enableControllerMode=true and controllerAddr; --set minInSyncReplicas=1 accepts one copy")
+	}
 }
 
 func (f *controllerFlags) given() bool { return f.on || f.listen != "" }
@@ -112,5 +132,8 @@ func (s *servers) startController(ctx context.Context, o *serverOptions) error {
 		return fmt.Errorf("%w: %w", errController, err)
 	}
 	s.controller.Store(c)
+	if o.soleController {
+		o.broker.Config.Controllers = withOwn(c.Addr(), nil)
+	}
 	return nil
 }

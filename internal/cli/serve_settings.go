@@ -37,6 +37,8 @@ type serverOptions struct {
 	conns       connectionOptions
 	access      *access.Control    // nil: off
 	credentials access.Credentials // of the process's own requests
+
+	soleController bool // the broker uses only the controller beside it, whose port may not be known yet
 }
 
 // addressFlags names the flags that set the addresses of these servers.

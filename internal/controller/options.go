@@ -48,10 +48,13 @@ type Options struct {
 // A peer is one controller of the group.
 type peer struct{ id, addr string }
 
-// Validate reports settings that are malformed or contradict each other.
-func (o Options) Validate() error {
-	_, err := o.complete()
-	return err
+// Addresses checks the options and returns the addresses of all controllers.
+func (o Options) Addresses() (addrs []string, err error) {
+	peers, err := o.complete()
+	for _, p := range peers {
+		addrs = append(addrs, cmp.Or(p.addr, o.Listen))
+	}
+	return addrs, err
 }
 
 // complete fills in the defaults and returns the group. Without Peers, its only

@@ -8,6 +8,8 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -61,10 +63,10 @@ const retryPause = 250 * time.Millisecond
 
 // An Agent talks to the controllers on behalf of one broker.
 type Agent struct {
-	opts      Options
-	wake      chan struct{}
-	assigned  chan struct{} // closed when the broker has its first role
-	firstRole sync.Once
+	opts         Options
+	wake         chan struct{}
+	answered     chan struct{} // closed by markAnswered
+	markAnswered func()
 	// beatsAs is the id in heartbeats. While it is 0 none are sent, so that the broker
 	// cannot be elected.
 	beatsAs atomic.Int64
@@ -85,7 +87,8 @@ type Agent struct {
 
 // New reads the broker's identity. It refuses the store of another group.
 func New(opts Options) (*Agent, error) {
-	a := &Agent{opts: opts, wake: make(chan struct{}, 1), assigned: make(chan struct{})}
+	a := &Agent{opts: opts, wake: make(chan struct{}, 1), answered: make(chan struct{})}
+	a.markAnswered = sync.OnceFunc(func() { close(a.answered) })
 	if err := a.loadIdentity(); err != nil {
 		return nil, err
 	}
@@ -95,8 +98,14 @@ func New(opts Options) (*Agent, error) {
 // Wake makes the agent ask for the broker's role at once.
 func (a *Agent) Wake() { base.Signal(a.wake) }
 
-// Assigned is closed when the broker has got its first role.
-func (a *Agent) Assigned() <-chan struct{} { return a.assigned }
+// AwaitFirstAnswer returns when the broker has its first role, a first try has failed,
+// or ctx ends.
+func (a *Agent) AwaitFirstAnswer(ctx context.Context) {
+	select {
+	case <-a.answered:
+	case <-ctx.Done():
+	}
+}
 
 // Run works until ctx ends. It then closes its connections, on which the controller
 // replaces a master.
@@ -115,6 +124,9 @@ func (a *Agent) Run(ctx context.Context) {
 			return
 		}
 		problems.note(err)
+		if err != nil || a.role.MasterBrokerID != 0 {
+			a.markAnswered()
+		}
 		pause, setChanged := a.opts.PollInterval, a.opts.Replica.SetChanged()
 		if err != nil {
 			pause, setChanged = min(pause, retryPause), nil
@@ -157,20 +169,28 @@ func (a *Agent) round(ctx context.Context) error {
 	return nil
 }
 
-// A problemLog logs a lasting problem once a minute, and its end.
+// A problemLog logs each lasting problem once a minute, and the end of all.
 type problemLog struct {
-	log  *slog.Logger
-	code int32     // of the problem logged last
-	at   time.Time // when it was logged; zero: all is well
+	log    *slog.Logger
+	logged []string // since the time below
+	since  time.Time
 }
 
 func (p *problemLog) note(err error) {
-	switch {
-	case err == nil && !p.at.IsZero():
-		p.log.Info("in step with the controller")
-		p.at = time.Time{}
-	case err != nil && (codeOf(err) != p.code || time.Since(p.at) > time.Minute):
+	const mostPerMinute = 8
+	if err == nil {
+		if len(p.logged) > 0 {
+			p.log.Info("in step with the controller")
+		}
+		p.logged = nil
+		return
+	}
+	if time.Since(p.since) > time.Minute {
+		p.logged, p.since = nil, time.Now()
+	}
+	// Further lines are details in no fixed order.
+	if problem, _, _ := strings.Cut(err.Error(), "\n"); len(p.logged) < mostPerMinute && !slices.Contains(p.logged, problem) {
 		p.log.Warn("not in step with the controller", "err", err)
-		p.code, p.at = codeOf(err), time.Now()
+		p.logged = append(p.logged, problem)
 	}
 }

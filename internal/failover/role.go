@@ -94,9 +94,8 @@ func (a *Agent) assume(ctx context.Context, v view) (err error) {
 	if err != nil {
 		return fmt.Errorf("take the role of epoch %d: %w", v.MasterEpoch, err)
 	}
-	if a.role = v.MasterInfo; v.MasterBrokerID != 0 {
-		a.firstRole.Do(func() { close(a.assigned) })
-	}
+	a.role = v.MasterInfo
+	a.opts.Log.Info("role changed", "id", id, "epoch", v.MasterEpoch, "isMaster", a.isMaster(v), "master", v.MasterAddress)
 	return nil
 }
 

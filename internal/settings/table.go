@@ -190,6 +190,11 @@ var table = map[Owner][]setting{
 
 		{"brokerRole", atStart, "BrokerRole", upperCase},
 		{"enableControllerMode", atStart, "EnableControllerMode", boolean},
+		{"controllerAddr", atStart, "Controllers", addresses},
+		{"brokerHeartbeatInterval", atStart, "ControllerHeartbeat", millis(1)},
+		{"controllerHeartBeatTimeoutMills", atStart, "ControllerTimeout", millis(1)},
+		{"syncBrokerMetadataPeriod", atStart, "ControllerPoll", millis(1)},
+		{"brokerElectionPriority", atStart, "ElectionPriority", number(math.MinInt32, maxInt)},
 		{"inSyncReplicas", live, "InSyncReplicas", number(0, maxInt)},
 		{"minInSyncReplicas", live, "MinInSyncReplicas", number(0, maxInt)},
 		{"allAckInSyncStateSet", atStart, "NoAllAckInSyncStateSet", negated},

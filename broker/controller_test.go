@@ -1,0 +1,89 @@
+package broker
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/gantrymq/gantry/internal/controller"
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// startController returns a new controller's address and the settings of a broker under it.
+func startController(t *testing.T) (addr, settings string) {
+	c, err := controller.Start(t.Context(), controller.Options{Dir: "/c", Listen: "127.0.0.1:0", FS: memfs.New()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = c.Close() })
+	addr = c.Addr().String()
+	return addr, asControlled + " minInSyncReplicas=2 controllerHeartBeatTimeoutMills=600000 haMaxTimeSlaveNotCatchup=600000 controllerAddr=" + addr
+}
+
+func (m *groupMember) awaitMastership() {
+	m.t.Helper()
+	m.until("the master's role", func() bool { return m.b.replica.Role().Master })
+}
+
+func (m *groupMember) sendTwoCopies(text string) {
+	m.t.Helper()
+	m.until("two brokers in sync", func() bool { _, err := m.b.replica.Admit(); return err == nil })
+	m.send("T", 0, text)
+}
+
+func TestFailOverUnderController(t *testing.T) {
+	g := newReplicaGroup(t)
+	_, settings := startController(t)
+	a := g.start(nil, settings)
+	a.awaitMastership()
+	a.createTopic("T", 1)
+	b := g.start(nil, settings)
+	a.sendTwoCopies("one")
+
+	g.start(a.snapshot(), settings).awaitLogged("remove its file brokerIdentity")
+	g.start(nil, settings+" brokerClusterName=Other").awaitLogged("belongs to cluster DefaultCluster")
+	if _, err := g.try(g.options(a.snapshot(), settings+" brokerName=other")); err == nil || !strings.Contains(err.Error(), "brokerIdentity") {
+		t.Errorf("the store of another group: %v", err)
+	}
+
+	disk := a.stop()
+	b.awaitMastership()
+	if b.sendCode("one copy") == remoting.CodeSuccess {
+		t.Error("confirmed without a second copy")
+	}
+	a = g.start(disk, settings)
+	b.sendTwoCopies("two")
+	b.awaitBodies("one", "two")
+	a.awaitLogOf(b)
+}
+
+func TestBrokersMoveToANewController(t *testing.T) {
+	g := newReplicaGroup(t)
+	_, settings := startController(t)
+	a := g.start(nil, settings)
+	a.awaitMastership()
+	a.createTopic("T", 1)
+	b := g.start(nil, settings)
+	a.sendTwoCopies("one")
+	diskB, diskA := b.stop(), a.stop()
+
+	addr, settings := startController(t)
+	b, a = g.start(diskB, settings), g.start(diskA, settings)
+	b.awaitLogged("name the master with electMaster")
+	elect := &remoting.ElectMasterRequest{ReplicaGroup: a.b.config().forAgent().Group, BrokerID: 1, DesignateElect: true}
+	a.until("the election", func() bool {
+		resp, err := a.b.peers.Invoke(t.Context(), addr, remoting.NewRequest(remoting.ReqElectMaster, elect))
+		return err == nil && (resp.Code == remoting.CodeSuccess || resp.Code == remoting.CodeMasterStillExist)
+	})
+	a.sendTwoCopies("two")
+	a.awaitBodies("one", "two")
+}
+
+func TestControllerSettingsAreChecked(t *testing.T) {
+	g := newReplicaGroup(t)
+	for setting, want := range map[string]string{"controllerAddr=": "needs the addresses", "brokerHeartbeatInterval=4000": "must be longer"} {
+		if _, err := g.try(g.options(nil, asControlled+" "+setting)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v", setting, err)
+		}
+	}
+}
