@@ -1,0 +1,12 @@
+// Package faults tests replicated brokers in the manner of Jepsen: real processes,
+// each with a network namespace and a disk of its own, suffer faults while clients
+// keep working. It needs Linux, root, unshare, nsenter, ip, tc and nft:
+//
+//	go test -tags interop -v -timeout 0 ./interop/faults -faults 5m
+//
+// The test binary starts itself again in new network, mount and process namespaces.
+// It changes nothing in those of the host, and no server outlives it.
+//
+// A seed fixes the mode of a cluster and the sequence of its faults, not their timing
+// against the servers. With -artifacts the logs of the servers are kept.
+package faults

@@ -1,0 +1,112 @@
+//go:build interop && linux
+
+package faults
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+var (
+	duration  = flag.Duration("faults", 0, "how long the tests take in all; 0 skips them")
+	firstSeed = flag.Uint64("faults.seed", 0, "the seed of the first cluster; 0 takes a random one")
+	clusters  = flag.Int("faults.clusters", 2, "how many clusters run at a time")
+
+	began = time.Now()
+)
+
+// binaryEnv tells the inner run where the program is.
+const binaryEnv = "GANTRY_FAULTS_BINARY"
+
+func TestMain(m *testing.M) {
+	flag.Parse()
+	var err error
+	switch {
+	case *duration == 0:
+		m.Run()
+	case os.Getenv(binaryEnv) == "":
+		err = runIsolated()
+	default:
+		if err = prepareNamespaces(); err == nil {
+			m.Run()
+		}
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}
+
+// runIsolated builds the program and runs the tests in new namespaces.
+func runIsolated() error {
+	dir, err := os.MkdirTemp("", "gantry-faults-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	binary := os.Getenv("GANTRY_INTEROP_BINARY")
+	if binary == "" {
+		binary = filepath.Join(dir, "gantry")
+		if out, err := exec.Command("go", "build", "-o", binary, "../../cmd/gantry").CombinedOutput(); err != nil {
+			return fmt.Errorf("build gantry: %w\n%s", err, out)
+		}
+	}
+	cmd := exec.Command("unshare", append([]string{"--net", "--mount", "--pid", "--fork", "--kill-child"}, os.Args...)...)
+	cmd.Env = append(os.Environ(), binaryEnv+"="+binary, "TMPDIR="+dir)
+	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	return cmd.Run()
+}
+
+// prepareNamespaces checks that the process is isolated, and gives ip a private
+// directory for the names of network namespaces.
+func prepareNamespaces() error {
+	if addrs, err := net.InterfaceAddrs(); err != nil || len(addrs) > 0 || os.Getpid() != 1 {
+		return errors.Join(err, errors.New("not in new namespaces: unset "+binaryEnv))
+	}
+	return syscall.Mount("tmpfs", "/run", "tmpfs", 0, "")
+}
+
+func skipUnlessAsked(t *testing.T) {
+	if *duration == 0 {
+		t.Skip("needs -faults DURATION")
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// run runs a program that has to succeed.
+func run(t *testing.T, stdin string, argv ...string) {
+	t.Helper()
+	cmd := exec.Command(argv[0], argv[1:]...)
+	cmd.Stdin = strings.NewReader(stdin)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v\n%s%s", argv, err, stdin, out)
+	}
+}
+
+// patience bounds every wait. It is long enough for an overloaded machine.
+const patience = 2 * time.Minute
+
+// poll calls check until it returns nil or the time is over.
+func poll(limit time.Duration, check func() error) error {
+	for begin := time.Now(); ; time.Sleep(100 * time.Millisecond) {
+		if err := check(); err == nil || time.Since(begin) > limit {
+			return err
+		}
+	}
+}
