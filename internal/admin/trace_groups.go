@@ -163,7 +163,7 @@ func (a *Admin) stateByOffsets(ctx context.Context, p path, online []Consumers) 
 	case !ok:
 		return stateUnknown, "the broker did not tell", err
 	case offset >= max(at.ConsumerOffset, at.PullOffset):
-		return stateWaiting, fmt.Sprintf("number %d in its queue's line", offset-at.ConsumerOffset+1), nil
+		return stateWaiting, fmt.Sprintf("%d ahead of it in its queue", offset-at.ConsumerOffset), nil
 	case offset == at.ConsumerOffset:
 		return stateDelivered, "it is not acknowledged yet", nil
 	case offset > at.ConsumerOffset:

@@ -19,7 +19,7 @@ import (
 )
 
 // consoleTimeout bounds one request of the console to a server.
-const consoleTimeout = 10 * time.Second
+const consoleTimeout = 5 * time.Second
 
 // consoleOptions are what flags and settings say about the console.
 type consoleOptions struct {

@@ -58,7 +58,7 @@ func draw(f figure, samples []sample) chart {
 		return c
 	}
 	from, to := samples[0].at, samples[len(samples)-1].at
-	c.From, c.To = from.Format("15:04"), to.Format("15:04")
+	c.From, c.To = from.Format(time.TimeOnly), to.Format(time.TimeOnly)
 	c.Peak, _ = peak(f, samples)
 	c.Top = roundUp(c.Peak)
 	parts := slices.Collect(slices.Chunk(samples, (len(samples)+chartPoints-1)/chartPoints))
