@@ -1,0 +1,120 @@
+// Package browser tests the console of the gantry binary in headless Chromium. It is a
+// module of its own, so that chromedp is no dependency of Gantry.
+package browser
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/chromedp/chromedp"
+)
+
+const patience = 8 * time.Minute
+
+// A tab is a browser window on one console.
+type tab struct {
+	t    *testing.T
+	ctx  context.Context
+	base string
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func newTab(t *testing.T, base string) *tab {
+	program, err := exec.LookPath(cmp.Or(os.Getenv("GANTRY_BROWSER"), "chromium"))
+	check(t, err)
+	opts := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(program), chromedp.StartTimeout(patience),
+		chromedp.Flag("no-sandbox", os.Geteuid() == 0), chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"))
+	for _, flag := range []string{"disable-gpu", "disable-quic", "disable-background-networking", "disable-component-update", "disable-sync", "no-proxy-server"} {
+		opts = append(opts, chromedp.Flag(flag, true))
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	t.Cleanup(cancel)
+	ctx, cancel = chromedp.NewExecAllocator(ctx, opts...)
+	t.Cleanup(cancel)
+	ctx, cancel = chromedp.NewContext(ctx)
+	t.Cleanup(cancel)
+	check(t, chromedp.Do(ctx, chromedp.EmulateViewport(1280, 800)))
+	return &tab{t, ctx, base}
+}
+
+func run[T any](b *tab, action chromedp.Action[T]) T {
+	b.t.Helper()
+	result, err := chromedp.Run(b.ctx, action)
+	check(b.t, err)
+	return result
+}
+
+func (b *tab) load(action chromedp.Action[chromedp.Void]) *tab {
+	b.t.Helper()
+	_, err := chromedp.RunResponse(b.ctx, action)
+	check(b.t, err)
+	return b
+}
+
+func (b *tab) open(path string) *tab { return b.load(chromedp.Navigate(b.base + path)) }
+
+// follow clicks an element that leads to another page.
+func (b *tab) follow(element chromedp.CSS) *tab { return b.load(chromedp.Click(element)) }
+
+func (b *tab) tick(element chromedp.CSS) *tab {
+	run(b, chromedp.Click(element))
+	return b
+}
+
+func (b *tab) fill(name, text string) *tab {
+	run(b, chromedp.SetValue(chromedp.CSS("main [name="+name+"]"), text))
+	return b
+}
+
+func (b *tab) text() string {
+	return strings.Join(strings.Fields(run(b, chromedp.Evaluate[string]("document.body.innerText"))), " ")
+}
+
+// await loads a page until it has a text.
+func (b *tab) await(path, text string) *tab {
+	for poll := time.Tick(time.Second); !strings.Contains(b.open(path).text(), text); {
+		<-poll
+	}
+	return b
+}
+
+// faults is a script that lists what is wrong with a page.
+const faults = `[
+	document.documentElement.scrollWidth > innerWidth && "is wider than the window",
+	getComputedStyle(document.body).margin != "0px" && "has no style",
+	document.querySelector("script, main img") && "has a user's markup",
+	document.querySelector("[role=alert]")?.innerText,
+].filter(Boolean)`
+
+// see checks the page in a narrow and a wide window, and keeps screenshots.
+func (b *tab) see(name string, texts ...string) *tab {
+	b.t.Helper()
+	for _, text := range texts {
+		if shown := b.text(); !strings.Contains(shown, text) {
+			b.t.Fatalf("%s lacks %q: %s", name, text, shown)
+		}
+	}
+	for _, window := range []struct {
+		name  string
+		width int64
+	}{{"narrow", 375}, {"wide", 1280}} {
+		run(b, chromedp.EmulateViewport(window.width, 800))
+		if found := run(b, chromedp.Evaluate[[]string](faults)); len(found) > 0 {
+			b.t.Errorf("%s in a %s window: %q", name, window.name, found)
+		}
+		check(b.t, os.WriteFile(filepath.Join(b.t.ArtifactDir(), name+"-"+window.name+".png"), run(b, chromedp.FullScreenshot(100)), 0o600))
+	}
+	return b
+}
