@@ -16,6 +16,7 @@ final class Special {
     static void register(Map<String, Main.Scenario> m) {
         m.put("transaction", Special::transaction);
         m.put("request-reply", Special::requestReply);
+        m.put("trace", Trace::run);
     }
 
     /** Commit, rollback, unknown then commit on check, unknown then rollback on check. */
