@@ -57,9 +57,19 @@ type AllTopicConfigRequest struct {
 }
 
 func (h *AllTopicConfigRequest) fields(v *fieldVisitor) {
-	v.optI32("topicSeq", &h.TopicSeq, 0)
+	v.pageStart("topicSeq", &h.TopicSeq, h.MaxTopicNum)
 	v.optI32("maxTopicNum", &h.MaxTopicNum, 0)
 	v.optStr("dataVersion", &h.DataVersion)
+}
+
+// pageStart is the index of a page's first entry. With a page size it is written even
+// if it is 0: Java brokers fail without it.
+func (v *fieldVisitor) pageStart(name string, p *int32, size int32) {
+	if v.mode != fieldsRead && size != 0 {
+		v.i32(name, p)
+	} else {
+		v.optI32(name, p, 0)
+	}
 }
 
 // AllTopicConfigResponse answers 21. TotalTopicNum -1 is absent.
@@ -77,7 +87,7 @@ type AllGroupConfigRequest struct {
 }
 
 func (h *AllGroupConfigRequest) fields(v *fieldVisitor) {
-	v.optI32("groupSeq", &h.GroupSeq, 0)
+	v.pageStart("groupSeq", &h.GroupSeq, h.MaxGroupNum)
 	v.optI32("maxGroupNum", &h.MaxGroupNum, 0)
 	v.optStr("dataVersion", &h.DataVersion)
 }
