@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/timer"
 	"github.com/gantrymq/gantry/internal/trace"
 	"github.com/gantrymq/gantry/message"
 )
@@ -29,15 +30,16 @@ func storedStep(p path, m *message.Ext) Step {
 		Timestamp: m.StoreTimestamp, Event: "stored", Group: p.group, Topic: m.Topic, OffsetID: m.MsgID(),
 		Detail: fmt.Sprintf("on %s in %s, queue %d, offset %d", p.Name, m.Topic, m.QueueID, m.QueueOffset),
 	}
-	_, recalls := m.Properties.Get("TIMER_DEL_UNIQKEY")
+	_, recalls := m.Properties.Get(timer.PropCancels)
 	switch {
 	case m.Topic == message.HalfTopic:
 		s.Event, s.Detail = "prepared", "on "+p.Name+", hidden until its transaction commits"
 	case m.Topic == message.TimerTopic && recalls:
 		s.Event, s.Detail = "recalled", "on "+p.Name
 	case m.Topic == message.TimerTopic:
-		due, _ := m.Properties.Get("TIMER_OUT_MS")
-		s.Due, _ = strconv.ParseInt(due, 10, 64) // 0 if the record does not say
+		exact, _ := m.Properties.Get(message.PropTimerDeliverMS)
+		rounded, _ := m.Properties.Get("TIMER_OUT_MS")
+		s.Due, _ = strconv.ParseInt(cmp.Or(exact, rounded), 10, 64) // 0 if the record does not say
 		s.Event, s.Detail = "scheduled", "on "+p.Name+" with a timer"
 	case m.Topic == message.ScheduleTopic:
 		s.Event, s.Detail = "scheduled", fmt.Sprintf("on %s with delay level %d", p.Name, m.QueueID+1)
