@@ -10,14 +10,16 @@ import (
 )
 
 // inline chooses the requests that run on the goroutine that reads the connection:
-// offset commits and queries, which then keep the client's order, and sends that
-// wait for no sync or slave and create no topic.
+// offset commits and queries, which then keep the client's order, and acks and sends
+// that wait for no sync or slave and create no topic.
 func (b *Broker) inline(cmd *remoting.Command) bool {
 	switch cmd.Code {
 	case remoting.ReqUpdateConsumerOffset, remoting.ReqQueryConsumerOffset:
 		return true
+	case remoting.ReqAckMessage, remoting.ReqBatchAckMessage:
+		return !b.writesWait() && len(cmd.Body) <= maxInlineAcks
 	case remoting.ReqSendMessage, remoting.ReqSendMessageV2, remoting.ReqSendBatchMessage:
-		if b.store.Tuning().Flush != gantry.FlushAsync || b.config().waitsForSlaves() {
+		if b.writesWait() {
 			return false
 		}
 		topic := remoting.SendTopic(cmd)
@@ -29,6 +31,14 @@ func (b *Broker) inline(cmd *remoting.Command) bool {
 	default:
 		return false
 	}
+}
+
+// maxInlineAcks is the size of a batch ack, in bytes, that covers a pop of 32 queues.
+const maxInlineAcks = 8 << 10
+
+// writesWait reports whether a request that writes waits for a sync or a slave.
+func (b *Broker) writesWait() bool {
+	return b.store.Tuning().Flush != gantry.FlushAsync || b.config().waitsForSlaves()
 }
 
 // handlers is the table of all requests that this broker answers. Any other is

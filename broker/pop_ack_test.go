@@ -34,8 +34,7 @@ func TestAcksAndTheirBounds(t *testing.T) {
 			{}, batchAckOf(h, "no base64"), batchAckOf(h, "AAD/"), batchAckOf(h, "CQI="), // bits 16 to 23; bits 0, 3 and 9
 		}}))
 		for _, ms := range []int64{math.MinInt64, -1, pop.MaxInvisible.Milliseconds() + 1, math.MaxInt64} {
-			req := client.ChangeRequest("G", "T", h, 0)
-			req.SetHeader(&remoting.ChangeInvisibleTimeRequest{InvisibleTime: ms, AckMessageRequest: remoting.AckMessageRequest{ConsumerGroup: "G", Topic: "T", ExtraInfo: h.String(), Offset: 1}})
+			req := remoting.NewRequest(remoting.ReqChangeMessageInvisibleTime, &remoting.ChangeInvisibleTimeRequest{InvisibleTime: ms, AckMessageRequest: remoting.AckMessageRequest{ConsumerGroup: "G", Topic: "T", ExtraInfo: h.String(), Offset: 1}})
 			if err := r.settle(req); code(err) != remoting.CodeInvalidParameter {
 				t.Errorf("change to %d ms: %v", ms, err)
 			}

@@ -49,9 +49,14 @@ func (r benchReader) popAndAckBatch(int64) {
 
 func (r benchReader) popAndAckEach(int64) {
 	var wg sync.WaitGroup
-	for h := r.pop(); h.Offset < h.Start+32; h.Offset++ {
-		req := client.AckRequest(r.group, "T", h)
-		wg.Go(func() { r.call(req) })
+	first := r.pop()
+	for i := range message.QueueOffset(4) { // as a client with four threads
+		wg.Go(func() {
+			h := first
+			for h.Offset += i; h.Offset < h.Start+32; h.Offset += 4 {
+				r.call(client.AckRequest(r.group, "T", h))
+			}
+		})
 	}
 	wg.Wait()
 }

@@ -55,7 +55,7 @@ func (b *Broker) Pop(ctx context.Context, req PopRequest) (res pop.Result, err e
 	if err != nil {
 		return res, err
 	}
-	waitErr := b.pops.Await(ctx, r, b.popWait(req.Wait, false), func() (done, more bool) {
+	waitErr := b.pops.Await(ctx, r, b.popWait(req.Wait, req.MaxMessages <= 0), func() (done, more bool) {
 		res, err = b.popNow(ctx, r, req.FromEnd)
 		done = err != nil || len(res.Messages) > 0
 		return done, err != nil || done && res.Rest > 0

@@ -48,8 +48,9 @@ func (b *Broker) flushNotes(ctx context.Context) error {
 // offsets. From then on pops are served and messages are delivered again.
 func (b *Broker) StartPop(ctx context.Context) error {
 	found := b.env.Store.Recovery()
+	javaCrashed := found.ForeignWriter && !found.CleanStop && b.pops.LastNote().Count == 0 // and wrote the last note
 	before := b.env.Offsets.Changes()
-	if err := b.pops.Start(ctx, found.ForeignWriter && !found.CleanStop); err != nil {
+	if err := b.pops.Start(ctx, javaCrashed); err != nil {
 		return err
 	}
 	if b.env.Offsets.Changes() != before {

@@ -1,6 +1,12 @@
 package ops
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/gantrymq/gantry/internal/javajson"
+	"github.com/gantrymq/gantry/internal/metadata"
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
+)
 
 func TestDeletionTakesPopsAlong(t *testing.T) {
 	for name, tc := range map[string]struct {
@@ -36,4 +42,19 @@ func TestResetOfAGroupThatPops(t *testing.T) {
 	}
 	r.want(r.StartPop(t.Context()), nil)
 	r.popOne("G", "a")
+}
+
+// A Java broker with enableRetryTopicV2 leaves such a topic.
+func TestRetryTopicWithAPlusIsServed(t *testing.T) {
+	const file = `{"topicConfigTable":{"%RETRY%G+T":{"topicName":"%RETRY%G+T","readQueueNums":1,"writeQueueNums":1,"perm":6,"topicFilterType":"SINGLE_TAG"}}}`
+	r, fs := newPopRig(t), memfs.New()
+	r.want(javajson.Save(fs, "/topics.json", []byte(file)), nil)
+	topic := must(r.Topic("T"))
+	r.env.Topics = must(metadata.OpenTopics(fs, "/", metadata.Defaults{ClusterName: "c", BrokerName: "b"}, nil))
+	r.want(r.UpdateTopics(t.Context(), *topic), nil)
+	must(r.env.Store.Put(t.Context(), &request("%RETRY%G+T", "a").Message))
+	r.want(r.Ack(t.Context(), "G", "T", r.popRetry("G", "a")), nil)
+	r.want(r.DeleteTopic(t.Context(), "T"), nil)
+	_, err := r.Topic("%RETRY%G+T")
+	r.want(err, ErrNoTopic)
 }

@@ -92,8 +92,8 @@ type consumer struct {
 	alarmAt int64 // when redeliver is needed; 0: the alarm is not set
 	used    int64 // time of the last request
 	turn    uint32
-	// latest is the highest pop time so far. Pops after a reset get notBefore at
-	// least, so that no earlier ack joins their check points.
+	// latest is the highest pop time so far, 0 before the first message. Pops after a
+	// reset get notBefore at least, so that no earlier ack joins their check points.
 	latest, notBefore int64
 	counts            Counts
 }

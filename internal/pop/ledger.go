@@ -15,17 +15,33 @@ import (
 
 // ledger is what the disk says about the account, collected for Start.
 type ledger struct {
-	a           *Account
-	revive      map[reviveQueue]bool
-	checkPoints map[checkPointID]*storedCheckPoint
-	acked       map[popID][]message.QueueOffset
-	progress    map[place]progress
+	a        *Account
+	revive   map[reviveQueue]bool
+	pops     map[popID]*storedPop
+	progress map[place]progress
+	// keepDone keeps pops whose messages are all acknowledged. Otherwise they are
+	// dropped, so that a long history takes little memory.
+	keepDone bool
 }
 
-// checkPointID is equal in all records of one check point.
-type checkPointID struct {
-	popID
-	invisible int64
+// storedPop has the notes of one pop.
+type storedPop struct {
+	// checkPoints differ in their invisible time: a Java broker adds one when a
+	// redelivery fails.
+	checkPoints []*storedCheckPoint
+	acked       []message.QueueOffset
+	hasTimers   bool // a note is a pending timer, so it was read out of order
+}
+
+func (p *storedPop) isAcked(off message.QueueOffset) bool { return slices.Contains(p.acked, off) }
+
+func (p *storedPop) isDone() bool {
+	for _, k := range p.checkPoints {
+		if len(p.acked) < k.Count || slices.ContainsFunc(k.Distances, func(d message.QueueOffset) bool { return !p.isAcked(k.Start + d) }) {
+			return false
+		}
+	}
+	return len(p.checkPoints) > 0 && !p.hasTimers
 }
 
 type storedCheckPoint struct {
@@ -53,10 +69,10 @@ type progress struct {
 
 // readLedger reads the ordered pops, the notes that wait as timers, and those in the
 // revive queues that are not settled.
-func (a *Account) readLedger(ctx context.Context) (*ledger, error) {
+func (a *Account) readLedger(ctx context.Context, keepDone bool) (*ledger, error) {
 	l := &ledger{
-		a: a, revive: map[reviveQueue]bool{a.journal.own: true}, checkPoints: make(map[checkPointID]*storedCheckPoint),
-		acked: make(map[popID][]message.QueueOffset), progress: make(map[place]progress),
+		a: a, revive: map[reviveQueue]bool{a.journal.own: true}, keepDone: keepDone,
+		pops: make(map[popID]*storedPop), progress: make(map[place]progress),
 	}
 	l.readOrders()
 	// Timers come first: one that is delivered meanwhile is then found in its queue.
@@ -150,17 +166,32 @@ func (l *ledger) add(m *message.Ext, q reviveQueue, parked bool) {
 		l.damaged(fmt.Errorf("record at %d: %w", m.PhysicalOffset, err))
 		return
 	}
-	l.acked[n.popID] = append(l.acked[n.popID], n.AckedList...)
-	if id := (checkPointID{n.popID, n.Invisible}); n.tag == tagCheckPoint && l.checkPoints[id] == nil {
+	l.addProgress(n, m.PhysicalOffset)
+	if n.tag == tagProgress || n.tag == tagReset {
+		return
+	}
+	p := l.pops[n.popID]
+	if p == nil {
+		p = new(storedPop)
+		l.pops[n.popID] = p
+	}
+	p.acked, p.hasTimers = append(p.acked, n.AckedList...), p.hasTimers || parked
+	if n.tag == tagCheckPoint && !slices.ContainsFunc(p.checkPoints, func(k *storedCheckPoint) bool { return k.Invisible == n.Invisible }) {
 		k := &storedCheckPoint{note: n, written: m.BornTimestamp, revive: q, parked: parked, pin: m.QueueOffset}
 		if parked {
 			k.pin = l.a.firstUnsettled(q)
 		}
-		l.checkPoints[id] = k
+		p.checkPoints = append(p.checkPoints, k)
 	}
+	if !l.keepDone && p.isDone() {
+		delete(l.pops, n.popID)
+	}
+}
+
+func (l *ledger) addProgress(n *note, at message.PhysicalOffset) {
 	p := l.progress[n.place()]
 	if n.Next > 0 {
-		p.next, p.at = n.Next, m.PhysicalOffset
+		p.next, p.at = n.Next, at
 	}
 	if n.Order != nil && (p.order == nil || p.order.Written <= n.Order.Written) {
 		p.order = n.Order
@@ -171,6 +202,11 @@ func (l *ledger) add(m *message.Ext, q reviveQueue, parked bool) {
 	l.progress[n.place()] = p
 }
 
-func (l *ledger) isAcked(id popID, off message.QueueOffset) bool {
-	return slices.Contains(l.acked[id], off)
+// checkPoints returns all check points in an order.
+func (l *ledger) checkPoints(order func(a, b *storedCheckPoint) int) (all []*storedCheckPoint) {
+	for _, p := range l.pops {
+		all = append(all, p.checkPoints...)
+	}
+	slices.SortFunc(all, order)
+	return all
 }

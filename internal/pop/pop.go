@@ -239,7 +239,7 @@ func (r *reading) pop(q *queue) error {
 }
 
 func (r *reading) peek(q *queue) error {
-	if r.req.Ordered && r.lastOrdered(q).blocks(r.req.Attempt, r.res.Time) {
+	if q.full = len(q.held) >= r.req.MaxInFlight; q.full || r.req.Ordered && r.lastOrdered(q).blocks(r.req.Attempt, r.res.Time) {
 		return nil
 	}
 	from, _ := r.committed(q)

@@ -23,7 +23,7 @@ func (a *Account) Start(ctx context.Context, javaCrashed bool) error {
 	for _, topic := range a.env.ReviveTopics() {
 		a.correctSettled(topic)
 	}
-	l, err := a.readLedger(ctx)
+	l, err := a.readLedger(ctx, javaCrashed)
 	if err != nil {
 		return fmt.Errorf("read the account of popped messages: %w", err)
 	}
@@ -31,7 +31,7 @@ func (a *Account) Start(ctx context.Context, javaCrashed bool) error {
 	for at, p := range l.progress {
 		r.restoreProgress(at, p)
 	}
-	for _, k := range slices.SortedFunc(maps.Values(l.checkPoints), olderFirst) {
+	for _, k := range l.checkPoints(olderFirst) {
 		r.restoreCheckPoint(k)
 	}
 	if javaCrashed {
@@ -113,7 +113,7 @@ func (r restorer) restoreCheckPoint(s *storedCheckPoint) {
 	k.revive, k.parked, k.pin = s.revive, s.parked, s.pin
 	_, end := r.a.queueRange(q.topic, q.id)
 	for _, d := range k.distances {
-		if off := k.Start + d; off < end && !r.isAcked(k.popID, off) {
+		if off := k.Start + d; off < end && !r.pops[k.popID].isAcked(off) {
 			c.hold(k, off)
 		}
 	}
@@ -123,7 +123,7 @@ func (r restorer) restoreCheckPoint(s *storedCheckPoint) {
 // after it saved them. It stops at a gap, which may hold messages that were not popped.
 func (r restorer) followCheckPoints() {
 	byStart := func(a, b *storedCheckPoint) int { return cmp.Compare(a.Start, b.Start) }
-	for _, k := range slices.SortedFunc(maps.Values(r.checkPoints), byStart) {
+	for _, k := range r.checkPoints(byStart) {
 		if k.Count == 0 {
 			continue
 		}

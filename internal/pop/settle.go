@@ -64,7 +64,7 @@ func (c *consumer) unpin(k *checkPoint, end message.QueueOffset) {
 
 func (c *consumer) dropIdle() {
 	now := c.a.env.Now()
-	idle := len(c.open) == 0 && now-c.used > idleConsumer
+	idle := len(c.open) == 0 && (c.latest == 0 || now-c.used > idleConsumer)
 	for _, q := range c.queues {
 		if p := c.lastOrdered(q); p != nil && now-p.freeAt() > idleOrder {
 			c.setOrder(q, nil)

@@ -1,8 +1,6 @@
 package pop
 
-import (
-	"testing"
-)
+import "testing"
 
 func TestSettleLeavesOnlyWhatIsOpen(t *testing.T) {
 	withRig(t, func(r *rig) {
@@ -11,9 +9,12 @@ func TestSettleLeavesOnlyWhatIsOpen(t *testing.T) {
 		for range 3 {
 			r.want(r.ack(r.pop(Request{Max: 1}, "a")...), nil)
 		}
+		if l := must(r.readLedger(r.t.Context(), false)); len(l.pops) != 1 {
+			r.t.Errorf("a start would keep %d pops in memory", len(l.pops))
+		}
 		r.save()
-		if l := must(r.readLedger(r.t.Context())); len(l.checkPoints) != 1 {
-			r.t.Errorf("a start would read %d check points", len(l.checkPoints))
+		if l := must(r.readLedger(r.t.Context(), true)); len(l.pops) != 1 {
+			r.t.Errorf("a start would read %d check points", len(l.pops))
 		}
 	})
 }
