@@ -131,6 +131,7 @@ func (b *Broker) handlers() *remoting.Mux {
 	handle(handler.WithHeader(b.cloneOffsets), remoting.ReqCloneGroupOffset)
 	handle(b.clean, remoting.ReqCleanExpiredConsumeQueue, remoting.ReqCleanUnusedTopic, remoting.ReqDeleteExpiredCommitLog)
 	handle(handler.WithHeader(b.statsData), remoting.ReqViewBrokerStatsData)
+	handleInert(handle, b.log)
 	handle(b.runtimeInfo, remoting.ReqGetBrokerRuntimeInfo)
 	handle(handler.WithHeader(b.exchangeHAInfo), remoting.ReqExchangeBrokerHAInfo)
 	handle(b.epochCache, remoting.ReqGetBrokerEpochCache)

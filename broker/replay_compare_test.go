@@ -233,9 +233,7 @@ func (p *player) compareRecords(what string, want, got []byte) {
 // upstreamOnly are requests for what this broker does not do: it says so, by code
 // 3, where upstream does it or has other words.
 var upstreamOnly = map[int32]bool{
-	354: true, 513: true, 908: true, 1007: true,
-	2001: true, 2002: true, 2003: true, 2004: true, // cold data
-	5001: true, // timer engine
+	513: true, 1007: true,
 }
 
 func isSend(code int32) bool {
@@ -270,7 +268,7 @@ var differences = []difference{
 			c := q.ask.Code
 			return (c >= 50 && c <= 54 || c >= 3001 && c <= 3010) && got.code == remoting.CodeSystemError && want.become(got)
 		}},
-	{"not supported", "static topics, replication, cold data: answered with code 3",
+	{"not supported", "static topics, replication: answered with code 3",
 		func(_ *player, q *question, want, got *outcome) bool {
 			return upstreamOnly[q.ask.Code] && got.code == remoting.CodeRequestCodeNotSupported && want.become(got)
 		}},

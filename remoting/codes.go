@@ -153,6 +153,17 @@ const (
 	CodeGoAway                    int32 = 1500
 )
 
+// Request codes for features that only Java's store has.
+const (
+	ReqCheckRocksDBProgress   int32 = 354
+	ReqResetMasterFlushOffset int32 = 908
+	ReqUpdateColdDataConfig   int32 = 2001
+	ReqRemoveColdDataConfig   int32 = 2002
+	ReqGetColdDataInfo        int32 = 2003
+	ReqSetCommitLogReadMode   int32 = 2004
+	ReqSwitchTimerEngine      int32 = 5001
+)
+
 // Request codes of controllers.
 const (
 	ReqAlterSyncStateSet       int32 = 1001
@@ -296,7 +307,7 @@ var requestCodes = []CodeInfo{
 	{ReqGetTopicConfig, "GET_TOPIC_CONFIG", false},
 	{ReqGetSubscriptionGroupConfig, "GET_SUBSCRIPTIONGROUP_CONFIG", false},
 	{ReqUpdateAndGetGroupForbidden, "UPDATE_AND_GET_GROUP_FORBIDDEN", false},
-	{354, "CHECK_ROCKSDB_CQ_WRITE_PROGRESS", false},
+	{ReqCheckRocksDBProgress, "CHECK_ROCKSDB_CQ_WRITE_PROGRESS", false},
 	{ReqLitePullMessage, "LITE_PULL_MESSAGE", false},
 	{ReqRecallMessage, "RECALL_MESSAGE", false},
 	{ReqQueryAssignment, "QUERY_ASSIGNMENT", false},
@@ -306,7 +317,7 @@ var requestCodes = []CodeInfo{
 	{ReqBrokerHeartbeat, "BROKER_HEARTBEAT", false},
 	{ReqExchangeBrokerHAInfo, "EXCHANGE_BROKER_HA_INFO", false},
 	{ReqGetBrokerHAStatus, "GET_BROKER_HA_STATUS", false},
-	{908, "RESET_MASTER_FLUSH_OFFSET", false},
+	{ReqResetMasterFlushOffset, "RESET_MASTER_FLUSH_OFFSET", false},
 	{ReqAlterSyncStateSet, "CONTROLLER_ALTER_SYNC_STATE_SET", false},
 	{ReqElectMaster, "CONTROLLER_ELECT_MASTER", false},
 	{ReqRegisterReplica, "CONTROLLER_REGISTER_BROKER", false},
@@ -321,10 +332,10 @@ var requestCodes = []CodeInfo{
 	{ReqGetNextBrokerID, "CONTROLLER_GET_NEXT_BROKER_ID", false},
 	{ReqApplyBrokerID, "CONTROLLER_APPLY_BROKER_ID", false},
 	{ReqControllerRaft, "GANTRY_CONTROLLER_RAFT", false},
-	{2001, "UPDATE_COLD_DATA_FLOW_CTR_CONFIG", false},
-	{2002, "REMOVE_COLD_DATA_FLOW_CTR_CONFIG", false},
-	{2003, "GET_COLD_DATA_FLOW_CTR_INFO", false},
-	{2004, "SET_COMMITLOG_READ_MODE", false},
+	{ReqUpdateColdDataConfig, "UPDATE_COLD_DATA_FLOW_CTR_CONFIG", false},
+	{ReqRemoveColdDataConfig, "REMOVE_COLD_DATA_FLOW_CTR_CONFIG", false},
+	{ReqGetColdDataInfo, "GET_COLD_DATA_FLOW_CTR_INFO", false},
+	{ReqSetCommitLogReadMode, "SET_COMMITLOG_READ_MODE", false},
 	{3001, "AUTH_CREATE_USER", false},
 	{3002, "AUTH_UPDATE_USER", false},
 	{3003, "AUTH_DELETE_USER", false},
@@ -335,7 +346,7 @@ var requestCodes = []CodeInfo{
 	{3008, "AUTH_DELETE_ACL", false},
 	{3009, "AUTH_GET_ACL", false},
 	{3010, "AUTH_LIST_ACL", false},
-	{5001, "SWITCH_TIMER_ENGINE", false},
+	{ReqSwitchTimerEngine, "SWITCH_TIMER_ENGINE", false},
 	{ReqPopMessage, "POP_MESSAGE", false},
 	{ReqAckMessage, "ACK_MESSAGE", false},
 	{ReqPeekMessage, "PEEK_MESSAGE", false},

@@ -1,0 +1,22 @@
+package broker
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/gantrymq/gantry/remoting"
+)
+
+func TestInertRequestsAreChecked(t *testing.T) {
+	r := startRig(t)
+	r.ok(remoting.ReqUpdateColdDataConfig, nil, []byte("G=1\n"))
+	for _, bad := range []string{"G=2\nH=much\n", "G=-1\n", "a/b=1\n"} {
+		r.refused(remoting.CodeInvalidParameter, remoting.ReqUpdateColdDataConfig, nil, []byte(bad))
+	}
+	if got := string(r.ok(remoting.ReqGetColdDataInfo, nil, nil).Body); !strings.Contains(got, `"configTable":{"G":1}`) {
+		t.Errorf("after refused changes: %s", got)
+	}
+	r.refused(remoting.CodeInvalidParameter, remoting.ReqSetCommitLogReadMode, nil, nil)
+	r.refused(remoting.CodeInvalidParameter, remoting.ReqSwitchTimerEngine, nil, nil)
+	r.refused(remoting.CodeSystemError, remoting.ReqResetMasterFlushOffset, nil, nil)
+}
