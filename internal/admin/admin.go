@@ -62,9 +62,14 @@ func (a *Admin) NameServers() []string { return a.c.NameServers() }
 
 // Call sends one request; h and body may be nil. An answer other than success is an
 // error that wraps a *remoting.Error.
-func (a *Admin) Call(ctx context.Context, addr string, code int32, h remoting.Header, body []byte) (resp *remoting.Command, err error) {
+func (a *Admin) Call(ctx context.Context, addr string, code int32, h remoting.Header, body []byte) (*remoting.Command, error) {
 	req := remoting.NewRequest(code, h)
 	req.Body = body
+	return a.Invoke(ctx, addr, req)
+}
+
+// Invoke is Call for a request that is already built.
+func (a *Admin) Invoke(ctx context.Context, addr string, req *remoting.Command) (resp *remoting.Command, err error) {
 	if addr == AnyNameServer {
 		resp, err = a.c.InvokeNameServer(ctx, req)
 	} else {

@@ -36,6 +36,9 @@ func (a *Admin) PreviewReset(ctx context.Context, r Reset) ([]Move, error) {
 		return nil, err
 	}
 	brokers := slices.DeleteFunc(Leaders(brokersOf(route.BrokerDatas)), func(b Broker) bool { return r.Cluster != "" && b.Cluster != r.Cluster })
+	if len(brokers) == 0 {
+		return nil, NotFoundf("cluster %q does not have topic %q", r.Cluster, r.Topic)
+	}
 	moves, err := fromBrokers(brokers, func(b Broker) ([]Move, error) { return a.planReset(ctx, b, readQueueNums(route, b), r) })
 	if err == nil && len(moves) == 0 {
 		err = NotFoundf("group %q does not exist on the brokers of topic %q", r.Group, r.Topic)

@@ -73,6 +73,7 @@ var levels = []struct {
 	{"internal/console", 7, []string{"internal/admin"}},
 	{"namesrv", 7, nil},
 	{"broker", 7, nil},
+	{"internal/admin/admintest", 8, nil},
 	{"gantrytest", 8, nil},
 	{"internal/cli/admincmd", 8, nil},
 	{"internal/cli", 8, []string{"internal/cli/admincmd"}},

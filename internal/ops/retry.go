@@ -13,6 +13,25 @@ import (
 // IsRetryTopic reports whether topic holds the retries of a consumer group.
 func IsRetryTopic(topic string) bool { return strings.HasPrefix(topic, message.RetryPrefix) }
 
+// isPopRetryTopic reports whether a retry topic is named after an existing group and
+// topic, and not after a group alone. Administrators send dead letters there.
+func (b *Broker) isPopRetryTopic(topic string) bool {
+	name := strings.TrimPrefix(topic, message.RetryPrefix)
+	if _, isGroup := b.env.Groups.Get(name); isGroup {
+		return false
+	}
+	for i, c := range name {
+		if c != '_' && c != '+' {
+			continue
+		}
+		_, isGroup := b.env.Groups.Get(name[:i])
+		if _, isTopic := b.env.Topics.Get(name[i+1:]); isGroup && isTopic {
+			return true
+		}
+	}
+	return false
+}
+
 // SendBackRequest names a message that a consumer could not handle.
 type SendBackRequest struct {
 	Group string

@@ -84,7 +84,7 @@ func (b *Broker) Send(ctx context.Context, req *SendRequest) (SendResult, error)
 		splitBatchKeys(m)
 	}
 	isRetry := IsRetryTopic(m.Topic)
-	if isRetry {
+	if isRetry && !b.isPopRetryTopic(m.Topic) {
 		if err := b.retryOrDeadLetter(ctx, m, req.MaxRetries); err != nil {
 			return SendResult{}, err
 		}
