@@ -111,6 +111,16 @@ func (f flags) list(spec, usage string) *[]string {
 	})
 }
 
+// tags declares a flag for a tag expression.
+func (f flags) tags(spec string) *string {
+	return declare(f, spec, "tags", "", `only these tags, as "a || b"`, func(s string) (string, error) {
+		if strings.Trim(s, "| \t") == "" {
+			return "", errors.New("it names no tag")
+		}
+		return s, nil
+	})
+}
+
 // choice declares a flag for one of some words, in any letter case.
 func (f flags) choice(spec, usage string, words ...string) *string {
 	return declare(f, spec, strings.Join(words, "|"), "", usage, func(s string) (string, error) {
@@ -197,9 +207,3 @@ func (f flags) interval(initial time.Duration) *time.Duration {
 
 // ignored declares a flag that mqadmin's scripts may pass and that has no effect here.
 func (f flags) ignored(spec string) { f.text(spec, "accepted as in mqadmin; it has no effect") }
-
-// either requires exactly one of two flags.
-func (f flags) either(long, other string) {
-	f.cmd.MarkFlagsOneRequired(long, other)
-	f.cmd.MarkFlagsMutuallyExclusive(long, other)
-}

@@ -23,7 +23,7 @@ var readVerbs = []verb{
 
 // selection declares the flags by which both printing verbs choose messages.
 func (f flags) selection() func() admin.Filter {
-	period, tags := f.period("b,beginTimestamp", "e,endTimestamp"), f.text("s,subExpression", "only these tags, as \"a || b\"")
+	period, tags := f.period("b,beginTimestamp", "e,endTimestamp"), f.tags("s,subExpression")
 	f.charset("c,charsetName", "the encoding of bodies; --json gives any body exactly")
 	return func() admin.Filter {
 		filter := period()

@@ -50,7 +50,8 @@ var sections = []struct {
 	{"Consumer groups", slices.Concat(groupVerbs, progressVerbs, offsetVerbs)},
 	{"Clients", clientVerbs},
 	{"Messages", slices.Concat(queryVerbs, readVerbs, sendVerbs)},
-	{"Brokers", slices.Concat(brokerVerbs, exportVerbs)},
+	{"Brokers", slices.Concat(brokerVerbs, exportVerbs, tuningVerbs)},
+	{"Replicas and controllers", slices.Concat(replicaVerbs, controllerVerbs)},
 	{"Name servers", nameServerVerbs},
 	{"Trace", traceVerbs},
 }

@@ -78,7 +78,7 @@ func tail(f flags) action {
 	var (
 		last  = f.number("last", 10, "begin with so many stored messages")
 		from  = f.moment("from", "begin with the messages stored since this time")
-		tags  = f.text("tag", "only these tags, as \"a || b\"")
+		tags  = f.tags("tag")
 		count = f.offset("count", 0, "end after so many messages")
 	)
 	f.cmd.MarkFlagsMutuallyExclusive("last", "from")

@@ -1,0 +1,23 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestAdminExitCodes(t *testing.T) {
+	r := newServerBench(t).serve()
+	for line, code := range map[string]int{
+		"TopicList": exitOK,
+		"updateKvConfig -s S -k K -v V --verbose": exitOK,
+		"topicRoute -t Missing":                   exitFound,
+		"topicRoute":                              exitUsage,
+		"noSuchVerb":                              exitUsage,
+		"resendDeadLetters -g G":                  exitUsage,
+		"updateTopic -c DefaultCluster -t a/b":    exitFailed,
+	} {
+		if got := r.b.run(strings.Fields("admin " + line + " -n " + r.at.NameServer)...); got.code != code {
+			t.Errorf("%s: exit code %d, want %d\n%s", line, got.code, code, got.stderr)
+		}
+	}
+}

@@ -1,0 +1,94 @@
+package admincmd
+
+import (
+	"encoding/json"
+	"io"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/gantrymq/gantry/internal/admin/admintest"
+	"github.com/gantrymq/gantry/internal/client"
+)
+
+// A rig runs verbs against a cluster. In command lines and patterns, $A and $B stand
+// for the addresses of its brokers, and $DIR for a temporary directory.
+type rig struct {
+	*admintest.Cluster
+	t    testing.TB
+	dir  string
+	rows int // of the terminal
+}
+
+func newRig(t testing.TB, settings ...string) *rig {
+	r := &rig{Cluster: admintest.Start(t, settings...), t: t, dir: t.TempDir()}
+	t.Setenv("TMPDIR", r.dir)
+	t.Chdir(r.dir)
+	return r
+}
+
+func (r *rig) expand(s string) string {
+	return strings.NewReplacer("$A", r.A.Addr(), "$B", r.B.Addr(), "$DIR", r.dir).Replace(s)
+}
+
+func (r *rig) root(out io.Writer) *cobra.Command {
+	root, parent := &cobra.Command{Use: "gantry", SilenceErrors: true, SilenceUsage: true}, &cobra.Command{Use: "admin"}
+	root.AddCommand(parent)
+	Add(parent, Env{
+		Out: out, Note: r.t.Logf, Now: time.Now, JSON: root.PersistentFlags().Bool("json", false, ""),
+		ScreenRows: func() int { return r.rows },
+		Connect:    func() (*client.Client, error) { return r.Connect(), nil },
+		Exit:       func(err error) error { return err },
+	})
+	return root
+}
+
+func (r *rig) run(line string) (string, error) {
+	var out strings.Builder
+	root := r.root(&out)
+	root.SetArgs(Respell(root, strings.Fields("admin "+r.expand(line))))
+	err := root.ExecuteContext(r.t.Context())
+	return out.String(), err
+}
+
+// prints runs a verb that must succeed with output that matches. Runs of blanks count as one.
+func (r *rig) prints(line, pattern string) string {
+	r.t.Helper()
+	out, err := r.run(line)
+	if err != nil || !regexp.MustCompile(r.expand(pattern)).MatchString(regexp.MustCompile(` +`).ReplaceAllString(out, " ")) {
+		r.t.Errorf("%s: %v\n%s\nwant %s", line, err, out, pattern)
+	}
+	return out
+}
+
+// refuses runs a verb that must fail with an error that contains text.
+func (r *rig) refuses(line, text string) string {
+	r.t.Helper()
+	out, err := r.run(line)
+	if err == nil || !strings.Contains(err.Error(), text) {
+		r.t.Errorf("%s: %v, want an error with %q\n%s", line, err, text, out)
+	}
+	return out
+}
+
+// both is prints for the text and for the JSON of a verb.
+func (r *rig) both(line, text, object string) {
+	r.t.Helper()
+	r.prints(line, text)
+	for l := range strings.Lines(r.prints(line+" --json", object)) {
+		if !json.Valid([]byte(l)) || l[0] != '{' {
+			r.t.Errorf("%s --json: %q is no JSON object", line, l)
+		}
+	}
+}
+
+func (r *rig) fileHas(name, text string) {
+	r.t.Helper()
+	if data, err := os.ReadFile(name); err != nil || !strings.Contains(string(data), text) {
+		r.t.Errorf("%s: %v\n%s\nwant %s", name, err, data, text)
+	}
+}
