@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/ops"
+	"github.com/gantrymq/gantry/internal/pop"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/namesrv"
@@ -282,4 +284,13 @@ func (g *replicaGroup) controlledPair() (a, b *groupMember) {
 func (m *groupMember) set(name, value string) {
 	m.t.Helper()
 	m.must(m.b.UpdateSettings(m.t.Context(), remoting.Fields{{Name: name, Value: value}}))
+}
+
+func (m *groupMember) popOne(invisible time.Duration) pop.Message {
+	m.t.Helper()
+	res, err := m.b.ops.Pop(m.t.Context(), ops.PopRequest{Group: "CG", Topic: "T", QueueID: -1, MaxMessages: 1, Invisible: invisible, Wait: limit})
+	if err != nil || len(res.Messages) != 1 {
+		m.t.Fatalf("pop: %d messages, %v", len(res.Messages), err)
+	}
+	return res.Messages[0]
 }

@@ -1,13 +1,16 @@
 package broker
 
 import (
+	"errors"
 	"math/rand/v2"
 	"net"
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/internal/ops"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -54,8 +57,16 @@ func TestEveryKindOfWriteWaitsForTheSlave(t *testing.T) {
 	master := newReplicaGroup(t).start(nil, asSyncMaster+" slaveTimeout=20")
 	master.rawSlave(classicReport(0)) // never acknowledges
 	master.awaitSlaves(1)
-	for _, props := range [][]string{nil, {"DELAY", "1"}, {"TRAN_MSG", "true", "PGROUP", "PG"}} {
+	for _, props := range [][]string{{"TRAN_MSG", "true", "PGROUP", "PG"}, nil, {"DELAY", "1"}} {
 		master.refused(remoting.CodeFlushSlaveTimeout, remoting.ReqSendMessageV2, sendHeader("T", 0, props...), []byte("x"))
+	}
+	master.refused(remoting.CodeFlushSlaveTimeout, remoting.ReqEndTransaction, &remoting.EndTransactionRequest{ProducerGroup: "PG", CommitOrRollback: remoting.TransactionCommit}, nil)
+	if err := master.b.ops.Ack(t.Context(), "CG", "T", master.popOne(time.Hour).Handle); !errors.Is(err, ops.ErrSlaveTimeout) {
+		t.Errorf("ack: %v", err)
+	}
+	timer := master.call(remoting.ReqSendMessageV2, sendHeader("T", 0, "TIMER_DELAY_SEC", "3600"), []byte("x"))
+	if _, err := master.b.ops.Recall(t.Context(), ops.RecallRequest{Topic: "T", Handle: timer.Ext.Value("recallHandle")}); !errors.Is(err, ops.ErrSlaveTimeout) {
+		t.Errorf("recall: %v", err)
 	}
 	batch := sendHeader("T", 0)
 	batch.Batch = true

@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -67,7 +68,7 @@ func (b *Broker) Recall(ctx context.Context, req RecallRequest) (uniqKey string,
 	m.BornTimestamp, m.BornHost, m.StoreHost = b.env.Now(), req.BornHost, b.env.StoreHost
 	m.Properties = m.Properties.Set("BORN_TIMESTAMP", strconv.FormatInt(m.BornTimestamp, 10)).Set(message.PropProducerGroup, req.ProducerGroup)
 	_, err = b.put(ctx, m, Delay, 1)
-	if err = putError(err); errors.Is(err, ErrIllegalTimer) {
+	if err = cmp.Or(putError(err), unreplicated(err)); errors.Is(err, ErrIllegalTimer) {
 		return "", errRecallTime
 	}
 	return h.UniqKey, err

@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -303,14 +304,14 @@ func (b *Broker) EndTransaction(ctx context.Context, req EndRequest) (wasOver bo
 	if h == nil {
 		return true, nil
 	}
-	defer func() { t.release(h, err == nil) }()
+	defer func() { t.release(h, err == nil || unreplicated(err) != nil) }()
 	age := b.env.Now() - m.BornTimestamp
 	// A late commit is not refused, because no check would follow.
 	if limit, ok := immunity(m.Properties, b.env.Config().TransactionTimeout); ok && !h.late && !req.FromCheck && age > limit {
 		return false, errorf(ErrBeingChecked, "the transaction is being checked: its immunity of %d ms is over", limit)
 	}
 	if req.Commit {
-		if wasOver, err = t.commit(ctx, m, h); err != nil {
+		if wasOver, err = t.commit(ctx, m, h); err != nil && unreplicated(err) == nil {
 			return false, err
 		}
 	}
@@ -325,7 +326,7 @@ func (b *Broker) EndTransaction(ctx context.Context, req EndRequest) (wasOver bo
 	if !h.late || !wasOver {
 		t.count(h, req.Commit, age)
 	}
-	return wasOver, nil
+	return wasOver, err // a commit with too few copies has ended the transaction here
 }
 
 // load reads the half message that a request names and compares it with the request.
@@ -377,7 +378,7 @@ func (t *transactions) commit(ctx context.Context, m *message.Ext, h *half) (bef
 	c.PreparedTransactionOffset = h.physical
 	res, err := t.b.putAgain(ctx, c)
 	t.b.env.Observer.Sent(c.Topic, res.Count, res.Size, err == nil)
-	return false, putError(err)
+	return false, cmp.Or(putError(err), unreplicated(err))
 }
 
 // unwrap returns a half message with its real topic and queue. The properties are
