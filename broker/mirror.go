@@ -43,7 +43,19 @@ func (m *mirror) CopyConfig(ctx context.Context) error {
 	if m.topics = topics; b.topics.Changes() != changes {
 		b.registrar.update(ctx)
 	}
-	return nil
+	return b.copyModes(ctx, m.master)
+}
+
+// copyModes takes over which groups pop and which pull.
+func (b *Broker) copyModes(ctx context.Context, from replica.Peer) error {
+	resp, err := from.Ask(ctx, remoting.ReqGetAllMessageRequestMode, nil, nil)
+	if err == nil {
+		return b.modes.Replace(resp.Body)
+	}
+	if replica.Answered(err, remoting.CodeRequestCodeNotSupported) { // RocketMQ 4
+		return nil
+	}
+	return err
 }
 
 // copyConfig takes over and saves the tables of another replica, and returns its topics.
@@ -97,6 +109,9 @@ func fetchProgress(ctx context.Context, from replica.Peer) (metadata.OffsetTable
 
 func (r *roles) ReclaimConfig(ctx context.Context, slave replica.Peer) error {
 	_, err := r.b.copyConfig(ctx, slave, metadata.OnlyMissing)
+	if first, end := r.b.store.Range(); err == nil && first == end {
+		return r.b.copyModes(ctx, slave)
+	}
 	return err
 }
 

@@ -1,7 +1,9 @@
 package broker
 
 import (
+	"bytes"
 	"testing"
+	"time"
 
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -13,6 +15,7 @@ func TestTopicsGroupsAndOffsetsComeAlong(t *testing.T) {
 	group.RetryMaxTimes = 3
 	master.must(master.b.ops.UpdateGroups(group))
 	master.must(master.b.ops.SetReadable("CG", "Wide", false))
+	master.must(master.b.modes.Replace([]byte(`{"messageRequestModeMap":{"T":{"CG":{"topic":"T","consumerGroup":"CG","mode":"POP"}}}}`)))
 	master.send("T", 0, "a")
 	master.commit("CG", "T", 0, 1)
 	slave.awaitOffset(1)
@@ -21,6 +24,7 @@ func TestTopicsGroupsAndOffsetsComeAlong(t *testing.T) {
 		g, hasGroup := slave.b.groups.Get("CG")
 		return hasTopic && topic.ReadQueueNums == 7 && hasGroup && g.RetryMaxTimes == 3 && !slave.b.ops.Readable("CG", "Wide")
 	})
+	slave.until("the consume mode", func() bool { return bytes.Contains(slave.b.modes.Encode(), []byte("POP")) })
 	master.commit("CG", "T", 0, 0)
 	slave.awaitOffset(0)
 }
@@ -48,5 +52,27 @@ func TestPromotedSlaveDeliversOnlyOutstandingDelayedMessages(t *testing.T) {
 	b.until("the second", func() bool { return len(b.bodies("T", 0, 0)) > 1 })
 	if got := b.bodies("T", 0, 0); got[1] != "second" {
 		t.Error(got)
+	}
+}
+
+func TestPromotedSlaveGoesOnWithTimersAndPops(t *testing.T) {
+	a, b := newReplicaGroup(t).controlledPair()
+	a.send("T", 0, "acked")
+	a.send("T", 0, "popped")
+	a.must(a.b.ops.Ack(t.Context(), "CG", "T", a.popOne(time.Hour).Handle))
+	held := a.popOne(time.Hour).Handle
+	b.awaitOffset(2)
+	a.send("T", 0, "timer", "TIMER_DELAY_MS", "300")
+	b.lead(2, 2)
+	a.follow(1, b)
+	a.awaitBodies("acked", "popped", "timer")
+	for _, want := range []string{"timer", "popped"} {
+		if got := records(t, b.popOne(time.Hour).Record)[0].Body; string(got) != want {
+			t.Fatalf("popped %q, want %q", got, want)
+		}
+		if want == "timer" {
+			_, err := b.b.ops.ChangeInvisible(t.Context(), "CG", "T", held, 0)
+			b.must(err)
+		}
 	}
 }
