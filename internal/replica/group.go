@@ -141,6 +141,7 @@ func (v *view) add(info remoting.ClusterInfo, cfg *Config, self string) (found b
 				continue
 			}
 			if v.cluster = append(v.cluster, addr); name == cfg.Name {
+				maps.DeleteFunc(v.Members, func(_ int64, a string) bool { return a == addr }) // its former id
 				v.Members[id], found = addr, true
 			}
 		}

@@ -40,12 +40,11 @@ func (n *Node) returnAsMaster(ctx context.Context) error {
 }
 
 // reclaim fetches from the other brokers of the group what they have beyond this log, and
-// the offsets of consumers. It reports whether all of them answered.
+// the offsets of consumers. It reports whether all slaves answered.
 func (n *Node) reclaim(ctx context.Context, self int64) (all bool, err error) {
 	cfg, v := n.env.Config(), n.group.lookup(ctx)
 	peers := n.env.others(maps.Values(v.Members))
 	answers := slices.Collect(askAll(ctx, peers, func(ctx context.Context, p Peer) (*profile, error) { return p.profile(ctx) }))
-	all = len(answers) == len(peers) && (len(peers) > 0 || v.fresh || len(cfg.NameServers) == 0)
 	for _, f := range answers {
 		if f.master && n.dialect == classic && !errors.Is(f.matches(cfg, n.env.Log.FileSize()), errStranger) {
 			return false, fmt.Errorf("%s at %s: %w", cfg.Name, f.Addr, errSecondMaster)
@@ -60,7 +59,17 @@ func (n *Node) reclaim(ctx context.Context, self int64) (all bool, err error) {
 			return false, fmt.Errorf("fetch what the slave at %s has (stop it to start without): %w", f.Addr, err)
 		}
 	}
-	return all, nil
+	return v.hasAllSlaves(answers) && (len(peers) > 0 || v.fresh || len(cfg.NameServers) == 0), nil
+}
+
+// hasAllSlaves leaves out the former master, which a promoted slave must not wait for.
+func (v view) hasAllSlaves(answers []*profile) bool {
+	for id, addr := range v.Members {
+		if id != 0 && !slices.ContainsFunc(answers, func(f *profile) bool { return f.Addr == addr }) {
+			return false
+		}
+	}
+	return true
 }
 
 func (n *Node) reclaimFrom(ctx context.Context, slave *profile, self int64) error {
