@@ -44,7 +44,7 @@ func (h *logHolder) runAs(role string) *logHolder {
 
 func newLogHolder(t *testing.T, k kind, names *server, set map[string]string) *logHolder {
 	c := brokerConfig{namesrv: names.namesrvs, dir: filepath.Join(t.TempDir(), "store"), set: map[string]string{
-		"mappedFileSizeCommitLog": strconv.Itoa(copiedFileSize), "maxMessageSize": "200000", "inSyncReplicas": "2", "totalReplicas": "2",
+		"mappedFileSizeCommitLog": strconv.Itoa(copiedFileSize), "maxMessageSize": "200000", "inSyncReplicas": "2",
 		"slaveReadEnable": "true", "registerNameServerPeriod": "10000", "haSendHeartbeatInterval": "1000",
 	}}
 	maps.Copy(c.set, set)
@@ -141,7 +141,7 @@ func TestReplicationMatrix(t *testing.T) {
 		pairs = append(pairs, [][2]kind{{java494, gantry}, {gantry, java540}, {java494, java494}, {java494, java540}, {java540, java494}, {java540, java540}}...)
 	}
 	for _, p := range pairs {
-		t.Run(fmt.Sprintf("master=%s,slave=%s", p[0], p[1]), func(t *testing.T) {
+		t.Run(fmt.Sprintf("%s to %s", p[0], p[1]), func(t *testing.T) {
 			t.Parallel()
 			names := newNamesrv(t, gantry)
 			names.start(t)
