@@ -29,8 +29,8 @@ var (
 // What their users read. grpc-message allows printable ASCII except "%".
 const (
 	portNotice = "This is the remoting port of a Gantry (RocketMQ) name server or broker. "
-	grpcNotice = portNotice + "It does not speak gRPC. Use a remoting client (Java: rocketmq-client, not rocketmq-client-java; " +
-		"Go: rocketmq-client-go/v2) with the address of the name server."
+	grpcNotice = portNotice + "It does not take this gRPC connection. Give the client the gRPC port of a broker, 8081 by default, " +
+		"with TLS if the broker requires it."
 	httpNotice = portNotice + "It does not speak HTTP. Connect with a RocketMQ client, mqadmin or the gantry command.\n"
 )
 
@@ -194,15 +194,15 @@ func serverTLS(own *tls.Config) *tls.Config {
 }
 
 // noticeCertificate is a self-signed certificate for servers without TLS.
-// RocketMQ's gRPC clients use TLS by default and accept any certificate. It only
-// carries the notice: no remoting request is served under it.
+// RocketMQ's gRPC clients use TLS by default and accept any certificate. No
+// remoting request is served under it.
 var noticeCertificate = sync.OnceValues(func() (tls.Certificate, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return tls.Certificate{}, err
 	}
 	template := &x509.Certificate{
-		Subject:   pkix.Name{CommonName: "Gantry remoting port, not gRPC or HTTP"},
+		Subject:   pkix.Name{CommonName: "Gantry remoting port"},
 		NotBefore: time.Now().AddDate(0, 0, -1),
 		NotAfter:  time.Now().AddDate(10, 0, 0),
 	}

@@ -27,6 +27,11 @@ type ServerOptions struct {
 	// TrustedProxies are the networks whose preambles are believed; a
 	// preamble from elsewhere closes the connection. nil: all.
 	TrustedProxies []netip.Prefix
+	// GRPC, if set, serves the connections that speak HTTP/2, after the PROXY
+	// preamble and the TLS handshake, and returns when it is done with one. They
+	// count against MaxConns; no other limit applies. Without TLS in Options they
+	// get a temporary self-signed certificate.
+	GRPC func(net.Conn)
 }
 
 type acceptOptions struct {
@@ -34,6 +39,7 @@ type acceptOptions struct {
 	tlsRequired bool
 	proxy       ProxyMode
 	trusted     []netip.Prefix
+	grpc        func(net.Conn)
 }
 
 // Validate reports options that contradict each other.
@@ -63,7 +69,7 @@ func NewServer(opts ServerOptions) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{ep: newEndpoint(opts.Options)}
-	s.ep.accept = acceptOptions{serverTLS(opts.TLS), opts.TLSRequired, opts.Proxy, opts.TrustedProxies}
+	s.ep.accept = acceptOptions{serverTLS(opts.TLS), opts.TLSRequired, opts.Proxy, opts.TrustedProxies, opts.GRPC}
 	s.mu.listeners = make(map[net.Listener]struct{})
 	return s, nil
 }
@@ -202,6 +208,9 @@ func (c *Conn) open() error {
 	}
 	c.handshake.Store(c.ep.clock.Load())
 	defer c.handshake.Store(0)
+	if a := &c.ep.accept; !a.tlsRequired && a.proxy != ProxyRequired && c.isForGRPC() {
+		return c.handOver()
+	}
 	if err := c.refuseHTTP(); err != nil {
 		return err
 	}
@@ -215,6 +224,9 @@ func (c *Conn) open() error {
 		if c.ep.accept.tlsRequired {
 			return frameErrorf("no TLS, which is required")
 		}
+		if c.isForGRPC() {
+			return c.handOver()
+		}
 		return nil
 	}
 	return c.openTLS()
@@ -227,7 +239,9 @@ func (c *Conn) openTLS() error {
 	if err := t.HandshakeContext(c.ctx); err != nil {
 		switch t.ConnectionState().NegotiatedProtocol { // a client that rejects the certificate
 		case "h2":
-			c.noteWrongPort(errGRPC)
+			if c.ep.accept.grpc == nil {
+				c.noteWrongPort(errGRPC)
+			}
 		case "http/1.1":
 			c.noteWrongPort(errHTTP)
 		}
@@ -238,6 +252,9 @@ func (c *Conn) openTLS() error {
 	c.mu.Unlock()
 	c.in.from(t)
 	c.active.Store(c.ep.clock.Load())
+	if t.ConnectionState().NegotiatedProtocol == "h2" && c.isForGRPC() {
+		return c.handOver()
+	}
 	if c.ep.opts.TLS == nil {
 		return cmp.Or(c.refuseHTTP(), errNoTLS)
 	}
