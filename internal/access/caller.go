@@ -113,6 +113,19 @@ func (c *Control) Login(name, password string, from netip.Addr) (Caller, error) 
 	})
 }
 
+// Refresh returns the caller with the rights that it has now, for a stream that
+// outlives its signature. A changed secret voids the earlier proof.
+func (c Caller) Refresh() (Caller, error) {
+	if c.control == nil {
+		return c, nil
+	}
+	cl := claim{from: c.from, optional: c.control.trustsNames()}
+	if c.who != nil {
+		cl.name, cl.proves = c.who.name, func(secret string) bool { return c.proven && secret == c.who.secret }
+	}
+	return c.control.authenticate(cl)
+}
+
 // Check returns a refusal for the first need that the caller has no permission for.
 func (c Caller) Check(needs ...Need) error {
 	if c.mayDoAll() {

@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
@@ -121,6 +122,11 @@ func IsReviveTopic(topic string) bool { return strings.HasPrefix(topic, RevivePr
 var systemTopics = []string{
 	TemplateTopic, message.ScheduleTopic, BenchmarkTopic, message.HalfTopic, TraceTopic, message.OpHalfTopic,
 	TransCheckMaxTimeTopic, SelfTestTopic, OffsetMovedTopic, CheckpointTopic, rocksDBHalfTopic, rocksDBOpHalfTopic,
+}
+
+// IsSystemTopic reports whether a topic is a system topic at every broker.
+func IsSystemTopic(name string) bool {
+	return slices.Contains(systemTopics, name) || strings.HasPrefix(name, message.SystemPrefix)
 }
 
 // RetryTopic is the topic of a group's retries.

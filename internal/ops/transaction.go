@@ -279,6 +279,7 @@ func immunitySeconds(p message.Properties) (s int64, ok bool) {
 // EndRequest commits or rolls back a transaction.
 type EndRequest struct {
 	ProducerGroup string
+	UniqKey       string // if set, the half message must have it
 	// At and QueueOffset name the half message or any copy of it.
 	At          message.PhysicalOffset
 	QueueOffset message.QueueOffset
@@ -341,6 +342,8 @@ func (t *transactions) load(req EndRequest) (*message.Ext, error) {
 		return nil, errorf(ErrNoMessage, "Find prepared transaction message failed: the message at %d is none", req.At)
 	case group != req.ProducerGroup:
 		return nil, errorf(ErrNoMessage, "The producer group wrong")
+	case req.UniqKey != "" && req.UniqKey != m.UniqKey():
+		return nil, errorf(ErrNoMessage, "the half message at %d has another id", req.At)
 	case m.QueueOffset != req.QueueOffset:
 		return nil, errorf(ErrNoMessage, "The transaction state table offset wrong")
 	}

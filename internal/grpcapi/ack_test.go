@@ -1,0 +1,48 @@
+package grpcapi
+
+import (
+	"testing"
+	"time"
+
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+
+	"github.com/gantrymq/gantry/internal/pop"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+func TestBadHandles(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig, c *testClient) {
+		r.topic("U", func(*remoting.TopicConfig) {})
+		otherGroup, otherTopic := c.in("H", "T"), c.in("G", "U")
+		c.send("m")
+		otherTopic.send("m")
+		began, own := time.Now(), c.expect("m/1").handle()
+		forge := func(change func(*pop.Handle)) string {
+			forged := must(parseReceipt(own, "G", "T"))
+			change(&forged.Handle)
+			return forged.format()
+		}
+		refused := func(name, h string) {
+			for _, code := range []pb.Code{c.ack(h), c.change(h, 0), c.giveUp(h)} {
+				equal(t, name, code, pb.Code_INVALID_RECEIPT_HANDLE)
+			}
+		}
+		refused("empty", "")
+		refused("nonsense", "nonsense")
+		refused("altered", "1"+own)
+		refused("other group", otherGroup.expect("m/1").handle())
+		refused("other topic", otherTopic.expect("m/1").handle())
+		refused("no such queue", forge(func(h *pop.Handle) { h.QueueID = 99 }))
+		refused("no such offset", forge(func(h *pop.Handle) { h.Start, h.Offset = 99, 99 }))
+		refused("no such pop", forge(func(h *pop.Handle) { h.PopTime -= 1000 }))
+		equal(t, "no entry", c.ack(), pb.Code_BAD_REQUEST)
+		time.Sleep(27 * time.Second)
+		again := c.expect("m/2").handle()
+		equal(t, "came again after", time.Since(began).Truncate(time.Second), 30*time.Second)
+		refused("old", own)
+		equal(t, "one good, one bad", c.ack(again, own), pb.Code_MULTIPLE_RESULTS)
+		equal(t, "twice", c.ack(again), pb.Code_OK)
+		time.Sleep(time.Minute)
+		c.expect(nothing)
+	})
+}

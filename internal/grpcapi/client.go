@@ -1,0 +1,226 @@
+package grpcapi
+
+import (
+	"context"
+	"maps"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+const (
+	// A client that makes no call for silenceLimit counts as gone. After its
+	// telemetry stream has ended, streamGrace is the time for the next call.
+	silenceLimit = 2 * time.Minute
+	streamGrace  = 15 * time.Second
+
+	sweepInterval = 5 * time.Second
+	maxTopics     = 1024 // that are remembered of a client
+)
+
+// A Client is a client id on one connection, so two processes with the same id do
+// not disturb each other. It takes the place of a remoting connection among the
+// members of a broker.
+type Client struct {
+	server *Server
+	conn   *connection
+	id     string
+	number uint64
+	since  time.Time
+	ctx    context.Context // ends when the client is gone
+	cancel context.CancelFunc
+
+	expires  atomic.Pointer[time.Time]
+	language atomic.Uint32 // a remoting.Language
+	leasing  atomic.Bool   // it has had a lease
+	asked    sync.Map      // channels for the answers to commands, by nonce
+
+	// announcing is held across Announce and Withdraw, and taken before mu.
+	announcing sync.Mutex
+	announced  remoting.Heartbeat
+
+	mu      sync.Mutex
+	roles   roles
+	streams []*telemetry // commands go to the last
+}
+
+// roles is what settings and calls have shown of a client.
+type roles struct {
+	publishes     map[string]bool // topics
+	group         string
+	push          bool
+	subscriptions map[string]remoting.Subscription // by topic
+}
+
+func noRoles() roles {
+	return roles{publishes: make(map[string]bool), subscriptions: make(map[string]remoting.Subscription)}
+}
+
+var lastClientNumber atomic.Uint64
+
+func newClient(s *Server, conn *connection, id, language string) *Client {
+	c := &Client{server: s, conn: conn, id: id, number: lastClientNumber.Add(1), roles: noRoles(), since: time.Now()}
+	c.ctx, c.cancel = context.WithCancel(context.Background())
+	if s.isStopping() {
+		c.cancel()
+	}
+	c.setLanguage(language)
+	return c
+}
+
+// ID is unique among the gRPC clients of the process.
+func (c *Client) ID() uint64 { return c.number }
+
+// RemoteAddr is the address of the client's connection.
+func (c *Client) RemoteAddr() netip.AddrPort { return c.conn.remote }
+
+// Context ends when the client is gone.
+func (c *Client) Context() context.Context { return c.ctx }
+
+// Close does nothing: other clients may share the connection, and the server
+// removes silent clients itself.
+func (c *Client) Close() error { return nil }
+
+// Language is the language of the client's library.
+func (c *Client) Language() remoting.Language { return remoting.Language(c.language.Load()) }
+
+func (c *Client) setLanguage(name string) {
+	l := remoting.ParseLanguage(name)
+	switch {
+	case name == pb.Language_GOLANG.String():
+		l = remoting.LanguageGo
+	case name == pb.Language_DOT_NET.String():
+		l = remoting.LanguageDotNet
+	case l == remoting.LanguageUnknown:
+		l = remoting.LanguageOther
+	}
+	c.language.Store(uint32(l))
+}
+
+func (c *Client) expireAfter(d time.Duration) { c.expires.Store(new(time.Now().Add(d))) }
+
+func (c *Client) isGone() bool { return c.ctx.Err() != nil || time.Now().After(*c.expires.Load()) }
+
+// end wakes the receives of c, takes it out of its groups and frees its messages.
+func (c *Client) end() {
+	c.conn.forget(c)
+	c.cancel()
+	_ = c.announce() // it only withdraws, which cannot fail
+	if c.leasing.Load() {
+		base.Signal(c.server.leases.wake)
+	}
+}
+
+// expireClients ends silent clients. One with a telemetry stream only leaves its
+// groups, because some clients take minutes to open a new stream.
+func (s *Server) expireClients() {
+	for _, c := range s.conns.clients() {
+		switch {
+		case !c.isGone():
+		case c.stream() == nil:
+			c.end()
+		default:
+			_ = c.announce() // it only withdraws
+		}
+	}
+}
+
+// stream returns the newest telemetry stream, or nil.
+func (c *Client) stream() *telemetry {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.streams) == 0 {
+		return nil
+	}
+	return c.streams[len(c.streams)-1]
+}
+
+// learn applies change to the roles of c, and announces c if it returns true.
+func (c *Client) learn(change func(*roles) bool) error {
+	c.mu.Lock()
+	changed := change(&c.roles)
+	c.mu.Unlock()
+	if !changed {
+		return nil
+	}
+	return c.announce()
+}
+
+// publish, join and subscribe report whether they have changed r.
+func (r *roles) publish(topic string) bool {
+	if r.publishes[topic] || len(r.publishes) >= maxTopics {
+		return false
+	}
+	r.publishes[topic] = true
+	return true
+}
+
+func (r *roles) join(group string, push bool) bool {
+	if r.group != group {
+		clear(r.subscriptions)
+	}
+	changed := r.group != group || r.push != push
+	r.group, r.push = group, push
+	return changed
+}
+
+func (r *roles) subscribe(sub remoting.Subscription) bool {
+	old, known := r.subscriptions[sub.Topic]
+	if old.SubString == sub.SubString && old.ExpressionType == sub.ExpressionType || !known && len(r.subscriptions) >= maxTopics {
+		return false
+	}
+	sub.SubVersion = max(time.Now().UnixMilli(), old.SubVersion+1)
+	r.subscriptions[sub.Topic] = sub
+	return true
+}
+
+// heartbeat describes c as a remoting client would describe itself. The producer
+// group of a topic has the topic's name. A producer is a member only while it has a
+// stream on which it can be asked about transactions.
+func (c *Client) heartbeat() remoting.Heartbeat {
+	hb := remoting.Heartbeat{ClientID: c.id}
+	if c.isGone() {
+		return hb
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.streams) > 0 {
+		for topic := range c.roles.publishes {
+			hb.Producers = append(hb.Producers, remoting.ProducerData{GroupName: topic})
+		}
+	}
+	if r := &c.roles; r.group != "" {
+		consumer := remoting.ConsumerData{GroupName: r.group, Model: remoting.Clustering, Subscriptions: slices.Collect(maps.Values(r.subscriptions))}
+		if r.push {
+			consumer.Type = remoting.ConsumePassively
+		}
+		hb.Consumers = append(hb.Consumers, consumer)
+	}
+	return hb
+}
+
+// announce tells the cluster which groups c is in and which it has left.
+func (c *Client) announce() error {
+	c.announcing.Lock()
+	defer c.announcing.Unlock()
+	now, left := c.heartbeat(), c.announced
+	c.announced = now
+	left.Producers = slices.DeleteFunc(slices.Clone(left.Producers), func(p remoting.ProducerData) bool { return slices.Contains(now.Producers, p) })
+	if len(left.Consumers) > 0 && len(now.Consumers) > 0 && left.Consumers[0].GroupName == now.Consumers[0].GroupName {
+		left.Consumers = nil
+	}
+	if len(left.Producers)+len(left.Consumers) > 0 {
+		c.server.opts.Cluster.Withdraw(c, &left)
+	}
+	if len(now.Producers)+len(now.Consumers) == 0 {
+		return nil
+	}
+	return c.server.opts.Cluster.Announce(c, &now)
+}

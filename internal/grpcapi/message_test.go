@@ -1,0 +1,67 @@
+package grpcapi
+
+import (
+	"bytes"
+	"compress/zlib"
+	"fmt"
+	"math"
+	"net/netip"
+	"testing"
+
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/gantrymq/gantry/message"
+)
+
+func TestFieldsComeBack(t *testing.T) {
+	withRig(t, func(t *testing.T, _ *rig, c *testClient) {
+		sent := c.message("\x1f\x8b", fifo, func(sys *pb.SystemProperties) {
+			sys.MessageId, sys.Tag, sys.Keys, sys.BornHost, sys.TraceContext = "id", new("t"), []string{"k1", "k2"}, "host", new("trace")
+			sys.BornTimestamp, sys.BodyEncoding, sys.MessageType = timestamp(1234), pb.Encoding_GZIP, pb.MessageType_FIFO
+		})
+		sent.UserProperties = map[string]string{"Größe": "消息"}
+		c.trySend(sent)
+		got := c.expect("\x1f\x8b/1").messages[0]
+		equal(t, "properties", fmt.Sprint(got.UserProperties), "map[Größe:消息 TRACE_CONTEXT:trace __SHARDINGKEY:a]")
+		sys := got.SystemProperties
+		sys.BodyDigest, sys.StoreTimestamp, sys.StoreHost, sys.ReceiptHandle, sys.QueueId, sys.QueueOffset, sys.DeliveryAttempt = nil, nil, "", nil, 0, nil, nil
+		if !proto.Equal(sys, sent.SystemProperties) {
+			t.Errorf("got %v, want %v", sys, sent.SystemProperties)
+		}
+	})
+}
+
+func TestMessageOfRemotingProducer(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig, c *testClient) {
+		var body bytes.Buffer
+		w := zlib.NewWriter(&body)
+		must(w.Write([]byte("hello")))
+		must(0, w.Close())
+		must(r.local.Send(t.Context(), &message.Message{
+			Topic: "T", Body: body.Bytes(), SysFlag: message.Compressed, BornTimestamp: math.MaxInt64, Properties: message.NewProperties("latin1", "\xe4"),
+		}))
+		got := c.expect("hello/1").messages[0]
+		equal(t, "digest", got.SystemProperties.BodyDigest.Checksum, "5D41402ABC4B2A76B9719D911017C592")
+		equal(t, "property", got.UserProperties["latin1"], "\uFFFD")
+		equal(t, "born time", got.SystemProperties.BornTimestamp.CheckValid(), nil)
+	})
+}
+
+// FuzzMessage checks that an accepted message keeps its labels, and that any stored
+// properties can be encoded.
+func FuzzMessage(f *testing.F) {
+	f.Add(must(proto.Marshal(new(testClient).message("m", fifo, half))))
+	f.Add([]byte("TAGS\x01\xff\x02"))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		must(proto.Marshal(fromStored(&message.Ext{Message: message.Message{Properties: message.Properties(data)}}, named("%DLQ%G"))))
+		var in pb.Message
+		if proto.Unmarshal(data, &in) != nil || checkMessage(&in, 100) != nil {
+			return
+		}
+		in.Topic = named("T")
+		out := fromStored(&message.Ext{Message: toStored(&in, netip.AddrPort{})}, in.Topic).SystemProperties
+		equal(t, "id", out.MessageId, in.SystemProperties.MessageId)
+		equal(t, "tag", out.GetTag(), in.SystemProperties.GetTag())
+	})
+}

@@ -1,0 +1,113 @@
+package grpcapi
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/gantrymq/gantry/remoting"
+)
+
+func TestReceiveWakesUp(t *testing.T) {
+	withRig(t, func(t *testing.T, _ *rig, c *testClient) {
+		for range 4 { // once for each queue
+			began := time.Now()
+			time.AfterFunc(time.Second, func() { c.trySend(c.message("m")) })
+			c.expect("m/1")
+			equal(t, "waited", time.Since(began).Round(100*time.Millisecond), time.Second)
+		}
+	})
+}
+
+func TestInvisibleTimeLimits(t *testing.T) {
+	withRig(t, func(t *testing.T, _ *rig, c *testClient) {
+		for d, want := range map[time.Duration]string{
+			-time.Second: "ILLEGAL_INVISIBLE_TIME", 10*time.Second - 1: "ILLEGAL_INVISIBLE_TIME", 10 * time.Second: nothing,
+			12 * time.Hour: nothing, 12*time.Hour + 1: "ILLEGAL_INVISIBLE_TIME",
+		} {
+			c.expect(want, func(req *pb.ReceiveMessageRequest) { req.InvisibleDuration = durationpb.New(d) })
+		}
+		c.send("m")
+		h := c.expect("m/1").handle()
+		equal(t, "negative", c.change(h, -1), pb.Code_ILLEGAL_INVISIBLE_TIME)
+		equal(t, "too long", c.change(h, 12*time.Hour+1), pb.Code_ILLEGAL_INVISIBLE_TIME)
+		equal(t, "longest", c.change(h, 12*time.Hour), pb.Code_OK)
+		time.Sleep(time.Minute)
+		c.expect(nothing)
+		equal(t, "zero", c.change(h, 0), pb.Code_OK)
+		c.expect("m/2")
+	})
+}
+
+func TestPollingTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, ms := range []struct{ asked, deadline, want time.Duration }{
+			{5000, 8000, 5000}, {0, 9000, 7500}, {30000, 33000, 20000}, {20000, 8000, 6500}, {1000, 4000, 1000}, {5000, 2000, 0}, {0, 1000, 0}, {-1, 9000, 0},
+		} {
+			ctx, cancel := context.WithTimeout(t.Context(), ms.deadline*time.Millisecond)
+			got, err := pollingTime(ctx, ms.asked*time.Millisecond)
+			cancel()
+			if got != ms.want*time.Millisecond || got == 0 && codeOf(err) != pb.Code_ILLEGAL_POLLING_TIME {
+				t.Errorf("%d: %v, %v", ms, got, err)
+			}
+		}
+	})
+}
+
+func filtered(kind pb.FilterType, expression string) func(*pb.ReceiveMessageRequest) {
+	return func(req *pb.ReceiveMessageRequest) {
+		req.FilterExpression = &pb.FilterExpression{Type: kind, Expression: expression}
+	}
+}
+
+func TestFilters(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig, c *testClient) {
+		for _, tag := range []string{"Aa", "BB"} { // their hashes are equal
+			c.send(tag, func(sys *pb.SystemProperties) { sys.Tag = &tag })
+		}
+		c.expect("ILLEGAL_FILTER_EXPRESSION", filtered(pb.FilterType_SQL, "a >"))
+		c.expect("BB/1", filtered(pb.FilterType_SQL, "TAGS = 'BB'"))
+		r.wrap = likeJava
+		r.restart().in("H", "T").expect("Aa/1", filtered(pb.FilterType_TAG, "Aa || c"))
+	})
+}
+
+func TestDeadLetterAfterLastAttempt(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig, c *testClient) {
+		for _, group := range []string{"G", "O"} {
+			r.group(group, func(g *remoting.GroupConfig) { g.RetryMaxTimes, g.ConsumeMessageOrderly = 1, group == "O" })
+		}
+		c.send("m")
+		for _, group := range []string{"G", "O"} {
+			for _, want := range []string{"m/1", "m/2", nothing, nothing} {
+				c.in(group, "T").expect(want)
+				time.Sleep(30 * time.Second)
+			}
+			dead := c.in(group, "%DLQ%"+group).receive()
+			if len(dead.messages) != 1 || dead.messages[0].SystemProperties.DeadLetterQueue.GetTopic() != "T" {
+				t.Errorf("dead letters of %s: %v", group, dead)
+			}
+		}
+	})
+}
+
+func TestOrderedGroup(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig, c *testClient) {
+		c = c.in("O", "T")
+		for _, body := range []string{"a0", "a1", "a2"} {
+			c.send(body, fifo)
+		}
+		h := c.expect("a0/1", single, push).handle()
+		c.work(2 * time.Minute)
+		c.expect(nothing)
+		equal(t, "dead letter", c.giveUp(h), pb.Code_OK)
+		equal(t, "ack", c.ack(c.expect("a1/1", single).handle()), pb.Code_OK)
+		c.expect("a2/1", push)
+		c.conn.Close()
+		r.dial("other").in("O", "T").expect("a2/2")
+	})
+}

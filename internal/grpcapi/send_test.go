@@ -1,0 +1,72 @@
+package grpcapi
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/gantrymq/gantry/remoting"
+)
+
+func TestDelayAndRecall(t *testing.T) {
+	withRig(t, func(t *testing.T, _ *rig, c *testClient) {
+		const limit = 72 * time.Hour
+		c.send("at the limit", after(limit))
+		beyond := c.message("beyond", after(limit+time.Millisecond))
+		equal(t, "beyond the limit", c.trySend(beyond).Status.Code, pb.Code_ILLEGAL_DELIVERY_TIME)
+		equal(t, "several", c.trySend(c.message("past", after(-time.Hour)), beyond, c.message("behind a failure")).Status.Code, pb.Code_MULTIPLE_RESULTS)
+		c.expect("past/1")
+
+		const delay = 4*time.Second + time.Microsecond
+		due := time.Now().Add(delay)
+		c.send("kept", after(delay))
+		equal(t, "recall", c.recall(c.send("recalled", after(delay)).RecallHandle), pb.Code_OK)
+		equal(t, "bad handle", c.recall("abc"), pb.Code_BAD_REQUEST)
+		c.expect("kept/1")
+		if late := time.Since(due); late < 0 || late > 100*time.Millisecond {
+			t.Errorf("%v late", late)
+		}
+		c.expect(nothing)
+	})
+}
+
+func TestTransactionEndsLate(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig, c *testClient) {
+		const commit = pb.TransactionResolution_COMMIT
+		recovery := func(sys *pb.SystemProperties) {
+			sys.OrphanedTransactionRecoveryDuration = durationpb.New(10 * time.Second)
+		}
+		a, b := c.send("a", half, recovery).TransactionId, c.send("b", half).TransactionId
+		equal(t, "no resolution", c.end(a, 0), pb.Code_OK)
+		equal(t, "no id", c.end("", commit), pb.Code_INVALID_TRANSACTION_ID)
+		equal(t, "other topic", c.in("G", "U").end(a, commit), pb.Code_INVALID_TRANSACTION_ID)
+		// After a crash another half message may lie at the place of a lost one.
+		name, lost, _ := parseTransactionID(a, "T")
+		lost.MessageID = "lost"
+		equal(t, "other message", c.end(formatTransactionID(name, lost), commit), pb.Code_INVALID_TRANSACTION_ID)
+		c.expect(nothing)
+		time.Sleep(time.Minute)
+		c = r.restart()
+		equal(t, "commit", c.end(a, commit), pb.Code_OK)
+		equal(t, "commit again", c.end(a, commit), pb.Code_OK)
+		equal(t, "rollback", c.end(b, pb.TransactionResolution_ROLLBACK), pb.Code_OK)
+		c.expect("a/1")
+		c.expect(nothing)
+	})
+}
+
+func TestQueueChoice(t *testing.T) {
+	// The values of Guava's Hashing.consistentHash(i, 100).
+	for i, want := range []int32{0, 55, 62, 8, 45, 59, 86, 97, 82, 59} {
+		equal(t, "bucket", jumpHash(uint64(i), 100), want)
+	}
+	writable := []remoting.QueueData{{BrokerName: "a", WriteQueueNums: 50}, {BrokerName: "b", WriteQueueNums: 50}}
+	equal(t, "the group with hash 1", fmt.Sprint(queueOfGroup("\x01", writable)), "b5")
+	var turns turns
+	for _, want := range []string{"b0", "a1", "b1", "a2"} {
+		equal(t, "in turn", fmt.Sprint(turns.next("T", writable)), want)
+	}
+}

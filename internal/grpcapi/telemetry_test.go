@@ -1,0 +1,39 @@
+package grpcapi
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/gantrymq/gantry/remoting"
+)
+
+func TestStreamWithoutSettings(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig, c *testClient) {
+		stream := must(c.Telemetry(c.ctx))
+		equal(t, "heartbeat", c.beat(), pb.Code_OK)
+		equal(t, "members", r.members("G"), "client")
+		time.Sleep(3 * time.Minute)
+		equal(t, "members after silence", r.members("G"), "")
+		c.send("m")
+		c.expect("m/1")
+		must(0, stream.Send(&pb.TelemetryCommand{Command: &pb.TelemetryCommand_Settings{Settings: new(pb.Settings)}}))
+		_, err := stream.Recv()
+		equal(t, "empty settings", status.Code(err), codes.InvalidArgument)
+	})
+}
+
+func TestChangedGroupReachesClient(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig, c *testClient) {
+		stream, _ := c.subscribe(pb.Language_JAVA)
+		c.beat()
+		synctest.Wait()
+		r.group("G", func(g *remoting.GroupConfig) { g.RetryMaxTimes = 2 })
+		c.beat()
+		equal(t, "attempts", must(stream.Recv()).GetSettings().BackoffPolicy.MaxAttempts, 3)
+	})
+}

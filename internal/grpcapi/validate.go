@@ -1,0 +1,92 @@
+package grpcapi
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+)
+
+// Limits of a message, those of RocketMQ's proxy.
+const (
+	maxProperties     = 128
+	maxPropertiesSize = 16 << 10
+	maxMessageGroup   = 64
+	maxRecoveryTime   = time.Hour
+)
+
+// checkMessage checks all of a message but its topic.
+func checkMessage(m *pb.Message, maxBodySize int) error {
+	switch {
+	case len(m.Body) == 0:
+		return refuse(pb.Code_MESSAGE_BODY_EMPTY, "message body cannot be empty")
+	case len(m.Body) > maxBodySize:
+		return refuse(pb.Code_MESSAGE_BODY_TOO_LARGE, "the body has %d bytes, at most %d (maxMessageSize)", len(m.Body), maxBodySize)
+	}
+	return cmp.Or(checkProperties(m), checkLabels(m.SystemProperties), checkTimes(m.SystemProperties))
+}
+
+func checkProperties(m *pb.Message) error {
+	if n := len(m.UserProperties); n > maxProperties {
+		return refuse(pb.Code_MESSAGE_PROPERTIES_TOO_LARGE, "%d user properties, at most %d", n, maxProperties)
+	}
+	size := len(m.SystemProperties.GetTag())
+	for _, key := range m.SystemProperties.GetKeys() {
+		size += len(key)
+	}
+	for name, value := range m.UserProperties {
+		switch size += len(name) + len(value); {
+		case reserved[name]:
+			return refuse(pb.Code_ILLEGAL_MESSAGE_PROPERTY_KEY, "property is used by system: %s", name)
+		case name == "" || hasControl(name) || hasControl(value):
+			return refuse(pb.Code_ILLEGAL_MESSAGE_PROPERTY_KEY, "the property %.100q has no name or contains a control character", name)
+		}
+	}
+	if size > maxPropertiesSize {
+		return refuse(pb.Code_MESSAGE_PROPERTIES_TOO_LARGE, "user properties, tag and keys have %d bytes, at most %d", size, maxPropertiesSize)
+	}
+	return nil
+}
+
+// checkLabels checks the texts that become properties. A control character in one
+// could end the property and begin another.
+func checkLabels(sys *pb.SystemProperties) error {
+	switch tag, group := sys.GetTag(), sys.GetMessageGroup(); {
+	case tag != "" && (isBadLabel(tag) || strings.Contains(tag, "|")):
+		return refuse(pb.Code_ILLEGAL_MESSAGE_TAG, "the tag %.100q is blank or contains '|' or a control character", tag)
+	case slices.ContainsFunc(sys.GetKeys(), func(key string) bool { return key != "" && isBadLabel(key) }):
+		return refuse(pb.Code_ILLEGAL_MESSAGE_KEY, "a key is blank or contains a control character")
+	case isBadLabel(sys.GetMessageId()):
+		return refuse(pb.Code_ILLEGAL_MESSAGE_ID, "the message id is empty or contains a control character")
+	case group != "" && isBadLabel(group):
+		return refuse(pb.Code_ILLEGAL_MESSAGE_GROUP, "the message group is blank or contains a control character")
+	case len(group) > maxMessageGroup:
+		return refuse(pb.Code_ILLEGAL_MESSAGE_GROUP, "the message group has %d bytes, at most %d", len(group), maxMessageGroup)
+	case hasControl(sys.GetBornHost()) || hasControl(sys.GetTraceContext()):
+		return refuse(pb.Code_BAD_REQUEST, "born host or trace context contains a control character")
+	case sys.GetLiteTopic() != "":
+		return refuse(pb.Code_UNSUPPORTED, "lite topics are not supported")
+	}
+	return nil
+}
+
+// checkTimes leaves the longest delay to the broker.
+func checkTimes(sys *pb.SystemProperties) error {
+	switch recovery, at := sys.GetOrphanedTransactionRecoveryDuration().AsDuration(), sys.GetDeliveryTimestamp(); {
+	case recovery < 0 || recovery > maxRecoveryTime:
+		return refuse(pb.Code_BAD_REQUEST, "the recovery time of the transaction is %v, not between 0 and %v", recovery, maxRecoveryTime)
+	case at == nil:
+	case !at.IsValid():
+		return refuse(pb.Code_ILLEGAL_DELIVERY_TIME, "the delivery time is not a valid timestamp")
+	case sys.MessageType == pb.MessageType_TRANSACTION:
+		return refuse(pb.Code_MESSAGE_PROPERTY_CONFLICT_WITH_TYPE, "a transactional message cannot have a delivery time")
+	}
+	return nil
+}
+
+func isBadLabel(s string) bool { return isBlank(s) || hasControl(s) }
+
+func hasControl(s string) bool { return strings.ContainsFunc(s, unicode.IsControl) }
