@@ -49,6 +49,9 @@ type Options struct {
 	// MetricsAddr is where the program serves Collector, host:port. The broker
 	// only shows it among its settings.
 	MetricsAddr string
+	// GRPCListen is the address of the gRPC port, host:port. It overrules
+	// Config.GRPCPort; port 0 takes any that is free.
+	GRPCListen string
 
 	// TLS serves TLS and plain connections on the same ports; TLSRequired
 	// closes plain ones.
@@ -117,6 +120,7 @@ type Broker struct {
 
 	ops        *ops.Broker // what the handlers call
 	server     *remoting.Server
+	grpc       grpcPart
 	registrar  *registrar
 	relays     base.Gate // clients that are asked on behalf of others
 	large      base.Gate // large bodies
@@ -179,6 +183,9 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 		return nil, errors.Join(err, b.closeReplica(ctx), b.store.Close())
 	}
 	b.replica.Serve(ha)
+	if err := b.serveGRPCPort(); err != nil {
+		return nil, errors.Join(err, b.Shutdown(ctx))
+	}
 	rctx, cancel := context.WithTimeout(ctx, startRegisterTimeout)
 	defer cancel()
 	if b.agent != nil {
@@ -383,8 +390,10 @@ func (b *Broker) serve(listeners ...net.Listener) error {
 	opts := b.serverOptions()
 	opts.Mux, opts.Observe = b.handlers(), b.metrics.observe
 	opts.Admit = b.access.Admit(b.store.MessageAt)
+	opts.GRPC = b.newGRPC()
 	server, err := remoting.NewServer(opts)
 	if err != nil {
+		b.stopGRPC(context.Background())
 		return err
 	}
 	b.server = server
@@ -406,16 +415,21 @@ func (b *Broker) serve(listeners ...net.Listener) error {
 		b.loops.Go(func() { b.access.Watch(ctx.Done()) })
 	}
 	for _, l := range listeners {
-		b.serving.Go(func() {
-			if err := server.Serve(l); err != nil {
-				select {
-				case b.failed <- err:
-				default:
-				}
-			}
-		})
+		b.serveInBackground(func() error { return server.Serve(l) })
 	}
 	return nil
+}
+
+// serveInBackground runs the loop of a listener and passes its error to Failed.
+func (b *Broker) serveInBackground(serve func() error) {
+	b.serving.Go(func() {
+		if err := serve(); err != nil {
+			select {
+			case b.failed <- err:
+			default:
+			}
+		}
+	})
 }
 
 // config returns the configuration in force. The caller must not change it.
@@ -477,6 +491,7 @@ func (b *Broker) closeParts(ctx context.Context) error {
 	if err := b.registrar.unregister(ctx); err != nil {
 		b.log.Info("name servers will notice by themselves", "err", err)
 	}
+	b.stopGRPC(ctx)
 	b.ops.StopHolding()
 	if err := b.server.Shutdown(ctx); err != nil {
 		b.log.Warn("connections closed before all was answered", "err", err)

@@ -46,6 +46,16 @@ type Config struct {
 	ListenPort  int
 	IdleTimeout time.Duration // serverChannelMaxIdleTimeSeconds
 
+	// --- gRPC ---
+
+	// GRPCPort (grpcServerPort) is a port on BindAddress for gRPC clients, which
+	// ListenPort serves too. 0 means 8081 if that is free and ListenPort is not 0;
+	// -1 switches gRPC off.
+	GRPCPort int
+	// GRPCAutoCreateTopic extends AutoCreateTopic to gRPC clients: asking for the
+	// route of a topic creates it.
+	GRPCAutoCreateTopic bool
+
 	// --- Name servers ---
 
 	NameServers     []string      // namesrvAddr: the addresses to register with

@@ -15,7 +15,7 @@ func (b *Broker) newRegistry() *membership.Registry {
 	return membership.New(membership.Options{
 		Notify: func(conn membership.Conn, group string) {
 			req := remoting.NewRequest(remoting.ReqNotifyConsumerIDsChanged, &remoting.ConsumerGroupRequest{ConsumerGroup: group})
-			_ = conn.(*remoting.Conn).InvokeOneway(req) // it fails when the connection has closed
+			_ = conn.(askable).InvokeOneway(req) // it fails when the connection has closed
 		},
 		NotifyEnabled: func(group string) bool {
 			g, ok := b.groups.Get(group)

@@ -70,7 +70,7 @@ func (b *Broker) relay(ctx context.Context, cmd *remoting.Command, group, client
 		return nil, remoting.Errorf(remoting.CodeSystemBusy, "%d clients are being asked already", maxRelays)
 	}
 	defer b.relays.Leave()
-	got, err := member.Conn.(*remoting.Conn).Invoke(ctx, req)
+	got, err := member.Conn.(askable).Invoke(ctx, req)
 	if remoting.IsTimeout(err) {
 		return nil, remoting.Errorf(remoting.CodeConsumeMsgTimeout, "consumer <%s> <%s> Timeout: %v", group, client, err)
 	}
@@ -122,7 +122,7 @@ func (b *Broker) consumerStatus(ctx context.Context, h *remoting.ConsumerStatusR
 
 // statusOf asks one client by 221 GET_CONSUMER_STATUS_FROM_CLIENT.
 func (b *Broker) statusOf(ctx context.Context, m membership.Member, h *remoting.ConsumerStatusRequest) (map[remoting.MessageQueue]int64, error) {
-	got, err := m.Conn.(*remoting.Conn).Invoke(ctx, remoting.NewRequest(remoting.ReqGetConsumerStatusFromClient,
+	got, err := m.Conn.(askable).Invoke(ctx, remoting.NewRequest(remoting.ReqGetConsumerStatusFromClient,
 		&remoting.ConsumerStatusRequest{Topic: h.Topic, Group: h.Group}))
 	if err == nil {
 		err = got.Err()
@@ -170,7 +170,7 @@ func (b *Broker) resetClients(h *remoting.ResetOffsetRequest, table map[remoting
 		if req.Body = remoting.EncodeBody(&body); m.Language == remoting.LanguageCPP {
 			req.Body = body.EncodeList()
 		}
-		if err := m.Conn.(*remoting.Conn).InvokeOneway(req); err != nil {
+		if err := m.Conn.(askable).InvokeOneway(req); err != nil {
 			b.log.Info("client does not get the reset of its offsets", "group", h.Group, "client", m.ID, "err", err)
 		}
 	}

@@ -63,7 +63,7 @@ func (b *Broker) pushReply(ctx context.Context, m *message.Message, h *remoting.
 	req.Body = m.Body
 	ctx, cancel := context.WithTimeout(ctx, pushReplyTimeout)
 	defer cancel()
-	resp, err := conn.(*remoting.Conn).Invoke(ctx, req)
+	resp, err := conn.(askable).Invoke(ctx, req)
 	if err != nil {
 		return err
 	}

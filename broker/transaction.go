@@ -51,7 +51,7 @@ func (b *Broker) findProducer(group string) func(ops.Check) error {
 	return func(check ops.Check) error {
 		body, res := check.Message, check.Half
 		// Any user can join a producer group, and the question contains the message.
-		if conn, ok := producer.Conn.(*remoting.Conn); ok {
+		if conn, ok := producer.Conn.(*remoting.Conn); ok { // a gRPC client checks that itself
 			if err := b.access.CheckClient(conn, access.Topic(access.TopicOf(&body), access.Pub)); err != nil {
 				return err
 			}
@@ -68,6 +68,6 @@ func (b *Broker) findProducer(group string) func(ops.Check) error {
 			MsgID: id, TransactionID: id, OffsetMsgID: res.MsgID(), BrokerName: b.config().BrokerName,
 		})
 		req.Body = rec
-		return producer.Conn.(*remoting.Conn).InvokeOneway(req)
+		return producer.Conn.(askable).InvokeOneway(req)
 	}
 }

@@ -36,8 +36,9 @@ type Options struct {
 
 // Pair is a running name server and a broker registered with it.
 type Pair struct {
-	NameServer string // host:port, what clients need
+	NameServer string // host:port, what remoting clients need
 	Addr       string // of the broker, host:port
+	GRPC       string // the endpoint for gRPC clients, host:port
 	Broker     *broker.Broker
 	Names      *namesrv.Server
 
@@ -83,7 +84,7 @@ func Start(tb testing.TB, opts ...Options) *Pair {
 	if err != nil {
 		tb.Fatalf("start a broker: %v", err)
 	}
-	p.Addr = p.Broker.Addr()
+	p.Addr, p.GRPC = p.Broker.Addr(), p.Broker.GRPCAddr()
 	return p
 }
 

@@ -48,6 +48,7 @@ type serverFlags struct {
 	controller controllerFlags
 
 	data, listen, namesrvListen, advertise, namesrv string
+	grpcListen                                      string
 	certificate, key, clientCA                      string
 	tlsRequired                                     bool
 	proxy                                           string
@@ -61,6 +62,7 @@ func (f *serverFlags) brokerFlags() {
 	fl := f.cmd.Flags()
 	fl.StringVar(&f.data, "data", defaultData, "the `directory` of the store, made if need be")
 	fl.StringVar(&f.listen, "listen", defaultListen, "the broker's `address`; two ports below it is the VIP channel")
+	fl.StringVar(&f.grpcListen, "grpc-listen", "", "the `address` for gRPC clients, or off (default: port 8081 on the host of --listen, if it is free)")
 	fl.StringVar(&f.advertise, "advertise", "", "the `host` that clients are told to connect to (default: that of --listen)")
 	f.client.addTLS(f.cmd, "connect to other servers by TLS")
 	_ = f.cmd.MarkFlagDirname("data") // the flag exists
@@ -350,6 +352,7 @@ type readyJSON struct {
 	NameServer string `json:"nameServer,omitempty"`
 	Broker     string `json:"broker,omitempty"`
 	Controller string `json:"controller,omitempty"`
+	GRPC       string `json:"grpc,omitempty"`
 	HTTP       string `json:"http,omitempty"`
 	Console    string `json:"console,omitempty"`
 	Data       string `json:"data,omitempty"`
@@ -379,6 +382,9 @@ func (a *app) printReady(s *servers, o *serverOptions) error {
 		open = append(open, !b.ListensOn().IsLoopback())
 		r.Broker, r.Data = b.Addr(), b.Store().Dir()
 		parts = append(parts, "broker "+r.Broker, "data "+r.Data)
+		if r.GRPC = b.GRPCAddr(); r.GRPC != "" && r.GRPC != r.Broker {
+			parts = append(parts, "gRPC "+r.GRPC)
+		}
 		flags = append(flags, "--advertise HOST")
 	}
 	if s.http != nil {

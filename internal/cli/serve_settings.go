@@ -186,7 +186,7 @@ func (f *serverFlags) addresses(o *serverOptions, src *settings.Source) error {
 		o.host = "127.0.0.1"
 		return nil
 	}
-	return f.brokerAddresses(o, src)
+	return cmp.Or(f.brokerAddresses(o, src), f.grpcAddress(o))
 }
 
 func (f *serverFlags) brokerAddresses(o *serverOptions, src *settings.Source) error {

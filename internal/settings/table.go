@@ -147,6 +147,8 @@ var table = map[Owner][]setting{
 		{"brokerIP1", atStart, "Advertise", text},
 		{"bindAddress", atStart, "BindAddress", text},
 		{"listenPort", atStart, "ListenPort", number(0, math.MaxUint16)},
+		{"grpcServerPort", atStart, "GRPCPort", number(-1, math.MaxUint16)},
+		{"grpcAutoCreateTopicEnable", live, "GRPCAutoCreateTopic", boolean},
 		{"serverChannelMaxIdleTimeSeconds", atStart, "IdleTimeout", duration(time.Second, 1, maxInt)},
 		{NameServers, atStart, "NameServers", addresses},
 		{"registerNameServerPeriod", live, "RegisterPeriod", millis(1)},

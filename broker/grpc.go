@@ -1,0 +1,112 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"path/filepath"
+	"strconv"
+
+	"github.com/gantrymq/gantry/internal/grpcapi"
+	"github.com/gantrymq/gantry/internal/ops"
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// defaultGRPCPort is that of RocketMQ's proxy.
+const defaultGRPCPort = 8081
+
+// An askable is a client that takes requests: a *remoting.Conn or a *grpcapi.Client.
+type askable interface {
+	Invoke(context.Context, *remoting.Command) (*remoting.Command, error)
+	InvokeOneway(*remoting.Command) error
+}
+
+// grpcPart is the gRPC server of a broker. The zero value means that gRPC is off.
+type grpcPart struct {
+	server *grpcapi.Server
+	addr   string
+}
+
+// GRPCAddr is the endpoint for gRPC clients, host:port, or "" if gRPC is off. It
+// equals Addr when the broker has no port for gRPC alone.
+func (b *Broker) GRPCAddr() string { return b.grpc.addr }
+
+func (b *Broker) servesGRPC() bool { return b.config().GRPCPort >= 0 || b.opts.GRPCListen != "" }
+
+// newGRPC makes the gRPC server and returns what serves the connections that the
+// remoting ports hand over, or nil.
+func (b *Broker) newGRPC() func(net.Conn) {
+	if !b.servesGRPC() {
+		return nil
+	}
+	local := &grpcapi.Local{
+		Name: b.config().BrokerName, Ops: b.ops, Members: b.clients,
+		Permission: func() int32 { return b.config().BrokerPermission },
+	}
+	b.grpc = grpcPart{addr: b.addr, server: grpcapi.New(grpcapi.Options{
+		Cluster: local, CreateTopic: b.createForGRPC, Access: b.access, Logger: b.log,
+		MaxBodySize: func() int { return b.store.Tuning().MaxMessageSize },
+	})}
+	return b.grpc.server.ServeConn
+}
+
+func (b *Broker) createForGRPC(ctx context.Context, topic string) error {
+	if !b.config().GRPCAutoCreateTopic {
+		return fmt.Errorf("%w: create it with \"gantry admin updateTopic -c %s -t %s\", or set grpcAutoCreateTopicEnable=true", ops.ErrNoTopic, b.config().ClusterName, topic)
+	}
+	return b.ops.CreateFromTemplate(ctx, topic)
+}
+
+// serveGRPCPort opens and serves the port for gRPC alone, if there is to be one.
+func (b *Broker) serveGRPCPort() error {
+	l, err := b.listenGRPC()
+	if l == nil {
+		return err
+	}
+	at, host := l.Addr().(*net.TCPAddr), b.config().Advertise
+	if !at.IP.IsUnspecified() && at.AddrPort().Addr().Unmap() != b.listens {
+		host = at.IP.String()
+	}
+	b.grpc.addr = net.JoinHostPort(host, strconv.Itoa(at.Port))
+	config := b.opts.TLS
+	if config == nil {
+		var dir string
+		if b.opts.FS == vfs.OS() {
+			dir = filepath.Join(b.opts.Dir, "grpc")
+		}
+		if config, err = grpcapi.SelfSigned(dir, b.log, host); err != nil {
+			return errors.Join(err, l.Close())
+		}
+	}
+	b.serveInBackground(func() error { return b.grpc.server.Serve(l, config, b.opts.TLSRequired) })
+	return nil
+}
+
+// listenGRPC returns nil if gRPC gets no port of its own. Only a port that was asked
+// for has to be free.
+func (b *Broker) listenGRPC() (net.Listener, error) {
+	cfg := b.config()
+	asked := cfg.GRPCPort > 0 || b.opts.GRPCListen != ""
+	// The default port would let clients pass by a load balancer that is required.
+	if !asked && (cfg.GRPCPort < 0 || cfg.ListenPort == 0 || b.opts.Proxy == remoting.ProxyRequired) {
+		return nil, nil
+	}
+	l, err := net.Listen("tcp", cmp.Or(b.opts.GRPCListen, net.JoinHostPort(cfg.BindAddress, strconv.Itoa(cmp.Or(cfg.GRPCPort, defaultGRPCPort)))))
+	switch {
+	case err == nil:
+		return l, nil
+	case asked:
+		return nil, fmt.Errorf("gRPC port (--grpc-listen, grpcServerPort): %v", err)
+	}
+	b.log.Info("the default gRPC port is not free; gRPC clients can use the broker's port", "endpoint", b.addr, "err", err)
+	return nil, nil
+}
+
+func (b *Broker) stopGRPC(ctx context.Context) {
+	if b.grpc.server != nil {
+		b.grpc.server.Shutdown(ctx)
+	}
+}

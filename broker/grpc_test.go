@@ -1,0 +1,140 @@
+package broker
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"net"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+	headers "google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/test/bufconn"
+
+	"github.com/gantrymq/gantry/internal/grpcapi"
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// startWithPorts starts a broker on free ports that stops with the test.
+func startWithPorts(t *testing.T, change func(*Options)) (*Broker, error) {
+	opts := Options{Dir: "/store", Config: NewConfig(), FS: memfs.New(), Store: smallStore()}
+	opts.Config.ListenPort, opts.Config.GRPCAutoCreateTopic = 0, true
+	change(&opts)
+	b, err := Start(t.Context(), opts)
+	if err == nil {
+		t.Cleanup(func() { stopBroker(t, b) })
+	}
+	return b, err
+}
+
+func dialGRPC(t *testing.T, addr string, secure bool, opts ...grpc.DialOption) (context.Context, pb.MessagingServiceClient) {
+	transport := insecure.NewCredentials()
+	if secure {
+		transport = credentials.NewTLS(&tls.Config{InsecureSkipVerify: true})
+	}
+	conn, err := grpc.NewClient("passthrough:///"+addr, append(opts, grpc.WithNoProxy(), grpc.WithTransportCredentials(transport))...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { conn.Close() })
+	return headers.AppendToOutgoingContext(t.Context(), "x-mq-client-id", "grpc-client"), pb.NewMessagingServiceClient(conn)
+}
+
+func TestGRPCPorts(t *testing.T) {
+	own, err := grpcapi.SelfSigned("", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, c := range map[string]struct {
+		change     func(*Options)
+		plain, tls pb.Code // 0: no answer
+	}{
+		"no port of its own": {func(*Options) {}, pb.Code_OK, pb.Code_OK},
+		"own port":           {func(o *Options) { o.GRPCListen = "127.0.0.1:0" }, pb.Code_OK, pb.Code_OK},
+		"TLS required":       {func(o *Options) { o.GRPCListen, o.TLS, o.TLSRequired = "127.0.0.1:0", own, true }, 0, pb.Code_OK},
+		"no new topics":      {func(o *Options) { o.Config.GRPCAutoCreateTopic = false }, pb.Code_TOPIC_NOT_FOUND, pb.Code_TOPIC_NOT_FOUND},
+		"off":                {func(o *Options) { o.Config.GRPCPort = -1 }, 0, 0},
+	} {
+		b, err := startWithPorts(t, c.change)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, addr := range strings.Fields(b.Addr() + " " + b.GRPCAddr()) {
+			for secure, want := range map[bool]pb.Code{false: c.plain, true: c.tls} {
+				ctx, service := dialGRPC(t, addr, secure)
+				if resp, err := service.QueryRoute(ctx, &pb.QueryRouteRequest{Topic: &pb.Resource{Name: "T"}}); resp.GetStatus().GetCode() != want {
+					t.Errorf("%s, %s, TLS %v: %v, %v; want %v", name, addr, secure, resp.GetStatus(), err, want)
+				}
+			}
+		}
+	}
+}
+
+func TestGRPCPortTaken(t *testing.T) {
+	taken, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer taken.Close()
+	if _, err := startWithPorts(t, func(o *Options) { o.Config.GRPCPort = taken.Addr().(*net.TCPAddr).Port }); err == nil || !strings.Contains(err.Error(), "grpcServerPort") {
+		t.Errorf("a port that was asked for: %v", err)
+	}
+	for range 2 { // at most one gets the default port
+		if err := startRig(t).b.serveGRPCPort(); err != nil {
+			t.Errorf("the default port: %v", err)
+		}
+	}
+}
+
+func TestGRPCClientIsListedAndAsked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startRig(t)
+		r.createTopic("T", 1)
+		l := bufconn.Listen(64 << 10)
+		r.b.serveInBackground(func() error { return r.b.server.Serve(l) })
+		ctx, service := dialGRPC(t, "memory", false, grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) { return l.Dial() }))
+		ok := func(resp interface{ GetStatus() *pb.Status }, err error) {
+			t.Helper()
+			if resp.GetStatus().GetCode() != pb.Code_OK {
+				t.Fatal(resp, err)
+			}
+		}
+		stream, err := service.Telemetry(ctx)
+		if err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		topic := &pb.Resource{Name: "T"}
+		ok(service.Heartbeat(ctx, &pb.HeartbeatRequest{Group: &pb.Resource{Name: "G"}}))
+		ok(service.SendMessage(ctx, &pb.SendMessageRequest{Messages: []*pb.Message{
+			{Topic: topic, Body: []byte("half"), SystemProperties: &pb.SystemProperties{MessageId: "id", MessageType: pb.MessageType_TRANSACTION}},
+		}}))
+		r.newPeer("other").heartbeat("G", "T") // notifies the members
+		for _, resp := range []*remoting.Command{
+			r.ok(remoting.ReqGetConsumerConnectionList, &remoting.ConsumerGroupRequest{ConsumerGroup: "G"}, nil), r.ok(remoting.ReqGetAllProducerInfo, nil, nil),
+		} {
+			if !bytes.Contains(resp.Body, []byte("grpc-client")) {
+				t.Errorf("not listed in %s", resp.Body)
+			}
+		}
+		r.ok(remoting.ReqGetConsumerRunningInfo, &remoting.RunningInfoRequest{ConsumerGroup: "G", ClientID: "grpc-client"}, nil)
+
+		check, err := stream.Recv()
+		ok(check, err)
+		ok(service.EndTransaction(ctx, &pb.EndTransactionRequest{
+			Topic: topic, TransactionId: check.GetRecoverOrphanedTransactionCommand().GetTransactionId(),
+			Resolution: pb.TransactionResolution_COMMIT, Source: pb.TransactionSource_SOURCE_SERVER_CHECK,
+		}))
+		r.dispatched()
+		if got := r.bodies("T", 0, 0); !slices.Equal(got, []string{"half"}) {
+			t.Errorf("committed: %q", got)
+		}
+	})
+}
