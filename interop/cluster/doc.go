@@ -1,7 +1,8 @@
 // Package cluster holds the tests in which genuine RocketMQ clients work with
 // the servers of this module, and genuine Java servers with them in one
 // cluster. They are behind the build tag interop and need, besides Go, a JDK
-// (11 or later), Maven, Node.js and npm; each fetches what it needs by exact
+// (11 or later), Maven, Node.js, npm and Python 3 with venv;
+// each fetches what it needs by exact
 // version once:
 //
 //	go test -tags interop -v -parallel 6 ./interop/cluster

@@ -47,17 +47,8 @@ func sendCPU(t *testing.T, k kind) (took time.Duration, rate int) {
 	const seconds = 8
 	p := newPair(t, k, brokerConfig{set: map[string]string{"mappedFileSizeCommitLog": "1073741824"}})
 	for _, s := range p.servers {
-		if k == gantry {
-			continue
-		}
-		for tests, users := range map[string]string{
-			"-XX:TieredStopAtLevel=1": "-XX:TieredStopAtLevel=4", "-XX:+UseSerialGC": "-XX:+UseG1GC", "-Xms128m": "-Xms2g", "-Xmx512m": "-Xmx2g",
-		} {
-			i := slices.Index(s.argv, tests)
-			if i < 0 {
-				t.Fatalf("no %s among %q", tests, s.argv)
-			}
-			s.argv[i] = users
+		if k != gantry {
+			s.asInProduction(t)
 		}
 	}
 	p.start(t)
@@ -94,4 +85,18 @@ func cpuOf(t *testing.T, pid int) time.Duration {
 		ticks += n
 	}
 	return time.Duration(ticks) * time.Second / 100
+}
+
+// asInProduction gives a JVM all its compilers, the collector of RocketMQ's start script, and 2 GiB.
+func (s *server) asInProduction(t *testing.T) {
+	t.Helper()
+	for tests, users := range map[string]string{
+		"-XX:TieredStopAtLevel=1": "-XX:TieredStopAtLevel=4", "-XX:+UseSerialGC": "-XX:+UseG1GC", "-Xms128m": "-Xms2g", "-Xmx512m": "-Xmx2g",
+	} {
+		i := slices.Index(s.argv, tests)
+		if i < 0 {
+			t.Fatalf("no %s among %q", tests, s.argv)
+		}
+		s.argv[i] = users
+	}
 }

@@ -1,0 +1,99 @@
+//go:build interop && linux
+
+package cluster
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/gantrymq/gantry/interop/artifacts"
+)
+
+var grpcWarmUp = flag.Duration("grpc-warm-up", 15*time.Second, "how long TestGRPCCPU lets the JVM compile under load")
+
+// TestGRPCCPU measures the CPU time of servers for a message of 1 KiB that the
+// official Go client sends, receives and acknowledges. The Java server is the proxy
+// with the broker inside, its cheapest form; it listens on all addresses.
+func TestGRPCCPU(t *testing.T) {
+	if !*figures {
+		t.Skip("measures; see -figures")
+	}
+	p, endpoint := startGRPCPair(t)
+	ours := grpcCPU(t, p, endpoint, time.Second)
+	p, endpoint = startJavaProxy(t)
+	ratio := float64(ours) / float64(grpcCPU(t, p, endpoint, *grpcWarmUp))
+	t.Logf("of the CPU of Java 5.4.0: %.2f", ratio)
+	if ratio > 1./5 {
+		t.Error("want a fifth at most")
+	}
+}
+
+func grpcCPU(t *testing.T, p *pair, endpoint string, warmUp time.Duration) time.Duration {
+	const window = 5 * time.Second
+	defer p.last().kill(t)
+	createGRPCScenarios(t, p.broker, "go", "1", "load")
+	topic, group := grpcNames("go", "load", "1")
+	await(t, time.Minute, "the route", func() (bool, error) {
+		names, err := routed(t, p.namesrv, topic)
+		return len(names) > 0, err
+	})
+	_, env := grpcProgram(t, "go")
+	var consumed atomic.Int64
+	log := logFile(t, "load", endpoint)
+	t.Cleanup(func() { logTail(t, "load", log) })
+	load, _, err := start("load", log, []string{grpcGoProgram(t, "load"), endpoint, topic, group}, env, func(line string) bool {
+		if n, err := strconv.ParseInt(line, 10, 64); err == nil {
+			consumed.Store(n)
+		}
+		return consumed.Load() > 0
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer load.kill()
+	if _, err := load.waitReady(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	time.Sleep(warmUp)
+	pid := p.last().p.cmd.Process.Pid
+	cpu, n := cpuOf(t, pid), consumed.Load()
+	time.Sleep(window)
+	if cpu, n = cpuOf(t, pid)-cpu, consumed.Load()-n; n == 0 {
+		t.Fatalf("%s: nothing was consumed", p.kind)
+	}
+	t.Logf("%s: %v of CPU a message, %.0f messages/s", p.kind, cpu/time.Duration(n), float64(n)/window.Seconds())
+	return cpu / time.Duration(n)
+}
+
+// startJavaProxy starts the genuine proxy with a broker inside, and our name server.
+func startJavaProxy(t *testing.T) (p *pair, endpoint string) {
+	lib, err := artifacts.Jars(t.Context(), "proxy", "proxy", java540.version())
+	if err != nil {
+		t.Fatal(err)
+	}
+	names := newNamesrv(t, gantry)
+	b := newBroker(t, java540, brokerConfig{namesrv: names.namesrvs})
+	endpoint = fmt.Sprint("127.0.0.1:", freePort(t))
+	config := filepath.Join(t.TempDir(), "proxy.json")
+	text := fmt.Sprintf(`{"rocketMQClusterName":%q,"namesrvAddr":%q,"localServeAddr":"127.0.0.1","grpcServerPort":%s,"remotingListenPort":%d}`,
+		defaultCluster, names.namesrvs[0], port(endpoint), freePort(t))
+	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	brokerConf := b.argv[len(b.argv)-1]
+	b.argv = append(b.argv[:slices.Index(b.argv, "-cp")+1], filepath.Join(lib, "*"), "org.apache.rocketmq.proxy.ProxyStartup",
+		"-pm", "local", "-n", names.namesrvs[0], "-bc", brokerConf, "-pc", config)
+	b.isReady = func(line string) bool { return strings.Contains(line, "startup successfully") }
+	b.asInProduction(t)
+	p = &pair{java540, names.namesrvs[0], b.broker, []*server{names, b}}
+	p.start(t)
+	return p, endpoint
+}

@@ -1,0 +1,154 @@
+//go:build interop
+
+package cluster
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/gantrymq/gantry/internal/golden"
+	"github.com/gantrymq/gantry/interop/artifacts"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+var grpcLanguages = []string{"java", "go", "node", "python"}
+
+func grpcProject(t *testing.T, language string) string {
+	t.Helper()
+	root, err := golden.Root()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return filepath.Join(root, "interop", "clients", "grpc", language)
+}
+
+// grpcInstall returns the directory in the cache that fill makes of these files.
+func grpcInstall(t *testing.T, language string, fill func(project, dir string) error, files ...string) string {
+	t.Helper()
+	project := grpcProject(t, language)
+	for i := range files {
+		files[i] = filepath.Join(project, files[i])
+	}
+	cache, cacheErr := artifacts.Cache()
+	hash, err := artifacts.Hash(files...)
+	dir := filepath.Join(cache, "grpc-"+language+"-"+hash)
+	if err = cmp.Or(cacheErr, err); err == nil {
+		err = artifacts.Made(dir, func(dir string) error { return fill(project, dir) })
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+// grpcGoProgram returns the path of interop, raw or load.
+func grpcGoProgram(t *testing.T, name string) string {
+	t.Helper()
+	return filepath.Join(grpcInstall(t, "go", func(project, dir string) error {
+		return artifacts.Run(t.Context(), project, "go", "build", "-buildvcs=false", "-o", dir, "./...")
+	}, "go.mod", "main.go", "raw/main.go", "load/main.go"), name)
+}
+
+// grpcProgram fetches the official client of a language and returns the command
+// line and the environment of its scenarios.
+func grpcProgram(t *testing.T, language string) (argv, env []string) {
+	t.Helper()
+	home := t.TempDir() // the clients write their logs below it
+	env = []string{"HOME=" + home, "user.home=" + home, "no_proxy=*"}
+	switch language {
+	case "java":
+		return append(jvm(home), "-cp", classPath(t, "grpc-java", "5.2.0", "11", "clients", "grpc", "java"), "interop.Main"), env
+	case "node":
+		dir := grpcInstall(t, language, func(project, dir string) error {
+			return cmp.Or(os.CopyFS(dir, os.DirFS(project)), artifacts.Run(t.Context(), dir, "npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund"))
+		}, "package-lock.json", "interop.js")
+		return []string{"node", filepath.Join(dir, "interop.js")}, env
+	case "python":
+		dir := grpcInstall(t, language, func(project, dir string) error {
+			return cmp.Or(artifacts.Run(t.Context(), "", "python3", "-m", "venv", dir),
+				artifacts.Run(t.Context(), project, filepath.Join(dir, "bin", "python"), "-m", "pip", "install", "-q", "-r", "requirements.txt"))
+		}, "requirements.txt")
+		return []string{filepath.Join(dir, "bin", "python"), filepath.Join(grpcProject(t, language), "interop.py")}, env
+	}
+	return []string{grpcGoProgram(t, "interop")}, env
+}
+
+// A grpcRun is a client program at work on some scenarios.
+type grpcRun struct {
+	p       *process
+	results map[string]string // "pass  note" or "fail  reason", by scenario; read after wait
+}
+
+var grpcResult = regexp.MustCompile(`^\w+\.(\w+) ((?:pass|fail).*)`)
+
+// startGRPCClient runs scenarios on the topics and groups of createGRPCScenarios.
+func startGRPCClient(t *testing.T, language, endpoint, suffix string, scenarios []string, env ...string) *grpcRun {
+	t.Helper()
+	argv, own := grpcProgram(t, language)
+	r := &grpcRun{results: make(map[string]string)}
+	log := filepath.Join(t.ArtifactDir(), language+"-"+suffix+".log")
+	var err error
+	r.p, _, err = start(language+" client", log, slices.Concat(argv, []string{endpoint, suffix}, scenarios), append(own, env...), func(line string) bool {
+		if m := grpcResult.FindStringSubmatch(line); m != nil {
+			r.results[m[1]] = m[2]
+		}
+		return false
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		r.p.kill()
+		logTail(t, r.p.name, log)
+	})
+	return r
+}
+
+func (r *grpcRun) wait(t *testing.T) map[string]string {
+	t.Helper()
+	new(command).wait(t, r.p)
+	return r.results
+}
+
+// grpcNames returns the topic and the group that the programs use for a scenario.
+func grpcNames(language, scenario, suffix string) (topic, group string) {
+	name := language + "_" + scenario + "_" + suffix
+	return "Q_" + name, "G_" + name
+}
+
+// createGRPCScenarios creates the topics and groups of scenarios at a broker.
+func createGRPCScenarios(t *testing.T, broker, language, suffix string, scenarios ...string) {
+	t.Helper()
+	for _, scenario := range scenarios {
+		topic, group := grpcNames(language, scenario, suffix)
+		config := remoting.NewGroupConfig(group)
+		kind := cmp.Or(map[string]string{"delay": "DELAY", "recall": "DELAY", "transaction": "TRANSACTION"}[scenario], "NORMAL")
+		if strings.HasPrefix(scenario, "fifo") {
+			kind, config.ConsumeMessageOrderly = "FIFO", true
+		}
+		if strings.HasSuffix(scenario, "dlq") {
+			config.RetryMaxTimes = 1
+		}
+		must(t, broker, remoting.ReqUpdateAndCreateTopic, &remoting.CreateTopicRequest{
+			Topic: topic, DefaultTopic: "TBW102", ReadQueueNums: 4, WriteQueueNums: 4, Perm: 6, TopicFilterType: "SINGLE_TAG", Attributes: "+message.type=" + kind,
+		}, nil)
+		must(t, broker, remoting.ReqUpdateAndCreateSubscriptionGroup, nil, remoting.EncodeBody(&config))
+	}
+}
+
+// startGRPCPair starts gantry serve and returns it with the address of its gRPC port.
+func startGRPCPair(t *testing.T) (p *pair, endpoint string) {
+	t.Helper()
+	endpoint = fmt.Sprint("127.0.0.1:", freePort(t))
+	p = newPair(t, gantry, brokerConfig{set: map[string]string{
+		"grpcServerPort": port(endpoint), "transactionTimeOut": "6000", "transactionCheckInterval": "4000",
+	}})
+	p.start(t)
+	return p, endpoint
+}
