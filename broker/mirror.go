@@ -14,7 +14,7 @@ import (
 
 // mirror implements replica.Mirror.
 type mirror struct {
-	*roles
+	b      *Broker
 	master replica.Peer
 	// The previous copies tell what the master has changed on purpose.
 	topics  map[string]remoting.TopicConfig
@@ -24,7 +24,7 @@ type mirror struct {
 }
 
 func (r *roles) Mirror(master replica.Peer) replica.Mirror {
-	return &mirror{roles: r, master: master, deleted: make(map[string]message.PhysicalOffset)}
+	return &mirror{b: r.b, master: master, deleted: make(map[string]message.PhysicalOffset)}
 }
 
 func (m *mirror) CopyConfig(ctx context.Context) error {
@@ -81,9 +81,6 @@ func (m *mirror) FetchProgress(ctx context.Context) (apply func(), err error) {
 			}
 		}
 		clear(m.deleted)
-		if m.cut.Swap(false) { // own offsets may stem from the other history
-			m.offsets = m.b.offsets.Table().OffsetTable
-		}
 		m.b.offsets.Mirror(offsets, m.offsets)
 		m.b.store.Replication().SetDelayOffsets(delays)
 		m.offsets = offsets
@@ -105,6 +102,17 @@ func fetchProgress(ctx context.Context, from replica.Peer) (metadata.OffsetTable
 		levels[int(level)] = message.QueueOffset(next)
 	}
 	return offsets.OffsetTable, levels, nil
+}
+
+// RewindTo is needed because an offset may rest on a record in the diverged end, such as
+// the note that a message was popped.
+func (r *roles) RewindTo(ctx context.Context, master replica.Peer) error {
+	offsets, _, err := fetchProgress(ctx, master)
+	if err != nil {
+		return err
+	}
+	r.b.offsets.Rewind(offsets)
+	return r.b.offsets.Save()
 }
 
 func (r *roles) ReclaimConfig(ctx context.Context, slave replica.Peer) error {

@@ -170,10 +170,9 @@ func TestDivergedEndIsSetAside(t *testing.T) {
 			if kept, err := disk.List("/store/diverged"); len(kept) != 1 || slave.b.replica.Status().SetAside != end-common {
 				t.Errorf("kept %v, %v, %d bytes instead of %d", kept, err, slave.b.replica.Status().SetAside, end-common)
 			}
-			slave.until("the group to skip nothing", func() bool {
-				at, _ := slave.b.offsets.Query("CG", "T", 0)
-				return at <= 1
-			})
+			if at, _ := slave.b.offsets.Query("CG", "T", 0); at != 0 {
+				t.Errorf("the group keeps offset %d from the other history", at)
+			}
 		})
 	}
 }

@@ -3,7 +3,6 @@ package broker
 import (
 	"context"
 	"sync"
-	"sync/atomic"
 
 	"github.com/gantrymq/gantry/internal/replica"
 )
@@ -12,8 +11,6 @@ import (
 type roles struct {
 	b        *Broker
 	stopWork func() // of a master; nil while there is none
-	// cut says that the log was cut since the offsets were last copied.
-	cut atomic.Bool
 }
 
 // takeRole makes a configured master ready. Any other broker stays fenced until it serves.
@@ -67,10 +64,7 @@ func (r *roles) RoleChanged(ctx context.Context) {
 	r.b.registrar.update(ctx)
 }
 
-func (r *roles) LogCut(ctx context.Context) error {
-	r.cut.Store(true)
-	return r.b.ops.ReconcileCut(ctx)
-}
+func (r *roles) LogCut(ctx context.Context) error { return r.b.ops.ReconcileCut(ctx) }
 
 // routeID is the id under which routes show a broker. A fenced one has none.
 func routeID(r replica.Role) int64 {

@@ -94,3 +94,15 @@ func (o *Offsets) Mirror(theirs, before OffsetTable) {
 		}
 	}
 }
+
+// Rewind lowers the offsets to those of another replica, and to 0 where that has none.
+func (o *Offsets) Rewind(theirs OffsetTable) {
+	own, lower := o.Table().OffsetTable, make(OffsetTable)
+	for key, queues := range own {
+		lower[key] = make(map[int32]int64)
+		for id, offset := range queues {
+			lower[key][id] = min(offset, theirs[key][id])
+		}
+	}
+	o.Mirror(lower, own)
+}

@@ -142,6 +142,9 @@ func (n *Node) align(ctx context.Context, master Peer) (remoteLog, error) {
 		return theirs, err
 	}
 	if common < endOf(n.env.Log) {
+		if err := n.env.Broker.RewindTo(ctx, master); err != nil {
+			return theirs, err
+		}
 		if err := n.cut(ctx, common, theirs); err != nil {
 			return theirs, fmt.Errorf("set the log aside from %d: %w", common, err)
 		}

@@ -75,6 +75,8 @@ type Broker interface {
 	Demote()
 	// RoleChanged tells the name servers of the new Role.
 	RoleChanged(ctx context.Context)
+	// RewindTo lowers the consumer offsets to those of a master, durably, before a cut.
+	RewindTo(ctx context.Context, master Peer) error
 	// LogCut corrects what refers to the part of the log that was set aside.
 	LogCut(ctx context.Context) error
 	// Mirror begins to copy the tables of a master.
