@@ -117,9 +117,16 @@ func (g *replicaGroup) try(o Options) (*groupMember, error) {
 	return m, nil
 }
 
+// syncMaster starts a new synchronous master, without the wait for unknown slaves.
+func (g *replicaGroup) syncMaster() *groupMember {
+	m := g.start(nil, asSyncMaster+" inSyncReplicas=1")
+	m.set("inSyncReplicas", "0")
+	return m
+}
+
 // pair starts a synchronous master with the topic T, and a slave that is connected to it.
 func (g *replicaGroup) pair() (master, slave *groupMember) {
-	master = g.start(nil, asSyncMaster)
+	master = g.syncMaster()
 	master.createTopic("T", 1)
 	slave = g.start(nil, asSlave)
 	master.awaitSlaves(1)

@@ -54,7 +54,8 @@ func TestSyncMasterWaitsForASlaveByDefault(t *testing.T) {
 }
 
 func TestEveryKindOfWriteWaitsForTheSlave(t *testing.T) {
-	master := newReplicaGroup(t).start(nil, asSyncMaster+" slaveTimeout=20")
+	master := newReplicaGroup(t).syncMaster()
+	master.set("slaveTimeout", "20")
 	master.rawSlave(classicReport(0)) // never acknowledges
 	master.awaitSlaves(1)
 	for _, props := range [][]string{{"TRAN_MSG", "true", "PGROUP", "PG"}, nil, {"DELAY", "1"}} {
@@ -79,7 +80,7 @@ func TestEveryKindOfWriteWaitsForTheSlave(t *testing.T) {
 }
 
 func TestStrayBytesOnTheReplicationPortCountForNothing(t *testing.T) {
-	master := newReplicaGroup(t).start(nil, asSyncMaster)
+	master := newReplicaGroup(t).syncMaster()
 	master.send("T", 0, "x", "WAIT", "false")
 	master.send("T", 0, "y", "WAIT", "false")
 	noise := make([]byte, 300)
@@ -210,7 +211,7 @@ func TestSlaveRefusesAnUnfitMaster(t *testing.T) {
 
 func TestSecondMasterOfOneNameDoesNotStart(t *testing.T) {
 	g := newReplicaGroup(t)
-	first := g.start(nil, asSyncMaster)
+	first := g.syncMaster()
 	if _, err := Start(t.Context(), g.options(nil, asSyncMaster)); err == nil || !strings.Contains(err.Error(), first.b.addr+": the group has a master already") {
 		t.Error(err)
 	}
@@ -237,7 +238,7 @@ func TestFixedMasterAddressNeedsNoNameServer(t *testing.T) {
 
 func TestSlaveWithSyncFlushAcknowledgesWhatIsOnItsDisk(t *testing.T) {
 	g := newReplicaGroup(t)
-	master, slave := g.start(nil, asSyncMaster), g.start(nil, asSlave+" flushDiskType=SYNC_FLUSH")
+	master, slave := g.syncMaster(), g.start(nil, asSlave+" flushDiskType=SYNC_FLUSH")
 	master.awaitSlaves(1)
 	for range 50 {
 		master.peer.send("T", 0, "a")

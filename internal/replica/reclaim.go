@@ -17,6 +17,10 @@ import (
 // for a slave to answer.
 const returnPatience = 10 * time.Second
 
+// discoveryPatience is how long such a master waits if it knows no slave at all. Its name
+// server may have started with it, and a slave registers again within 2 s.
+const discoveryPatience = 3 * time.Second
+
 var errSecondMaster = errors.New("the group has a master already; stop that one, or start this broker with brokerRole=SLAVE or another brokerName")
 
 // returnAsMaster is reclaim for a classic master. A synchronous one that crashed or is
@@ -59,7 +63,10 @@ func (n *Node) reclaim(ctx context.Context, self int64) (all bool, err error) {
 			return false, fmt.Errorf("fetch what the slave at %s has (stop it to start without): %w", f.Addr, err)
 		}
 	}
-	return v.hasAllSlaves(answers) && (len(peers) > 0 || v.fresh || len(cfg.NameServers) == 0), nil
+	if len(peers) == 0 {
+		return len(cfg.NameServers) == 0 || v.fresh && time.Since(n.started) >= discoveryPatience, nil
+	}
+	return v.hasAllSlaves(answers), nil
 }
 
 // hasAllSlaves leaves out the former master, which a promoted slave must not wait for.

@@ -1,0 +1,45 @@
+package replica
+
+import (
+	"io"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/handler"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+func (l stalledLog) Range() (first, end offset) { return 0, l.end }
+func (stalledLog) SyncFlush() bool              { return false }
+
+func TestMasterThatMayLackMessagesWaitsForSilentSlaves(t *testing.T) {
+	for name, c := range map[string]struct {
+		end     offset
+		crashed bool
+		members map[int64]string
+		want    time.Duration
+	}{
+		"clean stop":            {end: 1, members: map[int64]string{1: "slave"}},
+		"crashed":               {end: 1, crashed: true, members: map[int64]string{1: "slave"}, want: returnPatience},
+		"empty":                 {members: map[int64]string{1: "slave"}, want: returnPatience},
+		"empty, no slave known": {want: discoveryPatience},
+		"promoted":              {end: 1, crashed: true, members: map[int64]string{0: "former master"}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			env := testEnv(func(req *remoting.Command) (*remoting.Command, error) {
+				if req.Code != remoting.ReqGetBrokerClusterInfo {
+					return nil, io.EOF
+				}
+				return handler.BodyResponse(&remoting.ClusterInfo{
+					ClusterAddrTable: map[string][]string{"C": {"a"}}, BrokerAddrTable: map[string]remoting.BrokerData{"a": {BrokerAddrs: c.members}},
+				}), nil
+			})
+			env.Log, env.Crashed, env.Config().Copies = stalledLog{end: c.end}, c.crashed, 2
+			n := &Node{env: *env, group: openGroup(env), started: time.Now()}
+			if err := n.returnAsMaster(t.Context()); err != nil || time.Since(n.started) != c.want {
+				t.Errorf("%s: %v after %v, want %v", name, err, time.Since(n.started), c.want)
+			}
+		})
+	}
+}
