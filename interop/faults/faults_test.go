@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -59,6 +61,7 @@ type totals struct {
 	sync.Mutex
 	runs, acks, epochs int
 	faults             map[string]int
+	recoveries         []time.Duration
 }
 
 func TestFaults(t *testing.T) {
@@ -87,15 +90,20 @@ func TestFaults(t *testing.T) {
 		all, kinds = all+sum.faults[name], append(kinds, fmt.Sprint(name, " ", sum.faults[name]))
 	}
 	fmt.Printf("faults: %d in %d runs from seed %d (%s); %d epochs\n", all, sum.runs, first, strings.Join(kinds, ", "), sum.epochs)
+	if r := slices.Sorted(slices.Values(sum.recoveries)); len(r) > 0 {
+		fmt.Printf("faults: in sync again after a median of %v, at most %v\n", r[len(r)/2], r[len(r)-1])
+	}
 	fmt.Printf("faults: %d messages acknowledged, none lost, all received in order by %d subscriptions, replicas equal\n", sum.acks, len(subscriptions))
 }
 
 func runFaults(t *testing.T, m mode, seed uint64, length time.Duration, sum *totals) {
 	n := &nemesis{load: startLoad(startCluster(t, m, shortTimeouts)), random: rand.New(rand.NewPCG(seed, 0)), counts: map[string]int{}}
 	defer func() {
+		diary := strings.Join(n.diary, "")
 		if t.Failed() {
-			t.Logf("-faults.seed %d repeats these faults:\n%s", seed, strings.Join(n.diary, ""))
+			t.Logf("-faults.seed %d draws these faults again:\n%s", seed, diary)
 		}
+		must(t, os.WriteFile(filepath.Join(t.ArtifactDir(), "faults.log"), []byte(diary), 0o600))
 	}()
 	stopConsumers := n.startConsumers()
 	n.awaitHealth()
@@ -107,6 +115,7 @@ func runFaults(t *testing.T, m mode, seed uint64, length time.Duration, sum *tot
 	sum.Lock()
 	defer sum.Unlock()
 	sum.runs, sum.acks, sum.epochs = sum.runs+1, sum.acks+len(n.history.acks), sum.epochs+int(info.MasterEpoch)
+	sum.recoveries = append(sum.recoveries, n.recoveries...)
 	for name, count := range n.counts {
 		sum.faults[name] += count
 	}

@@ -21,6 +21,8 @@ type nemesis struct {
 	random *rand.Rand
 	counts map[string]int
 	diary  []string // printed when the test fails
+
+	recoveries []time.Duration // from the end of the faults until all brokers are in sync
 }
 
 // outages destroy no data, so any number of them may overlap.
@@ -124,7 +126,11 @@ func (n *nemesis) episode() {
 			return // the next faults hit a cluster that is still recovering
 		}
 	}
-	n.note("healthy under", n.awaitHealth().name)
+	begin := time.Now()
+	master := n.awaitHealth()
+	n.recoveries = append(n.recoveries, time.Since(begin).Round(time.Millisecond))
+	n.note("healthy under", master.name, "after", time.Since(begin).Seconds())
+	n.pause(2 * time.Second)
 }
 
 func (n *nemesis) overlapOutages() {
