@@ -107,8 +107,8 @@ type AlterSyncStateSetRequest struct {
 	BrokerName     string
 	MasterBrokerID int64
 	MasterEpoch    int32
-	// Renew, a field of Gantry's own, allows an unchanged set. Its new epoch voids
-	// earlier proposals that got no answer.
+	// Renew, a field of Gantry's own, allows members without heartbeats and an
+	// unchanged set, whose new epoch voids earlier proposals that got no answer.
 	Renew bool
 }
 

@@ -155,7 +155,9 @@ func (g *group) alterSet(req *remoting.AlterSyncStateSetRequest, wanted remoting
 		if !g.has(id) {
 			return remoting.Errorf(remoting.CodeInvalidReplicas, "%s has no broker with id %d", g.Name, id)
 		}
-		if !slices.Contains(g.Set, id) && !beats.alive(g.sender(id)) {
+		// Gantry's master proposes all slaves that keep up at once. One that is cut off
+		// from the controller must not keep the others out.
+		if !req.Renew && !slices.Contains(g.Set, id) && !beats.alive(g.sender(id)) {
 			return remoting.Errorf(remoting.CodeBrokerNotAlive, "broker %d sends no heartbeats", id)
 		}
 	}

@@ -47,6 +47,7 @@ func TestRules(t *testing.T) {
 		"old set epoch":           {alter(1, 5, 6, false, 1), "2001"},
 		"unknown member":          {alter(1, 5, 7, false, 1, 9), "2003"},
 		"dead new member":         {alter(1, 5, 7, false, 1, 4), "2006"},
+		"renewed with silent one": {alter(1, 5, 7, true, 1, 4), "1 5 [1 4] 8 [1 2 3 4]"},
 		"set without the master":  {alter(1, 5, 7, false, 2), "2013"},
 		"new id":                  {apply(named, 5, "x;1"), "1 5 [1 2 3] 7 [1 2 3 4 5]"},
 		"repeated application":    {apply(named, 2, "code"), same},
