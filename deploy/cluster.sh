@@ -4,7 +4,7 @@
 #   cluster.sh [BROKERS [FLAGS OF gantry broker...]]
 #
 # GANTRY is the program (gantry), DATA the directory (./gantry-cluster). NAMESRV_PORT (9876),
-# CONTROLLER_PORT (9878) and BROKER_PORTS ("10911 10921 ...") move the ports.
+# CONTROLLER_PORT (9878) and BROKER_PORTS ("10911 10921 ...") move the ports. BROKER_NAME is broker-a.
 # A server that is killed starts again after five seconds; one that fails ends the cluster.
 set -eu
 
@@ -18,6 +18,7 @@ gantry=${GANTRY:-gantry}
 data=${DATA:-./gantry-cluster}
 namesrv=127.0.0.1:${NAMESRV_PORT:-9876}
 controller=127.0.0.1:${CONTROLLER_PORT:-9878}
+name=${BROKER_NAME:-broker-a}
 read -ra ports <<<"${BROKER_PORTS:-$(echo 109{1..9}1)}"
 
 stop_jobs() {
@@ -53,11 +54,11 @@ trap 'exit 3' USR1
 
 supervise namesrv namesrv --listen "$namesrv" --controller-listen "$controller" &
 for ((i = 1; i <= brokers; i++)); do
-	supervise "broker$i" broker --listen "127.0.0.1:${ports[i - 1]}" --namesrv "$namesrv" \
+	supervise "broker$i" broker --listen "127.0.0.1:${ports[i - 1]}" --namesrv "$namesrv" --set brokerName="$name" \
 		--set enableControllerMode=true --set controllerAddr="$controller" --set minInSyncReplicas=2 "$@" &
 done
 
-until "$gantry" admin getSyncStateSet -n "$namesrv" -a "$controller" -b broker-a 2>/dev/null | grep -c '^InSyncReplica.*alive=true' | grep -qx "$brokers"; do
+until "$gantry" admin getSyncStateSet -n "$namesrv" -a "$controller" -b "$name" 2>/dev/null | grep -c '^InSyncReplica.*alive=true' | grep -qx "$brokers"; do
 	sleep 0.3
 done
 echo "the cluster is ready: name server $namesrv, controller $controller, $brokers brokers; logs and process ids are in $data"

@@ -107,10 +107,15 @@ func (g *controlledGroup) exchange(master string) {
 func (g *controlledGroup) mqadmin(command string, want ...string) {
 	g.Helper()
 	argv := java(g.T, java540, g.TempDir(), "org.apache.rocketmq.tools.command.MQAdminStartup", strings.Fields(command+" -n "+g.namesrv)...)
-	out, err := exec.CommandContext(g.Context(), argv[0], argv[1:]...).CombinedOutput()
-	if text := string(out); err != nil || slices.ContainsFunc(want, func(w string) bool { return !strings.Contains(text, w) }) {
-		g.Errorf("mqadmin %s: %v; want %q in\n%s", command, err, want, out)
-	}
+	// On a busy machine mqadmin exceeds its own time-outs, also after it has elected.
+	tried := false
+	await(g.T, 2*startLimit, "mqadmin "+command, func() (bool, error) {
+		out, err := exec.CommandContext(g.Context(), argv[0], argv[1:]...).CombinedOutput()
+		missing := func(text string) bool { return !strings.Contains(string(out), text) }
+		done := !slices.ContainsFunc(want, missing) || tried && !missing("CODE: 2011")
+		tried = tried || !missing("RemotingTimeoutException")
+		return done, fmt.Errorf("%v; want %q in\n%s", err, want, out)
+	})
 }
 
 // A Java broker is the master, a slave and the master again under three of our controllers.

@@ -103,7 +103,7 @@ func (c *cluster) configure(settings string) {
 			role = []string{"brokerRole=SYNC_MASTER", "brokerRole=SLAVE brokerId=1"}[i]
 		}
 		h.args = append(h.args, "--namesrv", addresses(c.names))
-		for s := range strings.FieldsSeq(smallFiles + " " + role + " " + settings) {
+		for s := range strings.FieldsSeq(smallFiles + " " + role + " " + settings + " " + *extra) {
 			h.args = append(h.args, "--set", s)
 		}
 	}
@@ -172,7 +172,8 @@ func (c *cluster) brokerAt(addr string) *host {
 	return c.brokers[max(0, slices.IndexFunc(c.brokers, func(h *host) bool { return h.addr == addr }))]
 }
 
-// inSync returns the master if all brokers follow it and all controllers have a leader.
+// inSync returns the master if all brokers follow it, all controllers have a leader and
+// the routes are right.
 func (c *cluster) inSync() (*host, error) {
 	_, info, err := c.view()
 	if !c.classic() && (len(info.InSync) != len(c.brokers) || info.MasterBrokerID == 0) {
@@ -189,7 +190,19 @@ func (c *cluster) inSync() (*host, error) {
 	if err := ask(c.client, master.addr, remoting.ReqGetBrokerHAStatus, nil, "", &status); !status.Master || int(status.InSyncSlaveNums) < len(c.brokers)-1 {
 		return nil, errors.Join(fmt.Errorf("%s has %+v", master.name, status), err)
 	}
-	return master, nil
+	return master, c.checkRoutes(master)
+}
+
+// checkRoutes returns nil if every name server has all brokers and the right master.
+func (c *cluster) checkRoutes(master *host) error {
+	for _, h := range c.names {
+		var info remoting.ClusterInfo
+		err := ask(c.client, h.addr, remoting.ReqGetBrokerClusterInfo, nil, "", &info)
+		if addrs := info.BrokerAddrTable[brokerName].BrokerAddrs; len(addrs) != len(c.brokers) || addrs[0] != master.addr {
+			return errors.Join(fmt.Errorf("the master is %s, but %s has %v", master.addr, h.name, addrs), err)
+		}
+	}
+	return nil
 }
 
 // settled returns the queues if every broker serves the same ones and has the whole log.

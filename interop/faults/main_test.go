@@ -20,6 +20,7 @@ var (
 	duration  = flag.Duration("faults", 0, "how long the tests take in all; 0 skips them")
 	firstSeed = flag.Uint64("faults.seed", 0, "the seed of the first cluster; 0 takes a random one")
 	clusters  = flag.Int("faults.clusters", 2, "how many clusters run at a time")
+	extra     = flag.String("faults.set", "", "more settings of the brokers, such as 'a=1 b=2'")
 
 	began = time.Now()
 )

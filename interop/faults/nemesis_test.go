@@ -120,8 +120,10 @@ func (n *nemesis) episode() {
 		n.loseDisk(pick(n, n.awaitHealth(), pick(n, slices.Concat(n.brokers, n.controllers)...)))
 	case 3:
 		n.killAll()
+	case 4:
+		n.overlapOutages(pick(n, 4*time.Second, 30*time.Second)) // longer than every time-out
 	default:
-		n.overlapOutages()
+		n.overlapOutages(4 * time.Second)
 		if pick(n, true, false) {
 			return // the next faults hit a cluster that is still recovering
 		}
@@ -133,7 +135,7 @@ func (n *nemesis) episode() {
 	n.pause(2 * time.Second)
 }
 
-func (n *nemesis) overlapOutages() {
+func (n *nemesis) overlapOutages(longest time.Duration) {
 	var undos []func()
 	victims := n.victims()[:1+n.random.IntN(4)]
 	for _, h := range victims {
@@ -142,7 +144,7 @@ func (n *nemesis) overlapOutages() {
 		undos = append(undos, outage.begin(n, h))
 		n.pause(pick(n, 50*time.Millisecond, time.Second))
 	}
-	n.pause(4 * time.Second)
+	n.pause(longest)
 	for _, i := range n.random.Perm(len(undos)) {
 		undos[i]()
 		n.note(victims[i].name, "is back")
