@@ -92,6 +92,7 @@ type member struct {
 	owner         owner // nil: only the timeout removes the member
 	timeout       time.Duration
 	seen          time.Time
+	conn          uint64 // of the last registration
 }
 
 // A topic lists its queues on each broker. Its name is the key in the table.

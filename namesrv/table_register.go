@@ -30,6 +30,7 @@ type registration struct {
 	// complete removes the broker's topics that this registration does not list.
 	complete bool
 	owner    owner
+	conn     uint64 // the id of the connection; later ones have larger ids
 }
 
 // topicQueues is a topic with its queues on the broker.
@@ -49,6 +50,11 @@ func (t *routeTable) register(r *registration) (remoting.RegisterBrokerResponse,
 	}
 	if b == nil {
 		b = t.newBrokerLocked(r)
+	}
+	// After a partition, a request of the broker's previous process or connection can
+	// still arrive. It would bring back an old role, and take the member away on closing.
+	if m := b.at(r.BrokerAddr); m != nil && r.conn < m.conn {
+		return remoting.RegisterBrokerResponse{}, fmt.Errorf("%s has registered on a newer connection", r.BrokerAddr)
 	}
 	if b.cluster != r.ClusterName {
 		t.moveClusterLocked(b, r.ClusterName)
@@ -157,7 +163,7 @@ func (t *routeTable) setMemberLocked(b *broker, r *registration) *member {
 		m.haAddr = strings.Clone(r.haAddr)
 	}
 	t.setOwnerLocked(m, r.owner)
-	m.version, m.timeout, m.seen = r.version, r.timeout, t.now()
+	m.version, m.timeout, m.seen, m.conn = r.version, r.timeout, t.now(), r.conn
 	return m
 }
 

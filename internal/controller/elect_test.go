@@ -24,7 +24,7 @@ func fourBrokers(living map[int64]hb) election {
 		g.Replicas[id] = replica{fmt.Sprint("addr", id), "code"}
 		if h, ok := living[id]; ok {
 			h.ReplicaGroup, h.BrokerID, h.BrokerAddr = named, id, g.Replicas[id].Addr
-			beats.record(h, nil)
+			beats.record(h, 2, nil)
 		}
 	}
 	return election{group: g, beats: beats}

@@ -66,7 +66,7 @@ func (s *Server) heartbeat(_ context.Context, c *remoting.Conn, req *remoting.Co
 		return nil, err
 	}
 	h.ClusterName, h.BrokerName, h.BrokerAddr = strings.Clone(h.ClusterName), strings.Clone(h.BrokerName), strings.Clone(h.BrokerAddr)
-	s.beats.record(h, c.Context().Done())
+	s.beats.record(h, c.ID(), c.Context().Done())
 	return handler.Success(), nil
 }
 

@@ -27,6 +27,7 @@ type beat struct {
 	since   time.Time       // the broker has been alive, with this MayLack, since then
 	expires time.Time       // the broker is dead from then on
 	closed  <-chan struct{} // closed with the connection
+	conn    uint64          // its id; later connections have larger ids
 }
 
 func (b beat) alive() bool {
@@ -51,17 +52,20 @@ func newHeartbeats() *heartbeats {
 
 // record notes a heartbeat. If the table is full of living brokers, those of further
 // brokers are dropped.
-func (h *heartbeats) record(req remoting.ReplicaHeartbeatRequest, closed <-chan struct{}) {
+func (h *heartbeats) record(req remoting.ReplicaHeartbeatRequest, conn uint64, closed <-chan struct{}) {
 	const maxSenders = 16 * maxGroups
 	timeout := defaultBeatTimeout
 	if req.TimeoutMillis > 0 {
 		timeout = time.Duration(min(req.TimeoutMillis, maxBeatTimeout.Milliseconds())) * time.Millisecond
 	}
 	from, now := sender{req.ReplicaGroup, req.BrokerID, req.BrokerAddr}, time.Now()
-	b := beat{ReplicaHeartbeatRequest: req, since: now, expires: now.Add(timeout), closed: closed}
+	b := beat{ReplicaHeartbeatRequest: req, since: now, expires: now.Add(timeout), closed: closed, conn: conn}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	old, known := h.last[from]
+	if old.alive() && conn < old.conn {
+		return // delayed on a connection that the broker has given up
+	}
 	if old.alive() && old.MayLack == b.MayLack {
 		b.since = old.since
 	}
