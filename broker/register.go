@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/failover"
 	"github.com/gantrymq/gantry/internal/metadata"
 	"github.com/gantrymq/gantry/internal/replica"
 	"github.com/gantrymq/gantry/remoting"
@@ -259,7 +260,7 @@ func (r *registrar) registerWith(s *nameServer) error {
 	if zone := strings.TrimSpace(cmp.Or(r.b.opts.Zone, os.Getenv(zoneEnv))); zone != "" {
 		req.Ext.Set(remoting.FieldZoneName, zone)
 	}
-	resp, err := r.client.Invoke(ctx, s.addr, req)
+	resp, err := failover.Invoke(ctx, r.client, s.addr, req)
 	if err == nil {
 		err = resp.Err()
 	}

@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/internal/failover"
 	"github.com/gantrymq/gantry/internal/ops"
 	"github.com/gantrymq/gantry/internal/replica"
 	"github.com/gantrymq/gantry/message"
@@ -50,7 +51,7 @@ func (b *Broker) openReplica() (_ ops.Replicas, err error) {
 	b.replica, err = replica.New(replica.Env{
 		Log: replicaLog{b.store.Replication(), b.store}, Crashed: !b.store.Recovery().CleanStop, FS: b.opts.FS, Dir: b.opts.Dir,
 		Broker: &roles{b: b}, Addr: b.addr, HAAddr: b.haAddr(), TrustOwnHost: b.access == nil,
-		Config: b.replicaCfg.Load, Invoke: b.peers.Invoke, Dial: b.dialReplica, Logger: b.log,
+		Config: b.replicaCfg.Load, Invoke: b.askPeer, Dial: b.dialReplica, Logger: b.log,
 	})
 	if err != nil {
 		_ = b.peers.Close() // it has no connection yet
@@ -63,6 +64,10 @@ func (b *Broker) openReplica() (_ ops.Replicas, err error) {
 		return b.replica, nil
 	}
 	return nil, nil
+}
+
+func (b *Broker) askPeer(ctx context.Context, addr string, req *remoting.Command) (*remoting.Command, error) {
+	return failover.Invoke(ctx, b.peers, addr, req)
 }
 
 // dialReplica connects from the address that the broker listens on, by which a master knows it.

@@ -17,10 +17,9 @@ const (
 	searchTimeout = 1500 * time.Millisecond
 )
 
-// Call sends a request and returns its answer if that is a success. It closes a
-// connection that brings no answer in time: after a partition a new one works at
-// once, while TCP may wait minutes before it retransmits.
-func Call(ctx context.Context, client *remoting.Client, addr string, req *remoting.Command) (*remoting.Command, error) {
+// Invoke is client.Invoke, but closes a connection that brings no answer in time: after
+// a partition a new one works at once, while TCP may wait minutes before it retransmits.
+func Invoke(ctx context.Context, client *remoting.Client, addr string, req *remoting.Command) (*remoting.Command, error) {
 	conn, err := client.Conn(ctx, addr)
 	if err != nil {
 		return nil, err
@@ -29,6 +28,12 @@ func Call(ctx context.Context, client *remoting.Client, addr string, req *remoti
 	if remoting.IsTimeout(err) {
 		conn.Close() //nolint:errcheck // the time-out is reported
 	}
+	return resp, err
+}
+
+// Call is Invoke with an error for any answer but success.
+func Call(ctx context.Context, client *remoting.Client, addr string, req *remoting.Command) (*remoting.Command, error) {
+	resp, err := Invoke(ctx, client, addr, req)
 	if err == nil {
 		err = resp.Err()
 	}
