@@ -182,16 +182,25 @@ func mayImport(pkg string, from int, path string, level map[string]int, also map
 // TestStoreLinksLittle: a program that embeds the store links nothing of the
 // wire protocol, and no other module than golang.org/x/sys, on any system.
 func TestStoreLinksLittle(t *testing.T) {
+	checkLinks(t, module, func(path string) bool { return foreign(path) || path == module+"/remoting" })
+}
+
+func TestBrokerLinksNoRaft(t *testing.T) {
+	checkLinks(t, module+"/broker", func(path string) bool { return strings.HasPrefix(path, "go.etcd.io/") })
+}
+
+// checkLinks reports the forbidden packages that a package imports, directly or not.
+func checkLinks(t *testing.T, from string, forbidden func(path string) bool) {
 	direct := make(map[string][]string)
 	sources(t, func(pkg, file string) {
 		path := strings.TrimSuffix(module+"/"+pkg, "/.")
 		direct[path] = append(direct[path], imports(t, file)...)
 	})
-	linked := []string{module}
+	linked := []string{from}
 	for i := 0; i < len(linked); i++ {
 		for _, path := range direct[linked[i]] {
-			if foreign(path) || path == module+"/remoting" {
-				t.Errorf("the store links %s through %s", path, linked[i])
+			if forbidden(path) {
+				t.Errorf("%s links %s through %s", from, path, linked[i])
 			}
 			if !slices.Contains(linked, path) {
 				linked = append(linked, path)
