@@ -47,8 +47,8 @@ type history struct {
 	err     error                // of the last sample
 }
 
-// record takes samples until ctx ends. It slows down where sampling would take more
-// than a twentieth of the time.
+// record takes samples until ctx ends. Where sampling takes long, it slows down to
+// about one a minute.
 func (h *history) record(ctx context.Context, a *admin.Admin) {
 	for pause := time.Second; ; {
 		select {
@@ -60,7 +60,7 @@ func (h *history) record(ctx context.Context, a *admin.Admin) {
 		brokers, brokersErr := brokerStatus(ctx, a)
 		groups, groupsErr := a.Lag(ctx)
 		h.add(began, brokers, groups, errors.Join(brokersErr, groupsErr))
-		pause = max(sampleInterval, 20*time.Since(began))
+		pause = min(max(sampleInterval, 20*time.Since(began)), time.Minute)
 	}
 }
 

@@ -2,6 +2,7 @@ package console
 
 import (
 	"slices"
+	"sync"
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/remoting"
@@ -17,14 +18,20 @@ func (v *visit) overview() {
 		d["Restricted"] = true
 		return
 	}
+	var (
+		topics                        []admin.Topic
+		groups                        []admin.Progress
+		dead                          []admin.DeadLetterCount
+		topicsErr, groupsErr, deadErr error
+		asking                        sync.WaitGroup // so that a silent broker costs one timeout
+	)
+	asking.Go(func() { topics, topicsErr = v.admin.Topics(v.ctx()) })
+	asking.Go(func() { groups, groupsErr = v.admin.Lag(v.ctx()) })
+	asking.Go(func() { dead, deadErr = v.admin.DeadLetterCounts(v.ctx()) })
 	brokers, err := brokerStatus(v.ctx(), v.admin)
-	if d["Brokers"] = brokers; !v.need(err) {
-		return
-	}
-	topics, topicsErr := v.admin.Topics(v.ctx())
-	groups, groupsErr := v.admin.Lag(v.ctx())
-	dead, deadErr := v.admin.DeadLetterCounts(v.ctx())
-	if !v.note(topicsErr) || !v.note(groupsErr) || !v.note(deadErr) {
+	asking.Wait()
+	d["Brokers"] = brokers
+	if !v.need(err) || !v.note(topicsErr) || !v.note(groupsErr) || !v.note(deadErr) {
 		return
 	}
 	d["Topics"], d["Groups"] = len(slices.DeleteFunc(topics, isInternal)), len(groups)
