@@ -2,8 +2,11 @@ package pop
 
 import (
 	"context"
+	"sync"
 	"testing"
 	"time"
+
+	"github.com/gantrymq/gantry/message"
 )
 
 // await starts a pop that waits for 20 s. Its words or its error come on the channel.
@@ -89,6 +92,42 @@ func TestWaitingLines(t *testing.T) {
 		r.expect(second, "c")
 		if n := len(r.waiting.lines) + len(r.waiting.watched); n > 0 {
 			r.t.Errorf("%d entries are left", n)
+		}
+	})
+}
+
+// TestManyConsumers: each message is acknowledged once, at its second delivery, and no
+// consumer sleeps while one is ready.
+func TestManyConsumers(t *testing.T) {
+	withRig(t, func(r *rig) {
+		const messages = 300
+		ctx, cancel := context.WithCancel(r.t.Context())
+		var wg sync.WaitGroup
+		for i := range int32(9) {
+			req := complete(Request{QueueID: i%3 - 1, Max: 3, Invisible: 5 * time.Second})
+			wg.Go(func() {
+				for ctx.Err() == nil {
+					_ = r.Await(ctx, req, Wait{For: time.Hour, MaxInLine: 9, MaxInAll: 9}, func() (done, more bool) {
+						res := must(r.Pop(req))
+						for _, m := range res.Messages {
+							if m.Handle.Retry != notRetried {
+								_ = r.ack(m.Handle) // the counts show a failure
+							}
+						}
+						return len(res.Messages) > 0, res.Rest > 0
+					})
+				}
+			})
+		}
+		for i := range int32(messages) {
+			must(r.store.Put(ctx, &message.Message{Topic: "T", QueueID: i % 2, Body: []byte("m")}))
+			r.want(r.Settle(), nil)
+		}
+		r.pass(6 * time.Second)
+		cancel()
+		wg.Wait()
+		if got, want := r.Counts()[0], (Counts{"G", "T", messages, messages, 0}); got != want {
+			r.t.Errorf("got %+v, want %+v", got, want)
 		}
 	})
 }
