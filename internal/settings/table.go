@@ -307,4 +307,4 @@ var renamed = map[string]string{
 
 // lookalikes are settings of RocketMQ that have no effect here and resemble a
 // name in the table. They are not reported as typing errors.
-var lookalikes = []string{"accessMessageInMemoryHotRatio"}
+var lookalikes = []string{"popPollingMapSize", "accessMessageInMemoryHotRatio"}
