@@ -179,6 +179,9 @@ func (d *dumper) jsonFile(b []byte) error {
 		} else if n.Text == "" { // its content follows
 			return nil
 		}
+		if len(keys) > 0 && strings.EqualFold(keys[len(keys)-1], "password") { // users.json, or a copy of it
+			n.Text = "******"
+		}
 		return d.item(int64(n.Offset), "value", "", Field{"key", strings.Join(keys, ".")}, Field{"value", n.Text})
 	})
 	syntax, ok := errors.AsType[*jsonscan.Error](err)
