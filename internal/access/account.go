@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"strings"
 	"unicode/utf16"
+	"unicode/utf8"
 )
 
 // Account is an entry of plain_acl.yml (upstream: PlainAccessConfig).
@@ -68,6 +69,9 @@ func (a *Account) compile() (p *principal, unknown []string, err error) {
 	if min(len(utf16.Encode([]rune(a.AccessKey))), len(utf16.Encode([]rune(a.SecretKey)))) < minKey {
 		return nil, nil, errors.New("accessKey and secretKey cannot be null and must be longer than 6 characters")
 	}
+	if strings.ContainsRune(a.AccessKey+a.SecretKey, utf8.RuneError) {
+		return nil, nil, errors.New("accessKey or secretKey has bytes that are not UTF-8: save the file as UTF-8")
+	}
 	p = &principal{name: a.AccessKey, secret: a.SecretKey, admin: bool(a.Admin)}
 	if p.white, err = parseAddresses(a.WhiteRemoteAddress); err != nil {
 		return nil, nil, fmt.Errorf("whiteRemoteAddress: %w", err)
@@ -102,7 +106,7 @@ func (p permissions) refusal(who *principal, n Need, _ netip.Addr) string {
 	case n.actions&(Get|List) != 0 && n.kind != clusterKind:
 		wanted = Pub | Sub
 	default:
-		return fmt.Sprintf("Need admin permission for this request, but accessKey=%s is not", who.name)
+		return needAdmin(n.code, who.name)
 	}
 	has, listed := p[resource{n.name, literal, n.kind}]
 	if !listed && (!n.explicit || who.admin) {

@@ -95,7 +95,8 @@ func firstWord(value string) string {
 func (f *aclFile) encode() error {
 	f.Versions = []Version{{f.version().Counter + 1, time.Now().UnixMilli()}}
 	data, err := yaml.Marshal(f)
-	if f.source.text = string(data); len(data) > maxFileSize {
+	f.source.text = string(data)
+	if len(data) > maxFileSize {
 		return fmt.Errorf("%s would exceed %d bytes", f.source.path, maxFileSize)
 	}
 	return err

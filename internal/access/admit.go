@@ -76,7 +76,22 @@ func administrator(r request) error {
 	if r.who != nil && r.who.admin {
 		return nil
 	}
-	return r.deny(fmt.Sprintf("Need admin permission for request code=%d, but accessKey=%s is not", r.cmd.Code, shorten(r.cmd.Ext.Value(fieldAccessKey))))
+	return r.deny(needAdmin(r.cmd.Code, r.name()))
+}
+
+func needAdmin(code int32, name string) string {
+	if code == 0 {
+		return fmt.Sprintf("Need admin permission, but accessKey=%s is not", name)
+	}
+	return fmt.Sprintf("Need admin permission for request code=%d, but accessKey=%s is not", code, name)
+}
+
+// Check is Caller.Check with the code of the request.
+func (r request) Check(needs ...Need) error {
+	for i := range needs {
+		needs[i].code = r.cmd.Code
+	}
+	return r.Caller.Check(needs...)
 }
 
 // MayStoreReply reports whether a reply may be stored besides being delivered. Every

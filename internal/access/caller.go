@@ -78,6 +78,7 @@ func (c *Control) Authenticate(cmd *remoting.Command, from netip.Addr) (Caller, 
 	}
 	caller, err := c.authenticate(claim{
 		name: cmd.Ext.Value(fieldAccessKey), from: from, optional: c.trustsNames() || c.unsigned[cmd.Code],
+		login:  cmd.Ext.Value(fieldSecurityToken) == loginToken,
 		proves: func(secret string) bool { return isSigned(cmd, secret) },
 	})
 	if r, ok := errors.AsType[*refusal](err); ok && r.reason == badSignature && slices.ContainsFunc(cmd.Ext, isGarbled) {
@@ -126,6 +127,14 @@ func (c Caller) Refresh() (Caller, error) {
 	return c.control.authenticate(cl)
 }
 
+const loginToken = "gantry-login"
+
+// OnBehalfOf returns the credentials for the requests of a person who has logged in.
+// Their token keeps a white address of the console from lending that person its rights.
+func OnBehalfOf(name, password string) Credentials {
+	return Credentials{AccessKey: name, SecretKey: password, SecurityToken: loginToken, BindCode: true}
+}
+
 // Check returns a refusal for the first need that the caller has no permission for.
 func (c Caller) Check(needs ...Need) error {
 	if c.mayDoAll() {
@@ -154,6 +163,13 @@ func (c Caller) deny(text string) error {
 		return &refusal{noPermission, text}
 	}
 	return c.control.refuse(noPermission, text, c.from)
+}
+
+func (c Caller) name() string {
+	if c.who == nil {
+		return ""
+	}
+	return c.who.name
 }
 
 func (c Caller) mayDoAll() bool { return c.exempt || c.who != nil && c.who.rights == nil }

@@ -103,10 +103,11 @@ func Open(cfg Config, env Env) (*Control, error) {
 // Own returns the credentials that a server with these settings signs with. If none
 // are configured and access control is on, they are random ones that only c accepts.
 func Own(cfg Config, c *Control) Credentials {
-	if c != nil {
-		return c.own
-	}
 	own, _ := cfg.inner() // with access control off, a malformed value has no effect
+	if c != nil {
+		own = c.own
+	}
+	own.BindCode = true
 	return own
 }
 

@@ -81,12 +81,8 @@ func (c *Control) handle(m *remoting.Mux, on bool, setting string, operations ma
 
 // logChange logs a change of the rules with its author.
 func (r request) logChange() {
-	var by string
-	if r.proven {
-		by = r.who.name
-	}
 	ext := r.cmd.Ext
-	r.control.env.Log.Info("access rules changed", "request", remoting.RequestName(r.cmd.Code), "by", by, "remote", r.from,
+	r.control.env.Log.Info("access rules changed", "request", remoting.RequestName(r.cmd.Code), "by", r.name(), "signed", r.proven, "remote", r.from,
 		"of", shorten(cmp.Or(ext.Value("username"), ext.Value("subject"), ext.Value("accessKey"))))
 }
 

@@ -43,6 +43,7 @@ type Need struct {
 	explicit bool
 	// alias replaces name in a refusal when the request did not contain the name.
 	alias string
+	code  int32 // of the remoting request, for a refusal; 0: none
 }
 
 // Topic returns the need for actions on a topic. A retry topic counts as its group.

@@ -28,7 +28,7 @@ func (p *peers) note(conn *remoting.Conn, caller Caller, code int32) {
 		if _, known := p.clients.Swap(conn, caller); !known {
 			context.AfterFunc(conn.Context(), func() { p.clients.Delete(conn) })
 		}
-	case remoting.ReqGetAllConsumerOffset, 906:
+	case remoting.ReqGetAllConsumerOffset, remoting.ReqExchangeBrokerHAInfo:
 		if caller.isSuper() {
 			p.noteReplica(caller.from)
 		}

@@ -52,6 +52,12 @@ var (
 	}
 )
 
+// AsksForCredentials reports whether err has a server's answer to a request without any.
+func AsksForCredentials(err error) bool {
+	e, ok := errors.AsType[*remoting.Error](err)
+	return ok && (strings.Contains(e.Remark, accountTexts[noCredentials]) || e.Remark == userTexts[noCredentials])
+}
+
 type refusal struct {
 	reason reason
 	text   string

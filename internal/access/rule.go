@@ -171,6 +171,13 @@ func locks(b *remoting.LockBatch) []Need {
 	return needs
 }
 
+func acknowledgements(b *remoting.BatchAcks) (needs []Need) {
+	for _, a := range b.Acks {
+		needs = append(needs, consuming(originalTopic(a.Topic, a.ConsumerGroup), a.ConsumerGroup)...)
+	}
+	return needs
+}
+
 func clientConfig(b *remoting.CheckClient) []Need { return consuming(b.Subscription.Topic, b.Group) }
 
 func assignment(b *remoting.QueryAssignment) []Need { return consuming(b.Topic, b.ConsumerGroup) }

@@ -1,12 +1,14 @@
 package access
 
 import (
+	"bytes"
 	"crypto/hmac"
 	"crypto/sha1"
 	"crypto/subtle"
 	"encoding/base64"
 	"encoding/hex"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -19,6 +21,10 @@ type Credentials struct {
 	AccessKey     string
 	SecretKey     string
 	SecurityToken string // of temporary credentials, else ""
+	// BindCode signs the request code too, as one more field. RocketMQ accepts that, and
+	// Gantry then refuses the signature on another kind of request. It limits what a
+	// false broker can do with the requests that it receives.
+	BindCode bool
 }
 
 // String leaves the secrets out.
@@ -28,6 +34,10 @@ const (
 	fieldAccessKey     = "AccessKey"
 	fieldSecurityToken = "SecurityToken"
 	fieldSignature     = "Signature"
+
+	// fieldCode sorts directly behind the access key. Its value begins with codeMark.
+	fieldCode = "AccessKeyFor"
+	codeMark  = " only for request "
 )
 
 // Sign returns a signed copy of req, or req itself if there is no access key.
@@ -41,28 +51,48 @@ func (cr Credentials) Sign(req *remoting.Command) *remoting.Command {
 	if cr.SecurityToken != "" {
 		cmd.Ext.Set(fieldSecurityToken, cr.SecurityToken)
 	}
-	cmd.Ext.Set(fieldSignature, signature(cr.SecretKey, &cmd, fieldSignature))
+	if cr.BindCode {
+		cmd.Ext.Set(fieldCode, codeValue(cmd.Code))
+	}
+	cmd.Ext.Set(fieldSignature, signature(cr.SecretKey, signedValues(cmd.Ext, fieldSignature), cmd.Body))
 	return &cmd
 }
 
 // WithoutCredentials returns a copy of ext that may be passed on to a third party.
 func WithoutCredentials(ext remoting.Fields) remoting.Fields {
 	return slices.DeleteFunc(slices.Clone(ext), func(f remoting.Field) bool {
-		return f.Name == fieldAccessKey || f.Name == fieldSecurityToken || f.Name == fieldSignature
+		return f.Name == fieldAccessKey || f.Name == fieldSecurityToken || f.Name == fieldSignature || f.Name == fieldCode
 	})
 }
 
-// signature covers the values of the fields, ordered by name, and the body.
-func signature(secret string, cmd *remoting.Command, except ...string) string {
-	sorted := append(make(remoting.Fields, 0, 24), cmd.Ext...)
-	slices.SortFunc(sorted, func(a, b remoting.Field) int { return strings.Compare(a.Name, b.Name) })
+// signedValues joins the values of the fields, ordered by name.
+func signedValues(ext remoting.Fields, except string) []byte {
+	sorted := append(make(remoting.Fields, 0, 24), ext...)
+	slices.SortFunc(sorted, func(a, b remoting.Field) int { return compareUTF16(a.Name, b.Name) })
 	values := make([]byte, 0, 256)
 	for _, f := range sorted {
-		if !slices.Contains(except, f.Name) {
+		if f.Name != fieldSignature && f.Name != except {
 			values = append(values, f.Value...)
 		}
 	}
-	return base64.StdEncoding.EncodeToString(digest(secret, values, cmd.Body))
+	return values
+}
+
+// compareUTF16 orders text as Java does: characters beyond U+FFFF, whose UTF-8 begins
+// with 0xF0 or more, come before U+E000 to U+FFFF, which begin with 0xEE or 0xEF.
+func compareUTF16(a, b string) int {
+	for i := range min(len(a), len(b)) {
+		if x, y := int(a[i]), int(b[i]); min(x, y) >= 0xEE && (x >= 0xF0) != (y >= 0xF0) {
+			return y - x
+		} else if x != y {
+			return x - y
+		}
+	}
+	return len(a) - len(b)
+}
+
+func signature(secret string, values, body []byte) string {
+	return base64.StdEncoding.EncodeToString(digest(secret, values, body))
 }
 
 func digest(secret string, parts ...[]byte) []byte {
@@ -78,11 +108,25 @@ func digest(secret string, parts ...[]byte) []byte {
 func isSigned(cmd *remoting.Command, secret string) bool {
 	given := cmd.Ext.Value(fieldSignature)
 	for _, unsigned := range [...]string{fieldSignature, "_UNIQUE_KEY_QUERY", fieldSecurityToken} {
-		if _, ok := cmd.Ext.Get(unsigned); ok && equal(given, signature(secret, cmd, fieldSignature, unsigned)) {
-			return true
+		if _, ok := cmd.Ext.Get(unsigned); !ok {
+			continue
+		}
+		if values := signedValues(cmd.Ext, unsigned); equal(given, signature(secret, values, cmd.Body)) {
+			return !isForOtherCode(cmd, values)
 		}
 	}
 	return false
+}
+
+func codeValue(code int32) string { return codeMark + strconv.Itoa(int(code)) + "." }
+
+// isForOtherCode looks for the value of fieldCode in the signed bytes: names are not
+// signed, so it could have been moved to other fields or to the body.
+func isForOtherCode(cmd *remoting.Command, values []byte) bool {
+	const longestValue = len(codeMark + "-2147483648.")
+	signed := append(values, cmd.Body[:min(len(cmd.Body), longestValue)]...)
+	signed = signed[len(cmd.Ext.Value(fieldAccessKey)):]
+	return bytes.HasPrefix(signed, []byte(codeMark)) && !bytes.HasPrefix(signed, []byte(codeValue(cmd.Code)))
 }
 
 func equal(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1 }

@@ -19,7 +19,9 @@ const maxFileSize = 64 << 20
 
 // decodeYAML reads a file of one document into v.
 func decodeYAML(data []byte, v any) error {
-	d := yaml.NewDecoder(bytes.NewReader(trailingBlanks.ReplaceAll(base.CleanText(data), []byte("$1"))))
+	// Comments may be in any encoding; Account.compile refuses replaced bytes in keys.
+	data = bytes.ToValidUTF8(base.CleanText(data), []byte("\uFFFD"))
+	d := yaml.NewDecoder(bytes.NewReader(trailingBlanks.ReplaceAll(data, []byte("$1"))))
 	err := d.Decode(v)
 	for err == nil {
 		var more any
@@ -35,7 +37,7 @@ func decodeYAML(data []byte, v any) error {
 
 var (
 	trailingBlanks = regexp.MustCompile(`[ \t]+([\r\n]|$)`) // YAML refuses a line that is only a tab
-	syntaxError    = regexp.MustCompile(`^yaml: (line \d+: )?(did not|could not|found|mapping|block|control|invalid (leading|trailing)|incomplete)`)
+	syntaxError    = regexp.MustCompile(`^yaml: (line \d+: )?(did not|could not|found|mapping|block|control)`)
 )
 
 // withoutValues rewords the errors of the YAML decoder that quote the file.
@@ -80,5 +82,5 @@ func ReadCredentials(name string) (Credentials, error) {
 	if (keys.AccessKey == "") != (keys.SecretKey == "") {
 		return Credentials{}, fmt.Errorf("%s: accessKey and secretKey go together", name)
 	}
-	return Credentials(keys), nil
+	return Credentials{AccessKey: keys.AccessKey, SecretKey: keys.SecretKey, SecurityToken: keys.SecurityToken}, nil
 }

@@ -62,6 +62,7 @@ func (a *app) connect(f *clientFlags) (*client.Client, error) {
 	if o.Credentials, err = f.credentials(); err != nil {
 		return nil, err
 	}
+	o.Credentials.BindCode = true
 	addr, from := defaultNamesrvListen, ""
 	for _, source := range []struct{ name, addr string }{
 		{"--namesrv", f.namesrv}, {settings.NameServers, configured}, {namesrvEnv, os.Getenv(namesrvEnv)},
@@ -81,6 +82,9 @@ func (a *app) connect(f *clientFlags) (*client.Client, error) {
 
 // unanswered is failed for an error of a client.
 func unanswered(err error) error {
+	if access.AsksForCredentials(err) {
+		err = fmt.Errorf("%w; give --access-key and --secret-key, or --credentials", err)
+	}
 	if errors.Is(err, syscall.ECONNREFUSED) {
 		err = fmt.Errorf("%w: no server listens there; \"gantry serve\" starts one, --namesrv names another", err)
 	}

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/msgtext"
@@ -52,7 +53,7 @@ func (c *Console) serve(page func(*visit)) http.HandlerFunc {
 		}
 		opts := c.opts.Client
 		if u.rights != nil {
-			opts.Credentials, opts.Check = client.Credentials{AccessKey: u.name, SecretKey: u.password}, u.check
+			opts.Credentials, opts.Check = access.OnBehalfOf(u.name, u.password), u.check
 		}
 		own, err := client.New(opts)
 		if err != nil {
