@@ -6,6 +6,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/handler"
+	"github.com/gantrymq/gantry/internal/membership"
 	"github.com/gantrymq/gantry/internal/ops"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -43,19 +44,19 @@ func (b *Broker) resumeCheck(ctx context.Context, req *remoting.ResumeCheckReque
 }
 
 // findProducer is ops.Env.FindProducer. Its result sends 39 CHECK_TRANSACTION_STATE.
-func (b *Broker) findProducer(group string) func(ops.Check) error {
-	producer, ok := b.clients.Producers.Pick(group)
+func (b *Broker) findProducer(group, topic string) func(ops.Check) error {
+	// Any user can join a producer group, and the question contains the message.
+	producer, ok := b.clients.Producers.Pick(group, func(c membership.Conn) bool {
+		if conn, ok := c.(*remoting.Conn); ok {
+			return b.access.CheckClient(conn, access.Topic(topic, access.Pub)) == nil
+		}
+		return b.access == nil || group == topic // the groups of a gRPC client are the topics that it may write
+	})
 	if !ok {
 		return nil
 	}
 	return func(check ops.Check) error {
 		body, res := check.Message, check.Half
-		// Any user can join a producer group, and the question contains the message.
-		if conn, ok := producer.Conn.(*remoting.Conn); ok { // a gRPC client checks that itself
-			if err := b.access.CheckClient(conn, access.Topic(access.TopicOf(&body), access.Pub)); err != nil {
-				return err
-			}
-		}
 		enc := message.Encoder{MaxMessageSize: len(body.Body)}
 		rec, err := enc.Append(nil, &body)
 		if err != nil {

@@ -102,7 +102,8 @@ func (ps *Producers) Client(clientID string) (Conn, bool) {
 
 // Pick returns a member of a group whose connection is open, another one each
 // time. Transaction checks are sent to it.
-func (ps *Producers) Pick(groupName string) (Member, bool) {
+// It skips the connections that fits, unless nil, refuses.
+func (ps *Producers) Pick(groupName string, fits func(Conn) bool) (Member, bool) {
 	ps.mu.RLock()
 	defer ps.mu.RUnlock()
 	g := ps.mu.groups[groupName]
@@ -112,7 +113,7 @@ func (ps *Producers) Pick(groupName string) (Member, bool) {
 	n := uint32(len(g.members))
 	first := g.info.next.Add(1) - 1
 	for i := range n {
-		if m := g.members[(first%n+i)%n]; !closed(m.Conn) {
+		if m := g.members[(first%n+i)%n]; !closed(m.Conn) && (fits == nil || fits(m.Conn)) {
 			return m.Member, true
 		}
 	}

@@ -156,7 +156,7 @@ func TestPick(t *testing.T) {
 	picks := func(n int) map[string]int {
 		counts := make(map[string]int)
 		for range n {
-			m, ok := r.Producers.Pick("P")
+			m, ok := r.Producers.Pick("P", nil)
 			if !ok {
 				t.Fatal("nobody to pick")
 			}
@@ -174,10 +174,10 @@ func TestPick(t *testing.T) {
 	for _, c := range conns {
 		c.cancel()
 	}
-	if m, ok := r.Producers.Pick("P"); ok {
+	if m, ok := r.Producers.Pick("P", nil); ok {
 		t.Errorf("picked %+v, whose connection is closed", m)
 	}
-	if m, ok := r.Producers.Pick("nothing"); ok {
+	if m, ok := r.Producers.Pick("nothing", nil); ok {
 		t.Errorf("picked %+v", m)
 	}
 }

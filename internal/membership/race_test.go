@@ -89,7 +89,7 @@ func look(r *Registry, group, id string) {
 	r.Members.Of(group)
 	r.Members.GroupsOf("T")
 	r.Members.Connections(group)
-	r.Producers.Pick(group)
+	r.Producers.Pick(group, nil)
 	r.Producers.Client(id)
 	r.Producers.Table()
 	r.Locks.HasLocks(group)

@@ -81,7 +81,7 @@ type Env struct {
 	Register func(ctx context.Context, change uint64)
 	// FindProducer returns a func that sends a Check to a connected producer of a
 	// group without waiting, or nil if none is connected.
-	FindProducer func(group string) func(Check) error
+	FindProducer func(group, topic string) func(Check) error
 }
 
 // An Observer is told what operations have done. Its methods must not block.

@@ -53,7 +53,7 @@ func newRig(t *testing.T) *rig {
 		Filters: must(metadata.OpenFilters(fs, dir, log)), Clients: membership.New(membership.Options{}),
 		Config: func() *Config { return &r.cfg }, Now: func() int64 { return time.Now().UnixMilli() }, Log: log, Observer: unobserved{},
 		Register: func(_ context.Context, change uint64) { r.registered = change },
-		FindProducer: func(string) func(Check) error {
+		FindProducer: func(_, _ string) func(Check) error {
 			return func(c Check) error { r.checks = append(r.checks, c); return nil }
 		},
 	})

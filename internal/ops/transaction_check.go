@@ -145,7 +145,7 @@ func (t *transactions) check(ctx context.Context, h *half) error {
 	}
 	gone := false
 	defer func() { t.release(h, gone) }()
-	ask := t.b.env.FindProducer(h.group.Value())
+	ask := t.b.env.FindProducer(h.group.Value(), h.topic.Value())
 	present := ask != nil
 	waited := t.noteAbsence(h, present)
 	if !present && (!h.restored || h.searched) && waited < maxAbsence {

@@ -45,7 +45,7 @@ func TestTransactionCrashBeforeOp(t *testing.T) {
 			r.restart()
 			r.wantOpen(2)
 			if how == "check" {
-				r.env.FindProducer = func(string) func(Check) error { return nil } // none is needed
+				r.env.FindProducer = func(_, _ string) func(Check) error { return nil } // none is needed
 				r.transactions.checkAll(t.Context())
 			} else if !r.commitTx(x) {
 				t.Error("the second commit was applied")
