@@ -145,6 +145,7 @@ type Config struct {
 	// HAListenPort is the replication port. 0 means ListenPort + 1 if BrokerRole or
 	// EnableControllerMode is set, and else a free port.
 	HAListenPort        int
+	HAPlain             bool   // haTlsEnable=false: the stream goes without TLS, as Java brokers need it
 	HABindAddress       string // "": BindAddress
 	HAAdvertise         string // brokerIP2; "": Advertise
 	HAAllowedAddresses  string // addresses and networks that are served besides the cluster's brokers

@@ -160,6 +160,11 @@ func (r *rig) newPeer(id string) *peer {
 }
 
 func (r *rig) newPeerOf(id string) *peer {
+	return r.dialPeer(id, nil, func(c net.Conn) net.Conn { return c })
+}
+
+// dialPeer returns a client that signs with sign. wrap changes the broker's end of its pipe.
+func (r *rig) dialPeer(id string, sign func(*remoting.Command) *remoting.Command, wrap func(net.Conn) net.Conn) *peer {
 	p := &peer{t: r.t, id: id, pushes: make(chan *remoting.Command, 1024)}
 	mux := remoting.NewMux()
 	mux.Handle(func(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
@@ -173,11 +178,11 @@ func (r *rig) newPeerOf(id string) *peer {
 		return remoting.NewResponse(remoting.CodeSuccess, ""), nil
 	}, pushed...)
 	p.client = remoting.NewClient(remoting.ClientOptions{
-		Options: remoting.Options{Mux: mux, Limits: remoting.Limits{IdleTimeout: -1}},
+		Options: remoting.Options{Mux: mux, Sign: sign, Limits: remoting.Limits{IdleTimeout: -1}},
 		Timeout: limit,
 		Dial: func(context.Context, string, string) (net.Conn, error) {
 			ours, theirs := net.Pipe()
-			r.b.server.ServeConn(theirs)
+			r.b.server.ServeConn(wrap(theirs))
 			return ours, nil
 		},
 	})

@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/internal/certs"
 	"github.com/gantrymq/gantry/internal/failover"
 	"github.com/gantrymq/gantry/internal/ops"
 	"github.com/gantrymq/gantry/internal/replica"
@@ -34,7 +35,7 @@ func (b *Broker) listenForReplicas() (net.Listener, error) {
 		return nil, fmt.Errorf("listen for replicas (haListenPort): %w", err)
 	}
 	b.haPort = l.Addr().(*net.TCPAddr).Port
-	return l, nil
+	return certs.Listener(l, b.opts.TLS, b.opts.TLSRequired && !cfg.HAPlain), nil
 }
 
 // haAddr is the address of the replication port that slaves are told.
@@ -47,10 +48,14 @@ func (b *Broker) haAddr() string {
 // if the broker is always a master and never waits.
 func (b *Broker) openReplica() (_ ops.Replicas, err error) {
 	cfg := b.config()
-	b.peers = remoting.NewClient(remoting.ClientOptions{Options: b.clientOptions(), Dial: b.opts.dialNames})
+	dial := b.opts.dialNames
+	if cfg.Access.InnerCredentials != "" { // a master admits the stream from where the signed requests come
+		dial = b.dialFromOwnAddress
+	}
+	b.peers = remoting.NewClient(remoting.ClientOptions{Options: b.clientOptions(), Dial: dial})
 	b.replica, err = replica.New(replica.Env{
 		Log: replicaLog{b.store.Replication(), b.store}, Crashed: !b.store.Recovery().CleanStop, FS: b.opts.FS, Dir: b.opts.Dir,
-		Broker: &roles{b: b}, Addr: b.addr, HAAddr: b.haAddr(), TrustOwnHost: b.access == nil,
+		Broker: &roles{b: b}, Addr: b.addr, HAAddr: b.haAddr(), TrustOwnHost: b.access == nil, CheckAddress: b.access.CheckReplica,
 		Config: b.replicaCfg.Load, Invoke: b.askPeer, Dial: b.dialReplica, Logger: b.log,
 	})
 	if err != nil {
@@ -70,8 +75,17 @@ func (b *Broker) askPeer(ctx context.Context, addr string, req *remoting.Command
 	return failover.Invoke(ctx, b.peers, addr, req)
 }
 
-// dialReplica connects from the address that the broker listens on, by which a master knows it.
+// dialReplica opens the replication stream of another broker.
 func (b *Broker) dialReplica(ctx context.Context, network, addr string) (net.Conn, error) {
+	conn, err := b.dialFromOwnAddress(ctx, network, addr)
+	if err != nil || b.config().HAPlain {
+		return conn, err
+	}
+	return certs.Client(ctx, conn, addr, b.opts.ClientTLS)
+}
+
+// dialFromOwnAddress connects from the address that the broker listens on, by which a master knows it.
+func (b *Broker) dialFromOwnAddress(ctx context.Context, network, addr string) (net.Conn, error) {
 	var d net.Dialer
 	if !b.listens.IsUnspecified() && !b.listens.IsLoopback() {
 		d.LocalAddr = &net.TCPAddr{IP: b.listens.AsSlice()}

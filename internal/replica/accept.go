@@ -67,6 +67,11 @@ func (n *Node) serveConn(ctx context.Context, t *term, socket net.Conn) {
 
 // admit checks the origin and the log of a slave, and sets where its transfer starts.
 func (n *Node) admit(ctx context.Context, t *term, s *sender, from netip.Addr) error {
+	if check := n.env.CheckAddress; check != nil && !s.config.allows(from) {
+		if err := check(from); err != nil {
+			return err
+		}
+	}
 	members, ok := n.group.at(ctx, from, n.upstream.master())
 	if !ok {
 		return fmt.Errorf("no broker of cluster %s is registered at this address; haAllowedAddresses admits others", s.config.Cluster)

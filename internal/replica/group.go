@@ -170,7 +170,12 @@ func (g *group) at(ctx context.Context, ip netip.Addr, master string) (members [
 	members = slices.DeleteFunc(g.env.others(maps.Values(v.Members)), func(p Peer) bool { return !there(p.Addr) })
 	return members, len(members) > 0 || there(master) || slices.ContainsFunc(v.cluster, there) ||
 		g.env.TrustOwnHost && (ip.IsLoopback() || there(g.env.Addr)) ||
-		slices.ContainsFunc(g.env.Config().Allowed, func(p netip.Prefix) bool { return p.Contains(ip) })
+		g.env.Config().allows(ip)
+}
+
+// allows reports whether haAllowedAddresses has ip.
+func (c *Config) allows(ip netip.Addr) bool {
+	return slices.ContainsFunc(c.Allowed, func(p netip.Prefix) bool { return p.Contains(ip.Unmap().WithZone("")) })
 }
 
 // resolvesTo reports whether the host of addr has ip. All loopback addresses are one machine.

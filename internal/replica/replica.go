@@ -126,6 +126,8 @@ type Env struct {
 	Addr, HAAddr string
 	// TrustOwnHost serves the stream to every process of the broker's machine.
 	TrustOwnHost bool
+	// CheckAddress, unless nil, may refuse the machine of a registered broker.
+	CheckAddress func(netip.Addr) error
 
 	Config func() *Config // the settings in force
 	Invoke func(ctx context.Context, addr string, req *remoting.Command) (*remoting.Command, error)

@@ -204,6 +204,7 @@ var table = map[Owner][]setting{
 		{"slaveReadEnable", live, "SlaveReadEnable", boolean},
 		{"asyncLearner", atStart, "AsyncLearner", boolean},
 		{"syncFromLastFile", atStart, "SyncFromLastFile", boolean},
+		{"haTlsEnable", atStart, "HAPlain", negated},
 		{"haListenPort", atStart, "HAListenPort", portOrNone},
 		{"haBindAddress", atStart, "HABindAddress", text},
 		{"brokerIP2", atStart, "HAAdvertise", text},
