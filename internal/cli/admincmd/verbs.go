@@ -52,6 +52,7 @@ var sections = []struct {
 	{"Messages", slices.Concat(queryVerbs, readVerbs, sendVerbs)},
 	{"Brokers", slices.Concat(brokerVerbs, exportVerbs, tuningVerbs)},
 	{"Replicas and controllers", slices.Concat(replicaVerbs, controllerVerbs)},
+	{"Access control", slices.Concat(userVerbs, policyVerbs, accountVerbs)},
 	{"Name servers", nameServerVerbs},
 	{"Trace", traceVerbs},
 }

@@ -1,0 +1,68 @@
+package admincmd
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/gantrymq/gantry/internal/admin"
+)
+
+// extFields are the fields of a request.
+type extFields = map[string]string
+
+// changeAccess sends a change to masters and slaves, since each keeps its own rules.
+// done is mqadmin's text before the address.
+func (s *session) changeAccess(ctx context.Context, where target, done string, code int32, fields extFields, body any) error {
+	return s.onBrokers(ctx, where, func(b admin.Broker) error {
+		_, err := s.CallAccess(ctx, b.Addr, code, fields, body, nil)
+		return s.report(err, object{"brokerAddr": b.Addr}, "%s %s success.\n", done, b.Addr)
+	})
+}
+
+// askAccess returns the body of an answer, or the zero T if it has none.
+func askAccess[T any](ctx context.Context, s *session, addr string, code int32, fields extFields) (answer T, err error) {
+	_, err = s.CallAccess(ctx, addr, code, fields, nil, &answer)
+	return answer, err
+}
+
+// An accessTable is the users or the policies of a broker.
+type accessTable[T any] struct {
+	noun, field               string // field names one row in requests
+	get, list, create, update int32
+	key                       func(T) string
+}
+
+// read returns the named rows, or without names those that pass filters.
+func (t accessTable[T]) read(ctx context.Context, s *session, addr string, names []string, filters extFields) (rows []T, err error) {
+	if len(names) == 0 {
+		return askAccess[[]T](ctx, s, addr, t.list, filters)
+	}
+	for _, name := range names {
+		row, err := askAccess[*T](ctx, s, addr, t.get, extFields{t.field: name})
+		if err != nil || row == nil {
+			return nil, cmp.Or(err, admin.NotFoundf("%s has no %s %q", addr, t.noun, name))
+		}
+		rows = append(rows, *row)
+	}
+	return rows, nil
+}
+
+// copy creates or updates rows at the broker to.
+func (t accessTable[T]) copy(ctx context.Context, s *session, rows []T, from, to string) error {
+	return each(rows, func(row T) error {
+		fields, code := extFields{t.field: t.key(row)}, t.create
+		old, err := askAccess[*T](ctx, s, to, t.get, fields)
+		if err != nil {
+			return err
+		}
+		if old != nil {
+			code = t.update
+		}
+		_, err = s.CallAccess(ctx, to, code, fields, row, nil)
+		return s.report(err, object{t.field: t.key(row), "from": from, "to": to}, "copy %s of %s from %s to %s success.\n", t.noun, t.key(row), from, to)
+	})
+}
+
+func (f flags) fromAndTo() (from, to *string) {
+	return f.address("f,fromBroker!", "the broker to read"), f.address("t,toBroker!", "the broker to change")
+}

@@ -1,0 +1,128 @@
+package admincmd
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/access"
+	"github.com/gantrymq/gantry/internal/admin"
+)
+
+// accountVerbs are those of mqadmin 4.9, for brokers with aclEnable=true.
+var accountVerbs = []verb{
+	{"updateAclConfig", "Create or change an account of plain_acl.yml\nWhat no flag names stays as it is, except admin.", "-c DefaultCluster -a worker01 -s SECRETKEY -t Orders=PUB", updateAccount},
+	{"deleteAclConfig", "Delete an account of plain_acl.yml", "-c DefaultCluster -a worker01", deleteAccount},
+	{"updateGlobalWhiteAddr", "Replace the addresses that need no account", "-c DefaultCluster -g '10.10.103.*'", updateWhiteList},
+	{"getAclConfig", "List accounts and white addresses", "-c DefaultCluster", getAccounts},
+	{"clusterAclConfigVersion", "List the ACL files and their versions", "-c DefaultCluster", accountVersions},
+}
+
+func updateAccount(f flags) action {
+	where, isAdmin := f.target(), f.truth("m,admin", false, "whether it may administer the broker")
+	values := map[string]*string{
+		"accessKey":          f.name("a,accessKey!", "the account"),
+		"secretKey":          f.name("s,secretKey", "its secret, of 7 characters or more"),
+		"whiteRemoteAddress": f.text("w,whiteRemoteAddress", "addresses from which it needs no secret and no permission"),
+		"defaultTopicPerm":   f.name("i,defaultTopicPerm", "DENY, PUB, SUB or PUB|SUB, for topics that are not listed"),
+		"defaultGroupPerm":   f.name("u,defaultGroupPerm", "the same for groups"),
+		"topicPerms":         f.text("t,topicPerms", "such as Orders=PUB,Bills=SUB"),
+		"groupPerms":         f.text("g,groupPerms", "such as billing=SUB"),
+	}
+	return func(ctx context.Context, s *session) error {
+		fields := extFields{"admin": strconv.FormatBool(*isAdmin)}
+		for name, value := range values {
+			if f.given(name) {
+				fields[name] = strings.TrimSpace(*value)
+			}
+		}
+		return s.changeAccess(ctx, where, "create or update plain access config to", access.ReqUpdateAccount, fields, nil)
+	}
+}
+
+func deleteAccount(f flags) action {
+	where, key := f.target(), f.name("a,accessKey!", "the account")
+	return func(ctx context.Context, s *session) error {
+		err := s.changeAccess(ctx, where, "delete plain access config account from", access.ReqDeleteAccount, extFields{"accessKey": *key}, nil)
+		if err == nil {
+			s.text("account's accesskey is:%s\n", *key)
+		}
+		return err
+	}
+}
+
+func updateWhiteList(f flags) action {
+	where, list := f.target(), f.text("g,globalWhiteRemoteAddresses!", "address patterns, separated by commas")
+	file := f.name("p,aclFileFullPath", "the file on the broker (default: plain_acl.yml)")
+	return func(ctx context.Context, s *session) error {
+		fields := extFields{"globalWhiteAddrs": *list, "aclFileFullPath": *file}
+		return s.changeAccess(ctx, where, "update global white remote addresses to", access.ReqUpdateWhiteList, fields, nil)
+	}
+}
+
+func getAccounts(f flags) action {
+	where := f.target()
+	return func(ctx context.Context, s *session) error {
+		return s.onMasters(ctx, where, func(b admin.Broker) error {
+			list, err := askAccess[access.Accounts](ctx, s, b.Addr, access.ReqGetAccounts, nil)
+			if err != nil {
+				return err
+			}
+			s.row(object{"brokerAddr": b.Addr, "globalWhiteAddrs": list.White, "plainAccessConfigs": list.Accounts},
+				"\nglobalWhiteRemoteAddresses: %s\n\naccounts:\n", listOr(list.White, "[]"))
+			for _, a := range list.Accounts {
+				s.showAccount(a)
+			}
+			return nil
+		})
+	}
+}
+
+func (s *session) showAccount(a access.Account) {
+	for _, line := range [][2]string{
+		{"accessKey", a.AccessKey}, {"secretKey", a.SecretKey}, {"whiteRemoteAddress", a.WhiteRemoteAddress}, {"admin", fmt.Sprint(a.Admin)},
+		{"defaultTopicPerm", a.DefaultTopicPerm}, {"defaultGroupPerm", a.DefaultGroupPerm},
+		{"topicPerms", listOr(a.TopicPerms, "")}, {"groupPerms", listOr(a.GroupPerms, "")},
+	} {
+		s.text("  %-18s: %s\n", line[0], line[1])
+	}
+	s.text("\n")
+}
+
+const accountVersionFormat = "%-16s  %-22s  %-22s  %-20s  %-22v  %-22s\n"
+
+func accountVersions(f flags) action {
+	where := f.target()
+	return func(ctx context.Context, s *session) error {
+		of := "broker"
+		if !where.single() {
+			of = "cluster"
+			s.text(accountVersionFormat, "#Cluster Name", "#Broker Name", "#Broker Addr", "#AclFilePath", "#AclConfigVersionNum", "#AclLastUpdateTime")
+		}
+		err := s.onMasters(ctx, where, func(b admin.Broker) error { return s.showAccountVersions(ctx, b.Addr) })
+		if err == nil {
+			s.text("get %s's plain access config version success.\n", of)
+		}
+		return err
+	}
+}
+
+func (s *session) showAccountVersions(ctx context.Context, addr string) error {
+	ext, err := s.CallAccess(ctx, addr, access.ReqGetAccountVersions, nil, nil, nil)
+	if err != nil {
+		return err
+	}
+	var versions map[string]access.Version
+	if err := json.Unmarshal([]byte(ext.Value("allAclFileVersion")), &versions); err != nil {
+		return fmt.Errorf("allAclFileVersion of %s: %w", addr, err)
+	}
+	cluster, name := ext.Value("clusterName"), ext.Value("brokerName")
+	for file, v := range sorted(versions) {
+		s.row(object{"clusterName": cluster, "brokerName": name, "brokerAddr": addr, "file": file, "counter": v.Counter, "updateTimestamp": v.Timestamp},
+			accountVersionFormat, cluster, name, addr, file, v.Counter, cmp.Or(s.clock(v.Timestamp, toSecond), "-"))
+	}
+	return nil
+}

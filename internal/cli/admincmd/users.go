@@ -1,0 +1,102 @@
+package admincmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/gantrymq/gantry/internal/access"
+	"github.com/gantrymq/gantry/internal/admin"
+)
+
+var userVerbs = []verb{
+	{"createUser", "Create a user", "-c DefaultCluster -u worker -p PASSWORD", createUser},
+	{"updateUser", "Change the password, type or status of a user", "-c DefaultCluster -u worker -s disable", updateUser},
+	{"deleteUser", "Delete a user and its policies", "-c DefaultCluster -u worker", deleteUser},
+	{"getUser", "Show a user\nOnly a super user sees the password.", "-c DefaultCluster -u worker", getUser},
+	{"listUser", "List users\nOnly a super user sees the passwords.", "-c DefaultCluster", listUser},
+	{"copyUser", "Copy users from one broker to another", "-f 127.0.0.1:10911 -t 127.0.0.1:20911", copyUser},
+}
+
+func (f flags) username() *string { return f.name("u,username!", "the user") }
+
+func (f flags) userType() *string {
+	return f.choice("t,userType", "a super user may do everything", "Normal", "Super")
+}
+
+func createUser(f flags) action {
+	where, name, password, typ := f.target(), f.username(), f.name("p,password!", "its password"), f.userType()
+	return func(ctx context.Context, s *session) error {
+		u := access.UserInfo{Name: *name, Password: *password, Type: *typ}
+		return s.changeAccess(ctx, where, "create user to", access.ReqCreateUser, extFields{"username": *name}, u)
+	}
+}
+
+func updateUser(f flags) action {
+	where, name, password, typ := f.target(), f.username(), f.name("p,password", "its new password"), f.userType()
+	status := f.choice("s,userStatus", "whether it may make requests", "enable", "disable")
+	f.cmd.MarkFlagsOneRequired("password", "userType", "userStatus")
+	return func(ctx context.Context, s *session) error {
+		u := access.UserInfo{Name: *name, Password: *password, Type: *typ, Status: *status}
+		return s.changeAccess(ctx, where, "update user to", access.ReqUpdateUser, extFields{"username": *name}, u)
+	}
+}
+
+func deleteUser(f flags) action {
+	where, name := f.target(), f.username()
+	return func(ctx context.Context, s *session) error {
+		return s.changeAccess(ctx, where, "delete user to", access.ReqDeleteUser, extFields{"username": *name}, nil)
+	}
+}
+
+var userTable = accessTable[access.UserInfo]{
+	"user", "username", access.ReqGetUser, access.ReqListUsers, access.ReqCreateUser, access.ReqUpdateUser,
+	func(u access.UserInfo) string { return u.Name },
+}
+
+func getUser(f flags) action {
+	where, name := f.target(), f.username()
+	return func(ctx context.Context, s *session) error { return s.showUsers(ctx, where, []string{*name}, "") }
+}
+
+func listUser(f flags) action {
+	where, filter := f.target(), f.text("f,filter", "a part of the name")
+	return func(ctx context.Context, s *session) error { return s.showUsers(ctx, where, nil, *filter) }
+}
+
+func (s *session) showUsers(ctx context.Context, where target, names []string, filter string) error {
+	const format = "%-16s  %-22s  %-22s  %-22s\n"
+	type row struct {
+		access.UserInfo
+		Broker string `json:"brokerAddr"`
+	}
+	return s.onMasters(ctx, where, func(b admin.Broker) error {
+		users, err := userTable.read(ctx, s, b.Addr, names, extFields{"filter": filter})
+		if len(users) == 0 {
+			return err
+		}
+		s.text(format, "#UserName", "#Password", "#UserType", "#UserStatus")
+		for _, u := range users {
+			s.row(row{u, b.Addr}, format, u.Name, cmp.Or(u.Password, "null"), u.Type, u.Status)
+		}
+		if names == nil && !where.single() {
+			s.text("get user from %s success.\n", b.Addr)
+		}
+		return err
+	})
+}
+
+func copyUser(f flags) action {
+	from, to := f.fromAndTo()
+	names := f.list("u,usernames", "the users (default: all)")
+	return func(ctx context.Context, s *session) error {
+		users, err := userTable.read(ctx, s, *from, *names, nil)
+		if err != nil {
+			return err
+		}
+		if len(users) > 0 && users[0].Password == "" {
+			return fmt.Errorf("%s shows passwords to super users only", *from)
+		}
+		return userTable.copy(ctx, s, users, *from, *to)
+	}
+}
