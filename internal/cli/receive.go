@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/pop"
@@ -75,7 +76,7 @@ Ends with Ctrl-C, after -n messages, or when --idle passes without one; exits wi
 		defer c.Close()
 		// A consumer waits for a topic that does not exist yet; a person
 		// wants to know that they mistyped it.
-		if _, err := c.Route(ctx, args[0]); err != nil {
+		if err := checkMayReceive(ctx, c, group, args[0]); err != nil {
 			return unanswered(err)
 		}
 		r := &receiver{a: a, max: n, more: make(chan struct{}, 1), done: make(chan struct{}), interrupted: func() bool { return ctx.Err() != nil }}
@@ -129,6 +130,24 @@ Ends with Ctrl-C, after -n messages, or when --idle passes without one; exits wi
 	f.IntVarP(&n, "number", "n", 0, "stop after `N` messages; 0 means never")
 	f.DurationVar(&idle, "idle", 0, "stop when no message came for this `long` (5s, 1m); 0 means never")
 	return cmd
+}
+
+// checkMayReceive returns an error if the topic has no route, or if a broker refuses the
+// user: a consumer would try again for ever.
+func checkMayReceive(ctx context.Context, c *client.Client, group, topic string) error {
+	route, err := c.Route(ctx, topic)
+	if err != nil || len(route.ReadQueues()) == 0 {
+		return err
+	}
+	q := route.ReadQueues()[0]
+	_, committed, err := c.CommittedOffset(ctx, group, q)
+	if err == nil && !committed {
+		_, err = c.MinOffset(ctx, q)
+	}
+	if admin.HasCode(err, remoting.CodeNoPermission) {
+		return err
+	}
+	return nil
 }
 
 // position commits where a new group begins, for all queues of the topic. The

@@ -3,55 +3,19 @@ package cli
 import (
 	"bufio"
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
-	"crypto/x509"
-	"encoding/pem"
 	"fmt"
-	"math/big"
 	"net"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/certs/certstest"
 	"github.com/gantrymq/gantry/internal/msgtext"
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// certificate writes a certificate for 127.0.0.1 that signs itself.
-func certificate(t *testing.T) (cert, key string) {
-	t.Helper()
-	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, IsCA: true, BasicConstraintsValid: true,
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, &private.PublicKey, private)
-	if err != nil {
-		t.Fatal(err)
-	}
-	secret, err := x509.MarshalPKCS8PrivateKey(private)
-	if err != nil {
-		t.Fatal(err)
-	}
-	dir := t.TempDir()
-	cert, key = filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
-	for name, block := range map[string]*pem.Block{cert: {Type: "CERTIFICATE", Bytes: der}, key: {Type: "PRIVATE KEY", Bytes: secret}} {
-		if err := os.WriteFile(name, pem.EncodeToMemory(block), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return cert, key
-}
-
 func TestTLS(t *testing.T) {
-	cert, key := certificate(t)
+	cert, key := certstest.Write(t)
 	s := newServerBench(t).serve("--tls-cert", cert, "--tls-key", key, "--tls-required")
 	for _, args := range [][]string{{"--tls-ca", cert}, {"--tls-skip-verify"}} {
 		s.must(exitOK, append([]string{"send", "Orders", "--body", "x"}, args...)...)
@@ -71,7 +35,7 @@ func TestTLS(t *testing.T) {
 
 // TestBrokerTLS: a broker registers with a name server that takes TLS only.
 func TestBrokerTLS(t *testing.T) {
-	cert, key := certificate(t)
+	cert, key := certstest.Write(t)
 	b := newServerBench(t)
 	names := b.server("namesrv", "--data", "/names", "--listen", "127.0.0.1:0", "--tls-cert", cert, "--tls-key", key, "--tls-required")
 	s := b.server("broker", "--namesrv", names.at.NameServer, "--data", "/data", "--listen", "127.0.0.1:0",

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/certs"
+	"github.com/gantrymq/gantry/internal/certs/certstest"
 	"github.com/gantrymq/gantry/namesrv"
 )
 
@@ -30,7 +31,7 @@ func wantPage(t *testing.T, config *tls.Config, address string, status int, text
 }
 
 func TestConsoleReachesItsOwnServers(t *testing.T) {
-	cert, key := certificate(t)
+	cert, key := certstest.Write(t)
 	source, err := certs.Load(certs.Files{Cert: cert, Key: key})
 	if err != nil {
 		t.Fatal(err)

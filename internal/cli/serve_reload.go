@@ -9,6 +9,7 @@ import (
 	"sync"
 	"syscall"
 
+	"github.com/gantrymq/gantry/internal/controller"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/namesrv"
 )
@@ -56,35 +57,38 @@ func (r *reloader) stop() {
 	signal.Stop(r.hangups)
 }
 
-// reloadSettings applies the configuration file to both servers, or to neither.
-func (s *servers) reloadSettings(ctx context.Context, o *serverOptions) error {
-	n, b := s.names.Load(), s.broker.Load()
-	if n != nil && b != nil {
-		if err := checkNamesrvSettings(o.names); err != nil {
-			return err
-		}
+// reloadSettings applies the configuration file to all servers, or to none.
+func (s *servers) reloadSettings(ctx context.Context, o *serverOptions) (err error) {
+	if o.names != nil { // only a name server has others beside it
+		err = checkBesideBroker(o.names, o.controller != nil)
 	}
-	if b != nil {
-		if err := b.ReloadSettings(ctx); err != nil {
-			return err
-		}
+	if b := s.broker.Load(); b != nil && err == nil {
+		err = b.ReloadSettings(ctx)
 	}
-	if n != nil {
-		return n.ReloadSettings()
+	if n := s.names.Load(); n != nil && err == nil {
+		err = n.ReloadSettings()
 	}
-	return nil
+	if c := s.controller.Load(); c != nil && err == nil {
+		err = c.ReloadSettings()
+	}
+	return err
 }
 
-func checkNamesrvSettings(o *namesrv.Options) error {
+// checkBesideBroker validates the lines of the servers that are reloaded after the broker.
+func checkBesideBroker(o *namesrv.Options, withController bool) error {
 	if info, err := os.Stat(o.ConfigFile); err != nil || !info.Mode().IsRegular() {
-		return nil // the broker reports a file that has gone
+		return nil // the reload reports a file that has gone
 	}
 	src, err := settings.Read(o.ConfigFile)
 	if err != nil {
 		return err
 	}
 	except := append([]string{"listenPort", "bindAddress"}, o.Overrides...)
-	if err := src.Apply(settings.Target{NameServer: new(namesrv.Options)}, "", except...); err != nil {
+	scratch := settings.Target{NameServer: new(namesrv.Options)}
+	if withController {
+		scratch.Controller = new(controller.Options)
+	}
+	if err := src.Apply(scratch, "", except...); err != nil {
 		return fmt.Errorf("%s: %w", o.ConfigFile, err)
 	}
 	return nil

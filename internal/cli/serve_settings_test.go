@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/internal/certs/certstest"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -317,7 +318,7 @@ func TestServerUsage(t *testing.T) {
 // TestConnectionFlags: what the flags mean for the broker and for the name
 // server beside it, which has to take its own broker's connection.
 func TestConnectionFlags(t *testing.T) {
-	cert, key := certificate(t)
+	cert, key := certstest.Write(t)
 	o, _, err := serveOptions(t, "--tls-cert", cert, "--tls-key", key, "--tls-required", "--proxy-protocol", "required", "--proxy-from", "10.0.0.1/8,192.168.0.0/16")
 	if err != nil {
 		t.Fatal(err)

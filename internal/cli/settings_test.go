@@ -4,6 +4,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/gantrymq/gantry/internal/certs/certstest"
 )
 
 func TestMisspeltSettings(t *testing.T) {
@@ -30,7 +32,7 @@ func TestServersKnowTheSourceOfTheirSettings(t *testing.T) {
 }
 
 func TestPEMFromEditors(t *testing.T) {
-	cert, key := certificate(t)
+	cert, key := certstest.Write(t)
 	for _, lineEnd := range []string{"\r\n", "\r", " \n  "} {
 		saved := func(name string) string {
 			data, err := os.ReadFile(name)

@@ -28,6 +28,18 @@ func (s *Server) updateConfig(_ context.Context, _ *remoting.Conn, req *remoting
 	return handler.Success(), nil
 }
 
+// ReloadSettings applies the edited lines of the configuration file; see settings.Keeper.Reload.
+func (s *Server) ReloadSettings() error {
+	s.configMu.Lock()
+	defer s.configMu.Unlock()
+	next := *s.options.Load()
+	_, err := s.keeper.Reload(next.target(), new(Options).target(), func() error {
+		s.options.Store(&next)
+		return nil
+	})
+	return err
+}
+
 // getConfig answers 1010 GET_CONTROLLER_CONFIG.
 func (s *Server) getConfig(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
 	resp := handler.Success()
