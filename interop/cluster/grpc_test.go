@@ -27,14 +27,17 @@ func TestGRPCClients(t *testing.T) {
 	}
 	p, endpoint := startGRPCPair(t)
 	table, suffix := make(grpcTable), newSuffix()
-	runs := make(map[string]*grpcRun)
+	runs, restarted := make(map[string]*grpcRun), make(map[string]*grpcRun)
+	grpcWithTLS(t, p, endpoint, table)
+	for _, language := range grpcLanguages {
+		restarted[language] = startWithRestarts(t, language)
+	}
 	for _, language := range grpcLanguages {
 		createGRPCScenarios(t, p.broker, language, suffix, grpcScenarios...)
 		runs[language] = startGRPCClient(t, language, endpoint, suffix, grpcScenarios, "JOBS=12")
 	}
-	grpcRestarts(t, table)
-	grpcWithTLS(t, p, endpoint, table)
 	for language, run := range runs {
+		table[[2]string{"restarts", language}] = restarted[language].wait(t)["steady"]
 		results := run.wait(t)
 		repeatFailed(t, p, endpoint, language, results)
 		for scenario, result := range results {
@@ -83,55 +86,45 @@ func grpcWithTLS(t *testing.T, p *pair, endpoint string, table grpcTable) {
 	}
 }
 
-// grpcRestarts kills a server and later stops it while the clients send and receive.
-// The scenario checks that nothing is lost.
-func grpcRestarts(t *testing.T, table grpcTable) {
+// startWithRestarts kills a server and later stops it while a client sends and
+// receives. The scenario runs for a minute and checks that nothing is lost.
+func startWithRestarts(t *testing.T, language string) *grpcRun {
 	p, endpoint := startGRPCPair(t)
 	suffix := newSuffix()
-	runs := make(map[string]*grpcRun)
-	for _, language := range grpcLanguages {
-		createGRPCScenarios(t, p.broker, language, suffix, "steady")
-		runs[language] = startGRPCClient(t, language, endpoint, suffix, []string{"steady"})
-	}
-	awaitFlow(t, p, suffix)
+	createGRPCScenarios(t, p.broker, language, suffix, "steady")
+	run := startGRPCClient(t, language, endpoint, suffix, []string{"steady"})
+	awaitFlow(t, p, language, suffix, startLimit)
 	p.last().kill(t)
 	p.start(t)
-	t.Logf("after kill -9 new messages were consumed within %v", awaitFlow(t, p, suffix))
+	killed := awaitFlow(t, p, language, suffix, 45*time.Second)
 	p.stop(t)
 	p.start(t)
-	t.Logf("after a clean stop new messages were consumed within %v", awaitFlow(t, p, suffix))
-	for language, run := range runs {
-		table[[2]string{"restarts", language}] = run.wait(t)["steady"]
-	}
-	p.stop(t)
+	t.Logf("%s went on %v after kill -9, %v after a clean stop", language, killed, awaitFlow(t, p, language, suffix, 45*time.Second))
+	return run
 }
 
-// awaitFlow returns how long each client takes to send a message and to receive it.
-func awaitFlow(t *testing.T, p *pair, suffix string) map[string]time.Duration {
+// awaitFlow returns how long a client takes to send a message and to receive it.
+func awaitFlow(t *testing.T, p *pair, language, suffix string, limit time.Duration) time.Duration {
 	t.Helper()
-	began, before, took := time.Now(), make(map[string]int64), make(map[string]time.Duration)
-	await(t, time.Minute, "messages of all clients", func() (bool, error) {
-		for _, language := range grpcLanguages {
-			topic, group := grpcNames(language, "steady", suffix)
-			var stats remoting.ConsumeStats
-			resp := must(t, p.broker, remoting.ReqGetConsumeStats, &remoting.ConsumeStatsRequest{ConsumerGroup: group, Topic: topic}, nil)
-			if err := remoting.DecodeBody(resp.Body, &stats); err != nil {
-				t.Fatal(err)
-			}
-			var stored, received int64
-			for _, o := range stats.OffsetTable {
-				stored, received = stored+o.BrokerOffset, received+max(o.ConsumerOffset, o.PullOffset)
-			}
-			if _, ok := before[language]; !ok {
-				before[language] = stored
-			}
-			if received > before[language] && took[language] == 0 {
-				took[language] = time.Since(began).Round(time.Millisecond)
-			}
+	topic, group := grpcNames(language, "steady", suffix)
+	progress := func() (stored, received int64) {
+		var stats remoting.ConsumeStats
+		resp := must(t, p.broker, remoting.ReqGetConsumeStats, &remoting.ConsumeStatsRequest{ConsumerGroup: group, Topic: topic}, nil)
+		if err := remoting.DecodeBody(resp.Body, &stats); err != nil {
+			t.Fatal(err)
 		}
-		return len(took) == len(grpcLanguages), fmt.Errorf("only %v", took)
+		for _, o := range stats.OffsetTable {
+			stored, received = stored+o.BrokerOffset, received+max(o.ConsumerOffset, o.PullOffset)
+		}
+		return stored, received
+	}
+	began := time.Now()
+	before, _ := progress()
+	await(t, limit, "a new message of "+language, func() (bool, error) {
+		stored, received := progress()
+		return received > before, fmt.Errorf("%d stored before, %d now, %d received", before, stored, received)
 	})
-	return took
+	return time.Since(began).Round(time.Millisecond)
 }
 
 func (table grpcTable) report(t *testing.T, rows []string) {
