@@ -263,10 +263,10 @@ func (o *outcome) become(got *outcome) bool {
 
 var differences = []difference{
 	{"pops", "times, revive queues and the order of queues vary", alignPops},
-	{"access control off", "its requests are answered with code 1 and the setting that they need",
+	{"access control off", "its requests are refused with the setting that they need",
 		func(_ *player, q *question, want, got *outcome) bool {
 			c := q.ask.Code
-			return (c >= 50 && c <= 54 || c >= 3001 && c <= 3010) && got.code == remoting.CodeSystemError && want.become(got)
+			return (c >= 50 && c <= 54 || c >= 3001 && c <= 3010) && (got.code == remoting.CodeSystemError || got.code == want.code) && want.become(got)
 		}},
 	{"not supported", "static topics, replication: answered with code 3",
 		func(_ *player, q *question, want, got *outcome) bool {

@@ -68,7 +68,7 @@ func (c *Control) handle(m *remoting.Mux, on bool, setting string, operations ma
 	for code, op := range operations {
 		m.Handle(func(_ context.Context, conn *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
 			if !on {
-				return nil, remoting.Errorf(remoting.CodeSystemError, "%s needs a server that is started with %s=true", remoting.RequestName(code), setting)
+				return nil, remoting.Errorf(cmp.Or(failureCodes[code], remoting.CodeSystemError), "%s needs a server that is started with %s=true", remoting.RequestName(code), setting)
 			}
 			caller, err := c.Authenticate(cmd, conn.RemoteAddr().Addr())
 			if err != nil {

@@ -15,22 +15,18 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// The response codes of ACL 1.0.
-const (
-	codeUpdateAccountFailed   = 209
-	codeDeleteAccountFailed   = 210
-	codeUpdateWhiteListFailed = 211
-)
+// failureCodes are the response codes of the changes of ACL 1.0, by request.
+var failureCodes = map[int32]int32{ReqUpdateAccount: 209, ReqDeleteAccount: 210, ReqUpdateWhiteList: 211}
 
 // An edit changes ACL files in memory and returns those to be written, in order.
 type edit func(files []*aclFile) ([]*aclFile, error)
 
 // editFiles answers a request that changes the ACL files.
-func (c *Control) editFiles(r request, failure int32, change edit) (*remoting.Command, error) {
+func (c *Control) editFiles(r request, change edit) (*remoting.Command, error) {
 	c.changing.Lock()
 	defer c.changing.Unlock()
 	if err := c.editLocked(change); err != nil {
-		return nil, &remoting.Error{Code: failure, Remark: err.Error()}
+		return nil, &remoting.Error{Code: failureCodes[r.cmd.Code], Remark: err.Error()}
 	}
 	r.logChange()
 	return handler.Success(), nil
@@ -71,7 +67,7 @@ func (c *Control) editLocked(change edit) error {
 
 func (c *Control) updateAccount(r request) (*remoting.Command, error) {
 	key := r.cmd.Ext.Value("accessKey")
-	return c.editFiles(r, codeUpdateAccountFailed, func(files []*aclFile) ([]*aclFile, error) {
+	return c.editFiles(r, func(files []*aclFile) ([]*aclFile, error) {
 		for _, f := range files {
 			if i := slices.IndexFunc(f.Accounts, hasKey(key)); i >= 0 {
 				return []*aclFile{f}, f.Accounts[i].update(r.cmd.Ext)
@@ -119,7 +115,7 @@ func (a *Account) update(ext remoting.Fields) error {
 // so that a crash cannot put another in force.
 func (c *Control) deleteAccount(r request) (*remoting.Command, error) {
 	key := r.cmd.Ext.Value("accessKey")
-	return c.editFiles(r, codeDeleteAccountFailed, func(files []*aclFile) (changed []*aclFile, err error) {
+	return c.editFiles(r, func(files []*aclFile) (changed []*aclFile, err error) {
 		for _, f := range slices.Backward(files) {
 			if slices.ContainsFunc(f.Accounts, hasKey(key)) {
 				f.Accounts = slices.DeleteFunc(f.Accounts, hasKey(key))
@@ -136,7 +132,7 @@ func (c *Control) deleteAccount(r request) (*remoting.Command, error) {
 func (c *Control) updateWhiteList(r request) (*remoting.Command, error) {
 	list, given := r.cmd.Ext.Get("globalWhiteAddrs")
 	path := filepath.Clean(cmp.Or(r.cmd.Ext.Value("aclFileFullPath"), c.paths.main))
-	return c.editFiles(r, codeUpdateWhiteListFailed, func(files []*aclFile) ([]*aclFile, error) {
+	return c.editFiles(r, func(files []*aclFile) ([]*aclFile, error) {
 		if !given {
 			return nil, errors.New("the field globalWhiteAddrs is missing")
 		}
