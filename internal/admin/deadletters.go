@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/metadata"
+	"github.com/gantrymq/gantry/internal/pop"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -97,15 +98,6 @@ func (a *Admin) DeadLetter(ctx context.Context, group, id string) (DeadLetter, e
 // does not say.
 func OriginTopic(m *message.Ext) string {
 	topic, _ := m.Properties.Get(propRetryTopic)
-	for _, prefix := range popRetryPrefixes(strings.TrimPrefix(m.Topic, message.DLQPrefix)) {
-		if origin, ok := strings.CutPrefix(topic, prefix); ok {
-			return origin
-		}
-	}
-	return topic
-}
-
-// popRetryPrefixes returns what precedes a topic in the two forms of its POP retry topic.
-func popRetryPrefixes(group string) []string {
-	return []string{metadata.RetryTopic(group) + "+", metadata.RetryTopic(group) + "_"}
+	origin, _ := pop.Origin(strings.TrimPrefix(m.Topic, message.DLQPrefix), topic)
+	return origin
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/metadata"
 	"github.com/gantrymq/gantry/internal/msgtext"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -48,28 +49,15 @@ func (a *Admin) messageByOffsetID(ctx context.Context, topic, id string) (messag
 	if err != nil {
 		return message.Ext{}, NotFoundf("%q is not an offset id; name the topic to search for it as a unique key", id)
 	}
-	if _, err := a.BrokerAt(ctx, host); err != nil {
-		return message.Ext{}, err
+	brokers, err := a.Brokers(ctx)
+	if !slices.ContainsFunc(brokers, func(b Broker) bool { return resolvesTo(ctx, b.Addr, host) }) {
+		return message.Ext{}, cmp.Or(err, NotFoundf("no registered broker has the address %s of the message id", host))
 	}
 	m, err := a.c.ViewMessage(ctx, topic, id)
 	if HasCode(err, remoting.CodeSystemError) { // brokers have no better code for it
 		err = notFound{err}
 	}
 	return m, err
-}
-
-// BrokerAt returns the registered broker whose address is the store host of a message.
-func (a *Admin) BrokerAt(ctx context.Context, storeHost netip.AddrPort) (Broker, error) {
-	brokers, err := a.Brokers(ctx)
-	if err != nil {
-		return Broker{}, err
-	}
-	for _, b := range brokers {
-		if resolvesTo(ctx, b.Addr, storeHost) {
-			return b, nil
-		}
-	}
-	return Broker{}, NotFoundf("no registered broker has the address %s of the message id", storeHost)
 }
 
 // resolvesTo reports whether addr, which may have a host name, stands for want.
@@ -136,7 +124,7 @@ func (a *Admin) SendTo(ctx context.Context, m *message.Message, brokerName strin
 
 // TraceSend records a send that began at start in the trace topic, as a Java producer does.
 func (a *Admin) TraceSend(ctx context.Context, m *message.Message, sent client.SendResult, start time.Time) error {
-	const topic = "RMQ_SYS_TRACE_TOPIC"
+	const topic = metadata.TraceTopic
 	keys, _ := m.Properties.Get(message.PropKeys)
 	host, _, _ := message.ParseOffsetID(sent.OffsetMsgID) // the trace is useful without a host too
 	line := strings.Join([]string{

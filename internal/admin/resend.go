@@ -8,6 +8,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/metadata"
+	"github.com/gantrymq/gantry/internal/pop"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -76,9 +77,9 @@ func (r *Resender) retryTopic(ctx context.Context, addr, origin string) (string,
 	if config.RetryQueueNums > 0 && slices.Contains(readers, r.group) {
 		return classic, nil
 	}
-	for _, prefix := range popRetryPrefixes(r.group) {
-		if _, err := r.a.QueuesAt(ctx, addr, prefix+origin); err == nil && !config.ConsumeMessageOrderly {
-			return prefix + origin, nil
+	for _, topic := range pop.RetryTopics(r.group, origin) {
+		if _, err := r.a.QueuesAt(ctx, addr, topic); err == nil && !config.ConsumeMessageOrderly {
+			return topic, nil
 		} else if ignoreNotFound(err) != nil {
 			return "", err
 		}
@@ -102,11 +103,12 @@ func FreshCopy(m *message.Ext, topic string) *message.Message {
 			c.Properties = c.Properties.Set(name, value)
 		}
 	}
+	c.Properties = c.Properties.Set(message.PropWait, "true") // retries are stored without waiting
 	return c
 }
 
 var deliveryProperties = []string{
-	message.PropDelay, message.PropStartDeliverTime, message.PropRealTopic, message.PropRealQueueID, message.PropWait,
+	message.PropDelay, message.PropStartDeliverTime, message.PropRealTopic, message.PropRealQueueID,
 	message.PropTransactionPrepared, message.PropProducerGroup, message.PropPopCheckPoint, message.PropCRC32, message.PropDupInfo,
 	propRetryTopic, "RECONSUME_TIME", "MAX_RECONSUME_TIMES", "1ST_POP_TIME", "TRANSACTION_CHECK_TIMES",
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/gantrymq/gantry/remoting"
@@ -116,6 +117,13 @@ func (a *Admin) applyReset(ctx context.Context, r Reset, moves []Move) ([]Move, 
 		h.QueueID = moves[0].QueueID
 	}
 	done, err := Ask[remoting.ResetOffset](ctx, a, moves[0].Addr, remoting.ReqInvokeBrokerToResetOffset, h)
+	if HasCode(err, remoting.CodeSystemError) && strings.Contains(err.Error(), "<"+r.Group+"> not exist") {
+		// Brokers of 4.x say this while the group lacks an offset in some queue.
+		if made, err := a.commitMoves(ctx, r.Group, moves); err != nil {
+			return made, err
+		}
+		done, err = Ask[remoting.ResetOffset](ctx, a, moves[0].Addr, remoting.ReqInvokeBrokerToResetOffset, h)
+	}
 	if HasCode(err, remoting.CodeConsumerNotOnline) { // the broker leaves resets to the clients, and there are none
 		return a.commitMoves(ctx, r.Group, moves)
 	}

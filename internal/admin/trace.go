@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/pop"
 	"github.com/gantrymq/gantry/internal/trace"
 	"github.com/gantrymq/gantry/message"
 )
@@ -84,10 +85,8 @@ func firstTopic(m *message.Ext) string {
 		return topic
 	}
 	group, _ := m.Properties.Get("ORIGIN_GROUP")
-	for _, prefix := range popRetryPrefixes(group) {
-		if origin, ok := strings.CutPrefix(topic, prefix); ok {
-			return origin
-		}
+	if origin, _ := pop.Origin(group, topic); origin != topic {
+		return origin
 	}
 	return cmp.Or(OriginTopic(m), topic)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/metadata"
+	"github.com/gantrymq/gantry/internal/pop"
 	"github.com/gantrymq/gantry/internal/sqlfilter"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -78,11 +79,8 @@ func (a *Admin) pathsOn(ctx context.Context, b Broker, m *message.Ext) ([]path, 
 
 // copyTopics returns the topics that a message goes to when a group fails on it.
 func copyTopics(group, topic string) []string {
-	topics := []string{metadata.RetryTopic(group), metadata.DLQTopic(group)}
-	for _, prefix := range popRetryPrefixes(group) {
-		topics = append(topics, prefix+topic)
-	}
-	return topics
+	popped := pop.RetryTopics(group, topic)
+	return append([]string{metadata.RetryTopic(group), metadata.DLQTopic(group)}, popped[:]...)
 }
 
 // copiesAt returns the records of m in a place, without their bodies.

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"errors"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -19,10 +20,18 @@ func (a *app) admin() *cobra.Command {
 output are those of mqadmin; --json prints the same facts as JSON lines.
 Exits with 1 when a topic, group or message is not there, and with 3 when a
 server refuses or does not answer.`,
+		PersistentPreRunE: func(*cobra.Command, []string) error {
+			if cf.timeout <= 0 {
+				return usagef("--timeout %v is not positive", cf.timeout)
+			}
+			return nil
+		},
 		Example: "  gantry admin topicList -n 127.0.0.1:9876\n  gantry admin lag",
 	}
+	cmd.FParseErrWhitelist.UnknownFlags = true // a mistyped verb is reported, not its flags
 	cf.add(cmd)
 	cmd.Flags().StringVarP(&cf.namesrv, "namesrvAddr", "n", "", "mqadmin's name for --namesrv `ADDR`")
+	cmd.Flags().DurationVar(&cf.timeout, "timeout", 5*time.Second, "how long a server may take for one request")
 	cmd.PersistentFlags().AddFlagSet(cmd.Flags())
 	admincmd.Add(cmd, admincmd.Env{
 		Out: a.console, Note: a.note, Now: a.now, JSON: &a.json, ScreenRows: a.height,

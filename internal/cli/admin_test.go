@@ -7,11 +7,16 @@ import (
 
 func TestAdminExitCodes(t *testing.T) {
 	r := newServerBench(t).serve()
+	if got := r.b.run("admin", "topicRout", "-t", "T"); !strings.Contains(got.stderr, `did you mean "topicRoute"`) {
+		t.Errorf("a mistyped verb: %s", got.stderr)
+	}
 	for line, code := range map[string]int{
 		"TopicList": exitOK,
 		"updateKvConfig -s S -k K -v V --verbose": exitOK,
 		"topicRoute -t Missing":                   exitFound,
 		"topicRoute":                              exitUsage,
+		"topicList --timeout -1s":                 exitUsage,
+		"topicList --timeout 1ns":                 exitFailed,
 		"noSuchVerb":                              exitUsage,
 		"resendDeadLetters -g G":                  exitUsage,
 		"updateTopic -c DefaultCluster -t a/b":    exitFailed,

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -25,6 +26,7 @@ type clientFlags struct {
 	tls        bool
 	ca         string
 	skipVerify bool
+	timeout    time.Duration // of one request; 0: the default of the client
 
 	certificate, key string
 	keys             access.Credentials
@@ -55,7 +57,7 @@ func (a *app) connect(f *clientFlags) (*client.Client, error) {
 	if err := a.refuseUnusedSet(src, "it means nothing to this command"); err != nil {
 		return nil, err
 	}
-	o := client.Options{Logger: a.logger(slog.LevelWarn)}
+	o := client.Options{Timeout: f.timeout, Logger: a.logger(slog.LevelWarn)}
 	if o.TLS, err = f.tlsConfig(); err != nil {
 		return nil, err
 	}

@@ -163,7 +163,7 @@ func (r metricsReport) add(ctx context.Context, s *session, b admin.BrokerStatus
 	config, configErr := s.Config(ctx, b.Addr, remoting.ReqGetBrokerConfig)
 	tables, tablesErr := s.userTables(ctx, b.Addr, false)
 	online, onlineErr := s.ConsumersAt(ctx, b.Addr, slices.Collect(maps.Keys(tables.groups))...)
-	half, halfErr := s.TopicTraffic(ctx, b.Addr, "RMQ_SYS_TRANS_HALF_TOPIC")
+	half, halfErr := s.TopicTraffic(ctx, b.Addr, message.HalfTopic)
 	delayed, delayedErr := s.TopicTraffic(ctx, b.Addr, message.ScheduleTopic)
 	in, _ := dailyTotals(b.Runtime, "Put")
 	out, _ := dailyTotals(b.Runtime, "Get")

@@ -113,6 +113,9 @@ func (s *session) allProgress(ctx context.Context) error {
 	s.text(format, "#Group", "#Count", "#Version", "#Type", "#Model", "#TPS", "#Diff Total")
 	for _, p := range groups {
 		c := online[p.Group]
+		if len(p.Queues) == 0 && len(c.Connections) == 0 {
+			continue
+		}
 		version, kind, model := describeMembers(c)
 		s.row(object{"group": p.Group, "count": len(c.Connections), "version": version, "consumeType": kind, "messageModel": model, "consumeTps": p.TPS, "diffTotal": diff(p.Queues...)},
 			format, p.Group, len(c.Connections), version, kind, model, int64(p.TPS), diff(p.Queues...))

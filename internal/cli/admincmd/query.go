@@ -138,7 +138,10 @@ func queryMsgByUniqueKey(f flags) action {
 		case !*all:
 			found = found[:1]
 		}
-		return errors.Join(err, each(found, func(m message.Ext) error { return s.showMessage(ctx, &m, layout{byUniqueKey: true}) }))
+		for i, m := range found {
+			err = errors.Join(err, s.showMessage(ctx, &m, layout{byUniqueKey: true, copy: i}))
+		}
+		return err
 	}
 }
 

@@ -20,6 +20,7 @@ import (
 type layout struct {
 	byUniqueKey bool // no offset id, and all groups on one line
 	withBody    bool
+	copy        int // counts the messages with one unique key, from 0
 }
 
 // scratchDir is where mqadmin leaves its files.
@@ -65,6 +66,9 @@ func (s *session) messageFields(m *message.Ext, l layout) []field {
 		fields = fields[1:]
 	}
 	body, path := admin.PlainBody(m), filepath.Join(scratchDir("msgbodys"), fileName(messageID(m)))
+	if l.copy > 0 {
+		path += fmt.Sprint("_", l.copy)
+	}
 	if err := writeBytes(path, body); err != nil {
 		s.env.Note("the body is printed because it cannot be saved: %v", err)
 		l.withBody = true
