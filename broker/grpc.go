@@ -11,6 +11,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/grpcapi"
 	"github.com/gantrymq/gantry/internal/ops"
+	"github.com/gantrymq/gantry/internal/proxy"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -26,8 +27,9 @@ type askable interface {
 
 // grpcPart is the gRPC server of a broker. The zero value means that gRPC is off.
 type grpcPart struct {
-	server *grpcapi.Server
-	addr   string
+	server  *grpcapi.Server
+	cluster *proxy.Cluster
+	addr    string
 }
 
 // GRPCAddr is the endpoint for gRPC clients, host:port, or "" if gRPC is off. It
@@ -46,8 +48,12 @@ func (b *Broker) newGRPC() func(net.Conn) {
 		Name: b.config().BrokerName, Ops: b.ops, Members: b.clients,
 		Permission: func() int32 { return b.config().BrokerPermission },
 	}
-	b.grpc = grpcPart{addr: b.addr, server: grpcapi.New(grpcapi.Options{
-		Cluster: local, CreateTopic: b.createForGRPC, Access: b.access, Logger: b.log,
+	cluster := proxy.New(proxy.Options{
+		NameServers: b.config().NameServers, Client: remoting.ClientOptions{Options: b.clientOptions(), Dial: b.opts.dialNames},
+		Local: local, IsMaster: b.ops.IsMaster,
+	})
+	b.grpc = grpcPart{addr: b.addr, cluster: cluster, server: grpcapi.New(grpcapi.Options{
+		Cluster: cluster, CreateTopic: b.createForGRPC, Access: b.access, Logger: b.log,
 		MaxBodySize: func() int { return b.store.Tuning().MaxMessageSize },
 	})}
 	return b.grpc.server.ServeConn
@@ -108,5 +114,6 @@ func (b *Broker) listenGRPC() (net.Listener, error) {
 func (b *Broker) stopGRPC(ctx context.Context) {
 	if b.grpc.server != nil {
 		b.grpc.server.Shutdown(ctx)
+		b.grpc.cluster.Close()
 	}
 }

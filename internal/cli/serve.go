@@ -22,6 +22,7 @@ import (
 	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/broker"
 	"github.com/gantrymq/gantry/internal/controller"
+	"github.com/gantrymq/gantry/internal/proxy"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/namesrv"
@@ -167,6 +168,7 @@ type servers struct {
 	names  atomic.Pointer[namesrv.Server]
 	broker atomic.Pointer[broker.Broker]
 	http   *httpServer
+	proxy  *proxy.Server
 
 	controller atomic.Pointer[controller.Server]
 }
@@ -223,6 +225,9 @@ func (s *servers) start(ctx context.Context, o *serverOptions) (err error) {
 		}
 		s.names.Store(n)
 	}
+	if err := s.startProxy(o); err != nil {
+		return err
+	}
 	if err := s.startController(ctx, o); err != nil {
 		return err
 	}
@@ -268,7 +273,7 @@ func locally(own netip.AddrPort) netip.AddrPort {
 
 // wait returns when ctx ends or a listener has failed.
 func (s *servers) wait(ctx context.Context) error {
-	var ofNames, ofBroker, ofController, ofHTTP <-chan error // nil for a server that does not run
+	var ofNames, ofBroker, ofController, ofProxy, ofHTTP <-chan error // nil for a server that does not run
 	if n := s.names.Load(); n != nil {
 		ofNames = n.Failed()
 	}
@@ -277,6 +282,9 @@ func (s *servers) wait(ctx context.Context) error {
 	}
 	if c := s.controller.Load(); c != nil {
 		ofController = c.Failed()
+	}
+	if s.proxy != nil {
+		ofProxy = s.proxy.Failed
 	}
 	if s.http != nil {
 		ofHTTP = s.http.failed
@@ -290,6 +298,8 @@ func (s *servers) wait(ctx context.Context) error {
 		return fmt.Errorf("broker: %w", err)
 	case err := <-ofController:
 		return fmt.Errorf("controller: %w", err)
+	case err := <-ofProxy:
+		return fmt.Errorf("gRPC port: %w", err)
 	case err := <-ofHTTP:
 		return fmt.Errorf("HTTP port: %w", err)
 	}
@@ -301,6 +311,9 @@ func (s *servers) stop() error {
 	s.phase.Store(int32(stopping))
 	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
 	defer cancel()
+	if s.proxy != nil {
+		s.proxy.Shutdown(ctx)
+	}
 	var errs []error
 	if b := s.broker.Load(); b != nil {
 		if err := b.Shutdown(ctx); err != nil {
@@ -386,6 +399,11 @@ func (a *app) printReady(s *servers, o *serverOptions) error {
 			parts = append(parts, "gRPC "+r.GRPC)
 		}
 		flags = append(flags, "--advertise HOST")
+	}
+	if s.proxy != nil {
+		open = append(open, !s.proxy.Addr.IP.IsLoopback())
+		r.GRPC = s.proxy.Addr.String()
+		parts = append(parts, "gRPC "+r.GRPC)
 	}
 	if s.http != nil {
 		r.HTTP = s.http.addr

@@ -22,6 +22,8 @@ func (a *app) openAccess(o *serverOptions, src *settings.Source) (err error) {
 	switch {
 	case o.broker != nil:
 		env.Dir = filepath.Join(o.broker.Dir, "config")
+	case o.proxy != nil:
+		env.Dir = filepath.Join(o.proxy.dir, "config")
 	case o.names != nil && o.controller == nil && !cfg.NameServer:
 		if cfg.Enabled() {
 			a.note("the name server checks no request without namesrvAclEnable=true")

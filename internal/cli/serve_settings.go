@@ -33,6 +33,7 @@ type serverOptions struct {
 
 	console     consoleOptions
 	controller  *controller.Options // nil: no controller
+	proxy       *proxyOptions       // nil: not "gantry proxy"
 	log         *slog.Logger
 	conns       connectionOptions
 	access      *access.Control    // nil: off
@@ -98,7 +99,7 @@ func (a *app) serverOptions(f *serverFlags, names, withBroker bool) (*serverOpti
 		refused = append(refused, a.brokerSettings(o.broker, src))
 	}
 	refused = append(refused, a.controllerSettings(o, f, src, conns))
-	refused = append(refused, f.consoleSettings(o, src))
+	refused = append(refused, f.consoleSettings(o, src), f.proxySettings(o, src))
 	if err := errors.Join(refused...); err != nil {
 		return nil, usagef("%v", err)
 	}

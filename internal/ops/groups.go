@@ -35,7 +35,7 @@ func (b *Broker) findGroup(name string) (*remoting.GroupConfig, error) {
 
 // UpdateGroups creates or changes groups, as UpdateTopics does topics.
 func (b *Broker) UpdateGroups(groups ...remoting.GroupConfig) error {
-	if !b.isMaster() {
+	if !b.IsMaster() {
 		return errChangeAtMaster
 	}
 	var refused error
@@ -50,7 +50,7 @@ func (b *Broker) UpdateGroups(groups ...remoting.GroupConfig) error {
 // DeleteGroup deletes a consumer group. With withOffsets it deletes its offsets too,
 // and the messages that it has popped and would get again.
 func (b *Broker) DeleteGroup(name string, withOffsets bool) error {
-	if !b.isMaster() {
+	if !b.IsMaster() {
 		return errChangeAtMaster
 	}
 	if metadata.HasOwnOffsets(name) {
@@ -74,7 +74,7 @@ func (b *Broker) DeleteGroup(name string, withOffsets bool) error {
 
 // SetReadable allows or forbids a group to pull a topic.
 func (b *Broker) SetReadable(group, topic string, readable bool) error {
-	if !b.isMaster() {
+	if !b.IsMaster() {
 		return errChangeAtMaster
 	}
 	if err := b.env.Groups.SetForbidden(group, topic, remoting.PermRead, !readable); err != nil {

@@ -89,7 +89,7 @@ type ResetRequest struct {
 // false and the caller passes them on to the consumers. For a group that pops they are
 // always applied, and its messages in flight in those queues count as acknowledged.
 func (b *Broker) ResetOffsets(req ResetRequest) (offsets map[int32]int64, applied bool, err error) {
-	if !b.isMaster() {
+	if !b.IsMaster() {
 		return nil, false, errChangeAtMaster
 	}
 	pops := b.pops.Pops(req.Group, req.Topic)
@@ -165,7 +165,7 @@ func (b *Broker) resetTarget(req ResetRequest, id int32) (message.QueueOffset, e
 // CloneOffsets copies the offsets of a group to another one, for one topic or, if
 // topic is empty, for all but retry topics.
 func (b *Broker) CloneOffsets(from, to, topic string) error {
-	if !b.isMaster() {
+	if !b.IsMaster() {
 		return errChangeAtMaster
 	}
 	if err := metadata.ValidGroup(to); err != nil {

@@ -224,7 +224,7 @@ func (p *pull) read() (PullResult, error) {
 	}
 	res.Status, res.Detail = pullStatus(got.Status, p.next), got.Status.String()
 	res.Next, res.First, res.End = got.NextOffset, got.MinOffset, got.MaxOffset
-	if res.Status == PullOffsetMoved && !b.isMaster() { // the master may have that offset
+	if res.Status == PullOffsetMoved && !b.IsMaster() { // the master may have that offset
 		res.Status, res.Next = PullNoMatch, p.next
 	}
 	res.SuggestedBroker = b.suggestBroker(req.Group, got.Records)

@@ -29,10 +29,11 @@ type Replicas interface {
 	Readable() bool
 }
 
-func (b *Broker) isMaster() bool { return b.env.Replicas == nil || b.env.Replicas.Role().Master }
+// IsMaster reports whether the broker takes writes in its replica group.
+func (b *Broker) IsMaster() bool { return b.env.Replicas == nil || b.env.Replicas.Role().Master }
 
 func (b *Broker) checkMaster() error {
-	if !b.isMaster() {
+	if !b.IsMaster() {
 		return ErrNotMaster
 	}
 	return nil

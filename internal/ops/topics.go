@@ -23,7 +23,7 @@ func (b *Broker) Topic(name string) (*remoting.TopicConfig, error) {
 // UpdateTopics creates or changes topics; see metadata.Topics.Update. It stops at
 // the first that is refused and keeps those before it, as RocketMQ does.
 func (b *Broker) UpdateTopics(ctx context.Context, topics ...remoting.TopicConfig) error {
-	if !b.isMaster() {
+	if !b.IsMaster() {
 		return errChangeAtMaster
 	}
 	var refused error
@@ -39,7 +39,7 @@ func (b *Broker) UpdateTopics(ctx context.Context, topics ...remoting.TopicConfi
 // new topic of that name begins at offset 0. The messages can be found by id and key until
 // they expire.
 func (b *Broker) DeleteTopic(ctx context.Context, topic string) error {
-	if !b.isMaster() {
+	if !b.IsMaster() {
 		return errChangeAtMaster
 	}
 	if topic == "" {
@@ -60,7 +60,7 @@ func (b *Broker) DeleteTopic(ctx context.Context, topic string) error {
 
 // RemoveUnusedTopics removes the queues of topics that are no longer configured.
 func (b *Broker) RemoveUnusedTopics() error {
-	if !b.isMaster() {
+	if !b.IsMaster() {
 		return errChangeAtMaster
 	}
 	for _, topic := range b.storedTopics() {

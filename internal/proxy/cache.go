@@ -1,0 +1,106 @@
+package proxy
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/ops"
+)
+
+const (
+	freshFor   = 2 * time.Second
+	maxEntries = 50_000
+)
+
+// A cache holds the answers of name servers or brokers. It returns an old answer at
+// once and fetches a new one in the background, and it keeps the last good one
+// while the servers cannot be reached.
+type cache[T any] struct {
+	fetch func(ctx context.Context, key string) (T, error)
+	spawn func(func(context.Context))
+
+	mu      sync.Mutex
+	entries map[string]*entry[T]
+}
+
+type entry[T any] struct {
+	value    T
+	err      error
+	fetched  time.Time
+	fetching chan struct{} // closed when the running fetch ends; nil if none runs
+}
+
+var errNotFetched = errors.New("not fetched yet")
+
+// isAbsent reports whether a server said that there is no such thing. That is not
+// cached: a topic must be usable as soon as it is made.
+func isAbsent(err error) bool {
+	return errors.Is(err, ops.ErrNoTopic) || errors.Is(err, ops.ErrNoGroup)
+}
+
+func (c *cache[T]) get(ctx context.Context, key string) (T, error) { return c.await(ctx, key, false) }
+
+// getFresh waits for a new answer. Concurrent calls share one fetch.
+func (c *cache[T]) getFresh(ctx context.Context, key string) (T, error) {
+	return c.await(ctx, key, true)
+}
+
+func (c *cache[T]) await(ctx context.Context, key string, fresh bool) (value T, err error) {
+	e, fetching := c.look(key, fresh)
+	if fetching != nil {
+		select {
+		case <-fetching:
+		case <-ctx.Done():
+			return value, ctx.Err()
+		}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return e.value, e.err
+}
+
+// look returns the entry of a key, and a channel if the caller has to wait for it.
+func (c *cache[T]) look(key string, fresh bool) (*entry[T], <-chan struct{}) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e := c.entries[key]
+	if e == nil {
+		if c.entries == nil || len(c.entries) >= maxEntries {
+			c.entries = make(map[string]*entry[T])
+		}
+		e = &entry[T]{err: errNotFetched}
+		c.entries[key] = e
+	}
+	if e.fetching == nil && (fresh || time.Since(e.fetched) >= freshFor) {
+		e.fetching = make(chan struct{})
+		c.spawn(func(ctx context.Context) { c.refresh(ctx, key, e) })
+	}
+	if fresh || e.err == errNotFetched {
+		return e, e.fetching
+	}
+	return e, nil
+}
+
+func (c *cache[T]) refresh(ctx context.Context, key string, e *entry[T]) {
+	value, err := c.fetch(ctx, key)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err == nil || e.err != nil || isAbsent(err) {
+		e.value, e.err = value, err
+	}
+	if isAbsent(err) {
+		delete(c.entries, key)
+	}
+	close(e.fetching)
+	e.fetched, e.fetching = time.Now(), nil
+}
+
+// forgetIdle drops the entries that were not asked for within idle.
+func (c *cache[T]) forgetIdle(idle time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	maps.DeleteFunc(c.entries, func(_ string, e *entry[T]) bool { return e.fetching == nil && time.Since(e.fetched) > idle })
+}

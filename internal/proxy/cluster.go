@@ -1,0 +1,250 @@
+// Package proxy connects a gRPC server to all brokers of its name servers, Java's
+// too. A gRPC client talks to one server only, so that server forwards what belongs
+// to other brokers, as remoting requests.
+package proxy
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/grpcapi"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// Options are what a Cluster is made of.
+type Options struct {
+	NameServers []string
+	Client      remoting.ClientOptions
+	// Local is the broker of this process, or nil. It is called directly while
+	// IsMaster returns true.
+	Local    *grpcapi.Local
+	IsMaster func() bool
+}
+
+const (
+	lookUpTimeout = 2 * time.Second // below the 3 s that clients give a call
+	idleLimit     = time.Minute     // of cached answers
+)
+
+// A Cluster implements grpcapi.Cluster.
+type Cluster struct {
+	opts       Options
+	client     *remoting.Client
+	nameServer atomic.Int64 // index of the one that answered last
+
+	masters cache[map[string]string] // under the key "": addresses by broker name, "" without a master
+	routes  cache[grpcapi.Route]
+	groups  cache[*remoting.GroupConfig]
+	members sync.Map // *grpcapi.Client to *member
+
+	ctx   context.Context
+	stop  context.CancelFunc
+	loops sync.WaitGroup
+}
+
+// New returns a cluster that connects when it is first used. Call Close after the
+// gRPC server has stopped.
+func New(opts Options) *Cluster {
+	c := &Cluster{opts: opts, client: remoting.NewClient(opts.Client)}
+	c.ctx, c.stop = context.WithCancel(context.Background())
+	c.masters.fetch, c.masters.spawn = c.fetchMasters, c.spawn
+	c.routes.fetch, c.routes.spawn = c.fetchRoute, c.spawn
+	c.groups.fetch, c.groups.spawn = c.fetchGroup, c.spawn
+	c.spawn(func(ctx context.Context) {
+		base.Every(ctx.Done(), idleLimit, func() {
+			c.masters.forgetIdle(idleLimit)
+			c.routes.forgetIdle(idleLimit)
+			c.groups.forgetIdle(idleLimit)
+		})
+	})
+	return c
+}
+
+func (c *Cluster) spawn(f func(context.Context)) { c.loops.Go(func() { f(c.ctx) }) }
+
+// Close closes the connections to other servers.
+func (c *Cluster) Close() {
+	c.stop()
+	_ = c.client.Close() // never fails
+	c.loops.Wait()
+}
+
+func (c *Cluster) leads() bool { return c.opts.Local != nil && c.opts.IsMaster() }
+
+func (c *Cluster) isLocal(broker string) bool { return c.leads() && broker == c.opts.Local.Name }
+
+// alone reports whether the local broker is the only one known.
+func (c *Cluster) alone(ctx context.Context) bool {
+	if !c.leads() {
+		return false
+	}
+	masters, _ := c.masters.get(ctx, "") // without a name server the local broker still serves
+	_, listed := masters[c.opts.Local.Name]
+	return len(masters) == 0 || len(masters) == 1 && listed
+}
+
+// Route implements grpcapi.Cluster.
+func (c *Cluster) Route(ctx context.Context, topic string) (grpcapi.Route, error) {
+	if !c.leads() {
+		return c.routes.get(ctx, topic)
+	}
+	local, localErr := c.opts.Local.Route(ctx, topic)
+	if localErr == nil && c.alone(ctx) {
+		return local, nil
+	}
+	route, err := c.routes.get(ctx, topic)
+	switch {
+	case err == nil && slices.ContainsFunc(route.Brokers, func(q remoting.QueueData) bool { return q.BrokerName != c.opts.Local.Name }):
+		return route, nil
+	case err != nil && localErr != nil && !c.alone(ctx):
+		return route, err
+	}
+	return local, localErr
+}
+
+// Group implements grpcapi.Cluster.
+func (c *Cluster) Group(ctx context.Context, name string) (*remoting.GroupConfig, error) {
+	if c.alone(ctx) {
+		return c.opts.Local.Group(ctx, name)
+	}
+	return c.groups.get(ctx, name)
+}
+
+// Broker implements grpcapi.Cluster.
+func (c *Cluster) Broker(ctx context.Context, name string) (grpcapi.Broker, error) {
+	if c.isLocal(name) {
+		return c.opts.Local, nil
+	}
+	return c.remote(ctx, name)
+}
+
+func (c *Cluster) remote(ctx context.Context, name string) (remote, error) {
+	masters, err := c.masters.get(ctx, "")
+	if masters[name] == "" {
+		masters, err = c.masters.getFresh(ctx, "")
+	}
+	addr, known := masters[name]
+	switch {
+	case addr != "":
+		return remote{c.client, name, addr}, nil
+	case known:
+		err = fmt.Errorf("broker %s has no master at the moment", name)
+	case err == nil || c.leads():
+		err = fmt.Errorf("%.127q: %w", name, grpcapi.ErrNoBroker)
+	}
+	return remote{}, err
+}
+
+// ask sends a request and decodes the body of its answer.
+func (c *Cluster) ask(ctx context.Context, addr string, req *remoting.Command, body remoting.Body) error {
+	ctx, cancel := context.WithTimeout(ctx, lookUpTimeout)
+	defer cancel()
+	resp, err := call(ctx, c.client, addr, req)
+	if err != nil {
+		return err
+	}
+	return remoting.DecodeBody(resp.Body, body)
+}
+
+// askNameServer is ask for the first name server that has an answer.
+func (c *Cluster) askNameServer(ctx context.Context, req *remoting.Command, body remoting.Body) error {
+	servers, first := c.opts.NameServers, int(c.nameServer.Load())
+	err := errors.New("no name server")
+	for i := range servers {
+		at := (first + i) % len(servers)
+		if err = c.ask(ctx, servers[at], req, body); err == nil || isAbsent(err) {
+			c.nameServer.Store(int64(at))
+			break
+		}
+	}
+	return err
+}
+
+func (c *Cluster) fetchMasters(ctx context.Context, _ string) (map[string]string, error) {
+	var info remoting.ClusterInfo
+	if err := c.askNameServer(ctx, remoting.NewRequest(remoting.ReqGetBrokerClusterInfo, nil), &info); err != nil {
+		return nil, err
+	}
+	if len(info.BrokerAddrTable) == 0 {
+		return nil, errors.New("the name server knows no broker") // it may just have started
+	}
+	masters := make(map[string]string)
+	for name, b := range info.BrokerAddrTable {
+		masters[name] = b.BrokerAddrs[0]
+	}
+	return masters, nil
+}
+
+// fetchRoute takes the queues from a name server, and the type from the first
+// broker that tells it.
+func (c *Cluster) fetchRoute(ctx context.Context, topic string) (grpcapi.Route, error) {
+	var data remoting.TopicRouteData
+	if err := c.askNameServer(ctx, remoting.NewRequest(remoting.ReqGetRouteInfoByTopic, &remoting.RouteInfoRequest{Topic: topic}), &data); err != nil {
+		return grpcapi.Route{}, err
+	}
+	route, typed := grpcapi.Route{Brokers: data.QueueDatas}, false
+	slices.SortFunc(route.Brokers, func(a, b remoting.QueueData) int { return cmp.Compare(a.BrokerName, b.BrokerName) })
+	var writable []remoting.QueueData
+	for _, q := range route.Brokers {
+		b, err := c.remote(ctx, q.BrokerName)
+		if err != nil {
+			continue
+		}
+		if writable = append(writable, q); !typed {
+			var config remoting.TopicConfig
+			typed = c.ask(ctx, b.addr, remoting.NewRequest(remoting.ReqGetTopicConfig, &remoting.GetTopicConfigRequest{Topic: topic}), &config) == nil
+			route.Type = config.Attributes["message.type"]
+		}
+	}
+	// Clients keep a route for 30 s, so one is never emptied for a fail-over.
+	if len(writable) > 0 {
+		route.Brokers = writable
+	}
+	return route, nil
+}
+
+// fetchGroup asks all masters. Brokers make a group with defaults when they first
+// hear of it, so a configuration that an administrator has changed is preferred.
+func (c *Cluster) fetchGroup(ctx context.Context, group string) (*remoting.GroupConfig, error) {
+	masters, err := c.masters.get(ctx, "")
+	if err != nil {
+		return nil, err
+	}
+	names := slices.Sorted(maps.Keys(masters))
+	configs, errs := make([]remoting.GroupConfig, len(names)), make([]error, len(names))
+	var asking sync.WaitGroup
+	for i, name := range names {
+		asking.Go(func() {
+			var b remote
+			if b, errs[i] = c.remote(ctx, name); errs[i] == nil {
+				errs[i] = c.ask(ctx, b.addr, remoting.NewRequest(remoting.ReqGetSubscriptionGroupConfig, &remoting.GroupRequest{Group: group}), &configs[i])
+			}
+		})
+	}
+	asking.Wait()
+	var found *remoting.GroupConfig
+	for i := range configs {
+		if errs[i] == nil && (found == nil || hasDefaults(found)) {
+			found = &configs[i]
+		}
+	}
+	if found == nil {
+		return nil, errors.Join(errs...)
+	}
+	return found, nil
+}
+
+// hasDefaults looks at the fields that the gRPC server uses.
+func hasDefaults(g *remoting.GroupConfig) bool {
+	plain := remoting.NewGroupConfig(g.GroupName)
+	return !g.ConsumeMessageOrderly && g.RetryMaxTimes == plain.RetryMaxTimes && bytes.Equal(g.RetryPolicy, plain.RetryPolicy)
+}

@@ -1,0 +1,45 @@
+//go:build interop
+
+package cluster
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// TestGRPCForwarding runs the Java client's scenarios at a server that does not hold
+// their topics.
+func TestGRPCForwarding(t *testing.T) {
+	t.Parallel()
+	for server, holder := range map[string]kind{"serve": "java-5.4.0", "proxy": gantry} {
+		t.Run(server+" to "+string(holder), func(t *testing.T) {
+			t.Parallel()
+			p, endpoint := startGRPCPair(t)
+			other := newBroker(t, holder, brokerConfig{name: "broker-b", namesrv: []string{p.namesrv}, set: map[string]string{
+				"recallMessageEnable": "true", "transactionTimeOut": "12000", "transactionCheckInterval": "4000",
+			}})
+			other.start(t)
+			if server == "proxy" {
+				endpoint = startProxy(t, p.namesrv)
+			}
+			suffix := newSuffix()
+			createGRPCScenarios(t, other.broker, "java", suffix, grpcScenarios...)
+			results := startGRPCClient(t, "java", endpoint, suffix, grpcScenarios, "JOBS=8").wait(t)
+			repeatFailed(t, &pair{broker: other.broker}, endpoint, "java", results)
+			for _, scenario := range grpcScenarios {
+				if t.Log(scenario, results[scenario]); !strings.HasPrefix(results[scenario], "pass") {
+					t.Fail()
+				}
+			}
+		})
+	}
+}
+
+func startProxy(t *testing.T, namesrv string) (endpoint string) {
+	endpoint = fmt.Sprint("127.0.0.1:", freePort(t))
+	s := &server{kind: gantry, name: "gantry proxy", log: logFile(t, "proxy", endpoint), isReady: anyLine}
+	s.argv = []string{gantryBinary(t), "proxy", "--data", t.TempDir(), "--listen", endpoint, "--namesrv", namesrv}
+	s.made(t).start(t)
+	return endpoint
+}
