@@ -14,8 +14,10 @@ const (
 	// nearlyDue is the part of an invisible time in which the timer of the check
 	// point may have been delivered. It includes the rounding of Java's timers.
 	nearlyDue = checkPointLead + 2000
-	// A consumer without messages in flight is forgotten after idleConsumer, and
-	// the last pop of an ordered queue idleOrder after the queue became free.
+	// A consumer without messages in flight is forgotten after idleConsumer, or after
+	// idleVisitor if it never had one. The last pop of an ordered queue is forgotten
+	// idleOrder after the queue became free.
+	idleVisitor  = 60 * 1000
 	idleConsumer = 60 * 60 * 1000
 	idleOrder    = 24 * 60 * 60 * 1000
 )
@@ -64,7 +66,7 @@ func (c *consumer) unpin(k *checkPoint, end message.QueueOffset) {
 
 func (c *consumer) dropIdle() {
 	now := c.a.env.Now()
-	idle := len(c.open) == 0 && (c.latest == 0 || now-c.used > idleConsumer)
+	idle := len(c.open) == 0 && (c.latest == 0 && now-c.used > idleVisitor || now-c.used > idleConsumer)
 	for _, q := range c.queues {
 		if p := c.lastOrdered(q); p != nil && now-p.freeAt() > idleOrder {
 			c.setOrder(q, nil)

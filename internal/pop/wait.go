@@ -77,7 +77,7 @@ func (a *Account) Await(ctx context.Context, req *Request, wait Wait, try func()
 		return err
 	}
 	defer func() { a.waiting.leave(l, w, more || ctx.Err() != nil) }()
-	deadline := time.NewTimer(wait.For)
+	deadline := time.NewTimer(alignWait(ctx, wait.For))
 	defer deadline.Stop()
 	// The first round finds what arrived before w was in its line.
 	for ctx.Err() == nil {
@@ -92,6 +92,17 @@ func (a *Account) Await(ctx context.Context, req *Request, wait Wait, try func()
 		}
 	}
 	return ctx.Err()
+}
+
+// alignWait lengthens a long wait to the next half second of the clock, if ctx has time
+// for that. Idle consumers are then answered together, which spares wake-ups and writes.
+func alignWait(ctx context.Context, d time.Duration) time.Duration {
+	const long, step = 10 * time.Second, 500 * time.Millisecond
+	now := time.Now()
+	if limit, ok := ctx.Deadline(); d < long || ok && limit.Sub(now) < d+4*step {
+		return d
+	}
+	return now.Add(d + step - 1).Truncate(step).Sub(now)
 }
 
 func (s *waiting) enter(p place, w *waiter, wait Wait) (*line, error) {

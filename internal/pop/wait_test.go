@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gantrymq/gantry/message"
@@ -128,6 +129,18 @@ func TestManyConsumers(t *testing.T) {
 		wg.Wait()
 		if got, want := r.Counts()[0], (Counts{"G", "T", messages, messages, 0}); got != want {
 			r.t.Errorf("got %+v, want %+v", got, want)
+		}
+	})
+}
+
+func TestAlignWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 21*time.Second)
+		defer cancel()
+		for ms, want := range map[time.Duration]int64{1100: 1100, 15_000: 15_000, 15_100: 15_500, 20_100: 20_100} {
+			if got := alignWait(ctx, ms*time.Millisecond).Milliseconds(); got != want {
+				t.Errorf("%d ms became %d, want %d", ms, got, want)
+			}
 		}
 	})
 }
