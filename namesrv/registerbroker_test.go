@@ -29,4 +29,8 @@ func TestLateRegistrationIsRefused(t *testing.T) {
 			t.Errorf("step %d: %v, %v", i, resp, err)
 		}
 	}
+	id := remoting.BrokerIdentity{BrokerName: "b", BrokerAddr: "127.0.0.1:10911"}
+	if _, err := old.Invoke(t.Context(), s.Addr().String(), remoting.NewRequest(remoting.ReqUnregisterBroker, &id)); err != nil || s.Stats().Members != 1 {
+		t.Errorf("after a late UNREGISTER_BROKER: %d members, %v", s.Stats().Members, err)
+	}
 }

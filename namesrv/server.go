@@ -141,7 +141,7 @@ func (s *Server) mux() *remoting.Mux {
 	m.Handle(handler.WithHeader(s.deleteKVConfig), remoting.ReqDeleteKVConfig)
 	m.Handle(handler.WithHeader(s.getKVListByNamespace), remoting.ReqGetKVListByNamespace)
 	m.Handle(s.registerBroker, remoting.ReqRegisterBroker)
-	m.Handle(handler.WithHeader(s.unregisterBroker), remoting.ReqUnregisterBroker)
+	m.Handle(s.unregisterBroker, remoting.ReqUnregisterBroker)
 	m.Handle(handler.WithHeader(s.brokerHeartbeat), remoting.ReqBrokerHeartbeat)
 	m.Handle(s.queryDataVersion, remoting.ReqQueryDataVersion)
 	m.Handle(s.getRouteInfoByTopic, remoting.ReqGetRouteInfoByTopic)

@@ -236,15 +236,16 @@ func (t *routeTable) registerTopicsLocked(b *broker, m *member, r *registration,
 	}
 }
 
-// unregister removes the member of a broker that has an address.
-func (t *routeTable) unregister(name, addr string) {
+// unregister removes the member of a broker that has an address, unless it has
+// registered on a newer connection than conn.
+func (t *routeTable) unregister(name, addr string, conn uint64) {
 	t.mu.Lock()
 	defer t.unlock()
 	b := t.mu.brokers[name]
 	if b == nil {
 		return
 	}
-	if m := b.at(addr); m != nil {
+	if m := b.at(addr); m != nil && conn >= m.conn {
 		t.logLocked(slog.LevelInfo, "broker unregistered", "cluster", b.cluster, "broker", b.name, "id", m.id, "addr", m.addr)
 		t.removeMemberLocked(m)
 	}

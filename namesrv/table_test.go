@@ -78,7 +78,7 @@ func stateVersion(n int64) func(*registration) {
 	return func(r *registration) { r.version.StateVersion = n }
 }
 
-func unreg(name, addr string) step { return func(tt *tableTest) { tt.unregister(name, addr) } }
+func unreg(name, addr string) step { return func(tt *tableTest) { tt.unregister(name, addr, 0) } }
 func gone(addr string) step        { return func(tt *tableTest) { tt.ownerGone(tt.conn(addr)) } }
 
 func wait(d time.Duration) step {
