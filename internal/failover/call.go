@@ -34,10 +34,10 @@ func Invoke(ctx context.Context, client *remoting.Client, addr string, req *remo
 // Call is Invoke with an error for any answer but success.
 func Call(ctx context.Context, client *remoting.Client, addr string, req *remoting.Command) (*remoting.Command, error) {
 	resp, err := Invoke(ctx, client, addr, req)
-	if err == nil {
-		err = resp.Err()
-	}
 	if err != nil {
+		return nil, err
+	}
+	if err := resp.Err(); err != nil {
 		return nil, fmt.Errorf("%s to %s: %w", remoting.RequestName(req.Code), addr, err)
 	}
 	return resp, nil
