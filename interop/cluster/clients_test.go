@@ -138,9 +138,9 @@ func refusePop(t *testing.T, p *pair, suffix string) {
 	}
 }
 
-// timers: messages for a moment, and their recall. Only Java 5.x has them.
+// timers: messages for a moment, and their recall.
 func timers(k kind) []scenario {
-	refused := scenario{name: "producer-timer", run: "producer-timer-refused", cell: "refused", after: func(t *testing.T, p *pair, r *result) {
+	refused := scenario{name: "producer-timer-refused", cell: "refused", after: func(t *testing.T, p *pair, r *result) {
 		want := remoting.CodeSystemError
 		for _, property := range []string{"TIMER_DELAY_MS", "TIMER_DELAY_SEC", "TIMER_DELIVER_MS"} {
 			if got := r.fact(property); got != fmt.Sprint(want) {
@@ -151,15 +151,15 @@ func timers(k kind) []scenario {
 			t.Errorf("a recall was answered %s", got)
 		}
 	}}
-	switch k {
-	case java540:
-		refused.name, refused.own = "producer-timer-refused", map[string]string{"timerWheelEnable": "false"}
-		return []scenario{{name: "producer-timer"}, {name: "producer-timer-recall", run: "producer-timer", own: map[string]string{"recallMessageEnable": "true"}}, refused}
-	case java494:
+	if k == java494 {
 		return []scenario{{name: "producer-timer", skip: "4.9 ignores the properties"}}
-	default:
-		return []scenario{refused}
 	}
+	refused.own = map[string]string{"timerWheelEnable": "false", "recallMessageEnable": "false"}
+	return []scenario{{name: "producer-timer", own: map[string]string{"recallMessageEnable": "true"}, after: func(t *testing.T, _ *pair, r *result) {
+		if r.fact("recalled") != "true" {
+			t.Errorf("the recall was refused: %s", r.fact("recallRefused"))
+		}
+	}}, refused}
 }
 
 // keysFound: a broker whose answer is limited to as many messages as a key has

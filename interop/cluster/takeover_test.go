@@ -147,8 +147,6 @@ func TestTakeover(t *testing.T) {
 					set[key] = value
 				}
 				delete(set, "haListenPort")
-				// Three timers wait in the store of 5.4.0. Java ignores the name.
-				set["acceptUnservedState"] = "true"
 				// The levels that the store was written with: upstream's own.
 				set["messageDelayLevel"] = "1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h"
 				return brokerConfig{name: goldenBroker, cluster: goldenCluster, dir: dir, set: set, file: true}
@@ -182,14 +180,13 @@ func TestTakeover(t *testing.T) {
 			got = taken.snapshot(t, version)
 			taken.stop(t)
 			// Three messages of the highest level wait in each store, for two
-			// hours, and in that of 5.4.0 three for a moment, which ours leaves
-			// to it.
+			// hours, and in that of 5.4.0 three timers.
 			total := 0
 			for _, n := range until {
 				total += n
 			}
-			if n := got.delivered() - total; n != 3 && (k != java540 || n < 3 || n > 6) {
-				t.Errorf("%s has %d messages more than the %d before, want the 3 that were due", delayTopic, n, total)
+			if n := got.delivered() - total; n != 3 && (java != java540 || n < 3 || n > 6) {
+				t.Errorf("%s has %d messages more than the %d before, want those that were due", delayTopic, n, total)
 			}
 
 			// As the genuine broker serves it afterwards.
