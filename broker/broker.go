@@ -23,6 +23,7 @@ import (
 	"github.com/gantrymq/gantry/internal/ops"
 	"github.com/gantrymq/gantry/internal/replica"
 	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/internal/statictopic"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -104,6 +105,7 @@ type Broker struct {
 	// expressions.
 	offsets *metadata.Offsets
 	filters *metadata.Filters
+	static  staticTopics
 	modes   *metadata.Modes
 	// deliveredTo has the names of the topics that got delayed messages since the last save.
 	deliveredTo sync.Map
@@ -344,10 +346,13 @@ func (b *Broker) open(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	if b.static.Table, err = statictopic.Open(b.opts.FS, dir); err != nil {
+		return err
+	}
 	b.clients = b.newRegistry()
 	b.ops = ops.New(ops.Env{
 		Store: store, StoreHost: b.storeHost, IsBatchTopic: so.IsBatchTopic, Replicas: replicas,
-		Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Filters: b.filters, Modes: b.modes, Clients: b.clients,
+		Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Filters: b.filters, Static: b.static.Table, Modes: b.modes, Clients: b.clients,
 		Config: b.opsCfg.Load, Now: b.now, Log: b.log, Observer: b.stats, FindProducer: b.findProducer,
 		Register: func(ctx context.Context, change uint64) { b.registrar.awaitTopic(ctx, change) },
 	})
@@ -404,7 +409,7 @@ func (b *Broker) serve(listeners ...net.Listener) error {
 		b.replica.StartSlave(cfg.BrokerID)
 	}
 	for _, loop := range []func(context.Context){
-		b.registrar.loop, b.saveLoop, b.stats.loop,
+		b.registrar.loop, b.saveLoop, b.stats.loop, b.dropExpiredSegments,
 	} {
 		b.loops.Go(func() { loop(ctx) })
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/gantrymq/gantry/internal/membership"
 	"github.com/gantrymq/gantry/internal/ops"
 	"github.com/gantrymq/gantry/internal/pop"
+	"github.com/gantrymq/gantry/internal/statictopic"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -24,6 +25,7 @@ var errorCodes = []struct {
 	{err: ops.ErrNoGroup, code: remoting.CodeSubscriptionGroupNotExist},
 	{err: ops.ErrNoOffset, code: remoting.CodeQueryNotFound},
 	{err: ops.ErrBeingChecked, code: remoting.CodeIllegalOperation},
+	{err: statictopic.ErrNotLeader, code: remoting.CodeNotLeaderForQueue},
 	{err: membership.ErrNotSubscribed, code: remoting.CodeSubscriptionNotExist},
 	{err: membership.ErrOldSubscription, code: remoting.CodeSubscriptionNotLatest},
 	{err: membership.ErrBadSubscription, code: remoting.CodeSubscriptionParseFailed},

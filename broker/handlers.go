@@ -15,7 +15,7 @@ import (
 func (b *Broker) inline(cmd *remoting.Command) bool {
 	switch cmd.Code {
 	case remoting.ReqUpdateConsumerOffset, remoting.ReqQueryConsumerOffset:
-		return true
+		return b.mappingFor(cmd) == nil // otherwise it may go to another broker
 	case remoting.ReqAckMessage, remoting.ReqBatchAckMessage:
 		return !b.writesWait() && len(cmd.Body) <= maxInlineAcks
 	case remoting.ReqSendMessage, remoting.ReqSendMessageV2, remoting.ReqSendBatchMessage:
@@ -64,12 +64,9 @@ func (b *Broker) handlers() *remoting.Mux {
 	handle(b.timerMetrics, remoting.ReqGetTimerMetrics)
 
 	handle(b.pullMessage, remoting.ReqPullMessage, remoting.ReqLitePullMessage)
-	handle(handler.WithHeader(b.queryConsumerOffset), remoting.ReqQueryConsumerOffset)
-	handle(handler.WithHeader(b.updateConsumerOffset), remoting.ReqUpdateConsumerOffset)
-	handle(handler.WithHeader(b.maxOffset), remoting.ReqGetMaxOffset)
-	handle(handler.WithHeader(b.minOffset), remoting.ReqGetMinOffset)
-	handle(handler.WithHeader(b.searchOffset), remoting.ReqSearchOffsetByTimestamp)
-	handle(handler.WithHeader(b.earliestStoreTime), remoting.ReqGetEarliestMsgStoreTime)
+	for code, h := range b.offsetHandlers() {
+		handle(b.orLogical(h), code)
+	}
 
 	handle(b.popMessage, remoting.ReqPopMessage)
 	handle(handler.WithHeader(b.ackMessage), remoting.ReqAckMessage)
@@ -95,6 +92,7 @@ func (b *Broker) handlers() *remoting.Mux {
 
 	handle(handler.WithHeader(b.createTopic), remoting.ReqUpdateAndCreateTopic)
 	handle(b.adminGated(handler.WithBody(b.createTopics)), remoting.ReqUpdateAndCreateTopicList)
+	handle(b.adminGated(b.updateStaticTopic), remoting.ReqUpdateAndCreateStaticTopic)
 	handle(handler.WithHeader(b.deleteTopic), remoting.ReqDeleteTopicInBroker)
 	handle(handler.WithHeader(b.allTopics), remoting.ReqGetAllTopicConfig)
 	handle(handler.WithHeader(b.topicConfig), remoting.ReqGetTopicConfig)
@@ -138,6 +136,18 @@ func (b *Broker) handlers() *remoting.Mux {
 	handle(b.haStatus, remoting.ReqGetBrokerHAStatus)
 	handle(b.roleChanged, remoting.ReqNotifyBrokerRoleChanged)
 	return m
+}
+
+// offsetHandlers answer for the offsets of one physical queue.
+func (b *Broker) offsetHandlers() map[int32]remoting.Handler {
+	return map[int32]remoting.Handler{
+		remoting.ReqQueryConsumerOffset:     handler.WithHeader(b.queryConsumerOffset),
+		remoting.ReqUpdateConsumerOffset:    handler.WithHeader(b.updateConsumerOffset),
+		remoting.ReqGetMaxOffset:            handler.WithHeader(b.maxOffset),
+		remoting.ReqGetMinOffset:            handler.WithHeader(b.minOffset),
+		remoting.ReqSearchOffsetByTimestamp: handler.WithHeader(b.searchOffset),
+		remoting.ReqGetEarliestMsgStoreTime: handler.WithHeader(b.earliestStoreTime),
+	}
 }
 
 func bodyOrError(body remoting.Body, err error) (*remoting.Command, error) {

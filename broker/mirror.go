@@ -68,6 +68,9 @@ func (b *Broker) copyConfig(ctx context.Context, from replica.Peer, how metadata
 	if err != nil {
 		return nil, err
 	}
+	if err := b.static.Mirror(&topics, how == metadata.OnlyMissing); err != nil {
+		return nil, err
+	}
 	b.topics.Mirror(topics, how)
 	return topics.Topics, errors.Join(b.groups.Mirror(groups, how), b.topics.Save(), b.groups.Save())
 }

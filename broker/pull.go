@@ -7,16 +7,25 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/ops"
+	"github.com/gantrymq/gantry/internal/statictopic"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
 // pullMessage answers 11 PULL_MESSAGE and 361 LITE_PULL_MESSAGE.
-func (b *Broker) pullMessage(_ context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+func (b *Broker) pullMessage(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
 	var h remoting.PullMessageRequest
 	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
 		return nil, err
 	}
+	if m := b.mappingFor(cmd); m != nil {
+		return b.pullLogical(ctx, c, cmd, &h, m)
+	}
+	return b.pullPhysical(c, cmd, &h, nil), nil
+}
+
+// pullPhysical reads the queue that h names. logical is nil unless cmd was translated.
+func (b *Broker) pullPhysical(c *remoting.Conn, cmd *remoting.Command, h *remoting.PullMessageRequest, logical *statictopic.Pull) *remoting.Command {
 	req := ops.PullRequest{
 		Group: h.ConsumerGroup, Topic: h.Topic, QueueID: h.QueueID, Offset: message.QueueOffset(h.QueueOffset),
 		MaxMessages: int(h.MaxMsgNums), MaxBytes: int(h.MaxMsgBytes), Consumer: c.RemoteAddr(),
@@ -27,12 +36,12 @@ func (b *Broker) pullMessage(_ context.Context, c *remoting.Conn, cmd *remoting.
 		req.Wait = time.Duration(min(h.SuspendTimeoutMillis, math.MaxInt32)) * time.Millisecond
 	}
 	res, err := b.ops.Pull(c.Context(), req, func(res ops.PullResult, err error) {
-		b.replyHeld(c, cmd, pullResponse(&res, err))
+		b.replyHeld(c, cmd, logical.Answer(pullResponse(&res, err)))
 	})
 	if res.Status == ops.PullHeld {
-		return remoting.Later, nil
+		return remoting.Later
 	}
-	return pullResponse(&res, err), nil
+	return logical.Answer(pullResponse(&res, err))
 }
 
 // replyHeld answers a request that has waited for messages.

@@ -339,6 +339,7 @@ func (r *registrar) body(perm int32, permChanges uint64, epoch int32) (body []by
 		return r.encoded.body, r.encoded.compressed, nil
 	}
 	table := r.b.topics.Table()
+	r.b.static.AddInfos(&table)
 	table.DataVersion = versionOf(table.DataVersion)
 	for name, t := range table.Topics {
 		t.Perm &= perm | ^(remoting.PermRead | remoting.PermWrite)

@@ -121,7 +121,7 @@ var bodyDifferences = []struct {
 	{"levels", "the broker that was recorded had delivered messages of these levels before", 28, false, regexp.MustCompile(`^\.table\.scheduleMessageOffset_\d+ is missing$`)},
 	{"name of a directory", "it is part of a member's name", 28, false, regexp.MustCompile(`^\.table\.commitLogDiskRatio_/.* is (new|missing)$`)},
 	{"names of 4.x", "tools of both versions get what they look for", 28, false, regexp.MustCompile(`^\.table\.(getTransferedTps|brokerVersion) is new$`)},
-	{"static topics, all", "there are none, and clients do without the members", 21, false, regexp.MustCompile(`^\.(topicQueueMapping\w+|mappingDataVersion) is missing$`)},
+	{"static topics, all", "a broker that never had one leaves the members out", 21, false, regexp.MustCompile(`^\.(topicQueueMapping\w+|mappingDataVersion) is missing$`)},
 	{"times as text", "upstream's beans have them by accident; tools make their own", 303, false, regexp.MustCompile(`TimeStampStr is missing$`)},
 }
 
@@ -230,12 +230,6 @@ func (p *player) compareRecords(what string, want, got []byte) {
 	}
 }
 
-// upstreamOnly are requests for what this broker does not do: it says so, by code
-// 3, where upstream does it or has other words.
-var upstreamOnly = map[int32]bool{
-	513: true, 1007: true,
-}
-
 func isSend(code int32) bool {
 	return code == remoting.ReqSendMessage || code == remoting.ReqSendMessageV2 || code == remoting.ReqSendBatchMessage
 }
@@ -267,14 +261,6 @@ var differences = []difference{
 		func(_ *player, q *question, want, got *outcome) bool {
 			c := q.ask.Code
 			return (c >= 50 && c <= 54 || c >= 3001 && c <= 3010) && (got.code == remoting.CodeSystemError || got.code == want.code) && want.become(got)
-		}},
-	{"not supported", "static topics, replication: answered with code 3",
-		func(_ *player, q *question, want, got *outcome) bool {
-			return upstreamOnly[q.ask.Code] && got.code == remoting.CodeRequestCodeNotSupported && want.become(got)
-		}},
-	{"static topics", "there are none: a topic that is asked for by name is an ordinary one",
-		func(p *player, q *question, want, got *outcome) bool {
-			return q.ask.Code == remoting.ReqGetTopicConfig && strings.Contains(p.scenario, "tatic") && want.become(got)
 		}},
 	{"empty queue", "code 14 for a queue without messages: 5.4.0 says 22, we say 0 as 4.9.4",
 		func(p *player, q *question, want, got *outcome) bool {

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 
 	"github.com/gantrymq/gantry/internal/metadata"
+	"github.com/gantrymq/gantry/internal/statictopic"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -80,11 +81,18 @@ func (p *player) prepareTopics() {
 		case ask.Code == remoting.ReqUpdateAndCreateTopic, ask.Code == remoting.ReqDeleteTopicInBroker:
 			decided[topicOf(ask)] = decided[topicOf(ask)] || ask.Code == remoting.ReqUpdateAndCreateTopic
 		case ask.Code == remoting.ReqGetTopicConfig && answer.Code == 0:
-			var c remoting.TopicConfig
+			var c remoting.TopicConfigAndMapping
 			if err := remoting.DecodeBody(text, &c); err != nil {
 				p.t.Fatalf("%s: %v", answer.where, err)
 			}
-			decide(c, true)
+			decide(c.TopicConfig, true)
+			if m, err := statictopic.ParseMapping(c.Mapping); err == nil {
+				if err := p.b.ops.UpdateStaticTopic(p.t.Context(), c.TopicConfig, m, false); err != nil {
+					p.t.Fatalf("%s: %v", answer.where, err)
+				}
+			}
+		case ask.Code == remoting.ReqUpdateAndCreateStaticTopic:
+			decided[topicOf(ask)] = true
 		case ask.Code == remoting.ReqGetRouteInfoByTopic:
 			c := remoting.TopicConfig{TopicName: topicOf(ask)}
 			if answer.Code == 0 {

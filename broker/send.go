@@ -6,6 +6,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/handler"
 	"github.com/gantrymq/gantry/internal/ops"
+	"github.com/gantrymq/gantry/internal/statictopic"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -18,6 +19,7 @@ func (b *Broker) sendMessage(ctx context.Context, c *remoting.Conn, cmd *remotin
 		return nil, err
 	}
 	req := sendRequest(c, cmd, &h)
+	req.Logical = b.static.Get(h.Topic) != nil && statictopic.IsLogical(cmd)
 	sent, err := b.ops.Send(ctx, &req)
 	if err != nil {
 		// Java clients read these two fields of every answer.

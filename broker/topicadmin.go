@@ -13,14 +13,22 @@ import (
 
 // createTopic answers 17 UPDATE_AND_CREATE_TOPIC.
 func (b *Broker) createTopic(ctx context.Context, h *remoting.CreateTopicRequest) (*remoting.Command, error) {
+	t, err := requestedTopic(h)
+	if err != nil {
+		return nil, err
+	}
+	return handler.Success(), b.ops.UpdateTopics(ctx, t)
+}
+
+func requestedTopic(h *remoting.CreateTopicRequest) (remoting.TopicConfig, error) {
 	attributes, err := metadata.ParseAttributes(h.Attributes)
 	if err != nil {
-		return nil, remoting.Errorf(remoting.CodeInvalidParameter, "%v", err)
+		return remoting.TopicConfig{}, remoting.Errorf(remoting.CodeInvalidParameter, "%v", err)
 	}
-	return handler.Success(), b.ops.UpdateTopics(ctx, remoting.TopicConfig{
+	return remoting.TopicConfig{
 		TopicName: h.Topic, ReadQueueNums: h.ReadQueueNums, WriteQueueNums: h.WriteQueueNums, Perm: h.Perm,
 		TopicFilterType: h.TopicFilterType, TopicSysFlag: h.TopicSysFlag, Order: h.Order, Attributes: attributes,
-	})
+	}, nil
 }
 
 // createTopics answers 18 UPDATE_AND_CREATE_TOPIC_LIST.
@@ -61,6 +69,7 @@ func page[T any](all map[string]T, asked string, version remoting.DataVersion, f
 // unless that is too long.
 func (b *Broker) allTopics(_ context.Context, h *remoting.AllTopicConfigRequest) (*remoting.Command, error) {
 	table := b.topics.Table()
+	b.static.AddDetails(&table)
 	total := int32(len(table.Topics))
 	resp := handler.BodyResponse(&table)
 	if h.MaxTopicNum > 0 && len(resp.Body) > maxPage {
@@ -73,7 +82,11 @@ func (b *Broker) allTopics(_ context.Context, h *remoting.AllTopicConfigRequest)
 
 // topicConfig answers 351 GET_TOPIC_CONFIG.
 func (b *Broker) topicConfig(_ context.Context, h *remoting.GetTopicConfigRequest) (*remoting.Command, error) {
-	return bodyOrError(b.ops.Topic(h.Topic))
+	t, err := b.ops.Topic(h.Topic)
+	if m := b.static.Get(h.Topic); m != nil && h.Lo && err == nil {
+		return handler.BodyResponse(&remoting.TopicConfigAndMapping{TopicConfig: *t, Mapping: m.Encode()}), nil
+	}
+	return bodyOrError(t, err)
 }
 
 // systemTopics answers 305 GET_SYSTEM_TOPIC_LIST_FROM_BROKER.

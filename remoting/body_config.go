@@ -48,6 +48,17 @@ func (b *TopicConfig) members(o *object) {
 	o.i32("writeQueueNums", &b.WriteQueueNums)
 }
 
+// TopicConfigAndMapping is the answer to 351 GET_TOPIC_CONFIG with the field lo.
+type TopicConfigAndMapping struct {
+	TopicConfig
+	Mapping RawJSON // of a static topic, else nil
+}
+
+func (b *TopicConfigAndMapping) members(o *object) {
+	b.TopicConfig.members(o)
+	o.raw("mappingDetail", &b.Mapping)
+}
+
 // TopicConfigList is the body of 18 UPDATE_AND_CREATE_TOPIC_LIST.
 type TopicConfigList struct{ Topics []TopicConfig }
 

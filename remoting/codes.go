@@ -101,6 +101,7 @@ const (
 	ReqQueryAssignment                  int32 = 400
 	ReqSetMessageRequestMode            int32 = 401
 	ReqGetAllMessageRequestMode         int32 = 402
+	ReqUpdateAndCreateStaticTopic       int32 = 513
 	ReqBrokerHeartbeat                  int32 = 904
 	ReqExchangeBrokerHAInfo             int32 = 906
 	ReqGetBrokerEpochCache              int32 = 1007
@@ -313,7 +314,7 @@ var requestCodes = []CodeInfo{
 	{ReqQueryAssignment, "QUERY_ASSIGNMENT", false},
 	{ReqSetMessageRequestMode, "SET_MESSAGE_REQUEST_MODE", false},
 	{ReqGetAllMessageRequestMode, "GET_ALL_MESSAGE_REQUEST_MODE", false},
-	{513, "UPDATE_AND_CREATE_STATIC_TOPIC", false},
+	{ReqUpdateAndCreateStaticTopic, "UPDATE_AND_CREATE_STATIC_TOPIC", false},
 	{ReqBrokerHeartbeat, "BROKER_HEARTBEAT", false},
 	{ReqExchangeBrokerHAInfo, "EXCHANGE_BROKER_HA_INFO", false},
 	{ReqGetBrokerHAStatus, "GET_BROKER_HA_STATUS", false},

@@ -17,6 +17,7 @@ var requestHeaders = map[int32]func() Header{
 	ReqQueryConsumerOffset:             newHeader[QueryOffsetRequest],
 	ReqUpdateConsumerOffset:            newHeader[UpdateOffsetRequest],
 	ReqUpdateAndCreateTopic:            newHeader[CreateTopicRequest],
+	ReqUpdateAndCreateStaticTopic:      newHeader[CreateTopicRequest],
 	ReqGetAllTopicConfig:               newHeader[AllTopicConfigRequest],
 	ReqSearchOffsetByTimestamp:         newHeader[SearchOffsetRequest],
 	ReqGetMaxOffset:                    newHeader[MaxOffsetRequest],

@@ -47,6 +47,7 @@ var levels = []struct {
 	{"internal/indexfile", 3, nil},
 	{"internal/checkpoint", 3, nil},
 	{"internal/timer", 3, nil},
+	{"internal/statictopic", 3, nil},
 	{"internal/removals", 3, nil},
 	{"internal/golden", 3, nil},
 	{"internal/access", 3, nil},

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/statictopic"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -225,9 +226,10 @@ func (c *Client) call(ctx context.Context, addr string, req *remoting.Command, t
 	return resp, nil
 }
 
-// sign returns req with the client's signature, if it has credentials.
+// sign returns req with the client's signature, if it has credentials. The client
+// reads a static topic by its physical queues, so a request for a queue says that.
 func (c *Client) sign(req *remoting.Command) *remoting.Command {
-	return c.opts.Credentials.Sign(req)
+	return c.opts.Credentials.Sign(statictopic.MarkPhysical(req))
 }
 
 // state returns what is remembered of a connection.

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/gantrymq/gantry/internal/javajson"
+	"github.com/gantrymq/gantry/internal/statictopic"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -63,8 +65,30 @@ func newRoute(topic string, data remoting.TopicRouteData, next *atomic.Uint32) (
 	}
 	if data.OrderTopicConf != "" {
 		err = r.orderQueues(data.OrderTopicConf)
+	} else if len(data.TopicQueueMappingByBroker) > 0 {
+		err = r.logicalQueues(data.TopicQueueMappingByBroker)
 	}
 	return r, err
+}
+
+// logicalQueues replaces the queues to write to by the logical ones of a static topic,
+// each under the name of its leader.
+func (r *Route) logicalQueues(mappings remoting.RawJSON) error {
+	var byBroker map[string]statictopic.Info
+	if err := javajson.Unmarshal(mappings, &byBroker); err != nil {
+		return fmt.Errorf("route of topic %s: queue mappings: %w", r.Topic, err)
+	}
+	if len(byBroker) == 0 {
+		return nil
+	}
+	writable := slices.CompactFunc(r.write, func(a, b remoting.MessageQueue) bool { return a.BrokerName == b.BrokerName })
+	r.write = nil
+	for _, q := range writable {
+		for _, q.QueueID = range slices.Sorted(maps.Keys(byBroker[q.BrokerName].Leads)) {
+			r.write = append(r.write, q)
+		}
+	}
+	return nil
 }
 
 func (r *Route) appendQueues(dst []remoting.MessageQueue, broker string, n int32) ([]remoting.MessageQueue, error) {

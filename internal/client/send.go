@@ -188,7 +188,7 @@ func (p *Producer) sendAcquired(ctx context.Context, out *outgoing) (SendResult,
 // retriable reports whether another try may help after err.
 func retriable(ctx context.Context, err error) bool {
 	if code, ok := Code(err); ok {
-		return remoting.Retriable(code)
+		return remoting.Retriable(code) || code == remoting.CodeNotLeaderForQueue // the queue of a static topic has moved
 	}
 	_, bad := errors.AsType[*remoting.FieldError](err)
 	return !bad && ctx.Err() == nil && !errors.Is(err, ErrClosed) && !errors.Is(err, remoting.ErrTooLarge)

@@ -127,6 +127,9 @@ func (b *Broker) resetTargets(req ResetRequest) (map[int32]int64, error) {
 	if metadata.HasOwnOffsets(req.Group) {
 		return nil, errOwnOffsets(req.Group)
 	}
+	if m := b.env.Static.Get(req.Topic); m != nil && m.HasMoved() {
+		return nil, errorf(ErrInvalid, "queues of static topic %s have moved, and a reset would reach only their newest parts; start a new group at that time", req.Topic)
+	}
 	if req.QueueID >= topic.ReadQueueNums {
 		return nil, errorf(ErrOutOfRange, "queueId[%d] is illegal: topic %s has %d queues to read", req.QueueID, req.Topic, topic.ReadQueueNums)
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/gantrymq/gantry/internal/membership"
 	"github.com/gantrymq/gantry/internal/metadata"
 	"github.com/gantrymq/gantry/internal/pop"
+	"github.com/gantrymq/gantry/internal/statictopic"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -63,6 +64,7 @@ type Env struct {
 	Groups  *metadata.Groups
 	Offsets *metadata.Offsets
 	Filters *metadata.Filters
+	Static  *statictopic.Table
 	Modes   *metadata.Modes
 	Clients *membership.Registry // read for subscriptions and queue locks
 

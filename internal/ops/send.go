@@ -27,6 +27,8 @@ type SendRequest struct {
 	Message message.Message
 	// Batch says that the body holds several messages; see message.SplitBatch.
 	Batch bool
+	// Logical says that the queue of a static topic, and the result, are logical ones.
+	Logical bool
 
 	// A topic that does not exist is created from the topic Template, with at most
 	// Queues queues.
@@ -58,6 +60,13 @@ type SendResult struct {
 // Send stores a message or a batch. It waits only for a synchronous flush, slaves and
 // the creation of a topic (upstream: SendMessageProcessor).
 func (b *Broker) Send(ctx context.Context, req *SendRequest) (SendResult, error) {
+	if b.env.Static.Get(req.Message.Topic) != nil {
+		return b.sendStatic(ctx, req)
+	}
+	return b.sendPhysical(ctx, req)
+}
+
+func (b *Broker) sendPhysical(ctx context.Context, req *SendRequest) (SendResult, error) {
 	m := &req.Message
 	topic, err := b.admit(ctx, req)
 	if err != nil {

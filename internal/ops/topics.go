@@ -45,6 +45,9 @@ func (b *Broker) DeleteTopic(ctx context.Context, topic string) error {
 	if topic == "" {
 		return errorf(ErrInvalid, "The specified topic is blank.")
 	}
+	if err := b.env.Static.Delete(topic); err != nil {
+		return err
+	}
 	existed, err := b.env.Topics.Delete(topic)
 	if err != nil {
 		return invalidParameter(err)

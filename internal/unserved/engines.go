@@ -57,16 +57,6 @@ func (f *finder) findTiered() {
 }
 
 // findStatic finds the topics whose queues and offsets are mapped across brokers.
-func (f *finder) findStatic() {
-	const file = "config/topicQueueMapping.json"
-	type content struct {
-		Topics map[string]struct{} `json:"topicQueueMappingInfoMap"`
-	}
-	for topic := range load[content](f, file).Topics {
-		f.add(Item{Kind: Static, Topic: topic, File: file, What: "static topic"}, 0)
-	}
-}
-
 // findCompacted counts the messages in compaction logs, which outlive those in
 // the commit log.
 func (f *finder) findCompacted() {

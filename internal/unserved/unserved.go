@@ -1,5 +1,5 @@
 // Package unserved finds what a RocketMQ 5 broker left in a store and Gantry does
-// not serve: static and compacted topics, and the data of other engines. The
+// not serve: compacted topics and the data of other engines. The
 // broker, "store verify" and "store info" all tell its [Report]. It changes nothing
 // in the directory.
 package unserved
@@ -26,7 +26,6 @@ type Kind string
 
 // The kinds.
 const (
-	Static     Kind = "staticTopic"
 	Compacted  Kind = "compaction"
 	Tiered     Kind = "tieredStore"
 	RocksDB    Kind = "rocksDB"
@@ -85,7 +84,6 @@ func Find(fsys vfs.FS, dir string) Report {
 	f.findRocksDB()
 	f.findTiered()
 	f.findCompacted()
-	f.findStatic()
 	return f.report()
 }
 

@@ -20,11 +20,7 @@ func TestFind(t *testing.T) {
 		{name: "empty RocksDB", store: "5.5.1-crash-torn"},
 		{name: "timers and popped messages", store: "waiting/5.4.0-pop-open"},
 		{name: "compaction", store: "5.4.0-compaction", want: []string{"compaction log: 132 messages of topic CompactTopic"}},
-		{name: "static topic", store: "waiting/5.4.0-pop-acked", file: "config/topicQueueMapping.json",
-			text: `{"topicQueueMappingInfoMap":{"Done":{"currIdMap":{0:0}},"Empty":{}}}`,
-			want: []string{"static topic: topic Done", "static topic: topic Empty"}},
-		{name: "no static topic", store: plain, file: "config/topicQueueMapping.json", text: `{"topicQueueMappingInfoMap":{}}`},
-		{name: "empty mapping file", store: plain, file: "config/topicQueueMapping.json"},
+		{name: "empty file", store: plain, file: "config/tieredStoreMetadata.json"},
 		{name: "tiered", store: plain, file: "config/tieredStoreMetadata.json", text: `{"topicMetadataTable":{"Old":{"topicId":0}}}`,
 			want: []string{"tiered storage: topic Old"}},
 		{name: "timers in RocksDB", store: plain, file: "rocksdbstore/000004.log", text: "x", want: []string{"timers, transactions or keys in RocksDB: rocksdbstore"}},
@@ -60,7 +56,7 @@ func write(t *testing.T, name, text string) {
 
 func TestFindTellsATornFile(t *testing.T) {
 	dir := t.TempDir()
-	write(t, filepath.Join(dir, "config/topicQueueMapping.json"), `{"topicQueueMappingInfoMap":{"St`)
+	write(t, filepath.Join(dir, "config/tieredStoreMetadata.json"), `{"topicMetadataTable":{"St`)
 	if r := Find(nil, dir); len(r.Items) != 1 || r.Items[0].Kind != Unreadable {
 		t.Errorf("got %+v", r)
 	}

@@ -42,8 +42,6 @@ var classesLeftOut = map[string]string{
 	"dledger.":                          "DLedger",
 	"container.":                        "replication",
 	"grpc.":                             "gRPC",
-	"recall.":                           "timers",
-	"statictopic.":                      "static topics",
 	"client.consumer.pop.PopPriorityIT": "priority topics",
 	"offset.LagCalculationIT":           "calls the Java store's own methods",
 	"offset.OffsetNotFoundIT":           "installs a hook in the Java broker",
@@ -52,8 +50,8 @@ var classesLeftOut = map[string]string{
 
 // methodsLeftOut are the tests that do not apply in classes that do.
 var methodsLeftOut = []string{
-	"testQueryMax",                                              // expects a query to stop at 64 messages a broker; Gantry returns all that were asked for
-	"testStaticTopicNotAffected",                                // static topics
+	"testQueryMax",          // expects a query to stop at 64 messages a broker; Gantry returns all that were asked for
+	"testRemappingAndClear", // calls the Java broker's own methods
 	"testCreateOrUpdateTopic_EnableSplitRegistration",           // calls the Java broker's own methods
 	"testResetOffsetThenAckOldForPopOrderly",                    // calls the Java broker's own methods
 	"testRestOffsetToSkipMsgForPopOrderly",                      // the same

@@ -46,7 +46,7 @@ var sections = []struct {
 }{
 	{"Watching", watchVerbs},
 	{"Dead letters", deadLetterVerbs},
-	{"Topics", topicVerbs},
+	{"Topics", slices.Concat(topicVerbs, staticTopicVerbs)},
 	{"Consumer groups", slices.Concat(groupVerbs, progressVerbs, offsetVerbs)},
 	{"Clients", clientVerbs},
 	{"Messages", slices.Concat(queryVerbs, readVerbs, sendVerbs)},

@@ -1,0 +1,170 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/statictopic"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// GrowStaticTopic creates a static topic, or adds queues to it on the brokers with the
+// given names. It returns all queues. Repeating an interrupted call finishes it.
+func (a *Admin) GrowStaticTopic(ctx context.Context, topic string, total int, brokers []string) ([]statictopic.Queue, error) {
+	t, err := a.staticTopic(ctx, topic, brokers)
+	if err == nil {
+		err = t.Grow(total, t.targets)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return t.Queues, t.apply(ctx)
+}
+
+// RemapStaticTopic spreads the queues of a static topic evenly over the brokers with the
+// given names. It returns all queues. Repeating an interrupted call finishes it.
+func (a *Admin) RemapStaticTopic(ctx context.Context, topic string, brokers []string) ([]statictopic.Queue, error) {
+	t, err := a.staticTopic(ctx, topic, brokers)
+	switch {
+	case err != nil:
+	case len(t.Queues) == 0:
+		err = NotFoundf("no broker has the static topic %s", topic)
+	case len(t.Moving()) > 0:
+		err = t.apply(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	t.Spread(t.targets)
+	return t.Queues, t.apply(ctx)
+}
+
+// staticChange is a change of a static topic.
+type staticChange struct {
+	*statictopic.Layout
+	a       *Admin
+	targets []string
+	masters map[string]string // addresses by name
+	// configs has the brokers that get the change: those with the topic, and all in the
+	// clusters of the targets, so that clients know them before a queue moves there.
+	configs map[string]remoting.TopicConfig
+}
+
+// staticTopic asks all masters what they know of a topic.
+func (a *Admin) staticTopic(ctx context.Context, topic string, targets []string) (*staticChange, error) {
+	brokers, err := a.Brokers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	t := &staticChange{
+		Layout: statictopic.NewLayout(topic), a: a, targets: slices.Compact(slices.Sorted(slices.Values(targets))),
+		masters: make(map[string]string), configs: make(map[string]remoting.TopicConfig),
+	}
+	for _, b := range brokers {
+		if b.ID != 0 {
+			continue
+		}
+		t.masters[b.Name] = b.Addr
+		if slices.ContainsFunc(brokers, func(o Broker) bool { return o.Cluster == b.Cluster && slices.Contains(targets, o.Name) }) {
+			t.include(b.Name)
+		}
+		if err := t.collect(ctx, b); err != nil {
+			return nil, err
+		}
+	}
+	return t, t.checkBrokers()
+}
+
+// include makes a broker get the change.
+func (t *staticChange) include(name string) {
+	if _, ok := t.configs[name]; !ok {
+		t.configs[name] = remoting.TopicConfig{Perm: remoting.PermRead | remoting.PermWrite, TopicFilterType: remoting.FilterTypeSingle}
+	}
+}
+
+func (t *staticChange) collect(ctx context.Context, b Broker) error {
+	c, err := Ask[remoting.TopicConfigAndMapping](ctx, t.a, b.Addr, remoting.ReqGetTopicConfig, &remoting.GetTopicConfigRequest{Topic: t.Topic, Lo: true})
+	switch {
+	case errors.Is(err, ErrNotFound):
+		return nil
+	case err != nil:
+		return err
+	case c.Mapping == nil:
+		return fmt.Errorf("%s is an ordinary topic on %s", t.Topic, b.Name)
+	}
+	m, err := statictopic.ParseMapping(c.Mapping)
+	if err != nil {
+		return badAnswer(b.Addr, remoting.ReqGetTopicConfig, err)
+	}
+	t.configs[b.Name] = c.TopicConfig
+	t.Add(m, max(c.ReadQueueNums, c.WriteQueueNums))
+	return nil
+}
+
+// checkBrokers makes sure that the targets and all leaders have a master and get the change.
+func (t *staticChange) checkBrokers() error {
+	if len(t.targets) == 0 {
+		return NotFoundf("no broker is named")
+	}
+	needed := slices.Clone(t.targets)
+	for id, q := range t.Queues {
+		if q == nil { // a second leader would split the queue in two
+			return fmt.Errorf("no registered broker has queue %d of %s; start its broker, or delete the topic", id, t.Topic)
+		}
+		needed = append(needed, q.Leader().Broker)
+	}
+	for _, q := range t.Moving() {
+		needed = append(needed, q.Sealed().Broker)
+	}
+	for _, name := range needed {
+		if t.masters[name] == "" {
+			return NotFoundf("broker %s has no registered master", name)
+		}
+		t.include(name)
+	}
+	return nil
+}
+
+// apply opens the new segments, seals the old ones, measures these, and then gives the
+// new ones their offsets. Producers can send all the time.
+func (t *staticChange) apply(ctx context.Context) error {
+	t.NextEpoch(time.Now().UnixMilli())
+	moving, gaining := t.Moving(), make(map[string]int)
+	for _, q := range moving {
+		gaining[q.Leader().Broker] = 1
+	}
+	order := slices.Sorted(maps.Keys(t.configs))
+	slices.SortStableFunc(order, func(a, b string) int { return gaining[b] - gaining[a] })
+	if err := t.send(ctx, order); err != nil || len(moving) == 0 {
+		return err
+	}
+	for _, q := range moving {
+		s := q.Sealed()
+		end, err := AskHeader[remoting.OffsetResponse](ctx, t.a, t.masters[s.Broker], remoting.ReqGetMaxOffset, &remoting.MaxOffsetRequest{Topic: t.Topic, QueueID: s.QueueID})
+		if err != nil {
+			return unfinished(err)
+		}
+		q.Arrive(end.Offset)
+	}
+	return t.send(ctx, order)
+}
+
+func (t *staticChange) send(ctx context.Context, brokers []string) error {
+	for _, name := range brokers {
+		c, n := t.configs[name], t.Physical[name]
+		if err := t.a.Do(ctx, t.masters[name], remoting.ReqUpdateAndCreateStaticTopic, &remoting.CreateTopicRequest{
+			Topic: t.Topic, DefaultTopic: "TBW102", ReadQueueNums: n, WriteQueueNums: n, Perm: c.Perm, TopicFilterType: c.TopicFilterType, TopicSysFlag: c.TopicSysFlag,
+		}, t.Mapping(name).Encode()); err != nil {
+			return unfinished(err)
+		}
+	}
+	return nil
+}
+
+func unfinished(err error) error {
+	return fmt.Errorf("the change is not complete, repeat it: %w", err)
+}

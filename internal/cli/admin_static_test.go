@@ -1,0 +1,32 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestAdminStaticTopics(t *testing.T) {
+	s := newServerBench(t).serve()
+	s.must(exitOK, "send", "Plain", "--body", "m")
+	for _, tc := range []struct {
+		line string
+		ok   bool
+		says string
+	}{
+		{"updateStaticTopic -c DefaultCluster -t T -qn 2", true, "queue 1 is queue 1 of broker-a from offset 0\n"},
+		{"updateStaticTopic -b broker-a -t T -qn 3 --json", true, `"queueId":2`},
+		{"remappingStaticTopic -b broker-a -t T", true, "queue 2 is queue 2 of broker-a"},
+		{"updateStaticTopic -b broker-a -t T -qn 1", false, "can only grow"},
+		{"updateStaticTopic -b broker-a -t Plain -qn 1", false, "ordinary topic"},
+		{"remappingStaticTopic -b broker-x -t T", false, "no registered master"},
+		{"remappingStaticTopic -c Other -t T", false, "has no brokers"},
+		{"remappingStaticTopic -b broker-a -t Missing", false, "no broker has"},
+	} {
+		got := s.askIn("", strings.Fields("admin "+tc.line)...)
+		if (got.code == exitOK) != tc.ok || !strings.Contains(got.stdout+got.stderr, tc.says) {
+			t.Errorf("%s: %+v, want %q", tc.line, got, tc.says)
+		}
+	}
+	s.must(exitOK, "send", "T", "--body", "m")
+	wantBodies(t, s.must(exitOK, "receive", "T", "--from-earliest", "-n", "1", "--json"), "m")
+}
