@@ -120,13 +120,26 @@ func (s *schedule) putOutcome(ctx context.Context, e entry) error {
 	return nil
 }
 
+// conclude prepares the files for a stop. A follower first drops the units whose
+// outcomes it has read; a broker makes its store a follower when it shuts down.
+func (s *schedule) conclude(ctx context.Context) (err error) {
+	for next := int64(atOnce); s.following && next == atOnce; {
+		s.horizon = s.clock()
+		if next, err = s.deliver(ctx); err != nil {
+			return err
+		}
+	}
+	_, err = s.settle()
+	return err
+}
+
 // settle ends a slot that is delivered in part: what remains moves to the next one.
 // A Java broker would deliver the whole slot again. settle reports whether all
 // pending units are now without an outcome.
 func (s *schedule) settle() (settled bool, err error) {
 	o := s.current
 	switch {
-	case s.following || len(s.outcomes.byTimer) > 0:
+	case len(s.outcomes.byTimer) > 0:
 		return false, nil
 	case o == nil || !o.begun:
 		return true, nil

@@ -122,12 +122,18 @@ func TestClockSetBack(t *testing.T) {
 
 // A Java broker delivers the whole slot of the read time.
 func TestCleanStopLeavesNoSlotHalfDelivered(t *testing.T) {
+	t.Run("leader", func(t *testing.T) { stopInASlot(t, func(*rig) {}) })
+	t.Run("follower", func(t *testing.T) { stopInASlot(t, func(r *rig) { r.Replication().Follow() }) })
+}
+
+func stopInASlot(t *testing.T, beforeStop func(*rig)) {
 	run(t, func(r *rig) {
 		r.open()
 		r.send("a", 100*time.Millisecond)
 		r.send("b", 900*time.Millisecond)
 		r.cancel("x", r.send("x", 900*time.Millisecond))
 		r.pass(500 * time.Millisecond)
+		beforeStop(r)
 		r.stop()
 		data, err := vfs.ReadFile(r.fs, "/s/"+timer.CheckpointFile, timer.CheckpointSize)
 		r.must(err)

@@ -143,7 +143,7 @@ func (e *Engine) Finish(ctx context.Context) error {
 		}
 		return err
 	}
-	if _, err := s.settle(); err != nil {
+	if err := s.conclude(ctx); err != nil {
 		e.unload()
 		return err
 	}
