@@ -27,7 +27,7 @@ func sendTimers(ctx context.Context, addr, prefix string) (l timerLoad) {
 	defer pace.Stop()
 	for i := 0; ; i++ {
 		<-pace.C
-		key, delay, recall := prefix+strconv.Itoa(i), 1+i*37%6000, i%20 == 0
+		key, delay, recall := prefix+strconv.Itoa(i), 1000+i*37%5000, i%20 == 0
 		if recall {
 			delay = 2900 // not rolled: Java delivers a rolled timer that is overdue in spite of its recall
 		}
@@ -125,7 +125,7 @@ func TestTimersChangeHands(t *testing.T) {
 				})
 				twice, recalled := r.count(load.sent, 2), r.count(load.recalled, 1)
 				t.Logf("%s: %d timers, %d twice; %d of %d recalled ones delivered", k, len(load.sent), twice, recalled, len(load.recalled))
-				// Java repeats what followed the last checkpoint. Its own turn may have had such faults too.
+				// Java repeats what followed the last checkpoint.
 				if k == java540 && how == "stopped" && twice+recalled > 0 || k == gantry && twice > 0 {
 					t.Errorf("%s has delivered too much", k)
 				}
