@@ -20,7 +20,8 @@ func (s *Store) runsTimers() bool {
 
 // openTimers is the last step of recovery. The engine loads in the background.
 func (s *Store) openTimers() (err error) {
-	if err = timer.Shorten(s.fs, s.dir, s.log.End()); err == nil {
+	b := timerLog{s}.Bounds()
+	if err = timer.Shorten(s.fs, s.dir, b.End, b.QueueEnd); err == nil {
 		s.timers, err = s.newTimerEngine(s.fs)
 	}
 	if err != nil {

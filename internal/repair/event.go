@@ -10,6 +10,7 @@ import (
 	"io/fs"
 
 	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/message"
 )
 
 // Event is one thing that a repair or rebuild found or did. Field names are
@@ -68,6 +69,7 @@ func (j *job) note(e Event) {
 		j.sum.LeftOut++
 	case "lost":
 		j.sum.LostMessages += max(e.Count, 1)
+		j.timersLost = j.timersLost || e.EventMessage != nil && e.Topic == message.TimerTopic
 	case "behind":
 		j.sum.BehindEnd += e.Count
 	}

@@ -30,6 +30,8 @@ type job struct {
 	sum      Summary
 	event    func(Event)
 	reported map[string]bool // unreadable places
+
+	timersLost bool // a record of the timer topic is lost; guarded by mu
 }
 
 // newJob fails for a store that is in use or has a DLedger log.

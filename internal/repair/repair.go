@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 
 	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/commitlog"
 	"github.com/gantrymq/gantry/internal/derive"
 	"github.com/gantrymq/gantry/internal/removals"
+	"github.com/gantrymq/gantry/internal/timer"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -131,7 +133,11 @@ func (r *repairer) repair(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if err := r.copyRest(ctx, quarantineDir+"/earlier", append([]string{"commitlog", "scrub.json"}, derivedParts...)); err != nil {
+	skip := append([]string{"commitlog", "scrub.json"}, derivedParts...)
+	if r.timersLost { // the files refer to the lost records; a broker makes new ones
+		skip = append(skip, timer.WheelFile, timer.LogDir, filepath.FromSlash(timer.CheckpointFile))
+	}
+	if err := r.copyRest(ctx, quarantineDir+"/earlier", skip); err != nil {
 		return err
 	}
 	if err := r.resealRemovals(); err != nil {

@@ -56,7 +56,7 @@ func TestCancel(t *testing.T) {
 			r.cancel(key, due)
 		}
 		r.cancel("stays", due+1000)
-		r.must(r.CancelTimer(t.Context(), "Other", "stays", due))
+		r.must(r.CancelTimer(r.t.Context(), "Other", "stays", due))
 		r.wantPending("late stays")
 		r.pass(d - time.Millisecond)
 		r.cancel("late", due)

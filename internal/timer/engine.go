@@ -73,7 +73,7 @@ func (e *Engine) Cut(end message.PhysicalOffset, cut func() error) error {
 	e.saved.Store(nil)
 	e.shown.next.Store(0)
 	e.shown.wheel.Store(newWheel(e.env.Precision))
-	if err := Shorten(e.env.FS, e.env.Dir, end); err != nil {
+	if err := Shorten(e.env.FS, e.env.Dir, end, e.env.Log.Bounds().QueueEnd); err != nil {
 		return err
 	}
 	return cut()

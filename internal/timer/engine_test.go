@@ -91,7 +91,7 @@ func TestCutTakesBackDeliveriesAndTimers(t *testing.T) {
 		r.send("cut", time.Hour)
 		r.jump(time.Minute)
 		r.Replication().Follow()
-		_, err := r.Replication().Cut(t.Context(), common)
+		_, err := r.Replication().Cut(r.t.Context(), common)
 		r.must(err)
 		r.jump(time.Hour)
 		r.want("a")

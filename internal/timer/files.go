@@ -37,11 +37,12 @@ func writeCheckpoint(fsys vfs.FS, dir string, data []byte) error {
 	})
 }
 
-// Shorten voids the checkpoint if it depends on the commit log from end on. Call it
-// when the log may have become shorter, before the next append.
-func Shorten(fsys vfs.FS, dir string, end message.PhysicalOffset) error {
+// Shorten voids the checkpoint if it depends on the commit log from end on, or on
+// the timer topic from queueEnd on. Call it when they may have become shorter, before
+// the next append.
+func Shorten(fsys vfs.FS, dir string, end message.PhysicalOffset, queueEnd message.QueueOffset) error {
 	p, err := readProgress(fsys, dir)
-	if p == nil || p.logEnd <= end {
+	if p == nil || p.logEnd <= end && p.QueueOffset <= queueEnd {
 		return err
 	}
 	return voidFiles(fsys, dir)

@@ -38,7 +38,7 @@ func TestRequests(t *testing.T) {
 	} {
 		run(t, func(r *rig) {
 			r.open()
-			res, err := r.Put(t.Context(), tc.m)
+			res, err := r.Put(r.t.Context(), tc.m)
 			if errors.Is(err, gantry.ErrMessageIllegal) {
 				res.Due, err = refused, nil
 			}
@@ -56,7 +56,7 @@ func TestLargestAcceptedTimerIsDelivered(t *testing.T) {
 			r.opts.CommitLogFileSize = fileSize
 			r.open()
 			for ; ; n-- {
-				if _, err := r.Put(t.Context(), msg("a", "TIMER_DELAY_SEC", "259200", "p", strings.Repeat("x", n))); err == nil {
+				if _, err := r.Put(r.t.Context(), msg("a", "TIMER_DELAY_SEC", "259200", "p", strings.Repeat("x", n))); err == nil {
 					break
 				}
 			}
@@ -70,13 +70,13 @@ func TestBatchesAndFullSlotsAreRefused(t *testing.T) {
 	run(t, func(r *rig) {
 		r.opts.TimerSlotLimit = 1
 		r.open()
-		if _, err := r.PutBatch(t.Context(), []*message.Message{msg("a"), delayed("b", day)}); !errors.Is(err, gantry.ErrMessageIllegal) {
+		if _, err := r.PutBatch(r.t.Context(), []*message.Message{msg("a"), delayed("b", day)}); !errors.Is(err, gantry.ErrMessageIllegal) {
 			r.t.Errorf("batch: %v", err)
 		}
 		for _, d := range []time.Duration{day, 3 * day} {
 			due := r.send("x", d)
 			r.pass(0)
-			if _, err := r.Put(t.Context(), delayed("a", d)); !errors.Is(err, gantry.ErrTimerCongested) {
+			if _, err := r.Put(r.t.Context(), delayed("a", d)); !errors.Is(err, gantry.ErrTimerCongested) {
 				r.t.Errorf("second timer in %v: %v", d, err)
 			}
 			r.cancel("x", due)

@@ -91,13 +91,14 @@ func (s *schedule) readQueue(ctx context.Context, limit message.PhysicalOffset, 
 		if at >= limit {
 			return false, nil
 		}
-		if at >= 0 {
-			var ok bool
-			if r, ok, err = s.read(at); err != nil {
-				return false, err
-			} else if ok {
-				take(&r)
-			}
+		var ok bool
+		if at < 0 {
+			s.env.Damage(fmt.Errorf("timer lost: the queue of %s has no record at offset %d", message.TimerTopic, s.next))
+		} else if r, ok, err = s.read(at); err != nil {
+			return false, err
+		}
+		if ok {
+			take(&r)
 		}
 		s.next++
 	}
