@@ -236,6 +236,9 @@ func (t *timerFiles) slot(file string, off int64, slot timer.Slot) {
 		}
 		before, pos = pos, u.Prev
 	}
+	if slot.Time*t.precision < t.read {
+		return // a Java broker revives delivered slots at its start, without their counts
+	}
 	if pos != slot.First {
 		report("time %d: the chain ends at %d, the slot says %d", slot.Time, pos, slot.First)
 	} else if num != slot.Count {

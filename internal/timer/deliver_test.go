@@ -137,11 +137,16 @@ func stopInASlot(t *testing.T, beforeStop func(*rig)) {
 		r.stop()
 		data, err := vfs.ReadFile(r.fs, "/s/"+timer.CheckpointFile, timer.CheckpointSize)
 		r.must(err)
-		want := timer.Checkpoint{ReadTime: start + 1000, Flushed: 5 * timer.UnitSize, QueueOffset: 4, MasterOffset: 4}
+		want := timer.Checkpoint{ReadTime: start + 1000, Flushed: 6 * timer.UnitSize, QueueOffset: 4, MasterOffset: 4}
 		if got, _ := timer.DecodeCheckpoint(data); got != want {
 			r.t.Errorf("got %+v, want %+v", got, want)
 		}
 		r.open()
+		units, err := vfs.ReadFile(r.fs, "/s/timerlog/00000000000000000000", 4096)
+		r.must(err)
+		if last, _ := timer.DecodeUnit(units[5*timer.UnitSize:]); last.Physical != r.messages(message.TimerTopic, 0)[3].PhysicalOffset {
+			r.t.Errorf("the last unit is %+v; Java would schedule the records behind it again", last)
+		}
 		r.pass(400 * time.Millisecond)
 		r.want("a b")
 		r.wantRebuilds(0)

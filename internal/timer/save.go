@@ -75,8 +75,27 @@ func (s *schedule) changed() bool {
 
 func (s *schedule) scanFrom() message.PhysicalOffset { return min(s.slotBegan, s.outcomes.oldest()) }
 
+// markNewest makes the last unit of the timer log name the newest scheduled record: a
+// Java broker schedules all records behind that unit's again. After settle or a rebuild
+// this takes an extra unit, for a slot that has passed. Without it Java only repeats
+// timers, so errors are left to the reads that deliver.
+func (s *schedule) markNewest() {
+	last, err := s.units.unit(s.units.end() - UnitSize)
+	if err != nil { // with an empty log Java follows the checkpoint
+		return
+	}
+	at, _ := s.env.Log.Positions(s.next-1, s.positions[:0:1])
+	if len(at) == 0 || at[0] == last.Physical {
+		return
+	}
+	if v, _, err := s.env.Log.Read(at[0], nil); err == nil {
+		s.units.append(Unit{Prev: -1, Magic: magicUnit, Written: s.wheel.readTime - s.env.Precision, Physical: at[0], Size: v.Size})
+	}
+}
+
 // snapshot takes what has changed. No save may be running.
 func (s *schedule) snapshot(withMetrics bool) snapshot {
+	s.markNewest()
 	p := s.wheel.progress(s.units.end())
 	p.QueueOffset, p.MasterOffset = s.next, s.next
 	p.doubts, p.logEnd, p.scanFrom = s.doubts, s.knownTo(), s.scanFrom()

@@ -3,8 +3,10 @@
 package cluster
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"os/exec"
 	"strconv"
 	"testing"
 	"time"
@@ -138,6 +140,9 @@ func TestTimersChangeHands(t *testing.T) {
 				await(t, 2*time.Minute, "rolled timers", func() (bool, error) { r.readOn(t, b.broker); return r.rolled > before+50, nil })
 				end(b, t)
 				load = <-done
+				if out, _ := exec.CommandContext(t.Context(), gantryBinary(t), "store", "verify", config.dir).CombinedOutput(); how == "stopped" && bytes.Contains(out, []byte("timer.wheel")) {
+					t.Errorf("after %s: %s", k, out)
+				}
 			}
 		})
 	}
