@@ -59,6 +59,10 @@ public class BrokerController {
         return broker;
     }
 
+    public MessageStoreConfig getMessageStoreConfig() {
+        return store;
+    }
+
     public BrokerOuterAPI getBrokerOuterAPI() {
         return new BrokerOuterAPI();
     }

@@ -5,4 +5,9 @@ public interface MessageStore {
     long getMinOffsetInQueue(String topic, int queue);
 
     long getMaxOffsetInQueue(String topic, int queue);
+
+    /** Tests wait for 0 before they ask for the end of a queue. Gantry waits within that request. */
+    default long dispatchBehindBytes() {
+        return 0;
+    }
 }
