@@ -110,7 +110,7 @@ func (s *Store) checkTimerLimits(r timer.Request, now int64, isNew bool) error {
 	if !isNew {
 		return r.Within(now, math.MaxInt64)
 	}
-	if err := r.Within(now, s.tuning.Load().TimerMaxDelay); err != nil || s.opts.TimerSlotLimit == math.MaxInt32 || r.Cancels {
+	if err := r.Within(now, s.opts.TimerMaxDelay); err != nil || s.opts.TimerSlotLimit == math.MaxInt32 || r.Cancels {
 		return err
 	}
 	if slot, n := s.timers.Crowd(r.Due); n >= s.opts.TimerSlotLimit {

@@ -28,8 +28,6 @@ type Tuning struct {
 	DiskWarningPercent       float64
 	KeepUnexpired            bool
 	KeepBytes                int64
-
-	TimerMaxDelay time.Duration
 }
 
 // Tuning returns the part of o that can change while a store is open.
@@ -40,7 +38,6 @@ func (o *Options) Tuning() Tuning {
 		o.Reserved, o.DeleteWhen, o.DeleteBatch,
 		o.DiskMaxUsedPercent, o.DiskCleanForciblyPercent, o.DiskWarningPercent,
 		o.KeepUnexpired, o.KeepBytes,
-		o.TimerMaxDelay,
 	}
 }
 
@@ -52,7 +49,6 @@ func (s *Store) tunedOptions(t Tuning) Options {
 	o.Reserved, o.DeleteWhen, o.DeleteBatch = t.Reserved, t.DeleteWhen, t.DeleteBatch
 	o.DiskMaxUsedPercent, o.DiskCleanForciblyPercent, o.DiskWarningPercent = t.DiskMaxUsedPercent, t.DiskCleanForciblyPercent, t.DiskWarningPercent
 	o.KeepUnexpired, o.KeepBytes = t.KeepUnexpired, t.KeepBytes
-	o.TimerMaxDelay = t.TimerMaxDelay
 	return o.withDefaults(s.dir)
 }
 

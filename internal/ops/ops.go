@@ -127,6 +127,7 @@ type Broker struct {
 	uniqKeys *message.UniqKeys
 
 	timerPrecision int64 // ms
+	timerMaxDelay  time.Duration
 
 	pulls    base.Gate
 	backlogs base.Gate // pulls far behind the end of their queue; entered before pulls
@@ -148,7 +149,8 @@ func New(env Env) *Broker {
 		pulls:    make(base.Gate, MaxPulls), backlogs: make(base.Gate, maxBacklogPulls), queries: make(base.Gate, MaxQueries),
 		holds: newHolds(env.Store),
 	}
-	b.timerPrecision = env.Store.Options().TimerPrecision.Milliseconds()
+	o := env.Store.Options()
+	b.timerPrecision, b.timerMaxDelay = o.TimerPrecision.Milliseconds(), o.TimerMaxDelay
 	b.transactions = newTransactions(b)
 	b.pops = newPops(b)
 	return b

@@ -24,7 +24,7 @@ func (b *Broker) admitTimer(m *message.Message, k Kind) error {
 	case len(m.Properties) > message.MaxPropertiesSize-commitRoom:
 		return errorf(ErrIllegalTimer, "the properties have %d bytes, at most %d in a transaction", len(m.Properties), message.MaxPropertiesSize-commitRoom)
 	}
-	return putError(r.Within(now, b.env.Store.Tuning().TimerMaxDelay))
+	return putError(r.Within(now, b.timerMaxDelay))
 }
 
 // commitRoom is left free in the properties of a transactional timer, for what the

@@ -115,7 +115,7 @@ var table = map[Owner][]setting{
 		{"enableMultiDispatch", atStart, "LightQueues", boolean},
 		{"enableLmq", atStart, "LightQueues", checkedOnly(boolean)},
 
-		{"timerMaxDelaySec", live, "TimerMaxDelay", duration(time.Second, 1, maxInt)},
+		{"timerMaxDelaySec", atStart, "TimerMaxDelay", duration(time.Second, 1, maxInt)},
 		{"timerCongestNumEachSlot", atStart, "TimerSlotLimit", number(1, maxInt)},
 		{"timerPrecisionMs", atStart, "TimerPrecision", millis(1)},
 		{"timerRollWindowSlot", atStart, "TimerRollSlots", number(1, maxInt)},
