@@ -10,9 +10,16 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+	headers "google.golang.org/grpc/metadata"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/gantrymq/gantry/interop/artifacts"
 )
@@ -96,4 +103,46 @@ func startJavaProxy(t *testing.T) (p *pair, endpoint string) {
 	p = &pair{java540, names.namesrvs[0], b.broker, []*server{names, b}}
 	p.start(t)
 	return p, endpoint
+}
+
+// TestGRPCIdle measures what a thousand waiting receives cost in one polling time,
+// from the calls to their answers.
+func TestGRPCIdle(t *testing.T) {
+	if !*figures {
+		t.Skip("measures; see -figures")
+	}
+	const polling = 20 * time.Second
+	p, endpoint := startGRPCPair(t)
+	createGRPCScenarios(t, p.broker, "go", "1", "idle")
+	topic, group := grpcNames("go", "idle", "1")
+	conn, err := grpc.NewClient("passthrough:///"+endpoint, grpc.WithNoProxy(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	req := &pb.ReceiveMessageRequest{
+		Group: &pb.Resource{Name: group}, MessageQueue: &pb.MessageQueue{Topic: &pb.Resource{Name: topic}},
+		BatchSize: 32, AutoRenew: true, LongPollingTimeout: durationpb.New(polling),
+	}
+	pid := p.last().p.cmd.Process.Pid
+	before := cpuOf(t, pid)
+	var wg sync.WaitGroup
+	for range 1000 {
+		wg.Go(func() {
+			var answer *pb.ReceiveMessageResponse
+			stream, err := pb.NewMessagingServiceClient(conn).ReceiveMessage(headers.AppendToOutgoingContext(t.Context(), "x-mq-client-id", "idle"), req)
+			if err == nil {
+				answer, err = stream.Recv()
+			}
+			if answer.GetStatus().GetCode() != pb.Code_MESSAGE_NOT_FOUND {
+				t.Error(answer, err)
+			}
+		})
+	}
+	wg.Wait()
+	percent := 100 * float64(cpuOf(t, pid)-before) / float64(polling)
+	t.Logf("%.2f %% of a core", percent)
+	if percent >= 1 {
+		t.Error("want less than 1 %")
+	}
 }
