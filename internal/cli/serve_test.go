@@ -289,8 +289,10 @@ func TestServedStoreIsWhole(t *testing.T) {
 	s := b.serve("--set", "scrubRate=1MiB")
 	s.must(exitOK, "send", "Orders", "--body", "x", "--key", "k")
 	s.stop()
-	if err := b.fs.MkdirAll("/data/namesrv"); err != nil {
-		t.Fatal(err)
+	for _, dir := range []string{"/data/namesrv", "/data/grpc"} {
+		if err := b.fs.MkdirAll(dir); err != nil {
+			t.Fatal(err)
+		}
 	}
 	const kv = "/data/namesrv/kvConfig.json"
 	if err := vfs.WriteFileAtomic(b.fs, kv, []byte(`{"configTable":{"ns":{"k":"v"}}}`)); err != nil {

@@ -100,6 +100,8 @@ func (j *job) copyRest(ctx context.Context, quarantineAs string, skip []string) 
 		holdsLog := slices.ContainsFunc(j.logDirs, func(dir string) bool { return below(path, dir) })
 		switch {
 		case holdsLog, slices.Contains(stateParts, e.Name), slices.Contains(skip, e.Name):
+		case e.Name == "grpc":
+			j.leftOut(path, "it holds a private key; copy it by hand, or the next start makes a new certificate")
 		case e.Name == quarantineDir:
 			err = j.copyTree(ctx, path, quarantineAs, e, nil)
 		case slices.Contains(otherParts, e.Name), slices.Contains(derivedParts, e.Name):
