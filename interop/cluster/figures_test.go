@@ -71,7 +71,13 @@ func sendCPU(t *testing.T, k kind) (took time.Duration, rate int) {
 // cpuOf is the CPU time that a process has used.
 func cpuOf(t *testing.T, pid int) time.Duration {
 	t.Helper()
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	return cpuIn(t, fmt.Sprint("/proc/", pid))
+}
+
+// cpuIn reads the CPU time in the directory of a process or a thread.
+func cpuIn(t *testing.T, dir string) time.Duration {
+	t.Helper()
+	b, err := os.ReadFile(dir + "/stat")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,6 +3,7 @@
 package cluster
 
 import (
+	"bytes"
 	"flag"
 	"fmt"
 	"os"
@@ -71,13 +72,25 @@ func grpcCPU(t *testing.T, p *pair, endpoint string, warmUp time.Duration) time.
 	}
 	time.Sleep(warmUp)
 	pid := p.last().p.cmd.Process.Pid
-	cpu, n := cpuOf(t, pid), consumed.Load()
+	cpu, n := workOf(t, pid), consumed.Load()
 	time.Sleep(window)
-	if cpu, n = cpuOf(t, pid)-cpu, consumed.Load()-n; n == 0 {
+	if cpu, n = workOf(t, pid)-cpu, consumed.Load()-n; n == 0 {
 		t.Fatalf("%s: nothing was consumed", p.kind)
 	}
 	t.Logf("%s: %v of CPU a message, %.0f messages/s", p.kind, cpu/time.Duration(n), float64(n)/window.Seconds())
 	return cpu / time.Duration(n)
+}
+
+// workOf is the CPU time of a process without that of a JVM's compiler threads.
+func workOf(t *testing.T, pid int) time.Duration {
+	cpu := cpuOf(t, pid)
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*", pid)) // the pattern is valid
+	for _, dir := range threads {
+		if name, _ := os.ReadFile(dir + "/comm"); bytes.Contains(name, []byte("Compiler")) {
+			cpu -= cpuIn(t, dir)
+		}
+	}
+	return cpu
 }
 
 // startJavaProxy starts the genuine proxy with a broker inside, and our name server.
@@ -100,6 +113,7 @@ func startJavaProxy(t *testing.T) (p *pair, endpoint string) {
 		"-pm", "local", "-n", names.namesrvs[0], "-bc", brokerConf, "-pc", config)
 	b.isReady = func(line string) bool { return strings.Contains(line, "startup successfully") }
 	b.asInProduction(t)
+	b.argv = slices.Insert(b.argv, 1, "-XX:-UseDynamicNumberOfCompilerThreads") // for workOf
 	p = &pair{java540, names.namesrvs[0], b.broker, []*server{names, b}}
 	p.start(t)
 	return p, endpoint
