@@ -75,6 +75,9 @@ func pullRequest(q QueueRef, at int64, most int, f Filter) client.PullRequest {
 func (a *Admin) scan(ctx context.Context, q Queue, f Filter, visit func(message.Ext) bool) error {
 	for at := q.MinOffset; at < q.MaxOffset; {
 		got, err := a.c.Pull(ctx, pullRequest(q.QueueRef, at, int(min(q.MaxOffset-at, readPage)), f))
+		if err == nil && got.Next == at && at < got.Max {
+			err = fmt.Errorf("the broker does not hand out offset %d: %v", at, got.Status)
+		}
 		if err != nil {
 			return fmt.Errorf("queue %d of %s on %s: %w", q.QueueID, q.Topic, q.BrokerName, err)
 		}

@@ -1,7 +1,10 @@
 package admin_test
 
 import (
+	"context"
 	"fmt"
+	"net"
+	"strings"
 	"testing"
 	"time"
 
@@ -10,6 +13,7 @@ import (
 	"github.com/gantrymq/gantry/internal/admin/admintest"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
 )
 
 func joinBodies(ms []message.Ext) (all string) {
@@ -47,5 +51,26 @@ func TestMessages(t *testing.T) {
 	c.Cut(c.A.Addr())
 	if got, err := c.Messages(t.Context(), "T", admin.Filter{}, 9); !admin.Partial(err) || joinBodies(got) != "852" {
 		t.Errorf("one broker down: %q, %v", joinBodies(got), err)
+	}
+}
+
+func TestReadReportsAStuckBroker(t *testing.T) {
+	c, mux := admintest.Start(t), remoting.NewMux()
+	mux.Handle(func(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
+		resp := remoting.NewResponse(remoting.CodePullRetryImmediately, "")
+		resp.SetHeader(&remoting.PullMessageResponse{MaxOffset: 5})
+		return resp, nil
+	}, remoting.ReqPullMessage)
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	c.Must(err)
+	stuck, err := remoting.NewServer(remoting.ServerOptions{Options: remoting.Options{Mux: mux}})
+	c.Must(err)
+	go stuck.Serve(l)
+	defer stuck.Close()
+	for _, readErr := range c.Read(t.Context(), admin.Queue{QueueRef: admin.QueueRef{Topic: "T", Addr: l.Addr().String()}, MaxOffset: 5}, admin.Filter{}) {
+		err = readErr
+	}
+	if err == nil || !strings.Contains(err.Error(), "does not hand out offset 0") {
+		t.Errorf("five messages were left out with the error %v", err)
 	}
 }

@@ -16,8 +16,8 @@ func resendAll(t *testing.T, c *admintest.Cluster, toTopic bool) (topic string, 
 		c.Must(readErr)
 		topic, err = r.Resend(t.Context(), d)
 	}
-	c.Must(c.A.Store().Sync(t.Context()))
-	c.Must(c.B.Store().Sync(t.Context()))
+	c.Must(c.A.Store().WaitDispatched(t.Context()))
+	c.Must(c.B.Store().WaitDispatched(t.Context()))
 	return topic, err
 }
 

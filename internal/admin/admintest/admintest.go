@@ -134,7 +134,7 @@ func (c *Cluster) Put(b *broker.Broker, queueID int32, body string, properties .
 	res, err := b.Store().Put(c.t.Context(), &message.Message{
 		Topic: "T", QueueID: queueID, Body: []byte(body), Properties: message.NewProperties(properties...), StoreHost: netip.MustParseAddrPort(b.Addr()),
 	})
-	c.Must(errors.Join(err, b.Store().Sync(c.t.Context())))
+	c.Must(errors.Join(err, b.Store().WaitDispatched(c.t.Context())))
 	m, err := b.Store().MessageAt(res.PhysicalOffset)
 	c.Must(err)
 	for time.Now().UnixMilli() <= m.StoreTimestamp {
@@ -166,7 +166,7 @@ func (c *Cluster) PutDeadLetter(b *broker.Broker, body string, properties ...str
 	c.t.Helper()
 	h := &remoting.SendBackRequest{Group: "G", Offset: int64(c.Put(b, 0, body, properties...).PhysicalOffset), DelayLevel: -1}
 	c.Must(c.Do(c.t.Context(), b.Addr(), remoting.ReqConsumerSendMsgBack, h, nil))
-	c.Must(b.Store().Sync(c.t.Context()))
+	c.Must(b.Store().WaitDispatched(c.t.Context()))
 }
 
 // Consume starts a member of G that reads T, and returns the bodies that it gets.
