@@ -45,6 +45,8 @@ var ofTool = []difference{
 	{`topicStatus.*`, `Put TPS: .*`, "mqadmin always prints a rate of 0.0"},
 	{`queryMsgByUniqueKey-a`, `Topic: +T_admin$`, "each copy begins on a new line"},
 	{`updateTopicPerm-b`, `order=\w+`, "the other settings of the topic are kept"},
+	{`\w+StaticTopic`, `^(The \w+ mapping data|queue \d is) .*`, "the mapping is printed, not written to files"},
+	{`topicStatus-static`, `^__syslo__.*`, "only the physical queues are shown"},
 	{`exportPopRecord`, `dryRun=\w+`, "mqadmin inverts -d"},
 	{`rocksDBConfigToJson`, `.*`, "no such verb: Gantry reads no RocksDB"},
 }
