@@ -19,6 +19,7 @@ func TestReceiveWakesUp(t *testing.T) {
 			time.AfterFunc(time.Second, func() { c.trySend(c.message("m")) })
 			c.expect("m/1")
 			equal(t, "waited", time.Since(began).Round(100*time.Millisecond), time.Second)
+			synctest.Wait() // for the answer to the send
 		}
 	})
 }

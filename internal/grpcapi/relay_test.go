@@ -2,6 +2,7 @@ package grpcapi
 
 import (
 	"testing"
+	"testing/synctest"
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
@@ -31,5 +32,6 @@ func TestQuestionsToClient(t *testing.T) {
 		req.Body = must(new(message.Encoder).Append(nil, &message.Message{Topic: "T", Body: []byte("m")}))
 		ask(req, &result)
 		equal(t, "result", result.Result, remoting.ConsumedLater)
+		synctest.Wait()
 	})
 }
