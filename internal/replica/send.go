@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"runtime"
 	"sync"
 	"time"
 
@@ -68,6 +69,9 @@ func (s *sender) sendLog(ctx context.Context) error {
 	for at := s.slave.start; ; {
 		if err := s.log.Wait(ctx, at); err != nil {
 			return err
+		}
+		if endOf(s.log)-at < offset(len(buf)) {
+			runtime.Gosched() // puts that are ready to run then share the frame and its report
 		}
 		data, err := s.log.Read(at, buf)
 		if err != nil {
