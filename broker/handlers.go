@@ -19,7 +19,7 @@ func (b *Broker) inline(cmd *remoting.Command) bool {
 	case remoting.ReqAckMessage, remoting.ReqBatchAckMessage:
 		return !b.writesWait() && len(cmd.Body) <= maxInlineAcks
 	case remoting.ReqSendMessage, remoting.ReqSendMessageV2, remoting.ReqSendBatchMessage:
-		if b.writesWait() {
+		if b.store.Tuning().Flush != gantry.FlushAsync { // the wait for slaves blocks no goroutine
 			return false
 		}
 		topic := remoting.SendTopic(cmd)

@@ -69,6 +69,9 @@ func TestEveryKindOfWriteWaitsForTheSlave(t *testing.T) {
 	if _, err := master.b.ops.Recall(t.Context(), ops.RecallRequest{Topic: "T", Handle: timer.Ext.Value("recallHandle")}); !errors.Is(err, ops.ErrSlaveTimeout) {
 		t.Errorf("recall: %v", err)
 	}
+	if sent, err := master.b.ops.Send(t.Context(), &ops.SendRequest{Message: message.Message{Topic: "T", Body: []byte("x")}}); !errors.Is(sent.Unreplicated, ops.ErrSlaveTimeout) {
+		t.Errorf("blocking send: %+v, %v", sent, err)
+	}
 	batch := sendHeader("T", 0)
 	batch.Batch = true
 	items, err := message.AppendBatchItem(nil, message.BatchItem{Body: []byte("x")})

@@ -20,7 +20,7 @@ func (b *Broker) sendMessage(ctx context.Context, c *remoting.Conn, cmd *remotin
 	}
 	req := sendRequest(c, cmd, &h)
 	req.Logical = b.static.Get(h.Topic) != nil && statictopic.IsLogical(cmd)
-	sent, err := b.ops.Send(ctx, &req)
+	sent, err := b.ops.BeginSend(ctx, &req)
 	if err != nil {
 		// Java clients read these two fields of every answer.
 		resp, cfg := errorResponse(err), b.config()
@@ -28,7 +28,17 @@ func (b *Broker) sendMessage(ctx context.Context, c *remoting.Conn, cmd *remotin
 		resp.Ext.Set(message.PropTraceSwitch, strconv.FormatBool(cfg.TraceOn))
 		return resp, nil
 	}
-	return b.sendResponse(&sent), nil
+	resp := b.sendResponse(&sent)
+	if !sent.AwaitsCopies() || cmd.IsOneway() {
+		return resp, nil
+	}
+	sent.WhenCopied(func(missing error) {
+		if missing != nil {
+			resp.Code = errorResponse(missing).Code
+		}
+		_ = c.Reply(cmd, resp) // it fails when the connection has closed
+	})
+	return remoting.Later, nil
 }
 
 func sendRequest(c *remoting.Conn, cmd *remoting.Command, h *remoting.SendMessageRequest) ops.SendRequest {

@@ -37,7 +37,7 @@ func messageKind(r *message.Reserved) Kind {
 // put stores a new record that holds n messages of kind k.
 func (b *Broker) put(ctx context.Context, m *message.Message, k Kind, n int) (gantry.PutResult, error) {
 	began := b.uptime()
-	res, err := b.replicate(ctx, m, func() (gantry.PutResult, error) { return b.env.Store.Put(ctx, m) })
+	res, err := b.env.Store.Put(ctx, m)
 	b.env.Observer.PutTook(b.uptime() - began)
 	res.Count *= n
 	b.reportStored(m, k, &res)
@@ -47,7 +47,7 @@ func (b *Broker) put(ctx context.Context, m *message.Message, k Kind, n int) (ga
 // putAgain stores a message whose size was accepted earlier: a retry, a half
 // message, a commit. A limit that has been lowered since does not apply to it.
 func (b *Broker) putAgain(ctx context.Context, m *message.Message) (gantry.PutResult, error) {
-	res, err := b.replicate(ctx, m, func() (gantry.PutResult, error) { return b.env.Store.PutAgain(ctx, m) })
+	res, err := b.env.Store.PutAgain(ctx, m)
 	props := m.Properties.Reserved()
 	b.reportStored(m, messageKind(&props), &res)
 	return res, err

@@ -69,12 +69,8 @@ func (b *Broker) SendBack(ctx context.Context, req SendBackRequest) error {
 		return err
 	}
 	// The copy waits for no flush, but for the slaves: the consumer commits past the original.
-	quorum, err := b.admitWrite()
-	if err != nil {
-		return err
-	}
-	res, err := b.putAgain(ctx, m)
-	if err := unreplicated(awaitCopies(ctx, quorum, &res, err)); err != nil {
+	res, err := b.replicate(ctx, func() (gantry.PutResult, error) { return b.putAgain(ctx, m) })
+	if unreplicated(err) != nil {
 		return errorf(ErrNotSentBack, "%v", err)
 	}
 	b.env.Observer.Sent(m.Topic, res.Count, res.Size, err == nil)

@@ -61,24 +61,31 @@ func awaitCopies(ctx context.Context, q *replica.Quorum, res *gantry.PutResult, 
 	if q == nil || !isStored(err) {
 		return err
 	}
-	if missing := q.Await(ctx, res.PhysicalOffset+message.PhysicalOffset(res.Size)); missing != nil {
+	if missing := q.Await(ctx, endOf(res)); missing != nil {
 		return missing
 	}
 	return err
 }
 
-// replicate runs put and waits for the slaves, unless m has the property WAIT=false.
-func (b *Broker) replicate(ctx context.Context, m *message.Message, put func() (gantry.PutResult, error)) (gantry.PutResult, error) {
+func endOf(res *gantry.PutResult) message.PhysicalOffset {
+	return res.PhysicalOffset + message.PhysicalOffset(res.Size)
+}
+
+// replicate runs put and waits for the slaves.
+func (b *Broker) replicate(ctx context.Context, put func() (gantry.PutResult, error)) (gantry.PutResult, error) {
 	q, err := b.admitWrite()
 	if err != nil {
 		return gantry.PutResult{}, err
 	}
 	res, err := put()
-	if q != nil && m.Properties.WaitStoreOK() {
-		err = awaitCopies(ctx, q, &res, err)
-	}
-	return res, err
+	return res, awaitCopies(ctx, q, &res, err)
 }
+
+// AwaitsCopies reports whether the result of BeginSend is not final yet.
+func (r *SendResult) AwaitsCopies() bool { return r.quorum != nil }
+
+// WhenCopied calls done once with the final value of Unreplicated. done must not block.
+func (r *SendResult) WhenCopied(done func(error)) { r.quorum.Notify(endOf(&r.Stored), done) }
 
 // unreplicated returns err if it says that a stored message has too few copies, else nil.
 func unreplicated(err error) error {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/metadata"
+	"github.com/gantrymq/gantry/internal/replica"
 	"github.com/gantrymq/gantry/internal/timer"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -53,17 +54,35 @@ type SendResult struct {
 	// stable storage.
 	SyncTimedOut bool
 	// Unreplicated is ErrNoSlave or ErrSlaveTimeout if the message is in this log but
-	// has too few copies. SyncTimedOut is then set too.
+	// has too few copies.
 	Unreplicated error
+
+	quorum *replica.Quorum // nil if no slave is waited for
 }
 
 // Send stores a message or a batch. It waits only for a synchronous flush, slaves and
 // the creation of a topic (upstream: SendMessageProcessor).
 func (b *Broker) Send(ctx context.Context, req *SendRequest) (SendResult, error) {
-	if b.env.Static.Get(req.Message.Topic) != nil {
-		return b.sendStatic(ctx, req)
+	sent, err := b.BeginSend(ctx, req)
+	sent.Unreplicated = awaitCopies(ctx, sent.quorum, &sent.Stored, nil)
+	return sent, err
+}
+
+// BeginSend is Send without the wait for slaves; see SendResult.AwaitsCopies. A message
+// with the property WAIT=false never waits for them.
+func (b *Broker) BeginSend(ctx context.Context, req *SendRequest) (sent SendResult, err error) {
+	quorum, err := b.admitWrite()
+	switch {
+	case err != nil:
+	case b.env.Static.Get(req.Message.Topic) != nil:
+		sent, err = b.sendStatic(ctx, req)
+	default:
+		sent, err = b.sendPhysical(ctx, req)
 	}
-	return b.sendPhysical(ctx, req)
+	if quorum != nil && err == nil && req.Message.Properties.WaitStoreOK() {
+		sent.quorum = quorum
+	}
+	return sent, err
 }
 
 func (b *Broker) sendPhysical(ctx context.Context, req *SendRequest) (SendResult, error) {
@@ -259,7 +278,7 @@ func (b *Broker) sendBatch(ctx context.Context, first *message.Message) (SendRes
 	}
 	b.markForTrace(msgs)
 	began := b.uptime()
-	res, err := b.replicate(ctx, first, func() (gantry.PutResult, error) { return b.env.Store.PutBatch(ctx, msgs) })
+	res, err := b.env.Store.PutBatch(ctx, msgs)
 	b.env.Observer.PutTook(b.uptime() - began)
 	b.reportStored(msgs[0], Normal, &res)
 	return b.sendResult(first.Topic, first.QueueID, first.Properties.UniqKey(), res, err)
@@ -300,7 +319,7 @@ func (b *Broker) Reply(ctx context.Context, req *SendRequest, push func(*message
 	b.addProperties(m, &props)
 	pushErr := push(m)
 	if b.env.Config().StoreReplyMessage {
-		res, err := b.put(ctx, m, messageKind(&props), 1)
+		res, err := b.replicate(ctx, func() (gantry.PutResult, error) { return b.put(ctx, m, messageKind(&props), 1) })
 		if sent, err := b.sendResult(m.Topic, m.QueueID, "", res, err); err == nil && pushErr == nil {
 			return sent, nil
 		}

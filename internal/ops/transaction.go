@@ -116,7 +116,7 @@ type step struct {
 }
 
 func stepBy(from message.QueueOffset, res gantry.PutResult) step {
-	return step{from, res.PhysicalOffset + message.PhysicalOffset(res.Size)}
+	return step{from, endOf(&res)}
 }
 
 func newTransactions(b *Broker) *transactions {
@@ -379,7 +379,7 @@ func (t *transactions) commit(ctx context.Context, m *message.Ext, h *half) (bef
 	}
 	c.SysFlag = c.SysFlag&^message.TxRollback | message.TxCommit
 	c.PreparedTransactionOffset = h.physical
-	res, err := t.b.putAgain(ctx, c)
+	res, err := t.b.replicate(ctx, func() (gantry.PutResult, error) { return t.b.putAgain(ctx, c) })
 	t.b.env.Observer.Sent(c.Topic, res.Count, res.Size, err == nil)
 	return false, cmp.Or(putError(err), unreplicated(err))
 }

@@ -25,13 +25,12 @@ type Quorum struct {
 	// unconfirmed says that the log was dispatched further at the start of the term
 	// than the in-sync set is known to have it.
 	unconfirmed atomic.Bool
-	spare       sync.Pool // of waiters
 
 	mu      sync.Mutex
 	closed  bool
 	slaves  []*slave
-	most    int       // slaves that had the same new bytes at one time; dead connections do not add to it
-	waiters []*waiter // oldest first
+	most    int      // slaves that had the same new bytes at one time; dead connections do not add to it
+	waiters []waiter // oldest first
 	expiry  *time.Timer
 	set     *syncSet // nil in classic mode
 }
@@ -56,48 +55,49 @@ type slave struct {
 type waiter struct {
 	end      offset
 	deadline time.Time
-	done     chan error // of capacity 1
+	done     func(error)
 }
 
 // Await waits until the log up to end has the copies that the settings ask for. It
 // returns ErrNoSlave or ErrSlaveTimeout if it does not get them.
 func (q *Quorum) Await(ctx context.Context, end offset) error {
-	w, err := q.enqueue(end)
-	if w == nil {
-		return err
-	}
+	done := make(chan error, 1)
+	q.Notify(end, func(err error) { done <- err })
 	select {
-	case err = <-w.done:
-		q.spare.Put(w)
+	case err := <-done:
 		return err
 	case <-ctx.Done():
 		return ErrSlaveTimeout
 	}
 }
 
-// enqueue returns a waiter, or the outcome if that is known at once.
-func (q *Quorum) enqueue(end offset) (*waiter, error) {
+// Notify is Await without a waiting goroutine. It calls done once, perhaps before it
+// returns. done must neither block nor call the quorum.
+func (q *Quorum) Notify(end offset, done func(error)) {
 	cfg := q.config()
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch {
 	case q.closed:
-		return nil, ErrSlaveTimeout
+		done(ErrSlaveTimeout)
 	case q.storedLocked(cfg, end):
-		return nil, nil
+		done(nil)
 	case q.set == nil && 1+q.countLocked(func(s *slave) bool { return s.near(end) }) < cfg.Copies:
-		return nil, ErrNoSlave
+		done(ErrNoSlave)
+	default:
+		q.waiters = append(q.waiters, waiter{end, time.Now().Add(cfg.AckTimeout), done})
+		if len(q.waiters) == 1 {
+			q.expireInLocked(cfg.AckTimeout)
+		}
 	}
-	w, _ := q.spare.Get().(*waiter)
-	if w == nil {
-		w = &waiter{done: make(chan error, 1)}
-	}
-	w.end, w.deadline = end, time.Now().Add(cfg.AckTimeout)
-	q.waiters = append(q.waiters, w)
+}
+
+func (q *Quorum) expireInLocked(d time.Duration) {
 	if q.expiry == nil {
-		q.expiry = time.AfterFunc(cfg.AckTimeout, q.expire)
+		q.expiry = time.AfterFunc(d, q.expire)
+	} else {
+		q.expiry.Reset(d)
 	}
-	return w, nil
 }
 
 // near reports whether a classic slave can be expected to reach end soon.
@@ -129,12 +129,12 @@ func (q *Quorum) carriedLocked(end offset) int {
 }
 
 // releaseLocked ends the waiters that match with err.
-func (q *Quorum) releaseLocked(err error, match func(*waiter) bool) {
-	q.waiters = slices.DeleteFunc(q.waiters, func(w *waiter) bool {
+func (q *Quorum) releaseLocked(err error, match func(waiter) bool) {
+	q.waiters = slices.DeleteFunc(q.waiters, func(w waiter) bool {
 		if !match(w) {
 			return false
 		}
-		w.done <- err
+		w.done(err)
 		return true
 	})
 }
@@ -144,11 +144,9 @@ func (q *Quorum) expire() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	now := time.Now()
-	q.releaseLocked(ErrSlaveTimeout, func(w *waiter) bool { return !now.Before(w.deadline) })
+	q.releaseLocked(ErrSlaveTimeout, func(w waiter) bool { return !now.Before(w.deadline) })
 	if len(q.waiters) > 0 {
-		q.expiry.Reset(q.waiters[0].deadline.Sub(now))
-	} else {
-		q.expiry = nil
+		q.expireInLocked(q.waiters[0].deadline.Sub(now))
 	}
 }
 
@@ -165,7 +163,7 @@ func (q *Quorum) update(change func()) {
 	if q.set != nil {
 		q.reviewLocked(cfg)
 	}
-	q.releaseLocked(nil, func(w *waiter) bool { return q.storedLocked(cfg, w.end) })
+	q.releaseLocked(nil, func(w waiter) bool { return q.storedLocked(cfg, w.end) })
 }
 
 // add counts a new connection. It replaces an older one of the same controller id.
@@ -203,7 +201,7 @@ func (q *Quorum) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.closed = true
-	q.releaseLocked(ErrSlaveTimeout, func(*waiter) bool { return true })
+	q.releaseLocked(ErrSlaveTimeout, func(waiter) bool { return true })
 	if q.expiry != nil {
 		q.expiry.Stop()
 	}
