@@ -4,6 +4,7 @@ package cluster
 
 import (
 	"bytes"
+	"context"
 	"flag"
 	"fmt"
 	"os"
@@ -49,9 +50,10 @@ func grpcCPU(t *testing.T, p *pair, endpoint string, warmUp time.Duration) time.
 	defer p.last().kill(t)
 	createGRPCScenarios(t, p.broker, "go", "1", "load")
 	topic, group := grpcNames("go", "load", "1")
+	ctx, service := grpcService(t, endpoint) // a JVM's first answer is too slow for the official client
 	await(t, time.Minute, "the route", func() (bool, error) {
-		names, err := routed(t, p.namesrv, topic)
-		return len(names) > 0, err
+		route, err := service.QueryRoute(ctx, &pb.QueryRouteRequest{Topic: &pb.Resource{Name: topic}})
+		return len(route.GetMessageQueues()) > 0, err
 	})
 	_, env := grpcProgram(t, "go")
 	var consumed atomic.Int64
@@ -79,6 +81,15 @@ func grpcCPU(t *testing.T, p *pair, endpoint string, warmUp time.Duration) time.
 	}
 	t.Logf("%s: %v of CPU a message, %.0f messages/s", p.kind, cpu/time.Duration(n), float64(n)/window.Seconds())
 	return cpu / time.Duration(n)
+}
+
+func grpcService(t *testing.T, endpoint string) (context.Context, pb.MessagingServiceClient) {
+	conn, err := grpc.NewClient("passthrough:///"+endpoint, grpc.WithNoProxy(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { conn.Close() })
+	return headers.AppendToOutgoingContext(t.Context(), "x-mq-client-id", "test"), pb.NewMessagingServiceClient(conn)
 }
 
 // workOf is the CPU time of a process without that of a JVM's compiler threads.
@@ -129,11 +140,7 @@ func TestGRPCIdle(t *testing.T) {
 	p, endpoint := startGRPCPair(t)
 	createGRPCScenarios(t, p.broker, "go", "1", "idle")
 	topic, group := grpcNames("go", "idle", "1")
-	conn, err := grpc.NewClient("passthrough:///"+endpoint, grpc.WithNoProxy(), grpc.WithTransportCredentials(insecure.NewCredentials()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
+	ctx, service := grpcService(t, endpoint)
 	req := &pb.ReceiveMessageRequest{
 		Group: &pb.Resource{Name: group}, MessageQueue: &pb.MessageQueue{Topic: &pb.Resource{Name: topic}},
 		BatchSize: 32, AutoRenew: true, LongPollingTimeout: durationpb.New(polling),
@@ -144,7 +151,7 @@ func TestGRPCIdle(t *testing.T) {
 	for range 1000 {
 		wg.Go(func() {
 			var answer *pb.ReceiveMessageResponse
-			stream, err := pb.NewMessagingServiceClient(conn).ReceiveMessage(headers.AppendToOutgoingContext(t.Context(), "x-mq-client-id", "idle"), req)
+			stream, err := service.ReceiveMessage(ctx, req)
 			if err == nil {
 				answer, err = stream.Recv()
 			}
