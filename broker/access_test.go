@@ -69,7 +69,10 @@ func TestRetryTopicNeedsItsOwnGroup(t *testing.T) {
 
 func TestLightQueuesNeedPermission(t *testing.T) {
 	h := sendHeader("Orders", 0, message.PropInnerMultiDispatch, "%LMQ%other")
-	startWithAccounts(t).as("labourer").refused(denied, remoting.ReqSendMessageV2, h, []byte("x"))
+	p := startWithAccounts(t).as("labourer")
+	p.refused(denied, remoting.ReqSendMessageV2, h, []byte("x"))
+	batch, _ := message.AppendBatchItem(nil, message.BatchItem{Body: []byte("x"), Properties: message.Properties(h.Properties)})
+	p.refused(denied, remoting.ReqSendBatchMessage, sendHeader("Orders", 0), batch)
 }
 
 func TestOnlyAdministratorsManageAccounts(t *testing.T) {
@@ -364,4 +367,22 @@ func TestReplicationStreamNeedsCredentials(t *testing.T) {
 	}
 	stranger.stop()
 	g.start(nil, asSlave+inner).awaitLogOf(master)
+}
+
+func TestPropertiesCannotRedirectAMessage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startWithUsers(t)
+		r.createTopic("Payroll", 1)
+		p := r.newUser("ann", "Topic:Mine Pub")
+		forged := strings.Repeat("REAL_TOPIC\x01Payroll\x02REAL_QID\x010\x02", 2)
+		for _, wait := range []string{"DELAY", "TIMER_DELAY_SEC", "TIMER_OUT_MS"} {
+			h := sendHeader("Mine", 0)
+			h.Properties = forged + wait + "\x011\x02"
+			p.ok(remoting.ReqSendMessageV2, h, []byte(wait))
+		}
+		time.Sleep(5 * time.Second)
+		if mine, other := r.bodies("Mine", 0, 0), r.b.ops.QueueEnd(t.Context(), "Payroll", 0); len(mine) != 3 || other != 0 {
+			t.Errorf("Mine has %q, Payroll %d messages", mine, other)
+		}
+	})
 }

@@ -39,6 +39,7 @@ func TestInvalidFileIsNamedWithoutItsSecrets(t *testing.T) {
 		begin + "  secretKey: hushhush\xe9":          "UTF-8",
 		begin + "    secretKey:hushhush":             "account 1 (worker01)",
 		begin + "  admin: hush":                      "line 3",
+		"accounts:\n\t- hush":                        "line 2: a tab",
 		begin + "- hush":                             "line 3",
 		worker + "  secretKey: hushhush":             "line 6: a key is given twice",
 		worker + "  - Bills":                         `"Bills"`,

@@ -104,13 +104,13 @@ var requests = map[int32][]rule{
 
 	// Replication and controllers
 	remoting.ReqGetBrokerHAStatus:       {cluster(Get)},
-	901:                                 {cluster(Get)},
+	901:                                 {cluster(Get)}, // GET_BROKER_MEMBER_GROUP
 	remoting.ReqGetReplicaInfo:          {cluster(Get)},
 	remoting.ReqGetControllerMetadata:   {cluster(Get)},
 	remoting.ReqGetSyncStateData:        {cluster(Get)},
 	remoting.ReqGetBrokerEpochCache:     {cluster(Get)},
 	remoting.ReqGetControllerConfig:     {cluster(Get)},
-	905:                                 {cluster(Update)},
+	905:                                 {cluster(Update)}, // NOTIFY_MIN_BROKER_ID_CHANGE
 	remoting.ReqExchangeBrokerHAInfo:    {cluster(Update)},
 	remoting.ReqResetMasterFlushOffset:  {cluster(Update)},
 	remoting.ReqElectMaster:             {cluster(Update)},

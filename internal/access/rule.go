@@ -1,6 +1,7 @@
 package access
 
 import (
+	"bytes"
 	"strconv"
 	"strings"
 
@@ -71,17 +72,31 @@ func route(r request) error {
 	return topic(Pub | Sub | Get)(r)
 }
 
-// lightQueues checks the further queues that the properties in field send a message to.
+// lightQueues checks the further queues that a message is sent to by its properties.
+// They are in field and, for the messages of a batch, in the body.
 func lightQueues(field string) rule {
 	return func(r request) error {
-		names, _ := message.Properties(r.cmd.Ext.Value(field)).Get(message.PropInnerMultiDispatch)
-		for name := range strings.FieldsFuncSeq(names, func(c rune) bool { return c == ',' }) {
-			if err := r.Check(Topic(name, Pub)); err != nil {
-				return err
+		err := r.checkLightQueues(message.Properties(r.cmd.Ext.Value(field)))
+		if err != nil || !bytes.Contains(r.cmd.Body, []byte(message.PropInnerMultiDispatch)) {
+			return err
+		}
+		for item, malformed := range message.SplitBatch(r.cmd.Body) {
+			if malformed == nil && err == nil {
+				err = r.checkLightQueues(item.Properties)
 			}
 		}
-		return nil
+		return err
 	}
+}
+
+func (r request) checkLightQueues(p message.Properties) error {
+	names, _ := p.Get(message.PropInnerMultiDispatch)
+	for name := range strings.FieldsFuncSeq(names, func(c rune) bool { return c == message.LightQueueSep }) {
+		if err := r.Check(Topic(name, Pub)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // poppedTopic checks the topic of an acknowledgement.

@@ -107,10 +107,14 @@ func (c *Control) loadUsers() error {
 	if err == nil {
 		err = readTable(c.env, aclsFile, all.attach)
 	}
-	if err == nil {
-		c.setUsers(all)
+	if err != nil {
+		return err
 	}
-	return err
+	if old := c.rules.Load(); len(all) == 0 && old != nil && len(old.users) > 0 {
+		return fmt.Errorf("%s is missing or has no user", filepath.Join(c.env.Dir, usersFile))
+	}
+	c.setUsers(all)
+	return nil
 }
 
 // attach gives stored policies to their user. Those without a user are left over

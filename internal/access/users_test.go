@@ -76,3 +76,14 @@ func TestChangeOfUsersIsAtomic(t *testing.T) {
 		}
 	}
 }
+
+func TestReloadKeepsUsersWhoseFileHasGone(t *testing.T) {
+	c, err := openStored(t, javaUsers, javaACLs)
+	must(t, err)
+	must(t, os.Remove(filepath.Join(c.env.Dir, usersFile)))
+	if err := c.Reload(); err == nil || !c.Stale() {
+		t.Errorf("reload: %v", err)
+	}
+	_, err = c.Login("w", "hush", local)
+	must(t, err)
+}

@@ -49,6 +49,9 @@ func withoutValues(err error) error {
 		}
 		return fmt.Errorf("%s: a value of the wrong type; a list needs a dash before each entry, a key a blank behind its colon, admin is true or false", line)
 	}
+	if line, ok := strings.CutSuffix(err.Error(), "found character that cannot start any token"); ok {
+		return fmt.Errorf("not YAML: %sa tab, `, @ or %% begins a line or value; indent with blanks, and put such values in quotes", strings.TrimPrefix(line, "yaml: "))
+	}
 	if syntaxError.MatchString(err.Error()) {
 		return fmt.Errorf("not YAML: %s", strings.TrimPrefix(err.Error(), "yaml: "))
 	}

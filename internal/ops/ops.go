@@ -82,7 +82,7 @@ type Env struct {
 	// they know that change.
 	Register func(ctx context.Context, change uint64)
 	// FindProducer returns a func that sends a Check to a connected producer of a
-	// group without waiting, or nil if none is connected.
+	// group without waiting, or nil if none is connected that may send to topic.
 	FindProducer func(group, topic string) func(Check) error
 }
 
