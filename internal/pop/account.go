@@ -91,6 +91,7 @@ type consumer struct {
 	alarm   *time.Timer
 	alarmAt int64 // when redeliver is needed; 0: the alarm is not set
 	used    int64 // time of the last request
+	clock   int64 // time of the last watchClock
 	turn    uint32
 	// latest is the highest pop time so far, 0 before the first message. Pops after a
 	// reset get notBefore at least, so that no earlier ack joins their check points.

@@ -29,7 +29,11 @@ type rig struct {
 	store   *failingStore
 	current atomic.Pointer[Account] // gets the arrivals
 	topics  sync.Map
+
+	clockBehind atomic.Int64 // ms
 }
+
+func (r *rig) now() int64 { return time.Now().UnixMilli() - r.clockBehind.Load() }
 
 // failingStore refuses the account's puts when left has run out.
 type failingStore struct {
@@ -55,7 +59,7 @@ func withRig(t *testing.T, test func(*rig), change ...func(*gantry.Options)) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &rig{t: t}
 		opts := gantry.Options{
-			FS: memfs.New(), CommitLogFileSize: 1 << 20, ConsumeQueueFileSize: 2000, NoIndex: true, Timers: true,
+			FS: memfs.New(), CommitLogFileSize: 1 << 20, ConsumeQueueFileSize: 2000, NoIndex: true, Timers: true, Now: r.now,
 			Events: gantry.Events{Arrived: func(m gantry.Arrival) { r.current.Load().Arrived(m) }},
 		}
 		for _, f := range change {
@@ -82,7 +86,7 @@ func (r *rig) start(javaCrashed bool) {
 			return n.(int32)
 		},
 		CreateRetry: func(topic string) error { r.topics.Store(topic, int32(1)); return nil },
-		Now:         func() int64 { return time.Now().UnixMilli() }, Log: log,
+		Now:         r.now, Log: log,
 	})
 	r.current.Store(r.Account)
 	r.want(r.Start(r.t.Context(), javaCrashed), nil)

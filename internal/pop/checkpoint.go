@@ -27,7 +27,8 @@ type checkPoint struct {
 	// they reach the revive queue after it.
 	parked bool
 	// pin is an offset of the revive queue at or behind which the note lies, or will.
-	pin message.QueueOffset
+	pin          message.QueueOffset
+	wasNearlyDue bool // before the clock was set back; the pin then stays
 
 	due   int64 // when it is redelivered
 	index int   // in consumer.open
@@ -81,7 +82,7 @@ func (c *consumer) begin(k *checkPoint, next message.QueueOffset) error {
 		err = c.write(k, &n, 0)
 	} else if err = c.write(k, &n, k.visibleAt()-checkPointLead); err == nil && next > 0 {
 		// A timer must not carry the offset: it may outlive a reset. Without this
-		// note a crash repeats the messages, so its failure is none of the pop.
+		// note a crash repeats the messages, so the pop succeeds even if it fails.
 		_ = c.mark(k.queue, note{tag: tagProgress, Next: next})
 	}
 	if err != nil {
@@ -125,8 +126,8 @@ func (c *consumer) park(k *checkPoint) error {
 
 // hold puts a message in flight under k, and ends an earlier check point's hold of it.
 func (c *consumer) hold(k *checkPoint, off message.QueueOffset) {
-	// An ack would join both if their ids were equal. One that fails costs a repeated
-	// delivery after a restart.
+	// An earlier check point with the same id gets no ack, which would count for k too.
+	// An ack that fails costs a repeated delivery after a restart.
 	if old := k.queue.held[off]; old != nil && (old.popID == k.popID || c.acknowledge(old, off) != nil) {
 		c.release(old, off)
 	}

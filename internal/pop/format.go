@@ -61,6 +61,7 @@ type note struct {
 	// Gantry's additions.
 	Since int64               `json:"since"` // time of the pop, in a check point that a change made
 	Next  message.QueueOffset `json:"next"`  // the consumer offset from this note on
+	Exact bool                `json:"exact"` // of a reset: Next counts even if it is 0 or below the saved offset
 	Order *orderedPop         `json:"order"`
 }
 
@@ -98,6 +99,9 @@ func (n *note) appendTo(b []byte) []byte {
 	}
 	if n.Next != 0 {
 		b = appendInt(b, `,"next":`, n.Next)
+	}
+	if n.Exact {
+		b = append(b, `,"exact":true`...)
 	}
 	if n.Order != nil {
 		order, _ := json.Marshal(n.Order) // it has only numbers and text

@@ -3,6 +3,7 @@ package pop
 import (
 	"context"
 	"fmt"
+	"hash/maphash"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -22,7 +23,14 @@ type ledger struct {
 	// keepDone keeps pops whose messages are all acknowledged. Otherwise they are
 	// dropped, so that a long history takes little memory.
 	keepDone bool
+	// dropped has the digests of the dropped pops that had timers. Their check points
+	// may be read once more in a revive queue.
+	dropped map[uint64]struct{}
 }
+
+var seed = maphash.MakeSeed()
+
+func (p popID) digest() uint64 { return maphash.Comparable(seed, p) }
 
 // storedPop has the notes of one pop.
 type storedPop struct {
@@ -41,7 +49,7 @@ func (p *storedPop) isDone() bool {
 			return false
 		}
 	}
-	return len(p.checkPoints) > 0 && !p.hasTimers
+	return len(p.checkPoints) > 0
 }
 
 type storedCheckPoint struct {
@@ -60,11 +68,14 @@ type place struct {
 
 func (p popID) place() place { return place{p.Group, p.Topic, p.QueueID} }
 
-// progress is the last word on a place.
+// progress is the consumer offset and the ordered pop of a place, as its last notes have them.
 type progress struct {
 	next  message.QueueOffset
 	at    message.PhysicalOffset // of the note with next
-	order *orderedPop
+	exact bool                   // a reset has outdated the saved offset
+
+	order   *orderedPop
+	orderAt message.PhysicalOffset // of the note with order; 0 if that is from orderFile
 }
 
 // readLedger reads the ordered pops, the notes that wait as timers, and those in the
@@ -72,7 +83,7 @@ type progress struct {
 func (a *Account) readLedger(ctx context.Context, keepDone bool) (*ledger, error) {
 	l := &ledger{
 		a: a, revive: map[reviveQueue]bool{a.journal.own: true}, keepDone: keepDone,
-		pops: make(map[popID]*storedPop), progress: make(map[place]progress),
+		pops: make(map[popID]*storedPop), progress: make(map[place]progress), dropped: make(map[uint64]struct{}),
 	}
 	l.readOrders()
 	// Timers come first: one that is delivered meanwhile is then found in its queue.
@@ -167,7 +178,7 @@ func (l *ledger) add(m *message.Ext, q reviveQueue, parked bool) {
 		return
 	}
 	l.addProgress(n, m.PhysicalOffset)
-	if n.tag == tagProgress || n.tag == tagReset {
+	if _, done := l.dropped[n.digest()]; done || n.tag == tagProgress || n.tag == tagReset {
 		return
 	}
 	p := l.pops[n.popID]
@@ -185,19 +196,23 @@ func (l *ledger) add(m *message.Ext, q reviveQueue, parked bool) {
 	}
 	if !l.keepDone && p.isDone() {
 		delete(l.pops, n.popID)
+		if p.hasTimers {
+			l.dropped[n.digest()] = struct{}{}
+		}
 	}
 }
 
 func (l *ledger) addProgress(n *note, at message.PhysicalOffset) {
 	p := l.progress[n.place()]
+	if n.tag == tagReset {
+		p = progress{exact: n.Exact}
+	}
 	if n.Next > 0 {
 		p.next, p.at = n.Next, at
 	}
-	if n.Order != nil && (p.order == nil || p.order.Written <= n.Order.Written) {
-		p.order = n.Order
-	}
-	if n.tag == tagReset {
-		p = progress{}
+	// Times decide only between a note and the file, because the clock may have been set back.
+	if n.Order != nil && (p.order == nil || p.orderAt > 0 || p.order.Written <= n.Order.Written) {
+		p.order, p.orderAt = n.Order, at
 	}
 	l.progress[n.place()] = p
 }

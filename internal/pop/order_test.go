@@ -45,3 +45,30 @@ func TestConsumerOffsetOverrulesAnOrderedPop(t *testing.T) {
 		r.pop(inOrder("", 2), "c")
 	})
 }
+
+func TestOrderedPopSurvivesAClockThatIsSetBackAndAKill(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.send("a b")
+		r.want(r.ack(r.pop(inOrder("", 1), "a")...), nil)
+		r.clockBehind.Store(60_000)
+		h := r.pop(inOrder("", 1), "b")
+		r.kill()
+		r.pop(inOrder("", 1), "")
+		r.want(r.ack(h...), nil)
+	})
+}
+
+// A slave gets the log and the consumer offsets, but not orderFile.
+func TestOrderedPopBlocksWithoutItsFile(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.send("a")
+		h := r.pop(inOrder("", 1), "a")
+		r.save()
+		r.save()
+		r.Stop()
+		r.env.Dir = "/slave"
+		r.want(r.Start(r.t.Context(), false), nil)
+		r.pop(inOrder("", 1), "")
+		r.want(r.ack(h...), nil)
+	})
+}

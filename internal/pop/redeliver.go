@@ -45,7 +45,7 @@ func (c *consumer) ring() {
 		return
 	}
 	c.alarmAt = 0
-	now := c.a.env.Now()
+	now := c.watchClock()
 	if c.redeliverDue(now); len(c.open) > 0 {
 		c.setAlarm(c.open[0].due)
 	}

@@ -28,7 +28,11 @@ func (a *Account) Reset(group, topic string, queueID int32, move func() error) e
 		return err
 	}
 	a.waiting.wakeGroup(group, topic, queueID)
-	return c.forget(c.queue(source{id: queueID}))
+	// The note carries the offset. Otherwise a slave, or a start after a crash, could
+	// have the acks of the reset without it, and skip their messages.
+	q := c.queue(source{id: queueID})
+	to, _ := c.committed(q)
+	return c.forget(q, note{tag: tagReset, Next: to, Exact: true})
 }
 
 // Drop ends the flight of all messages of the groups and topics that match. It does
@@ -37,7 +41,7 @@ func (a *Account) Drop(match func(group, topic string) bool) (err error) {
 	a.each(func(c *consumer) {
 		for _, q := range c.queues {
 			if c.latest != 0 && (match(c.group, c.topic) || match(c.group, q.topic)) {
-				err = cmp.Or(err, c.forget(q))
+				err = cmp.Or(err, c.forget(q, note{tag: tagReset}))
 			}
 		}
 	})
@@ -45,14 +49,14 @@ func (a *Account) Drop(match func(group, topic string) bool) (err error) {
 	return err
 }
 
-// forget acknowledges all messages of a queue, and notes that earlier notes no
-// longer tell its consumer offset.
-func (c *consumer) forget(q *queue) error {
+// forget writes a reset note, after which earlier notes no longer tell the consumer
+// offset of a queue, and acknowledges all its messages.
+func (c *consumer) forget(q *queue, reset note) error {
 	c.notBefore = c.latest + 1
 	if q.order != nil {
 		c.setOrder(q, nil)
 	}
-	err := c.mark(q, note{tag: tagReset})
+	err := c.mark(q, reset)
 	for _, k := range slices.Clone(c.open) {
 		if k.queue != q {
 			continue

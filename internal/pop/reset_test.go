@@ -36,3 +36,19 @@ func TestPopInTheMillisecondOfAResetIsNotLost(t *testing.T) {
 		r.pop(Request{}, "a'")
 	})
 }
+
+func TestResetCountsBeforeItsOffsetIsSaved(t *testing.T) {
+	for to, want := range map[int64]string{0: "a b c d", 1: "b c d", 3: "d"} {
+		withRig(t, func(r *rig) {
+			r.send("a b c d")
+			r.pop(Request{Max: 2}, "a b")
+			r.save()
+			r.want(r.Reset("G", "T", 0, func() error { r.env.Offsets.AssignReset("G", "T", 0, to); return nil }), nil)
+			r.pass(time.Millisecond)
+			r.kill()
+			r.pop(Request{}, want)
+			r.kill()
+			r.pop(Request{}, "")
+		})
+	}
+}

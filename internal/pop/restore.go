@@ -85,19 +85,27 @@ func (r restorer) queue(at place) (*consumer, *queue) {
 	return c, c.queue(source{retry, at.id})
 }
 
-// restoreProgress raises a consumer offset to what the notes say, and sets the last
-// ordered pop. Both must be younger than their messages; otherwise they belong to a
-// deleted topic of the same name, or to a part of the log that was lost.
+// restoreProgress raises a consumer offset to what the notes say, or lowers it after a
+// reset, and sets the last ordered pop. Both must be younger than their messages; otherwise
+// they belong to a deleted topic of the same name, or to a part of the log that was lost.
 func (r restorer) restoreProgress(at place, p progress) {
 	c, q := r.queue(at)
-	if off, _ := c.committed(q); off < p.next {
-		if last, err := r.a.env.Store.PhysicalOffsetOf(q.topic, q.id, p.next-1); err == nil && last < p.at {
-			_ = c.commit(q, p.next) // a full table refuses the next pop
-		}
+	if off, _ := c.committed(q); off > p.next && p.exact || off < p.next && r.storedBefore(q, p.next-1, p.at) {
+		_ = c.commit(q, p.next) // a full table refuses the next pop
 	}
-	if o := p.order; o != nil && len(o.Offsets) > 0 && len(o.Offsets) <= MaxMessages && r.storedBy(q, o.end()-1, o.Written) {
+	o := p.order
+	if o == nil || len(o.Offsets) == 0 || len(o.Offsets) > MaxMessages {
+		return
+	}
+	if last := o.end() - 1; r.storedBefore(q, last, p.orderAt) || p.orderAt == 0 && r.storedBy(q, last, o.Written) {
 		c.setOrder(q, o)
 	}
+}
+
+// storedBefore reports whether a queue has a message that lies before a position of the log.
+func (r restorer) storedBefore(q *queue, off message.QueueOffset, at message.PhysicalOffset) bool {
+	stored, err := r.a.env.Store.PhysicalOffsetOf(q.topic, q.id, off)
+	return err == nil && stored < at
 }
 
 // storedBy reports whether a queue has a message that was stored at a time or before.

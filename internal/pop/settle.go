@@ -38,10 +38,12 @@ func (a *Account) Settle() error {
 		needed[q] = ends[q]
 	}
 	a.each(func(c *consumer) {
+		c.watchClock()
 		for _, k := range c.open {
 			c.unpin(k, ends[k.revive])
 			needed[k.revive] = min(needed[k.revive], k.pin)
 		}
+		c.repeatOrders()
 		c.dropIdle()
 	})
 	if err := a.saveOrders(); err != nil {
@@ -56,11 +58,34 @@ func (a *Account) Settle() error {
 // unpin moves the pin of k to the end of its revive queue, if its time allows that.
 func (c *consumer) unpin(k *checkPoint, end message.QueueOffset) {
 	switch {
-	case k.visibleAt()-c.a.env.Now() <= nearlyDue:
+	case k.wasNearlyDue || k.visibleAt()-c.a.env.Now() <= nearlyDue:
 	case k.parked:
 		k.pin = end
 	default:
 		_ = c.park(k) // after a failure the pin stays
+	}
+}
+
+// watchClock returns the time. If the clock was set back, it marks the check points
+// whose timers may have been delivered before that.
+func (c *consumer) watchClock() int64 {
+	now := c.a.env.Now()
+	if now < c.clock {
+		for _, k := range c.open {
+			k.wasNearlyDue = k.wasNearlyDue || k.parked && k.visibleAt()-c.clock <= nearlyDue
+		}
+	}
+	c.clock = now
+	return now
+}
+
+// repeatOrders writes the notes of the ordered pops that block their queues again,
+// because the earlier ones are being settled and a slave does not get orderFile.
+func (c *consumer) repeatOrders() {
+	for _, q := range c.queues {
+		if p := c.lastOrdered(q); p.blocks("", c.a.env.Now()) {
+			_ = c.mark(q, note{tag: tagProgress, Order: p}) // without it a promoted slave frees the queue early
+		}
 	}
 }
 

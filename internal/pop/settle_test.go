@@ -1,6 +1,9 @@
 package pop
 
-import "testing"
+import (
+	"testing"
+	"time"
+)
 
 func TestSettleLeavesOnlyWhatIsOpen(t *testing.T) {
 	withRig(t, func(r *rig) {
@@ -30,5 +33,19 @@ func TestIdleConsumersAreForgotten(t *testing.T) {
 			r.t.Errorf("left: %+v", r.Counts())
 		}
 		r.pop(Request{}, "")
+	})
+}
+
+func TestClockThatIsSetBackLosesNoDeliveredCheckPoint(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.send("a")
+		r.pop(Request{}, "a")
+		r.save()
+		r.pass(9500 * time.Millisecond) // the timer of the check point is delivered
+		r.clockBehind.Store(5000)
+		r.save()
+		r.kill()
+		r.pass(6 * time.Second)
+		r.pop(Request{}, "a'")
 	})
 }
