@@ -204,6 +204,10 @@ func (n *Node) copyProgress(ctx context.Context, master Peer, m Mirror) error {
 		return nil
 	}
 	n.whole.Store(true)
+	// The offsets may be saved at any time, and a power cut must not leave them without the log.
+	if err := n.env.Log.Flush(ctx); err != nil {
+		return err
+	}
 	apply()
 	return nil
 }
