@@ -134,7 +134,7 @@ func BenchmarkIdlePops(b *testing.B) {
 			}
 		})
 	}
-	time.Sleep(time.Second)
+	time.Sleep(pollTime) // until the first, shorter waits are over
 	cpu := cpuTime()
 	for b.Loop() {
 		time.Sleep(pollTime)

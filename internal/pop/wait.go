@@ -67,15 +67,19 @@ func (p place) watches() [3]watched {
 // Await calls try whenever req may find messages, until try is done, the time is
 // over, or EndWaits is called. more says that try left messages for other requests.
 func (a *Account) Await(ctx context.Context, req *Request, wait Wait, try func() (done, more bool)) error {
-	done, more := try()
-	if done || wait.For <= 0 {
+	if wait.For <= 0 {
+		try()
 		return nil
 	}
 	w := &waiter{filter: req.Filter, watch: wait.Watch, woken: make(chan struct{}, 1)}
 	l, err := a.waiting.enter(req.place(), w, wait)
 	if err != nil {
+		if done, _ := try(); done {
+			return nil
+		}
 		return err
 	}
+	var done, more bool
 	defer func() { a.waiting.leave(l, w, more || ctx.Err() != nil) }()
 	deadline := time.NewTimer(alignWait(ctx, wait.For))
 	defer deadline.Stop()

@@ -144,3 +144,11 @@ func TestAlignWait(t *testing.T) {
 		}
 	})
 }
+
+func TestPopThatMayNotWaitStillTakesMessages(t *testing.T) {
+	withRig(t, func(r *rig) {
+		for found, want := range map[bool]error{true: nil, false: ErrTooManyWaiting} {
+			r.want(r.Await(r.t.Context(), complete(Request{}), Wait{For: time.Second}, func() (done, more bool) { return found, false }), want)
+		}
+	})
+}

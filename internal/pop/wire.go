@@ -18,11 +18,7 @@ type Offsets struct {
 
 // Encode returns the records of a pop from a topic, one after the other, and their offsets.
 func (r *Result) Encode(topic string) ([]byte, Offsets) {
-	size := 0
-	for _, m := range r.Messages {
-		size += len(m.Record)
-	}
-	body := make([]byte, 0, size)
+	records := make([][]byte, 0, MaxMessages)
 	var starts, offsets, repeats []byte
 	for rest := r.Messages; len(rest) > 0; {
 		h, least := rest[0].Handle, rest[0].Repeats
@@ -30,7 +26,7 @@ func (r *Result) Encode(topic string) ([]byte, Offsets) {
 		offsets = appendEntry(offsets, h, " ")
 		for sep := " "; len(rest) > 0 && rest[0].Handle.source() == h.source(); rest, sep = rest[1:], "," {
 			m := &rest[0]
-			body, offsets = m.appendRecord(body, topic), appendInt(offsets, sep, m.Handle.Offset)
+			records, offsets = append(records, m.forClient(topic)), appendInt(offsets, sep, m.Handle.Offset)
 			if least = min(least, m.Repeats); m.Repeats > 0 {
 				repeats = appendInt(appendInt(appendEntry(repeats, h, " qo"), "%", m.Handle.Offset), " ", m.Repeats)
 			}
@@ -39,7 +35,7 @@ func (r *Result) Encode(topic string) ([]byte, Offsets) {
 			repeats = appendInt(appendEntry(repeats, h, " "), " ", least)
 		}
 	}
-	return body, Offsets{string(starts), string(offsets), string(repeats)}
+	return bytes.Join(records, nil), Offsets{string(starts), string(offsets), string(repeats)}
 }
 
 func appendEntry(b []byte, h Handle, beforeQueue string) []byte {
@@ -49,21 +45,21 @@ func appendEntry(b []byte, h Handle, beforeQueue string) []byte {
 	return appendInt(appendInt(b, "", h.Retry), beforeQueue, h.QueueID)
 }
 
-// appendRecord appends the record as a client needs it. A retry names the topic that
+// forClient returns the record as a client needs it. A retry names the topic that
 // was popped and carries its handle. So does a message that its sender left an old
 // handle in, because clients prefer the property.
-func (m *Message) appendRecord(dst []byte, topic string) []byte {
+func (m *Message) forClient(topic string) []byte {
 	if m.Handle.Retry == notRetried && !mayHaveHandle(m.Record) {
-		return append(dst, m.Record...)
+		return m.Record
 	}
 	e, err := m.Decode(topic)
 	e.Properties = e.Properties.Delete(propCopyOf).Set(message.PropPopCheckPoint, m.Handle.String())
 	encoder := message.Encoder{MaxMessageSize: len(m.Record)}
-	out, tooLong := encoder.Append(dst, &e.Message)
+	out, tooLong := encoder.Append(nil, &e.Message)
 	if err != nil || tooLong != nil { // clients also take a retry as it is stored
-		return append(dst, m.Record...)
+		return m.Record
 	}
-	message.Patch(out[len(dst):], e.QueueOffset, e.PhysicalOffset, e.StoreTimestamp)
+	message.Patch(out, e.QueueOffset, e.PhysicalOffset, e.StoreTimestamp)
 	return out
 }
 
