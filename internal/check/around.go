@@ -17,7 +17,7 @@ var knownNames = []string{
 	"commitlog", consumequeue.SimpleDir, consumequeue.BatchDir, consumequeue.ExtDir, "index", "checkpoint", "abort", "abort.bak", "lock",
 	"timerwheel", "timerlog", "compaction", "config", "epochFileCheckpoint", "epochFileCheckpoint.bak",
 	"brokerIdentity", "brokerIdentity-temp", "transaction", "rocksdbstore", "kvStore", "quarantine",
-	"namesrv", "grpc", "scrub.json", // of "gantry serve" and of a scrub
+	"namesrv", "controller", "grpc", "scrub.json", // of "gantry serve" and of a scrub
 }
 
 // lookAround reads what decides how the rest is judged: the markers of a clean or

@@ -14,6 +14,14 @@ func TestServeWithController(t *testing.T) {
 			t.Errorf("no %s in %s", want, shown)
 		}
 	}
+	first.stop()
+	if found := b.must(exitOK, "store", "verify", "/a"); strings.Contains(found, "leftover") {
+		t.Error(found)
+	}
+	b.must(exitOK, "store", "repair", "/a", "--out", "/copy")
+	if _, err := b.fs.Stat("/copy/controller/raft.state"); err != nil {
+		t.Error(err)
+	}
 }
 
 func TestControllerCommand(t *testing.T) {
