@@ -90,7 +90,10 @@ func (b *Broker) addConsumeStats(to *remoting.ConsumeStats, group, name string) 
 	committed := b.offsets.Queues(group, name)
 	for id := range topic.ReadQueueNums {
 		first, end := b.ops.QueueRange(name, id)
-		at := committed[id]
+		at, ok := committed[id]
+		if !ok && b.static.Get(name) != nil { // tools then take the offset in an earlier segment
+			at = -1
+		}
 		o := remoting.ConsumeOffset{
 			BrokerOffset: int64(end), ConsumerOffset: at, PullOffset: min(max(at, b.stats.pulledUpTo(group, name, id)), max(at, int64(end))),
 		}
@@ -117,8 +120,8 @@ func (b *Broker) brokerConsumeStats(_ context.Context, h *remoting.BrokerConsume
 			s := remoting.ConsumeStats{OffsetTable: make(map[remoting.MessageQueue]remoting.ConsumeOffset)}
 			b.addConsumeStats(&s, group, name)
 			for _, o := range s.OffsetTable {
-				body.TotalDiff += o.BrokerOffset - o.ConsumerOffset
-				body.TotalInflightDiff += o.PullOffset - o.ConsumerOffset
+				body.TotalDiff += o.BrokerOffset - max(o.ConsumerOffset, 0)
+				body.TotalInflightDiff += max(o.PullOffset, 0) - max(o.ConsumerOffset, 0)
 			}
 			of.Stats = append(of.Stats, s)
 		}

@@ -130,6 +130,10 @@ func TestStaticQueueMovesThereAndBack(t *testing.T) {
 	}
 	a.newPeer("c").heartbeat("G", "T")
 	b.newPeer("c").heartbeat("G", "T")
+	stats := body(t, a.ok(remoting.ReqGetConsumeStats, &remoting.ConsumeStatsRequest{ConsumerGroup: "G", Topic: "T"}, nil), new(remoting.ConsumeStats))
+	if got := stats.OffsetTable[a.b.queue("T", 1)].ConsumerOffset; got != -1 {
+		t.Errorf("the group is at %d in a segment that it has not read", got)
+	}
 	for _, offset := range []int64{1, 10001, 20001} {
 		c.must(nil, a.commit("G", "T", 0, offset).Err())
 		if got, err := a.offset("G", "T", 0); got != offset {

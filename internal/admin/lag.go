@@ -108,6 +108,7 @@ func progressOf(group, addr string, stats ...remoting.ConsumeStats) Progress {
 	for _, s := range stats {
 		p.TPS += s.ConsumeTPS
 		for q, o := range s.OffsetTable {
+			o.ConsumerOffset = max(o.ConsumerOffset, 0) // -1 in an unread part of a static topic
 			p.Queues = append(p.Queues, QueueProgress{
 				QueueRef: refOf(q, addr), BrokerOffset: o.BrokerOffset, ConsumerOffset: o.ConsumerOffset,
 				PullOffset:    max(o.PullOffset, o.ConsumerOffset), // 4.x reports none
