@@ -259,13 +259,13 @@ func TestRetryAndDeadLetters(t *testing.T) {
 		box.add(m)
 		switch string(m.Body) {
 		case "always":
-			return client.RetryLater()
+			return client.Retry(0)
 		case "once":
 			if m.ReconsumeTimes == 0 {
-				return client.RetryAtLevel(1)
+				return client.Retry(1)
 			}
 		case "dead":
-			return client.DeadLetter()
+			return client.Retry(-1)
 		}
 		return client.Consumed()
 	}, func(o *client.ConsumerOptions) { o.MaxReconsumeTimes = 1 })

@@ -233,7 +233,7 @@ func TestConsumerAnswers(t *testing.T) {
 		var got collector
 		got.result = func(m message.Ext) Result {
 			if m.Topic == "T" && string(m.Body) == "fails" {
-				return RetryLater()
+				return Retry(0)
 			}
 			return Consumed()
 		}

@@ -51,20 +51,15 @@ type Result struct {
 // Consumed is the result for messages that were handled successfully.
 func Consumed() Result { return Result{} }
 
-// RetryLater is the result for messages that are to come again, with a growing
-// delay, and after ConsumerOptions.MaxReconsumeTimes go to the dead letters. A
+// Retry is the result for messages that are to come again after a delay level of the
+// broker, and after ConsumerOptions.MaxReconsumeTimes go to the dead letters. Level
+// 0 is a growing delay, and a negative one means the dead letters at once. A
 // consumer that reads in order tries again after a second.
-func RetryLater() Result { return Result{failed: true} }
-
-// RetryAtLevel is RetryLater with a delay level of the broker, from 1.
-func RetryAtLevel(level int) Result { return Result{failed: true, level: int32(max(level, 1))} }
-
-// DeadLetter is the result for messages that go to the dead letters at once.
-func DeadLetter() Result { return Result{failed: true, level: -1} }
+func Retry(level int32) Result { return Result{failed: true, level: level} }
 
 // Suspend is the result for a consumer that reads in order: the same messages come
 // again after pause, and nothing else of their queue before. Other consumers treat
-// it as RetryLater.
+// it as Retry(0).
 func Suspend(pause time.Duration) Result { return Result{failed: true, pause: max(pause, 0)} }
 
 // A Handler consumes a message. Bodies compressed by zlib are

@@ -501,7 +501,7 @@ func TestBroadcast(t *testing.T) {
 		defer c1.Close() //nolint:errcheck // never fails
 		defer c2.Close() //nolint:errcheck // never fails
 		var got1, got2 collector
-		got2.result = func(message.Ext) Result { return RetryLater() }
+		got2.result = func(message.Ext) Result { return Retry(0) }
 		cs1 := startConsumer(t, c1, ConsumerOptions{Handler: got1.handle, Broadcast: true})
 		startConsumer(t, c2, ConsumerOptions{Handler: got2.handle, Broadcast: true})
 		synctest.Wait()

@@ -121,7 +121,7 @@ func (cs *Consumer) waitLocked(ctx context.Context, q *queue) bool {
 func (cs *Consumer) settleInOrder(ctx context.Context, q *queue, m *message.Ext, res Result) bool {
 	over := cs.opts.MaxReconsumeTimes >= 0 && int(m.ReconsumeTimes) >= cs.opts.MaxReconsumeTimes
 	if over || res.level < 0 {
-		return cs.settle(ctx, q, m, DeadLetter())
+		return cs.settle(ctx, q, m, Retry(-1))
 	}
 	m.ReconsumeTimes++
 	return false

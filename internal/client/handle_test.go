@@ -26,11 +26,11 @@ func TestRetry(t *testing.T) {
 		got.result = func(m message.Ext) Result {
 			switch body := string(m.Body); {
 			case body == "retry":
-				return RetryLater()
+				return Retry(0)
 			case body == "level" && m.ReconsumeTimes == 0:
-				return RetryAtLevel(5)
+				return Retry(5)
 			case body == "dead":
-				return DeadLetter()
+				return Retry(-1)
 			}
 			return Consumed()
 		}
@@ -89,7 +89,7 @@ func TestRetryBySending(t *testing.T) {
 		var got collector
 		got.result = func(m message.Ext) Result {
 			if m.ReconsumeTimes < 5 {
-				return RetryLater()
+				return Retry(0)
 			}
 			return Consumed()
 		}
@@ -168,7 +168,7 @@ func TestCloseGrace(t *testing.T) {
 			From: remoting.FromFirstOffset, CloseGrace: 2 * time.Second,
 			Handler: func(ctx context.Context, _ message.Ext) Result {
 				<-ctx.Done()
-				return RetryLater()
+				return Retry(0)
 			},
 		})
 		synctest.Wait()
@@ -294,7 +294,7 @@ func TestResultOfLostQueue(t *testing.T) {
 		var got collector
 		startConsumer(t, c1, ConsumerOptions{From: remoting.FromFirstOffset, Handler: func(context.Context, message.Ext) Result {
 			<-gate
-			return RetryLater()
+			return Retry(0)
 		}})
 		synctest.Wait()
 		startConsumer(t, c2, ConsumerOptions{Handler: got.handle, From: remoting.FromFirstOffset})

@@ -314,9 +314,9 @@ func TestLiveRetry(t *testing.T) {
 			box.add(m)
 			switch body := string(m.Body); {
 			case body == "always", body == "once" && m.ReconsumeTimes == 0:
-				return RetryLater()
+				return Retry(0)
 			case body == "dead":
-				return DeadLetter()
+				return Retry(-1)
 			}
 			return Consumed()
 		},

@@ -32,7 +32,7 @@ func TestOrderly(t *testing.T) {
 			times = append(times, time.Since(began))
 			switch {
 			case string(m.Body) == "2" && m.ReconsumeTimes < 2:
-				return RetryLater()
+				return Retry(0)
 			case string(m.Body) == "2" && m.ReconsumeTimes == 2:
 				return Suspend(5 * time.Second)
 			}
@@ -86,9 +86,9 @@ func TestOrderlyDeadLetter(t *testing.T) {
 		got.result = func(m message.Ext) Result {
 			switch string(m.Body) {
 			case "1":
-				return RetryLater()
+				return Retry(0)
 			case "2":
-				return DeadLetter()
+				return Retry(-1)
 			}
 			return Consumed()
 		}
