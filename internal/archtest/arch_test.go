@@ -70,6 +70,7 @@ var levels = []struct {
 	{"internal/unserved", 6, nil},
 	{"internal/ops", 6, []string{"internal/pop", "internal/replica"}},
 	{"internal/client", 6, []string{"internal/pop"}},
+	{"internal/bench", 7, nil},
 	{"internal/admin", 7, nil},
 	{"internal/console", 7, []string{"internal/admin"}},
 	{"namesrv", 7, nil},

@@ -1,0 +1,16 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestBenchBroker(t *testing.T) {
+	s := newServerBench(t).serve()
+	if got := s.must(exitOK, "bench", "broker", "-n", "40", "--json"); strings.Count(got, `"messages":40`) != 3 {
+		t.Errorf("want a line for each of three modes:\n%s", got)
+	}
+	for _, flag := range []string{"--mode=fast", "--size=0", "--callers=-1", "--rate=NaN", "--peer=java"} {
+		s.must(exitUsage, "bench", "broker", flag)
+	}
+}
