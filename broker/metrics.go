@@ -376,6 +376,7 @@ func (c collector) storage() {
 	}
 	c.gauge(descWatermark, float64(s.InFlight), "all")
 	c.gauge(descWatermark, float64(s.Held), "held")
+	c.gauge(descWatermark, float64(c.b.ops.HeldPulls()), "held_pull")
 }
 
 func oneIf(b bool) float64 {
