@@ -53,11 +53,10 @@ func (r request) check() error {
 	if r.mayDoAll() {
 		return nil
 	}
-	rules, ok := requests[r.cmd.Code]
-	if !ok || r.control == nil {
+	if !HasRule(r.cmd.Code) || r.control == nil {
 		return administrator(r)
 	}
-	for _, rule := range rules {
+	for _, rule := range requests[r.cmd.Code] {
 		if err := rule(r); err != nil {
 			return err
 		}
