@@ -351,7 +351,7 @@ func (b *Broker) open(ctx context.Context) (err error) {
 	}
 	b.clients = b.newRegistry()
 	b.ops = ops.New(ops.Env{
-		Store: store, StoreHost: b.storeHost, IsBatchTopic: so.IsBatchTopic, Replicas: replicas,
+		Store: store, StoreHost: b.storeHost, IsBatchTopic: so.IsBatchTopic, Replicas: replicas, VerifyPositions: b.access != nil,
 		Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Filters: b.filters, Static: b.static.Table, Modes: b.modes, Clients: b.clients,
 		Config: b.opsCfg.Load, Now: b.now, Log: b.log, Observer: b.stats, FindProducer: b.findProducer,
 		Register: func(ctx context.Context, change uint64) { b.registrar.awaitTopic(ctx, change) },

@@ -83,7 +83,7 @@ func (l *Local) Send(ctx context.Context, m *message.Message) (Sent, error) {
 // EndTransaction implements Broker.
 func (l *Local) EndTransaction(ctx context.Context, o Outcome) error {
 	_, err := l.Ops.EndTransaction(ctx, ops.EndRequest{
-		ProducerGroup: o.Topic, UniqKey: o.MessageID, At: o.At, QueueOffset: o.QueueOffset, Commit: o.Commit, FromCheck: o.FromCheck,
+		ProducerGroup: o.Topic, Topic: o.Topic, UniqKey: o.MessageID, At: o.At, QueueOffset: o.QueueOffset, Commit: o.Commit, FromCheck: o.FromCheck,
 	})
 	return err
 }

@@ -185,8 +185,8 @@ func endTransaction(ctx context.Context, broker Broker, o Outcome) error {
 		o.FromCheck = true
 		err = broker.EndTransaction(ctx, o)
 	}
-	if errors.Is(err, ops.ErrNoMessage) {
-		return refuse(pb.Code_INVALID_TRANSACTION_ID, "%v", err)
+	if errors.Is(err, ops.ErrNoMessage) { // its text may quote the log at a position that the client chose
+		return refuse(pb.Code_INVALID_TRANSACTION_ID, "the transaction id names no half message of topic %s", o.Topic)
 	}
 	return err
 }

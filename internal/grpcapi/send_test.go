@@ -8,6 +8,7 @@ import (
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -69,4 +70,22 @@ func TestQueueChoice(t *testing.T) {
 	for _, want := range []string{"b0", "a1", "b1", "a2"} {
 		equal(t, "in turn", fmt.Sprint(turns.next("T", writable)), want)
 	}
+}
+
+func TestTransactionIDReachesNoOtherTopic(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig, c *testClient) {
+		r.topic("U", ofType("MIXED"))
+		// A remoting producer's group may have the name of any topic.
+		sent := must(r.local.Send(t.Context(), &message.Message{
+			Topic: "U", Body: []byte("x"),
+			Properties: message.NewProperties(message.PropUniqKey, "id", message.PropTransactionPrepared, "true", message.PropProducerGroup, "T"),
+		}))
+		for _, at := range []message.PhysicalOffset{sent.At, sent.At + 1} {
+			got := must(c.EndTransaction(c.ctx, &pb.EndTransactionRequest{
+				Topic: named("T"), Resolution: pb.TransactionResolution_COMMIT,
+				TransactionId: formatTransactionID("b", Outcome{Topic: "T", MessageID: "id", QueueOffset: sent.QueueOffset, At: at}),
+			}))
+			equal(t, "answer", got.Status.Message, "the transaction id names no half message of topic T")
+		}
+	})
 }

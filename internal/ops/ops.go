@@ -59,6 +59,9 @@ type Env struct {
 	Store        *gantry.Store
 	StoreHost    netip.AddrPort          // part of message ids
 	IsBatchTopic func(topic string) bool // as in gantry.Options
+	// VerifyPositions accepts a client's position in the log only if a queue has it.
+	// Access control depends on that.
+	VerifyPositions bool
 
 	Topics  *metadata.Topics
 	Groups  *metadata.Groups

@@ -71,7 +71,7 @@ func (b *Broker) RecordAt(ctx context.Context, at message.PhysicalOffset) ([]byt
 		return nil, ctx.Err()
 	}
 	defer b.queries.Leave()
-	rec, err := b.env.Store.RecordAt(at)
+	rec, err := b.namedRecord(at)
 	if err != nil {
 		return nil, noMessage(err, "can not find message by the offset, %d", at)
 	}

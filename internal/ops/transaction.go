@@ -280,6 +280,7 @@ func immunitySeconds(p message.Properties) (s int64, ok bool) {
 type EndRequest struct {
 	ProducerGroup string
 	UniqKey       string // if set, the half message must have it
+	Topic         string // if set, the half message must be for it
 	// At and QueueOffset name the half message or any copy of it.
 	At          message.PhysicalOffset
 	QueueOffset message.QueueOffset
@@ -332,7 +333,7 @@ func (b *Broker) EndTransaction(ctx context.Context, req EndRequest) (wasOver bo
 
 // load reads the half message that a request names and compares it with the request.
 func (t *transactions) load(req EndRequest) (*message.Ext, error) {
-	m, err := t.b.env.Store.MessageAt(req.At)
+	m, err := t.b.namedMessage(req.At)
 	if err != nil {
 		return nil, noMessage(err, "Find prepared transaction message failed")
 	}
@@ -342,6 +343,8 @@ func (t *transactions) load(req EndRequest) (*message.Ext, error) {
 		return nil, errorf(ErrNoMessage, "Find prepared transaction message failed: the message at %d is none", req.At)
 	case group != req.ProducerGroup:
 		return nil, errorf(ErrNoMessage, "The producer group wrong")
+	case req.Topic != "" && req.Topic != realTopic(&m.Message).Value():
+		return nil, errorf(ErrNoMessage, "the half message at %d is for another topic", req.At)
 	case req.UniqKey != "" && req.UniqKey != m.UniqKey():
 		return nil, errorf(ErrNoMessage, "the half message at %d has another id", req.At)
 	case m.QueueOffset != req.QueueOffset:

@@ -168,7 +168,7 @@ func (b *Broker) ResumeCheck(ctx context.Context, msgID string) error {
 	if err != nil {
 		return err
 	}
-	m, err := b.env.Store.MessageAt(at)
+	m, err := b.namedMessage(at)
 	if err != nil {
 		return err
 	}

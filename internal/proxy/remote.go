@@ -106,14 +106,15 @@ func (b remote) record(ctx context.Context, topic string, at message.PhysicalOff
 	return message.Decode(resp.Body)
 }
 
-// EndTransaction compares the message id first, which the request does not: after a
-// fail-over the position may hold the half message of another transaction.
+// EndTransaction compares topic and message id first, which the request does not.
+// The position comes from the client, and after a fail-over it may hold the half
+// message of another transaction.
 func (b remote) EndTransaction(ctx context.Context, o grpcapi.Outcome) error {
 	half, err := b.record(ctx, o.Topic, o.At)
 	if err != nil {
 		return err
 	}
-	if half.UniqKey() != o.MessageID {
+	if topic, _ := half.Properties.Get(message.PropRealTopic); topic != o.Topic || half.UniqKey() != o.MessageID {
 		return fmt.Errorf("broker %s has no half message %s: %w", b.name, o.MessageID, ops.ErrNoMessage)
 	}
 	h := remoting.EndTransactionRequest{

@@ -57,6 +57,12 @@ func TestForwarding(t *testing.T) {
 	expect("commit of another message", b.EndTransaction(ctx, commit), ops.ErrNoMessage)
 	commit.MessageID = "id"
 	expect("commit", b.EndTransaction(ctx, commit), nil)
+	half = must(b.Send(ctx, &message.Message{
+		Topic: "Secret", Body: []byte("x"),
+		Properties: message.NewProperties(message.PropUniqKey, "id", message.PropTransactionPrepared, "true", message.PropProducerGroup, "T"),
+	}))
+	commit.QueueOffset, commit.At = half.QueueOffset, half.At
+	expect("commit for another topic", b.EndTransaction(ctx, commit), ops.ErrNoMessage)
 
 	receive := func(group, topic string) grpcapi.Receipt {
 		t.Helper()
