@@ -9,12 +9,17 @@ import (
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"google.golang.org/grpc"
 	headers "google.golang.org/grpc/metadata"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/metadata"
 )
 
-const maxClientIDLength = 1024
+const (
+	maxClientIDLength = 1024
+	// maxTopicSize bounds a topic with its namespace, which answers repeat for every queue.
+	maxTopicSize = 1024
+)
 
 // A call is the authenticated sender of a request.
 type call struct {
@@ -78,6 +83,9 @@ func (c call) topic(r *pb.Resource, actions access.Action) (string, error) {
 	name := r.GetName()
 	if err := metadata.ValidTopic(name); err != nil {
 		return "", refuse(pb.Code_ILLEGAL_TOPIC, "%v", err)
+	}
+	if size := proto.Size(r); size > maxTopicSize {
+		return "", refuse(pb.Code_ILLEGAL_TOPIC, "topic and namespace have %d bytes, at most %d", size, maxTopicSize)
 	}
 	if metadata.IsSystemTopic(name) {
 		return "", refuse(pb.Code_ILLEGAL_TOPIC, "cannot access system topic")

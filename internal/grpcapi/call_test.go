@@ -80,3 +80,12 @@ func TestEveryCallIsChecked(t *testing.T) {
 		equal(t, "an open stream after a change of the secret", must(stream.Recv()).Status.Code, pb.Code_UNAUTHORIZED)
 	})
 }
+
+func TestLongNamespaceIsNotRepeated(t *testing.T) {
+	withRig(t, func(t *testing.T, _ *rig, c *testClient) {
+		for length, want := range map[int]pb.Code{255: pb.Code_OK, 2000: pb.Code_ILLEGAL_TOPIC} {
+			topic := &pb.Resource{Name: "T", ResourceNamespace: strings.Repeat("n", length)}
+			equal(t, "route", must(c.QueryRoute(c.ctx, &pb.QueryRouteRequest{Topic: topic})).Status.Code, want)
+		}
+	})
+}

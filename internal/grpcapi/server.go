@@ -19,6 +19,7 @@ import (
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/gantrymq/gantry/internal/access"
@@ -80,6 +81,7 @@ func New(opts Options) *Server {
 	s.leases = newLeases(opts.Cluster, s.log)
 	s.grpc = grpc.NewServer(
 		grpc.MaxRecvMsgSize(maxRequestSize), grpc.MaxHeaderListSize(maxHeaderSize), grpc.MaxConcurrentStreams(maxStreams),
+		grpc.ForceServerCodecV2(boundedCodec{encoding.GetCodecV2("proto")}),
 		grpc.StaticStreamWindowSize(streamWindow), grpc.StaticConnWindowSize(connWindow),
 		grpc.ConnectionTimeout(handshakeTimeout), grpc.NumStreamWorkers(streamWorkers),
 		// Java and C++ clients ping while they have no call open.
