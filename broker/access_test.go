@@ -332,6 +332,18 @@ func TestTransactionCheckReachesOnlyProducersOfTheTopic(t *testing.T) {
 	})
 }
 
+func TestTransactionCheckSkipsADeletedUser(t *testing.T) {
+	r := startWithUsers(t)
+	r.newUser("ann", "Topic:Payroll Pub").heartbeat("paying")
+	if r.b.findProducer("paying", "Payroll") == nil {
+		t.Fatal("the producer is not asked")
+	}
+	r.answered(0, access.ReqDeleteUser, "", "username", "ann")
+	if r.b.findProducer("paying", "Payroll") != nil {
+		t.Error("the producer is asked after its user was deleted")
+	}
+}
+
 func TestRelayedRequestCarriesNoSignature(t *testing.T) {
 	r := startWithUsers(t)
 	p := r.newUser("ann", "Group:g Sub")

@@ -45,13 +45,19 @@ func (p *peers) noteReplica(addr netip.Addr) {
 	p.replicas[addr] = time.Now()
 }
 
-// CheckClient checks the user of the last heartbeat on a connection.
+// CheckClient checks the current rights of the user of the last heartbeat on a connection.
 func (c *Control) CheckClient(conn *remoting.Conn, needs ...Need) error {
 	if c == nil {
 		return nil
 	}
 	known, _ := c.peers.clients.Load(conn)
 	caller, _ := known.(Caller)
+	if caller.proven || !c.unsigned[remoting.ReqHeartBeat] {
+		var err error
+		if caller, err = caller.Refresh(); err != nil {
+			return err
+		}
+	}
 	return caller.Check(needs...)
 }
 
