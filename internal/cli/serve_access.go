@@ -28,6 +28,9 @@ func (a *app) openAccess(o *serverOptions, src *settings.Source) (err error) {
 		if cfg.Enabled() {
 			a.note("the name server checks no request without namesrvAclEnable=true")
 		}
+		if o.console.user != "" { // without a login, every visitor would get these rights
+			o.credentials = access.Own(cfg, nil)
+		}
 		return nil
 	case o.names != nil:
 		env.Dir = o.names.Dir

@@ -121,6 +121,18 @@ func TestConsoleUnderAccessControl(t *testing.T) {
 	}
 }
 
+func TestConsoleOfAnOpenNameServerSignsOnlyForItsUser(t *testing.T) {
+	const inner = `innerClientAuthenticationCredentials={"accessKey":"inner","secretKey":"hush"}`
+	for status, login := range map[int][]string{403: nil, 200: {"--set", "consoleUser=op", "--set", "consolePassword=hush"}} {
+		b := newServerBench(t)
+		names := b.server(append([]string{"namesrv", "--data", "/names", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--set", inner}, login...)...)
+		b.server(append([]string{
+			"broker", "--namesrv", names.at.NameServer, "--data", "/a", "--listen", "127.0.0.1:0", "--set", "authenticationEnabled=true", "--set", inner,
+		}, smallSizes...)...)
+		wantPage(t, nil, "http://op:hush@"+names.at.HTTP+"/topics", status, "")
+	}
+}
+
 func TestConsoleSettingsRefused(t *testing.T) {
 	for text, pair := range map[string][2]string{"go together": {"", "hush"}, "colon": {"a:b", "hush"}, "not replaced": {"op", "${hush}"}} {
 		args := append([]string{"serve", "--set", "consoleUser=" + pair[0], "--set", "consolePassword=" + pair[1]}, anyPorts...)
