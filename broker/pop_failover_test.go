@@ -132,3 +132,18 @@ func TestPowerCutLeavesASlaveNoOffsetWithoutItsCheckPoint(t *testing.T) {
 		t.Errorf("the log ends at %d, the check point at %d", got, want)
 	}
 }
+
+func TestFailOverSkipsNothingOfATopicThatWasMadeAgain(t *testing.T) {
+	a, b := newReplicaGroup(t).controlledPair()
+	a.send("T", 0, "old")
+	a.wantPop(false, "old")
+	a.must(a.b.ops.DeleteTopic(t.Context(), "T"))
+	a.createTopic("T", 1)
+	a.send("T", 0, "first")
+	a.send("T", 0, "second")
+	b.loseMaster(2)
+	b.b.offsets.Commit("CG", "T", 0, 1)
+	b.b.offsets.DeleteGroup(metadata.ReviveGroup)
+	b.lead(2, 2)
+	b.wantPop(false, "first second")
+}

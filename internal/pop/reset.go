@@ -41,7 +41,8 @@ func (a *Account) Drop(match func(group, topic string) bool) (err error) {
 	a.each(func(c *consumer) {
 		for _, q := range c.queues {
 			if c.latest != 0 && (match(c.group, c.topic) || match(c.group, q.topic)) {
-				err = cmp.Or(err, c.forget(q, note{tag: tagReset}))
+				deleted := a.env.Queues(q.topic) == 0 // a new topic of that name begins at 0
+				err = cmp.Or(err, c.forget(q, note{tag: tagReset, Exact: deleted}))
 			}
 		}
 	})
