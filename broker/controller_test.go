@@ -79,6 +79,29 @@ func TestBrokersMoveToANewController(t *testing.T) {
 	a.awaitBodies("one", "two")
 }
 
+func TestRunningSlaveClaimsItsRemovedIDAgain(t *testing.T) {
+	g := newReplicaGroup(t)
+	addr, settings := startController(t)
+	a := g.start(nil, settings)
+	a.awaitMastership()
+	b := g.start(nil, settings)
+	a.sendTwoCopies("one")
+	succeeds := func(code int32, h remoting.Header) bool {
+		resp, err := a.b.peers.Invoke(t.Context(), addr, remoting.NewRequest(code, h))
+		return err == nil && resp.Code == remoting.CodeSuccess
+	}
+	group := a.b.config().forAgent().Group
+	clean := &remoting.CleanBrokerDataRequest{BrokerIDs: "2", CleanLivingBroker: true}
+	clean.BrokerName = group.BrokerName
+	if !succeeds(remoting.ReqCleanBrokerData, clean) {
+		t.Fatal("the id was not removed")
+	}
+	a.until("the slave's return to the in-sync set", func() bool {
+		b.b.agent.Wake()
+		return succeeds(remoting.ReqElectMaster, &remoting.ElectMasterRequest{ReplicaGroup: group, BrokerID: 2, DesignateElect: true})
+	})
+}
+
 func TestControllerSettingsAreChecked(t *testing.T) {
 	g := newReplicaGroup(t)
 	for setting, want := range map[string]string{"controllerAddr=": "needs the addresses", "brokerHeartbeatInterval=4000": "must be longer"} {

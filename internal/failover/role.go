@@ -44,6 +44,11 @@ func (a *Agent) fetchView(ctx context.Context) (view, error) {
 		a.beatsAs.Store(a.identity.id)
 		return view{}, err
 	}
+	if !v.fromJava && !slices.Contains(v.set.Members, a.identity.id) {
+		// cleanBrokerMetadata may have removed the id. Until the broker claims it again,
+		// the controller refuses every set in which the master names it.
+		a.registered = false
+	}
 	return v, nil
 }
 
