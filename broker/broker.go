@@ -124,9 +124,10 @@ type Broker struct {
 	server     *remoting.Server
 	grpc       grpcPart
 	registrar  *registrar
-	relays     base.Gate // clients that are asked on behalf of others
-	large      base.Gate // large bodies
-	largeAdmin base.Gate // large bodies of administrators
+	registers  atomic.Bool // registrar is set
+	relays     base.Gate   // clients that are asked on behalf of others
+	large      base.Gate   // large bodies
+	largeAdmin base.Gate   // large bodies of administrators
 	stats      *stats
 	metrics    *metrics
 
@@ -354,7 +355,7 @@ func (b *Broker) open(ctx context.Context) (err error) {
 		Store: store, StoreHost: b.storeHost, IsBatchTopic: so.IsBatchTopic, Replicas: replicas, VerifyPositions: b.access != nil,
 		Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Filters: b.filters, Static: b.static.Table, Modes: b.modes, Clients: b.clients,
 		Config: b.opsCfg.Load, Now: b.now, Log: b.log, Observer: b.stats, FindProducer: b.findProducer,
-		Register: func(ctx context.Context, change uint64) { b.registrar.awaitTopic(ctx, change) },
+		Register: b.registerTopics,
 	})
 	operations.Store(b.ops)
 	if err = b.takeRole(ctx); err != nil {
@@ -405,6 +406,7 @@ func (b *Broker) serve(listeners ...net.Listener) error {
 	ctx, stop := context.WithCancel(context.Background())
 	b.stop = stop
 	b.registrar = newRegistrar(ctx, b, b.config().NameServers)
+	b.registers.Store(true)
 	if cfg := b.config(); cfg.BrokerRole == Slave && !cfg.EnableControllerMode {
 		b.replica.StartSlave(cfg.BrokerID)
 	}

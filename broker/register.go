@@ -115,6 +115,14 @@ func (r *registrar) awaitTopic(ctx context.Context, change uint64) {
 	r.registerAndWait(ctx, func(s *nameServer) bool { return s.knownTopics.Load() <= change })
 }
 
+// registerTopics is awaitTopic for operations. Their background work begins before the
+// broker has a registrar; Start registers what they change until then.
+func (b *Broker) registerTopics(ctx context.Context, change uint64) {
+	if b.registers.Load() {
+		b.registrar.awaitTopic(ctx, change)
+	}
+}
+
 // registerAndWait registers with the name servers for which lacks is true and waits
 // at most r.patience. It does not wait for late ones, and leaves failing ones to
 // loop.

@@ -28,8 +28,10 @@ func (b *Broker) takeRole(ctx context.Context) error {
 
 func (r *roles) Promote(ctx context.Context) error {
 	b := r.b
-	if err := b.store.Replication().Lead(ctx); err != nil {
-		return err
+	if b.inGroup { // any other store leads from the start, and may be read-only
+		if err := b.store.Replication().Lead(ctx); err != nil {
+			return err
+		}
 	}
 	if !b.config().mayFollow() {
 		b.ops.Reconcile()

@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"errors"
+	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -171,5 +173,29 @@ func TestContradictoryReplicationSettingsAreRefused(t *testing.T) {
 		if err := o.Config.Validate(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", settings, err)
 		}
+	}
+}
+
+func TestLoneBrokerServesAReadOnlyStore(t *testing.T) {
+	g := newReplicaGroup(t)
+	m := g.start(nil, "")
+	m.send("T", 0, "one")
+	o := g.options(m.stop(), "")
+	o.Store.ReadOnly = true
+	g.startWith(o).awaitBodies("one")
+}
+
+// The background work of a master begins in open and may create topics at once.
+func TestTopicsMayChangeBeforeTheBrokerServes(t *testing.T) {
+	b, err := newBroker(newReplicaGroup(t).options(nil, ""))
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx := t.Context()
+	if err := errors.Join(b.resolve(ctx, &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 1}), b.open(ctx)); err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(b.ops.DeleteTopic(ctx, "T"), b.serve(), b.Shutdown(ctx)); err != nil {
+		t.Fatal(err)
 	}
 }
