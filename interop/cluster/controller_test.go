@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -23,6 +22,7 @@ type controlledGroup struct {
 	namesrv     string
 	controllers []string
 	confirmed   []string // bodies
+	tool        adminTool
 }
 
 // startControllers starts a name server and controllers. Both kinds read the same file.
@@ -106,15 +106,14 @@ func (g *controlledGroup) exchange(master string) {
 
 func (g *controlledGroup) mqadmin(command string, want ...string) {
 	g.Helper()
-	argv := java(g.T, java540, g.TempDir(), "org.apache.rocketmq.tools.command.MQAdminStartup", strings.Fields(command+" -n "+g.namesrv)...)
 	// On a busy machine mqadmin exceeds its own time-outs, also after it has elected.
 	tried := false
-	await(g.T, 2*startLimit, "mqadmin "+command, func() (bool, error) {
-		out, err := exec.CommandContext(g.Context(), argv[0], argv[1:]...).CombinedOutput()
-		missing := func(text string) bool { return !strings.Contains(string(out), text) }
+	await(g.T, startLimit, "mqadmin "+command, func() (bool, error) {
+		out := g.tool(strings.Fields(command)...)
+		missing := func(text string) bool { return !strings.Contains(out.Stdout+out.Stderr, text) }
 		done := !slices.ContainsFunc(want, missing) || tried && !missing("CODE: 2011")
 		tried = tried || !missing("RemotingTimeoutException")
-		return done, fmt.Errorf("%v; want %q in\n%s", err, want, out)
+		return done, fmt.Errorf("want %q in\n%s", want, out)
 	})
 }
 
@@ -122,6 +121,7 @@ func (g *controlledGroup) mqadmin(command string, want ...string) {
 func TestJavaBrokerUnderOurControllers(t *testing.T) {
 	t.Parallel()
 	g, controllers := startControllers(t, gantry, 3)
+	g.tool = warmMqadmin(t, java540, g.namesrv, t.TempDir())
 	genuine := g.startBroker(java540)
 	g.exchange(genuine.broker)
 	ours := g.startBroker(gantry)
