@@ -61,7 +61,7 @@ func (a *app) connect(f *clientFlags) (*client.Client, error) {
 	if o.TLS, err = f.tlsConfig(); err != nil {
 		return nil, err
 	}
-	if o.Credentials, err = f.credentials(); err != nil {
+	if o.Credentials, err = f.credentials(a.note); err != nil {
 		return nil, err
 	}
 	o.Credentials.BindCode = true

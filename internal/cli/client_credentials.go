@@ -29,7 +29,7 @@ func (f *clientFlags) addIdentity(cmd *cobra.Command) {
 }
 
 // credentials returns those of the flags, else of the environment, else mqadmin's.
-func (f *clientFlags) credentials() (access.Credentials, error) {
+func (f *clientFlags) credentials(note func(format string, args ...any)) (access.Credentials, error) {
 	if f.keysFile != "" {
 		return f.credentialsInFile()
 	}
@@ -44,10 +44,13 @@ func (f *clientFlags) credentials() (access.Credentials, error) {
 		return keys, nil
 	}
 	keys, err := access.ReadCredentials(filepath.Join(home, "conf", "tools.yml"))
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) { // the server may need none
-		err = nil
+	if err == nil {
+		return keys, nil
 	}
-	return keys, failed(err)
+	if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) {
+		note("going on without credentials: %v", err)
+	}
+	return access.Credentials{}, nil // the server may need none
 }
 
 func (f *clientFlags) credentialsInFile() (access.Credentials, error) {
