@@ -362,7 +362,11 @@ func (s *Store) putUnit(q *topicQueue, u derive.Unit) error {
 
 func (s *Store) tryUnit(q *topicQueue, u derive.Unit) error {
 	if q.queue == nil {
-		cq, err := s.queues.GetOrCreate(q.topic, q.id, s.queueKind(q.topic))
+		kind := s.queueKind(q.topic)
+		if u.Count > 1 && s.replication.following.Load() { // the record came before its topic's configuration
+			kind = consumequeue.Batch
+		}
+		cq, err := s.queues.GetOrCreate(q.topic, q.id, kind)
 		if err != nil {
 			return fmt.Errorf("open consume queue %s/%d: %w", q.topic, q.id, err)
 		}
@@ -377,10 +381,13 @@ func (s *Store) tryUnit(q *topicQueue, u derive.Unit) error {
 		if err != nil || !ours {
 			return err
 		}
-	} else if u.Base == 0 && s.replication.following.Load() {
-		// If the queue has units, the leader has removed the topic since.
+	} else if u.Base == 0 && q.queue.Max() > 0 && s.replication.following.Load() {
+		// The leader has removed the topic and made it again.
 		if err := q.queue.TruncateTo(0); err != nil {
 			return err
+		}
+		if s.opts.Events.QueueRestarted != nil {
+			s.opts.Events.QueueRestarted(q.topic, q.id)
 		}
 	}
 	if err := s.writeUnit(q.queue, u); err != nil {

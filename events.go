@@ -10,6 +10,9 @@ type Events struct {
 	// Arrived: a message can be read at this queue and offset. The broker
 	// wakes waiting consumers.
 	Arrived func(Arrival)
+	// QueueRestarted: on a follower, a queue begins again at offset 0, because the
+	// leader has removed its topic. The dispatcher calls it.
+	QueueRestarted func(topic string, queueID int32)
 	// Delivered: the delay of a message for topic is over, and it was put there
 	// with a record of size bytes.
 	Delivered func(topic string, size int)

@@ -193,3 +193,18 @@ func TestNewLeaderDeliversWhatItsLogLacks(t *testing.T) {
 		t.Fatalf("delivered %q", got)
 	}
 }
+
+func TestFollowerGivesInnerBatchesABatchQueue(t *testing.T) {
+	leader := mustOpen(t, replicaOptions(memfs.New(), newClock(), false).with(func(o *Options) { o.IsBatchTopic = func(string) bool { return true } }))
+	defer leader.abandon()
+	m := testMessage("three", message.PropInnerNum, "3")
+	m.SysFlag = message.InnerBatch
+	mustPut(t, leader, m)
+	follower := mustOpen(t, replicaOptions(memfs.New(), newClock(), true))
+	defer follower.abandon()
+	copyLog(t, leader, follower, 0, 1000)
+	waitDispatched(t, follower)
+	if _, end, err := follower.QueueRange("TopicTest", 0); end != 3 {
+		t.Fatalf("the queue ends at %d, want 3: %v", end, err)
+	}
+}

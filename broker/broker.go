@@ -302,6 +302,7 @@ func (b *Broker) open(ctx context.Context) (err error) {
 		}
 	}
 	keepPopped(&so, &operations)
+	followRestarts(&so, &operations)
 	delivered := so.Events.Delivered
 	so.Events.Delivered = func(topic string, size int) {
 		b.stats.delivered(topic, size)

@@ -5,8 +5,11 @@ import (
 	"errors"
 	"maps"
 	"strings"
+	"sync/atomic"
 
+	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/metadata"
+	"github.com/gantrymq/gantry/internal/ops"
 	"github.com/gantrymq/gantry/internal/replica"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -142,4 +145,17 @@ func (r *roles) ReclaimProgress(ctx context.Context, slave replica.Peer, lost bo
 		r.b.store.Replication().SetDelayOffsets(delays)
 	}
 	return nil
+}
+
+// followRestarts passes the store's event QueueRestarted to the operations.
+func followRestarts(so *gantry.Options, operations *atomic.Pointer[ops.Broker]) {
+	also := so.Events.QueueRestarted
+	so.Events.QueueRestarted = func(topic string, queueID int32) {
+		if o := operations.Load(); o != nil {
+			o.QueueRestarted(topic, queueID)
+		}
+		if also != nil {
+			also(topic, queueID)
+		}
+	}
 }

@@ -76,3 +76,17 @@ func TestPromotedSlaveGoesOnWithTimersAndPops(t *testing.T) {
 		}
 	}
 }
+
+func TestPromotedSlaveKeepsNoOffsetOfADeletedTopic(t *testing.T) {
+	a, b := newReplicaGroup(t).controlledPair()
+	a.send("T", 0, "old")
+	b.b.offsets.Commit("CG", "T", 0, 1)
+	a.must(a.b.ops.DeleteTopic(t.Context(), "T"))
+	a.createTopic("T", 1)
+	a.send("T", 0, "new")
+	b.loseMaster(2)
+	b.lead(2, 2)
+	if off, _ := b.b.offsets.Query("CG", "T", 0); off > 0 {
+		t.Errorf("the group is at %d and skips the new message", off)
+	}
+}

@@ -39,3 +39,11 @@ func (b *Broker) DropDeletedTopic(ctx context.Context, topic string, from messag
 	b.env.Observer.QueuesRemoved(topic)
 	return errors.Join(err, b.env.Offsets.Save())
 }
+
+// QueueRestarted sets the groups of a queue back to its beginning. Their offsets are
+// those of a deleted topic, and the slave may be promoted before it copies new ones.
+func (b *Broker) QueueRestarted(topic string, queueID int32) {
+	for _, group := range b.env.Offsets.Groups(topic) {
+		b.env.Offsets.Commit(group, topic, queueID, 0)
+	}
+}
