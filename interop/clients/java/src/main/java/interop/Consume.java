@@ -296,7 +296,12 @@ final class Consume {
         SortedSet<String> want = new TreeSet<>();
         equal(brokers, spreadOut(p, t, "a", 40, want).size(), "brokers used");
         await(60, "all messages", () -> sink.bodies().equals(want));
-        c.getDefaultMQPushConsumerImpl().persistConsumerOffset(); // or the broker that stops does not have it
+        // The broker that stops must have the offsets. A pull that is still on its way
+        // carries an older one and may overwrite the first commit, so there are two.
+        for (int i = 0; i < 2; i++) {
+            Thread.sleep(1000);
+            c.getDefaultMQPushConsumerImpl().persistConsumerOffset();
+        }
         await(30, "committed offsets", () -> committed(c, t) == 40);
         k.pause("spread");
 
