@@ -4,9 +4,9 @@
 package proxy
 
 import (
-	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -245,6 +245,11 @@ func (c *Cluster) fetchGroup(ctx context.Context, group string) (*remoting.Group
 
 // hasDefaults looks at the fields that the gRPC server uses.
 func hasDefaults(g *remoting.GroupConfig) bool {
-	plain := remoting.NewGroupConfig(g.GroupName)
-	return !g.ConsumeMessageOrderly && g.RetryMaxTimes == plain.RetryMaxTimes && bytes.Equal(g.RetryPolicy, plain.RetryPolicy)
+	// The default policy is absent, or names the type CUSTOMIZED and nothing else.
+	var policy map[string]any
+	_ = json.Unmarshal(g.RetryPolicy, &policy)
+	if policy["type"] == "CUSTOMIZED" {
+		delete(policy, "type")
+	}
+	return len(policy) == 0 && !g.ConsumeMessageOrderly && g.RetryMaxTimes == remoting.NewGroupConfig("").RetryMaxTimes
 }
