@@ -183,7 +183,13 @@ func (r *reading) position(q *queue) (message.QueueOffset, error) {
 		return off, nil
 	}
 	if off, _ = r.a.queueRange(q.topic, q.id); r.req.Begin != nil && q.retry == notRetried {
-		off = r.req.Begin(q.id)
+		// Without the note, a crash before the next save would let the group begin
+		// again, at a later end.
+		if off = r.req.Begin(q.id); off > 0 {
+			if err := r.mark(q, note{tag: tagProgress, Next: off}); err != nil {
+				return 0, err
+			}
+		}
 	}
 	return off, r.commit(q, off)
 }

@@ -3,6 +3,8 @@ package pop
 import (
 	"testing"
 	"time"
+
+	"github.com/gantrymq/gantry/message"
 )
 
 func TestResetSurvivesAKill(t *testing.T) {
@@ -51,4 +53,17 @@ func TestResetCountsBeforeItsOffsetIsSaved(t *testing.T) {
 			r.pop(Request{}, "")
 		})
 	}
+}
+
+func TestBeginningAtTheEndSurvivesAKill(t *testing.T) {
+	withRig(t, func(r *rig) {
+		from := func(end message.QueueOffset) Request {
+			return Request{Begin: func(int32) message.QueueOffset { return end }}
+		}
+		r.send("a b")
+		r.pop(from(2), "")
+		r.send("c")
+		r.kill()
+		r.pop(from(3), "c")
+	})
 }
