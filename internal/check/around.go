@@ -16,7 +16,7 @@ import (
 var knownNames = []string{
 	"commitlog", consumequeue.SimpleDir, consumequeue.BatchDir, consumequeue.ExtDir, "index", "checkpoint", "abort", "abort.bak", "lock",
 	"timerwheel", "timerlog", "compaction", "config", "epochFileCheckpoint", "epochFileCheckpoint.bak",
-	"brokerIdentity", "brokerIdentity-temp", "transaction", "rocksdbstore", "kvStore", "quarantine",
+	"brokerIdentity", "brokerIdentity-temp", "transaction", "rocksdbstore", "kvStore", "quarantine", "diverged",
 	"namesrv", "controller", "grpc", "scrub.json", // of "gantry serve" and of a scrub
 }
 
