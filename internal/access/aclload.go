@@ -54,7 +54,7 @@ type content struct{ path, text string }
 // which is empty if it does not exist.
 func (p aclPaths) read() ([]content, error) {
 	if p.main == "" {
-		return nil, errors.New("aclEnable=true and migrateAuthFromV1Enabled=true need accounts: set aclFile to a plain_acl.yml, or rocketmqHome to the directory above conf/")
+		return nil, errors.New("access control needs accounts: set aclFile to a plain_acl.yml, or rocketmqHome to the directory above conf/")
 	}
 	names, err := p.list()
 	if err != nil {

@@ -79,6 +79,7 @@ Ends with Ctrl-C, after -n messages, or when --idle passes without one; exits wi
 		if err := checkMayReceive(ctx, c, group, args[0]); err != nil {
 			return unanswered(err)
 		}
+		a.noteMissingMasters(ctx, c, args[0])
 		r := &receiver{a: a, max: n, more: make(chan struct{}, 1), done: make(chan struct{}), interrupted: func() bool { return ctx.Err() != nil }}
 		opts := client.ConsumerOptions{
 			Group: group, Subscriptions: map[string]client.Expression{args[0]: expr}, Handler: r.handle,
@@ -148,6 +149,20 @@ func checkMayReceive(ctx context.Context, c *client.Client, group, topic string)
 		return err
 	}
 	return nil
+}
+
+// noteMissingMasters names the brokers that receive has to wait for: only a master
+// locks queues or answers pops.
+func (a *app) noteMissingMasters(ctx context.Context, c *client.Client, topic string) {
+	route, err := c.Route(ctx, topic)
+	if err != nil {
+		return
+	}
+	for _, broker := range route.Brokers() {
+		if _, err := route.Master(broker); err != nil {
+			a.note("%q has no master, so its queues wait; \"gantry admin tail\" reads at a slave", broker)
+		}
+	}
 }
 
 // position commits where a new group begins, for all queues of the topic. The

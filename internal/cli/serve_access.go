@@ -17,6 +17,9 @@ func (a *app) openAccess(o *serverOptions, src *settings.Source) (err error) {
 	if err := src.Apply(settings.Target{Access: &cfg}, ""); err != nil {
 		return usagef("%v", err)
 	}
+	if cfg.ACLFile != "" && !cfg.Enabled() {
+		a.note("aclFile has no effect without aclEnable=true: every client may do everything")
+	}
 	cluster, _ := src.Take("brokerClusterName")
 	env := access.Env{Cluster: cmp.Or(cluster, broker.NewConfig().ClusterName), FS: a.fs, ConfigFile: src.File, Log: o.log}
 	switch {

@@ -313,6 +313,11 @@ func (c *Client) avoided() []string {
 // failed on, and none that is avoided, unless all are.
 func (r *Route) pick(last string, avoided []string) (remoting.MessageQueue, error) {
 	if len(r.write) == 0 {
+		for _, broker := range r.Brokers() {
+			if _, err := r.Master(broker); err != nil {
+				return remoting.MessageQueue{}, fmt.Errorf("send to topic %s: %s has no master at the moment, so there is %w", r.Topic, broker, ErrNoQueue)
+			}
+		}
 		return remoting.MessageQueue{}, fmt.Errorf("send to topic %s: %w", r.Topic, ErrNoQueue)
 	}
 	first := int(r.next.Add(1) % uint32(len(r.write)))

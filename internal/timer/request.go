@@ -70,7 +70,7 @@ func after(t, n, unit int64) int64 {
 // Within refuses a request that is more than limit ahead, as Requested refuses one.
 func (r Request) Within(now int64, limit time.Duration) error {
 	if r.Due > now+limit.Milliseconds() {
-		return illegal(r.Property, "the delay time should not be bigger than the max delay %dms", limit.Milliseconds())
+		return illegal(r.Property, "the delay time should not be bigger than the max delay %dms (timerMaxDelaySec)", limit.Milliseconds())
 	}
 	return nil
 }
