@@ -26,7 +26,7 @@ import (
 	"github.com/gantrymq/gantry/interop/artifacts"
 )
 
-var grpcWarmUp = flag.Duration("grpc-warm-up", 15*time.Second, "how long TestGRPCCPU lets the JVM compile under load")
+var grpcWarmUp = flag.Duration("grpc-warm-up", 90*time.Second, "how long TestGRPCCPU lets the JVM compile under load")
 
 // TestGRPCCPU measures the CPU time of servers for a message of 1 KiB that the
 // official Go client sends, receives and acknowledges. The Java server is the proxy
