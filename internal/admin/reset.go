@@ -158,7 +158,9 @@ func (a *Admin) Commit(ctx context.Context, group string, q QueueRef, offset int
 func (a *Admin) ResetQueue(ctx context.Context, r Reset, q Queue, offset int64, preview bool) (Move, error) {
 	m, err := a.planMove(ctx, q.QueueRef, r)
 	if offset >= 0 {
-		m.To = offset
+		if m.To = offset; r.BackOnly {
+			m.To = min(offset, m.From)
+		}
 	}
 	switch {
 	case err != nil:

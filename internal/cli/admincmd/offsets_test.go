@@ -10,6 +10,7 @@ func TestOffsetVerbs(t *testing.T) {
 		{"cloneGroupOffset -s G -d H -t T", "success", `"destGroup":"H"`, "H", "[1 0 0 0]"},
 		{"resetOffsetByTime -g G -t T -s 0 --dry-run", "broker-a 0 1 0 1 0", `"previousOffset":1,"offset":0`, "G", "[1 0 0 0]"},
 		{"resetOffsetByTime -g G -t T -s now -f false", `force\[false\]`, `"offset":1`, "G", "[1 0 0 0]"},
+		{"resetOffsetByTime -g G -t T -s 0 -b $A -q 0 -o 2 -f false", "offset to 1", `"offset":1`, "G", "[1 0 0 0]"},
 		{"skipAccumulatedMessage -g G -t T", "broker-b 1 1", `"offset":2`, "G", "[2 0 0 1]"},
 		{"resetOffsetByTime -g G -t T -s 0 -b $A -q 0 -o 1", "offset to 1", `"offset":1`, "G", "[1 0 0 1]"},
 		{"resetOffsetByTime -g G -t T -s -1h", "broker-a 0 0", `"offset":0`, "G", "[0 0 0 0]"},
