@@ -100,14 +100,16 @@ func (f flags) address(spec, usage string) *string {
 	})
 }
 
-// list declares a flag for names with commas between them.
+// list declares a flag for names with commas between them. Repeating it adds names.
 func (f flags) list(spec, usage string) *[]string {
+	var all []string
 	return declare(f, spec, "list", nil, usage, func(s string) ([]string, error) {
 		names := strings.FieldsFunc(s, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
 		if len(names) == 0 {
 			return nil, errors.New("it is empty")
 		}
-		return names, nil
+		all = append(all, names...)
+		return all, nil
 	})
 }
 

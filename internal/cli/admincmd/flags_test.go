@@ -71,3 +71,7 @@ func FuzzText(f *testing.F) {
 		}
 	})
 }
+
+func TestRepeatedListFlagAdds(t *testing.T) {
+	newRig(t).prints("allocateMQ -t T -i x,y -i z", `"x":.*"y":.*"z":`)
+}
