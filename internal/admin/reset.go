@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -188,6 +189,13 @@ func (a *Admin) ResetQueue(ctx context.Context, r Reset, q Queue, offset int64, 
 // CloneOffsets copies the offsets of a group in a topic to another group. It changes
 // nothing unless all brokers of the topic answer a first question.
 func (a *Admin) CloneOffsets(ctx context.Context, from, to, topic string) error {
+	if strings.HasPrefix(topic, message.RetryPrefix) {
+		return fmt.Errorf("%s holds the retries of one group; another group cannot take its offsets", topic)
+	}
+	// A user may be allowed to copy offsets without the right to list members.
+	if online, _ := a.Consumers(ctx, to); len(online.Connections) > 0 {
+		return fmt.Errorf("group %q is online and would overwrite the copied offsets; stop it first", to)
+	}
 	groups, err := a.TopicGroups(ctx, topic)
 	if err != nil || !slices.Contains(groups, from) {
 		return cmp.Or(err, NotFoundf("group %q has no offsets in topic %q", from, topic))

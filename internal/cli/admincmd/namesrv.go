@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -89,6 +90,9 @@ func writePerm(word string, code int32) func(flags) action {
 				count, _ := resp.Ext.Get(word + "TopicCount")
 				s.row(object{"brokerName": *name, "namesrvAddr": addr, "topicCount": json.Number(count)},
 					"%s write perm of broker[%s] in name server[%s] OK, %s\n", word, *name, addr, count)
+				if count == "0" {
+					return admin.NotFoundf("%s has no topics of a broker named %q", addr, *name)
+				}
 				return nil
 			})
 		}

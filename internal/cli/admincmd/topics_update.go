@@ -171,9 +171,23 @@ func (s *session) changePerm(ctx context.Context, b admin.Broker, t remoting.Top
 func deleteTopic(f flags) action {
 	topic, cluster := f.topic(), f.name("c,clusterName!", "the cluster")
 	return func(ctx context.Context, s *session) error {
-		return s.report(s.removeTopic(ctx, *cluster, *topic), object{"topic": *topic, "clusterName": *cluster},
+		var missing error
+		if s.lacksTopic(ctx, *cluster, *topic) { // it is deleted anyway: a name server may still list it
+			missing = admin.NotFoundf("topic %q does not exist on the brokers of cluster %q", *topic, *cluster)
+		}
+		return s.report(cmp.Or(s.removeTopic(ctx, *cluster, *topic), missing), object{"topic": *topic, "clusterName": *cluster},
 			"delete topic [%s] from cluster [%s] success.\ndelete topic [%[1]s] from NameServer success.\n", *topic, *cluster)
 	}
+}
+
+// lacksTopic reports whether all masters of a cluster say that a topic does not exist.
+// They say so of every light queue.
+func (s *session) lacksTopic(ctx context.Context, cluster, topic string) bool {
+	brokers, err := s.brokers(ctx, inCluster(&cluster))
+	return err == nil && !strings.HasPrefix(topic, "%LMQ%") && !slices.ContainsFunc(admin.Leaders(brokers), func(b admin.Broker) bool {
+		_, err := s.QueuesAt(ctx, b.Addr, topic)
+		return !errors.Is(err, admin.ErrNotFound)
+	})
 }
 
 func (s *session) removeTopic(ctx context.Context, cluster, topic string) error {

@@ -15,7 +15,10 @@ func TestUpdateTopic(t *testing.T) {
 	if n := table.Topics["N"]; err != nil || n.Perm != 4 || n.ReadQueueNums != 3 || !n.Order || n.Attributes["message.type"] != "FIFO" {
 		t.Errorf("after changing the permission: %+v, %v", n, err)
 	}
-	r.both("deleteTopic -c DefaultCluster -t N", "from NameServer success", `"topic":"N"`)
+	r.prints("deleteTopic -c DefaultCluster -t N", "from NameServer success")
+	r.refuses("deleteTopic -c DefaultCluster -t N", "does not exist")
+	r.prints("updateTopic -b $B -t N", "success")
+	r.prints("deleteTopic -c DefaultCluster -t N --json", `"topic":"N"`)
 	r.refuses("updateTopicPerm -c DefaultCluster -t N -p 6", "does not exist")
 }
 
