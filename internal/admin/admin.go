@@ -27,6 +27,7 @@ const (
 type Admin struct {
 	c        *client.Client
 	producer func() (*client.Producer, error) // made by the first send, closed with c
+	only     []Broker                         // see Within; nil: all brokers
 }
 
 // New returns the Admin of c. It is usable until c is closed.

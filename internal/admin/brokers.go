@@ -22,7 +22,26 @@ type Broker struct {
 // Brokers returns all masters and slaves, ordered by cluster, name and id.
 func (a *Admin) Brokers(ctx context.Context) ([]Broker, error) {
 	info, err := Ask[remoting.ClusterInfo](ctx, a, AnyNameServer, remoting.ReqGetBrokerClusterInfo, nil)
-	return brokersOf(slices.Collect(maps.Values(info.BrokerAddrTable))), err
+	return brokersOf(a.inScope(slices.Collect(maps.Values(info.BrokerAddrTable)))), err
+}
+
+// Within returns an Admin that reads only from the brokers of a cluster or, if no
+// cluster has that name, of a topic. Its sends are not restricted.
+func (a *Admin) Within(ctx context.Context, name string) (*Admin, error) {
+	brokers, err := a.Brokers(ctx)
+	if brokers = slices.DeleteFunc(brokers, func(b Broker) bool { return b.Cluster != name }); err == nil && len(brokers) == 0 {
+		brokers, err = a.TopicBrokers(ctx, name)
+	}
+	if len(brokers) == 0 {
+		return nil, cmp.Or(ignoreNotFound(err), NotFoundf("no cluster or topic is named %q", name))
+	}
+	return &Admin{a.c, a.producer, brokers}, nil
+}
+
+func (a *Admin) inScope(sets []remoting.BrokerData) []remoting.BrokerData {
+	return slices.DeleteFunc(sets, func(set remoting.BrokerData) bool {
+		return a.only != nil && !slices.ContainsFunc(a.only, func(b Broker) bool { return b.Name == set.BrokerName })
+	})
 }
 
 func brokersOf(sets []remoting.BrokerData) []Broker {

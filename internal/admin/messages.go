@@ -20,6 +20,13 @@ import (
 
 // MessagesByKey returns the messages of a topic with a key, the newest first.
 func (a *Admin) MessagesByKey(ctx context.Context, topic, key string, opts client.QueryOptions) (client.QueryResult, error) {
+	if a.only != nil {
+		places, err := fromTopicBrokers(ctx, a, topic, func(b Broker) ([]place, error) { return placesOn(b, topic), nil })
+		if err != nil {
+			return client.QueryResult{}, err
+		}
+		return a.search(ctx, places, topic, key, opts)
+	}
 	found, err := a.c.Query(ctx, topic, key, opts)
 	if err != nil && len(found.Messages) > 0 {
 		return found, partialError{err}

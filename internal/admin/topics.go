@@ -105,6 +105,7 @@ func (a *Admin) UpdateTopic(ctx context.Context, addr string, t remoting.TopicCo
 // Route returns the name server's present route of a topic.
 func (a *Admin) Route(ctx context.Context, topic string) (remoting.TopicRouteData, error) {
 	route, err := Ask[remoting.TopicRouteData](ctx, a, AnyNameServer, remoting.ReqGetRouteInfoByTopic, &remoting.RouteInfoRequest{Topic: topic})
+	route.BrokerDatas = a.inScope(route.BrokerDatas)
 	return route, noSuchTopic(topic, err)
 }
 

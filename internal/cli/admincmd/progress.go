@@ -14,7 +14,7 @@ import (
 )
 
 var progressVerbs = []verb{
-	{"consumerProgress", "Show how far a group has come, or all groups", "-g Billing", consumerProgress},
+	{"consumerProgress", "Show how far a group has come, or all groups", "-g Billing", scoped(consumerProgress)},
 	{"brokerConsumeStats", "Show the offsets of all groups on a broker", "-b 127.0.0.1:10911", brokerConsumeStats},
 	{"statsAll", "Show rates and backlog of each topic and group", "-a", statsAll},
 }
@@ -42,9 +42,8 @@ func newProgressRow(p admin.Progress, q admin.QueueProgress) progressRow {
 }
 
 func consumerProgress(f flags) action {
-	group, topic := f.name("g,groupName", "one consumer group, queue by queue"), f.name("t,topicName", "only this topic of the group")
+	group, topic := f.name("g,groupName", "one consumer group, queue by queue"), f.name("t,topicName", "with -g: only this topic")
 	withClients := f.truth("s,showClientIP", false, "show which client reads each queue")
-	f.ignored("c,cluster")
 	return func(ctx context.Context, s *session) error {
 		if *group == "" {
 			return s.allProgress(ctx)

@@ -19,9 +19,9 @@ import (
 )
 
 var queryVerbs = []verb{
-	{"queryMsgByKey", "List the messages that have a key", "-t Orders -k order-4711", queryMsgByKey},
-	{"queryMsgById", "Show the messages with these ids", "-i 7F00000100002A9F0000000000000000", queryMsgByID},
-	{"queryMsgByUniqueKey", "Show the message with the id that its producer got", "-t Orders -i AC11000200071B6D35864A3C5E1D0000", queryMsgByUniqueKey},
+	{"queryMsgByKey", "List the messages that have a key", "-t Orders -k order-4711", scoped(queryMsgByKey)},
+	{"queryMsgById", "Show the messages with these ids", "-i 7F00000100002A9F0000000000000000", scoped(queryMsgByID)},
+	{"queryMsgByUniqueKey", "Show the message with the id that its producer got", "-t Orders -i AC11000200071B6D35864A3C5E1D0000", scoped(queryMsgByUniqueKey)},
 	{"queryMsgByOffset", "Show the message at an offset of a queue", "-t Orders -b broker-a -i 0 -o 17", queryMsgByOffset},
 }
 
@@ -50,9 +50,11 @@ func queryMsgByKey(f flags) action {
 		most       = f.positive("m,maxNum", 64, "at most so many messages, the newest")
 		keyType    = f.choice("p,keyType", "T takes -k for a tag", "K", "T")
 	)
-	f.ignored("c,cluster")
-	f.ignored("l,lastKey")
+	lastKey := f.text("l,lastKey", "not supported; -m fetches any number of pages")
 	return func(ctx context.Context, s *session) error {
+		if *lastKey != "" {
+			return usagef("-l is not supported: raise -m, or choose older messages with -e")
+		}
 		kind := cmp.Or(*keyType, "K")
 		found, err := s.search(ctx, *topic, kind, *key, period(), int(*most))
 		if len(found) > 0 {
@@ -101,7 +103,6 @@ func queryMsgByID(f flags) action {
 		charset       = f.charset("f,bodyFormat", "print the body too")
 	)
 	f.ignored("u,unitName")
-	f.ignored("c,cluster")
 	return func(ctx context.Context, s *session) error {
 		return each(*ids, func(id string) error {
 			m, err := s.MessageByID(ctx, *topic, id)
@@ -127,7 +128,6 @@ func queryMsgByUniqueKey(f flags) action {
 		all           = f.toggle("a,showAll", "show all copies of the message, not only the first")
 		period        = f.period("s,startTime", "e,endTime")
 	)
-	f.ignored("c,cluster")
 	return func(ctx context.Context, s *session) error {
 		found, err := s.search(ctx, *topic, "U", *id, period(), most)
 		switch {

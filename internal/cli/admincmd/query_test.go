@@ -15,6 +15,7 @@ func TestQueryVerbs(t *testing.T) {
 	r.fileHas("rocketmq/msgbodys/U2", "second")
 	r.both("queryMsgByOffset -t T -b broker-b -i 1 -o 0 -f utf-8", "Message Body: third", `"body":"third"`)
 	r.both("queryMsgById -t T -i U1 -s true", "SEND_OK, msgId=U1", `"msgId":"U1"`)
+	r.refuses("queryMsgByKey -t T -k k -l 0@T@K@k@U1@0", "raise -m")
 	r.refuses("queryMsgByKey -t T -k other", "no message")
 	r.refuses("queryMsgByOffset -t T -b broker-b -i 1 -o 9", "no message at offset 9")
 }

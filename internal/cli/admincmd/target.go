@@ -28,6 +28,21 @@ func (f flags) optionalTarget(cluster string) target {
 // inCluster returns the target of a verb that has no -b.
 func inCluster(cluster *string) target { return target{new(string), cluster} }
 
+// scoped adds -c to a reading verb and restricts the verb to those brokers.
+func scoped(define func(flags) action) func(flags) action {
+	return func(f flags) action {
+		act, name := define(f), f.name("c,cluster", "ask only the brokers of this cluster or topic")
+		return func(ctx context.Context, s *session) (err error) {
+			if *name != "" {
+				if s.Admin, err = s.Within(ctx, *name); err != nil {
+					return err
+				}
+			}
+			return act(ctx, s)
+		}
+	}
+}
+
 // single reports whether -b was given. Only the address of that broker is known.
 func (t target) single() bool { return *t.addr != "" }
 
