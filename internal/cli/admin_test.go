@@ -17,6 +17,7 @@ func TestAdminExitCodes(t *testing.T) {
 		"topicRoute":                              exitUsage,
 		"topicList --timeout -1s":                 exitUsage,
 		"topicList --timeout 1ns":                 exitFailed,
+		"addBroker -b broker.conf":                exitUsage,
 		"noSuchVerb":                              exitUsage,
 		"resendDeadLetters -g G":                  exitUsage,
 		"updateTopic -c DefaultCluster -t a/b":    exitFailed,

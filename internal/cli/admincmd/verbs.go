@@ -59,6 +59,7 @@ var sections = []struct {
 
 // Add adds all verbs to parent.
 func Add(parent *cobra.Command, env Env) {
+	addAbsent(parent, env)
 	for _, section := range sections {
 		parent.AddGroup(&cobra.Group{ID: section.title, Title: section.title + ":"})
 		for _, v := range section.verbs {

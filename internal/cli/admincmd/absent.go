@@ -1,0 +1,26 @@
+package admincmd
+
+import "github.com/spf13/cobra"
+
+const noRocksDB = `Gantry reads no RocksDB; "gantry admin exportMetadata" gets topics and groups from a running broker`
+
+// absentVerbs has the reason and the alternative for verbs that only mqadmin has.
+var absentVerbs = map[string]string{
+	"startMonitoring":         `"gantry admin top" and the metrics of --http show rates and lag`,
+	"addBroker":               `Gantry has no broker container; start a process with "gantry broker"`,
+	"removeBroker":            "Gantry has no broker container; stop the broker's process",
+	"dumpCompactionLog":       "Gantry has no compacted topics; use mqadmin for the files of a Java broker",
+	"rocksDBConfigToJson":     noRocksDB,
+	"exportMetadataInRocksDB": noRocksDB,
+}
+
+// addAbsent adds hidden commands that fail with those texts, whatever their flags.
+func addAbsent(parent *cobra.Command, env Env) {
+	for name, advice := range absentVerbs {
+		parent.AddCommand(&cobra.Command{
+			Use: name, Short: "Not available", Long: "Not available: " + advice + ".", Example: "  gantry admin " + name,
+			Hidden: true, DisableFlagParsing: true,
+			RunE: func(*cobra.Command, []string) error { return env.Exit(usagef("%s is not available: %s", name, advice)) },
+		})
+	}
+}

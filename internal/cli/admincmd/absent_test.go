@@ -1,0 +1,10 @@
+package admincmd
+
+import "testing"
+
+func TestAbsentVerbsSayWhatToUse(t *testing.T) {
+	r := newRig(t)
+	r.refuses("startmonitoring", "gantry admin top")
+	r.refuses("addBroker -c $A -b broker.conf", "gantry broker")
+	r.refuses("rocksDBConfigToJson -p $DIR -t topics", "exportMetadata")
+}
