@@ -94,7 +94,8 @@ func (l *Layout) Spread(brokers []string) {
 	}
 	for id, q := range slices.Backward(l.Queues) {
 		if from := q.Leader().Broker; led[from] > share[from] {
-			l.assign(id, brokers, led)
+			withRoom := slices.DeleteFunc(slices.Clone(brokers), func(b string) bool { return led[b] >= share[b] })
+			l.assign(id, withRoom, led)
 			led[from]--
 		}
 	}

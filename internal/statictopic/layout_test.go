@@ -31,3 +31,15 @@ func TestSpreadMovesFewQueues(t *testing.T) {
 		}
 	}
 }
+
+func TestSpreadMovesOnlyTheQueuesOfTheLeavingBroker(t *testing.T) {
+	l := NewLayout("T")
+	for i, broker := range []string{"a", "b", "b", "c", "c"} {
+		if err := l.Grow(i+1, []string{broker}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if l.Spread([]string{"a", "b"}); len(l.Moving()) != 2 {
+		t.Errorf("moving %v, want the two queues of c", l.Moving())
+	}
+}
