@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -101,7 +102,7 @@ func (a *app) serverOptions(f *serverFlags, names, withBroker bool) (*serverOpti
 	refused = append(refused, a.controllerSettings(o, f, src, conns))
 	refused = append(refused, f.consoleSettings(o, src), f.proxySettings(o, src))
 	if err := errors.Join(refused...); err != nil {
-		return nil, usagef("%v", err)
+		return nil, usagef("%s", distinctLines(err.Error())) // the servers share some settings
 	}
 	if err := f.addresses(o, src); err != nil {
 		return nil, err
@@ -115,6 +116,17 @@ func (a *app) serverOptions(f *serverFlags, names, withBroker bool) (*serverOpti
 	err = a.openAccess(o, src)
 	a.noteSettings(src)
 	return o, err
+}
+
+// distinctLines drops the repetitions of a line.
+func distinctLines(text string) string {
+	var lines []string
+	for line := range strings.SplitSeq(text, "\n") {
+		if !slices.Contains(lines, line) {
+			lines = append(lines, line)
+		}
+	}
+	return strings.Join(lines, "\n")
 }
 
 // serverLogger returns a logger that, unlike a command's, prints times.

@@ -331,3 +331,9 @@ func TestConnectionFlags(t *testing.T) {
 		t.Errorf("name server: %+v", n)
 	}
 }
+
+func TestSharedSettingIsRefusedOnce(t *testing.T) {
+	if _, _, err := serveOptions(t, "--set", "aclEnable=yes"); err == nil || strings.Count(err.Error(), "aclEnable") != 1 {
+		t.Errorf("got %v, want one line about aclEnable", err)
+	}
+}
