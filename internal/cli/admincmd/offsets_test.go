@@ -27,7 +27,7 @@ func TestCloneWithoutEffectIsRefused(t *testing.T) {
 	r := newRig(t)
 	r.Put(r.A, 0, "first")
 	r.SetOffset("G", r.A, 0, 0)
-	r.SetOffset("H", r.A, 0, 0)
+	r.prints("cloneGroupOffset -s G -d H -t T", "success")
 	<-r.Consume(false)
 	r.refuses("cloneGroupOffset -s H -d G -t T", "is online")
 	r.refuses("cloneGroupOffset -s G -d H -t %RETRY%G", "retries of one group")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/metadata"
+	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -184,7 +185,7 @@ func deleteTopic(f flags) action {
 // They say so of every light queue.
 func (s *session) lacksTopic(ctx context.Context, cluster, topic string) bool {
 	brokers, err := s.brokers(ctx, inCluster(&cluster))
-	return err == nil && !strings.HasPrefix(topic, "%LMQ%") && !slices.ContainsFunc(admin.Leaders(brokers), func(b admin.Broker) bool {
+	return err == nil && !strings.HasPrefix(topic, message.LightPrefix) && !slices.ContainsFunc(admin.Leaders(brokers), func(b admin.Broker) bool {
 		_, err := s.QueuesAt(ctx, b.Addr, topic)
 		return !errors.Is(err, admin.ErrNotFound)
 	})
