@@ -1,6 +1,10 @@
 package admincmd
 
-import "github.com/spf13/cobra"
+import (
+	"strings"
+
+	"github.com/spf13/cobra"
+)
 
 const noRocksDB = `Gantry reads no RocksDB; "gantry admin exportMetadata" gets topics and groups from a running broker`
 
@@ -18,7 +22,7 @@ var absentVerbs = map[string]string{
 func addAbsent(parent *cobra.Command, env Env) {
 	for name, advice := range absentVerbs {
 		parent.AddCommand(&cobra.Command{
-			Use: name, Short: "Not available", Long: "Not available: " + advice + ".", Example: "  gantry admin " + name,
+			Use: name, Short: "Not available", Long: strings.ReplaceAll(advice, "; ", ";\n") + ".", Example: "  gantry admin " + name,
 			Hidden: true, DisableFlagParsing: true,
 			RunE: func(*cobra.Command, []string) error { return env.Exit(usagef("%s is not available: %s", name, advice)) },
 		})
