@@ -151,7 +151,7 @@ func TestRefusedSettings(t *testing.T) {
 		}
 	})
 	t.Run("of --set", func(t *testing.T) {
-		if _, _, err := serveOptions(t, "--set", "aclEnable=true"); err == nil || err.(*exitError).code != exitUsage || !strings.Contains(err.Error(), "aclEnable=true") {
+		if _, _, err := serveOptions(t, "--set", "aclEnable=true"); err == nil || err.(*exitError).code != exitUsage || !strings.Contains(err.Error(), "set aclFile") {
 			t.Errorf("%v", err)
 		}
 	})
