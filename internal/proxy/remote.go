@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/grpcapi"
 	"github.com/gantrymq/gantry/internal/membership"
@@ -189,10 +190,15 @@ func (b remote) Ack(ctx context.Context, r grpcapi.Receipt) error {
 	return cmp.Or(err, checkHandle(r.Handle))
 }
 
+// clockSkew is by how many ms the clock of another broker may be behind.
+const clockSkew = 1000
+
 func (b remote) ChangeInvisible(ctx context.Context, r grpcapi.Receipt, d time.Duration) (pop.Handle, error) {
 	if err := checkHandle(r.Handle); err != nil {
 		return pop.Handle{}, err
 	}
+	// A Java broker logs a change in the millisecond of the pop so that it reads as an ack.
+	base.Sleep(ctx, min(time.Millisecond, time.Until(time.UnixMilli(r.Handle.PopTime+clockSkew))))
 	resp, err := b.settle(ctx, client.ChangeRequest(r.Group, r.Topic, r.Handle, d))
 	if err != nil {
 		return pop.Handle{}, err
