@@ -285,6 +285,7 @@ func (g *replicaGroup) controlledPair() (a, b *groupMember) {
 	a.createTopic("T", 1)
 	b.follow(2, a)
 	a.agree(1, 2)
+	b.until("the first frame", func() bool { return len(b.b.replica.Epochs()) > 0 })
 	return a, b
 }
 
