@@ -123,16 +123,9 @@ func TestRoles(t *testing.T) {
 
 // TestServeFails: a failed start exits with code 3 and gives advice.
 func TestServeFails(t *testing.T) {
-	busy, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer busy.Close()
-	addr := busy.Addr().String()
-	above := netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), netip.MustParseAddrPort(addr).Port()+2).String()
-
 	b := newServerBench(t)
 	s := b.serve()
+	addr, above := takeVIPPort(t)
 	for _, tc := range []struct {
 		name string
 		args []string
@@ -167,6 +160,23 @@ func TestServeFails(t *testing.T) {
 	if got := s.stop(); got.code != exitOK {
 		t.Errorf("exit code %d\n%s", got.code, got.stderr)
 	}
+}
+
+// takeVIPPort listens on an address, and returns it and a free one two ports above.
+func takeVIPPort(t *testing.T) (taken, free string) {
+	for range 100 {
+		upper, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer upper.Close()
+		if lower, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", upper.Addr().(*net.TCPAddr).Port-2)); err == nil {
+			t.Cleanup(func() { lower.Close() })
+			return lower.Addr().String(), upper.Addr().String()
+		}
+	}
+	t.Fatal("no two free ports")
+	return "", ""
 }
 
 // TestServeDamage: a store that is damaged in its middle is not opened, and the
