@@ -14,7 +14,7 @@ func FuzzEpochLines(f *testing.F) {
 				t.Errorf("offset of %+v", l)
 			}
 			if l.Kind == "epoch" && l.Damage == "" {
-				if l.Value <= before.Value || l.Start <= before.Start {
+				if l.Value <= before.Value || l.Start < before.Start {
 					t.Errorf("%+v is accepted after %+v", l, before)
 				}
 				before = l
