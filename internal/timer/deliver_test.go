@@ -178,20 +178,32 @@ func TestUnusableRecordsHoldUpNothing(t *testing.T) {
 }
 
 // A recall handle names the first ms of the slot that the timer got when it was sent.
+// A Go program names the time itself, which a finer precision puts into a later slot.
 func TestRecallAfterThePrecisionHasChanged(t *testing.T) {
-	for _, p := range [][2]int64{{200, 1000}, {1000, 200}, {500, 200}, {200, 500}} {
-		t.Run(fmt.Sprint(p), func(t *testing.T) {
-			run(t, func(r *rig) {
-				r.opts.TimerPrecision = time.Duration(p[0]) * time.Millisecond
-				r.open()
-				due := r.send("x", 5750*time.Millisecond)
-				r.stop()
-				r.opts.TimerPrecision = time.Duration(p[1]) * time.Millisecond
-				r.open()
-				r.cancel("x", timer.SlotOf(due, p[0])+1)
-				r.pass(10 * time.Second)
-				r.want("")
+	const delay = 5750 * time.Millisecond
+	for _, p := range [][2]int64{{200, 1000}, {1000, 200}, {1000, 100}, {500, 200}, {200, 500}} {
+		for name, c := range map[string]struct {
+			byHandle bool
+			after    time.Duration
+		}{"handle": {true, 0}, "time": {false, 0}, "time, in the open slot": {false, delay - 20*time.Millisecond}} {
+			t.Run(fmt.Sprint(p, name), func(t *testing.T) {
+				run(t, func(r *rig) {
+					r.opts.TimerPrecision = time.Duration(p[0]) * time.Millisecond
+					r.open()
+					due := r.send("x", delay)
+					r.send("kept", delay)
+					r.stop()
+					r.opts.TimerPrecision = time.Duration(p[1]) * time.Millisecond
+					r.open()
+					r.pass(c.after)
+					if c.byHandle {
+						due = timer.SlotOf(due, p[0]) + 1
+					}
+					r.cancel("x", due)
+					r.pass(10 * time.Second)
+					r.want("kept")
+				})
 			})
-		})
+		}
 	}
 }

@@ -2,6 +2,7 @@ package timer
 
 import (
 	"container/heap"
+	"math"
 	"slices"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -52,6 +53,7 @@ type openSlot struct {
 	unwalked  int64 // the position at which the first walk goes on, or -1
 	runs      []run // without entries yet, newest first
 	cancelled cancellations
+	cancelsTo int64 // cancelled also has those of the later slots up to this one
 	entries   entries
 	begun     bool // an entry has been taken
 	// unseen is the sum of the CRCs of the units that the first walk has still to
@@ -60,7 +62,7 @@ type openSlot struct {
 }
 
 func (s *schedule) open(slot int64) *openSlot {
-	o := &openSlot{time: slot, unwalked: -1, cancelled: make(cancellations)}
+	o := &openSlot{time: slot, unwalked: -1, cancelled: make(cancellations), cancelsTo: slot}
 	if c := s.wheel.chains[slot]; c != nil {
 		o.unwalked, o.unseen = c.Last, c.sum
 	}
@@ -72,11 +74,13 @@ func (o *openSlot) ready() bool {
 	return o.unwalked < 0 && (len(o.runs) == 0 || len(o.entries) >= maxEntries)
 }
 
-// extend takes a new unit of the slot.
+// extend takes a new unit, if it concerns the slot.
 func (o *openSlot) extend(pos int64, u Unit, r *record) {
-	switch {
+	switch slot := u.Due(); {
+	case slot < o.time || slot > o.cancelsTo:
 	case u.Cancels() && !u.rolls():
 		o.cancelled.add(r)
+	case slot > o.time:
 	case len(o.runs) > 0 && o.runs[0].last == u.Prev && o.runs[0].n < portion:
 		o.runs[0] = run{pos, o.runs[0].n + 1}
 	default:
@@ -97,15 +101,32 @@ func (s *schedule) fill(o *openSlot) error {
 	var err error
 	o.unwalked, err = s.walkRun(next, func(u Unit) error {
 		o.unseen -= unitSum(s.units.lastRead[:])
-		if !u.Cancels() || u.rolls() || u.Physical < s.wheel.vacated {
-			return nil
-		}
-		return s.addCancellation(o.cancelled, u)
+		return s.noteCancellation(o, u)
 	})
 	if err == nil && o.unwalked < 0 && o.unseen != 0 {
 		return base.Corruptf(LogDir, next.last, "the units for time %d have changed", o.time)
 	}
 	return err
+}
+
+// noteCancellation adds u to the cancellations of o, if it is one that is in effect.
+func (s *schedule) noteCancellation(o *openSlot, u Unit) error {
+	if !u.Cancels() || u.rolls() || u.Physical < s.wheel.vacated {
+		return nil
+	}
+	return s.addCancellation(o.cancelled, u)
+}
+
+// cancelUpTo adds the cancellations of the later slots up to that of due. A timer that
+// was sent under a coarser precision lies in an earlier slot than a cancellation for its time.
+func (s *schedule) cancelUpTo(o *openSlot, due int64) error {
+	for step := s.env.Precision; o.cancelsTo < SlotOf(due, step); o.cancelsTo += step {
+		chain := run{s.wheel.last(o.cancelsTo + step), math.MaxInt}
+		if _, err := s.walkRun(chain, func(u Unit) error { return s.noteCancellation(o, u) }); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (s *schedule) addCancellation(c cancellations, u Unit) error {
@@ -148,7 +169,7 @@ func (s *schedule) makeEntry(o *openSlot, u Unit) error {
 		e.due = o.time + 1 + r.stored%s.env.Precision
 	}
 	heap.Push(&o.entries, e)
-	return nil
+	return s.cancelUpTo(o, e.due)
 }
 
 // uncount takes an entry out of the pending timers of its topic.

@@ -135,7 +135,7 @@ func (s *schedule) add(r *record) {
 	pos, raw := s.units.append(u)
 	s.wheel.add(pos, u, raw)
 	for _, o := range []*openSlot{s.current, s.ahead} {
-		if o != nil && o.time == slot {
+		if o != nil {
 			o.extend(pos, u, r)
 		}
 	}
