@@ -1,6 +1,7 @@
 package timer_test
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"testing"
@@ -173,6 +174,28 @@ func TestUnusableRecordsHoldUpNothing(t *testing.T) {
 		r.want("a")
 		if n := r.losses.Load(); n != 4 {
 			r.t.Errorf("%d losses were reported, want 4", n)
+		}
+	})
+}
+
+// No checksum covers the properties of a record, so a wrong digit looks like another time.
+func TestDamagedTimeHoldsUpNothing(t *testing.T) {
+	run(t, func(r *rig) {
+		const log, before = "commitlog/00000000000000000000", "TIMER_OUT_MS\x01"
+		r.open()
+		r.send("damaged", 5*time.Second)
+		r.send("a", 8*time.Second)
+		r.pass(time.Second)
+		data, err := vfs.ReadFile(r.fs, "/s/"+log, 1<<20)
+		r.must(err)
+		sixthDigit := bytes.Index(data, []byte(before)) + len(before) + 5
+		r.flipBits(log, int64(sixthDigit), data[sixthDigit]^'9')
+		r.pass(4*time.Second - time.Millisecond)
+		r.want("")
+		r.pass(4 * time.Second)
+		r.want("damaged a")
+		if n := r.losses.Load(); n != 1 {
+			r.t.Errorf("damage was reported %d times, want once", n)
 		}
 	})
 }

@@ -2,6 +2,7 @@ package timer
 
 import (
 	"container/heap"
+	"fmt"
 	"math"
 	"slices"
 
@@ -167,6 +168,10 @@ func (s *schedule) makeEntry(o *openSlot, u Unit) error {
 	e.due, e.id, e.target = r.due(s.env.Precision), r.digest(), r.target(r.key)
 	if e.rolls { // spread over the slot as they were sent
 		e.due = o.time + 1 + r.stored%s.env.Precision
+	}
+	if latest := o.time + s.env.Precision + maxPrecision; e.due > latest { // it would hold up all later timers
+		s.env.Damage(fmt.Errorf("timer at %d was scheduled for %d, but its %s is %d; the schedule counts: %w", e.at, o.time, propSlot, r.slot, base.ErrCorrupt))
+		e.due = latest
 	}
 	heap.Push(&o.entries, e)
 	return s.cancelUpTo(o, e.due)

@@ -196,14 +196,16 @@ func (r *rig) wantRebuilds(n int32) {
 }
 
 // flip inverts a byte of a file.
-func (r *rig) flip(name string, off int64) {
+func (r *rig) flip(name string, off int64) { r.flipBits(name, off, 0xff) }
+
+func (r *rig) flipBits(name string, off int64, bits byte) {
 	f, err := r.fs.Open("/s/"+name, vfs.ReadWrite)
 	r.must(err)
 	defer f.Close()
 	b := []byte{0}
 	_, err = f.ReadAt(b, off)
 	r.must(err)
-	_, err = f.WriteAt([]byte{^b[0]}, off)
+	_, err = f.WriteAt([]byte{b[0] ^ bits}, off)
 	r.must(err)
 }
 
