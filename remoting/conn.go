@@ -46,6 +46,8 @@ type Conn struct {
 	unwritten bool     // answers of inline handlers may wait for the next frame
 	wrongPort bool     // the peer speaks gRPC or HTTP; noteWrongPort logs it
 
+	onePiece [1][]byte // saves writeAll an allocation when all frames are small
+
 	mu struct {
 		sync.Mutex
 		opened    bool // PROXY preamble and TLS handshake are over

@@ -140,10 +140,14 @@ func (c *Conn) writeAll() {
 		q.pieces, q.tail, q.releases = nil, nil, nil
 		c.mu.Unlock()
 
+		if pieces == nil {
+			pieces = c.onePiece[:0]
+		}
 		if tail != nil && len(*tail) > 0 {
 			pieces = append(pieces, *tail)
 		}
 		n, err := c.writePieces(pieces)
+		c.onePiece[0] = nil
 		c.writeSince.Store(0)
 		for _, release := range releases {
 			release()
