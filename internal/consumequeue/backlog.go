@@ -20,10 +20,11 @@ type backlog struct {
 
 var blockSeed = maphash.MakeSeed()
 
+// A blockKey has no padding, so that it is hashed in one piece.
 type blockKey struct {
 	queue    *Queue
 	first    int64  // slot
-	changing uint32 // Queue.changing before the block was read
+	changing uint64 // Queue.changing before the block was read
 }
 
 // A blockSet holds the newest blocks of one hash. Its lock is not held across I/O.

@@ -37,7 +37,7 @@ type Queue struct {
 
 	// changing is odd while slots below end change in place or end goes back.
 	// A reader without mu that saw it move reads again.
-	changing atomic.Uint32
+	changing atomic.Uint64
 
 	min         atomic.Int64 // first slot of a live unit; end when there is none
 	end         atomic.Int64 // behind the last unit; published after the unit
