@@ -140,6 +140,16 @@ func JVM(args ...string) []string {
 	return append([]string{"java", "-Xlog:disable", "-Xlog:all=warning:stderr", "-XX:+DisplayVMOutputToStderr", "-XX:-UsePerfData"}, args...)
 }
 
+// SmallJVM is JVM for one that starts quickly, writes into home only, and opens the
+// modules that RocketMQ 4 needs.
+func SmallJVM(home string, args ...string) []string {
+	return append(JVM(
+		"-Xms128m", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dfile.encoding=UTF-8",
+		"-Duser.home="+home, "-Djava.io.tmpdir="+home,
+		"--add-opens=java.base/java.nio=ALL-UNNAMED", "--add-opens=java.base/sun.nio.ch=ALL-UNNAMED", "--add-opens=java.base/jdk.internal.ref=ALL-UNNAMED",
+	), args...)
+}
+
 // Run runs a program that must succeed, in dir if that is not empty. What it
 // printed is in the error.
 func Run(ctx context.Context, dir, name string, args ...string) error {

@@ -63,7 +63,7 @@ func grpcProgram(t *testing.T, language string) (argv, env []string) {
 	env = []string{"HOME=" + home, "user.home=" + home, "no_proxy=*"}
 	switch language {
 	case "java":
-		return append(jvm(home), "-cp", classPath(t, "grpc-java", "5.2.0", "11", "clients", "grpc", "java"), "interop.Main"), env
+		return artifacts.SmallJVM(home, "-cp", classPath(t, "grpc-java", "5.2.0", "11", "clients", "grpc", "java"), "interop.Main"), env
 	case "node":
 		dir := grpcInstall(t, language, func(project, dir string) error {
 			return cmp.Or(os.CopyFS(dir, os.DirFS(project)), artifacts.Run(t.Context(), dir, "npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund"))

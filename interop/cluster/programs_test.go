@@ -84,7 +84,7 @@ func newJavaClient(t *testing.T, version, namesrv string, properties ...string) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	argv := append(jvm(home), "-Drocketmq.client.localOffsetStoreDir="+filepath.Join(home, "offsets"),
+	argv := artifacts.SmallJVM(home, "-Drocketmq.client.localOffsetStoreDir="+filepath.Join(home, "offsets"),
 		"-Drocketmq.client.logLevel=WARN", "-Drocketmq.log.level=WARN")
 	argv = append(argv, properties...)
 	argv = append(argv, "-cp", path, "interop.Main", namesrv)

@@ -291,16 +291,6 @@ const logback = `<configuration>
 </configuration>
 `
 
-// jvm returns the beginning of a Java command line: a small JVM that starts
-// quickly, writes into home only, and opens the modules that RocketMQ 4 needs.
-func jvm(home string) []string {
-	return artifacts.JVM(
-		"-Xms128m", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dfile.encoding=UTF-8",
-		"-Duser.home="+home, "-Djava.io.tmpdir="+home,
-		"--add-opens=java.base/java.nio=ALL-UNNAMED", "--add-opens=java.base/sun.nio.ch=ALL-UNNAMED", "--add-opens=java.base/jdk.internal.ref=ALL-UNNAMED",
-	)
-}
-
 // java returns the command line of a server's main class. Everything that it
 // writes outside its store goes to dir.
 func java(t *testing.T, k kind, dir, class string, args ...string) []string {
@@ -315,7 +305,7 @@ func java(t *testing.T, k kind, dir, class string, args ...string) []string {
 			t.Fatal(err)
 		}
 	}
-	argv := append(jvm(dir), "-Drocketmq.home.dir="+filepath.Join(dir, "home"), "-Drmq.logback.configurationFile="+filepath.Join(conf, "logback5.xml"))
+	argv := artifacts.SmallJVM(dir, "-Drocketmq.home.dir="+filepath.Join(dir, "home"), "-Drmq.logback.configurationFile="+filepath.Join(conf, "logback5.xml"))
 	return append(append(argv, "-cp", classPath, class), args...)
 }
 

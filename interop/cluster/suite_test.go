@@ -135,7 +135,7 @@ var (
 // runClass runs a class once and returns the number of its tests.
 func runClass(t *testing.T, classPath, class string) (ran int64, err error) {
 	home := t.TempDir()
-	argv := slices.Concat(isolated, jvm(home), []string{
+	argv := slices.Concat(isolated, artifacts.SmallJVM(home), []string{
 		"-Dgantry.binary=" + gantryBinary(t), "-Dgantry.certificate=" + writeCertificate(t, home),
 		"-Drocketmq.client.logLevel=WARN", "-Drocketmq.log.level=WARN",
 		"-cp", classPath, "gantry.suite.Main", suitePackage + class,

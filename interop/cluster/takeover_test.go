@@ -16,6 +16,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/golden"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/interop/artifacts"
 )
 
 // The golden broker stores: their broker, and what a user of it knew.
@@ -48,7 +49,7 @@ type snapshot struct {
 func look(t *testing.T, version string, into any, args ...string) {
 	t.Helper()
 	dir := t.TempDir()
-	argv := append(jvm(dir), "-cp", serverClassPath(t, kind("java-"+version)), "gantry.look.Main")
+	argv := artifacts.SmallJVM(dir, "-cp", serverClassPath(t, kind("java-"+version)), "gantry.look.Main")
 	argv = append(argv, args...)
 	cmd := exec.CommandContext(t.Context(), argv[0], argv[1:]...)
 	var stderr strings.Builder

@@ -118,11 +118,7 @@ func (s *Store) run(ctx context.Context, exit int, c golden.Config, q Questions,
 	if err != nil {
 		return nil, err
 	}
-	argv := artifacts.JVM("-Xms64m", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
-		"-Duser.home="+home, "-Djava.io.tmpdir="+home, "-Dfile.encoding=UTF-8",
-		"-Drmq.logback.configurationFile="+logFile,
-		"--add-opens=java.base/java.nio=ALL-UNNAMED", "--add-opens=java.base/sun.nio.ch=ALL-UNNAMED",
-		"--add-opens=java.base/jdk.internal.ref=ALL-UNNAMED", "-cp", s.classPath, "gantry.interop.Main")
+	argv := artifacts.SmallJVM(home, "-Drmq.logback.configurationFile="+logFile, "-cp", s.classPath, "gantry.interop.Main")
 	if namespace() {
 		argv = append([]string{"unshare", "-n", "sh", "-c", `ip link set lo up && exec "$@"`, "sh"}, argv...)
 	} else if c.HAListenPort, err = freePort(); err != nil {
