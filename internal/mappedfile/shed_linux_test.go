@@ -37,11 +37,16 @@ func TestPagesAreShed(t *testing.T) {
 	must(t, errOf(f.Append(record(0, chunk))))
 	must(t, errOf(f.Flush(0)))
 	p := make([]byte, chunk)
-	for off := int64(0); off < 3*size; off += chunk {
+	for off, before := int64(0), 0; off < 3*size; off += chunk {
 		must(t, errOf(f.ReadAt(p, off%size)))
-	}
-	if got, bound := mappedKiB(t, f.Path()), (shedRead+2*chunk)>>10; got > bound {
-		t.Errorf("%d KiB are mapped of a file that is read, expected at most %d", got, bound)
+		got := mappedKiB(t, f.Path())
+		if bound := (shedRead + 4*hugePage) >> 10; got > bound {
+			t.Fatalf("%d KiB are mapped of a file that is read, expected at most %d", got, bound)
+		}
+		if dropped := before - got; dropped > size/4>>10 {
+			t.Fatalf("one read has dropped %d KiB, which makes its caller wait", dropped)
+		}
+		before = got
 	}
 }
 

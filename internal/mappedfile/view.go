@@ -28,7 +28,7 @@ type view struct {
 	shedAt int64
 	// pages is what choosePages chose last. The populating worker owns it.
 	pages pageKind
-	// read counts the bytes read through a read-only mapping since pages were shed.
+	// read counts the bytes read through a read-only mapping.
 	read atomic.Int64
 }
 
@@ -40,6 +40,7 @@ const (
 	shedBehind = 16 << 20 // bytes behind the writer that stay mapped: consumers read there
 	shedStep   = 8 << 20  // bytes written from one shedding to the next
 	shedRead   = 32 << 20 // bytes read, in files that are no longer written
+	shedParts  = 32       // of such a file; they are shed in turns
 )
 
 // shed lets go of the pages far in front of flushed, and lets the system read ahead
@@ -52,6 +53,19 @@ func (v *view) shed(flushed int64, random bool) {
 	v.advise(0, v.shedAt, vfs.DontNeed)
 	if !random {
 		v.advise(0, v.shedAt, vfs.Normal)
+	}
+}
+
+// shedAfterRead counts a read of n bytes, and sheds each part of the file once in shedRead
+// bytes. Scattered reads map all of a file, which is too much for one call to shed.
+func (v *view) shedAfterRead(n int64) {
+	const turn = shedRead / shedParts
+	total := v.read.Add(n)
+	for i := (total - n) / turn; i < total/turn; i++ {
+		part := (v.length/shedParts + hugePage) &^ (hugePage - 1)
+		if from := i % shedParts * part; from < v.length {
+			v.advise(from, min(from+part, v.length), vfs.DontNeed)
+		}
 	}
 }
 
@@ -123,9 +137,8 @@ func (v *view) readAt(p []byte, off int64) error {
 	var err error
 	if v.mapping != nil {
 		n, err = v.mapping.ReadAt(p, off)
-		if !v.writable && v.length > shedRead && v.read.Add(int64(n)) > shedRead {
-			v.read.Store(0)
-			v.advise(0, v.length, vfs.DontNeed)
+		if !v.writable && v.length > shedRead {
+			v.shedAfterRead(int64(n))
 		}
 	} else {
 		n, err = v.file.ReadAt(p, off)
