@@ -416,3 +416,38 @@ func TestDelayedCopyWithAllPropertiesIsRecognised(t *testing.T) {
 		})
 	}
 }
+
+// TestDamagedDueTimeHoldsUpNoLevel: no checksum covers the time in a unit of the
+// schedule topic, and a level is delivered in order.
+func TestDamagedDueTimeHoldsUpNoLevel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newSite(t, inMemory)
+		c.opts.Now = func() int64 { return time.Now().UnixMilli() }
+		s := c.open()
+		for _, body := range []string{"first", "damaged", "last"} {
+			mustPut(t, s, testMessage(body, "DELAY", "3"))
+			time.Sleep(time.Second)
+		}
+		c.stop(s, stopClean)
+		const secondUnit, tagsCode = 20, 12
+		c.patch("consumequeue/"+message.ScheduleTopic+"/2/00000000000000000000", secondUnit+tagsCode+1, []byte{1})
+		s = c.open()
+		for _, step := range []struct {
+			pause time.Duration
+			want  []string
+		}{
+			{8*time.Second - time.Millisecond, []string{"first"}},
+			{2 * time.Second, []string{"first", "damaged", "last"}},
+		} {
+			time.Sleep(step.pause)
+			synctest.Wait()
+			if got := bodies(t, s, "TopicTest", 0, 0); !slices.Equal(got, step.want) {
+				t.Errorf("delivered are %q, want %q", got, step.want)
+			}
+		}
+		if n := mentions(c.said(s), "damaged time"); n != 1 {
+			t.Errorf("the damage is reported %d times: %q", n, c.said(s))
+		}
+		s.abandon()
+	})
+}

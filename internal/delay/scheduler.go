@@ -153,8 +153,14 @@ func (d *Scheduler) wait(level int, q *consumequeue.Queue, u consumequeue.Place)
 		return wait
 	}
 	// The level may have had a longer delay when the message was stored.
-	if stored, err := d.env.StoreTime(u.Physical); err != nil || wait > due-stored {
+	stored, err := d.env.StoreTime(u.Physical)
+	if err != nil || wait > due-stored {
 		return 0
+	}
+	if (due-stored)%1000 != 0 { // all levels are whole seconds; it would hold up the later messages
+		if wait = min(wait, stored+d.env.Levels.Delay(level)-d.env.Now()); wait <= 0 {
+			d.env.Damage(fmt.Errorf("delayed message at %d has a damaged time, %d; its level counts: %w", u.Physical, due, base.ErrCorrupt))
+		}
 	}
 	return wait
 }
