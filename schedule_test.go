@@ -451,3 +451,42 @@ func TestDamagedDueTimeHoldsUpNoLevel(t *testing.T) {
 		s.abandon()
 	})
 }
+
+// TestUndeliverableDelayIsRefused: what cannot be stored when its time has come must
+// not be acknowledged.
+func TestUndeliverableDelayIsRefused(t *testing.T) {
+	lightQueues := func(n int) string {
+		names := make([]string, n)
+		for i := range names {
+			names[i] = fmt.Sprintf("%%LMQ%%%04d", i)
+		}
+		return strings.Join(names, ",")
+	}
+	for _, wait := range [][]string{{"DELAY", "1"}, {"TIMER_DELAY_SEC", "1"}} {
+		for name, c := range map[string]struct {
+			batchTopic bool
+			props      []string
+			refused    bool
+		}{
+			"count of a batch":    {true, []string{"INNER_NUM", "2"}, true},
+			"no room for offsets": {false, []string{"INNER_MULTI_DISPATCH", lightQueues(3000)}, true},
+			"room for offsets":    {false, []string{"INNER_MULTI_DISPATCH", lightQueues(3)}, false},
+		} {
+			t.Run(wait[0]+"/"+name, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					opts := bubbleOptions(memfs.New())
+					opts.Timers, opts.TimerLogFileSize, opts.LightQueues = true, 4096, true
+					opts.IsBatchTopic = func(topic string) bool { return c.batchTopic && topic == "TopicTest" }
+					s := mustOpen(t, opts)
+					defer mustClose(t, s)
+					_, err := s.Put(t.Context(), testMessage("x", slices.Concat(wait, c.props)...))
+					time.Sleep(2 * time.Second)
+					synctest.Wait()
+					if got := bodies(t, s, "TopicTest", 0, 0); (err != nil) != c.refused || (err == nil) != (len(got) == 1) {
+						t.Errorf("the put returned %v, and delivered are %q", err, got)
+					}
+				})
+			})
+		}
+	}
+}

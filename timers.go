@@ -103,7 +103,9 @@ func (s *Store) wrapTimer(m *message.Message, isNew bool) (due int64, err error)
 	}
 	topic := m.Topic
 	timer.Wrap(m, r.Due, s.opts.TimerPrecision.Milliseconds())
-	return r.Due, s.checkDeliverable(*m, topic)
+	largest := *m
+	largest.Properties += timer.Growth
+	return r.Due, s.checkDeliverable(largest, topic)
 }
 
 func (s *Store) checkTimerLimits(r timer.Request, now int64, isNew bool) error {
@@ -119,11 +121,11 @@ func (s *Store) checkTimerLimits(r timer.Request, now int64, isNew bool) error {
 	return nil
 }
 
-// checkDeliverable checks the largest copy that will be made of the timer m for a
-// topic. It must be refused now, not after the sender was told that it is stored.
+// checkDeliverable checks that m can be stored in a topic when its delay is over. It
+// must be refused now, not after the sender was told that it is stored.
 func (s *Store) checkDeliverable(m message.Message, topic string) error {
 	if _, ok := m.Properties.Get(message.PropInnerNum); ok && s.opts.IsBatchTopic(topic) {
-		return illegal(message.PropInnerNum, "stands in a timer")
+		return illegal(message.PropInnerNum, "stands in a delayed message")
 	}
 	if len(topic) > len(m.Topic) {
 		m.Topic = topic
@@ -131,7 +133,12 @@ func (s *Store) checkDeliverable(m message.Message, topic string) error {
 	if !m.StoreHost.IsValid() {
 		m.StoreHost = s.opts.StoreHost
 	}
-	m.Properties += timer.Growth
+	if s.opts.LightQueues && message.AllowsLightQueues(topic) {
+		if names, ok := m.Properties.Get(message.PropInnerMultiDispatch); ok { // delivery adds an offset for each
+			offsets := strings.Repeat("9999999999,", 1+strings.Count(names, string(message.LightQueueSep)))
+			m.Properties += message.Properties("\x02" + message.PropInnerMultiQueueOffset + "\x01" + offsets)
+		}
+	}
 	size, err := s.format.RecordSize(&m)
 	if err == nil && int64(size+message.BlankSize) > s.log.FileSize() {
 		return illegal("body", "makes a record of %d bytes at its delivery, and log files have %d", size, s.log.FileSize())
