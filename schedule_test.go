@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -488,5 +489,34 @@ func TestUndeliverableDelayIsRefused(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+// TestDelayAfterClockSetBack: store times never fall, so until the clock has caught up
+// each new message has one in the future.
+func TestDelayAfterClockSetBack(t *testing.T) {
+	for _, by := range []time.Duration{5 * time.Second, 1000 * time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			var back atomic.Int64
+			opts := bubbleOptions(memfs.New())
+			opts.Now = func() int64 { return time.Now().UnixMilli() - back.Load() }
+			s := mustOpen(t, opts)
+			defer mustClose(t, s)
+			after := func(pause time.Duration, want ...string) {
+				t.Helper()
+				time.Sleep(pause)
+				synctest.Wait()
+				if got := bodies(t, s, "TopicTest", 0, 0); !slices.Equal(got, want) {
+					t.Fatalf("set back by %v: delivered are %q, want %q", by, got, want)
+				}
+			}
+			mustPut(t, s, testMessage("plain"))
+			back.Store(by.Milliseconds())
+			mustPut(t, s, testMessage("a", "DELAY", "5"))
+			after(time.Minute-time.Millisecond, "plain")
+			mustPut(t, s, testMessage("b", "DELAY", "5"))
+			after(time.Minute-time.Millisecond, "plain", "a")
+			after(time.Second, "plain", "a", "b")
+		})
 	}
 }

@@ -32,7 +32,7 @@ func (d *Scheduler) file() string {
 func Load(env Env, warn func(format string, args ...any)) *Scheduler {
 	d := &Scheduler{env: env, arrived: make(chan struct{}, 1)}
 	d.offsets, d.saved = make(map[int]message.QueueOffset), make(map[int]message.QueueOffset)
-	d.doubts, d.startEnd = make(map[int]*doubt), d.env.LogEnd()
+	d.doubts, d.seen, d.startEnd = make(map[int]*doubt), make(map[int]sighting), d.env.LogEnd()
 	used, cause, err := javajson.Load(d.env.FS, d.file(), func(v delayOffsets) {
 		d.version = v.DataVersion.Counter
 		for level, off := range v.OffsetTable {
@@ -95,6 +95,7 @@ func (d *Scheduler) Resume() {
 	d.levels, d.startEnd = levels, d.env.LogEnd()
 	d.mu.Unlock()
 	clear(d.doubts)
+	clear(d.seen)
 	offsets := make(map[int]message.QueueOffset)
 	claimed, _ := d.Progress()
 	for _, c := range claimed {

@@ -51,6 +51,7 @@ type Scheduler struct {
 
 	// During Run only its goroutine uses these.
 	doubts   map[int]*doubt         // by level
+	seen     map[int]sighting       // by level
 	startEnd message.PhysicalOffset // the end of the log at the start
 }
 
@@ -145,7 +146,9 @@ func (d *Scheduler) deliverLevel(ctx context.Context, level int) (time.Duration,
 }
 
 // wait returns the remaining delay of a message in ms. If that exceeds the
-// message's whole delay, the clock was set back, and the message is due at once.
+// message's whole delay, the clock was set back. A message from before the start is
+// then due at once. Others may be new, because store times never fall, and wait from
+// when they were seen.
 func (d *Scheduler) wait(level int, q *consumequeue.Queue, u consumequeue.Place) int64 {
 	due := int64(q.TagsOf(u.Unit))
 	wait := due - d.env.Now()
@@ -154,8 +157,11 @@ func (d *Scheduler) wait(level int, q *consumequeue.Queue, u consumequeue.Place)
 	}
 	// The level may have had a longer delay when the message was stored.
 	stored, err := d.env.StoreTime(u.Physical)
-	if err != nil || wait > due-stored {
+	switch {
+	case err != nil || wait > due-stored && u.Physical < d.startEnd:
 		return 0
+	case wait > due-stored:
+		return due - stored - d.sinceSeen(level, u.Physical)
 	}
 	if (due-stored)%1000 != 0 { // all levels are whole seconds; it would hold up the later messages
 		if wait = min(wait, stored+d.env.Levels.Delay(level)-d.env.Now()); wait <= 0 {
@@ -163,6 +169,20 @@ func (d *Scheduler) wait(level int, q *consumequeue.Queue, u consumequeue.Place)
 		}
 	}
 	return wait
+}
+
+// A sighting says that the messages before end were in the log at a time.
+type sighting struct {
+	end  message.PhysicalOffset
+	time int64
+}
+
+// sinceSeen returns for how many ms a message of a level is known to have waited.
+func (d *Scheduler) sinceSeen(level int, at message.PhysicalOffset) int64 {
+	if x := d.seen[level]; at >= x.end || d.env.Now() < x.time {
+		d.seen[level] = sighting{d.env.LogEnd(), d.env.Now()}
+	}
+	return d.env.Now() - d.seen[level].time
 }
 
 func (d *Scheduler) set(level int, off message.QueueOffset) {
