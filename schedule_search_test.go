@@ -210,3 +210,26 @@ func TestDelayedTwinsAfterCrash(t *testing.T) {
 		}
 	}
 }
+
+// TestDelayedMessageComesOnceAfterClockSetBack: the store time of its copy is before the
+// time at which the message was due.
+func TestDelayedMessageComesOnceAfterClockSetBack(t *testing.T) {
+	for _, props := range [][]string{nil, {"UNIQ_KEY", "k"}} {
+		synctest.Test(t, func(t *testing.T) {
+			opts := bubbleOptions(memfs.New())
+			s := mustOpen(t, opts)
+			mustPut(t, s, testMessage("a", append(props, "DELAY", "5")...))
+			mustClose(t, s)
+			opts.Now = func() int64 { return time.Now().Add(-time.Hour).UnixMilli() }
+			for start := range 3 {
+				s = mustOpen(t, opts)
+				time.Sleep(2 * time.Minute)
+				synctest.Wait()
+				if got := bodies(t, s, "TopicTest", 0, 0); !slices.Equal(got, []string{"a"}) {
+					t.Errorf("properties %q, start %d: delivered are %q", props, start, got)
+				}
+				mustClose(t, s)
+			}
+		})
+	}
+}

@@ -17,9 +17,9 @@ func (d *Scheduler) start(q *consumequeue.Queue, off message.QueueOffset) (from 
 	if off <= first { // next tells what has expired meanwhile
 		return max(off, 0), off >= 0
 	}
-	last := d.trace(q, min(off, end)-1, anyCopy)
+	last := d.traceClaim(q, min(off, end)-1)
 	if first == 0 && last != NoTrace {
-		last = min(last, d.trace(q, first, anyCopy))
+		last = min(last, d.traceClaim(q, first))
 	}
 	switch {
 	case last == Delivered:
@@ -28,6 +28,22 @@ func (d *Scheduler) start(q *consumequeue.Queue, off message.QueueOffset) (from 
 		return off, true
 	}
 	return first, false
+}
+
+// traceClaim looks for the copy of a message that the file counts as delivered. Under a
+// clock that was set back, the copy got a store time before the due time. Such a record
+// may also be an equal message, so it is no proof, and after a crash it does not count.
+func (d *Scheduler) traceClaim(q *consumequeue.Queue, off message.QueueOffset) Trace {
+	t := d.trace(q, off, anyCopy)
+	if t != NoTrace || !d.env.CleanStop {
+		return t
+	}
+	if c, ok := d.search(q, off, anyCopy); ok {
+		if c.Due = c.Stored; d.env.Search(c) == Delivered {
+			return Unclear
+		}
+	}
+	return NoTrace
 }
 
 // Trace is what the log tells about the delivery of a message.
@@ -94,13 +110,22 @@ func anyCopy(*message.Ext, int64) bool { return true }
 // before the start. It passes the messages that look like one to accept, oldest
 // first and with the time when the message was due, until that returns true.
 func (d *Scheduler) trace(q *consumequeue.Queue, off message.QueueOffset, accept func(c *message.Ext, due int64) bool) Trace {
+	c, ok := d.search(q, off, accept)
+	if !ok {
+		return Unclear
+	}
+	return d.env.Search(c)
+}
+
+// search returns what trace asks for, if the message can be read.
+func (d *Scheduler) search(q *consumequeue.Queue, off message.QueueOffset, accept func(c *message.Ext, due int64) bool) (Search, bool) {
 	u, err := q.PlaceAt(off)
 	if err != nil || !u.Valid() {
-		return Unclear
+		return Search{}, false
 	}
 	m, err := d.env.Read(u.Physical)
 	if err != nil {
-		return Unclear
+		return Search{}, false
 	}
 	due := int64(q.TagsOf(u.Unit))
 	topic, _ := m.Properties.Get(message.PropRealTopic)
@@ -110,7 +135,7 @@ func (d *Scheduler) trace(q *consumequeue.Queue, off message.QueueOffset, accept
 		return err == nil && c.PhysicalOffset > m.PhysicalOffset && c.PhysicalOffset < d.startEnd &&
 			strconv.Itoa(int(c.QueueID)) == id && sameContent(&c.Message, &m.Message) && accept(&c, due)
 	}
-	return d.env.Search(Search{Topic: topic, QueueID: id, UniqKey: m.UniqKey(), Stored: m.StoreTimestamp, Due: due, Before: d.startEnd, IsCopy: isCopy})
+	return Search{Topic: topic, QueueID: id, UniqKey: m.UniqKey(), Stored: m.StoreTimestamp, Due: due, Before: d.startEnd, IsCopy: isCopy}, true
 }
 
 // sameContent compares the fields that no broker changes when it delivers a message.
