@@ -204,3 +204,33 @@ func TestRebuildGoesPastAUnitThatPointsBehindTheLog(t *testing.T) {
 		}
 	})
 }
+
+// A Go program need not give its messages a unique key or a born time.
+func TestRebuildTellsTimersWithOneBodyApart(t *testing.T) {
+	for _, name := range []string{"KEYS", "TAGS"} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(r *rig) {
+				send := func(value string) {
+					props := message.NewProperties(name, value, "TIMER_DELIVER_MS", fmt.Sprint(start+3*day.Milliseconds()))
+					r.put(&message.Message{Topic: "T", Body: []byte("close"), Properties: props})
+				}
+				r.open()
+				send("a")
+				r.jump(day - time.Hour)
+				send("b")
+				r.jump(day + time.Minute) // b is rolled, a not yet
+				r.stop()
+				r.must(r.fs.Remove("/s/" + timer.CheckpointFile))
+				r.open()
+				r.jump(2 * day)
+				var got []string
+				for _, m := range r.messages("T", 0) {
+					got = append(got, prop(&m, name))
+				}
+				if slices.Sort(got); !slices.Equal(got, []string{"a", "b"}) {
+					r.t.Errorf("delivered %q", got)
+				}
+			})
+		})
+	}
+}

@@ -21,6 +21,7 @@ type identity struct {
 	topic       string // where the message goes
 	queueID     int32
 	key         string
+	keys, tags  string
 	cancels     string // the key that a cancellation names
 	slot, asked int64  // TIMER_OUT_MS and TIMER_DELIVER_MS
 	born        int64
@@ -85,6 +86,10 @@ func parseRecord(v *message.View) (r record, ok bool) {
 			r.queueID = int32(parseNumber(value))
 		case message.PropUniqKey:
 			r.key = value
+		case message.PropKeys:
+			r.keys = value
+		case message.PropTags:
+			r.tags = value
 		case message.PropTimerDeliverMS:
 			r.asked = parseNumber(value)
 		case PropCancels:
