@@ -230,3 +230,21 @@ func TestRecallAfterThePrecisionHasChanged(t *testing.T) {
 		}
 	}
 }
+
+func TestDamagedCancellationCancelsNoOtherTimer(t *testing.T) {
+	run(t, func(r *rig) {
+		const log = "commitlog/00000000000000000000"
+		r.open()
+		r.put(&message.Message{Topic: "T", Body: []byte("keyless"), Properties: message.NewProperties("TIMER_DELAY_SEC", "5")})
+		r.cancel("x", r.now()+5000)
+		r.pass(time.Second)
+		data, err := vfs.ReadFile(r.fs, "/s/"+log, 1<<20)
+		r.must(err)
+		r.flipBits(log, int64(bytes.Index(data, []byte(timer.PropCancels))), 1)
+		r.pass(5 * time.Second)
+		r.want("keyless")
+		if n := r.losses.Load(); n != 1 {
+			r.t.Errorf("damage was reported %d times, want once", n)
+		}
+	})
+}

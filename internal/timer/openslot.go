@@ -132,7 +132,11 @@ func (s *schedule) cancelUpTo(o *openSlot, due int64) error {
 
 func (s *schedule) addCancellation(c cancellations, u Unit) error {
 	r, ok, err := s.read(u.Physical)
-	if ok {
+	switch {
+	case !ok:
+	case r.cancels == "": // it would cancel all timers without a key
+		s.env.Damage(fmt.Errorf("cancellation at %d lost: it has no %s: %w", r.at, PropCancels, base.ErrCorrupt))
+	default:
 		c.add(&r)
 	}
 	return err
