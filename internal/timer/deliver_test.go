@@ -248,3 +248,26 @@ func TestDamagedCancellationCancelsNoOtherTimer(t *testing.T) {
 		}
 	})
 }
+
+// The first timer behind an empty wheel sets the read time by its store time, which no
+// checksum covers.
+func TestDamagedStoreTimeHoldsUpNothing(t *testing.T) {
+	run(t, func(r *rig) {
+		const storeTime = 56
+		r.open()
+		r.send("first", time.Second)
+		r.pass(3 * time.Second)
+		r.stop()
+		r.opts.NoDelivery = true
+		r.open()
+		res, err := r.Put(r.t.Context(), delayed("damaged", 5*time.Second))
+		r.must(err)
+		r.send("a", 8*time.Second)
+		r.stop()
+		r.opts.NoDelivery = false
+		r.flipBits("commitlog/00000000000000000000", int64(res.PhysicalOffset)+storeTime, 0x80)
+		r.open()
+		r.pass(10 * time.Second)
+		r.want("first damaged a")
+	})
+}

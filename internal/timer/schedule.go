@@ -55,7 +55,8 @@ func newSchedule(env *Env, following bool) *schedule {
 func (s *schedule) enqueue(ctx context.Context, limit message.PhysicalOffset) (more bool, err error) {
 	return s.readQueue(ctx, limit, func(r *record) {
 		if s.wheel.empty() { // the read time may be of long ago, or of a clock that was wrong
-			s.moveTo(s.env.floor(min(r.stored, s.env.Now())))
+			// Delivery goes on slot by slot, so a damaged store time must not lead far back.
+			s.moveTo(s.env.floor(max(min(r.stored, s.env.Now()), s.clock()-Slots*s.env.Precision)))
 		}
 		s.addNew(r)
 	})
