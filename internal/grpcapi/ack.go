@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
@@ -24,7 +25,7 @@ func (s service) AckMessage(ctx context.Context, req *pb.AckMessageRequest) (*pb
 		}
 		for _, e := range req.Entries {
 			err := s.settle(ctx, group, topic, e.ReceiptHandle, func(b Broker, r Receipt) error { return b.Ack(ctx, r) })
-			resp.Entries = append(resp.Entries, &pb.AckMessageResultEntry{MessageId: e.MessageId, ReceiptHandle: e.ReceiptHandle, Status: statusOf(err)})
+			resp.Entries = append(resp.Entries, &pb.AckMessageResultEntry{MessageId: e.MessageId, ReceiptHandle: e.ReceiptHandle, Status: statusOf(refuseVoid(err))})
 		}
 		return summarize(resp.Entries)
 	})
@@ -45,12 +46,12 @@ func (s service) ChangeInvisibleDuration(ctx context.Context, req *pb.ChangeInvi
 		if err != nil {
 			return err
 		}
-		return s.settle(ctx, group, topic, req.ReceiptHandle, func(b Broker, r Receipt) (err error) {
+		return refuseVoid(s.settle(ctx, group, topic, req.ReceiptHandle, func(b Broker, r Receipt) (err error) {
 			if r.Handle, err = b.ChangeInvisible(ctx, r, d); err == nil {
 				resp.ReceiptHandle = r.format()
 			}
 			return err
-		})
+		}))
 	})
 	return resp, nil
 }
@@ -64,12 +65,11 @@ func (s service) ForwardMessageToDeadLetterQueue(ctx context.Context, req *pb.Fo
 		if err != nil {
 			return err
 		}
-		return s.settle(ctx, group, topic, req.ReceiptHandle, func(b Broker, r Receipt) error {
-			if err := b.DeadLetter(ctx, r); !isVoid(err) {
-				return err
-			}
+		err = s.settle(ctx, group, topic, req.ReceiptHandle, func(b Broker, r Receipt) error { return b.DeadLetter(ctx, r) })
+		if isVoid(err) {
 			return nil
-		})
+		}
+		return err
 	})}, nil
 }
 
@@ -81,10 +81,20 @@ func (s *Server) settle(ctx context.Context, group, topic, handle string, f func
 		return err
 	}
 	broker, err := s.opts.Cluster.Broker(ctx, r.Handle.Broker)
-	if err == nil {
-		err = s.leases.settle(r, func(current Receipt) error { return f(broker, current) })
-	}
-	if isVoid(err) { // clients repeat the call for ever on any other code
+	return s.leases.settle(r, func(current Receipt) error {
+		switch {
+		case err == nil:
+			return f(broker, current)
+		case errors.Is(err, ErrNoBroker) && current.Handle.VisibleAt() < time.Now().UnixMilli(): // it may never come back
+			return pop.ErrStaleHandle
+		}
+		return err
+	})
+}
+
+// refuseVoid gives a void handle its code. Clients repeat the call for ever on any other.
+func refuseVoid(err error) error {
+	if isVoid(err) {
 		return refuse(pb.Code_INVALID_RECEIPT_HANDLE, "%v", err)
 	}
 	return err

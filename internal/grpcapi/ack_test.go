@@ -62,3 +62,20 @@ func TestDeadLetterWithAnExpiredHandleChangesNothing(t *testing.T) {
 		c.in("G", "%DLQ%O").expect("TOPIC_NOT_FOUND")
 	})
 }
+
+// The broker may come back while the message is invisible. Later the calls must end,
+// and clients repeat them on any other codes than these.
+func TestHandleOfABrokerThatIsGone(t *testing.T) {
+	withRig(t, func(t *testing.T, _ *rig, c *testClient) {
+		c.send("m")
+		r := must(parseReceipt(c.expect("m/1").handle(), "G", "T"))
+		r.Handle.Broker = "gone"
+		h := r.format()
+		equal(t, "ack in time", c.ack(h), pb.Code_INTERNAL_SERVER_ERROR)
+		equal(t, "dead letter in time", c.giveUp(h), pb.Code_INTERNAL_SERVER_ERROR)
+		time.Sleep(31 * time.Second)
+		equal(t, "ack", c.ack(h), pb.Code_INVALID_RECEIPT_HANDLE)
+		equal(t, "change", c.change(h, 0), pb.Code_INVALID_RECEIPT_HANDLE)
+		equal(t, "dead letter", c.giveUp(h), pb.Code_OK)
+	})
+}
