@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/gantrymq/gantry/internal/msgtext"
+	"github.com/gantrymq/gantry/internal/pop"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -115,8 +116,9 @@ func fromStored(m *message.Ext, topic *pb.Resource) *pb.Message {
 	if sys.BornHost == "" {
 		sys.BornHost = m.BornHost.Addr().String()
 	}
-	if strings.HasPrefix(topic.Name, message.DLQPrefix) {
+	if group, ok := strings.CutPrefix(topic.Name, message.DLQPrefix); ok {
 		from, _ := m.Properties.Get(propRetryTopic)
+		from, _ = pop.Origin(group, from) // a forwarded dead letter names the retry topic
 		sys.DeadLetterQueue = &pb.DeadLetterQueue{Topic: validText(from), MessageId: sys.MessageId}
 	}
 	out.Body, sys.BodyEncoding = readableBody(m)

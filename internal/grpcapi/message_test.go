@@ -11,6 +11,7 @@ import (
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/gantrymq/gantry/internal/ops"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -63,5 +64,18 @@ func FuzzMessage(f *testing.F) {
 		out := fromStored(&message.Ext{Message: toStored(&in, netip.AddrPort{})}, in.Topic).SystemProperties
 		equal(t, "id", out.MessageId, in.SystemProperties.MessageId)
 		equal(t, "tag", out.GetTag(), in.SystemProperties.GetTag())
+	})
+}
+
+// A broker that gets a dead letter by remoting notes the topic in which the message was
+// stored. After a failed delivery that is the retry topic.
+func TestForwardedDeadLetterNamesItsTopic(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig, c *testClient) {
+		c.send("m")
+		equal(t, "change", c.change(c.expect("m/1").handle(), 0), pb.Code_OK)
+		retry := must(parseReceipt(c.expect("m/2").handle(), "G", "T"))
+		must(0, r.local.Ops.SendBack(t.Context(), ops.SendBackRequest{Group: "G", At: retry.At, DelayLevel: -1}))
+		dead := c.in("H", "%DLQ%G").expect("m/3").messages[0]
+		equal(t, "topic", dead.SystemProperties.DeadLetterQueue.Topic, "T")
 	})
 }
