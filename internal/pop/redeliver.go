@@ -73,11 +73,15 @@ func (c *consumer) redeliverDue(now int64) {
 }
 
 // redeliver copies the messages of k to the retry topic. An ack follows each copy,
-// so that no later start copies the message again.
-func (c *consumer) redeliver(k *checkPoint) error {
+// so that no later start copies the message again. A message whose copy the store
+// refuses for its content stays in flight, and the others go on.
+func (c *consumer) redeliver(k *checkPoint) (rejected error) {
 	for _, off := range k.unacked() {
 		if !k.copied[off] {
-			if err := c.copyToRetry(k, off); err != nil {
+			if err := c.copyToRetry(k, off); isRejected(err) {
+				rejected = err
+				continue
+			} else if err != nil {
 				return err
 			}
 		}
@@ -86,7 +90,7 @@ func (c *consumer) redeliver(k *checkPoint) error {
 			return err
 		}
 	}
-	return nil
+	return rejected
 }
 
 func (c *consumer) copyToRetry(k *checkPoint, off message.QueueOffset) error {

@@ -67,3 +67,20 @@ func TestLostMessageHoldsUpNothing(t *testing.T) {
 		}
 	})
 }
+
+// The copy has a longer topic, so it does not fit in a log file that the message fills.
+func TestRefusedCopyHoldsUpNoOtherMessage(t *testing.T) {
+	const fileSize = 64 << 10
+	withRig(t, func(r *rig) {
+		r.put("T", 0, strings.Repeat("x", fileSize-100))
+		r.send("b")
+		if n := len(must(r.Pop(complete(Request{}))).Messages); n != 2 {
+			r.t.Fatalf("popped %d messages", n)
+		}
+		r.pass(15 * time.Second)
+		r.pop(Request{}, "b'")
+		if f := r.InFlight("G", "T", 0); f.Count != 1 {
+			r.t.Errorf("in flight: %+v", f)
+		}
+	}, func(o *gantry.Options) { o.CommitLogFileSize = fileSize })
+}
