@@ -53,6 +53,16 @@ func (c *cache[T]) getFresh(ctx context.Context, key string) (T, error) {
 	return c.await(ctx, key, true)
 }
 
+// getRetrying is get for a caller that cannot go on after an error. It waits for a new
+// answer instead of returning an old error.
+func (c *cache[T]) getRetrying(ctx context.Context, key string) (T, error) {
+	c.mu.Lock()
+	e := c.entries[key]
+	failed := e != nil && e.err != nil && time.Since(e.fetched) >= freshFor
+	c.mu.Unlock()
+	return c.await(ctx, key, failed)
+}
+
 func (c *cache[T]) await(ctx context.Context, key string, fresh bool) (value T, err error) {
 	e, fetching := c.look(key, fresh)
 	if fetching != nil {

@@ -103,7 +103,7 @@ func (c *Cluster) alone(ctx context.Context) bool {
 // Route implements grpcapi.Cluster.
 func (c *Cluster) Route(ctx context.Context, topic string) (grpcapi.Route, error) {
 	if !c.leads() {
-		return c.routes.get(ctx, topic)
+		return c.routes.getRetrying(ctx, topic)
 	}
 	local, localErr := c.opts.Local.Route(ctx, topic)
 	if localErr == nil && c.alone(ctx) {
@@ -124,7 +124,7 @@ func (c *Cluster) Group(ctx context.Context, name string) (*remoting.GroupConfig
 	if c.alone(ctx) {
 		return c.opts.Local.Group(ctx, name)
 	}
-	answer, err := c.groups.get(ctx, name)
+	answer, err := c.groups.getRetrying(ctx, name)
 	return answer.config, err
 }
 
@@ -312,7 +312,7 @@ func keepGroup(_ context.Context, _ string, last, now groupAnswer, _ time.Durati
 // fetchGroup asks all masters. Brokers make a group with defaults when they first
 // hear of it, so a configuration that an administrator has changed is preferred.
 func (c *Cluster) fetchGroup(ctx context.Context, group string) (found groupAnswer, err error) {
-	masters, err := c.masters.get(ctx, "")
+	masters, err := c.masters.getRetrying(ctx, "")
 	if err != nil {
 		return found, err
 	}

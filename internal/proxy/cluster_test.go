@@ -193,3 +193,22 @@ func TestTopicIsAbsentOnlyIfNoNameServerHasIt(t *testing.T) {
 		})
 	}
 }
+
+func TestFailedLookUpIsNotRepeatedAsTheNextAnswer(t *testing.T) {
+	for what, lookUp := range map[string]func(*mock) error{
+		"route": func(m *mock) error { _, err := m.Route(m.ctx, "T"); return err },
+		"group": func(m *mock) error { _, err := m.Group(m.ctx, "G"); return err },
+	} {
+		withMock(t, func(t *testing.T, m *mock) {
+			m.opts.NameServers = []string{"silent"}
+			if lookUp(m) == nil {
+				t.Fatalf("%s: found without a name server", what)
+			}
+			time.Sleep(30 * time.Second)
+			m.opts.NameServers = []string{"names"}
+			if err := lookUp(m); err != nil {
+				t.Errorf("%s when the name server is back: %v", what, err)
+			}
+		})
+	}
+}
