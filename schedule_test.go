@@ -493,7 +493,7 @@ func TestUndeliverableDelayIsRefused(t *testing.T) {
 }
 
 // TestDelayAfterClockSetBack: store times never fall, so until the clock has caught up
-// each new message has one in the future.
+// each new message has one in the future. Only those from before the step come at once.
 func TestDelayAfterClockSetBack(t *testing.T) {
 	for _, by := range []time.Duration{5 * time.Second, 1000 * time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
@@ -510,13 +510,15 @@ func TestDelayAfterClockSetBack(t *testing.T) {
 					t.Fatalf("set back by %v: delivered are %q, want %q", by, got, want)
 				}
 			}
-			mustPut(t, s, testMessage("plain"))
+			mustPut(t, s, testMessage("earlier", "DELAY", "5"))
+			after(time.Second)
 			back.Store(by.Milliseconds())
 			mustPut(t, s, testMessage("a", "DELAY", "5"))
-			after(time.Minute-time.Millisecond, "plain")
+			after(0, "earlier")
+			after(time.Minute-5*time.Second, "earlier")
 			mustPut(t, s, testMessage("b", "DELAY", "5"))
-			after(time.Minute-time.Millisecond, "plain", "a")
-			after(time.Second, "plain", "a", "b")
+			after(time.Minute-time.Millisecond, "earlier", "a")
+			after(6*time.Second, "earlier", "a", "b")
 		})
 	}
 }

@@ -52,6 +52,7 @@ type Scheduler struct {
 	// During Run only its goroutine uses these.
 	doubts   map[int]*doubt         // by level
 	seen     map[int]sighting       // by level
+	latest   sighting               // at the highest time that the clock has shown
 	startEnd message.PhysicalOffset // the end of the log at the start
 }
 
@@ -96,6 +97,9 @@ func (d *Scheduler) Run(ctx context.Context) {
 // deliverDue delivers the due messages of all levels and returns the time until
 // the next one is due; negative if none is waiting.
 func (d *Scheduler) deliverDue(ctx context.Context) time.Duration {
+	if now := (sighting{d.env.LogEnd(), d.env.Now()}); now.time >= d.latest.time {
+		d.latest = now
+	}
 	next := time.Duration(-1)
 	for _, level := range d.levels {
 		wait, err := d.deliverLevel(ctx, level)
@@ -146,9 +150,9 @@ func (d *Scheduler) deliverLevel(ctx context.Context, level int) (time.Duration,
 }
 
 // wait returns the remaining delay of a message in ms. If that exceeds the
-// message's whole delay, the clock was set back. A message from before the start is
-// then due at once. Others may be new, because store times never fall, and wait from
-// when they were seen.
+// message's whole delay, the clock was set back, and a message from before that step or
+// the start is due at once. Later ones look the same, because store times never fall;
+// they wait from when they were seen.
 func (d *Scheduler) wait(level int, q *consumequeue.Queue, u consumequeue.Place) int64 {
 	due := int64(q.TagsOf(u.Unit))
 	wait := due - d.env.Now()
@@ -157,8 +161,9 @@ func (d *Scheduler) wait(level int, q *consumequeue.Queue, u consumequeue.Place)
 	}
 	// The level may have had a longer delay when the message was stored.
 	stored, err := d.env.StoreTime(u.Physical)
+	earlier := u.Physical < d.startEnd || u.Physical < d.latest.end && stored <= d.latest.time
 	switch {
-	case err != nil || wait > due-stored && u.Physical < d.startEnd:
+	case err != nil || wait > due-stored && earlier:
 		return 0
 	case wait > due-stored:
 		return due - stored - d.sinceSeen(level, u.Physical)
