@@ -122,8 +122,12 @@ func (c *consumer) writeOrder(q *queue, p *orderedPop) error {
 
 // popOrdered hands out messages of one queue, unless its last pop blocks it. It begins
 // at the first message without an ack. Acknowledged messages behind that one come
-// again, so the last deliveries of all are in the order of the queue.
+// again, so the last deliveries of all are in the order of the queue. Retries are from
+// before the group was ordered, and have no order.
 func (r *reading) popOrdered(q *queue) error {
+	if q.retry != notRetried {
+		return r.pop(q)
+	}
 	from, err := r.position(q)
 	last := r.lastOrdered(q)
 	if err != nil || last.blocks(r.req.Attempt, r.res.Time) {

@@ -35,6 +35,23 @@ func TestOrderedQueue(t *testing.T) {
 	}
 }
 
+// A group is made without order on first use, and an administrator changes it later.
+func TestGroupThatBecomesOrderedGetsItsRetries(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.send("a b c")
+		r.pop(Request{Max: 1}, "a")
+		r.pass(10 * time.Second)
+		h := r.pop(inOrder("", 1), "b")
+		r.pop(inOrder("", 2), "a'")
+		r.want(r.ack(h...), nil)
+		r.kill()
+		r.pass(10 * time.Second)
+		r.want(r.ack(r.pop(inOrder("", 2), "c a''")...), nil)
+		r.pass(10 * time.Second)
+		r.pop(inOrder("", 2), "")
+	})
+}
+
 func TestConsumerOffsetOverrulesAnOrderedPop(t *testing.T) {
 	withRig(t, func(r *rig) {
 		r.send("a b c")

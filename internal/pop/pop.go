@@ -146,9 +146,7 @@ func (c *consumer) sources(req *Request) iter.Seq[source] {
 	return func(yield func(source) bool) {
 		c.turn++
 		kinds := []int32{notRetried, retriedV1, retriedV2}
-		if req.Ordered {
-			kinds = kinds[:1]
-		} else if c.turn%retriesFirstEvery == 0 {
+		if !req.Ordered && c.turn%retriesFirstEvery == 0 {
 			kinds = []int32{retriedV2, retriedV1, notRetried}
 		}
 		for _, retry := range kinds {
