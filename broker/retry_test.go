@@ -319,3 +319,18 @@ func TestLocks(t *testing.T) {
 		r.refused(remoting.CodeSystemError, remoting.ReqUnlockBatchMQ, nil, []byte("{}"))
 	})
 }
+
+// A client sets the system flag of a half message whenever it finds TRAN_MSG, also on
+// the retry of a committed message that it sends itself.
+func TestRetryWithFlagOfHalfMessage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startRig(t)
+		for topic, times := range map[string]int32{"%RETRY%G": 1, "%DLQ%G": 17} {
+			h := sendHeader("%RETRY%G", 0, "TRAN_MSG", "true", "PGROUP", "PG", "DELAY", "1")
+			h.SysFlag, h.ReconsumeTimes = int32(message.TxPrepared), times
+			r.ok(remoting.ReqSendMessageV2, h, []byte("m"))
+			time.Sleep(2 * time.Second)
+			r.wantVisible(topic, "m")
+		}
+	})
+}

@@ -110,6 +110,10 @@ func (b *Broker) sendPhysical(ctx context.Context, req *SendRequest) (SendResult
 		splitBatchKeys(m)
 	}
 	isRetry := IsRetryTopic(m.Topic)
+	if isRetry {
+		// Clients flag a message with TRAN_MSG as prepared, which would keep it out of its queue.
+		m.SysFlag &^= message.TxRollback
+	}
 	if isRetry && !b.isPopRetryTopic(m.Topic) {
 		if err := b.retryOrDeadLetter(ctx, m, req.MaxRetries); err != nil {
 			return SendResult{}, err
