@@ -85,7 +85,7 @@ type half struct {
 	first    message.QueueOffset // of the half message as it came
 	offset   message.QueueOffset // of its latest copy
 	physical message.PhysicalOffset
-	stored   int64                 // ms: store time of its latest copy
+	stored   int64                 // ms: when its latest copy was stored, by the clock
 	due      int64                 // ms: to be checked from then on
 	absent   int64                 // ms: since when no producer is connected; 0 if one is
 	group    unique.Handle[string] // of producers
@@ -224,7 +224,7 @@ func (t *transactions) putCopy(ctx context.Context, h *half, m *message.Message,
 // moveLocked notes where and when the latest copy of h was stored.
 func (t *transactions) moveLocked(h *half, at *gantry.PutResult, due int64) {
 	off := at.QueueOffset
-	h.offset, h.physical, h.stored, h.due = off, at.PhysicalOffset, at.StoreTimestamp, due
+	h.offset, h.physical, h.stored, h.due = off, at.PhysicalOffset, min(at.StoreTimestamp, t.b.env.Now()), due
 	t.halfEnd = max(t.halfEnd, off+1)
 	if len(t.order) > 2*len(t.open)+1024 {
 		t.order = slices.DeleteFunc(t.order, func(p place) bool { return !t.currentLocked(p) })
@@ -244,6 +244,7 @@ func (t *transactions) currentLocked(p place) bool {
 // limit counts from the birth of the message, or from ms if the producer's clock is
 // ahead.
 func (t *transactions) due(m *message.Message, ms int64) int64 {
+	ms = min(ms, t.b.env.Now()) // store times stay ahead of a clock that was set back
 	timeout := t.b.env.Config().TransactionTimeout.Milliseconds()
 	own, ok := immunitySeconds(m.Properties)
 	if !ok || own == -1 { // upstream takes -1 for no number

@@ -33,11 +33,18 @@ func (b *Broker) CheckTransactions(ctx context.Context) {
 
 // checkAll asks the producers of all half messages that have waited too long.
 func (t *transactions) checkAll(ctx context.Context) {
-	now := t.b.env.Now()
 	var due []*half
 	t.mu.Lock()
+	now := t.b.env.Now()
 	for _, p := range t.order {
-		if h := p.half; t.currentLocked(p) && !h.claimed && h.due <= now {
+		h := p.half
+		if !t.currentLocked(p) || h.claimed {
+			continue
+		}
+		if h.stored > now { // the clock was set back: the wait counts from now
+			h.stored, h.due = now, h.due-(h.stored-now)
+		}
+		if h.due <= now {
 			due = append(due, h)
 		}
 	}

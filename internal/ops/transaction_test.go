@@ -3,6 +3,7 @@ package ops
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/metadata"
@@ -111,4 +112,33 @@ func TestTransactionBounds(t *testing.T) {
 	}
 	tr.mu.Unlock()
 	r.want(errOf(r.Send(t.Context(), request("T", "m", "TRAN_MSG", "true"))), NotStored(gantry.OSPageCacheBusy))
+}
+
+// TestTransactionClockSetBack: store times never fall, so they are ahead of a clock that
+// was set back. The producer is asked after the timeout all the same.
+func TestTransactionClockSetBack(t *testing.T) {
+	for _, when := range []string{"before the send", "after the send", "before a start"} {
+		t.Run(when, func(t *testing.T) {
+			r := newRig(t)
+			r.cfg.TransactionTimeout = 6 * time.Second
+			now := r.env.Now() - (365 * 24 * time.Hour).Milliseconds()
+			setBack := func() { r.env.Now = func() int64 { return now } }
+			if when == "before the send" {
+				setBack()
+			}
+			r.begin("m")
+			setBack()
+			if when == "before a start" {
+				r.restart()
+			}
+			for i, want := range []int{0, 0, 1, 1, 2} {
+				r.transactions.checkAll(t.Context())
+				if len(r.checks) != want {
+					t.Fatalf("%d checks after %d s, want %d", len(r.checks), 4*i, want)
+				}
+				r.want(r.transactions.move(t.Context(), r.transactions.open[0]), nil) // changes no due time
+				now += 4000
+			}
+		})
+	}
 }
