@@ -34,6 +34,9 @@ const (
 	// maxOps is how many transactions may end behind an open half message
 	// before that is moved behind them.
 	maxOps = 1 << 16
+	// copyRoom is left free in the properties of a half message for what its copies
+	// add: propFirst, propCheckTimes, WAIT and a property CRC.
+	copyRoom = 128
 )
 
 // transactions tracks the half messages whose outcome is open (upstream:
@@ -140,6 +143,9 @@ func (b *Broker) sendHalf(ctx context.Context, m *message.Message) (SendResult, 
 	h.Properties = setAll(m.Properties.Delete(propFirst).Delete(propCheckTimes).Delete(message.PropDelay), []string{
 		message.PropRealTopic, m.Topic, message.PropRealQueueID, strconv.Itoa(int(m.QueueID)), propTransactionID, id,
 	})
+	if most := message.MaxPropertiesSize - copyRoom; len(h.Properties) > most {
+		return SendResult{}, errorf(NotStored(gantry.PropertiesSizeExceeded), "those of the half message have %d bytes, at most %d", len(h.Properties), most)
+	}
 	b.transactionsMu.RLock()
 	defer b.transactionsMu.RUnlock()
 	res, err := b.transactions.put(ctx, &h, false)

@@ -2,6 +2,7 @@ package ops
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -140,5 +141,26 @@ func TestTransactionClockSetBack(t *testing.T) {
 				now += 4000
 			}
 		})
+	}
+}
+
+// TestTransactionFullProperties: a check needs a copy with more properties. A half message
+// without room for them would be neither checked nor given up.
+func TestTransactionFullProperties(t *testing.T) {
+	r := newRig(t)
+	r.cfg.TransactionCheckMax = 1
+	accepted := 0
+	for n := message.MaxPropertiesSize - 400; n < message.MaxPropertiesSize; n += 40 {
+		_, err := r.Send(t.Context(), request("T", "m", "TRAN_MSG", "true", "PGROUP", "PG", "k", strings.Repeat("v", n)))
+		if err == nil {
+			accepted++
+		} else {
+			r.want(err, NotStored(gantry.PropertiesSizeExceeded))
+		}
+	}
+	r.transactions.checkAll(t.Context())
+	r.transactions.checkAll(t.Context())
+	if s := r.TransactionStats(); accepted == 0 || len(r.checks) != accepted || s.GivenUp != int64(accepted) {
+		t.Errorf("%d half messages were accepted, and counted are %+v", accepted, s)
 	}
 }
