@@ -334,3 +334,29 @@ func TestRetryWithFlagOfHalfMessage(t *testing.T) {
 		}
 	})
 }
+
+// The count of tries comes from the producer, and no checksum covers it. A negative one
+// must not make a message come again without delay and without end.
+func TestRetryWithCountOutOfRange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startRig(t, func(o *Options) { o.Store.DelayLevels = message.DefaultDelayLevels })
+		r.createTopic("T", 1)
+		fail := func(times int32) {
+			h := sendHeader("T", 0)
+			h.ReconsumeTimes = times
+			r.ok(remoting.ReqSendMessageV2, h, []byte("m"))
+			_, id := r.last("T", 0)
+			r.ok(remoting.ReqConsumerSendMsgBack, sendBack(t, id, "G"), nil)
+		}
+		fail(math.MinInt32)
+		r.wantVisible("%RETRY%G")
+		time.Sleep(11 * time.Second)
+		if m, _ := r.last("%RETRY%G", 0); m.ReconsumeTimes != 1 {
+			t.Errorf("the retry counts %d tries, want 1", m.ReconsumeTimes)
+		}
+		fail(math.MaxInt32)
+		if m, _ := r.last("%DLQ%G", 0); m.ReconsumeTimes != math.MaxInt32 {
+			t.Errorf("the dead letter counts %d tries", m.ReconsumeTimes)
+		}
+	})
+}

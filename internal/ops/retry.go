@@ -2,6 +2,7 @@ package ops
 
 import (
 	"context"
+	"math"
 	"strconv"
 	"strings"
 
@@ -95,15 +96,16 @@ func retryLimit(g *remoting.GroupConfig, asked int32) int32 {
 func (b *Broker) retryOf(ctx context.Context, req SendBackRequest, g *remoting.GroupConfig, old *message.Ext) (*message.Message, error) {
 	m := old.Message
 	level := req.DelayLevel
+	times := max(int64(old.ReconsumeTimes), 0) // a producer or damage may have made it negative
 	var topic *remoting.TopicConfig
 	var err error
-	if old.ReconsumeTimes >= retryLimit(g, req.MaxRetries) || level < 0 {
+	if times >= int64(retryLimit(g, req.MaxRetries)) || level < 0 {
 		topic, err = b.createDLQ(ctx, g)
 		level = 0
 	} else {
 		topic, err = b.createRetryTopic(ctx, g, req.UnitMode)
 		if level == 0 {
-			level = 3 + old.ReconsumeTimes
+			level = int32(min(3+times, math.MaxInt32))
 		}
 	}
 	if err != nil {
@@ -118,7 +120,7 @@ func (b *Broker) retryOf(ctx context.Context, req SendBackRequest, g *remoting.G
 		Set(message.PropWait, "false").Set(message.PropDelay, strconv.Itoa(int(level)))
 	m.Topic, m.QueueID = topic.TopicName, anyQueue(topic)
 	m.StoreHost = b.env.StoreHost
-	m.ReconsumeTimes++
+	m.ReconsumeTimes = int32(min(times+1, math.MaxInt32))
 	m.SysFlag &^= message.InnerBatch | message.TxRollback
 	m.PreparedTransactionOffset = 0
 	return &m, nil
