@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/metadata"
+	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -247,4 +249,31 @@ func TestTransactionJavaCopies(t *testing.T) {
 	r.wantOpen(1)
 	r.restart()
 	r.wantOpen(1)
+}
+
+// TestTransactionDamagedStoreTime: no checksum covers the store time of a half message. A
+// wrong one must not hide the ends of the transactions behind it.
+func TestTransactionDamagedStoreTime(t *testing.T) {
+	const posStoreTime = 56
+	r := startRig(t)
+	r.createTopic("T", 1)
+	first, rolled := r.begin("T", "first"), r.begin("T", "rolled")
+	r.commitTx(first)
+	r.rollbackTx(rolled)
+	r.dispatched()
+	if err := r.b.store.Sync(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	f, err := r.b.opts.FS.Open("/store/commitlog/00000000000000000000", vfs.ReadWrite)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = f.WriteAt([]byte{1}, first.offset+posStoreTime+1)
+	if err := errors.Join(err, f.Close()); err != nil {
+		t.Fatal(err)
+	}
+	r.restart()
+	r.wantOpen(0)
+	r.commitTx(rolled)
+	r.wantVisible("T", "first")
 }

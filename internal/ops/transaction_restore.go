@@ -45,13 +45,14 @@ func (b *Broker) RestoreTransactions() error {
 		off, _ := b.env.Offsets.Query(metadata.TransactionGroup, topic, 0)
 		return message.QueueOffset(off)
 	}
-	halves := saved(message.HalfTopic)
+	halves, ops := saved(message.HalfTopic), saved(message.OpHalfTopic)
 	if t.skipsOpen(halves) {
 		b.env.Log.Warn("the offset in consumerOffset.json passes an open transaction: all half messages are read",
 			"group", metadata.TransactionGroup, "topic", message.HalfTopic, "offset", halves)
-		halves = 0
+		// All op messages too: a damaged store time may be what misled the search for them.
+		halves, ops = 0, 0
 	}
-	if err := t.restoreFrom(halves, min(saved(message.OpHalfTopic), t.opsSince(halves))); err != nil {
+	if err := t.restoreFrom(halves, min(ops, t.opsSince(halves))); err != nil {
 		return err
 	}
 	if n := len(t.open); n > 0 {
