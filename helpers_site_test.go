@@ -536,13 +536,14 @@ func allocated(f func()) uint64 {
 
 // Positions in a record with two IPv4 hosts.
 const (
-	recSize     = 0
-	recMagic    = 4
-	recBodyCRC  = 8
-	recPhysical = 28
-	recSysFlag  = 36
-	recBodyLen  = 84
-	recBody     = 88
+	recSize      = 0
+	recMagic     = 4
+	recBodyCRC   = 8
+	recPhysical  = 28
+	recSysFlag   = 36
+	recStoreTime = 56
+	recBodyLen   = 84
+	recBody      = 88
 )
 
 // powerCut takes what a power cut leaves of the site's files.

@@ -422,3 +422,28 @@ func TestRetentionCompactsNothing(t *testing.T) {
 	c.verify(s)
 	mustClose(t, s)
 }
+
+// TestRetentionDoubtsDamagedStoreTime: the age of a file is taken from the first
+// record of the next, and no checksum covers that record's store time.
+func TestRetentionDoubtsDamagedStoreTime(t *testing.T) {
+	for name, high := range map[string]byte{"35 years early": 0, "70 years late": 3} {
+		t.Run(name, func(t *testing.T) {
+			c := newSite(t, inMemory)
+			c.opts.CommitLogFileSize, c.opts.Reserved, c.unchecked = 4096, 72*time.Hour, true
+			s := c.open()
+			c.putMany(s, "TopicTest", 0, 100)
+			c.stop(s, stopClean)
+			c.patchLog(4096+recStoreTime+2, []byte{high})
+			s = c.open()
+			defer mustClose(t, s)
+			if gone := c.clean(s, CleanOptions{AnyHour: true}); len(gone) != 0 {
+				t.Errorf("removed new messages: %+v", gone)
+			}
+			c.clock.add(73 * time.Hour)
+			c.clean(s, CleanOptions{AnyHour: true})
+			if left := c.names("commitlog"); len(s.log.Files()) != 1 {
+				t.Errorf("expired files stay: %q", left)
+			}
+		})
+	}
+}

@@ -111,6 +111,9 @@ func (l *Log) StoreTimeOfFile(start message.PhysicalOffset) (int64, error) {
 // start is newer than: the store time of the first record behind the file, or
 // of the last record of the log. Store times do not fall, so it is exact to
 // the distance between two records. 0 means that it is not known.
+//
+// No checksum covers a store time. One that lies before the file's own first
+// record, or after both the clock and the log's last record, is passed over.
 func (l *Log) NewestStoreTime(start message.PhysicalOffset) (int64, error) {
 	files := l.files.Files()
 	i := 0
@@ -120,18 +123,27 @@ func (l *Log) NewestStoreTime(start message.PhysicalOffset) (int64, error) {
 	if i == len(files) {
 		return 0, l.missing(start)
 	}
-	for _, f := range files[i+1:] {
+	oldest, latest := int64(0), max(l.LastStoreTime(), l.opts.Now())
+	for _, f := range files[i:] {
 		t, err := l.StoreTimeOfFile(message.PhysicalOffset(f.Start()))
 		switch {
 		case errors.Is(err, base.ErrCorrupt):
 			continue // the next one knows as well
+		case err != nil && f == files[i]:
+			continue // a file that cannot be read expires too
 		case err != nil:
 			return 0, err
-		case t > 0:
+		case t <= 0 || t < oldest || t > latest:
+		case f == files[i]:
+			oldest = t
+		default:
 			return t, nil
 		}
 	}
-	return l.LastStoreTime(), nil
+	if last := l.LastStoreTime(); last > 0 {
+		return max(last, oldest), nil
+	}
+	return 0, nil
 }
 
 // gone turns an error caused by the removal of f into base.ErrNotFound.
