@@ -117,8 +117,11 @@ func (s *Store) recover(ctx context.Context) error {
 		}
 	}
 	lastTime := tail.StoreTime
-	if tail.Last < 0 && plan.ext != nil {
-		lastTime = plan.ext.LastStoreTime
+	if ext := plan.ext; ext != nil && (tail.Last < 0 || tail.Last == ext.LastRecord) {
+		// The checkpoint has a checksum; the record's store time has none.
+		if lastTime = ext.LastStoreTime; tail.Last >= 0 && tail.StoreTime != lastTime {
+			s.warn("the last record, at %d, has the store time %d, but was stored at %d", tail.Last, tail.StoreTime, lastTime)
+		}
 	}
 	s.recovery.Truncated = int64(tail.DataEnd - tail.End)
 	if err := s.log.SetEnd(tail.End, lastTime); err != nil {
@@ -436,7 +439,7 @@ func (s *Store) replay(ctx context.Context, plan recoveryPlan, end message.Physi
 	if err != nil {
 		return err
 	}
-	if ext := plan.ext; records == 0 && ext != nil && ext.DispatchedTo <= end {
+	if ext := plan.ext; ext != nil && (records == 0 || at.Last == ext.LastRecord) && ext.DispatchedTo <= end {
 		at.Last, at.StoreTime = ext.LastRecord, ext.LastStoreTime
 	}
 	s.recovery.Replayed += records

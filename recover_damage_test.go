@@ -433,3 +433,28 @@ func rebuilt(t *testing.T, c *site, bad entry) {
 		}
 	}
 }
+
+// TestRecoverDamagedTimeOfLastRecord: store times never fall, so a damaged time at
+// the end of the log would become that of every later message.
+func TestRecoverDamagedTimeOfLastRecord(t *testing.T) {
+	for _, replayed := range []bool{false, true} {
+		c := newSite(t, inMemory)
+		c.unchecked = true
+		s := c.open()
+		c.putMany(s, "TopicTest", 0, 3)
+		c.stop(s, stopClean)
+		c.patchLog(c.acked[2].physical+recStoreTime+2, []byte{3})
+		if replayed {
+			c.remove("consumequeue")
+		}
+		s = c.open()
+		if said := c.said(s); mentions(said, "store time") != 1 {
+			t.Errorf("replayed %v: opening said %q", replayed, said)
+		}
+		s = c.reopen(s, stopClean)
+		if got := mustPut(t, s, testMessage("new")).StoreTimestamp; got != c.clock.now() {
+			t.Errorf("replayed %v: a new message has the store time %d, want %d", replayed, got, c.clock.now())
+		}
+		mustClose(t, s)
+	}
+}
