@@ -284,6 +284,8 @@ loop:
 				status = NoMatchedMessage
 			case p.Physical < s.log.Min():
 				status = MessageWasRemoving
+			case errors.Is(err, errNotYet) && s.pointsBehindLog(q, p):
+				s.damagedUnit(res, q, p.Offset, base.Corruptf(queueDir, int64(p.Offset)*consumequeue.UnitSize, "the unit points behind the end of the log: %+v", p.Unit))
 			case errors.Is(err, errNotYet):
 				break loop // the record will be readable soon and must not be skipped
 			case errors.Is(err, ErrCorrupt):
@@ -306,6 +308,12 @@ loop:
 		res.Status = status
 	}
 	return nil
+}
+
+// pointsBehindLog reports whether the record of a unit would end behind the log. A
+// follower cuts its queues before its log, so a unit that was cut does not count.
+func (s *Store) pointsBehindLog(q *consumequeue.Queue, p consumequeue.Place) bool {
+	return p.Physical > s.log.End()-message.PhysicalOffset(p.Size) && p.Offset < q.Max() && s.queues.Get(q.Topic(), q.ID()) == q
 }
 
 // damagedUnit reports a damaged message that Get skips.

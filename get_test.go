@@ -418,3 +418,21 @@ func TestAppendRecords(t *testing.T) {
 		}
 	}
 }
+
+// TestGetPassesUnitThatPointsBehindTheLog: no checksum covers a unit. One whose
+// position the log has never reached is damage, and nothing to wait for.
+func TestGetPassesUnitThatPointsBehindTheLog(t *testing.T) {
+	c := newSite(t, inMemory)
+	c.unchecked = true
+	s := c.open()
+	c.putMany(s, "TopicTest", 0, 1500) // opening checks only the end of a queue
+	c.stop(s, stopClean)
+	c.patch("consumequeue/TopicTest/0/00000000000000000000", 7*20+2, []byte{1})
+	s = c.open()
+	defer mustClose(t, s)
+	res, err := s.Get("TopicTest", 0, 7, GetOptions{Max: 2})
+	must(t, err)
+	if res.Status != Found || res.NextOffset != 10 || len(res.Damaged) != 1 || len(c.notes.damaged()) != 1 {
+		t.Errorf("%v, next offset %d, damaged %v, reported %v", res.Status, res.NextOffset, res.Damaged, c.notes.damaged())
+	}
+}
