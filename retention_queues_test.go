@@ -186,3 +186,21 @@ func TestRetentionOfFullQueueFile(t *testing.T) {
 		mustClose(t, s)
 	}
 }
+
+// TestRetentionKeepsMessagesBeforeDamagedUnit: a unit whose position was damaged
+// looks expired. The search for the queue's minimum must not give up the messages
+// in front of it.
+func TestRetentionKeepsMessagesBeforeDamagedUnit(t *testing.T) {
+	c := newSite(t, inMemory)
+	c.opts.CommitLogFileSize, c.opts.Reserved, c.unchecked = 4096, 72*time.Hour, true
+	s := c.open()
+	defer mustClose(t, s)
+	c.putMany(s, "TopicTest", 0, 50)
+	c.clock.add(73 * time.Hour)
+	c.putMany(s, "TopicTest", 0, 150)
+	waitDispatched(t, s)
+	must(t, s.Sync(context.Background()))
+	c.patch("consumequeue/TopicTest/0/00000000000000000000", 100*20+6, []byte{0}) // the first that is probed
+	c.retain(s)
+	c.queueRange(s, "TopicTest", 0, c.acked[0].offset, 200)
+}

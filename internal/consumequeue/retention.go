@@ -32,7 +32,7 @@ func (q *Queue) CorrectMin(minPhy message.PhysicalOffset) error {
 			return nil
 		}
 		var err error
-		if at, raw, err = q.lowerBound(q.read, low, end, int64(minPhy)); err != nil {
+		if at, raw, err = q.firstLive(low, end, int64(minPhy)); err != nil {
 			return fmt.Errorf("correct minimum of consume queue %s: %w", q, err)
 		}
 	}
@@ -43,6 +43,24 @@ func (q *Queue) CorrectMin(minPhy message.PhysicalOffset) error {
 	}
 	q.setMinLocked(at, raw)
 	return nil
+}
+
+// firstLive is lowerBound for the minimum. A unit whose position is damaged may look
+// expired, and the search then ends right behind it. A live unit in front of it shows
+// that, and the search is repeated there.
+func (q *Queue) firstLive(lo, hi, minPhy int64) (int64, []byte, error) {
+	at, raw, err := q.lowerBound(q.read, lo, hi, minPhy)
+	if err != nil || at-2 < lo {
+		return at, raw, err
+	}
+	before := make([]byte, q.t.unitSize)
+	if _, err := q.read(at-2, before); err != nil {
+		return 0, nil, err
+	}
+	if phy, _ := q.rank(before); q.isUnit(before) && minPhy <= phy && phy < int64(q.MaxPhysical()) {
+		return q.firstLive(lo, at-1, minPhy)
+	}
+	return at, raw, nil
 }
 
 // setMinLocked moves the minimum to a slot; raw is its unit, nil when it is not
