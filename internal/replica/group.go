@@ -3,6 +3,8 @@ package replica
 import (
 	"context"
 	"encoding/json"
+	"errors"
+	"io/fs"
 	"iter"
 	"maps"
 	"net"
@@ -49,6 +51,9 @@ func HadReplicas(fsys vfs.FS, dir string) bool {
 
 func openGroup(env *Env) *group {
 	g := &group{env: env, asking: make(base.Gate, 1)}
+	if _, err := env.FS.Stat(groupFile(env.Dir)); errors.Is(err, fs.ErrNotExist) {
+		return g // an operator removes the file to forget members, so its .bak must not bring them back
+	}
 	if _, _, err := javajson.Load(env.FS, groupFile(env.Dir), func(v view) { g.view = v }); err != nil {
 		env.Logger.Warn("the list of replicas cannot be read; the name servers are asked for them", "err", err)
 	}
@@ -177,7 +182,11 @@ func (g *group) save(v view) error {
 	if err := g.env.FS.MkdirAll(filepath.Dir(name)); err != nil {
 		return err
 	}
-	return javajson.Save(g.env.FS, name, data)
+	// Not javajson.Save: a crash in it can leave only the .bak, which would look like a removal.
+	if err := vfs.WriteFileAtomic(g.env.FS, name, data); err != nil {
+		return err
+	}
+	return vfs.WriteFileAtomic(g.env.FS, name+".bak", data)
 }
 
 // at returns the members of the group on the machine with an address, and whether that

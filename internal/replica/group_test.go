@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 
 	"github.com/gantrymq/gantry/internal/handler"
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -49,4 +51,42 @@ func TestOnlyTheOwnClusterIsAdmitted(t *testing.T) {
 		down = io.EOF // members of the group are remembered across a restart
 		check(map[string]bool{"192.0.2.2": true, "192.0.2.3": false})
 	})
+}
+
+// The documented way to forget a member is to remove replicas.json, not its backup too.
+func TestRemovedListOfReplicasStaysRemoved(t *testing.T) {
+	env := testEnv(nil)
+	g := openGroup(env)
+	g.update(view{Members: map[int64]string{1: "gone"}})
+	g.update(view{Members: map[int64]string{1: "gone", 2: "slave"}})
+	if err := vfs.WriteFileAtomic(env.FS, groupFile(env.Dir), []byte("{damaged")); err != nil {
+		t.Fatal(err)
+	}
+	if got := openGroup(env).view.Members; got[1] != "gone" {
+		t.Errorf("the backup of a damaged file gives %v", got)
+	}
+	if err := env.FS.Remove(groupFile(env.Dir)); err != nil {
+		t.Fatal(err)
+	}
+	if got := openGroup(env).view.Members; len(got) != 0 {
+		t.Errorf("without the file the members are %v", got)
+	}
+}
+
+func TestListOfReplicasSurvivesACrashAtEveryWrite(t *testing.T) {
+	for k, crashed := 0, true; crashed; k++ {
+		env, mem := testEnv(nil), memfs.NewCrashable(1)
+		env.FS = mem
+		openGroup(env).update(view{Members: map[int64]string{1: "old"}})
+		disk := faultfs.CrashAt(mem, k)
+		env.FS = disk
+		openGroup(env).update(view{Members: map[int64]string{1: "old", 2: "new"}})
+		crashed = disk.Crashed()
+		for _, policy := range memfs.Policies() {
+			env.FS = mem.CrashClone(policy, int64(k))
+			if got := openGroup(env).view.Members; got[1] != "old" || !crashed && got[2] != "new" {
+				t.Fatalf("crash at %d, %v: %v", k, policy, got)
+			}
+		}
+	}
 }
