@@ -548,3 +548,20 @@ func TestMasterRemembersASlaveThatRegistersAfterItHasConnected(t *testing.T) {
 	g.start(nil, asSlave+" mappedFileSizeCommitLog=128KiB") // registers, and never connects
 	master.until("the list of replicas", func() bool { return replica.HadReplicas(master.b.opts.FS, master.b.opts.Dir) })
 }
+
+func TestSlaveReportsARecordThatReachesBeyondTheMastersLog(t *testing.T) {
+	g := newReplicaGroup(t)
+	master := g.start(nil, "")
+	master.send("T", 0, "intact")
+	damaged := master.logEnd()
+	master.send("T", 0, "damaged")
+	master.send("T", 0, "behind")
+	f, err := master.b.opts.FS.Open("/store/commitlog/00000000000000000000", vfs.ReadWrite)
+	master.must(err)
+	_, err = f.WriteAt([]byte{0x40}, damaged+2) // the size grows by 16 KiB
+	master.must(errors.Join(err, f.Close()))
+
+	slave := g.start(nil, asSlave)
+	slave.awaitLogged("has a damaged size")
+	slave.awaitBodies("intact")
+}

@@ -27,6 +27,7 @@ type receiver struct {
 
 	epochs epochs // of the sender
 	next   offset // where the next frame must begin
+	border offset // where a record of the sender is known to end, or 0
 
 	// vouched, unless nil, is set when the sender's confirm offset reaches shown.
 	vouched *atomic.Bool
@@ -61,6 +62,9 @@ func (n *Node) connect(ctx context.Context, haAddr string, h hello) (*receiver, 
 
 // request asks for the log behind the own end, or from start if the own log is empty.
 func (r *receiver) request(ctx context.Context, from *profile, start, theirEnd offset) error {
+	if theirEnd > start && (from.master || !from.java) { // the log of a Java slave may end inside a record
+		r.border = theirEnd
+	}
 	if !isEmpty(r.log) {
 		r.next = endOf(r.log)
 		return r.acknowledge(ctx)
@@ -86,6 +90,13 @@ func (r *receiver) receive(ctx context.Context, until offset) error {
 		}
 		if err := r.store(h); err != nil {
 			return err
+		}
+		if r.border > 0 && r.next >= r.border {
+			// The log would wait for the rest of such a record, perhaps for ever.
+			if end := endOf(r.log); end < r.border {
+				return fmt.Errorf("the source's record at %d has a damaged size: it reaches beyond the end of that log at %d", end, r.border)
+			}
+			r.border = 0
 		}
 		if r.next > acknowledged && (r.conn.in.Buffered() == 0 || r.next-acknowledged >= maxUnreported) {
 			if err := r.acknowledge(ctx); err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -67,6 +68,35 @@ func TestMasterAtTheAddressOfASlave(t *testing.T) {
 			n.loadCrash()
 			if err := n.returnAsMaster(t.Context()); !errors.Is(err, want) {
 				t.Errorf("was a slave %v: %v, want %v", wasSlave, err, want)
+			}
+		})
+	}
+}
+
+// waitingLog takes all bytes for the beginning of a record.
+type waitingLog struct{ stalledLog }
+
+func (waitingLog) Append(offset, []byte) error { return nil }
+
+type idleBroker struct{ Broker }
+
+func (idleBroker) ReclaimProgress(context.Context, Peer, bool) error { return nil }
+
+// The log of a Gantry slave ends with a whole record. If the fetched one does not, a size
+// is damaged, and confirmed messages lie behind it.
+func TestFetchThatEndsInsideARecord(t *testing.T) {
+	for java, wantErr := range map[bool]bool{false: true, true: false} {
+		synctest.Test(t, func(t *testing.T) {
+			env := testEnv(nil)
+			env.Log, env.Broker, env.Config().MaxSilence = waitingLog{stalledLog{end: 100}}, idleBroker{}, time.Minute
+			env.Dial = func(context.Context, string, string) (net.Conn, error) {
+				ours, theirs := net.Pipe()
+				go io.Copy(io.Discard, theirs)
+				go theirs.Write(append(classic.appendHeader(nil, header{at: 100, size: 200}), make([]byte, 200)...))
+				return ours, nil
+			}
+			if err := (&Node{env: *env}).fetch(t.Context(), &profile{java: java}, remoteLog{end: 300}, 0); (err != nil) != wantErr {
+				t.Errorf("from a Java slave %v: %v", java, err)
 			}
 		})
 	}
