@@ -565,3 +565,40 @@ func TestSlaveReportsARecordThatReachesBeyondTheMastersLog(t *testing.T) {
 	slave.awaitLogged("has a damaged size")
 	slave.awaitBodies("intact")
 }
+
+// The master answers for a record with a damaged magic as for a position inside a record.
+func TestSlaveKeepsARecordWhoseHeadIsDamagedAtItsMaster(t *testing.T) {
+	for name, c := range map[string]struct{ before, behind, files int }{
+		"only record":        {},
+		"last record":        {before: 1},
+		"in an earlier file": {before: 1, behind: 1, files: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			g := newReplicaGroup(t)
+			master, slave := g.start(nil, ""), g.start(nil, asSlave)
+			for range c.before {
+				master.send("T", 0, strings.Repeat("x", 5000))
+			}
+			damaged := master.logEnd()
+			master.send("T", 0, strings.Repeat("x", 3000))
+			for range c.behind {
+				master.send("T", 0, "behind")
+			}
+			slave.awaitLogOf(master)
+			slaveDisk := slave.stop()
+			master.fill(c.files)
+			f, err := master.b.opts.FS.Open("/store/commitlog/00000000000000000000", vfs.ReadWrite)
+			master.must(err)
+			_, err = f.WriteAt([]byte{0}, damaged+4)
+			master.must(errors.Join(err, f.Close()))
+
+			slave = g.start(slaveDisk, asSlave)
+			slave.until("the comparison", func() bool {
+				return strings.Contains(slave.logText(), "compare the logs") || slave.b.replica.Status().SetAside != 0
+			})
+			if slave.b.replica.Status().SetAside != 0 {
+				t.Fatal("the slave has set the only readable copy aside")
+			}
+		})
+	}
+}

@@ -74,6 +74,9 @@ func commonEnd(ctx context.Context, log Log, other remoteLog) (offset, error) {
 		return 0, err
 	}
 	last, err := lastRecord(log, max(first, other.first), min(end, other.end), func(r record) (bool, error) { return other.has(ctx, r) })
+	if err == nil {
+		err = other.checkBorder(ctx, log, max(first, other.first, last.end()))
+	}
 	if err != nil || last.bytes == nil {
 		return first, err
 	}
@@ -85,6 +88,31 @@ func commonEnd(ctx context.Context, log Log, other remoteLog) (offset, error) {
 		}
 	}
 	return last.end(), nil
+}
+
+// checkBorder returns an error if the logs seem to part at a record border only because the
+// head of the peer's record is damaged. The peer then finds no record there, as it does for
+// the filler of a file.
+func (l remoteLog) checkBorder(ctx context.Context, log Log, border offset) error {
+	size := offset(log.FileSize())
+	ours, err := recordFrom(log, border)
+	if l.java || err != nil || ours.bytes == nil || ours.end() > l.end || ours.at != border && ours.at%size != 0 {
+		return nil
+	}
+	if theirs, err := l.record(ctx, ours.at); err != nil || theirs != nil {
+		return err
+	}
+	if fileEnd := ours.at - ours.at%size + size; l.end >= fileEnd {
+		// It may be a filler, unless the logs go on alike in the same file.
+		next, err := recordFrom(log, ours.end())
+		if err != nil || next.bytes == nil || next.at >= fileEnd {
+			return nil
+		}
+		if same, err := l.has(ctx, next); !same {
+			return err
+		}
+	}
+	return fmt.Errorf("the record at %d of the log at %s is damaged", ours.at, l.Addr)
 }
 
 // checkSlave returns an error if a slave that reports end has another history; a Java slave

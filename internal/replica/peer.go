@@ -109,11 +109,13 @@ func (f *profile) matches(cfg *Config, fileSize int64) error {
 type remoteLog struct {
 	Peer
 	first, end offset
+	java       bool
 }
 
 func (p Peer) log(ctx context.Context) (remoteLog, error) {
 	var info remoting.KVTable
-	if _, err := p.Ask(ctx, remoting.ReqGetBrokerRuntimeInfo, nil, &info); err != nil {
+	resp, err := p.Ask(ctx, remoting.ReqGetBrokerRuntimeInfo, nil, &info)
+	if err != nil {
 		return remoteLog{}, err
 	}
 	first, err1 := strconv.ParseInt(info.Table["commitLogMinOffset"], 10, 64) // Java's is -1 for an empty log
@@ -121,7 +123,7 @@ func (p Peer) log(ctx context.Context) (remoteLog, error) {
 	if err := errors.Join(err1, err2); err != nil {
 		return remoteLog{}, fmt.Errorf("the range of the log at %s: %w", p.Addr, err)
 	}
-	return remoteLog{p, offset(max(first, 0)), offset(end)}, nil
+	return remoteLog{p, offset(max(first, 0)), offset(end), resp.Language != remoting.LanguageGo}, nil
 }
 
 // record returns what the peer takes for the record at a position, or nil.
