@@ -383,7 +383,11 @@ func (p *player) prepareMessages() {
 	slices.SortStableFunc(all, func(a, b *message.Ext) int {
 		return cmp.Or(cmp.Compare(a.StoreTimestamp, b.StoreTimestamp), cmp.Compare(a.QueueOffset, b.QueueOffset))
 	})
+	began := p.b.now()
 	for _, m := range all {
+		if !p.mqadmin() { // a later time would look like a clock that was set back
+			m.StoreTimestamp = min(m.StoreTimestamp, began)
+		}
 		p.clock.Store(m.StoreTimestamp)
 		p.store(m)
 	}
