@@ -274,6 +274,7 @@ func TestDrainOfCalls(t *testing.T) {
 		peer := &rawPeer{t: t, nc: p}
 		peer.send(request(codeMute, 1, ""))
 		c := <-s.conns
+		synctest.Wait() // a shutdown would refuse the request, with an answer that is not read
 		answer := make(chan error, 1)
 		go func() {
 			resp, err := c.Invoke(context.Background(), &Command{Code: ReqPushReplyMessageToClient})
