@@ -556,10 +556,7 @@ func TestSlaveReportsARecordThatReachesBeyondTheMastersLog(t *testing.T) {
 	damaged := master.logEnd()
 	master.send("T", 0, "damaged")
 	master.send("T", 0, "behind")
-	f, err := master.b.opts.FS.Open("/store/commitlog/00000000000000000000", vfs.ReadWrite)
-	master.must(err)
-	_, err = f.WriteAt([]byte{0x40}, damaged+2) // the size grows by 16 KiB
-	master.must(errors.Join(err, f.Close()))
+	damageLog(t, master.b, damaged+2, 0x40) // the size grows by 16 KiB
 
 	slave := g.start(nil, asSlave)
 	slave.awaitLogged("has a damaged size")
@@ -587,10 +584,7 @@ func TestSlaveKeepsARecordWhoseHeadIsDamagedAtItsMaster(t *testing.T) {
 			slave.awaitLogOf(master)
 			slaveDisk := slave.stop()
 			master.fill(c.files)
-			f, err := master.b.opts.FS.Open("/store/commitlog/00000000000000000000", vfs.ReadWrite)
-			master.must(err)
-			_, err = f.WriteAt([]byte{0}, damaged+4)
-			master.must(errors.Join(err, f.Close()))
+			damageLog(t, master.b, damaged+4, 0)
 
 			slave = g.start(slaveDisk, asSlave)
 			slave.until("the comparison", func() bool {

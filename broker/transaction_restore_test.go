@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -10,7 +9,6 @@ import (
 
 	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/metadata"
-	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -264,14 +262,7 @@ func TestTransactionDamagedStoreTime(t *testing.T) {
 	if err := r.b.store.Sync(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	f, err := r.b.opts.FS.Open("/store/commitlog/00000000000000000000", vfs.ReadWrite)
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, err = f.WriteAt([]byte{1}, first.offset+posStoreTime+1)
-	if err := errors.Join(err, f.Close()); err != nil {
-		t.Fatal(err)
-	}
+	damageLog(t, r.b, first.offset+posStoreTime+1, 1)
 	r.restart()
 	r.wantOpen(0)
 	r.commitTx(rolled)
