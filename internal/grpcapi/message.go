@@ -96,7 +96,7 @@ func toStored(in *pb.Message, from netip.AddrPort) message.Message {
 // fromStored converts a stored message, which may come from a remoting producer.
 func fromStored(m *message.Ext, topic *pb.Resource) *pb.Message {
 	sys := &pb.SystemProperties{
-		QueueId: m.QueueID, QueueOffset: new(int64(m.QueueOffset)), DeliveryAttempt: new(m.ReconsumeTimes + 1),
+		QueueId: m.QueueID, QueueOffset: new(int64(m.QueueOffset)), DeliveryAttempt: new(pop.NextAttempt(m.ReconsumeTimes)),
 		BornTimestamp: timestamp(m.BornTimestamp), StoreTimestamp: timestamp(m.StoreTimestamp), StoreHost: m.StoreHost.String(),
 	}
 	out := &pb.Message{Topic: topic, SystemProperties: sys}

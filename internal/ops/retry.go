@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/internal/pop"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -120,7 +121,7 @@ func (b *Broker) retryOf(ctx context.Context, req SendBackRequest, g *remoting.G
 		Set(message.PropWait, "false").Set(message.PropDelay, strconv.Itoa(int(level)))
 	m.Topic, m.QueueID = topic.TopicName, anyQueue(topic)
 	m.StoreHost = b.env.StoreHost
-	m.ReconsumeTimes = int32(min(times+1, math.MaxInt32))
+	m.ReconsumeTimes = pop.NextAttempt(old.ReconsumeTimes)
 	m.SysFlag &^= message.InnerBatch | message.TxRollback
 	m.PreparedTransactionOffset = 0
 	return &m, nil

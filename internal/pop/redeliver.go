@@ -5,6 +5,7 @@ import (
 	"container/heap"
 	"errors"
 	"fmt"
+	"math"
 	"net/netip"
 	"strconv"
 	"time"
@@ -148,11 +149,15 @@ func (c *consumer) copyOf(q *queue, off message.QueueOffset) (*message.Ext, erro
 	if m.Body == nil {
 		m.Body = []byte{}
 	}
-	m.ReconsumeTimes++
+	m.ReconsumeTimes = NextAttempt(m.ReconsumeTimes)
 	m.SysFlag &^= message.InnerBatch | message.TxRollback
 	m.PreparedTransactionOffset = 0
 	return &m, nil
 }
+
+// NextAttempt returns reconsumeTimes with one more delivery counted. A producer or damage
+// may have stored any number, so a negative one counts as 0 and the highest stays.
+func NextAttempt(reconsumeTimes int32) int32 { return min(max(reconsumeTimes, 0), math.MaxInt32-1) + 1 }
 
 // record reads one message. The result is nil if it has expired or is damaged.
 func (c *consumer) record(q *queue, off message.QueueOffset) ([]byte, error) {

@@ -1,6 +1,7 @@
 package pop
 
 import (
+	"math"
 	"strings"
 	"testing"
 	"time"
@@ -54,6 +55,21 @@ func TestOddMessagesAreRedelivered(t *testing.T) {
 		r.pass(10 * time.Second)
 		r.pop(Request{}, "' full' timer'")
 	})
+}
+
+// A count that is negative or wraps around would keep a message from the dead letters.
+func TestAnyCountOfDeliveriesMovesTowardsTheLimit(t *testing.T) {
+	for stored, want := range map[int32]int32{math.MinInt32: 1, -1: 1, 7: 8, math.MaxInt32: math.MaxInt32} {
+		withRig(t, func(r *rig) {
+			must(r.store.Put(r.t.Context(), &message.Message{Topic: "T", Body: []byte("a"), ReconsumeTimes: stored}))
+			r.pass(0)
+			must(r.Pop(complete(Request{})))
+			r.pass(10 * time.Second)
+			if got := must(must(r.Pop(complete(Request{}))).Messages[0].Decode("T")).ReconsumeTimes; got != want {
+				r.t.Errorf("reconsumeTimes %d became %d, want %d", stored, got, want)
+			}
+		})
+	}
 }
 
 func TestLostMessageHoldsUpNothing(t *testing.T) {
