@@ -46,25 +46,31 @@ func isAbsent(err error) bool {
 	return errors.Is(err, ops.ErrNoTopic) || errors.Is(err, ops.ErrNoGroup)
 }
 
-func (c *cache[T]) get(ctx context.Context, key string) (T, error) { return c.await(ctx, key, false) }
+// patience says when a caller waits for a new answer instead of taking the old one.
+type patience int
+
+const (
+	waitIfNone   patience = iota
+	waitIfFailed          // also if the old answer is an error and no longer fresh
+	waitAlways
+)
+
+func (c *cache[T]) get(ctx context.Context, key string) (T, error) {
+	return c.await(ctx, key, waitIfNone)
+}
 
 // getFresh waits for a new answer. Concurrent calls share one fetch.
 func (c *cache[T]) getFresh(ctx context.Context, key string) (T, error) {
-	return c.await(ctx, key, true)
+	return c.await(ctx, key, waitAlways)
 }
 
-// getRetrying is get for a caller that cannot go on after an error. It waits for a new
-// answer instead of returning an old error.
+// getRetrying is get for a caller that cannot go on after an error.
 func (c *cache[T]) getRetrying(ctx context.Context, key string) (T, error) {
-	c.mu.Lock()
-	e := c.entries[key]
-	failed := e != nil && e.err != nil && time.Since(e.fetched) >= freshFor
-	c.mu.Unlock()
-	return c.await(ctx, key, failed)
+	return c.await(ctx, key, waitIfFailed)
 }
 
-func (c *cache[T]) await(ctx context.Context, key string, fresh bool) (value T, err error) {
-	e, fetching := c.look(key, fresh)
+func (c *cache[T]) await(ctx context.Context, key string, p patience) (value T, err error) {
+	e, fetching := c.look(key, p)
 	if fetching != nil {
 		select {
 		case <-fetching:
@@ -78,7 +84,7 @@ func (c *cache[T]) await(ctx context.Context, key string, fresh bool) (value T, 
 }
 
 // look returns the entry of a key, and a channel if the caller has to wait for it.
-func (c *cache[T]) look(key string, fresh bool) (*entry[T], <-chan struct{}) {
+func (c *cache[T]) look(key string, p patience) (*entry[T], <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e := c.entries[key]
@@ -89,11 +95,12 @@ func (c *cache[T]) look(key string, fresh bool) (*entry[T], <-chan struct{}) {
 		e = &entry[T]{err: errNotFetched}
 		c.entries[key] = e
 	}
-	if e.fetching == nil && (fresh || time.Since(e.fetched) >= freshFor) {
+	old := time.Since(e.fetched) >= freshFor
+	if e.fetching == nil && (old || p == waitAlways) {
 		e.fetching = make(chan struct{})
 		c.spawn(func(ctx context.Context) { c.refresh(ctx, key, e) })
 	}
-	if fresh || e.err == errNotFetched {
+	if e.err == errNotFetched || p == waitAlways || p == waitIfFailed && e.err != nil && old {
 		return e, e.fetching
 	}
 	return e, nil
