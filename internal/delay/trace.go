@@ -34,14 +34,15 @@ func (d *Scheduler) start(q *consumequeue.Queue, off message.QueueOffset) (from 
 // clock that was set back, the copy got a store time before the due time. Such a record
 // may also be an equal message, so it is no proof, and after a crash it does not count.
 func (d *Scheduler) traceClaim(q *consumequeue.Queue, off message.QueueOffset) Trace {
-	t := d.trace(q, off, anyCopy)
-	if t != NoTrace || !d.env.CleanStop {
+	c, ok := d.search(q, off, anyCopy)
+	if !ok {
+		return Unclear
+	}
+	if t := d.env.Search(c); t != NoTrace || !d.env.CleanStop {
 		return t
 	}
-	if c, ok := d.search(q, off, anyCopy); ok {
-		if c.Due = c.Stored; d.env.Search(c) == Delivered {
-			return Unclear
-		}
+	if c.Due = c.Stored; d.env.Search(c) == Delivered {
+		return Unclear
 	}
 	return NoTrace
 }
