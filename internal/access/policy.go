@@ -148,6 +148,7 @@ func (e *entry) compile() error {
 }
 
 func (e *entry) matches(n Need, from netip.Addr) bool {
+	n.explicit = n.explicit && e.Decision == allow // a wildcard that denies covers every name
 	return e.actions&(allActions|n.actions) != 0 && e.Resource.matches(n) &&
 		(len(e.networks) == 0 || slices.ContainsFunc(e.networks, func(p netip.Prefix) bool { return p.Contains(from) }))
 }

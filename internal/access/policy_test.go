@@ -49,3 +49,16 @@ func TestWildcardsDoNotOpenWaitingMessages(t *testing.T) {
 		}
 	}
 }
+
+func TestWildcardsDenyWaitingMessages(t *testing.T) {
+	for _, lines := range [][]string{
+		{"Custom * All Allow", "Custom Topic:* Sub Deny"},
+		{"Custom * All Allow", "Custom Topic:SCHEDULE* All Deny"},
+		{"Default Topic:" + message.ScheduleTopic + " Sub Allow", "Custom Topic:* Sub Deny"},
+	} {
+		p := policiesOf(t, lines...)
+		if got := p.refusal(new(principal), Topic(message.ScheduleTopic, Sub), local); !strings.Contains(got, "the decision is deny") {
+			t.Errorf("%q: %q", lines, got)
+		}
+	}
+}
