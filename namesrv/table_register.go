@@ -196,7 +196,8 @@ func (t *routeTable) setOwnerLocked(m *member, o owner) {
 }
 
 // registerTopicsLocked enters the topics of b as m registers them. A version
-// that has not changed adds what is missing and replaces nothing.
+// that has not changed adds the missing topics and replaces no queues. The mappings
+// of static topics are always taken.
 func (t *routeTable) registerTopicsLocked(b *broker, m *member, r *registration, changed bool) {
 	if r.complete && len(r.mappings) == 0 {
 		listed := make(map[string]struct{}, len(r.topics))
@@ -224,11 +225,9 @@ func (t *routeTable) registerTopicsLocked(b *broker, m *member, r *registration,
 			refused++
 		}
 	}
-	if changed {
-		for name, mapping := range r.mappings {
-			if !t.setMappingLocked(b, name, mapping) {
-				refused++
-			}
+	for name, mapping := range r.mappings {
+		if !t.setMappingLocked(b, name, mapping) {
+			refused++
 		}
 	}
 	if refused > 0 {

@@ -520,3 +520,17 @@ func TestTableLogsOutsideItsLock(t *testing.T) {
 		t.Errorf("%d lines for %d changes", written, len(steps))
 	}
 }
+
+func TestStaticTopicComesBackWithItsMapping(t *testing.T) {
+	tt := newTableTest(t, defaultBounds)
+	master := brokerSpec{cluster: "C", name: "broker-a", addr: "127.0.0.1:10911"}.having(1, twoTopics("T1", "T2")...)
+	register := reg(master, func(r *registration) { r.mappings = map[string][]byte{"T1": []byte(`{"bname":"broker-a"}`)} })
+	register(tt)
+	want := string(tt.route("T1", false, ""))
+	tt.deleteTopic("T1", "")
+	register(tt)
+	if got := string(tt.route("T1", false, "")); got != want {
+		t.Errorf("got %s\nwant %s", got, want)
+	}
+	checkInvariants(t, tt.routeTable)
+}
