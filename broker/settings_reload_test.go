@@ -58,3 +58,27 @@ func TestReloadSettings(t *testing.T) {
 	r = start()
 	expect(last)
 }
+
+func TestReloadKeepsAChangeThatIsLaterThanTheEdit(t *testing.T) {
+	dir := t.TempDir()
+	edit := func(hours string) { writeBelow(t, dir, map[string]string{"broker.conf": "fileReservedTime=" + hours}) }
+	edit("100")
+	r := startRig(t, func(o *Options) {
+		if _, err := o.Load(filepath.Join(dir, "broker.conf")); err != nil || o.Set("regionId", "flag") != nil {
+			t.Fatal(err)
+		}
+	})
+	reload := func(want string) {
+		t.Helper()
+		err := r.b.ReloadSettings(t.Context())
+		if got := r.b.Settings().Value("fileReservedTime"); got != want || err != nil {
+			t.Errorf("fileReservedTime=%s, %v; want %s", got, err, want)
+		}
+	}
+	edit("1")
+	// The override in the request sends all of it to changedSettings.json.
+	r.ok(remoting.ReqUpdateBrokerConfig, nil, []byte("regionId=asked\nfileReservedTime=200"))
+	reload("200")
+	edit("100")
+	reload("100")
+}

@@ -194,7 +194,16 @@ func (k *Keeper) write(changed remoting.Fields) (file string, err error) {
 	for name, value := range changed.All() {
 		changes[name] = change{value, origins[name]}
 	}
-	return k.path(), k.save(changes)
+	if err := k.save(changes); err != nil {
+		return "", err
+	}
+	for name := range changed.All() {
+		// The change replaces the line as it is now, so Reload must not take that for a later edit.
+		if o := origins[name]; o.From == fromFile && k.inFile != nil {
+			k.inFile[name] = o.Value
+		}
+	}
+	return k.path(), nil
 }
 
 func (k *Keeper) save(changes map[string]change) error {
