@@ -2,7 +2,9 @@ package statictopic
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"path/filepath"
 	"reflect"
@@ -53,7 +55,7 @@ func Open(fsys vfs.FS, dir string) (*Table, error) {
 	t := &Table{fs: fsys, path: filepath.Join(dir, "topicQueueMapping.json")}
 	var c content
 	_, _, err := javajson.Load(fsys, t.path, func(read content) { c = read })
-	if e, statErr := fsys.Stat(t.path); err == nil || statErr == nil && e.Size == 0 {
+	if err == nil || holdsNothing(fsys, t.path) && holdsNothing(fsys, t.path+".bak") {
 		err = c.Mappings.complete()
 	}
 	if err != nil {
@@ -61,6 +63,12 @@ func Open(fsys vfs.FS, dir string) (*Table, error) {
 	}
 	t.current.Store(&c)
 	return t, nil
+}
+
+// holdsNothing reports whether a file is missing or empty.
+func holdsNothing(fsys vfs.FS, name string) bool {
+	e, err := fsys.Stat(name)
+	return errors.Is(err, fs.ErrNotExist) || err == nil && e.Size == 0
 }
 
 // All returns the mappings. The caller must not change the result.

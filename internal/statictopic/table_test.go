@@ -10,13 +10,20 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-func openWith(text string) (*Table, error) {
+const mappingFile = "/c/topicQueueMapping.json"
+
+// diskWith has the file and, if a second text is given, its .bak.
+func diskWith(texts ...string) vfs.FS {
 	fs := memfs.New()
-	if err := errors.Join(fs.MkdirAll("/c"), vfs.WriteFileAtomic(fs, "/c/topicQueueMapping.json", []byte(text))); err != nil {
-		panic(err)
+	for i, text := range texts {
+		if err := errors.Join(fs.MkdirAll("/c"), vfs.WriteFileAtomic(fs, mappingFile+strings.Repeat(".bak", i), []byte(text))); err != nil {
+			panic(err)
+		}
 	}
-	return Open(fs, "/c")
+	return fs
 }
+
+func openWith(texts ...string) (*Table, error) { return Open(diskWith(texts...), "/c") }
 
 func TestJavasFileIsReadAndMirrored(t *testing.T) {
 	master, err := openWith("\ufeff" + `{"topicQueueMappingInfoMap":{"T":` + javaMapping + "}}\r\n")
@@ -39,5 +46,14 @@ func TestDamagedFileIsRefused(t *testing.T) {
 		if _, err := openWith(`{"topicQueueMappingInfoMap":{"T":` + rest); err == nil || !strings.Contains(err.Error(), "topicQueueMapping.json") {
 			t.Errorf("%s: %v", rest, err)
 		}
+	}
+}
+
+func TestEmptyFileWithDamagedBackupIsRefused(t *testing.T) {
+	if _, err := openWith("", `{"topicQueueMappingInfoMap":{"T":{"bna`); err == nil {
+		t.Error("the static topics are given up")
+	}
+	if _, err := openWith("", ""); err != nil {
+		t.Error(err)
 	}
 }
