@@ -352,7 +352,7 @@ func (b *Broker) open(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if b.static.Table, err = statictopic.Open(b.opts.FS, dir); err != nil {
+	if b.static.Table, err = statictopic.Open(b.opts.FS, dir, b.log); err != nil {
 		return err
 	}
 	b.clients = b.newRegistry()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"maps"
 	"path/filepath"
 	"reflect"
@@ -12,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/javajson"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/remoting"
@@ -48,18 +50,23 @@ type Table struct {
 	// mu is read-locked during sends and locked during changes, so that no message
 	// reaches a segment after it was sealed.
 	mu sync.RWMutex
+	// damaged says that the file is damaged and its .bak was read. mu guards it.
+	damaged bool
 }
 
 // Open reads the table in the configuration directory dir.
-func Open(fsys vfs.FS, dir string) (*Table, error) {
+func Open(fsys vfs.FS, dir string, log *slog.Logger) (*Table, error) {
 	t := &Table{fs: fsys, path: filepath.Join(dir, "topicQueueMapping.json")}
 	var c content
-	_, _, err := javajson.Load(fsys, t.path, func(read content) { c = read })
+	_, cause, err := javajson.Load(fsys, t.path, func(read content) { c = read })
 	if err == nil || holdsNothing(fsys, t.path) && holdsNothing(fsys, t.path+".bak") {
 		err = c.Mappings.complete()
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w; restore the file, or remove it to give the static topics up", t.path, err)
+	}
+	if t.damaged = cause != nil; t.damaged {
+		base.LoggerOrDiscard(log).Error("the mapping of static topics is damaged, and its backup lacks the last change; repeat that change", "file", t.path, "err", cause)
 	}
 	t.current.Store(&c)
 	return t, nil
@@ -102,6 +109,12 @@ func (t *Table) Change(edit func(Mappings) error) error {
 	c.Version.Counter, c.Version.Timestamp = c.Version.Counter+1, time.Now().UnixMilli()
 	if err := t.fs.MkdirAll(filepath.Dir(t.path)); err != nil {
 		return err
+	}
+	if t.damaged { // Save would put it in the place of the good .bak
+		if err := t.fs.Rename(t.path, t.path+".damaged"); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		t.damaged = false
 	}
 	if err := javajson.Save(t.fs, t.path, encode(c)); err != nil {
 		return err

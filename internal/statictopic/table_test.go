@@ -2,6 +2,7 @@ package statictopic
 
 import (
 	"errors"
+	"log/slog"
 	"strings"
 	"testing"
 
@@ -23,7 +24,7 @@ func diskWith(texts ...string) vfs.FS {
 	return fs
 }
 
-func openWith(texts ...string) (*Table, error) { return Open(diskWith(texts...), "/c") }
+func openWith(texts ...string) (*Table, error) { return Open(diskWith(texts...), "/c", nil) }
 
 func TestJavasFileIsReadAndMirrored(t *testing.T) {
 	master, err := openWith("\ufeff" + `{"topicQueueMappingInfoMap":{"T":` + javaMapping + "}}\r\n")
@@ -55,5 +56,26 @@ func TestEmptyFileWithDamagedBackupIsRefused(t *testing.T) {
 	}
 	if _, err := openWith("", ""); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestDamagedFileIsReportedAndSetAside(t *testing.T) {
+	const damaged, good = `{"topicQueueMappingInfoMap":{"T":{"bna`, `{"topicQueueMappingInfoMap":{"T":` + javaMapping + "}}"
+	var log strings.Builder
+	fs := diskWith(damaged, good)
+	table, err := Open(fs, "/c", slog.New(slog.NewTextHandler(&log, nil)))
+	if err != nil || table.Get("T") == nil {
+		t.Fatalf("the backup is not used: %v", err)
+	}
+	if !strings.Contains(log.String(), "level=ERROR") || !strings.Contains(log.String(), "topicQueueMapping.json") {
+		t.Errorf("logged %q", log.String())
+	}
+	if err := table.Delete("T"); err != nil {
+		t.Fatal(err)
+	}
+	for suffix, want := range map[string]string{".bak": good, ".damaged": damaged} {
+		if got, err := vfs.ReadFile(fs, mappingFile+suffix, 1<<20); string(got) != want {
+			t.Errorf("%s has %q, %v", suffix, got, err)
+		}
 	}
 }
