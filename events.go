@@ -69,4 +69,5 @@ type Recovery struct {
 	Quarantined   []string               // files that now hold valid-looking records from behind the end
 	Repaired      []string               // other repairs, one sentence each
 	Warnings      []string               // foreign names, gaps, one sentence each
+	Lost          int64                  // bytes behind EndOffset that the checkpoint says had reached the disk
 }

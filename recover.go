@@ -67,6 +67,7 @@ func (s *Store) recover(ctx context.Context) error {
 		return err
 	}
 	if plan.flushedTo > tail.End {
+		s.recovery.Lost = int64(plan.flushedTo - tail.End)
 		s.repaired("the log ends at %d, but had reached the disk up to %d: what followed is lost", tail.End, plan.flushedTo)
 	}
 	settled := false // nothing can stand behind the ends of the queues

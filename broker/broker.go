@@ -324,7 +324,7 @@ func (b *Broker) open(ctx context.Context) (err error) {
 	defer func() {
 		if err != nil {
 			// The clean close takes the signs of a crash from the store, and a Java broker leaves no other.
-			if b.inGroup && !store.Recovery().CleanStop && store.Tuning().Flush != gantry.FlushSync {
+			if r := store.Recovery(); b.inGroup && (r.Lost > 0 || !r.CleanStop && store.Tuning().Flush != gantry.FlushSync) {
 				err = errors.Join(err, replica.NoteCrash(b.opts.FS, b.opts.Dir))
 			}
 			err = errors.Join(err, b.store.Close())

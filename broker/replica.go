@@ -54,7 +54,8 @@ func (b *Broker) openReplica() (_ ops.Replicas, err error) {
 	}
 	b.peers = remoting.NewClient(remoting.ClientOptions{Options: b.clientOptions(), Dial: dial})
 	b.replica, err = replica.New(replica.Env{
-		Log: replicaLog{b.store.Replication(), b.store}, Crashed: !b.store.Recovery().CleanStop, InGroup: b.inGroup, FS: b.opts.FS, Dir: b.opts.Dir,
+		Log: replicaLog{b.store.Replication(), b.store}, Crashed: !b.store.Recovery().CleanStop, Shrunk: b.store.Recovery().Lost > 0,
+		InGroup: b.inGroup, FS: b.opts.FS, Dir: b.opts.Dir,
 		Broker: &roles{b: b}, Addr: b.addr, HAAddr: b.haAddr(), TrustOwnHost: b.access == nil, CheckAddress: b.access.CheckReplica,
 		Config: b.replicaCfg.Load, Invoke: b.askPeer, Dial: b.dialReplica, Logger: b.log,
 	})

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -312,4 +313,16 @@ func (m *groupMember) popOne(invisible time.Duration) pop.Message {
 		m.t.Fatalf("pop: %d messages, %v", len(res.Messages), err)
 	}
 	return res.Messages[0]
+}
+
+// remove deletes files and whole directories of the store on disk.
+func (m *groupMember) remove(disk *memfs.FS, names ...string) {
+	m.t.Helper()
+	for _, name := range names {
+		entries, _ := disk.List(path.Join("/store", name)) // a file has none
+		for _, e := range entries {
+			m.remove(disk, path.Join(name, e.Name))
+		}
+		m.must(disk.Remove(path.Join("/store", name)))
+	}
 }

@@ -117,6 +117,7 @@ func TestRestartedMasterOfAnEpochFetchesItsLostEnd(t *testing.T) {
 func TestCrashIsRememberedUntilTheBrokerHasCaughtUp(t *testing.T) {
 	g := newReplicaGroup(t)
 	a, b := g.controlledPair()
+	a.send("T", 0, "confirmed")
 	crashed := b.snapshot()
 	b.stop()
 	if b = g.start(g.start(crashed, asControlled).stop(), asControlled); !b.b.replica.MayLack() {
@@ -313,5 +314,47 @@ func TestSlaveShowsItsOldLogOnlyWhenTheMasterHasConfirmedIt(t *testing.T) {
 			b.until("a readable slave", b.b.replica.Readable)
 			b.awaitBodies("unconfirmed", "later")
 		})
+	}
+}
+
+// A clean stop does not vouch for files that are removed or damaged afterwards.
+func TestLogThatShrinksAfterACleanStopMayLackMessages(t *testing.T) {
+	for name, removed := range map[string][]string{
+		"last file":                  {"commitlog/00000000000000065536"},
+		"log and queues":             {"commitlog", "consumequeue"},
+		"log, queues and checkpoint": {"commitlog", "consumequeue", "index", "checkpoint"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			g := newReplicaGroup(t)
+			const settings = asControlled + " flushDiskType=SYNC_FLUSH"
+			m := g.start(nil, settings)
+			m.lead(1, 1)
+			m.fill(2)
+			disk := m.stop()
+			m.remove(disk, removed...)
+			for start := range 2 {
+				if m = g.start(disk, settings); !m.b.replica.MayLack() {
+					t.Errorf("start %d: the broker claims to be whole", start)
+				}
+				m.stop()
+			}
+		})
+	}
+}
+
+// A start that fails writes a checkpoint for the shorter log.
+func TestShrunkLogIsRememberedAfterAFailedStart(t *testing.T) {
+	g := newReplicaGroup(t)
+	m := g.start(nil, asControlled)
+	m.lead(1, 1)
+	m.fill(2)
+	disk := m.stop()
+	m.remove(disk, "commitlog/00000000000000065536")
+	m.must(vfs.WriteFileAtomic(disk, "/store/config/consumerFilter.json", []byte("damaged")))
+	if _, err := g.try(g.options(disk, asControlled)); err == nil {
+		t.Fatal("the broker has started")
+	}
+	if m.remove(disk, "config/consumerFilter.json"); !g.start(disk, asControlled).b.replica.MayLack() {
+		t.Error("the failed start has hidden the loss")
 	}
 }

@@ -27,9 +27,12 @@ func (n *Node) hasCrashFile() bool {
 	return err == nil
 }
 
-// loadCrash finds out whether the last run crashed, or ended before it had made up for a crash.
+// loadCrash finds out whether the last run crashed, or ended before it had made up for a
+// crash. A log that has shrunk since counts as a crash. So does an empty log with epochs,
+// because its files may have been removed together with the checkpoint.
 func (n *Node) loadCrash() {
-	n.crashed = n.hasCrashFile() || n.env.Crashed && !n.env.Log.SyncFlush()
+	emptied := len(n.epochs.get()) > 0 && isEmpty(n.env.Log)
+	n.crashed = n.hasCrashFile() || n.env.Crashed && !n.env.Log.SyncFlush() || n.env.Shrunk || emptied
 }
 
 // expectCrash keeps crashFile while a member of a group acknowledges bytes before they

@@ -122,6 +122,7 @@ type Config struct {
 type Env struct {
 	Log     Log
 	Crashed bool // the store's last stop was not clean
+	Shrunk  bool // the log has lost bytes that were on the disk
 	InGroup bool // there may be other replicas
 	FS      vfs.FS
 	Dir     string // of the store
