@@ -54,8 +54,11 @@ func openGroup(env *Env) *group {
 	if _, err := env.FS.Stat(groupFile(env.Dir)); errors.Is(err, fs.ErrNotExist) {
 		return g // an operator removes the file to forget members, so its .bak must not bring them back
 	}
-	if _, _, err := javajson.Load(env.FS, groupFile(env.Dir), func(v view) { g.view = v }); err != nil {
+	switch used, cause, err := javajson.Load(env.FS, groupFile(env.Dir), func(v view) { g.view = v }); {
+	case err != nil:
 		env.Logger.Warn("the list of replicas cannot be read; the name servers are asked for them", "err", err)
+	case cause != nil:
+		env.Logger.Warn("the list of replicas is damaged, its backup is used", "used", used, "err", cause)
 	}
 	return g
 }

@@ -5,6 +5,7 @@ import (
 	"io"
 	"log/slog"
 	"net/netip"
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -62,8 +63,13 @@ func TestRemovedListOfReplicasStaysRemoved(t *testing.T) {
 	if err := vfs.WriteFileAtomic(env.FS, groupFile(env.Dir), []byte("{damaged")); err != nil {
 		t.Fatal(err)
 	}
+	var logged strings.Builder
+	env.Logger = slog.New(slog.NewTextHandler(&logged, nil))
 	if got := openGroup(env).view.Members; got[1] != "gone" {
 		t.Errorf("the backup of a damaged file gives %v", got)
+	}
+	if !strings.Contains(logged.String(), groupFile(env.Dir)) {
+		t.Errorf("the damage is not reported: %q", logged.String())
 	}
 	if err := env.FS.Remove(groupFile(env.Dir)); err != nil {
 		t.Fatal(err)
