@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"slices"
 	"strconv"
 	"time"
@@ -146,6 +147,7 @@ func (n *Node) checkRival(f *profile) error {
 
 // checkWaitingRival returns an errSlaveAway if this master may lack messages and f is a
 // returning master whose log continues this one. That one serves no stream, so it goes first.
+// With equal logs the smaller address goes first, or both could begin at the same moment.
 func (n *Node) checkWaitingRival(ctx context.Context, f *profile) error {
 	cfg, waits := n.env.Config(), !f.master && f.settings.Value("brokerId") == "0"
 	if !waits || n.dialect == controlled || cfg.Copies <= 1 || !n.MayLack() || f.matches(cfg, n.env.Log.FileSize()) != nil {
@@ -153,13 +155,14 @@ func (n *Node) checkWaitingRival(ctx context.Context, f *profile) error {
 	}
 	end := endOf(n.env.Log)
 	theirs, err := f.log(ctx)
-	if err != nil || theirs.end <= end {
+	addr := net.JoinHostPort(f.settings.Value("brokerIP1"), f.settings.Value("listenPort")) // its Env.Addr, which f.Addr need not be
+	if err != nil || theirs.end < end || theirs.end == end && addr >= n.env.Addr {
 		return err
 	}
 	if common, err := commonEnd(ctx, n.env.Log, theirs); err != nil || common < end && theirs.first < end {
 		return err
 	}
-	return fmt.Errorf("%w (the master at %s waits too and has more of the log; make this broker its slave)", errSlaveAway, f.Addr)
+	return fmt.Errorf("%w (the master at %s waits too and has all of this log; make this broker its slave)", errSlaveAway, f.Addr)
 }
 
 func (n *Node) reclaimFrom(ctx context.Context, slave *profile, self int64) error {

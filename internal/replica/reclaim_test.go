@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/handler"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -99,5 +100,44 @@ func TestFetchThatEndsInsideARecord(t *testing.T) {
 				t.Errorf("from a Java slave %v: %v", java, err)
 			}
 		})
+	}
+}
+
+// oneRecordLog is a log whose only record is as long as the log.
+type oneRecordLog struct{ stalledLog }
+
+func (oneRecordLog) FileSize() int64 { return 1024 }
+
+func (l oneRecordLog) RecordAt(from offset) (offset, []byte, error) {
+	if from > 0 {
+		return 0, nil, base.ErrNotFound
+	}
+	return 0, make([]byte, l.end), nil
+}
+
+// Both masters ask at the same moment, so each finds the other still waiting.
+func TestOfTwoWaitingMastersWithEqualLogsOneGoesFirst(t *testing.T) {
+	for rival, want := range map[string]error{
+		"192.0.2.0": errSlaveAway,
+		"192.0.2.1": nil, // this broker, reached at another of its addresses
+		"192.0.2.2": nil,
+	} {
+		env := testEnv(func(req *remoting.Command) (*remoting.Command, error) {
+			resp := remoting.NewResponse(remoting.CodeSuccess, "")
+			switch req.Code {
+			case remoting.ReqGetBrokerConfig:
+				resp.Body = []byte("brokerClusterName=C\nbrokerName=a\nbrokerId=0\nmappedFileSizeCommitLog=1024\nlistenPort=1\nbrokerIP1=" + rival)
+			case remoting.ReqGetBrokerRuntimeInfo:
+				resp.Body = remoting.EncodeBody(&remoting.KVTable{Table: map[string]string{"commitLogMinOffset": "0", "commitLogMaxOffset": "100"}})
+			case remoting.ReqViewMessageByID:
+				resp.Body = make([]byte, 100)
+			}
+			return resp, nil
+		})
+		env.Log, env.Config().Copies = oneRecordLog{stalledLog{end: 100}}, 2
+		n := &Node{env: *env, crashed: true}
+		if _, err := n.reclaim(t.Context(), view{Members: map[int64]string{0: "127.0.0.1:1"}}, 0); !errors.Is(err, want) {
+			t.Errorf("beside %s: %v, want %v", rival, err, want)
+		}
 	}
 }
