@@ -82,7 +82,7 @@ func (n *Node) followOnce(ctx context.Context) error {
 	if cfg.FromLastFile {
 		start = theirs.end - theirs.end%offset(n.env.Log.FileSize())
 	}
-	if err := r.request(ctx, master, start, theirs.end); err != nil {
+	if err := r.request(ctx, master, theirs, start); err != nil {
 		return err
 	}
 	defer n.upstream.connectedTo.Store(nil)

@@ -57,7 +57,6 @@ type profile struct {
 	settings remoting.Fields
 	haAddr   string
 	master   bool // and ready
-	java     bool
 }
 
 func (p Peer) profile(ctx context.Context) (*profile, error) {
@@ -67,12 +66,12 @@ func (p Peer) profile(ctx context.Context) (*profile, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &profile{Peer: p, java: resp.Language != remoting.LanguageGo}
+	f := &profile{Peer: p}
 	for line := range strings.Lines(string(resp.Body)) { // Java does not escape the values
 		name, value, _ := strings.Cut(strings.TrimSpace(line), "=")
 		f.settings = append(f.settings, remoting.Field{Name: name, Value: value})
 	}
-	if parsed, err := remoting.ParseProperties(resp.Body); err == nil && !f.java {
+	if parsed, err := remoting.ParseProperties(resp.Body); err == nil && resp.Language == remoting.LanguageGo {
 		f.settings = parsed
 	}
 	var info remoting.HAInfo

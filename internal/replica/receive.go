@@ -61,16 +61,16 @@ func (n *Node) connect(ctx context.Context, haAddr string, h hello) (*receiver, 
 }
 
 // request asks for the log behind the own end, or from start if the own log is empty.
-func (r *receiver) request(ctx context.Context, from *profile, start, theirEnd offset) error {
-	if theirEnd > start && (from.master || !from.java) { // the log of a Java slave may end inside a record
-		r.border = theirEnd
+func (r *receiver) request(ctx context.Context, from *profile, theirs remoteLog, start offset) error {
+	if theirs.end > start && (from.master || !theirs.java) { // the log of a Java slave may end inside a record
+		r.border = theirs.end
 	}
 	if !isEmpty(r.log) {
 		r.next = endOf(r.log)
 		return r.acknowledge(ctx)
 	}
 	r.next = start
-	if start == 0 && theirEnd > 0 && from.java && r.dialect == classic {
+	if start == 0 && theirs.end > 0 && theirs.java && r.dialect == classic {
 		// Java answers position 0 with its last file only. The first byte of a log is
 		// the top byte of a size, which is 0.
 		if err := r.log.Append(0, []byte{0}); err != nil {

@@ -208,7 +208,7 @@ func (n *Node) fetch(ctx context.Context, slave *profile, theirs remoteLog, self
 		return nil // the unconfirmed end of an earlier master
 	}
 	n.env.Logger.Warn("the log has lost its end, which is fetched from a slave", "addr", slave.Addr, "physicalOffset", endOf(n.env.Log), "slaveEnd", theirs.end)
-	if err := r.request(ctx, slave, theirs.first, theirs.end); err != nil {
+	if err := r.request(ctx, slave, theirs, theirs.first); err != nil {
 		return err
 	}
 	if err := r.receive(ctx, theirs.end); err != nil {

@@ -96,7 +96,7 @@ func TestFetchThatEndsInsideARecord(t *testing.T) {
 				go theirs.Write(append(classic.appendHeader(nil, header{at: 100, size: 200}), make([]byte, 200)...))
 				return ours, nil
 			}
-			if err := (&Node{env: *env}).fetch(t.Context(), &profile{java: java}, remoteLog{end: 300}, 0); (err != nil) != wantErr {
+			if err := (&Node{env: *env}).fetch(t.Context(), new(profile), remoteLog{end: 300, java: java}, 0); (err != nil) != wantErr {
 				t.Errorf("from a Java slave %v: %v", java, err)
 			}
 		})
