@@ -295,10 +295,20 @@ func (r *receiver) wait(ctx context.Context, idle time.Duration) {
 		case <-ctx.Done():
 			return
 		case <-timeout:
-			r.mu.Lock()
-			defer r.mu.Unlock()
-			r.endLocked()
-			return
+			if r.endIfIdle() {
+				return
+			}
 		}
 	}
+}
+
+// endIfIdle ends the receiver unless a message was printed meanwhile. A slow reader of the
+// output can hold up one message for longer than the idle time.
+func (r *receiver) endIfIdle() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.more) == 0 {
+		r.endLocked()
+	}
+	return r.ended
 }

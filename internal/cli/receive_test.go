@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/message"
 )
 
 func TestReceiveSaysWhyItWaits(t *testing.T) {
@@ -45,5 +46,28 @@ func TestNewGroupKeepsItsStartInACrash(t *testing.T) {
 			b.fs, b.now = image, time.Now().Add(time.Minute)
 			b.serve().must(exitOK, "receive", "Orders", mode, "-n", "1", "--idle", "20s")
 		})
+	}
+}
+
+// slowWriter takes its time over each write, like a full pipe.
+type slowWriter struct{ pause time.Duration }
+
+func (w slowWriter) Write(p []byte) (int, error) {
+	time.Sleep(w.pause)
+	return len(p), nil
+}
+
+func TestSlowReaderDoesNotMakeReceiveIdle(t *testing.T) {
+	const idle = 10 * time.Millisecond
+	r := &receiver{a: &app{console: newConsole(slowWriter{2 * idle}, io.Discard), now: time.Now}, more: make(chan struct{}, 1), done: make(chan struct{})}
+	r.mu.Lock() // a message is being printed when the wait begins
+	began := time.Now()
+	go func() {
+		defer r.mu.Unlock()
+		r.printLocked(message.Ext{})
+	}()
+	r.wait(t.Context(), idle)
+	if took := time.Since(began); took < 3*idle {
+		t.Errorf("the wait ends after %v, of which printing took %v", took, 2*idle)
 	}
 }
