@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"math"
 	"sync"
 	"time"
 
@@ -134,7 +135,7 @@ Ends with Ctrl-C, after -n messages, or when --idle passes without one; exits wi
 }
 
 // checkMayReceive returns an error if the topic has no route, or if a broker refuses the
-// user: a consumer would try again for ever.
+// user, or all refuse the group: a consumer would try again for ever.
 func checkMayReceive(ctx context.Context, c *client.Client, group, topic string) error {
 	route, err := c.Route(ctx, topic)
 	if err != nil || len(route.ReadQueues()) == 0 {
@@ -148,7 +149,14 @@ func checkMayReceive(ctx context.Context, c *client.Client, group, topic string)
 	if admin.HasCode(err, remoting.CodeNoPermission) {
 		return err
 	}
-	return nil
+	for _, broker := range route.Brokers() {
+		// Brokers check the group before the queue id, so this pull reads and changes no queue.
+		_, err = c.Pull(ctx, client.PullRequest{Group: group, Queue: remoting.MessageQueue{Topic: topic, BrokerName: broker, QueueID: math.MaxInt32}})
+		if !admin.HasCode(err, remoting.CodeNoPermission) && !admin.HasCode(err, remoting.CodeSubscriptionGroupNotExist) {
+			return nil
+		}
+	}
+	return err
 }
 
 // noteMissingMasters names the brokers that receive has to wait for: only a master

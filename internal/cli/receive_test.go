@@ -71,3 +71,14 @@ func TestSlowReaderDoesNotMakeReceiveIdle(t *testing.T) {
 		t.Errorf("the wait ends after %v, of which printing took %v", took, 2*idle)
 	}
 }
+
+func TestReceiveReportsARefusedGroup(t *testing.T) {
+	s := newServerBench(t).serve("--set", "autoCreateSubscriptionGroup=false")
+	s.must(exitOK, "send", "Orders", "--body", "one")
+	s.must(exitOK, "admin", "updateSubGroup", "-c", "DefaultCluster", "-g", "disabled", "-s", "false")
+	for _, group := range []string{"unknown", "disabled"} {
+		if got := s.ask("receive", "Orders", "--group", group, "--idle", "1ms"); got.code != exitFailed || !strings.Contains(got.stderr, group) {
+			t.Errorf("%s: exit code %d, %q", group, got.code, got.stderr)
+		}
+	}
+}
