@@ -457,3 +457,65 @@ func TestKilledWhileQueuesAreRebuilt(t *testing.T) {
 		mustClose(t, s)
 	}
 }
+
+// rebuiltWithOffsets stores a message for each of the offsets, which its record then states,
+// and opens the store without its queues. The body of a message is its index.
+func rebuiltWithOffsets(t *testing.T, offsets []int64) (*site, *Store) {
+	c := newSite(t, inMemory)
+	c.unchecked = true
+	s := c.open()
+	for i := range offsets {
+		c.put(s, testMessage(fmt.Sprint(i)))
+	}
+	c.stop(s, stopClean)
+	for i, off := range offsets {
+		c.patchLog(c.acked[i].physical+20, binary.BigEndian.AppendUint64(nil, uint64(off)))
+	}
+	c.remove("consumequeue")
+	return c, c.open()
+}
+
+// One damaged queue offset costs a queue that is rebuilt no other record.
+func TestRecoverJudgesOffsetByNextRecord(t *testing.T) {
+	const far = 1 << 40
+	for name, tc := range map[string]struct {
+		offsets []int64
+		want    string
+		damaged bool
+	}{
+		"first far ahead":        {[]int64{far, 1, 2, 3}, "1 2 3", true},
+		"first some way on":      {[]int64{5000, 1, 2, 3}, "1 2 3", true},
+		"first as the second":    {[]int64{1, 1, 2, 3}, "1 2 3", true},
+		"first as a later one":   {[]int64{2, 1, 2, 3}, "1 2 3", true},
+		"first far behind":       {[]int64{7, far + 8, far + 9}, "1 2", true},
+		"second far ahead":       {[]int64{0, far, 2, 3}, "0 2 3", true},
+		"second and last ahead":  {[]int64{0, far}, "0", true},
+		"second 0":               {[]int64{0, 0, 2, 3}, "0 2 3", true},
+		"later 0":                {[]int64{0, 1, 2, 0, 4}, "0 1 2 4", true},
+		"later 0, front expired": {[]int64{1000, 1001, 0, 1003}, "0 1 3", true},
+		"front expired":          {[]int64{far, far + 1, far + 2}, "0 1 2", false},
+		"gap behind the first":   {[]int64{0, 5, 6}, "0 1 2", false},
+		"made again":             {[]int64{0, 0, 1, 2}, "1 2 3", false},
+		"made again twice":       {[]int64{0, 1, 0, 0, 1}, "3 4", false},
+		"made again at the end":  {[]int64{0, 1, 2, 0}, "3", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c, s := rebuiltWithOffsets(t, tc.offsets)
+			if said := fmt.Sprint(c.said(s)); strings.Contains(said, "has no place") != tc.damaged {
+				t.Errorf("damage: %v, reported: %s", tc.damaged, said)
+			}
+			want := strings.Fields(tc.want)
+			for round := range 2 {
+				if got := bodies(t, s, "TopicTest", 0, s.Queues()[0].MinOffset); !slices.Equal(got, want) {
+					t.Errorf("round %d: the queue holds %q, want %q", round, got, want)
+				}
+				mustPut(t, s, testMessage("new"))
+				want = append(want, "new")
+				c.stop(s, stopClean)
+				c.remove("consumequeue")
+				s = c.open()
+			}
+			mustClose(t, s)
+		})
+	}
+}

@@ -132,7 +132,7 @@ func (w *writer) writeQueues(items []Item) ([]Item, error) {
 		it := &items[i]
 		q := it.Queue
 		// A plain unit for the next slot of its queue needs no placer.
-		plain := it.Count == 1 && len(it.Light) == 0 && !w.QueueExt && q.units != nil && !q.Removed()
+		plain := it.Count == 1 && len(it.Light) == 0 && !w.QueueExt && q.units != nil && q.held == nil && !q.Removed()
 		if plain && w.appender.Append(q.units, it.Offset, consumequeue.Unit{Physical: it.Physical, Size: it.Size, Tags: it.Tags}) {
 			continue
 		}
@@ -161,8 +161,7 @@ func (w *writer) writeUnits(it *Item) error {
 	return nil
 }
 
-// writeUnit writes w.unit into one queue. A record that claims an impossible place
-// is reported and skipped: it must not hold up the others.
+// writeUnit writes w.unit into one queue.
 func (w *writer) writeUnit(q *Queue, light bool) (err error) {
 	if q.Removed() {
 		return nil
@@ -171,13 +170,20 @@ func (w *writer) writeUnit(q *Queue, light bool) (err error) {
 		q.units, err = w.Queues.GetOrCreate(q.Topic, q.ID, w.kindOf(q.Topic))
 	}
 	if err == nil {
-		if err = w.placer.place(q, &w.unit, light); err == nil {
-			return nil
-		}
+		err = w.placer.place(q, &w.unit, light)
 	}
-	err = fmt.Errorf("consume queue %s/%d offset %d: %w", q.Topic, q.ID, w.unit.Base, err)
+	return w.reportMisplaced(q, &w.unit, err)
+}
+
+// reportMisplaced takes the result of placing u and returns the error that remains. A record
+// that claims an impossible place is reported and skipped: it must not hold up the others.
+func (e *Env) reportMisplaced(q *Queue, u *derive.Unit, err error) error {
+	if err == nil {
+		return nil
+	}
+	err = fmt.Errorf("consume queue %s/%d offset %d: %w", q.Topic, q.ID, u.Base, err)
 	if derive.Misplaced(err) {
-		w.Damage(fmt.Errorf("record at %d has no place in its queue: %w", w.unit.Physical, err))
+		e.Damage(fmt.Errorf("record at %d has no place in its queue: %w", u.Physical, err))
 		return nil
 	}
 	return err

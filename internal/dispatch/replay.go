@@ -51,6 +51,11 @@ func Replay(ctx context.Context, env Env, from, to message.PhysicalOffset, opts 
 			return w.at, records, fmt.Errorf("replay from %d, at %d: %w", from, end, err)
 		}
 	}
+	for _, q := range w.table.all() {
+		if err := (replay{&env}).settle(q, -1); err != nil {
+			return w.at, records, fmt.Errorf("replay up to %d: %w", to, err)
+		}
+	}
 	w.at.To = to
 	return w.at, records, nil
 }
@@ -59,6 +64,9 @@ func Replay(ctx context.Context, env Env, from, to message.PhysicalOffset, opts 
 type replay struct{ *Env }
 
 func (r replay) place(q *Queue, u *derive.Unit, light bool) error {
+	if err := r.settle(q, u.Base); err != nil {
+		return err
+	}
 	// RocketMQ 5.4.0 can put units of light queues into lower slots than the offsets
 	// that the records name (a PREPARED record uses up offsets, a queue named twice
 	// two). Such a queue is in order, and another unit would show the message twice.
@@ -72,10 +80,51 @@ func (r replay) place(q *Queue, u *derive.Unit, light bool) error {
 		return nil // the usual case: the unit survived the crash
 	}
 	q.ahead.drop() // what follows may change the queue
-	if ours, err := r.settleRestart(q.units, *u); err != nil || !ours {
+	if end := q.units.Max(); !light && q.units.Kind() == consumequeue.Simple && end > 0 && u.Base != end && q.units.MaxPhysical() < u.End() {
+		q.held = new(*u)
+		return nil
+	}
+	return r.put(q.units, *u)
+}
+
+// put writes a unit into the slot that its record states.
+func (r replay) put(q *consumequeue.Queue, u derive.Unit) error {
+	if ours, err := r.settleRestart(q, u); err != nil || !ours {
 		return err
 	}
-	return derive.Ensure(q.units, *u, r.QueueExt)
+	return derive.Ensure(q, u, r.QueueExt)
+}
+
+// settle places the held record of a queue, if any. next is the offset that the
+// following record of the queue states, or -1 if there is none.
+func (r replay) settle(q *Queue, next message.QueueOffset) error {
+	if q.held == nil {
+		return nil
+	}
+	u := *q.held
+	q.held = nil
+	return r.reportMisplaced(q, &u, r.putHeld(q, u, next))
+}
+
+// putHeld is put for a record whose offset is not the queue's next one. No checksum
+// covers offsets, so the following record decides which one is damaged.
+func (r replay) putHeld(q *Queue, u derive.Unit, next message.QueueOffset) error {
+	end := q.units.Max()
+	if u.Base == 0 && next == end+u.Next() {
+		return base.Corruptf(derive.QueueDir, int64(end)*consumequeue.UnitSize, "it lies between the offsets %d and %d", end-1, next)
+	}
+	fits := u.Base > end && u.Base-end <= consumequeue.DefaultMaxGap
+	if u.Base > 0 && next == u.Next() && !fits && q.units.Min() == end-1 {
+		// Two records agree with each other, and not with the only one before them.
+		if p, err := q.units.PlaceAt(end - 1); err == nil {
+			if err := q.units.TruncateTo(0); err != nil {
+				return err
+			}
+			why := base.Corruptf(derive.QueueDir, int64(end-1)*consumequeue.UnitSize, "the next records have the offsets %d and %d", u.Base, next)
+			_ = r.reportMisplaced(q, &derive.Unit{Physical: p.Physical, Base: end - 1}, why) // nil for damage
+		}
+	}
+	return r.put(q.units, u)
 }
 
 // settleRestart handles a queue whose offsets began again at 0: a Java broker

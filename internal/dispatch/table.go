@@ -26,6 +26,9 @@ type Queue struct {
 	usable chan struct{}
 	units  *consumequeue.Queue // set with the first unit
 	ahead  *unitsAhead         // only in a replay
+	// held is a replayed record whose offset is not the next one. It waits for the
+	// following record of the queue.
+	held *derive.Unit
 
 	_    cpu.CacheLinePad
 	next atomic.Int64
