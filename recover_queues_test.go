@@ -493,6 +493,7 @@ func TestRecoverJudgesOffsetByNextRecord(t *testing.T) {
 		"second 0":               {[]int64{0, 0, 2, 3}, "0 2 3", true},
 		"later 0":                {[]int64{0, 1, 2, 0, 4}, "0 1 2 4", true},
 		"later 0, front expired": {[]int64{1000, 1001, 0, 1003}, "0 1 3", true},
+		"later as one to come":   {[]int64{0, 1, 4, 3, 4, 5}, "0 1 3 4 5", true},
 		"front expired":          {[]int64{far, far + 1, far + 2}, "0 1 2", false},
 		"gap behind the first":   {[]int64{0, 5, 6}, "0 1 2", false},
 		"made again":             {[]int64{0, 0, 1, 2}, "1 2 3", false},

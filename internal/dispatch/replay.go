@@ -110,7 +110,7 @@ func (r replay) settle(q *Queue, next message.QueueOffset) error {
 // covers offsets, so the following record decides which one is damaged.
 func (r replay) putHeld(q *Queue, u derive.Unit, next message.QueueOffset) error {
 	end := q.units.Max()
-	if u.Base == 0 && next == end+u.Next() {
+	if next == end+message.QueueOffset(u.Count) { // its neighbours leave just its place
 		return base.Corruptf(derive.QueueDir, int64(end)*consumequeue.UnitSize, "it lies between the offsets %d and %d", end-1, next)
 	}
 	fits := u.Base > end && u.Base-end <= consumequeue.DefaultMaxGap
