@@ -498,6 +498,8 @@ func TestRecoverJudgesOffsetByNextRecord(t *testing.T) {
 		"gap behind the first":   {[]int64{0, 5, 6}, "0 1 2", false},
 		"made again":             {[]int64{0, 0, 1, 2}, "1 2 3", false},
 		"made again twice":       {[]int64{0, 1, 0, 0, 1}, "3 4", false},
+		"expired and made again": {[]int64{1000, 1001, 0, 1}, "2 3", false},
+		"far on and made again":  {[]int64{far, far + 1, 0, 1}, "2 3", false},
 		"made again at the end":  {[]int64{0, 1, 2, 0}, "3", false},
 	} {
 		t.Run(name, func(t *testing.T) {
