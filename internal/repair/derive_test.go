@@ -334,3 +334,22 @@ func TestReplayStops(t *testing.T) {
 		t.Errorf("the records end at %d: %v", d.end, err)
 	}
 }
+
+// TestFirstRecordBeforeOffsetZero: the only record that is left of a deleted topic is
+// no damage, and neither is a queue's first record when the second one is damaged to 0.
+func TestFirstRecordBeforeOffsetZero(t *testing.T) {
+	for _, tt := range []struct {
+		offsets   []uint64
+		corrected int64
+	}{{[]uint64{1000, 0, 1, 2}, 0}, {[]uint64{1000, 0, 1002, 1003}, 1}} {
+		d := &damager{tb: t, fs: memfs.New()}
+		for i, at := range fill(t, d.fs, "/s", len(tt.offsets), 20) {
+			d.set64("commitlog/00000000000000000000", at+20, tt.offsets[i])
+		}
+		d.remove("consumequeue")
+		sum, err := Repair(t.Context(), Options{Dir: "/s", Out: "/n", Store: gantry.Options{FS: d.fs, Now: now2024}})
+		if err != nil || !sum.Kept() || sum.Corrected != tt.corrected || sum.Messages != 4 {
+			t.Errorf("offsets %d: %+v, %v", tt.offsets, sum, err)
+		}
+	}
+}

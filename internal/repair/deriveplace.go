@@ -71,6 +71,8 @@ func (d *derivation) settle(q *queueState, next message.QueueOffset) error {
 		return d.place(q, h, q.end)
 	case q.end < 0 && next > 0:
 		return d.place(q, h, next-1)
+	case q.end < 0 && h.Base > 0 && next == 0: // the queue began again, or the next record is the damaged one
+		return d.place(q, h, h.Base)
 	case h.Base >= q.end && q.end >= 0 && next < q.end: // the next record is the damaged one
 		return d.place(q, h, h.Base)
 	case h.Base == 0 && next < q.end: // the queue began again, and its second message is lost
