@@ -84,3 +84,25 @@ func TestRemovedTopic(t *testing.T) {
 		})
 	}
 }
+
+// TestRemovalBehindLostEnd: a topic stays removed when the copy's log ends before the
+// position of the removal.
+func TestRemovalBehindLostEnd(t *testing.T) {
+	d := &damager{tb: t, fs: memfs.New()}
+	at := fill(t, d.fs, "/s", 5, 20)
+	o := gantry.Options{FS: d.fs, Now: now2024, CleanInterval: -1}
+	s, err := gantry.Open(t.Context(), "/s", &o)
+	d.must(err)
+	d.must(s.RemoveTopic(t.Context(), "Orders"))
+	d.must(s.Close())
+	d.flip("commitlog/00000000000000000000", at[4]+posBody)
+
+	_, err = Repair(t.Context(), Options{Dir: "/s", Out: "/n", Store: o})
+	d.must(err)
+	s, err = gantry.Open(t.Context(), "/n", &o)
+	d.must(err)
+	defer s.Close()
+	if queues, r := s.Queues(), s.Recovery(); len(queues) > 0 || len(r.Warnings) > 0 {
+		t.Errorf("queues %+v, warnings %q", queues, r.Warnings)
+	}
+}

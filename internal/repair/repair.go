@@ -150,10 +150,13 @@ func (r *repairer) repair(ctx context.Context) (err error) {
 }
 
 // resealRemovals ties the removed topics to the new log, in which a filler may
-// have replaced the record that a seal covers.
+// have replaced the record that a seal covers, and which may end before a removal.
 func (r *repairer) resealRemovals() error {
 	if len(r.removed) == 0 {
 		return nil
+	}
+	for topic, at := range r.removed {
+		r.removed[topic] = min(at, message.PhysicalOffset(r.end))
 	}
 	return removals.Save(r.fs, r.out.path, r.newLogDirs(), r.removed)
 }
