@@ -370,3 +370,12 @@ func TestScanProps(t *testing.T) {
 		}
 	}
 }
+
+// A replica that has crashed must keep its note, so the note is no leftover.
+func TestNoteOfReplica(t *testing.T) {
+	d := smallStore(t)
+	d.text("config/mayLackMessages", "")
+	if findings, _ := run(t, Options{FS: d.fs, Dir: "/s"}); len(findings) > 0 {
+		t.Errorf("findings %+v", findings)
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/checkpoint"
 	"github.com/gantrymq/gantry/internal/consumequeue"
 	"github.com/gantrymq/gantry/internal/javajson"
 	"github.com/gantrymq/gantry/internal/jsonscan"
@@ -163,7 +164,7 @@ func (c *checker) checkConfig() error {
 			c.loadJSON(s, rel, func(path []string, v jsonscan.Node) { c.delayOffset(s, rel, path, v) })
 		case strings.HasSuffix(name, ".json"), name == "timermetrics", name == "transactionMetrics":
 			c.loadJSON(s, rel, nil)
-		case name != "timercheck" && name != "broker.properties" && name != "plain_acl.yml":
+		case name != "timercheck" && name != "broker.properties" && name != "plain_acl.yml" && rel != checkpoint.MayLackName:
 			s.add(ruleLeftover, "config/"+e.Name, 0, "no release makes this")
 		}
 		present[rel] = true

@@ -16,6 +16,9 @@ const (
 	FileName  = "checkpoint"
 	AbortName = "abort"
 	LockName  = "lock"
+	// MayLackName is an empty file by which a replica knows that its log may lack
+	// messages that it has acknowledged.
+	MayLackName = "config/mayLackMessages"
 )
 
 const lockContent = "lock"

@@ -5,12 +5,13 @@ import (
 	"errors"
 	"path/filepath"
 
+	"github.com/gantrymq/gantry/internal/checkpoint"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
 // crashFile is an empty file that makes the next start report MayLack. The store's own
 // signs of a crash are not enough: any program that opens and closes it removes them.
-func crashFile(dir string) string { return filepath.Join(dir, "config", "mayLackMessages") }
+func crashFile(dir string) string { return filepath.Join(dir, checkpoint.MayLackName) }
 
 // NoteCrash makes the next Node in dir report MayLack.
 func NoteCrash(fsys vfs.FS, dir string) error {
