@@ -425,3 +425,26 @@ func TestRepairKeepsRemovals(t *testing.T) {
 		})
 	}
 }
+
+// TestRepairNotesLostEndOfReplica: a replica whose log has lost its end must not pass
+// for an intact one, or the others of its group would give up those messages too.
+func TestRepairNotesLostEndOfReplica(t *testing.T) {
+	for _, tt := range []struct {
+		file    string
+		damaged int // of five records
+		want    bool
+	}{
+		{"config/replicas.json", 4, true}, {"epochFileCheckpoint", 4, true},
+		{"config/replicas.json", 2, false}, {"config/topics.json", 4, false},
+	} {
+		d := &damager{tb: t, fs: memfs.New()}
+		at := fill(t, d.fs, "/s", 5, 20)
+		d.write(tt.file, []byte("{}"))
+		d.flip("commitlog/00000000000000000000", at[tt.damaged]+posBody)
+		_, err := Repair(t.Context(), Options{Dir: "/s", Out: "/n", Store: gantry.Options{FS: d.fs, Now: now2024}})
+		d.must(err)
+		if _, err := d.fs.Stat("/n/config/mayLackMessages"); (err == nil) != tt.want {
+			t.Errorf("%+v: the note: %v", tt, err)
+		}
+	}
+}
