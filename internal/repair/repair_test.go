@@ -322,7 +322,7 @@ func TestHalfMessages(t *testing.T) {
 func TestRepairRest(t *testing.T) {
 	b := loadBase(t, "5.4.0-lmq")
 	d := b.damager(t)
-	for _, name := range []string{"namesrv/kvConfig.json", "config/topics.json.bak", "scrub.json", "notes.txt"} {
+	for _, name := range []string{"namesrv/kvConfig.json", "config/topics.json.bak", "diverged/x", "scrub.json", "notes.txt"} {
 		d.must(d.fs.MkdirAll(d.path(path.Dir(name))))
 		if _, err := d.fs.Stat(d.path(name)); err == nil {
 			d.must(d.fs.Remove(d.path(name)))
@@ -337,7 +337,7 @@ func TestRepairRest(t *testing.T) {
 	if want := []string{"leftOut notes.txt"}; !slices.Equal(left, want) {
 		t.Errorf("told of %q, want %q", left, want)
 	}
-	for name, want := range map[string]bool{"namesrv/kvConfig.json": true, "config/topics.json.bak": true, "scrub.json": false, "notes.txt": false} {
+	for name, want := range map[string]bool{"namesrv/kvConfig.json": true, "config/topics.json.bak": true, "diverged/x": true, "scrub.json": false, "notes.txt": false} {
 		if _, err := d.fs.Stat("/n/" + name); (err == nil) != want {
 			t.Errorf("%s: %v", name, err)
 		}
