@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"maps"
 	"sync"
@@ -38,6 +37,7 @@ type kvConfig struct {
 
 	mu struct {
 		sync.Mutex // held while the file is written
+		saver      javajson.Saver
 		cost       int
 		unsure     bool // the last save failed: the file may have either content
 	}
@@ -49,10 +49,6 @@ type kvTable map[string]map[string]string
 type kvFile struct {
 	ConfigTable kvTable `json:"configTable"`
 }
-
-// damagedSuffix is what a damaged file is renamed to, so that the next save does
-// not put it in the place of the good .bak.
-const damagedSuffix = ".damaged"
 
 // openKVConfig reads the file at path, if there is one. It makes the directory
 // of a file that is not there.
@@ -81,9 +77,7 @@ func openKVConfig(fsys vfs.FS, dir, path string, log *slog.Logger) (*kvConfig, e
 	}
 	if used != "" && used != path {
 		log.Warn("KV config read from its backup", "file", used, "err", cause)
-		if err := fsys.Rename(path, path+damagedSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("set the damaged KV config aside: %w", err)
-		}
+		kv.mu.saver.Damaged = cause != nil
 	}
 	return kv, nil
 }
@@ -176,7 +170,7 @@ func (kv *kvConfig) replaceLocked(table kvTable, namespace string, cost int, cha
 			return err
 		}
 		kv.mu.unsure = true
-		if err := javajson.Save(kv.fsys, kv.path, data); err != nil {
+		if err := kv.mu.saver.Save(kv.fsys, kv.path, data); err != nil {
 			return fmt.Errorf("save KV config: %w", err)
 		}
 	}

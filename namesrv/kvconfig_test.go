@@ -147,7 +147,7 @@ func TestKVConfigKeepsGoodBackup(t *testing.T) {
 	writeFile(t, fsys, kvPath, "{")
 	writeFile(t, fsys, kvPath+".bak", `{"configTable":{"NS":{"k":"old"}}}`)
 	put(t, openKV(t, fsys), "NS", "k", "new")
-	if got := readFile(t, fsys, kvPath+damagedSuffix); got != "{" {
+	if got := readFile(t, fsys, kvPath+".damaged"); got != "{" {
 		t.Errorf("set aside: %q", got)
 	}
 	if err := fsys.Remove(kvPath); err != nil { // as a crash between the renames

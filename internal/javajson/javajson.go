@@ -94,3 +94,25 @@ func Save(fsys vfs.FS, name string, data []byte) error {
 	}
 	return fsys.SyncDir(filepath.Dir(name))
 }
+
+// A Saver saves one file that may be damaged. It is for one goroutine at a time.
+type Saver struct {
+	// Damaged says that the file could not be used when it was loaded.
+	Damaged bool
+}
+
+// Save replaces name as the func Save does, but first renames a damaged file to
+// name+".damaged". As the .bak it would replace the only good copy, and a crash
+// could leave nothing readable.
+func (s *Saver) Save(fsys vfs.FS, name string, data []byte) error {
+	if s.Damaged {
+		if err := fsys.Rename(name, name+".damaged"); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		if err := fsys.SyncDir(filepath.Dir(name)); err != nil {
+			return err
+		}
+		s.Damaged = false
+	}
+	return Save(fsys, name, data)
+}

@@ -3,7 +3,6 @@ package metadata
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"path/filepath"
 	"sync"
@@ -15,9 +14,6 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/remoting"
 )
-
-// damagedSuffix is the name that a damaged file gets when it is replaced.
-const damagedSuffix = ".damaged"
 
 // ErrFull says that a table has as many entries as it may have.
 var ErrFull = errors.New("too many entries")
@@ -40,7 +36,7 @@ type file struct {
 	saving struct {
 		sync.Mutex        // held across the writing
 		saved      uint64 // the changes that the file has
-		damaged    bool   // the file under the main name is damaged, the .bak is good
+		saver      javajson.Saver
 		dirExists  bool
 	}
 }
@@ -73,7 +69,7 @@ func load[T any](f *file, use func(T)) error {
 		} else {
 			f.logger.Warn("configuration file is missing, its backup is used", "file", f.path, "used", used)
 		}
-		f.saving.damaged = cause != nil
+		f.saving.saver.Damaged = cause != nil
 		f.changes.Add(1) // so that there is a main file again
 	}
 	return nil
@@ -116,18 +112,7 @@ func (f *file) replaceLocked(data []byte) error {
 		}
 		s.dirExists = true
 	}
-	if s.damaged {
-		// It must not become the .bak: a crash before the new file is in place
-		// would leave nothing that can be read.
-		if err := f.fsys.Rename(f.path, f.path+damagedSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-		if err := f.fsys.SyncDir(filepath.Dir(f.path)); err != nil {
-			return err
-		}
-		s.damaged = false
-	}
-	return javajson.Save(f.fsys, f.path, data)
+	return s.saver.Save(f.fsys, f.path, data)
 }
 
 func nowMillis() int64 { return time.Now().UnixMilli() }

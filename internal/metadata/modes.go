@@ -52,7 +52,7 @@ func OpenModes(fsys vfs.FS, dir string, logger *slog.Logger) *Modes {
 	m.file.init(fsys, dir, "messageRequestMode.json", logger)
 	if err := load(&m.file, func(c modesContent) { m.table = c.byPair() }); err != nil {
 		m.file.logger.Error("all groups get the default consume mode; set theirs again with setConsumeMode", "err", err)
-		m.file.saving.damaged = true
+		m.file.saving.saver.Damaged = true
 	}
 	return m
 }

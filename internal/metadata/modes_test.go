@@ -16,7 +16,7 @@ func TestModes(t *testing.T) {
 	if err := OpenModes(fs, "/", nil).Set(want); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := fs.Stat("/messageRequestMode.json" + damagedSuffix); err != nil {
+	if _, err := fs.Stat("/messageRequestMode.json.damaged"); err != nil {
 		t.Errorf("the damaged file was not kept: %v", err)
 	}
 	if got := string(OpenModes(fs, "/", nil).Encode()); got != java {

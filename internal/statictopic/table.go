@@ -49,9 +49,8 @@ type Table struct {
 	current atomic.Pointer[content]
 	// mu is read-locked during sends and locked during changes, so that no message
 	// reaches a segment after it was sealed.
-	mu sync.RWMutex
-	// damaged says that the file is damaged and its .bak was read. mu guards it.
-	damaged bool
+	mu    sync.RWMutex
+	saver javajson.Saver // guarded by mu
 }
 
 // Open reads the table in the configuration directory dir.
@@ -65,7 +64,7 @@ func Open(fsys vfs.FS, dir string, log *slog.Logger) (*Table, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w; restore the file, or remove it to give the static topics up", t.path, err)
 	}
-	if t.damaged = cause != nil; t.damaged {
+	if t.saver.Damaged = cause != nil; t.saver.Damaged {
 		base.LoggerOrDiscard(log).Error("the mapping of static topics is damaged, and its backup lacks the last change; repeat that change", "file", t.path, "err", cause)
 	}
 	t.current.Store(&c)
@@ -110,13 +109,7 @@ func (t *Table) Change(edit func(Mappings) error) error {
 	if err := t.fs.MkdirAll(filepath.Dir(t.path)); err != nil {
 		return err
 	}
-	if t.damaged { // Save would put it in the place of the good .bak
-		if err := t.fs.Rename(t.path, t.path+".damaged"); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-		t.damaged = false
-	}
-	if err := javajson.Save(t.fs, t.path, encode(c)); err != nil {
+	if err := t.saver.Save(t.fs, t.path, encode(c)); err != nil {
 		return err
 	}
 	t.current.Store(&c)
