@@ -119,7 +119,12 @@ func TestDelayOffsetsFile(t *testing.T) {
 		if w := s.Recovery().Warnings; len(w) == 0 || !strings.Contains(w[0], "delayOffset.json") {
 			t.Errorf("the damage is not reported: %q", w)
 		}
+		mustPut(t, s, testMessage("c", "DELAY", "1"))
+		time.Sleep(2 * time.Second)
 		mustClose(t, s)
+		if data, err := vfs.ReadFile(fs, name+".damaged", 1<<20); string(data) != "{torn" {
+			t.Errorf("the damaged file is not set aside: %q, %v", data, err)
+		}
 	})
 }
 

@@ -40,6 +40,7 @@ func Load(env Env, warn func(format string, args ...any)) *Scheduler {
 		}
 	})
 	if cause = errors.Join(cause, err); cause != nil {
+		d.saver.Damaged = true
 		warn("offsets of delayed messages, read from %s: %v", cmp.Or(used, "no file"), cause)
 	}
 	d.levels = d.findLevels()
@@ -152,7 +153,7 @@ func (d *Scheduler) Save(offsets map[int]message.QueueOffset) error {
 		out = fmt.Appendf(out, "%d:%d", level, offsets[level])
 	}
 	out = append(out, "\n\t}\n}"...)
-	if err := javajson.Save(d.env.FS, d.file(), out); err != nil {
+	if err := d.saver.Save(d.env.FS, d.file(), out); err != nil {
 		return fmt.Errorf("save the offsets of delayed messages: %w", err)
 	}
 	d.mu.Lock()

@@ -14,6 +14,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/consumequeue"
 	"github.com/gantrymq/gantry/internal/derive"
+	"github.com/gantrymq/gantry/internal/javajson"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -41,7 +42,8 @@ type Env struct {
 // Scheduler delivers at least once: a copy that a power cut takes back is made again.
 type Scheduler struct {
 	env     Env
-	arrived chan struct{} // a message has come into the schedule topic
+	arrived chan struct{}  // a message has come into the schedule topic
+	saver   javajson.Saver // only Load and Save use it
 
 	mu      sync.Mutex
 	levels  []int                       // those that have a queue, or may get one; fixed during Run
