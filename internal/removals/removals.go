@@ -86,7 +86,9 @@ func Save(fsys vfs.FS, dir string, logDirs []string, t Table) error {
 	if err := fsys.MkdirAll(filepath.Dir(name)); err != nil {
 		return err
 	}
-	return javajson.Save(fsys, name, append(data, '\n'))
+	_, cause, err := javajson.Load(fsys, name, func(Content) {})
+	saver := javajson.Saver{Damaged: cause != nil || err != nil}
+	return saver.Save(fsys, name, append(data, '\n'))
 }
 
 // logFiles are the files of a commit log. A part that cannot be read is no

@@ -62,6 +62,20 @@ func TestSealNamesTheLog(t *testing.T) {
 	}
 }
 
+func TestDamagedFileDoesNotReplaceItsBackup(t *testing.T) {
+	fsys := memfs.New()
+	write(t, fsys, "/s/"+Name, []byte("{"))
+	write(t, fsys, "/s/"+Name+".bak", []byte(unsealed))
+	if err := Save(fsys, "/s", logDirs, Table{"T": 1100}); err != nil {
+		t.Fatal(err)
+	}
+	for suffix, want := range map[string]string{".bak": unsealed, ".damaged": "{"} {
+		if got, err := vfs.ReadFile(fsys, "/s/"+Name+suffix, 1000); string(got) != want {
+			t.Errorf("%s holds %q, %v", suffix, got, err)
+		}
+	}
+}
+
 // FuzzLoad checks that no file makes an entry cover positions behind the log.
 func FuzzLoad(f *testing.F) {
 	f.Add(unsealed)
