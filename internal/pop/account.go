@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/internal/javajson"
 	"github.com/gantrymq/gantry/internal/metadata"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
@@ -61,8 +62,9 @@ type Account struct {
 	ordersChanged atomic.Bool // since orderFile was written
 
 	// life serialises Start, Stop and Settle. It is taken before a consumer's lock.
-	life   sync.Mutex
-	revive []reviveQueue // guarded by life: all queues that may get notes
+	life       sync.Mutex
+	revive     []reviveQueue  // guarded by life: all queues that may get notes
+	orderSaver javajson.Saver // guarded by life
 
 	mu        sync.RWMutex       // taken after a consumer's lock
 	consumers map[pair]*consumer // nil while the account is stopped

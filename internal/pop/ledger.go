@@ -94,16 +94,20 @@ func (a *Account) readLedger(ctx context.Context, keepDone bool) (*ledger, error
 // ordered group stays at its first message without an ack.
 func (l *ledger) readOrders() {
 	name := filepath.Join(l.a.env.Dir, orderFile)
-	if _, _, err := javajson.Load(l.a.env.FS, name, func(o orders) {
+	_, cause, err := javajson.Load(l.a.env.FS, name, func(o orders) {
 		for key, pops := range o.Table {
 			topic, group, _ := strings.Cut(key, "@")
 			for id, p := range pops {
 				l.progress[place{group, topic, id}] = progress{order: p}
 			}
 		}
-	}); err != nil {
+	})
+	if err != nil {
 		l.a.env.Log.Warn("file cannot be read, ordered groups get their unacknowledged messages again at once", "file", name, "err", err)
+	} else if cause != nil {
+		l.a.env.Log.Warn("file is damaged and its backup is used, ordered groups may get unacknowledged messages again at once", "file", name, "err", cause)
 	}
+	l.a.orderSaver.Damaged = err != nil || cause != nil
 }
 
 // firstUnsettled returns the offset from which a revive queue counts. The revive

@@ -1,8 +1,12 @@
 package pop
 
 import (
+	"log/slog"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/vfs"
 )
 
 func inOrder(attempt string, n int) Request { return Request{Ordered: true, Attempt: attempt, Max: n} }
@@ -87,5 +91,29 @@ func TestOrderedPopBlocksWithoutItsFile(t *testing.T) {
 		r.want(r.Start(r.t.Context(), false), nil)
 		r.pop(inOrder("", 1), "")
 		r.want(r.ack(h...), nil)
+	})
+}
+
+func TestDamagedOrderFileIsReportedAndSetAside(t *testing.T) {
+	withRig(t, func(r *rig) {
+		const name, good = "/s/" + orderFile, `{"table":{}}`
+		r.Stop()
+		r.want(r.env.FS.MkdirAll("/s/config"), nil)
+		r.want(vfs.WriteFileAtomic(r.env.FS, name, []byte("{")), nil)
+		r.want(vfs.WriteFileAtomic(r.env.FS, name+".bak", []byte(good)), nil)
+		var logged strings.Builder
+		r.env.Log = slog.New(slog.NewTextHandler(&logged, nil))
+		r.want(r.Start(r.t.Context(), false), nil)
+		if !strings.Contains(logged.String(), name) {
+			r.t.Errorf("the log does not name the file: %q", &logged)
+		}
+		r.send("a")
+		r.pop(inOrder("", 1), "a")
+		r.save()
+		for suffix, want := range map[string]string{".bak": good, ".damaged": "{"} {
+			if got, err := vfs.ReadFile(r.env.FS, name+suffix, 1000); string(got) != want {
+				r.t.Errorf("%s holds %q, %v", suffix, got, err)
+			}
+		}
 	})
 }

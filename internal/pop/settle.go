@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"path/filepath"
 
-	"github.com/gantrymq/gantry/internal/javajson"
 	"github.com/gantrymq/gantry/internal/metadata"
 	"github.com/gantrymq/gantry/message"
 )
@@ -124,7 +123,7 @@ func (a *Account) saveOrders() error {
 	data, _ := json.Marshal(content) // it has only numbers and text
 	err := a.env.FS.MkdirAll(filepath.Dir(name))
 	if err == nil {
-		err = javajson.Save(a.env.FS, name, data)
+		err = a.orderSaver.Save(a.env.FS, name, data)
 	}
 	if err != nil {
 		a.ordersChanged.Store(true)
