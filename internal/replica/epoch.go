@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io/fs"
+	"log/slog"
 	"math"
 	"slices"
 	"sort"
@@ -65,9 +66,10 @@ func (l epochs) at(at offset) (Epoch, offset) {
 
 // epochFile is epochFileCheckpoint. One goroutine at a time may call set.
 type epochFile struct {
-	fsys vfs.FS
-	path string
-	list atomic.Pointer[epochs]
+	fsys  vfs.FS
+	path  string
+	saver javajson.Saver
+	list  atomic.Pointer[epochs]
 }
 
 func (f *epochFile) get() epochs {
@@ -78,11 +80,14 @@ func (f *epochFile) get() epochs {
 }
 
 // load reads the file, or its .bak. Both may be missing.
-func (f *epochFile) load() error {
+func (f *epochFile) load(log *slog.Logger) error {
 	var errs []error
 	for _, name := range []string{f.path, f.path + ".bak"} {
 		list, err := readEpochs(f.fsys, name)
 		if err == nil {
+			if f.saver.Damaged = len(errs) > 0; f.saver.Damaged {
+				log.Error("the epoch file is damaged, and its backup lacks the last change", "file", f.path, "err", errs[0])
+			}
 			f.list.Store(&list)
 			return nil
 		}
@@ -119,7 +124,7 @@ func (f *epochFile) set(list epochs) error {
 		lines = fmt.Appendf(lines, "%d-%d\n", e.Number, e.Start)
 	}
 	data := fmt.Appendf(nil, "%d\n%d\n%s", len(list), crc32.ChecksumIEEE(lines)&math.MaxInt32, lines)
-	if err := javajson.Save(f.fsys, f.path, data); err != nil {
+	if err := f.saver.Save(f.fsys, f.path, data); err != nil {
 		return fmt.Errorf("save the epochs: %w", err)
 	}
 	f.list.Store(&list)

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -34,14 +35,21 @@ func TestEpochFileIsJavasAndFallsBackOnItsBackup(t *testing.T) {
 	if data, err := vfs.ReadFile(f.fsys, f.path, 100); string(data) != "2\n148449134\n1-0\n2-23196\n" {
 		t.Errorf("%q, %v", data, err)
 	}
+	var logged strings.Builder
 	damageAndLoad := func(name string) error {
 		if err := vfs.WriteFileAtomic(f.fsys, name, []byte("1\n7\n1-0\n")); err != nil {
 			t.Fatal(err)
 		}
-		return f.load()
+		return f.load(slog.New(slog.NewTextHandler(&logged, nil)))
+	}
+	if err := damageAndLoad(f.path); err != nil || len(f.get()) != 1 || !strings.Contains(logged.String(), "offset 2") {
+		t.Error(f.get(), err, &logged)
+	}
+	if err := f.set(epochs{{1, 0}, {3, 30000}}); err != nil {
+		t.Fatal(err)
 	}
 	if err := damageAndLoad(f.path); err != nil || len(f.get()) != 1 {
-		t.Error(f.get(), err)
+		t.Error("the damaged file has replaced the backup:", f.get(), err)
 	}
 	if err := damageAndLoad(f.path + ".bak"); err == nil || !strings.Contains(err.Error(), "/epochs: offset 2") {
 		t.Error(err)

@@ -73,7 +73,7 @@ func New(env Env) (*Node, error) {
 	n := &Node{env: env, dialect: dialect(env.Config().Controlled), started: time.Now(), setChanged: make(chan struct{}, 1)}
 	n.epochs.fsys, n.epochs.path = env.FS, filepath.Join(env.Dir, "epochFileCheckpoint")
 	if n.dialect == controlled {
-		if err := n.epochs.load(); err != nil {
+		if err := n.epochs.load(env.Logger); err != nil {
 			return nil, err
 		}
 	}
