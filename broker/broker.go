@@ -348,11 +348,11 @@ func (b *Broker) open(ctx context.Context) (err error) {
 		return err
 	}
 	b.modes = metadata.OpenModes(b.opts.FS, dir, b.log)
-	replicas, err := b.openReplica()
-	if err != nil {
+	if b.static.Table, err = statictopic.Open(b.opts.FS, dir, b.log); err != nil {
 		return err
 	}
-	if b.static.Table, err = statictopic.Open(b.opts.FS, dir, b.log); err != nil {
+	replicas, err := b.openReplica() // a failure from here on has to call closeReplica
+	if err != nil {
 		return err
 	}
 	b.clients = b.newRegistry()

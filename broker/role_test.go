@@ -234,6 +234,20 @@ func TestCrashIsRememberedAfterAFailedStart(t *testing.T) {
 	}
 }
 
+func TestFailedStartIsNoCrash(t *testing.T) {
+	const file = "/store/config/topicQueueMapping.json"
+	g := newReplicaGroup(t)
+	m := g.start(nil, asControlled)
+	disk := m.stop()
+	m.must(vfs.WriteFileAtomic(disk, file, []byte("damaged")))
+	if _, err := g.try(g.options(disk, asControlled)); err == nil {
+		t.Fatal("the broker has started")
+	}
+	if m.must(disk.Remove(file)); g.start(disk, asControlled).b.replica.MayLack() {
+		t.Error("the broker takes the failed start for a crash")
+	}
+}
+
 // The store forgets a crash when a tool opens it, and does not say how the crashed run flushed.
 func TestCrashIsRememberedWhateverComesBeforeTheNextStart(t *testing.T) {
 	const syncFlush = " flushDiskType=SYNC_FLUSH"
