@@ -10,8 +10,8 @@ import (
 //
 // A request takes its bytes piece by piece, as they arrive. Requests that hold bytes
 // and wait for more could deadlock, so one request at a time may exceed the budget:
-// it holds the token until it is finished. The bound is therefore max plus one
-// frame.
+// it holds the token until it is finished, or is held and fits into the reserve. The
+// bound is therefore max plus one frame.
 //
 // Part of max is a reserve that only takeReserve uses, so that heartbeats and
 // pulls are served while large requests wait for a disk or a slow sender.

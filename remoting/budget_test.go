@@ -42,3 +42,19 @@ func TestStuckPeersLeaveRoom(t *testing.T) {
 		})
 	}
 }
+
+// A long poll that arrives while memory is short may get the token. Large requests
+// need it to be read to their end.
+func TestHeldRequestGivesTheTokenBack(t *testing.T) {
+	const total = 1 << 20
+	bubble(t, ServerOptions{Options: Options{Limits: Limits{MaxRequestTotal: total}}}, func(t *testing.T, s *testServer, p net.Conn) {
+		s.ep.requests.used.Add(total - total/reserveShare) // as by frames that have partly arrived
+		(&rawPeer{t: t, nc: p}).send(request(codeHold, 1, ""))
+		synctest.Wait()
+		go p.Write(request(codeEcho, 2, strings.Repeat("x", total/16))) //nolint:errcheck // ends with the server
+		synctest.Wait()
+		if st := s.Stats(); st.Held != 1 || s.last.Load() == nil {
+			t.Errorf("the request waits for the held one: %+v", st)
+		}
+	})
+}

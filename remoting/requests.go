@@ -291,6 +291,11 @@ func (c *Conn) hold(in *inbound) {
 	in.charge -= requestCost - heldCost
 	c.mu.charged -= requestCost - heldCost
 	c.ep.requests.give(requestCost-heldCost, false)
+	// A long poll that kept the token would stop all large requests. It moves to the reserve.
+	if b := &c.ep.requests; in.token && in.charge <= heldCost+2*smallPart && b.used.Load() <= b.max {
+		in.token, c.mu.token = false, false
+		b.give(0, true)
+	}
 	c.mu.room.Signal()
 }
 
