@@ -2,9 +2,11 @@ package repair
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 
@@ -350,6 +352,35 @@ func TestFirstRecordBeforeOffsetZero(t *testing.T) {
 		sum, err := Repair(t.Context(), Options{Dir: "/s", Out: "/n", Store: gantry.Options{FS: d.fs, Now: now2024}})
 		if err != nil || !sum.Kept() || sum.Corrected != tt.corrected || sum.Messages != 4 {
 			t.Errorf("offsets %d: %+v, %v", tt.offsets, sum, err)
+		}
+	}
+}
+
+// TestThirdRecordDecides: when the second record of a queue states a lower offset than
+// the first, the one that the third contradicts is corrected.
+func TestThirdRecordDecides(t *testing.T) {
+	for _, tt := range []struct{ stated, want []uint64 }{
+		{[]uint64{1000, 5, 1002, 1003}, []uint64{1000, 1001, 1002, 1003}},
+		{[]uint64{1000, 1000, 1002}, []uint64{1000, 1001, 1002}},
+		{[]uint64{1000, 5, 6, 7}, []uint64{4, 5, 6, 7}},
+		{[]uint64{1000, 5}, []uint64{4, 5}},
+	} {
+		const log = "commitlog/00000000000000000000"
+		d := &damager{tb: t, fs: memfs.New()}
+		at := fill(t, d.fs, "/s", len(tt.stated), 20)
+		for i := range at {
+			d.set64(log, at[i]+20, tt.stated[i])
+		}
+		d.remove("consumequeue")
+		sum, err := Repair(t.Context(), Options{Dir: "/s", Out: "/n", Store: gantry.Options{FS: d.fs, Now: now2024}})
+		d.must(err)
+		var got []uint64
+		repaired := d.content("/n/" + log)
+		for i := range at {
+			got = append(got, binary.BigEndian.Uint64(repaired[at[i]+20:]))
+		}
+		if !slices.Equal(got, tt.want) || !sum.Kept() || sum.Corrected != 1 {
+			t.Errorf("offsets %d became %d: %+v", tt.stated, got, sum)
 		}
 	}
 }

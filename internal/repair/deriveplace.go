@@ -15,6 +15,9 @@ import (
 type claim struct {
 	derive.Unit
 	inner bool // its offset is in the properties, and cannot be corrected
+	// rival is the record behind a queue's first one, if it states no higher offset.
+	// The third record shows which of the two is damaged.
+	rival *claim
 }
 
 // putOwn puts a record into its own queue.
@@ -33,16 +36,33 @@ func (d *derivation) putOwn(v *message.View, u derive.Unit) (err error) {
 		d.drop(queueName{topic: v.Topic(), id: v.QueueID}, u)
 		return nil
 	}
+	if q.held == nil && u.Base == max(q.end, 0) {
+		return d.put(q, u)
+	}
+	_, _, inner := v.InnerBatch()
+	c := &claim{Unit: u, inner: inner}
+	if h := q.held; h != nil && h.rival != nil {
+		if err := d.settleRivals(q, u.Base == h.Next()+h.rival.Next()-h.rival.Base); err != nil {
+			return err
+		}
+	} else if h != nil && q.end < 0 && 0 < u.Base && u.Base <= h.Base && !q.old.has(u.Base, u.Physical) {
+		h.rival = c
+		return nil
+	}
 	if err := d.settle(q, u.Base); err != nil {
 		return err
 	}
+	return d.placeOrHold(q, c)
+}
+
+// placeOrHold places a record if its offset is certain, and holds it otherwise.
+func (d *derivation) placeOrHold(q *queueState, c *claim) error {
+	u := c.Unit
 	if u.Base == max(q.end, 0) {
 		return d.put(q, u)
 	}
 	// Messages were lost before the record, the queue was deleted and begun
 	// again, or the offset is damaged. The old queue decides if it has the record.
-	_, _, inner := v.InnerBatch()
-	c := &claim{u, inner}
 	if q.holds(u) {
 		return nil
 	}
@@ -54,6 +74,20 @@ func (d *derivation) putOwn(v *message.View, u derive.Unit) (err error) {
 	}
 	q.held = c
 	return nil
+}
+
+// settleRivals places the held first record of a queue, at its own offset if that is
+// confirmed and else in front of its rival, and then goes on with the rival.
+func (d *derivation) settleRivals(q *queueState, confirmed bool) error {
+	rival := q.held.rival
+	next := rival.Base
+	if confirmed {
+		next = q.held.Next()
+	}
+	if err := d.settle(q, next); err != nil {
+		return err
+	}
+	return d.placeOrHold(q, rival)
 }
 
 // settle places the held record of a queue, if any, now that the record behind
@@ -85,6 +119,11 @@ func (d *derivation) settle(q *queueState, next message.QueueOffset) error {
 
 // settleEnd places a held record that is the last of its queue.
 func (d *derivation) settleEnd(q *queueState) error {
+	if q.held != nil && q.held.rival != nil {
+		if err := d.settleRivals(q, false); err != nil {
+			return err
+		}
+	}
 	switch h := q.held; {
 	case h == nil:
 	case h.Base >= q.end || h.Base == 0 && q.old == nil:
