@@ -99,6 +99,11 @@ func (s *Store) recover(ctx context.Context) error {
 			return err
 		}
 	}
+	if s.recovery.Lost > 0 && !s.opts.ReadOnly {
+		if err := checkpoint.NoteLostEnd(s.fs, s.dir); err != nil { // a full disk must not keep the store closed
+			s.warn("the loss cannot be noted for the other replicas: %v", err)
+		}
+	}
 	if plan.queuesDiffer {
 		if err := s.withdrawFingerprint(); err != nil {
 			return fmt.Errorf("write the checkpoint: %w", err)

@@ -23,6 +23,19 @@ const (
 
 const lockContent = "lock"
 
+// NoteLostEnd writes MayLackName if the store in dir is a replica, so that a member of
+// its group that still has the end of the log goes first. Call it before the checkpoint
+// of the shorter log is written, which takes away the sign of the loss.
+func NoteLostEnd(fsys vfs.FS, dir string) error {
+	for _, sign := range []string{"config/replicas.json", "epochFileCheckpoint"} {
+		if _, err := fsys.Stat(filepath.Join(dir, sign)); err == nil {
+			name := filepath.Join(dir, MayLackName)
+			return errors.Join(fsys.MkdirAll(filepath.Dir(name)), vfs.WriteFileAtomic(fsys, name, nil))
+		}
+	}
+	return nil
+}
+
 // TakeLock locks the store directory: the lock that a Java broker takes, on the
 // file lock, which is created when it is missing. When it is held elsewhere the
 // error wraps base.ErrLocked. Nothing else is changed: the caller does not know

@@ -248,6 +248,11 @@ func (r *rebuilder) writeCheckpoint(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
+	if ext != nil && ext.FlushedTo > r.result.EndOffset {
+		if err := checkpoint.NoteLostEnd(r.fs, dir); err != nil {
+			return err
+		}
+	}
 	if r.o.Index {
 		v.IndexTime = r.values.IndexTime
 	}

@@ -13,7 +13,6 @@ import (
 	"github.com/gantrymq/gantry/internal/derive"
 	"github.com/gantrymq/gantry/internal/removals"
 	"github.com/gantrymq/gantry/internal/timer"
-	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -145,8 +144,10 @@ func (r *repairer) repair(ctx context.Context) (err error) {
 	if err := r.resealRemovals(); err != nil {
 		return err
 	}
-	if err := r.noteLostEnd(); err != nil {
-		return err
+	if r.sum.TailBytes > 0 || r.sum.BehindEnd > 0 {
+		if err := checkpoint.NoteLostEnd(r.fs, r.out.path); err != nil {
+			return err
+		}
 	}
 	if err := r.refuseHeld(); err != nil {
 		return fmt.Errorf("another process opened the store while it was read: %w", err)
@@ -164,20 +165,6 @@ func (r *repairer) resealRemovals() error {
 		r.removed[topic] = min(at, message.PhysicalOffset(r.end))
 	}
 	return removals.Save(r.fs, r.out.path, r.newLogDirs(), r.removed)
-}
-
-// noteLostEnd marks a replica whose log has lost its end as a crash does, so that a
-// member of its group that still has those messages goes first.
-func (r *repairer) noteLostEnd() error {
-	has := func(rel string) bool {
-		_, err := r.fs.Stat(r.out.at(rel))
-		return err == nil
-	}
-	isReplica := has("config/replicas.json") || has("epochFileCheckpoint")
-	if !isReplica || r.sum.TailBytes == 0 && r.sum.BehindEnd == 0 {
-		return nil
-	}
-	return r.out.write(checkpoint.MayLackName, 0, func(vfs.File) error { return nil })
 }
 
 // deriveOnce makes queues, index and checkpoint from the new log. done is false
