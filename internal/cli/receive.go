@@ -3,6 +3,8 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"math"
 	"sync"
 	"time"
@@ -116,8 +118,8 @@ Ends with Ctrl-C, after -n messages, or when --idle passes without one; exits wi
 		}
 		begin()
 		r.wait(ctx, idle)
-		if err := cons.Close(); err != nil {
-			return failed(err)
+		if err := cons.Close(); err != nil && r.printed() {
+			return failed(errors.Join(r.err, fmt.Errorf("messages that were printed may come again: %w", err)))
 		}
 		return r.outcome()
 	})

@@ -82,3 +82,23 @@ func TestReceiveReportsARefusedGroup(t *testing.T) {
 		}
 	}
 }
+
+// stoppingWriter stops a server before it takes any output.
+type stoppingWriter struct{ s *running }
+
+func (w stoppingWriter) Write(p []byte) (int, error) {
+	w.s.cancel()
+	<-w.s.done
+	return len(p), nil
+}
+
+func TestReceiveReportsAFailedLastCommit(t *testing.T) {
+	s := newServerBench(t).serve()
+	s.must(exitOK, "send", "Orders", "--body", "one")
+	var stderr strings.Builder
+	a := &app{console: newConsole(stoppingWriter{s}, &stderr), now: time.Now}
+	code := a.main(t.Context(), []string{"receive", "Orders", "--from-earliest", "-n", "1", "--namesrv", s.at.NameServer})
+	if code != exitFailed || !strings.Contains(stderr.String(), "may come again") {
+		t.Errorf("exit code %d, %q", code, stderr.String())
+	}
+}

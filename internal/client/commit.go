@@ -14,18 +14,19 @@ func (cs *Consumer) keepFlushing(work context.Context) {
 }
 
 // commitAll commits the offsets of queues. A broker that fails is left out for
-// the rest of them.
-func (cs *Consumer) commitAll(ctx context.Context, queues map[remoting.MessageQueue]*queue) {
-	failed := make(map[string]bool)
+// the rest of them. The result has the error of each such broker.
+func (cs *Consumer) commitAll(ctx context.Context, queues map[remoting.MessageQueue]*queue) map[string]error {
+	failed := make(map[string]error)
 	for mq, q := range queues {
-		if failed[mq.BrokerName] {
+		if failed[mq.BrokerName] != nil {
 			continue
 		}
 		if err := cs.flush(ctx, q); err != nil && ctx.Err() == nil {
-			failed[mq.BrokerName] = true
+			failed[mq.BrokerName] = err
 			cs.log.Info("offset not committed", "topic", mq.Topic, "broker", mq.BrokerName, "queueId", mq.QueueID, "err", err)
 		}
 	}
+	return failed
 }
 
 // flush commits up to where a queue was consumed, unless it is dropped or its lock

@@ -162,6 +162,7 @@ type Consumer struct {
 	loops     sync.WaitGroup     // loops, queues and what stops them
 	handlers  sync.WaitGroup
 	closeOnce sync.Once
+	closeErr  error
 
 	mu struct {
 		sync.Mutex
@@ -198,7 +199,7 @@ func NewConsumer(ctx context.Context, c *Client, opts ConsumerOptions) (*Consume
 		return nil, err
 	}
 	if err := cs.introduce(ctx); err != nil {
-		cs.Close() //nolint:errcheck // never fails
+		cs.Close() //nolint:errcheck // nothing was consumed
 		return nil, fmt.Errorf("start consumer of group %s: %w", opts.Group, err)
 	}
 	cs.loops.Go(func() { cs.keepBalance(work, handle) })
@@ -291,7 +292,8 @@ func (cs *Consumer) data() remoting.ConsumerData {
 
 // Close stops pulling, waits for the handlers that run, commits the offsets,
 // unlocks the queues and leaves the group. Messages that wait are not handled.
-// It may be called more than once.
+// The error says that handled messages were not committed. It may be called more
+// than once.
 func (cs *Consumer) Close() error {
 	cs.closeOnce.Do(func() {
 		cs.mu.Lock()
@@ -306,26 +308,34 @@ func (cs *Consumer) Close() error {
 
 		ctx, cancel := context.WithTimeout(context.Background(), defaultCloseGrace)
 		defer cancel()
-		cs.leaveAll(ctx)
+		cs.closeErr = cs.leaveAll(ctx)
 		cs.c.mu.Lock()
 		delete(cs.c.mu.consumers, cs.opts.Group)
 		cs.c.changedLocked()
 		cs.c.mu.Unlock()
 		cs.c.unregister(ctx, &remoting.UnregisterClientRequest{ConsumerGroup: cs.opts.Group})
 	})
-	return nil
+	return cs.closeErr
 }
 
-// leaveAll commits the offsets of all queues, and unlocks them.
-func (cs *Consumer) leaveAll(ctx context.Context) {
+// leaveAll commits the offsets of all queues, and unlocks them. The error names a queue
+// whose progress was not committed. The goroutines of the queues have ended.
+func (cs *Consumer) leaveAll(ctx context.Context) error {
 	cs.mu.Lock()
 	queues := cs.mu.queues
 	cs.mu.queues = make(map[remoting.MessageQueue]*queue)
 	cs.mu.Unlock()
-	cs.commitAll(ctx, queues)
+	failed := cs.commitAll(ctx, queues)
 	if cs.opts.Orderly {
 		cs.unlock(ctx, slices.Collect(maps.Keys(queues)))
 	}
+	for mq, q := range queues {
+		if q.consumed() > max(q.start, q.committed) {
+			cause := cmp.Or(failed[mq.BrokerName], ctx.Err(), errors.New("the queue is no longer the consumer's"))
+			return fmt.Errorf("commit the offset of %s/%d at %s: %w", mq.Topic, mq.QueueID, mq.BrokerName, cause)
+		}
+	}
+	return nil
 }
 
 // Queues returns the queues that are the consumer's share now, in order.

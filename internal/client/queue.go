@@ -16,6 +16,7 @@ import (
 type queue struct {
 	mq      remoting.MessageQueue
 	sub     remoting.Subscription
+	start   int64              // the offset at which the consumer took it over
 	stop    context.CancelFunc // ends pulling and handing out
 	running sync.WaitGroup     // the two goroutines that do so
 	arrived chan struct{}      // of capacity 1: messages wait
@@ -43,7 +44,7 @@ type queue struct {
 
 func newQueue(mq remoting.MessageQueue, sub remoting.Subscription, offset int64) *queue {
 	q := &queue{
-		mq: mq, sub: sub, arrived: make(chan struct{}, 1), room: make(chan struct{}, 1), committing: make(chan struct{}, 1), committed: -1,
+		mq: mq, sub: sub, start: offset, arrived: make(chan struct{}, 1), room: make(chan struct{}, 1), committing: make(chan struct{}, 1), committed: -1,
 	}
 	q.mu.next = offset
 	q.mu.handed = make(map[*message.Ext]struct{})
