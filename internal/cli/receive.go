@@ -82,7 +82,7 @@ Ends with Ctrl-C, after -n messages, or when --idle passes without one; exits wi
 		if err := checkMayReceive(ctx, c, group, args[0]); err != nil {
 			return unanswered(err)
 		}
-		a.noteMissingMasters(ctx, c, args[0])
+		a.noteWaits(ctx, c, args[0])
 		r := &receiver{a: a, max: n, more: make(chan struct{}, 1), done: make(chan struct{}), interrupted: func() bool { return ctx.Err() != nil }}
 		opts := client.ConsumerOptions{
 			Group: group, Subscriptions: map[string]client.Expression{args[0]: expr}, Handler: r.handle,
@@ -161,12 +161,15 @@ func checkMayReceive(ctx context.Context, c *client.Client, group, topic string)
 	return err
 }
 
-// noteMissingMasters names the brokers that receive has to wait for: only a master
-// locks queues or answers pops.
-func (a *app) noteMissingMasters(ctx context.Context, c *client.Client, topic string) {
+// noteWaits says what receive has to wait for: the permission to read the topic, and
+// masters, which alone lock queues or answer pops.
+func (a *app) noteWaits(ctx context.Context, c *client.Client, topic string) {
 	route, err := c.Route(ctx, topic)
 	if err != nil {
 		return
+	}
+	if len(route.ReadQueues()) == 0 {
+		a.note("topic %q has no queue that may be read, so nothing comes; \"gantry admin topicRoute\" shows its permissions", topic)
 	}
 	for _, broker := range route.Brokers() {
 		if _, err := route.Master(broker); err != nil {

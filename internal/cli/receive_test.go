@@ -83,6 +83,16 @@ func TestReceiveReportsARefusedGroup(t *testing.T) {
 	}
 }
 
+func TestReceiveSaysThatATopicIsWriteOnly(t *testing.T) {
+	s := newServerBench(t).serve()
+	s.must(exitOK, "admin", "updateTopic", "-c", "DefaultCluster", "-t", "Orders", "-p", "2")
+	for _, mode := range []string{"--pop=false", "--pop"} {
+		if got := s.ask("receive", "Orders", mode, "--idle", "1ms"); !strings.Contains(got.stderr, "no queue that may be read") {
+			t.Errorf("%s: %+v", mode, got)
+		}
+	}
+}
+
 // stoppingWriter stops a server before it takes any output.
 type stoppingWriter struct{ s *running }
 
