@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"runtime"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	gocmp "github.com/google/go-cmp/cmp"
 
 	"github.com/gantrymq/gantry/internal/golden"
+	"github.com/gantrymq/gantry/internal/metadata"
 	"github.com/gantrymq/gantry/internal/msgtext"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
@@ -196,4 +198,31 @@ func (r *heapReader) Read(p []byte) (int, error) {
 	n := copy(p, r.rest)
 	r.rest = r.rest[n:]
 	return n, nil
+}
+
+// TestImportSaysWhatMayBeDeliveredAgain: a broker tells by store times which delayed
+// messages were delivered, and by queue offsets which transactions and pops have ended.
+func TestImportSaysWhatMayBeDeliveredAgain(t *testing.T) {
+	line := func(topic string, offset int) string {
+		return fmt.Sprintf(`{"topic":%q,"queueOffset":%d,"storeTimestamp":%d,"body":"0"}`+"\n", topic, offset, testNow.UnixMilli())
+	}
+	const revive = metadata.RevivePrefix + "DefaultCluster"
+	for _, tc := range []struct {
+		input     string
+		keepTimes bool
+		says      string
+	}{
+		{line(message.ScheduleTopic, 0), false, "--keep-times"},
+		{line(message.ScheduleTopic, 0), true, ""},
+		{line(message.HalfTopic, 7) + line(message.OpHalfTopic, 0), true, "transactions"},
+		{line(message.HalfTopic, 0) + line(message.OpHalfTopic, 0) + line("Orders", 7), true, ""},
+		{line("Orders", 7) + line(revive, 0), true, "POP"},
+		{line("Orders", 0) + line(revive, 0), true, ""},
+	} {
+		args := append([]string{"store", "import", "/new", fmt.Sprint("--keep-times=", tc.keepTimes)}, smallSizes...)
+		got := newBench(t).runIn(t.Context(), tc.input, args...)
+		if got.code != exitOK || !strings.Contains(got.stderr, tc.says) || tc.says == "" && got.stderr != "" {
+			t.Errorf("%+v: %+v", tc, got)
+		}
+	}
 }

@@ -8,12 +8,14 @@ import (
 	"io"
 	"math"
 	"os"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/internal/metadata"
 	"github.com/gantrymq/gantry/internal/msgtext"
 	"github.com/gantrymq/gantry/message"
 )
@@ -140,6 +142,7 @@ the command ends. One that was interrupted says how to go on.`,
 		}
 		err = records{recs}.each(ctx, src, first, func(r *record) error { return i.record(ctx, r) })
 		i.storeTime.Store(0) // closing writes the present
+		i.noteRepeats()
 		if err := errors.Join(err, done()); err != nil {
 			a.note("%s stored, %d refused before this; --from-line %d goes on", plural(i.sum.Stored, "message"), i.sum.Refused, i.next)
 			return unanswered(err)
@@ -185,6 +188,9 @@ type importer struct {
 	// maxHalves; order are the old places, oldest first.
 	halves map[message.PhysicalOffset]message.PhysicalOffset
 	order  []message.PhysicalOffset
+	// seen says what was stored: messages of delay levels, ends of transactions, notes
+	// of POP, and half messages and messages for consumers that got another queue offset.
+	seen struct{ delayed, ends, pops, movedHalves, moved bool }
 	// storeTime is what the store takes for the present; 0 is the present.
 	// The store's goroutines read it as well.
 	storeTime atomic.Int64
@@ -259,7 +265,33 @@ func (i *importer) store(ctx context.Context, s *gantry.Store, m *message.Ext) e
 	if i.keepTimes && res.StoreTimestamp != t {
 		i.sum.Postponed++
 	}
+	switch moved := res.QueueOffset != m.QueueOffset; {
+	case m.Topic == message.ScheduleTopic:
+		i.seen.delayed = true
+	case m.Topic == message.OpHalfTopic:
+		i.seen.ends = true
+	case strings.HasPrefix(m.Topic, metadata.RevivePrefix):
+		i.seen.pops = true
+	case moved && m.Topic == message.HalfTopic:
+		i.seen.movedHalves = true
+	case moved && m.SysFlag.Queued():
+		i.seen.moved = true
+	}
 	return nil
+}
+
+// noteRepeats says what a broker will get wrong because store times or queue offsets have changed.
+func (i *importer) noteRepeats() {
+	if i.seen.delayed && !i.keepTimes {
+		i.a.note("messages of delay levels wait anew, and a broker delivers those again that it had delivered; --keep-times prevents that")
+	}
+	if i.seen.ends && i.seen.movedHalves {
+		i.a.note("half messages got other queue offsets, and %s names the old ones: "+
+			"a broker may check transactions that have ended, and never check open ones", message.OpHalfTopic)
+	}
+	if i.seen.pops && i.seen.moved {
+		i.a.note("messages got other queue offsets, and the notes of POP name the old ones: a broker may retry the wrong messages")
+	}
 }
 
 // maxHalves bounds the memory for half messages: some 50 MB.

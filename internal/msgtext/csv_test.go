@@ -68,7 +68,7 @@ func TestCSV(t *testing.T) {
 		m := testMessage()
 		change(&m)
 		text += string(AppendCSV(nil, &m, false))
-		m.QueueOffset, m.StoreSize, m.Magic, m.BodyCRC = 0, 0, 0, 0 // given anew
+		m.StoreSize, m.Magic, m.BodyCRC = 0, 0, 0 // given anew
 		all = append(all, m)
 	}
 	if d := cmp.Diff(all, readCSV(t, text), cmpopts.EquateComparable(netip.AddrPort{}), cmpopts.EquateEmpty()); d != "" {

@@ -204,6 +204,8 @@ func (j *Message) setCell(name, text string) (err error) {
 		j.BodyRaw, err = strconv.ParseBool(text)
 	case "queueId":
 		return setNumber(&j.QueueID, text)
+	case "queueOffset":
+		_ = setNumber(&j.QueueOffset, text) // the store gives it anew, so no row is refused for it
 	case "commitLogOffset":
 		return setNumber(&j.CommitLogOffset, text)
 	case "sysFlag":

@@ -88,6 +88,7 @@ func (j *Message) message() (m message.Ext, err error) {
 		Properties:                message.Properties(j.Properties),
 	}
 	m.StoreTimestamp, m.PhysicalOffset = j.StoreTimestamp, message.PhysicalOffset(j.CommitLogOffset)
+	m.QueueOffset = message.QueueOffset(j.QueueOffset)
 	for _, h := range []struct {
 		name, text string
 		to         *netip.AddrPort

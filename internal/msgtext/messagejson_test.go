@@ -90,7 +90,7 @@ func TestJSONRoundTrip(t *testing.T) {
 					t.Fatal(err)
 				}
 				want := m
-				want.QueueOffset, want.StoreSize, want.Magic, want.BodyCRC = 0, 0, 0, 0 // given anew
+				want.StoreSize, want.Magic, want.BodyCRC = 0, 0, 0 // given anew
 				if d := cmp.Diff(want, got, cmpopts.EquateComparable(netip.AddrPort{})); d != "" {
 					t.Errorf("raw %v (-want +got)\n%s", raw, d)
 				}
