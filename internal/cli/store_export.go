@@ -3,12 +3,15 @@ package cli
 import (
 	"context"
 	"io"
+	"slices"
+	"sync"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry/internal/inspect"
 	"github.com/gantrymq/gantry/internal/msgtext"
+	"github.com/gantrymq/gantry/internal/removals"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -66,7 +69,7 @@ the exit code is then 1.`,
 		if err != nil {
 			return err
 		}
-		e := exporter{a: a, raw: raw, csv: format == msgtext.FormatCSV, w: a.console, next: from, whole: from == 0}
+		e := exporter{a: a, raw: raw, csv: format == msgtext.FormatCSV, w: a.console, next: from, whole: from == 0, removed: s.Removed()}
 		switch {
 		case out != "":
 			e.file, err = createOut(out)
@@ -100,6 +103,8 @@ type exporter struct {
 	whole    bool     // it begins with the first line
 	next     int64    // where it goes on
 	bytes    int64
+	removed  removals.Table
+	deleted  sync.Map // its keys are the topics of which removed messages were exported
 }
 
 func (e *exporter) run(ctx context.Context, s *inspect.Store, filter inspect.Filter, logOnly bool) error {
@@ -136,6 +141,7 @@ func (e *exporter) run(ctx context.Context, s *inspect.Store, filter inspect.Fil
 		return failed(err)
 	}
 	a.scanNotes(res)
+	e.noteDeleted()
 	sum := exportJSON{res.Messages, e.bytes, res.Damaged, e.next}
 	switch {
 	case e.file == nil:
@@ -151,8 +157,22 @@ func (e *exporter) run(ctx context.Context, s *inspect.Store, filter inspect.Fil
 	return err
 }
 
+// noteDeleted names the topics whose exported messages a broker no longer serves.
+func (e *exporter) noteDeleted() {
+	var topics []string
+	for topic := range e.deleted.Range {
+		topics = append(topics, topic.(string))
+	}
+	if slices.Sort(topics); len(topics) > 0 {
+		e.a.note("the export has messages that were deleted with their topics %q; an import brings them back", topics)
+	}
+}
+
 func (e *exporter) format(dst []byte, v *message.View) ([]byte, error) {
 	m := v.Decode()
+	if e.removed.Covers(m.Topic, m.PhysicalOffset) {
+		e.deleted.Store(m.Topic, nil)
+	}
 	if e.csv {
 		return msgtext.AppendCSV(dst, &m, e.raw), nil
 	}

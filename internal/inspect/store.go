@@ -10,6 +10,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/commitlog"
 	"github.com/gantrymq/gantry/internal/logwalk"
+	"github.com/gantrymq/gantry/internal/removals"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -68,6 +69,12 @@ func Open(o Options) (*Store, error) {
 		s.held = held
 	}
 	return s, nil
+}
+
+// Removed returns the topics that were deleted, as far as the store's list can be read.
+func (s *Store) Removed() removals.Table {
+	c, _ := removals.Load(s.fs, s.dir, s.logDirs) // verify reports a damaged file
+	return c.Table
 }
 
 // Min is where the log begins.
