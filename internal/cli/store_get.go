@@ -96,7 +96,7 @@ there, and when a message on the way is damaged.`,
 		}
 		end := next
 		if n > 0 {
-			end = min(end, from+message.QueueOffset(n))
+			end = from + min(next-from, message.QueueOffset(n))
 		}
 		return a.printQueue(ctx, s, args[1], queueID, from, end, raw)
 	})
