@@ -150,6 +150,11 @@ func (s *Server) locate(ctx context.Context, r *receive, req *pb.ReceiveMessageR
 	if r.Ordered && req.AutoRenew && asked.Id >= 0 && asked.Id < at.ReadQueueNums {
 		r.QueueID = asked.Id
 	}
+	// In a batch, the C++ push consumer tries a failed message every second for ever, and
+	// it ignores the batch size in its settings. A single message follows the retry policy.
+	if r.Ordered && req.AutoRenew && r.client.Language() == remoting.LanguageCPP {
+		r.MaxMessages = min(r.MaxMessages, 1)
+	}
 	r.broker, err = s.opts.Cluster.Broker(ctx, at.BrokerName)
 	if f, ok := r.broker.(Forwarder); ok && err == nil {
 		r.broker = f.For(r.client)
