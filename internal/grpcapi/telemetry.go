@@ -167,8 +167,9 @@ func (t *telemetry) apply(ctx context.Context, cmd *pb.TelemetryCommand) error {
 	if err != nil {
 		return err
 	}
-	if agent := settings.UserAgent; agent != nil {
-		t.client.setLanguage(agent.Language.String())
+	// The C# client names its language in the header only.
+	if language := settings.UserAgent.GetLanguage(); language != pb.Language_LANGUAGE_UNSPECIFIED {
+		t.client.setLanguage(language.String())
 	}
 	_ = t.client.learn(func(r *roles) bool { // the next heartbeat reports a failure
 		for topic := range r.publishes { // producers need not declare their topics
