@@ -152,7 +152,8 @@ func (s *Server) locate(ctx context.Context, r *receive, req *pb.ReceiveMessageR
 	}
 	// In a batch, the C++ push consumer tries a failed message every second for ever, and
 	// it ignores the batch size in its settings. A single message follows the retry policy.
-	if r.Ordered && req.AutoRenew && r.client.Language() == remoting.LanguageCPP {
+	// The C# push consumer goes on with the batch while a failed message waits for its retry.
+	if l := r.client.Language(); r.Ordered && req.AutoRenew && (l == remoting.LanguageCPP || l == remoting.LanguageDotNet) {
 		r.MaxMessages = min(r.MaxMessages, 1)
 	}
 	r.broker, err = s.opts.Cluster.Broker(ctx, at.BrokerName)

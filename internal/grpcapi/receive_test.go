@@ -113,16 +113,20 @@ func TestOrderedGroup(t *testing.T) {
 	})
 }
 
-func TestOrderedPushConsumerInCPPGetsSingleMessages(t *testing.T) {
-	withRig(t, func(t *testing.T, r *rig, c *testClient) {
-		c = c.in("O", "T")
-		c.subscribe(pb.Language_CPP)
-		for _, body := range []string{"a0", "a1", "a2"} {
-			c.send(body, fifo)
-		}
-		equal(t, "ack", c.ack(c.expect("a0/1", push).handle()), pb.Code_OK)
-		c.expect("a1/1 a2/1") // a simple consumer gets what it asks for
-	})
+func TestOrderedPushConsumersInCPPAndDotNetGetSingleMessages(t *testing.T) {
+	for _, language := range []pb.Language{pb.Language_CPP, pb.Language_DOT_NET} {
+		t.Run(language.String(), func(t *testing.T) {
+			withRig(t, func(t *testing.T, r *rig, c *testClient) {
+				c = c.in("O", "T")
+				c.subscribe(language)
+				for _, body := range []string{"a0", "a1", "a2"} {
+					c.send(body, fifo)
+				}
+				equal(t, "ack", c.ack(c.expect("a0/1", push).handle()), pb.Code_OK)
+				c.expect("a1/1 a2/1") // a simple consumer gets what it asks for
+			})
+		})
+	}
 }
 
 // Each pop counts an attempt, so messages that were held back behind the failed one
