@@ -15,6 +15,7 @@ import (
 	"github.com/gantrymq/gantry/internal/msgtext"
 	"github.com/gantrymq/gantry/internal/pop"
 	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
 )
 
 // Properties that hold fields of a gRPC message (upstream: MessageConst).
@@ -94,7 +95,7 @@ func toStored(in *pb.Message, from netip.AddrPort) message.Message {
 }
 
 // fromStored converts a stored message, which may come from a remoting producer.
-func fromStored(m *message.Ext, topic *pb.Resource) *pb.Message {
+func fromStored(m *message.Ext, topic *pb.Resource, reader remoting.Language) *pb.Message {
 	sys := &pb.SystemProperties{
 		QueueId: m.QueueID, QueueOffset: new(int64(m.QueueOffset)), DeliveryAttempt: new(pop.NextAttempt(m.ReconsumeTimes)),
 		BornTimestamp: timestamp(m.BornTimestamp), StoreTimestamp: timestamp(m.StoreTimestamp), StoreHost: m.StoreHost.String(),
@@ -121,7 +122,7 @@ func fromStored(m *message.Ext, topic *pb.Resource) *pb.Message {
 		from, _ = pop.Origin(group, from) // a forwarded dead letter names the retry topic
 		sys.DeadLetterQueue = &pb.DeadLetterQueue{Topic: validText(from), MessageId: sys.MessageId}
 	}
-	out.Body, sys.BodyEncoding = readableBody(m)
+	out.Body, sys.BodyEncoding = readableBody(m, reader)
 	// MD5, because the clients disagree about how a CRC-32 is written.
 	sum := md5.Sum(out.Body)
 	sys.BodyDigest = &pb.Digest{Type: pb.DigestType_MD5, Checksum: fmt.Sprintf("%X", sum[:])}
@@ -170,10 +171,18 @@ func timestamp(ms int64) *timestamppb.Timestamp {
 	return timestamppb.New(time.UnixMilli(min(max(ms, 0), endOf9999)))
 }
 
+// maxDotNetBody leaves room for properties in the 4 MiB that the C# client accepts
+// as one message. A larger message fails its whole receive.
+const maxDotNetBody = 4<<20 - 64<<10
+
 // readableBody opens the compressions of remoting producers, which not every gRPC
 // client knows. Any other compressed body is passed on as gzip.
-func readableBody(m *message.Ext) ([]byte, pb.Encoding) {
-	plain, err := msgtext.Inflate(m.Body, m.SysFlag.CompressionType(), msgtext.MaxPlainBody)
+func readableBody(m *message.Ext, reader remoting.Language) ([]byte, pb.Encoding) {
+	compression, limit := m.SysFlag.CompressionType(), int64(msgtext.MaxPlainBody)
+	if reader == remoting.LanguageDotNet && compression == message.CompressionZlib { // the client opens zlib itself
+		limit = maxDotNetBody
+	}
+	plain, err := msgtext.Inflate(m.Body, compression, limit)
 	if err != nil {
 		return m.Body, pb.Encoding_GZIP
 	}

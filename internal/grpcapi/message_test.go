@@ -13,6 +13,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/ops"
 	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
 )
 
 func TestFieldsComeBack(t *testing.T) {
@@ -35,12 +36,8 @@ func TestFieldsComeBack(t *testing.T) {
 
 func TestMessageOfRemotingProducer(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig, c *testClient) {
-		var body bytes.Buffer
-		w := zlib.NewWriter(&body)
-		must(w.Write([]byte("hello")))
-		must(0, w.Close())
 		must(r.local.Send(t.Context(), &message.Message{
-			Topic: "T", Body: body.Bytes(), SysFlag: message.Compressed, BornTimestamp: math.MaxInt64, Properties: message.NewProperties("latin1", "\xe4"),
+			Topic: "T", Body: zlibOf([]byte("hello")), SysFlag: message.Compressed, BornTimestamp: math.MaxInt64, Properties: message.NewProperties("latin1", "\xe4"),
 		}))
 		got := c.expect("hello/1").messages[0]
 		equal(t, "digest", got.SystemProperties.BodyDigest.Checksum, "5D41402ABC4B2A76B9719D911017C592")
@@ -49,19 +46,46 @@ func TestMessageOfRemotingProducer(t *testing.T) {
 	})
 }
 
+// The C# client fails a whole receive at a message of more than 4 MiB, the default
+// limit of gRPC, which the test client has too.
+func TestLargeZlibBodyStaysCompressedForDotNet(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig, c *testClient) {
+		c.subscribe(pb.Language_DOT_NET)
+		send := func(plain []byte) []byte {
+			body := zlibOf(plain)
+			must(r.local.Send(t.Context(), &message.Message{Topic: "T", Body: body, SysFlag: message.Compressed}))
+			return body
+		}
+		send([]byte("small"))
+		c.expect("small/1")
+		stored := send(make([]byte, 4<<20))
+		got := c.receive().messages[0]
+		equal(t, "encoding", got.SystemProperties.BodyEncoding, pb.Encoding_GZIP)
+		equal(t, "body is as stored", bytes.Equal(got.Body, stored), true)
+	})
+}
+
+func zlibOf(plain []byte) []byte {
+	var body bytes.Buffer
+	w := zlib.NewWriter(&body)
+	must(w.Write(plain))
+	must(0, w.Close())
+	return body.Bytes()
+}
+
 // FuzzMessage checks that an accepted message keeps its labels, and that any stored
 // properties can be encoded.
 func FuzzMessage(f *testing.F) {
 	f.Add(must(proto.Marshal(new(testClient).message("m", fifo, half))))
 	f.Add([]byte("TAGS\x01\xff\x02"))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		must(proto.Marshal(fromStored(&message.Ext{Message: message.Message{Properties: message.Properties(data)}}, named("%DLQ%G"))))
+		must(proto.Marshal(fromStored(&message.Ext{Message: message.Message{Properties: message.Properties(data)}}, named("%DLQ%G"), remoting.LanguageGo)))
 		var in pb.Message
 		if proto.Unmarshal(data, &in) != nil || checkMessage(&in, 100) != nil {
 			return
 		}
 		in.Topic = named("T")
-		out := fromStored(&message.Ext{Message: toStored(&in, netip.AddrPort{})}, in.Topic).SystemProperties
+		out := fromStored(&message.Ext{Message: toStored(&in, netip.AddrPort{})}, in.Topic, remoting.LanguageGo).SystemProperties
 		equal(t, "id", out.MessageId, in.SystemProperties.MessageId)
 		equal(t, "tag", out.GetTag(), in.SystemProperties.GetTag())
 	})

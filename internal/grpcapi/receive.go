@@ -47,6 +47,7 @@ type receive struct {
 type delivery struct {
 	message message.Ext
 	receipt Receipt
+	reader  remoting.Language
 }
 
 // ReceiveMessage waits for messages and answers with a status, the messages and the time.
@@ -87,7 +88,7 @@ func answerReceive(stream pb.MessagingService_ReceiveMessageServer, st *pb.Statu
 
 	err := cmp.Or(ctx.Err(), stream.Send(&pb.ReceiveMessageResponse{Content: &pb.ReceiveMessageResponse_Status{Status: st}}))
 	for i := 0; i < len(found) && err == nil; i++ {
-		content.Message = fromStored(&found[i].message, topic)
+		content.Message = fromStored(&found[i].message, topic, found[i].reader)
 		content.Message.SystemProperties.ReceiptHandle = new(found[i].receipt.format())
 		err = stream.SendMsg(out)
 	}
@@ -242,7 +243,7 @@ func (s *Server) sortOut(ctx context.Context, r *receive, popped []pop.Message) 
 		case m.ReconsumeTimes >= r.maxAttempts && !strings.HasPrefix(r.Topic, message.DLQPrefix):
 			err = r.broker.DeadLetter(ctx, given)
 		default:
-			wanted = append(wanted, delivery{m, given})
+			wanted = append(wanted, delivery{m, given, r.client.Language()})
 		}
 		if err != nil {
 			s.log.Warn("a message was neither delivered nor set aside; it will come again", "group", r.Group, "topic", r.Topic, "handle", p.Handle, "err", err)

@@ -41,7 +41,7 @@ func (c *Client) InvokeOneway(req *remoting.Command) error {
 		Topic: m.Topic, MessageID: m.UniqKey(), QueueOffset: message.QueueOffset(h.TranStateTableOffset), At: message.PhysicalOffset(h.CommitLogOffset),
 	})
 	return c.command(&pb.TelemetryCommand{Command: &pb.TelemetryCommand_RecoverOrphanedTransactionCommand{
-		RecoverOrphanedTransactionCommand: &pb.RecoverOrphanedTransactionCommand{Message: fromStored(&m, &pb.Resource{Name: m.Topic}), TransactionId: id},
+		RecoverOrphanedTransactionCommand: &pb.RecoverOrphanedTransactionCommand{Message: fromStored(&m, &pb.Resource{Name: m.Topic}, c.Language()), TransactionId: id},
 	}}, access.Topic(m.Topic, access.Pub))
 }
 
@@ -95,7 +95,7 @@ func (c *Client) consumeDirectly(ctx context.Context, req *remoting.Command) (re
 	}
 	nonce, began := rand.Text(), time.Now()
 	answer, err := c.ask(ctx, nonce, &pb.TelemetryCommand{Command: &pb.TelemetryCommand_VerifyMessageCommand{
-		VerifyMessageCommand: &pb.VerifyMessageCommand{Nonce: nonce, Message: fromStored(&m, &pb.Resource{Name: m.Topic})},
+		VerifyMessageCommand: &pb.VerifyMessageCommand{Nonce: nonce, Message: fromStored(&m, &pb.Resource{Name: m.Topic}, c.Language())},
 	}})
 	result := &remoting.ConsumeDirectlyResult{AutoCommit: true, SpentTimeMills: time.Since(began).Milliseconds()}
 	if code := answer.GetStatus().GetCode(); code != pb.Code_OK {
