@@ -76,8 +76,17 @@ func (c *checker) topLevel(s *sink, e vfs.Entry, has func(string) bool) {
 	case strings.HasSuffix(e.Name, ".bak") && !has(strings.TrimSuffix(e.Name, ".bak")):
 		s.add(ruleLeftover, e.Name, 0, "a .bak without the file that it is a copy of")
 	default:
-		s.add(ruleLeftover, e.Name, 0, "no release makes this")
+		s.leftover(e.Name)
 	}
+}
+
+// leftover reports a file that no broker reads.
+func (s *sink) leftover(rel string) {
+	if strings.HasSuffix(rel, ".damaged") {
+		s.add(ruleLeftover, rel, 0, "a damaged file that was set aside; it is no longer read")
+		return
+	}
+	s.add(ruleLeftover, rel, 0, "no release makes this")
 }
 
 // isLogParent reports whether a top-level name leads to a folder of the log.

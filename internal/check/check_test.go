@@ -379,3 +379,15 @@ func TestNoteOfReplica(t *testing.T) {
 		t.Errorf("findings %+v", findings)
 	}
 }
+
+// A broker keeps a damaged file under another name, which is not foreign.
+func TestFileThatWasSetAside(t *testing.T) {
+	for _, name := range []string{"config/delayOffset.json.damaged", "epochFileCheckpoint.damaged"} {
+		d := smallStore(t)
+		d.text(name, "{torn")
+		findings, _ := run(t, Options{FS: d.fs, Dir: "/s"})
+		if len(findings) != 1 || findings[0].Severity != Info || !strings.Contains(findings[0].Detail, "set aside") {
+			t.Errorf("%s: findings %+v", name, findings)
+		}
+	}
+}

@@ -165,7 +165,7 @@ func (c *checker) checkConfig() error {
 		case strings.HasSuffix(name, ".json"), name == "timermetrics", name == "transactionMetrics":
 			c.loadJSON(s, rel, nil)
 		case name != "timercheck" && name != "broker.properties" && name != "plain_acl.yml" && rel != checkpoint.MayLackName:
-			s.add(ruleLeftover, "config/"+e.Name, 0, "no release makes this")
+			s.leftover("config/" + e.Name)
 		}
 		present[rel] = true
 		if c.ctx.Err() != nil {
