@@ -500,6 +500,8 @@ func TestRecoverJudgesOffsetByNextRecord(t *testing.T) {
 		"made again twice":       {[]int64{0, 1, 0, 0, 1}, "3 4", false},
 		"expired and made again": {[]int64{1000, 1001, 0, 1}, "2 3", false},
 		"far on and made again":  {[]int64{far, far + 1, 0, 1}, "2 3", false},
+		"expired, again twice":   {[]int64{1000, 1001, 0, 0, 1}, "3 4", false},
+		"expired, again at last": {[]int64{1000, 1001, 0}, "2", false},
 		"made again at the end":  {[]int64{0, 1, 2, 0}, "3", false},
 	} {
 		t.Run(name, func(t *testing.T) {

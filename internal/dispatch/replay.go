@@ -113,7 +113,7 @@ func (r replay) putHeld(q *Queue, u derive.Unit, next message.QueueOffset) error
 	if next == end+message.QueueOffset(u.Count) { // its neighbours leave just its place
 		return base.Corruptf(derive.QueueDir, int64(end)*consumequeue.UnitSize, "it lies between the offsets %d and %d", end-1, next)
 	}
-	if u.Base == 0 && next == u.Next() { // the queue began again; its former slot 0 may have expired
+	if u.Base == 0 && next <= u.Next() { // the queue began again; its former slot 0 may have expired
 		if err := q.units.TruncateTo(0); err != nil {
 			return err
 		}
