@@ -3,8 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"math"
 	"sync"
 	"time"
@@ -119,7 +117,7 @@ Ends with Ctrl-C, after -n messages, or when --idle passes without one; exits wi
 		begin()
 		r.wait(ctx, idle)
 		if err := cons.Close(); err != nil && r.printed() {
-			return failed(errors.Join(r.err, fmt.Errorf("messages that were printed may come again: %w", err)))
+			a.note("messages that were printed may come again: %v", err)
 		}
 		return r.outcome()
 	})

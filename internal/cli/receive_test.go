@@ -108,7 +108,7 @@ func TestReceiveReportsAFailedLastCommit(t *testing.T) {
 	var stderr strings.Builder
 	a := &app{console: newConsole(stoppingWriter{s}, &stderr), now: time.Now}
 	code := a.main(t.Context(), []string{"receive", "Orders", "--from-earliest", "-n", "1", "--namesrv", s.at.NameServer})
-	if code != exitFailed || !strings.Contains(stderr.String(), "may come again") {
+	if code != exitOK || !strings.Contains(stderr.String(), "may come again") {
 		t.Errorf("exit code %d, %q", code, stderr.String())
 	}
 }
