@@ -371,6 +371,7 @@ func TestEmptyMasterThatCrashesWhileItReturnsWaitsAgain(t *testing.T) {
 	g := newReplicaGroup(t)
 	master, behind := g.pair()
 	ahead := g.start(nil, "brokerRole=SLAVE brokerId=2")
+	master.awaitSlaves(2)
 	master.send("T", 0, "both")
 	behind.awaitLogOf(master)
 	behindDisk := behind.stop()
