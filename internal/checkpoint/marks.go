@@ -19,18 +19,26 @@ const (
 	// MayLackName is an empty file by which a replica knows that its log may lack
 	// messages that it has acknowledged.
 	MayLackName = "config/mayLackMessages"
+	// A store that has one of these files is a replica.
+	GroupName  = "config/replicas.json"
+	EpochsName = "epochFileCheckpoint"
 )
 
 const lockContent = "lock"
+
+// NoteMayLack writes MayLackName in dir.
+func NoteMayLack(fsys vfs.FS, dir string) error {
+	name := filepath.Join(dir, MayLackName)
+	return errors.Join(fsys.MkdirAll(filepath.Dir(name)), vfs.WriteFileAtomic(fsys, name, nil))
+}
 
 // NoteLostEnd writes MayLackName if the store in dir is a replica, so that a member of
 // its group that still has the end of the log goes first. Call it before the checkpoint
 // of the shorter log is written, which takes away the sign of the loss.
 func NoteLostEnd(fsys vfs.FS, dir string) error {
-	for _, sign := range []string{"config/replicas.json", "epochFileCheckpoint"} {
+	for _, sign := range []string{GroupName, EpochsName} {
 		if _, err := fsys.Stat(filepath.Join(dir, sign)); err == nil {
-			name := filepath.Join(dir, MayLackName)
-			return errors.Join(fsys.MkdirAll(filepath.Dir(name)), vfs.WriteFileAtomic(fsys, name, nil))
+			return NoteMayLack(fsys, dir)
 		}
 	}
 	return nil

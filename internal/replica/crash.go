@@ -14,10 +14,7 @@ import (
 func crashFile(dir string) string { return filepath.Join(dir, checkpoint.MayLackName) }
 
 // NoteCrash makes the next Node in dir report MayLack.
-func NoteCrash(fsys vfs.FS, dir string) error {
-	name := crashFile(dir)
-	return errors.Join(fsys.MkdirAll(filepath.Dir(name)), vfs.WriteFileAtomic(fsys, name, nil))
-}
+func NoteCrash(fsys vfs.FS, dir string) error { return checkpoint.NoteMayLack(fsys, dir) }
 
 // MayLack reports whether a crash may have cost the broker messages that it
 // had acknowledged. That ends when it has caught up with a master or has become one.

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/checkpoint"
 	"github.com/gantrymq/gantry/internal/javajson"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/remoting"
@@ -41,7 +42,7 @@ type view struct {
 	fresh   bool             // a name server has answered
 }
 
-func groupFile(dir string) string { return filepath.Join(dir, "config", "replicas.json") }
+func groupFile(dir string) string { return filepath.Join(dir, checkpoint.GroupName) }
 
 // HadReplicas reports whether the broker in dir has met others of its group.
 func HadReplicas(fsys vfs.FS, dir string) bool {

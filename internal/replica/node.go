@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/checkpoint"
 )
 
 // Role is the place of a broker in its group. The zero Role is fenced.
@@ -71,7 +72,7 @@ type Node struct {
 // New returns a fenced node. The caller must call Close.
 func New(env Env) (*Node, error) {
 	n := &Node{env: env, dialect: dialect(env.Config().Controlled), started: time.Now(), setChanged: make(chan struct{}, 1)}
-	n.epochs.fsys, n.epochs.path = env.FS, filepath.Join(env.Dir, "epochFileCheckpoint")
+	n.epochs.fsys, n.epochs.path = env.FS, filepath.Join(env.Dir, checkpoint.EpochsName)
 	if n.dialect == controlled {
 		if err := n.epochs.load(env.Logger); err != nil {
 			return nil, err
