@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"math"
 	"slices"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/ops"
+	"github.com/gantrymq/gantry/internal/pop"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -89,9 +89,7 @@ func (s *Server) completeSettings(ctx context.Context, own *pb.Settings) (*pb.Se
 }
 
 // maxAttempts is how often a message is delivered before it becomes a dead letter.
-func maxAttempts(g *remoting.GroupConfig) int32 {
-	return min(max(g.RetryMaxTimes, 0), math.MaxInt32-1) + 1
-}
+func maxAttempts(g *remoting.GroupConfig) int32 { return pop.NextAttempt(g.RetryMaxTimes) }
 
 // retryPolicy is the member groupRetryPolicy of a group. Times are in ms.
 type retryPolicy struct {
