@@ -174,6 +174,7 @@ func TestMetrics(t *testing.T) {
 		for range 5 {
 			r.call(remoting.ReqGetConsumerRunningInfo, &remoting.RunningInfoRequest{ConsumerGroup: "CG", ClientID: "c"}, nil)
 		}
+		synctest.Wait() // a call is counted after its answer is queued
 
 		got := scrape(t, r.b)
 		const node = `node_id="broker-a",node_type="broker"`
