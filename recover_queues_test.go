@@ -458,6 +458,49 @@ func TestKilledWhileQueuesAreRebuilt(t *testing.T) {
 	}
 }
 
+// Replay makes the lost first files of a queue again. A crash at any step of that leaves
+// a store that opens and has all messages.
+func TestCrashWhileFirstQueueFilesAreRebuilt(t *testing.T) {
+	const n, queue = 14, testDir + "/" + queueDir + "/TopicTest/0/"
+	options := func(fs vfs.FS) *Options {
+		o := smallOptions(fs, newClock())
+		o.CommitLogFileSize, o.ConsumeQueueFileSize, o.NoIndex = 16<<10, 100, true
+		return o
+	}
+	whole := memfs.NewCrashable(1)
+	s := mustOpen(t, options(whole))
+	for i := range n {
+		mustPut(t, s, keyed(i))
+	}
+	mustClose(t, s)
+	for _, name := range []string{queue + "00000000000000000000", queue + "00000000000000000100", testDir + "/" + checkpointFileName} {
+		must(t, whole.Remove(name))
+	}
+	for step, crashed := 0, true; crashed; step++ {
+		mem := whole.CrashClone(memfs.KeepAll)
+		fs := faultfs.CrashAt(mem, step)
+		s, err := Open(t.Context(), testDir, options(fs))
+		if crashed = fs.Crashed(); err == nil {
+			s.abandon()
+		}
+		for _, policy := range memfs.Policies() {
+			s, err := Open(t.Context(), testDir, options(mem.CrashClone(policy, int64(step))))
+			if err != nil {
+				t.Fatalf("crash at step %d, %v: %v", step, policy, err)
+			}
+			if got := bodies(t, s, "TopicTest", 0, 0); len(got) != n {
+				t.Errorf("crash at step %d, %v: %d of %d messages", step, policy, len(got), n)
+			}
+			// Java does not start with a stray file. The other policies may keep both names of a rename.
+			ordered := policy == memfs.LoseUnsynced || policy == memfs.KeepAll || policy == memfs.OldestFirst
+			if names, err := s.fs.List(queue); err != nil || len(names) != 3 && ordered {
+				t.Errorf("crash at step %d, %v: files %v, %v", step, policy, names, err)
+			}
+			mustClose(t, s)
+		}
+	}
+}
+
 // rebuiltWithOffsets stores a message for each of the offsets, which its record then states,
 // and opens the store without its queues. The body of a message is its index.
 func rebuiltWithOffsets(t *testing.T, offsets []int64) (*site, *Store) {

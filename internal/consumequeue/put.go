@@ -1,6 +1,7 @@
 package consumequeue
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 
@@ -382,11 +383,8 @@ func (q *Queue) prependLocked(slot int64) error {
 	if start := q.startLocked(); start-slot > q.t.opt.MaxGap {
 		return &GapError{q.topic, q.id, message.QueueOffset(slot), message.QueueOffset(start)}
 	}
-	for n := q.files.first - 1; n >= slot/q.t.perFile; n-- {
-		if err := q.fillLocked(n*q.t.perFile, (n+1)*q.t.perFile, FillUnit); err != nil {
-			if q.files.first == n {
-				err = errors.Join(err, q.files.removeLocked(n))
-			}
+	for q.files.first > slot/q.t.perFile {
+		if err := q.files.prependLocked(bytes.Repeat(AppendUnit(nil, FillUnit), int(q.t.perFile))); err != nil {
 			return err
 		}
 	}

@@ -69,8 +69,8 @@ func (r *run) readAt(n int64, p []byte, pos int64) error {
 	return base.ReadPadded(h.file, p, pos)
 }
 
-// writeAtLocked writes p at pos of file n, which exists, or is the next or
-// previous one, or the first of all.
+// writeAtLocked writes p at pos of file n, which exists, or is the next one, or
+// the first of all.
 func (r *run) writeAtLocked(n int64, p []byte, pos int64) error {
 	base.Assert(pos >= 0 && pos+int64(len(p)) <= r.size, "write of %d bytes at %d of a file of %d", len(p), pos, r.size)
 	h, err := r.forWriteLocked(n)
@@ -130,6 +130,16 @@ func (r *run) createLocked(n int64) (*handle, error) {
 		return nil, err
 	}
 	return h, nil
+}
+
+// prependLocked makes the file before the first. It appears whole or not at all,
+// because opening takes a short file in front of others for damage.
+func (r *run) prependLocked(content []byte) error {
+	if err := vfs.WriteFileAtomic(r.q.t.opt.FS, r.path(r.first-1), content); err != nil {
+		return err
+	}
+	r.first--
+	return nil
 }
 
 // dirtyLocked notes that file n holds writes that were not synced.
