@@ -33,7 +33,7 @@ type Conn struct {
 	value  atomic.Value
 
 	// Times by endpoint.clock for the sweeper; 0: not in progress.
-	active     atomic.Int64 // the last read or write
+	active     atomic.Int64 // the last read, write or answer
 	handshake  atomic.Int64 // a handshake began
 	frameSince atomic.Int64 // part of a frame arrived, and not yet the rest
 	tokenSince atomic.Int64 // the same, of a frame that has the token of the budget
@@ -195,7 +195,7 @@ func (c *Conn) checkTime(now time.Duration) {
 		c.shut(ErrSlowReader)
 	case over(&c.active, l.IdleTimeout):
 		c.mu.Lock()
-		busy := c.mu.inFlight > 0
+		busy := c.mu.inFlight > 0 || !over(&c.active, l.IdleTimeout) // a handler may have just answered
 		c.mu.Unlock()
 		if !busy {
 			c.shut(ErrIdle)

@@ -365,6 +365,7 @@ func (c *Conn) settle(in *inbound, resp *Command, write bool) (writer, others bo
 				reply.Body = bytes.Clone(reply.Body)
 			}
 			err = c.queueLocked(&reply)
+			c.active.Store(c.ep.clock.Load())
 			if writer = write && c.becomeWriterLocked(); writer {
 				c.ep.wg.Add(1)
 			}

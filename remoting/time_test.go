@@ -72,8 +72,9 @@ func TestIdleClose(t *testing.T) {
 			s.ends(t, p, ErrIdle, time.Now(), defaultIdleTimeout)
 		})
 	})
-	t.Run("not while a handler runs", func(t *testing.T) {
-		bubble(t, ServerOptions{}, func(t *testing.T, s *testServer, p net.Conn) {
+	t.Run("not while a handler runs or its answer waits", func(t *testing.T) {
+		beforeWrite := func(*Conn, *Command, int32, time.Duration) { time.Sleep(2 * maxSweep) }
+		bubble(t, ServerOptions{Options: Options{Observe: beforeWrite}}, func(t *testing.T, s *testServer, p net.Conn) {
 			peer := &rawPeer{t: t, nc: p}
 			peer.send(request(codeWait, 1, ""))
 			time.Sleep(10 * time.Minute)
