@@ -9,7 +9,6 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -26,7 +25,24 @@ type File struct {
 // Tree lists the regular files below root, sorted by path. Two equal results
 // mean that no byte of any file differs; empty directories are not listed.
 func Tree(fsys vfs.FS, root string) ([]File, error) {
+	paths, err := Paths(fsys, root)
+	if err != nil {
+		return nil, err
+	}
 	var files []File
+	for _, name := range paths {
+		f, err := hashFile(fsys, root, name)
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, f)
+	}
+	return files, nil
+}
+
+// Paths returns the paths of Tree without reading the files.
+func Paths(fsys vfs.FS, root string) ([]string, error) {
+	var paths []string
 	var walk func(rel string) error
 	walk = func(rel string) error {
 		entries, err := fsys.List(filepath.Join(root, filepath.FromSlash(rel)))
@@ -41,11 +57,7 @@ func Tree(fsys vfs.FS, root string) ([]File, error) {
 					return err
 				}
 			case e.IsRegular():
-				f, err := hashFile(fsys, root, name)
-				if err != nil {
-					return err
-				}
-				files = append(files, f)
+				paths = append(paths, name)
 			}
 		}
 		return nil
@@ -53,8 +65,8 @@ func Tree(fsys vfs.FS, root string) ([]File, error) {
 	if err := walk(""); err != nil {
 		return nil, err
 	}
-	slices.SortFunc(files, func(a, b File) int { return strings.Compare(a.Path, b.Path) })
-	return files, nil
+	slices.Sort(paths)
+	return paths, nil
 }
 
 func hashFile(fsys vfs.FS, root, name string) (file File, err error) {

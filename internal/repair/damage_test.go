@@ -217,10 +217,10 @@ func (d *damager) predict(policy gantry.DamagePolicy) Prediction {
 	// All files, not only those that may have been touched.
 	all := map[string]bool{}
 	for _, fsys := range []*memfs.FS{d.fs, real} {
-		files, err := golden.Tree(fsys, "/s")
+		names, err := golden.Paths(fsys, "/s")
 		d.must(err)
-		for _, f := range files {
-			all[d.path(f.Path)] = true
+		for _, name := range names {
+			all[d.path(name)] = true
 		}
 	}
 	var list []string
