@@ -61,27 +61,27 @@ func TestDumpGolden(t *testing.T) {
 		if err := golden.UnpackTo(fsys, "/s", name); err != nil {
 			t.Fatal(err)
 		}
-		files, err := golden.Tree(fsys, "/s")
+		paths, err := golden.Paths(fsys, "/s")
 		if err != nil {
 			t.Fatal(err)
 		}
 		var records []int64
-		for _, f := range files {
-			items, res, err := runDump(t, DumpOptions{FS: fsys, Path: filepath.Join("/s", f.Path), IndexSlots: m.Config.IndexSlots, IndexEntries: m.Config.IndexEntries})
-			if strings.HasPrefix(f.Path, "rocksdbstore/") {
+		for _, path := range paths {
+			items, res, err := runDump(t, DumpOptions{FS: fsys, Path: filepath.Join("/s", path), IndexSlots: m.Config.IndexSlots, IndexEntries: m.Config.IndexEntries})
+			if strings.HasPrefix(path, "rocksdbstore/") {
 				if !errors.Is(err, ErrForeign) {
-					t.Errorf("%s %s: %v", name, f.Path, err)
+					t.Errorf("%s %s: %v", name, path, err)
 				}
 				continue
 			}
 			if err != nil {
-				t.Errorf("%s %s: %v", name, f.Path, err)
+				t.Errorf("%s %s: %v", name, path, err)
 				continue
 			}
 			kinds[res.Kind]++
 			if m.Kind != golden.Crash && res.Damaged > 0 && m.Store != "badtopic" {
 				i := slices.IndexFunc(items, func(i Item) bool { return i.Damage != "" })
-				t.Errorf("%s %s: %+v", name, f.Path, items[i])
+				t.Errorf("%s %s: %+v", name, path, items[i])
 			}
 			if res.Kind == "commit log file" {
 				for _, i := range items {
