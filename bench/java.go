@@ -13,7 +13,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/gantrymq/gantry/internal/bench"
+	"github.com/gantrymq/gantry/internal/cli/bench"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/bench"
+	"github.com/gantrymq/gantry/internal/cli/bench"
 )
 
 func TestStepsMakeTheReport(t *testing.T) {

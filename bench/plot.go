@@ -5,7 +5,7 @@ import (
 	"html"
 	"slices"
 
-	"github.com/gantrymq/gantry/internal/bench"
+	"github.com/gantrymq/gantry/internal/cli/bench"
 )
 
 var colors = map[kind]string{ours: "#0969da", peer: "#e08a2e", limit: "#afb8c1"}

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/gantrymq/gantry/internal/bench"
+	"github.com/gantrymq/gantry/internal/cli/bench"
 )
 
 // A record is the last run of one step, and one line of results.jsonl.

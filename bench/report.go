@@ -9,7 +9,7 @@ import (
 	"strings"
 	"text/template"
 
-	"github.com/gantrymq/gantry/internal/bench"
+	"github.com/gantrymq/gantry/internal/cli/bench"
 )
 
 //go:embed performance.md.tmpl

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/bench"
+	"github.com/gantrymq/gantry/internal/cli/bench"
 )
 
 // A runner runs the programs of one step and collects their results.

@@ -7,7 +7,7 @@ import (
 	"os/exec"
 	"strings"
 
-	"github.com/gantrymq/gantry/internal/bench"
+	"github.com/gantrymq/gantry/internal/cli/bench"
 )
 
 type action func(context.Context, *runner) error
@@ -20,23 +20,23 @@ type step struct {
 // steps are run in this order. Repetitions come late, so that a run that is cut short
 // lacks little. queues is last because removing its files keeps the disk busy.
 var steps = []step{
-	{"store", store("")},
+	{"store", benchStore("")},
 	{"broker", ourBroker(sendAndDrain)},
-	{"sustained", store("sustained")},
-	{"paced", store("paced")},
-	{"query", store("query")},
-	{"open", store("open-crash,open-scan")},
+	{"sustained", benchStore("sustained")},
+	{"paced", benchStore("paced")},
+	{"query", benchStore("query")},
+	{"open", benchStore("open-crash,open-scan")},
 	{"topics", ourBroker(create("topics", 20_000))},
 	{"groups", ourBroker(create("groups", 20_000))},
 	{"jetstream", inTurn(jetStream(false, "burst size-256 sync-1"), jetStream(true, "burst size-256"))},
 	{"java-4", javaStore("4.9.4", "burst size-256 query")},
 	{"java-5", javaStore("5.4.0", "burst size-256 sync-1 sync-64 sync-1024")},
 	{"java-broker", javaBroker("5.4.0", forTheJIT, sendAndDrain, create("topics", 500), create("groups", 500))},
-	{"store-2", store(repeated)},
+	{"store-2", benchStore(repeated)},
 	{"broker-2", ourBroker(sendAndDrain)},
-	{"store-3", store(repeated)},
+	{"store-3", benchStore(repeated)},
 	{"broker-3", ourBroker(sendAndDrain)},
-	{"queues", store("open-queues")},
+	{"queues", benchStore("open-queues")},
 }
 
 const repeated = "burst,size-64,size-256,writers-4,writers-16,batch-32,sync-1,sync-64,sync-1024"
@@ -53,7 +53,7 @@ func inTurn(first, second action) action {
 }
 
 // store runs some modes of gantry bench store; "" means the short ones.
-func store(modes string) action {
+func benchStore(modes string) action {
 	return func(ctx context.Context, r *runner) error {
 		command := "gantry bench store --warm"
 		if modes != "" {

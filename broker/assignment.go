@@ -5,8 +5,8 @@ import (
 	"context"
 
 	"github.com/gantrymq/gantry/internal/client"
-	"github.com/gantrymq/gantry/internal/handler"
-	"github.com/gantrymq/gantry/internal/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/remoting"
 )
 

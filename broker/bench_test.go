@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 // startBench starts a broker on the disk, over TCP.
@@ -24,7 +24,7 @@ func startBench(b *testing.B) (*Broker, *remoting.Client) {
 	b.Helper()
 	br := startTCP(b, func(o *Options) {
 		o.FS, o.Dir = nil, b.TempDir()
-		o.Store = gantry.Options{CommitLogFileSize: 256 << 20, DiskWarningPercent: 100}
+		o.Store = store.Options{CommitLogFileSize: 256 << 20, DiskWarningPercent: 100}
 	})
 	client := remoting.NewClient(remoting.ClientOptions{Timeout: time.Minute})
 	b.Cleanup(func() { client.Close() }) //nolint:errcheck // never fails
@@ -229,7 +229,7 @@ func BenchmarkStart(b *testing.B) {
 	}{{"store=new", 0}, {"store=1000-topics", 1000}} {
 		b.Run(c.name, func(b *testing.B) {
 			dir := b.TempDir()
-			opts := Options{Dir: dir, Config: NewConfig(), Store: gantry.Options{DiskWarningPercent: 100}}
+			opts := Options{Dir: dir, Config: NewConfig(), Store: store.Options{DiskWarningPercent: 100}}
 			opts.Config.ListenPort = 0
 			start := func() *Broker {
 				br, err := Start(b.Context(), opts)

@@ -14,18 +14,18 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/base"
-	"github.com/gantrymq/gantry/internal/failover"
-	"github.com/gantrymq/gantry/internal/membership"
-	"github.com/gantrymq/gantry/internal/metadata"
-	"github.com/gantrymq/gantry/internal/ops"
-	"github.com/gantrymq/gantry/internal/replica"
+	"github.com/gantrymq/gantry/internal/cluster/failover"
+	"github.com/gantrymq/gantry/internal/cluster/replica"
+	"github.com/gantrymq/gantry/internal/messaging/membership"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/messaging/statictopic"
 	"github.com/gantrymq/gantry/internal/settings"
-	"github.com/gantrymq/gantry/internal/statictopic"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 // Options are what a broker is started with.
@@ -37,7 +37,7 @@ type Options struct {
 	// Store are the options of the store. StoreHost, FS and Logger are the
 	// broker's to set; IsBatchTopic, Events.Arrived and Events.Delivered are
 	// called beside its own.
-	Store gantry.Options
+	Store store.Options
 
 	// ConfigFile is the broker.conf that the options were read from; Load sets
 	// it. Settings that change at run time are written back into it. Without a
@@ -98,7 +98,7 @@ type Broker struct {
 	listens   netip.Addr
 	storeHost netip.AddrPort // the same with the host resolved: part of message ids
 
-	store  *gantry.Store
+	store  *store.Store
 	topics *metadata.Topics
 	groups *metadata.Groups
 	// offsets are what consumers have committed, filters their SQL92
@@ -293,7 +293,7 @@ func (b *Broker) open(ctx context.Context) (err error) {
 	}
 	var operations atomic.Pointer[ops.Broker] // nil while the store opens
 	arrived := so.Events.Arrived
-	so.Events.Arrived = func(a gantry.Arrival) {
+	so.Events.Arrived = func(a store.Arrival) {
 		if o := operations.Load(); o != nil {
 			o.Arrived(a)
 		}
@@ -316,15 +316,15 @@ func (b *Broker) open(ctx context.Context) (err error) {
 	}
 	b.inGroup = b.config().BrokerRole != "" || b.config().mayFollow() || replica.HadReplicas(b.opts.FS, b.opts.Dir)
 	so.Follower = b.inGroup
-	store, err := gantry.Open(ctx, b.opts.Dir, &so)
+	st, err := store.Open(ctx, b.opts.Dir, &so)
 	if err != nil {
 		return err
 	}
-	b.store = store
+	b.store = st
 	defer func() {
 		if err != nil {
 			// The clean close takes the signs of a crash from the store, and a Java broker leaves no other.
-			if r := store.Recovery(); b.inGroup && (r.Lost > 0 || !r.CleanStop && store.Tuning().Flush != gantry.FlushSync) {
+			if r := st.Recovery(); b.inGroup && (r.Lost > 0 || !r.CleanStop && st.Tuning().Flush != store.FlushSync) {
 				err = errors.Join(err, replica.NoteCrash(b.opts.FS, b.opts.Dir))
 			}
 			err = errors.Join(err, b.store.Close())
@@ -357,7 +357,7 @@ func (b *Broker) open(ctx context.Context) (err error) {
 	}
 	b.clients = b.newRegistry()
 	b.ops = ops.New(ops.Env{
-		Store: store, StoreHost: b.storeHost, IsBatchTopic: so.IsBatchTopic, Replicas: replicas, VerifyPositions: b.access != nil,
+		Store: st, StoreHost: b.storeHost, IsBatchTopic: so.IsBatchTopic, Replicas: replicas, VerifyPositions: b.access != nil,
 		Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Filters: b.filters, Static: b.static.Table, Modes: b.modes, Clients: b.clients,
 		Config: b.opsCfg.Load, Now: b.now, Log: b.log, Observer: b.stats, FindProducer: b.findProducer,
 		Register: b.registerTopics,
@@ -475,7 +475,7 @@ func (b *Broker) Addr() string { return b.addr }
 func (b *Broker) ListensOn() netip.Addr { return b.listens }
 
 // Store is the broker's store. It is closed by Shutdown.
-func (b *Broker) Store() *gantry.Store { return b.store }
+func (b *Broker) Store() *store.Store { return b.store }
 
 // Failed receives an error when a listener failed for good: the broker serves
 // no new connections on it and is to be shut down.

@@ -3,12 +3,12 @@ package broker
 import (
 	"errors"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/membership"
-	"github.com/gantrymq/gantry/internal/ops"
-	"github.com/gantrymq/gantry/internal/pop"
-	"github.com/gantrymq/gantry/internal/statictopic"
+	"github.com/gantrymq/gantry/internal/messaging/membership"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/messaging/statictopic"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 // errorCodes maps the errors of operations to answers. The first row that matches
@@ -34,7 +34,7 @@ var errorCodes = []struct {
 	{err: ops.ErrNotMaster, code: remoting.CodeServiceNotAvailable},
 	{err: ops.ErrCatchingUp, code: remoting.CodeServiceNotAvailable},
 	{err: ops.ErrUnreadable, code: remoting.CodeServiceNotAvailable}, // a replica takes SYSTEM_ERROR for another history
-	{err: gantry.ErrClosed, code: remoting.CodeServiceNotAvailable},
+	{err: store.ErrClosed, code: remoting.CodeServiceNotAvailable},
 
 	{err: ops.ErrNoQueue, code: remoting.CodeMessageIllegal},
 	{err: ops.ErrNoSuchOffset, code: remoting.CodeNoMessage},
@@ -53,12 +53,12 @@ var errorCodes = []struct {
 	{err: ops.ErrNoTimers, code: remoting.CodeSystemError, prefix: "accurate timer message is not enabled, timerWheelEnable is false: "},
 	{err: ops.ErrTimerCongested, code: remoting.CodeSystemError, prefix: "timer message is under flow control, "},
 	{err: ops.ErrBadRecall, code: remoting.CodeIllegalOperation},
-	{err: ops.NotStored(gantry.ServiceNotAvailable), code: remoting.CodeServiceNotAvailable, prefix: "service not available now: "},
-	{err: ops.NotStored(gantry.MessageIllegal), code: remoting.CodeMessageIllegal, prefix: "the message is illegal, maybe msg body or properties length not matched: "},
-	{err: ops.NotStored(gantry.PropertiesSizeExceeded), code: remoting.CodeMessageIllegal, prefix: "the message is illegal, maybe msg properties length limit 32k: "},
-	{err: ops.NotStored(gantry.OSPageCacheBusy), code: remoting.CodeSystemBusy, prefix: "[PC_SYNCHRONIZED]broker busy, start flow control for a while: "},
-	{err: ops.NotStored(gantry.CreateMappedFileFailed), code: remoting.CodeSystemError, prefix: "create mapped file failed, server is busy or broken: "},
-	{err: ops.NotStored(gantry.UnknownError), code: remoting.CodeSystemError, prefix: "UNKNOWN_ERROR: "},
+	{err: ops.NotStored(store.ServiceNotAvailable), code: remoting.CodeServiceNotAvailable, prefix: "service not available now: "},
+	{err: ops.NotStored(store.MessageIllegal), code: remoting.CodeMessageIllegal, prefix: "the message is illegal, maybe msg body or properties length not matched: "},
+	{err: ops.NotStored(store.PropertiesSizeExceeded), code: remoting.CodeMessageIllegal, prefix: "the message is illegal, maybe msg properties length limit 32k: "},
+	{err: ops.NotStored(store.OSPageCacheBusy), code: remoting.CodeSystemBusy, prefix: "[PC_SYNCHRONIZED]broker busy, start flow control for a while: "},
+	{err: ops.NotStored(store.CreateMappedFileFailed), code: remoting.CodeSystemError, prefix: "create mapped file failed, server is busy or broken: "},
+	{err: ops.NotStored(store.UnknownError), code: remoting.CodeSystemError, prefix: "UNKNOWN_ERROR: "},
 }
 
 // errorResponse returns the answer for the error of a handler.

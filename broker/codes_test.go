@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/ops"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 // TestPutCodes: each refusal of the store has its code, RocketMQ's words and the cause.
@@ -17,21 +17,21 @@ func TestPutCodes(t *testing.T) {
 		code   int32
 		remark string
 	}{
-		{gantry.ErrClosed, remoting.CodeServiceNotAvailable, "service not available now"},
-		{gantry.ErrReadOnly, remoting.CodeServiceNotAvailable, "service not available now"},
-		{gantry.ErrMessageIllegal, remoting.CodeMessageIllegal, "the message is illegal"},
-		{gantry.ErrPropertiesSizeExceeded, remoting.CodeMessageIllegal, "32k"},
-		{gantry.ErrBusy, remoting.CodeSystemBusy, "[PC_SYNCHRONIZED]"},
-		{gantry.ErrDiskFull, remoting.CodeSystemError, "create mapped file failed"},
+		{store.ErrClosed, remoting.CodeServiceNotAvailable, "service not available now"},
+		{store.ErrReadOnly, remoting.CodeServiceNotAvailable, "service not available now"},
+		{store.ErrMessageIllegal, remoting.CodeMessageIllegal, "the message is illegal"},
+		{store.ErrPropertiesSizeExceeded, remoting.CodeMessageIllegal, "32k"},
+		{store.ErrBusy, remoting.CodeSystemBusy, "[PC_SYNCHRONIZED]"},
+		{store.ErrDiskFull, remoting.CodeSystemError, "create mapped file failed"},
 		{errors.New("other"), remoting.CodeSystemError, "UNKNOWN_ERROR"},
 	} {
-		resp := errorResponse(&ops.Error{Kind: ops.NotStored(gantry.PutStatusOf(c.err)), Text: "the cause"})
+		resp := errorResponse(&ops.Error{Kind: ops.NotStored(store.PutStatusOf(c.err)), Text: "the cause"})
 		if resp.Code != c.code || !strings.Contains(resp.Remark, c.remark) || !strings.HasSuffix(resp.Remark, ": the cause") {
 			t.Errorf("%+v: answer %v", c, resp)
 		}
 	}
-	for s := gantry.PutOK + 1; s <= gantry.UnknownError; s++ {
-		if s != gantry.FlushDiskTimeout && errorResponse(ops.NotStored(s)).Remark == s.String() {
+	for s := store.PutOK + 1; s <= store.UnknownError; s++ {
+		if s != store.FlushDiskTimeout && errorResponse(ops.NotStored(s)).Remark == s.String() {
 			t.Errorf("no row for %v", s)
 		}
 	}

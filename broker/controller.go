@@ -5,8 +5,8 @@ import (
 	"context"
 	"errors"
 
-	"github.com/gantrymq/gantry/internal/failover"
-	"github.com/gantrymq/gantry/internal/handler"
+	"github.com/gantrymq/gantry/internal/cluster/failover"
+	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/remoting"
 )
 

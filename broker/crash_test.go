@@ -6,9 +6,9 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 // TestCrashUnderLoad: the machine goes down while producers send, also to topics
@@ -19,7 +19,7 @@ func TestCrashUnderLoad(t *testing.T) {
 		t.Run(policy.String(), func(t *testing.T) {
 			mem := memfs.NewCrashable(1)
 			r := startRig(t, func(o *Options) {
-				o.FS, o.Store.Flush, o.Store.CommitLogFileSize = mem, gantry.FlushSync, 256<<10
+				o.FS, o.Store.Flush, o.Store.CommitLogFileSize = mem, store.FlushSync, 256<<10
 			})
 			r.createTopic("T", 1)
 			var mu sync.Mutex

@@ -11,11 +11,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/gantrytest"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 // These tests run a name server, a broker and our own client over TCP.
@@ -26,7 +26,7 @@ const limit = 30 * time.Second
 func start(t *testing.T) *gantrytest.Pair {
 	t.Helper()
 	return gantrytest.Start(t, gantrytest.Options{
-		Store:      gantry.Options{DelayLevels: strings.TrimSuffix(strings.Repeat("1s ", 18), " "), CommitLogFileSize: 32 << 20},
+		Store:      store.Options{DelayLevels: strings.TrimSuffix(strings.Repeat("1s ", 18), " "), CommitLogFileSize: 32 << 20},
 		Properties: map[string]string{"transactionTimeOut": "100", "transactionCheckInterval": "100"},
 	})
 }
@@ -427,7 +427,7 @@ func TestQueries(t *testing.T) {
 func TestBrokerRestarts(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	opts := gantrytest.Options{Dir: dir, Store: gantry.Options{Flush: gantry.FlushSync}}
+	opts := gantrytest.Options{Dir: dir, Store: store.Options{Flush: store.FlushSync}}
 	first := gantrytest.Start(t, opts)
 	c := newClient(t, first)
 	p := newProducer(t, c)

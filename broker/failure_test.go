@@ -5,11 +5,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 // TestFailedSyncIsSaid: after a failed sync every answer to a producer, health
@@ -17,7 +17,7 @@ import (
 // is served.
 func TestFailedSyncIsSaid(t *testing.T) {
 	faults := faultfs.New(memfs.New())
-	r := startRig(t, func(o *Options) { o.FS, o.Store.Flush = faults, gantry.FlushSync })
+	r := startRig(t, func(o *Options) { o.FS, o.Store.Flush = faults, store.FlushSync })
 	r.createTopic("T", 1)
 	r.send("T", 0, "before")
 	r.dispatched()
@@ -31,7 +31,7 @@ func TestFailedSyncIsSaid(t *testing.T) {
 			t.Errorf("send %d after the failed sync: %d %q", i, resp.Code, resp.Remark)
 		}
 	}
-	if err := r.b.Healthy(); !errors.Is(err, gantry.ErrReadOnly) || !errors.Is(err, faultfs.ErrIO) {
+	if err := r.b.Healthy(); !errors.Is(err, store.ErrReadOnly) || !errors.Is(err, faultfs.ErrIO) {
 		t.Errorf("health: %v", err)
 	}
 	if v := scrape(t, r.b)["gantry_store_read_only"]; v != 1 {

@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 	"strconv"
 
-	"github.com/gantrymq/gantry/internal/grpcapi"
-	"github.com/gantrymq/gantry/internal/ops"
-	"github.com/gantrymq/gantry/internal/proxy"
+	"github.com/gantrymq/gantry/internal/api/grpcapi"
+	"github.com/gantrymq/gantry/internal/api/proxy"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/remoting"
 )

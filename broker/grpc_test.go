@@ -17,7 +17,7 @@ import (
 	headers "google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/test/bufconn"
 
-	"github.com/gantrymq/gantry/internal/grpcapi"
+	"github.com/gantrymq/gantry/internal/api/grpcapi"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/remoting"
 )

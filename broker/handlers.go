@@ -3,10 +3,10 @@ package broker
 import (
 	"context"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/handler"
-	"github.com/gantrymq/gantry/internal/ops"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 // inline chooses the requests that run on the goroutine that reads the connection:
@@ -19,7 +19,7 @@ func (b *Broker) inline(cmd *remoting.Command) bool {
 	case remoting.ReqAckMessage, remoting.ReqBatchAckMessage:
 		return !b.writesWait()
 	case remoting.ReqSendMessage, remoting.ReqSendMessageV2, remoting.ReqSendBatchMessage:
-		if b.store.Tuning().Flush != gantry.FlushAsync { // the wait for slaves blocks no goroutine
+		if b.store.Tuning().Flush != store.FlushAsync { // the wait for slaves blocks no goroutine
 			return false
 		}
 		topic := remoting.SendTopic(cmd)
@@ -35,7 +35,7 @@ func (b *Broker) inline(cmd *remoting.Command) bool {
 
 // writesWait reports whether a request that writes waits for a sync or a slave.
 func (b *Broker) writesWait() bool {
-	return b.store.Tuning().Flush != gantry.FlushAsync || b.config().waitsForSlaves()
+	return b.store.Tuning().Flush != store.FlushAsync || b.config().waitsForSlaves()
 }
 
 // handlers is the table of all requests that this broker answers. Any other is

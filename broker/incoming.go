@@ -4,7 +4,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/gantrymq/gantry/internal/ops"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/message"
 )
 

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/handler"
+	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 // consumerConnections answers 203 GET_CONSUMER_CONNECTION_LIST.
@@ -182,7 +182,7 @@ func (b *Broker) groupSubscription(_ context.Context, h *remoting.SubscriptionRe
 // consumeQueue answers 321 QUERY_CONSUME_QUEUE with units of a queue.
 func (b *Broker) consumeQueue(ctx context.Context, h *remoting.QueryQueueRequest) (*remoting.Command, error) {
 	first, end, err := b.store.QueueRange(h.Topic, h.QueueID)
-	if errors.Is(err, gantry.ErrNotFound) {
+	if errors.Is(err, store.ErrNotFound) {
 		return nil, remoting.Errorf(remoting.CodeSystemError, "%d@%s is not exist!", h.QueueID, h.Topic)
 	}
 	if err != nil {
@@ -233,7 +233,7 @@ func (b *Broker) allDelayOffsets(context.Context, *remoting.Conn, *remoting.Comm
 func (b *Broker) clean(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
 	switch cmd.Code {
 	case remoting.ReqDeleteExpiredCommitLog:
-		if _, err := b.store.Clean(ctx, gantry.CleanOptions{AnyHour: true}); err != nil {
+		if _, err := b.store.Clean(ctx, store.CleanOptions{AnyHour: true}); err != nil {
 			return nil, err
 		}
 	case remoting.ReqCleanUnusedTopic:

@@ -3,9 +3,9 @@ package broker
 import (
 	"math"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/pop"
+	"github.com/gantrymq/gantry/internal/messaging/pop"
 	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
 )
 
 // hasLeft reports whether a group is online and subscribes to other topics only.
@@ -45,7 +45,7 @@ type lagMeter struct {
 // that it was given, and those that are ready for it. The filter of a group is
 // known only while the group is online.
 func (m *lagMeter) measure(group, topic string) (given, ready backlog) {
-	var filter gantry.Filter
+	var filter store.Filter
 	byTag := false
 	if sub := m.b.clients.Members.Subscription(group, topic); sub != nil {
 		filter, _ = m.b.ops.Filter(topic, sub) // with a broken expression all messages wait
@@ -68,12 +68,12 @@ func (m *lagMeter) measure(group, topic string) (given, ready backlog) {
 
 // between returns the messages in a range of a queue that filter chooses. If the
 // budget ends before the range, the rest is estimated from what was read.
-func (m *lagMeter) between(topic string, id int32, from, to message.QueueOffset, filter gantry.Filter, byTag bool) backlog {
+func (m *lagMeter) between(topic string, id int32, from, to message.QueueOffset, filter store.Filter, byTag bool) backlog {
 	count := int64(to - from)
 	if share := m.budget / lagShares; filter != nil && share > lagRecordCost {
 		c := matchCounter{filter: filter, byTag: byTag, limit: count, budget: share}
 		for at := from; at < to && !c.done(); {
-			got, err := m.b.Store().Get(topic, id, at, gantry.GetOptions{Filter: &c})
+			got, err := m.b.Store().Get(topic, id, at, store.GetOptions{Filter: &c})
 			if err != nil || got.NextOffset <= at {
 				break
 			}
@@ -99,10 +99,10 @@ func (m *lagMeter) backlog(topic string, id int32, from message.QueueOffset, cou
 	return backlog{count: count}
 }
 
-// A matchCounter is a gantry.Filter that counts what another filter chooses, and
+// A matchCounter is a store.Filter that counts what another filter chooses, and
 // chooses nothing itself.
 type matchCounter struct {
-	filter gantry.Filter
+	filter store.Filter
 	byTag  bool  // the hash in the queue decides, the record is not read
 	limit  int64 // messages to look at
 	budget int64
@@ -118,7 +118,7 @@ func (c *matchCounter) MatchUnit(code message.TagsCode) bool {
 		return false
 	}
 	c.budget -= lagUnitCost
-	if !c.byTag || code == gantry.AnyTags {
+	if !c.byTag || code == store.AnyTags {
 		c.budget -= lagRecordCost
 		return true
 	}

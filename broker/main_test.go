@@ -13,10 +13,10 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -63,8 +63,8 @@ func (w panicWatch) Handle(_ context.Context, r slog.Record) error {
 }
 
 // smallStore are the options of a store in memory.
-func smallStore() gantry.Options {
-	return gantry.Options{
+func smallStore() store.Options {
+	return store.Options{
 		CommitLogFileSize: 16 << 20, ConsumeQueueFileSize: 20_000, IndexSlots: 1000, IndexEntries: 4000,
 		DelayLevels: "1s 2s 1s 1s 1s 1s 1s 1s 1s 1s 1s 1s 1s 1s 1s 1s 1s 1s",
 	}

@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 
-	"github.com/gantrymq/gantry/internal/handler"
-	"github.com/gantrymq/gantry/internal/membership"
-	"github.com/gantrymq/gantry/internal/ops"
+	"github.com/gantrymq/gantry/internal/messaging/membership"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/remoting"
 )
 

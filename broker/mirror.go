@@ -7,12 +7,12 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/metadata"
-	"github.com/gantrymq/gantry/internal/ops"
-	"github.com/gantrymq/gantry/internal/replica"
+	"github.com/gantrymq/gantry/internal/cluster/replica"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 // mirror implements replica.Mirror.
@@ -146,7 +146,7 @@ func (r *roles) ReclaimProgress(ctx context.Context, slave replica.Peer, lost bo
 }
 
 // followRestarts passes the store's event QueueRestarted to the operations.
-func followRestarts(so *gantry.Options, operations *atomic.Pointer[ops.Broker]) {
+func followRestarts(so *store.Options, operations *atomic.Pointer[ops.Broker]) {
 	also := so.Events.QueueRestarted
 	so.Events.QueueRestarted = func(topic string, queueID int32) {
 		if o := operations.Load(); o != nil {

@@ -4,9 +4,9 @@ import (
 	"context"
 	"strings"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/handler"
+	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 // queryConsumerOffset answers 14 QUERY_CONSUMER_OFFSET.
@@ -55,9 +55,9 @@ func (b *Broker) minOffset(_ context.Context, h *remoting.QueueRequest) (*remoti
 
 // searchOffset answers 29 SEARCH_OFFSET_BY_TIMESTAMP as 5.x does.
 func (b *Broker) searchOffset(_ context.Context, h *remoting.SearchOffsetRequest) (*remoting.Command, error) {
-	bound := gantry.Lower
+	bound := store.Lower
 	if strings.EqualFold(h.BoundaryType, "upper") {
-		bound = gantry.Upper
+		bound = store.Upper
 	}
 	off, err := b.ops.OffsetByTime(h.Topic, h.QueueID, h.Timestamp, bound)
 	return offsetResponse(int64(off)), err

@@ -9,11 +9,11 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/handler"
-	"github.com/gantrymq/gantry/internal/ops"
-	"github.com/gantrymq/gantry/internal/pop"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 const (
@@ -77,11 +77,11 @@ func (b *Broker) popMessage(_ context.Context, c *remoting.Conn, cmd *remoting.C
 
 // popResponse gives errors the header too: Java's client reads it after POLLING_FULL.
 func popResponse(req *remoting.PopMessageRequest, res *pop.Result, err error) *remoting.Command {
-	resp := remoting.NewResponse(remoting.CodeSuccess, gantry.Found.String())
+	resp := remoting.NewResponse(remoting.CodeSuccess, store.Found.String())
 	if err != nil {
 		resp = errorResponse(err)
 	} else if len(res.Messages) == 0 {
-		resp.Code, resp.Remark = remoting.CodePollingTimeout, gantry.NoMessageInQueue.String()
+		resp.Code, resp.Remark = remoting.CodePollingTimeout, store.NoMessageInQueue.String()
 	}
 	body, offsets := res.Encode(req.Topic)
 	h := &remoting.PopMessageResponse{
@@ -100,9 +100,9 @@ func popResponse(req *remoting.PopMessageRequest, res *pop.Result, err error) *r
 // peekMessage answers 200052 PEEK_MESSAGE.
 func (b *Broker) peekMessage(_ context.Context, h *remoting.PeekMessageRequest) (*remoting.Command, error) {
 	res, err := b.ops.Peek(ops.PopRequest{Group: h.ConsumerGroup, Topic: h.Topic, QueueID: h.QueueID, MaxMessages: int(h.MaxMsgNums)})
-	resp := remoting.NewResponse(remoting.CodeSuccess, gantry.Found.String())
+	resp := remoting.NewResponse(remoting.CodeSuccess, store.Found.String())
 	if len(res.Messages) == 0 {
-		resp.Code, resp.Remark = remoting.CodePullNotFound, gantry.NoMessageInQueue.String()
+		resp.Code, resp.Remark = remoting.CodePullNotFound, store.NoMessageInQueue.String()
 	}
 	resp.SetHeader(&remoting.PopMessageResponse{RestNum: res.Rest})
 	for _, m := range res.Messages {

@@ -9,11 +9,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/client"
-	"github.com/gantrymq/gantry/internal/pop"
+	"github.com/gantrymq/gantry/internal/messaging/pop"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 func batchAckOf(h pop.Handle, bits string) remoting.BatchAck {
@@ -57,7 +57,7 @@ func TestAcksAndTheirBounds(t *testing.T) {
 // With synchronous flushing, or when only the process dies, none comes after its ack.
 func TestAcksSurvivePowerCuts(t *testing.T) {
 	for seed, policy := range []memfs.Policy{memfs.LoseUnsynced, memfs.KeepAll, memfs.LoseRandomPages, memfs.NewestFirst | memfs.Torn} {
-		for _, flush := range []gantry.FlushMode{gantry.FlushSync, gantry.FlushAsync} {
+		for _, flush := range []store.FlushMode{store.FlushSync, store.FlushAsync} {
 			synctest.Test(t, func(t *testing.T) {
 				const messages = 60
 				r := startRig(t, func(o *Options) {
@@ -68,7 +68,7 @@ func TestAcksSurvivePowerCuts(t *testing.T) {
 					r.send("T", int32(i%2), strconv.Itoa(i))
 				}
 				r.restart()
-				c := &randomConsumer{r, rand.New(rand.NewPCG(uint64(seed), 0)), flush == gantry.FlushSync || policy == memfs.KeepAll, map[string]bool{}}
+				c := &randomConsumer{r, rand.New(rand.NewPCG(uint64(seed), 0)), flush == store.FlushSync || policy == memfs.KeepAll, map[string]bool{}}
 				for range 5 {
 					for range 4 {
 						c.step()

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/client"
-	"github.com/gantrymq/gantry/internal/pop"
+	"github.com/gantrymq/gantry/internal/messaging/pop"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/metadata"
-	"github.com/gantrymq/gantry/internal/ops"
-	"github.com/gantrymq/gantry/internal/pop"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/messaging/pop"
 )
 
 // wantPop pops T for an hour, expects the bodies in want, and returns their handles.

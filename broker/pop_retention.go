@@ -3,13 +3,13 @@ package broker
 import (
 	"sync/atomic"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/ops"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
 )
 
 // keepPopped makes a store keep the messages that are in flight beyond their age.
-func keepPopped(so *gantry.Options, operations *atomic.Pointer[ops.Broker]) {
+func keepPopped(so *store.Options, operations *atomic.Pointer[ops.Broker]) {
 	also := so.KeepFrom
 	so.KeepFrom = func() message.PhysicalOffset {
 		o := operations.Load()

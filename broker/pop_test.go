@@ -10,11 +10,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/client"
-	"github.com/gantrymq/gantry/internal/golden"
-	"github.com/gantrymq/gantry/internal/pop"
+	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/testkit/golden"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 // popHeader is a pop of group G from all queues that does not wait.
@@ -172,7 +172,7 @@ func TestPoppedMessagesOutliveRetention(t *testing.T) {
 	h.InvisibleTime = time.Hour.Milliseconds()
 	held := r.pop(h)[0].Handle
 	for _, want := range []bool{false, true} {
-		if removed, err := r.b.store.Clean(t.Context(), gantry.CleanOptions{AnyHour: true, DryRun: true}); err != nil || len(removed) > 0 != want {
+		if removed, err := r.b.store.Clean(t.Context(), store.CleanOptions{AnyHour: true, DryRun: true}); err != nil || len(removed) > 0 != want {
 			t.Errorf("removed %+v, %v", removed, err)
 		}
 		if err := r.settle(client.AckRequest("G", "T", held)); err != nil {
@@ -183,22 +183,22 @@ func TestPoppedMessagesOutliveRetention(t *testing.T) {
 
 // The README of the golden stores says what the Java broker left in them.
 func TestPopsOfAJavaBroker(t *testing.T) {
-	for store, want := range map[string][2]map[string]int{ // at once, and after the invisible times
+	for st, want := range map[string][2]map[string]int{ // at once, and after the invisible times
 		"5.4.0-pop-acked": {},
 		"5.4.0-pop-open":  {{"Retried": 2}, {"Invisible": 3, "Batch": 4, "Changed": 1, "Ordered": 2, "Twice": 1}},
 	} {
-		dir := golden.Unpack(t, "waiting/"+store)
+		dir := golden.Unpack(t, "waiting/"+st)
 		synctest.Test(t, func(t *testing.T) {
 			var ahead atomic.Int64
 			ahead.Store(1798154300000 - time.Now().UnixMilli()) // a minute after the last pop
 			r := startRig(t, func(o *Options) {
-				o.Dir, o.FS, o.Store = dir, nil, gantry.Options{DiskWarningPercent: 100, KeepUnexpired: true}
+				o.Dir, o.FS, o.Store = dir, nil, store.Options{DiskWarningPercent: 100, KeepUnexpired: true}
 				o.Now = func() int64 { return time.Now().UnixMilli() + ahead.Load() }
 			})
 			for _, want := range append(want[:], nil) {
 				r.pass(2 * time.Second)
 				if got := r.ackRepeated(); !maps.Equal(got, want) {
-					t.Errorf("%s: got %v, want %v", store, got, want)
+					t.Errorf("%s: got %v, want %v", st, got, want)
 				}
 				r.restart()
 				ahead.Add((2 * time.Hour).Milliseconds())

@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/ops"
-	"github.com/gantrymq/gantry/internal/statictopic"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/messaging/statictopic"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )

@@ -4,16 +4,16 @@ import (
 	"context"
 	"strconv"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/handler"
+	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 // queryMessage answers 12 QUERY_MESSAGE. A client gets older messages by asking
 // again with lastKey set to the position of the first one that it got.
 func (b *Broker) queryMessage(ctx context.Context, h *remoting.QueryMessageRequest) (*remoting.Command, error) {
-	opts := gantry.QueryOptions{
+	opts := store.QueryOptions{
 		From: max(h.BeginTimestamp, 0), To: h.EndTimestamp,
 		Max:       int(h.MaxNum),
 		UniqueKey: h.UniqueKeyQuery || h.IndexType == "U",

@@ -12,10 +12,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 // startWarnings collects the warnings and errors that a broker logs.
@@ -194,7 +194,7 @@ func startHalfExpired(t *testing.T) *rig {
 		r.send("T", 0, strings.Repeat("m", 30<<10))
 	}
 	time.Sleep(2 * time.Second)
-	if _, err := r.b.store.Clean(t.Context(), gantry.CleanOptions{AnyHour: true}); err != nil {
+	if _, err := r.b.store.Clean(t.Context(), store.CleanOptions{AnyHour: true}); err != nil {
 		t.Fatal(err)
 	}
 	return r

@@ -8,11 +8,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 // countedConn adds up the bytes written.
@@ -103,7 +103,7 @@ func BenchmarkNewTopics(b *testing.B) {
 	for _, by := range []string{"send", "heartbeat"} {
 		b.Run("by="+by, func(b *testing.B) {
 			r := startRegistered(b, withNames(startNames(b, "127.0.0.1:0").Addr().String()), func(o *Options) {
-				o.FS, o.Dir, o.Store = nil, b.TempDir(), gantry.Options{}
+				o.FS, o.Dir, o.Store = nil, b.TempDir(), store.Options{}
 			})
 			var p *peer
 			var tenths [10]time.Duration

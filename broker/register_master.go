@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/failover"
-	"github.com/gantrymq/gantry/internal/replica"
+	"github.com/gantrymq/gantry/internal/cluster/failover"
+	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/remoting"
 )
 

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing/synctest"
 
-	"github.com/gantrymq/gantry/internal/metadata"
-	"github.com/gantrymq/gantry/internal/statictopic"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/statictopic"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )

@@ -8,13 +8,13 @@ import (
 	"net"
 	"strconv"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/certs"
-	"github.com/gantrymq/gantry/internal/failover"
-	"github.com/gantrymq/gantry/internal/ops"
-	"github.com/gantrymq/gantry/internal/replica"
+	"github.com/gantrymq/gantry/internal/base/certs"
+	"github.com/gantrymq/gantry/internal/cluster/failover"
+	"github.com/gantrymq/gantry/internal/cluster/replica"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 // listenForReplicas opens the replication port. A broker whose settings do not mention
@@ -100,19 +100,19 @@ func (b *Broker) closeReplica(ctx context.Context) error {
 
 // replicaLog implements replica.Log.
 type replicaLog struct {
-	*gantry.Replication
-	store *gantry.Store
+	*store.Replication
+	store *store.Store
 }
 
 func (l replicaLog) Range() (first, end message.PhysicalOffset) { return l.store.Range() }
 
-func (l replicaLog) SyncFlush() bool { return l.store.Tuning().Flush == gantry.FlushSync }
+func (l replicaLog) SyncFlush() bool { return l.store.Tuning().Flush == store.FlushSync }
 
 func (l replicaLog) Failure() error {
-	if err := l.store.Writable(); !errors.Is(err, gantry.ErrBusy) {
+	if err := l.store.Writable(); !errors.Is(err, store.ErrBusy) {
 		return err
 	}
 	return nil
 }
 
-func (l replicaLog) Busy() bool { return errors.Is(l.store.Writable(), gantry.ErrBusy) }
+func (l replicaLog) Busy() bool { return errors.Is(l.store.Writable(), store.ErrBusy) }

@@ -8,7 +8,7 @@ import (
 	"net/netip"
 	"strings"
 
-	"github.com/gantrymq/gantry/internal/replica"
+	"github.com/gantrymq/gantry/internal/cluster/replica"
 )
 
 // Role is the place of a broker in a group without a controller.

@@ -11,14 +11,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/ops"
-	"github.com/gantrymq/gantry/internal/replica"
+	"github.com/gantrymq/gantry/internal/cluster/replica"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 func TestEmptySlaveGetsEveryFileAndCatchesUpAfterRestarts(t *testing.T) {
@@ -155,7 +155,7 @@ func TestSlaveBeforeTheFirstFileGetsAllThereIs(t *testing.T) {
 	master.must(master.b.store.Sync(t.Context()))
 	master.set("fileReservedTime", "0")
 	master.until("retention", func() bool {
-		_, err := master.b.store.Clean(t.Context(), gantry.CleanOptions{AnyHour: true})
+		_, err := master.b.store.Clean(t.Context(), store.CleanOptions{AnyHour: true})
 		master.must(err)
 		return master.b.store.Stats().MinOffset > 0
 	})

@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/gantrymq/gantry/internal/replica"
+	"github.com/gantrymq/gantry/internal/cluster/replica"
 )
 
 // roles implements replica.Broker. The node changes the role from one goroutine at a time.

@@ -8,12 +8,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/ops"
-	"github.com/gantrymq/gantry/internal/replica"
+	"github.com/gantrymq/gantry/internal/cluster/replica"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 func TestSlaveServesReadsAndRefusesWrites(t *testing.T) {
@@ -275,7 +275,7 @@ func TestCrashIsRememberedWhateverComesBeforeTheNextStart(t *testing.T) {
 			if c.tool {
 				tool := o.Store
 				tool.FS = disk
-				s, err := gantry.Open(t.Context(), o.Dir, &tool)
+				s, err := store.Open(t.Context(), o.Dir, &tool)
 				m.must(err)
 				m.must(s.Close())
 			}
@@ -296,7 +296,7 @@ func TestCrashIsRememberedAfterTheFlushModeWasLowered(t *testing.T) {
 	m.stop()
 	tool := o.Store
 	tool.FS = o.FS
-	s, err := gantry.Open(t.Context(), o.Dir, &tool)
+	s, err := store.Open(t.Context(), o.Dir, &tool)
 	m.must(err)
 	if m.must(s.Close()); !g.startWith(o).b.replica.MayLack() {
 		t.Error("the tool has hidden the crash")

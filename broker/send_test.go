@@ -10,14 +10,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/metadata"
-	"github.com/gantrymq/gantry/internal/ops"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 // sendV1 is the same header under the names of code 10.
@@ -331,7 +331,7 @@ func TestSendOnBadDisk(t *testing.T) {
 		fault := faultfs.New(mem)
 		r := startRig(t, func(o *Options) {
 			o.FS = fault
-			o.Store.Flush, o.Store.CleanInterval = gantry.FlushSync, time.Millisecond
+			o.Store.Flush, o.Store.CleanInterval = store.FlushSync, time.Millisecond
 			o.Store.SyncFlushTimeout = 50 * time.Millisecond
 		})
 		r.createTopic("T", 1)
@@ -345,7 +345,7 @@ func TestSendOnBadDisk(t *testing.T) {
 		if !strings.Contains(remark, "create mapped file failed") {
 			t.Errorf("remark %q", remark)
 		}
-		if err := r.b.Healthy(); !errors.Is(err, gantry.ErrDiskFull) {
+		if err := r.b.Healthy(); !errors.Is(err, store.ErrDiskFull) {
 			t.Errorf("health: %v", err)
 		}
 		r.bodies("T", 0, 0) // reading goes on
@@ -361,7 +361,7 @@ func TestSendOnBadDisk(t *testing.T) {
 				t.Errorf("remark %q", remark)
 			}
 		}
-		if err := r.b.Healthy(); !errors.Is(err, gantry.ErrReadOnly) {
+		if err := r.b.Healthy(); !errors.Is(err, store.ErrReadOnly) {
 			t.Errorf("health: %v", err)
 		}
 		if got := r.bodies("T", 0, 0); len(got) == 0 || got[0] != "before" {
@@ -403,7 +403,7 @@ func fullDisk(t testing.TB, r *rig, mem *memfs.FS, full bool) {
 // TestInline: the goroutine that reads a connection handles only sends that have
 // nothing to wait for.
 func TestInline(t *testing.T) {
-	for _, flush := range []gantry.FlushMode{gantry.FlushAsync, gantry.FlushSync} {
+	for _, flush := range []store.FlushMode{store.FlushAsync, store.FlushSync} {
 		r := startRig(t, func(o *Options) { o.Store.Flush = flush })
 		r.createTopic("T", 1)
 		for _, c := range []struct {
@@ -426,7 +426,7 @@ func TestInline(t *testing.T) {
 			if c.code == remoting.ReqSendMessage {
 				cmd = remoting.NewRequest(c.code, &v1)
 			}
-			if got := r.b.inline(cmd); got != (c.want && flush == gantry.FlushAsync) {
+			if got := r.b.inline(cmd); got != (c.want && flush == store.FlushAsync) {
 				t.Errorf("flush %v: request %d to %q: %v", flush, c.code, c.topic, got)
 			}
 		}

@@ -10,12 +10,12 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/handler"
-	"github.com/gantrymq/gantry/internal/metadata"
-	"github.com/gantrymq/gantry/internal/replica"
+	"github.com/gantrymq/gantry/internal/cluster/replica"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 // Load reads a whole broker.conf into o.Store and o.Config and sets o.ConfigFile.
@@ -86,8 +86,8 @@ func (b *Broker) restoreSettings() error {
 }
 
 // inForce returns copies of the options in force, and a view of them as settings.
-func (b *Broker) inForce() (*gantry.Options, *Config, settings.Target) {
-	store, cfg := b.store.Options(), *b.config()
+func (b *Broker) inForce() (*store.Options, *Config, settings.Target) {
+	st, cfg := b.store.Options(), *b.config()
 	cfg.ListenPort = cmp.Or(cfg.ListenPort, int(b.storeHost.Port()))
 	cfg.HAListenPort, cfg.BrokerRole = b.haPort, cmp.Or(cfg.BrokerRole, AsyncMaster)
 	other := map[string]string{
@@ -99,7 +99,7 @@ func (b *Broker) inForce() (*gantry.Options, *Config, settings.Target) {
 	if host, port, err := net.SplitHostPort(b.opts.MetricsAddr); err == nil {
 		other[settings.Exporter], other[settings.ExporterHost], other[settings.ExporterPort] = "PROM", host, port
 	}
-	return &store, &cfg, settings.Target{Store: &store, Broker: &cfg, Other: other}
+	return &st, &cfg, settings.Target{Store: &st, Broker: &cfg, Other: other}
 }
 
 // Settings returns every setting in force, of the broker and its store, sorted
@@ -153,23 +153,23 @@ func (r refusal) Unwrap() error { return r.error }
 func (b *Broker) changeSettings(request remoting.Fields) (changed remoting.Fields, err error) {
 	b.configuring.Lock()
 	defer b.configuring.Unlock()
-	if err := b.store.Writable(); errors.Is(err, gantry.ErrClosed) {
+	if err := b.store.Writable(); errors.Is(err, store.ErrClosed) {
 		return nil, err
 	}
-	store, cfg, t := b.inForce()
+	st, cfg, t := b.inForce()
 	if changed, err = t.Change(request); err != nil {
 		return nil, refusal{err}
 	}
 	if err := b.checkTemplate(cfg); err != nil {
 		return nil, refusal{err}
 	}
-	if err := errors.Join(cfg.Validate(), store.Validate()); err != nil {
+	if err := errors.Join(cfg.Validate(), st.Validate()); err != nil {
 		return nil, refusal{fmt.Errorf("%s: %w", settings.Join(changed), err)}
 	}
 	if err := b.keeper.Keep(changed); err != nil {
 		return nil, err
 	}
-	return changed, b.putInForce(store, cfg)
+	return changed, b.putInForce(st, cfg)
 }
 
 // checkTemplate refuses to switch the creation of topics on without their template.
@@ -180,14 +180,14 @@ func (b *Broker) checkTemplate(cfg *Config) error {
 	return nil
 }
 
-func (b *Broker) putInForce(store *gantry.Options, cfg *Config) error {
+func (b *Broker) putInForce(st *store.Options, cfg *Config) error {
 	// From now on a member acknowledges bytes that a crash can take. A clean stop removes the note.
-	if b.inGroup && b.store.Tuning().Flush == gantry.FlushSync && store.Flush != gantry.FlushSync {
+	if b.inGroup && b.store.Tuning().Flush == store.FlushSync && st.Flush != store.FlushSync {
 		if err := replica.NoteCrash(b.opts.FS, b.opts.Dir); err != nil {
 			return err
 		}
 	}
-	if err := b.store.Tune(store.Tuning()); err != nil {
+	if err := b.store.Tune(st.Tuning()); err != nil {
 		return err
 	}
 	b.setConfig(cfg)

@@ -11,10 +11,10 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 func (r *rig) updateSettings(text string) {
@@ -162,7 +162,7 @@ func TestLoad(t *testing.T) {
 	notes, err := o.Load(brokerConf(t, "storePathRootDir=/s\nflushDiskType=SYNC_FLUSH\ntraceOn=false\nbindAddress=127.0.0.7\ndeletWhen=05"))
 	want := NewConfig()
 	want.TraceOn, want.BindAddress, want.Advertise = false, "127.0.0.7", "127.0.0.7"
-	if err != nil || o.Dir != "/s" || o.Store.Flush != gantry.FlushSync || !strings.Contains(strings.Join(notes, "\n"), "did you mean deleteWhen?") {
+	if err != nil || o.Dir != "/s" || o.Store.Flush != store.FlushSync || !strings.Contains(strings.Join(notes, "\n"), "did you mean deleteWhen?") {
 		t.Errorf("%q, %v, %+v", notes, err, o)
 	}
 	for _, bad := range []string{"indexRocksDBEnable=true", "brokerId=1", "deleteWhen=25", "brokerName="} {

@@ -16,11 +16,11 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 // takePort listens on a port whose neighbours two above and two below are free. They
@@ -167,7 +167,7 @@ func TestSecondBroker(t *testing.T) {
 	}
 	defer stopBroker(t, b)
 	_, err = Start(t.Context(), opts)
-	if !errors.Is(err, gantry.ErrLocked) || !strings.Contains(err.Error(), dir) {
+	if !errors.Is(err, store.ErrLocked) || !strings.Contains(err.Error(), dir) {
 		t.Errorf("second broker: %v", err)
 	}
 	if err := b.Healthy(); err != nil {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/gantrymq/gantry/internal/unserved"
+	"github.com/gantrymq/gantry/internal/messaging/unserved"
 )
 
 // ErrUnservedState is wrapped by the error of Start for a directory in which a

@@ -7,22 +7,22 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/golden"
-	"github.com/gantrymq/gantry/internal/javajson"
-	"github.com/gantrymq/gantry/internal/jsonscan"
+	"github.com/gantrymq/gantry/internal/base/jsonscan"
+	"github.com/gantrymq/gantry/internal/testkit/golden"
+	"github.com/gantrymq/gantry/internal/vfs/javajson"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 // TestTakeOver: the directory of a Java broker is served as it is: the same
 // topics, groups, offsets and messages; and it goes on from there.
 func TestTakeOver(t *testing.T) {
-	for _, store := range []string{"4.9.4-broker-dir", "5.4.0-broker-dir"} {
-		t.Run(store, func(t *testing.T) {
+	for _, st := range []string{"4.9.4-broker-dir", "5.4.0-broker-dir"} {
+		t.Run(st, func(t *testing.T) {
 			mem := memfs.New()
-			if err := golden.UnpackTo(mem, "/store", store); err != nil {
+			if err := golden.UnpackTo(mem, "/store", st); err != nil {
 				t.Fatal(err)
 			}
 			read := func(name string, v any) {
@@ -43,14 +43,14 @@ func TestTakeOver(t *testing.T) {
 			read("topics.json", &topics)
 			read("subscriptionGroup.json", &groups)
 			read("consumerOffset.json", &offsets)
-			manifest, err := golden.Load(store)
+			manifest, err := golden.Load(st)
 			if err != nil {
 				t.Fatal(err)
 			}
 
 			r := startRig(t, func(o *Options) {
 				o.FS, o.Config.ClusterName = mem, "GoldenCluster"
-				o.Store = gantry.Options{CleanInterval: -1, NoDelivery: true}
+				o.Store = store.Options{CleanInterval: -1, NoDelivery: true}
 			})
 			check := func() {
 				t.Helper()
@@ -145,7 +145,7 @@ func (r *rig) messages() (n int) {
 	r.dispatched()
 	for _, q := range r.b.store.Queues() {
 		for off := q.MinOffset; off < q.MaxOffset; {
-			got, err := r.b.store.Get(q.Topic, q.QueueID, off, gantry.GetOptions{})
+			got, err := r.b.store.Get(q.Topic, q.QueueID, off, store.GetOptions{})
 			if err != nil || got.NextOffset <= off {
 				r.t.Fatalf("%s/%d at %d: %v, %v", q.Topic, q.QueueID, off, got.Status, err)
 			}

@@ -7,12 +7,12 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/handler"
-	"github.com/gantrymq/gantry/internal/ops"
-	"github.com/gantrymq/gantry/internal/timer"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/storage/timer"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 // recall answers 370 RECALL_MESSAGE.
@@ -53,7 +53,7 @@ func (b *Broker) timerMetrics(context.Context, *remoting.Conn, *remoting.Command
 }
 
 // timerTotal sums the figures of all topics.
-func timerTotal(st gantry.TimerStats) (sum gantry.TimerTopicStats) {
+func timerTotal(st store.TimerStats) (sum store.TimerTopicStats) {
 	for _, t := range st.Topics {
 		sum.Pending += t.Pending
 		sum.Scheduled += t.Scheduled
@@ -64,7 +64,7 @@ func timerTotal(st gantry.TimerStats) (sum gantry.TimerTopicStats) {
 
 // timersBehind returns by how many ms the delivery of timers is late, beyond the
 // second by which the figure may lag. It is 0 while the timers are being loaded.
-func (b *Broker) timersBehind(st gantry.TimerStats) int64 {
+func (b *Broker) timersBehind(st store.TimerStats) int64 {
 	if st.DeliveredTo == 0 {
 		return 0
 	}
@@ -74,11 +74,11 @@ func (b *Broker) timersBehind(st gantry.TimerStats) int64 {
 // timerRates counts the timers for the rates of the runtime info.
 type timerRates struct {
 	scheduled, delivered counter
-	last                 gantry.TimerTopicStats
+	last                 store.TimerTopicStats
 }
 
 // update adds what has happened since the last call.
-func (r *timerRates) update(st gantry.TimerStats) {
+func (r *timerRates) update(st store.TimerStats) {
 	now := timerTotal(st)
 	r.scheduled.sum.Add(max(now.Scheduled-r.last.Scheduled, 0))
 	r.delivered.sum.Add(max(now.Delivered-r.last.Delivered, 0))

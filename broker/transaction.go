@@ -5,9 +5,9 @@ import (
 	"errors"
 
 	"github.com/gantrymq/gantry/internal/access"
-	"github.com/gantrymq/gantry/internal/handler"
-	"github.com/gantrymq/gantry/internal/membership"
-	"github.com/gantrymq/gantry/internal/ops"
+	"github.com/gantrymq/gantry/internal/messaging/membership"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )

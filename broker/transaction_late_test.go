@@ -9,11 +9,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 // giveUp begins a transaction whose producer is asked once in vain. It returns the
@@ -139,7 +139,7 @@ func TestLateCommitAfterJava(t *testing.T) {
 	r.createTopic("T", 1)
 	var copies []tx
 	props := message.NewProperties("TRAN_MSG", "true", "PGROUP", "PG", "UNIQ_KEY", "K", "REAL_TOPIC", "T", "REAL_QID", "0")
-	put := func(topic string) gantry.PutResult {
+	put := func(topic string) store.PutResult {
 		res, err := r.b.store.Put(t.Context(), &message.Message{Topic: topic, Body: []byte("m"), Properties: props, BornTimestamp: 5})
 		if err != nil {
 			t.Fatal(err)
@@ -186,7 +186,7 @@ func TestLateCommitOfLostMessage(t *testing.T) {
 			r.send("T", 0, strings.Repeat("x", 40<<10))
 		}
 		time.Sleep(2 * time.Hour)
-		if gone, err := r.b.store.Clean(t.Context(), gantry.CleanOptions{AnyHour: true}); err != nil || len(gone) == 0 {
+		if gone, err := r.b.store.Clean(t.Context(), store.CleanOptions{AnyHour: true}); err != nil || len(gone) == 0 {
 			t.Fatalf("removed %v: %v", gone, err)
 		}
 		if remark := r.refused(remoting.CodeSystemError, remoting.ReqEndTransaction, x.end(remoting.TransactionCommit, false), nil); !strings.Contains(remark, "Find prepared transaction message failed") {
@@ -206,7 +206,7 @@ func TestOpenHalfOutlivesFile(t *testing.T) {
 		for range 6 { // no producer is connected
 			r.send("T", 0, strings.Repeat("x", 40<<10))
 			time.Sleep(45 * time.Minute)
-			if _, err := r.b.store.Clean(t.Context(), gantry.CleanOptions{AnyHour: true}); err != nil {
+			if _, err := r.b.store.Clean(t.Context(), store.CleanOptions{AnyHour: true}); err != nil {
 				t.Fatal(err)
 			}
 		}

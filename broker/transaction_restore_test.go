@@ -7,12 +7,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 // Properties of half messages, as RocketMQ spells them.
@@ -87,7 +87,7 @@ func TestTransactionRestart(t *testing.T) {
 // TestTransactionOffsets: the offsets of the broker's own group never lie behind
 // an open half message, and move on when nothing is open.
 func TestTransactionOffsets(t *testing.T) {
-	r := startRig(t, func(o *Options) { o.Store.Flush = gantry.FlushSync })
+	r := startRig(t, func(o *Options) { o.Store.Flush = store.FlushSync })
 	r.createTopic("T", 1)
 	saved := func() (half, op int64) {
 		r.t.Helper()

@@ -10,11 +10,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 // tx is a transaction as its producer knows it.
@@ -351,7 +351,7 @@ func TestTransactionDisk(t *testing.T) {
 // TestHalfMessageWaitsAlone: a half message that waits for its sync holds up neither
 // the saving of offsets nor other transactions, and the offsets do not pass it.
 func TestHalfMessageWaitsAlone(t *testing.T) {
-	r := startRig(t, withFaults, func(o *Options) { o.Store.Flush, o.Store.SyncFlushTimeout = gantry.FlushSync, time.Hour })
+	r := startRig(t, withFaults, func(o *Options) { o.Store.Flush, o.Store.SyncFlushTimeout = store.FlushSync, time.Hour })
 	r.createTopic("T", 1)
 	r.send("T", 0, "creates the log")
 	r.stall(syncs, "commitlog/")

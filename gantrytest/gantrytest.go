@@ -16,9 +16,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/broker"
 	"github.com/gantrymq/gantry/namesrv"
+	"github.com/gantrymq/gantry/store"
 )
 
 // Options change what Start does by default. The zero value is fine.
@@ -29,7 +29,7 @@ type Options struct {
 	// names, for instance "autoCreateTopicEnable": "false".
 	Properties map[string]string
 	// Store are the options of the store. By default its files are small.
-	Store gantry.Options
+	Store store.Options
 	// Logger receives the servers' logs; nil discards them.
 	Logger *slog.Logger
 }

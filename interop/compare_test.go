@@ -13,18 +13,18 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/check"
-	"github.com/gantrymq/gantry/internal/golden"
+	"github.com/gantrymq/gantry/internal/storage/check"
+	"github.com/gantrymq/gantry/internal/testkit/golden"
 	"github.com/gantrymq/gantry/interop/javastore"
 	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
 )
 
 // open opens a store of ours and closes it when the test ends, if the test has
 // not done so.
-func open(t *testing.T, dir string, c golden.Config) *gantry.Store {
+func open(t *testing.T, dir string, c golden.Config) *store.Store {
 	t.Helper()
-	s, err := gantry.Open(t.Context(), dir, options(dir, c))
+	s, err := store.Open(t.Context(), dir, options(dir, c))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +37,7 @@ func open(t *testing.T, dir string, c golden.Config) *gantry.Store {
 }
 
 // closeAndCheck closes a store and runs the checker over its directory.
-func closeAndCheck(t *testing.T, s *gantry.Store, c golden.Config) {
+func closeAndCheck(t *testing.T, s *store.Store, c golden.Config) {
 	t.Helper()
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
@@ -56,11 +56,11 @@ func closeAndCheck(t *testing.T, s *gantry.Store, c golden.Config) {
 }
 
 // dryRecovery returns what opening a store would do, and changes nothing.
-func dryRecovery(t *testing.T, dir string) gantry.Recovery {
+func dryRecovery(t *testing.T, dir string) store.Recovery {
 	t.Helper()
 	o := options(dir, small())
 	o.ReadOnly = true
-	s, err := gantry.Open(t.Context(), dir, o)
+	s, err := store.Open(t.Context(), dir, o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -134,7 +134,7 @@ func checkPuts(t *testing.T, a *javastore.Answer, n int) {
 }
 
 // comparePuts checks that we read what Java put.
-func comparePuts(t *testing.T, s *gantry.Store, puts []golden.Put) {
+func comparePuts(t *testing.T, s *store.Store, puts []golden.Put) {
 	t.Helper()
 	for _, p := range puts {
 		m, err := s.MessageAt(p.PhysicalOffset)
@@ -170,7 +170,7 @@ func (u *unitTags) MatchRecord(*message.View) bool { return true }
 
 // compare checks that we see exactly what Java sees, and answer its questions
 // as it does.
-func compare(t *testing.T, s *gantry.Store, a *javastore.Answer, version string, c golden.Config) {
+func compare(t *testing.T, s *store.Store, a *javastore.Answer, version string, c golden.Config) {
 	t.Helper()
 	if err := s.WaitDispatched(t.Context()); err != nil {
 		t.Fatal(err)
@@ -211,7 +211,7 @@ func compare(t *testing.T, s *gantry.Store, a *javastore.Answer, version string,
 	}
 }
 
-func compareQueues(t *testing.T, s *gantry.Store, a *javastore.Answer, version string) {
+func compareQueues(t *testing.T, s *store.Store, a *javastore.Answer, version string) {
 	t.Helper()
 	// A read makes an empty queue in Java, so those do not count.
 	var want, got []string
@@ -261,14 +261,14 @@ func forgiveDeliveryTimes(a *javastore.Answer, q *golden.Queue) {
 }
 
 // compareUnits reads a queue message by message.
-func compareUnits(t *testing.T, s *gantry.Store, q *golden.Queue) {
+func compareUnits(t *testing.T, s *store.Store, q *golden.Queue) {
 	t.Helper()
 	var units []golden.Unit
 	var batchUnits []golden.BatchUnit
 	for at := q.Min; at < q.Max; {
 		tags := &unitTags{}
-		res, err := s.Get(q.Topic, q.ID, at, gantry.GetOptions{Max: 1, Filter: tags})
-		if err != nil || res.Status != gantry.Found || len(res.Records) != 1 || len(tags.codes) == 0 || res.NextOffset <= at {
+		res, err := s.Get(q.Topic, q.ID, at, store.GetOptions{Max: 1, Filter: tags})
+		if err != nil || res.Status != store.Found || len(res.Records) != 1 || len(tags.codes) == 0 || res.NextOffset <= at {
 			t.Errorf("queue %s/%d at %d: %v, %d records, next %d, %v", q.Topic, q.ID, at, res.Status, len(res.Records), res.NextOffset, err)
 			return
 		}
@@ -300,17 +300,17 @@ func compareUnits(t *testing.T, s *gantry.Store, q *golden.Queue) {
 	}
 }
 
-func compareKeys(t *testing.T, s *gantry.Store, a *javastore.Answer) {
+func compareKeys(t *testing.T, s *store.Store, a *javastore.Answer) {
 	t.Helper()
 	for _, q := range a.KeyQueries {
-		hits, err := s.Query(t.Context(), q.Topic, q.Key, gantry.QueryOptions{})
+		hits, err := s.Query(t.Context(), q.Topic, q.Key, store.QueryOptions{})
 		if err != nil {
 			t.Errorf("query %s %q: %v", q.Topic, q.Key, err)
 		}
 		compareHits(t, a, "key", q.Topic, q.Key, q.IndexOffsets, hits, func(m *golden.Message) bool { return hasKey(m, q.Key) })
 	}
 	for _, q := range a.TagQueries {
-		hits, err := s.Query(t.Context(), q.Topic, q.Tags, gantry.QueryOptions{Tag: true})
+		hits, err := s.Query(t.Context(), q.Topic, q.Tags, store.QueryOptions{Tag: true})
 		if err != nil {
 			t.Errorf("query %s by tag %q: %v", q.Topic, q.Tags, err)
 		}
@@ -348,14 +348,14 @@ func hasKey(m *golden.Message, key string) bool {
 		slices.Contains(slices.Collect(message.NewProperties("KEYS", m.Properties[message.PropKeys]).Keys()), key)
 }
 
-func compareTimes(t *testing.T, s *gantry.Store, a *javastore.Answer, version string) {
+func compareTimes(t *testing.T, s *store.Store, a *javastore.Answer, version string) {
 	t.Helper()
 	for _, q := range a.TimeQueries {
 		if q.Lower == nil {
 			continue // 4.9 answers with some message near the time
 		}
-		lower, _, err := s.OffsetByTime(q.Topic, q.QueueID, q.Timestamp, gantry.Lower)
-		upper, _, err2 := s.OffsetByTime(q.Topic, q.QueueID, q.Timestamp, gantry.Upper)
+		lower, _, err := s.OffsetByTime(q.Topic, q.QueueID, q.Timestamp, store.Lower)
+		upper, _, err2 := s.OffsetByTime(q.Topic, q.QueueID, q.Timestamp, store.Upper)
 		if err != nil || err2 != nil || lower != *q.Lower || upper != *q.Upper {
 			t.Errorf("%s/%d by time %d: lower %d, upper %d, %v %v; in Java %s %d, %d", q.Topic, q.QueueID, q.Timestamp, lower, upper,
 				err, err2, version, *q.Lower, *q.Upper)
@@ -363,14 +363,14 @@ func compareTimes(t *testing.T, s *gantry.Store, a *javastore.Answer, version st
 	}
 }
 
-func compareGets(t *testing.T, s *gantry.Store, a *javastore.Answer, c golden.Config) {
+func compareGets(t *testing.T, s *store.Store, a *javastore.Answer, c golden.Config) {
 	t.Helper()
 	for _, q := range a.GetMessage {
-		res, err := s.Get(q.Topic, q.QueueID, q.Offset, gantry.GetOptions{Max: q.MaxMsgNums, WireLimits: true})
+		res, err := s.Get(q.Topic, q.QueueID, q.Offset, store.GetOptions{Max: q.MaxMsgNums, WireLimits: true})
 		if err != nil {
 			t.Errorf("get %s/%d at %d: %v", q.Topic, q.QueueID, q.Offset, err)
 		}
-		if q.Status == "NO_MATCHED_LOGIC_QUEUE" || q.MaxOffset == 0 && res.Status == gantry.NoMatchedLogicQueue {
+		if q.Status == "NO_MATCHED_LOGIC_QUEUE" || q.MaxOffset == 0 && res.Status == store.NoMatchedLogicQueue {
 			continue // in Java the question makes the queue
 		}
 		got := golden.Get{

@@ -13,12 +13,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/golden"
+	"github.com/gantrymq/gantry/internal/testkit/golden"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
 )
 
 // cut is what a power cut at some moment left.
@@ -72,9 +72,9 @@ func powerCuts(t *testing.T, seed int64, wide bool) []cut {
 	// file that ends in the millisecond of the full one before it, and breaks its chains.
 	var now atomic.Int64
 	now.Store(time.Now().UnixMilli() - puts)
-	o.FS, o.Flush, o.Now = watched, gantry.FlushSync, now.Load
+	o.FS, o.Flush, o.Now = watched, store.FlushSync, now.Load
 	for i := 0; i < puts; {
-		s, err := gantry.Open(t.Context(), crashedDir, o)
+		s, err := store.Open(t.Context(), crashedDir, o)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -119,7 +119,7 @@ func cutAgain(t *testing.T, c cut, policy memfs.Policy, rng *rand.Rand) cut {
 	}})
 	o := options(crashedDir, small())
 	o.FS = watched
-	s, err := gantry.Open(t.Context(), crashedDir, o)
+	s, err := store.Open(t.Context(), crashedDir, o)
 	if err != nil {
 		t.Fatal(err)
 	}

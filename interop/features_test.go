@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/gantrymq/gantry/internal/golden"
+	"github.com/gantrymq/gantry/internal/testkit/golden"
 	"github.com/gantrymq/gantry/interop/javastore"
 	"github.com/gantrymq/gantry/message"
 )

@@ -5,7 +5,7 @@ package interop
 import (
 	"math"
 
-	"github.com/gantrymq/gantry/internal/golden"
+	"github.com/gantrymq/gantry/internal/testkit/golden"
 	"github.com/gantrymq/gantry/interop/javastore"
 	"github.com/gantrymq/gantry/message"
 )

@@ -8,14 +8,14 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/check"
-	"github.com/gantrymq/gantry/internal/golden"
-	"github.com/gantrymq/gantry/internal/mappedfile"
-	"github.com/gantrymq/gantry/internal/repair"
+	"github.com/gantrymq/gantry/internal/storage/check"
+	"github.com/gantrymq/gantry/internal/storage/mappedfile"
+	"github.com/gantrymq/gantry/internal/testkit/golden"
+	"github.com/gantrymq/gantry/internal/tools/repair"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/interop/javastore"
 	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
 )
 
 // patchLog overwrites the log of a stopped store with p, from position phy on.
@@ -231,7 +231,7 @@ func ordered(l []message.PhysicalOffset) bool {
 }
 
 // repairOptions are the options of a command.
-func repairOptions(dir string, c golden.Config) *gantry.Options {
+func repairOptions(dir string, c golden.Config) *store.Options {
 	o := options(dir, c)
 	o.FS, o.CommitLogDirs, o.IsBatchTopic = vfs.OS(), nil, nil
 	return o

@@ -5,8 +5,8 @@ package interop
 import (
 	"testing"
 
-	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/store"
 )
 
 // TestJavaReadsTornRecord: the writer is killed while it copies a record into the
@@ -41,7 +41,7 @@ func killInPut(t *testing.T, dir string, h *history, tear func(rec []byte)) {
 	mem := memfs.NewCrashable(1)
 	o := options(crashedDir, small())
 	o.FS = mem
-	s, err := gantry.Open(t.Context(), crashedDir, o)
+	s, err := store.Open(t.Context(), crashedDir, o)
 	if err != nil {
 		t.Fatal(err)
 	}

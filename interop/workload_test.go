@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gantrymq/gantry/internal/golden"
+	"github.com/gantrymq/gantry/internal/testkit/golden"
 	"github.com/gantrymq/gantry/message"
 )
 

@@ -14,9 +14,9 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/golden"
+	"github.com/gantrymq/gantry/internal/testkit/golden"
 	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
 )
 
 // writerVariable makes the test binary a writer: it holds a writerTask.
@@ -65,7 +65,7 @@ func writer(text string) error {
 		return err
 	}
 	ctx := context.Background()
-	s, err := gantry.Open(ctx, task.Dir, options(task.Dir, task.Config))
+	s, err := store.Open(ctx, task.Dir, options(task.Dir, task.Config))
 	if err != nil {
 		return err
 	}
@@ -93,8 +93,8 @@ func writer(text string) error {
 }
 
 // putWorkload makes put i of the workload.
-func putWorkload(ctx context.Context, s *gantry.Store, seed int64, i int, wide bool) (ack, error) {
-	var res gantry.PutResult
+func putWorkload(ctx context.Context, s *store.Store, seed int64, i int, wide bool) (ack, error) {
+	var res store.PutResult
 	var err error
 	if msgs := workload(seed, i, wide); len(msgs) == 1 {
 		res, err = s.Put(ctx, msgs[0])
@@ -206,8 +206,8 @@ func small() golden.Config {
 }
 
 // options are our options for a configuration of Java. Nothing expires.
-func options(dir string, c golden.Config) *gantry.Options {
-	return &gantry.Options{
+func options(dir string, c golden.Config) *store.Options {
+	return &store.Options{
 		CommitLogFileSize: c.CommitLogFileSize, ConsumeQueueFileSize: c.ConsumeQueueFileSize, IndexSlots: c.IndexSlots, IndexEntries: c.IndexEntries,
 		CommitLogDirs: c.CommitLogDirs(dir), PropertyCRC: c.PropertyCRC, VerifyPropertyCRC: c.PropertyCRC, LightQueues: c.LightQueues,
 		QueueExt: c.ConsumeQueueExt, IsBatchTopic: isBatchTopic, Reserved: -1, CleanInterval: -1,

@@ -3,7 +3,7 @@ package namesrv
 import (
 	"context"
 
-	"github.com/gantrymq/gantry/internal/handler"
+	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/remoting"
 )
 

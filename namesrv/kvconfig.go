@@ -10,8 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/gantrymq/gantry/internal/javajson"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/javajson"
 )
 
 // orderNamespace has the queues of ordered topics: "broker-a:4;broker-b:4" by

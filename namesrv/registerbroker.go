@@ -8,8 +8,8 @@ import (
 	"math"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/handler"
-	"github.com/gantrymq/gantry/internal/javajson"
+	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/vfs/javajson"
 	"github.com/gantrymq/gantry/remoting"
 )
 

@@ -1,6 +1,6 @@
 package remoting
 
-import "github.com/gantrymq/gantry/internal/jsonscan"
+import "github.com/gantrymq/gantry/internal/base/jsonscan"
 
 // Bodies of administration: statistics and what is connected.
 

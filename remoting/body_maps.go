@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/gantrymq/gantry/internal/jsonscan"
+	"github.com/gantrymq/gantry/internal/base/jsonscan"
 )
 
 // Lists and maps in bodies, for both directions. A list or map that is nil is

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/gantrymq/gantry/internal/jsonscan"
+	"github.com/gantrymq/gantry/internal/base/jsonscan"
 )
 
 // MessageQueue names one queue of a topic on one broker.

@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/gantrymq/gantry/internal/jsonscan"
+	"github.com/gantrymq/gantry/internal/base/jsonscan"
 )
 
 // RegisterBroker is the body of 103 REGISTER_BROKER.

@@ -13,7 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
-	"github.com/gantrymq/gantry/internal/jsonscan"
+	"github.com/gantrymq/gantry/internal/base/jsonscan"
 )
 
 // requestBodies and responseBodies have the JSON body of each command, by

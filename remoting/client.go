@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/certs"
+	"github.com/gantrymq/gantry/internal/base/certs"
 )
 
 // Defaults of ClientOptions.

@@ -4,8 +4,8 @@ import (
 	"net"
 	"slices"
 
-	"github.com/gantrymq/gantry/internal/certs"
-	"github.com/gantrymq/gantry/internal/rawio"
+	"github.com/gantrymq/gantry/internal/base/certs"
+	"github.com/gantrymq/gantry/internal/base/rawio"
 )
 
 // isForGRPC reports whether the next bytes begin HTTP/2 and ServerOptions.GRPC is set.

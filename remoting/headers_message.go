@@ -1,6 +1,6 @@
 package remoting
 
-import "github.com/gantrymq/gantry/internal/jsonscan"
+import "github.com/gantrymq/gantry/internal/base/jsonscan"
 
 // SendMessageRequest is the header of 10 SEND_MESSAGE and 324
 // SEND_REPLY_MESSAGE. SendMessageRequestV2 is the same with one-letter names;

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/jsonscan"
+	"github.com/gantrymq/gantry/internal/base/jsonscan"
 )
 
 // Bounds of one frame. Each is checked before memory is taken for what it

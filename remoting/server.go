@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/certs"
+	"github.com/gantrymq/gantry/internal/base/certs"
 )
 
 // ServerOptions are the options of a Server.

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/gantrymq/gantry/internal/rawio"
+	"github.com/gantrymq/gantry/internal/base/rawio"
 )
 
 const (

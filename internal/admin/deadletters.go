@@ -7,8 +7,8 @@ import (
 	"iter"
 	"strings"
 
-	"github.com/gantrymq/gantry/internal/metadata"
-	"github.com/gantrymq/gantry/internal/pop"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/pop"
 	"github.com/gantrymq/gantry/message"
 )
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/gantrymq/gantry/internal/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/remoting"
 )
 

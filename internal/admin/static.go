@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/statictopic"
+	"github.com/gantrymq/gantry/internal/messaging/statictopic"
 	"github.com/gantrymq/gantry/remoting"
 )
 

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/admin/trace"
 	"github.com/gantrymq/gantry/internal/client"
-	"github.com/gantrymq/gantry/internal/pop"
-	"github.com/gantrymq/gantry/internal/trace"
+	"github.com/gantrymq/gantry/internal/messaging/pop"
 	"github.com/gantrymq/gantry/message"
 )
 

@@ -7,9 +7,9 @@ import (
 	"slices"
 
 	"github.com/gantrymq/gantry/internal/client"
-	"github.com/gantrymq/gantry/internal/metadata"
-	"github.com/gantrymq/gantry/internal/pop"
-	"github.com/gantrymq/gantry/internal/sqlfilter"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/messaging/sqlfilter"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )

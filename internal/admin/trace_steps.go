@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/gantrymq/gantry/internal/timer"
-	"github.com/gantrymq/gantry/internal/trace"
+	"github.com/gantrymq/gantry/internal/admin/trace"
+	"github.com/gantrymq/gantry/internal/storage/timer"
 	"github.com/gantrymq/gantry/message"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	loads "github.com/gantrymq/gantry/internal/bench"
+	loads "github.com/gantrymq/gantry/internal/cli/bench"
 	"github.com/gantrymq/gantry/message"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/gantrymq/gantry/gantrytest"
-	loads "github.com/gantrymq/gantry/internal/bench"
+	loads "github.com/gantrymq/gantry/internal/cli/bench"
 )
 
 func TestBenchBrokerOfItsOwn(t *testing.T) {

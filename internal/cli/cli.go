@@ -14,9 +14,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/cli/admincmd"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/store"
 )
 
 // Exit codes that scripts rely on.
@@ -219,7 +219,7 @@ func run(f func(ctx context.Context, args []string) error) func(*cobra.Command, 
 	return func(cmd *cobra.Command, args []string) error {
 		err := f(cmd.Context(), args)
 		var exit *exitError
-		if errors.As(err, &exit) || !errors.Is(err, gantry.ErrNotFound) && !errors.Is(err, gantry.ErrCorrupt) {
+		if errors.As(err, &exit) || !errors.Is(err, store.ErrNotFound) && !errors.Is(err, store.ErrCorrupt) {
 			return failed(err)
 		}
 		return &exitError{exitFound, err}

@@ -9,11 +9,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/msgtext"
+	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
 )
 
 // store makes a store with n messages of topic Orders, queue 0.
@@ -152,7 +152,7 @@ func TestOutputFails(t *testing.T) {
 func TestLive(t *testing.T) {
 	b := newBench(t)
 	b.store("/data", 3)
-	s, err := gantry.Open(context.Background(), "/data", &gantry.Options{FS: b.fs, Now: func() int64 { return b.now.UnixMilli() }, CleanInterval: -1})
+	s, err := store.Open(context.Background(), "/data", &store.Options{FS: b.fs, Now: func() int64 { return b.now.UnixMilli() }, CleanInterval: -1})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry/internal/access"
-	"github.com/gantrymq/gantry/internal/certs"
+	"github.com/gantrymq/gantry/internal/base/certs"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/settings"
 )

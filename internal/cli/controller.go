@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry/broker"
-	"github.com/gantrymq/gantry/internal/controller"
+	"github.com/gantrymq/gantry/internal/cluster/controller"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 )

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gantrymq/gantry/internal/golden"
-	"github.com/gantrymq/gantry/internal/msgtext"
+	"github.com/gantrymq/gantry/internal/testkit/golden"
+	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 )

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/golden"
+	"github.com/gantrymq/gantry/internal/testkit/golden"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 )

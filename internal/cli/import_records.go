@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/gantrymq/gantry/internal/msgtext"
+	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/message"
 )
 

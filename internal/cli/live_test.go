@@ -8,17 +8,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/msgtext"
+	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
 )
 
 // TestLiveBesideWriter runs the commands that read beside a store that is being written to:
 // what they see is whole and in order, and the writer does not notice.
 func TestLiveBesideWriter(t *testing.T) {
 	dir := t.TempDir()
-	s, err := gantry.Open(t.Context(), dir, &gantry.Options{
+	s, err := store.Open(t.Context(), dir, &store.Options{
 		CommitLogFileSize: 1 << 20, ConsumeQueueFileSize: 20_000, IndexSlots: 500, IndexEntries: 5000, DiskWarningPercent: 100, DiskCleanForciblyPercent: 100,
 	})
 	if err != nil {

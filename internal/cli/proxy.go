@@ -9,13 +9,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/broker"
-	"github.com/gantrymq/gantry/internal/grpcapi"
-	"github.com/gantrymq/gantry/internal/proxy"
+	"github.com/gantrymq/gantry/internal/api/grpcapi"
+	"github.com/gantrymq/gantry/internal/api/proxy"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 func (a *app) proxy() *cobra.Command {
@@ -57,8 +57,8 @@ func (f *serverFlags) proxySettings(o *serverOptions, src *settings.Source) erro
 	if err != nil {
 		return usagef("--listen %s: %v", f.grpcListen, err)
 	}
-	cfg, store := broker.NewConfig(), gantry.Options{}
-	if err := cmp.Or(src.Apply(settings.Target{Broker: &cfg, Store: &store}, f.data), f.nameServers(&cfg)); err != nil {
+	cfg, st := broker.NewConfig(), store.Options{}
+	if err := cmp.Or(src.Apply(settings.Target{Broker: &cfg, Store: &st}, f.data), f.nameServers(&cfg)); err != nil {
 		return err
 	}
 	if cfg.GRPCPort > 0 && !f.cmd.Flags().Changed("listen") {
@@ -67,7 +67,7 @@ func (f *serverFlags) proxySettings(o *serverOptions, src *settings.Source) erro
 	o.proxy = &proxyOptions{dir: f.data, ServerOptions: proxy.ServerOptions{
 		Listen: net.JoinHostPort(host, strconv.Itoa(port)), TLS: o.conns.tls, TLSRequired: o.conns.tlsRequired,
 		Cluster: proxy.Options{NameServers: cfg.NameServers},
-		GRPC:    grpcapi.Options{Logger: o.log, MaxBodySize: func() int { return cmp.Or(store.MaxMessageSize, message.DefaultMaxMessageSize) }},
+		GRPC:    grpcapi.Options{Logger: o.log, MaxBodySize: func() int { return cmp.Or(st.MaxMessageSize, message.DefaultMaxMessageSize) }},
 	}}
 	return nil
 }

@@ -19,13 +19,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/broker"
-	"github.com/gantrymq/gantry/internal/controller"
-	"github.com/gantrymq/gantry/internal/proxy"
+	"github.com/gantrymq/gantry/internal/api/proxy"
+	"github.com/gantrymq/gantry/internal/cluster/controller"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/namesrv"
+	"github.com/gantrymq/gantry/store"
 )
 
 const (
@@ -344,17 +344,17 @@ func (a *app) explain(err error, o *serverOptions) error {
 		return err
 	}
 	dir := o.broker.Dir
-	if e, ok := errors.AsType[*gantry.CorruptError](err); ok && filepath.Dir(e.File) == filepath.Join(dir, "config") {
+	if e, ok := errors.AsType[*store.CorruptError](err); ok && filepath.Dir(e.File) == filepath.Join(dir, "config") {
 		return err // it says what to do; repair would copy the file as it is
 	}
 	switch {
-	case errors.Is(err, gantry.ErrLocked):
-		holder, herr := gantry.LockHolder(dir, a.fs)
+	case errors.Is(err, store.ErrLocked):
+		holder, herr := store.LockHolder(dir, a.fs)
 		if herr != nil || holder == "" { // the holder has exited meanwhile
 			return err
 		}
-		return fmt.Errorf("%s is held by process %s: stop it, or take another directory with --data: %w", dir, holder, gantry.ErrLocked)
-	case errors.Is(err, gantry.ErrCorrupt):
+		return fmt.Errorf("%s is held by process %s: stop it, or take another directory with --data: %w", dir, holder, store.ErrLocked)
+	case errors.Is(err, store.ErrCorrupt):
 		return fmt.Errorf("%w: \"gantry store verify %s\" tells more, and \"gantry store repair %s --out NEW\" makes a healthy copy", err, dir, dir)
 	}
 	return err

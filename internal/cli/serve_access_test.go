@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/access"
-	"github.com/gantrymq/gantry/internal/certs"
-	"github.com/gantrymq/gantry/internal/certs/certstest"
+	"github.com/gantrymq/gantry/internal/base/certs"
+	"github.com/gantrymq/gantry/internal/base/certs/certstest"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/remoting"
 )

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/certs/certstest"
-	"github.com/gantrymq/gantry/internal/msgtext"
+	"github.com/gantrymq/gantry/internal/base/certs/certstest"
+	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/remoting"
 )
 

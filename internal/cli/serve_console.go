@@ -10,10 +10,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/certs"
+	web "github.com/gantrymq/gantry/internal/admin/console"
+	"github.com/gantrymq/gantry/internal/base/certs"
 	"github.com/gantrymq/gantry/internal/client"
-	web "github.com/gantrymq/gantry/internal/console"
-	"github.com/gantrymq/gantry/internal/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 )

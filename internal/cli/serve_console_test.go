@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gantrymq/gantry/internal/certs"
-	"github.com/gantrymq/gantry/internal/certs/certstest"
+	"github.com/gantrymq/gantry/internal/base/certs"
+	"github.com/gantrymq/gantry/internal/base/certs/certstest"
 	"github.com/gantrymq/gantry/namesrv"
 )
 

@@ -12,8 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/certs"
-	web "github.com/gantrymq/gantry/internal/console"
+	web "github.com/gantrymq/gantry/internal/admin/console"
+	"github.com/gantrymq/gantry/internal/base/certs"
 	"github.com/gantrymq/gantry/remoting"
 )
 

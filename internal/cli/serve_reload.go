@@ -9,7 +9,7 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/gantrymq/gantry/internal/controller"
+	"github.com/gantrymq/gantry/internal/cluster/controller"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/namesrv"
 )

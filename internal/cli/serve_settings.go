@@ -14,14 +14,14 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/broker"
 	"github.com/gantrymq/gantry/internal/access"
-	"github.com/gantrymq/gantry/internal/certs"
-	"github.com/gantrymq/gantry/internal/controller"
+	"github.com/gantrymq/gantry/internal/base/certs"
+	"github.com/gantrymq/gantry/internal/cluster/controller"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/namesrv"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 // serverOptions say what a server process runs.
@@ -179,7 +179,7 @@ func (a *app) brokerSettings(o *broker.Options, src *settings.Source) error {
 	err := src.Apply(settings.Target{Store: &o.Store, Broker: &o.Config}, o.Dir)
 	o.Store.IndexLocation = a.now().Location()
 	m := a.meter()
-	o.Store.Progress = func(p gantry.Progress) { m.show(p.Step, p.Done, p.Total, p.Unit) }
+	o.Store.Progress = func(p store.Progress) { m.show(p.Step, p.Done, p.Total, p.Unit) }
 	return errors.Join(err, o.Store.Validate())
 }
 

@@ -14,9 +14,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/spf13/cobra"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/certs/certstest"
+	"github.com/gantrymq/gantry/internal/base/certs/certstest"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 // serveOptions returns what "gantry serve ARGS" would run, and its notes.
@@ -251,7 +251,7 @@ func TestPrecedence(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if s := o.broker.Store; s.Flush != gantry.FlushSync || s.Reserved != 48*time.Hour || !slices.Equal(s.CommitLogDirs, []string{filepath.Clean("/moved/commitlog")}) {
+		if s := o.broker.Store; s.Flush != store.FlushSync || s.Reserved != 48*time.Hour || !slices.Equal(s.CommitLogDirs, []string{filepath.Clean("/moved/commitlog")}) {
 			t.Errorf("%+v", s)
 		}
 	})

@@ -13,9 +13,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/gantrymq/gantry/internal/javajson"
-	"github.com/gantrymq/gantry/internal/msgtext"
+	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/javajson"
 )
 
 // TestServe: serve starts, closes its store cleanly, and starts again.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gantrymq/gantry/internal/certs/certstest"
+	"github.com/gantrymq/gantry/internal/base/certs/certstest"
 )
 
 func TestMisspeltSettings(t *testing.T) {

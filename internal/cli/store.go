@@ -9,10 +9,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/msgtext"
 	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
 )
 
 // store is the parent of the commands that work on a store directory.
@@ -30,7 +30,7 @@ that a broker holds unless --live is given.`,
 
 // options reads --config and --set into o, for the store in dir, and fills in
 // what all commands set. Set o.ReadOnly before.
-func (a *app) options(o *gantry.Options, dir string) error {
+func (a *app) options(o *store.Options, dir string) error {
 	src, err := a.settings()
 	if err != nil {
 		return err
@@ -49,7 +49,7 @@ func (a *app) options(o *gantry.Options, dir string) error {
 	o.FS, o.Logger = a.fs, a.logger(level)
 	o.Now = func() int64 { return a.now().UnixMilli() }
 	o.IndexLocation = a.now().Location()
-	o.Progress = func(p gantry.Progress) { m.show(p.Step, p.Done, p.Total, p.Unit) }
+	o.Progress = func(p store.Progress) { m.show(p.Step, p.Done, p.Total, p.Unit) }
 	if err := o.Validate(); err != nil {
 		return usagef("%v", err)
 	}
@@ -71,17 +71,17 @@ func rawFlag(cmd *cobra.Command, raw *bool) {
 
 // refuseHeld fails when a process holds the store in dir.
 func (a *app) refuseHeld(dir, hint string) error {
-	holder, err := gantry.LockHolder(dir, a.fs)
+	holder, err := store.LockHolder(dir, a.fs)
 	if err == nil && holder != "" {
-		err = fmt.Errorf("%s is held by process %s: stop it%s: %w", dir, holder, hint, gantry.ErrLocked)
+		err = fmt.Errorf("%s is held by process %s: stop it%s: %w", dir, holder, hint, store.ErrLocked)
 	}
 	return failed(err)
 }
 
 // readOptions returns options for a store that is only looked at; with live
 // also while another process holds it.
-func (a *app) readOptions(dir string, live bool) (gantry.Options, error) {
-	o := gantry.Options{ReadOnly: true, Live: live, NoDelay: true}
+func (a *app) readOptions(dir string, live bool) (store.Options, error) {
+	o := store.Options{ReadOnly: true, Live: live, NoDelay: true}
 	if err := a.options(&o, dir); err != nil {
 		return o, err
 	}
@@ -92,24 +92,24 @@ func (a *app) readOptions(dir string, live bool) (gantry.Options, error) {
 }
 
 // openToRead opens a store without changing anything.
-func (a *app) openToRead(ctx context.Context, dir string, live bool) (*gantry.Store, error) {
+func (a *app) openToRead(ctx context.Context, dir string, live bool) (*store.Store, error) {
 	o, err := a.readOptions(dir, live)
 	if err != nil {
 		return nil, err
 	}
-	s, err := gantry.Open(ctx, dir, &o)
+	s, err := store.Open(ctx, dir, &o)
 	return s, failed(err)
 }
 
 // openToWrite opens or creates a store for a command that adds messages and
 // does nothing else: it neither removes old files nor delivers delayed
 // messages. Closing it puts everything on stable storage.
-func (a *app) openToWrite(ctx context.Context, dir string, o *gantry.Options) (*gantry.Store, error) {
+func (a *app) openToWrite(ctx context.Context, dir string, o *store.Options) (*store.Store, error) {
 	if err := a.refuseHeld(dir, " first"); err != nil {
 		return nil, err
 	}
-	o.Flush, o.CleanInterval, o.NoDelivery = gantry.FlushAsync, -1, true
-	s, err := gantry.Open(ctx, dir, o)
+	o.Flush, o.CleanInterval, o.NoDelivery = store.FlushAsync, -1, true
+	s, err := store.Open(ctx, dir, o)
 	return s, failed(err)
 }
 

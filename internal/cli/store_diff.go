@@ -8,8 +8,8 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
-	"github.com/gantrymq/gantry/internal/inspect"
-	"github.com/gantrymq/gantry/internal/msgtext"
+	"github.com/gantrymq/gantry/internal/tools/inspect"
+	"github.com/gantrymq/gantry/internal/tools/msgtext"
 )
 
 // differenceJSON is a difference, diffJSON the last line.

@@ -10,9 +10,9 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/inspect"
-	"github.com/gantrymq/gantry/internal/msgtext"
+	"github.com/gantrymq/gantry/internal/tools/inspect"
+	"github.com/gantrymq/gantry/internal/tools/msgtext"
+	"github.com/gantrymq/gantry/store"
 )
 
 func (a *app) storeDump() *cobra.Command {
@@ -51,7 +51,7 @@ damaged.`,
 		if as != "" && !slices.Contains(kinds, as) {
 			return usagef("--as %s: no such kind of file; there are %s", as, strings.Join(kinds, ", "))
 		}
-		o := gantry.Options{ReadOnly: true}
+		o := store.Options{ReadOnly: true}
 		if err := a.options(&o, args[0]); err != nil {
 			return err
 		}

@@ -9,9 +9,9 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
-	"github.com/gantrymq/gantry/internal/inspect"
-	"github.com/gantrymq/gantry/internal/msgtext"
-	"github.com/gantrymq/gantry/internal/removals"
+	"github.com/gantrymq/gantry/internal/storage/removals"
+	"github.com/gantrymq/gantry/internal/tools/inspect"
+	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/message"
 )
 

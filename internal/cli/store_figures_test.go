@@ -20,9 +20,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
 )
 
 // TestStoreFigures is skipped without -storefigures: it wants a quiet machine, and
@@ -152,7 +152,7 @@ func gb(n int64) float64 { return float64(n) / 1e9 }
 // a unique key, a key and a tag, in 400 queues of 50 topics.
 func makeLargeStore(t *testing.T, dir string) {
 	t.Helper()
-	s, err := gantry.Open(t.Context(), dir, &gantry.Options{DiskWarningPercent: 100, DiskCleanForciblyPercent: 100, CleanInterval: -1})
+	s, err := store.Open(t.Context(), dir, &store.Options{DiskWarningPercent: 100, DiskCleanForciblyPercent: 100, CleanInterval: -1})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/inspect"
+	"github.com/gantrymq/gantry/internal/tools/inspect"
+	"github.com/gantrymq/gantry/store"
 )
 
 // filterFlags are the flags of commands that search the log.
@@ -77,7 +77,7 @@ func (a *app) openToInspect(dir string, live bool) (*inspect.Store, error) {
 	return s, failed(err)
 }
 
-func inspectOptions(o gantry.Options, dir string) inspect.Options {
+func inspectOptions(o store.Options, dir string) inspect.Options {
 	return inspect.Options{
 		FS: o.FS, Dir: dir, CommitLogDirs: o.CommitLogDirs, ReadOnlyDirs: o.ReadOnlyCommitLogDirs,
 		CommitLogFileSize: o.CommitLogFileSize,

@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
 )
 
 func (a *app) storeGet() *cobra.Command {
@@ -109,13 +109,13 @@ there, and when a message on the way is damaged.`,
 }
 
 // printQueue prints the messages of a queue at the offsets from … end-1.
-func (a *app) printQueue(ctx context.Context, s *gantry.Store, topic string, queueID int32, from, end message.QueueOffset, raw bool) error {
+func (a *app) printQueue(ctx context.Context, s *store.Store, topic string, queueID int32, from, end message.QueueOffset, raw bool) error {
 	printed, damaged := 0, 0
 	for offset := from; offset < end; {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		res, err := s.Get(topic, queueID, offset, gantry.GetOptions{Max: int(min(end-offset, 32))})
+		res, err := s.Get(topic, queueID, offset, store.GetOptions{Max: int(min(end-offset, 32))})
 		if err != nil {
 			return err
 		}

@@ -14,10 +14,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/metadata"
-	"github.com/gantrymq/gantry/internal/msgtext"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
 )
 
 // importJSON is the result for machines.
@@ -103,7 +103,7 @@ the command ends. One that was interrupted says how to go on.`,
 			}
 			open = func() io.ReadCloser { return interruptible(ctx, f) }
 		}
-		o := gantry.Options{NoDelay: true, LongTopics: true}
+		o := store.Options{NoDelay: true, LongTopics: true}
 		if len(args) == 0 {
 			r, err := a.replay(&cf)
 			if err != nil {
@@ -231,14 +231,14 @@ func (i *importer) record(ctx context.Context, r *record) error {
 func isRefusal(err error) bool {
 	var bad lineError
 	return errors.As(err, &bad) || errors.Is(err, msgtext.ErrLineTooLong) ||
-		errors.Is(err, gantry.ErrMessageIllegal) || errors.Is(err, gantry.ErrPropertiesSizeExceeded)
+		errors.Is(err, store.ErrMessageIllegal) || errors.Is(err, store.ErrPropertiesSizeExceeded)
 }
 
 // maxAhead is how far a store time may lie in the future: all that is stored
 // later gets at least that time.
 const maxAhead = 24 * time.Hour
 
-func (i *importer) store(ctx context.Context, s *gantry.Store, m *message.Ext) error {
+func (i *importer) store(ctx context.Context, s *store.Store, m *message.Ext) error {
 	t := m.StoreTimestamp
 	if i.keepTimes {
 		switch present := i.a.now(); {

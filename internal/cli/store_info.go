@@ -11,10 +11,10 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/inspect"
-	"github.com/gantrymq/gantry/internal/msgtext"
-	"github.com/gantrymq/gantry/internal/unserved"
+	"github.com/gantrymq/gantry/internal/messaging/unserved"
+	"github.com/gantrymq/gantry/internal/tools/inspect"
+	"github.com/gantrymq/gantry/internal/tools/msgtext"
+	"github.com/gantrymq/gantry/store"
 )
 
 // infoJSON is the line about the store; queueJSON one about a queue.
@@ -124,7 +124,7 @@ stop was not clean.`,
 		if err != nil {
 			return err
 		}
-		holder, err := gantry.LockHolder(args[0], a.fs)
+		holder, err := store.LockHolder(args[0], a.fs)
 		if err != nil {
 			return err
 		}
@@ -159,7 +159,7 @@ stop was not clean.`,
 	return cmd
 }
 
-func lastWriter(info gantry.Info) string {
+func lastWriter(info store.Info) string {
 	if info.Recovery.ForeignWriter {
 		return "another program"
 	}
@@ -167,9 +167,9 @@ func lastWriter(info gantry.Info) string {
 }
 
 // scrubbed reports whether the pass came to its end.
-func scrubbed(c gantry.Scrub) bool { return c.Completed >= c.Started }
+func scrubbed(c store.Scrub) bool { return c.Completed >= c.Started }
 
-func topicsOf(queues []gantry.QueueInfo) (topics int, messages int64) {
+func topicsOf(queues []store.QueueInfo) (topics int, messages int64) {
 	seen := make(map[string]bool)
 	for _, q := range queues {
 		seen[q.Topic] = true
@@ -178,7 +178,7 @@ func topicsOf(queues []gantry.QueueInfo) (topics int, messages int64) {
 	return len(seen), messages
 }
 
-func (a *app) infoJSON(info gantry.Info, holder string, waiting waitingState, sizes []inspect.TopicSize) error {
+func (a *app) infoJSON(info store.Info, holder string, waiting waitingState, sizes []inspect.TopicSize) error {
 	topics, messages := topicsOf(info.Queues)
 	out := infoJSON{
 		Type: "store", Dir: info.Dir, CleanStop: info.Recovery.CleanStop, LastWriter: lastWriter(info), RocketMQSince: info.Release, RocketMQTrace: info.Trace,
@@ -219,7 +219,7 @@ func (a *app) infoJSON(info gantry.Info, holder string, waiting waitingState, si
 	return nil
 }
 
-func (a *app) infoText(info gantry.Info, holder string, waiting waitingState, sizes []inspect.TopicSize, all bool) error {
+func (a *app) infoText(info store.Info, holder string, waiting waitingState, sizes []inspect.TopicSize, all bool) error {
 	var out bytes.Buffer
 	topics, messages := topicsOf(info.Queues)
 	span := "empty"
@@ -339,7 +339,7 @@ func (a *app) topicTable(out *bytes.Buffer, sizes []inspect.TopicSize, all bool)
 }
 
 // queueTable writes the queues.
-func (a *app) queueTable(out *bytes.Buffer, queues []gantry.QueueInfo, all bool) {
+func (a *app) queueTable(out *bytes.Buffer, queues []store.QueueInfo, all bool) {
 	if len(queues) == 0 {
 		return
 	}

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/store"
 )
 
 // TestInfoTellsOfScrub: what the background check found can be seen from
@@ -15,9 +15,9 @@ func TestInfoTellsOfScrub(t *testing.T) {
 	if out := b.must(exitOK, "store", "info", "/data"); strings.Contains(out, "scrub") {
 		t.Errorf("before any pass:\n%s", out)
 	}
-	pass := func() gantry.Scrub {
+	pass := func() store.Scrub {
 		t.Helper()
-		s, err := gantry.Open(t.Context(), "/data", &gantry.Options{FS: b.fs, Reserved: -1})
+		s, err := store.Open(t.Context(), "/data", &store.Options{FS: b.fs, Reserved: -1})
 		if err != nil {
 			t.Fatal(err)
 		}

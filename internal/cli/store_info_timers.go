@@ -6,9 +6,9 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/unserved"
+	"github.com/gantrymq/gantry/internal/messaging/unserved"
 	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
 )
 
 // waitingState is what a store holds besides the messages that can be consumed.
@@ -23,7 +23,7 @@ type timersJSON struct {
 	Messages int64  `json:"messages"`
 }
 
-func (a *app) waitingIn(ctx context.Context, s *gantry.Store) (waitingState, error) {
+func (a *app) waitingIn(ctx context.Context, s *store.Store) (waitingState, error) {
 	w, counts := waitingState{Report: unserved.Find(a.fs, s.Dir())}, make(map[string]int64)
 	err := s.PendingTimers(ctx, "", func(m *message.Ext) error {
 		topic, _ := m.Properties.Get(message.PropRealTopic)

@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/msgtext"
+	"github.com/gantrymq/gantry/internal/tools/msgtext"
+	"github.com/gantrymq/gantry/store"
 )
 
 const offsetName = "offset"
@@ -47,9 +47,9 @@ ago. Exits with 1 when the queue is unknown.`,
 			return err
 		}
 		defer s.Close()
-		bound := gantry.Lower
+		bound := store.Lower
 		if upper {
-			bound = gantry.Upper
+			bound = store.Upper
 		}
 		off, ok, err := s.OffsetByTime(args[1], queueID, ms, bound)
 		switch {

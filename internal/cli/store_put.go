@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/msgtext"
+	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
 )
 
 // putJSON says where a message was stored.
@@ -51,7 +51,7 @@ it.`,
 		if queue < 0 {
 			return usagef("--queue %d is negative", queue)
 		}
-		o := gantry.Options{Timers: true}
+		o := store.Options{Timers: true}
 		if err := a.options(&o, args[0]); err != nil {
 			return err
 		}
@@ -74,7 +74,7 @@ it.`,
 		}
 		if a.json {
 			return a.printJSON(putJSON{
-				res.Topic, res.QueueID, int64(res.QueueOffset), int64(res.PhysicalOffset), res.Size, res.StoreTimestamp, res.MsgID(), gantry.PutOK.String(),
+				res.Topic, res.QueueID, int64(res.QueueOffset), int64(res.PhysicalOffset), res.Size, res.StoreTimestamp, res.MsgID(), store.PutOK.String(),
 			})
 		}
 		return a.printf("%s queue %d offset %d  stored %s  position %d  size %d  id %s\n", msgtext.Printable(res.Topic), res.QueueID, res.QueueOffset,

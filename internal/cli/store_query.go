@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
 )
 
 func (a *app) storeQuery() *cobra.Command {
@@ -31,7 +31,7 @@ it. Every message is read and compared: what is printed has the key. Exits with
 		if unique && tag {
 			return usagef("--unique and --tag exclude each other")
 		}
-		opts := gantry.QueryOptions{UniqueKey: unique, Tag: tag}
+		opts := store.QueryOptions{UniqueKey: unique, Tag: tag}
 		var err error
 		if opts.From, opts.To, err = window(from, to); err != nil {
 			return err

@@ -7,8 +7,8 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
-	"github.com/gantrymq/gantry/internal/consumequeue"
-	"github.com/gantrymq/gantry/internal/repair"
+	"github.com/gantrymq/gantry/internal/storage/consumequeue"
+	"github.com/gantrymq/gantry/internal/tools/repair"
 )
 
 // rebuildJSON is the last object that rebuild prints, behind the events.

@@ -10,9 +10,9 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/msgtext"
-	"github.com/gantrymq/gantry/internal/repair"
+	"github.com/gantrymq/gantry/internal/tools/msgtext"
+	"github.com/gantrymq/gantry/internal/tools/repair"
+	"github.com/gantrymq/gantry/store"
 )
 
 // The objects that recover --dry-run prints: one for each queue, index file and
@@ -87,7 +87,7 @@ file (TMPDIR) meanwhile.`,
 			return err
 		}
 		if quarantine {
-			o.Damage = gantry.QuarantineDamage
+			o.Damage = store.QuarantineDamage
 		}
 		p, err := repair.Predict(ctx, args[0], o)
 		if err == nil {
@@ -109,8 +109,8 @@ file (TMPDIR) meanwhile.`,
 
 // toolOptions returns the options for repair and rebuild. It fails for a store
 // that is in use, and for a directory that is no store.
-func (a *app) toolOptions(dir string) (gantry.Options, error) {
-	o := gantry.Options{ReadOnly: true, NoDelay: true}
+func (a *app) toolOptions(dir string) (store.Options, error) {
+	o := store.Options{ReadOnly: true, NoDelay: true}
 	if err := a.options(&o, dir); err != nil {
 		return o, err
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
-	"github.com/gantrymq/gantry/internal/msgtext"
-	"github.com/gantrymq/gantry/internal/repair"
+	"github.com/gantrymq/gantry/internal/tools/msgtext"
+	"github.com/gantrymq/gantry/internal/tools/repair"
 )
 
 // repairJSON is the last object that repair prints, behind the events.

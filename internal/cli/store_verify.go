@@ -13,10 +13,10 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
-	"github.com/gantrymq/gantry"
-	"github.com/gantrymq/gantry/internal/check"
-	"github.com/gantrymq/gantry/internal/msgtext"
-	"github.com/gantrymq/gantry/internal/unserved"
+	"github.com/gantrymq/gantry/internal/messaging/unserved"
+	"github.com/gantrymq/gantry/internal/storage/check"
+	"github.com/gantrymq/gantry/internal/tools/msgtext"
+	"github.com/gantrymq/gantry/store"
 )
 
 // findingJSON is a finding, summaryJSON the last line.
@@ -141,7 +141,7 @@ func unservedFindings(waiting unserved.Report) []check.Finding {
 }
 
 // findStore fails when nothing in dir looks like a part of a store.
-func (a *app) findStore(dir string, o gantry.Options) error {
+func (a *app) findStore(dir string, o store.Options) error {
 	entries, err := a.fs.List(dir)
 	if err != nil {
 		return err
@@ -162,7 +162,7 @@ func (a *app) findStore(dir string, o gantry.Options) error {
 }
 
 // checkOptions translates the options of a store.
-func checkOptions(o gantry.Options, dir string) check.Options {
+func checkOptions(o store.Options, dir string) check.Options {
 	// The checker takes relative directories as relative to dir, a store as
 	// relative to the current one.
 	below := func(dirs []string) (out []string) {
@@ -183,7 +183,7 @@ func checkOptions(o gantry.Options, dir string) check.Options {
 		CommitLogFileSize: o.CommitLogFileSize, ConsumeQueueFileSize: roundUp(o.ConsumeQueueFileSize),
 		IndexSlots: o.IndexSlots, IndexEntries: o.IndexEntries, DelayLevels: o.DelayLevels,
 		Progress: func(done, total int64) {
-			o.Progress(gantry.Progress{Step: "verifying", Done: done, Total: total, Unit: "bytes"})
+			o.Progress(store.Progress{Step: "verifying", Done: done, Total: total, Unit: "bytes"})
 		},
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/handler"
+	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/remoting"
 )
 

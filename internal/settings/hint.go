@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/gantrymq/gantry/internal/spelling"
+	"github.com/gantrymq/gantry/internal/base/spelling"
 )
 
 // Hint says which setting an unknown name probably means. It returns "" for a

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/store"
 )
 
 func newKeeper(fs vfs.FS) *Keeper {
@@ -51,7 +51,7 @@ func TestLaterDecisionWins(t *testing.T) {
 				if r.set != "" {
 					must(t, src.Override("deleteWhen="+r.set))
 				}
-				var o gantry.Options
+				var o store.Options
 				must(t, src.Apply(Target{Store: &o}, "/"))
 				k := newKeeper(fs)
 				k.ConfigFile, k.Overrides = file, src.Overrides
@@ -76,9 +76,9 @@ func TestKeepIsAtomicInACrash(t *testing.T) {
 		mem := memfs.NewCrashable(1)
 		fs := faultfs.CrashAt(mem, at)
 		k := newKeeper(fs)
-		must(t, k.Restore(Target{Store: new(gantry.Options)}))
+		must(t, k.Restore(Target{Store: new(store.Options)}))
 		acked := k.Keep(fields("deleteWhen=05\nfileReservedTime=1")) == nil && !fs.Crashed()
-		var o gantry.Options
+		var o store.Options
 		must(t, newKeeper(mem.CrashClone(memfs.LoseUnsynced)).Restore(Target{Store: &o}))
 		if kept := o.DeleteWhen == "05"; kept != (o.Reserved == time.Hour) || acked && !kept {
 			t.Errorf("crash at %d: %q, %v", at, o.DeleteWhen, o.Reserved)
@@ -98,7 +98,7 @@ func TestDamagedChangesStopTheStart(t *testing.T) {
 		k := newKeeper(memfs.New())
 		must(t, k.FS.MkdirAll(k.Dir))
 		must(t, vfs.WriteFileAtomic(k.FS, k.path(), []byte(text)))
-		if err := k.Restore(Target{Store: new(gantry.Options)}); err == nil || !strings.Contains(err.Error(), k.path()) {
+		if err := k.Restore(Target{Store: new(store.Options)}); err == nil || !strings.Contains(err.Error(), k.path()) {
 			t.Errorf("%s: %v", text, err)
 		}
 	}

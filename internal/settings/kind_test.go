@@ -3,7 +3,7 @@ package settings
 import (
 	"testing"
 
-	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/store"
 )
 
 func TestParseSize(t *testing.T) {
@@ -26,7 +26,7 @@ func TestParseSize(t *testing.T) {
 // More hours than a time.Duration holds must not wrap around to a short time.
 func TestHugeRetentionMeansForEver(t *testing.T) {
 	for _, hours := range []string{"2562048", "5124096", "9999999", "2147483647"} {
-		var o gantry.Options
+		var o store.Options
 		if err := (Target{Store: &o}).Set("fileReservedTime", hours); err != nil || o.Reserved >= 0 {
 			t.Errorf("%s: %v, %v", hours, o.Reserved, err)
 		}

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/store"
 )
 
 func TestVariablesInPaths(t *testing.T) {
@@ -36,7 +36,7 @@ func TestVariablesInPaths(t *testing.T) {
 		{"/s", "/s/${brokerName}", "", "storePathCommitLog=/s/${brokerName}: variables"},
 	} {
 		src := given{RootDir: c.root, "storePathCommitLog": c.log}.source()
-		var o gantry.Options
+		var o store.Options
 		root, err := src.RootDir()
 		if dir := cmp.Or(c.data, root); dir != "" {
 			err = src.Apply(Target{Store: &o}, dir)
@@ -71,7 +71,7 @@ func TestSettingsPaths(t *testing.T) {
 		{"no root", given{"storePathCommitLog": "/mnt/log"}, "/copy", []string{"/mnt/log"}, nil},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			var o gantry.Options
+			var o store.Options
 			_, err := tc.p.apply(&o, tc.dir)
 			if tc.log == nil {
 				if err == nil {

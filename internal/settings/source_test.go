@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
-	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/store"
 )
 
 // given are the lines of a file.
@@ -23,15 +23,15 @@ func (g given) source() *Source {
 }
 
 // apply puts g into the options of a store and returns the names left unused.
-func (g given) apply(o *gantry.Options, dir string) (unused []string, err error) {
+func (g given) apply(o *store.Options, dir string) (unused []string, err error) {
 	src := g.source()
 	err = src.Apply(Target{Store: o}, dir)
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(g)), func(name string) bool { return src.used[name] }), err
 }
 
 // diffOptions compares options; functions and interfaces are not set here.
-func diffOptions(want, got gantry.Options) string {
-	return cmp.Diff(want, got, cmpopts.IgnoreFields(gantry.Options{}, "Events", "Now", "FS", "Logger", "Progress", "IsBatchTopic", "StoreHost"))
+func diffOptions(want, got store.Options) string {
+	return cmp.Diff(want, got, cmpopts.IgnoreFields(store.Options{}, "Events", "Now", "FS", "Logger", "Progress", "IsBatchTopic", "StoreHost"))
 }
 
 // TestSettingsReachOptions goes through every property: its value must be in
@@ -39,53 +39,53 @@ func diffOptions(want, got gantry.Options) string {
 func TestSettingsReachOptions(t *testing.T) {
 	tests := map[string]struct {
 		value string
-		want  gantry.Options
+		want  store.Options
 	}{
-		"mappedFileSizeCommitLog":         {"1048576", gantry.Options{CommitLogFileSize: 1 << 20}},
-		"mappedFileSizeConsumeQueue":      {"20000", gantry.Options{ConsumeQueueFileSize: 20000}},
-		"mapperFileSizeBatchConsumeQueue": {"920", gantry.Options{BatchConsumeQueueFileSize: 920}},
-		"mappedFileSizeConsumeQueueExt":   {"4096", gantry.Options{ConsumeQueueExtFileSize: 4096}},
-		"maxHashSlotNum":                  {"500", gantry.Options{IndexSlots: 500}},
-		"maxIndexNum":                     {"2000", gantry.Options{IndexEntries: 2000}},
-		"maxMessageSize":                  {"65536", gantry.Options{MaxMessageSize: 65536}},
-		"flushIntervalCommitLog":          {"250", gantry.Options{FlushInterval: 250 * time.Millisecond}},
-		"flushCommitLogThoroughInterval":  {"3000", gantry.Options{FlushThoroughInterval: 3 * time.Second}},
-		"flushCommitLogLeastPages":        {"8", gantry.Options{FlushLeastPages: 8}},
-		"flushDelayOffsetInterval":        {"9000", gantry.Options{CheckpointInterval: 9 * time.Second}},
-		"syncFlushTimeout":                {"1000", gantry.Options{SyncFlushTimeout: time.Second}},
-		"commitIntervalCommitLog":         {"20", gantry.Options{CommitInterval: 20 * time.Millisecond}},
-		"osPageCacheBusyTimeOutMills":     {"500", gantry.Options{BusyTimeout: 500 * time.Millisecond}},
-		"cleanResourceInterval":           {"60000", gantry.Options{CleanInterval: time.Minute}},
-		"transientStorePoolEnable":        {"true", gantry.Options{TransientStorePool: true}},
-		"transientStorePoolSize":          {"3", gantry.Options{TransientStorePoolSize: 3}},
-		"writeWithoutMmap":                {"True", gantry.Options{WriteWithoutMmap: true}},
-		"warmMapedFileEnable":             {"TRUE", gantry.Options{WarmUpFiles: true, LockMemory: true}},
-		"dataReadAheadEnable":             {"false", gantry.Options{RandomAccess: true}},
-		"checkCRCOnRecover":               {"false", gantry.Options{SkipCRC: true}},
-		"enabledAppendPropCRC":            {"true", gantry.Options{PropertyCRC: true}},
-		"forceVerifyPropCRC":              {"true", gantry.Options{VerifyPropertyCRC: true}},
-		"messageIndexEnable":              {"False", gantry.Options{NoIndex: true}},
-		"enableConsumeQueueExt":           {"true", gantry.Options{QueueExt: true}},
-		"enableMultiDispatch":             {"true", gantry.Options{LightQueues: true}},
-		"enableLmq":                       {"true", gantry.Options{}},
-		"readUnCommitted":                 {"true", gantry.Options{ReadUnflushed: true}},
-		"cleanFileForciblyEnable":         {"false", gantry.Options{KeepUnexpired: true}},
-		"scrubRate":                       {"4MiB", gantry.Options{ScrubRate: 4 << 20}},
-		"deleteFileBatchMax":              {"20", gantry.Options{DeleteBatch: 20}},
-		"diskMaxUsedSpaceRatio":           {"80", gantry.Options{DiskMaxUsedPercent: 80}},
-		"diskSpaceCleanForciblyRatio":     {"86", gantry.Options{DiskCleanForciblyPercent: 86}},
-		"diskSpaceWarningLevelRatio":      {"95", gantry.Options{DiskWarningPercent: 95}},
-		"deleteWhen":                      {"04;16", gantry.Options{DeleteWhen: "04;16"}},
-		"messageDelayLevel":               {"1s 2s", gantry.Options{DelayLevels: "1s 2s"}},
-		"storePathCommitLog":              {"/a/log, /b/log/,", gantry.Options{CommitLogDirs: []string{"/a/log", "/b/log"}}},
-		"readOnlyCommitLogStorePaths":     {"/old/log", gantry.Options{ReadOnlyCommitLogDirs: []string{"/old/log"}}},
-		"fileReservedTime":                {"48", gantry.Options{Reserved: 48 * time.Hour}},
-		"timerMaxDelaySec":                {"60", gantry.Options{TimerMaxDelay: time.Minute}},
-		"timerCongestNumEachSlot":         {"20", gantry.Options{TimerSlotLimit: 20}},
-		"timerPrecisionMs":                {"200", gantry.Options{TimerPrecision: 200 * time.Millisecond}},
-		"timerRollWindowSlot":             {"10", gantry.Options{TimerRollSlots: 10}},
-		"mappedFileSizeTimerLog":          {"4096", gantry.Options{TimerLogFileSize: 4096}},
-		"flushDiskType":                   {"SYNC_FLUSH", gantry.Options{Flush: gantry.FlushSync}},
+		"mappedFileSizeCommitLog":         {"1048576", store.Options{CommitLogFileSize: 1 << 20}},
+		"mappedFileSizeConsumeQueue":      {"20000", store.Options{ConsumeQueueFileSize: 20000}},
+		"mapperFileSizeBatchConsumeQueue": {"920", store.Options{BatchConsumeQueueFileSize: 920}},
+		"mappedFileSizeConsumeQueueExt":   {"4096", store.Options{ConsumeQueueExtFileSize: 4096}},
+		"maxHashSlotNum":                  {"500", store.Options{IndexSlots: 500}},
+		"maxIndexNum":                     {"2000", store.Options{IndexEntries: 2000}},
+		"maxMessageSize":                  {"65536", store.Options{MaxMessageSize: 65536}},
+		"flushIntervalCommitLog":          {"250", store.Options{FlushInterval: 250 * time.Millisecond}},
+		"flushCommitLogThoroughInterval":  {"3000", store.Options{FlushThoroughInterval: 3 * time.Second}},
+		"flushCommitLogLeastPages":        {"8", store.Options{FlushLeastPages: 8}},
+		"flushDelayOffsetInterval":        {"9000", store.Options{CheckpointInterval: 9 * time.Second}},
+		"syncFlushTimeout":                {"1000", store.Options{SyncFlushTimeout: time.Second}},
+		"commitIntervalCommitLog":         {"20", store.Options{CommitInterval: 20 * time.Millisecond}},
+		"osPageCacheBusyTimeOutMills":     {"500", store.Options{BusyTimeout: 500 * time.Millisecond}},
+		"cleanResourceInterval":           {"60000", store.Options{CleanInterval: time.Minute}},
+		"transientStorePoolEnable":        {"true", store.Options{TransientStorePool: true}},
+		"transientStorePoolSize":          {"3", store.Options{TransientStorePoolSize: 3}},
+		"writeWithoutMmap":                {"True", store.Options{WriteWithoutMmap: true}},
+		"warmMapedFileEnable":             {"TRUE", store.Options{WarmUpFiles: true, LockMemory: true}},
+		"dataReadAheadEnable":             {"false", store.Options{RandomAccess: true}},
+		"checkCRCOnRecover":               {"false", store.Options{SkipCRC: true}},
+		"enabledAppendPropCRC":            {"true", store.Options{PropertyCRC: true}},
+		"forceVerifyPropCRC":              {"true", store.Options{VerifyPropertyCRC: true}},
+		"messageIndexEnable":              {"False", store.Options{NoIndex: true}},
+		"enableConsumeQueueExt":           {"true", store.Options{QueueExt: true}},
+		"enableMultiDispatch":             {"true", store.Options{LightQueues: true}},
+		"enableLmq":                       {"true", store.Options{}},
+		"readUnCommitted":                 {"true", store.Options{ReadUnflushed: true}},
+		"cleanFileForciblyEnable":         {"false", store.Options{KeepUnexpired: true}},
+		"scrubRate":                       {"4MiB", store.Options{ScrubRate: 4 << 20}},
+		"deleteFileBatchMax":              {"20", store.Options{DeleteBatch: 20}},
+		"diskMaxUsedSpaceRatio":           {"80", store.Options{DiskMaxUsedPercent: 80}},
+		"diskSpaceCleanForciblyRatio":     {"86", store.Options{DiskCleanForciblyPercent: 86}},
+		"diskSpaceWarningLevelRatio":      {"95", store.Options{DiskWarningPercent: 95}},
+		"deleteWhen":                      {"04;16", store.Options{DeleteWhen: "04;16"}},
+		"messageDelayLevel":               {"1s 2s", store.Options{DelayLevels: "1s 2s"}},
+		"storePathCommitLog":              {"/a/log, /b/log/,", store.Options{CommitLogDirs: []string{"/a/log", "/b/log"}}},
+		"readOnlyCommitLogStorePaths":     {"/old/log", store.Options{ReadOnlyCommitLogDirs: []string{"/old/log"}}},
+		"fileReservedTime":                {"48", store.Options{Reserved: 48 * time.Hour}},
+		"timerMaxDelaySec":                {"60", store.Options{TimerMaxDelay: time.Minute}},
+		"timerCongestNumEachSlot":         {"20", store.Options{TimerSlotLimit: 20}},
+		"timerPrecisionMs":                {"200", store.Options{TimerPrecision: 200 * time.Millisecond}},
+		"timerRollWindowSlot":             {"10", store.Options{TimerRollSlots: 10}},
+		"mappedFileSizeTimerLog":          {"4096", store.Options{TimerLogFileSize: 4096}},
+		"flushDiskType":                   {"SYNC_FLUSH", store.Options{Flush: store.FlushSync}},
 	}
 	for _, s := range table[Store] {
 		if _, ok := tests[s.name]; !ok && s.field != "" {
@@ -93,7 +93,7 @@ func TestSettingsReachOptions(t *testing.T) {
 		}
 	}
 	for name, tc := range tests {
-		var got gantry.Options
+		var got store.Options
 		unknown, err := given{name: " " + tc.value + " "}.apply(&got, "/store")
 		if err != nil || len(unknown) > 0 {
 			t.Errorf("%s=%s: %q, %v", name, tc.value, unknown, err)
@@ -106,12 +106,12 @@ func TestSettingsReachOptions(t *testing.T) {
 
 // TestSettingsZero: a zero is not taken for the default of the options.
 func TestSettingsZero(t *testing.T) {
-	for name, want := range map[string]gantry.Options{
+	for name, want := range map[string]store.Options{
 		"fileReservedTime":         {Reserved: time.Nanosecond},
 		"flushIntervalCommitLog":   {FlushInterval: time.Millisecond},
 		"flushCommitLogLeastPages": {FlushLeastPages: 1, FlushThoroughInterval: time.Millisecond},
 	} {
-		var got gantry.Options
+		var got store.Options
 		if _, err := (given{name: "0"}).apply(&got, "/store"); err != nil {
 			t.Errorf("%s=0: %v", name, err)
 		}
@@ -152,7 +152,7 @@ func TestSettingsRefused(t *testing.T) {
 	} {
 		p := given{tc.name: tc.value}
 		for _, readOnly := range []bool{false, true} {
-			_, err := p.apply(&gantry.Options{ReadOnly: readOnly}, "/store")
+			_, err := p.apply(&store.Options{ReadOnly: readOnly}, "/store")
 			if refused := err != nil; refused != (tc.reading || !readOnly) {
 				t.Errorf("%s=%s, read-only %v: %v", tc.name, tc.value, readOnly, err)
 			} else if refused && !strings.HasPrefix(err.Error(), tc.name+"="+tc.value+": ") {
@@ -161,12 +161,12 @@ func TestSettingsRefused(t *testing.T) {
 		}
 	}
 	for _, s := range table[Store] {
-		if _, err := (given{s.name: strings.ToUpper(s.kind.value)}).apply(&gantry.Options{}, "/store"); s.mode == fixed && err != nil {
+		if _, err := (given{s.name: strings.ToUpper(s.kind.value)}).apply(&store.Options{}, "/store"); s.mode == fixed && err != nil {
 			t.Errorf("%s: %v", s.name, err)
 		}
 	}
 	// All at once.
-	_, err := given{"storeType": "x", "brokerRole": "SLAVE", "maxIndexNum": "x"}.apply(&gantry.Options{}, "/store")
+	_, err := given{"storeType": "x", "brokerRole": "SLAVE", "maxIndexNum": "x"}.apply(&store.Options{}, "/store")
 	if err == nil || strings.Count(err.Error(), "\n") != 2 {
 		t.Errorf("three refusals: %v", err)
 	}
@@ -186,15 +186,15 @@ func TestBrokerConf(t *testing.T) {
 			t.Errorf("%s is %q, want %q", name, p[name], want)
 		}
 	}
-	var o gantry.Options
+	var o store.Options
 	unknown, err := p.apply(&o, "/data/rocketmq/store")
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := gantry.Options{
+	want := store.Options{
 		CommitLogDirs: []string{"/data/rocketmq/store/commitlog"}, DeleteWhen: "04;16", Reserved: 120 * time.Hour,
 		CommitLogFileSize: 512 << 20, ConsumeQueueFileSize: 3_000_000, MaxMessageSize: 8 << 20, DiskMaxUsedPercent: 88,
-		Flush: gantry.FlushSync, FlushLeastPages: 1, FlushThoroughInterval: time.Millisecond, WarmUpFiles: true, LockMemory: true,
+		Flush: store.FlushSync, FlushLeastPages: 1, FlushThoroughInterval: time.Millisecond, WarmUpFiles: true, LockMemory: true,
 		DelayLevels: "1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h 1d",
 	}
 	if d := diffOptions(want, o); d != "" {
@@ -252,7 +252,7 @@ func TestDoubtfulValuesAreNoted(t *testing.T) {
 		{RootDir, "/München", ""},
 	} {
 		src := given{c.name: c.value}.source()
-		must(t, src.Apply(Target{Store: new(gantry.Options)}, "/s"))
+		must(t, src.Apply(Target{Store: new(store.Options)}, "/s"))
 		if got := strings.Join(src.Notes(), "\n"); !strings.Contains(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%s=%q: %q, want %q", c.name, c.value, got, c.want)
 		}

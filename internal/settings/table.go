@@ -18,7 +18,7 @@ type Owner string
 
 // The owners, and the types that hold their settings.
 const (
-	Store      Owner = "store"          // gantry.Options
+	Store      Owner = "store"          // store.Options
 	Broker     Owner = "broker"         // broker.Config
 	NameServer Owner = "name server"    // namesrv.Options
 	Controller Owner = "controller"     // controller.Options

@@ -10,13 +10,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gantrymq/gantry"
 	"github.com/gantrymq/gantry/broker"
-	"github.com/gantrymq/gantry/internal/controller"
+	"github.com/gantrymq/gantry/internal/cluster/controller"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/namesrv"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 // defaults returns what servers without any settings show.
@@ -27,9 +27,9 @@ func defaults(t *testing.T) map[settings.Owner]remoting.Fields {
 			t.Fatal(err)
 		}
 	}
-	store, err := gantry.Open(t.Context(), "/store", &gantry.Options{FS: memfs.New()})
+	st, err := store.Open(t.Context(), "/store", &store.Options{FS: memfs.New()})
 	check(err)
-	defer store.Close()
+	defer st.Close()
 	names, err := namesrv.Start(t.Context(), namesrv.Options{Listen: "127.0.0.1:0"})
 	check(err)
 	defer names.Shutdown(t.Context())
@@ -40,7 +40,7 @@ func defaults(t *testing.T) map[settings.Owner]remoting.Fields {
 	ofNames, err := remoting.ParseProperties(resp.Body)
 	check(err)
 	ofNames.Set("listenPort", "9876")
-	ofBroker := settings.Target{Store: new(store.Options()), Broker: new(broker.NewConfig()), Other: map[string]string{}}.Show()
+	ofBroker := settings.Target{Store: new(st.Options()), Broker: new(broker.NewConfig()), Other: map[string]string{}}.Show()
 	ofBroker.Set("storePathCommitLog", "")
 	ofController := settings.Target{Controller: new(controller.Options), Other: map[string]string{}}.Show()
 	return map[settings.Owner]remoting.Fields{settings.Store: ofBroker, settings.Broker: ofBroker, settings.Access: ofBroker, settings.NameServer: ofNames, settings.Controller: ofController}
@@ -72,11 +72,11 @@ func TestPageMatchesTable(t *testing.T) {
 	}
 }
 
-// A live setting outside gantry.Tuning would be accepted and have no effect.
+// A live setting outside store.Tuning would be accepted and have no effect.
 func TestLiveStoreSettingsAreTunable(t *testing.T) {
 	for _, r := range settings.Rows(settings.Store) {
-		if _, tunable := reflect.TypeFor[gantry.Tuning]().FieldByName(r.Field); tunable != (r.Mode == "at run time") {
-			t.Errorf("%+v: in gantry.Tuning: %v", r, tunable)
+		if _, tunable := reflect.TypeFor[store.Tuning]().FieldByName(r.Field); tunable != (r.Mode == "at run time") {
+			t.Errorf("%+v: in store.Tuning: %v", r, tunable)
 		}
 	}
 }

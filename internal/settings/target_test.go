@@ -4,7 +4,7 @@ import (
 	"maps"
 	"testing"
 
-	"github.com/gantrymq/gantry"
+	"github.com/gantrymq/gantry/store"
 )
 
 // FuzzChange checks that what Change reports, and so gets saved, sets the same
@@ -13,7 +13,7 @@ func FuzzChange(f *testing.F) {
 	f.Add("maxMessageSize=1KiB\nfileReservedTime=9999999\ncleanFileForciblyEnable=FALSE")
 	f.Add("syncFlushTimeout=00\ndeleteWhen=04;16\nbrokerRole=async_master")
 	f.Fuzz(func(t *testing.T, request string) {
-		var running, restarted gantry.Options
+		var running, restarted store.Options
 		changed, err := Target{Store: &running, Other: map[string]string{}}.Change(fields(request))
 		if err != nil {
 			return

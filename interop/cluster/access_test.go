@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gantrymq/gantry/internal/certs/certstest"
+	"github.com/gantrymq/gantry/internal/base/certs/certstest"
 )
 
 const managerKeys = "accessKey: manager, secretKey: managersecret"

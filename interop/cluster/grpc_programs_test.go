@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gantrymq/gantry/internal/golden"
+	"github.com/gantrymq/gantry/internal/testkit/golden"
 	"github.com/gantrymq/gantry/interop/artifacts"
 	"github.com/gantrymq/gantry/remoting"
 )

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	gantryclient "github.com/gantrymq/gantry/internal/client"
-	account "github.com/gantrymq/gantry/internal/pop"
+	account "github.com/gantrymq/gantry/internal/messaging/pop"
 	"github.com/gantrymq/gantry/remoting"
 )
 

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/golden"
+	"github.com/gantrymq/gantry/internal/testkit/golden"
 	"github.com/gantrymq/gantry/interop/artifacts"
 )
 

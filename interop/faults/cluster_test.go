@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/failover"
+	"github.com/gantrymq/gantry/internal/cluster/failover"
 	"github.com/gantrymq/gantry/remoting"
 )
 

@@ -16,7 +16,7 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/gantrymq/gantry/internal/golden"
+	"github.com/gantrymq/gantry/internal/testkit/golden"
 	"github.com/gantrymq/gantry/interop/artifacts"
 	"github.com/gantrymq/gantry/message"
 )

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gantrymq/gantry/internal/sqlfilter"
+	"github.com/gantrymq/gantry/internal/messaging/sqlfilter"
 	"github.com/gantrymq/gantry/message"
 )
 

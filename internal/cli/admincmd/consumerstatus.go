@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/base/jsonscan"
 	"github.com/gantrymq/gantry/internal/client"
-	"github.com/gantrymq/gantry/internal/jsonscan"
 	"github.com/gantrymq/gantry/remoting"
 )
 

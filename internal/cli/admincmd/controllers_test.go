@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
-	"github.com/gantrymq/gantry/internal/controller"
+	"github.com/gantrymq/gantry/internal/cluster/controller"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 )
 

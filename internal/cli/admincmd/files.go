@@ -12,7 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/gantrymq/gantry/internal/base"
-	"github.com/gantrymq/gantry/internal/jsonscan"
+	"github.com/gantrymq/gantry/internal/base/jsonscan"
 	"github.com/gantrymq/gantry/remoting"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/base"
-	"github.com/gantrymq/gantry/internal/msgtext"
+	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/remoting"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/gantrymq/gantry/internal/admin"
-	"github.com/gantrymq/gantry/internal/statictopic"
+	"github.com/gantrymq/gantry/internal/messaging/statictopic"
 )
 
 var staticTopicVerbs = []verb{

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/admin"
-	"github.com/gantrymq/gantry/internal/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )

@@ -7,9 +7,9 @@ import (
 	"slices"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/admin/trace"
 	"github.com/gantrymq/gantry/internal/client"
-	"github.com/gantrymq/gantry/internal/metadata"
-	"github.com/gantrymq/gantry/internal/trace"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 )
 
 var traceVerbs = []verb{

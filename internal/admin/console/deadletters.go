@@ -1,0 +1,70 @@
+package console
+
+import (
+	"errors"
+	"net/http"
+
+	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/tools/msgtext"
+)
+
+func (v *visit) deadLetters() {
+	if group := v.Field("group"); group != "" {
+		v.deadLettersOf(group)
+		return
+	}
+	counts, err := v.admin.DeadLetterCounts(v.ctx())
+	v.need(err)
+	rows, pages := pageOf(v, matching(v, counts, func(c admin.DeadLetterCount) string { return c.Group }))
+	v.render("dead letters", "Dead letters", "Dead letters", data{"Rows": rows, "Pages": pages})
+}
+
+func (v *visit) deadLettersOf(group string) {
+	topic, d := metadata.DLQTopic(group), data{"List": listing{}}
+	if v.need(v.mayRead(topic)) {
+		if queues, err := v.admin.Queues(v.ctx(), topic); !errors.Is(err, admin.ErrNotFound) && v.need(err) {
+			d["Count"], d["List"] = contentsOf(queues).Messages, v.listByTime(topic, "")
+		}
+	}
+	v.render("dead letters of", "Dead letters", group, d)
+}
+
+// export answers with all dead letters of a group as a file.
+func (v *visit) export() {
+	group, format := v.required("group"), v.Field("format")
+	contentType := map[string]string{"csv": "text/csv; charset=utf-8", "ndjson": "application/x-ndjson"}[format]
+	if contentType == "" {
+		v.fail(invalidf("format: %q is neither csv nor ndjson.", format))
+	}
+	if v.queues(metadata.DLQTopic(group)); !v.OK() {
+		v.refuse(nil)
+		return
+	}
+	var out []byte
+	if format == "csv" {
+		out = []byte(admin.CSVHeader)
+	}
+	v.attach(contentType, "dead-letters."+format)
+	begun := false
+	for d, err := range v.admin.DeadLetters(v.ctx(), group, admin.Filter{}) {
+		switch {
+		case err != nil && begun:
+			panic(http.ErrAbortHandler) // the browser reports a failed download instead of keeping a part
+		case err != nil:
+			v.w.Header().Del("Content-Disposition")
+			v.refuse(err)
+			return
+		case format == "csv":
+			out = admin.AppendCSV(out, &d.Ext)
+		default:
+			out = append(msgtext.AppendJSON(out, &d.Ext, false), '\n')
+		}
+		v.keepWriting()
+		if _, err := v.w.Write(out); err != nil {
+			return
+		}
+		out, begun = out[:0], true
+	}
+	_, _ = v.w.Write(out) // the header of a file without messages
+}

@@ -1,0 +1,120 @@
+package console
+
+import (
+	"bytes"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"mime"
+	"net/http"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/dustin/go-humanize"
+
+	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/tools/msgtext"
+	"github.com/gantrymq/gantry/message"
+)
+
+// How much of a body is shown.
+const (
+	previewLength = 90       // characters in a list
+	shownText     = 64 << 10 // characters
+	shownBinary   = 2 << 10  // bytes
+	maxBrackets   = 1000     // of JSON that is indented; the result grows with the square of the depth
+)
+
+// findMessage returns the message that the parameters name, or refuses the visit.
+func (v *visit) findMessage() (m message.Ext, ok bool) {
+	var err error
+	if id := v.required("id"); v.OK() {
+		if m, err = v.admin.StoredMessage(v.ctx(), v.Field("topic"), id); err == nil && v.mayRead(m.Topic) != nil {
+			err = refusal{http.StatusForbidden, "You may not read the topic of this message."}
+		}
+	}
+	if err != nil || !v.OK() {
+		v.refuse(err)
+		return message.Ext{}, false
+	}
+	return m, true
+}
+
+func (v *visit) message() {
+	m, ok := v.findMessage()
+	if !ok {
+		return
+	}
+	trace, err := v.admin.TraceMessage(v.ctx(), &m, v.c.opts.TraceTopic)
+	v.note(err)
+	d := data{"M": &m, "Trace": trace, "Caveat": admin.TraceCaveat}
+	d["Body"], d["BodyKind"] = showBody(&m.Message)
+	if group, ok := strings.CutPrefix(m.Topic, message.DLQPrefix); ok {
+		d["DeadOf"] = group
+	}
+	v.render("message", "Messages", "Message", d)
+}
+
+func (v *visit) body() {
+	if m, ok := v.findMessage(); ok {
+		body, _ := plainBody(&m.Message) // the message's page shows the error
+		v.attach("application/octet-stream", m.MsgID()+".bin")
+		_, _ = v.w.Write(body) // the visitor may have left
+	}
+}
+
+// attach makes the answer a file that browsers save and do not show.
+func (v *visit) attach(contentType, name string) {
+	v.w.Header().Set("Content-Type", contentType)
+	v.w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))
+}
+
+// plainBody returns the body decompressed, or as stored together with an error.
+func plainBody(m *message.Message) ([]byte, error) {
+	body, err := msgtext.Inflate(m.Body, m.SysFlag.CompressionType(), msgtext.MaxPlainBody)
+	if err != nil {
+		return m.Body, err
+	}
+	return body, nil
+}
+
+func isText(body []byte) bool {
+	return utf8.Valid(body) && !bytes.ContainsFunc(body, func(r rune) bool { return unicode.IsControl(r) && !unicode.IsSpace(r) })
+}
+
+// previewOf returns the beginning of a body on one line.
+func previewOf(m *message.Message) string {
+	body, _ := plainBody(m) // a body that stays compressed is binary
+	if !isText(body) {
+		return "(" + humanize.IBytes(uint64(len(body))) + " of binary data)"
+	}
+	return strings.Join(strings.Fields(shorten(string(body), previewLength)), " ")
+}
+
+// showBody returns a body for reading, and a few words on its size and form.
+func showBody(m *message.Message) (text, kind string) {
+	body, err := plainBody(m)
+	kind = humanize.IBytes(uint64(len(body)))
+	if err != nil {
+		kind += fmt.Sprintf(", cannot be decompressed (%v)", err)
+	}
+	const cut = ", only the beginning is shown"
+	var indented bytes.Buffer
+	switch {
+	case !isText(body) && len(body) > shownBinary:
+		return hex.Dump(body[:shownBinary]), kind + ", binary" + cut
+	case !isText(body):
+		return hex.Dump(body), kind + ", binary"
+	case utf8.RuneCount(body) > shownText:
+		return shorten(string(body), shownText), kind + cut
+	case isSmallJSON(body) && json.Indent(&indented, body, "", "  ") == nil && indented.Len() <= 4*shownText:
+		return indented.String(), kind + ", JSON, indented here"
+	}
+	return string(body), kind
+}
+
+func isSmallJSON(body []byte) bool {
+	n := bytes.Count(body, []byte("{")) + bytes.Count(body, []byte("["))
+	return n > 0 && n <= maxBrackets
+}

@@ -1,0 +1,78 @@
+package console
+
+import (
+	"errors"
+	"fmt"
+	"net/url"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+func (v *visit) sendForm() {
+	v.render("send", "Messages", "Send a test message", data{"Body": v.r.PostForm.Get("body")})
+}
+
+func (v *visit) askSend() {
+	m := v.typedMessage()
+	if !v.OK() || !v.need(v.user.check(remoting.NewRequest(remoting.ReqSendMessage, &remoting.SendMessageRequest{Topic: m.Topic}))) {
+		v.sendForm()
+		return
+	}
+	_, err := v.admin.Route(v.ctx(), m.Topic) // the send reports any other error
+	v.ask("ask send", "Messages", change{
+		Question: "Send this message to " + m.Topic + "?", Button: "Send", Back: "messages?topic=" + url.QueryEscape(m.Topic),
+		run: func(v *visit) (string, error) { return v.send(m) },
+	}, data{"M": m, "NewTopic": errors.Is(err, admin.ErrNotFound)})
+}
+
+// typedMessage returns the message in the form, and fails the visit if it is invalid.
+func (v *visit) typedMessage() *message.Message {
+	// Browsers send every line end as CRLF.
+	m := &message.Message{Topic: v.Field("topic"), Body: []byte(strings.ReplaceAll(v.r.PostForm.Get("body"), "\r\n", "\n"))}
+	if err := metadata.ValidTopic(m.Topic); err != nil {
+		v.fail(invalidf("%v", err))
+	}
+	if len(m.Body) == 0 {
+		v.fail(invalidf("The body is empty; brokers refuse such a message."))
+	}
+	set := func(name, value string) {
+		if err := message.CheckProperty(name, value); err != nil {
+			v.fail(invalidf("%v", err))
+		} else if len(m.Properties) <= message.MaxPropertiesSize {
+			m.Properties = m.Properties.Set(name, value)
+		}
+	}
+	if tag := v.Field("tag"); tag != "" {
+		set(message.PropTags, tag)
+	}
+	if keys := v.Field("keys"); keys != "" {
+		set(message.PropKeys, keys)
+	}
+	for i, line := range strings.Split(v.Field("properties"), "\n") {
+		if name, value, ok := strings.Cut(line, "="); ok {
+			set(strings.TrimSpace(name), strings.TrimSpace(value))
+		} else if strings.TrimSpace(line) != "" {
+			v.fail(invalidf("Line %d of the properties is not NAME=VALUE.", i+1))
+		}
+	}
+	if len(m.Properties) > message.MaxPropertiesSize {
+		v.fail(invalidf("Tag, keys and properties may have %d bytes together.", message.MaxPropertiesSize))
+	}
+	return m
+}
+
+func (v *visit) send(m *message.Message) (done string, err error) {
+	sent, err := v.admin.Send(v.ctx(), m)
+	if err != nil {
+		return "", err
+	}
+	if sent.Status != client.SendOK {
+		err = fmt.Errorf("the message is stored but not confirmed: %v", sent.Status)
+	}
+	return fmt.Sprintf("Sent to %s on %s, with the id %s.", m.Topic, sent.Queue.BrokerName, sent.MsgID), err
+}

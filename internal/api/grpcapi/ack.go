@@ -1,0 +1,107 @@
+package grpcapi
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+
+	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/messaging/pop"
+)
+
+// AckMessage acknowledges messages, each with a status of its own.
+func (s service) AckMessage(ctx context.Context, req *pb.AckMessageRequest) (*pb.AckMessageResponse, error) {
+	resp := new(pb.AckMessageResponse)
+	resp.Status = s.handle(ctx, req, func(c call) error {
+		group, topic, err := c.consumes(req.Group, req.Topic)
+		if err != nil {
+			return err
+		}
+		if n := len(req.Entries); n == 0 || n > maxEntries {
+			return refuse(pb.Code_BAD_REQUEST, "%d entries, not between 1 and %d", n, maxEntries)
+		}
+		for _, e := range req.Entries {
+			err := s.settle(ctx, group, topic, e.ReceiptHandle, func(b Broker, r Receipt) error { return b.Ack(ctx, r) })
+			resp.Entries = append(resp.Entries, &pb.AckMessageResultEntry{MessageId: e.MessageId, ReceiptHandle: e.ReceiptHandle, Status: statusOf(refuseVoid(err))})
+		}
+		return summarize(resp.Entries)
+	})
+	return resp, nil
+}
+
+// ChangeInvisibleDuration sets when a message comes again. Push consumers refuse a
+// message this way.
+func (s service) ChangeInvisibleDuration(ctx context.Context, req *pb.ChangeInvisibleDurationRequest) (*pb.ChangeInvisibleDurationResponse, error) {
+	// Clients take the handle of the answer even if the call has failed.
+	resp := &pb.ChangeInvisibleDurationResponse{ReceiptHandle: req.ReceiptHandle}
+	resp.Status = s.handle(ctx, req, func(c call) error {
+		group, topic, err := c.consumes(req.Group, req.Topic)
+		if err != nil {
+			return err
+		}
+		d, err := invisibleTime(req.InvisibleDuration, 0)
+		if err != nil {
+			return err
+		}
+		return refuseVoid(s.settle(ctx, group, topic, req.ReceiptHandle, func(b Broker, r Receipt) (err error) {
+			if r.Handle, err = b.ChangeInvisible(ctx, r, d); err == nil {
+				resp.ReceiptHandle = r.format()
+			}
+			return err
+		}))
+	})
+	return resp, nil
+}
+
+// ForwardMessageToDeadLetterQueue gives a message up. Push consumers of ordered
+// groups call it after their last attempt. They repeat it for ever on any code but OK,
+// so a void handle gets OK and changes nothing: its message comes again, or has done so.
+func (s service) ForwardMessageToDeadLetterQueue(ctx context.Context, req *pb.ForwardMessageToDeadLetterQueueRequest) (*pb.ForwardMessageToDeadLetterQueueResponse, error) {
+	return &pb.ForwardMessageToDeadLetterQueueResponse{Status: s.handle(ctx, req, func(c call) error {
+		group, topic, err := c.consumes(req.Group, req.Topic)
+		if err != nil {
+			return err
+		}
+		err = s.settle(ctx, group, topic, req.ReceiptHandle, func(b Broker, r Receipt) error { return b.DeadLetter(ctx, r) })
+		if isVoid(err) {
+			return nil
+		}
+		return err
+	})}, nil
+}
+
+// settle calls f with the broker and the current receipt of the message that a
+// client names by a handle, and stops renewing it.
+func (s *Server) settle(ctx context.Context, group, topic, handle string, f func(Broker, Receipt) error) error {
+	r, err := parseReceipt(handle, group, topic)
+	if err != nil {
+		return err
+	}
+	broker, err := s.opts.Cluster.Broker(ctx, r.Handle.Broker)
+	return s.leases.settle(r, func(current Receipt) error {
+		switch {
+		case err == nil:
+			return f(broker, current)
+		case errors.Is(err, ErrNoBroker) && current.Handle.VisibleAt() < time.Now().UnixMilli(): // it may never come back
+			return pop.ErrStaleHandle
+		}
+		return err
+	})
+}
+
+// refuseVoid gives a void handle its code. Clients repeat the call for ever on any other.
+func refuseVoid(err error) error {
+	if isVoid(err) {
+		return refuse(pb.Code_INVALID_RECEIPT_HANDLE, "%v", err)
+	}
+	return err
+}
+
+// isVoid reports whether err says that a handle will never work.
+func isVoid(err error) bool {
+	kinds := []error{pop.ErrBadHandle, pop.ErrStaleHandle, ops.ErrNoQueue, ops.ErrNoSuchOffset, ops.ErrNoMessage, ops.ErrNoTopic, ops.ErrNoGroup}
+	return err != nil && slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(err, kind) })
+}

@@ -1,0 +1,81 @@
+package grpcapi
+
+import (
+	"testing"
+	"time"
+
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+
+	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+func TestBadHandles(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig, c *testClient) {
+		r.topic("U", func(*remoting.TopicConfig) {})
+		otherGroup, otherTopic := c.in("H", "T"), c.in("G", "U")
+		c.send("m")
+		otherTopic.send("m")
+		began, own := time.Now(), c.expect("m/1").handle()
+		forge := func(change func(*pop.Handle)) string {
+			forged := must(parseReceipt(own, "G", "T"))
+			change(&forged.Handle)
+			return forged.format()
+		}
+		try := func(name, h string, deadLetter pb.Code) {
+			equal(t, name+", ack", c.ack(h), pb.Code_INVALID_RECEIPT_HANDLE)
+			equal(t, name+", change", c.change(h, 0), pb.Code_INVALID_RECEIPT_HANDLE)
+			equal(t, name+", dead letter", c.giveUp(h), deadLetter)
+		}
+		refused := func(name, h string) { try(name, h, pb.Code_INVALID_RECEIPT_HANDLE) }
+		void := func(name, h string) { try(name, h, pb.Code_OK) }
+		refused("empty", "")
+		refused("nonsense", "nonsense")
+		refused("altered", "1"+own)
+		refused("other group", otherGroup.expect("m/1").handle())
+		refused("other topic", otherTopic.expect("m/1").handle())
+		void("no such queue", forge(func(h *pop.Handle) { h.QueueID = 99 }))
+		void("no such offset", forge(func(h *pop.Handle) { h.Start, h.Offset = 99, 99 }))
+		void("no such pop", forge(func(h *pop.Handle) { h.PopTime -= 1000 }))
+		equal(t, "no entry", c.ack(), pb.Code_BAD_REQUEST)
+		time.Sleep(27 * time.Second)
+		again := c.expect("m/2").handle()
+		equal(t, "came again after", time.Since(began).Truncate(time.Second), 30*time.Second)
+		void("old", own)
+		equal(t, "one good, one bad", c.ack(again, own), pb.Code_MULTIPLE_RESULTS)
+		equal(t, "twice", c.ack(again), pb.Code_OK)
+		time.Sleep(time.Minute)
+		c.expect(nothing)
+	})
+}
+
+func TestDeadLetterWithAnExpiredHandleChangesNothing(t *testing.T) {
+	withRig(t, func(t *testing.T, _ *rig, c *testClient) {
+		c = c.in("O", "T")
+		c.send("m", fifo)
+		old := c.expect("m/1").handle()
+		time.Sleep(30 * time.Second)
+		c.expect("m/2")
+		equal(t, "dead letter", c.giveUp(old), pb.Code_OK)
+		time.Sleep(30 * time.Second)
+		c.expect("m/3")
+		c.in("G", "%DLQ%O").expect("TOPIC_NOT_FOUND")
+	})
+}
+
+// The broker may come back while the message is invisible. Later the calls must end,
+// and clients repeat them on any other codes than these.
+func TestHandleOfABrokerThatIsGone(t *testing.T) {
+	withRig(t, func(t *testing.T, _ *rig, c *testClient) {
+		c.send("m")
+		r := must(parseReceipt(c.expect("m/1").handle(), "G", "T"))
+		r.Handle.Broker = "gone"
+		h := r.format()
+		equal(t, "ack in time", c.ack(h), pb.Code_INTERNAL_SERVER_ERROR)
+		equal(t, "dead letter in time", c.giveUp(h), pb.Code_INTERNAL_SERVER_ERROR)
+		time.Sleep(31 * time.Second)
+		equal(t, "ack", c.ack(h), pb.Code_INVALID_RECEIPT_HANDLE)
+		equal(t, "change", c.change(h, 0), pb.Code_INVALID_RECEIPT_HANDLE)
+		equal(t, "dead letter", c.giveUp(h), pb.Code_OK)
+	})
+}

@@ -1,0 +1,89 @@
+package grpcapi
+
+import (
+	"context"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// A Cluster is the set of brokers behind a Server. Its errors, and those of its
+// brokers, have the kinds of package ops; errorCodes maps them to status codes.
+// Route, Group and Broker run for every message, so they must answer from memory.
+// The Server does not change their results.
+type Cluster interface {
+	// Route returns the queues of a topic, sorted by broker name, or ops.ErrNoTopic.
+	Route(ctx context.Context, topic string) (Route, error)
+	// Group returns the configuration of a consumer group, or ops.ErrNoGroup.
+	Group(ctx context.Context, name string) (*remoting.GroupConfig, error)
+	// Broker returns the master of that name, or ErrNoBroker.
+	Broker(ctx context.Context, name string) (Broker, error)
+	// Announce makes c a member of the groups in hb, at each of its heartbeats and
+	// when the groups change.
+	Announce(c *Client, hb *remoting.Heartbeat) error
+	// Withdraw takes c out of the groups in hb. Calls of Announce and Withdraw for
+	// one client do not overlap, and must not wait for the network.
+	Withdraw(c *Client, hb *remoting.Heartbeat)
+}
+
+// A Route says where the queues of a topic are.
+type Route struct {
+	Type    string // the topic's attribute message.type; "" if it has none
+	Brokers []remoting.QueueData
+}
+
+// A Broker stores and hands out the messages of its queues.
+type Broker interface {
+	// Send stores m in its queue. It may change m.
+	Send(ctx context.Context, m *message.Message) (Sent, error)
+	EndTransaction(ctx context.Context, o Outcome) error
+	// Recall cancels a delayed message and returns its id.
+	Recall(ctx context.Context, topic, handle string) (string, error)
+
+	// Pop hands out messages. Finding none within req.Wait is no error.
+	Pop(ctx context.Context, req ops.PopRequest) (pop.Result, error)
+	// Ack and the calls below return pop.ErrStaleHandle once the invisible time is over.
+	Ack(ctx context.Context, r Receipt) error
+	// ChangeInvisible hides a message for d from now and returns its new handle.
+	ChangeInvisible(ctx context.Context, r Receipt, d time.Duration) (pop.Handle, error)
+	// DeadLetter copies a message to the group's dead letters and acknowledges it.
+	DeadLetter(ctx context.Context, r Receipt) error
+}
+
+// A Forwarder is a Broker in another process. Cancelling a pop does not reach that
+// process, where the pop would go on waiting and take the next message.
+type Forwarder interface {
+	// For returns the broker with a connection for the pops of c, which closes when c is gone.
+	For(c *Client) Broker
+}
+
+// Sent says where a message, or its half message, was stored.
+type Sent struct {
+	QueueOffset  message.QueueOffset
+	At           message.PhysicalOffset
+	RecallHandle string // of a delayed message
+	// Unsafe is ErrSyncTimeout, ops.ErrNoSlave or ops.ErrSlaveTimeout if the message
+	// is stored less safely than the broker's settings ask for.
+	Unsafe error
+}
+
+// An Outcome commits or rolls back the half message at QueueOffset and At.
+type Outcome struct {
+	Topic       string // also the producer group
+	MessageID   string
+	QueueOffset message.QueueOffset
+	At          message.PhysicalOffset
+	Commit      bool
+	FromCheck   bool
+}
+
+// A Receipt names a message that was handed out.
+type Receipt struct {
+	Group  string
+	Topic  string // as subscribed, also if Handle names its retry topic
+	Handle pop.Handle
+	At     message.PhysicalOffset // as the client says
+}

@@ -1,0 +1,116 @@
+package grpcapi
+
+import (
+	"context"
+	"errors"
+	"runtime/debug"
+	"strings"
+
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"google.golang.org/grpc"
+	headers "google.golang.org/grpc/metadata"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/gantrymq/gantry/internal/access"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+)
+
+const (
+	maxClientIDLength = 1024
+	// maxTopicSize bounds a topic with its namespace, which answers repeat for every queue.
+	maxTopicSize = 1024
+)
+
+// A call is the authenticated sender of a request.
+type call struct {
+	client *Client
+	caller access.Caller
+}
+
+// handle identifies the sender of a request, runs f and returns the status for its
+// error. Errors travel in the answer: clients take a gRPC error for a broken server.
+func (s *Server) handle(ctx context.Context, req proto.Message, f func(call) error) (st *pb.Status) {
+	s.calls.Add(1)
+	defer func() {
+		s.calls.Add(-1)
+		if p := recover(); p != nil {
+			s.log.Error("panic in a gRPC call", "panic", p, "stack", string(debug.Stack()))
+			st = statusOf(errors.New("internal error; see the server's log"))
+		}
+	}()
+	c, err := s.identify(ctx)
+	if err == nil {
+		err = c.runWithinBudget(proto.Size(req), f)
+	}
+	st = statusOf(err)
+	if err != nil && st.Code != pb.Code_MESSAGE_NOT_FOUND {
+		method, _ := grpc.Method(ctx)
+		s.log.Debug("gRPC call refused", "method", method, "remote", connectionOf(ctx).remote, "request", header(ctx, "x-mq-request-id"), "code", st.Code, "err", err)
+	}
+	return st
+}
+
+func (s *Server) identify(ctx context.Context) (c call, err error) {
+	conn := connectionOf(ctx)
+	var authorization, date string
+	if s.opts.Access != nil {
+		authorization, date = header(ctx, "authorization"), header(ctx, "x-mq-date-time")
+	}
+	if c.caller, err = s.opts.Access.AuthenticateCall(authorization, date, conn.remote.Addr()); err != nil {
+		return c, err
+	}
+	id := header(ctx, "x-mq-client-id")
+	switch {
+	case isBlank(id):
+		return c, refuse(pb.Code_CLIENT_ID_REQUIRED, "client id cannot be empty")
+	case len(id) > maxClientIDLength:
+		return c, refuse(pb.Code_BAD_REQUEST, "the client id has %d bytes, at most %d", len(id), maxClientIDLength)
+	}
+	c.client, err = conn.client(ctx, s, id)
+	return c, err
+}
+
+func header(ctx context.Context, name string) string {
+	if values := headers.ValueFromIncomingContext(ctx, name); len(values) > 0 {
+		return values[0]
+	}
+	return ""
+}
+
+// topic returns the name of a topic on which the caller has one of the actions.
+// The namespace of a resource is ignored, as in RocketMQ 5.4.
+func (c call) topic(r *pb.Resource, actions access.Action) (string, error) {
+	name := r.GetName()
+	if err := metadata.ValidTopic(name); err != nil {
+		return "", refuse(pb.Code_ILLEGAL_TOPIC, "%v", err)
+	}
+	if size := proto.Size(r); size > maxTopicSize {
+		return "", refuse(pb.Code_ILLEGAL_TOPIC, "topic and namespace have %d bytes, at most %d", size, maxTopicSize)
+	}
+	if metadata.IsSystemTopic(name) {
+		return "", refuse(pb.Code_ILLEGAL_TOPIC, "cannot access system topic")
+	}
+	return name, c.caller.Check(access.Topic(name, actions))
+}
+
+// group returns the name of a group in which the caller may consume.
+func (c call) group(r *pb.Resource) (string, error) {
+	name := r.GetName()
+	if err := metadata.ValidGroup(name); err != nil {
+		return "", refuse(pb.Code_ILLEGAL_CONSUMER_GROUP, "%v", err)
+	}
+	if metadata.IsSystemGroup(name) {
+		return "", refuse(pb.Code_ILLEGAL_CONSUMER_GROUP, "cannot use system consumer group")
+	}
+	return name, c.caller.Check(access.Group(name, access.Sub))
+}
+
+// consumes returns the names of a group and a topic that the caller may consume.
+func (c call) consumes(g, t *pb.Resource) (group, topic string, err error) {
+	if topic, err = c.topic(t, access.Sub); err == nil {
+		group, err = c.group(g)
+	}
+	return group, topic, err
+}
+
+func isBlank(s string) bool { return strings.TrimSpace(s) == "" }

@@ -1,0 +1,210 @@
+package grpcapi
+
+import (
+	"context"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"google.golang.org/grpc/peer"
+
+	"github.com/gantrymq/gantry/internal/base/rawio"
+)
+
+const (
+	maxConnections = 1 << 15
+	maxClients     = 4096 // of a connection
+)
+
+// connections are the open connections of a server.
+type connections struct {
+	// The bytes that count against maxRunning and maxBuffered.
+	running, buffered atomic.Int64
+
+	mu     sync.Mutex
+	open   map[*connection]bool
+	closed bool
+}
+
+// add tracks nc. It closes nc and returns nil if the server takes no more.
+func (cs *connections) add(nc net.Conn) *connection {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	if cs.closed || len(cs.open) >= maxConnections {
+		nc.Close() //nolint:errcheck // nothing was written
+		return nil
+	}
+	if cs.open == nil {
+		cs.open = make(map[*connection]bool)
+	}
+	c := &connection{Conn: nc, owner: cs, remote: addrPort(nc.RemoteAddr()), closed: make(chan struct{}), clients: make(map[string]*Client)}
+	cs.open[c] = true
+	return c
+}
+
+func (cs *connections) all() []*connection {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	return slices.Collect(maps.Keys(cs.open))
+}
+
+func (cs *connections) clients() (all []*Client) {
+	for _, c := range cs.all() {
+		c.mu.Lock()
+		all = slices.AppendSeq(all, maps.Values(c.clients))
+		c.mu.Unlock()
+	}
+	return all
+}
+
+func (cs *connections) close() {
+	cs.mu.Lock()
+	cs.closed = true
+	cs.mu.Unlock()
+	for _, c := range cs.all() {
+		c.Close() //nolint:errcheck // the server is stopping
+	}
+}
+
+// A connection ends its clients when it closes.
+type connection struct {
+	net.Conn
+	owner   *connections
+	remote  netip.AddrPort
+	closed  chan struct{}
+	buffers buffers
+
+	mu      sync.Mutex
+	clients map[string]*Client // by id; nil once it is closed
+}
+
+// peerAddr leads from the context of a call to its connection. A stats.Handler
+// could do that too, but makes gRPC allocate events for every call.
+type peerAddr struct {
+	net.Addr
+	conn *connection
+}
+
+func (c *connection) RemoteAddr() net.Addr { return peerAddr{c.Conn.RemoteAddr(), c} }
+
+func connectionOf(ctx context.Context) *connection {
+	p, _ := peer.FromContext(ctx)
+	return p.Addr.(peerAddr).conn
+}
+
+func (c *connection) Close() error {
+	c.account(func(b *buffers) { b.closed = true })
+	c.mu.Lock()
+	clients := c.clients
+	c.clients = nil
+	c.mu.Unlock()
+	if clients == nil {
+		return nil
+	}
+	defer close(c.closed)
+	for _, client := range clients {
+		client.end()
+	}
+	c.owner.mu.Lock()
+	delete(c.owner.open, c)
+	c.owner.mu.Unlock()
+	return c.Conn.Close()
+}
+
+// client returns the client with an id, which it makes at its first call.
+func (c *connection) client(ctx context.Context, s *Server, id string) (*Client, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	client := c.clients[id]
+	switch {
+	case client != nil:
+	case c.clients == nil:
+		return nil, context.Canceled
+	case len(c.clients) >= maxClients:
+		return nil, refuse(pb.Code_TOO_MANY_REQUESTS, "a connection carries at most %d client ids", maxClients)
+	default:
+		client = newClient(s, c, id, header(ctx, "x-mq-language"))
+		c.clients[id] = client
+	}
+	client.expireAfter(silenceLimit)
+	return client, nil
+}
+
+func (c *connection) forget(client *Client) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.clients[client.id] == client {
+		delete(c.clients, client.id)
+	}
+}
+
+// addrPort returns the zero value for an address that is not one of TCP.
+func addrPort(a net.Addr) netip.AddrPort {
+	at, _ := netip.ParseAddrPort(a.String())
+	return at
+}
+
+// A rawListener accepts connections whose reads and writes bypass the scheduler.
+type rawListener struct{ net.Listener }
+
+func (l rawListener) Accept() (net.Conn, error) {
+	nc, err := l.Listener.Accept()
+	return rawio.Wrap(nc), err
+}
+
+// A trackingListener adds what it accepts to conns.
+type trackingListener struct {
+	net.Listener
+	conns *connections
+}
+
+func (l trackingListener) Accept() (net.Conn, error) {
+	for {
+		nc, err := l.Listener.Accept()
+		if err != nil {
+			return nil, err
+		}
+		if c := l.conns.add(nc); c != nil {
+			return c, nil
+		}
+	}
+}
+
+// A handedListener accepts the connections that are passed to hand.
+type handedListener struct {
+	conns  chan net.Conn
+	closed chan struct{}
+	once   sync.Once
+}
+
+func newHandedListener() *handedListener {
+	return &handedListener{conns: make(chan net.Conn), closed: make(chan struct{})}
+}
+
+func (l *handedListener) hand(c net.Conn) {
+	select {
+	case l.conns <- c:
+	case <-l.closed:
+		c.Close() //nolint:errcheck // nothing was written
+	}
+}
+
+func (l *handedListener) Accept() (net.Conn, error) {
+	select {
+	case c := <-l.conns:
+		return c, nil
+	case <-l.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+func (l *handedListener) Close() error {
+	l.once.Do(func() { close(l.closed) })
+	return nil
+}
+
+func (l *handedListener) Addr() net.Addr { return &net.TCPAddr{} }

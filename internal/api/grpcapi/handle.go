@@ -1,0 +1,70 @@
+package grpcapi
+
+import (
+	"fmt"
+	"hash/crc32"
+	"strconv"
+	"strings"
+
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+
+	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/message"
+)
+
+// Receipt handles and transaction ids are words with blanks between them:
+//
+//	receipt handle  the eight words of POP_CK, position in the commit log, checksum
+//	transaction id  queue offset and position of the half message, broker and message id in hex, checksum
+//
+// The checksum covers the other words, the topic and the group. It exposes a text
+// that was altered or belongs elsewhere, which RocketMQ's brokers would confirm. It
+// has no secret, so that any server accepts the text; brokers keep every request to
+// the topic and group for which its sender was authorized.
+
+func checksum(text, group, topic string) string {
+	return strconv.FormatUint(uint64(crc32.ChecksumIEEE([]byte(text+" "+group+" "+topic))), 10)
+}
+
+func seal(text, group, topic string) string { return text + " " + checksum(text, group, topic) }
+
+func unseal(sealed, group, topic string) (text string, ok bool) {
+	text, sum := cutLastWord(sealed)
+	return text, sum == checksum(text, group, topic)
+}
+
+func cutLastWord(s string) (rest, word string) {
+	i := strings.LastIndexByte(s, ' ')
+	return s[:max(i, 0)], s[i+1:]
+}
+
+func (r Receipt) format() string {
+	return seal(r.Handle.String()+" "+strconv.FormatInt(int64(r.At), 10), r.Group, r.Topic)
+}
+
+func parseReceipt(sealed, group, topic string) (Receipt, error) {
+	text, ok := unseal(sealed, group, topic)
+	handle, position := cutLastWord(text)
+	at, atErr := strconv.ParseInt(position, 10, 64)
+	h, err := pop.ParseHandle(handle)
+	if !ok || atErr != nil || err != nil {
+		return Receipt{}, refuse(pb.Code_INVALID_RECEIPT_HANDLE, "the receipt handle was not given out to group %s for topic %s", group, topic)
+	}
+	return Receipt{Group: group, Topic: topic, Handle: h, At: message.PhysicalOffset(at)}, nil
+}
+
+const transactionIDFormat = "%d %d %x %x"
+
+func formatTransactionID(broker string, o Outcome) string {
+	return seal(fmt.Sprintf(transactionIDFormat, o.QueueOffset, o.At, broker, o.MessageID), "", o.Topic)
+}
+
+func parseTransactionID(sealed, topic string) (broker string, o Outcome, err error) {
+	if text, ok := unseal(sealed, "", topic); ok {
+		o.Topic = topic
+		if _, err := fmt.Sscanf(text, transactionIDFormat, &o.QueueOffset, &o.At, &broker, &o.MessageID); err == nil {
+			return broker, o, nil
+		}
+	}
+	return "", Outcome{}, refuse(pb.Code_INVALID_TRANSACTION_ID, "the transaction id %.100q was not given out for topic %s", sealed, topic)
+}

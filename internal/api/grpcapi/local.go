@@ -1,0 +1,114 @@
+package grpcapi
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/messaging/membership"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// Local is the Cluster and the Broker for the broker of this process.
+type Local struct {
+	Name    string
+	Ops     *ops.Broker
+	Members *membership.Registry
+	// Permission returns the setting brokerPermission.
+	Permission func() int32
+}
+
+// Route implements Cluster.
+func (l *Local) Route(_ context.Context, topic string) (Route, error) {
+	t, err := l.Ops.Topic(topic)
+	if err != nil {
+		return Route{}, err
+	}
+	queues := remoting.QueueData{BrokerName: l.Name, ReadQueueNums: t.ReadQueueNums, WriteQueueNums: t.WriteQueueNums, Perm: t.Perm & l.Permission()}
+	return Route{Type: t.Attributes["message.type"], Brokers: []remoting.QueueData{queues}}, nil
+}
+
+// Group implements Cluster.
+func (l *Local) Group(_ context.Context, name string) (*remoting.GroupConfig, error) {
+	return l.Ops.Group(name)
+}
+
+// Broker implements Cluster.
+func (l *Local) Broker(_ context.Context, name string) (Broker, error) {
+	if name != l.Name {
+		return nil, fmt.Errorf("%.127q: %w", name, ErrNoBroker)
+	}
+	return l, nil
+}
+
+// Announce implements Cluster. It also creates the retry topic of a group, by whose
+// route administration tools find the group's brokers.
+func (l *Local) Announce(c *Client, hb *remoting.Heartbeat) error {
+	var pending ops.RetryTopics
+	for _, consumer := range hb.Consumers {
+		if err := l.Ops.PrepareGroup(consumer.GroupName, false, &pending); err != nil {
+			return err
+		}
+	}
+	noWait, cancel := context.WithCancel(context.Background())
+	cancel()
+	l.Ops.AwaitRetryTopics(noWait, pending)
+	_, err := l.Members.Heartbeat(c, c.Language(), remoting.Version5_0_0, hb)
+	return err
+}
+
+// Withdraw implements Cluster.
+func (l *Local) Withdraw(c *Client, hb *remoting.Heartbeat) {
+	for _, producer := range hb.Producers {
+		l.Members.Unregister(c, &remoting.UnregisterClientRequest{ClientID: hb.ClientID, ProducerGroup: producer.GroupName})
+	}
+	for _, consumer := range hb.Consumers {
+		l.Members.Unregister(c, &remoting.UnregisterClientRequest{ClientID: hb.ClientID, ConsumerGroup: consumer.GroupName})
+	}
+}
+
+// Send implements Broker.
+func (l *Local) Send(ctx context.Context, m *message.Message) (Sent, error) {
+	res, err := l.Ops.Send(ctx, &ops.SendRequest{Message: *m, MaxRetries: -1})
+	sent := Sent{QueueOffset: res.Stored.QueueOffset, At: res.Stored.PhysicalOffset, RecallHandle: res.RecallHandle, Unsafe: res.Unreplicated}
+	if res.SyncTimedOut {
+		sent.Unsafe = ErrSyncTimeout
+	}
+	return sent, err
+}
+
+// EndTransaction implements Broker.
+func (l *Local) EndTransaction(ctx context.Context, o Outcome) error {
+	_, err := l.Ops.EndTransaction(ctx, ops.EndRequest{
+		ProducerGroup: o.Topic, Topic: o.Topic, UniqKey: o.MessageID, At: o.At, QueueOffset: o.QueueOffset, Commit: o.Commit, FromCheck: o.FromCheck,
+	})
+	return err
+}
+
+// Recall implements Broker.
+func (l *Local) Recall(ctx context.Context, topic, handle string) (string, error) {
+	return l.Ops.Recall(ctx, ops.RecallRequest{Topic: topic, Handle: handle, ProducerGroup: topic})
+}
+
+// Pop implements Broker.
+func (l *Local) Pop(ctx context.Context, req ops.PopRequest) (pop.Result, error) {
+	return l.Ops.Pop(ctx, req)
+}
+
+// Ack implements Broker.
+func (l *Local) Ack(ctx context.Context, r Receipt) error {
+	return l.Ops.Ack(ctx, r.Group, r.Topic, r.Handle)
+}
+
+// ChangeInvisible implements Broker.
+func (l *Local) ChangeInvisible(ctx context.Context, r Receipt, d time.Duration) (pop.Handle, error) {
+	return l.Ops.ChangeInvisible(ctx, r.Group, r.Topic, r.Handle, d)
+}
+
+// DeadLetter implements Broker.
+func (l *Local) DeadLetter(ctx context.Context, r Receipt) error {
+	return l.Ops.DeadLetter(ctx, r.Group, r.Topic, r.Handle)
+}

@@ -1,0 +1,254 @@
+package grpcapi
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/messaging/membership"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// Limits of a receive.
+const (
+	maxBatch = 32
+
+	minInvisible = 10 * time.Second
+	maxInvisible = 12 * time.Hour
+
+	defaultPollingTime = 5 * time.Second
+	maxPollingTime     = 20 * time.Second
+	// answerTime is what polling leaves of a deadline: half of the clients' request timeout.
+	answerTime = 1500 * time.Millisecond
+)
+
+var errNothing = refuse(pb.Code_MESSAGE_NOT_FOUND, "no new message")
+
+// A receive is a checked ReceiveMessageRequest.
+type receive struct {
+	ops.PopRequest
+	client      *Client
+	broker      Broker
+	filter      *membership.Subscription
+	maxAttempts int32
+}
+
+// A delivery is a message on its way to a consumer.
+type delivery struct {
+	message message.Ext
+	receipt Receipt
+	reader  remoting.Language
+}
+
+// ReceiveMessage waits for messages and answers with a status, the messages and the time.
+func (s service) ReceiveMessage(req *pb.ReceiveMessageRequest, stream pb.MessagingService_ReceiveMessageServer) error {
+	ctx := stream.Context()
+	var r *receive
+	var found []delivery
+	st := s.handle(ctx, req, func(c call) (err error) {
+		if r, err = s.checkReceive(ctx, c, req); err == nil {
+			found, err = s.poll(ctx, r)
+		}
+		return err
+	})
+	if req.AutoRenew {
+		for i := range found {
+			s.leases.add(r.client, found[i].receipt)
+		}
+	}
+	err := answerReceive(stream, st, req.MessageQueue.GetTopic(), found)
+	if err != nil { // clients drop all of an incomplete answer
+		for i := range found {
+			s.leases.abandon(found[i].receipt)
+		}
+	}
+	return err
+}
+
+func answerReceive(stream pb.MessagingService_ReceiveMessageServer, st *pb.Status, topic *pb.Resource, found []delivery) error {
+	ctx, size := stream.Context(), 0
+	for i := range found {
+		size += len(found[i].message.Body) + len(found[i].message.Properties)
+	}
+	var content pb.ReceiveMessageResponse_Message
+	conn := connectionOf(ctx)
+	out := &outgoing{&pb.ReceiveMessageResponse{Content: &content}, &unsentPool{conn: conn}}
+	conn.holdUnsent(size)
+	defer conn.releaseUnsent(size)
+
+	err := cmp.Or(ctx.Err(), stream.Send(&pb.ReceiveMessageResponse{Content: &pb.ReceiveMessageResponse_Status{Status: st}}))
+	for i := 0; i < len(found) && err == nil; i++ {
+		content.Message = fromStored(&found[i].message, topic, found[i].reader)
+		content.Message.SystemProperties.ReceiptHandle = new(found[i].receipt.format())
+		err = stream.SendMsg(out)
+	}
+	if err == nil {
+		err = stream.Send(&pb.ReceiveMessageResponse{Content: &pb.ReceiveMessageResponse_DeliveryTimestamp{DeliveryTimestamp: timestamppb.Now()}})
+	}
+	if err != nil {
+		out.pool.writeOff()
+	}
+	return err
+}
+
+func (s *Server) checkReceive(ctx context.Context, c call, req *pb.ReceiveMessageRequest) (_ *receive, err error) {
+	r := &receive{client: c.client, PopRequest: ops.PopRequest{QueueID: -1, FromEnd: true, MaxMessages: int(min(req.BatchSize, maxBatch)), AttemptID: req.GetAttemptId()}}
+	if r.Group, r.Topic, err = c.consumes(req.Group, req.MessageQueue.GetTopic()); err != nil {
+		return nil, err
+	}
+	if r.Wait, err = pollingTime(ctx, req.LongPollingTimeout.AsDuration()); err != nil {
+		return nil, err
+	}
+	if req.AutoRenew {
+		r.Invisible, err = leaseTime, s.leases.checkRoom()
+	} else {
+		r.Invisible, err = invisibleTime(req.InvisibleDuration, minInvisible)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if r.filter, err = subscription(r.Topic, req.FilterExpression); err != nil {
+		return nil, err
+	}
+	sub := r.filter.Data()
+	r.ExpressionType, r.Expression = sub.ExpressionType, sub.SubString
+	if err := s.locate(ctx, r, req); err != nil {
+		return nil, err
+	}
+	_ = c.client.learn(func(is *roles) bool { // the next heartbeat reports a failure
+		joined := is.join(r.Group, req.AutoRenew)
+		return is.subscribe(sub) || joined
+	})
+	return r, nil
+}
+
+// locate fills in what the route and the group's configuration decide. A broker
+// that has left the route is replaced by another.
+func (s *Server) locate(ctx context.Context, r *receive, req *pb.ReceiveMessageRequest) error {
+	readable, err := s.readable(ctx, r.Topic)
+	if err != nil {
+		return err
+	}
+	group, err := s.groupConfig(ctx, r.Group)
+	if err != nil {
+		return err
+	}
+	asked := req.MessageQueue
+	at := readable[max(0, slices.IndexFunc(readable, func(q remoting.QueueData) bool { return q.BrokerName == asked.Broker.GetName() }))]
+	r.Ordered, r.maxAttempts = group.ConsumeMessageOrderly, maxAttempts(group)
+	// Only an assignment names a queue on purpose. A simple consumer names any queue
+	// of the route and expects the messages of all.
+	if r.Ordered && req.AutoRenew && asked.Id >= 0 && asked.Id < at.ReadQueueNums {
+		r.QueueID = asked.Id
+	}
+	// In a batch, the C++ push consumer tries a failed message every second for ever, and
+	// it ignores the batch size in its settings. A single message follows the retry policy.
+	// The C# push consumer goes on with the batch while a failed message waits for its retry.
+	if l := r.client.Language(); r.Ordered && req.AutoRenew && (l == remoting.LanguageCPP || l == remoting.LanguageDotNet) {
+		r.MaxMessages = min(r.MaxMessages, 1)
+	}
+	r.broker, err = s.opts.Cluster.Broker(ctx, at.BrokerName)
+	if f, ok := r.broker.(Forwarder); ok && err == nil {
+		r.broker = f.For(r.client)
+	}
+	return err
+}
+
+// pollingTime returns how long to wait for messages; asked is 0 if the client leaves
+// that to its deadline.
+func pollingTime(ctx context.Context, asked time.Duration) (time.Duration, error) {
+	if asked < 0 {
+		return 0, refuse(pb.Code_ILLEGAL_POLLING_TIME, "the polling time %v is negative", asked)
+	}
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		return min(cmp.Or(asked, defaultPollingTime), maxPollingTime), nil
+	}
+	left := time.Until(deadline)
+	if left < min(cmp.Or(asked, answerTime), defaultPollingTime) {
+		return 0, refuse(pb.Code_ILLEGAL_POLLING_TIME, "the deadline of the call is in %v, too soon for polling", left.Round(time.Millisecond))
+	}
+	return min(cmp.Or(asked, left), max(left-answerTime, left/2), maxPollingTime), nil
+}
+
+func invisibleTime(asked *durationpb.Duration, least time.Duration) (time.Duration, error) {
+	d := asked.AsDuration()
+	if d < least || d > maxInvisible {
+		return 0, refuse(pb.Code_ILLEGAL_INVISIBLE_TIME, "the invisible time is %v, not between %v and %v", d, least, maxInvisible)
+	}
+	return d, nil
+}
+
+func subscription(topic string, f *pb.FilterExpression) (*membership.Subscription, error) {
+	kind := remoting.ExpressionTag
+	if f.GetType() == pb.FilterType_SQL {
+		kind = remoting.ExpressionSQL92
+	}
+	return membership.NewSubscription(topic, f.GetExpression(), kind)
+}
+
+// poll pops until it has messages for the client, the polling time is over or the
+// client has ended.
+func (s *Server) poll(ctx context.Context, r *receive) ([]delivery, error) {
+	polling, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(r.client.ctx, cancel)()
+	if r.MaxMessages <= 0 {
+		base.Sleep(polling, r.Wait)
+		return nil, errNothing
+	}
+	for end := time.Now().Add(r.Wait); r.Wait > 0 && r.client.ctx.Err() == nil; r.Wait = time.Until(end) {
+		popped, err := r.broker.Pop(polling, r.PopRequest)
+		if err != nil && polling.Err() == nil {
+			return nil, err
+		}
+		if len(popped.Messages) == 0 {
+			break
+		}
+		found, err := s.sortOut(ctx, r, popped.Messages)
+		popped.Release()
+		if len(found) > 0 {
+			return found, nil
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return nil, errNothing
+}
+
+// sortOut returns the messages that are for the client. It makes dead letters of
+// those that have used up their attempts, and acknowledges those whose tag has only
+// the hash of a wanted one, which RocketMQ's brokers let through. If that fails the
+// message comes again after its invisible time.
+func (s *Server) sortOut(ctx context.Context, r *receive, popped []pop.Message) (wanted []delivery, failed error) {
+	wanted = make([]delivery, 0, len(popped))
+	for _, p := range popped {
+		m, err := p.Decode(r.Topic)
+		given := Receipt{Group: r.Group, Topic: r.Topic, Handle: p.Handle, At: m.PhysicalOffset}
+		switch {
+		case err != nil:
+		case !r.filter.All() && m.SysFlag&message.NeedUnwrap == 0 && !r.filter.MatchTags(m.Tags()):
+			err = r.broker.Ack(ctx, given)
+		case m.ReconsumeTimes >= r.maxAttempts && !strings.HasPrefix(r.Topic, message.DLQPrefix):
+			err = r.broker.DeadLetter(ctx, given)
+		default:
+			wanted = append(wanted, delivery{m, given, r.client.Language()})
+		}
+		if err != nil {
+			s.log.Warn("a message was neither delivered nor set aside; it will come again", "group", r.Group, "topic", r.Topic, "handle", p.Handle, "err", err)
+			failed = err
+		}
+	}
+	return wanted, failed
+}

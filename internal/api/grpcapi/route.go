@@ -1,0 +1,162 @@
+package grpcapi
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/gantrymq/gantry/internal/access"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// QueryRoute lists the queues of a topic.
+func (s service) QueryRoute(ctx context.Context, req *pb.QueryRouteRequest) (*pb.QueryRouteResponse, error) {
+	resp := new(pb.QueryRouteResponse)
+	resp.Status = s.handle(ctx, req, func(c call) error {
+		topic, err := c.topic(req.Topic, access.Pub|access.Sub)
+		if err != nil {
+			return err
+		}
+		route, err := s.routeOrCreate(ctx, c, topic)
+		if err != nil {
+			return err
+		}
+		types := route.acceptedTypes()
+		for _, q := range route.Brokers {
+			broker := &pb.Broker{Name: q.BrokerName, Endpoints: c.endpoints(req.Endpoints)}
+			for id := range max(readQueues(q), writeQueues(q), 1) {
+				resp.MessageQueues = append(resp.MessageQueues, &pb.MessageQueue{
+					Topic: req.Topic, Id: id, Permission: permission(q, id), Broker: broker, AcceptMessageTypes: types,
+				})
+			}
+		}
+		return nil
+	})
+	return resp, nil
+}
+
+func (s *Server) routeOrCreate(ctx context.Context, c call, topic string) (Route, error) {
+	route, err := s.opts.Cluster.Route(ctx, topic)
+	if !errors.Is(err, ops.ErrNoTopic) || s.opts.CreateTopic == nil || c.caller.Check(access.Topic(topic, access.Pub)) != nil {
+		return route, err
+	}
+	if err := s.opts.CreateTopic(ctx, topic); err != nil {
+		return Route{}, err
+	}
+	return s.opts.Cluster.Route(ctx, topic)
+}
+
+// QueryAssignment tells a push consumer where to receive: once at each broker, or
+// at each queue if the group is ordered. All members get the same answer.
+func (s service) QueryAssignment(ctx context.Context, req *pb.QueryAssignmentRequest) (*pb.QueryAssignmentResponse, error) {
+	resp := new(pb.QueryAssignmentResponse)
+	resp.Status = s.handle(ctx, req, func(c call) error {
+		name, topic, err := c.consumes(req.Group, req.Topic)
+		if err != nil {
+			return err
+		}
+		readable, err := s.readable(ctx, topic)
+		if err != nil {
+			return err
+		}
+		group, err := s.groupConfig(ctx, name)
+		if err != nil {
+			return err
+		}
+		for _, q := range readable {
+			broker := &pb.Broker{Name: q.BrokerName, Endpoints: c.endpoints(req.Endpoints)}
+			first, end := int32(-1), int32(0)
+			if group.ConsumeMessageOrderly {
+				first, end = 0, q.ReadQueueNums
+			}
+			for id := first; id < end; id++ {
+				queue := &pb.MessageQueue{Topic: req.Topic, Id: id, Permission: permission(q, max(id, 0)), Broker: broker}
+				resp.Assignments = append(resp.Assignments, &pb.Assignment{MessageQueue: queue})
+			}
+		}
+		return nil
+	})
+	return resp, nil
+}
+
+// readable returns the brokers at which a topic can be read, at least one.
+func (s *Server) readable(ctx context.Context, topic string) ([]remoting.QueueData, error) {
+	route, err := s.opts.Cluster.Route(ctx, topic)
+	if err != nil {
+		return nil, err
+	}
+	brokers := route.having(readQueues)
+	if len(brokers) == 0 {
+		return nil, refuse(pb.Code_FORBIDDEN, "topic %s has no readable queue", topic)
+	}
+	return brokers, nil
+}
+
+// maxEndpointsSize bounds the endpoints of a request, which the answer repeats for
+// every queue.
+const maxEndpointsSize = 4096
+
+// endpoints returns the endpoints that the client asked with, since it may reach
+// the server through a port mapping, or else the address of the connection.
+func (c call) endpoints(asked *pb.Endpoints) *pb.Endpoints {
+	if len(asked.GetAddresses()) > 0 && proto.Size(asked) <= maxEndpointsSize {
+		return asked
+	}
+	at, scheme := addrPort(c.client.conn.LocalAddr()), pb.AddressScheme_IPv4
+	if at.Addr().Is6() {
+		scheme = pb.AddressScheme_IPv6
+	}
+	return &pb.Endpoints{Scheme: scheme, Addresses: []*pb.Address{{Host: at.Addr().String(), Port: int32(at.Port())}}}
+}
+
+// having returns the brokers for which queues is not 0.
+func (r Route) having(queues func(remoting.QueueData) int32) []remoting.QueueData {
+	return slices.DeleteFunc(slices.Clone(r.Brokers), func(q remoting.QueueData) bool { return queues(q) <= 0 })
+}
+
+func readQueues(q remoting.QueueData) int32 {
+	if q.Perm&remoting.PermRead == 0 {
+		return 0
+	}
+	return q.ReadQueueNums
+}
+
+func writeQueues(q remoting.QueueData) int32 {
+	if q.Perm&remoting.PermWrite == 0 {
+		return 0
+	}
+	return q.WriteQueueNums
+}
+
+func permission(q remoting.QueueData, id int32) pb.Permission {
+	switch read, write := id < readQueues(q), id < writeQueues(q); {
+	case read && write:
+		return pb.Permission_READ_WRITE
+	case read:
+		return pb.Permission_READ
+	case write:
+		return pb.Permission_WRITE
+	}
+	return pb.Permission_NONE
+}
+
+// acceptedTypes leaves PRIORITY out of the list of a topic without a type, because
+// clients that do not know the value refuse the whole route.
+func (r Route) acceptedTypes() []pb.MessageType {
+	if only := pb.MessageType_value[r.Type]; only != 0 {
+		return []pb.MessageType{pb.MessageType(only)}
+	}
+	return []pb.MessageType{pb.MessageType_NORMAL, pb.MessageType_FIFO, pb.MessageType_DELAY, pb.MessageType_TRANSACTION}
+}
+
+// checkType refuses a message that a topic with a type is not meant for.
+func (r Route) checkType(t pb.MessageType) error {
+	if only := pb.MessageType_value[r.Type]; only != 0 && pb.MessageType(only) != t {
+		return refuse(pb.Code_MESSAGE_PROPERTY_CONFLICT_WITH_TYPE, "the topic's attribute message.type is %s, but the message is of type %s", r.Type, t)
+	}
+	return nil
+}

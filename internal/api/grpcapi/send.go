@@ -1,0 +1,222 @@
+package grpcapi
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync/atomic"
+
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+
+	"github.com/gantrymq/gantry/internal/access"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// maxEntries bounds the messages of a send and the handles of an acknowledgement.
+const maxEntries = 1024
+
+// SendMessage stores messages of one topic. It checks all before it stores the
+// first, and stores none after one that failed.
+func (s service) SendMessage(ctx context.Context, req *pb.SendMessageRequest) (*pb.SendMessageResponse, error) {
+	resp := new(pb.SendMessageResponse)
+	resp.Status = s.handle(ctx, req, func(c call) error {
+		topic, err := s.checkSend(c, req.Messages)
+		if err != nil {
+			return err
+		}
+		writable, err := s.writable(ctx, topic, req.Messages)
+		if err != nil {
+			return err
+		}
+		_ = c.client.learn(func(r *roles) bool { return r.publish(topic) }) // the next heartbeat reports a failure
+		for _, m := range req.Messages {
+			entry := &pb.SendResultEntry{MessageId: m.SystemProperties.MessageId}
+			if err == nil {
+				err = s.send(ctx, c, m, writable, entry)
+			}
+			if err != nil {
+				entry.Status = statusOf(err)
+			}
+			resp.Entries = append(resp.Entries, entry)
+		}
+		return summarize(resp.Entries)
+	})
+	return resp, nil
+}
+
+// checkSend returns the topic of messages that are well-formed.
+func (s *Server) checkSend(c call, messages []*pb.Message) (string, error) {
+	switch {
+	case len(messages) == 0:
+		return "", refuse(pb.Code_MESSAGE_CORRUPTED, "no message to send")
+	case len(messages) > maxEntries:
+		return "", refuse(pb.Code_PAYLOAD_TOO_LARGE, "%d messages in one request, at most %d", len(messages), maxEntries)
+	}
+	topic, err := c.topic(messages[0].Topic, access.Pub)
+	if err != nil {
+		return "", err
+	}
+	for _, m := range messages {
+		if m.Topic.GetName() != topic {
+			return "", refuse(pb.Code_MESSAGE_CORRUPTED, "the messages of a request must have one topic")
+		}
+		if err := checkMessage(m, s.maxBodySize()); err != nil {
+			return "", err
+		}
+		for queue := range strings.FieldsFuncSeq(m.UserProperties[message.PropInnerMultiDispatch], func(r rune) bool { return r == message.LightQueueSep }) {
+			if err := c.caller.Check(access.Topic(queue, access.Pub)); err != nil {
+				return "", err
+			}
+		}
+	}
+	return topic, nil
+}
+
+// writable returns the brokers that take these messages of a topic, at least one.
+func (s *Server) writable(ctx context.Context, topic string, messages []*pb.Message) ([]remoting.QueueData, error) {
+	route, err := s.opts.Cluster.Route(ctx, topic)
+	if err != nil {
+		return nil, err
+	}
+	for _, m := range messages {
+		if err := route.checkType(typeOf(m.SystemProperties)); err != nil {
+			return nil, err
+		}
+	}
+	brokers := route.having(writeQueues)
+	if len(brokers) == 0 {
+		return nil, refuse(pb.Code_FORBIDDEN, "topic %s has no writable queue", topic)
+	}
+	return brokers, nil
+}
+
+// send stores one message and fills in its entry.
+func (s *Server) send(ctx context.Context, c call, in *pb.Message, writable []remoting.QueueData, entry *pb.SendResultEntry) error {
+	m, topic := toStored(in, c.client.RemoteAddr()), in.Topic.Name
+	var name string
+	if group := in.SystemProperties.GetMessageGroup(); group != "" {
+		name, m.QueueID = queueOfGroup(group, writable)
+	} else {
+		name, m.QueueID = s.turns.next(topic, writable)
+	}
+	broker, err := s.opts.Cluster.Broker(ctx, name)
+	if err != nil {
+		return err
+	}
+	sent, err := broker.Send(ctx, &m)
+	if err != nil {
+		return err
+	}
+	entry.Status, entry.Offset, entry.RecallHandle = statusOf(sent.Unsafe), int64(sent.QueueOffset), sent.RecallHandle
+	entry.TransactionId = entry.MessageId
+	if in.SystemProperties.MessageType == pb.MessageType_TRANSACTION {
+		entry.TransactionId = formatTransactionID(name, Outcome{Topic: topic, MessageID: entry.MessageId, QueueOffset: sent.QueueOffset, At: sent.At})
+	}
+	return nil
+}
+
+// turns counts sends by the hash of their topic.
+type turns [256]atomic.Uint32
+
+// next chooses the queues of a topic in turn. It changes the broker every time, so
+// that a send that the client repeats avoids the broker that failed.
+func (t *turns) next(topic string, writable []remoting.QueueData) (broker string, queueID int32) {
+	turn, n := t[uint8(message.JavaHash(topic))].Add(1), uint32(len(writable))
+	q := writable[turn%n]
+	return q.BrokerName, int32(turn / n % uint32(q.WriteQueueNums))
+}
+
+// queueOfGroup chooses the queue that RocketMQ's proxy chooses for a message group,
+// so that the group stays in order when one server replaces the other.
+func queueOfGroup(group string, writable []remoting.QueueData) (broker string, queueID int32) {
+	var queues int32
+	for _, q := range writable {
+		queues += q.WriteQueueNums
+	}
+	queueID = jumpHash(uint64(message.JavaHash(group)), queues)
+	for queueID >= writable[0].WriteQueueNums {
+		queueID -= writable[0].WriteQueueNums
+		writable = writable[1:]
+	}
+	return writable[0].BrokerName, queueID
+}
+
+// jumpHash is the jump consistent hash with the results of Guava's consistentHash.
+func jumpHash(key uint64, buckets int32) (bucket int32) {
+	for {
+		key = key*2862933555777941757 + 1
+		next := float64(bucket+1) / (float64(int32(key>>33)+1) / (1 << 31))
+		if next < 0 || next >= float64(buckets) {
+			return bucket
+		}
+		bucket = int32(next)
+	}
+}
+
+// EndTransaction commits or rolls back. Without a resolution the transaction stays open.
+func (s service) EndTransaction(ctx context.Context, req *pb.EndTransactionRequest) (*pb.EndTransactionResponse, error) {
+	return &pb.EndTransactionResponse{Status: s.handle(ctx, req, func(c call) error {
+		topic, err := c.topic(req.Topic, access.Pub)
+		if err != nil {
+			return err
+		}
+		name, outcome, err := parseTransactionID(req.TransactionId, topic)
+		if err != nil {
+			return err
+		}
+		outcome.Commit = req.Resolution == pb.TransactionResolution_COMMIT
+		outcome.FromCheck = req.Source == pb.TransactionSource_SOURCE_SERVER_CHECK
+		if !outcome.Commit && req.Resolution != pb.TransactionResolution_ROLLBACK {
+			return nil
+		}
+		broker, err := s.opts.Cluster.Broker(ctx, name)
+		if err != nil {
+			return err
+		}
+		return endTransaction(ctx, broker, outcome)
+	})}, nil
+}
+
+func endTransaction(ctx context.Context, broker Broker, o Outcome) error {
+	err := broker.EndTransaction(ctx, o)
+	if errors.Is(err, ops.ErrBeingChecked) { // the recovery time is over, but the outcome still counts
+		o.FromCheck = true
+		err = broker.EndTransaction(ctx, o)
+	}
+	if errors.Is(err, ops.ErrNoMessage) { // its text may quote the log at a position that the client chose
+		return refuse(pb.Code_INVALID_TRANSACTION_ID, "the transaction id names no half message of topic %s", o.Topic)
+	}
+	return err
+}
+
+// RecallMessage cancels a delayed message.
+func (s service) RecallMessage(ctx context.Context, req *pb.RecallMessageRequest) (*pb.RecallMessageResponse, error) {
+	resp := new(pb.RecallMessageResponse)
+	resp.Status = s.handle(ctx, req, func(c call) error {
+		topic, err := c.topic(req.Topic, access.Pub)
+		if err != nil {
+			return err
+		}
+		route, err := s.opts.Cluster.Route(ctx, topic)
+		if err != nil {
+			return err
+		}
+		if err := route.checkType(pb.MessageType_DELAY); err != nil {
+			return err
+		}
+		handle, err := ops.ParseRecallHandle(req.RecallHandle)
+		if err != nil {
+			return err
+		}
+		broker, err := s.opts.Cluster.Broker(ctx, handle.Broker)
+		if err != nil {
+			return err
+		}
+		id, err := broker.Recall(ctx, topic, req.RecallHandle)
+		resp.MessageId = validText(id)
+		return err
+	})
+	return resp, nil
+}

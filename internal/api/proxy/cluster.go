@@ -1,0 +1,354 @@
+// Package proxy connects a gRPC server to all brokers of its name servers, Java's
+// too. A gRPC client talks to one server only, so that server forwards what belongs
+// to other brokers, as remoting requests.
+package proxy
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/api/grpcapi"
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// Options are what a Cluster is made of.
+type Options struct {
+	NameServers []string
+	Client      remoting.ClientOptions
+	// Local is the broker of this process, or nil. It is called directly while
+	// IsMaster returns true.
+	Local    *grpcapi.Local
+	IsMaster func() bool
+}
+
+const (
+	lookUpTimeout = 2 * time.Second // below the 3 s that clients give a call
+	idleLimit     = time.Minute     // of cached answers
+	// recheckTimeout is what a name server gets after another has said that a topic is absent.
+	recheckTimeout = 500 * time.Millisecond
+	// registerTime is how long brokers get to register with a name server that has
+	// restarted. Java's do so every 30 s.
+	registerTime = time.Minute
+)
+
+// A Cluster implements grpcapi.Cluster.
+type Cluster struct {
+	opts       Options
+	client     *remoting.Client
+	nameServer atomic.Int64 // index of the one that answered last
+
+	masters cache[map[string]string] // under the key "": addresses by broker name, "" without a master
+	routes  cache[grpcapi.Route]
+	groups  cache[groupAnswer]
+	members sync.Map // *grpcapi.Client to *member
+
+	popsMu sync.Mutex
+	pops   map[*grpcapi.Client]*remoting.Client
+
+	ctx   context.Context
+	stop  context.CancelFunc
+	loops sync.WaitGroup
+}
+
+// New returns a cluster that connects when it is first used. Call Close after the
+// gRPC server has stopped.
+func New(opts Options) *Cluster {
+	c := &Cluster{opts: opts, client: remoting.NewClient(opts.Client), pops: make(map[*grpcapi.Client]*remoting.Client)}
+	c.ctx, c.stop = context.WithCancel(context.Background())
+	c.masters.fetch, c.masters.spawn, c.masters.keep = c.fetchMasters, c.spawn, c.keepMasters
+	c.routes.fetch, c.routes.spawn, c.routes.keep = c.fetchRoute, c.spawn, c.keepRoute
+	c.groups.fetch, c.groups.spawn, c.groups.keep = c.fetchGroup, c.spawn, keepGroup
+	c.spawn(func(ctx context.Context) {
+		base.Every(ctx.Done(), idleLimit, func() {
+			c.masters.forgetIdle(idleLimit)
+			c.routes.forgetIdle(idleLimit)
+			c.groups.forgetIdle(idleLimit)
+		})
+	})
+	return c
+}
+
+func (c *Cluster) spawn(f func(context.Context)) { c.loops.Go(func() { f(c.ctx) }) }
+
+// Close closes the connections to other servers.
+func (c *Cluster) Close() {
+	c.stop()
+	_ = c.client.Close() // never fails
+	c.loops.Wait()
+}
+
+func (c *Cluster) leads() bool { return c.opts.Local != nil && c.opts.IsMaster() }
+
+func (c *Cluster) isLocal(broker string) bool { return c.leads() && broker == c.opts.Local.Name }
+
+// alone reports whether the local broker is the only one known.
+func (c *Cluster) alone(ctx context.Context) bool {
+	if !c.leads() {
+		return false
+	}
+	masters, _ := c.masters.get(ctx, "") // without a name server the local broker still serves
+	_, listed := masters[c.opts.Local.Name]
+	return len(masters) == 0 || len(masters) == 1 && listed
+}
+
+// Route implements grpcapi.Cluster.
+func (c *Cluster) Route(ctx context.Context, topic string) (grpcapi.Route, error) {
+	if !c.leads() {
+		return c.routes.getRetrying(ctx, topic)
+	}
+	local, localErr := c.opts.Local.Route(ctx, topic)
+	if localErr == nil && c.alone(ctx) {
+		return local, nil
+	}
+	route, err := c.routes.get(ctx, topic)
+	switch {
+	case err == nil && slices.ContainsFunc(route.Brokers, func(q remoting.QueueData) bool { return q.BrokerName != c.opts.Local.Name }):
+		return route, nil
+	case err != nil && localErr != nil && !c.alone(ctx):
+		return route, err
+	}
+	return local, localErr
+}
+
+// Group implements grpcapi.Cluster.
+func (c *Cluster) Group(ctx context.Context, name string) (*remoting.GroupConfig, error) {
+	if c.alone(ctx) {
+		return c.opts.Local.Group(ctx, name)
+	}
+	answer, err := c.groups.getRetrying(ctx, name)
+	return answer.config, err
+}
+
+// Broker implements grpcapi.Cluster.
+func (c *Cluster) Broker(ctx context.Context, name string) (grpcapi.Broker, error) {
+	if c.isLocal(name) {
+		return c.opts.Local, nil
+	}
+	return c.remote(ctx, name)
+}
+
+func (c *Cluster) remote(ctx context.Context, name string) (remote, error) {
+	masters, err := c.masters.get(ctx, "")
+	if masters[name] == "" {
+		masters, err = c.masters.getFresh(ctx, "")
+	}
+	addr, known := masters[name]
+	switch {
+	case addr != "":
+		return remote{cluster: c, client: c.client, pops: c.client, name: name, addr: addr}, nil
+	case known:
+		err = fmt.Errorf("broker %s has no master at the moment", name)
+	case err == nil || c.leads():
+		err = fmt.Errorf("%.127q: %w", name, grpcapi.ErrNoBroker)
+	}
+	return remote{}, err
+}
+
+// popsOf returns the remoting client for the pops of a consumer. It closes when the
+// consumer is gone, because only a closed connection ends the pops that wait at a broker.
+func (c *Cluster) popsOf(consumer *grpcapi.Client) *remoting.Client {
+	c.popsMu.Lock()
+	defer c.popsMu.Unlock()
+	if pops := c.pops[consumer]; pops != nil {
+		return pops
+	}
+	pops := remoting.NewClient(c.opts.Client)
+	c.pops[consumer] = pops
+	c.spawn(func(ctx context.Context) {
+		select {
+		case <-ctx.Done():
+		case <-consumer.Context().Done():
+		}
+		_ = pops.Close() // never fails
+		c.popsMu.Lock()
+		defer c.popsMu.Unlock()
+		delete(c.pops, consumer)
+	})
+	return pops
+}
+
+// ask sends a request and decodes the body of its answer.
+func (c *Cluster) ask(ctx context.Context, addr string, req *remoting.Command, body remoting.Body) error {
+	ctx, cancel := context.WithTimeout(ctx, lookUpTimeout)
+	defer cancel()
+	resp, err := call(ctx, c.client, addr, req)
+	if err != nil {
+		return err
+	}
+	return remoting.DecodeBody(resp.Body, body)
+}
+
+// askNameServer is ask for the first name server that has an answer. A topic is absent
+// only if none has it, because one that has just started knows no topic.
+func (c *Cluster) askNameServer(ctx context.Context, req *remoting.Command, body remoting.Body) error {
+	servers, first := c.opts.NameServers, int(c.nameServer.Load())
+	err, timeout := errors.New("no name server"), lookUpTimeout
+	var absent error
+	for i := range servers {
+		at := (first + i) % len(servers)
+		asking, cancel := context.WithTimeout(ctx, timeout)
+		err = c.ask(asking, servers[at], req, body)
+		cancel()
+		switch {
+		case err == nil:
+			c.nameServer.Store(int64(at))
+			return nil
+		case isAbsent(err) && absent == nil:
+			c.nameServer.Store(int64(at))
+			absent, timeout = err, recheckTimeout
+		}
+	}
+	return cmp.Or(absent, err)
+}
+
+func (c *Cluster) fetchMasters(ctx context.Context, _ string) (map[string]string, error) {
+	var info remoting.ClusterInfo
+	if err := c.askNameServer(ctx, remoting.NewRequest(remoting.ReqGetBrokerClusterInfo, nil), &info); err != nil {
+		return nil, err
+	}
+	if len(info.BrokerAddrTable) == 0 {
+		return nil, errors.New("the name server knows no broker") // it may just have started
+	}
+	masters := make(map[string]string)
+	for name, b := range info.BrokerAddrTable {
+		masters[name] = b.BrokerAddrs[0]
+	}
+	return masters, nil
+}
+
+// keepMasters keeps the masters while a name server only lacks some that still answer.
+func (c *Cluster) keepMasters(ctx context.Context, _ string, last, now map[string]string, kept time.Duration) bool {
+	if kept >= registerTime || len(now) >= len(last) {
+		return false
+	}
+	for name, addr := range now {
+		if last[name] != addr {
+			return false
+		}
+	}
+	for name, addr := range last {
+		if _, listed := now[name]; !listed && addr != "" {
+			if _, err := c.topicConfig(ctx, addr, name); err != nil && !isAbsent(err) { // a broker has a topic of its name, but any answer will do
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// keepRoute keeps a route while a name server lacks masters that still have the topic.
+// Without them message groups would map to other queues and lose their order.
+func (c *Cluster) keepRoute(ctx context.Context, topic string, last, now grpcapi.Route, kept time.Duration) (keep bool) {
+	for _, q := range last.Brokers {
+		if slices.ContainsFunc(now.Brokers, func(other remoting.QueueData) bool { return other.BrokerName == q.BrokerName }) {
+			continue
+		}
+		b, err := c.remote(ctx, q.BrokerName)
+		if err == nil {
+			_, err = c.topicConfig(ctx, b.addr, topic)
+		}
+		if err != nil {
+			return false
+		}
+		keep = kept < registerTime
+	}
+	return keep
+}
+
+func (c *Cluster) topicConfig(ctx context.Context, addr, topic string) (config remoting.TopicConfig, err error) {
+	err = c.ask(ctx, addr, remoting.NewRequest(remoting.ReqGetTopicConfig, &remoting.GetTopicConfigRequest{Topic: topic}), &config)
+	return config, err
+}
+
+// fetchRoute takes the queues from a name server, and the type from the first
+// broker that tells it.
+func (c *Cluster) fetchRoute(ctx context.Context, topic string) (grpcapi.Route, error) {
+	var data remoting.TopicRouteData
+	if err := c.askNameServer(ctx, remoting.NewRequest(remoting.ReqGetRouteInfoByTopic, &remoting.RouteInfoRequest{Topic: topic}), &data); err != nil {
+		return grpcapi.Route{}, err
+	}
+	route, typed := grpcapi.Route{Brokers: data.QueueDatas}, false
+	slices.SortFunc(route.Brokers, func(a, b remoting.QueueData) int { return cmp.Compare(a.BrokerName, b.BrokerName) })
+	var writable []remoting.QueueData
+	for _, q := range route.Brokers {
+		b, err := c.remote(ctx, q.BrokerName)
+		if err != nil {
+			continue
+		}
+		if writable = append(writable, q); !typed {
+			config, err := c.topicConfig(ctx, b.addr, topic)
+			route.Type, typed = config.Attributes["message.type"], err == nil
+		}
+	}
+	// Clients keep a route for 30 s, so one is never emptied for a fail-over.
+	if len(writable) > 0 {
+		route.Brokers = writable
+	}
+	return route, nil
+}
+
+// A groupAnswer is what the masters said about a group.
+type groupAnswer struct {
+	config   *remoting.GroupConfig // nil if none has the group
+	from     string                // the broker that gave config
+	answered []string              // brokers, also those without the group
+}
+
+// keepGroup keeps a changed configuration while its broker is away. The defaults of
+// the others would let an ordered group pop without order when that broker is back.
+func keepGroup(_ context.Context, _ string, last, now groupAnswer, _ time.Duration) bool {
+	return !hasDefaults(last.config) && (now.config == nil || hasDefaults(now.config)) && !slices.Contains(now.answered, last.from)
+}
+
+// fetchGroup asks all masters. Brokers make a group with defaults when they first
+// hear of it, so a configuration that an administrator has changed is preferred.
+func (c *Cluster) fetchGroup(ctx context.Context, group string) (found groupAnswer, err error) {
+	masters, err := c.masters.getRetrying(ctx, "")
+	if err != nil {
+		return found, err
+	}
+	names := slices.Sorted(maps.Keys(masters))
+	configs, errs := make([]remoting.GroupConfig, len(names)), make([]error, len(names))
+	var asking sync.WaitGroup
+	for i, name := range names {
+		asking.Go(func() {
+			var b remote
+			if b, errs[i] = c.remote(ctx, name); errs[i] == nil {
+				errs[i] = c.ask(ctx, b.addr, remoting.NewRequest(remoting.ReqGetSubscriptionGroupConfig, &remoting.GroupRequest{Group: group}), &configs[i])
+			}
+		})
+	}
+	asking.Wait()
+	for i, name := range names {
+		if errs[i] == nil || isAbsent(errs[i]) {
+			found.answered = append(found.answered, name)
+		}
+		if errs[i] == nil && (found.config == nil || hasDefaults(found.config)) {
+			found.config, found.from = &configs[i], name
+		}
+	}
+	if found.config == nil {
+		return found, errors.Join(errs...)
+	}
+	return found, nil
+}
+
+// hasDefaults looks at the fields that the gRPC server uses.
+func hasDefaults(g *remoting.GroupConfig) bool {
+	// The default policy is absent, or names the type CUSTOMIZED and nothing else.
+	var policy map[string]any
+	_ = json.Unmarshal(g.RetryPolicy, &policy)
+	if policy["type"] == "CUSTOMIZED" {
+		delete(policy, "type")
+	}
+	return len(policy) == 0 && !g.ConsumeMessageOrderly && g.RetryMaxTimes == remoting.NewGroupConfig("").RetryMaxTimes
+}

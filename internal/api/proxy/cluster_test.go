@@ -1,0 +1,214 @@
+package proxy
+
+import (
+	"context"
+	"errors"
+	"net"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+func TestHasDefaults(t *testing.T) {
+	for body, want := range map[string]bool{
+		`{}`: true,
+		`{"groupRetryPolicy":{"type":"CUSTOMIZED"}}`:  true,
+		`{"groupRetryPolicy":{"type":"EXPONENTIAL"}}`: false,
+		`{"consumeMessageOrderly":true}`:              false,
+		`{"retryMaxTimes":1}`:                         false,
+	} {
+		var g remoting.GroupConfig
+		if err := remoting.DecodeBody([]byte(body), &g); err != nil || hasDefaults(&g) != want {
+			t.Errorf("%s: want %v, %v", body, want, err)
+		}
+	}
+}
+
+// A mockBroker has the topic T and the group G until a test changes it.
+type mockBroker struct {
+	down, unlisted, lacksTopic, ordered bool
+}
+
+// A mock plays the name server "names" and the brokers "a" and "b" in virtual time. The
+// name server "empty" knows no broker, and "silent" cannot be reached.
+type mock struct {
+	*Cluster
+	mu      sync.Mutex
+	brokers map[string]*mockBroker
+}
+
+func withMock(t *testing.T, f func(*testing.T, *mock)) {
+	synctest.Test(t, func(t *testing.T) {
+		m := &mock{brokers: map[string]*mockBroker{"a": {}, "b": {}}}
+		var serving sync.WaitGroup
+		defer serving.Wait()
+		dial := func(ctx context.Context, _, addr string) (net.Conn, error) {
+			if addr == "silent" {
+				<-ctx.Done()
+				return nil, ctx.Err()
+			}
+			mux := remoting.NewMux()
+			mux.Handle(func(_ context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
+				return m.answer(addr, req.Code)
+			}, remoting.ReqGetBrokerClusterInfo, remoting.ReqGetRouteInfoByTopic, remoting.ReqGetTopicConfig, remoting.ReqGetSubscriptionGroupConfig)
+			server, err := remoting.NewServer(remoting.ServerOptions{Options: remoting.Options{Mux: mux}})
+			if err != nil {
+				return nil, err
+			}
+			near, far := net.Pipe()
+			server.ServeConn(far)
+			serving.Go(func() {
+				<-m.ctx.Done()
+				server.Close()
+			})
+			return near, nil
+		}
+		m.Cluster = New(Options{NameServers: []string{"names"}, Client: remoting.ClientOptions{Dial: dial}})
+		defer m.Close()
+		f(t, m)
+	})
+}
+
+func (m *mock) answer(addr string, code int32) (*remoting.Command, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	info, route := remoting.ClusterInfo{BrokerAddrTable: make(map[string]remoting.BrokerData)}, remoting.TopicRouteData{}
+	for name, b := range m.brokers {
+		if b.unlisted || addr == "empty" {
+			continue
+		}
+		info.BrokerAddrTable[name] = remoting.BrokerData{BrokerName: name, BrokerAddrs: map[int64]string{0: name}}
+		if !b.lacksTopic {
+			route.QueueDatas = append(route.QueueDatas, remoting.QueueData{BrokerName: name, ReadQueueNums: 1, WriteQueueNums: 1, Perm: 6})
+		}
+	}
+	var body remoting.Body
+	switch b := m.brokers[addr]; {
+	case code == remoting.ReqGetBrokerClusterInfo:
+		body = &info
+	case code == remoting.ReqGetRouteInfoByTopic && len(route.QueueDatas) > 0:
+		body = &route
+	case b != nil && b.down:
+		return nil, errors.New("down")
+	case code == remoting.ReqGetSubscriptionGroupConfig:
+		g := remoting.NewGroupConfig("G")
+		g.ConsumeMessageOrderly = b.ordered
+		body = &g
+	case b != nil && !b.lacksTopic:
+		body = &remoting.TopicConfig{TopicName: "T"}
+	default:
+		return remoting.NewResponse(remoting.CodeTopicNotExist, ""), nil
+	}
+	resp := remoting.NewResponse(remoting.CodeSuccess, "")
+	resp.Body = remoting.EncodeBody(body)
+	return resp, nil
+}
+
+// become gives the brokers their states, and keeps the caches in use for d.
+func (m *mock) become(a, b mockBroker, d time.Duration) {
+	m.mu.Lock()
+	m.brokers["a"], m.brokers["b"] = &a, &b
+	m.mu.Unlock()
+	for range d / freshFor {
+		_, _ = m.Route(m.ctx, "T")
+		_, _ = m.Group(m.ctx, "G")
+		time.Sleep(freshFor)
+		synctest.Wait()
+	}
+}
+
+func TestGroupStaysOrderedWhileItsBrokerIsAway(t *testing.T) {
+	withMock(t, func(t *testing.T, m *mock) {
+		for _, step := range []struct {
+			what    string
+			a       mockBroker
+			ordered bool
+		}{
+			{"configured at one broker", mockBroker{ordered: true}, true},
+			{"that broker does not answer", mockBroker{down: true}, true},
+			{"it has left the name server", mockBroker{down: true, unlisted: true}, true},
+			{"it has the defaults again", mockBroker{}, false},
+		} {
+			m.become(step.a, mockBroker{}, 5*time.Minute)
+			if g, err := m.Group(t.Context(), "G"); err != nil || g.ConsumeMessageOrderly != step.ordered {
+				t.Errorf("%s: ordered %v, %v", step.what, g != nil && g.ConsumeMessageOrderly, err)
+			}
+		}
+	})
+}
+
+func TestRouteOutlastsRestartOfNameServer(t *testing.T) {
+	withMock(t, func(t *testing.T, m *mock) {
+		const short, long = 30 * time.Second, 2 * time.Minute
+		listed, unlisted := mockBroker{}, mockBroker{unlisted: true}
+		for _, step := range []struct {
+			what  string
+			a, b  mockBroker
+			lasts time.Duration
+			want  string
+		}{
+			{"the name server knows no broker", unlisted, unlisted, short, "ab"},
+			{"one broker has registered again", listed, unlisted, short, "ab"},
+			{"the other never does", listed, unlisted, long, "a"},
+			{"a broker has stopped", listed, mockBroker{unlisted: true, down: true}, 3 * freshFor, "a"},
+			{"a broker has deleted the topic", listed, mockBroker{lacksTopic: true}, 3 * freshFor, "a"},
+			{"both have", mockBroker{lacksTopic: true}, mockBroker{lacksTopic: true}, 3 * freshFor, ""},
+		} {
+			m.become(listed, listed, short)
+			m.become(step.a, step.b, step.lasts)
+			route, _ := m.Route(t.Context(), "T")
+			var got string
+			for _, q := range route.Brokers {
+				if _, err := m.Broker(t.Context(), q.BrokerName); err == nil {
+					got += q.BrokerName
+				}
+			}
+			if got != step.want {
+				t.Errorf("%s: the route has the brokers %q, want %q", step.what, got, step.want)
+			}
+		}
+	})
+}
+
+func TestTopicIsAbsentOnlyIfNoNameServerHasIt(t *testing.T) {
+	for _, tc := range []struct {
+		servers []string
+		want    error
+	}{
+		{[]string{"empty", "names"}, nil},
+		{[]string{"empty", "silent", "names"}, nil},
+		{[]string{"empty", "silent"}, ops.ErrNoTopic},
+	} {
+		withMock(t, func(t *testing.T, m *mock) {
+			m.opts.NameServers = tc.servers
+			began := time.Now()
+			route, err := m.Route(t.Context(), "T")
+			if took := time.Since(began); !errors.Is(err, tc.want) || err == nil && len(route.Brokers) != 2 || took >= lookUpTimeout {
+				t.Errorf("%v: %d brokers and %v after %v, want %v", tc.servers, len(route.Brokers), err, took, tc.want)
+			}
+		})
+	}
+}
+
+func TestFailedLookUpIsNotRepeatedAsTheNextAnswer(t *testing.T) {
+	for what, lookUp := range map[string]func(*mock) error{
+		"route": func(m *mock) error { _, err := m.Route(m.ctx, "T"); return err },
+		"group": func(m *mock) error { _, err := m.Group(m.ctx, "G"); return err },
+	} {
+		withMock(t, func(t *testing.T, m *mock) {
+			m.opts.NameServers = []string{"silent"}
+			if lookUp(m) == nil {
+				t.Fatalf("%s: found without a name server", what)
+			}
+			time.Sleep(30 * time.Second)
+			m.opts.NameServers = []string{"names"}
+			if err := lookUp(m); err != nil {
+				t.Errorf("%s when the name server is back: %v", what, err)
+			}
+		})
+	}
+}

@@ -1,0 +1,118 @@
+package proxy
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/gantrymq/gantry/internal/api/grpcapi"
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// A member represents one gRPC client at the other brokers of its topics, so that
+// they list it and can ask it about transactions. It has connections of its own,
+// because a broker tells the members of a group apart by their connections.
+type member struct {
+	heartbeat atomic.Pointer[remoting.Heartbeat]
+	due       chan struct{}
+	leave     context.CancelFunc
+}
+
+// Announce implements grpcapi.Cluster. Other brokers are told in the background.
+func (c *Cluster) Announce(client *grpcapi.Client, hb *remoting.Heartbeat) error {
+	found, ok := c.members.Load(client)
+	if !ok {
+		ctx, leave := context.WithCancel(client.Context())
+		m := &member{due: make(chan struct{}, 1), leave: leave}
+		c.members.Store(client, m)
+		c.loops.Go(func() { c.represent(ctx, client, m) })
+		found = m
+	}
+	m := found.(*member)
+	m.heartbeat.Store(hb)
+	base.Signal(m.due)
+	if c.leads() {
+		return c.opts.Local.Announce(client, hb)
+	}
+	return nil
+}
+
+// Withdraw implements grpcapi.Cluster. It closes the member's connections; an
+// Announce follows for the groups in which the client stays.
+func (c *Cluster) Withdraw(client *grpcapi.Client, hb *remoting.Heartbeat) {
+	if m, ok := c.members.LoadAndDelete(client); ok {
+		m.(*member).leave()
+	}
+	if c.opts.Local != nil {
+		c.opts.Local.Withdraw(client, hb)
+	}
+}
+
+// represent passes heartbeats on until ctx ends.
+func (c *Cluster) represent(ctx context.Context, client *grpcapi.Client, m *member) {
+	defer context.AfterFunc(c.ctx, m.leave)()
+	links := make(map[string]*remoting.Client) // by broker name
+	defer func() {
+		for _, link := range links {
+			_ = link.Close() // never fails
+		}
+	}()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-m.due:
+		}
+		hb := m.heartbeat.Load()
+		var beats sync.WaitGroup
+		for _, b := range c.brokersOf(ctx, hb) {
+			if links[b.name] == nil {
+				links[b.name] = c.newLink(client, b.name)
+			}
+			b.client = links[b.name]
+			beats.Go(func() {
+				if err := b.heartbeat(ctx, client.Language(), hb); err != nil && ctx.Err() == nil {
+					base.LoggerOrDiscard(c.opts.Client.Logger).Warn("heartbeat of a gRPC client not passed on", "client", hb.ClientID, "broker", b.name, "err", err)
+				}
+			})
+		}
+		beats.Wait()
+	}
+}
+
+// brokersOf returns the other brokers that have a topic of a heartbeat.
+func (c *Cluster) brokersOf(ctx context.Context, hb *remoting.Heartbeat) (brokers []remote) {
+	add := func(topic string) {
+		route, _ := c.Route(ctx, topic) // the next heartbeat tries again
+		for _, q := range route.Brokers {
+			if b, err := c.remote(ctx, q.BrokerName); err == nil && !c.isLocal(b.name) && !slices.Contains(brokers, b) {
+				brokers = append(brokers, b)
+			}
+		}
+	}
+	for _, producer := range hb.Producers {
+		add(producer.GroupName)
+	}
+	for _, consumer := range hb.Consumers {
+		for _, sub := range consumer.Subscriptions {
+			add(sub.Topic)
+		}
+	}
+	return brokers
+}
+
+// newLink returns a remoting client that hands the questions of a broker to client.
+func (c *Cluster) newLink(client *grpcapi.Client, broker string) *remoting.Client {
+	opts := c.opts.Client
+	opts.Mux = remoting.NewMux()
+	opts.Mux.Handle(func(_ context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
+		req.Ext.Set("bname", broker)
+		return nil, client.InvokeOneway(req)
+	}, remoting.ReqCheckTransactionState, remoting.ReqNotifyConsumerIDsChanged)
+	opts.Mux.Handle(func(ctx context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
+		return client.Invoke(ctx, req)
+	}, remoting.ReqGetConsumerRunningInfo, remoting.ReqConsumeMessageDirectly)
+	return remoting.NewClient(opts)
+}

@@ -1,0 +1,250 @@
+package proxy
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/api/grpcapi"
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/messaging/membership"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
+)
+
+// remote is the grpcapi.Broker for a master in another process.
+type remote struct {
+	cluster    *Cluster
+	client     *remoting.Client
+	pops       *remoting.Client // carries the pops
+	name, addr string
+}
+
+// For implements grpcapi.Forwarder.
+func (b remote) For(consumer *grpcapi.Client) grpcapi.Broker {
+	b.pops = b.cluster.popsOf(consumer)
+	return b
+}
+
+// errorKinds maps response codes to the errors that the gRPC server knows.
+var errorKinds = map[int32]error{
+	remoting.CodeTopicNotExist:             ops.ErrNoTopic,
+	remoting.CodeSubscriptionGroupNotExist: ops.ErrNoGroup,
+	remoting.CodeSubscriptionParseFailed:   membership.ErrBadSubscription,
+	remoting.CodeNoPermission:              ops.ErrForbidden,
+	remoting.CodeInvalidParameter:          ops.ErrInvalid,
+	remoting.CodeIllegalOperation:          ops.ErrInvalid,
+	remoting.CodeMessageIllegal:            ops.ErrIllegalMessage,
+	remoting.CodeNoMessage:                 ops.ErrNoSuchOffset,
+	remoting.CodeSystemBusy:                store.ErrBusy,
+}
+
+// storedUnsafely has the codes of a send that is stored all the same.
+var storedUnsafely = map[int32]error{
+	remoting.CodeFlushDiskTimeout:  grpcapi.ErrSyncTimeout,
+	remoting.CodeSlaveNotAvailable: ops.ErrNoSlave,
+	remoting.CodeFlushSlaveTimeout: ops.ErrSlaveTimeout,
+}
+
+// withKind gives the error in a server's answer its kind.
+func withKind(err error) error {
+	if code, ok := client.Code(err); ok && errorKinds[code] != nil {
+		return &ops.Error{Kind: errorKinds[code], Text: err.Error()}
+	}
+	return err
+}
+
+// call returns an answer and the error in it. The answer is nil if none came.
+func call(ctx context.Context, c *remoting.Client, addr string, req *remoting.Command) (*remoting.Command, error) {
+	resp, err := c.Invoke(ctx, addr, req)
+	if err != nil {
+		return nil, err
+	}
+	return resp, withKind(resp.Err())
+}
+
+func (b remote) call(ctx context.Context, req *remoting.Command) (*remoting.Command, error) {
+	return call(ctx, b.client, b.addr, req)
+}
+
+func (b remote) heartbeat(ctx context.Context, language remoting.Language, hb *remoting.Heartbeat) error {
+	req := remoting.NewRequest(remoting.ReqHeartBeat, nil)
+	req.Language, req.Body = language, remoting.EncodeBody(hb)
+	_, err := b.call(ctx, req)
+	return err
+}
+
+func (b remote) Send(ctx context.Context, m *message.Message) (grpcapi.Sent, error) {
+	h := remoting.SendMessageRequest{
+		ProducerGroup: m.Topic, Topic: m.Topic, DefaultTopic: m.Topic, QueueID: m.QueueID, SysFlag: int32(m.SysFlag), Flag: m.Flag,
+		BornTimestamp: m.BornTimestamp, Properties: string(m.Properties), ReconsumeTimes: m.ReconsumeTimes, MaxReconsumeTimes: -1,
+	}
+	req := remoting.NewRequest(remoting.ReqSendMessage, &h)
+	req.Body = m.Body
+	resp, err := b.call(ctx, req)
+	if err != nil && (resp == nil || storedUnsafely[resp.Code] == nil) {
+		if _, timed := m.Properties.Get(message.PropTimerDeliverMS); timed && resp != nil && resp.Code == remoting.CodeMessageIllegal {
+			err = &ops.Error{Kind: ops.ErrIllegalTimer, Text: resp.Remark}
+		}
+		return grpcapi.Sent{}, err
+	}
+	var stored remoting.SendMessageResponse
+	if bad := remoting.DecodeHeader(resp.Ext, &stored); bad != nil {
+		return grpcapi.Sent{}, cmp.Or(err, bad)
+	}
+	sent := grpcapi.Sent{QueueOffset: message.QueueOffset(stored.QueueOffset), RecallHandle: stored.RecallHandle, Unsafe: storedUnsafely[resp.Code]}
+	_, sent.At, err = message.ParseOffsetID(stored.MsgID)
+	return sent, err
+}
+
+// record returns the message at a position that a client has named.
+func (b remote) record(ctx context.Context, topic string, at message.PhysicalOffset) (message.Ext, error) {
+	resp, err := b.call(ctx, remoting.NewRequest(remoting.ReqViewMessageByID, &remoting.ViewMessageRequest{Topic: topic, Offset: int64(at)}))
+	if resp != nil && resp.Code == remoting.CodeSystemError {
+		err = &ops.Error{Kind: ops.ErrNoMessage, Text: resp.Remark}
+	}
+	if err != nil {
+		return message.Ext{}, err
+	}
+	return message.Decode(resp.Body)
+}
+
+// EndTransaction compares topic and message id first, which the request does not.
+// The position comes from the client, and after a fail-over it may hold the half
+// message of another transaction.
+func (b remote) EndTransaction(ctx context.Context, o grpcapi.Outcome) error {
+	half, err := b.record(ctx, o.Topic, o.At)
+	if err != nil {
+		return err
+	}
+	if topic, _ := half.Properties.Get(message.PropRealTopic); topic != o.Topic || half.UniqKey() != o.MessageID {
+		return fmt.Errorf("broker %s has no half message %s: %w", b.name, o.MessageID, ops.ErrNoMessage)
+	}
+	h := remoting.EndTransactionRequest{
+		Topic: o.Topic, ProducerGroup: o.Topic, TranStateTableOffset: int64(o.QueueOffset), CommitLogOffset: int64(o.At),
+		CommitOrRollback: remoting.TransactionRollback, FromTransactionCheck: o.FromCheck, MsgID: o.MessageID, TransactionID: o.MessageID,
+	}
+	if o.Commit {
+		h.CommitOrRollback = remoting.TransactionCommit
+	}
+	resp, err := b.call(ctx, remoting.NewRequest(remoting.ReqEndTransaction, &h))
+	if resp != nil && resp.Code == remoting.CodeIllegalOperation {
+		return &ops.Error{Kind: ops.ErrBeingChecked, Text: resp.Remark}
+	}
+	return err
+}
+
+func (b remote) Recall(ctx context.Context, topic, handle string) (string, error) {
+	resp, err := b.call(ctx, remoting.NewRequest(remoting.ReqRecallMessage, &remoting.RecallMessageRequest{ProducerGroup: topic, Topic: topic, RecallHandle: handle}))
+	if err != nil {
+		return "", err
+	}
+	var recalled remoting.RecallMessageResponse
+	err = remoting.DecodeHeader(resp.Ext, &recalled)
+	return recalled.MsgID, err
+}
+
+// popSlack is how long after its polling time the answer to a pop may come.
+const popSlack = 5 * time.Second
+
+func (b remote) Pop(ctx context.Context, req ops.PopRequest) (pop.Result, error) {
+	h := remoting.PopMessageRequest{
+		ConsumerGroup: req.Group, Topic: req.Topic, QueueID: req.QueueID, MaxMsgNums: int32(req.MaxMessages),
+		InvisibleTime: req.Invisible.Milliseconds(), PollTime: req.Wait.Milliseconds(), BornTime: time.Now().UnixMilli(),
+		ExpType: req.ExpressionType, Exp: req.Expression, Order: req.Ordered, AttemptID: req.AttemptID,
+	}
+	if req.FromEnd {
+		h.InitMode = 1
+	}
+	ctx, cancel := context.WithTimeout(ctx, req.Wait+popSlack)
+	defer cancel()
+	resp, err := b.pops.Invoke(ctx, b.addr, remoting.NewRequest(remoting.ReqPopMessage, &h))
+	if err != nil {
+		return pop.Result{}, err
+	}
+	res, err := client.DecodePop(resp, b.name, req.Group)
+	return res, withKind(err)
+}
+
+// checkHandle judges a handle by its own times, since a Java broker accepts any.
+func checkHandle(h pop.Handle) error {
+	if h.VisibleAt() < time.Now().UnixMilli() {
+		return pop.ErrStaleHandle
+	}
+	return nil
+}
+
+// settle sends a request about a popped message.
+func (b remote) settle(ctx context.Context, req *remoting.Command) (*remoting.Command, error) {
+	resp, err := b.call(ctx, req)
+	switch {
+	case err == nil:
+		return resp, client.DecodeAck(resp)
+	case resp != nil && resp.Code == remoting.CodeMessageIllegal:
+		return nil, &ops.Error{Kind: ops.ErrNoQueue, Text: resp.Remark}
+	}
+	return nil, err
+}
+
+// Ack passes on an expired handle too: another server may have renewed it.
+func (b remote) Ack(ctx context.Context, r grpcapi.Receipt) error {
+	_, err := b.settle(ctx, client.AckRequest(r.Group, r.Topic, r.Handle))
+	return cmp.Or(err, checkHandle(r.Handle))
+}
+
+// clockSkew is by how many ms the clock of another broker may be behind.
+const clockSkew = 1000
+
+func (b remote) ChangeInvisible(ctx context.Context, r grpcapi.Receipt, d time.Duration) (pop.Handle, error) {
+	if err := checkHandle(r.Handle); err != nil {
+		return pop.Handle{}, err
+	}
+	// A Java broker logs a change in the millisecond of the pop so that it reads as an ack.
+	base.Sleep(ctx, min(time.Millisecond, time.Until(time.UnixMilli(r.Handle.PopTime+clockSkew))))
+	resp, err := b.settle(ctx, client.ChangeRequest(r.Group, r.Topic, r.Handle, d))
+	if err != nil {
+		return pop.Handle{}, err
+	}
+	return client.DecodeChange(resp, r.Handle)
+}
+
+// DeadLetter makes sure that the position is that of the handle's message, or a
+// client could have a message of any topic copied to its group.
+func (b remote) DeadLetter(ctx context.Context, r grpcapi.Receipt) error {
+	topic := r.Handle.StoredIn(r.Group, r.Topic)
+	m, err := b.record(ctx, topic, r.At)
+	if errors.Is(err, ops.ErrNoMessage) || err == nil && (m.Topic != topic || m.QueueID != r.Handle.QueueID || m.QueueOffset != r.Handle.Offset) {
+		return pop.ErrStaleHandle
+	}
+	if err = cmp.Or(err, checkHandle(r.Handle)); err != nil {
+		return err
+	}
+	if err := b.checkKeepsDeadLetters(ctx, r.Group); err != nil {
+		return err
+	}
+	back := remoting.SendBackRequest{Offset: int64(r.At), Group: r.Group, DelayLevel: -1, OriginMsgID: m.UniqKey(), OriginTopic: r.Topic}
+	if _, err := b.call(ctx, remoting.NewRequest(remoting.ReqConsumerSendMsgBack, &back)); err != nil {
+		return err
+	}
+	return b.Ack(ctx, r)
+}
+
+// checkKeepsDeadLetters refuses a group without retry queues: a broker confirms what
+// such a group sends back, and stores nothing. An unknown group gets the defaults.
+func (b remote) checkKeepsDeadLetters(ctx context.Context, group string) error {
+	var g remoting.GroupConfig
+	err := b.cluster.ask(ctx, b.addr, remoting.NewRequest(remoting.ReqGetSubscriptionGroupConfig, &remoting.GroupRequest{Group: group}), &g)
+	switch {
+	case isAbsent(err):
+		return nil
+	case err == nil && g.RetryQueueNums <= 0:
+		return &ops.Error{Kind: ops.ErrForbidden, Text: fmt.Sprintf("broker %s would drop the dead letter; set retryQueueNums of group %s to 1", b.name, group)}
+	}
+	return err
+}

@@ -1,0 +1,122 @@
+package proxy_test
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/gantrymq/gantry/gantrytest"
+	"github.com/gantrymq/gantry/internal/api/grpcapi"
+	"github.com/gantrymq/gantry/internal/api/proxy"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func TestForwarding(t *testing.T) {
+	ctx, pair := t.Context(), gantrytest.Start(t)
+	expect := func(what string, err, want error) {
+		t.Helper()
+		if !errors.Is(err, want) {
+			t.Fatalf("%s: %v, want %v", what, err, want)
+		}
+	}
+	c := proxy.New(proxy.Options{NameServers: []string{pair.NameServer}})
+	defer c.Close()
+	_, err := c.Route(ctx, "T")
+	expect("unknown topic", err, ops.ErrNoTopic)
+	_, err = c.Broker(ctx, "other")
+	expect("unknown broker", err, grpcapi.ErrNoBroker)
+
+	admin := remoting.NewClient(remoting.ClientOptions{})
+	defer admin.Close()
+	for _, topic := range []string{"T", "Secret"} {
+		expect("create", must(admin.Invoke(ctx, pair.Addr, remoting.NewRequest(remoting.ReqUpdateAndCreateTopic, &remoting.CreateTopicRequest{
+			Topic: topic, ReadQueueNums: 1, WriteQueueNums: 1, Perm: 6, TopicFilterType: remoting.FilterTypeSingle, Attributes: "+message.type=MIXED",
+		}))).Err(), nil)
+	}
+	route := must(c.Route(ctx, "T"))
+	if route.Type != "MIXED" {
+		t.Fatalf("route %+v", route)
+	}
+	b := must(c.Broker(ctx, route.Brokers[0].BrokerName))
+	secret := must(b.Send(ctx, &message.Message{Topic: "Secret", Body: []byte("x")}))
+	half := must(b.Send(ctx, &message.Message{
+		Topic: "T", Body: []byte("order"), SysFlag: message.TxPrepared, BornTimestamp: time.Now().UnixMilli(),
+		Properties: message.NewProperties(message.PropUniqKey, "id", message.PropTransactionPrepared, "true", message.PropProducerGroup, "T"),
+	}))
+	commit := grpcapi.Outcome{Topic: "T", MessageID: "another", QueueOffset: half.QueueOffset, At: half.At, Commit: true}
+	expect("commit of another message", b.EndTransaction(ctx, commit), ops.ErrNoMessage)
+	commit.MessageID = "id"
+	expect("commit", b.EndTransaction(ctx, commit), nil)
+	half = must(b.Send(ctx, &message.Message{
+		Topic: "Secret", Body: []byte("x"),
+		Properties: message.NewProperties(message.PropUniqKey, "id", message.PropTransactionPrepared, "true", message.PropProducerGroup, "T"),
+	}))
+	commit.QueueOffset, commit.At = half.QueueOffset, half.At
+	expect("commit for another topic", b.EndTransaction(ctx, commit), ops.ErrNoMessage)
+
+	receive := func(group, topic string) grpcapi.Receipt {
+		t.Helper()
+		res := must(b.Pop(ctx, ops.PopRequest{Group: group, Topic: topic, QueueID: -1, MaxMessages: 8, Invisible: time.Hour, Wait: 20 * time.Second}))
+		if len(res.Messages) != 1 || string(must(res.Messages[0].Decode(topic)).Body) != "order" {
+			t.Fatalf("%s gets %d messages of %s, want the order", group, len(res.Messages), topic)
+		}
+		return grpcapi.Receipt{Group: group, Topic: topic, Handle: res.Messages[0].Handle, At: must(res.Messages[0].Decode(topic)).PhysicalOffset}
+	}
+	_, err = c.Group(ctx, "G")
+	expect("unknown group", err, ops.ErrNoGroup)
+	first := receive("G", "T")
+	_, err = c.Group(ctx, "G")
+	expect("group made by the pop", err, nil)
+	must(b.ChangeInvisible(ctx, first, 0))
+	again := receive("G", "T")
+	first.Handle.PopTime -= 2 * first.Handle.Invisible
+	expect("ack with an expired handle", b.Ack(ctx, first), pop.ErrStaleHandle)
+	forged := again
+	forged.At = secret.At
+	expect("dead letter from another topic", b.DeadLetter(ctx, forged), pop.ErrStaleHandle)
+	expect("dead letter", b.DeadLetter(ctx, again), nil)
+	expect("ack", b.Ack(ctx, receive("Audit", message.DLQPrefix+"G")), nil)
+}
+
+func TestDeadLetterOfAGroupWithoutRetryQueues(t *testing.T) {
+	ctx, pair := t.Context(), gantrytest.Start(t)
+	c := proxy.New(proxy.Options{NameServers: []string{pair.NameServer}})
+	defer c.Close()
+	admin := remoting.NewClient(remoting.ClientOptions{})
+	defer admin.Close()
+	setRetryQueues := func(n int32) {
+		g, req := remoting.NewGroupConfig("G"), remoting.NewRequest(remoting.ReqUpdateAndCreateSubscriptionGroup, nil)
+		g.RetryQueueNums = n
+		req.Body = remoting.EncodeBody(&g)
+		must(0, must(admin.Invoke(ctx, pair.Addr, req)).Err())
+	}
+	must(0, must(admin.Invoke(ctx, pair.Addr, remoting.NewRequest(remoting.ReqUpdateAndCreateTopic, &remoting.CreateTopicRequest{
+		Topic: "T", ReadQueueNums: 1, WriteQueueNums: 1, Perm: 6, TopicFilterType: remoting.FilterTypeSingle,
+	}))).Err())
+	b := must(c.Broker(ctx, must(c.Route(ctx, "T")).Brokers[0].BrokerName))
+	receive := func(group, topic string) pop.Handle {
+		return must(b.Pop(ctx, ops.PopRequest{Group: group, Topic: topic, QueueID: -1, MaxMessages: 1, Invisible: time.Hour, Wait: 20 * time.Second})).Messages[0].Handle
+	}
+	setRetryQueues(0)
+	sent := must(b.Send(ctx, &message.Message{Topic: "T", Body: []byte("m")}))
+	r := grpcapi.Receipt{Group: "G", Topic: "T", Handle: receive("G", "T"), At: sent.At}
+	if err := b.DeadLetter(ctx, r); !errors.Is(err, ops.ErrForbidden) {
+		t.Errorf("dead letter that the broker would drop: %v", err)
+	}
+	if _, err := b.ChangeInvisible(ctx, r, time.Hour); err != nil {
+		t.Fatalf("the message is no longer in flight: %v", err)
+	}
+	setRetryQueues(1)
+	must(0, b.DeadLetter(ctx, r))
+	receive("Audit", message.DLQPrefix+"G")
+}

@@ -1,0 +1,51 @@
+package proxy
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+
+	"github.com/gantrymq/gantry/internal/api/grpcapi"
+)
+
+// A Server is a gRPC server without a broker of its own.
+type Server struct {
+	Addr   *net.TCPAddr
+	Failed <-chan error // receives the error of a failed listener
+
+	grpc    *grpcapi.Server
+	cluster *Cluster
+}
+
+// ServerOptions are what a Server is started with.
+type ServerOptions struct {
+	Listen      string
+	TLS         *tls.Config // served beside plain connections, unless TLSRequired
+	TLSRequired bool
+	Cluster     Options
+	GRPC        grpcapi.Options // without its Cluster
+}
+
+// Start listens and serves until Shutdown.
+func Start(o ServerOptions) (*Server, error) {
+	l, err := net.Listen("tcp", o.Listen)
+	if err != nil {
+		return nil, err
+	}
+	failed := make(chan error, 1)
+	s := &Server{Addr: l.Addr().(*net.TCPAddr), Failed: failed, cluster: New(o.Cluster)}
+	o.GRPC.Cluster = s.cluster
+	s.grpc = grpcapi.New(o.GRPC)
+	s.cluster.loops.Go(func() {
+		if err := s.grpc.Serve(l, o.TLS, o.TLSRequired); err != nil {
+			failed <- err
+		}
+	})
+	return s, nil
+}
+
+// Shutdown waits for running calls until ctx ends.
+func (s *Server) Shutdown(ctx context.Context) {
+	s.grpc.Shutdown(ctx)
+	s.cluster.Close()
+}

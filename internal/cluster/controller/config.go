@@ -1,0 +1,48 @@
+package controller
+
+import (
+	"context"
+
+	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+func (o *Options) target() settings.Target {
+	return settings.Target{Controller: o, Other: map[string]string{settings.ControllerStorePath: o.Dir}}
+}
+
+// updateConfig answers 1009 UPDATE_CONTROLLER_CONFIG. It changes this controller only.
+func (s *Server) updateConfig(_ context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
+	request, err := remoting.ParseProperties(req.Body)
+	if err != nil {
+		return nil, err
+	}
+	s.configMu.Lock()
+	defer s.configMu.Unlock()
+	next := *s.options.Load()
+	if err := s.keeper.Change(next.target(), request); err != nil {
+		return nil, err
+	}
+	s.options.Store(&next)
+	return handler.Success(), nil
+}
+
+// ReloadSettings applies the edited lines of the configuration file; see settings.Keeper.Reload.
+func (s *Server) ReloadSettings() error {
+	s.configMu.Lock()
+	defer s.configMu.Unlock()
+	next := *s.options.Load()
+	_, err := s.keeper.Reload(next.target(), new(Options).target(), func() error {
+		s.options.Store(&next)
+		return nil
+	})
+	return err
+}
+
+// getConfig answers 1010 GET_CONTROLLER_CONFIG.
+func (s *Server) getConfig(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
+	resp := handler.Success()
+	resp.Body = remoting.AppendProperties(nil, s.options.Load().target().Show())
+	return resp, nil
+}

@@ -1,0 +1,203 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+func (s *Server) handlers() *remoting.Mux {
+	m := remoting.NewMux()
+	// Every controller answers these.
+	m.Handle(s.metadata, remoting.ReqGetControllerMetadata)
+	m.Handle(s.heartbeat, remoting.ReqBrokerHeartbeat)
+	m.Handle(s.getConfig, remoting.ReqGetControllerConfig)
+	m.Handle(s.updateConfig, remoting.ReqUpdateControllerConfig)
+	m.Handle(s.fromPeer, remoting.ReqControllerRaft)
+	// Only the leader answers these.
+	m.Handle(handler.WithHeader(s.nextID), remoting.ReqGetNextBrokerID)
+	m.Handle(handler.WithHeader(s.applyID), remoting.ReqApplyBrokerID)
+	m.Handle(handler.WithHeader(s.register), remoting.ReqRegisterReplica)
+	m.Handle(handler.WithHeader(s.elect), remoting.ReqElectMaster)
+	m.Handle(handler.WithHeader(s.replicaInfo), remoting.ReqGetReplicaInfo)
+	m.Handle(handler.WithHeader(s.clean), remoting.ReqCleanBrokerData)
+	m.Handle(s.alterSet, remoting.ReqAlterSyncStateSet)
+	m.Handle(s.syncStateData, remoting.ReqGetSyncStateData)
+	return m
+}
+
+func response(h remoting.Header, body remoting.Body) *remoting.Command {
+	resp := handler.BodyResponse(body)
+	resp.SetHeader(h)
+	return resp
+}
+
+func (s *Server) metadata(_ context.Context, c *remoting.Conn, _ *remoting.Command) (*remoting.Command, error) {
+	opts, leader := s.options.Load(), s.Leader()
+	h := remoting.ControllerMetadataResponse{Group: opts.Group, LeaderID: leader, IsLeader: leader == opts.SelfID}
+	for _, p := range s.peers {
+		addr := cmp.Or(p.addr, c.LocalAddr().String())
+		h.Peers += p.id + ":" + addr + ";"
+		if p.id == leader {
+			h.LeaderAddress = addr
+		}
+	}
+	return handler.HeaderResponse(&h), nil
+}
+
+func (s *Server) heartbeat(_ context.Context, c *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
+	var h remoting.ReplicaHeartbeatRequest
+	if err := remoting.DecodeHeader(req.Ext, &h); err != nil {
+		return nil, err
+	}
+	// Elections count on from the epoch, so it must leave room.
+	if h.BrokerID < 0 || h.Epoch > math.MaxInt32/2 {
+		return nil, remoting.Errorf(remoting.CodeInvalidRequest, "a heartbeat with brokerId %d and epoch %d", h.BrokerID, h.Epoch)
+	}
+	if err := checkNames(h.ClusterName, h.BrokerName, h.BrokerAddr); err != nil {
+		return nil, err
+	}
+	h.ClusterName, h.BrokerName, h.BrokerAddr = strings.Clone(h.ClusterName), strings.Clone(h.BrokerName), strings.Clone(h.BrokerAddr)
+	s.beats.record(h, c.ID(), c.Context().Done())
+	return handler.Success(), nil
+}
+
+func (s *Server) fromPeer(ctx context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
+	body, err := s.node.Receive(ctx, req.Body)
+	if err != nil {
+		return nil, err
+	}
+	resp := handler.Success()
+	resp.Body = body
+	return resp, nil
+}
+
+func (s *Server) nextID(ctx context.Context, h *remoting.ReplicaGroup) (*remoting.Command, error) {
+	state, err := s.read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	g := groupIn(state, h.BrokerName)
+	if err := g.checkCluster(h.ClusterName); err != nil {
+		return nil, err
+	}
+	return handler.HeaderResponse(&remoting.NextBrokerIDResponse{ReplicaGroup: *h, NextBrokerID: g.LastID + 1}), nil
+}
+
+func (s *Server) applyID(ctx context.Context, h *remoting.ApplyBrokerIDRequest) (*remoting.Command, error) {
+	if _, err := s.decide(ctx, h.BrokerName, func(g *group) error { return g.applyID(h, s.beats) }); err != nil {
+		return nil, err
+	}
+	return handler.HeaderResponse(&h.ReplicaGroup), nil
+}
+
+func (s *Server) register(ctx context.Context, h *remoting.RegisterReplicaRequest) (*remoting.Command, error) {
+	g, err := s.decide(ctx, h.BrokerName, func(g *group) error { return g.register(h, s.beats) })
+	if err != nil {
+		return nil, err
+	}
+	resp := response(&h.ReplicaGroup, g.syncStateSet())
+	if s.election(g).masterLives() {
+		resp.Ext = append(resp.Ext, remoting.EncodeHeader(g.masterInfo())...)
+	}
+	return resp, nil
+}
+
+func (s *Server) elect(ctx context.Context, h *remoting.ElectMasterRequest) (*remoting.Command, error) {
+	g, err := s.decide(ctx, h.BrokerName, func(g *group) error { return s.election(g).request(h.BrokerID, h.DesignateElect) })
+	if err != nil && !errors.Is(err, errMasterLives) {
+		return nil, err
+	}
+	members := remoting.BrokerMemberGroup{Cluster: g.Cluster, BrokerName: g.Name, BrokerAddrs: make(map[int64]string)}
+	for id, r := range g.Replicas {
+		members.BrokerAddrs[id] = r.Addr
+	}
+	resp := response(g.masterInfo(), &remoting.ElectMasterResult{Group: members, SyncStateSet: g.Set})
+	if err != nil {
+		resp.Code, resp.Remark = remoting.CodeMasterStillExist, err.Error()
+	}
+	return resp, nil
+}
+
+func (s *Server) replicaInfo(ctx context.Context, h *remoting.BrokerNameRequest) (*remoting.Command, error) {
+	state, err := s.read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	g := groupIn(state, h.BrokerName)
+	if !g.exists() {
+		return nil, g.unknown(remoting.CodeBrokerMetadataNotExist)
+	}
+	resp := response(g.masterInfo(), g.syncStateSet())
+	resp.Ext.Set("masterEpoch", strconv.Itoa(int(g.Epoch))) // Java brokers need it even when it is 0
+	return resp, nil
+}
+
+func (s *Server) alterSet(ctx context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
+	var h remoting.AlterSyncStateSetRequest
+	var wanted remoting.SyncStateSet
+	if err := cmp.Or(remoting.DecodeHeader(req.Ext, &h), remoting.DecodeBody(req.Body, &wanted)); err != nil {
+		return nil, err
+	}
+	g, err := s.decide(ctx, h.BrokerName, func(g *group) error { return g.alterSet(&h, wanted, s.beats) })
+	if err != nil {
+		return nil, err
+	}
+	return response(&remoting.AlterSyncStateSetResponse{NewSyncStateSetEpoch: g.SetEpoch}, g.syncStateSet()), nil
+}
+
+func (s *Server) clean(ctx context.Context, h *remoting.CleanBrokerDataRequest) (*remoting.Command, error) {
+	var ids []int64
+	if list := strings.TrimSpace(h.BrokerIDs); list != "" {
+		for text := range strings.SplitSeq(strings.TrimSuffix(list, ";"), ";") {
+			id, err := strconv.ParseInt(strings.TrimSpace(text), 10, 64)
+			if err != nil {
+				return nil, remoting.Errorf(remoting.CodeInvalidCleanBrokerMetadata, "brokerControllerIdsToClean is %.100q: want ids such as 1;2", list)
+			}
+			ids = append(ids, id)
+		}
+	}
+	if _, err := s.decide(ctx, h.BrokerName, func(g *group) error { return g.clean(ids, h.CleanLivingBroker, s.beats) }); err != nil {
+		return nil, err
+	}
+	return handler.Success(), nil
+}
+
+func (s *Server) syncStateData(ctx context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
+	var names []string
+	if len(req.Body) > maxGroups*maxNameLen || len(req.Body) > 0 && json.Unmarshal(req.Body, &names) != nil {
+		return nil, remoting.Errorf(remoting.CodeInvalidRequest, "the body is not a list of broker names")
+	}
+	state, err := s.read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	data := remoting.SyncStateData{Groups: make(map[string]remoting.ReplicasInfo)}
+	for _, name := range names {
+		if g, ok := state.Values[name]; ok {
+			data.Groups[name] = s.describe(&g)
+		}
+	}
+	return handler.BodyResponse(&data), nil
+}
+
+func (s *Server) describe(g *group) remoting.ReplicasInfo {
+	info := remoting.ReplicasInfo{MasterInfo: *g.masterInfo()}
+	for _, id := range g.ids() {
+		r := remoting.ReplicaIdentity{BrokerName: g.Name, BrokerID: id, BrokerAddress: g.Replicas[id].Addr, Alive: s.beats.alive(g.sender(id))}
+		if slices.Contains(g.Set, id) {
+			info.InSync = append(info.InSync, r)
+		} else {
+			info.NotInSync = append(info.NotInSync, r)
+		}
+	}
+	return info
+}

@@ -1,0 +1,223 @@
+package replica
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"iter"
+	"maps"
+	"net"
+	"net/netip"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/checkpoint"
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// lookupInterval is the least time between two questions to the name servers.
+const lookupInterval = 50 * time.Millisecond
+
+// group knows the other brokers. It keeps those of the own group in config/replicas.json,
+// because a name server forgets a broker that is down.
+type group struct {
+	env *Env
+
+	asking base.Gate // held across a lookup; guards the fields below
+	asked  time.Time
+	view   view
+}
+
+// view is the result of a lookup. Its maps and slices are not changed.
+type view struct {
+	// Members has the last known address for each broker id of the group.
+	Members map[int64]string `json:"brokerAddrs"`
+	cluster []string         // the other registered brokers of the cluster
+	fresh   bool             // a name server has answered
+}
+
+func groupFile(dir string) string { return filepath.Join(dir, checkpoint.GroupName) }
+
+// HadReplicas reports whether the broker in dir has met others of its group.
+func HadReplicas(fsys vfs.FS, dir string) bool {
+	_, err := fsys.Stat(groupFile(dir))
+	return err == nil
+}
+
+func openGroup(env *Env) *group {
+	g := &group{env: env, asking: make(base.Gate, 1)}
+	if _, err := env.FS.Stat(groupFile(env.Dir)); errors.Is(err, fs.ErrNotExist) {
+		return g // an operator removes the file to forget members, so its .bak must not bring them back
+	}
+	switch used, cause, err := javajson.Load(env.FS, groupFile(env.Dir), func(v view) { g.view = v }); {
+	case err != nil:
+		env.Logger.Warn("the list of replicas cannot be read; the name servers are asked for them", "err", err)
+	case cause != nil:
+		env.Logger.Warn("the list of replicas is damaged, its backup is used", "used", used, "err", cause)
+	}
+	return g
+}
+
+// askAll asks peers at the same time and yields the results that come without an error
+// within probeTimeout.
+func askAll[T any](ctx context.Context, peers []Peer, ask func(context.Context, Peer) (T, error)) iter.Seq[T] {
+	return func(yield func(T) bool) {
+		var running sync.WaitGroup
+		defer running.Wait()
+		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+		defer cancel()
+		results := make(chan *T, len(peers))
+		for _, p := range peers {
+			running.Go(func() {
+				if v, err := ask(ctx, p); err == nil {
+					results <- &v
+				} else {
+					results <- nil
+				}
+			})
+		}
+		for range peers {
+			if v := <-results; v != nil && !yield(*v) {
+				return
+			}
+		}
+	}
+}
+
+// others returns a peer for each distinct address but the broker's own.
+func (e *Env) others(addrs iter.Seq[string]) (peers []Peer) {
+	for _, addr := range slices.Compact(slices.Sorted(addrs)) {
+		if addr != e.Addr {
+			peers = append(peers, e.peer(addr))
+		}
+	}
+	return peers
+}
+
+// lookup asks the name servers. Concurrent callers share one question.
+func (g *group) lookup(ctx context.Context) view {
+	called := time.Now()
+	if !g.asking.Enter(ctx.Done()) {
+		return view{}
+	}
+	defer g.asking.Leave()
+	if g.asked.After(called) || !base.Sleep(ctx, lookupInterval-time.Since(g.asked)) {
+		return g.view
+	}
+	g.asked = time.Now()
+	cfg, next := g.env.Config(), view{Members: map[int64]string{}}
+	maps.Copy(next.Members, g.view.Members)
+	for info := range askAll(ctx, g.env.others(slices.Values(cfg.NameServers)), clusterInfo) {
+		if next.add(info, cfg, g.env.Addr) {
+			break
+		}
+	}
+	g.update(next)
+	return next
+}
+
+// forgetSelf drops the broker's own address, which a store lists if it is a copy of
+// another member's. Otherwise a promoted slave would wait for itself after a crash.
+func (g *group) forgetSelf(ctx context.Context) {
+	if !g.asking.Enter(ctx.Done()) {
+		return
+	}
+	defer g.asking.Leave()
+	next := g.view
+	next.Members = maps.Clone(next.Members)
+	maps.DeleteFunc(next.Members, func(_ int64, addr string) bool { return addr == g.env.Addr })
+	g.update(next)
+}
+
+// update replaces the view and saves changed members. The caller holds asking.
+func (g *group) update(next view) {
+	if !maps.Equal(next.Members, g.view.Members) {
+		if err := g.save(next); err != nil {
+			g.env.Logger.Warn("cannot save the list of replicas", "err", err)
+		}
+	}
+	g.view = next
+}
+
+// keepCurrent lets a slave know the other slaves, so that as a master it admits them
+// even while the name servers are down. It lets a master know a slave that registers after
+// it has connected, so that the master waits for it after a crash.
+func (g *group) keepCurrent(ctx context.Context) error {
+	for pause := time.Second; base.Sleep(ctx, pause); pause = min(2*pause, time.Minute) {
+		g.lookup(ctx)
+	}
+	return ctx.Err()
+}
+
+func clusterInfo(ctx context.Context, nameServer Peer) (info remoting.ClusterInfo, err error) {
+	_, err = nameServer.Ask(ctx, remoting.ReqGetBrokerClusterInfo, nil, &info)
+	return info, err
+}
+
+// add takes in a name server's answer and reports whether it has another member of the group.
+func (v *view) add(info remoting.ClusterInfo, cfg *Config, self string) (found bool) {
+	v.fresh = true
+	for _, name := range info.ClusterAddrTable[cfg.Cluster] {
+		for id, addr := range info.BrokerAddrTable[name].BrokerAddrs {
+			if addr == self {
+				continue
+			}
+			if v.cluster = append(v.cluster, addr); name == cfg.Name {
+				maps.DeleteFunc(v.Members, func(_ int64, a string) bool { return a == addr }) // its former id
+				v.Members[id], found = addr, true
+			}
+		}
+	}
+	return found
+}
+
+func (g *group) save(v view) error {
+	data, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	name := groupFile(g.env.Dir)
+	if err := g.env.FS.MkdirAll(filepath.Dir(name)); err != nil {
+		return err
+	}
+	// Not javajson.Save: a crash in it can leave only the .bak, which would look like a removal.
+	if err := vfs.WriteFileAtomic(g.env.FS, name, data); err != nil {
+		return err
+	}
+	return vfs.WriteFileAtomic(g.env.FS, name+".bak", data)
+}
+
+// at returns the members of the group on the machine with an address, and whether that
+// machine may read the log. master is the address of this broker's master, if it has one.
+func (g *group) at(ctx context.Context, ip netip.Addr, master string) (members []Peer, admitted bool) {
+	ip = ip.Unmap().WithZone("")
+	v := g.lookup(ctx)
+	there := func(addr string) bool { return resolvesTo(ctx, addr, ip) }
+	members = slices.DeleteFunc(g.env.others(maps.Values(v.Members)), func(p Peer) bool { return !there(p.Addr) })
+	return members, len(members) > 0 || there(master) || slices.ContainsFunc(v.cluster, there) ||
+		g.env.TrustOwnHost && (ip.IsLoopback() || there(g.env.Addr)) ||
+		g.env.Config().allows(ip)
+}
+
+// allows reports whether haAllowedAddresses has ip.
+func (c *Config) allows(ip netip.Addr) bool {
+	return slices.ContainsFunc(c.Allowed, func(p netip.Prefix) bool { return p.Contains(ip.Unmap().WithZone("")) })
+}
+
+// resolvesTo reports whether the host of addr has ip. All loopback addresses are one machine.
+func resolvesTo(ctx context.Context, addr string, ip netip.Addr) bool {
+	host, _, err := net.SplitHostPort(addr)
+	if err != nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	ips, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host) // an unknown host has no addresses
+	return slices.ContainsFunc(ips, func(a netip.Addr) bool { return a.Unmap() == ip || a.IsLoopback() && ip.IsLoopback() })
+}

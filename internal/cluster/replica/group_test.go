@@ -1,0 +1,98 @@
+package replica
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"net/netip"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/faultfs"
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// testEnv is that of the broker a of cluster C. answer stands for the network.
+func testEnv(answer func(*remoting.Command) (*remoting.Command, error)) *Env {
+	cfg := &Config{Cluster: "C", Name: "a", NameServers: []string{"names"}, Allowed: []netip.Prefix{netip.MustParsePrefix("192.0.2.128/25")}}
+	return &Env{
+		FS: memfs.New(), Dir: "/store", Addr: "192.0.2.1:1", Config: func() *Config { return cfg }, Logger: slog.New(slog.DiscardHandler),
+		Invoke: func(_ context.Context, _ string, req *remoting.Command) (*remoting.Command, error) {
+			return answer(req)
+		},
+	}
+}
+
+func TestOnlyTheOwnClusterIsAdmitted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var down error
+		env := testEnv(func(*remoting.Command) (*remoting.Command, error) {
+			return handler.BodyResponse(&remoting.ClusterInfo{
+				ClusterAddrTable: map[string][]string{"C": {"a", "b"}, "Other": {"c"}},
+				BrokerAddrTable: map[string]remoting.BrokerData{
+					"a": {BrokerAddrs: map[int64]string{0: "192.0.2.1:1", 1: "192.0.2.2:1"}},
+					"b": {BrokerAddrs: map[int64]string{0: "192.0.2.3:1"}},
+					"c": {BrokerAddrs: map[int64]string{1: "192.0.2.4:1"}},
+				},
+			}), down
+		})
+		check := func(want map[string]bool) {
+			t.Helper()
+			for ip, want := range want {
+				if _, got := openGroup(env).at(t.Context(), netip.MustParseAddr(ip), ""); got != want {
+					t.Errorf("%s admitted: %v", ip, got)
+				}
+			}
+		}
+		check(map[string]bool{"::ffff:192.0.2.2": true, "192.0.2.3": true, "192.0.2.200": true, "192.0.2.4": false, "192.0.2.5": false})
+		down = io.EOF // members of the group are remembered across a restart
+		check(map[string]bool{"192.0.2.2": true, "192.0.2.3": false})
+	})
+}
+
+// The documented way to forget a member is to remove replicas.json, not its backup too.
+func TestRemovedListOfReplicasStaysRemoved(t *testing.T) {
+	env := testEnv(nil)
+	g := openGroup(env)
+	g.update(view{Members: map[int64]string{1: "gone"}})
+	g.update(view{Members: map[int64]string{1: "gone", 2: "slave"}})
+	if err := vfs.WriteFileAtomic(env.FS, groupFile(env.Dir), []byte("{damaged")); err != nil {
+		t.Fatal(err)
+	}
+	var logged strings.Builder
+	env.Logger = slog.New(slog.NewTextHandler(&logged, nil))
+	if got := openGroup(env).view.Members; got[1] != "gone" {
+		t.Errorf("the backup of a damaged file gives %v", got)
+	}
+	if !strings.Contains(logged.String(), groupFile(env.Dir)) {
+		t.Errorf("the damage is not reported: %q", logged.String())
+	}
+	if err := env.FS.Remove(groupFile(env.Dir)); err != nil {
+		t.Fatal(err)
+	}
+	if got := openGroup(env).view.Members; len(got) != 0 {
+		t.Errorf("without the file the members are %v", got)
+	}
+}
+
+func TestListOfReplicasSurvivesACrashAtEveryWrite(t *testing.T) {
+	for k, crashed := 0, true; crashed; k++ {
+		env, mem := testEnv(nil), memfs.NewCrashable(1)
+		env.FS = mem
+		openGroup(env).update(view{Members: map[int64]string{1: "old"}})
+		disk := faultfs.CrashAt(mem, k)
+		env.FS = disk
+		openGroup(env).update(view{Members: map[int64]string{1: "old", 2: "new"}})
+		crashed = disk.Crashed()
+		for _, policy := range memfs.Policies() {
+			env.FS = mem.CrashClone(policy, int64(k))
+			if got := openGroup(env).view.Members; got[1] != "old" || !crashed && got[2] != "new" {
+				t.Fatalf("crash at %d, %v: %v", k, policy, got)
+			}
+		}
+	}
+}

@@ -1,0 +1,143 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+func (l stalledLog) Range() (first, end offset) { return 0, l.end }
+func (stalledLog) SyncFlush() bool              { return false }
+
+func TestMasterThatMayLackMessagesWaitsForSilentSlaves(t *testing.T) {
+	for name, c := range map[string]struct {
+		end     offset
+		crashed bool
+		members map[int64]string
+		want    time.Duration
+		err     error
+	}{
+		"clean stop":            {end: 1, members: map[int64]string{1: "slave"}},
+		"crashed":               {end: 1, crashed: true, members: map[int64]string{1: "slave"}, err: errSlaveAway},
+		"empty":                 {members: map[int64]string{1: "slave"}, err: errSlaveAway},
+		"empty, no slave known": {want: discoveryPatience},
+		"promoted":              {end: 1, crashed: true, members: map[int64]string{0: "former master"}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			env := testEnv(func(req *remoting.Command) (*remoting.Command, error) {
+				if req.Code != remoting.ReqGetBrokerClusterInfo {
+					return nil, io.EOF
+				}
+				return handler.BodyResponse(&remoting.ClusterInfo{
+					ClusterAddrTable: map[string][]string{"C": {"a"}}, BrokerAddrTable: map[string]remoting.BrokerData{"a": {BrokerAddrs: c.members}},
+				}), nil
+			})
+			env.Log, env.Crashed, env.Config().Copies = stalledLog{end: c.end}, c.crashed, 2
+			n := &Node{env: *env, group: openGroup(env), started: time.Now()}
+			n.loadCrash()
+			if err := n.returnAsMaster(t.Context()); !errors.Is(err, c.err) || time.Since(n.started) != c.want {
+				t.Errorf("%s: %v after %v, want %v", name, err, time.Since(n.started), c.want)
+			}
+		})
+	}
+}
+
+// The list of members names the broker's own address after it has moved to that of a
+// slave, or when its store is a copy of the master's.
+func TestMasterAtTheAddressOfASlave(t *testing.T) {
+	for wasSlave, want := range map[bool]error{false: errSlaveAway, true: nil} {
+		synctest.Test(t, func(t *testing.T) {
+			env := testEnv(func(*remoting.Command) (*remoting.Command, error) { return nil, io.EOF })
+			env.Log, env.Crashed, env.Config().Copies = stalledLog{end: 1}, true, 2
+			if err := openGroup(env).save(view{Members: map[int64]string{0: "master", 1: env.Addr}}); err != nil {
+				t.Fatal(err)
+			}
+			if wasSlave {
+				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+				defer cancel()
+				(&Node{env: *env, group: openGroup(env)}).follow(ctx)
+			}
+			n := &Node{env: *env, group: openGroup(env), started: time.Now()}
+			n.loadCrash()
+			if err := n.returnAsMaster(t.Context()); !errors.Is(err, want) {
+				t.Errorf("was a slave %v: %v, want %v", wasSlave, err, want)
+			}
+		})
+	}
+}
+
+// waitingLog takes all bytes for the beginning of a record.
+type waitingLog struct{ stalledLog }
+
+func (waitingLog) Append(offset, []byte) error { return nil }
+
+type idleBroker struct{ Broker }
+
+func (idleBroker) ReclaimProgress(context.Context, Peer, bool) error { return nil }
+
+// The log of a Gantry slave ends with a whole record. If the fetched one does not, a size
+// is damaged, and confirmed messages lie behind it.
+func TestFetchThatEndsInsideARecord(t *testing.T) {
+	for java, wantErr := range map[bool]bool{false: true, true: false} {
+		synctest.Test(t, func(t *testing.T) {
+			env := testEnv(nil)
+			env.Log, env.Broker, env.Config().MaxSilence = waitingLog{stalledLog{end: 100}}, idleBroker{}, time.Minute
+			env.Dial = func(context.Context, string, string) (net.Conn, error) {
+				ours, theirs := net.Pipe()
+				go io.Copy(io.Discard, theirs)
+				go theirs.Write(append(classic.appendHeader(nil, header{at: 100, size: 200}), make([]byte, 200)...))
+				return ours, nil
+			}
+			if err := (&Node{env: *env}).fetch(t.Context(), new(profile), remoteLog{end: 300, java: java}, 0); (err != nil) != wantErr {
+				t.Errorf("from a Java slave %v: %v", java, err)
+			}
+		})
+	}
+}
+
+// oneRecordLog is a log whose only record is as long as the log.
+type oneRecordLog struct{ stalledLog }
+
+func (oneRecordLog) FileSize() int64 { return 1024 }
+
+func (l oneRecordLog) RecordAt(from offset) (offset, []byte, error) {
+	if from > 0 {
+		return 0, nil, base.ErrNotFound
+	}
+	return 0, make([]byte, l.end), nil
+}
+
+// Both masters ask at the same moment, so each finds the other still waiting.
+func TestOfTwoWaitingMastersWithEqualLogsOneGoesFirst(t *testing.T) {
+	for rival, want := range map[string]error{
+		"192.0.2.0": errSlaveAway,
+		"192.0.2.1": nil, // this broker, reached at another of its addresses
+		"192.0.2.2": nil,
+	} {
+		env := testEnv(func(req *remoting.Command) (*remoting.Command, error) {
+			resp := remoting.NewResponse(remoting.CodeSuccess, "")
+			switch req.Code {
+			case remoting.ReqGetBrokerConfig:
+				resp.Body = []byte("brokerClusterName=C\nbrokerName=a\nbrokerId=0\nmappedFileSizeCommitLog=1024\nlistenPort=1\nbrokerIP1=" + rival)
+			case remoting.ReqGetBrokerRuntimeInfo:
+				resp.Body = remoting.EncodeBody(&remoting.KVTable{Table: map[string]string{"commitLogMinOffset": "0", "commitLogMaxOffset": "100"}})
+			case remoting.ReqViewMessageByID:
+				resp.Body = make([]byte, 100)
+			}
+			return resp, nil
+		})
+		env.Log, env.Config().Copies = oneRecordLog{stalledLog{end: 100}}, 2
+		n := &Node{env: *env, crashed: true}
+		if _, err := n.reclaim(t.Context(), view{Members: map[int64]string{0: "127.0.0.1:1"}}, 0); !errors.Is(err, want) {
+			t.Errorf("beside %s: %v, want %v", rival, err, want)
+		}
+	}
+}

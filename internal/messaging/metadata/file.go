@@ -1,0 +1,124 @@
+package metadata
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// ErrFull says that a table has as many entries as it may have.
+var ErrFull = errors.New("too many entries")
+
+// file is a configuration file, with its .bak, and how far it is behind the
+// content in memory.
+type file struct {
+	fsys   vfs.FS
+	path   string
+	logger *slog.Logger
+	// missing says that opening found neither the file nor its .bak.
+	missing bool
+	// beforeWrite, if set, runs between encoding the content and writing it.
+	beforeWrite func() error
+
+	// changes counts the changes of the content. A change is counted after it
+	// was made, so that a content read after the counter has all it counts.
+	changes atomic.Uint64
+
+	saving struct {
+		sync.Mutex        // held across the writing
+		saved      uint64 // the changes that the file has
+		saver      javajson.Saver
+		dirExists  bool
+	}
+}
+
+func (f *file) init(fsys vfs.FS, dir, name string, logger *slog.Logger) {
+	logger = base.LoggerOrDiscard(logger)
+	f.fsys, f.path, f.logger = fsys, filepath.Join(dir, name), logger
+}
+
+// warn logs a warning that names the file.
+func (f *file) warn(msg string, args ...any) {
+	f.logger.Warn(msg, append([]any{"file", f.path}, args...)...)
+}
+
+// load reads the file, or its .bak, and hands the content to use. It does not
+// call use when neither exists.
+func load[T any](f *file, use func(T)) error {
+	used, cause, err := javajson.Load(f.fsys, f.path, use)
+	switch {
+	case err != nil:
+		return fmt.Errorf("neither %s nor its .bak can be used: put a good copy in place of the first, or move both away to start without: %w", f.path, err)
+	case used == "":
+		f.missing = true
+		f.logger.Debug("no such file yet", "file", f.path)
+	case used == f.path:
+		f.logger.Info("configuration file read", "file", f.path)
+	default:
+		if cause != nil {
+			f.logger.Error("configuration file is damaged, its backup is used", "file", f.path, "used", used, "err", cause)
+		} else {
+			f.logger.Warn("configuration file is missing, its backup is used", "file", f.path, "used", used)
+		}
+		f.saving.saver.Damaged = cause != nil
+		f.changes.Add(1) // so that there is a main file again
+	}
+	return nil
+}
+
+// save writes what encode returns, unless nothing changed since the last time.
+// After an error the file has its old content or the new one, and the next save
+// writes again: it begins with a new file, so pages that a failed sync lost do
+// not matter.
+func (f *file) save(encode func() []byte) error {
+	s := &f.saving
+	s.Lock()
+	defer s.Unlock()
+	n := f.changes.Load()
+	if n == s.saved {
+		return nil
+	}
+	data := encode()
+	if len(data) > javajson.MaxSize {
+		return fmt.Errorf("save %s: %d bytes are more than the %d that could be read again", f.path, len(data), javajson.MaxSize)
+	}
+	if f.beforeWrite != nil {
+		if err := f.beforeWrite(); err != nil {
+			return fmt.Errorf("save %s: %w", f.path, err)
+		}
+	}
+	if err := f.replaceLocked(data); err != nil {
+		s.dirExists = false
+		return fmt.Errorf("save %s: %w", f.path, err)
+	}
+	s.saved = n
+	return nil
+}
+
+func (f *file) replaceLocked(data []byte) error {
+	s := &f.saving
+	if !s.dirExists {
+		if err := f.fsys.MkdirAll(filepath.Dir(f.path)); err != nil {
+			return err
+		}
+		s.dirExists = true
+	}
+	return s.saver.Save(f.fsys, f.path, data)
+}
+
+func nowMillis() int64 { return time.Now().UnixMilli() }
+
+// advance makes v the next version.
+func advance(v *remoting.DataVersion) {
+	v.Counter++
+	v.Timestamp = nowMillis()
+}

@@ -1,0 +1,119 @@
+package metadata
+
+import (
+	"maps"
+	"reflect"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// A Copy says how the table of another replica is taken over.
+type Copy int
+
+const (
+	Exactly     Copy = iota // entries are added, changed and removed
+	OnlyMissing             // entries are added
+)
+
+// mirror takes theirs into a table and reports whether that changed it. Entries for which
+// builtIn is true are not removed. The caller serialises writers.
+func mirror[V any](t *table[V], theirs map[string]V, how Copy, same func(a, b V) bool, builtIn func(string) bool) bool {
+	own := t.collect()
+	for name, e := range own {
+		other, ok := theirs[name]
+		if how == OnlyMissing || ok && same(e, other) || !ok && builtIn(name) {
+			theirs[name] = e
+		}
+	}
+	if maps.EqualFunc(own, theirs, same) {
+		return false
+	}
+	t.replace(theirs)
+	return true
+}
+
+// Mirror takes over the topics of another replica.
+func (t *Topics) Mirror(from remoting.TopicConfigTable, how Copy) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	theirs := make(map[string]*topicEntry, len(from.Topics))
+	for name, c := range from.Topics {
+		if c.TopicName = name; c.Attributes == nil {
+			c.Attributes = map[string]string{}
+		}
+		e := &topicEntry{config: c, change: t.Changes() + 1, sizedAt: from.DataVersion.Timestamp}
+		if e.servable() == nil && len(theirs) < MaxTopics {
+			theirs[name] = e
+		}
+	}
+	// The master may have made a topic again that this broker deleted in an earlier role.
+	clear(t.deleted)
+	same := func(a, b *topicEntry) bool { return a == b || reflect.DeepEqual(a.config, b.config) }
+	if mirror(&t.table, theirs, how, same, t.IsSystem) {
+		t.changedLocked()
+	}
+}
+
+// Mirror takes over the groups of another replica.
+func (g *Groups) Mirror(from remoting.GroupConfigTable, how Copy) error {
+	var theirs groupsContent
+	if err := javajson.Unmarshal(remoting.EncodeBody(&from), &theirs); err != nil {
+		return err
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if how == OnlyMissing {
+		maps.Copy(theirs.forbidden, *g.forbidden.Load())
+	}
+	before := g.forbidden.Swap(&theirs.forbidden)
+	same := func(a, b *groupEntry) bool { return a == b || reflect.DeepEqual(a.config, b.config) }
+	if mirror(&g.table, theirs.entries, how, same, IsSystemGroup) || !reflect.DeepEqual(*before, theirs.forbidden) {
+		g.changedLocked()
+	}
+	return nil
+}
+
+// OffsetTable has offsets by topic@group and queue id.
+type OffsetTable = map[string]map[int32]int64
+
+// Mirror takes over the offsets of another replica. Of two offsets the larger stays, since
+// consumers commit to a slave while the master is away. But what differs from before, the
+// replica's previous table, was reset or deleted there on purpose and is copied as it is.
+func (o *Offsets) Mirror(theirs, before OffsetTable) {
+	o.deleteAll(func(p pair) bool { return before[p.String()] != nil && theirs[p.String()] == nil })
+	for _, revive := range []bool{false, true} { // the revive group comes last; see shard
+		for key, queues := range theirs {
+			topic, group, _ := strings.Cut(key, "@")
+			if (group == ReviveGroup) != revive {
+				continue
+			}
+			for id, offset := range queues {
+				own, known := o.Query(group, topic, id)
+				if last, seen := before[key][id]; !known || offset > own || seen && offset != last {
+					o.TakeReset(group, topic, id) // one from an earlier role would block the commit
+					o.Commit(group, topic, id, offset)
+				}
+			}
+		}
+	}
+}
+
+// Rewind lowers the offsets to those of another replica, and to 0 where that has none.
+func (o *Offsets) Rewind(theirs OffsetTable) {
+	for key, queues := range o.Table().OffsetTable {
+		topic, group, _ := strings.Cut(key, "@")
+		for id := range queues {
+			o.Lower(group, topic, id, theirs[key][id])
+		}
+	}
+}
+
+// Lower sets an offset back if it is above a limit.
+func (o *Offsets) Lower(group, topic string, queueID int32, limit int64) {
+	if own, known := o.Query(group, topic, queueID); known && own > limit {
+		o.TakeReset(group, topic, queueID) // one from an earlier role would block the commit
+		o.Commit(group, topic, queueID, limit)
+	}
+}

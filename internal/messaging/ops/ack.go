@@ -1,0 +1,124 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
+)
+
+// Ack acknowledges messages that a group popped from a topic. It is as durable as a
+// send. A handle that is refused does not keep the others from taking effect.
+func (b *Broker) Ack(ctx context.Context, group, topic string, handles ...pop.Handle) error {
+	var refused error
+	if b.checkHandles(group, topic, handles...) != nil {
+		handles = slices.DeleteFunc(slices.Clone(handles), func(h pop.Handle) bool {
+			err := b.checkHandles(group, topic, h)
+			refused = cmp.Or(refused, err)
+			return err != nil
+		})
+	}
+	if len(handles) == 0 {
+		return refused
+	}
+	err := b.pops.Ack(group, topic, handles...)
+	if err != nil && !errors.Is(err, pop.ErrStaleHandle) {
+		return err
+	}
+	return cmp.Or(b.awaitNotes(ctx), refused, err)
+}
+
+// ChangeInvisible makes a popped message visible after d from now, and returns its new
+// handle. Its earlier handles stay valid as long as the new one.
+func (b *Broker) ChangeInvisible(ctx context.Context, group, topic string, h pop.Handle, d time.Duration) (pop.Handle, error) {
+	if err := b.checkHandles(group, topic, h); err != nil {
+		return pop.Handle{}, err
+	}
+	h, err := b.pops.Change(group, topic, h, d)
+	if err != nil {
+		return pop.Handle{}, err
+	}
+	return h, b.awaitNotes(ctx)
+}
+
+// checkHandles checks that handles name messages of this broker.
+func (b *Broker) checkHandles(group, topic string, handles ...pop.Handle) error {
+	if _, ok := b.env.Topics.Get(topic); !ok {
+		return noTopic(topic)
+	}
+	var first, end message.QueueOffset
+	for i, h := range handles {
+		if i == 0 || h.Retry != handles[i-1].Retry || h.QueueID != handles[i-1].QueueID {
+			stored := h.StoredIn(group, topic)
+			// A queue that the topic has lost may still have messages in flight.
+			if first, end = b.QueueRange(stored, h.QueueID); end == 0 && (h.QueueID < 0 || h.QueueID >= b.readQueues(stored)) {
+				return errorf(ErrNoQueue, "queueId[%d] is illegal, topic:[%s] topicConfig.readQueueNums:[%d]", h.QueueID, stored, b.readQueues(stored))
+			}
+		}
+		if h.Offset < first || h.Offset >= end {
+			return errorf(ErrNoSuchOffset, "offset is illegal, key:%s@%d, commit:%d, store:%d~%d", topic, h.QueueID, h.Offset, first, end)
+		}
+	}
+	// A crash may lose a new group and keep its pops.
+	if _, ok := b.env.Groups.Get(group); !ok && !b.pops.Pops(group, topic) {
+		return pop.ErrStaleHandle
+	}
+	return nil
+}
+
+// awaitNotes waits until the changes of the account are as durable as a sent message.
+func (b *Broker) awaitNotes(ctx context.Context) error {
+	quorum, err := b.admitWrite()
+	if err == nil && b.env.Store.Tuning().Flush == store.FlushSync {
+		err = b.flushNotes(ctx)
+	}
+	if quorum == nil || err != nil {
+		return err
+	}
+	if note := b.pops.LastNote(); note.Count > 0 {
+		return awaitCopies(ctx, quorum, &note, nil)
+	}
+	return nil
+}
+
+// DeadLetter moves a popped message to the dead letters of its group.
+func (b *Broker) DeadLetter(ctx context.Context, group, topic string, h pop.Handle) error {
+	if err := b.checkHandles(group, topic, h); err != nil {
+		return err
+	}
+	m, err := b.pops.Copy(group, topic, h)
+	if m != nil {
+		err = b.putDeadLetter(ctx, group, topic, m)
+	}
+	if err != nil {
+		return err
+	}
+	return b.Ack(ctx, group, topic, h)
+}
+
+func (b *Broker) putDeadLetter(ctx context.Context, group, topic string, m *message.Ext) error {
+	dlq, err := b.createDLQ(ctx, &remoting.GroupConfig{GroupName: group})
+	if err != nil {
+		return err
+	}
+	if dlq.Perm&remoting.PermWrite == 0 {
+		return errorf(ErrForbidden, "the topic[%s] sending message is forbidden", dlq.TopicName)
+	}
+	m.Topic = topic
+	plain := m.Properties
+	m.Properties = withOrigin(m)
+	m.Topic, m.QueueID, m.StoreHost = dlq.TopicName, anyQueue(dlq), b.env.StoreHost
+	res, err := b.putAgain(ctx, &m.Message)
+	if store.PutStatusOf(err) == store.PropertiesSizeExceeded {
+		m.Properties = plain
+		res, err = b.putAgain(ctx, &m.Message)
+	}
+	b.env.Observer.Sent(m.Topic, res.Count, res.Size, err == nil)
+	return putError(err)
+}

@@ -1,0 +1,117 @@
+package ops
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
+)
+
+// The kinds of errors of operations, for errors.Is. Besides these, operations
+// return a NotStored, the subscription errors of package membership, and errors of
+// the store and the disk such as store.ErrClosed.
+var (
+	ErrInvalid        = errors.New("invalid parameter")
+	ErrIllegalMessage = errors.New("illegal message")
+	ErrEmptyBody      = errors.New("the message body is empty")
+	ErrNoSQL          = errors.New("SQL92 filters are switched off")
+
+	ErrNoTimers       = errors.New("timers are switched off")
+	ErrIllegalTimer   = fmt.Errorf("illegal timer: %w", ErrIllegalMessage)
+	ErrTimerCongested = store.ErrTimerCongested
+	// ErrBadRecall says that a handle is invalid, names something else, or comes too late.
+	ErrBadRecall = errors.New("the message cannot be recalled")
+
+	ErrNoTopic    = errors.New("no such topic")
+	ErrNoGroup    = errors.New("no such consumer group")
+	ErrNoOffset   = errors.New("the group has no offset")
+	ErrNoMessage  = errors.New("no such message")
+	ErrOutOfRange = errors.New("queue or offset out of range")
+	// These say that a receipt handle names no message.
+	ErrNoQueue      = errors.New("no such queue")
+	ErrNoSuchOffset = errors.New("no such offset")
+	// ErrUnreadable says that the disk has failed or a record is damaged, so a message may exist although it was not read.
+	ErrUnreadable = errors.New("the log cannot be read")
+
+	ErrForbidden = errors.New("forbidden")
+	// These say which permission forbids a pull.
+	ErrBrokerUnreadable = fmt.Errorf("the broker is not readable: %w", ErrForbidden)
+	ErrGroupDisabled    = fmt.Errorf("the group may not consume: %w", ErrForbidden)
+	ErrTopicUnreadable  = fmt.Errorf("the topic is not readable: %w", ErrForbidden)
+	ErrTopicDenied      = fmt.Errorf("the group may not read the topic: %w", ErrForbidden)
+
+	// ErrNotDelivered says that a reply did not reach the requester.
+	ErrNotDelivered = errors.New("the reply was not delivered")
+	// ErrNotSentBack asks the consumer to send the message to its retry topic itself.
+	ErrNotSentBack = errors.New("the message was not sent back")
+	// ErrBeingChecked says that only the answer to a Check can end the transaction.
+	ErrBeingChecked = errors.New("the transaction is being checked")
+)
+
+// NotStored is the kind of error for a message that the store refused.
+type NotStored store.PutStatus
+
+func (s NotStored) Error() string { return store.PutStatus(s).String() }
+
+// An Error is a kind of error with a text for the client. Many texts are
+// RocketMQ's, because users search for them.
+type Error struct {
+	Kind error
+	Text string
+}
+
+func (e *Error) Error() string { return e.Text }
+
+// Unwrap returns the kind.
+func (e *Error) Unwrap() error { return e.Kind }
+
+func errorf(kind error, format string, args ...any) error {
+	return &Error{kind, fmt.Sprintf(format, args...)}
+}
+
+// faq ends some of RocketMQ's texts.
+const faq = "\nSee https://rocketmq.apache.org/docs/bestPractice/06FAQ for further details."
+
+// invalidParameter gives the error for a bad name or configuration the kind
+// ErrInvalid. It returns other errors unchanged.
+func invalidParameter(err error) error {
+	if e, ok := errors.AsType[*metadata.InvalidError](err); ok {
+		return &Error{ErrInvalid, e.Reason}
+	}
+	return err
+}
+
+// noMessage is the error for a record that could not be read by its position.
+func noMessage(cause error, format string, args ...any) error {
+	if errors.Is(cause, store.ErrClosed) {
+		return cause
+	}
+	return errorf(ErrNoMessage, "%s: %v", fmt.Sprintf(format, args...), cause)
+}
+
+// isStored reports whether a put that returned err has left its message in the
+// log. That includes a put that stopped waiting for the sync or the slaves.
+func isStored(err error) bool {
+	return err == nil || unreplicated(err) != nil || errors.Is(err, store.ErrFlushTimeout) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
+}
+
+// putError gives the error of a put its kind. It is nil if the message is stored.
+func putError(err error) error {
+	if isStored(err) {
+		return nil
+	}
+	if errors.Is(err, ErrNotMaster) || errors.Is(err, ErrTooFewInSync) {
+		return err
+	}
+	if r, ok := errors.AsType[*message.RejectError](err); ok && strings.HasPrefix(r.Field, "TIMER_") {
+		return errorf(ErrIllegalTimer, "timer message illegal, %s (%s)", r.Reason, r.Field)
+	}
+	if errors.Is(err, ErrTimerCongested) {
+		return err
+	}
+	return &Error{NotStored(store.PutStatusOf(err)), err.Error()}
+}

@@ -1,0 +1,122 @@
+package ops
+
+import (
+	"context"
+	"errors"
+
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// Group returns the configuration of a consumer group.
+func (b *Broker) Group(name string) (*remoting.GroupConfig, error) {
+	g, ok := b.env.Groups.Get(name)
+	if !ok {
+		return nil, errorf(ErrNoGroup, "No group in this broker. group: %s", name)
+	}
+	shown := *g
+	if shown.RetryPolicy == nil {
+		shown.RetryPolicy = remoting.RawJSON(metadata.DefaultRetryPolicy)
+	}
+	return &shown, nil
+}
+
+// findGroup returns the configuration of a group, and makes it where the
+// configuration allows that.
+func (b *Broker) findGroup(name string) (*remoting.GroupConfig, error) {
+	if g, ok := b.env.Groups.Get(name); ok {
+		return g, nil
+	}
+	if g, _ := b.env.Groups.Find(name, b.env.Config().AutoCreateSubscriptionGroup); g != nil {
+		return g, nil
+	}
+	return nil, errorf(ErrNoGroup, "subscription group [%s] does not exist, %s", name, faq)
+}
+
+// UpdateGroups creates or changes groups, as UpdateTopics does topics.
+func (b *Broker) UpdateGroups(groups ...remoting.GroupConfig) error {
+	if !b.IsMaster() {
+		return errChangeAtMaster
+	}
+	var refused error
+	for _, g := range groups {
+		if _, refused = b.env.Groups.Update(g); refused != nil {
+			break
+		}
+	}
+	return errors.Join(invalidParameter(refused), b.env.Groups.Save())
+}
+
+// DeleteGroup deletes a consumer group. With withOffsets it deletes its offsets too,
+// and the messages that it has popped and would get again.
+func (b *Broker) DeleteGroup(name string, withOffsets bool) error {
+	if !b.IsMaster() {
+		return errChangeAtMaster
+	}
+	if metadata.HasOwnOffsets(name) {
+		return errOwnOffsets(name)
+	}
+	b.env.Groups.Delete(name)
+	var removed error
+	if withOffsets {
+		b.dropPops(func(group, _ string) bool { return group == name })
+		before := b.env.Topics.Changes()
+		for _, topic := range b.env.Offsets.Topics(name) {
+			removed = errors.Join(removed, b.deletePopRetries(name, topic))
+		}
+		if b.env.Topics.Changes() != before {
+			b.topicsChanged(context.Background())
+		}
+		b.env.Offsets.DeleteGroup(name)
+	}
+	return errors.Join(removed, b.env.Groups.Save(), b.env.Offsets.Save())
+}
+
+// SetReadable allows or forbids a group to pull a topic.
+func (b *Broker) SetReadable(group, topic string, readable bool) error {
+	if !b.IsMaster() {
+		return errChangeAtMaster
+	}
+	if err := b.env.Groups.SetForbidden(group, topic, remoting.PermRead, !readable); err != nil {
+		return invalidParameter(err)
+	}
+	return b.env.Groups.Save()
+}
+
+// Readable reports what SetReadable has set; the default is true.
+func (b *Broker) Readable(group, topic string) bool {
+	return !b.env.Groups.IsForbidden(group, topic, remoting.PermRead)
+}
+
+// RetryTopics collects the changes of PrepareGroup for AwaitRetryTopics.
+type RetryTopics struct {
+	changed bool
+	latest  uint64 // the last change of any of them, as counted by Topics.Changes
+}
+
+// PrepareGroup creates the group and the retry topic that a joining consumer needs,
+// and notes the topic in pending. It waits for nothing.
+func (b *Broker) PrepareGroup(name string, unitMode bool, pending *RetryTopics) error {
+	g, err := b.findGroup(name)
+	if err != nil {
+		return err
+	}
+	topic, changed, err := b.env.Topics.CreateRetry(name, g.RetryQueueNums, g.ConsumeMessageOrderly, retryTopicFlag(unitMode))
+	if err != nil {
+		return err
+	}
+	pending.changed = pending.changed || changed
+	pending.latest = max(pending.latest, b.env.Topics.ChangeOf(topic.TopicName))
+	return nil
+}
+
+// AwaitRetryTopics saves and registers retry topics, because a consumer asks for
+// their routes right after joining. It does not wait for changes of other topics.
+func (b *Broker) AwaitRetryTopics(ctx context.Context, pending RetryTopics) {
+	if pending.changed {
+		b.saveTopics()
+	}
+	if pending.latest > 0 {
+		b.env.Register(ctx, pending.latest)
+	}
+}

@@ -1,0 +1,222 @@
+package ops
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
+)
+
+// MaxHold bounds how long a pull is held, whatever its client asks for: clients
+// give up after 30 s.
+const MaxHold = 25 * time.Second
+
+// maxWakers bounds the goroutines that resume held pulls.
+const maxWakers = MaxPulls
+
+// holds are the pulls that wait for a message (upstream: PullRequestHoldService). A
+// pull stays in the list of its queue until a message arrives that may match, its
+// deadline passes, its offset is reset, its topic is deleted or the broker shuts
+// down. A waker then resumes it. The edges bound the number of held pulls.
+type holds struct {
+	store *store.Store
+	count atomic.Int64 // lets Arrived skip the lock when no pull is held
+	wg    sync.WaitGroup
+	// resets counts resets of offsets: a pull that read before one and
+	// is held after it reads again.
+	resets atomic.Uint64
+
+	mu      sync.Mutex
+	closed  bool
+	queues  map[queueKey]map[*hold]struct{}
+	callers map[<-chan struct{}]map[*hold]struct{} // by the Done channel of their context
+
+	woken  []*hold // to be resumed, from index next on
+	next   int
+	wakers int // goroutines in resumeWoken
+}
+
+type queueKey struct {
+	topic   string
+	queueID int32
+}
+
+// hold is one pull that waits.
+type hold struct {
+	pull  *pull
+	key   queueKey
+	timer *time.Timer
+}
+
+func newHolds(st *store.Store) *holds {
+	return &holds{store: st, queues: make(map[queueKey]map[*hold]struct{}), callers: make(map[<-chan struct{}]map[*hold]struct{})}
+}
+
+// add holds p until its deadline. It returns false after StopHolding and for a
+// cancelled pull. end is where the queue ended when p read it; a message or a reset
+// since then wakes p at once.
+func (h *holds) add(p *pull, end message.QueueOffset) bool {
+	w := &hold{pull: p, key: queueKey{p.req.Topic, p.req.QueueID}}
+	h.mu.Lock()
+	if h.closed || p.cancelled() {
+		h.mu.Unlock()
+		return false
+	}
+	insert(h.queues, w.key, w)
+	insert(h.callers, p.done, w)
+	h.count.Add(1)
+	w.timer = time.AfterFunc(time.Until(p.deadline), func() { h.wake(w) })
+	if h.resets.Load() != p.resets {
+		h.wakeLocked(w)
+	}
+	h.mu.Unlock()
+
+	if _, now, err := h.store.QueueRange(w.key.topic, w.key.queueID); err == nil && now > end {
+		h.wake(w)
+	}
+	return true
+}
+
+func insert[K comparable](m map[K]map[*hold]struct{}, k K, w *hold) {
+	if m[k] == nil {
+		m[k] = make(map[*hold]struct{})
+	}
+	m[k][w] = struct{}{}
+}
+
+// takeLocked removes w from the lists and reports whether it was in them.
+func (h *holds) takeLocked(w *hold) bool {
+	waiting := h.queues[w.key]
+	if _, ok := waiting[w]; !ok {
+		return false
+	}
+	w.timer.Stop()
+	h.count.Add(-1)
+	if delete(waiting, w); len(waiting) == 0 {
+		delete(h.queues, w.key)
+	}
+	of := h.callers[w.pull.done]
+	if delete(of, w); len(of) == 0 {
+		delete(h.callers, w.pull.done)
+	}
+	return true
+}
+
+// wake hands w to the wakers if it is still held.
+func (h *holds) wake(w *hold) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.wakeLocked(w)
+}
+
+func (h *holds) wakeLocked(w *hold) {
+	if !h.takeLocked(w) {
+		return
+	}
+	h.woken = append(h.woken, w)
+	if h.wakers < maxWakers {
+		h.wakers++
+		h.wg.Add(1)
+		go h.resumeWoken()
+	}
+}
+
+// resumeWoken resumes woken pulls until none is left.
+func (h *holds) resumeWoken() {
+	defer h.wg.Done()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for h.next < len(h.woken) {
+		w := h.woken[h.next]
+		h.woken[h.next] = nil
+		if h.next++; h.next == len(h.woken) {
+			h.woken, h.next = nil, 0
+		} else if h.next > 1024 && h.next > len(h.woken)/2 {
+			h.woken, h.next = append([]*hold(nil), h.woken[h.next:]...), 0
+		}
+		h.mu.Unlock()
+		w.pull.resume()
+		h.mu.Lock()
+	}
+	h.wakers--
+}
+
+// Arrived wakes the pulls and pops that wait for a message; see store.Events.Arrived.
+func (b *Broker) Arrived(a store.Arrival) {
+	b.pops.Arrived(a)
+	h := b.holds
+	if h.count.Load() == 0 {
+		return
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for w := range h.queues[queueKey{a.Topic, a.QueueID}] {
+		if w.pull.wants(a.QueueOffset, a.TagsCode) {
+			h.wakeLocked(w)
+		}
+	}
+}
+
+// wants reports whether a message that arrived may be one that p waits for.
+func (p *pull) wants(at message.QueueOffset, tags message.TagsCode) bool {
+	return at >= p.next && (p.filter == nil || p.filter.MatchUnit(tags))
+}
+
+// DropPulls frees the held pulls of a context that has ended. Otherwise they stay in
+// memory until their deadline.
+func (b *Broker) DropPulls(ctx context.Context) {
+	h := b.holds
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for w := range h.callers[ctx.Done()] {
+		h.takeLocked(w)
+	}
+}
+
+// wakeQueue wakes the pulls of a group at a queue after a reset of its offset.
+func (h *holds) wakeQueue(group, topic string, queueID int32) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.resets.Add(1)
+	for w := range h.queues[queueKey{topic, queueID}] {
+		if w.pull.req.Group == group {
+			h.wakeLocked(w)
+		}
+	}
+}
+
+// wakeTopic wakes all pulls of a topic.
+func (h *holds) wakeTopic(topic string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.resets.Add(1)
+	for k, waiting := range h.queues {
+		if k.topic == topic {
+			for w := range waiting {
+				h.wakeLocked(w)
+			}
+		}
+	}
+}
+
+// StopHolding answers all held pulls and pops and holds no further ones. It may be called
+// more than once.
+func (b *Broker) StopHolding() {
+	b.pops.EndWaits()
+	h := b.holds
+	h.mu.Lock()
+	h.closed = true
+	for _, waiting := range h.queues {
+		for w := range waiting {
+			h.wakeLocked(w)
+		}
+	}
+	h.mu.Unlock()
+	h.wg.Wait()
+}
+
+// HeldPulls returns the number of pulls that are held.
+func (b *Broker) HeldPulls() int64 { return b.holds.count.Load() }

@@ -1,0 +1,219 @@
+package ops
+
+import (
+	"errors"
+	"math"
+	"slices"
+
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
+)
+
+// errOwnOffsets protects the offsets from which transactions and pops are restored.
+func errOwnOffsets(group string) error {
+	return errorf(ErrForbidden, "the offsets of group %s are the broker's own", group)
+}
+
+// ConsumerOffset returns the offset at which a group goes on in a queue. With
+// zeroIfNew, a group without an offset gets 0 as long as the queue has lost no
+// message to retention. Otherwise the error is ErrNoOffset and the consumer chooses
+// its start (upstream: ConsumerManageProcessor).
+func (b *Broker) ConsumerOffset(group, topic string, queueID int32, zeroIfNew bool) (int64, error) {
+	if off, ok := b.env.Offsets.Query(group, topic, queueID); ok {
+		return off, nil
+	}
+	// An empty queue starts at 0 too. After ErrNoOffset the client would ask for
+	// the end of the queue and skip what was stored between its two requests.
+	first, end := b.QueueRange(topic, queueID)
+	if _, known := b.env.Topics.Get(topic); known && zeroIfNew && first <= 0 && (end == 0 || !b.tooOld(topic, queueID)) {
+		return 0, nil
+	}
+	if zeroIfNew && b.env.Offsets.HasConsumed(group, topic) { // not a new group: it must skip nothing
+		return int64(first), nil
+	}
+	return 0, errorf(ErrNoOffset, "Not found, V3_0_6_SNAPSHOT maybe this group consumer boot first")
+}
+
+// defaultInMemoryRatio is the default of Config.InMemoryMaxRatio.
+const defaultInMemoryRatio = 40
+
+// tooOld reports whether the first message of a queue lies too far behind the end
+// of the log for a new group to start there. As in RocketMQ 5.x there is no such
+// limit, unless InMemoryMaxRatio was lowered; then the rule of 4.9 applies.
+func (b *Broker) tooOld(topic string, queueID int32) bool {
+	ratio := b.env.Config().InMemoryMaxRatio
+	if ratio >= defaultInMemoryRatio {
+		return false
+	}
+	at, err := b.env.Store.PhysicalOffsetOf(topic, queueID, 0)
+	_, end := b.env.Store.Range()
+	return err != nil || int64(end-at) > b.memory/100*int64(ratio)
+}
+
+// CommitOffset stores the offset at which a group goes on in a queue. The commit is
+// ignored while a reset is pending that no pull has learned of.
+func (b *Broker) CommitOffset(group, topic string, queueID int32, offset int64) (resetPending bool, err error) {
+	if metadata.HasOwnOffsets(group) {
+		return false, errOwnOffsets(group)
+	}
+	if _, ok := b.env.Groups.Get(group); !ok {
+		return false, errorf(ErrNoGroup, "Group %s not exist!", group)
+	}
+	t, ok := b.env.Topics.Get(topic)
+	if !ok {
+		return false, errorf(ErrNoTopic, "Topic %s not exist!", topic)
+	}
+	if queueID < 0 || queueID >= max(t.ReadQueueNums, t.WriteQueueNums) {
+		return false, errorf(ErrInvalid, "queueId[%d] is illegal, topic:[%s]", queueID, topic)
+	}
+	outcome := b.env.Offsets.Commit(group, topic, queueID, offset)
+	if outcome == metadata.Refused {
+		return false, errorf(metadata.ErrFull, "there is no room for more consumer offsets")
+	}
+	return outcome == metadata.ResetPending, nil
+}
+
+// SaveOffsets saves the consumer offsets, with the topics and groups that they belong to.
+func (b *Broker) SaveOffsets() error {
+	return errors.Join(b.env.Topics.Save(), b.env.Groups.Save(), b.env.Offsets.Save())
+}
+
+// ResetRequest moves a group to another place in a topic.
+type ResetRequest struct {
+	Group, Topic string
+	QueueID      int32 // negative: all queues
+	Offset       int64 // for one queue; negative: Timestamp decides
+	Timestamp    int64 // ms; negative: the end
+	// Force lets a reset through the clients skip messages. A reset on the server
+	// always may, as in RocketMQ.
+	Force bool
+}
+
+// ResetOffsets returns the new offsets by queue id. With UseServerSideResetOffset it
+// applies them, and the next pull of each queue learns of it. Otherwise applied is
+// false and the caller passes them on to the consumers. For a group that pops they are
+// always applied, and its messages in flight in those queues count as acknowledged.
+func (b *Broker) ResetOffsets(req ResetRequest) (offsets map[int32]int64, applied bool, err error) {
+	if !b.IsMaster() {
+		return nil, false, errChangeAtMaster
+	}
+	pops := b.pops.Pops(req.Group, req.Topic)
+	applied = b.env.Config().UseServerSideResetOffset || pops
+	req.Force = req.Force || applied
+	if offsets, err = b.resetTargets(req); err != nil || !applied {
+		return offsets, false, err
+	}
+	for id, to := range offsets {
+		if err := b.pops.Reset(req.Group, req.Topic, id, func() error {
+			if !b.env.Offsets.AssignReset(req.Group, req.Topic, id, to) {
+				return errorf(metadata.ErrFull, "cannot reset queue %d to offset %d", id, to)
+			}
+			return nil
+		}); err != nil {
+			return nil, false, err
+		}
+		b.holds.wakeQueue(req.Group, req.Topic, id)
+	}
+	if pops { // the acks of the reset must not outlive its offsets in a crash
+		b.saveOffsets()
+	}
+	return offsets, true, nil
+}
+
+// resetTargets checks a reset and returns its offsets by queue id.
+func (b *Broker) resetTargets(req ResetRequest) (map[int32]int64, error) {
+	topic, ok := b.env.Topics.Get(req.Topic)
+	if !ok {
+		return nil, errorf(ErrNoTopic, "Topic %s does not exist", req.Topic)
+	}
+	if _, ok := b.env.Groups.Get(req.Group); !ok {
+		return nil, errorf(ErrNoGroup, "Group %s does not exist", req.Group)
+	}
+	if metadata.HasOwnOffsets(req.Group) {
+		return nil, errOwnOffsets(req.Group)
+	}
+	if m := b.env.Static.Get(req.Topic); m != nil && m.HasMoved() {
+		return nil, errorf(ErrInvalid, "queues of static topic %s have moved, and a reset would reach only their newest parts; start a new group at that time", req.Topic)
+	}
+	if req.QueueID >= topic.ReadQueueNums {
+		return nil, errorf(ErrOutOfRange, "queueId[%d] is illegal: topic %s has %d queues to read", req.QueueID, req.Topic, topic.ReadQueueNums)
+	}
+	table := make(map[int32]int64)
+	for id := range topic.ReadQueueNums {
+		if req.QueueID >= 0 && id != req.QueueID {
+			continue
+		}
+		to, err := b.resetTarget(req, id)
+		if err != nil {
+			return nil, err
+		}
+		table[id] = int64(to)
+		if now, ok := b.env.Offsets.Query(req.Group, req.Topic, id); ok && !req.Force {
+			table[id] = min(int64(to), now)
+		}
+	}
+	return table, nil
+}
+
+// resetTarget returns the offset that a reset asks for in one queue.
+func (b *Broker) resetTarget(req ResetRequest, id int32) (message.QueueOffset, error) {
+	first, end := b.QueueRange(req.Topic, id)
+	switch to := message.QueueOffset(req.Offset); {
+	case to >= 0 && req.QueueID >= 0:
+		if to < first || to > end+1 {
+			return 0, errorf(ErrOutOfRange, "Target offset %d not in consume queue range [%d-%d]", to, first, end)
+		}
+		return min(to, end), nil
+	case req.Timestamp < 0:
+		return end, nil
+	}
+	return b.OffsetByTime(req.Topic, id, req.Timestamp, store.Lower)
+}
+
+// CloneOffsets copies the offsets of a group to another one, for one topic or, if
+// topic is empty, for all but retry topics.
+func (b *Broker) CloneOffsets(from, to, topic string) error {
+	if !b.IsMaster() {
+		return errChangeAtMaster
+	}
+	if err := metadata.ValidGroup(to); err != nil {
+		return invalidParameter(err)
+	}
+	if metadata.HasOwnOffsets(to) {
+		return errOwnOffsets(to)
+	}
+	topics := []string{topic}
+	if topic == "" {
+		topics = b.env.Offsets.Topics(from)
+	}
+	for _, t := range topics {
+		if _, ok := b.env.Topics.Get(t); ok && !IsRetryTopic(t) {
+			b.env.Offsets.Clone(from, to, t)
+		}
+	}
+	return nil
+}
+
+// CorrectionOffsets returns by queue id the lowest unexpired offset of the groups
+// that are not ignored. It is math.MaxInt64 where the group compare is further behind.
+func (b *Broker) CorrectionOffsets(topic, compare string, ignored []string) map[int32]int64 {
+	lowest := make(map[int32]int64)
+	for _, group := range b.env.Offsets.Groups(topic) {
+		if slices.Contains(ignored, group) {
+			continue
+		}
+		for id, off := range b.env.Offsets.Queues(group, topic) {
+			first, _ := b.QueueRange(topic, id)
+			if low, ok := lowest[id]; off >= int64(first) && (!ok || off < low) {
+				lowest[id] = off
+			}
+		}
+	}
+	for id, off := range b.env.Offsets.Queues(compare, topic) {
+		if lowest[id] > off {
+			lowest[id] = math.MaxInt64
+		}
+	}
+	return lowest
+}

@@ -1,0 +1,173 @@
+// Package ops holds the operations of a broker: send, pull, pop, send back, end a
+// transaction, commit and query offsets, query messages, change topics and groups.
+//
+// An operation takes Go values and returns Go values and typed errors. It knows
+// no frame, connection or response code: an edge such as package broker decodes a
+// request, makes one call and encodes the result. From package remoting it uses
+// only the types of the configuration files and the permission bits.
+//
+// All methods may be called concurrently.
+package ops
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"math/rand/v2"
+	"net/netip"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/messaging/membership"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/messaging/statictopic"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
+)
+
+// Config holds the settings that operations read. broker.Config documents them.
+type Config struct {
+	ClusterName, BrokerName, RegionID, Advertise string
+	BrokerPermission                             int32
+
+	AutoCreateTopic, AutoCreateSubscriptionGroup bool
+	DefaultTopicQueueNums                        int32
+	TraceTopic                                   string
+	TraceOn, StoreReplyMessage                   bool
+
+	EnablePropertyFilter, FilterSupportRetry bool
+	LongPolling                              bool
+	ShortPolling                             time.Duration
+	UseServerSideResetOffset                 bool
+	SlaveReadEnable                          bool
+	InMemoryMaxRatio                         int32
+
+	Pop                                  PopConfig
+	NoTimers, NoRecall, RecallNeedsWrite bool
+
+	RejectTransactionMessage                     bool
+	TransactionTimeout, TransactionCheckInterval time.Duration
+	TransactionCheckMax                          int32
+}
+
+// Env is what operations work on. Every field must be set; the caller opens and
+// closes the parts.
+type Env struct {
+	Store        *store.Store
+	StoreHost    netip.AddrPort          // part of message ids
+	IsBatchTopic func(topic string) bool // as in store.Options
+	// VerifyPositions accepts a client's position in the log only if a queue has it.
+	// Access control depends on that.
+	VerifyPositions bool
+
+	Topics  *metadata.Topics
+	Groups  *metadata.Groups
+	Offsets *metadata.Offsets
+	Filters *metadata.Filters
+	Static  *statictopic.Table
+	Modes   *metadata.Modes
+	Clients *membership.Registry // read for subscriptions and queue locks
+
+	// Replicas is nil on a broker that is always a master and waits for no slave.
+	Replicas Replicas
+
+	// Config returns the settings in force. Nothing changes the result afterwards.
+	Config   func() *Config
+	Now      func() int64 // ms since 1970
+	Log      *slog.Logger
+	Observer Observer
+
+	// Register tells the name servers of the topics up to a change, as counted by
+	// Topics.Changes. It waits less than a client's time limit, and not at all if
+	// they know that change.
+	Register func(ctx context.Context, change uint64)
+	// FindProducer returns a func that sends a Check to a connected producer of a
+	// group without waiting, or nil if none is connected that may send to topic.
+	FindProducer func(group, topic string) func(Check) error
+}
+
+// An Observer is told what operations have done. Its methods must not block.
+type Observer interface {
+	// Sent reports n messages of size bytes in all that were stored for a send, a
+	// retry or a commit. ok is false if none was stored or the sync timed out.
+	Sent(topic string, n, size int, ok bool)
+	// Received reports new messages under the topic that holds them. Retries and
+	// the broker's own records are left out.
+	Received(topic string, k Kind, n, size int)
+	// SentBack and DeadLettered name the topic that the message came from.
+	SentBack(group, topic string)
+	DeadLettered(group, topic string)
+	// TransactionEnded reports a commit or rollback, age ms after the message's birth.
+	TransactionEnded(topic string, committed bool, age int64)
+
+	// Pulled reports the result of a pull; n is 0 if it found nothing.
+	Pulled(group, topic string, n, size int)
+	// PulledTo reports up to which offset a group has read a queue.
+	PulledTo(group, topic string, queueID int32, next int64)
+	QueuesRemoved(topic string)
+
+	// PutTook and GetTook report the duration of a call of the store.
+	PutTook(time.Duration)
+	GetTook(time.Duration)
+}
+
+// These bound the concurrent reads of the store, and so the memory of results. A
+// pull takes 4 MiB when its first message is that large, a query three times as
+// much.
+const (
+	MaxPulls   = 32
+	MaxQueries = 4
+)
+
+// Broker offers the operations.
+type Broker struct {
+	env      Env
+	start    time.Time
+	memory   int64 // of the machine, in bytes
+	uniqKeys *message.UniqKeys
+	marks    atomic.Pointer[marks]
+
+	timerPrecision int64 // ms
+	timerMaxDelay  time.Duration
+
+	pulls    base.Gate
+	backlogs base.Gate // pulls far behind the end of their queue; entered before pulls
+	queries  base.Gate
+
+	holds        *holds
+	transactions *transactions
+	// transactionsMu is held for reading while transactions is used, and for writing to replace it.
+	transactionsMu sync.RWMutex
+	pops           *pop.Account
+}
+
+// New returns the operations on env. The caller then calls RestoreTransactions and
+// StartPop, runs CheckTransactions, and passes the store's arrivals to Arrived.
+func New(env Env) *Broker {
+	b := &Broker{
+		env: env, start: time.Now(), memory: env.Store.Memory(),
+		uniqKeys: message.NewUniqKeys(env.StoreHost.Addr(), os.Getpid(), rand.Uint32(), time.Local),
+		pulls:    make(base.Gate, MaxPulls), backlogs: make(base.Gate, maxBacklogPulls), queries: make(base.Gate, MaxQueries),
+		holds: newHolds(env.Store),
+	}
+	o := env.Store.Options()
+	b.timerPrecision, b.timerMaxDelay = o.TimerPrecision.Milliseconds(), o.TimerMaxDelay
+	b.transactions = newTransactions(b)
+	b.pops = newPops(b)
+	return b
+}
+
+// uptime reads only the monotonic clock, which is cheaper than time.Now.
+func (b *Broker) uptime() time.Duration { return time.Since(b.start) }
+
+// Save writes what has changed of topics, groups, offsets and filters.
+func (b *Broker) Save() error {
+	b.transactionsMu.RLock()
+	b.transactions.saveOffsets()
+	b.transactionsMu.RUnlock()
+	return errors.Join(b.settlePops(), b.SaveOffsets(), b.env.Filters.Save())
+}

@@ -1,0 +1,197 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/messaging/membership"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/message"
+)
+
+// Bounds of pops.
+const (
+	MaxPopWait   = 2 * time.Minute
+	maxAttemptID = 255
+	// maxInFlight bounds the unacknowledged messages of a group in one queue, unless
+	// PopConfig.LimitInFlight sets another bound.
+	maxInFlight = 1_000_000
+
+	DefaultPopPollingSize    = 1024
+	DefaultMaxPopPollingSize = 100_000
+	DefaultPopInFlight       = 10_000
+)
+
+// PopConfig holds the settings of POP. broker.Config documents them; 0 is the default.
+type PopConfig struct {
+	ByDefault                   bool
+	DefaultShare                int32
+	PollingSize, MaxPollingSize int32
+	LimitInFlight               bool
+	MaxInFlight                 int32
+}
+
+// PopRequest asks for messages of a topic, which the group then holds for a time.
+type PopRequest struct {
+	Group, Topic    string
+	QueueID         int32 // negative: all queues
+	MaxMessages     int
+	Invisible, Wait time.Duration
+	// FromEnd lets a new group skip the messages of a queue whose beginning has expired.
+	FromEnd                    bool
+	ExpressionType, Expression string
+	// Ordered and AttemptID: see pop.Request.
+	Ordered   bool
+	AttemptID string
+}
+
+// Pop hands out messages, and waits up to req.Wait if there are none. They come
+// again after req.Invisible unless they are acknowledged.
+func (b *Broker) Pop(ctx context.Context, req PopRequest) (res pop.Result, err error) {
+	r, err := b.admitPop(&req)
+	if err != nil {
+		return res, err
+	}
+	waitErr := b.pops.Await(ctx, r, b.popWait(req.Wait, req.MaxMessages <= 0), func() (done, more bool) {
+		res, err = b.popNow(ctx, r, req.FromEnd)
+		done = err != nil || len(res.Messages) > 0
+		return done, err != nil || done && res.Rest > 0
+	})
+	size := 0
+	for _, m := range res.Messages {
+		size += len(m.Record)
+	}
+	if err = cmp.Or(err, waitErr); err == nil {
+		b.env.Observer.Pulled(req.Group, req.Topic, len(res.Messages), size)
+	}
+	return res, err
+}
+
+// admitPop checks a request and translates it for the account.
+func (b *Broker) admitPop(req *PopRequest) (*pop.Request, error) {
+	cfg := b.env.Config()
+	switch {
+	case req.MaxMessages > pop.MaxMessages:
+		return nil, errorf(ErrInvalid, "the broker[%s] pop message's num is greater than %d", cfg.Advertise, pop.MaxMessages)
+	case len(req.AttemptID) > maxAttemptID:
+		return nil, errorf(ErrInvalid, "attemptId has %d bytes, the limit is %d", len(req.AttemptID), maxAttemptID)
+	case IsRetryTopic(req.Topic) || metadata.IsReviveTopic(req.Topic) || req.Topic == message.TimerTopic:
+		return nil, errorf(ErrInvalid, "topic[%s] is the broker's own and cannot be popped; pull it", req.Topic)
+	case metadata.HasOwnOffsets(req.Group):
+		return nil, errOwnOffsets(req.Group)
+	}
+	_, topic, err := b.checkReadable(req.Group, req.Topic)
+	if err != nil {
+		return nil, err
+	}
+	if req.QueueID >= topic.ReadQueueNums {
+		return nil, errorf(ErrInvalid, "queueId[%d] is illegal, topic:[%s] topicConfig.readQueueNums:[%d]", req.QueueID, req.Topic, topic.ReadQueueNums)
+	}
+	if n := len(message.RetryPrefix) + len(req.Group) + 1 + len(req.Topic); n > metadata.MaxRetryTopicLength {
+		return nil, errorf(ErrInvalid, "the retry topic of this group and topic would have a name of %d bytes, the limit is %d", n, metadata.MaxRetryTopicLength)
+	}
+	r := &pop.Request{
+		Group: req.Group, Topic: req.Topic, QueueID: req.QueueID, Max: req.MaxMessages, Invisible: req.Invisible,
+		Ordered: req.Ordered, Attempt: req.AttemptID, MaxInFlight: maxInFlight,
+	}
+	if cfg.Pop.LimitInFlight {
+		r.MaxInFlight = int(cmp.Or(cfg.Pop.MaxInFlight, DefaultPopInFlight))
+	}
+	if req.Expression == "" {
+		return r, nil
+	}
+	sub, err := membership.NewSubscription(req.Topic, req.Expression, req.ExpressionType)
+	if err == nil {
+		r.Filter, err = b.Filter(req.Topic, sub)
+	}
+	return r, err
+}
+
+func (b *Broker) popWait(d time.Duration, watch bool) pop.Wait {
+	if c := b.env.Config(); !c.LongPolling {
+		d = min(d, c.ShortPolling)
+	}
+	cfg := b.env.Config().Pop
+	return pop.Wait{
+		For: min(d, MaxPopWait), Watch: watch,
+		MaxInLine: int(cmp.Or(cfg.PollingSize, DefaultPopPollingSize)), MaxInAll: int(cmp.Or(cfg.MaxPollingSize, DefaultMaxPopPollingSize)),
+	}
+}
+
+// popNow pops until it has messages or the queues have no more.
+func (b *Broker) popNow(ctx context.Context, r *pop.Request, fromEnd bool) (pop.Result, error) {
+	for ctx.Err() == nil {
+		if err := cmp.Or(b.checkMaster(), b.checkCaughtUp()); err != nil {
+			return pop.Result{}, err
+		}
+		// Group and topic may be deleted or changed while a pop waits.
+		if _, ok := b.env.Groups.Get(r.Group); !ok {
+			return pop.Result{}, errorf(ErrNoGroup, "subscription group [%s] was deleted", r.Group)
+		}
+		if _, _, err := b.checkReadable(r.Group, r.Topic); err != nil {
+			return pop.Result{}, err
+		}
+		if res, err := b.popOnce(r, fromEnd); err != nil || len(res.Messages) > 0 || res.Rest == 0 || !res.Skipped {
+			return res, err
+		}
+	}
+	return pop.Result{}, ctx.Err()
+}
+
+func (b *Broker) popOnce(r *pop.Request, fromEnd bool) (pop.Result, error) {
+	skipped := false
+	if fromEnd {
+		r.Begin = func(id int32) message.QueueOffset {
+			if off, err := b.ConsumerOffset(r.Group, r.Topic, id, true); err == nil {
+				return message.QueueOffset(off)
+			}
+			skipped = true
+			first, end := b.QueueRange(r.Topic, id)
+			return max(first, end-1) // as in RocketMQ, the last message is included
+		}
+	}
+	res, err := b.pops.Pop(r)
+	if skipped { // after a crash the group would begin at a later end
+		b.saveOffsets()
+	}
+	return res, err
+}
+
+// Peek returns messages that Pop would hand out, without handles, and takes none.
+func (b *Broker) Peek(req PopRequest) (pop.Result, error) {
+	req.MaxMessages = min(req.MaxMessages, pop.MaxMessages)
+	r, err := b.admitPop(&req)
+	if err != nil {
+		return pop.Result{}, err
+	}
+	return b.pops.Peek(r)
+}
+
+// AwaitMessages waits like Pop and takes nothing. It reports whether there are
+// messages (RocketMQ: NotificationProcessor).
+func (b *Broker) AwaitMessages(ctx context.Context, req PopRequest) (found bool, err error) {
+	req.MaxMessages = 1
+	r, err := b.admitPop(&req)
+	if err != nil {
+		return false, err
+	}
+	var res pop.Result
+	waitErr := b.pops.Await(ctx, r, b.popWait(req.Wait, true), func() (done, more bool) {
+		res, err = b.pops.Peek(r)
+		found = len(res.Messages) > 0 || res.Rest > 0 // a filter is tried on the first messages only
+		return err != nil || found, false
+	})
+	return found, errors.Join(err, waitErr)
+}
+
+// WaitingPops returns how many requests wait for the group, topic and queue of req.
+func (b *Broker) WaitingPops(req PopRequest) (int, error) {
+	r, err := b.admitPop(&req)
+	if err != nil {
+		return 0, err
+	}
+	return b.pops.Waiting(r), nil
+}

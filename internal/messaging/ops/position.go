@@ -1,0 +1,48 @@
+package ops
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
+)
+
+// positionWait bounds the wait for the queue entry of a message that was just stored.
+const positionWait = 5 * time.Second
+
+// namedMessage returns the message at a position that a client has named.
+func (b *Broker) namedMessage(at message.PhysicalOffset) (message.Ext, error) {
+	rec, err := b.namedRecord(at)
+	if err != nil {
+		return message.Ext{}, err
+	}
+	return message.Decode(rec)
+}
+
+// namedRecord is namedMessage for the bytes of the record. A producer can write a
+// body that looks like a record of its own topic and whose length covers the messages
+// behind it. Only a queue entry proves that a record begins at a position.
+func (b *Broker) namedRecord(at message.PhysicalOffset) ([]byte, error) {
+	rec, err := b.env.Store.RecordAt(at)
+	if err != nil || !b.env.VerifyPositions {
+		return rec, err
+	}
+	m, err := message.Decode(rec)
+	if err != nil {
+		return nil, err
+	}
+	queued, err := b.env.Store.PhysicalOffsetOf(m.Topic, m.QueueID, m.QueueOffset)
+	if err != nil {
+		// The request's context is not used: a oneway commit outlives its connection.
+		ctx, cancel := context.WithTimeout(context.Background(), positionWait)
+		defer cancel()
+		_ = b.env.Store.WaitDispatched(ctx) // after a timeout the lookup fails again
+		queued, err = b.env.Store.PhysicalOffsetOf(m.Topic, m.QueueID, m.QueueOffset)
+	}
+	if err != nil || queued != at {
+		return nil, fmt.Errorf("queue entry for position %d: %w", at, store.ErrNotFound)
+	}
+	return rec, nil
+}

@@ -1,0 +1,296 @@
+package ops
+
+import (
+	"context"
+	"net/netip"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/messaging/membership"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
+)
+
+// Bounds of one pull.
+const (
+	MaxPullMessages = 1024
+	maxPullBytes    = 256 << 10
+)
+
+// A pull more than farBehind messages behind the end of its queue may have to wait
+// for the disk. Only maxBacklogPulls of them read at a time, which leaves places
+// for the consumers that keep up.
+const (
+	farBehind       = 256
+	maxBacklogPulls = MaxPulls * 3 / 4
+)
+
+// PullRequest asks for messages of one queue.
+type PullRequest struct {
+	Group, Topic string
+	QueueID      int32
+	Offset       message.QueueOffset
+	MaxMessages  int
+	MaxBytes     int // 0: the broker's bound
+	// Wait is how long the pull may be held at the end of the queue.
+	Wait time.Duration
+
+	// With OwnSubscription the expression below is the filter. Without, it is the
+	// group's subscription, which must have SubVersion at least.
+	OwnSubscription            bool
+	ExpressionType, Expression string
+	SubVersion                 int64
+
+	// With Commit, CommitOffset is committed for the group first.
+	Commit       bool
+	CommitOffset int64
+
+	Consumer netip.AddrPort // named in errors
+}
+
+// PullStatus is the outcome of a pull.
+type PullStatus int
+
+// The outcomes of a pull. After all but PullHeld the consumer goes on at Next.
+const (
+	PullFound       PullStatus = iota + 1
+	PullNothingNew             // the offset is the end of the queue
+	PullNoMatch                // messages were passed over
+	PullOffsetMoved            // the offset is outside the queue, or was reset
+	PullHeld                   // the result comes later
+)
+
+// PullResult is what a pull found.
+type PullResult struct {
+	Status PullStatus
+	Detail string // the name of the store.GetStatus, or OFFSET_RESET
+	// Records are commit log records, one after the other.
+	Records []byte
+	// Release, unless nil, may be called once to let another pull use the memory of Records.
+	Release func()
+
+	Next, First, End message.QueueOffset
+
+	TopicSysFlag, GroupSysFlag int32
+	SuggestedBroker            int64 // the id of the replica for the next pull
+}
+
+// pull is the state of one pull from its request to its result.
+type pull struct {
+	b      *Broker
+	req    PullRequest
+	done   <-chan struct{} // of the caller's context
+	later  func(PullResult, error)
+	filter store.Filter
+	// next is the offset asked for, or a later one if the messages in between did
+	// not match.
+	next     message.QueueOffset
+	deadline time.Time // zero: the pull may not be held
+	resets   uint64    // holds.resets before the last read
+
+	topicSysFlag, groupSysFlag int32
+}
+
+// Pull reads messages of a queue (upstream: PullMessageProcessor). If there are none
+// and req.Wait allows it, the status is PullHeld and another goroutine calls later
+// once, unless ctx has ended by then. later must not block.
+func (b *Broker) Pull(ctx context.Context, req PullRequest, later func(PullResult, error)) (PullResult, error) {
+	p := &pull{b: b, req: req, done: ctx.Done(), later: later, next: req.Offset}
+	if err := p.admit(); err != nil {
+		return PullResult{}, err
+	}
+	if req.Commit && !metadata.HasOwnOffsets(req.Group) {
+		b.env.Offsets.Commit(req.Group, req.Topic, req.QueueID, req.CommitOffset)
+	}
+	if req.Wait > 0 {
+		wait := min(req.Wait, MaxHold)
+		if cfg := b.env.Config(); !cfg.LongPolling {
+			wait = cfg.ShortPolling
+		}
+		p.deadline = time.Now().Add(wait)
+	}
+	if _, end := b.QueueRange(req.Topic, req.QueueID); p.next < end-farBehind {
+		if !b.backlogs.Enter(p.done) {
+			return PullResult{}, ctx.Err()
+		}
+		defer b.backlogs.Leave()
+	}
+	return p.answerOrHold()
+}
+
+// admit checks that the group may read the queue, and sets the filter.
+func (p *pull) admit() error {
+	b, req := p.b, &p.req
+	group, topic, err := b.checkReadable(req.Group, req.Topic)
+	if err != nil {
+		return err
+	}
+	if req.QueueID < 0 || req.QueueID >= topic.ReadQueueNums {
+		return errorf(ErrInvalid, "queueId[%d] is illegal, topic:[%s] topicConfig.readQueueNums:[%d] consumer:[/%s]",
+			req.QueueID, req.Topic, topic.ReadQueueNums, req.Consumer)
+	}
+	p.topicSysFlag, p.groupSysFlag = topic.TopicSysFlag, group.GroupSysFlag
+
+	var sub *membership.Subscription
+	if req.OwnSubscription {
+		sub, err = membership.NewSubscription(req.Topic, req.Expression, req.ExpressionType)
+	} else {
+		sub, err = b.env.Clients.Members.ForPull(req.Group, req.Topic, req.SubVersion, group.ConsumeBroadcastEnable)
+	}
+	if err != nil {
+		return err
+	}
+	p.filter, err = b.Filter(req.Topic, sub)
+	return err
+}
+
+// checkReadable checks that a group may read a topic, and returns the configuration of both.
+func (b *Broker) checkReadable(groupName, topicName string) (*remoting.GroupConfig, *remoting.TopicConfig, error) {
+	if cfg := b.env.Config(); cfg.BrokerPermission&remoting.PermRead == 0 {
+		return nil, nil, errorf(ErrBrokerUnreadable, "the broker[%s] pulling message is forbidden", cfg.BrokerName)
+	}
+	group, err := b.findGroup(groupName)
+	if err != nil {
+		return nil, nil, err
+	}
+	topic, ok := b.env.Topics.Get(topicName)
+	switch {
+	case !group.ConsumeEnable:
+		return nil, nil, errorf(ErrGroupDisabled, "subscription group no permission, %s", groupName)
+	case !b.Readable(groupName, topicName):
+		return nil, nil, errorf(ErrTopicDenied, "the consumer group[%s] is forbidden for topic[%s]", groupName, topicName)
+	case !ok:
+		return nil, nil, noTopic(topicName)
+	case topic.Perm&remoting.PermRead == 0:
+		return nil, nil, errorf(ErrTopicUnreadable, "the topic[%s] pulling message is forbidden", topicName)
+	}
+	return group, topic, nil
+}
+
+func noTopic(name string) error {
+	return errorf(ErrNoTopic, "topic[%s] not exist, apply first please! %s", name, faq)
+}
+
+// answerOrHold reads the queue and holds p if there is nothing to return yet.
+func (p *pull) answerOrHold() (PullResult, error) {
+	for {
+		if !p.b.pulls.Enter(p.done) {
+			return PullResult{}, context.Canceled
+		}
+		res, err := p.read()
+		p.b.pulls.Leave()
+		if res.Status != PullHeld || p.b.holds.add(p, res.End) {
+			return res, err
+		}
+		p.deadline = time.Time{}
+	}
+}
+
+// resume continues a pull that was held.
+func (p *pull) resume() {
+	if p.cancelled() {
+		return
+	}
+	if _, ok := p.b.env.Topics.Get(p.req.Topic); !ok {
+		p.later(PullResult{}, noTopic(p.req.Topic))
+	} else if res, err := p.answerOrHold(); res.Status != PullHeld {
+		p.later(res, err)
+	}
+}
+
+func (p *pull) cancelled() bool {
+	select {
+	case <-p.done:
+		return true
+	default:
+		return false
+	}
+}
+
+// read reads the queue once. The status PullHeld asks the caller to hold p.
+func (p *pull) read() (PullResult, error) {
+	b, req := p.b, &p.req
+	res := PullResult{TopicSysFlag: p.topicSysFlag, GroupSysFlag: p.groupSysFlag}
+	if err := b.checkCaughtUp(); err != nil {
+		return PullResult{}, err
+	}
+	p.resets = b.holds.resets.Load()
+	if target, ok := b.env.Offsets.TakeReset(req.Group, req.Topic, req.QueueID); ok {
+		res.Status, res.Detail, res.Next = PullOffsetMoved, "OFFSET_RESET", message.QueueOffset(target)
+		res.First, res.End = b.QueueRange(req.Topic, req.QueueID)
+		return res, nil
+	}
+	buf := base.GetBuffer()
+	got, err := p.get(buf)
+	if len(got.Records) == 0 {
+		buf.Release()
+	} else {
+		res.Records, res.Release = buf.B, buf.Release
+	}
+	if err != nil {
+		return PullResult{}, err
+	}
+	res.Status, res.Detail = pullStatus(got.Status, p.next), got.Status.String()
+	res.Next, res.First, res.End = got.NextOffset, got.MinOffset, got.MaxOffset
+	if res.Status == PullOffsetMoved && !b.IsMaster() { // the master may have that offset
+		res.Status, res.Next = PullNoMatch, p.next
+	}
+	res.SuggestedBroker = b.suggestBroker(req.Group, got.Records)
+
+	skippedToEnd := got.Status == store.NoMatchedMessage && res.Next >= res.End
+	if (res.Status == PullNothingNew || skippedToEnd) && time.Now().Before(p.deadline) {
+		if skippedToEnd {
+			p.next = res.Next
+		}
+		res.Status = PullHeld
+		return res, nil
+	}
+	if res.Status == PullNothingNew && p.next > req.Offset {
+		// Messages were passed over while the pull was held.
+		res.Status, res.Detail = PullNoMatch, store.NoMatchedMessage.String()
+	}
+	b.env.Observer.Pulled(req.Group, req.Topic, len(got.Records), len(res.Records))
+	return res, nil
+}
+
+// get reads records into buf, within the bounds of a pull.
+func (p *pull) get(buf *base.Buffer) (got store.GetResult, err error) {
+	b, req := p.b, &p.req
+	opts := store.GetOptions{Max: min(max(req.MaxMessages, 1), MaxPullMessages), MaxBytes: maxPullBytes, Filter: p.filter}
+	if req.MaxBytes > 0 {
+		opts.MaxBytes = min(req.MaxBytes, maxPullBytes)
+	}
+	began := b.uptime()
+	buf.B, got, err = b.env.Store.AppendRecords(buf.B, req.Topic, req.QueueID, p.next, opts)
+	b.env.Observer.GetTook(b.uptime() - began)
+	if err != nil {
+		return got, err
+	}
+	b.env.Observer.PulledTo(req.Group, req.Topic, req.QueueID, int64(got.NextOffset))
+	for _, d := range got.Damaged {
+		b.env.Log.Error("message cannot be read", "topic", req.Topic, "queueID", req.QueueID, "err", d)
+	}
+	if got.Status == store.NoMatchedLogicQueue { // the queue is configured, but has no files yet
+		got.Status = store.NoMessageInQueue
+	}
+	return got, nil
+}
+
+// pullStatus maps the outcome of a read at an offset to that of the pull.
+func pullStatus(status store.GetStatus, offset message.QueueOffset) PullStatus {
+	switch status {
+	case store.Found:
+		return PullFound
+	case store.NoMatchedMessage, store.MessageWasRemoving:
+		return PullNoMatch
+	case store.OffsetTooSmall, store.OffsetOverflowBadly:
+		return PullOffsetMoved
+	case store.NoMessageInQueue:
+		if offset != 0 {
+			return PullOffsetMoved
+		}
+	}
+	return PullNothingNew
+}

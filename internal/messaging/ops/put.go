@@ -1,0 +1,76 @@
+package ops
+
+import (
+	"context"
+	"strings"
+
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
+)
+
+// Kind classifies a message by its properties (upstream: TopicMessageType).
+type Kind int
+
+// The kinds of messages; Kinds is their number.
+const (
+	Normal Kind = iota
+	FIFO
+	Delay
+	Transaction
+	Kinds
+)
+
+func (k Kind) String() string { return [...]string{"normal", "fifo", "delay", "transaction"}[k] }
+
+func messageKind(r *message.Reserved) Kind {
+	switch {
+	case strings.EqualFold(r.TransactionPrepared, "true"):
+		return Transaction
+	case r.ShardingKey != "":
+		return FIFO
+	case r.Delay != "" || r.Timed:
+		return Delay
+	}
+	return Normal
+}
+
+// put stores a new record that holds n messages of kind k.
+func (b *Broker) put(ctx context.Context, m *message.Message, k Kind, n int) (store.PutResult, error) {
+	began := b.uptime()
+	res, err := b.env.Store.Put(ctx, m)
+	b.env.Observer.PutTook(b.uptime() - began)
+	res.Count *= n
+	b.reportStored(m, k, &res)
+	return res, err
+}
+
+// putAgain stores a message whose size was accepted earlier: a retry, a half
+// message, a commit. A limit that has been lowered since does not apply to it.
+func (b *Broker) putAgain(ctx context.Context, m *message.Message) (store.PutResult, error) {
+	res, err := b.env.Store.PutAgain(ctx, m)
+	props := m.Properties.Reserved()
+	b.reportStored(m, messageKind(&props), &res)
+	return res, err
+}
+
+// reportStored tells the observer of a new message or a dead letter.
+func (b *Broker) reportStored(m *message.Message, k Kind, res *store.PutResult) {
+	if res.Count == 0 || IsRetryTopic(m.Topic) || m.Topic == message.OpHalfTopic {
+		return
+	}
+	if group, ok := strings.CutPrefix(m.Topic, message.DLQPrefix); ok {
+		// Clients can set the property, so it counts only if the topic exists.
+		from, _ := m.Properties.Get(propRetryTopic)
+		if _, ok := b.env.Topics.Get(from); !ok {
+			from = message.RetryPrefix + group
+		}
+		b.env.Observer.DeadLettered(group, from)
+		return
+	}
+	if k == Transaction && m.Topic == message.HalfTopic {
+		if _, isCopy := m.Properties.Get(propFirst); isCopy {
+			return
+		}
+	}
+	b.env.Observer.Received(res.Topic, k, res.Count, res.Size)
+}

@@ -1,0 +1,153 @@
+package ops
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
+)
+
+// Bounds of one query by key. Upstream returns 64 messages at most, and 32 for a
+// unique key.
+const (
+	maxQueryMessages  = 1024
+	maxUniqueMessages = 32
+	MaxQueryBytes     = 8 << 20
+)
+
+// dispatchWait bounds how long a query waits for the dispatcher. The wait lets a
+// client find the message that it has just sent.
+const dispatchWait = 500 * time.Millisecond
+
+// awaitDispatch waits until everything that was stored before can be read by
+// queue and key, or for dispatchWait.
+func (b *Broker) awaitDispatch(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, dispatchWait)
+	defer cancel()
+	_ = b.env.Store.WaitDispatched(ctx) // after a timeout the query sees what has been dispatched
+}
+
+// Query returns the newest records of a topic that have a key, one after the other
+// and the oldest first. It compares keys where RocketMQ compares their hashes. To
+// get older ones, set opts.Before to the position of the first.
+func (b *Broker) Query(ctx context.Context, topic, key string, opts store.QueryOptions) ([]byte, error) {
+	b.awaitDispatch(ctx)
+	if !b.queries.Enter(ctx.Done()) {
+		return nil, ctx.Err()
+	}
+	defer b.queries.Leave()
+	opts.Max = min(max(opts.Max, 1), maxQueryMessages)
+	if opts.UniqueKey {
+		opts.Max = maxUniqueMessages
+	}
+	var found [][]byte // the newest first
+	size := 0
+	full := errors.New("the answer is full")
+	err := b.env.Store.QueryRecords(ctx, topic, key, opts, func(rec []byte) error {
+		if len(found) > 0 && size+len(rec) > MaxQueryBytes {
+			return full
+		}
+		found, size = append(found, rec), size+len(rec)
+		return nil
+	})
+	slices.Reverse(found)
+	body := slices.Concat(found...)
+	switch {
+	case err == nil, errors.Is(err, full), errors.Is(err, store.ErrNotFound):
+	case len(body) > 0: // damage on the way; the messages that can be read are the answer
+		b.env.Log.Error("query met damage", "topic", topic, "err", err)
+	default:
+		return nil, err
+	}
+	return body, nil
+}
+
+// RecordAt returns the record at a position of the log.
+func (b *Broker) RecordAt(ctx context.Context, at message.PhysicalOffset) ([]byte, error) {
+	return b.recordAt(ctx, at, b.namedRecord)
+}
+
+// AnyRecordAt is RecordAt for a caller that may read the whole log. It also finds records
+// that no queue has: those of deleted topics, and those that wait for their copies.
+func (b *Broker) AnyRecordAt(ctx context.Context, at message.PhysicalOffset) ([]byte, error) {
+	return b.recordAt(ctx, at, b.env.Store.RecordAt)
+}
+
+func (b *Broker) recordAt(ctx context.Context, at message.PhysicalOffset, read func(message.PhysicalOffset) ([]byte, error)) ([]byte, error) {
+	if !b.queries.Enter(ctx.Done()) {
+		return nil, ctx.Err()
+	}
+	defer b.queries.Leave()
+	rec, err := read(at)
+	noRecord := errors.Is(err, store.ErrNotFound) || errors.Is(err, store.ErrCorrupt) && !errors.As(err, new(base.DamagedRecord))
+	if err != nil && !noRecord && !errors.Is(err, store.ErrClosed) {
+		return nil, fmt.Errorf("%w: %w", ErrUnreadable, err)
+	}
+	if err != nil {
+		return nil, noMessage(err, "can not find message by the offset, %d", at)
+	}
+	return rec, nil
+}
+
+// Bounds of one call of Browse.
+const (
+	maxUnits     = 4096
+	maxUnitBytes = 4 << 20 // of their records
+)
+
+// Browse returns up to n records of a queue without regard to any group.
+func (b *Broker) Browse(ctx context.Context, topic string, queueID int32, from message.QueueOffset, n int) ([]store.Record, error) {
+	if !b.queries.Enter(ctx.Done()) {
+		return nil, ctx.Err()
+	}
+	defer b.queries.Leave()
+	first, _ := b.QueueRange(topic, queueID)
+	got, err := b.env.Store.Get(topic, queueID, max(from, first), store.GetOptions{Max: min(max(n, 1), maxUnits), MaxBytes: maxUnitBytes})
+	return got.Records, err
+}
+
+// QueueRange returns the offsets of the first message of a queue and of the next
+// one to come. Both are 0 for a queue that never had a message.
+func (b *Broker) QueueRange(topic string, queueID int32) (first, end message.QueueOffset) {
+	first, end, err := b.env.Store.QueueRange(topic, queueID)
+	if err != nil {
+		return 0, 0
+	}
+	return first, end
+}
+
+// QueueEnd returns the end of a queue, counting messages that were just sent.
+func (b *Broker) QueueEnd(ctx context.Context, topic string, queueID int32) message.QueueOffset {
+	b.awaitDispatch(ctx)
+	_, end := b.QueueRange(topic, queueID)
+	return end
+}
+
+// OffsetByTime is store.Store.OffsetByTime, with 0 for a queue without messages.
+func (b *Broker) OffsetByTime(topic string, queueID int32, ms int64, bound store.Bound) (message.QueueOffset, error) {
+	off, _, err := b.env.Store.OffsetByTime(topic, queueID, ms, bound)
+	if errors.Is(err, store.ErrNotFound) {
+		return off, nil
+	}
+	return off, err
+}
+
+// TimeAt returns the store time of a message in ms, or 0 if it cannot be read.
+func (b *Broker) TimeAt(topic string, queueID int32, off message.QueueOffset) int64 {
+	return storedQueues{b.env.Store}.StoreTime(topic, queueID, int64(off))
+}
+
+// EarliestTime returns the store time of the first message of a queue in ms, or -1.
+func (b *Broker) EarliestTime(topic string, queueID int32) int64 {
+	if first, end := b.QueueRange(topic, queueID); first < end {
+		if t, err := b.env.Store.StoreTimeAt(topic, queueID, first); err == nil {
+			return t
+		}
+	}
+	return -1
+}

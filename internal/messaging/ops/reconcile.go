@@ -1,0 +1,79 @@
+package ops
+
+import (
+	"context"
+	"slices"
+
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
+)
+
+// storedQueues implements metadata.Store.
+type storedQueues struct{ store *store.Store }
+
+func (s storedQueues) Queues(topic string) (queues []metadata.Queue) {
+	for _, q := range s.store.TopicQueues(topic) {
+		queues = append(queues, metadata.Queue{ID: q.QueueID, First: int64(q.MinOffset), End: int64(q.MaxOffset), Batch: q.Batch})
+	}
+	return queues
+}
+
+func (s storedQueues) StoreTime(topic string, id int32, offset int64) int64 {
+	t, err := s.store.StoreTimeAt(topic, id, message.QueueOffset(offset))
+	if err != nil {
+		return 0
+	}
+	return t
+}
+
+// storedTopics returns the topics that have queues in the store, sorted.
+func (b *Broker) storedTopics() (names []string) {
+	for _, q := range b.env.Store.Queues() {
+		names = append(names, q.Topic)
+	}
+	return slices.Compact(names)
+}
+
+// Reconcile compares topics, groups and offsets with the store at the start.
+// Filters need no comparison: pulls use the expression that the consumer sends,
+// and no bit maps.
+func (b *Broker) Reconcile() {
+	store := storedQueues{b.env.Store}
+	b.env.Topics.Attach(store)
+	b.reconcileTopics()
+	b.env.Groups.Reconcile(b.env.Topics, b.env.Offsets)
+	// Saved at once: when the queues have grown, the wrong offsets look right.
+	if b.env.Offsets.Reconcile(b.env.Topics, store, !b.env.Store.Recovery().CleanStop) {
+		if err := b.env.Offsets.Save(); err != nil {
+			b.env.Log.Error("cannot save the corrected consumer offsets", "err", err)
+		}
+	}
+}
+
+func (b *Broker) reconcileTopics() {
+	changed := false
+	for _, name := range b.storedTopics() {
+		changed = b.env.Topics.Reconcile(name) || changed
+		b.env.Topics.Report(name)
+	}
+	if changed {
+		b.saveTopics()
+	}
+}
+
+// ReconcileDelivered repeats the comparison for topics that got delayed messages.
+// Their queues may not have existed at the start.
+func (b *Broker) ReconcileDelivered(ctx context.Context, names []string) {
+	if len(names) == 0 {
+		return
+	}
+	b.awaitDispatch(ctx)
+	changed := false
+	for _, name := range names {
+		changed = b.env.Topics.Reconcile(name) || changed
+	}
+	if changed {
+		b.topicsChanged(ctx)
+	}
+}

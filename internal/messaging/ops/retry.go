@@ -1,0 +1,160 @@
+package ops
+
+import (
+	"context"
+	"math"
+	"strconv"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
+)
+
+// IsRetryTopic reports whether topic holds the retries of a consumer group.
+func IsRetryTopic(topic string) bool { return strings.HasPrefix(topic, message.RetryPrefix) }
+
+// isPopRetryTopic reports whether a retry topic is named after an existing group and
+// topic, and not after a group alone. Administrators send dead letters there.
+func (b *Broker) isPopRetryTopic(topic string) bool {
+	name := strings.TrimPrefix(topic, message.RetryPrefix)
+	if _, isGroup := b.env.Groups.Get(name); isGroup {
+		return false
+	}
+	for i, c := range name {
+		if c != '_' && c != '+' {
+			continue
+		}
+		_, isGroup := b.env.Groups.Get(name[:i])
+		if _, isTopic := b.env.Topics.Get(name[i+1:]); isGroup && isTopic {
+			return true
+		}
+	}
+	return false
+}
+
+// SendBackRequest names a message that a consumer could not handle.
+type SendBackRequest struct {
+	Group string
+	At    message.PhysicalOffset
+	// DelayLevel 0 lets the delay grow with the retries. A negative one makes the
+	// message a dead letter.
+	DelayLevel int32
+	MaxRetries int32 // negative: the group's limit
+	UnitMode   bool
+}
+
+// SendBack stores a copy of a message in the retry topic of a group, or among its
+// dead letters (upstream: AbstractSendMessageProcessor).
+func (b *Broker) SendBack(ctx context.Context, req SendBackRequest) error {
+	g, err := b.findGroup(req.Group)
+	if err != nil {
+		return err
+	}
+	if err := b.checkWritable(); err != nil {
+		return err
+	}
+	if g.RetryQueueNums <= 0 { // the group wants no retries
+		return nil
+	}
+	old, err := b.namedMessage(req.At)
+	if err != nil {
+		return noMessage(err, "look message by offset failed, %d", req.At)
+	}
+	if old.SysFlag&message.NeedUnwrap != 0 && old.SysFlag&message.InnerBatch != 0 {
+		// The position does not say which item failed.
+		return errorf(ErrNotSentBack, "MESSAGE_ILLEGAL: the record at %d is an inner batch", req.At)
+	}
+	m, err := b.retryOf(ctx, req, g, &old)
+	if err != nil {
+		return err
+	}
+	// The copy waits for no flush, but for the slaves: the consumer commits past the original.
+	res, err := b.replicate(ctx, func() (store.PutResult, error) { return b.putAgain(ctx, m) })
+	if unreplicated(err) != nil {
+		return errorf(ErrNotSentBack, "%v", err)
+	}
+	b.env.Observer.Sent(m.Topic, res.Count, res.Size, err == nil)
+	if !isStored(err) {
+		return errorf(ErrNotSentBack, "%s: %v", store.PutStatusOf(err), err)
+	}
+	from, _ := m.Properties.Get(propRetryTopic)
+	b.env.Observer.SentBack(req.Group, from)
+	return nil
+}
+
+// retryLimit returns the limit that a client asks for, or else that of its group.
+func retryLimit(g *remoting.GroupConfig, asked int32) int32 {
+	if asked >= 0 {
+		return asked
+	}
+	return g.RetryMaxTimes
+}
+
+// retryOf makes the copy of a message that is to be consumed again, for the
+// retry topic or the dead letters.
+func (b *Broker) retryOf(ctx context.Context, req SendBackRequest, g *remoting.GroupConfig, old *message.Ext) (*message.Message, error) {
+	m := old.Message
+	level := req.DelayLevel
+	times := max(int64(old.ReconsumeTimes), 0) // a producer or damage may have made it negative
+	var topic *remoting.TopicConfig
+	var err error
+	if times >= int64(retryLimit(g, req.MaxRetries)) || level < 0 {
+		topic, err = b.createDLQ(ctx, g)
+		level = 0
+	} else {
+		topic, err = b.createRetryTopic(ctx, g, req.UnitMode)
+		if level == 0 {
+			level = int32(min(3+times, math.MaxInt32))
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	if topic.Perm&remoting.PermWrite == 0 {
+		return nil, errorf(ErrForbidden, "the topic[%s] sending message is forbidden", topic.TopicName)
+	}
+	m.Properties = withOrigin(old)
+	// REAL_TOPIC of an earlier delay would redirect the retry.
+	m.Properties = m.Properties.Delete(message.PropRealTopic).Delete(message.PropRealQueueID).
+		Set(message.PropWait, "false").Set(message.PropDelay, strconv.Itoa(int(level)))
+	m.Topic, m.QueueID = topic.TopicName, anyQueue(topic)
+	m.StoreHost = b.env.StoreHost
+	m.ReconsumeTimes = pop.NextAttempt(old.ReconsumeTimes)
+	m.SysFlag &^= message.InnerBatch | message.TxRollback
+	m.PreparedTransactionOffset = 0
+	return &m, nil
+}
+
+// withOrigin returns the properties for a copy of m: they name the first topic and id.
+func withOrigin(m *message.Ext) message.Properties {
+	p := m.Properties
+	if _, ok := p.Get(propRetryTopic); !ok {
+		p = p.Set(propRetryTopic, m.Topic)
+	}
+	if _, ok := p.Get(propOriginID); !ok {
+		p = p.Set(propOriginID, m.MsgID())
+	}
+	return p
+}
+
+// retryOrDeadLetter redirects a message for a retry topic to the dead letters if it
+// was tried too often or the group consumes in order. Consumers send such a message
+// when SendBack failed, or when they consume in order and give up.
+func (b *Broker) retryOrDeadLetter(ctx context.Context, m *message.Message, maxRetries int32) error {
+	g, err := b.findGroup(strings.TrimPrefix(m.Topic, message.RetryPrefix))
+	if err != nil {
+		return err
+	}
+	if m.ReconsumeTimes <= retryLimit(g, maxRetries) && !b.env.Clients.Locks.HasLocks(g.GroupName) {
+		return nil
+	}
+	topic, err := b.createDLQ(ctx, g)
+	if err != nil {
+		return err
+	}
+	m.Topic, m.QueueID = topic.TopicName, anyQueue(topic)
+	m.Properties = m.Properties.Set(message.PropDelay, "0")
+	return nil
+}

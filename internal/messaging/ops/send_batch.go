@@ -1,0 +1,92 @@
+package ops
+
+import (
+	"context"
+	"strconv"
+	"sync"
+
+	"github.com/gantrymq/gantry/internal/storage/timer"
+	"github.com/gantrymq/gantry/message"
+)
+
+// MaxBatch bounds the messages of one batch: the answer lists their ids in its
+// header.
+const MaxBatch = 1 << 16
+
+// A batch is pooled memory for the messages of one batch.
+type batch struct {
+	items []message.Message
+	msgs  []*message.Message // point at items
+}
+
+var batches = sync.Pool{New: func() any { return new(batch) }}
+
+// maxPooledBatch keeps the memory of a huge batch out of the pool.
+const maxPooledBatch = 1024
+
+// split returns the messages in the body of first. They are valid until release.
+func (b *batch) split(first *message.Message) ([]*message.Message, error) {
+	for item, err := range message.SplitBatch(first.Body) {
+		if err != nil {
+			return nil, errorf(ErrIllegalMessage, "the body is no batch: message %d: %v", len(b.items), err)
+		}
+		if len(b.items) == MaxBatch {
+			return nil, errorf(ErrIllegalMessage, "a batch of more than %d messages", MaxBatch)
+		}
+		b.items = append(b.items, *first)
+		m := &b.items[len(b.items)-1]
+		m.Flag, m.Body, m.Properties = item.Flag, item.Body, item.Properties
+	}
+	for i := range b.items {
+		b.msgs = append(b.msgs, &b.items[i])
+	}
+	return b.msgs, nil
+}
+
+func (b *batch) release() {
+	if len(b.items) <= maxPooledBatch {
+		clear(b.items) // the bodies belong to the request
+		b.items, b.msgs = b.items[:0], b.msgs[:0]
+		batches.Put(b)
+	}
+}
+
+// sendBatch stores a body of several messages for one queue, all or none.
+func (b *Broker) sendBatch(ctx context.Context, first *message.Message) (SendResult, error) {
+	if IsRetryTopic(first.Topic) {
+		return SendResult{}, errorf(ErrIllegalMessage, "batch request does not support retry group %s", first.Topic)
+	}
+	unpacked := batches.Get().(*batch)
+	defer unpacked.release()
+	msgs, err := unpacked.split(first)
+	if err != nil {
+		return SendResult{}, err
+	}
+	if b.env.IsBatchTopic(first.Topic) {
+		return b.sendInnerBatch(ctx, first, msgs)
+	}
+	b.markForTrace(msgs)
+	began := b.uptime()
+	res, err := b.env.Store.PutBatch(ctx, msgs)
+	b.env.Observer.PutTook(b.uptime() - began)
+	b.reportStored(msgs[0], Normal, &res)
+	return b.sendResult(first.Topic, first.QueueID, first.Properties.UniqKey(), res, err)
+}
+
+// sendInnerBatch stores the batch m as one record that takes a queue offset for
+// each of its items. Consumers unpack it.
+func (b *Broker) sendInnerBatch(ctx context.Context, m *message.Message, items []*message.Message) (SendResult, error) {
+	for i, item := range items {
+		if level, err := item.DelayLevel(); err != nil || level > 0 || timer.Waits(item, b.env.Now()) || item.SysFlag.Transaction() != 0 {
+			return SendResult{}, errorf(ErrIllegalMessage, "message %d of the batch is delayed or belongs to a transaction", i)
+		}
+	}
+	props := m.Properties.Reserved()
+	b.addProperties(m, &props)
+	m.SysFlag |= message.InnerBatch | message.NeedUnwrap
+	m.Properties = m.Properties.Set(message.PropInnerNum, strconv.Itoa(len(items)))
+	res, err := b.put(ctx, m, Normal, len(items))
+	sent, err := b.sendResult(m.Topic, m.QueueID, props.UniqKey, res, err)
+	sent.InnerBatch = err == nil
+	return sent, err
+}

@@ -1,0 +1,69 @@
+package ops
+
+import (
+	"context"
+
+	"github.com/gantrymq/gantry/internal/messaging/statictopic"
+	"github.com/gantrymq/gantry/internal/storage/timer"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// UpdateStaticTopic creates or changes a topic together with its mapping. When it
+// returns, the segments that the mapping seals have their final length.
+func (b *Broker) UpdateStaticTopic(ctx context.Context, t remoting.TopicConfig, m *statictopic.Mapping, force bool) error {
+	switch name := b.env.Config().BrokerName; {
+	case !b.IsMaster():
+		return errChangeAtMaster
+	case m.Broker != name || m.Topic != t.TopicName:
+		return errorf(ErrInvalid, "the mapping is for topic %.127q on %.127q, not for %.127q on %q", m.Topic, m.Broker, t.TopicName, name)
+	case !timer.Applies(m.Topic):
+		return errorf(ErrInvalid, "the broker writes to topic %.127q itself, so it cannot be static", m.Topic)
+	}
+	err := b.env.Static.Change(func(all statictopic.Mappings) error {
+		if err := m.Succeed(all[m.Topic], force); err != nil {
+			return errorf(ErrInvalid, "%v", err)
+		}
+		if n := m.PhysicalQueues(); n > int64(min(t.ReadQueueNums, t.WriteQueueNums)) {
+			return errorf(ErrInvalid, "the mapping needs %d queues to read and to write", n)
+		}
+		if _, err := b.env.Topics.Update(t); err != nil {
+			return invalidParameter(err)
+		}
+		all[m.Topic] = m
+		return b.env.Topics.Save()
+	})
+	if err == nil { // a second time: name servers take the mapping only with a new version of the topics
+		err = b.UpdateTopics(ctx, t)
+	}
+	if err != nil {
+		return err
+	}
+	return b.env.Store.WaitDispatched(ctx)
+}
+
+// sendStatic is Send for a static topic. It refuses messages that reach their queue
+// later: the segment may be sealed by then, and consumers would never see them.
+func (b *Broker) sendStatic(ctx context.Context, req *SendRequest) (SendResult, error) {
+	defer b.env.Static.Hold()()
+	m := &req.Message
+	mapping := b.env.Static.Get(m.Topic)
+	if mapping == nil { // deleted meanwhile
+		return SendResult{}, noTopic(m.Topic)
+	}
+	props := m.Properties.Reserved()
+	if level, _ := m.DelayLevel(); level > 0 || timer.Waits(m, b.env.Now()) || messageKind(&props) == Transaction {
+		return SendResult{}, errorf(ErrIllegalMessage, "static topic %s takes no delayed or transactional messages", m.Topic)
+	}
+	id, err := mapping.ForSend(m.QueueID, req.Logical)
+	if err != nil {
+		return SendResult{}, err
+	}
+	to := mapping.Queues[id].Leader()
+	m.QueueID, m.Properties = to.QueueID, m.Properties.Delete(message.PropPriority) // it would choose another queue
+	res, err := b.sendPhysical(ctx, req)
+	if req.Logical {
+		res.QueueID, res.Stored.QueueOffset = id, message.QueueOffset(to.Logical(int64(res.Stored.QueueOffset)))
+	}
+	return res, err
+}

@@ -1,0 +1,189 @@
+package ops
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
+)
+
+// Topic returns the configuration of a topic. The caller must not change it.
+func (b *Broker) Topic(name string) (*remoting.TopicConfig, error) {
+	if t, ok := b.env.Topics.Get(name); ok {
+		return t, nil
+	}
+	return nil, errorf(ErrNoTopic, "No topic in this broker. topic: %s", name)
+}
+
+// UpdateTopics creates or changes topics; see metadata.Topics.Update. It stops at
+// the first that is refused and keeps those before it, as RocketMQ does.
+func (b *Broker) UpdateTopics(ctx context.Context, topics ...remoting.TopicConfig) error {
+	if !b.IsMaster() {
+		return errChangeAtMaster
+	}
+	var refused error
+	for _, t := range topics {
+		if _, refused = b.env.Topics.Update(t); refused != nil {
+			break
+		}
+	}
+	return errors.Join(invalidParameter(refused), b.saveAndRegister(ctx))
+}
+
+// DeleteTopic deletes a topic with its queues, consumer offsets and popped messages, so a
+// new topic of that name begins at offset 0. The messages can be found by id and key until
+// they expire.
+func (b *Broker) DeleteTopic(ctx context.Context, topic string) error {
+	if !b.IsMaster() {
+		return errChangeAtMaster
+	}
+	if topic == "" {
+		return errorf(ErrInvalid, "The specified topic is blank.")
+	}
+	if err := b.env.Static.Delete(topic); err != nil {
+		return err
+	}
+	existed, err := b.env.Topics.Delete(topic)
+	if err != nil {
+		return invalidParameter(err)
+	}
+	removed := b.deletePops(topic)
+	b.env.Offsets.DeleteTopic(topic)
+	removed = errors.Join(removed, b.removeQueues(topic))
+	if existed {
+		b.env.Log.Info("topic deleted", "topic", topic)
+	}
+	return errors.Join(removed, b.env.Offsets.Save(), b.saveAndRegister(ctx))
+}
+
+// RemoveUnusedTopics removes the queues of topics that are no longer configured.
+func (b *Broker) RemoveUnusedTopics() error {
+	if !b.IsMaster() {
+		return errChangeAtMaster
+	}
+	for _, topic := range b.storedTopics() {
+		// Asked for each topic in turn: removals take time, and topics are made meanwhile.
+		if !b.env.Topics.IsUnused(topic) {
+			continue
+		}
+		if err := b.removeQueues(topic); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// removeQueues removes the queues of a deleted topic and wakes its held pulls. It
+// takes no context, so a client that disconnects does not interrupt it.
+func (b *Broker) removeQueues(topic string) error {
+	if message.IsLight(topic) { // light queues are never configured
+		return nil
+	}
+	err := b.env.Store.RemoveTopic(context.Background(), topic)
+	b.holds.wakeTopic(topic)
+	b.env.Observer.QueuesRemoved(topic)
+	if err != nil && !errors.Is(err, store.ErrMessageIllegal) { // an illegal name has no queues
+		return err
+	}
+	return nil
+}
+
+// CreateFromTemplate creates a topic as the first send of a producer does.
+func (b *Broker) CreateFromTemplate(ctx context.Context, name string) error {
+	_, err := b.admit(ctx, &SendRequest{Message: message.Message{Topic: name}, Template: metadata.TemplateTopic, Queues: b.env.Config().DefaultTopicQueueNums})
+	return err
+}
+
+// createForSend creates the topic that a message is for.
+func (b *Broker) createForSend(ctx context.Context, req *SendRequest) (*remoting.TopicConfig, error) {
+	name := req.Message.Topic
+	if err := metadata.ValidTopic(name); err != nil {
+		return nil, errorf(ErrInvalid, "%v", err)
+	}
+	if group, ok := strings.CutPrefix(name, message.RetryPrefix); ok {
+		g, err := b.findGroup(group)
+		if err != nil {
+			return nil, err
+		}
+		return b.createRetryTopic(ctx, g, req.UnitMode)
+	}
+	topic, created, err := b.env.Topics.CreateForSend(name, req.Template, req.Queues, topicFlag(req.UnitMode), b.env.Config().AutoCreateTopic)
+	if errors.Is(err, store.ErrNotFound) {
+		return nil, errorf(ErrNoTopic, "topic[%s] not exist, apply first please!%s", name, faq)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if created {
+		b.env.Log.Info("topic created for a producer", "topic", name, "template", req.Template, "producer", req.Message.BornHost)
+		b.topicsChanged(ctx)
+	}
+	return topic, nil
+}
+
+// topicFlag is the system flag of a topic for clients in unit mode.
+func topicFlag(unit bool) int32 {
+	if unit {
+		return metadata.TopicFlagUnit
+	}
+	return 0
+}
+
+// retryTopicFlag is the system flag of a retry topic for a group in unit mode.
+func retryTopicFlag(unit bool) int32 {
+	if unit {
+		return metadata.TopicFlagUnitSub
+	}
+	return 0
+}
+
+// createRetryTopic makes sure that the retry topic of a group exists and that
+// name servers know it.
+func (b *Broker) createRetryTopic(ctx context.Context, g *remoting.GroupConfig, unit bool) (*remoting.TopicConfig, error) {
+	topic, created, err := b.env.Topics.CreateRetry(g.GroupName, g.RetryQueueNums, g.ConsumeMessageOrderly, retryTopicFlag(unit))
+	if err != nil {
+		return nil, fmt.Errorf("topic[%s%s] not exist: %w", message.RetryPrefix, g.GroupName, err)
+	}
+	if created {
+		b.topicsChanged(ctx)
+	}
+	return topic, nil
+}
+
+func (b *Broker) createDLQ(ctx context.Context, g *remoting.GroupConfig) (*remoting.TopicConfig, error) {
+	topic, created, err := b.env.Topics.CreateDLQ(g.GroupName)
+	if err != nil {
+		return nil, fmt.Errorf("topic[%s%s] not exist: %w", message.DLQPrefix, g.GroupName, err)
+	}
+	if created {
+		b.topicsChanged(ctx)
+	}
+	return topic, nil
+}
+
+// saveTopics saves the topics and only logs a failure; the next Save tries again.
+func (b *Broker) saveTopics() {
+	if err := b.env.Topics.Commit(); err != nil {
+		b.env.Log.Error("cannot save the topics", "err", err)
+	}
+}
+
+// topicsChanged saves and registers topics that the broker changed on its own. It
+// waits for both: a message must not outlive its topic in a crash, and clients ask
+// for the route right away.
+func (b *Broker) topicsChanged(ctx context.Context) {
+	b.saveTopics()
+	b.env.Register(ctx, b.env.Topics.Changes())
+}
+
+// saveAndRegister is topicsChanged for an administrator, and returns a failed save.
+func (b *Broker) saveAndRegister(ctx context.Context) error {
+	err := b.env.Topics.Commit()
+	b.env.Register(ctx, b.env.Topics.Changes())
+	return err
+}

@@ -1,0 +1,611 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+	"unique"
+
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
+)
+
+// Names of transactions (upstream: TransactionalMessageUtil, MessageConst).
+const (
+	opTag = "d"
+
+	propCheckTimes = "TRANSACTION_CHECK_TIMES"
+	propImmunity   = "CHECK_IMMUNITY_TIME_IN_SECONDS"
+	// propFirst is in copies of a half message: the queue offset of the
+	// first. Upstream has it in copies of those with an immunity only.
+	propFirst = "TRAN_PREPARED_QUEUE_OFFSET"
+)
+
+const (
+	// maxOpenHalves bounds the half messages that wait for their outcome, for
+	// each takes some 150 bytes. More are refused.
+	maxOpenHalves = 1 << 20
+	// maxOps is how many transactions may end behind an open half message
+	// before that is moved behind them.
+	maxOps = 1 << 16
+	// copyRoom is left free in the properties of a half message for what its copies
+	// add: propFirst, propCheckTimes, WAIT and a property CRC.
+	copyRoom = 128
+)
+
+// transactions tracks the half messages whose outcome is open (upstream:
+// TransactionalMessageServiceImpl).
+//
+// A half message waits in queue 0 of the half topic until its producer commits or
+// rolls back; a message in the op topic then marks it as ended. A start reads both
+// topics from the consumer offsets of CID_RMQ_SYS_TRANS. A half message that has
+// waited too long is copied to the end of its queue, and its producer is asked about
+// the copy. One that lies far behind is copied too, so that the offsets can advance.
+//
+// All copies of a half message are one transaction, identified by the offset of the
+// first; an outcome may name any of them. The producer can commit as long as one
+// copy is in the log, also after the broker has stopped asking. Such a late commit
+// first searches the log for an earlier one, so the message is delivered once.
+//
+// A rollback that answers a check may come before the local transaction has ended,
+// so a later commit overrules it. A rollback that the producer sends unasked is final.
+type transactions struct {
+	b *Broker
+	// term ends when the broker stops being master.
+	term    context.Context
+	endTerm context.CancelFunc
+
+	mu         sync.Mutex
+	freed      *sync.Cond // on mu; signalled when a claim or a commit lock is released
+	open       map[message.QueueOffset]*half
+	openOf     map[unique.Handle[string]]int // by the topic that they are meant for
+	order      []place                       // of the open halves, sorted; may hold stale places
+	ops        []op                          // op messages that a start may need, roughly in order
+	unsynced   []step                        // steps that a crash of the machine may undo
+	committing map[string]bool               // by transactionID; see lockCommit
+	putting    map[queueEnds]int             // puts under way, by the ends of the queues when they began
+	halfEnd    message.QueueOffset
+	opEnd      message.QueueOffset
+	stats      TransactionStats
+	javaCopies javaCopies
+}
+
+// TransactionStats count since the start.
+type TransactionStats struct {
+	Halves, Committed, RolledBack, Checks, GivenUp, Lost int64
+	Open                                                 int
+}
+
+// half is an open half message. transactions.mu guards its fields; the goroutine
+// that has claimed it may read them without the lock.
+type half struct {
+	first    message.QueueOffset // of the half message as it came
+	offset   message.QueueOffset // of its latest copy
+	physical message.PhysicalOffset
+	stored   int64                 // ms: when its latest copy was stored, by the clock
+	due      int64                 // ms: to be checked from then on
+	absent   int64                 // ms: since when no producer is connected; 0 if one is
+	group    unique.Handle[string] // of producers
+	topic    unique.Handle[string] // where a commit delivers it
+	claimed  bool                  // a goroutine is ending, checking or moving it
+	// restored says that its commit may be in the log already: it comes from
+	// before the last start, or was over before.
+	restored bool
+	searched bool // a check has looked for that commit
+	late     bool // it is not open; its producer ends it all the same
+}
+
+// place is an offset that a half has had. It is stale once the half has moved or
+// ended.
+type place struct {
+	offset message.QueueOffset
+	half   *half
+}
+
+// op says that the transaction whose latest copy was at half is over.
+type op struct{ offset, half message.QueueOffset }
+
+// step records that the half message at from was copied or ended by a record that
+// ends at end.
+type step struct {
+	from message.QueueOffset
+	end  message.PhysicalOffset
+}
+
+func stepBy(from message.QueueOffset, res store.PutResult) step {
+	return step{from, endOf(&res)}
+}
+
+func newTransactions(b *Broker) *transactions {
+	t := &transactions{b: b, open: make(map[message.QueueOffset]*half), openOf: make(map[unique.Handle[string]]int), committing: make(map[string]bool)}
+	t.putting = make(map[queueEnds]int)
+	t.term, t.endTerm = context.WithCancel(context.Background())
+	t.freed = sync.NewCond(&t.mu)
+	return t
+}
+
+// sendHalf stores a message whose producer will say later whether it counts.
+func (b *Broker) sendHalf(ctx context.Context, m *message.Message) (SendResult, error) {
+	if b.env.Config().RejectTransactionMessage {
+		return SendResult{}, errorf(ErrForbidden, "the broker[%s] sending transaction message is forbidden", b.env.Config().Advertise)
+	}
+	id := m.Properties.UniqKey()
+	h := *m
+	h.Topic, h.QueueID = message.HalfTopic, 0
+	h.SysFlag &^= message.TxRollback
+	// A client must not make its message pass for a copy of another.
+	h.Properties = setAll(m.Properties.Delete(propFirst).Delete(propCheckTimes).Delete(message.PropDelay), []string{
+		message.PropRealTopic, m.Topic, message.PropRealQueueID, strconv.Itoa(int(m.QueueID)), propTransactionID, id,
+	})
+	if most := message.MaxPropertiesSize - copyRoom; len(h.Properties) > most {
+		return SendResult{}, errorf(NotStored(store.PropertiesSizeExceeded), "those of the half message have %d bytes, at most %d", len(h.Properties), most)
+	}
+	b.transactionsMu.RLock()
+	defer b.transactionsMu.RUnlock()
+	res, err := b.transactions.put(ctx, &h, false)
+	return b.sendResult(message.HalfTopic, m.QueueID, id, res, err)
+}
+
+// put stores a new half message and tracks it. restored sets half.restored.
+func (t *transactions) put(ctx context.Context, m *message.Message, restored bool) (store.PutResult, error) {
+	defer t.endPut(t.beginPut())
+	t.mu.Lock()
+	full := len(t.open) >= maxOpenHalves
+	t.mu.Unlock()
+	if full {
+		return store.PutResult{}, fmt.Errorf("%d transactions are open: %w", maxOpenHalves, store.ErrBusy)
+	}
+	res, err := t.b.putAgain(ctx, m)
+	if !isStored(err) {
+		return res, err
+	}
+	h := &half{first: res.QueueOffset, group: groupOf(m), topic: realTopic(m), restored: restored}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.openLocked(h)
+	t.moveLocked(h, &res, t.due(m, res.StoreTimestamp))
+	t.stats.Halves++
+	return res, err
+}
+
+// queueEnds are the ends of the half queue and the op queue.
+type queueEnds struct{ half, op message.QueueOffset }
+
+// beginPut keeps the saved offsets from passing a half or op message that is in its
+// queue but not yet in t. The caller passes the result to endPut.
+func (t *transactions) beginPut() queueEnds {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	at := queueEnds{t.halfEnd, t.opEnd}
+	t.putting[at]++
+	return at
+}
+
+func (t *transactions) endPut(at queueEnds) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.putting[at]--; t.putting[at] == 0 {
+		delete(t.putting, at)
+	}
+}
+
+func groupOf(m *message.Message) unique.Handle[string] {
+	group, _ := m.Properties.Get(message.PropProducerGroup)
+	return unique.Make(group)
+}
+
+func realTopic(m *message.Message) unique.Handle[string] {
+	topic, _ := m.Properties.Get(message.PropRealTopic)
+	return unique.Make(topic)
+}
+
+func (t *transactions) openLocked(h *half) {
+	t.open[h.first] = h
+	t.openOf[h.topic]++
+}
+
+// putCopy puts a claimed half message once more, at the end of its queue. m is
+// the copy before this one; it is changed into the new one.
+func (t *transactions) putCopy(ctx context.Context, h *half, m *message.Message, due func(storeTime int64) int64) (store.PutResult, error) {
+	m.StoreHost = t.b.env.StoreHost
+	m.Properties = m.Properties.Set(propFirst, strconv.FormatInt(int64(h.first), 10)).Set(message.PropWait, "false")
+	defer t.endPut(t.beginPut())
+	res, err := t.b.putAgain(ctx, m)
+	if !isStored(err) {
+		return res, err
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.unsynced = append(t.unsynced, stepBy(h.offset, res))
+	t.moveLocked(h, &res, due(res.StoreTimestamp))
+	return res, nil
+}
+
+// moveLocked notes where and when the latest copy of h was stored.
+func (t *transactions) moveLocked(h *half, at *store.PutResult, due int64) {
+	off := at.QueueOffset
+	h.offset, h.physical, h.stored, h.due = off, at.PhysicalOffset, min(at.StoreTimestamp, t.b.env.Now()), due
+	t.halfEnd = max(t.halfEnd, off+1)
+	if len(t.order) > 2*len(t.open)+1024 {
+		t.order = slices.DeleteFunc(t.order, func(p place) bool { return !t.currentLocked(p) })
+	}
+	i := len(t.order)
+	for i > 0 && t.order[i-1].offset > off { // puts may overtake each other
+		i--
+	}
+	t.order = slices.Insert(t.order, i, place{off, h})
+}
+
+func (t *transactions) currentLocked(p place) bool {
+	return p.offset == p.half.offset && t.open[p.half.first] == p.half
+}
+
+// due returns when a half message stored at ms is to be checked. A producer's own
+// limit counts from the birth of the message, or from ms if the producer's clock is
+// ahead.
+func (t *transactions) due(m *message.Message, ms int64) int64 {
+	ms = min(ms, t.b.env.Now()) // store times stay ahead of a clock that was set back
+	timeout := t.b.env.Config().TransactionTimeout.Milliseconds()
+	own, ok := immunitySeconds(m.Properties)
+	if !ok || own == -1 { // upstream takes -1 for no number
+		return ms + timeout
+	}
+	own = max(own, 0) * 1000
+	if kept := t.retention().Milliseconds(); kept > 0 {
+		own = min(own, kept)
+	}
+	return min(max(ms, m.BornTimestamp+own), ms+own)
+}
+
+// immunity is for how many ms after its birth a transaction may be ended unasked;
+// ok is false when its producer has set no limit. A limit that is no number, or is
+// below the timeout of all transactions, is that timeout (upstream:
+// TransactionalMessageUtil.getImmunityTime).
+func immunity(p message.Properties, timeout time.Duration) (ms int64, ok bool) {
+	if _, ok := p.Get(propImmunity); !ok {
+		return 0, false
+	}
+	own, _ := immunitySeconds(p)
+	return max(own*1000, timeout.Milliseconds()), true
+}
+
+// immunitySeconds parses the immunity property and limits it to a century.
+func immunitySeconds(p message.Properties) (s int64, ok bool) {
+	const century = 100 * 366 * 24 * 3600
+	v, _ := p.Get(propImmunity)
+	s, err := strconv.ParseInt(v, 10, 64)
+	return min(max(s, -century), century), err == nil
+}
+
+// EndRequest commits or rolls back a transaction.
+type EndRequest struct {
+	ProducerGroup string
+	UniqKey       string // if set, the half message must have it
+	Topic         string // if set, the half message must be for it
+	// At and QueueOffset name the half message or any copy of it.
+	At          message.PhysicalOffset
+	QueueOffset message.QueueOffset
+	Commit      bool
+	FromCheck   bool // the request answers a Check
+}
+
+// EndTransaction applies the outcome of a transaction. wasOver says that it had
+// ended before and nothing was stored (upstream: EndTransactionProcessor).
+func (b *Broker) EndTransaction(ctx context.Context, req EndRequest) (wasOver bool, err error) {
+	b.transactionsMu.RLock()
+	defer b.transactionsMu.RUnlock()
+	t := b.transactions
+	if err := b.checkMaster(); err != nil {
+		return false, err
+	}
+	m, err := t.load(req)
+	if err != nil {
+		return false, err
+	}
+	final := !req.Commit && !req.FromCheck
+	h := t.claimFor(m, req.Commit || final)
+	if h == nil {
+		return true, nil
+	}
+	defer func() { t.release(h, err == nil || unreplicated(err) != nil) }()
+	age := b.env.Now() - m.BornTimestamp
+	// A late commit is not refused, because no check would follow.
+	if limit, ok := immunity(m.Properties, b.env.Config().TransactionTimeout); ok && !h.late && !req.FromCheck && age > limit {
+		return false, errorf(ErrBeingChecked, "the transaction is being checked: its immunity of %d ms is over", limit)
+	}
+	if req.Commit {
+		if wasOver, err = t.commit(ctx, m, h); err != nil && unreplicated(err) == nil {
+			return false, err
+		}
+	}
+	switch {
+	case final && h.late:
+		return true, t.rollBackLate(ctx, m)
+	case final:
+		t.putOp(h, message.PropKeys, rollbackKey(m))
+	case !h.late:
+		t.putOp(h)
+	}
+	if !h.late || !wasOver {
+		t.count(h, req.Commit, age)
+	}
+	return wasOver, err // a commit with too few copies has ended the transaction here
+}
+
+// load reads the half message that a request names and compares it with the request.
+func (t *transactions) load(req EndRequest) (*message.Ext, error) {
+	m, err := t.b.namedMessage(req.At)
+	if err != nil {
+		return nil, noMessage(err, "Find prepared transaction message failed")
+	}
+	group, _ := m.Properties.Get(message.PropProducerGroup)
+	switch {
+	case m.Topic != message.HalfTopic:
+		return nil, errorf(ErrNoMessage, "Find prepared transaction message failed: the message at %d is none", req.At)
+	case group != req.ProducerGroup:
+		return nil, errorf(ErrNoMessage, "The producer group wrong")
+	case req.Topic != "" && req.Topic != realTopic(&m.Message).Value():
+		return nil, errorf(ErrNoMessage, "the half message at %d is for another topic", req.At)
+	case req.UniqKey != "" && req.UniqKey != m.UniqKey():
+		return nil, errorf(ErrNoMessage, "the half message at %d has another id", req.At)
+	case m.QueueOffset != req.QueueOffset:
+		return nil, errorf(ErrNoMessage, "The transaction state table offset wrong")
+	}
+	return &m, nil
+}
+
+// commit stores the message in its real topic, unless it was committed before or
+// its rollback is final.
+func (t *transactions) commit(ctx context.Context, m *message.Ext, h *half) (before bool, err error) {
+	c, err := t.unwrap(m)
+	if err != nil {
+		return false, err
+	}
+	if h.restored {
+		id := transactionID(m)
+		t.lockCommit(id)
+		defer t.unlockCommit(id)
+		if before, err = t.isCommitted(ctx, m, c); before || err != nil {
+			return before, err
+		}
+	}
+	if h.late {
+		if before, err = t.isRolledBack(ctx, m); before || err != nil {
+			return before, err
+		}
+	}
+	if err := t.b.makeReachable(ctx, c); err != nil {
+		return false, err
+	}
+	c.Properties = c.Properties.Delete(message.PropRealTopic).Delete(message.PropRealQueueID)
+	if !c.Properties.WaitStoreOK() { // copies are stored with WAIT=false
+		c.Properties = c.Properties.Set(message.PropWait, "true")
+	}
+	c.SysFlag = c.SysFlag&^message.TxRollback | message.TxCommit
+	c.PreparedTransactionOffset = h.physical
+	res, err := t.b.replicate(ctx, func() (store.PutResult, error) { return t.b.putAgain(ctx, c) })
+	t.b.env.Observer.Sent(c.Topic, res.Count, res.Size, err == nil)
+	return false, cmp.Or(putError(err), unreplicated(err))
+}
+
+// unwrap returns a half message with its real topic and queue. The properties are
+// unchanged.
+func (t *transactions) unwrap(m *message.Ext) (*message.Message, error) {
+	topic, _ := m.Properties.Get(message.PropRealTopic)
+	id, _ := m.Properties.Get(message.PropRealQueueID)
+	queueID, err := strconv.ParseInt(id, 10, 32)
+	if topic == "" || err != nil || queueID < 0 {
+		return nil, errorf(ErrNoMessage, "the half message at %d has no topic and queue to go to: %s=%q %s=%q",
+			m.PhysicalOffset, message.PropRealTopic, topic, message.PropRealQueueID, id)
+	}
+	c := m.Message
+	c.Topic, c.QueueID = topic, int32(queueID)
+	c.StoreHost = t.b.env.StoreHost
+	return &c, nil
+}
+
+// opMessage returns the op message for the half message at an offset. props are the
+// names and values of further properties.
+func (t *transactions) opMessage(at message.QueueOffset, props ...string) *message.Message {
+	return &message.Message{
+		Topic: message.OpHalfTopic, Body: strconv.AppendInt(nil, int64(at), 10),
+		Properties:    message.NewProperties(append([]string{message.PropTags, opTag, message.PropWait, "false"}, props...)...),
+		BornTimestamp: t.b.env.Now(), BornHost: t.b.env.StoreHost, StoreHost: t.b.env.StoreHost,
+	}
+}
+
+// putOp stores the op message that ends a claimed half. If that fails, the producer
+// is asked again after the next start.
+func (t *transactions) putOp(h *half, props ...string) {
+	defer t.endPut(t.beginPut())
+	res, err := t.b.putAgain(context.Background(), t.opMessage(h.offset, props...))
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !isStored(err) {
+		t.b.env.Log.Error("cannot note the end of a transaction", "queueOffset", h.offset, "err", err)
+		return
+	}
+	t.ops = append(t.ops, op{res.QueueOffset, h.offset})
+	t.unsynced = append(t.unsynced, stepBy(h.offset, res))
+	t.opEnd = max(t.opEnd, res.QueueOffset+1)
+}
+
+// saveOffsets commits the offsets from which the next start reads the half and op
+// topics. They pass a half message only when its op message or its copy is on stable
+// storage, because the offsets file is synced independently of the log.
+func (t *transactions) saveOffsets() {
+	flushed := t.b.env.Store.Stats().FlushedOffset
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.halfEnd == 0 {
+		return // no transaction ever
+	}
+	first, firstOp := t.firstOpenLocked(), t.opEnd
+	for at := range t.putting {
+		first, firstOp = min(first, at.half), min(firstOp, at.op)
+	}
+	t.unsynced = slices.DeleteFunc(t.unsynced, func(s step) bool { return s.end <= flushed })
+	for _, s := range t.unsynced {
+		first = min(first, s.from)
+	}
+	t.ops = slices.DeleteFunc(t.ops, func(o op) bool { return o.half < first })
+	for _, o := range t.ops {
+		firstOp = min(firstOp, o.offset)
+	}
+	t.b.env.Offsets.Commit(metadata.TransactionGroup, message.HalfTopic, 0, int64(first))
+	t.b.env.Offsets.Commit(metadata.TransactionGroup, message.OpHalfTopic, 0, int64(firstOp))
+}
+
+// firstOpenLocked is the offset of the first open half message, or the end of
+// their queue.
+func (t *transactions) firstOpenLocked() message.QueueOffset {
+	for len(t.order) > 0 && !t.currentLocked(t.order[0]) {
+		t.order[0] = place{}
+		t.order = t.order[1:]
+	}
+	if len(t.order) == 0 {
+		return t.halfEnd
+	}
+	return t.order[0].offset
+}
+
+// claimFor claims the transaction of m, which may be any of its copies, and waits
+// for another claim to end. For a transaction that is not open it returns nil, or
+// with late a half that is not tracked.
+func (t *transactions) claimFor(m *message.Ext, late bool) *half {
+	first, linked := firstOf(m)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for {
+		h := t.open[first]
+		if h == nil && !linked {
+			h = t.javaCopies.byID[transactionID(m)]
+		}
+		switch {
+		case h == nil && late:
+			return &half{first: first, physical: m.PhysicalOffset, topic: realTopic(&m.Message), restored: true, late: true}
+		case h == nil:
+			return nil
+		case !h.claimed:
+			h.claimed = true
+			return h
+		}
+		t.freed.Wait()
+	}
+}
+
+// transactionID is the same for all copies of a half message, also for those that
+// a Java broker made, which do not name the first. Another message may have it too:
+// a producer that sends one message twice uses its unique key again.
+func transactionID(m *message.Ext) string {
+	return m.Properties.UniqKey() + "/" + strconv.FormatInt(m.BornTimestamp, 10)
+}
+
+// firstOf returns the offset of the half message that m is a copy of, or m's
+// own. m may also be one that was given up; -1 when that does not name the first.
+func firstOf(m *message.Ext) (first message.QueueOffset, linked bool) {
+	own := m.QueueOffset
+	before := own
+	if m.Topic != message.HalfTopic {
+		own, before = -1, math.MaxInt64
+	}
+	v, _ := m.Properties.Get(propFirst)
+	if n, err := strconv.ParseInt(v, 10, 64); err == nil && n >= 0 && message.QueueOffset(n) < before {
+		return message.QueueOffset(n), true
+	}
+	return own, false
+}
+
+// lockCommit lets one goroutine at a time search for the commit of a transaction and
+// apply it.
+func (t *transactions) lockCommit(id string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for t.committing[id] {
+		t.freed.Wait()
+	}
+	t.committing[id] = true
+}
+
+func (t *transactions) unlockCommit(id string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.committing, id)
+	t.freed.Broadcast()
+}
+
+// claim takes h for the caller alone. It fails if h is claimed or has ended.
+func (t *transactions) claim(h *half) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if h.claimed || t.open[h.first] != h {
+		return false
+	}
+	h.claimed = true
+	return true
+}
+
+// release ends a claim; gone says that h is over.
+func (t *transactions) release(h *half, gone bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if h.claimed = false; gone && t.open[h.first] == h {
+		delete(t.open, h.first)
+		t.javaCopies.forget(h)
+		if t.openOf[h.topic] > 1 {
+			t.openOf[h.topic]--
+		} else {
+			delete(t.openOf, h.topic)
+		}
+	}
+	t.freed.Broadcast()
+}
+
+func (t *transactions) add(n *int64) {
+	t.mu.Lock()
+	*n++
+	t.mu.Unlock()
+}
+
+// count counts a transaction that its producer ended, age ms after its birth.
+func (t *transactions) count(h *half, commit bool, age int64) {
+	if commit {
+		t.add(&t.stats.Committed)
+	} else {
+		t.add(&t.stats.RolledBack)
+	}
+	t.b.env.Observer.TransactionEnded(h.topic.Value(), commit, age)
+}
+
+// OpenTransactions returns how many transactions are open, by the topic that they are
+// meant for.
+func (b *Broker) OpenTransactions() map[string]int {
+	b.transactionsMu.RLock()
+	defer b.transactionsMu.RUnlock()
+	t := b.transactions
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	of := make(map[string]int, len(t.openOf))
+	for topic, n := range t.openOf {
+		of[topic.Value()] = n
+	}
+	return of
+}
+
+// TransactionStats returns the counters.
+func (b *Broker) TransactionStats() TransactionStats {
+	b.transactionsMu.RLock()
+	defer b.transactionsMu.RUnlock()
+	t := b.transactions
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s := t.stats
+	s.Open = len(t.open)
+	return s
+}

@@ -1,0 +1,206 @@
+package ops
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
+)
+
+// errFound stops a search at its first match.
+var errFound = errors.New("found")
+
+// isCommitted reports whether the commit of a half message m, or of another copy of
+// it, is in the log already. c is m with its real topic and queue.
+func (t *transactions) isCommitted(ctx context.Context, m *message.Ext, c *message.Message) (bool, error) {
+	return t.hasOutcome(ctx, m, c.Topic, c.QueueID, m.Properties.UniqKey(), func(rec []byte) bool { return t.isCommitOf(rec, m) })
+}
+
+// rollbackKey is the key of the op message that makes the rollback of m final.
+func rollbackKey(m *message.Ext) string {
+	first, _ := firstOf(m)
+	return fmt.Sprintf("rollback-%d-%d", first, m.BornTimestamp)
+}
+
+// isRolledBack reports whether the log has a final rollback of the half message m.
+func (t *transactions) isRolledBack(ctx context.Context, m *message.Ext) (bool, error) {
+	key := rollbackKey(m)
+	return t.hasOutcome(ctx, m, message.OpHalfTopic, 0, key, func(rec []byte) bool {
+		op, err := message.Decode(rec)
+		keys, _ := op.Properties.Get(message.PropKeys)
+		return err == nil && keys == key
+	})
+}
+
+// rollBackLate stores the final rollback of a transaction that is no longer open.
+func (t *transactions) rollBackLate(ctx context.Context, m *message.Ext) error {
+	_, err := t.b.putAgain(context.WithoutCancel(ctx), t.opMessage(m.QueueOffset, message.PropKeys, rollbackKey(m)))
+	return putError(err)
+}
+
+// hasOutcome reports whether a topic has a record that ended the half message m. It
+// passes the records with a key to match, or without an index those of one queue.
+func (t *transactions) hasOutcome(ctx context.Context, m *message.Ext, topic string, queueID int32, key string, match func(rec []byte) bool) (bool, error) {
+	// The producer may have closed its connection: its commit counts all the same.
+	ctx = context.WithoutCancel(ctx)
+	if err := t.waitDispatched(ctx); err != nil {
+		return false, err
+	}
+	look := func(rec []byte) error {
+		if match(rec) {
+			return errFound
+		}
+		return nil
+	}
+	err := t.b.env.Store.QueryRecords(ctx, topic, key, store.QueryOptions{UniqueKey: topic != message.OpHalfTopic}, look)
+	if errors.Is(err, store.ErrUnsupported) { // there is no index
+		err = t.scanSince(min(m.BornTimestamp, m.StoreTimestamp), topic, queueID, look)
+	}
+	switch {
+	case errors.Is(err, errFound):
+		return true, nil
+	case errors.Is(err, store.ErrClosed):
+		return false, err
+	case err != nil && !errors.Is(err, store.ErrNotFound):
+		t.b.env.Log.Warn("cannot tell whether a transaction had ended before: it is committed", "topic", topic, "physicalOffset", m.PhysicalOffset, "err", err)
+	}
+	return false, nil
+}
+
+// scanSince calls fn with the messages of a queue that were stored at ms or later.
+func (t *transactions) scanSince(ms int64, topic string, queueID int32, fn func(rec []byte) error) error {
+	at, _, err := t.b.env.Store.OffsetByTime(topic, queueID, ms, store.Lower)
+	for err == nil {
+		var got store.GetResult
+		got, err = t.b.env.Store.Get(topic, queueID, at, store.GetOptions{Max: 256, MaxBytes: 4 << 20})
+		for _, r := range got.Records {
+			if err := fn(r.Bytes); err != nil {
+				return err
+			}
+		}
+		if got.NextOffset <= at {
+			break
+		}
+		at = got.NextOffset
+	}
+	return err
+}
+
+// isCommitOf reports whether rec, which has the unique key of the half message m,
+// is what a commit of m or of another copy of it stored. Another message may have
+// the same key: a producer that sends one message twice uses its key again.
+func (t *transactions) isCommitOf(rec []byte, m *message.Ext) bool {
+	h, err := message.ParseHeader(rec)
+	if err != nil || h.SysFlag.Transaction() != message.TxCommit || int(h.BodyLen) != len(m.Body) || h.BodyCRC != message.BodyCRC(m.Body) {
+		return false
+	}
+	if h.PreparedTransactionOffset == m.PhysicalOffset {
+		return true
+	}
+	of, err := t.b.env.Store.MessageAt(h.PreparedTransactionOffset)
+	if err != nil || of.Topic != message.HalfTopic {
+		return h.BornTimestamp == m.BornTimestamp // its half message is gone
+	}
+	a, _ := firstOf(m)
+	b, _ := firstOf(&of)
+	return a == b || transactionID(m) == transactionID(&of) && (t.isRenewed(m) || t.isRenewed(&of))
+}
+
+// isRenewed reports whether m, or what it is a copy of, was itself stored after
+// checks: by a Java broker, whose copies do not name the first, or by ResumeCheck.
+func (t *transactions) isRenewed(m *message.Ext) bool {
+	if first, linked := firstOf(m); linked {
+		at, err := t.b.env.Store.PhysicalOffsetOf(message.HalfTopic, 0, first)
+		if err != nil {
+			return true // the first has expired
+		}
+		f, err := t.b.env.Store.MessageAt(at)
+		if err != nil {
+			return true
+		}
+		m = &f
+	}
+	_, checked := m.Properties.Get(propCheckTimes)
+	return checked
+}
+
+// makeReachable makes sure that consumers will find c where it goes: its topic may
+// have been deleted, or may have fewer queues than when c was sent.
+func (b *Broker) makeReachable(ctx context.Context, c *message.Message) error {
+	topic, ok := b.env.Topics.Get(c.Topic)
+	if !ok {
+		cfg := b.env.Config()
+		var created bool
+		var err error
+		topic, created, err = b.env.Topics.CreateForSend(c.Topic, metadata.TemplateTopic, cfg.DefaultTopicQueueNums, 0, cfg.AutoCreateTopic)
+		if err != nil {
+			return errorf(ErrNoTopic, "topic[%s] not exist: %v", c.Topic, err)
+		}
+		if created {
+			b.topicsChanged(ctx)
+		}
+	}
+	c.QueueID = readableQueue(topic, c.QueueID)
+	return nil
+}
+
+// readableQueue is the queue for a message that was meant for queue id: that one,
+// or when the topic has fewer queues by now one that consumers read.
+func readableQueue(topic *remoting.TopicConfig, id int32) int32 {
+	if topic.ReadQueueNums <= 0 || id < topic.ReadQueueNums {
+		return id
+	}
+	return id % topic.ReadQueueNums
+}
+
+// ResumeCheck restarts the checks of a transaction. msgID names a half message or a
+// message in TRANS_CHECK_MAX_TIME_TOPIC. The first commit of the old or the new half
+// message delivers it.
+func (b *Broker) ResumeCheck(ctx context.Context, msgID string) error {
+	b.transactionsMu.RLock()
+	defer b.transactionsMu.RUnlock()
+	t := b.transactions
+	_, at, err := message.ParseOffsetID(msgID)
+	if err != nil {
+		return err
+	}
+	m, err := b.namedMessage(at)
+	if err != nil {
+		return err
+	}
+	if m.Topic != message.HalfTopic && m.Topic != metadata.TransCheckMaxTimeTopic {
+		return fmt.Errorf("message %s of topic %s belongs to no transaction", msgID, m.Topic)
+	}
+	c, err := t.unwrap(&m)
+	if err != nil {
+		return err
+	}
+	copied := m.Message
+	copied.Properties = copied.Properties.Set(propCheckTimes, "0")
+	if m.Topic == message.HalfTopic {
+		if h := t.claimFor(&m, false); h != nil { // it is open
+			defer t.release(h, false)
+			_, err := t.putCopy(ctx, h, &copied, func(ms int64) int64 { return t.due(&copied, ms) })
+			return err
+		}
+	}
+	if over, err := t.isCommitted(ctx, &m, c); over || err != nil {
+		return err
+	}
+	copied.Topic, copied.QueueID, copied.StoreHost = message.HalfTopic, 0, b.env.StoreHost
+	copied.Properties = copied.Properties.Delete(propFirst).Set(message.PropWait, "false")
+	_, err = t.put(ctx, &copied, true)
+	return putError(err)
+}
+
+// waitDispatched also ends with the term: a deposed master never dispatches its unconfirmed end.
+func (t *transactions) waitDispatched(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(t.term, cancel)()
+	return t.b.env.Store.WaitDispatched(ctx)
+}

@@ -1,0 +1,210 @@
+package pop
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"math"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
+)
+
+const reviveTopic = metadata.RevivePrefix + "C"
+
+// A rig is an account on a store in memory, in virtual time. Its helpers use group G
+// and topic T, which has two queues.
+type rig struct {
+	*Account
+	t       *testing.T
+	store   *failingStore
+	current atomic.Pointer[Account] // gets the arrivals
+	topics  sync.Map
+
+	clockBehind atomic.Int64 // ms
+}
+
+func (r *rig) now() int64 { return time.Now().UnixMilli() - r.clockBehind.Load() }
+
+// failingStore refuses the account's puts when left has run out.
+type failingStore struct {
+	*store.Store
+	left      atomic.Int64
+	afterRead atomic.Pointer[func()] // runs once, before a pop gets its records
+}
+
+func (s *failingStore) AppendRecords(dst []byte, topic string, id int32, off message.QueueOffset, opts store.GetOptions) ([]byte, store.GetResult, error) {
+	if f := s.afterRead.Swap(nil); f != nil {
+		defer (*f)()
+	}
+	return s.Store.AppendRecords(dst, topic, id, off, opts)
+}
+
+func (s *failingStore) PutAgain(ctx context.Context, m *message.Message) (store.PutResult, error) {
+	if s.left.Add(-1) < 0 {
+		return store.PutResult{}, store.ErrDiskFull
+	}
+	return s.Store.PutAgain(ctx, m)
+}
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func withRig(t *testing.T, test func(*rig), change ...func(*store.Options)) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &rig{t: t}
+		opts := store.Options{
+			FS: memfs.New(), CommitLogFileSize: 1 << 20, ConsumeQueueFileSize: 2000, NoIndex: true, Timers: true, Now: r.now,
+			Events: store.Events{Arrived: func(m store.Arrival) { r.current.Load().Arrived(m) }},
+		}
+		for _, f := range change {
+			f(&opts)
+		}
+		r.store = &failingStore{Store: must(store.Open(t.Context(), "/s", &opts))}
+		defer r.store.Close()
+		r.topics.Store("T", int32(2))
+		r.start(false)
+		defer func() { r.Stop() }()
+		test(r)
+	})
+}
+
+// start makes an account from the log and the offsets that were saved last.
+func (r *rig) start(javaCrashed bool) {
+	fs, log := r.store.Options().FS, slog.New(slog.DiscardHandler)
+	r.store.left.Store(math.MaxInt64)
+	r.Account = New(Env{
+		Store: r.store, Offsets: must(metadata.OpenOffsets(fs, "/s/config", log)), FS: fs, Dir: "/s", Cluster: "C", Broker: "b",
+		ReviveTopics: func() []string { return []string{reviveTopic} },
+		Queues: func(topic string) int32 {
+			n, _ := r.topics.LoadOrStore(topic, int32(0))
+			return n.(int32)
+		},
+		CreateRetry: func(topic string) error { r.topics.Store(topic, int32(1)); return nil },
+		Now:         r.now, Log: log,
+	})
+	r.current.Store(r.Account)
+	r.want(r.Start(r.t.Context(), javaCrashed), nil)
+}
+
+func (r *rig) kill() {
+	r.Stop()
+	r.start(false)
+}
+
+func (r *rig) save() {
+	r.pass(0)
+	r.want(errors.Join(r.Settle(), r.env.Offsets.Save()), nil)
+}
+
+// pass lets time pass, and waits for what is due by then.
+func (r *rig) pass(d time.Duration) {
+	time.Sleep(d)
+	synctest.Wait()
+	r.want(r.store.WaitDispatched(r.t.Context()), nil)
+	synctest.Wait()
+}
+
+func (r *rig) want(err, kind error) {
+	r.t.Helper()
+	if !errors.Is(err, kind) {
+		r.t.Fatalf("error %v, want %v", err, kind)
+	}
+}
+
+func (r *rig) put(topic string, queue int32, body string, props ...string) {
+	must(r.store.Put(r.t.Context(), &message.Message{
+		Topic: topic, QueueID: queue, Body: []byte(body), Properties: message.NewProperties(props...), BornTimestamp: r.env.Now(),
+	}))
+	r.pass(0)
+}
+
+// send stores a message in queue 0 for each word, which is also its tag.
+func (r *rig) send(words string) {
+	for word := range strings.FieldsSeq(words) {
+		r.put("T", 0, word, message.PropTags, word)
+	}
+}
+
+// complete fills in the zero fields of a request.
+func complete(req Request) *Request {
+	req.Group, req.Topic, req.Invisible = cmp.Or(req.Group, "G"), cmp.Or(req.Topic, "T"), cmp.Or(req.Invisible, 10*time.Second)
+	req.Max, req.MaxInFlight = cmp.Or(req.Max, MaxMessages), cmp.Or(req.MaxInFlight, 1000)
+	return &req
+}
+
+// words returns the bodies, each with an apostrophe for each earlier delivery.
+func words(messages ...Message) string {
+	var all []string
+	for _, m := range messages {
+		e := must(m.Decode("T"))
+		all = append(all, string(e.Body)+strings.Repeat("'", int(e.ReconsumeTimes)))
+	}
+	return strings.Join(all, " ")
+}
+
+// pop expects the words and returns the handles.
+func (r *rig) pop(req Request, want string) (handles []Handle) {
+	r.t.Helper()
+	res, err := r.Pop(complete(req))
+	if got := words(res.Messages...); err != nil || got != want {
+		r.t.Fatalf("popped %q, %v, want %q", got, err, want)
+	}
+	for _, m := range res.Messages {
+		handles = append(handles, m.Handle)
+	}
+	return handles
+}
+
+func (r *rig) ack(handles ...Handle) error { return r.Ack("G", "T", handles...) }
+
+func (r *rig) change(h Handle, d time.Duration) Handle { return must(r.Change("G", "T", h, d)) }
+
+func TestStoppedAccountWritesNothing(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.send("a")
+		h := r.pop(Request{}, "a")
+		r.Stop()
+		_, before := r.store.Range()
+		r.want(r.ack(h...), ErrStopped)
+		r.save()
+		r.pass(11 * time.Second)
+		if _, end := r.store.Range(); end != before {
+			r.t.Errorf("the log grew from %d to %d", before, end)
+		}
+		r.want(r.Start(r.t.Context(), false), nil)
+		r.pass(0)
+		r.pop(Request{}, "a'")
+	})
+}
+
+func TestKeepFrom(t *testing.T) {
+	for _, ordered := range []bool{false, true} {
+		withRig(t, func(r *rig) {
+			r.send("a b")
+			for _, h := range r.pop(Request{Ordered: ordered}, "a b") {
+				want := must(r.store.PhysicalOffsetOf("T", 0, h.Offset))
+				if got, _ := r.KeepFrom(); got != want {
+					r.t.Errorf("keeps from %d, want %d", got, want)
+				}
+				r.want(r.ack(h), nil)
+			}
+			if got, _ := r.KeepFrom(); got != math.MaxInt64 {
+				r.t.Errorf("keeps from %d with nothing in flight", got)
+			}
+		})
+	}
+}

@@ -1,0 +1,168 @@
+package commitlog
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/logwalk"
+	"github.com/gantrymq/gantry/internal/storage/mappedfile"
+	"github.com/gantrymq/gantry/message"
+)
+
+// ReadCopy reads bytes for another log into buf, up to its capacity: those from
+// at on, within one file and in front of Confirmed. If a record begins at at, the
+// result ends with a record or with the file, and buf grows for a first record
+// that is larger.
+func (l *Log) ReadCopy(at message.PhysicalOffset, buf []byte) ([]byte, error) {
+	fileEnd := l.fileEnd(int64(at))
+	have := min(fileEnd, int64(l.Confirmed())) - int64(at)
+	if have < 0 {
+		return buf[:0], l.missing(at)
+	}
+	buf = slices.Grow(buf[:0], logwalk.FrameSize)
+	buf = buf[:min(int64(cap(buf)), have)]
+	if err := l.Read(at, buf); err != nil || int64(len(buf)) == have {
+		return buf, err
+	}
+	n := 0
+	for len(buf)-n >= logwalk.FrameSize {
+		it := logwalk.Frame(buf[n:], int64(at)+int64(n), fileEnd)
+		size := int(it.To - it.From)
+		if it.Kind != logwalk.Record || int64(n+size) > have {
+			return buf, nil
+		}
+		if n == 0 && size > len(buf) {
+			buf = make([]byte, size)
+			return buf, l.Read(at, buf)
+		}
+		if n+size > len(buf) {
+			break
+		}
+		n += size
+	}
+	return buf[:n], nil
+}
+
+func (l *Log) fileEnd(pos int64) int64 { return pos - pos%l.size + l.size }
+
+// A CopyWatcher sees the records of AppendCopy, so that they need not be read again.
+type CopyWatcher interface {
+	// Checked gets each valid record. The view must not be kept.
+	Checked(v *message.View)
+	// Stored is called under the append lock, before the log's end passes the records
+	// that were checked since the last call.
+	Stored()
+}
+
+// AppendCopy appends the whole records and blanks at the beginning of p, which
+// continues this log with the bytes of another, and returns their length. Bytes
+// that are no valid record of their position are a *base.CorruptError; other errors
+// are those of Append. Only one goroutine may append meanwhile.
+func (l *Log) AppendCopy(p []byte, check message.CheckOptions, w CopyWatcher) (n int, err error) {
+	for {
+		run, damage := l.wholeRecords(p[n:], check, w)
+		if run.length == 0 {
+			return n, damage
+		}
+		for err := l.appendRun(run, w); err != nil; err = l.appendRun(run, w) {
+			if err = l.awaitRoom(err); err != nil {
+				return n, err
+			}
+		}
+		n += run.length
+		end := l.end.Load()
+		l.pace(end-int64(run.length), end)
+	}
+}
+
+// copiedRun is records of one file, and perhaps the blank that ends it.
+type copiedRun struct {
+	bytes     []byte // of a blank, only the header
+	length    int    // in the log
+	storeTime int64  // the newest
+}
+
+// wholeRecords returns the valid run at the beginning of p, and the damage at
+// which it ends, if any.
+func (l *Log) wholeRecords(p []byte, check message.CheckOptions, w CopyWatcher) (run copiedRun, damage error) {
+	v := new(message.View)
+	pos := l.end.Load()
+	fileEnd := l.fileEnd(pos)
+	for pos < fileEnd && int64(len(p)-run.length) >= min(logwalk.FrameSize, fileEnd-pos) {
+		it := logwalk.Frame(p[run.length:], pos, fileEnd)
+		end := run.length + int(it.To-it.From)
+		switch {
+		case end > len(p):
+			return run, nil
+		case it.Kind == logwalk.Blank:
+			run.bytes, run.length = p[:run.length+message.BlankSize], end
+			return run, nil
+		case it.Kind == logwalk.Record:
+			if it.Reason = logwalk.Check(v, p[run.length:end], pos, check); it.Reason == nil {
+				w.Checked(v)
+				run.bytes, run.length, pos = p[:end], end, it.To
+				run.storeTime = max(run.storeTime, v.StoreTimestamp)
+				continue
+			}
+		}
+		name := "the source's " + mappedfile.FileName(fileEnd-l.size)
+		return run, &base.CorruptError{File: name, Offset: pos % l.size, Reason: itemReason(it)}
+	}
+	return run, nil
+}
+
+func (l *Log) appendRun(run copiedRun, w CopyWatcher) (err error) {
+	l.mu.Lock()
+	defer l.unlockAppend()
+	if s := state(l.state.Load()); s != stateRunning {
+		return l.stateError(s)
+	}
+	f := l.mu.file
+	if f == nil || f.Full() {
+		if f, err = l.rollLocked(len(run.bytes)); err != nil {
+			return err
+		}
+	}
+	if err := f.StageBulk(run.bytes); err != nil {
+		return err
+	}
+	w.Stored()
+	f.Publish(int64(run.length))
+	l.end.Add(int64(run.length))
+	l.advanceTimeLocked(run.storeTime)
+	return nil
+}
+
+// FirstRecordFrom returns the position of the first record that begins at or
+// behind any position, or Confirmed if there is none.
+func (l *Log) FirstRecordFrom(at message.PhysicalOffset) message.PhysicalOffset {
+	limit := l.Confirmed()
+	for at = max(at, l.Min()); at < limit; at = max(at+1, l.NextRecord(at, limit)) {
+		if h, err := l.ReadHeader(at); err == nil && h.Kind != message.KindBlank {
+			return at
+		}
+	}
+	return limit
+}
+
+// RecordBefore returns position and store time of the last record in front of end,
+// -1 if there is none. It fails unless a record or a file ends at end.
+func (l *Log) RecordBefore(ctx context.Context, end message.PhysicalOffset) (last message.PhysicalOffset, storeTime int64, err error) {
+	last, reached := -1, end
+	for from, back := end, message.PhysicalOffset(4096); last < 0 && from > l.Min(); back *= 4 {
+		from = end - back
+		reached, err = l.Scan(ctx, min(l.FirstRecordFrom(from), end), end, ScanOptions{}, func(v *message.View) error {
+			last, storeTime = v.PhysicalOffset, v.StoreTimestamp
+			return nil
+		})
+		if err != nil {
+			return -1, 0, err
+		}
+	}
+	if reached != end {
+		return -1, 0, fmt.Errorf("no record of the commit log ends at %d", end)
+	}
+	return last, storeTime, nil
+}

@@ -1,0 +1,102 @@
+package commitlog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"github.com/gantrymq/gantry/internal/storage/mappedfile"
+	"github.com/gantrymq/gantry/message"
+)
+
+// CopyEnd prepares Cut: if end lies within a file, it copies the rest of that file
+// into dir. The copy has the file's name and size, and a hole in front of end.
+func (l *Log) CopyEnd(end message.PhysicalOffset, dir string) error {
+	if err := l.opts.FS.MkdirAll(dir); err != nil {
+		return err
+	}
+	if f := l.files.Find(int64(end)); f != nil && f.Start() < int64(end) {
+		return l.copyFile(f, int64(end)-f.Start(), dir)
+	}
+	return nil
+}
+
+// copyFile copies f from an offset on, durably. It leaves no partial copy.
+func (l *Log) copyFile(f *mappedfile.File, from int64, dir string) error {
+	in, err := l.openFile(f)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	path := filepath.Join(dir, filepath.Base(f.Path()))
+	out, err := l.opts.FS.Create(path)
+	if err != nil {
+		return err
+	}
+	for off, data := range in.Data(context.Background(), from, f.Wrote()) {
+		if _, err = out.WriteAt(data, off); err != nil {
+			break
+		}
+	}
+	if err := errors.Join(err, in.Err, out.Truncate(f.Size()), out.Sync(), out.Close()); err != nil {
+		return errors.Join(err, l.opts.FS.Remove(path))
+	}
+	return l.opts.FS.SyncDir(dir)
+}
+
+// Cut shortens a running log to end, durably, and moves the files behind end into
+// dir. storeTime is that of the record in front of end. A log that is cut at its
+// start has no file afterwards and ends at 0.
+//
+// The log must be flushed, and nothing may append or remove files meanwhile. After
+// an error it has to be opened again.
+func (l *Log) Cut(end message.PhysicalOffset, storeTime int64, dir string) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if end <= l.Min() {
+		end = 0
+	}
+	l.setEndLocked(int64(end), storeTime) // readers stop here first
+	err := l.files.MoveBack(int64(end), func(f *mappedfile.File) error {
+		l.times.forget(f.Start())
+		if l.opts.FS.Rename(f.Path(), filepath.Join(dir, filepath.Base(f.Path()))) != nil {
+			return l.copyFile(f, 0, dir) // dir may be on another volume
+		}
+		return l.opts.FS.SyncDir(dir)
+	})
+	if err == nil {
+		err = l.files.TruncateTo(int64(end))
+	}
+	l.mu.file = l.files.Last()
+	return err
+}
+
+// BeginAt makes a running log without records begin at the start of another file.
+func (l *Log) BeginAt(start message.PhysicalOffset) (err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if slices.ContainsFunc(l.files.Files(), func(f *mappedfile.File) bool { return f.Wrote() > 0 }) {
+		return fmt.Errorf("the commit log ends at %d, not at %d", l.End(), start)
+	}
+	if start < 0 || int64(start)%l.size != 0 {
+		return fmt.Errorf("a commit log with files of %d bytes cannot begin at %d", l.size, start)
+	}
+	if err := l.files.MoveBack(0, func(*mappedfile.File) error { return nil }); err != nil {
+		return err
+	}
+	l.setEndLocked(0, 0)
+	if l.mu.file, err = l.files.Writable(int64(start)); err == nil {
+		l.setEndLocked(int64(start), 0)
+	}
+	return err
+}
+
+// setEndLocked moves the end of a flushed log.
+func (l *Log) setEndLocked(end, storeTime int64) {
+	l.storeTime.Store(storeTime)
+	l.flushedTime.Store(storeTime)
+	l.asyncEnd.Store(0)
+	l.end.Store(end)
+}

@@ -1,0 +1,157 @@
+package consumequeue
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/mappedfile"
+	"github.com/gantrymq/gantry/internal/vfs"
+)
+
+// listed is a file of a queue as its directory shows it.
+type listed struct {
+	start int64
+	size  int64
+}
+
+// listedQueue is a queue's directory.
+type listedQueue struct {
+	topic  string
+	id     int32
+	dir    string
+	files  []listed // ascending, never empty
+	cached bounds   // zero: the files have to be read
+}
+
+// listedTopic is a topic's directory.
+type listedTopic struct {
+	name        string
+	queues      []listedQueue
+	foreign     []string
+	emptyFolder bool   // of a queue
+	stamp       uint64 // see stampOf; 0 unless the topic is in the cache
+}
+
+// join is filepath.Join for a clean directory and a plain name, and much cheaper.
+func join(dir, name string) string { return dir + string(filepath.Separator) + name }
+
+func (l *listedQueue) path(i int) string {
+	return join(l.dir, mappedfile.FileName(l.files[i].start))
+}
+
+// list returns all queues that have files.
+func list(ctx context.Context, opt *Options, report *Report) ([]listedQueue, error) {
+	topics, err := listTopics(ctx, opt, readCache(opt), report)
+	if err != nil {
+		return nil, err
+	}
+	queues := make([]listedQueue, 0, len(topics))
+	for _, topic := range topics {
+		queues = append(queues, topic.queues...)
+		report.Foreign = append(report.Foreign, topic.foreign...)
+	}
+	report.Queues = len(queues)
+	for i := range queues {
+		report.Files += len(queues[i].files)
+	}
+	return queues, nil
+}
+
+// listTopics walks the topic folders that c lacks, or that have changed.
+func listTopics(ctx context.Context, opt *Options, c cache, report *Report) ([]listedTopic, error) {
+	var names []string
+	var listErr error
+	var listing sync.WaitGroup
+	listing.Go(func() { names, listErr = topicNames(opt, report) })
+	known, err := c.unchanged(ctx, opt)
+	listing.Wait()
+	if err := cmp.Or(listErr, err); err != nil {
+		return nil, err
+	}
+	found := make([]listedTopic, len(names))
+	for i, name := range names { // both are sorted
+		for len(known) > 0 && known[0].name <= name {
+			found[i], known = known[0], known[1:]
+		}
+	}
+	return found, base.Parallel(ctx, opt.workers, len(names), func(_, i int) (err error) {
+		if found[i].name != names[i] {
+			found[i], err = listTopic(opt, names[i])
+		}
+		return err
+	})
+}
+
+// topicNames returns the names of the topic folders, sorted.
+func topicNames(opt *Options, report *Report) ([]string, error) {
+	entries, err := opt.FS.List(opt.Dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	topics := make([]string, 0, len(entries))
+	for _, e := range entries {
+		if !e.IsDir() {
+			if IsRocksDBFile(e.Name) {
+				return nil, fmt.Errorf("%w (%s)", ErrRocksDB, filepath.Join(opt.Dir, e.Name))
+			}
+			report.Foreign = append(report.Foreign, filepath.Join(opt.Dir, e.Name))
+		} else if CheckTopic(e.Name) != nil {
+			report.Foreign = append(report.Foreign, filepath.Join(opt.Dir, e.Name))
+		} else {
+			topics = append(topics, e.Name)
+		}
+	}
+	return topics, nil
+}
+
+func listTopic(opt *Options, name string) (topic listedTopic, err error) {
+	topic.name = name
+	dir := join(opt.Dir, name)
+	ids, err := opt.FS.List(dir)
+	if err != nil {
+		return topic, err
+	}
+	foreign := func(path string) { topic.foreign = append(topic.foreign, path) }
+	for _, f := range topicFolders(dir, opt.Kind, ids, foreign) {
+		files, others, err := listFiles(opt.FS, f.Dir)
+		if err != nil {
+			return topic, err
+		}
+		for _, other := range others {
+			foreign(join(f.Dir, other))
+		}
+		if len(files) == 0 {
+			topic.emptyFolder = true
+			continue
+		}
+		topic.queues = append(topic.queues, listedQueue{topic: name, id: f.ID, dir: f.Dir, files: files})
+	}
+	slices.Sort(topic.foreign)
+	return topic, nil
+}
+
+// listFiles returns the files of a queue, sorted by start, and the foreign names.
+func listFiles(fsys vfs.FS, dir string) (files []listed, foreign []string, err error) {
+	entries, err := fsys.List(dir) // sorted by name, which is by start
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, e := range entries {
+		if start, ok := mappedfile.ParseFileName(e.Name); ok && e.IsRegular() {
+			files = append(files, listed{start, e.Size})
+		} else {
+			foreign = append(foreign, e.Name)
+		}
+	}
+	return files, foreign, nil
+}

@@ -1,0 +1,232 @@
+// Package delay delivers the messages of the schedule topic when the delay of their
+// level is over (RocketMQ: ScheduleMessageService). Package timer does the same for
+// any delay; the store wakes both and takes their deliveries in the same way.
+package delay
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/consumequeue"
+	"github.com/gantrymq/gantry/internal/storage/derive"
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/message"
+)
+
+// Env is what a Scheduler gets from the store.
+type Env struct {
+	FS        vfs.FS
+	Dir       string // of the store
+	Queues    *derive.Queues
+	Levels    message.DelayLevels
+	CleanStop bool // the store was closed in order
+	Idle      bool // Run will not be called
+
+	Now       func() int64 // ms
+	LogEnd    func() message.PhysicalOffset
+	Read      func(message.PhysicalOffset) (message.Ext, error)
+	StoreTime func(message.PhysicalOffset) (int64, error)
+	Put       func(context.Context, *message.Message) error
+	Search    func(Search) Trace
+
+	Damage func(error)
+	Failed func(error) // a delivery that is tried again
+}
+
+// Scheduler delivers at least once: a copy that a power cut takes back is made again.
+type Scheduler struct {
+	env     Env
+	arrived chan struct{}  // a message has come into the schedule topic
+	saver   javajson.Saver // only Load and Save use it
+
+	mu      sync.Mutex
+	levels  []int                       // those that have a queue, or may get one; fixed during Run
+	offsets map[int]message.QueueOffset // level -> the next to deliver
+	saved   map[int]message.QueueOffset // the offsets in the file
+	version int64                       // of the file
+
+	// During Run only its goroutine uses these.
+	doubts   map[int]*doubt         // by level
+	seen     map[int]sighting       // by level
+	latest   sighting               // at the highest time that the clock has shown
+	startEnd message.PhysicalOffset // the end of the log at the start
+}
+
+// queue returns the queue of a level, or nil.
+func (d *Scheduler) queue(level int) *consumequeue.Queue {
+	return d.env.Queues.Get(message.ScheduleTopic, int32(level-1))
+}
+
+const (
+	// retryPause is the pause after a delivery that failed.
+	retryPause = 100 * time.Millisecond
+	// clockCheck bounds the time that a change of the system clock goes
+	// unnoticed.
+	clockCheck = time.Second
+)
+
+// Notify wakes the scheduler for a new message in the schedule topic.
+func (d *Scheduler) Notify() {
+	base.Signal(d.arrived)
+}
+
+// Run delivers until ctx ends.
+func (d *Scheduler) Run(ctx context.Context) {
+	alarm := time.NewTimer(0)
+	defer alarm.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-d.arrived:
+		case <-alarm.C:
+		}
+		wait := d.deliverDue(ctx)
+		if wait < 0 {
+			alarm.Stop() // nothing is waiting: the next arrival wakes the loop
+			continue
+		}
+		alarm.Reset(min(wait, clockCheck))
+	}
+}
+
+// deliverDue delivers the due messages of all levels and returns the time until
+// the next one is due; negative if none is waiting.
+func (d *Scheduler) deliverDue(ctx context.Context) time.Duration {
+	if now := (sighting{d.env.LogEnd(), d.env.Now()}); now.time >= d.latest.time {
+		d.latest = now
+	}
+	next := time.Duration(-1)
+	for _, level := range d.levels {
+		wait, err := d.deliverLevel(ctx, level)
+		if err != nil {
+			if ctx.Err() != nil {
+				return -1
+			}
+			d.env.Failed(err)
+			wait = retryPause
+		}
+		if wait >= 0 && (next < 0 || wait < next) {
+			next = wait
+		}
+	}
+	return next
+}
+
+// deliverLevel is deliverDue for one level.
+func (d *Scheduler) deliverLevel(ctx context.Context, level int) (time.Duration, error) {
+	q := d.queue(level)
+	if q == nil {
+		return -1, nil
+	}
+	off := d.next(level, q)
+	for ; off < q.Max(); off++ {
+		if ctx.Err() != nil {
+			return -1, ctx.Err()
+		}
+		u, err := q.PlaceAt(off)
+		if err != nil {
+			return -1, err
+		}
+		if u.Valid() {
+			if wait := d.wait(level, q, u); wait > 0 {
+				d.set(level, off)
+				return time.Duration(wait) * time.Millisecond, nil
+			}
+			if !d.deliveredBefore(level, q, off) {
+				if err := d.deliver(ctx, u.Physical); err != nil {
+					return -1, err
+				}
+			}
+			d.set(level, off+1)
+		}
+	}
+	d.set(level, off)
+	return -1, nil
+}
+
+// wait returns the remaining delay of a message in ms. If that exceeds the
+// message's whole delay, the clock was set back, and a message from before that step or
+// the start is due at once. Later ones look the same, because store times never fall;
+// they wait from when they were seen.
+func (d *Scheduler) wait(level int, q *consumequeue.Queue, u consumequeue.Place) int64 {
+	due := int64(q.TagsOf(u.Unit))
+	wait := due - d.env.Now()
+	if wait <= 0 || wait <= d.env.Levels.Delay(level) {
+		return wait
+	}
+	// The level may have had a longer delay when the message was stored.
+	stored, err := d.env.StoreTime(u.Physical)
+	earlier := u.Physical < d.startEnd || u.Physical < d.latest.end && stored <= d.latest.time
+	switch {
+	case err != nil || wait > due-stored && earlier:
+		return 0
+	case wait > due-stored:
+		return due - stored - d.sinceSeen(level, u.Physical)
+	}
+	if (due-stored)%1000 != 0 { // all levels are whole seconds; it would hold up the later messages
+		if wait = min(wait, stored+d.env.Levels.Delay(level)-d.env.Now()); wait <= 0 {
+			d.env.Damage(fmt.Errorf("delayed message at %d has a damaged time, %d; its level counts: %w", u.Physical, due, base.ErrCorrupt))
+		}
+	}
+	return wait
+}
+
+// A sighting says that the messages before end were in the log at a time.
+type sighting struct {
+	end  message.PhysicalOffset
+	time int64
+}
+
+// sinceSeen returns for how many ms a message of a level is known to have waited.
+func (d *Scheduler) sinceSeen(level int, at message.PhysicalOffset) int64 {
+	if x := d.seen[level]; at >= x.end || d.env.Now() < x.time {
+		d.seen[level] = sighting{d.env.LogEnd(), d.env.Now()}
+	}
+	return d.env.Now() - d.seen[level].time
+}
+
+func (d *Scheduler) set(level int, off message.QueueOffset) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if now, known := d.offsets[level]; !known || off > now {
+		d.offsets[level] = off
+	}
+}
+
+// deliver appends the message at a position to its own topic. A message that
+// cannot be read, or never could have been stored, is reported and skipped: it
+// must not hold up the others.
+func (d *Scheduler) deliver(ctx context.Context, at message.PhysicalOffset) error {
+	m, err := d.env.Read(at)
+	if errors.Is(err, base.ErrCorrupt) || errors.Is(err, base.ErrNotFound) {
+		d.env.Damage(fmt.Errorf("delayed message lost: %w", err))
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	real := m.Message
+	topic, _ := m.Properties.Get(message.PropRealTopic)
+	id, _ := m.Properties.Get(message.PropRealQueueID)
+	queueID, err := strconv.ParseInt(id, 10, 32)
+	if err != nil {
+		d.env.Damage(fmt.Errorf("delayed message at %d names no topic to deliver to: %s=%q %s=%q", at, message.PropRealTopic, topic, message.PropRealQueueID, id))
+		return nil
+	}
+	real.Topic, real.QueueID = topic, int32(queueID)
+	// A consumer that forwards the message with its properties must not delay it again.
+	real.Properties = real.Properties.Delete(message.PropDelay).Delete(message.PropRealTopic).Delete(message.PropRealQueueID)
+	err = d.env.Put(ctx, &real)
+	if errors.Is(err, message.ErrMessageIllegal) || errors.Is(err, message.ErrPropertiesSizeExceeded) {
+		d.env.Damage(fmt.Errorf("delayed message at %d cannot be delivered: %w", at, err))
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,43 @@
+package derive
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/javajson"
+)
+
+// BatchTopics returns the topics of the store in dir that have batch queues:
+// those with a directory of such a queue, and those that config/topics.json
+// marks. The latter are returned beside an error, too. warn is told when that
+// file cannot be read.
+func BatchTopics(fsys vfs.FS, dir string, warn func(format string, args ...any)) (map[string]bool, error) {
+	batch := make(map[string]bool)
+	entries, listErr := fsys.List(filepath.Join(dir, BatchQueueDir))
+	if errors.Is(listErr, fs.ErrNotExist) {
+		listErr = nil
+	}
+	for _, e := range entries {
+		batch[e.Name] = e.IsDir()
+	}
+	type topics struct {
+		Table map[string]struct {
+			Attributes map[string]string `json:"attributes"`
+		} `json:"topicConfigTable"`
+	}
+	name := filepath.Join(dir, "config", "topics.json")
+	used, cause, err := javajson.Load(fsys, name, func(t topics) {
+		for topic, c := range t.Table {
+			if c.Attributes["queue.type"] == "BatchCQ" {
+				batch[topic] = true
+			}
+		}
+	})
+	if cause = errors.Join(cause, err); cause != nil {
+		warn("topic configuration, read from %s: %v", cmp.Or(used, "no file"), cause)
+	}
+	return batch, listErr
+}

@@ -1,0 +1,199 @@
+// Package dispatch carries records from the commit log to consume queues and index
+// (RocketMQ: ReputMessageService). Replay does so while a store opens, and a
+// Dispatcher afterwards. They differ in what a unit may find in its slot.
+package dispatch
+
+import (
+	"fmt"
+	"slices"
+	"unsafe"
+
+	"github.com/gantrymq/gantry/internal/storage/commitlog"
+	"github.com/gantrymq/gantry/internal/storage/consumequeue"
+	"github.com/gantrymq/gantry/internal/storage/derive"
+	"github.com/gantrymq/gantry/internal/storage/indexfile"
+	"github.com/gantrymq/gantry/message"
+)
+
+// Env is what dispatching gets from the store.
+type Env struct {
+	Log    *commitlog.Log
+	Queues *derive.Queues
+	Index  *indexfile.Index // may be nil
+
+	Delays                          message.DelayLevels
+	QueueExt, LightQueues, TagIndex bool
+	IsBatch                         func(topic string) bool
+	// Removed reports whether a record belongs to a topic that was removed since.
+	// It must not keep topic.
+	Removed   func(topic string, at message.PhysicalOffset) bool
+	Following func() bool // the log is a copy of another
+
+	Damage func(error)
+	Failed func(what string, err error) // a write that is tried again
+}
+
+// Position says how far the log is dispatched.
+type Position struct {
+	To        message.PhysicalOffset // every record before it is in queues and index
+	Last      message.PhysicalOffset // start of the newest of them; -1 when there is none
+	StoreTime int64                  // of that record
+}
+
+// maxRun bounds the records that are written together, so that neither their
+// readers nor a checkpoint wait long.
+const maxRun = 256
+
+// A placer writes a unit into its slot: live or replay.
+type placer interface {
+	place(q *Queue, u *derive.Unit, light bool) error
+}
+
+// writer is the part that Replay and Dispatcher share.
+type writer struct {
+	*Env
+	placer    placer
+	table     *Table
+	at        Position
+	indexedTo message.PhysicalOffset // records up to this one have their index entries
+
+	read     Run // what collect has taken from the log
+	appender consumequeue.Appender
+	unit     derive.Unit
+	entries  []indexfile.Record
+}
+
+// collect adds a record of the log to w.read.
+func (w *writer) collect(v *message.View) {
+	var r message.Reserved
+	r.Parse(message.Properties(borrow(v.PropsBytes())))
+	topic := borrow(v.TopicBytes())
+	w.read.Items = append(w.read.Items, Item{})
+	it := &w.read.Items[len(w.read.Items)-1]
+	it.Queue, it.Physical, it.StoreTime, it.Size = removedQueue, v.PhysicalOffset, v.StoreTimestamp, v.Size
+	if derive.IsPlain(v) {
+		it.Offset, it.Tags, it.Count = v.QueueOffset, message.HashTags(r.Tags), 1
+	} else {
+		u := derive.UnitOf(v, w.Delays, w.IsBatch)
+		it.Offset, it.Tags, it.Count = u.Base, u.Tags, u.Count
+	}
+	if !w.Removed(topic, it.Physical) {
+		it.Queue = w.table.Get(topic, v.QueueID)
+	}
+	if w.Index != nil && it.Physical > w.indexedTo {
+		before := len(w.read.Hashes)
+		w.read.Hashes = r.IndexHashes(w.read.Hashes, topic, v.SysFlag, w.TagIndex)
+		it.Keys = uint16(len(w.read.Hashes) - before)
+	}
+	if w.LightQueues {
+		for _, l := range derive.LightUnitsOf(v) {
+			if consumequeue.CheckTopic(l.Name) == nil && !w.Removed(l.Name, it.Physical) {
+				it.Light = append(it.Light, Light{w.table.Get(l.Name, l.QueueID), l.Base, l.Tags})
+			}
+		}
+	}
+}
+
+// borrow returns a part of a record as a string, which must not be kept.
+func borrow(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
+
+// write puts records into queues and index, and moves the position. It returns
+// those that it wrote: all, or the ones before an error.
+func (w *writer) write(r Run) (written []Item, err error) {
+	if written, err = w.writeQueues(r.Items); len(written) == 0 {
+		return nil, err
+	}
+	// An index that cannot be written never holds up the queues. It catches up
+	// from the log later.
+	if w.Index != nil {
+		if err := w.Index.PutAll(w.indexRecords(written, r.Hashes)); err != nil {
+			w.Failed("index", err)
+		}
+	}
+	last := &written[len(written)-1]
+	w.at = Position{last.end(), last.Physical, last.StoreTime}
+	return written, err
+}
+
+// indexRecords returns what the index keeps of the items, valid until the next call.
+func (w *writer) indexRecords(items []Item, hashes []int32) []indexfile.Record {
+	w.entries = slices.Grow(w.entries[:0], len(items))[:len(items)]
+	for i := range items {
+		it, e := &items[i], &w.entries[i]
+		e.Physical, e.StoreTime, e.Hashes, hashes = it.Physical, it.StoreTime, hashes[:it.Keys], hashes[it.Keys:]
+	}
+	return w.entries
+}
+
+// writeQueues is the part of write for the queues.
+func (w *writer) writeQueues(items []Item) ([]Item, error) {
+	defer w.appender.Publish()
+	for i := range items {
+		it := &items[i]
+		q := it.Queue
+		// A plain unit for the next slot of its queue needs no placer.
+		plain := it.Count == 1 && len(it.Light) == 0 && !w.QueueExt && q.units != nil && q.held == nil && !q.Removed()
+		if plain && w.appender.Append(q.units, it.Offset, consumequeue.Unit{Physical: it.Physical, Size: it.Size, Tags: it.Tags}) {
+			continue
+		}
+		w.appender.Publish()
+		if err := w.writeUnits(it); err != nil {
+			return items[:i], err
+		}
+	}
+	return items, nil
+}
+
+func (w *writer) writeUnits(it *Item) error {
+	if it.Count == 0 {
+		return nil
+	}
+	w.unit = it.unit()
+	if err := w.writeUnit(it.Queue, false); err != nil {
+		return err
+	}
+	for _, l := range it.Light {
+		w.unit = it.lightUnit(l)
+		if err := w.writeUnit(l.Queue, true); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// writeUnit writes w.unit into one queue.
+func (w *writer) writeUnit(q *Queue, light bool) (err error) {
+	if q.Removed() {
+		return nil
+	}
+	if q.units == nil {
+		q.units, err = w.Queues.GetOrCreate(q.Topic, q.ID, w.kindOf(q.Topic))
+	}
+	if err == nil {
+		err = w.placer.place(q, &w.unit, light)
+	}
+	return w.reportMisplaced(q, &w.unit, err)
+}
+
+// reportMisplaced takes the result of placing u and returns the error that remains. A record
+// that claims an impossible place is reported and skipped: it must not hold up the others.
+func (e *Env) reportMisplaced(q *Queue, u *derive.Unit, err error) error {
+	if err == nil {
+		return nil
+	}
+	err = fmt.Errorf("consume queue %s/%d offset %d: %w", q.Topic, q.ID, u.Base, err)
+	if derive.Misplaced(err) {
+		e.Damage(fmt.Errorf("record at %d has no place in its queue: %w", u.Physical, err))
+		return nil
+	}
+	return err
+}
+
+// kindOf returns the kind of a new queue for w.unit. A follower can get a record
+// before the configuration of its topic.
+func (w *writer) kindOf(topic string) consumequeue.Kind {
+	if w.IsBatch(topic) || w.unit.Count > 1 && w.Following() {
+		return consumequeue.Batch
+	}
+	return consumequeue.Simple
+}

@@ -1,0 +1,206 @@
+package dispatch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/commitlog"
+	"github.com/gantrymq/gantry/internal/storage/consumequeue"
+	"github.com/gantrymq/gantry/internal/storage/derive"
+	"github.com/gantrymq/gantry/message"
+)
+
+// ReplayOptions say how Replay reads the log.
+type ReplayOptions struct {
+	PassDamage bool // go on at the next valid record
+	Progress   func(done, total int64)
+}
+
+// Replay compares the records in [from, to) with queues and index, and writes what
+// they lack. It returns the position reached and the number of records.
+func Replay(ctx context.Context, env Env, from, to message.PhysicalOffset, opts ReplayOptions) (Position, int64, error) {
+	w := writer{Env: &env, placer: replay{&env}, table: newTable(env.Queues), at: Position{To: from, Last: -1}, indexedTo: -1}
+	if env.Index != nil {
+		_, w.indexedTo = env.Index.Last()
+	}
+	var records int64
+	var failed error // of a queue, not of the log
+	write := func() error {
+		records += int64(len(w.read.Items))
+		_, failed = w.write(w.read)
+		w.read.Reset()
+		return failed
+	}
+	for from < to {
+		end, err := env.Log.ScanAhead(ctx, from, to, commitlog.ScanOptions{Progress: opts.Progress}, func(v *message.View) error {
+			if w.collect(v); len(w.read.Items) < maxRun {
+				return nil
+			}
+			return write()
+		})
+		switch {
+		case failed != nil || write() != nil:
+			return w.at, records, fmt.Errorf("replay from %d, at %d: %w", from, w.at.To, failed)
+		case err == nil:
+			from = to
+		case opts.PassDamage && errors.Is(err, base.ErrCorrupt):
+			from = env.Log.NextRecord(end, to)
+		default:
+			return w.at, records, fmt.Errorf("replay from %d, at %d: %w", from, end, err)
+		}
+	}
+	for _, q := range w.table.all() {
+		if err := (replay{&env}).settle(q, -1); err != nil {
+			return w.at, records, fmt.Errorf("replay up to %d: %w", to, err)
+		}
+	}
+	w.at.To = to
+	return w.at, records, nil
+}
+
+// replay places the units of old records, whose slots may hold anything.
+type replay struct{ *Env }
+
+func (r replay) place(q *Queue, u *derive.Unit, light bool) error {
+	if err := r.settle(q, u.Base); err != nil {
+		return err
+	}
+	// RocketMQ 5.4.0 can put units of light queues into lower slots than the offsets
+	// that the records name (a PREPARED record uses up offsets, a queue named twice
+	// two). Such a queue is in order, and another unit would show the message twice.
+	if light && q.units.MaxPhysical() >= u.End() {
+		return nil
+	}
+	if q.ahead == nil {
+		q.ahead = new(unitsAhead)
+	}
+	if q.ahead.holds(q.units, u.Base, u.Simple()) {
+		return nil // the usual case: the unit survived the crash
+	}
+	q.ahead.drop() // what follows may change the queue
+	if end := q.units.Max(); !light && q.units.Kind() == consumequeue.Simple && end > 0 && u.Base != end && q.units.MaxPhysical() < u.End() {
+		q.held = new(*u)
+		return nil
+	}
+	return r.put(q.units, *u)
+}
+
+// put writes a unit into the slot that its record states.
+func (r replay) put(q *consumequeue.Queue, u derive.Unit) error {
+	if ours, err := r.settleRestart(q, u); err != nil || !ours {
+		return err
+	}
+	return derive.Ensure(q, u, r.QueueExt)
+}
+
+// settle places the held record of a queue, if any. next is the offset that the
+// following record of the queue states, or -1 if there is none.
+func (r replay) settle(q *Queue, next message.QueueOffset) error {
+	if q.held == nil {
+		return nil
+	}
+	u := *q.held
+	q.held = nil
+	return r.reportMisplaced(q, &u, r.putHeld(q, u, next))
+}
+
+// putHeld is put for a record whose offset is not the queue's next one. No checksum
+// covers offsets, so the following record decides which one is damaged.
+func (r replay) putHeld(q *Queue, u derive.Unit, next message.QueueOffset) error {
+	end := q.units.Max()
+	if next == end+message.QueueOffset(u.Count) { // its neighbours leave just its place
+		return base.Corruptf(derive.QueueDir, int64(end)*consumequeue.UnitSize, "it lies between the offsets %d and %d", end-1, next)
+	}
+	if u.Base == 0 && next <= u.Next() { // the queue began again; its former slot 0 may have expired
+		if err := q.units.TruncateTo(0); err != nil {
+			return err
+		}
+	}
+	fits := u.Base > end && u.Base-end <= consumequeue.DefaultMaxGap
+	if u.Base > 0 && next == u.Next() && !fits && q.units.Min() == end-1 {
+		// Two records agree with each other, and not with the only one before them.
+		if p, err := q.units.PlaceAt(end - 1); err == nil {
+			if err := q.units.TruncateTo(0); err != nil {
+				return err
+			}
+			why := base.Corruptf(derive.QueueDir, int64(end-1)*consumequeue.UnitSize, "the next records have the offsets %d and %d", u.Base, next)
+			_ = r.reportMisplaced(q, &derive.Unit{Physical: p.Physical, Base: end - 1}, why) // nil for damage
+		}
+	}
+	return r.put(q.units, u)
+}
+
+// settleRestart handles a queue whose offsets began again at 0: a Java broker
+// deletes a topic's queues and keeps its records in the log, and recovery may
+// replay those. It reports whether the record belongs to the queue as it is now.
+func (r replay) settleRestart(q *consumequeue.Queue, u derive.Unit) (bool, error) {
+	if q.Kind() != consumequeue.Simple || q.Max() == 0 {
+		return true, nil
+	}
+	beyond := q.MaxPhysical() >= u.End() // the queue has later records than this one
+	if u.Base >= q.Max() {
+		return !beyond, nil
+	}
+	p, err := q.PlaceAt(u.Base)
+	if err != nil || !p.Valid() || p.Physical == u.Physical {
+		return true, nil // missing, expired, unreadable or right: Ensure decides
+	}
+	h, err := r.Log.ReadHeader(p.Physical)
+	if err != nil || h.QueueOffset != u.Base || h.QueueID != q.ID() {
+		return true, nil // what is in the slot does not belong there
+	}
+	if beyond {
+		return false, nil
+	}
+	if u.Base != 0 {
+		// Offsets only ever begin again at 0. No checksum covers this field:
+		// the record's own is damaged, and the other one keeps its place.
+		return false, base.Corruptf(derive.QueueDir, int64(u.Base)*consumequeue.UnitSize, "the records at %d and %d both have offset %d of %s/%d", p.Physical, u.Physical, u.Base, q.Topic(), q.ID())
+	}
+	// Records with this offset and later positions: from here on the queue is
+	// the new one.
+	return true, q.TruncateTo(u.Base)
+}
+
+// unitsAhead buffers units of a simple queue, so that replay does not need one
+// read per record to compare them with the log.
+type unitsAhead struct {
+	from  message.QueueOffset
+	units []consumequeue.Unit
+}
+
+// The read-ahead doubles within these bounds while a queue is read in order, so
+// short queues cost little memory.
+const (
+	minUnitsAhead = 16
+	maxUnitsAhead = 512
+)
+
+// holds reports whether the queue has u at off.
+func (a *unitsAhead) holds(q *consumequeue.Queue, off message.QueueOffset, u consumequeue.Unit) bool {
+	end := a.from + message.QueueOffset(len(a.units))
+	if off < a.from || off >= end {
+		if q.Kind() != consumequeue.Simple || off < q.Min() || off >= q.Max() {
+			return false
+		}
+		n := minUnitsAhead
+		if off == end {
+			n = min(max(2*len(a.units), minUnitsAhead), maxUnitsAhead)
+		}
+		if n > cap(a.units) {
+			a.units = make([]consumequeue.Unit, n)
+		}
+		n, err := q.Read(off, a.units[:n])
+		a.from, a.units = off, a.units[:n]
+		if err != nil || n == 0 {
+			a.drop()
+			return false
+		}
+	}
+	return a.units[off-a.from] == u
+}
+
+// drop empties the buffer.
+func (a *unitsAhead) drop() { a.units = a.units[:0] }

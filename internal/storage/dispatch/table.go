@@ -1,0 +1,170 @@
+package dispatch
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"golang.org/x/sys/cpu"
+
+	"github.com/gantrymq/gantry/internal/storage/consumequeue"
+	"github.com/gantrymq/gantry/internal/storage/derive"
+	"github.com/gantrymq/gantry/message"
+)
+
+// Queue is the write state of one topic and queue id.
+type Queue struct {
+	Topic string
+	ID    int32
+	// removed is set with the removal of the topic. Records that were put through
+	// this entry then get no unit.
+	removed atomic.Bool
+	// usable is closed when the former queues of the topic are gone; nil if none
+	// were being removed when this entry was made.
+	usable chan struct{}
+	units  *consumequeue.Queue // set with the first unit
+	ahead  *unitsAhead         // only in a replay
+	// held is a replayed record whose offset is not the next one. It waits for the
+	// following record of the queue.
+	held *derive.Unit
+
+	_    cpu.CacheLinePad
+	next atomic.Int64
+}
+
+// removedQueue stands for the queues of records whose topic was removed.
+var removedQueue = func() *Queue {
+	q := new(Queue)
+	q.removed.Store(true)
+	return q
+}()
+
+// Next returns the offset of the next put.
+func (q *Queue) Next() message.QueueOffset { return message.QueueOffset(q.next.Load()) }
+
+// SetNext needs the log's append lock.
+func (q *Queue) SetNext(off message.QueueOffset) { q.next.Store(int64(off)) }
+
+// Removed reports whether the topic was removed. A put then needs a new entry.
+func (q *Queue) Removed() bool { return q.removed.Load() }
+
+// AwaitUsable waits for the end of a removal that began before q was made.
+func (q *Queue) AwaitUsable() {
+	if q.usable != nil {
+		<-q.usable
+	}
+}
+
+type queueKey struct {
+	topic string
+	id    int32
+}
+
+// Table holds a Queue for each queue that has been written since opening.
+type Table struct {
+	queues *derive.Queues
+	recent [256]atomic.Pointer[Queue] // a cache of m that needs no lock
+
+	mu sync.RWMutex
+	m  map[queueKey]*Queue
+	// removing is the topic between Retire and Settle. Entries that are made
+	// meanwhile start at offset 0.
+	removing    string
+	removalDone chan struct{}
+}
+
+func newTable(queues *derive.Queues) *Table {
+	return &Table{queues: queues, m: make(map[queueKey]*Queue)}
+}
+
+// Get finds or makes the entry of a queue. It keeps no reference to topic, which
+// must not be empty.
+func (t *Table) Get(topic string, id int32) *Queue {
+	cached := &t.recent[byte(len(topic))*41+topic[len(topic)-1]*17+byte(id)]
+	q := cached.Load()
+	if q != nil && q.ID == id && q.Topic == topic && !q.Removed() {
+		return q
+	}
+	if q = t.Find(topic, id); q == nil {
+		q = t.add(strings.Clone(topic), id)
+	}
+	cached.Store(q)
+	return q
+}
+
+// Find returns the entry of a queue, or nil.
+func (t *Table) Find(topic string, id int32) *Queue {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.m[queueKey{topic, id}]
+}
+
+func (t *Table) add(topic string, id int32) *Queue {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	key := queueKey{topic, id}
+	if q := t.m[key]; q != nil {
+		return q
+	}
+	q := &Queue{Topic: topic, ID: id}
+	if topic == t.removing {
+		q.usable = t.removalDone
+	} else {
+		q.SetNext(t.end(q)) // no put has touched the queue since recovery
+	}
+	t.m[key] = q
+	return q
+}
+
+// end returns the end of q's consume queue.
+func (t *Table) end(q *Queue) message.QueueOffset {
+	if units := t.queues.Get(q.Topic, q.ID); units != nil {
+		return units.Max()
+	}
+	return 0
+}
+
+func (t *Table) all() []*Queue {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return slices.Collect(maps.Values(t.m))
+}
+
+// Reset takes the next offsets from the consume queues. The whole log is
+// dispatched, and no put runs.
+func (t *Table) Reset() {
+	for _, q := range t.all() {
+		q.AwaitUsable()
+		q.SetNext(t.end(q))
+	}
+}
+
+// Retire takes the queues of a topic away from puts and dispatcher, and reports
+// whether it had any. New puts to the topic wait for Settle. The dispatcher is
+// held, and no append runs.
+func (t *Table) Retire(topic string) (found bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for key, q := range t.m {
+		if key.topic == topic {
+			q.removed.Store(true)
+			delete(t.m, key)
+			found = true
+		}
+	}
+	for q := range t.queues.Topic(topic) {
+		found = found || q.Max() > 0
+	}
+	t.removing, t.removalDone = topic, make(chan struct{})
+	return found
+}
+
+// Settle lets puts use the retired topic again.
+func (t *Table) Settle() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.removing = ""
+	close(t.removalDone)
+}

@@ -1,0 +1,175 @@
+// Package removals reads and writes config/removedTopics.json, which says whose
+// records belong to no queue any more:
+//
+//	{"removedTopics":{"T":4711},"seals":{"T":2739518604}}
+//
+// The queues of topic T were removed when the log ended at 4711. The seal ties
+// the entry to that log, so that the file of another store hides no messages.
+// Early releases wrote no seals.
+package removals
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"maps"
+	"path/filepath"
+	"slices"
+
+	"github.com/gantrymq/gantry/internal/storage/logwalk"
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/message"
+)
+
+// Name is the path of the file below the store's directory.
+const Name = "config/removedTopics.json"
+
+// Table has for each removed topic the end of the log at the time of the removal.
+type Table map[string]message.PhysicalOffset
+
+// Covers reports whether the record of a topic at a position was removed with
+// the topic's queues.
+func (t Table) Covers(topic string, at message.PhysicalOffset) bool { return at < t[topic] }
+
+// Content is what the file says about one log.
+type Content struct {
+	Table Table `json:"removedTopics"`
+	// Seals has an element for each entry that is known to belong to the log.
+	Seals map[string]uint32 `json:"seals,omitempty"`
+	// Foreign are the topics, sorted, whose entries do not belong to the log.
+	// They are not in Table.
+	Foreign []string `json:"-"`
+}
+
+// Load reads the file, or its .bak, of the store in dir whose log is in logDirs.
+// The content can be used beside an error, which says what could not be read.
+func Load(fsys vfs.FS, dir string, logDirs []string) (c Content, err error) {
+	_, cause, err := javajson.Load(fsys, filepath.Join(dir, Name), func(read Content) { c = read })
+	if err = errors.Join(cause, err); len(c.Table) == 0 {
+		return Content{}, err
+	}
+	log := listLog(fsys, logDirs)
+	for _, topic := range slices.Sorted(maps.Keys(c.Table)) {
+		end := int64(c.Table[topic])
+		stated, sealed := c.Seals[topic]
+		actual, known := log.seal(topic, end)
+		fits := stated == actual
+		if !sealed || !known {
+			delete(c.Seals, topic)
+			fits = log.mayHaveEndedAt(end)
+		}
+		if !fits {
+			delete(c.Table, topic)
+			delete(c.Seals, topic)
+			c.Foreign = append(c.Foreign, topic)
+		}
+	}
+	return c, err
+}
+
+// Save replaces the file. The log must be flushed up to the positions in t.
+func Save(fsys vfs.FS, dir string, logDirs []string, t Table) error {
+	c := Content{Table: t, Seals: make(map[string]uint32, len(t))}
+	log := listLog(fsys, logDirs)
+	for topic, end := range t {
+		if seal, ok := log.seal(topic, int64(end)); ok {
+			c.Seals[topic] = seal
+		}
+	}
+	data, err := json.Marshal(c)
+	if err != nil {
+		return err
+	}
+	name := filepath.Join(dir, Name)
+	if err := fsys.MkdirAll(filepath.Dir(name)); err != nil {
+		return err
+	}
+	_, cause, err := javajson.Load(fsys, name, func(Content) {})
+	saver := javajson.Saver{Damaged: cause != nil || err != nil}
+	return saver.Save(fsys, name, append(data, '\n'))
+}
+
+// logFiles are the files of a commit log. A part that cannot be read is no
+// evidence against an entry, so errors are not passed on.
+type logFiles struct {
+	fsys     vfs.FS
+	dirs     []string
+	segments []logwalk.Segment
+	heads    map[logwalk.Segment][]byte // the bytes that seals cover, once they were read
+}
+
+func listLog(fsys vfs.FS, dirs []string) *logFiles {
+	list := func(dir string) []vfs.Entry {
+		entries, _ := fsys.List(dir)
+		return entries
+	}
+	return &logFiles{fsys, dirs, logwalk.List(dirs, list, nil), make(map[logwalk.Segment][]byte)}
+}
+
+// read returns n bytes of a segment from pos on, fewer at its end, or nil.
+func (l *logFiles) read(g logwalk.Segment, pos, n int64) []byte {
+	f, err := l.fsys.Open(g.Path(l.dirs...), vfs.ReadOnly)
+	if err != nil {
+		return nil
+	}
+	defer f.Close() //nolint:errcheck // only read
+	b := make([]byte, min(n, g.End()-pos))
+	if got, _ := f.ReadAt(b, pos-g.Start); got < len(b) {
+		return nil
+	}
+	return b
+}
+
+// head returns the beginning of a segment's first record, or nil if that record
+// is damaged.
+func (l *logFiles) head(g logwalk.Segment) []byte {
+	f, err := logwalk.Open(l.fsys, g.Path(l.dirs...), nil)
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+	w := logwalk.Walker{Options: logwalk.Options{Check: logwalk.Checksums}}
+	if w.Reset(f, g.Start, g.Size); w.At(g.Start).Kind != logwalk.Record {
+		return nil
+	}
+	return l.read(g, g.Start, message.MinRecordSize)
+}
+
+// seal returns the checksum of an entry and of the beginning of the file in which
+// the log ended. That is a record's header, with its times, hosts and body CRC.
+func (l *logFiles) seal(topic string, end int64) (seal uint32, ok bool) {
+	i := logwalk.Find(l.segments, end-1)
+	if i < 0 {
+		return 0, false
+	}
+	g := l.segments[i]
+	if l.heads[g] == nil {
+		l.heads[g] = l.head(g)
+	}
+	head := l.heads[g]
+	if head == nil {
+		return 0, false
+	}
+	return crc32.ChecksumIEEE(fmt.Appendf(nil, "%s %d %s", topic, end, head)), true
+}
+
+// mayHaveEndedAt is false for a position within a record or behind the log's data.
+func (l *logFiles) mayHaveEndedAt(pos int64) bool {
+	// A record ends in its properties, or in its topic and two zeros.
+	const tail = 3
+	i := logwalk.Find(l.segments, pos-1)
+	if i < 0 { // expired, or in a file that is missing
+		return len(l.segments) == 0 || pos < l.segments[len(l.segments)-1].End()
+	}
+	g := l.segments[i]
+	if pos-g.Start < message.MinRecordSize {
+		return false
+	}
+	b := l.read(g, pos-tail, tail+logwalk.FrameSize)
+	if b == nil || pos == g.End() {
+		return true
+	}
+	return logwalk.TrimZeros(b[:tail]) > 0 && logwalk.Frame(b[tail:], pos, g.End()).Kind != logwalk.Damage
+}

@@ -1,0 +1,134 @@
+// Package retention removes old files of a store and watches its disks (RocketMQ:
+// CleanCommitLogService, CleanConsumeQueueService). Policy, Options and Removal are
+// described with their public forms: store.Options, CleanOptions and Removal.
+package retention
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/storage/commitlog"
+	"github.com/gantrymq/gantry/internal/storage/derive"
+	"github.com/gantrymq/gantry/internal/storage/indexfile"
+	"github.com/gantrymq/gantry/internal/storage/timer"
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/message"
+)
+
+// Env is what a Cleaner gets from the store.
+type Env struct {
+	FS     vfs.FS
+	Dirs   []string // that the store writes to
+	Log    *commitlog.Log
+	Queues *derive.Queues
+	Index  *indexfile.Index // may be nil
+	Now    func() int64     // ms
+	Logger *slog.Logger
+	Policy func() Policy
+
+	Dispatched func() message.PhysicalOffset          // later records always stay
+	UnreadFrom func() message.PhysicalOffset          // later records go only for a full disk
+	TimersFrom func() (message.PhysicalOffset, error) // later records stay until Vacate has copied their timers
+	Vacate     func(timer.Range)
+	Removed    func(Removal)
+}
+
+// Policy says which files go.
+type Policy struct {
+	Reserved                 time.Duration
+	DeleteWhen               string
+	DeleteBatch              int
+	DiskMaxUsedPercent       float64
+	DiskCleanForciblyPercent float64
+	DiskWarningPercent       float64
+	KeepUnexpired            bool
+	KeepBytes                int64
+}
+
+// Options change one pass.
+type Options struct{ DryRun, AnyHour bool }
+
+// Removal describes a log file that goes.
+type Removal struct {
+	File          string
+	Size          int64
+	LastTimestamp int64
+	Reason        string
+	Unread        bool
+}
+
+// Cleaner runs one pass at a time.
+type Cleaner struct {
+	env      Env
+	mu       sync.Mutex
+	diskFull atomic.Bool
+}
+
+// New returns a cleaner that has not looked at the disks yet.
+func New(env Env) *Cleaner { return &Cleaner{env: env} }
+
+// Hold waits for a running pass, and lets none begin until Release.
+func (c *Cleaner) Hold() { c.mu.Lock() }
+
+// Release ends Hold.
+func (c *Cleaner) Release() { c.mu.Unlock() }
+
+// Clean runs a pass and returns the log files that it removed, or would remove.
+func (c *Cleaner) Clean(opts Options) ([]Removal, error) {
+	c.Hold()
+	defer c.Release()
+	use, err := c.diskUse()
+	if err != nil {
+		return nil, fmt.Errorf("disk use is not known, nothing is removed: %w", err)
+	}
+	if !opts.DryRun {
+		c.setDiskFull(use)
+	}
+	plan, err := c.plan(use, opts)
+	if err != nil {
+		return nil, err
+	}
+	if opts.DryRun {
+		return plan, nil
+	}
+	removed, err := c.removeLogFiles(plan)
+	// Queues and index follow in every pass: an earlier one may have failed half way.
+	return removed, errors.Join(err, c.removeDerivedFiles())
+}
+
+func (c *Cleaner) removeLogFiles(plan []Removal) ([]Removal, error) {
+	for i, r := range plan {
+		gone, err := c.env.Log.RemoveFront(1, func(f commitlog.FileInfo) bool { return f.Path == r.File })
+		if err == nil && len(gone) == 0 {
+			err = errors.New("it is not flushed yet")
+		}
+		if err != nil {
+			return plan[:i], fmt.Errorf("remove %s: %w", r.File, err)
+		}
+		c.env.Logger.Info("removed commit log file", "file", r.File, "size", r.Size, "lastTimestamp", r.LastTimestamp, "reason", r.Reason)
+		if r.Unread {
+			c.env.Logger.Warn("removed a file with messages that still waited for delivery", "file", r.File)
+		}
+		c.env.Removed(r)
+	}
+	return plan, nil
+}
+
+func (c *Cleaner) removeDerivedFiles() error {
+	queueFiles, err := c.env.Queues.DeleteBefore(c.env.Log.Min())
+	for _, f := range queueFiles {
+		c.env.Logger.Info("removed consume queue file", "file", f.Path, "size", f.Size, "reason", "the log no longer has its messages")
+	}
+	if c.env.Index == nil {
+		return err
+	}
+	indexFiles, indexErr := c.env.Index.DeleteBefore(c.env.Log.Min())
+	for _, name := range indexFiles {
+		c.env.Logger.Info("removed index file", "file", name, "reason", "the log no longer has its messages")
+	}
+	return errors.Join(err, indexErr)
+}

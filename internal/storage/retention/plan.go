@@ -1,0 +1,82 @@
+package retention
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/storage/commitlog"
+	"github.com/gantrymq/gantry/internal/storage/timer"
+)
+
+// plan lists the commit log files to remove, oldest first.
+func (c *Cleaner) plan(use float64, opts Options) ([]Removal, error) {
+	t := c.env.Policy()
+	hours, err := ParseHours(t.DeleteWhen)
+	if err != nil {
+		return nil, err
+	}
+	now := c.env.Now()
+	byAge := t.Reserved >= 0 && (opts.AnyHour || hours[time.UnixMilli(now).Hour()] || use > t.DiskMaxUsedPercent)
+	forced := !t.KeepUnexpired && use > t.DiskCleanForciblyPercent
+	if !byAge && !forced {
+		return nil, nil
+	}
+	files := c.env.Log.Files()
+	pending := c.env.UnreadFrom()
+	var plan []Removal
+	for i := 0; i+1 < len(files) && len(plan) < t.DeleteBatch; i++ {
+		f, next := files[i], files[i+1]
+		if c.env.Dispatched() < next.Start { // step: spare-undispatched
+			break // queues and index have not seen it yet
+		}
+		last, err := c.env.Log.NewestStoreTime(f.Start)
+		if err != nil {
+			return plan, fmt.Errorf("store time of %s: %w", f.Path, err)
+		}
+		r := Removal{File: f.Path, Size: int64(f.End - f.Start), LastTimestamp: last, Unread: pending < next.Start}
+		age := time.Duration(now-last) * time.Millisecond
+		switch {
+		case byAge && last > 0 && age >= t.Reserved && !r.Unread:
+			r.Reason = fmt.Sprintf("its records are %v old, kept are %v", age.Truncate(time.Second), t.Reserved)
+		case forced && int64(c.env.Log.End()-next.Start) >= t.KeepBytes:
+			r.Reason = fmt.Sprintf("the disk is %.2f %% used, the limit is %g %%", use, t.DiskCleanForciblyPercent)
+		default:
+			return c.spareTimers(plan, files, opts.DryRun)
+		}
+		plan = append(plan, r)
+	}
+	return c.spareTimers(plan, files, opts.DryRun)
+}
+
+// spareTimers ends a plan for the first of files before one that holds a pending
+// timer, and has the timers copied out of the rest.
+func (c *Cleaner) spareTimers(plan []Removal, files []commitlog.FileInfo, dryRun bool) ([]Removal, error) {
+	from, err := c.env.TimersFrom()
+	if err != nil {
+		return nil, fmt.Errorf("the oldest pending timer is not known: %w", err)
+	}
+	i := slices.IndexFunc(files[:len(plan)], func(f commitlog.FileInfo) bool { return from < f.End })
+	if i < 0 {
+		return plan, nil
+	}
+	if !dryRun {
+		c.env.Vacate(timer.Range{From: files[i].Start, To: files[len(plan)].Start})
+	}
+	return plan[:i], nil
+}
+
+// ParseHours reads a list of hours like "04" or "04;16".
+func ParseHours(list string) ([24]bool, error) {
+	var hours [24]bool
+	for _, part := range strings.Split(strings.TrimRight(list, "; "), ";") {
+		h, err := strconv.Atoi(strings.TrimSpace(part))
+		if err != nil || h < 0 || h > 23 {
+			return hours, fmt.Errorf("%q is not an hour from 0 to 23 in %q", part, list)
+		}
+		hours[h] = true
+	}
+	return hours, nil
+}

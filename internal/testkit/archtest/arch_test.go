@@ -1,0 +1,202 @@
+// Package archtest checks the structure of the module: which package may
+// import which, and a few rules that no linter knows.
+package archtest
+
+import (
+	"go/parser"
+	"go/token"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/gantrymq/gantry/internal/testkit/golden"
+)
+
+const module = "github.com/gantrymq/gantry"
+
+// order lists the directories of the module. A package may import the packages of
+// its own directory and of those before it.
+var order = []string{
+	"internal/base", "internal/vfs", "message", "remoting", "internal/rpc", "internal/storage", "store",
+	"internal/settings", "internal/access", "namesrv", "internal/cluster", "internal/messaging", "internal/tools",
+	"internal/client", "internal/api", "broker", "internal/admin", "internal/server", "gantrytest", "internal/cli",
+	"cmd", "bench", "internal/testkit", ".",
+}
+
+// rank returns the position in order of the directory that holds pkg, or -1.
+func rank(pkg string) int {
+	return slices.IndexFunc(order, func(dir string) bool { return within(pkg, dir) })
+}
+
+func within(pkg, dir string) bool { return pkg == dir || strings.HasPrefix(pkg, dir+"/") }
+
+// inCore reports whether pkg is the store, the wire protocol, or a package below them.
+func inCore(pkg string) bool { return rank(pkg) <= rank("store") && !forTests(pkg) }
+
+// forTests reports whether only tests import pkg.
+func forTests(pkg string) bool {
+	return strings.HasPrefix(pkg, "internal/") && (strings.HasSuffix(pkg, "test") || within(pkg, "internal/testkit") || pkg == "internal/vfs/plugfs")
+}
+
+func root(t *testing.T) string {
+	t.Helper()
+	dir, err := golden.Root()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+// sources calls fn with each Go file that is not a test.
+func sources(t *testing.T, fn func(pkg, file string)) {
+	t.Helper()
+	dir := root(t)
+	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		name := d.Name()
+		if d.IsDir() && (strings.HasPrefix(name, ".") && name != "." || name == "testdata" || name == "interop" || name == "jetstream") {
+			return filepath.SkipDir
+		}
+		if d.IsDir() || !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") {
+			return nil
+		}
+		rel, err := filepath.Rel(dir, filepath.Dir(path))
+		if err != nil {
+			return err
+		}
+		fn(filepath.ToSlash(rel), path)
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func imports(t *testing.T, file string) []string {
+	t.Helper()
+	f, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ImportsOnly)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var paths []string
+	for _, spec := range f.Imports {
+		path, err := strconv.Unquote(spec.Path.Value)
+		if err != nil {
+			t.Fatal(err)
+		}
+		paths = append(paths, path)
+	}
+	return paths
+}
+
+// inModule returns the directory of an import path, "." for the root.
+func inModule(path string) (pkg string, ok bool) {
+	if path == module {
+		return ".", true
+	}
+	return strings.CutPrefix(path, module+"/")
+}
+
+func TestImportsPointDown(t *testing.T) {
+	sources(t, func(pkg, file string) {
+		if rank(pkg) < 0 {
+			t.Errorf("package %s is in no known directory: move it, or add its directory here and to ARCHITECTURE.md", pkg)
+			return
+		}
+		for _, path := range imports(t, file) {
+			switch to, ours := inModule(path); {
+			case !ours && inCore(pkg) && foreign(path):
+				t.Errorf("%s imports %s; the core may use the standard library and golang.org/x/sys only", file, path)
+			case ours && rank(to) > rank(pkg):
+				t.Errorf("%s imports %s, which comes after it", file, to)
+			case ours && forTests(to) && !forTests(pkg):
+				t.Errorf("%s imports %s, which is for tests", file, to)
+			}
+		}
+	})
+}
+
+// TestStoreLinksLittle: a program that embeds the store, by either of its import paths,
+// links nothing of the wire protocol and no other module than golang.org/x/sys.
+func TestStoreLinksLittle(t *testing.T) {
+	for _, from := range []string{module + "/store", module} {
+		checkLinks(t, from, func(path string) bool { return foreign(path) || path == module+"/remoting" })
+	}
+}
+
+func TestBrokerLinksNoRaft(t *testing.T) {
+	checkLinks(t, module+"/broker", func(path string) bool { return strings.HasPrefix(path, "go.etcd.io/") })
+}
+
+// checkLinks reports the forbidden packages that a package imports, directly or not.
+func checkLinks(t *testing.T, from string, forbidden func(path string) bool) {
+	direct := make(map[string][]string)
+	sources(t, func(pkg, file string) {
+		path := strings.TrimSuffix(module+"/"+pkg, "/.")
+		direct[path] = append(direct[path], imports(t, file)...)
+	})
+	linked := []string{from}
+	for i := 0; i < len(linked); i++ {
+		for _, path := range direct[linked[i]] {
+			if forbidden(path) {
+				t.Errorf("%s links %s through %s", from, path, linked[i])
+			}
+			if !slices.Contains(linked, path) {
+				linked = append(linked, path)
+			}
+		}
+	}
+	if !slices.Contains(linked, "golang.org/x/sys/unix") {
+		t.Errorf("imports were not followed: found only %v", linked)
+	}
+}
+
+// foreign reports whether an import path lies outside the standard library,
+// golang.org/x/sys and this module.
+func foreign(path string) bool {
+	host, _, _ := strings.Cut(path, "/")
+	return strings.Contains(host, ".") && !strings.HasPrefix(path, "golang.org/x/sys/") && !strings.HasPrefix(path+"/", module+"/")
+}
+
+// TestFilesGoThroughVFS: the core reaches files through internal/vfs alone, so that a
+// test can observe and fail every call. Certificates are the operator's files, not a store's.
+func TestFilesGoThroughVFS(t *testing.T) {
+	direct := regexp.MustCompile(`os\.(Open|Create|Remove|Rename|Mkdir|ReadFile|WriteFile|Stat)|unix\.Mmap`)
+	sources(t, func(pkg, file string) {
+		if !inCore(pkg) || within(pkg, "internal/vfs") && pkg != "internal/vfs/javajson" || pkg == "internal/base/certs" {
+			return
+		}
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if call := direct.Find(text); call != nil {
+			t.Errorf("%s calls %s; use vfs.FS", file, call)
+		}
+	})
+}
+
+// TestPackageComments: every package says what it is for, directly above its
+// package clause.
+func TestPackageComments(t *testing.T) {
+	documented := make(map[string]bool)
+	sources(t, func(pkg, file string) {
+		f, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ParseComments|parser.PackageClauseOnly)
+		if err != nil {
+			t.Fatal(err)
+		}
+		documented[pkg] = documented[pkg] || f.Doc != nil
+	})
+	for pkg, ok := range documented {
+		if !ok {
+			t.Errorf("package %s has no package comment", pkg)
+		}
+	}
+}

@@ -1,0 +1,379 @@
+package repair
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/checkpoint"
+	"github.com/gantrymq/gantry/internal/storage/commitlog"
+	"github.com/gantrymq/gantry/internal/storage/consumequeue"
+	"github.com/gantrymq/gantry/internal/storage/derive"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
+)
+
+// RebuildOptions say what to derive from the log.
+type RebuildOptions struct {
+	Dir string
+	// Out is the new store. Empty: the store itself is changed, which must have
+	// been closed properly and must not be held.
+	Out string
+	// Queues and Index say what is made; neither means both.
+	Queues, Index bool
+	// Topic restricts Queues to those of one topic, or one light queue.
+	Topic string
+	Store store.Options // as in Options
+	// Event is told of records that got no unit, and of files that are not in
+	// the new store.
+	Event func(Event)
+}
+
+// RebuildSummary is how a rebuild turned out.
+type RebuildSummary struct {
+	Messages     int64 // in the log
+	Units        int64 // made
+	Queues       int64 // with units, of those that were made
+	IndexFiles   int
+	IndexEntries int64
+	Misplaced    int64 // records that got no unit
+	MinOffset    message.PhysicalOffset
+	EndOffset    message.PhysicalOffset
+}
+
+// Names of a rebuild in place, below the store.
+const (
+	stagingDir = "rebuild.partial"
+	stagedNew  = "new"
+	stagedOld  = "old"
+)
+
+// Rebuild makes consume queues and index of a store anew from its log. A log
+// that is damaged is a *base.CorruptError, and nothing has changed: Repair is
+// for that. With Out everything else is copied.
+//
+// In place, the new directories are made beside the old ones and then take
+// their names. A crash leaves the old or the new one under the name, or at
+// worst neither, and the next opening or rebuild makes it again.
+func Rebuild(ctx context.Context, o RebuildOptions) (sum RebuildSummary, err error) {
+	if !o.Queues && !o.Index {
+		o.Queues, o.Index = true, o.Topic == ""
+	}
+	if o.Index && o.Topic != "" {
+		return sum, errors.New("the index cannot be made for one topic: it is one for all")
+	}
+	if err := consumequeue.CheckTopic(o.Topic); o.Topic != "" && err != nil {
+		return sum, err // it becomes part of paths that are replaced
+	}
+	j, err := newJob(o.Dir, o.Store, o.Event)
+	if err != nil {
+		return sum, err
+	}
+	r := &rebuilder{job: j, o: o}
+	if o.Out == "" {
+		err = r.inPlace(ctx)
+	} else {
+		err = r.intoCopy(ctx)
+	}
+	return r.result, err
+}
+
+// rebuilder is one run of Rebuild.
+type rebuilder struct {
+	*job
+	o      RebuildOptions
+	result RebuildSummary
+	// values and ext are the checkpoint of what was made.
+	values checkpoint.Values
+	ext    *checkpoint.Ext
+}
+
+// openSource opens the source's log, whose names and lengths must be sound.
+func (r *rebuilder) openSource() (*commitlog.Log, error) {
+	log, report, err := openLog(r.fs, r.logDirs, r.store.CommitLogFileSize)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range report.Foreign {
+		r.leftOut(name, "not a commit log file")
+	}
+	switch {
+	case len(report.Gaps) > 0:
+		g := report.Gaps[0]
+		err = base.Corruptf(relative(r.dir, r.logDirs[0]), 0, "the log has no files for positions %d to %d; gantry store repair bridges that", g.From, g.To)
+	case len(log.Files()) == 0:
+		err = fmt.Errorf("%s: there is no log to derive anything from: %w", r.logDirs[0], fs.ErrNotExist)
+	default:
+		return log, nil
+	}
+	return nil, errors.Join(err, log.Close())
+}
+
+// replay makes what the options ask for below dir, from log, which is source or
+// its copy.
+func (r *rebuilder) replay(ctx context.Context, dir string, log, source *commitlog.Log) error {
+	s, err := r.readShape(ctx, log)
+	if err != nil {
+		return err
+	}
+	defer s.reader.Close()
+	d := &derivation{job: r.job, shape: s, log: log, topic: r.o.Topic, drop: r.misplaced}
+	defer d.discard()
+	if err := d.run(ctx, dir, "reading the log", r.o.Queues, r.o.Index); err != nil {
+		return err
+	}
+	if err := r.checkEnd(ctx, source, max(d.last.Physical, log.Min())); err != nil {
+		return err
+	}
+	if r.o.Queues {
+		if err := d.carryExpired(ctx, d.noteBehind); err != nil {
+			return err
+		}
+	}
+	if r.sum.Unreadable > 0 {
+		return base.Corruptf(r.dir, 0, "parts of it cannot be read; gantry store repair copes with that")
+	}
+	if r.values, r.ext, err = d.finish(ctx); err != nil {
+		return err
+	}
+	r.result.Messages, r.result.Units, r.result.Queues = d.messages, d.units, int64(r.ext.QueueCount)
+	r.result.MinOffset, r.result.EndOffset = log.Min(), d.end
+	if r.o.Index {
+		for _, f := range d.index.files {
+			r.result.IndexFiles++
+			r.result.IndexEntries += int64(max(f.Header.Count, 1) - 1)
+		}
+	}
+	return nil
+}
+
+// misplaced reports a record that gets no unit.
+func (r *rebuilder) misplaced(q queueName, u derive.Unit) {
+	r.result.Misplaced++
+	r.note(Event{Type: "misplaced", CommitLogOffset: int64(u.Physical), Length: int64(u.Size), EventMessage: q.message(u.Base, 0),
+		Reason: "the record contradicts the other records of its queue and gets no unit"})
+}
+
+// checkEnd fails when valid records follow the damage behind the record at last.
+// A torn tail is an end, except in place, where the log is not cut.
+func (r *rebuilder) checkEnd(ctx context.Context, log *commitlog.Log, last message.PhysicalOffset) error {
+	tail, err := log.FindTail(ctx, last, commitlog.ScanOptions{Check: recoveryCheck})
+	if err == nil && tail.ValidBehind > 0 { // the records before last may show that those are stale
+		tail, err = log.FindTail(ctx, last-last%(log.Files()[0].End-log.Files()[0].Start), commitlog.ScanOptions{Check: recoveryCheck})
+	}
+	if err != nil {
+		return err
+	}
+	reason := cmp.Or(tail.Reason, base.Corruptf(r.logDirs[0], int64(tail.End), "no record begins here"))
+	if tail.ValidBehind > 0 || tail.Partial {
+		return fmt.Errorf("the log is damaged, %d valid records follow; gantry store repair keeps them: %w", tail.ValidBehind, reason)
+	}
+	if r.out != nil {
+		return nil
+	}
+	if tail.BodyIntact {
+		return fmt.Errorf("queues and index hold the last trace of the last record's properties; gantry store verify shows it, --out leaves it alone: %w", reason)
+	}
+	next := make([]byte, min(message.BlankSize, log.End()-tail.End))
+	if err := log.Read(tail.End, next); err != nil || base.AllZero(next) {
+		return err
+	}
+	return fmt.Errorf("the log does not end cleanly; open the store once, or make a copy with --out: %w", reason)
+}
+
+// made lists the directories below a store that the rebuild replaces.
+func (r *rebuilder) made() (names []string) {
+	if r.o.Queues {
+		for _, dir := range queueParts {
+			names = append(names, path.Join(dir, r.o.Topic))
+		}
+	}
+	if r.o.Index {
+		names = append(names, derive.IndexDir)
+	}
+	return names
+}
+
+// intoCopy makes a new store.
+func (r *rebuilder) intoCopy(ctx context.Context) error {
+	source, err := r.openSource()
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+	return r.makeStore(ctx, r.o.Out, func(ctx context.Context) error {
+		progress := r.step("copying the log", int64(source.End()-source.Min()))
+		for _, f := range source.Files() {
+			dir := r.logRel[slices.Index(r.logDirs, filepath.Dir(f.Path))]
+			if err := r.copyFile(ctx, f.Path, dir+"/"+filepath.Base(f.Path)); err != nil {
+				return err
+			}
+			progress(source.FileSize())
+		}
+		if err := r.copyRest(ctx, quarantineDir, append(r.made(), stagingDir)); err != nil {
+			return err
+		}
+		log, err := r.openNewLog(source.FileSize())
+		if err != nil {
+			return err
+		}
+		defer log.Close()
+		if err := r.replay(ctx, r.out.path, log, source); err != nil {
+			return err
+		}
+		if err := log.TruncateTo(r.result.EndOffset); err != nil {
+			return err
+		}
+		return r.writeCheckpoint(ctx, r.out.path)
+	})
+}
+
+// writeCheckpoint writes the checkpoint of the rebuilt store in dir. For the parts
+// that were not made it keeps the source's values. When the source has none that
+// fit, the next opening compares everything with the log.
+func (r *rebuilder) writeCheckpoint(ctx context.Context, dir string) error {
+	v, ext, err := r.oldCheckpoint()
+	if err != nil {
+		return err
+	}
+	abort, err := checkpoint.HasAbort(r.fs, r.dir)
+	if err != nil {
+		return err
+	}
+	if ext != nil && ext.FlushedTo > r.result.EndOffset {
+		if err := checkpoint.NoteLostEnd(r.fs, dir); err != nil {
+			return err
+		}
+	}
+	if r.o.Index {
+		v.IndexTime = r.values.IndexTime
+	}
+	switch {
+	case r.o.Queues && r.o.Index:
+		r.values.MasterFlushed = v.MasterFlushed
+		v, ext = r.values, r.ext
+	case ext == nil || abort || ext.DispatchedTo != r.ext.DispatchedTo:
+		ext = nil
+	case r.o.Index:
+		ext.Index = r.ext.Index
+	default: // the fingerprint covers the queues of other topics, too
+		queues, _, err := derive.OpenQueues(ctx, dir, derive.Form{}, consumequeue.Options{FS: r.fs}, math.MaxInt64)
+		if err != nil {
+			return err
+		}
+		ext.QueueCount, ext.QueueHash = queues.Fingerprint()
+		queues.Discard()
+	}
+	return r.saveCheckpoint(dir, v, ext)
+}
+
+// inPlace changes the store itself.
+func (r *rebuilder) inPlace(ctx context.Context) (err error) {
+	lock, err := checkpoint.TakeLock(r.fs, r.dir)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, lock.Close()) }()
+	if abort, err := checkpoint.HasAbort(r.fs, r.dir); err != nil {
+		return err
+	} else if abort {
+		return fmt.Errorf("%s was not closed properly: open it once, or make a copy with --out: %w", r.dir, errUnclean)
+	}
+	log, err := r.openSource()
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	if err := r.bringBack(); err != nil {
+		return err
+	}
+	staging := filepath.Join(r.dir, stagingDir)
+	fresh := filepath.Join(staging, stagedNew)
+	if err := r.fs.MkdirAll(fresh); err != nil {
+		return err
+	}
+	if err := r.replay(ctx, fresh, log, log); err != nil {
+		return errors.Join(err, removeAll(r.fs, staging))
+	}
+	if err := r.swap(staging); err != nil {
+		return err
+	}
+	if err := r.writeCheckpoint(ctx, r.dir); err != nil {
+		return err
+	}
+	if err := removeAll(r.fs, staging); err != nil {
+		return err
+	}
+	return r.fs.SyncDir(r.dir)
+}
+
+// errUnclean refuses a store that was not closed properly.
+var errUnclean = errors.New("the last stop was not clean")
+
+// swap gives the new directories their names, and puts the old ones aside.
+func (r *rebuilder) swap(staging string) error {
+	aside := filepath.Join(staging, stagedOld)
+	for _, name := range r.made() {
+		live := filepath.Join(r.dir, filepath.FromSlash(name))
+		fresh := filepath.Join(staging, stagedNew, filepath.FromSlash(name))
+		old := filepath.Join(aside, strings.ReplaceAll(name, "/", "@"))
+		if err := r.fs.MkdirAll(aside); err != nil {
+			return err
+		}
+		_, liveErr := r.fs.Stat(live)
+		_, freshErr := r.fs.Stat(fresh)
+		if liveErr == nil {
+			if err := r.fs.Rename(live, old); err != nil {
+				return err
+			}
+		}
+		if freshErr == nil {
+			if err := r.fs.MkdirAll(filepath.Dir(live)); err != nil {
+				return err
+			}
+			if err := r.fs.Rename(fresh, live); err != nil {
+				return err
+			}
+		}
+		for _, dir := range []string{filepath.Dir(live), aside, filepath.Dir(fresh)} {
+			if err := r.fs.SyncDir(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// bringBack undoes what a rebuild left that was cut short: directories that it
+// had put aside get their names back, unless the new ones have them already.
+func (r *rebuilder) bringBack() error {
+	staging := filepath.Join(r.dir, stagingDir)
+	entries, err := r.fs.List(filepath.Join(staging, stagedOld))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	for _, e := range entries {
+		live := filepath.Join(r.dir, filepath.FromSlash(strings.Replace(e.Name, "@", "/", 1)))
+		if _, err := r.fs.Stat(live); !errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err := r.fs.Rename(filepath.Join(staging, stagedOld, e.Name), live); err != nil {
+			return err
+		}
+		if err := r.fs.SyncDir(filepath.Dir(live)); err != nil {
+			return err
+		}
+	}
+	if err := removeAll(r.fs, staging); err != nil {
+		return err
+	}
+	return r.fs.SyncDir(r.dir)
+}

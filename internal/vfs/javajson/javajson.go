@@ -1,0 +1,118 @@
+// Package javajson loads and saves RocketMQ's configuration files. They are JSON
+// in the dialect of package jsonscan, and each has its previous content in a .bak.
+package javajson
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/base/jsonscan"
+	"github.com/gantrymq/gantry/internal/vfs"
+)
+
+// MaxSize is the largest file that Load reads, in bytes. The largest genuine
+// ones, offsets of 100 000 queues, are some 10 MB.
+const MaxSize = 256 << 20
+
+// Unmarshal decodes data, in the dialect or in plain JSON, into v. Numbers
+// meant for interface values become json.Number.
+func Unmarshal(data []byte, v any) error {
+	std, err := jsonscan.Normalize(data)
+	if err != nil {
+		return err
+	}
+	dec := json.NewDecoder(bytes.NewReader(std))
+	dec.UseNumber()
+	return dec.Decode(v)
+}
+
+// Load decodes name, or name+".bak" when name is missing, empty or damaged, and
+// calls use with the first that decodes whole. A byte order mark is allowed.
+//
+// used is the file that was decoded; it is "" with a nil error when neither
+// exists. When it is the .bak, cause says what is wrong with the main file, or is
+// nil if that is missing. err names the files that exist but cannot be used.
+func Load[T any](fsys vfs.FS, name string, use func(T)) (used string, cause, err error) {
+	for _, n := range []string{name, name + ".bak"} {
+		data, rerr := vfs.ReadFile(fsys, n, MaxSize)
+		data = base.CleanText(data)
+		switch {
+		case errors.Is(rerr, fs.ErrNotExist):
+			continue
+		case rerr != nil:
+			cause = errors.Join(cause, rerr)
+			continue
+		case len(bytes.TrimSpace(data)) == 0:
+			cause = errors.Join(cause, fmt.Errorf("%s: empty", n))
+			continue
+		}
+		var v T
+		if uerr := Unmarshal(data, &v); uerr != nil {
+			cause = errors.Join(cause, base.Corruptf(n, 0, "not the expected JSON: %v", uerr))
+			continue
+		}
+		use(v)
+		return n, cause, nil
+	}
+	return "", nil, cause
+}
+
+// Save replaces name by data so that every crash leaves the old or the new
+// content: the new one is written to name+".tmp" and synced, the current file
+// becomes name+".bak", the new one takes its place, and the directory is
+// synced. Between the two renames only the .bak exists, which Load accepts, as
+// Java does.
+func Save(fsys vfs.FS, name string, data []byte) error {
+	tmp := name + ".tmp"
+	if err := fsys.Remove(tmp); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	f, err := fsys.Create(tmp)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteAt(data, 0)
+	if err == nil {
+		err = f.Sync() // step: sync-before-rename
+	}
+	if cerr := f.Close(); err == nil {
+		err = cerr
+	}
+	if err != nil {
+		return fmt.Errorf("write %s: %w", tmp, err)
+	}
+	if err := fsys.Rename(name, name+".bak"); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := fsys.Rename(tmp, name); err != nil {
+		return err
+	}
+	return fsys.SyncDir(filepath.Dir(name))
+}
+
+// A Saver saves one file that may be damaged. It is for one goroutine at a time.
+type Saver struct {
+	// Damaged says that the file could not be used when it was loaded.
+	Damaged bool
+}
+
+// Save replaces name as the func Save does, but first renames a damaged file to
+// name+".damaged". As the .bak it would replace the only good copy, and a crash
+// could leave nothing readable.
+func (s *Saver) Save(fsys vfs.FS, name string, data []byte) error {
+	if s.Damaged {
+		if err := fsys.Rename(name, name+".damaged"); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		if err := fsys.SyncDir(filepath.Dir(name)); err != nil {
+			return err
+		}
+		s.Damaged = false
+	}
+	return Save(fsys, name, data)
+}

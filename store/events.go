@@ -1,0 +1,73 @@
+package store
+
+import "github.com/gantrymq/gantry/message"
+
+// Events are callbacks that report a store's work: tests wait on them instead of
+// sleeping, metrics count them. All fields are optional. A function is called on
+// the goroutine that did the work, possibly with locks held: it must return
+// quickly and must not call the store.
+type Events struct {
+	// Arrived: a message can be read at this queue and offset. The broker
+	// wakes waiting consumers.
+	Arrived func(Arrival)
+	// QueueRestarted: on a follower, a queue begins again at offset 0, because the
+	// leader has removed its topic. The dispatcher calls it.
+	QueueRestarted func(topic string, queueID int32)
+	// Delivered: the delay of a message for topic is over, and it was put there
+	// with a record of size bytes.
+	Delivered func(topic string, size int)
+	// Dispatched: all messages before the offset are in their queues.
+	Dispatched func(upTo message.PhysicalOffset)
+	// Checkpointed: everything before the offset is on stable storage in log,
+	// queues and index, and the checkpoint says so.
+	Checkpointed func(upTo message.PhysicalOffset)
+	// Removed: retention removed a file.
+	Removed func(Removal)
+	// Recovered: opening has finished.
+	Recovered func(Recovery)
+	// Damage: a read or a scrub (Options.ScrubRate) met bytes that violate the
+	// format or cannot be read. A read returns an error or skips them.
+	Damage func(err error)
+	// WriteError: writing queues, index, checkpoint or the offsets of delayed
+	// messages failed. The store tries again and loses nothing meanwhile, unless
+	// errors.Is(err, ErrReadOnly).
+	WriteError func(what string, err error)
+	// Failed: a sync failed. The store refuses puts with that error until it is
+	// reopened; acknowledged messages stay readable. Called once.
+	Failed func(err error)
+}
+
+// Arrival describes a message that has become readable.
+type Arrival struct {
+	Topic          string
+	QueueID        int32
+	QueueOffset    message.QueueOffset
+	PhysicalOffset message.PhysicalOffset
+	TagsCode       message.TagsCode
+	StoreTimestamp int64 // ms
+}
+
+// Removal describes a file that retention removed, or would remove.
+type Removal struct {
+	File          string // path
+	Size          int64  // bytes
+	LastTimestamp int64  // ms; store time of its newest record
+	Reason        string // human-readable
+	Unread        bool   // it held delayed messages that were not delivered, or records from Options.KeepFrom on
+}
+
+// Recovery is what opening a store found and did.
+type Recovery struct {
+	CleanStop     bool                   // the last stop was clean
+	ForeignWriter bool                   // another program (a Java broker) wrote last
+	MinOffset     message.PhysicalOffset // of the log
+	EndOffset     message.PhysicalOffset // of the log after recovery
+	ScannedFrom   message.PhysicalOffset // where checking the log began
+	Replayed      int64                  // records dispatched again
+	Truncated     int64                  // bytes behind the end of the log that were removed
+	TailReason    string                 // why the log ends there; empty: nothing but zeros follow
+	Quarantined   []string               // files that now hold valid-looking records from behind the end
+	Repaired      []string               // other repairs, one sentence each
+	Warnings      []string               // foreign names, gaps, one sentence each
+	Lost          int64                  // bytes behind EndOffset that the checkpoint says had reached the disk
+}

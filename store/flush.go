@@ -1,0 +1,221 @@
+package store
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/storage/checkpoint"
+)
+
+// Sync puts everything that was stored before the call on stable storage: the
+// log, what has been dispatched of it, and the checkpoint.
+func (s *Store) Sync(ctx context.Context) error {
+	if s.closed.Load() {
+		return ErrClosed
+	}
+	if s.opts.ReadOnly {
+		return nil
+	}
+	return s.writeCheckpoint(ctx, false)
+}
+
+// runCheckpoints writes checkpoints until ctx ends: every second the times of
+// the flushed log, as upstream does, and every CheckpointInterval one that
+// covers queues and index as well, which is what recovery starts from.
+func (s *Store) runCheckpoints(ctx context.Context) {
+	interval := s.Tuning().CheckpointInterval
+	t := time.NewTicker(min(time.Second, interval))
+	defer t.Stop()
+	last := time.Now()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-t.C:
+		}
+		if tuned := s.Tuning().CheckpointInterval; tuned != interval {
+			interval = tuned
+			t.Reset(min(time.Second, interval))
+		}
+		var err error
+		if time.Since(last) >= interval {
+			err = s.writeCheckpoint(ctx, false)
+			last = time.Now()
+		} else {
+			err = s.writeFlushedTime()
+		}
+		if err != nil && ctx.Err() == nil {
+			s.reportWriteError("checkpoint", err)
+		}
+	}
+}
+
+// writeCheckpoint syncs log, queues and index and then records in the checkpoint
+// how far they reach. Recovery relies on this order: a position is written only
+// after its data is on stable storage (docs/crash-safety.md).
+func (s *Store) writeCheckpoint(ctx context.Context, clean bool) (err error) {
+	s.checkpointMu.Lock()
+	defer s.checkpointMu.Unlock()
+	defer func() {
+		if errors.Is(err, ErrReadOnly) { // a failed sync, of whatever file
+			s.fail(err)
+		}
+	}()
+	if s.closed.Load() && !clean {
+		return ErrClosed
+	}
+	if err := s.failure(); err != nil {
+		return fmt.Errorf("%w: %w", ErrReadOnly, err)
+	}
+	at, queueCount, queueHash := s.dispatcher.Snapshot() // step: take-position
+	v, old := s.checkpoint.Load()
+	if old != nil && !clean && !old.Clean && old.DispatchedTo == at.To && old.FlushedTo >= s.log.End() &&
+		old.QueueCount == queueCount && old.QueueHash == queueHash {
+		return nil // nothing has happened since
+	}
+
+	delayed := s.scheduler.Snapshot()        // step: take-delay-offsets
+	if err := s.log.Flush(ctx); err != nil { // step: checkpoint-log
+		return fmt.Errorf("flush the commit log: %w", err)
+	}
+	if err := s.scheduler.Save(delayed); err != nil { // step: save-delay-offsets
+		return err
+	}
+	if err := s.queues.Sync(ctx); err != nil { // step: checkpoint-queues
+		return fmt.Errorf("sync consume queues: %w", err)
+	}
+	e := checkpoint.Ext{ // step: fill-checkpoint
+		DispatchedTo: at.To, LastRecord: at.Last, LastStoreTime: at.StoreTime,
+		FlushedTo: s.log.Flushed(), Clean: clean, QueueCount: queueCount, QueueHash: queueHash,
+	}
+	if s.index != nil {
+		state, err := s.index.Sync()
+		if err != nil {
+			return fmt.Errorf("sync the index: %w", err)
+		}
+		e.Index = checkpoint.IndexState(state)
+		v.IndexTime = max(v.IndexTime, s.indexFull.Load())
+	}
+	// The flush above covers every dispatched record.
+	v.PhysicTime = max(v.PhysicTime, s.log.FlushedStoreTime(), at.StoreTime)
+	v.LogicsTime = max(v.LogicsTime, at.StoreTime)
+	if at.Last >= 0 {
+		v.LogicsPhysical = at.Last
+	}
+	if err := s.checkpoint.Save(v, &e); err != nil {
+		return fmt.Errorf("write the checkpoint: %w", err)
+	}
+	if s.opts.Events.Checkpointed != nil {
+		s.opts.Events.Checkpointed(e.DispatchedTo)
+	}
+	return nil
+}
+
+// writeFlushedTime writes only how far the log is flushed. It costs one small sync
+// and shortens the part of the log that recovery may treat as a torn tail.
+func (s *Store) writeFlushedTime() error {
+	s.checkpointMu.Lock()
+	defer s.checkpointMu.Unlock()
+	v, e := s.checkpoint.Load()
+	t := s.log.FlushedStoreTime()
+	flushed := s.log.Flushed()
+	if e == nil || flushed <= e.FlushedTo || s.failure() != nil {
+		return nil
+	}
+	next := *e
+	next.FlushedTo = flushed
+	v.PhysicTime = max(v.PhysicTime, t)
+	return s.checkpoint.Save(v, &next)
+}
+
+// Close stops the background work, writes everything to stable storage and
+// releases the directory. It returns the first error; the store is closed all
+// the same, and when something could not be written the next opening recovers
+// it. Close may be called more than once.
+func (s *Store) Close() error {
+	s.closing.Do(func() { s.closeErr = s.close() })
+	return s.closeErr
+}
+
+// closeDrainTime bounds how long Close reads the log for the dispatcher. What
+// is left then is dispatched by the next opening.
+const closeDrainTime = 5 * time.Second
+
+func (s *Store) close() error {
+	s.replication.mu.Lock()
+	defer s.replication.mu.Unlock()
+	s.stop()
+	s.loops.Wait()
+	s.gate.Lock() // waits for running appends
+	s.closed.Store(true)
+	s.gate.Unlock()
+	s.cleaner.Hold() // waits for a running retention pass
+	defer s.cleaner.Release()
+	s.dispatcher.Progress.Wake()
+	if s.opts.ReadOnly {
+		return s.closeFiles()
+	}
+	err := s.finish() // step: last-checkpoint
+	if err == nil {
+		err = checkpoint.RemoveAbort(s.fs, s.dir) // step: remove-abort
+	}
+	if err == nil {
+		s.saveQueueCache(context.Background())
+	}
+	if cerr := s.closeFiles(); err == nil {
+		err = cerr
+	}
+	if lerr := s.lock.Close(); err == nil {
+		err = lerr
+	}
+	return err
+}
+
+// finish flushes, dispatches what is left and writes the clean checkpoint.
+func (s *Store) finish() error {
+	ctx, cancel := context.WithTimeout(context.Background(), closeDrainTime)
+	defer cancel()
+	if err := s.log.Flush(context.Background()); err != nil {
+		return fmt.Errorf("flush the commit log: %w", err)
+	}
+	if err := s.dispatcher.Drain(ctx); err != nil {
+		return err
+	}
+	var timersErr error
+	if s.runsTimers() {
+		timersErr = s.timers.Finish(ctx)
+	}
+	return cmp.Or(s.writeCheckpoint(context.Background(), true), timersErr)
+}
+
+// closeFiles releases mappings and handles. It writes no queue, index or
+// checkpoint.
+func (s *Store) closeFiles() error {
+	var first error
+	keep := func(err error) {
+		if err != nil && first == nil {
+			first = err
+		}
+	}
+	if s.timers != nil {
+		s.timers.Close()
+	}
+	if s.index != nil {
+		keep(s.index.Close())
+	}
+	if s.queues != nil {
+		s.queues.Discard()
+	}
+	if s.log != nil {
+		keep(s.log.Close())
+	}
+	if s.checkpoint != nil {
+		s.checkpointMu.Lock()
+		defer s.checkpointMu.Unlock()
+		keep(s.checkpoint.Close())
+	}
+	return first
+}

@@ -1,0 +1,471 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/consumequeue"
+	"github.com/gantrymq/gantry/message"
+)
+
+// GetStatus is the outcome of Get (RocketMQ: GetMessageStatus).
+type GetStatus int
+
+// The outcomes of Get.
+const (
+	Found GetStatus = iota
+	NoMatchedMessage
+	MessageWasRemoving
+	OffsetFoundNull
+	OffsetOverflowBadly
+	OffsetOverflowOne
+	OffsetTooSmall
+	NoMatchedLogicQueue
+	NoMessageInQueue
+	GetFailed // Get returned an error; RocketMQ has no such status
+)
+
+var getStatusNames = [...]string{
+	Found:               "FOUND",
+	NoMatchedMessage:    "NO_MATCHED_MESSAGE",
+	MessageWasRemoving:  "MESSAGE_WAS_REMOVING",
+	OffsetFoundNull:     "OFFSET_FOUND_NULL",
+	OffsetOverflowBadly: "OFFSET_OVERFLOW_BADLY",
+	OffsetOverflowOne:   "OFFSET_OVERFLOW_ONE",
+	OffsetTooSmall:      "OFFSET_TOO_SMALL",
+	NoMatchedLogicQueue: "NO_MATCHED_LOGIC_QUEUE",
+	NoMessageInQueue:    "NO_MESSAGE_IN_QUEUE",
+	GetFailed:           "GET_FAILED",
+}
+
+// String returns upstream's name.
+func (s GetStatus) String() string {
+	if s < 0 || int(s) >= len(getStatusNames) {
+		return fmt.Sprintf("GetStatus(%d)", int(s))
+	}
+	return getStatusNames[s]
+}
+
+// Default limits of one Get (RocketMQ: maxTransferBytesOnMessageInMemory and the
+// three related settings).
+const (
+	defaultGetMessages  = 32
+	defaultGetBytes     = 256 << 10
+	diskGetMessages     = 8
+	diskGetBytes        = 64 << 10
+	maxExamined         = 800 // units one call looks at: maxFilterMessageSize / 20
+	defaultMemoryFactor = 40  // percent of the machine's memory taken for page cache
+)
+
+// GetOptions limit and filter what Get returns.
+type GetOptions struct {
+	// Max is the largest number of messages; 0 means 32.
+	Max int
+	// MaxBytes bounds the records returned; 0 means 256 KiB. The first message
+	// is returned whatever its size.
+	MaxBytes int
+	// Filter, when not nil, chooses messages.
+	Filter Filter
+	// WireLimits applies upstream's own limits besides: 32 messages and
+	// 256 KiB, or 8 and 64 KiB for messages that are probably not in memory.
+	WireLimits bool
+}
+
+// Filter chooses messages for Get. Implementations are called on the caller's
+// goroutine.
+type Filter interface {
+	// MatchUnit is called first, with the tags code from the consume queue.
+	MatchUnit(tags message.TagsCode) bool
+	// MatchRecord is called with the record; v is valid during the call only.
+	MatchRecord(v *message.View) bool
+}
+
+// Record is one stored message as bytes (docs/format/commitlog.md), a copy that
+// the caller owns.
+type Record struct {
+	QueueOffset message.QueueOffset // the place in the queue that was read
+	Bytes       []byte
+}
+
+// GetResult is what Get found.
+type GetResult struct {
+	Status GetStatus
+	// NextOffset is the offset for the next call.
+	NextOffset message.QueueOffset
+	// MinOffset and MaxOffset are the queue's limits; MaxOffset is the offset
+	// of the next message.
+	MinOffset, MaxOffset message.QueueOffset
+	Records              []Record
+	// Damaged lists the messages that were skipped because their bytes violate the
+	// format. An I/O error is never skipped: Get returns the messages before it or,
+	// if there are none, the error.
+	Damaged []error
+}
+
+// Messages decodes the records.
+func (r GetResult) Messages() ([]message.Ext, error) {
+	out := make([]message.Ext, 0, len(r.Records))
+	for _, rec := range r.Records {
+		m, err := message.Decode(rec.Bytes)
+		if err != nil {
+			return out, fmt.Errorf("decode the message at queue offset %d: %w", rec.QueueOffset, err)
+		}
+		out = append(out, m)
+	}
+	return out, nil
+}
+
+// Get reads messages of one queue from offset on. A queue that does not exist
+// is a status, not an error, and reading does not create it. The error is not
+// nil when the store is closed or the queue cannot be read at all; the result
+// then has the status GetFailed, no records, and offset as NextOffset.
+func (s *Store) Get(topic string, queueID int32, offset message.QueueOffset, opts GetOptions) (GetResult, error) {
+	return s.get(topic, queueID, offset, opts, &recordSink{})
+}
+
+// AppendRecords is Get into a buffer that the caller can use again. It appends the
+// records to dst, one after the other, and returns the extended buffer. The Bytes of
+// the result's records are parts of that buffer.
+func (s *Store) AppendRecords(dst []byte, topic string, queueID int32, offset message.QueueOffset, opts GetOptions) ([]byte, GetResult, error) {
+	sink := recordSink{joined: true, buf: dst}
+	res, err := s.get(topic, queueID, offset, opts, &sink)
+	rest := sink.buf[len(dst):] // the buffer may have moved while it grew
+	for i := range res.Records {
+		n := len(res.Records[i].Bytes)
+		res.Records[i].Bytes, rest = rest[:n:n], rest[n:]
+	}
+	return sink.buf, res, err
+}
+
+// A recordSink provides the memory for the records of one read.
+type recordSink struct {
+	joined bool // records are appended to buf; otherwise each has memory of its own
+	buf    []byte
+}
+
+// room returns an empty slice to read a record of size bytes into. A damaged unit can
+// claim any size, so the log allocates large records itself, once it has proved them.
+func (k *recordSink) room(size int) []byte {
+	if !k.joined {
+		k.buf = nil
+	}
+	if size <= defaultGetBytes {
+		k.buf = slices.Grow(k.buf, size)
+	}
+	return k.buf[len(k.buf):]
+}
+
+// keep takes the record that was read after the last call of room.
+func (k *recordSink) keep(rec []byte) {
+	switch {
+	case len(rec) <= cap(k.buf)-len(k.buf): // it was read in place
+		k.buf = k.buf[:len(k.buf)+len(rec)]
+	case len(k.buf) == 0:
+		k.buf = rec
+	default:
+		k.buf = append(k.buf, rec...)
+	}
+}
+
+func (s *Store) get(topic string, queueID int32, offset message.QueueOffset, opts GetOptions, sink *recordSink) (GetResult, error) {
+	if s.closed.Load() {
+		return GetResult{Status: GetFailed, NextOffset: offset}, ErrClosed
+	}
+	q := s.queues.Get(topic, queueID)
+	if q == nil {
+		return GetResult{Status: NoMatchedLogicQueue}, nil
+	}
+	res := GetResult{MinOffset: q.Min(), MaxOffset: q.Max(), NextOffset: offset}
+	switch {
+	case res.MaxOffset == 0:
+		res.Status, res.NextOffset = NoMessageInQueue, 0
+		return res, nil
+	case offset < res.MinOffset:
+		res.Status, res.NextOffset = OffsetTooSmall, res.MinOffset
+		return res, nil
+	case offset == res.MaxOffset:
+		res.Status = OffsetOverflowOne
+		return res, nil
+	case offset > res.MaxOffset:
+		res.Status, res.NextOffset = OffsetOverflowBadly, res.MaxOffset
+		return res, nil
+	}
+	err := s.scanQueue(q, offset, opts, sink, &res)
+	if err != nil {
+		res.Status = GetFailed
+	}
+	return res, err
+}
+
+// getLimits are the bounds of one Get for messages in or out of memory.
+type getLimits struct {
+	max, bytes   int
+	wire         bool
+	inMemoryFrom message.PhysicalOffset
+}
+
+func (s *Store) getLimits(opts GetOptions) getLimits {
+	l := getLimits{max: opts.Max, bytes: opts.MaxBytes, wire: opts.WireLimits}
+	if l.max <= 0 {
+		l.max = defaultGetMessages
+	}
+	if l.bytes <= 0 {
+		l.bytes = defaultGetBytes
+	}
+	if l.wire {
+		l.inMemoryFrom = s.log.End() - message.PhysicalOffset(s.memory/100*defaultMemoryFactor)
+	}
+	return l
+}
+
+// full reports whether a result of n messages and used bytes has no room for the
+// record at phy, which has size bytes and add messages. The first record always
+// fits.
+func (l getLimits) full(n, used int, phy message.PhysicalOffset, add, size int) bool {
+	if n == 0 {
+		return false
+	}
+	maxN, maxBytes := l.max, l.bytes
+	if l.wire {
+		if phy >= l.inMemoryFrom {
+			maxN, maxBytes = min(maxN, defaultGetMessages), min(maxBytes, defaultGetBytes)
+		} else {
+			maxN, maxBytes = min(maxN, diskGetMessages), min(maxBytes, diskGetBytes)
+		}
+	}
+	return n+add > l.max || n >= maxN || used+size > maxBytes
+}
+
+// scanQueue collects messages from offset on into res.
+func (s *Store) scanQueue(q *consumequeue.Queue, offset message.QueueOffset, opts GetOptions, sink *recordSink, res *GetResult) error {
+	limits := s.getLimits(opts)
+	used, count := 0, 0 // bytes and messages, where an inner batch counts as many
+	status := NoMatchedMessage
+	r := consumequeue.Cursor{Queue: q, Next: offset, Cached: true}
+	next := offset
+	var view message.View // one for all records: it escapes to the filter
+loop:
+	for range max(maxExamined, limits.max) {
+		p, ok, err := r.Read()
+		if errors.Is(err, ErrNotFound) || err == nil && !ok {
+			break // the offset has expired meanwhile, or the queue ends
+		}
+		if err != nil && next > offset {
+			break // return what was read; the next call meets the error
+		}
+		if err != nil {
+			return fmt.Errorf("read consume queue %s/%d at %d: %w", q.Topic(), q.ID(), next, err)
+		}
+		switch {
+		case q.Kind() == consumequeue.Simple && !p.Valid() && !p.IsFill():
+			s.damagedUnit(res, q, p.Offset, base.Corruptf(queueDir, int64(p.Offset)*consumequeue.UnitSize, "no unit: %+v", p.Unit))
+		case !p.Valid(): // a fill unit: nothing was ever here, or it was lost
+		case opts.Filter != nil && !opts.Filter.MatchUnit(q.TagsOf(p.Unit)):
+			status = NoMatchedMessage
+		case limits.full(count, used, p.Physical, p.Count, int(p.Size)):
+			break loop
+		default:
+			err = s.readUnit(&view, p.Unit, sink.room(int(p.Size)))
+			switch {
+			case err == nil && (opts.Filter == nil || opts.Filter.MatchRecord(&view)):
+				rec := view.Record()
+				sink.keep(rec)
+				if res.Records == nil {
+					res.Records = make([]Record, 0, min(int64(limits.max), int64(res.MaxOffset-offset), defaultGetMessages))
+				}
+				res.Records = append(res.Records, Record{QueueOffset: p.Offset, Bytes: rec})
+				used += len(rec)
+				count += p.Count
+			case err == nil:
+				status = NoMatchedMessage
+			case p.Physical < s.log.Min():
+				status = MessageWasRemoving
+			case errors.Is(err, errNotYet) && s.pointsBehindLog(q, p):
+				s.damagedUnit(res, q, p.Offset, base.Corruptf(queueDir, int64(p.Offset)*consumequeue.UnitSize, "the unit points behind the end of the log: %+v", p.Unit))
+			case errors.Is(err, errNotYet):
+				break loop // the record will be readable soon and must not be skipped
+			case errors.Is(err, ErrCorrupt):
+				s.damagedUnit(res, q, p.Offset, err)
+			case next > offset:
+				break loop // return what was read; the next call meets the error
+			default:
+				return fmt.Errorf("read %s/%d at %d: %w", q.Topic(), q.ID(), p.Offset, err)
+			}
+		}
+		next = p.Next()
+	}
+	res.NextOffset = next
+	switch {
+	case len(res.Records) > 0:
+		res.Status = Found
+	case next == offset:
+		res.Status = OffsetFoundNull
+	default:
+		res.Status = status
+	}
+	return nil
+}
+
+// pointsBehindLog reports whether the record of a unit would end behind the log. A
+// follower cuts its queues before its log, so a unit that was cut does not count.
+func (s *Store) pointsBehindLog(q *consumequeue.Queue, p consumequeue.Place) bool {
+	return p.Physical > s.log.End()-message.PhysicalOffset(p.Size) && p.Offset < q.Max() && s.queues.Get(q.Topic(), q.ID()) == q
+}
+
+// damagedUnit reports a damaged message that Get skips.
+func (s *Store) damagedUnit(res *GetResult, q *consumequeue.Queue, off message.QueueOffset, err error) {
+	err = fmt.Errorf("%s/%d offset %d: %w", q.Topic(), q.ID(), off, err)
+	res.Damaged = append(res.Damaged, err)
+	s.reportDamage(err)
+}
+
+// readCheck returns the checks that every read applies to a record.
+func (s *Store) readCheck() message.CheckOptions {
+	return message.CheckOptions{BodyCRC: !s.opts.SkipCRC}
+}
+
+// AnyTags is given to Filter.MatchUnit where the queue does not know the tags:
+// the filter must let it pass and judge the record.
+const AnyTags message.TagsCode = consumequeue.UnknownTags
+
+// errNotYet: the record is in the log but may not be read yet.
+var errNotYet = errors.New("not readable yet")
+
+// readUnit copies the record that u points at into buf, or into new memory if it does
+// not fit, and makes v its view.
+func (s *Store) readUnit(v *message.View, u consumequeue.Unit, buf []byte) error {
+	if int64(u.Size) > s.log.FileSize() {
+		return base.Corruptf("consumequeue", 0, "unit claims a record of %d bytes, more than a log file holds", u.Size)
+	}
+	err := s.log.ReadSized(v, u.Physical, int(u.Size), buf, s.readCheck())
+	switch {
+	case errors.Is(err, ErrNotFound) && u.Physical >= s.log.Min():
+		err = errNotYet
+	case err == nil && v.Size != u.Size:
+		err = base.Corruptf("consumequeue", 0, "unit says %d bytes, the record at %d has %d", u.Size, u.Physical, v.Size)
+	}
+	return err
+}
+
+// MessageAt returns the message that starts at a position of the log.
+// ErrNotFound: nothing is there, or it has been deleted; ErrCorrupt: the
+// position is not that of a record, or the record is damaged.
+func (s *Store) MessageAt(at message.PhysicalOffset) (message.Ext, error) {
+	rec, err := s.RecordAt(at)
+	if err != nil {
+		return message.Ext{}, err
+	}
+	return message.Decode(rec)
+}
+
+// RecordAt returns what MessageAt returns as the bytes of its record
+// (docs/format/commitlog.md), a copy that the caller may keep.
+func (s *Store) RecordAt(at message.PhysicalOffset) ([]byte, error) {
+	if s.closed.Load() {
+		return nil, ErrClosed
+	}
+	_, rec, err := s.log.ReadRecord(at, nil, s.readCheck())
+	if err != nil {
+		return nil, fmt.Errorf("message at %d: %w", at, err)
+	}
+	return rec, nil
+}
+
+// MessageByID returns the message with an offset message id. The host in the
+// id is not compared: a store does not know all its addresses.
+func (s *Store) MessageByID(id string) (message.Ext, error) {
+	_, at, err := message.ParseOffsetID(id)
+	if err != nil {
+		return message.Ext{}, err
+	}
+	return s.MessageAt(at)
+}
+
+// QueueRange returns the offsets of the first message of a queue and of the
+// next one to come. ErrNotFound: no such queue.
+func (s *Store) QueueRange(topic string, queueID int32) (minOffset, maxOffset message.QueueOffset, err error) {
+	q := s.queues.Get(topic, queueID)
+	if q == nil {
+		return 0, 0, fmt.Errorf("queue %s/%d: %w", topic, queueID, ErrNotFound)
+	}
+	return q.Min(), q.Max(), nil
+}
+
+// PhysicalOffsetOf returns where the message at a queue offset lies in the
+// log. ErrNotFound: there is none.
+func (s *Store) PhysicalOffsetOf(topic string, queueID int32, off message.QueueOffset) (message.PhysicalOffset, error) {
+	q := s.queues.Get(topic, queueID)
+	if q == nil {
+		return 0, fmt.Errorf("queue %s/%d: %w", topic, queueID, ErrNotFound)
+	}
+	p, err := q.PlaceAt(off)
+	if err == nil && !p.Valid() {
+		err = ErrNotFound
+	}
+	if err != nil {
+		return 0, fmt.Errorf("queue %s/%d offset %d: %w", topic, queueID, off, err)
+	}
+	return p.Physical, nil
+}
+
+// QueueInfo describes one queue.
+type QueueInfo struct {
+	Topic                string
+	QueueID              int32
+	MinOffset, MaxOffset message.QueueOffset
+	Batch                bool
+}
+
+// Queues returns all queues, sorted by topic and queue id.
+func (s *Store) Queues() []QueueInfo { return describeQueues(s.queues.All()) }
+
+// TopicQueues returns the queues of one topic, sorted by queue id.
+func (s *Store) TopicQueues(topic string) []QueueInfo { return describeQueues(s.queues.Topic(topic)) }
+
+func describeQueues(queues iter.Seq[*consumequeue.Queue]) []QueueInfo {
+	var out []QueueInfo
+	for q := range queues {
+		out = append(out, QueueInfo{q.Topic(), q.ID(), q.Min(), q.Max(), q.Kind() == consumequeue.Batch})
+	}
+	sortQueues(out)
+	return out
+}
+
+// WaitReadable waits until the queue has a message at or after offset, or ctx
+// ends.
+func (s *Store) WaitReadable(ctx context.Context, topic string, queueID int32, offset message.QueueOffset) error {
+	return s.waitUntil(ctx, func() bool {
+		q := s.queues.Get(topic, queueID)
+		return q != nil && q.Max() > offset
+	})
+}
+
+// WaitDispatched waits until everything that was put before the call can be
+// read by queue and key, or ctx ends.
+func (s *Store) WaitDispatched(ctx context.Context) error {
+	end := s.log.End()
+	s.dispatcher.Hurry()
+	return s.waitUntil(ctx, func() bool { return s.dispatcher.To() >= end })
+}
+
+// waitUntil waits until done holds. It asks each time that readers are woken.
+func (s *Store) waitUntil(ctx context.Context, done func() bool) error {
+	for {
+		woken := s.dispatcher.Progress.Wait()
+		if done() {
+			return nil
+		}
+		if s.closed.Load() {
+			return ErrClosed
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-woken:
+		}
+	}
+}

@@ -1,0 +1,80 @@
+package store
+
+import (
+	"cmp"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/consumequeue"
+	"github.com/gantrymq/gantry/message"
+)
+
+// checkNames refuses a topic and queue id that cannot name a queue's directory.
+// It is the rule for names that are already in the log.
+func checkNames(topic string, queueID int32) error {
+	switch {
+	case topic == "" || topic == "." || topic == "..":
+		return illegal("topic", "is %q", topic)
+	case !utf8.ValidString(topic):
+		return illegal("topic", "is not UTF-8")
+	case strings.ContainsAny(topic, "/\\\x00"):
+		return illegal("topic", "holds a separator or NUL: %q", topic)
+	case queueID < 0:
+		return illegal("queueId", "is %d", queueID)
+	}
+	return nil
+}
+
+// checkLightName is checkNames for a light queue. Its name comes from a
+// property, so the record format does not bound its length.
+func checkLightName(name string) error {
+	switch {
+	case !message.IsLight(name):
+		return illegal(message.PropInnerMultiDispatch, "names %q, which is no light queue", name)
+	case len(name) > consumequeue.MaxTopicBytes:
+		return illegal(message.PropInnerMultiDispatch, "has a name of %d bytes, at most %d", len(name), consumequeue.MaxTopicBytes)
+	}
+	return checkNames(name, 0)
+}
+
+// checkNewNames is checkNames for a new message: it also refuses control
+// characters. Stored topics that have them are still read, delivered to and
+// removed.
+func checkNewNames(topic string, queueID int32) error {
+	if base.IsPlainName(topic) && queueID >= 0 {
+		return nil
+	}
+	return cmp.Or(checkNames(topic, queueID), checkNoControl("topic", topic))
+}
+
+func checkNoControl(field, name string) error {
+	if strings.ContainsFunc(name, unicode.IsControl) {
+		return illegal(field, "holds a control character: %q", name)
+	}
+	return nil
+}
+
+// checkDestinations checks the name of every queue that a new message will
+// reach, now or after its delay, when it could no longer be refused.
+func (s *Store) checkDestinations(m *message.Message) error {
+	if err := checkNewNames(m.Topic, m.QueueID); err != nil {
+		return err
+	}
+	if m.Topic == message.ScheduleTopic {
+		topic, _ := m.Properties.Get(message.PropRealTopic)
+		return checkNoControl(message.PropRealTopic, topic)
+	}
+	if !s.opts.LightQueues || !m.SysFlag.Queued() || !message.AllowsLightQueues(m.Topic) {
+		return nil
+	}
+	if names, ok := m.Properties.Get(message.PropInnerMultiDispatch); ok {
+		for name := range message.Split(names, message.LightQueueSep) {
+			if err := cmp.Or(checkLightName(name), checkNoControl(message.PropInnerMultiDispatch, name)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,343 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"path/filepath"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/storage/checkpoint"
+	"github.com/gantrymq/gantry/internal/storage/commitlog"
+	"github.com/gantrymq/gantry/internal/storage/derive"
+	"github.com/gantrymq/gantry/internal/storage/indexfile"
+	"github.com/gantrymq/gantry/internal/storage/mappedfile"
+	"github.com/gantrymq/gantry/internal/storage/retention"
+	"github.com/gantrymq/gantry/internal/vfs/overlayfs"
+	"github.com/gantrymq/gantry/message"
+)
+
+// RocketMQ's names in the store directory.
+const (
+	lockFileName       = "lock"
+	checkpointFileName = "checkpoint"
+	indexDir           = derive.IndexDir
+)
+
+// Open opens or creates the store in dir and recovers it. opts may be nil. The
+// directory is locked against other processes, Java brokers among them, before
+// anything in it is read. When Open refuses a store, the directory is as it was.
+// Cancelling ctx, or a write that fails, stops recovery and leaves the directory
+// as a crash would.
+func Open(ctx context.Context, dir string, opts *Options) (*Store, error) {
+	if opts == nil {
+		opts = &Options{}
+	}
+	if err := opts.Validate(); err != nil {
+		return nil, fmt.Errorf("open store %s: %w", dir, err)
+	}
+	s, err := openStore(ctx, dir, opts)
+	// A running broker may delete an old file while it is being opened here.
+	for tries := 0; opts.Live && errors.Is(err, fs.ErrNotExist) && tries < liveTries && ctx.Err() == nil; tries++ {
+		s, err = openStore(ctx, dir, opts)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("open store %s: %w", dir, err)
+	}
+	s.loadScrub()
+	s.start()
+	return s, nil
+}
+
+// liveTries limits the retries of opening beside a running broker.
+const liveTries = 10
+
+func openStore(ctx context.Context, dir string, opts *Options) (*Store, error) {
+	s := newStore(dir, opts)
+	return s, s.open(ctx)
+}
+
+// newStore returns a store that has not touched its directory yet.
+func newStore(dir string, opts *Options) *Store {
+	s := &Store{
+		dir:    dir,
+		opts:   opts.withDefaults(dir),
+		memory: physicalMemory(),
+	}
+	s.replication.s = s
+	s.replication.following.Store(opts.Follower)
+	s.fs = s.opts.FS
+	delays, _ := message.ParseDelayLevels(s.opts.DelayLevels) // validated
+	s.tuning.Store(new(s.opts.Tuning()))
+	s.format = recordFormat{
+		// Put and PutBatch check MaxMessageSize, which binds new messages only.
+		Encoder:   message.Encoder{PropertyCRC: s.opts.PropertyCRC, MaxMessageSize: math.MaxInt32, LongTopics: s.opts.LongTopics},
+		storeHost: s.opts.StoreHost, delays: delays, index: !s.opts.NoIndex, tagIndex: !s.opts.NoTagIndex,
+	}
+	return s
+}
+
+func (s *Store) open(ctx context.Context) (err error) {
+	undo, err := s.lockDir() // step: lock
+	defer func() {
+		if err != nil {
+			_ = s.closeFiles() // the error that ends opening is the one to report
+			undo()
+		}
+	}()
+	if err != nil {
+		return err
+	}
+	if err := s.openFiles(); err != nil { // step: open-files
+		return err
+	}
+	return s.recover(ctx) // step: recover
+}
+
+// lockDir creates the directory if needed and takes the lock. undo reverts both when
+// opening fails.
+func (s *Store) lockDir() (undo func(), err error) {
+	undo = func() {}
+	_, err = s.fs.Stat(s.dir)
+	missing := errors.Is(err, fs.ErrNotExist)
+	switch {
+	case err != nil && !missing:
+		return undo, err
+	case missing && (s.opts.NoCreate || s.opts.ReadOnly):
+		return undo, fmt.Errorf("no such directory: %w", fs.ErrNotExist)
+	case !missing:
+		if err := commitlog.RefuseDLedger(s.fs, s.dir); err != nil {
+			return undo, err
+		}
+		if s.opts.NoCreate || s.opts.ReadOnly {
+			if err := s.findLogDir(); err != nil {
+				return undo, err
+			}
+		}
+	}
+	lockName := filepath.Join(s.dir, lockFileName)
+	if s.opts.ReadOnly {
+		if !s.opts.Live {
+			held, err := s.fs.Locked(lockName)
+			if err != nil {
+				return undo, err
+			}
+			if held {
+				return undo, fmt.Errorf("%s is held; stop the broker that uses the store, or read beside it: %w", lockName, ErrLocked)
+			}
+		}
+		if s.fs = overlayfs.New(s.fs); s.opts.Live {
+			s.fs = overlayfs.NewSnapshot(s.opts.FS, mappedfile.InTheMaking)
+		}
+		return undo, nil
+	}
+	if missing {
+		if err := s.fs.MkdirAll(s.dir); err != nil {
+			return undo, err
+		}
+		undo = func() { _ = s.fs.Remove(s.dir) }
+	}
+	_, err = s.fs.Stat(lockName)
+	newLock := errors.Is(err, fs.ErrNotExist)
+	s.lock, err = checkpoint.TakeLock(s.fs, s.dir)
+	if err != nil {
+		return undo, err
+	}
+	return func() {
+		if newLock {
+			_ = s.fs.Remove(lockName)
+		}
+		_ = s.lock.Close()
+		if missing {
+			_ = s.fs.Remove(s.dir)
+		}
+	}, nil
+}
+
+// findLogDir fails when none of the directories of the commit log exists.
+func (s *Store) findLogDir() error {
+	dirs := s.allLogDirs()
+	for _, dir := range dirs {
+		if _, err := s.fs.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return fmt.Errorf("not a store, no commit log at %s: %w", strings.Join(dirs, ", "), fs.ErrNotExist)
+}
+
+// openFiles lists the log and reads the checkpoint. It changes nothing.
+func (s *Store) openFiles() error {
+	o := commitlog.Options{
+		FS: s.fs, Dirs: s.opts.CommitLogDirs, ReadOnlyDirs: s.opts.ReadOnlyCommitLogDirs, DirFull: s.logDirFull,
+		FileSize: s.opts.CommitLogFileSize,
+		Flush:    s.opts.Flush.ofLog(), ReadUnflushed: s.opts.ReadUnflushed,
+		FlushInterval: s.opts.FlushInterval, FlushThoroughInterval: s.opts.FlushThoroughInterval,
+		FlushLeastPages: s.opts.FlushLeastPages, SyncFlushTimeout: s.opts.SyncFlushTimeout,
+		WriteWithoutMmap: s.opts.WriteWithoutMmap || s.opts.ReadOnly,
+		CommitInterval:   s.opts.CommitInterval,
+		Warm:             s.opts.WarmUpFiles, LockMemory: s.opts.LockMemory, RandomAccess: s.opts.RandomAccess,
+		Now: s.opts.Now, Logger: s.opts.Logger, OnFailure: s.fail,
+	}
+	if s.opts.TransientStorePool && !s.opts.ReadOnly {
+		o.PoolSize = s.opts.TransientStorePoolSize
+	}
+	log, report, err := commitlog.Open(o)
+	if err != nil {
+		return err
+	}
+	s.log = log
+	s.warnLog(report)
+	s.checkpoint, err = checkpoint.Open(s.fs, filepath.Join(s.dir, checkpointFileName), s.opts.Now)
+	if err != nil {
+		return err
+	}
+	onDisk, err := s.batchTopicsOnDisk()
+	if err != nil {
+		return err
+	}
+	if also := s.opts.IsBatchTopic; also == nil {
+		s.opts.IsBatchTopic = onDisk
+	} else {
+		s.opts.IsBatchTopic = func(topic string) bool { return onDisk(topic) || also(topic) }
+	}
+	return nil
+}
+
+// batchTopicsOnDisk returns a test for the topics that have batch queues on
+// disk.
+func (s *Store) batchTopicsOnDisk() (func(string) bool, error) {
+	batch, err := derive.BatchTopics(s.fs, s.dir, s.warn)
+	if err != nil {
+		return nil, err
+	}
+	s.batchTopics.Store(&batch)
+	return func(topic string) bool { return (*s.batchTopics.Load())[topic] }, nil
+}
+
+// warn records a problem that does not stop opening.
+func (s *Store) warn(format string, args ...any) {
+	text := fmt.Sprintf(format, args...)
+	s.recovery.Warnings = append(s.recovery.Warnings, text)
+	s.opts.Logger.Warn("opening", "finding", text)
+}
+
+func (s *Store) warnLog(r commitlog.Report) {
+	for _, name := range r.Foreign {
+		s.warn("%s is not a commit log file and is ignored", name)
+	}
+	for _, name := range r.Empty {
+		s.warn("commit log file %s is empty and is removed", name)
+	}
+	s.emptyLogFiles = r.Empty
+	for _, g := range r.Gaps {
+		s.warn("commit log files are missing from %d to %d", g.From, g.To)
+	}
+	for _, m := range r.Short {
+		s.warn("commit log file %s has %d bytes instead of %d", m.Path, m.Size, r.FileSize)
+	}
+	for _, m := range r.Long {
+		s.warn("commit log file %s has %d bytes instead of %d, zeros at the end", m.Path, m.Size, r.FileSize)
+	}
+}
+
+// logDirFull reports whether a log directory is above the limit for forced
+// cleaning. New files avoid such a directory.
+func (s *Store) logDirFull(dir string) bool {
+	use, err := retention.UsedPercent(s.fs, dir)
+	return err == nil && use > s.tuning.Load().DiskCleanForciblyPercent
+}
+
+// planIndex reads the index of a log that ends at end, and returns the position
+// from which records have to be indexed again. It changes nothing. The plan is
+// nil with NoIndex.
+func (s *Store) planIndex(ctx context.Context, ext *checkpoint.Ext, end message.PhysicalOffset) (*indexfile.Plan, message.PhysicalOffset, error) {
+	if s.opts.NoIndex {
+		return nil, math.MaxInt64, nil
+	}
+	state := indexfile.OpenState{Clean: s.recovery.CleanStop, LogMin: s.log.Min(), LogEnd: end}
+	if ext != nil {
+		trusted := indexfile.State(ext.Index)
+		state.Trusted = &trusted
+	}
+	v, _ := s.checkpoint.Load()
+	state.FlushedTime = v.IndexTime
+	geometry, err := indexfile.Geometry{Slots: s.opts.IndexSlots, Entries: s.opts.IndexEntries}.Complete(s.fs, filepath.Join(s.dir, indexDir))
+	if err != nil {
+		return nil, 0, err
+	}
+	plan, err := indexfile.Prepare(ctx, indexfile.Options{
+		FS: s.fs, Dir: filepath.Join(s.dir, indexDir),
+		Slots: geometry.Slots, Entries: geometry.Entries,
+		Now: s.opts.Now, Location: s.opts.IndexLocation, Logger: s.opts.Logger,
+		OnDamage: func(file, reason string) { s.reportDamage(fmt.Errorf("index file %s: %s", file, reason)) },
+		OnFull:   func(t int64) { s.indexFull.Store(max(t, s.indexFull.Load())) },
+		Refill:   s.refillIndex,
+		OnDegraded: func(cause error) {
+			if cause != nil {
+				s.opts.Logger.Error("the index takes no entries for the moment", "err", cause)
+			} else {
+				s.opts.Logger.Info("the index takes entries again")
+			}
+		},
+		StoreTime: func(at message.PhysicalOffset) (int64, bool) {
+			t, err := s.storeTime(at)
+			return t, err == nil
+		},
+	}, state)
+	if err != nil {
+		return nil, 0, err
+	}
+	if plan.Intact { // all entries up to the checkpoint are there
+		return plan, max(plan.ReplayFrom, ext.DispatchedTo), nil
+	}
+	return plan, plan.ReplayFrom, nil
+}
+
+// openIndex carries out the plan of planIndex.
+func (s *Store) openIndex(plan *indexfile.Plan) error {
+	if plan == nil {
+		return nil
+	}
+	index, report, err := plan.Apply()
+	if err != nil {
+		return err
+	}
+	s.index = index
+	for _, name := range report.Foreign {
+		s.warn("%s is not an index file and is ignored", name)
+	}
+	for _, r := range report.Repairs {
+		s.repaired("index file %s: %s", r.File, r.Reason)
+	}
+	return nil
+}
+
+// start begins the background work of an open store.
+func (s *Store) start() {
+	ctx, cancel := context.WithCancel(context.Background())
+	s.stop = cancel
+	if s.opts.ReadOnly {
+		return
+	}
+	s.dispatching = task{ctx: ctx, group: &s.loops, loops: []func(context.Context){s.dispatcher.Run}}
+	s.delivery = task{ctx: ctx, group: &s.loops}
+	if !s.opts.NoDelay && !s.opts.NoDelivery {
+		s.delivery.loops = append(s.delivery.loops, s.scheduler.Run)
+	}
+	s.dispatching.start()
+	if !s.opts.Follower {
+		s.delivery.start()
+	}
+	loops := []func(context.Context){s.runCheckpoints, s.runCleaner}
+	if s.runsTimers() { // also on a follower
+		loops = append(loops, s.timers.Run)
+	}
+	if s.opts.ScrubRate > 0 {
+		loops = append(loops, s.runScrub)
+	}
+	for _, loop := range loops {
+		s.loops.Go(func() { loop(ctx) })
+	}
+}

@@ -1,0 +1,78 @@
+package store
+
+import (
+	"strconv"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/storage/dispatch"
+	"github.com/gantrymq/gantry/message"
+)
+
+// appendWithOffsets stores a message whose properties carry queue offsets: an inner
+// batch, or one for light queues. The offsets have to be known before it is
+// encoded, so such puts exclude each other.
+func (s *Store) appendWithOffsets(m *message.Message, batchTopic bool, names string, res *PutResult) error {
+	s.offsetsMu.Lock()
+	defer s.offsetsMu.Unlock()
+	mm := *m
+	count := int16(1)
+	tq := s.dispatcher.Table.Get(m.Topic, m.QueueID)
+	if m.SysFlag&message.InnerBatch != 0 {
+		n, err := m.Properties.InnerNum()
+		if err != nil {
+			return err
+		}
+		count = n
+		// Nothing else moves the offset of a batch topic: all its puts hold
+		// s.offsetsMu.
+		mm.Properties = mm.Properties.Set(message.PropInnerBase, strconv.FormatInt(int64(tq.Next()), 10))
+	} else if batchTopic {
+		if _, ok := m.Properties.Get(message.PropInnerNum); ok {
+			return illegal(message.PropInnerNum, "stands in a message that is not marked as an inner batch")
+		}
+	}
+	var light []dispatch.Light
+	if names != "" && m.SysFlag.Queued() && message.AllowsLightQueues(m.Topic) {
+		var err error
+		if light, err = s.lightTargets(names, message.HashTags(m.Tags())); err != nil {
+			return err
+		}
+		names, offsets := make([]string, len(light)), make([]message.QueueOffset, len(light))
+		for i, l := range light {
+			names[i], offsets[i] = l.Queue.Topic, l.Offset
+		}
+		mm.Properties = mm.Properties.
+			Set(message.PropInnerMultiDispatch, strings.Join(names, string(message.LightQueueSep))).
+			Set(message.PropInnerMultiQueueOffset, message.JoinOffsets(offsets))
+	}
+	p := s.newPending(tq)
+	defer p.release()
+	props := mm.Properties.Reserved()
+	if err := p.add(&mm, &props, count); err != nil {
+		return err
+	}
+	p.Items[0].Light = light
+	return s.append(p, &mm, res)
+}
+
+// lightTargets assigns the next offset of each light queue in names. A name
+// given twice counts once: the second unit would have no offset of its own
+// (RocketMQ 5.4.0 shifts the queue there). The caller holds s.offsetsMu, which
+// guards the next offsets of light queues together with the append lock.
+func (s *Store) lightTargets(names string, tags message.TagsCode) ([]dispatch.Light, error) {
+	var targets []dispatch.Light
+	seen := make(map[string]bool)
+	for name := range message.Split(names, message.LightQueueSep) {
+		if err := checkLightName(name); err != nil {
+			return nil, err
+		}
+		if seen[name] {
+			continue
+		}
+		seen[name] = true
+		q := s.dispatcher.Table.Get(name, 0)
+		q.AwaitUsable()
+		targets = append(targets, dispatch.Light{Queue: q, Offset: q.Next(), Tags: tags})
+	}
+	return targets, nil
+}

@@ -1,0 +1,162 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path/filepath"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/storage/dispatch"
+	"github.com/gantrymq/gantry/message"
+)
+
+// divergedDir holds the ends that were cut off the log.
+const divergedDir = "diverged"
+
+// Cut shortens the log of a follower to the end of a record, durably; queues and
+// index follow. A position at or before the log's start empties it. What is cut off
+// is kept in a new directory below diverged/, which Cut returns, and which
+// "gantry store export" reads. The name is empty if the log ends at to.
+//
+// After a crash the log ends at to or behind it. If a write fails half way, the
+// store is read-only until it is opened again.
+func (r *Replication) Cut(ctx context.Context, to message.PhysicalOffset) (dir string, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	s := r.s
+	if err := s.mayChange(); err != nil {
+		return "", err
+	}
+	if !r.following.Load() {
+		return "", errLeading
+	}
+	r.partial = nil
+	s.cleaner.Hold()
+	defer s.cleaner.Release()
+	if to = max(to, s.log.Min()); to == s.log.End() {
+		return "", nil
+	}
+	if err := s.log.Flush(ctx); err != nil {
+		return "", err
+	}
+	end := dispatch.Position{To: to}
+	if end.Last, end.StoreTime, err = s.log.RecordBefore(ctx, to); err != nil {
+		return "", err
+	}
+	if dir, err = s.newDivergedDir(to); err != nil {
+		return "", err
+	}
+	files := filepath.Join(dir, "commitlog")
+	if err := s.log.CopyEnd(to, files); err != nil {
+		_, _ = s.fs.Remove(files), s.fs.Remove(dir) // both are empty
+		return "", fmt.Errorf("keep the commit log from %d on in %s: %w", to, dir, err)
+	}
+	cut := func() error { return s.cut(end, files) }
+	if err := s.timers.Cut(to, func() error { return s.withoutDispatcher(cut) }); err != nil {
+		return dir, err
+	}
+	return dir, s.writeCheckpoint(ctx, false)
+}
+
+// newDivergedDir returns an unused name.
+func (s *Store) newDivergedDir(from message.PhysicalOffset) (string, error) {
+	for t := time.UnixMilli(s.opts.Now()).UTC(); ; t = t.Add(time.Second) {
+		dir := filepath.Join(s.dir, divergedDir, fmt.Sprintf("%s-%d", t.Format("20060102T150405Z"), from))
+		if _, err := s.fs.Stat(dir); errors.Is(err, fs.ErrNotExist) {
+			return dir, nil
+		} else if err != nil {
+			return "", err
+		}
+	}
+}
+
+// withoutDispatcher calls f while neither dispatcher nor checkpoints run.
+func (s *Store) withoutDispatcher(f func() error) error {
+	s.dispatching.stop()
+	defer s.dispatching.start()
+	s.checkpointMu.Lock()
+	defer s.checkpointMu.Unlock()
+	s.dispatcher.Hold()
+	defer s.dispatcher.Release()
+	return f()
+}
+
+// cut withdraws the checkpoint first, so that a crash leads to a replay of whatever
+// is left of the log, and cuts the log last.
+func (s *Store) cut(end dispatch.Position, asideDir string) (err error) {
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("cut the commit log at %d: %w", end.To, err)
+			s.fail(err)
+		}
+	}()
+	if err := s.withdrawCheckpoint(end); err != nil {
+		return err
+	}
+	s.dispatcher.Forget()
+	if end.To == s.log.Min() {
+		end.To, err = 0, s.queues.RemoveAll()
+	} else {
+		err = s.queues.TruncateFrom(context.Background(), end.To)
+	}
+	if s.index != nil {
+		err = errors.Join(err, s.index.TruncateFrom(end.To))
+	}
+	if err := errors.Join(err, s.queues.Sync(context.Background()), s.cutRemovals(end.To)); err != nil {
+		return err
+	}
+	if s.dispatcher.To() > end.To {
+		s.dispatcher.MoveTo(end)
+	}
+	return s.log.Cut(end.To, end.StoreTime, asideDir)
+}
+
+// withdrawCheckpoint leaves only upstream's times in the checkpoint, and none of a
+// record behind end.
+func (s *Store) withdrawCheckpoint(end dispatch.Position) error {
+	v, _ := s.checkpoint.Load()
+	v.PhysicTime, v.LogicsTime = min(v.PhysicTime, end.StoreTime), min(v.LogicsTime, end.StoreTime)
+	v.LogicsPhysical = min(v.LogicsPhysical, max(end.Last, 0))
+	if s.index != nil {
+		untouched := int64(0)
+		for _, f := range s.index.Files() {
+			if f.Header.EndPhy < end.To {
+				untouched = f.Header.EndTime
+			}
+		}
+		v.IndexTime = min(v.IndexTime, untouched)
+		s.indexFull.Store(v.IndexTime)
+	}
+	return s.checkpoint.Save(v, nil)
+}
+
+// cutRemovals keeps the removal of a topic from covering the records that will be
+// appended from end on.
+func (s *Store) cutRemovals(end message.PhysicalOffset) error {
+	next := maps.Clone(s.removed)
+	for topic, at := range next {
+		next[topic] = min(at, end)
+	}
+	if end == 0 {
+		clear(next)
+	}
+	if maps.Equal(next, s.removed) {
+		return nil
+	}
+	s.removed = next
+	return s.saveRemovals()
+}
+
+// beginLogAt moves an empty log to the start of another file.
+func (s *Store) beginLogAt(start message.PhysicalOffset) error {
+	return s.withoutDispatcher(func() error {
+		err := s.log.BeginAt(start)
+		if first, end := s.Range(); first == end {
+			s.dispatcher.MoveTo(dispatch.Position{To: end, Last: -1})
+		}
+		return err
+	})
+}

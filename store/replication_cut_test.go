@@ -1,0 +1,155 @@
+package store
+
+import (
+	"bytes"
+	"fmt"
+	"path/filepath"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/faultfs"
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/message"
+)
+
+const ownMessages = 14
+
+// diverge gives two stores common messages, then each its own, and returns where
+// their logs part. s follows afterwards.
+func diverge(t testing.TB, leader, s *Store, common int) message.PhysicalOffset {
+	putNamed(t, leader, "common", common)
+	copyLog(t, leader, s, 0, 3000)
+	fork := leader.log.End()
+	must(t, s.Replication().Lead(t.Context()))
+	putNamed(t, s, "own", ownMessages)
+	waitDispatched(t, s)
+	must(t, s.Sync(t.Context()))
+	s.Replication().Follow()
+	putNamed(t, leader, "theirs", 10)
+	return fork
+}
+
+// ownAreKept checks that diverged/ has each of a store's own messages.
+func ownAreKept(t testing.TB, fs vfs.FS) {
+	t.Helper()
+	var all []byte
+	dirs, _ := fs.List(filepath.Join(testDir, divergedDir))
+	for _, d := range dirs {
+		dir := filepath.Join(testDir, divergedDir, d.Name, "commitlog")
+		files, _ := fs.List(dir)
+		for _, f := range files {
+			b, _ := readFile(fs, filepath.Join(dir, f.Name))
+			all = append(all, b...)
+		}
+	}
+	for i := range ownMessages {
+		if !bytes.Contains(all, fmt.Appendf(nil, "own%d %s", i, bytes.Repeat([]byte("x"), 700+i))) {
+			t.Fatalf("message own%d was not kept", i)
+		}
+	}
+}
+
+func TestCutAtEveryRecord(t *testing.T) {
+	for common := range 22 {
+		leader, s := openReplica(t, newClock(), false), openReplica(t, newClock(), true)
+		fork := diverge(t, leader, s, common)
+		for _, wrong := range []message.PhysicalOffset{fork + 9, s.log.End() + 1} {
+			_, err := s.Replication().Cut(t.Context(), wrong)
+			holds(t, err, "no record")
+		}
+		_, err := s.Replication().Cut(t.Context(), fork)
+		must(t, err)
+		copyLog(t, leader, s, fork, 3000)
+		sameMessages(t, leader, s)
+		ownAreKept(t, s.fs)
+		must(t, s.Replication().Lead(t.Context()))
+		if got := mustPut(t, s, keyed(0)).QueueOffset; int(got) != common+10 {
+			t.Fatalf("%d common messages: the next queue offset is %d", common, got)
+		}
+	}
+}
+
+func TestEmptiedFollowerBeginsAtALaterFile(t *testing.T) {
+	clock := newClock()
+	leader, s := openReplica(t, clock, false), openReplica(t, clock, true)
+	diverge(t, leader, s, 25)
+	waitDispatched(t, leader)
+	clock.add(1000 * time.Hour)
+	if gone, err := leader.Clean(t.Context(), CleanOptions{AnyHour: true}); len(gone) == 0 {
+		t.Fatalf("no file expired: %v", err)
+	}
+	_, err := s.Replication().Cut(t.Context(), 0)
+	must(t, err)
+	copyLog(t, leader, s, leader.log.Min(), 3000)
+	sameMessages(t, leader, s)
+}
+
+// TestCrashOfAFollower cuts the power before every operation of a cut and of the
+// appends behind it. Each image must keep what was flushed, and catch up.
+func TestCrashOfAFollower(t *testing.T) {
+	type image struct {
+		fs      *memfs.FS
+		what    string
+		flushed message.PhysicalOffset // -1: the cut has not returned
+	}
+	for _, common := range []int{0, 3, 12} {
+		mem := memfs.NewCrashable(1)
+		fault := faultfs.New(mem)
+		leader, s := openReplica(t, newClock(), false), mustOpen(t, replicaOptions(fault, newClock(), true))
+		fork := diverge(t, leader, s, common)
+		var mu sync.Mutex
+		var images []image
+		cut := false
+		fault.Inject(faultfs.Rule{Ops: faultfs.OpMutating, Hook: func(c faultfs.Call) {
+			mu.Lock()
+			defer mu.Unlock()
+			flushed := message.PhysicalOffset(-1)
+			if cut {
+				flushed = s.Replication().Flushed()
+			}
+			for _, policy := range memfs.Policies() {
+				what := fmt.Sprintf("%d common, %v before %v of %s", common, policy, c.Op, filepath.Base(c.Name))
+				images = append(images, image{mem.CrashClone(policy, int64(len(images))), what, flushed})
+			}
+		}})
+		_, err := s.Replication().Cut(t.Context(), fork)
+		must(t, err)
+		mu.Lock()
+		cut = true
+		mu.Unlock()
+		copyLog(t, leader, s, fork, 3000)
+		mustClose(t, s)
+		step := 11
+		if *crashLong {
+			step = 1
+		}
+		for i := 0; i < len(images); i += step {
+			catchUp(t, images[i].what, leader, images[i].fs, fork, images[i].flushed)
+		}
+		t.Logf("%d common messages: %d states", common, len(images)/step)
+	}
+}
+
+func catchUp(t *testing.T, what string, leader *Store, fs vfs.FS, fork, flushed message.PhysicalOffset) {
+	defer func() {
+		if t.Failed() {
+			t.Fatal(what)
+		}
+	}()
+	s := mustOpen(t, replicaOptions(fs, newClock(), true))
+	defer s.Close()
+	if s.log.End() < max(fork, flushed) {
+		t.Fatalf("the log ends at %d, want %d at least", s.log.End(), max(fork, flushed))
+	}
+	if flushed < 0 {
+		_, err := s.Replication().Cut(t.Context(), fork)
+		must(t, err)
+	}
+	copyLog(t, leader, s, s.log.End(), 3000)
+	sameMessages(t, leader, s)
+	mustClose(t, s)
+	ownAreKept(t, fs)
+	checkStore(t, fs)
+}

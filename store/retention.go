@@ -1,0 +1,86 @@
+package store
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/retention"
+	"github.com/gantrymq/gantry/message"
+)
+
+// CleanOptions say how Clean works.
+type CleanOptions struct {
+	// DryRun removes nothing and returns what would go and why.
+	DryRun bool
+	// AnyHour removes for age without regard to Options.DeleteWhen.
+	AnyHour bool
+}
+
+// runCleaner looks at age and disk every CleanInterval until ctx ends.
+func (s *Store) runCleaner(ctx context.Context) {
+	if s.opts.CleanInterval < 0 {
+		return
+	}
+	s.cleaner.CheckDisk() // a store that is opened on a full disk refuses puts at once
+	base.Every(ctx.Done(), s.opts.CleanInterval, func() {
+		if _, err := s.Clean(ctx, CleanOptions{}); err != nil && ctx.Err() == nil {
+			s.reportWriteError("cleaning", err)
+		}
+	})
+}
+
+// Clean removes commit log files that are older than Options.Reserved, in the
+// hours of DeleteWhen or when the disk is used beyond DiskMaxUsedPercent, and
+// files of any age when it is used beyond DiskCleanForciblyPercent; at most
+// DeleteBatch of them, oldest first, never the newest, never one with records
+// that have not been dispatched, never one with a pending timer: such timers are
+// copied to the end of the log, and a later pass removes the file. Queue and index
+// files that only refer to removed records follow.
+// It also decides whether puts are refused for want of
+// space. Age is that of the records, not of the file.
+func (s *Store) Clean(ctx context.Context, opts CleanOptions) ([]Removal, error) {
+	if s.closed.Load() {
+		return nil, ErrClosed
+	}
+	if s.opts.ReadOnly && !opts.DryRun {
+		return nil, fmt.Errorf("clean: %w", ErrReadOnly)
+	}
+	plan, err := s.cleaner.Clean(retention.Options(opts))
+	var removed []Removal
+	for _, r := range plan {
+		removed = append(removed, Removal(r))
+	}
+	return removed, err
+}
+
+func (s *Store) newCleaner() *retention.Cleaner {
+	return retention.New(retention.Env{
+		FS: s.fs, Dirs: append([]string{s.dir}, s.opts.CommitLogDirs...),
+		Log: s.log, Queues: s.queues, Index: s.index, Now: s.opts.Now, Logger: s.opts.Logger,
+		Policy:     func() retention.Policy { return s.tuning.Load().retention() },
+		Dispatched: s.dispatcher.To, UnreadFrom: s.unreadFrom, TimersFrom: s.timersFrom, Vacate: s.timers.Vacate,
+		Removed: func(r retention.Removal) {
+			if s.opts.Events.Removed != nil {
+				s.opts.Events.Removed(Removal(r))
+			}
+		},
+	})
+}
+
+func (t *Tuning) retention() retention.Policy {
+	return retention.Policy{
+		Reserved: t.Reserved, DeleteWhen: t.DeleteWhen, DeleteBatch: t.DeleteBatch,
+		DiskMaxUsedPercent: t.DiskMaxUsedPercent, DiskCleanForciblyPercent: t.DiskCleanForciblyPercent, DiskWarningPercent: t.DiskWarningPercent,
+		KeepUnexpired: t.KeepUnexpired, KeepBytes: t.KeepBytes,
+	}
+}
+
+// unreadFrom returns the position of the oldest record that waits for its delivery.
+func (s *Store) unreadFrom() message.PhysicalOffset {
+	from := s.scheduler.PendingFrom()
+	if s.opts.KeepFrom != nil {
+		from = min(from, s.opts.KeepFrom())
+	}
+	return from
+}

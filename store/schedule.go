@@ -1,0 +1,86 @@
+package store
+
+import (
+	"context"
+	"strconv"
+
+	"github.com/gantrymq/gantry/internal/storage/delay"
+	"github.com/gantrymq/gantry/internal/storage/timer"
+	"github.com/gantrymq/gantry/message"
+)
+
+// delay turns m into a record of the schedule topic if its DELAY property is a level
+// above 0, and otherwise leaves it to wrapTimer.
+func (s *Store) delay(m *message.Message, isNew bool) (timerDue int64, err error) {
+	level, err := m.DelayLevel()
+	if err != nil {
+		return 0, illegal(message.PropDelay, "%v", err)
+	}
+	if level <= 0 {
+		return s.wrapTimer(m, isNew)
+	}
+	if m.Topic == message.ScheduleTopic {
+		return 0, nil
+	}
+	// Check the message as it will be delivered: a topic that is too long must
+	// be refused now, not after the sender was told that it is stored.
+	if err := s.checkDeliverable(*m, m.Topic); err != nil {
+		return 0, err
+	}
+	m.Properties = timer.WithoutRequest(m.Properties) // the level overrides a timer
+	if top := s.format.delays.Max(); level > top {
+		level = top
+		m.Properties = m.Properties.Set(message.PropDelay, strconv.Itoa(level))
+	}
+	m.Properties = m.Properties.
+		Set(message.PropRealTopic, m.Topic).
+		Set(message.PropRealQueueID, strconv.Itoa(int(m.QueueID)))
+	m.Topic, m.QueueID = message.ScheduleTopic, int32(level-1)
+	return 0, nil
+}
+
+func (s *Store) loadScheduler() *delay.Scheduler {
+	return delay.Load(delay.Env{
+		FS: s.fs, Dir: s.dir, Queues: s.queues, Levels: s.format.delays,
+		CleanStop: s.recovery.CleanStop, Idle: s.opts.NoDelay || s.opts.NoDelivery,
+		Now: s.opts.Now, LogEnd: s.log.End, Read: s.MessageAt, StoreTime: s.storeTime,
+		Put: s.putDelayed, Search: s.traceDelivery, Damage: s.reportDamage,
+		Failed: func(err error) { s.reportWriteError("delivery of delayed messages", err) },
+	}, s.warn)
+}
+
+// putDelayed appends a message whose delay is over, or the rolled copy of a timer.
+func (s *Store) putDelayed(ctx context.Context, m *message.Message) error {
+	if err := checkNames(m.Topic, m.QueueID); err != nil {
+		return err
+	}
+	if m.Body == nil {
+		m.Body = []byte{}
+	}
+	props := m.Properties.Reserved()
+	var res PutResult
+	if err := s.put(m, &props, &res); err != nil {
+		return err
+	}
+	if s.opts.Events.Delivered != nil && m.Topic != message.TimerTopic {
+		s.opts.Events.Delivered(m.Topic, res.Size)
+	}
+	return s.waitFlushed(ctx, &res, false)
+}
+
+// DelayProgress says how far the messages of one delay level were delivered.
+type DelayProgress struct {
+	Level int
+	Next  message.QueueOffset // the next to deliver, in queue Level-1 of the schedule topic
+	End   message.QueueOffset // of that queue
+}
+
+// Delays returns the progress of each delay level that was ever used, and the
+// version of the offsets as they were last saved.
+func (s *Store) Delays() (levels []DelayProgress, version int64) {
+	all, version := s.scheduler.Progress()
+	for _, p := range all {
+		levels = append(levels, DelayProgress(p))
+	}
+	return levels, version
+}
