@@ -7,6 +7,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/messaging/pop"
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
 )
@@ -38,9 +39,9 @@ var errorCodes = []struct {
 
 	{err: ops.ErrNoQueue, code: remoting.CodeMessageIllegal},
 	{err: ops.ErrNoSuchOffset, code: remoting.CodeNoMessage},
-	{err: pop.ErrStaleHandle, code: remoting.CodeSuccess}, // as in RocketMQ; the remark tells
+	{err: popwire.ErrStaleHandle, code: remoting.CodeSuccess}, // as in RocketMQ; the remark tells
 	{err: pop.ErrInvisibleTime, code: remoting.CodeInvalidParameter},
-	{err: pop.ErrTooManyWaiting, code: remoting.CodePollingFull},
+	{err: popwire.ErrTooManyWaiting, code: remoting.CodePollingFull},
 	{err: pop.ErrStopped, code: remoting.CodeServiceNotAvailable},
 
 	{err: ops.ErrBrokerUnreadable, code: remoting.CodeNoPermission, forbiddenType: "1"},

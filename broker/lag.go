@@ -3,7 +3,7 @@ package broker
 import (
 	"math"
 
-	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -11,7 +11,7 @@ import (
 // hasLeft reports whether a group is online and subscribes to other topics only.
 // It keeps its offsets in such a topic, but they are no lag.
 func (b *Broker) hasLeft(group, topic string) bool {
-	topic, _ = pop.Origin(group, topic)
+	topic, _ = popwire.Origin(group, topic)
 	g, online := b.clients.Members.Group(group)
 	return online && g.Subscriptions > 0 && b.clients.Members.Subscription(group, topic) == nil
 }

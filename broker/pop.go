@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/ops"
-	"github.com/gantrymq/gantry/internal/messaging/pop"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
 )
@@ -61,7 +61,7 @@ func (b *Broker) popMessage(_ context.Context, c *remoting.Conn, cmd *remoting.C
 	}
 	left := b.pollTimeLeft(h.BornTime, h.PollTime)
 	if left < -abandonedAfter {
-		resp := popResponse(&h, &pop.Result{}, nil)
+		resp := popResponse(&h, &popwire.Result{}, nil)
 		resp.Remark = fmt.Sprintf("the broker[%s] pop message is timeout too much", b.config().Advertise)
 		return resp, nil
 	}
@@ -76,7 +76,7 @@ func (b *Broker) popMessage(_ context.Context, c *remoting.Conn, cmd *remoting.C
 }
 
 // popResponse gives errors the header too: Java's client reads it after POLLING_FULL.
-func popResponse(req *remoting.PopMessageRequest, res *pop.Result, err error) *remoting.Command {
+func popResponse(req *remoting.PopMessageRequest, res *popwire.Result, err error) *remoting.Command {
 	resp := remoting.NewResponse(remoting.CodeSuccess, store.Found.String())
 	if err != nil {
 		resp = errorResponse(err)
@@ -89,7 +89,7 @@ func popResponse(req *remoting.PopMessageRequest, res *pop.Result, err error) *r
 		StartOffsetInfo: offsets.Starts, MsgOffsetInfo: offsets.Messages, OrderCountInfo: offsets.Repeats,
 	}
 	if req.Order {
-		h.ReviveQid = pop.OrderedQueue
+		h.ReviveQid = popwire.OrderedQueue
 	}
 	resp.SetTyped(h)
 	resp.SetRelease(res.Release)
@@ -122,7 +122,7 @@ func (b *Broker) notification(_ context.Context, c *remoting.Conn, cmd *remoting
 			Group: h.ConsumerGroup, Topic: h.Topic, QueueID: h.QueueID, Wait: wait, Ordered: h.Order, AttemptID: h.AttemptID,
 			ExpressionType: cmd.Ext.Value("expType"), Expression: cmd.Ext.Value("exp"), // since RocketMQ 5.5
 		})
-		full := errors.Is(err, pop.ErrTooManyWaiting)
+		full := errors.Is(err, popwire.ErrTooManyWaiting)
 		if err != nil && !full {
 			return errorResponse(err), true
 		}

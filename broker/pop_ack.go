@@ -9,21 +9,21 @@ import (
 	"slices"
 
 	"github.com/gantrymq/gantry/internal/messaging/ops"
-	"github.com/gantrymq/gantry/internal/messaging/pop"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
 // handleOf returns the topic that was popped and the handle. As in RocketMQ, topic,
 // queue and offset are those of the header, and the handle's last word may be missing.
-func handleOf(req *remoting.AckMessageRequest) (topic string, h pop.Handle, err error) {
-	if h, err = pop.ParseHandle(req.ExtraInfo); err != nil {
-		if completed, still := pop.ParseHandle(req.ExtraInfo + " 0"); still == nil {
+func handleOf(req *remoting.AckMessageRequest) (topic string, h popwire.Handle, err error) {
+	if h, err = popwire.ParseHandle(req.ExtraInfo); err != nil {
+		if completed, still := popwire.ParseHandle(req.ExtraInfo + " 0"); still == nil {
 			h, err = completed, nil
 		}
 	}
-	topic, retry := pop.Origin(req.ConsumerGroup, req.Topic)
+	topic, retry := popwire.Origin(req.ConsumerGroup, req.Topic)
 	h.Retry, h.QueueID, h.Offset = cmp.Or(retry, h.Retry), req.QueueID, message.QueueOffset(req.Offset)
 	return topic, h, err
 }
@@ -63,7 +63,7 @@ func (b *Broker) batchAck(ctx context.Context, _ *remoting.Conn, cmd *remoting.C
 	if len(body.Acks) == 0 {
 		return remoting.NewResponse(remoting.CodeNoMessage, "the body has no acks"), nil
 	}
-	handles := make([]pop.Handle, 0, pop.MaxMessages)
+	handles := make([]popwire.Handle, 0, popwire.MaxMessages)
 	for _, ack := range body.Acks {
 		if err := b.ops.Ack(ctx, ack.ConsumerGroup, ack.Topic, appendHandles(handles, &ack)...); err != nil && !namesNoMessage(err) {
 			return nil, err
@@ -73,20 +73,20 @@ func (b *Broker) batchAck(ctx context.Context, _ *remoting.Conn, cmd *remoting.C
 }
 
 func namesNoMessage(err error) bool {
-	return errors.Is(err, pop.ErrStaleHandle) || errors.Is(err, ops.ErrNoTopic) || errors.Is(err, ops.ErrNoQueue) || errors.Is(err, ops.ErrNoSuchOffset)
+	return errors.Is(err, popwire.ErrStaleHandle) || errors.Is(err, ops.ErrNoTopic) || errors.Is(err, ops.ErrNoQueue) || errors.Is(err, ops.ErrNoSuchOffset)
 }
 
-// maxAckBits bounds the bits that are read of one entry. A pop sets pop.MaxMessages at most.
+// maxAckBits bounds the bits that are read of one entry. A pop sets popwire.MaxMessages at most.
 const maxAckBits = 1024
 
 // appendHandles appends the handles of an entry, or none if it is malformed.
-func appendHandles(handles []pop.Handle, ack *remoting.BatchAck) []pop.Handle {
+func appendHandles(handles []popwire.Handle, ack *remoting.BatchAck) []popwire.Handle {
 	set, err := base64.StdEncoding.DecodeString(ack.Bits)
 	retry := slices.Index([]string{"0", "1", "2"}, ack.Retry)
 	if err != nil || retry < 0 {
 		return handles
 	}
-	h := pop.Handle{
+	h := popwire.Handle{
 		Start: message.QueueOffset(ack.StartOffset), PopTime: ack.PopTime, Invisible: ack.InvisibleTime,
 		ReviveQueue: ack.ReviveQid, Retry: int32(retry), QueueID: ack.QueueID,
 	}

@@ -10,13 +10,13 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/client"
-	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
 )
 
-func batchAckOf(h pop.Handle, bits string) remoting.BatchAck {
+func batchAckOf(h popwire.Handle, bits string) remoting.BatchAck {
 	return remoting.BatchAck{
 		ConsumerGroup: "G", Topic: "T", Retry: "0", QueueID: h.QueueID, StartOffset: int64(h.Start), PopTime: h.PopTime, InvisibleTime: h.Invisible, Bits: bits,
 	}
@@ -33,14 +33,14 @@ func TestAcksAndTheirBounds(t *testing.T) {
 		r.ok(remoting.ReqBatchAckMessage, nil, remoting.EncodeBody(&remoting.BatchAcks{Acks: []remoting.BatchAck{
 			{}, batchAckOf(h, "no base64"), batchAckOf(h, "AAD/"), batchAckOf(h, "CQI="), // bits 16 to 23; bits 0, 3 and 9
 		}}))
-		for _, ms := range []int64{math.MinInt64, -1, pop.MaxInvisible.Milliseconds() + 1, math.MaxInt64} {
+		for _, ms := range []int64{math.MinInt64, -1, popwire.MaxInvisible.Milliseconds() + 1, math.MaxInt64} {
 			req := remoting.NewRequest(remoting.ReqChangeMessageInvisibleTime, &remoting.ChangeInvisibleTimeRequest{InvisibleTime: ms, AckMessageRequest: remoting.AckMessageRequest{ConsumerGroup: "G", Topic: "T", ExtraInfo: h.String(), Offset: 1}})
 			if err := r.settle(req); code(err) != remoting.CodeInvalidParameter {
 				t.Errorf("change to %d ms: %v", ms, err)
 			}
 		}
 		r.pass(10 * time.Second)
-		if err := r.settle(client.AckRequest("G", "T", h)); !errors.Is(err, pop.ErrStaleHandle) {
+		if err := r.settle(client.AckRequest("G", "T", h)); !errors.Is(err, popwire.ErrStaleHandle) {
 			t.Errorf("late ack: %v", err)
 		}
 		got := ""
@@ -111,7 +111,7 @@ func (c *randomConsumer) step() {
 }
 
 // handle acknowledges a message (0), changes its time (1) or does nothing.
-func (c *randomConsumer) handle(m pop.Message, action int) {
+func (c *randomConsumer) handle(m popwire.Message, action int) {
 	text := string(records(c.t, m.Record)[0].Body)
 	if c.acked[text] && c.durableAcks {
 		c.t.Errorf("message %s came after its ack", text)

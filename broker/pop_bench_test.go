@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/client"
-	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -31,12 +31,12 @@ func (r benchReader) pull(offset int64) {
 }
 
 // pop decodes the messages as pull does, and returns the handle of the first.
-func (r benchReader) pop() pop.Handle {
+func (r benchReader) pop() popwire.Handle {
 	h := popHeader("T", 32)
 	h.ConsumerGroup, h.QueueID = r.group, r.queue
 	resp := r.call(remoting.NewRequest(remoting.ReqPopMessage, h))
 	first := records(r.b, resp.Body)[0].QueueOffset
-	return pop.Handle{Start: first, Offset: first, QueueID: r.queue, PopTime: decode(r.b, resp, new(remoting.PopMessageResponse)).PopTime}
+	return popwire.Handle{Start: first, Offset: first, QueueID: r.queue, PopTime: decode(r.b, resp, new(remoting.PopMessageResponse)).PopTime}
 }
 
 func (r benchReader) popAndAckBatch(int64) {

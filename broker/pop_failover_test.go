@@ -8,14 +8,14 @@ import (
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
-	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 )
 
 // wantPop pops T for an hour, expects the bodies in want, and returns their handles.
-func (m *groupMember) wantPop(ordered bool, want string) (handles []pop.Handle) {
+func (m *groupMember) wantPop(ordered bool, want string) (handles []popwire.Handle) {
 	m.t.Helper()
 	m.must(m.b.store.WaitDispatched(m.t.Context()))
-	res, err := m.b.ops.Pop(m.t.Context(), ops.PopRequest{Group: "CG", Topic: "T", MaxMessages: pop.MaxMessages, Invisible: time.Hour, Ordered: ordered})
+	res, err := m.b.ops.Pop(m.t.Context(), ops.PopRequest{Group: "CG", Topic: "T", MaxMessages: popwire.MaxMessages, Invisible: time.Hour, Ordered: ordered})
 	var bodies []string
 	for _, popped := range res.Messages {
 		bodies, handles = append(bodies, string(records(m.t, popped.Record)[0].Body)), append(handles, popped.Handle)
@@ -26,7 +26,9 @@ func (m *groupMember) wantPop(ordered bool, want string) (handles []pop.Handle) 
 	return handles
 }
 
-func (m *groupMember) ackPopped(h pop.Handle) error { return m.b.ops.Ack(m.t.Context(), "CG", "T", h) }
+func (m *groupMember) ackPopped(h popwire.Handle) error {
+	return m.b.ops.Ack(m.t.Context(), "CG", "T", h)
+}
 
 // awaitSettled lets the master save, and waits until m has its offset of the revive group.
 func (m *groupMember) awaitSettled(master *groupMember) {
@@ -92,7 +94,7 @@ func TestPopThatIsCutOffComesAgain(t *testing.T) {
 	a.awaitSlaves(0)
 	lost := a.wantPop(false, "cut off")[0]
 	a.must(a.b.offsets.Save())
-	if err := b.ackPopped(lost); !errors.Is(err, pop.ErrStaleHandle) {
+	if err := b.ackPopped(lost); !errors.Is(err, popwire.ErrStaleHandle) {
 		t.Errorf("ack of a pop that the master lacks: %v", err)
 	}
 	a.follow(1, b)

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/client"
-	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/testkit/golden"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
@@ -22,7 +22,7 @@ func popHeader(topic string, n int32) *remoting.PopMessageRequest {
 	return &remoting.PopMessageRequest{ConsumerGroup: "G", Topic: topic, QueueID: -1, MaxMsgNums: n, InvisibleTime: 10_000}
 }
 
-func (p *peer) pop(h *remoting.PopMessageRequest) []pop.Message {
+func (p *peer) pop(h *remoting.PopMessageRequest) []popwire.Message {
 	p.t.Helper()
 	res, err := client.DecodePop(p.call(remoting.ReqPopMessage, h, nil), "broker-a", h.ConsumerGroup)
 	if err != nil {
@@ -32,7 +32,7 @@ func (p *peer) pop(h *remoting.PopMessageRequest) []pop.Message {
 }
 
 // popAll pops a topic until nothing comes.
-func (p *peer) popAll(topic string) (all []pop.Message) {
+func (p *peer) popAll(topic string) (all []popwire.Message) {
 	p.t.Helper()
 	for {
 		more := p.pop(popHeader(topic, 32))
@@ -211,7 +211,7 @@ func TestPopsOfAJavaBroker(t *testing.T) {
 func (r *rig) ackRepeated() map[string]int {
 	repeated := make(map[string]int)
 	for _, topic := range r.b.offsets.Topics("G") {
-		if _, retry := pop.Origin("G", topic); retry != 0 {
+		if _, retry := popwire.Origin("G", topic); retry != 0 {
 			continue
 		}
 		h := popHeader(topic, 32)

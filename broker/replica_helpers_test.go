@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/ops"
-	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/namesrv"
@@ -306,7 +306,7 @@ func (m *groupMember) set(name, value string) {
 	m.must(m.b.UpdateSettings(m.t.Context(), remoting.Fields{{Name: name, Value: value}}))
 }
 
-func (m *groupMember) popOne(invisible time.Duration) pop.Message {
+func (m *groupMember) popOne(invisible time.Duration) popwire.Message {
 	m.t.Helper()
 	res, err := m.b.ops.Pop(m.t.Context(), ops.PopRequest{Group: "CG", Topic: "T", QueueID: -1, MaxMessages: 1, Invisible: invisible, Wait: limit})
 	if err != nil || len(res.Messages) != 1 {

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
-	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -98,6 +98,6 @@ func (a *Admin) DeadLetter(ctx context.Context, group, id string) (DeadLetter, e
 // does not say.
 func OriginTopic(m *message.Ext) string {
 	topic, _ := m.Properties.Get(propRetryTopic)
-	origin, _ := pop.Origin(strings.TrimPrefix(m.Topic, message.DLQPrefix), topic)
+	origin, _ := popwire.Origin(strings.TrimPrefix(m.Topic, message.DLQPrefix), topic)
 	return origin
 }

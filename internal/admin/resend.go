@@ -8,7 +8,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
-	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -77,7 +77,7 @@ func (r *Resender) retryTopic(ctx context.Context, addr, origin string) (string,
 	if config.RetryQueueNums > 0 && slices.Contains(readers, r.group) {
 		return classic, nil
 	}
-	for _, topic := range pop.RetryTopics(r.group, origin) {
+	for _, topic := range popwire.RetryTopics(r.group, origin) {
 		if _, err := r.a.QueuesAt(ctx, addr, topic); err == nil && !config.ConsumeMessageOrderly {
 			return topic, nil
 		} else if ignoreNotFound(err) != nil {

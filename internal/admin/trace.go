@@ -9,7 +9,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin/trace"
 	"github.com/gantrymq/gantry/internal/client"
-	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -85,7 +85,7 @@ func firstTopic(m *message.Ext) string {
 		return topic
 	}
 	group, _ := m.Properties.Get("ORIGIN_GROUP")
-	if origin, _ := pop.Origin(group, topic); origin != topic {
+	if origin, _ := popwire.Origin(group, topic); origin != topic {
 		return origin
 	}
 	return cmp.Or(OriginTopic(m), topic)

@@ -8,8 +8,8 @@ import (
 
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
-	"github.com/gantrymq/gantry/internal/messaging/pop"
 	"github.com/gantrymq/gantry/internal/messaging/sqlfilter"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -79,7 +79,7 @@ func (a *Admin) pathsOn(ctx context.Context, b Broker, m *message.Ext) ([]path, 
 
 // copyTopics returns the topics that a message goes to when a group fails on it.
 func copyTopics(group, topic string) []string {
-	popped := pop.RetryTopics(group, topic)
+	popped := popwire.RetryTopics(group, topic)
 	return append([]string{metadata.RetryTopic(group), metadata.DLQTopic(group)}, popped[:]...)
 }
 

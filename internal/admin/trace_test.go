@@ -10,7 +10,7 @@ import (
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
-	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -115,7 +115,7 @@ func TestTraceOfAPullGroup(t *testing.T) {
 func TestTraceOfAPopGroup(t *testing.T) {
 	t.Parallel()
 	r, ctx := newTraced(t), t.Context()
-	take := func() pop.Handle {
+	take := func() popwire.Handle {
 		got, err := r.c.Pop(ctx, r.addr, r.sent.Queue.BrokerName, &remoting.PopMessageRequest{
 			ConsumerGroup: "G", Topic: "T", QueueID: -1, MaxMsgNums: 1, InvisibleTime: time.Hour.Milliseconds(), PollTime: 30_000, BornTime: time.Now().UnixMilli(),
 		})

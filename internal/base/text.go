@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"io"
+	"strconv"
 	"unicode/utf16"
 	"unicode/utf8"
 )
@@ -153,3 +154,8 @@ var plainChars = func() (plain [256]bool) {
 	}
 	return plain
 }()
+
+// AppendInt appends the text before, and then n in decimal.
+func AppendInt[N ~int | ~int32 | ~int64](b []byte, before string, n N) []byte {
+	return strconv.AppendInt(append(b, before...), int64(n), 10)
+}

@@ -12,7 +12,7 @@ import (
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/client"
-	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -62,7 +62,7 @@ Ends with Ctrl-C, after -n messages, or when --idle passes without one; exits wi
 			return usagef("--group is empty")
 		case cmd.Flags().Changed("invisible") && !byPop:
 			return usagef("--invisible needs --pop")
-		case invisible < time.Second || invisible > pop.MaxInvisible:
+		case invisible < time.Second || invisible > popwire.MaxInvisible:
 			return usagef("--invisible %v is not between 1s and 72h", invisible)
 		}
 		began := a.now()

@@ -10,7 +10,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/client"
-	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -123,8 +123,8 @@ func (p *popper) take(ctx context.Context, addr, broker string) (n int, err erro
 		return 0, nil
 	}
 	req := p.req
-	if req.MaxMsgNums = pop.MaxMessages; p.max > 0 {
-		req.MaxMsgNums = int32(min(p.max-p.count, pop.MaxMessages))
+	if req.MaxMsgNums = popwire.MaxMessages; p.max > 0 {
+		req.MaxMsgNums = int32(min(p.max-p.count, popwire.MaxMessages))
 	}
 	res, err := p.c.Pop(ctx, addr, broker, &req)
 	for _, m := range res.Messages {

@@ -6,16 +6,16 @@ import (
 	"math"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
 // Pop asks the broker of that name at addr for messages once, and waits up to h.PollTime.
-func (c *Client) Pop(ctx context.Context, addr, broker string, h *remoting.PopMessageRequest) (pop.Result, error) {
+func (c *Client) Pop(ctx context.Context, addr, broker string, h *remoting.PopMessageRequest) (popwire.Result, error) {
 	resp, err := c.invoke(ctx, addr, remoting.NewRequest(remoting.ReqPopMessage, h), time.Duration(h.PollTime)*time.Millisecond+pullSlack)
 	if err != nil {
-		return pop.Result{}, err
+		return popwire.Result{}, err
 	}
 	res, err := DecodePop(resp, broker, h.ConsumerGroup)
 	if err != nil {
@@ -29,43 +29,43 @@ func (c *Client) AwaitMessages(ctx context.Context, addr, group, topic string, w
 	h := &remoting.NotificationRequest{ConsumerGroup: group, Topic: topic, QueueID: -1, PollTime: wait.Milliseconds()} // without a born time the broker's clock counts
 	resp, err := c.call(ctx, addr, remoting.NewRequest(remoting.ReqNotification, h), wait+pullSlack)
 	if err == nil && resp.Ext.Value("pollingFull") == "true" {
-		return pop.ErrTooManyWaiting
+		return popwire.ErrTooManyWaiting
 	}
 	return err
 }
 
 // Ack acknowledges a message that a group popped from a topic at addr.
-func (c *Client) Ack(ctx context.Context, addr, group, topic string, h pop.Handle) error {
+func (c *Client) Ack(ctx context.Context, addr, group, topic string, h popwire.Handle) error {
 	_, err := c.call(ctx, addr, AckRequest(group, topic, h), c.opts.Timeout)
 	return err
 }
 
 // DecodePop reads a broker's answer to the pop of a group. No messages are no error.
-func DecodePop(resp *remoting.Command, broker, group string) (pop.Result, error) {
+func DecodePop(resp *remoting.Command, broker, group string) (popwire.Result, error) {
 	switch resp.Code {
 	case remoting.CodeSuccess:
 	case remoting.CodePollingTimeout, remoting.CodePullNotFound:
-		return pop.Result{}, nil
+		return popwire.Result{}, nil
 	case remoting.CodePollingFull:
-		return pop.Result{}, pop.ErrTooManyWaiting
+		return popwire.Result{}, popwire.ErrTooManyWaiting
 	default:
-		return pop.Result{}, resp.Err()
+		return popwire.Result{}, resp.Err()
 	}
 	var h remoting.PopMessageResponse
 	if err := remoting.DecodeHeader(resp.Ext, &h); err != nil {
-		return pop.Result{}, err
+		return popwire.Result{}, err
 	}
 	records, err := splitRecords(resp.Body)
 	if err != nil {
-		return pop.Result{}, err
+		return popwire.Result{}, err
 	}
-	messages, err := pop.Offsets{Starts: h.StartOffsetInfo, Repeats: h.OrderCountInfo}.
-		Decode(records, group, pop.Handle{PopTime: h.PopTime, Invisible: h.InvisibleTime, ReviveQueue: h.ReviveQid, Broker: broker})
-	return pop.Result{Messages: messages, Time: h.PopTime, Rest: h.RestNum}, err
+	messages, err := popwire.Offsets{Starts: h.StartOffsetInfo, Repeats: h.OrderCountInfo}.
+		Decode(records, group, popwire.Handle{PopTime: h.PopTime, Invisible: h.InvisibleTime, ReviveQueue: h.ReviveQid, Broker: broker})
+	return popwire.Result{Messages: messages, Time: h.PopTime, Rest: h.RestNum}, err
 }
 
 // Unpack returns a popped message inflated, or the items of an inner batch.
-func Unpack(m pop.Message, topic string) ([]message.Ext, error) {
+func Unpack(m popwire.Message, topic string) ([]message.Ext, error) {
 	e, err := m.Decode(topic)
 	if err != nil {
 		return nil, err
@@ -77,17 +77,17 @@ func Unpack(m pop.Message, topic string) ([]message.Ext, error) {
 	return unwrapBatch(e, math.MinInt64), nil
 }
 
-func ackHeader(group, topic string, h pop.Handle) remoting.AckMessageRequest {
+func ackHeader(group, topic string, h popwire.Handle) remoting.AckMessageRequest {
 	return remoting.AckMessageRequest{ConsumerGroup: group, Topic: h.StoredIn(group, topic), QueueID: h.QueueID, Offset: int64(h.Offset), ExtraInfo: h.String()}
 }
 
 // AckRequest returns the request that acknowledges a popped message.
-func AckRequest(group, topic string, h pop.Handle) *remoting.Command {
+func AckRequest(group, topic string, h popwire.Handle) *remoting.Command {
 	return remoting.NewRequest(remoting.ReqAckMessage, new(ackHeader(group, topic, h)))
 }
 
 // ChangeRequest returns the request that makes a popped message visible after d.
-func ChangeRequest(group, topic string, h pop.Handle, d time.Duration) *remoting.Command {
+func ChangeRequest(group, topic string, h popwire.Handle, d time.Duration) *remoting.Command {
 	return remoting.NewRequest(remoting.ReqChangeMessageInvisibleTime,
 		&remoting.ChangeInvisibleTimeRequest{AckMessageRequest: ackHeader(group, topic, h), InvisibleTime: d.Milliseconds()})
 }
@@ -95,16 +95,16 @@ func ChangeRequest(group, topic string, h pop.Handle, d time.Duration) *remoting
 // DecodeAck returns the error in the answer to an AckRequest. Only a Gantry broker
 // tells of a stale handle.
 func DecodeAck(resp *remoting.Command) error {
-	if resp.Code == remoting.CodeSuccess && resp.Remark == pop.ErrStaleHandle.Error() {
-		return pop.ErrStaleHandle
+	if resp.Code == remoting.CodeSuccess && resp.Remark == popwire.ErrStaleHandle.Error() {
+		return popwire.ErrStaleHandle
 	}
 	return resp.Err()
 }
 
 // DecodeChange returns the new handle from the answer to a ChangeRequest for h.
-func DecodeChange(resp *remoting.Command, h pop.Handle) (pop.Handle, error) {
+func DecodeChange(resp *remoting.Command, h popwire.Handle) (popwire.Handle, error) {
 	if err := DecodeAck(resp); err != nil {
-		return pop.Handle{}, err
+		return popwire.Handle{}, err
 	}
 	var changed remoting.ChangeInvisibleTimeResponse
 	err := remoting.DecodeHeader(resp.Ext, &changed)

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	gantryclient "github.com/gantrymq/gantry/internal/client"
-	account "github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -28,7 +28,7 @@ func TestPopTakeover(t *testing.T) {
 			ns.start(t)
 			config := brokerConfig{namesrv: ns.namesrvs, dir: filepath.Join(t.TempDir(), "store"), set: map[string]string{"flushConsumerOffsetInterval": "1000"}}
 			var left *popLoad
-			var hidden account.Handle
+			var hidden popwire.Handle
 			for turn, k := range []kind{gantry, java540, gantry} {
 				b := newBroker(t, k, config)
 				b.start(t)
@@ -102,7 +102,7 @@ func (l *popLoad) send(i int) {
 }
 
 // pop returns no messages if the broker fails.
-func (l *popLoad) pop(group string, n int32, invisible time.Duration) []account.Message {
+func (l *popLoad) pop(group string, n int32, invisible time.Duration) []popwire.Message {
 	resp, err := l.c.Invoke(l.t.Context(), l.addr, remoting.NewRequest(remoting.ReqPopMessage, &remoting.PopMessageRequest{
 		ConsumerGroup: group, Topic: l.topic, QueueID: -1, MaxMsgNums: n, InvisibleTime: invisible.Milliseconds(), PollTime: 200, Order: group == l.groups[1],
 	}))
@@ -113,12 +113,12 @@ func (l *popLoad) pop(group string, n int32, invisible time.Duration) []account.
 	return res.Messages
 }
 
-func (l *popLoad) body(m account.Message) string {
+func (l *popLoad) body(m popwire.Message) string {
 	e, _ := m.Decode(l.topic)
 	return string(e.Body)
 }
 
-func (l *popLoad) ack(group string, m account.Message) {
+func (l *popLoad) ack(group string, m popwire.Message) {
 	ok := l.succeeds(gantryclient.AckRequest(group, l.topic, m.Handle)) && time.Now().UnixMilli() < m.Handle.VisibleAt()
 	l.fate(group, l.body(m), func(f *popFate) { f.acking, f.acked = true, ok })
 }
@@ -210,7 +210,7 @@ func (l *popLoad) drain(addr string, exact [2]bool) {
 	}
 }
 
-func hideForAnHour(t *testing.T, addr string) (h account.Handle) {
+func hideForAnHour(t *testing.T, addr string) (h popwire.Handle) {
 	l := newPopLoad(t, addr, "hour")
 	l.send(0)
 	await(t, time.Minute, "the message to hide", func() (bool, error) {
@@ -223,7 +223,7 @@ func hideForAnHour(t *testing.T, addr string) (h account.Handle) {
 }
 
 // findHidden checks that the message of hideForAnHour is still in flight under its handle.
-func findHidden(t *testing.T, addr string, h account.Handle) {
+func findHidden(t *testing.T, addr string, h popwire.Handle) {
 	l := newPopLoad(t, addr, "hour")
 	if len(l.pop(l.groups[0], 1, time.Hour)) > 0 || !l.succeeds(gantryclient.ChangeRequest(l.groups[0], l.topic, h, 0)) {
 		t.Fatal("the hidden message came early, or its handle is refused")

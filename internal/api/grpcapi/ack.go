@@ -9,7 +9,7 @@ import (
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
 	"github.com/gantrymq/gantry/internal/messaging/ops"
-	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 )
 
 // AckMessage acknowledges messages, each with a status of its own.
@@ -86,7 +86,7 @@ func (s *Server) settle(ctx context.Context, group, topic, handle string, f func
 		case err == nil:
 			return f(broker, current)
 		case errors.Is(err, ErrNoBroker) && current.Handle.VisibleAt() < time.Now().UnixMilli(): // it may never come back
-			return pop.ErrStaleHandle
+			return popwire.ErrStaleHandle
 		}
 		return err
 	})
@@ -102,6 +102,6 @@ func refuseVoid(err error) error {
 
 // isVoid reports whether err says that a handle will never work.
 func isVoid(err error) bool {
-	kinds := []error{pop.ErrBadHandle, pop.ErrStaleHandle, ops.ErrNoQueue, ops.ErrNoSuchOffset, ops.ErrNoMessage, ops.ErrNoTopic, ops.ErrNoGroup}
+	kinds := []error{popwire.ErrBadHandle, popwire.ErrStaleHandle, ops.ErrNoQueue, ops.ErrNoSuchOffset, ops.ErrNoMessage, ops.ErrNoTopic, ops.ErrNoGroup}
 	return err != nil && slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(err, kind) })
 }

@@ -6,7 +6,7 @@ import (
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
-	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -17,7 +17,7 @@ func TestBadHandles(t *testing.T) {
 		c.send("m")
 		otherTopic.send("m")
 		began, own := time.Now(), c.expect("m/1").handle()
-		forge := func(change func(*pop.Handle)) string {
+		forge := func(change func(*popwire.Handle)) string {
 			forged := must(parseReceipt(own, "G", "T"))
 			change(&forged.Handle)
 			return forged.format()
@@ -34,9 +34,9 @@ func TestBadHandles(t *testing.T) {
 		refused("altered", "1"+own)
 		refused("other group", otherGroup.expect("m/1").handle())
 		refused("other topic", otherTopic.expect("m/1").handle())
-		void("no such queue", forge(func(h *pop.Handle) { h.QueueID = 99 }))
-		void("no such offset", forge(func(h *pop.Handle) { h.Start, h.Offset = 99, 99 }))
-		void("no such pop", forge(func(h *pop.Handle) { h.PopTime -= 1000 }))
+		void("no such queue", forge(func(h *popwire.Handle) { h.QueueID = 99 }))
+		void("no such offset", forge(func(h *popwire.Handle) { h.Start, h.Offset = 99, 99 }))
+		void("no such pop", forge(func(h *popwire.Handle) { h.PopTime -= 1000 }))
 		equal(t, "no entry", c.ack(), pb.Code_BAD_REQUEST)
 		time.Sleep(27 * time.Second)
 		again := c.expect("m/2").handle()

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/ops"
-	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -44,11 +44,11 @@ type Broker interface {
 	Recall(ctx context.Context, topic, handle string) (string, error)
 
 	// Pop hands out messages. Finding none within req.Wait is no error.
-	Pop(ctx context.Context, req ops.PopRequest) (pop.Result, error)
-	// Ack and the calls below return pop.ErrStaleHandle once the invisible time is over.
+	Pop(ctx context.Context, req ops.PopRequest) (popwire.Result, error)
+	// Ack and the calls below return popwire.ErrStaleHandle once the invisible time is over.
 	Ack(ctx context.Context, r Receipt) error
 	// ChangeInvisible hides a message for d from now and returns its new handle.
-	ChangeInvisible(ctx context.Context, r Receipt, d time.Duration) (pop.Handle, error)
+	ChangeInvisible(ctx context.Context, r Receipt, d time.Duration) (popwire.Handle, error)
 	// DeadLetter copies a message to the group's dead letters and acknowledges it.
 	DeadLetter(ctx context.Context, r Receipt) error
 }
@@ -84,6 +84,6 @@ type Outcome struct {
 type Receipt struct {
 	Group  string
 	Topic  string // as subscribed, also if Handle names its retry topic
-	Handle pop.Handle
+	Handle popwire.Handle
 	At     message.PhysicalOffset // as the client says
 }

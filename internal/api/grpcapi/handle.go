@@ -8,7 +8,7 @@ import (
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
-	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -46,7 +46,7 @@ func parseReceipt(sealed, group, topic string) (Receipt, error) {
 	text, ok := unseal(sealed, group, topic)
 	handle, position := cutLastWord(text)
 	at, atErr := strconv.ParseInt(position, 10, 64)
-	h, err := pop.ParseHandle(handle)
+	h, err := popwire.ParseHandle(handle)
 	if !ok || atErr != nil || err != nil {
 		return Receipt{}, refuse(pb.Code_INVALID_RECEIPT_HANDLE, "the receipt handle was not given out to group %s for topic %s", group, topic)
 	}

@@ -10,7 +10,7 @@ import (
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
 	"github.com/gantrymq/gantry/internal/base"
-	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -48,8 +48,8 @@ type lease struct {
 	since  time.Time
 	until  time.Time // only the renewing uses it
 
-	mu     sync.Mutex // held across calls of the broker, and taken before leases.mu
-	handle pop.Handle // of the last renewal
+	mu     sync.Mutex     // held across calls of the broker, and taken before leases.mu
+	handle popwire.Handle // of the last renewal
 }
 
 func (l *lease) currentLocked() Receipt {
@@ -190,7 +190,7 @@ func (ls *leases) renew(ctx context.Context, l *lease) error {
 	if ctx.Err() != nil || ls.find(l.given) != l {
 		return nil
 	}
-	var handle pop.Handle
+	var handle popwire.Handle
 	broker, err := ls.cluster.Broker(ctx, l.given.Handle.Broker)
 	if err == nil {
 		handle, err = broker.ChangeInvisible(ctx, l.currentLocked(), d)

@@ -9,7 +9,7 @@ import (
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
 	"github.com/gantrymq/gantry/internal/messaging/ops"
-	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 )
 
 // javaBroker has two habits of RocketMQ's broker: it lets wrong tags through, and a
@@ -20,14 +20,14 @@ func likeJava(l *Local) Cluster { return javaBroker{l} }
 
 func (b javaBroker) Broker(context.Context, string) (Broker, error) { return b, nil }
 
-func (b javaBroker) Pop(ctx context.Context, req ops.PopRequest) (pop.Result, error) {
+func (b javaBroker) Pop(ctx context.Context, req ops.PopRequest) (popwire.Result, error) {
 	req.Expression = "*"
 	return b.Local.Pop(ctx, req)
 }
 
 func (b javaBroker) Ack(ctx context.Context, r Receipt) error {
 	if r.Handle.VisibleAt() < time.Now().UnixMilli() {
-		return pop.ErrStaleHandle
+		return popwire.ErrStaleHandle
 	}
 	return b.Local.Ack(ctx, r)
 }
@@ -111,7 +111,7 @@ type slowBroker struct{ *Local }
 
 func (b slowBroker) Broker(context.Context, string) (Broker, error) { return b, nil }
 
-func (b slowBroker) Pop(ctx context.Context, req ops.PopRequest) (pop.Result, error) {
+func (b slowBroker) Pop(ctx context.Context, req ops.PopRequest) (popwire.Result, error) {
 	defer time.Sleep(2 * time.Second)
 	return b.Local.Pop(ctx, req)
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
-	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -94,7 +94,7 @@ func (l *Local) Recall(ctx context.Context, topic, handle string) (string, error
 }
 
 // Pop implements Broker.
-func (l *Local) Pop(ctx context.Context, req ops.PopRequest) (pop.Result, error) {
+func (l *Local) Pop(ctx context.Context, req ops.PopRequest) (popwire.Result, error) {
 	return l.Ops.Pop(ctx, req)
 }
 
@@ -104,7 +104,7 @@ func (l *Local) Ack(ctx context.Context, r Receipt) error {
 }
 
 // ChangeInvisible implements Broker.
-func (l *Local) ChangeInvisible(ctx context.Context, r Receipt, d time.Duration) (pop.Handle, error) {
+func (l *Local) ChangeInvisible(ctx context.Context, r Receipt, d time.Duration) (popwire.Handle, error) {
 	return l.Ops.ChangeInvisible(ctx, r.Group, r.Topic, r.Handle, d)
 }
 

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -119,7 +120,7 @@ func fromStored(m *message.Ext, topic *pb.Resource, reader remoting.Language) *p
 	}
 	if group, ok := strings.CutPrefix(topic.Name, message.DLQPrefix); ok {
 		from, _ := m.Properties.Get(propRetryTopic)
-		from, _ = pop.Origin(group, from) // a forwarded dead letter names the retry topic
+		from, _ = popwire.Origin(group, from) // a forwarded dead letter names the retry topic
 		sys.DeadLetterQueue = &pb.DeadLetterQueue{Topic: validText(from), MessageId: sys.MessageId}
 	}
 	out.Body, sys.BodyEncoding = readableBody(m, reader)

@@ -14,7 +14,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
-	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -231,7 +231,7 @@ func (s *Server) poll(ctx context.Context, r *receive) ([]delivery, error) {
 // those that have used up their attempts, and acknowledges those whose tag has only
 // the hash of a wanted one, which RocketMQ's brokers let through. If that fails the
 // message comes again after its invisible time.
-func (s *Server) sortOut(ctx context.Context, r *receive, popped []pop.Message) (wanted []delivery, failed error) {
+func (s *Server) sortOut(ctx context.Context, r *receive, popped []popwire.Message) (wanted []delivery, failed error) {
 	wanted = make([]delivery, 0, len(popped))
 	for _, p := range popped {
 		m, err := p.Decode(r.Topic)

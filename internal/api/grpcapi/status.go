@@ -13,6 +13,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/store"
 )
 
@@ -40,7 +41,7 @@ var errorCodes = []struct {
 	{ops.ErrIllegalTimer, pb.Code_ILLEGAL_DELIVERY_TIME},
 	{ops.ErrTimerCongested, pb.Code_TOO_MANY_REQUESTS},
 	{ops.ErrBadRecall, pb.Code_BAD_REQUEST},
-	{pop.ErrTooManyWaiting, pb.Code_TOO_MANY_REQUESTS},
+	{popwire.ErrTooManyWaiting, pb.Code_TOO_MANY_REQUESTS},
 	{pop.ErrInvisibleTime, pb.Code_ILLEGAL_INVISIBLE_TIME},
 	{ops.ErrInvalid, pb.Code_BAD_REQUEST},
 	{ops.ErrIllegalMessage, pb.Code_BAD_REQUEST},

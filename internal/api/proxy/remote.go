@@ -12,7 +12,7 @@ import (
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
-	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
@@ -153,7 +153,7 @@ func (b remote) Recall(ctx context.Context, topic, handle string) (string, error
 // popSlack is how long after its polling time the answer to a pop may come.
 const popSlack = 5 * time.Second
 
-func (b remote) Pop(ctx context.Context, req ops.PopRequest) (pop.Result, error) {
+func (b remote) Pop(ctx context.Context, req ops.PopRequest) (popwire.Result, error) {
 	h := remoting.PopMessageRequest{
 		ConsumerGroup: req.Group, Topic: req.Topic, QueueID: req.QueueID, MaxMsgNums: int32(req.MaxMessages),
 		InvisibleTime: req.Invisible.Milliseconds(), PollTime: req.Wait.Milliseconds(), BornTime: time.Now().UnixMilli(),
@@ -166,16 +166,16 @@ func (b remote) Pop(ctx context.Context, req ops.PopRequest) (pop.Result, error)
 	defer cancel()
 	resp, err := b.pops.Invoke(ctx, b.addr, remoting.NewRequest(remoting.ReqPopMessage, &h))
 	if err != nil {
-		return pop.Result{}, err
+		return popwire.Result{}, err
 	}
 	res, err := client.DecodePop(resp, b.name, req.Group)
 	return res, withKind(err)
 }
 
 // checkHandle judges a handle by its own times, since a Java broker accepts any.
-func checkHandle(h pop.Handle) error {
+func checkHandle(h popwire.Handle) error {
 	if h.VisibleAt() < time.Now().UnixMilli() {
-		return pop.ErrStaleHandle
+		return popwire.ErrStaleHandle
 	}
 	return nil
 }
@@ -201,15 +201,15 @@ func (b remote) Ack(ctx context.Context, r grpcapi.Receipt) error {
 // clockSkew is by how many ms the clock of another broker may be behind.
 const clockSkew = 1000
 
-func (b remote) ChangeInvisible(ctx context.Context, r grpcapi.Receipt, d time.Duration) (pop.Handle, error) {
+func (b remote) ChangeInvisible(ctx context.Context, r grpcapi.Receipt, d time.Duration) (popwire.Handle, error) {
 	if err := checkHandle(r.Handle); err != nil {
-		return pop.Handle{}, err
+		return popwire.Handle{}, err
 	}
 	// A Java broker logs a change in the millisecond of the pop so that it reads as an ack.
 	base.Sleep(ctx, min(time.Millisecond, time.Until(time.UnixMilli(r.Handle.PopTime+clockSkew))))
 	resp, err := b.settle(ctx, client.ChangeRequest(r.Group, r.Topic, r.Handle, d))
 	if err != nil {
-		return pop.Handle{}, err
+		return popwire.Handle{}, err
 	}
 	return client.DecodeChange(resp, r.Handle)
 }
@@ -220,7 +220,7 @@ func (b remote) DeadLetter(ctx context.Context, r grpcapi.Receipt) error {
 	topic := r.Handle.StoredIn(r.Group, r.Topic)
 	m, err := b.record(ctx, topic, r.At)
 	if errors.Is(err, ops.ErrNoMessage) || err == nil && (m.Topic != topic || m.QueueID != r.Handle.QueueID || m.QueueOffset != r.Handle.Offset) {
-		return pop.ErrStaleHandle
+		return popwire.ErrStaleHandle
 	}
 	if err = cmp.Or(err, checkHandle(r.Handle)); err != nil {
 		return err

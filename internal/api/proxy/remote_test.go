@@ -9,7 +9,7 @@ import (
 	"github.com/gantrymq/gantry/internal/api/grpcapi"
 	"github.com/gantrymq/gantry/internal/api/proxy"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
-	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -80,10 +80,10 @@ func TestForwarding(t *testing.T) {
 	must(b.ChangeInvisible(ctx, first, 0))
 	again := receive("G", "T")
 	first.Handle.PopTime -= 2 * first.Handle.Invisible
-	expect("ack with an expired handle", b.Ack(ctx, first), pop.ErrStaleHandle)
+	expect("ack with an expired handle", b.Ack(ctx, first), popwire.ErrStaleHandle)
 	forged := again
 	forged.At = secret.At
-	expect("dead letter from another topic", b.DeadLetter(ctx, forged), pop.ErrStaleHandle)
+	expect("dead letter from another topic", b.DeadLetter(ctx, forged), popwire.ErrStaleHandle)
 	expect("dead letter", b.DeadLetter(ctx, again), nil)
 	expect("ack", b.Ack(ctx, receive("Audit", message.DLQPrefix+"G")), nil)
 }
@@ -104,7 +104,7 @@ func TestDeadLetterOfAGroupWithoutRetryQueues(t *testing.T) {
 		Topic: "T", ReadQueueNums: 1, WriteQueueNums: 1, Perm: 6, TopicFilterType: remoting.FilterTypeSingle,
 	}))).Err())
 	b := must(c.Broker(ctx, must(c.Route(ctx, "T")).Brokers[0].BrokerName))
-	receive := func(group, topic string) pop.Handle {
+	receive := func(group, topic string) popwire.Handle {
 		return must(b.Pop(ctx, ops.PopRequest{Group: group, Topic: topic, QueueID: -1, MaxMessages: 1, Invisible: time.Hour, Wait: 20 * time.Second})).Messages[0].Handle
 	}
 	setRetryQueues(0)

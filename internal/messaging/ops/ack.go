@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
@@ -15,10 +15,10 @@ import (
 
 // Ack acknowledges messages that a group popped from a topic. It is as durable as a
 // send. A handle that is refused does not keep the others from taking effect.
-func (b *Broker) Ack(ctx context.Context, group, topic string, handles ...pop.Handle) error {
+func (b *Broker) Ack(ctx context.Context, group, topic string, handles ...popwire.Handle) error {
 	var refused error
 	if b.checkHandles(group, topic, handles...) != nil {
-		handles = slices.DeleteFunc(slices.Clone(handles), func(h pop.Handle) bool {
+		handles = slices.DeleteFunc(slices.Clone(handles), func(h popwire.Handle) bool {
 			err := b.checkHandles(group, topic, h)
 			refused = cmp.Or(refused, err)
 			return err != nil
@@ -28,7 +28,7 @@ func (b *Broker) Ack(ctx context.Context, group, topic string, handles ...pop.Ha
 		return refused
 	}
 	err := b.pops.Ack(group, topic, handles...)
-	if err != nil && !errors.Is(err, pop.ErrStaleHandle) {
+	if err != nil && !errors.Is(err, popwire.ErrStaleHandle) {
 		return err
 	}
 	return cmp.Or(b.awaitNotes(ctx), refused, err)
@@ -36,19 +36,19 @@ func (b *Broker) Ack(ctx context.Context, group, topic string, handles ...pop.Ha
 
 // ChangeInvisible makes a popped message visible after d from now, and returns its new
 // handle. Its earlier handles stay valid as long as the new one.
-func (b *Broker) ChangeInvisible(ctx context.Context, group, topic string, h pop.Handle, d time.Duration) (pop.Handle, error) {
+func (b *Broker) ChangeInvisible(ctx context.Context, group, topic string, h popwire.Handle, d time.Duration) (popwire.Handle, error) {
 	if err := b.checkHandles(group, topic, h); err != nil {
-		return pop.Handle{}, err
+		return popwire.Handle{}, err
 	}
 	h, err := b.pops.Change(group, topic, h, d)
 	if err != nil {
-		return pop.Handle{}, err
+		return popwire.Handle{}, err
 	}
 	return h, b.awaitNotes(ctx)
 }
 
 // checkHandles checks that handles name messages of this broker.
-func (b *Broker) checkHandles(group, topic string, handles ...pop.Handle) error {
+func (b *Broker) checkHandles(group, topic string, handles ...popwire.Handle) error {
 	if _, ok := b.env.Topics.Get(topic); !ok {
 		return noTopic(topic)
 	}
@@ -67,7 +67,7 @@ func (b *Broker) checkHandles(group, topic string, handles ...pop.Handle) error 
 	}
 	// A crash may lose a new group and keep its pops.
 	if _, ok := b.env.Groups.Get(group); !ok && !b.pops.Pops(group, topic) {
-		return pop.ErrStaleHandle
+		return popwire.ErrStaleHandle
 	}
 	return nil
 }
@@ -88,7 +88,7 @@ func (b *Broker) awaitNotes(ctx context.Context) error {
 }
 
 // DeadLetter moves a popped message to the dead letters of its group.
-func (b *Broker) DeadLetter(ctx context.Context, group, topic string, h pop.Handle) error {
+func (b *Broker) DeadLetter(ctx context.Context, group, topic string, h popwire.Handle) error {
 	if err := b.checkHandles(group, topic, h); err != nil {
 		return err
 	}

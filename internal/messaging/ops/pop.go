@@ -9,6 +9,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -50,7 +51,7 @@ type PopRequest struct {
 
 // Pop hands out messages, and waits up to req.Wait if there are none. They come
 // again after req.Invisible unless they are acknowledged.
-func (b *Broker) Pop(ctx context.Context, req PopRequest) (res pop.Result, err error) {
+func (b *Broker) Pop(ctx context.Context, req PopRequest) (res popwire.Result, err error) {
 	r, err := b.admitPop(&req)
 	if err != nil {
 		return res, err
@@ -74,8 +75,8 @@ func (b *Broker) Pop(ctx context.Context, req PopRequest) (res pop.Result, err e
 func (b *Broker) admitPop(req *PopRequest) (*pop.Request, error) {
 	cfg := b.env.Config()
 	switch {
-	case req.MaxMessages > pop.MaxMessages:
-		return nil, errorf(ErrInvalid, "the broker[%s] pop message's num is greater than %d", cfg.Advertise, pop.MaxMessages)
+	case req.MaxMessages > popwire.MaxMessages:
+		return nil, errorf(ErrInvalid, "the broker[%s] pop message's num is greater than %d", cfg.Advertise, popwire.MaxMessages)
 	case len(req.AttemptID) > maxAttemptID:
 		return nil, errorf(ErrInvalid, "attemptId has %d bytes, the limit is %d", len(req.AttemptID), maxAttemptID)
 	case IsRetryTopic(req.Topic) || metadata.IsReviveTopic(req.Topic) || req.Topic == message.TimerTopic:
@@ -122,26 +123,26 @@ func (b *Broker) popWait(d time.Duration, watch bool) pop.Wait {
 }
 
 // popNow pops until it has messages or the queues have no more.
-func (b *Broker) popNow(ctx context.Context, r *pop.Request, fromEnd bool) (pop.Result, error) {
+func (b *Broker) popNow(ctx context.Context, r *pop.Request, fromEnd bool) (popwire.Result, error) {
 	for ctx.Err() == nil {
 		if err := cmp.Or(b.checkMaster(), b.checkCaughtUp()); err != nil {
-			return pop.Result{}, err
+			return popwire.Result{}, err
 		}
 		// Group and topic may be deleted or changed while a pop waits.
 		if _, ok := b.env.Groups.Get(r.Group); !ok {
-			return pop.Result{}, errorf(ErrNoGroup, "subscription group [%s] was deleted", r.Group)
+			return popwire.Result{}, errorf(ErrNoGroup, "subscription group [%s] was deleted", r.Group)
 		}
 		if _, _, err := b.checkReadable(r.Group, r.Topic); err != nil {
-			return pop.Result{}, err
+			return popwire.Result{}, err
 		}
 		if res, err := b.popOnce(r, fromEnd); err != nil || len(res.Messages) > 0 || res.Rest == 0 || !res.Skipped {
 			return res, err
 		}
 	}
-	return pop.Result{}, ctx.Err()
+	return popwire.Result{}, ctx.Err()
 }
 
-func (b *Broker) popOnce(r *pop.Request, fromEnd bool) (pop.Result, error) {
+func (b *Broker) popOnce(r *pop.Request, fromEnd bool) (popwire.Result, error) {
 	skipped := false
 	if fromEnd {
 		r.Begin = func(id int32) message.QueueOffset {
@@ -161,11 +162,11 @@ func (b *Broker) popOnce(r *pop.Request, fromEnd bool) (pop.Result, error) {
 }
 
 // Peek returns messages that Pop would hand out, without handles, and takes none.
-func (b *Broker) Peek(req PopRequest) (pop.Result, error) {
-	req.MaxMessages = min(req.MaxMessages, pop.MaxMessages)
+func (b *Broker) Peek(req PopRequest) (popwire.Result, error) {
+	req.MaxMessages = min(req.MaxMessages, popwire.MaxMessages)
 	r, err := b.admitPop(&req)
 	if err != nil {
-		return pop.Result{}, err
+		return popwire.Result{}, err
 	}
 	return b.pops.Peek(r)
 }
@@ -178,7 +179,7 @@ func (b *Broker) AwaitMessages(ctx context.Context, req PopRequest) (found bool,
 	if err != nil {
 		return false, err
 	}
-	var res pop.Result
+	var res popwire.Result
 	waitErr := b.pops.Await(ctx, r, b.popWait(req.Wait, true), func() (done, more bool) {
 		res, err = b.pops.Peek(r)
 		found = len(res.Messages) > 0 || res.Rest > 0 // a filter is tried on the first messages only

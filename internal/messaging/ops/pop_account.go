@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -115,7 +116,7 @@ func (b *Broker) deletePops(topic string) (err error) {
 // deletePopRetries deletes the retry topics of a group that pops a topic, unless
 // another group uses a topic of the same name.
 func (b *Broker) deletePopRetries(group, topic string) (err error) {
-	for _, name := range pop.RetryTopics(group, topic) {
+	for _, name := range popwire.RetryTopics(group, topic) {
 		if b.readQueues(name) == 0 {
 			continue
 		}

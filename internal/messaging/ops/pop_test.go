@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
-	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -22,7 +22,7 @@ func popOf(group, topic string) PopRequest {
 }
 
 // popOne waits for one message of T.
-func (r *rig) popOne(group, want string) pop.Handle {
+func (r *rig) popOne(group, want string) popwire.Handle {
 	r.t.Helper()
 	got := must(r.Pop(r.t.Context(), popOf(group, "T"))).Messages
 	if len(got) != 1 || string(must(got[0].Decode("T")).Body) != want {
@@ -32,7 +32,7 @@ func (r *rig) popOne(group, want string) pop.Handle {
 }
 
 // popRetry pops a message, gives it back and pops its retry.
-func (r *rig) popRetry(group, want string) pop.Handle {
+func (r *rig) popRetry(group, want string) popwire.Handle {
 	must(r.ChangeInvisible(r.t.Context(), group, "T", r.popOne(group, want), 0))
 	return r.popOne(group, want)
 }

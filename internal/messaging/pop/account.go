@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
 	"github.com/gantrymq/gantry/message"
@@ -81,6 +82,9 @@ type pair struct{ group, topic string }
 // source is a queue of the topic or of a retry topic, as handles name it.
 type source struct{ retry, id int32 }
 
+// sourceOf returns the queue that holds the message of a handle.
+func sourceOf(h popwire.Handle) source { return source{h.Retry, h.QueueID} }
+
 // consumer is the account of one pair.
 type consumer struct {
 	a *Account
@@ -118,7 +122,7 @@ type queue struct {
 }
 
 func (a *Account) newConsumer(p pair) *consumer {
-	retry := RetryTopics(p.group, p.topic)
+	retry := popwire.RetryTopics(p.group, p.topic)
 	return &consumer{a: a, pair: p, stored: [...]string{p.topic, retry[0], retry[1]}, queues: make(map[source]*queue), used: a.env.Now()}
 }
 

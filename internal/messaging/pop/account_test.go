@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
@@ -142,12 +143,12 @@ func (r *rig) send(words string) {
 // complete fills in the zero fields of a request.
 func complete(req Request) *Request {
 	req.Group, req.Topic, req.Invisible = cmp.Or(req.Group, "G"), cmp.Or(req.Topic, "T"), cmp.Or(req.Invisible, 10*time.Second)
-	req.Max, req.MaxInFlight = cmp.Or(req.Max, MaxMessages), cmp.Or(req.MaxInFlight, 1000)
+	req.Max, req.MaxInFlight = cmp.Or(req.Max, popwire.MaxMessages), cmp.Or(req.MaxInFlight, 1000)
 	return &req
 }
 
 // words returns the bodies, each with an apostrophe for each earlier delivery.
-func words(messages ...Message) string {
+func words(messages ...popwire.Message) string {
 	var all []string
 	for _, m := range messages {
 		e := must(m.Decode("T"))
@@ -157,7 +158,7 @@ func words(messages ...Message) string {
 }
 
 // pop expects the words and returns the handles.
-func (r *rig) pop(req Request, want string) (handles []Handle) {
+func (r *rig) pop(req Request, want string) (handles []popwire.Handle) {
 	r.t.Helper()
 	res, err := r.Pop(complete(req))
 	if got := words(res.Messages...); err != nil || got != want {
@@ -169,9 +170,11 @@ func (r *rig) pop(req Request, want string) (handles []Handle) {
 	return handles
 }
 
-func (r *rig) ack(handles ...Handle) error { return r.Ack("G", "T", handles...) }
+func (r *rig) ack(handles ...popwire.Handle) error { return r.Ack("G", "T", handles...) }
 
-func (r *rig) change(h Handle, d time.Duration) Handle { return must(r.Change("G", "T", h, d)) }
+func (r *rig) change(h popwire.Handle, d time.Duration) popwire.Handle {
+	return must(r.Change("G", "T", h, d))
+}
 
 func TestStoppedAccountWritesNothing(t *testing.T) {
 	withRig(t, func(r *rig) {

@@ -4,12 +4,13 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 )
 
 // Ack ends the flight of messages. A message that was acknowledged before is no
 // error. After ErrStaleHandle the other handles have taken effect.
-func (a *Account) Ack(group, topic string, handles ...Handle) error {
+func (a *Account) Ack(group, topic string, handles ...popwire.Handle) error {
 	c, err := a.lock(group, topic)
 	if err != nil {
 		return err
@@ -24,7 +25,7 @@ func (a *Account) Ack(group, topic string, handles ...Handle) error {
 		c.counts.Acked += int64(n)
 		if n == 0 && !c.wasAcked(handles[0]) {
 			c.counts.Stale++
-			stale = ErrStaleHandle
+			stale = popwire.ErrStaleHandle
 		}
 		handles = handles[max(n, 1):]
 	}
@@ -33,7 +34,7 @@ func (a *Account) Ack(group, topic string, handles ...Handle) error {
 
 // ackSome acknowledges with one note the leading handles that belong to one pop, and
 // returns their number. That is 0 if the first is not in flight.
-func (c *consumer) ackSome(handles []Handle) (int, error) {
+func (c *consumer) ackSome(handles []popwire.Handle) (int, error) {
 	if handles[0].Ordered() {
 		return c.ackOrdered(handles)
 	}
@@ -41,9 +42,9 @@ func (c *consumer) ackSome(handles []Handle) (int, error) {
 	if k == nil {
 		return 0, nil
 	}
-	offsets := make([]message.QueueOffset, 0, MaxMessages)
-	for _, h := range handles[:min(len(handles), MaxMessages)] {
-		if h.source() != k.queue.source || k.queue.held[h.Offset] != k || !k.accepts(h) {
+	offsets := make([]message.QueueOffset, 0, popwire.MaxMessages)
+	for _, h := range handles[:min(len(handles), popwire.MaxMessages)] {
+		if sourceOf(h) != k.queue.source || k.queue.held[h.Offset] != k || !k.accepts(h) {
 			break
 		}
 		offsets = append(offsets, h.Offset)
@@ -52,8 +53,8 @@ func (c *consumer) ackSome(handles []Handle) (int, error) {
 }
 
 // holder returns the check point under which the message of h is in flight, or nil.
-func (c *consumer) holder(h Handle) *checkPoint {
-	if q := c.queues[h.source()]; q != nil {
+func (c *consumer) holder(h popwire.Handle) *checkPoint {
+	if q := c.queues[sourceOf(h)]; q != nil {
 		if k := q.held[h.Offset]; k != nil && k.accepts(h) {
 			return k
 		}
@@ -63,8 +64,8 @@ func (c *consumer) holder(h Handle) *checkPoint {
 
 // wasAcked reports whether a handle that is not in flight looks like that of an
 // acknowledged message: the group is past it, and its time is not over.
-func (c *consumer) wasAcked(h Handle) bool {
-	q := c.queue(h.source())
+func (c *consumer) wasAcked(h popwire.Handle) bool {
+	q := c.queue(sourceOf(h))
 	off, _ := c.committed(q)
 	if h.Ordered() {
 		p := c.lastOrdered(q)
@@ -76,18 +77,18 @@ func (c *consumer) wasAcked(h Handle) bool {
 
 // Change makes a message in flight visible after d from now, and returns its new
 // handle. Its earlier handles stay valid.
-func (a *Account) Change(group, topic string, h Handle, d time.Duration) (Handle, error) {
+func (a *Account) Change(group, topic string, h popwire.Handle, d time.Duration) (popwire.Handle, error) {
 	if err := checkInvisible(d); err != nil {
-		return Handle{}, err
+		return popwire.Handle{}, err
 	}
 	c, err := a.lock(group, topic)
 	if err != nil {
-		return Handle{}, err
+		return popwire.Handle{}, err
 	}
 	defer c.Unlock()
 	if !c.holds(h) {
 		c.counts.Stale++
-		return Handle{}, ErrStaleHandle
+		return popwire.Handle{}, popwire.ErrStaleHandle
 	}
 	if h.Ordered() {
 		return c.changeOrdered(h, c.used+d.Milliseconds())
@@ -96,27 +97,27 @@ func (a *Account) Change(group, topic string, h Handle, d time.Duration) (Handle
 }
 
 // change moves a message from old to a check point of its own.
-func (c *consumer) change(old *checkPoint, off message.QueueOffset, now, invisible int64) (Handle, error) {
+func (c *consumer) change(old *checkPoint, off message.QueueOffset, now, invisible int64) (popwire.Handle, error) {
 	// The times must differ, or the ack of the old check point would join the new one.
 	k := c.newCheckPoint(old.queue, off, max(now, old.Time+1), invisible)
 	k.since, k.distances = cmp.Or(old.since, old.Time), []message.QueueOffset{0}
 	if err := c.begin(k, 0); err != nil {
-		return Handle{}, err
+		return popwire.Handle{}, err
 	}
 	return k.handle(off), nil
 }
 
 // holds reports whether the message of h is in flight under that handle.
-func (c *consumer) holds(h Handle) bool {
+func (c *consumer) holds(h popwire.Handle) bool {
 	if h.Ordered() {
-		return c.lastOrdered(c.queue(h.source())).holds(h)
+		return c.lastOrdered(c.queue(sourceOf(h))).holds(h)
 	}
 	return c.holder(h) != nil
 }
 
 // Copy returns the message of a handle, prepared to be stored in another topic. The
 // result is nil if the message was acknowledged or is gone.
-func (a *Account) Copy(group, topic string, h Handle) (*message.Ext, error) {
+func (a *Account) Copy(group, topic string, h popwire.Handle) (*message.Ext, error) {
 	c, err := a.lock(group, topic)
 	if err != nil {
 		return nil, err
@@ -124,9 +125,9 @@ func (a *Account) Copy(group, topic string, h Handle) (*message.Ext, error) {
 	defer c.Unlock()
 	switch {
 	case c.holds(h):
-		return c.copyOf(c.queue(h.source()), h.Offset)
+		return c.copyOf(c.queue(sourceOf(h)), h.Offset)
 	case c.wasAcked(h):
 		return nil, nil
 	}
-	return nil, ErrStaleHandle
+	return nil, popwire.ErrStaleHandle
 }

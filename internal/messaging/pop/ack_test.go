@@ -3,6 +3,8 @@ package pop
 import (
 	"testing"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 )
 
 func TestWrongHandlesChangeNothing(t *testing.T) {
@@ -16,18 +18,18 @@ func TestWrongHandlesChangeNothing(t *testing.T) {
 			req := Request{Max: 1, Ordered: ordered}
 			h := r.pop(req, "a")[0]
 			later, ahead, elsewhere, retry := h, h, h, h
-			later.PopTime, ahead.Offset, elsewhere.QueueID, retry.Retry = h.PopTime+1, 1, 1, retriedV1
-			for _, wrong := range []Handle{ofGroup, ofTopic, later, ahead, elsewhere, retry} {
-				r.want(r.ack(wrong), ErrStaleHandle)
+			later.PopTime, ahead.Offset, elsewhere.QueueID, retry.Retry = h.PopTime+1, 1, 1, popwire.RetriedV1
+			for _, wrong := range []popwire.Handle{ofGroup, ofTopic, later, ahead, elsewhere, retry} {
+				r.want(r.ack(wrong), popwire.ErrStaleHandle)
 				_, err := r.Change("G", "T", wrong, 0)
-				r.want(err, ErrStaleHandle)
+				r.want(err, popwire.ErrStaleHandle)
 				_, err = r.Copy("G", "T", wrong)
-				r.want(err, ErrStaleHandle)
+				r.want(err, popwire.ErrStaleHandle)
 			}
 			r.pass(10 * time.Second)
 			req.Filter = tagIs("a")
 			again := r.pop(req, "a'")[0]
-			r.want(r.ack(h, again), ErrStaleHandle) // h is old
+			r.want(r.ack(h, again), popwire.ErrStaleHandle) // h is old
 			r.want(r.ack(again), nil)
 			r.pass(10 * time.Second)
 			r.pop(req, "")
@@ -67,14 +69,14 @@ func TestChangeAtOnceSurvivesAKill(t *testing.T) {
 func TestInvisibleTimeBounds(t *testing.T) {
 	withRig(t, func(r *rig) {
 		r.send("a b")
-		h := r.pop(Request{Max: 1, Invisible: MaxInvisible}, "a")[0]
-		for _, d := range []time.Duration{-time.Millisecond, MaxInvisible + time.Millisecond} {
+		h := r.pop(Request{Max: 1, Invisible: popwire.MaxInvisible}, "a")[0]
+		for _, d := range []time.Duration{-time.Millisecond, popwire.MaxInvisible + time.Millisecond} {
 			_, err := r.Pop(complete(Request{Invisible: d}))
 			r.want(err, ErrInvisibleTime)
 			_, err = r.Change("G", "T", h, d)
 			r.want(err, ErrInvisibleTime)
 		}
-		r.change(h, MaxInvisible)
+		r.change(h, popwire.MaxInvisible)
 		r.pass(time.Second)
 		r.pop(Request{}, "b")
 		r.change(h, 0)
@@ -85,13 +87,13 @@ func TestInvisibleTimeBounds(t *testing.T) {
 
 // A pop or a change writes two notes, and the store may refuse the second alone.
 func TestAckIsFinalAfterANoteWasRefused(t *testing.T) {
-	for name, receive := range map[string]func(*rig) Handle{
-		"ack of the old check point": func(r *rig) Handle {
+	for name, receive := range map[string]func(*rig) popwire.Handle{
+		"ack of the old check point": func(r *rig) popwire.Handle {
 			h := r.pop(Request{}, "a")
 			r.store.left.Store(1)
 			return r.change(h[0], time.Second)
 		},
-		"offset behind a long pop": func(r *rig) Handle {
+		"offset behind a long pop": func(r *rig) popwire.Handle {
 			r.store.left.Store(1)
 			return r.pop(Request{Invisible: 61 * time.Second}, "a")[0]
 		},

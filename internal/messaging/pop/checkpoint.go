@@ -4,6 +4,7 @@ import (
 	"container/heap"
 	"slices"
 
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -51,15 +52,15 @@ func (k *checkPoint) unacked() (offsets []message.QueueOffset) {
 
 // accepts reports whether h is a handle of this delivery of its message: that of
 // the pop, or of a change since.
-func (k *checkPoint) accepts(h Handle) bool {
+func (k *checkPoint) accepts(h popwire.Handle) bool {
 	if h.PopTime == k.Time {
 		return h.Start == k.Start
 	}
 	return k.since != 0 && (h.PopTime == k.since || h.Start == h.Offset && k.since < h.PopTime && h.PopTime < k.Time)
 }
 
-func (k *checkPoint) handle(off message.QueueOffset) Handle {
-	return Handle{
+func (k *checkPoint) handle(off message.QueueOffset) popwire.Handle {
+	return popwire.Handle{
 		Start: k.Start, PopTime: k.Time, Invisible: k.invisible, ReviveQueue: k.revive.id,
 		Retry: k.queue.retry, Broker: k.broker, QueueID: k.QueueID, Offset: off,
 	}

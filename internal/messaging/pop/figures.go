@@ -3,6 +3,7 @@ package pop
 import (
 	"math"
 
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -34,7 +35,7 @@ type Flight struct {
 
 // InFlight returns what a group holds of a queue. The topic may be a retry topic.
 func (a *Account) InFlight(group, stored string, queueID int32) Flight {
-	topic, retry := Origin(group, stored)
+	topic, retry := popwire.Origin(group, stored)
 	c := a.find(pair{group, topic})
 	if c == nil {
 		return Flight{}

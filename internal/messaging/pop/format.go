@@ -4,11 +4,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/base/jsonscan"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
 	"github.com/gantrymq/gantry/message"
 )
@@ -28,8 +29,7 @@ const (
 	// Properties of a copy in a retry topic.
 	propFirstPop    = "1ST_POP_TIME"
 	propOriginGroup = "ORIGIN_GROUP"
-	propCopyOf      = "POP_CK_OFFSET" // a name that RocketMQ reserves and does not use
-	propSentBack    = "RETRY_TOPIC"   // of retries of consumers that pull
+	propSentBack    = "RETRY_TOPIC" // of retries of consumers that pull
 
 	// checkPointLead is how long before the end of the invisible time, in ms, the
 	// timer of a check point is due. So it arrives before its acks.
@@ -67,13 +67,9 @@ type note struct {
 	Order *orderedPop         `json:"order"`
 }
 
-func appendInt[N ~int | ~int32 | ~int64](b []byte, before string, n N) []byte {
-	return strconv.AppendInt(append(b, before...), int64(n), 10)
-}
-
 func appendList(b []byte, before string, list []message.QueueOffset) []byte {
 	for _, n := range list {
-		b, before = appendInt(b, before, n), ","
+		b, before = base.AppendInt(b, before, n), ","
 	}
 	return b
 }
@@ -82,25 +78,25 @@ func appendList(b []byte, before string, list []message.QueueOffset) []byte {
 func (n *note) appendTo(b []byte) []byte {
 	b = jsonscan.AppendQuoted(append(b, `{"t":`...), n.Topic)
 	b = jsonscan.AppendQuoted(append(b, `,"c":`...), n.Group)
-	b = appendInt(b, `,"q":`, n.QueueID)
+	b = base.AppendInt(b, `,"q":`, n.QueueID)
 	if n.tag != tagProgress && n.tag != tagReset {
-		b = appendInt(appendInt(b, `,"so":`, n.Start), `,"pt":`, n.Time)
+		b = base.AppendInt(base.AppendInt(b, `,"so":`, n.Start), `,"pt":`, n.Time)
 		b = jsonscan.AppendQuoted(append(b, `,"bn":`...), n.Broker)
 	}
 	switch n.tag {
 	case tagCheckPoint:
-		b = appendInt(appendInt(b, `,"it":`, n.Invisible), `,"bm":`, n.AckedBits)
-		b = append(appendList(appendInt(b, `,"n":`, len(n.Distances)), `,"d":[`, n.Distances), ']')
+		b = base.AppendInt(base.AppendInt(b, `,"it":`, n.Invisible), `,"bm":`, n.AckedBits)
+		b = append(appendList(base.AppendInt(b, `,"n":`, len(n.Distances)), `,"d":[`, n.Distances), ']')
 	case tagAck:
-		b = appendInt(b, `,"ao":`, n.AckedList[0])
+		b = base.AppendInt(b, `,"ao":`, n.AckedList[0])
 	case tagBatchAck:
 		b = append(appendList(b, `,"ao":-1,"aol":[`, n.AckedList), ']')
 	}
 	if n.Since != 0 {
-		b = appendInt(b, `,"since":`, n.Since)
+		b = base.AppendInt(b, `,"since":`, n.Since)
 	}
 	if n.Next != 0 {
-		b = appendInt(b, `,"next":`, n.Next)
+		b = base.AppendInt(b, `,"next":`, n.Next)
 	}
 	if n.Exact {
 		b = append(b, `,"exact":true`...)
@@ -131,7 +127,7 @@ func decodeNote(tag string, body []byte) (*note, error) {
 	switch {
 	case n.Topic == "" || n.Group == "":
 		return nil, errors.New("a note without topic or group")
-	case n.Count < 0 || n.Count > MaxMessages:
+	case n.Count < 0 || n.Count > popwire.MaxMessages:
 		return nil, fmt.Errorf("a check point of %d messages", n.Count)
 	case tag == tagAck:
 		n.AckedList = []message.QueueOffset{n.Acked}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -46,15 +47,15 @@ func FuzzDecode(f *testing.F) {
 	f.Add("0 qo0%0 1;0 0 0", record)
 	f.Fuzz(func(t *testing.T, text string, body []byte) {
 		if n, err := decodeNote(text, body); err == nil {
-			if n.Order.freeAt(); len(n.Distances) > MaxMessages {
+			if n.Order.freeAt(); len(n.Distances) > popwire.MaxMessages {
 				t.Errorf("one pop of %d messages", len(n.Distances))
 			}
 		}
-		if h, err := ParseHandle(text); err == nil {
-			if again, err := ParseHandle(h.String()); again != h {
+		if h, err := popwire.ParseHandle(text); err == nil {
+			if again, err := popwire.ParseHandle(h.String()); again != h {
 				t.Errorf("%+v became %+v, %v", h, again, err)
 			}
 		}
-		_, _ = Offsets{Starts: text, Repeats: text}.Decode([][]byte{body}, "G", Handle{ReviveQueue: OrderedQueue})
+		_, _ = popwire.Offsets{Starts: text, Repeats: text}.Decode([][]byte{body}, "G", popwire.Handle{ReviveQueue: popwire.OrderedQueue})
 	})
 }

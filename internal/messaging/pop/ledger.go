@@ -6,6 +6,7 @@ import (
 	"hash/maphash"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
@@ -69,7 +70,8 @@ func (a *Account) readLedger(ctx context.Context, keepDone bool) (*ledger, error
 	for _, topic := range topics {
 		if err := a.env.Store.PendingTimers(ctx, topic, func(m *message.Ext) error {
 			id, _ := m.Properties.Get(message.PropRealQueueID)
-			q := reviveQueue{topic, new(numbers).int32(id)}
+			queueID, _ := strconv.ParseUint(id, 10, 31)
+			q := reviveQueue{topic, int32(queueID)}
 			l.revive[q] = true
 			l.add(m, q, true)
 			return nil

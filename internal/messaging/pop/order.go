@@ -4,6 +4,7 @@ import (
 	"iter"
 	"maps"
 
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -72,7 +73,7 @@ func (p *orderedPop) blocks(attempt string, now int64) bool {
 	return p != nil && !p.isAttempt(attempt) && now < p.freeAt()
 }
 
-func (p *orderedPop) holds(h Handle) bool {
+func (p *orderedPop) holds(h popwire.Handle) bool {
 	i := p.indexOf(h.Offset)
 	return i >= 0 && !p.isAcked(i) && h.PopTime == p.Time
 }
@@ -125,7 +126,7 @@ func (c *consumer) writeOrder(q *queue, p *orderedPop) error {
 // again, so the last deliveries of all are in the order of the queue. Retries are from
 // before the group was ordered, and have no order.
 func (r *reading) popOrdered(q *queue) error {
-	if q.retry != notRetried {
+	if q.retry != popwire.NotRetried {
 		return r.pop(q)
 	}
 	from, err := r.position(q)
@@ -149,10 +150,10 @@ func (r *reading) popOrdered(q *queue) error {
 		return err
 	}
 	r.counts.Redelivered += int64(len(p.Repeats))
-	h := Handle{Start: p.Offsets[0], PopTime: p.Time, Invisible: p.Invisible, ReviveQueue: OrderedQueue, Broker: r.a.env.Broker, QueueID: q.id}
+	h := popwire.Handle{Start: p.Offsets[0], PopTime: p.Time, Invisible: p.Invisible, ReviveQueue: popwire.OrderedQueue, Broker: r.a.env.Broker, QueueID: q.id}
 	for _, rec := range records {
 		h.Offset = rec.QueueOffset
-		r.add(Message{Record: rec.Bytes, Handle: h, Repeats: p.Repeats[h.Offset]})
+		r.add(popwire.Message{Record: rec.Bytes, Handle: h, Repeats: p.Repeats[h.Offset]})
 	}
 	return nil
 }
@@ -176,21 +177,21 @@ func (p *orderedPop) countRepeats(last *orderedPop) {
 }
 
 // ackOrdered is ackSome for the handles of an ordered pop.
-func (c *consumer) ackOrdered(handles []Handle) (n int, err error) {
-	q := c.queue(handles[0].source())
+func (c *consumer) ackOrdered(handles []popwire.Handle) (n int, err error) {
+	q := c.queue(sourceOf(handles[0]))
 	if !c.lastOrdered(q).holds(handles[0]) {
 		return 0, nil
 	}
 	p := *q.order
-	for ; n < len(handles) && handles[n].source() == q.source && p.holds(handles[n]); n++ {
+	for ; n < len(handles) && sourceOf(handles[n]) == q.source && p.holds(handles[n]); n++ {
 		p.AckedBits |= 1 << p.indexOf(handles[n].Offset)
 	}
 	return n, c.writeOrder(q, &p)
 }
 
 // changeOrdered sets when a message of an ordered pop is visible. The pop time stays.
-func (c *consumer) changeOrdered(h Handle, visibleAt int64) (Handle, error) {
-	q := c.queue(h.source())
+func (c *consumer) changeOrdered(h popwire.Handle, visibleAt int64) (popwire.Handle, error) {
+	q := c.queue(sourceOf(h))
 	p := *q.order
 	p.VisibleAt = make(map[message.QueueOffset]int64)
 	maps.Copy(p.VisibleAt, q.order.VisibleAt)

@@ -9,15 +9,14 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
 
 // Bounds of a pop.
 const (
-	MaxMessages  = 32
-	MaxInvisible = 72 * time.Hour
-	maxBytes     = 1 << 20 // the last message may go beyond it
+	maxBytes = 1 << 20 // the last message may go beyond it
 	// retriesFirstEvery makes every fifth pop begin with the retry topics, so
 	// neither they nor the topic starve.
 	retriesFirstEvery = 5
@@ -27,7 +26,7 @@ const (
 var ErrInvisibleTime = errors.New("the invisible time must be between 0 and 72 hours")
 
 func checkInvisible(d time.Duration) error {
-	if d < 0 || d > MaxInvisible {
+	if d < 0 || d > popwire.MaxInvisible {
 		return fmt.Errorf("%w, not %v", ErrInvisibleTime, d)
 	}
 	return nil
@@ -52,48 +51,11 @@ type Request struct {
 	Begin func(queueID int32) message.QueueOffset
 }
 
-// Result is what a pop found.
-type Result struct {
-	Messages []Message // those of one queue are adjacent
-	Time     int64     // of the pop, ms
-	Rest     int64     // messages that another pop could read now
-	// Skipped says that messages were passed over, or that the consumer offset was moved
-	// during the pop. Without Messages and with a Rest, another pop may find some.
-	Skipped bool
-
-	records *base.Buffer // holds the records of Messages, or is nil
-}
-
-// Release lets later pops use the memory of the records. Calling it is optional.
-func (r *Result) Release() {
-	if r.records != nil {
-		r.records.Release()
-	}
-	r.records, r.Messages = nil, nil
-}
-
-// Message is a message that was handed out.
-type Message struct {
-	Record  []byte // as in the commit log
-	Handle  Handle
-	Repeats int32 // earlier deliveries by ordered pops
-}
-
-// Decode returns the message as a consumer of topic sees it.
-func (m Message) Decode(topic string) (message.Ext, error) {
-	e, err := message.Decode(m.Record)
-	e.Topic = topic
-	if m.Repeats > 0 {
-		e.ReconsumeTimes = m.Repeats
-	}
-	return e, err
-}
-
 // reading is a pop or a peek in progress. The consumer is locked, except in getUnlocked.
 type reading struct {
 	*consumer
 	req          *Request
-	res          Result
+	res          popwire.Result
 	bytes        int
 	resetsBefore uint64
 }
@@ -105,9 +67,9 @@ func (r *reading) isOutdated() bool { return r.retired || r.resets != r.resetsBe
 
 // Pop hands out messages without waiting. An error in one queue is returned only
 // if no other has messages.
-func (a *Account) Pop(req *Request) (Result, error) {
+func (a *Account) Pop(req *Request) (popwire.Result, error) {
 	if err := checkInvisible(req.Invisible); err != nil {
-		return Result{}, err
+		return popwire.Result{}, err
 	}
 	if req.Ordered {
 		return a.read(req, (*reading).popOrdered)
@@ -116,15 +78,15 @@ func (a *Account) Pop(req *Request) (Result, error) {
 }
 
 // Peek returns messages that Pop would hand out, without handles, and takes none.
-func (a *Account) Peek(req *Request) (Result, error) { return a.read(req, (*reading).peek) }
+func (a *Account) Peek(req *Request) (popwire.Result, error) { return a.read(req, (*reading).peek) }
 
-func (a *Account) read(req *Request, read func(*reading, *queue) error) (Result, error) {
+func (a *Account) read(req *Request, read func(*reading, *queue) error) (popwire.Result, error) {
 	c, err := a.lock(req.Group, req.Topic)
 	if err != nil {
-		return Result{}, err
+		return popwire.Result{}, err
 	}
 	defer c.Unlock()
-	r := reading{consumer: c, req: req, res: Result{Time: max(c.used, c.notBefore)}, resetsBefore: c.resets}
+	r := reading{consumer: c, req: req, res: popwire.Result{Time: max(c.used, c.notBefore)}, resetsBefore: c.resets}
 	for s := range c.sources(req) {
 		if e := read(&r, c.queue(s)); errors.Is(e, errOutdated) {
 			// The caller tries again, after it has checked that group and topic still exist.
@@ -145,13 +107,13 @@ func (a *Account) read(req *Request, read func(*reading, *queue) error) (Result,
 func (c *consumer) sources(req *Request) iter.Seq[source] {
 	return func(yield func(source) bool) {
 		c.turn++
-		kinds := []int32{notRetried, retriedV1, retriedV2}
+		kinds := []int32{popwire.NotRetried, popwire.RetriedV1, popwire.RetriedV2}
 		if !req.Ordered && c.turn%retriesFirstEvery == 0 {
-			kinds = []int32{retriedV2, retriedV1, notRetried}
+			kinds = []int32{popwire.RetriedV2, popwire.RetriedV1, popwire.NotRetried}
 		}
 		for _, retry := range kinds {
 			n := c.a.env.Queues(c.stored[retry])
-			if retry == notRetried && req.QueueID >= 0 {
+			if retry == popwire.NotRetried && req.QueueID >= 0 {
 				if req.QueueID < n && !yield(source{retry, req.QueueID}) {
 					return
 				}
@@ -174,9 +136,9 @@ func (r *reading) room() int {
 	return r.req.Max - len(r.res.Messages)
 }
 
-func (r *reading) add(m Message) {
+func (r *reading) add(m popwire.Message) {
 	if r.res.Messages == nil {
-		r.res.Messages = make([]Message, 0, r.req.Max)
+		r.res.Messages = make([]popwire.Message, 0, r.req.Max)
 	}
 	r.res.Messages = append(r.res.Messages, m)
 	r.bytes += len(m.Record)
@@ -202,7 +164,7 @@ func (r *reading) position(q *queue) (message.QueueOffset, error) {
 	if ok {
 		return off, nil
 	}
-	if off, _ = r.a.queueRange(q.topic, q.id); r.req.Begin != nil && q.retry == notRetried {
+	if off, _ = r.a.queueRange(q.topic, q.id); r.req.Begin != nil && q.retry == popwire.NotRetried {
 		// Without the note, a crash before the next save would let the group begin
 		// again, at a later end.
 		if off = r.req.Begin(q.id); off > 0 {
@@ -227,14 +189,14 @@ func (r *reading) get(q *queue, from message.QueueOffset, n int) ([]store.Record
 		return nil, from, nil
 	}
 	opts := store.GetOptions{Max: n, MaxBytes: maxBytes - r.bytes, Filter: r.req.Filter}
-	if q.retry != notRetried {
+	if q.retry != popwire.NotRetried {
 		opts.Filter = ownRetries{r.group}
 	}
-	if r.res.records == nil {
-		r.res.records = base.GetBuffer()
+	if r.res.Buffer == nil {
+		r.res.Buffer = base.GetBuffer()
 	}
-	buf, got, err := r.a.env.Store.AppendRecords(r.res.records.B, q.topic, q.id, from, opts)
-	if r.res.records.B = buf; err != nil {
+	buf, got, err := r.a.env.Store.AppendRecords(r.res.Buffer.B, q.topic, q.id, from, opts)
+	if r.res.Buffer.B = buf; err != nil {
 		return nil, from, err
 	}
 	for _, d := range got.Damaged {
@@ -296,7 +258,7 @@ func (r *reading) pop(q *queue) error {
 			return err
 		}
 		for _, rec := range records {
-			r.add(Message{Record: rec.Bytes, Handle: k.handle(rec.QueueOffset)})
+			r.add(popwire.Message{Record: rec.Bytes, Handle: k.handle(rec.QueueOffset)})
 		}
 	}
 	return r.commit(q, next)
@@ -310,7 +272,7 @@ func (r *reading) peek(q *queue) error {
 	first, _ := r.a.queueRange(q.topic, q.id)
 	records, _, err := r.get(q, max(from, first), r.room())
 	for _, rec := range records {
-		r.add(Message{Record: rec.Bytes})
+		r.add(popwire.Message{Record: rec.Bytes})
 	}
 	return err
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -97,23 +98,23 @@ func (r *rig) popMeanwhile(want string) {
 }
 
 func TestRequestsWhileAPopReads(t *testing.T) {
-	reset := func(to int64) func(*rig, Handle) {
-		return func(r *rig, _ Handle) {
+	reset := func(to int64) func(*rig, popwire.Handle) {
+		return func(r *rig, _ popwire.Handle) {
 			r.want(r.Reset("G", "T", 0, func() error { r.env.Offsets.AssignReset("G", "T", 0, to); return nil }), nil)
 		}
 	}
 	for name, tc := range map[string]struct {
-		meanwhile   func(*rig, Handle)
+		meanwhile   func(*rig, popwire.Handle)
 		want, later string // of the pop; after a crash and the invisible time
 	}{
-		"ack":                  {func(r *rig, a Handle) { r.want(r.ack(a), nil) }, "b", "c b'"},
-		"pop of another queue": {func(r *rig, _ Handle) { r.pop(Request{QueueID: 1}, "") }, "b", "c a' b'"},
-		"pop of this queue":    {func(r *rig, _ Handle) { r.popMeanwhile("c"); r.pass(0) }, "b", "a' b' c'"},
-		"commit":               {func(r *rig, _ Handle) { r.env.Offsets.Commit("G", "T", 0, 2) }, "", "b c a'"}, // the crash loses the commit
+		"ack":                  {func(r *rig, a popwire.Handle) { r.want(r.ack(a), nil) }, "b", "c b'"},
+		"pop of another queue": {func(r *rig, _ popwire.Handle) { r.pop(Request{QueueID: 1}, "") }, "b", "c a' b'"},
+		"pop of this queue":    {func(r *rig, _ popwire.Handle) { r.popMeanwhile("c"); r.pass(0) }, "b", "a' b' c'"},
+		"commit":               {func(r *rig, _ popwire.Handle) { r.env.Offsets.Commit("G", "T", 0, 2) }, "", "b c a'"}, // the crash loses the commit
 		"reset":                {reset(0), "", "a b c"},
 		"reset to its offset":  {reset(1), "", "b c"},
-		"drop":                 {func(r *rig, _ Handle) { r.want(r.Drop(everyPair), nil); r.env.Offsets.DeleteGroup("G") }, "", "a b c"},
-		"stop":                 {func(r *rig, _ Handle) { r.Stop() }, "", "b c a'"},
+		"drop":                 {func(r *rig, _ popwire.Handle) { r.want(r.Drop(everyPair), nil); r.env.Offsets.DeleteGroup("G") }, "", "a b c"},
+		"stop":                 {func(r *rig, _ popwire.Handle) { r.Stop() }, "", "b c a'"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withRig(t, func(r *rig) {

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -99,14 +100,14 @@ func (c *consumer) copyToRetry(k *checkPoint, off message.QueueOffset) error {
 	if m == nil {
 		return err
 	}
-	to := c.queue(source{retry: retriedV1})
+	to := c.queue(source{retry: popwire.RetriedV1})
 	if err := c.prepareRetry(to); err != nil {
 		return err
 	}
 	m.Topic, m.QueueID, m.StoreHost = to.topic, to.id, netip.AddrPort{} // the store sets its own host
 	plain := m.Properties
-	m.Properties = plain.Set(propOriginGroup, c.group).Set(propCopyOf, k.handle(off).String())
-	if _, ok := plain.Get(propFirstPop); !ok || k.queue.retry == notRetried {
+	m.Properties = plain.Set(propOriginGroup, c.group).Set(popwire.PropCopyOf, k.handle(off).String())
+	if _, ok := plain.Get(propFirstPop); !ok || k.queue.retry == popwire.NotRetried {
 		m.Properties = m.Properties.Set(propFirstPop, strconv.FormatInt(cmp.Or(k.since, k.Time), 10))
 	}
 	if _, err = c.a.journal.put(&m.Message); isRejected(err) { // the properties are at their limit
@@ -143,7 +144,7 @@ func (c *consumer) copyOf(q *queue, off message.QueueOffset) (*message.Ext, erro
 	if err != nil {
 		return nil, err
 	}
-	for _, name := range [...]string{message.PropDelay, message.PropInnerMultiDispatch, message.PropInnerMultiQueueOffset, propOriginGroup, propCopyOf} {
+	for _, name := range [...]string{message.PropDelay, message.PropInnerMultiDispatch, message.PropInnerMultiQueueOffset, propOriginGroup, popwire.PropCopyOf} {
 		m.Properties = m.Properties.Delete(name)
 	}
 	if m.Body == nil {

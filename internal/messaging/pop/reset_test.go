@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -19,7 +20,7 @@ func TestResetSurvivesAKill(t *testing.T) {
 			r.kill()
 			req.Max = 2
 			r.pop(req, "a b")
-			r.want(r.ack(old[1]), ErrStaleHandle)
+			r.want(r.ack(old[1]), popwire.ErrStaleHandle)
 			r.kill()
 			r.pass(62 * time.Second)
 			r.pop(Request{Ordered: req.Ordered}, map[bool]string{false: "c a' b'", true: "a' b' c"}[req.Ordered])

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -78,7 +79,7 @@ type restorer struct {
 }
 
 func (r restorer) queue(at place) (*consumer, *queue) {
-	topic, retry := Origin(at.group, at.topic)
+	topic, retry := popwire.Origin(at.group, at.topic)
 	p := pair{at.group, topic}
 	c := r.consumers[p]
 	if c == nil {
@@ -97,7 +98,7 @@ func (r restorer) restoreProgress(at place, p progress) {
 		_ = c.commit(q, p.next) // a full table refuses the next pop
 	}
 	o := p.order
-	if o == nil || len(o.Offsets) == 0 || len(o.Offsets) > MaxMessages {
+	if o == nil || len(o.Offsets) == 0 || len(o.Offsets) > popwire.MaxMessages {
 		return
 	}
 	if last := o.end() - 1; r.storedBefore(q, last, p.orderAt) || p.orderAt == 0 && r.storedBy(q, last, o.Written) {
@@ -160,15 +161,15 @@ func (r restorer) followCheckPoints() {
 // findLastCopy notices a crash between a copy and its ack. Only the last message of
 // the retry topic can be such a copy. If that cannot be read, the message comes twice.
 func (c *consumer) findLastCopy() {
-	_, end := c.a.queueRange(c.stored[retriedV1], 0)
+	_, end := c.a.queueRange(c.stored[popwire.RetriedV1], 0)
 	if len(c.open) == 0 || end == 0 {
 		return
 	}
-	got, _ := c.a.env.Store.Get(c.stored[retriedV1], 0, end-1, store.GetOptions{Filter: ownRetries{c.group}})
+	got, _ := c.a.env.Store.Get(c.stored[popwire.RetriedV1], 0, end-1, store.GetOptions{Filter: ownRetries{c.group}})
 	copies, _ := got.Messages()
 	for _, m := range copies {
-		text, _ := m.Properties.Get(propCopyOf)
-		h, err := ParseHandle(text)
+		text, _ := m.Properties.Get(popwire.PropCopyOf)
+		h, err := popwire.ParseHandle(text)
 		if k := c.holder(h); err == nil && k != nil && c.acknowledge(k, h.Offset) != nil {
 			k.copied = map[message.QueueOffset]bool{h.Offset: true}
 		}

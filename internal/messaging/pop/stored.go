@@ -2,6 +2,7 @@ package pop
 
 import (
 	"slices"
+	"strconv"
 
 	"github.com/gantrymq/gantry/message"
 )
@@ -37,8 +38,9 @@ func isByJava(m *message.Ext) bool { return m.BornHost.Port() != 0 }
 // addAcks takes the acks in the note n of the record m. A pending timer is read once, but
 // a revive queue may repeat it.
 func (p *storedPop) addAcks(n *note, m *message.Ext, parked bool) {
-	due, _ := m.Properties.Get(message.PropTimerDeliverMS)
-	ack := firstAck{m.BornTimestamp, new(numbers).int(due, 63)}
+	text, _ := m.Properties.Get(message.PropTimerDeliverMS)
+	due, _ := strconv.ParseUint(text, 10, 63)
+	ack := firstAck{m.BornTimestamp, int64(due)}
 	if n.tag != tagAck || n.Acked != n.Start || !isByJava(m) || ack.due == 0 {
 		p.acked = append(p.acked, n.AckedList...)
 	} else if parked || !slices.Contains(p.firstAcks, ack) {

@@ -2,19 +2,16 @@ package pop
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
-
-// ErrTooManyWaiting says that a request found no message and may not wait.
-var ErrTooManyWaiting = errors.New("too many pops are waiting")
 
 // Wait says how a request may wait.
 type Wait struct {
@@ -60,7 +57,7 @@ type waiter struct {
 func (r *Request) place() place { return place{r.Group, r.Topic, max(r.QueueID, anyQueue)} }
 
 func (p place) watches() [3]watched {
-	retry := RetryTopics(p.group, p.topic)
+	retry := popwire.RetryTopics(p.group, p.topic)
 	return [...]watched{{p.topic, p.id}, {retry[0], anyQueue}, {retry[1], anyQueue}}
 }
 
@@ -115,11 +112,11 @@ func (s *waiting) enter(p place, w *waiter, wait Wait) (*line, error) {
 	l := s.lines[p]
 	switch {
 	case s.count.Load() >= int64(wait.MaxInAll):
-		return nil, fmt.Errorf("%w: %d in this broker (maxPopPollingSize)", ErrTooManyWaiting, wait.MaxInAll)
+		return nil, fmt.Errorf("%w: %d in this broker (maxPopPollingSize)", popwire.ErrTooManyWaiting, wait.MaxInAll)
 	case l == nil:
 		l = s.openLocked(p)
 	case len(l.waiters) >= wait.MaxInLine:
-		return nil, fmt.Errorf("%w: %d of group %s for topic %s (popPollingSize)", ErrTooManyWaiting, wait.MaxInLine, p.group, p.topic)
+		return nil, fmt.Errorf("%w: %d of group %s for topic %s (popPollingSize)", popwire.ErrTooManyWaiting, wait.MaxInLine, p.group, p.topic)
 	}
 	l.waiters = append(l.waiters, w)
 	s.count.Add(1)

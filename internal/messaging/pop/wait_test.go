@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -14,7 +15,7 @@ import (
 func (r *rig) await(ctx context.Context, req Request) <-chan string {
 	got := make(chan string, 1)
 	go func() {
-		var res Result
+		var res popwire.Result
 		if err := r.Await(ctx, complete(req), Wait{For: 20 * time.Second, MaxInLine: 2, MaxInAll: 3}, func() (done, more bool) {
 			res = must(r.Pop(complete(req)))
 			return len(res.Messages) > 0, res.Rest > 0
@@ -45,18 +46,18 @@ func (r *rig) expect(pop <-chan string, want string) {
 func TestWhatWakesAPop(t *testing.T) {
 	for name, tc := range map[string]struct {
 		req  Request
-		then func(*rig, Handle)
+		then func(*rig, popwire.Handle)
 		want string
 	}{
-		"message":         {Request{}, func(r *rig, _ Handle) { r.send("b") }, "b"},
-		"in any queue":    {Request{QueueID: -1}, func(r *rig, _ Handle) { r.put("T", 1, "b") }, "b"},
-		"redelivery":      {Request{Filter: tagIs("a")}, func(r *rig, _ Handle) { r.pass(10 * time.Second) }, "a'"},
-		"room in flight":  {Request{MaxInFlight: 1}, func(r *rig, h Handle) { r.send("b c"); r.want(r.ack(h), nil) }, "b"},
-		"ordered ack":     {Request{Ordered: true}, func(r *rig, h Handle) { r.send("b c"); r.want(r.ack(h), nil) }, "b c"},
-		"ordered timeout": {Request{Ordered: true}, func(r *rig, _ Handle) { r.pass(10 * time.Second) }, "a'"},
-		"ordered change":  {Request{Ordered: true}, func(r *rig, h Handle) { r.change(h, 0) }, "a'"},
-		"deadline":        {Request{Invisible: time.Minute}, func(r *rig, _ Handle) { r.pass(20 * time.Second) }, ""},
-		"shutdown":        {Request{}, func(r *rig, _ Handle) { r.EndWaits() }, ""},
+		"message":         {Request{}, func(r *rig, _ popwire.Handle) { r.send("b") }, "b"},
+		"in any queue":    {Request{QueueID: -1}, func(r *rig, _ popwire.Handle) { r.put("T", 1, "b") }, "b"},
+		"redelivery":      {Request{Filter: tagIs("a")}, func(r *rig, _ popwire.Handle) { r.pass(10 * time.Second) }, "a'"},
+		"room in flight":  {Request{MaxInFlight: 1}, func(r *rig, h popwire.Handle) { r.send("b c"); r.want(r.ack(h), nil) }, "b"},
+		"ordered ack":     {Request{Ordered: true}, func(r *rig, h popwire.Handle) { r.send("b c"); r.want(r.ack(h), nil) }, "b c"},
+		"ordered timeout": {Request{Ordered: true}, func(r *rig, _ popwire.Handle) { r.pass(10 * time.Second) }, "a'"},
+		"ordered change":  {Request{Ordered: true}, func(r *rig, h popwire.Handle) { r.change(h, 0) }, "a'"},
+		"deadline":        {Request{Invisible: time.Minute}, func(r *rig, _ popwire.Handle) { r.pass(20 * time.Second) }, ""},
+		"shutdown":        {Request{}, func(r *rig, _ popwire.Handle) { r.EndWaits() }, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withRig(t, func(r *rig) {
@@ -111,7 +112,7 @@ func TestManyConsumers(t *testing.T) {
 					_ = r.Await(ctx, req, Wait{For: time.Hour, MaxInLine: 9, MaxInAll: 9}, func() (done, more bool) {
 						res := must(r.Pop(req))
 						for _, m := range res.Messages {
-							if m.Handle.Retry != notRetried {
+							if m.Handle.Retry != popwire.NotRetried {
 								_ = r.ack(m.Handle) // the counts show a failure
 							}
 						}
@@ -147,7 +148,7 @@ func TestAlignWait(t *testing.T) {
 
 func TestPopThatMayNotWaitStillTakesMessages(t *testing.T) {
 	withRig(t, func(r *rig) {
-		for found, want := range map[bool]error{true: nil, false: ErrTooManyWaiting} {
+		for found, want := range map[bool]error{true: nil, false: popwire.ErrTooManyWaiting} {
 			r.want(r.Await(r.t.Context(), complete(Request{}), Wait{For: time.Second}, func() (done, more bool) { return found, false }), want)
 		}
 	})

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -23,7 +24,7 @@ func TestClientsGetTheHandlesOfAPop(t *testing.T) {
 			for ; len(body) > 0; body = body[message.Size(body):] {
 				records = append(records, body[:message.Size(body)])
 			}
-			got := must(offsets.Decode(records, "G", Handle{PopTime: res.Time, Invisible: 10_000, Broker: "b", ReviveQueue: res.Messages[0].Handle.ReviveQueue}))
+			got := must(offsets.Decode(records, "G", popwire.Handle{PopTime: res.Time, Invisible: 10_000, Broker: "b", ReviveQueue: res.Messages[0].Handle.ReviveQueue}))
 			for i := range 4 {
 				if want := res.Messages[i]; got[i].Handle != want.Handle || words(got[i]) != words(want) {
 					r.t.Errorf("got %s %v, want %s %v", words(got[i]), got[i].Handle, words(want), want.Handle)

@@ -1,12 +1,17 @@
-package pop
+package popwire
 
 import (
 	"bytes"
 	"fmt"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 )
+
+// PropCopyOf is the property in which a copy in a retry topic has the handle of its
+// original. Clients do not get it. RocketMQ reserves the name and does not use it.
+const PropCopyOf = "POP_CK_OFFSET"
 
 // Offsets are the texts from which a remoting client makes the handles of a pop. Each
 // has entries "retry queue value" between semicolons (RocketMQ: ExtraInfoUtil).
@@ -22,36 +27,36 @@ func (r *Result) Encode(topic string) ([]byte, Offsets) {
 	starts, offsets, repeats := make([]byte, 0, 64), make([]byte, 0, 512), []byte(nil)
 	for rest := r.Messages; len(rest) > 0; {
 		h, least := rest[0].Handle, rest[0].Repeats
-		starts = appendInt(appendEntry(starts, h, " "), " ", h.Start)
+		starts = base.AppendInt(appendEntry(starts, h, " "), " ", h.Start)
 		offsets = appendEntry(offsets, h, " ")
-		for sep := " "; len(rest) > 0 && rest[0].Handle.source() == h.source(); rest, sep = rest[1:], "," {
+		for sep := " "; len(rest) > 0 && rest[0].Handle.Retry == h.Retry && rest[0].Handle.QueueID == h.QueueID; rest, sep = rest[1:], "," {
 			m := &rest[0]
-			offsets = appendInt(offsets, sep, m.Handle.Offset)
+			offsets = base.AppendInt(offsets, sep, m.Handle.Offset)
 			if least = min(least, m.Repeats); m.Repeats > 0 {
-				repeats = appendInt(appendInt(appendEntry(repeats, h, " qo"), "%", m.Handle.Offset), " ", m.Repeats)
+				repeats = base.AppendInt(base.AppendInt(appendEntry(repeats, h, " qo"), "%", m.Handle.Offset), " ", m.Repeats)
 			}
 		}
 		if h.Ordered() {
-			repeats = appendInt(appendEntry(repeats, h, " "), " ", least)
+			repeats = base.AppendInt(appendEntry(repeats, h, " "), " ", least)
 		}
 	}
 	return r.joinRecords(topic), Offsets{string(starts), string(offsets), string(repeats)}
 }
 
-// joinRecords copies the records only if they are not in r.records as a client needs them.
+// joinRecords copies the records only if they are not in r.Buffer as a client needs them.
 func (r *Result) joinRecords(topic string) []byte {
 	records, size, changed := make([][]byte, 0, MaxMessages), 0, false
 	for i := range r.Messages {
 		m := &r.Messages[i]
 		record := m.Record
-		if m.Handle.Retry != notRetried || mayHaveHandle(record) {
+		if m.Handle.Retry != NotRetried || mayHaveHandle(record) {
 			record, changed = m.withHandle(topic), true
 		}
 		records, size = append(records, record), size+len(record)
 	}
-	// After an error in one queue the buffer also has records that were not handed out.
-	if !changed && r.records != nil && len(r.records.B) == size {
-		return r.records.B
+	// After an error in one queue the buffer also has records that were not delivered.
+	if !changed && r.Buffer != nil && len(r.Buffer.B) == size {
+		return r.Buffer.B
 	}
 	return bytes.Join(records, nil)
 }
@@ -60,7 +65,7 @@ func appendEntry(b []byte, h Handle, beforeQueue string) []byte {
 	if len(b) > 0 {
 		b = append(b, ';')
 	}
-	return appendInt(appendInt(b, "", h.Retry), beforeQueue, h.QueueID)
+	return base.AppendInt(base.AppendInt(b, "", h.Retry), beforeQueue, h.QueueID)
 }
 
 // withHandle returns the record with the topic that was popped and with its handle. A retry
@@ -68,7 +73,7 @@ func appendEntry(b []byte, h Handle, beforeQueue string) []byte {
 // prefer the property.
 func (m *Message) withHandle(topic string) []byte {
 	e, err := m.Decode(topic)
-	e.Properties = e.Properties.Delete(propCopyOf).Set(message.PropPopCheckPoint, m.Handle.String())
+	e.Properties = e.Properties.Delete(PropCopyOf).Set(message.PropPopCheckPoint, m.Handle.String())
 	encoder := message.Encoder{MaxMessageSize: len(m.Record)}
 	out, tooLong := encoder.Append(nil, &e.Message)
 	if err != nil || tooLong != nil { // clients also take a retry as it is stored
@@ -83,9 +88,9 @@ func mayHaveHandle(record []byte) bool {
 	return err == nil && bytes.Contains(record[h.BodyOffset+h.BodyLen:], []byte(message.PropPopCheckPoint+"\x01"))
 }
 
-// Decode is the reverse of Encode for the records that a group popped. base has the
-// fields that all their handles share.
-func (o Offsets) Decode(records [][]byte, group string, base Handle) ([]Message, error) {
+// Decode is the reverse of Encode for the records that a group popped. shared has the
+// fields that all their handles have in common.
+func (o Offsets) Decode(records [][]byte, group string, shared Handle) ([]Message, error) {
 	starts, repeats := entries(o.Starts), entries(o.Repeats)
 	messages := make([]Message, len(records))
 	for i, record := range records {
@@ -93,7 +98,7 @@ func (o Offsets) Decode(records [][]byte, group string, base Handle) ([]Message,
 		if err != nil {
 			return nil, err
 		}
-		m := Message{Record: record, Handle: base}
+		m := Message{Record: record, Handle: shared}
 		h := &m.Handle
 		if text, ok := e.Properties.Get(message.PropPopCheckPoint); ok {
 			if *h, err = ParseHandle(text); err != nil {
@@ -116,7 +121,7 @@ func (o Offsets) Decode(records [][]byte, group string, base Handle) ([]Message,
 }
 
 func repeatsOf(repeats map[string]string, h Handle) int32 {
-	text, ok := repeats[string(appendInt(appendEntry(nil, h, " qo"), "%", h.Offset))]
+	text, ok := repeats[string(base.AppendInt(appendEntry(nil, h, " qo"), "%", h.Offset))]
 	if !ok {
 		text = repeats[string(appendEntry(nil, h, " "))]
 	}

@@ -1,4 +1,4 @@
-package pop
+package popwire
 
 import (
 	"errors"
@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -13,21 +14,21 @@ var (
 	// ErrBadHandle says that a text is no receipt handle.
 	ErrBadHandle = errors.New("the receipt handle is invalid")
 	// ErrStaleHandle says that the group does not hold a message under this handle:
-	// its time is over, or it was never given out.
+	// its time is over, or it was never delivered.
 	ErrStaleHandle = errors.New("the receipt handle is expired or unknown")
 )
 
 // Values of Handle.Retry.
 const (
-	notRetried = iota
-	retriedV1  // %RETRY%group_topic
-	retriedV2  // %RETRY%group+topic; only Java brokers create it
+	NotRetried = iota
+	RetriedV1  // %RETRY%group_topic
+	RetriedV2  // %RETRY%group+topic; only Java brokers create it
 )
 
 // OrderedQueue is the revive queue in the handles of ordered pops.
 const OrderedQueue = 999
 
-// Handle names a message that was handed out (RocketMQ: extraInfo, POP_CK).
+// Handle names a message that was delivered (RocketMQ: extraInfo, POP_CK).
 type Handle struct {
 	Start              message.QueueOffset // of the pop in this queue
 	PopTime, Invisible int64               // ms
@@ -38,14 +39,14 @@ type Handle struct {
 	Offset             message.QueueOffset
 }
 
-// String returns the fields in their order, with blanks between them.
+// String returns the fields in their order, with spaces between them.
 func (h Handle) String() string {
 	b := make([]byte, 0, 96)
 	for _, n := range [...]int64{int64(h.Start), h.PopTime, h.Invisible, int64(h.ReviveQueue), int64(h.Retry)} {
 		b = append(strconv.AppendInt(b, n, 10), ' ')
 	}
-	b = appendInt(append(b, h.Broker...), " ", h.QueueID)
-	return string(appendInt(b, " ", h.Offset))
+	b = base.AppendInt(append(b, h.Broker...), " ", h.QueueID)
+	return string(base.AppendInt(b, " ", h.Offset))
 }
 
 // ParseHandle reads the result of String. It ignores further words.
@@ -60,7 +61,7 @@ func ParseHandle(text string) (Handle, error) {
 		Start: p.offset(word()), PopTime: p.int(word(), 63), Invisible: p.int(word(), 62),
 		ReviveQueue: p.int32(word()), Retry: p.int32(word()), Broker: word(), QueueID: p.int32(word()), Offset: p.offset(word()),
 	}
-	if p.bad || h.Retry > retriedV2 {
+	if p.bad || h.Retry > RetriedV2 {
 		return Handle{}, fmt.Errorf("%w: %.100q; pass it on as it was received", ErrBadHandle, text)
 	}
 	return h, nil
@@ -90,15 +91,13 @@ func (h Handle) Ordered() bool { return h.ReviveQueue == OrderedQueue }
 // StoredIn returns the topic that holds the message which group popped from topic.
 func (h Handle) StoredIn(group, topic string) string {
 	switch h.Retry {
-	case retriedV1:
+	case RetriedV1:
 		return message.RetryPrefix + group + "_" + topic
-	case retriedV2:
+	case RetriedV2:
 		return message.RetryPrefix + group + "+" + topic
 	}
 	return topic
 }
-
-func (h Handle) source() source { return source{h.Retry, h.QueueID} }
 
 // Origin is the reverse of StoredIn: it returns the topic that group pops to get
 // the messages of the topic stored, and Handle.Retry.
@@ -106,15 +105,15 @@ func Origin(group, stored string) (topic string, retry int32) {
 	if rest, ok := strings.CutPrefix(stored, message.RetryPrefix+group); ok && len(rest) > 1 {
 		switch rest[0] {
 		case '_':
-			return rest[1:], retriedV1
+			return rest[1:], RetriedV1
 		case '+':
-			return rest[1:], retriedV2
+			return rest[1:], RetriedV2
 		}
 	}
-	return stored, notRetried
+	return stored, NotRetried
 }
 
 // RetryTopics returns the two names that the retry topic of a group and a topic may have.
 func RetryTopics(group, topic string) [2]string {
-	return [...]string{Handle{Retry: retriedV1}.StoredIn(group, topic), Handle{Retry: retriedV2}.StoredIn(group, topic)}
+	return [...]string{Handle{Retry: RetriedV1}.StoredIn(group, topic), Handle{Retry: RetriedV2}.StoredIn(group, topic)}
 }

@@ -1,0 +1,55 @@
+package popwire
+
+import (
+	"errors"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/message"
+)
+
+// Bounds of a pop.
+const (
+	MaxMessages  = 32
+	MaxInvisible = 72 * time.Hour
+)
+
+// ErrTooManyWaiting says that a request found no message and may not wait.
+var ErrTooManyWaiting = errors.New("too many pops are waiting")
+
+// Result is what a pop found.
+type Result struct {
+	Messages []Message // those of one queue are adjacent
+	Time     int64     // of the pop, ms
+	Rest     int64     // messages that another pop could read now
+	// Skipped says that messages were skipped, or that the consumer offset was moved
+	// during the pop. Without Messages and with a Rest, another pop may find some.
+	Skipped bool
+
+	Buffer *base.Buffer // holds the records of Messages, or is nil
+}
+
+// Release lets later pops use the memory of the records. Calling it is optional.
+func (r *Result) Release() {
+	if r.Buffer != nil {
+		r.Buffer.Release()
+	}
+	r.Buffer, r.Messages = nil, nil
+}
+
+// Message is a message that was delivered.
+type Message struct {
+	Record  []byte // as in the commit log
+	Handle  Handle
+	Repeats int32 // earlier deliveries by ordered pops
+}
+
+// Decode returns the message as a consumer of topic sees it.
+func (m Message) Decode(topic string) (message.Ext, error) {
+	e, err := message.Decode(m.Record)
+	e.Topic = topic
+	if m.Repeats > 0 {
+		e.ReconsumeTimes = m.Repeats
+	}
+	return e, err
+}
