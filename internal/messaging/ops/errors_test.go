@@ -17,6 +17,7 @@ func errOf[T any](_ T, err error) error { return err }
 
 func TestErrorKinds(t *testing.T) {
 	r, ctx := newRig(t), t.Context()
+	r.set("enablePropertyFilter", "false")
 	r.want(errOf(r.Send(ctx, request("Unknown", "m"))), ErrNoTopic)
 	r.want(errOf(r.Send(ctx, request("a b", "m"))), ErrInvalid)
 	r.want(errOf(r.Send(ctx, request("T", ""))), ErrEmptyBody)

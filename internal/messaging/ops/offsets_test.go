@@ -1,8 +1,6 @@
 package ops
 
-import (
-	"testing"
-)
+import "testing"
 
 // TestNewGroupOnOldQueue: the first message lies further back than the memory reaches.
 func TestNewGroupOnOldQueue(t *testing.T) {
@@ -12,6 +10,6 @@ func TestNewGroupOnOldQueue(t *testing.T) {
 	if off, err := r.ConsumerOffset("G", "T", 0, true); off != 0 || err != nil {
 		t.Errorf("got %d, %v, want offset 0", off, err)
 	}
-	r.cfg.InMemoryMaxRatio = 30
+	r.set("accessMessageInMemoryMaxRatio", "30")
 	r.want(errOf(r.ConsumerOffset("G", "T", 0, true)), ErrNoOffset)
 }

@@ -36,7 +36,7 @@ func TestDeletionTakesPopsAlong(t *testing.T) {
 
 func TestResetOfAGroupThatPops(t *testing.T) {
 	r := newPopRig(t)
-	r.cfg.UseServerSideResetOffset = false
+	r.set("useServerSideResetOffset", "false")
 	r.send("a")
 	r.popOne("G", "a")
 	if _, applied, err := r.ResetOffsets(ResetRequest{Group: "G", Topic: "T"}); err != nil || !applied || r.InFlight("G", "T", 0).Count != 0 {

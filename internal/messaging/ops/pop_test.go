@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -75,7 +76,8 @@ func TestPopFromEnd(t *testing.T) {
 		want  message.QueueOffset
 	}{"young": {defaultInMemoryRatio, 0}, "old": {0, 1}} {
 		req := popOf(group, "T")
-		req.FromEnd, r.cfg.InMemoryMaxRatio = true, tc.ratio
+		req.FromEnd = true
+		r.set("accessMessageInMemoryMaxRatio", fmt.Sprint(tc.ratio))
 		if got := must(r.Pop(t.Context(), req)).Messages[0].Handle.Offset; got != tc.want {
 			t.Errorf("%s topic: begins at %d", group, got)
 		}

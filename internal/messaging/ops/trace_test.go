@@ -10,7 +10,7 @@ import (
 
 func TestBatchIsMarkedForTrace(t *testing.T) {
 	r := newRig(t)
-	r.cfg.RegionID, r.cfg.TraceOn = "here", true
+	r.set("regionId", "here", "traceOn", "true")
 	marks := message.NewProperties(message.PropMsgRegion, "here", message.PropTraceSwitch, "true")
 	full := message.NewProperties("k", strings.Repeat("v", message.MaxPropertiesSize-10))
 	for sent, want := range map[message.Properties]message.Properties{
@@ -28,7 +28,7 @@ func TestBatchIsMarkedForTrace(t *testing.T) {
 func TestTraceIsFoundByEachIDOfABatch(t *testing.T) {
 	r := newRig(t)
 	r.send("no trace", message.PropKeys, "X,Y")
-	r.cfg.TraceTopic = "T"
+	r.set("msgTraceTopicName", "T")
 	r.send("trace", message.PropKeys, "k A,B")
 	r.send("too long to split", message.PropKeys, strings.Repeat("Z,", 12000))
 	for key, want := range map[string]bool{"k": true, "A,B": true, "A": true, "B": true, "X": false, "Z": false} {

@@ -1,0 +1,400 @@
+package ops
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/messaging/membership"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/statictopic"
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
+)
+
+// A rig is the operations on a store in memory.
+type rig struct {
+	*Broker
+	t    *testing.T
+	opts options
+	cfg  atomic.Pointer[Config]
+	stop func() // closes what open has opened; it may be called twice
+
+	producer   atomic.Bool   // a producer of group PG is connected
+	checks     chan Check    // what that producer was asked
+	registered atomic.Uint64 // the last change that name servers were told
+}
+
+// options are what a rig is started with.
+type options struct {
+	store.Options
+	settings     []string      // for rig.set
+	saveInterval time.Duration // of Broker.Save
+	master       bool          // do all that a broker does when it becomes master
+}
+
+// with is the option that starts a rig with settings; see rig.set.
+func with(settings ...string) func(*options) {
+	return func(o *options) { o.settings = append(o.settings, settings...) }
+}
+
+func crashable(o *options) { o.FS = memfs.NewCrashable(1) }
+func smallLog(o *options)  { o.CommitLogFileSize = 64 << 10 }
+func largeLog(o *options)  { o.CommitLogFileSize = 16 << 20 }
+
+// neverFlushed leaves it to the test to sync the store.
+func neverFlushed(o *options) {
+	o.FlushInterval, o.FlushThoroughInterval, o.CheckpointInterval = time.Hour, time.Hour, time.Hour
+}
+
+// startRig starts a master that has only the system topics. It checks transactions,
+// serves pops and saves its offsets until the test ends.
+func startRig(t *testing.T, change ...func(*options)) *rig {
+	t.Helper()
+	r := &rig{t: t, opts: options{master: true, saveInterval: 5 * time.Second, Options: store.Options{
+		FS: memfs.New(), Timers: true, StoreHost: netip.MustParseAddrPort("127.0.0.1:10911"), Logger: slog.New(slog.DiscardHandler),
+		CommitLogFileSize: 1 << 20, ConsumeQueueFileSize: 2000, IndexSlots: 100, IndexEntries: 400,
+		DelayLevels: "1s 2s" + strings.Repeat(" 1s", 16),
+	}}}
+	r.cfg.Store(defaultConfig())
+	r.open(change...)
+	t.Cleanup(func() { r.stop() })
+	return r
+}
+
+// newRig starts operations that do nothing by themselves, with topic T of one queue and a
+// connected producer.
+func newRig(t *testing.T) *rig {
+	r := startRig(t, with("transactionTimeOut", "0"), func(o *options) { o.master = false })
+	r.createTopic("T", 1)
+	r.producer.Store(true)
+	return r
+}
+
+func defaultConfig() *Config {
+	return &Config{
+		ClusterName: "DefaultCluster", BrokerName: "broker-a", RegionID: "DefaultRegion", Advertise: "127.0.0.1", TraceOn: true,
+		BrokerPermission: remoting.PermRead | remoting.PermWrite, AutoCreateTopic: true, AutoCreateSubscriptionGroup: true,
+		DefaultTopicQueueNums: 8, EnablePropertyFilter: true, LongPolling: true, ShortPolling: time.Second,
+		UseServerSideResetOffset: true, InMemoryMaxRatio: 40,
+		TransactionTimeout: 6 * time.Second, TransactionCheckInterval: 30 * time.Second, TransactionCheckMax: 15,
+	}
+}
+
+// set changes settings, given as RocketMQ's name and the value in turn. It returns a func
+// that changes them back.
+func (r *rig) set(settings ...string) (undo func()) {
+	r.t.Helper()
+	old := r.cfg.Load()
+	c := *old
+	fields := map[string]any{
+		"brokerClusterName": &c.ClusterName, "brokerName": &c.BrokerName, "regionId": &c.RegionID, "brokerPermission": &c.BrokerPermission,
+		"autoCreateTopicEnable": &c.AutoCreateTopic, "autoCreateSubscriptionGroup": &c.AutoCreateSubscriptionGroup,
+		"msgTraceTopicName": &c.TraceTopic, "traceOn": &c.TraceOn, "longPollingEnable": &c.LongPolling,
+		"enablePropertyFilter": &c.EnablePropertyFilter, "filterSupportRetry": &c.FilterSupportRetry,
+		"useServerSideResetOffset": &c.UseServerSideResetOffset, "accessMessageInMemoryMaxRatio": &c.InMemoryMaxRatio,
+		"rejectTransactionMessage": &c.RejectTransactionMessage, "transactionTimeOut": &c.TransactionTimeout, "transactionCheckMax": &c.TransactionCheckMax,
+	}
+	for s := range slices.Chunk(settings, 2) {
+		switch field := fields[s[0]].(type) {
+		case *string:
+			*field = s[1]
+		case *bool:
+			*field = must(strconv.ParseBool(s[1]))
+		case *int32:
+			*field = int32(must(strconv.Atoi(s[1])))
+		case *time.Duration:
+			*field = time.Duration(must(strconv.Atoi(s[1]))) * time.Millisecond
+		default:
+			r.t.Fatalf("the rig does not know the setting %s", s[0])
+		}
+	}
+	r.cfg.Store(&c)
+	return func() { r.cfg.Store(old) }
+}
+
+// open opens the store and the files under config, and makes the operations on them.
+func (r *rig) open(change ...func(*options)) {
+	r.t.Helper()
+	r.opts.settings = nil
+	for _, f := range change {
+		f(&r.opts)
+	}
+	r.set(r.opts.settings...)
+	r.producer.Store(false)
+	r.checks = make(chan Check, 1024)
+
+	var opened atomic.Pointer[Broker] // nil while the store opens
+	so := r.opts.Options
+	if so.Now == nil {
+		so.Now = func() int64 { return time.Now().UnixMilli() }
+	}
+	so.Events.Arrived = func(a store.Arrival) {
+		if b := opened.Load(); b != nil {
+			b.Arrived(a)
+		}
+	}
+	also := so.IsBatchTopic
+	so.IsBatchTopic = func(topic string) bool {
+		b := opened.Load()
+		return b != nil && b.env.Topics.IsBatch(topic) || also != nil && also(topic)
+	}
+	st := must(store.Open(r.t.Context(), "/store", &so))
+
+	const dir = "/store/config"
+	fs, log, cfg := so.FS, so.Logger, r.cfg.Load()
+	defaults := metadata.Defaults{ClusterName: cfg.ClusterName, BrokerName: cfg.BrokerName, AutoCreateTopic: cfg.AutoCreateTopic, DefaultTopicQueueNums: 8}
+	b := New(Env{
+		Store: st, StoreHost: so.StoreHost, IsBatchTopic: so.IsBatchTopic, Topics: must(metadata.OpenTopics(fs, dir, defaults, log)),
+		Groups: must(metadata.OpenGroups(fs, dir, log)), Offsets: must(metadata.OpenOffsets(fs, dir, log)),
+		Filters: must(metadata.OpenFilters(fs, dir, log)), Static: must(statictopic.Open(fs, dir, log)), Modes: metadata.OpenModes(fs, dir, log),
+		Clients: membership.New(membership.Options{}), Config: r.cfg.Load, Now: so.Now, Log: log, Observer: unobserved{},
+		Register: func(_ context.Context, change uint64) { r.registered.Store(change) },
+		FindProducer: func(group, _ string) func(Check) error {
+			if group != "PG" || !r.producer.Load() {
+				return nil
+			}
+			return func(c Check) error {
+				c.Message.Body = bytes.Clone(c.Message.Body)
+				r.checks <- c
+				return nil
+			}
+		},
+	})
+	r.Broker = b
+	opened.Store(b)
+
+	ctx, cancel := context.WithCancel(context.Background())
+	var loops sync.WaitGroup
+	master, interval := r.opts.master, r.opts.saveInterval
+	r.stop = sync.OnceFunc(func() {
+		cancel()
+		b.StopHolding()
+		loops.Wait()
+		b.env.Clients.Close()
+		if master {
+			r.want(b.Save(), nil)
+			b.StopPop()
+		}
+		r.want(st.Close(), nil)
+	})
+	if !master {
+		return
+	}
+	b.Reconcile()
+	r.want(b.RestoreTransactions(), nil)
+	r.want(b.StartPop(ctx), nil)
+	loops.Go(func() { b.CheckTransactions(ctx) })
+	loops.Go(func() {
+		for base.Sleep(ctx, interval) {
+			if err := b.Save(); err != nil {
+				r.t.Errorf("save: %v", err)
+			}
+		}
+	})
+}
+
+// restart stops cleanly and starts again on the same files.
+func (r *rig) restart(change ...func(*options)) {
+	r.t.Helper()
+	r.stop()
+	r.open(change...)
+}
+
+// crash starts again on what a power cut leaves of the files. It needs the option crashable.
+func (r *rig) crash(policy memfs.Policy) {
+	r.t.Helper()
+	left := r.opts.FS.(*memfs.FS).CrashClone(policy)
+	r.restart(func(o *options) { o.FS = left })
+}
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+type unobserved struct{}
+
+func (unobserved) Sent(string, int, int, bool)           {}
+func (unobserved) Received(string, Kind, int, int)       {}
+func (unobserved) SentBack(string, string)               {}
+func (unobserved) DeadLettered(string, string)           {}
+func (unobserved) TransactionEnded(string, bool, int64)  {}
+func (unobserved) Pulled(string, string, int, int)       {}
+func (unobserved) PulledTo(string, string, int32, int64) {}
+func (unobserved) QueuesRemoved(string)                  {}
+func (unobserved) PutTook(time.Duration)                 {}
+func (unobserved) GetTook(time.Duration)                 {}
+
+func (r *rig) want(err, kind error) {
+	r.t.Helper()
+	if !errors.Is(err, kind) {
+		r.t.Fatalf("error %v, want %v", err, kind)
+	}
+}
+
+func request(topic, body string, props ...string) *SendRequest {
+	return &SendRequest{Message: message.Message{Topic: topic, Body: []byte(body), Properties: message.NewProperties(props...)}}
+}
+
+// send stores a message in T and waits until it can be pulled.
+func (r *rig) send(body string, props ...string) store.PutResult {
+	return r.put(request("T", body, props...)).Stored
+}
+
+func pullOf(topic string) PullRequest {
+	return PullRequest{Group: "G", Topic: topic, MaxMessages: 32, OwnSubscription: true}
+}
+
+// bornAt is when the messages of sendOf were made.
+const bornAt = 1_700_000_000_000
+
+// sendOf is a request as a producer makes it: it may create its topic.
+func sendOf(topic string, queue int32, body string, props ...string) *SendRequest {
+	req := request(topic, body, props...)
+	req.Message.QueueID, req.Message.BornTimestamp = queue, bornAt
+	req.Template, req.Queues, req.MaxRetries = metadata.TemplateTopic, 4, -1
+	return req
+}
+
+// put sends a request that has to succeed, and waits until its message can be pulled.
+func (r *rig) put(req *SendRequest) SendResult {
+	r.t.Helper()
+	sent, err := r.Send(r.t.Context(), req)
+	r.want(err, nil)
+	r.dispatched()
+	return sent
+}
+
+func (r *rig) sendTo(topic string, queue int32, body string, props ...string) SendResult {
+	r.t.Helper()
+	return r.put(sendOf(topic, queue, body, props...))
+}
+
+// dispatched waits until what was stored can be pulled and queried.
+func (r *rig) dispatched() {
+	r.t.Helper()
+	r.want(r.env.Store.WaitDispatched(r.t.Context()), nil)
+}
+
+// refused checks that err is of a kind and has a text in it.
+func refused(t *testing.T, err, kind error, text string) {
+	t.Helper()
+	if !errors.Is(err, kind) || err != nil && !strings.Contains(err.Error(), text) {
+		t.Errorf("error %q, want one of kind %q with %q", err, kind, text)
+	}
+}
+
+// createTopic creates or changes a topic with n queues.
+func (r *rig) createTopic(name string, n int32, change ...func(*remoting.TopicConfig)) {
+	r.t.Helper()
+	c := remoting.TopicConfig{
+		TopicName: name, ReadQueueNums: n, WriteQueueNums: n,
+		Perm: remoting.PermRead | remoting.PermWrite, TopicFilterType: remoting.FilterTypeSingle,
+	}
+	for _, f := range change {
+		f(&c)
+	}
+	r.want(r.UpdateTopics(r.t.Context(), c), nil)
+}
+
+// updateGroup creates or changes a group.
+func (r *rig) updateGroup(name string, change func(*remoting.GroupConfig)) {
+	r.t.Helper()
+	g := remoting.NewGroupConfig(name)
+	change(&g)
+	r.want(r.UpdateGroups(g), nil)
+}
+
+// records decodes the messages of a result.
+func records(data []byte) (list []message.Ext) {
+	for ; len(data) > 0; data = data[message.Size(data):] {
+		list = append(list, must(message.Decode(data[:message.Size(data)])))
+	}
+	return list
+}
+
+// bodiesOf returns the bodies of the messages of a result.
+func bodiesOf(data []byte) (list []string) {
+	for _, m := range records(data) {
+		list = append(list, string(m.Body))
+	}
+	return list
+}
+
+// pullAt is a pull by group G that brings its own subscription and is not held.
+func pullAt(topic string, queue int32, offset message.QueueOffset) PullRequest {
+	req := pullOf(topic)
+	req.QueueID, req.Offset = queue, offset
+	return req
+}
+
+// pull is a pull that has to succeed. It waits for the result if the pull is held.
+func (r *rig) pull(req PullRequest) PullResult {
+	r.t.Helper()
+	res, err := r.beginPull(req)()
+	r.want(err, nil)
+	return res
+}
+
+// beginPull starts a pull and returns the func that waits for its result.
+func (r *rig) beginPull(req PullRequest) (await func() (PullResult, error)) {
+	later := make(chan func() (PullResult, error), 1)
+	res, err := r.Pull(r.t.Context(), req, func(res PullResult, err error) {
+		later <- func() (PullResult, error) { return res, err }
+	})
+	return func() (PullResult, error) {
+		if res.Status == PullHeld {
+			return (<-later)()
+		}
+		return res, err
+	}
+}
+
+// bodies pulls all messages of a queue from an offset on. A topic that is missing has none.
+func (r *rig) bodies(topic string, queue int32, offset message.QueueOffset) (list []string) {
+	r.t.Helper()
+	r.dispatched()
+	for {
+		res, err := r.Pull(r.t.Context(), pullAt(topic, queue, offset), nil)
+		if !errors.Is(err, ErrNoTopic) {
+			r.want(err, nil)
+		}
+		if res.Status != PullFound {
+			return list
+		}
+		list, offset = append(list, bodiesOf(res.Records)...), res.Next
+	}
+}
+
+// wantBodies pulls queue 0 of a topic from its start.
+func (r *rig) wantBodies(topic string, want ...string) {
+	r.t.Helper()
+	if got := r.bodies(topic, 0, 0); !slices.Equal(got, want) {
+		r.t.Errorf("%s has %q, want %q", topic, got, want)
+	}
+}
+
+// last returns the newest message of a queue.
+func (r *rig) last(topic string, queue int32) message.Ext {
+	r.t.Helper()
+	r.dispatched()
+	_, end := r.QueueRange(topic, queue)
+	at, err := r.env.Store.PhysicalOffsetOf(topic, queue, end-1)
+	r.want(err, nil)
+	return must(r.env.Store.MessageAt(at))
+}
