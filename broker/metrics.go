@@ -23,13 +23,13 @@ type metrics struct {
 	b *Broker
 
 	mu        sync.RWMutex
-	latencies map[call]*histogram
+	latencies map[callKind]*histogram
 	// waited are the pulls that were held and are being answered.
 	waited sync.Map // *remoting.Command -> nothing
 }
 
-// call is a kind of request with one kind of outcome.
-type call struct {
+// callKind is a kind of request with one kind of outcome.
+type callKind struct {
 	request, response int32
 	oneway, held      bool
 }
@@ -44,11 +44,11 @@ type histogram struct {
 	bucket []uint64
 }
 
-func newMetrics(b *Broker) *metrics { return &metrics{b: b, latencies: make(map[call]*histogram)} }
+func newMetrics(b *Broker) *metrics { return &metrics{b: b, latencies: make(map[callKind]*histogram)} }
 
 // observe records the latency of a request.
 func (m *metrics) observe(_ *remoting.Conn, req *remoting.Command, code int32, took time.Duration) {
-	k := call{request: req.Code, response: code, oneway: req.IsOneway()}
+	k := callKind{request: req.Code, response: code, oneway: req.IsOneway()}
 	if mayBeHeld(req.Code) {
 		_, k.held = m.waited.Load(req)
 	}
@@ -74,7 +74,7 @@ func (m *metrics) observe(_ *remoting.Conn, req *remoting.Command, code int32, t
 
 // first returns the histogram for calls of kind k and creates it if need be. It
 // returns nil for an unknown request code, so that clients cannot invent labels.
-func (m *metrics) first(k call) *histogram {
+func (m *metrics) first(k callKind) *histogram {
 	if !knownRequests[k.request] {
 		return nil
 	}

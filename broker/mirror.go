@@ -10,6 +10,7 @@ import (
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
@@ -55,7 +56,7 @@ func (b *Broker) copyModes(ctx context.Context, from replica.Peer) error {
 	if err == nil {
 		return b.modes.Replace(resp.Body)
 	}
-	if replica.Answered(err, remoting.CodeRequestCodeNotSupported) { // RocketMQ 4
+	if call.Code(err) == remoting.CodeRequestCodeNotSupported { // RocketMQ 4
 		return nil
 	}
 	return err

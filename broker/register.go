@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
-	"github.com/gantrymq/gantry/internal/cluster/failover"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -292,7 +292,7 @@ func (r *registrar) registerWith(s *nameServer) error {
 	if zone := strings.TrimSpace(cmp.Or(r.b.opts.Zone, os.Getenv(zoneEnv))); zone != "" {
 		req.Ext.Set(remoting.FieldZoneName, zone)
 	}
-	resp, err := failover.Invoke(ctx, r.client, s.addr, req)
+	resp, err := call.Via(r.client)(ctx, s.addr, req)
 	if err == nil {
 		err = resp.Err()
 	}

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/gantrymq/gantry/internal/base"
-	"github.com/gantrymq/gantry/internal/cluster/failover"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -54,7 +54,7 @@ func (r *registrar) registerAdded(ctx context.Context, s *nameServer, perm int32
 
 // isRoutedMaster reports whether s gives this broker out as the master of its name.
 func (r *registrar) isRoutedMaster(ctx context.Context, s *nameServer) bool {
-	resp, err := failover.Call(ctx, r.client, s.addr, remoting.NewRequest(remoting.ReqGetRouteInfoByTopic, &remoting.RouteInfoRequest{Topic: wipeProbe}))
+	resp, err := call.Via(r.client).Call(ctx, s.addr, remoting.NewRequest(remoting.ReqGetRouteInfoByTopic, &remoting.RouteInfoRequest{Topic: wipeProbe}), nil)
 	var route remoting.TopicRouteData
 	if err != nil || remoting.DecodeBody(resp.Body, &route) != nil {
 		return false
@@ -68,7 +68,7 @@ func (r *registrar) registerTopic(ctx context.Context, s *nameServer, t *remotin
 		BrokerName: r.b.config().BrokerName, ReadQueueNums: t.ReadQueueNums, WriteQueueNums: t.WriteQueueNums,
 		Perm: routePerm(t.Perm, perm), TopicSysFlag: t.TopicSysFlag,
 	}}})
-	resp, err := failover.Invoke(ctx, r.client, s.addr, req)
+	resp, err := call.Via(r.client)(ctx, s.addr, req)
 	if err != nil {
 		return err
 	}

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/cluster/failover"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
+	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -32,7 +32,7 @@ func (r *registrar) claimName(ctx context.Context, s *nameServer, role replica.R
 	if role.Slave || role.Epoch > 0 || time.Since(s.claim.granted) < claimInterval {
 		return nil
 	}
-	resp, err := failover.Invoke(ctx, r.client, s.addr, remoting.NewRequest(remoting.ReqGetBrokerClusterInfo, nil))
+	resp, err := call.Via(r.client)(ctx, s.addr, remoting.NewRequest(remoting.ReqGetBrokerClusterInfo, nil))
 	if err != nil {
 		return err
 	}

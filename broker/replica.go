@@ -9,9 +9,9 @@ import (
 	"strconv"
 
 	"github.com/gantrymq/gantry/internal/base/certs"
-	"github.com/gantrymq/gantry/internal/cluster/failover"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
@@ -73,7 +73,7 @@ func (b *Broker) openReplica() (_ ops.Replicas, err error) {
 }
 
 func (b *Broker) askPeer(ctx context.Context, addr string, req *remoting.Command) (*remoting.Command, error) {
-	return failover.Invoke(ctx, b.peers, addr, req)
+	return call.Via(b.peers)(ctx, addr, req)
 }
 
 // dialReplica opens the replication stream of another broker.

@@ -5,10 +5,11 @@ import (
 	"log/slog"
 	"os"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/access"
+	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/internal/rpc/nameservers"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -26,7 +27,7 @@ const (
 // productEnv looks up the topics that a test cluster lacks at the name servers of
 // production (upstream: ClusterTestRequestProcessor).
 type productEnv struct {
-	addrs   []string
+	servers *nameservers.List
 	client  *remoting.Client
 	timeout time.Duration
 	log     *slog.Logger
@@ -46,37 +47,18 @@ func newProductEnv(opts *Options) *productEnv {
 		return nil
 	}
 	signed := remoting.Options{Sign: access.Own(opts.Access, nil).Sign}
-	return &productEnv{addrs, remoting.NewClient(remoting.ClientOptions{Options: signed}), productTimeout, opts.Logger}
+	client := remoting.NewClient(remoting.ClientOptions{Options: signed})
+	return &productEnv{nameservers.New(addrs, call.Via(client)), client, productTimeout, opts.Logger}
 }
 
 // route asks all name servers at once, so that one that hangs delays no route,
 // and returns the first route that arrives, or nil.
 func (p *productEnv) route(ctx context.Context, topic string) *remoting.TopicRouteData {
-	ctx, cancel := context.WithTimeout(ctx, p.timeout)
-	defer cancel()
-	req := remoting.NewRequest(remoting.ReqGetRouteInfoByTopic, &remoting.RouteInfoRequest{Topic: topic})
+	req := nameservers.RouteRequest(topic)
 	req.Ext.Set(forwardedField, "true")
-	routes := make(chan *remoting.TopicRouteData, len(p.addrs))
-	var asking sync.WaitGroup
-	for _, addr := range p.addrs {
-		asking.Go(func() {
-			data := new(remoting.TopicRouteData)
-			resp, err := p.client.Invoke(ctx, addr, req)
-			if err == nil {
-				err = resp.Err()
-			}
-			if err == nil {
-				err = remoting.DecodeBody(resp.Body, data)
-			}
-			if err != nil {
-				p.log.Debug("no route from production", "addr", addr, "topic", clipped(topic), "err", err)
-				return
-			}
-			routes <- data
-			cancel()
-		})
+	failed := func(err error) { p.log.Debug("no route from production", "topic", clipped(topic), "err", err) }
+	for route := range nameservers.All[remoting.TopicRouteData](ctx, p.servers, p.timeout, req, failed) {
+		return route
 	}
-	asking.Wait()
-	close(routes)
-	return <-routes
+	return nil
 }

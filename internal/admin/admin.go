@@ -14,6 +14,7 @@ import (
 	"sync"
 
 	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -51,8 +52,7 @@ func NotFoundf(format string, args ...any) error { return notFound{fmt.Errorf(fo
 
 // HasCode reports whether err is a server's answer with the response code.
 func HasCode(err error, code int32) bool {
-	got, ok := client.Code(err)
-	return ok && got == code
+	return call.Code(err) == code
 }
 
 // AnyNameServer, used as an address, stands for the first name server that answers.

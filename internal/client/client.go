@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -10,11 +9,12 @@ import (
 	"os"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
+	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/internal/rpc/nameservers"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -27,7 +27,7 @@ type Client struct {
 	uniq    *message.UniqKeys
 	sending *limiter // what producers have in flight
 	routes  routeTable
-	server  atomic.Int64  // index of the name server that answered last
+	servers *nameservers.List
 	beatNow chan struct{} // capacity 1: a heartbeat is due
 	states  sync.Map      // *remoting.Conn to *connState
 
@@ -55,12 +55,8 @@ type connState struct {
 	// in order.
 	beating    chan struct{}
 	registered uint64 // the registration that the last heartbeat sent; guarded by beating
-	timeouts   atomic.Int32
+	watchdog   call.Watchdog
 }
-
-// maxTimeouts is the number of consecutive timeouts that closes a connection: the
-// peer may have vanished.
-const maxTimeouts = 3
 
 // New returns a client. It connects when there is something to send. The caller
 // has to call Close.
@@ -76,6 +72,9 @@ func New(opts Options) (*Client, error) {
 		sending: newLimiter(opts.maxInFlight, opts.maxInFlightBytes),
 		beatNow: make(chan struct{}, 1),
 	}
+	c.servers = nameservers.New(opts.NameServers, func(ctx context.Context, addr string, req *remoting.Command) (*remoting.Command, error) {
+		return c.invoke(ctx, addr, req, c.opts.Timeout)
+	})
 	c.routes.init()
 	c.mu.producers = make(map[string]*Producer)
 	c.mu.consumers = make(map[string]*Consumer)
@@ -154,25 +153,7 @@ func (c *Client) NameServers() []string { return slices.Clone(c.opts.NameServers
 // InvokeNameServer sends a request to the name server that answered last and,
 // as long as one does not answer or is about to stop, to the others.
 func (c *Client) InvokeNameServer(ctx context.Context, req *remoting.Command) (*remoting.Command, error) {
-	var errs []error
-	first := int(c.server.Load())
-	for i := range c.opts.NameServers {
-		at := (first + i) % len(c.opts.NameServers)
-		resp, err := c.invoke(ctx, c.opts.NameServers[at], req, c.opts.Timeout)
-		switch {
-		case err != nil:
-		case resp.Code == remoting.CodeSystemBusy, resp.Code == remoting.CodeServiceNotAvailable, resp.Code == remoting.CodeGoAway:
-			err = fmt.Errorf("%s to %s: %w", remoting.RequestName(req.Code), c.opts.NameServers[at], resp.Err())
-		default:
-			c.server.Store(int64(at))
-			return resp, nil
-		}
-		errs = append(errs, err)
-		if ctx.Err() != nil {
-			break
-		}
-	}
-	return nil, errors.Join(errs...)
+	return c.servers.Invoke(ctx, req)
 }
 
 // invoke is Invoke within timeout.
@@ -193,17 +174,11 @@ func (c *Client) invokeOn(ctx, within context.Context, conn *remoting.Conn, req 
 			return nil, err
 		}
 	}
-	resp, err := conn.Invoke(within, c.sign(req))
-	state := c.state(conn)
-	if err == nil {
-		state.timeouts.Store(0)
-		return resp, nil
-	}
-	if within.Err() != nil && ctx.Err() == nil && state.timeouts.Add(1) >= maxTimeouts {
+	resp, closed, err := c.state(conn).watchdog.Invoke(ctx, within, conn, c.sign(req))
+	if closed {
 		c.log.Info("connection closed, the peer does not answer", "remote", conn.RemoteAddr())
-		conn.Close() //nolint:errcheck // never fails
 	}
-	return nil, err
+	return resp, err
 }
 
 // oneway sends a request that is not answered.
@@ -220,8 +195,8 @@ func (c *Client) call(ctx context.Context, addr string, req *remoting.Command, t
 	if err != nil {
 		return nil, err
 	}
-	if err := resp.Err(); err != nil {
-		return nil, fmt.Errorf("%s to %s: %w", remoting.RequestName(req.Code), addr, err)
+	if err := call.Check(addr, req, resp, nil); err != nil {
+		return nil, err
 	}
 	return resp, nil
 }

@@ -3,7 +3,7 @@ package client
 import (
 	"errors"
 
-	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/internal/rpc/call"
 )
 
 var (
@@ -19,14 +19,13 @@ var (
 
 // Code returns the response code in err, if a server answered with one.
 func Code(err error) (code int32, ok bool) {
-	if e, ok := errors.AsType[*remoting.Error](err); ok {
-		return e.Code, true
+	if code = call.Code(err); code == call.NoResponse {
+		return 0, false
 	}
-	return 0, false
+	return code, true
 }
 
 // hasCode reports whether err is an answer with code.
 func hasCode(err error, code int32) bool {
-	c, ok := Code(err)
-	return ok && c == code
+	return call.Code(err) == code
 }

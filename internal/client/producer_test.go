@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -208,7 +209,7 @@ func TestUnansweredConnectionIsClosed(t *testing.T) {
 		cl.answer(addrA, remoting.ReqGetMaxOffset, silent)
 		c := cl.client("c1")
 		defer c.Close() //nolint:errcheck // never fails
-		for range maxTimeouts {
+		for range call.MaxTimeouts {
 			if dials := cl.dialled(addrA); dials > 1 {
 				t.Errorf("%d connections", dials)
 			}
@@ -222,7 +223,7 @@ func TestUnansweredConnectionIsClosed(t *testing.T) {
 		}
 		// The caller's own deadline does not count as a timeout of the peer.
 		cl.answer(addrA, remoting.ReqGetMaxOffset, silent)
-		for range 2 * maxTimeouts {
+		for range 2 * call.MaxTimeouts {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 			if _, err := c.MaxOffset(ctx, cl.brokers["a"].mq("T", 0)); !remoting.IsTimeout(err) {
 				t.Fatalf("got %v", err)

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/cluster/failover"
+	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -126,7 +126,7 @@ func ask(client *remoting.Client, addr string, code int32, h remoting.Header, bo
 	defer cancel()
 	req := remoting.NewRequest(code, h)
 	req.Body = []byte(body)
-	resp, err := failover.Call(ctx, client, addr, req)
+	resp, err := call.Via(client).Call(ctx, addr, req, nil)
 	if err != nil {
 		return err
 	}

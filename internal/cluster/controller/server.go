@@ -17,7 +17,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/cluster/consensus"
-	"github.com/gantrymq/gantry/internal/cluster/failover"
+	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -110,7 +110,7 @@ func (s *Server) callPeer(ctx context.Context, id string, body []byte) ([]byte, 
 		}
 		req := remoting.NewRequest(remoting.ReqControllerRaft, nil)
 		req.Body = body
-		resp, err := failover.Call(ctx, s.client, p.addr, req)
+		resp, err := call.Via(s.client).Call(ctx, p.addr, req, nil)
 		if err != nil {
 			return nil, err
 		}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -27,7 +28,7 @@ type world struct {
 	master  remoting.MasterInfo
 	set     []int64
 	java    bool
-	answers map[int32]int32 // the code of the first answer to a request; noAnswer: none
+	answers map[int32]int32 // the code of the first answer to a request; call.NoResponse: none
 
 	logEpoch int32
 	mayLack  bool
@@ -72,7 +73,7 @@ func (w *world) answer(addr string, req *remoting.Command) *remoting.Command {
 	if resp.Code = w.answers[req.Code]; w.java {
 		resp.Language = remoting.LanguageJava
 	}
-	if delete(w.answers, req.Code); resp.Code == noAnswer {
+	if delete(w.answers, req.Code); resp.Code == call.NoResponse {
 		return nil
 	}
 	switch req.Code {
@@ -140,13 +141,13 @@ func TestAgent(t *testing.T) {
 		"an old id has the address": {world: &world{master: master(2, "self")}, want: "slave 3"},
 		"controller is behind":      {world: &world{master: other, logEpoch: 4}, want: "leader 904 1", never: "slave 3 other"},
 		"id is taken":               {world: &world{answers: codes{1013: 2014}}, want: "leader 1003 2 true"},
-		"application is unanswered": {world: &world{answers: codes{1013: noAnswer}}, want: "leader 1003 1 true"},
+		"application is unanswered": {world: &world{answers: codes{1013: call.NoResponse}}, want: "leader 1003 1 true"},
 		"group is forgotten":        {world: &world{set: both, answers: codes{1004: 2008}}, want: "leader 1003 1"},
 		"outside the set":           {world: &world{master: other, set: both[1:]}, want: "leader 1003 1"},
 		"inside the set":            {world: &world{master: other, set: both}, want: "slave 3 other", never: "leader 1003 1"},
 		"proposal is agreed":        {world: &world{master: self, wanted: both}, want: "agreed [1 2]", never: "refused"},
 		"proposal is refused":       {world: &world{master: self, wanted: both, answers: codes{1001: 2006}}, want: "refused", never: "agreed [1 2]"},
-		"proposal is unanswered":    {world: &world{master: self, wanted: both, answers: codes{1001: noAnswer}}, want: "leader 1001", never: "refused,agreed [1 2]"},
+		"proposal is unanswered":    {world: &world{master: self, wanted: both, answers: codes{1001: call.NoResponse}}, want: "leader 1001", never: "refused,agreed [1 2]"},
 		"leader falls on proposal":  {world: &world{master: self, wanted: both, answers: codes{1001: 2007}}, want: "leader 1001", never: "refused,agreed [1 2]"},
 		"master cannot write":       {world: &world{master: self, set: both, broken: full}, want: "leader 904 1", never: "leader 1002 2"},
 		"master cannot write, Java": {world: &world{master: self, set: both, broken: full, java: true}, want: "leader 1002 2,leader 904 1"},

@@ -3,11 +3,11 @@ package failover
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -16,42 +16,6 @@ const (
 	// searchTimeout is short, because a silent controller delays the next search.
 	searchTimeout = 1500 * time.Millisecond
 )
-
-// Invoke is client.Invoke, but closes a connection that brings no answer in time: after
-// a partition a new one works at once, while TCP may wait minutes before it retransmits.
-func Invoke(ctx context.Context, client *remoting.Client, addr string, req *remoting.Command) (*remoting.Command, error) {
-	conn, err := client.Conn(ctx, addr)
-	if err != nil {
-		return nil, err
-	}
-	resp, err := conn.Invoke(ctx, req)
-	if remoting.IsTimeout(err) {
-		conn.Close() //nolint:errcheck // the time-out is reported
-	}
-	return resp, err
-}
-
-// Call is Invoke with an error for any answer but success.
-func Call(ctx context.Context, client *remoting.Client, addr string, req *remoting.Command) (*remoting.Command, error) {
-	resp, err := Invoke(ctx, client, addr, req)
-	if err != nil {
-		return nil, err
-	}
-	if err := resp.Err(); err != nil {
-		return nil, fmt.Errorf("%s to %s: %w", remoting.RequestName(req.Code), addr, err)
-	}
-	return resp, nil
-}
-
-// noAnswer is the code of an error that is not a controller's answer.
-const noAnswer = -1
-
-func codeOf(err error) int32 {
-	if e, ok := errors.AsType[*remoting.Error](err); ok {
-		return e.Code
-	}
-	return noAnswer
-}
 
 // ask sends a request to the leader. body may be nil.
 func (a *Agent) ask(ctx context.Context, code int32, h remoting.Header, body remoting.Body) (*remoting.Command, error) {
@@ -64,8 +28,8 @@ func (a *Agent) ask(ctx context.Context, code int32, h remoting.Header, body rem
 	if body != nil {
 		req.Body = remoting.EncodeBody(body)
 	}
-	resp, err := Call(ctx, a.requests, a.leader, req)
-	if err != nil && slices.Contains([]int32{noAnswer, remoting.CodeNotLeader, remoting.CodeSystemError}, codeOf(err)) {
+	resp, err := call.Via(a.requests).Call(ctx, a.leader, req, nil)
+	if err != nil && slices.Contains([]int32{call.NoResponse, remoting.CodeNotLeader, remoting.CodeSystemError}, call.Code(err)) {
 		a.leader = ""
 	}
 	return resp, err
@@ -89,7 +53,7 @@ func (a *Agent) findLeader(ctx context.Context) error {
 	for _, addr := range a.controllers {
 		a.wg.Go(func() {
 			var h remoting.ControllerMetadataResponse
-			resp, err := Call(search, a.requests, addr, remoting.NewRequest(remoting.ReqGetControllerMetadata, nil))
+			resp, err := call.Via(a.requests).Call(search, addr, remoting.NewRequest(remoting.ReqGetControllerMetadata, nil), nil)
 			if err == nil {
 				err = remoting.DecodeHeader(resp.Ext, &h)
 			}
@@ -139,6 +103,6 @@ func (a *Agent) beat(ctx context.Context, addr string, id int64) error {
 	h.Epoch, h.MaxOffset, h.ConfirmOffset = a.opts.Replica.Position()
 	ctx, cancel := context.WithTimeout(ctx, a.opts.HeartbeatTimeout)
 	defer cancel()
-	_, err := Call(ctx, a.heartbeats, addr, remoting.NewRequest(remoting.ReqBrokerHeartbeat, &h))
+	_, err := call.Via(a.heartbeats).Call(ctx, addr, remoting.NewRequest(remoting.ReqBrokerHeartbeat, &h), nil)
 	return err
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -97,7 +98,7 @@ func (a *Agent) obtainID(ctx context.Context) error {
 		return nil
 	}
 	if err := a.apply(ctx, a.identity.checkCode); err != nil {
-		if codeOf(err) == remoting.CodeBrokerIDInvalid { // another broker was faster
+		if call.Code(err) == remoting.CodeBrokerIDInvalid { // another broker was faster
 			a.identity = identity{}
 		}
 		return err
@@ -131,7 +132,7 @@ func (a *Agent) register(ctx context.Context) error {
 		InvokeTime: time.Now().UnixMilli(), Restarted: a.registeredAt.IsZero(),
 	}
 	_, err := a.ask(ctx, remoting.ReqRegisterReplica, &h, nil)
-	if codeOf(err) == remoting.CodeBrokerNeedToBeRegistered {
+	if call.Code(err) == remoting.CodeBrokerNeedToBeRegistered {
 		// The controller is new, or the id was removed from it. The broker claims the
 		// id again, and registers in the next round.
 		return errors.Join(err, a.beat(ctx, a.leader, h.BrokerID), a.apply(ctx, a.newCheckCode()))

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -27,7 +28,7 @@ func (a *Agent) isMaster(v view) bool {
 
 func (a *Agent) fetchView(ctx context.Context) (view, error) {
 	resp, err := a.ask(ctx, remoting.ReqGetReplicaInfo, &remoting.BrokerNameRequest{BrokerName: a.opts.Group.BrokerName}, nil)
-	if codeOf(err) == remoting.CodeBrokerMetadataNotExist {
+	if call.Code(err) == remoting.CodeBrokerMetadataNotExist {
 		a.registered = false
 	}
 	if err != nil {
@@ -114,7 +115,7 @@ func (a *Agent) askForElection(ctx context.Context) error {
 // elect sends 1002. The next round, which begins at once, applies the result.
 func (a *Agent) elect(ctx context.Context, id int64, designate bool) error {
 	_, err := a.ask(ctx, remoting.ReqElectMaster, &remoting.ElectMasterRequest{ReplicaGroup: a.opts.Group, BrokerID: id, DesignateElect: designate}, nil)
-	if err != nil && codeOf(err) != remoting.CodeMasterStillExist {
+	if err != nil && call.Code(err) != remoting.CodeMasterStillExist {
 		return err
 	}
 	a.Wake()
@@ -156,7 +157,7 @@ func (a *Agent) propose(ctx context.Context) error {
 	}
 	h := remoting.AlterSyncStateSetRequest{BrokerName: a.opts.Group.BrokerName, MasterBrokerID: a.identity.id, MasterEpoch: epoch, Renew: true}
 	resp, err := a.ask(ctx, remoting.ReqAlterSyncStateSet, &h, &remoting.SyncStateSet{Members: set, Epoch: setEpoch})
-	if errors.Is(err, errNoLeader) || slices.Contains(refusals, codeOf(err)) {
+	if errors.Is(err, errNoLeader) || slices.Contains(refusals, call.Code(err)) {
 		a.opts.Replica.Refused(epoch, setEpoch, set)
 	}
 	if err != nil {

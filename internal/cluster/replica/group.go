@@ -11,10 +11,10 @@ import (
 	"net/netip"
 	"path/filepath"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/rpc/nameservers"
 	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
@@ -64,32 +64,6 @@ func openGroup(env *Env) *group {
 	return g
 }
 
-// askAll asks peers at the same time and yields the results that come without an error
-// within probeTimeout.
-func askAll[T any](ctx context.Context, peers []Peer, ask func(context.Context, Peer) (T, error)) iter.Seq[T] {
-	return func(yield func(T) bool) {
-		var running sync.WaitGroup
-		defer running.Wait()
-		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-		defer cancel()
-		results := make(chan *T, len(peers))
-		for _, p := range peers {
-			running.Go(func() {
-				if v, err := ask(ctx, p); err == nil {
-					results <- &v
-				} else {
-					results <- nil
-				}
-			})
-		}
-		for range peers {
-			if v := <-results; v != nil && !yield(*v) {
-				return
-			}
-		}
-	}
-}
-
 // others returns a peer for each distinct address but the broker's own.
 func (e *Env) others(addrs iter.Seq[string]) (peers []Peer) {
 	for _, addr := range slices.Compact(slices.Sorted(addrs)) {
@@ -113,8 +87,9 @@ func (g *group) lookup(ctx context.Context) view {
 	g.asked = time.Now()
 	cfg, next := g.env.Config(), view{Members: map[int64]string{}}
 	maps.Copy(next.Members, g.view.Members)
-	for info := range askAll(ctx, g.env.others(slices.Values(cfg.NameServers)), clusterInfo) {
-		if next.add(info, cfg, g.env.Addr) {
+	servers := nameservers.New(cfg.NameServers, g.env.Invoke)
+	for info := range nameservers.All[remoting.ClusterInfo](ctx, servers, probeTimeout, nameservers.ClusterRequest(), nil) {
+		if next.add(*info, cfg, g.env.Addr) {
 			break
 		}
 	}
@@ -153,11 +128,6 @@ func (g *group) keepCurrent(ctx context.Context) error {
 		g.lookup(ctx)
 	}
 	return ctx.Err()
-}
-
-func clusterInfo(ctx context.Context, nameServer Peer) (info remoting.ClusterInfo, err error) {
-	_, err = nameServer.Ask(ctx, remoting.ReqGetBrokerClusterInfo, nil, &info)
-	return info, err
 }
 
 // add takes in a name server's answer and reports whether it has another member of the group.

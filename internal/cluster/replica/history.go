@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -125,7 +126,7 @@ func checkSlave(ctx context.Context, log Log, end offset, candidates []Peer) err
 		return err
 	}
 	plausible := last.end() == end || end%offset(log.FileSize()) == 0
-	for same := range askAll(ctx, candidates, func(ctx context.Context, p Peer) (bool, error) {
+	for same := range call.All(ctx, probeTimeout, candidates, func(ctx context.Context, p Peer) (bool, error) {
 		theirs, err := p.log(ctx)
 		if err != nil || theirs.end != end || theirs.first > last.at {
 			return false, base.ErrNotFound

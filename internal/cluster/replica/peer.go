@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -19,36 +20,18 @@ const (
 	probeTimeout = 2 * time.Second
 )
 
-// A Peer is another broker, or a name server.
+// A Peer is another broker.
 type Peer struct {
 	Addr   string
-	invoke func(ctx context.Context, addr string, req *remoting.Command) (*remoting.Command, error)
+	invoke call.Invoker
 }
 
 func (e *Env) peer(addr string) Peer { return Peer{addr, e.Invoke} }
 
-// Ask sends a request and decodes the answer into body unless that is nil. An answer
-// other than success is a *remoting.Error.
+// Ask sends a request and decodes the response into body unless that is nil. A
+// response other than success is an error; see call.Code.
 func (p Peer) Ask(ctx context.Context, code int32, h remoting.Header, body remoting.Body) (*remoting.Command, error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	resp, err := p.invoke(ctx, p.Addr, remoting.NewRequest(code, h))
-	if err == nil {
-		err = resp.Err()
-	}
-	if err == nil && body != nil {
-		err = remoting.DecodeBody(resp.Body, body)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("%s at %s: %w", remoting.RequestName(code), p.Addr, err)
-	}
-	return resp, nil
-}
-
-// Answered reports whether an error of Ask is an answer with the given code.
-func Answered(err error, code int32) bool {
-	e, ok := errors.AsType[*remoting.Error](err)
-	return ok && e.Code == code
+	return p.invoke.Within(requestTimeout).Call(ctx, p.Addr, remoting.NewRequest(code, h), body)
 }
 
 // profile is what a broker says about itself.
@@ -79,7 +62,7 @@ func (p Peer) profile(ctx context.Context) (*profile, error) {
 	case err == nil:
 		err = remoting.DecodeHeader(resp.Ext, &info)
 		f.master = info.MasterHAAddress != ""
-	case Answered(err, remoting.CodeRequestCodeNotSupported): // RocketMQ 4
+	case call.Code(err) == remoting.CodeRequestCodeNotSupported: // RocketMQ 4
 		f.master, err = f.settings.Value("brokerId") == "0", nil
 	}
 	host, _, _ := net.SplitHostPort(p.Addr)
@@ -132,9 +115,9 @@ func (l remoteLog) record(ctx context.Context, at offset) ([]byte, error) {
 		switch {
 		case err == nil:
 			return resp.Body, nil
-		case Answered(err, remoting.CodeSystemError):
+		case call.Code(err) == remoting.CodeSystemError:
 			return nil, nil
-		case errors.As(err, new(*remoting.Error)), remoting.IsTimeout(err):
+		case call.Code(err) != call.NoResponse, remoting.IsTimeout(err):
 			return nil, err
 		}
 		// Inside a record Java takes any four bytes for a size, and an oversized answer

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -104,7 +105,7 @@ func (n *Node) tryReturn(ctx context.Context) error {
 // the offsets of consumers. It returns those that answered.
 func (n *Node) reclaim(ctx context.Context, v view, self int64) ([]*profile, error) {
 	cfg, peers := n.env.Config(), n.env.others(maps.Values(v.Members))
-	answers := slices.Collect(askAll(ctx, peers, func(ctx context.Context, p Peer) (*profile, error) { return p.profile(ctx) }))
+	answers := slices.Collect(call.All(ctx, probeTimeout, peers, func(ctx context.Context, p Peer) (*profile, error) { return p.profile(ctx) }))
 	for _, f := range answers {
 		if err := n.checkRival(f); err != nil {
 			return nil, err

@@ -19,9 +19,9 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
-	"github.com/gantrymq/gantry/remoting"
 )
 
 type offset = message.PhysicalOffset
@@ -135,7 +135,7 @@ type Env struct {
 	CheckAddress func(netip.Addr) error
 
 	Config func() *Config // the settings in force
-	Invoke func(ctx context.Context, addr string, req *remoting.Command) (*remoting.Command, error)
+	Invoke call.Invoker
 	Dial   func(ctx context.Context, network, addr string) (net.Conn, error)
 	Logger *slog.Logger
 }

@@ -3,12 +3,12 @@ package statictopic
 import (
 	"cmp"
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -161,7 +161,7 @@ func (a asker) committed(ctx context.Context, h *remoting.QueryOffsetRequest) (*
 	for i, zeroIfNew := len(a.queue)-1, h.SetZeroIfNotFound; ; i-- {
 		h.SetZeroIfNotFound = zeroIfNew && i == 0
 		offset, err := a.offset(ctx, a.queue[i], remoting.ReqQueryConsumerOffset, h)
-		if e, ok := errors.AsType[*remoting.Error](err); !ok || e.Code != remoting.CodeQueryNotFound || i == 0 {
+		if call.Code(err) != remoting.CodeQueryNotFound || i == 0 {
 			return respond(offset, err)
 		}
 	}
