@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"errors"
 
 	"github.com/gantrymq/gantry/internal/messaging/membership"
@@ -8,6 +9,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/pop"
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
+	"github.com/gantrymq/gantry/internal/rpc/remark"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
 )
@@ -18,6 +20,7 @@ var errorCodes = []struct {
 	err           error
 	code          int32
 	prefix        string // RocketMQ's words, put before the text of the error
+	remark        string // replaces the text of the error, because clients compare it
 	forbiddenType string // the ext field of that name (upstream: ForbiddenType)
 }{
 	{err: ops.ErrInvalid, code: remoting.CodeInvalidParameter},
@@ -39,7 +42,7 @@ var errorCodes = []struct {
 
 	{err: ops.ErrNoQueue, code: remoting.CodeMessageIllegal},
 	{err: ops.ErrNoSuchOffset, code: remoting.CodeNoMessage},
-	{err: popwire.ErrStaleHandle, code: remoting.CodeSuccess}, // as in RocketMQ; the remark tells
+	{err: popwire.ErrStaleHandle, code: remoting.CodeSuccess, remark: remark.StaleHandle}, // the code is RocketMQ's
 	{err: pop.ErrInvisibleTime, code: remoting.CodeInvalidParameter},
 	{err: popwire.ErrTooManyWaiting, code: remoting.CodePollingFull},
 	{err: pop.ErrStopped, code: remoting.CodeServiceNotAvailable},
@@ -66,7 +69,7 @@ var errorCodes = []struct {
 func errorResponse(err error) *remoting.Command {
 	for _, row := range errorCodes {
 		if errors.Is(err, row.err) {
-			resp := remoting.NewResponse(row.code, row.prefix+err.Error())
+			resp := remoting.NewResponse(row.code, cmp.Or(row.remark, row.prefix+err.Error()))
 			if row.forbiddenType != "" {
 				resp.Ext.Set("forbiddenType", row.forbiddenType)
 			}

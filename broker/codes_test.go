@@ -2,10 +2,13 @@ package broker
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
+	"github.com/gantrymq/gantry/internal/rpc/remark"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
 )
@@ -44,5 +47,13 @@ func TestNoErrorCodeIsShadowed(t *testing.T) {
 				t.Errorf("%q is answered by the row of %q", row.err, earlier.err)
 			}
 		}
+	}
+}
+
+// Clients compare the remark, so it must not follow the text of the error.
+func TestRemarkOfAStaleHandle(t *testing.T) {
+	resp := errorResponse(fmt.Errorf("ack: %w", popwire.ErrStaleHandle))
+	if resp.Code != remoting.CodeSuccess || resp.Remark != remark.StaleHandle {
+		t.Errorf("got %v, want SUCCESS with %q", resp, remark.StaleHandle)
 	}
 }

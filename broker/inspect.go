@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/remark"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
@@ -25,7 +26,7 @@ func (b *Broker) consumerConnections(_ context.Context, h *remoting.ConsumerGrou
 func (b *Broker) producerConnections(_ context.Context, h *remoting.ProducerGroupRequest) (*remoting.Command, error) {
 	body := b.clients.Producers.Connections(h.ProducerGroup)
 	if body == nil {
-		return nil, remoting.Errorf(remoting.CodeSystemError, "the producer group[%s] not exist", h.ProducerGroup)
+		return nil, &remoting.Error{Code: remoting.CodeSystemError, Remark: remark.NoProducerGroup(h.ProducerGroup)}
 	}
 	return handler.BodyResponse(body), nil
 }

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/rpc/remark"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -37,14 +38,14 @@ const oldDateText = "x-mq-date-time is no time within a day of the server's cloc
 
 var (
 	accountTexts = texts{
-		noCredentials: "No accessKey is configured",
+		noCredentials: remark.NoAccessKey,
 		unknownUser:   "No acl config for NAME",
 		badSignature:  "Check signature failed for accessKey=NAME",
 		oldDate:       oldDateText,
 		badAddress:    "The address is not in the white list for accessKey=NAME",
 	}
 	userTexts = texts{
-		noCredentials: "username cannot be null.",
+		noCredentials: remark.NoUserName,
 		unknownUser:   "User:NAME is not found.",
 		disabledUser:  "User:NAME is disabled.",
 		badSignature:  "check signature failed.",
@@ -55,7 +56,7 @@ var (
 // AsksForCredentials reports whether err has a server's answer to a request without any.
 func AsksForCredentials(err error) bool {
 	e, ok := errors.AsType[*remoting.Error](err)
-	return ok && (strings.Contains(e.Remark, accountTexts[noCredentials]) || e.Remark == userTexts[noCredentials])
+	return ok && (strings.Contains(e.Remark, remark.NoAccessKey) || e.Remark == remark.NoUserName)
 }
 
 type refusal struct {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/rpc/remark"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -118,7 +119,7 @@ func (a *Admin) applyReset(ctx context.Context, r Reset, moves []Move) ([]Move, 
 		h.QueueID = moves[0].QueueID
 	}
 	done, err := Ask[remoting.ResetOffset](ctx, a, moves[0].Addr, remoting.ReqInvokeBrokerToResetOffset, h)
-	if HasCode(err, remoting.CodeSystemError) && strings.Contains(err.Error(), "<"+r.Group+"> not exist") {
+	if remark.IsSystemError(err, remark.NoGroupOffset(r.Group)) {
 		// Brokers of 4.x say this while the group lacks an offset in some queue.
 		if made, err := a.commitMoves(ctx, r.Group, moves); err != nil {
 			return made, err

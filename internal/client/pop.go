@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
+	"github.com/gantrymq/gantry/internal/rpc/remark"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -95,7 +96,7 @@ func ChangeRequest(group, topic string, h popwire.Handle, d time.Duration) *remo
 // DecodeAck returns the error in the answer to an AckRequest. Only a Gantry broker
 // tells of a stale handle.
 func DecodeAck(resp *remoting.Command) error {
-	if resp.Code == remoting.CodeSuccess && resp.Remark == popwire.ErrStaleHandle.Error() {
+	if resp.Code == remoting.CodeSuccess && resp.Remark == remark.StaleHandle {
 		return popwire.ErrStaleHandle
 	}
 	return resp.Err()

@@ -3,9 +3,9 @@ package admincmd
 import (
 	"cmp"
 	"context"
-	"strings"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/rpc/remark"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -59,7 +59,7 @@ func producerConnection(f flags) action {
 		brokers, listErr := s.TopicBrokers(ctx, *topic)
 		all, err := admin.Gather(brokers, func(b admin.Broker) ([]remoting.Connection, error) {
 			body, err := admin.Ask[remoting.ProducerConnection](ctx, s.Admin, b.Addr, remoting.ReqGetProducerConnectionList, &remoting.ProducerGroupRequest{ProducerGroup: *group})
-			if admin.HasCode(err, remoting.CodeSystemError) && strings.Contains(err.Error(), "not exist") { // there is no code for it
+			if remark.IsSystemError(err, remark.NoProducerGroup(*group)) {
 				err = nil
 			}
 			return body.Connections, err

@@ -1,0 +1,35 @@
+// Package remark names the remarks of responses that a peer compares, where the protocol
+// has no code for a case. They are part of the protocol: older releases and Java brokers
+// use the same bytes. The text of a Go error may be reworded; these texts may not.
+package remark
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// StaleHandle is the whole remark of a SUCCESS response to an ack or a change of the
+// invisible time that had no effect. Only a Gantry broker sends it.
+const StaleHandle = "the receipt handle is expired or unknown"
+
+// These remarks refuse a request that has no credentials.
+const (
+	NoAccessKey = "No accessKey is configured" // with an ACL file; a Java broker adds text around it
+	NoUserName  = "username cannot be null."   // with users and policies
+)
+
+// NoProducerGroup returns the remark of SYSTEM_ERROR for a producer group that has no
+// connection to the broker.
+func NoProducerGroup(group string) string { return "the producer group[" + group + "] not exist" }
+
+// NoGroupOffset returns part of the remark of SYSTEM_ERROR with which a Java 4.x broker
+// refuses to reset a group that lacks an offset in some queue.
+func NoGroupOffset(group string) string { return "<" + group + "> not exist" }
+
+// IsSystemError reports whether err wraps a SYSTEM_ERROR response whose remark contains text.
+func IsSystemError(err error, text string) bool {
+	e, ok := errors.AsType[*remoting.Error](err)
+	return ok && e.Code == remoting.CodeSystemError && strings.Contains(e.Remark, text)
+}
