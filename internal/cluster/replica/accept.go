@@ -15,15 +15,15 @@ import (
 // maxConnections bounds the connections to the replication port. More are closed at once.
 const maxConnections = 1024
 
-// Serve answers connections to the replication port and does the node's other background
-// work, until Close.
+// Serve starts to accept connections on the replication port, and starts the node's other
+// background work. It returns at once; Close stops the work and closes l.
 func (n *Node) Serve(l net.Listener) {
-	if n.dialect == controlled {
+	if n.protocol == controlled {
 		n.background.run(n.watchDisk)
 	} else if n.Role().Returning {
 		n.background.run(n.finishReturn)
 	}
-	places := make(chan struct{}, maxConnections)
+	slots := make(chan struct{}, maxConnections)
 	n.background.run(func(ctx context.Context) {
 		<-ctx.Done()
 		_ = l.Close() // ends Accept
@@ -35,31 +35,33 @@ func (n *Node) Serve(l net.Listener) {
 				base.Sleep(ctx, 100*time.Millisecond)
 				continue
 			}
-			t := n.term.Load()
+			rs := n.state.Load()
 			serve := func(ctx context.Context) {
-				places <- struct{}{}
-				n.serveConn(ctx, t, socket)
-				<-places
+				slots <- struct{}{}
+				n.serveConn(ctx, rs, socket)
+				<-slots
 			}
-			if t.tasks == nil || len(places) == cap(places) || !t.tasks.run(serve) {
+			if rs.tasks == nil || len(slots) == cap(slots) || !rs.tasks.run(serve) {
 				_ = socket.Close() // a slave tries again
 			}
 		}
 	})
 }
 
-func (n *Node) serveConn(ctx context.Context, t *term, socket net.Conn) {
+// serveConn sends the log over one accepted connection until the connection breaks or the
+// role ends. The peer is a slave, or a starting master that catches up from this node.
+func (n *Node) serveConn(ctx context.Context, rs *roleState, socket net.Conn) {
 	c := newConn(ctx, socket, 512, n.env.Config().MaxSilence)
 	defer c.close()
 	if _, err := c.in.Peek(1); err != nil {
-		return // a health check
+		return // closed without a byte, as a load balancer's health check does
 	}
 	remote, _ := netip.ParseAddrPort(socket.RemoteAddr().String()) // the zero address is not admitted
 	s := &sender{
-		conn: c, dialect: n.dialect, log: n.env.Log, config: n.env.Config(), quorum: t.quorum, epochs: n.epochs.get(),
+		conn: c, protocol: n.protocol, log: n.env.Log, config: n.env.Config(), quorum: rs.quorum, epochs: n.epochs.get(),
 		slave: &slave{addr: remote.String(), stop: c.close},
 	}
-	if err := n.admit(ctx, t, s, remote.Addr()); err != nil {
+	if err := n.admit(ctx, rs, s, remote.Addr()); err != nil {
 		if ctx.Err() == nil && !errors.Is(err, io.EOF) && n.refusals.add(remote.Addr().String(), err) {
 			n.env.Logger.Warn("connection to the replication port refused", "from", remote, "err", err)
 		}
@@ -71,8 +73,11 @@ func (n *Node) serveConn(ctx context.Context, t *term, socket net.Conn) {
 	}
 }
 
-// admit checks the origin and the log of a slave, and sets where its transfer starts.
-func (n *Node) admit(ctx context.Context, t *term, s *sender, from netip.Addr) error {
+// admit decides whether a peer may read the log, and sets the offset at which its
+// transfer starts. The stream has no authentication, so the source address must be that
+// of a known broker or be in haAllowedAddresses. The peer's log must also be a prefix of
+// this one: otherwise the peer would append these bytes to a different history.
+func (n *Node) admit(ctx context.Context, rs *roleState, s *sender, from netip.Addr) error {
 	if check := n.env.CheckAddress; check != nil && !s.config.allows(from) {
 		if err := check(from); err != nil {
 			return err
@@ -89,10 +94,10 @@ func (n *Node) admit(ctx context.Context, t *term, s *sender, from netip.Addr) e
 	first, end := n.env.Log.Range()
 	s.slave.acked, s.slave.start = theirs, max(theirs, first)
 	switch {
-	case n.dialect == controlled && s.slave.id == t.ID:
-		return fmt.Errorf("it has this broker's id %d; remove brokerIdentity from a copied directory", t.ID)
+	case n.protocol == controlled && s.slave.id == rs.ID:
+		return fmt.Errorf("the peer has this broker's id %d; remove brokerIdentity from a copied directory", rs.ID)
 	case theirs < 0 || theirs > end:
-		return fmt.Errorf("%w: it reports position %d, and this log ends at %d", errAhead, theirs, end)
+		return fmt.Errorf("%w: its ack offset is %d, and this log ends at %d", errAhead, theirs, end)
 	case theirs == 0 && s.slave.fromLastFile:
 		s.slave.start = end - end%offset(n.env.Log.FileSize())
 	case theirs > first:

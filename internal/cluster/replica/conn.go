@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// conn is a connection of the stream. It closes with its context, and fails when the
-// other side is silent for too long.
+// conn is a replication connection. It is closed when its context ends, and its reads and
+// writes fail once the peer has sent nothing for about maxSilence.
 type conn struct {
 	socket     net.Conn
 	in         *bufio.Reader
@@ -24,7 +24,8 @@ func newConn(ctx context.Context, socket net.Conn, buffer int, maxSilence time.D
 	return c
 }
 
-// Read fills c.in. It does not move the deadline for every frame, which would cost a timer operation each.
+// Read is the source of c.in. Setting a deadline costs a timer operation, so Read extends
+// the deadline at most 16 times per maxSilence and not for every frame.
 func (c *conn) Read(p []byte) (int, error) {
 	if step := c.maxSilence / 16; time.Since(c.renewed) > step {
 		c.renewed = time.Now()

@@ -9,39 +9,47 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
-// crashFile is an empty file that makes the next start report MayLack. The store's own
-// signs of a crash are not enough: any program that opens and closes it removes them.
+// crashFile returns the path of an empty marker file that makes MayLack true after the
+// next startup. The store's abort file is not enough for that: any program that opens and
+// closes the store, such as an offline tool, removes it.
 func crashFile(dir string) string { return filepath.Join(dir, checkpoint.MayLackName) }
 
 // NoteCrash makes the next Node in dir report MayLack.
 func NoteCrash(fsys vfs.FS, dir string) error { return checkpoint.NoteMayLack(fsys, dir) }
 
-// MayLack reports whether a crash may have cost the broker messages that it
-// had acknowledged. That ends when it has caught up with a master or has become one.
-func (n *Node) MayLack() bool { return n.crashed && !n.whole.Load() }
+// MayLack reports whether the log may lack messages that this broker acknowledged before
+// a crash. It becomes false when the node has caught up with a master or has become one.
+func (n *Node) MayLack() bool { return n.crashed && !n.caughtUp.Load() }
 
 func (n *Node) hasCrashFile() bool {
 	_, err := n.env.FS.Stat(crashFile(n.env.Dir))
 	return err == nil
 }
 
-// loadCrash finds out whether the last run crashed, or ended before it had made up for a
-// crash. A log that has shrunk since counts as a crash. So does an empty log with epochs,
-// because its files may have been removed together with the checkpoint.
+// loadCrash sets n.crashed if the log may have lost acknowledged bytes before this run:
+//   - the marker file exists, so the last run crashed or had not yet caught up after a
+//     crash;
+//   - the store was not closed cleanly and flushes asynchronously;
+//   - the log is shorter than the store's checkpoint says;
+//   - the log is empty although there are epochs, so its files may have been deleted
+//     together with the checkpoint.
 func (n *Node) loadCrash() {
 	emptied := len(n.epochs.get()) > 0 && isEmpty(n.env.Log)
 	n.crashed = n.hasCrashFile() || n.env.Crashed && !n.env.Log.SyncFlush() || n.env.Shrunk || emptied
 }
 
-// expectCrash keeps crashFile while a member of a group acknowledges bytes before they
-// are flushed. A full disk must not keep consumers from their messages, so an error is only logged.
-func (n *Node) expectCrash() {
+// updateCrashFile writes the marker file in advance if a crash from now on could lose
+// acknowledged bytes, that is, on a member of a group under ASYNC_FLUSH. It also keeps
+// the file while MayLack holds, and removes it otherwise. An error is only logged, so
+// that a broker with a full disk still starts and serves consumers.
+func (n *Node) updateCrashFile() {
 	if err := n.saveCrash(n.env.InGroup && (n.MayLack() || !n.env.Log.SyncFlush())); err != nil {
-		n.env.Logger.Warn("cannot update the note of a possible crash", "file", crashFile(n.env.Dir), "err", err)
+		n.env.Logger.Warn("cannot update the crash marker file", "file", crashFile(n.env.Dir), "err", err)
 	}
 }
 
-// saveCrash writes crashFile, or removes it once the log is flushed.
+// saveCrash creates the marker file if mayLack is set. Otherwise it flushes the log and
+// then removes the file.
 func (n *Node) saveCrash(mayLack bool) error {
 	switch name := crashFile(n.env.Dir); {
 	case mayLack == n.hasCrashFile():

@@ -23,8 +23,8 @@ type Epoch struct {
 	Start  offset
 }
 
-// epochs are sorted and never changed in place. An epoch without messages stays in
-// the list, so starts may be equal.
+// epochs is a list of epochs, oldest first, that is never changed in place. An epoch
+// without messages stays in the list, so neighbours may have the same Start.
 type epochs []Epoch
 
 func (l epochs) last() Epoch {
@@ -64,7 +64,8 @@ func (l epochs) at(at offset) (Epoch, offset) {
 	return before.last(), l[len(before)].Start
 }
 
-// epochFile is epochFileCheckpoint. One goroutine at a time may call set.
+// epochFile is RocketMQ's file epochFileCheckpoint and its content in memory. Only one
+// goroutine at a time may call set.
 type epochFile struct {
 	fsys  vfs.FS
 	path  string
@@ -85,7 +86,8 @@ func (f *epochFile) load(log *slog.Logger) error {
 	for _, name := range []string{f.path, f.path + ".bak"} {
 		list, err := readEpochs(f.fsys, name)
 		if err == nil {
-			if f.saver.Damaged = len(errs) > 0; f.saver.Damaged {
+			f.saver.Damaged = len(errs) > 0
+			if f.saver.Damaged {
 				log.Error("the epoch file is damaged, and its backup lacks the last change", "file", f.path, "err", errs[0])
 			}
 			f.list.Store(&list)

@@ -8,21 +8,25 @@ import (
 	"io"
 )
 
-// A dialect is one of RocketMQ's two streams. Integers are big-endian.
+// A protocol is one of RocketMQ's two replication protocols: that of classic mode or that
+// of controller mode. Integers are big-endian.
 //
-//	classic     report     i64 end
+//	classic     ack        i64 ack offset
 //	            data       i64 offset | i32 size | bytes
-//	controlled  hello      i32 1 | i16 from last file | i16 learner | i64 id
-//	            welcome    i32 1 | i32 12·n | i64 end | i32 last epoch | n × (i32 epoch | i64 start)
-//	            report     i32 2 | i64 end
+//	controlled  handshake  i32 1 | i16 from last file | i16 learner | i64 id
+//	            response   i32 1 | i32 12·n | i64 end | i32 last epoch | n × (i32 epoch | i64 start)
+//	            ack        i32 2 | i64 ack offset
 //	            data       i32 2 | i32 size | i64 offset | i32 epoch | i64 its start | i64 confirm offset | bytes
 //
-// The slave sends hellos and reports. Data of size 0 is a heartbeat.
-type dialect bool
+// The slave sends the handshake and the acks; its first ack says where the transfer
+// starts. The master sends the handshake response and the data. A data frame of size 0 is
+// the master's heartbeat, and a repeated ack is the slave's. The leading 1 or 2 is the
+// state word (upstream: HAConnectionState).
+type protocol bool
 
 const (
-	classic    dialect = false
-	controlled dialect = true
+	classic    protocol = false
+	controlled protocol = true
 )
 
 const (
@@ -37,7 +41,7 @@ const (
 
 var be = binary.BigEndian
 
-var errOtherDialect = errors.New("not this broker's replication stream; enableControllerMode must be the same on master and slave")
+var errOtherProtocol = errors.New("not this broker's replication stream; enableControllerMode must be the same on master and slave")
 
 // take consumes n bytes. They are valid until the next read.
 func take(r *bufio.Reader, n int) ([]byte, error) {
@@ -49,14 +53,14 @@ func take(r *bufio.Reader, n int) ([]byte, error) {
 	return b, err
 }
 
-// takeAfterState consumes the given state word and the n bytes behind it.
+// takeAfterState consumes the given state word and the n bytes after it.
 func takeAfterState(r *bufio.Reader, state uint32, n int) ([]byte, error) {
 	b, err := take(r, 4)
 	if err != nil {
 		return nil, err
 	}
 	if be.Uint32(b) != state {
-		return nil, errOtherDialect
+		return nil, errOtherProtocol
 	}
 	return take(r, n)
 }
@@ -65,14 +69,14 @@ func offsetOf(b []byte) offset { return offset(be.Uint64(b)) }
 
 func appendOffset(dst []byte, at offset) []byte { return be.AppendUint64(dst, uint64(at)) }
 
-func (d dialect) appendReport(dst []byte, end offset) []byte {
+func (d protocol) appendAck(dst []byte, end offset) []byte {
 	if d == controlled {
 		dst = be.AppendUint32(dst, stateTransfer)
 	}
 	return appendOffset(dst, end)
 }
 
-func (d dialect) readReport(r *bufio.Reader) (end offset, err error) {
+func (d protocol) readAck(r *bufio.Reader) (end offset, err error) {
 	var b []byte
 	if d == controlled {
 		b, err = takeAfterState(r, stateTransfer, 8)
@@ -93,7 +97,7 @@ type header struct {
 	confirm offset
 }
 
-func (d dialect) appendHeader(dst []byte, h header) []byte {
+func (d protocol) appendHeader(dst []byte, h header) []byte {
 	if d == classic {
 		return be.AppendUint32(appendOffset(dst, h.at), uint32(h.size))
 	}
@@ -110,7 +114,7 @@ func controlledHeader(b []byte) header {
 	return header{size: int32(be.Uint32(b)), at: offsetOf(b[4:]), epoch: epochOf(b[12:]), confirm: offsetOf(b[24:])}
 }
 
-func (d dialect) readHeader(r *bufio.Reader) (h header, err error) {
+func (d protocol) readHeader(r *bufio.Reader) (h header, err error) {
 	var b []byte
 	if d == classic {
 		if b, err = take(r, classicHeaderSize); err == nil {
@@ -125,8 +129,8 @@ func (d dialect) readHeader(r *bufio.Reader) (h header, err error) {
 	return h, err
 }
 
-// cutHeader returns the header that b begins with, or a zero one, and the bytes behind it.
-func (d dialect) cutHeader(b []byte) (header, []byte) {
+// cutHeader returns the header that b begins with, or a zero one, and the bytes after it.
+func (d protocol) cutHeader(b []byte) (header, []byte) {
 	switch {
 	case d == classic && len(b) >= classicHeaderSize:
 		return classicHeader(b), b[classicHeaderSize:]
@@ -136,10 +140,12 @@ func (d dialect) cutHeader(b []byte) (header, []byte) {
 	return header{}, nil
 }
 
-// join extends the frame h, whose bytes b begins with, by the whole frames in b that
-// continue it in its epoch. It moves their bytes together, and returns how much of b
-// it has used.
-func (d dialect) join(h *header, b []byte) (used int) {
+// join merges consecutive data frames in place, so that the slave can append them with
+// one call. b begins with the data of the frame h. For each complete frame that follows
+// in b, continues the log and has the same epoch, join moves its data up over its header
+// and adds its size to h. Afterwards b[:h.size] is the merged data. join returns how many
+// bytes of b it has consumed.
+func (d protocol) join(h *header, b []byte) (used int) {
 	for used = int(h.size); ; {
 		next, rest := d.cutHeader(b[used:])
 		if next.size <= 0 || int(next.size) > len(rest) || next.at != h.at+offset(h.size) || next.epoch != h.epoch {
@@ -156,16 +162,16 @@ func appendEpoch(dst []byte, e Epoch) []byte {
 	return appendOffset(be.AppendUint32(dst, uint32(e.Number)), e.Start)
 }
 
-// hello opens the controlled stream.
-type hello struct {
+// handshake is the first frame that a slave sends in controller mode.
+type handshake struct {
 	fromLastFile bool // an empty slave wants only the last log file
 	learner      bool // the slave never joins the in-sync set
 	id           int64
 }
 
-const helloSize = 16
+const handshakeSize = 16
 
-func appendHello(dst []byte, h hello) []byte {
+func appendHandshake(dst []byte, h handshake) []byte {
 	var flags uint32
 	if h.fromLastFile {
 		flags |= 1 << 16
@@ -176,34 +182,34 @@ func appendHello(dst []byte, h hello) []byte {
 	return be.AppendUint64(be.AppendUint32(be.AppendUint32(dst, stateHandshake), flags), uint64(h.id))
 }
 
-// parseHello reports false unless b begins with a hello.
-func parseHello(b []byte) (hello, bool) {
-	if len(b) < helloSize {
-		return hello{}, false
+// parseHandshake reports false unless b begins with a handshake.
+func parseHandshake(b []byte) (handshake, bool) {
+	if len(b) < handshakeSize {
+		return handshake{}, false
 	}
-	h := hello{fromLastFile: b[5] == 1, learner: b[7] == 1, id: int64(be.Uint64(b[8:]))}
+	h := handshake{fromLastFile: b[5] == 1, learner: b[7] == 1, id: int64(be.Uint64(b[8:]))}
 	return h, be.Uint32(b) == stateHandshake && be.Uint32(b[4:])&^(1<<16|1) == 0 && h.id > 0 && h.id < 1<<32
 }
 
-// helloFollows reports whether the next frame of the controlled stream is a hello.
-func helloFollows(r *bufio.Reader) bool {
+// handshakeFollows reports whether the next frame of the controlled stream is a handshake.
+func handshakeFollows(r *bufio.Reader) bool {
 	b, err := r.Peek(4)
 	return err == nil && be.Uint32(b) == stateHandshake
 }
 
-func readHello(r *bufio.Reader) (hello, error) {
-	b, err := take(r, helloSize)
+func readHandshake(r *bufio.Reader) (handshake, error) {
+	b, err := take(r, handshakeSize)
 	if err != nil {
-		return hello{}, err
+		return handshake{}, err
 	}
-	h, ok := parseHello(b)
+	h, ok := parseHandshake(b)
 	if !ok {
-		return h, errOtherDialect
+		return h, errOtherProtocol
 	}
 	return h, nil
 }
 
-func appendWelcome(dst []byte, end offset, list epochs) []byte {
+func appendHandshakeResponse(dst []byte, end offset, list epochs) []byte {
 	dst = be.AppendUint32(be.AppendUint32(dst, stateHandshake), uint32(len(list)*epochSize))
 	dst = be.AppendUint32(appendOffset(dst, end), uint32(list.last().Number))
 	for _, e := range list {
@@ -212,7 +218,7 @@ func appendWelcome(dst []byte, end offset, list epochs) []byte {
 	return dst
 }
 
-func readWelcome(r *bufio.Reader) (list epochs, err error) {
+func readHandshakeResponse(r *bufio.Reader) (list epochs, err error) {
 	b, err := takeAfterState(r, stateHandshake, 16)
 	if err != nil {
 		return nil, err

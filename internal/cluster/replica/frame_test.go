@@ -10,12 +10,12 @@ import (
 
 // recorded pairs frames of RocketMQ 5.4.0 with ours.
 var recorded = map[string][]byte{
-	"00000000000000f4":                    classic.appendReport(nil, 244),
+	"00000000000000f4":                    classic.appendAck(nil, 244),
 	"00000000000000f4 000000f4":           classic.appendHeader(nil, header{at: 244, size: 244}),
-	"00000001 0000 0000 0000000000000002": appendHello(nil, hello{id: 2}),
-	"00000002 0000000000000450":           controlled.appendReport(nil, 1104),
+	"00000001 0000 0000 0000000000000002": appendHandshake(nil, handshake{id: 2}),
+	"00000002 0000000000000450":           controlled.appendAck(nil, 1104),
 
-	"00000001 0000000c 0000000000000450 00000001 00000001 0000000000000000":         appendWelcome(nil, 1104, epochs{{1, 0}}),
+	"00000001 0000000c 0000000000000450 00000001 00000001 0000000000000000":         appendHandshakeResponse(nil, 1104, epochs{{1, 0}}),
 	"00000002 00000450 0000000000000000 00000001 0000000000000000 0000000000000450": controlled.appendHeader(nil, header{0, 1104, Epoch{1, 0}, 1104}),
 }
 
@@ -60,9 +60,9 @@ func FuzzFrames(f *testing.F) {
 				t.Errorf("read as %x", again)
 			}
 		}
-		for _, d := range []dialect{classic, controlled} {
-			end, err := d.readReport(in())
-			same(0, d.appendReport(nil, end), err)
+		for _, d := range []protocol{classic, controlled} {
+			end, err := d.readAck(in())
+			same(0, d.appendAck(nil, end), err)
 			h, err := d.readHeader(in())
 			same(0, d.appendHeader(nil, h), err)
 			h.size = 0
@@ -70,9 +70,9 @@ func FuzzFrames(f *testing.F) {
 				t.Errorf("joined %d bytes from %d", h.size, used)
 			}
 		}
-		h, err := readHello(in())
-		same(0, appendHello(nil, h), err)
-		list, err := readWelcome(in())
-		same(20, appendWelcome(nil, 0, list), err)
+		h, err := readHandshake(in())
+		same(0, appendHandshake(nil, h), err)
+		list, err := readHandshakeResponse(in())
+		same(20, appendHandshakeResponse(nil, 0, list), err)
 	})
 }

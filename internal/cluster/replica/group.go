@@ -21,11 +21,12 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// lookupInterval is the least time between two questions to the name servers.
+// lookupInterval is the shortest interval between two requests to the name servers.
 const lookupInterval = 50 * time.Millisecond
 
-// group knows the other brokers. It keeps those of the own group in config/replicas.json,
-// because a name server forgets a broker that is down.
+// group tracks the other brokers of this broker's group and cluster. It saves the group's
+// members in config/replicas.json, because a name server forgets a broker that is down,
+// and a restarting master must know of exactly those slaves.
 type group struct {
 	env *Env
 
@@ -39,12 +40,12 @@ type view struct {
 	// Members has the last known address for each broker id of the group.
 	Members map[int64]string `json:"brokerAddrs"`
 	cluster []string         // the other registered brokers of the cluster
-	fresh   bool             // a name server has answered
+	fresh   bool             // a name server has responded
 }
 
 func groupFile(dir string) string { return filepath.Join(dir, checkpoint.GroupName) }
 
-// HadReplicas reports whether the broker in dir has met others of its group.
+// HadReplicas reports whether the broker in dir has ever known another member of its group.
 func HadReplicas(fsys vfs.FS, dir string) bool {
 	_, err := fsys.Stat(groupFile(dir))
 	return err == nil
@@ -74,7 +75,7 @@ func (e *Env) others(addrs iter.Seq[string]) (peers []Peer) {
 	return peers
 }
 
-// lookup asks the name servers. Concurrent callers share one question.
+// lookup asks the name servers and returns the updated view. Concurrent callers share one request.
 func (g *group) lookup(ctx context.Context) view {
 	called := time.Now()
 	if !g.asking.Enter(ctx.Done()) {
@@ -97,8 +98,9 @@ func (g *group) lookup(ctx context.Context) view {
 	return next
 }
 
-// forgetSelf drops the broker's own address, which a store lists if it is a copy of
-// another member's. Otherwise a promoted slave would wait for itself after a crash.
+// forgetSelf removes this broker's own address from the members. It is listed if the
+// store was copied from another member. If it stayed and this slave were promoted, the
+// broker would wait for itself after a crash.
 func (g *group) forgetSelf(ctx context.Context) {
 	if !g.asking.Enter(ctx.Done()) {
 		return
@@ -120,17 +122,19 @@ func (g *group) update(next view) {
 	g.view = next
 }
 
-// keepCurrent lets a slave know the other slaves, so that as a master it admits them
-// even while the name servers are down. It lets a master know a slave that registers after
-// it has connected, so that the master waits for it after a crash.
+// keepCurrent repeats lookup at growing intervals until ctx ends. A slave thereby learns
+// of the other slaves, and can admit them as a master even while the name servers are
+// down. A master learns of a slave that registers only after it has connected, and will
+// wait for that slave after a crash.
 func (g *group) keepCurrent(ctx context.Context) error {
-	for pause := time.Second; base.Sleep(ctx, pause); pause = min(2*pause, time.Minute) {
+	for interval := time.Second; base.Sleep(ctx, interval); interval = min(2*interval, time.Minute) {
 		g.lookup(ctx)
 	}
 	return ctx.Err()
 }
 
-// add takes in a name server's answer and reports whether it has another member of the group.
+// add merges a name server's response into the view, and reports whether the response
+// lists another member of the group.
 func (v *view) add(info remoting.ClusterInfo, cfg *Config, self string) (found bool) {
 	v.fresh = true
 	for _, name := range info.ClusterAddrTable[cfg.Cluster] {
@@ -163,8 +167,8 @@ func (g *group) save(v view) error {
 	return vfs.WriteFileAtomic(g.env.FS, name+".bak", data)
 }
 
-// at returns the members of the group on the machine with an address, and whether that
-// machine may read the log. master is the address of this broker's master, if it has one.
+// at returns the members of the group on the host with the address ip, and whether that
+// host may read the log. master is the address of this broker's master, if it has one.
 func (g *group) at(ctx context.Context, ip netip.Addr, master string) (members []Peer, admitted bool) {
 	ip = ip.Unmap().WithZone("")
 	v := g.lookup(ctx)

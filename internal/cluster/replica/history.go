@@ -11,12 +11,17 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// A record holds its position, store time and store host, so two logs with the same record
-// have the same history up to its end. Records are compared in controller mode too: a Java
-// master leaves epochs out of its list, and a crash can rewrite the end of an epoch.
+// This file finds out how far two commit logs are identical. A record contains its
+// physical offset, store time and store host, so two logs that have the same record are
+// taken to be identical up to its end. That allows a binary search, which reads the
+// peer's records with VIEW_MESSAGE_BY_ID.
+//
+// RocketMQ compares epochs instead in controller mode. Epochs are not reliable enough: a
+// Java master omits some from its list, and a master that has crashed can write different
+// records at the end of the same epoch.
 
 var (
-	errAhead    = errors.New("it is no slave, or a slave that is ahead of its master and needs an empty store")
+	errAhead    = errors.New("the peer's log is ahead of the master's; if it is a slave, restart it with an empty store")
 	errDiverged = errors.New("the slave's log has another history; move its store away and start it empty")
 )
 
@@ -27,7 +32,7 @@ type record struct {
 
 func (r record) end() offset { return r.at + offset(len(r.bytes)) }
 
-// recordFrom returns the first record at or behind a position.
+// recordFrom returns the first record at or after a position.
 func recordFrom(log Log, from offset) (record, error) {
 	at, b, err := log.RecordAt(from)
 	if errors.Is(err, base.ErrNotFound) {
@@ -39,7 +44,8 @@ func recordFrom(log Log, from offset) (record, error) {
 // lastRecord returns the last record that starts in [from, to) and satisfies ok. All
 // records that satisfy ok must precede all that do not.
 func lastRecord(log Log, from, to offset, ok func(record) (bool, error)) (last record, err error) {
-	// The result is near the end as a rule, so the steps start small.
+	// Logs usually differ only near their ends. So probe backwards from the end in steps
+	// that double, and bisect once a step would pass the middle of the range.
 	for step := offset(4 << 10); from < to; step = min(2*step, to) {
 		probe := max(to-step, from+(to-from)/2)
 		r, err := recordFrom(log, probe)
@@ -59,6 +65,7 @@ func lastRecord(log Log, from, to offset, ok func(record) (bool, error)) (last r
 	return last, nil
 }
 
+// has reports whether the peer's log has the same bytes as r at the same offset.
 func (l remoteLog) has(ctx context.Context, r record) (bool, error) {
 	if r.end() > l.end {
 		return false, nil
@@ -67,8 +74,8 @@ func (l remoteLog) has(ctx context.Context, r record) (bool, error) {
 	return bytes.Equal(theirs, r.bytes), err
 }
 
-// commonEnd returns up to where the two logs are the same. It is the first position of
-// log if they share no record.
+// commonEnd returns the offset up to which log and other are identical. If they share no
+// record, it returns the first offset of log.
 func commonEnd(ctx context.Context, log Log, other remoteLog) (offset, error) {
 	first, end := log.Range()
 	if err := log.Wait(ctx, end-1); err != nil { // for a flush that is under way
@@ -76,13 +83,14 @@ func commonEnd(ctx context.Context, log Log, other remoteLog) (offset, error) {
 	}
 	last, err := lastRecord(log, max(first, other.first), min(end, other.end), func(r record) (bool, error) { return other.has(ctx, r) })
 	if err == nil {
-		err = other.checkBorder(ctx, log, max(first, other.first, last.end()))
+		err = other.checkBoundary(ctx, log, max(first, other.first, last.end()))
 	}
 	if err != nil || last.bytes == nil {
 		return first, err
 	}
 	if more, _ := recordFrom(log, last.end()); more.bytes == nil && last.end() < end && end <= other.end {
-		// The log ends with the filler of a file, where the other may have one more record.
+		// Only the blank record that pads a file follows the last common record here. The
+		// padding is common too, unless the other log has a real record in its place.
 		next, err := other.record(ctx, last.end())
 		if _, invalid := message.Decode(next); invalid != nil {
 			return end, err
@@ -91,20 +99,26 @@ func commonEnd(ctx context.Context, log Log, other remoteLog) (offset, error) {
 	return last.end(), nil
 }
 
-// checkBorder returns an error if the logs seem to part at a record border only because the
-// head of the peer's record is damaged. The peer then finds no record there, as it does for
-// the filler of a file.
-func (l remoteLog) checkBorder(ctx context.Context, log Log, border offset) error {
+// checkBoundary returns an error if the logs only seem to diverge at boundary because the
+// header of the peer's next record is damaged. Without this check a slave would move
+// valid records to diverged/ and replace them with the damaged ones.
+//
+// The sign of damage is that the peer finds no record where the local log has one. The
+// peer gives the same response for the blank record that pads a file, which is a real
+// divergence. If the peer's file is full, so that padding is possible, damage is assumed
+// only when the following record of that file is the same in both logs. A Java peer is
+// not checked.
+func (l remoteLog) checkBoundary(ctx context.Context, log Log, boundary offset) error {
 	size := offset(log.FileSize())
-	ours, err := recordFrom(log, border)
-	if l.java || err != nil || ours.bytes == nil || ours.end() > l.end || ours.at != border && ours.at%size != 0 {
+	ours, err := recordFrom(log, boundary)
+	if l.java || err != nil || ours.bytes == nil || ours.end() > l.end || ours.at != boundary && ours.at%size != 0 {
 		return nil
 	}
 	if theirs, err := l.record(ctx, ours.at); err != nil || theirs != nil {
 		return err
 	}
 	if fileEnd := ours.at - ours.at%size + size; l.end >= fileEnd {
-		// It may be a filler, unless the logs go on alike in the same file.
+		// The peer may have padding here, unless the next record of this file matches.
 		next, err := recordFrom(log, ours.end())
 		if err != nil || next.bytes == nil || next.at >= fileEnd {
 			return nil
@@ -116,9 +130,14 @@ func (l remoteLog) checkBorder(ctx context.Context, log Log, border offset) erro
 	return fmt.Errorf("the record at %d of the log at %s is damaged", ours.at, l.Addr)
 }
 
-// checkSlave returns an error if a slave that reports end has another history; a Java slave
-// does not compare. The stream names no broker, so the slave is looked for among the
-// candidates by its end. If it is not found, end must at least be a record border.
+// checkSlave returns an error if the log of a connecting slave, whose first ack offset is
+// end, has diverged from the local log. The master has to check this because a classic
+// Java slave does not compare logs itself.
+//
+// The stream does not carry the slave's remoting address. checkSlave therefore asks the
+// candidates, the group's members on the connecting host, and compares the last record of
+// those whose logs end at end. If it finds no such candidate, it only requires end to be
+// the boundary of a record or a file.
 func checkSlave(ctx context.Context, log Log, end offset, candidates []Peer) error {
 	first, _ := log.Range()
 	last, err := lastRecord(log, first, end, func(r record) (bool, error) { return r.end() <= end, nil })

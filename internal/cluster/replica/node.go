@@ -13,17 +13,18 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 )
 
-// Role is the place of a broker in its group. The zero Role is fenced.
+// Role is the role of a broker in its group. The zero Role means fenced.
 type Role struct {
 	Master, Slave bool
-	// Returning is a classic master that serves only reads, because an absent slave may
-	// have confirmed messages behind the end of its log.
+	// Returning marks a classic master that has restarted and serves only reads so far.
+	// It may have lost the end of its log, and a slave that may hold those confirmed
+	// messages has not responded yet.
 	Returning bool
 	ID        int64 // brokerId, or the id that the controller gave
 	Epoch     int32 // of the master; 0 in classic mode
 }
 
-// CheckMaster returns an ErrNotMaster unless the role takes writes.
+// CheckMaster returns an ErrNotMaster unless the role accepts writes.
 func (r Role) CheckMaster() error {
 	switch {
 	case r.Master:
@@ -34,35 +35,38 @@ func (r Role) CheckMaster() error {
 	return ErrNotMaster
 }
 
-// A term is the time during which a node has one role.
-type term struct {
+// A roleState holds what belongs to one role of a node. A change of role replaces it as a
+// whole, so a send that began under the old role cannot be confirmed under the new one. A
+// fenced or returning node has neither quorum nor tasks.
+type roleState struct {
 	Role
-	quorum *Quorum // of a slave too, for a master that fetches from it
-	tasks  *tasks
+	quorum *Quorum // a slave has one too, because a starting master may fetch from it
+	tasks  *tasks  // the connections of this role, and a slave's replication loop
 }
 
 // A Node is one broker's part in replication.
 type Node struct {
 	env        Env
-	dialect    dialect
+	protocol   protocol
 	started    time.Time
-	crashed    bool // and may have lost the end of the log
+	crashed    bool // the end of the log may have been lost before this run; see loadCrash
 	epochs     epochFile
 	group      *group
 	upstream   upstream
 	setChanged chan struct{}
-	term       atomic.Pointer[term]
+	state      atomic.Pointer[roleState]
 	background *tasks
-	refusals   complaints
+	refusals   logLimiter
 
-	vouched  atomic.Bool  // a master has confirmed all that this slave's queues hold
-	whole    atomic.Bool  // the log has caught up with the group since the start
-	setAside atomic.Int64 // bytes
+	queuesConfirmed atomic.Bool  // the master has confirmed every message in this slave's consume queues
+	caughtUp        atomic.Bool  // since startup, the node has caught up with a master or has been one
+	diverged        atomic.Int64 // bytes moved to diverged/
 	// diskCheck is when the running check of the disk began, or nil.
 	diskCheck atomic.Pointer[time.Time]
-	promoting atomic.Bool // BecomeMaster is at work
-	// cannotLead is why the node is not the master although it is elected, or nil.
-	cannotLead atomic.Pointer[error]
+	promoting atomic.Bool // BecomeMaster is running
+	// promotionErr is why the last BecomeMaster failed. It is nil once the node has a
+	// role.
+	promotionErr atomic.Pointer[error]
 
 	changing sync.Mutex // held while the role changes
 	newest   int32      // the largest epoch that the controller has named; guarded by changing
@@ -71,47 +75,53 @@ type Node struct {
 
 // New returns a fenced node. The caller must call Close.
 func New(env Env) (*Node, error) {
-	n := &Node{env: env, dialect: dialect(env.Config().Controlled), started: time.Now(), setChanged: make(chan struct{}, 1)}
+	n := &Node{env: env, protocol: protocol(env.Config().Controlled), started: time.Now(), setChanged: make(chan struct{}, 1)}
 	n.epochs.fsys, n.epochs.path = env.FS, filepath.Join(env.Dir, checkpoint.EpochsName)
-	if n.dialect == controlled {
+	if n.protocol == controlled {
 		if err := n.epochs.load(env.Logger); err != nil {
 			return nil, err
 		}
 	}
 	n.loadCrash()
-	n.expectCrash()
+	n.updateCrashFile()
 	n.group, n.background = openGroup(&n.env), newTasks()
-	n.term.Store(new(term))
+	n.state.Store(new(roleState))
 	return n, nil
 }
 
-// Role returns the present role.
-func (n *Node) Role() Role { return n.term.Load().Role }
+// Role returns the current role.
+func (n *Node) Role() Role { return n.state.Load().Role }
 
-// Admit is called before a message is stored. It returns the quorum to await afterwards.
+// Admit is called before a message is stored. It returns an error if the node is not the
+// master, or if the in-sync set is smaller than minInSyncReplicas. Otherwise it returns
+// the quorum on which the caller waits after storing the message.
 func (n *Node) Admit() (*Quorum, error) {
-	t := n.term.Load()
-	if err := t.CheckMaster(); err != nil {
+	rs := n.state.Load()
+	if err := rs.CheckMaster(); err != nil {
 		return nil, err
 	}
-	if set := t.quorum.set; set != nil && int(set.size.Load()) < n.env.Config().MinInSync {
+	if set := rs.quorum.set; set != nil && int(set.size.Load()) < n.env.Config().MinInSync {
 		return nil, ErrTooFewInSync
 	}
-	return t.quorum, nil
+	return rs.quorum, nil
 }
 
-// Readable reports whether consumers may read. They may not while the queues can hold
-// messages that a fail-over would replace, because they would skip the replacements.
+// Readable reports whether consumers may read from this broker. After a restart or a
+// promotion in controller mode, the consume queues cover the whole log, including
+// messages that were never confirmed. A fail-over could give their queue offsets to other
+// messages, which a consumer that had read on would skip. So reads are refused until
+// those messages are confirmed.
 func (n *Node) Readable() bool {
-	t := n.term.Load()
-	return t.Master && !t.quorum.unconfirmed.Load() || t.Slave && (n.dialect == classic || n.vouched.Load()) || t.Returning
+	rs := n.state.Load()
+	return rs.Master && !rs.quorum.unconfirmed.Load() || rs.Slave && (n.protocol == classic || n.queuesConfirmed.Load()) || rs.Returning
 }
 
-// Position returns what a controller compares in an election.
+// Position returns the newest epoch, the end and the confirm offset of the log. They go
+// into the heartbeats, by which a controller ranks the candidates of an election.
 func (n *Node) Position() (epoch int32, end, confirm int64) {
 	confirm = n.upstream.confirm.Load()
-	if t := n.term.Load(); t.Master {
-		confirm = int64(t.quorum.confirmed())
+	if rs := n.state.Load(); rs.Master {
+		confirm = int64(rs.quorum.confirmed())
 	}
 	at := endOf(n.env.Log)
 	return n.epochs.get().upTo(at).last().Number, int64(at), min(confirm, int64(at))
@@ -120,40 +130,43 @@ func (n *Node) Position() (epoch int32, end, confirm int64) {
 // Epochs returns the epochs of the log, oldest first. The caller must not change them.
 func (n *Node) Epochs() []Epoch { return n.epochs.get() }
 
-// StartMaster makes a new node a classic master. With askGroup it first makes sure that
-// the group has no other master, and fetches what the slaves have and it lacks. If a slave
-// that may have more stays away, the role is Returning and Serve goes on asking.
+// StartMaster makes a new node a classic master. With askGroup it first checks that the
+// group has no other master, and catches up from the slaves. If a slave that may have
+// more of the log does not respond, StartMaster returns nil with the role Returning, and
+// Serve keeps trying in the background.
 func (n *Node) StartMaster(ctx context.Context, askGroup bool) error {
 	if askGroup {
 		switch err := n.returnAsMaster(ctx); {
 		case errors.Is(err, errSlaveAway):
-			n.term.Store(&term{Role: Role{Returning: true}})
+			n.state.Store(&roleState{Role: Role{Returning: true}})
 			return nil
 		case err != nil:
 			return err
 		}
 	}
-	return n.leadClassic(ctx)
+	return n.becomeClassicMaster(ctx)
 }
 
-func (n *Node) leadClassic(ctx context.Context) error {
+func (n *Node) becomeClassicMaster(ctx context.Context) error {
 	if err := n.env.Broker.Promote(ctx); err != nil {
 		n.env.Broker.Demote()
 		return err
 	}
-	n.whole.Store(true)
-	n.expectCrash()
-	n.begin(Role{Master: true}, newClassicQuorum(n.env.Log, n.env.Config))
+	n.caughtUp.Store(true)
+	n.updateCrashFile()
+	n.enterRole(Role{Master: true}, newClassicQuorum(n.env.Log, n.env.Config))
 	return nil
 }
 
 // StartSlave makes a new node a classic slave.
 func (n *Node) StartSlave(id int64) {
-	n.begin(Role{Slave: true, ID: id}, n.plainQuorum()).tasks.run(n.follow)
+	n.enterRole(Role{Slave: true, ID: id}, n.slaveQuorum()).tasks.run(n.runSlave)
 }
 
-// BecomeMaster applies a controller's decision; an outdated one is ignored. After an
-// error the node is fenced and not Healthy until it has a role; the call may be repeated.
+// BecomeMaster makes the node the master of an epoch, with the in-sync set that the
+// controller holds. A call for an outdated epoch is ignored. After an error the node is
+// fenced, and Healthy returns that error until the node has a role again; the call may be
+// repeated.
 func (n *Node) BecomeMaster(ctx context.Context, id int64, epoch, setEpoch int32, set []int64) error {
 	n.changing.Lock()
 	defer n.changing.Unlock()
@@ -166,31 +179,34 @@ func (n *Node) BecomeMaster(ctx context.Context, id int64, epoch, setEpoch int32
 	n.promoting.Store(true)
 	defer n.promoting.Store(false)
 	n.fence()
-	n.vouched.Store(false) // a promotion dispatches the whole log, even one that fails
+	n.queuesConfirmed.Store(false) // a promotion dispatches the whole log, even one that fails
 	if err := n.prepareEpoch(ctx, role); err != nil {
-		n.cannotLead.Store(&err)
+		n.promotionErr.Store(&err)
 		n.env.Broker.Demote()
 		return err
 	}
 	q := newControlledQuorum(n.env.Log, n.env.Config, id, n.setChanged)
 	q.agree(setEpoch, set)
-	n.whole.Store(true)
-	n.begin(role, q)
+	n.caughtUp.Store(true)
+	n.enterRole(role, q)
 	n.env.Broker.RoleChanged(ctx)
 	return nil
 }
 
-// prepareEpoch completes the log, notes where the epoch starts and promotes the broker.
+// prepareEpoch does the steps of a promotion that can fail. It catches up from the slaves
+// if the node has not caught up since startup, records where the new epoch starts, and
+// makes the store accept messages.
 func (n *Node) prepareEpoch(ctx context.Context, role Role) error {
 	if last := n.epochs.get().last().Number; last > role.Epoch {
 		return fmt.Errorf("the controller names epoch %d, but %s has epoch %d; if the controller has lost its data, remove that file and its .bak from every broker of the group", role.Epoch, n.epochs.path, last)
 	}
-	if !n.whole.Load() {
-		if _, err := n.reclaim(ctx, n.group.lookup(ctx), role.ID); err != nil {
+	if !n.caughtUp.Load() {
+		if _, err := n.catchUpFromSlaves(ctx, n.group.lookup(ctx), role.ID); err != nil {
 			return err
 		}
 	}
-	// A new master may be alone in the set, so what it has inherited must be on its disk.
+	// The new master may be the only member of the in-sync set. The messages that it
+	// received as a slave then depend on its disk alone, so they must be flushed.
 	if err := n.env.Log.Flush(ctx); err != nil {
 		return err
 	}
@@ -205,8 +221,9 @@ func (n *Node) prepareEpoch(ctx context.Context, role Role) error {
 	return n.env.Broker.Promote(ctx)
 }
 
-// BecomeSlave applies a controller's decision; an outdated one is ignored. masterAddr is
-// where the master answers requests, or empty if there is none.
+// BecomeSlave makes the node a slave in an epoch. A call for an outdated epoch is
+// ignored. masterAddr is the master's remoting address, or empty while the group has no
+// master.
 func (n *Node) BecomeSlave(ctx context.Context, id int64, epoch int32, masterAddr string) error {
 	n.changing.Lock()
 	defer n.changing.Unlock()
@@ -217,26 +234,29 @@ func (n *Node) BecomeSlave(ctx context.Context, id int64, epoch int32, masterAdd
 	n.newest = epoch
 	n.fence()
 	n.upstream.setMaster(masterAddr)
-	t := n.begin(role, n.plainQuorum())
+	rs := n.enterRole(role, n.slaveQuorum())
 	n.env.Broker.RoleChanged(ctx)
-	t.tasks.run(n.follow)
+	rs.tasks.run(n.runSlave)
 	return nil
 }
 
-func (n *Node) plainQuorum() *Quorum { return &Quorum{log: n.env.Log, config: n.env.Config} }
+// slaveQuorum returns the quorum of a slave. It only tracks connections: no send waits on
+// it, and it does not limit consumers.
+func (n *Node) slaveQuorum() *Quorum { return &Quorum{log: n.env.Log, config: n.env.Config} }
 
-func (n *Node) begin(role Role, q *Quorum) *term {
-	t := &term{Role: role, quorum: q, tasks: newTasks()}
-	n.term.Store(t)
-	n.cannotLead.Store(nil)
-	return t
+func (n *Node) enterRole(role Role, q *Quorum) *roleState {
+	rs := &roleState{Role: role, quorum: q, tasks: newTasks()}
+	n.state.Store(rs)
+	n.promotionErr.Store(nil)
+	return rs
 }
 
-// fence ends the term. When it returns nothing is appended or acknowledged any more.
+// fence ends the current role. It fails the sends that wait for slaves and closes the
+// replication connections. When it returns, nothing is appended or acknowledged any more.
 func (n *Node) fence() {
-	if t := n.term.Swap(new(term)); t.quorum != nil {
-		t.quorum.close()
-		t.tasks.stop()
+	if rs := n.state.Swap(new(roleState)); rs.quorum != nil {
+		rs.quorum.close()
+		rs.tasks.stop()
 	}
 	n.env.Broker.Demote()
 }
@@ -249,7 +269,7 @@ func (n *Node) Close(ctx context.Context) error {
 	n.closed = true
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	for t := n.term.Load(); t.Master && !t.quorum.drained() && base.Sleep(ctx, 5*time.Millisecond); {
+	for rs := n.state.Load(); rs.Master && !rs.quorum.drained() && base.Sleep(ctx, 5*time.Millisecond); {
 	}
 	n.background.stop()
 	n.fence()

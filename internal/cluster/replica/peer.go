@@ -16,7 +16,8 @@ import (
 
 const (
 	requestTimeout = 10 * time.Second
-	// probeTimeout is for a server that may be down while a start or a slave waits.
+	// probeTimeout is the shorter timeout for a server that may well be down, so that it
+	// does not delay a startup or a slave's reconnection for long.
 	probeTimeout = 2 * time.Second
 )
 
@@ -34,12 +35,13 @@ func (p Peer) Ask(ctx context.Context, code int32, h remoting.Header, body remot
 	return p.invoke.Within(requestTimeout).Call(ctx, p.Addr, remoting.NewRequest(code, h), body)
 }
 
-// profile is what a broker says about itself.
+// A profile is what a broker says about itself: its settings, its replication address and
+// whether it is a master.
 type profile struct {
 	Peer
 	settings remoting.Fields
 	haAddr   string
-	master   bool // and ready
+	master   bool // false for a master that is still Returning
 }
 
 func (p Peer) profile(ctx context.Context) (*profile, error) {
@@ -70,19 +72,20 @@ func (p Peer) profile(ctx context.Context) (*profile, error) {
 	return f, err
 }
 
-// errStranger says that a broker belongs to another group.
-var errStranger = errors.New("it belongs to another group")
+// errOtherGroup says that a broker belongs to another group.
+var errOtherGroup = errors.New("it belongs to another group")
 
-// matches returns why the broker cannot share a log with this one, or nil.
+// matches returns nil if the broker belongs to this group and can replicate with this
+// broker, and otherwise the reason why not.
 func (f *profile) matches(cfg *Config, fileSize int64) error {
 	if cluster, name := f.settings.Value("brokerClusterName"), f.settings.Value("brokerName"); cluster != cfg.Cluster || name != cfg.Name {
-		return fmt.Errorf("%s: %w: it is %s of cluster %s, this is %s of cluster %s", f.Addr, errStranger, name, cluster, cfg.Name, cfg.Cluster)
+		return fmt.Errorf("%s: %w: it is %s of cluster %s, this is %s of cluster %s", f.Addr, errOtherGroup, name, cluster, cfg.Name, cfg.Cluster)
 	}
 	if theirs := f.settings.Value("mappedFileSizeCommitLog"); theirs != strconv.FormatInt(fileSize, 10) {
 		return fmt.Errorf("mappedFileSizeCommitLog is %s at %s and %d here; it must be the same", theirs, f.Addr, fileSize)
 	}
 	if strings.EqualFold(f.settings.Value("enableControllerMode"), "true") != cfg.Controlled {
-		return fmt.Errorf("%s: %w", f.Addr, errOtherDialect)
+		return fmt.Errorf("%s: %w", f.Addr, errOtherProtocol)
 	}
 	return nil
 }
@@ -108,7 +111,9 @@ func (p Peer) log(ctx context.Context) (remoteLog, error) {
 	return remoteLog{p, offset(max(first, 0)), offset(end), resp.Language != remoting.LanguageGo}, nil
 }
 
-// record returns what the peer takes for the record at a position, or nil.
+// record returns the bytes that the peer reads as a record at a position, or nil if it
+// finds no record there. If the logs have diverged, the position may lie inside a record
+// of the peer.
 func (l remoteLog) record(ctx context.Context, at offset) ([]byte, error) {
 	for range 3 {
 		resp, err := l.Ask(ctx, remoting.ReqViewMessageByID, &remoting.ViewMessageRequest{Offset: int64(at)}, nil)
@@ -120,8 +125,10 @@ func (l remoteLog) record(ctx context.Context, at offset) ([]byte, error) {
 		case call.Code(err) != call.NoResponse, remoting.IsTimeout(err):
 			return nil, err
 		}
-		// Inside a record Java takes any four bytes for a size, and an oversized answer
-		// breaks the connection. That is assumed if only this request keeps failing.
+		// The connection broke. At a position inside a record, a Java broker takes any
+		// four bytes for the record's size, and its oversized response breaks the
+		// connection. If this happens three times while other requests work, assume that
+		// there is no record.
 		if _, err := l.log(ctx); err != nil {
 			return nil, err
 		}

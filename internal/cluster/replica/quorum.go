@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// maxGap is how far a classic slave may be behind and still be waited for.
+// maxGap is how many bytes a classic slave may lag and still be waited for.
 const maxGap = 256 << 20
 
 // quorumLog is the part of the log that a Quorum uses.
@@ -17,57 +17,66 @@ type quorumLog interface {
 	Confirm(to offset)
 }
 
-// A Quorum counts the acknowledgements of slaves during one term of a master. It
-// confirms nothing after that term, when the same position may hold another message.
+// A Quorum tracks the ack offsets of a master's slaves. It tells each waiting send when
+// enough replicas have its message, and it sets how far consumers may read.
+//
+// A Quorum belongs to one period as master and confirms nothing after it. The log may be
+// truncated afterwards, so a later ack for the same offset could be for a different
+// message.
 type Quorum struct {
 	log    quorumLog
 	config func() *Config
-	// unconfirmed says that the log was dispatched further at the start of the term
-	// than the in-sync set is known to have it.
+	// unconfirmed is set while the consume queues of a newly elected master may hold
+	// messages that not all members of the in-sync set have acknowledged. A promotion
+	// dispatches the whole log, so the confirm offset cannot hide those messages.
 	unconfirmed atomic.Bool
 
-	mu      sync.Mutex
-	closed  bool
-	slaves  []*slave
-	most    int      // slaves that had the same new bytes at one time; dead connections do not add to it
-	waiters []waiter // oldest first
-	expiry  *time.Timer
-	set     *syncSet // nil in classic mode
-	// limitsReads says that this is a classic master, whose consumers read up to shown.
+	mu         sync.Mutex
+	closed     bool
+	slaves     []*slave
+	peakSlaves int      // the most slaves that have acknowledged the same bytes; stale connections do not raise it
+	waiters    []waiter // oldest first
+	expiry     *time.Timer
+	set        *syncSet // nil in classic mode
+	// limitsReads is set on a classic master, whose consumers may read up to readLimit.
 	limitsReads bool
-	shown       offset
+	readLimit   offset
 }
 
-// newClassicQuorum begins the term of a master without a controller.
+// newClassicQuorum returns the quorum of a master without a controller.
 func newClassicQuorum(log quorumLog, config func() *Config) *Quorum {
-	return &Quorum{log: log, config: config, limitsReads: true, shown: unlimited}
+	return &Quorum{log: log, config: config, limitsReads: true, readLimit: unlimited}
 }
 
-// slave is the master's account of one connection. Quorum.mu guards the fields that change.
+// slave is the master's state for one replication connection. Quorum.mu guards the fields
+// that change.
 type slave struct {
-	hello
+	handshake
 	addr  string
 	stop  func() // closes the connection
 	start offset // where the transfer began
-	acked offset
+	acked offset // the slave's ack offset
 	sent  atomic.Int64
 	rate  meter
 
-	// goal was the end of the log at goalTime. It is renewed when acked reaches it.
-	goal     offset
-	goalTime time.Time
-	keepsUp  bool
+	// target and targetTime measure the slave's lag in time. target is where the master's
+	// log ended at targetTime, and both are renewed whenever acked reaches target. So an
+	// old targetTime means that the slave still lacks bytes of that age.
+	target     offset
+	targetTime time.Time
+	keepsUp    bool // in controller mode: the slave is fast enough for the in-sync set
 }
 
-// waiter is a message that waits for its copies.
+// waiter is a send that waits for the acks of slaves.
 type waiter struct {
 	end      offset
 	deadline time.Time
 	done     func(error)
 }
 
-// Await waits until the log up to end has the copies that the settings ask for. It
-// returns ErrNoSlave or ErrSlaveTimeout if it does not get them.
+// Await waits until enough replicas have the log up to end. It returns ErrNoSlave at once
+// if a classic master has too few slaves that could acknowledge in time. It returns
+// ErrSlaveTimeout if slaveTimeout passes, ctx ends or the broker stops being the master.
 func (q *Quorum) Await(ctx context.Context, end offset) error {
 	done := make(chan error, 1)
 	q.Notify(end, func(err error) { done <- err })
@@ -108,7 +117,9 @@ func (q *Quorum) expireInLocked(d time.Duration) {
 	}
 }
 
-// near reports whether a classic slave can be expected to reach end soon.
+// near reports whether a classic slave is close enough to end to be waited for. A slave
+// whose log ends before the master's first file does not count until it has acknowledged
+// bytes of this connection, because a Java slave in that state never will.
 func (s *slave) near(end offset) bool {
 	return (s.acked == 0 || s.acked >= s.start) && end-max(s.acked, s.start) < maxGap
 }
@@ -122,21 +133,23 @@ func (q *Quorum) countLocked(match func(*slave) bool) (n int) {
 	return n
 }
 
-// storedLocked reports whether the log up to end has enough copies.
+// storedLocked reports whether enough replicas have the log up to end.
 func (q *Quorum) storedLocked(cfg *Config, end offset) bool {
 	if q.set != nil {
 		return q.set.stored(cfg, end)
 	}
-	return 1+q.carriedLocked(end) >= cfg.Copies
+	return 1+q.countAckedLocked(end) >= cfg.Copies
 }
 
-// carriedLocked counts the connections over which the byte before end was acknowledged. A
-// classic connection names no broker, so what its first report claims does not count.
-func (q *Quorum) carriedLocked(end offset) int {
+// countAckedLocked counts the connections that have both carried and acknowledged the
+// byte before end. A classic connection does not identify its slave, so a slave that
+// reconnects can have two connections for a while. Ignoring what a connection's first ack
+// claims keeps the bytes of the old connection from being counted twice.
+func (q *Quorum) countAckedLocked(end offset) int {
 	return q.countLocked(func(s *slave) bool { return s.start < end && end <= s.acked })
 }
 
-// releaseLocked ends the waiters that match with err.
+// releaseLocked calls the matching waiters with err and removes them.
 func (q *Quorum) releaseLocked(err error, match func(waiter) bool) {
 	q.waiters = slices.DeleteFunc(q.waiters, func(w waiter) bool {
 		if !match(w) {
@@ -147,7 +160,7 @@ func (q *Quorum) releaseLocked(err error, match func(waiter) bool) {
 	})
 }
 
-// expire ends the waiters whose time is over. One timer serves them all.
+// expire fails the waiters whose deadline has passed. One timer serves them all.
 func (q *Quorum) expire() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -158,8 +171,8 @@ func (q *Quorum) expire() {
 	}
 }
 
-// update runs change under the lock and then confirms what has enough copies. It does
-// nothing after the term.
+// update runs change under the lock, recomputes how far consumers may read, and releases
+// the sends that now have enough acks. It does nothing once the quorum is closed.
 func (q *Quorum) update(change func()) {
 	cfg := q.config()
 	q.mu.Lock()
@@ -176,20 +189,24 @@ func (q *Quorum) update(change func()) {
 	q.releaseLocked(nil, func(w waiter) bool { return q.storedLocked(cfg, w.end) })
 }
 
-// review applies what has changed without a report: the time and the settings.
+// review re-evaluates the quorum without a new ack, because time has passed and the
+// settings may have changed.
 func (q *Quorum) review() { q.update(func() {}) }
 
-// limitReadsLocked hides a message from the consumers of a classic master until it has its
-// copies. After a takeover another message would get its queue offset, and a running
-// consumer would skip that one. A slave that is gone or late hides nothing: no controller
-// would remove it, so consumers would stand still until it returns.
+// limitReadsLocked hides a message from the consumers of a classic master until enough
+// slaves have acknowledged it. If a slave took over without the message, another message
+// would get its queue offset, and a consumer that had read on would skip that one.
+//
+// Only slaves that are connected and lag less than slaveTimeout count. No controller
+// removes a dead slave in classic mode, so waiting for it would stall all consumers until
+// it returned.
 func (q *Quorum) limitReadsLocked(cfg *Config) {
 	end, now, acked := endOf(q.log), time.Now(), make([]offset, 0, 8)
 	for _, s := range q.slaves {
-		if s.acked >= s.goal {
-			s.goal, s.goalTime = end, now
+		if s.acked >= s.target {
+			s.target, s.targetTime = end, now
 		}
-		if s.near(end) && now.Sub(s.goalTime) <= cfg.AckTimeout {
+		if s.near(end) && now.Sub(s.targetTime) <= cfg.AckTimeout {
 			acked = append(acked, s.acked)
 		}
 	}
@@ -198,20 +215,21 @@ func (q *Quorum) limitReadsLocked(cfg *Config) {
 		slices.Sort(acked)
 		limit = acked[len(acked)-awaited]
 	}
-	if limit != q.shown {
-		q.shown = limit
+	if limit != q.readLimit {
+		q.readLimit = limit
 		q.log.Confirm(limit)
 	}
 }
 
-// add counts a new connection. It replaces an older one of the same controller id.
+// add registers a new connection. In controller mode it closes an older connection of the
+// same broker id.
 func (q *Quorum) add(s *slave) {
 	q.update(func() {
 		if i := slices.IndexFunc(q.slaves, func(o *slave) bool { return o.id == s.id }); i >= 0 && q.set != nil {
 			q.slaves[i].stop()
 			q.slaves = slices.Delete(q.slaves, i, i+1)
 		}
-		s.goal, s.goalTime = endOf(q.log), time.Now()
+		s.target, s.targetTime = endOf(q.log), time.Now()
 		q.slaves = append(q.slaves, s)
 	})
 }
@@ -220,10 +238,11 @@ func (q *Quorum) remove(s *slave) {
 	q.update(func() { q.slaves = slices.DeleteFunc(q.slaves, func(o *slave) bool { return o == s }) })
 }
 
+// acknowledge records a new ack offset of a slave.
 func (q *Quorum) acknowledge(s *slave, end offset) {
 	q.update(func() {
 		s.acked = end
-		q.most = max(q.most, q.carriedLocked(end))
+		q.peakSlaves = max(q.peakSlaves, q.countAckedLocked(end))
 	})
 }
 
@@ -234,7 +253,7 @@ func (q *Quorum) drained() bool {
 	return q.countLocked(func(s *slave) bool { return s.acked < endOf(q.log) }) == 0
 }
 
-// close ends the term.
+// close fails all waiting sends and makes the quorum ignore later acks.
 func (q *Quorum) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -19,7 +19,7 @@ func (r *rig) Range() (first, end offset) { return 0, r.end }
 func (r *rig) Confirm(to offset)          { r.visible = to }
 
 // withRig runs f under a fake clock. In controller mode the master has id 1 and is alone.
-func withRig(t *testing.T, d dialect, copies int, f func(*rig)) {
+func withRig(t *testing.T, d protocol, copies int, f func(*rig)) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &rig{t: t, cfg: Config{Copies: copies, AllAck: true, AckTimeout: 3 * time.Second, MaxLag: 5 * time.Second}}
 		r.Quorum = newClassicQuorum(r, func() *Config { return &r.cfg })
@@ -33,12 +33,12 @@ func withRig(t *testing.T, d dialect, copies int, f func(*rig)) {
 }
 
 func (r *rig) connect(id int64, at offset) *slave {
-	s := &slave{hello: hello{id: id}, start: at, acked: at, stop: func() {}}
+	s := &slave{handshake: handshake{id: id}, start: at, acked: at, stop: func() {}}
 	r.add(s)
 	return s
 }
 
-// put appends a message, runs meanwhile while it waits, and checks the outcome.
+// put appends a message, runs meanwhile while it waits, and checks the result.
 func (r *rig) put(want error, meanwhile func()) {
 	r.t.Helper()
 	r.end += 100
@@ -78,7 +78,7 @@ func TestClassicQuorumCountsEachSlaveOnce(t *testing.T) {
 	})
 }
 
-func TestNothingIsConfirmedAfterTheTerm(t *testing.T) {
+func TestNothingIsConfirmedAfterTheRoleHasEnded(t *testing.T) {
 	withRig(t, classic, 2, func(r *rig) {
 		s := r.connect(0, 0)
 		r.put(ErrSlaveTimeout, func() { r.close(); r.acknowledge(s, r.end) })

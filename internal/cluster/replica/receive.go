@@ -12,45 +12,50 @@ import (
 
 const (
 	receiveBuffer = 512 << 10
-	// maxUnreported is after how many bytes a slave reports although more are waiting.
-	maxUnreported = 1 << 20
+	// maxUnacked is the number of bytes after which a slave sends an ack even though more
+	// frames are waiting in its buffer.
+	maxUnacked = 1 << 20
 )
 
-// A receiver appends what one connection brings to the log.
+// A receiver is the slave's end of a replication connection: it appends the received
+// bytes to the log and sends ack offsets. A starting master also uses one to catch up
+// from a slave.
 type receiver struct {
-	conn    *conn
-	dialect dialect
-	log     Log
-	config  *Config
-	file    *epochFile
-	state   *upstream
+	conn     *conn
+	protocol protocol
+	log      Log
+	config   *Config
+	file     *epochFile
+	state    *upstream
 
-	epochs epochs // of the sender
-	next   offset // where the next frame must begin
-	border offset // where a record of the sender is known to end, or 0
+	epochs   epochs // of the sender
+	next     offset // where the next frame must begin
+	boundary offset // an offset at which a record of the sender is known to end, or 0
 
-	// vouched, unless nil, is set when the sender's confirm offset reaches shown.
-	vouched *atomic.Bool
-	shown   offset
+	// queuesConfirmed, unless nil, is set once the sender's confirm offset reaches
+	// dispatchedTo, the offset up to which the consume queues may have been filled before
+	// this connection. See Node.Readable.
+	queuesConfirmed *atomic.Bool
+	dispatchedTo    offset
 
-	mu       sync.Mutex // held while a report is written
-	reported offset
-	frame    []byte
+	mu        sync.Mutex // held while an ack is written
+	ackOffset offset     // the last ack offset that was sent
+	frame     []byte
 }
 
 // connect opens the stream of another broker. The caller closes the receiver's conn.
-func (n *Node) connect(ctx context.Context, haAddr string, h hello) (*receiver, error) {
+func (n *Node) connect(ctx context.Context, haAddr string, h handshake) (*receiver, error) {
 	dialing, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	socket, err := n.env.Dial(dialing, "tcp", haAddr)
 	if err != nil {
 		return nil, err
 	}
-	r := &receiver{dialect: n.dialect, log: n.env.Log, config: n.env.Config(), file: &n.epochs, state: &n.upstream}
+	r := &receiver{protocol: n.protocol, log: n.env.Log, config: n.env.Config(), file: &n.epochs, state: &n.upstream}
 	r.conn = newConn(ctx, socket, receiveBuffer, r.config.MaxSilence)
-	if n.dialect == controlled {
-		if err = r.conn.write(appendHello(nil, h)); err == nil {
-			r.epochs, err = readWelcome(r.conn.in)
+	if n.protocol == controlled {
+		if err = r.conn.write(appendHandshake(nil, h)); err == nil {
+			r.epochs, err = readHandshakeResponse(r.conn.in)
 		}
 		if err != nil {
 			r.conn.close()
@@ -60,45 +65,49 @@ func (n *Node) connect(ctx context.Context, haAddr string, h hello) (*receiver, 
 	return r, nil
 }
 
-// request asks for the log behind the own end, or from start if the own log is empty.
+// request sends the first ack offset, which tells the sender where to start: at the end
+// of the local log, or at start if the local log is empty.
 func (r *receiver) request(ctx context.Context, from *profile, theirs remoteLog, start offset) error {
 	if theirs.end > start && (from.master || !theirs.java) { // the log of a Java slave may end inside a record
-		r.border = theirs.end
+		r.boundary = theirs.end
 	}
 	if !isEmpty(r.log) {
 		r.next = endOf(r.log)
 		return r.acknowledge(ctx)
 	}
 	r.next = start
-	if start == 0 && theirs.end > 0 && theirs.java && r.dialect == classic {
-		// Java answers position 0 with its last file only. The first byte of a log is
-		// the top byte of a size, which is 0.
+	if start == 0 && theirs.end > 0 && theirs.java && r.protocol == classic {
+		// A classic Java master responds to ack offset 0 with its last file only. To get
+		// the whole log, ask for offset 1 and supply the first byte here: it is the most
+		// significant byte of a record size, and so always 0.
 		if err := r.log.Append(0, []byte{0}); err != nil {
 			return err
 		}
 		r.next = 1
 	}
-	return r.report(r.next)
+	return r.sendAck(r.next)
 }
 
-// receive appends frames until the stream has reached a position.
+// receive appends and acknowledges frames until it has received the log up to until.
 func (r *receiver) receive(ctx context.Context, until offset) error {
 	for acknowledged := r.next; r.next < until; {
-		h, err := r.dialect.readHeader(r.conn.in)
+		h, err := r.protocol.readHeader(r.conn.in)
 		if err != nil {
 			return err
 		}
 		if err := r.store(h); err != nil {
 			return err
 		}
-		if r.border > 0 && r.next >= r.border {
-			// The log would wait for the rest of such a record, perhaps for ever.
-			if end := endOf(r.log); end < r.border {
-				return fmt.Errorf("the source's record at %d has a damaged size: it reaches beyond the end of that log at %d", end, r.border)
+		if r.boundary > 0 && r.next >= r.boundary {
+			// All bytes up to a record boundary have arrived, so the log must have stored
+			// them. If it has not, it is buffering a record whose size field is too
+			// large, and would wait for the rest of that record, perhaps for ever.
+			if end := endOf(r.log); end < r.boundary {
+				return fmt.Errorf("the source's record at %d has a damaged size: it reaches beyond the end of that log at %d", end, r.boundary)
 			}
-			r.border = 0
+			r.boundary = 0
 		}
-		if r.next > acknowledged && (r.conn.in.Buffered() == 0 || r.next-acknowledged >= maxUnreported) {
+		if r.next > acknowledged && (r.conn.in.Buffered() == 0 || r.next-acknowledged >= maxUnacked) {
 			if err := r.acknowledge(ctx); err != nil {
 				return err
 			}
@@ -108,7 +117,8 @@ func (r *receiver) receive(ctx context.Context, until offset) error {
 	return nil
 }
 
-// store reads the bytes of a frame into the log.
+// store appends the data of a frame to the log. In controller mode it also applies the
+// confirm offset and the epoch in the frame's header.
 func (r *receiver) store(h header) error {
 	if h.at != r.next {
 		return fmt.Errorf("a frame begins at %d instead of %d", h.at, r.next)
@@ -124,16 +134,17 @@ func (r *receiver) store(h header) error {
 		r.next += offset(len(data))
 	}
 	r.state.received.add(time.Now(), int(h.size))
-	if r.dialect == classic {
+	if r.protocol == classic {
 		return nil
 	}
 	end := endOf(r.log)
 	r.state.confirm.Store(int64(min(h.confirm, end)))
 	r.log.Confirm(min(h.confirm, end))
-	if r.vouched != nil && h.confirm >= r.shown {
-		r.vouched.Store(true)
+	if r.queuesConfirmed != nil && h.confirm >= r.dispatchedTo {
+		r.queuesConfirmed.Store(true)
 	}
-	// Java names an epoch one frame early, so the file gets it when the log has reached it.
+	// A Java master announces an epoch one frame before it starts. Save the epoch only
+	// once the local log has reached its start offset.
 	r.epochs = r.epochs.with(h.epoch)
 	if reached := r.epochs.upTo(end); reached.last() != r.file.get().last() || h.size == 0 {
 		return r.file.set(reached)
@@ -141,8 +152,9 @@ func (r *receiver) store(h header) error {
 	return nil
 }
 
-// nextBytes returns the bytes of a frame from r.next on, as many as the buffer holds.
-// Frames that have arrived together become one, because a long append costs less.
+// nextBytes returns the data of the frame h from r.next on, as much as the buffer holds.
+// If further frames are already buffered, it merges them into h, because one long append
+// costs less than many short ones.
 func (r *receiver) nextBytes(h *header) ([]byte, error) {
 	left := int(h.size) - int(r.next-h.at)
 	if r.next > h.at || left > receiveBuffer {
@@ -152,33 +164,35 @@ func (r *receiver) nextBytes(h *header) ([]byte, error) {
 		return nil, err
 	}
 	b, _ := r.conn.in.Peek(r.conn.in.Buffered()) // cannot fail
-	_, err := r.conn.in.Discard(r.dialect.join(h, b))
+	_, err := r.conn.in.Discard(r.protocol.join(h, b))
 	return b[:h.size], err
 }
 
-// acknowledge reports the end of the last whole record.
+// acknowledge sends the end of the last complete record as the ack offset. Under
+// SYNC_FLUSH it flushes the log first.
 func (r *receiver) acknowledge(ctx context.Context) error {
 	if r.log.SyncFlush() {
 		if err := r.log.Flush(ctx); err != nil {
 			return err
 		}
 	}
-	return r.report(min(endOf(r.log), r.next))
+	return r.sendAck(min(endOf(r.log), r.next))
 }
 
-// report sends end, or the last report again if that was larger.
-func (r *receiver) report(end offset) error {
+// sendAck sends end as the ack offset. The ack offset never decreases, so sendAck(0)
+// repeats the last one, which serves as a heartbeat.
+func (r *receiver) sendAck(end offset) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.reported = max(r.reported, end)
-	r.frame = r.dialect.appendReport(r.frame[:0], r.reported)
-	r.state.lastReport.Store(time.Now().UnixMilli())
+	r.ackOffset = max(r.ackOffset, end)
+	r.frame = r.protocol.appendAck(r.frame[:0], r.ackOffset)
+	r.state.lastAck.Store(time.Now().UnixMilli())
 	return r.conn.write(r.frame)
 }
 
 func (r *receiver) sendHeartbeats(ctx context.Context) error {
 	for base.Sleep(ctx, r.config.Heartbeat) {
-		if err := r.report(0); err != nil {
+		if err := r.sendAck(0); err != nil {
 			return err
 		}
 	}

@@ -41,7 +41,7 @@ func TestFramesThatArriveTogetherShareAnAppend(t *testing.T) {
 		reads = append(reads, bytes.NewReader(rest.Next(rng.IntN(50_000))))
 	}
 	log, in := new(tape), bufio.NewReaderSize(io.MultiReader(reads...), receiveBuffer)
-	r := &receiver{conn: &conn{in: in}, dialect: classic, log: log, state: new(upstream)}
+	r := &receiver{conn: &conn{in: in}, protocol: classic, log: log, state: new(upstream)}
 	for h, err := classic.readHeader(in); err == nil; h, err = classic.readHeader(in) {
 		if err := r.store(h); err != nil {
 			t.Fatal(err)

@@ -1,11 +1,38 @@
-// Package replica keeps the commit logs of the brokers of one group equal, over
-// RocketMQ's two replication streams (upstream: DefaultHAService, AutoSwitchHAService).
+// Package replica keeps the commit logs of the brokers of one group identical, using
+// RocketMQ's two replication protocols (upstream: DefaultHAService, AutoSwitchHAService).
 //
-// A [Node] is a master, a slave, or fenced while it has no role. The role comes from
-// the configuration (classic mode) or from a controller. A master sends its log and
-// tells by a [Quorum] when a message has enough copies. A slave compares its log with
-// the master's, sets aside what differs, and appends what it is sent. A master that
-// starts first fetches from its slaves what it has lost.
+// # Roles
+//
+// A [Node] is a master, a slave, or fenced: it has no role, and neither stores nor serves
+// messages. In classic mode the configuration sets the role once. In controller mode
+// package failover applies the controller's decisions, and each election starts a new
+// [Epoch]. Every change of role stops the goroutines and connections of the old role
+// before the new one begins.
+//
+// # The stream
+//
+// A slave connects to the master's replication port and sends its ack offset: the
+// physical offset up to which it has the log. The master sends the raw bytes of the log
+// from there on, and the slave sends a new ack offset after appending them. Topics,
+// groups and consumer offsets are not in the log; the slave polls them with ordinary
+// requests (see [Mirror]).
+//
+// # When a message is confirmed
+//
+// The master's [Quorum] tracks the ack offsets. In classic mode a message is confirmed
+// when inSyncReplicas brokers have it, the master included. In controller mode, with
+// allAckInSyncStateSet, every broker that the controller could elect must also have it
+// (see syncSet). The quorum also limits how far consumers may read (the confirm offset),
+// because a fail-over can give the queue offset of an unconfirmed message to another
+// message, which a running consumer would then skip.
+//
+// # Logs that differ
+//
+// A former master may have records that its successor never received. Before it
+// replicates, a slave therefore finds the last record that it shares with the master and
+// moves the rest of its log to the directory diverged/. Conversely, a master may have
+// lost the end of its log in a crash. Before it accepts messages, it fetches from its
+// slaves what they have beyond its own log.
 //
 // All methods may be called concurrently.
 package replica
@@ -29,10 +56,11 @@ type offset = message.PhysicalOffset
 const unlimited offset = math.MaxInt64
 
 var (
-	// ErrNotMaster and ErrTooFewInSync refuse a message before it is stored.
+	// ErrNotMaster and ErrTooFewInSync reject a message before it is stored.
 	ErrNotMaster    = errors.New("this broker is not the master of its group")
 	ErrTooFewInSync = errors.New("in-sync replicas not enough")
-	// ErrNoSlave and ErrSlaveTimeout say that a stored message has too few copies.
+	// ErrNoSlave and ErrSlaveTimeout mean that the message is stored on the master, but
+	// too few slaves have acknowledged it.
 	ErrNoSlave      = errors.New("too few slaves are connected")
 	ErrSlaveTimeout = errors.New("the slaves did not confirm the message in time")
 )
@@ -53,9 +81,9 @@ type Log interface {
 
 	// SyncFlush reports whether only flushed bytes count as stored.
 	SyncFlush() bool
-	// Failure returns why the log takes no more bytes, or nil.
+	// Failure returns why the log can no longer be written, or nil.
 	Failure() error
-	// Busy reports whether an append has been running for long.
+	// Busy reports whether an append has been running for unusually long.
 	Busy() bool
 }
 
@@ -69,34 +97,40 @@ func isEmpty(l Log) bool {
 	return first == end
 }
 
-// Broker is the rest of the broker, which follows the role of the node.
+// Broker is what a Node needs from the rest of the broker when its role or its log
+// changes.
 type Broker interface {
-	// Promote lets the store take messages and starts a master's background work.
+	// Promote makes the store accept messages and starts a master's background work.
 	// Demote undoes that; it may be called in any state.
 	Promote(ctx context.Context) error
 	Demote()
-	// RoleChanged tells the name servers of the new Role.
+	// RoleChanged registers the new Role with the name servers.
 	RoleChanged(ctx context.Context)
-	// Rewind lowers the consumer offsets durably before a cut: to those of a master, and
-	// to the messages that only a record behind the cut would bring again.
+	// Rewind lowers the consumer offsets and saves them, before the log is truncated at
+	// cut. No offset stays ahead of the master's. A group also goes back to a message
+	// whose redelivery depends on a pop or retry record after cut, since that record is
+	// about to be removed.
 	Rewind(ctx context.Context, master Peer, cut offset) error
-	// LogCut corrects what refers to the part of the log that was set aside.
+	// LogCut is called after a truncation. It corrects the state that refers to the
+	// removed part of the log.
 	LogCut(ctx context.Context) error
-	// Mirror begins to copy the tables of a master.
+	// Mirror returns the Mirror for one connection to a master.
 	Mirror(master Peer) Mirror
-	// ReclaimConfig takes the topics and groups that only a slave has.
+	// ReclaimConfig copies from a slave the topics and groups that this broker lacks.
 	ReclaimConfig(ctx context.Context, slave Peer) error
-	// ReclaimProgress takes the offsets that consumers have committed at a slave, and
-	// after a part of the log was lost also the progress of delayed messages.
+	// ReclaimProgress copies the offsets that consumers committed at a slave while the
+	// master was down. If lost is set, the end of the log was fetched from that slave,
+	// and the offsets of the delay levels are copied too.
 	ReclaimProgress(ctx context.Context, slave Peer, lost bool) error
 }
 
-// A Mirror copies what a master keeps outside its log, during one connection.
+// A Mirror copies the metadata that a master keeps outside its commit log. It lasts for
+// one connection of a slave to its master.
 type Mirror interface {
 	// CopyConfig copies topics and groups.
 	CopyConfig(ctx context.Context) error
-	// FetchProgress reads how far consumers and deliveries are. The node calls apply
-	// once its log has all that the master had written by then.
+	// FetchProgress reads the master's consumer offsets and delay offsets. The node calls
+	// apply once its own log has all that the master had written by then.
 	FetchProgress(ctx context.Context) (apply func(), err error)
 }
 
@@ -108,7 +142,7 @@ type Config struct {
 	MasterHAAddr  string
 	Allowed       []netip.Prefix
 
-	Copies    int // that a message needs, the master's included
+	Copies    int // brokers that must have a message, the master included; at least MinInSync
 	MinInSync int
 	AllAck    bool
 
@@ -127,14 +161,15 @@ type Env struct {
 	FS      vfs.FS
 	Dir     string // of the store
 	Broker  Broker
-	// Addr and HAAddr are where this broker answers requests and serves the stream.
+	// Addr and HAAddr are this broker's remoting address and replication address.
 	Addr, HAAddr string
 	// TrustOwnHost serves the stream to every process of the broker's machine.
 	TrustOwnHost bool
-	// CheckAddress, unless nil, may refuse the machine of a registered broker.
+	// CheckAddress, unless nil, can reject a connection by its source address, even that
+	// of a registered broker. Addresses in haAllowedAddresses are not checked.
 	CheckAddress func(netip.Addr) error
 
-	Config func() *Config // the settings in force
+	Config func() *Config // the current settings
 	Invoke call.Invoker
 	Dial   func(ctx context.Context, network, addr string) (net.Conn, error)
 	Logger *slog.Logger

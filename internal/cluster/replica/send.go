@@ -12,21 +12,23 @@ import (
 )
 
 const (
-	// confirmInterval is how soon an idle slave learns of a new confirm offset.
+	// confirmInterval is how often a sender checks whether an idle slave needs a
+	// heartbeat or a new confirm offset, and whether the slave lags.
 	confirmInterval = 50 * time.Millisecond
-	// sendBuffer is how much of the log goes out with one write when the slave is behind.
+	// sendBuffer is how many bytes of the log one write sends to a slave that lags.
 	sendBuffer = 256 << 10
 )
 
-// A sender sends the log over one connection and reads the acknowledgements.
+// A sender is the master's end of a replication connection: it sends the log and passes
+// the slave's ack offsets to the quorum.
 type sender struct {
-	conn    *conn
-	dialect dialect
-	log     Log
-	config  *Config
-	epochs  epochs // fixed, because a new epoch closes the connection
-	quorum  *Quorum
-	slave   *slave
+	conn     *conn
+	protocol protocol
+	log      Log
+	config   *Config
+	epochs   epochs // fixed, because a new epoch closes the connection
+	quorum   *Quorum
+	slave    *slave
 
 	mu       sync.Mutex // held while frames are written
 	heads    []byte
@@ -35,28 +37,29 @@ type sender struct {
 	lastHead header
 }
 
-// greet answers a slave up to its first report, which it returns.
+// greet does the handshake, if the protocol has one, and returns the slave's first ack
+// offset.
 func (s *sender) greet() (end offset, err error) {
 	in := s.conn.in
-	if s.dialect == classic {
+	if s.protocol == classic {
 		arrived, _ := in.Peek(in.Buffered())
-		if _, ok := parseHello(arrived); ok {
-			return 0, errOtherDialect
+		if _, ok := parseHandshake(arrived); ok {
+			return 0, errOtherProtocol
 		}
-		return classic.readReport(in)
+		return classic.readAck(in)
 	}
-	if !helloFollows(in) {
-		return 0, errOtherDialect
+	if !handshakeFollows(in) {
+		return 0, errOtherProtocol
 	}
-	for answered := false; helloFollows(in); answered = true { // Java repeats it if the answer is slow
-		if s.slave.hello, err = readHello(in); err == nil && !answered {
-			err = s.conn.write(appendWelcome(nil, endOf(s.log), s.epochs))
+	for responded := false; handshakeFollows(in); responded = true { // a Java slave repeats its handshake if the response is slow
+		if s.slave.handshake, err = readHandshake(in); err == nil && !responded {
+			err = s.conn.write(appendHandshakeResponse(nil, endOf(s.log), s.epochs))
 		}
 		if err != nil {
 			return 0, err
 		}
 	}
-	return controlled.readReport(in)
+	return controlled.readAck(in)
 }
 
 func (s *sender) run(ctx context.Context) error {
@@ -66,7 +69,7 @@ func (s *sender) run(ctx context.Context) error {
 	if err := s.write(nil); err != nil {
 		return err
 	}
-	return untilFirst(ctx, s.conn.close, s.sendLog, s.sendHeartbeats, s.readReports, s.keepReviewing)
+	return untilFirst(ctx, s.conn.close, s.sendLog, s.sendHeartbeats, s.readAcks, s.keepReviewing)
 }
 
 func (s *sender) sendLog(ctx context.Context) (err error) {
@@ -79,10 +82,10 @@ func (s *sender) sendLog(ctx context.Context) (err error) {
 			return err
 		}
 		if endOf(s.log)-at < offset(size) {
-			runtime.Gosched() // puts that are ready to run then share the frame and its report
+			runtime.Gosched() // puts that are ready to run then share the frame and its ack
 		}
 		if frames, err = s.readFrames(frames[:0], at, buf, size); len(frames) == 0 && err != nil {
-			return err // otherwise the next round meets the error
+			return err // frames read before an error are sent first; the error then recurs
 		}
 		if err := s.write(frames...); err != nil {
 			return err
@@ -118,14 +121,14 @@ func (s *sender) write(frames ...[]byte) error {
 	s.lastTime, s.heads, s.parts = time.Now(), s.heads[:0], s.parts[:0]
 	for _, data := range frames {
 		h := header{at: offset(s.slave.sent.Load()), size: int32(len(data))}
-		if s.dialect == controlled {
+		if s.protocol == controlled {
 			h.epoch, _ = s.epochs.at(h.at)
 			h.confirm = s.quorum.confirmed()
 		}
-		s.slave.sent.Add(int64(len(data))) // first, because the report may come before the write returns
+		s.slave.sent.Add(int64(len(data))) // before the write, because the ack may arrive before the write returns
 		s.slave.rate.add(s.lastTime, len(data))
 		from := len(s.heads)
-		s.heads, s.lastHead = s.dialect.appendHeader(s.heads, h), h
+		s.heads, s.lastHead = s.protocol.appendHeader(s.heads, h), h
 		s.parts = append(s.parts, s.heads[from:], data)
 	}
 	parts := s.parts // WriteTo consumes its receiver
@@ -136,7 +139,7 @@ func (s *sender) write(frames ...[]byte) error {
 func (s *sender) sendHeartbeats(ctx context.Context) error {
 	for base.Sleep(ctx, confirmInterval) {
 		s.mu.Lock()
-		due := time.Since(s.lastTime) >= s.config.Heartbeat || s.dialect == controlled && s.lastHead.confirm != s.quorum.confirmed()
+		due := time.Since(s.lastTime) >= s.config.Heartbeat || s.protocol == controlled && s.lastHead.confirm != s.quorum.confirmed()
 		s.mu.Unlock()
 		if due {
 			if err := s.write(nil); err != nil {
@@ -147,8 +150,9 @@ func (s *sender) sendHeartbeats(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// keepReviewing lets the quorum notice a late slave. It does not take s.mu, which stays
-// locked for as long as the slave reads nothing.
+// keepReviewing re-evaluates the quorum at intervals, so that it notices a slave that has
+// stopped acknowledging. sendHeartbeats cannot do this: it takes s.mu, which a blocked
+// write holds for as long as the slave reads nothing.
 func (s *sender) keepReviewing(ctx context.Context) error {
 	for base.Sleep(ctx, confirmInterval) {
 		s.quorum.review()
@@ -156,10 +160,12 @@ func (s *sender) keepReviewing(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// readReports counts acknowledgements. Only bytes that this connection carried can be acknowledged.
-func (s *sender) readReports(context.Context) error {
+// readAcks passes the slave's ack offsets to the quorum. An offset that decreases, or
+// lies outside what this connection has sent, ends the connection, so stray bytes cannot
+// confirm a message.
+func (s *sender) readAcks(context.Context) error {
 	for last := s.slave.acked; ; {
-		end, err := s.dialect.readReport(s.conn.in)
+		end, err := s.protocol.readAck(s.conn.in)
 		if err != nil {
 			return err
 		}
@@ -167,7 +173,7 @@ func (s *sender) readReports(context.Context) error {
 			continue
 		}
 		if from, to := max(last, s.slave.start), offset(s.slave.sent.Load()); end < from || end > to {
-			return fmt.Errorf("it acknowledges position %d, but was sent %d to %d", end, from, to)
+			return fmt.Errorf("the slave acknowledges position %d, but was sent %d to %d", end, from, to)
 		}
 		last = end
 		s.quorum.acknowledge(s.slave, end)

@@ -56,7 +56,7 @@ func TestSenderGathersFrames(t *testing.T) {
 	log.bad = log.ends[1900]
 	list := epochs{{1, 0}, {2, log.ends[100]}, {5, log.ends[101]}}
 	ours, theirs := net.Pipe()
-	s := &sender{conn: &conn{socket: ours}, dialect: controlled, log: log, config: &Config{BatchSize: frameSize}, epochs: list, quorum: &Quorum{log: log}, slave: new(slave)}
+	s := &sender{conn: &conn{socket: ours}, protocol: controlled, log: log, config: &Config{BatchSize: frameSize}, epochs: list, quorum: &Quorum{log: log}, slave: new(slave)}
 	failed := make(chan error, 1)
 	go func() {
 		failed <- s.sendLog(t.Context())
@@ -96,7 +96,7 @@ func TestSlaveThatStopsReadingHidesNothing(t *testing.T) {
 	cfg := &Config{Copies: 2, AckTimeout: 4 * confirmInterval, Heartbeat: patience, MaxSilence: patience}
 	ours, theirs := net.Pipe()
 	s := &sender{
-		conn: newConn(t.Context(), ours, 512, cfg.MaxSilence), dialect: classic, log: log, config: cfg,
+		conn: newConn(t.Context(), ours, 512, cfg.MaxSilence), protocol: classic, log: log, config: cfg,
 		quorum: newClassicQuorum(log, func() *Config { return cfg }), slave: new(slave),
 	}
 	ended := make(chan error)
@@ -106,7 +106,7 @@ func TestSlaveThatStopsReadingHidesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	for began := time.Now(); offset(log.visible.Load()) != unlimited; time.Sleep(confirmInterval) {
-		if _, err := theirs.Write(classic.appendReport(nil, 0)); err != nil || time.Since(began) > patience {
+		if _, err := theirs.Write(classic.appendAck(nil, 0)); err != nil || time.Since(began) > patience {
 			t.Fatalf("consumers still stop at %d; the slave's heartbeat: %v", log.visible.Load(), err)
 		}
 	}

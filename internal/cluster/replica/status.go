@@ -12,10 +12,10 @@ import (
 
 // upstream is what a slave knows about its master.
 type upstream struct {
-	addr               atomic.Value           // string: where the master answers requests
-	connectedTo        atomic.Pointer[string] // the address of the stream while it runs
+	addr               atomic.Value           // string: the master's remoting address
+	connectedTo        atomic.Pointer[string] // the master's replication address, while connected
 	masterEnd, confirm atomic.Int64
-	lastReport         atomic.Int64 // ms since 1970
+	lastAck            atomic.Int64 // ms since 1970
 	received           meter
 }
 
@@ -31,24 +31,25 @@ type Status struct {
 	remoting.HAStatus
 	Stopped  bool  // a slave has no stream, or a master has fewer slaves than it needs or had
 	Lag      int64 // bytes that a slave, or a master's slowest slave, is behind
-	Refused  int64 // connections to the replication port
-	SetAside int64 // bytes
+	Refused  int64 // rejected connections to the replication port
+	SetAside int64 // bytes moved to diverged/
 }
 
-// Status returns the present state.
+// Status returns the current state.
 func (n *Node) Status() Status {
-	t, u, end := n.term.Load(), &n.upstream, int64(endOf(n.env.Log))
-	st := Status{Refused: n.refusals.count.Load(), SetAside: n.setAside.Load()}
+	rs, u, end := n.state.Load(), &n.upstream, int64(endOf(n.env.Log))
+	st := Status{Refused: n.refusals.count.Load(), SetAside: n.diverged.Load()}
 	st.Slaves = []remoting.HASlave{}
-	if t.Master {
-		t.quorum.describe(&st)
+	if rs.Master {
+		rs.quorum.describe(&st)
 		return st
 	}
 	st.Lag = max(u.masterEnd.Load()-end, 0)
-	st.Client = remoting.HAClient{MaxOffset: end, LastWriteTimestamp: u.lastReport.Load()}
+	st.Client = remoting.HAClient{MaxOffset: end, LastWriteTimestamp: u.lastAck.Load()}
 	st.Client.LastReadTimestamp, st.Client.BytesPerSecond = u.received.read()
 	addr := u.connectedTo.Load()
-	if st.Stopped = addr == nil; addr != nil {
+	st.Stopped = addr == nil
+	if addr != nil {
 		st.Client.MasterAddr = *addr
 	}
 	return st
@@ -59,7 +60,7 @@ func (q *Quorum) describe(st *Status) {
 	defer q.mu.Unlock()
 	end := endOf(q.log)
 	st.Master, st.MasterCommitLogMaxOffset = true, int64(end)
-	st.Stopped = len(q.slaves) < max(q.config().Copies-1, q.most)
+	st.Stopped = len(q.slaves) < max(q.config().Copies-1, q.peakSlaves)
 	for _, s := range q.slaves {
 		row := remoting.HASlave{
 			Addr: s.addr, InSync: s.near(end), SlaveAckOffset: int64(s.acked),
@@ -109,18 +110,19 @@ func (m *meter) beforeLocked(now time.Time) int64 {
 	return 0
 }
 
-// complaints keeps a failure that repeats from flooding the log.
-type complaints struct {
+// A logLimiter keeps a repeating failure from flooding the log.
+type logLimiter struct {
 	count atomic.Int64
 
-	mu    sync.Mutex
-	since time.Time
-	told  []string
+	mu     sync.Mutex
+	since  time.Time
+	logged []string
 }
 
-// add counts a failure and reports whether to log it: once a minute for each source and
-// innermost cause, and no more than 32 in all.
-func (c *complaints) add(source string, err error) bool {
+// add counts a failure and reports whether to log it. Each combination of source and
+// innermost error is logged once a minute, and at most 32 failures are logged in a
+// minute.
+func (c *logLimiter) add(source string, err error) bool {
 	c.count.Add(1)
 	for errors.Unwrap(err) != nil {
 		err = errors.Unwrap(err)
@@ -128,12 +130,12 @@ func (c *complaints) add(source string, err error) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if time.Since(c.since) > time.Minute {
-		c.since, c.told = time.Now(), nil
+		c.since, c.logged = time.Now(), nil
 	}
 	key := source + " " + err.Error()
-	if len(c.told) == 32 || slices.Contains(c.told, key) {
+	if len(c.logged) == 32 || slices.Contains(c.logged, key) {
 		return false
 	}
-	c.told = append(c.told, key)
+	c.logged = append(c.logged, key)
 	return true
 }

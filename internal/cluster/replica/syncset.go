@@ -9,49 +9,62 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 )
 
-// joinWithin is how quickly a slave must reach a recent end of the log before messages
-// begin to wait for it.
+// joinWithin is the largest lag, in time, at which a slave starts to count as keeping up.
+// From then on sends wait for the slave, and it can be proposed for the in-sync set.
 const joinWithin = time.Second
 
-// gatherWithin is how long a new master waits for the members of the set that it has
-// inherited, before it proposes a set that is too small to confirm messages.
+// gatherWithin is how long a newly elected master waits for the other members of the
+// in-sync set to connect, before it proposes a set with fewer than inSyncReplicas
+// members.
 const gatherWithin = 2 * time.Second
 
-// syncSet is a master's view of the in-sync set, from which the controller elects the
-// next master. Quorum.mu guards it.
+// syncSet is a master's view of the in-sync set (RocketMQ: SyncStateSet), from which the
+// controller elects the next master. Quorum.mu guards it.
 //
-// A message is confirmed only when every member of the agreed set, and of every set
-// proposed since, has it. The controller may hold any of these sets, so each possible
-// successor has the message. Only an answer of the controller removes a member.
+// The master works out which set it wants and proposes it; the controller stores it. A
+// response can be lost and a request can be delayed, so the master cannot know which set
+// the controller holds: the last agreed one, or any that was proposed since. With
+// allAckInSyncStateSet, a message is therefore confirmed only when every member of all
+// those sets has it. Whichever broker is elected next then has every confirmed message.
+//
+// For the same reason the master never drops a member by itself, not even when its
+// connection closes. A master that is cut off from slaves and controller confirms
+// nothing.
 type syncSet struct {
 	self     int64
-	epoch    int32 // of the agreed set
-	agreed   []int64
-	size     atomic.Int32  // of agreed, or 1 while that is inherited
-	proposed map[int64]int // for each id, the proposals with it that may still be applied
-	wanted   []int64
-	changed  chan struct{} // signalled when wanted changes
+	epoch    int32         // of the agreed set
+	agreed   []int64       // the last set that the controller is known to have stored
+	size     atomic.Int32  // len(agreed), or 1 while inherited is set; for Admit
+	proposed map[int64]int // for each id outside agreed, the number of open proposals that add it
+	wanted   []int64       // the master, and the slaves that keep up and have all confirmed messages
+	changed  chan struct{} // signalled when wanted or agreed changes
 
-	// inherited says that agreed is the set of the election and may have dead members.
+	// inherited is set from the election until the controller stores a new set, or until
+	// the wanted set equals the inherited one. Until then agreed may contain dead
+	// brokers, such as the former master, so its size must not satisfy minInSyncReplicas.
 	inherited bool
 	elected   time.Time
 
-	acked map[int64]offset // outlives the connection
-	// reached is the smallest end of the slaves that messages wait for.
-	reached offset
-	// confirm is at or behind the end of every confirmed message. It never goes down.
+	acked map[int64]offset // ack offsets by broker id; kept when a connection closes
+	// minAcked is the smallest ack offset of the slaves that sends wait for, or unlimited
+	// if they wait for none.
+	minAcked offset
+	// confirm is at or after the end of every confirmed message, unless minAcked is
+	// unlimited. A slave must have reached it to be proposed. It never decreases.
 	confirm offset
 }
 
-// newControlledQuorum begins the term of a master in controller mode.
+// newControlledQuorum returns the quorum of a master in controller mode.
 func newControlledQuorum(log quorumLog, config func() *Config, self int64, changed chan struct{}) *Quorum {
 	q := &Quorum{log: log, config: config}
-	q.set = &syncSet{self: self, epoch: -1, changed: changed, reached: unlimited, proposed: map[int64]int{}, acked: map[int64]offset{}}
+	q.set = &syncSet{self: self, epoch: -1, changed: changed, minAcked: unlimited, proposed: map[int64]int{}, acked: map[int64]offset{}}
 	q.set.elected = time.Now()
 	q.unconfirmed.Store(true)
 	return q
 }
 
+// stored reports whether the log up to end is confirmed: every slave that is waited for
+// has it, and so have at least inSyncReplicas members of the agreed set.
 func (set *syncSet) stored(cfg *Config, end offset) bool {
 	copies := 0
 	for _, id := range set.agreed {
@@ -59,17 +72,18 @@ func (set *syncSet) stored(cfg *Config, end offset) bool {
 			copies++
 		}
 	}
-	return end <= set.reached && copies >= cfg.Copies
+	return end <= set.minAcked && copies >= cfg.Copies
 }
 
-// reviewLocked works out the confirm offset and the wanted set from the state of the slaves.
+// reviewLocked recomputes which slaves keep up, the confirm offset and the wanted set. A
+// slave stops keeping up when it lags by more than haMaxTimeSlaveNotCatchup.
 func (q *Quorum) reviewLocked(cfg *Config) {
 	set, end, now := q.set, endOf(q.log), time.Now()
 	for _, s := range q.slaves {
 		set.acked[s.id] = s.acked
-		if took := now.Sub(s.goalTime); s.acked >= s.goal {
+		if took := now.Sub(s.targetTime); s.acked >= s.target {
 			s.keepsUp = !s.learner && (s.keepsUp || took <= joinWithin || s.acked >= end)
-			s.goal, s.goalTime = end, now
+			s.target, s.targetTime = end, now
 		} else if took > cfg.MaxLag {
 			s.keepsUp = false
 		}
@@ -77,7 +91,7 @@ func (q *Quorum) reviewLocked(cfg *Config) {
 	if cfg.AllAck {
 		q.confirmLocked()
 	}
-	if set.reached >= set.confirm {
+	if set.minAcked >= set.confirm {
 		q.unconfirmed.Store(false)
 	}
 	wanted := append(make([]int64, 0, 8), set.self)
@@ -86,24 +100,30 @@ func (q *Quorum) reviewLocked(cfg *Config) {
 			wanted = append(wanted, s.id)
 		}
 	}
-	if slices.Sort(wanted); !slices.Equal(wanted, set.wanted) {
+	slices.Sort(wanted)
+	if !slices.Equal(wanted, set.wanted) {
 		set.wanted = append([]int64(nil), wanted...)
 		base.Signal(set.changed)
 	}
-	if set.inherited = set.inherited && !slices.Equal(set.wanted, set.agreed); set.inherited {
+	set.inherited = set.inherited && !slices.Equal(set.wanted, set.agreed)
+	if set.inherited {
 		set.size.Store(1)
 	} else {
 		set.size.Store(int32(len(set.agreed)))
 	}
 }
 
-// confirmLocked advances the confirm offset. A slave that keeps up is waited for before
-// it is proposed; under load it would otherwise never have all confirmed messages.
+// confirmLocked advances the confirm offset to the smallest ack offset among the agreed
+// members, the proposed members and the slaves that keep up.
+//
+// The last group is included so that a slave can join under load. It may be proposed only
+// when it has all confirmed messages, and if sends did not wait for it, the confirm
+// offset would always be a little ahead of it.
 func (q *Quorum) confirmLocked() {
-	set, reached := q.set, unlimited
+	set, minAcked := q.set, unlimited
 	await := func(id int64) {
 		if id != set.self {
-			reached = min(reached, set.acked[id])
+			minAcked = min(minAcked, set.acked[id])
 		}
 	}
 	for _, id := range set.agreed {
@@ -117,32 +137,39 @@ func (q *Quorum) confirmLocked() {
 			await(s.id)
 		}
 	}
-	wasAlone := set.reached == unlimited
-	if set.reached = reached; reached == unlimited {
+	wasAlone := set.minAcked == unlimited
+	set.minAcked = minAcked
+	if minAcked == unlimited {
 		q.log.Confirm(unlimited)
 		return
 	}
 	if wasAlone {
-		// The dispatcher is stopped before the end is read, so that it cannot be further.
+		// So far the master has confirmed every message alone, and consumers may have
+		// seen all of them. Limit the dispatcher first and read the end of the log again
+		// afterwards, so that set.confirm covers everything that was dispatched.
 		q.log.Confirm(endOf(q.log))
 		set.confirm = endOf(q.log)
 	}
-	set.confirm = max(set.confirm, reached)
+	set.confirm = max(set.confirm, minAcked)
 	q.log.Confirm(set.confirm)
 }
 
-// confirmed returns the position up to which consumers may read.
+// confirmed returns the confirm offset that the master sends to slaves and controller.
 func (q *Quorum) confirmed() offset {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.set == nil || q.set.reached == unlimited {
+	if q.set == nil || q.set.minAcked == unlimited {
 		return endOf(q.log)
 	}
-	return min(q.set.confirm, q.set.reached)
+	return min(q.set.confirm, q.set.minAcked)
 }
 
-// propose returns the wanted set, or nil if there is nothing to ask for. The agreed set
-// itself is proposed while an older proposal is open, to raise the set's epoch past it.
+// propose returns the set to ask the controller for, or nil if there is none, and counts
+// its new members as proposed.
+//
+// While an earlier proposal has had no response, the wanted set is proposed even if it
+// equals the agreed one. Storing it raises the set's epoch, so the controller can no
+// longer apply the earlier proposal, and sends stop waiting for its members.
 func (q *Quorum) propose() (setEpoch int32, members []int64) {
 	q.update(func() {
 		set := q.set
@@ -151,7 +178,7 @@ func (q *Quorum) propose() (setEpoch int32, members []int64) {
 			return
 		}
 		if set.inherited && len(set.wanted) < q.config().Copies && time.Since(set.elected) < gatherWithin {
-			return // alone in the set, this broker could not be replaced
+			return // keep the other members electable for now, in case this master dies
 		}
 		setEpoch, members = set.epoch, slices.Clone(set.wanted)
 		for _, id := range members {
@@ -163,20 +190,24 @@ func (q *Quorum) propose() (setEpoch int32, members []int64) {
 	return setEpoch, members
 }
 
+// refused withdraws one proposal. A member stays proposed while another open proposal has
+// it.
 func (q *Quorum) refused(setEpoch int32, members []int64) {
 	q.update(func() {
 		if setEpoch != q.set.epoch {
 			return
 		}
 		for _, id := range members {
-			if q.set.proposed[id]--; q.set.proposed[id] <= 0 {
+			q.set.proposed[id]--
+			if q.set.proposed[id] <= 0 {
 				delete(q.set.proposed, id)
 			}
 		}
 	})
 }
 
-// agree takes over a newer set. The controller refuses proposals that build on older ones.
+// agree adopts the controller's set if its epoch is newer. That closes all open
+// proposals: they name an older epoch of the set, so the controller will reject them.
 func (q *Quorum) agree(setEpoch int32, members []int64) {
 	q.update(func() {
 		if set := q.set; setEpoch > set.epoch {
@@ -192,35 +223,38 @@ func (q *Quorum) agree(setEpoch int32, members []int64) {
 // causes a signal, so Propose must also be called periodically.
 func (n *Node) SetChanged() <-chan struct{} { return n.setChanged }
 
-// Propose returns the in-sync set that a master wants, with the epochs that it builds
-// on. The set counts as proposed from now on; the caller sends it at most once.
+// Propose returns the in-sync set that the master wants, with the master epoch and the
+// set epoch on which it is based. Sends wait for its members from now on, until Refused
+// or Agreed is called. Proposals are counted, so the caller must send each at most once.
 func (n *Node) Propose() (epoch, setEpoch int32, set []int64, ok bool) {
-	t := n.term.Load()
-	if !t.Master {
+	rs := n.state.Load()
+	if !rs.Master {
 		return 0, 0, nil, false
 	}
-	setEpoch, set = t.quorum.propose()
+	setEpoch, set = rs.quorum.propose()
 	if len(set) == 1 {
-		// What was confirmed from the memory of two machines will depend on this disk alone.
+		// Messages that were safe because two machines had them in memory will depend on
+		// this broker's disk alone, so flush them before the set shrinks.
 		ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 		defer cancel()
 		if n.env.Log.Flush(ctx) != nil {
 			return 0, 0, nil, false
 		}
 	}
-	return t.Epoch, setEpoch, set, set != nil
+	return rs.Epoch, setEpoch, set, set != nil
 }
 
 // Refused withdraws one proposal that the controller has certainly not applied.
 func (n *Node) Refused(epoch, setEpoch int32, set []int64) {
-	if t := n.term.Load(); t.Master && t.Epoch == epoch {
-		t.quorum.refused(setEpoch, set)
+	if rs := n.state.Load(); rs.Master && rs.Epoch == epoch {
+		rs.quorum.refused(setEpoch, set)
 	}
 }
 
-// Agreed reports the set that the controller holds. Outdated ones are ignored.
+// Agreed tells the master which in-sync set the controller holds. An outdated set is
+// ignored.
 func (n *Node) Agreed(epoch, setEpoch int32, set []int64) {
-	if t := n.term.Load(); t.Master && t.Epoch == epoch {
-		t.quorum.agree(setEpoch, set)
+	if rs := n.state.Load(); rs.Master && rs.Epoch == epoch {
+		rs.quorum.agree(setEpoch, set)
 	}
 }

@@ -24,7 +24,7 @@ func TestMemberWithoutAConnectionIsAwaitedUntilTheControllerAnswers(t *testing.T
 		r.put(ErrSlaveTimeout, r.ackedBy(b))
 		r.remove(b)
 		r.proposes(1)
-		r.put(ErrSlaveTimeout, func() { r.agree(1, []int64{1}) }) // an outdated answer
+		r.put(ErrSlaveTimeout, func() { r.agree(1, []int64{1}) }) // an outdated response
 		if r.visible != 100 {
 			r.t.Errorf("consumers see the log up to %d", r.visible)
 		}
@@ -95,7 +95,7 @@ func TestNewMasterGathersItsInheritedSet(t *testing.T) {
 
 func TestSlaveJoinsUnderLoadAndLeavesWhenItStandsStill(t *testing.T) {
 	withRig(t, controlled, 1, func(r *rig) {
-		r.add(&slave{hello: hello{id: 3, learner: true}})
+		r.add(&slave{handshake: handshake{id: 3, learner: true}})
 		r.put(nil, r.ackedBy())
 		s := r.connect(2, 0)
 		r.put(nil, r.ackedBy())
@@ -109,7 +109,7 @@ func TestSlaveJoinsUnderLoadAndLeavesWhenItStandsStill(t *testing.T) {
 	})
 }
 
-// Proposals arrive late or never and answers get lost. Every member of the controller's
+// Proposals arrive late or never and responses get lost. Every member of the controller's
 // set must have every message that was confirmed or shown to consumers.
 func TestEveryElectableMemberHasAllThatWasConfirmed(t *testing.T) {
 	type proposal struct {

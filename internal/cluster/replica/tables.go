@@ -9,7 +9,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// pageSize is how many topics or groups one answer is asked to hold.
+// pageSize is how many topics or groups one response is asked to hold.
 const pageSize = 10_000
 
 // Topics returns all topics of a broker.
@@ -28,8 +28,9 @@ func (p Peer) Groups(ctx context.Context) (table remoting.GroupConfigTable, err 
 	return table, err
 }
 
-// allPages calls ask, which decodes one page into entries and version, until it has the
-// number of entries that the field total of the answers names. It leaves them in entries.
+// allPages fetches a paged table and leaves all of it in entries. ask requests one page
+// and decodes it into entries and version. total names the field of the response header
+// that holds the number of entries in the whole table.
 func allPages[V any](entries *map[string]V, version *remoting.DataVersion, total string, ask func(from int32, version string) (*remoting.Command, error)) error {
 	all := make(map[string]V)
 	for asked := ""; ; asked = string(remoting.EncodeBody(version)) {

@@ -37,8 +37,9 @@ func (t *tasks) stop() {
 	t.running.Wait()
 }
 
-// untilFirst runs loops until one returns, and returns its error. It ends the others by
-// their context and by interrupt, and waits for them.
+// untilFirst runs loops concurrently until the first one returns, and returns that loop's
+// error. It stops the others by cancelling their context and calling interrupt, which
+// must unblock their I/O, and waits for them.
 func untilFirst(ctx context.Context, interrupt func(), loops ...func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	results := make(chan error, len(loops))

@@ -28,7 +28,7 @@ func TestMasterThatMayLackMessagesWaitsForSilentSlaves(t *testing.T) {
 		"clean stop":            {end: 1, members: map[int64]string{1: "slave"}},
 		"crashed":               {end: 1, crashed: true, members: map[int64]string{1: "slave"}, err: errSlaveAway},
 		"empty":                 {members: map[int64]string{1: "slave"}, err: errSlaveAway},
-		"empty, no slave known": {want: discoveryPatience},
+		"empty, no slave known": {want: discoveryTimeout},
 		"promoted":              {end: 1, crashed: true, members: map[int64]string{0: "former master"}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -63,7 +63,7 @@ func TestMasterAtTheAddressOfASlave(t *testing.T) {
 			if wasSlave {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()
-				(&Node{env: *env, group: openGroup(env)}).follow(ctx)
+				(&Node{env: *env, group: openGroup(env)}).runSlave(ctx)
 			}
 			n := &Node{env: *env, group: openGroup(env), started: time.Now()}
 			n.loadCrash()
@@ -84,7 +84,7 @@ type idleBroker struct{ Broker }
 func (idleBroker) ReclaimProgress(context.Context, Peer, bool) error { return nil }
 
 // The log of a Gantry slave ends with a whole record. If the fetched one does not, a size
-// is damaged, and confirmed messages lie behind it.
+// is damaged, and confirmed messages lie after it.
 func TestFetchThatEndsInsideARecord(t *testing.T) {
 	for java, wantErr := range map[bool]bool{false: true, true: false} {
 		synctest.Test(t, func(t *testing.T) {
@@ -136,7 +136,7 @@ func TestOfTwoWaitingMastersWithEqualLogsOneGoesFirst(t *testing.T) {
 		})
 		env.Log, env.Config().Copies = oneRecordLog{stalledLog{end: 100}}, 2
 		n := &Node{env: *env, crashed: true}
-		if _, err := n.reclaim(t.Context(), view{Members: map[int64]string{0: "127.0.0.1:1"}}, 0); !errors.Is(err, want) {
+		if _, err := n.catchUpFromSlaves(t.Context(), view{Members: map[int64]string{0: "127.0.0.1:1"}}, 0); !errors.Is(err, want) {
 			t.Errorf("beside %s: %v, want %v", rival, err, want)
 		}
 	}

@@ -13,43 +13,48 @@ import (
 )
 
 const (
-	// The pause before a slave connects again doubles from minRetry to maxRetry.
+	// The interval between a slave's attempts to connect doubles from minRetry to
+	// maxRetry.
 	minRetry = 20 * time.Millisecond
 	maxRetry = 500 * time.Millisecond
-	// mirrorInterval is the least pause between two copies of the master's tables.
+	// mirrorInterval is the shortest interval between two copies of the master's
+	// metadata.
 	mirrorInterval = 500 * time.Millisecond
 )
 
 var errNoMaster = errors.New("the group has no master")
 
-// SetMaster tells a classic slave where its returning master answers requests.
+// SetMaster gives a classic slave the remoting address of its master. A restarting master
+// announces the address, which may be new, before it is registered with the name servers.
 func (n *Node) SetMaster(addr string) {
-	if n.dialect == classic && n.Role().Slave {
+	if n.protocol == classic && n.Role().Slave {
 		n.upstream.setMaster(addr)
 	}
 }
 
-// follow is the work of a slave.
-func (n *Node) follow(ctx context.Context) {
+// runSlave replicates from the master, and reconnects after every failure, until ctx
+// ends.
+func (n *Node) runSlave(ctx context.Context) {
 	n.group.forgetSelf(ctx)
-	var failures complaints
-	for pause := minRetry; ; pause = min(2*pause, maxRetry) {
+	var failures logLimiter
+	for interval := minRetry; ; interval = min(2*interval, maxRetry) {
 		began := time.Now()
-		err := n.followOnce(ctx)
+		err := n.replicateOnce(ctx)
 		if ctx.Err() == nil && failures.add("", err) {
 			n.env.Logger.Warn("not replicating", "master", n.upstream.master(), "err", err)
 		}
 		if time.Since(began) > probeTimeout {
-			pause = minRetry
+			interval = minRetry
 		}
-		if !base.Sleep(ctx, pause) {
+		if !base.Sleep(ctx, interval) {
 			return
 		}
 	}
 }
 
-// followOnce follows the master for as long as one connection lasts.
-func (n *Node) followOnce(ctx context.Context) error {
+// replicateOnce connects to the master, truncates what has diverged from its log, and
+// then appends the master's log and copies its metadata until the connection breaks.
+func (n *Node) replicateOnce(ctx context.Context) error {
 	if err := n.env.Log.Failure(); err != nil {
 		return err
 	}
@@ -59,25 +64,30 @@ func (n *Node) followOnce(ctx context.Context) error {
 		return err
 	}
 	haAddr := cmp.Or(cfg.MasterHAAddr, master.haAddr)
-	r, err := n.connect(ctx, haAddr, hello{id: n.Role().ID, learner: cfg.Learner})
+	r, err := n.connect(ctx, haAddr, handshake{id: n.Role().ID, learner: cfg.Learner})
 	if err != nil {
 		return err
 	}
 	defer r.conn.close()
-	// The logs are compared after connecting: if the master changes its history later,
-	// by a restart or a new role, the connection breaks.
-	theirs, err := n.align(ctx, master.Peer)
+	// Compare the logs only after connecting. The master's history can change only by a
+	// restart or a change of role, and both break the connection. So the result of the
+	// comparison holds for as long as the connection does.
+	theirs, err := n.truncateDiverged(ctx, master.Peer)
 	if err != nil {
 		return err
 	}
-	if n.dialect == controlled && !n.vouched.Load() {
-		// After a start or a term as master the queues may hold the whole log, confirmed or not.
-		// They get no more until a frame brings the confirm offset.
+	if n.protocol == controlled && !n.queuesConfirmed.Load() {
+		// After a restart, or after this node was the master, the consume queues may
+		// cover the whole log, confirmed or not. Stop dispatching until a frame brings
+		// the master's confirm offset, and refuse consumers (see Readable) until that
+		// offset has reached the current end of the log.
 		n.env.Log.Confirm(0)
-		r.vouched, r.shown = &n.vouched, endOf(n.env.Log)
+		r.queuesConfirmed, r.dispatchedTo = &n.queuesConfirmed, endOf(n.env.Log)
 	}
 	mirror := n.env.Broker.Mirror(master.Peer)
-	_ = mirror.CopyConfig(ctx) // topics decide the kind of queues; keepMirroring reports a failure
+	// Topics are copied before the log, because a topic's attributes decide which kind of
+	// consume queue its messages get. keepMirroring retries and logs a failure.
+	_ = mirror.CopyConfig(ctx)
 	start := theirs.first
 	if cfg.FromLastFile {
 		start = theirs.end - theirs.end%offset(n.env.Log.FileSize())
@@ -90,7 +100,7 @@ func (n *Node) followOnce(ctx context.Context) error {
 		func(ctx context.Context) error { return n.keepMirroring(ctx, master.Peer, mirror) },
 		func(ctx context.Context) error {
 			if _, err := r.conn.in.Peek(1); err != nil {
-				return fmt.Errorf("%s sends nothing, and its log may tell why: %w", haAddr, err)
+				return fmt.Errorf("%s sends nothing, and its log output may say why: %w", haAddr, err)
 			}
 			n.upstream.connectedTo.Store(&haAddr)
 			n.env.Logger.Info("following the master", "addr", haAddr, "physicalOffset", r.next, "masterEnd", theirs.end)
@@ -100,16 +110,17 @@ func (n *Node) followOnce(ctx context.Context) error {
 
 // findMaster returns the master that the controller, the settings or the name servers name.
 func (n *Node) findMaster(ctx context.Context) (*profile, error) {
-	if n.dialect == controlled {
+	if n.protocol == controlled {
 		return n.masterAt(ctx, n.upstream.master())
 	}
 	master, err := n.masterAt(ctx, cmp.Or(n.group.lookup(ctx).Members[0], n.upstream.master()))
 	if fixed := n.env.Config().MasterHAAddr; fixed != "" && (err != nil || master.haAddr != fixed) {
-		// Unless told otherwise, a broker answers requests one port below its stream.
+		// haMasterAddress is a replication address, but comparing logs needs the remoting
+		// address. By default the remoting port is the replication port minus one.
 		host, port, _ := net.SplitHostPort(fixed) // the broker has validated it
 		number, _ := strconv.Atoi(port)
 		below, belowErr := n.masterAt(ctx, net.JoinHostPort(host, strconv.Itoa(number-1)))
-		if belowErr == nil || errors.Is(belowErr, errStranger) || errors.Is(err, errNoMaster) {
+		if belowErr == nil || errors.Is(belowErr, errOtherGroup) || errors.Is(err, errNoMaster) {
 			master, err = below, belowErr
 		}
 	}
@@ -119,7 +130,8 @@ func (n *Node) findMaster(ctx context.Context) (*profile, error) {
 	return master, err
 }
 
-// masterAt returns the broker at addr if it is a master that this one can follow.
+// masterAt returns the broker at addr if it is currently a master of this group and its
+// settings are compatible.
 func (n *Node) masterAt(ctx context.Context, addr string) (*profile, error) {
 	if addr == "" {
 		return nil, errNoMaster
@@ -134,8 +146,9 @@ func (n *Node) masterAt(ctx context.Context, addr string) (*profile, error) {
 	return f, f.matches(n.env.Config(), n.env.Log.FileSize())
 }
 
-// align sets aside the part of the log that the master's log does not continue.
-func (n *Node) align(ctx context.Context, master Peer) (remoteLog, error) {
+// truncateDiverged finds where the local log stops matching the master's, and moves the
+// rest of the local log to diverged/. It returns the range of the master's log.
+func (n *Node) truncateDiverged(ctx context.Context, master Peer) (remoteLog, error) {
 	theirs, err := master.log(ctx)
 	if err != nil {
 		return theirs, err
@@ -144,7 +157,8 @@ func (n *Node) align(ctx context.Context, master Peer) (remoteLog, error) {
 	if err != nil {
 		return theirs, fmt.Errorf("compare the logs: %w", err)
 	}
-	// The answers count only if they came from a master, not from one that is returning.
+	// Check again that the peer is the master. If it has restarted during the comparison,
+	// its log may lack an end that it is about to fetch from this very slave.
 	if _, err := n.masterAt(ctx, master.Addr); err != nil {
 		return theirs, err
 	}
@@ -158,27 +172,31 @@ func (n *Node) align(ctx context.Context, master Peer) (remoteLog, error) {
 	}
 	n.upstream.masterEnd.Store(int64(theirs.end))
 	if endOf(n.env.Log) >= theirs.end {
-		n.whole.Store(true)
+		n.caughtUp.Store(true)
 	}
 	return theirs, nil
 }
 
-// cut ignores the end of ctx, so that the next role finds log, epochs and offsets in step.
+// cut truncates the log at to, and corrects the broker's state and the epoch file to
+// match. It ignores the cancellation of ctx: a change of role in the middle would leave
+// the three inconsistent.
 func (n *Node) cut(ctx context.Context, to offset, theirs remoteLog) error {
 	ctx, end := context.WithoutCancel(ctx), endOf(n.env.Log)
 	dir, err := n.env.Log.Cut(ctx, to)
 	if err != nil {
 		return err
 	}
-	n.setAside.Add(int64(end - to))
+	n.diverged.Add(int64(end - to))
 	n.env.Logger.Error("the log has diverged from the master's, or ends before it; that part was set aside",
 		"dir", dir, "physicalOffset", to, "bytes", end-to, "master", theirs.Addr, "masterFirst", theirs.first, "masterEnd", theirs.end)
 	return errors.Join(n.env.Broker.LogCut(ctx), n.epochs.set(n.epochs.get().upTo(endOf(n.env.Log)-1)))
 }
 
-// keepMirroring copies the master's tables until ctx ends. Large tables are copied less often.
+// keepMirroring copies the master's offsets, topics and groups until ctx ends. The
+// interval grows with the time that copying topics and groups takes, so that large tables
+// do not keep the master busy.
 func (n *Node) keepMirroring(ctx context.Context, master Peer, m Mirror) error {
-	var failures complaints
+	var failures logLimiter
 	for {
 		err := n.copyProgress(ctx, master, m)
 		began := time.Now()
@@ -191,9 +209,13 @@ func (n *Node) keepMirroring(ctx context.Context, master Peer, m Mirror) error {
 	}
 }
 
-// copyProgress applies the master's offsets once the log has caught up with them. Applied
-// earlier, they would make a promoted slave skip deliveries and retries that it never got.
-// A slave that is far behind gives up, so that topics and groups are still copied.
+// copyProgress fetches the master's consumer and delay offsets, and applies them once the
+// local log has all that the master had written by then.
+//
+// An offset moves past a message when its retry or delayed delivery has been written to
+// the master's log. If a slave took the offset without that record and were promoted, the
+// message would never be delivered. A slave that does not catch up within requestTimeout
+// drops the fetched offsets, so that the caller still copies topics and groups.
 func (n *Node) copyProgress(ctx context.Context, master Peer, m Mirror) error {
 	apply, err := m.FetchProgress(ctx)
 	if err != nil {
@@ -209,8 +231,9 @@ func (n *Node) copyProgress(ctx context.Context, master Peer, m Mirror) error {
 	if n.env.Log.Wait(ctx, theirs.end-1) != nil {
 		return nil
 	}
-	n.whole.Store(true)
-	// The offsets may be saved at any time, and a power cut must not leave them without the log.
+	n.caughtUp.Store(true)
+	// Once applied, the offsets may be saved at any time. Flush first, so that a power
+	// cut cannot keep the offsets and lose the records that they depend on.
 	if err := n.env.Log.Flush(ctx); err != nil {
 		return err
 	}

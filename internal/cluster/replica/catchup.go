@@ -1,0 +1,241 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// returnTimeout is how long a starting classic master keeps trying to reach a name
+// server, or to catch up from a slave that responds.
+const returnTimeout = 10 * time.Second
+
+// discoveryTimeout is how long a master that may lack messages waits for a slave to
+// appear at the name servers if it knows of none. A name server that has restarted
+// together with the master knows no brokers yet, and a slave registers again within 2 s.
+const discoveryTimeout = 3 * time.Second
+
+var (
+	errDuplicateMaster = errors.New("the group has a master already; stop that one, or start this broker with brokerRole=SLAVE or another brokerName")
+	errSlaveAway       = errors.New("after a crash or with an empty store it waits for a slave that may have confirmed messages; start the slave, or accept their loss with inSyncReplicas=1")
+	errNoSlaveKnown    = errors.New("no slave is known yet")
+)
+
+// returnAsMaster catches up from the slaves during the startup of a classic master. It
+// repeats tryReturn for up to returnTimeout, but returns at once if the group has another
+// master or if a needed slave is down.
+func (n *Node) returnAsMaster(ctx context.Context) error {
+	n.crashed = n.crashed || isEmpty(n.env.Log) // it may have lost its disk
+	if isEmpty(n.env.Log) && n.env.Config().Copies > 1 {
+		// Write the crash marker before fetching. After a crash in the middle the log
+		// would no longer be empty, and the fetched part would be taken for the whole
+		// log.
+		if err := n.saveCrash(true); err != nil {
+			return err
+		}
+	}
+	for {
+		switch err, late := n.tryReturn(ctx), time.Since(n.started) >= returnTimeout; {
+		case late && errors.Is(err, errNoSlaveKnown):
+			n.env.Logger.Warn("starting although the name servers do not respond; a slave that has more of the log will set it aside")
+			return nil
+		case late, err == nil, errors.Is(err, errDuplicateMaster), errors.Is(err, errSlaveAway):
+			return err
+		case !base.Sleep(ctx, maxRetry):
+			return ctx.Err()
+		}
+	}
+}
+
+// finishReturn repeats tryReturn in the background and makes a Returning node the master
+// once it succeeds. If another broker has become the master meanwhile, it fences the node
+// until the next restart.
+func (n *Node) finishReturn(ctx context.Context) {
+	var failures logLimiter
+	for interval := minRetry; base.Sleep(ctx, interval); interval = min(2*interval, maxRetry) {
+		err := n.tryReturn(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+		if err == nil {
+			err = n.becomeClassicMaster(ctx)
+		}
+		if err == nil {
+			n.env.Logger.Info("this master takes messages now")
+			n.env.Broker.RoleChanged(ctx)
+			return
+		}
+		if failures.add("", err) {
+			n.env.Logger.Error("this master takes no messages", "err", err)
+		}
+		if errors.Is(err, errDuplicateMaster) {
+			n.fence()
+			return
+		}
+	}
+}
+
+// tryReturn makes one attempt to catch up from the slaves of a classic master. If sends
+// wait for slaves and the log may lack messages, every known slave must respond: any of
+// them may be the only one that has a confirmed message.
+func (n *Node) tryReturn(ctx context.Context) error {
+	cfg, v := n.env.Config(), n.group.lookup(ctx)
+	responders, err := n.catchUpFromSlaves(ctx, v, 0)
+	if err != nil || cfg.Copies <= 1 || !n.MayLack() {
+		return err
+	}
+	// A broker of another group may now have a slave's address. Nothing was fetched from
+	// it, so it does not count as that slave.
+	responders = slices.DeleteFunc(responders, func(f *profile) bool { return f.matches(cfg, n.env.Log.FileSize()) != nil })
+	for id, addr := range v.Members {
+		// Id 0 is the former master, which a promoted slave must not wait for. If this
+		// broker has taken over a slave's address, that slave counts as absent until it
+		// registers a new address.
+		if id != 0 && !slices.ContainsFunc(responders, func(f *profile) bool { return f.Addr == addr }) {
+			return fmt.Errorf("%w (slave %d at %s)", errSlaveAway, id, addr)
+		}
+	}
+	if len(v.Members) == 0 && len(cfg.NameServers) > 0 && (!v.fresh || time.Since(n.started) < discoveryTimeout) {
+		return errNoSlaveKnown
+	}
+	return ctx.Err()
+}
+
+// catchUpFromSlaves fetches from the group's slaves the part of the log that this broker
+// lacks, and the consumer offsets committed there. It fetches nothing and returns an
+// error if another classic master has precedence. It returns the brokers that responded.
+// self is this broker's id in controller mode.
+func (n *Node) catchUpFromSlaves(ctx context.Context, v view, self int64) ([]*profile, error) {
+	cfg, peers := n.env.Config(), n.env.others(maps.Values(v.Members))
+	responders := slices.Collect(call.All(ctx, probeTimeout, peers, func(ctx context.Context, p Peer) (*profile, error) { return p.profile(ctx) }))
+	for _, f := range responders {
+		if err := n.checkDuplicateMaster(f); err != nil {
+			return nil, err
+		}
+		if err := n.checkWaitingMaster(ctx, f); err != nil {
+			return nil, err
+		}
+	}
+	for _, f := range responders {
+		id, _ := strconv.ParseInt(f.settings.Value("brokerId"), 10, 64) // a fenced broker has none
+		if f.master || id <= 0 || f.matches(cfg, n.env.Log.FileSize()) != nil {
+			continue
+		}
+		if err := n.catchUpFrom(ctx, f, self); err != nil {
+			return nil, fmt.Errorf("fetch what the slave at %s has (stop it to start without): %w", f.Addr, err)
+		}
+	}
+	return responders, nil
+}
+
+// CheckRival returns an error if another classic master of this group runs at addr.
+func (n *Node) CheckRival(ctx context.Context, addr string) error {
+	if addr == "" || addr == n.env.Addr {
+		return nil
+	}
+	f, err := n.env.peer(addr).profile(ctx)
+	if err != nil {
+		return nil // it may be this broker's former address
+	}
+	return n.checkDuplicateMaster(f)
+}
+
+func (n *Node) checkDuplicateMaster(f *profile) error {
+	cfg, self := n.env.Config(), f.haAddr == n.env.HAAddr // this broker may be reachable at several addresses
+	if !f.master || self || n.protocol == controlled || errors.Is(f.matches(cfg, n.env.Log.FileSize()), errOtherGroup) {
+		return nil
+	}
+	return fmt.Errorf("%s at %s: %w", cfg.Name, f.Addr, errDuplicateMaster)
+}
+
+// checkWaitingMaster decides which of two Returning masters of one group goes first. It
+// returns an errSlaveAway if this one has to wait for f.
+//
+// A Returning master does not serve the replication stream, so neither can catch up from
+// the other. The one whose log contains and continues the other's must become the master,
+// or confirmed messages would be lost. If the logs are equal, the smaller address wins;
+// otherwise both could become master at the same moment.
+func (n *Node) checkWaitingMaster(ctx context.Context, f *profile) error {
+	cfg, waits := n.env.Config(), !f.master && f.settings.Value("brokerId") == "0"
+	if !waits || n.protocol == controlled || cfg.Copies <= 1 || !n.MayLack() || f.matches(cfg, n.env.Log.FileSize()) != nil {
+		return nil
+	}
+	end := endOf(n.env.Log)
+	theirs, err := f.log(ctx)
+	addr := net.JoinHostPort(f.settings.Value("brokerIP1"), f.settings.Value("listenPort")) // its Env.Addr, which f.Addr need not be
+	if err != nil || theirs.end < end || theirs.end == end && addr >= n.env.Addr {
+		return err
+	}
+	if common, err := commonEnd(ctx, n.env.Log, theirs); err != nil || common < end && theirs.first < end {
+		return err
+	}
+	return fmt.Errorf("%w (the master at %s waits too and has all of this log; make this broker its slave)", errSlaveAway, f.Addr)
+}
+
+// catchUpFrom fetches what one slave has beyond the local log, and its consumer offsets.
+// It takes nothing from a slave whose log has diverged.
+func (n *Node) catchUpFrom(ctx context.Context, slave *profile, self int64) error {
+	theirs, err := slave.log(ctx)
+	if err != nil {
+		return err
+	}
+	common, err := commonEnd(ctx, n.env.Log, theirs)
+	if err != nil {
+		return err
+	}
+	end, empty := endOf(n.env.Log), isEmpty(n.env.Log)
+	switch {
+	case !empty && end <= theirs.first:
+		return fmt.Errorf("its log begins at %d, after the end of this one at %d; move this store away to fetch all of it", theirs.first, end)
+	case !empty && common < min(end, theirs.end):
+		n.env.Logger.Warn("a slave has another history, so nothing is taken from it", "addr", slave.Addr, "physicalOffset", common)
+		return nil
+	}
+	if n.protocol == classic {
+		// Tell the slave this broker's address, which may be new. The error is ignored
+		// because RocketMQ 4 does not know the request.
+		_, _ = slave.Ask(ctx, remoting.ReqExchangeBrokerHAInfo, &remoting.HAInfo{MasterHAAddress: n.env.HAAddr, MasterAddress: n.env.Addr, MasterFlushOffset: int64(end)}, nil)
+	}
+	if empty || theirs.end > end {
+		if err := n.env.Broker.ReclaimConfig(ctx, slave.Peer); err != nil {
+			return err
+		}
+	}
+	if theirs.end > end {
+		return n.fetch(ctx, slave, theirs, self)
+	}
+	return n.env.Broker.ReclaimProgress(ctx, slave.Peer, false)
+}
+
+// fetch appends the rest of a slave's log to the local log, which must be a prefix of it.
+// For this transfer the master acts as a slave of its slave.
+func (n *Node) fetch(ctx context.Context, slave *profile, theirs remoteLog, self int64) error {
+	r, err := n.connect(ctx, slave.haAddr, handshake{id: self, learner: true})
+	if err != nil {
+		return err
+	}
+	defer r.conn.close()
+	if r.epochs.last().Number < n.epochs.get().last().Number {
+		return nil // the slave's extra records are from an older epoch and were never confirmed
+	}
+	n.env.Logger.Warn("the log has lost its end, which is fetched from a slave", "addr", slave.Addr, "physicalOffset", endOf(n.env.Log), "slaveEnd", theirs.end)
+	if err := r.request(ctx, slave, theirs, theirs.first); err != nil {
+		return err
+	}
+	if err := r.receive(ctx, theirs.end); err != nil {
+		return err
+	}
+	if err := n.env.Log.Flush(ctx); err != nil {
+		return err
+	}
+	return n.env.Broker.ReclaimProgress(ctx, slave.Peer, true)
+}
