@@ -9,69 +9,78 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// crashPatience is how long several crashed members of the in-sync set wait for an absent
-// one. They lack a confirmed message only if all of them have lost it.
-const crashPatience = 30 * time.Second
+// absentMemberTimeout is how long crashed members of the in-sync set wait for an absent
+// member, in the cases where the wait is limited; see mustWaitForAbsent.
+const absentMemberTimeout = 30 * time.Second
 
-// errMasterLives ends an election that would change nothing.
-var errMasterLives = errors.New("the master is alive")
+// errMasterAlive is the result of a request for an election when the master stays.
+var errMasterAlive = errors.New("the master is alive")
 
-// An election chooses the master of one group.
+// An election chooses the master of one group, which it changes in place.
 type election struct {
 	*group
 	beats   *heartbeats
 	unclean bool // brokers outside the in-sync set may win
 }
 
-// depose leaves the group without a master. The set stays, so that only its members
-// can follow.
-func (g *group) depose() {
+// clearMaster leaves the group without a master, in a new epoch. The in-sync set stays,
+// so that only one of its members can be elected later.
+func (g *group) clearMaster() {
 	if g.Master != 0 {
 		g.Master = 0
 		g.Epoch++
 	}
 }
 
-// promote makes a broker the master, in an epoch that no living broker has seen.
+// promote makes a broker the master. The new epoch is also above every epoch in the
+// brokers' heartbeats, which can be ahead of the stored one if the controller has lost
+// its state.
 //
-// The set stays if the winner has all confirmed messages and can inherit it. The winner
-// then confirms nothing without the others until its first proposal, so they can still
-// be elected if it dies before that.
+// RocketMQ shrinks the in-sync set to the winner, so nobody else can be elected if the
+// winner dies at once. Here the set stays if the winner is a member, has not crashed, and
+// says in its heartbeat that it waits for an inherited set (InheritsSet). Such a master
+// confirms nothing without the other members until it has proposed a new set, so they
+// remain safe to elect.
 func (e election) promote(id int64) {
 	e.Master, e.Epoch = id, max(e.Epoch, e.newestEpoch())+1
-	if b, _ := e.beats.living(e.sender(id)); !b.InheritsSet || b.MayLack || !slices.Contains(e.Set, id) {
+	if b, _ := e.beats.lookup(e.brokerKey(id)); !b.InheritsSet || b.MayLack || !slices.Contains(e.Set, id) {
 		e.Set = []int64{id}
 	}
 	e.SetEpoch++
 }
 
-// newestEpoch is the largest epoch in the heartbeats of the group.
+// newestEpoch returns the largest epoch in the heartbeats of the group's live brokers.
 func (e election) newestEpoch() (epoch int32) {
-	for _, b := range e.living(e.ids()) {
+	for _, b := range e.liveHeartbeats(e.ids()) {
 		epoch = max(epoch, b.Epoch)
 	}
 	return epoch
 }
 
-func (e election) living(ids []int64) []beat {
-	var all []beat
+// liveHeartbeats returns the last heartbeat of each broker in ids that is alive.
+func (e election) liveHeartbeats(ids []int64) []heartbeat {
+	var all []heartbeat
 	for _, id := range ids {
-		if b, ok := e.beats.living(e.sender(id)); ok {
+		if b, ok := e.beats.lookup(e.brokerKey(id)); ok {
 			all = append(all, b)
 		}
 	}
 	return all
 }
 
-func (e election) masterLives() bool { return e.Master != 0 && !e.beats.dead(e.sender(e.Master)) }
+// masterAlive reports whether the group has a master that is not known to be dead.
+func (e election) masterAlive() bool { return e.Master != 0 && !e.beats.dead(e.brokerKey(e.Master)) }
 
-// request holds the election that a broker or an administrator asks for.
+// request handles ELECT_MASTER. If designated is set, the caller wants the broker id to
+// become the master, even in place of a live one. Otherwise id is the broker that asks,
+// or negative; the first broker that asks in a new group wins, and later the best member
+// of the in-sync set does.
 func (e election) request(id int64, designated bool) error {
 	switch {
 	case !e.exists():
 		return e.unknown(remoting.CodeBrokerNeedToBeRegistered)
-	case e.masterLives() && (!designated || id == e.Master):
-		return errMasterLives
+	case e.masterAlive() && (!designated || id == e.Master):
+		return errMasterAlive
 	case designated:
 		return e.designate(id)
 	case e.Epoch == 0 && e.newestEpoch() > 0:
@@ -86,15 +95,18 @@ func (e election) request(id int64, designated bool) error {
 	return e.promoteBest(remoting.CodeElectMasterFailed)
 }
 
+// designate promotes the broker that the caller has named. A broker that has crashed or
+// cannot write is accepted only if there is no live master, and a broker outside the
+// in-sync set only if the set is empty or unclean elections are enabled.
 func (e election) designate(id int64) error {
-	b, alive := e.beats.living(e.sender(id))
+	b, alive := e.beats.lookup(e.brokerKey(id))
 	if !alive {
-		return remoting.Errorf(remoting.CodeElectMasterFailed, "%s has no living broker with id %d", e.Name, id)
+		return remoting.Errorf(remoting.CodeElectMasterFailed, "%s has no live broker with id %d", e.Name, id)
 	}
-	if b.MayLack && e.masterLives() {
+	if b.MayLack && e.masterAlive() {
 		return remoting.Errorf(remoting.CodeElectMasterFailed, "broker %d has crashed and has not caught up with the master yet", id)
 	}
-	if b.CannotWrite && e.masterLives() {
+	if b.CannotWrite && e.masterAlive() {
 		return remoting.Errorf(remoting.CodeElectMasterFailed, "broker %d cannot write to its disk", id)
 	}
 	if len(e.Set) > 0 && !slices.Contains(e.Set, id) && !e.unclean {
@@ -104,61 +116,78 @@ func (e election) designate(id int64) error {
 	return nil
 }
 
-// replaceDeadMaster is the election that the controller holds by itself.
+// replaceDeadMaster is the election that the leader starts by itself, when the master is
+// dead or should yield. If nobody can be elected, the group is left without a master.
 func (e election) replaceDeadMaster() {
-	if e.Epoch == 0 || e.masterLives() && !e.masterShouldYield() {
+	if e.Epoch == 0 || e.masterAlive() && !e.masterShouldYield() {
 		return
 	}
 	if e.promoteBest(remoting.CodeMasterNotAvailable) != nil {
-		e.depose()
+		e.clearMaster()
 	}
 }
 
-// masterShouldYield reports whether the master cannot write and an intact member can.
+// masterShouldYield reports whether the master cannot write to its disk while a live
+// member of the in-sync set can, and has not crashed.
 func (e election) masterShouldYield() bool {
-	master, _ := e.beats.living(e.sender(e.Master))
-	return master.CannotWrite && slices.ContainsFunc(e.living(e.Set), func(b beat) bool { return !b.MayLack && !b.CannotWrite })
+	master, _ := e.beats.lookup(e.brokerKey(e.Master))
+	return master.CannotWrite && slices.ContainsFunc(e.liveHeartbeats(e.Set), func(b heartbeat) bool { return !b.MayLack && !b.CannotWrite })
 }
 
-// promoteBest promotes the living member of the set with the longest log, or returns
-// an error with the given code. A member that has not crashed goes first: it holds
-// every confirmed message, however old its last heartbeat is.
+// promoteBest promotes the best live member of the in-sync set, or returns an error with
+// the given code. The candidates are the first of these that exist:
+//   - members that have not crashed and can write;
+//   - members that have not crashed;
+//   - members that have crashed, unless they must wait for an absent member;
+//   - with unclean elections, and only when all members are known to be dead, any live
+//     broker.
+//
+// A member that has not crashed holds every confirmed message, even if the offset in its
+// last heartbeat is smaller than that of a crashed one. Among the candidates the newest
+// epoch wins, then the longest log, then the smallest brokerElectionPriority.
 func (e election) promoteBest(code int32) error {
-	candidates := e.living(e.Set)
-	intact := slices.DeleteFunc(slices.Clone(candidates), func(b beat) bool { return b.MayLack })
-	writable := slices.DeleteFunc(slices.Clone(intact), func(b beat) bool { return b.CannotWrite })
+	candidates := e.liveHeartbeats(e.Set)
+	intact := slices.DeleteFunc(slices.Clone(candidates), func(b heartbeat) bool { return b.MayLack })
+	writable := slices.DeleteFunc(slices.Clone(intact), func(b heartbeat) bool { return b.CannotWrite })
 	switch {
 	case len(writable) > 0:
 		candidates = writable
 	case len(intact) > 0:
 		candidates = intact
-	case len(candidates) > 0 && e.awaitsAbsent(candidates):
-		return remoting.Errorf(code, "the living members of the in-sync set %v have crashed and may lack confirmed messages; start the others, or accept that with electMaster", e.Set)
-	case len(candidates) == 0 && e.unclean && !slices.ContainsFunc(e.Set, func(id int64) bool { return !e.beats.dead(e.sender(id)) }):
-		candidates = e.living(e.ids())
+	case len(candidates) > 0 && e.mustWaitForAbsent(candidates):
+		return remoting.Errorf(code, "the live members of the in-sync set %v have crashed and may lack confirmed messages; start the others, or accept that with electMaster", e.Set)
+	case len(candidates) == 0 && e.unclean && !slices.ContainsFunc(e.Set, func(id int64) bool { return !e.beats.dead(e.brokerKey(id)) }):
+		candidates = e.liveHeartbeats(e.ids())
 	}
 	if len(candidates) == 0 {
 		return remoting.Errorf(code, "no member of the in-sync set %v of %s is alive", e.Set, e.Name)
 	}
-	e.promote(slices.MaxFunc(candidates, func(a, b beat) int {
+	e.promote(slices.MaxFunc(candidates, func(a, b heartbeat) int {
 		return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.MaxOffset, b.MaxOffset), cmp.Compare(b.ElectionPriority, a.ElectionPriority))
 	}).BrokerID)
 	return nil
 }
 
-// awaitsAbsent reports whether crashed members must wait for the rest of the set. A single
-// one waits without a limit, because one power cut must not cost a confirmed message.
-func (e election) awaitsAbsent(crashed []beat) bool {
-	// A member has lost its disk if its successor lives. An older broker that has moved to
-	// its address proves nothing.
-	living := e.living(e.ids())
+// mustWaitForAbsent reports whether the election must wait for an absent member of the
+// in-sync set, given that all live members have crashed. The absent member may be the
+// only one that still has the last confirmed messages.
+//
+// A single crashed member waits without a limit, because one power cut must not lose a
+// confirmed message. Several crashed members lack a message only if all of them have lost
+// it, so they wait for absentMemberTimeout only. So does a single one if unclean
+// elections are enabled.
+func (e election) mustWaitForAbsent(crashed []heartbeat) bool {
+	// A broker that restarts with an empty disk gets a new id at its old address
+	// (Successor). If that id is alive, the old member will not return, so do not wait
+	// for it. An existing broker that has merely moved to the address is no such proof.
+	live := e.liveHeartbeats(e.ids())
 	absent := slices.ContainsFunc(e.Set, func(id int64) bool {
-		return !slices.ContainsFunc(living, func(b beat) bool {
+		return !slices.ContainsFunc(live, func(b heartbeat) bool {
 			return b.BrokerID == id || b.BrokerID == e.Replicas[id].Successor
 		})
 	})
 	if len(crashed) == 1 && !e.unclean {
 		return absent
 	}
-	return absent && !slices.ContainsFunc(crashed, func(b beat) bool { return time.Since(b.since) >= crashPatience })
+	return absent && !slices.ContainsFunc(crashed, func(b heartbeat) bool { return time.Since(b.since) >= absentMemberTimeout })
 }

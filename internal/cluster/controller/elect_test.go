@@ -19,7 +19,7 @@ var named = remoting.ReplicaGroup{ClusterName: "c", BrokerName: "b"}
 // The brokers in living have sent a heartbeat.
 func fourBrokers(living map[int64]hb) election {
 	g := &group{Cluster: "c", Name: "b", LastID: 4, Replicas: map[int64]replica{}, Master: 1, Epoch: 5, Set: []int64{1, 2, 3}, SetEpoch: 7}
-	beats := &heartbeats{last: map[sender]beat{}}
+	beats := &heartbeats{last: map[brokerKey]heartbeat{}}
 	for id := int64(1); id <= 4; id++ {
 		g.Replicas[id] = replica{Addr: fmt.Sprint("addr", id), CheckCode: "code"}
 		if h, ok := living[id]; ok {
@@ -34,7 +34,7 @@ func codeOf(err error) int32 {
 	switch {
 	case err == nil:
 		return 0
-	case errors.Is(err, errMasterLives):
+	case errors.Is(err, errMasterAlive):
 		return remoting.CodeMasterStillExist
 	}
 	return remoting.Response(err).Code
@@ -52,7 +52,7 @@ func TestReplaceDeadMaster(t *testing.T) {
 		"the master lives":            {living: map[int64]hb{1: {}, 2: {MaxOffset: 9}}, want: 1},
 		"the master is silent":        {living: map[int64]hb{1: {TimeoutMillis: 500}, 2: {}}, after: time.Second, want: 2},
 		"not heard since the start":   {living: map[int64]hb{2: {}}, started: true, want: 1},
-		"never heard":                 {living: map[int64]hb{2: {TimeoutMillis: long}}, started: true, after: defaultBeatTimeout, want: 2},
+		"never heard":                 {living: map[int64]hb{2: {TimeoutMillis: long}}, started: true, after: defaultHeartbeatTimeout, want: 2},
 		"ends 3 GiB apart":            {living: map[int64]hb{2: {MaxOffset: 1}, 3: {MaxOffset: 3 << 30}}, want: 3},
 		"epoch before end":            {living: map[int64]hb{2: {Epoch: 4, MaxOffset: 9}, 3: {Epoch: 5}}, want: 3},
 		"smallest priority":           {living: map[int64]hb{2: {ElectionPriority: 2}, 3: {ElectionPriority: 1}}, want: 3},
@@ -61,10 +61,10 @@ func TestReplaceDeadMaster(t *testing.T) {
 		"unclean prefers the set":     {living: map[int64]hb{2: {}, 4: {MaxOffset: 9}}, unclean: true, want: 2},
 		"unclean waits at the start":  {living: map[int64]hb{4: {}}, unclean: true, started: true, deposed: true},
 		"intact before crashed":       {living: map[int64]hb{2: {MayLack: true, MaxOffset: 9}, 3: {}}, want: 3},
-		"one crashed waits on":        {living: map[int64]hb{2: crashed}, after: 10 * crashPatience},
-		"one crashed, unclean":        {living: map[int64]hb{2: crashed}, after: crashPatience, unclean: true, want: 2},
+		"one crashed waits on":        {living: map[int64]hb{2: crashed}, after: 10 * absentMemberTimeout},
+		"one crashed, unclean":        {living: map[int64]hb{2: crashed}, after: absentMemberTimeout, unclean: true, want: 2},
 		"two crashed wait":            {living: map[int64]hb{2: crashed, 3: crashed}},
-		"two crashed have waited":     {living: map[int64]hb{2: crashed, 3: crashed}, after: crashPatience, want: 2},
+		"two crashed have waited":     {living: map[int64]hb{2: crashed, 3: crashed}, after: absentMemberTimeout, want: 2},
 		"the master cannot write":     {living: map[int64]hb{1: {CannotWrite: true, MaxOffset: 9}, 2: {}}, want: 2},
 		"no intact member can write":  {living: map[int64]hb{1: {CannotWrite: true}, 2: {CannotWrite: true}, 3: {MayLack: true}, 4: {}}, want: 1},
 		"an outsider inherits no set": {living: map[int64]hb{4: {InheritsSet: true}}, unclean: true, want: 4},
@@ -76,7 +76,7 @@ func TestReplaceDeadMaster(t *testing.T) {
 				e.beats.started = time.Now()
 			}
 			if c.deposed {
-				e.depose()
+				e.clearMaster()
 			}
 			time.Sleep(c.after)
 			e.replaceDeadMaster()
@@ -98,7 +98,7 @@ func TestElectedBrokerThatDiesAtOnceIsReplaced(t *testing.T) {
 			if e.replaceDeadMaster(); e.Master != want {
 				t.Fatalf("want master %d, got %+v", want, e.group)
 			}
-			e.beats.expire(e.sender(want))
+			e.beats.expire(e.brokerKey(want))
 		}
 	})
 }
@@ -165,7 +165,7 @@ func TestOlderBrokerAtTheAddressOfAnAbsentMemberEndsNoWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := fourBrokers(map[int64]hb{2: {MayLack: true}})
 		e.Set = []int64{1, 2}
-		e.depose()
+		e.clearMaster()
 		addr := e.Replicas[1].Addr
 		if err := e.register(&remoting.RegisterReplicaRequest{ReplicaGroup: named, BrokerID: 3, BrokerAddress: addr, Restarted: true}, e.beats); err != nil {
 			t.Fatal(err)

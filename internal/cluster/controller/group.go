@@ -10,30 +10,35 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// Bounds of what requests can make a controller store.
+// Limits on what requests can make a controller store.
 const (
 	maxGroups   = 4096
 	maxReplicas = 256 // of one group
 	maxNameLen  = 512
 )
 
-// A group is what the controllers have agreed on about the brokers of one name. A
+// A group is the state that the controllers store for the brokers of one broker name. A
 // group without replicas does not exist. The JSON names are the disk format.
 type group struct {
 	Cluster  string            `json:"cluster"`
 	Name     string            `json:"name"`
-	LastID   int64             `json:"lastId"`
+	LastID   int64             `json:"lastId"` // the largest id that was ever assigned
 	Replicas map[int64]replica `json:"replicas"`
-	Master   int64             `json:"master"` // 0: none
-	Epoch    int32             `json:"epoch"`  // 0: there has never been a master
-	Set      []int64           `json:"set"`    // sorted
-	SetEpoch int32             `json:"setEpoch"`
+	Master   int64             `json:"master"`   // 0: none
+	Epoch    int32             `json:"epoch"`    // 0: there has never been a master
+	Set      []int64           `json:"set"`      // the in-sync set, sorted
+	SetEpoch int32             `json:"setEpoch"` // rises with each election and each change of Set
 }
 
+// A replica is one broker of a group.
 type replica struct {
-	Addr      string `json:"addr"`
+	Addr string `json:"addr"`
+	// CheckCode is the "address;time" with which the broker applied for its id. It tells
+	// a repeated application from that of another broker.
 	CheckCode string `json:"checkCode"`
-	// Successor is the last new id that was given out at Addr since this broker registered.
+	// Successor is the newest id that was assigned to a new broker at Addr since this
+	// broker last registered. It suggests that this broker has lost its disk and rejoined
+	// under that id; see mustWaitForAbsent.
 	Successor int64 `json:"successor,omitempty"`
 }
 
@@ -52,8 +57,8 @@ func (g *group) has(id int64) bool {
 
 func (g *group) ids() []int64 { return slices.Sorted(maps.Keys(g.Replicas)) }
 
-func (g *group) sender(id int64) sender {
-	return sender{remoting.ReplicaGroup{ClusterName: g.Cluster, BrokerName: g.Name}, id, g.Replicas[id].Addr}
+func (g *group) brokerKey(id int64) brokerKey {
+	return brokerKey{remoting.ReplicaGroup{ClusterName: g.Cluster, BrokerName: g.Name}, id, g.Replicas[id].Addr}
 }
 
 func (g *group) masterInfo() *remoting.MasterInfo {
@@ -83,7 +88,8 @@ func (g *group) checkCluster(cluster string) error {
 	return nil
 }
 
-// applyID gives a broker the id that it asks for, unless another has it.
+// applyID assigns a broker the id that it applies for, unless another broker has it.
+// Repeating an application succeeds.
 func (g *group) applyID(req *remoting.ApplyBrokerIDRequest, beats *heartbeats) error {
 	id := req.BrokerID
 	addr, _, _ := strings.Cut(req.CheckCode, ";")
@@ -98,8 +104,9 @@ func (g *group) applyID(req *remoting.ApplyBrokerIDRequest, beats *heartbeats) e
 		return nil
 	case g.has(id) || id < 1 || id > math.MaxInt32:
 		return remoting.Errorf(remoting.CodeBrokerIDInvalid, "id %d of %s is not free", id, g.Name)
-	// A broker that already sends heartbeats has its id from an earlier controller.
-	case !g.exists() && id != 1 && !beats.alive(sender{req.ReplicaGroup, id, addr}):
+	// A new group starts at id 1. The exception is a broker that already sends
+	// heartbeats: it got its id from a controller whose state is lost, and keeps it.
+	case !g.exists() && id != 1 && !beats.alive(brokerKey{req.ReplicaGroup, id, addr}):
 		return remoting.Errorf(remoting.CodeBrokerIDInvalid, "the first id of %s is 1, not %d", g.Name, id)
 	case len(g.Replicas) >= maxReplicas:
 		return remoting.Errorf(remoting.CodeInvalidRequest, "%s has %d ids: remove unused ones with cleanBrokerMetadata", g.Name, maxReplicas)
@@ -116,8 +123,9 @@ func (g *group) applyID(req *remoting.ApplyBrokerIDRequest, beats *heartbeats) e
 	return nil
 }
 
-// register notes the address of a starting broker. A master that has restarted may
-// have lost the end of its log, so it has to win a new election.
+// register records the address of a broker. If the broker is the master and has restarted
+// or is not alive, it may have lost the end of its log. It then loses the role and has to
+// win a new election.
 func (g *group) register(req *remoting.RegisterReplicaRequest, beats *heartbeats) error {
 	id := req.BrokerID
 	if err := checkNames(req.BrokerAddress); err != nil {
@@ -129,22 +137,25 @@ func (g *group) register(req *remoting.RegisterReplicaRequest, beats *heartbeats
 	if !g.has(id) {
 		return remoting.Errorf(remoting.CodeBrokerNeedToBeRegistered, "%s has no broker with id %d", g.Name, id)
 	}
-	old, alive := g.Replicas[id], beats.alive(g.sender(id))
+	old, alive := g.Replicas[id], beats.alive(g.brokerKey(id))
 	if alive && old.Addr != req.BrokerAddress {
 		return remoting.Errorf(remoting.CodeBrokerIDInvalid,
 			"id %d of %s is in use at %s: if this store is a copy of that one, remove its file brokerIdentity", id, g.Name, old.Addr)
 	}
 	g.Replicas[id] = replica{Addr: req.BrokerAddress, CheckCode: old.CheckCode}
 	if req.Restarted {
-		beats.expire(g.sender(id))
+		// The previous process's heartbeat says nothing about the log after the restart.
+		beats.expire(g.brokerKey(id))
 	}
 	if id == g.Master && (req.Restarted || !alive) {
-		g.depose()
+		g.clearMaster()
 	}
 	return nil
 }
 
-// alterSet replaces the in-sync set at the request of the master.
+// alterSet replaces the in-sync set at the request of the current master. Gantry's
+// masters set req.Renew, which also accepts an unchanged set: its new epoch invalidates
+// earlier proposals that may still be on their way.
 func (g *group) alterSet(req *remoting.AlterSyncStateSetRequest, wanted remoting.SyncStateSet, beats *heartbeats) error {
 	set := slices.Compact(slices.Sorted(slices.Values(wanted.Members)))
 	switch {
@@ -163,9 +174,10 @@ func (g *group) alterSet(req *remoting.AlterSyncStateSetRequest, wanted remoting
 		if !g.has(id) {
 			return remoting.Errorf(remoting.CodeInvalidReplicas, "%s has no broker with id %d", g.Name, id)
 		}
-		// Gantry's master proposes all slaves that keep up at once. One that is cut off
-		// from the controller must not keep the others out.
-		if !req.Renew && !slices.Contains(g.Set, id) && !beats.alive(g.sender(id)) {
+		// A Java master may add only brokers that send heartbeats. Gantry's master
+		// (Renew) proposes all slaves that keep up in one request, so rejecting it for
+		// one slave that cannot reach the controller would keep the others out too.
+		if !req.Renew && !slices.Contains(g.Set, id) && !beats.alive(g.brokerKey(id)) {
 			return remoting.Errorf(remoting.CodeBrokerNotAlive, "broker %d sends no heartbeats", id)
 		}
 	}
@@ -177,8 +189,9 @@ func (g *group) alterSet(req *remoting.AlterSyncStateSetRequest, wanted remoting
 	return nil
 }
 
-// clean removes some brokers, or all if ids is empty.
-func (g *group) clean(ids []int64, evenLiving bool, beats *heartbeats) error {
+// clean removes the brokers in ids from the group, or all if ids is empty. It refuses to
+// remove a broker that is not known to be dead, unless evenAlive is set.
+func (g *group) clean(ids []int64, evenAlive bool, beats *heartbeats) error {
 	if !g.exists() {
 		return g.unknown(remoting.CodeInvalidCleanBrokerMetadata)
 	}
@@ -186,7 +199,7 @@ func (g *group) clean(ids []int64, evenLiving bool, beats *heartbeats) error {
 		ids = g.ids()
 	}
 	for _, id := range ids {
-		if g.has(id) && !evenLiving && !beats.dead(g.sender(id)) {
+		if g.has(id) && !evenAlive && !beats.dead(g.brokerKey(id)) {
 			return remoting.Errorf(remoting.CodeInvalidCleanBrokerMetadata, "broker %d of %s is still alive", id, g.Name)
 		}
 		delete(g.Replicas, id)
@@ -195,7 +208,7 @@ func (g *group) clean(ids []int64, evenLiving bool, beats *heartbeats) error {
 			g.SetEpoch++
 		}
 		if id == g.Master {
-			g.depose()
+			g.clearMaster()
 		}
 	}
 	return nil

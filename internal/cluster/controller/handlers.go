@@ -16,13 +16,13 @@ import (
 
 func (s *Server) handlers() *remoting.Mux {
 	m := remoting.NewMux()
-	// Every controller answers these.
+	// Every controller serves these requests.
 	m.Handle(s.metadata, remoting.ReqGetControllerMetadata)
 	m.Handle(s.heartbeat, remoting.ReqBrokerHeartbeat)
 	m.Handle(s.getConfig, remoting.ReqGetControllerConfig)
 	m.Handle(s.updateConfig, remoting.ReqUpdateControllerConfig)
 	m.Handle(s.fromPeer, remoting.ReqControllerRaft)
-	// Only the leader answers these.
+	// Only the leader serves these requests.
 	m.Handle(handler.WithHeader(s.nextID), remoting.ReqGetNextBrokerID)
 	m.Handle(handler.WithHeader(s.applyID), remoting.ReqApplyBrokerID)
 	m.Handle(handler.WithHeader(s.register), remoting.ReqRegisterReplica)
@@ -58,7 +58,7 @@ func (s *Server) heartbeat(_ context.Context, c *remoting.Conn, req *remoting.Co
 	if err := remoting.DecodeHeader(req.Ext, &h); err != nil {
 		return nil, err
 	}
-	// Elections count on from the epoch, so it must leave room.
+	// The next election uses this epoch plus one, so reject an epoch that could overflow.
 	if h.BrokerID < 0 || h.Epoch > math.MaxInt32/2 {
 		return nil, remoting.Errorf(remoting.CodeInvalidRequest, "a heartbeat with brokerId %d and epoch %d", h.BrokerID, h.Epoch)
 	}
@@ -93,27 +93,27 @@ func (s *Server) nextID(ctx context.Context, h *remoting.ReplicaGroup) (*remotin
 }
 
 func (s *Server) applyID(ctx context.Context, h *remoting.ApplyBrokerIDRequest) (*remoting.Command, error) {
-	if _, err := s.decide(ctx, h.BrokerName, func(g *group) error { return g.applyID(h, s.beats) }); err != nil {
+	if _, err := s.updateGroup(ctx, h.BrokerName, func(g *group) error { return g.applyID(h, s.beats) }); err != nil {
 		return nil, err
 	}
 	return handler.HeaderResponse(&h.ReplicaGroup), nil
 }
 
 func (s *Server) register(ctx context.Context, h *remoting.RegisterReplicaRequest) (*remoting.Command, error) {
-	g, err := s.decide(ctx, h.BrokerName, func(g *group) error { return g.register(h, s.beats) })
+	g, err := s.updateGroup(ctx, h.BrokerName, func(g *group) error { return g.register(h, s.beats) })
 	if err != nil {
 		return nil, err
 	}
 	resp := response(&h.ReplicaGroup, g.syncStateSet())
-	if s.election(g).masterLives() {
+	if s.election(g).masterAlive() {
 		resp.Ext = append(resp.Ext, remoting.EncodeHeader(g.masterInfo())...)
 	}
 	return resp, nil
 }
 
 func (s *Server) elect(ctx context.Context, h *remoting.ElectMasterRequest) (*remoting.Command, error) {
-	g, err := s.decide(ctx, h.BrokerName, func(g *group) error { return s.election(g).request(h.BrokerID, h.DesignateElect) })
-	if err != nil && !errors.Is(err, errMasterLives) {
+	g, err := s.updateGroup(ctx, h.BrokerName, func(g *group) error { return s.election(g).request(h.BrokerID, h.DesignateElect) })
+	if err != nil && !errors.Is(err, errMasterAlive) {
 		return nil, err
 	}
 	members := remoting.BrokerMemberGroup{Cluster: g.Cluster, BrokerName: g.Name, BrokerAddrs: make(map[int64]string)}
@@ -147,7 +147,7 @@ func (s *Server) alterSet(ctx context.Context, _ *remoting.Conn, req *remoting.C
 	if err := cmp.Or(remoting.DecodeHeader(req.Ext, &h), remoting.DecodeBody(req.Body, &wanted)); err != nil {
 		return nil, err
 	}
-	g, err := s.decide(ctx, h.BrokerName, func(g *group) error { return g.alterSet(&h, wanted, s.beats) })
+	g, err := s.updateGroup(ctx, h.BrokerName, func(g *group) error { return g.alterSet(&h, wanted, s.beats) })
 	if err != nil {
 		return nil, err
 	}
@@ -165,7 +165,7 @@ func (s *Server) clean(ctx context.Context, h *remoting.CleanBrokerDataRequest) 
 			ids = append(ids, id)
 		}
 	}
-	if _, err := s.decide(ctx, h.BrokerName, func(g *group) error { return g.clean(ids, h.CleanLivingBroker, s.beats) }); err != nil {
+	if _, err := s.updateGroup(ctx, h.BrokerName, func(g *group) error { return g.clean(ids, h.CleanLivingBroker, s.beats) }); err != nil {
 		return nil, err
 	}
 	return handler.Success(), nil
@@ -192,7 +192,7 @@ func (s *Server) syncStateData(ctx context.Context, _ *remoting.Conn, req *remot
 func (s *Server) describe(g *group) remoting.ReplicasInfo {
 	info := remoting.ReplicasInfo{MasterInfo: *g.masterInfo()}
 	for _, id := range g.ids() {
-		r := remoting.ReplicaIdentity{BrokerName: g.Name, BrokerID: id, BrokerAddress: g.Replicas[id].Addr, Alive: s.beats.alive(g.sender(id))}
+		r := remoting.ReplicaIdentity{BrokerName: g.Name, BrokerID: id, BrokerAddress: g.Replicas[id].Addr, Alive: s.beats.alive(g.brokerKey(id))}
 		if slices.Contains(g.Set, id) {
 			info.InSync = append(info.InSync, r)
 		} else {

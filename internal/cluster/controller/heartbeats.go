@@ -9,28 +9,28 @@ import (
 )
 
 const (
-	defaultBeatTimeout = 10 * time.Second
-	maxBeatTimeout     = time.Hour
+	defaultHeartbeatTimeout = 10 * time.Second
+	maxHeartbeatTimeout     = time.Hour
 )
 
-// A sender is a broker as its heartbeats name it. With the address and the cluster
-// in it, a second process with the same id does not keep the first alive.
-type sender struct {
+// A brokerKey identifies the sender of a heartbeat. It includes the address and the
+// cluster, so that a second process with the same id cannot keep a dead broker alive.
+type brokerKey struct {
 	remoting.ReplicaGroup
 	id   int64
 	addr string
 }
 
-// A beat is the last heartbeat of a broker.
-type beat struct {
+// A heartbeat is the last heartbeat of a broker, with when and how it arrived.
+type heartbeat struct {
 	remoting.ReplicaHeartbeatRequest
-	since   time.Time       // the broker has been alive, with this MayLack, since then
-	expires time.Time       // the broker is dead from then on
-	closed  <-chan struct{} // closed with the connection
-	conn    uint64          // its id; later connections have larger ids
+	since   time.Time       // since when the broker has been alive with this value of MayLack
+	expires time.Time       // when the broker counts as dead without another heartbeat
+	closed  <-chan struct{} // closed when the heartbeat's connection closes
+	conn    uint64          // the id of that connection; later connections have larger ids
 }
 
-func (b beat) alive() bool {
+func (b heartbeat) alive() bool {
 	select {
 	case <-b.closed:
 		return false
@@ -39,32 +39,33 @@ func (b beat) alive() bool {
 	}
 }
 
-// heartbeats knows which brokers are alive.
+// heartbeats tracks which brokers are alive. A broker is alive until its last heartbeat
+// times out or the connection that carried it closes.
 type heartbeats struct {
 	started time.Time
 	mu      sync.Mutex
-	last    map[sender]beat
+	last    map[brokerKey]heartbeat
 }
 
 func newHeartbeats() *heartbeats {
-	return &heartbeats{started: time.Now(), last: make(map[sender]beat)}
+	return &heartbeats{started: time.Now(), last: make(map[brokerKey]heartbeat)}
 }
 
-// record notes a heartbeat. If the table is full of living brokers, those of further
-// brokers are dropped.
+// record stores a heartbeat. While the table is full, heartbeats of brokers that are not
+// in it are dropped.
 func (h *heartbeats) record(req remoting.ReplicaHeartbeatRequest, conn uint64, closed <-chan struct{}) {
 	const maxSenders = 16 * maxGroups
-	timeout := defaultBeatTimeout
+	timeout := defaultHeartbeatTimeout
 	if req.TimeoutMillis > 0 {
-		timeout = time.Duration(min(req.TimeoutMillis, maxBeatTimeout.Milliseconds())) * time.Millisecond
+		timeout = time.Duration(min(req.TimeoutMillis, maxHeartbeatTimeout.Milliseconds())) * time.Millisecond
 	}
-	from, now := sender{req.ReplicaGroup, req.BrokerID, req.BrokerAddr}, time.Now()
-	b := beat{ReplicaHeartbeatRequest: req, since: now, expires: now.Add(timeout), closed: closed, conn: conn}
+	from, now := brokerKey{req.ReplicaGroup, req.BrokerID, req.BrokerAddr}, time.Now()
+	b := heartbeat{ReplicaHeartbeatRequest: req, since: now, expires: now.Add(timeout), closed: closed, conn: conn}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	old, known := h.last[from]
 	if old.alive() && conn < old.conn {
-		return // delayed on a connection that the broker has given up
+		return // a late heartbeat from a connection that the broker has already replaced
 	}
 	if old.alive() && old.MayLack == b.MayLack {
 		b.since = old.since
@@ -74,41 +75,44 @@ func (h *heartbeats) record(req remoting.ReplicaHeartbeatRequest, conn uint64, c
 	}
 }
 
-// expire discards the last heartbeat of a broker.
-func (h *heartbeats) expire(from sender) {
+// expire marks a broker as dead until its next heartbeat.
+func (h *heartbeats) expire(from brokerKey) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.last[from] = beat{}
+	h.last[from] = heartbeat{}
 }
 
-// justStarted reports whether a living broker may not have been heard yet.
-func (h *heartbeats) justStarted() bool { return time.Since(h.started) < defaultBeatTimeout }
+// justStarted reports whether the controller started so recently that a live broker may
+// not have sent it a heartbeat yet.
+func (h *heartbeats) justStarted() bool { return time.Since(h.started) < defaultHeartbeatTimeout }
 
-// prune forgets dead brokers.
+// prune forgets dead brokers. It keeps them while justStarted holds, because dead would
+// then take them for brokers that have not been heard yet.
 func (h *heartbeats) prune() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if !h.justStarted() {
-		maps.DeleteFunc(h.last, func(_ sender, b beat) bool { return !b.alive() })
+		maps.DeleteFunc(h.last, func(_ brokerKey, b heartbeat) bool { return !b.alive() })
 	}
 }
 
-// living returns the heartbeat of a broker and whether the broker is alive.
-func (h *heartbeats) living(from sender) (beat, bool) {
+// lookup returns the last heartbeat of a broker and whether the broker is alive.
+func (h *heartbeats) lookup(from brokerKey) (heartbeat, bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	b := h.last[from]
 	return b, b.alive()
 }
 
-func (h *heartbeats) alive(from sender) bool {
-	_, ok := h.living(from)
+func (h *heartbeats) alive(from brokerKey) bool {
+	_, ok := h.lookup(from)
 	return ok
 }
 
-// dead is the opposite of alive, except for a broker that a controller which has
-// just started has not heard: that one is neither.
-func (h *heartbeats) dead(from sender) bool {
+// dead reports whether a broker is known to be dead. Just after the controller's startup,
+// a broker that has not been heard yet is neither alive nor dead; otherwise every restart
+// of a controller would replace healthy masters.
+func (h *heartbeats) dead(from brokerKey) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	b, heard := h.last[from]

@@ -1,7 +1,28 @@
-// Package controller decides which broker of a group is the master, and keeps the
-// group's in-sync set. It answers RocketMQ's controller requests, so brokers and
-// tools of either implementation can use it. Controllers agree with each other
-// through package consensus; heartbeats stay in each controller's memory.
+// Package controller decides which broker of a group is the master, and stores the
+// group's in-sync set (RocketMQ: SyncStateSet). It serves RocketMQ's controller requests,
+// so brokers and tools of either implementation can use it. Package failover is the
+// broker's side.
+//
+// # State
+//
+// For each broker name the controllers store the brokers' ids and addresses, the master
+// and its epoch, and the in-sync set and its epoch. They agree on this state by raft
+// (package consensus), and only the raft leader reads or changes it for clients.
+// Heartbeats are not replicated: brokers send them to every controller, so a new leader
+// already knows which brokers are alive.
+//
+// # Elections
+//
+// The master confirms a message only when all members of the in-sync set have it, so
+// electing a member loses no confirmed message. Only the master proposes changes to the
+// set. Each proposal names the master's epoch and the set's epoch and is rejected if
+// either is outdated, which fences a replaced master and a delayed request.
+//
+// The leader holds an election when the master's heartbeats stop or their connection
+// closes, or when a broker or an operator asks for one. Gantry's brokers add flags to
+// their heartbeats: a member that may have lost the end of its log in a crash (MayLack),
+// or that cannot write to its disk (CannotWrite), is elected only if no better member is
+// alive. docs/controller.md lists the cases.
 package controller
 
 import (
@@ -32,7 +53,7 @@ type Server struct {
 	addr     netip.AddrPort
 
 	node     *consensus.Node[group] // by broker name
-	deciding sync.Mutex             // held from reading a group to storing its change
+	updateMu sync.Mutex             // held from reading a group until its change is stored
 	beats    *heartbeats
 
 	server *remoting.Server
@@ -42,8 +63,8 @@ type Server struct {
 	failed chan error
 }
 
-// Start opens the directory and serves. A controller that is alone leads when Start
-// returns; a group elects its leader once a majority runs.
+// Start opens the controller's directory and starts serving. A single controller is the
+// leader when Start returns; several elect their leader once a majority of them runs.
 func Start(ctx context.Context, opts Options) (*Server, error) {
 	peers, err := opts.complete()
 	if err != nil {
@@ -127,13 +148,14 @@ func (s *Server) Leader() string { return s.node.Leader() }
 
 func (s *Server) leads() bool { return s.Leader() == s.options.Load().SelfID }
 
-// Failed receives an error when the controller cannot go on and is to be closed.
+// Failed receives an error when the controller cannot continue and must be closed.
 func (s *Server) Failed() <-chan error { return s.failed }
 
 // Close stops the controller. It may be called more than once.
 func (s *Server) Close() error {
 	s.stop()
-	// The log closes first: closing the port makes every broker look dead.
+	// Stop raft first. Closing the port closes the heartbeat connections, and a
+	// controller that could still store changes would take every master for dead.
 	err := errors.Join(s.node.Close(), s.server.Close(), s.client.Close())
 	s.wg.Wait()
 	return err

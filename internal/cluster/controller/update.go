@@ -18,31 +18,35 @@ const (
 	notifyTimeout = 3 * time.Second
 )
 
-// read returns the agreed state. Only the leader can.
+// read returns the current state of all groups. It fails unless this controller is the
+// leader.
 func (s *Server) read(ctx context.Context) (*consensus.State[group], error) {
 	state, err := s.node.Read(ctx)
-	return state, answerFor(err)
+	return state, responseError(err)
 }
 
-func answerFor(err error) error {
+// responseError gives consensus.ErrNotLeader the response code on which brokers look for
+// the leader again.
+func responseError(err error) error {
 	if errors.Is(err, consensus.ErrNotLeader) {
 		return remoting.Errorf(remoting.CodeNotLeader, "this controller is not the leader")
 	}
 	return err
 }
 
-// groupIn returns a group, which need not exist.
+// groupIn returns the group with a name, or an empty group of that name if there is none.
 func groupIn(state *consensus.State[group], name string) *group {
 	g := state.Values[name]
 	g.Name = name
 	return &g
 }
 
-// decide lets change edit a copy of a group, stores the copy and returns it. If
-// change fails, its error comes with the unchanged group.
-func (s *Server) decide(ctx context.Context, name string, change func(*group) error) (*group, error) {
-	s.deciding.Lock()
-	defer s.deciding.Unlock()
+// updateGroup calls change on a copy of a group, stores the copy through raft if it
+// differs, and returns it. A group that is left without brokers is deleted. If change
+// fails, its error is returned together with the unchanged group.
+func (s *Server) updateGroup(ctx context.Context, name string, change func(*group) error) (*group, error) {
+	s.updateMu.Lock()
+	defer s.updateMu.Unlock()
 	state, err := s.read(ctx)
 	if err != nil {
 		return nil, err
@@ -59,10 +63,10 @@ func (s *Server) decide(ctx context.Context, name string, change func(*group) er
 	if !next.exists() {
 		value = nil
 	}
-	// The change is announced even if the sender of the request has gone. Put ends
-	// when this controller stops leading.
+	// Keep waiting if the client disconnects: raft may commit the change anyway, and the
+	// brokers must then be told. Put returns when this controller stops being the leader.
 	if err := s.node.Put(context.WithoutCancel(ctx), state.Revision, name, value); err != nil {
-		return nil, answerFor(err)
+		return nil, responseError(err)
 	}
 	s.announce(old, next)
 	return next, nil
@@ -87,11 +91,11 @@ func (s *Server) announce(old, g *group) {
 	}
 }
 
-// notify sends 1008 to the living brokers of a group. One that misses it learns the
-// same from its next 1004.
+// notify sends NOTIFY_BROKER_ROLE_CHANGED to the live brokers of a group. It only saves
+// time: a broker that misses it learns its role from its next GET_REPLICA_INFO.
 func (s *Server) notify(g *group) {
 	for id, r := range g.Replicas {
-		if s.options.Load().DisableNotify || !s.beats.alive(g.sender(id)) {
+		if s.options.Load().DisableNotify || !s.beats.alive(g.brokerKey(id)) {
 			continue
 		}
 		s.wg.Go(func() {
@@ -131,17 +135,19 @@ func (s *Server) watch(ctx context.Context) {
 
 func (s *Server) replaceDeadMasters(ctx context.Context) {
 	for name, g := range s.node.Local().Values {
-		// A trial on the local state spares healthy groups a round of raft.
+		// Try the election on a local copy first, so that a healthy group costs no raft
+		// round.
 		trial := g.clone()
-		if s.election(trial).replaceDeadMaster(); trial.Epoch == g.Epoch {
+		s.election(trial).replaceDeadMaster()
+		if trial.Epoch == g.Epoch {
 			continue
 		}
-		_, err := s.decide(ctx, name, func(g *group) error {
+		_, err := s.updateGroup(ctx, name, func(g *group) error {
 			s.election(g).replaceDeadMaster()
 			return nil
 		})
 		if err != nil {
-			s.log.Debug("election put off", "broker", name, "err", err)
+			s.log.Debug("election postponed", "broker", name, "err", err)
 			return
 		}
 	}
