@@ -1,7 +1,15 @@
-// Package failover is a broker's side of the talk with controllers, Gantry's or
-// RocketMQ's (upstream: ReplicasManager). An Agent gets the broker an id, sends
-// heartbeats, applies the role that the controller decides, and carries the master's
-// proposals for the in-sync set.
+// Package failover is a broker's client of the controllers, Gantry's or RocketMQ's
+// (upstream: ReplicasManager).
+//
+// An [Agent] sends heartbeats to every controller and polls the leading one. In each
+// round it obtains an id and registers if necessary, fetches the group's master and
+// in-sync set, and gives the broker the matching role. If the group has no master it asks
+// for an election; on the master it sends the proposals for the in-sync set. A
+// controller's notification only starts the next round early, so a lost one does no harm.
+//
+// Gantry's controller learns from the heartbeats that a broker has crashed or cannot
+// write. A Java controller ignores those flags, so the agent has to act for it: it
+// withholds heartbeats to stay out of an election, and asks for another master by name.
 package failover
 
 import (
@@ -27,13 +35,13 @@ type Replica interface {
 	Position() (epoch int32, end, confirm int64)
 	// Healthy returns an error while the log cannot be written.
 	Healthy() error
-	// MayLack reports that a crash may have taken confirmed messages from the log.
+	// MayLack reports that the log may have lost confirmed messages in a crash.
 	MayLack() bool
 
 	// SetChanged signals that Propose has something new.
 	SetChanged() <-chan struct{}
 	// Propose returns the wanted in-sync set. The master waits for its members from
-	// then on, until Refused or Agreed settles the proposal.
+	// then on, until Refused or Agreed is called.
 	Propose() (epoch, setEpoch int32, set []int64, ok bool)
 	Refused(epoch, setEpoch int32, set []int64)
 	Agreed(epoch, setEpoch int32, set []int64)
@@ -58,8 +66,8 @@ type Options struct {
 	Log    *slog.Logger
 }
 
-// retryPause follows a failed round.
-const retryPause = 250 * time.Millisecond
+// retryInterval is the longest wait after a failed round.
+const retryInterval = 250 * time.Millisecond
 
 // An Agent talks to the controllers on behalf of one broker.
 type Agent struct {
@@ -67,19 +75,19 @@ type Agent struct {
 	wake         chan struct{}
 	answered     chan struct{} // closed by markAnswered
 	markAnswered func()
-	// beatsAs is the id in heartbeats. While it is 0 none are sent, so that the broker
-	// cannot be elected.
-	beatsAs atomic.Int64
-	wg      sync.WaitGroup
+	// heartbeatID is the broker id in the heartbeats. While it is 0 no heartbeats are
+	// sent, so the broker cannot be elected.
+	heartbeatID atomic.Int64
+	wg          sync.WaitGroup
 
-	// Heartbeats have connections of their own: a controller takes their closing for
-	// the death of the broker.
+	// Heartbeats have their own connections. A controller takes the broker for dead when
+	// that connection closes, and a request that times out closes its connection.
 	requests, heartbeats *remoting.Client
 
 	// Run owns the rest.
 	identity     identity
 	controllers  []string // those of opts, and leaders that they have named
-	leader       string   // "": to be looked for
+	leader       string   // the address of the leading controller; "" if unknown
 	registered   bool
 	registeredAt time.Time // of the first registration
 	role         remoting.MasterInfo
@@ -107,8 +115,8 @@ func (a *Agent) AwaitFirstAnswer(ctx context.Context) {
 	}
 }
 
-// Run works until ctx ends. It then closes its connections, on which the controller
-// replaces a master.
+// Run polls the controllers until ctx ends. It then closes its connections, which makes
+// the controller replace this broker at once if it is the master.
 func (a *Agent) Run(ctx context.Context) {
 	a.requests, a.heartbeats = remoting.NewClient(a.opts.Client), remoting.NewClient(a.opts.Client)
 	defer a.wg.Wait()
@@ -127,12 +135,12 @@ func (a *Agent) Run(ctx context.Context) {
 		if err != nil || a.role.MasterBrokerID != 0 {
 			a.markAnswered()
 		}
-		pause, setChanged := a.opts.PollInterval, a.opts.Replica.SetChanged()
+		interval, setChanged := a.opts.PollInterval, a.opts.Replica.SetChanged()
 		if err != nil {
-			pause, setChanged = min(pause, retryPause), nil
+			interval, setChanged = min(interval, retryInterval), nil
 		}
 		select {
-		case <-time.After(pause):
+		case <-time.After(interval):
 		case <-a.wake:
 		case <-setChanged:
 		case <-ctx.Done():
@@ -154,10 +162,10 @@ func (a *Agent) round(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := a.offer(ctx, v); err != nil {
+	if err := a.updateEligibility(ctx, v); err != nil {
 		return err
 	}
-	if err := a.assume(ctx, v); err != nil {
+	if err := a.applyRole(ctx, v); err != nil {
 		return err
 	}
 	switch {
@@ -169,7 +177,8 @@ func (a *Agent) round(ctx context.Context) error {
 	return nil
 }
 
-// A problemLog logs each lasting problem once a minute, and the end of all.
+// A problemLog logs each recurring error once a minute, and logs when the errors have
+// stopped.
 type problemLog struct {
 	log    *slog.Logger
 	logged []string // since the time below
@@ -188,7 +197,7 @@ func (p *problemLog) note(err error) {
 	if time.Since(p.since) > time.Minute {
 		p.logged, p.since = nil, time.Now()
 	}
-	// Further lines are details in no fixed order.
+	// Compare only the first line: the others are joined errors in no fixed order.
 	if problem, _, _ := strings.Cut(err.Error(), "\n"); len(p.logged) < mostPerMinute && !slices.Contains(p.logged, problem) {
 		p.log.Warn("not in step with the controller", "err", err)
 		p.logged = append(p.logged, problem)

@@ -79,7 +79,7 @@ func (a *Agent) findLeader(ctx context.Context) error {
 }
 
 // addController sends heartbeats to a controller until ctx ends. Every controller
-// gets them, so that a new leader knows at once which brokers live.
+// gets them, so that a new leader knows at once which brokers are alive.
 func (a *Agent) addController(ctx context.Context, addr string) {
 	if slices.Contains(a.controllers, addr) {
 		return
@@ -87,8 +87,8 @@ func (a *Agent) addController(ctx context.Context, addr string) {
 	a.controllers = append(a.controllers, addr)
 	a.wg.Go(func() {
 		for base.Sleep(ctx, a.opts.HeartbeatInterval) {
-			if id := a.beatsAs.Load(); id != 0 {
-				_ = a.beat(ctx, addr, id) // round reports a leader that does not answer
+			if id := a.heartbeatID.Load(); id != 0 {
+				_ = a.beat(ctx, addr, id) // round reports a leader that does not respond
 			}
 		}
 	})

@@ -119,7 +119,7 @@ func (a *Agent) apply(ctx context.Context, checkCode string) error {
 	return err
 }
 
-// register tells the controller the broker's address, unless it knows it.
+// register sends the broker's address to the controller, unless the broker is registered.
 func (a *Agent) register(ctx context.Context) error {
 	if a.registered {
 		return nil
@@ -137,7 +137,8 @@ func (a *Agent) register(ctx context.Context) error {
 		// id again, and registers in the next round.
 		return errors.Join(err, a.beat(ctx, a.leader, h.BrokerID), a.apply(ctx, a.newCheckCode()))
 	}
-	if a.registered = err == nil; a.registered && h.Restarted {
+	a.registered = err == nil
+	if a.registered && h.Restarted {
 		a.registeredAt = time.Now()
 	}
 	return err

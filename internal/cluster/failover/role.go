@@ -15,7 +15,7 @@ import (
 // javaScanTime is how long a Java controller may need to notice a time-out and elect.
 const javaScanTime = 10 * time.Second
 
-// A view is what the leader says about the group.
+// A view is the state of the group according to the leading controller.
 type view struct {
 	remoting.MasterInfo
 	set      remoting.SyncStateSet
@@ -39,10 +39,12 @@ func (a *Agent) fetchView(ctx context.Context) (view, error) {
 		return view{}, err
 	}
 	if logEpoch, _, _ := a.opts.Replica.Position(); v.MasterEpoch < max(logEpoch, a.role.MasterEpoch) {
-		// The leader is out of date, or has been replaced by one that may not know this broker.
+		// The controller is behind this broker: it is a stale leader, or it has lost its
+		// state. Look for the leader and register again. Send heartbeats meanwhile, so
+		// that the controller learns the broker's epoch.
 		err := fmt.Errorf("controller %s is at epoch %d, behind this broker: if it has lost its state, name the master with electMaster", a.leader, v.MasterEpoch)
 		a.leader, a.registered = "", false
-		a.beatsAs.Store(a.identity.id)
+		a.heartbeatID.Store(a.identity.id)
 		return view{}, err
 	}
 	if !v.fromJava && !slices.Contains(v.set.Members, a.identity.id) {
@@ -53,34 +55,38 @@ func (a *Agent) fetchView(ctx context.Context) (view, error) {
 	return v, nil
 }
 
-// offer decides whether the broker sends heartbeats, which make it eligible.
-func (a *Agent) offer(ctx context.Context, v view) error {
+// updateEligibility turns the heartbeats on or off, and with them whether the broker can
+// be elected. They are off while yieldsAfterCrash holds, and on a slave that cannot
+// write. When they are turned on, the first one is sent at once, ahead of any request for
+// an election.
+func (a *Agent) updateEligibility(ctx context.Context, v view) error {
 	id := a.identity.id
 	follows := v.MasterBrokerID != 0 && !a.isMaster(v)
 	switch {
 	case a.yieldsAfterCrash(v):
-		a.beatsAs.Store(0)
+		a.heartbeatID.Store(0)
 		if !follows {
 			return errors.New("this broker has crashed and waits for another member of the in-sync set to take over")
 		}
 	case follows && a.opts.Replica.Healthy() != nil:
-		a.beatsAs.Store(0)
-	case a.beatsAs.Swap(id) == 0:
+		a.heartbeatID.Store(0)
+	case a.heartbeatID.Swap(id) == 0:
 		return a.beat(ctx, a.leader, id)
 	}
 	return nil
 }
 
-// yieldsAfterCrash reports whether the broker stays silent so that a Java controller
-// prefers a member with an intact log. Gantry's controller reads MayLack in the
-// heartbeat instead.
+// yieldsAfterCrash reports whether a crashed member of the in-sync set should withhold
+// its heartbeats, so that a Java controller elects a member with an intact log. The time
+// is limited, or a group whose members have all crashed would never get a master.
+// Gantry's controller reads MayLack in the heartbeat instead.
 func (a *Agent) yieldsAfterCrash(v view) bool {
 	return v.fromJava && a.opts.Replica.MayLack() && len(v.set.Members) > 1 && slices.Contains(v.set.Members, a.identity.id) &&
 		time.Since(a.registeredAt) < a.opts.HeartbeatTimeout+javaScanTime
 }
 
-// assume gives the broker the role that v has for it.
-func (a *Agent) assume(ctx context.Context, v view) (err error) {
+// applyRole gives the broker the role that v assigns to it.
+func (a *Agent) applyRole(ctx context.Context, v view) (err error) {
 	id, r := a.identity.id, a.opts.Replica
 	switch {
 	case v.MasterEpoch == a.role.MasterEpoch && v.MasterAddress == a.role.MasterAddress:
@@ -91,7 +97,8 @@ func (a *Agent) assume(ctx context.Context, v view) (err error) {
 	case a.isMaster(v):
 		err = r.BecomeMaster(ctx, id, v.MasterEpoch, v.set.Epoch, v.set.Members)
 	case v.MasterBrokerID == id || v.MasterAddress == a.opts.Addr:
-		// The master is a copy of this store, or an earlier store at this address.
+		// The controller's master is a broker whose store is a copy of this one, or an
+		// earlier broker at this address. Replicating from it would be wrong.
 		a.opts.Log.Warn("the master has this broker's id or address and is not followed", "id", v.MasterBrokerID, "addr", v.MasterAddress)
 		err = r.BecomeSlave(ctx, id, v.MasterEpoch, "")
 	default:
@@ -112,7 +119,7 @@ func (a *Agent) askForElection(ctx context.Context) error {
 	return a.elect(ctx, a.identity.id, false)
 }
 
-// elect sends 1002. The next round, which begins at once, applies the result.
+// elect sends ELECT_MASTER. The next round, which begins at once, applies the result.
 func (a *Agent) elect(ctx context.Context, id int64, designate bool) error {
 	_, err := a.ask(ctx, remoting.ReqElectMaster, &remoting.ElectMasterRequest{ReplicaGroup: a.opts.Group, BrokerID: id, DesignateElect: designate}, nil)
 	if err != nil && call.Code(err) != remoting.CodeMasterStillExist {
@@ -122,12 +129,12 @@ func (a *Agent) elect(ctx context.Context, id int64, designate bool) error {
 	return nil
 }
 
-// handOver lets another member of the set take over from a master that cannot write.
-// If none can, the master stays and serves consumers.
+// handOver asks a Java controller to elect another member of the in-sync set if this
+// master cannot write. If no member can take over, the master stays and serves consumers.
 //
-// Gantry's controller reads CannotWrite in the heartbeats and is not asked. It would take
-// a request that arrives after the master's death for an operator's, who may elect a
-// member that has crashed.
+// Gantry's controller is not asked, because it reads CannotWrite in the heartbeats.
+// Asking would even be unsafe: if the request arrived after this master's death, it would
+// count as an operator's choice, which may elect a member that has crashed.
 func (a *Agent) handOver(ctx context.Context, v view) error {
 	cause := a.opts.Replica.Healthy()
 	if cause == nil {
@@ -145,8 +152,9 @@ func (a *Agent) handOver(ctx context.Context, v view) error {
 	return fmt.Errorf("no other broker can take over from this master: %w", cause)
 }
 
-// refusals are the answers to 1001 which prove that it has changed nothing. After any
-// other failure the controller may still apply the proposal, so it stays in force.
+// refusals are the response codes to ALTER_SYNC_STATE_SET that prove that the set was not
+// changed. After any other failure the controller may have applied the proposal, or may
+// still do so, and the master must keep waiting for the proposed members.
 var refusals = []int32{remoting.CodeInvalidReplicas, remoting.CodeBrokerNotAlive, remoting.CodeAlterSyncStateSetFailed}
 
 // propose sends the in-sync set that the master wants.
