@@ -37,7 +37,7 @@ func (r *Replication) Follow() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.s.delivery.stop()
-	r.s.timers.Follow(true)
+	r.s.timers.SetSlave(true)
 	r.setFollowing(true)
 }
 
@@ -72,7 +72,7 @@ func (r *Replication) Lead(ctx context.Context) error {
 	s.scheduler.Resume()
 	r.setFollowing(false)
 	s.delivery.start()
-	s.timers.Follow(false)
+	s.timers.SetSlave(false)
 	return nil
 }
 

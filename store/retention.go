@@ -59,7 +59,7 @@ func (s *Store) newCleaner() *retention.Cleaner {
 		FS: s.fs, Dirs: append([]string{s.dir}, s.opts.CommitLogDirs...),
 		Log: s.log, Queues: s.queues, Index: s.index, Now: s.opts.Now, Logger: s.opts.Logger,
 		Policy:     func() retention.Policy { return s.tuning.Load().retention() },
-		Dispatched: s.dispatcher.To, UnreadFrom: s.unreadFrom, TimersFrom: s.timersFrom, Vacate: s.timers.Vacate,
+		Dispatched: s.dispatcher.To, UnreadFrom: s.unreadFrom, TimersFrom: s.timersFrom, CopyForward: s.timers.CopyForward,
 		Removed: func(r retention.Removal) {
 			if s.opts.Events.Removed != nil {
 				s.opts.Events.Removed(Removal(r))

@@ -115,7 +115,7 @@ func (s *Store) checkTimerLimits(r timer.Request, now int64, isNew bool) error {
 	if err := r.Within(now, s.opts.TimerMaxDelay); err != nil || s.opts.TimerSlotLimit == math.MaxInt32 || r.Cancels {
 		return err
 	}
-	if slot, n := s.timers.Crowd(r.Due); n >= s.opts.TimerSlotLimit {
+	if slot, n := s.timers.Congestion(r.Due); n >= s.opts.TimerSlotLimit {
 		return fmt.Errorf("%w: %d wait for %s", ErrTimerCongested, n, base.Time(slot).UTC().Format(time.RFC3339Nano))
 	}
 	return nil

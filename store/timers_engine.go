@@ -28,7 +28,7 @@ func (s *Store) openTimers() (err error) {
 	if err != nil {
 		return fmt.Errorf("checkpoint of the timers: %w", err)
 	}
-	s.timers.Follow(s.opts.Follower)
+	s.timers.SetSlave(s.opts.Follower)
 	return nil
 }
 

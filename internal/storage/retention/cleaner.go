@@ -30,11 +30,11 @@ type Env struct {
 	Logger *slog.Logger
 	Policy func() Policy
 
-	Dispatched func() message.PhysicalOffset          // later records always stay
-	UnreadFrom func() message.PhysicalOffset          // later records go only for a full disk
-	TimersFrom func() (message.PhysicalOffset, error) // later records stay until Vacate has copied their timers
-	Vacate     func(timer.Range)
-	Removed    func(Removal)
+	Dispatched  func() message.PhysicalOffset          // later records always stay
+	UnreadFrom  func() message.PhysicalOffset          // later records go only for a full disk
+	TimersFrom  func() (message.PhysicalOffset, error) // later records stay until CopyForward has copied their timers
+	CopyForward func(timer.Range)
+	Removed     func(Removal)
 }
 
 // Policy says which files go.

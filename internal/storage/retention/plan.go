@@ -63,7 +63,7 @@ func (c *Cleaner) spareTimers(plan []Removal, files []commitlog.FileInfo, dryRun
 		return plan, nil
 	}
 	if !dryRun {
-		c.env.Vacate(timer.Range{From: files[i].Start, To: files[len(plan)].Start})
+		c.env.CopyForward(timer.Range{From: files[i].Start, To: files[len(plan)].Start})
 	}
 	return plan[:i], nil
 }

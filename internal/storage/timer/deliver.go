@@ -11,16 +11,16 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// Besides times, deliver returns these.
+// Special values for the time of the next step, as deliver and step return it.
 const (
 	atOnce   = 0
 	onRecord = math.MaxInt64 // when the next record has been dispatched
 )
 
-// deliver finishes a portion of the units that are due, slot by slot. It returns the
-// time at which there is more to do.
+// deliver processes one batch of due timers, slot by slot, and advances the read time. It
+// returns the time at which there is more to do.
 func (s *schedule) deliver(ctx context.Context) (next int64, err error) {
-	for range 2 * portion {
+	for range 2 * batchSize {
 		if s.current == nil {
 			s.current = s.open(s.wheel.readTime)
 		}
@@ -40,7 +40,7 @@ func (s *schedule) deliver(ctx context.Context) (next int64, err error) {
 			if finished, err = s.finish(ctx, o); !finished {
 				return onRecord, err
 			}
-		case s.next < s.rolledTo: // a rolled copy may be due in the next slot
+		case s.next < s.rolledTo: // schedule the roll records first: one may be due in the next slot
 			return onRecord, nil
 		default:
 			s.deliveredTo = next
@@ -53,8 +53,8 @@ func (s *schedule) deliver(ctx context.Context) (next int64, err error) {
 	return atOnce, nil
 }
 
-// readAhead brings a portion of the next slot into memory, so that its first timers
-// are not late. It reports whether there is more.
+// readAhead loads one batch of the next slot into memory, so that the first timers of
+// that slot are not late. It reports whether more remains to be loaded.
 func (s *schedule) readAhead() (more bool, err error) {
 	if s.ahead == nil {
 		s.ahead = s.open(s.wheel.readTime + s.env.Precision)
@@ -65,26 +65,31 @@ func (s *schedule) readAhead() (more bool, err error) {
 	return !s.ahead.ready(), err
 }
 
-// finish delivers, rolls or drops the first entry of o. On a follower the entry
-// stays until its outcome has arrived.
+// finish processes the first entry of o. It drops the entry if its delivery or roll
+// record is already in the commit log, or if it is cancelled. Otherwise a master delivers
+// or rolls it.
+//
+// A slave cannot do that, and returns false until the master's record has arrived. If the
+// master's deliveries are already more than skipGrace past the slot, that record will not
+// come: the slave drops the entry and counts a mismatch.
 func (s *schedule) finish(ctx context.Context, o *openSlot) (finished bool, err error) {
 	e := o.entries[0]
-	at, done := s.outcomes.take(e.id)
+	at, done := s.unmatched.take(e.id)
 	switch {
 	case done:
-		s.slotBegan = min(s.slotBegan, at)
+		s.slotScanFrom = min(s.slotScanFrom, at)
 	case !e.rolls && o.cancelled.has(e.target):
-		if !s.following && o.cancelled[e.target] < e.at {
+		if !s.isSlave && o.cancelled[e.target] < e.at {
 			if err := s.cancelAgain(ctx, e); err != nil {
 				return false, err
 			}
 		}
-	case !s.following:
-		if err := s.putOutcome(ctx, e); err != nil {
+	case !s.isSlave:
+		if err := s.deliverOrRoll(ctx, e); err != nil {
 			return false, err
 		}
-	case s.outcomes.passed > o.time+passGrace:
-		s.doubts++
+	case s.unmatched.deliveredSlot > o.time+skipGrace:
+		s.mismatches++
 	default:
 		return false, nil
 	}
@@ -94,8 +99,9 @@ func (s *schedule) finish(ctx context.Context, o *openSlot) (finished bool, err 
 	return true, nil
 }
 
-// putOutcome appends the delivery or the rolled copy of an entry to the commit log.
-func (s *schedule) putOutcome(ctx context.Context, e entry) error {
+// deliverOrRoll appends the delivery or roll record of an entry to the commit log. A
+// timer that is unreadable or can never be stored is reported as damage and skipped.
+func (s *schedule) deliverOrRoll(ctx context.Context, e entry) error {
 	r, ok, err := s.read(e.at)
 	if !ok {
 		return err
@@ -125,8 +131,10 @@ func (s *schedule) putOutcome(ctx context.Context, e entry) error {
 	return nil
 }
 
-// cancelAgain puts a cancellation behind a rolled copy. The first one lies before the
-// copy and expires earlier, and a rebuild would then take the copy for pending.
+// cancelAgain repeats the cancellation of a timer that was rolled after it was cancelled.
+// The first cancellation lies before the roll record in the commit log, so retention
+// deletes it first. A rebuild would then find the roll record alone, and deliver the
+// cancelled timer.
 func (s *schedule) cancelAgain(ctx context.Context, e entry) error {
 	r, ok, err := s.read(e.at)
 	if !ok || r.rolls == 0 {
@@ -140,31 +148,37 @@ func (s *schedule) cancelAgain(ctx context.Context, e entry) error {
 	return nil
 }
 
-// isUnstorable reports whether a put failed for its message, so that it always will.
+// isUnstorable reports whether a put failed because of the message itself, so that a
+// retry would fail too.
 func isUnstorable(err error) bool {
 	return errors.Is(err, message.ErrMessageIllegal) || errors.Is(err, message.ErrPropertiesSizeExceeded)
 }
 
-// conclude prepares the files for a stop. A follower first drops the units whose
-// outcomes it has read; a broker makes its store a follower when it shuts down.
-func (s *schedule) conclude(ctx context.Context) (err error) {
-	for next := int64(atOnce); s.following && next == atOnce; {
+// prepareStop brings the schedule into a state that a Java broker can resume from. A
+// slave first drops the units whose delivery or roll records it has read. This applies to
+// a master too, because a broker makes its store a slave when it shuts down.
+func (s *schedule) prepareStop(ctx context.Context) (err error) {
+	for next := int64(atOnce); s.isSlave && next == atOnce; {
 		s.horizon = s.clock()
 		if next, err = s.deliver(ctx); err != nil {
 			return err
 		}
 	}
-	_, err = s.settle()
+	_, err = s.closePartialSlot()
 	return err
 }
 
-// settle ends a slot that is delivered in part: what remains moves to the next one.
-// A Java broker would deliver the whole slot again. settle reports whether all
-// pending units are now without an outcome.
-func (s *schedule) settle() (settled bool, err error) {
+// closePartialSlot ends a partly delivered slot by moving its remaining timers to the
+// next slot. The checkpoint can only name a whole slot, so a Java broker would otherwise
+// deliver all of the slot again.
+//
+// It reports whether the wheel now holds only timers that are neither delivered nor
+// rolled. It changes nothing and returns false if there are unmatched delivery or roll
+// records, or if the rest of the slot does not fit into memory.
+func (s *schedule) closePartialSlot() (closed bool, err error) {
 	o := s.current
 	switch {
-	case len(s.outcomes.byTimer) > 0:
+	case len(s.unmatched.byTimer) > 0:
 		return false, nil
 	case o == nil || !o.begun:
 		return true, nil

@@ -18,7 +18,7 @@ func TestDeliveryIsOnTimeAndInOrder(t *testing.T) {
 		run(t, func(r *rig) {
 			r.opts.Flush = flush
 			r.open()
-			const n = 2000 // several portions in each slot
+			const n = 2000 // several batches in each slot
 			for i := range n {
 				r.put(msg(fmt.Sprintf("%04d", i), "TIMER_DELIVER_MS", fmt.Sprint(start+500+int64(i*37%350*10))))
 			}
@@ -249,7 +249,7 @@ func TestDamagedCancellationCancelsNoOtherTimer(t *testing.T) {
 	})
 }
 
-// The first timer behind an empty wheel sets the read time by its store time, which no
+// The first timer in an empty wheel sets the read time by its store time, which no
 // checksum covers.
 func TestDamagedStoreTimeHoldsUpNothing(t *testing.T) {
 	run(t, func(r *rig) {

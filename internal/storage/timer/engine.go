@@ -10,8 +10,8 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// tick is the pause between two saves and after an error. It also bounds the time
-// for which a change of the system clock goes unnoticed.
+// tick is the interval between two saves, and between retries after an error. It also
+// bounds how long a change of the system clock goes unnoticed.
 const tick = time.Second
 
 // Engine schedules and delivers the timers of one store. It touches no file until
@@ -20,16 +20,18 @@ type Engine struct {
 	env  Env
 	wake chan struct{}
 
-	following   atomic.Bool
-	roleChanged atomic.Bool // since the schedule was loaded
-	toVacate    atomic.Pointer[Range]
-	saved       atomic.Pointer[progress] // on stable storage; nil if there is none
-	shown       struct {
+	isSlave     atomic.Bool
+	roleChanged atomic.Bool              // SetSlave has changed the role since the schedule was loaded
+	toCopy      atomic.Pointer[Range]    // the pending request of CopyForward
+	saved       atomic.Pointer[progress] // the checkpoint on stable storage; nil if there is none
+	// published is the state after the last step, which statistics read without taking
+	// work.
+	published struct {
 		wheel             atomic.Pointer[wheel]
 		next, deliveredTo atomic.Int64
 	}
 
-	// work is held during each step, across reads and puts, and guards the rest.
+	// work is held during each step, across reads and puts, and guards the fields below.
 	work     sync.Mutex
 	schedule *schedule // nil unless loaded
 	savedAt  time.Time
@@ -42,7 +44,7 @@ func New(env Env) (*Engine, error) {
 		env.LogFileSize = existingFileSize(&env)
 	}
 	e := &Engine{env: env, wake: make(chan struct{}, 1)}
-	e.shown.wheel.Store(newWheel(env.Precision))
+	e.published.wheel.Store(newWheel(env.Precision))
 	p, err := readProgress(env.FS, env.Dir)
 	e.saved.Store(p)
 	return e, err
@@ -54,25 +56,27 @@ func (e *Engine) LogFileSize() int64 { return e.env.LogFileSize }
 // Notify tells the engine that a record of the timer topic was dispatched.
 func (e *Engine) Notify() { base.Signal(e.wake) }
 
-// Follow sets whether another store delivers the timers. A follower puts nothing and
-// keeps its files current by the outcomes that arrive in the log. A step that is
-// under way is not waited for: the Log has to refuse its puts.
-func (e *Engine) Follow(on bool) {
-	if e.following.Swap(on) != on {
+// SetSlave sets whether another store, the master, delivers the timers. A slave appends
+// nothing, and keeps its files current from the delivery and roll records that arrive in
+// the log. SetSlave does not wait for a running step, so the Log must reject that step's
+// puts.
+func (e *Engine) SetSlave(on bool) {
+	if e.isSlave.Swap(on) != on {
 		e.roleChanged.Store(true)
 		e.Notify()
 	}
 }
 
-// Cut runs cut, which shortens the commit log to end, while the engine rests.
+// Cut pauses the engine and calls cut, which truncates the commit log at end. The
+// schedule is loaded again afterwards, since timers and deliveries may have been removed.
 func (e *Engine) Cut(end message.PhysicalOffset, cut func() error) error {
 	e.work.Lock()
 	defer e.work.Unlock()
 	defer e.Notify()
 	e.unload()
 	e.saved.Store(nil)
-	e.shown.next.Store(0)
-	e.shown.wheel.Store(newWheel(e.env.Precision))
+	e.published.next.Store(0)
+	e.published.wheel.Store(newWheel(e.env.Precision))
 	if err := Shorten(e.env.FS, e.env.Dir, end, e.env.Log.Bounds().QueueEnd); err != nil {
 		return err
 	}
@@ -84,13 +88,13 @@ func (e *Engine) Run(ctx context.Context) {
 	alarm := time.NewTimer(tick)
 	defer alarm.Stop()
 	for ctx.Err() == nil {
-		pause, err := e.step(ctx)
+		wait, err := e.step(ctx)
 		switch {
 		case err != nil && ctx.Err() == nil && !e.roleChanged.Load():
 			e.env.Failed(err)
 			base.Sleep(ctx, tick)
-		case err == nil && pause > 0:
-			alarm.Reset(pause)
+		case err == nil && wait > 0:
+			alarm.Reset(wait)
 			select {
 			case <-ctx.Done():
 			case <-e.wake:
@@ -100,8 +104,8 @@ func (e *Engine) Run(ctx context.Context) {
 	}
 }
 
-// step does a portion of the work and returns the pause before the next one.
-func (e *Engine) step(ctx context.Context) (pause time.Duration, err error) {
+// step does one batch of work and returns how long to wait before the next.
+func (e *Engine) step(ctx context.Context) (wait time.Duration, err error) {
 	e.work.Lock()
 	defer e.work.Unlock()
 	defer func() {
@@ -113,26 +117,26 @@ func (e *Engine) step(ctx context.Context) (pause time.Duration, err error) {
 	if s == nil {
 		return time.Hour, err
 	}
-	if r := e.toVacate.Swap(nil); r != nil {
-		return 0, e.vacate(ctx, *r)
+	if r := e.toCopy.Swap(nil); r != nil {
+		return 0, e.copyForward(ctx, *r)
 	}
 	next, err := s.step(ctx)
 	if err != nil {
 		return 0, err
 	}
-	e.show()
+	e.publish()
 	return time.Duration(min(max(next-e.env.Now(), 0), tick.Milliseconds())) * time.Millisecond, e.saveWhenDue()
 }
 
-func (e *Engine) show() {
-	e.shown.wheel.Store(e.schedule.wheel)
-	e.shown.next.Store(int64(e.schedule.next))
-	e.shown.deliveredTo.Store(e.schedule.deliveredTo)
+func (e *Engine) publish() {
+	e.published.wheel.Store(e.schedule.wheel)
+	e.published.next.Store(int64(e.schedule.next))
+	e.published.deliveredTo.Store(e.schedule.deliveredTo)
 }
 
-// Finish schedules the last records and saves, so that a Java broker goes on exactly.
-// Call it after Run has returned. If ctx ends first, the files stay as a crash leaves
-// them.
+// Finish schedules the remaining records and saves the files, so that a Java broker that
+// opens the store neither repeats nor skips a timer. Call it after Run has returned. If
+// ctx ends first, the files stay as a crash would leave them.
 func (e *Engine) Finish(ctx context.Context) error {
 	e.work.Lock()
 	defer e.work.Unlock()
@@ -143,7 +147,7 @@ func (e *Engine) Finish(ctx context.Context) error {
 		}
 		return err
 	}
-	if err := s.conclude(ctx); err != nil {
+	if err := s.prepareStop(ctx); err != nil {
 		e.unload()
 		return err
 	}

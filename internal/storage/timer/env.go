@@ -15,8 +15,8 @@ const (
 	MinLogFileSize     = UnitSize + EndSize
 )
 
-// Precision returns the length of a slot that RocketMQ makes of a setting; for 0 its
-// default.
+// Precision rounds a setting of timerPrecisionMs to a slot length that RocketMQ supports.
+// 0 gives the default, one second.
 func Precision(d time.Duration) time.Duration {
 	for _, p := range []time.Duration{time.Second, 500 * time.Millisecond, 200 * time.Millisecond} {
 		if d >= p || d == 0 {
@@ -26,7 +26,8 @@ func Precision(d time.Duration) time.Duration {
 	return 100 * time.Millisecond
 }
 
-// RollSlots does the same for the roll window.
+// RollSlots returns the roll window, in slots, that RocketMQ uses for a setting. 0 gives
+// the default, and a value out of range the maximum.
 func RollSlots(n int) int {
 	const most = Slots/2 - 60
 	switch {
@@ -44,21 +45,22 @@ type Env struct {
 	Dir string // of the store
 	Log Log
 
-	Precision   int64 // the length of a slot
-	RollSlots   int64 // a timer that is so many slots ahead is rolled
+	Precision   int64 // the length of a slot, in ms
+	RollSlots   int64 // a timer that is at least this many slots ahead is rolled
 	LogFileSize int64 // 0: that of the existing files, or DefaultLogFileSize
 
-	Now    func() int64
+	Now    func() int64 // ms since 1970
 	Logger *slog.Logger
-	Damage func(error) // a timer is lost
-	Failed func(error) // a read or write failed and will be tried again
+	Damage func(error) // called when a timer is lost or its record is damaged
+	Failed func(error) // called when a read or write has failed; it will be retried
 }
 
-// floor rounds a time down to that of a slot.
+// floor rounds a time down to the start of a slot.
 func (e *Env) floor(t int64) int64 { return t / e.Precision * e.Precision }
 
-// place returns the slot in which a timer for the slot final waits from a time on.
-// A far timer gets an earlier slot, in which it is rolled.
+// place returns the slot for a timer that is scheduled at the time from and is due in the
+// slot final. That is final itself if it lies within the roll window. Otherwise it is an
+// earlier slot, in which the timer will be rolled.
 func (e *Env) place(final, from int64) int64 {
 	from = e.floor(from)
 	switch beyond := (final-from)/e.Precision - e.RollSlots; {
@@ -79,7 +81,7 @@ type Log interface {
 	// Read reads a record into buf, or into a larger buffer, which it returns.
 	Read(at message.PhysicalOffset, buf []byte) (message.View, []byte, error)
 	// Scan visits the intact records of a range until visit returns false. It returns
-	// the position behind the last one visited, or to.
+	// the position after the last one visited, or to.
 	Scan(ctx context.Context, from, to message.PhysicalOffset, visit func(*message.View) bool) (message.PhysicalOffset, error)
 	// Put appends a message without waiting for a flush.
 	Put(ctx context.Context, m *message.Message) error
@@ -89,9 +91,9 @@ type Log interface {
 
 // Bounds are the limits of a Log at one moment.
 type Bounds struct {
-	Dispatched message.PhysicalOffset // all timers before it are below QueueEnd
-	End        message.PhysicalOffset
+	Dispatched message.PhysicalOffset // every timer record before it has a queue offset below QueueEnd
+	End        message.PhysicalOffset // of the commit log
 
-	QueueFirst, QueueEnd message.QueueOffset
-	Assigned             message.QueueOffset // QueueEnd once all that was put is dispatched
+	QueueFirst, QueueEnd message.QueueOffset // of the timer topic's consume queue
+	Assigned             message.QueueOffset // what QueueEnd will be once all appended records are dispatched
 }

@@ -37,27 +37,28 @@ func writeCheckpoint(fsys vfs.FS, dir string, data []byte) error {
 	})
 }
 
-// Shorten voids the checkpoint if it depends on the commit log from end on, or on
-// the timer topic from queueEnd on. Call it when they may have become shorter, before
-// the next append.
+// Shorten invalidates the timer files if their checkpoint depends on the commit log from
+// end on, or on the timer topic from queueEnd on. Call it whenever the log or the queue
+// may have been truncated, before the next append: once the log has grown again, the
+// checkpoint would look valid.
 func Shorten(fsys vfs.FS, dir string, end message.PhysicalOffset, queueEnd message.QueueOffset) error {
 	p, err := readProgress(fsys, dir)
 	if p == nil || p.logEnd <= end && p.QueueOffset <= queueEnd {
 		return err
 	}
-	return voidFiles(fsys, dir)
+	return invalidateFiles(fsys, dir)
 }
 
-// voidFiles leaves no checkpoint and no wheel. A Java broker then reads the whole
-// timer topic.
-func voidFiles(fsys vfs.FS, dir string) error {
+// invalidateFiles deletes the checkpoint and the wheel. An Engine then rebuilds them, and
+// a Java broker reads the whole timer topic.
+func invalidateFiles(fsys vfs.FS, dir string) error {
 	entries, err := fsys.List(dir)
 	if err != nil {
 		return err
 	}
 	names := []string{CheckpointFile, WheelFile}
 	for _, e := range entries {
-		// A Java broker may prefer a snapshot, which would be outdated.
+		// A Java broker may load a snapshot of the wheel instead, so delete those too.
 		if position, ok := strings.CutPrefix(e.Name, WheelFile+"."); ok {
 			if _, err := strconv.ParseUint(position, 10, 64); err == nil {
 				names = append(names, e.Name)
@@ -95,7 +96,8 @@ func writePages(env *Env, pages map[int64][]byte) error {
 	})
 }
 
-// restoreWheel makes the wheel file hold the given pages and zeros.
+// restoreWheel makes the wheel file hold the given pages, and zeros everywhere else. It
+// writes only the pages that differ, so the file stays sparse.
 func restoreWheel(env *Env, pages map[int64][]byte) error {
 	zeros := make([]byte, pageSize)
 	err := rewrite(env.FS, filepath.Join(env.Dir, WheelFile), WheelSize, func(f vfs.File) error {

@@ -42,7 +42,7 @@ func append64(b []byte, values ...int64) []byte {
 	return b
 }
 
-// Slot heads the chain of the units that are due in one step of time.
+// Slot heads the chain (linked list) of the units in one interval of timerPrecisionMs.
 //
 //	0      8       16     24      28      32
 //	+------+-------+------+-------+-------+
@@ -51,7 +51,7 @@ func append64(b []byte, values ...int64) []byte {
 type Slot struct {
 	Time        int64 // ms divided by the broker's timerPrecisionMs
 	First, Last int64 // positions in the timer log
-	Count       int32 // timers less cancellations
+	Count       int32 // timers minus cancellations
 	Magic       int32 // unused
 }
 
@@ -64,8 +64,7 @@ func appendSlot(b []byte, s Slot) []byte {
 	return append32(append32(append64(b, s.Time, s.First, s.Last), s.Count), s.Magic)
 }
 
-// BelongsAt reports whether the slot's time is one of those that share place i
-// of the wheel.
+// BelongsAt reports whether the slot's time maps to index i of the wheel.
 func (s Slot) BelongsAt(i int64) bool { return s.Time > 0 && s.Time%Slots == i }
 
 // Unit schedules one record of the timer topic.
@@ -104,7 +103,7 @@ func appendUnit(b []byte, u Unit) []byte {
 }
 
 // Due is the time of the unit's slot in ms. The record is delivered then, or
-// rolled: written to the timer topic again, to wait on.
+// rolled: written to the timer topic again, to keep waiting.
 func (u Unit) Due() int64 { return u.Written + int64(u.Delay) }
 
 // Cancels reports whether the unit's record cancels another timer.
@@ -137,7 +136,7 @@ type Checkpoint struct {
 	ReadTime int64 // slots before this time, in ms, are delivered
 	Flushed  int64 // the timer log is on stable storage up to this position
 	// Records of the timer topic before QueueOffset are scheduled; MasterOffset
-	// is the same on the master. A broker goes on from the smaller one.
+	// is the same on the master. A broker resumes from the smaller one.
 	QueueOffset, MasterOffset message.QueueOffset
 }
 
@@ -157,21 +156,21 @@ func (c Checkpoint) Encode(now int64) []byte {
 	return append64(nil, c.ReadTime, c.Flushed, int64(c.QueueOffset), int64(c.MasterOffset), 0, now, 0)
 }
 
-// progress is a Checkpoint with the extension that an Engine writes behind it: a
-// magic number, the fields below with 8 bytes each, and a CRC of all bytes before
-// it. A Java broker leaves the extension in place, so its first checkpoint makes
-// the CRC wrong.
+// progress is a Checkpoint plus the extension that an Engine writes after it: a magic
+// number, the fields below with 8 bytes each, and a CRC of all preceding bytes. A Java
+// broker overwrites only the Checkpoint, which breaks the CRC. That is how an Engine
+// notices that Java has used the files.
 type progress struct {
 	Checkpoint
-	precision int64
-	firstUnit int64 // no unit before this position is pending
-	sum       int64 // of the CRCs of the pending units
-	doubts    int64 // see schedule.doubts
+	precision  int64
+	firstUnit  int64 // no unit before this position is pending
+	sum        int64 // of the CRCs of the pending units
+	mismatches int64 // see schedule.mismatches
 
-	logEnd   message.PhysicalOffset // nothing saved depends on the commit log from here on
-	scanFrom message.PhysicalOffset // no pending unit was delivered or rolled before this position
+	logEnd   message.PhysicalOffset // the saved files depend only on the commit log before this position
+	scanFrom message.PhysicalOffset // recovery looks for the delivery and roll records of pending units from here on
 	keepFrom message.PhysicalOffset // the oldest record of a pending unit
-	vacated  message.PhysicalOffset // see wheel.vacated
+	copiedTo message.PhysicalOffset // see wheel.copiedTo
 }
 
 const (
@@ -181,8 +180,8 @@ const (
 )
 
 func (p progress) encode(now int64) []byte {
-	b := append64(p.Encode(now), magicExtension, p.precision, p.firstUnit, p.sum, p.doubts,
-		int64(p.logEnd), int64(p.scanFrom), int64(p.keepFrom), int64(p.vacated))
+	b := append64(p.Encode(now), magicExtension, p.precision, p.firstUnit, p.sum, p.mismatches,
+		int64(p.logEnd), int64(p.scanFrom), int64(p.keepFrom), int64(p.copiedTo))
 	return binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(b))
 }
 

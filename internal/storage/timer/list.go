@@ -25,12 +25,14 @@ func (e *Engine) Pending(ctx context.Context, topic string, visit func(*message.
 	return s.list(ctx, topic, visit)
 }
 
+// list implements Pending in two passes over the units. The first collects the
+// cancellations, which may come after their timers; the second visits the timers.
 func (s *schedule) list(ctx context.Context, topic string, visit func(*message.Ext) error) error {
 	hash := message.JavaHash(topic)
 	if t := s.wheel.topics[hash]; topic != "" && (t == nil || t.Pending == 0) {
 		return nil
 	}
-	finished := outcomes{readTo: s.scanFrom()}
+	finished := unmatched{readTo: s.scanFrom()}
 	if err := finished.read(ctx, s.env.Log, s.knownTo(), 0, 0); err != nil {
 		return err
 	}
@@ -62,7 +64,7 @@ func (s *schedule) list(ctx context.Context, topic string, visit func(*message.E
 // walkPending visits the units of all slots from the read time on, oldest first.
 func (s *schedule) walkPending(ctx context.Context, visit func(Unit) error) error {
 	return s.units.walk(ctx, s.wheel.progress(s.units.end()).firstUnit, func(_ int64, u Unit, _ []byte) error {
-		if u.Due() < s.wheel.readTime || u.Physical < s.wheel.vacated {
+		if u.Due() < s.wheel.readTime || u.Physical < s.wheel.copiedTo {
 			return nil
 		}
 		return visit(u)

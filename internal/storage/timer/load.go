@@ -9,7 +9,8 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// loaded returns a usable schedule, or nil while the store has never had a timer.
+// loaded returns the schedule, after restoring it from the files or rebuilding it from
+// the commit log if necessary. It returns nil while the store has never had a timer.
 func (e *Engine) loaded(ctx context.Context) (*schedule, error) {
 	if e.closed {
 		return nil, base.ErrClosed
@@ -49,13 +50,13 @@ func (e *Engine) restore(ctx context.Context) (whyNot string, err error) {
 	err = e.load(ctx, func(s *schedule) error { return s.restore(ctx, p) })
 	if errors.Is(err, base.ErrCorrupt) {
 		e.env.Logger.Warn("the timer files cannot be used", "err", err)
-		return "the timer files do not fit", nil
+		return "the timer files are damaged or do not match the commit log", nil
 	}
 	return "", err
 }
 
 func (e *Engine) load(ctx context.Context, fill func(*schedule) error) error {
-	s := newSchedule(&e.env, e.following.Load())
+	s := newSchedule(&e.env, e.isSlave.Load())
 	e.schedule, e.savedAt = s, time.Time{}
 	err := fill(s)
 	if err == nil {
@@ -65,8 +66,8 @@ func (e *Engine) load(ctx context.Context, fill func(*schedule) error) error {
 		e.unload()
 		return err
 	}
-	e.show()
-	e.env.Logger.Info("timers loaded", "queueOffset", s.next, "readTime", base.Time(s.wheel.readTime), "following", s.following)
+	e.publish()
+	e.env.Logger.Info("timers loaded", "queueOffset", s.next, "readTime", base.Time(s.wheel.readTime), "slave", s.isSlave)
 	return nil
 }
 
@@ -81,16 +82,16 @@ func (e *Engine) unload() {
 	e.schedule = nil
 }
 
-// caughtUp is loaded, with units for all records that have been dispatched.
+// caughtUp is like loaded, but also schedules all records that have been dispatched.
 func (e *Engine) caughtUp(ctx context.Context) (*schedule, error) {
 	s, err := e.loaded(ctx)
 	if s == nil {
 		return nil, err
 	}
 	end := e.env.Log.Bounds().End
-	if s.following {
+	if s.isSlave {
 		end = e.env.Log.Bounds().Dispatched
-		err = s.outcomes.read(ctx, e.env.Log, end, 0, s.wheel.readTime)
+		err = s.unmatched.read(ctx, e.env.Log, end, 0, s.wheel.readTime)
 	}
 	if err == nil {
 		err = s.enqueueAll(ctx, end)
@@ -99,12 +100,13 @@ func (e *Engine) caughtUp(ctx context.Context) (*schedule, error) {
 		e.unload()
 		return nil, err
 	}
-	e.show()
+	e.publish()
 	return s, nil
 }
 
-// restore brings the schedule and the files back to the checkpoint p. It derives the
-// wheel from the timer log. base.ErrCorrupt: the files cannot be used.
+// restore brings the schedule and the files back to the state of the checkpoint p. The
+// wheel file may be newer than p after a crash, so restore does not read it but derives
+// the wheel from the timer log. It returns a base.ErrCorrupt if the files cannot be used.
 func (s *schedule) restore(ctx context.Context, p *progress) (err error) {
 	switch b := s.env.Log.Bounds(); {
 	case p.precision != s.env.Precision:
@@ -115,21 +117,22 @@ func (s *schedule) restore(ctx context.Context, p *progress) (err error) {
 	if s.units, err = openUnitLog(s.env, p.Flushed); err != nil {
 		return err
 	}
-	s.wheel.readTime, s.wheel.vacated = p.ReadTime, p.vacated
+	s.wheel.readTime, s.wheel.copiedTo = p.ReadTime, p.copiedTo
 	if err := s.units.walk(ctx, p.firstUnit, s.restoreUnit); err != nil {
 		return err
 	}
 	if s.wheel.progress(p.Flushed).sum != p.sum {
 		return base.Corruptf(LogDir, p.firstUnit, "the pending units are not those of the checkpoint")
 	}
-	// The wheel file comes first: it may point at the units that are cut off.
+	// Rewrite the wheel file before truncating the timer log: it may point at units that
+	// are about to be cut off.
 	if err := restoreWheel(s.env, s.wheel.takeDirty()); err != nil {
 		return err
 	}
-	s.next, s.doubts, s.saver.last = p.QueueOffset, p.doubts, *p
-	s.outcomes.readTo = p.scanFrom
+	s.next, s.mismatches, s.saver.last = p.QueueOffset, p.mismatches, *p
+	s.unmatched.readTo = p.scanFrom
 	if s.wheel.empty() {
-		if s.outcomes.readTo, err = firstRecord(s.env.Log, s.next); err != nil {
+		if s.unmatched.readTo, err = firstRecord(s.env.Log, s.next); err != nil {
 			return err
 		}
 	}
@@ -141,12 +144,13 @@ func (s *schedule) restoreUnit(pos int64, u Unit, raw []byte) error {
 		return nil
 	}
 	s.wheel.add(pos, u, raw)
-	if u.Cancels() || u.Physical < s.wheel.vacated {
+	if u.Cancels() || u.Physical < s.wheel.copiedTo {
 		return nil
 	}
 	one := TopicStats{Pending: 1}
 	if t := s.wheel.topics[u.TopicHash]; t == nil || t.Topic == "" {
-		// An error shows again when the timer is due.
+		// A unit has only the hash of its topic, so read the name from the record. An
+		// error is ignored here; it is reported when the timer is due.
 		if v, _, err := s.env.Log.Read(u.Physical, nil); err == nil {
 			one.Topic, _ = v.Props().Get(message.PropRealTopic)
 		}
@@ -156,7 +160,7 @@ func (s *schedule) restoreUnit(pos int64, u Unit, raw []byte) error {
 }
 
 // firstRecord returns a position at or before all records of the timer topic from
-// an offset on, also those that are still to come.
+// an offset on, including those not yet dispatched.
 func firstRecord(log Log, from message.QueueOffset) (message.PhysicalOffset, error) {
 	b := log.Bounds()
 	for off := max(from, b.QueueFirst); off < b.QueueEnd; off++ {
@@ -171,13 +175,14 @@ func firstRecord(log Log, from message.QueueOffset) (message.PhysicalOffset, err
 	return b.Dispatched, nil
 }
 
-// resume reads the outcomes that the restored or rebuilt wheel does not reflect. A
-// follower reads them as it goes.
+// resume reads the delivery and roll records that the restored or rebuilt wheel does not
+// reflect, so that their timers are not delivered again. A slave reads them step by step
+// instead.
 func (s *schedule) resume(ctx context.Context) error {
-	s.deliveredTo = s.wheel.readTime - s.env.Precision // settle may have moved timers on by a slot
-	s.slotBegan = s.outcomes.readTo
-	if s.following {
+	s.deliveredTo = s.wheel.readTime - s.env.Precision // closePartialSlot may have moved timers to the next slot
+	s.slotScanFrom = s.unmatched.readTo
+	if s.isSlave {
 		return nil
 	}
-	return s.outcomes.read(ctx, s.env.Log, s.env.Log.Bounds().End, 0, s.wheel.readTime)
+	return s.unmatched.read(ctx, s.env.Log, s.env.Log.Bounds().End, 0, s.wheel.readTime)
 }

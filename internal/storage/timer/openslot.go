@@ -10,21 +10,23 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// maxEntries bounds the timers of a slot that are in memory. A fuller slot is read
-// in the order of sending as room becomes free.
+// maxEntries bounds how many timers of one slot are in memory. A larger slot is loaded in
+// the order of sending as entries are delivered, so a timer that was sent late may be
+// delivered after its turn.
 const maxEntries = 1 << 18
 
-// entry is a unit of an open slot, with what its record says.
+// entry is a timer of an open slot: the fields of its unit and its record that delivery
+// needs.
 type entry struct {
 	due            int64
 	at             message.PhysicalOffset
-	id, target     digest
+	id, target     digest // for matching delivery or roll records, and cancellations
 	written        int64
 	topicHash      int32
 	rolls, cancels bool
 }
 
-// entries is a heap in the order of time, then of sending.
+// entries is a heap ordered by due time, then by position in the commit log.
 type entries []entry
 
 func (h entries) Len() int      { return len(h) }
@@ -46,19 +48,21 @@ type run struct {
 	n    int
 }
 
-// openSlot is a slot on its way into memory. A chain links from the newest unit to
-// the oldest, so it is walked twice: first to collect the cancellations and to cut
-// it into runs, then run by run, oldest first, to make entries.
+// openSlot is a slot that is being loaded into memory or delivered. Its chain links from
+// the newest unit to the oldest, but the oldest must be loaded first, and all
+// cancellations must be known before any timer is delivered. So the chain is walked
+// twice. The first walk collects the cancellations and splits the chain into runs. The
+// second turns the runs into entries, oldest run first.
 type openSlot struct {
 	time      int64
-	unwalked  int64 // the position at which the first walk goes on, or -1
-	runs      []run // without entries yet, newest first
+	unwalked  int64 // the position at which the first walk continues, or -1 when it is done
+	runs      []run // the runs that are not yet turned into entries, newest first
 	cancelled cancellations
-	cancelsTo int64 // cancelled also has those of the later slots up to this one
+	cancelsTo int64 // cancelled includes the cancellations of later slots up to this time
 	entries   entries
-	begun     bool // an entry has been taken
-	// unseen is the sum of the CRCs of the units that the first walk has still to
-	// meet. It shows damage that the timer log has suffered since the start.
+	begun     bool // at least one entry has been finished
+	// unseen is the sum of the CRCs of the units that the first walk has not reached yet.
+	// If it is not 0 after the walk, the timer log has been damaged since it was loaded.
 	unseen int64
 }
 
@@ -70,26 +74,27 @@ func (s *schedule) open(slot int64) *openSlot {
 	return o
 }
 
-// ready reports whether the first entry is the next to be delivered.
+// ready reports whether enough of the slot is loaded to deliver its first entry.
 func (o *openSlot) ready() bool {
 	return o.unwalked < 0 && (len(o.runs) == 0 || len(o.entries) >= maxEntries)
 }
 
-// extend takes a new unit, if it concerns the slot.
+// extend adds a unit that was scheduled after the slot was opened. It ignores units of
+// other slots, except for cancellations up to cancelsTo.
 func (o *openSlot) extend(pos int64, u Unit, r *record) {
 	switch slot := u.Due(); {
 	case slot < o.time || slot > o.cancelsTo:
 	case u.Cancels() && !u.rolls():
 		o.cancelled.add(r)
 	case slot > o.time:
-	case len(o.runs) > 0 && o.runs[0].last == u.Prev && o.runs[0].n < portion:
+	case len(o.runs) > 0 && o.runs[0].last == u.Prev && o.runs[0].n < batchSize:
 		o.runs[0] = run{pos, o.runs[0].n + 1}
 	default:
 		o.runs = slices.Insert(o.runs, 0, run{pos, 1})
 	}
 }
 
-// fill takes the next step towards making o ready.
+// fill loads one batch of o: it continues the first walk, or turns the oldest run into entries.
 func (s *schedule) fill(o *openSlot) error {
 	if o.unwalked < 0 {
 		oldest := o.runs[len(o.runs)-1]
@@ -97,7 +102,7 @@ func (s *schedule) fill(o *openSlot) error {
 		_, err := s.walkRun(oldest, func(u Unit) error { return s.makeEntry(o, u) })
 		return err
 	}
-	next := run{o.unwalked, portion}
+	next := run{o.unwalked, batchSize}
 	o.runs = append(o.runs, next)
 	var err error
 	o.unwalked, err = s.walkRun(next, func(u Unit) error {
@@ -110,16 +115,18 @@ func (s *schedule) fill(o *openSlot) error {
 	return err
 }
 
-// noteCancellation adds u to the cancellations of o, if it is one that is in effect.
+// noteCancellation adds u to the cancellations of o if u is a cancellation in its final
+// slot and has not been copied forward.
 func (s *schedule) noteCancellation(o *openSlot, u Unit) error {
-	if !u.Cancels() || u.rolls() || u.Physical < s.wheel.vacated {
+	if !u.Cancels() || u.rolls() || u.Physical < s.wheel.copiedTo {
 		return nil
 	}
 	return s.addCancellation(o.cancelled, u)
 }
 
-// cancelUpTo adds the cancellations of the later slots up to that of due. A timer that
-// was sent under a coarser precision lies in an earlier slot than a cancellation for its time.
+// cancelUpTo adds to o the cancellations of the later slots, up to the slot of the time
+// due. This matters after timerPrecisionMs was lowered: a timer keeps the slot that it
+// got under the coarser precision, while its cancellation gets a later one.
 func (s *schedule) cancelUpTo(o *openSlot, due int64) error {
 	for step := s.env.Precision; o.cancelsTo < SlotOf(due, step); o.cancelsTo += step {
 		chain := run{s.wheel.last(o.cancelsTo + step), math.MaxInt}
@@ -160,7 +167,7 @@ func (s *schedule) walkRun(r run, visit func(Unit) error) (int64, error) {
 }
 
 func (s *schedule) makeEntry(o *openSlot, u Unit) error {
-	if u.Cancels() && !u.rolls() || u.Physical < s.wheel.vacated {
+	if u.Cancels() && !u.rolls() || u.Physical < s.wheel.copiedTo {
 		return nil
 	}
 	e := entry{at: u.Physical, written: u.Written, topicHash: u.TopicHash, rolls: u.rolls(), cancels: u.Cancels()}
@@ -170,18 +177,22 @@ func (s *schedule) makeEntry(o *openSlot, u Unit) error {
 		return err
 	}
 	e.due, e.id, e.target = r.due(s.env.Precision), r.digest(), r.target(r.key)
-	if e.rolls { // spread over the slot as they were sent
+	// A roll has no due time of its own. Spread the rolls over the slot by their store
+	// times.
+	if e.rolls {
 		e.due = o.time + 1 + r.stored%s.env.Precision
 	}
-	if latest := o.time + s.env.Precision + maxPrecision; e.due > latest { // it would hold up all later timers
-		s.env.Damage(fmt.Errorf("timer at %d was scheduled for %d, but its %s is %d; the schedule counts: %w", e.at, o.time, propSlot, r.slot, base.ErrCorrupt))
+	// The record's time lies far after its slot, so it is damaged. Waiting for it would
+	// block all later timers.
+	if latest := o.time + s.env.Precision + maxPrecision; e.due > latest {
+		s.env.Damage(fmt.Errorf("timer at %d was scheduled for %d, but its %s is %d; it is delivered as scheduled: %w", e.at, o.time, propSlot, r.slot, base.ErrCorrupt))
 		e.due = latest
 	}
 	heap.Push(&o.entries, e)
 	return s.cancelUpTo(o, e.due)
 }
 
-// uncount takes an entry out of the pending timers of its topic.
+// uncount decrements the number of pending timers of an entry's topic.
 func (s *schedule) uncount(e entry) {
 	if !e.cancels {
 		s.wheel.count(e.topicHash, TopicStats{Pending: -1})

@@ -10,47 +10,50 @@ import (
 const (
 	// maxLead is how far the read time may be ahead of a clock that was set back.
 	maxLead = 3600_000
-	// doubtPause is the least time between two rebuilds of a follower that has doubts.
-	doubtPause = 6 * 3600_000
+	// mismatchRebuildInterval is the shortest interval between two rebuilds that a slave
+	// does because of mismatches. A master rebuilds at once.
+	mismatchRebuildInterval = 6 * 3600_000
 )
 
 // whyRebuild returns the reason why the wheel cannot be used any longer, or "".
 func (s *schedule) whyRebuild() string {
 	behind := s.clock() - s.wheel.readTime
 	switch {
-	case s.doubts > 0 && (!s.following || s.env.Now()-s.loaded > doubtPause):
+	case s.mismatches > 0 && (!s.isSlave || s.env.Now()-s.loaded > mismatchRebuildInterval):
 		return "the commit log has other deliveries or rolls than the wheel expected"
 	case s.wheel.empty():
-	case behind > Slots/2*s.env.Precision: // new slots would take the places of pending ones
+	case behind > Slots/2*s.env.Precision: // new slots would wrap around onto pending ones in the wheel file
 		return "delivery is half a turn of the wheel behind"
-	case behind < -maxLead && !s.following:
+	case behind < -maxLead && !s.isSlave:
 		return "the clock was set back"
 	}
 	return ""
 }
 
-// rebuild makes the schedule from the commit log alone. The first pass reads the log
-// and matches timers with their outcomes; the second reads the timer topic and gives
-// units to the rest. The files change only in the second.
+// rebuild creates the schedule from the commit log alone, in two passes. The first scans
+// the log from the oldest timer on and matches timers with their delivery and roll
+// records. The second reads the timer topic and schedules the timers that are left. The
+// old files are deleted only after the first pass.
 func (s *schedule) rebuild(ctx context.Context) error {
 	b := s.env.Log.Bounds()
 	from, err := firstRecord(s.env.Log, 0)
 	if err != nil {
 		return err
 	}
-	c := census{now: s.env.Now(), twins: make(map[digest]twins), expired: b.QueueFirst > 0}
+	c := rebuildCounts{now: s.env.Now(), duplicates: make(map[digest]duplicates), expired: b.QueueFirst > 0}
 	c.oldest, c.logTime = c.now, c.now
 	if _, err := s.env.Log.Scan(ctx, from, b.Dispatched, c.count); err != nil {
 		return err
 	}
-	if err := voidFiles(s.env.FS, s.env.Dir); err != nil {
+	if err := invalidateFiles(s.env.FS, s.env.Dir); err != nil {
 		return err
 	}
 	if s.units, err = newUnitLog(s.env); err != nil {
 		return err
 	}
-	s.next, s.outcomes = b.QueueFirst, outcomes{readTo: b.Dispatched, logTime: c.logTime}
-	// Older timers share the first slot, where a Java broker finds them too.
+	s.next, s.unmatched = b.QueueFirst, unmatched{readTo: b.Dispatched, logTime: c.logTime}
+	// Start at most a quarter turn of the wheel in the past. Timers that are overdue by
+	// more go into that first slot, where a Java broker finds them too.
 	s.wheel.readTime = s.env.floor(max(c.oldest, s.clock()-Slots/4*s.env.Precision))
 	for more := true; more && err == nil; {
 		if err = ctx.Err(); err == nil {
@@ -64,26 +67,29 @@ func (s *schedule) rebuild(ctx context.Context) error {
 	return err
 }
 
-// census matches the timers of a commit log with their outcomes. To save memory it
-// holds only the exceptions: timers of the past that lack an outcome, and timers of
-// the future that have one.
-type census struct {
-	now   int64
-	twins map[digest]twins
+// rebuildCounts matches the timers of a commit log with their delivery and roll records.
+//
+// An entry for every timer would take too much memory. Normally a timer whose time has
+// passed has such a record and a future timer has none, so only the exceptions are kept:
+// past timers without a record (overdue), and future timers with one (rolled, as a rule).
+type rebuildCounts struct {
+	now        int64
+	duplicates map[digest]duplicates
 
 	oldest, logTime int64  // the lowest store time and the last one
-	expired         bool   // the timer topic has lost its first records
-	lastDelivery    record // of those that have their timer in the log and came in the order of the slots
+	expired         bool   // retention has deleted the first records of the timer topic
+	lastDelivery    record // the last delivery whose timer is in the log and that was made in slot order
 }
 
-// twins are records with one identity. They are finished oldest first.
-type twins struct {
-	from            message.PhysicalOffset // earlier ones are finished and not counted
-	count, finished int32
+// duplicates counts the timers that have one identity, as when a producer sends a message
+// twice. Each needs its own delivery or roll record; they are matched oldest first.
+type duplicates struct {
+	from            message.PhysicalOffset // timers before this position are finished and not counted
+	count, finished int32                  // past timers; delivery and roll records
 }
 
-// count takes the next record of the commit log.
-func (c *census) count(v *message.View) bool {
+// count is the first pass. Call it for each record of the commit log, in order.
+func (c *rebuildCounts) count(v *message.View) bool {
 	c.oldest, c.logTime = min(c.oldest, v.StoreTimestamp), v.StoreTimestamp
 	r, ok := parseRecord(v)
 	if !ok {
@@ -91,33 +97,35 @@ func (c *census) count(v *message.View) bool {
 	}
 	past := r.slot <= c.now
 	if id, ok := r.finishes(); ok {
-		t := c.twins[id]
-		// A record without a timer may be a copy of a delivery, even of another broker's.
+		t := c.duplicates[id]
+		// A delivery record without a timer proves nothing about this broker's progress:
+		// it may be a delivered message that was sent again with its properties, even
+		// from another broker.
 		if r.delivery && !r.unsorted && t.finished < t.count {
 			c.lastDelivery = r
 		}
 		if t.finished++; past && t.finished >= t.count {
-			delete(c.twins, id)
+			delete(c.duplicates, id)
 		} else {
-			c.twins[id] = t
+			c.duplicates[id] = t
 		}
 	}
 	if !r.delivery && past {
 		id := r.digest()
-		t := c.twins[id]
+		t := c.duplicates[id]
 		if t.count++; t.count == 1 {
 			t.from = r.at
 		}
-		c.twins[id] = t
+		c.duplicates[id] = t
 	}
 	return true
 }
 
-// pending reports whether a record of the timer topic lacks an outcome. Call it for
-// all of them in order.
-func (c *census) pending(r *record) bool {
+// pending is the second pass: it reports whether a record of the timer topic still has to
+// be scheduled. Call it for each of those records, in order.
+func (c *rebuildCounts) pending(r *record) bool {
 	id := r.digest()
-	t, known := c.twins[id]
+	t, known := c.duplicates[id]
 	switch {
 	case !known:
 		return r.slot > c.now
@@ -125,10 +133,12 @@ func (c *census) pending(r *record) bool {
 		return false
 	case t.finished > 0:
 		t.finished--
-		c.twins[id] = t
+		c.duplicates[id] = t
 		return false
 	}
-	// A rolled copy can outlive the record of its cancellation. Delivery has then
-	// passed over it.
-	return !(c.expired && r.rolls > 0 && r.cancels == "" && r.at < c.lastDelivery.at && r.slot < c.lastDelivery.slot-passGrace)
+	// A rolled timer may have been cancelled by a record that retention has since deleted
+	// (a Java broker does not repeat it as cancelAgain does). The sign is that a timer of
+	// a much later slot was delivered after the roll, so delivery has skipped this one on
+	// purpose.
+	return !(c.expired && r.rolls > 0 && r.cancels == "" && r.at < c.lastDelivery.at && r.slot < c.lastDelivery.slot-skipGrace)
 }

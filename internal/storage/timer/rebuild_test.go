@@ -136,7 +136,7 @@ func TestRebuildAfterACancellationHasExpired(t *testing.T) {
 	})
 }
 
-// No later delivery shows here that the rolled copy was passed over.
+// No later delivery shows here that the rolled copy was skipped.
 func TestRebuildAfterTheLastTimerWasCancelled(t *testing.T) {
 	run(t, func(r *rig) {
 		r.open()

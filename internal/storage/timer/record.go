@@ -15,29 +15,32 @@ import (
 // maxPrecision is the longest slot that a broker can have, in ms.
 const maxPrecision = 1000
 
-// identity is what the record of a timer has in common with its outcome. The
-// unique key is not enough: some producers send none.
+// identity holds the fields that a timer shares with its delivery or roll record, by
+// which the two are matched. The unique key alone is not enough, because some producers
+// send none.
 type identity struct {
-	topic       string // where the message goes
-	queueID     int32
-	key         string
-	keys, tags  string
-	cancels     string // the key that a cancellation names
-	slot, asked int64  // TIMER_OUT_MS and TIMER_DELIVER_MS
-	born        int64
-	bodyCRC     uint32
-	rolls       int64
+	topic           string // where the message goes
+	queueID         int32
+	key             string
+	keys, tags      string
+	cancels         string // the key that a cancellation names
+	slot, deliverAt int64  // TIMER_OUT_MS and TIMER_DELIVER_MS
+	born            int64
+	bodyCRC         uint32
+	rolls           int64
 }
 
-// A digest stands for an identity or a target in memory. It is never stored.
+// A digest is the hash of an identity or a target. It differs between processes and is
+// never stored.
 type digest uint64
 
 var seed = maphash.MakeSeed()
 
 func (id identity) digest() digest { return digest(maphash.Comparable(seed, id)) }
 
-// target is what a cancellation has in common with the timers that it cancels. It has
-// the second and not the slot, because the precision may change between the two.
+// target returns what a cancellation shares with the timers that it cancels: the topic,
+// the unique key and the second in which they are due. It uses the second and not the
+// slot, because timerPrecisionMs may change between the timer and its cancellation.
 func (id identity) target(key string) digest {
 	return identity{topic: id.topic, key: key, slot: id.slot / maxPrecision}.digest()
 }
@@ -66,10 +69,10 @@ type record struct {
 	size     int32
 	stored   int64
 	delivery bool
-	unsorted bool // a Java broker delivered it ahead of the slots before its own
+	unsorted bool // a Java broker delivered it directly, out of slot order
 }
 
-// parseRecord reads v, if it is one of the three.
+// parseRecord parses v if it is a timer, a cancellation or a delivery.
 func parseRecord(v *message.View) (r record, ok bool) {
 	r.delivery = string(v.TopicBytes()) != message.TimerTopic
 	if r.delivery {
@@ -91,7 +94,7 @@ func parseRecord(v *message.View) (r record, ok bool) {
 		case message.PropTags:
 			r.tags = value
 		case message.PropTimerDeliverMS:
-			r.asked = parseNumber(value)
+			r.deliverAt = parseNumber(value)
 		case PropCancels:
 			r.cancels = value
 		case propSlot:
@@ -108,13 +111,14 @@ func parseRecord(v *message.View) (r record, ok bool) {
 	return r, r.topic != "" && r.slot > 0 && r.slot < math.MaxInt64-maxPrecision
 }
 
-// parseNumber returns 0 for a text that is no number.
+// parseNumber returns 0 for a text that is not a number.
 func parseNumber(text string) int64 {
 	n, _ := strconv.ParseInt(text, 10, 64)
 	return n
 }
 
-// finishes returns the timer whose outcome r is, if it is an outcome.
+// finishes returns the digest of the timer that r delivers or rolls. It returns false if
+// r is neither a delivery nor a roll record.
 func (r *record) finishes() (digest, bool) {
 	id := r.identity
 	if !r.delivery {
@@ -123,11 +127,11 @@ func (r *record) finishes() (digest, bool) {
 	return id.digest(), r.delivery || r.rolls > 0
 }
 
-// due returns the time of delivery. A Java broker does not note it for a relative
-// delay; such a timer is due at the end of its slot.
+// due returns the exact time of delivery. A Java broker does not record that time for a
+// relative delay; such a timer is due at the end of its slot.
 func (r *record) due(precision int64) int64 {
-	if r.slot < r.asked && r.asked <= r.slot+maxPrecision {
-		return r.asked
+	if r.slot < r.deliverAt && r.deliverAt <= r.slot+maxPrecision {
+		return r.deliverAt
 	}
 	return r.slot + precision
 }
@@ -139,9 +143,9 @@ type reader struct {
 	view message.View // of the record that was read last
 }
 
-// read returns the timer or cancellation at a position. If that is gone or
-// damaged, it reports the loss and ok is false: one record must not hold up the
-// others.
+// read returns the timer or cancellation at a position. If the record is deleted or
+// damaged, read reports the loss to Env.Damage and returns false without an error, so
+// that one bad record does not block the other timers.
 func (d *reader) read(at message.PhysicalOffset) (r record, ok bool, err error) {
 	d.view, d.buf, err = d.env.Log.Read(at, d.buf)
 	if err == nil {

@@ -27,7 +27,7 @@ var requestProps = []string{message.PropTimerDelaySec, message.PropTimerDelayMS,
 
 // Request is the time of delivery that a message asks for.
 type Request struct {
-	Property string // that asks; empty if none does
+	Property string // the property that asks for the timer; empty if there is none
 	Due      int64  // math.MaxInt64 if the delay overflows
 	Cancels  bool
 }
@@ -67,7 +67,7 @@ func after(t, n, unit int64) int64 {
 	return t + max(n, 0)*unit
 }
 
-// Within refuses a request that is more than limit ahead, as Requested refuses one.
+// Within returns a *message.RejectError if the request is due more than limit after now.
 func (r Request) Within(now int64, limit time.Duration) error {
 	if r.Due > now+limit.Milliseconds() {
 		return illegal(r.Property, "the delay time should not be bigger than the max delay %dms (timerMaxDelaySec)", limit.Milliseconds())
@@ -88,7 +88,7 @@ func HasWaited(p message.Properties) bool {
 	return ok
 }
 
-// WithoutHistory returns p without the properties that an earlier wait has added.
+// WithoutHistory returns p without the properties that it got as a timer before.
 func WithoutHistory(p message.Properties) message.Properties {
 	return without(p, propSlot, propRolls, propEnqueued, propDequeued, message.PropRealTopic, message.PropRealQueueID)
 }
@@ -136,7 +136,7 @@ func Applies(topic string) bool {
 	return !strings.HasPrefix(topic, message.RetryPrefix) && !strings.HasPrefix(topic, message.DLQPrefix)
 }
 
-// Waits reports whether m asks for a time behind now, or for one that is no number.
+// Waits reports whether m asks for a time after now, or makes an invalid request.
 func Waits(m *message.Message, now int64) bool {
 	r, err := Requested(m.Properties, now)
 	return (err != nil || r.Due > now) && Applies(m.Topic)

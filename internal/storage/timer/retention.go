@@ -14,59 +14,60 @@ func (e *Engine) HasCheckpoint() bool { return e.saved.Load() != nil }
 func (e *Engine) KeepFrom() (message.PhysicalOffset, error) {
 	p := e.saved.Load()
 	if p == nil {
-		p = &progress{keepFrom: nowhere}
+		p = &progress{keepFrom: maxOffset}
 	}
 	unscheduled, err := firstRecord(e.env.Log, p.QueueOffset)
-	return min(max(p.keepFrom, p.vacated), unscheduled), err
+	return min(max(p.keepFrom, p.copiedTo), unscheduled), err
 }
 
 // Range is a part of the commit log.
 type Range struct{ From, To message.PhysicalOffset }
 
-// Vacate asks the engine to roll the timers in r, the front of the commit log, ahead
-// of their time, so that KeepFrom moves behind it. It does not wait. The engine
-// declines if the copies would take more than half of the room that r frees.
-func (e *Engine) Vacate(r Range) {
-	e.toVacate.Store(&r)
+// CopyForward asks the engine to roll the pending timers in r early, which copies them to
+// the end of the commit log. r is the oldest part of the log, which retention wants to
+// delete; afterwards KeepFrom is at or after its end. CopyForward does not wait. The
+// engine declines if the copies would take more than half of the space that r frees.
+func (e *Engine) CopyForward(r Range) {
+	e.toCopy.Store(&r)
 	e.Notify()
 }
 
-func (e *Engine) vacate(ctx context.Context, r Range) error {
-	if done, err := e.schedule.vacate(ctx, r); !done {
+func (e *Engine) copyForward(ctx context.Context, r Range) error {
+	if done, err := e.schedule.copyForward(ctx, r); !done {
 		return err
 	}
 	e.env.Logger.Info("pending timers were copied so that commit log files can be removed", "physicalOffset", r.To)
 	return e.saveAndUnload()
 }
 
-// vacate carries out Vacate. If it reports true, the schedule has to be saved and
-// loaded again: its figures still count the originals.
-func (s *schedule) vacate(ctx context.Context, r Range) (bool, error) {
-	if s.following || r.To <= s.wheel.vacated {
+// copyForward implements CopyForward. If it returns true, the schedule must be saved and
+// loaded again, because its statistics still count the originals.
+func (s *schedule) copyForward(ctx context.Context, r Range) (bool, error) {
+	if s.isSlave || r.To <= s.wheel.copiedTo {
 		return false, nil
 	}
 	if err := s.enqueueAll(ctx, r.To); err != nil {
 		return false, err
 	}
-	room := int64(r.To-r.From) / 2
+	budget := int64(r.To-r.From) / 2
 	err := s.walkPending(ctx, func(u Unit) error {
 		if u.Physical < r.To {
-			room -= int64(u.Size)
+			budget -= int64(u.Size)
 		}
 		return nil
 	})
-	if err != nil || room < 0 {
+	if err != nil || budget < 0 {
 		return false, err
 	}
-	if settled, err := s.settle(); !settled {
+	if closed, err := s.closePartialSlot(); !closed {
 		return false, err
 	}
 	err = s.walkPending(ctx, func(u Unit) error {
 		if u.Physical >= r.To {
 			return nil
 		}
-		return s.putOutcome(ctx, entry{at: u.Physical, written: u.Written, rolls: true})
+		return s.deliverOrRoll(ctx, entry{at: u.Physical, written: u.Written, rolls: true})
 	})
-	s.wheel.vacated, s.slotBegan = r.To, s.knownTo()
+	s.wheel.copiedTo, s.slotScanFrom = r.To, s.knownTo()
 	return err == nil, err
 }

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// idleSave is how far, in ms, the read time alone moves before it is saved. It is
-	// also the pause between two writes of MetricsFile.
+	// idleSave is how far, in ms, the read time may advance without a save when nothing
+	// else changes. It is also the interval between two writes of MetricsFile.
 	idleSave = 60_000
 	// maxTail bounds the bytes of the timer log that wait in memory.
 	maxTail = 8 << 20
@@ -24,7 +24,7 @@ type snapshot struct {
 	progress
 	units   []byte
 	pages   map[int64][]byte
-	metrics []byte // nil: the file stays
+	metrics []byte // nil: MetricsFile is not written
 }
 
 // saver writes snapshots on a goroutine of its own, so that no sync delays a timer.
@@ -34,14 +34,14 @@ type saver struct {
 	metricsAt int64      // the read time when MetricsFile was last written
 }
 
-// saveWhenDue begins a save once in a tick.
+// saveWhenDue starts a save if something has changed, at most once per tick.
 func (e *Engine) saveWhenDue() error {
 	s := e.schedule
 	if time.Since(e.savedAt) < tick || s.saving() {
 		return nil
 	}
 	e.savedAt = time.Now()
-	s.doubts += s.outcomes.expire(s.wheel.readTime)
+	s.mismatches += s.unmatched.expire(s.wheel.readTime)
 	err := s.endSave()
 	if err == nil && s.changed() {
 		e.beginSave(false)
@@ -51,7 +51,9 @@ func (e *Engine) saveWhenDue() error {
 
 func (e *Engine) beginSave(withMetrics bool) {
 	x := e.schedule.snapshot(withMetrics)
-	if !e.roleChanged.Load() { // otherwise x may take another store's records for its own
+	// After a change of role the log may have grown by a master's records. The snapshot
+	// would claim that their deliveries are reflected in the wheel, so drop it.
+	if !e.roleChanged.Load() {
 		e.schedule.beginSave(x, e.saved.Store)
 	}
 }
@@ -69,16 +71,24 @@ func (e *Engine) saveAndUnload() error {
 // changed reports whether a save is worth its syncs.
 func (s *schedule) changed() bool {
 	last := &s.saver.last
-	return len(s.wheel.dirty) > 0 || s.next != last.QueueOffset || s.doubts != last.doubts ||
+	return len(s.wheel.dirty) > 0 || s.next != last.QueueOffset || s.mismatches != last.mismatches ||
 		s.scanFrom() != last.scanFrom && !s.wheel.empty() || s.wheel.readTime-last.ReadTime >= idleSave
 }
 
-func (s *schedule) scanFrom() message.PhysicalOffset { return min(s.slotBegan, s.outcomes.oldest()) }
+// scanFrom returns the position from which a recovery must read the commit log to find
+// the delivery and roll records of all units that are still in the wheel.
+func (s *schedule) scanFrom() message.PhysicalOffset {
+	return min(s.slotScanFrom, s.unmatched.oldest())
+}
 
-// markNewest makes the last unit of the timer log name the newest scheduled record: a
-// Java broker schedules all records behind that unit's again. After settle or a rebuild
-// this takes an extra unit, for a slot that has passed. Without it Java only repeats
-// timers, so errors are left to the reads that deliver.
+// markNewest makes the last unit of the timer log point at the newest scheduled record.
+// At startup a Java broker schedules every record after the one that the last unit points
+// at, and would duplicate those timers.
+//
+// After closePartialSlot or a rebuild the last unit may point at an older record.
+// markNewest then appends a dummy unit, in a slot that has passed. It ignores read
+// errors: at worst a Java broker repeats timers, and delivery reports the error when it
+// reads the record.
 func (s *schedule) markNewest() {
 	last, err := s.units.unit(s.units.end() - UnitSize)
 	if err != nil { // with an empty log Java follows the checkpoint
@@ -93,13 +103,13 @@ func (s *schedule) markNewest() {
 	}
 }
 
-// snapshot takes what has changed. No save may be running.
+// snapshot collects what has changed since the last save. No save may be running.
 func (s *schedule) snapshot(withMetrics bool) snapshot {
 	s.markNewest()
 	p := s.wheel.progress(s.units.end())
 	p.QueueOffset, p.MasterOffset = s.next, s.next
-	p.doubts, p.logEnd, p.scanFrom = s.doubts, s.knownTo(), s.scanFrom()
-	if s.following { // it may not have read as far as before a restart
+	p.mismatches, p.logEnd, p.scanFrom = s.mismatches, s.knownTo(), s.scanFrom()
+	if s.isSlave { // a restarted slave may not have read as far as the last checkpoint yet
 		p.logEnd = max(p.logEnd, s.saver.last.logEnd)
 	}
 	x := snapshot{progress: p, units: s.units.tail, pages: s.wheel.takeDirty()}

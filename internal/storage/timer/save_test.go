@@ -12,8 +12,8 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// workload sends, cancels, rolls, vacates and delivers timers, and ignores errors. It
-// returns how often each timer with a confirmed outcome has to be delivered.
+// workload sends, cancels, rolls, copies forward and delivers timers, and ignores errors. It
+// returns how often each timer whose send or recall succeeded has to be delivered.
 func (r *rig) workload() map[string]int {
 	ctx, want := r.t.Context(), make(map[string]int)
 	for i, ms := range []time.Duration{9000, 6500, 1500, 1400, 100} {

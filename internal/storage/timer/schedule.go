@@ -7,62 +7,70 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// portion is the number of records or units that one step takes.
-const portion = 256
+// batchSize is the number of records or units that one step handles.
+const batchSize = 256
 
-// schedule is the state of a working Engine. After any error it is dropped and
-// loaded again, as after a crash.
+// schedule is the in-memory state of an Engine. After any error it is dropped and loaded
+// again, so errors are handled by the same code as crashes.
 type schedule struct {
 	env *Env
 	reader
-	following bool // another store delivers, and the outcomes arrive in the log
+	isSlave bool // the master delivers, and its delivery and roll records arrive in the log
 
 	units     *unitLog
 	wheel     *wheel
-	next      message.QueueOffset // the records before it have their units
-	positions [portion]message.PhysicalOffset
+	next      message.QueueOffset // the next record of the timer topic to schedule
+	positions [batchSize]message.PhysicalOffset
 
-	current, ahead *openSlot // of the read time and the one behind it; nil until needed
+	current, ahead *openSlot // the slot of the read time and the next one; nil until needed
 
-	// All records that were put before the time horizon have their units. Delivery
-	// stops there, so that it misses no cancellation and keeps the order. The horizon
-	// moves to mark.time when next has reached mark.offset.
+	// horizon is the time up to which timers may be delivered: every record that was
+	// appended before it has been scheduled. Delivering beyond it could miss a
+	// cancellation or an earlier timer that is appended but not yet dispatched.
+	//
+	// To advance the horizon, a master notes the current time and the end of the timer
+	// topic in mark. When next has reached mark.offset, the horizon moves to mark.time.
 	horizon int64
 	mark    struct {
 		time   int64
 		offset message.QueueOffset
 	}
-	rolledTo    message.QueueOffset // the read time waits until next has reached it
-	deliveredTo int64
+	rolledTo    message.QueueOffset // the end of the timer topic after the last roll; the slot stays open until next is there
+	deliveredTo int64               // see Stats.DeliveredTo
 
-	outcomes outcomes
-	// slotBegan is at or before the outcomes of the current slot's units.
-	slotBegan message.PhysicalOffset
-	// doubts counts the units and rolled copies that could not be matched with each
-	// other. The wheel may then be wrong, and is rebuilt before it is delivered from.
-	doubts int64
-	loaded int64 // time
+	unmatched unmatched
+	// slotScanFrom is a commit log position at or before the delivery and roll records of
+	// the current slot's units.
+	slotScanFrom message.PhysicalOffset
+	// mismatches counts units for which no delivery or roll record came, and roll records
+	// for which no unit came. The wheel may then be wrong, so a master rebuilds it before
+	// it delivers anything.
+	mismatches int64
+	loaded     int64 // when the schedule was loaded
 
 	saver saver
 }
 
-func newSchedule(env *Env, following bool) *schedule {
-	return &schedule{env: env, reader: reader{env: env}, following: following, wheel: newWheel(env.Precision), loaded: env.Now()}
+func newSchedule(env *Env, isSlave bool) *schedule {
+	return &schedule{env: env, reader: reader{env: env}, isSlave: isSlave, wheel: newWheel(env.Precision), loaded: env.Now()}
 }
 
-// enqueue gives units to the next portion of records, as far as they lie before
-// limit. It reports whether there may be more.
+// enqueue schedules the next batch of records of the timer topic, as far as they lie
+// before limit. It reports whether there may be more.
 func (s *schedule) enqueue(ctx context.Context, limit message.PhysicalOffset) (more bool, err error) {
 	return s.readQueue(ctx, limit, func(r *record) {
-		if s.wheel.empty() { // the read time may be of long ago, or of a clock that was wrong
-			// Delivery goes on slot by slot, so a damaged store time must not lead far back.
+		// With an empty wheel the read time may be stale, or come from a wrong clock, so
+		// restart it at the record's store time.
+		if s.wheel.empty() {
+			// Go back at most one turn of the wheel: delivery advances slot by slot, and
+			// would take very long to return from a damaged store time.
 			s.moveTo(s.env.floor(max(min(r.stored, s.env.Now()), s.clock()-Slots*s.env.Precision)))
 		}
 		s.addNew(r)
 	})
 }
 
-// enqueueAll gives units to all records before limit.
+// enqueueAll schedules all records before limit.
 func (s *schedule) enqueueAll(ctx context.Context, limit message.PhysicalOffset) error {
 	for {
 		if more, err := s.enqueue(ctx, limit); !more || err != nil {
@@ -74,12 +82,12 @@ func (s *schedule) enqueueAll(ctx context.Context, limit message.PhysicalOffset)
 	}
 }
 
-// readQueue passes the next portion of the timer topic to take, as far as it lies
+// readQueue passes the next batch of the timer topic to take, as far as it lies
 // before limit. It reports whether there may be more.
 func (s *schedule) readQueue(ctx context.Context, limit message.PhysicalOffset, take func(*record)) (more bool, err error) {
 	if first := s.env.Log.Bounds().QueueFirst; s.next < first {
-		if !s.following { // a follower's log may begin anywhere
-			s.env.Damage(fmt.Errorf("%d timers lost: they went with the log's files before they were scheduled", first-s.next))
+		if !s.isSlave { // a slave's log may begin anywhere
+			s.env.Damage(fmt.Errorf("%d timers lost: their commit log files were deleted before they were scheduled", first-s.next))
 		}
 		s.next = first
 	}
@@ -103,10 +111,11 @@ func (s *schedule) readQueue(ctx context.Context, limit message.PhysicalOffset, 
 		}
 		s.next++
 	}
-	return len(positions) == portion, s.spill(ctx)
+	return len(positions) == batchSize, s.spill(ctx)
 }
 
-// addNew is add for a record that has had no unit.
+// addNew is add for a record that is scheduled for the first time. It also counts a new
+// timer in the statistics.
 func (s *schedule) addNew(r *record) {
 	s.add(r)
 	if r.rolls == 0 && r.cancels == "" {
@@ -114,9 +123,10 @@ func (s *schedule) addNew(r *record) {
 	}
 }
 
-// add gives a record its unit. The slot of a roll follows from the store time, so
-// that a follower and a restart choose the same one. A record whose slot has passed
-// goes into the current one.
+// add appends a unit for a record and links it into its slot. The slot in which a far
+// timer is rolled is computed from the record's store time and not from the clock, so
+// that a slave, or a restart, chooses the same slot. A record whose slot has passed goes
+// into the current slot.
 func (s *schedule) add(r *record) {
 	now, final := s.env.Now(), s.env.floor(r.slot)
 	slot := max(s.env.place(final, min(r.stored, now)), s.wheel.readTime)
@@ -149,36 +159,37 @@ func (s *schedule) moveTo(readTime int64) {
 	if s.current != nil && s.current.time != readTime {
 		s.current = nil
 	}
-	s.slotBegan = s.knownTo()
+	s.slotScanFrom = s.knownTo()
 }
 
-// knownTo returns the position up to which all outcomes were either read or made
-// by this schedule.
+// knownTo returns the commit log position up to which this schedule knows all delivery
+// and roll records, because it has read or written them.
 func (s *schedule) knownTo() message.PhysicalOffset {
-	if s.following {
-		return s.outcomes.readTo
+	if s.isSlave {
+		return s.unmatched.readTo
 	}
 	return s.env.Log.Bounds().End
 }
 
-// clock returns the time that delivery may reach. A follower takes it from the log.
+// clock returns the time up to which timers are due. A slave uses the store time of the
+// last record that it has read, so that it does not run ahead of its master.
 func (s *schedule) clock() int64 {
-	if s.following {
-		return min(s.outcomes.logTime, s.env.Now())
+	if s.isSlave {
+		return min(s.unmatched.logTime, s.env.Now())
 	}
 	return s.env.Now()
 }
 
-// catchUp takes the next portion of new records and moves the horizon.
+// catchUp schedules the next batch of new records and advances the horizon.
 func (s *schedule) catchUp(ctx context.Context) (more bool, err error) {
-	if s.following {
-		return s.watch(ctx)
+	if s.isSlave {
+		return s.catchUpAsSlave(ctx)
 	}
 	if s.mark.time == 0 {
 		s.mark.time = s.env.Now()
 		s.mark.offset = s.env.Log.Bounds().Assigned
 	}
-	more, err = s.enqueue(ctx, nowhere)
+	more, err = s.enqueue(ctx, maxOffset)
 	if s.next >= s.mark.offset {
 		s.horizon, s.mark.time = s.mark.time, 0
 	}
@@ -186,22 +197,23 @@ func (s *schedule) catchUp(ctx context.Context) (more bool, err error) {
 	return more, err
 }
 
-// watch is catchUp for a follower: it reads the outcomes too.
-func (s *schedule) watch(ctx context.Context) (more bool, err error) {
+// catchUpAsSlave is catchUp for a slave, which also reads the master's delivery and roll
+// records.
+func (s *schedule) catchUpAsSlave(ctx context.Context) (more bool, err error) {
 	b := s.env.Log.Bounds()
-	if s.wheel.empty() && s.next >= b.QueueEnd { // no outcome can be of use
-		s.outcomes = outcomes{readTo: max(b.Dispatched, s.outcomes.readTo)}
-		s.slotBegan = s.outcomes.readTo
+	if s.wheel.empty() && s.next >= b.QueueEnd { // nothing is pending, so the log need not be read
+		s.unmatched = unmatched{readTo: max(b.Dispatched, s.unmatched.readTo)}
+		s.slotScanFrom = s.unmatched.readTo
 		return false, nil
 	}
-	if err := s.outcomes.read(ctx, s.env.Log, b.Dispatched, portion, s.wheel.readTime); err != nil {
+	if err := s.unmatched.read(ctx, s.env.Log, b.Dispatched, batchSize, s.wheel.readTime); err != nil {
 		return false, err
 	}
 	s.horizon = s.clock()
-	return s.outcomes.readTo < b.Dispatched, s.enqueueAll(ctx, s.outcomes.readTo)
+	return s.unmatched.readTo < b.Dispatched, s.enqueueAll(ctx, s.unmatched.readTo)
 }
 
-// step schedules, delivers and reads ahead, and returns when there is more to do.
+// step schedules, delivers and reads ahead, and returns the time at which there is more to do.
 func (s *schedule) step(ctx context.Context) (next int64, err error) {
 	unscheduled, err := s.catchUp(ctx)
 	if err != nil {
@@ -214,7 +226,7 @@ func (s *schedule) step(ctx context.Context) (next int64, err error) {
 	switch {
 	case unscheduled || unread || next == atOnce:
 		return atOnce, err
-	case s.following || s.mark.time != 0: // the horizon waits for the log, not for the clock
+	case s.isSlave || s.mark.time != 0: // the horizon waits for the log, not for the clock
 		return onRecord, err
 	}
 	return next, err

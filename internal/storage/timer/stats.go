@@ -18,7 +18,7 @@ type TopicStats struct {
 	Scheduled, Delivered int64
 }
 
-// Stats says how far an Engine has come.
+// Stats describes the progress of an Engine.
 type Stats struct {
 	Topics      []TopicStats // by name
 	DeliveredTo int64        // the timers up to this time are delivered
@@ -26,12 +26,13 @@ type Stats struct {
 	Next, End message.QueueOffset
 }
 
-// Stats returns the figures of the last step. It does not wait for the engine.
+// Stats returns the statistics as of the last step. It does not wait for the engine.
 func (e *Engine) Stats() Stats {
 	now := e.env.Now()
-	st := Stats{Next: message.QueueOffset(e.shown.next.Load()), DeliveredTo: e.shown.deliveredTo.Load()}
-	// In this order a timer that is being scheduled or rolled shows at least once.
-	st.Topics = e.shown.wheel.Load().topicStats()
+	st := Stats{Next: message.QueueOffset(e.published.next.Load()), DeliveredTo: e.published.deliveredTo.Load()}
+	// Read Next, then the topics, then the bounds. A timer that is being scheduled or
+	// rolled meanwhile may then be counted twice, but is never missed.
+	st.Topics = e.published.wheel.Load().topicStats()
 	b := e.env.Log.Bounds()
 	st.Next, st.End = min(max(st.Next, b.QueueFirst), b.Assigned), b.Assigned
 	if st.Next == st.End && !slices.ContainsFunc(st.Topics, func(t TopicStats) bool { return t.Pending > 0 }) {
@@ -53,9 +54,9 @@ func (w *wheel) topicStats() []TopicStats {
 	return list
 }
 
-// CountBefore returns the timers, less the cancellations, in the slots before a time.
+// CountBefore returns the number of timers, minus cancellations, in the slots before a time.
 func (e *Engine) CountBefore(t int64) (n int64) {
-	w := e.shown.wheel.Load()
+	w := e.published.wheel.Load()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for slot, c := range w.chains {
@@ -66,10 +67,11 @@ func (e *Engine) CountBefore(t int64) (n int64) {
 	return n
 }
 
-// Crowd returns the slot that a new timer would get, and the timers that it has.
-func (e *Engine) Crowd(due int64) (slot int64, timers int) {
+// Congestion returns the slot that a new timer would get, and how many timers that slot
+// has.
+func (e *Engine) Congestion(due int64) (slot int64, timers int) {
 	slot = e.env.place(SlotOf(due, e.env.Precision), e.env.Now())
-	w := e.shown.wheel.Load()
+	w := e.published.wheel.Load()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if c := w.chains[slot]; c != nil {

@@ -15,13 +15,13 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
-// unitLog is the timer log. New units stay in memory until their records are on
-// stable storage, so that the files never name a record that a crash takes back.
-// One call of write or removeBefore may run beside the other methods.
+// unitLog is the timer log. New units stay in memory until the commit log records that
+// they point at are flushed, so the files never point at a record that a crash can lose.
+// One call of write or removeBefore may run concurrently with the other methods.
 type unitLog struct {
 	files    *mappedfile.Queue
 	written  int64  // the end of the files
-	tail     []byte // what follows it
+	tail     []byte // the units after written, not yet in the files
 	lastRead [UnitSize]byte
 }
 
@@ -172,7 +172,7 @@ func (l *unitLog) write(p []byte) error {
 	return err
 }
 
-// wrote drops the part of the tail that the files have now, up to pos.
+// wrote drops the tail up to pos, after write has put it into the files.
 func (l *unitLog) wrote(pos int64) {
 	l.tail, l.written = slices.Clone(l.tail[pos-l.written:]), pos
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// nowhere is behind every position of the commit log.
-const nowhere message.PhysicalOffset = math.MaxInt64
+// maxOffset is after every position of the commit log.
+const maxOffset message.PhysicalOffset = math.MaxInt64
 
 // The wheel file is written in pages.
 const (
@@ -22,23 +22,24 @@ const (
 type chain struct {
 	Slot
 	sum    int64                  // of the CRCs of its units
-	oldest message.PhysicalOffset // of their records
+	oldest message.PhysicalOffset // the lowest position of their records
 }
 
 func unitSum(raw []byte) int64 { return int64(crc32.ChecksumIEEE(raw)) }
 
-// wheel holds the slots from the read time on. Its size depends on the roll
-// window, not on the number of timers. The engine changes it under mu and reads it
-// without; other goroutines read it under mu.
+// wheel holds in memory the non-empty slots from the read time on. Its size depends on
+// the roll window, not on the number of timers. The goroutine that holds Engine.work
+// changes it under mu and reads it without mu; other goroutines read it under mu.
 type wheel struct {
 	mu        sync.Mutex
 	precision int64
 	readTime  int64            // of the slot that is being delivered
 	chains    map[int64]*chain // by the time of the slot
 	topics    map[int32]*TopicStats
-	dirty     map[int64]bool // the numbers of the pages that the file lacks
-	// The pending records before vacated were copied, and their units do not count.
-	vacated message.PhysicalOffset
+	dirty     map[int64]bool // the numbers of the pages that have changed since the last save
+	// copiedTo is the position before which CopyForward has copied all pending records.
+	// The units of the originals stay in their chains and are ignored.
+	copiedTo message.PhysicalOffset
 }
 
 func newWheel(precision int64) *wheel {
@@ -61,7 +62,7 @@ func (w *wheel) add(pos int64, u Unit, raw []byte) {
 	defer w.mu.Unlock()
 	c := w.chains[u.Due()]
 	if c == nil {
-		c = &chain{Slot: Slot{Time: u.Due() / w.precision, First: pos}, oldest: nowhere}
+		c = &chain{Slot: Slot{Time: u.Due() / w.precision, First: pos}, oldest: maxOffset}
 		w.chains[u.Due()] = c
 	}
 	c.Last = pos
@@ -71,13 +72,13 @@ func (w *wheel) add(pos int64, u Unit, raw []byte) {
 	} else {
 		c.Count++
 	}
-	if u.Physical >= w.vacated {
+	if u.Physical >= w.copiedTo {
 		c.oldest = min(c.oldest, u.Physical)
 	}
 	w.dirty[c.Time%Slots/pageSlots] = true
 }
 
-// count adds to the figures of the topic with a hash. d.Topic may be empty.
+// count adds to the statistics of the topic with a hash. d.Topic may be empty.
 func (w *wheel) count(hash int32, d TopicStats) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -105,7 +106,7 @@ func (w *wheel) moveTo(readTime int64) {
 	w.readTime = readTime
 }
 
-// nextUsed returns the first slot behind the read time that has units, or limit.
+// nextUsed returns the first slot after the read time that has units, or limit.
 func (w *wheel) nextUsed(limit int64) int64 {
 	for t := w.readTime + w.precision; t < limit && !w.empty(); t += w.precision {
 		if w.chains[t] != nil {
@@ -138,12 +139,12 @@ func (w *wheel) takeDirty() map[int64][]byte {
 	return pages
 }
 
-// progress returns what a checkpoint says of the wheel, for a timer log that ends
+// progress returns the wheel's fields of a checkpoint, for a timer log that ends
 // at end.
 func (w *wheel) progress(end int64) progress {
 	p := progress{
 		Checkpoint: Checkpoint{ReadTime: w.readTime, Flushed: end},
-		precision:  w.precision, firstUnit: end, keepFrom: nowhere, vacated: w.vacated,
+		precision:  w.precision, firstUnit: end, keepFrom: maxOffset, copiedTo: w.copiedTo,
 	}
 	for _, c := range w.chains {
 		p.firstUnit, p.keepFrom = min(p.firstUnit, c.First), min(p.keepFrom, c.oldest)
