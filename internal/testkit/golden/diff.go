@@ -36,7 +36,9 @@ func (m *Message) Diff(got *message.Ext) string {
 	check("body length", int(m.BodyLength), len(got.Body))
 	check("body CRC", m.BodyCRC, got.BodyCRC)
 	check("body SHA-256", m.BodySHA256, Hash(sha256.Sum256(got.Body)))
-	check("properties", fmt.Sprintf("%q", m.RawProperties), fmt.Sprintf("%q", string(got.Properties)))
+	if string(m.RawProperties) != string(got.Properties) {
+		check("properties", fmt.Sprintf("%q", m.RawProperties), fmt.Sprintf("%q", string(got.Properties)))
+	}
 	return d.String()
 }
 

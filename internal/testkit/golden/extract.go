@@ -125,7 +125,7 @@ func writeFile(fsys vfs.FS, target string, r io.Reader, size int64, durable bool
 	if err := f.Truncate(size); err != nil {
 		return err
 	}
-	buf := make([]byte, 16*pageSize)
+	buf := make([]byte, min(size, 16*pageSize))
 	for off := int64(0); off < size; {
 		n, err := io.ReadFull(r, buf[:min(int64(len(buf)), size-off)])
 		if err != nil {

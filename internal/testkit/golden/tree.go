@@ -81,7 +81,7 @@ func hashFile(fsys vfs.FS, root, name string) (file File, err error) {
 	}
 	h := sha256.New()
 	zero := true
-	buf := make([]byte, 16*pageSize)
+	buf := make([]byte, min(size, 16*pageSize))
 	for off := int64(0); off < size; {
 		n, err := f.ReadAt(buf[:min(int64(len(buf)), size-off)], off)
 		if n == 0 && err != nil {

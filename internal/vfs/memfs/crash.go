@@ -5,6 +5,8 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+
+	"github.com/gantrymq/gantry/internal/base"
 )
 
 // Policy says what of the changes that are not durable a crash keeps.
@@ -371,7 +373,7 @@ func (c *content) trim() {
 			delete(c.pages, idx)
 		}
 	}
-	if in := c.size % pageSize; in != 0 && c.pages[end-1] != nil {
+	if in := c.size % pageSize; in != 0 && c.pages[end-1] != nil && !base.AllZero(c.pages[end-1].data[in:]) {
 		cut := &page{data: c.pages[end-1].data}
 		clear(cut.data[in:])
 		c.pages[end-1] = cut
