@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	_ "github.com/gantrymq/gantry/internal/testkit/tier" // fixes the seed of properties
 )
 
 func TestWorkedRecords(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -21,8 +22,31 @@ import (
 var (
 	crashLong   = flag.Bool("crash.long", false, "try -crash.states crash states instead of a few thousand")
 	crashStates = flag.Int("crash.states", 120_000, "distinct crash states of a long run")
-	crashSeed   = flag.Int64("crash.seed", 0, "seed of the crash tests; 0: the time")
+	crashSeed   = flag.Int64("crash.seed", 0, "seed of the crash tests; 0: a fixed one, or the time with -crash.long")
 )
+
+// seedOf returns the seed of a test that crashes at random, and logs it. Only the
+// long form explores: any other run must not depend on luck.
+func seedOf(t *testing.T) int64 {
+	seed := *crashSeed
+	switch {
+	case seed != 0:
+	case *crashLong:
+		seed = time.Now().UnixNano() & 0xffffffff
+	default:
+		seed = 1
+	}
+	t.Logf("-crash.seed=%d", seed)
+	return seed
+}
+
+// crashPick returns the value for -short, for the full run, or for -crash.long.
+func crashPick[T any](short, full, long T) T {
+	if *crashLong {
+		return long
+	}
+	return tier.Pick(short, full)
+}
 
 // crashStatesWanted is the minimum number of crash states in a long run of all
 // scenarios.
@@ -297,18 +321,12 @@ func copyAcross(fs vfs.FS, from, to string, e vfs.Entry) error {
 
 // TestCrashAtEveryOperation runs each scenario, takes crash images before each
 // change to the file system, and compares them with the ledger. It also crashes
-// the recovery of those images, two levels deep. The short form samples the
-// operations.
+// the recovery of those images, two levels deep. Without -crash.long it samples
+// the operations, and under -short it crashes no recovery.
 func TestCrashAtEveryOperation(t *testing.T) {
-	seed := *crashSeed
-	if seed == 0 {
-		seed = time.Now().UnixNano() & 0xffffffff
-	}
-	t.Logf("-crash.seed=%d", seed)
-	share, rate, recoveries := int64(0), 0.03, 0.005
-	if *crashLong {
-		share, rate, recoveries = int64(*crashStates/len(crashScenarios)), 1, 0.003
-	}
+	seed := seedOf(t)
+	share := crashPick(0, 0, int64(*crashStates/len(crashScenarios)))
+	rate, recoveries := crashPick(0.007, 0.03, 1), crashPick(0, 0.005, 0.003)
 	var total crashCount
 	ran := 0
 	start := time.Now()
@@ -347,12 +365,9 @@ func TestCrashAtEveryOperation(t *testing.T) {
 // for a process whose disk went away. The store answers errors, hangs nowhere,
 // and what reached the files keeps the promises.
 func TestCrashEndsEverything(t *testing.T) {
-	step := 40
-	if *crashLong {
-		step = 3
-	}
+	step := crashPick(130, 40, 3)
 	var count crashCount
-	for i, sc := range crashScenarios {
+	for i, sc := range tier.Sample(5, crashScenarios) {
 		t.Run(sc.name, func(t *testing.T) {
 			for k := i; ; k += step {
 				r := newCrashRun(sc, int64(k), 1)

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -25,7 +26,7 @@ const (
 
 // Upstream fault F1.
 func TestFlushFailureIsFinal(t *testing.T) {
-	for _, v := range allVariants[:2] {
+	for _, v := range tierVariants(t, allVariants[:2]) {
 		for _, where := range []string{firstLogFile, "consumequeue/*/0/*", "index/*", "checkpoint"} {
 			t.Run(v.name+"/"+where, func(t *testing.T) {
 				c := newSite(t, v)
@@ -85,7 +86,7 @@ func TestFlushFailureIsFinal(t *testing.T) {
 // Upstream fault F2.
 func TestFlushFailureKeepsCheckpointTimes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for _, v := range allVariants[:3] {
+		for _, v := range tierVariants(t, allVariants[:3]) {
 			c := newSite(t, v)
 			c.opts.CheckpointInterval = 2 * time.Second
 			c.fault = faultfs.New(c.fs)
@@ -200,7 +201,7 @@ func TestFailedSyncIsReportedEverywhere(t *testing.T) {
 // and count as clean. The next process must write them again before it relies on
 // them.
 func TestFailedSyncThenKillThenPower(t *testing.T) {
-	for _, v := range allVariants[:2] {
+	for _, v := range tierVariants(t, allVariants[:2]) {
 		t.Run(v.name, func(t *testing.T) {
 			c := newSite(t, v)
 			c.fault = faultfs.New(c.fs)
@@ -243,7 +244,7 @@ func TestFailedSyncThenKillThenPower(t *testing.T) {
 // message in it gives an error, however it is asked for; its neighbours, which
 // may lie in the same page, do not.
 func TestReadErrorAffectsOneMessage(t *testing.T) {
-	for _, v := range allVariants[:2] {
+	for _, v := range tierVariants(t, allVariants[:2]) {
 		t.Run(v.name, func(t *testing.T) {
 			c := newSite(t, v)
 			c.fault = faultfs.New(c.fs)
@@ -292,7 +293,7 @@ func TestReadErrorAffectsOneMessage(t *testing.T) {
 // TestUnlinkFails: retention that cannot remove a name says so, removes nothing
 // behind it, and goes on when it can; puts and reads go on meanwhile.
 func TestUnlinkFails(t *testing.T) {
-	for _, v := range allVariants[:2] {
+	for _, v := range tierVariants(t, allVariants[:2]) {
 		c := newSite(t, v)
 		c.opts.CommitLogFileSize, c.keyStep, c.opts.DeleteBatch = 4096, 20, 100
 		c.fault = faultfs.New(c.fs)
@@ -345,7 +346,7 @@ func TestSlowCalls(t *testing.T) {
 			c.opts.CommitLogFileSize, c.keyStep, c.opts.DeleteBatch = 4096, 20, 3
 			c.opts.Reserved, c.opts.SyncFlushTimeout = 5*time.Hour, time.Hour
 			c.fault = faultfs.New(c.fs)
-			s := c.open()
+			s := mustOpen(t, c.options())                                                                                 // c.open would count what the other subtests allocate
 			rule := c.fault.Inject(faultfs.Rule{Ops: ops, Hook: func(faultfs.Call) { time.Sleep(2 * time.Millisecond) }}) // the slow disk
 			for i := range 40 {
 				c.clock.add(30 * time.Minute)
@@ -372,7 +373,8 @@ func TestSlowCalls(t *testing.T) {
 				t.Error("nothing was slow")
 			}
 			rule.Remove()
-			s = c.reopen(s, stopKill)
+			c.stop(s, stopKill)
+			s = mustOpen(t, c.options())
 			c.verify(s)
 			mustClose(t, s)
 		})
@@ -381,14 +383,11 @@ func TestSlowCalls(t *testing.T) {
 
 // TestOneCallFails fails each file system call of a scenario in turn, reads and
 // lists included. The store must not hang, must close, and must keep every
-// acknowledged message, with or without a power cut. The short form samples the
-// calls.
+// acknowledged message, with or without a power cut. Without -crash.long it samples
+// the calls.
 func TestOneCallFails(t *testing.T) {
-	step := 60
-	if *crashLong {
-		step = 4
-	}
-	for i, sc := range crashScenarios {
+	step := crashPick(170, 60, 4)
+	for i, sc := range tier.Sample(5, crashScenarios) {
 		if sc.name == "full disk" || sc.lively { // those hide which call it was
 			continue
 		}

@@ -8,11 +8,14 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 // TestDiskFullOnRealFileSystem fills a real file system of 4 MiB. It shows that no
 // write through a mapping raises SIGBUS.
 func TestDiskFullOnRealFileSystem(t *testing.T) {
+	tier.Full(t, "it mounts file systems")
 	for i, v := range []variant{{name: "mmap"}, {name: "nommap", noMmap: true}, {name: "async", async: true}} {
 		logSize := []int64{1 << 20, 128 << 10, 128 << 10}[i]
 		t.Run(fmt.Sprintf("%s/log=%d", v.name, logSize), func(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -18,7 +19,7 @@ import (
 
 func TestDiskFullAtRoll(t *testing.T) {
 	for i, op := range []faultfs.Op{faultfs.OpCreate, faultfs.OpTruncate, faultfs.OpAllocate} {
-		for j, v := range allVariants[:3] {
+		for j, v := range tierVariants(t, allVariants[:3]) {
 			logSize := []int64{16 << 10, 1 << 20}[(i+j)%2]
 			t.Run(fmt.Sprintf("%s/%s/log=%d", op, v.name, logSize), func(t *testing.T) {
 				// In a bubble, because pauses between attempts to make a
@@ -99,7 +100,7 @@ func fiveHundred(i int) *message.Message {
 // TestDiskFullForFiveCalls: the next five calls that need space fail, on any
 // goroutine.
 func TestDiskFullForFiveCalls(t *testing.T) {
-	for _, v := range allVariants[:3] {
+	for _, v := range tierVariants(t, allVariants[:3]) {
 		t.Run(v.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newSite(t, v)
@@ -143,8 +144,8 @@ func TestDiskFullForFiveCalls(t *testing.T) {
 // TestDiskFullForAllFiles fills a file system that panics where a real one would
 // send SIGBUS. Queues, index and checkpoint have no space either.
 func TestDiskFullForAllFiles(t *testing.T) {
-	for _, v := range allVariants[:3] {
-		for seed := range 4 {
+	for _, v := range tierVariants(t, allVariants[:3]) {
+		for seed := range tier.Pick(1, 4) {
 			t.Run(fmt.Sprintf("%s/%d", v.name, seed), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) { fileSystemFull(t, v, seed) })
 			})
@@ -262,7 +263,7 @@ func TestDiskFullAtClose(t *testing.T) {
 //
 // Upstream fault C13.
 func TestDiskFullInOneOfTwoLogDirs(t *testing.T) {
-	for _, v := range allVariants[:2] {
+	for _, v := range tierVariants(t, allVariants[:2]) {
 		synctest.Test(t, func(t *testing.T) {
 			c := newSite(t, v)
 			c.opts.CommitLogFileSize = 8192

@@ -28,7 +28,7 @@ func TestDispatchSkipsOnlyTheBadRecord(t *testing.T) {
 		{"magic", recMagic, make([]byte, 4)},
 		{"all", 0, make([]byte, 60)},
 	} {
-		for _, v := range allVariants[:2] {
+		for _, v := range tierVariants(t, allVariants[:2]) {
 			for _, logSize := range []int64{1 << 20, 4096} {
 				t.Run(fmt.Sprintf("%s/%s/log=%d", damage.name, v.name, logSize), func(t *testing.T) {
 					c := newSite(t, v)

@@ -19,7 +19,7 @@ import (
 //
 // Upstream faults F4, L10.
 func TestFlushCoversSlowQueue(t *testing.T) {
-	for _, v := range allVariants[:3] {
+	for _, v := range tierVariants(t, allVariants[:3]) {
 		for _, policy := range []memfs.Policy{memfs.LoseUnsynced, memfs.NewestFirst, memfs.LoseRandomPages | memfs.Torn} {
 			t.Run(fmt.Sprintf("%s/%v", v.name, policy), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
@@ -136,7 +136,7 @@ func TestFlushOfLogIgnoresSlowQueueSync(t *testing.T) {
 
 // Upstream fault F7.
 func TestFlushMakesNamesDurable(t *testing.T) {
-	for _, v := range allVariants[:2] {
+	for _, v := range tierVariants(t, allVariants[:2]) {
 		c := newSite(t, v)
 		c.opts.CommitLogFileSize, c.keyStep = 4096, 5
 		s := c.open()
@@ -162,7 +162,7 @@ func TestFlushMakesNamesDurable(t *testing.T) {
 // making its name durable. The next one uses the file, and must sync its name
 // before it acknowledges a message in it.
 func TestKilledWhileAFileIsMade(t *testing.T) {
-	for _, v := range allVariants[:3] {
+	for _, v := range tierVariants(t, allVariants[:3]) {
 		for nth := 1; nth <= 2; nth++ { // of the first and of the second file
 			t.Run(fmt.Sprintf("%s/%d", v.name, nth), func(t *testing.T) {
 				c := newSite(t, v)
@@ -230,7 +230,7 @@ func TestCloseFlushesAllFiles(t *testing.T) {
 //
 // Upstream fault F9.
 func TestConcurrentPutsAndReads(t *testing.T) {
-	for _, v := range allVariants[:3] {
+	for _, v := range tierVariants(t, allVariants[:3]) {
 		c := newSite(t, v)
 		c.opts.CommitLogFileSize = 16 << 10
 		s := c.open()

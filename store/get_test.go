@@ -201,7 +201,7 @@ func (p *panicAt) MatchRecord(*message.View) bool {
 
 // Upstream fault R7.
 func TestGetSurvivesFilterPanic(t *testing.T) {
-	for _, v := range allVariants[:2] {
+	for _, v := range tierVariants(t, allVariants[:2]) {
 		c := newSite(t, v)
 		c.opts.CommitLogFileSize = 4096
 		s := c.open()
@@ -303,7 +303,7 @@ func TestGetReportsMissingUnits(t *testing.T) {
 
 // Upstream fault Q9.
 func TestMessageAtAnyPosition(t *testing.T) {
-	for _, v := range allVariants[:2] {
+	for _, v := range tierVariants(t, allVariants[:2]) {
 		c := newSite(t, v)
 		c.opts.CommitLogFileSize = 4096
 		s := c.open()

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"math"
 	"path"
 	"slices"
@@ -67,13 +66,13 @@ func TestGolden(t *testing.T) {
 			t.Fatal(err)
 		}
 		before := tree(t, fs)
-		opts := goldenOptions(m, fs)
+		opts, keys := goldenOptions(m, fs), goldenQueries(m)
 
 		s := mustOpen(t, opts.with(func(o *Options) { o.ReadOnly = true }))
 		if damagedInTheMiddle(name) {
 			goldenBehind(t, s, m)
 		} else {
-			compareGolden(t, s, m)
+			compareGolden(t, s, m, keys)
 		}
 		mustClose(t, s)
 		unchanged(t, fs, before, "a read-only opening")
@@ -88,7 +87,7 @@ func TestGolden(t *testing.T) {
 			opts.Damage = QuarantineDamage
 		}
 		s = mustOpen(t, opts)
-		compareGolden(t, s, m)
+		compareGolden(t, s, m, keys)
 		if damagedInTheMiddle(name) && len(s.Recovery().Quarantined) == 0 {
 			t.Error("nothing was set aside")
 		}
@@ -97,7 +96,7 @@ func TestGolden(t *testing.T) {
 		if r := s.Recovery(); !r.CleanStop || r.ForeignWriter || r.Replayed > 0 {
 			t.Errorf("after our own clean stop: %+v", r)
 		}
-		compareGolden(t, s, m)
+		compareGolden(t, s, m, keys)
 		if state := scrub(t, s); state.Findings > 0 {
 			t.Errorf("a scrub finds damage: %+v", state)
 		}
@@ -204,18 +203,12 @@ func diffBytes(t *testing.T, name string, want, got []byte) {
 func readTree(t *testing.T, fs vfs.FS) map[string][]byte {
 	t.Helper()
 	out := make(map[string][]byte)
-	for _, f := range tree(t, fs) {
-		name := path.Join(testDir, f.Path)
-		h, err := fs.Open(name, vfs.ReadOnly)
-		if err != nil {
-			t.Fatal(err)
-		}
-		b := make([]byte, f.Size)
-		if _, err := h.ReadAt(b, 0); err != nil && !errors.Is(err, io.EOF) {
-			t.Fatal(err)
-		}
-		h.Close()
-		out[name] = b
+	paths, err := golden.Paths(fs, testDir)
+	must(t, err)
+	for _, p := range paths {
+		name := path.Join(testDir, p)
+		out[name], err = readFile(fs, name)
+		must(t, err)
 	}
 	return out
 }
@@ -237,11 +230,11 @@ func unchanged(t *testing.T, fs vfs.FS, before []golden.File, what string) {
 }
 
 // compareGolden compares what s holds and answers with the manifest.
-func compareGolden(t *testing.T, s *Store, m *golden.Manifest) {
+func compareGolden(t *testing.T, s *Store, m *golden.Manifest, keys []goldenQuery) {
 	t.Helper()
 	goldenMessages(t, s, m)
 	goldenQueues(t, s, m)
-	goldenKeys(t, s, m)
+	goldenKeys(t, s, keys)
 	goldenTimes(t, s, m)
 	goldenGets(t, s, m)
 	goldenLookups(t, s, m)
@@ -435,7 +428,8 @@ func goldenQueueUnits(t *testing.T, s *Store, m *golden.Manifest, q golden.Queue
 // find, newest first: from the manifest's messages, not from an index.
 func withKey(m *golden.Manifest, topic string, begin, end int64, has func(p map[string]string) bool) []message.PhysicalOffset {
 	var out []message.PhysicalOffset
-	for _, msg := range slices.Backward(m.Messages) {
+	for i := len(m.Messages) - 1; i >= 0; i-- {
+		msg := &m.Messages[i]
 		if msg.Topic == topic && msg.SysFlag.Indexed() && msg.StoreTimestamp >= begin && msg.StoreTimestamp <= end && has(msg.Properties) {
 			out = append(out, msg.PhysicalOffset)
 		}
@@ -443,40 +437,50 @@ func withKey(m *golden.Manifest, topic string, begin, end int64, has func(p map[
 	return out
 }
 
-func goldenKeys(t *testing.T, s *Store, m *golden.Manifest) {
+// goldenQuery is a query by key or tag, and the positions that it has to find.
+type goldenQuery struct {
+	topic, key string
+	opts       QueryOptions
+	want       []message.PhysicalOffset
+}
+
+func goldenQueries(m *golden.Manifest) []goldenQuery {
+	var queries []goldenQuery
+	for _, q := range m.KeyQueries {
+		if q.Key == "" {
+			continue
+		}
+		want := withKey(m, q.Topic, q.Begin, q.End, func(p map[string]string) bool {
+			keys := p["KEYS"]
+			return p["UNIQ_KEY"] == q.Key || strings.Contains(keys, q.Key) && slices.Contains(strings.Split(keys, " "), q.Key)
+		})
+		queries = append(queries, goldenQuery{q.Topic, q.Key, QueryOptions{From: q.Begin, To: positive(q.End), Max: q.MaxNum}, want})
+	}
+	for _, q := range m.TagQueries {
+		want := withKey(m, q.Topic, q.Begin, q.End, func(p map[string]string) bool { return p["TAGS"] == q.Tags })
+		queries = append(queries, goldenQuery{q.Topic, q.Tags, QueryOptions{From: q.Begin, To: positive(q.End), Max: q.MaxNum, Tag: true}, want})
+	}
+	return queries
+}
+
+func goldenKeys(t *testing.T, s *Store, queries []goldenQuery) {
 	t.Helper()
-	ask := func(what, topic, key string, max int, opts QueryOptions, want []message.PhysicalOffset) {
-		t.Helper()
-		opts.Max = max
-		found, err := s.Query(context.Background(), topic, key, opts)
+	for _, q := range queries {
+		found, err := s.Query(context.Background(), q.topic, q.key, q.opts)
 		if err != nil {
-			t.Fatalf("%s: %v", what, err)
+			t.Fatalf("%q of %s, %+v: %v", q.key, q.topic, q.opts, err)
 		}
 		var got []message.PhysicalOffset
 		for _, f := range found {
 			got = append(got, f.PhysicalOffset)
 		}
-		if max > 0 && len(want) > max {
-			want = want[:max]
+		want := q.want
+		if q.opts.Max > 0 && len(want) > q.opts.Max {
+			want = want[:q.opts.Max]
 		}
 		if !slices.Equal(got, want) {
-			t.Errorf("%s: got %v, want %v", what, got, want)
+			t.Errorf("%q of %s, %+v: got %v, want %v", q.key, q.topic, q.opts, got, want)
 		}
-	}
-	for _, q := range m.KeyQueries {
-		want := withKey(m, q.Topic, q.Begin, q.End, func(p map[string]string) bool {
-			return p["UNIQ_KEY"] == q.Key || slices.Contains(strings.Split(p["KEYS"], " "), q.Key)
-		})
-		if q.Key == "" {
-			want = nil
-			continue
-		}
-		ask(fmt.Sprintf("key %q of %s from %d to %d", q.Key, q.Topic, q.Begin, q.End), q.Topic, q.Key, q.MaxNum,
-			QueryOptions{From: q.Begin, To: positive(q.End)}, want)
-	}
-	for _, q := range m.TagQueries {
-		want := withKey(m, q.Topic, q.Begin, q.End, func(p map[string]string) bool { return p["TAGS"] == q.Tags })
-		ask(fmt.Sprintf("tag %q of %s", q.Tags, q.Topic), q.Topic, q.Tags, q.MaxNum, QueryOptions{From: q.Begin, To: positive(q.End), Tag: true}, want)
 	}
 }
 
@@ -485,19 +489,22 @@ func positive(ms int64) int64 { return max(ms, 1) }
 
 func goldenTimes(t *testing.T, s *Store, m *golden.Manifest) {
 	t.Helper()
+	timesOf := make(map[*golden.Queue]map[message.QueueOffset]int64)
 	for _, q := range m.TimeQueries {
 		mq := m.Queue(q.Topic, q.QueueID)
 		if mq == nil || mq.Max == 0 {
 			continue
 		}
-		times := make(map[message.QueueOffset]int64)
-		next := mq.Min
-		for _, u := range goldenUnits(m, *mq) {
-			if msg := m.Message(u.Physical); msg != nil {
-				times[next] = msg.StoreTimestamp
+		units := goldenUnits(m, *mq)
+		if timesOf[mq] == nil {
+			timesOf[mq] = make(map[message.QueueOffset]int64)
+			for i, u := range units {
+				if msg := m.Message(u.Physical); msg != nil {
+					timesOf[mq][mq.Min+message.QueueOffset(i)] = msg.StoreTimestamp
+				}
 			}
-			next++
 		}
+		times, next := timesOf[mq], mq.Min+message.QueueOffset(len(units))
 		if len(times) == 0 {
 			continue
 		}

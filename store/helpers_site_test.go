@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -47,6 +48,17 @@ var (
 	// a lower package tests in full.
 	oppositeVariants = []variant{inMemory, allVariants[4]}
 )
+
+// tierVariants returns the variants that a test runs in: all of them, or under
+// -short one that is in memory. Which one depends on the test's name, so that
+// the short tests together have every write path and flush mode.
+func tierVariants(t testing.TB, variants []variant) []variant {
+	quick := slices.DeleteFunc(slices.Clone(variants), func(v variant) bool { return v.os })
+	if !testing.Short() || len(quick) == 0 {
+		return variants
+	}
+	return quick[len(t.Name())%len(quick):][:1]
+}
 
 // stop is how a store comes to an end before it is opened again.
 type stop string
@@ -125,6 +137,9 @@ func newSite(t testing.TB, v variant) *site {
 	}
 	c.opts = smallOptions(nil, c.clock)
 	c.opts.WriteWithoutMmap = v.noMmap
+	if v.os {
+		c.opts.SyncFlushTimeout = time.Hour // a busy disk is no failure
+	}
 	if v.async {
 		c.opts.Flush = FlushAsync
 	}
@@ -140,10 +155,10 @@ func (c *site) check() {
 	checktest.Dir(c.t, c.fs, c.dir, checktest.Configure(func(o *check.Options) { o.CommitLogDirs = c.opts.CommitLogDirs }))
 }
 
-// eachVariant runs f as a subtest in each variant.
+// eachVariant runs f as a subtest in each of tierVariants.
 func eachVariant(t *testing.T, variants []variant, f func(t *testing.T, c *site)) {
 	t.Helper()
-	for _, v := range variants {
+	for _, v := range tierVariants(t, variants) {
 		t.Run(v.name, func(t *testing.T) { f(t, newSite(t, v)) })
 	}
 }
@@ -384,7 +399,8 @@ func (c *site) verify(s *Store) {
 			off = res.NextOffset
 		}
 	}
-	if d := cmp.Diff(want, got, cmp.AllowUnexported(queue{}, entry{})); d != "" {
+	if !maps.EqualFunc(want, got, slices.Equal) { // cmp is too slow to ask first
+		d := cmp.Diff(want, got, cmp.AllowUnexported(queue{}, entry{}))
 		c.t.Errorf("messages (-acknowledged +returned)\n%s", clip(d))
 	}
 	c.verifyKeys(s)

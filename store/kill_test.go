@@ -30,6 +30,7 @@ func killOptions(kind string) *Options {
 	o := &Options{
 		CommitLogFileSize: 64 << 10, ConsumeQueueFileSize: 2000, IndexSlots: 64, IndexEntries: 256,
 		CheckpointInterval: 20 * time.Millisecond, FlushInterval: 5 * time.Millisecond, CleanInterval: -1,
+		SyncFlushTimeout: time.Hour, // a busy disk is no failure
 	}
 	if strings.HasPrefix(kind, "sync") {
 		o.Flush = FlushSync
@@ -91,13 +92,8 @@ func TestKilledProcess(t *testing.T) {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(3)
 	}
-	rounds := 8
-	if *crashLong {
-		rounds = 300
-	}
-	seed := time.Now().UnixNano()
-	rng := rand.New(rand.NewPCG(uint64(seed), 7))
-	t.Logf("seed %d", seed)
+	rounds := crashPick(2, 8, 300)
+	rng := rand.New(rand.NewPCG(uint64(seedOf(t)), 7))
 	kills, early, acked := 0, 0, 0
 	for store := 0; kills < rounds && !t.Failed(); store++ {
 		dir := filepath.Join(t.TempDir(), "store")

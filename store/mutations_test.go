@@ -215,11 +215,11 @@ func TestMutationsApply(t *testing.T) {
 	}
 }
 
-// TestMutations breaks the code in each way and expects a test to fail. It takes
-// some ten minutes: go test -run 'TestMutations$' -mutations -v -timeout 2h
+// TestMutations breaks the code in each way and expects a test to fail. Each
+// mutation is compiled on its own, and its run ends at the first failure.
 func TestMutations(t *testing.T) {
 	if !*mutate {
-		t.Skip("takes some ten minutes; run it with -mutations")
+		t.Skip("takes minutes; run it with -mutations")
 	}
 	code := readMarkedCode(t)
 	root, err := os.Getwd()
@@ -233,6 +233,7 @@ func TestMutations(t *testing.T) {
 				must(t, os.WriteFile(broken, []byte(text), 0o600))
 				replace[filepath.Join(root, file)] = broken
 			}
+			t.Parallel() // not earlier: code is not safe for concurrent use
 			overlay := filepath.Join(dir, "overlay.json")
 			data, err := json.Marshal(map[string]any{"Replace": replace})
 			must(t, err)
@@ -240,12 +241,12 @@ func TestMutations(t *testing.T) {
 
 			ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 			defer cancel()
-			args := []string{"test", "-count=1", "-vet=off", "-overlay", overlay, "-run", m.run, "-timeout", "5m"}
+			args := []string{"test", "-count=1", "-vet=off", "-failfast", "-overlay", overlay, "-run", m.run, "-timeout", "5m"}
 			if m.also != "" {
 				args = append(args, m.also)
 			} else {
 				// 2 000 images of each scenario that the pattern names.
-				args = append(args, ".", "-crash.long", fmt.Sprintf("-crash.states=%d", 2000*len(crashScenarios)))
+				args = append(args, ".", "-crash.long", "-crash.seed=1", fmt.Sprintf("-crash.states=%d", 2000*len(crashScenarios)))
 			}
 			cmd := exec.CommandContext(ctx, "go", args...)
 			cmd.Dir = root

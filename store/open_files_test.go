@@ -66,7 +66,7 @@ func TestOpenFilesOfWrongLength(t *testing.T) {
 		{"queue, last file longer", queue, -1, 4096, warns},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			for _, v := range []variant{inMemory, allVariants[1], allVariants[3]} {
+			for _, v := range tierVariants(t, []variant{inMemory, allVariants[1], allVariants[3]}) {
 				base := threeFiles(t, v)
 				for _, how := range []stop{stopClean, stopAbort} {
 					c := base.fork()
@@ -121,7 +121,7 @@ func TestOpenFilesOfWrongLength(t *testing.T) {
 }
 
 func TestOpenIgnoresForeignFiles(t *testing.T) {
-	for _, v := range allVariants {
+	for _, v := range tierVariants(t, allVariants) {
 		t.Run(v.name, func(t *testing.T) {
 			base := threeFiles(t, v)
 			for _, how := range []stop{stopClean, stopAbort} {
@@ -212,7 +212,7 @@ func TestOpenIgnoresStrayFile(t *testing.T) {
 }
 
 func TestOpenWithOtherConfiguredSize(t *testing.T) {
-	for _, v := range []variant{inMemory, allVariants[3]} {
+	for _, v := range tierVariants(t, []variant{inMemory, allVariants[3]}) {
 		t.Run("log/"+v.name, func(t *testing.T) {
 			c := threeFiles(t, v)
 			c.opts = c.opts.with(func(o *Options) { o.CommitLogFileSize = 300_000 })

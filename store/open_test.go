@@ -15,6 +15,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/internal/testkit/golden"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -292,7 +293,7 @@ func TestOpenBesideWriter(t *testing.T) {
 	})
 	defer writer.Wait()
 	defer close(rounds)
-	for i := range 40 {
+	for i := range tier.Pick(4, 40) {
 		rounds <- before + 100*i
 		r, err := Open(t.Context(), dir, &Options{ReadOnly: true, Live: true})
 		if err != nil {

@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/internal/vfs/plugfs"
@@ -117,6 +118,7 @@ func (e *ext4) restore() error {
 // operating system, with true mappings and msync, at random moments, and compares
 // the result with the ledger. -crash.long makes it many times.
 func TestPlug(t *testing.T) {
+	tier.Full(t, "it mounts file systems")
 	rounds := map[string]int{"plugfs": 6, "ext4": 2}
 	if *crashLong {
 		rounds = map[string]int{"plugfs": 150, "ext4": 100}
@@ -126,9 +128,7 @@ func TestPlug(t *testing.T) {
 }
 
 func cutPower(t *testing.T, power powerSupply, rounds int) {
-	seed := time.Now().UnixNano()
-	t.Logf("seed %d", seed)
-	rng := rand.New(rand.NewPCG(uint64(seed), 11))
+	rng := rand.New(rand.NewPCG(uint64(seedOf(t)), 11))
 	cuts, acked, lost := 0, 0, 0
 	for cuts < rounds {
 		dir := filepath.Join(power.dir(), fmt.Sprintf("store%d", cuts))
@@ -254,6 +254,7 @@ func verifyCut(t *testing.T, dir string, opts *Options, l *ledger, what string) 
 // store, as ext4 does after an error. The store says so for good, reads go on,
 // the process lives, and what was acknowledged is there afterwards.
 func TestFileSystemTurnsReadOnly(t *testing.T) {
+	tier.Full(t, "it mounts file systems")
 	t.Run("plugfs", func(t *testing.T) {
 		t.Parallel()
 		p := newPlugged(t)

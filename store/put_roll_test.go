@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -210,7 +211,8 @@ func TestPutSurvivesPanicInFileCreation(t *testing.T) {
 
 // Upstream fault A12.
 func TestPutWritesLargeBlank(t *testing.T) {
-	for _, v := range allVariants[:3] {
+	tier.Full(t, "it writes 17 MiB")
+	for _, v := range tierVariants(t, allVariants[:3]) {
 		c := newSite(t, v)
 		c.opts.CommitLogFileSize, c.opts.MaxMessageSize = 16<<20, 8<<20
 		s := c.open()

@@ -61,6 +61,9 @@ func TestQueryWithDamagedIndex(t *testing.T) {
 		variant        variant
 		slots, entries int32
 	}{{"one file", inMemory, 500, 2000}, {"one chain", inMemory, 1, 2000}, {"three files", allVariants[4], 5, 9}} {
+		if testing.Short() && g.variant.os {
+			continue
+		}
 		base := newSite(t, g.variant)
 		base.opts.IndexSlots, base.opts.IndexEntries = g.slots, g.entries
 		s := base.open()
@@ -118,7 +121,7 @@ func damagedIndex(t *testing.T, c *site, d indexDamage, how stop) {
 // TestQueryWithIndexDamagedWhileOpen garbles the newest file of an open store:
 // queries stay complete and end.
 func TestQueryWithIndexDamagedWhileOpen(t *testing.T) {
-	for _, v := range []variant{inMemory, allVariants[1]} {
+	for _, v := range tierVariants(t, []variant{inMemory, allVariants[1]}) {
 		for _, d := range indexDamages {
 			switch {
 			case d.bitRot, strings.HasSuffix(d.name, "zero") && d.name != "header zero":

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -122,7 +123,7 @@ func TestOffsetByTimeInEmptyQueue(t *testing.T) {
 }
 
 func TestOffsetByTimeBoundsEveryRange(t *testing.T) {
-	for seed := range uint64(3) {
+	for seed := range tier.Pick[uint64](1, 3) {
 		for _, logSize := range []int64{1 << 20, 1000} {
 			t.Run(fmt.Sprintf("seed=%d/log=%d", seed, logSize), func(t *testing.T) {
 				rng := rand.New(rand.NewPCG(seed, 17))

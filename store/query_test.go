@@ -191,7 +191,7 @@ func TestQueryMessageWithManyKeys(t *testing.T) {
 			s = c.reopen(s, how)
 			c.verify(s)
 		}
-		if c.fs != vfs.OS() {
+		if c.fs != vfs.OS() && !testing.Short() {
 			c.keyStep = 1
 			c.verifyKeys(s)
 		}

@@ -90,10 +90,7 @@ func TestRecoveryIsBounded(t *testing.T) {
 // after a crash looks at a few places of each, however many files it has; and
 // progress is shown. -crash.long makes it ten thousand queues.
 func TestRecoveryOfManyQueues(t *testing.T) {
-	queues := 500
-	if *crashLong {
-		queues = 10_000
-	}
+	queues := crashPick(100, 500, 10_000)
 	few := manyQueues(t, queues, 17)  // four files
 	many := manyQueues(t, queues, 57) // twelve files
 	if few.Calls != many.Calls || few.Bytes != many.Bytes {

@@ -67,6 +67,9 @@ func TestRecoverDamagedCheckpoint(t *testing.T) {
 	for n, at := range []int{0, 250, 300} { // messages at the last checkpoint
 		for m, units := range []int{300, 250} {
 			v := variants[(n+m)%len(variants)]
+			if testing.Short() && (v.os || n != 1) {
+				continue
+			}
 			t.Run(fmt.Sprintf("%s/checkpoint=%d/units=%d", v.name, at, units), func(t *testing.T) {
 				base := newSite(t, v)
 				base.opts.CommitLogFileSize = 100*400 + 8

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/testkit/golden"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -136,6 +137,9 @@ func hostile(t testing.TB, c *site, open func()) {
 func eachLengthDamage(t *testing.T, fill func(*site, *Store), check func(*testing.T, *site, lengthDamage, stop)) {
 	variants := []variant{inMemory, allVariants[1], allVariants[3]}
 	for first, v := range variants {
+		if testing.Short() && v.os {
+			continue
+		}
 		base := newSite(t, v)
 		s := base.open()
 		fill(base, s)
@@ -216,7 +220,7 @@ func damagedMiddle(t *testing.T, c *site, d lengthDamage, how stop) {
 // that is damage and opening is refused. Otherwise it is a power cut, and the
 // later records are quarantined.
 func TestRecoverLostSector(t *testing.T) {
-	for _, v := range allVariants[:3] {
+	for _, v := range tierVariants(t, allVariants[:3]) {
 		for _, how := range allStops {
 			for _, confirmed := range []bool{false, true} {
 				if !confirmed && how != stopKill {
@@ -300,7 +304,7 @@ func TestRecoverBadFields(t *testing.T) {
 	u64 := func(v int64) []byte { return binary.BigEndian.AppendUint64(nil, uint64(v)) }
 	u32 := func(v int64) []byte { return binary.BigEndian.AppendUint32(nil, uint32(v)) }
 	const topicAt = recBody + 8 + 1
-	for _, tt := range []struct {
+	for i, tt := range []struct {
 		name string
 		pos  int64
 		b    []byte
@@ -332,7 +336,7 @@ func TestRecoverBadFields(t *testing.T) {
 		{"topic schedule", topicAt, []byte("SCHEDULE_")},
 		{"prepared offset", 76, u64(-5)},
 	} {
-		for _, how := range allStops {
+		for _, how := range tier.Pick([]stop{nthStop(i)}, allStops) {
 			t.Run(tt.name+"/"+string(how), func(t *testing.T) {
 				c := newSite(t, inMemory)
 				c.unchecked = true

@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -21,7 +22,7 @@ import (
 
 func TestRecoverMissingQueues(t *testing.T) {
 	for _, expire := range []bool{false, true} {
-		for _, cqSize := range []int64{20_000, 400} {
+		for _, cqSize := range tier.Sample(2, []int64{400, 20_000}) {
 			t.Run(fmt.Sprintf("expire=%v/cq=%d", expire, cqSize), func(t *testing.T) {
 				eachVariant(t, oppositeVariants, func(t *testing.T, base *site) {
 					base.opts.CommitLogFileSize, base.opts.ConsumeQueueFileSize, base.opts.DeleteBatch = 16<<10, cqSize, 100
@@ -128,7 +129,7 @@ func TestRecoverMissingLastUnit(t *testing.T) {
 }
 
 func TestRecoverQueueAheadOfLog(t *testing.T) {
-	for _, logSize := range []int64{1 << 20, 3000} {
+	for _, logSize := range tier.Sample(2, []int64{3000, 1 << 20}) {
 		for _, cqSize := range []int64{20_000, 30 * 20} {
 			t.Run(fmt.Sprintf("log=%d/cq=%d", logSize, cqSize), func(t *testing.T) {
 				eachVariant(t, []variant{inMemory, allVariants[1], allVariants[3]}, func(t *testing.T, base *site) {

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -61,7 +62,7 @@ func tornTail(t testing.TB, c *site, again stop) {
 // byte. Package commitlog tries every byte.
 func TestRecoverTornTail(t *testing.T) {
 	const size = 139 // of the last record
-	for i, v := range allVariants {
+	for i, v := range tierVariants(t, allVariants) {
 		// A large file, or one that the last record fills.
 		logSize := []int64{1 << 20, 9*111 + size + 8}[i%2]
 		t.Run(v.name, func(t *testing.T) {
@@ -132,6 +133,7 @@ func TestRecoverLostLastFile(t *testing.T) {
 // TestRecoverTornTailFarIntoFile: a last message whose file begins so far before it that
 // opening does not check all of it again.
 func TestRecoverTornTailFarIntoFile(t *testing.T) {
+	tier.Full(t, "it writes 68 MiB")
 	base := newSite(t, inMemory)
 	base.opts.CommitLogFileSize = 256 << 20
 	s := base.open()
@@ -248,7 +250,7 @@ func TestRecoverNeverRevivesCutRecords(t *testing.T) {
 
 // Upstream fault L4.
 func TestRecoverWhenRemovalFails(t *testing.T) {
-	for _, v := range allVariants[:2] {
+	for _, v := range tierVariants(t, allVariants[:2]) {
 		c := newSite(t, v)
 		c.opts.CommitLogFileSize, c.opts.Damage = 4096, QuarantineDamage
 		s := c.open()

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -94,7 +95,7 @@ func TestCrashOfAFollower(t *testing.T) {
 		what    string
 		flushed message.PhysicalOffset // -1: the cut has not returned
 	}
-	for _, common := range []int{0, 3, 12} {
+	for _, common := range tier.Pick([]int{3}, []int{0, 3, 12}) {
 		mem := memfs.NewCrashable(1)
 		fault := faultfs.New(mem)
 		leader, s := openReplica(t, newClock(), false), mustOpen(t, replicaOptions(fault, newClock(), true))
@@ -121,10 +122,7 @@ func TestCrashOfAFollower(t *testing.T) {
 		mu.Unlock()
 		copyLog(t, leader, s, fork, 3000)
 		mustClose(t, s)
-		step := 11
-		if *crashLong {
-			step = 1
-		}
+		step := crashPick(29, 11, 1)
 		for i := 0; i < len(images); i += step {
 			catchUp(t, images[i].what, leader, images[i].fs, fork, images[i].flushed)
 		}

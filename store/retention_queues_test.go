@@ -8,13 +8,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/message"
 )
 
 func TestRetentionOfWholeTopic(t *testing.T) {
 	for _, by := range []string{"retention", "hand"} {
-		for _, cqSize := range []int64{20_000, 400} {
+		for _, cqSize := range tier.Sample(2, []int64{400, 20_000}) {
 			t.Run(fmt.Sprintf("%s/cq=%d", by, cqSize), func(t *testing.T) {
 				eachVariant(t, oppositeVariants, func(t *testing.T, c *site) {
 					c.opts.CommitLogFileSize, c.opts.ConsumeQueueFileSize, c.opts.DeleteBatch = 16<<10, cqSize, 100

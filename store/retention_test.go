@@ -212,7 +212,7 @@ func TestRetentionUsesAgeOfRecords(t *testing.T) {
 //
 // Upstream faults C2, C3.
 func TestRetentionIsNotBlockedByReaders(t *testing.T) {
-	for _, v := range allVariants[:2] {
+	for _, v := range tierVariants(t, allVariants[:2]) {
 		c := newSite(t, v)
 		c.opts.CommitLogFileSize, c.opts.DeleteBatch = 4096, 1
 		s := c.open()

@@ -16,6 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -25,6 +26,7 @@ var scaleLong = flag.Bool("scale.long", false, "run the cases in their full size
 // TestManyTopics: one message in each of 100 000 topics, with -scale.long;
 // otherwise of 2 000, and without the limits that only make sense for all.
 func TestManyTopics(t *testing.T) {
+	tier.Full(t, "it makes thousands of files")
 	topics := 2000
 	if *scaleLong {
 		topics = 100_000
@@ -157,7 +159,7 @@ func openHandles(t testing.TB) int {
 
 // TestIdleStoreWritesNothing: an idle store writes nothing.
 func TestIdleStoreWritesNothing(t *testing.T) {
-	for _, v := range allVariants {
+	for _, v := range tierVariants(t, allVariants) {
 		for _, how := range []stop{stopClean, stopAbort} {
 			t.Run(fmt.Sprintf("%s/%s", v.name, how), func(t *testing.T) {
 				base := newSite(t, v)

@@ -112,7 +112,7 @@ func TestScrubFindsDamage(t *testing.T) {
 			texts: []string{"records are not found by one of their keys"},
 		},
 	} {
-		for _, v := range allVariants[:2] {
+		for _, v := range tierVariants(t, allVariants[:2]) {
 			t.Run(tt.name+"/"+v.name, func(t *testing.T) {
 				c, s := scrubSite(t, v)
 				c.unchecked = true
@@ -164,7 +164,7 @@ func (c *site) damageIndex(place func(indexPlaces) (int64, []byte)) {
 // TestScrubUnreadable: a page that the disk cannot read is a finding, and the
 // records behind it are verified all the same.
 func TestScrubUnreadable(t *testing.T) {
-	for _, v := range allVariants[:2] {
+	for _, v := range tierVariants(t, allVariants[:2]) {
 		t.Run(v.name, func(t *testing.T) {
 			c, s := scrubSite(t, v)
 			c.stop(s, stopClean)
@@ -265,7 +265,7 @@ func mustOpenAt(t testing.TB, c *site, change func(*Options)) *Store {
 // TestScrubBesideOthers: puts, retention and closing do not wait for a pass,
 // and what they remove under it is no damage.
 func TestScrubBesideOthers(t *testing.T) {
-	for _, v := range allVariants[:2] {
+	for _, v := range tierVariants(t, allVariants[:2]) {
 		c, s := scrubSite(t, v)
 		c.opts.DeleteBatch = 1
 		done := make(chan error, 1)

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 func newMapping(t testing.TB, size int64) (*osFile, *mapping) {
@@ -181,6 +182,7 @@ func TestDiskFullErrors(t *testing.T) {
 
 // TestRealDiskFull fills a small tmpfs, where the test may mount one.
 func TestRealDiskFull(t *testing.T) {
+	tier.Full(t, "it mounts a file system")
 	dir := t.TempDir()
 	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size=1m"); err != nil {
 		t.Skip("no right to mount: ", err)

@@ -9,6 +9,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/internal/storage/timer"
 	"github.com/gantrymq/gantry/internal/testkit/golden"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -155,16 +156,16 @@ func (d *damager) batch(n int) string {
 
 func TestDamageGolden(t *testing.T) {
 	bases := map[string]vfs.FS{} // unpacked stores; each case damages a view of one
-	for _, tt := range goldenDamages {
+	manifests := map[string]*golden.Manifest{}
+	for _, tt := range tier.Sample(4, goldenDamages) {
 		t.Run(tt.store+" "+tt.name, func(t *testing.T) {
-			m := golden.MustLoad(t, tt.store)
 			if bases[tt.store] == nil {
-				bases[tt.store] = memfs.New()
+				bases[tt.store], manifests[tt.store] = memfs.New(), golden.MustLoad(t, tt.store)
 				if err := golden.UnpackTo(bases[tt.store], "/s", tt.store); err != nil {
 					t.Fatal(err)
 				}
 			}
-			fs := overlayfs.New(bases[tt.store])
+			m, fs := manifests[tt.store], overlayfs.New(bases[tt.store])
 			d := &damager{builder: newBuilder(t, fs, "/s")}
 			tt.damage(d)
 			o := Options{FS: fs, Dir: "/s", Level: Deep}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/internal/storage/timer"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -108,7 +109,7 @@ func FuzzRun(f *testing.F) {
 	}
 	log := "commitlog/" + segmentName(0)
 	for _, off := range []uint16{0, 4, 8, 12, 20, 24, 28, 36, 56, 76, 84, 98, 102} {
-		for _, v := range []uint32{0, 1, 0x7FFFFFFF, 0x80000000, 0xFFFFFFFF} {
+		for _, v := range tier.Sample(4, []uint32{0, 1, 0x7FFFFFFF, 0x80000000, 0xFFFFFFFF}) {
 			f.Add(mutation(log, 0, off, v))
 		}
 	}

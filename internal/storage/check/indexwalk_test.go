@@ -7,12 +7,14 @@ import (
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/storage/indexfile"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 )
 
 // TestIndexInParts: of a large index file several goroutines say what one says.
 func TestIndexInParts(t *testing.T) {
+	tier.Full(t, "it checks a large index a hundred times")
 	const messages, parts = partEntries + 5000, 2 // two keys each
 	fs := memfs.New()
 	b := newBuilder(t, fs, "/s")

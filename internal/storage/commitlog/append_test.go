@@ -17,6 +17,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/logwalk"
 	"github.com/gantrymq/gantry/internal/storage/mappedfile"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -354,7 +355,7 @@ func TestBatchIsInOneFile(t *testing.T) {
 //
 // Upstream fault A12.
 func TestLargeBlank(t *testing.T) {
-	for _, mode := range writeModes {
+	for _, mode := range tier.Sample(len(writeModes), writeModes) {
 		t.Run(mode.name, func(t *testing.T) {
 			opts := testOptions(memfs.New(), 16<<20)
 			mode.set(&opts)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -129,7 +130,7 @@ func TestCrashAtEveryWrite(t *testing.T) {
 			t.Run(fmt.Sprintf("%s/%v", mode.name, policy), func(t *testing.T) {
 				t.Parallel()
 				for _, flushEvery := range []int{4, 100} {
-					for k := 0; ; k++ {
+					for k := 0; ; k += tier.Pick(11, 1) {
 						mem := memfs.NewCrashable(int64(k))
 						fsys := faultfs.CrashAt(mem, k)
 						var w workload
@@ -157,7 +158,7 @@ func TestCrashDuringRecovery(t *testing.T) {
 		t.Run(policy.String(), func(t *testing.T) {
 			t.Parallel()
 			cuts := 0
-			for seed := range int64(25) {
+			for seed := range tier.Pick[int64](4, 25) {
 				mem := memfs.NewCrashable(seed)
 				first := faultfs.New(mem)
 				var w workload

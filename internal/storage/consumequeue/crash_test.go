@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -233,10 +234,7 @@ func crashVerify(t *testing.T, fsys vfs.FS, l *crashLog) {
 // all that was synced is there, and replaying the log from that position makes
 // the queues whole.
 func TestCrashAtEveryWrite(t *testing.T) {
-	step := 1
-	if testing.Short() || raceEnabled {
-		step = 7
-	}
+	step := tier.Pick(37, 1)
 	for k := 0; ; k += step {
 		mem := memfs.NewCrashable(int64(k))
 		ffs := faultfs.CrashAt(mem, k)

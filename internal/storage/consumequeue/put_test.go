@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -53,7 +54,7 @@ func TestWriteError(t *testing.T) {
 					continue
 				}
 				t.Run(fmt.Sprintf("%s/%s/short=%d", tc.name, op, short), func(t *testing.T) {
-					for nth := 1; ; nth++ {
+					for nth := 1; ; nth += tier.Pick(nth, 1) {
 						ffs := faultfs.New(memfs.New())
 						table, _ := openTable(t, small(ffs), all)
 						q := queue(t, table, "T", 0)

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -20,7 +21,8 @@ import (
 //
 // Upstream fault L15.
 func TestOpenManyQueues(t *testing.T) {
-	const queues, perFile, files = 5000, 3000, 3
+	const perFile, files = 3000, 3
+	queues := tier.Pick(800, 5000)
 	mem := memfs.New()
 	var full, part []byte
 	for k := range int64(perFile) {
@@ -57,8 +59,8 @@ func TestOpenManyQueues(t *testing.T) {
 	wantState(t, table.Get("T0", 0), state{0, 2*perFile + perFile/2, (2*perFile + perFile/2) * recordSize})
 	wantState(t, table.Get("T77", 7), state{0, 2*perFile + 4096*4/UnitSize, (2*perFile + 4096*4/UnitSize) * recordSize})
 	reads := ffs.Count(faultfs.OpRead, "")
-	t.Logf("%d reads of %d bytes for each queue", reads.Calls/queues, reads.Bytes/queues)
-	if reads.Bytes > queues*32<<10 || reads.Calls > queues*16 {
+	t.Logf("%d reads of %d bytes for each queue", int(reads.Calls)/queues, int(reads.Bytes)/queues)
+	if int(reads.Bytes) > queues*32<<10 || int(reads.Calls) > queues*16 {
 		t.Errorf("opening took %d reads of %d bytes", reads.Calls, reads.Bytes)
 	}
 	if most > 1 || open != 0 || table.files.len() != 0 {
@@ -80,12 +82,12 @@ func TestOpenManyQueues(t *testing.T) {
 // TestManyQueues: 20 000 queues with a message each. The bounds are scaled
 // down from those for 100 000 queues.
 func TestManyQueues(t *testing.T) {
-	const queues = 20_000
+	queues := tier.Pick[int64](2000, 20_000)
 	mem := memfs.New()
 	ffs := faultfs.New(mem)
 	opt := Options{FS: ffs, Dir: testDir, FileSize: 20000, MaxOpenFiles: 100}
 	table, _ := openTable(t, opt, all)
-	for i := range int64(queues) {
+	for i := range queues {
 		q := queue(t, table, fmt.Sprint("topic-", i), 0)
 		must(t, q.Put(0, unit(i)))
 	}

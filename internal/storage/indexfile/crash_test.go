@@ -10,6 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -148,9 +149,9 @@ func TestCrashAnywhere(t *testing.T) {
 	for _, g := range []Geometry{{7, 12}, {2500, 300}} {
 		t.Run(fmt.Sprint(g), func(t *testing.T) {
 			rnd := rand.New(rand.NewPCG(1, uint64(g.Slots)))
-			n, stride := 40, 1
+			n, stride := 40, tier.Pick(11, 1)
 			if g.Entries > 100 {
-				n, stride = 250, 53
+				n, stride = 250, tier.Pick(499, 53)
 			}
 			ps := randomPuts(rnd, n)
 			for k := 0; ; k += stride {
@@ -208,7 +209,7 @@ func TestCrashRandom(t *testing.T) {
 func TestCrashDuringOpen(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(2, 2))
 	ps := randomPuts(rnd, 60)
-	for round := range int64(6) {
+	for round := range tier.Pick[int64](1, 6) {
 		mem := memfs.NewCrashable(round)
 		e := newEnv(faultfs.CrashAt(mem, 150+int(round)*23), 7, 12)
 		run := e.workload(ps, 9+int(round))
@@ -221,7 +222,7 @@ func TestCrashDuringOpen(t *testing.T) {
 			if trusted {
 				st.Trusted = run.state
 			}
-			for k := 0; ; k++ {
+			for k := 0; ; k += tier.Pick(3, 1) {
 				again := left.CrashClone(memfs.KeepAll)
 				fs := faultfs.CrashAt(again, k)
 				e := newEnv(fs, 7, 12)
@@ -261,7 +262,7 @@ func TestCrashDuringRepairOfDamage(t *testing.T) {
 					t.Fatalf("%d files", len(files))
 				}
 				change(t, mem, files[victim].Path, func(f vfs.File) { d.fn(t, f, e.opt.geometry()) })
-				for k := 0; ; k++ {
+				for k := 0; ; k += tier.Pick(7, 1) {
 					fs := mem.CrashClone(memfs.KeepAll)
 					ffs := faultfs.CrashAt(fs, k)
 					opt := e.opt

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/testkit/golden"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -60,14 +61,17 @@ func TestGoldenBytesOfJava(t *testing.T) {
 	partial := []string{"expired", "preblank", "crash-middle", "badtopic"}
 	var compared atomic.Int32
 	t.Cleanup(func() {
-		if n := compared.Load(); n < 80 {
+		if n := compared.Load(); n < tier.Pick[int32](2, 80) {
 			t.Errorf("only %d files compared", n)
 		}
 	})
 	golden.Each(t, func(t *testing.T, name string) {
 		version, kind := golden.SplitName(name)
+		if slices.Contains(partial, kind) {
+			return
+		}
 		jfs, _, files := goldenIndex(t, name)
-		if len(files) == 0 || slices.Contains(partial, kind) {
+		if len(files) == 0 {
 			return
 		}
 		m := golden.MustLoad(t, name)
@@ -113,9 +117,12 @@ func TestGoldenBytesOfJava(t *testing.T) {
 func TestGoldenQueries(t *testing.T) {
 	golden.Each(t, func(t *testing.T, name string) {
 		version, _ := golden.SplitName(name)
-		fs, dir, files := goldenIndex(t, name)
 		m := golden.MustLoad(t, name)
-		if len(files) == 0 || m.Kind == golden.Crash {
+		if m.Kind == golden.Crash {
+			return
+		}
+		fs, dir, files := goldenIndex(t, name)
+		if len(files) == 0 {
 			return
 		}
 		before := map[string][]byte{}
@@ -180,9 +187,12 @@ func TestGoldenQueries(t *testing.T) {
 func TestGoldenCrash(t *testing.T) {
 	golden.Each(t, func(t *testing.T, name string) {
 		version, kind := golden.SplitName(name)
-		fs, dir, files := goldenIndex(t, name)
 		m := golden.MustLoad(t, name)
-		if len(files) == 0 || m.Kind != golden.Crash {
+		if m.Kind != golden.Crash {
+			return
+		}
+		fs, dir, files := goldenIndex(t, name)
+		if len(files) == 0 {
 			return
 		}
 		var raw vfs.FS = fs

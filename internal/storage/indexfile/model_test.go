@@ -12,6 +12,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -242,7 +243,7 @@ func TestConcurrentLookups(t *testing.T) {
 			e.opt.Dir = fs.dir
 			e.opt.OnDamage = func(file, reason string) { t.Errorf("damage in %s: %s", file, reason) }
 			x, _, _ := e.open(t, everything(true))
-			const n = 1500
+			n := tier.Pick[int64](520, 1500)
 			var done, deleted atomic.Int64 // messages
 			var wg sync.WaitGroup
 			for r := range 3 {
@@ -287,7 +288,7 @@ func TestConcurrentLookups(t *testing.T) {
 					}
 				}
 			})
-			for i := range int64(n) {
+			for i := range n {
 				// The key of its own, and others that fill chains and files.
 				mustPut(t, x, put{message.PhysicalOffset(i * 100), start + i*100, []int32{int32(i % 10), int32(1000 + i), int32(i%3) + 100}})
 				done.Store(i + 1)

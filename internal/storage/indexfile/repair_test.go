@@ -45,14 +45,17 @@ var damages = []struct {
 //
 // Upstream faults Q7, Q8.
 func TestOpenDamagedFile(t *testing.T) {
-	for _, where := range []struct {
+	for i, where := range []struct {
 		name   string
 		geo    Geometry
 		victim int
 	}{
 		{"only", Geometry{500, 2000}, 0}, {"newest", Geometry{5, 12}, 3}, {"middle", Geometry{5, 12}, 1}, {"oldest", Geometry{5, 12}, 0},
 	} {
-		for _, d := range damages {
+		for j, d := range damages {
+			if testing.Short() && j%4 != i { // each damage in one of the four places
+				continue
+			}
 			for _, clean := range []bool{true, false} {
 				for _, trusted := range []bool{true, false} {
 					name := fmt.Sprintf("%s/%s/clean=%v/trusted=%v", where.name, d.name, clean, trusted)

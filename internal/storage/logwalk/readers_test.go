@@ -14,6 +14,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/check"
 	"github.com/gantrymq/gantry/internal/storage/commitlog"
 	"github.com/gantrymq/gantry/internal/storage/logwalk"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/tools/inspect"
 	"github.com/gantrymq/gantry/internal/tools/repair"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -210,7 +211,7 @@ func TestReadersAgreeOnADamagedRecord(t *testing.T) {
 		"zeros":               func(r []byte) { clear(r) },
 		"second half zeros":   func(r []byte) { clear(r[200:]) },
 	} {
-		for _, i := range []int{0, 5, 9, 10, 23, 24} {
+		for _, i := range tier.Pick([]int{9, 24}, []int{0, 5, 9, 10, 23, 24}) {
 			t.Run(fmt.Sprintf("%s/record=%d", name, i), func(t *testing.T) {
 				l := smallLog(t)
 				damage(l.record(i))
@@ -289,7 +290,7 @@ func TestReadersAgreeOnLargeRecords(t *testing.T) {
 }
 
 func TestReadersAgreeOnRandomDamage(t *testing.T) {
-	for seed := range uint64(100) {
+	for seed := range tier.Pick[uint64](10, 100) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			l, rnd := smallLog(t), rand.New(rand.NewPCG(seed, 0))
 			for range 1 + rnd.IntN(4) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -195,11 +196,12 @@ func (pr *promise) verify(fsys vfs.FS) error {
 // TestCrashAtEveryChange runs the workload against a file system that stops
 // after k changes, for every k, and looks at what each kind of crash leaves.
 func TestCrashAtEveryChange(t *testing.T) {
+	step := tier.Pick(5, 1)
 	for i, m := range modes {
 		seed := int64(20 + i)
 		t.Run(m.name, func(t *testing.T) {
 			states := 0
-			for k := 0; ; k++ {
+			for k := 0; ; k += step {
 				mem := memfs.NewCrashable(seed)
 				mem.RequireAllocated(true)
 				fsys := faultfs.CrashAt(mem, k)
@@ -214,7 +216,7 @@ func TestCrashAtEveryChange(t *testing.T) {
 					break
 				}
 			}
-			if states < 500 {
+			if states < 500/step {
 				t.Errorf("only %d crash states seen", states)
 			}
 		})

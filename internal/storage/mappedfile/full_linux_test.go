@@ -9,12 +9,14 @@ import (
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
 // TestRealFileSystemFull fills a file system of 4 MiB. It shows that no write
 // through a mapping raises SIGBUS.
 func TestRealFileSystemFull(t *testing.T) {
+	tier.Full(t, "it mounts a file system")
 	const size = 1 << 20
 	for _, m := range modes {
 		t.Run(m.name, func(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 )
 
@@ -190,7 +191,8 @@ func TestRemoveFrontFails(t *testing.T) {
 //
 // Upstream fault F9.
 func TestConcurrentUse(t *testing.T) {
-	const size, files = 4 * PageSize, 40
+	const size = 4 * PageSize
+	files := tier.Pick(8, 40)
 	for _, m := range modes {
 		t.Run(m.name, func(t *testing.T) {
 			q := open(t, newMem(), size, m.set(t, size))

@@ -7,12 +7,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
 // TestPagesAreShed: of a large file the process keeps only the pages near the
 // writer mapped, and what is not mapped any more is still there.
 func TestPagesAreShed(t *testing.T) {
+	tier.Full(t, "it writes 64 MiB to the disk")
 	const size, chunk = 64 << 20, 1 << 20
 	dir := t.TempDir()
 	q := open(t, vfs.OS(), size, func(o *Options) { o.Dirs = []string{dir} })

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -55,10 +56,7 @@ func (r *rig) hurry() {
 }
 
 func TestCrashAtEveryWrite(t *testing.T) {
-	stride := 1
-	if testing.Short() {
-		stride = 7
-	}
+	stride := tier.Pick(23, 1)
 	for k, crashed := 0, true; crashed && !t.Failed(); k += stride {
 		run(t, func(r *rig) {
 			r.hurry()

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
@@ -108,9 +109,10 @@ func TestExtractRefuses(t *testing.T) {
 // TestTotalSize checks the sum of sizes without unpacking so much: the claim of
 // the last file alone exceeds what is left.
 func TestTotalSize(t *testing.T) {
+	tier.Full(t, "it unpacks 256 MiB")
 	pr, pw := io.Pipe()
 	go func() {
-		zw := gzip.NewWriter(pw)
+		zw, _ := gzip.NewWriterLevel(pw, gzip.NoCompression) // the level is valid
 		tw := tar.NewWriter(zw)
 		zeros := make([]byte, 1<<20)
 		var err error

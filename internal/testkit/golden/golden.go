@@ -93,7 +93,12 @@ func SplitName(name string) (version, store string) {
 	return version, store
 }
 
-// Each runs f as a parallel subtest for every golden store.
+// shortNames are the stores of go test -short. They are small, and have both
+// major versions, a crash, deleted log files and light message queues.
+var shortNames = []string{"4.9.8-crash-torn", "5.4.0-expired", "5.4.0-lmq"}
+
+// Each runs f as a parallel subtest for every golden store, and under -short for
+// a few of them.
 func Each(t *testing.T, f func(t *testing.T, name string)) {
 	t.Helper()
 	names, err := Names()
@@ -102,6 +107,9 @@ func Each(t *testing.T, f func(t *testing.T, name string)) {
 	}
 	if len(names) == 0 {
 		t.Fatal("no golden stores")
+	}
+	if testing.Short() {
+		names = shortNames
 	}
 	for _, name := range names {
 		t.Run(name, func(t *testing.T) {

@@ -153,10 +153,14 @@ func TestUnpackDurable(t *testing.T) {
 func TestRecords(t *testing.T) {
 	Each(t, func(t *testing.T, name string) {
 		m := MustLoad(t, name)
-		root := Unpack(t, name)
+		const root = "/s"
+		fsys := memfs.New()
+		if err := UnpackTo(fsys, root, name); err != nil {
+			t.Fatal(err)
+		}
 		files := map[int64]vfs.File{}
 		for _, dir := range m.Config.CommitLogDirs(root) {
-			entries, err := vfs.OS().List(dir)
+			entries, err := fsys.List(dir)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -165,7 +169,7 @@ func TestRecords(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				f, err := vfs.OS().Open(filepath.Join(dir, e.Name), vfs.ReadOnly)
+				f, err := fsys.Open(filepath.Join(dir, e.Name), vfs.ReadOnly)
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/storage/mappedfile"
 	"github.com/gantrymq/gantry/internal/testkit/golden"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -55,7 +56,7 @@ func TestDumpGolden(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range all {
+	for _, name := range tier.Pick([]string{"5.4.0-batchcq", "5.4.0-cqext", "5.4.0-compaction"}, all) {
 		m := golden.MustLoad(t, name)
 		fsys := memfs.New()
 		if err := golden.UnpackTo(fsys, "/s", name); err != nil {
@@ -101,6 +102,9 @@ func TestDumpGolden(t *testing.T) {
 		if !slices.Equal(records, want) {
 			t.Errorf("%s: %d records, Java reads %d", name, len(records), len(want))
 		}
+	}
+	if testing.Short() {
+		return // only the largest stores have timers
 	}
 	for _, what := range []string{"commit log file", "consume queue file", "batch consume queue file", "consume queue extension file", "index file", "checkpoint",
 		"abort file", "lock file", "timer wheel", "timer log file", "timer checkpoint", "compaction log file", "compaction queue file", "JSON file"} {

@@ -12,6 +12,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/indexfile"
 	"github.com/gantrymq/gantry/internal/storage/logwalk"
 	"github.com/gantrymq/gantry/internal/storage/mappedfile"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -66,7 +67,7 @@ func FuzzStore(f *testing.F) {
 	}
 	f.Add([]byte{})
 	for _, off := range []uint16{0, 4, 28, 32, 84, 120, 500} {
-		for _, v := range []uint32{0, 1, 100, 0x7FFFFFFF, 0x80000000, 0xFFFFFFFF} {
+		for _, v := range tier.Sample(6, []uint32{0xFFFFFFFF, 0, 1, 100, 0x7FFFFFFF, 0x80000000}) {
 			f.Add(mutation(0, 0, off, v))
 			f.Add(mutation(3, 0, off, v))
 			f.Add(mutation(4, 0, off, v))

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/storage/mappedfile"
 	"github.com/gantrymq/gantry/internal/testkit/golden"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -77,6 +79,14 @@ func openGolden(t testing.TB, m *golden.Manifest, fsys vfs.FS, name string) *Sto
 	return s
 }
 
+// spread returns the first, the middle and the last element.
+func spread[T any](all []T) []T {
+	if len(all) <= 3 {
+		return all
+	}
+	return []T{all[0], all[len(all)/2], all[len(all)-1]}
+}
+
 // TestScanGolden: a scan finds what Java finds, behind damage also more, and
 // the same for each topic, tag and key whichever way it goes.
 func TestScanGolden(t *testing.T) {
@@ -84,7 +94,8 @@ func TestScanGolden(t *testing.T) {
 		m := golden.MustLoad(t, name)
 		s := openGolden(t, m, memfs.New(), name)
 		var want []int64
-		topics, keys := map[string]bool{}, map[[2]string]bool{}
+		var keys [][2]string
+		topics := map[string]bool{}
 		for i := range m.Messages {
 			msg := &m.Messages[i]
 			if msg.Undecodable {
@@ -94,7 +105,7 @@ func TestScanGolden(t *testing.T) {
 			topics[msg.Topic] = true
 			for k := range strings.SplitSeq(msg.Properties["KEYS"], " ") {
 				if k != "" {
-					keys[[2]string{msg.Topic, k}] = true
+					keys = append(keys, [2]string{msg.Topic, k})
 				}
 			}
 		}
@@ -121,19 +132,11 @@ func TestScanGolden(t *testing.T) {
 		if !strings.HasPrefix(name, "5.4.0") && name != "4.9.4-broker-dir" {
 			return
 		}
-		n := 0 // maps come in another order each time
-		for topic := range topics {
-			if n++; n > 3 {
-				break
-			}
+		for _, topic := range spread(slices.Sorted(maps.Keys(topics))) {
 			compare(Filter{Topic: topic})
 			compare(Filter{Topic: topic, Tag: "TagA"})
 		}
-		n = 0
-		for k := range keys {
-			if n++; n > 3 {
-				break
-			}
+		for _, k := range spread(keys) {
 			compare(Filter{Topic: k[0], Key: k[1]})
 		}
 	})
@@ -167,7 +170,7 @@ func TestScanWindow(t *testing.T) {
 	m := golden.MustLoad(t, name)
 	s := openGolden(t, m, memfs.New(), name)
 	times := []int64{0, 1}
-	for i := 0; i < len(m.Messages); i += 297 {
+	for i := 0; i < len(m.Messages); i += tier.Pick(1100, 297) {
 		times = append(times, m.Messages[i].StoreTimestamp)
 	}
 	times = append(times, m.Messages[len(m.Messages)-1].StoreTimestamp+1)

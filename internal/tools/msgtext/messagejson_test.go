@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -108,6 +109,7 @@ func TestJSONRoundTrip(t *testing.T) {
 
 // TestInflateLimit: a body that would become huge is left as it is.
 func TestInflateLimit(t *testing.T) {
+	tier.Full(t, "it inflates 64 MiB")
 	body, err := deflate(make([]byte, MaxPlainBody+1), message.CompressionZstd)
 	if err != nil {
 		t.Fatal(err)

@@ -15,6 +15,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/check"
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/internal/testkit/golden"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
@@ -33,9 +34,12 @@ func TestDamages(t *testing.T) {
 	type tally struct{ cases, found, mended int }
 	table := map[string]*tally{}
 	for i, damage := range damages {
+		if testing.Short() && i%5 != 0 {
+			continue
+		}
 		order, wanted := names, len(names)
 		if !*allDamages {
-			order, wanted = sampled(names, i), samples
+			order, wanted = sampled(names, i), tier.Pick(1, samples)
 		}
 		for _, name := range order {
 			if wanted == 0 {

@@ -14,6 +14,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/internal/storage/derive"
 	"github.com/gantrymq/gantry/internal/testkit/golden"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -172,7 +173,7 @@ func (d *damager) sameIndex() {
 func TestRebuildInPlace(t *testing.T) {
 	b := loadBase(t, "5.4.0-lmq")
 	for _, topic := range []string{"", "TopicTest"} {
-		for k := 0; ; k += 1 + k/20 {
+		for k := 0; ; k += tier.Pick(5+k/2, 1+k/20) {
 			d := b.damager(t)
 			fsys := faultfs.CrashAt(d.fs, k)
 			o := d.options()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 )
@@ -413,7 +414,7 @@ func TestPolicies(t *testing.T) {
 // TestMiddleStates: a page may have been written out between two changes.
 func TestMiddleStates(t *testing.T) {
 	seen := map[string]bool{}
-	for seed := range int64(50) {
+	for seed := range tier.Pick[int64](12, 50) {
 		m := memfs.NewCrashable(seed)
 		f := create(t, m, "/f", "o")
 		must(t, f.Sync())

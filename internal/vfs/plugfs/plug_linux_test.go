@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/internal/vfs/vfstest"
@@ -30,6 +31,7 @@ func must(t testing.TB, err error) {
 // start mounts a file system or skips the test with the reason.
 func start(t *testing.T) *FS {
 	t.Helper()
+	tier.Full(t, "it mounts a file system")
 	p, err := Start(t.TempDir())
 	if errors.Is(err, ErrUnavailable) {
 		t.Skip(err)
@@ -42,6 +44,7 @@ func start(t *testing.T) *FS {
 // TestSkipIsHonest: the tests are not skipped on a machine that can mount the file
 // system.
 func TestSkipIsHonest(t *testing.T) {
+	tier.Full(t, "it mounts a file system")
 	f, err := os.OpenFile("/dev/fuse", os.O_RDWR, 0)
 	device := err == nil
 	if device {
