@@ -81,7 +81,7 @@ func (b *Broker) awaitNotes(ctx context.Context) error {
 	if quorum == nil || err != nil {
 		return err
 	}
-	if note := b.pops.LastNote(); note.Count > 0 {
+	if note := b.pops.LastWrite(); note.Count > 0 {
 		return awaitCopies(ctx, quorum, &note, nil)
 	}
 	return nil

@@ -142,7 +142,7 @@ type Broker struct {
 	transactions *transactions
 	// transactionsMu is held for reading while transactions is used, and for writing to replace it.
 	transactionsMu sync.RWMutex
-	pops           *pop.Account
+	pops           *pop.Tracker
 }
 
 // New returns the operations on env. The caller then calls RestoreTransactions and

@@ -12,7 +12,7 @@ import (
 )
 
 // newPops returns the account of popped messages.
-func newPops(b *Broker) *pop.Account {
+func newPops(b *Broker) *pop.Tracker {
 	env, cfg := &b.env, b.env.Config()
 	// A pop moves the consumer offset. Saved without its check point, that would lose the messages.
 	env.Offsets.BeforeSave(func() error { return b.flushNotes(context.Background()) })
@@ -39,7 +39,7 @@ func (b *Broker) readQueues(topic string) int32 {
 // flushNotes brings the records of the account to stable storage.
 func (b *Broker) flushNotes(ctx context.Context) error {
 	log := b.env.Store.Replication()
-	if last := b.pops.LastNote(); last.PhysicalOffset+message.PhysicalOffset(last.Size) <= log.Flushed() {
+	if last := b.pops.LastWrite(); last.PhysicalOffset+message.PhysicalOffset(last.Size) <= log.Flushed() {
 		return nil
 	}
 	return log.Flush(ctx)
@@ -49,7 +49,7 @@ func (b *Broker) flushNotes(ctx context.Context) error {
 // offsets. From then on pops are served and messages are delivered again.
 func (b *Broker) StartPop(ctx context.Context) error {
 	found := b.env.Store.Recovery()
-	javaCrashed := found.ForeignWriter && !found.CleanStop && b.pops.LastNote().Count == 0 // and wrote the last note
+	javaCrashed := found.ForeignWriter && !found.CleanStop && b.pops.LastWrite().Count == 0 // and wrote the last note
 	before := b.env.Offsets.Changes()
 	if err := b.pops.Start(ctx, javaCrashed); err != nil {
 		return err
@@ -70,12 +70,12 @@ func (b *Broker) saveOffsets() {
 // StopPop ends what StartPop began. Requests then get pop.ErrStopped.
 func (b *Broker) StopPop() { b.pops.Stop() }
 
-// settlePops prepares the consumer offsets for being saved; see pop.Account.Settle.
+// settlePops prepares the consumer offsets for being saved; see pop.Tracker.Compact.
 func (b *Broker) settlePops() error {
-	if b.pops.LastNote().Count > 0 {
+	if b.pops.LastWrite().Count > 0 {
 		b.awaitDispatch(context.Background())
 	}
-	return b.pops.Settle()
+	return b.pops.Compact()
 }
 
 // KeepFrom returns the position of the oldest popped message without an ack. While the
@@ -88,8 +88,8 @@ func (b *Broker) KeepFrom() message.PhysicalOffset {
 	return 0
 }
 
-// InFlight returns the popped messages of a queue that have no ack; see pop.Account.InFlight.
-func (b *Broker) InFlight(group, topic string, queueID int32) pop.Flight {
+// InFlight returns the popped messages of a queue that have no ack; see pop.Tracker.InFlight.
+func (b *Broker) InFlight(group, topic string, queueID int32) pop.InFlightRange {
 	return b.pops.InFlight(group, topic, queueID)
 }
 

@@ -69,7 +69,7 @@ type fixedRole struct {
 func (f fixedRole) Role() replica.Role { return f.role }
 
 // The account is stopped while a broker starts, waits for its role or shuts down.
-func TestStoppedAccountKeepsMessagesInFlight(t *testing.T) {
+func TestStoppedTrackerKeepsMessagesInFlight(t *testing.T) {
 	r := newPopRig(t)
 	r.send("a")
 	r.popOne("G", "a")

@@ -8,23 +8,23 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// Ack ends the flight of messages. A message that was acknowledged before is no
-// error. After ErrStaleHandle the other handles have taken effect.
-func (a *Account) Ack(group, topic string, handles ...popwire.Handle) error {
-	c, err := a.lock(group, topic)
+// Ack acknowledges messages, so they are not redelivered. A repeated ack is not an error. If Ack
+// returns ErrStaleHandle, all handles that are not stale have taken effect.
+func (t *Tracker) Ack(group, topic string, handles ...popwire.Handle) error {
+	g, err := t.lock(group, topic)
 	if err != nil {
 		return err
 	}
-	defer c.Unlock()
+	defer g.Unlock()
 	var stale error
 	for len(handles) > 0 {
-		n, err := c.ackSome(handles)
+		n, err := g.ackSome(handles)
 		if err != nil {
 			return err
 		}
-		c.counts.Acked += int64(n)
-		if n == 0 && !c.wasAcked(handles[0]) {
-			c.counts.Stale++
+		g.counts.Acked += int64(n)
+		if n == 0 && !g.wasAcked(handles[0]) {
+			g.counts.Stale++
 			stale = popwire.ErrStaleHandle
 		}
 		handles = handles[max(n, 1):]
@@ -32,101 +32,106 @@ func (a *Account) Ack(group, topic string, handles ...popwire.Handle) error {
 	return stale
 }
 
-// ackSome acknowledges with one note the leading handles that belong to one pop, and
-// returns their number. That is 0 if the first is not in flight.
-func (c *consumer) ackSome(handles []popwire.Handle) (int, error) {
+// ackSome acknowledges, with one revive record, the leading handles that belong to the same pop,
+// and returns their number. It returns 0 if the first handle is not in flight.
+func (g *groupTopic) ackSome(handles []popwire.Handle) (int, error) {
 	if handles[0].Ordered() {
-		return c.ackOrdered(handles)
+		return g.ackOrdered(handles)
 	}
-	k := c.holder(handles[0])
+	k := g.checkPointOf(handles[0])
 	if k == nil {
 		return 0, nil
 	}
 	offsets := make([]message.QueueOffset, 0, popwire.MaxMessages)
 	for _, h := range handles[:min(len(handles), popwire.MaxMessages)] {
-		if sourceOf(h) != k.queue.source || k.queue.held[h.Offset] != k || !k.accepts(h) {
+		if sourceOf(h) != k.queue.source || k.queue.inFlight[h.Offset] != k || !k.accepts(h) {
 			break
 		}
 		offsets = append(offsets, h.Offset)
 	}
-	return len(offsets), c.acknowledge(k, offsets...)
+	return len(offsets), g.acknowledge(k, offsets...)
 }
 
-// holder returns the check point under which the message of h is in flight, or nil.
-func (c *consumer) holder(h popwire.Handle) *checkPoint {
-	if q := c.queues[sourceOf(h)]; q != nil {
-		if k := q.held[h.Offset]; k != nil && k.accepts(h) {
+// checkPointOf returns the checkpoint that has the message of h in flight. It returns nil if there
+// is none, or if h comes from another delivery of the message.
+func (g *groupTopic) checkPointOf(h popwire.Handle) *checkPoint {
+	if q := g.queues[sourceOf(h)]; q != nil {
+		if k := q.inFlight[h.Offset]; k != nil && k.accepts(h) {
 			return k
 		}
 	}
 	return nil
 }
 
-// wasAcked reports whether a handle that is not in flight looks like that of an
-// acknowledged message: the group is past it, and its time is not over.
-func (c *consumer) wasAcked(h popwire.Handle) bool {
-	q := c.queue(sourceOf(h))
-	off, _ := c.committed(q)
+// wasAcked tells a repeated ack from a stale handle, for a handle that is not in flight. The
+// tracker does not remember finished checkpoints, so it infers the result: if the message was
+// popped and the handle's invisible time has not ended, an ack rather than a redelivery is taken to
+// have removed it. For an ordered pop, the consumer offset and the ack bits tell.
+func (g *groupTopic) wasAcked(h popwire.Handle) bool {
+	q := g.queue(sourceOf(h))
+	off, _ := g.committed(q)
 	if h.Ordered() {
-		p := c.lastOrdered(q)
+		p := g.lastOrdered(q)
 		i := p.indexOf(h.Offset)
 		return h.Offset < off || i >= 0 && p.isAcked(i)
 	}
-	return h.Offset < off && q.held[h.Offset] == nil && c.used < h.VisibleAt()
+	return h.Offset < off && q.inFlight[h.Offset] == nil && g.lastRequest < h.VisibleAt()
 }
 
-// Change makes a message in flight visible after d from now, and returns its new
-// handle. Its earlier handles stay valid.
-func (a *Account) Change(group, topic string, h popwire.Handle, d time.Duration) (popwire.Handle, error) {
+// Change sets the invisible time of a message in flight to d from now, and returns the new receipt
+// handle. The earlier handles of this delivery stay valid.
+func (t *Tracker) Change(group, topic string, h popwire.Handle, d time.Duration) (popwire.Handle, error) {
 	if err := checkInvisible(d); err != nil {
 		return popwire.Handle{}, err
 	}
-	c, err := a.lock(group, topic)
+	g, err := t.lock(group, topic)
 	if err != nil {
 		return popwire.Handle{}, err
 	}
-	defer c.Unlock()
-	if !c.holds(h) {
-		c.counts.Stale++
+	defer g.Unlock()
+	if !g.isInFlight(h) {
+		g.counts.Stale++
 		return popwire.Handle{}, popwire.ErrStaleHandle
 	}
 	if h.Ordered() {
-		return c.changeOrdered(h, c.used+d.Milliseconds())
+		return g.changeOrdered(h, g.lastRequest+d.Milliseconds())
 	}
-	return c.change(c.holder(h), h.Offset, c.used, d.Milliseconds())
+	return g.change(g.checkPointOf(h), h.Offset, g.lastRequest, d.Milliseconds())
 }
 
-// change moves a message from old to a check point of its own.
-func (c *consumer) change(old *checkPoint, off message.QueueOffset, now, invisible int64) (popwire.Handle, error) {
-	// The times must differ, or the ack of the old check point would join the new one.
-	k := c.newCheckPoint(old.queue, off, max(now, old.Time+1), invisible)
+// change moves a message from the checkpoint old to a new checkpoint of its own. As in RocketMQ, it
+// writes the new checkpoint and then an ack for the old one.
+func (g *groupTopic) change(old *checkPoint, off message.QueueOffset, now, invisible int64) (popwire.Handle, error) {
+	// The pop times must differ. For the first message of a pop, both checkpoints would otherwise
+	// have the same popID, and the ack of the old one would count for the new one.
+	k := g.newCheckPoint(old.queue, off, max(now, old.Time+1), invisible)
 	k.since, k.distances = cmp.Or(old.since, old.Time), []message.QueueOffset{0}
-	if err := c.begin(k, 0); err != nil {
+	if err := g.openCheckPoint(k, 0); err != nil {
 		return popwire.Handle{}, err
 	}
 	return k.handle(off), nil
 }
 
-// holds reports whether the message of h is in flight under that handle.
-func (c *consumer) holds(h popwire.Handle) bool {
+// isInFlight reports whether h is a valid handle of an unacknowledged message.
+func (g *groupTopic) isInFlight(h popwire.Handle) bool {
 	if h.Ordered() {
-		return c.lastOrdered(c.queue(sourceOf(h))).holds(h)
+		return g.lastOrdered(g.queue(sourceOf(h))).isInFlight(h)
 	}
-	return c.holder(h) != nil
+	return g.checkPointOf(h) != nil
 }
 
-// Copy returns the message of a handle, prepared to be stored in another topic. The
-// result is nil if the message was acknowledged or is gone.
-func (a *Account) Copy(group, topic string, h popwire.Handle) (*message.Ext, error) {
-	c, err := a.lock(group, topic)
+// Copy returns the message of a handle, prepared to be stored in another topic such as the
+// dead-letter queue. The result is nil if the message is acknowledged, expired or damaged.
+func (t *Tracker) Copy(group, topic string, h popwire.Handle) (*message.Ext, error) {
+	g, err := t.lock(group, topic)
 	if err != nil {
 		return nil, err
 	}
-	defer c.Unlock()
+	defer g.Unlock()
 	switch {
-	case c.holds(h):
-		return c.copyOf(c.queue(sourceOf(h)), h.Offset)
-	case c.wasAcked(h):
+	case g.isInFlight(h):
+		return g.copyOf(g.queue(sourceOf(h)), h.Offset)
+	case g.wasAcked(h):
 		return nil, nil
 	}
 	return nil, popwire.ErrStaleHandle

@@ -85,15 +85,15 @@ func TestInvisibleTimeBounds(t *testing.T) {
 	})
 }
 
-// A pop or a change writes two notes, and the store may refuse the second alone.
-func TestAckIsFinalAfterANoteWasRefused(t *testing.T) {
+// A pop or a change writes two revive records, and the store may refuse the second alone.
+func TestAckIsFinalAfterARecordWasRefused(t *testing.T) {
 	for name, receive := range map[string]func(*rig) popwire.Handle{
-		"ack of the old check point": func(r *rig) popwire.Handle {
+		"ack of the old checkpoint": func(r *rig) popwire.Handle {
 			h := r.pop(Request{}, "a")
 			r.store.left.Store(1)
 			return r.change(h[0], time.Second)
 		},
-		"offset behind a long pop": func(r *rig) popwire.Handle {
+		"offset after a long pop": func(r *rig) popwire.Handle {
 			r.store.left.Store(1)
 			return r.pop(Request{Invisible: 61 * time.Second}, "a")[0]
 		},

@@ -8,50 +8,58 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// maxDirect is the longest invisible time, in ms, of a check point that is written
-// to the revive queue directly. A Java broker that takes over after a crash judges
-// the queue in order, so such a check point delays those behind it that long.
+// maxDirect is the longest invisible time, in ms, for which a checkpoint is written directly to the
+// revive queue; a longer one is written as a timer. A Java broker that takes over after a crash
+// processes the revive queue in order and waits for each checkpoint to become due, so a direct
+// checkpoint can delay the redeliveries after it by this long.
 const maxDirect = 60_000
 
-// checkPoint is a pop of one queue that has messages without an ack.
+// checkPoint is an open POP checkpoint (RocketMQ: PopCheckPoint): the messages that one pop took
+// from one queue, at least one of which is still unacknowledged.
 type checkPoint struct {
 	popID
-	queue     *queue
-	broker    string
-	invisible int64
-	since     int64                 // see note.Since
-	distances []message.QueueOffset // of the messages from Start
-	left      int                   // messages that queue.held has under it
-	sharesID  bool                  // with the check point that it replaced; see storedPop
+	queue      *queue
+	broker     string
+	invisible  int64                 // ms
+	since      int64                 // see reviveRecord.Since
+	distances  []message.QueueOffset // the offsets of the messages, minus Start
+	numUnacked int                   // entries of queue.inFlight that point to this checkpoint
+	sharesID   bool                  // it replaced a Java checkpoint with the same popID; see storedPop
 
-	revive reviveQueue
-	// parked says that the note is a timer. Its acks then are timers too, so that
-	// they reach the revive queue after it.
-	parked bool
-	// pin is an offset of the revive queue at or behind which the note lies, or will.
-	pin          message.QueueOffset
-	wasNearlyDue bool // before the clock was set back; the pin then stays
+	revive reviveQueue // gets the checkpoint's record and its acks
+	// isTimer says that the checkpoint's record is stored as a timer. Its acks are then stored as
+	// timers too, so that they reach the revive queue after the checkpoint.
+	isTimer bool
+	// neededFrom is the offset from which recovery must read the revive queue to find this
+	// checkpoint: that of a direct record, or the lowest at which the timer can have been
+	// delivered. Compact does not move the revive group's offset past it.
+	neededFrom message.QueueOffset
+	// wasNearlyDue says that the timer may have been delivered before the clock was set back. The
+	// current time then proves nothing, and neededFrom must not advance.
+	wasNearlyDue bool
 
-	due   int64 // when it is redelivered
-	index int   // in consumer.open
-	// copied has the message whose copy is stored while its ack is not.
+	due   int64 // of the next attempt to redeliver: visibleAt, or later after a failure
+	index int   // in groupTopic.open
+	// copied marks a message that was copied to the retry topic but whose ack could not be written.
+	// The next attempt to redeliver writes only the ack.
 	copied map[message.QueueOffset]bool
 }
 
 func (k *checkPoint) visibleAt() int64 { return k.Time + k.invisible }
 
-// unacked returns the offsets of the messages that are in flight under k.
+// unacked returns the offsets of the messages of k that are still in flight.
 func (k *checkPoint) unacked() (offsets []message.QueueOffset) {
 	for _, d := range k.distances {
-		if k.queue.held[k.Start+d] == k {
+		if k.queue.inFlight[k.Start+d] == k {
 			offsets = append(offsets, k.Start+d)
 		}
 	}
 	return offsets
 }
 
-// accepts reports whether h is a handle of this delivery of its message: that of
-// the pop, or of a change since.
+// accepts reports whether h belongs to the delivery that k tracks. That holds for k's own handles.
+// If a change of the invisible time created k, it also holds for the handle of the original pop and
+// for those of the changes in between.
 func (k *checkPoint) accepts(h popwire.Handle) bool {
 	if h.PopTime == k.Time {
 		return h.Start == k.Start
@@ -66,161 +74,175 @@ func (k *checkPoint) handle(off message.QueueOffset) popwire.Handle {
 	}
 }
 
-func (k *checkPoint) note() note {
-	return note{tag: tagCheckPoint, popID: k.popID, Broker: k.broker, Invisible: k.invisible, Distances: k.distances, Since: k.since}
+func (k *checkPoint) record() reviveRecord {
+	return reviveRecord{tag: tagCheckPoint, popID: k.popID, Broker: k.broker, Invisible: k.invisible, Distances: k.distances, Since: k.since}
 }
 
-func (c *consumer) newCheckPoint(q *queue, start message.QueueOffset, popTime, invisible int64) *checkPoint {
-	return &checkPoint{popID: popID{q.topic, c.group, q.id, start, popTime}, queue: q, broker: c.a.env.Broker, invisible: invisible, revive: c.a.journal.own}
+func (g *groupTopic) newCheckPoint(q *queue, start message.QueueOffset, popTime, invisible int64) *checkPoint {
+	return &checkPoint{popID: popID{q.topic, g.group, q.id, start, popTime}, queue: q, broker: g.tracker.env.Broker, invisible: invisible, revive: g.tracker.journal.own}
 }
 
-// begin writes a new check point and puts its messages in flight. next is the
-// consumer offset behind them, or 0 if that does not move.
-func (c *consumer) begin(k *checkPoint, next message.QueueOffset) error {
-	n := k.note()
-	var err, unnoted error
+// openCheckPoint writes a new checkpoint and tracks its messages as in flight. next is the consumer
+// offset after those messages, or 0 if the offset does not move.
+func (g *groupTopic) openCheckPoint(k *checkPoint, next message.QueueOffset) error {
+	rec := k.record()
+	var err, progressErr error
 	if k.invisible <= maxDirect {
-		n.Next = next
-		err = c.write(k, &n, 0)
-	} else if err = c.write(k, &n, k.visibleAt()-checkPointLead); err == nil && next > 0 {
-		// A timer must not carry the offset: it may outlive a reset.
-		unnoted = c.mark(k.queue, note{tag: tagProgress, Next: next})
+		rec.Next = next
+		err = g.writeCheckPoint(k, &rec, 0)
+	} else if err = g.writeCheckPoint(k, &rec, k.visibleAt()-checkPointLead); err == nil && next > 0 {
+		// The consumer offset gets a direct record of its own. In the timer it could reach the
+		// revive queue after a later reset, and recovery would undo that reset.
+		progressErr = g.writeQueueRecord(k.queue, reviveRecord{tag: tagProgress, Next: next})
 	}
 	if err != nil {
 		return err
 	}
 	for _, d := range k.distances {
-		c.hold(k, k.Start+d)
+		g.track(k, k.Start+d)
 	}
-	if unnoted != nil { // a crash only repeats the messages, so the pop succeeds
-		c.owed = append(c.owed, func() error {
-			off, _ := c.committed(k.queue)
-			return c.mark(k.queue, note{tag: tagProgress, Next: off})
+	// The pop succeeds without the progress record, because a crash would only repeat its messages.
+	// The record is retried before the next ack.
+	if progressErr != nil {
+		g.pendingWrites = append(g.pendingWrites, func() error {
+			off, _ := g.committed(k.queue)
+			return g.writeQueueRecord(k.queue, reviveRecord{tag: tagProgress, Next: off})
 		})
 	}
-	c.setAlarm(k.due)
+	g.setAlarm(k.due)
 	return nil
 }
 
-// write stores the note of k and notes where it is.
-func (c *consumer) write(k *checkPoint, n *note, due int64) error {
-	var pin message.QueueOffset
+// writeCheckPoint stores the revive record of k, as a timer if due is not 0, and updates k.isTimer
+// and k.neededFrom. The store may put a timer into the revive queue at once.
+func (g *groupTopic) writeCheckPoint(k *checkPoint, rec *reviveRecord, due int64) error {
+	var neededFrom message.QueueOffset
 	if due > 0 {
-		_, pin = c.a.queueRange(k.revive.topic, k.revive.id)
+		_, neededFrom = g.tracker.queueRange(k.revive.topic, k.revive.id)
 	}
-	res, err := c.a.journal.write(k.revive, n, due)
+	res, err := g.tracker.journal.write(k.revive, rec, due)
 	if err != nil {
 		return err
 	}
-	if k.parked = res.Topic != k.revive.topic; !k.parked {
-		pin = res.QueueOffset
+	k.isTimer = res.Topic != k.revive.topic
+	if !k.isTimer {
+		neededFrom = res.QueueOffset
 	}
-	k.pin = pin
+	k.neededFrom = neededFrom
 	return nil
 }
 
-// park writes k again as a timer, with its acks so far. The notes about it in the
-// revive queue are then no longer needed.
-func (c *consumer) park(k *checkPoint) error {
-	n := k.note()
+// rewriteAsTimer writes k again as a timer, with a bit for each message that is no longer in
+// flight. Recovery then no longer needs k's earlier records in the revive queue.
+func (g *groupTopic) rewriteAsTimer(k *checkPoint) error {
+	rec := k.record()
 	for i, d := range k.distances {
-		if k.queue.held[k.Start+d] != k {
-			n.AckedBits |= 1 << i
+		if k.queue.inFlight[k.Start+d] != k {
+			rec.AckedBits |= 1 << i
 		}
 	}
-	return c.write(k, &n, k.visibleAt()-checkPointLead)
+	return g.writeCheckPoint(k, &rec, k.visibleAt()-checkPointLead)
 }
 
-// hold puts a message in flight under k, and ends an earlier check point's hold of it.
-func (c *consumer) hold(k *checkPoint, off message.QueueOffset) {
-	// An earlier check point with the same id gets no ack, which would count for k too.
-	switch old := k.queue.held[off]; {
+// track puts a message in flight under k. If an earlier checkpoint has the message, as after a
+// change of the invisible time, track acknowledges it there. If the store refuses that ack, the
+// message moves all the same and the ack becomes a pending write.
+func (g *groupTopic) track(k *checkPoint, off message.QueueOffset) {
+	// An earlier checkpoint with the same popID gets no ack, because it would count for k too.
+	switch old := k.queue.inFlight[off]; {
 	case old == nil:
 	case old.popID == k.popID:
-		c.release(old, off)
-	case c.acknowledge(old, off) != nil:
-		c.release(old, off)
-		c.owed = append(c.owed, func() error { return c.writeAck(old, off) })
+		g.untrack(old, off)
+	case g.acknowledge(old, off) != nil:
+		g.untrack(old, off)
+		g.pendingWrites = append(g.pendingWrites, func() error { return g.writeAck(old, off) })
 	}
-	k.queue.held[off] = k
-	if k.left++; k.left == 1 {
-		k.due, c.latest = k.visibleAt(), max(c.latest, k.Time)
-		heap.Push(&c.open, k)
+	k.queue.inFlight[off] = k
+	k.numUnacked++
+	if k.numUnacked == 1 {
+		k.due, g.latestPop = k.visibleAt(), max(g.latestPop, k.Time)
+		heap.Push(&g.open, k)
 	}
 }
 
-// acknowledge writes an ack for messages that are in flight under k, and releases them.
-func (c *consumer) acknowledge(k *checkPoint, offsets ...message.QueueOffset) error {
-	if err := c.writeOwed(); err != nil {
+// acknowledge writes an ack for messages that are in flight under k, and untracks them. After an
+// error they are still in flight.
+func (g *groupTopic) acknowledge(k *checkPoint, offsets ...message.QueueOffset) error {
+	if err := g.writePending(); err != nil {
 		return err
 	}
-	if err := c.writeAck(k, offsets...); err != nil {
+	if err := g.writeAck(k, offsets...); err != nil {
 		return err
 	}
-	c.release(k, offsets...)
+	g.untrack(k, offsets...)
 	return nil
 }
 
-// writeOwed writes the owed notes. An ack is final only behind them: without them a
-// start brings its message back.
-func (c *consumer) writeOwed() error {
-	for ; len(c.owed) > 0; c.owed = c.owed[1:] {
-		if err := c.owed[0](); err != nil {
+// writePending retries the pending writes, oldest first. They must be in the log before the next
+// ack: with an old checkpoint left open, or with the consumer offset missing, recovery would
+// deliver the acknowledged message again.
+func (g *groupTopic) writePending() error {
+	for ; len(g.pendingWrites) > 0; g.pendingWrites = g.pendingWrites[1:] {
+		if err := g.pendingWrites[0](); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (c *consumer) writeAck(k *checkPoint, offsets ...message.QueueOffset) error {
-	n := note{tag: tagAck, popID: k.popID, Broker: k.broker, AckedList: offsets}
+// writeAck stores an ack, or a batch ack, for messages of k. If k is stored as a timer, the ack is
+// a timer that is due after k's.
+func (g *groupTopic) writeAck(k *checkPoint, offsets ...message.QueueOffset) error {
+	rec := reviveRecord{tag: tagAck, popID: k.popID, Broker: k.broker, AckedList: offsets}
 	if len(offsets) > 1 {
-		n.tag = tagBatchAck
+		rec.tag = tagBatchAck
 	}
 	var due int64
-	if k.parked {
-		due = max(k.visibleAt(), c.a.env.Now()+checkPointLead)
+	if k.isTimer {
+		due = max(k.visibleAt(), g.tracker.env.Now()+checkPointLead)
 	}
-	_, err := c.a.journal.write(k.revive, &n, due)
+	_, err := g.tracker.journal.write(k.revive, &rec, due)
 	return err
 }
 
-// release takes messages out of flight, in memory only.
-func (c *consumer) release(k *checkPoint, offsets ...message.QueueOffset) {
+// untrack takes messages out of flight, in memory only. It closes k with its last message, and
+// wakes a pop that waits because the queue was at its in-flight limit.
+func (g *groupTopic) untrack(k *checkPoint, offsets ...message.QueueOffset) {
 	q := k.queue
-	before := len(q.held)
+	before := len(q.inFlight)
 	for _, off := range offsets {
-		delete(q.held, off)
+		delete(q.inFlight, off)
 	}
-	if k.left -= before - len(q.held); k.left == 0 {
-		heap.Remove(&c.open, k.index)
+	k.numUnacked -= before - len(q.inFlight)
+	if k.numUnacked == 0 {
+		heap.Remove(&g.open, k.index)
 	}
 	if q.full {
 		q.full = false
-		c.a.waiting.wakeGroup(c.group, q.topic, q.id)
+		g.tracker.polls.wakeGroup(g.group, q.topic, q.id)
 	}
 }
 
-// byVisibility is a heap of check points; the first is due first.
-type byVisibility []*checkPoint
+// dueHeap is a min-heap of checkpoints by due time; see container/heap.
+type dueHeap []*checkPoint
 
-func (h byVisibility) Len() int { return len(h) }
+func (h dueHeap) Len() int { return len(h) }
 
-func (h byVisibility) Less(i, j int) bool {
+func (h dueHeap) Less(i, j int) bool {
 	return h[i].due < h[j].due || h[i].due == h[j].due && h[i].Start < h[j].Start
 }
 
-func (h byVisibility) Swap(i, j int) {
+func (h dueHeap) Swap(i, j int) {
 	h[i], h[j] = h[j], h[i]
 	h[i].index, h[j].index = i, j
 }
 
-func (h *byVisibility) Push(x any) {
+func (h *dueHeap) Push(x any) {
 	k := x.(*checkPoint)
 	k.index, *h = len(*h), append(*h, k)
 }
 
-func (h *byVisibility) Pop() any {
+func (h *dueHeap) Pop() any {
 	*h = slices.Delete(*h, len(*h)-1, len(*h))
 	return nil
 }

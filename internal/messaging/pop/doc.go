@@ -1,13 +1,35 @@
-// Package pop hands messages out to consumer groups for a limited time, and again
-// unless they are acknowledged (RocketMQ: PopMessageProcessor, PopReviveService,
-// ConsumerOrderInfoManager).
+// Package pop implements POP consumption: the broker delivers a message to a consumer group, hides
+// it for an invisible time, and redelivers it unless it is acknowledged by then (RocketMQ:
+// PopMessageProcessor, PopReviveService, ConsumerOrderInfoManager).
 //
-// An [Account] keeps in memory which messages are in flight. Each change is first
-// written to the commit log as a note in RocketMQ's form, so the account can be
-// restored from the log and the consumer offsets, by a Java broker too.
-// docs/format/pop.md has the notes and the argument for crashes.
+// # State
 //
-// All methods may be called concurrently. Each pair of group and topic has a lock,
-// which is held across puts but not across a wait for a sync. A pop that is not ordered
-// releases it while it reads messages.
+// A pop advances the consumer offset at once, so the offset does not tell what has been consumed. A
+// [Tracker] keeps the rest in memory: for each group and topic, the POP checkpoints (CK) that still
+// have messages in flight, that is, delivered and not acknowledged. When the invisible time of a
+// checkpoint ends, the tracker copies its unacknowledged messages to the group's retry topic, which
+// later pops read too. An ordered pop has no checkpoint. It leaves the consumer offset at its first
+// unacknowledged message and blocks the queue instead.
+//
+// # The revive log
+//
+// Each change is written to the commit log as a revive record: a message for the revive topic in
+// RocketMQ's format. A Java broker reads that topic continuously to find what it must redeliver.
+// The tracker decides from memory and reads the topic only in [Tracker.Start], which rebuilds the
+// state from the revive records and the saved consumer offsets. The same records let a promoted
+// slave or a Java broker take over.
+//
+// [Tracker.Compact] keeps that recovery short. It rewrites the open checkpoints as timer messages,
+// which the store can list without a scan of the revive topic, and moves the revive group's offset
+// past the records that are no longer needed.
+//
+// Writes are ordered so that a crash between two of them may repeat a message but never loses it.
+// docs/format/pop.md describes the records and each such crash.
+//
+// # Concurrency
+//
+// All methods may be called concurrently. The lock order is Tracker.lifecycleMu, the lock of one
+// groupTopic, Tracker.mu, longPolls.mu. The lock of a groupTopic is held across puts to the store,
+// but never across a wait for a sync. An unordered pop releases it while it reads messages; ordered
+// pops, peeks and redeliveries read with the lock held.
 package pop

@@ -18,52 +18,54 @@ import (
 const (
 	orderFile = "config/consumerOrderInfo.json"
 
-	// Tags of RocketMQ's notes.
+	// Tags of RocketMQ's revive records.
 	tagCheckPoint = "ck"
 	tagAck        = "ack"
 	tagBatchAck   = "bAck"
-	// Tags of notes that a Java broker skips.
+	// Tags of Gantry's own revive records, which a Java broker skips.
 	tagProgress = "progress"
 	tagReset    = "reset"
 
 	// Properties of a copy in a retry topic.
 	propFirstPop    = "1ST_POP_TIME"
 	propOriginGroup = "ORIGIN_GROUP"
-	propSentBack    = "RETRY_TOPIC" // of retries of consumers that pull
+	propSentBack    = "RETRY_TOPIC" // set when a pull consumer sends a message back
 
-	// checkPointLead is how long before the end of the invisible time, in ms, the
-	// timer of a check point is due. So it arrives before its acks.
+	// checkPointLead is how long before the end of the invisible time, in ms, the timer of a
+	// checkpoint is due. The checkpoint thus reaches the revive queue before its acks.
 	checkPointLead = 1000
 )
 
-// popID names one pop of one queue. It joins acks to their check point.
+// popID identifies one pop of one queue. An ack belongs to the checkpoint with its popID.
 type popID struct {
-	Topic   string              `json:"t"` // that holds the messages
+	Topic   string              `json:"t"` // the topic or retry topic that stores the messages
 	Group   string              `json:"c"`
 	QueueID int32               `json:"q"`
 	Start   message.QueueOffset `json:"so"`
 	Time    int64               `json:"pt"`
 }
 
-// note is the body of a record for the revive topic.
-type note struct {
+// reviveRecord is the JSON body of a message in the revive topic. Its tag says what it is: a POP
+// checkpoint, an ack or a batch ack (RocketMQ: PopCheckPoint, AckMsg, BatchAckMsg), the progress of
+// a group in a queue, or a reset of that progress.
+type reviveRecord struct {
 	tag string
 	popID
 	Broker string `json:"bn"`
 
-	// Of a check point.
+	// Fields of a checkpoint.
 	Invisible int64                 `json:"it"`
 	Count     int                   `json:"n"`
 	Distances []message.QueueOffset `json:"d"`
 	AckedBits int32                 `json:"bm"`
-	// Of an ack or a batch ack.
+	// Fields of an ack or a batch ack.
 	Acked     message.QueueOffset   `json:"ao"`
 	AckedList []message.QueueOffset `json:"aol"`
 
 	// Gantry's additions.
-	Since int64               `json:"since"` // time of the pop, in a check point that a change made
-	Next  message.QueueOffset `json:"next"`  // the consumer offset from this note on
-	Exact bool                `json:"exact"` // of a reset: Next counts even if it is 0 or below the saved offset
+	Since int64               `json:"since"` // the original pop time, if a change of the invisible time created the checkpoint
+	Next  message.QueueOffset `json:"next"`  // the consumer offset as of this record; 0 if it has none
+	Exact bool                `json:"exact"` // in a reset: Next applies even if it is 0 or below the saved offset
 	Order *orderedPop         `json:"order"`
 }
 
@@ -74,87 +76,88 @@ func appendList(b []byte, before string, list []message.QueueOffset) []byte {
 	return b
 }
 
-// appendTo appends the JSON of the fields that belong to the note's tag.
-func (n *note) appendTo(b []byte) []byte {
-	b = jsonscan.AppendQuoted(append(b, `{"t":`...), n.Topic)
-	b = jsonscan.AppendQuoted(append(b, `,"c":`...), n.Group)
-	b = base.AppendInt(b, `,"q":`, n.QueueID)
-	if n.tag != tagProgress && n.tag != tagReset {
-		b = base.AppendInt(base.AppendInt(b, `,"so":`, n.Start), `,"pt":`, n.Time)
-		b = jsonscan.AppendQuoted(append(b, `,"bn":`...), n.Broker)
+// appendTo appends the record as JSON, with only the fields that belong to its tag.
+func (rec *reviveRecord) appendTo(b []byte) []byte {
+	b = jsonscan.AppendQuoted(append(b, `{"t":`...), rec.Topic)
+	b = jsonscan.AppendQuoted(append(b, `,"c":`...), rec.Group)
+	b = base.AppendInt(b, `,"q":`, rec.QueueID)
+	if rec.tag != tagProgress && rec.tag != tagReset {
+		b = base.AppendInt(base.AppendInt(b, `,"so":`, rec.Start), `,"pt":`, rec.Time)
+		b = jsonscan.AppendQuoted(append(b, `,"bn":`...), rec.Broker)
 	}
-	switch n.tag {
+	switch rec.tag {
 	case tagCheckPoint:
-		b = base.AppendInt(base.AppendInt(b, `,"it":`, n.Invisible), `,"bm":`, n.AckedBits)
-		b = append(appendList(base.AppendInt(b, `,"n":`, len(n.Distances)), `,"d":[`, n.Distances), ']')
+		b = base.AppendInt(base.AppendInt(b, `,"it":`, rec.Invisible), `,"bm":`, rec.AckedBits)
+		b = append(appendList(base.AppendInt(b, `,"n":`, len(rec.Distances)), `,"d":[`, rec.Distances), ']')
 	case tagAck:
-		b = base.AppendInt(b, `,"ao":`, n.AckedList[0])
+		b = base.AppendInt(b, `,"ao":`, rec.AckedList[0])
 	case tagBatchAck:
-		b = append(appendList(b, `,"ao":-1,"aol":[`, n.AckedList), ']')
+		b = append(appendList(b, `,"ao":-1,"aol":[`, rec.AckedList), ']')
 	}
-	if n.Since != 0 {
-		b = base.AppendInt(b, `,"since":`, n.Since)
+	if rec.Since != 0 {
+		b = base.AppendInt(b, `,"since":`, rec.Since)
 	}
-	if n.Next != 0 {
-		b = base.AppendInt(b, `,"next":`, n.Next)
+	if rec.Next != 0 {
+		b = base.AppendInt(b, `,"next":`, rec.Next)
 	}
-	if n.Exact {
+	if rec.Exact {
 		b = append(b, `,"exact":true`...)
 	}
-	if n.Order != nil {
-		order, _ := json.Marshal(n.Order) // it has only numbers and text
+	if rec.Order != nil {
+		order, _ := json.Marshal(rec.Order) // it has only numbers and text
 		b = append(append(b, `,"order":`...), order...)
 	}
 	return append(b, '}')
 }
 
-// uniqKey returns the key that RocketMQ gives the timer of a check point or an ack.
-func (n *note) uniqKey() string {
-	off := n.Start
-	if n.tag != tagCheckPoint {
-		off = n.AckedList[0]
+// uniqKey returns the UNIQ_KEY that RocketMQ gives the timer of a checkpoint or an ack.
+func (rec *reviveRecord) uniqKey() string {
+	off := rec.Start
+	if rec.tag != tagCheckPoint {
+		off = rec.AckedList[0]
 	}
-	return fmt.Sprintf("%s@%d@%d@%s@%d@%s@%s", n.Topic, n.QueueID, off, n.Group, n.Time, n.Broker, n.tag)
+	return fmt.Sprintf("%s@%d@%d@%s@%d@%s@%s", rec.Topic, rec.QueueID, off, rec.Group, rec.Time, rec.Broker, rec.tag)
 }
 
-// decodeNote reads a note. A check point then has a distance for each message, and
-// AckedList has the offsets that the note acknowledges in any way.
-func decodeNote(tag string, body []byte) (*note, error) {
-	n := &note{tag: tag}
-	if err := javajson.Unmarshal(body, n); err != nil {
+// decodeReviveRecord parses and normalises a revive record. In the result, Distances has an entry
+// for each message of a checkpoint, and AckedList has every offset that the record acknowledges,
+// whether by ao, by aol or by the bit map bm.
+func decodeReviveRecord(tag string, body []byte) (*reviveRecord, error) {
+	rec := &reviveRecord{tag: tag}
+	if err := javajson.Unmarshal(body, rec); err != nil {
 		return nil, err
 	}
 	switch {
-	case n.Topic == "" || n.Group == "":
-		return nil, errors.New("a note without topic or group")
-	case n.Count < 0 || n.Count > popwire.MaxMessages:
-		return nil, fmt.Errorf("a check point of %d messages", n.Count)
+	case rec.Topic == "" || rec.Group == "":
+		return nil, errors.New("the revive record has no topic or no group")
+	case rec.Count < 0 || rec.Count > popwire.MaxMessages:
+		return nil, fmt.Errorf("the POP checkpoint has %d messages, the limit is %d", rec.Count, popwire.MaxMessages)
 	case tag == tagAck:
-		n.AckedList = []message.QueueOffset{n.Acked}
+		rec.AckedList = []message.QueueOffset{rec.Acked}
 	}
-	for i := range n.Count {
-		if i == len(n.Distances) {
-			n.Distances = append(n.Distances, message.QueueOffset(i))
+	for i := range rec.Count {
+		if i == len(rec.Distances) {
+			rec.Distances = append(rec.Distances, message.QueueOffset(i))
 		}
-		if n.AckedBits>>i&1 != 0 {
-			n.AckedList = append(n.AckedList, n.Start+n.Distances[i])
+		if rec.AckedBits>>i&1 != 0 {
+			rec.AckedList = append(rec.AckedList, rec.Start+rec.Distances[i])
 		}
 	}
-	n.Distances = n.Distances[:n.Count]
-	return n, nil
+	rec.Distances = rec.Distances[:rec.Count]
+	return rec, nil
 }
 
-// Popped returns the group and the first message of a check point; ok is false for any
-// other record.
+// Popped returns the group, the queue and the first offset of the POP checkpoint in m, which may be
+// a direct record or a timer. ok is false for any other message.
 func Popped(m *message.Ext) (group, topic string, queueID int32, start message.QueueOffset, ok bool) {
 	if m.Tags() != tagCheckPoint || m.Topic != message.TimerTopic && !strings.HasPrefix(m.Topic, metadata.RevivePrefix) {
 		return "", "", 0, 0, false
 	}
-	n, err := decodeNote(tagCheckPoint, m.Body)
+	rec, err := decodeReviveRecord(tagCheckPoint, m.Body)
 	if err != nil {
 		return "", "", 0, 0, false
 	}
-	return n.Group, n.Topic, n.QueueID, n.Start, true
+	return rec.Group, rec.Topic, rec.QueueID, rec.Start, true
 }
 
 // orders is the content of orderFile.
@@ -162,17 +165,19 @@ type orders struct {
 	Table map[string]map[int32]*orderedPop `json:"table"` // by topic@group and queue id
 }
 
-// orderedPop is the last pop of a queue by an ordered group. A value that a queue
-// refers to is not changed, only replaced.
+// orderedPop is the last ordered pop of a group in a queue (RocketMQ: OrderInfo). Once a queue
+// points to an orderedPop, the value is replaced rather than changed, so saveOrders can encode it
+// without the lock.
 type orderedPop struct {
 	Time      int64                         `json:"popTime"`
 	Invisible int64                         `json:"i"`
 	Written   int64                         `json:"l"`
-	Offsets   []message.QueueOffset         `json:"o"` // the first, then distances from it
+	Offsets   []message.QueueOffset         `json:"o"` // the first offset, then the distances from it
 	AckedBits int64                         `json:"cm"`
-	VisibleAt map[message.QueueOffset]int64 `json:"ot,omitempty"` // where it is not Time+Invisible
-	Repeats   map[message.QueueOffset]int32 `json:"oc,omitempty"`
+	VisibleAt map[message.QueueOffset]int64 `json:"ot,omitempty"` // where a change has replaced Time+Invisible
+	Repeats   map[message.QueueOffset]int32 `json:"oc,omitempty"` // earlier deliveries
 	Attempt   string                        `json:"a,omitempty"`
-	// End is Gantry's addition: the offset at which reading goes on.
+	// End is Gantry's addition: the offset after what the pop read, including messages that its
+	// filter skipped.
 	End message.QueueOffset `json:"end,omitempty"`
 }

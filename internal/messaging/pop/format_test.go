@@ -12,7 +12,7 @@ type offsets = []message.QueueOffset
 
 const onePop = `{"t":"T","c":"G","q":1,"so":10,"pt":7,`
 
-func TestDecodeNote(t *testing.T) {
+func TestDecodeReviveRecord(t *testing.T) {
 	for _, tc := range []struct {
 		name, tag, rest  string
 		distances, acked offsets
@@ -25,7 +25,7 @@ func TestDecodeNote(t *testing.T) {
 	} {
 		body := []byte(onePop + tc.rest)
 		for range 2 { // as Java writes it, then as we do
-			got, err := decodeNote(tc.tag, body)
+			got, err := decodeReviveRecord(tc.tag, body)
 			if err != nil || got.popID != (popID{"T", "G", 1, 10, 7}) || !slices.Equal(got.Distances, tc.distances) || !slices.Equal(got.AckedList, tc.acked) {
 				t.Fatalf("%s: %s gives %+v, %v", tc.name, body, got, err)
 			}
@@ -33,22 +33,22 @@ func TestDecodeNote(t *testing.T) {
 		}
 	}
 	for _, body := range []string{"", "{}", onePop, onePop + `"n":33}`, onePop + `"n":-1}`} {
-		if _, err := decodeNote("ck", []byte(body)); err == nil {
+		if _, err := decodeReviveRecord("ck", []byte(body)); err == nil {
 			t.Errorf("%q was accepted", body)
 		}
 	}
 }
 
-// FuzzDecode covers notes, handles and the texts of a pop's answer.
+// FuzzDecode covers revive records, handles and the texts of a pop response.
 func FuzzDecode(f *testing.F) {
 	f.Add("ck", []byte(onePop+`"n":20,"d":[0,2],"bm":-1,"order":{"cm":1,"o":[40,1,2]}}`))
 	f.Add("0 1798121328517 20000 2 0 broker-a 0 1", []byte(nil))
 	record, _ := new(message.Encoder).Append(nil, &message.Message{Topic: "T", Body: []byte("m")})
 	f.Add("0 qo0%0 1;0 0 0", record)
 	f.Fuzz(func(t *testing.T, text string, body []byte) {
-		if n, err := decodeNote(text, body); err == nil {
-			if n.Order.freeAt(); len(n.Distances) > popwire.MaxMessages {
-				t.Errorf("one pop of %d messages", len(n.Distances))
+		if rec, err := decodeReviveRecord(text, body); err == nil {
+			if rec.Order.freeAt(); len(rec.Distances) > popwire.MaxMessages {
+				t.Errorf("one pop of %d messages", len(rec.Distances))
 			}
 		}
 		if h, err := popwire.ParseHandle(text); err == nil {

@@ -16,25 +16,29 @@ type reviveQueue struct {
 	id    int32
 }
 
-// journal writes notes and copies to the store. It never waits for a sync.
+// journal writes revive records and retry copies to the store, and remembers the last write. It
+// never waits for a sync, because its callers hold the lock of a groupTopic. A request that must be
+// durable waits afterwards, for Tracker.LastWrite.
 type journal struct {
 	store Store
 	now   func() int64
-	own   reviveQueue // gets all new notes, so they have one order
+	own   reviveQueue // gets all new checkpoints and progress, which keeps them in one order
 
 	mu   sync.Mutex
 	last store.PutResult
 }
 
-// noWait is a context that has ended. A put with it stores the message and returns.
-var noWait = func() context.Context {
+// cancelled is a context that has ended; see journal.putNoWait.
+var cancelled = func() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	return ctx
 }()
 
-func (j *journal) put(m *message.Message) (store.PutResult, error) {
-	res, err := j.store.PutAgain(noWait, m)
+// putNoWait stores m and returns without waiting for a sync. The store has no parameter for that,
+// but it consults the context only in that wait, after it has appended the message.
+func (j *journal) putNoWait(m *message.Message) (store.PutResult, error) {
+	res, err := j.store.PutAgain(cancelled, m)
 	if err != nil && (res.Count == 0 || !errors.Is(err, context.Canceled)) {
 		return res, err
 	}
@@ -46,42 +50,45 @@ func (j *journal) put(m *message.Message) (store.PutResult, error) {
 	return res, nil
 }
 
-// LastNote returns where the newest record of the account lies. All changes so far
-// are durable when that record is. Count is 0 if there is none since Start.
-func (a *Account) LastNote() store.PutResult {
-	a.journal.mu.Lock()
-	defer a.journal.mu.Unlock()
-	return a.journal.last
+// LastWrite returns the result of the tracker's newest put. Once the log is durable to the end of
+// that record, so are all changes made so far. Count is 0 if the tracker has written nothing since
+// the last Start began.
+func (t *Tracker) LastWrite() store.PutResult {
+	t.journal.mu.Lock()
+	defer t.journal.mu.Unlock()
+	return t.journal.last
 }
 
-// restart forgets the last record, because the log may have been cut.
+// restart forgets the last write, because the log may have been truncated since.
 func (j *journal) restart() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.last = store.PutResult{}
 }
 
-var notePool = sync.Pool{New: func() any { return new(message.Message) }}
+var messagePool = sync.Pool{New: func() any { return new(message.Message) }}
 
-// write stores a note in a revive queue: at once if due is 0, otherwise by a timer.
-// A store that takes no timers gets it at once, too.
-func (j *journal) write(to reviveQueue, n *note, due int64) (store.PutResult, error) {
-	m := notePool.Get().(*message.Message)
-	defer notePool.Put(m)
-	*m = message.Message{Topic: to.topic, QueueID: to.id, Body: n.appendTo(m.Body[:0]), BornTimestamp: j.now()}
+// write stores a revive record: directly if due is 0, otherwise as a timer for that time. If the
+// store rejects the timer, as it does with timers disabled, the record is stored directly.
+func (j *journal) write(to reviveQueue, rec *reviveRecord, due int64) (store.PutResult, error) {
+	m := messagePool.Get().(*message.Message)
+	defer messagePool.Put(m)
+	*m = message.Message{Topic: to.topic, QueueID: to.id, Body: rec.appendTo(m.Body[:0]), BornTimestamp: j.now()}
 	if due > 0 {
-		m.Properties = message.NewProperties(message.PropTags, n.tag, message.PropUniqKey, n.uniqKey(), message.PropTimerDeliverMS, strconv.FormatInt(due, 10))
-		if res, err := j.put(m); !isRejected(err) {
+		m.Properties = message.NewProperties(message.PropTags, rec.tag, message.PropUniqKey, rec.uniqKey(), message.PropTimerDeliverMS, strconv.FormatInt(due, 10))
+		if res, err := j.putNoWait(m); !isRejected(err) {
 			return res, err
 		}
 	}
-	m.Properties = directProperties[n.tag]
-	return j.put(m)
+	m.Properties = directProperties[rec.tag]
+	return j.putNoWait(m)
 }
 
-// directProperties are the properties of notes that are no timers, by tag. A Java
-// broker takes the highest TIMER_DELIVER_MS that it has read for the present, and
-// judges nothing without one. With 1 it reads all notes and then uses its clock.
+// directProperties are the properties of revive records that are not timers, by tag.
+//
+// A Java broker takes the highest TIMER_DELIVER_MS that it has read as the current time, and
+// redelivers nothing if no record has that property. The value 1 makes it read all records and then
+// fall back on its own clock.
 var directProperties = map[string]message.Properties{
 	tagCheckPoint: message.NewProperties(message.PropTags, tagCheckPoint, message.PropTimerDeliverMS, "1"),
 	tagAck:        message.NewProperties(message.PropTags, tagAck),
@@ -90,15 +97,17 @@ var directProperties = map[string]message.Properties{
 	tagReset:      message.NewProperties(message.PropTags, tagReset),
 }
 
-// isRejected reports whether the store refused a message for its content.
+// isRejected reports whether the store refused a message because of its content, so that repeating
+// the same put cannot succeed.
 func isRejected(err error) bool {
 	_, ok := errors.AsType[*message.RejectError](err)
 	return ok
 }
 
-// mark writes a note about a queue as a whole.
-func (c *consumer) mark(q *queue, n note) error {
-	n.popID = popID{Topic: q.topic, Group: c.group, QueueID: q.id}
-	_, err := c.a.journal.write(c.a.journal.own, &n, 0)
+// writeQueueRecord writes a progress or reset record. Such a record is about the group's state in a
+// queue, not about one pop.
+func (g *groupTopic) writeQueueRecord(q *queue, rec reviveRecord) error {
+	rec.popID = popID{Topic: q.topic, Group: g.group, QueueID: q.id}
+	_, err := g.tracker.journal.write(g.tracker.journal.own, &rec, 0)
 	return err
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
+// offset returns the queue offset of the i-th message of p.
 func (p *orderedPop) offset(i int) message.QueueOffset {
 	if i == 0 {
 		return p.Offsets[0]
@@ -24,7 +25,7 @@ func (p *orderedPop) append(off message.QueueOffset) {
 
 func (p *orderedPop) isAcked(i int) bool { return p.AckedBits>>i&1 != 0 }
 
-// indexOf returns the entry of an offset, or -1. p may be nil.
+// indexOf returns the index of the message at off, or -1. p may be nil.
 func (p *orderedPop) indexOf(off message.QueueOffset) int {
 	for i := 0; p != nil && i < len(p.Offsets); i++ {
 		if p.offset(i) == off {
@@ -34,7 +35,7 @@ func (p *orderedPop) indexOf(off message.QueueOffset) int {
 	return -1
 }
 
-// unacked returns the entries without an ack, with their offsets. p may be nil.
+// unacked yields the index and offset of each unacknowledged message. p may be nil.
 func (p *orderedPop) unacked() iter.Seq2[int, message.QueueOffset] {
 	return func(yield func(int, message.QueueOffset) bool) {
 		for i := 0; p != nil && i < len(p.Offsets); i++ {
@@ -47,7 +48,8 @@ func (p *orderedPop) unacked() iter.Seq2[int, message.QueueOffset] {
 
 func (p *orderedPop) end() message.QueueOffset { return max(p.End, p.offset(len(p.Offsets)-1)+1) }
 
-// next returns the consumer offset that belongs to p.
+// next returns the consumer offset that p implies: that of its first unacknowledged message, or its
+// end if all are acknowledged.
 func (p *orderedPop) next() message.QueueOffset {
 	for _, off := range p.unacked() {
 		return off
@@ -55,7 +57,8 @@ func (p *orderedPop) next() message.QueueOffset {
 	return p.end()
 }
 
-// freeAt returns when all messages without an ack are visible again.
+// freeAt returns when p stops blocking its queue, which is when all its unacknowledged messages are
+// visible again. p may be nil.
 func (p *orderedPop) freeAt() (at int64) {
 	for _, off := range p.unacked() {
 		visible, ok := p.VisibleAt[off]
@@ -69,23 +72,26 @@ func (p *orderedPop) freeAt() (at int64) {
 
 func (p *orderedPop) isAttempt(attempt string) bool { return attempt != "" && attempt == p.Attempt }
 
+// blocks reports whether p keeps a pop with this attempt id off the queue. p may be nil.
 func (p *orderedPop) blocks(attempt string, now int64) bool {
 	return p != nil && !p.isAttempt(attempt) && now < p.freeAt()
 }
 
-func (p *orderedPop) holds(h popwire.Handle) bool {
+func (p *orderedPop) isInFlight(h popwire.Handle) bool {
 	i := p.indexOf(h.Offset)
 	return i >= 0 && !p.isAcked(i) && h.PopTime == p.Time
 }
 
-// lastOrdered returns the open ordered pop of a queue, or nil. The consumer offset
-// overrules it: an administrator may have moved that, or a Java broker saved it later.
-func (c *consumer) lastOrdered(q *queue) *orderedPop {
+// lastOrdered returns the unfinished ordered pop of a queue, or nil, after reconciling it with the
+// consumer offset. The offset wins, because an administrator may have moved it, or a Java broker
+// may have saved it later than orderFile. A lower offset discards the pop; a higher one
+// acknowledges the messages before it.
+func (g *groupTopic) lastOrdered(q *queue) *orderedPop {
 	if q.order == nil {
 		return nil
 	}
-	if committed, _ := c.committed(q); committed < q.order.next() {
-		c.setOrder(q, nil)
+	if committed, _ := g.committed(q); committed < q.order.next() {
+		g.setOrder(q, nil)
 	} else if committed > q.order.next() {
 		p := *q.order
 		for i, off := range q.order.unacked() {
@@ -93,39 +99,46 @@ func (c *consumer) lastOrdered(q *queue) *orderedPop {
 				p.AckedBits |= 1 << i
 			}
 		}
-		c.setOrder(q, &p)
+		g.setOrder(q, &p)
 	}
 	return q.order
 }
 
-func (c *consumer) setOrder(q *queue, p *orderedPop) {
-	if q.order = p; p != nil && p.next() == p.end() {
+// setOrder makes p the last ordered pop of a queue, in memory only. A pop that is fully
+// acknowledged is stored as nil.
+func (g *groupTopic) setOrder(q *queue, p *orderedPop) {
+	q.order = p
+	if p != nil && p.next() == p.end() {
 		q.order = nil
 	}
-	c.a.ordersChanged.Store(true)
+	g.tracker.ordersChanged.Store(true)
 }
 
-// writeOrder makes p the last pop of a queue, in the log and in memory.
-func (c *consumer) writeOrder(q *queue, p *orderedPop) error {
-	p.Written = c.a.env.Now()
-	if err := c.mark(q, note{tag: tagProgress, Next: p.next(), Order: p}); err != nil {
+// writeOrder makes p the last ordered pop of a queue, in the log and then in memory, and commits
+// the consumer offset. Waiting pops are woken when p no longer blocks the queue.
+func (g *groupTopic) writeOrder(q *queue, p *orderedPop) error {
+	p.Written = g.tracker.env.Now()
+	if err := g.writeQueueRecord(q, reviveRecord{tag: tagProgress, Next: p.next(), Order: p}); err != nil {
 		return err
 	}
-	c.setOrder(q, p)
-	c.latest = max(c.latest, p.Time)
+	g.setOrder(q, p)
+	g.latestPop = max(g.latestPop, p.Time)
 	if at := p.freeAt(); at > p.Written {
-		c.setAlarm(at)
+		g.setAlarm(at)
 	} else {
-		c.a.waiting.wakeGroup(c.group, q.topic, q.id)
+		g.tracker.polls.wakeGroup(g.group, q.topic, q.id)
 	}
-	return c.commit(q, p.next())
+	return g.commit(q, p.next())
 }
 
-// popOrdered hands out messages of one queue, unless its last pop blocks it. It begins
-// at the first message without an ack. Acknowledged messages behind that one come
-// again, so the last deliveries of all are in the order of the queue. Retries are from
-// before the group was ordered, and have no order.
-func (r *reading) popOrdered(q *queue) error {
+// popOrdered delivers messages of one queue, unless the last ordered pop still blocks it.
+//
+// It starts at the first unacknowledged message and also redelivers acknowledged messages after
+// that one. If a consumer got 1, 2, 3 and acknowledged only 2, all three are delivered again;
+// otherwise 1 would take effect after 2.
+//
+// A retry queue holds messages from before the group became ordered, and is popped unordered.
+func (r *popCall) popOrdered(q *queue) error {
 	if q.retry != popwire.NotRetried {
 		return r.pop(q)
 	}
@@ -134,7 +147,7 @@ func (r *reading) popOrdered(q *queue) error {
 	if err != nil || last.blocks(r.req.Attempt, r.res.Time) {
 		return err
 	}
-	records, next, err := r.get(q, from, r.room())
+	records, next, err := r.get(q, from, r.remaining())
 	if err != nil || next == from {
 		return err
 	}
@@ -150,7 +163,7 @@ func (r *reading) popOrdered(q *queue) error {
 		return err
 	}
 	r.counts.Redelivered += int64(len(p.Repeats))
-	h := popwire.Handle{Start: p.Offsets[0], PopTime: p.Time, Invisible: p.Invisible, ReviveQueue: popwire.OrderedQueue, Broker: r.a.env.Broker, QueueID: q.id}
+	h := popwire.Handle{Start: p.Offsets[0], PopTime: p.Time, Invisible: p.Invisible, ReviveQueue: popwire.OrderedQueue, Broker: r.tracker.env.Broker, QueueID: q.id}
 	for _, rec := range records {
 		h.Offset = rec.QueueOffset
 		r.add(popwire.Message{Record: rec.Bytes, Handle: h, Repeats: p.Repeats[h.Offset]})
@@ -158,8 +171,8 @@ func (r *reading) popOrdered(q *queue) error {
 	return nil
 }
 
-// countRepeats counts one more delivery for the messages that were in the last pop,
-// unless p repeats its attempt.
+// countRepeats fills p.Repeats from the previous pop, last. A message that was in last counts one
+// more delivery, unless p merely repeats the attempt id of last.
 func (p *orderedPop) countRepeats(last *orderedPop) {
 	if last == nil {
 		return
@@ -177,25 +190,26 @@ func (p *orderedPop) countRepeats(last *orderedPop) {
 }
 
 // ackOrdered is ackSome for the handles of an ordered pop.
-func (c *consumer) ackOrdered(handles []popwire.Handle) (n int, err error) {
-	q := c.queue(sourceOf(handles[0]))
-	if !c.lastOrdered(q).holds(handles[0]) {
+func (g *groupTopic) ackOrdered(handles []popwire.Handle) (n int, err error) {
+	q := g.queue(sourceOf(handles[0]))
+	if !g.lastOrdered(q).isInFlight(handles[0]) {
 		return 0, nil
 	}
 	p := *q.order
-	for ; n < len(handles) && sourceOf(handles[n]) == q.source && p.holds(handles[n]); n++ {
+	for ; n < len(handles) && sourceOf(handles[n]) == q.source && p.isInFlight(handles[n]); n++ {
 		p.AckedBits |= 1 << p.indexOf(handles[n].Offset)
 	}
-	return n, c.writeOrder(q, &p)
+	return n, g.writeOrder(q, &p)
 }
 
-// changeOrdered sets when a message of an ordered pop is visible. The pop time stays.
-func (c *consumer) changeOrdered(h popwire.Handle, visibleAt int64) (popwire.Handle, error) {
-	q := c.queue(sourceOf(h))
+// changeOrdered sets when a message of an ordered pop becomes visible. The new handle keeps the pop
+// time, which is what ties a handle to its ordered pop.
+func (g *groupTopic) changeOrdered(h popwire.Handle, visibleAt int64) (popwire.Handle, error) {
+	q := g.queue(sourceOf(h))
 	p := *q.order
 	p.VisibleAt = make(map[message.QueueOffset]int64)
 	maps.Copy(p.VisibleAt, q.order.VisibleAt)
 	p.VisibleAt[h.Offset] = visibleAt
 	h.Start, h.Invisible = h.Offset, max(visibleAt-h.PopTime, 0)
-	return h, c.writeOrder(q, &p)
+	return h, g.writeOrder(q, &p)
 }

@@ -16,9 +16,9 @@ import (
 
 // Bounds of a pop.
 const (
-	maxBytes = 1 << 20 // the last message may go beyond it
-	// retriesFirstEvery makes every fifth pop begin with the retry topics, so
-	// neither they nor the topic starve.
+	maxBytes = 1 << 20 // the last message of a pop may exceed it
+	// retriesFirstEvery makes every fifth unordered pop read the retry topics first, so that a
+	// backlog in the topic does not starve the retries.
 	retriesFirstEvery = 5
 )
 
@@ -38,57 +38,62 @@ type Request struct {
 	QueueID      int32 // negative: all queues
 	Max          int   // MaxMessages at most
 	Invisible    time.Duration
-	// Filter applies to the topic. The group passes over what it refuses.
+	// Filter applies to the topic, not to retries. The consumer offset moves past the messages that
+	// do not match, so the whole group skips them.
 	Filter store.Filter
-	// Ordered blocks a queue until its messages are acknowledged or visible again.
-	// A request with the Attempt that got them gets them again at once.
+	// Ordered blocks a queue until the popped messages are acknowledged or visible again. A request
+	// that repeats the Attempt (RocketMQ: attemptId) of the blocking pop gets the same messages at
+	// once, so a client can retry a pop whose response was lost.
 	Ordered bool
 	Attempt string
-	// MaxInFlight is the number of messages in flight at which a queue gives no more.
+	// MaxInFlight limits the unacknowledged messages of unordered pops in each queue.
 	MaxInFlight int
-	// Begin returns where the group begins in a queue of the topic in which it has
-	// no offset. nil: at the first message.
+	// Begin returns the initial offset for a queue of the topic in which the group has no consumer
+	// offset. If Begin is nil, the group starts at the first message.
 	Begin func(queueID int32) message.QueueOffset
 }
 
-// reading is a pop or a peek in progress. The consumer is locked, except in getUnlocked.
-type reading struct {
-	*consumer
+// popCall is a Pop or Peek in progress. Its groupTopic is locked, except in getUnlocked and while
+// it waits for another pop's read.
+type popCall struct {
+	*groupTopic
 	req          *Request
 	res          popwire.Result
 	bytes        int
 	resetsBefore uint64
 }
 
-// errOutdated ends a reading whose consumer was changed while it was unlocked.
+// errOutdated ends a popCall whose groupTopic was reset or retired, or whose consumer offset was
+// moved, while the lock was released. What the call read must not be delivered.
 var errOutdated = errors.New("the consumer offset was moved during a pop")
 
-func (r *reading) isOutdated() bool { return r.retired || r.resets != r.resetsBefore }
+func (r *popCall) isOutdated() bool { return r.retired || r.resets != r.resetsBefore }
 
-// Pop hands out messages without waiting. An error in one queue is returned only
-// if no other has messages.
-func (a *Account) Pop(req *Request) (popwire.Result, error) {
+// Pop delivers the messages that are available now; Await adds long polling. An error in one queue
+// is returned only if no other queue had messages.
+func (t *Tracker) Pop(req *Request) (popwire.Result, error) {
 	if err := checkInvisible(req.Invisible); err != nil {
 		return popwire.Result{}, err
 	}
 	if req.Ordered {
-		return a.read(req, (*reading).popOrdered)
+		return t.read(req, (*popCall).popOrdered)
 	}
-	return a.read(req, (*reading).pop)
+	return t.read(req, (*popCall).pop)
 }
 
-// Peek returns messages that Pop would hand out, without handles, and takes none.
-func (a *Account) Peek(req *Request) (popwire.Result, error) { return a.read(req, (*reading).peek) }
+// Peek returns messages that Pop would deliver, without handles and without taking them.
+func (t *Tracker) Peek(req *Request) (popwire.Result, error) { return t.read(req, (*popCall).peek) }
 
-func (a *Account) read(req *Request, read func(*reading, *queue) error) (popwire.Result, error) {
-	c, err := a.lock(req.Group, req.Topic)
+// read locks the groupTopic of req and calls read for each queue that req covers.
+func (t *Tracker) read(req *Request, read func(*popCall, *queue) error) (popwire.Result, error) {
+	g, err := t.lock(req.Group, req.Topic)
 	if err != nil {
 		return popwire.Result{}, err
 	}
-	defer c.Unlock()
-	r := reading{consumer: c, req: req, res: popwire.Result{Time: max(c.used, c.notBefore)}, resetsBefore: c.resets}
-	for s := range c.sources(req) {
-		if e := read(&r, c.queue(s)); errors.Is(e, errOutdated) {
+	defer g.Unlock()
+	r := popCall{groupTopic: g, req: req, res: popwire.Result{Time: max(g.lastRequest, g.minPopTime)}, resetsBefore: g.resets}
+	for s := range g.sources(req) {
+		if e := read(&r, g.queue(s)); errors.Is(e, errOutdated) {
 			// The caller tries again, after it has checked that group and topic still exist.
 			r.res.Skipped, r.res.Rest = true, r.res.Rest+1
 			break
@@ -103,16 +108,17 @@ func (a *Account) read(req *Request, read func(*reading, *queue) error) (popwire
 	return r.res, err
 }
 
-// sources returns the queues that a request reads. Their order differs from call to call.
-func (c *consumer) sources(req *Request) iter.Seq[source] {
+// sources returns the queues that a request reads: those of the topic, or the requested one, and
+// all retry queues. It starts at a random queue of each topic, so no queue starves.
+func (g *groupTopic) sources(req *Request) iter.Seq[source] {
 	return func(yield func(source) bool) {
-		c.turn++
+		g.reads++
 		kinds := []int32{popwire.NotRetried, popwire.RetriedV1, popwire.RetriedV2}
-		if !req.Ordered && c.turn%retriesFirstEvery == 0 {
+		if !req.Ordered && g.reads%retriesFirstEvery == 0 {
 			kinds = []int32{popwire.RetriedV2, popwire.RetriedV1, popwire.NotRetried}
 		}
 		for _, retry := range kinds {
-			n := c.a.env.Queues(c.stored[retry])
+			n := g.tracker.env.Queues(g.topics[retry])
 			if retry == popwire.NotRetried && req.QueueID >= 0 {
 				if req.QueueID < n && !yield(source{retry, req.QueueID}) {
 					return
@@ -129,14 +135,15 @@ func (c *consumer) sources(req *Request) iter.Seq[source] {
 	}
 }
 
-func (r *reading) room() int {
+// remaining returns how many more messages the result may take.
+func (r *popCall) remaining() int {
 	if r.bytes >= maxBytes {
 		return 0
 	}
 	return r.req.Max - len(r.res.Messages)
 }
 
-func (r *reading) add(m popwire.Message) {
+func (r *popCall) add(m popwire.Message) {
 	if r.res.Messages == nil {
 		r.res.Messages = make([]popwire.Message, 0, r.req.Max)
 	}
@@ -145,30 +152,34 @@ func (r *reading) add(m popwire.Message) {
 }
 
 // committed returns the consumer offset of a queue.
-func (c *consumer) committed(q *queue) (message.QueueOffset, bool) {
-	off, ok := c.a.env.Offsets.Query(c.group, q.topic, q.id)
+func (g *groupTopic) committed(q *queue) (message.QueueOffset, bool) {
+	off, ok := g.tracker.env.Offsets.Query(g.group, q.topic, q.id)
 	return message.QueueOffset(off), ok
 }
 
-func (c *consumer) commit(q *queue, off message.QueueOffset) error {
-	if c.a.env.Offsets.Commit(c.group, q.topic, q.id, int64(off)) == metadata.Refused {
+func (g *groupTopic) commit(q *queue, off message.QueueOffset) error {
+	if g.tracker.env.Offsets.Commit(g.group, q.topic, q.id, int64(off)) == metadata.Refused {
 		return fmt.Errorf("there is no room for more consumer offsets: %w", metadata.ErrFull)
 	}
 	return nil
 }
 
-// position returns where a pop reads a queue. It commits that for a new queue.
-func (r *reading) position(q *queue) (message.QueueOffset, error) {
-	r.a.env.Offsets.TakeReset(r.group, q.topic, q.id)
+// position returns the consumer offset from which a pop reads a queue. If the group has none yet,
+// position chooses the initial offset and commits it.
+func (r *popCall) position(q *queue) (message.QueueOffset, error) {
+	// A pending reset blocks commits until a pull has learned of it. A pop reads the new offset
+	// itself, so it ends the pending state.
+	r.tracker.env.Offsets.TakeReset(r.group, q.topic, q.id)
 	off, ok := r.committed(q)
 	if ok {
 		return off, nil
 	}
-	if off, _ = r.a.queueRange(q.topic, q.id); r.req.Begin != nil && q.retry == popwire.NotRetried {
-		// Without the note, a crash before the next save would let the group begin
-		// again, at a later end.
+	off, _ = r.tracker.queueRange(q.topic, q.id)
+	if r.req.Begin != nil && q.retry == popwire.NotRetried {
+		// Log the initial offset. Otherwise, after a crash before the offsets are saved, the group
+		// would start at the new end of the queue and skip the messages in between.
 		if off = r.req.Begin(q.id); off > 0 {
-			if err := r.mark(q, note{tag: tagProgress, Next: off}); err != nil {
+			if err := r.writeQueueRecord(q, reviveRecord{tag: tagProgress, Next: off}); err != nil {
 				return 0, err
 			}
 		}
@@ -176,14 +187,15 @@ func (r *reading) position(q *queue) (message.QueueOffset, error) {
 	return off, r.commit(q, off)
 }
 
-// countRest adds the messages from an offset on to Rest.
-func (r *reading) countRest(q *queue, from message.QueueOffset) {
-	first, end := r.a.queueRange(q.topic, q.id)
+// countRest adds the number of messages at and after from to Result.Rest.
+func (r *popCall) countRest(q *queue, from message.QueueOffset) {
+	first, end := r.tracker.queueRange(q.topic, q.id)
 	r.res.Rest += int64(max(end-max(from, first), 0))
 }
 
-// get reads up to n messages from an offset on, and adds what lies behind them to Rest.
-func (r *reading) get(q *queue, from message.QueueOffset, n int) ([]store.Record, message.QueueOffset, error) {
+// get reads up to n matching messages, starting at from, and returns them with the offset at which
+// the next read starts. It adds the messages after that offset to Result.Rest.
+func (r *popCall) get(q *queue, from message.QueueOffset, n int) ([]store.Record, message.QueueOffset, error) {
 	if n <= 0 {
 		r.countRest(q, from)
 		return nil, from, nil
@@ -195,50 +207,53 @@ func (r *reading) get(q *queue, from message.QueueOffset, n int) ([]store.Record
 	if r.res.Buffer == nil {
 		r.res.Buffer = base.GetBuffer()
 	}
-	buf, got, err := r.a.env.Store.AppendRecords(r.res.Buffer.B, q.topic, q.id, from, opts)
-	if r.res.Buffer.B = buf; err != nil {
+	buf, got, err := r.tracker.env.Store.AppendRecords(r.res.Buffer.B, q.topic, q.id, from, opts)
+	r.res.Buffer.B = buf
+	if err != nil {
 		return nil, from, err
 	}
 	for _, d := range got.Damaged {
-		r.a.env.Log.Error("message cannot be read", "topic", q.topic, "queueID", q.id, "err", d)
+		r.tracker.env.Log.Error("message cannot be read", "topic", q.topic, "queueID", q.id, "err", d)
 	}
 	r.res.Rest += int64(max(got.MaxOffset-got.NextOffset, 0))
 	r.res.Skipped = r.res.Skipped || len(got.Records) == 0 && got.NextOffset > from
 	return got.Records, got.NextOffset, nil
 }
 
-// getUnlocked is get without the consumer's lock, so that acks and the pops of other
-// queues do not wait for the disk.
-func (r *reading) getUnlocked(q *queue, from message.QueueOffset, n int) ([]store.Record, message.QueueOffset, error) {
+// getUnlocked is get with the groupTopic's lock released, so that acks and pops of other queues do
+// not wait for the disk. q.reading keeps other pops off this queue meanwhile.
+func (r *popCall) getUnlocked(q *queue, from message.QueueOffset, n int) ([]store.Record, message.QueueOffset, error) {
 	q.reading = true
 	r.Unlock()
 	defer func() {
 		r.Lock()
 		q.reading = false
-		q.read.Broadcast()
+		q.readDone.Broadcast()
 	}()
 	return r.get(q, from, n)
 }
 
-// pop hands out messages of one queue. The check point is written before the offset
-// moves, so a failure repeats messages and loses none.
-func (r *reading) pop(q *queue) error {
-	// A pop that has messages does not wait, because their invisible time is running.
+// pop delivers messages of one queue, unordered. It writes the checkpoint before it advances the
+// consumer offset, so a failure in between repeats messages and loses none.
+func (r *popCall) pop(q *queue) error {
+	// Wait for another pop's read of this queue only while the result is empty. Once it has
+	// messages their invisible time is running, and a busy queue is skipped.
 	for q.reading && len(r.res.Messages) == 0 {
-		q.read.Wait()
+		q.readDone.Wait()
 	}
 	if r.isOutdated() {
 		return errOutdated
 	}
 	from, err := r.position(q)
-	if q.full = len(q.held) >= r.req.MaxInFlight; err != nil || q.full {
+	q.full = len(q.inFlight) >= r.req.MaxInFlight
+	if err != nil || q.full {
 		return err
 	}
-	if q.reading || r.room() <= 0 {
+	if q.reading || r.remaining() <= 0 {
 		r.countRest(q, from)
 		return nil
 	}
-	records, next, err := r.getUnlocked(q, from, min(r.room(), r.req.MaxInFlight-len(q.held)))
+	records, next, err := r.getUnlocked(q, from, min(r.remaining(), r.req.MaxInFlight-len(q.inFlight)))
 	if now, ok := r.committed(q); !ok || now != from || r.isOutdated() {
 		return errOutdated
 	}
@@ -247,14 +262,14 @@ func (r *reading) pop(q *queue) error {
 	}
 	if len(records) > 0 {
 		if len(r.res.Messages) == 0 { // waiting and reading must not use up the invisible time
-			r.res.Time = max(r.a.env.Now(), r.notBefore)
+			r.res.Time = max(r.tracker.env.Now(), r.minPopTime)
 		}
 		k := r.newCheckPoint(q, records[0].QueueOffset, r.res.Time, r.req.Invisible.Milliseconds())
 		k.distances = make([]message.QueueOffset, len(records))
 		for i, rec := range records {
 			k.distances[i] = rec.QueueOffset - k.Start
 		}
-		if err := r.begin(k, next); err != nil {
+		if err := r.openCheckPoint(k, next); err != nil {
 			return err
 		}
 		for _, rec := range records {
@@ -264,21 +279,24 @@ func (r *reading) pop(q *queue) error {
 	return r.commit(q, next)
 }
 
-func (r *reading) peek(q *queue) error {
-	if q.full = len(q.held) >= r.req.MaxInFlight; q.full || r.req.Ordered && r.lastOrdered(q).blocks(r.req.Attempt, r.res.Time) {
+func (r *popCall) peek(q *queue) error {
+	q.full = len(q.inFlight) >= r.req.MaxInFlight
+	if q.full || r.req.Ordered && r.lastOrdered(q).blocks(r.req.Attempt, r.res.Time) {
 		return nil
 	}
 	from, _ := r.committed(q)
-	first, _ := r.a.queueRange(q.topic, q.id)
-	records, _, err := r.get(q, max(from, first), r.room())
+	first, _ := r.tracker.queueRange(q.topic, q.id)
+	records, _, err := r.get(q, max(from, first), r.remaining())
 	for _, rec := range records {
 		r.add(popwire.Message{Record: rec.Bytes})
 	}
 	return err
 }
 
-// ownRetries chooses the copies of one group in a retry topic. The name may be
-// shared: %RETRY%a_b_c serves the groups a and a_b, and a_b_c if it pulls.
+// ownRetries is the filter that selects one group's messages in a retry topic. The name of a retry
+// topic is ambiguous: %RETRY%a_b_c serves group a with topic b_c, group a_b with topic c, and a
+// group a_b_c that pulls. ORIGIN_GROUP decides. A message without that property matches, unless a
+// pull consumer sent it back and it was never popped.
 type ownRetries struct{ group string }
 
 func (ownRetries) MatchUnit(message.TagsCode) bool { return true }

@@ -113,7 +113,7 @@ func TestRequestsWhileAPopReads(t *testing.T) {
 		"commit":               {func(r *rig, _ popwire.Handle) { r.env.Offsets.Commit("G", "T", 0, 2) }, "", "b c a'"}, // the crash loses the commit
 		"reset":                {reset(0), "", "a b c"},
 		"reset to its offset":  {reset(1), "", "b c"},
-		"drop":                 {func(r *rig, _ popwire.Handle) { r.want(r.Drop(everyPair), nil); r.env.Offsets.DeleteGroup("G") }, "", "a b c"},
+		"drop":                 {func(r *rig, _ popwire.Handle) { r.want(r.Drop(matchAll), nil); r.env.Offsets.DeleteGroup("G") }, "", "a b c"},
 		"stop":                 {func(r *rig, _ popwire.Handle) { r.Stop() }, "", "b c a'"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -17,77 +17,80 @@ import (
 
 // Times in ms.
 const (
-	maxSleep   = 1000 // the clock may be set while the alarm waits
-	retryAfter = 1000 // a failed redelivery
+	maxSleep   = 1000 // the alarm rereads the clock this often, because the clock may be set
+	retryAfter = 1000 // the interval between attempts of a failed redelivery
 )
 
-// maxRedeliveries bounds the check points of one round, during which requests wait.
+// maxRedeliveries bounds the checkpoints that one run of onAlarm redelivers, because requests for
+// the group and topic wait for its lock meanwhile.
 const maxRedeliveries = 16
 
-// setAlarm makes sure that ring runs at a time, or earlier.
-func (c *consumer) setAlarm(at int64) {
-	if c.alarmAt != 0 && c.alarmAt <= at {
+// setAlarm makes sure that onAlarm runs at the time at, or earlier.
+func (g *groupTopic) setAlarm(at int64) {
+	if g.alarmAt != 0 && g.alarmAt <= at {
 		return
 	}
-	c.alarmAt = at
-	d := time.Duration(min(max(at-c.a.env.Now(), 0), maxSleep)) * time.Millisecond
-	if c.alarm == nil {
-		c.alarm = time.AfterFunc(d, c.ring)
+	g.alarmAt = at
+	d := time.Duration(min(max(at-g.tracker.env.Now(), 0), maxSleep)) * time.Millisecond
+	if g.alarm == nil {
+		g.alarm = time.AfterFunc(d, g.onAlarm)
 	} else {
-		c.alarm.Reset(d)
+		g.alarm.Reset(d)
 	}
 }
 
-// ring redelivers what is due, wakes the pops of ordered queues that have become
-// free, and sets the alarm again.
-func (c *consumer) ring() {
-	c.Lock()
-	defer c.Unlock()
-	if c.retired {
+// onAlarm redelivers the checkpoints that are due, wakes the pops that wait for ordered queues
+// which are no longer blocked, and sets the next alarm.
+func (g *groupTopic) onAlarm() {
+	g.Lock()
+	defer g.Unlock()
+	if g.retired {
 		return
 	}
-	c.alarmAt = 0
-	now := c.watchClock()
-	if c.redeliverDue(now); len(c.open) > 0 {
-		c.setAlarm(c.open[0].due)
+	g.alarmAt = 0
+	now := g.watchClock()
+	g.redeliverDue(now)
+	if len(g.open) > 0 {
+		g.setAlarm(g.open[0].due)
 	}
-	for _, q := range c.queues {
+	for _, q := range g.queues {
 		if at := q.order.freeAt(); at > now {
-			c.setAlarm(at)
+			g.setAlarm(at)
 		} else if q.order != nil {
-			c.a.waiting.wakeGroup(c.group, q.topic, q.id)
+			g.tracker.polls.wakeGroup(g.group, q.topic, q.id)
 		}
 	}
 }
 
-// redeliverDue does one round. A check point that fails is put off, so it holds up no other.
-func (c *consumer) redeliverDue(now int64) {
-	for i := 0; i < maxRedeliveries && len(c.open) > 0 && c.open[0].due <= now; i++ {
-		k := c.open[0]
-		if err := c.redeliver(k); err != nil {
+// redeliverDue redelivers up to maxRedeliveries due checkpoints. A checkpoint that fails is
+// postponed, so it does not block the others; only its first failure is logged.
+func (g *groupTopic) redeliverDue(now int64) {
+	for i := 0; i < maxRedeliveries && len(g.open) > 0 && g.open[0].due <= now; i++ {
+		k := g.open[0]
+		if err := g.redeliver(k); err != nil {
 			if k.due == k.visibleAt() {
-				c.a.env.Log.Error("cannot deliver popped messages again, trying every second", "group", c.group, "topic", k.Topic, "queueID", k.QueueID, "err", err)
+				g.tracker.env.Log.Error("cannot redeliver popped messages, retrying every second", "group", g.group, "topic", k.Topic, "queueID", k.QueueID, "err", err)
 			}
 			k.due = now + retryAfter
-			heap.Fix(&c.open, k.index)
+			heap.Fix(&g.open, k.index)
 		}
 	}
 }
 
-// redeliver copies the messages of k to the retry topic. An ack follows each copy,
-// so that no later start copies the message again. A message whose copy the store
-// refuses for its content stays in flight, and the others go on.
-func (c *consumer) redeliver(k *checkPoint) (rejected error) {
+// redeliver copies the unacknowledged messages of k to the retry topic. An ack follows each copy,
+// so that recovery does not copy the message again. If the store rejects a copy because of its
+// content, that message stays in flight and the others are still redelivered.
+func (g *groupTopic) redeliver(k *checkPoint) (rejected error) {
 	for _, off := range k.unacked() {
 		if !k.copied[off] {
-			if err := c.copyToRetry(k, off); isRejected(err) {
+			if err := g.copyToRetry(k, off); isRejected(err) {
 				rejected = err
 				continue
 			} else if err != nil {
 				return err
 			}
 		}
-		if err := c.acknowledge(k, off); err != nil {
+		if err := g.acknowledge(k, off); err != nil {
 			k.copied = map[message.QueueOffset]bool{off: true}
 			return err
 		}
@@ -95,48 +98,54 @@ func (c *consumer) redeliver(k *checkPoint) (rejected error) {
 	return rejected
 }
 
-func (c *consumer) copyToRetry(k *checkPoint, off message.QueueOffset) error {
-	m, err := c.copyOf(k.queue, off)
+// copyToRetry stores a copy of a message of k in the group's retry topic. The copy carries the
+// original's handle, for findLastCopy. A message that is expired or damaged is not copied, and that
+// is not an error.
+func (g *groupTopic) copyToRetry(k *checkPoint, off message.QueueOffset) error {
+	m, err := g.copyOf(k.queue, off)
 	if m == nil {
 		return err
 	}
-	to := c.queue(source{retry: popwire.RetriedV1})
-	if err := c.prepareRetry(to); err != nil {
+	to := g.queue(source{retry: popwire.RetriedV1})
+	if err := g.prepareRetry(to); err != nil {
 		return err
 	}
 	m.Topic, m.QueueID, m.StoreHost = to.topic, to.id, netip.AddrPort{} // the store sets its own host
 	plain := m.Properties
-	m.Properties = plain.Set(propOriginGroup, c.group).Set(popwire.PropCopyOf, k.handle(off).String())
+	m.Properties = plain.Set(propOriginGroup, g.group).Set(popwire.PropCopyOf, k.handle(off).String())
 	if _, ok := plain.Get(propFirstPop); !ok || k.queue.retry == popwire.NotRetried {
 		m.Properties = m.Properties.Set(propFirstPop, strconv.FormatInt(cmp.Or(k.since, k.Time), 10))
 	}
-	if _, err = c.a.journal.put(&m.Message); isRejected(err) { // the properties are at their limit
+	// The added properties may exceed the size limit. Store the copy without them then, and without
+	// RETRY_TOPIC, which would make ownRetries skip it.
+	if _, err = g.tracker.journal.putNoWait(&m.Message); isRejected(err) {
 		m.Properties = plain.Delete(propSentBack)
-		_, err = c.a.journal.put(&m.Message)
+		_, err = g.tracker.journal.putNoWait(&m.Message)
 	}
 	if err == nil {
-		c.counts.Redelivered++
+		g.counts.Redelivered++
 	}
 	return err
 }
 
 // prepareRetry makes sure that a retry topic exists and that the group has an offset in it.
-func (c *consumer) prepareRetry(q *queue) error {
-	if c.a.env.Queues(q.topic) == 0 {
-		if err := c.a.env.CreateRetry(q.topic); err != nil {
+func (g *groupTopic) prepareRetry(q *queue) error {
+	if g.tracker.env.Queues(q.topic) == 0 {
+		if err := g.tracker.env.CreateRetry(q.topic); err != nil {
 			return fmt.Errorf("create topic %s: %w", q.topic, err)
 		}
 	}
-	if _, ok := c.committed(q); ok {
+	if _, ok := g.committed(q); ok {
 		return nil
 	}
-	return c.commit(q, 0)
+	return g.commit(q, 0)
 }
 
-// copyOf returns a message with one more delivery counted, and without what would
-// delay or redirect it in another topic. The result is nil if the message is gone.
-func (c *consumer) copyOf(q *queue, off message.QueueOffset) (*message.Ext, error) {
-	record, err := c.record(q, off)
+// copyOf reads a message and prepares it for another topic: it counts one more delivery, and
+// removes the properties and flags that would delay or redirect the copy. The result is nil if the
+// message is expired or damaged.
+func (g *groupTopic) copyOf(q *queue, off message.QueueOffset) (*message.Ext, error) {
+	record, err := g.readRecord(q, off)
 	if record == nil {
 		return nil, err
 	}
@@ -160,9 +169,10 @@ func (c *consumer) copyOf(q *queue, off message.QueueOffset) (*message.Ext, erro
 // may have stored any number, so a negative one counts as 0 and the highest stays.
 func NextAttempt(reconsumeTimes int32) int32 { return min(max(reconsumeTimes, 0), math.MaxInt32-1) + 1 }
 
-// record reads one message. The result is nil if it has expired or is damaged.
-func (c *consumer) record(q *queue, off message.QueueOffset) ([]byte, error) {
-	got, err := c.a.env.Store.Get(q.topic, q.id, off, store.GetOptions{Max: 1})
+// readRecord reads the record of one message. If the message is expired or damaged, it logs the
+// loss and returns nil without an error.
+func (g *groupTopic) readRecord(q *queue, off message.QueueOffset) ([]byte, error) {
+	got, err := g.tracker.env.Store.Get(q.topic, q.id, off, store.GetOptions{Max: 1})
 	switch {
 	case err != nil:
 		return nil, err
@@ -171,7 +181,7 @@ func (c *consumer) record(q *queue, off message.QueueOffset) ([]byte, error) {
 	case got.Status == store.OffsetFoundNull:
 		return nil, fmt.Errorf("offset %d of %s/%d is not readable yet", off, q.topic, q.id)
 	}
-	c.a.env.Log.Error("unacknowledged message is gone or damaged and cannot be delivered again",
-		"group", c.group, "topic", q.topic, "queueID", q.id, "queueOffset", off, "err", errors.Join(got.Damaged...))
+	g.tracker.env.Log.Error("unacknowledged message is expired or damaged and cannot be redelivered",
+		"group", g.group, "topic", q.topic, "queueID", q.id, "queueOffset", off, "err", errors.Join(got.Damaged...))
 	return nil, nil
 }

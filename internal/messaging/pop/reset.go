@@ -5,72 +5,75 @@ import (
 	"slices"
 )
 
-// Pops reports whether a group has popped a topic lately or has messages of it in flight.
-func (a *Account) Pops(group, topic string) bool {
-	c := a.find(pair{group, topic})
-	if c == nil {
+// Pops reports whether a group has popped a topic recently or has messages of it in flight.
+func (t *Tracker) Pops(group, topic string) bool {
+	g := t.find(groupTopicKey{group, topic})
+	if g == nil {
 		return false
 	}
-	c.Lock()
-	defer c.Unlock()
-	return c.latest != 0
+	g.Lock()
+	defer g.Unlock()
+	return g.latestPop != 0
 }
 
-// Reset ends the flight of a group's messages in one queue, and calls move to set
-// the consumer offset while no pop can move it.
-func (a *Account) Reset(group, topic string, queueID int32, move func() error) error {
-	c, err := a.lock(group, topic)
+// Reset resets a group's consumer offset in one queue. It calls move, which sets the offset, while
+// no pop can change it, and then acknowledges the queue's messages in flight.
+func (t *Tracker) Reset(group, topic string, queueID int32, move func() error) error {
+	g, err := t.lock(group, topic)
 	if err != nil {
-		return move() // a stopped account has nothing in flight
+		return move() // a stopped tracker has nothing in flight
 	}
-	defer c.Unlock()
-	c.resets++
-	if err := move(); err != nil || c.latest == 0 {
+	defer g.Unlock()
+	g.resets++
+	if err := move(); err != nil || g.latestPop == 0 {
 		return err
 	}
-	a.waiting.wakeGroup(group, topic, queueID)
-	// The note carries the offset. Otherwise a slave, or a start after a crash, could
-	// have the acks of the reset without it, and skip their messages.
-	q := c.queue(source{id: queueID})
-	to, _ := c.committed(q)
-	return c.forget(q, note{tag: tagReset, Next: to, Exact: true})
+	t.polls.wakeGroup(group, topic, queueID)
+	// Put the new offset into the reset record. A slave or a recovery that saw only the acks would
+	// keep the old offset and skip those messages.
+	q := g.queue(source{id: queueID})
+	to, _ := g.committed(q)
+	return g.resetQueue(q, reviveRecord{tag: tagReset, Next: to, Exact: true})
 }
 
-// Drop ends the flight of all messages of the groups and topics that match. It does
-// so in memory even if it returns an error.
-func (a *Account) Drop(match func(group, topic string) bool) (err error) {
-	a.each(func(c *consumer) {
-		for _, q := range c.queues {
-			if !match(c.group, c.topic) && !match(c.group, q.topic) {
+// Drop acknowledges all messages in flight of the groups and topics that match, for the deletion of
+// a group or topic. It drops them from memory even if it returns an error.
+func (t *Tracker) Drop(match func(group, topic string) bool) (err error) {
+	t.each(func(g *groupTopic) {
+		for _, q := range g.queues {
+			if !match(g.group, g.topic) && !match(g.group, q.topic) {
 				continue
 			}
-			if c.resets++; c.latest != 0 {
-				deleted := a.env.Queues(q.topic) == 0 // a new topic of that name begins at 0
-				err = cmp.Or(err, c.forget(q, note{tag: tagReset, Exact: deleted}))
+			g.resets++
+			if g.latestPop != 0 {
+				deleted := t.env.Queues(q.topic) == 0 // a new topic of that name begins at 0
+				err = cmp.Or(err, g.resetQueue(q, reviveRecord{tag: tagReset, Exact: deleted}))
 			}
 		}
 	})
-	a.waiting.wakeAll(match)
+	t.polls.wakeAll(match)
 	return err
 }
 
-// forget writes a reset note, after which earlier notes no longer tell the consumer
-// offset of a queue, and acknowledges all its messages.
-func (c *consumer) forget(q *queue, reset note) error {
-	c.notBefore = c.latest + 1
+// resetQueue writes a reset record, which makes recovery ignore the queue's earlier progress, and
+// acknowledges all messages in flight in the queue. If a write fails, the messages are still
+// dropped from memory.
+func (g *groupTopic) resetQueue(q *queue, reset reviveRecord) error {
+	g.minPopTime = g.latestPop + 1
 	if q.order != nil {
-		c.setOrder(q, nil)
+		g.setOrder(q, nil)
 	}
-	err := cmp.Or(c.writeOwed(), c.mark(q, reset)) // an owed offset must not follow the reset
-	for _, k := range slices.Clone(c.open) {
+	// Pending writes go first, so that no progress record from before the reset follows it.
+	err := cmp.Or(g.writePending(), g.writeQueueRecord(q, reset))
+	for _, k := range slices.Clone(g.open) {
 		if k.queue != q {
 			continue
 		}
 		if err == nil {
-			err = c.acknowledge(k, k.unacked()...)
+			err = g.acknowledge(k, k.unacked()...)
 		}
 		if err != nil {
-			c.release(k, k.unacked()...)
+			g.untrack(k, k.unacked()...)
 		}
 	}
 	return err

@@ -94,7 +94,7 @@ func TestResetOrderedQueueStaysFreeAfterTwoRestarts(t *testing.T) {
 		r.save()
 		r.want(r.Reset("G", "T", 0, func() error { r.env.Offsets.AssignReset("G", "T", 0, 0); return nil }), nil)
 		r.kill()
-		r.save() // settles the reset note
+		r.save() // compacts the reset record away
 		r.kill()
 		r.pop(inOrder("", 1), "a")
 	})

@@ -53,24 +53,24 @@ func TestKillAtEveryRecord(t *testing.T) {
 	}
 }
 
-func TestNotesOfAJavaBroker(t *testing.T) {
-	// A note is its tag, the offset and the pop time.
+func TestReviveRecordsOfAJavaBroker(t *testing.T) {
+	// A record is its tag, the offset and the pop time.
 	for name, tc := range map[string]struct {
 		notes   string
 		judged  int64
 		crashed bool
 		want    string
 	}{
-		"due":                    {"ck 0 1", -1, false, "b c a'"},
-		"judged":                 {"ck 0 1", 0, false, "b c"},
-		"ack before check point": {"ack 0 1,ck 0 1", -1, false, "b c"},
-		"ack of another pop":     {"ck 0 1,ack 0 2", -1, false, "b c a'"},
-		"popped twice":           {"ck 0 1,ck 0 2", -1, false, "b c a'"},
-		"no such message":        {"ck 7 1", -1, true, "b c"},
-		"damaged and foreign":    {"ck x 1,other 0 1,ck 0 1", -1, false, "b c a'"},
-		"offset not saved":       {"ck 1 1,ack 1 1,ck 2 1", -1, true, "c'"},
-		"offset was reset":       {"ck 1 1,ack 1 1", -1, false, "b c"},
-		"gap":                    {"ck 2 1,ack 2 1", -1, true, "b c"},
+		"due":                   {"ck 0 1", -1, false, "b c a'"},
+		"judged":                {"ck 0 1", 0, false, "b c"},
+		"ack before checkpoint": {"ack 0 1,ck 0 1", -1, false, "b c"},
+		"ack of another pop":    {"ck 0 1,ack 0 2", -1, false, "b c a'"},
+		"popped twice":          {"ck 0 1,ck 0 2", -1, false, "b c a'"},
+		"no such message":       {"ck 7 1", -1, true, "b c"},
+		"damaged and foreign":   {"ck x 1,other 0 1,ck 0 1", -1, false, "b c a'"},
+		"offset not saved":      {"ck 1 1,ack 1 1,ck 2 1", -1, true, "c'"},
+		"offset was reset":      {"ck 1 1,ack 1 1", -1, false, "b c"},
+		"gap":                   {"ck 2 1,ack 2 1", -1, true, "b c"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withRig(t, func(r *rig) {
@@ -91,7 +91,7 @@ func TestNotesOfAJavaBroker(t *testing.T) {
 	}
 }
 
-func TestNotesOfADeletedTopicSkipNothing(t *testing.T) {
+func TestReviveRecordsOfADeletedTopicSkipNothing(t *testing.T) {
 	withRig(t, func(r *rig) {
 		r.send("a b c")
 		h := r.pop(Request{Ordered: true}, "a b c")

@@ -11,9 +11,9 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// javaNotes stores timers about one pop as a Java broker does. A note is "ck", the number
+// javaRecords stores timers about one pop as a Java broker does. A record is "ck", the number
 // of messages and the invisible time in seconds, or "ack", the offset and that time.
-func (r *rig) javaNotes(notes string) {
+func (r *rig) javaRecords(notes string) {
 	popTime := r.now()
 	for i, note := range strings.Split(notes, ",") {
 		var tag string
@@ -37,22 +37,22 @@ func TestJavaChangesInTheMillisecondOfThePop(t *testing.T) {
 		notes, want string
 		after       []time.Duration
 	}{
-		"longer":                 {"ck 2 5,ck 1 12,ack 0 5", "a' b'", anyTime},
-		"shorter":                {"ck 2 12,ck 1 5,ack 0 12,ack 1 12", "a'", anyTime},
-		"as long":                {"ck 2 12,ck 1 12,ack 0 12", "a' b'", anyTime},
-		"only message":           {"ck 1 5,ck 1 12,ack 0 5", "a'", anyTime},
-		"only message, as long":  {"ck 1 12,ck 1 12,ack 0 12", "a'", anyTime[:2]},
-		"timer delivered twice":  {"ck 1 12,ck 1 12,ack 0 12", "", anyTime[2:]},
-		"old check point judged": {"ck 1 12,ack 0 5", "a'", anyTime},
-		"longer, acknowledged":   {"ck 2 5,ck 1 12,ack 0 5,ack 0 12", "b'", anyTime},
-		"as long, acknowledged":  {"ck 2 12,ck 1 12,ack 0 12,ack 0 12", "b'", anyTime},
-		"no change":              {"ck 1 12,ack 0 12", "", anyTime},
+		"longer":                   {"ck 2 5,ck 1 12,ack 0 5", "a' b'", anyTime},
+		"shorter":                  {"ck 2 12,ck 1 5,ack 0 12,ack 1 12", "a'", anyTime},
+		"as long":                  {"ck 2 12,ck 1 12,ack 0 12", "a' b'", anyTime},
+		"only message":             {"ck 1 5,ck 1 12,ack 0 5", "a'", anyTime},
+		"only message, as long":    {"ck 1 12,ck 1 12,ack 0 12", "a'", anyTime[:2]},
+		"timer delivered twice":    {"ck 1 12,ck 1 12,ack 0 12", "", anyTime[2:]},
+		"old checkpoint processed": {"ck 1 12,ack 0 5", "a'", anyTime},
+		"longer, acknowledged":     {"ck 2 5,ck 1 12,ack 0 5,ack 0 12", "b'", anyTime},
+		"as long, acknowledged":    {"ck 2 12,ck 1 12,ack 0 12,ack 0 12", "b'", anyTime},
+		"no change":                {"ck 1 12,ack 0 12", "", anyTime},
 	} {
 		for _, after := range tc.after {
 			withRig(t, func(r *rig) {
 				r.Stop()
 				r.send("a b")
-				r.javaNotes(tc.notes)
+				r.javaRecords(tc.notes)
 				r.env.Offsets.Commit("G", "T", 0, 2)
 				r.pass(after * time.Second)
 				for range 5 {

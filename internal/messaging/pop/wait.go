@@ -13,28 +13,33 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// Wait says how a request may wait.
+// Wait says how a request may long-poll.
 type Wait struct {
 	For time.Duration
-	// Watch marks a request that takes no message, so it uses up no wake-up.
+	// Watch marks a request that takes no message, such as a notification. Waking it does not
+	// replace waking a pop.
 	Watch bool
-	// The bounds of waiting requests: of one group, topic and queue, and of all.
+	// MaxInLine limits the waiting requests of one group, topic and queue, and MaxInAll those of
+	// the broker.
 	MaxInLine, MaxInAll int
 }
 
-// waiting holds the requests that wait for messages (RocketMQ: PopLongPollingService).
-// A message wakes one pop in each line that could take it, and a pop that leaves
-// messages behind wakes the next. Its lock is taken last of all.
-type waiting struct {
+// longPolls holds the requests that wait for messages (RocketMQ: PopLongPollingService).
+//
+// Only one pop of a group can take a message, so a new message wakes one pop in each waitList that
+// covers its queue. A pop that leaves messages unread wakes the next. mu is the last lock in the
+// package's lock order.
+type longPolls struct {
 	count atomic.Int64 // lets Arrived skip the lock
 	ended atomic.Bool
 
 	mu      sync.Mutex
-	lines   map[place]*line
-	watched map[watched]map[*line]struct{}
+	lists   map[groupQueue]*waitList
+	watched map[watched]map[*waitList]struct{}
 }
 
-// watched is a queue in which lines expect messages; anyQueue stands for all of a topic.
+// watched is a queue whose new messages wake waitLists. The id anyQueue stands for all queues of
+// the topic.
 type watched struct {
 	topic string
 	id    int32
@@ -42,9 +47,9 @@ type watched struct {
 
 const anyQueue = -1
 
-// line has the waiters of one place, oldest first.
-type line struct {
-	place
+// waitList has the waiting requests of one groupQueue, oldest first.
+type waitList struct {
+	groupQueue
 	waiters []*waiter
 }
 
@@ -54,22 +59,27 @@ type waiter struct {
 	woken  chan struct{}
 }
 
-func (r *Request) place() place { return place{r.Group, r.Topic, max(r.QueueID, anyQueue)} }
+func (r *Request) groupQueue() groupQueue {
+	return groupQueue{r.Group, r.Topic, max(r.QueueID, anyQueue)}
+}
 
-func (p place) watches() [3]watched {
+// watches returns the queues that a pop of p reads: its own and those of its retry topics.
+func (p groupQueue) watches() [3]watched {
 	retry := popwire.RetryTopics(p.group, p.topic)
 	return [...]watched{{p.topic, p.id}, {retry[0], anyQueue}, {retry[1], anyQueue}}
 }
 
-// Await calls try whenever req may find messages, until try is done, the time is
-// over, or EndWaits is called. more says that try left messages for other requests.
-func (a *Account) Await(ctx context.Context, req *Request, wait Wait, try func() (done, more bool)) error {
+// Await long-polls. It calls try at once, and again whenever req may find messages, until try
+// reports done, wait.For has passed, ctx ends, or EndWaits is called. try reports more if it left
+// messages unread; Await then wakes the next request. A request over the limits of wait gets one
+// try, and ErrTooManyWaiting if that is not done.
+func (t *Tracker) Await(ctx context.Context, req *Request, wait Wait, try func() (done, more bool)) error {
 	if wait.For <= 0 {
 		try()
 		return nil
 	}
 	w := &waiter{filter: req.Filter, watch: wait.Watch, woken: make(chan struct{}, 1)}
-	l, err := a.waiting.enter(req.place(), w, wait)
+	l, err := t.polls.enter(req.groupQueue(), w, wait)
 	if err != nil {
 		if done, _ := try(); done {
 			return nil
@@ -77,12 +87,12 @@ func (a *Account) Await(ctx context.Context, req *Request, wait Wait, try func()
 		return err
 	}
 	var done, more bool
-	defer func() { a.waiting.leave(l, w, more || ctx.Err() != nil) }()
+	defer func() { t.polls.leave(l, w, more || ctx.Err() != nil) }()
 	deadline := time.NewTimer(alignWait(ctx, wait.For))
 	defer deadline.Stop()
-	// The first round finds what arrived before w was in its line.
+	// The first try comes after w has entered its list, so no arrival falls between the two.
 	for ctx.Err() == nil {
-		if done, more = try(); done || a.waiting.ended.Load() {
+		if done, more = try(); done || t.polls.ended.Load() {
 			return nil
 		}
 		select {
@@ -95,8 +105,8 @@ func (a *Account) Await(ctx context.Context, req *Request, wait Wait, try func()
 	return ctx.Err()
 }
 
-// alignWait lengthens a long wait to the next half second of the clock, if ctx has time
-// for that. Idle consumers are then answered together, which spares wake-ups and writes.
+// alignWait lengthens a long wait to the next half second of the clock, if ctx has time for that.
+// Idle consumers then get their responses together, which saves wake-ups and writes.
 func alignWait(ctx context.Context, d time.Duration) time.Duration {
 	const long, step = 10 * time.Second, 500 * time.Millisecond
 	now := time.Now()
@@ -106,10 +116,10 @@ func alignWait(ctx context.Context, d time.Duration) time.Duration {
 	return now.Add(d + step - 1).Truncate(step).Sub(now)
 }
 
-func (s *waiting) enter(p place, w *waiter, wait Wait) (*line, error) {
+func (s *longPolls) enter(p groupQueue, w *waiter, wait Wait) (*waitList, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	l := s.lines[p]
+	l := s.lists[p]
 	switch {
 	case s.count.Load() >= int64(wait.MaxInAll):
 		return nil, fmt.Errorf("%w: %d in this broker (maxPopPollingSize)", popwire.ErrTooManyWaiting, wait.MaxInAll)
@@ -123,44 +133,47 @@ func (s *waiting) enter(p place, w *waiter, wait Wait) (*line, error) {
 	return l, nil
 }
 
-func (s *waiting) openLocked(p place) *line {
-	if s.lines == nil {
-		s.lines, s.watched = make(map[place]*line), make(map[watched]map[*line]struct{})
+func (s *longPolls) openLocked(p groupQueue) *waitList {
+	if s.lists == nil {
+		s.lists, s.watched = make(map[groupQueue]*waitList), make(map[watched]map[*waitList]struct{})
 	}
-	l := &line{place: p}
-	s.lines[p] = l
+	l := &waitList{groupQueue: p}
+	s.lists[p] = l
 	for _, q := range p.watches() {
 		if s.watched[q] == nil {
-			s.watched[q] = make(map[*line]struct{})
+			s.watched[q] = make(map[*waitList]struct{})
 		}
 		s.watched[q][l] = struct{}{}
 	}
 	return l
 }
 
-// leave takes w out of its line. It wakes the next waiter if asked to, or if w has not
-// used its last wake-up.
-func (s *waiting) leave(l *line, w *waiter, wakeNext bool) {
+// leave removes w from its list. It wakes the next waiter if wakeNext is set, or if w leaves with
+// an unused wake-up, which would otherwise be lost.
+func (s *longPolls) leave(l *waitList, w *waiter, wakeNext bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.count.Add(-1)
 	i := slices.Index(l.waiters, w)
-	if l.waiters = slices.Delete(l.waiters, i, i+1); wakeNext || len(w.woken) > 0 {
+	l.waiters = slices.Delete(l.waiters, i, i+1)
+	if wakeNext || len(w.woken) > 0 {
 		l.wake(store.AnyTags)
 	}
 	if len(l.waiters) > 0 {
 		return
 	}
-	delete(s.lines, l.place)
+	delete(s.lists, l.groupQueue)
 	for _, q := range l.watches() {
-		if delete(s.watched[q], l); len(s.watched[q]) == 0 {
+		delete(s.watched[q], l)
+		if len(s.watched[q]) == 0 {
 			delete(s.watched, q)
 		}
 	}
 }
 
-// wake wakes the first sleeping pop that may want a message, and the watchers before it.
-func (l *line) wake(tags message.TagsCode) {
+// wake wakes the oldest pop that is not woken yet and whose filter may match tags, and the matching
+// watchers (Wait.Watch) before it.
+func (l *waitList) wake(tags message.TagsCode) {
 	for _, w := range l.waiters {
 		if (w.filter == nil || w.filter.MatchUnit(tags)) && w.wake() && !w.watch {
 			return
@@ -168,7 +181,7 @@ func (l *line) wake(tags message.TagsCode) {
 	}
 }
 
-// wake reports whether w was not woken already.
+// wake signals w. It returns false if w has a wake-up pending already.
 func (w *waiter) wake() bool {
 	select {
 	case w.woken <- struct{}{}:
@@ -178,8 +191,8 @@ func (w *waiter) wake() bool {
 	}
 }
 
-// visit calls fn with the lines that expect messages in a queue.
-func (s *waiting) visit(topic string, id int32, fn func(*line)) {
+// visit calls fn, with mu held, for each waitList that watches a queue.
+func (s *longPolls) visit(topic string, id int32, fn func(*waitList)) {
 	if s.count.Load() == 0 {
 		return
 	}
@@ -193,9 +206,9 @@ func (s *waiting) visit(topic string, id int32, fn func(*line)) {
 }
 
 // Arrived wakes requests that wait for a message; see store.Events.Arrived.
-func (a *Account) Arrived(m store.Arrival) {
+func (t *Tracker) Arrived(m store.Arrival) {
 	topic, tags := m.Topic, m.TagsCode // capturing m would copy it
-	a.waiting.visit(topic, m.QueueID, func(l *line) {
+	t.polls.visit(topic, m.QueueID, func(l *waitList) {
 		if topic == l.topic {
 			l.wake(tags)
 		} else {
@@ -204,8 +217,9 @@ func (a *Account) Arrived(m store.Arrival) {
 	})
 }
 
-func (s *waiting) wakeGroup(group, topic string, id int32) {
-	s.visit(topic, id, func(l *line) {
+// wakeGroup wakes one pop in each of a group's waitLists that watch a queue.
+func (s *longPolls) wakeGroup(group, topic string, id int32) {
+	s.visit(topic, id, func(l *waitList) {
 		if l.group == group {
 			l.wake(store.AnyTags)
 		}
@@ -213,10 +227,10 @@ func (s *waiting) wakeGroup(group, topic string, id int32) {
 }
 
 // wakeAll wakes all waiters of the groups and topics that match.
-func (s *waiting) wakeAll(match func(group, topic string) bool) {
+func (s *longPolls) wakeAll(match func(group, topic string) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, l := range s.lines {
+	for _, l := range s.lists {
 		if match(l.group, l.topic) {
 			for _, w := range l.waiters {
 				w.wake()
@@ -225,19 +239,19 @@ func (s *waiting) wakeAll(match func(group, topic string) bool) {
 	}
 }
 
-func everyPair(_, _ string) bool { return true }
+func matchAll(_, _ string) bool { return true }
 
-// EndWaits makes Await return, now and from now on.
-func (a *Account) EndWaits() {
-	a.waiting.ended.Store(true)
-	a.waiting.wakeAll(everyPair)
+// EndWaits ends long polling for good: current and future calls of Await return after one more try.
+func (t *Tracker) EndWaits() {
+	t.polls.ended.Store(true)
+	t.polls.wakeAll(matchAll)
 }
 
 // Waiting returns the number of requests that wait for the group, topic and queue of req.
-func (a *Account) Waiting(req *Request) int {
-	a.waiting.mu.Lock()
-	defer a.waiting.mu.Unlock()
-	if l := a.waiting.lines[req.place()]; l != nil {
+func (t *Tracker) Waiting(req *Request) int {
+	t.polls.mu.Lock()
+	defer t.polls.mu.Unlock()
+	if l := t.polls.lists[req.groupQueue()]; l != nil {
 		return len(l.waiters)
 	}
 	return 0

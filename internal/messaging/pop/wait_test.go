@@ -72,7 +72,7 @@ func TestWhatWakesAPop(t *testing.T) {
 	}
 }
 
-func TestWaitingLines(t *testing.T) {
+func TestWaitLists(t *testing.T) {
 	withRig(t, func(r *rig) {
 		ctx, cancel := context.WithCancel(r.t.Context())
 		defer cancel()
@@ -92,7 +92,7 @@ func TestWaitingLines(t *testing.T) {
 		r.want(r.Reset("G", "T", 0, func() error { r.env.Offsets.Commit("G", "T", 0, 0); return nil }), nil)
 		r.expect(first, "b")
 		r.expect(second, "c")
-		if n := len(r.waiting.lines) + len(r.waiting.watched); n > 0 {
+		if n := len(r.polls.lists) + len(r.polls.watched); n > 0 {
 			r.t.Errorf("%d entries are left", n)
 		}
 	})
@@ -123,7 +123,7 @@ func TestManyConsumers(t *testing.T) {
 		}
 		for i := range int32(messages) {
 			must(r.store.Put(ctx, &message.Message{Topic: "T", QueueID: i % 2, Body: []byte("m")}))
-			r.want(r.Settle(), nil)
+			r.want(r.Compact(), nil)
 		}
 		r.pass(6 * time.Second)
 		cancel()

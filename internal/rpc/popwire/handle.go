@@ -11,10 +11,10 @@ import (
 )
 
 var (
-	// ErrBadHandle says that a text is no receipt handle.
+	// ErrBadHandle says that a string cannot be parsed as a receipt handle.
 	ErrBadHandle = errors.New("the receipt handle is invalid")
-	// ErrStaleHandle says that the group does not hold a message under this handle:
-	// its time is over, or it was never delivered.
+	// ErrStaleHandle says that the group has no message in flight under this handle: its invisible
+	// time has ended, or the broker never issued the handle.
 	ErrStaleHandle = errors.New("the receipt handle is expired or unknown")
 )
 
@@ -25,15 +25,16 @@ const (
 	RetriedV2  // %RETRY%group+topic; only Java brokers create it
 )
 
-// OrderedQueue is the revive queue in the handles of ordered pops.
+// OrderedQueue is the value of Handle.ReviveQueue that marks the handle of an ordered pop.
 const OrderedQueue = 999
 
-// Handle names a message that was delivered (RocketMQ: extraInfo, POP_CK).
+// Handle is a receipt handle: it names one delivery of a message, for an ack or a change of the
+// invisible time (RocketMQ: extraInfo, POP_CK).
 type Handle struct {
-	Start              message.QueueOffset // of the pop in this queue
+	Start              message.QueueOffset // the first offset that the pop took from this queue
 	PopTime, Invisible int64               // ms
 	ReviveQueue        int32
-	Retry              int32 // 0: the message lies in the topic; 1, 2: in a retry topic
+	Retry              int32 // NotRetried, or the kind of retry topic that stores the message
 	Broker             string
 	QueueID            int32
 	Offset             message.QueueOffset
@@ -49,7 +50,7 @@ func (h Handle) String() string {
 	return string(base.AppendInt(b, " ", h.Offset))
 }
 
-// ParseHandle reads the result of String. It ignores further words.
+// ParseHandle parses the result of Handle.String. It ignores any further fields.
 func ParseHandle(text string) (Handle, error) {
 	var p numbers
 	rest := text
@@ -67,7 +68,7 @@ func ParseHandle(text string) (Handle, error) {
 	return h, nil
 }
 
-// numbers parses numbers without a sign and remembers whether one was malformed.
+// numbers parses unsigned numbers and remembers whether any of them was malformed.
 type numbers struct{ bad bool }
 
 func (p *numbers) int(word string, bits int) int64 {
@@ -88,7 +89,8 @@ func (h Handle) VisibleAt() int64 { return h.PopTime + h.Invisible }
 // Ordered reports whether the handle comes from an ordered pop.
 func (h Handle) Ordered() bool { return h.ReviveQueue == OrderedQueue }
 
-// StoredIn returns the topic that holds the message which group popped from topic.
+// StoredIn returns the topic that stores the message: topic itself, or the group's retry topic for
+// it.
 func (h Handle) StoredIn(group, topic string) string {
 	switch h.Retry {
 	case RetriedV1:
@@ -99,8 +101,8 @@ func (h Handle) StoredIn(group, topic string) string {
 	return topic
 }
 
-// Origin is the reverse of StoredIn: it returns the topic that group pops to get
-// the messages of the topic stored, and Handle.Retry.
+// Origin is the reverse of StoredIn. Given the topic in which a message is stored, it returns the
+// topic that group pops to receive the message, and the value of Handle.Retry.
 func Origin(group, stored string) (topic string, retry int32) {
 	if rest, ok := strings.CutPrefix(stored, message.RetryPrefix+group); ok && len(rest) > 1 {
 		switch rest[0] {

@@ -13,16 +13,17 @@ import (
 // original. Clients do not get it. RocketMQ reserves the name and does not use it.
 const PropCopyOf = "POP_CK_OFFSET"
 
-// Offsets are the texts from which a remoting client makes the handles of a pop. Each
-// has entries "retry queue value" between semicolons (RocketMQ: ExtraInfoUtil).
+// Offsets are the header fields of a pop response from which a remoting client builds its receipt
+// handles (RocketMQ: ExtraInfoUtil). Each is a list of entries "retry queue value", separated by
+// semicolons.
 type Offsets struct {
-	Starts   string // Handle.Start of each queue
-	Messages string // the offsets of each queue, between commas
-	Repeats  string // ordered pops: for a queue, or for "qo<queue>%<offset>"
+	Starts   string // startOffsetInfo: Handle.Start of each queue
+	Messages string // msgOffsetInfo: the offsets popped from each queue, separated by commas
+	Repeats  string // orderCountInfo: earlier deliveries, by queue or by "qo<queue>%<offset>"
 }
 
-// Encode returns the records of a pop from a topic, one after the other, and their offsets.
-// The records are valid until Release.
+// Encode returns the body of the response to a pop of topic, which is the concatenated records, and
+// the header fields for their handles. The body is valid until Release.
 func (r *Result) Encode(topic string) ([]byte, Offsets) {
 	starts, offsets, repeats := make([]byte, 0, 64), make([]byte, 0, 512), []byte(nil)
 	for rest := r.Messages; len(rest) > 0; {
@@ -43,7 +44,8 @@ func (r *Result) Encode(topic string) ([]byte, Offsets) {
 	return r.joinRecords(topic), Offsets{string(starts), string(offsets), string(repeats)}
 }
 
-// joinRecords copies the records only if they are not in r.Buffer as a client needs them.
+// joinRecords concatenates the records. It returns r.Buffer without copying if that holds exactly
+// these records and none has to be rewritten.
 func (r *Result) joinRecords(topic string) []byte {
 	records, size, changed := make([][]byte, 0, MaxMessages), 0, false
 	for i := range r.Messages {
@@ -68,15 +70,15 @@ func appendEntry(b []byte, h Handle, beforeQueue string) []byte {
 	return base.AppendInt(base.AppendInt(b, "", h.Retry), beforeQueue, h.QueueID)
 }
 
-// withHandle returns the record with the topic that was popped and with its handle. A retry
-// needs that. So does a message that its sender left an old handle in, because clients
-// prefer the property.
+// withHandle re-encodes the record with the popped topic and with its handle in the property
+// POP_CK. A retry needs both, because it is stored under the retry topic. So does a message whose
+// sender left an old handle in POP_CK, because clients prefer that property to Offsets.
 func (m *Message) withHandle(topic string) []byte {
 	e, err := m.Decode(topic)
 	e.Properties = e.Properties.Delete(PropCopyOf).Set(message.PropPopCheckPoint, m.Handle.String())
 	encoder := message.Encoder{MaxMessageSize: len(m.Record)}
 	out, tooLong := encoder.Append(nil, &e.Message)
-	if err != nil || tooLong != nil { // clients also take a retry as it is stored
+	if err != nil || tooLong != nil { // clients also accept a retry as it is stored
 		return m.Record
 	}
 	message.Patch(out, e.QueueOffset, e.PhysicalOffset, e.StoreTimestamp)
@@ -128,7 +130,7 @@ func repeatsOf(repeats map[string]string, h Handle) int32 {
 	return new(numbers).int32(text)
 }
 
-// entries returns the last word of each entry by the words before it.
+// entries parses a field of Offsets into a map from "retry queue" to value.
 func entries(text string) map[string]string {
 	values := make(map[string]string)
 	for entry := range strings.SplitSeq(text, ";") {

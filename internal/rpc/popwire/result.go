@@ -22,8 +22,8 @@ type Result struct {
 	Messages []Message // those of one queue are adjacent
 	Time     int64     // of the pop, ms
 	Rest     int64     // messages that another pop could read now
-	// Skipped says that messages were skipped, or that the consumer offset was moved
-	// during the pop. Without Messages and with a Rest, another pop may find some.
+	// Skipped says that a filter skipped messages, or that the consumer offset was moved during the
+	// pop. If Messages is empty and Rest is not 0, the caller should then pop again.
 	Skipped bool
 
 	Buffer *base.Buffer // holds the records of Messages, or is nil
@@ -44,7 +44,8 @@ type Message struct {
 	Repeats int32 // earlier deliveries by ordered pops
 }
 
-// Decode returns the message as a consumer of topic sees it.
+// Decode returns the message as a consumer of topic sees it: under that topic even if it is a
+// retry, and with the deliveries of ordered pops as its ReconsumeTimes.
 func (m Message) Decode(topic string) (message.Ext, error) {
 	e, err := message.Decode(m.Record)
 	e.Topic = topic

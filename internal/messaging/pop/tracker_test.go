@@ -22,13 +22,13 @@ import (
 
 const reviveTopic = metadata.RevivePrefix + "C"
 
-// A rig is an account on a store in memory, in virtual time. Its helpers use group G
+// A rig is a tracker on a store in memory, in virtual time. Its helpers use group G
 // and topic T, which has two queues.
 type rig struct {
-	*Account
+	*Tracker
 	t       *testing.T
 	store   *failingStore
-	current atomic.Pointer[Account] // gets the arrivals
+	current atomic.Pointer[Tracker] // gets the arrivals
 	topics  sync.Map
 
 	clockBehind atomic.Int64 // ms
@@ -36,7 +36,7 @@ type rig struct {
 
 func (r *rig) now() int64 { return time.Now().UnixMilli() - r.clockBehind.Load() }
 
-// failingStore refuses the account's puts when left has run out.
+// failingStore refuses the tracker's puts when left has run out.
 type failingStore struct {
 	*store.Store
 	left      atomic.Int64
@@ -83,11 +83,11 @@ func withRig(t *testing.T, test func(*rig), change ...func(*store.Options)) {
 	})
 }
 
-// start makes an account from the log and the offsets that were saved last.
+// start makes a tracker from the log and the offsets that were saved last.
 func (r *rig) start(javaCrashed bool) {
 	fs, log := r.store.Options().FS, slog.New(slog.DiscardHandler)
 	r.store.left.Store(math.MaxInt64)
-	r.Account = New(Env{
+	r.Tracker = New(Env{
 		Store: r.store, Offsets: must(metadata.OpenOffsets(fs, "/s/config", log)), FS: fs, Dir: "/s", Cluster: "C", Broker: "b",
 		ReviveTopics: func() []string { return []string{reviveTopic} },
 		Queues: func(topic string) int32 {
@@ -97,7 +97,7 @@ func (r *rig) start(javaCrashed bool) {
 		CreateRetry: func(topic string) error { r.topics.Store(topic, int32(1)); return nil },
 		Now:         r.now, Log: log,
 	})
-	r.current.Store(r.Account)
+	r.current.Store(r.Tracker)
 	r.want(r.Start(r.t.Context(), javaCrashed), nil)
 }
 
@@ -108,7 +108,7 @@ func (r *rig) kill() {
 
 func (r *rig) save() {
 	r.pass(0)
-	r.want(errors.Join(r.Settle(), r.env.Offsets.Save()), nil)
+	r.want(errors.Join(r.Compact(), r.env.Offsets.Save()), nil)
 }
 
 // pass lets time pass, and waits for what is due by then.
@@ -176,7 +176,7 @@ func (r *rig) change(h popwire.Handle, d time.Duration) popwire.Handle {
 	return must(r.Change("G", "T", h, d))
 }
 
-func TestStoppedAccountWritesNothing(t *testing.T) {
+func TestStoppedTrackerWritesNothing(t *testing.T) {
 	withRig(t, func(r *rig) {
 		r.send("a")
 		h := r.pop(Request{}, "a")

@@ -1,0 +1,141 @@
+package pop
+
+import (
+	"encoding/json"
+	"path/filepath"
+
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/message"
+)
+
+// Times in ms.
+const (
+	// nearlyDue is the last part of an invisible time, in which the checkpoint's timer may already
+	// have been delivered. It allows for the rounding of Java's timers.
+	nearlyDue = checkPointLead + 2000
+	// A groupTopic with nothing in flight is dropped idleGroupTopic after its last request, or
+	// after idleNeverPopped if it never got a message. The last ordered pop of a queue is dropped
+	// idleOrder after it stopped blocking the queue.
+	idleNeverPopped = 60 * 1000
+	idleGroupTopic  = 60 * 60 * 1000
+	idleOrder       = 24 * 60 * 60 * 1000
+)
+
+// Compact compacts the revive log, which shortens what the next Start has to read. It rewrites open
+// checkpoints as timers, saves the ordered pops, and moves the revive group's offsets past the
+// records that are no longer needed. It deletes no record. It also drops the state of idle groups.
+// The caller then saves the consumer offsets.
+func (t *Tracker) Compact() error {
+	t.lifecycleMu.Lock()
+	defer t.lifecycleMu.Unlock()
+	if t.reviveQueues == nil {
+		return nil
+	}
+	// Read the ends of the revive queues first. A record is written and applied under the lock of
+	// its groupTopic, so the state visited below reflects every record before these ends.
+	ends, needed := make(map[reviveQueue]message.QueueOffset), make(map[reviveQueue]message.QueueOffset)
+	for _, q := range t.reviveQueues {
+		_, ends[q] = t.queueRange(q.topic, q.id)
+		needed[q] = ends[q]
+	}
+	t.each(func(g *groupTopic) {
+		g.watchClock()
+		for _, k := range g.open {
+			g.advanceNeededFrom(k, ends[k.revive])
+			needed[k.revive] = min(needed[k.revive], k.neededFrom)
+		}
+		g.rewriteOrders()
+		g.dropIdle()
+	})
+	if err := t.saveOrders(); err != nil {
+		return err
+	}
+	for q, first := range needed {
+		t.env.Offsets.Commit(metadata.ReviveGroup, q.topic, q.id, int64(first)-1)
+	}
+	return nil
+}
+
+// advanceNeededFrom lets recovery skip as much of k's revive queue as is safe. end is the end of
+// that queue. A direct checkpoint is rewritten as a timer, and a pending timer can only be
+// delivered at or after end. A checkpoint that is nearly due is left alone: its timer may already
+// lie in the queue before end, where recovery would no longer find it.
+func (g *groupTopic) advanceNeededFrom(k *checkPoint, end message.QueueOffset) {
+	switch {
+	case k.wasNearlyDue || k.visibleAt()-g.tracker.env.Now() <= nearlyDue:
+	case k.isTimer:
+		k.neededFrom = end
+	default:
+		_ = g.rewriteAsTimer(k) // after a failure neededFrom stays, which is safe
+	}
+}
+
+// watchClock returns the current time. If the clock was set back since the last call, it sets
+// wasNearlyDue on the checkpoints whose timers may have been delivered by then.
+func (g *groupTopic) watchClock() int64 {
+	now := g.tracker.env.Now()
+	if now < g.lastClock {
+		for _, k := range g.open {
+			k.wasNearlyDue = k.wasNearlyDue || k.isTimer && k.visibleAt()-g.lastClock <= nearlyDue
+		}
+	}
+	g.lastClock = now
+	return now
+}
+
+// rewriteOrders writes a new progress record for each ordered pop that blocks its queue. Compact is
+// about to pass the earlier records, and orderFile, which replaces them here, is not replicated to
+// slaves.
+func (g *groupTopic) rewriteOrders() {
+	for _, q := range g.queues {
+		if p := g.lastOrdered(q); p.blocks("", g.tracker.env.Now()) {
+			// After a failure, a promoted slave may unblock the queue early; no message is lost.
+			_ = g.writeQueueRecord(q, reviveRecord{tag: tagProgress, Order: p})
+		}
+	}
+}
+
+// dropIdle drops ordered pops that expired long ago, and removes the groupTopic from the tracker if
+// it is idle.
+func (g *groupTopic) dropIdle() {
+	now := g.tracker.env.Now()
+	idle := len(g.open) == 0 && (g.latestPop == 0 && now-g.lastRequest > idleNeverPopped || now-g.lastRequest > idleGroupTopic)
+	for _, q := range g.queues {
+		if p := g.lastOrdered(q); p != nil && now-p.freeAt() > idleOrder {
+			g.setOrder(q, nil)
+		}
+		idle = idle && q.order == nil
+	}
+	if idle {
+		g.retire()
+		g.tracker.mu.Lock()
+		defer g.tracker.mu.Unlock()
+		delete(g.tracker.groupTopics, g.groupTopicKey)
+	}
+}
+
+// saveOrders writes orderFile if an ordered pop has changed.
+func (t *Tracker) saveOrders() error {
+	if !t.ordersChanged.Swap(false) {
+		return nil
+	}
+	content := orders{Table: make(map[string]map[int32]*orderedPop)}
+	t.each(func(g *groupTopic) {
+		pops := make(map[int32]*orderedPop)
+		for _, q := range g.queues {
+			if q.order != nil {
+				pops[q.id], content.Table[g.topic+"@"+g.group] = q.order, pops
+			}
+		}
+	})
+	name := filepath.Join(t.env.Dir, orderFile)
+	data, _ := json.Marshal(content) // it has only numbers and text
+	err := t.env.FS.MkdirAll(filepath.Dir(name))
+	if err == nil {
+		err = t.orderSaver.Save(t.env.FS, name, data)
+	}
+	if err != nil {
+		t.ordersChanged.Store(true)
+	}
+	return err
+}

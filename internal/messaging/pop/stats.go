@@ -1,0 +1,59 @@
+package pop
+
+import (
+	"math"
+
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
+	"github.com/gantrymq/gantry/message"
+)
+
+// Counts are the POP statistics of one group and topic. They restart at 0 with Start, and when the
+// state of an idle group and topic is dropped.
+type Counts struct {
+	Group, Topic       string
+	Acked, Redelivered int64
+	Stale              int64 // acks and changes that got ErrStaleHandle
+}
+
+// Counts returns the statistics of each group and topic that has popped messages.
+func (t *Tracker) Counts() (all []Counts) {
+	t.each(func(g *groupTopic) {
+		if g.latestPop != 0 {
+			g.counts.Group, g.counts.Topic = g.group, g.topic
+			all = append(all, g.counts)
+		}
+	})
+	return all
+}
+
+// InFlightRange describes the unacknowledged messages of a group in one queue. Their offsets lie in
+// [First, End), which has no meaning if Count is 0.
+type InFlightRange struct {
+	Count      int
+	First, End message.QueueOffset
+}
+
+// InFlight returns a group's unacknowledged messages in a queue of the topic stored, which may be a
+// retry topic.
+func (t *Tracker) InFlight(group, stored string, queueID int32) InFlightRange {
+	topic, retry := popwire.Origin(group, stored)
+	g := t.find(groupTopicKey{group, topic})
+	if g == nil {
+		return InFlightRange{}
+	}
+	g.Lock()
+	defer g.Unlock()
+	return g.queue(source{retry, queueID}).inFlightRange()
+}
+
+func (q *queue) inFlightRange() InFlightRange {
+	f := InFlightRange{First: math.MaxInt64}
+	add := func(off message.QueueOffset) { f = InFlightRange{f.Count + 1, min(f.First, off), max(f.End, off+1)} }
+	for off := range q.inFlight {
+		add(off)
+	}
+	for _, off := range q.order.unacked() {
+		add(off)
+	}
+	return f
+}

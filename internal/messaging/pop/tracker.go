@@ -1,0 +1,249 @@
+package pop
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
+)
+
+// ErrStopped is returned by a tracker that is not started, as on a slave.
+var ErrStopped = errors.New("this broker does not serve POP now; ask the master")
+
+// Store is the part of store.Store that a tracker uses.
+type Store interface {
+	PutAgain(ctx context.Context, m *message.Message) (store.PutResult, error)
+	Get(topic string, queueID int32, offset message.QueueOffset, opts store.GetOptions) (store.GetResult, error)
+	AppendRecords(dst []byte, topic string, queueID int32, offset message.QueueOffset, opts store.GetOptions) ([]byte, store.GetResult, error)
+	TopicQueues(topic string) []store.QueueInfo
+	QueueRange(topic string, queueID int32) (first, end message.QueueOffset, err error)
+	PhysicalOffsetOf(topic string, queueID int32, off message.QueueOffset) (message.PhysicalOffset, error)
+	StoreTimeAt(topic string, queueID int32, off message.QueueOffset) (int64, error)
+	PendingTimers(ctx context.Context, topic string, visit func(*message.Ext) error) error
+	WaitDispatched(ctx context.Context) error
+}
+
+// Env holds the dependencies of a tracker. Every field must be set.
+type Env struct {
+	Store Store
+	// Offsets must not be saved until the log is durable up to Tracker.LastWrite. A saved offset
+	// whose checkpoint is lost in a crash would skip the popped messages.
+	Offsets *metadata.Offsets
+	FS      vfs.FS
+	Dir     string // the store directory
+
+	Cluster, Broker string
+	// ReviveTopics returns the revive topics of the cluster's current and earlier names.
+	ReviveTopics func() []string
+	// Queues returns the number of read queues of a topic, 0 if there is no such topic.
+	Queues func(topic string) int32
+	// CreateRetry creates a retry topic with one queue, and saves it.
+	CreateRetry func(topic string) error
+	Now         func() int64 // ms since 1970
+	Log         *slog.Logger
+}
+
+// Tracker is the in-flight tracker. It serves pops and acks, knows which messages are
+// unacknowledged, and redelivers them when their invisible time ends.
+type Tracker struct {
+	env     Env
+	journal journal
+	polls   longPolls
+
+	ordersChanged atomic.Bool // an ordered pop has changed since orderFile was written
+
+	// lifecycleMu serialises Start, Stop, Compact and KeepFrom, and guards the two fields below. It
+	// is taken before the lock of a groupTopic.
+	lifecycleMu  sync.Mutex
+	reviveQueues []reviveQueue // all queues that may get revive records; nil while stopped
+	orderSaver   javajson.Saver
+
+	mu          sync.RWMutex                  // guards groupTopics; taken after the lock of a groupTopic
+	groupTopics map[groupTopicKey]*groupTopic // nil while the tracker is stopped
+}
+
+// New returns a tracker that is stopped.
+func New(env Env) *Tracker {
+	return &Tracker{env: env, journal: journal{store: env.Store, now: env.Now, own: reviveQueue{topic: metadata.RevivePrefix + env.Cluster}}}
+}
+
+// groupTopicKey names a consumer group and a topic that the group pops.
+type groupTopicKey struct{ group, topic string }
+
+// source names a queue of the topic or of one of its retry topics, by the Retry and QueueID of a
+// receipt handle.
+type source struct{ retry, id int32 }
+
+// sourceOf returns the queue that holds the message of a handle.
+func sourceOf(h popwire.Handle) source { return source{h.Retry, h.QueueID} }
+
+// groupTopic is the POP state of one consumer group for one topic and its retry topics. The
+// embedded mutex guards the fields after it, and their queues and checkpoints.
+type groupTopic struct {
+	tracker *Tracker
+	groupTopicKey
+	topics [3]string // the topic and its two retry topics, indexed by Handle.Retry
+
+	sync.Mutex
+	retired     bool   // removed from the tracker by Stop, or for being idle
+	resets      uint64 // counts resets and drops, so that a pop notices one during its read
+	queues      map[source]*queue
+	open        dueHeap // the checkpoints that have messages in flight
+	alarm       *time.Timer
+	alarmAt     int64  // when onAlarm must run at the latest; 0 if the alarm is not set
+	lastRequest int64  // in ms, like all times here
+	lastClock   int64  // the time that watchClock saw last
+	reads       uint32 // counts pops and peeks, for retriesFirstEvery
+	// latestPop is the highest pop time so far; it is 0 until a message is popped or the state is
+	// recovered. minPopTime is the lowest pop time that a new pop may get. A reset raises it above
+	// latestPop: otherwise a pop of the same offset in the same millisecond would get the popID of
+	// an earlier pop, whose acks would count for it.
+	latestPop, minPopTime int64
+	counts                Counts
+	// pendingWrites retry the revive records that the store refused after their change had taken
+	// effect in memory; see writePending.
+	pendingWrites []func() error
+}
+
+// queue is the POP state of one group in one queue.
+type queue struct {
+	source
+	topic    string
+	inFlight map[message.QueueOffset]*checkPoint // the checkpoint of each unacknowledged message
+	order    *orderedPop                         // the last ordered pop; nil once all of it is acknowledged
+	full     bool                                // a pop hit Request.MaxInFlight, so the next ack wakes a waiting pop
+
+	reading  bool      // a pop is reading the queue without the groupTopic's lock
+	readDone sync.Cond // broadcast when reading becomes false
+}
+
+func (t *Tracker) newGroupTopic(key groupTopicKey) *groupTopic {
+	retry := popwire.RetryTopics(key.group, key.topic)
+	return &groupTopic{tracker: t, groupTopicKey: key, topics: [...]string{key.topic, retry[0], retry[1]}, queues: make(map[source]*queue), lastRequest: t.env.Now()}
+}
+
+func (g *groupTopic) queue(s source) *queue {
+	q := g.queues[s]
+	if q == nil {
+		q = &queue{source: s, topic: g.topics[s.retry], inFlight: make(map[message.QueueOffset]*checkPoint)}
+		q.readDone.L = g
+		g.queues[s] = q
+	}
+	return q
+}
+
+// maxLead is how far, in ms, groupTopic.latestPop may be ahead of the clock. A larger lead means
+// that the clock was set back. New pops then follow the clock, because a pop time in the future
+// would lengthen their invisible time.
+const maxLead = 1000
+
+// lock returns the locked state of a group and topic, which it creates if necessary. If the state
+// is retired between the lookup and the locking, lock looks it up again.
+func (t *Tracker) lock(group, topic string) (*groupTopic, error) {
+	key := groupTopicKey{group, topic}
+	for {
+		g := t.find(key)
+		if g == nil {
+			t.mu.Lock()
+			if g = t.groupTopics[key]; g == nil && t.groupTopics != nil {
+				g = t.newGroupTopic(key)
+				t.groupTopics[key] = g
+			}
+			t.mu.Unlock()
+		}
+		if g == nil {
+			return nil, ErrStopped
+		}
+		g.Lock()
+		if !g.retired {
+			g.lastRequest = t.env.Now()
+			if g.latestPop > g.lastRequest+maxLead {
+				g.latestPop, g.minPopTime = g.lastRequest, min(g.minPopTime, g.lastRequest)
+			}
+			return g, nil
+		}
+		g.Unlock()
+	}
+}
+
+func (t *Tracker) find(key groupTopicKey) *groupTopic {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.groupTopics[key]
+}
+
+// each calls fn for every groupTopic, with that groupTopic locked.
+func (t *Tracker) each(fn func(*groupTopic)) {
+	t.mu.RLock()
+	all := slices.Collect(maps.Values(t.groupTopics))
+	t.mu.RUnlock()
+	for _, g := range all {
+		g.Lock()
+		if !g.retired {
+			fn(g)
+		}
+		g.Unlock()
+	}
+}
+
+// Stop discards the state in memory and wakes all waiting requests. After it returns, the tracker
+// writes nothing until Start.
+func (t *Tracker) Stop() {
+	t.lifecycleMu.Lock()
+	defer t.lifecycleMu.Unlock()
+	t.mu.Lock()
+	all := t.groupTopics
+	t.groupTopics, t.reviveQueues = nil, nil
+	t.mu.Unlock()
+	for _, g := range all {
+		g.Lock()
+		g.retire()
+		g.Unlock()
+	}
+	t.polls.wakeAll(matchAll)
+}
+
+func (g *groupTopic) retire() {
+	g.retired = true
+	if g.alarm != nil {
+		g.alarm.Stop()
+	}
+}
+
+// KeepFrom returns the physical offset of the oldest message in flight, from which retention must
+// keep the log; see store.Options.KeepFrom. That also keeps the message's revive records, which
+// come after it in the log. known is false while the tracker is stopped.
+func (t *Tracker) KeepFrom() (from message.PhysicalOffset, known bool) {
+	t.lifecycleMu.Lock() // waits for a Start in progress
+	defer t.lifecycleMu.Unlock()
+	from = message.PhysicalOffset(math.MaxInt64)
+	t.each(func(g *groupTopic) {
+		for _, q := range g.queues {
+			if f := q.inFlightRange(); f.Count > 0 {
+				first, _ := t.queueRange(q.topic, q.id)
+				if at, err := t.env.Store.PhysicalOffsetOf(q.topic, q.id, max(f.First, first)); err == nil {
+					from = min(from, at)
+				}
+			}
+		}
+	})
+	return from, t.reviveQueues != nil
+}
+
+// queueRange returns the first and the end offset of a queue. A missing queue is empty.
+func (t *Tracker) queueRange(topic string, id int32) (first, end message.QueueOffset) {
+	first, end, _ = t.env.Store.QueueRange(topic, id)
+	return first, end
+}
