@@ -13,8 +13,8 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// Ack acknowledges messages that a group popped from a topic. It is as durable as a
-// send. A handle that is refused does not keep the others from taking effect.
+// Ack acknowledges messages that a group popped from a topic. It is as durable as a send. An
+// invalid or stale handle causes an error, but the other handles still take effect.
 func (b *Broker) Ack(ctx context.Context, group, topic string, handles ...popwire.Handle) error {
 	var refused error
 	if b.checkHandles(group, topic, handles...) != nil {
@@ -31,7 +31,7 @@ func (b *Broker) Ack(ctx context.Context, group, topic string, handles ...popwir
 	if err != nil && !errors.Is(err, popwire.ErrStaleHandle) {
 		return err
 	}
-	return cmp.Or(b.awaitNotes(ctx), refused, err)
+	return cmp.Or(b.awaitPopWrites(ctx), refused, err)
 }
 
 // ChangeInvisible makes a popped message visible after d from now, and returns its new
@@ -44,10 +44,11 @@ func (b *Broker) ChangeInvisible(ctx context.Context, group, topic string, h pop
 	if err != nil {
 		return popwire.Handle{}, err
 	}
-	return h, b.awaitNotes(ctx)
+	return h, b.awaitPopWrites(ctx)
 }
 
-// checkHandles checks that handles name messages of this broker.
+// checkHandles checks that the topic exists and that each handle names an offset within one of this
+// broker's queues. Whether the message is in flight is for the tracker to say.
 func (b *Broker) checkHandles(group, topic string, handles ...popwire.Handle) error {
 	if _, ok := b.env.Topics.Get(topic); !ok {
 		return noTopic(topic)
@@ -56,7 +57,7 @@ func (b *Broker) checkHandles(group, topic string, handles ...popwire.Handle) er
 	for i, h := range handles {
 		if i == 0 || h.Retry != handles[i-1].Retry || h.QueueID != handles[i-1].QueueID {
 			stored := h.StoredIn(group, topic)
-			// A queue that the topic has lost may still have messages in flight.
+			// A queue beyond the topic's current queue count may still have messages in flight.
 			if first, end = b.QueueRange(stored, h.QueueID); end == 0 && (h.QueueID < 0 || h.QueueID >= b.readQueues(stored)) {
 				return errorf(ErrNoQueue, "queueId[%d] is illegal, topic:[%s] topicConfig.readQueueNums:[%d]", h.QueueID, stored, b.readQueues(stored))
 			}
@@ -65,29 +66,31 @@ func (b *Broker) checkHandles(group, topic string, handles ...popwire.Handle) er
 			return errorf(ErrNoSuchOffset, "offset is illegal, key:%s@%d, commit:%d, store:%d~%d", topic, h.QueueID, h.Offset, first, end)
 		}
 	}
-	// A crash may lose a new group and keep its pops.
+	// A crash can lose a newly created group but keep its pops, whose handles stay valid.
 	if _, ok := b.env.Groups.Get(group); !ok && !b.pops.Pops(group, topic) {
 		return popwire.ErrStaleHandle
 	}
 	return nil
 }
 
-// awaitNotes waits until the changes of the account are as durable as a sent message.
-func (b *Broker) awaitNotes(ctx context.Context) error {
+// awaitPopWrites waits until the tracker's writes so far are as durable as a sent message: synced
+// if the flush mode asks for that, and acknowledged by the required slaves.
+func (b *Broker) awaitPopWrites(ctx context.Context) error {
 	quorum, err := b.admitWrite()
 	if err == nil && b.env.Store.Tuning().Flush == store.FlushSync {
-		err = b.flushNotes(ctx)
+		err = b.flushPopWrites(ctx)
 	}
 	if quorum == nil || err != nil {
 		return err
 	}
-	if note := b.pops.LastWrite(); note.Count > 0 {
-		return awaitCopies(ctx, quorum, &note, nil)
+	if last := b.pops.LastWrite(); last.Count > 0 {
+		return awaitReplicas(ctx, quorum, &last, nil)
 	}
 	return nil
 }
 
-// DeadLetter moves a popped message to the dead letters of its group.
+// DeadLetter moves a popped message to the dead-letter queue of its group. It stores the copy
+// before it acknowledges the original, so a crash in between loses nothing.
 func (b *Broker) DeadLetter(ctx context.Context, group, topic string, h popwire.Handle) error {
 	if err := b.checkHandles(group, topic, h); err != nil {
 		return err
@@ -102,6 +105,8 @@ func (b *Broker) DeadLetter(ctx context.Context, group, topic string, h popwire.
 	return b.Ack(ctx, group, topic, h)
 }
 
+// putDeadLetter stores m in the group's dead-letter queue, with properties that name its original
+// topic and id if they fit.
 func (b *Broker) putDeadLetter(ctx context.Context, group, topic string, m *message.Ext) error {
 	dlq, err := b.createDLQ(ctx, &remoting.GroupConfig{GroupName: group})
 	if err != nil {

@@ -31,10 +31,11 @@ var (
 	ErrNoOffset   = errors.New("the group has no offset")
 	ErrNoMessage  = errors.New("no such message")
 	ErrOutOfRange = errors.New("queue or offset out of range")
-	// These say that a receipt handle names no message.
+	// ErrNoQueue and ErrNoSuchOffset say that a receipt handle points outside the queues.
 	ErrNoQueue      = errors.New("no such queue")
 	ErrNoSuchOffset = errors.New("no such offset")
-	// ErrUnreadable says that the disk has failed or a record is damaged, so a message may exist although it was not read.
+	// ErrUnreadable says that the disk has failed or a record is damaged, so a message may exist
+	// although it was not read.
 	ErrUnreadable = errors.New("the log cannot be read")
 
 	ErrForbidden = errors.New("forbidden")
@@ -48,7 +49,8 @@ var (
 	ErrNotDelivered = errors.New("the reply was not delivered")
 	// ErrNotSentBack asks the consumer to send the message to its retry topic itself.
 	ErrNotSentBack = errors.New("the message was not sent back")
-	// ErrBeingChecked says that only the answer to a Check can end the transaction.
+	// ErrBeingChecked says that the transaction's immunity time has passed, so only the response to
+	// a Check can end it.
 	ErrBeingChecked = errors.New("the transaction is being checked")
 )
 
@@ -93,13 +95,14 @@ func noMessage(cause error, format string, args ...any) error {
 	return errorf(ErrNoMessage, "%s: %v", fmt.Sprintf(format, args...), cause)
 }
 
-// isStored reports whether a put that returned err has left its message in the
-// log. That includes a put that stopped waiting for the sync or the slaves.
+// isStored reports whether a put that returned err has left its message in the log. That includes a
+// put that gave up waiting for the sync or for the slaves.
 func isStored(err error) bool {
 	return err == nil || unreplicated(err) != nil || errors.Is(err, store.ErrFlushTimeout) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
 }
 
-// putError gives the error of a put its kind. It is nil if the message is stored.
+// putError converts the error of a put to one of this package's kinds. It returns nil if the
+// message is in the log, even if the put gave up waiting; see isStored.
 func putError(err error) error {
 	if isStored(err) {
 		return nil

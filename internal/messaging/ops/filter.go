@@ -59,7 +59,7 @@ func (b *Broker) checkSQLAllowed(expressionType string) error {
 	return nil
 }
 
-// badExpression has the text that clients know from upstream.
+// badExpression returns the error for an invalid SQL92 expression, with RocketMQ's text.
 func badExpression(err error) error {
 	remark := err.Error()
 	if s, ok := errors.AsType[*sqlfilter.SyntaxError](err); ok {
@@ -71,8 +71,8 @@ func badExpression(err error) error {
 // tagFilter chooses messages by tag.
 type tagFilter struct {
 	sub *membership.Subscription
-	// batches says that the topic holds inner batches, whose units do not
-	// have the tags of their items.
+	// batches says that the topic holds inner batches. Their consume queue units do not have the
+	// tags of the items, so only the record can tell whether it matches.
 	batches bool
 }
 

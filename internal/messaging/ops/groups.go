@@ -21,8 +21,8 @@ func (b *Broker) Group(name string) (*remoting.GroupConfig, error) {
 	return &shown, nil
 }
 
-// findGroup returns the configuration of a group, and makes it where the
-// configuration allows that.
+// findGroup returns the configuration of a group. It creates a missing group if the settings allow
+// that.
 func (b *Broker) findGroup(name string) (*remoting.GroupConfig, error) {
 	if g, ok := b.env.Groups.Get(name); ok {
 		return g, nil
@@ -47,8 +47,8 @@ func (b *Broker) UpdateGroups(groups ...remoting.GroupConfig) error {
 	return errors.Join(invalidParameter(refused), b.env.Groups.Save())
 }
 
-// DeleteGroup deletes a consumer group. With withOffsets it deletes its offsets too,
-// and the messages that it has popped and would get again.
+// DeleteGroup deletes a consumer group. If withOffsets is set, it also deletes the group's offsets,
+// its popped messages in flight and its POP retry topics.
 func (b *Broker) DeleteGroup(name string, withOffsets bool) error {
 	if !b.IsMaster() {
 		return errChangeAtMaster
@@ -94,8 +94,8 @@ type RetryTopics struct {
 	latest  uint64 // the last change of any of them, as counted by Topics.Changes
 }
 
-// PrepareGroup creates the group and the retry topic that a joining consumer needs,
-// and notes the topic in pending. It waits for nothing.
+// PrepareGroup creates the group and the retry topic that a joining consumer needs, and records the
+// topic in pending. It does not wait for saving or registration.
 func (b *Broker) PrepareGroup(name string, unitMode bool, pending *RetryTopics) error {
 	g, err := b.findGroup(name)
 	if err != nil {

@@ -10,23 +10,23 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// MaxHold bounds how long a pull is held, whatever its client asks for: clients
-// give up after 30 s.
+// MaxHold limits how long a pull is held, whatever its client asks for, because clients time out
+// after 30 s.
 const MaxHold = 25 * time.Second
 
 // maxWakers bounds the goroutines that resume held pulls.
 const maxWakers = MaxPulls
 
-// holds are the pulls that wait for a message (upstream: PullRequestHoldService). A
-// pull stays in the list of its queue until a message arrives that may match, its
-// deadline passes, its offset is reset, its topic is deleted or the broker shuts
-// down. A waker then resumes it. The edges bound the number of held pulls.
+// holds implements long polling for pulls (upstream: PullRequestHoldService). A held pull has no
+// goroutine. It stays in the set of its queue until a message arrives that may match, its deadline
+// passes, its offset is reset, its topic is deleted or the broker shuts down. One of at most
+// maxWakers goroutines then resumes it. The edges limit the number of held pulls.
 type holds struct {
 	store *store.Store
 	count atomic.Int64 // lets Arrived skip the lock when no pull is held
 	wg    sync.WaitGroup
-	// resets counts resets of offsets: a pull that read before one and
-	// is held after it reads again.
+	// resets counts offset resets and topic deletions. One that falls between a pull's read and its
+	// add would not wake the pull, so add compares the count.
 	resets atomic.Uint64
 
 	mu      sync.Mutex
@@ -34,7 +34,7 @@ type holds struct {
 	queues  map[queueKey]map[*hold]struct{}
 	callers map[<-chan struct{}]map[*hold]struct{} // by the Done channel of their context
 
-	woken  []*hold // to be resumed, from index next on
+	woken  []*hold // woken[next:] wait to be resumed
 	next   int
 	wakers int // goroutines in resumeWoken
 }
@@ -55,9 +55,9 @@ func newHolds(st *store.Store) *holds {
 	return &holds{store: st, queues: make(map[queueKey]map[*hold]struct{}), callers: make(map[<-chan struct{}]map[*hold]struct{})}
 }
 
-// add holds p until its deadline. It returns false after StopHolding and for a
-// cancelled pull. end is where the queue ended when p read it; a message or a reset
-// since then wakes p at once.
+// add holds p until its deadline. It returns false after StopHolding and for a cancelled pull. end
+// is the end of the queue as p read it. If a message has arrived or an offset was reset since that
+// read, p has missed its wake-up and is woken at once.
 func (h *holds) add(p *pull, end message.QueueOffset) bool {
 	w := &hold{pull: p, key: queueKey{p.req.Topic, p.req.QueueID}}
 	h.mu.Lock()
@@ -95,17 +95,19 @@ func (h *holds) takeLocked(w *hold) bool {
 	}
 	w.timer.Stop()
 	h.count.Add(-1)
-	if delete(waiting, w); len(waiting) == 0 {
+	delete(waiting, w)
+	if len(waiting) == 0 {
 		delete(h.queues, w.key)
 	}
 	of := h.callers[w.pull.done]
-	if delete(of, w); len(of) == 0 {
+	delete(of, w)
+	if len(of) == 0 {
 		delete(h.callers, w.pull.done)
 	}
 	return true
 }
 
-// wake hands w to the wakers if it is still held.
+// wake queues w to be resumed, if it is still held.
 func (h *holds) wake(w *hold) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -132,7 +134,8 @@ func (h *holds) resumeWoken() {
 	for h.next < len(h.woken) {
 		w := h.woken[h.next]
 		h.woken[h.next] = nil
-		if h.next++; h.next == len(h.woken) {
+		h.next++
+		if h.next == len(h.woken) {
 			h.woken, h.next = nil, 0
 		} else if h.next > 1024 && h.next > len(h.woken)/2 {
 			h.woken, h.next = append([]*hold(nil), h.woken[h.next:]...), 0
@@ -202,8 +205,8 @@ func (h *holds) wakeTopic(topic string) {
 	}
 }
 
-// StopHolding answers all held pulls and pops and holds no further ones. It may be called
-// more than once.
+// StopHolding completes all held pulls, wakes all waiting pops, and turns long polling off for
+// good. It may be called more than once.
 func (b *Broker) StopHolding() {
 	b.pops.EndWaits()
 	h := b.holds

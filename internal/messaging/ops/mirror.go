@@ -11,20 +11,22 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// ReconcileCopy fits topics and offsets to a log that another broker has written. The log
-// may have topics that are newer than the copy of the table.
+// ReconcileCopy adjusts topics and consumer offsets to a log that was replicated from another
+// broker. The topic table is copied separately, so the log may have topics that the table lacks.
 func (b *Broker) ReconcileCopy() error {
 	b.reconcileTopics()
 	return b.correctOffsets()
 }
 
-// RewindBefore prepares the offsets for a cut of the log at a position. A group's offset has
-// passed the messages that it popped or sent back, and only a record brings them again. If
-// that record is cut off, the offset goes back to the message. The master's offsets raise
-// it again once the log has the master's records.
+// RewindBefore lowers consumer offsets before the log is truncated at cut.
+//
+// A group's offset is already past the messages that it popped or sent back. Only a later record,
+// the POP checkpoint or the retry, gets such a message delivered again. If the truncation removes
+// that record, the message would be lost, so the offset goes back to the message. The master's
+// offsets raise it again once this log has the master's records.
 func (b *Broker) RewindBefore(ctx context.Context, cut message.PhysicalOffset) error {
 	if first, _ := b.env.Store.Range(); cut <= first {
-		return nil // no message stays
+		return nil // the truncation leaves no message to go back to
 	}
 	for next := cut; ctx.Err() == nil; {
 		at, record, err := b.env.Store.Replication().RecordAt(next)
@@ -42,7 +44,8 @@ func (b *Broker) RewindBefore(ctx context.Context, cut message.PhysicalOffset) e
 	return ctx.Err()
 }
 
-// rewindFor lowers the offset that rests on m, if m is a check point, a retry or a dead letter.
+// rewindFor lowers the consumer offset to the original message, if m is a POP checkpoint, a message
+// that was sent back, or a dead letter.
 func (b *Broker) rewindFor(m *message.Ext) {
 	if group, topic, queueID, start, ok := pop.Popped(m); ok {
 		b.env.Offsets.Lower(group, topic, queueID, int64(start))
@@ -63,8 +66,10 @@ func (b *Broker) rewindFor(m *message.Ext) {
 	}
 }
 
-// ReconcileCut corrects the offsets after the end of the log was set aside. Those of
-// transactions and pops are dropped, because they may have passed one whose outcome is gone.
+// ReconcileCut corrects the consumer offsets after the log was truncated. It deletes the offsets of
+// the transaction group and of the revive group, so that recovery reads their topics from the
+// start: those offsets may have passed a half message or a POP checkpoint whose op message or ack
+// was truncated.
 func (b *Broker) ReconcileCut(ctx context.Context) error {
 	b.awaitDispatch(ctx)
 	b.env.Offsets.DeleteGroup(metadata.TransactionGroup)
@@ -77,9 +82,9 @@ func (b *Broker) correctOffsets() error {
 	return b.env.Offsets.Save()
 }
 
-// DropDeletedTopic removes on a slave the queues of a topic that its master has deleted.
-// They stay if they have a message from a position on, which may be one of a new topic
-// with that name.
+// DropDeletedTopic removes, on a slave, the queues and offsets of a topic that its master has
+// deleted. The queues stay if they have a message at or after the physical offset from, because it
+// may belong to a new topic of the same name.
 func (b *Broker) DropDeletedTopic(ctx context.Context, topic string, from message.PhysicalOffset) error {
 	err := b.env.Store.Replication().RemoveTopic(ctx, topic, from)
 	b.env.Offsets.DeleteTopic(topic)
@@ -88,8 +93,9 @@ func (b *Broker) DropDeletedTopic(ctx context.Context, topic string, from messag
 	return errors.Join(err, b.env.Offsets.Save())
 }
 
-// QueueRestarted sets the groups of a queue back to its beginning. Their offsets are
-// those of a deleted topic, and the slave may be promoted before it copies new ones.
+// QueueRestarted resets all consumer offsets of a queue to 0, on a slave whose master has deleted
+// and recreated the topic. The offsets belong to the deleted topic. If the slave were promoted
+// before it copied new ones, the groups would skip messages.
 func (b *Broker) QueueRestarted(topic string, queueID int32) {
 	for _, group := range b.env.Offsets.Groups(topic) {
 		b.env.Offsets.Commit(group, topic, queueID, 0)

@@ -10,15 +10,17 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// errOwnOffsets protects the offsets from which transactions and pops are restored.
+// errOwnOffsets refuses a client's use of a system group. The recovery of transactions and pops
+// starts at the offsets of those groups, so only the broker may change them.
 func errOwnOffsets(group string) error {
 	return errorf(ErrForbidden, "the offsets of group %s are the broker's own", group)
 }
 
-// ConsumerOffset returns the offset at which a group goes on in a queue. With
-// zeroIfNew, a group without an offset gets 0 as long as the queue has lost no
-// message to retention. Otherwise the error is ErrNoOffset and the consumer chooses
-// its start (upstream: ConsumerManageProcessor).
+// ConsumerOffset returns the offset at which a group continues in a queue (upstream:
+// ConsumerManageProcessor). If the group has none, the error is ErrNoOffset and the consumer
+// chooses where to start. zeroIfNew makes two exceptions. The result is 0 if the queue has lost no
+// message to retention and is not tooOld. Otherwise it is the queue's first offset if the group has
+// consumed the topic before.
 func (b *Broker) ConsumerOffset(group, topic string, queueID int32, zeroIfNew bool) (int64, error) {
 	if off, ok := b.env.Offsets.Query(group, topic, queueID); ok {
 		return off, nil
@@ -38,9 +40,9 @@ func (b *Broker) ConsumerOffset(group, topic string, queueID int32, zeroIfNew bo
 // defaultInMemoryRatio is the default of Config.InMemoryMaxRatio.
 const defaultInMemoryRatio = 40
 
-// tooOld reports whether the first message of a queue lies too far behind the end
-// of the log for a new group to start there. As in RocketMQ 5.x there is no such
-// limit, unless InMemoryMaxRatio was lowered; then the rule of 4.9 applies.
+// tooOld reports whether the first message of a queue lies too far before the end of the log for a
+// new group to start there. As in RocketMQ 5.x there is no such limit, unless InMemoryMaxRatio was
+// lowered; then the rule of 4.9 applies.
 func (b *Broker) tooOld(topic string, queueID int32) bool {
 	ratio := b.env.Config().InMemoryMaxRatio
 	if ratio >= defaultInMemoryRatio {
@@ -51,8 +53,8 @@ func (b *Broker) tooOld(topic string, queueID int32) bool {
 	return err != nil || int64(end-at) > b.memory/100*int64(ratio)
 }
 
-// CommitOffset stores the offset at which a group goes on in a queue. The commit is
-// ignored while a reset is pending that no pull has learned of.
+// CommitOffset stores the offset at which a group continues in a queue. After a reset, commits are
+// ignored until a pull has learned of it; they would undo the reset.
 func (b *Broker) CommitOffset(group, topic string, queueID int32, offset int64) (resetPending bool, err error) {
 	if metadata.HasOwnOffsets(group) {
 		return false, errOwnOffsets(group)
@@ -79,14 +81,14 @@ func (b *Broker) SaveOffsets() error {
 	return errors.Join(b.env.Topics.Save(), b.env.Groups.Save(), b.env.Offsets.Save())
 }
 
-// ResetRequest moves a group to another place in a topic.
+// ResetRequest moves a group's consumer offsets in a topic.
 type ResetRequest struct {
 	Group, Topic string
 	QueueID      int32 // negative: all queues
 	Offset       int64 // for one queue; negative: Timestamp decides
 	Timestamp    int64 // ms; negative: the end
-	// Force lets a reset through the clients skip messages. A reset on the server
-	// always may, as in RocketMQ.
+	// Force lets a reset that the consumers apply move an offset forward, which skips messages. A
+	// reset that the broker applies always may, as in RocketMQ.
 	Force bool
 }
 
@@ -115,7 +117,7 @@ func (b *Broker) ResetOffsets(req ResetRequest) (offsets map[int32]int64, applie
 		}
 		b.holds.wakeQueue(req.Group, req.Topic, id)
 	}
-	if pops { // the acks of the reset must not outlive its offsets in a crash
+	if pops { // the acks of the reset must not survive a crash without its offsets
 		b.saveOffsets()
 	}
 	return offsets, true, nil
@@ -195,8 +197,9 @@ func (b *Broker) CloneOffsets(from, to, topic string) error {
 	return nil
 }
 
-// CorrectionOffsets returns by queue id the lowest unexpired offset of the groups
-// that are not ignored. It is math.MaxInt64 where the group compare is further behind.
+// CorrectionOffsets returns, by queue id, the lowest unexpired consumer offset among the groups
+// that are not ignored. The entry is math.MaxInt64 where the offset of the group named compare is
+// lower still.
 func (b *Broker) CorrectionOffsets(topic, compare string, ignored []string) map[int32]int64 {
 	lowest := make(map[int32]int64)
 	for _, group := range b.env.Offsets.Groups(topic) {

@@ -1,10 +1,23 @@
-// Package ops holds the operations of a broker: send, pull, pop, send back, end a
+// Package ops implements the operations of a broker: send, pull, pop and ack, send back, end a
 // transaction, commit and query offsets, query messages, change topics and groups.
 //
-// An operation takes Go values and returns Go values and typed errors. It knows
-// no frame, connection or response code: an edge such as package broker decodes a
-// request, makes one call and encodes the result. From package remoting it uses
-// only the types of the configuration files and the permission bits.
+// Each operation exists once, as a method of [Broker], for all protocols. It takes Go values and
+// returns Go values and typed errors, and knows no frame, connection or response code. An edge,
+// such as the remoting or the gRPC API, decodes a request, makes one call, and maps the result or
+// the kind of error to its protocol. From package remoting, ops uses only configuration types and
+// constants.
+//
+// Most operations check a request against the metadata and then call the store. A write that is
+// promised to be safe is first admitted by the replica group, and afterwards waits for the slaves'
+// acks; see [Replicas]. Three parts keep state of their own:
+//
+//   - holds has the pulls that wait for a message (long polling).
+//   - transactions has the open half messages, and checks back with their producers.
+//   - A pop.Tracker has the popped messages that are not acknowledged yet.
+//
+// The last two run only on a master. They have their changes in the commit log, and are rebuilt
+// from it at startup and on promotion. [Broker.Save] stores, as the consumer offsets of two system
+// groups, where that recovery starts reading.
 //
 // All methods may be called concurrently.
 package ops
@@ -54,14 +67,14 @@ type Config struct {
 	TransactionCheckMax                          int32
 }
 
-// Env is what operations work on. Every field must be set; the caller opens and
-// closes the parts.
+// Env holds the dependencies of the operations. Every field must be set unless it says otherwise;
+// the caller opens and closes the parts.
 type Env struct {
 	Store        *store.Store
 	StoreHost    netip.AddrPort          // part of message ids
 	IsBatchTopic func(topic string) bool // as in store.Options
-	// VerifyPositions accepts a client's position in the log only if a queue has it.
-	// Access control depends on that.
+	// VerifyPositions accepts a physical offset from a client only if a consume queue points to it.
+	// Access control depends on that; see Broker.namedRecord.
 	VerifyPositions bool
 
 	Topics  *metadata.Topics
@@ -75,18 +88,18 @@ type Env struct {
 	// Replicas is nil on a broker that is always a master and waits for no slave.
 	Replicas Replicas
 
-	// Config returns the settings in force. Nothing changes the result afterwards.
+	// Config returns the current settings. The result is never modified afterwards.
 	Config   func() *Config
 	Now      func() int64 // ms since 1970
 	Log      *slog.Logger
 	Observer Observer
 
-	// Register tells the name servers of the topics up to a change, as counted by
-	// Topics.Changes. It waits less than a client's time limit, and not at all if
-	// they know that change.
+	// Register reports the topics to the name servers, up to the given change as counted by
+	// Topics.Changes. It returns before a client's request would time out, and at once if the name
+	// servers already know that change.
 	Register func(ctx context.Context, change uint64)
-	// FindProducer returns a func that sends a Check to a connected producer of a
-	// group without waiting, or nil if none is connected that may send to topic.
+	// FindProducer looks for a connected producer of a group that may send to topic. It returns a
+	// func that sends that producer a Check without waiting, or nil.
 	FindProducer func(group, topic string) func(Check) error
 }
 
@@ -115,27 +128,26 @@ type Observer interface {
 	GetTook(time.Duration)
 }
 
-// These bound the concurrent reads of the store, and so the memory of results. A
-// pull takes 4 MiB when its first message is that large, a query three times as
-// much.
+// These limit the concurrent reads of the store, and so the memory of their results. A pull can
+// take 4 MiB when its first message is that large, a query three times as much.
 const (
 	MaxPulls   = 32
 	MaxQueries = 4
 )
 
-// Broker offers the operations.
+// Broker has the operations as its methods.
 type Broker struct {
-	env      Env
-	start    time.Time
-	memory   int64 // of the machine, in bytes
-	uniqKeys *message.UniqKeys
-	marks    atomic.Pointer[marks]
+	env        Env
+	start      time.Time
+	memory     int64 // of the machine, in bytes
+	uniqKeys   *message.UniqKeys
+	properties atomic.Pointer[brokerProperties]
 
 	timerPrecision int64 // ms
 	timerMaxDelay  time.Duration
 
 	pulls    base.Gate
-	backlogs base.Gate // pulls far behind the end of their queue; entered before pulls
+	backlogs base.Gate // limits the pulls that lag by more than backlogLag; entered before pulls
 	queries  base.Gate
 
 	holds        *holds
@@ -157,7 +169,7 @@ func New(env Env) *Broker {
 	o := env.Store.Options()
 	b.timerPrecision, b.timerMaxDelay = o.TimerPrecision.Milliseconds(), o.TimerMaxDelay
 	b.transactions = newTransactions(b)
-	b.pops = newPops(b)
+	b.pops = newPopTracker(b)
 	return b
 }
 
@@ -169,5 +181,5 @@ func (b *Broker) Save() error {
 	b.transactionsMu.RLock()
 	b.transactions.saveOffsets()
 	b.transactionsMu.RUnlock()
-	return errors.Join(b.settlePops(), b.SaveOffsets(), b.env.Filters.Save())
+	return errors.Join(b.compactReviveLog(), b.SaveOffsets(), b.env.Filters.Save())
 }

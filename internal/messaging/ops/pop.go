@@ -35,13 +35,15 @@ type PopConfig struct {
 	MaxInFlight                 int32
 }
 
-// PopRequest asks for messages of a topic, which the group then holds for a time.
+// PopRequest asks for messages of a topic, which are then hidden from the group for the invisible
+// time.
 type PopRequest struct {
 	Group, Topic    string
 	QueueID         int32 // negative: all queues
 	MaxMessages     int
 	Invisible, Wait time.Duration
-	// FromEnd lets a new group skip the messages of a queue whose beginning has expired.
+	// FromEnd starts a new group at the last message of each queue for which ConsumerOffset finds
+	// no offset, as when the queue's first messages have expired.
 	FromEnd                    bool
 	ExpressionType, Expression string
 	// Ordered and AttemptID: see pop.Request.
@@ -49,8 +51,8 @@ type PopRequest struct {
 	AttemptID string
 }
 
-// Pop hands out messages, and waits up to req.Wait if there are none. They come
-// again after req.Invisible unless they are acknowledged.
+// Pop delivers messages, and waits up to req.Wait if there are none. They are redelivered after
+// req.Invisible unless they are acknowledged.
 func (b *Broker) Pop(ctx context.Context, req PopRequest) (res popwire.Result, err error) {
 	r, err := b.admitPop(&req)
 	if err != nil {
@@ -71,7 +73,7 @@ func (b *Broker) Pop(ctx context.Context, req PopRequest) (res popwire.Result, e
 	return res, err
 }
 
-// admitPop checks a request and translates it for the account.
+// admitPop checks a request and translates it for the tracker.
 func (b *Broker) admitPop(req *PopRequest) (*pop.Request, error) {
 	cfg := b.env.Config()
 	switch {
@@ -122,7 +124,8 @@ func (b *Broker) popWait(d time.Duration, watch bool) pop.Wait {
 	}
 }
 
-// popNow pops until it has messages or the queues have no more.
+// popNow pops without long polling. It tries again as long as a pop only skipped messages and the
+// queues have more.
 func (b *Broker) popNow(ctx context.Context, r *pop.Request, fromEnd bool) (popwire.Result, error) {
 	for ctx.Err() == nil {
 		if err := cmp.Or(b.checkMaster(), b.checkCaughtUp()); err != nil {
@@ -142,6 +145,7 @@ func (b *Broker) popNow(ctx context.Context, r *pop.Request, fromEnd bool) (popw
 	return popwire.Result{}, ctx.Err()
 }
 
+// popOnce calls the tracker once; see PopRequest.FromEnd for fromEnd.
 func (b *Broker) popOnce(r *pop.Request, fromEnd bool) (popwire.Result, error) {
 	skipped := false
 	if fromEnd {
@@ -155,13 +159,15 @@ func (b *Broker) popOnce(r *pop.Request, fromEnd bool) (popwire.Result, error) {
 		}
 	}
 	res, err := b.pops.Pop(r)
-	if skipped { // after a crash the group would begin at a later end
+	// Save the initial offsets. After a crash the group would otherwise start at the new end of the
+	// queue and skip the messages in between.
+	if skipped {
 		b.saveOffsets()
 	}
 	return res, err
 }
 
-// Peek returns messages that Pop would hand out, without handles, and takes none.
+// Peek returns messages that Pop would deliver, without handles and without taking them.
 func (b *Broker) Peek(req PopRequest) (popwire.Result, error) {
 	req.MaxMessages = min(req.MaxMessages, popwire.MaxMessages)
 	r, err := b.admitPop(&req)
@@ -182,7 +188,8 @@ func (b *Broker) AwaitMessages(ctx context.Context, req PopRequest) (found bool,
 	var res popwire.Result
 	waitErr := b.pops.Await(ctx, r, b.popWait(req.Wait, true), func() (done, more bool) {
 		res, err = b.pops.Peek(r)
-		found = len(res.Messages) > 0 || res.Rest > 0 // a filter is tried on the first messages only
+		// A peek applies the filter to a limited number of messages, so any unread rest may match.
+		found = len(res.Messages) > 0 || res.Rest > 0
 		return err != nil || found, false
 	})
 	return found, errors.Join(err, waitErr)

@@ -12,7 +12,7 @@ import (
 // positionWait bounds the wait for the queue entry of a message that was just stored.
 const positionWait = 5 * time.Second
 
-// namedMessage returns the message at a position that a client has named.
+// namedMessage returns the message at a physical offset that a client has supplied.
 func (b *Broker) namedMessage(at message.PhysicalOffset) (message.Ext, error) {
 	rec, err := b.namedRecord(at)
 	if err != nil {
@@ -21,9 +21,12 @@ func (b *Broker) namedMessage(at message.PhysicalOffset) (message.Ext, error) {
 	return message.Decode(rec)
 }
 
-// namedRecord is namedMessage for the bytes of the record. A producer can write a
-// body that looks like a record of its own topic and whose length covers the messages
-// behind it. Only a queue entry proves that a record begins at a position.
+// namedRecord is namedMessage for the bytes of the record.
+//
+// The offset cannot be trusted. A producer can send a body that looks like a record of its own
+// topic, with a length that covers the messages after it, and then read those messages through it.
+// Only a consume queue entry proves that a record begins at an offset, so with Env.VerifyPositions
+// namedRecord requires one.
 func (b *Broker) namedRecord(at message.PhysicalOffset) ([]byte, error) {
 	rec, err := b.env.Store.RecordAt(at)
 	if err != nil || !b.env.VerifyPositions {

@@ -19,11 +19,11 @@ const (
 	maxPullBytes    = 256 << 10
 )
 
-// A pull more than farBehind messages behind the end of its queue may have to wait
-// for the disk. Only maxBacklogPulls of them read at a time, which leaves places
-// for the consumers that keep up.
+// A pull that lags more than backlogLag messages behind the end of its queue may have to wait for
+// the disk. Only maxBacklogPulls such pulls read at a time, which leaves part of MaxPulls for the
+// consumers that keep up.
 const (
-	farBehind       = 256
+	backlogLag      = 256
 	maxBacklogPulls = MaxPulls * 3 / 4
 )
 
@@ -53,11 +53,11 @@ type PullRequest struct {
 // PullStatus is the outcome of a pull.
 type PullStatus int
 
-// The outcomes of a pull. After all but PullHeld the consumer goes on at Next.
+// The outcomes of a pull. After all but PullHeld the consumer continues at Next.
 const (
 	PullFound       PullStatus = iota + 1
 	PullNothingNew             // the offset is the end of the queue
-	PullNoMatch                // messages were passed over
+	PullNoMatch                // messages were skipped
 	PullOffsetMoved            // the offset is outside the queue, or was reset
 	PullHeld                   // the result comes later
 )
@@ -93,9 +93,9 @@ type pull struct {
 	topicSysFlag, groupSysFlag int32
 }
 
-// Pull reads messages of a queue (upstream: PullMessageProcessor). If there are none
-// and req.Wait allows it, the status is PullHeld and another goroutine calls later
-// once, unless ctx has ended by then. later must not block.
+// Pull reads messages of a queue (upstream: PullMessageProcessor). If there are none and req.Wait
+// allows long polling, the status is PullHeld. Another goroutine then passes the result to the func
+// later, once, unless ctx has ended by then. That func must not block.
 func (b *Broker) Pull(ctx context.Context, req PullRequest, later func(PullResult, error)) (PullResult, error) {
 	p := &pull{b: b, req: req, done: ctx.Done(), later: later, next: req.Offset}
 	if err := p.admit(); err != nil {
@@ -111,7 +111,7 @@ func (b *Broker) Pull(ctx context.Context, req PullRequest, later func(PullResul
 		}
 		p.deadline = time.Now().Add(wait)
 	}
-	if _, end := b.QueueRange(req.Topic, req.QueueID); p.next < end-farBehind {
+	if _, end := b.QueueRange(req.Topic, req.QueueID); p.next < end-backlogLag {
 		if !b.backlogs.Enter(p.done) {
 			return PullResult{}, ctx.Err()
 		}
@@ -184,6 +184,7 @@ func (p *pull) answerOrHold() (PullResult, error) {
 		if res.Status != PullHeld || p.b.holds.add(p, res.End) {
 			return res, err
 		}
+		// The pull cannot be held: read once more and return whatever that finds.
 		p.deadline = time.Time{}
 	}
 }
@@ -234,7 +235,8 @@ func (p *pull) read() (PullResult, error) {
 	}
 	res.Status, res.Detail = pullStatus(got.Status, p.next), got.Status.String()
 	res.Next, res.First, res.End = got.NextOffset, got.MinOffset, got.MaxOffset
-	if res.Status == PullOffsetMoved && !b.IsMaster() { // the master may have that offset
+	// A slave may lag behind its master, so it must not correct the consumer's offset.
+	if res.Status == PullOffsetMoved && !b.IsMaster() {
 		res.Status, res.Next = PullNoMatch, p.next
 	}
 	res.SuggestedBroker = b.suggestBroker(req.Group, got.Records)
@@ -248,7 +250,7 @@ func (p *pull) read() (PullResult, error) {
 		return res, nil
 	}
 	if res.Status == PullNothingNew && p.next > req.Offset {
-		// Messages were passed over while the pull was held.
+		// Messages were skipped while the pull was held; the consumer must advance past them.
 		res.Status, res.Detail = PullNoMatch, store.NoMatchedMessage.String()
 	}
 	b.env.Observer.Pulled(req.Group, req.Topic, len(got.Records), len(res.Records))

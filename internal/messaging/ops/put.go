@@ -44,8 +44,8 @@ func (b *Broker) put(ctx context.Context, m *message.Message, k Kind, n int) (st
 	return res, err
 }
 
-// putAgain stores a message whose size was accepted earlier: a retry, a half
-// message, a commit. A limit that has been lowered since does not apply to it.
+// putAgain stores a message whose size was accepted earlier, such as a retry, a half message or a
+// commit. MaxMessageSize does not apply, in case it has been lowered since.
 func (b *Broker) putAgain(ctx context.Context, m *message.Message) (store.PutResult, error) {
 	res, err := b.env.Store.PutAgain(ctx, m)
 	props := m.Properties.Reserved()

@@ -32,9 +32,9 @@ func (b *Broker) awaitDispatch(ctx context.Context) {
 	_ = b.env.Store.WaitDispatched(ctx) // after a timeout the query sees what has been dispatched
 }
 
-// Query returns the newest records of a topic that have a key, one after the other
-// and the oldest first. It compares keys where RocketMQ compares their hashes. To
-// get older ones, set opts.Before to the position of the first.
+// Query returns the newest records of a topic that have a key, concatenated, oldest first. It
+// compares the keys, where RocketMQ compares only their hashes. To get older records, set
+// opts.Before to the physical offset of the first.
 func (b *Broker) Query(ctx context.Context, topic, key string, opts store.QueryOptions) ([]byte, error) {
 	b.awaitDispatch(ctx)
 	if !b.queries.Enter(ctx.Done()) {
@@ -47,7 +47,7 @@ func (b *Broker) Query(ctx context.Context, topic, key string, opts store.QueryO
 	}
 	var found [][]byte // the newest first
 	size := 0
-	full := errors.New("the answer is full")
+	full := errors.New("the result is full")
 	err := b.env.Store.QueryRecords(ctx, topic, key, opts, func(rec []byte) error {
 		if len(found) > 0 && size+len(rec) > MaxQueryBytes {
 			return full
@@ -59,8 +59,8 @@ func (b *Broker) Query(ctx context.Context, topic, key string, opts store.QueryO
 	body := slices.Concat(found...)
 	switch {
 	case err == nil, errors.Is(err, full), errors.Is(err, store.ErrNotFound):
-	case len(body) > 0: // damage on the way; the messages that can be read are the answer
-		b.env.Log.Error("query met damage", "topic", topic, "err", err)
+	case len(body) > 0: // a record is damaged; return the messages that could be read
+		b.env.Log.Error("query result is incomplete: a record cannot be read", "topic", topic, "err", err)
 	default:
 		return nil, err
 	}
@@ -72,8 +72,8 @@ func (b *Broker) RecordAt(ctx context.Context, at message.PhysicalOffset) ([]byt
 	return b.recordAt(ctx, at, b.namedRecord)
 }
 
-// AnyRecordAt is RecordAt for a caller that may read the whole log. It also finds records
-// that no queue has: those of deleted topics, and those that wait for their copies.
+// AnyRecordAt is RecordAt for a caller that may read the whole log. It also finds records that are
+// in no consume queue: those of deleted topics, and those that still wait for the slaves' acks.
 func (b *Broker) AnyRecordAt(ctx context.Context, at message.PhysicalOffset) ([]byte, error) {
 	return b.recordAt(ctx, at, b.env.Store.RecordAt)
 }

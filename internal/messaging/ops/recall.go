@@ -16,7 +16,8 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// RecallHandle names a timer (upstream: RecallMessageHandle).
+// RecallHandle names a timer message, so that its producer can cancel it (upstream:
+// RecallMessageHandle).
 type RecallHandle struct {
 	Topic, Broker, UniqKey string
 	Due                    int64 // the first ms of the timer's slot
@@ -51,7 +52,7 @@ func (b *Broker) recallHandle(topic, uniqKey string, due int64) string {
 	return RecallHandle{topic, b.env.Config().BrokerName, uniqKey, timer.SlotOf(due, b.timerPrecision) + 1}.String()
 }
 
-// RecallRequest takes back the timer that a send has returned Handle for.
+// RecallRequest cancels a timer message. Handle is the SendResult.RecallHandle of its send.
 type RecallRequest struct {
 	Topic, Handle, ProducerGroup string
 	BornHost                     netip.AddrPort

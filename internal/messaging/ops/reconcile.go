@@ -35,15 +35,15 @@ func (b *Broker) storedTopics() (names []string) {
 	return slices.Compact(names)
 }
 
-// Reconcile compares topics, groups and offsets with the store at the start.
-// Filters need no comparison: pulls use the expression that the consumer sends,
-// and no bit maps.
+// Reconcile corrects topics, groups and consumer offsets at startup, where they contradict the
+// store. Filters need no correction: pulls evaluate the consumer's expression, not stored bit maps.
 func (b *Broker) Reconcile() {
 	store := storedQueues{b.env.Store}
 	b.env.Topics.Attach(store)
 	b.reconcileTopics()
 	b.env.Groups.Reconcile(b.env.Topics, b.env.Offsets)
-	// Saved at once: when the queues have grown, the wrong offsets look right.
+	// Save corrections at once. After another crash the queues may have grown past the wrong
+	// offsets, which would then look valid.
 	if b.env.Offsets.Reconcile(b.env.Topics, store, !b.env.Store.Recovery().CleanStop) {
 		if err := b.env.Offsets.Save(); err != nil {
 			b.env.Log.Error("cannot save the corrected consumer offsets", "err", err)
@@ -62,8 +62,8 @@ func (b *Broker) reconcileTopics() {
 	}
 }
 
-// ReconcileDelivered repeats the comparison for topics that got delayed messages.
-// Their queues may not have existed at the start.
+// ReconcileDelivered reconciles the topics to which delayed messages were delivered. Their queues
+// may not have existed when Reconcile ran.
 func (b *Broker) ReconcileDelivered(ctx context.Context, names []string) {
 	if len(names) == 0 {
 		return

@@ -15,8 +15,9 @@ import (
 // IsRetryTopic reports whether topic holds the retries of a consumer group.
 func IsRetryTopic(topic string) bool { return strings.HasPrefix(topic, message.RetryPrefix) }
 
-// isPopRetryTopic reports whether a retry topic is named after an existing group and
-// topic, and not after a group alone. Administrators send dead letters there.
+// isPopRetryTopic reports whether a retry topic is named after an existing group and topic, as POP
+// retry topics are, and not after a group alone. Administrators resend dead letters to such a
+// topic; a send to it is not subject to retryOrDeadLetter.
 func (b *Broker) isPopRetryTopic(topic string) bool {
 	name := strings.TrimPrefix(topic, message.RetryPrefix)
 	if _, isGroup := b.env.Groups.Get(name); isGroup {
@@ -45,8 +46,8 @@ type SendBackRequest struct {
 	UnitMode   bool
 }
 
-// SendBack stores a copy of a message in the retry topic of a group, or among its
-// dead letters (upstream: AbstractSendMessageProcessor).
+// SendBack stores a copy of a message in the retry topic of a group, or in its dead-letter queue
+// (upstream: AbstractSendMessageProcessor).
 func (b *Broker) SendBack(ctx context.Context, req SendBackRequest) error {
 	g, err := b.findGroup(req.Group)
 	if err != nil {
@@ -70,7 +71,8 @@ func (b *Broker) SendBack(ctx context.Context, req SendBackRequest) error {
 	if err != nil {
 		return err
 	}
-	// The copy waits for no flush, but for the slaves: the consumer commits past the original.
+	// The copy does not wait for a sync, but it does wait for the slaves. The consumer will commit
+	// an offset past the original, so a fail-over without the copy would lose the message.
 	res, err := b.replicate(ctx, func() (store.PutResult, error) { return b.putAgain(ctx, m) })
 	if unreplicated(err) != nil {
 		return errorf(ErrNotSentBack, "%v", err)
@@ -92,8 +94,8 @@ func retryLimit(g *remoting.GroupConfig, asked int32) int32 {
 	return g.RetryMaxTimes
 }
 
-// retryOf makes the copy of a message that is to be consumed again, for the
-// retry topic or the dead letters.
+// retryOf builds the copy of a message that was sent back. The copy goes to the retry topic with a
+// delay level, or to the dead-letter queue once the retries are used up.
 func (b *Broker) retryOf(ctx context.Context, req SendBackRequest, g *remoting.GroupConfig, old *message.Ext) (*message.Message, error) {
 	m := old.Message
 	level := req.DelayLevel
@@ -127,7 +129,8 @@ func (b *Broker) retryOf(ctx context.Context, req SendBackRequest, g *remoting.G
 	return &m, nil
 }
 
-// withOrigin returns the properties for a copy of m: they name the first topic and id.
+// withOrigin returns the properties for a copy of m. They name the original topic and message id,
+// which a copy of a copy keeps.
 func withOrigin(m *message.Ext) message.Properties {
 	p := m.Properties
 	if _, ok := p.Get(propRetryTopic); !ok {
@@ -139,9 +142,10 @@ func withOrigin(m *message.Ext) message.Properties {
 	return p
 }
 
-// retryOrDeadLetter redirects a message for a retry topic to the dead letters if it
-// was tried too often or the group consumes in order. Consumers send such a message
-// when SendBack failed, or when they consume in order and give up.
+// retryOrDeadLetter redirects a message that a client sends to a retry topic to the dead-letter
+// queue, if its retries are used up or the group consumes in order (has queue locks). A consumer
+// sends such a message when SendBack has failed, or when it consumes in order and has reached its
+// retry limit.
 func (b *Broker) retryOrDeadLetter(ctx context.Context, m *message.Message, maxRetries int32) error {
 	g, err := b.findGroup(strings.TrimPrefix(m.Topic, message.RetryPrefix))
 	if err != nil {

@@ -9,15 +9,17 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// The errors of replication. The last two leave the message in this broker's log.
+// The errors of replication. After ErrNoSlave and ErrSlaveTimeout the message is in this broker's
+// log, but too few slaves have acknowledged it.
 var (
 	ErrNotMaster    = replica.ErrNotMaster
 	ErrTooFewInSync = replica.ErrTooFewInSync
 	ErrNoSlave      = replica.ErrNoSlave
 	ErrSlaveTimeout = replica.ErrSlaveTimeout
 
-	// ErrCatchingUp refuses to read queues that may differ from the group's.
-	ErrCatchingUp = errors.New("this broker has not compared its log with its group yet")
+	// ErrCatchingUp refuses a read while this broker's log may still differ from that of its
+	// replica group.
+	ErrCatchingUp = errors.New("this broker has not compared its log with its replica group yet")
 
 	errChangeAtMaster = errors.New("Can't modify topic or subscription group from slave broker, please execute it from master broker.") //lint:ignore ST1005 RocketMQ's text
 )
@@ -46,8 +48,8 @@ func (b *Broker) checkCaughtUp() error {
 	return nil
 }
 
-// admitWrite is called before a write whose sender is told that it is safe. The quorum is
-// for awaitCopies; it is nil on a broker that waits for no slave.
+// admitWrite asks the replica group whether a write that is promised to be safe may begin. The
+// caller passes the quorum to awaitReplicas; it is nil on a broker that waits for no slave.
 func (b *Broker) admitWrite() (*replica.Quorum, error) {
 	if b.env.Replicas == nil {
 		return nil, nil
@@ -55,9 +57,9 @@ func (b *Broker) admitWrite() (*replica.Quorum, error) {
 	return b.env.Replicas.Admit()
 }
 
-// awaitCopies waits for the slaves after a put that returned res and err. Their error
-// takes the place of a flush timeout.
-func awaitCopies(ctx context.Context, q *replica.Quorum, res *store.PutResult, err error) error {
+// awaitReplicas waits for the slaves' acks after a put that returned res and err. If too few
+// arrive, it returns that error, even in place of a flush timeout. Otherwise it returns err.
+func awaitReplicas(ctx context.Context, q *replica.Quorum, res *store.PutResult, err error) error {
 	if q == nil || !isStored(err) {
 		return err
 	}
@@ -78,16 +80,19 @@ func (b *Broker) replicate(ctx context.Context, put func() (store.PutResult, err
 		return store.PutResult{}, err
 	}
 	res, err := put()
-	return res, awaitCopies(ctx, q, &res, err)
+	return res, awaitReplicas(ctx, q, &res, err)
 }
 
-// AwaitsCopies reports whether the result of BeginSend is not final yet.
+// AwaitsCopies reports whether the result of BeginSend still depends on the slaves' acks; see
+// WhenCopied.
 func (r *SendResult) AwaitsCopies() bool { return r.quorum != nil }
 
-// WhenCopied calls done once with the final value of Unreplicated. done must not block.
+// WhenCopied calls done once, with the final value of Unreplicated, when the wait for the slaves'
+// acks ends. done must not block.
 func (r *SendResult) WhenCopied(done func(error)) { r.quorum.Notify(endOf(&r.Stored), done) }
 
-// unreplicated returns err if it says that a stored message has too few copies, else nil.
+// unreplicated returns err if it says that a stored message has too few acks from slaves, and nil
+// otherwise.
 func unreplicated(err error) error {
 	if errors.Is(err, ErrNoSlave) || errors.Is(err, ErrSlaveTimeout) {
 		return err
@@ -95,8 +100,9 @@ func unreplicated(err error) error {
 	return nil
 }
 
-// suggestBroker returns the id of the replica at which a group should read on behind
-// records: a slave if they are too old to be in memory.
+// suggestBroker returns the id of the replica from which the group should pull next. If the records
+// just read are too old to be in memory, that is the group's replica for slow consumers, normally a
+// slave.
 func (b *Broker) suggestBroker(group string, records []store.Record) int64 {
 	cfg := b.env.Config()
 	if !cfg.SlaveReadEnable || len(records) == 0 {

@@ -26,7 +26,8 @@ type SendRequest struct {
 	Message message.Message
 	// Batch says that the body holds several messages; see message.SplitBatch.
 	Batch bool
-	// Logical says that the queue of a static topic, and the result, are logical ones.
+	// Logical says that, for a static topic, the queue id of the message and the queue id and
+	// offset of the result are logical, not physical.
 	Logical bool
 
 	// A topic that does not exist is created from the topic Template, with at most
@@ -51,8 +52,8 @@ type SendResult struct {
 	// SyncTimedOut says that the message is in the log but perhaps not yet on
 	// stable storage.
 	SyncTimedOut bool
-	// Unreplicated is ErrNoSlave or ErrSlaveTimeout if the message is in this log but
-	// has too few copies.
+	// Unreplicated is ErrNoSlave or ErrSlaveTimeout if the message is in this broker's log but too
+	// few slaves have acknowledged it.
 	Unreplicated error
 
 	quorum *replica.Quorum // nil if no slave is waited for
@@ -62,7 +63,7 @@ type SendResult struct {
 // the creation of a topic (upstream: SendMessageProcessor).
 func (b *Broker) Send(ctx context.Context, req *SendRequest) (SendResult, error) {
 	sent, err := b.BeginSend(ctx, req)
-	sent.Unreplicated = awaitCopies(ctx, sent.quorum, &sent.Stored, nil)
+	sent.Unreplicated = awaitReplicas(ctx, sent.quorum, &sent.Stored, nil)
 	return sent, err
 }
 
@@ -111,7 +112,8 @@ func (b *Broker) sendPhysical(ctx context.Context, req *SendRequest) (SendResult
 	}
 	isRetry := IsRetryTopic(m.Topic)
 	if isRetry {
-		// Clients flag a message with TRAN_MSG as prepared, which would keep it out of its queue.
+		// Clients flag any message with TRAN_MSG as prepared, also a retry. The store would keep a
+		// prepared message out of its consume queue.
 		m.SysFlag &^= message.TxRollback
 	}
 	if isRetry && !b.isPopRetryTopic(m.Topic) {
@@ -138,8 +140,8 @@ func (b *Broker) sendPhysical(ctx context.Context, req *SendRequest) (SendResult
 	return b.sendResult(m.Topic, m.QueueID, props.UniqKey, res, err)
 }
 
-// admit makes the checks that messages and replies share and returns the topic,
-// which it creates if a template allows that.
+// admit makes the checks that messages and replies share, and returns the topic. It creates a
+// missing topic if a template allows that.
 func (b *Broker) admit(ctx context.Context, req *SendRequest) (*remoting.TopicConfig, error) {
 	m := &req.Message
 	if metadata.IsForbiddenForSend(m.Topic) {
@@ -162,9 +164,9 @@ func (b *Broker) admit(ctx context.Context, req *SendRequest) (*remoting.TopicCo
 		return nil, errorf(ErrInvalid, "request queueId[%d] is illegal, TopicConfig [topicName=%s, readQueueNums=%d, writeQueueNums=%d] Producer: /%s",
 			m.QueueID, topic.TopicName, topic.ReadQueueNums, topic.WriteQueueNums, m.BornHost)
 	case len(m.Properties) > message.MaxPropertiesSize:
-		return nil, errorf(NotStored(store.PropertiesSizeExceeded), "they have %d bytes", len(m.Properties))
+		return nil, errorf(NotStored(store.PropertiesSizeExceeded), "the properties have %d bytes", len(m.Properties))
 	}
-	// The table's string is used because the caller's may be part of a large buffer.
+	// Use the topic table's string: the caller's may point into a large request buffer.
 	m.Topic, m.StoreHost = topic.TopicName, b.env.StoreHost
 	return topic, nil
 }
@@ -205,9 +207,10 @@ func applyPriority(m *message.Message, props *message.Reserved, writeQueues int3
 	}
 }
 
-// Reply completes the reply to a request message, has push deliver it to the
-// requester, and stores it if StoreReplyMessage is set. A reply that was delivered
-// but not stored is a success with an empty Stored (upstream: ReplyMessageProcessor).
+// Reply handles the reply in request-reply messaging (upstream: ReplyMessageProcessor). It adds the
+// broker's properties, calls push to deliver the reply to the requester, and stores it if
+// StoreReplyMessage is set. A reply that was delivered but not stored is a success with an empty
+// Stored.
 func (b *Broker) Reply(ctx context.Context, req *SendRequest, push func(*message.Message) error) (SendResult, error) {
 	if _, err := b.admit(ctx, req); err != nil {
 		return SendResult{}, err

@@ -9,8 +9,7 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// MaxBatch bounds the messages of one batch: the answer lists their ids in its
-// header.
+// MaxBatch limits the messages of one batch, because the response lists their ids in its header.
 const MaxBatch = 1 << 16
 
 // A batch is pooled memory for the messages of one batch.
@@ -28,7 +27,7 @@ const maxPooledBatch = 1024
 func (b *batch) split(first *message.Message) ([]*message.Message, error) {
 	for item, err := range message.SplitBatch(first.Body) {
 		if err != nil {
-			return nil, errorf(ErrIllegalMessage, "the body is no batch: message %d: %v", len(b.items), err)
+			return nil, errorf(ErrIllegalMessage, "the body is not a valid batch: message %d: %v", len(b.items), err)
 		}
 		if len(b.items) == MaxBatch {
 			return nil, errorf(ErrIllegalMessage, "a batch of more than %d messages", MaxBatch)
@@ -65,7 +64,7 @@ func (b *Broker) sendBatch(ctx context.Context, first *message.Message) (SendRes
 	if b.env.IsBatchTopic(first.Topic) {
 		return b.sendInnerBatch(ctx, first, msgs)
 	}
-	b.markForTrace(msgs)
+	b.addTraceProperties(msgs)
 	began := b.uptime()
 	res, err := b.env.Store.PutBatch(ctx, msgs)
 	b.env.Observer.PutTook(b.uptime() - began)

@@ -9,8 +9,9 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// UpdateStaticTopic creates or changes a topic together with its mapping. When it
-// returns, the segments that the mapping seals have their final length.
+// UpdateStaticTopic creates or changes a static topic together with its queue mapping. When it
+// returns, the segments that the mapping seals no longer grow, so the caller can read their final
+// end offsets.
 func (b *Broker) UpdateStaticTopic(ctx context.Context, t remoting.TopicConfig, m *statictopic.Mapping, force bool) error {
 	switch name := b.env.Config().BrokerName; {
 	case !b.IsMaster():
@@ -33,7 +34,9 @@ func (b *Broker) UpdateStaticTopic(ctx context.Context, t remoting.TopicConfig, 
 		all[m.Topic] = m
 		return b.env.Topics.Save()
 	})
-	if err == nil { // a second time: name servers take the mapping only with a new version of the topics
+	// Update the topic a second time: name servers accept the mapping only together with a new
+	// version of the topic table.
+	if err == nil {
 		err = b.UpdateTopics(ctx, t)
 	}
 	if err != nil {
@@ -42,8 +45,8 @@ func (b *Broker) UpdateStaticTopic(ctx context.Context, t remoting.TopicConfig, 
 	return b.env.Store.WaitDispatched(ctx)
 }
 
-// sendStatic is Send for a static topic. It refuses messages that reach their queue
-// later: the segment may be sealed by then, and consumers would never see them.
+// sendStatic is Send for a static topic. It refuses delayed and transactional messages: they reach
+// their queue later, when its segment may be sealed, and consumers would never see them.
 func (b *Broker) sendStatic(ctx context.Context, req *SendRequest) (SendResult, error) {
 	defer b.env.Static.Hold()()
 	m := &req.Message
@@ -60,7 +63,7 @@ func (b *Broker) sendStatic(ctx context.Context, req *SendRequest) (SendResult, 
 		return SendResult{}, err
 	}
 	to := mapping.Queues[id].Leader()
-	m.QueueID, m.Properties = to.QueueID, m.Properties.Delete(message.PropPriority) // it would choose another queue
+	m.QueueID, m.Properties = to.QueueID, m.Properties.Delete(message.PropPriority) // a priority would override the queue
 	res, err := b.sendPhysical(ctx, req)
 	if req.Logical {
 		res.QueueID, res.Stored.QueueOffset = id, message.QueueOffset(to.Logical(int64(res.Stored.QueueOffset)))

@@ -5,8 +5,8 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// admitTimer checks the time that a new message asks for. The store repeats the
-// checks, but sees the time of a transactional message only at its commit.
+// admitTimer checks the delivery time that a new message asks for. The store makes the same checks,
+// but for a transactional message only at its commit, when it is too late to tell the producer.
 func (b *Broker) admitTimer(m *message.Message, k Kind) error {
 	if level, _ := m.DelayLevel(); level > 0 && k != Transaction || !timer.Applies(m.Topic) {
 		return nil
@@ -17,16 +17,16 @@ func (b *Broker) admitTimer(m *message.Message, k Kind) error {
 	case err != nil:
 		return putError(err)
 	case r.Due > now && b.env.Config().NoTimers:
-		return errorf(ErrNoTimers, "%s asks for a delay of its own length; this broker takes delay levels only", r.Property)
+		return errorf(ErrNoTimers, "%s asks for a timer message; this broker supports only delay levels", r.Property)
 	case k != Transaction || r.Due <= now:
 	case r.Cancels:
-		return errorf(ErrIllegalTimer, "%s stands in a transaction", timer.PropCancels)
-	case len(m.Properties) > message.MaxPropertiesSize-commitRoom:
-		return errorf(ErrIllegalTimer, "the properties have %d bytes, at most %d in a transaction", len(m.Properties), message.MaxPropertiesSize-commitRoom)
+		return errorf(ErrIllegalTimer, "%s is not allowed in a transactional message", timer.PropCancels)
+	case len(m.Properties) > message.MaxPropertiesSize-commitPadding:
+		return errorf(ErrIllegalTimer, "the properties have %d bytes, at most %d in a transaction", len(m.Properties), message.MaxPropertiesSize-commitPadding)
 	}
 	return putError(r.Within(now, b.timerMaxDelay))
 }
 
-// commitRoom is left free in the properties of a transactional timer, for what the
-// half message, the commit and the timer add.
-const commitRoom = 1024
+// commitPadding is the space, in bytes, that a transactional timer message must leave free for the
+// properties that the half message, the commit and the timer add.
+const commitPadding = 1024

@@ -67,7 +67,8 @@ func (b *Broker) RemoveUnusedTopics() error {
 		return errChangeAtMaster
 	}
 	for _, topic := range b.storedTopics() {
-		// Asked for each topic in turn: removals take time, and topics are made meanwhile.
+		// Check each topic just before its removal: removals take time, and a topic may be created
+		// meanwhile.
 		if !b.env.Topics.IsUnused(topic) {
 			continue
 		}
@@ -81,7 +82,7 @@ func (b *Broker) RemoveUnusedTopics() error {
 // removeQueues removes the queues of a deleted topic and wakes its held pulls. It
 // takes no context, so a client that disconnects does not interrupt it.
 func (b *Broker) removeQueues(topic string) error {
-	if message.IsLight(topic) { // light queues are never configured
+	if message.IsLight(topic) { // an LMQ (light message queue) is never configured
 		return nil
 	}
 	err := b.env.Store.RemoveTopic(context.Background(), topic)
@@ -173,15 +174,16 @@ func (b *Broker) saveTopics() {
 	}
 }
 
-// topicsChanged saves and registers topics that the broker changed on its own. It
-// waits for both: a message must not outlive its topic in a crash, and clients ask
-// for the route right away.
+// topicsChanged saves and registers topics that the broker changed on its own, and waits for both.
+// Otherwise a crash could keep a message but lose its topic, and a client that asks for the route
+// right away would not find it.
 func (b *Broker) topicsChanged(ctx context.Context) {
 	b.saveTopics()
 	b.env.Register(ctx, b.env.Topics.Changes())
 }
 
-// saveAndRegister is topicsChanged for an administrator, and returns a failed save.
+// saveAndRegister is topicsChanged for an administrator's change: it returns the error of saving
+// instead of logging it.
 func (b *Broker) saveAndRegister(ctx context.Context) error {
 	err := b.env.Topics.Commit()
 	b.env.Register(ctx, b.env.Topics.Changes())

@@ -6,23 +6,23 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// maxTraced is the size up to which properties grow for the sake of the trace. The
-// rest is room for the store's own, so that tracing never gets a message refused.
+// maxTraced is the size up to which tracing may grow a message's properties. The rest is left for
+// the properties that the store adds, so tracing never causes a message to be refused.
 const maxTraced = message.MaxPropertiesSize - 1024
 
-// markForTrace adds region and trace switch to the messages of a batch. Java
+// addTraceProperties adds the region and the trace switch to the messages of a batch. Java
 // consumers from 5.3 on write no trace for a message without a region.
-func (b *Broker) markForTrace(msgs []*message.Message) {
-	add := &b.currentMarks().batch
+func (b *Broker) addTraceProperties(msgs []*message.Message) {
+	add := &b.currentProperties().batch
 	for _, m := range msgs {
-		if marked := add.to(m.Properties, m.Properties.Reserved().OfBroker); len(marked) <= maxTraced {
-			m.Properties = marked
+		if traced := add.addTo(m.Properties, m.Properties.Reserved().OfBroker); len(traced) <= maxTraced {
+			m.Properties = traced
 		}
 	}
 }
 
-// splitBatchKeys makes a trace message findable by each id of a batch. Producers
-// join those ids by commas into one key.
+// splitBatchKeys lets a query find a trace message by the id of each message of a batch. Producers
+// join those ids with commas into one key; splitBatchKeys adds them as separate keys.
 func splitBatchKeys(m *message.Message) {
 	var ids []string
 	for key := range m.Keys() {

@@ -22,61 +22,60 @@ const (
 
 	propCheckTimes = "TRANSACTION_CHECK_TIMES"
 	propImmunity   = "CHECK_IMMUNITY_TIME_IN_SECONDS"
-	// propFirst is in copies of a half message: the queue offset of the
-	// first. Upstream has it in copies of those with an immunity only.
+	// propFirst is set in each copy of a half message, to the queue offset of the original.
+	// Upstream sets it only if the message has an immunity time.
 	propFirst = "TRAN_PREPARED_QUEUE_OFFSET"
 )
 
 const (
-	// maxOpenHalves bounds the half messages that wait for their outcome, for
-	// each takes some 150 bytes. More are refused.
+	// maxOpenHalves limits the open transactions, each of which takes about 150 bytes of memory.
+	// Further half messages are refused.
 	maxOpenHalves = 1 << 20
-	// maxOps is how many transactions may end behind an open half message
-	// before that is moved behind them.
+	// maxOps is how many ended transactions may be remembered because an older one is still open,
+	// before copyOldForward copies that one to the end of the queue.
 	maxOps = 1 << 16
-	// copyRoom is left free in the properties of a half message for what its copies
-	// add: propFirst, propCheckTimes, WAIT and a property CRC.
-	copyRoom = 128
+	// copyPadding is the space, in bytes, that a half message must leave free for the properties
+	// that its copies add: propFirst, propCheckTimes, WAIT and a property CRC.
+	copyPadding = 128
 )
 
-// transactions tracks the half messages whose outcome is open (upstream:
-// TransactionalMessageServiceImpl).
+// transactions tracks the open transactions (upstream: TransactionalMessageServiceImpl).
 //
-// A half message waits in queue 0 of the half topic until its producer commits or
-// rolls back; a message in the op topic then marks it as ended. A start reads both
-// topics from the consumer offsets of CID_RMQ_SYS_TRANS. A half message that has
-// waited too long is copied to the end of its queue, and its producer is asked about
-// the copy. One that lies far behind is copied too, so that the offsets can advance.
+// A half message waits in queue 0 of the half topic until its producer commits or rolls back; a
+// message in the op topic then marks it as ended. Recovery reads both topics from the consumer
+// offsets of CID_RMQ_SYS_TRANS, which therefore cannot pass an open half message. When a half
+// message has waited too long, it is copied to the end of its queue, and its producer gets a Check
+// that names the copy. A half message that holds the offsets far back is copied too.
 //
-// All copies of a half message are one transaction, identified by the offset of the
-// first; an outcome may name any of them. The producer can commit as long as one
-// copy is in the log, also after the broker has stopped asking. Such a late commit
-// first searches the log for an earlier one, so the message is delivered once.
+// All copies of a half message are one transaction, identified by the queue offset of the original;
+// a commit or rollback may name any copy. The producer can commit as long as one copy is in the
+// log, even after the broker has stopped checking. Such a late commit first searches the log for an
+// earlier commit, so the message is delivered only once.
 //
-// A rollback that answers a check may come before the local transaction has ended,
-// so a later commit overrules it. A rollback that the producer sends unasked is final.
+// A rollback in response to a Check may be sent while the local transaction is still running, so a
+// later commit overrules it. A rollback that the producer sends on its own is final.
 type transactions struct {
 	b *Broker
-	// term ends when the broker stops being master.
-	term    context.Context
-	endTerm context.CancelFunc
+	// whileMaster is cancelled when the broker stops being master.
+	whileMaster   context.Context
+	endMastership context.CancelFunc
 
 	mu         sync.Mutex
-	freed      *sync.Cond // on mu; signalled when a claim or a commit lock is released
-	open       map[message.QueueOffset]*half
-	openOf     map[unique.Handle[string]]int // by the topic that they are meant for
-	order      []place                       // of the open halves, sorted; may hold stale places
-	ops        []op                          // op messages that a start may need, roughly in order
-	unsynced   []step                        // steps that a crash of the machine may undo
+	freed      *sync.Cond                    // on mu; signalled when a claim or a commit lock is released
+	open       map[message.QueueOffset]*half // by half.first
+	openOf     map[unique.Handle[string]]int // the number of open transactions, by real topic
+	order      []halfPosition                // of the open halves, by offset; may have stale entries
+	opRefs     []opRef                       // op messages that recovery may need, roughly in order
+	unsynced   []unsyncedWrite               // writes that a power failure may undo
 	committing map[string]bool               // by transactionID; see lockCommit
-	putting    map[queueEnds]int             // puts under way, by the ends of the queues when they began
+	putting    map[queueEnds]int             // counts the puts in progress; see beginPut
 	halfEnd    message.QueueOffset
 	opEnd      message.QueueOffset
 	stats      TransactionStats
 	javaCopies javaCopies
 }
 
-// TransactionStats count since the start.
+// TransactionStats are counted since the transactions were last restored.
 type TransactionStats struct {
 	Halves, Committed, RolledBack, Checks, GivenUp, Lost int64
 	Open                                                 int
@@ -85,52 +84,54 @@ type TransactionStats struct {
 // half is an open half message. transactions.mu guards its fields; the goroutine
 // that has claimed it may read them without the lock.
 type half struct {
-	first    message.QueueOffset // of the half message as it came
-	offset   message.QueueOffset // of its latest copy
-	physical message.PhysicalOffset
-	stored   int64                 // ms: when its latest copy was stored, by the clock
-	due      int64                 // ms: to be checked from then on
-	absent   int64                 // ms: since when no producer is connected; 0 if one is
-	group    unique.Handle[string] // of producers
-	topic    unique.Handle[string] // where a commit delivers it
-	claimed  bool                  // a goroutine is ending, checking or moving it
-	// restored says that its commit may be in the log already: it comes from
-	// before the last start, or was over before.
+	first       message.QueueOffset // of the original half message
+	offset      message.QueueOffset // of its latest copy
+	physical    message.PhysicalOffset
+	stored      int64                 // ms: when its latest copy was stored, but not after the current time
+	due         int64                 // ms: when the next check is due
+	absentSince int64                 // ms: since when no producer has been connected; 0 if one is
+	group       unique.Handle[string] // of producers
+	topic       unique.Handle[string] // where a commit delivers it
+	claimed     bool                  // a goroutine is ending, checking or copying it
+	// restored says that the message may already have been committed, so the log must be searched
+	// first. That is so after recovery, because a crash can fall between a commit and its op
+	// message, and for a transaction that was no longer open.
 	restored bool
-	searched bool // a check has looked for that commit
-	late     bool // it is not open; its producer ends it all the same
+	searched bool // a check has searched the log for that commit
+	late     bool // not tracked: the producer ends a transaction that is no longer open
 }
 
-// place is an offset that a half has had. It is stale once the half has moved or
-// ended.
-type place struct {
+// halfPosition is the queue offset of one copy of a half message. It is stale once the half message
+// has been copied again or has ended; see currentLocked.
+type halfPosition struct {
 	offset message.QueueOffset
 	half   *half
 }
 
-// op says that the transaction whose latest copy was at half is over.
-type op struct{ offset, half message.QueueOffset }
+// opRef says that the op message at offset ends the transaction whose latest copy is at half.
+type opRef struct{ offset, half message.QueueOffset }
 
-// step records that the half message at from was copied or ended by a record that
-// ends at end.
-type step struct {
+// unsyncedWrite is a copy or an op message that supersedes the half message at from. It is durable
+// once the log is synced up to end.
+type unsyncedWrite struct {
 	from message.QueueOffset
 	end  message.PhysicalOffset
 }
 
-func stepBy(from message.QueueOffset, res store.PutResult) step {
-	return step{from, endOf(&res)}
+func newUnsyncedWrite(from message.QueueOffset, res store.PutResult) unsyncedWrite {
+	return unsyncedWrite{from, endOf(&res)}
 }
 
 func newTransactions(b *Broker) *transactions {
 	t := &transactions{b: b, open: make(map[message.QueueOffset]*half), openOf: make(map[unique.Handle[string]]int), committing: make(map[string]bool)}
 	t.putting = make(map[queueEnds]int)
-	t.term, t.endTerm = context.WithCancel(context.Background())
+	t.whileMaster, t.endMastership = context.WithCancel(context.Background())
 	t.freed = sync.NewCond(&t.mu)
 	return t
 }
 
-// sendHalf stores a message whose producer will say later whether it counts.
+// sendHalf stores a transactional message as a half message, which consumers cannot see until its
+// producer commits it.
 func (b *Broker) sendHalf(ctx context.Context, m *message.Message) (SendResult, error) {
 	if b.env.Config().RejectTransactionMessage {
 		return SendResult{}, errorf(ErrForbidden, "the broker[%s] sending transaction message is forbidden", b.env.Config().Advertise)
@@ -143,8 +144,8 @@ func (b *Broker) sendHalf(ctx context.Context, m *message.Message) (SendResult, 
 	h.Properties = setAll(m.Properties.Delete(propFirst).Delete(propCheckTimes).Delete(message.PropDelay), []string{
 		message.PropRealTopic, m.Topic, message.PropRealQueueID, strconv.Itoa(int(m.QueueID)), propTransactionID, id,
 	})
-	if most := message.MaxPropertiesSize - copyRoom; len(h.Properties) > most {
-		return SendResult{}, errorf(NotStored(store.PropertiesSizeExceeded), "those of the half message have %d bytes, at most %d", len(h.Properties), most)
+	if most := message.MaxPropertiesSize - copyPadding; len(h.Properties) > most {
+		return SendResult{}, errorf(NotStored(store.PropertiesSizeExceeded), "the properties of the half message have %d bytes, at most %d", len(h.Properties), most)
 	}
 	b.transactionsMu.RLock()
 	defer b.transactionsMu.RUnlock()
@@ -177,8 +178,10 @@ func (t *transactions) put(ctx context.Context, m *message.Message, restored boo
 // queueEnds are the ends of the half queue and the op queue.
 type queueEnds struct{ half, op message.QueueOffset }
 
-// beginPut keeps the saved offsets from passing a half or op message that is in its
-// queue but not yet in t. The caller passes the result to endPut.
+// beginPut announces the put of a half or op message. Until the put has been recorded in t,
+// concurrent puts may raise halfEnd and opEnd past its message, and saveOffsets would let recovery
+// skip it. So saveOffsets stays at the ends that beginPut saw, until the caller passes them to
+// endPut.
 func (t *transactions) beginPut() queueEnds {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -190,7 +193,8 @@ func (t *transactions) beginPut() queueEnds {
 func (t *transactions) endPut(at queueEnds) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.putting[at]--; t.putting[at] == 0 {
+	t.putting[at]--
+	if t.putting[at] == 0 {
 		delete(t.putting, at)
 	}
 }
@@ -210,8 +214,8 @@ func (t *transactions) openLocked(h *half) {
 	t.openOf[h.topic]++
 }
 
-// putCopy puts a claimed half message once more, at the end of its queue. m is
-// the copy before this one; it is changed into the new one.
+// putCopy stores a new copy of a claimed half message at the end of its queue. m is the previous
+// copy, and is modified into the new one.
 func (t *transactions) putCopy(ctx context.Context, h *half, m *message.Message, due func(storeTime int64) int64) (store.PutResult, error) {
 	m.StoreHost = t.b.env.StoreHost
 	m.Properties = m.Properties.Set(propFirst, strconv.FormatInt(int64(h.first), 10)).Set(message.PropWait, "false")
@@ -222,38 +226,39 @@ func (t *transactions) putCopy(ctx context.Context, h *half, m *message.Message,
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.unsynced = append(t.unsynced, stepBy(h.offset, res))
+	t.unsynced = append(t.unsynced, newUnsyncedWrite(h.offset, res))
 	t.moveLocked(h, &res, due(res.StoreTimestamp))
 	return res, nil
 }
 
-// moveLocked notes where and when the latest copy of h was stored.
+// moveLocked records where and when the latest copy of h was stored.
 func (t *transactions) moveLocked(h *half, at *store.PutResult, due int64) {
 	off := at.QueueOffset
 	h.offset, h.physical, h.stored, h.due = off, at.PhysicalOffset, min(at.StoreTimestamp, t.b.env.Now()), due
 	t.halfEnd = max(t.halfEnd, off+1)
 	if len(t.order) > 2*len(t.open)+1024 {
-		t.order = slices.DeleteFunc(t.order, func(p place) bool { return !t.currentLocked(p) })
+		t.order = slices.DeleteFunc(t.order, func(p halfPosition) bool { return !t.currentLocked(p) })
 	}
 	i := len(t.order)
 	for i > 0 && t.order[i-1].offset > off { // puts may overtake each other
 		i--
 	}
-	t.order = slices.Insert(t.order, i, place{off, h})
+	t.order = slices.Insert(t.order, i, halfPosition{off, h})
 }
 
-func (t *transactions) currentLocked(p place) bool {
+// currentLocked reports whether p is the latest copy of an open half message.
+func (t *transactions) currentLocked(p halfPosition) bool {
 	return p.offset == p.half.offset && t.open[p.half.first] == p.half
 }
 
-// due returns when a half message stored at ms is to be checked. A producer's own
-// limit counts from the birth of the message, or from ms if the producer's clock is
-// ahead.
+// due returns when a half message that was stored at the time ms is to be checked. The producer's
+// own immunity time, if set, replaces TransactionTimeout. It counts from the born time of the
+// message, or from ms if the producer's clock is ahead.
 func (t *transactions) due(m *message.Message, ms int64) int64 {
 	ms = min(ms, t.b.env.Now()) // store times stay ahead of a clock that was set back
 	timeout := t.b.env.Config().TransactionTimeout.Milliseconds()
 	own, ok := immunitySeconds(m.Properties)
-	if !ok || own == -1 { // upstream takes -1 for no number
+	if !ok || own == -1 { // upstream treats -1 as not set
 		return ms + timeout
 	}
 	own = max(own, 0) * 1000
@@ -263,9 +268,9 @@ func (t *transactions) due(m *message.Message, ms int64) int64 {
 	return min(max(ms, m.BornTimestamp+own), ms+own)
 }
 
-// immunity is for how many ms after its birth a transaction may be ended unasked;
-// ok is false when its producer has set no limit. A limit that is no number, or is
-// below the timeout of all transactions, is that timeout (upstream:
+// immunity returns for how many ms after a half message's born time its producer may end the
+// transaction without a Check. ok is false if the producer has set no immunity time. A value that
+// is not a number, or is below timeout, counts as timeout (upstream:
 // TransactionalMessageUtil.getImmunityTime).
 func immunity(p message.Properties, timeout time.Duration) (ms int64, ok bool) {
 	if _, ok := p.Get(propImmunity); !ok {
@@ -292,7 +297,7 @@ type EndRequest struct {
 	At          message.PhysicalOffset
 	QueueOffset message.QueueOffset
 	Commit      bool
-	FromCheck   bool // the request answers a Check
+	FromCheck   bool // the request is the response to a Check
 }
 
 // EndTransaction applies the outcome of a transaction. wasOver says that it had
@@ -335,7 +340,7 @@ func (b *Broker) EndTransaction(ctx context.Context, req EndRequest) (wasOver bo
 	if !h.late || !wasOver {
 		t.count(h, req.Commit, age)
 	}
-	return wasOver, err // a commit with too few copies has ended the transaction here
+	return wasOver, err // a commit that lacks slaves' acks has still ended the transaction here
 }
 
 // load reads the half message that a request names and compares it with the request.
@@ -360,8 +365,8 @@ func (t *transactions) load(req EndRequest) (*message.Ext, error) {
 	return &m, nil
 }
 
-// commit stores the message in its real topic, unless it was committed before or
-// its rollback is final.
+// commit stores the message in its real topic. It stores nothing and reports before if the
+// transaction was already committed or has a final rollback.
 func (t *transactions) commit(ctx context.Context, m *message.Ext, h *half) (before bool, err error) {
 	c, err := t.unwrap(m)
 	if err != nil {
@@ -420,25 +425,28 @@ func (t *transactions) opMessage(at message.QueueOffset, props ...string) *messa
 	}
 }
 
-// putOp stores the op message that ends a claimed half. If that fails, the producer
-// is asked again after the next start.
+// putOp stores the op message that ends a claimed half. A failure is only logged: the next recovery
+// finds the transaction open and checks it again.
 func (t *transactions) putOp(h *half, props ...string) {
 	defer t.endPut(t.beginPut())
 	res, err := t.b.putAgain(context.Background(), t.opMessage(h.offset, props...))
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !isStored(err) {
-		t.b.env.Log.Error("cannot note the end of a transaction", "queueOffset", h.offset, "err", err)
+		t.b.env.Log.Error("cannot store the op message that ends a transaction", "queueOffset", h.offset, "err", err)
 		return
 	}
-	t.ops = append(t.ops, op{res.QueueOffset, h.offset})
-	t.unsynced = append(t.unsynced, stepBy(h.offset, res))
+	t.opRefs = append(t.opRefs, opRef{res.QueueOffset, h.offset})
+	t.unsynced = append(t.unsynced, newUnsyncedWrite(h.offset, res))
 	t.opEnd = max(t.opEnd, res.QueueOffset+1)
 }
 
-// saveOffsets commits the offsets from which the next start reads the half and op
-// topics. They pass a half message only when its op message or its copy is on stable
-// storage, because the offsets file is synced independently of the log.
+// saveOffsets commits the offsets from which recovery reads the half and op topics.
+//
+// The half offset passes a half message only when the op message or the copy that supersedes it is
+// synced. The offsets file is synced independently of the log, so a power failure could otherwise
+// keep the offset, lose the copy, and leave the transaction unchecked for ever. The op offset stays
+// at the first op message that refers to a half message which recovery reads.
 func (t *transactions) saveOffsets() {
 	flushed := t.b.env.Store.Stats().FlushedOffset
 	t.mu.Lock()
@@ -450,12 +458,12 @@ func (t *transactions) saveOffsets() {
 	for at := range t.putting {
 		first, firstOp = min(first, at.half), min(firstOp, at.op)
 	}
-	t.unsynced = slices.DeleteFunc(t.unsynced, func(s step) bool { return s.end <= flushed })
+	t.unsynced = slices.DeleteFunc(t.unsynced, func(s unsyncedWrite) bool { return s.end <= flushed })
 	for _, s := range t.unsynced {
 		first = min(first, s.from)
 	}
-	t.ops = slices.DeleteFunc(t.ops, func(o op) bool { return o.half < first })
-	for _, o := range t.ops {
+	t.opRefs = slices.DeleteFunc(t.opRefs, func(o opRef) bool { return o.half < first })
+	for _, o := range t.opRefs {
 		firstOp = min(firstOp, o.offset)
 	}
 	t.b.env.Offsets.Commit(metadata.TransactionGroup, message.HalfTopic, 0, int64(first))
@@ -466,7 +474,7 @@ func (t *transactions) saveOffsets() {
 // their queue.
 func (t *transactions) firstOpenLocked() message.QueueOffset {
 	for len(t.order) > 0 && !t.currentLocked(t.order[0]) {
-		t.order[0] = place{}
+		t.order[0] = halfPosition{}
 		t.order = t.order[1:]
 	}
 	if len(t.order) == 0 {
@@ -475,9 +483,9 @@ func (t *transactions) firstOpenLocked() message.QueueOffset {
 	return t.order[0].offset
 }
 
-// claimFor claims the transaction of m, which may be any of its copies, and waits
-// for another claim to end. For a transaction that is not open it returns nil, or
-// with late a half that is not tracked.
+// claimFor claims the transaction of m, which may be any of its copies; it waits while another
+// goroutine has the claim. If the transaction is not open, it returns nil or, if late is set, an
+// untracked half for a late commit or rollback.
 func (t *transactions) claimFor(m *message.Ext, late bool) *half {
 	first, linked := firstOf(m)
 	t.mu.Lock()
@@ -500,15 +508,16 @@ func (t *transactions) claimFor(m *message.Ext, late bool) *half {
 	}
 }
 
-// transactionID is the same for all copies of a half message, also for those that
-// a Java broker made, which do not name the first. Another message may have it too:
-// a producer that sends one message twice uses its unique key again.
+// transactionID returns a key that is the same for all copies of a half message, even for a Java
+// broker's copies, which may lack propFirst. The key is not unique: a producer that sends one
+// message twice reuses its unique key.
 func transactionID(m *message.Ext) string {
 	return m.Properties.UniqKey() + "/" + strconv.FormatInt(m.BornTimestamp, 10)
 }
 
-// firstOf returns the offset of the half message that m is a copy of, or m's
-// own. m may also be one that was given up; -1 when that does not name the first.
+// firstOf returns the queue offset of the original half message of m. linked says that m is a copy
+// that names the original in propFirst. Otherwise the result is m's own offset, or -1 if m is
+// outside the half topic, like a discarded message.
 func firstOf(m *message.Ext) (first message.QueueOffset, linked bool) {
 	own := m.QueueOffset
 	before := own
@@ -540,7 +549,7 @@ func (t *transactions) unlockCommit(id string) {
 	t.freed.Broadcast()
 }
 
-// claim takes h for the caller alone. It fails if h is claimed or has ended.
+// claim gives the caller exclusive use of h until release. It fails if h is claimed or has ended.
 func (t *transactions) claim(h *half) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -551,11 +560,12 @@ func (t *transactions) claim(h *half) bool {
 	return true
 }
 
-// release ends a claim; gone says that h is over.
+// release ends a claim. If gone is set, the transaction has ended and is no longer tracked.
 func (t *transactions) release(h *half, gone bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if h.claimed = false; gone && t.open[h.first] == h {
+	h.claimed = false
+	if gone && t.open[h.first] == h {
 		delete(t.open, h.first)
 		t.javaCopies.forget(h)
 		if t.openOf[h.topic] > 1 {
@@ -567,7 +577,7 @@ func (t *transactions) release(h *half, gone bool) {
 	t.freed.Broadcast()
 }
 
-func (t *transactions) add(n *int64) {
+func (t *transactions) increment(n *int64) {
 	t.mu.Lock()
 	*n++
 	t.mu.Unlock()
@@ -576,9 +586,9 @@ func (t *transactions) add(n *int64) {
 // count counts a transaction that its producer ended, age ms after its birth.
 func (t *transactions) count(h *half, commit bool, age int64) {
 	if commit {
-		t.add(&t.stats.Committed)
+		t.increment(&t.stats.Committed)
 	} else {
-		t.add(&t.stats.RolledBack)
+		t.increment(&t.stats.RolledBack)
 	}
 	t.b.env.Observer.TransactionEnded(h.topic.Value(), commit, age)
 }

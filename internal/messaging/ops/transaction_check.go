@@ -12,26 +12,27 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// maxAbsence is how long a half message waits for a producer of its group to be
-// connected.
+// maxAbsence is how long a half message waits for a producer of its group to connect, before it is
+// discarded.
 const maxAbsence = 24 * time.Hour
 
 // A Check asks a producer for the outcome of a transaction.
 type Check struct {
-	Message message.Message // with the topic and queue that it is meant for
-	Half    store.PutResult // the half message that the answer has to name
+	Message message.Message // with its real topic and queue
+	Half    store.PutResult // the copy of the half message that the response must name
 }
 
-// CheckTransactions asks producers every TransactionCheckInterval.
+// CheckTransactions checks back with the producers of overdue transactions every
+// TransactionCheckInterval, until ctx ends.
 func (b *Broker) CheckTransactions(ctx context.Context) {
 	t := b.transactions
 	for base.Sleep(ctx, b.env.Config().TransactionCheckInterval) {
 		t.checkAll(ctx)
-		t.catchUp(ctx)
+		t.copyOldForward(ctx)
 	}
 }
 
-// checkAll asks the producers of all half messages that have waited too long.
+// checkAll checks each open transaction whose check is due.
 func (t *transactions) checkAll(ctx context.Context) {
 	var due []*half
 	t.mu.Lock()
@@ -59,41 +60,42 @@ func (t *transactions) checkAll(ctx context.Context) {
 	}
 }
 
-// catchUp copies old open half messages to the end of their queue. That saves them
-// from retention, and lets the broker forget the transactions that ended behind
-// them. The latter is skipped if it would take more than one copy for two ended
-// transactions.
-func (t *transactions) catchUp(ctx context.Context) {
-	var behind []*half
+// copyOldForward copies old open half messages to the end of their queue, for two reasons.
+// Retention would otherwise delete them. And one old transaction holds back the saved offsets, so
+// all transactions that ended after it stay in memory and are read by recovery. Copies for the
+// second reason are made only above maxOps such transactions, and only if that takes at most one
+// copy for every two of them.
+func (t *transactions) copyOldForward(ctx context.Context) {
+	var old []*half
 	t.mu.Lock()
-	if n := len(t.ops); n > maxOps {
-		recent := t.ops[n-maxOps/2].half
+	if n := len(t.opRefs); n > maxOps {
+		recent := t.opRefs[n-maxOps/2].half
 		for _, p := range t.order {
-			if p.offset >= recent || len(behind) > n/2 {
+			if p.offset >= recent || len(old) > n/2 {
 				break
 			}
 			if t.currentLocked(p) {
-				behind = append(behind, p.half)
+				old = append(old, p.half)
 			}
 		}
-		if len(behind) > n/2 {
-			behind = nil
+		if len(old) > n/2 {
+			old = nil
 		}
 	}
 	t.mu.Unlock()
-	behind = append(behind, t.nearExpiry()...)
-	for _, h := range behind {
+	old = append(old, t.nearExpiry()...)
+	for _, h := range old {
 		if ctx.Err() != nil {
 			return
 		}
-		if err := t.move(ctx, h); err != nil {
+		if err := t.copyForward(ctx, h); err != nil {
 			t.b.env.Log.Warn("cannot move an open transaction to the end of its queue", "queueOffset", h.first, "err", err)
 		}
 	}
 }
 
-// nearExpiry returns the open half messages that have been in the log for half of the
-// time for which its files are kept.
+// nearExpiry returns the open half messages whose latest copy is older than half the retention
+// time.
 func (t *transactions) nearExpiry() (old []*half) {
 	kept := t.retention()
 	if kept < 0 {
@@ -117,8 +119,9 @@ func (t *transactions) nearExpiry() (old []*half) {
 // retention is how long records stay in the log; negative: for ever.
 func (t *transactions) retention() time.Duration { return t.b.env.Store.Tuning().Reserved }
 
-// move copies a half message to the end of its queue and changes nothing else.
-func (t *transactions) move(ctx context.Context, h *half) error {
+// copyForward copies a half message to the end of its queue, without counting a check or changing
+// when the next one is due.
+func (t *transactions) copyForward(ctx context.Context, h *half) error {
 	if !t.claim(h) {
 		return nil
 	}
@@ -140,12 +143,13 @@ func (t *transactions) countIfLost(err error) bool {
 	if !errors.Is(err, store.ErrNotFound) && !errors.Is(err, store.ErrCorrupt) {
 		return false
 	}
-	t.add(&t.stats.Lost)
+	t.increment(&t.stats.Lost)
 	return true
 }
 
-// check asks a producer for the outcome of h. While none of its group is connected,
-// h waits up to maxAbsence without using up its checks.
+// check asks a producer for the outcome of h, or discards h once it has used up its checks. While
+// no producer of its group is connected, h waits up to maxAbsence without using up checks. A
+// restored h is first looked up in the log, and just ended if it was already committed.
 func (t *transactions) check(ctx context.Context, h *half) error {
 	if !t.claim(h) {
 		return nil
@@ -154,7 +158,7 @@ func (t *transactions) check(ctx context.Context, h *half) error {
 	defer func() { t.release(h, gone) }()
 	ask := t.b.env.FindProducer(h.group.Value(), h.topic.Value())
 	present := ask != nil
-	waited := t.noteAbsence(h, present)
+	waited := t.trackAbsence(h, present)
 	if !present && (!h.restored || h.searched) && waited < maxAbsence {
 		return nil
 	}
@@ -168,7 +172,7 @@ func (t *transactions) check(ctx context.Context, h *half) error {
 	c, err := t.unwrap(&m)
 	if err != nil {
 		gone = true
-		t.add(&t.stats.Lost)
+		t.increment(&t.stats.Lost)
 		return err
 	}
 	if h.restored && !h.searched {
@@ -182,43 +186,43 @@ func (t *transactions) check(ctx context.Context, h *half) error {
 			t.count(h, true, t.b.env.Now()-m.BornTimestamp)
 			return nil
 		}
-		h.searched = true // later commits look for themselves
+		h.searched = true // a later commit searches again by itself
 	}
 	times := checkTimes(m.Properties)
 	switch {
 	case times >= int64(t.b.env.Config().TransactionCheckMax), waited >= maxAbsence:
-		gone, err = t.giveUp(ctx, &m, h)
+		gone, err = t.discard(ctx, &m, h)
 		return err
 	case !present:
 		return nil
 	}
-	// As in RocketMQ the check names a new copy with a higher count, so the queue
-	// advances and the count survives a crash.
+	// As in RocketMQ, the check names a new copy with a higher check count. The saved offset can
+	// then pass the old copy, and the count survives a crash.
 	copied := m.Message
 	copied.Properties = copied.Properties.Set(propCheckTimes, strconv.FormatInt(times+1, 10))
 	res, err := t.putCopy(ctx, h, &copied, func(ms int64) int64 { return t.due(&copied, ms) })
 	if err != nil {
 		return err
 	}
-	t.add(&t.stats.Checks)
+	t.increment(&t.stats.Checks)
 	c.Properties = copied.Properties
 	return ask(Check{Message: *c, Half: res})
 }
 
-// noteAbsence records whether a producer is connected, and returns for how long none
+// trackAbsence records whether a producer of h's group is connected, and returns for how long none
 // has been.
-func (t *transactions) noteAbsence(h *half, present bool) time.Duration {
+func (t *transactions) trackAbsence(h *half, present bool) time.Duration {
 	now := t.b.env.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
 	case present:
-		h.absent = 0
+		h.absentSince = 0
 		return 0
-	case h.absent == 0:
-		h.absent = now
+	case h.absentSince == 0:
+		h.absentSince = now
 	}
-	return time.Duration(now-h.absent) * time.Millisecond
+	return time.Duration(now-h.absentSince) * time.Millisecond
 }
 
 func checkTimes(p message.Properties) int64 {
@@ -230,9 +234,10 @@ func checkTimes(p message.Properties) int64 {
 	return max(n, 0)
 }
 
-// giveUp moves a half message without an outcome to TRANS_CHECK_MAX_TIME_TOPIC. The
-// checks stop, but the producer can still commit it.
-func (t *transactions) giveUp(ctx context.Context, m *message.Ext, h *half) (bool, error) {
+// discard gives up a transaction that never got an outcome: it moves the half message to
+// TRANS_CHECK_MAX_TIME_TOPIC, and reports whether it did. The checks stop, but the producer can
+// still commit the message.
+func (t *transactions) discard(ctx context.Context, m *message.Ext, h *half) (bool, error) {
 	topic, created, err := t.b.env.Topics.CreateTransCheckMaxTime()
 	if err != nil {
 		return false, err
@@ -247,7 +252,7 @@ func (t *transactions) giveUp(ctx context.Context, m *message.Ext, h *half) (boo
 		return false, err
 	}
 	t.putOp(h)
-	t.add(&t.stats.GivenUp)
+	t.increment(&t.stats.GivenUp)
 	t.b.env.Log.Warn("transaction given up: its producer never gave an outcome", "topic", topic.TopicName, "checks", checkTimes(m.Properties), "uniqKey", m.Properties.UniqKey())
 	return true, nil
 }

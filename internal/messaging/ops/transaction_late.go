@@ -42,8 +42,10 @@ func (t *transactions) rollBackLate(ctx context.Context, m *message.Ext) error {
 	return putError(err)
 }
 
-// hasOutcome reports whether a topic has a record that ended the half message m. It
-// passes the records with a key to match, or without an index those of one queue.
+// hasOutcome searches a topic for the commit or rollback of the half message m, and reports whether
+// match accepted a record. It looks key up in the index; without an index it scans one queue from
+// the time of m on. If the search fails on an open store, the result is false, because a duplicate
+// is better than a lost commit.
 func (t *transactions) hasOutcome(ctx context.Context, m *message.Ext, topic string, queueID int32, key string, match func(rec []byte) bool) (bool, error) {
 	// The producer may have closed its connection: its commit counts all the same.
 	ctx = context.WithoutCancel(ctx)
@@ -90,9 +92,9 @@ func (t *transactions) scanSince(ms int64, topic string, queueID int32, fn func(
 	return err
 }
 
-// isCommitOf reports whether rec, which has the unique key of the half message m,
-// is what a commit of m or of another copy of it stored. Another message may have
-// the same key: a producer that sends one message twice uses its key again.
+// isCommitOf reports whether rec, which has the unique key of the half message m, is the commit of
+// m or of another copy of m. The key alone does not prove that: a producer that sends one message
+// twice reuses its key, and each send is a transaction of its own.
 func (t *transactions) isCommitOf(rec []byte, m *message.Ext) bool {
 	h, err := message.ParseHeader(rec)
 	if err != nil || h.SysFlag.Transaction() != message.TxCommit || int(h.BodyLen) != len(m.Body) || h.BodyCRC != message.BodyCRC(m.Body) {
@@ -110,13 +112,14 @@ func (t *transactions) isCommitOf(rec []byte, m *message.Ext) bool {
 	return a == b || transactionID(m) == transactionID(&of) && (t.isRenewed(m) || t.isRenewed(&of))
 }
 
-// isRenewed reports whether m, or what it is a copy of, was itself stored after
-// checks: by a Java broker, whose copies do not name the first, or by ResumeCheck.
+// isRenewed reports whether the chain of copies that m belongs to may continue an earlier chain. A
+// Java broker's copies and those of ResumeCheck do not name the original, so they look like
+// originals, except that they have a check count.
 func (t *transactions) isRenewed(m *message.Ext) bool {
 	if first, linked := firstOf(m); linked {
 		at, err := t.b.env.Store.PhysicalOffsetOf(message.HalfTopic, 0, first)
 		if err != nil {
-			return true // the first has expired
+			return true // the original has expired
 		}
 		f, err := t.b.env.Store.MessageAt(at)
 		if err != nil {
@@ -128,8 +131,9 @@ func (t *transactions) isRenewed(m *message.Ext) bool {
 	return checked
 }
 
-// makeReachable makes sure that consumers will find c where it goes: its topic may
-// have been deleted, or may have fewer queues than when c was sent.
+// makeReachable makes sure that consumers can read the committed message c. Since the half message
+// was sent, its topic may have been deleted or may have lost queues, so makeReachable recreates the
+// topic if that is allowed, and corrects the queue id.
 func (b *Broker) makeReachable(ctx context.Context, c *message.Message) error {
 	topic, ok := b.env.Topics.Get(c.Topic)
 	if !ok {
@@ -148,8 +152,8 @@ func (b *Broker) makeReachable(ctx context.Context, c *message.Message) error {
 	return nil
 }
 
-// readableQueue is the queue for a message that was meant for queue id: that one,
-// or when the topic has fewer queues by now one that consumers read.
+// readableQueue returns id if consumers read that queue of the topic, and otherwise a queue that
+// they do read.
 func readableQueue(topic *remoting.TopicConfig, id int32) int32 {
 	if topic.ReadQueueNums <= 0 || id < topic.ReadQueueNums {
 		return id
@@ -197,10 +201,12 @@ func (b *Broker) ResumeCheck(ctx context.Context, msgID string) error {
 	return putError(err)
 }
 
-// waitDispatched also ends with the term: a deposed master never dispatches its unconfirmed end.
+// waitDispatched waits until all stored messages are in their queues and the index, or until the
+// broker stops being master. A former master never dispatches the end of its log that the slaves
+// have not acknowledged, so the wait would not end.
 func (t *transactions) waitDispatched(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(t.term, cancel)()
+	defer context.AfterFunc(t.whileMaster, cancel)()
 	return t.b.env.Store.WaitDispatched(ctx)
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// javaCopies are half messages from before the start that a Java broker may have
-// copied without naming the first: copies are known by their transactionID, and
-// told from another message that has the same by their number of checks.
+// javaCopies indexes recovered half messages by transactionID. A Java broker's copies may lack
+// propFirst, so only that id links them to their original. Recovery tells such a copy from a second
+// send with the same id by its check count, which is above 0.
 type javaCopies struct {
 	byID map[string]*half
 	idOf map[*half]string
@@ -49,7 +49,8 @@ func (b *Broker) RestoreTransactions() error {
 	if t.skipsOpen(halves) {
 		b.env.Log.Warn("the offset in consumerOffset.json passes an open transaction: all half messages are read",
 			"group", metadata.TransactionGroup, "topic", message.HalfTopic, "offset", halves)
-		// All op messages too: a damaged store time may be what misled the search for them.
+		// Read all op messages too. opsSince finds them by store time, and a damaged time may be
+		// what made the transaction look open.
 		halves, ops = 0, 0
 	}
 	if err := t.restoreFrom(halves, min(ops, t.opsSince(halves))); err != nil {
@@ -67,7 +68,7 @@ func (b *Broker) RestoreTransactions() error {
 func (b *Broker) ForgetTransactions() { b.replaceTransactions(newTransactions(b)) }
 
 func (b *Broker) replaceTransactions(t *transactions) {
-	b.transactions.endTerm()
+	b.transactions.endMastership()
 	b.transactionsMu.Lock()
 	defer b.transactionsMu.Unlock()
 	b.transactions.saveOffsets()
@@ -76,15 +77,15 @@ func (b *Broker) replaceTransactions(t *transactions) {
 
 // restoreFrom reads the half messages and the op messages from these offsets on.
 func (t *transactions) restoreFrom(halves, ops message.QueueOffset) error {
-	r := restoring{t: t, over: make(map[message.QueueOffset]bool), idsOver: make(map[string]bool)}
-	if err := t.scan(message.OpHalfTopic, ops, r.op); err != nil {
+	r := txRecovery{t: t, ended: make(map[message.QueueOffset]bool), endedIDs: make(map[string]bool)}
+	if err := t.scan(message.OpHalfTopic, ops, r.applyOp); err != nil {
 		return err
 	}
-	return t.scan(message.HalfTopic, halves, r.half)
+	return t.scan(message.HalfTopic, halves, r.applyHalf)
 }
 
-// opsSince returns the offset of the first op message that can refer to a half
-// message at offset from or behind it.
+// opsSince returns the offset of the first op message that can refer to a half message at or after
+// the offset from. An op message is never stored before its half message.
 func (t *transactions) opsSince(from message.QueueOffset) message.QueueOffset {
 	first, end := t.b.QueueRange(message.HalfTopic, 0)
 	if from = max(from, first); from >= end {
@@ -100,9 +101,11 @@ func (t *transactions) opsSince(from message.QueueOffset) message.QueueOffset {
 // probedHalves is how many half messages before the saved offset skipsOpen reads.
 const probedHalves = 1024
 
-// skipsOpen reports whether a transaction shortly before the saved offset is open,
-// which shows that the offset does not belong to this log. Java gives transactions
-// up without an op message, so one that was checked counts only if none was given up.
+// skipsOpen reports whether a transaction shortly before the saved offset is still open. That shows
+// that the offset does not belong to this log, and that recovery would miss transactions.
+//
+// A Java broker discards a transaction without an op message, so a discarded one looks open. A
+// transaction that has been checked therefore counts only if none was ever discarded.
 func (t *transactions) skipsOpen(saved message.QueueOffset) bool {
 	if saved == 0 {
 		return false
@@ -124,30 +127,30 @@ func (t *transactions) skipsOpen(saved message.QueueOffset) bool {
 	return false
 }
 
-// restoring is the state of restoreFrom.
-type restoring struct {
-	t       *transactions
-	over    map[message.QueueOffset]bool // by the offset of any copy
-	idsOver map[string]bool              // of half messages that are over and name no first
+// txRecovery is the state of restoreFrom, which reads the op messages before the half messages.
+type txRecovery struct {
+	t        *transactions
+	ended    map[message.QueueOffset]bool // by the queue offset of any copy
+	endedIDs map[string]bool              // transactionIDs of ended half messages that lack propFirst
 }
 
-// op applies an op message.
-func (r *restoring) op(m *message.Ext) {
+// applyOp marks the half messages that an op message lists as ended.
+func (r *txRecovery) applyOp(m *message.Ext) {
 	r.t.opEnd = m.QueueOffset + 1
 	if m.Tags() != opTag {
 		return
 	}
 	for s := range strings.SplitSeq(string(m.Body), ",") {
 		if n, err := strconv.ParseInt(strings.TrimSpace(s), 10, 64); err == nil {
-			r.over[message.QueueOffset(n)] = true
-			r.t.ops = append(r.t.ops, op{m.QueueOffset, message.QueueOffset(n)})
+			r.ended[message.QueueOffset(n)] = true
+			r.t.opRefs = append(r.t.opRefs, opRef{m.QueueOffset, message.QueueOffset(n)})
 		}
 	}
 }
 
-// half applies a half message. A copy replaces its original, and the end of any copy
-// ends the transaction.
-func (r *restoring) half(m *message.Ext) {
+// applyHalf tracks a half message, unless its transaction has ended. A copy replaces the earlier
+// copies, and an op message for any copy ends the whole transaction.
+func (r *txRecovery) applyHalf(m *message.Ext) {
 	t := r.t
 	t.halfEnd = m.QueueOffset + 1
 	first, linked := firstOf(m)
@@ -157,13 +160,13 @@ func (r *restoring) half(m *message.Ext) {
 	if h == nil && isJavaCopy {
 		h = t.javaCopies.byID[id]
 	}
-	if r.over[m.QueueOffset] || r.over[first] || isJavaCopy && r.idsOver[id] {
-		r.over[first] = true
+	if r.ended[m.QueueOffset] || r.ended[first] || isJavaCopy && r.endedIDs[id] {
+		r.ended[first] = true
 		if !linked {
-			r.idsOver[id] = true
+			r.endedIDs[id] = true
 		}
 		if h != nil {
-			r.over[h.first] = true
+			r.ended[h.first] = true
 			t.release(h, true)
 		}
 		return

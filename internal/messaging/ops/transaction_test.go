@@ -77,17 +77,17 @@ func TestTransactionBounds(t *testing.T) {
 		r.commitTx(r.begin("m"))
 	}
 	tr.mu.Lock()
-	ended := tr.ops[len(tr.ops)-1]
+	ended := tr.opRefs[len(tr.opRefs)-1]
 	for range maxOps {
-		tr.ops = append(tr.ops, ended)
+		tr.opRefs = append(tr.opRefs, ended)
 	}
 	tr.mu.Unlock()
-	tr.catchUp(t.Context())
+	tr.copyOldForward(t.Context())
 	if err := r.env.Store.Sync(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	tr.saveOffsets()
-	if n := len(tr.ops); n > 0 {
+	if n := len(tr.opRefs); n > 0 {
 		t.Errorf("%d ended transactions are remembered", n)
 	}
 	if half, _ := r.env.Offsets.Query(metadata.TransactionGroup, message.HalfTopic, 0); half != 11 {
@@ -130,7 +130,7 @@ func TestTransactionClockSetBack(t *testing.T) {
 				if len(r.checks) != want {
 					t.Fatalf("%d checks after %d s, want %d", len(r.checks), 4*i, want)
 				}
-				r.want(r.transactions.move(t.Context(), r.transactions.open[0]), nil) // changes no due time
+				r.want(r.transactions.copyForward(t.Context(), r.transactions.open[0]), nil) // changes no due time
 				now += 4000
 			}
 		})

@@ -11,11 +11,12 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// newPops returns the account of popped messages.
-func newPops(b *Broker) *pop.Tracker {
+// newPopTracker returns the in-flight tracker of b, stopped.
+func newPopTracker(b *Broker) *pop.Tracker {
 	env, cfg := &b.env, b.env.Config()
-	// A pop moves the consumer offset. Saved without its check point, that would lose the messages.
-	env.Offsets.BeforeSave(func() error { return b.flushNotes(context.Background()) })
+	// A pop advances the consumer offset. If that offset were saved and a crash then lost the POP
+	// checkpoint, the messages would never be redelivered. So sync the log first.
+	env.Offsets.BeforeSave(func() error { return b.flushPopWrites(context.Background()) })
 	return pop.New(pop.Env{
 		Store: env.Store, Offsets: env.Offsets, FS: env.Store.Options().FS, Dir: env.Store.Dir(), Now: env.Now, Log: env.Log,
 		Cluster: cfg.ClusterName, Broker: cfg.BrokerName, Queues: b.readQueues,
@@ -36,8 +37,8 @@ func (b *Broker) readQueues(topic string) int32 {
 	return 0
 }
 
-// flushNotes brings the records of the account to stable storage.
-func (b *Broker) flushNotes(ctx context.Context) error {
+// flushPopWrites syncs the log, unless all the tracker's writes are already synced.
+func (b *Broker) flushPopWrites(ctx context.Context) error {
 	log := b.env.Store.Replication()
 	if last := b.pops.LastWrite(); last.PhysicalOffset+message.PhysicalOffset(last.Size) <= log.Flushed() {
 		return nil
@@ -45,11 +46,12 @@ func (b *Broker) flushNotes(ctx context.Context) error {
 	return log.Flush(ctx)
 }
 
-// StartPop restores the account of popped messages from the log and the consumer
-// offsets. From then on pops are served and messages are delivered again.
+// StartPop recovers the messages in flight from the log and the consumer offsets. From then on the
+// broker serves pops and redelivers messages.
 func (b *Broker) StartPop(ctx context.Context) error {
 	found := b.env.Store.Recovery()
-	javaCrashed := found.ForeignWriter && !found.CleanStop && b.pops.LastWrite().Count == 0 // and wrote the last note
+	// The crash of a Java broker matters only until this process has written revive records.
+	javaCrashed := found.ForeignWriter && !found.CleanStop && b.pops.LastWrite().Count == 0
 	before := b.env.Offsets.Changes()
 	if err := b.pops.Start(ctx, javaCrashed); err != nil {
 		return err
@@ -67,19 +69,22 @@ func (b *Broker) saveOffsets() {
 	}
 }
 
-// StopPop ends what StartPop began. Requests then get pop.ErrStopped.
+// StopPop stops serving pops and redelivering messages. Requests then get pop.ErrStopped.
 func (b *Broker) StopPop() { b.pops.Stop() }
 
-// settlePops prepares the consumer offsets for being saved; see pop.Tracker.Compact.
-func (b *Broker) settlePops() error {
+// compactReviveLog advances the revive group's offsets before they are saved; see
+// pop.Tracker.Compact. It first waits for the dispatcher, because Compact can pass only records
+// that have reached their consume queue.
+func (b *Broker) compactReviveLog() error {
 	if b.pops.LastWrite().Count > 0 {
 		b.awaitDispatch(context.Background())
 	}
 	return b.pops.Compact()
 }
 
-// KeepFrom returns the position of the oldest popped message without an ack. While the
-// account is stopped that may be any message, so only a slave lets files expire then.
+// KeepFrom returns the physical offset from which retention must keep the log: that of the oldest
+// popped message without an ack. While the tracker is stopped, any message may be in flight, so
+// everything is kept. The exception is a slave, whose tracker is always stopped.
 func (b *Broker) KeepFrom() message.PhysicalOffset {
 	from, known := b.pops.KeepFrom()
 	if known || b.env.Replicas != nil && b.env.Replicas.Role().Slave {
@@ -88,23 +93,23 @@ func (b *Broker) KeepFrom() message.PhysicalOffset {
 	return 0
 }
 
-// InFlight returns the popped messages of a queue that have no ack; see pop.Tracker.InFlight.
+// InFlight returns a group's unacknowledged messages in a queue; see pop.Tracker.InFlight.
 func (b *Broker) InFlight(group, topic string, queueID int32) pop.InFlightRange {
 	return b.pops.InFlight(group, topic, queueID)
 }
 
-// PopCounts returns the counts of each group and topic that is popped.
+// PopCounts returns the statistics of each group and topic that is popped.
 func (b *Broker) PopCounts() []pop.Counts { return b.pops.Counts() }
 
-// dropPops forgets the popped messages of a deleted group or topic. A store that takes
-// no notes must not prevent the deletion, so a failure is only logged.
+// dropPops drops the messages in flight of a deleted group or topic. A store that refuses the
+// revive records must not prevent the deletion, so a failure is only logged.
 func (b *Broker) dropPops(match func(group, topic string) bool) {
 	if err := b.pops.Drop(match); err != nil {
-		b.env.Log.Warn("popped messages of a deleted group or topic may come again after a restart", "err", err)
+		b.env.Log.Warn("popped messages of a deleted group or topic may be redelivered after a restart", "err", err)
 	}
 }
 
-// deletePops deletes what groups have popped from a deleted topic, with their retry topics.
+// deletePops drops the messages in flight of a deleted topic, and deletes its POP retry topics.
 func (b *Broker) deletePops(topic string) (err error) {
 	b.dropPops(func(_, t string) bool { return t == topic })
 	for _, group := range b.env.Offsets.Groups(topic) {

@@ -68,7 +68,7 @@ type fixedRole struct {
 
 func (f fixedRole) Role() replica.Role { return f.role }
 
-// The account is stopped while a broker starts, waits for its role or shuts down.
+// The tracker is stopped while a broker starts, waits for its role or shuts down.
 func TestStoppedTrackerKeepsMessagesInFlight(t *testing.T) {
 	r := newPopRig(t)
 	r.send("a")
