@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/broker"
+	"github.com/gantrymq/gantry/internal/server"
 	"github.com/gantrymq/gantry/namesrv"
 	"github.com/gantrymq/gantry/store"
 )
@@ -67,20 +68,24 @@ func Start(tb testing.TB, opts ...Options) *Pair {
 	if o.Store.IndexSlots == 0 {
 		o.Store.IndexSlots, o.Store.IndexEntries = 10_000, 40_000
 	}
-	names, err := namesrv.Start(tb.Context(), namesrv.Options{Listen: "127.0.0.1:0", Logger: o.Logger})
-	if err != nil {
-		tb.Fatalf("start a name server: %v", err)
-	}
-	p := &Pair{NameServer: names.Addr().String(), Names: names, tb: tb}
-	tb.Cleanup(p.Stop)
 	bo := broker.Options{Dir: o.Dir, Config: broker.NewConfig(), Store: o.Store, Logger: o.Logger}
-	bo.Config.ListenPort, bo.Config.NameServers = 0, []string{p.NameServer}
+	bo.Config.ListenPort = 0
 	for name, value := range o.Properties {
 		if err := bo.Set(name, value); err != nil {
 			tb.Fatalf("setting of the broker: %s: %v", name, err)
 		}
 	}
-	p.Broker, err = broker.Start(tb.Context(), bo)
+	_, ownList := o.Properties["namesrvAddr"]
+	process := server.New(server.Options{
+		NameServer: &namesrv.Options{Listen: "127.0.0.1:0", Logger: o.Logger}, Broker: &bo, KeepNameServers: ownList,
+	})
+	err := process.Start(tb.Context())
+	s := process.Servers()
+	if s.NameServer == nil {
+		tb.Fatalf("start a name server: %v", err)
+	}
+	p := &Pair{NameServer: s.NameServer.Addr().String(), Names: s.NameServer, Broker: s.Broker, tb: tb}
+	tb.Cleanup(p.Stop)
 	if err != nil {
 		tb.Fatalf("start a broker: %v", err)
 	}
@@ -93,12 +98,8 @@ func (p *Pair) Stop() {
 	p.tb.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
 	defer cancel()
-	if p.Broker != nil {
-		if err := p.Broker.Shutdown(ctx); err != nil {
-			p.tb.Errorf("stop the broker: %v", err)
-		}
-	}
-	if err := p.Names.Shutdown(ctx); err != nil {
-		p.tb.Errorf("stop the name server: %v", err)
+	// A test may have put a restarted server into the pair.
+	for _, err := range (server.Servers{NameServer: p.Names, Broker: p.Broker}).Shutdown(ctx) {
+		p.tb.Errorf("%v", err)
 	}
 }

@@ -1,4 +1,4 @@
-package admin
+package admin_test
 
 import (
 	"fmt"
@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/gantrytest"
+	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
@@ -18,7 +19,8 @@ import (
 // A traced is a broker with one message of key k in topic T. Delay level 1 is a
 // second, level 2 a day.
 type traced struct {
-	*Admin
+	*admin.Admin
+	c    *client.Client
 	t    *testing.T
 	addr string
 	sent client.SendResult
@@ -30,7 +32,7 @@ func newTraced(t *testing.T, props ...string) *traced {
 	c, err := client.New(client.Options{NameServers: []string{pair.NameServer}, Timeout: time.Minute})
 	r.ok(err)
 	t.Cleanup(func() { c.Close() })
-	r.Admin = New(c)
+	r.Admin, r.c = admin.New(c), c
 	r.sent = r.send(props...)
 	r.ok(pair.Broker.Store().WaitDispatched(t.Context()))
 	r.ok(r.Do(t.Context(), r.addr, remoting.ReqUpdateAndCreateSubscriptionGroup, nil, []byte(`{"groupName":"G"}`)))
@@ -50,16 +52,22 @@ func (r *traced) send(props ...string) client.SendResult {
 	return sent
 }
 
-func (r *traced) trace(key, topic string, most int) ([]Trace, bool) {
-	traces, more, err := r.Trace(r.t.Context(), TraceQuery{key, topic, metadata.TraceTopic, client.QueryOptions{Max: most}})
+// queue returns the queue of the message.
+func (r *traced) queue() admin.QueueRef {
+	q := r.sent.Queue
+	return admin.QueueRef{Topic: q.Topic, BrokerName: q.BrokerName, QueueID: q.QueueID, Addr: r.addr}
+}
+
+func (r *traced) trace(key, topic string, most int) ([]admin.Trace, bool) {
+	traces, more, err := r.Trace(r.t.Context(), admin.TraceQuery{Key: key, Topic: topic, TraceTopic: metadata.TraceTopic, QueryOptions: client.QueryOptions{Max: most}})
 	r.ok(err)
 	return traces, more
 }
 
 // want polls until the trace has these events and states, however it is asked for.
-func (r *traced) want(want string) Trace {
+func (r *traced) want(want string) admin.Trace {
 	r.t.Helper()
-	var traces []Trace
+	var traces []admin.Trace
 	for _, q := range [][2]string{{"k", ""}, {r.sent.MsgID, "T"}, {r.sent.OffsetMsgID, ""}} {
 		for got, end := "", time.Now().Add(time.Minute); got != want; got = outline(traces) {
 			if time.Now().After(end) {
@@ -71,7 +79,7 @@ func (r *traced) want(want string) Trace {
 	return traces[0]
 }
 
-func outline(traces []Trace) string {
+func outline(traces []admin.Trace) string {
 	var words []string
 	for _, t := range traces {
 		for _, s := range t.Steps {
@@ -92,12 +100,12 @@ func TestTraceOfAPullGroup(t *testing.T) {
 	t.Parallel()
 	r, ctx := newTraced(t), t.Context()
 	r.want("stored")
-	r.ok(r.Commit(ctx, "G", refOf(r.sent.Queue, r.addr), 0))
+	r.ok(r.Commit(ctx, "G", r.queue(), 0))
 	r.want("stored, G waiting after 0")
 	_, err := r.c.Pull(ctx, client.PullRequest{Group: "G", Queue: r.sent.Queue})
 	r.ok(err)
 	r.want("stored, G delivered after 0")
-	r.ok(r.Commit(ctx, "G", refOf(r.sent.Queue, r.addr), 1))
+	r.ok(r.Commit(ctx, "G", r.queue(), 1))
 	r.want("stored, G consumed after 0")
 	r.sendBack(1)
 	r.want("stored, retry scheduled, retried, G waiting after 1")

@@ -14,7 +14,6 @@ import (
 	"github.com/gantrymq/gantry/broker"
 	"github.com/gantrymq/gantry/internal/cluster/controller"
 	"github.com/gantrymq/gantry/internal/settings"
-	"github.com/gantrymq/gantry/remoting"
 )
 
 // controllerFlags say whether a server process runs a controller, and where.
@@ -54,8 +53,8 @@ func (f *serverFlags) innerControllerFlags(usage string) {
 	fl.StringVar(&f.controller.listen, "controller-listen", "", "its `address`; implies --controller (default: port 9878 of the name server's host)")
 }
 
-// controllerSettings sets o.controller if flags or settings ask for one.
-func (a *app) controllerSettings(o *serverOptions, f *serverFlags, src *settings.Source, conns connectionOptions) error {
+// controllerSettings sets o.Controller if flags or settings ask for one.
+func (a *app) controllerSettings(o *serverOptions, f *serverFlags, src *settings.Source) error {
 	if on, err := f.runsController(o, src); err != nil || !on {
 		return err
 	}
@@ -72,24 +71,21 @@ func (a *app) controllerSettings(o *serverOptions, f *serverFlags, src *settings
 	if _, _, err := splitAddress(c.Listen); c.Listen != "" && err != nil {
 		return fmt.Errorf("the controller's address %s: %w", c.Listen, err)
 	}
-	c.Server = remoting.ServerOptions{Options: remoting.Options{TLS: conns.tls}, TLSRequired: conns.tlsRequired, Proxy: conns.proxy, TrustedProxies: conns.trusted}
-	if n := o.names; n != nil { // a broker in this process connects to both alike
-		c.Server.TLSRequired, c.Server.Proxy = n.TLSRequired, n.Proxy
-		if host, _, err := splitAddress(n.Listen); err == nil && c.Listen == "" && c.Peers == "" {
+	if n := o.NameServer; n != nil && c.Listen == "" && c.Peers == "" {
+		if host, _, err := splitAddress(n.Listen); err == nil {
 			c.Listen = net.JoinHostPort(host, "9878")
 		}
 	}
-	o.controller = c
-	c.Client.TLS = conns.clientTLS
+	o.Controller = c
 	addrs, err := c.Addresses()
-	if err != nil || o.broker == nil {
+	if err != nil || o.Broker == nil {
 		return err
 	}
 	if f.controller.given() {
-		a.askForTwoCopies(&o.broker.Config, src)
+		a.askForTwoCopies(&o.Broker.Config, src)
 	}
-	if len(o.broker.Config.Controllers) == 0 {
-		o.broker.Config.Controllers, o.soleController = addrs, c.Peers == ""
+	if len(o.Broker.Config.Controllers) == 0 {
+		o.Broker.Config.Controllers, o.SoleController = addrs, c.Peers == ""
 	}
 	return nil
 }
@@ -106,7 +102,7 @@ func (a *app) askForTwoCopies(c *broker.Config, src *settings.Source) {
 func (f *controllerFlags) given() bool { return f.on || f.listen != "" }
 
 func (f *serverFlags) runsController(o *serverOptions, src *settings.Source) (bool, error) {
-	if o.names == nil {
+	if o.NameServer == nil {
 		return f.controller.on, nil
 	}
 	switch value, _ := src.Take(settings.ControllerInNamesrv); strings.ToLower(value) {
@@ -117,23 +113,4 @@ func (f *serverFlags) runsController(o *serverOptions, src *settings.Source) (bo
 	default:
 		return false, fmt.Errorf("%s=%s: want true or false", settings.ControllerInNamesrv, value)
 	}
-}
-
-// errController marks errors to which advice about the broker's store does not apply.
-var errController = errors.New("controller")
-
-// startController starts the controller, if o has one.
-func (s *servers) startController(ctx context.Context, o *serverOptions) error {
-	if o.controller == nil {
-		return nil
-	}
-	c, err := controller.Start(ctx, *o.controller)
-	if err != nil {
-		return fmt.Errorf("%w: %w", errController, err)
-	}
-	s.controller.Store(c)
-	if o.soleController {
-		o.broker.Config.Controllers = withOwn(c.Addr(), nil)
-	}
-	return nil
 }

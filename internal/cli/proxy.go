@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"net"
-	"path/filepath"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -12,6 +11,7 @@ import (
 	"github.com/gantrymq/gantry/broker"
 	"github.com/gantrymq/gantry/internal/api/grpcapi"
 	"github.com/gantrymq/gantry/internal/api/proxy"
+	"github.com/gantrymq/gantry/internal/server"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -39,18 +39,12 @@ brokers do the same themselves, so they need no proxy.`,
 	return f.cmd
 }
 
-// proxyOptions are those of "gantry proxy".
-type proxyOptions struct {
-	proxy.ServerOptions
-	dir string
-}
-
-// proxySettings sets o.proxy for "gantry proxy".
+// proxySettings sets o.Proxy for "gantry proxy".
 func (f *serverFlags) proxySettings(o *serverOptions, src *settings.Source) error {
 	if f.cmd.Name() != "proxy" {
 		return nil
 	}
-	if o.conns.proxy != remoting.ProxyOff {
+	if o.Connections.Proxy != remoting.ProxyOff {
 		return usagef("--proxy-protocol: the gRPC port reads no PROXY preambles")
 	}
 	host, port, err := splitAddress(f.grpcListen)
@@ -64,31 +58,10 @@ func (f *serverFlags) proxySettings(o *serverOptions, src *settings.Source) erro
 	if cfg.GRPCPort > 0 && !f.cmd.Flags().Changed("listen") {
 		port = cfg.GRPCPort
 	}
-	o.proxy = &proxyOptions{dir: f.data, ServerOptions: proxy.ServerOptions{
-		Listen: net.JoinHostPort(host, strconv.Itoa(port)), TLS: o.conns.tls, TLSRequired: o.conns.tlsRequired,
+	o.Proxy = &server.ProxyOptions{Dir: f.data, ServerOptions: proxy.ServerOptions{
+		Listen:  net.JoinHostPort(host, strconv.Itoa(port)),
 		Cluster: proxy.Options{NameServers: cfg.NameServers},
-		GRPC:    grpcapi.Options{Logger: o.log, MaxBodySize: func() int { return cmp.Or(st.MaxMessageSize, message.DefaultMaxMessageSize) }},
+		GRPC:    grpcapi.Options{Logger: o.Logger, MaxBodySize: func() int { return cmp.Or(st.MaxMessageSize, message.DefaultMaxMessageSize) }},
 	}}
 	return nil
-}
-
-// startProxy starts the proxy, if o has one.
-func (s *servers) startProxy(o *serverOptions) (err error) {
-	p := o.proxy
-	if p == nil {
-		return nil
-	}
-	if o.access == nil && o.credentials.AccessKey != "" {
-		o.log.Warn("access control is off here: every client has the rights of innerClientAuthenticationCredentials")
-	}
-	p.GRPC.Access = o.access
-	p.Cluster.Client.Options = remoting.Options{Logger: o.log, TLS: o.conns.clientTLS, Sign: o.credentials.Sign}
-	if p.TLS == nil {
-		host, _, _ := splitAddress(p.Listen)
-		if p.TLS, err = grpcapi.SelfSigned(filepath.Join(p.dir, "grpc"), o.log, host); err != nil {
-			return err
-		}
-	}
-	s.proxy, err = proxy.Start(p.ServerOptions)
-	return err
 }

@@ -1,30 +1,24 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net"
-	"net/netip"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"runtime"
 	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/gantrymq/gantry/broker"
-	"github.com/gantrymq/gantry/internal/api/proxy"
-	"github.com/gantrymq/gantry/internal/cluster/controller"
+	"github.com/gantrymq/gantry/internal/server"
 	"github.com/gantrymq/gantry/internal/settings"
-	"github.com/gantrymq/gantry/internal/vfs"
-	"github.com/gantrymq/gantry/namesrv"
 	"github.com/gantrymq/gantry/store"
 )
 
@@ -150,200 +144,44 @@ Brokers of one cluster need names of their own: --set brokerName=broker-b.`,
 	return f.cmd
 }
 
-// phase is the state of a server process, as /readyz reports it.
-type phase int32
-
-const (
-	starting phase = iota
-	ready
-	stopping
-)
-
-func (p phase) String() string { return [...]string{"starting", "ready", "stopping"}[p] }
-
-// servers are the parts of a server process. Those that do not run are nil; the
-// HTTP port looks at them while they start and stop.
-type servers struct {
-	phase  atomic.Int32
-	names  atomic.Pointer[namesrv.Server]
-	broker atomic.Pointer[broker.Broker]
-	http   *httpServer
-	proxy  *proxy.Server
-
-	controller atomic.Pointer[controller.Server]
-}
-
-// runServers runs a name server, a broker or both until ctx ends.
+// runServers runs the servers of a command until ctx ends or a listener fails.
 func (a *app) runServers(ctx context.Context, f *serverFlags, names, withBroker bool) error {
-	reloads := catchHangups()
-	defer reloads.stop()
+	// SIGHUP must not end the process. One that arrives during a long recovery is served after it.
+	hangups := make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP)
+	defer signal.Stop(hangups)
 	o, err := a.serverOptions(f, names, withBroker)
 	if err != nil {
 		return failed(err)
 	}
 	floor := make([]byte, heapFloor)
 	defer runtime.KeepAlive(floor)
-	var s servers
-	if err = s.start(ctx, o); err != nil {
+	p := server.New(o.Options)
+	if err = p.Start(ctx); err != nil {
 		err = a.explain(err, o)
 	} else {
-		s.phase.Store(int32(ready))
-		reloads.start(ctx, o, func(ctx context.Context) error { return s.reloadSettings(ctx, o) })
-		if err = a.printReady(&s, o); err == nil {
-			err = s.wait(ctx)
+		p.Watch(ctx, hangups)
+		if err = a.printReady(p, o); err == nil {
+			err = p.Wait(ctx)
 		}
 	}
-	return failed(errors.Join(err, s.stop()))
-}
-
-// start starts what o asks for: the HTTP port first, so that it answers
-// during recovery, and the name server before the broker that needs it.
-func (s *servers) start(ctx context.Context, o *serverOptions) (err error) {
-	if o.http != "" {
-		h, err := startHTTP(s, o)
-		if err != nil {
-			if errors.Is(err, syscall.EADDRNOTAVAIL) {
-				err = fmt.Errorf("%w: not an address of this machine: --http or %s names another", err, settings.ExporterHost)
-			}
-			return fmt.Errorf("HTTP port: %w", err)
-		}
-		s.http = h
-	}
-	if o.names != nil {
-		// A refused start leaves no empty folder of the name server in the store.
-		fsys := cmp.Or(o.names.FS, vfs.OS())
-		if _, missing := fsys.Stat(o.names.Dir); errors.Is(missing, os.ErrNotExist) {
-			defer func() {
-				if err != nil {
-					_ = fsys.Remove(o.names.Dir) // a folder with files stays
-				}
-			}()
-		}
-		n, err := namesrv.Start(ctx, *o.names)
-		if err != nil {
-			return err
-		}
-		s.names.Store(n)
-	}
-	if err := s.startProxy(o); err != nil {
-		return err
-	}
-	if err := s.startController(ctx, o); err != nil {
-		return err
-	}
-	if o.broker != nil {
-		if n := s.names.Load(); n != nil {
-			o.broker.Config.NameServers = withOwn(n.Addr(), o.broker.Config.NameServers)
-		}
-		if s.http != nil {
-			o.broker.MetricsAddr = s.http.addr
-		}
-		b, err := broker.Start(ctx, *o.broker)
-		if err != nil {
-			return err
-		}
-		s.broker.Store(b)
-	}
-	return s.startConsole(o)
-}
-
-// withOwn puts the name server of this process before the others that the
-// configuration names, and drops it from those.
-func withOwn(own netip.AddrPort, others []string) []string {
-	own = locally(own)
-	all := []string{own.String()}
-	for _, addr := range others {
-		if addr != own.String() {
-			all = append(all, addr)
-		}
-	}
-	return all
-}
-
-// locally returns the address at which this process reaches a listener of its own.
-func locally(own netip.AddrPort) netip.AddrPort {
-	switch ip := own.Addr(); {
-	case !ip.IsUnspecified():
-		return own
-	case ip.Is4():
-		return netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), own.Port())
-	}
-	return netip.AddrPortFrom(netip.IPv6Loopback(), own.Port())
-}
-
-// wait returns when ctx ends or a listener has failed.
-func (s *servers) wait(ctx context.Context) error {
-	var ofNames, ofBroker, ofController, ofProxy, ofHTTP <-chan error // nil for a server that does not run
-	if n := s.names.Load(); n != nil {
-		ofNames = n.Failed()
-	}
-	if b := s.broker.Load(); b != nil {
-		ofBroker = b.Failed()
-	}
-	if c := s.controller.Load(); c != nil {
-		ofController = c.Failed()
-	}
-	if s.proxy != nil {
-		ofProxy = s.proxy.Failed
-	}
-	if s.http != nil {
-		ofHTTP = s.http.failed
-	}
-	select {
-	case <-ctx.Done():
-		return nil
-	case err := <-ofNames:
-		return fmt.Errorf("name server: %w", err)
-	case err := <-ofBroker:
-		return fmt.Errorf("broker: %w", err)
-	case err := <-ofController:
-		return fmt.Errorf("controller: %w", err)
-	case err := <-ofProxy:
-		return fmt.Errorf("gRPC port: %w", err)
-	case err := <-ofHTTP:
-		return fmt.Errorf("HTTP port: %w", err)
-	}
-}
-
-// stop ends the broker first, since it unregisters from the name server, and the
-// HTTP port last, since it reports the shutdown.
-func (s *servers) stop() error {
-	s.phase.Store(int32(stopping))
-	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
+	drain, cancel := context.WithTimeout(context.Background(), drainTimeout)
 	defer cancel()
-	if s.proxy != nil {
-		s.proxy.Shutdown(ctx)
-	}
-	var errs []error
-	if b := s.broker.Load(); b != nil {
-		if err := b.Shutdown(ctx); err != nil {
-			errs = append(errs, fmt.Errorf("stop the broker: %w", err))
-		}
-	}
-	if c := s.controller.Load(); c != nil {
-		errs = append(errs, c.Close())
-	}
-	if n := s.names.Load(); n != nil {
-		// A timeout only cuts clients off; the name server has nothing to save.
-		if err := n.Shutdown(ctx); err != nil && !errors.Is(err, context.DeadlineExceeded) {
-			errs = append(errs, fmt.Errorf("stop the name server: %w", err))
-		}
-	}
-	if s.http != nil {
-		s.http.close()
-	}
-	return errors.Join(errs...)
+	return failed(errors.Join(err, p.Shutdown(drain)))
 }
 
-// explain adds advice to an error of start.
+// explain adds advice to an error at startup.
 func (a *app) explain(err error, o *serverOptions) error {
 	if errors.Is(err, syscall.EADDRINUSE) {
 		return fmt.Errorf("%w: another server has it: stop that one, or take another address with %s", err, o.addressFlags())
 	}
-	if o.broker == nil || errors.Is(err, errController) {
+	if errors.Is(err, server.ErrHTTPPort) && errors.Is(err, syscall.EADDRNOTAVAIL) {
+		return fmt.Errorf("%w: not an address of this machine: --http or %s names another", err, settings.ExporterHost)
+	}
+	if o.Broker == nil || errors.Is(err, server.ErrController) {
 		return err
 	}
-	dir := o.broker.Dir
+	dir := o.Broker.Dir
 	if e, ok := errors.AsType[*store.CorruptError](err); ok && filepath.Dir(e.File) == filepath.Join(dir, "config") {
 		return err // it says what to do; repair would copy the file as it is
 	}
@@ -373,11 +211,12 @@ type readyJSON struct {
 }
 
 // printReady prints the addresses for clients, in one line.
-func (a *app) printReady(s *servers, o *serverOptions) error {
+func (a *app) printReady(p *server.Process, o *serverOptions) error {
+	s := p.Servers()
 	r := readyJSON{ProcessID: os.Getpid()}
 	var parts, flags []string
 	var open []bool // for each server, whether other machines reach it
-	if n := s.names.Load(); n != nil {
+	if n := s.NameServer; n != nil {
 		addr := n.Addr()
 		open = append(open, !addr.Addr().IsLoopback())
 		r.NameServer = addr.String()
@@ -386,12 +225,12 @@ func (a *app) printReady(s *servers, o *serverOptions) error {
 		}
 		parts = append(parts, "name server "+r.NameServer)
 	}
-	if c := s.controller.Load(); c != nil {
+	if c := s.Controller; c != nil {
 		open = append(open, !c.Addr().Addr().IsLoopback())
 		r.Controller = c.Addr().String()
 		parts = append(parts, "controller "+r.Controller)
 	}
-	if b := s.broker.Load(); b != nil {
+	if b := s.Broker; b != nil {
 		open = append(open, !b.ListensOn().IsLoopback())
 		r.Broker, r.Data = b.Addr(), b.Store().Dir()
 		parts = append(parts, "broker "+r.Broker, "data "+r.Data)
@@ -400,16 +239,16 @@ func (a *app) printReady(s *servers, o *serverOptions) error {
 		}
 		flags = append(flags, "--advertise HOST")
 	}
-	if s.proxy != nil {
-		open = append(open, !s.proxy.Addr.IP.IsLoopback())
-		r.GRPC = s.proxy.Addr.String()
+	if s.Proxy != nil {
+		open = append(open, !s.Proxy.Addr.IP.IsLoopback())
+		r.GRPC = s.Proxy.Addr.String()
 		parts = append(parts, "gRPC "+r.GRPC)
 	}
-	if s.http != nil {
-		r.HTTP = s.http.addr
-		parts = append(parts, s.http.url+"/metrics")
-		if s.http.console.Load() != nil {
-			r.Console = s.http.url + "/"
+	if port, ok := p.HTTP(); ok {
+		r.HTTP = port.Addr
+		parts = append(parts, port.URL+"/metrics")
+		if port.HasConsole {
+			r.Console = port.URL + "/"
 			parts = append(parts, "console "+r.Console)
 		}
 	}

@@ -3,9 +3,7 @@ package cli
 import (
 	"crypto/tls"
 	"io"
-	"log/slog"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,7 +11,6 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base/certs"
 	"github.com/gantrymq/gantry/internal/base/certs/certstest"
-	"github.com/gantrymq/gantry/namesrv"
 )
 
 // wantPage asks for an address, which may contain a user, and checks the answer.
@@ -53,39 +50,6 @@ func TestConsoleReachesItsOwnServers(t *testing.T) {
 				t.Errorf("plain metrics: %v", err)
 			}
 		})
-	}
-}
-
-func TestConsoleBeyondLoopback(t *testing.T) {
-	b := newServerBench(t)
-	for _, tc := range []struct {
-		user        string
-		tlsRequired bool
-		root, page  int
-	}{{"", false, 200, 404}, {"op", false, 401, 401}, {"op", true, 403, 403}} {
-		o := &serverOptions{
-			http: "127.0.0.1:0", names: &namesrv.Options{Listen: "127.0.0.1:0", Dir: "/names", FS: b.fs}, log: slog.New(slog.DiscardHandler),
-			console: consoleOptions{user: tc.user, password: tc.user},
-		}
-		var s servers
-		err := s.start(t.Context(), o)
-		if err == nil {
-			s.http.loopback, o.console.wanted = false, true
-			err = s.startConsole(o)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		o.conns.tlsRequired = tc.tlsRequired
-		for path, want := range map[string]int{"/": tc.root, "/topics": tc.page, "/metrics": 200} {
-			w := httptest.NewRecorder()
-			if s.http.server.Handler.ServeHTTP(w, httptest.NewRequest("GET", "http://localhost"+path, nil)); w.Code != want {
-				t.Errorf("%+v: %s: %d", tc, path, w.Code)
-			}
-		}
-		if err := s.stop(); err != nil {
-			t.Error(err)
-		}
 	}
 }
 

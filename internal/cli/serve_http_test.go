@@ -2,11 +2,9 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"io"
 	"maps"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
@@ -96,73 +94,6 @@ func TestHealth(t *testing.T) {
 				s.until("/healthz", http.StatusOK)
 			}
 		})
-	}
-}
-
-// TestReadiness: a process that starts or stops is healthy, but not ready.
-func TestReadiness(t *testing.T) {
-	var s servers
-	ask := func(check func() error) (int, string) {
-		w := httptest.NewRecorder()
-		answer(check)(w, nil)
-		return w.Code, w.Body.String()
-	}
-	for _, tc := range []struct {
-		phase  phase
-		status int
-		body   string
-	}{
-		{starting, http.StatusServiceUnavailable, "starting\n"}, {ready, http.StatusOK, "ok\n"}, {stopping, http.StatusServiceUnavailable, "stopping\n"},
-	} {
-		s.phase.Store(int32(tc.phase))
-		if status, body := ask(s.ready); status != tc.status || body != tc.body {
-			t.Errorf("%v: %d %q", tc.phase, status, body)
-		}
-		if status, body := ask(s.healthy); status != http.StatusOK {
-			t.Errorf("%v: healthy: %d %q", tc.phase, status, body)
-		}
-	}
-}
-
-// TestReadyWhileStarting: the HTTP port answers while a store is opened, which
-// may take long.
-func TestReadyWhileStarting(t *testing.T) {
-	b := newServerBench(t)
-	faults := faultfs.New(b.fs)
-	b.fs = faults
-	opening, goOn := make(chan struct{}), make(chan struct{})
-	faults.Inject(faultfs.Rule{Ops: faultfs.OpLock, Count: 1, Hook: func(faultfs.Call) {
-		close(opening)
-		<-goOn
-	}})
-	var s servers
-	a := &app{console: newConsole(io.Discard, io.Discard), fs: b.fs, now: time.Now}
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	f := &serverFlags{cmd: a.serve()}
-	f.data, f.listen, f.namesrvListen, f.proxy = "/data", "127.0.0.1:0", "127.0.0.1:0", "off"
-	a.set = []string{"mappedFileSizeCommitLog=65536", "maxIndexNum=400", "maxHashSlotNum=100"}
-	o, err := a.serverOptions(f, true, true)
-	if err != nil {
-		t.Fatal(err)
-	}
-	o.http = "127.0.0.1:0"
-	started := make(chan error, 1)
-	go func() { started <- s.start(ctx, o) }()
-	<-opening
-	r := &running{b: b, at: readyJSON{HTTP: s.http.addr}}
-	if status, body := r.get("/readyz"); status != http.StatusServiceUnavailable || body != "starting\n" {
-		t.Errorf("%d %q", status, body)
-	}
-	if status, _ := r.get("/healthz"); status != http.StatusOK {
-		t.Errorf("%d", status)
-	}
-	if _, body := r.get("/metrics"); !strings.Contains(body, "gantry_namesrv_brokers 0") || strings.Contains(body, "rocketmq_") {
-		t.Errorf("metrics of a broker that does not run yet:\n%s", body)
-	}
-	close(goOn)
-	if err := errors.Join(<-started, s.stop()); err != nil {
-		t.Error(err)
 	}
 }
 

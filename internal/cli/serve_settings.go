@@ -2,11 +2,12 @@ package cli
 
 import (
 	"cmp"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
+	"net/http"
+	"net/http/pprof"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -15,41 +16,27 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry/broker"
-	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/base/certs"
-	"github.com/gantrymq/gantry/internal/cluster/controller"
+	"github.com/gantrymq/gantry/internal/server"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/namesrv"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
 )
 
-// serverOptions say what a server process runs.
+// serverOptions say what a server command runs.
 type serverOptions struct {
-	names  *namesrv.Options // nil: no name server
-	broker *broker.Options  // nil: no broker
-	http   string           // "": no HTTP port
-	pprof  bool
-	host   string // told to clients when the name server listens on all addresses
-
-	console     consoleOptions
-	controller  *controller.Options // nil: no controller
-	proxy       *proxyOptions       // nil: not "gantry proxy"
-	log         *slog.Logger
-	conns       connectionOptions
-	access      *access.Control    // nil: off
-	credentials access.Credentials // of the process's own requests
-
-	soleController bool // the broker uses only the controller beside it, whose port may not be known yet
+	server.Options
+	host string // told to clients when the name server listens on all addresses
 }
 
 // addressFlags names the flags that set the addresses of these servers.
 func (o *serverOptions) addressFlags() string {
 	flags := "--listen"
-	if o.names != nil && o.broker != nil {
+	if o.NameServer != nil && o.Broker != nil {
 		flags += " and --namesrv-listen"
 	}
-	if o.names != nil && o.controller != nil {
+	if o.NameServer != nil && o.Controller != nil {
 		flags += " and --controller-listen"
 	}
 	return flags
@@ -73,33 +60,26 @@ func (a *app) serverOptions(f *serverFlags, names, withBroker bool) (*serverOpti
 		}
 		f.data = cmp.Or(root, f.data)
 	}
-	o := &serverOptions{pprof: f.pprof}
 	logger := a.serverLogger()
-	o.log, o.conns = logger, conns
-	o.http, err = f.httpAddress(src)
+	o := &serverOptions{Options: server.Options{Connections: conns, Version: version(), Logger: logger}}
+	if f.pprof {
+		o.HTTP.Profiles = map[string]http.HandlerFunc{"": pprof.Index, "profile": pprof.Profile, "trace": pprof.Trace}
+	}
+	o.HTTP.Listen, err = f.httpAddress(src)
 	refused := []error{err}
 	if names {
-		o.names = &namesrv.Options{
+		o.NameServer = &namesrv.Options{
 			Listen: f.namesrvListen, ConfigFile: src.File, Overrides: src.Overrides, Logger: logger, FS: a.fs,
-			TLS: conns.tls, TLSRequired: conns.tlsRequired, Proxy: conns.proxy, TrustedProxies: conns.trusted,
 		}
-		if withBroker { // the broker registers without a preamble, and by TLS only if asked to
-			o.names.TLSRequired = conns.tlsRequired && conns.clientTLS != nil
-			if conns.proxy == remoting.ProxyRequired {
-				o.names.Proxy = remoting.ProxyOptional
-			}
-		}
-		refused = append(refused, f.namesrvSettings(o.names, src, withBroker))
+		refused = append(refused, f.namesrvSettings(o.NameServer, src, withBroker))
 	}
 	if withBroker {
-		o.broker = &broker.Options{
+		o.Broker = &broker.Options{
 			Dir: f.data, Config: broker.NewConfig(), ConfigFile: src.File, Overrides: src.Overrides, Logger: logger, FS: a.fs,
-			TLS: conns.tls, TLSRequired: conns.tlsRequired, Proxy: conns.proxy, TrustedProxies: conns.trusted,
 		}
-		o.broker.ClientTLS = conns.clientTLS
-		refused = append(refused, a.brokerSettings(o.broker, src))
+		refused = append(refused, a.brokerSettings(o.Broker, src))
 	}
-	refused = append(refused, a.controllerSettings(o, f, src, conns))
+	refused = append(refused, a.controllerSettings(o, f, src))
 	refused = append(refused, f.consoleSettings(o, src), f.proxySettings(o, src))
 	if err := errors.Join(refused...); err != nil {
 		return nil, usagef("%s", distinctLines(err.Error())) // the servers share some settings
@@ -107,11 +87,11 @@ func (a *app) serverOptions(f *serverFlags, names, withBroker bool) (*serverOpti
 	if err := f.addresses(o, src); err != nil {
 		return nil, err
 	}
-	if port, ok := strings.CutPrefix(o.http, ":"); ok && f.http == "" {
-		o.http = net.JoinHostPort(o.host, port) // upstream: brokerIP1
+	if port, ok := strings.CutPrefix(o.HTTP.Listen, ":"); ok && f.http == "" {
+		o.HTTP.Listen = net.JoinHostPort(o.host, port) // upstream: brokerIP1
 	}
 	if withBroker {
-		a.noteUnreachable(o.broker.Config)
+		a.noteUnreachable(o.Broker.Config)
 	}
 	err = a.openAccess(o, src)
 	a.noteSettings(src)
@@ -157,6 +137,24 @@ func (f *serverFlags) httpAddress(src *settings.Source) (string, error) {
 	return "", fmt.Errorf("%s=%s: not supported, PROM is", settings.Exporter, exporter)
 }
 
+// consoleSettings applies the flags and settings of the console. Only the port of --http
+// has one, not that of the Prometheus exporter.
+func (f *serverFlags) consoleSettings(o *serverOptions, src *settings.Source) error {
+	c := &o.HTTP
+	c.Console, c.ReadOnly = f.http != "" && (o.NameServer != nil || o.Broker != nil), f.httpReadOnly
+	c.User, _ = src.Take(settings.ConsoleUser)
+	c.Password, _ = src.Take(settings.ConsolePassword)
+	switch {
+	case (c.User == "") != (c.Password == ""):
+		return fmt.Errorf("%s and %s go together", settings.ConsoleUser, settings.ConsolePassword)
+	case strings.Contains(c.User, ":"):
+		return fmt.Errorf("%s: a name with a colon cannot log in", settings.ConsoleUser)
+	case strings.HasPrefix(c.Password, "${") && strings.HasSuffix(c.Password, "}"):
+		return fmt.Errorf("%s: variables are not replaced; write the password itself", settings.ConsolePassword)
+	}
+	return nil
+}
+
 // namesrvSettings applies the settings of a name server. Beside a broker,
 // listenPort and bindAddress are the broker's.
 func (f *serverFlags) namesrvSettings(o *namesrv.Options, src *settings.Source, withBroker bool) (err error) {
@@ -185,17 +183,17 @@ func (a *app) brokerSettings(o *broker.Options, src *settings.Source) error {
 
 // addresses applies the address flags and checks the result.
 func (f *serverFlags) addresses(o *serverOptions, src *settings.Source) error {
-	if o.names != nil {
-		host, _, err := splitAddress(o.names.Listen)
+	if o.NameServer != nil {
+		host, _, err := splitAddress(o.NameServer.Listen)
 		if err != nil {
-			return usagef("--%s %s: %v", map[bool]string{true: "namesrv-listen", false: "listen"}[o.broker != nil], o.names.Listen, err)
+			return usagef("--%s %s: %v", map[bool]string{true: "namesrv-listen", false: "listen"}[o.Broker != nil], o.NameServer.Listen, err)
 		}
-		if o.broker == nil {
+		if o.Broker == nil {
 			o.host, err = advertised(host)
 			return err
 		}
 	}
-	if o.broker == nil {
+	if o.Broker == nil {
 		o.host = "127.0.0.1"
 		return nil
 	}
@@ -203,7 +201,7 @@ func (f *serverFlags) addresses(o *serverOptions, src *settings.Source) error {
 }
 
 func (f *serverFlags) brokerAddresses(o *serverOptions, src *settings.Source) error {
-	c, flags := &o.broker.Config, f.cmd.Flags()
+	c, flags := &o.Broker.Config, f.cmd.Flags()
 	host, port, err := splitAddress(f.listen)
 	if err != nil {
 		return usagef("--listen %s: %v", f.listen, err)
@@ -294,21 +292,12 @@ func advertised(listen string) (string, error) {
 	return host, err
 }
 
-// connectionOptions are what the flags about TLS and PROXY preambles say.
-type connectionOptions struct {
-	certs       *certs.Source // of the two configurations
-	tls         *tls.Config   // nil: no certificate
-	clientTLS   *tls.Config   // nil: plain connections to other servers
-	tlsRequired bool
-	proxy       remoting.ProxyMode
-	trusted     []netip.Prefix
-}
-
-func (f *serverFlags) connections() (connectionOptions, error) {
+// connections reads the flags about TLS and PROXY preambles.
+func (f *serverFlags) connections() (server.Connections, error) {
 	modes := map[string]remoting.ProxyMode{"off": remoting.ProxyOff, "optional": remoting.ProxyOptional, "required": remoting.ProxyRequired}
-	c := connectionOptions{tlsRequired: f.tlsRequired || f.clientCA != ""}
+	c := server.Connections{TLSRequired: f.tlsRequired || f.clientCA != ""}
 	var ok bool
-	if c.proxy, ok = modes[f.proxy]; !ok {
+	if c.Proxy, ok = modes[f.proxy]; !ok {
 		return c, usagef("--proxy-protocol %s: want off, optional or required", f.proxy)
 	}
 	for _, text := range f.proxyFrom {
@@ -316,16 +305,16 @@ func (f *serverFlags) connections() (connectionOptions, error) {
 		if err != nil {
 			return c, usagef("--proxy-from %s: want a network such as 10.0.0.0/8", text)
 		}
-		c.trusted = append(c.trusted, p.Masked())
+		c.TrustedProxies = append(c.TrustedProxies, p.Masked())
 	}
-	if len(f.proxyFrom) > 0 && c.proxy == remoting.ProxyOff {
+	if len(f.proxyFrom) > 0 && c.Proxy == remoting.ProxyOff {
 		return c, usagef("--proxy-from wants --proxy-protocol optional or required")
 	}
 	err := f.loadTLS(&c)
 	return c, err
 }
 
-func (f *serverFlags) loadTLS(c *connectionOptions) (err error) {
+func (f *serverFlags) loadTLS(c *server.Connections) (err error) {
 	// Under "serve" the broker is a client of the name server beside it.
 	both := f.cmd.Name() == "serve"
 	switch {
@@ -338,12 +327,12 @@ func (f *serverFlags) loadTLS(c *connectionOptions) (err error) {
 		return usagef("--tls wants --tls-cert and --tls-key, for the name server of this process")
 	}
 	files := certs.Files{Cert: f.certificate, Key: f.key, ClientCA: f.clientCA, ServerCA: cmp.Or(f.client.ca, f.clientCA)}
-	if c.certs, err = loadCertificates(files); err != nil {
+	if c.Certs, err = loadCertificates(files); err != nil {
 		return err
 	}
-	c.tls = c.certs.Server()
+	c.TLS = c.Certs.Server()
 	if f.client.usesTLS() || both && f.clientCA != "" {
-		c.clientTLS = c.certs.Client(f.client.skipVerify)
+		c.ClientTLS = c.Certs.Client(f.client.skipVerify)
 	}
 	return nil
 }

@@ -163,7 +163,7 @@ func TestVariableInName(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if name := o.broker.Config.BrokerName; name != "${HOSTNAME}" || !strings.Contains(notes, "brokerName=${HOSTNAME}: the variable is not replaced") {
+	if name := o.Broker.Config.BrokerName; name != "${HOSTNAME}" || !strings.Contains(notes, "brokerName=${HOSTNAME}: the variable is not replaced") {
 		t.Errorf("name %q, notes %q", name, notes)
 	}
 }
@@ -234,12 +234,12 @@ func TestPrecedence(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			c := o.broker.Config
+			c := o.Broker.Config
 			listen := fmt.Sprintf("%s:%d", c.BindAddress, c.ListenPort)
 			if strings.Contains(c.BindAddress, ":") {
 				listen = fmt.Sprintf("[%s]:%d", c.BindAddress, c.ListenPort)
 			}
-			got := result{o.broker.Dir, listen, c.Advertise, strings.Join(c.NameServers, ";"), o.names.Listen, o.http}
+			got := result{o.Broker.Dir, listen, c.Advertise, strings.Join(c.NameServers, ";"), o.NameServer.Listen, o.HTTP.Listen}
 			if d := cmp.Diff(tc.want, got); d != "" {
 				t.Error(d)
 			}
@@ -251,7 +251,7 @@ func TestPrecedence(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if s := o.broker.Store; s.Flush != store.FlushSync || s.Reserved != 48*time.Hour || !slices.Equal(s.CommitLogDirs, []string{filepath.Clean("/moved/commitlog")}) {
+		if s := o.Broker.Store; s.Flush != store.FlushSync || s.Reserved != 48*time.Hour || !slices.Equal(s.CommitLogDirs, []string{filepath.Clean("/moved/commitlog")}) {
 			t.Errorf("%+v", s)
 		}
 	})
@@ -264,8 +264,8 @@ func TestAdvertised(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if ip, err := netip.ParseAddr(o.broker.Config.Advertise); err != nil || ip.IsUnspecified() {
-			t.Errorf("%s: advertised %s", listen, o.broker.Config.Advertise)
+		if ip, err := netip.ParseAddr(o.Broker.Config.Advertise); err != nil || ip.IsUnspecified() {
+			t.Errorf("%s: advertised %s", listen, o.Broker.Config.Advertise)
 		}
 	}
 	_, notes, err := serveOptions(t, "--set", "brokerIP1=10.0.0.2")
@@ -315,8 +315,6 @@ func TestServerUsage(t *testing.T) {
 	}
 }
 
-// TestConnectionFlags: what the flags mean for the broker and for the name
-// server beside it, which has to take its own broker's connection.
 func TestConnectionFlags(t *testing.T) {
 	cert, key := certstest.Write(t)
 	o, _, err := serveOptions(t, "--tls-cert", cert, "--tls-key", key, "--tls-required", "--proxy-protocol", "required", "--proxy-from", "10.0.0.1/8,192.168.0.0/16")
@@ -324,11 +322,8 @@ func TestConnectionFlags(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8"), netip.MustParsePrefix("192.168.0.0/16")}
-	if b := o.broker; b.TLS == nil || !b.TLSRequired || b.Proxy != remoting.ProxyRequired || !slices.Equal(b.TrustedProxies, want) {
-		t.Errorf("broker: %+v", b)
-	}
-	if n := o.names; n.TLS == nil || n.TLSRequired || n.Proxy != remoting.ProxyOptional || !slices.Equal(n.TrustedProxies, want) {
-		t.Errorf("name server: %+v", n)
+	if c := o.Connections; c.TLS == nil || c.ClientTLS != nil || !c.TLSRequired || c.Proxy != remoting.ProxyRequired || !slices.Equal(c.TrustedProxies, want) {
+		t.Errorf("got %+v", c)
 	}
 }
 

@@ -5,13 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/netip"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/google/go-cmp/cmp"
 
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -256,36 +253,6 @@ func TestTakeover(t *testing.T) {
 			}
 			b.must(exitOK, "store", "info", "/data")
 		})
-	}
-}
-
-// TestListenerFails: a server that has lost a port stops, and says so.
-func TestListenerFails(t *testing.T) {
-	s := servers{http: &httpServer{failed: make(chan error, 1)}}
-	gone := errors.New("gone")
-	s.http.failed <- gone
-	if err := s.wait(t.Context()); !errors.Is(err, gone) || !strings.Contains(err.Error(), "HTTP port") {
-		t.Errorf("%v", err)
-	}
-}
-
-// TestOwnNameServer: the broker's list of name servers has its own one first,
-// once, and at an address that it can connect to.
-func TestOwnNameServer(t *testing.T) {
-	for _, tc := range []struct {
-		own    string
-		others []string
-		want   []string
-	}{
-		{"127.0.0.1:9876", nil, []string{"127.0.0.1:9876"}},
-		{"127.0.0.1:9876", []string{"10.0.0.1:9876", "127.0.0.1:9876"}, []string{"127.0.0.1:9876", "10.0.0.1:9876"}},
-		{"0.0.0.0:9876", []string{"127.0.0.1:9876"}, []string{"127.0.0.1:9876"}},
-		{"[::]:9876", nil, []string{"[::1]:9876"}},
-		{"10.0.0.2:9876", nil, []string{"10.0.0.2:9876"}},
-	} {
-		if d := cmp.Diff(tc.want, withOwn(netip.MustParseAddrPort(tc.own), tc.others)); d != "" {
-			t.Errorf("%s with %q: %s", tc.own, tc.others, d)
-		}
 	}
 }
 

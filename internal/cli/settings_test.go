@@ -11,7 +11,7 @@ import (
 func TestMisspeltSettings(t *testing.T) {
 	const hint = "did you mean flushDiskType?"
 	o, notes, err := serveOptions(t, "--config", writeFile(t, "b.conf", "\ufeffbrokerName=b\r\nflushDiskTyp=SYNC_FLUSH\r\n"))
-	if err != nil || o.broker.Config.BrokerName != "b" || !strings.Contains(notes, hint) {
+	if err != nil || o.Broker.Config.BrokerName != "b" || !strings.Contains(notes, hint) {
 		t.Errorf("serve: %q, %v", notes, err)
 	}
 	b := newServerBench(t)
@@ -26,8 +26,8 @@ func TestServersKnowTheSourceOfTheirSettings(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if o.broker.ConfigFile != file || o.names.ConfigFile != file || len(o.broker.Overrides) != 1 || len(o.names.Overrides) != 1 {
-		t.Errorf("%+v\n%+v", o.broker, o.names)
+	if o.Broker.ConfigFile != file || o.NameServer.ConfigFile != file || len(o.Broker.Overrides) != 1 || len(o.NameServer.Overrides) != 1 {
+		t.Errorf("%+v\n%+v", o.Broker, o.NameServer)
 	}
 }
 

@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/netip"
 	"runtime"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -16,9 +15,7 @@ import (
 	"github.com/gantrymq/gantry/broker"
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/client"
-	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
-	"github.com/gantrymq/gantry/namesrv"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -40,10 +37,7 @@ type Cluster struct {
 func Start(t testing.TB, settings ...string) *Cluster {
 	t.Helper()
 	c := &Cluster{t: t, conns: make(map[string][]net.Conn), cut: make(map[string]bool)}
-	names, err := namesrv.Start(t.Context(), namesrv.Options{Listen: "127.0.0.1:0"})
-	c.Must(err)
-	t.Cleanup(func() { c.Must(names.Shutdown(context.Background())) })
-	c.namesrv = names.Addr().String()
+	c.namesrv = startNameServer(t)
 	c.A, c.B = c.StartBroker("broker-a", settings...), c.StartBroker("broker-b", settings...)
 	c.Client = c.Connect()
 	c.Admin = admin.New(c.Client)
@@ -54,25 +48,13 @@ func Start(t testing.TB, settings ...string) *Cluster {
 
 // StartBroker adds a broker to the cluster.
 func (c *Cluster) StartBroker(name string, settings ...string) *broker.Broker {
-	o := broker.Options{Dir: "/" + name, FS: memfs.New(), Config: broker.NewConfig()}
-	o.Config.BrokerName, o.Config.ListenPort, o.Config.NameServers = name, 0, []string{c.namesrv}
-	o.Store.CommitLogFileSize, o.Store.ConsumeQueueFileSize, o.Store.IndexSlots, o.Store.IndexEntries = 1<<20, 2000, 100, 4000
-	for _, setting := range settings {
-		name, value, _ := strings.Cut(setting, "=")
-		c.Must(o.Set(name, value))
-	}
-	b, err := broker.Start(c.t.Context(), o)
-	c.Must(err)
-	c.t.Cleanup(func() { c.Must(b.Shutdown(context.Background())) })
-	return b
+	return startBroker(c.t, c.namesrv, name, settings)
 }
 
 // Must ends the test if there is an error.
 func (c *Cluster) Must(err error) {
 	c.t.Helper()
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	must(c.t, err)
 }
 
 // Connect returns a new client, which is closed with the test.

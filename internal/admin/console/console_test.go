@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gantrymq/gantry/gantrytest"
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/admin/admintest"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/message"
@@ -25,7 +25,7 @@ import (
 type rig struct {
 	*Console
 	t      testing.TB
-	pair   *gantrytest.Pair
+	pair   admintest.Pair
 	client *client.Client
 	admin  *admin.Admin
 	header http.Header // of each request
@@ -39,7 +39,7 @@ func must[T any](v T, err error) T {
 }
 
 func newRig(t testing.TB, opts Options) *rig {
-	pair := gantrytest.Start(t, gantrytest.Options{Properties: map[string]string{"messageDelayLevel": "1h"}})
+	pair := admintest.StartPair(t, "messageDelayLevel=1h")
 	opts.TraceTopic = metadata.TraceTopic
 	opts.Client = client.Options{NameServers: []string{pair.NameServer}, Timeout: time.Minute}
 	opts.Client.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {

@@ -1,4 +1,4 @@
-package cli
+package server
 
 import (
 	"net/http"
@@ -25,13 +25,13 @@ var (
 var descHasLeader = prometheus.NewDesc("gantry_controller_has_leader", "1 while this controller knows a leader; without one no master is replaced.", nil, nil)
 
 // metrics serves the metrics of the process and of its running servers.
-func (s *servers) metrics() http.Handler {
+func (p *Process) metrics() http.Handler {
 	r := prometheus.NewRegistry()
-	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), serverCollector{s})
+	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), serverCollector{p})
 	return promhttp.HandlerFor(r, promhttp.HandlerOpts{})
 }
 
-type serverCollector struct{ s *servers }
+type serverCollector struct{ p *Process }
 
 // Describe implements prometheus.Collector. It describes nothing, because the
 // metrics depend on which servers run.
@@ -39,15 +39,16 @@ func (serverCollector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
 func (c serverCollector) Collect(out chan<- prometheus.Metric) {
-	if b := c.s.broker.Load(); b != nil {
-		b.Collector().Collect(out)
+	s := c.p.Servers()
+	if s.Broker != nil {
+		s.Broker.Collector().Collect(out)
 	}
-	if n := c.s.names.Load(); n != nil {
-		collectNames(n.Stats(), out)
+	if s.NameServer != nil {
+		collectNames(s.NameServer.Stats(), out)
 	}
-	if ctl := c.s.controller.Load(); ctl != nil {
+	if s.Controller != nil {
 		hasLeader := 0.0
-		if ctl.Leader() != "" {
+		if s.Controller.Leader() != "" {
 			hasLeader = 1
 		}
 		out <- prometheus.MustNewConstMetric(descHasLeader, prometheus.GaugeValue, hasLeader)

@@ -1,4 +1,4 @@
-package cli
+package server
 
 import (
 	"context"
@@ -8,11 +8,10 @@ import (
 	"html"
 	"net"
 	"net/http"
-	"net/http/pprof"
 	"sync/atomic"
 	"time"
 
-	web "github.com/gantrymq/gantry/internal/admin/console"
+	"github.com/gantrymq/gantry/internal/admin/console"
 	"github.com/gantrymq/gantry/internal/base/certs"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -21,7 +20,7 @@ import (
 type httpServer struct {
 	addr, url string
 	loopback  bool
-	console   atomic.Pointer[web.Console] // nil while the servers start, and on a port without one
+	console   atomic.Pointer[console.Console] // nil while the servers start, and on a port without one
 	server    *http.Server
 	failed    chan error    // receives the error of a failed listener
 	done      chan struct{} // closed when Serve has returned
@@ -35,8 +34,23 @@ const (
 	httpCloseTimeout = time.Second
 )
 
-func startHTTP(s *servers, o *serverOptions) (*httpServer, error) {
-	l, err := net.Listen("tcp", o.http)
+// An HTTPPort says where the HTTP port listens.
+type HTTPPort struct {
+	Addr, URL  string
+	HasConsole bool
+}
+
+// HTTP describes the HTTP port. ok is false if the process has none.
+func (p *Process) HTTP() (port HTTPPort, ok bool) {
+	if p.http == nil {
+		return HTTPPort{}, false
+	}
+	return HTTPPort{p.http.addr, p.http.url, p.http.console.Load() != nil}, true
+}
+
+func startHTTP(p *Process) (*httpServer, error) {
+	o := &p.opts
+	l, err := net.Listen("tcp", o.HTTP.Listen)
 	if err != nil {
 		return nil, err
 	}
@@ -44,11 +58,11 @@ func startHTTP(s *servers, o *serverOptions) (*httpServer, error) {
 		addr: l.Addr().String(), loopback: l.Addr().(*net.TCPAddr).IP.IsLoopback(),
 		failed: make(chan error, 1), done: make(chan struct{}),
 	}
-	h.server = &http.Server{Handler: h.routes(s, o), ReadTimeout: httpReadTimeout, WriteTimeout: httpWriteTimeout, MaxHeaderBytes: httpMaxHeader}
+	h.server = &http.Server{Handler: h.routes(p), ReadTimeout: httpReadTimeout, WriteTimeout: httpWriteTimeout, MaxHeaderBytes: httpMaxHeader}
 	// Monitoring may stay plain under --tls-required, but not under mutual TLS.
-	mutual := o.conns.tls != nil && o.conns.tls.ClientAuth != tls.NoClientCert
-	l = certs.Listener(l, o.conns.tls, mutual)
-	if h.url = "http://" + h.addr; mutual || o.conns.tlsRequired && o.httpUsers().Any() {
+	mutual := o.Connections.TLS != nil && o.Connections.TLS.ClientAuth != tls.NoClientCert
+	l = certs.Listener(l, o.Connections.TLS, mutual)
+	if h.url = "http://" + h.addr; mutual || o.Connections.TLSRequired && o.httpUsers().Any() {
 		h.url = "https://" + h.addr
 	}
 	go func() {
@@ -61,24 +75,23 @@ func startHTTP(s *servers, o *serverOptions) (*httpServer, error) {
 }
 
 // routes lists what the port serves. Under access control, metrics need the right to
-// read a broker's figures, and profiles the right to change its settings.
-func (h *httpServer) routes(s *servers, o *serverOptions) http.Handler {
+// read a broker's statistics, and profiles the right to change its settings.
+func (h *httpServer) routes(p *Process) http.Handler {
+	o := &p.opts
 	users := o.httpUsers()
 	withoutConsole := http.NewServeMux()
-	withoutConsole.Handle("GET /{$}", users.Require(remoting.ReqGetBrokerRuntimeInfo, index(o.pprof)))
+	withoutConsole.Handle("GET /{$}", users.Require(remoting.ReqGetBrokerRuntimeInfo, index(o.Version, len(o.HTTP.Profiles) > 0)))
 	mux := http.NewServeMux()
 	mux.Handle("/", h.pages(o, withoutConsole))
-	mux.Handle("GET /metrics", users.Require(remoting.ReqGetBrokerRuntimeInfo, s.metrics()))
-	for pattern, check := range map[string]func() error{"GET /healthz": s.healthy, "GET /readyz": s.ready} {
-		if o.access != nil {
+	mux.Handle("GET /metrics", users.Require(remoting.ReqGetBrokerRuntimeInfo, p.metrics()))
+	for pattern, check := range map[string]func() error{"GET /healthz": p.healthy, "GET /readyz": p.ready} {
+		if o.Access != nil {
 			check = withoutReason(check)
 		}
 		mux.Handle(pattern, answer(check))
 	}
-	if o.pprof {
-		for name, profile := range map[string]http.HandlerFunc{"": pprof.Index, "profile": pprof.Profile, "trace": pprof.Trace} {
-			mux.Handle("GET /debug/pprof/"+name, users.Require(remoting.ReqUpdateBrokerConfig, profile))
-		}
+	for name, profile := range o.HTTP.Profiles {
+		mux.Handle("GET /debug/pprof/"+name, users.Require(remoting.ReqUpdateBrokerConfig, profile))
 	}
 	return mux
 }
@@ -106,10 +119,11 @@ func (h *httpServer) close() {
 	}
 }
 
-var indexPage = `<!doctype html>
+// indexPage is a format; its argument is the version.
+const indexPage = `<!doctype html>
 <html lang="en">
 <title>Gantry</title>
-<h1>Gantry ` + html.EscapeString(version()) + `</h1>
+<h1>Gantry %s</h1>
 <p>This port is for monitoring. RocketMQ clients connect to the name server.
 <p>The console appears on the port of --http once the server is ready. That port must be on a loopback address, or
 have users: those of access control, or consoleUser with consolePassword.
@@ -120,9 +134,9 @@ have users: those of access control, or consoleUser with consolePassword.
 `
 
 // index answers with a page that lists what the port serves.
-func index(profiles bool) http.HandlerFunc {
+func index(version string, profiles bool) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
-		fmt.Fprint(w, indexPage)
+		fmt.Fprintf(w, indexPage, html.EscapeString(version))
 		if profiles {
 			fmt.Fprintln(w, `<li><a href="debug/pprof/">/debug/pprof/</a>: profiles`)
 		}
@@ -139,21 +153,4 @@ func answer(check func() error) http.HandlerFunc {
 		}
 		fmt.Fprintln(w, "ok")
 	}
-}
-
-// healthy returns the broker's failure, if any. A process that is starting or
-// stopping is healthy, so that a supervisor does not interrupt a long recovery.
-func (s *servers) healthy() error {
-	if b := s.broker.Load(); b != nil {
-		return b.Healthy()
-	}
-	return nil
-}
-
-// ready returns an error unless all servers run and are healthy.
-func (s *servers) ready() error {
-	if p := phase(s.phase.Load()); p != ready {
-		return errors.New(p.String())
-	}
-	return s.healthy()
 }

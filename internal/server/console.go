@@ -1,0 +1,103 @@
+package server
+
+import (
+	"context"
+	"io"
+	"net"
+	"net/http"
+	"net/netip"
+	"strconv"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/admin/console"
+	"github.com/gantrymq/gantry/internal/base/certs"
+	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// consoleTimeout bounds one request of the console to a server.
+const consoleTimeout = 5 * time.Second
+
+// httpUsers returns the users of the HTTP port.
+func (o *Options) httpUsers() console.Users {
+	users := console.Users{Name: o.HTTP.User, Password: o.HTTP.Password}
+	if o.Access != nil {
+		users.Login = func(name, password string, from netip.Addr) (console.Rights, error) {
+			caller, err := o.Access.Login(name, password, from)
+			return caller.CheckRequest, err
+		}
+	}
+	return users
+}
+
+// startConsole puts the console on the HTTP port, once the servers run.
+func (p *Process) startConsole() error {
+	o, s := &p.opts, p.Servers()
+	if !o.HTTP.Console {
+		return nil
+	}
+	if !p.http.loopback && !o.httpUsers().Any() {
+		o.Logger.Info("the HTTP port has no console: it needs a loopback address, access control, or consoleUser and consolePassword", "addr", p.http.addr)
+		return nil
+	}
+	dialer := consoleDialer{o.Connections, make(map[string]netip.AddrPort)}
+	opts := console.Options{
+		Client: client.Options{Credentials: o.Credentials, Dial: dialer.dial, Timeout: consoleTimeout},
+		Users:  o.httpUsers(), ReadOnly: o.HTTP.ReadOnly, TraceTopic: metadata.TraceTopic, Version: o.Version, Logger: o.Logger,
+	}
+	opts.Host, _, _ = net.SplitHostPort(o.HTTP.Listen) // the port listens on it
+	if n := s.NameServer; n != nil {
+		own := locally(n.Addr())
+		opts.Client.NameServers, dialer.own[own.String()] = []string{own.String()}, own
+	}
+	if b := s.Broker; b != nil {
+		_, text, _ := net.SplitHostPort(b.Addr()) // the broker has composed it
+		port, _ := strconv.ParseUint(text, 10, 16)
+		dialer.own[b.Addr()] = locally(netip.AddrPortFrom(b.ListensOn(), uint16(port)))
+		opts.Client.NameServers, opts.TraceTopic = o.Broker.Config.NameServers, o.Broker.Config.TraceTopicName
+	}
+	c, err := console.New(opts)
+	p.http.console.Store(c)
+	return err
+}
+
+// pages serves the console while there is one, and otherwise hands over to without.
+func (h *httpServer) pages(o *Options, without http.Handler) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		switch c := h.console.Load(); {
+		case c == nil:
+			without.ServeHTTP(w, r)
+		case o.Connections.TLSRequired && !h.loopback && r.TLS == nil:
+			http.Error(w, "The console requires TLS: use https:// with this address.", http.StatusForbidden)
+		default:
+			c.ServeHTTP(w, r)
+		}
+	}
+}
+
+// A consoleDialer reaches the servers of this process where they listen, because the
+// address that clients are told may lead through a load balancer or out of a container.
+type consoleDialer struct {
+	conns Connections
+	own   map[string]netip.AddrPort // by the address that clients are told
+}
+
+func (d consoleDialer) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	local, own := d.own[addr]
+	config, preamble := d.conns.ClientTLS, own && d.conns.Proxy == remoting.ProxyRequired
+	if own {
+		addr, config = local.String(), nil
+	}
+	if own && d.conns.TLSRequired {
+		config = d.conns.Certs.Client(false)
+	}
+	conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+	if err != nil {
+		return nil, err
+	}
+	if preamble {
+		_, _ = io.WriteString(conn, "PROXY UNKNOWN\r\n") // the first request reports a broken connection
+	}
+	return certs.Client(ctx, conn, addr, config)
+}

@@ -1,0 +1,169 @@
+// Package server makes one process of a name server, a broker, a controller and a proxy,
+// in any combination. It starts and stops them in order, tells each about the others,
+// gives them the same TLS and access control, reloads their files, and serves the HTTP
+// port with metrics, health checks and the console. The command line and package
+// gantrytest both use it.
+//
+// One goroutine calls the methods of a Process. The HTTP port reads its state
+// concurrently, also during Start and Shutdown.
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/gantrymq/gantry/internal/vfs"
+)
+
+// Errors that wrap one of these come from that part of the process.
+var (
+	ErrHTTPPort   = errors.New("HTTP port")
+	ErrController = errors.New("controller")
+	errNameServer = errors.New("name server")
+)
+
+// phase is the state of a process, as /readyz reports it.
+type phase int32
+
+const (
+	starting phase = iota
+	ready
+	stopping
+)
+
+func (p phase) String() string { return [...]string{"starting", "ready", "stopping"}[p] }
+
+// A Process runs the servers that its Options name.
+type Process struct {
+	opts    Options
+	phase   atomic.Int32
+	servers atomic.Pointer[Servers] // an immutable snapshot, replaced when a server has started
+	http    *httpServer             // nil: no HTTP port
+
+	stopWatching context.CancelFunc
+	watching     sync.WaitGroup
+}
+
+// New returns a process that has not started yet.
+func New(o Options) *Process {
+	p := &Process{opts: o.complete(), stopWatching: func() {}}
+	p.servers.Store(new(Servers))
+	return p
+}
+
+// Servers returns the servers that have started.
+func (p *Process) Servers() Servers { return *p.servers.Load() }
+
+// Start starts the HTTP port first, so that it answers during recovery, and the broker
+// last, because it needs the name server and the controller. Cancelling ctx stops
+// recovery. Call Shutdown also after an error, to stop what has started.
+func (p *Process) Start(ctx context.Context) (err error) {
+	o := &p.opts
+	if o.Broker == nil { // a broker prepares the users itself, once it has locked the store
+		if err := o.Access.Prepare(); err != nil {
+			return err
+		}
+	}
+	if o.HTTP.Listen != "" {
+		if p.http, err = startHTTP(p); err != nil {
+			return fmt.Errorf("%w: %w", ErrHTTPPort, err)
+		}
+	}
+	if n := o.NameServer; n != nil && n.Dir != "" {
+		// A failed start must not leave an empty directory of the name server in the store.
+		fsys := cmp.Or(n.FS, vfs.OS())
+		if _, missing := fsys.Stat(n.Dir); errors.Is(missing, os.ErrNotExist) {
+			defer func() {
+				if err != nil {
+					_ = fsys.Remove(n.Dir) // a directory with files stays
+				}
+			}()
+		}
+	}
+	for _, start := range []func(context.Context, *Servers) error{p.startNameServer, p.startProxy, p.startController, p.startBroker} {
+		s := p.Servers()
+		if err := start(ctx, &s); err != nil {
+			return err
+		}
+		p.servers.Store(&s)
+	}
+	if err := p.startConsole(); err != nil {
+		return err
+	}
+	p.phase.Store(int32(ready))
+	return nil
+}
+
+// Wait returns nil when ctx ends, or the error of a listener that has failed.
+func (p *Process) Wait(ctx context.Context) error {
+	var ofNames, ofBroker, ofController, ofProxy, ofHTTP <-chan error // nil for a server that does not run
+	s := p.Servers()
+	if s.NameServer != nil {
+		ofNames = s.NameServer.Failed()
+	}
+	if s.Broker != nil {
+		ofBroker = s.Broker.Failed()
+	}
+	if s.Controller != nil {
+		ofController = s.Controller.Failed()
+	}
+	if s.Proxy != nil {
+		ofProxy = s.Proxy.Failed
+	}
+	if p.http != nil {
+		ofHTTP = p.http.failed
+	}
+	select {
+	case <-ctx.Done():
+		return nil
+	case err := <-ofNames:
+		return fmt.Errorf("%w: %w", errNameServer, err)
+	case err := <-ofBroker:
+		return fmt.Errorf("broker: %w", err)
+	case err := <-ofController:
+		return fmt.Errorf("%w: %w", ErrController, err)
+	case err := <-ofProxy:
+		return fmt.Errorf("gRPC port: %w", err)
+	case err := <-ofHTTP:
+		return fmt.Errorf("%w: %w", ErrHTTPPort, err)
+	}
+}
+
+// Shutdown stops the servers, and waits for their clients until ctx ends. It closes the
+// HTTP port last, because that port reports the shutdown.
+func (p *Process) Shutdown(ctx context.Context) error {
+	p.phase.Store(int32(stopping))
+	p.stopWatching()
+	defer p.watching.Wait()
+	errs := p.Servers().Shutdown(ctx)
+	if p.http != nil {
+		p.http.close()
+	}
+	// A timeout of the name server only cuts clients off; it has nothing to save.
+	return errors.Join(slices.DeleteFunc(errs, func(err error) bool {
+		return errors.Is(err, errNameServer) && errors.Is(err, context.DeadlineExceeded)
+	})...)
+}
+
+// healthy returns the broker's failure, if any. A process that is starting or
+// stopping is healthy, so that a supervisor does not interrupt a long recovery.
+func (p *Process) healthy() error {
+	if b := p.Servers().Broker; b != nil {
+		return b.Healthy()
+	}
+	return nil
+}
+
+// ready returns an error unless all servers run and are healthy.
+func (p *Process) ready() error {
+	if now := phase(p.phase.Load()); now != ready {
+		return errors.New(now.String())
+	}
+	return p.healthy()
+}

@@ -1,0 +1,85 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/gantrymq/gantry/internal/cluster/controller"
+	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/namesrv"
+)
+
+// Watch reloads ACL files and certificates when they change. For each value from hangups
+// it reloads them and the settings. Call it once, after Start. It returns at once, and
+// the watching ends with ctx or at Shutdown.
+func (p *Process) Watch(ctx context.Context, hangups <-chan os.Signal) {
+	o := &p.opts
+	ctx, p.stopWatching = context.WithCancel(ctx)
+	p.watching.Go(func() { o.Access.Watch(ctx.Done()) })
+	if certs := o.Connections.Certs; certs != nil {
+		p.watching.Go(func() { certs.Watch(ctx, o.Logger) })
+	}
+	p.watching.Go(func() {
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-hangups:
+			}
+			if err := p.reload(ctx); err != nil {
+				o.Logger.Error("SIGHUP: an invalid file has changed nothing", "err", err)
+			} else {
+				o.Logger.Info("SIGHUP: reloaded")
+			}
+		}
+	})
+}
+
+// reload reads certificates, ACL files and settings again. An error in one kind of file
+// does not keep the others from taking effect.
+func (p *Process) reload(ctx context.Context) (err error) {
+	if certs := p.opts.Connections.Certs; certs != nil {
+		_, err = certs.Reload()
+	}
+	return errors.Join(err, p.opts.Access.Reload(), p.reloadSettings(ctx))
+}
+
+// reloadSettings applies the configuration file to all servers, or to none.
+func (p *Process) reloadSettings(ctx context.Context) (err error) {
+	s := p.Servers()
+	if s.NameServer != nil { // only a name server has others beside it
+		err = checkBesideBroker(p.opts.NameServer, s.Controller != nil)
+	}
+	if s.Broker != nil && err == nil {
+		err = s.Broker.ReloadSettings(ctx)
+	}
+	if s.NameServer != nil && err == nil {
+		err = s.NameServer.ReloadSettings()
+	}
+	if s.Controller != nil && err == nil {
+		err = s.Controller.ReloadSettings()
+	}
+	return err
+}
+
+// checkBesideBroker validates the lines of the servers that are reloaded after the broker.
+func checkBesideBroker(o *namesrv.Options, withController bool) error {
+	if info, err := os.Stat(o.ConfigFile); err != nil || !info.Mode().IsRegular() {
+		return nil // the reload reports a file that has gone
+	}
+	src, err := settings.Read(o.ConfigFile)
+	if err != nil {
+		return err
+	}
+	except := append([]string{"listenPort", "bindAddress"}, o.Overrides...)
+	scratch := settings.Target{NameServer: new(namesrv.Options)}
+	if withController {
+		scratch.Controller = new(controller.Options)
+	}
+	if err := src.Apply(scratch, "", except...); err != nil {
+		return fmt.Errorf("%s: %w", o.ConfigFile, err)
+	}
+	return nil
+}

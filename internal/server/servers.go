@@ -1,0 +1,127 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"path/filepath"
+
+	"github.com/gantrymq/gantry/broker"
+	"github.com/gantrymq/gantry/internal/api/grpcapi"
+	"github.com/gantrymq/gantry/internal/api/proxy"
+	"github.com/gantrymq/gantry/internal/cluster/controller"
+	"github.com/gantrymq/gantry/namesrv"
+)
+
+// Servers are the servers of a process. Those that do not run are nil.
+type Servers struct {
+	NameServer *namesrv.Server
+	Proxy      *proxy.Server
+	Controller *controller.Server
+	Broker     *broker.Broker
+}
+
+func (p *Process) startNameServer(ctx context.Context, s *Servers) (err error) {
+	if o := p.opts.NameServer; o != nil {
+		s.NameServer, err = namesrv.Start(ctx, *o)
+	}
+	return err
+}
+
+func (p *Process) startProxy(_ context.Context, s *Servers) (err error) {
+	o := &p.opts
+	if o.Proxy == nil {
+		return nil
+	}
+	if o.Access == nil && o.Credentials.AccessKey != "" {
+		o.Logger.Warn("access control is off here: every client has the rights of innerClientAuthenticationCredentials")
+	}
+	if o.Proxy.TLS == nil {
+		host, _, _ := net.SplitHostPort(o.Proxy.Listen) // listening reports a malformed address
+		if o.Proxy.TLS, err = grpcapi.SelfSigned(filepath.Join(o.Proxy.Dir, "grpc"), o.Logger, host); err != nil {
+			return err
+		}
+	}
+	s.Proxy, err = proxy.Start(o.Proxy.ServerOptions)
+	return err
+}
+
+func (p *Process) startController(ctx context.Context, s *Servers) (err error) {
+	if p.opts.Controller == nil {
+		return nil
+	}
+	if s.Controller, err = controller.Start(ctx, *p.opts.Controller); err != nil {
+		return fmt.Errorf("%w: %w", ErrController, err)
+	}
+	return nil
+}
+
+// startBroker first gives the broker the addresses of the servers beside it. Their ports
+// are known only once they listen.
+func (p *Process) startBroker(ctx context.Context, s *Servers) (err error) {
+	o := p.opts.Broker
+	if o == nil {
+		return nil
+	}
+	if s.NameServer != nil && !p.opts.KeepNameServers {
+		o.Config.NameServers = withOwn(s.NameServer.Addr(), o.Config.NameServers)
+	}
+	if s.Controller != nil && p.opts.SoleController {
+		o.Config.Controllers = withOwn(s.Controller.Addr(), nil)
+	}
+	if p.http != nil {
+		o.MetricsAddr = p.http.addr
+	}
+	s.Broker, err = broker.Start(ctx, *o)
+	return err
+}
+
+// Shutdown stops the broker before the controller and the name server, because it
+// needs them until it has unregistered. It returns an error for each server that did not
+// stop cleanly.
+func (s Servers) Shutdown(ctx context.Context) (errs []error) {
+	if s.Proxy != nil {
+		s.Proxy.Shutdown(ctx)
+	}
+	if s.Broker != nil {
+		if err := s.Broker.Shutdown(ctx); err != nil {
+			errs = append(errs, fmt.Errorf("stop the broker: %w", err))
+		}
+	}
+	if s.Controller != nil {
+		if err := s.Controller.Close(); err != nil {
+			errs = append(errs, err)
+		}
+	}
+	if s.NameServer != nil {
+		if err := s.NameServer.Shutdown(ctx); err != nil {
+			errs = append(errs, fmt.Errorf("stop the %w: %w", errNameServer, err))
+		}
+	}
+	return errs
+}
+
+// withOwn puts a server of this process before the others that the configuration
+// names, and drops it from those.
+func withOwn(own netip.AddrPort, others []string) []string {
+	own = locally(own)
+	all := []string{own.String()}
+	for _, addr := range others {
+		if addr != own.String() {
+			all = append(all, addr)
+		}
+	}
+	return all
+}
+
+// locally returns the address at which this process reaches a listener of its own.
+func locally(own netip.AddrPort) netip.AddrPort {
+	switch ip := own.Addr(); {
+	case !ip.IsUnspecified():
+		return own
+	case ip.Is4():
+		return netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), own.Port())
+	}
+	return netip.AddrPortFrom(netip.IPv6Loopback(), own.Port())
+}
