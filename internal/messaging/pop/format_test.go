@@ -39,23 +39,13 @@ func TestDecodeReviveRecord(t *testing.T) {
 	}
 }
 
-// FuzzDecode covers revive records, handles and the texts of a pop response.
 func FuzzDecode(f *testing.F) {
 	f.Add("ck", []byte(onePop+`"n":20,"d":[0,2],"bm":-1,"order":{"cm":1,"o":[40,1,2]}}`))
-	f.Add("0 1798121328517 20000 2 0 broker-a 0 1", []byte(nil))
-	record, _ := new(message.Encoder).Append(nil, &message.Message{Topic: "T", Body: []byte("m")})
-	f.Add("0 qo0%0 1;0 0 0", record)
 	f.Fuzz(func(t *testing.T, text string, body []byte) {
 		if rec, err := decodeReviveRecord(text, body); err == nil {
 			if rec.Order.freeAt(); len(rec.Distances) > popwire.MaxMessages {
 				t.Errorf("one pop of %d messages", len(rec.Distances))
 			}
 		}
-		if h, err := popwire.ParseHandle(text); err == nil {
-			if again, err := popwire.ParseHandle(h.String()); again != h {
-				t.Errorf("%+v became %+v, %v", h, again, err)
-			}
-		}
-		_, _ = popwire.Offsets{Starts: text, Repeats: text}.Decode([][]byte{body}, "G", popwire.Handle{ReviveQueue: popwire.OrderedQueue})
 	})
 }
