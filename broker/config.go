@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"math"
 	"net/netip"
 	"reflect"
 	"strings"
@@ -12,7 +11,6 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -168,34 +166,14 @@ type Config struct {
 	AcceptUnservedState bool
 	// ExpireUnservedState has no effect: no unserved state needs the commit log.
 	ExpireUnservedState bool
+
+	// rest holds the settings that have no field above. Set changes them.
+	rest settings.Values
 }
 
 // NewConfig returns upstream's defaults, except that SQL92 is on and the
 // addresses are those of this machine alone.
-func NewConfig() Config {
-	return Config{
-		ClusterName: "DefaultCluster", BrokerName: "broker-a",
-		Advertise: "127.0.0.1", BindAddress: "127.0.0.1", ListenPort: 10911,
-		BrokerPermission: remoting.PermRead | remoting.PermWrite,
-		BlackList:        "configBlackList;brokerConfigPath",
-		AutoCreateTopic:  true, DefaultTopicQueueNums: 8, ClusterTopic: true, BrokerTopic: true,
-		AutoCreateSubscriptionGroup: true,
-		TraceTopicName:              "RMQ_SYS_TRACE_TOPIC", TraceOn: true, RegionID: "DefaultRegion",
-		EnablePropertyFilter: true,
-		LongPolling:          true, ShortPolling: time.Second,
-		UseServerSideResetOffset: true, StoreReplyMessage: true,
-		TransactionTimeout: 6 * time.Second, TransactionCheckInterval: 30 * time.Second, TransactionCheckMax: 15,
-		PopShareQueueNum: -1, PopPollingSize: ops.DefaultPopPollingSize, MaxPopPollingSize: ops.DefaultMaxPopPollingSize, MaxPopInFlight: ops.DefaultPopInFlight,
-		InMemoryMaxRatio: 40,
-		RegisterPeriod:   30 * time.Second, RegisterTimeout: 24 * time.Second,
-		FlushOffsetInterval: 5 * time.Second,
-		IdleTimeout:         120 * time.Second,
-
-		MinInSyncReplicas: 1, SlaveTimeout: 3 * time.Second, HATransferBatchSize: 32 << 10,
-		HAHeartbeat: 5 * time.Second, HAMaxSilence: 20 * time.Second, HAMaxLag: 5 * time.Second,
-		ControllerHeartbeat: time.Second, ControllerTimeout: 4 * time.Second, ControllerPoll: time.Second, ElectionPriority: math.MaxInt32,
-	}
-}
+func NewConfig() Config { return configFields.Defaults() }
 
 // withDefaults fills in the zero fields that mean a default; see Config.
 func (c Config) withDefaults() Config {
@@ -216,10 +194,11 @@ func (c Config) withDefaults() Config {
 	}
 	given, filled := reflect.ValueOf(c), reflect.ValueOf(&d).Elem()
 	for i := range given.NumField() {
-		if !given.Field(i).IsZero() {
+		if filled.Field(i).CanSet() && !given.Field(i).IsZero() {
 			filled.Field(i).Set(given.Field(i))
 		}
 	}
+	d.rest = c.rest
 	return d
 }
 
@@ -237,7 +216,7 @@ func (c *Config) Set(name, value string) error {
 	return nil
 }
 
-// Properties returns every field under RocketMQ's name, sorted by name.
+// Properties returns every setting of c under RocketMQ's name, sorted by name.
 func (c *Config) Properties() remoting.Fields {
 	return settings.Target{Broker: new(c.withDefaults())}.Show()
 }

@@ -10,9 +10,15 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/gantrymq/gantry/remoting"
 )
+
+// diffConfig compares the fields of two configurations, and the settings that have no field.
+func diffConfig(want, got Config) string {
+	return cmp.Diff(want, got, cmpopts.IgnoreUnexported(Config{})) + cmp.Diff(want.Properties(), got.Properties())
+}
 
 // TestConfigSet: values that are good and bad, and that a bad one changes
 // nothing.
@@ -63,7 +69,7 @@ func TestConfigSet(t *testing.T) {
 			if !strings.Contains(err.Error(), c.name) || errors.Is(err, ErrUnknownSetting) {
 				t.Errorf("%s=%q: the error does not name it: %v", c.name, c.value, err)
 			}
-			if diff := cmp.Diff(NewConfig(), cfg); diff != "" {
+			if diff := diffConfig(NewConfig(), cfg); diff != "" {
 				t.Errorf("%s=%q changed something: %s", c.name, c.value, diff)
 			}
 		case err != nil || c.get(&cfg) != c.want:
@@ -92,7 +98,7 @@ func TestConfigProperties(t *testing.T) {
 			t.Errorf("%s=%s: %v", name, v, err)
 		}
 	}
-	if diff := cmp.Diff(cfg, again); diff != "" {
+	if diff := diffConfig(cfg, again); diff != "" {
 		t.Errorf("not every field has a setting, or a default is lost: %s", diff)
 	}
 	for name, old := range props.All() {
@@ -175,7 +181,7 @@ func TestZeroConfigMeansDefaults(t *testing.T) {
 		if err = errors.Join(err, c.given.Validate()); err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		if d := cmp.Diff(c.want, *b.config()); d != "" {
+		if d := diffConfig(c.want, *b.config()); d != "" {
 			t.Errorf("%s (-want +got):\n%s", name, d)
 		}
 	}

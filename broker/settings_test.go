@@ -173,7 +173,7 @@ func TestLoad(t *testing.T) {
 	if _, err := o.Load(brokerConf(t, "brokerName=存储")); err == nil || !strings.Contains(err.Error(), "Latin-1") {
 		t.Errorf("a name in UTF-8: %v", err)
 	}
-	if d := cmp.Diff(want, o.Config); d != "" {
+	if d := diffConfig(want, o.Config); d != "" {
 		t.Error(d)
 	}
 	if err := o.Set("maxMessageSize", "1KiB"); err != nil || o.Store.MaxMessageSize != 1024 || !slices.Equal(o.Overrides, []string{"maxMessageSize"}) {

@@ -96,26 +96,19 @@ type Options struct {
 	ProductEnvName string
 }
 
-const (
-	defaultWaitSeconds  = 45
-	defaultScanInterval = 5 * time.Second
-	defaultProductEnv   = "center"
-	defaultIdleTimeout  = 120 * time.Second
-	defaultBlackList    = "configBlackList;configStorePath;kvConfigPath"
-	kvConfigFile        = settings.KVConfigFile
-)
+const kvConfigFile = settings.KVConfigFile
 
 func (o Options) withDefaults() Options {
 	o.Logger = base.LoggerOrDiscard(o.Logger)
 	if o.FS == nil {
 		o.FS = vfs.OS()
 	}
-	o.Listen = cmp.Or(o.Listen, settings.NameServerListen)
-	o.Limits.IdleTimeout = cmp.Or(o.Limits.IdleTimeout, defaultIdleTimeout)
-	o.BlackList = cmp.Or(o.BlackList, defaultBlackList)
-	o.WaitSecondsForService = cmp.Or(o.WaitSecondsForService, defaultWaitSeconds)
-	o.ScanNotActiveBrokerInterval = cmp.Or(o.ScanNotActiveBrokerInterval, defaultScanInterval)
-	o.ProductEnvName = cmp.Or(o.ProductEnvName, defaultProductEnv)
+	o.Listen = o.listen()
+	o.Limits.IdleTimeout = cmp.Or(o.Limits.IdleTimeout, settings.NamesrvIdleTimeout.Default())
+	o.BlackList = cmp.Or(o.BlackList, settings.NamesrvBlackList.Default())
+	o.WaitSecondsForService = cmp.Or(o.WaitSecondsForService, settings.WaitSecondsForService.Default())
+	o.ScanNotActiveBrokerInterval = cmp.Or(o.ScanNotActiveBrokerInterval, settings.ScanInterval.Default())
+	o.ProductEnvName = cmp.Or(o.ProductEnvName, settings.ProductEnvName.Default())
 	return o
 }
 

@@ -123,10 +123,10 @@ func (k *Keeper) restore(t Target, data []byte) error {
 	if err := json.Unmarshal(base.CleanText(data), &k.changes); err != nil {
 		return err
 	}
-	origins := k.origins()
+	origins, fields := k.origins(), t.fields()
 	for _, name := range slices.Sorted(maps.Keys(k.changes)) {
 		c := k.changes[name]
-		s, ok := t.find(name)
+		s, ok := find(fields, name)
 		if !ok || s.mode != live {
 			return fmt.Errorf("%s is no setting that changes at run time", forMessage(name))
 		}

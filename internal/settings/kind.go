@@ -7,7 +7,6 @@ import (
 	"math"
 	"net"
 	"path/filepath"
-	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,216 +15,209 @@ import (
 	"unicode/utf8"
 )
 
-// A kind converts between the text of a setting and its field.
-type kind struct {
-	// parse stores text in v. After an error v is unchanged.
-	parse func(v reflect.Value, text string) error
-	show  func(v reflect.Value) string
-	// also, if not nil, sets further fields of the owner after parse.
-	also func(owner reflect.Value, text string)
-
-	checkedOnly bool // the text is parsed, but another setting decides the field
-	untrimmed   bool // Java does not remove blanks behind the value
-	isPath      bool // ~ and ${…} are replaced
-	verbatim    bool // the text is not examined for variables and traps, nor quoted in a message
-
-	// A setting without a choice has this value, for this reason.
-	value, reason string
+// A kind converts between the text of a setting and a value of type T, and
+// enforces the bounds.
+type kind[T any] struct {
+	parse func(text string) (T, error)
+	show  func(T) string
+	traits
 }
 
-func only(value, reason string) kind { return kind{value: value, reason: reason} }
+// traits are the part of a kind that does not depend on its type.
+type traits struct {
+	bounds        string // the accepted values, for the reference page
+	untrimmed     bool   // Java does not remove spaces after the value
+	isPath        bool   // ~ and ${…} are replaced
+	verbatim      bool   // the text is not examined for variables and traps, nor quoted in a message
+	literal       bool   // ${…} is accepted as part of the value
+	zeroIsDefault bool   // Values has the default where the options have zero
+}
 
-func checkedOnly(k kind) kind {
-	k.checkedOnly = true
+// orDefault makes a zero in the broker's options stand for the default.
+func (k kind[T]) orDefault() kind[T] {
+	k.zeroIsDefault = true
 	return k
 }
 
-func (k kind) with(also func(owner reflect.Value, text string)) kind {
-	k.also = also
+// in names the unit of a number on the reference page.
+func (k kind[T]) in(unit string) kind[T] {
+	k.bounds += " " + unit
 	return k
 }
 
-var text = kind{
-	parse: func(v reflect.Value, s string) error { v.SetString(s); return nil },
-	show:  reflect.Value.String,
+// convert returns a kind that accepts the texts of k, and holds their values as U.
+func convert[T, U any](k kind[T], to func(T) U, show func(U) string) kind[U] {
+	return kind[U]{traits: k.traits, show: show, parse: func(s string) (U, error) {
+		value, err := k.parse(s)
+		return to(value), err
+	}}
 }
 
-var verbatim = kind{parse: text.parse, show: text.show, verbatim: true}
+func asIs(s string) string { return s }
 
-// secret is a text with a password. Only whether it is set is shown.
-var secret = kind{
-	parse: text.parse,
-	show: func(v reflect.Value) string {
-		if v.String() == "" {
+// textWith is any text, shown by show.
+func textWith(t traits, show func(string) string) kind[string] {
+	return kind[string]{traits: t, show: show, parse: func(s string) (string, error) { return s, nil }}
+}
+
+var (
+	text     = textWith(traits{bounds: "text"}, asIs)
+	verbatim = textWith(traits{bounds: "text", verbatim: true}, asIs)
+	path     = textWith(traits{bounds: "path", isPath: true}, asIs)
+
+	// identifier is a name that works with any text. A broker that has run under a
+	// name like ${HOSTNAME} must be able to keep it.
+	identifier = textWith(traits{bounds: "text", literal: true}, asIs)
+
+	// secret is a text with a password. Only whether it is set is shown.
+	secret = textWith(verbatim.traits, func(s string) string {
+		if s == "" {
 			return ""
 		}
 		return "******"
-	},
-	verbatim: true,
-}
+	})
+
+	// upperCase is a word in any case. Its owner validates it.
+	upperCase = convert(text, strings.ToUpper, asIs)
+
+	// listenHost and listenPort are the two halves of an address.
+	listenHost = textWith(text.traits, func(host string) string { return cmp.Or(host, "0.0.0.0") })
+	listenPort = convert(number[int](0, math.MaxUint16), strconv.Itoa, asIs)
+)
+
+const maxLabel = 255
 
 // label is a short, printable text.
-var label = kind{
-	parse: func(v reflect.Value, s string) error {
-		const limit = 255
-		if s == "" || len(s) > limit || !printable(s) {
-			return fmt.Errorf("must be 1 to %d bytes without control characters", limit)
+var label = kind[string]{
+	traits: traits{bounds: fmt.Sprintf("text of 1 to %d bytes", maxLabel)},
+	show:   asIs,
+	parse: func(s string) (string, error) {
+		if s == "" || len(s) > maxLabel || !printable(s) {
+			return "", fmt.Errorf("must be 1 to %d bytes without control characters", maxLabel)
 		}
-		return text.parse(v, s)
+		return s, nil
 	},
-	show: text.show,
 }
-
-// upperCase is a word in any case. Its owner validates it.
-var upperCase = kind{show: text.show, parse: func(v reflect.Value, s string) error { return text.parse(v, strings.ToUpper(s)) }}
-
-// portOrNone takes a negative number for 0, as RocketMQ does.
-var portOrNone = decimal(-maxInt, math.MaxUint16, func(v reflect.Value, n int64) { v.SetInt(max(n, 0)) }, showInt)
 
 func printable(s string) bool {
 	return utf8.ValidString(s) && !strings.ContainsFunc(s, unicode.IsControl)
 }
 
-// either is for a bool whose two values have names.
-func either(off, on string) kind {
-	return kind{
-		parse: func(v reflect.Value, s string) error {
-			if s != off && s != on {
-				return errors.New("must be " + off + " or " + on)
-			}
-			v.SetBool(s == on)
-			return nil
-		},
-		show: func(v reflect.Value) string {
-			if v.Bool() {
-				return on
-			}
-			return off
-		},
-	}
-}
-
 // oneOf is for an enumeration whose constants count up from 0 like names.
-func oneOf(names ...string) kind {
-	return kind{
-		parse: func(v reflect.Value, s string) error {
+func oneOf[T ~int](names ...string) kind[T] {
+	choices := strings.Join(names, " or ")
+	return kind[T]{
+		traits: traits{bounds: choices},
+		parse: func(s string) (T, error) {
 			i := slices.Index(names, s)
 			if i < 0 {
-				return errors.New("must be " + strings.Join(names, " or "))
+				return 0, errors.New("must be " + choices)
 			}
-			v.SetInt(int64(i))
-			return nil
+			return T(i), nil
 		},
-		show: func(v reflect.Value) string {
-			if i := v.Int(); i >= 0 && i < int64(len(names)) {
+		show: func(i T) string {
+			if i >= 0 && int(i) < len(names) {
 				return names[i]
 			}
-			return showInt(v)
+			return showInt(i)
 		},
 	}
 }
 
-var (
-	boolean = truth(true)
-	negated = truth(false) // the field has the opposite sense, so that its zero value is the default
-
-	// Upstream locks the files that it has warmed up.
-	warmAndLock = boolean.with(func(store reflect.Value, _ string) {
-		store.FieldByName("LockMemory").Set(store.FieldByName("WarmUpFiles"))
+// either is for a bool whose two values have names.
+func either(off, on string) kind[bool] {
+	return convert(oneOf[int](off, on), func(i int) bool { return i == 1 }, func(value bool) string {
+		if value {
+			return on
+		}
+		return off
 	})
-)
+}
 
-// truth refuses the words that Java silently takes for false, such as "yes".
-func truth(sense bool) kind {
-	return kind{
-		untrimmed: true,
-		parse: func(v reflect.Value, s string) error {
-			on := strings.EqualFold(s, "true")
-			if !on && !strings.EqualFold(s, "false") {
-				return errors.New("must be true or false")
+// boolean refuses the words that Java silently takes for false, such as "yes".
+var boolean = kind[bool]{
+	traits: traits{bounds: "true or false", untrimmed: true},
+	show:   strconv.FormatBool,
+	parse: func(s string) (bool, error) {
+		on := strings.EqualFold(s, "true")
+		if !on && !strings.EqualFold(s, "false") {
+			return false, errors.New("must be true or false")
+		}
+		return on, nil
+	},
+}
+
+type integer interface{ ~int | ~int32 | ~int64 }
+
+func showInt[T integer](n T) string { return strconv.FormatInt(int64(n), 10) }
+
+// number is a decimal integer from least to most.
+func number[T integer](least, most T) kind[T] {
+	return kind[T]{
+		traits: traits{bounds: fmt.Sprintf("%d to %d", least, most), untrimmed: true},
+		show:   showInt[T],
+		parse: func(s string) (T, error) {
+			n, err := strconv.ParseInt(s, 10, 64)
+			switch {
+			case errors.Is(err, strconv.ErrSyntax):
+				return 0, errors.New("is no number")
+			case err != nil, n < int64(least), n > int64(most):
+				return 0, fmt.Errorf("must be between %d and %d", least, most)
 			}
-			v.SetBool(on == sense)
-			return nil
+			return T(n), nil
 		},
-		show: func(v reflect.Value) string { return strconv.FormatBool(v.Bool() == sense) },
 	}
 }
 
-// decimal is a whole number within limits, which set stores.
-func decimal(least, most int64, set func(reflect.Value, int64), show func(reflect.Value) string) kind {
-	return kind{untrimmed: true, show: show, parse: func(v reflect.Value, s string) error {
-		n, err := strconv.ParseInt(s, 10, 64)
-		switch {
-		case errors.Is(err, strconv.ErrSyntax):
-			return errors.New("is no number")
-		case err != nil, n < least, n > most:
-			return fmt.Errorf("must be between %d and %d", least, most)
-		}
-		set(v, n)
-		return nil
-	}}
-}
+// portOrNone takes a negative number for 0, as RocketMQ does.
+var portOrNone = convert(number[int](-maxInt, math.MaxUint16), func(n int) int { return max(n, 0) }, strconv.Itoa)
 
-func number(least, most int64) kind { return decimal(least, most, reflect.Value.SetInt, showInt) }
+var percent = convert(number[int](1, 100).in("%"),
+	func(n int) float64 { return float64(n) },
+	func(f float64) string { return strconv.FormatFloat(f, 'f', -1, 64) })
 
-func showInt(v reflect.Value) string { return strconv.FormatInt(v.Int(), 10) }
-
-var percent = decimal(1, 100,
-	func(v reflect.Value, n int64) { v.SetFloat(float64(n)) },
-	func(v reflect.Value) string { return strconv.FormatFloat(v.Float(), 'f', -1, 64) })
-
-// leastPages takes 0 to mean that every flush is a thorough one.
-var leastPages = decimal(0, maxInt, func(v reflect.Value, n int64) { v.SetInt(max(n, 1)) }, showInt).
-	with(func(store reflect.Value, s string) {
-		if s == "0" {
-			store.FieldByName("FlushThoroughInterval").SetInt(int64(time.Millisecond))
-		}
-	})
-
-// duration counts units. It stores 0 as one unit, because a zero field means the
+// duration counts units. It holds 0 as one unit, because a zero field means the
 // default.
-func duration(unit time.Duration, least, most int64) kind {
-	return decimal(least, most, func(v reflect.Value, n int64) { v.SetInt(max(n, 1) * int64(unit)) }, showDuration(unit))
+func duration(unit time.Duration, least, most int64) kind[time.Duration] {
+	symbol := strings.TrimPrefix(unit.String(), "1")
+	return convert(number(least, most).in(symbol), func(n int64) time.Duration { return time.Duration(max(n, 1)) * unit }, showDuration(unit))
 }
 
-func millis(least int64) kind { return duration(time.Millisecond, least, maxInt) }
+func millis(least int64) kind[time.Duration] { return duration(time.Millisecond, least, maxInt) }
 
-// hours is the time of retention. It stores 0 as 1 ns, and a number too large for
+// hours is the time of retention. It holds 0 as 1 ns, and a number too large for
 // a time.Duration as negative, which means for ever.
-var hours = decimal(0, maxInt, func(v reflect.Value, n int64) {
+var hours = convert(number[int64](0, maxInt).in("h"), func(n int64) time.Duration {
 	if n > math.MaxInt64/int64(time.Hour) {
-		v.SetInt(-1)
-	} else {
-		v.SetInt(max(n*int64(time.Hour), 1))
+		return -1
 	}
+	return max(time.Duration(n)*time.Hour, 1)
 }, showDuration(time.Hour))
 
 // showDuration rounds up, and shows "never" as Java's largest int.
-func showDuration(unit time.Duration) func(reflect.Value) string {
-	return func(v reflect.Value) string {
-		switch d := time.Duration(v.Int()); {
+func showDuration(unit time.Duration) func(time.Duration) string {
+	return func(d time.Duration) string {
+		switch {
 		case d < 0:
 			return strconv.Itoa(maxInt)
 		case d <= time.Nanosecond:
 			return "0"
-		default:
-			return strconv.FormatInt(int64((d-1)/unit)+1, 10)
 		}
+		return showInt((d-1)/unit + 1)
 	}
 }
 
-func size(least int64) kind {
-	return kind{untrimmed: true, show: showInt, parse: func(v reflect.Value, s string) error {
+// size is a number of bytes, with or without a unit.
+func size[T integer](least T) kind[T] {
+	k := number(least, maxInt).in("bytes")
+	k.parse = func(s string) (T, error) {
 		n, err := parseSize(s)
-		if err != nil {
-			return err
+		if err == nil && (n < int64(least) || n > maxInt) {
+			err = fmt.Errorf("must be between %d and %d bytes", least, maxInt)
 		}
-		if n < least || n > maxInt {
-			return fmt.Errorf("must be between %d and %d bytes", least, maxInt)
-		}
-		v.SetInt(n)
-		return nil
-	}}
+		return T(n), err
+	}
+	return k
 }
 
 // parseSize reads a number of bytes: 4096, 64KiB, 64MiB, 1GB.
@@ -253,22 +245,22 @@ func parseSize(s string) (int64, error) {
 }
 
 var (
-	path  = kind{isPath: true}
-	paths = kind{isPath: true, show: showList(","), parse: func(v reflect.Value, s string) error {
-		dirs := splitList(s, ",")
-		for i, dir := range dirs {
-			dirs[i] = filepath.Clean(dir)
-		}
-		v.Set(reflect.ValueOf(dirs))
-		return nil
-	}}
-	addresses = kind{show: showList(";"), parse: func(v reflect.Value, s string) error {
-		addrs, err := ParseAddresses(s)
-		if err == nil {
-			v.Set(reflect.ValueOf(addrs))
-		}
-		return err
-	}}
+	paths = kind[[]string]{
+		traits: traits{bounds: "`PATH,PATH`", isPath: true},
+		show:   func(dirs []string) string { return strings.Join(dirs, ",") },
+		parse: func(s string) ([]string, error) {
+			dirs := splitList(s, ",")
+			for i, dir := range dirs {
+				dirs[i] = filepath.Clean(dir)
+			}
+			return dirs, nil
+		},
+	}
+	addresses = kind[[]string]{
+		traits: traits{bounds: "`HOST:PORT;HOST:PORT`"},
+		show:   func(addrs []string) string { return strings.Join(addrs, ";") },
+		parse:  ParseAddresses,
+	}
 )
 
 // splitList returns the trimmed items of s that are not empty.
@@ -281,10 +273,6 @@ func splitList(s, separator string) (items []string) {
 	return items
 }
 
-func showList(separator string) func(reflect.Value) string {
-	return func(v reflect.Value) string { return strings.Join(v.Interface().([]string), separator) }
-}
-
 // ParseAddresses splits "host:port;host:port".
 func ParseAddresses(s string) ([]string, error) {
 	addrs := splitList(s, ";")
@@ -294,35 +282,4 @@ func ParseAddresses(s string) ([]string, error) {
 		}
 	}
 	return addrs, nil
-}
-
-// NameServerListen is the default address of a name server.
-const NameServerListen = ":9876"
-
-// listenHost and listenPort are the two halves of a name server's address.
-var (
-	listenHost = kind{
-		parse: func(v reflect.Value, host string) error {
-			_, port := splitListen(v)
-			return text.parse(v, net.JoinHostPort(host, port))
-		},
-		show: func(v reflect.Value) string {
-			host, _ := splitListen(v)
-			return cmp.Or(host, "0.0.0.0")
-		},
-	}
-	listenPort = decimal(0, math.MaxUint16,
-		func(v reflect.Value, port int64) {
-			host, _ := splitListen(v)
-			v.SetString(net.JoinHostPort(host, strconv.FormatInt(port, 10)))
-		},
-		func(v reflect.Value) string {
-			_, port := splitListen(v)
-			return port
-		})
-)
-
-func splitListen(v reflect.Value) (host, port string) {
-	host, port, _ = net.SplitHostPort(cmp.Or(v.String(), NameServerListen)) // the name server validates its address
-	return host, port
 }

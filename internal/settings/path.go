@@ -19,7 +19,7 @@ var placeholder = regexp.MustCompile(`^~|\$\{|(^|[/\\])(\$[\w(]|%\w+%)`)
 
 func isPath(name string) bool {
 	return slices.ContainsFunc(owners, func(o Owner) bool {
-		return slices.ContainsFunc(table[o], func(s setting) bool { return s.name == name && s.kind.isPath })
+		return slices.ContainsFunc(table[o], func(r *row) bool { return r.name == name && r.isPath })
 	})
 }
 

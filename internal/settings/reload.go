@@ -49,7 +49,7 @@ func (k *Keeper) Reload(t, defaults Target, apply func() error) (changed remotin
 // takeEdits applies the edited lines to t. deferred names those that need a restart.
 func (k *Keeper) takeEdits(src *Source, t, defaults Target) (changed remoting.Fields, deferred []string, err error) {
 	var errs []error
-	for s := range t.slots() {
+	for _, s := range t.fields() {
 		value, present := src.Take(s.name)
 		old, was := k.inFile[s.name]
 		if present == was && value == strings.TrimSpace(old) || s.mode == shownOnly || slices.Contains(k.Overrides, s.name) {
@@ -63,11 +63,11 @@ func (k *Keeper) takeEdits(src *Source, t, defaults Target) (changed remoting.Fi
 			continue
 		}
 		if present {
-			errs = append(errs, src.apply(s, value, ""))
-		} else if d, ok := defaults.find(s.name); ok {
-			s.value().Set(d.value())
+			errs = append(errs, src.apply(t, s, value, ""))
+		} else if d, ok := find(defaults.fields(), s.name); ok {
+			s.put(d.get())
 		}
-		changed.Set(s.name, s.kind.show(s.value()))
+		changed.Set(s.name, s.show(s.get()))
 	}
 	return changed, deferred, errors.Join(errs...)
 }

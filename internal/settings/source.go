@@ -55,12 +55,12 @@ func (src *Source) Take(name string) (value string, ok bool) {
 // be honoured. A store whose ReadOnly is set accepts settings of replication.
 func (src *Source) Apply(t Target, dir string, except ...string) error {
 	var errs []error
-	for s := range t.slots() {
-		if s.field == "" && s.mode != fixed && s.name != RootDir {
+	for _, s := range t.fields() {
+		if !s.stored() && s.mode != fixed && s.name != RootDir {
 			continue
 		}
 		if value, ok := src.Take(s.name); ok && !slices.Contains(except, s.name) {
-			if err := src.apply(s, value, dir); err != nil {
+			if err := src.apply(t, s, value, dir); err != nil {
 				errs = append(errs, err)
 			}
 		}
@@ -69,14 +69,14 @@ func (src *Source) Apply(t Target, dir string, except ...string) error {
 	return errors.Join(errs...)
 }
 
-func (src *Source) apply(s slot, value, dir string) error {
-	if readOnly := s.owner.FieldByName("ReadOnly"); (s.kind.reason == noReplication || s.kind.reason == needsBroker) && readOnly.IsValid() && readOnly.Bool() {
+func (src *Source) apply(t Target, s Field, value, dir string) error {
+	if s.owner == Store && t.Store.ReadOnly && (s.reason == noReplication || s.reason == needsBroker) {
 		return nil
 	}
-	if s.kind.verbatim {
+	if s.verbatim {
 		return s.set(value)
 	}
-	if !s.kind.isPath && strings.Contains(value, "${") && !slices.Contains(labels, s.name) {
+	if !s.isPath && strings.Contains(value, "${") && !s.literal {
 		return badValue(s.name, value, errPlaceholder)
 	}
 	err, trap := s.set(value), trapIn(value)
@@ -85,17 +85,17 @@ func (src *Source) apply(s slot, value, dir string) error {
 		return fmt.Errorf("%w; %s", err, trap)
 	case err != nil:
 		return err
-	case trap != "" && !s.kind.isPath && !printable(value):
+	case trap != "" && !s.isPath && !printable(value):
 		return badValue(s.name, value, errors.New(trap))
 	case trap != "":
 		src.warn(s.name, trap)
-	case slices.Contains(labels, s.name) && strings.Contains(value, "${"):
+	case s.literal && strings.Contains(value, "${"):
 		src.warn(s.name, "the variable is not replaced, it is part of the name")
-	case s.kind.untrimmed && value != src.values[s.name]:
+	case s.untrimmed && value != src.values[s.name]:
 		src.warn(s.name, "the line ends in blanks; Gantry uses the value, while RocketMQ ignores such a number and reads such a boolean as false")
 	}
-	if s.kind.isPath && s.field != "" {
-		dirs := s.value().Interface().([]string)
+	if s.isPath && s.stored() {
+		dirs := s.get().([]string)
 		for i := range dirs {
 			if dirs[i], err = src.logDir(s.name, dirs[i], dir); err != nil {
 				return err
@@ -104,10 +104,6 @@ func (src *Source) apply(s slot, value, dir string) error {
 	}
 	return nil
 }
-
-// labels are the settings that work with any text. A broker that has run under a
-// name like ${HOSTNAME} must be able to keep it.
-var labels = []string{"brokerName", "brokerClusterName", "regionId"}
 
 // traps are values that Java and Gantry read alike, but not as they look.
 var traps = []struct {

@@ -34,65 +34,67 @@ func diffOptions(want, got store.Options) string {
 	return cmp.Diff(want, got, cmpopts.IgnoreFields(store.Options{}, "Events", "Now", "FS", "Logger", "Progress", "IsBatchTopic", "StoreHost"))
 }
 
+// storeSamples has a value for each setting of the store, and the options that it gives.
+var storeSamples = map[string]struct {
+	value string
+	want  store.Options
+}{
+	"mappedFileSizeCommitLog":         {"1048576", store.Options{CommitLogFileSize: 1 << 20}},
+	"mappedFileSizeConsumeQueue":      {"20000", store.Options{ConsumeQueueFileSize: 20000}},
+	"mapperFileSizeBatchConsumeQueue": {"920", store.Options{BatchConsumeQueueFileSize: 920}},
+	"mappedFileSizeConsumeQueueExt":   {"4096", store.Options{ConsumeQueueExtFileSize: 4096}},
+	"maxHashSlotNum":                  {"500", store.Options{IndexSlots: 500}},
+	"maxIndexNum":                     {"2000", store.Options{IndexEntries: 2000}},
+	"maxMessageSize":                  {"65536", store.Options{MaxMessageSize: 65536}},
+	"flushIntervalCommitLog":          {"250", store.Options{FlushInterval: 250 * time.Millisecond}},
+	"flushCommitLogThoroughInterval":  {"3000", store.Options{FlushThoroughInterval: 3 * time.Second}},
+	"flushCommitLogLeastPages":        {"8", store.Options{FlushLeastPages: 8}},
+	"flushDelayOffsetInterval":        {"9000", store.Options{CheckpointInterval: 9 * time.Second}},
+	"syncFlushTimeout":                {"1000", store.Options{SyncFlushTimeout: time.Second}},
+	"commitIntervalCommitLog":         {"20", store.Options{CommitInterval: 20 * time.Millisecond}},
+	"osPageCacheBusyTimeOutMills":     {"500", store.Options{BusyTimeout: 500 * time.Millisecond}},
+	"cleanResourceInterval":           {"60000", store.Options{CleanInterval: time.Minute}},
+	"transientStorePoolEnable":        {"true", store.Options{TransientStorePool: true}},
+	"transientStorePoolSize":          {"3", store.Options{TransientStorePoolSize: 3}},
+	"writeWithoutMmap":                {"True", store.Options{WriteWithoutMmap: true}},
+	"warmMapedFileEnable":             {"TRUE", store.Options{WarmUpFiles: true, LockMemory: true}},
+	"dataReadAheadEnable":             {"false", store.Options{RandomAccess: true}},
+	"checkCRCOnRecover":               {"false", store.Options{SkipCRC: true}},
+	"enabledAppendPropCRC":            {"true", store.Options{PropertyCRC: true}},
+	"forceVerifyPropCRC":              {"true", store.Options{VerifyPropertyCRC: true}},
+	"messageIndexEnable":              {"False", store.Options{NoIndex: true}},
+	"enableConsumeQueueExt":           {"true", store.Options{QueueExt: true}},
+	"enableMultiDispatch":             {"true", store.Options{LightQueues: true}},
+	"enableLmq":                       {"true", store.Options{}},
+	"readUnCommitted":                 {"true", store.Options{ReadUnflushed: true}},
+	"cleanFileForciblyEnable":         {"false", store.Options{KeepUnexpired: true}},
+	"scrubRate":                       {"4MiB", store.Options{ScrubRate: 4 << 20}},
+	"deleteFileBatchMax":              {"20", store.Options{DeleteBatch: 20}},
+	"diskMaxUsedSpaceRatio":           {"80", store.Options{DiskMaxUsedPercent: 80}},
+	"diskSpaceCleanForciblyRatio":     {"86", store.Options{DiskCleanForciblyPercent: 86}},
+	"diskSpaceWarningLevelRatio":      {"95", store.Options{DiskWarningPercent: 95}},
+	"deleteWhen":                      {"04;16", store.Options{DeleteWhen: "04;16"}},
+	"messageDelayLevel":               {"1s 2s", store.Options{DelayLevels: "1s 2s"}},
+	"storePathCommitLog":              {"/a/log, /b/log/,", store.Options{CommitLogDirs: []string{"/a/log", "/b/log"}}},
+	"readOnlyCommitLogStorePaths":     {"/old/log", store.Options{ReadOnlyCommitLogDirs: []string{"/old/log"}}},
+	"fileReservedTime":                {"48", store.Options{Reserved: 48 * time.Hour}},
+	"timerMaxDelaySec":                {"60", store.Options{TimerMaxDelay: time.Minute}},
+	"timerCongestNumEachSlot":         {"20", store.Options{TimerSlotLimit: 20}},
+	"timerPrecisionMs":                {"200", store.Options{TimerPrecision: 200 * time.Millisecond}},
+	"timerRollWindowSlot":             {"10", store.Options{TimerRollSlots: 10}},
+	"mappedFileSizeTimerLog":          {"4096", store.Options{TimerLogFileSize: 4096}},
+	"flushDiskType":                   {"SYNC_FLUSH", store.Options{Flush: store.FlushSync}},
+}
+
 // TestSettingsReachOptions goes through every property: its value must be in
 // the option that it is for, and nowhere else.
 func TestSettingsReachOptions(t *testing.T) {
-	tests := map[string]struct {
-		value string
-		want  store.Options
-	}{
-		"mappedFileSizeCommitLog":         {"1048576", store.Options{CommitLogFileSize: 1 << 20}},
-		"mappedFileSizeConsumeQueue":      {"20000", store.Options{ConsumeQueueFileSize: 20000}},
-		"mapperFileSizeBatchConsumeQueue": {"920", store.Options{BatchConsumeQueueFileSize: 920}},
-		"mappedFileSizeConsumeQueueExt":   {"4096", store.Options{ConsumeQueueExtFileSize: 4096}},
-		"maxHashSlotNum":                  {"500", store.Options{IndexSlots: 500}},
-		"maxIndexNum":                     {"2000", store.Options{IndexEntries: 2000}},
-		"maxMessageSize":                  {"65536", store.Options{MaxMessageSize: 65536}},
-		"flushIntervalCommitLog":          {"250", store.Options{FlushInterval: 250 * time.Millisecond}},
-		"flushCommitLogThoroughInterval":  {"3000", store.Options{FlushThoroughInterval: 3 * time.Second}},
-		"flushCommitLogLeastPages":        {"8", store.Options{FlushLeastPages: 8}},
-		"flushDelayOffsetInterval":        {"9000", store.Options{CheckpointInterval: 9 * time.Second}},
-		"syncFlushTimeout":                {"1000", store.Options{SyncFlushTimeout: time.Second}},
-		"commitIntervalCommitLog":         {"20", store.Options{CommitInterval: 20 * time.Millisecond}},
-		"osPageCacheBusyTimeOutMills":     {"500", store.Options{BusyTimeout: 500 * time.Millisecond}},
-		"cleanResourceInterval":           {"60000", store.Options{CleanInterval: time.Minute}},
-		"transientStorePoolEnable":        {"true", store.Options{TransientStorePool: true}},
-		"transientStorePoolSize":          {"3", store.Options{TransientStorePoolSize: 3}},
-		"writeWithoutMmap":                {"True", store.Options{WriteWithoutMmap: true}},
-		"warmMapedFileEnable":             {"TRUE", store.Options{WarmUpFiles: true, LockMemory: true}},
-		"dataReadAheadEnable":             {"false", store.Options{RandomAccess: true}},
-		"checkCRCOnRecover":               {"false", store.Options{SkipCRC: true}},
-		"enabledAppendPropCRC":            {"true", store.Options{PropertyCRC: true}},
-		"forceVerifyPropCRC":              {"true", store.Options{VerifyPropertyCRC: true}},
-		"messageIndexEnable":              {"False", store.Options{NoIndex: true}},
-		"enableConsumeQueueExt":           {"true", store.Options{QueueExt: true}},
-		"enableMultiDispatch":             {"true", store.Options{LightQueues: true}},
-		"enableLmq":                       {"true", store.Options{}},
-		"readUnCommitted":                 {"true", store.Options{ReadUnflushed: true}},
-		"cleanFileForciblyEnable":         {"false", store.Options{KeepUnexpired: true}},
-		"scrubRate":                       {"4MiB", store.Options{ScrubRate: 4 << 20}},
-		"deleteFileBatchMax":              {"20", store.Options{DeleteBatch: 20}},
-		"diskMaxUsedSpaceRatio":           {"80", store.Options{DiskMaxUsedPercent: 80}},
-		"diskSpaceCleanForciblyRatio":     {"86", store.Options{DiskCleanForciblyPercent: 86}},
-		"diskSpaceWarningLevelRatio":      {"95", store.Options{DiskWarningPercent: 95}},
-		"deleteWhen":                      {"04;16", store.Options{DeleteWhen: "04;16"}},
-		"messageDelayLevel":               {"1s 2s", store.Options{DelayLevels: "1s 2s"}},
-		"storePathCommitLog":              {"/a/log, /b/log/,", store.Options{CommitLogDirs: []string{"/a/log", "/b/log"}}},
-		"readOnlyCommitLogStorePaths":     {"/old/log", store.Options{ReadOnlyCommitLogDirs: []string{"/old/log"}}},
-		"fileReservedTime":                {"48", store.Options{Reserved: 48 * time.Hour}},
-		"timerMaxDelaySec":                {"60", store.Options{TimerMaxDelay: time.Minute}},
-		"timerCongestNumEachSlot":         {"20", store.Options{TimerSlotLimit: 20}},
-		"timerPrecisionMs":                {"200", store.Options{TimerPrecision: 200 * time.Millisecond}},
-		"timerRollWindowSlot":             {"10", store.Options{TimerRollSlots: 10}},
-		"mappedFileSizeTimerLog":          {"4096", store.Options{TimerLogFileSize: 4096}},
-		"flushDiskType":                   {"SYNC_FLUSH", store.Options{Flush: store.FlushSync}},
-	}
 	for _, s := range table[Store] {
-		if _, ok := tests[s.name]; !ok && s.field != "" {
+		if _, ok := storeSamples[s.name]; !ok && s.stored() {
 			t.Errorf("%s has no test", s.name)
 		}
 	}
-	for name, tc := range tests {
+	for name, tc := range storeSamples {
 		var got store.Options
 		unknown, err := given{name: " " + tc.value + " "}.apply(&got, "/store")
 		if err != nil || len(unknown) > 0 {
@@ -100,6 +102,16 @@ func TestSettingsReachOptions(t *testing.T) {
 		}
 		if d := diffOptions(tc.want, got); d != "" {
 			t.Errorf("%s=%s (-want +got)\n%s", name, tc.value, d)
+		}
+	}
+}
+
+// A live setting outside store.Tuning would be accepted and have no effect.
+func TestLiveStoreSettingsAreTunable(t *testing.T) {
+	for _, r := range table[Store] {
+		sample := storeSamples[r.name].want
+		if tunable := sample.Tuning() != (store.Tuning{}); tunable != (r.mode == live) {
+			t.Errorf("%s changes %s; in store.Tuning: %v", r.name, r.mode, tunable)
 		}
 	}
 }
@@ -161,7 +173,7 @@ func TestSettingsRefused(t *testing.T) {
 		}
 	}
 	for _, s := range table[Store] {
-		if _, err := (given{s.name: strings.ToUpper(s.kind.value)}).apply(&store.Options{}, "/store"); s.mode == fixed && err != nil {
+		if _, err := (given{s.name: strings.ToUpper(s.value)}).apply(&store.Options{}, "/store"); s.mode == fixed && err != nil {
 			t.Errorf("%s: %v", s.name, err)
 		}
 	}

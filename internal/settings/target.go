@@ -4,13 +4,12 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"iter"
-	"reflect"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 // The reasons, besides a bad value, for which a setting is refused.
@@ -22,89 +21,73 @@ var (
 
 // A Target is the options of one server or store, seen as settings.
 type Target struct {
-	// Pointers to the owners' options; nil for an owner that is absent.
-	Store, Broker, NameServer, Controller, Access any
-	// Other has the values of settings without a field, for showing.
+	// Pointers to the owners' options; nil for an owner that is absent. The types
+	// are those that the owners have passed to Bind.
+	Store                                  *store.Options
+	Broker, NameServer, Controller, Access any
+	// Other has the values of settings that are not stored, for showing.
 	Other map[string]string
 }
 
-// A slot is a row of the table together with the options of its owner.
-type slot struct {
-	*setting
-	owner reflect.Value
-}
-
-// slots yields the settings of t in the order of the table, each name once.
-func (t Target) slots() iter.Seq[slot] {
-	options := map[Owner]any{Store: t.Store, Broker: t.Broker, NameServer: t.NameServer, Controller: t.Controller, Access: t.Access}
+// fields returns the settings of t in the order of the table, each name once.
+func (t Target) fields() []Field {
+	var all []Field
+	if t.Store != nil {
+		all = slices.DeleteFunc(storeFields(t.Store), func(f Field) bool { return f.reason == needsBroker && t.Broker != nil })
+	}
+	options := map[Owner]any{Broker: t.Broker, NameServer: t.NameServer, Controller: t.Controller, Access: t.Access}
+	bound, present := make(map[*row]Field), make(map[Owner]bool)
 	for _, owner := range owners {
-		if o := options[owner]; o != nil && options[Access] == nil {
-			if field := reflect.ValueOf(o).Elem().FieldByName("Access"); field.IsValid() {
-				options[Access] = field.Addr().Interface()
+		if options[owner] != nil {
+			for _, f := range bindings[owner](options[owner]) {
+				bound[f.row], present[f.owner] = f, true
 			}
 		}
 	}
-	return func(yield func(slot) bool) {
-		seen := make(map[string]bool)
-		for _, owner := range owners {
-			for i, s := range table[owner] {
-				if options[owner] == nil || seen[s.name] || s.kind.reason == needsBroker && t.Broker != nil {
-					continue
-				}
-				seen[s.name] = true
-				if !yield(slot{&table[owner][i], reflect.ValueOf(options[owner]).Elem()}) {
-					return
-				}
+	for _, owner := range owners {
+		for _, r := range table[owner] {
+			if _, taken := find(all, r.name); present[owner] && !taken {
+				all = append(all, Field{r, bound[r].get, bound[r].put})
 			}
 		}
 	}
+	return all
 }
 
-func (t Target) find(name string) (slot, bool) {
-	for s := range t.slots() {
-		if s.name == name {
-			return s, true
-		}
+func find(fields []Field, name string) (Field, bool) {
+	if i := slices.IndexFunc(fields, func(f Field) bool { return f.name == name }); i >= 0 {
+		return fields[i], true
 	}
-	return slot{}, false
-}
-
-func (s slot) value() reflect.Value {
-	v := s.owner
-	for name := range strings.SplitSeq(s.field, ".") {
-		v = v.FieldByName(name)
-	}
-	return v
+	return Field{}, false
 }
 
 // check returns text as it would be shown once set, and changes nothing.
-func (s slot) check(text string) (string, error) {
+func (r *row) check(text string) (string, error) {
 	switch {
-	case s.kind.reason != "" && !strings.EqualFold(text, s.kind.value):
-		return "", badValue(s.name, text, errors.New(s.kind.reason))
-	case s.kind.reason != "":
-		return s.kind.value, nil
-	case s.field == "":
+	case r.reason != "" && !strings.EqualFold(text, r.value):
+		return "", badValue(r.name, text, errors.New(r.reason))
+	case r.reason != "":
+		return r.value, nil
+	case !r.stored():
 		return text, nil
 	}
-	v := reflect.New(s.value().Type()).Elem()
-	if err := s.kind.parse(v, text); err != nil {
-		return "", badValue(s.name, text, err)
+	value, err := r.parse(text)
+	if err != nil {
+		return "", badValue(r.name, text, err)
 	}
-	return s.kind.show(v), nil
+	return r.show(value), nil
 }
 
-func (s slot) set(text string) error {
-	if s.field == "" || s.kind.checkedOnly {
-		_, err := s.check(text)
+func (f Field) set(text string) error {
+	if !f.stored() {
+		_, err := f.check(text)
 		return err
 	}
-	if err := s.kind.parse(s.value(), text); err != nil {
-		return badValue(s.name, text, err)
+	value, err := f.parse(text)
+	if err != nil {
+		return badValue(f.name, text, err)
 	}
-	if s.kind.also != nil {
-		s.kind.also(s.owner, text)
-	}
+	f.put(value)
 	return nil
 }
 
@@ -127,22 +110,22 @@ func forMessage(s string) string {
 // Set sets one setting. It returns ErrUnknown itself when t has no place for it.
 // After an error t is unchanged.
 func (t Target) Set(name, value string) error {
-	s, ok := t.find(name)
-	if !ok || s.field == "" && s.mode != fixed {
+	s, ok := find(t.fields(), name)
+	if !ok || !s.stored() && s.mode != fixed {
 		return ErrUnknown
 	}
 	return s.set(strings.TrimSpace(value))
 }
 
-// Show returns every setting of t, sorted by name. Settings without a field
+// Show returns every setting of t, sorted by name. Settings that are not stored
 // are left out when t.Other is nil.
 func (t Target) Show() remoting.Fields {
 	var all remoting.Fields
-	for s := range t.slots() {
-		if s.field != "" {
-			all.Set(s.name, s.kind.show(s.value()))
+	for _, s := range t.fields() {
+		if s.stored() {
+			all.Set(s.name, s.show(s.get()))
 		} else if t.Other != nil {
-			all.Set(s.name, cmp.Or(t.Other[s.name], s.kind.value))
+			all.Set(s.name, cmp.Or(t.Other[s.name], s.value))
 		}
 	}
 	slices.SortFunc(all, func(a, b remoting.Field) int { return strings.Compare(a.Name, b.Name) })
@@ -157,11 +140,11 @@ const maxLiveValue = 1024
 // setting that is not live may only repeat its value. An error names the first
 // setting refused; the caller then discards t.
 func (t Target) Change(request remoting.Fields) (changed remoting.Fields, err error) {
-	before := t.Show()
+	before, fields := t.Show(), t.fields()
 	blackList := append(splitList(before.Value(BlackList), ";"), alwaysBlackListed...)
 	for name, value := range request.All() {
 		value = strings.TrimSpace(value)
-		s, known := t.find(name)
+		s, known := find(fields, name)
 		switch {
 		case slices.Contains(blackList, name):
 			return nil, fmt.Errorf("%s %w", name, ErrBlackListed)
@@ -174,7 +157,7 @@ func (t Target) Change(request remoting.Fields) (changed remoting.Fields, err er
 		switch {
 		case err != nil:
 			return nil, err
-		case shown == before.Value(name) && !s.kind.verbatim:
+		case shown == before.Value(name) && !s.verbatim:
 			continue
 		case s.mode != live:
 			return nil, fmt.Errorf("%s %w", name, ErrNotLive)

@@ -8,6 +8,17 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
+var _ = settings.Bind(settings.Controller, func(o *Options) []settings.Field {
+	return []settings.Field{
+		settings.ControllerGroup.At(&o.Group),
+		settings.ControllerPeers.At(&o.Peers),
+		settings.ControllerSelfID.At(&o.SelfID),
+		settings.ControllerBlackList.At(&o.BlackList),
+		settings.ElectUnclean.At(&o.ElectUnclean),
+		settings.Not(settings.NotifyRoleChanged, &o.DisableNotify),
+	}
+})
+
 func (o *Options) target() settings.Target {
 	return settings.Target{Controller: o, Other: map[string]string{settings.ControllerStorePath: o.Dir}}
 }

@@ -1,0 +1,33 @@
+package settings
+
+// Names of settings that programs take from a Source or show themselves.
+const (
+	RootDir      = "storePathRootDir"
+	NameServers  = "namesrvAddr"
+	BlackList    = "configBlackList"
+	KVConfigPath = "kvConfigPath"
+	Exporter     = "metricsExporterType"
+	ExporterHost = "metricsPromExporterHost"
+	ExporterPort = "metricsPromExporterPort"
+
+	ConsoleUser     = "consoleUser"
+	ConsolePassword = "consolePassword"
+
+	ControllerStorePath = "controllerStorePath"
+	ControllerInNamesrv = "enableControllerInNamesrv"
+)
+
+// alwaysBlackListed are names that no request may contain, whatever
+// configBlackList says.
+var alwaysBlackListed = []string{BlackList, RootDir, KVConfigPath, "brokerConfigPath", "configStorePath", "rocketmqHome"}
+
+// renamed maps names from old tutorials to today's. RocketMQ 4.9 and 5.x ignore
+// the old ones, and would refuse a directory that was made by them.
+var renamed = map[string]string{
+	"mapedFileSizeCommitLog":    "mappedFileSizeCommitLog",
+	"mapedFileSizeConsumeQueue": "mappedFileSizeConsumeQueue",
+}
+
+// lookalikes are settings of RocketMQ that have no effect here and resemble a
+// name in the table. They are not reported as typing errors.
+var lookalikes = []string{"popPollingMapSize", "accessMessageInMemoryHotRatio"}

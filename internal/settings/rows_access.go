@@ -1,0 +1,37 @@
+package settings
+
+// The settings of access control. Package accessconf connects them to access.Config.
+var (
+	ACLEnable = declare(Access, "aclEnable", boolean, false, atStart,
+		"Checks requests against the accounts of `plain_acl.yml`.")
+	ACLHome = declare(Access, "rocketmqHome", verbatim, "", atStart,
+		"The directory above `conf/plain_acl.yml` and `conf/acl/`. Empty: `ROCKETMQ_HOME`, else they are beside the configuration file.")
+	ACLFile = declare(Access, "aclFile", text, "", atStart,
+		"Gantry's own: a file in place of `conf/plain_acl.yml`.")
+	ACLStrictWhiteList = declare(Access, "aclStrictWhiteList", boolean, false, atStart,
+		"Gantry's own: a whitelisted address is needed besides signature and permissions, not instead of them.")
+	Authentication = declare(Access, "authenticationEnabled", boolean, false, atStart,
+		"Checks signatures against users. Replaces `aclEnable`.")
+	Authorization = declare(Access, "authorizationEnabled", boolean, false, atStart,
+		"Checks requests against policies.")
+	AuthenticationWhitelist = declare(Access, "authenticationWhitelist", verbatim, "", atStart,
+		"Remoting codes that need no signature, separated by commas.")
+	AuthorizationWhitelist = declare(Access, "authorizationWhitelist", verbatim, "", atStart,
+		"Remoting codes that need no permission.")
+	InitUser = declare(Access, "initAuthenticationUser", secret, "", atStart,
+		"`{\"username\":\"…\",\"password\":\"…\"}`: a super user, created if missing.")
+	InnerCredentials = declare(Access, "innerClientAuthenticationCredentials", secret, "", atStart,
+		"`{\"accessKey\":\"…\",\"secretKey\":\"…\"}`: signs requests to other servers, and is an administrator here.")
+	MigrateAccounts = declare(Access, "migrateAuthFromV1Enabled", boolean, false, atStart,
+		"Creates a user for each account of `plain_acl.yml` that has none.")
+	AuthenticationProvider = declare(Access, "authenticationProvider", verbatim, "", atStart,
+		"Not needed. A class other than RocketMQ's own is refused.")
+	AuthenticationMetadataProvider = declare(Access, "authenticationMetadataProvider", verbatim, "", atStart,
+		"Not needed. A class other than RocketMQ's own is refused.")
+	AuthorizationProvider = declare(Access, "authorizationProvider", verbatim, "", atStart,
+		"Not needed. A class other than RocketMQ's own is refused.")
+	AuthorizationMetadataProvider = declare(Access, "authorizationMetadataProvider", verbatim, "", atStart,
+		"Not needed. A class other than RocketMQ's own is refused.")
+	NamesrvACL = declare(Access, "namesrvAclEnable", boolean, false, atStart,
+		"Gantry's own: the name server checks requests too.")
+)

@@ -1,0 +1,198 @@
+package settings
+
+import (
+	"math"
+	"time"
+
+	"github.com/gantrymq/gantry/remoting"
+)
+
+const (
+	noRocksDB   = "RocksDB is not supported"
+	noContainer = "broker containers are not supported"
+	noLookup    = "looking name servers up is not supported; list them in " + NameServers
+)
+
+// The settings of the broker: name, kind, default, when it may change, and meaning.
+// Read one with [BrokerSetting.Of].
+var (
+	ClusterName = ofBroker("brokerClusterName", identifier, "DefaultCluster", atStart,
+		"The name of the broker's cluster.")
+	BrokerName = ofBroker("brokerName", identifier, "broker-a", atStart,
+		"The name of the broker, unique within the cluster. A master and its slaves share it.")
+	BrokerID = ofBroker("brokerId", number[int64](-1, math.MaxInt64), 0, atStart,
+		"0 for a master, above 0 for a slave.")
+	RegionID = ofBroker("regionId", identifier, "DefaultRegion", live,
+		"The value of the property `MSG_REGION` of messages.")
+
+	Advertise = ofBroker("brokerIP1", text, "127.0.0.1", atStart,
+		"The host that clients are told (`--advertise`); by default it follows `bindAddress`.")
+	BindAddress = ofBroker("bindAddress", text, "127.0.0.1", atStart,
+		"The host of `--listen`.")
+	ListenPort = ofBroker("listenPort", number[int](0, math.MaxUint16), 10911, atStart,
+		"The port of `--listen`.")
+	GRPCPort = ofBroker("grpcServerPort", number[int](-1, math.MaxUint16), 0, atStart,
+		"The [gRPC](../grpc.md) port on `bindAddress`. 0: 8081 if it is free; -1: no gRPC.")
+	GRPCAutoCreateTopic = ofBroker("grpcAutoCreateTopicEnable", boolean, false, live,
+		"With `autoCreateTopicEnable`, a gRPC client creates a topic by asking for its route.")
+	IdleTimeout = ofBroker("serverChannelMaxIdleTimeSeconds", duration(time.Second, 1, maxInt), 120*time.Second, atStart,
+		"A connection that is idle for this long is closed.")
+	NameServerAddrs = ofBroker(NameServers, addresses, nil, atStart,
+		"The name servers that the broker registers with.")
+	RegisterPeriod = ofBroker("registerNameServerPeriod", millis(1), 30*time.Second, live,
+		"Interval between registrations with the name servers. Less than 10 s counts as 10 s, more than 60 s as 60 s.")
+	RegisterTimeout = ofBroker("registerBrokerTimeoutMills", millis(1), 24*time.Second, live,
+		"Time limit of a registration with a name server.")
+
+	BrokerPermission = ofBroker("brokerPermission", number[int32](0, 15), remoting.PermRead|remoting.PermWrite, live,
+		"4 allows pulls, 2 sends, 6 both.")
+	BrokerBlackList = ofBroker(BlackList, text, "configBlackList;brokerConfigPath", atStart,
+		"Settings that requests may not change, separated by semicolons.")
+	AutoCreateTopic = ofBroker("autoCreateTopicEnable", boolean, true, live,
+		"A send creates its topic if that does not exist. Switching this on at run time needs the topic `TBW102`.")
+	DefaultTopicQueueNums = ofBroker("defaultTopicQueueNums", number[int32](1, 65536), 8, atStart,
+		"Number of queues of `TBW102`, the template of automatically created topics.")
+	ClusterTopic = ofBroker("clusterTopicEnable", boolean, true, atStart,
+		"The topic named like the cluster can be used.")
+	BrokerTopic = ofBroker("brokerTopicEnable", boolean, true, atStart,
+		"The topic named like the broker can be used.")
+	AutoCreateSubscriptionGroup = ofBroker("autoCreateSubscriptionGroup", boolean, true, live,
+		"A consumer creates its group if that does not exist.")
+	TraceTopic = ofBroker("traceTopicEnable", boolean, false, atStart,
+		"Creates the trace topic.")
+	TraceTopicName = ofBroker("msgTraceTopicName", text, "RMQ_SYS_TRACE_TOPIC", atStart,
+		"The name of the trace topic.")
+	TraceOn = ofBroker("traceOn", boolean, true, live,
+		"The value of the property `TRACE_ON` of messages.")
+	StoreReplyMessage = ofBroker("storeReplyMessageEnable", boolean, true, live,
+		"Reply messages are stored as well as pushed to the requester.")
+
+	PropertyFilter = ofBroker("enablePropertyFilter", boolean, true, live,
+		"Consumers may use SQL92 filters. Off by default in RocketMQ.")
+	FilterSupportRetry = ofBroker("filterSupportRetry", boolean, false, live,
+		"SQL92 filters apply to retry topics too.")
+	LongPolling = ofBroker("longPollingEnable", boolean, true, live,
+		"A pull that finds nothing waits for a message for as long as the client asks.")
+	ShortPolling = ofBroker("shortPollingTimeMills", millis(1), time.Second, live,
+		"How long such a pull waits when `longPollingEnable` is false.")
+	UseServerSideResetOffset = ofBroker("useServerSideResetOffset", boolean, true, live,
+		"The broker resets consumer offsets itself, instead of asking the clients to.")
+	InMemoryMaxRatio = ofBroker("accessMessageInMemoryMaxRatio", number[int32](0, 100).in("%"), 40, live,
+		"Below 40, a new group starts at a queue's first message only if that lies within this percentage of the machine's memory from the end of the commit log. `slaveReadEnable` uses the same distance.")
+	FlushOffsetInterval = ofBroker("flushConsumerOffsetInterval", millis(1), 5*time.Second, live,
+		"Interval between saves of consumer offsets.")
+
+	TimerWheel = ofBroker("timerWheelEnable", boolean, true, live,
+		"With `false`, new [timers](../timers.md) are refused. Pending ones are still delivered.")
+	Recall = ofBroker("recallMessageEnable", boolean, true, live,
+		"Producers can recall a timer before it is due. RocketMQ's default is false.")
+	RecallWhenReadOnly = ofBroker("allowRecallWhenBrokerNotWriteable", boolean, true, live,
+		"Recalls work without the write bit of `brokerPermission`.")
+
+	PopByDefault = ofBroker("defaultMessageRequestMode", either("PULL", "POP"), false, live,
+		"Whether consumers pull or [pop](../pop.md), for clients that ask the broker and have no mode set.")
+	PopShareQueueNum = ofBroker("defaultPopShareQueueNum", number[int32](-maxInt, maxInt), -1, live,
+		"Such a client also pops the queues of this many other members of its group; 0 or less: all queues.")
+	PopPollingSize = ofBroker("popPollingSize", number[int32](0, maxInt).orDefault(), 1024, live,
+		"Most pops that may wait for one group, topic and queue. 0 means the default.")
+	MaxPopPollingSize = ofBroker("maxPopPollingSize", number[int32](0, maxInt).orDefault(), 100_000, live,
+		"Most pops that may wait in the whole broker. 0 means the default.")
+	LimitPopInFlight = ofBroker("enablePopMessageThreshold", boolean, false, live,
+		"Applies `popInflightMessageThreshold`; otherwise the limit is a million.")
+	MaxPopInFlight = ofBroker("popInflightMessageThreshold", number[int32](0, maxInt).orDefault(), 10_000, live,
+		"Most unacknowledged messages that a group may hold of one queue. 0 means the default.")
+
+	RejectTransactionMessage = ofBroker("rejectTransactionMessage", boolean, false, live,
+		"Refuses transactional sends.")
+	TransactionTimeout = ofBroker("transactionTimeOut", millis(1), 6*time.Second, live,
+		"Age at which the producer is first asked about an open transaction.")
+	TransactionCheckInterval = ofBroker("transactionCheckInterval", millis(1), 30*time.Second, live,
+		"Interval between checks of open transactions.")
+	TransactionCheckMax = ofBroker("transactionCheckMax", number[int32](1, maxInt), 15, live,
+		"Number of checks after which an open transaction is discarded.")
+
+	BrokerRole = ofBroker("brokerRole", upperCase, "", atStart,
+		"`ASYNC_MASTER` (also if empty), `SYNC_MASTER`, `SLAVE`; see [replication](../replication.md).")
+	ControllerMode = ofBroker("enableControllerMode", boolean, false, atStart,
+		"A controller assigns the broker's role and id.")
+	ControllerAddrs = ofBroker("controllerAddr", addresses, nil, atStart,
+		"The addresses of all controllers.")
+	ControllerHeartbeat = ofBroker("brokerHeartbeatInterval", millis(1).orDefault(), time.Second, atStart,
+		"Interval between heartbeats to the controllers.")
+	ControllerTimeout = ofBroker("controllerHeartBeatTimeoutMills", millis(1).orDefault(), 4*time.Second, atStart,
+		"A master that sends no heartbeat for this long is replaced. RocketMQ: 10000.")
+	ControllerPoll = ofBroker("syncBrokerMetadataPeriod", millis(1).orDefault(), time.Second, atStart,
+		"Interval at which the broker checks its role and in-sync set with the controller. RocketMQ: 5000.")
+	ElectionPriority = ofBroker("brokerElectionPriority", number[int32](math.MinInt32, maxInt), maxInt, atStart,
+		"Of brokers with equal logs, the one with the smallest value is elected.")
+	InSyncReplicas = ofBroker("inSyncReplicas", number[int](0, maxInt), 0, live,
+		"Replicas, the master included, that must have a message before it is confirmed. 0: 2 for a `SYNC_MASTER` (RocketMQ: 1).")
+	MinInSyncReplicas = ofBroker("minInSyncReplicas", number[int](0, maxInt), 1, live,
+		"Lower bound of `inSyncReplicas`. Sends are refused while the in-sync set is smaller.")
+	AllAckInSyncStateSet = ofBroker("allAckInSyncStateSet", boolean, true, atStart,
+		"A message is confirmed only when the whole in-sync set has it (RocketMQ: false).")
+	SlaveTimeout = ofBroker("slaveTimeout", millis(0).orDefault(), 3*time.Second, live,
+		"The longest time that a send waits for slaves.")
+	SlaveReadEnable = ofBroker("slaveReadEnable", boolean, false, live,
+		"Consumers that are far behind are told to pull from a slave.")
+	AsyncLearner = ofBroker("asyncLearner", boolean, false, atStart,
+		"The broker copies the log but never joins the in-sync set.")
+	SyncFromLastFile = ofBroker("syncFromLastFile", boolean, false, atStart,
+		"An empty slave copies only the master's last log file.")
+	HATLS = ofBroker("haTlsEnable", boolean, true, atStart,
+		"Gantry's own. `false` exempts the replication stream from `--tls` and `--tls-required`: Java brokers have no TLS there.")
+	HAListenPort = ofBroker("haListenPort", portOrNone, 0, atStart,
+		"Replication port. 0: `listenPort` + 1 if `brokerRole` or `enableControllerMode` is set, else a free one.")
+	HABindAddress = ofBroker("haBindAddress", text, "", atStart,
+		"Gantry's own. The address of the replication port, if not `bindAddress`.")
+	HAAdvertise = ofBroker("brokerIP2", text, "", atStart,
+		"The host that slaves are told, if not `brokerIP1`.")
+	HAAllowedAddresses = ofBroker("haAllowedAddresses", text, "", live,
+		"Gantry's own. Addresses and networks that may replicate besides the cluster's brokers: `10.0.0.7;10.1.0.0/16`.")
+	HAMasterAddress = ofBroker("haMasterAddress", text, "", atStart,
+		"A slave's fixed source, `host:port` of the master's replication port.")
+	HATransferBatchSize = ofBroker("haTransferBatchSize", size[int](1).orDefault(), 32<<10, atStart,
+		"Size of a frame of the replication stream, unless one record is larger.")
+	HAHeartbeat = ofBroker("haSendHeartbeatInterval", millis(0).orDefault(), 5*time.Second, atStart,
+		"Interval between heartbeats on an idle replication stream.")
+	HAMaxSilence = ofBroker("haHousekeepingInterval", millis(0).orDefault(), 20*time.Second, atStart,
+		"A replication stream that is silent for this long is closed.")
+	HAMaxLag = ofBroker("haMaxTimeSlaveNotCatchup", millis(0).orDefault(), 5*time.Second, live,
+		"Lag after which a slave leaves the in-sync set (RocketMQ: 15000). A master whose disk hangs for twice as long is replaced.")
+
+	AcceptUnservedState = ofBroker("acceptUnservedState", boolean, false, atStart,
+		"Gantry's own. The broker starts although the directory has [unsupported state of RocketMQ 5](../unserved.md).")
+	ExpireUnservedState = ofBroker("expireUnservedState", boolean, false, atStart,
+		"Gantry's own. Has no effect; it is accepted for older configuration files.")
+
+	_ = register(external(Broker, Exporter, text, atStart,
+		"`PROM` opens the HTTP port without the console; or `DISABLE`. Read by the commands, not by `Options.Load`."))
+	_ = register(external(Broker, ExporterHost, text, atStart,
+		"The host of the HTTP port; by default `brokerIP1`."))
+	_ = register(external(Broker, ExporterPort, text, atStart,
+		"The number of the HTTP port; by default 5557."))
+	_ = register(external(Broker, ConsoleUser, text, atStart,
+		"Gantry's own. A user of the [console](../console.md), with the server's own rights. Read by the commands."))
+	_ = register(external(Broker, ConsolePassword, secret, atStart,
+		"Gantry's own. The password of `consoleUser`. Neither value is reported to tools."))
+	_ = register(external(Broker, "brokerConfigPath", path, shownOnly,
+		"The file of `--config`."))
+	// exportConfigs of mqadmin 4.9 fails without these two.
+	_ = register(external(Broker, "useTLS", boolean, shownOnly,
+		"Whether the broker reaches name servers by TLS (`--tls`)."))
+	_ = register(&row{owner: Broker, name: "filterServerNums", mode: shownOnly, value: "0", reason: "filter servers are not supported"})
+
+	_ = register(only(Broker, "enableSlaveActingMaster", "false", noReplication))
+	_ = register(only(Broker, "enableRemoteEscape", "false", noReplication))
+	_ = register(only(Broker, "messageStorePlugIn", "", "plug-ins such as tiered storage are not supported"))
+	_ = register(only(Broker, "configManagerVersion", "v1", noRocksDB))
+	_ = register(only(Broker, "indexRocksDBEnable", "false", noRocksDB))
+	_ = register(only(Broker, "transRocksDBEnable", "false", noRocksDB))
+	_ = register(only(Broker, "timerRocksDBEnable", "false", noRocksDB))
+	_ = register(only(Broker, "useSingleRocksDBForAllConfigs", "false", noRocksDB))
+	_ = register(only(Broker, "fetchNamesrvAddrByAddressServer", "false", noLookup))
+	_ = register(only(Broker, "fetchNameSrvAddrByDnsLookup", "false", noLookup))
+	_ = register(only(Broker, "enableBrokerContainerMode", "false", noContainer))
+	_ = register(only(Broker, "isBrokerContainer", "false", noContainer))
+	_ = register(only(Broker, "isInBrokerContainer", "false", noContainer))
+)

@@ -1,0 +1,150 @@
+package settings
+
+import (
+	"time"
+
+	"github.com/gantrymq/gantry/store"
+)
+
+// Reasons for which the store alone refuses replication.
+const (
+	noReplication = "this kind of replication is not supported"
+	needsBroker   = "replication is not supported" // the broker has rows of its own with these names
+)
+
+func init() {
+	for _, f := range storeFields(new(store.Options)) {
+		register(f.row)
+	}
+}
+
+// option returns a setting of the store. Its row has no default: the store fills in
+// the zero fields of its options.
+func option[T any](name string, k kind[T], m mode, meaning string) *Setting[T] {
+	var zero T
+	return newSetting(Store, name, k, zero, m, meaning)
+}
+
+// leastPages shows 0 as the 1 that the store is given.
+var leastPages = convert(number[int](0, maxInt), func(n int) int { return n }, func(n int) string { return showInt(max(n, 1)) })
+
+// storeFields returns the rows of the store, connected to o. The field of a live row
+// must be in store.Tuning too.
+func storeFields(o *store.Options) []Field {
+	return []Field{
+		{row: external(Store, RootDir, path, atStart,
+			"The store's directory; `--data` beats it and defaults to `./gantry-data`.")},
+		option("storePathCommitLog", paths, atStart,
+			"Directories of the commit log; by default `commitlog` in the store. Those below `storePathRootDir` follow `--data`.").At(&o.CommitLogDirs),
+		option("readOnlyCommitLogStorePaths", paths, atStart,
+			"Directories of the commit log that are read but get no new files.").At(&o.ReadOnlyCommitLogDirs),
+		option("mappedFileSizeCommitLog", size[int64](1), atStart,
+			"Size of a commit log file. It must match an existing store.").At(&o.CommitLogFileSize),
+		option("mappedFileSizeConsumeQueue", size[int64](1), atStart,
+			"Size of a consume queue file.").At(&o.ConsumeQueueFileSize),
+		option("mapperFileSizeBatchConsumeQueue", size[int64](1), atStart,
+			"Size of a batch consume queue file.").At(&o.BatchConsumeQueueFileSize),
+		option("mappedFileSizeConsumeQueueExt", size[int64](1), atStart,
+			"Size of a consume queue extension file.").At(&o.ConsumeQueueExtFileSize),
+		option("maxHashSlotNum", number[int32](1, maxInt), atStart,
+			"Hash slots of a new index file.").At(&o.IndexSlots),
+		option("maxIndexNum", number[int32](1, maxInt), atStart,
+			"Entries of a new index file.").At(&o.IndexEntries),
+
+		option("flushDiskType", oneOf[store.FlushMode]("ASYNC_FLUSH", "SYNC_FLUSH"), live,
+			"With `SYNC_FLUSH`, a send is confirmed only when the message is on stable storage.").At(&o.Flush),
+		option("syncFlushTimeout", millis(0), live,
+			"Under `SYNC_FLUSH`, the longest time that a send waits for the flush.").At(&o.SyncFlushTimeout),
+		option("flushIntervalCommitLog", millis(0), atStart,
+			"Interval between flushes of the commit log. A flush also starts every 32 MiB.").At(&o.FlushInterval),
+		option("flushCommitLogThoroughInterval", millis(0), atStart,
+			"Interval between flushes that write everything, however few pages are dirty.").At(&o.FlushThoroughInterval),
+		option("flushCommitLogLeastPages", leastPages, atStart,
+			"Dirty pages of 4 KiB that a flush waits for; 0 flushes everything each time.").
+			Via(func() int { return o.FlushLeastPages }, func(n int) {
+				o.FlushLeastPages = max(n, 1)
+				if n == 0 { // overrules the row above
+					o.FlushThoroughInterval = time.Millisecond
+				}
+			}),
+		option("flushDelayOffsetInterval", millis(0), live,
+			"Interval between checkpoints. They save the delay offsets and bound what recovery reads.").At(&o.CheckpointInterval),
+		option("readUnCommitted", boolean, atStart,
+			"Under `SYNC_FLUSH`, consumers see messages before they are flushed.").At(&o.ReadUnflushed),
+
+		option("transientStorePoolEnable", boolean, atStart,
+			"Appends go to buffers first, which are lost when the process ends abruptly.").At(&o.TransientStorePool),
+		option("transientStorePoolSize", number[int](1, maxInt), atStart,
+			"Number of buffers in the transient store pool.").At(&o.TransientStorePoolSize),
+		option("commitIntervalCommitLog", millis(0), atStart,
+			"Interval between writes from the transient store pool to the files.").At(&o.CommitInterval),
+		option("writeWithoutMmap", boolean, atStart,
+			"Writes the commit log without memory mappings.").At(&o.WriteWithoutMmap),
+		// The name has upstream's spelling.
+		option("warmMapedFileEnable", boolean, atStart,
+			"Touches the pages of a new commit log file and locks them in memory.").
+			Via(func() bool { return o.WarmUpFiles }, func(on bool) { o.WarmUpFiles, o.LockMemory = on, on }),
+		Not(option("dataReadAheadEnable", boolean, atStart,
+			"Lets the kernel read ahead in the store's files."), &o.RandomAccess),
+
+		option("maxMessageSize", size[int](1), live,
+			"Size of the largest new body. Delayed messages, retries and commits that were accepted earlier are exempt.").At(&o.MaxMessageSize),
+		option("osPageCacheBusyTimeOutMills", millis(0), live,
+			"Sends are refused as busy while one append has been running for longer than this.").At(&o.BusyTimeout),
+		// Not live: recovery computes due times from the levels, and a level
+		// delivers in order, so a shortened delay would wait behind longer ones.
+		option("messageDelayLevel", text, atStart,
+			"The delays of delay levels 1, 2, 3 and so on, separated by spaces.").At(&o.DelayLevels),
+		Not(option("checkCRCOnRecover", boolean, atStart,
+			"Checks body CRCs in recovery and reading."), &o.SkipCRC),
+		option("enabledAppendPropCRC", boolean, atStart,
+			"Adds a CRC of the whole record to each message.").At(&o.PropertyCRC),
+		option("forceVerifyPropCRC", boolean, atStart,
+			"Recovery requires the CRC that `enabledAppendPropCRC` adds.").At(&o.VerifyPropertyCRC),
+		Not(option("messageIndexEnable", boolean, atStart,
+			"Indexes message keys, so that messages can be queried by key."), &o.NoIndex),
+		option("enableConsumeQueueExt", boolean, atStart,
+			"Writes consume queue extension files.").At(&o.QueueExt),
+		option("enableMultiDispatch", boolean, atStart,
+			"Dispatches messages to light message queues (`%LMQ%`).").At(&o.LightQueues),
+		option("enableLmq", boolean, atStart,
+			"Accepted, but has no effect; `enableMultiDispatch` decides.").Via(func() bool { return o.LightQueues }, func(bool) {}),
+
+		option("timerMaxDelaySec", duration(time.Second, 1, maxInt), atStart,
+			"How far in the future the delivery time of a [timer](../timers.md) may be.").At(&o.TimerMaxDelay),
+		option("timerCongestNumEachSlot", number[int](1, maxInt), atStart,
+			"A new timer is refused if its slot of the timer wheel already has this many.").At(&o.TimerSlotLimit),
+		option("timerPrecisionMs", millis(1), atStart,
+			"Length of a slot in the timer files: 100, 200, 500 or 1000. Delivery is to the millisecond with any of them.").At(&o.TimerPrecision),
+		option("timerRollWindowSlot", number[int](1, maxInt), atStart,
+			"A timer this many slots ahead is copied forward before it is due, so that old commit log files can be deleted.").At(&o.TimerRollSlots),
+		option("mappedFileSizeTimerLog", size[int64](1), atStart,
+			"Size of a file of the timer log. Unless set, existing files decide.").At(&o.TimerLogFileSize),
+
+		option("fileReservedTime", hours, live,
+			"How long messages are retained. More than 2562047 means for ever, shown as 2147483647.").At(&o.Reserved),
+		option("deleteWhen", text, live,
+			"Hours of the day, in local time, in which expired files are deleted: `04;16`.").At(&o.DeleteWhen),
+		option("deleteFileBatchMax", number[int](1, maxInt), live,
+			"Most commit log files that one retention pass deletes.").At(&o.DeleteBatch),
+		option("diskMaxUsedSpaceRatio", percent, live,
+			"Disk use above which expired files are deleted at any hour.").At(&o.DiskMaxUsedPercent),
+		option("diskSpaceCleanForciblyRatio", percent, live,
+			"Disk use above which files are deleted even if they have not expired.").At(&o.DiskCleanForciblyPercent),
+		option("diskSpaceWarningLevelRatio", percent, live,
+			"Disk use above which sends are refused.").At(&o.DiskWarningPercent),
+		Not(option("cleanFileForciblyEnable", boolean, live,
+			"With `false`, a file is never deleted before it expires."), &o.KeepUnexpired),
+		option("cleanResourceInterval", millis(0), atStart,
+			"Interval between retention passes.").At(&o.CleanInterval),
+		option("scrubRate", size[int64](0), atStart,
+			"Gantry's own. Bytes per second that are verified in the background; 0 is off.").At(&o.ScrubRate),
+
+		{row: only(Store, "storeType", "default", "consume queues in RocksDB are not supported")},
+		{row: only(Store, "enableDLegerCommitLog", "false", "DLedger commit logs are not supported")},
+		{row: only(Store, "multiPathSplitter", ",", "only a comma separates paths")},
+		{row: only(Store, "brokerRole", "ASYNC_MASTER", needsBroker).means("The store commands write only for `ASYNC_MASTER`. For the broker see below.")},
+		{row: only(Store, "duplicationEnable", "false", noReplication)},
+		{row: only(Store, "enableControllerMode", "false", needsBroker).means("The store commands write only with `false`. For the broker see below.")},
+	}
+}
