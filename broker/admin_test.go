@@ -277,3 +277,18 @@ func TestInspect(t *testing.T) {
 		}
 	})
 }
+
+// TestCleanUnusedTopic: 316 removes the queues of a deleted topic.
+func TestCleanUnusedTopic(t *testing.T) {
+	r := startRig(t)
+	r.createTopic("Gone", 1)
+	r.ok(remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{Topic: "Gone"}, nil)
+	if _, err := r.b.store.Put(t.Context(), &message.Message{Topic: "Gone", Body: []byte("m")}); err != nil {
+		t.Fatal(err)
+	}
+	r.dispatched()
+	r.ok(remoting.ReqCleanUnusedTopic, nil, nil)
+	if left := r.b.store.Queues(); len(left) > 0 {
+		t.Errorf("queues %+v", left)
+	}
+}

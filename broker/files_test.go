@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"bytes"
 	"io"
 	"testing"
 
@@ -45,13 +44,4 @@ func writeFile(t testing.TB, fsys vfs.FS, name string, data []byte) {
 	if err := f.Sync(); err != nil {
 		t.Fatal(err)
 	}
-}
-
-func replaceInFile(t testing.TB, fsys vfs.FS, name, old, text string) {
-	t.Helper()
-	data := readFile(t, fsys, name)
-	if !bytes.Contains(data, []byte(old)) {
-		t.Fatalf("%s has no %q: %s", name, old, data)
-	}
-	writeFile(t, fsys, name, bytes.ReplaceAll(data, []byte(old), []byte(text)))
 }

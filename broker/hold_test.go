@@ -1,25 +1,19 @@
 package broker
 
 import (
-	"context"
 	"fmt"
 	"runtime"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/ops"
-	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// TestHold: when a held pull is answered, and with what.
+// TestHold: the time to wait comes from the request, and each late outcome gets its response.
 func TestHold(t *testing.T) {
-	sql := func(h *remoting.PullMessageRequest) {
-		h.ExpressionType, h.Subscription = remoting.ExpressionSQL92, "a > 5"
-	}
 	tag := func(h *remoting.PullMessageRequest) { h.Subscription = "x" }
 	for _, c := range []struct {
 		name     string
@@ -36,26 +30,11 @@ func TestHold(t *testing.T) {
 		{name: "no time to wait", header: func(h *remoting.PullMessageRequest) { h.SuspendTimeoutMillis = 0 }, code: remoting.CodePullNotFound},
 		{name: "negative time", header: func(h *remoting.PullMessageRequest) { h.SuspendTimeoutMillis = -1 << 63 }, code: remoting.CodePullNotFound},
 		{name: "a message", meantime: func(r *rig) { r.send("T", 0, "m") }, next: 1, bodies: "m"},
-		{name: "a message of another queue", meantime: func(r *rig) { r.send("T", 1, "m") }, after: 15 * time.Second, code: remoting.CodePullNotFound},
 		{name: "another tag", header: tag, meantime: func(r *rig) { r.send("T", 0, "m", "TAGS", "y") },
 			after: 15 * time.Second, code: remoting.CodePullRetryImmediately, next: 1},
-		{name: "another tag, then the one", header: tag, meantime: func(r *rig) { r.send("T", 0, "m", "TAGS", "y"); r.send("T", 0, "n", "TAGS", "x") },
-			next: 2, bodies: "n"},
-		{name: "SQL that matches nothing", header: sql, meantime: func(r *rig) { r.send("T", 0, "m", "a", "3") },
-			after: 15 * time.Second, code: remoting.CodePullRetryImmediately, next: 1},
-		{name: "SQL, later", header: sql, meantime: func(r *rig) {
-			r.send("T", 0, "m", "a", "3")
-			time.Sleep(7 * time.Second)
-			r.send("T", 0, "n", "a", "6")
-		}, after: 7 * time.Second, next: 2, bodies: "n"},
-		{name: "a delayed message", meantime: func(r *rig) { r.send("T", 0, "m", message.PropDelay, "2") }, after: 2 * time.Second, next: 1, bodies: "m"},
 		{name: "reset of the offset", meantime: func(r *rig) {
 			r.ok(remoting.ReqInvokeBrokerToResetOffset, &remoting.ResetOffsetRequest{Topic: "T", Group: "CG", Timestamp: -1, IsForce: true, QueueID: -1, Offset: -1}, nil)
 		}, code: remoting.CodePullOffsetMoved},
-		{name: "reset of another group", meantime: func(r *rig) {
-			r.b.groups.Find("other", true)
-			r.ok(remoting.ReqInvokeBrokerToResetOffset, &remoting.ResetOffsetRequest{Topic: "T", Group: "other", Timestamp: -1, IsForce: true, QueueID: -1, Offset: -1}, nil)
-		}, after: 15 * time.Second, code: remoting.CodePullNotFound},
 		{name: "short polling", header: func(*remoting.PullMessageRequest) {}, meantime: func(*rig) {}, after: time.Second, code: remoting.CodePullNotFound},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -131,44 +110,6 @@ func TestHoldEnds(t *testing.T) {
 			t.Errorf("the shutdown took %v", took)
 		}
 	})
-}
-
-// TestHoldCrowd: many pulls at one queue that one message wakes are repeated by
-// few goroutines, and all are answered.
-func TestHoldCrowd(t *testing.T) {
-	const crowd = 3000
-	r := startRig(t)
-	r.createTopic("T", 1)
-	var wg sync.WaitGroup
-	for i := range crowd {
-		h := holdHeader("T", 0, 0)
-		h.ConsumerGroup = "CG"
-		h.ExpressionType, h.Subscription = remoting.ExpressionSQL92, "a = 1"
-		if i == 0 {
-			h.Subscription = "a = 2"
-		}
-		wg.Go(func() {
-			ctx, cancel := context.WithTimeout(context.Background(), limit)
-			defer cancel()
-			resp, err := r.invoke(ctx, remoting.NewRequest(remoting.ReqPullMessage, h))
-			if err != nil || resp.Code != 0 {
-				t.Errorf("pull %d: %v, %v", i, resp, err)
-			}
-		})
-	}
-	waitFor(t, func() bool { return r.b.ops.HeldPulls() == crowd })
-	before, most := runtime.NumGoroutine(), 0
-	for range 20 { // they match no filter, but wake every pull
-		r.send("T", 0, "m", "a", "0")
-		most = max(most, runtime.NumGoroutine())
-		waitFor(t, func() bool { return r.b.ops.HeldPulls() == crowd })
-	}
-	if most > before+ops.MaxPulls+20 {
-		t.Errorf("%d goroutines, %d before", most, before)
-	}
-	r.send("T", 0, "m", "a", "1")
-	r.send("T", 0, "m", "a", "2")
-	wg.Wait()
 }
 
 // waitFor waits for a condition that something else is about to make true.

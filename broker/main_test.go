@@ -429,3 +429,6 @@ func code(err error) int32 {
 
 // ids numbers things, so that names differ.
 func name(prefix string, i int) string { return fmt.Sprintf("%s%d", prefix, i) }
+
+// largeLog makes room for the largest message.
+func largeLog(o *Options) { o.Store.CommitLogFileSize = 16 << 20 }

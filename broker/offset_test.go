@@ -8,74 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/messaging/ops"
-	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
-
-// TestConsumerOffset queries and commits offsets, with every response code.
-func TestConsumerOffset(t *testing.T) {
-	r := startRig(t)
-	r.createTopic("T", 3)
-	r.send("T", 0, "m")
-	r.b.groups.Find("G", true)
-	notFound := func(queue int32) {
-		t.Helper()
-		if off, err := r.offset("G", "T", queue); code(err) != remoting.CodeQueryNotFound {
-			t.Errorf("queue %d: %d, %v, want QUERY_NOT_FOUND", queue, off, err)
-		}
-	}
-	want := func(queue int32, off int64) {
-		t.Helper()
-		if got, err := r.offset("G", "T", queue); err != nil || got != off {
-			t.Errorf("queue %d: %d, %v, want %d", queue, got, err, off)
-		}
-	}
-	want(0, 0)  // a young queue is begun at its first message
-	want(1, 0)  // so is an empty one
-	want(77, 0) // and one that the topic may get later
-	resp := r.call(remoting.ReqQueryConsumerOffset, &remoting.QueryOffsetRequest{ConsumerGroup: "G", Topic: "T"}, nil)
-	if resp.Code != remoting.CodeQueryNotFound {
-		t.Errorf("setZeroIfNotFound=false: %v", resp)
-	}
-	func() {
-		defer r.configure(map[string]string{"accessMessageInMemoryMaxRatio": "0"})()
-		r.send("T", 0, "m")
-		notFound(0) // with a lowered ratio an old queue is not begun at its first message
-		want(1, 0)
-	}()
-
-	for _, c := range []struct {
-		commit, want int64
-	}{{1, 1}, {0, 0}, {-1, 0}, {math.MinInt64, 0}, {math.MaxInt64, math.MaxInt64}, {2, 2}} {
-		if resp := r.commit("G", "T", 0, c.commit); resp.Code != 0 {
-			t.Errorf("commit %d: %v", c.commit, resp)
-		}
-		want(0, c.want)
-	}
-	if resp := r.commit("G", "T", 1, -1); resp.Code != 0 {
-		t.Error(resp)
-	}
-	r.refused(remoting.CodeQueryNotFound, remoting.ReqQueryConsumerOffset, &remoting.QueryOffsetRequest{ConsumerGroup: "G", Topic: "T", QueueID: 1}, nil)
-
-	for _, c := range []struct {
-		group, topic string
-		queue        int32
-		code         int32
-	}{
-		{"nope", "T", 0, remoting.CodeSubscriptionGroupNotExist},
-		{"G", "nope", 0, remoting.CodeTopicNotExist},
-		{"G", "T", 3, remoting.CodeInvalidParameter},
-		{"G", "T", -1, remoting.CodeInvalidParameter},
-		{"G", "T", math.MaxInt32, remoting.CodeInvalidParameter},
-		{"G", "T", math.MinInt32, remoting.CodeInvalidParameter},
-	} {
-		if resp := r.commit(c.group, c.topic, c.queue, 1); resp.Code != c.code {
-			t.Errorf("commit for %+v: %v", c, resp)
-		}
-	}
-}
 
 // TestQueueOffsets asks for the ends of a queue, and for offsets by time.
 func TestQueueOffsets(t *testing.T) {
@@ -126,88 +61,6 @@ func TestQueueOffsets(t *testing.T) {
 	})
 }
 
-// TestResetOffset: an administrator's reset wins over commits until the group's
-// next pull has heard of it.
-func TestResetOffset(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := startRig(t)
-		r.createTopic("T", 2)
-		start := time.Now().UnixMilli()
-		for range 5 {
-			r.send("T", 0, "m")
-			time.Sleep(time.Second)
-		}
-		r.b.groups.Find("CG", true)
-		r.commit("CG", "T", 0, 3)
-		reset := func(change func(*remoting.ResetOffsetRequest)) *remoting.Command {
-			h := &remoting.ResetOffsetRequest{Topic: "T", Group: "CG", Timestamp: -1, IsForce: true, QueueID: -1, Offset: -1}
-			change(h)
-			return r.call(remoting.ReqInvokeBrokerToResetOffset, h, nil)
-		}
-		q := func(id int32) remoting.MessageQueue {
-			return remoting.MessageQueue{Topic: "T", BrokerName: "broker-a", QueueID: id}
-		}
-		for _, c := range []struct {
-			name   string
-			change func(*remoting.ResetOffsetRequest)
-			want   map[remoting.MessageQueue]int64
-		}{
-			{"to the end", func(h *remoting.ResetOffsetRequest) {}, map[remoting.MessageQueue]int64{q(0): 5, q(1): 0}},
-			{"to a time", func(h *remoting.ResetOffsetRequest) { h.Timestamp = start + 1000 }, map[remoting.MessageQueue]int64{q(0): 1, q(1): 0}},
-			{"forward without force", func(h *remoting.ResetOffsetRequest) { h.Timestamp, h.IsForce = start+3000, false }, map[remoting.MessageQueue]int64{q(0): 3, q(1): 0}},
-			{"one queue", func(h *remoting.ResetOffsetRequest) { h.QueueID = 1 }, map[remoting.MessageQueue]int64{q(1): 0}},
-			{"to an offset", func(h *remoting.ResetOffsetRequest) { h.QueueID, h.Offset = 0, 2 }, map[remoting.MessageQueue]int64{q(0): 2}},
-			{"one behind the end", func(h *remoting.ResetOffsetRequest) { h.QueueID, h.Offset = 0, 6 }, map[remoting.MessageQueue]int64{q(0): 5}},
-		} {
-			got := body(t, reset(c.change), new(remoting.ResetOffset)).OffsetTable
-			if len(got) != len(c.want) {
-				t.Errorf("%s: %v", c.name, got)
-			}
-			for queue, off := range c.want {
-				if got[queue] != off {
-					t.Errorf("%s: %v, want %v", c.name, got, c.want)
-				}
-				if stored, _ := r.b.offsets.Query("CG", "T", queue.QueueID); stored != off {
-					t.Errorf("%s: queue %d goes on at %d, want %d", c.name, queue.QueueID, stored, off)
-				}
-			}
-		}
-		for name, c := range map[string]struct {
-			change func(*remoting.ResetOffsetRequest)
-			code   int32
-		}{
-			"unknown topic": {func(h *remoting.ResetOffsetRequest) { h.Topic = "nope" }, remoting.CodeTopicNotExist},
-			"unknown group": {func(h *remoting.ResetOffsetRequest) { h.Group = "nope" }, remoting.CodeSubscriptionGroupNotExist},
-			"queue beyond":  {func(h *remoting.ResetOffsetRequest) { h.QueueID = 2 }, remoting.CodeSystemError},
-			"offset beyond": {func(h *remoting.ResetOffsetRequest) { h.QueueID, h.Offset = 0, 7 }, remoting.CodeSystemError},
-			"largest":       {func(h *remoting.ResetOffsetRequest) { h.QueueID, h.Offset = 0, math.MaxInt64 }, remoting.CodeSystemError},
-		} {
-			if resp := reset(c.change); resp.Code != c.code {
-				t.Errorf("%s: %v", name, resp)
-			}
-		}
-
-		reset(func(h *remoting.ResetOffsetRequest) { h.QueueID, h.Offset = 0, 2 })
-		if resp := r.commit("CG", "T", 0, 4); resp.Code != 0 || resp.Remark != "Offset has been previously reset" {
-			t.Errorf("commit while the reset is pending: %v", resp)
-		}
-		if off, err := r.offset("CG", "T", 0); off != 2 {
-			t.Errorf("offset while the reset is pending: %d, %v", off, err)
-		}
-		resp := r.call(remoting.ReqPullMessage, pullHeader("T", 0, 4), nil)
-		if resp.Code != remoting.CodePullOffsetMoved || decode(t, resp, new(remoting.PullMessageResponse)).NextBeginOffset != 2 {
-			t.Errorf("the pull that hears of it: %v %v", resp, resp.Ext)
-		}
-		if resp := r.call(remoting.ReqPullMessage, pullHeader("T", 0, 2), nil); resp.Code != 0 {
-			t.Errorf("the next pull: %v", resp)
-		}
-		r.commit("CG", "T", 0, 4)
-		if off, _ := r.offset("CG", "T", 0); off != 4 {
-			t.Errorf("commits count again: %d", off)
-		}
-	})
-}
-
 // TestResetClients: without useServerSideResetOffset the members are told, as 4.x
 // does, each in the form that it reads.
 func TestResetClients(t *testing.T) {
@@ -238,39 +91,6 @@ func TestResetClients(t *testing.T) {
 	h.IsForce = false
 	if got := body(t, r.ok(remoting.ReqInvokeBrokerToResetOffset, h, nil), new(remoting.ResetOffset)).OffsetTable; got[r.b.queue("T", 0)] != 0 {
 		t.Errorf("a reset without force skips messages: %v", got)
-	}
-}
-
-// TestClampOffsets: after a crash that lost messages which had been consumed, the
-// messages that take their offsets are not missed.
-func TestClampOffsets(t *testing.T) {
-	r := startRig(t, func(o *Options) {
-		o.FS = memfs.NewCrashable(1)
-		o.Store.FlushInterval, o.Store.FlushThoroughInterval, o.Store.CheckpointInterval = time.Hour, time.Hour, time.Hour
-	})
-	r.createTopic("T", 1)
-	r.createTopic("Gone", 1)
-	r.send("T", 0, "safe")
-	if err := r.b.store.Sync(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	r.send("T", 0, "lost")
-	r.send("Gone", 0, "lost")
-	r.b.groups.Find("G", true)
-	r.commit("G", "T", 0, 2)
-	r.commit("G", "Gone", 0, 1)
-	if err := r.b.ops.Save(); err != nil {
-		t.Fatal(err)
-	}
-	r.crash(memfs.LoseUnsynced)
-	for topic, want := range map[string]int64{"T": 1, "Gone": 0} {
-		if off, _ := r.b.offsets.Query("G", topic, 0); off != want {
-			t.Errorf("%s goes on at %d, want %d", topic, off, want)
-		}
-	}
-	r.send("T", 0, "new")
-	if got := r.bodies("T", 0, 1); len(got) != 1 || got[0] != "new" {
-		t.Errorf("got %q", got)
 	}
 }
 
@@ -355,15 +175,6 @@ func TestQuery(t *testing.T) {
 	if next != 0 {
 		t.Errorf("the pages end at %d", next)
 	}
-
-	// One answer is bounded, and the rest comes with the next.
-	for range 5 {
-		r.send("T", 0, strings.Repeat("z", 3<<20), "KEYS", "large")
-	}
-	_, resp := query(func(h *remoting.QueryMessageRequest) { h.Key = "large" })
-	if got := records(t, resp.Body); len(got) != 2 || len(resp.Body) > ops.MaxQueryBytes {
-		t.Errorf("%d messages in %d bytes", len(got), len(resp.Body))
-	}
 }
 
 // TestViewMessage: 33, with positions of all kinds.
@@ -405,5 +216,62 @@ func TestCorrectionOffsets(t *testing.T) {
 		if got := body(t, resp, new(remoting.CorrectionOffsets)).Offsets; !maps.Equal(got, c.want) {
 			t.Errorf("%+v: got %v", c, got)
 		}
+	}
+}
+
+// TestOffsetRequests: the responses to 14, 15 and 222.
+func TestOffsetRequests(t *testing.T) {
+	r := startRig(t)
+	r.createTopic("T", 2)
+	for range 3 {
+		r.send("T", 0, "m")
+	}
+	r.updateGroup("CG", func(*remoting.GroupConfig) {})
+	r.refused(remoting.CodeQueryNotFound, remoting.ReqQueryConsumerOffset, &remoting.QueryOffsetRequest{ConsumerGroup: "CG", Topic: "T"}, nil)
+	if off, err := r.offset("CG", "T", 0); off != 0 || err != nil {
+		t.Errorf("with setZeroIfNotFound: %d, %v", off, err)
+	}
+	for want, resp := range map[int32]*remoting.Command{
+		remoting.CodeSuccess:                   r.commit("CG", "T", 0, 2),
+		remoting.CodeSubscriptionGroupNotExist: r.commit("nope", "T", 0, 1),
+		remoting.CodeTopicNotExist:             r.commit("CG", "nope", 0, 1),
+		remoting.CodeInvalidParameter:          r.commit("CG", "T", 2, 1),
+	} {
+		if resp.Code != want {
+			t.Errorf("commit: %v, want %s", resp, remoting.ResponseName(want))
+		}
+	}
+	if off, err := r.offset("CG", "T", 0); off != 2 {
+		t.Errorf("after the commit: %d, %v", off, err)
+	}
+
+	reset := func(group, topic string, queue int32, offset, timestamp int64) *remoting.ResetOffsetRequest {
+		return &remoting.ResetOffsetRequest{Group: group, Topic: topic, QueueID: queue, Offset: offset, Timestamp: timestamp}
+	}
+	const request = remoting.ReqInvokeBrokerToResetOffset
+	r.refused(remoting.CodeTopicNotExist, request, reset("CG", "nope", -1, -1, -1), nil)
+	r.refused(remoting.CodeSubscriptionGroupNotExist, request, reset("nope", "T", -1, -1, -1), nil)
+	r.refused(remoting.CodeSystemError, request, reset("CG", "T", 2, -1, -1), nil)
+	q := func(id int32) remoting.MessageQueue {
+		return remoting.MessageQueue{Topic: "T", BrokerName: "broker-a", QueueID: id}
+	}
+	for _, c := range []struct {
+		header *remoting.ResetOffsetRequest
+		want   map[remoting.MessageQueue]int64
+	}{
+		{reset("CG", "T", -1, -1, -1), map[remoting.MessageQueue]int64{q(0): 3, q(1): 0}},
+		{reset("CG", "T", -1, -1, 1), map[remoting.MessageQueue]int64{q(0): 0, q(1): 0}},
+		{reset("CG", "T", 0, 1, -1), map[remoting.MessageQueue]int64{q(0): 1}},
+	} {
+		if got := body(t, r.ok(request, c.header, nil), new(remoting.ResetOffset)).OffsetTable; !maps.Equal(got, c.want) {
+			t.Errorf("%+v: %v, want %v", c.header, got, c.want)
+		}
+	}
+	if resp := r.commit("CG", "T", 0, 3); resp.Code != 0 || resp.Remark != "Offset has been previously reset" {
+		t.Errorf("commit while the reset is pending: %v", resp)
+	}
+	resp := r.call(remoting.ReqPullMessage, pullHeader("T", 0, 3), nil)
+	if resp.Code != remoting.CodePullOffsetMoved || resp.Remark != "OFFSET_RESET" || resp.Ext.Value("nextBeginOffset") != "1" {
+		t.Errorf("the pull after a reset: %v %v", resp, resp.Ext)
 	}
 }

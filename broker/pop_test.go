@@ -105,26 +105,6 @@ func TestWaitingPops(t *testing.T) {
 	})
 }
 
-func TestClientVanishesWithAThousandMessages(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := startRig(t)
-		r.createTopic("T", 4)
-		for i := range int32(1000) {
-			r.peer.send("T", i%4, "m")
-		}
-		r.dispatched()
-		gone := r.newPeer("")
-		taken := len(gone.popAll("T"))
-		gone.close()
-		r.pass(9 * time.Second)
-		early := len(r.popAll("T"))
-		r.pass(time.Second)
-		if again := len(r.popAll("T")); taken != 1000 || early != 0 || again != 1000 {
-			t.Errorf("%d taken, %d early, %d again", taken, early, again)
-		}
-	})
-}
-
 func TestPopFigures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startRig(t)

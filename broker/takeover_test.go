@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/base/jsonscan"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/testkit/golden"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -195,4 +196,15 @@ func TestUnservedStateIsRefused(t *testing.T) {
 			}
 		})
 	}
+}
+
+// savedHalf saves the broker's state and returns the offset before which no half
+// message is open.
+func (r *rig) savedHalf() int64 {
+	r.t.Helper()
+	if err := r.b.ops.Save(); err != nil {
+		r.t.Fatal(err)
+	}
+	off, _ := r.b.offsets.Query(metadata.TransactionGroup, message.HalfTopic, 0)
+	return off
 }

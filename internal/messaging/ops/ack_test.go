@@ -1,6 +1,16 @@
 package ops
 
-import "testing"
+import (
+	"math/rand/v2"
+	"strconv"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/store"
+)
 
 func TestDeadLetterIsStoredOnce(t *testing.T) {
 	r := newPopRig(t)
@@ -26,5 +36,110 @@ func TestBadHandleSparesTheOthers(t *testing.T) {
 	r.want(r.Ack(t.Context(), "G", "T", noOffset, h), ErrNoSuchOffset)
 	if f := r.InFlight("G", "T", 0); f.Count != 0 {
 		t.Errorf("in flight: %+v", f)
+	}
+}
+
+// TestAcksSurvivePowerCuts consumes at random between power cuts. No message is lost.
+// With synchronous flushing, or when only the process dies, none comes after its ack.
+func TestAcksSurvivePowerCuts(t *testing.T) {
+	for seed, policy := range []memfs.Policy{memfs.LoseUnsynced, memfs.KeepAll, memfs.LoseRandomPages, memfs.NewestFirst | memfs.Torn} {
+		for _, flush := range []store.FlushMode{store.FlushSync, store.FlushAsync} {
+			synctest.Test(t, func(t *testing.T) {
+				const messages = 60
+				r := startRig(t, func(o *options) {
+					o.FS, o.Flush, o.CommitLogFileSize = memfs.NewCrashable(int64(seed)), flush, 64<<10
+				})
+				r.createTopic("T", 2)
+				for i := range messages {
+					r.sendTo("T", int32(i%2), strconv.Itoa(i))
+				}
+				r.restart()
+				c := &randomConsumer{r, rand.New(rand.NewPCG(uint64(seed), 0)), flush == store.FlushSync || policy == memfs.KeepAll, map[string]bool{}}
+				for range 5 {
+					for range 4 {
+						c.step()
+					}
+					r.crash(policy)
+				}
+				for _, d := range []time.Duration{62 * time.Second, 11 * time.Second} {
+					r.pass(d)
+					for _, m := range r.popAll() {
+						c.handle(m, 0)
+					}
+				}
+				if len(c.acked) != messages {
+					t.Errorf("%v, %v: %d of %d messages came", policy, flush, len(c.acked), messages)
+				}
+			})
+		}
+	}
+}
+
+type randomConsumer struct {
+	*rig
+	rand        *rand.Rand
+	durableAcks bool
+	acked       map[string]bool
+}
+
+func (c *randomConsumer) step() {
+	c.pass(time.Duration(c.rand.IntN(3)) * time.Second)
+	invisible := []time.Duration{time.Second, 6 * time.Second, 61 * time.Second}[c.rand.IntN(3)]
+	for _, m := range c.popNow(5, invisible) {
+		c.handle(m, c.rand.IntN(3))
+	}
+	if c.rand.IntN(2) == 0 {
+		c.want(c.Save(), nil)
+	}
+}
+
+// handle acknowledges a message (0), changes its time (1) or does nothing.
+func (c *randomConsumer) handle(m popwire.Message, action int) {
+	text := string(must(m.Decode("T")).Body)
+	if c.acked[text] && c.durableAcks {
+		c.t.Errorf("message %s came after its ack", text)
+	}
+	var err error
+	switch action {
+	case 0:
+		c.acked[text], err = true, c.Ack(c.t.Context(), "G", "T", m.Handle)
+	case 1:
+		err = errOf(c.ChangeInvisible(c.t.Context(), "G", "T", m.Handle, time.Duration(c.rand.IntN(8))*time.Second))
+	}
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func TestClientVanishesWithAThousandMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startRig(t)
+		r.createTopic("T", 4)
+		for i := range int32(1000) {
+			r.sendTo("T", i%4, "m")
+		}
+		taken := len(r.popAll())
+		r.pass(9 * time.Second)
+		early := len(r.popAll())
+		r.pass(time.Second)
+		if again := len(r.popAll()); taken != 1000 || early != 0 || again != 1000 {
+			t.Errorf("%d taken, %d early, %d again", taken, early, again)
+		}
+	})
+}
+
+// popNow pops up to n messages of T for group G without waiting.
+func (r *rig) popNow(n int, invisible time.Duration) []popwire.Message {
+	return must(r.Pop(r.t.Context(), PopRequest{Group: "G", Topic: "T", QueueID: -1, MaxMessages: n, Invisible: invisible})).Messages
+}
+
+// popAll pops T until nothing comes. The messages are invisible for 10 s.
+func (r *rig) popAll() (all []popwire.Message) {
+	for {
+		more := r.popNow(32, 10*time.Second)
+		if len(more) == 0 {
+			return all
+		}
+		all = append(all, more...)
 	}
 }

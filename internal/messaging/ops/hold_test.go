@@ -2,11 +2,15 @@ package ops
 
 import (
 	"context"
+	"fmt"
+	"runtime"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
 )
 
 // hold starts a pull of T for a tag, which has to be held.
@@ -103,6 +107,117 @@ func TestWakersAreBounded(t *testing.T) {
 		synctest.Wait()
 		if r.holds.wakers != maxWakers {
 			t.Errorf("%d wakers, want %d", r.holds.wakers, maxWakers)
+		}
+	})
+}
+
+// TestHold: when a held pull is answered, and with what.
+func TestHold(t *testing.T) {
+	sql := func(h *PullRequest) {
+		h.ExpressionType, h.Expression = remoting.ExpressionSQL92, "a > 5"
+	}
+	tag := func(h *PullRequest) { h.Expression = "x" }
+	for _, c := range []struct {
+		name     string
+		change   func(*PullRequest)
+		meantime func(r *rig)
+		after    time.Duration
+		status   PullStatus
+		next     message.QueueOffset
+		bodies   string
+	}{
+		{name: "nothing comes", after: 15 * time.Second, status: PullNothingNew},
+		{name: "nothing comes, long wish", change: func(h *PullRequest) { h.Wait = 1 << 62 },
+			after: MaxHold, status: PullNothingNew},
+		{name: "no time to wait", change: func(h *PullRequest) { h.Wait = 0 }, status: PullNothingNew},
+		{name: "negative time", change: func(h *PullRequest) { h.Wait = -1 << 63 }, status: PullNothingNew},
+		{name: "a message", meantime: func(r *rig) { r.sendTo("T", 0, "m") }, status: PullFound, next: 1, bodies: "m"},
+		{name: "a message of another queue", meantime: func(r *rig) { r.sendTo("T", 1, "m") }, after: 15 * time.Second, status: PullNothingNew},
+		{name: "another tag", change: tag, meantime: func(r *rig) { r.sendTo("T", 0, "m", "TAGS", "y") },
+			after: 15 * time.Second, status: PullNoMatch, next: 1},
+		{name: "another tag, then the one", change: tag, meantime: func(r *rig) { r.sendTo("T", 0, "m", "TAGS", "y"); r.sendTo("T", 0, "n", "TAGS", "x") },
+			status: PullFound, next: 2, bodies: "n"},
+		{name: "SQL that matches nothing", change: sql, meantime: func(r *rig) { r.sendTo("T", 0, "m", "a", "3") },
+			after: 15 * time.Second, status: PullNoMatch, next: 1},
+		{name: "SQL, later", change: sql, meantime: func(r *rig) {
+			r.sendTo("T", 0, "m", "a", "3")
+			time.Sleep(7 * time.Second)
+			r.sendTo("T", 0, "n", "a", "6")
+		}, after: 7 * time.Second, status: PullFound, next: 2, bodies: "n"},
+		{name: "a delayed message", meantime: func(r *rig) { r.sendTo("T", 0, "m", message.PropDelay, "2") }, after: 2 * time.Second, status: PullFound, next: 1, bodies: "m"},
+		{name: "reset of the offset", meantime: func(r *rig) {
+			r.reset(resetToEnd("G"))
+		}, status: PullOffsetMoved},
+		{name: "reset of another group", meantime: func(r *rig) {
+			r.env.Groups.Find("other", true)
+			r.reset(resetToEnd("other"))
+		}, after: 15 * time.Second, status: PullNothingNew},
+		{name: "short polling", after: time.Second, status: PullNothingNew},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := startRig(t, with("longPollingEnable", fmt.Sprint(c.name != "short polling")))
+				r.createTopic("T", 2)
+				h := pullOf("T")
+				h.Wait = 15 * time.Second
+				if c.change != nil {
+					c.change(&h)
+				}
+				start := time.Now()
+				await := r.beginPull(h)
+				synctest.Wait()
+				if c.meantime != nil {
+					c.meantime(r)
+				}
+				res, err := await()
+				r.want(err, nil)
+				if took := time.Since(start); took != c.after {
+					t.Errorf("answered after %v, want %v", took, c.after)
+				}
+				if bodies := strings.Join(bodiesOf(res.Records), " "); res.Status != c.status || res.Next != c.next || bodies != c.bodies {
+					t.Errorf("status %d, next %d, bodies %q; want %d, %d, %q", res.Status, res.Next, bodies, c.status, c.next, c.bodies)
+				}
+				if n := r.HeldPulls(); n != 0 {
+					t.Errorf("%d are held afterwards", n)
+				}
+			})
+		})
+	}
+}
+
+// TestHoldCrowd: many pulls at one queue that one message wakes are repeated by
+// few goroutines, and all are answered.
+func TestHoldCrowd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const crowd = 3000
+		r := newRig(t)
+		var held []func() (PullResult, error)
+		for i := range crowd {
+			req := pullOf("T")
+			req.ExpressionType, req.Expression, req.Wait = remoting.ExpressionSQL92, "a = 1", MaxHold
+			if i == 0 {
+				req.Expression = "a = 2"
+			}
+			held = append(held, r.beginPull(req))
+		}
+		before, most := runtime.NumGoroutine(), 0
+		for range 20 { // they match no filter, but wake every pull
+			r.send("m", "a", "0")
+			most = max(most, runtime.NumGoroutine())
+			synctest.Wait()
+			if n := r.HeldPulls(); n != crowd {
+				t.Fatalf("%d pulls are held, want %d", n, crowd)
+			}
+		}
+		if most > before+MaxPulls+20 {
+			t.Errorf("%d goroutines, %d before", most, before)
+		}
+		r.send("m", "a", "1")
+		r.send("m", "a", "2")
+		for i, await := range held {
+			if res, err := await(); err != nil || res.Status != PullFound {
+				t.Errorf("pull %d: %+v, %v", i, res, err)
+			}
 		}
 	})
 }

@@ -2,8 +2,13 @@ package ops
 
 import (
 	"bytes"
+	"fmt"
+	"maps"
+	"sync"
 	"testing"
+	"time"
 
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -33,4 +38,111 @@ func TestLifeOfAMessage(t *testing.T) {
 	r.want(r.DeleteTopic(ctx, "T"), nil)
 	_, err = r.ConsumerOffset("G", "T", 0, true)
 	r.want(err, ErrNoOffset)
+}
+
+// TestCrashUnderLoad: the machine goes down while producers send, also to topics
+// that are new, and transactions run. What was acknowledged is there afterwards,
+// once; what was open is open.
+func TestCrashUnderLoad(t *testing.T) {
+	for _, policy := range []memfs.Policy{memfs.LoseUnsynced, memfs.LoseRandomPages, memfs.NewestFirst} {
+		t.Run(policy.String(), func(t *testing.T) {
+			mem := memfs.NewCrashable(1)
+			r := startRig(t, func(o *options) {
+				o.FS, o.Flush, o.CommitLogFileSize, o.SyncFlushTimeout = mem, store.FlushSync, 256<<10, time.Hour
+			})
+			r.createTopic("T", 1)
+			var mu sync.Mutex
+			acked := make(map[string]string) // body → topic
+			halves := make(map[string]EndRequest)
+			enough, stop := make(chan struct{}), make(chan struct{})
+			var wg sync.WaitGroup
+			for w := range 6 {
+				wg.Go(func() {
+					for i := 0; ; i++ {
+						select {
+						case <-stop:
+							return
+						default:
+						}
+						text, topic := fmt.Sprintf("%d/%d", w, i), "T"
+						props := []string{"KEYS", text}
+						switch {
+						case w == 0:
+							topic = fmt.Sprint("New", i/3)
+						case w == 1:
+							props = append(props, "TRAN_MSG", "true", "PGROUP", "PG")
+						}
+						sent, err := r.Send(t.Context(), sendOf(topic, 0, text, props...))
+						if err != nil || sent.SyncTimedOut {
+							t.Errorf("send: %+v, %v", sent, err)
+							return
+						}
+						if w == 1 && i%3 > 0 {
+							x := commitOf(sent.Stored)
+							mu.Lock()
+							halves[text] = x
+							mu.Unlock()
+							if i%3 == 2 {
+								continue // it stays open
+							}
+							r.commitTx(x)
+							mu.Lock()
+							delete(halves, text)
+							mu.Unlock()
+						} else if w == 1 {
+							continue
+						}
+						mu.Lock()
+						acked[text] = topic
+						if len(acked) == 300 {
+							close(enough)
+						}
+						mu.Unlock()
+					}
+				})
+			}
+			<-enough
+			mu.Lock()
+			want, open := maps.Clone(acked), maps.Clone(halves)
+			if err := r.Save(); err != nil { // the worst moment: the offsets are newer than the log
+				t.Error(err)
+			}
+			mu.Unlock()
+			left := mem.CrashClone(policy)
+			close(stop)
+			wg.Wait()
+			r.restart(func(o *options) { o.FS = left })
+
+			seen := make(map[string]int)
+			topics := make(map[string]bool)
+			for _, topic := range want {
+				topics[topic] = true
+			}
+			for topic := range topics {
+				for _, text := range r.bodies(topic, 0, 0) {
+					seen[text]++
+				}
+			}
+			for text, topic := range want {
+				if seen[text] != 1 {
+					t.Errorf("%s of topic %s was acknowledged and is there %d times", text, topic, seen[text])
+				}
+			}
+			for text, x := range open {
+				if seen[text] > 0 {
+					continue // its commit was on the way
+				}
+				if r.commitTx(x) {
+					t.Errorf("%s was open, and is over", text)
+				}
+			}
+			r.dispatched()
+			for _, text := range r.bodies("T", 0, 0) {
+				delete(open, text)
+			}
+			if len(open) > 0 {
+				t.Errorf("%d transactions were forgotten", len(open))
+			}
+		})
+	}
 }

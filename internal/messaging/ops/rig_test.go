@@ -12,12 +12,14 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
+	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -155,7 +157,10 @@ func (r *rig) open(change ...func(*options)) {
 
 	const dir = "/store/config"
 	fs, log, cfg := so.FS, so.Logger, r.cfg.Load()
-	defaults := metadata.Defaults{ClusterName: cfg.ClusterName, BrokerName: cfg.BrokerName, AutoCreateTopic: cfg.AutoCreateTopic, DefaultTopicQueueNums: 8}
+	defaults := metadata.Defaults{
+		ClusterName: cfg.ClusterName, BrokerName: cfg.BrokerName, AutoCreateTopic: cfg.AutoCreateTopic,
+		DefaultTopicQueueNums: 8, ClusterTopic: true, BrokerTopic: true,
+	}
 	b := New(Env{
 		Store: st, StoreHost: so.StoreHost, IsBatchTopic: so.IsBatchTopic, Topics: must(metadata.OpenTopics(fs, dir, defaults, log)),
 		Groups: must(metadata.OpenGroups(fs, dir, log)), Offsets: must(metadata.OpenOffsets(fs, dir, log)),
@@ -397,4 +402,77 @@ func (r *rig) last(topic string, queue int32) message.Ext {
 	at, err := r.env.Store.PhysicalOffsetOf(topic, queue, end-1)
 	r.want(err, nil)
 	return must(r.env.Store.MessageAt(at))
+}
+
+// fillDisk makes the disk full, or not any more, and lets the store notice. It needs a
+// bubble of package synctest.
+func (r *rig) fillDisk(full bool) {
+	var usage *vfs.Usage
+	if full {
+		usage = &vfs.Usage{Total: 100, Used: 95, Free: 5}
+	}
+	r.opts.FS.(*memfs.FS).SetUsage(usage)
+	r.pass(r.env.Store.Options().CleanInterval)
+}
+
+// pass lets virtual time pass, and waits for what is due by then.
+func (r *rig) pass(d time.Duration) {
+	time.Sleep(d)
+	synctest.Wait()
+	r.dispatched()
+}
+
+// forDays makes the background work rare, for tests in which hours of virtual time pass.
+func forDays(o *options) {
+	neverFlushed(o)
+	o.Timers, o.CleanInterval, o.saveInterval = false, time.Hour, time.Minute
+}
+
+// A conn is the connection of a consumer.
+type conn struct{ id uint64 }
+
+func (c *conn) ID() uint64               { return c.id }
+func (*conn) RemoteAddr() netip.AddrPort { return netip.AddrPort{} }
+func (*conn) Context() context.Context   { return context.Background() }
+func (*conn) Close() error               { return nil }
+
+var lastConnID atomic.Uint64
+
+// consumerOf is what a consumer of a group says of itself when it subscribes to topics.
+func consumerOf(group string, topics ...string) remoting.ConsumerData {
+	c := remoting.ConsumerData{GroupName: group, Type: remoting.ConsumePassively, Model: remoting.Clustering, From: remoting.FromLastOffset}
+	for _, topic := range topics {
+		c.Subscriptions = append(c.Subscriptions, remoting.Subscription{Topic: topic, SubString: "*", SubVersion: 1, ExpressionType: remoting.ExpressionTag})
+	}
+	return c
+}
+
+func (r *rig) join(group string, topics ...string) {
+	r.t.Helper()
+	r.joinAs(consumerOf(group, topics...))
+}
+
+// joinAs enters a consumer with a new connection into its group.
+func (r *rig) joinAs(c remoting.ConsumerData) {
+	r.t.Helper()
+	var pending RetryTopics
+	r.want(r.PrepareGroup(c.GroupName, c.UnitMode, &pending), nil)
+	r.want(r.env.Filters.Register(c.GroupName, c.Subscriptions), nil)
+	hb := &remoting.Heartbeat{ClientID: "c", Consumers: []remoting.ConsumerData{c}}
+	r.want(errOf(r.env.Clients.Heartbeat(&conn{lastConnID.Add(1)}, remoting.LanguageGo, 0, hb)), nil)
+	r.AwaitRetryTopics(r.t.Context(), pending)
+}
+
+// commit stores an offset of a group.
+func (r *rig) commit(group, topic string, queue int32, offset int64) {
+	r.t.Helper()
+	r.want(errOf(r.CommitOffset(group, topic, queue, offset)), nil)
+}
+
+// wantOffset checks where a group goes on, as a consumer asks it.
+func (r *rig) wantOffset(group, topic string, queue int32, want int64) {
+	r.t.Helper()
+	if got, err := r.ConsumerOffset(group, topic, queue, true); got != want || err != nil {
+		r.t.Errorf("%s goes on in %s/%d at %d, %v, want %d", group, topic, queue, got, err, want)
+	}
 }

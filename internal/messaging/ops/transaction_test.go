@@ -1,12 +1,17 @@
 package ops
 
 import (
+	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/vfs/faultfs"
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -223,4 +228,132 @@ func (r *rig) wantVisible(topic string, want ...string) {
 func (r *rig) visible(topic string) []string {
 	r.t.Helper()
 	return slices.Sorted(slices.Values(r.bodies(topic, 0, 0)))
+}
+
+// TestTransaction: what the three outcomes make of a half message.
+func TestTransaction(t *testing.T) {
+	r := startRig(t)
+	r.createTopic("T", 1)
+	a, b, c := r.begin("a", "KEYS", "k", "DELAY", "3"), r.begin("b"), r.begin("c")
+	r.wantVisible("T")
+	r.wantOpen(3)
+	r.commitTx(a)
+	r.rollbackTx(b)
+	r.wantVisible("T", "a")
+	r.wantOpen(1)
+	m := r.last("T", 0)
+	props := m.Properties.Map()
+	want := map[string]string{"KEYS": "k", "TRAN_MSG": "true", "PGROUP": "PG", "UNIQ_KEY": r.keyOf(a), "__transactionId__": r.keyOf(a)}
+	for name, v := range want {
+		if props[name] != v {
+			t.Errorf("property %s=%q, want %q", name, props[name], v)
+		}
+	}
+	for _, name := range []string{"REAL_TOPIC", "REAL_QID", "DELAY"} {
+		if v, ok := props[name]; ok {
+			t.Errorf("property %s=%q", name, v)
+		}
+	}
+	if m.SysFlag.Transaction() != message.TxCommit || m.PreparedTransactionOffset != a.At || m.ReconsumeTimes != 0 {
+		t.Errorf("committed %+v", m)
+	}
+	s := r.TransactionStats()
+	if s.Halves != 3 || s.Committed != 1 || s.RolledBack != 1 {
+		t.Errorf("counted %+v", s)
+	}
+
+	for _, bad := range []struct {
+		name   string
+		change func(*EndRequest)
+		text   string
+	}{
+		{"group", func(x *EndRequest) { x.ProducerGroup = "other" }, "The producer group wrong"},
+		{"half offset", func(x *EndRequest) { x.QueueOffset++ }, "The transaction state table offset wrong"},
+		{"no message", func(x *EndRequest) { x.At++ }, "Find prepared transaction message failed"},
+		{"far away", func(x *EndRequest) { x.At = 1 << 62 }, "Find prepared transaction message failed"},
+		{"negative", func(x *EndRequest) { x.At = -1 }, "Find prepared transaction message failed"},
+		{"no half message", func(x *EndRequest) { x.At = m.PhysicalOffset }, "is none"},
+	} {
+		t.Run(bad.name, func(t *testing.T) {
+			x := c
+			bad.change(&x)
+			refused(t, errOf(r.EndTransaction(t.Context(), x)), ErrNoMessage, bad.text)
+		})
+	}
+	r.wantVisible("T", "a")
+}
+
+// TestTransactionOnce: a second commit, one at the same time, and a rollback after
+// it change nothing. A commit overrules a rollback that answered a check: producers
+// that are asked too early say rollback, and commit when they have ended.
+func TestTransactionOnce(t *testing.T) {
+	r := startRig(t)
+	r.createTopic("T", 1)
+	for i := range 20 {
+		x := r.begin(fmt.Sprintf("m%02d", i))
+		var wg sync.WaitGroup
+		for range 8 {
+			wg.Go(func() {
+				r.commitTx(x)
+			})
+		}
+		wg.Wait()
+		if !r.rollbackTx(x) {
+			t.Error("rollback after it: it was applied")
+		}
+	}
+	if got := r.visible("T"); len(got) != 20 || len(slices.Compact(got)) != 20 {
+		t.Errorf("visible are %q", got)
+	}
+	x := r.begin("z")
+	r.answerRollback(x)
+	r.commitTx(x)
+	r.commitTx(x)
+	if got := r.visible("T"); len(got) != 21 || got[20] != "z" {
+		t.Errorf("visible after a rollback and two commits: %q", got)
+	}
+	r.wantOpen(0)
+}
+
+// TestTransactionDisk: a commit that cannot be stored can be tried again.
+func TestTransactionDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startRig(t)
+		r.createTopic("T", 1)
+		x := r.begin("m")
+		r.fillDisk(true)
+		r.want(errOf(r.EndTransaction(t.Context(), x)), NotStored(store.CreateMappedFileFailed))
+		r.wantOpen(1)
+		r.fillDisk(false)
+		r.commitTx(x)
+		r.wantVisible("T", "m")
+		r.wantOpen(0)
+	})
+}
+
+// TestHalfMessageWaitsAlone: a half message that waits for its sync holds up neither
+// the saving of offsets nor other transactions, and the offsets do not pass it.
+func TestHalfMessageWaitsAlone(t *testing.T) {
+	faults := faultfs.New(memfs.New())
+	r := startRig(t, func(o *options) { o.FS, o.Flush, o.SyncFlushTimeout = faults, store.FlushSync, time.Hour })
+	r.createTopic("T", 1)
+	r.send("creates the log")
+	var slow sync.WaitGroup
+	syncing, end := make(chan struct{}), make(chan struct{})
+	defer slow.Wait()
+	defer close(end)
+	began := sync.OnceFunc(func() { close(syncing) })
+	faults.Inject(faultfs.Rule{
+		Ops:   faultfs.OpSync | faultfs.OpMapFlush | faultfs.OpSyncDir,
+		Match: func(c faultfs.Call) bool { return strings.Contains(c.Name, "commitlog/") },
+		Hook:  func(faultfs.Call) { began(); <-end },
+	})
+	slow.Go(func() { must(r.Send(t.Context(), halfOf(0, "slow"))) })
+	<-syncing
+	must(r.Send(t.Context(), halfOf(0, "quick", message.PropWait, "false")))
+	r.want(r.Save(), nil)
+	must(r.Send(t.Context(), halfOf(0, "after the save", message.PropWait, "false")))
+	if off, ok := r.env.Offsets.Query(metadata.TransactionGroup, message.HalfTopic, 0); !ok || off != 0 {
+		t.Errorf("saved offset %d (%v), want 0", off, ok)
+	}
 }

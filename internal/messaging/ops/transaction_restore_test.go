@@ -1,36 +1,23 @@
-package broker
+package ops
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
-	"github.com/gantrymq/gantry/internal/vfs/faultfs"
+	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
-	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
-)
-
-// Properties of half messages, as RocketMQ spells them.
-const (
-	propFirst         = "TRAN_PREPARED_QUEUE_OFFSET"
-	propCheckTimes    = "TRANSACTION_CHECK_TIMES"
-	propImmunity      = "CHECK_IMMUNITY_TIME_IN_SECONDS"
-	propTransactionID = "__transactionId__"
 )
 
 // savedHalf saves the broker's state and returns the offset before which no half
 // message is open.
 func (r *rig) savedHalf() int64 {
 	r.t.Helper()
-	if err := r.b.ops.Save(); err != nil {
-		r.t.Fatal(err)
-	}
-	off, _ := r.b.offsets.Query(metadata.TransactionGroup, message.HalfTopic, 0)
+	r.want(r.Save(), nil)
+	off, _ := r.env.Offsets.Query(metadata.TransactionGroup, message.HalfTopic, 0)
 	return off
 }
 
@@ -38,45 +25,40 @@ func (r *rig) savedHalf() int64 {
 // stays over, also when the half message was copied before.
 func TestTransactionRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := startRig(t, quickChecks)
+		r := startRig(t)
 		r.createTopic("T", 1)
-		p := r.newPeer("producer")
-		p.heartbeat("PG")
-		open := r.begin("T", "open")
-		rolled, committed, plain := r.begin("T", "rolled"), r.begin("T", "committed"), r.begin("T", "plain")
+		r.producer.Store(true)
+		open := r.begin("open")
+		rolled, committed, plain := r.begin("rolled"), r.begin("committed"), r.begin("plain")
 		r.commitTx(plain)
 		for range 3 { // all three are copied
-			asked(t, p)
+			r.asked()
 		}
 		// Outcomes name the first copies, and others the latest.
 		r.rollbackTx(rolled)
 		r.commitTx(committed)
 		r.wantOpen(1)
-		p.close()
 		r.restart()
 		r.wantOpen(1)
 		r.wantVisible("T", "committed", "plain")
-		for _, x := range []tx{committed, plain} {
-			if resp := r.commitTx(x); resp.Code != 0 || !strings.Contains(resp.Remark, "over") {
-				t.Errorf("commit of what is over: %v", resp)
+		for _, x := range []EndRequest{committed, plain} {
+			if !r.commitTx(x) {
+				t.Error("commit of what is over: it was applied")
 			}
 		}
-		if resp := r.rollbackTx(rolled); resp.Code != 0 || !strings.Contains(resp.Remark, "over") {
-			t.Errorf("rollback of what is over: %v", resp)
+		if !r.rollbackTx(rolled) {
+			t.Error("rollback of what is over: it was applied")
 		}
 		r.wantVisible("T", "committed", "plain")
 
-		p = r.newPeer("producer")
-		p.heartbeat("PG")
-		again, m := asked(t, p)
-		if times, _ := m.Properties.Get(propCheckTimes); again.key != open.key || times != "2" {
+		r.producer.Store(true)
+		again, m := r.asked()
+		if times, _ := m.Properties.Get(propCheckTimes); r.keyOf(again) != r.keyOf(open) || times != "2" {
 			t.Errorf("asked for %+v, %s times", again, times)
 		}
 		r.restart()
 		r.wantOpen(1)
-		if resp := r.commitTx(open); resp.Code != 0 { // the very first copy, two restarts ago
-			t.Errorf("commit: %v", resp)
-		}
+		r.commitTx(open) // the very first copy, two restarts ago
 		r.wantOpen(0)
 		r.wantVisible("T", "committed", "open", "plain")
 		r.restart()
@@ -87,23 +69,21 @@ func TestTransactionRestart(t *testing.T) {
 // TestTransactionOffsets: the offsets of the broker's own group never lie behind
 // an open half message, and move on when nothing is open.
 func TestTransactionOffsets(t *testing.T) {
-	r := startRig(t, func(o *Options) { o.Store.Flush = store.FlushSync })
+	r := startRig(t, func(o *options) { o.Flush = store.FlushSync })
 	r.createTopic("T", 1)
 	saved := func() (half, op int64) {
 		r.t.Helper()
-		if err := r.b.store.Sync(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		r.want(r.env.Store.Sync(t.Context()), nil)
 		half = r.savedHalf()
-		op, _ = r.b.offsets.Query(metadata.TransactionGroup, message.OpHalfTopic, 0)
+		op, _ = r.env.Offsets.Query(metadata.TransactionGroup, message.OpHalfTopic, 0)
 		return half, op
 	}
-	a, b, c := r.begin("T", "a"), r.begin("T", "b"), r.begin("T", "c")
+	a, b, c := r.begin("a"), r.begin("b"), r.begin("c")
 	for _, step := range []struct {
-		x        tx
+		x        EndRequest
 		half, op int64
-	}{{tx{}, 0, 0}, {b, 0, 0}, {a, 2, 2}, {c, 3, 3}} {
-		if step.x.key != "" {
+	}{{EndRequest{}, 0, 0}, {b, 0, 0}, {a, 2, 2}, {c, 3, 3}} {
+		if step.x.Commit {
 			r.commitTx(step.x)
 		}
 		if half, op := saved(); half != step.half || op != step.op {
@@ -112,10 +92,12 @@ func TestTransactionOffsets(t *testing.T) {
 	}
 	// Clients cannot move them.
 	half, _ := saved()
-	r.refused(remoting.CodeNoPermission, remoting.ReqUpdateConsumerOffset, &remoting.UpdateOffsetRequest{ConsumerGroup: metadata.TransactionGroup, Topic: message.HalfTopic, CommitOffset: 99}, nil)
-	r.refused(remoting.CodeNoPermission, remoting.ReqInvokeBrokerToResetOffset, &remoting.ResetOffsetRequest{Group: metadata.TransactionGroup, Topic: message.HalfTopic, Timestamp: -1, QueueID: -1, Offset: -1}, nil)
-	r.refused(remoting.CodeNoPermission, remoting.ReqCloneGroupOffset, &remoting.CloneOffsetRequest{SrcGroup: "CG", DestGroup: metadata.TransactionGroup, Topic: message.HalfTopic}, nil)
-	r.refused(remoting.CodeNoPermission, remoting.ReqDeleteSubscriptionGroup, &remoting.DeleteGroupRequest{GroupName: metadata.TransactionGroup, CleanOffset: true}, nil)
+	const own = metadata.TransactionGroup
+	r.want(errOf(r.CommitOffset(own, message.HalfTopic, 0, 99)), ErrForbidden)
+	_, _, err := r.ResetOffsets(ResetRequest{Group: own, Topic: message.HalfTopic, Timestamp: -1, QueueID: -1, Offset: -1})
+	r.want(err, ErrForbidden)
+	r.want(r.CloneOffsets("G", own, message.HalfTopic), ErrForbidden)
+	r.want(r.DeleteGroup(own, true), ErrForbidden)
 	if got, _ := saved(); got != half {
 		t.Errorf("the offset is %d, was %d", got, half)
 	}
@@ -125,35 +107,20 @@ func TestTransactionOffsets(t *testing.T) {
 // its half message, may be lost with the machine, the saved offset stays before.
 func TestTransactionNotFlushed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		mem := memfs.NewCrashable(1)
-		fault := faultfs.New(mem)
-		r := startRig(t, quickChecks, func(o *Options) {
-			o.FS, o.Store.FlushInterval, o.Store.FlushThoroughInterval, o.Store.CheckpointInterval = fault, time.Hour, time.Hour, time.Hour
-		})
+		r := startRig(t, crashable, neverFlushed)
 		r.createTopic("T", 1)
-		p := r.newPeer("producer")
-		p.heartbeat("PG")
-		x, y := r.begin("T", "committed"), r.begin("T", "open")
-		if err := r.b.store.Sync(t.Context()); err != nil { // the half messages are on disk
-			t.Fatal(err)
-		}
+		r.producer.Store(true)
+		x, y := r.begin("committed"), r.begin("open")
+		r.want(r.env.Store.Sync(t.Context()), nil) // the half messages are on disk
 		r.commitTx(x)
-		asked(t, p) // y moves behind its own end
-		if half := r.savedHalf(); half != x.half {
-			t.Fatalf("saved offset %d, but what lies behind %d may be lost", half, x.half)
+		r.asked() // y moves behind its own end
+		if half := r.savedHalf(); half != int64(x.QueueOffset) {
+			t.Fatalf("saved offset %d, but what lies behind %d may be lost", half, x.QueueOffset)
 		}
-		if err := r.b.ops.Save(); err != nil {
-			t.Fatal(err)
-		}
-		p.close()
+		r.want(r.Save(), nil)
 		// The machine goes down: log and queues are as of the sync, the offsets as
 		// of the save.
-		opts := r.b.opts
-		opts.FS = mem.CrashClone(memfs.LoseUnsynced)
-		r.peer.close()
-		stopBroker(t, r.b)
-		r.b = openRig(t, opts)
-		r.peer = r.newPeer("")
+		r.crash(memfs.LoseUnsynced)
 		r.wantOpen(2)
 		r.commitTx(x)
 		r.rollbackTx(y)
@@ -164,13 +131,12 @@ func TestTransactionNotFlushed(t *testing.T) {
 // TestTransactionSameKey: two half messages with one unique key are two.
 func TestTransactionSameKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := startRig(t, quickChecks)
+		r := startRig(t)
 		r.createTopic("T", 1)
-		p := r.newPeer("producer")
-		p.heartbeat("PG")
-		a, b := r.begin("T", "a", "UNIQ_KEY", "K"), r.begin("T", "b", "UNIQ_KEY", "K")
-		asked(t, p)
-		asked(t, p)
+		r.producer.Store(true)
+		a, b := r.begin("a", "UNIQ_KEY", "K"), r.begin("b", "UNIQ_KEY", "K")
+		r.asked()
+		r.asked()
 		r.restart()
 		r.wantOpen(2)
 		r.commitTx(b)
@@ -186,8 +152,8 @@ func TestTransactionSameKey(t *testing.T) {
 func TestTransactionForgedLink(t *testing.T) {
 	r := startRig(t)
 	r.createTopic("T", 1)
-	x := r.begin("T", "honest")
-	r.begin("T", "forged", propFirst, fmt.Sprint(x.half), propCheckTimes, "14")
+	x := r.begin("honest")
+	r.begin("forged", propFirst, fmt.Sprint(x.QueueOffset), propCheckTimes, "14")
 	r.restart()
 	r.wantOpen(2)
 	r.commitTx(x)
@@ -205,14 +171,14 @@ func TestTransactionJavaCopies(t *testing.T) {
 		if times > 0 {
 			props = props.Set(propCheckTimes, fmt.Sprint(times))
 		}
-		res, err := r.b.store.Put(t.Context(), &message.Message{Topic: message.HalfTopic, Body: []byte(text), Properties: props})
+		res, err := r.env.Store.Put(t.Context(), &message.Message{Topic: message.HalfTopic, Body: []byte(text), Properties: props})
 		if err != nil {
 			t.Fatal(err)
 		}
 		return res.QueueOffset
 	}
 	over := func(offsets string) {
-		_, err := r.b.store.Put(t.Context(), &message.Message{Topic: message.OpHalfTopic, Body: []byte(offsets), Properties: message.NewProperties("TAGS", "d")})
+		_, err := r.env.Store.Put(t.Context(), &message.Message{Topic: message.OpHalfTopic, Body: []byte(offsets), Properties: message.NewProperties("TAGS", "d")})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -236,13 +202,11 @@ func TestTransactionJavaCopies(t *testing.T) {
 		t.Errorf("the first open half message is %d, want %d", got, last)
 	}
 	// A commit of a copy in the middle.
-	at, err := r.b.store.PhysicalOffsetOf(message.HalfTopic, 0, 1)
+	at, err := r.env.Store.PhysicalOffsetOf(message.HalfTopic, 0, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if resp := r.commitTx(tx{"A", int64(at), 1}); resp.Code != 0 {
-		t.Error(resp)
-	}
+	r.commitTx(commitOf(store.PutResult{PhysicalOffset: at, QueueOffset: 1}))
 	r.wantVisible("T", "a")
 	r.wantOpen(1)
 	r.restart()
@@ -255,14 +219,14 @@ func TestTransactionDamagedStoreTime(t *testing.T) {
 	const posStoreTime = 56
 	r := startRig(t)
 	r.createTopic("T", 1)
-	first, rolled := r.begin("T", "first"), r.begin("T", "rolled")
+	first, rolled := r.begin("first"), r.begin("rolled")
 	r.commitTx(first)
 	r.rollbackTx(rolled)
 	r.dispatched()
-	if err := r.b.store.Sync(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	damageLog(t, r.b, first.offset+posStoreTime+1, 1)
+	r.want(r.env.Store.Sync(t.Context()), nil)
+	log := must(r.opts.FS.Open("/store/commitlog/00000000000000000000", vfs.ReadWrite))
+	must(log.WriteAt([]byte{1}, int64(first.At)+posStoreTime+1))
+	r.want(log.Close(), nil)
 	r.restart()
 	r.wantOpen(0)
 	r.commitTx(rolled)

@@ -1,4 +1,4 @@
-package broker
+package ops
 
 import (
 	"fmt"
@@ -12,26 +12,24 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
-	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
 )
 
 // giveUp begins a transaction whose producer is asked once in vain. It returns the
 // transaction as it came and as it was asked for.
-func (r *rig) giveUp(text string, props ...string) (first, last tx) {
+func (r *rig) giveUp(text string, props ...string) (first, last EndRequest) {
 	r.t.Helper()
-	p := r.newPeer("producer")
-	defer p.close()
-	p.heartbeat("PG")
-	first = r.begin("T", text, props...)
-	last, _ = asked(r.t, p)
+	r.producer.Store(true)
+	defer r.producer.Store(false)
+	first = r.begin(text, props...)
+	last, _ = r.asked()
 	time.Sleep(time.Minute)
 	synctest.Wait()
 	r.wantOpen(0)
 	return first, last
 }
 
-func askedOnce(o *Options) { o.Config.TransactionCheckMax = 1 }
+var askedOnce = with("transactionCheckMax", "1")
 
 // TestLateCommit: what was given up can be committed by the name of each copy, and
 // is delivered once, whatever happened between. What the producer rolled back unasked
@@ -40,9 +38,7 @@ func TestLateCommit(t *testing.T) {
 	nothing := func(*rig) {}
 	restart := func(r *rig) { r.restart() }
 	crash := func(r *rig) {
-		if err := r.b.store.Sync(r.t.Context()); err != nil {
-			r.t.Fatal(err)
-		}
+		r.want(r.env.Store.Sync(r.t.Context()), nil)
 		r.crash(memfs.LoseUnsynced)
 	}
 	for _, index := range []bool{true, false} {
@@ -52,27 +48,23 @@ func TestLateCommit(t *testing.T) {
 		}{{"at once", nothing, nothing}, {"restarted", restart, restart}, {"crashed", crash, crash}} {
 			t.Run(fmt.Sprintf("%s/index=%t", c.name, index), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					r := startRig(t, quickChecks, askedOnce, func(o *Options) { o.FS, o.Store.NoIndex = memfs.NewCrashable(1), !index })
+					r := startRig(t, askedOnce, func(o *options) { o.FS, o.NoIndex = memfs.NewCrashable(1), !index })
 					r.createTopic("T", 1)
 					a, a2 := r.giveUp("a")
 					b, b2 := r.giveUp("b")
 					n, n2 := r.giveUp("never")
-					undone := r.begin("T", "rolled back while open")
+					undone := r.begin("rolled back while open")
 					r.rollbackTx(undone)
 					c.before(r)
-					for _, x := range []tx{a, b2} {
-						if resp := r.commitTx(x); resp.Code != 0 {
-							t.Errorf("commit: %v", resp)
-						}
+					for _, x := range []EndRequest{a, b2} {
+						r.commitTx(x)
 					}
-					if resp := r.rollbackTx(n); resp.Code != 0 {
-						t.Errorf("rollback: %v", resp)
-					}
+					r.rollbackTx(n)
 					r.wantVisible("T", "a", "b")
 					c.after(r)
-					for _, x := range []tx{a, a2, b, b2, n, n2, undone} {
-						if resp := r.commitTx(x); resp.Code != 0 || !strings.Contains(resp.Remark, "over") {
-							t.Errorf("commit again: %v", resp)
+					for _, x := range []EndRequest{a, a2, b, b2, n, n2, undone} {
+						if !r.commitTx(x) {
+							t.Error("commit again: it was applied")
 						}
 					}
 					r.wantVisible("T", "a", "b")
@@ -87,12 +79,12 @@ func TestLateCommit(t *testing.T) {
 // copies, one counts.
 func TestLateCommitsAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := startRig(t, quickChecks, askedOnce)
+		r := startRig(t, askedOnce)
 		r.createTopic("T", 1)
 		first, last := r.giveUp("m")
 		var wg sync.WaitGroup
 		for i := range 16 {
-			wg.Go(func() { r.commitTx([]tx{first, last}[i%2]) })
+			wg.Go(func() { r.commitTx([]EndRequest{first, last}[i%2]) })
 		}
 		wg.Wait()
 		r.wantVisible("T", "m")
@@ -103,12 +95,10 @@ func TestLateCommitsAtOnce(t *testing.T) {
 // after the time in which it may come unasked.
 func TestLateCommitWithImmunity(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := startRig(t, quickChecks, askedOnce)
+		r := startRig(t, askedOnce)
 		r.createTopic("T", 1)
 		x, _ := r.giveUp("m", propImmunity, "10")
-		if resp := r.commitTx(x); resp.Code != 0 {
-			t.Errorf("commit: %v", resp)
-		}
+		r.commitTx(x)
 		r.wantVisible("T", "m")
 	})
 }
@@ -117,7 +107,7 @@ func TestLateCommitWithImmunity(t *testing.T) {
 // unique key twice; the commit of one is not taken for that of the other.
 func TestLateCommitOfSameMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := startRig(t, quickChecks, askedOnce)
+		r := startRig(t, askedOnce)
 		r.createTopic("T", 1)
 		a, _ := r.giveUp("m", "UNIQ_KEY", "K")
 		b, _ := r.giveUp("m", "UNIQ_KEY", "K")
@@ -137,10 +127,10 @@ func TestLateCommitOfSameMessage(t *testing.T) {
 func TestLateCommitAfterJava(t *testing.T) {
 	r := startRig(t)
 	r.createTopic("T", 1)
-	var copies []tx
+	var copies []EndRequest
 	props := message.NewProperties("TRAN_MSG", "true", "PGROUP", "PG", "UNIQ_KEY", "K", "REAL_TOPIC", "T", "REAL_QID", "0")
 	put := func(topic string) store.PutResult {
-		res, err := r.b.store.Put(t.Context(), &message.Message{Topic: topic, Body: []byte("m"), Properties: props, BornTimestamp: 5})
+		res, err := r.env.Store.Put(t.Context(), &message.Message{Topic: topic, Body: []byte("m"), Properties: props, BornTimestamp: 5})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -151,21 +141,19 @@ func TestLateCommitAfterJava(t *testing.T) {
 			props = props.Set(propCheckTimes, fmt.Sprint(times))
 		}
 		res := put(message.HalfTopic)
-		copies = append(copies, tx{"K", int64(res.PhysicalOffset), int64(res.QueueOffset)})
+		copies = append(copies, commitOf(res))
 	}
-	if _, _, err := r.b.topics.CreateTransCheckMaxTime(); err != nil {
+	if _, _, err := r.env.Topics.CreateTransCheckMaxTime(); err != nil {
 		t.Fatal(err)
 	}
 	aside := put(metadata.TransCheckMaxTimeTopic)
-	r.b.offsets.Commit(metadata.TransactionGroup, message.HalfTopic, 0, 4)
+	r.env.Offsets.Commit(metadata.TransactionGroup, message.HalfTopic, 0, 4)
 	r.restart()
 	r.wantOpen(0)
-	r.ok(remoting.ReqResumeCheckHalfMessage, &remoting.ResumeCheckRequest{MsgID: aside.MsgID()}, nil)
+	r.want(r.ResumeCheck(t.Context(), aside.MsgID()), nil)
 	r.wantOpen(1)
 	for _, x := range append(copies, copies...) {
-		if resp := r.commitTx(x); resp.Code != 0 {
-			t.Errorf("commit: %v", resp)
-		}
+		r.commitTx(x)
 	}
 	r.wantVisible("T", "m")
 	r.restart()
@@ -179,19 +167,17 @@ func TestLateCommitAfterJava(t *testing.T) {
 // commit is refused.
 func TestLateCommitOfLostMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := startRig(t, quickChecks, askedOnce, func(o *Options) { o.Store.CommitLogFileSize, o.Store.Reserved = 64<<10, time.Hour })
+		r := startRig(t, askedOnce, smallLog, forDays, func(o *options) { o.Reserved = time.Hour })
 		r.createTopic("T", 1)
 		x, _ := r.giveUp("m")
 		for range 3 {
-			r.send("T", 0, strings.Repeat("x", 40<<10))
+			r.sendTo("T", 0, strings.Repeat("x", 40<<10))
 		}
 		time.Sleep(2 * time.Hour)
-		if gone, err := r.b.store.Clean(t.Context(), store.CleanOptions{AnyHour: true}); err != nil || len(gone) == 0 {
+		if gone, err := r.env.Store.Clean(t.Context(), store.CleanOptions{AnyHour: true}); err != nil || len(gone) == 0 {
 			t.Fatalf("removed %v: %v", gone, err)
 		}
-		if remark := r.refused(remoting.CodeSystemError, remoting.ReqEndTransaction, x.end(remoting.TransactionCommit, false), nil); !strings.Contains(remark, "Find prepared transaction message failed") {
-			t.Error(remark)
-		}
+		refused(t, errOf(r.EndTransaction(t.Context(), x)), ErrNoMessage, "Find prepared transaction message failed")
 	})
 }
 
@@ -199,29 +185,28 @@ func TestLateCommitOfLostMessage(t *testing.T) {
 // the file that it is in is removed.
 func TestOpenHalfOutlivesFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := startRig(t, quickChecks, func(o *Options) { o.Store.CommitLogFileSize, o.Store.Reserved = 64<<10, time.Hour })
+		r := startRig(t, smallLog, forDays, func(o *options) { o.Reserved = time.Hour })
 		r.createTopic("T", 1)
-		r.begin("T", "m")
-		r.begin("T", "immune", propImmunity, "99999999")
+		r.begin("m")
+		r.begin("immune", propImmunity, "99999999")
 		for range 6 { // no producer is connected
-			r.send("T", 0, strings.Repeat("x", 40<<10))
+			r.sendTo("T", 0, strings.Repeat("x", 40<<10))
 			time.Sleep(45 * time.Minute)
-			if _, err := r.b.store.Clean(t.Context(), store.CleanOptions{AnyHour: true}); err != nil {
+			if _, err := r.env.Store.Clean(t.Context(), store.CleanOptions{AnyHour: true}); err != nil {
 				t.Fatal(err)
 			}
 		}
-		p := r.newPeer("producer")
-		p.heartbeat("PG")
+		r.producer.Store(true)
 		var got []string
 		for range 2 {
-			x, m := asked(t, p)
+			x, m := r.asked()
 			got = append(got, string(m.Body))
-			r.call(remoting.ReqEndTransaction, x.end(remoting.TransactionCommit, true), nil)
+			r.answerCommit(x)
 		}
 		if slices.Sort(got); !slices.Equal(got, []string{"immune", "m"}) {
 			t.Errorf("asked for %q", got)
 		}
-		if s := r.b.ops.TransactionStats(); s.Lost != 0 || s.Committed != 2 {
+		if s := r.TransactionStats(); s.Lost != 0 || s.Committed != 2 {
 			t.Errorf("counted %+v", s)
 		}
 	})
@@ -230,26 +215,24 @@ func TestOpenHalfOutlivesFile(t *testing.T) {
 // TestResumeCheck: an administrator has a producer asked again.
 func TestResumeCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := startRig(t, quickChecks, askedOnce)
+		r := startRig(t, askedOnce)
 		r.createTopic("T", 1)
 		x, _ := r.giveUp("m")
 		resume := func(m message.Ext) {
 			t.Helper()
-			id := message.OffsetID(m.StoreHost, m.PhysicalOffset)
-			r.ok(remoting.ReqResumeCheckHalfMessage, &remoting.ResumeCheckRequest{Topic: m.Topic, MsgID: id}, nil)
+			r.want(r.ResumeCheck(t.Context(), m.MsgID()), nil)
 		}
-		aside, _ := r.last(metadata.TransCheckMaxTimeTopic, 0)
+		aside := r.last(metadata.TransCheckMaxTimeTopic, 0)
 		resume(aside)
 		r.wantOpen(1)
 		r.restart()
 		r.wantOpen(1)
-		p := r.newPeer("producer")
-		p.heartbeat("PG")
-		again, m := asked(t, p)
-		if again.key != x.key || string(m.Body) != "m" || m.Topic != "T" {
+		r.producer.Store(true)
+		again, m := r.asked()
+		if r.keyOf(again) != r.keyOf(x) || string(m.Body) != "m" || m.Topic != "T" {
 			t.Errorf("asked for %+v %+v", again, m)
 		}
-		r.call(remoting.ReqEndTransaction, again.end(remoting.TransactionCommit, true), nil)
+		r.answerCommit(again)
 		r.commitTx(x) // and the first half message
 		r.wantVisible("T", "m")
 		r.wantOpen(0)
@@ -260,21 +243,21 @@ func TestResumeCheck(t *testing.T) {
 		r.wantVisible("T", "m")
 
 		// One that is open is asked for as often as a new one.
-		y := r.begin("T", "open")
-		half, err := r.b.store.MessageAt(message.PhysicalOffset(y.offset))
+		y := r.begin("open")
+		half, err := r.env.Store.MessageAt(y.At)
 		if err != nil {
 			t.Fatal(err)
 		}
 		resume(half)
 		r.wantOpen(1)
 
-		sent, _ := r.last("T", 0)
+		sent := r.last("T", 0)
 		for name, id := range map[string]string{
 			"no id": "", "garbage": "zz", "no transaction": message.OffsetID(sent.StoreHost, sent.PhysicalOffset),
 			"nowhere": message.OffsetID(sent.StoreHost, 1<<40),
 		} {
-			if remark := r.refused(remoting.CodeSystemError, remoting.ReqResumeCheckHalfMessage, &remoting.ResumeCheckRequest{MsgID: id}, nil); !strings.Contains(remark, "RMQ_SYS_TRANS_HALF_TOPIC") {
-				t.Errorf("%s: %s", name, remark)
+			if r.ResumeCheck(t.Context(), id) == nil {
+				t.Errorf("%s: it was resumed", name)
 			}
 		}
 	})
@@ -285,11 +268,7 @@ func TestResumeCheck(t *testing.T) {
 func TestCommitIsReachable(t *testing.T) {
 	r := startRig(t)
 	r.createTopic("T", 8)
-	begin := func(text string) tx {
-		h := sendHeader("T", 7, "TRAN_MSG", "true", "PGROUP", "PG")
-		h.SysFlag = 4
-		return txOf(t, r.ok(remoting.ReqSendMessageV2, h, []byte(text)))
-	}
+	begin := func(text string) EndRequest { return commitOf(r.put(halfOf(7, text)).Stored) }
 	a, b := begin("a"), begin("b")
 	r.createTopic("T", 4)
 	r.commitTx(a)
@@ -297,9 +276,9 @@ func TestCommitIsReachable(t *testing.T) {
 	if got := r.bodies("T", 3, 0); !slices.Equal(got, []string{"a"}) {
 		t.Errorf("queue 3 has %q", got)
 	}
-	r.ok(remoting.ReqDeleteTopicInBroker, &remoting.DeleteTopicRequest{Topic: "T"}, nil)
+	r.want(r.DeleteTopic(t.Context(), "T"), nil)
 	r.commitTx(b)
-	topic, ok := r.b.topics.Get("T")
+	topic, ok := r.env.Topics.Get("T")
 	if !ok {
 		t.Fatal("no topic T")
 	}
@@ -308,10 +287,10 @@ func TestCommitIsReachable(t *testing.T) {
 		t.Errorf("the new topic has %q", got)
 	}
 
-	r.restart(func(o *Options) { o.Config.AutoCreateTopic = false })
+	r.restart(with("autoCreateTopicEnable", "false"))
 	c := begin("c")
-	r.ok(remoting.ReqDeleteTopicInBroker, &remoting.DeleteTopicRequest{Topic: "T"}, nil)
-	r.refused(remoting.CodeTopicNotExist, remoting.ReqEndTransaction, c.end(remoting.TransactionCommit, false), nil)
+	r.want(r.DeleteTopic(t.Context(), "T"), nil)
+	r.want(errOf(r.EndTransaction(t.Context(), c)), ErrNoTopic)
 	r.wantOpen(1)
 	r.createTopic("T", 8)
 	r.commitTx(c)
