@@ -3,6 +3,7 @@ package commitlog
 import (
 	"context"
 	"path/filepath"
+	"runtime"
 	"sync"
 	"testing"
 	"time"
@@ -78,7 +79,10 @@ func TestPositionsDuringTheFirstAppend(t *testing.T) {
 		var readers sync.WaitGroup
 		for range 4 {
 			readers.Go(func() {
-				for l.End() == 0 {
+				for spins := 1; l.End() == 0; spins++ {
+					if spins%1000 == 0 {
+						runtime.Gosched() // the appender may have no other processor
+					}
 					if first, flushed := l.Min(), l.Flushed(); first != 0 || flushed != 0 {
 						t.Errorf("the log begins at %d and is flushed to %d, want 0", first, flushed)
 					}
