@@ -1,0 +1,149 @@
+package compat_test
+
+import (
+	"encoding/json"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/gantrymq/gantry/internal/testkit/golden"
+)
+
+// recorded holds the directories that a release wrote, and their broker.conf.
+type recorded string
+
+func unpack(t *testing.T, release string) recorded {
+	return recorded(golden.Unpack(t, "releases/"+release))
+}
+
+func (r recorded) dir(name string) string { return filepath.Join(string(r), name) }
+
+// flags adds to more the flags of a server on a directory.
+func (r recorded) flags(name string, more ...string) []string {
+	return append(more, "--data", r.dir(name), "--config", r.dir("broker.conf"))
+}
+
+// checkWhole verifies a directory, and finds in it every field of every message that
+// the release exported. Servers may have appended more.
+func (r recorded) checkWhole(t *testing.T, name string) {
+	t.Helper()
+	run(t, "store", "verify", "--deep", r.dir(name))
+	want := decodeLines[map[string]any](t, readFile(t, r.dir(name)+".ndjson"))
+	got := decodeLines[map[string]any](t, run(t, "store", "export", r.dir(name)))
+	if len(want) == 0 || len(got) < len(want) {
+		t.Fatalf("%s has %d messages, want %d", name, len(got), len(want))
+	}
+	for i := range want {
+		for field, value := range want[i] {
+			if diff := cmp.Diff(value, got[i][field]); diff != "" {
+				t.Errorf("%s, message %d, %s (-want +got):\n%s", name, i, field, diff)
+			}
+		}
+	}
+}
+
+func decodeLines[T any](t *testing.T, text string) (all []T) {
+	t.Helper()
+	for line := range strings.Lines(text) {
+		var v T
+		if err := json.Unmarshal([]byte(line), &v); err != nil {
+			t.Fatalf("%v in %q", err, line)
+		}
+		all = append(all, v)
+	}
+	return all
+}
+
+// prints checks that the output of a client command contains want.
+func (s server) prints(t *testing.T, want string, args ...string) {
+	t.Helper()
+	if got := s.ask(t, args...); !strings.Contains(got, want) {
+		t.Errorf("gantry %q: no %q in\n%s", args, want, got)
+	}
+}
+
+// receives checks the bodies of the next messages that gantry receive gets.
+func (s server) receives(t *testing.T, want []string, args ...string) {
+	t.Helper()
+	var got []string
+	for _, m := range decodeLines[struct{ Body string }](t, s.ask(t, append(args, "--from-earliest", "--json", "-n", strconv.Itoa(len(want)))...)) {
+		got = append(got, m.Body)
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("gantry %q: got %q, want %q", args, got, want)
+	}
+}
+
+func TestMessagesAndMetadata(t *testing.T) {
+	t.Parallel()
+	for _, release := range releases {
+		t.Run(release, func(t *testing.T) {
+			t.Parallel()
+			r := unpack(t, release)
+			r.checkWhole(t, "single")
+			s := serve(t, r.flags("single")...)
+			s.prints(t, `"writeQueueNums":3`, "admin", "topicRoute", "-t", "Configured", "--json")
+			s.prints(t, `"retryMaxTimes":7`, "admin", "getConsumerConfig", "-g", "configured", "--json")
+			s.prints(t, "success", "admin", "updateKvConfig", "-s", "Regions", "-k", "west", "-v", "broker-b")
+			if kv := readFile(t, r.dir("single"), "namesrv", "kvConfig.json"); !strings.Contains(kv, `"east":"broker-a"`) {
+				t.Errorf("the name server has dropped a key: %s", kv)
+			}
+			if found := decodeLines[any](t, s.ask(t, "query", "Orders", "order", "--json")); len(found) != 5 {
+				t.Errorf("found %d messages by their key, want 5", len(found))
+			}
+			s.receives(t, []string{"3", "4", "5"}, "receive", "Orders", "--group", "pulling")
+			s.receives(t, []string{"delayed"}, "receive", "Delayed")
+			s.stop()
+			r.checkWhole(t, "single")
+		})
+	}
+}
+
+// The timer and the invisible time were running when the release stopped.
+func TestTimersAndPop(t *testing.T) {
+	t.Parallel()
+	s := serve(t, unpack(t, "03bff58").flags("single")...)
+	s.receives(t, []string{"timed"}, "receive", "Timed")
+	s.receives(t, []string{"in flight"}, "receive", "Popped", "--group", "popping", "--pop")
+}
+
+func TestUsers(t *testing.T) {
+	t.Parallel()
+	s := serve(t, unpack(t, "03bff58").flags("users", "--set", "authenticationEnabled=true", "--set", "authorizationEnabled=true")...)
+	worker := []string{"--access-key", "worker", "--secret-key", "workersecret", "--namesrv", s.NameServer, "--body", "x"}
+	run(t, append([]string{"send", "Orders"}, worker...)...)
+	if _, _, stderr := try(t, append([]string{"send", "Other"}, worker...)...); !strings.Contains(stderr, "NO_PERMISSION") {
+		t.Errorf("a send without the right: got %q, want NO_PERMISSION", stderr)
+	}
+}
+
+// The controller and both replicas come back, at new addresses, and keep their ids.
+func TestReplicas(t *testing.T) {
+	t.Parallel()
+	r := unpack(t, "03bff58")
+	s := serve(t, r.flags("master", "--controller-listen", "127.0.0.1:0")...)
+	slave := start(t, r.flags("slave", "broker", "--namesrv", s.NameServer, "--set", "enableControllerMode=true", "--set", "controllerAddr="+s.Controller)...)
+	// A command line offers no event to wait for.
+	deadline, tick := time.After(patience), time.Tick(50*time.Millisecond)
+	for code := -1; code != 0; {
+		var stderr string
+		code, _, stderr = try(t, "send", "Orders", "--body", "new", "--namesrv", s.NameServer)
+		select {
+		case <-tick:
+		case <-deadline:
+			t.Fatalf("no send was replicated: %s", stderr)
+		}
+	}
+	s.prints(t, "brokerId=1", "admin", "getSyncStateSet", "-a", s.Controller, "-b", "broker-a")
+	s.prints(t, "brokerId=2", "admin", "getSyncStateSet", "-a", s.Controller, "-b", "broker-a")
+	s.receives(t, []string{"1", "2", "3", "new"}, "receive", "Orders")
+	slave.stop()
+	s.stop()
+	r.checkWhole(t, "master")
+	r.checkWhole(t, "slave")
+}

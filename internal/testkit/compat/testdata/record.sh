@@ -1,0 +1,92 @@
+#!/usr/bin/env bash
+# Usage: record.sh RELEASE BINARY
+# Records what the gantry of a release offers, in RELEASE.commands and RELEASE.settings,
+# and directories that it wrote, in testdata/golden/releases/RELEASE.tar.gz.
+# ADMIN names a newer gantry, for a release without "gantry admin". Needs jq.
+set -euo pipefail
+release=$1 gantry=$(realpath "$2") admin=$(realpath "${ADMIN:-$2}")
+cd "$(dirname "$0")"
+work=$(mktemp -d)
+out=$work/$release
+mkdir "$out"
+
+# commands prints a line with the flags of a command and of each command below it.
+commands() {
+	local help sub
+	help=$("$gantry" "$@" --help)
+	echo gantry "$@" : $(sed -n '/^Flags:/,$p' <<<"$help" | grep -oE '^  (-[A-Za-z], |    )--[A-Za-z0-9-]+' | sed 's/, /,/')
+	for sub in $(sed -E '/^(Usage|Examples):/,/^$/d; /^Flags:/,$d' <<<"${help#*Usage:*$'\n\n'}" | awk '/^  [a-z]/ { print $1 }'); do
+		commands "$@" "$sub"
+	done
+}
+{ commands; commands man; } >"$release.commands"
+
+# start runs a server until stop, and sets ready to its first line.
+start() {
+	exec {fd}< <(exec "$gantry" "$@" --json --listen 127.0.0.1:0 --config "$out/broker.conf")
+	servers="$! ${servers:-}"
+	read -r ready <&$fd
+}
+stop() {
+	for pid in $servers; do kill "$pid" && wait "$pid"; done
+	servers=
+}
+trap 'stop; rm -rf "$work"' EXIT
+serve() {
+	start serve --namesrv-listen 127.0.0.1:0 "$@"
+	NAMESRV_ADDR=$(jq -r .nameServer <<<"$ready") broker=$(jq -r .broker <<<"$ready")
+	export NAMESRV_ADDR
+}
+settings() { "$admin" admin "${@:2}" | awk -v server="$1" '$2 == "=" { print server, $1 }' >>"$release.settings"; }
+has() { grep -qe "^gantry $1 :.*${2:-}" "$release.commands"; }
+
+printf '%s\n' mappedFileSizeCommitLog=262144 mappedFileSizeConsumeQueue=2000 maxHashSlotNum=100 maxIndexNum=400 \
+	mappedFileSizeTimerLog=53248 maxMessageSize=65536 defaultTopicQueueNums=1 >"$out/broker.conf"
+! has serve --grpc-listen || grpc="--grpc-listen off"
+
+# The directory "single": a name server and a broker.
+serve --data "$out/single" ${grpc:-}
+: >"$release.settings"
+settings broker getBrokerConfig -b "$broker"
+settings namesrv getNamesrvConfig || true
+"$admin" admin updateTopic -b "$broker" -t Configured -r 3 -w 3
+"$admin" admin updateSubGroup -b "$broker" -g configured -r 7
+"$admin" admin updateKvConfig -s Regions -k east -v broker-a
+seq 5 | "$gantry" send Orders --lines --key order --tag new
+"$gantry" receive Orders --group pulling --from-earliest -n 2
+"$gantry" send Delayed --body delayed --property DELAY=4
+if has send --delay; then
+	"$gantry" admin updateBrokerConfig -b "$broker" -k fileReservedTime -v 4711
+	"$gantry" send Timed --body timed --delay 30s
+	"$gantry" send Popped --body acknowledged
+	"$gantry" receive Popped --group popping --pop --from-earliest -n 1
+	"$gantry" send Popped --body 'in flight'
+	# A message that cannot be printed is not acknowledged.
+	"$gantry" receive Popped --group popping --pop --invisible 30s -n 1 >/dev/full || true
+fi
+stop
+"$gantry" store export "$out/single" >"$out/single.ndjson"
+
+# The directories "master", with the controller, and "slave".
+if has controller; then
+	serve --data "$out/master" --controller-listen 127.0.0.1:0 $grpc
+	controller=$(jq -r .controller <<<"$ready")
+	settings controller getControllerConfig -a "$controller"
+	start broker --data "$out/slave" --set enableControllerMode=true --set controllerAddr="$controller" $grpc
+	until [ "$("$gantry" admin getSyncStateSet -a "$controller" -b broker-a | grep -c ^InSyncReplica)" = 2 ]; do sleep 0.3; done
+	seq 3 | "$gantry" send Orders --lines
+	stop
+	for dir in master slave; do "$gantry" store export "$out/$dir" >"$out/$dir.ndjson"; done
+fi
+
+# The directory "users".
+if has "admin createUser"; then
+	serve --data "$out/users" $grpc --set authenticationEnabled=true --set authorizationEnabled=true \
+		--set 'initAuthenticationUser={"username":"root","password":"rootsecret"}'
+	export GANTRY_ACCESS_KEY=root GANTRY_SECRET_KEY=rootsecret
+	"$gantry" admin updateTopic -b "$broker" -t Orders
+	"$gantry" admin createUser -b "$broker" -u worker -p workersecret
+	"$gantry" admin createAcl -b "$broker" -s User:worker -r Topic:Orders -a Pub -d Allow
+	stop
+fi
+tar -C "$work" --sort=name --owner=0 --group=0 --numeric-owner -c "$release" | gzip -9n >"../../../../testdata/golden/releases/$release.tar.gz"
