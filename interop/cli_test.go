@@ -16,6 +16,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/gantrymq/gantry/internal/testkit/gantrybin"
 	"github.com/gantrymq/gantry/internal/testkit/golden"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/interop/javastore"
@@ -112,9 +113,9 @@ func same(t *testing.T, want *golden.Message, got printed) {
 // commands that read.
 func TestCommands(t *testing.T) {
 	t.Parallel()
-	binary := filepath.Join(t.TempDir(), "gantry")
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", binary, "github.com/gantrymq/gantry/cmd/gantry").CombinedOutput(); err != nil {
-		t.Fatalf("build: %v\n%s", err, out)
+	binary, err := gantrybin.Build(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
 	}
 	for _, version := range javastore.Versions {
 		t.Run(version, func(t *testing.T) {

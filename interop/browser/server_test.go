@@ -20,7 +20,7 @@ type server struct {
 
 // serve builds the binary, unless the environment names one, and starts it.
 func serve(t *testing.T, args ...string) *server {
-	s := &server{t: t, binary: os.Getenv("GANTRY_INTEROP_BINARY")}
+	s := &server{t: t, binary: os.Getenv("GANTRY_TEST_BINARY")}
 	if s.binary == "" {
 		s.binary = filepath.Join(t.TempDir(), "gantry")
 		s.run(exec.Command("go", "build", "-C", "../..", "-o", s.binary, "./cmd/gantry"))

@@ -72,6 +72,7 @@ func onCluster(t *testing.T, tool adminTool, verbs ...string) (stdout string) {
 
 // Each client meets each model, and that of the other version by mutual TLS.
 func TestAccessJavaClients(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	for model, grant := range accessModels {
 		for _, client := range javaKinds {
@@ -130,6 +131,7 @@ var accessVerbs = map[kind][]string{
 
 // mqadmin and "gantry admin" print the same, and a Java broker takes over what they have made.
 func TestAccessVerbs(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	for model, verbs := range accessVerbs {
 		t.Run(string(model), func(t *testing.T) {
@@ -180,6 +182,7 @@ func printedBy(t *testing.T, tool adminTool, verbs []string) (text string) {
 }
 
 func TestAccessGRPCClients(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	endpoint := fmt.Sprint("127.0.0.1:", freePort(t))
 	g := newGuardedPair(t, gantry, java540, map[string]string{"grpcServerPort": port(endpoint)})

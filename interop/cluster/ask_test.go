@@ -13,7 +13,7 @@ import (
 )
 
 // ask sends one request to a server and returns its answer, whatever its code.
-func ask(t *testing.T, addr string, code int32, h remoting.Header, body []byte) (*remoting.Command, error) {
+func ask(t testing.TB, addr string, code int32, h remoting.Header, body []byte) (*remoting.Command, error) {
 	t.Helper()
 	cl := remoting.NewClient(remoting.ClientOptions{})
 	defer cl.Close()
@@ -25,7 +25,7 @@ func ask(t *testing.T, addr string, code int32, h remoting.Header, body []byte) 
 }
 
 // must asks what has to succeed.
-func must(t *testing.T, addr string, code int32, h remoting.Header, body []byte) *remoting.Command {
+func must(t testing.TB, addr string, code int32, h remoting.Header, body []byte) *remoting.Command {
 	t.Helper()
 	c, err := ask(t, addr, code, h, body)
 	if err == nil {
@@ -38,7 +38,7 @@ func must(t *testing.T, addr string, code int32, h remoting.Header, body []byte)
 }
 
 // answerCode asks what may be refused and returns the code of the answer.
-func answerCode(t *testing.T, addr string, code int32, h remoting.Header, body []byte) int32 {
+func answerCode(t testing.TB, addr string, code int32, h remoting.Header, body []byte) int32 {
 	t.Helper()
 	c, err := ask(t, addr, code, h, body)
 	if err != nil {
@@ -49,7 +49,7 @@ func answerCode(t *testing.T, addr string, code int32, h remoting.Header, body [
 
 // brokers returns the addresses of the masters that a name server knows, by
 // their names.
-func brokers(t *testing.T, namesrv string) (map[string]string, error) {
+func brokers(t testing.TB, namesrv string) (map[string]string, error) {
 	t.Helper()
 	c, err := ask(t, namesrv, remoting.ReqGetBrokerClusterInfo, nil, nil)
 	if err == nil {
@@ -71,7 +71,7 @@ func brokers(t *testing.T, namesrv string) (map[string]string, error) {
 
 // registered reports whether a name server has a broker and the route of its
 // template topic.
-func registered(t *testing.T, namesrv, name, addr string) (bool, error) {
+func registered(t testing.TB, namesrv, name, addr string) (bool, error) {
 	all, err := brokers(t, namesrv)
 	if err != nil || all[name] != addr {
 		return false, fmt.Errorf("brokers %v, %v", all, err)
@@ -81,7 +81,7 @@ func registered(t *testing.T, namesrv, name, addr string) (bool, error) {
 }
 
 // routed returns the names of the brokers that have a topic.
-func routed(t *testing.T, namesrv, topic string) ([]string, error) {
+func routed(t testing.TB, namesrv, topic string) ([]string, error) {
 	c, err := ask(t, namesrv, remoting.ReqGetRouteInfoByTopic, &remoting.RouteInfoRequest{Topic: topic, AcceptStandardJSONOnly: true}, nil)
 	if err == nil {
 		err = c.Err()
@@ -102,7 +102,7 @@ func routed(t *testing.T, namesrv, topic string) ([]string, error) {
 }
 
 // gone waits until a name server does not know a broker.
-func gone(t *testing.T, limit time.Duration, namesrv, name string) {
+func gone(t testing.TB, limit time.Duration, namesrv, name string) {
 	t.Helper()
 	begin := time.Now()
 	await(t, limit, name+" to leave "+namesrv, func() (bool, error) {

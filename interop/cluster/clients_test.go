@@ -206,6 +206,7 @@ func queryByKey(t *testing.T, p *pair, topic, key string, want int) {
 // TestClients runs every scenario of every client. Scenarios of one Java
 // version share a JVM, and all share the servers, but for those that say so.
 func TestClients(t *testing.T) {
+	skipIfShort(t)
 	k := ours(t)
 	shared := newPair(t, k, brokerConfig{})
 	shared.start(t)

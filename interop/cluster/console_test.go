@@ -41,6 +41,7 @@ func consolePage(t *testing.T, address, form string, texts ...string) (hidden st
 // TestConsoleWithJavaBroker: our console shows and changes a topic that only a genuine
 // broker of its cluster has.
 func TestConsoleWithJavaBroker(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	addr := fmt.Sprint("127.0.0.1:", freePort(t))
 	p := newPair(t, gantry, brokerConfig{set: map[string]string{"autoCreateTopicEnable": "false", "traceTopicEnable": "true"}})

@@ -121,6 +121,7 @@ func (g *controlledGroup) mqadmin(command string, want ...string) {
 
 // A Java broker is the master, a slave and the master again under three of our controllers.
 func TestJavaBrokerUnderOurControllers(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	g, controllers := startControllers(t, gantry, 3)
 	g.tool = warmMqadmin(t, java540, g.namesrv, t.TempDir())
@@ -147,6 +148,7 @@ func TestJavaBrokerUnderOurControllers(t *testing.T) {
 }
 
 func TestOurBrokersUnderJavaController(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	g, _ := startControllers(t, java540, 1)
 	master := g.startBroker(gantry)
@@ -201,6 +203,7 @@ func TestJavaProducerFailOverTime(t *testing.T) {
 }
 
 func TestClusterScript(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	address := func() string { return fmt.Sprint("127.0.0.1:", freePort(t)) }
 	g, dir := &controlledGroup{T: t, namesrv: address(), controllers: []string{address()}}, t.TempDir()

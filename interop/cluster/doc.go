@@ -9,8 +9,11 @@
 //
 // GANTRY_INTEROP_SERVER chooses the servers under test: gantry, which is the
 // default, java-4.9.4 or java-5.4.0. With Java's the tests check themselves.
-// GANTRY_INTEROP_BINARY names a binary of gantry to take instead of building
+// GANTRY_TEST_BINARY names a binary of gantry to take instead of building
 // one. With -artifacts the logs of servers and clients are kept.
+//
+// With -short only one client of each protocol runs, which needs only a JDK and Maven.
+// The benchmarks compare the costs of Gantry and of Java's servers; run them with -v.
 //
 // The client programs are in interop/clients. Each runs a scenario by name and
 // checks what it got; TestClients prints which client passed which.

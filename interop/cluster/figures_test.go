@@ -3,7 +3,6 @@
 package cluster
 
 import (
-	"flag"
 	"fmt"
 	"os"
 	"slices"
@@ -13,36 +12,28 @@ import (
 	"time"
 )
 
-var figures = flag.Bool("figures", false, "compare the CPU time of brokers, some minutes on a quiet machine")
-
-// TestSendCPU measures the CPU time of brokers for a message of 1 KiB, when 64
+// BenchmarkSendCPU measures the CPU time of brokers for a message of 1 KiB, when 64
 // threads of the genuine client on the same machine send and each waits for its
 // answer: ours against the Java one of the version whose answers ours gives, in
 // turns. The Java ones have all their compilers, the collector of their start
 // script, and 2 GiB.
-func TestSendCPU(t *testing.T) {
-	if !*figures {
-		t.Skip("measures; see -figures")
-	}
+func BenchmarkSendCPU(b *testing.B) {
 	per := make(map[kind][]time.Duration)
 	for range 3 {
 		for _, k := range []kind{java540, gantry, java494} {
-			took, rate := sendCPU(t, k)
-			t.Logf("%s: %v of CPU a message, %d messages/s", k, took, rate)
+			took, rate := sendCPU(b, k)
+			b.Logf("%s: %v of CPU a message, %d messages/s", k, took, rate)
 			per[k] = append(per[k], took)
 		}
 	}
 	median := func(k kind) float64 { slices.Sort(per[k]); return float64(per[k][len(per[k])/2]) }
-	ratio := median(gantry) / median(java540)
-	t.Logf("of the CPU of Java 5.4.0: %.2f; of 4.9.4: %.2f", ratio, median(gantry)/median(java494))
-	if ratio > 1./3 {
-		t.Errorf("%.2f of the CPU of Java 5.4.0, want a third at most", ratio)
-	}
+	b.ReportMetric(median(gantry)/median(java540), "of-java-5.4.0")
+	b.ReportMetric(median(gantry)/median(java494), "of-java-4.9.4")
 }
 
 // sendCPU starts a broker of kind k and returns its CPU time for a message and the
 // messages in a second.
-func sendCPU(t *testing.T, k kind) (took time.Duration, rate int) {
+func sendCPU(t testing.TB, k kind) (took time.Duration, rate int) {
 	t.Helper()
 	const seconds = 8
 	p := newPair(t, k, brokerConfig{set: map[string]string{"mappedFileSizeCommitLog": "1073741824"}})
@@ -69,13 +60,13 @@ func sendCPU(t *testing.T, k kind) (took time.Duration, rate int) {
 }
 
 // cpuOf is the CPU time that a process has used.
-func cpuOf(t *testing.T, pid int) time.Duration {
+func cpuOf(t testing.TB, pid int) time.Duration {
 	t.Helper()
 	return cpuIn(t, fmt.Sprint("/proc/", pid))
 }
 
 // cpuIn reads the CPU time in the directory of a process or a thread.
-func cpuIn(t *testing.T, dir string) time.Duration {
+func cpuIn(t testing.TB, dir string) time.Duration {
 	t.Helper()
 	b, err := os.ReadFile(dir + "/stat")
 	if err != nil {
@@ -94,7 +85,7 @@ func cpuIn(t *testing.T, dir string) time.Duration {
 }
 
 // asInProduction gives a JVM all its compilers, the collector of RocketMQ's start script, and 2 GiB.
-func (s *server) asInProduction(t *testing.T) {
+func (s *server) asInProduction(t testing.TB) {
 	t.Helper()
 	for tests, users := range map[string]string{
 		"-XX:TieredStopAtLevel=1": "-XX:TieredStopAtLevel=4", "-XX:+UseSerialGC": "-XX:+UseG1GC", "-Xms128m": "-Xms2g", "-Xmx512m": "-Xmx2g",

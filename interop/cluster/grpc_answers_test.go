@@ -58,6 +58,7 @@ var incidental = regexp.MustCompile(`(\d{5} [A-Z_]+) "(?:\\.|[^"\\])*"|,"message
 // TestGRPCAnswers compares the answers to single requests, good and bad, with those
 // that RocketMQ's proxy 5.4.0 gave to the same program.
 func TestGRPCAnswers(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	raw := grpcGoProgram(t, "raw")
 	p, endpoint := startGRPCPair(t)

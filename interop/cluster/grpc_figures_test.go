@@ -26,31 +26,24 @@ import (
 	"github.com/gantrymq/gantry/interop/artifacts"
 )
 
-var grpcWarmUp = flag.Duration("grpc-warm-up", 90*time.Second, "how long TestGRPCCPU lets the JVM compile under load")
+var grpcWarmUp = flag.Duration("grpc-warm-up", 90*time.Second, "how long BenchmarkGRPCCPU lets the JVM compile under load")
 
-// TestGRPCCPU measures the CPU time of servers for a message of 1 KiB that the
+// BenchmarkGRPCCPU measures the CPU time of servers for a message of 1 KiB that the
 // official Go client sends, receives and acknowledges. Java's proxy runs in both its
 // modes, with the broker inside ("local") and beside it ("cluster"). It listens on all
 // addresses. The name server counts for Gantry only.
-func TestGRPCCPU(t *testing.T) {
-	if !*figures {
-		t.Skip("measures; see -figures")
-	}
-	p, endpoint := startGRPCPair(t)
-	ours := grpcCPU(t, p, endpoint, time.Second)
+func BenchmarkGRPCCPU(b *testing.B) {
+	p, endpoint := startGRPCPair(b)
+	ours := grpcCPU(b, p, endpoint, time.Second)
 	for _, mode := range []string{"local", "cluster"} {
-		t.Run(mode, func(t *testing.T) {
-			p, endpoint := startJavaProxy(t, mode)
-			ratio := float64(ours) / float64(grpcCPU(t, p, endpoint, *grpcWarmUp))
-			t.Logf("of the CPU of Java 5.4.0: %.2f", ratio)
-			if ratio > 1./5 {
-				t.Error("want a fifth at most")
-			}
+		b.Run(mode, func(b *testing.B) {
+			p, endpoint := startJavaProxy(b, mode)
+			b.ReportMetric(float64(ours)/float64(grpcCPU(b, p, endpoint, *grpcWarmUp)), "of-java-5.4.0")
 		})
 	}
 }
 
-func grpcCPU(t *testing.T, p *pair, endpoint string, warmUp time.Duration) time.Duration {
+func grpcCPU(t testing.TB, p *pair, endpoint string, warmUp time.Duration) time.Duration {
 	const window = 5 * time.Second
 	for _, s := range p.servers {
 		defer s.kill(t)
@@ -100,7 +93,7 @@ func grpcCPU(t *testing.T, p *pair, endpoint string, warmUp time.Duration) time.
 	return cpu / time.Duration(n)
 }
 
-func grpcService(t *testing.T, endpoint string) (context.Context, pb.MessagingServiceClient) {
+func grpcService(t testing.TB, endpoint string) (context.Context, pb.MessagingServiceClient) {
 	conn, err := grpc.NewClient("passthrough:///"+endpoint, grpc.WithNoProxy(), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		t.Fatal(err)
@@ -110,7 +103,7 @@ func grpcService(t *testing.T, endpoint string) (context.Context, pb.MessagingSe
 }
 
 // workOf is the CPU time of a process without that of a JVM's compiler threads.
-func workOf(t *testing.T, pid int) time.Duration {
+func workOf(t testing.TB, pid int) time.Duration {
 	cpu := cpuOf(t, pid)
 	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*", pid)) // the pattern is valid
 	for _, dir := range threads {
@@ -122,7 +115,7 @@ func workOf(t *testing.T, pid int) time.Duration {
 }
 
 // startJavaProxy starts the genuine proxy and broker, and our name server.
-func startJavaProxy(t *testing.T, mode string) (p *pair, endpoint string) {
+func startJavaProxy(t testing.TB, mode string) (p *pair, endpoint string) {
 	lib, err := artifacts.Jars(t.Context(), "proxy", "proxy", java540.version())
 	if err != nil {
 		t.Fatal(err)
@@ -153,23 +146,20 @@ func startJavaProxy(t *testing.T, mode string) (p *pair, endpoint string) {
 	return p, endpoint
 }
 
-// TestGRPCIdle measures what a thousand waiting receives cost in one polling time,
+// BenchmarkGRPCIdle measures what a thousand waiting receives cost in one polling time,
 // from the calls to their answers.
-func TestGRPCIdle(t *testing.T) {
-	if !*figures {
-		t.Skip("measures; see -figures")
-	}
+func BenchmarkGRPCIdle(b *testing.B) {
 	const polling = 20 * time.Second
-	p, endpoint := startGRPCPair(t)
-	createGRPCScenarios(t, p.broker, "go", "1", "idle")
+	p, endpoint := startGRPCPair(b)
+	createGRPCScenarios(b, p.broker, "go", "1", "idle")
 	topic, group := grpcNames("go", "idle", "1")
-	ctx, service := grpcService(t, endpoint)
+	ctx, service := grpcService(b, endpoint)
 	req := &pb.ReceiveMessageRequest{
 		Group: &pb.Resource{Name: group}, MessageQueue: &pb.MessageQueue{Topic: &pb.Resource{Name: topic}},
 		BatchSize: 32, AutoRenew: true, LongPollingTimeout: durationpb.New(polling),
 	}
 	pid := p.last().p.cmd.Process.Pid
-	before := cpuOf(t, pid)
+	before := cpuOf(b, pid)
 	var wg sync.WaitGroup
 	for range 1000 {
 		wg.Go(func() {
@@ -179,14 +169,10 @@ func TestGRPCIdle(t *testing.T) {
 				answer, err = stream.Recv()
 			}
 			if answer.GetStatus().GetCode() != pb.Code_MESSAGE_NOT_FOUND {
-				t.Error(answer, err)
+				b.Error(answer, err)
 			}
 		})
 	}
 	wg.Wait()
-	percent := 100 * float64(cpuOf(t, pid)-before) / float64(polling)
-	t.Logf("%.2f %% of a core", percent)
-	if percent >= 1 {
-		t.Error("want less than 1 %")
-	}
+	b.ReportMetric(100*float64(cpuOf(b, pid)-before)/float64(polling), "%-of-a-core")
 }

@@ -19,7 +19,7 @@ import (
 
 var grpcLanguages = []string{"java", "go", "node", "python"}
 
-func grpcProject(t *testing.T, language string) string {
+func grpcProject(t testing.TB, language string) string {
 	t.Helper()
 	root, err := golden.Root()
 	if err != nil {
@@ -29,7 +29,7 @@ func grpcProject(t *testing.T, language string) string {
 }
 
 // grpcInstall returns the directory in the cache that fill makes of these files.
-func grpcInstall(t *testing.T, language string, fill func(project, dir string) error, files ...string) string {
+func grpcInstall(t testing.TB, language string, fill func(project, dir string) error, files ...string) string {
 	t.Helper()
 	project := grpcProject(t, language)
 	for i := range files {
@@ -48,7 +48,7 @@ func grpcInstall(t *testing.T, language string, fill func(project, dir string) e
 }
 
 // grpcGoProgram returns the path of interop, raw or load.
-func grpcGoProgram(t *testing.T, name string) string {
+func grpcGoProgram(t testing.TB, name string) string {
 	t.Helper()
 	return filepath.Join(grpcInstall(t, "go", func(project, dir string) error {
 		return artifacts.Run(t.Context(), project, "go", "build", "-buildvcs=false", "-o", dir, "./...")
@@ -57,7 +57,7 @@ func grpcGoProgram(t *testing.T, name string) string {
 
 // grpcProgram fetches the official client of a language and returns the command
 // line and the environment of its scenarios.
-func grpcProgram(t *testing.T, language string) (argv, env []string) {
+func grpcProgram(t testing.TB, language string) (argv, env []string) {
 	t.Helper()
 	home := t.TempDir() // the clients write their logs below it
 	env = []string{"HOME=" + home, "user.home=" + home, "no_proxy=*"}
@@ -88,7 +88,7 @@ type grpcRun struct {
 var grpcResult = regexp.MustCompile(`^\w+\.(\w+) ((?:pass|fail).*)`)
 
 // startGRPCClient runs scenarios on the topics and groups of createGRPCScenarios.
-func startGRPCClient(t *testing.T, language, endpoint, suffix string, scenarios []string, env ...string) *grpcRun {
+func startGRPCClient(t testing.TB, language, endpoint, suffix string, scenarios []string, env ...string) *grpcRun {
 	t.Helper()
 	argv, own := grpcProgram(t, language)
 	r := &grpcRun{results: make(map[string]string)}
@@ -110,7 +110,7 @@ func startGRPCClient(t *testing.T, language, endpoint, suffix string, scenarios 
 	return r
 }
 
-func (r *grpcRun) wait(t *testing.T) map[string]string {
+func (r *grpcRun) wait(t testing.TB) map[string]string {
 	t.Helper()
 	new(command).wait(t, r.p)
 	return r.results
@@ -123,7 +123,7 @@ func grpcNames(language, scenario, suffix string) (topic, group string) {
 }
 
 // createGRPCScenarios creates the topics and groups of scenarios at a broker.
-func createGRPCScenarios(t *testing.T, broker, language, suffix string, scenarios ...string) {
+func createGRPCScenarios(t testing.TB, broker, language, suffix string, scenarios ...string) {
 	t.Helper()
 	for _, scenario := range scenarios {
 		topic, group := grpcNames(language, scenario, suffix)
@@ -143,7 +143,7 @@ func createGRPCScenarios(t *testing.T, broker, language, suffix string, scenario
 }
 
 // startGRPCPair starts gantry serve and returns it with the address of its gRPC port.
-func startGRPCPair(t *testing.T) (p *pair, endpoint string) {
+func startGRPCPair(t testing.TB) (p *pair, endpoint string) {
 	t.Helper()
 	endpoint = fmt.Sprint("127.0.0.1:", freePort(t))
 	p = newPair(t, gantry, brokerConfig{set: map[string]string{

@@ -11,6 +11,7 @@ import (
 // TestGRPCForwarding runs the Java client's scenarios at a server that does not hold
 // their topics.
 func TestGRPCForwarding(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	for server, holder := range map[string]kind{"serve": "java-5.4.0", "proxy": gantry} {
 		t.Run(server+" to "+string(holder), func(t *testing.T) {

@@ -22,6 +22,7 @@ type grpcTable map[[2]string]string
 
 // TestGRPCClients runs the scenarios of the four official clients and prints which passed.
 func TestGRPCClients(t *testing.T) {
+	skipIfShort(t)
 	for _, language := range grpcLanguages {
 		grpcProgram(t, language)
 	}

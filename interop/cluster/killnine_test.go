@@ -68,6 +68,7 @@ func (l *loadRun) more(n int) <-chan struct{} {
 // while a client sends and consumes: what was acknowledged is there afterwards,
 // once and where the client was told, and the consumer gets all of it.
 func TestKillNine(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	k, rounds := ours(t), 8
 	if k != gantry {

@@ -17,6 +17,7 @@ import (
 // TestManyTopics: our broker registers more topics than fit into a frame with name
 // servers of all kinds.
 func TestManyTopics(t *testing.T) {
+	skipIfShort(t)
 	k := ours(t)
 	if k != gantry {
 		t.Skip("genuine brokers cannot by default")
@@ -40,6 +41,7 @@ func TestManyTopics(t *testing.T) {
 // TestTopicAddedToMany: name servers of all kinds learn of topics that are added to a
 // large table, and a genuine broker finds them in the directory of our killed one.
 func TestTopicAddedToMany(t *testing.T) {
+	skipIfShort(t)
 	if ours(t) != gantry {
 		t.Skip("genuine brokers replace the file")
 	}

@@ -44,6 +44,7 @@ func usedBy(t *testing.T, namesrv, broker string) {
 // TestMixedCluster: name servers and brokers, ours and genuine ones, in one
 // cluster.
 func TestMixedCluster(t *testing.T) {
+	skipIfShort(t)
 	k := ours(t)
 	// Each has several JVMs: on a small machine not all at once.
 	turn := make(chan struct{}, 2)

@@ -19,6 +19,7 @@ import (
 // TestMonitoring scrapes a master and its slave with a real Prometheus. Every panel
 // of the dashboard must have data, and every alert must react to its fault.
 func TestMonitoring(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	dir := t.TempDir()
 	p := newPair(t, gantry, brokerConfig{dir: dir})

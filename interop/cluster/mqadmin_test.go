@@ -154,6 +154,7 @@ func (s *adminSite) printTable(title string) {
 
 // TestMqadmin replays the recorded calls with the genuine mqadmin against our servers.
 func TestMqadmin(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	for k, known := range map[kind][]difference{java494: slices.Concat(of49, ofServers), java540: ofServers} {
 		t.Run(k.version(), func(t *testing.T) {
@@ -172,6 +173,7 @@ func TestMqadmin(t *testing.T) {
 // TestGantryAdmin replays the calls of mqadmin 5.4.0 with "gantry admin". Then both tools
 // repeat the calls that only read, and must agree in every number and column width.
 func TestGantryAdmin(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	for k, known := range map[kind][]difference{gantry: ofTool, java540: slices.Concat(ofTool, ofYoungJava)} {
 		t.Run(string(k), func(t *testing.T) {

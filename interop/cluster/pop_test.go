@@ -20,6 +20,7 @@ import (
 // none comes early or after its ack, either. After a kill that holds for the plain group
 // at Gantry: Java goes on from its saved offsets, and does not log ordered acks.
 func TestPopTakeover(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	for name, kill := range map[string]bool{"stop": false, "kill": true} {
 		t.Run(name, func(t *testing.T) {

@@ -25,7 +25,7 @@ var ports struct {
 // freePort returns a port such that the two before it and the one after are
 // free as well: a broker also listens on port−2, and a Java one on port+1. No
 // port is given out twice by one process.
-func freePort(t *testing.T) int {
+func freePort(t testing.TB) int {
 	t.Helper()
 	ports.Lock()
 	defer ports.Unlock()

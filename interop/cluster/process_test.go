@@ -119,7 +119,7 @@ func (p *process) stop() error {
 }
 
 // logTail makes a failed test print the end of a program's log.
-func logTail(t *testing.T, name, file string) {
+func logTail(t testing.TB, name, file string) {
 	if !t.Failed() {
 		return
 	}
@@ -132,7 +132,7 @@ func logTail(t *testing.T, name, file string) {
 }
 
 // await polls until ok is true: another process offers no event to wait for.
-func await(t *testing.T, limit time.Duration, what string, ok func() (done bool, why error)) {
+func await(t testing.TB, limit time.Duration, what string, ok func() (done bool, why error)) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()

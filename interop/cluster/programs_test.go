@@ -45,7 +45,7 @@ func (r *result) fact(name string) string { return fmt.Sprint(r.Facts[name]) }
 type program interface {
 	// run runs a scenario to its end. A scenario that pauses calls pause and
 	// goes on when that returns.
-	run(t *testing.T, scenario, suffix string, pause func(event string), args ...string) *result
+	run(t testing.TB, scenario, suffix string, pause func(event string), args ...string) *result
 }
 
 var runs atomic.Int64
@@ -57,7 +57,7 @@ func newSuffix() string {
 }
 
 // check fails the test unless the scenario passed.
-func (r *result) check(t *testing.T) {
+func (r *result) check(t testing.TB) {
 	t.Helper()
 	if r.OK {
 		t.Logf("%d ms, %v", r.MS, r.Facts)
@@ -77,7 +77,7 @@ type javaClient struct {
 }
 
 // newJavaClient starts a JVM; properties are its system properties, with -D.
-func newJavaClient(t *testing.T, version, namesrv string, properties ...string) *javaClient {
+func newJavaClient(t testing.TB, version, namesrv string, properties ...string) *javaClient {
 	t.Helper()
 	path := clientClassPath(t, version)
 	home, err := os.MkdirTemp(t.ArtifactDir(), "java-"+version+"-")
@@ -120,7 +120,7 @@ func (c *javaClient) line(line string) {
 	}
 }
 
-func (c *javaClient) run(t *testing.T, scenario, suffix string, pause func(string), args ...string) *result {
+func (c *javaClient) run(t testing.TB, scenario, suffix string, pause func(string), args ...string) *result {
 	t.Helper()
 	ch := make(chan *result, 16) // more than any scenario has lines
 	c.mu.Lock()
@@ -144,7 +144,7 @@ func (c *javaClient) run(t *testing.T, scenario, suffix string, pause func(strin
 	}
 }
 
-func (c *javaClient) send(t *testing.T, words ...string) {
+func (c *javaClient) send(t testing.TB, words ...string) {
 	t.Helper()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -161,7 +161,7 @@ type command struct {
 	env  []string
 }
 
-func (c *command) run(t *testing.T, scenario, suffix string, _ func(string), args ...string) *result {
+func (c *command) run(t testing.TB, scenario, suffix string, _ func(string), args ...string) *result {
 	t.Helper()
 	var last result
 	p, stdin := c.start(t, scenario, suffix, func(line string) { json.Unmarshal([]byte(line), &last) }, args...)
@@ -174,7 +174,7 @@ func (c *command) run(t *testing.T, scenario, suffix string, _ func(string), arg
 }
 
 // start runs a scenario and calls onLine with each line of its output.
-func (c *command) start(t *testing.T, scenario, suffix string, onLine func(line string), args ...string) (*process, io.WriteCloser) {
+func (c *command) start(t testing.TB, scenario, suffix string, onLine func(line string), args ...string) (*process, io.WriteCloser) {
 	t.Helper()
 	argv := append(append(append([]string{}, c.argv...), c.ns, scenario, suffix), args...)
 	log := filepath.Join(t.ArtifactDir(), c.name+" "+scenario)
@@ -190,7 +190,7 @@ func (c *command) start(t *testing.T, scenario, suffix string, onLine func(line 
 }
 
 // wait waits for the end of a process.
-func (c *command) wait(t *testing.T, p *process) {
+func (c *command) wait(t testing.TB, p *process) {
 	t.Helper()
 	select {
 	case <-p.done:
@@ -216,7 +216,7 @@ var buildGoClient = sync.OnceValues(func() (string, error) {
 
 // newGoClient returns the client; broker is the address of the broker, which
 // its scenario admin wants.
-func newGoClient(t *testing.T, namesrv, broker string) *command {
+func newGoClient(t testing.TB, namesrv, broker string) *command {
 	t.Helper()
 	binary, err := buildGoClient()
 	if err != nil {
@@ -255,7 +255,7 @@ var installNodeClient = sync.OnceValues(func() (dir string, err error) {
 	})
 })
 
-func newNodeClient(t *testing.T, namesrv string) *command {
+func newNodeClient(t testing.TB, namesrv string) *command {
 	t.Helper()
 	dir, err := installNodeClient()
 	root, rootErr := golden.Root()
@@ -271,7 +271,7 @@ func newNodeClient(t *testing.T, namesrv string) *command {
 var clientVersions = []string{"4.9.8", "5.4.0"}
 
 // prepare fetches and builds all clients.
-func prepare(t *testing.T) {
+func prepare(t testing.TB) {
 	t.Helper()
 	for _, version := range clientVersions {
 		clientClassPath(t, version)
@@ -283,7 +283,7 @@ func prepare(t *testing.T) {
 	}
 }
 
-func clientClassPath(t *testing.T, version string) string {
+func clientClassPath(t testing.TB, version string) string {
 	t.Helper()
 	return classPath(t, "client", version, "11", "clients", "java")
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-var measureReplication = flag.Int("replication-figures", 0, "measure replication with bodies of this many bytes")
+var replicatedBody = flag.Int("replication-body", 128, "bytes of a body in BenchmarkReplication")
 
 const (
 	measuredProducers = 64
@@ -32,7 +32,7 @@ func (h *logHolder) sendRate() float64 {
 	client := remoting.NewClient(remoting.ClientOptions{Timeout: time.Minute})
 	defer client.Close()
 	req := remoting.NewRequest(remoting.ReqSendMessageV2, &remoting.SendMessageRequestV2{SendMessageRequest: *copiedHeader("")})
-	req.Body = make([]byte, *measureReplication)
+	req.Body = make([]byte, *replicatedBody)
 	var producers sync.WaitGroup
 	began := time.Now()
 	for range measuredProducers {
@@ -50,7 +50,7 @@ func (h *logHolder) sendRate() float64 {
 }
 
 // timeToWrite returns how long the disk takes for a file of that size, sync included.
-func timeToWrite(t *testing.T, size int64) time.Duration {
+func timeToWrite(t testing.TB, size int64) time.Duration {
 	began, block := time.Now(), make([]byte, 1<<20)
 	f, err := os.Create(filepath.Join(t.TempDir(), "plain"))
 	for ; size > 0 && err == nil; size -= int64(len(block)) {
@@ -72,7 +72,7 @@ func (h *logHolder) stopAndCPU() (user, system time.Duration) {
 
 // fillBacklog stores backlogSize bytes of messages with a unique key each, and returns their number.
 func (h *logHolder) fillBacklog() (count int) {
-	header, body := copiedHeader(""), make([]byte, *measureReplication)
+	header, body := copiedHeader(""), make([]byte, *replicatedBody)
 	header.Batch = true
 	for h.figure("commitLogMaxOffset") < backlogSize {
 		var batch []byte
@@ -88,23 +88,20 @@ func (h *logHolder) fillBacklog() (count int) {
 	return count
 }
 
-// TestReplicationFigures logs speed and cost of catching up, and the rate of synchronous sends.
-func TestReplicationFigures(t *testing.T) {
-	if *measureReplication == 0 {
-		t.Skip("needs -replication-figures")
-	}
-	for name, measure := range map[string]func(t *testing.T, master, slave *logHolder){"catch-up": measureCatchUp, "sync": measureSyncRate} {
-		t.Run(name, func(t *testing.T) {
-			names := newNamesrv(t, gantry)
-			names.start(t)
+// BenchmarkReplication logs speed and cost of catching up, and the rate of synchronous sends.
+func BenchmarkReplication(b *testing.B) {
+	for name, measure := range map[string]func(t testing.TB, master, slave *logHolder){"catch-up": measureCatchUp, "sync": measureSyncRate} {
+		b.Run(name, func(b *testing.B) {
+			names := newNamesrv(b, gantry)
+			names.start(b)
 			set := map[string]string{"mappedFileSizeCommitLog": "1GiB", "maxMessageSize": "4MiB"}
-			measure(t, newLogHolder(t, gantry, names, set), newLogHolder(t, gantry, names, set))
+			measure(b, newLogHolder(b, gantry, names, set), newLogHolder(b, gantry, names, set))
 		})
 	}
 }
 
 // measureCatchUp counts the slave's whole run, with its start and its stop.
-func measureCatchUp(t *testing.T, master, slave *logHolder) {
+func measureCatchUp(t testing.TB, master, slave *logHolder) {
 	count := time.Duration(master.runAs("ASYNC_MASTER").fillBacklog())
 	master.stop(t) // its writes must not compete for the disk
 	master.start(t)
@@ -133,7 +130,7 @@ func measureCatchUp(t *testing.T, master, slave *logHolder) {
 	}
 }
 
-func measureSyncRate(t *testing.T, master, slave *logHolder) {
+func measureSyncRate(t testing.TB, master, slave *logHolder) {
 	for range measuredRounds {
 		alone := master.runAs("ASYNC_MASTER").sendRate()
 		master.stop(t)

@@ -28,7 +28,7 @@ const (
 // A logHolder is one store directory, run by a broker in changing roles.
 type logHolder struct {
 	*server
-	t      *testing.T
+	t      testing.TB
 	config brokerConfig
 }
 
@@ -42,7 +42,7 @@ func (h *logHolder) runAs(role string) *logHolder {
 	return h
 }
 
-func newLogHolder(t *testing.T, k kind, names *server, set map[string]string) *logHolder {
+func newLogHolder(t testing.TB, k kind, names *server, set map[string]string) *logHolder {
 	c := brokerConfig{namesrv: names.namesrvs, dir: filepath.Join(t.TempDir(), "store"), set: map[string]string{
 		"mappedFileSizeCommitLog": strconv.Itoa(copiedFileSize), "maxMessageSize": "200000", "inSyncReplicas": "2",
 		"slaveReadEnable": "true", "registerNameServerPeriod": "10000", "haSendHeartbeatInterval": "1000",
@@ -135,6 +135,7 @@ func (h *logHolder) awaitOffsetOf(master *logHolder) {
 // TestReplicationMatrix: a slave joins, catches up, follows a restarted master and takes
 // over. The roles are swapped at the end, so three pairs cover each direction with Gantry.
 func TestReplicationMatrix(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	pairs := [][2]kind{{gantry, gantry}, {gantry, java494}, {java540, gantry}}
 	if *wholeMatrix {

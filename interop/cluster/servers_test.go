@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/testkit/gantrybin"
 	"github.com/gantrymq/gantry/internal/testkit/golden"
 	"github.com/gantrymq/gantry/interop/artifacts"
 )
@@ -35,7 +35,7 @@ var javaKinds = []kind{java494, java540}
 func (k kind) version() string { return strings.TrimPrefix(string(k), "java-") }
 
 // ours returns the kind under test.
-func ours(t *testing.T) kind {
+func ours(t testing.TB) kind {
 	t.Helper()
 	switch k := kind(os.Getenv("GANTRY_INTEROP_SERVER")); k {
 	case "", gantry:
@@ -89,7 +89,7 @@ type server struct {
 	p          *process // nil while it does not run
 }
 
-func (s *server) start(t *testing.T) {
+func (s *server) start(t testing.TB) {
 	t.Helper()
 	p, _, err := start(s.name, s.log, s.argv, s.env, s.isReady)
 	if err != nil {
@@ -113,7 +113,7 @@ func (s *server) start(t *testing.T) {
 }
 
 // stop stops it as an operator does.
-func (s *server) stop(t *testing.T) {
+func (s *server) stop(t testing.TB) {
 	t.Helper()
 	if err := s.p.stop(); err != nil {
 		t.Error(err)
@@ -122,19 +122,19 @@ func (s *server) stop(t *testing.T) {
 }
 
 // kill is the crash of the process.
-func (s *server) kill(t *testing.T) {
+func (s *server) kill(t testing.TB) {
 	t.Helper()
 	s.p.kill()
 	s.p = nil
 }
 
 // logFile names the file for a server's output; go test -artifacts keeps it.
-func logFile(t *testing.T, role, addr string) string {
+func logFile(t testing.TB, role, addr string) string {
 	return filepath.Join(t.ArtifactDir(), role+"-"+port(addr)+".log")
 }
 
 // made registers what has to happen at the end of the test.
-func (s *server) made(t *testing.T) *server {
+func (s *server) made(t testing.TB) *server {
 	t.Cleanup(func() {
 		if s.p != nil {
 			s.p.kill()
@@ -144,7 +144,7 @@ func (s *server) made(t *testing.T) *server {
 	return s
 }
 
-func newNamesrv(t *testing.T, k kind) *server {
+func newNamesrv(t testing.TB, k kind) *server {
 	t.Helper()
 	addr := fmt.Sprint("127.0.0.1:", freePort(t))
 	dir := t.TempDir()
@@ -160,7 +160,7 @@ func newNamesrv(t *testing.T, k kind) *server {
 	return s.made(t)
 }
 
-func newBroker(t *testing.T, k kind, c brokerConfig) *server {
+func newBroker(t testing.TB, k kind, c brokerConfig) *server {
 	t.Helper()
 	addr := fmt.Sprint("127.0.0.1:", freePort(t))
 	set := c.settings()
@@ -214,7 +214,7 @@ type pair struct {
 }
 
 // newPair makes a pair, which is not started. namesrv of c is ignored.
-func newPair(t *testing.T, k kind, c brokerConfig) *pair {
+func newPair(t testing.TB, k kind, c brokerConfig) *pair {
 	t.Helper()
 	if k != gantry {
 		ns := newNamesrv(t, k)
@@ -239,14 +239,14 @@ func newPair(t *testing.T, k kind, c brokerConfig) *pair {
 	return p
 }
 
-func (p *pair) start(t *testing.T) {
+func (p *pair) start(t testing.TB) {
 	t.Helper()
 	for _, s := range p.servers {
 		s.start(t)
 	}
 }
 
-func (p *pair) stop(t *testing.T) {
+func (p *pair) stop(t testing.TB) {
 	t.Helper()
 	for _, s := range slices.Backward(p.servers) {
 		s.stop(t)
@@ -268,7 +268,7 @@ func setFlags(set map[string]string) (args []string) {
 	return args
 }
 
-func writeProperties(t *testing.T, name string, set map[string]string) string {
+func writeProperties(t testing.TB, name string, set map[string]string) string {
 	t.Helper()
 	var b strings.Builder
 	for _, k := range slices.Sorted(maps.Keys(set)) {
@@ -293,7 +293,7 @@ const logback = `<configuration>
 
 // java returns the command line of a server's main class. Everything that it
 // writes outside its store goes to dir.
-func java(t *testing.T, k kind, dir, class string, args ...string) []string {
+func java(t testing.TB, k kind, dir, class string, args ...string) []string {
 	t.Helper()
 	classPath := serverClassPath(t, k)
 	conf := filepath.Join(dir, "home", "conf")
@@ -311,12 +311,12 @@ func java(t *testing.T, k kind, dir, class string, args ...string) []string {
 
 // serverClassPath has the genuine servers and tools of a version, and ours to
 // look at a broker with.
-func serverClassPath(t *testing.T, k kind) string {
+func serverClassPath(t testing.TB, k kind) string {
 	t.Helper()
 	return classPath(t, "servers", k.version(), "8", "cluster", "java")
 }
 
-func classPath(t *testing.T, name, version, release string, project ...string) string {
+func classPath(t testing.TB, name, version, release string, project ...string) string {
 	t.Helper()
 	root, err := golden.Root()
 	if err != nil {
@@ -329,25 +329,10 @@ func classPath(t *testing.T, name, version, release string, project ...string) s
 	return path
 }
 
-var buildGantry = sync.OnceValues(func() (string, error) {
-	if binary := os.Getenv("GANTRY_INTEROP_BINARY"); binary != "" {
-		return filepath.Abs(binary)
-	}
-	root, err := golden.Root()
-	if err != nil {
-		return "", err
-	}
-	binary := filepath.Join(tempDir, "gantry")
-	cmd := exec.Command("go", "build", "-o", binary, "./cmd/gantry")
-	cmd.Dir, cmd.Env = root, append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build gantry: %w\n%s", err, out)
-	}
-	return binary, nil
-})
+var buildGantry = sync.OnceValues(func() (string, error) { return gantrybin.Build(tempDir) })
 
 // gantryBinary builds the program under test, unless the environment names one.
-func gantryBinary(t *testing.T) string {
+func gantryBinary(t testing.TB) string {
 	t.Helper()
 	binary, err := buildGantry()
 	if err != nil {

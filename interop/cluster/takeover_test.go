@@ -121,6 +121,7 @@ func diff(t *testing.T, what string, want, got *snapshot) {
 // that broker serves it, clients go on where they were, and then the genuine
 // broker takes it back.
 func TestTakeover(t *testing.T) {
+	skipIfShort(t)
 	k := ours(t)
 	for _, java := range javaKinds {
 		t.Run(string(java), func(t *testing.T) {

@@ -103,11 +103,12 @@ func (r *timerReader) count(keys []string, n int) (found int) {
 // TestTimersChangeHands ends a broker while timers come in, roll and fall due. Java
 // 5.4.0 takes the directory over, is ended likewise, and ours takes it back.
 func TestTimersChangeHands(t *testing.T) {
+	skipIfShort(t)
 	if ours(t) != gantry {
 		t.Skip("a genuine broker repeats timers")
 	}
 	t.Parallel()
-	for how, end := range map[string]func(*server, *testing.T){"stopped": (*server).stop, "killed": (*server).kill} {
+	for how, end := range map[string]func(*server, testing.TB){"stopped": (*server).stop, "killed": (*server).kill} {
 		t.Run(how, func(t *testing.T) {
 			t.Parallel()
 			namesrv := newNamesrv(t, gantry)

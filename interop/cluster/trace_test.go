@@ -41,6 +41,7 @@ const failingTrace = "dead letter, not consumed, retried, retry scheduled, sent,
 
 // TestTrace: genuine clients trace to our broker, and mqadmin prints what we print.
 func TestTrace(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	p := newPair(t, gantry, brokerConfig{})
 	p.start(t)

@@ -8,5 +8,6 @@
 // It changes nothing in those of the host, and no server outlives it.
 //
 // A seed fixes the mode of a cluster and the sequence of its faults, not their timing
-// against the servers. With -artifacts the logs of the servers are kept.
+// against the servers. With -artifacts the logs of the servers are kept. With -short
+// the time of a fail-over is not measured, so that no result depends on the machine's speed.
 package faults

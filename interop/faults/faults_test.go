@@ -21,6 +21,9 @@ import (
 // The median decides, because a busy machine can delay any single fail-over.
 func TestFailOverTime(t *testing.T) {
 	skipUnlessAsked(t)
+	if testing.Short() {
+		t.Skip("depends on the speed of the machine")
+	}
 	const kills, target = 20, 5 * time.Second
 	l := startLoad(startCluster(t, modes[0], ""))
 	stopConsumers := l.startConsumers()

@@ -9,11 +9,12 @@ import (
 	"net"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/testkit/gantrybin"
 )
 
 var (
@@ -54,12 +55,9 @@ func runIsolated() error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	binary := os.Getenv("GANTRY_INTEROP_BINARY")
-	if binary == "" {
-		binary = filepath.Join(dir, "gantry")
-		if out, err := exec.Command("go", "build", "-o", binary, "../../cmd/gantry").CombinedOutput(); err != nil {
-			return fmt.Errorf("build gantry: %w\n%s", err, out)
-		}
+	binary, err := gantrybin.Build(dir)
+	if err != nil {
+		return err
 	}
 	cmd := exec.Command("unshare", append([]string{"--net", "--mount", "--pid", "--fork", "--kill-child"}, os.Args...)...)
 	cmd.Env = append(os.Environ(), binaryEnv+"="+binary, "TMPDIR="+dir)
