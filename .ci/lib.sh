@@ -1,0 +1,109 @@
+# What the scripts of this directory share. They source it; it leaves the shell in
+# the root of the repository.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+
+# Everything but the race detector is compiled in this one configuration.
+export GOTOOLCHAIN=local CGO_ENABLED=0
+
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+
+fail() {
+	echo "$*" >&2
+	exit 1
+}
+
+# need installs the Debian package of each COMMAND:PACKAGE whose command is missing.
+need() {
+	local pair missing=()
+	for pair; do
+		command -v "${pair%:*}" >/dev/null || missing+=("${pair#*:}")
+	done
+	if ((${#missing[@]})); then
+		apt-get update -qq
+		DEBIAN_FRONTEND=noninteractive apt-get install -qq -y "${missing[@]}" >/dev/null
+	fi
+}
+
+need_java() { need javac:openjdk-17-jdk-headless mvn:maven; }
+
+# use_gantry builds the program once for all tests that start it.
+use_gantry() {
+	export GANTRY_TEST_BINARY=$work/gantry
+	[ -x "$GANTRY_TEST_BINARY" ] || go build -o "$GANTRY_TEST_BINARY" ./cmd/gantry
+}
+
+# verbose is go test -v without the lines that only announce a test.
+verbose() { go test -vet=off -count=1 -v "$@" | grep --line-buffered -vE '^=== (RUN|PAUSE|CONT|NAME)'; }
+
+# interop_test runs tests behind the build tag interop.
+interop_test() {
+	use_gantry
+	verbose -tags interop -timeout 20m "$@"
+}
+
+race_test() {
+	need gcc:gcc gcc:libc6-dev
+	CGO_ENABLED=1 go test -vet=off -race -timeout 20m "$@"
+}
+
+# faults_test runs replicas and controllers in network namespaces, under random faults.
+faults_test() {
+	need ip:iproute2 nft:nftables
+	interop_test ./interop/faults "$@"
+}
+
+# patch_go FILE MARKS PROGRAM changes a file of Go's library, for patched_test, by an
+# awk program. The program counts its changes in marks, which must come to MARKS.
+patch_go() {
+	local original copy=$work/${1//\//-}
+	original=$(go env GOROOT)/src/$1
+	awk "$3"' { print } END { exit marks != '"$2"' }' "$original" >"$copy" || fail "$1 has changed: adapt $0"
+	overlay+=${overlay:+,}"\"$original\": \"$copy\""
+}
+overlay=
+
+# patched_test is go test with the files of patch_go.
+patched_test() {
+	echo "{\"Replace\": {$overlay}}" >"$work/overlay.json"
+	go test -vet=off -overlay "$work/overlay.json" "$@"
+}
+
+# run_parts "ALL" [PART]... calls the function part_PART for each PART, or for ALL.
+# It goes on after a failure, and ends with the result and duration of each part.
+run_parts() {
+	local all=$1 part began status line summary= failed=
+	shift
+	if [ "${1:-}" = --list ]; then
+		printf '%s\n' $all
+		return
+	fi
+	for part; do
+		declare -F "part_$part" >/dev/null || fail "usage: $0 [--list | PART...]; the parts are:" $all
+	done
+	for part in ${*:-$all}; do
+		echo "== $part"
+		began=$SECONDS
+		# As the condition of an if, the part would go on after a failed command.
+		set +e
+		(
+			set -e
+			"part_$part"
+		)
+		status=$?
+		set -e
+		if ((status == 0)); then
+			status=ok
+		else
+			status=FAILED
+			failed+=" $part"
+		fi
+		printf -v line '== %-10s %-6s %2dm%02ds\n' "$part" "$status" $(((SECONDS - began) / 60)) $(((SECONDS - began) % 60))
+		printf %s "$line"
+		summary+=$line
+	done
+	printf '\n%s' "$summary"
+	[ -z "$failed" ] || fail "failed:$failed"
+	echo "all parts passed in $((SECONDS / 60))m$((SECONDS % 60))s"
+}
