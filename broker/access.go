@@ -3,8 +3,6 @@ package broker
 import (
 	"path/filepath"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -29,23 +27,4 @@ func (b *Broker) credentials() access.Credentials { return access.Own(b.config()
 // clientOptions are the options of every connection to another server.
 func (b *Broker) clientOptions() remoting.Options {
 	return remoting.Options{Logger: b.log, TLS: b.opts.ClientTLS, Sign: b.credentials().Sign}
-}
-
-var (
-	descRefusals   = prometheus.NewDesc("gantry_access_refusals_total", "Requests that access control has refused.", []string{"reason"}, nil)
-	descStaleRules = prometheus.NewDesc("gantry_access_rules_stale", "1 while an invalid file leaves older access rules in force.", nil, nil)
-)
-
-func (c collector) access() {
-	if c.b.access == nil {
-		return
-	}
-	for reason, n := range c.b.access.Refusals() {
-		c.out <- prometheus.MustNewConstMetric(descRefusals, prometheus.CounterValue, float64(n), reason)
-	}
-	var stale float64
-	if c.b.access.Stale() {
-		stale = 1
-	}
-	c.plain(descStaleRules, prometheus.GaugeValue, stale)
 }

@@ -12,12 +12,13 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/access"
+	"github.com/gantrymq/gantry/internal/api/remotingapi"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
 func TestEveryHandlerHasAnAccessRule(t *testing.T) {
-	for _, code := range startRig(t).b.handlers().Codes() {
+	for _, code := range startRig(t).b.api.Mux().Codes() {
 		if !access.HasRule(code) {
 			t.Errorf("%s (%d) has no row in internal/access/requests.go", remoting.RequestName(code), code)
 		}
@@ -39,7 +40,7 @@ func TestNoRequestPassesWithoutRights(t *testing.T) {
 		state := func() string { return fmt.Sprint(r.b.topics.Version(), r.b.groups.Len(), r.bodies("T", 0, 0)) }
 		state() // the pull creates its group
 		before, anonymous, labourer := state(), r.newPeer(""), r.as("labourer")
-		for _, code := range r.b.handlers().Codes() {
+		for _, code := range r.b.api.Mux().Codes() {
 			anonymous.answered(denied, code, body, fields...)
 			if code == remoting.ReqSendReplyMessage || code == remoting.ReqSendReplyMessageV2 {
 				continue
@@ -308,7 +309,7 @@ func TestReplyIsNoWayToWriteATopic(t *testing.T) {
 	r.heartbeat("asking")
 	p := r.newUser("ann", "Topic:Mine Pub")
 	for topic, want := range map[string]int{"Payroll": 0, "Mine": 1, "DefaultCluster_REPLY_TOPIC": 1} {
-		p.ok(remoting.ReqSendReplyMessageV2, sendHeader(topic, 0, propReplyTo, "root"), []byte("x"))
+		p.ok(remoting.ReqSendReplyMessageV2, sendHeader(topic, 0, "REPLY_TO_CLIENT", "root"), []byte("x"))
 		r.push(remoting.ReqPushReplyMessageToClient)
 		if got := r.b.ops.QueueEnd(t.Context(), topic, 0); int(got) != want {
 			t.Errorf("%s has %d messages, want %d", topic, got, want)
@@ -335,11 +336,11 @@ func TestTransactionCheckReachesOnlyProducersOfTheTopic(t *testing.T) {
 func TestTransactionCheckSkipsADeletedUser(t *testing.T) {
 	r := startWithUsers(t)
 	r.newUser("ann", "Topic:Payroll Pub").heartbeat("paying")
-	if r.b.findProducer("paying", "Payroll") == nil {
+	if (remotingapi.Checker{Clients: r.b.clients, Access: r.b.access}).FindProducer("paying", "Payroll") == nil {
 		t.Fatal("the producer is not asked")
 	}
 	r.answered(0, access.ReqDeleteUser, "", "username", "ann")
-	if r.b.findProducer("paying", "Payroll") != nil {
+	if (remotingapi.Checker{Clients: r.b.clients, Access: r.b.access}).FindProducer("paying", "Payroll") != nil {
 		t.Error("the producer is asked after its user was deleted")
 	}
 }

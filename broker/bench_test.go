@@ -140,7 +140,7 @@ func BenchmarkSendOnly(b *testing.B) {
 	}
 	b.StopTimer()
 	b.ReportMetric(float64(cpuTime()-cpu)/float64(b.N), "cpu-ns/msg")
-	if got := br.stats.puts.sum.Load(); got != int64(b.N)+1 {
+	if got := br.store.Stats().Puts; got != int64(b.N)+1 {
 		b.Errorf("%d messages were stored, want %d", got, b.N+1)
 	}
 }

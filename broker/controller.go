@@ -2,11 +2,9 @@ package broker
 
 import (
 	"cmp"
-	"context"
 	"errors"
 
 	"github.com/gantrymq/gantry/internal/cluster/failover"
-	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -45,13 +43,4 @@ func (b *Broker) openAgent() (err error) {
 	o.Client = remoting.ClientOptions{Options: b.clientOptions(), Dial: b.opts.dialNames}
 	b.agent, err = failover.New(o)
 	return err
-}
-
-// roleChanged handles 1008 NOTIFY_BROKER_ROLE_CHANGED. Any client can send that, so the
-// broker ignores its content and asks the controller.
-func (b *Broker) roleChanged(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
-	if b.agent != nil {
-		b.agent.Wake()
-	}
-	return handler.Success(), nil
 }

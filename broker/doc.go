@@ -7,10 +7,10 @@
 //	…
 //	err = b.Shutdown(ctx)
 //
-// The handlers, listed in handlers.go, translate between the wire protocol and the
-// operations of internal/messaging/ops.
+// This package only wires the parts together, and starts and stops them in order.
+// ARCHITECTURE.md shows where each part lives.
 //
 // A Broker may be used by any number of goroutines.
 //
-// Upstream: BrokerController and the processors of its broker module.
+// Upstream: BrokerController.
 package broker

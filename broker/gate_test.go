@@ -7,6 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/gantrymq/gantry/internal/api/remotingapi"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -44,7 +45,7 @@ func (p *peer) post(code int32, h remoting.Header, body []byte) {
 // TestSlowDiskHoldsUpNoOtherClient: while requests of one client wait for the disk,
 // another client sends, pulls, commits and sends a large heartbeat.
 func TestSlowDiskHoldsUpNoOtherClient(t *testing.T) {
-	large := func(body []byte) []byte { return append(body, bytes.Repeat([]byte(" "), largeBody)...) }
+	large := func(body []byte) []byte { return append(body, bytes.Repeat([]byte(" "), remotingapi.LargeBody)...) }
 	for _, c := range []struct {
 		name   string
 		calls  faultfs.Op

@@ -19,12 +19,6 @@ import (
 // defaultGRPCPort is that of RocketMQ's proxy.
 const defaultGRPCPort = 8081
 
-// An askable is a client that takes requests: a *remoting.Conn or a *grpcapi.Client.
-type askable interface {
-	Invoke(context.Context, *remoting.Command) (*remoting.Command, error)
-	InvokeOneway(*remoting.Command) error
-}
-
 // grpcPart is the gRPC server of a broker. The zero value means that gRPC is off.
 type grpcPart struct {
 	server  *grpcapi.Server

@@ -287,7 +287,7 @@ func TestHostileFields(t *testing.T) {
 	sent := 0
 	began := heapInUse()
 	var heap runtime.MemStats
-	for _, code := range r.b.handlers().Codes() {
+	for _, code := range r.b.api.Mux().Codes() {
 		h := remoting.RequestHeader(code)
 		if h == nil {
 			continue
@@ -335,36 +335,6 @@ func TestHostileFields(t *testing.T) {
 	}
 	r.createTopic("T", 2)
 	r.send("T", 0, "it still works")
-}
-
-// TestLargeBodies: bodies that may take a multiple of their length when decoded
-// are decoded a few at a time; small ones do not wait for them.
-func TestLargeBodies(t *testing.T) {
-	r := startRig(t)
-	for range maxLarge {
-		r.b.large.Enter(t.Context().Done())
-	}
-	big := []byte(`{"clientID":"c","x":"` + strings.Repeat("y", largeBody) + `"}`)
-	req := remoting.NewRequest(remoting.ReqHeartBeat, nil)
-	req.Body = big
-	done := make(chan *remoting.Command, 1)
-	go func() {
-		resp, _ := r.newPeer("big").invoke(context.Background(), req) //nolint:errcheck // a failure shows as a nil answer
-		done <- resp
-	}()
-	r.newPeer("c").heartbeat("G", "T")
-	select {
-	case resp := <-done:
-		t.Fatalf("a large body does not wait: %v", resp)
-	default:
-	}
-	r.b.large.Leave()
-	if resp := await(t, done); resp == nil || resp.Code != 0 {
-		t.Errorf("answer %v", resp)
-	}
-	if n := len(r.b.large); n != maxLarge-1 {
-		t.Errorf("%d places are taken, want %d", n, maxLarge-1)
-	}
 }
 
 // fullHeader returns the fields of a request with good values.

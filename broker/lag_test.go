@@ -92,21 +92,6 @@ func TestLagWithFilter(t *testing.T) {
 	}
 }
 
-func TestLagBeyondTheBudgetIsEstimated(t *testing.T) {
-	r := startRig(t, smallLog)
-	for i := range 200 {
-		r.send("T", 0, "m", "TAGS", name("t", i/10))
-	}
-	r.subscribeWith(remoting.ExpressionTag, "t0")
-	r.commit("CG", "T", 0, 0)
-	for units, want := range map[int64]int64{200: 10, 100: 20, 0: 200} {
-		m := lagMeter{b: r.b, budget: units * lagUnitCost * lagShares}
-		if _, ready := m.measure("CG", "T"); ready.count != want {
-			t.Errorf("with a budget for %d units: %d, want %d", units, ready.count, want)
-		}
-	}
-}
-
 func TestConsumeStatsAfterExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startHalfExpired(t)

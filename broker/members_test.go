@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/api/remotingapi"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -274,12 +275,12 @@ func TestRelay(t *testing.T) {
 		p.answer = func(*remoting.Command) *remoting.Command { <-block; return nil }
 		start := time.Now()
 		r.refused(remoting.CodeConsumeMsgTimeout, remoting.ReqGetConsumerRunningInfo, info, nil)
-		if took := time.Since(start); took != relayTimeout {
+		if took := time.Since(start); took != remotingapi.RelayTimeout {
 			t.Errorf("it took %v", took)
 		}
 		// Many questions for silent clients do not pile up without end.
 		var done []<-chan *remoting.Command
-		for range maxRelays {
+		for range remotingapi.MaxRelays {
 			done = append(done, r.later(remoting.ReqGetConsumerRunningInfo, info))
 		}
 		synctest.Wait()
@@ -328,7 +329,7 @@ func TestConsumerStatus(t *testing.T) {
 		}
 		start := time.Now()
 		got := body(t, r.ok(remoting.ReqInvokeBrokerToGetConsumerStatus, h, nil), new(remoting.ConsumerStatus)).ConsumerTable
-		if took := time.Since(start); took != statusTimeout {
+		if took := time.Since(start); took != remotingapi.StatusTimeout {
 			t.Errorf("it took %v", took)
 		}
 		q := remoting.MessageQueue{Topic: "T", BrokerName: "broker-a"}

@@ -123,7 +123,7 @@ func TestBrokerPromotedRightAfterACutSkipsNothing(t *testing.T) {
 			silent, err := net.Listen("tcp", "127.0.0.1:0") // a stream that brings nothing
 			a.must(err)
 			defer silent.Close()
-			b.must(b.b.registrar.registerAll(t.Context()))
+			b.must(b.b.registrar.RegisterAll(t.Context()))
 			b.b.haPort = silent.Addr().(*net.TCPAddr).Port
 			a = g.start(a.stop(), asSlave)
 			a.awaitLogged("set aside")

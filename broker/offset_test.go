@@ -89,7 +89,7 @@ func TestResetClients(t *testing.T) {
 	r.send("T", 0, "m")
 	r.commit("G", "T", 0, 0)
 	h.IsForce = false
-	if got := body(t, r.ok(remoting.ReqInvokeBrokerToResetOffset, h, nil), new(remoting.ResetOffset)).OffsetTable; got[r.b.queue("T", 0)] != 0 {
+	if got := body(t, r.ok(remoting.ReqInvokeBrokerToResetOffset, h, nil), new(remoting.ResetOffset)).OffsetTable; got[remoting.MessageQueue{Topic: "T", BrokerName: r.b.config().BrokerName, QueueID: 0}] != 0 {
 		t.Errorf("a reset without force skips messages: %v", got)
 	}
 }

@@ -121,7 +121,7 @@ func TestPopFigures(t *testing.T) {
 		}
 		r.pass(time.Second)
 		stats := body(t, r.ok(remoting.ReqGetConsumeStats, &remoting.ConsumeStatsRequest{ConsumerGroup: "G"}, nil), new(remoting.ConsumeStats))
-		if o := stats.OffsetTable[r.b.queue("T", 0)]; o.ConsumerOffset != 1 || o.PullOffset != 4 {
+		if o := stats.OffsetTable[remoting.MessageQueue{Topic: "T", BrokerName: r.b.config().BrokerName, QueueID: 0}]; o.ConsumerOffset != 1 || o.PullOffset != 4 {
 			t.Errorf("offsets %+v", o)
 		}
 		page := httptest.NewRecorder()

@@ -49,13 +49,13 @@ func TestNewTopicCostsItsOwnBytes(t *testing.T) {
 	fsys := faultfs.New(memfs.New())
 	names := startNames(t, "127.0.0.1:0").Addr().String()
 	r := startRegistered(t, withNames(names), func(o *Options) {
+		o.registerPatience = limit
 		o.FS, o.Config.FlushOffsetInterval, o.Config.RegisterPeriod = fsys, time.Hour, time.Minute
 		o.dialNames = func(ctx context.Context, network, addr string) (net.Conn, error) {
 			c, err := new(net.Dialer).DialContext(ctx, network, addr)
 			return countedConn{c, &sent}, err
 		}
 	})
-	r.b.registrar.patience = limit
 	r.growTable()
 	client := remoting.NewClient(remoting.ClientOptions{})
 	defer client.Close() //nolint:errcheck // never fails
@@ -123,8 +123,12 @@ func BenchmarkNewTopics(b *testing.B) {
 
 func TestDeposedMasterRegistersNoSingleTopic(t *testing.T) {
 	g := newReplicaGroup(t)
-	deposed, master := g.start(nil, asControlled), g.start(nil, asControlled)
-	deposed.b.registrar.patience, master.b.registrar.patience = limit, limit
+	start := func() *groupMember {
+		o := g.options(nil, asControlled)
+		o.registerPatience = limit
+		return g.startWith(o)
+	}
+	deposed, master := start(), start()
 	deposed.lead(1, 1)
 	deposed.growTable()
 	master.lead(2, 2) // the other hears nothing of it

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/messaging/registrar"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -107,7 +108,7 @@ func nameServersHang(t *testing.T, servers map[string]time.Duration) {
 			o.Config.NameServers = append(o.Config.NameServers, addr)
 		}
 	})
-	_ = r.b.registrar.registerAll(t.Context()) // as Start does; what fails is tried again
+	_ = r.b.registrar.RegisterAll(t.Context()) // as Start does; what fails is tried again
 	r.createTopic("Old", 1)
 	old := []*peer{r.newPeer("old1"), r.newPeer("old2")}
 	for _, p := range old {
@@ -123,7 +124,7 @@ func nameServersHang(t *testing.T, servers map[string]time.Duration) {
 	} {
 		p := r.newPeer(id)
 		makers.Go(func() {
-			if d := took(func() { request(p) }); d > registerPatience {
+			if d := took(func() { request(p) }); d > registrar.Patience {
 				t.Errorf("the request of the %s took %v", id, d)
 			}
 		})
@@ -150,7 +151,7 @@ func nameServersHang(t *testing.T, servers map[string]time.Duration) {
 		for i := range 10 {
 			r.peer.send(name("More", i), 0, "m")
 		}
-	}); d > 2*registerPatience {
+	}); d > 2*registrar.Patience {
 		t.Errorf("10 new topics took %v", d)
 	}
 	time.Sleep(time.Minute)
@@ -159,7 +160,7 @@ func nameServersHang(t *testing.T, servers map[string]time.Duration) {
 			t.Errorf("name server %s never learnt of a topic", addr)
 		}
 	}
-	if d := took(func() { stopBroker(t, r.b) }); d > registerPatience {
+	if d := took(func() { stopBroker(t, r.b) }); d > registrar.Patience {
 		t.Errorf("the shutdown took %v", d)
 	}
 }

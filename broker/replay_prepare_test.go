@@ -261,9 +261,9 @@ func (p *player) prepareMembers() {
 			if _, g, ok := strings.Cut(ask.ext.Value("statsKey"), "@"); ok {
 				p.b.groups.Find(g, true)
 			}
-			p.b.stats.topic(ask.ext.Value("statsKey")).puts.add(1)
+			p.b.counters.Sent(ask.ext.Value("statsKey"), 1, 0, true)
 			topic, group, _ := strings.Cut(ask.ext.Value("statsKey"), "@")
-			p.b.stats.group(group, topic).gets.add(1)
+			p.b.counters.Pulled(group, topic, 1, 0)
 			continue
 		default:
 			continue

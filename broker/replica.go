@@ -11,10 +11,9 @@ import (
 	"github.com/gantrymq/gantry/internal/base/certs"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/messaging/roles"
 	"github.com/gantrymq/gantry/internal/rpc/call"
-	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
-	"github.com/gantrymq/gantry/store"
 )
 
 // listenForReplicas opens the replication port. A broker whose settings do not mention
@@ -46,7 +45,7 @@ func (b *Broker) haAddr() string {
 
 // openReplica makes the node, still fenced. It returns what operations need of it: nothing
 // if the broker is always a master and never waits.
-func (b *Broker) openReplica() (_ ops.Replicas, err error) {
+func (b *Broker) openReplica(follower replica.Broker) (_ ops.Replicas, err error) {
 	cfg := b.config()
 	dial := b.opts.dialNames
 	if cfg.Access.InnerCredentials != "" { // a master admits the stream from where the signed requests come
@@ -54,10 +53,10 @@ func (b *Broker) openReplica() (_ ops.Replicas, err error) {
 	}
 	b.peers = remoting.NewClient(remoting.ClientOptions{Options: b.clientOptions(), Dial: dial})
 	b.replica, err = replica.New(replica.Env{
-		Log: replicaLog{b.store.Replication(), b.store}, Crashed: !b.store.Recovery().CleanStop, Shrunk: b.store.Recovery().Lost > 0,
+		Log: roles.LogOf(b.store), Crashed: !b.store.Recovery().CleanStop, Shrunk: b.store.Recovery().Lost > 0,
 		InGroup: b.inGroup, FS: b.opts.FS, Dir: b.opts.Dir,
-		Broker: &roles{b: b}, Addr: b.addr, HAAddr: b.haAddr(), TrustOwnHost: b.access == nil, CheckAddress: b.access.CheckReplica,
-		Config: b.replicaCfg.Load, Invoke: b.askPeer, Dial: b.dialReplica, Logger: b.log,
+		Broker: follower, Addr: b.addr, HAAddr: b.haAddr(), TrustOwnHost: b.access == nil, CheckAddress: b.access.CheckReplica,
+		Config: b.replicaCfg.Load, Invoke: call.Via(b.peers), Dial: b.dialReplica, Logger: b.log,
 	})
 	if err != nil {
 		_ = b.peers.Close() // it has no connection yet
@@ -72,8 +71,19 @@ func (b *Broker) openReplica() (_ ops.Replicas, err error) {
 	return nil, nil
 }
 
-func (b *Broker) askPeer(ctx context.Context, addr string, req *remoting.Command) (*remoting.Command, error) {
-	return call.Via(b.peers)(ctx, addr, req)
+// takeRole makes a configured master ready. Any other broker stays fenced until it serves.
+func (b *Broker) takeRole(ctx context.Context) error {
+	cfg := b.config()
+	if !cfg.mayFollow() {
+		if err := b.replica.StartMaster(ctx, b.inGroup); err != nil || b.replica.Role().Master {
+			return err
+		}
+	}
+	if err := b.openAgent(); err != nil {
+		return err
+	}
+	b.ops.Reconcile()
+	return nil
 }
 
 // dialReplica opens the replication stream of another broker.
@@ -97,22 +107,3 @@ func (b *Broker) dialFromOwnAddress(ctx context.Context, network, addr string) (
 func (b *Broker) closeReplica(ctx context.Context) error {
 	return errors.Join(b.replica.Close(ctx), b.peers.Close(), b.offsets.Save()) // a slave copies offsets to the last
 }
-
-// replicaLog implements replica.Log.
-type replicaLog struct {
-	*store.Replication
-	store *store.Store
-}
-
-func (l replicaLog) Range() (first, end message.PhysicalOffset) { return l.store.Range() }
-
-func (l replicaLog) SyncFlush() bool { return l.store.Tuning().Flush == store.FlushSync }
-
-func (l replicaLog) Failure() error {
-	if err := l.store.Writable(); !errors.Is(err, store.ErrBusy) {
-		return err
-	}
-	return nil
-}
-
-func (l replicaLog) Busy() bool { return errors.Is(l.store.Writable(), store.ErrBusy) }

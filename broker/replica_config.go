@@ -92,7 +92,7 @@ func parsePrefixes(list string) (prefixes []netip.Prefix, err error) {
 // showReplication puts into a copy of the configuration what was decided at run time.
 func (b *Broker) showReplication(c *Config) {
 	role := b.replica.Role()
-	c.BrokerID = routeID(role)
+	c.BrokerID = role.RouteID()
 	if c.EnableControllerMode {
 		if c.BrokerRole = Slave; role.Master {
 			c.BrokerRole = SyncMaster

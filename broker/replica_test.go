@@ -3,6 +3,7 @@ package broker
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"net"
 	"net/http/httptest"
@@ -359,7 +360,7 @@ func TestStatusAndMetricsShowLagAndAStoppedReplica(t *testing.T) {
 	shows(master, "stopped 0")
 	shows(slave, "stopped 0")
 	c := master.rawSlave(classicReport(0))
-	shows(master, "lag_bytes "+decimal(master.logEnd()))
+	shows(master, "lag_bytes "+fmt.Sprint(master.logEnd()))
 	master.must(c.Close())
 	slave.stop()
 	shows(master, "stopped 1")
@@ -498,7 +499,7 @@ func TestOfTwoWaitingMastersTheLongerLogWins(t *testing.T) {
 	const members = "/store/config/replicas.json"
 	master.must(vfs.WriteFileAtomic(longDisk, members, []byte(`{"brokerAddrs":{"2":"127.0.0.1:0"}}`))) // a slave that is away
 	long := g.start(longDisk, asSyncMaster)
-	long.must(long.b.registrar.registerAll(t.Context()))
+	long.must(long.b.registrar.RegisterAll(t.Context()))
 
 	master.must(vfs.WriteFileAtomic(shortDisk, members, []byte(`{"brokerAddrs":{"1":"`+long.b.addr+`"}}`)))
 	short := g.start(shortDisk, asSyncMaster)

@@ -50,7 +50,7 @@ func TestBrokerIsFencedUntilItHasARoleAndThenRegistersAtOnce(t *testing.T) {
 	a.lead(1, 1)
 	b.lead(2, 2)
 	b.until("the route", func() bool { return master() == b.b.addr })
-	if a.must(a.b.registrar.registerAll(t.Context())); master() != b.b.addr {
+	if a.must(a.b.registrar.RegisterAll(t.Context())); master() != b.b.addr {
 		t.Error("the deposed master is back in the route")
 	}
 	if b.follow(2, a); !b.b.replica.Role().Master {

@@ -291,7 +291,7 @@ func TestInline(t *testing.T) {
 			if c.code == remoting.ReqSendMessage {
 				cmd = remoting.NewRequest(c.code, &v1)
 			}
-			if got := r.b.inline(cmd); got != (c.want && flush == store.FlushAsync) {
+			if got := r.b.api.Inline(cmd); got != (c.want && flush == store.FlushAsync) {
 				t.Errorf("flush %v: request %d to %q: %v", flush, c.code, c.topic, got)
 			}
 		}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
-	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
@@ -140,15 +139,9 @@ func (b *Broker) ReloadSettings(ctx context.Context) error {
 // announceSettings tells the name servers of a change that concerns them.
 func (b *Broker) announceSettings(ctx context.Context, changed remoting.Fields) {
 	if _, ok := changed.Get("brokerPermission"); ok {
-		b.registrar.permissions.Add(1)
-		b.registrar.update(ctx)
+		b.registrar.BrokerChanged(ctx)
 	}
 }
-
-// A refusal is an error of changeSettings that the request has caused.
-type refusal struct{ error }
-
-func (r refusal) Unwrap() error { return r.error }
 
 func (b *Broker) changeSettings(request remoting.Fields) (changed remoting.Fields, err error) {
 	b.configuring.Lock()
@@ -158,13 +151,13 @@ func (b *Broker) changeSettings(request remoting.Fields) (changed remoting.Field
 	}
 	st, cfg, t := b.inForce()
 	if changed, err = t.Change(request); err != nil {
-		return nil, refusal{err}
+		return nil, settings.Refusal{Err: err}
 	}
 	if err := b.checkTemplate(cfg); err != nil {
-		return nil, refusal{err}
+		return nil, settings.Refusal{Err: err}
 	}
 	if err := errors.Join(cfg.Validate(), st.Validate()); err != nil {
-		return nil, refusal{fmt.Errorf("%s: %w", settings.Join(changed), err)}
+		return nil, settings.Refusal{Err: fmt.Errorf("%s: %w", settings.Join(changed), err)}
 	}
 	if err := b.keeper.Keep(changed); err != nil {
 		return nil, err
@@ -192,30 +185,4 @@ func (b *Broker) putInForce(st *store.Options, cfg *Config) error {
 	}
 	b.setConfig(cfg)
 	return nil
-}
-
-// getConfig answers 26 GET_BROKER_CONFIG.
-func (b *Broker) getConfig(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
-	version := b.topics.Version()
-	resp := handler.Success()
-	resp.SetHeader(&remoting.BrokerConfigResponse{Version: string(remoting.EncodeBody(&version))})
-	resp.Body = remoting.AppendProperties(nil, b.Settings())
-	return resp, nil
-}
-
-// updateConfig answers 25 UPDATE_BROKER_CONFIG.
-func (b *Broker) updateConfig(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	request, err := remoting.ParseProperties(cmd.Body)
-	if err != nil {
-		return nil, err
-	}
-	switch err := b.UpdateSettings(ctx, request); {
-	case errors.Is(err, settings.ErrNotLive):
-		return nil, settings.Answer(remoting.CodeNoPermission, err)
-	case errors.As(err, new(refusal)):
-		return nil, settings.Answer(remoting.CodeInvalidParameter, err)
-	case err != nil:
-		return nil, err
-	}
-	return handler.Success(), nil
 }

@@ -75,7 +75,7 @@ func TestSyncFlushAppliesToTheNextSend(t *testing.T) {
 	r.createTopic("T", 1)
 	r.send("T", 0, "before")
 	r.updateSettings("flushDiskType=SYNC_FLUSH")
-	if r.b.inline(remoting.NewRequest(remoting.ReqSendMessageV2, sendHeader("T", 0))) {
+	if r.b.api.Inline(remoting.NewRequest(remoting.ReqSendMessageV2, sendHeader("T", 0))) {
 		t.Error("a send would wait for its sync on the goroutine that reads the connection")
 	}
 	r.peer.send("T", 0, "after")

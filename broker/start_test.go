@@ -16,6 +16,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/gantrymq/gantry/internal/api/remotingapi"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -296,7 +297,7 @@ func TestShutdownInTime(t *testing.T) {
 	if err := r.b.Shutdown(ctx); err != nil {
 		t.Error(err)
 	}
-	if took := time.Since(start); took > relayTimeout/2 {
+	if took := time.Since(start); took > remotingapi.RelayTimeout/2 {
 		t.Errorf("it took %v", took)
 	}
 	await(t, asked)

@@ -53,7 +53,7 @@ func newStaticCluster(t *testing.T) *staticCluster {
 func (c *staticCluster) start(o Options) *rig {
 	o.Config.BindAddress, o.Config.Advertise, o.Config.ListenPort = "127.0.0.1", "127.0.0.1", 0
 	r := (&replicaGroup{t: c.t}).startWith(o).rig
-	c.must(nil, r.b.registrar.registerAll(c.t.Context()))
+	c.must(nil, r.b.registrar.RegisterAll(c.t.Context()))
 	return r
 }
 
@@ -131,7 +131,7 @@ func TestStaticQueueMovesThereAndBack(t *testing.T) {
 	a.newPeer("c").heartbeat("G", "T")
 	b.newPeer("c").heartbeat("G", "T")
 	stats := body(t, a.ok(remoting.ReqGetConsumeStats, &remoting.ConsumeStatsRequest{ConsumerGroup: "G", Topic: "T"}, nil), new(remoting.ConsumeStats))
-	if got := stats.OffsetTable[a.b.queue("T", 1)].ConsumerOffset; got != -1 {
+	if got := stats.OffsetTable[remoting.MessageQueue{Topic: "T", BrokerName: a.b.config().BrokerName, QueueID: 1}].ConsumerOffset; got != -1 {
 		t.Errorf("the group is at %d in a segment that it has not read", got)
 	}
 	for _, offset := range []int64{1, 10001, 20001} {
@@ -167,8 +167,8 @@ func TestOwnClientOnAStaticTopic(t *testing.T) {
 	c.a.send("T", 0, "one")
 	c.must(c.moveTo("b"))
 	c.must(c.moveTo("a"))
-	c.must(nil, c.a.b.registrar.registerAll(t.Context()))
-	c.must(nil, c.b.b.registrar.registerAll(t.Context()))
+	c.must(nil, c.a.b.registrar.RegisterAll(t.Context()))
+	c.must(nil, c.b.b.registrar.RegisterAll(t.Context()))
 	p, err := client.NewProducer(c.client, client.ProducerOptions{Group: "P"})
 	c.must(nil, err)
 	for range 3 {
@@ -193,7 +193,7 @@ func TestExpiredSegmentsAreDropped(t *testing.T) {
 	c.must(c.moveTo("b"))
 	c.b.send("T", 0, "one")
 	c.must(c.moveTo("a"))
-	c.must(nil, c.a.b.static.DropExpired(t.Context(), c.a.b.askSegment))
+	c.must(nil, c.a.b.api.DropExpiredSegments(t.Context()))
 	if q := c.a.b.static.Get("T").Queues[0]; len(q) != 2 {
 		t.Errorf("got %+v, want all but the first segment", q)
 	}

@@ -3,7 +3,6 @@ package broker
 import (
 	"fmt"
 	"io"
-	"math"
 	"net/http/httptest"
 	"regexp"
 	"strconv"
@@ -12,49 +11,17 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
-
+	"github.com/gantrymq/gantry/internal/messaging/stats"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
-
-// TestCounter: sums and rates of the last minute, hour and day.
-func TestCounter(t *testing.T) {
-	var c counter
-	if got := c.rates(); got != [3]float64{} {
-		t.Errorf("rates of nothing: %v", got)
-	}
-	c.sample(0, 0)
-	for n := 1; n <= 2*dayEvery; n++ {
-		c.add(20) // in two parts
-		c.add(10)
-		c.sample(int64(n)*10_000, n)
-	}
-	want := &remoting.StatsData{
-		Minute: remoting.StatsItem{Sum: 6 * 30, TPS: 3, AvgPT: 15},
-		Hour:   remoting.StatsItem{Sum: 360 * 30, TPS: 3, AvgPT: 15},
-		Day:    remoting.StatsItem{Sum: 720 * 30, TPS: 3, AvgPT: 15},
-	}
-	if diff := cmp.Diff(want, c.data()); diff != "" {
-		t.Error(diff)
-	}
-	for n := 2*dayEvery + 1; n < 2*dayEvery+4; n++ { // silence
-		c.sample(int64(n)*10_000, n)
-	}
-	if got := c.rates(); got[0] != 0 || got[1] != 1.5 || got[2] != 0 {
-		t.Errorf("rates %v", got)
-	}
-	if len(c.minute) != minuteSamples || len(c.hour) != hourSamples || len(c.day) > daySamples {
-		t.Errorf("%d, %d, %d samples", len(c.minute), len(c.hour), len(c.day))
-	}
-}
 
 // TestStatsRequests: 315 and 28, and that what is gone is forgotten.
 func TestStatsRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startRig(t)
 		r.createTopic("T", 1)
-		time.Sleep(samplePause + time.Millisecond)
+		time.Sleep(stats.SampleInterval + time.Millisecond)
 		for range 5 {
 			r.send("T", 0, "m")
 		}
@@ -63,7 +30,7 @@ func TestStatsRequests(t *testing.T) {
 		r.bodies("T", 0, 0)
 		r.ok(remoting.ReqConsumerSendMsgBack, sendBack(t, id, "CG"), nil)
 		r.refused(remoting.CodeMessageIllegal, remoting.ReqSendMessageV2, sendHeader("T", 0, "DELAY", "x"), []byte("m"))
-		time.Sleep(samplePause)
+		time.Sleep(stats.SampleInterval)
 		synctest.Wait()
 		for _, c := range []struct {
 			name, key string
@@ -105,9 +72,10 @@ func TestStatsRequests(t *testing.T) {
 			}
 		}
 		r.ok(remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{Topic: "T"}, nil)
-		time.Sleep(samplePause)
+		time.Sleep(stats.SampleInterval)
 		synctest.Wait()
-		if topics, groups := r.b.stats.snapshot(); topics["T"] != nil || groups[groupTopic{"CG", "T"}] != nil {
+		_, topic := r.b.counters.Data("TOPIC_PUT_NUMS", "T")
+		if _, group := r.b.counters.Data("GROUP_GET_NUMS", "T@CG"); topic || group {
 			t.Error("what is gone is still counted")
 		}
 		defer r.configure(map[string]string{"brokerPermission": "4"})()
@@ -227,12 +195,6 @@ func TestMetrics(t *testing.T) {
 		if calls != 5 {
 			t.Errorf("%d calls counted, want 5", calls)
 		}
-		r.b.metrics.mu.RLock()
-		n := len(r.b.metrics.latencies)
-		r.b.metrics.mu.RUnlock()
-		if n > 30 {
-			t.Errorf("%d kinds of calls", n)
-		}
 		r.send("T", 1, "m")
 		await(t, held)
 		synctest.Wait()
@@ -244,19 +206,6 @@ func TestMetrics(t *testing.T) {
 			}
 		}
 	})
-}
-
-// TestVersionLabel: the names are upstream's.
-func TestVersionLabel(t *testing.T) {
-	for v, want := range map[int32]string{
-		-1: "v3_0", 0: "v3_0", 45: "v3_0", 46: "v3_1_0_snapshot", 47: "v3_1_0", 62: "v3_1_8_snapshot", 85: "v3_2_9", 86: "v3_3_1_snapshot", 103: "v3_3_9",
-		121: "v3_4_9", 211: "v3_9_9", 232: "v4_1_0_snapshot", 317: "v4_5_2", 333: "v4_6_0", 401: "v4_9_4", 409: "v4_9_8", 493: "v5_4_0", 611: "v5_9_9",
-		612: "higher_version", math.MaxInt32: "higher_version", math.MinInt32: "v3_0",
-	} {
-		if got := versionLabel(v); got != want {
-			t.Errorf("%d: %s, want %s", v, got, want)
-		}
-	}
 }
 
 // TestHealthy: nil, then why not.

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"fmt"
 	"net/http/httptest"
 	"slices"
 	"strings"
@@ -99,7 +100,7 @@ func TestTimerInATransactionCountsFromTheCommit(t *testing.T) {
 	r.ok(remoting.ReqEndTransaction, &remoting.EndTransactionRequest{
 		ProducerGroup: "PG", TranStateTableOffset: sent.QueueOffset, CommitLogOffset: int64(at), CommitOrRollback: int32(message.TxCommit), MsgID: sent.TransactionID,
 	}, nil)
-	if got := r.timersDue(t); !slices.Equal(got, []string{decimal(timerEpoch + 62_000)}) {
+	if got := r.timersDue(t); !slices.Equal(got, []string{fmt.Sprint(timerEpoch + 62_000)}) {
 		t.Errorf("timers are due at %q", got)
 	}
 	now.Add(60_000)

@@ -174,3 +174,15 @@ type Env struct {
 	Dial   func(ctx context.Context, network, addr string) (net.Conn, error)
 	Logger *slog.Logger
 }
+
+// RouteID returns the broker id that routes show for the role: 0 for a master, and
+// -1 for a fenced broker, which is in no route.
+func (r Role) RouteID() int64 {
+	switch {
+	case r.Master, r.Returning:
+		return 0
+	case r.Slave:
+		return r.ID
+	}
+	return -1
+}

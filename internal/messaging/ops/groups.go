@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -119,4 +120,12 @@ func (b *Broker) AwaitRetryTopics(ctx context.Context, pending RetryTopics) {
 	if pending.latest > 0 {
 		b.env.Register(ctx, pending.latest)
 	}
+}
+
+// HasLeft reports whether a group is online and subscribes to other topics only.
+// The group keeps its offsets in such a topic, but they do not count as lag.
+func (b *Broker) HasLeft(group, topic string) bool {
+	topic, _ = popwire.Origin(group, topic)
+	g, online := b.env.Clients.Members.Group(group)
+	return online && g.Subscriptions > 0 && b.env.Clients.Members.Subscription(group, topic) == nil
 }

@@ -45,13 +45,15 @@ func TestOperationsKnowNoProtocol(t *testing.T) {
 	})
 }
 
-// TestHandlersChangeNothing: broker changes messages, topics, groups and offsets
+// TestHandlersChangeNothing: the edge and the wiring change messages, topics, groups and offsets
 // only through ops.
 func TestHandlersChangeNothing(t *testing.T) {
-	change := regexp.MustCompile(`\.(store|Store\(\)|topics|groups|offsets)\.(Put|Remove|Create|Update|Delete|Find|Commit|Assign|Clone|SetForbidden)\w*$`)
-	selectors(t, "broker", func(at token.Position, expr string) {
-		if change.MatchString(expr) {
-			t.Errorf("%s: %s belongs in an operation", at, expr)
-		}
-	})
+	change := regexp.MustCompile(`\.(?i:store|Store\(\)|topics|groups|offsets)\.(Put|Remove|Create|Update|Delete|Find|Commit|Assign|Clone|SetForbidden)\w*$`)
+	for _, pkg := range []string{"internal/api/remotingapi", "broker"} {
+		selectors(t, pkg, func(at token.Position, expr string) {
+			if change.MatchString(expr) {
+				t.Errorf("%s: %s belongs in an operation", at, expr)
+			}
+		})
+	}
 }

@@ -1,0 +1,77 @@
+package broker
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/messaging/stats"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
+)
+
+// storeHooks connects the store's events to parts that are opened after the store.
+// Each pointer is nil until its part exists.
+type storeHooks struct {
+	topics atomic.Pointer[metadata.Topics]
+	ops    atomic.Pointer[ops.Broker]
+	// isBatchTopic is the store's IsBatchTopic, for the operations.
+	isBatchTopic func(topic string) bool
+	// deliveredTo has the names of the topics that got delayed messages since the last save.
+	deliveredTo sync.Map
+}
+
+// install adds the hooks to so. Those that the program has set are called too.
+func (h *storeHooks) install(so *store.Options, counters *stats.Counters) {
+	own := *so
+	so.IsBatchTopic = func(name string) bool {
+		t := h.topics.Load() // while it is nil the store reads topics.json itself
+		return t != nil && t.IsBatch(name) || own.IsBatchTopic != nil && own.IsBatchTopic(name)
+	}
+	h.isBatchTopic = so.IsBatchTopic
+	// Popped messages that are in flight are kept beyond their age.
+	so.KeepFrom = func() message.PhysicalOffset {
+		o := h.ops.Load()
+		switch {
+		case o == nil: // they are not known yet
+			return 0
+		case own.KeepFrom != nil:
+			return min(o.KeepFrom(), own.KeepFrom())
+		}
+		return o.KeepFrom()
+	}
+	so.Events.Arrived = func(a store.Arrival) {
+		if o := h.ops.Load(); o != nil {
+			o.Arrived(a)
+		}
+		if own.Events.Arrived != nil {
+			own.Events.Arrived(a)
+		}
+	}
+	so.Events.QueueRestarted = func(topic string, queueID int32) {
+		if o := h.ops.Load(); o != nil {
+			o.QueueRestarted(topic, queueID)
+		}
+		if own.Events.QueueRestarted != nil {
+			own.Events.QueueRestarted(topic, queueID)
+		}
+	}
+	so.Events.Delivered = func(topic string, size int) {
+		counters.Delivered(topic, size)
+		h.deliveredTo.LoadOrStore(topic, nil)
+		if own.Events.Delivered != nil {
+			own.Events.Delivered(topic, size)
+		}
+	}
+}
+
+// takeDelivered empties deliveredTo and returns what it held.
+func (h *storeHooks) takeDelivered() []string {
+	var names []string
+	for name := range h.deliveredTo.Range {
+		h.deliveredTo.Delete(name)
+		names = append(names, name.(string))
+	}
+	return names
+}

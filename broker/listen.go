@@ -1,0 +1,73 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"strconv"
+
+	"github.com/gantrymq/gantry/internal/cluster/localaddr"
+)
+
+// AdvertisedHost returns the host that clients are told when a server listens on
+// bind: bind itself or, when it stands for all addresses, the address of this
+// machine that RocketMQ would choose for brokerIP1. That is one of an interface
+// that is up; bridges such as docker0 come last, IPv4 comes before IPv6 and a
+// public address before a private one.
+func AdvertisedHost(bind string) (string, error) {
+	ip, err := netip.ParseAddr(bind)
+	if bind != "" && (err != nil || !ip.IsUnspecified()) {
+		return bind, nil
+	}
+	if ip, err = localaddr.Best(); err != nil {
+		return "", err
+	}
+	return ip.String(), nil
+}
+
+// listen opens the port and the VIP port two below it.
+func listen(host string, port int) (main, vip net.Listener, err error) {
+	const tries = 32
+	for range tries {
+		if main, err = net.Listen("tcp", net.JoinHostPort(host, strconv.Itoa(port))); err != nil {
+			return nil, nil, fmt.Errorf("listen: %w", err)
+		}
+		got := main.Addr().(*net.TCPAddr).Port
+		vip, err = net.Listen("tcp", net.JoinHostPort(host, strconv.Itoa(got-2)))
+		if err == nil {
+			return main, vip, nil
+		}
+		main.Close() //nolint:errcheck // unused so far
+		if port != 0 {
+			return nil, nil, fmt.Errorf("listen on the VIP channel, two below port %d: %w", port, err)
+		}
+	}
+	return nil, nil, fmt.Errorf("listen: no two free ports with one between them: %w", err)
+}
+
+// resolve finds the address that routes and message ids carry.
+func (b *Broker) resolve(ctx context.Context, a net.Addr) error {
+	at := a.(*net.TCPAddr).AddrPort()
+	b.listens = at.Addr().Unmap()
+	port := at.Port()
+	host := b.config().Advertise
+	ip, err := netip.ParseAddr(host)
+	if err != nil {
+		ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+		if err != nil {
+			return fmt.Errorf("the advertised host %q: %w", host, err)
+		}
+		ip = ips[0]
+		for _, other := range ips {
+			if other.Unmap().Is4() { // some clients read only IPv4
+				ip = other
+				break
+			}
+		}
+	}
+	b.storeHost = netip.AddrPortFrom(ip.Unmap(), port)
+	b.haPort = int(port) + 1 // until the port is open
+	b.addr = net.JoinHostPort(host, strconv.Itoa(int(port)))
+	return nil
+}

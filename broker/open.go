@@ -1,0 +1,129 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+
+	"github.com/gantrymq/gantry/internal/api/remotingapi"
+	"github.com/gantrymq/gantry/internal/cluster/replica"
+	"github.com/gantrymq/gantry/internal/messaging/membership"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/messaging/roles"
+	"github.com/gantrymq/gantry/internal/messaging/statictopic"
+	"github.com/gantrymq/gantry/store"
+)
+
+// open opens and locks the store, reads the files under config/, and makes the parts
+// that work on them.
+func (b *Broker) open(ctx context.Context) (err error) {
+	if err := b.openStore(ctx); err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			// The clean close takes the signs of a crash from the store, and a Java broker leaves no other.
+			if r := b.store.Recovery(); b.inGroup && (r.Lost > 0 || !r.CleanStop && b.store.Tuning().Flush != store.FlushSync) {
+				err = errors.Join(err, replica.NoteCrash(b.opts.FS, b.opts.Dir))
+			}
+			err = errors.Join(err, b.store.Close())
+		}
+	}()
+	if err := b.access.Prepare(); err != nil {
+		return err
+	}
+	if err := b.openTables(); err != nil {
+		return err
+	}
+	follower := new(roles.Roles)
+	replicas, err := b.openReplica(follower) // a failure from here on has to call closeReplica
+	if err != nil {
+		return err
+	}
+	b.clients = b.newRegistry()
+	b.ops = ops.New(ops.Env{
+		Store: b.store, StoreHost: b.storeHost, IsBatchTopic: b.hooks.isBatchTopic, Replicas: replicas, VerifyPositions: b.access != nil,
+		Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Filters: b.filters, Static: b.static, Modes: b.modes, Clients: b.clients,
+		Config: b.opsCfg.Load, Now: b.now, Log: b.log, Observer: b.counters, Register: b.registrar.AwaitTopic,
+		FindProducer: remotingapi.Checker{BrokerName: b.config().BrokerName, Clients: b.clients, Access: b.access}.FindProducer,
+	})
+	b.hooks.ops.Store(b.ops)
+	follower.Env = roles.Env{
+		Ops: b.ops, Store: b.store, Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Modes: b.modes, Static: b.static,
+		Registrar: &b.registrar, Role: b.replica.Role, InGroup: b.inGroup, MayFollow: b.config().mayFollow(), Log: b.log,
+	}
+	if err = b.takeRole(ctx); err != nil {
+		b.clients.Close()
+		return errors.Join(err, b.closeReplica(ctx))
+	}
+	b.keeper.Prune()
+	return nil
+}
+
+func (b *Broker) openStore(ctx context.Context) (err error) {
+	so := b.opts.Store
+	so.StoreHost, so.FS, so.Logger = b.storeHost, b.opts.FS, b.log
+	so.Timers = true // Config.NoTimers only refuses new ones
+	if so.Now == nil {
+		so.Now = b.opts.Now
+	}
+	b.hooks.install(&so, b.counters)
+	if err := b.admitUnserved(); err != nil {
+		return err
+	}
+	b.inGroup = b.config().BrokerRole != "" || b.config().mayFollow() || replica.HadReplicas(b.opts.FS, b.opts.Dir)
+	so.Follower = b.inGroup
+	b.store, err = store.Open(ctx, b.opts.Dir, &so)
+	return err
+}
+
+func (b *Broker) openTables() (err error) {
+	dir := filepath.Join(b.opts.Dir, "config")
+	if b.topics, err = metadata.OpenTopics(b.opts.FS, dir, b.topicDefaults(), b.log); err != nil {
+		return err
+	}
+	b.hooks.topics.Store(b.topics)
+	if b.groups, err = metadata.OpenGroups(b.opts.FS, dir, b.log); err != nil {
+		return err
+	}
+	if b.offsets, err = metadata.OpenOffsets(b.opts.FS, dir, b.log); err != nil {
+		return err
+	}
+	if b.filters, err = metadata.OpenFilters(b.opts.FS, dir, b.log); err != nil {
+		return err
+	}
+	b.modes = metadata.OpenModes(b.opts.FS, dir, b.log)
+	b.static, err = statictopic.Open(b.opts.FS, dir, b.log)
+	return err
+}
+
+func (b *Broker) topicDefaults() metadata.Defaults {
+	cfg := b.config()
+	d := metadata.Defaults{
+		ClusterName: cfg.ClusterName, BrokerName: cfg.BrokerName,
+		AutoCreateTopic: cfg.AutoCreateTopic, DefaultTopicQueueNums: cfg.DefaultTopicQueueNums,
+		ClusterTopic: cfg.ClusterTopic, BrokerTopic: cfg.BrokerTopic,
+	}
+	if cfg.TraceTopic {
+		d.TraceTopic = cfg.TraceTopicName
+	}
+	return d
+}
+
+// newRegistry makes the registry of connected clients.
+func (b *Broker) newRegistry() *membership.Registry {
+	return membership.New(membership.Options{
+		Notify: remotingapi.NotifyConsumer,
+		NotifyEnabled: func(group string) bool {
+			g, ok := b.groups.Get(group)
+			return !ok || g.NotifyConsumerIDsChanged
+		},
+		OnChange: func(c membership.Change) {
+			if c.Role == membership.Consumer && c.Kind == membership.Gone {
+				b.filters.Unregister(c.Group)
+			}
+		},
+		Logger: b.log,
+	})
+}

@@ -1,0 +1,128 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/api/remotingapi"
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/messaging/registrar"
+	"github.com/gantrymq/gantry/internal/messaging/stats"
+	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// serverOptions returns the options of the server, without the handlers.
+func (b *Broker) serverOptions() remoting.ServerOptions {
+	limits := b.opts.Limits
+	limits.IdleTimeout = b.config().IdleTimeout
+	return remoting.ServerOptions{
+		Options:     remoting.Options{Limits: limits, TLS: b.opts.TLS, Logger: b.log},
+		TLSRequired: b.opts.TLSRequired, Proxy: b.opts.Proxy, TrustedProxies: b.opts.TrustedProxies,
+	}
+}
+
+// serve makes the edges, and starts the background loops and the listeners.
+func (b *Broker) serve(listeners ...net.Listener) (err error) {
+	requests := new(stats.Requests)
+	b.reporter = &stats.Reporter{Env: stats.Env{
+		Counters: b.counters, Requests: requests, Connections: func() remoting.Stats { return b.server.Stats() },
+		Ops: b.ops, Store: b.store, Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Clients: b.clients, Access: b.access, Replica: b.replica,
+		FS: b.opts.FS, Dir: b.opts.Dir, Config: b.opsCfg.Load, Started: b.start, Now: b.now,
+	}}
+	b.api = remotingapi.New(remotingapi.Env{
+		Ops: b.ops, Store: b.store, Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Filters: b.filters, Modes: b.modes, Static: b.static,
+		Clients: b.clients, Access: b.access, Addr: b.addr, StoreHost: b.storeHost, HAAddr: b.haAddr(),
+		Replica: b.replica, Agent: b.agent, WaitsForSlaves: func() bool { return b.config().waitsForSlaves() },
+		Invoke: call.Via(b.peers), NameServers: b.config().NameServers,
+		Counters: b.counters, Requests: requests, RuntimeInfo: b.reporter.RuntimeInfo,
+		Config: b.opsCfg.Load, ShowSettings: b.Settings, UpdateSettings: b.UpdateSettings, Now: b.now, Log: b.log,
+	})
+	opts := b.serverOptions()
+	opts.Mux, opts.Inline, opts.OnClose, opts.Observe = b.api.Mux(), b.api.Inline, b.api.ConnectionClosed, requests.Observe
+	opts.Admit = b.access.Admit(b.store.MessageAt)
+	opts.GRPC = b.newGRPC()
+	if b.server, err = remoting.NewServer(opts); err != nil {
+		b.stopGRPC(context.Background())
+		return err
+	}
+	b.startRegistrar()
+	if cfg := b.config(); cfg.BrokerRole == Slave && !cfg.EnableControllerMode {
+		b.replica.StartSlave(cfg.BrokerID)
+	}
+	b.startLoops()
+	for _, l := range listeners {
+		b.serveInBackground(func() error { return b.server.Serve(l) })
+	}
+	return nil
+}
+
+// zoneEnv is the environment variable that gives the default of Options.Zone.
+const zoneEnv = "ROCKETMQ_ZONE"
+
+func (b *Broker) startRegistrar() {
+	cfg := b.config()
+	b.registrar.Start(registrar.Env{
+		NameServers: cfg.NameServers, Client: remoting.ClientOptions{Options: b.clientOptions(), Dial: b.opts.dialNames},
+		ClusterName: cfg.ClusterName, BrokerName: cfg.BrokerName, Addr: b.addr, HAAddr: b.haAddr,
+		Zone:   strings.TrimSpace(cmp.Or(b.opts.Zone, os.Getenv(zoneEnv))),
+		Topics: b.topics, Static: b.static, Role: b.replica.Role, LogRange: b.store.Range, CheckMaster: b.replica.CheckRival,
+		Permission: func() int32 { return b.config().BrokerPermission },
+		Period:     func() time.Duration { return b.config().RegisterPeriod },
+		Timeout:    func() time.Duration { return b.config().RegisterTimeout },
+		Patience:   b.opts.registerPatience, Log: b.log,
+	})
+}
+
+// startLoops starts the background work, which b.stop ends.
+func (b *Broker) startLoops() {
+	ctx, stop := context.WithCancel(context.Background())
+	b.stop = stop
+	for _, loop := range []func(context.Context){b.saveLoop, b.reporter.Run, b.segmentExpiryLoop} {
+		b.loops.Go(func() { loop(ctx) })
+	}
+	if b.agent != nil {
+		b.loops.Go(func() { b.agent.Run(ctx) })
+	}
+	if b.opts.Control == nil {
+		b.loops.Go(func() { b.access.Watch(ctx.Done()) })
+	}
+}
+
+// saveLoop saves every FlushOffsetInterval.
+func (b *Broker) saveLoop(ctx context.Context) {
+	for base.Sleep(ctx, b.config().FlushOffsetInterval) {
+		b.ops.ReconcileDelivered(ctx, b.hooks.takeDelivered())
+		if err := b.ops.Save(); err != nil {
+			b.log.Error("cannot save the broker's state", "err", err)
+		}
+	}
+}
+
+// segmentExpiryLoop lets a master look for expired parts of static topics every hour.
+func (b *Broker) segmentExpiryLoop(ctx context.Context) {
+	base.Every(ctx.Done(), time.Hour, func() {
+		if !b.replica.Role().Master {
+			return
+		}
+		if err := b.api.DropExpiredSegments(ctx); err != nil && ctx.Err() == nil {
+			b.log.Warn("cannot look for expired parts of static topics", "err", err)
+		}
+	})
+}
+
+// serveInBackground runs the loop of a listener and passes its error to Failed.
+func (b *Broker) serveInBackground(serve func() error) {
+	b.serving.Go(func() {
+		if err := serve(); err != nil {
+			select {
+			case b.failed <- err:
+			default:
+			}
+		}
+	})
+}

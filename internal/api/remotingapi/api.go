@@ -1,0 +1,111 @@
+// Package remotingapi is the broker's edge for RocketMQ's remoting protocol.
+//
+// A handler decodes a request, calls one operation of package ops and encodes the
+// result; [API.Mux] lists the handlers, and errorCodes maps the typed errors to
+// response codes. A handler changes no message, topic, group or offset itself. The
+// edge keeps only what needs a connection (heartbeats, queue locks, requests to
+// clients) and the read-only reports for tools.
+//
+// All methods may be called concurrently.
+//
+// Upstream: the processors of RocketMQ's broker module.
+package remotingapi
+
+import (
+	"context"
+	"log/slog"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/access"
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/cluster/failover"
+	"github.com/gantrymq/gantry/internal/cluster/replica"
+	"github.com/gantrymq/gantry/internal/messaging/membership"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/messaging/statictopic"
+	"github.com/gantrymq/gantry/internal/messaging/stats"
+	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/internal/rpc/nameservers"
+	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
+)
+
+// Env is what the handlers use. The caller opens and closes the parts.
+type Env struct {
+	Ops     *ops.Broker
+	Store   *store.Store
+	Topics  *metadata.Topics
+	Groups  *metadata.Groups
+	Offsets *metadata.Offsets
+	Filters *metadata.Filters
+	Modes   *metadata.Modes
+	Static  *statictopic.Table
+	Clients *membership.Registry
+	Access  *access.Control // nil: off
+
+	Addr      string         // of the broker, as routes have it
+	StoreHost netip.AddrPort // Addr with the host resolved, as message ids have it
+	HAAddr    string         // of the replication port
+
+	Replica *replica.Node
+	Agent   *failover.Agent // nil without controllers
+	// WaitsForSlaves reports whether a write can block on replication.
+	WaitsForSlaves func() bool
+
+	// Invoke reaches other brokers and the name servers. It must not use the
+	// registrar's connections: it closes one that is silent, and a name server
+	// forgets the broker whose connection closes.
+	Invoke      call.Invoker
+	NameServers []string
+
+	Counters    *stats.Counters
+	Requests    *stats.Requests
+	RuntimeInfo func() map[string]string
+
+	// Config returns the current settings.
+	Config func() *ops.Config
+	// ShowSettings and UpdateSettings are broker.Broker's Settings and UpdateSettings.
+	ShowSettings   func() remoting.Fields
+	UpdateSettings func(context.Context, remoting.Fields) error
+
+	Now func() int64 // ms since 1970
+	Log *slog.Logger
+}
+
+// API holds the handlers of one broker.
+type API struct {
+	Env
+
+	nameServers *nameservers.List
+	masters     atomic.Pointer[knownBrokers] // for static topics
+
+	relays     base.Gate      // clients that are asked on behalf of others
+	large      base.Gate      // large bodies
+	largeAdmin base.Gate      // large bodies of administrators
+	polls      sync.WaitGroup // pops that wait
+}
+
+// nameServerTimeout bounds a request to one name server. Clients give up after 3 s,
+// so there is time for the next name server if one is silent.
+const nameServerTimeout = time.Second
+
+// New returns the handlers for env.
+func New(env Env) *API {
+	return &API{
+		Env: env, nameServers: nameservers.New(env.NameServers, env.Invoke.Within(nameServerTimeout)),
+		relays: make(base.Gate, MaxRelays), large: make(base.Gate, maxLarge), largeAdmin: make(base.Gate, 1),
+	}
+}
+
+// Wait returns when no pop waits any more. Call it after the server has closed.
+func (a *API) Wait() { a.polls.Wait() }
+
+// An askable is a client that takes requests: a *remoting.Conn or a *grpcapi.Client.
+type askable interface {
+	Invoke(context.Context, *remoting.Command) (*remoting.Command, error)
+	InvokeOneway(*remoting.Command) error
+}

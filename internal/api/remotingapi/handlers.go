@@ -1,0 +1,150 @@
+package remotingapi
+
+import (
+	"context"
+
+	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
+)
+
+// Inline chooses the requests that run on the goroutine that reads the connection:
+// offset commits and queries, which then keep the client's order, and acks and sends
+// that wait for no sync or slave and create no topic.
+func (a *API) Inline(cmd *remoting.Command) bool {
+	switch cmd.Code {
+	case remoting.ReqUpdateConsumerOffset, remoting.ReqQueryConsumerOffset:
+		return a.mappingFor(cmd) == nil && !asksToSave(cmd) // a mapping may lead to another broker
+	case remoting.ReqAckMessage, remoting.ReqBatchAckMessage:
+		return a.Store.Tuning().Flush == store.FlushAsync && !a.WaitsForSlaves()
+	case remoting.ReqSendMessage, remoting.ReqSendMessageV2, remoting.ReqSendBatchMessage:
+		if a.Store.Tuning().Flush != store.FlushAsync { // the wait for slaves blocks no goroutine
+			return false
+		}
+		topic := remoting.SendTopic(cmd)
+		if ops.IsRetryTopic(topic) {
+			return false
+		}
+		_, ok := a.Topics.Get(topic)
+		return ok
+	default:
+		return false
+	}
+}
+
+// Mux returns the table of all requests that this broker answers. Any other is
+// answered REQUEST_CODE_NOT_SUPPORTED.
+func (a *API) Mux() *remoting.Mux {
+	m := remoting.NewMux()
+	handle := func(h remoting.Handler, codes ...int32) {
+		m.Handle(func(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+			resp, err := h(ctx, c, cmd)
+			if err != nil {
+				return errorResponse(err), nil
+			}
+			return resp, nil
+		}, codes...)
+	}
+	handle(a.sendMessage, remoting.ReqSendMessage, remoting.ReqSendMessageV2, remoting.ReqSendBatchMessage)
+	handle(a.sendBack, remoting.ReqConsumerSendMsgBack)
+	handle(a.sendReply, remoting.ReqSendReplyMessage, remoting.ReqSendReplyMessageV2)
+	handle(handler.WithHeader(a.endTransaction), remoting.ReqEndTransaction)
+	handle(handler.WithHeader(a.resumeCheck), remoting.ReqResumeCheckHalfMessage)
+	handle(a.recall, remoting.ReqRecallMessage)
+	handle(a.timerCheckpoint, remoting.ReqGetTimerCheckPoint)
+	handle(a.timerMetrics, remoting.ReqGetTimerMetrics)
+
+	handle(a.pullMessage, remoting.ReqPullMessage, remoting.ReqLitePullMessage)
+	for code, h := range a.offsetHandlers() {
+		handle(a.orLogical(h), code)
+	}
+
+	handle(a.popMessage, remoting.ReqPopMessage)
+	handle(handler.WithHeader(a.ackMessage), remoting.ReqAckMessage)
+	handle(a.adminGated(a.batchAck), remoting.ReqBatchAckMessage)
+	handle(handler.WithHeader(a.changeInvisibleTime), remoting.ReqChangeMessageInvisibleTime)
+	handle(handler.WithHeader(a.peekMessage), remoting.ReqPeekMessage)
+	handle(a.notification, remoting.ReqNotification)
+	handle(handler.WithHeader(a.pollingInfo), remoting.ReqPollingInfo)
+	handle(a.exportPops, remoting.ReqPopRollback)
+	handle(a.adminGated(handler.WithBody(a.queryAssignment)), remoting.ReqQueryAssignment)
+	handle(a.adminGated(handler.WithBody(a.setRequestMode)), remoting.ReqSetMessageRequestMode)
+	handle(a.allRequestModes, remoting.ReqGetAllMessageRequestMode)
+
+	handle(a.heartBeat, remoting.ReqHeartBeat)
+	handle(a.unregisterClient, remoting.ReqUnregisterClient)
+	handle(handler.WithHeader(a.consumerList), remoting.ReqGetConsumerListByGroup)
+	handle(a.gated(handler.WithBody(a.checkClientConfig)), remoting.ReqCheckClientConfig)
+	handle(a.gated(handler.WithBody(a.lockQueues)), remoting.ReqLockBatchMQ)
+	handle(a.gated(handler.WithBody(a.unlockQueues)), remoting.ReqUnlockBatchMQ)
+
+	handle(handler.WithHeader(a.queryMessage), remoting.ReqQueryMessage)
+	handle(a.viewMessage, remoting.ReqViewMessageByID)
+
+	handle(handler.WithHeader(a.createTopic), remoting.ReqUpdateAndCreateTopic)
+	handle(a.adminGated(handler.WithBody(a.createTopics)), remoting.ReqUpdateAndCreateTopicList)
+	handle(a.adminGated(a.updateStaticTopic), remoting.ReqUpdateAndCreateStaticTopic)
+	handle(handler.WithHeader(a.deleteTopic), remoting.ReqDeleteTopicInBroker)
+	handle(handler.WithHeader(a.allTopics), remoting.ReqGetAllTopicConfig)
+	handle(handler.WithHeader(a.topicConfig), remoting.ReqGetTopicConfig)
+	handle(a.systemTopics, remoting.ReqGetSystemTopicListFromBroker)
+	handle(a.adminGated(handler.WithBody(a.updateGroup)), remoting.ReqUpdateAndCreateSubscriptionGroup)
+	handle(a.adminGated(handler.WithBody(a.updateGroups)), remoting.ReqUpdateSubscriptionGroupList)
+	handle(handler.WithHeader(a.allGroups), remoting.ReqGetAllSubscriptionGroupConfig)
+	handle(handler.WithHeader(a.groupConfig), remoting.ReqGetSubscriptionGroupConfig)
+	handle(handler.WithHeader(a.groupForbidden), remoting.ReqUpdateAndGetGroupForbidden)
+	handle(handler.WithHeader(a.deleteGroup), remoting.ReqDeleteSubscriptionGroup)
+	a.Access.Handle(m, a.Config().BrokerName, a.Addr)
+	handle(a.getConfig, remoting.ReqGetBrokerConfig)
+	handle(a.adminGated(a.updateConfig), remoting.ReqUpdateBrokerConfig)
+
+	handle(a.runningInfo, remoting.ReqGetConsumerRunningInfo)
+	handle(a.consumeDirectly, remoting.ReqConsumeMessageDirectly)
+	handle(handler.WithHeader(a.consumerStatus), remoting.ReqInvokeBrokerToGetConsumerStatus)
+	handle(handler.WithHeader(a.resetOffset), remoting.ReqInvokeBrokerToResetOffset)
+
+	handle(handler.WithHeader(a.consumerConnections), remoting.ReqGetConsumerConnectionList)
+	handle(handler.WithHeader(a.producerConnections), remoting.ReqGetProducerConnectionList)
+	handle(a.allProducers, remoting.ReqGetAllProducerInfo)
+	handle(handler.WithHeader(a.topicStats), remoting.ReqGetTopicStatsInfo)
+	handle(handler.WithHeader(a.consumeStats), remoting.ReqGetConsumeStats)
+	handle(handler.WithHeader(a.brokerConsumeStats), remoting.ReqGetBrokerConsumeStats)
+	handle(handler.WithHeader(a.topicConsumers), remoting.ReqQueryTopicConsumeByWho)
+	handle(handler.WithHeader(a.consumeTimeSpan), remoting.ReqQueryConsumeTimeSpan)
+	handle(handler.WithHeader(a.groupTopics), remoting.ReqQueryTopicsByConsumer)
+	handle(handler.WithHeader(a.groupSubscription), remoting.ReqQuerySubscriptionByConsumer)
+	handle(handler.WithHeader(a.consumeQueue), remoting.ReqQueryConsumeQueue)
+	handle(a.allConsumerOffsets, remoting.ReqGetAllConsumerOffset)
+	handle(a.allDelayOffsets, remoting.ReqGetAllDelayOffset)
+	handle(handler.WithHeader(a.correctionOffsets), remoting.ReqQueryCorrectionOffset)
+	handle(handler.WithHeader(a.cloneOffsets), remoting.ReqCloneGroupOffset)
+	handle(a.clean, remoting.ReqCleanExpiredConsumeQueue, remoting.ReqCleanUnusedTopic, remoting.ReqDeleteExpiredCommitLog)
+	handle(handler.WithHeader(a.statsData), remoting.ReqViewBrokerStatsData)
+	handleNoOps(handle, a.Log)
+	handle(a.runtimeInfo, remoting.ReqGetBrokerRuntimeInfo)
+	handle(handler.WithHeader(a.exchangeHAInfo), remoting.ReqExchangeBrokerHAInfo)
+	handle(a.epochCache, remoting.ReqGetBrokerEpochCache)
+	handle(a.haStatus, remoting.ReqGetBrokerHAStatus)
+	handle(a.roleChanged, remoting.ReqNotifyBrokerRoleChanged)
+	return m
+}
+
+// offsetHandlers answer for the offsets of one physical queue.
+func (a *API) offsetHandlers() map[int32]remoting.Handler {
+	return map[int32]remoting.Handler{
+		remoting.ReqQueryConsumerOffset:     a.savingFirst(handler.WithHeader(a.queryConsumerOffset)),
+		remoting.ReqUpdateConsumerOffset:    handler.WithHeader(a.updateConsumerOffset),
+		remoting.ReqGetMaxOffset:            handler.WithHeader(a.maxOffset),
+		remoting.ReqGetMinOffset:            handler.WithHeader(a.minOffset),
+		remoting.ReqSearchOffsetByTimestamp: handler.WithHeader(a.searchOffset),
+		remoting.ReqGetEarliestMsgStoreTime: handler.WithHeader(a.earliestStoreTime),
+	}
+}
+
+func bodyOrError(body remoting.Body, err error) (*remoting.Command, error) {
+	if err != nil {
+		return nil, err
+	}
+	return handler.BodyResponse(body), nil
+}

@@ -1,0 +1,244 @@
+package remotingapi
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
+)
+
+// consumerConnections answers 203 GET_CONSUMER_CONNECTION_LIST.
+func (a *API) consumerConnections(_ context.Context, h *remoting.ConsumerGroupRequest) (*remoting.Command, error) {
+	body := a.Clients.Members.Connections(h.ConsumerGroup)
+	if body == nil {
+		return nil, remoting.Errorf(remoting.CodeConsumerNotOnline, "the consumer group[%s] not online", h.ConsumerGroup)
+	}
+	return handler.BodyResponse(body), nil
+}
+
+// producerConnections answers 204 GET_PRODUCER_CONNECTION_LIST.
+func (a *API) producerConnections(_ context.Context, h *remoting.ProducerGroupRequest) (*remoting.Command, error) {
+	body := a.Clients.Producers.Connections(h.ProducerGroup)
+	if body == nil {
+		return nil, &remoting.Error{Code: remoting.CodeSystemError, Remark: remark.NoProducerGroup(h.ProducerGroup)}
+	}
+	return handler.BodyResponse(body), nil
+}
+
+// allProducers answers 328 GET_ALL_PRODUCER_INFO.
+func (a *API) allProducers(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
+	return handler.BodyResponse(a.Clients.Producers.Table()), nil
+}
+
+// topicStats answers 202 GET_TOPIC_STATS_INFO.
+func (a *API) topicStats(_ context.Context, h *remoting.TopicRequest) (*remoting.Command, error) {
+	topic, ok := a.Topics.Get(h.Topic)
+	if !ok {
+		return nil, remoting.Errorf(remoting.CodeTopicNotExist, "topic[%s] not exist", h.Topic)
+	}
+	body := remoting.TopicStats{OffsetTable: make(map[remoting.MessageQueue]remoting.TopicOffset)}
+	for id := range max(topic.ReadQueueNums, topic.WriteQueueNums) {
+		first, end := a.Ops.QueueRange(h.Topic, id)
+		o := remoting.TopicOffset{MinOffset: int64(first), MaxOffset: int64(end)}
+		if end > first {
+			o.LastUpdateTimestamp = a.Ops.TimeAt(h.Topic, id, end-1)
+		}
+		body.OffsetTable[a.queue(h.Topic, id)] = o
+	}
+	body.TopicPutTPS = a.Counters.PutRate(h.Topic)
+	return handler.BodyResponse(&body), nil
+}
+
+func (a *API) queue(topic string, id int32) remoting.MessageQueue {
+	return remoting.MessageQueue{Topic: topic, BrokerName: a.Config().BrokerName, QueueID: id}
+}
+
+// consumeStats answers 208 GET_CONSUME_STATS: how far a group has come in each
+// queue, and how far it could.
+func (a *API) consumeStats(_ context.Context, h *remoting.ConsumeStatsRequest) (*remoting.Command, error) {
+	var topics []string
+	for t := range strings.SplitSeq(h.TopicList, ";") {
+		if t = strings.TrimSpace(t); t != "" {
+			topics = append(topics, t)
+		}
+	}
+	if len(topics) == 0 { // a list is answered whatever the group subscribes to
+		if topics = []string{h.Topic}; h.Topic == "" {
+			topics = a.Offsets.Topics(h.ConsumerGroup)
+		}
+		topics = slices.DeleteFunc(topics, func(t string) bool { return a.Ops.HasLeft(h.ConsumerGroup, t) })
+	}
+	slices.Sort(topics)
+	topics = slices.Compact(topics)
+	body := remoting.ConsumeStats{OffsetTable: make(map[remoting.MessageQueue]remoting.ConsumeOffset)}
+	for _, t := range topics {
+		a.addConsumeStats(&body, h.ConsumerGroup, t)
+	}
+	return handler.BodyResponse(&body), nil
+}
+
+func (a *API) addConsumeStats(to *remoting.ConsumeStats, group, name string) {
+	topic, ok := a.Topics.Get(name)
+	if !ok {
+		return
+	}
+	committed := a.Offsets.Queues(group, name)
+	for id := range topic.ReadQueueNums {
+		first, end := a.Ops.QueueRange(name, id)
+		at, ok := committed[id]
+		if !ok && a.Static.Get(name) != nil { // tools then take the offset in an earlier segment
+			at = -1
+		}
+		o := remoting.ConsumeOffset{
+			BrokerOffset: int64(end), ConsumerOffset: at, PullOffset: min(max(at, a.Counters.PulledUpTo(group, name, id)), max(at, int64(end))),
+		}
+		if popped := a.Ops.InFlight(group, name, id); popped.Count > 0 {
+			o.ConsumerOffset, o.PullOffset = min(at, int64(popped.First)), max(at, int64(popped.End))
+		}
+		if last := message.QueueOffset(o.ConsumerOffset - 1); last >= first && last < end {
+			o.LastTimestamp = a.Ops.TimeAt(name, id, last)
+		}
+		to.OffsetTable[a.queue(name, id)] = o
+	}
+	to.ConsumeTPS += a.Counters.GetRate(group, name)
+}
+
+// brokerConsumeStats answers 317 GET_BROKER_CONSUME_STATS.
+func (a *API) brokerConsumeStats(_ context.Context, h *remoting.BrokerConsumeStatsRequest) (*remoting.Command, error) {
+	body := remoting.BrokerConsumeStats{BrokerAddr: a.Addr}
+	for _, group := range a.Groups.Names() {
+		of := remoting.GroupConsumeStats{Group: group, Stats: []remoting.ConsumeStats{}}
+		for _, name := range a.Offsets.Topics(group) {
+			if t, ok := a.Topics.Get(name); !ok || h.IsOrder && !t.Order || a.Ops.HasLeft(group, name) {
+				continue
+			}
+			s := remoting.ConsumeStats{OffsetTable: make(map[remoting.MessageQueue]remoting.ConsumeOffset)}
+			a.addConsumeStats(&s, group, name)
+			for _, o := range s.OffsetTable {
+				body.TotalDiff += o.BrokerOffset - max(o.ConsumerOffset, 0)
+				body.TotalInflightDiff += max(o.PullOffset, 0) - max(o.ConsumerOffset, 0)
+			}
+			of.Stats = append(of.Stats, s)
+		}
+		body.Groups = append(body.Groups, of)
+	}
+	return handler.BodyResponse(&body), nil
+}
+
+// topicConsumers answers 300 QUERY_TOPIC_CONSUME_BY_WHO: groups that subscribe to
+// a topic now or have offsets in it.
+func (a *API) topicConsumers(_ context.Context, h *remoting.TopicRequest) (*remoting.Command, error) {
+	groups := append(a.Clients.Members.GroupsOf(h.Topic), a.Offsets.Groups(h.Topic)...)
+	slices.Sort(groups)
+	return handler.BodyResponse(&remoting.GroupList{Groups: slices.Compact(groups)}), nil
+}
+
+// consumeTimeSpan answers 303 QUERY_CONSUME_TIME_SPAN.
+func (a *API) consumeTimeSpan(_ context.Context, h *remoting.TopicGroupRequest) (*remoting.Command, error) {
+	topic, ok := a.Topics.Get(h.Topic)
+	if !ok {
+		return nil, remoting.Errorf(remoting.CodeTopicNotExist, "topic[%s] not exist", h.Topic)
+	}
+	var body remoting.TimeSpans
+	for id := range topic.WriteQueueNums {
+		s := remoting.TimeSpan{Queue: a.queue(h.Topic, id), MinTimeStamp: -1, MaxTimeStamp: -1}
+		first, end := a.Ops.QueueRange(h.Topic, id)
+		if end > first {
+			s.MinTimeStamp, s.MaxTimeStamp = a.Ops.TimeAt(h.Topic, id, first), a.Ops.TimeAt(h.Topic, id, end-1)
+		}
+		s.ConsumeTimeStamp = s.MinTimeStamp
+		at, ok := a.Offsets.Query(h.Group, h.Topic, id)
+		if last := message.QueueOffset(at - 1); ok && last >= first && last < end {
+			s.ConsumeTimeStamp = a.Ops.TimeAt(h.Topic, id, last)
+		}
+		if next := message.QueueOffset(at); next >= first && next < end {
+			s.DelayTime = max(a.Now()-a.Ops.TimeAt(h.Topic, id, next), 0)
+		}
+		body.Spans = append(body.Spans, s)
+	}
+	return handler.BodyResponse(&body), nil
+}
+
+// groupTopics answers 343 QUERY_TOPICS_BY_CONSUMER.
+func (a *API) groupTopics(_ context.Context, h *remoting.GroupRequest) (*remoting.Command, error) {
+	return handler.BodyResponse(&remoting.TopicList{TopicList: a.Offsets.Topics(h.Group), BrokerAddr: a.Addr}), nil
+}
+
+// groupSubscription answers 345 QUERY_SUBSCRIPTION_BY_CONSUMER.
+func (a *API) groupSubscription(_ context.Context, h *remoting.SubscriptionRequest) (*remoting.Command, error) {
+	body := remoting.SubscriptionAnswer{Group: h.Group, Topic: h.Topic}
+	if s := a.Clients.Members.Subscription(h.Group, h.Topic); s != nil {
+		d := s.Data()
+		body.Subscription = &d
+	}
+	return handler.BodyResponse(&body), nil
+}
+
+// consumeQueue answers 321 QUERY_CONSUME_QUEUE with units of a queue.
+func (a *API) consumeQueue(ctx context.Context, h *remoting.QueryQueueRequest) (*remoting.Command, error) {
+	first, end, err := a.Store.QueueRange(h.Topic, h.QueueID)
+	if errors.Is(err, store.ErrNotFound) {
+		return nil, remoting.Errorf(remoting.CodeSystemError, "%d@%s is not exist!", h.QueueID, h.Topic)
+	}
+	if err != nil {
+		return nil, err
+	}
+	body := remoting.QueueContent{MinQueueIndex: int64(first), MaxQueueIndex: int64(end), Units: []remoting.QueueUnit{}}
+	if s := a.Clients.Members.Subscription(h.ConsumerGroup, h.Topic); s != nil {
+		d := s.Data()
+		body.Subscription, body.FilterData = &d, "null"
+	} else if h.ConsumerGroup != "" {
+		body.FilterData = h.ConsumerGroup + " is not online!"
+	}
+	records, err := a.Ops.Browse(ctx, h.Topic, h.QueueID, message.QueueOffset(h.Index), int(h.Count))
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range records {
+		m, err := message.Decode(r.Bytes)
+		if err != nil {
+			continue
+		}
+		body.Units = append(body.Units, remoting.QueueUnit{
+			PhysicOffset: int64(m.PhysicalOffset), PhysicSize: m.StoreSize, TagsCode: int64(message.HashTags(m.Tags())),
+		})
+	}
+	return handler.BodyResponse(&body), nil
+}
+
+// allConsumerOffsets answers 43 GET_ALL_CONSUMER_OFFSET.
+func (a *API) allConsumerOffsets(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
+	return handler.BodyResponse(a.Offsets.Table()), nil
+}
+
+// allDelayOffsets answers 45 GET_ALL_DELAY_OFFSET.
+func (a *API) allDelayOffsets(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
+	levels, version := a.Store.Delays()
+	body := remoting.DelayOffsets{
+		DataVersion: &remoting.DataVersion{Timestamp: a.Now(), Counter: version}, OffsetTable: make(map[int32]int64, len(levels)),
+	}
+	for _, l := range levels {
+		body.OffsetTable[int32(l.Level)] = int64(l.Next)
+	}
+	return handler.BodyResponse(&body), nil
+}
+
+// clean answers the requests for cleaning. 329 removes expired log files, 316 the
+// queues of unused topics. 306 has nothing to do: consume queues expire with the log.
+func (a *API) clean(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+	switch cmd.Code {
+	case remoting.ReqDeleteExpiredCommitLog:
+		if _, err := a.Store.Clean(ctx, store.CleanOptions{AnyHour: true}); err != nil {
+			return nil, err
+		}
+	case remoting.ReqCleanUnusedTopic:
+		return handler.Success(), a.Ops.RemoveUnusedTopics()
+	}
+	return handler.Success(), nil
+}

@@ -1,0 +1,112 @@
+package remotingapi
+
+import (
+	"context"
+	"errors"
+
+	"github.com/gantrymq/gantry/internal/messaging/membership"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// NotifyConsumer sends 40 NOTIFY_CONSUMER_IDS_CHANGED. It is membership.Options.Notify.
+func NotifyConsumer(conn membership.Conn, group string) {
+	req := remoting.NewRequest(remoting.ReqNotifyConsumerIDsChanged, &remoting.ConsumerGroupRequest{ConsumerGroup: group})
+	_ = conn.(askable).InvokeOneway(req) // it fails when the connection has closed
+}
+
+// ConnectionClosed removes a client at once, so that its group can rebalance.
+func (a *API) ConnectionClosed(c *remoting.Conn, _ error) {
+	a.Ops.DropPulls(c.Context())
+	a.Clients.ConnClosed(c)
+}
+
+// heartBeat answers 34 HEART_BEAT (upstream: ClientManageProcessor).
+func (a *API) heartBeat(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+	var pending ops.RetryTopics
+	resp, err := a.gated(func(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
+		return a.applyHeartbeat(c, cmd, &pending)
+	})(ctx, c, cmd)
+	// The wait is outside of the gate, where it would keep other large heartbeats out.
+	a.Ops.AwaitRetryTopics(ctx, pending)
+	return resp, err
+}
+
+// applyHeartbeat enters a client into its groups.
+func (a *API) applyHeartbeat(c *remoting.Conn, cmd *remoting.Command, pending *ops.RetryTopics) (*remoting.Command, error) {
+	var hb remoting.Heartbeat
+	if err := remoting.DecodeBody(cmd.Body, &hb); err != nil {
+		return nil, err
+	}
+	if err := a.Clients.Check(c, &hb); err != nil {
+		return nil, err
+	}
+	consumers := hb.Consumers[:0:0]
+	for _, cd := range hb.Consumers {
+		err := a.Ops.PrepareGroup(cd.GroupName, cd.UnitMode, pending)
+		if errors.Is(err, ops.ErrNoGroup) {
+			a.Log.Warn("heartbeat of a group that does not exist", "group", cd.GroupName, "client", hb.ClientID)
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		if !hb.WithoutSub {
+			if err := a.Filters.Register(cd.GroupName, cd.Subscriptions); err != nil {
+				// Its pulls are answered with the reason.
+				a.Log.Warn("filter of a consumer group", "group", cd.GroupName, "client", hb.ClientID, "err", err)
+			}
+		}
+		consumers = append(consumers, cd)
+	}
+	hb.Consumers = consumers
+	to, err := a.Clients.Heartbeat(c, cmd.Language, cmd.Version, &hb)
+	if err != nil {
+		return nil, err
+	}
+	return handler.HeaderResponse(&to), nil
+}
+
+// unregisterClient answers 35 UNREGISTER_CLIENT.
+func (a *API) unregisterClient(_ context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+	var h remoting.UnregisterClientRequest
+	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
+		return nil, err
+	}
+	a.Clients.Unregister(c, &h)
+	return handler.Success(), nil
+}
+
+// consumerList answers 38 GET_CONSUMER_LIST_BY_GROUP, from which each member
+// computes which queues are its own.
+func (a *API) consumerList(_ context.Context, h *remoting.ConsumerGroupRequest) (*remoting.Command, error) {
+	ids := a.Clients.Members.ClientIDs(h.ConsumerGroup)
+	if len(ids) == 0 {
+		return nil, remoting.Errorf(remoting.CodeSystemError, "no consumer for this group, %s", h.ConsumerGroup)
+	}
+	return handler.BodyResponse(&remoting.ConsumerList{ConsumerIDs: ids}), nil
+}
+
+// checkClientConfig answers 46 CHECK_CLIENT_CONFIG, which validates a filter
+// expression.
+func (a *API) checkClientConfig(_ context.Context, body *remoting.CheckClient) (*remoting.Command, error) {
+	return handler.Success(), a.Ops.CheckExpression(body.Subscription.ExpressionType, body.Subscription.SubString)
+}
+
+// lockQueues answers 41 LOCK_BATCH_MQ.
+func (a *API) lockQueues(_ context.Context, body *remoting.LockBatch) (*remoting.Command, error) {
+	got, err := a.Clients.Locks.TryLock(body)
+	if err != nil {
+		return nil, err
+	}
+	return handler.BodyResponse(&remoting.LockBatchResult{Locked: got}), nil
+}
+
+// unlockQueues answers 42 UNLOCK_BATCH_MQ.
+func (a *API) unlockQueues(_ context.Context, body *remoting.LockBatch) (*remoting.Command, error) {
+	if err := a.Clients.Locks.Unlock(body); err != nil {
+		return nil, err
+	}
+	return handler.Success(), nil
+}

@@ -1,0 +1,81 @@
+package remotingapi
+
+import (
+	"context"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
+)
+
+// queryConsumerOffset answers 14 QUERY_CONSUMER_OFFSET.
+func (a *API) queryConsumerOffset(_ context.Context, h *remoting.QueryOffsetRequest) (*remoting.Command, error) {
+	off, err := a.Ops.ConsumerOffset(h.ConsumerGroup, h.Topic, h.QueueID, h.SetZeroIfNotFound)
+	return offsetResponse(off), err
+}
+
+func asksToSave(cmd *remoting.Command) bool { return cmd.Ext.Value(handler.FieldSaveOffsets) == "true" }
+
+// savingFirst saves the consumer offsets before it calls h, if the request asks for that.
+func (a *API) savingFirst(h remoting.Handler) remoting.Handler {
+	return func(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+		if asksToSave(cmd) {
+			if err := a.Ops.SaveOffsets(); err != nil {
+				return nil, err
+			}
+		}
+		return h(ctx, c, cmd)
+	}
+}
+
+func offsetResponse(off int64) *remoting.Command {
+	return handler.HeaderResponse(&remoting.OffsetResponse{Offset: off})
+}
+
+// updateConsumerOffset answers 15 UPDATE_CONSUMER_OFFSET.
+func (a *API) updateConsumerOffset(_ context.Context, h *remoting.UpdateOffsetRequest) (*remoting.Command, error) {
+	resetPending, err := a.Ops.CommitOffset(h.ConsumerGroup, h.Topic, h.QueueID, h.CommitOffset)
+	if resetPending {
+		return remoting.NewResponse(remoting.CodeSuccess, "Offset has been previously reset"), nil
+	}
+	return handler.Success(), err
+}
+
+// maxOffset answers 30 GET_MAX_OFFSET; that of a queue without messages is 0.
+func (a *API) maxOffset(ctx context.Context, h *remoting.MaxOffsetRequest) (*remoting.Command, error) {
+	return offsetResponse(int64(a.Ops.QueueEnd(ctx, h.Topic, h.QueueID))), nil
+}
+
+// minOffset answers 31 GET_MIN_OFFSET.
+func (a *API) minOffset(_ context.Context, h *remoting.QueueRequest) (*remoting.Command, error) {
+	first, _ := a.Ops.QueueRange(h.Topic, h.QueueID)
+	return offsetResponse(int64(first)), nil
+}
+
+// searchOffset answers 29 SEARCH_OFFSET_BY_TIMESTAMP as 5.x does.
+func (a *API) searchOffset(_ context.Context, h *remoting.SearchOffsetRequest) (*remoting.Command, error) {
+	bound := store.Lower
+	if strings.EqualFold(h.BoundaryType, "upper") {
+		bound = store.Upper
+	}
+	off, err := a.Ops.OffsetByTime(h.Topic, h.QueueID, h.Timestamp, bound)
+	return offsetResponse(int64(off)), err
+}
+
+// earliestStoreTime answers 32 GET_EARLIEST_MSG_STORETIME: -1 for a queue
+// without messages.
+func (a *API) earliestStoreTime(_ context.Context, h *remoting.QueueRequest) (*remoting.Command, error) {
+	return handler.HeaderResponse(&remoting.TimestampResponse{Timestamp: a.Ops.EarliestTime(h.Topic, h.QueueID)}), nil
+}
+
+// correctionOffsets answers 308 QUERY_CORRECTION_OFFSET.
+func (a *API) correctionOffsets(_ context.Context, h *remoting.CorrectionOffsetRequest) (*remoting.Command, error) {
+	offsets := a.Ops.CorrectionOffsets(h.Topic, h.CompareGroup, strings.Split(h.FilterGroups, ","))
+	return handler.BodyResponse(&remoting.CorrectionOffsets{Offsets: offsets}), nil
+}
+
+// cloneOffsets answers 314 CLONE_GROUP_OFFSET.
+func (a *API) cloneOffsets(_ context.Context, h *remoting.CloneOffsetRequest) (*remoting.Command, error) {
+	return handler.Success(), a.Ops.CloneOffsets(h.SrcGroup, h.DestGroup, h.Topic)
+}

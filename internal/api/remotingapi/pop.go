@@ -1,0 +1,148 @@
+package remotingapi
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
+	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
+)
+
+const (
+	// A pop is answered answerEarly before the end of its poll time. One that arrives
+	// abandonedAfter behind that end takes no messages: its client has given up.
+	answerEarly    = 50 * time.Millisecond
+	abandonedAfter = 500 * time.Millisecond
+
+	initFromEnd = 1 // PopMessageRequest.InitMode
+)
+
+// fromMillis converts a time that a client sent. Absurd values stay absurd instead of overflowing.
+func fromMillis(ms int64) time.Duration {
+	const most = math.MaxInt64 / 4 / int64(time.Millisecond)
+	return time.Duration(min(max(ms, -most), most)) * time.Millisecond
+}
+
+// pollTimeLeft returns what is left of the poll time of a request.
+func (a *API) pollTimeLeft(bornTime, pollTime int64) time.Duration {
+	now := a.Now()
+	return fromMillis(pollTime) - max(fromMillis(now-cmp.Or(bornTime, now)), 0)
+}
+
+// answerOrPoll returns what try finds at once. If that is nothing, another goroutine
+// calls try with the time to wait, so the request counts as held and not as running.
+func (a *API) answerOrPoll(c *remoting.Conn, cmd *remoting.Command, left time.Duration, try func(wait time.Duration) (resp *remoting.Command, found bool)) *remoting.Command {
+	if resp, found := try(0); found || left <= answerEarly || cmd.IsOneway() {
+		return resp
+	}
+	a.polls.Go(func() {
+		resp, _ := try(left - answerEarly)
+		a.Requests.ReplyHeld(c, cmd, resp)
+	})
+	return remoting.Later
+}
+
+// popMessage answers 200050 POP_MESSAGE.
+func (a *API) popMessage(_ context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+	if _, ok := cmd.Ext.Get("bornTime"); !ok {
+		cmd.Ext.Set("bornTime", "0")
+	}
+	var h remoting.PopMessageRequest
+	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
+		return nil, err
+	}
+	left := a.pollTimeLeft(h.BornTime, h.PollTime)
+	if left < -abandonedAfter {
+		resp := popResponse(&h, &popwire.Result{}, nil)
+		resp.Remark = fmt.Sprintf("the broker[%s] pop message is timeout too much", a.Config().Advertise)
+		return resp, nil
+	}
+	return a.answerOrPoll(c, cmd, left, func(wait time.Duration) (*remoting.Command, bool) {
+		res, err := a.Ops.Pop(c.Context(), ops.PopRequest{
+			Group: h.ConsumerGroup, Topic: h.Topic, QueueID: h.QueueID, MaxMessages: int(h.MaxMsgNums),
+			Invisible: fromMillis(h.InvisibleTime), Wait: wait, FromEnd: h.InitMode == initFromEnd,
+			ExpressionType: h.ExpType, Expression: h.Exp, Ordered: h.Order, AttemptID: h.AttemptID,
+		})
+		return popResponse(&h, &res, err), err != nil || len(res.Messages) > 0
+	}), nil
+}
+
+// popResponse gives errors the header too: Java's client reads it after POLLING_FULL.
+func popResponse(req *remoting.PopMessageRequest, res *popwire.Result, err error) *remoting.Command {
+	resp := remoting.NewResponse(remoting.CodeSuccess, store.Found.String())
+	if err != nil {
+		resp = errorResponse(err)
+	} else if len(res.Messages) == 0 {
+		resp.Code, resp.Remark = remoting.CodePollingTimeout, store.NoMessageInQueue.String()
+	}
+	body, offsets := res.Encode(req.Topic)
+	h := &remoting.PopMessageResponse{
+		PopTime: res.Time, InvisibleTime: req.InvisibleTime, RestNum: res.Rest,
+		StartOffsetInfo: offsets.Starts, MsgOffsetInfo: offsets.Messages, OrderCountInfo: offsets.Repeats,
+	}
+	if req.Order {
+		h.ReviveQid = popwire.OrderedQueue
+	}
+	resp.SetTyped(h)
+	resp.SetRelease(res.Release)
+	resp.Body = body
+	return resp
+}
+
+// peekMessage answers 200052 PEEK_MESSAGE.
+func (a *API) peekMessage(_ context.Context, h *remoting.PeekMessageRequest) (*remoting.Command, error) {
+	res, err := a.Ops.Peek(ops.PopRequest{Group: h.ConsumerGroup, Topic: h.Topic, QueueID: h.QueueID, MaxMessages: int(h.MaxMsgNums)})
+	resp := remoting.NewResponse(remoting.CodeSuccess, store.Found.String())
+	if len(res.Messages) == 0 {
+		resp.Code, resp.Remark = remoting.CodePullNotFound, store.NoMessageInQueue.String()
+	}
+	resp.SetHeader(&remoting.PopMessageResponse{RestNum: res.Rest})
+	for _, m := range res.Messages {
+		resp.Body = append(resp.Body, m.Record...)
+	}
+	return resp, err
+}
+
+// notification answers 200054 NOTIFICATION.
+func (a *API) notification(_ context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+	var h remoting.NotificationRequest
+	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
+		return nil, err
+	}
+	return a.answerOrPoll(c, cmd, a.pollTimeLeft(h.BornTime, h.PollTime), func(wait time.Duration) (*remoting.Command, bool) {
+		found, err := a.Ops.AwaitMessages(c.Context(), ops.PopRequest{
+			Group: h.ConsumerGroup, Topic: h.Topic, QueueID: h.QueueID, Wait: wait, Ordered: h.Order, AttemptID: h.AttemptID,
+			ExpressionType: cmd.Ext.Value("expType"), Expression: cmd.Ext.Value("exp"), // since RocketMQ 5.5
+		})
+		full := errors.Is(err, popwire.ErrTooManyWaiting)
+		if err != nil && !full {
+			return errorResponse(err), true
+		}
+		resp := handler.Success()
+		resp.Ext.Set("hasMsg", strconv.FormatBool(found))
+		resp.Ext.Set("pollingFull", strconv.FormatBool(full))
+		return resp, found
+	}), nil
+}
+
+// pollingInfo answers 200055 POLLING_INFO, which has the fields of an offset query.
+func (a *API) pollingInfo(_ context.Context, h *remoting.QueryOffsetRequest) (*remoting.Command, error) {
+	n, err := a.Ops.WaitingPops(ops.PopRequest{Group: h.ConsumerGroup, Topic: h.Topic, QueueID: h.QueueID})
+	resp := handler.Success()
+	resp.Ext.Set("pollingNum", strconv.Itoa(n))
+	return resp, err
+}
+
+// exportPops answers 200056 POP_ROLLBACK, which moves a Java broker's account from
+// RocksDB to timers. Saving does the same here.
+func (a *API) exportPops(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
+	return handler.Success(), a.Ops.Save()
+}

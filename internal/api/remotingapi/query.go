@@ -1,0 +1,57 @@
+package remotingapi
+
+import (
+	"context"
+	"strconv"
+
+	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
+)
+
+// queryMessage answers 12 QUERY_MESSAGE. A client gets older messages by asking
+// again with lastKey set to the position of the first one that it got.
+func (a *API) queryMessage(ctx context.Context, h *remoting.QueryMessageRequest) (*remoting.Command, error) {
+	opts := store.QueryOptions{
+		From: max(h.BeginTimestamp, 0), To: h.EndTimestamp,
+		Max:       int(h.MaxNum),
+		UniqueKey: h.UniqueKeyQuery || h.IndexType == "U",
+		Tag:       h.IndexType == "T",
+	}
+	if at, err := strconv.ParseInt(h.LastKey, 10, 64); err == nil && at > 0 {
+		opts.Before = message.PhysicalOffset(at)
+	}
+	body, err := a.Ops.Query(ctx, h.Topic, h.Key, opts)
+	if err != nil {
+		return nil, err
+	}
+	var to remoting.QueryMessageResponse
+	resp := handler.Success()
+	if len(body) == 0 {
+		resp.Code, resp.Remark = remoting.CodeQueryNotFound, "can not find message, maybe time range not correct"
+	} else {
+		t, at := a.Store.Indexed()
+		to.IndexLastUpdateTimestamp, to.IndexLastUpdatePhyOffset = t, int64(at)
+	}
+	resp.SetHeader(&to)
+	resp.Body = body
+	return resp, nil
+}
+
+// viewMessage answers 33 VIEW_MESSAGE_BY_ID. Replicas, which sign as administrators, compare
+// their logs with it and set aside what it does not find.
+func (a *API) viewMessage(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+	var h remoting.ViewMessageRequest
+	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
+		return nil, err
+	}
+	read := a.Ops.RecordAt
+	if a.Access != nil && a.Access.FromAdministrator(c, cmd) {
+		read = a.Ops.AnyRecordAt
+	}
+	rec, err := read(ctx, message.PhysicalOffset(h.Offset))
+	resp := handler.Success()
+	resp.Body = rec
+	return resp, err
+}

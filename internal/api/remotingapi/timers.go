@@ -1,0 +1,48 @@
+package remotingapi
+
+import (
+	"context"
+
+	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/storage/timer"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// recall answers 370 RECALL_MESSAGE.
+func (a *API) recall(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+	var h remoting.RecallMessageRequest
+	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
+		return nil, err
+	}
+	key, err := a.Ops.Recall(ctx, ops.RecallRequest{Topic: h.Topic, Handle: h.RecallHandle, ProducerGroup: h.ProducerGroup, BornHost: c.RemoteAddr()})
+	resp := handler.Success()
+	if err != nil {
+		resp = errorResponse(err)
+	} else {
+		resp.Ext.Set("msgId", key)
+	}
+	resp.Ext.Set(message.PropMsgRegion, a.Config().RegionID)
+	return resp, nil
+}
+
+// timerCheckpoint answers 60 GET_TIMER_CHECK_POINT. A Java slave takes the read time
+// and the master's queue offset from it.
+func (a *API) timerCheckpoint(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
+	st, precision := a.Store.Timers(), a.Store.Options().TimerPrecision.Milliseconds()
+	resp := handler.Success()
+	resp.Body = timer.Checkpoint{ReadTime: st.DeliveredTo / precision * precision, QueueOffset: st.Next, MasterOffset: st.Next}.Encode(a.Now())
+	return resp, nil
+}
+
+// timerMetrics answers 61 GET_TIMER_METRICS.
+func (a *API) timerMetrics(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
+	var topics []timer.TopicStats
+	for _, t := range a.Store.Timers().Topics {
+		topics = append(topics, timer.TopicStats(t))
+	}
+	resp := handler.Success()
+	resp.Body = timer.EncodeMetrics(topics, a.Now())
+	return resp, nil
+}

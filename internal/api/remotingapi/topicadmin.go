@@ -1,0 +1,142 @@
+package remotingapi
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// createTopic answers 17 UPDATE_AND_CREATE_TOPIC.
+func (a *API) createTopic(ctx context.Context, h *remoting.CreateTopicRequest) (*remoting.Command, error) {
+	t, err := requestedTopic(h)
+	if err != nil {
+		return nil, err
+	}
+	return handler.Success(), a.Ops.UpdateTopics(ctx, t)
+}
+
+func requestedTopic(h *remoting.CreateTopicRequest) (remoting.TopicConfig, error) {
+	attributes, err := metadata.ParseAttributes(h.Attributes)
+	if err != nil {
+		return remoting.TopicConfig{}, remoting.Errorf(remoting.CodeInvalidParameter, "%v", err)
+	}
+	return remoting.TopicConfig{
+		TopicName: h.Topic, ReadQueueNums: h.ReadQueueNums, WriteQueueNums: h.WriteQueueNums, Perm: h.Perm,
+		TopicFilterType: h.TopicFilterType, TopicSysFlag: h.TopicSysFlag, Order: h.Order, Attributes: attributes,
+	}, nil
+}
+
+// createTopics answers 18 UPDATE_AND_CREATE_TOPIC_LIST.
+func (a *API) createTopics(ctx context.Context, body *remoting.TopicConfigList) (*remoting.Command, error) {
+	return handler.Success(), a.Ops.UpdateTopics(ctx, body.Topics...)
+}
+
+// deleteTopic answers 215 DELETE_TOPIC_IN_BROKER.
+func (a *API) deleteTopic(ctx context.Context, h *remoting.TopicRequest) (*remoting.Command, error) {
+	return handler.Success(), a.Ops.DeleteTopic(ctx, h.Topic)
+}
+
+// maxPage is the size in bytes above which the list of topics or groups is split
+// into pages, if the client supports pages. A frame holds little more.
+const maxPage = 8 << 20
+
+// page returns up to most entries from index from on, sorted by name. It starts over
+// if the request names another version. A single remaining entry is included,
+// because Java's client would not ask for it.
+func page[T any](all map[string]T, asked string, version remoting.DataVersion, from, most int32) map[string]T {
+	var v remoting.DataVersion
+	if err := remoting.DecodeBody([]byte(asked), &v); err != nil || v != version || from < 0 {
+		from = 0
+	}
+	names := slices.Sorted(maps.Keys(all))
+	names = names[min(int(from), len(names)):]
+	if int(most) < len(names)-1 {
+		names = names[:most]
+	}
+	part := make(map[string]T, len(names))
+	for _, name := range names {
+		part[name] = all[name]
+	}
+	return part
+}
+
+// allTopics answers 21 GET_ALL_TOPIC_CONFIG, with one page that has them all
+// unless that is too long.
+func (a *API) allTopics(_ context.Context, h *remoting.AllTopicConfigRequest) (*remoting.Command, error) {
+	table := a.Topics.Table()
+	a.Static.AddDetails(&table)
+	total := int32(len(table.Topics))
+	resp := handler.BodyResponse(&table)
+	if h.MaxTopicNum > 0 && len(resp.Body) > maxPage {
+		table.Topics = page(table.Topics, h.DataVersion, table.DataVersion, h.TopicSeq, h.MaxTopicNum)
+		resp = handler.BodyResponse(&table)
+	}
+	resp.SetHeader(&remoting.AllTopicConfigResponse{TotalTopicNum: total})
+	return resp, nil
+}
+
+// topicConfig answers 351 GET_TOPIC_CONFIG.
+func (a *API) topicConfig(_ context.Context, h *remoting.GetTopicConfigRequest) (*remoting.Command, error) {
+	t, err := a.Ops.Topic(h.Topic)
+	if m := a.Static.Get(h.Topic); m != nil && h.Lo && err == nil {
+		return handler.BodyResponse(&remoting.TopicConfigAndMapping{TopicConfig: *t, Mapping: m.Encode()}), nil
+	}
+	return bodyOrError(t, err)
+}
+
+// systemTopics answers 305 GET_SYSTEM_TOPIC_LIST_FROM_BROKER.
+func (a *API) systemTopics(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
+	return handler.BodyResponse(&remoting.TopicList{TopicList: a.Topics.System()}), nil
+}
+
+// updateGroup answers 200 UPDATE_AND_CREATE_SUBSCRIPTIONGROUP.
+func (a *API) updateGroup(_ context.Context, body *remoting.GroupConfig) (*remoting.Command, error) {
+	return handler.Success(), a.Ops.UpdateGroups(*body)
+}
+
+// updateGroups answers 225 UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST.
+func (a *API) updateGroups(_ context.Context, body *remoting.GroupConfigList) (*remoting.Command, error) {
+	return handler.Success(), a.Ops.UpdateGroups(body.Groups...)
+}
+
+// allGroups answers 201 GET_ALL_SUBSCRIPTIONGROUP_CONFIG, as allTopics does.
+func (a *API) allGroups(_ context.Context, h *remoting.AllGroupConfigRequest) (*remoting.Command, error) {
+	table := a.Groups.Table()
+	total := int32(len(table.Groups))
+	resp := handler.BodyResponse(&table)
+	if h.MaxGroupNum > 0 && len(resp.Body) > maxPage {
+		table.Groups = page(table.Groups, h.DataVersion, table.DataVersion, h.GroupSeq, h.MaxGroupNum)
+		resp = handler.BodyResponse(&table)
+	}
+	resp.SetHeader(&remoting.AllGroupConfigResponse{TotalGroupNum: total})
+	return resp, nil
+}
+
+// groupConfig answers 352 GET_SUBSCRIPTIONGROUP_CONFIG.
+func (a *API) groupConfig(_ context.Context, h *remoting.GroupRequest) (*remoting.Command, error) {
+	return bodyOrError(a.Ops.Group(h.Group))
+}
+
+// groupForbidden answers 353 UPDATE_AND_GET_GROUP_FORBIDDEN.
+func (a *API) groupForbidden(_ context.Context, h *remoting.GroupForbiddenRequest) (*remoting.Command, error) {
+	if h.Readable != "" {
+		readable, err := strconv.ParseBool(h.Readable)
+		if err != nil {
+			return nil, remoting.Errorf(remoting.CodeInvalidParameter, "readable is %.40q, not true or false", h.Readable)
+		}
+		if err := a.Ops.SetReadable(h.Group, h.Topic, readable); err != nil {
+			return nil, err
+		}
+	}
+	return handler.BodyResponse(&remoting.GroupForbidden{Group: h.Group, Topic: h.Topic, Readable: a.Ops.Readable(h.Group, h.Topic)}), nil
+}
+
+// deleteGroup answers 207 DELETE_SUBSCRIPTIONGROUP.
+func (a *API) deleteGroup(_ context.Context, h *remoting.DeleteGroupRequest) (*remoting.Command, error) {
+	return handler.Success(), a.Ops.DeleteGroup(h.GroupName, h.CleanOffset)
+}

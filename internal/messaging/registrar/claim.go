@@ -1,0 +1,52 @@
+package registrar
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/cluster/replica"
+	"github.com/gantrymq/gantry/internal/rpc/nameservers"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// claimInterval is how long a master trusts that no other has its name. It keeps the
+// question out of most registrations of new topics.
+const claimInterval = 5 * time.Second
+
+var errNothingToServe = errors.New("this master is empty and waits for its slaves")
+
+// claimState is the result of the last claimName at one name server.
+type claimState struct {
+	granted time.Time
+	rival   string // the address of the other master that was logged
+}
+
+// claimName returns an error if the broker must not register as the master of its name.
+// A name server gives the route to the last one that registers, so two masters would take
+// turns and each get a part of the messages. Under a controller the epoch decides instead.
+func (r *Registrar) claimName(ctx context.Context, s *nameServer, role replica.Role) error {
+	if first, end := r.env.LogRange(); role.Returning && first == end {
+		return errNothingToServe
+	}
+	if role.Slave || role.Epoch > 0 || time.Since(s.claim.granted) < claimInterval {
+		return nil
+	}
+	resp, err := r.invoke(ctx, s.addr, nameservers.ClusterRequest())
+	if err != nil {
+		return err
+	}
+	var info remoting.ClusterInfo
+	if resp.Err() == nil && remoting.DecodeBody(resp.Body, &info) == nil {
+		addr := nameservers.Master(&info, r.env.BrokerName)
+		if err := r.env.CheckMaster(ctx, addr); err != nil {
+			if s.claim.rival != addr {
+				r.env.Log.Error("this broker stays out of the routes while another master has its name", "nameServer", s.addr, "err", err)
+			}
+			s.claim.rival = addr
+			return err
+		}
+	}
+	s.claim = claimState{granted: time.Now()}
+	return nil
+}

@@ -1,0 +1,125 @@
+package registrar
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/cluster/replica"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/statictopic"
+	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/namesrv"
+	"github.com/gantrymq/gantry/remoting"
+	"go.uber.org/goleak"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// limit is how long a test waits for something that has to happen.
+const limit = 20 * time.Second
+
+// A rig is the registrar of a master whose topics are in memory.
+type rig struct {
+	Registrar
+	t          *testing.T
+	permission atomic.Int32
+}
+
+func startRig(t *testing.T, timeout time.Duration, nameServers ...string) *rig {
+	t.Helper()
+	fsys, log := memfs.New(), slog.New(slog.DiscardHandler)
+	topics, err := metadata.OpenTopics(fsys, "/config", metadata.Defaults{ClusterName: "C", BrokerName: "b", DefaultTopicQueueNums: 1}, log)
+	if err != nil {
+		t.Fatal(err)
+	}
+	static, err := statictopic.Open(fsys, "/config", log)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := &rig{t: t}
+	r.permission.Store(remoting.PermRead | remoting.PermWrite)
+	r.Start(Env{
+		NameServers: nameServers, ClusterName: "C", BrokerName: "b", Addr: "127.0.0.1:1", HAAddr: func() string { return "127.0.0.1:2" },
+		Topics: topics, Static: static, Role: func() replica.Role { return replica.Role{Master: true} },
+		LogRange:    func() (first, end message.PhysicalOffset) { return 0, 0 },
+		CheckMaster: func(context.Context, string) error { return nil },
+		Permission:  r.permission.Load, Period: func() time.Duration { return time.Minute }, Timeout: func() time.Duration { return timeout },
+		Patience: limit, Log: log,
+	})
+	t.Cleanup(func() { _ = r.Stop(context.Background()) }) // a name server may be gone
+	return r
+}
+
+// createTopic adds a topic and waits for the name servers, as a request does.
+func (r *rig) createTopic(name string) {
+	r.t.Helper()
+	if err := r.env.Topics.CreatePopRetry(name); err != nil {
+		r.t.Fatal(err)
+	}
+	r.AwaitTopic(r.t.Context(), r.env.Topics.Changes())
+}
+
+func (r *rig) registerAll() {
+	r.t.Helper()
+	if err := r.RegisterAll(r.t.Context()); err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+// ask sends a request that has to succeed, on a connection of its own.
+func ask(t *testing.T, addr string, req *remoting.Command, body remoting.Body) {
+	t.Helper()
+	client := remoting.NewClient(remoting.ClientOptions{})
+	defer client.Close()
+	if _, err := call.Via(client).Within(limit).Call(t.Context(), addr, req, body); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func waitFor(t *testing.T, done func() bool) {
+	t.Helper()
+	for end := time.Now().Add(limit); !done(); time.Sleep(time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatal("the condition did not come true")
+		}
+	}
+}
+
+func startNames(t *testing.T, listen string) *namesrv.Server {
+	t.Helper()
+	s, err := namesrv.Start(t.Context(), namesrv.Options{Listen: listen})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { stopNames(t, s) })
+	return s
+}
+
+func stopNames(t *testing.T, s *namesrv.Server) {
+	t.Helper()
+	if err := s.Shutdown(context.Background()); err != nil {
+		t.Errorf("stop the name server: %v", err)
+	}
+}
+
+// serveMux serves mux on loopback until the test ends, and returns the address.
+func serveMux(t testing.TB, mux *remoting.Mux) string {
+	t.Helper()
+	srv, err := remoting.NewServer(remoting.ServerOptions{Options: remoting.Options{Mux: mux}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	go srv.Serve(l)                   //nolint:errcheck // ends with the server
+	t.Cleanup(func() { srv.Close() }) //nolint:errcheck // never fails
+	return l.Addr().String()
+}

@@ -1,0 +1,94 @@
+package registrar
+
+import (
+	"context"
+	"sync"
+	"testing"
+
+	"github.com/gantrymq/gantry/internal/rpc/nameservers"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// startJavaNames starts a name server for one broker that treats permissions as
+// Java's does: a new version of the topics overwrites them.
+func startJavaNames(t testing.TB) string {
+	var mu sync.Mutex
+	var version remoting.DataVersion
+	queues := map[string]*remoting.QueueData{}
+	mux := remoting.NewMux()
+	mux.Handle(func(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+		mu.Lock()
+		defer mu.Unlock()
+		resp := remoting.NewResponse(remoting.CodeSuccess, "")
+		resp.Language = remoting.LanguageJava
+		switch cmd.Code {
+		case remoting.ReqRegisterBroker:
+			all, err := remoting.DecodeRegisterBroker(cmd.Body, false, cmd.Version)
+			if err != nil || all.Topics.DataVersion == version {
+				return resp, err
+			}
+			version = all.Topics.DataVersion
+			for name, topic := range all.Topics.Topics {
+				queues[name] = &remoting.QueueData{BrokerName: cmd.Ext.Value("brokerName"), Perm: topic.Perm}
+			}
+		case remoting.ReqGetRouteInfoByTopic:
+			resp.Body = remoting.EncodeBody(&remoting.TopicRouteData{QueueDatas: []remoting.QueueData{*queues[cmd.Ext.Value("topic")]}})
+		case remoting.ReqWipeWritePermOfBroker:
+			for _, q := range queues {
+				q.Perm &^= remoting.PermWrite
+			}
+		case remoting.ReqAddWritePermOfBroker:
+			for _, q := range queues {
+				q.Perm = remoting.PermRead | remoting.PermWrite
+			}
+		}
+		return resp, nil
+	}, remoting.ReqRegisterBroker, remoting.ReqUnregisterBroker, remoting.ReqGetRouteInfoByTopic,
+		remoting.ReqWipeWritePermOfBroker, remoting.ReqAddWritePermOfBroker)
+	return serveMux(t, mux)
+}
+
+// New topics and changes of brokerPermission leave a drained broker drained.
+func TestWipedBrokerStaysWiped(t *testing.T) {
+	for kind, addr := range map[string]string{"gantry": startNames(t, "127.0.0.1:0").Addr().String(), "java": startJavaNames(t)} {
+		t.Run(kind, func(t *testing.T) {
+			r := startRig(t, limit, addr)
+			r.registerAll()
+			admin := func(code int32) {
+				ask(t, addr, remoting.NewRequest(code, &remoting.BrokerNameRequest{BrokerName: "b"}), nil)
+			}
+			want := func(perm int32, topics ...string) {
+				t.Helper()
+				r.registerAll()
+				for _, topic := range topics {
+					var route remoting.TopicRouteData
+					ask(t, addr, nameservers.RouteRequest(topic), &route)
+					if got := route.QueueDatas[0].Perm; got != perm {
+						t.Errorf("%s has perm %d, want %d", topic, got, perm)
+					}
+				}
+			}
+			readOnlyAndBack := func() {
+				r.permission.Store(4)
+				r.BrokerChanged(t.Context())
+				want(4, "Old")
+				r.permission.Store(6)
+				r.BrokerChanged(t.Context())
+			}
+			r.createTopic("Old")
+			readOnlyAndBack()
+			want(6, "Old")
+
+			admin(remoting.ReqWipeWritePermOfBroker)
+			r.createTopic("New")
+			r.createTopic("%RETRY%G")
+			want(4, "Old", "New", "%RETRY%G")
+			readOnlyAndBack()
+			want(4, "Old")
+
+			admin(remoting.ReqAddWritePermOfBroker)
+			r.createTopic("Later")
+			want(6, "Old", "New", "Later")
+		})
+	}
+}

@@ -1,0 +1,147 @@
+package roles
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/cluster/replica"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// mirror implements replica.Mirror.
+type mirror struct {
+	*Roles
+	master replica.Peer
+	// The previous copies tell what the master has changed on purpose.
+	topics  map[string]remoting.TopicConfig
+	offsets metadata.OffsetTable
+	// deleted are topics whose queues go once the log has caught up, with its end at the time.
+	deleted map[string]message.PhysicalOffset
+}
+
+// Mirror implements replica.Broker.
+func (r *Roles) Mirror(master replica.Peer) replica.Mirror {
+	return &mirror{Roles: r, master: master, deleted: make(map[string]message.PhysicalOffset)}
+}
+
+func (m *mirror) CopyConfig(ctx context.Context) error {
+	_, end := m.Store.Range()
+	changes := m.Topics.Changes()
+	topics, err := m.copyConfig(ctx, m.master, metadata.Exactly)
+	if err != nil {
+		return err
+	}
+	for name := range m.topics {
+		if _, ok := topics[name]; !ok && !m.Topics.IsSystem(name) {
+			m.deleted[name] = end
+		}
+	}
+	if m.topics = topics; m.Topics.Changes() != changes {
+		m.Registrar.Update(ctx)
+	}
+	return m.copyModes(ctx, m.master)
+}
+
+// copyModes takes over which groups pop and which pull.
+func (r *Roles) copyModes(ctx context.Context, from replica.Peer) error {
+	resp, err := from.Ask(ctx, remoting.ReqGetAllMessageRequestMode, nil, nil)
+	if err == nil {
+		return r.Modes.Replace(resp.Body)
+	}
+	if call.Code(err) == remoting.CodeRequestCodeNotSupported { // RocketMQ 4
+		return nil
+	}
+	return err
+}
+
+// copyConfig takes over and saves the tables of another replica, and returns its topics.
+func (r *Roles) copyConfig(ctx context.Context, from replica.Peer, how metadata.Copy) (map[string]remoting.TopicConfig, error) {
+	topics, err := from.Topics(ctx)
+	if err != nil {
+		return nil, err
+	}
+	groups, err := from.Groups(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := r.Static.Mirror(&topics, how == metadata.OnlyMissing); err != nil {
+		return nil, err
+	}
+	r.Topics.Mirror(topics, how)
+	return topics.Topics, errors.Join(r.Groups.Mirror(groups, how), r.Topics.Save(), r.Groups.Save())
+}
+
+func (m *mirror) FetchProgress(ctx context.Context) (apply func(), err error) {
+	offsets, delays, err := fetchProgress(ctx, m.master)
+	return func() {
+		for name, since := range m.deleted {
+			if err := m.Ops.DropDeletedTopic(ctx, name, since); err != nil {
+				m.Log.Warn("cannot remove the queues of a topic that the master has deleted", "topic", name, "err", err)
+			}
+		}
+		clear(m.deleted)
+		m.Offsets.Mirror(offsets, m.offsets)
+		m.Store.Replication().SetDelayOffsets(delays)
+		m.offsets = offsets
+	}, err
+}
+
+// fetchProgress returns a replica's consumer offsets and its offsets by delay level.
+func fetchProgress(ctx context.Context, from replica.Peer) (metadata.OffsetTable, map[int]message.QueueOffset, error) {
+	var offsets remoting.ConsumerOffsets
+	if _, err := from.Ask(ctx, remoting.ReqGetAllConsumerOffset, nil, &offsets); err != nil {
+		return nil, nil, err
+	}
+	var delays remoting.DelayOffsets
+	if _, err := from.Ask(ctx, remoting.ReqGetAllDelayOffset, nil, &delays); err != nil {
+		return nil, nil, err
+	}
+	levels := make(map[int]message.QueueOffset)
+	for level, next := range delays.OffsetTable {
+		levels[int(level)] = message.QueueOffset(next)
+	}
+	return offsets.OffsetTable, levels, nil
+}
+
+// Rewind implements replica.Broker.
+func (r *Roles) Rewind(ctx context.Context, master replica.Peer, cut message.PhysicalOffset) error {
+	offsets, _, err := fetchProgress(ctx, master)
+	if err != nil {
+		return err
+	}
+	r.Offsets.Rewind(offsets)
+	return errors.Join(r.Ops.RewindBefore(ctx, cut), r.Offsets.Save())
+}
+
+// ReclaimConfig implements replica.Broker.
+func (r *Roles) ReclaimConfig(ctx context.Context, slave replica.Peer) error {
+	_, err := r.copyConfig(ctx, slave, metadata.OnlyMissing)
+	if first, end := r.Store.Range(); err == nil && first == end {
+		return r.copyModes(ctx, slave)
+	}
+	return err
+}
+
+// ReclaimProgress implements replica.Broker.
+func (r *Roles) ReclaimProgress(ctx context.Context, slave replica.Peer, lost bool) error {
+	offsets, delays, err := fetchProgress(ctx, slave)
+	if err != nil {
+		return err
+	}
+	// A Java slave keeps the offsets of topics and groups that were deleted.
+	maps.DeleteFunc(offsets, func(key string, _ map[int32]int64) bool {
+		topic, group, _ := strings.Cut(key, "@")
+		_, hasTopic := r.Topics.Get(topic)
+		_, hasGroup := r.Groups.Get(group)
+		return !hasTopic || !hasGroup && !metadata.IsSystemGroup(group)
+	})
+	if r.Offsets.Mirror(offsets, nil); lost {
+		r.Store.Replication().SetDelayOffsets(delays)
+	}
+	return nil
+}

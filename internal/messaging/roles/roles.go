@@ -1,0 +1,85 @@
+// Package roles makes a broker's store, tables and operations follow its role in a
+// group of replicas. It starts and stops a master's work, and copies what a master
+// keeps outside its log.
+//
+// Package replica decides the role, and calls from one goroutine at a time.
+package roles
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+
+	"github.com/gantrymq/gantry/internal/cluster/replica"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/messaging/registrar"
+	"github.com/gantrymq/gantry/internal/messaging/statictopic"
+	"github.com/gantrymq/gantry/store"
+)
+
+// Env holds the parts that follow the role.
+type Env struct {
+	Ops       *ops.Broker
+	Store     *store.Store
+	Topics    *metadata.Topics
+	Groups    *metadata.Groups
+	Offsets   *metadata.Offsets
+	Modes     *metadata.Modes
+	Static    *statictopic.Table
+	Registrar *registrar.Registrar
+	Role      func() replica.Role
+
+	InGroup   bool // the store was opened as a follower, because there may be other replicas
+	MayFollow bool // the settings let the broker be a slave
+	Log       *slog.Logger
+}
+
+// Roles implements replica.Broker. The operations need the replica.Node, which needs
+// Roles; so set Env after both exist, and before the node gets a role.
+type Roles struct {
+	Env
+	stopWork func() // of a master; nil while there is none
+}
+
+// Promote implements replica.Broker.
+func (r *Roles) Promote(ctx context.Context) error {
+	if r.InGroup { // any other store leads from the start, and may be read-only
+		if err := r.Store.Replication().Lead(ctx); err != nil {
+			return err
+		}
+	}
+	if !r.MayFollow && !r.Role().Returning {
+		r.Ops.Reconcile()
+	} else if err := r.Ops.ReconcileCopy(); err != nil {
+		return err
+	}
+	if err := r.Ops.RestoreTransactions(); err != nil {
+		return err
+	}
+	if err := r.Ops.StartPop(ctx); err != nil {
+		return err
+	}
+	var work sync.WaitGroup
+	working, stop := context.WithCancel(context.Background())
+	work.Go(func() { r.Ops.CheckTransactions(working) })
+	r.stopWork = func() { stop(); work.Wait() }
+	return nil
+}
+
+// Demote implements replica.Broker.
+func (r *Roles) Demote() {
+	if r.stopWork != nil {
+		r.stopWork()
+		r.stopWork = nil
+	}
+	r.Ops.StopPop()
+	r.Store.Replication().Follow()
+	r.Ops.ForgetTransactions()
+}
+
+// RoleChanged implements replica.Broker.
+func (r *Roles) RoleChanged(ctx context.Context) { r.Registrar.BrokerChanged(ctx) }
+
+// LogCut implements replica.Broker.
+func (r *Roles) LogCut(ctx context.Context) error { return r.Ops.ReconcileCut(ctx) }

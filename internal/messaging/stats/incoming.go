@@ -1,0 +1,81 @@
+package stats
+
+import (
+	"strings"
+	"sync/atomic"
+
+	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/message"
+)
+
+// Bucket bounds of message sizes in bytes and of transaction times in seconds. They
+// are those of RocketMQ, which labels the seconds as milliseconds.
+var (
+	sizeBounds   = []float64{1 << 10, 4 << 10, 512 << 10, 1 << 20, 2 << 20, 4 << 20}
+	finishBounds = []float64{5, 60, 600, 3600, 12 * 3600, 24 * 3600}
+)
+
+// incoming counts the messages of one topic and kind, and the sizes of their
+// records. Those of a batch count as one, of their average size, as upstream's.
+type incoming struct {
+	count, bytes atomic.Int64
+	sizes        tally
+}
+
+func (i *incoming) add(n, size int) {
+	i.count.Add(int64(n))
+	i.bytes.Add(int64(size))
+	i.sizes.add(int64(size/n), sizeBounds)
+}
+
+// tally is a histogram without a lock: a scrape may see a value in one of its
+// parts and not yet in another.
+type tally struct {
+	count, sum atomic.Int64
+	within     [6]atomic.Int64 // by the first bound that it does not exceed
+}
+
+func (h *tally) add(v int64, bounds []float64) {
+	h.count.Add(1)
+	h.sum.Add(v)
+	for i, bound := range bounds {
+		if float64(v) <= bound {
+			h.within[i].Add(1)
+			return
+		}
+	}
+}
+
+// buckets are cumulative, as Prometheus wants them.
+func (h *tally) buckets(bounds []float64) map[float64]uint64 {
+	of, n := make(map[float64]uint64, len(bounds)), uint64(0)
+	for i, bound := range bounds {
+		n += uint64(h.within[i].Load())
+		of[bound] = n
+	}
+	return of
+}
+
+// Received implements ops.Observer.
+func (s *Counters) Received(topic string, k ops.Kind, n, size int) { s.topic(topic).in[k].add(n, size) }
+
+// Delivered counts a message whose delay is over.
+func (s *Counters) Delivered(topic string, size int) {
+	if !ops.IsRetryTopic(topic) && !strings.HasPrefix(topic, message.DLQPrefix) {
+		s.topic(topic).in[ops.Delay].add(1, size)
+	}
+}
+
+// DeadLettered implements ops.Observer.
+func (s *Counters) DeadLettered(group, topic string) { s.group(group, topic).dead.Add(1) }
+
+// TransactionEnded implements ops.Observer.
+func (s *Counters) TransactionEnded(topic string, committed bool, age int64) {
+	of := s.topic(topic)
+	if !committed {
+		of.rolledBack.Add(1)
+		return
+	}
+	of.committed.Add(1)
+	of.finish.add(max(age, 0)/1000, finishBounds)
+}

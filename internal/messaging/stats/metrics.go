@@ -1,0 +1,273 @@
+package stats
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// processors are upstream's thread pools, whose queues it shows: there are none
+// here, so nothing waits in them.
+var processors = []string{
+	"send", "async_put", "pull", "ack", "query_message", "client_manager", "heartbeat", "lite_pull", "transaction", "consumer_manager", "admin", "reply",
+}
+
+// Labels of every metric, then those of some.
+var (
+	nodeLabels  = []string{"cluster", "node_type", "node_id"}
+	topicLabels = []string{"topic", "message_type", "is_system"}
+	groupLabels = []string{"topic", "consumer_group", "is_system"}
+	lagLabels   = []string{"topic", "consumer_group", "is_retry", "is_system"}
+	diskLabels  = []string{"storage_type", "storage_medium"}
+)
+
+func desc(name, help string, labels ...string) *prometheus.Desc {
+	return prometheus.NewDesc("rocketmq_"+name, help, append(append([]string(nil), nodeLabels...), labels...), nil)
+}
+
+var (
+	descPermission     = desc("broker_permission", "Permission of the broker: 4 read, 2 write.")
+	descMessagesIn     = desc("messages_in_total", "Messages stored.", topicLabels...)
+	descMessagesOut    = desc("messages_out_total", "Messages given to consumers.", groupLabels...)
+	descThroughputIn   = desc("throughput_in_total", "Bytes of the records stored.", topicLabels...)
+	descThroughputOut  = desc("throughput_out_total", "Bytes of the records given to consumers.", groupLabels...)
+	descMessageSize    = desc("message_size", "Bytes of the records stored, one by one.", topicLabels...)
+	descDLQ            = desc("send_to_dlq_messages_total", "Messages that a group gave up.", groupLabels...)
+	descLatency        = desc("rpc_latency_milliseconds", "Time from the request to its answer.", "protocol_type", "request_code", "response_code", "is_long_polling", "result")
+	descProducers      = desc("producer_connections", "Producers by language and version.", "language", "version", "protocol_type")
+	descConsumers      = desc("consumer_connections", "Consumers by group, language and version.", "consumer_group", "language", "version", "consume_mode", "protocol_type", "is_system")
+	descLag            = desc("consumer_lag_messages", "Messages that a group has not consumed.", lagLabels...)
+	descLagLatency     = desc("consumer_lag_latency_milliseconds", "Age of the oldest message that a group has not consumed.", lagLabels...)
+	descInflight       = desc("consumer_inflight_messages", "Messages that a group was given and has not consumed.", lagLabels...)
+	descQueueing       = desc("consumer_queueing_latency_milliseconds", "Age of the oldest message that a group was not given.", lagLabels...)
+	descReady          = desc("consumer_ready_messages", "Messages that a group was not given.", lagLabels...)
+	descTopics         = desc("topic_number", "Topics.")
+	descGroups         = desc("consumer_group_number", "Consumer groups.")
+	descHalf           = desc("half_messages", "Half messages whose outcome is open.", "topic")
+	descCommitted      = desc("commit_messages_total", "Transactions committed.", "topic")
+	descRolledBack     = desc("rollback_messages_total", "Transactions rolled back.", "topic")
+	descFinish         = desc("finish_message_latency_milliseconds", "Seconds from the birth of a transaction to its commit. The name is upstream's, and so is the unit.", "topic")
+	descStorage        = desc("storage_size_bytes", "In use on the file system of the store.", diskLabels...)
+	descFlushBehind    = desc("storage_flush_behind_bytes", "Bytes of the log not on stable storage.", diskLabels...)
+	descDispatchBehind = desc("storage_dispatch_behind_bytes", "Bytes of the log that cannot be read by queue yet.", diskLabels...)
+	descReserve        = desc("storage_message_reserve_time_milliseconds", "Age of the oldest message.", diskLabels...)
+
+	descWatermark    = desc("processor_watermark", "Requests that wait for a thread, none; those that are worked on (all) or held.", "processor")
+	descDamaged      = prometheus.NewDesc("gantry_store_damaged_reads_total", "Reads that met bytes which violate the format.", nil, nil)
+	descWriteErrors  = prometheus.NewDesc("gantry_store_write_errors_total", "Failed writes of queues, index, checkpoint or delay offsets.", nil, nil)
+	descScrubPasses  = prometheus.NewDesc("gantry_store_scrub_passes_total", "Passes of the background check that came to their end.", nil, nil)
+	descScrubBytes   = prometheus.NewDesc("gantry_store_scrub_bytes", "Bytes verified in this pass, or in the last one.", nil, nil)
+	descScrubDamage  = prometheus.NewDesc("gantry_store_scrub_findings", "Damage found in this pass, or in the last one.", nil, nil)
+	descReadOnly     = prometheus.NewDesc("gantry_store_read_only", "1 when a failed sync made the store read-only for good.", nil, nil)
+	descDiskFull     = prometheus.NewDesc("gantry_store_disk_full", "1 while messages are refused because the disk is full.", nil, nil)
+	descConnections  = prometheus.NewDesc("gantry_connections", "Open connections.", nil, nil)
+	descRefusedConns = prometheus.NewDesc("gantry_connections_refused_total", "Connections beyond the bound.", nil, nil)
+	descLostHalves   = prometheus.NewDesc("gantry_transactions_lost_total", "Half messages removed or damaged before their outcome was known.", nil, nil)
+)
+
+// Describe implements prometheus.Collector. The metrics are made when they are
+// asked for, so there is nothing to tell ahead.
+func (r *Reporter) Describe(chan<- *prometheus.Desc) {}
+
+// Collect implements prometheus.Collector.
+func (r *Reporter) Collect(out chan<- prometheus.Metric) {
+	cfg := r.Config()
+	c := collector{r, out, []string{cfg.ClusterName, "broker", cfg.BrokerName}}
+	c.traffic()
+	c.connections()
+	c.lag()
+	c.pops()
+	c.storage()
+	c.access()
+	c.replication()
+	c.timers()
+	r.Requests.rpc(c)
+	c.gauge(descPermission, float64(cfg.BrokerPermission))
+	c.gauge(descTopics, float64(r.Topics.Len()))
+	c.gauge(descGroups, float64(r.Groups.Len()))
+	for topic, n := range r.Ops.OpenTransactions() {
+		c.gauge(descHalf, float64(n), topic)
+	}
+	c.plain(descLostHalves, prometheus.CounterValue, float64(r.Ops.TransactionStats().Lost))
+}
+
+// collector sends metrics of one broker.
+type collector struct {
+	*Reporter
+	out  chan<- prometheus.Metric
+	node []string
+}
+
+func (c collector) send(d *prometheus.Desc, kind prometheus.ValueType, v float64, labels []string) {
+	c.out <- prometheus.MustNewConstMetric(d, kind, v, append(append([]string(nil), c.node...), labels...)...)
+}
+
+func (c collector) gauge(d *prometheus.Desc, v float64, labels ...string) {
+	c.send(d, prometheus.GaugeValue, v, labels)
+}
+
+func (c collector) counter(d *prometheus.Desc, v float64, labels ...string) {
+	c.send(d, prometheus.CounterValue, v, labels)
+}
+
+// plain is for metrics of our own, which have no labels.
+func (c collector) plain(d *prometheus.Desc, kind prometheus.ValueType, v float64) {
+	c.out <- prometheus.MustNewConstMetric(d, kind, v)
+}
+
+func yes(b bool) string { return strconv.FormatBool(b) }
+
+func (c collector) traffic() {
+	topics, groups := c.Counters.snapshot()
+	for name, t := range topics {
+		for k := range ops.Kinds {
+			in := &t.in[k]
+			if in.count.Load() == 0 {
+				continue
+			}
+			labels := []string{name, k.String(), yes(c.Topics.IsSystem(name))}
+			c.counter(descMessagesIn, float64(in.count.Load()), labels...)
+			c.counter(descThroughputIn, float64(in.bytes.Load()), labels...)
+			c.histogram(descMessageSize, &in.sizes, sizeBounds, labels...)
+		}
+		if n := t.committed.Load(); n > 0 {
+			c.counter(descCommitted, float64(n), name)
+			c.histogram(descFinish, &t.finish, finishBounds, name)
+		}
+		if n := t.rolledBack.Load(); n > 0 {
+			c.counter(descRolledBack, float64(n), name)
+		}
+	}
+	for k, g := range groups {
+		labels := []string{k.topic, k.group, yes(c.Topics.IsSystem(k.topic) || metadata.IsSystemGroup(k.group))}
+		if g.gets.sum.Load() > 0 {
+			c.counter(descMessagesOut, float64(g.gets.sum.Load()), labels...)
+			c.counter(descThroughputOut, float64(g.bytes.sum.Load()), labels...)
+		}
+		if n := g.dead.Load(); n > 0 {
+			c.counter(descDLQ, float64(n), labels...)
+		}
+	}
+}
+
+func (c collector) histogram(d *prometheus.Desc, h *tally, bounds []float64, labels ...string) {
+	labels = append(append([]string(nil), c.node...), labels...)
+	c.out <- prometheus.MustNewConstHistogram(d, uint64(h.count.Load()), float64(h.sum.Load()), h.buckets(bounds), labels...)
+}
+
+// connections counts clients by language and version.
+func (c collector) connections() {
+	type producers struct{ language, version string }
+	type consumers struct{ group, language, version, mode string }
+	made, used := make(map[producers]int), make(map[consumers]int)
+	for _, group := range c.Clients.Producers.Groups() {
+		for _, m := range c.Clients.Producers.Of(group) {
+			made[producers{strings.ToLower(m.Language.String()), versionLabel(m.Version)}]++
+		}
+	}
+	for _, group := range c.Clients.Members.Groups() {
+		g, _ := c.Clients.Members.Group(group)
+		for _, m := range c.Clients.Members.Of(group) {
+			used[consumers{group, strings.ToLower(m.Language.String()), versionLabel(m.Version), consumeMode(g.Type)}]++
+		}
+	}
+	for k, n := range made {
+		c.gauge(descProducers, float64(n), k.language, k.version, "remoting")
+	}
+	for k, n := range used {
+		c.gauge(descConsumers, float64(n), k.group, k.language, k.version, k.mode, "remoting", yes(metadata.IsSystemGroup(k.group)))
+	}
+}
+
+// versionLabel names the version number of a client (upstream: MQVersion). The set
+// of names is bounded, whatever numbers clients send.
+func versionLabel(v int32) string {
+	const v310, v331, v400, above = 46, 86, 212, 612 // the snapshots before those releases
+	name := ""
+	switch n := (v &^ 1); {
+	case v >= above:
+		return "higher_version"
+	case n >= v400:
+		n = (n - v400) / 2
+		name = fmt.Sprintf("v%d_%d_%d", 4+n/100, n/10%10, n%10)
+	case n >= v331: // their last digit begins at 1
+		n = (n - v331) / 2
+		name = fmt.Sprintf("v3_%d_%d", 3+n/9, 1+n%9)
+	case n >= v310:
+		n = (n - v310) / 2
+		name = fmt.Sprintf("v3_%d_%d", 1+n/10, n%10)
+	default:
+		return "v3_0"
+	}
+	if v%2 == 0 {
+		name += "_snapshot"
+	}
+	return name
+}
+
+func consumeMode(t remoting.ConsumeType) string {
+	if t == remoting.ConsumePassively {
+		return "push"
+	}
+	return "pull"
+}
+
+// lag tells how far groups are behind, topic by topic.
+func (c collector) lag() {
+	meter := lagMeter{Env: &c.Env, now: c.Now(), budget: lagBudget}
+	for _, group := range c.Groups.Names() {
+		for _, name := range c.Offsets.Topics(group) {
+			if _, ok := c.Topics.Get(name); !ok || c.Topics.IsSystem(name) || c.Ops.HasLeft(group, name) {
+				continue
+			}
+			given, ready := meter.measure(group, name)
+			labels := []string{name, group, yes(ops.IsRetryTopic(name)), yes(metadata.IsSystemGroup(group))}
+			c.gauge(descLag, float64(given.count+ready.count), labels...)
+			c.gauge(descInflight, float64(given.count), labels...)
+			c.gauge(descReady, float64(ready.count), labels...)
+			c.gauge(descLagLatency, float64(max(given.age, ready.age)), labels...)
+			c.gauge(descQueueing, float64(ready.age), labels...)
+		}
+	}
+}
+
+func (c collector) storage() {
+	st := c.Store.Stats()
+	where := []string{"local", "disk"}
+	used, _, _ := c.diskUse()
+	c.gauge(descStorage, float64(used), where...)
+	c.gauge(descFlushBehind, float64(st.EndOffset-st.FlushedOffset), where...)
+	c.gauge(descDispatchBehind, float64(st.EndOffset-st.DispatchedTo), where...)
+	if t, err := c.Store.EarliestTime(); err == nil {
+		c.gauge(descReserve, float64(c.Now()-t), where...)
+	}
+	c.plain(descDamaged, prometheus.CounterValue, float64(st.DamagedReads))
+	c.plain(descWriteErrors, prometheus.CounterValue, float64(st.WriteErrors))
+	c.plain(descScrubPasses, prometheus.CounterValue, float64(st.Scrub.Passes))
+	c.plain(descScrubBytes, prometheus.GaugeValue, float64(st.Scrub.Bytes))
+	c.plain(descScrubDamage, prometheus.GaugeValue, float64(st.Scrub.Findings))
+	c.plain(descReadOnly, prometheus.GaugeValue, oneIf(st.Failure != nil))
+	c.plain(descDiskFull, prometheus.GaugeValue, oneIf(st.DiskFull))
+	s := c.Connections()
+	c.plain(descConnections, prometheus.GaugeValue, float64(s.Conns))
+	c.plain(descRefusedConns, prometheus.CounterValue, float64(s.Refused))
+	for _, name := range processors {
+		c.gauge(descWatermark, 0, name)
+	}
+	c.gauge(descWatermark, float64(s.InFlight), "all")
+	c.gauge(descWatermark, float64(s.Held), "held")
+	c.gauge(descWatermark, float64(c.Ops.HeldPulls()), "held_pull")
+}
+
+func oneIf(b bool) float64 {
+	if b {
+		return 1
+	}
+	return 0
+}

@@ -1,0 +1,130 @@
+package stats
+
+import (
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/gantrymq/gantry/remoting"
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// Requests measures how long remoting requests take. The zero value is ready.
+type Requests struct {
+	mu        sync.RWMutex
+	latencies map[callKind]*histogram
+	held      sync.Map // *remoting.Command: the held requests whose response is being queued
+}
+
+// ReplyHeld responds to a request that has waited for messages. Its latency is
+// counted as that of long polling.
+func (m *Requests) ReplyHeld(c *remoting.Conn, cmd, resp *remoting.Command) {
+	m.held.Store(cmd, nil)
+	_ = c.Reply(cmd, resp) // it fails when the connection has closed
+	m.held.Delete(cmd)
+}
+
+// callKind is a kind of request with one kind of outcome.
+type callKind struct {
+	request, response int32
+	oneway, held      bool
+}
+
+// Upper bounds of latencies, in ms, as upstream's.
+var latencyBounds = []float64{1, 3, 5, 7, 10, 100, 1000, 2000, 3000}
+
+type histogram struct {
+	mu     sync.Mutex
+	count  uint64
+	sum    float64 // ms
+	bucket []uint64
+}
+
+// Observe records the latency of a request.
+func (m *Requests) Observe(_ *remoting.Conn, req *remoting.Command, code int32, took time.Duration) {
+	k := callKind{request: req.Code, response: code, oneway: req.IsOneway()}
+	if mayBeHeld(req.Code) {
+		_, k.held = m.held.Load(req)
+	}
+	m.mu.RLock()
+	h := m.latencies[k]
+	m.mu.RUnlock()
+	if h == nil {
+		if h = m.first(k); h == nil {
+			return
+		}
+	}
+	ms := float64(took) / float64(time.Millisecond)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.count++
+	h.sum += ms
+	for i, bound := range latencyBounds {
+		if ms <= bound {
+			h.bucket[i]++
+		}
+	}
+}
+
+// first returns the histogram for calls of kind k and creates it if need be. It
+// returns nil for an unknown request code, so that clients cannot invent labels.
+func (m *Requests) first(k callKind) *histogram {
+	if !knownRequests[k.request] {
+		return nil
+	}
+	if !knownResponses[k.response] {
+		k.response = -1 // the answer of a client, which was relayed
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	h := m.latencies[k]
+	if h == nil {
+		h = &histogram{bucket: make([]uint64, len(latencyBounds))}
+		if m.latencies == nil {
+			m.latencies = make(map[callKind]*histogram)
+		}
+		m.latencies[k] = h
+	}
+	return h
+}
+
+func mayBeHeld(code int32) bool {
+	return code == remoting.ReqPullMessage || code == remoting.ReqLitePullMessage || code == remoting.ReqPopMessage || code == remoting.ReqNotification
+}
+
+var knownRequests = func() map[int32]bool {
+	known := make(map[int32]bool)
+	for _, c := range remoting.RequestCodes() {
+		known[c.Code] = true
+	}
+	return known
+}()
+
+var knownResponses = func() map[int32]bool {
+	known := make(map[int32]bool)
+	for _, c := range remoting.ResponseCodes() {
+		known[c.Code] = true
+	}
+	return known
+}()
+
+// rpc sends the latencies.
+func (m *Requests) rpc(c collector) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	for k, h := range m.latencies {
+		h.mu.Lock()
+		buckets := make(map[float64]uint64, len(latencyBounds))
+		for i, bound := range latencyBounds {
+			buckets[bound] = h.bucket[i]
+		}
+		result := "success"
+		if k.oneway {
+			result = "oneway"
+		}
+		labels := append(append([]string(nil), c.node...), "remoting",
+			strings.ToLower(remoting.RequestName(k.request)), strings.ToLower(remoting.ResponseName(k.response)), yes(k.held), result)
+		c.out <- prometheus.MustNewConstHistogram(descLatency, h.count, h.sum, buckets, labels...)
+		h.mu.Unlock()
+	}
+}

@@ -1,0 +1,65 @@
+// Package stats counts what a broker does and reports it: as Prometheus metrics, and
+// in the tables that RocketMQ's tools ask for.
+//
+// [Counters] and [Requests] are written on the path of every message and depend on
+// nothing. A [Reporter] reads them and the broker's other parts when it is asked.
+//
+// All methods may be called concurrently.
+package stats
+
+import (
+	"context"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/access"
+	"github.com/gantrymq/gantry/internal/cluster/replica"
+	"github.com/gantrymq/gantry/internal/messaging/membership"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
+)
+
+// Env is what a Reporter reads.
+type Env struct {
+	Counters *Counters
+	Requests *Requests
+	// Connections returns the counts of the remoting server.
+	Connections func() remoting.Stats
+
+	Ops     *ops.Broker
+	Store   *store.Store
+	Topics  *metadata.Topics
+	Groups  *metadata.Groups
+	Offsets *metadata.Offsets
+	Clients *membership.Registry
+	Access  *access.Control // nil: off
+	Replica *replica.Node
+
+	FS  vfs.FS
+	Dir string // of the store
+
+	// Config returns the current settings.
+	Config  func() *ops.Config
+	Started time.Time
+	Now     func() int64 // ms since 1970
+}
+
+// A Reporter is the Prometheus collector of a broker. Names and labels are those of
+// RocketMQ 5.4, so that its dashboards work (upstream: BrokerMetricsConstant).
+type Reporter struct{ Env }
+
+// Run samples the counters every SampleInterval until ctx ends.
+func (r *Reporter) Run(ctx context.Context) {
+	t := time.NewTicker(SampleInterval)
+	defer t.Stop()
+	for n := 0; ; n++ {
+		r.Counters.sample(&r.Env, n)
+		select {
+		case <-t.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
