@@ -43,7 +43,7 @@ type Control struct {
 
 	refusals refusals
 	peers    peers
-	decoding base.Gate // large bodies
+	decoding base.Semaphore // large bodies
 }
 
 // rules are one immutable state of the accounts or users.
@@ -76,7 +76,7 @@ func Open(cfg Config, env Env) (*Control, error) {
 		return nil, err
 	}
 	env.FS, env.Log = cmp.Or(env.FS, vfs.OS()), base.LoggerOrDiscard(env.Log)
-	c := &Control{cfg: cfg, env: env, texts: &accountTexts, paths: findACLFiles(cfg, env.ConfigFile), decoding: make(base.Gate, maxLargeBodies)}
+	c := &Control{cfg: cfg, env: env, texts: &accountTexts, paths: findACLFiles(cfg, env.ConfigFile), decoding: make(base.Semaphore, maxLargeBodies)}
 	if cfg.hasUsers() {
 		c.texts = &userTexts
 		c.unsigned, c.unchecked = parseCodes(cfg.AuthenticationWhitelist), parseCodes(cfg.AuthorizationWhitelist)

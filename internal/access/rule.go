@@ -155,8 +155,8 @@ func body[T any, P interface {
 	remoting.Body
 }](needs func(P) []Need) rule {
 	return func(r request) error {
-		if len(r.cmd.Body) > largeBody && r.control.decoding.Enter(nil) {
-			defer r.control.decoding.Leave()
+		if len(r.cmd.Body) > largeBody && r.control.decoding.Acquire(nil) {
+			defer r.control.decoding.Release()
 		}
 		b := P(new(T))
 		if err := remoting.DecodeBody(r.cmd.Body, b); err != nil {

@@ -83,9 +83,9 @@ type API struct {
 	nameServers *nameservers.List
 	masters     atomic.Pointer[knownBrokers] // for static topics
 
-	relays     base.Gate      // clients that are asked on behalf of others
-	large      base.Gate      // large bodies
-	largeAdmin base.Gate      // large bodies of administrators
+	relays     base.Semaphore // clients that are asked on behalf of others
+	large      base.Semaphore // large bodies
+	largeAdmin base.Semaphore // large bodies of administrators
 	polls      sync.WaitGroup // pops that wait
 }
 
@@ -97,7 +97,7 @@ const nameServerTimeout = time.Second
 func New(env Env) *API {
 	return &API{
 		Env: env, nameServers: nameservers.New(env.NameServers, env.Invoke.Within(nameServerTimeout)),
-		relays: make(base.Gate, MaxRelays), large: make(base.Gate, maxLarge), largeAdmin: make(base.Gate, 1),
+		relays: make(base.Semaphore, MaxRelays), large: make(base.Semaphore, maxLarge), largeAdmin: make(base.Semaphore, 1),
 	}
 }
 

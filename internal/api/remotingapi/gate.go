@@ -22,13 +22,13 @@ func (a *API) gated(h remoting.Handler) remoting.Handler { return limitLarge(a.l
 func (a *API) adminGated(h remoting.Handler) remoting.Handler { return limitLarge(a.largeAdmin, h) }
 
 // limitLarge makes requests with a large body pass g.
-func limitLarge(g base.Gate, h remoting.Handler) remoting.Handler {
+func limitLarge(g base.Semaphore, h remoting.Handler) remoting.Handler {
 	return func(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
 		if len(cmd.Body) > LargeBody {
-			if !g.Enter(ctx.Done()) {
+			if !g.Acquire(ctx.Done()) {
 				return nil, ctx.Err()
 			}
-			defer g.Leave()
+			defer g.Release()
 		}
 		return h(ctx, c, cmd)
 	}

@@ -15,7 +15,7 @@ func TestLargeBodies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := New(Env{Ops: new(ops.Broker)})
 		for range maxLarge {
-			a.large.Enter(t.Context().Done())
+			a.large.Acquire(t.Context().Done())
 		}
 		// The body is no JSON, so the handler ends as soon as it decodes it.
 		heartbeat := func(size int) <-chan error {
@@ -33,7 +33,7 @@ func TestLargeBodies(t *testing.T) {
 		if len(large) != 0 || len(small) != 1 {
 			t.Fatalf("%d large and %d small bodies are done, want only the small one", len(large), len(small))
 		}
-		a.large.Leave()
+		a.large.Release()
 		if err := <-large; err == nil {
 			t.Error("the large body was not decoded")
 		}

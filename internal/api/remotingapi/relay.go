@@ -66,10 +66,10 @@ func (a *API) relay(ctx context.Context, cmd *remoting.Command, group, client st
 	req.Ext, req.Body = access.WithoutCredentials(cmd.Ext), body
 	ctx, cancel := context.WithTimeout(ctx, RelayTimeout)
 	defer cancel()
-	if !a.relays.TryEnter() {
+	if !a.relays.TryAcquire() {
 		return nil, remoting.Errorf(remoting.CodeSystemBusy, "%d clients are being asked already", MaxRelays)
 	}
-	defer a.relays.Leave()
+	defer a.relays.Release()
 	got, err := member.Conn.(askable).Invoke(ctx, req)
 	if remoting.IsTimeout(err) {
 		return nil, remoting.Errorf(remoting.CodeConsumeMsgTimeout, "consumer <%s> <%s> Timeout: %v", group, client, err)
@@ -101,11 +101,11 @@ func (a *API) consumerStatus(ctx context.Context, h *remoting.ConsumerStatusRequ
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for _, m := range members {
-		if h.ClientAddr != "" && h.ClientAddr != m.ID || !a.relays.Enter(ctx.Done()) {
+		if h.ClientAddr != "" && h.ClientAddr != m.ID || !a.relays.Acquire(ctx.Done()) {
 			continue
 		}
 		wg.Go(func() {
-			defer a.relays.Leave()
+			defer a.relays.Release()
 			status, err := a.statusOf(ctx, m, h)
 			if err != nil {
 				a.Log.Info("client does not say where it is", "group", h.Group, "client", m.ID, "err", err)

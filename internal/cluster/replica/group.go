@@ -30,7 +30,7 @@ const lookupInterval = 50 * time.Millisecond
 type group struct {
 	env *Env
 
-	asking base.Gate // held across a lookup; guards the fields below
+	asking base.Semaphore // held across a lookup; guards the fields below
 	asked  time.Time
 	view   view
 }
@@ -52,7 +52,7 @@ func HadReplicas(fsys vfs.FS, dir string) bool {
 }
 
 func openGroup(env *Env) *group {
-	g := &group{env: env, asking: make(base.Gate, 1)}
+	g := &group{env: env, asking: make(base.Semaphore, 1)}
 	if _, err := env.FS.Stat(groupFile(env.Dir)); errors.Is(err, fs.ErrNotExist) {
 		return g // an operator removes the file to forget members, so its .bak must not bring them back
 	}
@@ -78,10 +78,10 @@ func (e *Env) others(addrs iter.Seq[string]) (peers []Peer) {
 // lookup asks the name servers and returns the updated view. Concurrent callers share one request.
 func (g *group) lookup(ctx context.Context) view {
 	called := time.Now()
-	if !g.asking.Enter(ctx.Done()) {
+	if !g.asking.Acquire(ctx.Done()) {
 		return view{}
 	}
-	defer g.asking.Leave()
+	defer g.asking.Release()
 	if g.asked.After(called) || !base.Sleep(ctx, lookupInterval-time.Since(g.asked)) {
 		return g.view
 	}
@@ -102,10 +102,10 @@ func (g *group) lookup(ctx context.Context) view {
 // store was copied from another member. If it stayed and this slave were promoted, the
 // broker would wait for itself after a crash.
 func (g *group) forgetSelf(ctx context.Context) {
-	if !g.asking.Enter(ctx.Done()) {
+	if !g.asking.Acquire(ctx.Done()) {
 		return
 	}
-	defer g.asking.Leave()
+	defer g.asking.Release()
 	next := g.view
 	next.Members = maps.Clone(next.Members)
 	maps.DeleteFunc(next.Members, func(_ int64, addr string) bool { return addr == g.env.Addr })

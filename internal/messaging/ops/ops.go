@@ -146,9 +146,9 @@ type Broker struct {
 	timerPrecision int64 // ms
 	timerMaxDelay  time.Duration
 
-	pulls    base.Gate
-	backlogs base.Gate // limits the pulls that lag by more than backlogLag; entered before pulls
-	queries  base.Gate
+	pulls    base.Semaphore
+	backlogs base.Semaphore // limits the pulls that lag by more than backlogLag; acquired before pulls
+	queries  base.Semaphore
 
 	holds        *holds
 	transactions *transactions
@@ -163,7 +163,7 @@ func New(env Env) *Broker {
 	b := &Broker{
 		env: env, start: time.Now(), memory: env.Store.Memory(),
 		uniqKeys: message.NewUniqKeys(env.StoreHost.Addr(), os.Getpid(), rand.Uint32(), time.Local),
-		pulls:    make(base.Gate, MaxPulls), backlogs: make(base.Gate, maxBacklogPulls), queries: make(base.Gate, MaxQueries),
+		pulls:    make(base.Semaphore, MaxPulls), backlogs: make(base.Semaphore, maxBacklogPulls), queries: make(base.Semaphore, MaxQueries),
 		holds: newHolds(env.Store),
 	}
 	o := env.Store.Options()

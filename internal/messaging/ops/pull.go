@@ -112,10 +112,10 @@ func (b *Broker) Pull(ctx context.Context, req PullRequest, later func(PullResul
 		p.deadline = time.Now().Add(wait)
 	}
 	if _, end := b.QueueRange(req.Topic, req.QueueID); p.next < end-backlogLag {
-		if !b.backlogs.Enter(p.done) {
+		if !b.backlogs.Acquire(p.done) {
 			return PullResult{}, ctx.Err()
 		}
-		defer b.backlogs.Leave()
+		defer b.backlogs.Release()
 	}
 	return p.answerOrHold()
 }
@@ -176,11 +176,11 @@ func noTopic(name string) error {
 // answerOrHold reads the queue and holds p if there is nothing to return yet.
 func (p *pull) answerOrHold() (PullResult, error) {
 	for {
-		if !p.b.pulls.Enter(p.done) {
+		if !p.b.pulls.Acquire(p.done) {
 			return PullResult{}, context.Canceled
 		}
 		res, err := p.read()
-		p.b.pulls.Leave()
+		p.b.pulls.Release()
 		if res.Status != PullHeld || p.b.holds.add(p, res.End) {
 			return res, err
 		}

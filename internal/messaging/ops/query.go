@@ -37,10 +37,10 @@ func (b *Broker) awaitDispatch(ctx context.Context) {
 // opts.Before to the physical offset of the first.
 func (b *Broker) Query(ctx context.Context, topic, key string, opts store.QueryOptions) ([]byte, error) {
 	b.awaitDispatch(ctx)
-	if !b.queries.Enter(ctx.Done()) {
+	if !b.queries.Acquire(ctx.Done()) {
 		return nil, ctx.Err()
 	}
-	defer b.queries.Leave()
+	defer b.queries.Release()
 	opts.Max = min(max(opts.Max, 1), maxQueryMessages)
 	if opts.UniqueKey {
 		opts.Max = maxUniqueMessages
@@ -79,10 +79,10 @@ func (b *Broker) AnyRecordAt(ctx context.Context, at message.PhysicalOffset) ([]
 }
 
 func (b *Broker) recordAt(ctx context.Context, at message.PhysicalOffset, read func(message.PhysicalOffset) ([]byte, error)) ([]byte, error) {
-	if !b.queries.Enter(ctx.Done()) {
+	if !b.queries.Acquire(ctx.Done()) {
 		return nil, ctx.Err()
 	}
-	defer b.queries.Leave()
+	defer b.queries.Release()
 	rec, err := read(at)
 	noRecord := errors.Is(err, store.ErrNotFound) || errors.Is(err, store.ErrCorrupt) && !errors.As(err, new(base.DamagedRecord))
 	if err != nil && !noRecord && !errors.Is(err, store.ErrClosed) {
@@ -102,10 +102,10 @@ const (
 
 // Browse returns up to n records of a queue without regard to any group.
 func (b *Broker) Browse(ctx context.Context, topic string, queueID int32, from message.QueueOffset, n int) ([]store.Record, error) {
-	if !b.queries.Enter(ctx.Done()) {
+	if !b.queries.Acquire(ctx.Done()) {
 		return nil, ctx.Err()
 	}
-	defer b.queries.Leave()
+	defer b.queries.Release()
 	first, _ := b.QueueRange(topic, queueID)
 	got, err := b.env.Store.Get(topic, queueID, max(from, first), store.GetOptions{Max: min(max(n, 1), maxUnits), MaxBytes: maxUnitBytes})
 	return got.Records, err
