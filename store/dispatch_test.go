@@ -36,12 +36,12 @@ func TestDispatchSkipsOnlyTheBadRecord(t *testing.T) {
 					s := c.open()
 					c.putMany(s, "TopicTest", 0, 10)
 					waitDispatched(t, s)
-					s.dispatcher.Hold() // the dispatcher waits, and has to read the log afterwards
+					s.dispatcher.Lock() // the dispatcher waits, and has to read the log afterwards
 					c.putMany(s, "TopicTest", 0, 60)
 					s.dispatcher.Forget()
 					bad := c.acked[30]
 					c.patchLog(bad.physical+message.PhysicalOffset(damage.pos), damage.b)
-					s.dispatcher.Release()
+					s.dispatcher.Unlock()
 					waitDispatched(t, s)
 					c.forget(func(e entry) bool { return e == bad })
 					c.queueRange(s, "TopicTest", 0, 0, 70)
@@ -65,13 +65,13 @@ func TestDispatchKeepsSlotsAcrossGap(t *testing.T) {
 	c.putMany(s, "TopicTest", 0, 10)
 	waitDispatched(t, s)
 	// Ten records that the dispatcher never sees.
-	s.dispatcher.Hold()
+	s.dispatcher.Lock()
 	c.putMany(s, "TopicTest", 0, 10)
 	lost := slices.Clone(c.acked[10:])
 	end := s.log.End()
 	s.dispatcher.Forget()
 	s.dispatcher.MoveTo(dispatch.Position{To: end, Last: lost[9].physical, StoreTime: lost[9].time})
-	s.dispatcher.Release()
+	s.dispatcher.Unlock()
 	c.putMany(s, "TopicTest", 0, 10)
 	c.forget(func(e entry) bool { return slices.Contains(lost, e) })
 	waitDispatched(t, s)

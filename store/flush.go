@@ -152,8 +152,8 @@ func (s *Store) close() error {
 	s.gate.Lock() // waits for running appends
 	s.closed.Store(true)
 	s.gate.Unlock()
-	s.cleaner.Hold() // waits for a running retention pass
-	defer s.cleaner.Release()
+	s.cleaner.Lock() // waits for a running retention pass
+	defer s.cleaner.Unlock()
 	s.dispatcher.Progress.Wake()
 	if s.opts.ReadOnly {
 		return s.closeFiles()

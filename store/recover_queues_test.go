@@ -334,13 +334,13 @@ func TestRecoverQueueThatRestartedAtZero(t *testing.T) {
 				mustPut(t, s, testMessage(fmt.Sprintf("old%d", i), "KEYS", "k"))
 			}
 			waitDispatched(t, s)
-			s.dispatcher.Hold()
+			s.dispatcher.Lock()
 			if err := s.queues.RemoveTopic("TopicTest"); err != nil {
 				t.Fatal(err)
 			}
 			s.dispatcher.Table.Retire("TopicTest")
 			s.dispatcher.Table.Settle()
-			s.dispatcher.Release()
+			s.dispatcher.Unlock()
 			want := []string{"new0", "new1"}
 			for _, body := range want {
 				mustPut(t, s, testMessage(body, "KEYS", "k"))

@@ -72,8 +72,8 @@ func (s *Store) removeTopic(topic string) (found bool, err error) {
 
 // stopDispatching makes the dispatcher pass over the records that a topic has so far.
 func (s *Store) stopDispatching(topic string) (found bool, err error) {
-	s.dispatcher.Hold()
-	defer s.dispatcher.Release()
+	s.dispatcher.Lock()
+	defer s.dispatcher.Unlock()
 	if batch := *s.batchTopics.Load(); batch[topic] { // a new topic of this name may have simple queues
 		batch = maps.Clone(batch)
 		delete(batch, topic)

@@ -34,8 +34,8 @@ func (r *Replication) Cut(ctx context.Context, to message.PhysicalOffset) (dir s
 		return "", errLeading
 	}
 	r.partial = nil
-	s.cleaner.Hold()
-	defer s.cleaner.Release()
+	s.cleaner.Lock()
+	defer s.cleaner.Unlock()
 	if to = max(to, s.log.Min()); to == s.log.End() {
 		return "", nil
 	}
@@ -79,8 +79,8 @@ func (s *Store) withoutDispatcher(f func() error) error {
 	defer s.dispatching.start()
 	s.checkpointMu.Lock()
 	defer s.checkpointMu.Unlock()
-	s.dispatcher.Hold()
-	defer s.dispatcher.Release()
+	s.dispatcher.Lock()
+	defer s.dispatcher.Unlock()
 	return f()
 }
 

@@ -341,11 +341,11 @@ func TestRetentionWaitsForDispatch(t *testing.T) {
 	s := c.open()
 	c.putMany(s, "TopicTest", 0, 40)
 	waitDispatched(t, s)
-	s.dispatcher.Hold()
+	s.dispatcher.Lock()
 	c.putMany(s, "TopicTest", 0, 100)
 	c.clock.add(1000 * time.Hour)
 	gone, err := s.Clean(context.Background(), CleanOptions{AnyHour: true})
-	s.dispatcher.Release()
+	s.dispatcher.Unlock()
 	must(t, err)
 	first, _ := s.Range()
 	if first > c.acked[39].physical || len(gone) == 0 {
@@ -364,11 +364,11 @@ func TestRetentionByAgeWaitsForDispatch(t *testing.T) {
 	c := newSite(t, inMemory)
 	c.opts.CommitLogFileSize = 4096
 	s := c.open()
-	s.dispatcher.Hold()
+	s.dispatcher.Lock()
 	c.putMany(s, "TopicTest", 0, 100)
 	c.clock.add(1000 * time.Hour)
 	gone, err := s.Clean(context.Background(), CleanOptions{AnyHour: true})
-	s.dispatcher.Release()
+	s.dispatcher.Unlock()
 	if err != nil || len(gone) > 0 {
 		t.Errorf("removed %+v, %v", gone, err)
 	}

@@ -45,9 +45,9 @@ func (s *Store) traceByKey(c delay.Search) delay.Trace {
 // traceByTime searches the queue of the copy from the due time on.
 func (s *Store) traceByTime(c delay.Search) delay.Trace {
 	queueID, err := strconv.ParseInt(c.QueueID, 10, 32)
-	s.dispatcher.Hold()
+	s.dispatcher.Lock()
 	_, removed := s.removed[c.Topic]
-	s.dispatcher.Release()
+	s.dispatcher.Unlock()
 	if removed || err != nil {
 		return delay.Unclear
 	}

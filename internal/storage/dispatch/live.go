@@ -73,11 +73,11 @@ func (d *Dispatcher) Snapshot() (at Position, queueCount, queueHash uint64) {
 	return d.w.at, queueCount, queueHash
 }
 
-// Hold keeps the dispatcher between two records until Release.
-func (d *Dispatcher) Hold() { d.mu.Lock() }
+// Lock keeps the dispatcher between two records until Unlock.
+func (d *Dispatcher) Lock() { d.mu.Lock() }
 
-// Release ends Hold.
-func (d *Dispatcher) Release() { d.mu.Unlock() }
+// Unlock undoes Lock.
+func (d *Dispatcher) Unlock() { d.mu.Unlock() }
 
 // MoveTo sets the position of a dispatcher that is held.
 func (d *Dispatcher) MoveTo(at Position) {

@@ -71,16 +71,16 @@ type Cleaner struct {
 // New returns a cleaner that has not looked at the disks yet.
 func New(env Env) *Cleaner { return &Cleaner{env: env} }
 
-// Hold waits for a running pass, and lets none begin until Release.
-func (c *Cleaner) Hold() { c.mu.Lock() }
+// Lock waits for a running pass, and lets none begin until Unlock.
+func (c *Cleaner) Lock() { c.mu.Lock() }
 
-// Release ends Hold.
-func (c *Cleaner) Release() { c.mu.Unlock() }
+// Unlock undoes Lock.
+func (c *Cleaner) Unlock() { c.mu.Unlock() }
 
 // Clean runs a pass and returns the log files that it removed, or would remove.
 func (c *Cleaner) Clean(opts Options) ([]Removal, error) {
-	c.Hold()
-	defer c.Release()
+	c.Lock()
+	defer c.Unlock()
 	use, err := c.diskUse()
 	if err != nil {
 		return nil, fmt.Errorf("disk use is not known, nothing is removed: %w", err)
