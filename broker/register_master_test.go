@@ -20,7 +20,7 @@ func TestSecondDefaultMasterStaysOutOfTheRoutes(t *testing.T) {
 	}
 }
 
-func TestFormerAddressOfAMasterIsNoRival(t *testing.T) {
+func TestFormerAddressOfAMasterIsNoDuplicateMaster(t *testing.T) {
 	g := newReplicaGroup(t)
 	old := g.start(nil, "")
 	old.must(old.b.server.Close()) // the name server still lists it
@@ -28,5 +28,5 @@ func TestFormerAddressOfAMasterIsNoRival(t *testing.T) {
 	if moved.must(moved.b.registrar.RegisterAll(t.Context())); moved.routedMaster() != moved.b.addr {
 		t.Error("the route keeps the dead address")
 	}
-	moved.must(moved.b.replica.CheckRival(t.Context(), strings.Replace(moved.b.addr, "127.0.0.1", "localhost", 1)))
+	moved.must(moved.b.replica.CheckDuplicateMaster(t.Context(), strings.Replace(moved.b.addr, "127.0.0.1", "localhost", 1)))
 }

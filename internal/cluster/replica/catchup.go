@@ -137,8 +137,8 @@ func (n *Node) catchUpFromSlaves(ctx context.Context, v view, self int64) ([]*pr
 	return responders, nil
 }
 
-// CheckRival returns an error if another classic master of this group runs at addr.
-func (n *Node) CheckRival(ctx context.Context, addr string) error {
+// CheckDuplicateMaster returns an error if another classic master of this group runs at addr.
+func (n *Node) CheckDuplicateMaster(ctx context.Context, addr string) error {
 	if addr == "" || addr == n.env.Addr {
 		return nil
 	}
@@ -206,14 +206,14 @@ func (n *Node) catchUpFrom(ctx context.Context, slave *profile, self int64) erro
 		_, _ = slave.Ask(ctx, remoting.ReqExchangeBrokerHAInfo, &remoting.HAInfo{MasterHAAddress: n.env.HAAddr, MasterAddress: n.env.Addr, MasterFlushOffset: int64(end)}, nil)
 	}
 	if empty || theirs.end > end {
-		if err := n.env.Broker.ReclaimConfig(ctx, slave.Peer); err != nil {
+		if err := n.env.Broker.CatchUpConfig(ctx, slave.Peer); err != nil {
 			return err
 		}
 	}
 	if theirs.end > end {
 		return n.fetch(ctx, slave, theirs, self)
 	}
-	return n.env.Broker.ReclaimProgress(ctx, slave.Peer, false)
+	return n.env.Broker.CatchUpProgress(ctx, slave.Peer, false)
 }
 
 // fetch appends the rest of a slave's log to the local log, which must be a prefix of it.
@@ -237,5 +237,5 @@ func (n *Node) fetch(ctx context.Context, slave *profile, theirs remoteLog, self
 	if err := n.env.Log.Flush(ctx); err != nil {
 		return err
 	}
-	return n.env.Broker.ReclaimProgress(ctx, slave.Peer, true)
+	return n.env.Broker.CatchUpProgress(ctx, slave.Peer, true)
 }

@@ -81,7 +81,7 @@ func (waitingLog) Append(offset, []byte) error { return nil }
 
 type idleBroker struct{ Broker }
 
-func (idleBroker) ReclaimProgress(context.Context, Peer, bool) error { return nil }
+func (idleBroker) CatchUpProgress(context.Context, Peer, bool) error { return nil }
 
 // The log of a Gantry slave ends with a whole record. If the fetched one does not, a size
 // is damaged, and confirmed messages lie after it.

@@ -116,12 +116,12 @@ type Broker interface {
 	LogCut(ctx context.Context) error
 	// Mirror returns the Mirror for one connection to a master.
 	Mirror(master Peer) Mirror
-	// ReclaimConfig copies from a slave the topics and groups that this broker lacks.
-	ReclaimConfig(ctx context.Context, slave Peer) error
-	// ReclaimProgress copies the offsets that consumers committed at a slave while the
+	// CatchUpConfig copies from a slave the topics and groups that this broker lacks.
+	CatchUpConfig(ctx context.Context, slave Peer) error
+	// CatchUpProgress copies the offsets that consumers committed at a slave while the
 	// master was down. If lost is set, the end of the log was fetched from that slave,
 	// and the offsets of the delay levels are copied too.
-	ReclaimProgress(ctx context.Context, slave Peer, lost bool) error
+	CatchUpProgress(ctx context.Context, slave Peer, lost bool) error
 }
 
 // A Mirror copies the metadata that a master keeps outside its commit log. It lasts for

@@ -118,8 +118,8 @@ func (r *Roles) Rewind(ctx context.Context, master replica.Peer, cut message.Phy
 	return errors.Join(r.Ops.RewindBefore(ctx, cut), r.Offsets.Save())
 }
 
-// ReclaimConfig implements replica.Broker.
-func (r *Roles) ReclaimConfig(ctx context.Context, slave replica.Peer) error {
+// CatchUpConfig implements replica.Broker.
+func (r *Roles) CatchUpConfig(ctx context.Context, slave replica.Peer) error {
 	_, err := r.copyConfig(ctx, slave, metadata.OnlyMissing)
 	if first, end := r.Store.Range(); err == nil && first == end {
 		return r.copyModes(ctx, slave)
@@ -127,8 +127,8 @@ func (r *Roles) ReclaimConfig(ctx context.Context, slave replica.Peer) error {
 	return err
 }
 
-// ReclaimProgress implements replica.Broker.
-func (r *Roles) ReclaimProgress(ctx context.Context, slave replica.Peer, lost bool) error {
+// CatchUpProgress implements replica.Broker.
+func (r *Roles) CatchUpProgress(ctx context.Context, slave replica.Peer, lost bool) error {
 	offsets, delays, err := fetchProgress(ctx, slave)
 	if err != nil {
 		return err
