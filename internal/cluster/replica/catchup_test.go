@@ -117,7 +117,7 @@ func (l oneRecordLog) RecordAt(from offset) (offset, []byte, error) {
 
 // Both masters ask at the same moment, so each finds the other still waiting.
 func TestOfTwoWaitingMastersWithEqualLogsOneGoesFirst(t *testing.T) {
-	for rival, want := range map[string]error{
+	for other, want := range map[string]error{
 		"192.0.2.0": errSlaveAway,
 		"192.0.2.1": nil, // this broker, reached at another of its addresses
 		"192.0.2.2": nil,
@@ -126,7 +126,7 @@ func TestOfTwoWaitingMastersWithEqualLogsOneGoesFirst(t *testing.T) {
 			resp := remoting.NewResponse(remoting.CodeSuccess, "")
 			switch req.Code {
 			case remoting.ReqGetBrokerConfig:
-				resp.Body = []byte("brokerClusterName=C\nbrokerName=a\nbrokerId=0\nmappedFileSizeCommitLog=1024\nlistenPort=1\nbrokerIP1=" + rival)
+				resp.Body = []byte("brokerClusterName=C\nbrokerName=a\nbrokerId=0\nmappedFileSizeCommitLog=1024\nlistenPort=1\nbrokerIP1=" + other)
 			case remoting.ReqGetBrokerRuntimeInfo:
 				resp.Body = remoting.EncodeBody(&remoting.KVTable{Table: map[string]string{"commitLogMinOffset": "0", "commitLogMaxOffset": "100"}})
 			case remoting.ReqViewMessageByID:
@@ -137,7 +137,7 @@ func TestOfTwoWaitingMastersWithEqualLogsOneGoesFirst(t *testing.T) {
 		env.Log, env.Config().Copies = oneRecordLog{stalledLog{end: 100}}, 2
 		n := &Node{env: *env, crashed: true}
 		if _, err := n.catchUpFromSlaves(t.Context(), view{Members: map[int64]string{0: "127.0.0.1:1"}}, 0); !errors.Is(err, want) {
-			t.Errorf("beside %s: %v, want %v", rival, err, want)
+			t.Errorf("beside %s: %v, want %v", other, err, want)
 		}
 	}
 }

@@ -18,8 +18,8 @@ var errNothingToServe = errors.New("this master is empty and waits for its slave
 
 // claimState is the result of the last claimName at one name server.
 type claimState struct {
-	granted time.Time
-	rival   string // the address of the other master that was logged
+	granted   time.Time
+	duplicate string // the address of the other master that was logged
 }
 
 // claimName returns an error if the broker must not register as the master of its name.
@@ -40,10 +40,10 @@ func (r *Registrar) claimName(ctx context.Context, s *nameServer, role replica.R
 	if resp.Err() == nil && remoting.DecodeBody(resp.Body, &info) == nil {
 		addr := nameservers.Master(&info, r.env.BrokerName)
 		if err := r.env.CheckMaster(ctx, addr); err != nil {
-			if s.claim.rival != addr {
+			if s.claim.duplicate != addr {
 				r.env.Log.Error("this broker stays out of the routes while another master has its name", "nameServer", s.addr, "err", err)
 			}
-			s.claim.rival = addr
+			s.claim.duplicate = addr
 			return err
 		}
 	}
