@@ -51,6 +51,10 @@ func (r *crashRun) inspect(fsys *memfs.FS, clock *testClock, look bool) (*crashI
 		if fsys.Fingerprint() != print {
 			return nil, errors.New("opening read-only changed the files")
 		}
+		if r.pool && (before == nil || before.end == 0) {
+			// No file may tell the size yet, and the pool would take buffers of the default, 1 GiB.
+			opts.CommitLogFileSize = r.opts.CommitLogFileSize
+		}
 	}
 	var first *crashInspection
 	err := withStore(ctx, opts, func(s *Store) (err error) {

@@ -109,11 +109,11 @@ func TestGolden(t *testing.T) {
 // for byte.
 func TestGoldenRebuild(t *testing.T) {
 	golden.Each(t, func(t *testing.T, name string) {
-		m := golden.MustLoad(t, name)
-		if reason := notDerivable(m, name); reason != "" {
+		if reason := notDerivable(name); reason != "" {
 			t.Log("not compared:", reason)
 			return
 		}
+		m := golden.MustLoad(t, name)
 		fs := memfs.New()
 		if err := golden.UnpackTo(fs, testDir, name); err != nil {
 			t.Fatal(err)
@@ -141,10 +141,10 @@ var derived = map[string]bool{"consumequeue": true, "consumequeue_ext": true, "b
 
 // notDerivable says why a store's queues and index do not follow from its log;
 // "" when they do.
-func notDerivable(m *golden.Manifest, name string) string {
+func notDerivable(name string) string {
 	_, kind := golden.SplitName(name)
 	switch {
-	case m.Kind == golden.Crash:
+	case golden.Crashed(name):
 		return "Java's own files are those of a crash"
 	case damagedInTheMiddle(name):
 		return "the log is damaged"

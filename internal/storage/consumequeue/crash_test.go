@@ -4,9 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"testing"
-
-	"github.com/google/go-cmp/cmp"
 
 	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -187,7 +186,7 @@ func crashVerify(t *testing.T, fsys vfs.FS, l *crashLog) {
 			}
 			for i, u := range content(t, q) {
 				if withExt(k) {
-					if x, err := q.GetExt(u.Tags); err != nil || !cmp.Equal(x, rs[i].ext()) {
+					if x, err := q.GetExt(u.Tags); err != nil || !reflect.DeepEqual(x, rs[i].ext()) {
 						t.Fatalf("%s: %s: extension of slot %d is %+v, %v", when, q, rs[i].slot, x, err)
 					}
 					u.Tags = rs[i].unit.Tags

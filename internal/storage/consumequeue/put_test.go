@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -79,8 +80,8 @@ func TestWriteError(t *testing.T) {
 						us := content(t, q)
 						table = reopen(t, table, all)
 						wantState(t, table.Get("T", 0), tc.want)
-						if diff := cmp.Diff(us, content(t, table.Get("T", 0))); diff != "" {
-							t.Errorf("nth %d: %s", nth, diff)
+						if got := content(t, table.Get("T", 0)); !slices.Equal(us, got) {
+							t.Errorf("nth %d: %s", nth, cmp.Diff(us, got))
 						}
 						for i, u := range us {
 							if k := int64(tc.want.Min) + int64(i); u.Valid() && u != unit(k) {

@@ -117,10 +117,10 @@ func TestGoldenBytesOfJava(t *testing.T) {
 func TestGoldenQueries(t *testing.T) {
 	golden.Each(t, func(t *testing.T, name string) {
 		version, _ := golden.SplitName(name)
-		m := golden.MustLoad(t, name)
-		if m.Kind == golden.Crash {
+		if golden.Crashed(name) {
 			return
 		}
+		m := golden.MustLoad(t, name)
 		fs, dir, files := goldenIndex(t, name)
 		if len(files) == 0 {
 			return
@@ -187,10 +187,10 @@ func TestGoldenQueries(t *testing.T) {
 func TestGoldenCrash(t *testing.T) {
 	golden.Each(t, func(t *testing.T, name string) {
 		version, kind := golden.SplitName(name)
-		m := golden.MustLoad(t, name)
-		if m.Kind != golden.Crash {
+		if !golden.Crashed(name) {
 			return
 		}
+		m := golden.MustLoad(t, name)
 		fs, dir, files := goldenIndex(t, name)
 		if len(files) == 0 {
 			return

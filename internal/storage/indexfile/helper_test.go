@@ -161,8 +161,8 @@ func verify(t tb, x *Index, ps []put) {
 				continue
 			}
 			seen[h] = true
-			if d := cmp.Diff(hits(ps, h), lookupAll(t, x, h)); d != "" {
-				t.Fatalf("hash %d (-want +got):\n%s", h, d)
+			if want, got := hits(ps, h), lookupAll(t, x, h); !slices.Equal(want, got) {
+				t.Fatalf("hash %d (-want +got):\n%s", h, cmp.Diff(want, got))
 			}
 		}
 	}

@@ -93,6 +93,9 @@ func SplitName(name string) (version, store string) {
 	return version, store
 }
 
+// Crashed reports whether a store is of the kind Crash, without loading its manifest.
+func Crashed(name string) bool { return strings.Contains(name, "-crash-") }
+
 // shortNames are the stores of go test -short. They are small, and have both
 // major versions, a crash, deleted log files and light message queues.
 var shortNames = []string{"4.9.8-crash-torn", "5.4.0-expired", "5.4.0-lmq"}

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -19,6 +20,18 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 )
+
+// manifests holds the manifests by name. Three tests read all of them.
+var manifests sync.Map
+
+func sharedManifest(t *testing.T, name string) *Manifest {
+	m, ok := manifests.Load(name)
+	if !ok {
+		m = MustLoad(t, name)
+		manifests.Store(name, m)
+	}
+	return m.(*Manifest)
+}
 
 func TestNames(t *testing.T) {
 	names, err := Names()
@@ -37,10 +50,13 @@ func TestNames(t *testing.T) {
 // that trusts it does not compare with nothing.
 func TestManifests(t *testing.T) {
 	Each(t, func(t *testing.T, name string) {
-		m := MustLoad(t, name)
+		m := sharedManifest(t, name)
 		version, store := SplitName(name)
 		if m.Version != version || m.Store != store {
 			t.Errorf("manifest is of %s-%s", m.Version, m.Store)
+		}
+		if Crashed(name) != (m.Kind == Crash) {
+			t.Errorf("kind %s does not fit the name", m.Kind)
 		}
 		if m.Config.CommitLogFileSize == 0 || m.Config.ConsumeQueueFileSize == 0 || m.Config.IndexSlots == 0 || m.Config.IndexEntries == 0 {
 			t.Errorf("file sizes are missing: %+v", m.Config)
@@ -109,7 +125,7 @@ func TestManifests(t *testing.T) {
 
 func TestUnpack(t *testing.T) {
 	Each(t, func(t *testing.T, name string) {
-		m := MustLoad(t, name)
+		m := sharedManifest(t, name)
 		root := Unpack(t, name)
 		got, err := Tree(vfs.OS(), root)
 		if err != nil {
@@ -152,7 +168,7 @@ func TestUnpackDurable(t *testing.T) {
 // it with what Java makes of it.
 func TestRecords(t *testing.T) {
 	Each(t, func(t *testing.T, name string) {
-		m := MustLoad(t, name)
+		m := sharedManifest(t, name)
 		const root = "/s"
 		fsys := memfs.New()
 		if err := UnpackTo(fsys, root, name); err != nil {
