@@ -93,7 +93,7 @@ type Broker struct {
 	log    *slog.Logger
 	now    func() int64
 	cfg    atomic.Pointer[Config]
-	opsCfg atomic.Pointer[ops.Config] // the part of cfg that operations read
+	values atomic.Pointer[settings.Values] // cfg as the parts read it
 	// configuring is held while the configuration is changed.
 	configuring sync.Mutex
 	keeper      settings.Keeper
@@ -232,23 +232,13 @@ func (b *Broker) config() *Config { return b.cfg.Load() }
 
 // setConfig puts c in force.
 func (b *Broker) setConfig(c *Config) {
+	v := c.values()
+	if b.opts.Store.NoDelay { // the store has no timers to recall
+		v = settings.Recall.With(v, false)
+	}
 	b.cfg.Store(c)
+	b.values.Store(v)
 	b.replicaCfg.Store(c.forReplica())
-	b.opsCfg.Store(&ops.Config{
-		ClusterName: c.ClusterName, BrokerName: c.BrokerName, RegionID: c.RegionID, Advertise: c.Advertise,
-		BrokerPermission: c.BrokerPermission, TraceOn: c.TraceOn, TraceTopic: c.TraceTopicName, StoreReplyMessage: c.StoreReplyMessage,
-		NoTimers: c.NoTimers, NoRecall: c.NoRecall || b.opts.Store.NoDelay, RecallNeedsWrite: c.RecallNeedsWrite,
-		AutoCreateTopic: c.AutoCreateTopic, AutoCreateSubscriptionGroup: c.AutoCreateSubscriptionGroup,
-		DefaultTopicQueueNums: c.DefaultTopicQueueNums, InMemoryMaxRatio: c.InMemoryMaxRatio, SlaveReadEnable: c.SlaveReadEnable,
-		EnablePropertyFilter: c.EnablePropertyFilter, FilterSupportRetry: c.FilterSupportRetry,
-		LongPolling: c.LongPolling, ShortPolling: c.ShortPolling, UseServerSideResetOffset: c.UseServerSideResetOffset,
-		Pop: ops.PopConfig{
-			ByDefault: c.PopByDefault, DefaultShare: c.PopShareQueueNum, PollingSize: c.PopPollingSize, MaxPollingSize: c.MaxPopPollingSize,
-			LimitInFlight: c.LimitPopInFlight, MaxInFlight: c.MaxPopInFlight,
-		},
-		RejectTransactionMessage: c.RejectTransactionMessage, TransactionTimeout: c.TransactionTimeout,
-		TransactionCheckInterval: c.TransactionCheckInterval, TransactionCheckMax: c.TransactionCheckMax,
-	})
 }
 
 // Addr is the address that clients get from the name server, host:port.

@@ -45,7 +45,7 @@ func (b *Broker) open(ctx context.Context) (err error) {
 	b.ops = ops.New(ops.Env{
 		Store: b.store, StoreHost: b.storeHost, IsBatchTopic: b.hooks.isBatchTopic, Replicas: replicas, VerifyPositions: b.access != nil,
 		Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Filters: b.filters, Static: b.static, Modes: b.modes, Clients: b.clients,
-		Config: b.opsCfg.Load, Now: b.now, Log: b.log, Observer: b.counters, Register: b.registrar.AwaitTopic,
+		Settings: b.values.Load, Now: b.now, Log: b.log, Observer: b.counters, Register: b.registrar.AwaitTopic,
 		FindProducer: remotingapi.Checker{BrokerName: b.config().BrokerName, Clients: b.clients, Access: b.access}.FindProducer,
 	})
 	b.hooks.ops.Store(b.ops)

@@ -32,7 +32,7 @@ func (b *Broker) serve(listeners ...net.Listener) (err error) {
 	b.reporter = &stats.Reporter{Env: stats.Env{
 		Counters: b.counters, Requests: requests, Connections: func() remoting.Stats { return b.server.Stats() },
 		Ops: b.ops, Store: b.store, Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Clients: b.clients, Access: b.access, Replica: b.replica,
-		FS: b.opts.FS, Dir: b.opts.Dir, Config: b.opsCfg.Load, Started: b.start, Now: b.now,
+		FS: b.opts.FS, Dir: b.opts.Dir, Settings: b.values.Load, Started: b.start, Now: b.now,
 	}}
 	b.api = remotingapi.New(remotingapi.Env{
 		Ops: b.ops, Store: b.store, Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Filters: b.filters, Modes: b.modes, Static: b.static,
@@ -40,7 +40,7 @@ func (b *Broker) serve(listeners ...net.Listener) (err error) {
 		Replica: b.replica, Agent: b.agent, WaitsForSlaves: func() bool { return b.config().waitsForSlaves() },
 		Invoke: call.Via(b.peers), NameServers: b.config().NameServers,
 		Counters: b.counters, Requests: requests, RuntimeInfo: b.reporter.RuntimeInfo,
-		Config: b.opsCfg.Load, ShowSettings: b.Settings, UpdateSettings: b.UpdateSettings, Now: b.now, Log: b.log,
+		Settings: b.values.Load, ShowSettings: b.Settings, UpdateSettings: b.UpdateSettings, Now: b.now, Log: b.log,
 	})
 	opts := b.serverOptions()
 	opts.Mux, opts.Inline, opts.OnClose, opts.Observe = b.api.Mux(), b.api.Inline, b.api.ConnectionClosed, requests.Observe

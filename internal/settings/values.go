@@ -29,6 +29,17 @@ func (s BrokerSetting[T]) Of(v *Values) T {
 // With returns a copy of v in which s has the given value.
 func (s BrokerSetting[T]) With(v *Values, value T) *Values { return new(v.with(s.row, value)) }
 
+// WithText is With for a name and a value as a broker.conf has them. It returns
+// ErrUnknown unless Values holds the setting.
+func (v *Values) WithText(name, text string) (*Values, error) {
+	next := *v
+	f, ok := find(WithRest(&next, nil), name)
+	if !ok {
+		return nil, ErrUnknown
+	}
+	return &next, f.set(text)
+}
+
 func (v Values) with(r *row, value any) Values {
 	next := Values{make([]any, len(table[Broker]))}
 	copy(next.byIndex, v.byIndex)

@@ -25,6 +25,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/remoting"
@@ -82,19 +83,18 @@ func (r *rig) start() {
 			}
 		}},
 	}))
-	cfg := &ops.Config{
-		ClusterName: "c", BrokerName: "b", BrokerPermission: 6, AutoCreateSubscriptionGroup: true, EnablePropertyFilter: true, LongPolling: true, InMemoryMaxRatio: 40,
-	}
+	cfg := settings.ClusterName.With(settings.BrokerName.With(new(settings.Values), "b"), "c")
+	cfg = settings.AutoCreateTopic.With(cfg, false)
 	topics, members := must(metadata.OpenTopics(r.fs, dir, metadata.Defaults{ClusterName: "c", BrokerName: "b"}, log)), membership.New(membership.Options{})
 	o := ops.New(ops.Env{
 		Store: st, StoreHost: netip.MustParseAddrPort("127.0.0.1:10911"), IsBatchTopic: topics.IsBatch, Topics: topics, Clients: members,
 		Groups: must(metadata.OpenGroups(r.fs, dir, log)), Offsets: must(metadata.OpenOffsets(r.fs, dir, log)), Filters: must(metadata.OpenFilters(r.fs, dir, log)),
-		Config: func() *ops.Config { return cfg }, Now: func() int64 { return time.Now().UnixMilli() }, Log: log, Observer: unobserved{},
+		Settings: func() *settings.Values { return cfg }, Now: func() int64 { return time.Now().UnixMilli() }, Log: log, Observer: unobserved{},
 		Register: func(context.Context, uint64) {}, Modes: metadata.OpenModes(r.fs, dir, log),
 	})
 	opened.Store(o)
 	must(0, cmp.Or(o.RestoreTransactions(), o.StartPop(r.t.Context())))
-	r.local = &Local{Name: "b", Ops: o, Members: members, Permission: func() int32 { return cfg.BrokerPermission }}
+	r.local = &Local{Name: "b", Ops: o, Members: members, Permission: func() int32 { return settings.BrokerPermission.Of(cfg) }}
 	if r.opts.Cluster = r.local; r.wrap != nil {
 		r.opts.Cluster = r.wrap(r.local)
 	}

@@ -30,6 +30,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/stats"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/nameservers"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
 )
@@ -66,8 +67,8 @@ type Env struct {
 	Requests    *stats.Requests
 	RuntimeInfo func() map[string]string
 
-	// Config returns the current settings.
-	Config func() *ops.Config
+	// Settings returns the current settings.
+	Settings func() *settings.Values
 	// ShowSettings and UpdateSettings are broker.Broker's Settings and UpdateSettings.
 	ShowSettings   func() remoting.Fields
 	UpdateSettings func(context.Context, remoting.Fields) error

@@ -7,6 +7,7 @@ import (
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -42,7 +43,7 @@ func (a *API) queryAssignment(ctx context.Context, req *remoting.QueryAssignment
 // has it. A broker without name servers takes its own queues.
 func (a *API) routeOf(ctx context.Context, topic string) remoting.TopicRouteData {
 	if t, ok := a.Topics.Get(topic); ok && a.nameServers.Len() == 0 {
-		return remoting.TopicRouteData{QueueDatas: []remoting.QueueData{{BrokerName: a.Config().BrokerName, ReadQueueNums: t.ReadQueueNums, Perm: t.Perm}}}
+		return remoting.TopicRouteData{QueueDatas: []remoting.QueueData{{BrokerName: settings.BrokerName.Of(a.Settings()), ReadQueueNums: t.ReadQueueNums, Perm: t.Perm}}}
 	}
 	route, _ := a.nameServers.Route(ctx, topic) // without a route the consumer keeps its queues
 	return route

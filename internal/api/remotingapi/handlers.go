@@ -5,6 +5,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
 )
@@ -95,7 +96,7 @@ func (a *API) Mux() *remoting.Mux {
 	handle(handler.WithHeader(a.groupConfig), remoting.ReqGetSubscriptionGroupConfig)
 	handle(handler.WithHeader(a.groupForbidden), remoting.ReqUpdateAndGetGroupForbidden)
 	handle(handler.WithHeader(a.deleteGroup), remoting.ReqDeleteSubscriptionGroup)
-	a.Access.Handle(m, a.Config().BrokerName, a.Addr)
+	a.Access.Handle(m, settings.BrokerName.Of(a.Settings()), a.Addr)
 	handle(a.getConfig, remoting.ReqGetBrokerConfig)
 	handle(a.adminGated(a.updateConfig), remoting.ReqUpdateBrokerConfig)
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
@@ -56,7 +57,7 @@ func (a *API) topicStats(_ context.Context, h *remoting.TopicRequest) (*remoting
 }
 
 func (a *API) queue(topic string, id int32) remoting.MessageQueue {
-	return remoting.MessageQueue{Topic: topic, BrokerName: a.Config().BrokerName, QueueID: id}
+	return remoting.MessageQueue{Topic: topic, BrokerName: settings.BrokerName.Of(a.Settings()), QueueID: id}
 }
 
 // consumeStats answers 208 GET_CONSUME_STATS: how far a group has come in each

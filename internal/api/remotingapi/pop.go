@@ -12,6 +12,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
 )
@@ -62,7 +63,7 @@ func (a *API) popMessage(_ context.Context, c *remoting.Conn, cmd *remoting.Comm
 	left := a.pollTimeLeft(h.BornTime, h.PollTime)
 	if left < -abandonedAfter {
 		resp := popResponse(&h, &popwire.Result{}, nil)
-		resp.Remark = fmt.Sprintf("the broker[%s] pop message is timeout too much", a.Config().Advertise)
+		resp.Remark = fmt.Sprintf("the broker[%s] pop message is timeout too much", settings.Advertise.Of(a.Settings()))
 		return resp, nil
 	}
 	return a.answerOrPoll(c, cmd, left, func(wait time.Duration) (*remoting.Command, bool) {

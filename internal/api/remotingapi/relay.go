@@ -9,6 +9,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -47,7 +48,7 @@ func (a *API) consumeDirectly(ctx context.Context, _ *remoting.Conn, cmd *remoti
 		return nil, remoting.Errorf(remoting.CodeSystemError, "message id %.64q: %v", h.MsgID, err)
 	}
 	// Clients look for these beside the fields of the request.
-	cmd.Ext.Set("brokerName", a.Config().BrokerName)
+	cmd.Ext.Set("brokerName", settings.BrokerName.Of(a.Settings()))
 	cmd.Ext.Set("topicSysFlag", "0")
 	cmd.Ext.Set("groupSysFlag", "0")
 	return a.relay(ctx, cmd, h.ConsumerGroup, h.ClientID, rec)

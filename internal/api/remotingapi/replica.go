@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -27,13 +28,13 @@ func (a *API) haStatus(context.Context, *remoting.Conn, *remoting.Command) (*rem
 
 // epochCache answers 1007 GET_BROKER_EPOCH_CACHE.
 func (a *API) epochCache(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
-	cfg := a.Config()
+	cfg := a.Settings()
 	if a.Agent == nil {
 		return nil, remoting.Errorf(remoting.CodeSystemError, "this request only for controllerMode ")
 	}
 	_, end := a.Store.Range()
 	body := remoting.EpochCache{
-		ClusterName: cfg.ClusterName, BrokerName: cfg.BrokerName, BrokerID: a.Replica.Role().RouteID(),
+		ClusterName: settings.ClusterName.Of(cfg), BrokerName: settings.BrokerName.Of(cfg), BrokerID: a.Replica.Role().RouteID(),
 		MaxOffset: int64(end), Epochs: []remoting.EpochEntry{},
 	}
 	for i, e := range a.Replica.Epochs() {

@@ -8,6 +8,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -24,9 +25,9 @@ func (a *API) sendMessage(ctx context.Context, c *remoting.Conn, cmd *remoting.C
 	sent, err := a.Ops.BeginSend(ctx, &req)
 	if err != nil {
 		// Java clients read these two fields of every answer.
-		resp, cfg := errorResponse(err), a.Config()
-		resp.Ext.Set(message.PropMsgRegion, cfg.RegionID)
-		resp.Ext.Set(message.PropTraceSwitch, strconv.FormatBool(cfg.TraceOn))
+		resp, cfg := errorResponse(err), a.Settings()
+		resp.Ext.Set(message.PropMsgRegion, settings.RegionID.Of(cfg))
+		resp.Ext.Set(message.PropTraceSwitch, strconv.FormatBool(settings.TraceOn.Of(cfg)))
 		return resp, nil
 	}
 	resp := a.sendResponse(&sent)
@@ -82,7 +83,7 @@ func newPooledResponse() *pooledResponse {
 }
 
 func (a *API) sendResponse(sent *ops.SendResult) *remoting.Command {
-	pooled, cfg := newPooledResponse(), a.Config()
+	pooled, cfg := newPooledResponse(), a.Settings()
 	resp, h := &pooled.resp, &pooled.header
 	*resp = *handler.Success()
 	resp.SetRelease(pooled.release)
@@ -93,7 +94,7 @@ func (a *API) sendResponse(sent *ops.SendResult) *remoting.Command {
 	}
 	*h = remoting.SendMessageResponse{
 		MsgID: "0", QueueID: sent.QueueID, QueueOffset: int64(sent.Stored.QueueOffset), TransactionID: sent.UniqKey,
-		MsgRegion: cfg.RegionID, TraceOn: strconv.FormatBool(cfg.TraceOn), RecallHandle: sent.RecallHandle,
+		MsgRegion: settings.RegionID.Of(cfg), TraceOn: strconv.FormatBool(settings.TraceOn.Of(cfg)), RecallHandle: sent.RecallHandle,
 	}
 	if sent.Stored.Count > 0 { // a reply need not be stored
 		h.MsgID = sent.Stored.MsgID()

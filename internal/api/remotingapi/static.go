@@ -9,6 +9,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/internal/rpc/nameservers"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -78,7 +79,7 @@ func (a *API) pullLogical(ctx context.Context, c *remoting.Conn, cmd *remoting.C
 
 // askSegment implements statictopic.Ask.
 func (a *API) askSegment(ctx context.Context, broker string, req *remoting.Command) (*remoting.Command, error) {
-	if broker != a.Config().BrokerName {
+	if broker != settings.BrokerName.Of(a.Settings()) {
 		return a.askMaster(ctx, broker, req)
 	}
 	resp, err := a.offsetHandlers()[req.Code](ctx, nil, req)

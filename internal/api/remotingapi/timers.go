@@ -5,6 +5,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/storage/timer"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -23,7 +24,7 @@ func (a *API) recall(ctx context.Context, c *remoting.Conn, cmd *remoting.Comman
 	} else {
 		resp.Ext.Set("msgId", key)
 	}
-	resp.Ext.Set(message.PropMsgRegion, a.Config().RegionID)
+	resp.Ext.Set(message.PropMsgRegion, settings.RegionID.Of(a.Settings()))
 	return resp, nil
 }
 

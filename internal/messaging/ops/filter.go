@@ -6,6 +6,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/sqlfilter"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
@@ -24,7 +25,7 @@ func (b *Broker) Filter(topic string, sub *membership.Subscription) (store.Filte
 	if err := b.checkSQLAllowed(sub.Data().ExpressionType); err != nil {
 		return nil, err
 	}
-	if IsRetryTopic(topic) && !b.env.Config().FilterSupportRetry {
+	if IsRetryTopic(topic) && !settings.FilterSupportRetry.Of(b.env.Settings()) {
 		return nil, nil
 	}
 	expr, err := sub.Compiled(func(text string) (any, error) { return sqlfilter.Compile(text) })
@@ -53,7 +54,7 @@ func (b *Broker) checkSQLAllowed(expressionType string) error {
 	if expressionType != remoting.ExpressionSQL92 {
 		return errorf(membership.ErrBadSubscription, "parse the consumer's subscription failed: the expression type %.40q is neither TAG nor SQL92", expressionType)
 	}
-	if !b.env.Config().EnablePropertyFilter {
+	if !settings.PropertyFilter.Of(b.env.Settings()) {
 		return errorf(ErrNoSQL, "The broker does not support consumer to filter message by SQL92")
 	}
 	return nil

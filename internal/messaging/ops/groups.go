@@ -6,6 +6,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -28,7 +29,7 @@ func (b *Broker) findGroup(name string) (*remoting.GroupConfig, error) {
 	if g, ok := b.env.Groups.Get(name); ok {
 		return g, nil
 	}
-	if g, _ := b.env.Groups.Find(name, b.env.Config().AutoCreateSubscriptionGroup); g != nil {
+	if g, _ := b.env.Groups.Find(name, settings.AutoCreateSubscriptionGroup.Of(b.env.Settings())); g != nil {
 		return g, nil
 	}
 	return nil, errorf(ErrNoGroup, "subscription group [%s] does not exist, %s", name, faq)

@@ -2,6 +2,7 @@ package ops
 
 import (
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -26,9 +27,9 @@ func (b *Broker) Mode(group, topic string) metadata.Mode {
 	if m, ok := b.env.Modes.Get(group, topic); ok {
 		return m
 	}
-	cfg := b.env.Config().Pop
-	m := metadata.Mode{Group: group, Topic: topic, Mode: remoting.ModePull, Share: cfg.DefaultShare}
-	if cfg.ByDefault && !IsRetryTopic(topic) {
+	cfg := b.env.Settings()
+	m := metadata.Mode{Group: group, Topic: topic, Mode: remoting.ModePull, Share: settings.PopShareQueueNum.Of(cfg)}
+	if settings.PopByDefault.Of(cfg) && !IsRetryTopic(topic) {
 		m.Mode = remoting.ModePop
 	}
 	return m

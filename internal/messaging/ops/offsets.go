@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -37,15 +38,12 @@ func (b *Broker) ConsumerOffset(group, topic string, queueID int32, zeroIfNew bo
 	return 0, errorf(ErrNoOffset, "Not found, V3_0_6_SNAPSHOT maybe this group consumer boot first")
 }
 
-// defaultInMemoryRatio is the default of Config.InMemoryMaxRatio.
-const defaultInMemoryRatio = 40
-
 // tooOld reports whether the first message of a queue lies too far before the end of the log for a
 // new group to start there. As in RocketMQ 5.x there is no such limit, unless InMemoryMaxRatio was
 // lowered; then the rule of 4.9 applies.
 func (b *Broker) tooOld(topic string, queueID int32) bool {
-	ratio := b.env.Config().InMemoryMaxRatio
-	if ratio >= defaultInMemoryRatio {
+	ratio := settings.InMemoryMaxRatio.Of(b.env.Settings())
+	if ratio >= settings.InMemoryMaxRatio.Default() {
 		return false
 	}
 	at, err := b.env.Store.PhysicalOffsetOf(topic, queueID, 0)
@@ -101,7 +99,7 @@ func (b *Broker) ResetOffsets(req ResetRequest) (offsets map[int32]int64, applie
 		return nil, false, errChangeAtMaster
 	}
 	pops := b.pops.Pops(req.Group, req.Topic)
-	applied = b.env.Config().UseServerSideResetOffset || pops
+	applied = settings.UseServerSideResetOffset.Of(b.env.Settings()) || pops
 	req.Force = req.Force || applied
 	if offsets, err = b.resetTargets(req); err != nil || !applied {
 		return offsets, false, err

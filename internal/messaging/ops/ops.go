@@ -38,34 +38,10 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/pop"
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
-
-// Config holds the settings that operations read. broker.Config documents them.
-type Config struct {
-	ClusterName, BrokerName, RegionID, Advertise string
-	BrokerPermission                             int32
-
-	AutoCreateTopic, AutoCreateSubscriptionGroup bool
-	DefaultTopicQueueNums                        int32
-	TraceTopic                                   string
-	TraceOn, StoreReplyMessage                   bool
-
-	EnablePropertyFilter, FilterSupportRetry bool
-	LongPolling                              bool
-	ShortPolling                             time.Duration
-	UseServerSideResetOffset                 bool
-	SlaveReadEnable                          bool
-	InMemoryMaxRatio                         int32
-
-	Pop                                  PopConfig
-	NoTimers, NoRecall, RecallNeedsWrite bool
-
-	RejectTransactionMessage                     bool
-	TransactionTimeout, TransactionCheckInterval time.Duration
-	TransactionCheckMax                          int32
-}
 
 // Env holds the dependencies of the operations. Every field must be set unless it says otherwise;
 // the caller opens and closes the parts.
@@ -88,9 +64,8 @@ type Env struct {
 	// Replicas is nil on a broker that is always a master and waits for no slave.
 	Replicas Replicas
 
-	// Config returns the current settings. The result is never modified afterwards.
-	Config   func() *Config
-	Now      func() int64 // ms since 1970
+	Settings func() *settings.Values // the current settings
+	Now      func() int64            // ms since 1970
 	Log      *slog.Logger
 	Observer Observer
 

@@ -10,6 +10,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/pop"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -18,22 +19,9 @@ const (
 	MaxPopWait   = 2 * time.Minute
 	maxAttemptID = 255
 	// maxInFlight bounds the unacknowledged messages of a group in one queue, unless
-	// PopConfig.LimitInFlight sets another bound.
+	// enablePopMessageThreshold selects another bound.
 	maxInFlight = 1_000_000
-
-	DefaultPopPollingSize    = 1024
-	DefaultMaxPopPollingSize = 100_000
-	DefaultPopInFlight       = 10_000
 )
-
-// PopConfig holds the settings of POP. broker.Config documents them; 0 is the default.
-type PopConfig struct {
-	ByDefault                   bool
-	DefaultShare                int32
-	PollingSize, MaxPollingSize int32
-	LimitInFlight               bool
-	MaxInFlight                 int32
-}
 
 // PopRequest asks for messages of a topic, which are then hidden from the group for the invisible
 // time.
@@ -75,10 +63,10 @@ func (b *Broker) Pop(ctx context.Context, req PopRequest) (res popwire.Result, e
 
 // admitPop checks a request and translates it for the tracker.
 func (b *Broker) admitPop(req *PopRequest) (*pop.Request, error) {
-	cfg := b.env.Config()
+	cfg := b.env.Settings()
 	switch {
 	case req.MaxMessages > popwire.MaxMessages:
-		return nil, errorf(ErrInvalid, "the broker[%s] pop message's num is greater than %d", cfg.Advertise, popwire.MaxMessages)
+		return nil, errorf(ErrInvalid, "the broker[%s] pop message's num is greater than %d", settings.Advertise.Of(cfg), popwire.MaxMessages)
 	case len(req.AttemptID) > maxAttemptID:
 		return nil, errorf(ErrInvalid, "attemptId has %d bytes, the limit is %d", len(req.AttemptID), maxAttemptID)
 	case IsRetryTopic(req.Topic) || metadata.IsReviveTopic(req.Topic) || req.Topic == message.TimerTopic:
@@ -100,8 +88,8 @@ func (b *Broker) admitPop(req *PopRequest) (*pop.Request, error) {
 		Group: req.Group, Topic: req.Topic, QueueID: req.QueueID, Max: req.MaxMessages, Invisible: req.Invisible,
 		Ordered: req.Ordered, Attempt: req.AttemptID, MaxInFlight: maxInFlight,
 	}
-	if cfg.Pop.LimitInFlight {
-		r.MaxInFlight = int(cmp.Or(cfg.Pop.MaxInFlight, DefaultPopInFlight))
+	if settings.LimitPopInFlight.Of(cfg) {
+		r.MaxInFlight = int(settings.MaxPopInFlight.Of(cfg))
 	}
 	if req.Expression == "" {
 		return r, nil
@@ -114,13 +102,13 @@ func (b *Broker) admitPop(req *PopRequest) (*pop.Request, error) {
 }
 
 func (b *Broker) popWait(d time.Duration, watch bool) pop.Wait {
-	if c := b.env.Config(); !c.LongPolling {
-		d = min(d, c.ShortPolling)
+	cfg := b.env.Settings()
+	if !settings.LongPolling.Of(cfg) {
+		d = min(d, settings.ShortPolling.Of(cfg))
 	}
-	cfg := b.env.Config().Pop
 	return pop.Wait{
 		For: min(d, MaxPopWait), Watch: watch,
-		MaxInLine: int(cmp.Or(cfg.PollingSize, DefaultPopPollingSize)), MaxInAll: int(cmp.Or(cfg.MaxPollingSize, DefaultMaxPopPollingSize)),
+		MaxInLine: int(settings.PopPollingSize.Of(cfg)), MaxInAll: int(settings.MaxPopPollingSize.Of(cfg)),
 	}
 }
 

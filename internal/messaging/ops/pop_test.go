@@ -8,6 +8,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -74,7 +75,7 @@ func TestPopFromEnd(t *testing.T) {
 	for group, tc := range map[string]struct {
 		ratio int32
 		want  message.QueueOffset
-	}{"young": {defaultInMemoryRatio, 0}, "old": {0, 1}} {
+	}{"young": {settings.InMemoryMaxRatio.Default(), 0}, "old": {0, 1}} {
 		req := popOf(group, "T")
 		req.FromEnd = true
 		r.set("accessMessageInMemoryMaxRatio", fmt.Sprint(tc.ratio))

@@ -8,19 +8,20 @@ import (
 
 	"github.com/gantrymq/gantry/internal/messaging/pop"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/message"
 )
 
 // newPopTracker returns the in-flight tracker of b, stopped.
 func newPopTracker(b *Broker) *pop.Tracker {
-	env, cfg := &b.env, b.env.Config()
+	env, cfg := &b.env, b.env.Settings()
 	// A pop advances the consumer offset. If that offset were saved and a crash then lost the POP
 	// checkpoint, the messages would never be redelivered. So sync the log first.
 	env.Offsets.BeforeSave(func() error { return b.flushPopWrites(context.Background()) })
 	return pop.New(pop.Env{
 		Store: env.Store, Offsets: env.Offsets, FS: env.Store.Options().FS, Dir: env.Store.Dir(), Now: env.Now, Log: env.Log,
-		Cluster: cfg.ClusterName, Broker: cfg.BrokerName, Queues: b.readQueues,
-		ReviveTopics: func() []string { return env.Topics.ReviveTopics(cfg.ClusterName) },
+		Cluster: settings.ClusterName.Of(cfg), Broker: settings.BrokerName.Of(cfg), Queues: b.readQueues,
+		ReviveTopics: func() []string { return env.Topics.ReviveTopics(settings.ClusterName.Of(cfg)) },
 		CreateRetry: func(topic string) error {
 			if err := env.Topics.CreatePopRetry(topic); err != nil {
 				return err

@@ -4,22 +4,27 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/message"
 )
 
 // brokerProperties are the message properties that the broker adds to every new message. They are
-// encoded once for each Config, not for each send.
+// encoded once for each snapshot of the settings, not for each send.
 type brokerProperties struct {
-	cfg    *Config
+	cfg    *settings.Values
 	single propertyList // region, trace switch and cluster
 	batch  propertyList // region and trace switch
 }
 
-// currentProperties returns the brokerProperties, which it rebuilds when the Config changes.
+// currentProperties returns the brokerProperties, which it rebuilds when a setting changes.
 func (b *Broker) currentProperties() *brokerProperties {
-	props, cfg := b.properties.Load(), b.env.Config()
+	props, cfg := b.properties.Load(), b.env.Settings()
 	if props == nil || props.cfg != cfg {
-		pairs := []string{message.PropMsgRegion, cfg.RegionID, message.PropTraceSwitch, strconv.FormatBool(cfg.TraceOn), message.PropCluster, cfg.ClusterName}
+		pairs := []string{
+			message.PropMsgRegion, settings.RegionID.Of(cfg),
+			message.PropTraceSwitch, strconv.FormatBool(settings.TraceOn.Of(cfg)),
+			message.PropCluster, settings.ClusterName.Of(cfg),
+		}
 		props = &brokerProperties{cfg: cfg, single: newPropertyList(pairs), batch: newPropertyList(pairs[:4])}
 		b.properties.Store(props)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
@@ -106,8 +107,8 @@ func (b *Broker) Pull(ctx context.Context, req PullRequest, later func(PullResul
 	}
 	if req.Wait > 0 {
 		wait := min(req.Wait, MaxHold)
-		if cfg := b.env.Config(); !cfg.LongPolling {
-			wait = cfg.ShortPolling
+		if cfg := b.env.Settings(); !settings.LongPolling.Of(cfg) {
+			wait = settings.ShortPolling.Of(cfg)
 		}
 		p.deadline = time.Now().Add(wait)
 	}
@@ -148,8 +149,8 @@ func (p *pull) admit() error {
 
 // checkReadable checks that a group may read a topic, and returns the configuration of both.
 func (b *Broker) checkReadable(groupName, topicName string) (*remoting.GroupConfig, *remoting.TopicConfig, error) {
-	if cfg := b.env.Config(); cfg.BrokerPermission&remoting.PermRead == 0 {
-		return nil, nil, errorf(ErrBrokerUnreadable, "the broker[%s] pulling message is forbidden", cfg.BrokerName)
+	if cfg := b.env.Settings(); settings.BrokerPermission.Of(cfg)&remoting.PermRead == 0 {
+		return nil, nil, errorf(ErrBrokerUnreadable, "the broker[%s] pulling message is forbidden", settings.BrokerName.Of(cfg))
 	}
 	group, err := b.findGroup(groupName)
 	if err != nil {

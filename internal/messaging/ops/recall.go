@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/storage/timer"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -49,7 +50,7 @@ func (b *Broker) recallHandle(topic, uniqKey string, due int64) string {
 	if due == 0 {
 		return ""
 	}
-	return RecallHandle{topic, b.env.Config().BrokerName, uniqKey, timer.SlotOf(due, b.timerPrecision) + 1}.String()
+	return RecallHandle{topic, settings.BrokerName.Of(b.env.Settings()), uniqKey, timer.SlotOf(due, b.timerPrecision) + 1}.String()
 }
 
 // RecallRequest cancels a timer message. Handle is the SendResult.RecallHandle of its send.
@@ -77,22 +78,22 @@ func (b *Broker) Recall(ctx context.Context, req RecallRequest) (uniqKey string,
 
 func (b *Broker) admitRecall(req RecallRequest) (RecallHandle, error) {
 	const unavailable = "recall failed, broker service not available"
-	cfg := b.env.Config()
+	cfg := b.env.Settings()
 	h, err := ParseRecallHandle(req.Handle)
 	_, known := b.env.Topics.Get(req.Topic)
 	switch {
-	case cfg.NoRecall:
+	case !settings.Recall.Of(cfg):
 		err = errorf(ErrForbidden, "recall failed, operation is forbidden")
 	case b.checkMaster() != nil:
 		err = errorf(ErrNotMaster, unavailable)
-	case cfg.RecallNeedsWrite && cfg.BrokerPermission&remoting.PermWrite == 0:
+	case !settings.RecallWhenReadOnly.Of(cfg) && settings.BrokerPermission.Of(cfg)&remoting.PermWrite == 0:
 		err = errorf(NotStored(store.ServiceNotAvailable), unavailable)
 	case !known:
 		err = errorf(ErrNoTopic, "recall failed, the topic[%s] not exist", req.Topic)
 	case err != nil:
 	case h.Topic != req.Topic || !timer.Applies(h.Topic):
 		err = errorf(ErrBadRecall, "recall failed, topic not match")
-	case h.Broker != cfg.BrokerName:
+	case h.Broker != settings.BrokerName.Of(cfg):
 		err = errorf(ErrBadRecall, unavailable)
 	case strings.ContainsAny(req.ProducerGroup, "\x01\x02"):
 		err = errorf(ErrInvalid, "producerGroup %q has control characters", req.ProducerGroup)

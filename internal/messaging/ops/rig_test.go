@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -19,6 +18,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -31,7 +31,7 @@ type rig struct {
 	*Broker
 	t    *testing.T
 	opts options
-	cfg  atomic.Pointer[Config]
+	cfg  atomic.Pointer[settings.Values]
 	stop func() // closes what open has opened; it may be called twice
 
 	producer   atomic.Bool   // a producer of group PG is connected
@@ -48,8 +48,8 @@ type options struct {
 }
 
 // with is the option that starts a rig with settings; see rig.set.
-func with(settings ...string) func(*options) {
-	return func(o *options) { o.settings = append(o.settings, settings...) }
+func with(pairs ...string) func(*options) {
+	return func(o *options) { o.settings = append(o.settings, pairs...) }
 }
 
 func crashable(o *options) { o.FS = memfs.NewCrashable(1) }
@@ -70,7 +70,7 @@ func startRig(t *testing.T, change ...func(*options)) *rig {
 		CommitLogFileSize: 1 << 20, ConsumeQueueFileSize: 2000, IndexSlots: 100, IndexEntries: 400,
 		DelayLevels: "1s 2s" + strings.Repeat(" 1s", 16),
 	}}}
-	r.cfg.Store(defaultConfig())
+	r.cfg.Store(new(settings.Values))
 	r.open(change...)
 	t.Cleanup(func() { r.stop() })
 	return r
@@ -79,51 +79,23 @@ func startRig(t *testing.T, change ...func(*options)) *rig {
 // newRig starts operations that do nothing by themselves, with topic T of one queue and a
 // connected producer.
 func newRig(t *testing.T) *rig {
-	r := startRig(t, with("transactionTimeOut", "0"), func(o *options) { o.master = false })
+	r := startRig(t, func(o *options) { o.master = false })
+	r.cfg.Store(settings.TransactionTimeout.With(r.cfg.Load(), 0)) // below the bound of the setting
 	r.createTopic("T", 1)
 	r.producer.Store(true)
 	return r
 }
 
-func defaultConfig() *Config {
-	return &Config{
-		ClusterName: "DefaultCluster", BrokerName: "broker-a", RegionID: "DefaultRegion", Advertise: "127.0.0.1", TraceOn: true,
-		BrokerPermission: remoting.PermRead | remoting.PermWrite, AutoCreateTopic: true, AutoCreateSubscriptionGroup: true,
-		DefaultTopicQueueNums: 8, EnablePropertyFilter: true, LongPolling: true, ShortPolling: time.Second,
-		UseServerSideResetOffset: true, InMemoryMaxRatio: 40,
-		TransactionTimeout: 6 * time.Second, TransactionCheckInterval: 30 * time.Second, TransactionCheckMax: 15,
-	}
-}
-
 // set changes settings, given as RocketMQ's name and the value in turn. It returns a func
 // that changes them back.
-func (r *rig) set(settings ...string) (undo func()) {
+func (r *rig) set(pairs ...string) (undo func()) {
 	r.t.Helper()
 	old := r.cfg.Load()
-	c := *old
-	fields := map[string]any{
-		"brokerClusterName": &c.ClusterName, "brokerName": &c.BrokerName, "regionId": &c.RegionID, "brokerPermission": &c.BrokerPermission,
-		"autoCreateTopicEnable": &c.AutoCreateTopic, "autoCreateSubscriptionGroup": &c.AutoCreateSubscriptionGroup,
-		"msgTraceTopicName": &c.TraceTopic, "traceOn": &c.TraceOn, "longPollingEnable": &c.LongPolling,
-		"enablePropertyFilter": &c.EnablePropertyFilter, "filterSupportRetry": &c.FilterSupportRetry,
-		"useServerSideResetOffset": &c.UseServerSideResetOffset, "accessMessageInMemoryMaxRatio": &c.InMemoryMaxRatio,
-		"rejectTransactionMessage": &c.RejectTransactionMessage, "transactionTimeOut": &c.TransactionTimeout, "transactionCheckMax": &c.TransactionCheckMax,
+	for pair := range slices.Chunk(pairs, 2) {
+		next, err := r.cfg.Load().WithText(pair[0], pair[1])
+		r.want(err, nil)
+		r.cfg.Store(next)
 	}
-	for s := range slices.Chunk(settings, 2) {
-		switch field := fields[s[0]].(type) {
-		case *string:
-			*field = s[1]
-		case *bool:
-			*field = must(strconv.ParseBool(s[1]))
-		case *int32:
-			*field = int32(must(strconv.Atoi(s[1])))
-		case *time.Duration:
-			*field = time.Duration(must(strconv.Atoi(s[1]))) * time.Millisecond
-		default:
-			r.t.Fatalf("the rig does not know the setting %s", s[0])
-		}
-	}
-	r.cfg.Store(&c)
 	return func() { r.cfg.Store(old) }
 }
 
@@ -158,14 +130,14 @@ func (r *rig) open(change ...func(*options)) {
 	const dir = "/store/config"
 	fs, log, cfg := so.FS, so.Logger, r.cfg.Load()
 	defaults := metadata.Defaults{
-		ClusterName: cfg.ClusterName, BrokerName: cfg.BrokerName, AutoCreateTopic: cfg.AutoCreateTopic,
+		ClusterName: settings.ClusterName.Of(cfg), BrokerName: settings.BrokerName.Of(cfg), AutoCreateTopic: settings.AutoCreateTopic.Of(cfg),
 		DefaultTopicQueueNums: 8, ClusterTopic: true, BrokerTopic: true,
 	}
 	b := New(Env{
 		Store: st, StoreHost: so.StoreHost, IsBatchTopic: so.IsBatchTopic, Topics: must(metadata.OpenTopics(fs, dir, defaults, log)),
 		Groups: must(metadata.OpenGroups(fs, dir, log)), Offsets: must(metadata.OpenOffsets(fs, dir, log)),
 		Filters: must(metadata.OpenFilters(fs, dir, log)), Static: must(statictopic.Open(fs, dir, log)), Modes: metadata.OpenModes(fs, dir, log),
-		Clients: membership.New(membership.Options{}), Config: r.cfg.Load, Now: so.Now, Log: log, Observer: unobserved{},
+		Clients: membership.New(membership.Options{}), Settings: r.cfg.Load, Now: so.Now, Log: log, Observer: unobserved{},
 		Register: func(_ context.Context, change uint64) { r.registered.Store(change) },
 		FindProducer: func(group, _ string) func(Check) error {
 			if group != "PG" || !r.producer.Load() {

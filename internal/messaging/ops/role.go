@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/gantrymq/gantry/internal/cluster/replica"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -104,8 +105,8 @@ func unreplicated(err error) error {
 // just read are too old to be in memory, that is the group's replica for slow consumers, normally a
 // slave.
 func (b *Broker) suggestBroker(group string, records []store.Record) int64 {
-	cfg := b.env.Config()
-	if !cfg.SlaveReadEnable || len(records) == 0 {
+	cfg := b.env.Settings()
+	if !settings.SlaveReadEnable.Of(cfg) || len(records) == 0 {
 		return 0
 	}
 	g, ok := b.env.Groups.Get(group)
@@ -113,7 +114,7 @@ func (b *Broker) suggestBroker(group string, records []store.Record) int64 {
 	if !ok || err != nil {
 		return 0
 	}
-	if _, end := b.env.Store.Range(); int64(end-last.PhysicalOffset) > b.memory/100*int64(cfg.InMemoryMaxRatio) {
+	if _, end := b.env.Store.Range(); int64(end-last.PhysicalOffset) > b.memory/100*int64(settings.InMemoryMaxRatio.Of(cfg)) {
 		return g.WhichBrokerWhenConsumeSlowly
 	}
 	return g.BrokerID

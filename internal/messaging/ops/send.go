@@ -7,6 +7,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
@@ -107,7 +108,7 @@ func (b *Broker) sendPhysical(ctx context.Context, req *SendRequest) (SendResult
 	if req.Batch {
 		return b.sendBatch(ctx, m)
 	}
-	if m.Topic == b.env.Config().TraceTopic {
+	if m.Topic == settings.TraceTopicName.Of(b.env.Settings()) {
 		splitBatchKeys(m)
 	}
 	isRetry := IsRetryTopic(m.Topic)
@@ -172,8 +173,8 @@ func (b *Broker) admit(ctx context.Context, req *SendRequest) (*remoting.TopicCo
 }
 
 func (b *Broker) checkWritable() error {
-	if cfg := b.env.Config(); cfg.BrokerPermission&remoting.PermWrite == 0 {
-		return errorf(ErrForbidden, "the broker[%s] sending message is forbidden", cfg.Advertise)
+	if cfg := b.env.Settings(); settings.BrokerPermission.Of(cfg)&remoting.PermWrite == 0 {
+		return errorf(ErrForbidden, "the broker[%s] sending message is forbidden", settings.Advertise.Of(cfg))
 	}
 	return b.checkMaster()
 }
@@ -224,7 +225,7 @@ func (b *Broker) Reply(ctx context.Context, req *SendRequest, push func(*message
 	props := m.Properties.Reserved()
 	b.addProperties(m, &props)
 	pushErr := push(m)
-	if b.env.Config().StoreReplyMessage {
+	if settings.StoreReplyMessage.Of(b.env.Settings()) {
 		res, err := b.replicate(ctx, func() (store.PutResult, error) { return b.put(ctx, m, messageKind(&props), 1) })
 		if sent, err := b.sendResult(m.Topic, m.QueueID, "", res, err); err == nil && pushErr == nil {
 			return sent, nil

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/storage/timer"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -13,7 +14,7 @@ import (
 // returns, the segments that the mapping seals no longer grow, so the caller can read their final
 // end offsets.
 func (b *Broker) UpdateStaticTopic(ctx context.Context, t remoting.TopicConfig, m *statictopic.Mapping, force bool) error {
-	switch name := b.env.Config().BrokerName; {
+	switch name := settings.BrokerName.Of(b.env.Settings()); {
 	case !b.IsMaster():
 		return errChangeAtMaster
 	case m.Broker != name || m.Topic != t.TopicName:

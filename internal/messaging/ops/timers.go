@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/storage/timer"
 	"github.com/gantrymq/gantry/message"
 )
@@ -16,7 +17,7 @@ func (b *Broker) admitTimer(m *message.Message, k Kind) error {
 	switch {
 	case err != nil:
 		return putError(err)
-	case r.Due > now && b.env.Config().NoTimers:
+	case r.Due > now && !settings.TimerWheel.Of(b.env.Settings()):
 		return errorf(ErrNoTimers, "%s asks for a timer message; this broker supports only delay levels", r.Property)
 	case k != Transaction || r.Due <= now:
 	case r.Cancels:

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
@@ -96,7 +97,7 @@ func (b *Broker) removeQueues(topic string) error {
 
 // CreateFromTemplate creates a topic as the first send of a producer does.
 func (b *Broker) CreateFromTemplate(ctx context.Context, name string) error {
-	_, err := b.admit(ctx, &SendRequest{Message: message.Message{Topic: name}, Template: metadata.TemplateTopic, Queues: b.env.Config().DefaultTopicQueueNums})
+	_, err := b.admit(ctx, &SendRequest{Message: message.Message{Topic: name}, Template: metadata.TemplateTopic, Queues: settings.DefaultTopicQueueNums.Of(b.env.Settings())})
 	return err
 }
 
@@ -113,7 +114,7 @@ func (b *Broker) createForSend(ctx context.Context, req *SendRequest) (*remoting
 		}
 		return b.createRetryTopic(ctx, g, req.UnitMode)
 	}
-	topic, created, err := b.env.Topics.CreateForSend(name, req.Template, req.Queues, topicFlag(req.UnitMode), b.env.Config().AutoCreateTopic)
+	topic, created, err := b.env.Topics.CreateForSend(name, req.Template, req.Queues, topicFlag(req.UnitMode), settings.AutoCreateTopic.Of(b.env.Settings()))
 	if errors.Is(err, store.ErrNotFound) {
 		return nil, errorf(ErrNoTopic, "topic[%s] not exist, apply first please!%s", name, faq)
 	}

@@ -12,6 +12,7 @@ import (
 	"unique"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -133,8 +134,8 @@ func newTransactions(b *Broker) *transactions {
 // sendHalf stores a transactional message as a half message, which consumers cannot see until its
 // producer commits it.
 func (b *Broker) sendHalf(ctx context.Context, m *message.Message) (SendResult, error) {
-	if b.env.Config().RejectTransactionMessage {
-		return SendResult{}, errorf(ErrForbidden, "the broker[%s] sending transaction message is forbidden", b.env.Config().Advertise)
+	if settings.RejectTransactionMessage.Of(b.env.Settings()) {
+		return SendResult{}, errorf(ErrForbidden, "the broker[%s] sending transaction message is forbidden", settings.Advertise.Of(b.env.Settings()))
 	}
 	id := m.Properties.UniqKey()
 	h := *m
@@ -256,7 +257,7 @@ func (t *transactions) currentLocked(p halfPosition) bool {
 // message, or from ms if the producer's clock is ahead.
 func (t *transactions) due(m *message.Message, ms int64) int64 {
 	ms = min(ms, t.b.env.Now()) // store times stay ahead of a clock that was set back
-	timeout := t.b.env.Config().TransactionTimeout.Milliseconds()
+	timeout := settings.TransactionTimeout.Of(t.b.env.Settings()).Milliseconds()
 	own, ok := immunitySeconds(m.Properties)
 	if !ok || own == -1 { // upstream treats -1 as not set
 		return ms + timeout
@@ -321,7 +322,7 @@ func (b *Broker) EndTransaction(ctx context.Context, req EndRequest) (wasOver bo
 	defer func() { t.release(h, err == nil || unreplicated(err) != nil) }()
 	age := b.env.Now() - m.BornTimestamp
 	// A late commit is not refused, because no check would follow.
-	if limit, ok := immunity(m.Properties, b.env.Config().TransactionTimeout); ok && !h.late && !req.FromCheck && age > limit {
+	if limit, ok := immunity(m.Properties, settings.TransactionTimeout.Of(b.env.Settings())); ok && !h.late && !req.FromCheck && age > limit {
 		return false, errorf(ErrBeingChecked, "the transaction is being checked: its immunity of %d ms is over", limit)
 	}
 	if req.Commit {

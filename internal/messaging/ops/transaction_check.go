@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -26,7 +27,7 @@ type Check struct {
 // TransactionCheckInterval, until ctx ends.
 func (b *Broker) CheckTransactions(ctx context.Context) {
 	t := b.transactions
-	for base.Sleep(ctx, b.env.Config().TransactionCheckInterval) {
+	for base.Sleep(ctx, settings.TransactionCheckInterval.Of(b.env.Settings())) {
 		t.checkAll(ctx)
 		t.copyOldForward(ctx)
 	}
@@ -190,7 +191,7 @@ func (t *transactions) check(ctx context.Context, h *half) error {
 	}
 	times := checkTimes(m.Properties)
 	switch {
-	case times >= int64(t.b.env.Config().TransactionCheckMax), waited >= maxAbsence:
+	case times >= int64(settings.TransactionCheckMax.Of(t.b.env.Settings())), waited >= maxAbsence:
 		gone, err = t.discard(ctx, &m, h)
 		return err
 	case !present:

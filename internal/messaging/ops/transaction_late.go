@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
@@ -137,10 +138,10 @@ func (t *transactions) isRenewed(m *message.Ext) bool {
 func (b *Broker) makeReachable(ctx context.Context, c *message.Message) error {
 	topic, ok := b.env.Topics.Get(c.Topic)
 	if !ok {
-		cfg := b.env.Config()
+		cfg := b.env.Settings()
 		var created bool
 		var err error
-		topic, created, err = b.env.Topics.CreateForSend(c.Topic, metadata.TemplateTopic, cfg.DefaultTopicQueueNums, 0, cfg.AutoCreateTopic)
+		topic, created, err = b.env.Topics.CreateForSend(c.Topic, metadata.TemplateTopic, settings.DefaultTopicQueueNums.Of(cfg), 0, settings.AutoCreateTopic.Of(cfg))
 		if err != nil {
 			return errorf(ErrNoTopic, "topic[%s] not exist: %v", c.Topic, err)
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -77,8 +78,8 @@ func (r *Reporter) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
 func (r *Reporter) Collect(out chan<- prometheus.Metric) {
-	cfg := r.Config()
-	c := collector{r, out, []string{cfg.ClusterName, "broker", cfg.BrokerName}}
+	cfg := r.Settings()
+	c := collector{r, out, []string{settings.ClusterName.Of(cfg), "broker", settings.BrokerName.Of(cfg)}}
 	c.traffic()
 	c.connections()
 	c.lag()
@@ -88,7 +89,7 @@ func (r *Reporter) Collect(out chan<- prometheus.Metric) {
 	c.replication()
 	c.timers()
 	r.Requests.rpc(c)
-	c.gauge(descPermission, float64(cfg.BrokerPermission))
+	c.gauge(descPermission, float64(settings.BrokerPermission.Of(cfg)))
 	c.gauge(descTopics, float64(r.Topics.Len()))
 	c.gauge(descGroups, float64(r.Groups.Len()))
 	for topic, n := range r.Ops.OpenTransactions() {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -61,7 +62,7 @@ func (s *Counters) find(name, key string) *counter {
 func (r *Reporter) RuntimeInfo() map[string]string {
 	st := r.Store.Stats()
 	_, ratio, capacity := r.diskUse()
-	active := strconv.FormatBool(r.Config().BrokerPermission&remoting.PermWrite != 0 && st.Failure == nil && !st.DiskFull)
+	active := strconv.FormatBool(settings.BrokerPermission.Of(r.Settings())&remoting.PermWrite != 0 && st.Failure == nil && !st.DiskFull)
 	earliest, err := r.Store.EarliestTime()
 	if err != nil {
 		earliest = 0

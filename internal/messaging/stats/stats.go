@@ -16,6 +16,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
@@ -40,10 +41,10 @@ type Env struct {
 	FS  vfs.FS
 	Dir string // of the store
 
-	// Config returns the current settings.
-	Config  func() *ops.Config
-	Started time.Time
-	Now     func() int64 // ms since 1970
+	// Settings returns the current settings.
+	Settings func() *settings.Values
+	Started  time.Time
+	Now      func() int64 // ms since 1970
 }
 
 // A Reporter is the Prometheus collector of a broker. Names and labels are those of
