@@ -131,6 +131,28 @@ func TestStoreLinksLittle(t *testing.T) {
 	}
 }
 
+func TestClientLinksNoStore(t *testing.T) {
+	checkLinks(t, module+"/internal/client", func(path string) bool {
+		pkg, _ := inModule(path)
+		return pkg == "store" || within(pkg, "internal/storage")
+	})
+}
+
+// TestOrderIsDocumented: the table in ARCHITECTURE.md is the order that is checked here.
+func TestOrderIsDocumented(t *testing.T) {
+	page, err := os.ReadFile(filepath.Join(root(t), "ARCHITECTURE.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var listed []string
+	for _, row := range regexp.MustCompile("(?m)^\\| `([^`]+)` \\|").FindAllSubmatch(page, -1) {
+		listed = append(listed, string(row[1]))
+	}
+	if !slices.Equal(listed, order) {
+		t.Errorf("ARCHITECTURE.md lists %v, want %v", listed, order)
+	}
+}
+
 func TestBrokerLinksNoRaft(t *testing.T) {
 	checkLinks(t, module+"/broker", func(path string) bool { return strings.HasPrefix(path, "go.etcd.io/") })
 }

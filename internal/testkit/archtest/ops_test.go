@@ -57,3 +57,13 @@ func TestHandlersChangeNothing(t *testing.T) {
 		})
 	}
 }
+
+// TestBrokerOnlyWires: package broker neither handles nor sends a request.
+func TestBrokerOnlyWires(t *testing.T) {
+	request := regexp.MustCompile(`^remoting\.(Command|Conn|Mux|Req[A-Z]\w+|Code\w+)$`)
+	selectors(t, "broker", func(at token.Position, expr string) {
+		if request.MatchString(expr) {
+			t.Errorf("%s: %s belongs in an edge or in another part", at, expr)
+		}
+	})
+}
