@@ -12,6 +12,8 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 // strictServer answers every known code: it decodes the typed header, if the
@@ -296,6 +298,7 @@ func heapInUse() int64 {
 
 // TestBombs: inputs that are small but would take much memory or time.
 func TestBombs(t *testing.T) {
+	tier.Full(t, "decodes megabytes")
 	s := strictServer(t)
 	for name, frame := range map[string][]byte{
 		"nested lists":     jsonFrame(`{"code":34,"x":` + strings.Repeat("[", 1<<20)),

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 // TestStress has clients do everything at once, some of them badly, while the
@@ -120,7 +122,7 @@ func TestStress(t *testing.T) {
 			}
 		})
 	}
-	<-time.After(time.Second) // the length of the test
+	<-time.After(tier.Pick(300*time.Millisecond, time.Second)) // the length of the test
 	ctx, cancel := context.WithTimeout(context.Background(), patience/2)
 	defer cancel()
 	down := make(chan error, 1)

@@ -11,9 +11,6 @@ import (
 )
 
 func TestBenchBrokerOfItsOwn(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds the command")
-	}
 	dir, peer := t.TempDir(), gantrytest.Start(t)
 	out, err := exec.Command(buildGantry(t), "bench", "broker", "--dir", dir, "--mode", "drain", "-n", "40", "--json",
 		"--peer", "other="+peer.NameServer, "--pid", fmt.Sprint("other=", os.Getpid())).Output()

@@ -15,6 +15,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/message"
 )
@@ -121,6 +122,7 @@ func TestSendBody(t *testing.T) {
 
 // TestSendDelayed: the property DELAY has a message come later.
 func TestSendDelayed(t *testing.T) {
+	tier.Full(t, "waits for the delay")
 	s := newServerBench(t).serve("--set", "messageDelayLevel=1s 2h")
 	s.must(exitOK, "send", "Orders", "--body", "in an hour", "--property", "DELAY=2")
 	s.must(exitOK, "send", "Orders", "--body", "in a second", "--property", "DELAY=1", "--key", "k")
@@ -157,6 +159,7 @@ func TestReceive(t *testing.T) {
 		s.must(exitFound, "receive", "Orders", "--group", "exact", "--from-earliest", "--idle", "300ms")
 	})
 	t.Run("--idle", func(t *testing.T) {
+		tier.Full(t, "waits for the idle time")
 		out := s.must(exitOK, "receive", "Orders", "--group", "idle", "--from-earliest", "--idle", "1s", "--json")
 		wantBodies(t, out, all...)
 	})

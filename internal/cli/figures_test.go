@@ -20,15 +20,9 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// figures has TestFigures measure, and fail when a figure is above its bound: on a
-// machine that does other work besides it would fail for no reason of ours.
-var (
-	figures  = flag.Bool("figures", false, "measure a server process: go test ./internal/cli -run TestFigures -figures -v")
-	messages = flag.Int("messages", 200_000, "how many TestFigures sends")
-)
+var messages = flag.Int("messages", 200_000, "how many BenchmarkServer sends")
 
 const (
-	maxReady    = 100 * time.Millisecond
 	maxIdleRSS  = 64.0  // MiB
 	maxLoadRSS  = 256.0 // MiB, 64 producers
 	maxConnsRSS = 300.0 // MiB, 10 000 connections
@@ -38,67 +32,68 @@ const (
 	idleConns = 10_000
 )
 
-func TestFigures(t *testing.T) {
-	if !*figures {
-		t.Skip("takes long, and wants a quiet machine: -figures")
+// BenchmarkServer measures a server process. It fails only above a bound of memory,
+// which does not depend on the machine.
+//
+//	go test ./internal/cli -run '^$' -bench Server -benchtime 1x
+func BenchmarkServer(b *testing.B) {
+	program := buildGantry(b)
+	start := func(b *testing.B) *process {
+		return newProcess(b, program, "serve", "--data", filepath.Join(b.TempDir(), "data"), "--listen", "127.0.0.1:0", "--namesrv-listen", "127.0.0.1:0")
 	}
-	program := buildGantry(t)
-	start := func(t *testing.T) *process {
-		return newProcess(t, program, "serve", "--data", filepath.Join(t.TempDir(), "data"), "--listen", "127.0.0.1:0", "--namesrv-listen", "127.0.0.1:0")
-	}
-	t.Run("ready", func(t *testing.T) {
+	b.Run("ready", func(b *testing.B) {
 		var took []time.Duration
 		rss := 0.0
 		for range 9 {
-			p := start(t)
+			p := start(b)
 			took, rss = append(took, p.took), max(rss, p.rss())
 			p.signal(syscall.SIGTERM)
 		}
 		slices.Sort(took)
-		t.Logf("ready after %v (%v to %v), at most %.1f MiB resident", took[4], took[0], took[8], rss)
-		if took[4] > maxReady || rss > maxIdleRSS {
-			t.Errorf("bounds are %v and %v MiB", maxReady, maxIdleRSS)
+		b.Logf("ready after %v (%v to %v), at most %.1f MiB resident", took[4], took[0], took[8], rss)
+		if rss > maxIdleRSS {
+			b.Errorf("the bound is %v MiB", maxIdleRSS)
 		}
 	})
-	t.Run("load", func(t *testing.T) {
-		p := start(t)
-		c := newTestClient(t, p.at.NameServer)
-		send(t, c, *messages/10) // files are made, pools filled
+	b.Run("load", func(b *testing.B) {
+		p := start(b)
+		c := newTestClient(b, p.at.NameServer)
+		send(b, c, *messages/10) // files are made, pools filled
 		most := p.watchRSS()
 		cpu, began := p.cpu(), time.Now()
-		send(t, c, *messages)
+		send(b, c, *messages)
 		took, used := time.Since(began), p.cpu()-cpu
 		rss := most()
-		t.Logf("%d producers, %d messages of %d bytes: %.0f/s, %.1f µs of the broker's CPU per message, at most %.1f MiB resident (%.1f at the end)",
+		b.Logf("%d producers, %d messages of %d bytes: %.0f/s, %.1f µs of the broker's CPU per message, at most %.1f MiB resident (%.1f at the end)",
 			producers, *messages, bodySize, float64(*messages)/took.Seconds(), float64(used.Microseconds())/float64(*messages), rss, p.rss())
 		if rss > maxLoadRSS {
-			t.Errorf("the bound is %v MiB", maxLoadRSS)
+			b.Errorf("the bound is %v MiB", maxLoadRSS)
 		}
 	})
-	t.Run("connections", func(t *testing.T) {
-		p := start(t)
+	b.Run("connections", func(b *testing.B) {
+		p := start(b)
 		before := p.rss()
 		frame, err := remoting.AppendFrame(nil, remoting.NewRequest(remoting.ReqGetMaxOffset, &remoting.MaxOffsetRequest{Topic: "TBW102"}))
 		if err != nil {
-			t.Fatal(err)
+			b.Fatal(err)
 		}
 		for i := range idleConns {
 			nc, err := net.Dial("tcp", p.at.Broker)
 			if err != nil {
-				t.Fatalf("connection %d: %v", i, err)
+				b.Fatalf("connection %d: %v", i, err)
 			}
 			defer nc.Close()
 			if _, err := nc.Write(frame); err != nil {
-				t.Fatal(err)
+				b.Fatal(err)
 			}
 			if _, err := nc.Read(make([]byte, 4<<10)); err != nil { // it has been served
-				t.Fatalf("connection %d: %v", i, err)
+				b.Fatalf("connection %d: %v", i, err)
 			}
 		}
 		rss := p.rss()
-		t.Logf("%d connections that have asked once: %.1f MiB resident, %.1f before", idleConns, rss, before)
+		b.Logf("%d connections that have asked once: %.1f MiB resident, %.1f before", idleConns, rss, before)
 		if rss > maxConnsRSS {
-			t.Errorf("the bound is %v MiB", maxConnsRSS)
+			b.Errorf("the bound is %v MiB", maxConnsRSS)
 		}
 	})
 }

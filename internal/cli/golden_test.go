@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/testkit/golden"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
@@ -18,9 +19,6 @@ import (
 // not change a byte.
 func TestGolden(t *testing.T) {
 	golden.Each(t, func(t *testing.T, name string) {
-		if _, kind := golden.SplitName(name); testing.Short() && strings.HasPrefix(name, "4") && kind != "expired" {
-			t.Skip("the stores of 5.x are enough for the race detector")
-		}
 		m := golden.MustLoad(t, name)
 		b := newBench(t)
 		b.unpack("/store", name)
@@ -184,7 +182,7 @@ func TestWithoutPermission(t *testing.T) {
 // and one that crashed. Afterwards they are in order, and new files are like
 // those that are there.
 func TestGoldenPut(t *testing.T) {
-	for _, name := range []string{"4.9.8-basic-clean", "5.4.0-crash-torn", "5.4.0-broker-dir"} {
+	for _, name := range tier.Sample(3, []string{"5.4.0-crash-torn", "4.9.8-basic-clean", "5.4.0-broker-dir"}) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := newBench(t)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/testkit/golden"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
@@ -36,20 +37,20 @@ func (b *bench) export(dir string, flags ...string) (text string, all []msgtext.
 // TestImportRoundTrip exports stores that Java wrote, with every kind of
 // message, and imports them: all fields come back but those that a store gives.
 func TestImportRoundTrip(t *testing.T) {
-	for _, tc := range []struct {
+	for _, tc := range tier.Sample(4, []struct {
 		name  string
 		flags []string
 	}{
+		{"5.4.0-longretry", nil},
 		{"4.9.4-basic-clean", []string{"--raw"}},
 		{"5.4.0-basic-clean", nil},
-		{"5.4.0-longretry", nil},
 		{"5.4.0-batchcq", []string{"--raw"}},
 		{"4.9.8-lmq", nil},
 		{"5.4.0-propcrc", nil},
 		{"5.4.0-manykeys", nil},
 		{"5.4.0-crash-middle", []string{"--raw"}},
 		{"4.9.4-broker-dir", nil},
-	} {
+	}) {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
 			b := newBench(t)
@@ -156,6 +157,7 @@ func TestImportLongLines(t *testing.T) {
 
 // TestImportMemory: the memory in use does not grow with the input.
 func TestImportMemory(t *testing.T) {
+	tier.Full(t, "imports 40 MB")
 	const n = 4000
 	in := &heapReader{
 		line: `{"topic":"T","properties":{"KEYS":"k"},"body":"` + strings.Repeat("x", 10_000) + `"}` + "\n",

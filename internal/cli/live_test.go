@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
@@ -40,7 +41,7 @@ func TestLiveBesideWriter(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	var writer sync.WaitGroup
 	writer.Go(func() {
-		for i := 500; ctx.Err() == nil && i < 10_000; i++ {
+		for i := 500; ctx.Err() == nil && i < tier.Pick(2000, 10_000); i++ {
 			if err := put(i); err != nil {
 				t.Error(err)
 				return
@@ -50,7 +51,7 @@ func TestLiveBesideWriter(t *testing.T) {
 	defer writer.Wait()
 	defer stop()
 	b := &bench{t: t, fs: vfs.OS(), now: time.Now()}
-	for range 3 {
+	for range tier.Pick(1, 3) {
 		for _, f := range jsonLines[findingJSON](t, b.must(exitOK, "store", "verify", dir, "--live", "--json")) {
 			if f.Severity == "error" || f.Severity == "warning" {
 				t.Errorf("verify found %+v", f)

@@ -13,17 +13,36 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/testkit/gantrybin"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
-// buildGantry builds the command.
-func buildGantry(t testing.TB) (program string) {
+// programDir holds the program for all tests that run it.
+var programDir string
+
+func TestMain(m *testing.M) {
+	var err error
+	if programDir, err = os.MkdirTemp("", "gantry-cli-"); err != nil {
+		panic(err)
+	}
+	defer os.RemoveAll(programDir)
+	m.Run()
+}
+
+var buildOnce = sync.OnceValues(func() (string, error) { return gantrybin.Build(programDir) })
+
+// buildGantry returns the path of the program.
+func buildGantry(t testing.TB) string {
 	t.Helper()
-	program = filepath.Join(t.TempDir(), "gantry")
-	if out, err := exec.Command("go", "build", "-o", program, "../../cmd/gantry").CombinedOutput(); err != nil {
-		t.Fatalf("go build: %v\n%s", err, out)
+	tier.Full(t, "links the program")
+	program, err := buildOnce()
+	if err != nil {
+		t.Fatal(err)
 	}
 	return program
 }

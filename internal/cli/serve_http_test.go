@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -128,6 +129,7 @@ func TestNamesrvHTTP(t *testing.T) {
 // TestHTTPEnds: a client that does not read neither delays nor fails the
 // shutdown.
 func TestHTTPEnds(t *testing.T) {
+	tier.Full(t, "waits for the end of the grace time")
 	s := newServerBench(t).server("namesrv", "--data", "/data", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--pprof")
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry/internal/base/certs/certstest"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
 )
@@ -170,6 +171,7 @@ func TestVariableInName(t *testing.T) {
 
 // TestUnusedSettings: unused names are listed, from a file and from --set.
 func TestUnusedSettings(t *testing.T) {
+	tier.Full(t, "looks for a similar name for hundreds of settings")
 	genuine, err := os.ReadFile(filepath.Join("testdata", "brokerconf", "5.4.0.conf"))
 	if err != nil {
 		t.Fatal(err)

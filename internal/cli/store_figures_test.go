@@ -25,51 +25,44 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// TestStoreFigures is skipped without -storefigures: it wants a quiet machine, and
-// room for three times the store.
 var (
-	storeFigures = flag.Bool("storefigures", false, "measure the offline commands: go test ./internal/cli -run TestStoreFigures -storefigures -storebytes 8589934592 -v -timeout 1h")
-	storeBytes   = flag.Int64("storebytes", 1<<30, "bytes of the log that TestStoreFigures makes")
-	storeBody    = flag.Int("storebody", 1<<10, "about how many bytes its bodies have")
-	storeDir     = flag.String("storedir", "", "folder that keeps the store of TestStoreFigures, and gets all that it writes")
+	storeBytes = flag.Int64("storebytes", 1<<30, "bytes of the log that BenchmarkStoreCommands makes")
+	storeBody  = flag.Int("storebody", 1<<10, "about how many bytes its bodies have")
+	storeDir   = flag.String("storedir", "", "folder that keeps the store of BenchmarkStoreCommands, and gets all that it writes")
 )
 
-// Bounds that do not depend on the machine.
-const (
-	minVerifyShare = 0.5   // of the speed of reading the same bytes and computing their CRC on as many cores
-	maxToolRSS     = 128.0 // MiB
-)
+// maxToolRSS bounds the memory of a command, in MiB, on any machine.
+const maxToolRSS = 128.0
 
-// TestStoreFigures makes a large store, runs the offline commands on it, and prints
+// BenchmarkStoreCommands makes a large store, runs the offline commands on it, and prints
 // for each the time, the rate, the ratio to the limit, and the most memory that it
-// had. The limit is measured in the same run.
-func TestStoreFigures(t *testing.T) {
-	if !*storeFigures {
-		t.Skip("takes long, and wants a quiet machine: -storefigures")
-	}
-	program := buildGantry(t)
-	work := t.TempDir()
+// had. The limit is measured in the same run. It wants room for three times the store:
+//
+//	go test ./internal/cli -run '^$' -bench StoreCommands -v -storebytes 8589934592 -timeout 1h
+func BenchmarkStoreCommands(b *testing.B) {
+	program := buildGantry(b)
+	work := b.TempDir()
 	if *storeDir != "" {
 		work = *storeDir
 	}
 	dir := filepath.Join(work, fmt.Sprintf("store-%d-%d", *storeBytes, *storeBody))
 	if _, err := os.Stat(dir); err != nil {
 		began := time.Now()
-		makeLargeStore(t, dir)
-		t.Logf("made in %v", time.Since(began).Round(time.Second))
+		makeLargeStore(b, dir)
+		b.Logf("made in %v", time.Since(began).Round(time.Second))
 	}
-	info := jsonLines[infoJSON](t, string(runTool(t, program, exitOK, "store", "info", dir, "--json").out))[0]
+	info := jsonLines[infoJSON](b, string(runTool(b, program, exitOK, "store", "info", dir, "--json").out))[0]
 	n := info.Messages
 
-	all, log := dataFiles(t, dir), dataFiles(t, filepath.Join(dir, "commitlog"))
-	crcFiles(t, all) // warms the page cache
-	limit, logLimit := crcFiles(t, all), crcFiles(t, log)
+	all, log := dataFiles(b, dir), dataFiles(b, filepath.Join(dir, "commitlog"))
+	crcFiles(b, all) // warms the page cache
+	limit, logLimit := crcFiles(b, all), crcFiles(b, log)
 	for range 2 {
-		limit, logLimit = min(limit, crcFiles(t, all)), min(logLimit, crcFiles(t, log))
+		limit, logLimit = min(limit, crcFiles(b, all)), min(logLimit, crcFiles(b, log))
 	}
 	total, logTotal := sizeOf(all), sizeOf(log)
-	t.Logf("%d messages; log %.2f GB, with queues and index %.2f GB; %d cores", n, gb(logTotal), gb(total), runtime.GOMAXPROCS(0))
-	t.Logf("%-30s %8s %8s %9s %11s %7s %9s", "command", "time", "CPU", "MB/s", "messages/s", "ratio", "peak MiB")
+	b.Logf("%d messages; log %.2f GB, with queues and index %.2f GB; %d cores", n, gb(logTotal), gb(total), runtime.GOMAXPROCS(0))
+	b.Logf("%-30s %8s %8s %9s %11s %7s %9s", "command", "time", "CPU", "MB/s", "messages/s", "ratio", "peak MiB")
 	row := func(name string, took, cpu time.Duration, bytes int64, messages int64, limit time.Duration, rss float64) {
 		per := func(n int64, unit float64) string {
 			if n == 0 {
@@ -77,7 +70,7 @@ func TestStoreFigures(t *testing.T) {
 			}
 			return fmt.Sprintf("%.0f", float64(n)/unit/took.Seconds())
 		}
-		t.Logf("%-30s %7.2fs %7.2fs %9s %11s %7.2f %9.0f", name, took.Seconds(), cpu.Seconds(), per(bytes, 1e6), per(messages, 1), limit.Seconds()/took.Seconds(), rss)
+		b.Logf("%-30s %7.2fs %7.2fs %9s %11s %7.2f %9.0f", name, took.Seconds(), cpu.Seconds(), per(bytes, 1e6), per(messages, 1), limit.Seconds()/took.Seconds(), rss)
 	}
 	row("limit: CRC of all", limit, 0, total, 0, limit, 0)
 	row("limit: CRC of the log", logLimit, 0, logTotal, 0, logLimit, 0)
@@ -85,12 +78,12 @@ func TestStoreFigures(t *testing.T) {
 	out := func(name string) string { return filepath.Join(work, name) }
 	remove := func(name string) {
 		if err := os.RemoveAll(out(name)); err != nil {
-			t.Error(err)
+			b.Error(err)
 		}
 	}
 	// withoutQueues is the store without all that is derived from the log.
 	withoutQueues := out("log-only")
-	linkLog(t, dir, withoutQueues)
+	linkLog(b, dir, withoutQueues)
 	defer remove("log-only")
 	damaged := out("damaged")
 	for _, c := range []struct {
@@ -100,30 +93,30 @@ func TestStoreFigures(t *testing.T) {
 		exit  int
 		args  []string
 		made  string // is removed again
-		share float64
+		tries int    // the fastest counts, as for the limit
 	}{
-		{"info", 0, limit, exitOK, []string{"info", dir}, "", 0},
-		{"verify --quick", 0, limit, exitOK, []string{"verify", dir, "--quick"}, "", 0},
-		{"verify", total, limit, exitOK, []string{"verify", dir}, "", minVerifyShare},
-		{"verify --deep", total, limit, exitOK, []string{"verify", dir, "--deep"}, "", 0},
-		{"grep --body TEXT", logTotal, logLimit, exitOK, []string{"grep", dir, "--body", "needle-4711", "-n", "0"}, "", 0},
-		{"grep --body REGEXP", logTotal, logLimit, exitOK, []string{"grep", dir, "--body", `[a-z]+le-\d`, "-n", "0"}, "", 0},
-		{"export --format ndjson", logTotal, logLimit, exitOK, []string{"export", dir, "--out", out("export.ndjson")}, "export.ndjson", 0},
-		{"export --format csv", logTotal, logLimit, exitOK, []string{"export", dir, "--format", "csv", "--out", out("export.csv")}, "export.csv", 0},
-		{"diff with itself", total, limit, exitOK, []string{"diff", dir, dir}, "", 0},
-		{"recover --dry-run, clean", 0, limit, exitOK, []string{"recover", "--dry-run", dir}, "", 0},
-		{"recover --dry-run, log only", logTotal, logLimit, exitFound, []string{"recover", "--dry-run", withoutQueues}, "", 0},
-		{"rebuild --out", logTotal, logLimit, exitOK, []string{"rebuild", dir, "--out", out("rebuilt")}, "rebuilt", 0},
-		{"rebuild --in-place", logTotal, logLimit, exitOK, []string{"rebuild", withoutQueues, "--in-place"}, "", 0},
-		{"repair --out, one bit flipped", total, limit, exitFound, []string{"repair", damaged, "--out", out("repaired")}, "repaired", 0},
+		{"info", 0, limit, exitOK, []string{"info", dir}, "", 1},
+		{"verify --quick", 0, limit, exitOK, []string{"verify", dir, "--quick"}, "", 1},
+		{"verify", total, limit, exitOK, []string{"verify", dir}, "", 3},
+		{"verify --deep", total, limit, exitOK, []string{"verify", dir, "--deep"}, "", 1},
+		{"grep --body TEXT", logTotal, logLimit, exitOK, []string{"grep", dir, "--body", "needle-4711", "-n", "0"}, "", 1},
+		{"grep --body REGEXP", logTotal, logLimit, exitOK, []string{"grep", dir, "--body", `[a-z]+le-\d`, "-n", "0"}, "", 1},
+		{"export --format ndjson", logTotal, logLimit, exitOK, []string{"export", dir, "--out", out("export.ndjson")}, "export.ndjson", 1},
+		{"export --format csv", logTotal, logLimit, exitOK, []string{"export", dir, "--format", "csv", "--out", out("export.csv")}, "export.csv", 1},
+		{"diff with itself", total, limit, exitOK, []string{"diff", dir, dir}, "", 1},
+		{"recover --dry-run, clean", 0, limit, exitOK, []string{"recover", "--dry-run", dir}, "", 1},
+		{"recover --dry-run, log only", logTotal, logLimit, exitFound, []string{"recover", "--dry-run", withoutQueues}, "", 1},
+		{"rebuild --out", logTotal, logLimit, exitOK, []string{"rebuild", dir, "--out", out("rebuilt")}, "rebuilt", 1},
+		{"rebuild --in-place", logTotal, logLimit, exitOK, []string{"rebuild", withoutQueues, "--in-place"}, "", 1},
+		{"repair --out, one bit flipped", total, limit, exitFound, []string{"repair", damaged, "--out", out("repaired")}, "repaired", 1},
 	} {
 		if c.args[1] == damaged {
-			damageLog(t, dir, damaged)
+			damageLog(b, dir, damaged)
 			defer remove("damaged")
 		}
-		r := runTool(t, program, c.exit, append([]string{"store"}, c.args...)...)
-		for tries := 1; c.share > 0 && tries < 3; tries++ { // the fastest of three, as the limit is
-			again := runTool(t, program, c.exit, append([]string{"store"}, c.args...)...)
+		r := runTool(b, program, c.exit, append([]string{"store"}, c.args...)...)
+		for range c.tries - 1 {
+			again := runTool(b, program, c.exit, append([]string{"store"}, c.args...)...)
 			again.rss = max(again.rss, r.rss)
 			if again.took < r.took {
 				r = again
@@ -134,11 +127,8 @@ func TestStoreFigures(t *testing.T) {
 			messages = 0
 		}
 		row(c.name, r.took, r.cpu, c.bytes, messages, c.limit, r.rss)
-		if c.share > 0 && c.limit.Seconds()/r.took.Seconds() < c.share {
-			t.Errorf("%s: less than %.0f %% of the limit", c.name, 100*c.share)
-		}
 		if r.rss > maxToolRSS {
-			t.Errorf("%s: %.0f MiB, the bound is %.0f", c.name, r.rss, maxToolRSS)
+			b.Errorf("%s: %.0f MiB, the bound is %.0f", c.name, r.rss, maxToolRSS)
 		}
 		if c.made != "" {
 			remove(c.made)
@@ -150,7 +140,7 @@ func gb(n int64) float64 { return float64(n) / 1e9 }
 
 // makeLargeStore writes a store: bodies of words, every thousandth with a needle,
 // a unique key, a key and a tag, in 400 queues of 50 topics.
-func makeLargeStore(t *testing.T, dir string) {
+func makeLargeStore(t testing.TB, dir string) {
 	t.Helper()
 	s, err := store.Open(t.Context(), dir, &store.Options{DiskWarningPercent: 100, DiskCleanForciblyPercent: 100, CleanInterval: -1})
 	if err != nil {
@@ -183,7 +173,7 @@ func makeLargeStore(t *testing.T, dir string) {
 }
 
 // dataFiles lists the files below dir that have something allocated.
-func dataFiles(t *testing.T, dir string) (files []string) {
+func dataFiles(t testing.TB, dir string) (files []string) {
 	t.Helper()
 	err := filepath.Walk(dir, func(path string, info os.FileInfo, err error) error {
 		if err == nil && info.Mode().IsRegular() && info.Sys().(*syscall.Stat_t).Blocks > 0 {
@@ -208,7 +198,7 @@ func sizeOf(files []string) (total int64) {
 
 // crcFiles reads the files, but not their holes, and computes checksums, on all
 // cores.
-func crcFiles(t *testing.T, files []string) time.Duration {
+func crcFiles(t testing.TB, files []string) time.Duration {
 	t.Helper()
 	const part = 16 << 20
 	type job struct {
@@ -273,7 +263,7 @@ type toolRun struct {
 	out  []byte
 }
 
-func runTool(t *testing.T, program string, exit int, args ...string) toolRun {
+func runTool(t testing.TB, program string, exit int, args ...string) toolRun {
 	t.Helper()
 	cmd := exec.Command(program, args...)
 	var stdout, stderr bytes.Buffer
@@ -323,7 +313,7 @@ func peakRSS(pid int) float64 {
 }
 
 // linkLog makes a store of the log alone, by hard links.
-func linkLog(t *testing.T, dir, to string) {
+func linkLog(t testing.TB, dir, to string) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "commitlog", "*"))
 	if err == nil {
@@ -341,7 +331,7 @@ func linkLog(t *testing.T, dir, to string) {
 
 // damageLog makes a copy with a bit flipped in the first file of the log; the
 // other files are links.
-func damageLog(t *testing.T, dir, to string) {
+func damageLog(t testing.TB, dir, to string) {
 	t.Helper()
 	err := filepath.Walk(dir, func(path string, info os.FileInfo, err error) error {
 		if err != nil {

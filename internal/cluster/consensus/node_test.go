@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -127,7 +128,7 @@ func (g *testGroup) wantEverywhere(want int) {
 }
 
 func TestNoChangeIsLostUnderFaults(t *testing.T) {
-	for seed := range uint64(3) {
+	for seed := range tier.Pick[uint64](1, 3) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			withGroup(t, func(g *testGroup) {
 				random := rand.New(rand.NewPCG(seed, 0))

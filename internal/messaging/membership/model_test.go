@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	_ "github.com/gantrymq/gantry/internal/testkit/tier" // fixes the seed of properties
 	"github.com/gantrymq/gantry/remoting"
 	"pgregory.net/rapid"
 )

@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -176,6 +177,7 @@ func TestDeleteGroup(t *testing.T) {
 }
 
 func TestGroupsFull(t *testing.T) {
+	tier.Full(t, "fills the table")
 	var l logs
 	groups, err := OpenGroups(memfs.New(), configDir, l.logger())
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -247,6 +248,7 @@ func TestTableIsACopy(t *testing.T) {
 
 // TestTopicsFull: clients cannot make topics without end.
 func TestTopicsFull(t *testing.T) {
+	tier.Full(t, "fills the table")
 	topics := mustOpen(t, memfs.New()).topics
 	e := &topicEntry{config: topic("x", 1)}
 	many := make(map[string]*topicEntry, MaxTopics)

@@ -7,6 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	_ "github.com/gantrymq/gantry/internal/testkit/tier" // fixes the seed of properties
 	"github.com/gantrymq/gantry/message"
 )
 
