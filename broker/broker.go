@@ -119,7 +119,7 @@ type Broker struct {
 
 	replica    *replica.Node
 	agent      *failover.Agent                // nil without controllers
-	replicaCfg atomic.Pointer[replica.Config] // the part of cfg that it reads
+	replicaCfg atomic.Pointer[replica.Config] // values as the node reads them
 	peers      *remoting.Client               // for requests to other brokers, and look-ups at name servers
 	haPort     int
 	inGroup    bool // the settings or the directory say that there may be other replicas
@@ -236,9 +236,10 @@ func (b *Broker) setConfig(c *Config) {
 	if b.opts.Store.NoDelay { // the store has no timers to recall
 		v = settings.Recall.With(v, false)
 	}
+	allowed, _ := parsePrefixes(c.HAAllowedAddresses) // Validate reports the error
 	b.cfg.Store(c)
 	b.values.Store(v)
-	b.replicaCfg.Store(c.forReplica())
+	b.replicaCfg.Store(&replica.Config{Settings: v, Copies: c.copies(), Allowed: allowed})
 }
 
 // Addr is the address that clients get from the name server, host:port.

@@ -98,7 +98,7 @@ func TestBrokersMoveToANewController(t *testing.T) {
 	addr, settings := startController(t)
 	b, a = g.start(diskB, settings), g.start(diskA, settings)
 	b.awaitLogged("name the master with electMaster")
-	elect := &remoting.ElectMasterRequest{ReplicaGroup: a.b.config().forAgent().Group, BrokerID: 1, DesignateElect: true}
+	elect := &remoting.ElectMasterRequest{ReplicaGroup: groupOf(a.b), BrokerID: 1, DesignateElect: true}
 	a.until("the election", func() bool {
 		resp, err := a.b.peers.Invoke(t.Context(), addr, remoting.NewRequest(remoting.ReqElectMaster, elect))
 		return err == nil && (resp.Code == remoting.CodeSuccess || resp.Code == remoting.CodeMasterStillExist)
@@ -118,7 +118,7 @@ func TestRunningSlaveClaimsItsRemovedIDAgain(t *testing.T) {
 		resp, err := a.b.peers.Invoke(t.Context(), addr, remoting.NewRequest(code, h))
 		return err == nil && resp.Code == remoting.CodeSuccess
 	}
-	group := a.b.config().forAgent().Group
+	group := groupOf(a.b)
 	clean := &remoting.CleanBrokerDataRequest{BrokerIDs: "2", CleanLivingBroker: true}
 	clean.BrokerName = group.BrokerName
 	if !succeeds(remoting.ReqCleanBrokerData, clean) {
@@ -171,4 +171,8 @@ func TestElectedBrokerThatCannotTakeOverIsReplaced(t *testing.T) {
 			c.awaitMastership()
 		})
 	}
+}
+
+func groupOf(b *Broker) remoting.ReplicaGroup {
+	return remoting.ReplicaGroup{ClusterName: b.config().ClusterName, BrokerName: b.config().BrokerName}
 }

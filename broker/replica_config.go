@@ -7,8 +7,6 @@ import (
 	"net"
 	"net/netip"
 	"strings"
-
-	"github.com/gantrymq/gantry/internal/cluster/replica"
 )
 
 // Role is the place of a broker in a group without a controller.
@@ -38,28 +36,15 @@ func (c *Config) copies() int {
 // waitsForSlaves reports whether a send can block on replication.
 func (c *Config) waitsForSlaves() bool { return c.EnableControllerMode || c.copies() > 1 }
 
-func (c *Config) forReplica() *replica.Config {
-	d := NewConfig()
-	allowed, _ := parsePrefixes(c.HAAllowedAddresses) // Validate reports the error
-	return &replica.Config{
-		Cluster: c.ClusterName, Name: c.BrokerName, NameServers: c.NameServers,
-		Controlled: c.EnableControllerMode, MasterHAAddr: c.HAMasterAddress, Allowed: allowed,
-		Copies: c.copies(), MinInSync: c.MinInSyncReplicas, AllAck: !c.NoAllAckInSyncStateSet,
-		Learner: c.AsyncLearner, FromLastFile: c.SyncFromLastFile,
-		BatchSize: cmp.Or(c.HATransferBatchSize, d.HATransferBatchSize), AckTimeout: cmp.Or(c.SlaveTimeout, d.SlaveTimeout),
-		MaxLag: cmp.Or(c.HAMaxLag, d.HAMaxLag), Heartbeat: cmp.Or(c.HAHeartbeat, d.HAHeartbeat), MaxSilence: cmp.Or(c.HAMaxSilence, d.HAMaxSilence),
-	}
-}
-
 func (c *Config) validateReplication() error {
 	if _, err := parsePrefixes(c.HAAllowedAddresses); err != nil {
 		return err
 	}
 	_, _, badMaster := net.SplitHostPort(c.HAMasterAddress)
-	switch r := c.forReplica(); {
+	switch {
 	case c.BrokerRole != "" && c.BrokerRole != AsyncMaster && c.BrokerRole != SyncMaster && c.BrokerRole != Slave:
 		return fmt.Errorf("brokerRole=%s: must be ASYNC_MASTER, SYNC_MASTER or SLAVE", c.BrokerRole)
-	case min(r.AckTimeout, r.MaxLag, r.Heartbeat, r.MaxSilence) < 0 || r.BatchSize < 0:
+	case min(c.SlaveTimeout, c.HAMaxLag, c.HAHeartbeat, c.HAMaxSilence) < 0 || c.HATransferBatchSize < 0:
 		return errors.New("the times and the batch size of replication must not be negative")
 	case c.EnableControllerMode && c.HAMasterAddress != "":
 		return errors.New("haMasterAddress contradicts enableControllerMode, where the controller names the master; remove it")

@@ -71,10 +71,7 @@ func (b *Broker) startRegistrar() {
 		ClusterName: cfg.ClusterName, BrokerName: cfg.BrokerName, Addr: b.addr, HAAddr: b.haAddr,
 		Zone:   strings.TrimSpace(cmp.Or(b.opts.Zone, os.Getenv(zoneEnv))),
 		Topics: b.topics, Static: b.static, Role: b.replica.Role, LogRange: b.store.Range, CheckMaster: b.replica.CheckDuplicateMaster,
-		Permission: func() int32 { return b.config().BrokerPermission },
-		Period:     func() time.Duration { return b.config().RegisterPeriod },
-		Timeout:    func() time.Duration { return b.config().RegisterTimeout },
-		Patience:   b.opts.registerPatience, Log: b.log,
+		Settings: b.values.Load, Patience: b.opts.registerPatience, Log: b.log,
 	})
 }
 

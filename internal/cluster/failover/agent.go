@@ -23,6 +23,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -49,16 +50,9 @@ type Replica interface {
 
 // Options describe the broker and its controllers.
 type Options struct {
-	Group       remoting.ReplicaGroup
-	Addr        string // of the broker
-	Controllers []string
-	Replica     Replica
-	Learner     bool // the broker never asks to be the master
-
-	HeartbeatInterval time.Duration
-	HeartbeatTimeout  time.Duration // after which controllers take the broker for dead
-	PollInterval      time.Duration
-	Priority          int32
+	Settings func() *settings.Values // the broker's current settings
+	Addr     string                  // of the broker
+	Replica  Replica
 
 	FS     vfs.FS
 	Dir    string // of the store
@@ -72,6 +66,7 @@ const retryInterval = 250 * time.Millisecond
 // An Agent talks to the controllers on behalf of one broker.
 type Agent struct {
 	opts         Options
+	group        remoting.ReplicaGroup
 	wake         chan struct{}
 	answered     chan struct{} // closed by markAnswered
 	markAnswered func()
@@ -96,6 +91,8 @@ type Agent struct {
 // New reads the broker's identity. It refuses the store of another group.
 func New(opts Options) (*Agent, error) {
 	a := &Agent{opts: opts, wake: make(chan struct{}, 1), answered: make(chan struct{})}
+	cfg := opts.Settings()
+	a.group = remoting.ReplicaGroup{ClusterName: settings.ClusterName.Of(cfg), BrokerName: settings.BrokerName.Of(cfg)}
 	a.markAnswered = sync.OnceFunc(func() { close(a.answered) })
 	if err := a.loadIdentity(); err != nil {
 		return nil, err
@@ -122,7 +119,7 @@ func (a *Agent) Run(ctx context.Context) {
 	defer a.wg.Wait()
 	defer a.requests.Close()
 	defer a.heartbeats.Close()
-	for _, addr := range a.opts.Controllers {
+	for _, addr := range settings.ControllerAddrs.Of(a.opts.Settings()) {
 		a.addController(ctx, addr)
 	}
 	problems := problemLog{log: a.opts.Log}
@@ -135,7 +132,7 @@ func (a *Agent) Run(ctx context.Context) {
 		if err != nil || a.role.MasterBrokerID != 0 {
 			a.markAnswered()
 		}
-		interval, setChanged := a.opts.PollInterval, a.opts.Replica.SetChanged()
+		interval, setChanged := settings.ControllerPoll.Of(a.opts.Settings()), a.opts.Replica.SetChanged()
 		if err != nil {
 			interval, setChanged = min(interval, retryInterval), nil
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/remoting"
@@ -105,9 +106,10 @@ func (w *world) run(t *testing.T, fs vfs.FS, d time.Duration) {
 			servers[addr], _ = remoting.NewServer(remoting.ServerOptions{Options: remoting.Options{Mux: mux}})
 			defer servers[addr].Close()
 		}
+		v := settings.BrokerName.With(settings.ClusterName.With(new(settings.Values), named.ClusterName), named.BrokerName)
+		v = settings.ControllerAddrs.With(v, []string{"follower"})
 		a, err := New(Options{
-			Group: named, Addr: "self", Controllers: []string{"follower"}, Replica: w, FS: fs, Dir: "/", Log: base.LoggerOrDiscard(nil),
-			HeartbeatInterval: time.Second, HeartbeatTimeout: 4 * time.Second, PollInterval: time.Second,
+			Settings: func() *settings.Values { return v }, Addr: "self", Replica: w, FS: fs, Dir: "/", Log: base.LoggerOrDiscard(nil),
 			Client: remoting.ClientOptions{Dial: func(_ context.Context, _, addr string) (net.Conn, error) {
 				ours, theirs := net.Pipe()
 				servers[addr].ServeConn(theirs)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -86,7 +87,7 @@ func (a *Agent) addController(ctx context.Context, addr string) {
 	}
 	a.controllers = append(a.controllers, addr)
 	a.wg.Go(func() {
-		for base.Sleep(ctx, a.opts.HeartbeatInterval) {
+		for base.Sleep(ctx, settings.ControllerHeartbeat.Of(a.opts.Settings())) {
 			if id := a.heartbeatID.Load(); id != 0 {
 				_ = a.beat(ctx, addr, id) // round reports a leader that does not respond
 			}
@@ -96,12 +97,12 @@ func (a *Agent) addController(ctx context.Context, addr string) {
 
 func (a *Agent) beat(ctx context.Context, addr string, id int64) error {
 	h := remoting.ReplicaHeartbeatRequest{
-		ReplicaGroup: a.opts.Group, BrokerAddr: a.opts.Addr, BrokerID: id,
+		ReplicaGroup: a.group, BrokerAddr: a.opts.Addr, BrokerID: id,
 		MayLack: a.opts.Replica.MayLack(), CannotWrite: a.opts.Replica.Healthy() != nil, InheritsSet: true,
-		TimeoutMillis: a.opts.HeartbeatTimeout.Milliseconds(), ElectionPriority: a.opts.Priority,
+		TimeoutMillis: settings.ControllerTimeout.Of(a.opts.Settings()).Milliseconds(), ElectionPriority: settings.ElectionPriority.Of(a.opts.Settings()),
 	}
 	h.Epoch, h.MaxOffset, h.ConfirmOffset = a.opts.Replica.Position()
-	ctx, cancel := context.WithTimeout(ctx, a.opts.HeartbeatTimeout)
+	ctx, cancel := context.WithTimeout(ctx, settings.ControllerTimeout.Of(a.opts.Settings()))
 	defer cancel()
 	_, err := call.Via(a.heartbeats).Call(ctx, addr, remoting.NewRequest(remoting.ReqBrokerHeartbeat, &h), nil)
 	return err

@@ -60,7 +60,7 @@ func (a *Agent) loadIdentity() error {
 			continue
 		}
 		if err == nil {
-			a.identity, err = parseIdentity(data, a.opts.Group, name == applicationFile)
+			a.identity, err = parseIdentity(data, a.group, name == applicationFile)
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", path, err)
@@ -71,7 +71,7 @@ func (a *Agent) loadIdentity() error {
 }
 
 func (a *Agent) saveIdentity(name string, i identity) error {
-	if err := vfs.WriteFileAtomic(a.opts.FS, filepath.Join(a.opts.Dir, name), i.format(a.opts.Group)); err != nil {
+	if err := vfs.WriteFileAtomic(a.opts.FS, filepath.Join(a.opts.Dir, name), i.format(a.group)); err != nil {
 		return err
 	}
 	a.identity = i
@@ -82,7 +82,7 @@ func (a *Agent) saveIdentity(name string, i identity) error {
 // first, so that after a crash the broker asks for the same id again.
 func (a *Agent) obtainID(ctx context.Context) error {
 	if a.identity.id == 0 {
-		resp, err := a.ask(ctx, remoting.ReqGetNextBrokerID, &a.opts.Group, nil)
+		resp, err := a.ask(ctx, remoting.ReqGetNextBrokerID, &a.group, nil)
 		if err != nil {
 			return err
 		}
@@ -114,7 +114,7 @@ func (a *Agent) newCheckCode() string {
 }
 
 func (a *Agent) apply(ctx context.Context, checkCode string) error {
-	h := remoting.ApplyBrokerIDRequest{ReplicaGroup: a.opts.Group, BrokerID: a.identity.id, CheckCode: checkCode}
+	h := remoting.ApplyBrokerIDRequest{ReplicaGroup: a.group, BrokerID: a.identity.id, CheckCode: checkCode}
 	_, err := a.ask(ctx, remoting.ReqApplyBrokerID, &h, nil)
 	return err
 }
@@ -128,7 +128,7 @@ func (a *Agent) register(ctx context.Context) error {
 		return err
 	}
 	h := remoting.RegisterReplicaRequest{
-		ReplicaGroup: a.opts.Group, BrokerID: a.identity.id, BrokerAddress: a.opts.Addr,
+		ReplicaGroup: a.group, BrokerID: a.identity.id, BrokerAddress: a.opts.Addr,
 		InvokeTime: time.Now().UnixMilli(), Restarted: a.registeredAt.IsZero(),
 	}
 	_, err := a.ask(ctx, remoting.ReqRegisterReplica, &h, nil)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -27,7 +28,7 @@ func (a *Agent) isMaster(v view) bool {
 }
 
 func (a *Agent) fetchView(ctx context.Context) (view, error) {
-	resp, err := a.ask(ctx, remoting.ReqGetReplicaInfo, &remoting.BrokerNameRequest{BrokerName: a.opts.Group.BrokerName}, nil)
+	resp, err := a.ask(ctx, remoting.ReqGetReplicaInfo, &remoting.BrokerNameRequest{BrokerName: a.group.BrokerName}, nil)
 	if call.Code(err) == remoting.CodeBrokerMetadataNotExist {
 		a.registered = false
 	}
@@ -82,7 +83,7 @@ func (a *Agent) updateEligibility(ctx context.Context, v view) error {
 // Gantry's controller reads MayLack in the heartbeat instead.
 func (a *Agent) yieldsAfterCrash(v view) bool {
 	return v.fromJava && a.opts.Replica.MayLack() && len(v.set.Members) > 1 && slices.Contains(v.set.Members, a.identity.id) &&
-		time.Since(a.registeredAt) < a.opts.HeartbeatTimeout+javaScanTime
+		time.Since(a.registeredAt) < settings.ControllerTimeout.Of(a.opts.Settings())+javaScanTime
 }
 
 // applyRole gives the broker the role that v assigns to it.
@@ -113,7 +114,7 @@ func (a *Agent) applyRole(ctx context.Context, v view) (err error) {
 }
 
 func (a *Agent) askForElection(ctx context.Context) error {
-	if a.opts.Learner {
+	if settings.AsyncLearner.Of(a.opts.Settings()) {
 		return nil
 	}
 	return a.elect(ctx, a.identity.id, false)
@@ -121,7 +122,7 @@ func (a *Agent) askForElection(ctx context.Context) error {
 
 // elect sends ELECT_MASTER. The next round, which begins at once, applies the result.
 func (a *Agent) elect(ctx context.Context, id int64, designate bool) error {
-	_, err := a.ask(ctx, remoting.ReqElectMaster, &remoting.ElectMasterRequest{ReplicaGroup: a.opts.Group, BrokerID: id, DesignateElect: designate}, nil)
+	_, err := a.ask(ctx, remoting.ReqElectMaster, &remoting.ElectMasterRequest{ReplicaGroup: a.group, BrokerID: id, DesignateElect: designate}, nil)
 	if err != nil && call.Code(err) != remoting.CodeMasterStillExist {
 		return err
 	}
@@ -163,7 +164,7 @@ func (a *Agent) propose(ctx context.Context) error {
 	if !ok {
 		return nil
 	}
-	h := remoting.AlterSyncStateSetRequest{BrokerName: a.opts.Group.BrokerName, MasterBrokerID: a.identity.id, MasterEpoch: epoch, Renew: true}
+	h := remoting.AlterSyncStateSetRequest{BrokerName: a.group.BrokerName, MasterBrokerID: a.identity.id, MasterEpoch: epoch, Renew: true}
 	resp, err := a.ask(ctx, remoting.ReqAlterSyncStateSet, &h, &remoting.SyncStateSet{Members: set, Epoch: setEpoch})
 	if errors.Is(err, errNoLeader) || slices.Contains(refusals, call.Code(err)) {
 		a.opts.Replica.Refused(epoch, setEpoch, set)

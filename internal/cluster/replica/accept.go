@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/settings"
 )
 
 // maxConnections bounds the connections to the replication port. More are closed at once.
@@ -51,7 +52,7 @@ func (n *Node) Serve(l net.Listener) {
 // serveConn sends the log over one accepted connection until the connection breaks or the
 // role ends. The peer is a slave, or a starting master that catches up from this node.
 func (n *Node) serveConn(ctx context.Context, rs *roleState, socket net.Conn) {
-	c := newConn(ctx, socket, 512, n.env.Config().MaxSilence)
+	c := newConn(ctx, socket, 512, settings.HAMaxSilence.Of(n.env.Config().Settings))
 	defer c.close()
 	if _, err := c.in.Peek(1); err != nil {
 		return // closed without a byte, as a load balancer's health check does
@@ -85,7 +86,8 @@ func (n *Node) admit(ctx context.Context, rs *roleState, s *sender, from netip.A
 	}
 	members, ok := n.group.at(ctx, from, n.upstream.master())
 	if !ok {
-		return fmt.Errorf("no broker of cluster %s is registered at this address; haAllowedAddresses admits others", s.config.Cluster)
+		cluster := settings.ClusterName.Of(s.config.Settings)
+		return fmt.Errorf("no broker of cluster %s is registered at this address; haAllowedAddresses admits others", cluster)
 	}
 	theirs, err := s.greet()
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -104,7 +105,7 @@ func (n *Node) tryReturn(ctx context.Context) error {
 			return fmt.Errorf("%w (slave %d at %s)", errSlaveAway, id, addr)
 		}
 	}
-	if len(v.Members) == 0 && len(cfg.NameServers) > 0 && (!v.fresh || time.Since(n.started) < discoveryTimeout) {
+	if len(v.Members) == 0 && len(settings.NameServerAddrs.Of(cfg.Settings)) > 0 && (!v.fresh || time.Since(n.started) < discoveryTimeout) {
 		return errNoSlaveKnown
 	}
 	return ctx.Err()
@@ -154,7 +155,7 @@ func (n *Node) checkDuplicateMaster(f *profile) error {
 	if !f.master || self || n.protocol == controlled || errors.Is(f.matches(cfg, n.env.Log.FileSize()), errOtherGroup) {
 		return nil
 	}
-	return fmt.Errorf("%s at %s: %w", cfg.Name, f.Addr, errDuplicateMaster)
+	return fmt.Errorf("%s at %s: %w", settings.BrokerName.Of(cfg.Settings), f.Addr, errDuplicateMaster)
 }
 
 // checkWaitingMaster decides which of two Returning masters of one group goes first. It

@@ -11,6 +11,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -89,7 +90,8 @@ func TestFetchThatEndsInsideARecord(t *testing.T) {
 	for java, wantErr := range map[bool]bool{false: true, true: false} {
 		synctest.Test(t, func(t *testing.T) {
 			env := testEnv(nil)
-			env.Log, env.Broker, env.Config().MaxSilence = waitingLog{stalledLog{end: 100}}, idleBroker{}, time.Minute
+			env.Log, env.Broker = waitingLog{stalledLog{end: 100}}, idleBroker{}
+			env.Config().Settings = settings.HAMaxSilence.With(env.Config().Settings, time.Minute)
 			env.Dial = func(context.Context, string, string) (net.Conn, error) {
 				ours, theirs := net.Pipe()
 				go io.Copy(io.Discard, theirs)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
@@ -17,7 +18,7 @@ var errDiskHangs = errors.New("the disk hangs: a write or a flush of the log tak
 
 // Healthy returns why the broker cannot store messages, or nil.
 func (n *Node) Healthy() error {
-	if began := n.diskCheck.Load(); began != nil && time.Since(*began) > 2*n.env.Config().MaxLag {
+	if began := n.diskCheck.Load(); began != nil && time.Since(*began) > 2*settings.HAMaxLag.Of(n.env.Config().Settings) {
 		return errDiskHangs
 	}
 	if err := n.promotionErr.Load(); err != nil {
@@ -32,7 +33,9 @@ func (n *Node) Healthy() error {
 // Flushing a log without new bytes causes no I/O. A promotion can hang on other files
 // while the log is idle, so during a promotion the check also writes a small file.
 func (n *Node) watchDisk(ctx context.Context) {
-	sleep := func() bool { return base.Sleep(ctx, min(diskCheckInterval, n.env.Config().MaxLag)) }
+	sleep := func() bool {
+		return base.Sleep(ctx, min(diskCheckInterval, settings.HAMaxLag.Of(n.env.Config().Settings)))
+	}
 	for sleep() {
 		n.diskCheck.Store(new(time.Now()))
 		_ = n.env.Log.Flush(ctx) // Failure reports an error that lasts

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/settings"
 )
 
 // hangingLog blocks flushes and appends until the given times.
@@ -26,7 +27,7 @@ func TestBrokerIsUnhealthyWhileItsDiskHangs(t *testing.T) {
 	for _, c := range []struct{ flushes, appends time.Duration }{{flushes: 20 * time.Second}, {appends: 20 * time.Second}} {
 		synctest.Test(t, func(t *testing.T) {
 			n := &Node{env: *testEnv(nil)}
-			n.env.Config().MaxLag = 5 * time.Second
+			n.env.Config().Settings = settings.HAMaxLag.With(n.env.Config().Settings, 5*time.Second)
 			n.env.Log = hangingLog{flushes: time.Now().Add(c.flushes), appends: time.Now().Add(c.appends)}
 			go n.watchDisk(t.Context())
 			for i, want := range []error{nil, errDiskHangs, nil} {

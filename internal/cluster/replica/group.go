@@ -15,6 +15,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/nameservers"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
@@ -88,7 +89,7 @@ func (g *group) lookup(ctx context.Context) view {
 	g.asked = time.Now()
 	cfg, next := g.env.Config(), view{Members: map[int64]string{}}
 	maps.Copy(next.Members, g.view.Members)
-	servers := nameservers.New(cfg.NameServers, g.env.Invoke)
+	servers := nameservers.New(settings.NameServerAddrs.Of(cfg.Settings), g.env.Invoke)
 	for info := range nameservers.All[remoting.ClusterInfo](ctx, servers, probeTimeout, nameservers.ClusterRequest(), nil) {
 		if next.add(*info, cfg, g.env.Addr) {
 			break
@@ -137,12 +138,12 @@ func (g *group) keepCurrent(ctx context.Context) error {
 // lists another member of the group.
 func (v *view) add(info remoting.ClusterInfo, cfg *Config, self string) (found bool) {
 	v.fresh = true
-	for _, name := range info.ClusterAddrTable[cfg.Cluster] {
+	for _, name := range info.ClusterAddrTable[settings.ClusterName.Of(cfg.Settings)] {
 		for id, addr := range info.BrokerAddrTable[name].BrokerAddrs {
 			if addr == self {
 				continue
 			}
-			if v.cluster = append(v.cluster, addr); name == cfg.Name {
+			if v.cluster = append(v.cluster, addr); name == settings.BrokerName.Of(cfg.Settings) {
 				maps.DeleteFunc(v.Members, func(_ int64, a string) bool { return a == addr }) // its former id
 				v.Members[id], found = addr, true
 			}

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 
 	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -18,7 +19,9 @@ import (
 
 // testEnv is that of the broker a of cluster C. answer stands for the network.
 func testEnv(answer func(*remoting.Command) (*remoting.Command, error)) *Env {
-	cfg := &Config{Cluster: "C", Name: "a", NameServers: []string{"names"}, Allowed: []netip.Prefix{netip.MustParsePrefix("192.0.2.128/25")}}
+	v := settings.BrokerName.With(settings.ClusterName.With(new(settings.Values), "C"), "a")
+	v = settings.NameServerAddrs.With(v, []string{"names"})
+	cfg := &Config{Settings: v, Allowed: []netip.Prefix{netip.MustParsePrefix("192.0.2.128/25")}}
 	return &Env{
 		FS: memfs.New(), Dir: "/store", Addr: "192.0.2.1:1", Config: func() *Config { return cfg }, Logger: slog.New(slog.DiscardHandler),
 		Invoke: func(_ context.Context, _ string, req *remoting.Command) (*remoting.Command, error) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 )
 
@@ -75,7 +76,7 @@ type Node struct {
 
 // New returns a fenced node. The caller must call Close.
 func New(env Env) (*Node, error) {
-	n := &Node{env: env, protocol: protocol(env.Config().Controlled), started: time.Now(), setChanged: make(chan struct{}, 1)}
+	n := &Node{env: env, protocol: protocol(settings.ControllerMode.Of(env.Config().Settings)), started: time.Now(), setChanged: make(chan struct{}, 1)}
 	n.epochs.fsys, n.epochs.path = env.FS, filepath.Join(env.Dir, checkpoint.EpochsName)
 	if n.protocol == controlled {
 		if err := n.epochs.load(env.Logger); err != nil {
@@ -100,7 +101,7 @@ func (n *Node) Admit() (*Quorum, error) {
 	if err := rs.CheckMaster(); err != nil {
 		return nil, err
 	}
-	if set := rs.quorum.set; set != nil && int(set.size.Load()) < n.env.Config().MinInSync {
+	if set := rs.quorum.set; set != nil && int(set.size.Load()) < settings.MinInSyncReplicas.Of(n.env.Config().Settings) {
 		return nil, ErrTooFewInSync
 	}
 	return rs.quorum, nil

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -78,13 +79,14 @@ var errOtherGroup = errors.New("it belongs to another group")
 // matches returns nil if the broker belongs to this group and can replicate with this
 // broker, and otherwise the reason why not.
 func (f *profile) matches(cfg *Config, fileSize int64) error {
-	if cluster, name := f.settings.Value("brokerClusterName"), f.settings.Value("brokerName"); cluster != cfg.Cluster || name != cfg.Name {
-		return fmt.Errorf("%s: %w: it is %s of cluster %s, this is %s of cluster %s", f.Addr, errOtherGroup, name, cluster, cfg.Name, cfg.Cluster)
+	ownCluster, ownName := settings.ClusterName.Of(cfg.Settings), settings.BrokerName.Of(cfg.Settings)
+	if cluster, name := f.settings.Value("brokerClusterName"), f.settings.Value("brokerName"); cluster != ownCluster || name != ownName {
+		return fmt.Errorf("%s: %w: it is %s of cluster %s, this is %s of cluster %s", f.Addr, errOtherGroup, name, cluster, ownName, ownCluster)
 	}
 	if theirs := f.settings.Value("mappedFileSizeCommitLog"); theirs != strconv.FormatInt(fileSize, 10) {
 		return fmt.Errorf("mappedFileSizeCommitLog is %s at %s and %d here; it must be the same", theirs, f.Addr, fileSize)
 	}
-	if strings.EqualFold(f.settings.Value("enableControllerMode"), "true") != cfg.Controlled {
+	if strings.EqualFold(f.settings.Value("enableControllerMode"), "true") != settings.ControllerMode.Of(cfg.Settings) {
 		return fmt.Errorf("%s: %w", f.Addr, errOtherProtocol)
 	}
 	return nil

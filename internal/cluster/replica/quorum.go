@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/settings"
 )
 
 // maxGap is how many bytes a classic slave may lag and still be waited for.
@@ -102,9 +104,9 @@ func (q *Quorum) Notify(end offset, done func(error)) {
 	case q.set == nil && 1+q.countLocked(func(s *slave) bool { return s.near(end) }) < cfg.Copies:
 		done(ErrNoSlave)
 	default:
-		q.waiters = append(q.waiters, waiter{end, time.Now().Add(cfg.AckTimeout), done})
+		q.waiters = append(q.waiters, waiter{end, time.Now().Add(settings.SlaveTimeout.Of(cfg.Settings)), done})
 		if len(q.waiters) == 1 {
-			q.expireInLocked(cfg.AckTimeout)
+			q.expireInLocked(settings.SlaveTimeout.Of(cfg.Settings))
 		}
 	}
 }
@@ -206,7 +208,7 @@ func (q *Quorum) limitReadsLocked(cfg *Config) {
 		if s.acked >= s.target {
 			s.target, s.targetTime = end, now
 		}
-		if s.near(end) && now.Sub(s.targetTime) <= cfg.AckTimeout {
+		if s.near(end) && now.Sub(s.targetTime) <= settings.SlaveTimeout.Of(cfg.Settings) {
 			acked = append(acked, s.acked)
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/settings"
 )
 
 // rig is a quorum over a log that is only an end and a confirm offset.
@@ -21,7 +23,7 @@ func (r *rig) Confirm(to offset)          { r.visible = to }
 // withRig runs f under a fake clock. In controller mode the master has id 1 and is alone.
 func withRig(t *testing.T, d protocol, copies int, f func(*rig)) {
 	synctest.Test(t, func(t *testing.T) {
-		r := &rig{t: t, cfg: Config{Copies: copies, AllAck: true, AckTimeout: 3 * time.Second, MaxLag: 5 * time.Second}}
+		r := &rig{t: t, cfg: Config{Settings: new(settings.Values), Copies: copies}}
 		r.Quorum = newClassicQuorum(r, func() *Config { return &r.cfg })
 		if d == controlled {
 			r.Quorum = newControlledQuorum(r, r.config, 1, nil)
@@ -70,7 +72,7 @@ func TestClassicQuorumCountsEachSlaveOnce(t *testing.T) {
 			r.acknowledge(a, r.end)
 			r.connect(0, r.end) // a again
 		})
-		if took := time.Since(began); took != r.cfg.AckTimeout {
+		if took := time.Since(began); took != settings.SlaveTimeout.Of(r.cfg.Settings) {
 			r.t.Errorf("waited %v", took)
 		}
 		r.end += maxGap
@@ -105,7 +107,7 @@ func TestClassicMasterShowsWhatItsWorkingSlavesHave(t *testing.T) {
 		shows("three copies", 100)
 		r.remove(b)
 		shows("one slave is gone", 200)
-		time.Sleep(r.cfg.AckTimeout + 1)
+		time.Sleep(settings.SlaveTimeout.Of(r.cfg.Settings) + 1)
 		shows("the other is late", unlimited)
 		r.acknowledge(a, 300)
 		shows("it has caught up", 300)

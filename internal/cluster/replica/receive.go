@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/settings"
 )
 
 const (
@@ -52,7 +53,7 @@ func (n *Node) connect(ctx context.Context, haAddr string, h handshake) (*receiv
 		return nil, err
 	}
 	r := &receiver{protocol: n.protocol, log: n.env.Log, config: n.env.Config(), file: &n.epochs, state: &n.upstream}
-	r.conn = newConn(ctx, socket, receiveBuffer, r.config.MaxSilence)
+	r.conn = newConn(ctx, socket, receiveBuffer, settings.HAMaxSilence.Of(r.config.Settings))
 	if n.protocol == controlled {
 		if err = r.conn.write(appendHandshake(nil, h)); err == nil {
 			r.epochs, err = readHandshakeResponse(r.conn.in)
@@ -191,7 +192,7 @@ func (r *receiver) sendAck(end offset) error {
 }
 
 func (r *receiver) sendHeartbeats(ctx context.Context) error {
-	for base.Sleep(ctx, r.config.Heartbeat) {
+	for base.Sleep(ctx, settings.HAHeartbeat.Of(r.config.Settings)) {
 		if err := r.sendAck(0); err != nil {
 			return err
 		}

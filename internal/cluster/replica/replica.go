@@ -44,9 +44,9 @@ import (
 	"math"
 	"net"
 	"net/netip"
-	"time"
 
 	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -134,22 +134,11 @@ type Mirror interface {
 	FetchProgress(ctx context.Context) (apply func(), err error)
 }
 
-// Config holds the settings of replication. broker.Config documents them.
+// Config holds the broker's settings, and what is derived from them once.
 type Config struct {
-	Cluster, Name string
-	NameServers   []string
-	Controlled    bool
-	MasterHAAddr  string
-	Allowed       []netip.Prefix
-
-	Copies    int // brokers that must have a message, the master included; at least MinInSync
-	MinInSync int
-	AllAck    bool
-
-	Learner, FromLastFile bool
-
-	BatchSize                                 int
-	AckTimeout, MaxLag, Heartbeat, MaxSilence time.Duration
+	Settings *settings.Values
+	Copies   int            // brokers that must have a message, the master included; at least minInSyncReplicas
+	Allowed  []netip.Prefix // haAllowedAddresses, parsed
 }
 
 // Env is what a node works with. Every field must be set.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/settings"
 )
 
 const (
@@ -73,7 +74,7 @@ func (s *sender) run(ctx context.Context) error {
 }
 
 func (s *sender) sendLog(ctx context.Context) (err error) {
-	size := min(max(s.config.BatchSize, 1<<10), maxFrame)
+	size := min(max(settings.HATransferBatchSize.Of(s.config.Settings), 1<<10), maxFrame)
 	buf := make([]byte, max(sendBuffer/size, 1)*size)
 	var frames [][]byte
 	for {
@@ -139,7 +140,8 @@ func (s *sender) write(frames ...[]byte) error {
 func (s *sender) sendHeartbeats(ctx context.Context) error {
 	for base.Sleep(ctx, confirmInterval) {
 		s.mu.Lock()
-		due := time.Since(s.lastTime) >= s.config.Heartbeat || s.protocol == controlled && s.lastHead.confirm != s.quorum.confirmed()
+		idle := time.Since(s.lastTime) >= settings.HAHeartbeat.Of(s.config.Settings)
+		due := idle || s.protocol == controlled && s.lastHead.confirm != s.quorum.confirmed()
 		s.mu.Unlock()
 		if due {
 			if err := s.write(nil); err != nil {

@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/settings"
 )
 
 // A recordLog reads as the store does: whole records, and a new buffer for a large one.
@@ -56,7 +58,8 @@ func TestSenderGathersFrames(t *testing.T) {
 	log.bad = log.ends[1900]
 	list := epochs{{1, 0}, {2, log.ends[100]}, {5, log.ends[101]}}
 	ours, theirs := net.Pipe()
-	s := &sender{conn: &conn{socket: ours}, protocol: controlled, log: log, config: &Config{BatchSize: frameSize}, epochs: list, quorum: &Quorum{log: log}, slave: new(slave)}
+	cfg := &Config{Settings: settings.HATransferBatchSize.With(new(settings.Values), frameSize)}
+	s := &sender{conn: &conn{socket: ours}, protocol: controlled, log: log, config: cfg, epochs: list, quorum: &Quorum{log: log}, slave: new(slave)}
 	failed := make(chan error, 1)
 	go func() {
 		failed <- s.sendLog(t.Context())
@@ -93,10 +96,12 @@ func (l *limitedLog) Confirm(to offset) { l.visible.Store(int64(to)) }
 func TestSlaveThatStopsReadingHidesNothing(t *testing.T) {
 	const patience = 10 * time.Second
 	log := &limitedLog{recordLog: recordLog{bytes: make([]byte, 100), ends: []offset{100}, bad: unlimited}}
-	cfg := &Config{Copies: 2, AckTimeout: 4 * confirmInterval, Heartbeat: patience, MaxSilence: patience}
+	v := settings.SlaveTimeout.With(new(settings.Values), 4*confirmInterval)
+	v = settings.HAHeartbeat.With(settings.HAMaxSilence.With(v, patience), patience)
+	cfg := &Config{Settings: v, Copies: 2}
 	ours, theirs := net.Pipe()
 	s := &sender{
-		conn: newConn(t.Context(), ours, 512, cfg.MaxSilence), protocol: classic, log: log, config: cfg,
+		conn: newConn(t.Context(), ours, 512, settings.HAMaxSilence.Of(cfg.Settings)), protocol: classic, log: log, config: cfg,
 		quorum: newClassicQuorum(log, func() *Config { return cfg }), slave: new(slave),
 	}
 	ended := make(chan error)

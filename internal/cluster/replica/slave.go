@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/settings"
 )
 
 const (
@@ -63,8 +64,8 @@ func (n *Node) replicateOnce(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	haAddr := cmp.Or(cfg.MasterHAAddr, master.haAddr)
-	r, err := n.connect(ctx, haAddr, handshake{id: n.Role().ID, learner: cfg.Learner})
+	haAddr := cmp.Or(settings.HAMasterAddress.Of(cfg.Settings), master.haAddr)
+	r, err := n.connect(ctx, haAddr, handshake{id: n.Role().ID, learner: settings.AsyncLearner.Of(cfg.Settings)})
 	if err != nil {
 		return err
 	}
@@ -89,7 +90,7 @@ func (n *Node) replicateOnce(ctx context.Context) error {
 	// consume queue its messages get. keepMirroring retries and logs a failure.
 	_ = mirror.CopyConfig(ctx)
 	start := theirs.first
-	if cfg.FromLastFile {
+	if settings.SyncFromLastFile.Of(cfg.Settings) {
 		start = theirs.end - theirs.end%offset(n.env.Log.FileSize())
 	}
 	if err := r.request(ctx, master, theirs, start); err != nil {
@@ -114,7 +115,7 @@ func (n *Node) findMaster(ctx context.Context) (*profile, error) {
 		return n.masterAt(ctx, n.upstream.master())
 	}
 	master, err := n.masterAt(ctx, cmp.Or(n.group.lookup(ctx).Members[0], n.upstream.master()))
-	if fixed := n.env.Config().MasterHAAddr; fixed != "" && (err != nil || master.haAddr != fixed) {
+	if fixed := settings.HAMasterAddress.Of(n.env.Config().Settings); fixed != "" && (err != nil || master.haAddr != fixed) {
 		// haMasterAddress is a replication address, but comparing logs needs the remoting
 		// address. By default the remoting port is the replication port minus one.
 		host, port, _ := net.SplitHostPort(fixed) // the broker has validated it

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/settings"
 )
 
 // joinWithin is the largest lag, in time, at which a slave starts to count as keeping up.
@@ -84,11 +85,11 @@ func (q *Quorum) reviewLocked(cfg *Config) {
 		if took := now.Sub(s.targetTime); s.acked >= s.target {
 			s.keepsUp = !s.learner && (s.keepsUp || took <= joinWithin || s.acked >= end)
 			s.target, s.targetTime = end, now
-		} else if took > cfg.MaxLag {
+		} else if took > settings.HAMaxLag.Of(cfg.Settings) {
 			s.keepsUp = false
 		}
 	}
-	if cfg.AllAck {
+	if settings.AllAckInSyncStateSet.Of(cfg.Settings) {
 		q.confirmLocked()
 	}
 	if set.minAcked >= set.confirm {

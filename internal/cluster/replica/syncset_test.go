@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/settings"
 )
 
 func (r *rig) proposes(want ...int64) {
@@ -104,7 +106,7 @@ func TestSlaveJoinsUnderLoadAndLeavesWhenItStandsStill(t *testing.T) {
 		r.put(ErrSlaveTimeout, func() { r.acknowledge(s, 200) })
 		r.proposes(1, 2)
 		r.agree(2, []int64{1, 2})
-		time.Sleep(r.cfg.MaxLag)
+		time.Sleep(settings.HAMaxLag.Of(r.cfg.Settings))
 		r.proposes(1)
 	})
 }

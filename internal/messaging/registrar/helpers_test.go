@@ -12,6 +12,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
 	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/namesrv"
@@ -42,6 +43,7 @@ func startRig(t *testing.T, timeout time.Duration, nameServers ...string) *rig {
 	if err != nil {
 		t.Fatal(err)
 	}
+	cfg := settings.RegisterTimeout.With(settings.RegisterPeriod.With(new(settings.Values), time.Minute), timeout)
 	r := &rig{t: t}
 	r.permission.Store(remoting.PermRead | remoting.PermWrite)
 	r.Start(Env{
@@ -49,8 +51,8 @@ func startRig(t *testing.T, timeout time.Duration, nameServers ...string) *rig {
 		Topics: topics, Static: static, Role: func() replica.Role { return replica.Role{Master: true} },
 		LogRange:    func() (first, end message.PhysicalOffset) { return 0, 0 },
 		CheckMaster: func(context.Context, string) error { return nil },
-		Permission:  r.permission.Load, Period: func() time.Duration { return time.Minute }, Timeout: func() time.Duration { return timeout },
-		Patience: limit, Log: log,
+		Settings:    func() *settings.Values { return settings.BrokerPermission.With(cfg, r.permission.Load()) },
+		Patience:    limit, Log: log,
 	})
 	t.Cleanup(func() { _ = r.Stop(context.Background()) }) // a name server may be gone
 	return r

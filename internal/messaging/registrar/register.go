@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/gantrymq/gantry/internal/cluster/replica"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -12,7 +13,7 @@ func (r *Registrar) registerWith(s *nameServer) error {
 	if r.ctx.Err() != nil {
 		return errRegistrarClosed
 	}
-	ctx, cancel := context.WithTimeout(r.ctx, r.env.Timeout())
+	ctx, cancel := context.WithTimeout(r.ctx, settings.RegisterTimeout.Of(r.env.Settings()))
 	defer cancel()
 	roleChanges := r.brokerChanges.Load()
 	role := r.env.Role()
@@ -27,7 +28,7 @@ func (r *Registrar) registerWith(s *nameServer) error {
 	}
 	// A name server takes topics only when their version differs, so changes of
 	// the permission count into it.
-	permChanges, perm := r.brokerChanges.Load(), r.env.Permission()
+	permChanges, perm := r.brokerChanges.Load(), settings.BrokerPermission.Of(r.env.Settings())
 	if s.wipe.wiped {
 		perm &^= remoting.PermWrite
 	}

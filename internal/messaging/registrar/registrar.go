@@ -24,6 +24,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/nameservers"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -56,10 +57,7 @@ type Env struct {
 	// CheckMaster returns an error if another live master of this name is at addr.
 	CheckMaster func(ctx context.Context, addr string) error
 
-	// These return the current brokerPermission, registerNameServerPeriod and
-	// registerBrokerTimeoutMills.
-	Permission      func() int32
-	Period, Timeout func() time.Duration
+	Settings func() *settings.Values // the current settings
 
 	// Patience replaces the constant of that name, unless it is 0.
 	Patience time.Duration
@@ -352,7 +350,7 @@ func (r *Registrar) isRunning(s *nameServer) bool {
 // period is the time between registrations; upstream too keeps it between 10 s
 // and 1 min.
 func (r *Registrar) period() time.Duration {
-	return min(max(r.env.Period(), 10*time.Second), time.Minute)
+	return min(max(settings.RegisterPeriod.Of(r.env.Settings()), 10*time.Second), time.Minute)
 }
 
 // unregister removes this broker from the name servers, after the last round. It waits only
