@@ -7,6 +7,7 @@ package tier
 
 import (
 	"flag"
+	"runtime"
 	"testing"
 
 	_ "pgregory.net/rapid" // defines -rapid.seed
@@ -18,6 +19,7 @@ var ballast []byte
 
 func init() {
 	ballast = make([]byte, 32<<20)
+	runtime.KeepAlive(ballast)
 	if seed := flag.Lookup("rapid.seed").Value; seed.String() == "0" {
 		if err := seed.Set("1"); err != nil {
 			panic(err)
@@ -47,6 +49,6 @@ func Sample[T any](n int, cases []T) []T {
 func Full(tb testing.TB, why string) {
 	tb.Helper()
 	if testing.Short() {
-		tb.Skip("not with -short: ", why)
+		tb.Skip("not with -short:", why)
 	}
 }
