@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"context"
 	"encoding/json"
 	"net"
 	"net/netip"
@@ -11,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/access"
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -25,40 +25,15 @@ func (c addressedConn) RemoteAddr() net.Addr {
 }
 
 // signedPeer returns a client that seems to connect from an address.
-func (r *rig) signedPeer(keys access.Credentials, from string) *peer {
-	p := r.dialPeer(keys.AccessKey, keys.Sign, func(c net.Conn) net.Conn { return addressedConn{c, netip.MustParseAddr(from)} })
-	r.t.Cleanup(p.close)
+func (r *rig) signedPeer(keys access.Credentials, from string) *Peer {
+	p := NewPeer(r.t, keys.AccessKey, Pipe(func(c net.Conn) { r.b.server.ServeConn(addressedConn{c, netip.MustParseAddr(from)}) }), keys.Sign)
+	r.t.Cleanup(p.Close)
 	return p
 }
 
 // as returns the client of a user whose password is its name and "-secret".
-func (r *rig) as(user string) *peer {
+func (r *rig) as(user string) *Peer {
 	return r.signedPeer(access.Credentials{AccessKey: user, SecretKey: user + "-secret"}, "127.0.0.1")
-}
-
-// askFields sends a request with fields given as name and value in turn.
-func (p *peer) askFields(code int32, body string, fields ...string) *remoting.Command {
-	p.t.Helper()
-	req := remoting.NewRequest(code, nil)
-	req.Body = []byte(body)
-	for i := 0; i < len(fields); i += 2 {
-		req.Ext.Set(fields[i], fields[i+1])
-	}
-	resp, err := p.invoke(context.Background(), req)
-	if err != nil {
-		p.t.Fatal(err)
-	}
-	return resp
-}
-
-// answered is askFields for a request that must get the code want.
-func (p *peer) answered(want, code int32, body string, fields ...string) *remoting.Command {
-	p.t.Helper()
-	resp := p.askFields(code, body, fields...)
-	if resp.Code != want {
-		p.t.Errorf("%s of %s %q %s: %v, want code %d", remoting.RequestName(code), p.id, fields, body, resp, want)
-	}
-	return resp
 }
 
 const denied = remoting.CodeNoPermission
@@ -86,7 +61,7 @@ func startWithAccounts(t *testing.T) *rig {
 	home := t.TempDir()
 	writeBelow(t, home, map[string]string{"conf/plain_acl.yml": testAccounts})
 	r := startRig(t, func(o *Options) { o.Config.Access = AccessConfig{ACL: true, Home: home} })
-	r.peer = r.as("manager")
+	r.Peer = r.as("manager")
 	return r
 }
 
@@ -100,7 +75,7 @@ func withUsers(o *Options) {
 // startWithUsers starts a broker with users. The rig's own client is root.
 func startWithUsers(t testing.TB, change ...func(*Options)) *rig {
 	r := startRig(t, append(change, withUsers)...)
-	r.peer = r.as("root")
+	r.Peer = r.as("root")
 	return r
 }
 
@@ -116,11 +91,11 @@ func allowing(grants ...string) string {
 }
 
 // newUser creates a user and returns its client.
-func (r *rig) newUser(name string, grants ...string) *peer {
+func (r *rig) newUser(name string, grants ...string) *Peer {
 	r.t.Helper()
-	r.answered(0, access.ReqCreateUser, `{"password":"`+name+`-secret"}`, "username", name)
+	r.Answered(0, access.ReqCreateUser, `{"password":"`+name+`-secret"}`, "username", name)
 	if len(grants) > 0 {
-		r.answered(0, access.ReqCreateACL, allowing(grants...), "subject", "User:"+name)
+		r.Answered(0, access.ReqCreateACL, allowing(grants...), "subject", "User:"+name)
 	}
 	return r.as(name)
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/access"
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -92,7 +93,7 @@ func playAccessSet(t *testing.T, set accessLine, rows []accessLine) {
 		if writeBelow(t, home, row.Files); strings.HasPrefix(row.Note, "7 s after") {
 			time.Sleep(3 * time.Second)
 		}
-		got, err := r.signedPeer(access.Credentials{}, row.From).invoke(t.Context(), row.command(t))
+		got, err := r.signedPeer(access.Credentials{}, row.From).Invoke(t.Context(), row.command(t))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -102,20 +103,20 @@ func playAccessSet(t *testing.T, set accessLine, rows []accessLine) {
 	}
 }
 
-func (l *accessLine) prepare(admin *peer) {
+func (l *accessLine) prepare(admin *Peer) {
 	for _, body := range append(l.Users, l.ACLs...) {
 		var of struct{ Username, Subject string }
 		if err := json.Unmarshal(body, &of); err != nil {
-			admin.t.Fatal(err)
+			admin.T.Fatal(err)
 		}
 		if of.Username != "" {
-			admin.answered(0, access.ReqCreateUser, string(body), "username", of.Username)
+			admin.Answered(0, access.ReqCreateUser, string(body), "username", of.Username)
 		} else {
-			admin.answered(0, access.ReqCreateACL, string(body), "subject", of.Subject)
+			admin.Answered(0, access.ReqCreateACL, string(body), "subject", of.Subject)
 		}
 	}
 	for _, topic := range l.Topics {
-		admin.createTopic(topic, 4)
+		admin.CreateTopic(topic, 4)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/api/remotingapi"
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -34,18 +35,18 @@ func TestNoRequestPassesWithoutRights(t *testing.T) {
 			r.newUser("labourer", "Topic:Other All", "Group:other All")
 		}
 		fields := []string{
-			"msgId", r.send("T", 0, "private").MsgID, "offset", "0", "commitLogOffset", "0",
+			"msgId", r.Send("T", 0, "private").MsgID, "offset", "0", "commitLogOffset", "0",
 			"topic", "T", "b", "T", "group", "G", "groupName", "G", "consumerGroup", "G",
 		}
-		state := func() string { return fmt.Sprint(r.b.topics.Version(), r.b.groups.Len(), r.bodies("T", 0, 0)) }
+		state := func() string { return fmt.Sprint(r.b.topics.Version(), r.b.groups.Len(), r.Bodies("T", 0, 0)) }
 		state() // the pull creates its group
 		before, anonymous, labourer := state(), r.newPeer(""), r.as("labourer")
 		for _, code := range r.b.api.Mux().Codes() {
-			anonymous.answered(denied, code, body, fields...)
+			anonymous.Answered(denied, code, body, fields...)
 			if code == remoting.ReqSendReplyMessage || code == remoting.ReqSendReplyMessageV2 {
 				continue
 			}
-			if resp := labourer.answered(denied, code, body, fields...); len(resp.Body)+len(resp.Ext) > 0 {
+			if resp := labourer.Answered(denied, code, body, fields...); len(resp.Body)+len(resp.Ext) > 0 {
 				t.Errorf("%s: the refusal of %d tells %v %q", model, code, resp.Ext, resp.Body)
 			}
 		}
@@ -56,32 +57,32 @@ func TestNoRequestPassesWithoutRights(t *testing.T) {
 }
 
 func TestBatchNeedsPermissionLikeAMessage(t *testing.T) {
-	startWithAccounts(t).as("labourer").refused(denied, remoting.ReqSendBatchMessage, sendHeader("Bills", 0), []byte("x"))
+	startWithAccounts(t).as("labourer").Refused(denied, remoting.ReqSendBatchMessage, SendHeader("Bills", 0), []byte("x"))
 }
 
 func TestRetryTopicNeedsItsOwnGroup(t *testing.T) {
 	p := startWithAccounts(t).as("labourer")
-	p.send("%RETRY%billing", 0, "x")
-	h := sendHeader("%RETRY%other", 0)
+	p.Send("%RETRY%billing", 0, "x")
+	h := SendHeader("%RETRY%other", 0)
 	h.ProducerGroup = "billing"
-	p.refused(denied, remoting.ReqSendMessageV2, h, []byte("x"))
-	p.refused(denied, remoting.ReqSendMessage, &h.SendMessageRequest, []byte("x"))
+	p.Refused(denied, remoting.ReqSendMessageV2, h, []byte("x"))
+	p.Refused(denied, remoting.ReqSendMessage, &h.SendMessageRequest, []byte("x"))
 }
 
 func TestLightQueuesNeedPermission(t *testing.T) {
-	h := sendHeader("Orders", 0, message.PropInnerMultiDispatch, "%LMQ%other")
+	h := SendHeader("Orders", 0, message.PropInnerMultiDispatch, "%LMQ%other")
 	p := startWithAccounts(t).as("labourer")
-	p.refused(denied, remoting.ReqSendMessageV2, h, []byte("x"))
+	p.Refused(denied, remoting.ReqSendMessageV2, h, []byte("x"))
 	batch, _ := message.AppendBatchItem(nil, message.BatchItem{Body: []byte("x"), Properties: message.Properties(h.Properties)})
-	p.refused(denied, remoting.ReqSendBatchMessage, sendHeader("Orders", 0), batch)
+	p.Refused(denied, remoting.ReqSendBatchMessage, SendHeader("Orders", 0), batch)
 }
 
 func TestOnlyAdministratorsManageAccounts(t *testing.T) {
 	r := startWithAccounts(t)
 	fields := []string{"accessKey", "newcomer", "secretKey", "newcomer-secret", "admin", "true", "globalWhiteAddrs", "10.0.0.1"}
 	for code := access.ReqUpdateAccount; code <= access.ReqGetAccounts; code++ {
-		r.as("labourer").answered(denied, code, "", fields...)
-		r.answered(0, code, "", fields...)
+		r.as("labourer").Answered(denied, code, "", fields...)
+		r.Answered(0, code, "", fields...)
 	}
 }
 
@@ -89,8 +90,8 @@ func TestAccountsAreChangedInTheirFiles(t *testing.T) {
 	r := startWithAccounts(t)
 	home := r.b.config().Access.Home
 	writeBelow(t, home, map[string]string{"conf/acl/team.yml": "accounts:\n- {accessKey: labourer, secretKey: labourer-secret, groupPerms: [g=SUB], owner: ann}"})
-	r.answered(0, access.ReqUpdateAccount, "", "accessKey", "labourer", "topicPerms", "Fresh=PUB")
-	r.as("labourer").send("Fresh", 0, "x")
+	r.Answered(0, access.ReqUpdateAccount, "", "accessKey", "labourer", "topicPerms", "Fresh=PUB")
+	r.as("labourer").Send("Fresh", 0, "x")
 	file := filepath.Join(home, "conf/acl/team.yml")
 	text, _ := os.ReadFile(file)
 	for _, want := range []string{"Fresh=PUB", "g=SUB", "owner: ann", "counter: 1"} {
@@ -98,11 +99,11 @@ func TestAccountsAreChangedInTheirFiles(t *testing.T) {
 			t.Errorf("no %q in:\n%s", want, text)
 		}
 	}
-	r.answered(0, access.ReqUpdateWhiteList, "", "globalWhiteAddrs", "10.0.0.{1,2},10.1.*.*", "aclFileFullPath", file)
-	r.answered(0, access.ReqDeleteAccount, "", "accessKey", "labourer") // from both files
+	r.Answered(0, access.ReqUpdateWhiteList, "", "globalWhiteAddrs", "10.0.0.{1,2},10.1.*.*", "aclFileFullPath", file)
+	r.Answered(0, access.ReqDeleteAccount, "", "accessKey", "labourer") // from both files
 	r.restart()
-	r.as("labourer").refused(denied, remoting.ReqSendMessageV2, sendHeader("Orders", 0), []byte("x"))
-	got := r.signedPeer(access.Credentials{AccessKey: "manager"}, "10.0.0.2").answered(0, access.ReqGetAccounts, "").Body
+	r.as("labourer").Refused(denied, remoting.ReqSendMessageV2, SendHeader("Orders", 0), []byte("x"))
+	got := r.signedPeer(access.Credentials{AccessKey: "manager"}, "10.0.0.2").Answered(0, access.ReqGetAccounts, "").Body
 	if want := `{"globalWhiteAddrs":["10.0.0.{1,2}","10.1.*.*"],"plainAccessConfigs":[{"accessKey":"manager","admin":true}]}`; string(got) != want {
 		t.Errorf("a white address sees %s, want %s", got, want)
 	}
@@ -114,28 +115,28 @@ func TestInvalidAccountChangesNothing(t *testing.T) {
 		{"accessKey", ""}, {"accessKey", "newcomer"}, {"secretKey", "tiny"}, {"admin", "perhaps"}, {"topicPerms", "A=PUB,B"},
 		{"groupPerms", "g=READ"}, {"defaultTopicPerm", "pub"}, {"whiteRemoteAddress", "10.0.0.0/8"},
 	} {
-		if resp := r.answered(209, access.ReqUpdateAccount, "", "accessKey", "labourer", bad[0], bad[1]); strings.Contains(resp.Remark, "tiny") {
+		if resp := r.Answered(209, access.ReqUpdateAccount, "", "accessKey", "labourer", bad[0], bad[1]); strings.Contains(resp.Remark, "tiny") {
 			t.Errorf("the answer has the secret: %v", resp)
 		}
 	}
-	r.answered(210, access.ReqDeleteAccount, "", "accessKey", "stranger")
-	r.answered(211, access.ReqUpdateWhiteList, "")
-	r.answered(211, access.ReqUpdateWhiteList, "", "globalWhiteAddrs", "10.0.0.1,host")
-	r.answered(211, access.ReqUpdateWhiteList, "", "globalWhiteAddrs", "10.0.0.1", "aclFileFullPath", filepath.Join(t.TempDir(), "x.yml"))
+	r.Answered(210, access.ReqDeleteAccount, "", "accessKey", "stranger")
+	r.Answered(211, access.ReqUpdateWhiteList, "")
+	r.Answered(211, access.ReqUpdateWhiteList, "", "globalWhiteAddrs", "10.0.0.1,host")
+	r.Answered(211, access.ReqUpdateWhiteList, "", "globalWhiteAddrs", "10.0.0.1", "aclFileFullPath", filepath.Join(t.TempDir(), "x.yml"))
 	if text, _ := os.ReadFile(filepath.Join(r.b.config().Access.Home, "conf/plain_acl.yml")); string(text) != testAccounts {
 		t.Errorf("the file has become:\n%s", text)
 	}
-	r.as("labourer").send("Orders", 0, "x")
+	r.as("labourer").Send("Orders", 0, "x")
 }
 
-func (p *peer) usersAndPolicies() string {
-	return string(p.answered(0, access.ReqListUsers, "").Body) + string(p.answered(0, access.ReqListACLs, "").Body)
+func usersAndPolicies(p *Peer) string {
+	return string(p.Answered(0, access.ReqListUsers, "").Body) + string(p.Answered(0, access.ReqListACLs, "").Body)
 }
 
 func TestInvalidUserOrPolicyChangesNothing(t *testing.T) {
 	r := startWithUsers(t)
 	r.newUser("ann", "Topic:T Pub")
-	before := r.usersAndPolicies()
+	before := usersAndPolicies(r.Peer)
 	for _, tc := range []struct {
 		code       int32
 		name, body string
@@ -163,13 +164,13 @@ func TestInvalidUserOrPolicyChangesNothing(t *testing.T) {
 		{access.ReqUpdateACL, "ann", strings.Replace(allowing("Topic:T Sub"), "Allow", "Grant", 1), 16, "decision"},
 		{access.ReqDeleteACL, "root", ``, 16, "acl is not exist"},
 	} {
-		if resp := r.answered(tc.want, tc.code, tc.body, "username", tc.name, "subject", "User:"+tc.name); !strings.Contains(resp.Remark, tc.remark) {
+		if resp := r.Answered(tc.want, tc.code, tc.body, "username", tc.name, "subject", "User:"+tc.name); !strings.Contains(resp.Remark, tc.remark) {
 			t.Errorf("%s: %v, want %q", tc.body, resp, tc.remark)
 		}
 	}
-	r.answered(denied, access.ReqDeleteACL, "", "subject", "User:ann", "resource", "T")
-	live := r.usersAndPolicies()
-	if r.restart(); live != before || r.as("root").usersAndPolicies() != before {
+	r.Answered(denied, access.ReqDeleteACL, "", "subject", "User:ann", "resource", "T")
+	live := usersAndPolicies(r.Peer)
+	if r.restart(); live != before || usersAndPolicies(r.as("root")) != before {
 		t.Errorf("changed from %s to %s, or on disk", before, live)
 	}
 }
@@ -179,7 +180,7 @@ func TestStoredMessageNeedsItsOwnTopic(t *testing.T) {
 	p := r.newUser("ann", "Topic:Mine All", "Group:g All")
 	for _, props := range [][]string{nil, {message.PropDelay, "1"}, {message.PropRealTopic, "Mine"}} {
 		for topic, want := range map[string]int32{"Mine": 0, "Payroll": denied} {
-			id := r.send(topic, 0, "x", props...).MsgID
+			id := r.Send(topic, 0, "x", props...).MsgID
 			_, at, _ := message.ParseOffsetID(id)
 			fields := []string{"offset", fmt.Sprint(at), "commitLogOffset", fmt.Sprint(at), "msgId", id, "group", "g", "consumerGroup", "g", "delayLevel", "1"}
 			codes := []int32{remoting.ReqViewMessageByID, remoting.ReqConsumerSendMsgBack}
@@ -187,8 +188,8 @@ func TestStoredMessageNeedsItsOwnTopic(t *testing.T) {
 				codes = append(codes, remoting.ReqEndTransaction, remoting.ReqConsumeMessageDirectly, remoting.ReqResumeCheckHalfMessage)
 			}
 			for _, code := range codes {
-				p.answered(want, code, "", append(fields, "topic", "Mine")...)
-				if resp := p.answered(want, code, "", fields...); strings.Contains(resp.Remark, "Payroll") {
+				p.Answered(want, code, "", append(fields, "topic", "Mine")...)
+				if resp := p.Answered(want, code, "", fields...); strings.Contains(resp.Remark, "Payroll") {
 					t.Errorf("the refusal tells the topic: %v", resp)
 				}
 			}
@@ -198,29 +199,29 @@ func TestStoredMessageNeedsItsOwnTopic(t *testing.T) {
 
 func TestAbsentTopicIsNoWayAround(t *testing.T) {
 	p := startWithUsers(t).newUser("ann", "Topic:Mine All", "Group:g All")
-	p.answered(0, remoting.ReqGetConsumeStats, "", "consumerGroup", "g", "topic", "Mine")
-	p.answered(denied, remoting.ReqGetConsumeStats, "", "consumerGroup", "g")
-	p.answered(denied, remoting.ReqGetConsumeStats, "", "consumerGroup", "g", "topic", "Mine", "topicList", "Mine; Payroll")
-	p.answered(denied, remoting.ReqCloneGroupOffset, "", "srcGroup", "g", "destGroup", "g")
+	p.Answered(0, remoting.ReqGetConsumeStats, "", "consumerGroup", "g", "topic", "Mine")
+	p.Answered(denied, remoting.ReqGetConsumeStats, "", "consumerGroup", "g")
+	p.Answered(denied, remoting.ReqGetConsumeStats, "", "consumerGroup", "g", "topic", "Mine", "topicList", "Mine; Payroll")
+	p.Answered(denied, remoting.ReqCloneGroupOffset, "", "srcGroup", "g", "destGroup", "g")
 }
 
 func TestPasswordsAreForSuperUsersOnly(t *testing.T) {
 	r := startWithUsers(t)
-	if seen := r.newUser("ops", "* All").usersAndPolicies(); strings.Contains(seen, "secret") || !strings.Contains(seen, "root") {
+	if seen := usersAndPolicies(r.newUser("ops", "* All")); strings.Contains(seen, "secret") || !strings.Contains(seen, "root") {
 		t.Errorf("an operator sees %s", seen)
 	}
-	if seen := r.usersAndPolicies(); !strings.Contains(seen, "ops-secret") {
+	if seen := usersAndPolicies(r.Peer); !strings.Contains(seen, "ops-secret") {
 		t.Errorf("a super user sees %s", seen)
 	}
 }
 
 func TestSettingsNeitherShowNorChangeAccessControl(t *testing.T) {
 	r := startWithUsers(t)
-	if shown := string(r.answered(0, remoting.ReqGetBrokerConfig, "").Body); strings.Contains(shown, "secret") || !strings.Contains(shown, "initAuthenticationUser=******") {
+	if shown := string(r.Answered(0, remoting.ReqGetBrokerConfig, "").Body); strings.Contains(shown, "secret") || !strings.Contains(shown, "initAuthenticationUser=******") {
 		t.Errorf("settings:\n%s", shown)
 	}
 	for _, change := range []string{"authorizationEnabled=false", "authenticationWhitelist=310", "initAuthenticationUser=other-secret"} {
-		if resp := r.answered(denied, remoting.ReqUpdateBrokerConfig, change); strings.Contains(resp.Remark, "secret") {
+		if resp := r.Answered(denied, remoting.ReqUpdateBrokerConfig, change); strings.Contains(resp.Remark, "secret") {
 			t.Error(resp)
 		}
 	}
@@ -234,9 +235,9 @@ func TestChangesApplyToOpenConnectionsAtOnce(t *testing.T) {
 	}{{access.ReqUpdateUser, `{"password":"other"}`}, {access.ReqUpdateUser, `{"userStatus":"disable"}`}, {access.ReqDeleteACL, ""}, {access.ReqDeleteUser, ""}} {
 		user := name("user", i)
 		p := r.newUser(user, "Topic:T Pub")
-		p.send("T", 0, "x")
-		r.answered(0, change.code, change.body, "username", user, "subject", "User:"+user)
-		p.refused(denied, remoting.ReqSendMessageV2, sendHeader("T", 0), []byte("x"))
+		p.Send("T", 0, "x")
+		r.Answered(0, change.code, change.body, "username", user, "subject", "User:"+user)
+		p.Refused(denied, remoting.ReqSendMessageV2, SendHeader("T", 0), []byte("x"))
 	}
 }
 
@@ -244,10 +245,10 @@ func TestExemptCodeOpensNoOther(t *testing.T) {
 	r := startRig(t, withUsers, func(o *Options) {
 		o.Config.Access.AuthenticationWhitelist, o.Config.Access.AuthorizationWhitelist = "28, 21,3005", "28,26,3005"
 	})
-	r.answered(0, remoting.ReqGetBrokerRuntimeInfo, "")
-	r.answered(denied, remoting.ReqGetAllTopicConfig, "")
-	r.answered(denied, remoting.ReqGetBrokerConfig, "")
-	if body := r.answered(0, access.ReqListUsers, "", "AccessKey", "root").Body; strings.Contains(string(body), "secret") {
+	r.Answered(0, remoting.ReqGetBrokerRuntimeInfo, "")
+	r.Answered(denied, remoting.ReqGetAllTopicConfig, "")
+	r.Answered(denied, remoting.ReqGetBrokerConfig, "")
+	if body := r.Answered(0, access.ReqListUsers, "", "AccessKey", "root").Body; strings.Contains(string(body), "secret") {
 		t.Errorf("a name without a signature sees %s", body)
 	}
 }
@@ -256,28 +257,28 @@ func TestOperatorCannotBecomeSuperUser(t *testing.T) {
 	r := startWithUsers(t)
 	ops := r.newUser("ops", "Cluster:DefaultCluster All")
 	r.newUser("deputy", "* All")
-	before := r.usersAndPolicies()
-	ops.answered(denied, access.ReqCreateACL, allowing("Topic:T Pub", "* All"), "subject", "User:ops")
-	ops.answered(denied, access.ReqUpdateACL, allowing("cluster:* All"), "subject", "User:ops")
-	ops.answered(denied, access.ReqUpdateUser, `{"userType":"Super"}`, "username", "ops")
-	ops.answered(denied, access.ReqUpdateUser, `{"userType":"Normal"}`, "username", "root")
-	ops.answered(denied, access.ReqUpdateUser, `{"password":"mine"}`, "username", "deputy")
-	ops.answered(denied, access.ReqDeleteUser, "", "username", "deputy")
-	ops.answered(denied, access.ReqDeleteACL, "", "subject", "User:deputy")
-	if after := r.usersAndPolicies(); after != before {
+	before := usersAndPolicies(r.Peer)
+	ops.Answered(denied, access.ReqCreateACL, allowing("Topic:T Pub", "* All"), "subject", "User:ops")
+	ops.Answered(denied, access.ReqUpdateACL, allowing("cluster:* All"), "subject", "User:ops")
+	ops.Answered(denied, access.ReqUpdateUser, `{"userType":"Super"}`, "username", "ops")
+	ops.Answered(denied, access.ReqUpdateUser, `{"userType":"Normal"}`, "username", "root")
+	ops.Answered(denied, access.ReqUpdateUser, `{"password":"mine"}`, "username", "deputy")
+	ops.Answered(denied, access.ReqDeleteUser, "", "username", "deputy")
+	ops.Answered(denied, access.ReqDeleteACL, "", "subject", "User:deputy")
+	if after := usersAndPolicies(r.Peer); after != before {
 		t.Errorf("changed from %s to %s", before, after)
 	}
-	ops.answered(0, access.ReqUpdateUser, `{"password":"new"}`, "username", "ops")
+	ops.Answered(0, access.ReqUpdateUser, `{"password":"new"}`, "username", "ops")
 }
 
 func TestRefusalIsImmediateAndCountedByReason(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, began := startWithAccounts(t), time.Now()
-		for reason, p := range map[string]*peer{
+		for reason, p := range map[string]*Peer{
 			"No accessKey": r.newPeer(""), "No acl config for stranger": r.as("stranger"), "permission for topic:Orders": r.as("labourer"),
 			"signature failed": r.signedPeer(access.Credentials{AccessKey: "manager"}, "127.0.0.1"),
 		} {
-			if remark := p.refused(denied, remoting.ReqPullMessage, holdHeader("Orders", 0, 0), nil); !strings.Contains(remark, reason) {
+			if remark := p.Refused(denied, remoting.ReqPullMessage, HoldHeader("Orders", 0, 0), nil); !strings.Contains(remark, reason) {
 				t.Errorf("%q, want %q", remark, reason)
 			}
 		}
@@ -292,12 +293,12 @@ func TestRefusalIsImmediateAndCountedByReason(t *testing.T) {
 func TestTracesDoNotVanishSilently(t *testing.T) {
 	const topic = "RMQ_SYS_TRACE_TOPIC"
 	account := startWithAccounts(t).as("labourer")
-	account.send(topic, 0, "x")
-	account.answered(denied, remoting.ReqPullMessage, "", "topic", topic, "consumerGroup", "billing")
+	account.Send(topic, 0, "x")
+	account.Answered(denied, remoting.ReqPullMessage, "", "topic", topic, "consumerGroup", "billing")
 
 	var log strings.Builder
 	r := startWithUsers(t, func(o *Options) { o.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
-	r.newUser("ann").refused(denied, remoting.ReqSendMessageV2, sendHeader(topic, 0), []byte("x"))
+	r.newUser("ann").Refused(denied, remoting.ReqSendMessageV2, SendHeader(topic, 0), []byte("x"))
 	if stopBroker(t, r.b); !strings.Contains(log.String(), "User:ann has no permission to access Topic:"+topic) {
 		t.Errorf("log:\n%s", &log)
 	}
@@ -305,12 +306,12 @@ func TestTracesDoNotVanishSilently(t *testing.T) {
 
 func TestReplyIsNoWayToWriteATopic(t *testing.T) {
 	r := startWithUsers(t)
-	r.createTopic("Payroll", 1)
-	r.heartbeat("asking")
+	r.CreateTopic("Payroll", 1)
+	r.Heartbeat("asking")
 	p := r.newUser("ann", "Topic:Mine Pub")
 	for topic, want := range map[string]int{"Payroll": 0, "Mine": 1, "DefaultCluster_REPLY_TOPIC": 1} {
-		p.ok(remoting.ReqSendReplyMessageV2, sendHeader(topic, 0, "REPLY_TO_CLIENT", "root"), []byte("x"))
-		r.push(remoting.ReqPushReplyMessageToClient)
+		p.OK(remoting.ReqSendReplyMessageV2, SendHeader(topic, 0, "REPLY_TO_CLIENT", "root"), []byte("x"))
+		r.Push(remoting.ReqPushReplyMessageToClient)
 		if got := r.b.ops.QueueEnd(t.Context(), topic, 0); int(got) != want {
 			t.Errorf("%s has %d messages, want %d", topic, got, want)
 		}
@@ -321,25 +322,25 @@ func TestTransactionCheckReachesOnlyProducersOfTheTopic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startWithUsers(t)
 		owner, stranger := r.newUser("ann", "Topic:Payroll Pub"), r.newUser("bob")
-		owner.send("Payroll", 0, "x", "TRAN_MSG", "true", "PGROUP", "paying")
+		owner.Send("Payroll", 0, "x", "TRAN_MSG", "true", "PGROUP", "paying")
 		for range 20 { // longer than all checks take
-			stranger.heartbeat("paying")
+			stranger.Heartbeat("paying")
 			time.Sleep(r.b.config().TransactionCheckInterval)
 		}
-		owner.heartbeat("paying")
-		if owner.push(remoting.ReqCheckTransactionState); len(stranger.pushes) > 0 {
-			t.Errorf("the stranger got %v", <-stranger.pushes)
+		owner.Heartbeat("paying")
+		if owner.Push(remoting.ReqCheckTransactionState); len(stranger.Pushes) > 0 {
+			t.Errorf("the stranger got %v", <-stranger.Pushes)
 		}
 	})
 }
 
 func TestTransactionCheckSkipsADeletedUser(t *testing.T) {
 	r := startWithUsers(t)
-	r.newUser("ann", "Topic:Payroll Pub").heartbeat("paying")
+	r.newUser("ann", "Topic:Payroll Pub").Heartbeat("paying")
 	if (remotingapi.Checker{Clients: r.b.clients, Access: r.b.access}).FindProducer("paying", "Payroll") == nil {
 		t.Fatal("the producer is not asked")
 	}
-	r.answered(0, access.ReqDeleteUser, "", "username", "ann")
+	r.Answered(0, access.ReqDeleteUser, "", "username", "ann")
 	if (remotingapi.Checker{Clients: r.b.clients, Access: r.b.access}).FindProducer("paying", "Payroll") != nil {
 		t.Error("the producer is asked after its user was deleted")
 	}
@@ -348,9 +349,9 @@ func TestTransactionCheckSkipsADeletedUser(t *testing.T) {
 func TestRelayedRequestCarriesNoSignature(t *testing.T) {
 	r := startWithUsers(t)
 	p := r.newUser("ann", "Group:g Sub")
-	p.heartbeat("g", "%RETRY%g")
-	r.answered(0, remoting.ReqGetConsumerRunningInfo, "", "consumerGroup", "g", "clientId", "ann")
-	if got := p.push(remoting.ReqGetConsumerRunningInfo).Ext; got.Value("AccessKey")+got.Value("Signature") != "" {
+	p.Heartbeat("g", "%RETRY%g")
+	r.Answered(0, remoting.ReqGetConsumerRunningInfo, "", "consumerGroup", "g", "clientId", "ann")
+	if got := p.Push(remoting.ReqGetConsumerRunningInfo).Ext; got.Value("AccessKey")+got.Value("Signature") != "" {
 		t.Errorf("the consumer got %v", got)
 	}
 }
@@ -359,7 +360,7 @@ func TestAcknowledgementOfARetryNeedsTheOriginalTopic(t *testing.T) {
 	p := startWithAccounts(t).as("labourer")
 	for topic, want := range map[string]bool{"%RETRY%billing_Bills": true, "%RETRY%billing+Bills": true, "%RETRY%billing_Orders": false, "%RETRY%other_Bills": false} {
 		for _, code := range []int32{remoting.ReqAckMessage, remoting.ReqBatchAckMessage} {
-			resp := p.askFields(code, fmt.Sprintf(`{"acks":[{"c":"billing","t":"Bills"},{"c":"billing","t":%q}]}`, topic), "topic", topic, "consumerGroup", "billing")
+			resp := p.AskFields(code, fmt.Sprintf(`{"acks":[{"c":"billing","t":"Bills"},{"c":"billing","t":%q}]}`, topic), "topic", topic, "consumerGroup", "billing")
 			if (resp.Code != denied) != want {
 				t.Errorf("%d for %s: %v", code, topic, resp)
 			}
@@ -372,7 +373,7 @@ func TestReplicationStreamNeedsCredentials(t *testing.T) {
 	const inner = ` authenticationEnabled=true innerClientAuthenticationCredentials={"accessKey":"inner","secretKey":"inner-secret"}`
 	g := newReplicaGroup(t)
 	master := g.start(nil, inner)
-	master.as("inner").send("T", 0, "private")
+	master.as("inner").Send("T", 0, "private")
 	stranger := g.start(nil, asSlave)
 	master.awaitClosed(master.rawSlave(classicReport(0)))
 	if master.awaitLogged("A slave needs innerClientAuthenticationCredentials"); stranger.logEnd() != 0 {
@@ -385,16 +386,16 @@ func TestReplicationStreamNeedsCredentials(t *testing.T) {
 func TestPropertiesCannotRedirectAMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startWithUsers(t)
-		r.createTopic("Payroll", 1)
+		r.CreateTopic("Payroll", 1)
 		p := r.newUser("ann", "Topic:Mine Pub")
 		forged := strings.Repeat("REAL_TOPIC\x01Payroll\x02REAL_QID\x010\x02", 2)
 		for _, wait := range []string{"DELAY", "TIMER_DELAY_SEC", "TIMER_OUT_MS"} {
-			h := sendHeader("Mine", 0)
+			h := SendHeader("Mine", 0)
 			h.Properties = forged + wait + "\x011\x02"
-			p.ok(remoting.ReqSendMessageV2, h, []byte(wait))
+			p.OK(remoting.ReqSendMessageV2, h, []byte(wait))
 		}
 		time.Sleep(5 * time.Second)
-		if mine, other := r.bodies("Mine", 0, 0), r.b.ops.QueueEnd(t.Context(), "Payroll", 0); len(mine) != 3 || other != 0 {
+		if mine, other := r.Bodies("Mine", 0, 0), r.b.ops.QueueEnd(t.Context(), "Payroll", 0); len(mine) != 3 || other != 0 {
 			t.Errorf("Mine has %q, Payroll %d messages", mine, other)
 		}
 	})

@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
@@ -62,7 +64,7 @@ func BenchmarkSend(b *testing.B) {
 	}
 	b.Run("op=send/producers=64", func(b *testing.B) {
 		br, client := startBench(b)
-		h := sendHeader("T", 0, "KEYS", "k", message.PropUniqKey, "7F00000119635FFD2B2794F4DD1C0000")
+		h := SendHeader("T", 0, "KEYS", "k", message.PropUniqKey, "7F00000119635FFD2B2794F4DD1C0000")
 		req := remoting.NewRequest(remoting.ReqSendMessageV2, h)
 		req.Body = payload
 		run(b, 64, func() error {
@@ -121,14 +123,14 @@ func (s *script) Write(b []byte) (int, error) { return len(b), nil }
 func BenchmarkSendOnly(b *testing.B) {
 	const atOnce = 8
 	br, client := startBench(b)
-	h := sendHeader("T", 0, message.PropKeys, "key-1234 key-5678", message.PropUniqKey, "FD000000000000000000000000000002310F5FFD2B2794D510430005",
+	h := SendHeader("T", 0, message.PropKeys, "key-1234 key-5678", message.PropUniqKey, "FD000000000000000000000000000002310F5FFD2B2794D510430005",
 		message.PropWait, "true", message.PropTags, "a")
 	req := remoting.NewRequest(remoting.ReqSendMessageV2, h)
 	req.Body = make([]byte, 1<<10)
 	if resp, err := client.Invoke(b.Context(), br.Addr(), req); err != nil || resp.Err() != nil { // makes the topic
 		b.Fatal(resp, err)
 	}
-	frame := frameOf(b, req.Code, 1, h, req.Body)
+	frame := FrameOf(b, req.Code, 1, h, req.Body)
 	s := &script{Conn: dialTCP(b, br), requests: bytes.Repeat(frame, atOnce), left: b.N * len(frame), read: make(chan struct{})}
 	b.ReportAllocs()
 	cpu := cpuTime()
@@ -159,11 +161,11 @@ func BenchmarkLongPoll(b *testing.B) {
 				}
 				return resp
 			}
-			req := remoting.NewRequest(remoting.ReqSendMessageV2, sendHeader("T", 0))
+			req := remoting.NewRequest(remoting.ReqSendMessageV2, SendHeader("T", 0))
 			req.Body = make([]byte, 1<<10)
 			must(client.Invoke(b.Context(), br.Addr(), req))
 			for range held - 1 { // others, that want something else
-				h := holdHeader("T", 0, 0)
+				h := HoldHeader("T", 0, 0)
 				h.Subscription = "other"
 				go client.Invoke(b.Context(), br.Addr(), remoting.NewRequest(remoting.ReqPullMessage, h)) //nolint:errcheck // it ends with the benchmark
 			}
@@ -175,7 +177,7 @@ func BenchmarkLongPoll(b *testing.B) {
 			for next := int64(1); next <= int64(b.N); next++ {
 				done := make(chan time.Time, 1)
 				go func() {
-					resp, err := consumer.Invoke(b.Context(), br.Addr(), remoting.NewRequest(remoting.ReqPullMessage, holdHeader("T", 0, next)))
+					resp, err := consumer.Invoke(b.Context(), br.Addr(), remoting.NewRequest(remoting.ReqPullMessage, HoldHeader("T", 0, next)))
 					if err != nil || resp.Code != 0 {
 						b.Errorf("pull: %v, %v", resp, err)
 					}
@@ -199,7 +201,7 @@ func BenchmarkLongPoll(b *testing.B) {
 // BenchmarkPull measures pulls of 32 messages of 1 KiB.
 func BenchmarkPull(b *testing.B) {
 	br, client := startBench(b)
-	req := remoting.NewRequest(remoting.ReqSendMessageV2, sendHeader("T", 0))
+	req := remoting.NewRequest(remoting.ReqSendMessageV2, SendHeader("T", 0))
 	req.Body = make([]byte, 1<<10)
 	for range 32 {
 		if resp, err := client.Invoke(b.Context(), br.Addr(), req); err != nil || resp.Code != 0 {
@@ -209,7 +211,7 @@ func BenchmarkPull(b *testing.B) {
 	if err := br.store.WaitDispatched(b.Context()); err != nil {
 		b.Fatal(err)
 	}
-	pull := remoting.NewRequest(remoting.ReqPullMessage, pullHeader("T", 0, 0))
+	pull := remoting.NewRequest(remoting.ReqPullMessage, PullHeader("T", 0, 0))
 	b.SetBytes(32 << 10)
 	b.ReportAllocs()
 	for b.Loop() {
@@ -291,17 +293,17 @@ func TestIdleMemory(t *testing.T) {
 			t.Fatal(err)
 		}
 		conns = append(conns, nc)
-		p := &peer{t: t, id: name("client-", i)}
+		p := &Peer{T: t, ID: name("client-", i)}
 		for _, frame := range [][]byte{
-			frameOf(t, remoting.ReqHeartBeat, 1, nil, remoting.EncodeBody(p.heartbeatOf(name("G", i%100), "T"))),
-			frameOf(t, remoting.ReqPullMessage, 2, holdHeader("TBW102", 0, 0), nil),
+			FrameOf(t, remoting.ReqHeartBeat, 1, nil, remoting.EncodeBody(p.HeartbeatOf(name("G", i%100), "T"))),
+			FrameOf(t, remoting.ReqPullMessage, 2, HoldHeader("TBW102", 0, 0), nil),
 		} {
 			if _, err := nc.Write(frame); err != nil {
 				t.Fatal(err)
 			}
 		}
 		for {
-			c, err := readFrame(nc)
+			c, err := ReadFrame(nc)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -310,10 +312,34 @@ func TestIdleMemory(t *testing.T) {
 			}
 		}
 	}
-	waitFor(t, func() bool { return b.ops.HeldPulls() == int64(*idle) })
+	WaitFor(t, func() bool { return b.ops.HeldPulls() == int64(*idle) })
 	each := (used() - before) / uint64(*idle)
 	t.Logf("%d connections, each a member of a group with a held pull: %d MiB, %d bytes each", *idle, (each*uint64(*idle))>>20, each)
 	if each > 30<<10 { // 10 000 in 300 MiB
 		t.Errorf("%d bytes each", each)
 	}
+}
+
+// startTCP starts a broker that listens on loopback.
+func startTCP(t testing.TB, change func(*Options)) *Broker {
+	t.Helper()
+	opts := Options{Dir: "/store", Config: NewConfig(), FS: memfs.New(), Store: SmallStore()}
+	opts.Config.ListenPort = 0
+	change(&opts)
+	b, err := Start(t.Context(), opts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { stopBroker(t, b) })
+	return b
+}
+
+func dialTCP(t testing.TB, b *Broker) net.Conn {
+	t.Helper()
+	nc, err := net.Dial("tcp", b.Addr())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { nc.Close() }) //nolint:errcheck // the end
+	return nc
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/cluster/controller"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -31,7 +32,7 @@ func (m *groupMember) awaitMastership() {
 func (m *groupMember) sendTwoCopies(text string) {
 	m.t.Helper()
 	m.until("two brokers in sync", func() bool { _, err := m.b.replica.Admit(); return err == nil })
-	m.send("T", 0, text)
+	m.Send("T", 0, text)
 }
 
 func TestFailOverUnderController(t *testing.T) {
@@ -39,7 +40,7 @@ func TestFailOverUnderController(t *testing.T) {
 	_, settings := startController(t)
 	a := g.start(nil, settings)
 	a.awaitMastership()
-	a.createTopic("T", 1)
+	a.CreateTopic("T", 1)
 	b := g.start(nil, settings)
 	a.sendTwoCopies("one")
 
@@ -75,7 +76,7 @@ func TestMasterWhoseDiskHangsIsReplaced(t *testing.T) {
 	a.sendTwoCopies("one")
 
 	disk.Inject(faultfs.Rule{Ops: faultfs.OpSync | faultfs.OpMapFlush, Hook: func(faultfs.Call) { <-t.Context().Done() }})
-	a.send("T", 0, "two")
+	a.Send("T", 0, "two")
 	impatient := *a.b.config()
 	impatient.HAMaxLag = 20 * time.Millisecond
 	a.b.setConfig(&impatient) // UpdateSettings would wait for the disk
@@ -90,7 +91,7 @@ func TestBrokersMoveToANewController(t *testing.T) {
 	_, settings := startController(t)
 	a := g.start(nil, settings)
 	a.awaitMastership()
-	a.createTopic("T", 1)
+	a.CreateTopic("T", 1)
 	b := g.start(nil, settings)
 	a.sendTwoCopies("one")
 	diskB, diskA := b.stop(), a.stop()
@@ -156,7 +157,7 @@ func TestElectedBrokerThatCannotTakeOverIsReplaced(t *testing.T) {
 			a.until("three brokers in sync", func() bool {
 				req := remoting.NewRequest(remoting.ReqGetReplicaInfo, &remoting.BrokerNameRequest{BrokerName: a.b.config().BrokerName})
 				resp, err := a.b.peers.Invoke(t.Context(), addr, req)
-				return err == nil && len(body(t, resp, new(remoting.SyncStateSet)).Members) == 3 && len(b.b.replica.Epochs()) > 0
+				return err == nil && len(Body(t, resp, new(remoting.SyncStateSet)).Members) == 3 && len(b.b.replica.Epochs()) > 0
 			})
 
 			if fault == "fails" {

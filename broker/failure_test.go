@@ -2,9 +2,12 @@ package broker
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -18,15 +21,15 @@ import (
 func TestFailedSyncIsSaid(t *testing.T) {
 	faults := faultfs.New(memfs.New())
 	r := startRig(t, func(o *Options) { o.FS, o.Store.Flush = faults, store.FlushSync })
-	r.createTopic("T", 1)
-	r.send("T", 0, "before")
+	r.CreateTopic("T", 1)
+	r.Send("T", 0, "before")
 	r.dispatched()
 	if v, there := scrape(t, r.b)["gantry_store_read_only"]; !there || v != 0 {
 		t.Errorf("before: gantry_store_read_only is %v (there: %v)", v, there)
 	}
 	faults.Inject(faultfs.Rule{Ops: faultfs.OpSync | faultfs.OpMapFlush, Name: "/store/commitlog/00000000000000000000", Count: 1, Err: faultfs.ErrIO})
 	for i := range 3 {
-		resp := r.call(remoting.ReqSendMessageV2, sendHeader("T", 0), []byte("after"))
+		resp := r.Call(remoting.ReqSendMessageV2, SendHeader("T", 0), []byte("after"))
 		if resp.Code == 0 || i > 0 && !strings.Contains(resp.Remark, faultfs.ErrIO.Error()) {
 			t.Errorf("send %d after the failed sync: %d %q", i, resp.Code, resp.Remark)
 		}
@@ -37,7 +40,7 @@ func TestFailedSyncIsSaid(t *testing.T) {
 	if v := scrape(t, r.b)["gantry_store_read_only"]; v != 1 {
 		t.Errorf("gantry_store_read_only is %v", v)
 	}
-	if got := r.bodies("T", 0, 0); len(got) == 0 || got[0] != "before" {
+	if got := r.Bodies("T", 0, 0); len(got) == 0 || got[0] != "before" {
 		t.Errorf("served: %q", got)
 	}
 }
@@ -46,9 +49,9 @@ func TestFailedSyncIsSaid(t *testing.T) {
 func TestScrubIsSaid(t *testing.T) {
 	mem := memfs.New()
 	r := startRig(t, func(o *Options) { o.FS, o.Store.CommitLogFileSize = mem, 16<<10 })
-	r.createTopic("T", 1)
+	r.CreateTopic("T", 1)
 	for range 40 {
-		r.send("T", 0, strings.Repeat("x", 1000))
+		r.Send("T", 0, strings.Repeat("x", 1000))
 	}
 	r.dispatched()
 	for _, findings := range []float64{0, 1} {
@@ -75,4 +78,80 @@ func TestScrubIsSaid(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+}
+
+// TestSendOnBadDisk: a full disk, a disk that fails and one that is slow.
+func TestSendOnBadDisk(t *testing.T) {
+	start := func(t *testing.T) (*rig, *faultfs.FS, *memfs.FS) {
+		mem := memfs.NewCrashable(1)
+		fault := faultfs.New(mem)
+		r := startRig(t, func(o *Options) {
+			o.FS = fault
+			o.Store.Flush, o.Store.CleanInterval = store.FlushSync, time.Millisecond
+			o.Store.SyncFlushTimeout = 50 * time.Millisecond
+		})
+		r.CreateTopic("T", 1)
+		r.Send("T", 0, "before")
+		return r, fault, mem
+	}
+	t.Run("full", func(t *testing.T) {
+		r, _, mem := start(t)
+		fullDisk(t, r, mem, true)
+		remark := r.Refused(remoting.CodeSystemError, remoting.ReqSendMessageV2, SendHeader("T", 0), []byte("m"))
+		if !strings.Contains(remark, "create mapped file failed") {
+			t.Errorf("remark %q", remark)
+		}
+		if err := r.b.Healthy(); !errors.Is(err, store.ErrDiskFull) {
+			t.Errorf("health: %v", err)
+		}
+		r.Bodies("T", 0, 0) // reading goes on
+		fullDisk(t, r, mem, false)
+		r.Send("T", 0, "after")
+	})
+	t.Run("sync fails", func(t *testing.T) {
+		r, fault, _ := start(t)
+		fault.Inject(faultfs.Rule{Ops: faultfs.OpSync | faultfs.OpMapFlush, Match: func(c faultfs.Call) bool { return strings.Contains(c.Name, "commitlog") }, Err: faultfs.ErrIO})
+		for range 2 { // at once, and from then on
+			remark := r.Refused(remoting.CodeServiceNotAvailable, remoting.ReqSendMessageV2, SendHeader("T", 0), []byte("m"))
+			if !strings.Contains(remark, "service not available now") {
+				t.Errorf("remark %q", remark)
+			}
+		}
+		if err := r.b.Healthy(); !errors.Is(err, store.ErrReadOnly) {
+			t.Errorf("health: %v", err)
+		}
+		if got := r.Bodies("T", 0, 0); len(got) == 0 || got[0] != "before" {
+			t.Errorf("reading: %q", got)
+		}
+		fault.Clear()
+	})
+	t.Run("sync takes long", func(t *testing.T) {
+		r, fault, _ := start(t)
+		block := make(chan struct{})
+		rule := fault.Inject(faultfs.Rule{Ops: faultfs.OpSync | faultfs.OpMapFlush, Match: func(c faultfs.Call) bool { return strings.Contains(c.Name, "commitlog/") }, Hook: func(faultfs.Call) { <-block }})
+		resp := r.Call(remoting.ReqSendMessageV2, SendHeader("T", 0), []byte("slow"))
+		if resp.Code != remoting.CodeFlushDiskTimeout {
+			t.Errorf("answer %v", resp)
+		}
+		if got := Decode(t, resp, new(remoting.SendMessageResponse)); got.QueueOffset != 1 || got.MsgID == "" {
+			t.Errorf("the answer does not say where the message is: %+v", got)
+		}
+		rule.Remove()
+		close(block)
+		r.Send("T", 0, "after")
+		if got := r.Bodies("T", 0, 0); !slices.Equal(got, []string{"before", "slow", "after"}) {
+			t.Errorf("got %q", got)
+		}
+	})
+}
+
+// fullDisk makes the disk full, or not any more, and waits until the store knows.
+func fullDisk(t testing.TB, r *rig, mem *memfs.FS, full bool) {
+	t.Helper()
+	var usage *vfs.Usage
+	if full {
+		usage = &vfs.Usage{Total: 100, Used: 95, Free: 5}
+	}
+	mem.SetUsage(usage)
+	WaitFor(t, func() bool { return r.b.store.Stats().DiskFull == full })
 }

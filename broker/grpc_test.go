@@ -18,13 +18,14 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/gantrymq/gantry/internal/api/grpcapi"
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/remoting"
 )
 
 // startWithPorts starts a broker on free ports that stops with the test.
 func startWithPorts(t *testing.T, change func(*Options)) (*Broker, error) {
-	opts := Options{Dir: "/store", Config: NewConfig(), FS: memfs.New(), Store: smallStore()}
+	opts := Options{Dir: "/store", Config: NewConfig(), FS: memfs.New(), Store: SmallStore()}
 	opts.Config.ListenPort, opts.Config.GRPCAutoCreateTopic = 0, true
 	change(&opts)
 	b, err := Start(t.Context(), opts)
@@ -96,7 +97,7 @@ func TestGRPCPortTaken(t *testing.T) {
 func TestGRPCClientIsListedAndAsked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startRig(t)
-		r.createTopic("T", 1)
+		r.CreateTopic("T", 1)
 		l := bufconn.Listen(64 << 10)
 		r.b.serveInBackground(func() error { return r.b.server.Serve(l) })
 		ctx, service := dialGRPC(t, "memory", false, grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) { return l.Dial() }))
@@ -116,15 +117,15 @@ func TestGRPCClientIsListedAndAsked(t *testing.T) {
 		ok(service.SendMessage(ctx, &pb.SendMessageRequest{Messages: []*pb.Message{
 			{Topic: topic, Body: []byte("half"), SystemProperties: &pb.SystemProperties{MessageId: "id", MessageType: pb.MessageType_TRANSACTION}},
 		}}))
-		r.newPeer("other").heartbeat("G", "T") // notifies the members
+		r.newPeer("other").Heartbeat("G", "T") // notifies the members
 		for _, resp := range []*remoting.Command{
-			r.ok(remoting.ReqGetConsumerConnectionList, &remoting.ConsumerGroupRequest{ConsumerGroup: "G"}, nil), r.ok(remoting.ReqGetAllProducerInfo, nil, nil),
+			r.OK(remoting.ReqGetConsumerConnectionList, &remoting.ConsumerGroupRequest{ConsumerGroup: "G"}, nil), r.OK(remoting.ReqGetAllProducerInfo, nil, nil),
 		} {
 			if !bytes.Contains(resp.Body, []byte("grpc-client")) {
 				t.Errorf("not listed in %s", resp.Body)
 			}
 		}
-		r.ok(remoting.ReqGetConsumerRunningInfo, &remoting.RunningInfoRequest{ConsumerGroup: "G", ClientID: "grpc-client"}, nil)
+		r.OK(remoting.ReqGetConsumerRunningInfo, &remoting.RunningInfoRequest{ConsumerGroup: "G", ClientID: "grpc-client"}, nil)
 
 		check, err := stream.Recv()
 		ok(check, err)
@@ -133,7 +134,7 @@ func TestGRPCClientIsListedAndAsked(t *testing.T) {
 			Resolution: pb.TransactionResolution_COMMIT, Source: pb.TransactionSource_SOURCE_SERVER_CHECK,
 		}))
 		r.dispatched()
-		if got := r.bodies("T", 0, 0); !slices.Equal(got, []string{"half"}) {
+		if got := r.Bodies("T", 0, 0); !slices.Equal(got, []string{"half"}) {
 			t.Errorf("committed: %q", got)
 		}
 	})

@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -15,22 +16,22 @@ import (
 func TestDelayOffsets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startRig(t, func(o *Options) { o.Store.DelayLevels = message.DefaultDelayLevels })
-		r.createTopic("T", 1)
+		r.CreateTopic("T", 1)
 		offsets := func() map[int32]int64 {
-			return body(t, r.ok(remoting.ReqGetAllDelayOffset, nil, nil), new(remoting.DelayOffsets)).OffsetTable
+			return Body(t, r.OK(remoting.ReqGetAllDelayOffset, nil, nil), new(remoting.DelayOffsets)).OffsetTable
 		}
 		if got := offsets(); len(got) != 0 {
 			t.Errorf("before any message: %v", got)
 		}
 		for _, level := range []string{"1", "1", "18"} {
-			r.send("T", 0, "m", "DELAY", level)
+			r.Send("T", 0, "m", "DELAY", level)
 		}
 		time.Sleep(2 * time.Second) // level 1 is a second, level 18 much longer
 		synctest.Wait()
 		if d := cmp.Diff(map[int32]int64{1: 2, 18: 0}, offsets()); d != "" {
 			t.Error(d)
 		}
-		table := body(t, r.ok(remoting.ReqGetBrokerRuntimeInfo, nil, nil), new(remoting.KVTable)).Table
+		table := Body(t, r.OK(remoting.ReqGetBrokerRuntimeInfo, nil, nil), new(remoting.KVTable)).Table
 		for name, want := range map[string]string{"scheduleMessageOffset_1": "2,2", "scheduleMessageOffset_2": "", "scheduleMessageOffset_18": "0,1"} {
 			if table[name] != want {
 				t.Errorf("%s=%q, want %q", name, table[name], want)
@@ -44,20 +45,20 @@ func TestDailyTotals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(5 * time.Minute) // the bubble starts at midnight, where sends race with the sample
 		r := startRig(t)
-		r.createTopic("T", 1)
+		r.CreateTopic("T", 1)
 		for day, want := range [][3]string{{"1", "0", "0"}, {"3", "1", "0"}, {"6", "3", "1"}} { // now, this morning, yesterday's
 			for range day + 1 {
-				r.send("T", 0, "m")
+				r.Send("T", 0, "m")
 			}
 			time.Sleep(time.Minute)
-			table := body(t, r.ok(remoting.ReqGetBrokerRuntimeInfo, nil, nil), new(remoting.KVTable)).Table
+			table := Body(t, r.OK(remoting.ReqGetBrokerRuntimeInfo, nil, nil), new(remoting.KVTable)).Table
 			got := [3]string{table["msgPutTotalTodayNow"], table["msgPutTotalTodayMorning"], table["msgPutTotalYesterdayMorning"]}
 			if got != want {
 				t.Errorf("day %d: %v, want %v", day, got, want)
 			}
-			r.peer.close()
+			r.Peer.Close()
 			time.Sleep(24*time.Hour - time.Minute)
-			r.peer = r.newPeer("")
+			r.Peer = r.newPeer("")
 		}
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -21,7 +22,7 @@ func (r *rig) consumerMetric(name string) (sum int64) {
 
 // lag returns the lag of a group by GET_CONSUME_STATS.
 func (r *rig) lag(h remoting.ConsumeStatsRequest) (sum int64) {
-	for _, o := range body(r.t, r.ok(remoting.ReqGetConsumeStats, &h, nil), new(remoting.ConsumeStats)).OffsetTable {
+	for _, o := range Body(r.t, r.OK(remoting.ReqGetConsumeStats, &h, nil), new(remoting.ConsumeStats)).OffsetTable {
 		sum += o.BrokerOffset - o.ConsumerOffset
 	}
 	return sum
@@ -30,31 +31,31 @@ func (r *rig) lag(h remoting.ConsumeStatsRequest) (sum int64) {
 // subscribeWith makes a new client a member of group CG with a filter on topic T.
 func (r *rig) subscribeWith(kind, expression string) {
 	p := r.newPeer("c")
-	hb := p.heartbeatOf("CG", "T")
+	hb := p.HeartbeatOf("CG", "T")
 	hb.Consumers[0].Subscriptions[0].ExpressionType, hb.Consumers[0].Subscriptions[0].SubString = kind, expression
-	p.ok(remoting.ReqHeartBeat, nil, remoting.EncodeBody(hb))
+	p.OK(remoting.ReqHeartBeat, nil, remoting.EncodeBody(hb))
 }
 
 func TestLagWithoutTopicsThatWereLeft(t *testing.T) {
 	r := startRig(t, smallLog)
-	r.updateGroup("G", func(*remoting.GroupConfig) {})
+	r.UpdateGroup("G", func(*remoting.GroupConfig) {})
 	for _, topic := range []string{"T", "Left", "Left"} {
-		r.send(topic, 0, "m")
-		r.commit("G", topic, 0, 0)
+		r.Send(topic, 0, "m")
+		r.Commit("G", topic, 0, 0)
 	}
 	figures := func() [5]int64 {
 		return [5]int64{
 			r.lag(remoting.ConsumeStatsRequest{ConsumerGroup: "G"}),
 			r.lag(remoting.ConsumeStatsRequest{ConsumerGroup: "G", Topic: "Left"}),
 			r.lag(remoting.ConsumeStatsRequest{ConsumerGroup: "G", TopicList: "Left"}),
-			body(t, r.ok(remoting.ReqGetBrokerConsumeStats, &remoting.BrokerConsumeStatsRequest{}, nil), new(remoting.BrokerConsumeStats)).TotalDiff,
+			Body(t, r.OK(remoting.ReqGetBrokerConsumeStats, &remoting.BrokerConsumeStatsRequest{}, nil), new(remoting.BrokerConsumeStats)).TotalDiff,
 			r.consumerMetric("lag_messages"),
 		}
 	}
 	if got, want := figures(), [5]int64{3, 2, 2, 3, 3}; got != want {
 		t.Errorf("offline: %v, want %v", got, want)
 	}
-	r.newPeer("c").heartbeat("G", "T")
+	r.newPeer("c").Heartbeat("G", "T")
 	if got, want := figures(), [5]int64{1, 0, 2, 1, 1}; got != want {
 		t.Errorf("online: %v, want %v", got, want)
 	}
@@ -73,14 +74,14 @@ func TestLagWithFilter(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			r := startRig(t, smallLog)
 			for i := range 20 {
-				r.send("T", 0, "m", "TAGS", name("t", i%10), "n", name("", i))
+				r.Send("T", 0, "m", "TAGS", name("t", i%10), "n", name("", i))
 				time.Sleep(time.Second)
 			}
 			r.subscribeWith(c.kind, c.expression)
-			r.commit("CG", "T", 0, 0)
-			h := pullHeader("T", 0, 0)
+			r.Commit("CG", "T", 0, 0)
+			h := PullHeader("T", 0, 0)
 			h.MaxMsgNums = 5
-			r.ok(remoting.ReqPullMessage, h, nil)
+			r.OK(remoting.ReqPullMessage, h, nil)
 			got := [4]int64{
 				r.consumerMetric("lag_messages"), r.consumerMetric("inflight_messages"),
 				r.consumerMetric("ready_messages"), r.consumerMetric("lag_latency_milliseconds"),
@@ -95,7 +96,7 @@ func TestLagWithFilter(t *testing.T) {
 func TestConsumeStatsAfterExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startHalfExpired(t)
-		r.commit("G", "T", 0, 1)
+		r.Commit("G", "T", 0, 1)
 		if got := r.lag(remoting.ConsumeStatsRequest{ConsumerGroup: "G"}); got != 3 {
 			t.Errorf("lag %d, want 3", got)
 		}

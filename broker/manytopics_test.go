@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -50,12 +51,12 @@ func TestManyTopics(t *testing.T) {
 	all := make(map[string]remoting.TopicConfig)
 	h := remoting.AllTopicConfigRequest{MaxTopicNum: 20_000}
 	for {
-		resp := r.ok(remoting.ReqGetAllTopicConfig, &h, nil)
-		table := body(t, resp, new(remoting.TopicConfigTable))
+		resp := r.OK(remoting.ReqGetAllTopicConfig, &h, nil)
+		table := Body(t, resp, new(remoting.TopicConfigTable))
 		maps.Copy(all, table.Topics)
 		h.TopicSeq += int32(len(table.Topics))
 		h.DataVersion = string(remoting.EncodeBody(&table.DataVersion))
-		to := decode(t, resp, new(remoting.AllTopicConfigResponse))
+		to := Decode(t, resp, new(remoting.AllTopicConfigResponse))
 		if len(table.Topics) == 0 || h.TopicSeq >= to.TotalTopicNum-1 {
 			break
 		}

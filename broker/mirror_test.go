@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -14,14 +15,14 @@ import (
 
 func TestTopicsGroupsAndOffsetsComeAlong(t *testing.T) {
 	master, slave := newReplicaGroup(t).pair()
-	master.createTopic("Wide", 7)
+	master.CreateTopic("Wide", 7)
 	group := remoting.NewGroupConfig("CG")
 	group.RetryMaxTimes = 3
 	master.must(master.b.ops.UpdateGroups(group))
 	master.must(master.b.ops.SetReadable("CG", "Wide", false))
 	master.must(master.b.modes.Replace([]byte(`{"messageRequestModeMap":{"T":{"CG":{"topic":"T","consumerGroup":"CG","mode":"POP"}}}}`)))
-	master.send("T", 0, "a")
-	master.commit("CG", "T", 0, 1)
+	master.Send("T", 0, "a")
+	master.Commit("CG", "T", 0, 1)
 	slave.awaitOffset(1)
 	slave.until("the tables", func() bool {
 		topic, hasTopic := slave.b.topics.Get("Wide")
@@ -29,49 +30,49 @@ func TestTopicsGroupsAndOffsetsComeAlong(t *testing.T) {
 		return hasTopic && topic.ReadQueueNums == 7 && hasGroup && g.RetryMaxTimes == 3 && !slave.b.ops.Readable("CG", "Wide")
 	})
 	slave.until("the consume mode", func() bool { return bytes.Contains(slave.b.modes.Encode(), []byte("POP")) })
-	master.commit("CG", "T", 0, 0)
+	master.Commit("CG", "T", 0, 0)
 	slave.awaitOffset(0)
 }
 
 func TestSlaveRemovesTheQueuesOfADeletedTopic(t *testing.T) {
 	master, slave := newReplicaGroup(t).pair()
-	master.send("T", 0, "old")
-	master.createTopic("Mark", 1)
+	master.Send("T", 0, "old")
+	master.CreateTopic("Mark", 1)
 	slave.until("a copy after the message", func() bool { _, ok := slave.b.topics.Get("Mark"); return ok })
 	master.must(master.b.ops.DeleteTopic(t.Context(), "T"))
 	slave.until("the removal", func() bool { return len(slave.b.store.TopicQueues("T")) == 0 })
-	master.send("T", 0, "new")
+	master.Send("T", 0, "new")
 	slave.awaitBodies("new")
 }
 
 func TestPromotedSlaveDeliversOnlyOutstandingDelayedMessages(t *testing.T) {
 	a, b := newReplicaGroup(t).controlledPair()
-	a.send("T", 0, "first", "DELAY", "1")
+	a.Send("T", 0, "first", "DELAY", "1")
 	b.until("the delay offset", func() bool {
 		levels, _ := b.b.store.Delays()
 		return len(levels) > 0 && levels[0].Next == 1
 	})
-	a.send("T", 0, "second", "DELAY", "1")
+	a.Send("T", 0, "second", "DELAY", "1")
 	b.lead(2, 2)
-	b.until("the second", func() bool { return len(b.bodies("T", 0, 0)) > 1 })
-	if got := b.bodies("T", 0, 0); got[1] != "second" {
+	b.until("the second", func() bool { return len(b.Bodies("T", 0, 0)) > 1 })
+	if got := b.Bodies("T", 0, 0); got[1] != "second" {
 		t.Error(got)
 	}
 }
 
 func TestPromotedSlaveGoesOnWithTimersAndPops(t *testing.T) {
 	a, b := newReplicaGroup(t).controlledPair()
-	a.send("T", 0, "acked")
-	a.send("T", 0, "popped")
+	a.Send("T", 0, "acked")
+	a.Send("T", 0, "popped")
 	a.must(a.b.ops.Ack(t.Context(), "CG", "T", a.popOne(time.Hour).Handle))
 	held := a.popOne(time.Hour).Handle
 	b.awaitOffset(2)
-	a.send("T", 0, "timer", "TIMER_DELAY_MS", "300")
+	a.Send("T", 0, "timer", "TIMER_DELAY_MS", "300")
 	b.lead(2, 2)
 	a.follow(1, b)
 	a.awaitBodies("acked", "popped", "timer")
 	for _, want := range []string{"timer", "popped"} {
-		if got := records(t, b.popOne(time.Hour).Record)[0].Body; string(got) != want {
+		if got := Records(t, b.popOne(time.Hour).Record)[0].Body; string(got) != want {
 			t.Fatalf("popped %q, want %q", got, want)
 		}
 		if want == "timer" {
@@ -83,11 +84,11 @@ func TestPromotedSlaveGoesOnWithTimersAndPops(t *testing.T) {
 
 func TestPromotedSlaveKeepsNoOffsetOfADeletedTopic(t *testing.T) {
 	a, b := newReplicaGroup(t).controlledPair()
-	a.send("T", 0, "old")
+	a.Send("T", 0, "old")
 	b.b.offsets.Commit("CG", "T", 0, 1)
 	a.must(a.b.ops.DeleteTopic(t.Context(), "T"))
-	a.createTopic("T", 1)
-	a.send("T", 0, "new")
+	a.CreateTopic("T", 1)
+	a.Send("T", 0, "new")
 	b.loseMaster(2)
 	b.lead(2, 2)
 	if off, _ := b.b.offsets.Query("CG", "T", 0); off > 0 {
@@ -108,15 +109,15 @@ func TestBrokerPromotedRightAfterACutSkipsNothing(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			g := newReplicaGroup(t)
 			a := g.start(nil, "namesrvAddr=")
-			a.createTopic("T", 1)
-			a.send("T", 0, "done")
+			a.CreateTopic("T", 1)
+			a.Send("T", 0, "done")
 			at := a.logEnd()
-			a.send("T", 0, "open")
+			a.Send("T", 0, "open")
 			a.b.offsets.Commit("CG", "T", 0, 1)
 			a.must(errors.Join(a.b.ops.Save(), a.b.store.Sync(t.Context())))
 			b := g.start(a.snapshot(), "")
 			for _, m := range []*groupMember{a, b} {
-				m.send("F", 0, m.b.addr)
+				m.Send("F", 0, m.b.addr)
 				pass(m, at)
 				m.b.offsets.Commit("CG", "T", 0, 2)
 			}
@@ -124,7 +125,7 @@ func TestBrokerPromotedRightAfterACutSkipsNothing(t *testing.T) {
 			a.must(err)
 			defer silent.Close()
 			b.must(b.b.registrar.RegisterAll(t.Context()))
-			b.b.haPort = silent.Addr().(*net.TCPAddr).Port
+			b.b.api.HAAddr = silent.Addr().String()
 			a = g.start(a.stop(), asSlave)
 			a.awaitLogged("set aside")
 			b.stop()

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
@@ -25,22 +26,22 @@ type benchReader struct {
 }
 
 func (r benchReader) pull(offset int64) {
-	h := pullHeader("T", r.queue, offset)
+	h := PullHeader("T", r.queue, offset)
 	h.ConsumerGroup, h.SysFlag, h.CommitOffset = r.group, h.SysFlag|remoting.PullCommitOffset, offset
-	records(r.b, r.call(remoting.NewRequest(remoting.ReqPullMessage, h)).Body)
+	Records(r.b, r.call(remoting.NewRequest(remoting.ReqPullMessage, h)).Body)
 }
 
 // pop decodes the messages as pull does, and returns the handle of the first.
 func (r benchReader) pop() popwire.Handle {
-	h := popHeader("T", 32)
+	h := PopHeader("T", 32)
 	h.ConsumerGroup, h.QueueID = r.group, r.queue
 	resp := r.call(remoting.NewRequest(remoting.ReqPopMessage, h))
-	first := records(r.b, resp.Body)[0].QueueOffset
-	return popwire.Handle{Start: first, Offset: first, QueueID: r.queue, PopTime: decode(r.b, resp, new(remoting.PopMessageResponse)).PopTime}
+	first := Records(r.b, resp.Body)[0].QueueOffset
+	return popwire.Handle{Start: first, Offset: first, QueueID: r.queue, PopTime: Decode(r.b, resp, new(remoting.PopMessageResponse)).PopTime}
 }
 
 func (r benchReader) popAndAckBatch(int64) {
-	ack := batchAckOf(r.pop(), "/////w==")
+	ack := BatchAckOf(r.pop(), "/////w==")
 	ack.ConsumerGroup = r.group
 	req := remoting.NewRequest(remoting.ReqBatchAckMessage, nil)
 	req.Body = remoting.EncodeBody(&remoting.BatchAcks{Acks: []remoting.BatchAck{ack}})
@@ -127,7 +128,7 @@ func BenchmarkIdlePops(b *testing.B) {
 	b.Cleanup(wg.Wait)
 	for i := range 1000 {
 		wg.Go(func() {
-			h := popHeader("T", 32)
+			h := PopHeader("T", 32)
 			// The first waits spread the requests over time.
 			for h.ConsumerGroup, h.PollTime = name("G", i%100), pollTime.Milliseconds()*int64(i)/1000; b.Context().Err() == nil; h.PollTime = pollTime.Milliseconds() {
 				call(remoting.NewRequest(remoting.ReqPopMessage, h))

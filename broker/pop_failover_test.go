@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
@@ -18,7 +19,7 @@ func (m *groupMember) wantPop(ordered bool, want string) (handles []popwire.Hand
 	res, err := m.b.ops.Pop(m.t.Context(), ops.PopRequest{Group: "CG", Topic: "T", MaxMessages: popwire.MaxMessages, Invisible: time.Hour, Ordered: ordered})
 	var bodies []string
 	for _, popped := range res.Messages {
-		bodies, handles = append(bodies, string(records(m.t, popped.Record)[0].Body)), append(handles, popped.Handle)
+		bodies, handles = append(bodies, string(Records(m.t, popped.Record)[0].Body)), append(handles, popped.Handle)
 	}
 	if got := strings.Join(bodies, " "); got != want || err != nil {
 		m.t.Fatalf("popped %q, %v, want %q", got, err, want)
@@ -58,7 +59,7 @@ func TestFailOverKeepsPopsAndAcks(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			a, b := newReplicaGroup(t).controlledPair()
 			for _, text := range []string{"early", "late", "never"} {
-				a.send("T", 0, text)
+				a.Send("T", 0, text)
 			}
 			h := a.wantPop(tc.ordered, "early late never")
 			a.must(a.ackPopped(h[0]))
@@ -87,9 +88,9 @@ func TestFailOverKeepsPopsAndAcks(t *testing.T) {
 
 func TestPopThatIsCutOffComesAgain(t *testing.T) {
 	a, b := newReplicaGroup(t).controlledPair()
-	a.send("T", 0, "acked")
+	a.Send("T", 0, "acked")
 	a.must(a.ackPopped(a.wantPop(false, "acked")[0]))
-	a.send("T", 0, "cut off")
+	a.Send("T", 0, "cut off")
 	b.lead(2, 2)
 	a.awaitSlaves(0)
 	lost := a.wantPop(false, "cut off")[0]
@@ -105,7 +106,7 @@ func TestPopThatIsCutOffComesAgain(t *testing.T) {
 
 func TestFailOverKeepsAResetWhoseOffsetWasNotCopied(t *testing.T) {
 	a, b := newReplicaGroup(t).controlledPair()
-	a.send("T", 0, "a")
+	a.Send("T", 0, "a")
 	a.wantPop(false, "a")
 	_, _, err := a.b.ops.ResetOffsets(ops.ResetRequest{Group: "CG", Topic: "T"})
 	a.must(err)
@@ -121,8 +122,8 @@ func TestPowerCutLeavesASlaveNoOffsetWithoutItsCheckPoint(t *testing.T) {
 	g := newReplicaGroup(t)
 	a, b := g.start(nil, asControlled), g.start(nil, asControlled+" flushIntervalCommitLog=3600000")
 	a.lead(1, 1)
-	a.createTopic("T", 1)
-	a.send("T", 0, "a")
+	a.CreateTopic("T", 1)
+	a.Send("T", 0, "a")
 	b.follow(2, a)
 	b.awaitLogOf(a)
 	b.must(b.b.store.Replication().Flush(t.Context()))
@@ -137,12 +138,12 @@ func TestPowerCutLeavesASlaveNoOffsetWithoutItsCheckPoint(t *testing.T) {
 
 func TestFailOverSkipsNothingOfATopicThatWasMadeAgain(t *testing.T) {
 	a, b := newReplicaGroup(t).controlledPair()
-	a.send("T", 0, "old")
+	a.Send("T", 0, "old")
 	a.wantPop(false, "old")
 	a.must(a.b.ops.DeleteTopic(t.Context(), "T"))
-	a.createTopic("T", 1)
-	a.send("T", 0, "first")
-	a.send("T", 0, "second")
+	a.CreateTopic("T", 1)
+	a.Send("T", 0, "first")
+	a.Send("T", 0, "second")
 	b.loseMaster(2)
 	b.b.offsets.Commit("CG", "T", 0, 1)
 	b.b.offsets.DeleteGroup(metadata.ReviveGroup)

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"maps"
-	"math"
 	"net/http/httptest"
 	"regexp"
 	"sync/atomic"
@@ -10,46 +9,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/testkit/golden"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
 )
-
-// popHeader is a pop of group G from all queues that does not wait.
-func popHeader(topic string, n int32) *remoting.PopMessageRequest {
-	return &remoting.PopMessageRequest{ConsumerGroup: "G", Topic: topic, QueueID: -1, MaxMsgNums: n, InvisibleTime: 10_000}
-}
-
-func (p *peer) pop(h *remoting.PopMessageRequest) []popwire.Message {
-	p.t.Helper()
-	res, err := client.DecodePop(p.call(remoting.ReqPopMessage, h, nil), "broker-a", h.ConsumerGroup)
-	if err != nil {
-		p.t.Fatal(err)
-	}
-	return res.Messages
-}
-
-// popAll pops a topic until nothing comes.
-func (p *peer) popAll(topic string) (all []popwire.Message) {
-	p.t.Helper()
-	for {
-		more := p.pop(popHeader(topic, 32))
-		if all = append(all, more...); len(more) == 0 {
-			return all
-		}
-	}
-}
-
-// settle sends an ack or a change.
-func (p *peer) settle(req *remoting.Command) error {
-	resp, err := p.invoke(p.t.Context(), req)
-	if err != nil {
-		return err
-	}
-	return client.DecodeAck(resp)
-}
 
 // pass lets virtual time pass, and waits for what is due by then.
 func (r *rig) pass(d time.Duration) {
@@ -58,69 +24,22 @@ func (r *rig) pass(d time.Duration) {
 	r.dispatched()
 }
 
-func TestWaitingPops(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := startRig(t, func(o *Options) { o.Config.PopPollingSize = 1 })
-		r.createTopic("T", 2)
-		h := popHeader("T", 1)
-		h.PollTime = math.MaxInt64
-		wantWaiting := func(want string) {
-			t.Helper()
-			synctest.Wait()
-			if got := r.ok(remoting.ReqPollingInfo, &remoting.QueryOffsetRequest{ConsumerGroup: "G", Topic: "T", QueueID: -1}, nil).Ext.Value("pollingNum"); got != want {
-				t.Fatalf("%s requests wait, want %s", got, want)
-			}
-		}
-		gone := r.newPeer("")
-		gone.later(remoting.ReqPopMessage, h)
-		wantWaiting("1")
-		r.refused(remoting.CodePollingFull, remoting.ReqPopMessage, h, nil)
-		gone.close()
-		wantWaiting("0")
-
-		notified := r.later(remoting.ReqNotification, &remoting.NotificationRequest{ConsumerGroup: "G", Topic: "T", QueueID: -1, PollTime: 5000})
-		wantWaiting("1")
-		r.send("T", 1, "a")
-		peeked := r.ok(remoting.ReqPeekMessage, &remoting.PeekMessageRequest{ConsumerGroup: "G", Topic: "T", QueueID: -1, MaxMsgNums: 8}, nil)
-		if resp := await(t, notified); resp.Ext.Value("hasMsg") != "true" || len(records(t, peeked.Body)) != 1 || len(r.pop(h)) != 1 {
-			t.Errorf("notification %v, peek %v, or the pop missed the message", resp, peeked)
-		}
-
-		for _, end := range []struct {
-			by   func()
-			code int32
-		}{
-			{func() { r.send("T", 0, "b") }, remoting.CodeSuccess},
-			{func() { r.ok(remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{Topic: "T"}, nil) }, remoting.CodeTopicNotExist},
-			{func() { stopBroker(t, r.b) }, remoting.CodePollingTimeout},
-		} {
-			r.createTopic("T", 2)
-			waiting, began := r.later(remoting.ReqPopMessage, h), time.Now()
-			wantWaiting("1")
-			end.by()
-			if resp := await(t, waiting); resp == nil || resp.Code != end.code || time.Since(began) > 5*time.Second {
-				t.Errorf("answer %v after %v, want code %d", resp, time.Since(began), end.code)
-			}
-		}
-	})
-}
-
 func TestPopFigures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startRig(t)
-		r.createTopic("T", 1)
-		r.newPeer("c").heartbeat("G", "T")
+		r.CreateTopic("T", 1)
+		r.newPeer("c").Heartbeat("G", "T")
 		for range 6 {
-			r.send("T", 0, "m")
+			r.Send("T", 0, "m")
 		}
-		got := r.pop(popHeader("T", 4))
+		got := r.Pop(PopHeader("T", 4))
 		for _, req := range []*remoting.Command{client.AckRequest("G", "T", got[0].Handle), client.ChangeRequest("G", "T", got[2].Handle, 0)} {
-			if err := r.settle(req); err != nil {
+			if err := r.Settle(req); err != nil {
 				t.Fatal(err)
 			}
 		}
 		r.pass(time.Second)
-		stats := body(t, r.ok(remoting.ReqGetConsumeStats, &remoting.ConsumeStatsRequest{ConsumerGroup: "G"}, nil), new(remoting.ConsumeStats))
+		stats := Body(t, r.OK(remoting.ReqGetConsumeStats, &remoting.ConsumeStatsRequest{ConsumerGroup: "G"}, nil), new(remoting.ConsumeStats))
 		if o := stats.OffsetTable[remoting.MessageQueue{Topic: "T", BrokerName: r.b.config().BrokerName, QueueID: 0}]; o.ConsumerOffset != 1 || o.PullOffset != 4 {
 			t.Errorf("offsets %+v", o)
 		}
@@ -143,19 +62,19 @@ func TestPoppedMessagesOutliveRetention(t *testing.T) {
 		o.Now = func() int64 { return time.Now().UnixMilli() + ahead.Load() }
 		o.Store.CommitLogFileSize = 64 << 10
 	})
-	r.createTopic("T", 1)
+	r.CreateTopic("T", 1)
 	for range 3 {
-		r.send("T", 0, string(make([]byte, 40<<10)))
+		r.Send("T", 0, string(make([]byte, 40<<10)))
 	}
 	ahead.Store((100 * time.Hour).Milliseconds())
-	h := popHeader("T", 1)
+	h := PopHeader("T", 1)
 	h.InvisibleTime = time.Hour.Milliseconds()
-	held := r.pop(h)[0].Handle
+	held := r.Pop(h)[0].Handle
 	for _, want := range []bool{false, true} {
 		if removed, err := r.b.store.Clean(t.Context(), store.CleanOptions{AnyHour: true, DryRun: true}); err != nil || len(removed) > 0 != want {
 			t.Errorf("removed %+v, %v", removed, err)
 		}
-		if err := r.settle(client.AckRequest("G", "T", held)); err != nil {
+		if err := r.Settle(client.AckRequest("G", "T", held)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -194,13 +113,13 @@ func (r *rig) ackRepeated() map[string]int {
 		if _, retry := popwire.Origin("G", topic); retry != 0 {
 			continue
 		}
-		h := popHeader(topic, 32)
+		h := PopHeader(topic, 32)
 		h.Order = topic == "Ordered"
-		for _, m := range r.pop(h) {
+		for _, m := range r.Pop(h) {
 			if m.Handle.Retry != 0 || m.Repeats > 0 {
 				repeated[topic]++
 			}
-			if err := r.settle(client.AckRequest("G", topic, m.Handle)); err != nil {
+			if err := r.Settle(client.AckRequest("G", topic, m.Handle)); err != nil {
 				r.t.Error(err)
 			}
 		}

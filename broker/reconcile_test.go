@@ -19,11 +19,11 @@ func TestReconcileDelivered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startRig(t, smallLog)
 		for _, topic := range []string{"Missing", "Narrow", "Deleted"} {
-			r.createTopic(topic, 16)
-			r.send(topic, 15, "later", message.PropDelay, "2")
+			r.CreateTopic(topic, 16)
+			r.Send(topic, 15, "later", message.PropDelay, "2")
 		}
-		r.send("Narrow", 0, "m")
-		r.send("Deleted", 0, "m")
+		r.Send("Narrow", 0, "m")
+		r.Send("Deleted", 0, "m")
 		stopBroker(t, r.b)
 		for _, name := range []string{"/store/config/topics.json", "/store/config/topics.json.bak"} {
 			if err := r.b.opts.FS.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -31,10 +31,10 @@ func TestReconcileDelivered(t *testing.T) {
 			}
 		}
 		r.restart()
-		r.ok(remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{Topic: "Deleted"}, nil)
+		r.OK(remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{Topic: "Deleted"}, nil)
 		time.Sleep(2 * r.b.config().FlushOffsetInterval)
 		for topic, want := range map[string]int{"Missing": 1, "Narrow": 1, "Deleted": 0} {
-			if got := r.bodies(topic, 15, 0); len(got) != want {
+			if got := r.Bodies(topic, 15, 0); len(got) != want {
 				t.Errorf("%s has %q, want %d messages", topic, got, want)
 			}
 		}
@@ -45,9 +45,9 @@ func TestReconcileDelivered(t *testing.T) {
 // topic T, whose queue 0 has the offsets 2 and 3 left.
 func startHalfExpired(t *testing.T) *rig {
 	r := startRig(t, smallLog, func(o *Options) { o.Store.Reserved = time.Second })
-	r.newPeer("c").heartbeat("G", "T")
+	r.newPeer("c").Heartbeat("G", "T")
 	for range 4 {
-		r.send("T", 0, strings.Repeat("m", 30<<10))
+		r.Send("T", 0, strings.Repeat("m", 30<<10))
 	}
 	time.Sleep(2 * time.Second)
 	if _, err := r.b.store.Clean(t.Context(), store.CleanOptions{AnyHour: true}); err != nil {

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -27,10 +28,10 @@ func (c countedConn) Write(p []byte) (int, error) {
 }
 
 // topicMakers are the requests that make a topic. Each returns its name.
-var topicMakers = map[string]func(p *peer, name string) string{
-	"send":      func(p *peer, name string) string { p.send(name, 0, "m"); return name },
-	"heartbeat": func(p *peer, name string) string { p.heartbeat(name, "T"); return metadata.RetryTopic(name) },
-	"admin":     func(p *peer, name string) string { p.createTopic(name, 4); return name },
+var topicMakers = map[string]func(p *Peer, name string) string{
+	"send":      func(p *Peer, name string) string { p.Send(name, 0, "m"); return name },
+	"heartbeat": func(p *Peer, name string) string { p.Heartbeat(name, "T"); return metadata.RetryTopic(name) },
+	"admin":     func(p *Peer, name string) string { p.CreateTopic(name, 4); return name },
 }
 
 // growTable gives the broker a large table of topics, saved and registered.
@@ -40,7 +41,7 @@ func (r *rig) growTable() {
 			r.t.Fatal(err)
 		}
 	}
-	r.createTopic("Last", 1)
+	r.CreateTopic("Last", 1)
 }
 
 func TestNewTopicCostsItsOwnBytes(t *testing.T) {
@@ -49,7 +50,7 @@ func TestNewTopicCostsItsOwnBytes(t *testing.T) {
 	fsys := faultfs.New(memfs.New())
 	names := startNames(t, "127.0.0.1:0").Addr().String()
 	r := startRegistered(t, withNames(names), func(o *Options) {
-		o.registerPatience = limit
+		o.registerPatience = Limit
 		o.FS, o.Config.FlushOffsetInterval, o.Config.RegisterPeriod = fsys, time.Hour, time.Minute
 		o.dialNames = func(ctx context.Context, network, addr string) (net.Conn, error) {
 			c, err := new(net.Dialer).DialContext(ctx, network, addr)
@@ -72,7 +73,7 @@ func TestNewTopicCostsItsOwnBytes(t *testing.T) {
 			t.Errorf("%d topics by %s: %d bytes written, %d sent", each, by, written, sent.Load())
 		}
 	}
-	r.createTopic("admin0", 9)
+	r.CreateTopic("admin0", 9)
 	if got := route(t, client, names, "admin0").QueueDatas[0].ReadQueueNums; got != 9 {
 		t.Errorf("a changed topic has %d queues in its route, want 9", got)
 	}
@@ -84,7 +85,7 @@ func TestNameServerWithoutSingleTopics(t *testing.T) {
 		names := &fakeNames{t: t, known: make(map[string][]string)}
 		r := startRegistered(t, withNames("a"), func(o *Options) { o.dialNames = names.dial })
 		r.growTable()
-		if r.send("New", 0, "m"); !names.knows("a", "New") {
+		if r.Send("New", 0, "m"); !names.knows("a", "New") {
 			t.Error("the name server did not get the whole table")
 		}
 		synctest.Wait()
@@ -105,7 +106,7 @@ func BenchmarkNewTopics(b *testing.B) {
 			r := startRegistered(b, withNames(startNames(b, "127.0.0.1:0").Addr().String()), func(o *Options) {
 				o.FS, o.Dir, o.Store = nil, b.TempDir(), store.Options{}
 			})
-			var p *peer
+			var p *Peer
 			var tenths [10]time.Duration
 			b.ResetTimer()
 			for i := range b.N {
@@ -125,15 +126,15 @@ func TestDeposedMasterRegistersNoSingleTopic(t *testing.T) {
 	g := newReplicaGroup(t)
 	start := func() *groupMember {
 		o := g.options(nil, asControlled)
-		o.registerPatience = limit
+		o.registerPatience = Limit
 		return g.startWith(o)
 	}
 	deposed, master := start(), start()
 	deposed.lead(1, 1)
 	deposed.growTable()
 	master.lead(2, 2) // the other hears nothing of it
-	master.createTopic("New", 16)
-	deposed.send("New", 0, "from a producer with an old route")
+	master.CreateTopic("New", 16)
+	deposed.Send("New", 0, "from a producer with an old route")
 	if got := route(t, master.b.peers, g.names, "New").QueueDatas[0].ReadQueueNums; got != 16 {
 		t.Errorf("consumers are told of %d queues, and the master has 16", got)
 	}

@@ -11,7 +11,7 @@ func TestSecondDefaultMasterStaysOutOfTheRoutes(t *testing.T) {
 	first.must(first.b.registrar.RegisterAll(t.Context()))
 	second := g.start(nil, "")
 	second.awaitLogged(first.b.addr + ": the group has a master already")
-	if second.createTopic("T", 1); second.routedMaster() != first.b.addr {
+	if second.CreateTopic("T", 1); second.routedMaster() != first.b.addr {
 		t.Error("the second master has taken the route")
 	}
 	first.stop()

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"testing"
 
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/namesrv"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -21,7 +22,7 @@ func startNames(t testing.TB, listen string) *namesrv.Server {
 
 func stopNames(t testing.TB, s *namesrv.Server) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	ctx, cancel := context.WithTimeout(context.Background(), Limit)
 	defer cancel()
 	if err := s.Shutdown(ctx); err != nil {
 		t.Errorf("stop the name server: %v", err)
@@ -38,7 +39,7 @@ func route(t testing.TB, client *remoting.Client, addr, topic string) *remoting.
 	if resp.Code == remoting.CodeTopicNotExist {
 		return nil
 	}
-	return body(t, resp, new(remoting.TopicRouteData))
+	return Body(t, resp, new(remoting.TopicRouteData))
 }
 
 func withNames(addrs ...string) func(*Options) {
@@ -75,19 +76,19 @@ func TestRegister(t *testing.T) {
 	want("TBW102", 7)
 	// The topic that a send makes, and the retry topic of a heartbeat, are known
 	// when the answer is there.
-	r.send("FromSend", 0, "m")
+	r.Send("FromSend", 0, "m")
 	want("FromSend", 6)
-	r.newPeer("c").heartbeat("G", "FromSend")
+	r.newPeer("c").Heartbeat("G", "FromSend")
 	want("%RETRY%G", 6)
-	r.createTopic("Made", 2)
+	r.CreateTopic("Made", 2)
 	want("Made", 6)
-	r.ok(remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{Topic: "Made"}, nil)
+	r.OK(remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{Topic: "Made"}, nil)
 	// A name server keeps what is not registered any more, as upstream's does.
 
-	r.ok(remoting.ReqUpdateBrokerConfig, nil, []byte("brokerPermission=4"))
+	r.OK(remoting.ReqUpdateBrokerConfig, nil, []byte("brokerPermission=4"))
 	want("FromSend", 4)
 	want("TBW102", 5)
-	r.ok(remoting.ReqUpdateBrokerConfig, nil, []byte("brokerPermission=6"))
+	r.OK(remoting.ReqUpdateBrokerConfig, nil, []byte("brokerPermission=6"))
 	want("FromSend", 6)
 
 	// Many at the same time share rounds.
@@ -95,10 +96,10 @@ func TestRegister(t *testing.T) {
 	var wg sync.WaitGroup
 	for i := range 40 {
 		wg.Go(func() {
-			h := sendHeader(name("Crowd", i), 0)
+			h := SendHeader(name("Crowd", i), 0)
 			req := remoting.NewRequest(remoting.ReqSendMessageV2, h)
 			req.Body = []byte("m")
-			if resp, err := r.invoke(t.Context(), req); err != nil || resp.Code != 0 {
+			if resp, err := r.Invoke(t.Context(), req); err != nil || resp.Code != 0 {
 				t.Errorf("send: %v, %v", resp, err)
 			}
 			if route(t, client, names[0], h.Topic) == nil {
@@ -124,14 +125,14 @@ func TestSecondMember(t *testing.T) {
 	client := remoting.NewClient(remoting.ClientOptions{})
 	defer client.Close() //nolint:errcheck // never fails
 	r := startRegistered(t, withNames(names.Addr().String()))
-	r.createTopic("T", 1)
+	r.CreateTopic("T", 1)
 	for round := range 20 {
 		var wg sync.WaitGroup
 		for i := range 4 {
 			p := r.newPeer(name("c", i))
 			group := name("G", round)
 			wg.Go(func() {
-				p.heartbeat(group, "T")
+				p.Heartbeat(group, "T")
 				if route(t, client, names.Addr().String(), "%RETRY%"+group) == nil {
 					t.Errorf("member %d of %s: no route for its retry topic", i, group)
 				}
@@ -143,7 +144,7 @@ func TestSecondMember(t *testing.T) {
 
 func TestRegisterZone(t *testing.T) {
 	t.Setenv(zoneEnv, "east")
-	client := remoting.NewClient(remoting.ClientOptions{Timeout: limit})
+	client := remoting.NewClient(remoting.ClientOptions{Timeout: Limit})
 	defer client.Close() //nolint:errcheck // never fails
 	for option, want := range map[string]string{"": "east", "west": "west"} {
 		addr := startNames(t, "127.0.0.1:0").Addr().String()

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/messaging/registrar"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -109,18 +110,18 @@ func nameServersHang(t *testing.T, servers map[string]time.Duration) {
 		}
 	})
 	_ = r.b.registrar.RegisterAll(t.Context()) // as Start does; what fails is tried again
-	r.createTopic("Old", 1)
-	old := []*peer{r.newPeer("old1"), r.newPeer("old2")}
+	r.CreateTopic("Old", 1)
+	old := []*Peer{r.newPeer("old1"), r.newPeer("old2")}
 	for _, p := range old {
-		p.heartbeat("G", "Old")
+		p.Heartbeat("G", "Old")
 	}
 	time.Sleep(3 * time.Second)
 
 	var makers sync.WaitGroup
-	for id, request := range map[string]func(*peer){
-		"sender":   func(p *peer) { p.send("New", 0, "m") },
-		"consumer": func(p *peer) { p.heartbeat("NewGroup", "Old") },
-		"admin":    func(p *peer) { p.createTopic("ByHand", 1) },
+	for id, request := range map[string]func(*Peer){
+		"sender":   func(p *Peer) { p.Send("New", 0, "m") },
+		"consumer": func(p *Peer) { p.Heartbeat("NewGroup", "Old") },
+		"admin":    func(p *Peer) { p.CreateTopic("ByHand", 1) },
 	} {
 		p := r.newPeer(id)
 		makers.Go(func() {
@@ -133,10 +134,10 @@ func nameServersHang(t *testing.T, servers map[string]time.Duration) {
 	for range 4 {
 		for _, p := range old {
 			for what, request := range map[string]func(){
-				"heartbeat of a consumer": func() { p.heartbeat("G", "Old") },
-				"heartbeat of a producer": func() { p.heartbeat("PG") },
-				"send":                    func() { p.send("Old", 0, "m") },
-				"commit":                  func() { p.commit("G", "Old", 0, 1) },
+				"heartbeat of a consumer": func() { p.Heartbeat("G", "Old") },
+				"heartbeat of a producer": func() { p.Heartbeat("PG") },
+				"send":                    func() { p.Send("Old", 0, "m") },
+				"commit":                  func() { p.Commit("G", "Old", 0, 1) },
 			} {
 				if d := took(request); d > 0 {
 					t.Errorf("the %s waited %v for what others need", what, d)
@@ -149,7 +150,7 @@ func nameServersHang(t *testing.T, servers map[string]time.Duration) {
 	// Once a request has waited in vain, the next ones do not.
 	if d := took(func() {
 		for i := range 10 {
-			r.peer.send(name("More", i), 0, "m")
+			r.Peer.Send(name("More", i), 0, "m")
 		}
 	}); d > 2*registrar.Patience {
 		t.Errorf("10 new topics took %v", d)

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -77,9 +78,9 @@ func (g *replicaGroup) options(disk *memfs.FS, settings string) Options {
 	if disk == nil {
 		disk = memfs.NewCrashable(1)
 	}
-	o := Options{Dir: "/store", Config: NewConfig(), FS: disk, Store: smallStore()}
+	o := Options{Dir: "/store", Config: NewConfig(), FS: disk, Store: SmallStore()}
 	o.Store.CommitLogFileSize, o.Store.MaxMessageSize = replicaFileSize, replicaFileSize*3/4
-	o.Config.ListenPort, o.Config.NameServers, o.Config.SlaveTimeout = 0, []string{g.names}, limit
+	o.Config.ListenPort, o.Config.NameServers, o.Config.SlaveTimeout = 0, []string{g.names}, Limit
 	o.Config.ClusterName = g.cluster
 	o.Config.Controllers = o.Config.NameServers // never leads, so that a test can play the controller
 	for setting := range strings.FieldsSeq(settings) {
@@ -118,7 +119,7 @@ func (g *replicaGroup) try(o Options) (*groupMember, error) {
 		}
 	})
 	m.rig = &rig{t: g.t, b: b}
-	m.peer = m.newPeer("")
+	m.Peer = m.newPeer("")
 	return m, nil
 }
 
@@ -132,7 +133,7 @@ func (g *replicaGroup) syncMaster() *groupMember {
 // pair starts a synchronous master with the topic T, and a slave that is connected to it.
 func (g *replicaGroup) pair() (master, slave *groupMember) {
 	master = g.syncMaster()
-	master.createTopic("T", 1)
+	master.CreateTopic("T", 1)
 	slave = g.start(nil, asSlave)
 	master.awaitSlaves(1)
 	return master, slave
@@ -158,7 +159,7 @@ func (m *groupMember) must(err error) {
 
 func (m *groupMember) until(what string, done func() bool) {
 	m.t.Helper()
-	for deadline := time.Now().Add(limit); !done(); time.Sleep(2 * time.Millisecond) {
+	for deadline := time.Now().Add(Limit); !done(); time.Sleep(2 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			m.t.Fatalf("waited in vain for %s", what)
 		}
@@ -177,7 +178,7 @@ func (m *groupMember) awaitLogged(text string) {
 
 func (m *groupMember) awaitBodies(want ...string) {
 	m.t.Helper()
-	m.until(strings.Join(want, ","), func() bool { return slices.Equal(m.bodies("T", 0, 0), want) })
+	m.until(strings.Join(want, ","), func() bool { return slices.Equal(m.Bodies("T", 0, 0), want) })
 }
 
 func (m *groupMember) awaitOffset(want int64) {
@@ -192,7 +193,7 @@ func (m *groupMember) awaitOffset(want int64) {
 func (m *groupMember) routedMaster() string {
 	resp, err := m.b.peers.Invoke(m.t.Context(), m.b.config().NameServers[0], remoting.NewRequest(remoting.ReqGetBrokerClusterInfo, nil))
 	m.must(err)
-	return body(m.t, resp, new(remoting.ClusterInfo)).BrokerAddrTable["broker-a"].BrokerAddrs[0]
+	return Body(m.t, resp, new(remoting.ClusterInfo)).BrokerAddrTable["broker-a"].BrokerAddrs[0]
 }
 
 func (m *groupMember) logEnd() int64 {
@@ -220,14 +221,14 @@ func (m *groupMember) awaitLogOf(other *groupMember) {
 func (m *groupMember) fill(files int) {
 	m.t.Helper()
 	for range files * 7 {
-		m.send("F", 0, strings.Repeat("x", 9000))
+		m.Send("F", 0, strings.Repeat("x", 9000))
 	}
 }
 
 // sendCode sends to the topic T and returns the code of the answer.
 func (m *groupMember) sendCode(text string, props ...string) int32 {
 	m.t.Helper()
-	return m.call(remoting.ReqSendMessageV2, sendHeader("T", 0, props...), []byte(text)).Code
+	return m.Call(remoting.ReqSendMessageV2, SendHeader("T", 0, props...), []byte(text)).Code
 }
 
 // rawSlave connects to the replication port and writes first.
@@ -236,7 +237,7 @@ func (m *groupMember) rawSlave(first []byte) net.Conn {
 	c, err := net.Dial("tcp", m.b.haAddr())
 	m.must(err)
 	m.t.Cleanup(func() { _ = c.Close() })
-	m.must(c.SetDeadline(time.Now().Add(limit / 2)))
+	m.must(c.SetDeadline(time.Now().Add(Limit / 2)))
 	_, err = c.Write(first)
 	m.must(err)
 	return c
@@ -294,7 +295,7 @@ func (m *groupMember) agree(want ...int64) {
 func (g *replicaGroup) controlledPair() (a, b *groupMember) {
 	a, b = g.start(nil, asControlled), g.start(nil, asControlled)
 	a.lead(1, 1)
-	a.createTopic("T", 1)
+	a.CreateTopic("T", 1)
 	b.follow(2, a)
 	a.agree(1, 2)
 	b.until("the first frame", func() bool { return len(b.b.replica.Epochs()) > 0 })
@@ -308,7 +309,7 @@ func (m *groupMember) set(name, value string) {
 
 func (m *groupMember) popOne(invisible time.Duration) popwire.Message {
 	m.t.Helper()
-	res, err := m.b.ops.Pop(m.t.Context(), ops.PopRequest{Group: "CG", Topic: "T", QueueID: -1, MaxMessages: 1, Invisible: invisible, Wait: limit})
+	res, err := m.b.ops.Pop(m.t.Context(), ops.PopRequest{Group: "CG", Topic: "T", QueueID: -1, MaxMessages: 1, Invisible: invisible, Wait: Limit})
 	if err != nil || len(res.Messages) != 1 {
 		m.t.Fatalf("pop: %d messages, %v", len(res.Messages), err)
 	}

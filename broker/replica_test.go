@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -33,7 +34,7 @@ func TestEmptySlaveGetsEveryFileAndCatchesUpAfterRestarts(t *testing.T) {
 	slave = g.start(disk, asSlave)
 	slave.awaitLogOf(master)
 	master = g.start(master.stop(), "")
-	master.send("T", 0, "later")
+	master.Send("T", 0, "later")
 	slave.awaitBodies("later")
 	slave.awaitLogOf(master)
 	if n := slave.b.replica.Status().SetAside; n != 0 {
@@ -44,28 +45,28 @@ func TestEmptySlaveGetsEveryFileAndCatchesUpAfterRestarts(t *testing.T) {
 func TestSyncMasterWaitsForASlaveByDefault(t *testing.T) {
 	master, slave := newReplicaGroup(t).pair()
 	for range 20 {
-		if master.peer.send("T", 0, "x"); slave.logEnd() != master.logEnd() {
+		if master.Peer.Send("T", 0, "x"); slave.logEnd() != master.logEnd() {
 			t.Fatal("confirmed before the slave had it")
 		}
 	}
 	slave.stop()
 	master.awaitSlaves(0)
-	resp := master.call(remoting.ReqSendMessageV2, sendHeader("T", 0), []byte("x"))
+	resp := master.Call(remoting.ReqSendMessageV2, SendHeader("T", 0), []byte("x"))
 	if resp.Code != remoting.CodeSlaveNotAvailable || resp.Ext.Value("queueOffset") != "20" {
 		t.Errorf("without a slave: %v", resp)
 	}
-	master.send("T", 0, "x", "WAIT", "false")
+	master.Send("T", 0, "x", "WAIT", "false")
 	master.set("inSyncReplicas", "1")
-	master.send("T", 0, "x")
+	master.Send("T", 0, "x")
 }
 
 func TestSyncMasterShowsAMessageWhenItsSlaveHasIt(t *testing.T) {
 	master := newReplicaGroup(t).syncMaster()
 	slave := master.rawSlave(classicReport(0))
 	master.awaitSlaves(1)
-	master.peer.send("T", 0, "a", "WAIT", "false")
+	master.Peer.Send("T", 0, "a", "WAIT", "false")
 	first := master.logEnd()
-	master.peer.send("T", 0, "b", "WAIT", "false")
+	master.Peer.Send("T", 0, "b", "WAIT", "false")
 	for sent := int64(0); sent < master.logEnd(); {
 		at, data := master.readFrame(slave)
 		sent = at + int64(len(data))
@@ -83,33 +84,33 @@ func TestEveryKindOfWriteWaitsForTheSlave(t *testing.T) {
 	master.rawSlave(classicReport(0)) // never acknowledges
 	master.awaitSlaves(1)
 	for _, props := range [][]string{{"TRAN_MSG", "true", "PGROUP", "PG"}, nil, {"DELAY", "1"}} {
-		master.refused(remoting.CodeFlushSlaveTimeout, remoting.ReqSendMessageV2, sendHeader("T", 0, props...), []byte("x"))
+		master.Refused(remoting.CodeFlushSlaveTimeout, remoting.ReqSendMessageV2, SendHeader("T", 0, props...), []byte("x"))
 	}
-	master.refused(remoting.CodeFlushSlaveTimeout, remoting.ReqEndTransaction, &remoting.EndTransactionRequest{ProducerGroup: "PG", CommitOrRollback: remoting.TransactionCommit}, nil)
+	master.Refused(remoting.CodeFlushSlaveTimeout, remoting.ReqEndTransaction, &remoting.EndTransactionRequest{ProducerGroup: "PG", CommitOrRollback: remoting.TransactionCommit}, nil)
 	if err := master.b.ops.Ack(t.Context(), "CG", "T", master.popOne(time.Hour).Handle); !errors.Is(err, ops.ErrSlaveTimeout) {
 		t.Errorf("ack: %v", err)
 	}
-	timer := master.call(remoting.ReqSendMessageV2, sendHeader("T", 0, "TIMER_DELAY_SEC", "3600"), []byte("x"))
+	timer := master.Call(remoting.ReqSendMessageV2, SendHeader("T", 0, "TIMER_DELAY_SEC", "3600"), []byte("x"))
 	if _, err := master.b.ops.Recall(t.Context(), ops.RecallRequest{Topic: "T", Handle: timer.Ext.Value("recallHandle")}); !errors.Is(err, ops.ErrSlaveTimeout) {
 		t.Errorf("recall: %v", err)
 	}
 	if sent, err := master.b.ops.Send(t.Context(), &ops.SendRequest{Message: message.Message{Topic: "T", Body: []byte("x")}}); !errors.Is(sent.Unreplicated, ops.ErrSlaveTimeout) {
 		t.Errorf("blocking send: %+v, %v", sent, err)
 	}
-	batch := sendHeader("T", 0)
+	batch := SendHeader("T", 0)
 	batch.Batch = true
 	items, err := message.AppendBatchItem(nil, message.BatchItem{Body: []byte("x")})
 	master.must(err)
-	master.refused(remoting.CodeFlushSlaveTimeout, remoting.ReqSendBatchMessage, batch, items)
-	if why := master.refused(remoting.CodeSystemError, remoting.ReqConsumerSendMsgBack, &remoting.SendBackRequest{Group: "CG"}, nil); !strings.Contains(why, "slaves") {
+	master.Refused(remoting.CodeFlushSlaveTimeout, remoting.ReqSendBatchMessage, batch, items)
+	if why := master.Refused(remoting.CodeSystemError, remoting.ReqConsumerSendMsgBack, &remoting.SendBackRequest{Group: "CG"}, nil); !strings.Contains(why, "slaves") {
 		t.Error(why)
 	}
 }
 
 func TestStrayBytesOnTheReplicationPortCountForNothing(t *testing.T) {
 	master := newReplicaGroup(t).syncMaster()
-	master.send("T", 0, "x", "WAIT", "false")
-	master.send("T", 0, "y", "WAIT", "false")
+	master.Send("T", 0, "x", "WAIT", "false")
+	master.Send("T", 0, "y", "WAIT", "false")
 	noise := make([]byte, 300)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
 	for name, first := range map[string][]byte{
@@ -135,12 +136,12 @@ func TestStrayBytesOnTheReplicationPortCountForNothing(t *testing.T) {
 
 func TestFramesEndAtRecordBorders(t *testing.T) {
 	master := newReplicaGroup(t).start(nil, "")
-	master.send("F", 0, strings.Repeat("x", 40_000))
-	master.send("F", 0, strings.Repeat("y", 20_000))
+	master.Send("F", 0, strings.Repeat("x", 40_000))
+	master.Send("F", 0, strings.Repeat("y", 20_000))
 	c := master.rawSlave(classicReport(0))
 	defer c.Close()
 	for i, want := range []int{0, 1, 1} {
-		if _, data := master.readFrame(c); len(records(t, data)) != want {
+		if _, data := master.readFrame(c); len(Records(t, data)) != want {
 			t.Errorf("frame %d has %d bytes", i, len(data))
 		}
 	}
@@ -149,7 +150,7 @@ func TestFramesEndAtRecordBorders(t *testing.T) {
 func TestSlaveBeforeTheFirstFileGetsAllThereIs(t *testing.T) {
 	g := newReplicaGroup(t)
 	master, slave := g.start(nil, ""), g.start(nil, asSlave)
-	master.send("F", 0, "old")
+	master.Send("F", 0, "old")
 	slave.awaitLogOf(master)
 	end, disk := slave.logEnd(), slave.stop()
 	master.fill(3)
@@ -177,11 +178,11 @@ func TestDivergedEndIsSetAside(t *testing.T) {
 			g := newReplicaGroup(t)
 			master, slave := g.pair()
 			master.fill(2)
-			master.send("T", 0, "a")
+			master.Send("T", 0, "a")
 			master.must(master.b.store.Sync(t.Context()))
 			older, common := master.snapshot(), master.logEnd()
-			master.send("T", 0, "b")
-			master.send("T", 0, "c")
+			master.Send("T", 0, "b")
+			master.Send("T", 0, "c")
 			slave.awaitBodies("a", "b", "c")
 			slave.b.offsets.Commit("CG", "T", 0, 3)
 			end, disk := slave.logEnd(), slave.stop()
@@ -189,7 +190,7 @@ func TestDivergedEndIsSetAside(t *testing.T) {
 
 			master = g.start(older, "")
 			for _, text := range others {
-				master.send("T", 0, text)
+				master.Send("T", 0, text)
 			}
 			slave = g.start(disk, asSlave)
 			slave.awaitLogged("diverged")
@@ -210,10 +211,10 @@ func TestMasterRefusesASlaveWithAnotherHistory(t *testing.T) {
 	g := newReplicaGroup(t)
 	const stuck = " mappedFileSizeCommitLog=128KiB"
 	other := g.start(nil, stuck)
-	other.send("T", 0, "a")
+	other.Send("T", 0, "a")
 	other = g.start(other.stop(), asSlave+stuck)
 	master := g.start(nil, "")
-	master.send("T", 0, "b")
+	master.Send("T", 0, "b")
 	master.awaitClosed(master.rawSlave(classicReport(other.logEnd())))
 	master.awaitLogged("another history")
 }
@@ -226,9 +227,9 @@ func TestSlaveRefusesAnUnfitMaster(t *testing.T) {
 		t.Run(told, func(t *testing.T) {
 			g := newReplicaGroup(t)
 			master := g.start(nil, "")
-			master.send("T", 0, "a")
+			master.Send("T", 0, "a")
 			slave := g.start(nil, asSlave+" namesrvAddr= "+settings)
-			slave.ok(remoting.ReqExchangeBrokerHAInfo, &remoting.HAInfo{MasterHAAddress: master.b.haAddr(), MasterAddress: master.b.addr}, nil)
+			slave.OK(remoting.ReqExchangeBrokerHAInfo, &remoting.HAInfo{MasterHAAddress: master.b.haAddr(), MasterAddress: master.b.addr}, nil)
 			if slave.awaitLogged(told); slave.logEnd() != 0 {
 				t.Error("it has copied")
 			}
@@ -259,7 +260,7 @@ func TestFixedMasterAddressNeedsNoNameServer(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	master.send("T", 0, "a")
+	master.Send("T", 0, "a")
 	g.start(nil, asSlave+" namesrvAddr= haMasterAddress="+master.b.haAddr()).awaitBodies("a")
 }
 
@@ -268,7 +269,7 @@ func TestSlaveWithSyncFlushAcknowledgesWhatIsOnItsDisk(t *testing.T) {
 	master, slave := g.syncMaster(), g.start(nil, asSlave+" flushDiskType=SYNC_FLUSH")
 	master.awaitSlaves(1)
 	for range 50 {
-		master.peer.send("T", 0, "a")
+		master.Peer.Send("T", 0, "a")
 		if flushed := slave.b.store.Replication().Flushed(); int64(flushed) != master.logEnd() {
 			t.Fatalf("flushed to %d of %d", flushed, master.logEnd())
 		}
@@ -280,24 +281,24 @@ func TestReturningMasterFetchesItsLostEndAndOffsets(t *testing.T) {
 		t.Run(loss, func(t *testing.T) {
 			g := newReplicaGroup(t)
 			master, slave := g.pair()
-			master.send("T", 0, "a")
+			master.Send("T", 0, "a")
 			master.must(master.b.store.Sync(t.Context()))
 			disks := map[string]*memfs.FS{"end": master.snapshot()}
 			master.fill(2)
-			master.send("T", 0, "b")
+			master.Send("T", 0, "b")
 			master.awaitBodies("a", "b")
-			master.commit("CG", "T", 0, 1)
+			master.Commit("CG", "T", 0, 1)
 			slave.awaitOffset(1)
 			disks["nothing"] = master.stop()
 			slave.awaitBodies("a", "b")
-			slave.commit("CG", "T", 0, 2)
+			slave.Commit("CG", "T", 0, 2)
 
 			master = g.start(disks[loss], asSyncMaster)
-			if at, err := master.offset("CG", "T", 0); at != 2 || master.logEnd() != slave.logEnd() {
+			if at, err := master.Offset("CG", "T", 0); at != 2 || master.logEnd() != slave.logEnd() {
 				t.Fatalf("offset %d, %v; log to %d of %d", at, err, master.logEnd(), slave.logEnd())
 			}
 			master.awaitSlaves(1)
-			master.send("T", 0, "c")
+			master.Send("T", 0, "c")
 			master.awaitBodies("a", "b", "c")
 			slave.awaitLogOf(master)
 		})
@@ -309,28 +310,28 @@ func TestCrashedMasterOnlyServesReadsWhileItsSlaveIsAway(t *testing.T) {
 		t.Run(outcome, func(t *testing.T) {
 			g := newReplicaGroup(t)
 			master, slave := g.pair()
-			master.send("T", 0, "flushed")
+			master.Send("T", 0, "flushed")
 			master.must(master.b.store.Sync(t.Context()))
 			afterPowerCut := master.snapshot()
-			master.send("T", 0, "confirmed")
+			master.Send("T", 0, "confirmed")
 			slaveDisk := slave.stop()
 			master.stop()
 
 			master = g.start(g.start(afterPowerCut, asSyncMaster).stop(), asSyncMaster) // a clean stop changes nothing
 			master.awaitBodies("flushed")
-			if why := master.refused(remoting.CodeServiceNotAvailable, remoting.ReqSendMessageV2, sendHeader("T", 0), []byte("x")); !strings.Contains(why, "inSyncReplicas=1") {
+			if why := master.Refused(remoting.CodeServiceNotAvailable, remoting.ReqSendMessageV2, SendHeader("T", 0), []byte("x")); !strings.Contains(why, "inSyncReplicas=1") {
 				t.Error(why)
 			}
 			switch outcome {
 			case "slave returns":
 				g.start(slaveDisk, asSlave)
 				master.awaitSlaves(1)
-				master.send("T", 0, "next")
+				master.Send("T", 0, "next")
 				master.awaitBodies("flushed", "confirmed", "next")
 			case "slave is given up":
 				master.set("inSyncReplicas", "1")
 				master.awaitMastership()
-				master.send("T", 0, "next")
+				master.Send("T", 0, "next")
 				master.awaitBodies("flushed", "next")
 			case "slave takes over":
 				g.start(slaveDisk, asSyncMaster)
@@ -350,11 +351,11 @@ func TestStatusAndMetricsShowLagAndAStoppedReplica(t *testing.T) {
 			return strings.Contains(w.Body.String(), "\ngantry_replica_"+line+"\n")
 		})
 	}
-	master.send("T", 0, "a")
-	if st := body(t, master.ok(remoting.ReqGetBrokerHAStatus, nil, nil), new(remoting.HAStatus)); st.InSyncSlaveNums != 1 || st.Slaves[0].SlaveAckOffset != master.logEnd() {
+	master.Send("T", 0, "a")
+	if st := Body(t, master.OK(remoting.ReqGetBrokerHAStatus, nil, nil), new(remoting.HAStatus)); st.InSyncSlaveNums != 1 || st.Slaves[0].SlaveAckOffset != master.logEnd() {
 		t.Errorf("master: %+v", st)
 	}
-	if st := body(t, slave.ok(remoting.ReqGetBrokerHAStatus, nil, nil), new(remoting.HAStatus)); st.Master || st.Client.MasterAddr != master.b.haAddr() {
+	if st := Body(t, slave.OK(remoting.ReqGetBrokerHAStatus, nil, nil), new(remoting.HAStatus)); st.Master || st.Client.MasterAddr != master.b.haAddr() {
 		t.Errorf("slave: %+v", st)
 	}
 	shows(master, "stopped 0")
@@ -373,11 +374,11 @@ func TestEmptyMasterThatCrashesWhileItReturnsWaitsAgain(t *testing.T) {
 	master, behind := g.pair()
 	ahead := g.start(nil, "brokerRole=SLAVE brokerId=2")
 	master.awaitSlaves(2)
-	master.send("T", 0, "both")
+	master.Send("T", 0, "both")
 	behind.awaitLogOf(master)
 	behindDisk := behind.stop()
 	master.awaitSlaves(1)
-	master.send("T", 0, "confirmed")
+	master.Send("T", 0, "confirmed")
 	master.stop()
 	aheadDisk := ahead.b.opts.FS.(*memfs.FS)
 	ahead.must(ahead.b.server.Close()) // the name server still lists it
@@ -405,7 +406,7 @@ func TestStrangerAtTheAddressOfASlaveDoesNotEndTheWait(t *testing.T) {
 	g := newReplicaGroup(t)
 	master, slave := g.pair()
 	afterPowerCut := master.snapshot()
-	master.send("T", 0, "confirmed")
+	master.Send("T", 0, "confirmed")
 	slave.stop()
 	master.stop()
 	stranger := g.start(nil, "brokerName=other")
@@ -425,14 +426,14 @@ func TestLogsAreComparedByRecordsThatNoQueueHas(t *testing.T) {
 	slave := g.start(nil, asSlave+inner)
 	master.awaitSlaves(1)
 	client := master.as("inner")
-	client.send("Gone", 0, "old")
+	client.Send("Gone", 0, "old")
 	master.must(master.b.store.Sync(t.Context()))
 	afterPowerCut := master.snapshot()
 	slave.until("the queue", func() bool { _, _, err := slave.b.store.QueueRange("Gone", 0); return err == nil })
 	slave.until("a copy of the topic", func() bool { _, ok := slave.b.topics.Get("Gone"); return ok })
 	master.must(master.b.ops.DeleteTopic(t.Context(), "Gone"))
 	slave.until("the queue's removal", func() bool { _, _, err := slave.b.store.QueueRange("Gone", 0); return err != nil })
-	client.send("T", 0, "confirmed")
+	client.Send("T", 0, "confirmed")
 	confirmed := master.logEnd()
 	master.stop()
 
@@ -467,7 +468,7 @@ func TestSlaveKeepsWhatItsMasterCannotRead(t *testing.T) {
 			disk := faultfs.New(o.FS)
 			o.FS = disk
 			master, slave := g.startWith(o), g.start(nil, asSlave)
-			master.send("T", 0, "confirmed")
+			master.Send("T", 0, "confirmed")
 			slave.awaitLogOf(master)
 			slaveDisk := slave.stop()
 
@@ -479,7 +480,7 @@ func TestSlaveKeepsWhatItsMasterCannotRead(t *testing.T) {
 			if undo(); slave.b.replica.Status().SetAside != 0 {
 				t.Fatal("the slave has set the only readable copy aside")
 			}
-			master.send("T", 0, "next")
+			master.Send("T", 0, "next")
 			slave.awaitBodies("confirmed", "next")
 		})
 	}
@@ -488,10 +489,10 @@ func TestSlaveKeepsWhatItsMasterCannotRead(t *testing.T) {
 func TestOfTwoWaitingMastersTheLongerLogWins(t *testing.T) {
 	g := newReplicaGroup(t)
 	master, ahead := g.pair()
-	master.send("T", 0, "flushed")
+	master.Send("T", 0, "flushed")
 	master.must(master.b.store.Sync(t.Context()))
 	shortDisk := master.snapshot()
-	master.send("T", 0, "confirmed")
+	master.Send("T", 0, "confirmed")
 	ahead.must(ahead.b.store.Sync(t.Context()))
 	longDisk := ahead.snapshot()
 	ahead.stop()
@@ -521,10 +522,10 @@ func TestCrashedMasterWithoutANameServerAsksOnlyListedSlaves(t *testing.T) {
 			master, slave := g.start(nil, asSyncMaster+noNames), g.start(nil, asSlave+noNames)
 			slave.b.replica.SetMaster(master.b.addr)
 			master.awaitSlaves(1)
-			master.send("T", 0, "flushed")
+			master.Send("T", 0, "flushed")
 			master.must(master.b.store.Sync(t.Context()))
 			afterPowerCut := master.snapshot()
-			master.send("T", 0, "confirmed")
+			master.Send("T", 0, "confirmed")
 			master.stop()
 			if listed {
 				master.must(vfs.WriteFileAtomic(afterPowerCut, "/store/config/replicas.json", []byte(`{"brokerAddrs":{"1":"`+slave.b.addr+`"}}`)))
@@ -554,10 +555,10 @@ func TestMasterRemembersASlaveThatRegistersAfterItHasConnected(t *testing.T) {
 func TestSlaveReportsARecordThatReachesBeyondTheMastersLog(t *testing.T) {
 	g := newReplicaGroup(t)
 	master := g.start(nil, "")
-	master.send("T", 0, "intact")
+	master.Send("T", 0, "intact")
 	damaged := master.logEnd()
-	master.send("T", 0, "damaged")
-	master.send("T", 0, "behind")
+	master.Send("T", 0, "damaged")
+	master.Send("T", 0, "behind")
 	damageLog(t, master.b, damaged+2, 0x40) // the size grows by 16 KiB
 
 	slave := g.start(nil, asSlave)
@@ -576,12 +577,12 @@ func TestSlaveKeepsARecordWhoseHeadIsDamagedAtItsMaster(t *testing.T) {
 			g := newReplicaGroup(t)
 			master, slave := g.start(nil, ""), g.start(nil, asSlave)
 			for range c.before {
-				master.send("T", 0, strings.Repeat("x", 5000))
+				master.Send("T", 0, strings.Repeat("x", 5000))
 			}
 			damaged := master.logEnd()
-			master.send("T", 0, strings.Repeat("x", 3000))
+			master.Send("T", 0, strings.Repeat("x", 3000))
 			for range c.behind {
-				master.send("T", 0, "behind")
+				master.Send("T", 0, "behind")
 			}
 			slave.awaitLogOf(master)
 			slaveDisk := slave.stop()

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -18,23 +19,23 @@ import (
 
 func TestSlaveServesReadsAndRefusesWrites(t *testing.T) {
 	master, slave := newReplicaGroup(t).pair()
-	held := slave.later(remoting.ReqPullMessage, holdHeader("T", 0, 0))
-	master.send("T", 0, "a")
-	if resp := await(t, held); resp.Code != remoting.CodeSuccess {
+	held := slave.Later(remoting.ReqPullMessage, HoldHeader("T", 0, 0))
+	master.Send("T", 0, "a")
+	if resp := Await(t, held); resp.Code != remoting.CodeSuccess {
 		t.Errorf("held pull: %v", resp)
 	}
-	if resp := slave.call(remoting.ReqPullMessage, pullHeader("T", 0, 9), nil); resp.Code != remoting.CodePullRetryImmediately || resp.Ext.Value("nextBeginOffset") != "9" {
+	if resp := slave.Call(remoting.ReqPullMessage, PullHeader("T", 0, 9), nil); resp.Code != remoting.CodePullRetryImmediately || resp.Ext.Value("nextBeginOffset") != "9" {
 		t.Errorf("pull behind the end: %v", resp)
 	}
-	slave.refused(remoting.CodeServiceNotAvailable, remoting.ReqSendMessageV2, sendHeader("New", 0), []byte("x"))
-	slave.refused(remoting.CodeServiceNotAvailable, remoting.ReqConsumerSendMsgBack, &remoting.SendBackRequest{Group: "CG"}, nil)
-	slave.refused(remoting.CodeSlaveNotAvailable, remoting.ReqEndTransaction, &remoting.EndTransactionRequest{CommitOrRollback: remoting.TransactionCommit}, nil)
-	slave.refused(remoting.CodeSystemError, remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{Topic: "T"}, nil)
+	slave.Refused(remoting.CodeServiceNotAvailable, remoting.ReqSendMessageV2, SendHeader("New", 0), []byte("x"))
+	slave.Refused(remoting.CodeServiceNotAvailable, remoting.ReqConsumerSendMsgBack, &remoting.SendBackRequest{Group: "CG"}, nil)
+	slave.Refused(remoting.CodeSlaveNotAvailable, remoting.ReqEndTransaction, &remoting.EndTransactionRequest{CommitOrRollback: remoting.TransactionCommit}, nil)
+	slave.Refused(remoting.CodeSystemError, remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{Topic: "T"}, nil)
 
 	master.set("accessMessageInMemoryMaxRatio", "0")
 	for enabled, want := range map[string]string{"false": "0", "true": "1"} {
 		master.set("slaveReadEnable", enabled)
-		if got := master.ok(remoting.ReqPullMessage, pullHeader("T", 0, 0), nil).Ext.Value("suggestWhichBrokerId"); got != want {
+		if got := master.OK(remoting.ReqPullMessage, PullHeader("T", 0, 0), nil).Ext.Value("suggestWhichBrokerId"); got != want {
 			t.Errorf("slaveReadEnable=%s suggests %s", enabled, got)
 		}
 	}
@@ -60,7 +61,7 @@ func TestBrokerIsFencedUntilItHasARoleAndThenRegistersAtOnce(t *testing.T) {
 
 func TestCutOffMasterConfirmsNothingAndShowsNothing(t *testing.T) {
 	a, b := newReplicaGroup(t).controlledPair()
-	a.send("T", 0, "confirmed")
+	a.Send("T", 0, "confirmed")
 	b.lead(2, 2) // a hears nothing of it
 	a.awaitSlaves(0)
 	a.set("slaveTimeout", "30")
@@ -69,7 +70,7 @@ func TestCutOffMasterConfirmsNothingAndShowsNothing(t *testing.T) {
 		t.Errorf("code %d", code)
 	}
 	a.awaitBodies("confirmed")
-	if got := b.send("T", 0, "next").QueueOffset; got != 1 {
+	if got := b.Send("T", 0, "next").QueueOffset; got != 1 {
 		t.Errorf("queue offset %d", got)
 	}
 	a.follow(1, b)
@@ -83,19 +84,19 @@ func TestEpochsWithoutMessagesAreKept(t *testing.T) {
 	a, b := g.controlledPair()
 	b.lead(2, 2)
 	a.awaitSlaves(0)
-	a.peer.send("T", 0, "a", "WAIT", "false")
-	b.send("T", 0, "b")
+	a.Peer.Send("T", 0, "a", "WAIT", "false")
+	b.Send("T", 0, "b")
 	a.follow(1, b)
 	a.awaitBodies("b")
 	end := message.PhysicalOffset(b.logEnd())
 	b.lead(2, 3) // the master stays
-	b.send("T", 0, "c")
+	b.Send("T", 0, "c")
 	a.awaitBodies("b", "c")
 	a = g.start(a.stop(), asControlled)
 	if got := a.b.replica.Epochs(); !slices.Equal(got, []replica.Epoch{{Number: 1}, {Number: 2}, {Number: 3, Start: end}}) {
 		t.Error(got)
 	}
-	if got := body(t, b.ok(remoting.ReqGetBrokerEpochCache, nil, nil), new(remoting.EpochCache)); len(got.Epochs) != 3 || got.Epochs[1].EndOffset != int64(end) {
+	if got := Body(t, b.OK(remoting.ReqGetBrokerEpochCache, nil, nil), new(remoting.EpochCache)); len(got.Epochs) != 3 || got.Epochs[1].EndOffset != int64(end) {
 		t.Errorf("%+v", got)
 	}
 }
@@ -104,7 +105,7 @@ func TestRestartedMasterOfAnEpochFetchesItsLostEnd(t *testing.T) {
 	g := newReplicaGroup(t)
 	a, b := g.controlledPair()
 	older := a.snapshot()
-	a.send("T", 0, "confirmed")
+	a.Send("T", 0, "confirmed")
 	a.stop()
 	if a = g.start(older, asControlled); !a.b.replica.MayLack() {
 		t.Error("a crashed broker claims to be whole")
@@ -117,7 +118,7 @@ func TestRestartedMasterOfAnEpochFetchesItsLostEnd(t *testing.T) {
 func TestCrashIsRememberedUntilTheBrokerHasCaughtUp(t *testing.T) {
 	g := newReplicaGroup(t)
 	a, b := g.controlledPair()
-	a.send("T", 0, "confirmed")
+	a.Send("T", 0, "confirmed")
 	crashed := b.snapshot()
 	b.stop()
 	if b = g.start(g.start(crashed, asControlled).stop(), asControlled); !b.b.replica.MayLack() {
@@ -132,10 +133,10 @@ func TestCrashIsRememberedUntilTheBrokerHasCaughtUp(t *testing.T) {
 
 func TestTransactionStaysOpenUntilItsCommitIsWritten(t *testing.T) {
 	a, b := newReplicaGroup(t).controlledPair()
-	a.send("T", 0, "half", "TRAN_MSG", "true", "PGROUP", "PG")
+	a.Send("T", 0, "half", "TRAN_MSG", "true", "PGROUP", "PG")
 	b.set("minInSyncReplicas", "2")
 	b.lead(2, 2)
-	if why := b.refused(remoting.CodeSystemError, remoting.ReqSendMessageV2, sendHeader("T", 0), []byte("x")); why != "in-sync replicas not enough" {
+	if why := b.Refused(remoting.CodeSystemError, remoting.ReqSendMessageV2, SendHeader("T", 0), []byte("x")); why != "in-sync replicas not enough" {
 		t.Error(why)
 	}
 	commit := ops.EndRequest{ProducerGroup: "PG", Commit: true}
@@ -194,7 +195,7 @@ func TestContradictoryReplicationSettingsAreRefused(t *testing.T) {
 func TestLoneBrokerServesAReadOnlyStore(t *testing.T) {
 	g := newReplicaGroup(t)
 	m := g.start(nil, "")
-	m.send("T", 0, "one")
+	m.Send("T", 0, "one")
 	o := g.options(m.stop(), "")
 	o.Store.ReadOnly = true
 	g.startWith(o).awaitBodies("one")
@@ -265,8 +266,8 @@ func TestCrashIsRememberedWhateverComesBeforeTheNextStart(t *testing.T) {
 			g := newReplicaGroup(t)
 			m := g.start(nil, asControlled+c.before)
 			m.lead(1, 1)
-			m.createTopic("T", 1)
-			m.send("T", 0, "confirmed")
+			m.CreateTopic("T", 1)
+			m.Send("T", 0, "confirmed")
 			disk := m.snapshot()
 			if clean := m.stop(); !c.crash {
 				disk = clean
@@ -291,7 +292,7 @@ func TestCrashIsRememberedAfterTheFlushModeWasLowered(t *testing.T) {
 	m := g.start(nil, asControlled+" flushDiskType=SYNC_FLUSH")
 	m.lead(1, 1)
 	m.set("flushDiskType", "ASYNC_FLUSH")
-	m.send("T", 0, "confirmed")
+	m.Send("T", 0, "confirmed")
 	o := g.options(m.snapshot(), asControlled)
 	m.stop()
 	tool := o.Store
@@ -310,7 +311,7 @@ func TestSlaveShowsItsOldLogOnlyWhenTheMasterHasConfirmedIt(t *testing.T) {
 			a, b := g.controlledPair()
 			withAbsent := []int64{1, 2, 3}
 			a.must(a.b.replica.BecomeMaster(t.Context(), 1, 2, 200, withAbsent))
-			a.peer.send("T", 0, "unconfirmed", "WAIT", "false")
+			a.Peer.Send("T", 0, "unconfirmed", "WAIT", "false")
 			b.awaitLogOf(a)
 			if past == "restarted" {
 				b = g.start(b.stop(), asControlled)
@@ -318,11 +319,11 @@ func TestSlaveShowsItsOldLogOnlyWhenTheMasterHasConfirmedIt(t *testing.T) {
 				b.lead(2, 3)
 				a.must(a.b.replica.BecomeMaster(t.Context(), 1, 4, 400, withAbsent))
 			}
-			a.peer.send("T", 0, "later", "WAIT", "false")
+			a.Peer.Send("T", 0, "later", "WAIT", "false")
 			b.follow(2, a)
 			b.awaitLogOf(a)
-			if resp := b.call(remoting.ReqPullMessage, pullHeader("T", 0, 0), nil); resp.Code == remoting.CodeSuccess {
-				t.Errorf("the slave shows %q, which its master hides", b.bodies("T", 0, 0))
+			if resp := b.Call(remoting.ReqPullMessage, PullHeader("T", 0, 0), nil); resp.Code == remoting.CodeSuccess {
+				t.Errorf("the slave shows %q, which its master hides", b.Bodies("T", 0, 0))
 			}
 			a.agree(1, 2)
 			b.until("a readable slave", b.b.replica.Readable)

@@ -47,11 +47,11 @@ func TestReloadSettings(t *testing.T) {
 		"flushDiskType=SYNC_FLUSH fileReservedTime=72 traceOn=true regionId=flag brokerName=broker-a")
 
 	// An edit undoes a change that was written to the file.
-	r.ok(remoting.ReqUpdateBrokerConfig, nil, []byte("flushDiskType=ASYNC_FLUSH"))
+	r.OK(remoting.ReqUpdateBrokerConfig, nil, []byte("flushDiskType=ASYNC_FLUSH"))
 	reload("flushDiskType=SYNC_FLUSH", true, "flushDiskType=SYNC_FLUSH")
 
 	// Changes kept beside the store last until their own line is edited, also over a restart.
-	r.ok(remoting.ReqUpdateBrokerConfig, nil, []byte("regionId=asked\nfileReservedTime=200\ntransactionCheckMax=3"))
+	r.OK(remoting.ReqUpdateBrokerConfig, nil, []byte("regionId=asked\nfileReservedTime=200\ntransactionCheckMax=3"))
 	const last = "regionId=asked fileReservedTime=200 transactionCheckMax=4"
 	reload("transactionCheckMax=4", true, last)
 	stopBroker(t, r.b)
@@ -77,7 +77,7 @@ func TestReloadKeepsAChangeThatIsLaterThanTheEdit(t *testing.T) {
 	}
 	edit("1")
 	// The override in the request sends all of it to changedSettings.json.
-	r.ok(remoting.ReqUpdateBrokerConfig, nil, []byte("regionId=asked\nfileReservedTime=200"))
+	r.OK(remoting.ReqUpdateBrokerConfig, nil, []byte("regionId=asked\nfileReservedTime=200"))
 	reload("200")
 	edit("100")
 	reload("100")

@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/remoting"
@@ -19,13 +20,13 @@ import (
 
 func (r *rig) updateSettings(text string) {
 	r.t.Helper()
-	r.ok(remoting.ReqUpdateBrokerConfig, nil, []byte(text))
+	r.OK(remoting.ReqUpdateBrokerConfig, nil, []byte(text))
 }
 
 // wantSettings checks that request 26 shows each line of text.
 func (r *rig) wantSettings(text string) {
 	r.t.Helper()
-	shown := strings.Split(string(r.ok(remoting.ReqGetBrokerConfig, nil, nil).Body), "\n")
+	shown := strings.Split(string(r.OK(remoting.ReqGetBrokerConfig, nil, nil).Body), "\n")
 	for line := range strings.SplitSeq(text, "\n") {
 		if !slices.Contains(shown, line) {
 			r.t.Errorf("%s is not among %q", line, shown)
@@ -60,7 +61,7 @@ func TestSettingsInForceAreShown(t *testing.T) {
 			t.Errorf("%s is not shown", name)
 		}
 	}
-	shown := string(r.ok(remoting.ReqGetBrokerConfig, nil, nil).Body)
+	shown := string(r.OK(remoting.ReqGetBrokerConfig, nil, nil).Body)
 	if strings.Contains(shown, "hunter2") {
 		t.Error("a password of the file is shown")
 	}
@@ -72,15 +73,15 @@ func TestSyncFlushAppliesToTheNextSend(t *testing.T) {
 		o.FS = memfs.NewCrashable(1)
 		o.Store.FlushInterval, o.Store.CheckpointInterval, o.Store.SyncFlushTimeout = time.Hour, time.Hour, time.Hour
 	})
-	r.createTopic("T", 1)
-	r.send("T", 0, "before")
+	r.CreateTopic("T", 1)
+	r.Send("T", 0, "before")
 	r.updateSettings("flushDiskType=SYNC_FLUSH")
-	if r.b.api.Inline(remoting.NewRequest(remoting.ReqSendMessageV2, sendHeader("T", 0))) {
+	if r.b.api.Inline(remoting.NewRequest(remoting.ReqSendMessageV2, SendHeader("T", 0))) {
 		t.Error("a send would wait for its sync on the goroutine that reads the connection")
 	}
-	r.peer.send("T", 0, "after")
+	r.Peer.Send("T", 0, "after")
 	r.crash(memfs.LoseUnsynced)
-	if got := r.bodies("T", 0, 0); !slices.Equal(got, []string{"before", "after"}) {
+	if got := r.Bodies("T", 0, 0); !slices.Equal(got, []string{"before", "after"}) {
 		t.Errorf("after a power cut: %q", got)
 	}
 	r.wantSettings("flushDiskType=SYNC_FLUSH")
@@ -88,14 +89,14 @@ func TestSyncFlushAppliesToTheNextSend(t *testing.T) {
 
 func TestMaxMessageSizeBindsNewMessagesOnly(t *testing.T) {
 	r := startRig(t)
-	r.createTopic("T", 1)
+	r.CreateTopic("T", 1)
 	large := strings.Repeat("x", 2000)
-	r.send("T", 0, large)
+	r.Send("T", 0, large)
 	r.updateSettings("maxMessageSize=1000")
-	r.refused(remoting.CodeMessageIllegal, remoting.ReqSendMessageV2, sendHeader("T", 0), []byte(large))
-	r.ok(remoting.ReqConsumerSendMsgBack, &remoting.SendBackRequest{Group: "G", Offset: 0}, nil)
+	r.Refused(remoting.CodeMessageIllegal, remoting.ReqSendMessageV2, SendHeader("T", 0), []byte(large))
+	r.OK(remoting.ReqConsumerSendMsgBack, &remoting.SendBackRequest{Group: "G", Offset: 0}, nil)
 	r.updateSettings("maxMessageSize=2000")
-	r.send("T", 0, large)
+	r.Send("T", 0, large)
 }
 
 func TestChangedSettingsSurviveRestart(t *testing.T) {
@@ -112,11 +113,11 @@ func TestChangedSettingsSurviveRestart(t *testing.T) {
 				if got := r.b.Store().Tuning(); got.Reserved != 24*time.Hour || got.DeleteWhen != "02;14" || got.DiskMaxUsedPercent != 60 {
 					t.Errorf("the store has %+v", got)
 				}
-				r.refused(remoting.CodeNoPermission, remoting.ReqSendMessageV2, sendHeader("T", 0), []byte("m"))
-				r.restart(func(o *Options) { o.Config, o.Store = NewConfig(), smallStore() }, configure)
+				r.Refused(remoting.CodeNoPermission, remoting.ReqSendMessageV2, SendHeader("T", 0), []byte("m"))
+				r.restart(func(o *Options) { o.Config, o.Store = NewConfig(), SmallStore() }, configure)
 			}
 			r.updateSettings("brokerPermission=6\nautoCreateTopicEnable=true")
-			r.send("T", 0, "m")
+			r.Send("T", 0, "m")
 		})
 	}
 }
@@ -126,7 +127,7 @@ func TestUnsavedSettingsDoNotApply(t *testing.T) {
 	r := startRig(t, func(o *Options) { o.FS = fs })
 	before := r.b.Settings()
 	fs.Fail(faultfs.OpCreate, "changedSettings.json.tmp", syscall.ENOSPC)
-	r.refused(remoting.CodeSystemError, remoting.ReqUpdateBrokerConfig, nil, []byte("traceOn=false\nfileReservedTime=1"))
+	r.Refused(remoting.CodeSystemError, remoting.ReqUpdateBrokerConfig, nil, []byte("traceOn=false\nfileReservedTime=1"))
 	if d := cmp.Diff(before, r.b.Settings()); d != "" {
 		t.Error(d)
 	}
@@ -134,7 +135,7 @@ func TestUnsavedSettingsDoNotApply(t *testing.T) {
 
 func TestBlackListOfTheFile(t *testing.T) {
 	r := startRig(t, loading(t, brokerConf(t, "configBlackList=deleteWhen; fileReservedTime")))
-	r.refused(remoting.CodeNoPermission, remoting.ReqUpdateBrokerConfig, nil, []byte("fileReservedTime=1"))
+	r.Refused(remoting.CodeNoPermission, remoting.ReqUpdateBrokerConfig, nil, []byte("fileReservedTime=1"))
 	r.updateSettings("traceOn=false")
 }
 
@@ -148,10 +149,10 @@ func TestOldSpellingsAreNotUsed(t *testing.T) {
 		t.Fatalf("%q, %v, %+v", notes, err, fresh.Store)
 	}
 	r := startRig(t, func(o *Options) { o.Store.CommitLogFileSize, o.Store.ConsumeQueueFileSize = 1<<20, 300_000 })
-	r.send("T", 0, "old")
+	r.Send("T", 0, "old")
 	r.restart(func(o *Options) { o.Store = fresh.Store })
-	r.send("T", 0, "new")
-	if got := r.bodies("T", 0, 0); !slices.Equal(got, []string{"old", "new"}) {
+	r.Send("T", 0, "new")
+	if got := r.Bodies("T", 0, 0); !slices.Equal(got, []string{"old", "new"}) {
 		t.Errorf("%q", got)
 	}
 	r.wantSettings("mappedFileSizeCommitLog=1048576\nmappedFileSizeConsumeQueue=300000\nmaxHashSlotNum=1000")
@@ -186,7 +187,7 @@ func TestConfigRequests(t *testing.T) {
 	r := startRig(t)
 	read := func() remoting.Fields {
 		t.Helper()
-		resp := r.ok(remoting.ReqGetBrokerConfig, nil, nil)
+		resp := r.OK(remoting.ReqGetBrokerConfig, nil, nil)
 		props, err := remoting.ParseProperties(resp.Body)
 		if err != nil || !strings.Contains(resp.Ext.Value("version"), "counter") {
 			t.Fatal(err, resp.Ext)
@@ -221,7 +222,7 @@ func TestConfigRequests(t *testing.T) {
 		{"control characters", "regionId=a\\u0001b", remoting.CodeInvalidParameter, "control"},
 	} {
 		before := read()
-		resp := r.call(remoting.ReqUpdateBrokerConfig, nil, []byte(c.text))
+		resp := r.Call(remoting.ReqUpdateBrokerConfig, nil, []byte(c.text))
 		if d := cmp.Diff(before, read()); c.code != 0 && d != "" {
 			t.Errorf("%s is refused, and changes %s", c.name, d)
 		}
@@ -233,13 +234,13 @@ func TestConfigRequests(t *testing.T) {
 	if got.Value("transactionCheckMax") != "3" || got.Value("regionId") != "Here" {
 		t.Errorf("transactionCheckMax=%s regionId=%q", got.Value("transactionCheckMax"), got.Value("regionId"))
 	}
-	r.ok(remoting.ReqUpdateBrokerConfig, nil, []byte("autoCreateTopicEnable=false"))
-	r.refused(remoting.CodeTopicNotExist, remoting.ReqSendMessageV2, sendHeader("New", 0), []byte("m"))
-	r.ok(remoting.ReqUpdateBrokerConfig, nil, []byte("autoCreateTopicEnable=true"))
-	r.send("New", 0, "m")
+	r.OK(remoting.ReqUpdateBrokerConfig, nil, []byte("autoCreateTopicEnable=false"))
+	r.Refused(remoting.CodeTopicNotExist, remoting.ReqSendMessageV2, SendHeader("New", 0), []byte("m"))
+	r.OK(remoting.ReqUpdateBrokerConfig, nil, []byte("autoCreateTopicEnable=true"))
+	r.Send("New", 0, "m")
 
 	// Without the template there is nothing to switch on.
 	r2 := startRig(t, func(o *Options) { o.Config.AutoCreateTopic = false })
-	r2.refused(remoting.CodeNoPermission, remoting.ReqUpdateBrokerConfig, nil, []byte("autoCreateTopicEnable=true"))
-	r2.ok(remoting.ReqUpdateBrokerConfig, nil, []byte("traceOn=false"))
+	r2.Refused(remoting.CodeNoPermission, remoting.ReqUpdateBrokerConfig, nil, []byte("autoCreateTopicEnable=true"))
+	r2.OK(remoting.ReqUpdateBrokerConfig, nil, []byte("traceOn=false"))
 }

@@ -17,6 +17,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/gantrymq/gantry/internal/api/remotingapi"
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -82,7 +83,7 @@ func TestStartFails(t *testing.T) {
 				writeFile(t, mem, "/store/config/"+name+".json", []byte("{}"))
 			}
 			fault := faultfs.New(mem)
-			opts := Options{Dir: "/store", Config: NewConfig(), FS: fault, Store: smallStore()}
+			opts := Options{Dir: "/store", Config: NewConfig(), FS: fault, Store: SmallStore()}
 			opts.Config.ListenPort = 0
 			good := opts
 			c.change(&opts, fault)
@@ -114,7 +115,7 @@ func TestStartCancelled(t *testing.T) {
 	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	opts := Options{Dir: "/store", Config: NewConfig(), FS: memfs.New(), Store: smallStore()}
+	opts := Options{Dir: "/store", Config: NewConfig(), FS: memfs.New(), Store: SmallStore()}
 	opts.Config.ListenPort = 0
 	b, err := Start(ctx, opts)
 	if err == nil { // an empty store is opened before the context is checked
@@ -130,10 +131,10 @@ func TestStartOnRestoreError(t *testing.T) {
 	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
 	mem := memfs.New()
 	r := startRig(t, func(o *Options) { o.FS = mem })
-	r.createTopic("T", 1)
-	x := r.begin("T", "m")
+	r.CreateTopic("T", 1)
+	x := r.Begin("T", "m")
 	opts := r.b.opts
-	r.close()
+	r.Close()
 	stopBroker(t, r.b)
 	fault := faultfs.New(mem)
 	opts.FS, opts.Store.WriteWithoutMmap = fault, true
@@ -148,11 +149,11 @@ func TestStartOnRestoreError(t *testing.T) {
 	}
 	fault.Clear()
 	r.b = openRig(t, opts)
-	r.peer = r.newPeer("")
+	r.Peer = r.newPeer("")
 	r.wantOpen(1)
-	r.commitTx(x)
+	r.CommitTx(x)
 	r.wantVisible("T", "m")
-	r.close()
+	r.Close()
 	stopBroker(t, r.b)
 }
 
@@ -160,7 +161,7 @@ func TestStartOnRestoreError(t *testing.T) {
 // changes nothing.
 func TestSecondBroker(t *testing.T) {
 	dir := t.TempDir()
-	opts := Options{Dir: dir, Config: NewConfig(), Store: smallStore()}
+	opts := Options{Dir: dir, Config: NewConfig(), Store: SmallStore()}
 	opts.Config.ListenPort = 0
 	b, err := Start(t.Context(), opts)
 	if err != nil {
@@ -178,7 +179,7 @@ func TestSecondBroker(t *testing.T) {
 
 // TestListen: the two ports, and what clients are told.
 func TestListen(t *testing.T) {
-	opts := Options{Dir: "/store", Config: NewConfig(), FS: memfs.New(), Store: smallStore()}
+	opts := Options{Dir: "/store", Config: NewConfig(), FS: memfs.New(), Store: SmallStore()}
 	opts.Config.ListenPort, opts.Config.Advertise = 0, "localhost"
 	b, err := Start(t.Context(), opts)
 	if err != nil {
@@ -224,7 +225,7 @@ func TestListenerFails(t *testing.T) {
 		if !strings.Contains(err.Error(), "gone") {
 			t.Error(err)
 		}
-	case <-time.After(limit):
+	case <-time.After(Limit):
 		t.Fatal("nobody is told")
 	}
 }
@@ -240,16 +241,16 @@ func (l failingListener) Addr() net.Addr            { return &net.TCPAddr{} }
 func TestShutdown(t *testing.T) {
 	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
 	r := startRig(t)
-	r.createTopic("T", 1)
-	done := r.later(remoting.ReqPullMessage, holdHeader("T", 0, 0))
+	r.CreateTopic("T", 1)
+	done := r.Later(remoting.ReqPullMessage, HoldHeader("T", 0, 0))
 	stop := make(chan struct{})
 	var sending sync.WaitGroup
 	acked := 0
 	sending.Go(func() {
 		for i := 0; ; i++ {
-			req := remoting.NewRequest(remoting.ReqSendMessageV2, sendHeader("T", 0))
+			req := remoting.NewRequest(remoting.ReqSendMessageV2, SendHeader("T", 0))
 			req.Body = []byte(fmt.Sprint(i))
-			resp, err := r.invoke(context.Background(), req)
+			resp, err := r.Invoke(context.Background(), req)
 			if err != nil || resp.Code != 0 {
 				return // refused while it shuts down
 			}
@@ -264,19 +265,19 @@ func TestShutdown(t *testing.T) {
 		wg.Go(func() { stopBroker(t, r.b) })
 	}
 	wg.Wait()
-	await(t, done)
+	Await(t, done)
 	sending.Wait()
 	opts := r.b.opts
-	r.close()
+	r.Close()
 	r.b = openRig(t, opts)
-	r.peer = r.newPeer("")
-	if got := r.bodies("T", 0, 0); len(got) < acked {
+	r.Peer = r.newPeer("")
+	if got := r.Bodies("T", 0, 0); len(got) < acked {
 		t.Errorf("%d messages, %d were acknowledged", len(got), acked)
 	}
 	if rec := r.b.store.Recovery(); !rec.CleanStop {
 		t.Error("the stop was not clean")
 	}
-	r.close()
+	r.Close()
 	stopBroker(t, r.b)
 }
 
@@ -287,10 +288,10 @@ func TestShutdownInTime(t *testing.T) {
 	r := startRig(t)
 	p := r.newPeer("c")
 	block := make(chan struct{})
-	p.answer = func(*remoting.Command) *remoting.Command { <-block; return nil }
-	p.heartbeat("G", "T")
-	asked := r.later(remoting.ReqGetConsumerRunningInfo, &remoting.RunningInfoRequest{ConsumerGroup: "G", ClientID: "c"})
-	p.push(remoting.ReqGetConsumerRunningInfo)
+	p.Answer = func(*remoting.Command) *remoting.Command { <-block; return nil }
+	p.Heartbeat("G", "T")
+	asked := r.Later(remoting.ReqGetConsumerRunningInfo, &remoting.RunningInfoRequest{ConsumerGroup: "G", ClientID: "c"})
+	p.Push(remoting.ReqGetConsumerRunningInfo)
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
 	start := time.Now()
@@ -300,10 +301,10 @@ func TestShutdownInTime(t *testing.T) {
 	if took := time.Since(start); took > remotingapi.RelayTimeout/2 {
 		t.Errorf("it took %v", took)
 	}
-	await(t, asked)
+	Await(t, asked)
 	close(block)
-	p.close()
-	r.close()
+	p.Close()
+	r.Close()
 	b := openRig(t, r.b.opts)
 	if !b.store.Recovery().CleanStop {
 		t.Error("the stop was not clean")
@@ -317,17 +318,17 @@ func TestRestart(t *testing.T) { synctest.Test(t, testRestart) }
 
 func testRestart(t *testing.T) {
 	r := startRig(t)
-	r.createTopic("T", 3, func(h *remoting.CreateTopicRequest) { h.Order = true })
-	r.updateGroup("G", func(g *remoting.GroupConfig) { g.RetryMaxTimes = 7 })
-	r.send("T", 0, "m", "KEYS", "k")
-	r.commit("G", "T", 0, 1)
-	r.send("T", 1, "later", message.PropDelay, "2")
-	r.begin("T", "open")
+	r.CreateTopic("T", 3, func(h *remoting.CreateTopicRequest) { h.Order = true })
+	r.UpdateGroup("G", func(g *remoting.GroupConfig) { g.RetryMaxTimes = 7 })
+	r.Send("T", 0, "m", "KEYS", "k")
+	r.Commit("G", "T", 0, 1)
+	r.Send("T", 1, "later", message.PropDelay, "2")
+	r.Begin("T", "open")
 	p := r.newPeer("c")
-	hb := p.heartbeatOf("S", "T")
+	hb := p.HeartbeatOf("S", "T")
 	hb.Consumers[0].Subscriptions[0].ExpressionType, hb.Consumers[0].Subscriptions[0].SubString = remoting.ExpressionSQL92, "a > 1"
-	p.ok(remoting.ReqHeartBeat, nil, remoting.EncodeBody(hb))
-	p.close()
+	p.OK(remoting.ReqHeartBeat, nil, remoting.EncodeBody(hb))
+	p.Close()
 	topics := r.b.topics.Len()
 	r.restart()
 	if got, ok := r.b.topics.Get("T"); !ok || got.ReadQueueNums != 3 || !got.Order || r.b.topics.Len() != topics {
@@ -336,18 +337,18 @@ func testRestart(t *testing.T) {
 	if g, ok := r.b.groups.Get("G"); !ok || g.RetryMaxTimes != 7 {
 		t.Errorf("group %+v", g)
 	}
-	if off, _ := r.offset("G", "T", 0); off != 1 {
+	if off, _ := r.Offset("G", "T", 0); off != 1 {
 		t.Errorf("offset %d", off)
 	}
 	if f, ok := r.b.filters.Get("T", "S"); !ok || f.Expression != "a > 1" {
 		t.Errorf("filter %+v", f)
 	}
 	r.wantOpen(1)
-	if got := r.bodies("T", 0, 0); len(got) != 1 || got[0] != "m" {
+	if got := r.Bodies("T", 0, 0); len(got) != 1 || got[0] != "m" {
 		t.Errorf("messages %q", got)
 	}
-	resp := await(t, r.later(remoting.ReqPullMessage, holdHeader("T", 1, 0)))
-	if got := records(t, resp.Body); len(got) != 1 || string(got[0].Body) != "later" {
+	resp := Await(t, r.Later(remoting.ReqPullMessage, HoldHeader("T", 1, 0)))
+	if got := Records(t, resp.Body); len(got) != 1 || string(got[0].Body) != "later" {
 		t.Errorf("delayed %v", resp)
 	}
 }
@@ -361,22 +362,22 @@ func TestDamagedFiles(t *testing.T) {
 			defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
 			r := startRig(t)
 			change := func(i int) {
-				r.createTopic(name("T", i), 1)
-				r.updateGroup(name("G", i), func(*remoting.GroupConfig) {})
-				r.commit(name("G", i), name("T", i), 0, 0)
+				r.CreateTopic(name("T", i), 1)
+				r.UpdateGroup(name("G", i), func(*remoting.GroupConfig) {})
+				r.Commit(name("G", i), name("T", i), 0, 0)
 				p := r.newPeer(name("c", i))
-				hb := p.heartbeatOf(name("S", i), name("T", i))
+				hb := p.HeartbeatOf(name("S", i), name("T", i))
 				hb.Consumers[0].Subscriptions[0].ExpressionType, hb.Consumers[0].Subscriptions[0].SubString = remoting.ExpressionSQL92, "a > 1"
-				p.ok(remoting.ReqHeartBeat, nil, remoting.EncodeBody(hb))
+				p.OK(remoting.ReqHeartBeat, nil, remoting.EncodeBody(hb))
 				if err := r.b.ops.Save(); err != nil {
 					t.Fatal(err)
 				}
-				p.close()
+				p.Close()
 			}
 			change(1)
 			change(2) // now there is a backup with the first
 			opts := r.b.opts
-			r.close()
+			r.Close()
 			stopBroker(t, r.b)
 			path := filepath.Join("/store/config", file)
 			writeFile(t, opts.FS, path, []byte(`{"offsetTable":{"cut`))

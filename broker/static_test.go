@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -31,13 +32,13 @@ func newStaticCluster(t *testing.T) *staticCluster {
 	c.allowed.Store(1000)
 	names := []string{startNames(t, "127.0.0.1:0").Addr().String()}
 	start := func(name string) *rig {
-		o := Options{Dir: "/store", Config: NewConfig(), FS: memfs.NewCrashable(1), Store: smallStore(), Now: c.now.Load}
+		o := Options{Dir: "/store", Config: NewConfig(), FS: memfs.NewCrashable(1), Store: SmallStore(), Now: c.now.Load}
 		o.Config.BrokerName, o.Config.NameServers = name, names
 		return c.start(o)
 	}
 	c.a, c.b = start("a"), start("b")
 	var err error
-	c.client, err = client.New(client.Options{NameServers: names, Timeout: limit, Check: func(req *remoting.Command) error {
+	c.client, err = client.New(client.Options{NameServers: names, Timeout: Limit, Check: func(req *remoting.Command) error {
 		if req.Code == remoting.ReqUpdateAndCreateStaticTopic && c.allowed.Add(-1) < 0 {
 			return fmt.Errorf("interrupted")
 		}
@@ -82,9 +83,9 @@ func (c *staticCluster) want(leader *rig, want string) {
 	c.t.Helper()
 	var got []string
 	for offset, code := int64(0), int32(0); code != remoting.CodePullNotFound; {
-		resp := leader.call(remoting.ReqPullMessage, pullHeader("T", 0, offset), nil)
-		h := decode(c.t, resp, new(remoting.PullMessageResponse))
-		for _, m := range records(c.t, resp.Body) {
+		resp := leader.Call(remoting.ReqPullMessage, PullHeader("T", 0, offset), nil)
+		h := Decode(c.t, resp, new(remoting.PullMessageResponse))
+		for _, m := range Records(c.t, resp.Body) {
 			got = append(got, fmt.Sprintf("%s@%d", m.Body, int64(m.QueueOffset)+h.OffsetDelta))
 		}
 		offset, code = h.NextBeginOffset, resp.Code
@@ -97,18 +98,18 @@ func (c *staticCluster) want(leader *rig, want string) {
 func TestStaticQueueMovesThereAndBack(t *testing.T) {
 	c := newStaticCluster(t)
 	a, b := c.a, c.b
-	a.send("T", 0, "one")
+	a.Send("T", 0, "one")
 	c.must(c.moveTo("b"))
-	a.refused(remoting.CodeNotLeaderForQueue, remoting.ReqSendMessageV2, sendHeader("T", 0), []byte("m"))
-	a.refused(remoting.CodeNotLeaderForQueue, remoting.ReqPullMessage, pullHeader("T", 0, 0), nil)
-	b.send("T", 0, "two")
+	a.Refused(remoting.CodeNotLeaderForQueue, remoting.ReqSendMessageV2, SendHeader("T", 0), []byte("m"))
+	a.Refused(remoting.CodeNotLeaderForQueue, remoting.ReqPullMessage, PullHeader("T", 0, 0), nil)
+	b.Send("T", 0, "two")
 	c.must(c.moveTo("a"))
 	a = c.crash(a, memfs.KeepAll)
-	held := a.later(remoting.ReqPullMessage, holdHeader("T", 0, 20000))
-	if sent := a.send("T", 0, "three"); sent.QueueID != 0 || sent.QueueOffset != 20000 {
+	held := a.Later(remoting.ReqPullMessage, HoldHeader("T", 0, 20000))
+	if sent := a.Send("T", 0, "three"); sent.QueueID != 0 || sent.QueueOffset != 20000 {
 		t.Errorf("sent %+v", sent)
 	}
-	if next := await(t, held).Ext.Value("nextBeginOffset"); next != "20001" {
+	if next := Await(t, held).Ext.Value("nextBeginOffset"); next != "20001" {
 		t.Errorf("a held pull goes on at %s", next)
 	}
 	c.want(a, "one@0 two@10000 three@20000")
@@ -124,29 +125,29 @@ func TestStaticQueueMovesThereAndBack(t *testing.T) {
 		{remoting.ReqSearchOffsetByTimestamp, &remoting.SearchOffsetRequest{Topic: "T", Timestamp: timerEpoch + 1500}, 10001},
 		{remoting.ReqGetEarliestMsgStoreTime, &remoting.QueueRequest{Topic: "T"}, timerEpoch},
 	} {
-		if got := a.ok(tc.code, tc.h, nil).Ext[0].Value; got != strconv.FormatInt(tc.want, 10) {
+		if got := a.OK(tc.code, tc.h, nil).Ext[0].Value; got != strconv.FormatInt(tc.want, 10) {
 			t.Errorf("%s %+v: %s, want %d", remoting.RequestName(tc.code), tc.h, got, tc.want)
 		}
 	}
-	a.newPeer("c").heartbeat("G", "T")
-	b.newPeer("c").heartbeat("G", "T")
-	stats := body(t, a.ok(remoting.ReqGetConsumeStats, &remoting.ConsumeStatsRequest{ConsumerGroup: "G", Topic: "T"}, nil), new(remoting.ConsumeStats))
+	a.newPeer("c").Heartbeat("G", "T")
+	b.newPeer("c").Heartbeat("G", "T")
+	stats := Body(t, a.OK(remoting.ReqGetConsumeStats, &remoting.ConsumeStatsRequest{ConsumerGroup: "G", Topic: "T"}, nil), new(remoting.ConsumeStats))
 	if got := stats.OffsetTable[remoting.MessageQueue{Topic: "T", BrokerName: a.b.config().BrokerName, QueueID: 1}].ConsumerOffset; got != -1 {
 		t.Errorf("the group is at %d in a segment that it has not read", got)
 	}
 	for _, offset := range []int64{1, 10001, 20001} {
-		c.must(nil, a.commit("G", "T", 0, offset).Err())
-		if got, err := a.offset("G", "T", 0); got != offset {
+		c.must(nil, a.Commit("G", "T", 0, offset).Err())
+		if got, err := a.Offset("G", "T", 0); got != offset {
 			t.Errorf("committed %d, read %d, %v", offset, got, err)
 		}
 	}
-	a.refused(remoting.CodeInvalidParameter, remoting.ReqInvokeBrokerToResetOffset, &remoting.ResetOffsetRequest{Topic: "T", Group: "G"}, nil)
+	a.Refused(remoting.CodeInvalidParameter, remoting.ReqInvokeBrokerToResetOffset, &remoting.ResetOffsetRequest{Topic: "T", Group: "G"}, nil)
 }
 
 func TestInterruptedMoveIsFinished(t *testing.T) {
 	for reached := range int32(4) {
 		c := newStaticCluster(t)
-		c.a.send("T", 0, "one")
+		c.a.Send("T", 0, "one")
 		c.allowed.Store(reached)
 		if _, err := c.moveTo("b"); err == nil {
 			t.Fatalf("not interrupted after %d requests", reached)
@@ -157,14 +158,14 @@ func TestInterruptedMoveIsFinished(t *testing.T) {
 		c.allowed.Store(1000)
 		c.must(c.moveTo("b"))
 		c.b = c.crash(c.b, memfs.LoseUnsynced)
-		c.b.send("T", 0, "two")
+		c.b.Send("T", 0, "two")
 		c.want(c.b, "one@0 two@10000")
 	}
 }
 
 func TestOwnClientOnAStaticTopic(t *testing.T) {
 	c := newStaticCluster(t)
-	c.a.send("T", 0, "one")
+	c.a.Send("T", 0, "one")
 	c.must(c.moveTo("b"))
 	c.must(c.moveTo("a"))
 	c.must(nil, c.a.b.registrar.RegisterAll(t.Context()))
@@ -191,7 +192,7 @@ func TestOwnClientOnAStaticTopic(t *testing.T) {
 func TestExpiredSegmentsAreDropped(t *testing.T) {
 	c := newStaticCluster(t)
 	c.must(c.moveTo("b"))
-	c.b.send("T", 0, "one")
+	c.b.Send("T", 0, "one")
 	c.must(c.moveTo("a"))
 	c.must(nil, c.a.b.api.DropExpiredSegments(t.Context()))
 	if q := c.a.b.static.Get("T").Queues[0]; len(q) != 2 {
@@ -204,7 +205,7 @@ func TestStaticTopicRefusals(t *testing.T) {
 	c := newStaticCluster(t)
 	a := c.a
 	for _, props := range [][]string{{"DELAY", "1"}, {"TIMER_DELAY_SEC", "1"}, {"TRAN_MSG", "true"}} {
-		a.refused(remoting.CodeMessageIllegal, remoting.ReqSendMessageV2, sendHeader("T", 0, props...), []byte("m"))
+		a.Refused(remoting.CodeMessageIllegal, remoting.ReqSendMessageV2, SendHeader("T", 0, props...), []byte("m"))
 	}
 	before := a.b.static.Get("T")
 	for from, to := range map[string]string{
@@ -212,12 +213,12 @@ func TestStaticTopicRefusals(t *testing.T) {
 		`"gen":0`: `"gen":1`, `"logicOffset":0`: `"logicOffset":5`, `"queueId":0`: `"queueId":1`, `"endOffset":-1`: `"endOffset":9`, `]}}`: ``,
 	} {
 		h := &remoting.CreateTopicRequest{Topic: "T", ReadQueueNums: 2, WriteQueueNums: 2, Perm: 6, TopicFilterType: remoting.FilterTypeSingle}
-		a.refused(remoting.CodeInvalidParameter, remoting.ReqUpdateAndCreateStaticTopic, h, []byte(strings.Replace(string(before.Encode()), from, to, 1)))
+		a.Refused(remoting.CodeInvalidParameter, remoting.ReqUpdateAndCreateStaticTopic, h, []byte(strings.Replace(string(before.Encode()), from, to, 1)))
 	}
 	if topic, _ := a.b.topics.Get("T"); a.b.static.Get("T") != before || topic.ReadQueueNums != 1 {
 		t.Error("a refused mapping has changed the topic")
 	}
-	a.ok(remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{Topic: "T"}, nil)
+	a.OK(remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{Topic: "T"}, nil)
 	if c.crash(a, memfs.LoseUnsynced).b.static.Get("T") != nil {
 		t.Error("the mapping has outlived its topic")
 	}

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/messaging/stats"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -20,16 +21,16 @@ import (
 func TestStatsRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startRig(t)
-		r.createTopic("T", 1)
+		r.CreateTopic("T", 1)
 		time.Sleep(stats.SampleInterval + time.Millisecond)
 		for range 5 {
-			r.send("T", 0, "m")
+			r.Send("T", 0, "m")
 		}
-		id := r.send("T", 0, "m").MsgID
-		r.begin("T", "half")
-		r.bodies("T", 0, 0)
-		r.ok(remoting.ReqConsumerSendMsgBack, sendBack(t, id, "CG"), nil)
-		r.refused(remoting.CodeMessageIllegal, remoting.ReqSendMessageV2, sendHeader("T", 0, "DELAY", "x"), []byte("m"))
+		id := r.Send("T", 0, "m").MsgID
+		r.Begin("T", "half")
+		r.Bodies("T", 0, 0)
+		r.OK(remoting.ReqConsumerSendMsgBack, SendBack(t, id, "CG"), nil)
+		r.Refused(remoting.CodeMessageIllegal, remoting.ReqSendMessageV2, SendHeader("T", 0, "DELAY", "x"), []byte("m"))
 		time.Sleep(stats.SampleInterval)
 		synctest.Wait()
 		for _, c := range []struct {
@@ -39,21 +40,21 @@ func TestStatsRequests(t *testing.T) {
 			{"TOPIC_PUT_NUMS", "T", 6}, {"TOPIC_PUT_NUMS", message.HalfTopic, 1}, {"GROUP_GET_NUMS", "T@CG", 6}, {"SNDBCK_PUT_NUMS", "T@CG", 1},
 			{"BROKER_PUT_NUMS", "broker-a", 8}, {"BROKER_GET_NUMS", "", 6},
 		} {
-			got := body(t, r.ok(remoting.ReqViewBrokerStatsData, &remoting.StatsDataRequest{StatsName: c.name, StatsKey: c.key}, nil), new(remoting.StatsData))
+			got := Body(t, r.OK(remoting.ReqViewBrokerStatsData, &remoting.StatsDataRequest{StatsName: c.name, StatsKey: c.key}, nil), new(remoting.StatsData))
 			if got.Minute.Sum != c.sum {
 				t.Errorf("%s %s: %+v, want %d", c.name, c.key, got.Minute, c.sum)
 			}
 		}
 		for _, name := range []string{"TOPIC_PUT_SIZE", "GROUP_GET_SIZE"} {
 			key := map[string]string{"TOPIC_PUT_SIZE": "T", "GROUP_GET_SIZE": "T@CG"}[name]
-			if got := body(t, r.ok(remoting.ReqViewBrokerStatsData, &remoting.StatsDataRequest{StatsName: name, StatsKey: key}, nil), new(remoting.StatsData)); got.Minute.Sum < 6*100 {
+			if got := Body(t, r.OK(remoting.ReqViewBrokerStatsData, &remoting.StatsDataRequest{StatsName: name, StatsKey: key}, nil), new(remoting.StatsData)); got.Minute.Sum < 6*100 {
 				t.Errorf("%s: %+v", name, got.Minute)
 			}
 		}
 		for _, key := range []string{"nope", "T@nope", "", "@"} {
-			r.refused(remoting.CodeSystemError, remoting.ReqViewBrokerStatsData, &remoting.StatsDataRequest{StatsName: "GROUP_GET_NUMS", StatsKey: key}, nil)
+			r.Refused(remoting.CodeSystemError, remoting.ReqViewBrokerStatsData, &remoting.StatsDataRequest{StatsName: "GROUP_GET_NUMS", StatsKey: key}, nil)
 		}
-		table := body(t, r.ok(remoting.ReqGetBrokerRuntimeInfo, nil, nil), new(remoting.KVTable)).Table
+		table := Body(t, r.OK(remoting.ReqGetBrokerRuntimeInfo, nil, nil), new(remoting.KVTable)).Table
 		for name, want := range map[string]string{
 			"brokerActive": "true", "msgPutTotalTodayNow": "8", "msgGetTotalTodayNow": "6", "putMessageFailedTimes": "1",
 			"putTps": `0\.8 0\.4 0\.4`, "runtime": `\[ 0 days, 0 hours, 0 minutes, 20 seconds \]`, "dispatchBehindBytes": "0",
@@ -71,7 +72,7 @@ func TestStatsRequests(t *testing.T) {
 				}
 			}
 		}
-		r.ok(remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{Topic: "T"}, nil)
+		r.OK(remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{Topic: "T"}, nil)
 		time.Sleep(stats.SampleInterval)
 		synctest.Wait()
 		_, topic := r.b.counters.Data("TOPIC_PUT_NUMS", "T")
@@ -79,7 +80,7 @@ func TestStatsRequests(t *testing.T) {
 			t.Error("what is gone is still counted")
 		}
 		defer r.configure(map[string]string{"brokerPermission": "4"})()
-		if table := body(t, r.ok(remoting.ReqGetBrokerRuntimeInfo, nil, nil), new(remoting.KVTable)).Table; table["brokerActive"] != "false" {
+		if table := Body(t, r.OK(remoting.ReqGetBrokerRuntimeInfo, nil, nil), new(remoting.KVTable)).Table; table["brokerActive"] != "false" {
 			t.Error("a broker that may not be written to is active")
 		}
 	})
@@ -114,33 +115,33 @@ func scrape(t testing.TB, b *Broker) map[string]float64 {
 func TestMetrics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startRig(t)
-		r.createTopic("T", 2)
-		id := r.send("T", 0, "m").MsgID
-		r.send("T", 0, "m")
+		r.CreateTopic("T", 2)
+		id := r.Send("T", 0, "m").MsgID
+		r.Send("T", 0, "m")
 		time.Sleep(2 * time.Second)
-		r.ok(remoting.ReqSendMessageV2, sendHeader("T", 0, "__SHARDINGKEY", "s"), make([]byte, 1024))
-		r.ok(remoting.ReqSendMessageV2, sendHeader("T", 0, "DELAY", "1"), []byte("m"))
+		r.OK(remoting.ReqSendMessageV2, SendHeader("T", 0, "__SHARDINGKEY", "s"), make([]byte, 1024))
+		r.OK(remoting.ReqSendMessageV2, SendHeader("T", 0, "DELAY", "1"), []byte("m"))
 		p := r.newPeer("c")
-		p.heartbeat("CG", "T")
-		p.heartbeat("PG")
-		h := pullHeader("T", 0, 0)
+		p.Heartbeat("CG", "T")
+		p.Heartbeat("PG")
+		h := PullHeader("T", 0, 0)
 		h.MaxMsgNums = 2
-		r.ok(remoting.ReqPullMessage, h, nil)
-		r.commit("CG", "T", 0, 1)
-		r.ok(remoting.ReqConsumerSendMsgBack, sendBack(t, id, "CG", func(h *remoting.SendBackRequest) { h.DelayLevel = -1 }), nil)
-		r.commitTx(r.begin("T", "tx"))
-		r.rollbackTx(r.begin("T", "tx"))
-		r.begin("T", "tx")
+		r.OK(remoting.ReqPullMessage, h, nil)
+		r.Commit("CG", "T", 0, 1)
+		r.OK(remoting.ReqConsumerSendMsgBack, SendBack(t, id, "CG", func(h *remoting.SendBackRequest) { h.DelayLevel = -1 }), nil)
+		r.CommitTx(r.Begin("T", "tx"))
+		r.RollbackTx(r.Begin("T", "tx"))
+		r.Begin("T", "tx")
 		time.Sleep(6 * time.Second)
-		held := r.later(remoting.ReqPullMessage, holdHeader("T", 1, 0))
+		held := r.Later(remoting.ReqPullMessage, HoldHeader("T", 1, 0))
 		synctest.Wait()
 
 		// Unknown codes, and answers of a client with codes of its own.
-		r.call(123456, nil, nil)
+		r.Call(123456, nil, nil)
 		i := int32(0)
-		p.answer = func(*remoting.Command) *remoting.Command { i++; return remoting.NewResponse(7000+i, "") }
+		p.Answer = func(*remoting.Command) *remoting.Command { i++; return remoting.NewResponse(7000+i, "") }
 		for range 5 {
-			r.call(remoting.ReqGetConsumerRunningInfo, &remoting.RunningInfoRequest{ConsumerGroup: "CG", ClientID: "c"}, nil)
+			r.Call(remoting.ReqGetConsumerRunningInfo, &remoting.RunningInfoRequest{ConsumerGroup: "CG", ClientID: "c"}, nil)
 		}
 		synctest.Wait() // a call is counted after its answer is queued
 
@@ -195,8 +196,8 @@ func TestMetrics(t *testing.T) {
 		if calls != 5 {
 			t.Errorf("%d calls counted, want 5", calls)
 		}
-		r.send("T", 1, "m")
-		await(t, held)
+		r.Send("T", 1, "m")
+		Await(t, held)
 		synctest.Wait()
 		const pulls = `rocketmq_rpc_latency_milliseconds_count{is_long_polling="%v",` + node + `,protocol_type="remoting",request_code="pull_message",response_code="success",result="success"}`
 		got = scrape(t, r.b)

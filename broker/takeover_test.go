@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/base/jsonscan"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/testkit/golden"
@@ -56,13 +57,13 @@ func TestTakeOver(t *testing.T) {
 			check := func() {
 				t.Helper()
 				for name, want := range topics.TopicConfigTable {
-					got := body(t, r.ok(remoting.ReqGetTopicConfig, &remoting.GetTopicConfigRequest{Topic: name}, nil), new(remoting.TopicConfig))
+					got := Body(t, r.OK(remoting.ReqGetTopicConfig, &remoting.GetTopicConfigRequest{Topic: name}, nil), new(remoting.TopicConfig))
 					if got.ReadQueueNums != want.ReadQueueNums || got.WriteQueueNums != want.WriteQueueNums || got.Perm != want.Perm {
 						t.Errorf("topic %s: %+v, want %+v", name, got, want)
 					}
 				}
 				for name, want := range groups.SubscriptionGroupTable {
-					got := body(t, r.ok(remoting.ReqGetSubscriptionGroupConfig, &remoting.GroupRequest{Group: name}, nil), new(remoting.GroupConfig))
+					got := Body(t, r.OK(remoting.ReqGetSubscriptionGroupConfig, &remoting.GroupRequest{Group: name}, nil), new(remoting.GroupConfig))
 					if got.RetryMaxTimes != want.RetryMaxTimes {
 						t.Errorf("group %s: %+v, want %+v", name, got, want)
 					}
@@ -78,7 +79,7 @@ func TestTakeOver(t *testing.T) {
 						if want < 0 { // no offset
 							continue
 						}
-						if got, err := r.offset(group, topic, int32(queue)); got != want || err != nil {
+						if got, err := r.Offset(group, topic, int32(queue)); got != want || err != nil {
 							t.Errorf("offset of %s in %s/%d: %d, %v, want %d", group, topic, queue, got, err, want)
 						}
 						n++
@@ -94,24 +95,24 @@ func TestTakeOver(t *testing.T) {
 			}
 			for _, l := range manifest.Lookups {
 				if l.ID == "" { // nothing is there
-					r.refused(remoting.CodeSystemError, remoting.ReqViewMessageByID, &remoting.ViewMessageRequest{Offset: int64(l.PhysicalOffset)}, nil)
+					r.Refused(remoting.CodeSystemError, remoting.ReqViewMessageByID, &remoting.ViewMessageRequest{Offset: int64(l.PhysicalOffset)}, nil)
 					continue
 				}
-				resp := r.ok(remoting.ReqViewMessageByID, &remoting.ViewMessageRequest{Offset: int64(l.PhysicalOffset)}, nil)
-				if m := records(t, resp.Body)[0]; m.MsgID() != l.ID {
+				resp := r.OK(remoting.ReqViewMessageByID, &remoting.ViewMessageRequest{Offset: int64(l.PhysicalOffset)}, nil)
+				if m := Records(t, resp.Body)[0]; m.MsgID() != l.ID {
 					t.Errorf("message at %d: %s, want %s", l.PhysicalOffset, m.MsgID(), l.ID)
 				}
 			}
 			// One transaction is open, with one question after the other.
 			r.wantOpen(1)
-			open := records(t, r.ok(remoting.ReqPullMessage, pullHeader(message.HalfTopic, 0, r.savedHalf()), nil).Body)[0]
-			if times := intOf(open.Properties.Map()[propCheckTimes]); times < 5 {
+			open := Records(t, r.OK(remoting.ReqPullMessage, PullHeader(message.HalfTopic, 0, r.savedHalf()), nil).Body)[0]
+			if times, _ := strconv.Atoi(open.Properties.Map()["TRANSACTION_CHECK_TIMES"]); times < 5 {
 				t.Errorf("the open one was checked %d times: %+v", times, open)
 			}
 
 			before := r.messages()
-			r.send("TopicTest", 0, "new", "KEYS", "new")
-			r.commitTx(r.begin("TopicTest", "committed"))
+			r.Send("TopicTest", 0, "new", "KEYS", "new")
+			r.CommitTx(r.Begin("TopicTest", "committed"))
 			if got := r.messages(); got != before+4 { // the half message and the op message, too
 				t.Errorf("%d messages, want %d", got, before+4)
 			}

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/storage/timer"
 	"github.com/gantrymq/gantry/message"
@@ -21,20 +22,20 @@ func timerRig(t *testing.T) (*rig, *atomic.Int64) {
 	now := new(atomic.Int64)
 	now.Store(timerEpoch)
 	r := startRig(t, func(o *Options) { o.Now = now.Load })
-	r.createTopic("T", 1)
+	r.CreateTopic("T", 1)
 	return r, now
 }
 
 func TestRecall(t *testing.T) {
 	r, now := timerRig(t)
-	handle := r.send("T", 0, "recalled", "TIMER_DELAY_MS", "60500", "UNIQ_KEY", "K").RecallHandle
-	r.send("T", 0, "stays", "TIMER_DELAY_SEC", "61")
+	handle := r.Send("T", 0, "recalled", "TIMER_DELAY_MS", "60500", "UNIQ_KEY", "K").RecallHandle
+	r.Send("T", 0, "stays", "TIMER_DELAY_SEC", "61")
 	good := ops.RecallHandle{Topic: "T", Broker: r.b.config().BrokerName, UniqKey: "K", Due: timerEpoch + 60001}
 	if handle != good.String() {
 		t.Errorf("the handle is %q, want that of %+v", handle, good)
 	}
 	recall := func(topic, handle string) *remoting.Command {
-		return r.call(remoting.ReqRecallMessage, &remoting.RecallMessageRequest{Topic: topic, RecallHandle: handle}, nil)
+		return r.Call(remoting.ReqRecallMessage, &remoting.RecallMessageRequest{Topic: topic, RecallHandle: handle}, nil)
 	}
 	for _, tc := range []struct {
 		remark string
@@ -65,13 +66,13 @@ func TestRecall(t *testing.T) {
 	// Switching timers off does not strand the pending ones.
 	now.Add(61_000)
 	r.restart(func(o *Options) { o.Config.NoTimers, o.Config.NoRecall = true, true })
-	r.refused(remoting.CodeSystemError, remoting.ReqSendMessageV2, sendHeader("T", 0, "TIMER_DELAY_SEC", "1"), []byte("m"))
-	r.refused(remoting.CodeNoPermission, remoting.ReqSendMessageV2, sendHeader(message.TimerTopic, 0), []byte("m"))
+	r.Refused(remoting.CodeSystemError, remoting.ReqSendMessageV2, SendHeader("T", 0, "TIMER_DELAY_SEC", "1"), []byte("m"))
+	r.Refused(remoting.CodeNoPermission, remoting.ReqSendMessageV2, SendHeader(message.TimerTopic, 0), []byte("m"))
 	if resp := recall("T", handle); resp.Code != remoting.CodeNoPermission {
 		t.Errorf("switched off: %v", resp.Err())
 	}
-	await(t, r.later(remoting.ReqPullMessage, holdHeader("T", 0, 0)))
-	if got := r.bodies("T", 0, 0); !slices.Equal(got, []string{"stays"}) {
+	Await(t, r.Later(remoting.ReqPullMessage, HoldHeader("T", 0, 0)))
+	if got := r.Bodies("T", 0, 0); !slices.Equal(got, []string{"stays"}) {
 		t.Errorf("delivered %q", got)
 	}
 }
@@ -93,11 +94,11 @@ func TestTimerInATransactionCountsFromTheCommit(t *testing.T) {
 	half := func(delay string) []string {
 		return []string{"TRAN_MSG", "true", "PGROUP", "PG", "TIMER_DELAY_SEC", delay}
 	}
-	r.refused(remoting.CodeMessageIllegal, remoting.ReqSendMessageV2, sendHeader("T", 0, half("259201")...), []byte("m"))
-	sent := r.send("T", 0, "m", half("60")...)
+	r.Refused(remoting.CodeMessageIllegal, remoting.ReqSendMessageV2, SendHeader("T", 0, half("259201")...), []byte("m"))
+	sent := r.Send("T", 0, "m", half("60")...)
 	_, at, _ := message.ParseOffsetID(sent.MsgID)
 	now.Add(2000)
-	r.ok(remoting.ReqEndTransaction, &remoting.EndTransactionRequest{
+	r.OK(remoting.ReqEndTransaction, &remoting.EndTransactionRequest{
 		ProducerGroup: "PG", TranStateTableOffset: sent.QueueOffset, CommitLogOffset: int64(at), CommitOrRollback: int32(message.TxCommit), MsgID: sent.TransactionID,
 	}, nil)
 	if got := r.timersDue(t); !slices.Equal(got, []string{fmt.Sprint(timerEpoch + 62_000)}) {
@@ -105,26 +106,26 @@ func TestTimerInATransactionCountsFromTheCommit(t *testing.T) {
 	}
 	now.Add(60_000)
 	r.restart()
-	if got := records(t, await(t, r.later(remoting.ReqPullMessage, holdHeader("T", 0, 0))).Body); len(got) != 1 {
+	if got := Records(t, Await(t, r.Later(remoting.ReqPullMessage, HoldHeader("T", 0, 0))).Body); len(got) != 1 {
 		t.Errorf("delivered %+v", got)
 	}
 }
 
 func TestTimerFigures(t *testing.T) {
 	r, _ := timerRig(t)
-	r.send("T", 0, "m", "TIMER_DELAY_SEC", "30")
-	r.send("T", 0, "m", "TIMER_DELAY_SEC", "200")
+	r.Send("T", 0, "m", "TIMER_DELAY_SEC", "30")
+	r.Send("T", 0, "m", "TIMER_DELAY_SEC", "200")
 	r.restart()
 	r.timersDue(t)
-	data := r.ok(remoting.ReqGetTimerCheckPoint, nil, nil).Body
+	data := r.OK(remoting.ReqGetTimerCheckPoint, nil, nil).Body
 	if c, _ := timer.DecodeCheckpoint(data); len(data) != 56 || c.MasterOffset != 2 || c.ReadTime > timerEpoch || c.ReadTime < timerEpoch-1000 {
 		t.Errorf("checkpoint of %d bytes: %+v", len(data), c)
 	}
 	scrape := httptest.NewRecorder()
 	r.b.Metrics().ServeHTTP(scrape, httptest.NewRequest("GET", "/", nil))
 	for want, text := range map[string]string{
-		`"timingCount":{"T":{"count":2,`:    string(r.ok(remoting.ReqGetTimerMetrics, nil, nil).Body),
-		`"timerCongestNum":"2"`:             string(r.ok(remoting.ReqGetBrokerRuntimeInfo, nil, nil).Body),
+		`"timingCount":{"T":{"count":2,`:    string(r.OK(remoting.ReqGetTimerMetrics, nil, nil).Body),
+		`"timerCongestNum":"2"`:             string(r.OK(remoting.ReqGetBrokerRuntimeInfo, nil, nil).Body),
 		`storage_type="local",topic="T"} 2`: scrape.Body.String(),
 		`timer_bound_s="300"} 1`:            scrape.Body.String(),
 	} {

@@ -1,4 +1,4 @@
-package broker
+package remotingapi_test
 
 import (
 	"bytes"
@@ -64,14 +64,14 @@ func (p *player) prepareTopics() {
 			return
 		}
 		decided[c.TopicName] = true
-		if !exists || p.b.topics.IsSystem(c.TopicName) || strings.HasPrefix(c.TopicName, message.RetryPrefix) && !p.mqadmin() {
+		if !exists || p.b.Topics.IsSystem(c.TopicName) || strings.HasPrefix(c.TopicName, message.RetryPrefix) && !p.mqadmin() {
 			return
 		}
 		if c.TopicFilterType == "" {
 			c.TopicFilterType = remoting.FilterTypeSingle
 		}
 		c.Attributes = nil
-		if _, err := p.b.topics.Update(c); err != nil {
+		if _, err := p.b.Topics.Update(c); err != nil {
 			p.t.Fatal(err)
 		}
 	}
@@ -87,7 +87,7 @@ func (p *player) prepareTopics() {
 			}
 			decide(c.TopicConfig, true)
 			if m, err := statictopic.ParseMapping(c.Mapping); err == nil {
-				if err := p.b.ops.UpdateStaticTopic(p.t.Context(), c.TopicConfig, m, false); err != nil {
+				if err := p.b.Ops.UpdateStaticTopic(p.t.Context(), c.TopicConfig, m, false); err != nil {
 					p.t.Fatalf("%s: %v", answer.where, err)
 				}
 			}
@@ -128,17 +128,17 @@ func (p *player) prepareOffsets() {
 	for ask, answer := range p.exchanges {
 		group := ask.ext.Value("consumerGroup")
 		if group != "" && metadata.ValidGroup(group) == nil && answer.Code != remoting.CodeSubscriptionGroupNotExist {
-			p.b.groups.Find(group, true)
+			p.b.Groups.Find(group, true)
 		}
 		if g := ask.ext.Value("group"); ask.Code == remoting.ReqInvokeBrokerToResetOffset && g != "" {
-			p.b.groups.Find(g, true)
+			p.b.Groups.Find(g, true)
 		}
 		k := groupQueue{group, queueKey{topicOf(ask), int32(intOf(ask.ext.Value("queueId")))}}
 		switch {
 		case known[k] || !ask.ofBroker() || k.queueID < 0:
 		case ask.Code == remoting.ReqQueryConsumerOffset && answer.Code == 0:
 			if off := intOf(answer.ext.Value("offset")); off > 0 && !p.committed(k.group, k.topic, ask) {
-				p.b.offsets.Commit(k.group, k.topic, k.queueID, off)
+				p.b.Offsets.Commit(k.group, k.topic, k.queueID, off)
 			}
 			known[k] = true
 		}
@@ -245,7 +245,7 @@ func (p *player) prepareMembers() {
 				for id = range status.ConsumerTable {
 				}
 			}
-			if slices.Contains(p.b.clients.Members.ClientIDs(group), id) {
+			if slices.Contains(p.b.Clients.Members.ClientIDs(group), id) {
 				continue
 			}
 			topic := "T"
@@ -259,11 +259,11 @@ func (p *player) prepareMembers() {
 			continue
 		case remoting.ReqViewBrokerStatsData:
 			if _, g, ok := strings.Cut(ask.ext.Value("statsKey"), "@"); ok {
-				p.b.groups.Find(g, true)
+				p.b.Groups.Find(g, true)
 			}
-			p.b.counters.Sent(ask.ext.Value("statsKey"), 1, 0, true)
+			p.b.Counters.Sent(ask.ext.Value("statsKey"), 1, 0, true)
 			topic, group, _ := strings.Cut(ask.ext.Value("statsKey"), "@")
-			p.b.counters.Pulled(group, topic, 1, 0)
+			p.b.Counters.Pulled(group, topic, 1, 0)
 			continue
 		default:
 			continue
@@ -357,8 +357,8 @@ func (p *player) prepareMessages() {
 	// In the order in which they were stored, for the sake of their times.
 	var all []*message.Ext
 	for k, n := range base {
-		if _, ok := p.b.topics.Get(k.topic); !ok && p.mqadmin() && metadata.ValidTopic(k.topic) == nil {
-			_, err := p.b.topics.Update(remoting.TopicConfig{TopicName: k.topic, ReadQueueNums: 8, WriteQueueNums: 8, Perm: 6, TopicFilterType: remoting.FilterTypeSingle})
+		if _, ok := p.b.Topics.Get(k.topic); !ok && p.mqadmin() && metadata.ValidTopic(k.topic) == nil {
+			_, err := p.b.Topics.Update(remoting.TopicConfig{TopicName: k.topic, ReadQueueNums: 8, WriteQueueNums: 8, Perm: 6, TopicFilterType: remoting.FilterTypeSingle})
 			if err != nil {
 				p.t.Fatal(err)
 			}
@@ -383,7 +383,7 @@ func (p *player) prepareMessages() {
 	slices.SortStableFunc(all, func(a, b *message.Ext) int {
 		return cmp.Or(cmp.Compare(a.StoreTimestamp, b.StoreTimestamp), cmp.Compare(a.QueueOffset, b.QueueOffset))
 	})
-	began := p.b.now()
+	began := p.b.Now()
 	for _, m := range all {
 		if !p.mqadmin() { // a later time would look like a clock that was set back
 			m.StoreTimestamp = min(m.StoreTimestamp, began)
@@ -397,8 +397,8 @@ func (p *player) prepareMessages() {
 
 func (p *player) store(m *message.Ext) {
 	c := m.Message
-	c.StoreHost = p.b.storeHost
-	res, err := p.b.store.Put(context.Background(), &c)
+	c.StoreHost = p.b.StoreHost
+	res, err := p.b.Store.Put(context.Background(), &c)
 	if err != nil {
 		p.t.Fatal(err)
 	}

@@ -1,39 +1,26 @@
-package broker
+package remotingapi_test
 
 import (
 	"testing"
 	"testing/synctest"
 	"time"
 
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// sendBack is 36 for the message with an offset id.
-func sendBack(t testing.TB, id, group string, change ...func(*remoting.SendBackRequest)) *remoting.SendBackRequest {
-	t.Helper()
-	_, at, err := message.ParseOffsetID(id)
-	if err != nil {
-		t.Fatal(err)
-	}
-	h := &remoting.SendBackRequest{Offset: int64(at), Group: group, OriginMsgID: id, OriginTopic: "T", MaxReconsumeTimes: -1}
-	for _, f := range change {
-		f(h)
-	}
-	return h
-}
-
 // last returns the newest message of a queue, and its offset id.
 func (r *rig) last(topic string, queue int32) (message.Ext, string) {
 	r.t.Helper()
 	r.dispatched()
-	_, end := r.b.ops.QueueRange(topic, queue)
-	at, err := r.b.store.PhysicalOffsetOf(topic, queue, end-1)
+	_, end := r.b.Ops.QueueRange(topic, queue)
+	at, err := r.b.Store.PhysicalOffsetOf(topic, queue, end-1)
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	m, err := r.b.store.MessageAt(at)
+	m, err := r.b.Store.MessageAt(at)
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -49,7 +36,7 @@ func TestLocks(t *testing.T) {
 		}
 		lock := func(client string, queues ...remoting.MessageQueue) int {
 			b := remoting.LockBatch{ConsumerGroup: "G", ClientID: client, Queues: queues}
-			return len(body(t, r.ok(remoting.ReqLockBatchMQ, nil, remoting.EncodeBody(&b)), new(remoting.LockBatchResult)).Locked)
+			return len(Body(t, r.OK(remoting.ReqLockBatchMQ, nil, remoting.EncodeBody(&b)), new(remoting.LockBatchResult)).Locked)
 		}
 		if n := lock("a", q(0), q(1)); n != 2 {
 			t.Fatalf("%d locked", n)
@@ -63,45 +50,45 @@ func TestLocks(t *testing.T) {
 		if n := lock("b", q(0), q(1)); n != 1 {
 			t.Errorf("%d locked, want the expired one", n)
 		}
-		r.refused(remoting.CodeSystemError, remoting.ReqLockBatchMQ, nil, nil)
-		r.refused(remoting.CodeSystemError, remoting.ReqUnlockBatchMQ, nil, []byte("{}"))
+		r.Refused(remoting.CodeSystemError, remoting.ReqLockBatchMQ, nil, nil)
+		r.Refused(remoting.CodeSystemError, remoting.ReqUnlockBatchMQ, nil, []byte("{}"))
 	})
 }
 
 // TestSendBack: the fields of 36, and its response codes.
 func TestSendBack(t *testing.T) {
 	r := startRig(t)
-	r.createTopic("T", 1)
-	id := r.send("T", 0, "m").MsgID
+	r.CreateTopic("T", 1)
+	id := r.Send("T", 0, "m").MsgID
 	for group, change := range map[string]func(*remoting.SendBackRequest){
 		"Level": func(h *remoting.SendBackRequest) { h.DelayLevel = -1 },
 		"Most":  func(h *remoting.SendBackRequest) { h.MaxReconsumeTimes = 0 },
 	} {
-		r.ok(remoting.ReqConsumerSendMsgBack, sendBack(t, id, group, change), nil)
+		r.OK(remoting.ReqConsumerSendMsgBack, SendBack(t, id, group, change), nil)
 		r.wantVisible("%DLQ%"+group, "m")
 	}
-	r.ok(remoting.ReqConsumerSendMsgBack, sendBack(t, id, "Unit", func(h *remoting.SendBackRequest) { h.UnitMode = true }), nil)
-	if topic, _ := r.b.topics.Get("%RETRY%Unit"); topic.TopicSysFlag != metadata.TopicFlagUnitSub {
+	r.OK(remoting.ReqConsumerSendMsgBack, SendBack(t, id, "Unit", func(h *remoting.SendBackRequest) { h.UnitMode = true }), nil)
+	if topic, _ := r.b.Topics.Get("%RETRY%Unit"); topic.TopicSysFlag != metadata.TopicFlagUnitSub {
 		t.Errorf("retry topic %+v", topic)
 	}
 	t.Run("an old client's maximum does not count", func(t *testing.T) {
-		req := remoting.NewRequest(remoting.ReqConsumerSendMsgBack, sendBack(t, id, "G3", func(h *remoting.SendBackRequest) { h.MaxReconsumeTimes = 0 }))
+		req := remoting.NewRequest(remoting.ReqConsumerSendMsgBack, SendBack(t, id, "G3", func(h *remoting.SendBackRequest) { h.MaxReconsumeTimes = 0 }))
 		req.Version = remoting.Version3_4_9 - 1
-		if resp, err := r.invoke(t.Context(), req); err != nil || resp.Code != 0 {
+		if resp, err := r.Invoke(t.Context(), req); err != nil || resp.Code != 0 {
 			t.Fatal(resp, err)
 		}
-		if _, ok := r.b.topics.Get("%DLQ%G3"); ok {
+		if _, ok := r.b.Topics.Get("%DLQ%G3"); ok {
 			t.Error("it went to the dead letters")
 		}
 	})
 	t.Run("a retry that the consumer sends itself", func(t *testing.T) {
-		h := sendHeader("%RETRY%Own", 0)
+		h := SendHeader("%RETRY%Own", 0)
 		h.ReconsumeTimes, h.MaxReconsumeTimes = 4, 3
-		r.ok(remoting.ReqSendMessageV2, h, []byte("m"))
+		r.OK(remoting.ReqSendMessageV2, h, []byte("m"))
 		r.wantVisible("%DLQ%Own", "m")
 	})
-	r.refused(remoting.CodeSystemError, remoting.ReqConsumerSendMsgBack, sendBack(t, id, "G", func(h *remoting.SendBackRequest) { h.Offset++ }), nil)
-	r.refused(remoting.CodeSubscriptionGroupNotExist, remoting.ReqConsumerSendMsgBack, sendBack(t, id, "a/b"), nil)
+	r.Refused(remoting.CodeSystemError, remoting.ReqConsumerSendMsgBack, SendBack(t, id, "G", func(h *remoting.SendBackRequest) { h.Offset++ }), nil)
+	r.Refused(remoting.CodeSubscriptionGroupNotExist, remoting.ReqConsumerSendMsgBack, SendBack(t, id, "a/b"), nil)
 	r.configure(map[string]string{"brokerPermission": "4"})
-	r.refused(remoting.CodeNoPermission, remoting.ReqConsumerSendMsgBack, sendBack(t, id, "G"), nil)
+	r.Refused(remoting.CodeNoPermission, remoting.ReqConsumerSendMsgBack, SendBack(t, id, "G"), nil)
 }

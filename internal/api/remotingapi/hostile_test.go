@@ -1,4 +1,4 @@
-package broker
+package remotingapi_test
 
 import (
 	"bytes"
@@ -15,29 +15,32 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/broker"
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
-	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// startTCP starts a broker that listens on loopback.
-func startTCP(t testing.TB, change func(*Options)) *Broker {
-	t.Helper()
-	opts := Options{Dir: "/store", Config: NewConfig(), FS: memfs.New(), Store: smallStore()}
-	opts.Config.ListenPort = 0
-	change(&opts)
-	b, err := Start(t.Context(), opts)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { stopBroker(t, b) })
+// startTCP starts an edge that listens on loopback.
+func startTCP(t testing.TB, change ...func(*broker.Options)) *edge {
+	b := openEdge(t, smallOptions(t, change...))
+	l := must(net.Listen("tcp", "127.0.0.1:0"))
+	b.Addr = l.Addr().String()
+	served := make(chan error, 1)
+	go func() { served <- b.server.Serve(l) }()
+	t.Cleanup(func() {
+		b.stop()
+		if err := <-served; err != nil {
+			t.Error(err)
+		}
+	})
 	return b
 }
 
-func dialTCP(t testing.TB, b *Broker) net.Conn {
+func dialTCP(t testing.TB, b *edge) net.Conn {
 	t.Helper()
-	nc, err := net.Dial("tcp", b.Addr())
+	nc, err := net.Dial("tcp", b.Addr)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,38 +48,27 @@ func dialTCP(t testing.TB, b *Broker) net.Conn {
 	return nc
 }
 
-func frameOf(t testing.TB, code, opaque int32, h remoting.Header, body []byte) []byte {
-	t.Helper()
-	req := remoting.NewRequest(code, h)
-	req.Opaque, req.Body = opaque, body
-	frame, err := remoting.AppendFrame(nil, req)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return frame
-}
-
 // TestTooManyConnections: those beyond the bound are closed, the others work.
 func TestTooManyConnections(t *testing.T) {
 	const most = 10
-	b := startTCP(t, func(o *Options) { o.Limits.MaxConns = most })
-	ping := frameOf(t, remoting.ReqGetMaxOffset, 1, &remoting.MaxOffsetRequest{Topic: "T", Committed: true}, nil)
+	b := startTCP(t, func(o *broker.Options) { o.Limits.MaxConns = most })
+	ping := FrameOf(t, remoting.ReqGetMaxOffset, 1, &remoting.MaxOffsetRequest{Topic: "T", Committed: true}, nil)
 	works := func(nc net.Conn) bool {
-		nc.SetDeadline(time.Now().Add(limit)) //nolint:errcheck // a failure shows in the read
+		nc.SetDeadline(time.Now().Add(Limit)) //nolint:errcheck // a failure shows in the read
 		if _, err := nc.Write(ping); err != nil {
 			return false
 		}
-		_, err := readFrame(nc)
+		_, err := ReadFrame(nc)
 		return err == nil
 	}
 	var good []net.Conn
 	for range most {
 		good = append(good, dialTCP(t, b))
 	}
-	waitFor(t, func() bool { return b.server.Stats().Conns == most })
+	WaitFor(t, func() bool { return b.server.Stats().Conns == most })
 	before := heapInUse()
 	for range 30 * most {
-		nc, err := net.Dial("tcp", b.Addr())
+		nc, err := net.Dial("tcp", b.Addr)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -94,7 +86,7 @@ func TestTooManyConnections(t *testing.T) {
 		}
 	}
 	good[0].Close() //nolint:errcheck // makes room
-	waitFor(t, func() bool { return b.server.Stats().Conns < most })
+	WaitFor(t, func() bool { return b.server.Stats().Conns < most })
 	if !works(dialTCP(t, b)) {
 		t.Error("there is room, but a new connection is not served")
 	}
@@ -116,32 +108,32 @@ func heapInUse() int64 {
 // amount of memory, and others are served.
 func TestNeverReads(t *testing.T) {
 	const queued = 8 << 20
-	b := startTCP(t, func(o *Options) {
+	b := startTCP(t, func(o *broker.Options) {
 		o.Limits.MaxQueued, o.Limits.MaxQueuedTotal, o.Limits.WriteTimeout = queued, 4*queued, time.Second
 		o.Store.CommitLogFileSize = 64 << 20
 	})
-	client := remoting.NewClient(remoting.ClientOptions{Timeout: limit})
+	client := remoting.NewClient(remoting.ClientOptions{Timeout: Limit})
 	defer client.Close() //nolint:errcheck // never fails
 	call := func(req *remoting.Command) *remoting.Command {
 		t.Helper()
-		resp, err := client.Invoke(t.Context(), b.Addr(), req)
+		resp, err := client.Invoke(t.Context(), b.Addr, req)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return resp
 	}
 	for range 16 {
-		req := remoting.NewRequest(remoting.ReqSendMessageV2, sendHeader("T", 0, "KEYS", "k"))
+		req := remoting.NewRequest(remoting.ReqSendMessageV2, SendHeader("T", 0, "KEYS", "k"))
 		req.Body = make([]byte, 1<<20)
 		if resp := call(req); resp.Code != 0 {
 			t.Fatal(resp)
 		}
 	}
-	if err := b.store.WaitDispatched(t.Context()); err != nil {
+	if err := b.Store.WaitDispatched(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	pull := frameOf(t, remoting.ReqPullMessage, 1, pullHeader("T", 0, 0), nil)
-	query := frameOf(t, remoting.ReqQueryMessage, 2, &remoting.QueryMessageRequest{Topic: "T", Key: "k", MaxNum: 1024, EndTimestamp: math.MaxInt64}, nil)
+	pull := FrameOf(t, remoting.ReqPullMessage, 1, PullHeader("T", 0, 0), nil)
+	query := FrameOf(t, remoting.ReqQueryMessage, 2, &remoting.QueryMessageRequest{Topic: "T", Key: "k", MaxNum: 1024, EndTimestamp: math.MaxInt64}, nil)
 
 	var heap runtime.MemStats
 	runtime.GC()
@@ -195,7 +187,7 @@ func TestNeverReads(t *testing.T) {
 	t.Logf("the heap grew by %d MiB", grown>>20)
 	// A connection that got only SYSTEM_BUSY has nothing queued and stays open, so the
 	// silent clients ask on until each is closed.
-	waitFor(t, func() bool {
+	WaitFor(t, func() bool {
 		for _, nc := range silent {
 			_ = nc.SetWriteDeadline(time.Now().Add(10 * time.Millisecond))
 			_, _ = nc.Write(query) // fails when the connection is closed or not read
@@ -207,7 +199,7 @@ func TestNeverReads(t *testing.T) {
 // TestJSONBombs: every handler refuses small bodies that decode to much,
 // without taking much memory.
 func TestJSONBombs(t *testing.T) {
-	r := startRig(t)
+	r := clientOfBroker(t, smallOptions(t))
 	deep := func(open, shut string) []byte {
 		return []byte(strings.Repeat(open, 100_000) + strings.Repeat(shut, 100_000))
 	}
@@ -246,8 +238,8 @@ func TestJSONBombs(t *testing.T) {
 			runtime.ReadMemStats(&heap)
 			before := heap.TotalAlloc
 			start := time.Now()
-			resp := r.call(code, nil, bomb)
-			if took := time.Since(start); took > limit/4 {
+			resp := r.Call(code, nil, bomb)
+			if took := time.Since(start); took > Limit/4 {
 				t.Errorf("%s to %s took %v", name, remoting.RequestName(code), took)
 			}
 			runtime.ReadMemStats(&heap)
@@ -260,7 +252,7 @@ func TestJSONBombs(t *testing.T) {
 			}
 		}
 	}
-	if n := r.b.groups.Len(); n > 10 {
+	if n := len(Body(t, r.OK(remoting.ReqGetAllSubscriptionGroupConfig, nil, nil), new(remoting.GroupConfigTable)).Groups); n > 10 {
 		t.Errorf("there are %d groups", n)
 	}
 }
@@ -279,15 +271,15 @@ var hostileNumbers = []int64{math.MinInt64, math.MinInt32, -1, 0, 1, 1 << 17, ma
 // directories of the store, and no value costs more than 4 MiB on the way: the
 // bound for what follows from a field, whatever it says.
 func TestHostileFields(t *testing.T) {
-	r := startRig(t, func(o *Options) { o.Config.LongPolling, o.Config.ShortPolling = false, time.Millisecond })
-	r.createTopic("T", 2)
-	r.send("T", 0, "m", "KEYS", "k")
-	p := r.newPeer("c")
-	p.heartbeat("G", "T")
+	opts := smallOptions(t, func(o *broker.Options) { o.Config.LongPolling, o.Config.ShortPolling = false, time.Millisecond })
+	r := clientOfBroker(t, opts)
+	r.CreateTopic("T", 2)
+	r.Send("T", 0, "m", "KEYS", "k")
+	r.Heartbeat("G", "T")
 	sent := 0
 	began := heapInUse()
 	var heap runtime.MemStats
-	for _, code := range r.b.api.Mux().Codes() {
+	for _, code := range startRig(t).b.api.Mux().Codes() {
 		h := remoting.RequestHeader(code)
 		if h == nil {
 			continue
@@ -308,8 +300,8 @@ func TestHostileFields(t *testing.T) {
 				}
 				runtime.ReadMemStats(&heap)
 				before := heap.TotalAlloc
-				ctx, cancel := context.WithTimeout(t.Context(), limit)
-				resp, err := r.invoke(ctx, req)
+				ctx, cancel := context.WithTimeout(t.Context(), Limit)
+				resp, err := r.Invoke(ctx, req)
 				cancel()
 				if err != nil {
 					t.Fatalf("%s, %s=%.80q: %v", remoting.RequestName(code), f.Name, v, err)
@@ -329,12 +321,12 @@ func TestHostileFields(t *testing.T) {
 	if grown > 32<<20 {
 		t.Errorf("%d requests leave %d MiB", sent, grown>>20)
 	}
-	entries, err := r.b.opts.FS.List("/")
+	entries, err := opts.FS.List("/")
 	if err != nil || len(entries) != 1 {
 		t.Errorf("beside the store: %v, %v", entries, err)
 	}
-	r.createTopic("T", 2)
-	r.send("T", 0, "it still works")
+	r.CreateTopic("T", 2)
+	r.Send("T", 0, "it still works")
 }
 
 // fullHeader returns the fields of a request with good values.
@@ -386,9 +378,9 @@ var allFieldNames = strings.Fields(`invisibleTime pollTime bornTime initMode exp
 // TestSlowFrames: a frame that arrives byte by byte, or never to its end, holds up
 // no other client and is not waited for without end.
 func TestSlowFrames(t *testing.T) {
-	b := startTCP(t, func(o *Options) { o.Limits.FrameTimeout = 300 * time.Millisecond })
+	b := startTCP(t, largeLog, func(o *broker.Options) { o.Limits.FrameTimeout = 300 * time.Millisecond })
 	half := dialTCP(t, b)
-	frame := frameOf(t, remoting.ReqSendMessageV2, 1, sendHeader("T", 0), make([]byte, 1<<20))
+	frame := FrameOf(t, remoting.ReqSendMessageV2, 1, SendHeader("T", 0), make([]byte, 1<<20))
 	if _, err := half.Write(frame[:1000]); err != nil {
 		t.Fatal(err)
 	}
@@ -396,17 +388,17 @@ func TestSlowFrames(t *testing.T) {
 	if _, err := good.Write(frame); err != nil {
 		t.Fatal(err)
 	}
-	if c, err := readFrame(good); err != nil || c.Code != 0 {
+	if c, err := ReadFrame(good); err != nil || c.Code != 0 {
 		t.Errorf("a good client gets %v, %v", c, err)
 	}
-	half.SetReadDeadline(time.Now().Add(limit)) //nolint:errcheck // a failure shows in the read
+	half.SetReadDeadline(time.Now().Add(Limit)) //nolint:errcheck // a failure shows in the read
 	if _, err := io.ReadAll(half); err != nil {
 		t.Errorf("half a frame: %v", err) // closed by the broker: no error
 	}
 	lengths := []uint32{1<<31 - 1, 1 << 31, math.MaxUint32, 16<<20 + 1}
 	for _, n := range lengths {
 		nc := dialTCP(t, b)
-		nc.SetReadDeadline(time.Now().Add(limit)) //nolint:errcheck // a failure shows in the read
+		nc.SetReadDeadline(time.Now().Add(Limit)) //nolint:errcheck // a failure shows in the read
 		if _, err := nc.Write(binary.BigEndian.AppendUint32(nil, n)); err != nil {
 			t.Fatal(err)
 		}

@@ -1,4 +1,4 @@
-package broker
+package remotingapi_test
 
 import (
 	"fmt"
@@ -333,3 +333,10 @@ var differences = []difference{
 			return (q.ask.Code == remoting.ReqSendReplyMessage || q.ask.Code == remoting.ReqSendReplyMessageV2) && len(q.sent.Body) == 0 && want.code == 1 && want.become(got)
 		}},
 }
+
+// Properties of half messages, as RocketMQ spells them.
+const (
+	propFirst         = "TRAN_PREPARED_QUEUE_OFFSET"
+	propCheckTimes    = "TRANSACTION_CHECK_TIMES"
+	propTransactionID = "__transactionId__"
+)

@@ -1,4 +1,4 @@
-package broker
+package remotingapi_test
 
 import (
 	"bytes"
@@ -7,7 +7,9 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/gantrymq/gantry/broker"
 	"github.com/gantrymq/gantry/internal/api/remotingapi"
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -17,7 +19,7 @@ import (
 const syncs = faultfs.OpSync | faultfs.OpMapFlush | faultfs.OpSyncDir
 
 // withFaults gives a rig the file system that stall needs.
-func withFaults(o *Options) { o.FS = faultfs.New(memfs.New()) }
+func withFaults(o *broker.Options) { o.FS = faultfs.New(memfs.New()) }
 
 // stall makes calls on files whose name contains part hang until the test ends.
 // It returns the number of calls that hang.
@@ -32,16 +34,6 @@ func (r *rig) stall(calls faultfs.Op, part string) *atomic.Int32 {
 	return hanging
 }
 
-// post sends a request and does not wait for its answer.
-func (p *peer) post(code int32, h remoting.Header, body []byte) {
-	p.t.Helper()
-	req := remoting.NewRequest(code, h)
-	req.Body = body
-	if err := p.client.InvokeOneway(p.t.Context(), "broker", req); err != nil {
-		p.t.Fatal(err)
-	}
-}
-
 // TestSlowDiskHoldsUpNoOtherClient: while requests of one client wait for the disk,
 // another client sends, pulls, commits and sends a large heartbeat.
 func TestSlowDiskHoldsUpNoOtherClient(t *testing.T) {
@@ -54,7 +46,7 @@ func TestSlowDiskHoldsUpNoOtherClient(t *testing.T) {
 		header remoting.Header
 		body   []byte
 	}{
-		{"new topic", syncs, "topics.json", remoting.ReqSendMessageV2, sendHeader("New", 0), []byte("m")},
+		{"new topic", syncs, "topics.json", remoting.ReqSendMessageV2, SendHeader("New", 0), []byte("m")},
 		{"list of topics", syncs, "topics.json", remoting.ReqUpdateAndCreateTopicList, nil,
 			large([]byte(`{"topicConfigList":[{"topicName":"New","topicFilterType":"SINGLE_TAG"}]}`))},
 		{"list of groups", syncs, "subscriptionGroup.json", remoting.ReqUpdateSubscriptionGroupList, nil, large([]byte(`{"groupConfigList":[{"groupName":"New"}]}`))},
@@ -64,29 +56,29 @@ func TestSlowDiskHoldsUpNoOtherClient(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := startRig(t, withFaults)
-			r.createTopic("T", 1)
-			r.createTopic("Old", 1)
-			r.send("Old", 0, "m")
+			r.CreateTopic("T", 1)
+			r.CreateTopic("Old", 1)
+			r.Send("Old", 0, "m")
 			r.restart()
-			r.b.offsets.Commit("Old", "Old", 0, 1)
+			r.b.Offsets.Commit("Old", "Old", 0, 1)
 			other := r.newPeer("other")
-			other.heartbeat("CG", "T")
+			other.Heartbeat("CG", "T")
 
 			hanging := r.stall(c.calls, c.file)
 			for range 40 { // more than any gate lets in
-				r.post(c.code, c.header, c.body)
+				r.Post(c.code, c.header, c.body)
 			}
-			waitFor(t, func() bool { return hanging.Load() > 0 })
+			WaitFor(t, func() bool { return hanging.Load() > 0 })
 
-			pulled := other.later(remoting.ReqPullMessage, holdHeader("T", 0, 0))
-			other.send("T", 0, "m")
-			if resp := await(t, pulled); resp.Code != remoting.CodeSuccess {
+			pulled := other.Later(remoting.ReqPullMessage, HoldHeader("T", 0, 0))
+			other.Send("T", 0, "m")
+			if resp := Await(t, pulled); resp.Code != remoting.CodeSuccess {
 				t.Errorf("pull: %v", resp)
 			}
-			if resp := other.commit("CG", "T", 0, 1); resp.Code != remoting.CodeSuccess {
+			if resp := other.Commit("CG", "T", 0, 1); resp.Code != remoting.CodeSuccess {
 				t.Errorf("commit: %v", resp)
 			}
-			other.ok(remoting.ReqHeartBeat, nil, large(remoting.EncodeBody(other.heartbeatOf("CG", "T"))))
+			other.OK(remoting.ReqHeartBeat, nil, large(remoting.EncodeBody(other.HeartbeatOf("CG", "T"))))
 		})
 	}
 }
@@ -96,20 +88,20 @@ func TestSlowDiskHoldsUpNoOtherClient(t *testing.T) {
 func TestSlowBacklogHoldsUpNoOtherPull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startRig(t, withFaults)
-		batch := sendHeader("Old", 0)
+		batch := SendHeader("Old", 0)
 		batch.Batch = true
-		r.ok(remoting.ReqSendBatchMessage, batch, bytes.Repeat(batchOf(t, "m"), 3000))
+		r.OK(remoting.ReqSendBatchMessage, batch, bytes.Repeat(BatchOf(t, "m"), 3000))
 		r.restart()
-		r.ok(remoting.ReqPullMessage, pullHeader("Old", 0, 0), nil) // opens the file
-		r.send("T", 0, "m")
+		r.OK(remoting.ReqPullMessage, PullHeader("Old", 0, 0), nil) // opens the file
+		r.Send("T", 0, "m")
 		hanging := r.stall(faultfs.OpRead, "consumequeue/Old")
 		for range ops.MaxPulls {
-			r.post(remoting.ReqPullMessage, pullHeader("Old", 0, 0), nil)
+			r.Post(remoting.ReqPullMessage, PullHeader("Old", 0, 0), nil)
 		}
 		synctest.Wait()
 		if n := hanging.Load(); n == 0 || n == ops.MaxPulls {
 			t.Fatalf("%d of %d places wait for the disk", n, ops.MaxPulls)
 		}
-		r.newPeer("other").ok(remoting.ReqPullMessage, pullHeader("T", 0, 0), nil)
+		r.newPeer("other").OK(remoting.ReqPullMessage, PullHeader("T", 0, 0), nil)
 	})
 }

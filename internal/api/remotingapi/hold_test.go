@@ -1,13 +1,14 @@
-package broker
+package remotingapi_test
 
 import (
 	"fmt"
-	"runtime"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/broker"
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -29,41 +30,41 @@ func TestHold(t *testing.T) {
 			after: ops.MaxHold, code: remoting.CodePullNotFound},
 		{name: "no time to wait", header: func(h *remoting.PullMessageRequest) { h.SuspendTimeoutMillis = 0 }, code: remoting.CodePullNotFound},
 		{name: "negative time", header: func(h *remoting.PullMessageRequest) { h.SuspendTimeoutMillis = -1 << 63 }, code: remoting.CodePullNotFound},
-		{name: "a message", meantime: func(r *rig) { r.send("T", 0, "m") }, next: 1, bodies: "m"},
-		{name: "another tag", header: tag, meantime: func(r *rig) { r.send("T", 0, "m", "TAGS", "y") },
+		{name: "a message", meantime: func(r *rig) { r.Send("T", 0, "m") }, next: 1, bodies: "m"},
+		{name: "another tag", header: tag, meantime: func(r *rig) { r.Send("T", 0, "m", "TAGS", "y") },
 			after: 15 * time.Second, code: remoting.CodePullRetryImmediately, next: 1},
 		{name: "reset of the offset", meantime: func(r *rig) {
-			r.ok(remoting.ReqInvokeBrokerToResetOffset, &remoting.ResetOffsetRequest{Topic: "T", Group: "CG", Timestamp: -1, IsForce: true, QueueID: -1, Offset: -1}, nil)
+			r.OK(remoting.ReqInvokeBrokerToResetOffset, &remoting.ResetOffsetRequest{Topic: "T", Group: "CG", Timestamp: -1, IsForce: true, QueueID: -1, Offset: -1}, nil)
 		}, code: remoting.CodePullOffsetMoved},
 		{name: "short polling", header: func(*remoting.PullMessageRequest) {}, meantime: func(*rig) {}, after: time.Second, code: remoting.CodePullNotFound},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := startRig(t, func(o *Options) { o.Config.LongPolling = c.name != "short polling" })
-				r.createTopic("T", 2)
-				h := holdHeader("T", 0, 0)
+				r := startRig(t, func(o *broker.Options) { o.Config.LongPolling = c.name != "short polling" })
+				r.CreateTopic("T", 2)
+				h := HoldHeader("T", 0, 0)
 				if c.header != nil {
 					c.header(h)
 				}
 				start := time.Now()
-				done := r.later(remoting.ReqPullMessage, h)
+				done := r.Later(remoting.ReqPullMessage, h)
 				synctest.Wait()
 				if c.meantime != nil {
 					c.meantime(r)
 				}
-				resp := await(t, done)
+				resp := Await(t, done)
 				if took := time.Since(start); took != c.after {
 					t.Errorf("answered after %v, want %v", took, c.after)
 				}
 				var bodies []string
-				for _, m := range records(t, resp.Body) {
+				for _, m := range Records(t, resp.Body) {
 					bodies = append(bodies, string(m.Body))
 				}
-				got := decode(t, resp, new(remoting.PullMessageResponse))
+				got := Decode(t, resp, new(remoting.PullMessageResponse))
 				if resp.Code != c.code || got.NextBeginOffset != c.next || strings.Join(bodies, " ") != c.bodies {
 					t.Errorf("answer %v, next %d, bodies %q; want %s, %d, %q", resp, got.NextBeginOffset, bodies, remoting.ResponseName(c.code), c.next, c.bodies)
 				}
-				if n := r.b.ops.HeldPulls(); n != 0 {
+				if n := r.b.Ops.HeldPulls(); n != 0 {
 					t.Errorf("%d are held afterwards", n)
 				}
 			})
@@ -76,25 +77,25 @@ func TestHold(t *testing.T) {
 func TestHoldEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startRig(t)
-		r.createTopic("T", 1)
+		r.CreateTopic("T", 1)
 		p := r.newPeer("c")
 		var done []<-chan *remoting.Command
 		for range 10 {
-			done = append(done, p.later(remoting.ReqPullMessage, holdHeader("T", 0, 0)))
+			done = append(done, p.Later(remoting.ReqPullMessage, HoldHeader("T", 0, 0)))
 		}
-		mine := r.later(remoting.ReqPullMessage, holdHeader("T", 0, 0))
+		mine := r.Later(remoting.ReqPullMessage, HoldHeader("T", 0, 0))
 		synctest.Wait()
-		if n := r.b.ops.HeldPulls(); n != 11 {
+		if n := r.b.Ops.HeldPulls(); n != 11 {
 			t.Fatalf("%d are held, want 11", n)
 		}
-		p.close()
+		p.Close()
 		synctest.Wait()
 		for _, d := range done {
-			if resp := await(t, d); resp != nil {
+			if resp := Await(t, d); resp != nil {
 				t.Errorf("answer on a closed connection: %v", resp)
 			}
 		}
-		if n := r.b.ops.HeldPulls(); n != 1 {
+		if n := r.b.Ops.HeldPulls(); n != 1 {
 			t.Errorf("%d are held, want 1", n)
 		}
 		if s := r.b.server.Stats(); s.Held != 1 {
@@ -102,8 +103,8 @@ func TestHoldEnds(t *testing.T) {
 		}
 
 		start := time.Now()
-		stopBroker(t, r.b)
-		if resp := await(t, mine); resp == nil || resp.Code != remoting.CodePullNotFound {
+		r.b.stop()
+		if resp := Await(t, mine); resp == nil || resp.Code != remoting.CodePullNotFound {
 			t.Errorf("at the shutdown: %v", resp)
 		}
 		if took := time.Since(start); took > 3*time.Second {
@@ -112,34 +113,24 @@ func TestHoldEnds(t *testing.T) {
 	})
 }
 
-// waitFor waits for a condition that something else is about to make true.
-func waitFor(t testing.TB, f func() bool) {
-	t.Helper()
-	for end := time.Now().Add(limit); !f(); runtime.Gosched() {
-		if time.Now().After(end) {
-			t.Fatal("it does not become true")
-		}
-	}
-}
-
 // TestHoldBound: beyond the bound a pull is answered SYSTEM_BUSY, and others of
 // the connection go on.
 func TestHoldBound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := startRig(t, func(o *Options) { o.Limits.MaxHeldTotal = 5 })
-		r.createTopic("T", 1)
+		r := startRig(t, func(o *broker.Options) { o.Limits.MaxHeldTotal = 5 })
+		r.CreateTopic("T", 1)
 		var done []<-chan *remoting.Command
 		for range 5 {
-			done = append(done, r.later(remoting.ReqPullMessage, holdHeader("T", 0, 0)))
+			done = append(done, r.Later(remoting.ReqPullMessage, HoldHeader("T", 0, 0)))
 			synctest.Wait()
 		}
-		r.refused(remoting.CodeSystemBusy, remoting.ReqPullMessage, holdHeader("T", 0, 0), nil)
+		r.Refused(remoting.CodeSystemBusy, remoting.ReqPullMessage, HoldHeader("T", 0, 0), nil)
 		// The held pulls are answered in time, and then there is room.
 		for i, d := range done {
-			if resp := await(t, d); resp.Code != remoting.CodePullNotFound {
+			if resp := Await(t, d); resp.Code != remoting.CodePullNotFound {
 				t.Errorf("held pull %d: %v", i, resp)
 			}
 		}
-		r.createTopic(fmt.Sprint("U", 1), 1)
+		r.CreateTopic(fmt.Sprint("U", 1), 1)
 	})
 }

@@ -1,19 +1,16 @@
-package broker
+package remotingapi_test
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
+	"github.com/gantrymq/gantry/broker"
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
-	"github.com/gantrymq/gantry/internal/vfs"
-	"github.com/gantrymq/gantry/internal/vfs/faultfs"
-	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
@@ -27,7 +24,7 @@ func sendV1(h *remoting.SendMessageRequestV2) *remoting.SendMessageRequest {
 // TestSend: what a sent message looks like, and its answer.
 func TestSend(t *testing.T) {
 	r := startRig(t)
-	r.createTopic("T", 2)
+	r.CreateTopic("T", 2)
 	for _, c := range []struct {
 		name   string
 		change func(*remoting.SendMessageRequestV2)
@@ -68,12 +65,12 @@ func TestSend(t *testing.T) {
 				remoting.ReqSendMessageV2: func(h *remoting.SendMessageRequestV2) remoting.Header { return h },
 				remoting.ReqSendMessage:   func(h *remoting.SendMessageRequestV2) remoting.Header { return sendV1(h) },
 			} {
-				h := sendHeader("T", 1)
+				h := SendHeader("T", 1)
 				if c.change != nil {
 					c.change(h)
 				}
-				resp := r.ok(code, header(h), []byte(c.body))
-				got := decode(t, resp, new(remoting.SendMessageResponse))
+				resp := r.OK(code, header(h), []byte(c.body))
+				got := Decode(t, resp, new(remoting.SendMessageResponse))
 				if got.MsgRegion != "DefaultRegion" || got.TraceOn != "true" || got.QueueID != 1 {
 					t.Errorf("answer %+v", got)
 				}
@@ -81,12 +78,12 @@ func TestSend(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				m, err := r.b.store.MessageAt(at)
+				m, err := r.b.Store.MessageAt(at)
 				if err != nil {
 					t.Fatal(err)
 				}
 				if m.Topic != "T" || m.QueueID != 1 || int64(m.QueueOffset) != got.QueueOffset || m.BornTimestamp != h.BornTimestamp ||
-					m.StoreHost != r.b.storeHost || got.TransactionID != m.UniqKey() || len(m.UniqKey()) < 4 {
+					m.StoreHost != r.b.StoreHost || got.TransactionID != m.UniqKey() || len(m.UniqKey()) < 4 {
 					t.Errorf("stored %+v, answer %+v", m, got)
 				}
 				if c.want != nil {
@@ -101,9 +98,9 @@ func TestSend(t *testing.T) {
 
 // TestSendRefused: the code, remark and fields for each kind of refusal.
 func TestSendRefused(t *testing.T) {
-	r := startRig(t)
-	r.createTopic("T", 2)
-	r.createTopic("ReadOnly", 1, func(h *remoting.CreateTopicRequest) { h.Perm = remoting.PermRead })
+	r := startRig(t, largeLog)
+	r.CreateTopic("T", 2)
+	r.CreateTopic("ReadOnly", 1, func(h *remoting.CreateTopicRequest) { h.Perm = remoting.PermRead })
 	long := strings.Repeat("x", message.MaxPropertiesSize)
 	for _, c := range []struct {
 		name   string
@@ -126,151 +123,62 @@ func TestSendRefused(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			defer r.configure(c.config)()
-			topics := r.b.topics.Len()
-			_, before := r.b.store.Range()
-			h := sendHeader("T", 0)
+			topics := r.b.Topics.Len()
+			_, before := r.b.Store.Range()
+			h := SendHeader("T", 0)
 			if c.change != nil {
 				c.change(h)
 			}
 			if c.body == nil {
 				c.body = []byte("body")
 			}
-			resp := r.call(remoting.ReqSendMessageV2, h, c.body)
+			resp := r.Call(remoting.ReqSendMessageV2, h, c.body)
 			if resp.Code != c.code || !strings.Contains(resp.Remark, c.remark) {
 				t.Errorf("answer %v, want %s %q", resp, remoting.ResponseName(c.code), c.remark)
 			}
 			if got := fieldNames(resp.Ext); !slices.Equal(got, []string{"MSG_REGION", "TRACE_ON"}) {
 				t.Errorf("fields %v: Java looks at those of every answer", got)
 			}
-			if _, after := r.b.store.Range(); after != before {
+			if _, after := r.b.Store.Range(); after != before {
 				t.Error("something was stored")
 			}
-			if r.b.topics.Len() != topics {
+			if r.b.Topics.Len() != topics {
 				t.Error("a topic was made")
 			}
 		})
 	}
 	// A missing field is an answer of its own.
-	resp := r.call(remoting.ReqSendMessageV2, &remoting.TopicRequest{Topic: "T"}, []byte("m"))
+	resp := r.Call(remoting.ReqSendMessageV2, &remoting.TopicRequest{Topic: "T"}, []byte("m"))
 	if resp.Code != remoting.CodeSystemError || resp.Remark != "ext field a is missing" {
 		t.Errorf("without fields: %v", resp)
 	}
 }
 
-func batchOf(t testing.TB, texts ...string) []byte {
-	t.Helper()
-	var data []byte
-	var err error
-	for i, text := range texts {
-		data, err = message.AppendBatchItem(data, message.BatchItem{Flag: int32(i), Body: []byte(text), Properties: message.NewProperties("KEYS", fmt.Sprint("k", i))})
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	return data
-}
-
 // TestSendOneway: a message without an answer arrives, and an error is silent.
 func TestSendOneway(t *testing.T) {
 	r := startRig(t)
-	r.createTopic("T", 1)
+	r.CreateTopic("T", 1)
 	for i, topic := range []string{"T", "a.b", "T"} {
-		req := remoting.NewRequest(remoting.ReqSendMessageV2, sendHeader(topic, 0))
+		req := remoting.NewRequest(remoting.ReqSendMessageV2, SendHeader(topic, 0))
 		req.Body = []byte(fmt.Sprint("m", i))
-		if err := r.client.InvokeOneway(t.Context(), "broker", req); err != nil {
+		if err := r.Client.InvokeOneway(t.Context(), "broker", req); err != nil {
 			t.Fatal(err)
 		}
 	}
-	waitFor(t, func() bool { return r.b.store.Stats().Puts == 2 })
+	WaitFor(t, func() bool { return r.b.Store.Stats().Puts == 2 })
 	r.dispatched()
-	got := r.bodies("T", 0, 0)
+	got := r.Bodies("T", 0, 0)
 	if slices.Sort(got); !slices.Equal(got, []string{"m0", "m2"}) {
 		t.Errorf("got %q", got)
 	}
-}
-
-// TestSendOnBadDisk: a full disk, a disk that fails and one that is slow.
-func TestSendOnBadDisk(t *testing.T) {
-	start := func(t *testing.T) (*rig, *faultfs.FS, *memfs.FS) {
-		mem := memfs.NewCrashable(1)
-		fault := faultfs.New(mem)
-		r := startRig(t, func(o *Options) {
-			o.FS = fault
-			o.Store.Flush, o.Store.CleanInterval = store.FlushSync, time.Millisecond
-			o.Store.SyncFlushTimeout = 50 * time.Millisecond
-		})
-		r.createTopic("T", 1)
-		r.send("T", 0, "before")
-		return r, fault, mem
-	}
-	t.Run("full", func(t *testing.T) {
-		r, _, mem := start(t)
-		fullDisk(t, r, mem, true)
-		remark := r.refused(remoting.CodeSystemError, remoting.ReqSendMessageV2, sendHeader("T", 0), []byte("m"))
-		if !strings.Contains(remark, "create mapped file failed") {
-			t.Errorf("remark %q", remark)
-		}
-		if err := r.b.Healthy(); !errors.Is(err, store.ErrDiskFull) {
-			t.Errorf("health: %v", err)
-		}
-		r.bodies("T", 0, 0) // reading goes on
-		fullDisk(t, r, mem, false)
-		r.send("T", 0, "after")
-	})
-	t.Run("sync fails", func(t *testing.T) {
-		r, fault, _ := start(t)
-		fault.Inject(faultfs.Rule{Ops: faultfs.OpSync | faultfs.OpMapFlush, Match: func(c faultfs.Call) bool { return strings.Contains(c.Name, "commitlog") }, Err: faultfs.ErrIO})
-		for range 2 { // at once, and from then on
-			remark := r.refused(remoting.CodeServiceNotAvailable, remoting.ReqSendMessageV2, sendHeader("T", 0), []byte("m"))
-			if !strings.Contains(remark, "service not available now") {
-				t.Errorf("remark %q", remark)
-			}
-		}
-		if err := r.b.Healthy(); !errors.Is(err, store.ErrReadOnly) {
-			t.Errorf("health: %v", err)
-		}
-		if got := r.bodies("T", 0, 0); len(got) == 0 || got[0] != "before" {
-			t.Errorf("reading: %q", got)
-		}
-		fault.Clear()
-	})
-	t.Run("sync takes long", func(t *testing.T) {
-		r, fault, _ := start(t)
-		block := make(chan struct{})
-		rule := fault.Inject(faultfs.Rule{Ops: faultfs.OpSync | faultfs.OpMapFlush, Match: func(c faultfs.Call) bool { return strings.Contains(c.Name, "commitlog/") }, Hook: func(faultfs.Call) { <-block }})
-		resp := r.call(remoting.ReqSendMessageV2, sendHeader("T", 0), []byte("slow"))
-		if resp.Code != remoting.CodeFlushDiskTimeout {
-			t.Errorf("answer %v", resp)
-		}
-		if got := decode(t, resp, new(remoting.SendMessageResponse)); got.QueueOffset != 1 || got.MsgID == "" {
-			t.Errorf("the answer does not say where the message is: %+v", got)
-		}
-		rule.Remove()
-		close(block)
-		r.send("T", 0, "after")
-		if got := r.bodies("T", 0, 0); !slices.Equal(got, []string{"before", "slow", "after"}) {
-			t.Errorf("got %q", got)
-		}
-	})
-}
-
-// fullDisk makes the disk full, or not any more, and waits until the store knows.
-func fullDisk(t testing.TB, r *rig, mem *memfs.FS, full bool) {
-	t.Helper()
-	var usage *vfs.Usage
-	if full {
-		usage = &vfs.Usage{Total: 100, Used: 95, Free: 5}
-	}
-	mem.SetUsage(usage)
-	waitFor(t, func() bool { return r.b.store.Stats().DiskFull == full })
 }
 
 // TestInline: the goroutine that reads a connection handles only sends that have
 // nothing to wait for.
 func TestInline(t *testing.T) {
 	for _, flush := range []store.FlushMode{store.FlushAsync, store.FlushSync} {
-		r := startRig(t, func(o *Options) { o.Store.Flush = flush })
-		r.createTopic("T", 1)
+		r := startRig(t, func(o *broker.Options) { o.Store.Flush = flush })
+		r.CreateTopic("T", 1)
 		for _, c := range []struct {
 			code  int32
 			topic string
@@ -301,26 +209,26 @@ func TestInline(t *testing.T) {
 // TestSendBatch: the response to a batch lists the ids of its messages, or names an inner batch.
 func TestSendBatch(t *testing.T) {
 	r := startRig(t, largeLog)
-	r.createTopic("T", 1)
-	r.createTopic("Inner", 1, func(h *remoting.CreateTopicRequest) { h.Attributes = "+queue.type=BatchCQ" })
+	r.CreateTopic("T", 1)
+	r.CreateTopic("Inner", 1, func(h *remoting.CreateTopicRequest) { h.Attributes = "+queue.type=BatchCQ" })
 	send := func(code int32, topic string, batch []byte) *remoting.SendMessageResponse {
-		h := sendHeader(topic, 0, message.PropUniqKey, "ID")
+		h := SendHeader(topic, 0, message.PropUniqKey, "ID")
 		h.Batch = true // the flag counts, not the code
-		return decode(t, r.ok(code, h, batch), new(remoting.SendMessageResponse))
+		return Decode(t, r.OK(code, h, batch), new(remoting.SendMessageResponse))
 	}
 	for i, code := range []int32{remoting.ReqSendBatchMessage, remoting.ReqSendMessageV2} {
-		if got := send(code, "T", batchOf(t, "a", "", "c")); strings.Count(got.MsgID, ",") != 2 || got.QueueOffset != int64(3*i) {
+		if got := send(code, "T", BatchOf(t, "a", "", "c")); strings.Count(got.MsgID, ",") != 2 || got.QueueOffset != int64(3*i) {
 			t.Errorf("request %d: %+v", code, got)
 		}
-		if got := send(code, "Inner", batchOf(t, "a", "b", "c")); got.BatchUniqID != "ID" || got.QueueOffset != int64(3*i) || strings.Contains(got.MsgID, ",") {
+		if got := send(code, "Inner", BatchOf(t, "a", "b", "c")); got.BatchUniqID != "ID" || got.QueueOffset != int64(3*i) || strings.Contains(got.MsgID, ",") {
 			t.Errorf("request %d for an inner batch: %+v", code, got)
 		}
 	}
-	h := sendHeader("T", 0)
+	h := SendHeader("T", 0)
 	h.Batch = true
-	r.refused(remoting.CodeMessageIllegal, remoting.ReqSendBatchMessage, h, []byte("single body, not a batch"))
-	r.refused(remoting.CodeSystemError, remoting.ReqSendBatchMessage, h, nil)
-	if n := strings.Count(send(remoting.ReqSendBatchMessage, "T", slices.Repeat(batchOf(t, ""), ops.MaxBatch)).MsgID, ",") + 1; n != ops.MaxBatch {
+	r.Refused(remoting.CodeMessageIllegal, remoting.ReqSendBatchMessage, h, []byte("single body, not a batch"))
+	r.Refused(remoting.CodeSystemError, remoting.ReqSendBatchMessage, h, nil)
+	if n := strings.Count(send(remoting.ReqSendBatchMessage, "T", slices.Repeat(BatchOf(t, ""), ops.MaxBatch)).MsgID, ",") + 1; n != ops.MaxBatch {
 		t.Errorf("%d ids, want %d", n, ops.MaxBatch)
 	}
 }
@@ -328,12 +236,12 @@ func TestSendBatch(t *testing.T) {
 // TestSendNamesItsTemplate: the fields of a send that say how its topic is created.
 func TestSendNamesItsTemplate(t *testing.T) {
 	r := startRig(t)
-	h := sendHeader("New", -1)
+	h := SendHeader("New", -1)
 	h.DefaultTopicQueueNums, h.UnitMode = 1, true
-	if got := decode(t, r.ok(remoting.ReqSendMessageV2, h, []byte("m")), new(remoting.SendMessageResponse)); got.QueueID != 0 {
+	if got := Decode(t, r.OK(remoting.ReqSendMessageV2, h, []byte("m")), new(remoting.SendMessageResponse)); got.QueueID != 0 {
 		t.Errorf("response %+v, want the queue that the broker chose", got)
 	}
-	if topic, _ := r.b.topics.Get("New"); topic.WriteQueueNums != 1 || topic.TopicSysFlag != metadata.TopicFlagUnit {
+	if topic, _ := r.b.Topics.Get("New"); topic.WriteQueueNums != 1 || topic.TopicSysFlag != metadata.TopicFlagUnit {
 		t.Errorf("created %+v", topic)
 	}
 }

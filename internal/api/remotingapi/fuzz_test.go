@@ -1,4 +1,4 @@
-package broker
+package remotingapi_test
 
 import (
 	"bytes"
@@ -10,17 +10,18 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/broker"
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/remoting"
 )
 
 // fuzzed is a broker that lives as long as the fuzzing, or until it has grown.
 type fuzzed struct {
-	mu     sync.Mutex
-	b      *Broker
-	client *remoting.Client
-	used   int
-	panics chan string
+	mu       sync.Mutex
+	shutdown func() error // of the broker; nil while there is none
+	client   *remoting.Client
+	used     int
+	panics   chan string
 }
 
 // maxFuzzed is how many inputs one broker gets.
@@ -29,28 +30,25 @@ const maxFuzzed = 5000
 func (z *fuzzed) get(t testing.TB) *remoting.Client {
 	z.mu.Lock()
 	defer z.mu.Unlock()
-	if z.used++; z.b != nil && z.used < maxFuzzed {
+	if z.used++; z.shutdown != nil && z.used < maxFuzzed {
 		return z.client
 	}
 	z.stop(t)
-	opts := Options{Dir: "/store", Config: NewConfig(), FS: memfs.New(), Store: smallStore(), Logger: slog.New(panicChan{z.panics})}
-	opts.Config.ListenPort = 10911
-	opts.Config.LongPolling, opts.Config.ShortPolling = false, time.Millisecond
-	b, err := tryRig(opts)
-	if err != nil {
-		t.Fatal(err)
-	}
-	r := &rig{t: t, b: b}
-	p := r.newPeerOf("c") // answers the broker's requests
-	z.b, z.client, z.used = b, p.client, 0
+	opts := smallOptions(t, func(o *broker.Options) {
+		o.Logger, o.Config.LongPolling, o.Config.ShortPolling = slog.New(panicChan{z.panics}), false, time.Millisecond
+	})
+	dial, shutdown := startBroker(t, opts)
+	z.shutdown, z.client, z.used = shutdown, NewPeer(t, "c", dial, nil).Client, 0 // the Peer answers the broker's requests
 	return z.client
 }
 
 func (z *fuzzed) stop(t testing.TB) {
-	if z.b != nil {
+	if z.shutdown != nil {
 		z.client.Close() //nolint:errcheck // never fails
-		stopBroker(t, z.b)
-		z.b = nil
+		if err := z.shutdown(); err != nil {
+			t.Error(err)
+		}
+		z.shutdown = nil
 	}
 }
 
@@ -89,7 +87,7 @@ func FuzzRequests(f *testing.F) {
 		if code == remoting.ReqEndTransaction && strings.Trim(req.Ext.Value("commitOrRollback"), "+-0") == "" {
 			t.Skip("an unknown outcome is not answered")
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), limit)
+		ctx, cancel := context.WithTimeout(t.Context(), Limit)
 		defer cancel()
 		resp, err := client.Invoke(ctx, "broker", req)
 		select {

@@ -1,9 +1,10 @@
-package broker
+package remotingapi_test
 
 import (
 	"strings"
 	"testing"
 
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -11,16 +12,16 @@ import (
 // TestPullRefused: the code, remark and forbiddenType for each kind of refusal.
 func TestPullRefused(t *testing.T) {
 	r := startRig(t)
-	r.createTopic("T", 2)
-	r.createTopic("WriteOnly", 1, func(h *remoting.CreateTopicRequest) { h.Perm = remoting.PermWrite })
-	r.updateGroup("Off", func(g *remoting.GroupConfig) { g.ConsumeEnable = false })
-	r.updateGroup("NoBroadcast", func(g *remoting.GroupConfig) { g.ConsumeBroadcastEnable = false })
+	r.CreateTopic("T", 2)
+	r.CreateTopic("WriteOnly", 1, func(h *remoting.CreateTopicRequest) { h.Perm = remoting.PermWrite })
+	r.UpdateGroup("Off", func(g *remoting.GroupConfig) { g.ConsumeEnable = false })
+	r.UpdateGroup("NoBroadcast", func(g *remoting.GroupConfig) { g.ConsumeBroadcastEnable = false })
 	b := r.newPeer("b")
-	hb := b.heartbeatOf("NoBroadcast", "T")
+	hb := b.HeartbeatOf("NoBroadcast", "T")
 	hb.Consumers[0].Model = remoting.Broadcasting
-	b.ok(remoting.ReqHeartBeat, nil, remoting.EncodeBody(hb))
-	r.newPeer("c").heartbeat("Member", "T")
-	r.ok(remoting.ReqUpdateAndGetGroupForbidden, &remoting.GroupForbiddenRequest{Group: "Denied", Topic: "T", Readable: "false"}, nil)
+	b.OK(remoting.ReqHeartBeat, nil, remoting.EncodeBody(hb))
+	r.newPeer("c").Heartbeat("Member", "T")
+	r.OK(remoting.ReqUpdateAndGetGroupForbidden, &remoting.GroupForbiddenRequest{Group: "Denied", Topic: "T", Readable: "false"}, nil)
 
 	for _, c := range []struct {
 		name   string
@@ -53,11 +54,11 @@ func TestPullRefused(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			defer r.configure(c.config)()
-			h := pullHeader("T", 0, 0)
+			h := PullHeader("T", 0, 0)
 			if c.change != nil {
 				c.change(h)
 			}
-			resp := r.call(remoting.ReqPullMessage, h, nil)
+			resp := r.Call(remoting.ReqPullMessage, h, nil)
 			if resp.Code != c.code || !strings.Contains(resp.Remark, c.remark) {
 				t.Errorf("answer %v, want %s %q", resp, remoting.ResponseName(c.code), c.remark)
 			}
@@ -68,34 +69,12 @@ func TestPullRefused(t *testing.T) {
 	}
 }
 
-// configure changes settings of the broker, and returns how to change them back.
-func (r *rig) configure(settings map[string]string) (undo func()) {
-	r.t.Helper()
-	old := r.b.config()
-	next := *old
-	for name, value := range settings {
-		if err := next.Set(name, value); err != nil {
-			r.t.Fatal(err)
-		}
-	}
-	r.b.setConfig(&next)
-	return func() { r.b.setConfig(old) }
-}
-
-// updateGroup makes a group.
-func (p *peer) updateGroup(name string, change func(*remoting.GroupConfig)) {
-	p.t.Helper()
-	g := remoting.NewGroupConfig(name)
-	change(&g)
-	p.ok(remoting.ReqUpdateAndCreateSubscriptionGroup, nil, remoting.EncodeBody(&g))
-}
-
 // TestPullOffsets: the code, remark and fields for each outcome of a pull.
 func TestPullOffsets(t *testing.T) {
 	r := startRig(t)
-	r.createTopic("T", 2)
+	r.CreateTopic("T", 2)
 	for range 3 {
-		r.send("T", 0, "m")
+		r.Send("T", 0, "m")
 	}
 	for _, c := range []struct {
 		name          string
@@ -112,8 +91,8 @@ func TestPullOffsets(t *testing.T) {
 		{"empty queue", 1, 0, remoting.CodePullNotFound, "NO_MESSAGE_IN_QUEUE", 0, 0, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			resp := r.call(remoting.ReqPullMessage, pullHeader("T", c.queue, c.offset), nil)
-			got := decode(t, resp, new(remoting.PullMessageResponse))
+			resp := r.Call(remoting.ReqPullMessage, PullHeader("T", c.queue, c.offset), nil)
+			got := Decode(t, resp, new(remoting.PullMessageResponse))
 			if resp.Code != c.code || resp.Remark != c.remark || got.NextBeginOffset != c.next || got.MinOffset != c.lo || got.MaxOffset != c.end {
 				t.Errorf("answer %v %+v, want %+v", resp, got, c)
 			}
@@ -129,11 +108,14 @@ func TestPullOffsets(t *testing.T) {
 // TestPullFields: the limits, the filter and the commit of a request reach the operation.
 func TestPullFields(t *testing.T) {
 	r := startRig(t)
-	r.createTopic("T", 1)
+	r.CreateTopic("T", 1)
 	for _, tag := range []string{"a", "b", "c"} {
-		r.send("T", 0, "m", message.PropTags, tag)
+		r.Send("T", 0, "m", message.PropTags, tag)
 	}
-	r.subscribeWith(remoting.ExpressionSQL92, "TAGS = 'c'")
+	p := r.newPeer("c")
+	hb := p.HeartbeatOf("CG", "T")
+	hb.Consumers[0].Subscriptions[0].ExpressionType, hb.Consumers[0].Subscriptions[0].SubString = remoting.ExpressionSQL92, "TAGS = 'c'"
+	p.OK(remoting.ReqHeartBeat, nil, remoting.EncodeBody(hb))
 	for _, c := range []struct {
 		name   string
 		change func(*remoting.PullMessageRequest)
@@ -150,13 +132,13 @@ func TestPullFields(t *testing.T) {
 		}, 0, 3},
 		{"offset without the flag", func(h *remoting.PullMessageRequest) { h.CommitOffset = 1 }, 0, 3},
 	} {
-		h := pullHeader("T", 0, 0)
+		h := PullHeader("T", 0, 0)
 		c.change(h)
-		if resp := r.call(remoting.ReqPullMessage, h, nil); resp.Code != c.code || len(records(t, resp.Body)) != c.want {
+		if resp := r.Call(remoting.ReqPullMessage, h, nil); resp.Code != c.code || len(Records(t, resp.Body)) != c.want {
 			t.Errorf("%s: %v, want code %d and %d messages", c.name, resp, c.code, c.want)
 		}
 	}
-	if off, err := r.offset("CG", "T", 0); off != 2 {
+	if off, err := r.Offset("CG", "T", 0); off != 2 {
 		t.Errorf("committed %d, %v, want 2", off, err)
 	}
 }

@@ -1,4 +1,4 @@
-package broker
+package remotingapi_test
 
 import (
 	"bytes"
@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -39,7 +40,7 @@ func alignPops(p *player, q *question, want, got *outcome) bool {
 		for rest := o.body; len(rest) > 0; rest = rest[message.Size(rest):] {
 			each = append(each, rest[:message.Size(rest)])
 		}
-		slices.SortStableFunc(each, func(a, b []byte) int { return cmp.Compare(records(p.t, a)[0].QueueID, records(p.t, b)[0].QueueID) })
+		slices.SortStableFunc(each, func(a, b []byte) int { return cmp.Compare(Records(p.t, a)[0].QueueID, Records(p.t, b)[0].QueueID) })
 		o.fields, o.body = fields, bytes.Join(each, nil)
 	}
 	return true

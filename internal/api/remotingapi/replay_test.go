@@ -1,10 +1,9 @@
-package broker
+package remotingapi_test
 
 import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
-	"io"
 	"net"
 	"path/filepath"
 	"slices"
@@ -16,6 +15,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/broker"
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -136,7 +137,7 @@ func newPlayer(t *testing.T, scenario string, lines []*frameRecord, seen *seen) 
 	if epoch == 0 {
 		epoch = time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC).UnixMilli()
 	}
-	p.rig = startRig(t, func(o *Options) {
+	p.rig = startRig(t, func(o *broker.Options) {
 		o.Now = func() int64 {
 			if ms := p.clock.Load(); ms > 0 {
 				return ms
@@ -178,7 +179,7 @@ func (p *player) wire(conn string) *wire {
 	return w
 }
 
-func dialWire(b *Broker) *wire {
+func dialWire(b *edge) *wire {
 	ours, theirs := net.Pipe()
 	b.server.ServeConn(theirs)
 	w := &wire{nc: ours, answers: make(map[int32]*remoting.Command), done: make(chan struct{})}
@@ -194,7 +195,7 @@ func (w *wire) close() {
 func (w *wire) read() {
 	defer close(w.done)
 	for {
-		c, err := readFrame(w.nc)
+		c, err := ReadFrame(w.nc)
 		if err != nil {
 			return
 		}
@@ -206,20 +207,6 @@ func (w *wire) read() {
 		}
 		w.mu.Unlock()
 	}
-}
-
-// readFrame reads a frame as a command.
-func readFrame(r io.Reader) (*remoting.Command, error) {
-	head := make([]byte, 4)
-	if _, err := io.ReadFull(r, head); err != nil {
-		return nil, err
-	}
-	frame := append(head, make([]byte, binary.BigEndian.Uint32(head))...)
-	if _, err := io.ReadFull(r, frame[4:]); err != nil {
-		return nil, err
-	}
-	c, _, err := remoting.DecodeFrame(frame)
-	return c, err
 }
 
 func (w *wire) answer(opaque int32) *remoting.Command {
@@ -356,7 +343,7 @@ func (p *player) position(theirs int64) (int64, bool) {
 	if !ok {
 		return 0, false
 	}
-	ours, err := p.b.store.PhysicalOffsetOf(at.topic, at.queueID, at.offset)
+	ours, err := p.b.Store.PhysicalOffsetOf(at.topic, at.queueID, at.offset)
 	return int64(ours), err == nil
 }
 

@@ -1,4 +1,4 @@
-package broker
+package remotingapi_test
 
 import (
 	"bufio"
@@ -44,7 +44,7 @@ type frameRecord struct {
 	ext remoting.Fields
 }
 
-const wireDir = "../testdata/wire"
+const wireDir = "../../../testdata/wire"
 
 func readGzip(t testing.TB, file string) []byte {
 	t.Helper()

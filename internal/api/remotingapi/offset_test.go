@@ -1,6 +1,7 @@
-package broker
+package remotingapi_test
 
 import (
+	"fmt"
 	"maps"
 	"math"
 	"strings"
@@ -8,6 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/broker"
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -16,15 +19,15 @@ import (
 func TestQueueOffsets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startRig(t)
-		r.createTopic("T", 2)
+		r.CreateTopic("T", 2)
 		start := time.Now().UnixMilli()
 		for range 3 {
-			r.send("T", 0, "m") // at start, +1 s and +2 s
+			r.Send("T", 0, "m") // at start, +1 s and +2 s
 			time.Sleep(time.Second)
 		}
 		offset := func(code int32, h remoting.Header) int64 {
 			t.Helper()
-			return decode(t, r.ok(code, h, nil), new(remoting.OffsetResponse)).Offset
+			return Decode(t, r.OK(code, h, nil), new(remoting.OffsetResponse)).Offset
 		}
 		for _, q := range []struct {
 			topic           string
@@ -37,8 +40,8 @@ func TestQueueOffsets(t *testing.T) {
 			if got := offset(remoting.ReqGetMinOffset, &remoting.QueueRequest{Topic: q.topic, QueueID: q.queue}); got != q.lo {
 				t.Errorf("%+v: min %d", q, got)
 			}
-			resp := r.ok(remoting.ReqGetEarliestMsgStoreTime, &remoting.QueueRequest{Topic: q.topic, QueueID: q.queue}, nil)
-			if got := decode(t, resp, new(remoting.TimestampResponse)).Timestamp; got != q.earlist {
+			resp := r.OK(remoting.ReqGetEarliestMsgStoreTime, &remoting.QueueRequest{Topic: q.topic, QueueID: q.queue}, nil)
+			if got := Decode(t, resp, new(remoting.TimestampResponse)).Timestamp; got != q.earlist {
 				t.Errorf("%+v: earliest %d", q, got)
 			}
 		}
@@ -64,52 +67,52 @@ func TestQueueOffsets(t *testing.T) {
 // TestResetClients: without useServerSideResetOffset the members are told, as 4.x
 // does, each in the form that it reads.
 func TestResetClients(t *testing.T) {
-	r := startRig(t, func(o *Options) { o.Config.UseServerSideResetOffset = false })
-	r.createTopic("T", 1)
-	r.b.groups.Find("G", true)
+	r := startRig(t, func(o *broker.Options) { o.Config.UseServerSideResetOffset = false })
+	r.CreateTopic("T", 1)
+	r.b.Groups.Find("G", true)
 	h := &remoting.ResetOffsetRequest{Topic: "T", Group: "G", Timestamp: -1, IsForce: true, QueueID: -1, Offset: -1}
-	r.refused(remoting.CodeConsumerNotOnline, remoting.ReqInvokeBrokerToResetOffset, h, nil)
+	r.Refused(remoting.CodeConsumerNotOnline, remoting.ReqInvokeBrokerToResetOffset, h, nil)
 	p, cpp := r.newPeer("java"), r.newPeer("cpp")
-	p.heartbeat("G", "T")
+	p.Heartbeat("G", "T")
 	hb := remoting.NewRequest(remoting.ReqHeartBeat, nil)
-	hb.Body, hb.Language, hb.Version = remoting.EncodeBody(cpp.heartbeatOf("G", "T")), remoting.LanguageCPP, 333
-	if resp, err := cpp.invoke(t.Context(), hb); err != nil || resp.Code != 0 {
+	hb.Body, hb.Language, hb.Version = remoting.EncodeBody(cpp.HeartbeatOf("G", "T")), remoting.LanguageCPP, 333
+	if resp, err := cpp.Invoke(t.Context(), hb); err != nil || resp.Code != 0 {
 		t.Fatal(resp, err)
 	}
-	r.ok(remoting.ReqInvokeBrokerToResetOffset, h, nil)
-	for peer, want := range map[*peer]string{
+	r.OK(remoting.ReqInvokeBrokerToResetOffset, h, nil)
+	for peer, want := range map[*Peer]string{
 		p:   `{"offsetTable":{{"brokerName":"broker-a","queueId":0,"topic":"T"}:0}}`,
 		cpp: `{"offsetTable":[{"brokerName":"broker-a","offset":0,"queueId":0,"topic":"T"}]}`,
 	} {
-		got := peer.push(remoting.ReqResetConsumerClientOffset)
+		got := peer.Push(remoting.ReqResetConsumerClientOffset)
 		if string(got.Body) != want || !got.IsOneway() || got.Ext.Value("group") != "G" {
-			t.Errorf("%s gets %v %s, want %s", peer.id, got.Ext, got.Body, want)
+			t.Errorf("%s gets %v %s, want %s", peer.ID, got.Ext, got.Body, want)
 		}
 	}
-	r.send("T", 0, "m")
-	r.commit("G", "T", 0, 0)
+	r.Send("T", 0, "m")
+	r.Commit("G", "T", 0, 0)
 	h.IsForce = false
-	if got := body(t, r.ok(remoting.ReqInvokeBrokerToResetOffset, h, nil), new(remoting.ResetOffset)).OffsetTable; got[remoting.MessageQueue{Topic: "T", BrokerName: r.b.config().BrokerName, QueueID: 0}] != 0 {
+	if got := Body(t, r.OK(remoting.ReqInvokeBrokerToResetOffset, h, nil), new(remoting.ResetOffset)).OffsetTable; got[remoting.MessageQueue{Topic: "T", BrokerName: "broker-a", QueueID: 0}] != 0 {
 		t.Errorf("a reset without force skips messages: %v", got)
 	}
 }
 
 // TestQuery: by key, exactly, oldest first, page by page.
 func TestQuery(t *testing.T) {
-	r := startRig(t, func(o *Options) { o.Store.IndexSlots, o.Store.IndexEntries = 1000, 20_000 })
-	r.createTopic("T", 2)
-	r.createTopic("Other", 1)
+	r := startRig(t, func(o *broker.Options) { o.Store.IndexSlots, o.Store.IndexEntries = 1000, 20_000 })
+	r.CreateTopic("T", 2)
+	r.CreateTopic("Other", 1)
 	// "Ea" and "FB" have the same hash.
-	ea := r.send("T", 0, "ea", "KEYS", "Ea x")
-	r.send("T", 1, "fb", "KEYS", "FB x")
-	r.send("Other", 0, "other", "KEYS", "Ea")
+	ea := r.Send("T", 0, "ea", "KEYS", "Ea x")
+	r.Send("T", 1, "fb", "KEYS", "FB x")
+	r.Send("Other", 0, "other", "KEYS", "Ea")
 	query := func(change func(*remoting.QueryMessageRequest)) (string, *remoting.Command) {
 		t.Helper()
 		h := &remoting.QueryMessageRequest{Topic: "T", Key: "Ea", MaxNum: 64, EndTimestamp: math.MaxInt64}
 		change(h)
-		resp := r.call(remoting.ReqQueryMessage, h, nil)
+		resp := r.Call(remoting.ReqQueryMessage, h, nil)
 		var texts []string
-		for _, m := range records(t, resp.Body) {
+		for _, m := range Records(t, resp.Body) {
 			texts = append(texts, string(m.Body))
 		}
 		if resp.Code != 0 {
@@ -145,7 +148,7 @@ func TestQuery(t *testing.T) {
 		if got != c.want {
 			t.Errorf("%s: %q, want %q", c.name, got, c.want)
 		}
-		h := decode(t, resp, new(remoting.QueryMessageResponse))
+		h := Decode(t, resp, new(remoting.QueryMessageResponse))
 		if found := resp.Code == 0; found != (h.IndexLastUpdateTimestamp > 0) {
 			t.Errorf("%s: index %+v", c.name, h)
 		}
@@ -153,24 +156,24 @@ func TestQuery(t *testing.T) {
 
 	// Pages: each goes on before the first message of the one before.
 	for i := range 150 {
-		r.send("T", 0, name("", i), "KEYS", "many")
+		r.Send("T", 0, fmt.Sprint(i), "KEYS", "many")
 	}
 	next := 150
 	last := ""
 	for page := 0; ; page++ {
 		h := &remoting.QueryMessageRequest{Topic: "T", Key: "many", MaxNum: 64, EndTimestamp: math.MaxInt64, LastKey: last}
-		resp := r.call(remoting.ReqQueryMessage, h, nil)
+		resp := r.Call(remoting.ReqQueryMessage, h, nil)
 		if resp.Code == remoting.CodeQueryNotFound {
 			break
 		}
-		got := records(t, resp.Body)
+		got := Records(t, resp.Body)
 		for i := range got {
-			if want := name("", next-len(got)+i); string(got[i].Body) != want {
+			if want := fmt.Sprint(next - len(got) + i); string(got[i].Body) != want {
 				t.Fatalf("page %d has %q at %d, want %s", page, got[i].Body, i, want)
 			}
 		}
 		next -= len(got)
-		last = name("", int(got[0].PhysicalOffset))
+		last = fmt.Sprint(int(got[0].PhysicalOffset))
 	}
 	if next != 0 {
 		t.Errorf("the pages end at %d", next)
@@ -180,18 +183,18 @@ func TestQuery(t *testing.T) {
 // TestViewMessage: 33, with positions of all kinds.
 func TestViewMessage(t *testing.T) {
 	r := startRig(t)
-	r.createTopic("T", 1)
-	_, at, err := message.ParseOffsetID(r.send("T", 0, "m").MsgID)
+	r.CreateTopic("T", 1)
+	_, at, err := message.ParseOffsetID(r.Send("T", 0, "m").MsgID)
 	if err != nil {
 		t.Fatal(err)
 	}
-	resp := r.ok(remoting.ReqViewMessageByID, &remoting.ViewMessageRequest{Offset: int64(at)}, nil)
-	if got := records(t, resp.Body); len(got) != 1 || string(got[0].Body) != "m" {
+	resp := r.OK(remoting.ReqViewMessageByID, &remoting.ViewMessageRequest{Offset: int64(at)}, nil)
+	if got := Records(t, resp.Body); len(got) != 1 || string(got[0].Body) != "m" {
 		t.Errorf("got %v", got)
 	}
-	_, end := r.b.store.Range()
+	_, end := r.b.Store.Range()
 	for _, off := range []int64{int64(at) + 1, int64(end), int64(end) + 1, -1, math.MinInt64, math.MaxInt64, math.MaxInt64 - 50} {
-		if remark := r.refused(remoting.CodeSystemError, remoting.ReqViewMessageByID, &remoting.ViewMessageRequest{Offset: off}, nil); !strings.HasPrefix(remark, "can not find message by the offset") {
+		if remark := r.Refused(remoting.CodeSystemError, remoting.ReqViewMessageByID, &remoting.ViewMessageRequest{Offset: off}, nil); !strings.HasPrefix(remark, "can not find message by the offset") {
 			t.Errorf("position %d: %q", off, remark)
 		}
 	}
@@ -201,7 +204,7 @@ func TestCorrectionOffsets(t *testing.T) {
 	r := startRig(t)
 	for group, offsets := range map[string][]int64{"A": {5, 2}, "B": {3, 7}, "C": {1, 9}} {
 		for id, off := range offsets {
-			r.b.offsets.Commit(group, "T", int32(id), off)
+			r.b.Offsets.Commit(group, "T", int32(id), off)
 		}
 	}
 	for _, c := range []struct {
@@ -212,8 +215,8 @@ func TestCorrectionOffsets(t *testing.T) {
 		{"C", "C", map[int32]int64{0: math.MaxInt64, 1: 2}},
 		{"A", "", map[int32]int64{0: 1, 1: 2}}, // ignoring a group has not removed its offsets
 	} {
-		resp := r.ok(remoting.ReqQueryCorrectionOffset, &remoting.CorrectionOffsetRequest{Topic: "T", CompareGroup: c.compare, FilterGroups: c.ignore}, nil)
-		if got := body(t, resp, new(remoting.CorrectionOffsets)).Offsets; !maps.Equal(got, c.want) {
+		resp := r.OK(remoting.ReqQueryCorrectionOffset, &remoting.CorrectionOffsetRequest{Topic: "T", CompareGroup: c.compare, FilterGroups: c.ignore}, nil)
+		if got := Body(t, resp, new(remoting.CorrectionOffsets)).Offsets; !maps.Equal(got, c.want) {
 			t.Errorf("%+v: got %v", c, got)
 		}
 	}
@@ -222,26 +225,26 @@ func TestCorrectionOffsets(t *testing.T) {
 // TestOffsetRequests: the responses to 14, 15 and 222.
 func TestOffsetRequests(t *testing.T) {
 	r := startRig(t)
-	r.createTopic("T", 2)
+	r.CreateTopic("T", 2)
 	for range 3 {
-		r.send("T", 0, "m")
+		r.Send("T", 0, "m")
 	}
-	r.updateGroup("CG", func(*remoting.GroupConfig) {})
-	r.refused(remoting.CodeQueryNotFound, remoting.ReqQueryConsumerOffset, &remoting.QueryOffsetRequest{ConsumerGroup: "CG", Topic: "T"}, nil)
-	if off, err := r.offset("CG", "T", 0); off != 0 || err != nil {
+	r.UpdateGroup("CG", func(*remoting.GroupConfig) {})
+	r.Refused(remoting.CodeQueryNotFound, remoting.ReqQueryConsumerOffset, &remoting.QueryOffsetRequest{ConsumerGroup: "CG", Topic: "T"}, nil)
+	if off, err := r.Offset("CG", "T", 0); off != 0 || err != nil {
 		t.Errorf("with setZeroIfNotFound: %d, %v", off, err)
 	}
 	for want, resp := range map[int32]*remoting.Command{
-		remoting.CodeSuccess:                   r.commit("CG", "T", 0, 2),
-		remoting.CodeSubscriptionGroupNotExist: r.commit("nope", "T", 0, 1),
-		remoting.CodeTopicNotExist:             r.commit("CG", "nope", 0, 1),
-		remoting.CodeInvalidParameter:          r.commit("CG", "T", 2, 1),
+		remoting.CodeSuccess:                   r.Commit("CG", "T", 0, 2),
+		remoting.CodeSubscriptionGroupNotExist: r.Commit("nope", "T", 0, 1),
+		remoting.CodeTopicNotExist:             r.Commit("CG", "nope", 0, 1),
+		remoting.CodeInvalidParameter:          r.Commit("CG", "T", 2, 1),
 	} {
 		if resp.Code != want {
 			t.Errorf("commit: %v, want %s", resp, remoting.ResponseName(want))
 		}
 	}
-	if off, err := r.offset("CG", "T", 0); off != 2 {
+	if off, err := r.Offset("CG", "T", 0); off != 2 {
 		t.Errorf("after the commit: %d, %v", off, err)
 	}
 
@@ -249,9 +252,9 @@ func TestOffsetRequests(t *testing.T) {
 		return &remoting.ResetOffsetRequest{Group: group, Topic: topic, QueueID: queue, Offset: offset, Timestamp: timestamp}
 	}
 	const request = remoting.ReqInvokeBrokerToResetOffset
-	r.refused(remoting.CodeTopicNotExist, request, reset("CG", "nope", -1, -1, -1), nil)
-	r.refused(remoting.CodeSubscriptionGroupNotExist, request, reset("nope", "T", -1, -1, -1), nil)
-	r.refused(remoting.CodeSystemError, request, reset("CG", "T", 2, -1, -1), nil)
+	r.Refused(remoting.CodeTopicNotExist, request, reset("CG", "nope", -1, -1, -1), nil)
+	r.Refused(remoting.CodeSubscriptionGroupNotExist, request, reset("nope", "T", -1, -1, -1), nil)
+	r.Refused(remoting.CodeSystemError, request, reset("CG", "T", 2, -1, -1), nil)
 	q := func(id int32) remoting.MessageQueue {
 		return remoting.MessageQueue{Topic: "T", BrokerName: "broker-a", QueueID: id}
 	}
@@ -263,14 +266,14 @@ func TestOffsetRequests(t *testing.T) {
 		{reset("CG", "T", -1, -1, 1), map[remoting.MessageQueue]int64{q(0): 0, q(1): 0}},
 		{reset("CG", "T", 0, 1, -1), map[remoting.MessageQueue]int64{q(0): 1}},
 	} {
-		if got := body(t, r.ok(request, c.header, nil), new(remoting.ResetOffset)).OffsetTable; !maps.Equal(got, c.want) {
+		if got := Body(t, r.OK(request, c.header, nil), new(remoting.ResetOffset)).OffsetTable; !maps.Equal(got, c.want) {
 			t.Errorf("%+v: %v, want %v", c.header, got, c.want)
 		}
 	}
-	if resp := r.commit("CG", "T", 0, 3); resp.Code != 0 || resp.Remark != "Offset has been previously reset" {
+	if resp := r.Commit("CG", "T", 0, 3); resp.Code != 0 || resp.Remark != "Offset has been previously reset" {
 		t.Errorf("commit while the reset is pending: %v", resp)
 	}
-	resp := r.call(remoting.ReqPullMessage, pullHeader("T", 0, 3), nil)
+	resp := r.Call(remoting.ReqPullMessage, PullHeader("T", 0, 3), nil)
 	if resp.Code != remoting.CodePullOffsetMoved || resp.Remark != "OFFSET_RESET" || resp.Ext.Value("nextBeginOffset") != "1" {
 		t.Errorf("the pull after a reset: %v %v", resp, resp.Ext)
 	}

@@ -1,4 +1,4 @@
-package broker
+package remotingapi_test
 
 import (
 	"bytes"
