@@ -64,6 +64,9 @@ func TestFailOverUnderController(t *testing.T) {
 }
 
 func TestMasterWhoseDiskHangsIsReplaced(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for a second or more of real time")
+	}
 	g := newReplicaGroup(t)
 	_, settings := startController(t)
 	settings += " brokerHeartbeatInterval=20"
@@ -87,6 +90,9 @@ func TestMasterWhoseDiskHangsIsReplaced(t *testing.T) {
 }
 
 func TestBrokersMoveToANewController(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for a second or more of real time")
+	}
 	g := newReplicaGroup(t)
 	_, settings := startController(t)
 	a := g.start(nil, settings)
@@ -109,6 +115,9 @@ func TestBrokersMoveToANewController(t *testing.T) {
 }
 
 func TestRunningSlaveClaimsItsRemovedIDAgain(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for a second or more of real time")
+	}
 	g := newReplicaGroup(t)
 	addr, settings := startController(t)
 	a := g.start(nil, settings)

@@ -82,20 +82,28 @@ func TestScrubIsSaid(t *testing.T) {
 
 // TestSendOnBadDisk: a full disk, a disk that fails and one that is slow.
 func TestSendOnBadDisk(t *testing.T) {
-	start := func(t *testing.T) (*rig, *faultfs.FS, *memfs.FS) {
+	// stored sends a message and syncs it, however long that takes.
+	stored := func(r *rig, text string) {
+		r.Peer.Send("T", 0, text, "WAIT", "false")
+		if err := r.b.store.Sync(r.t.Context()); err != nil {
+			r.t.Fatal(err)
+		}
+		r.dispatched()
+	}
+	start := func(t *testing.T, syncTimeout time.Duration) (*rig, *faultfs.FS, *memfs.FS) {
 		mem := memfs.NewCrashable(1)
 		fault := faultfs.New(mem)
 		r := startRig(t, func(o *Options) {
 			o.FS = fault
 			o.Store.Flush, o.Store.CleanInterval = store.FlushSync, time.Millisecond
-			o.Store.SyncFlushTimeout = 50 * time.Millisecond
+			o.Store.SyncFlushTimeout = syncTimeout
 		})
 		r.CreateTopic("T", 1)
-		r.Send("T", 0, "before")
+		stored(r, "before")
 		return r, fault, mem
 	}
 	t.Run("full", func(t *testing.T) {
-		r, _, mem := start(t)
+		r, _, mem := start(t, Limit)
 		fullDisk(t, r, mem, true)
 		remark := r.Refused(remoting.CodeSystemError, remoting.ReqSendMessageV2, SendHeader("T", 0), []byte("m"))
 		if !strings.Contains(remark, "create mapped file failed") {
@@ -109,7 +117,7 @@ func TestSendOnBadDisk(t *testing.T) {
 		r.Send("T", 0, "after")
 	})
 	t.Run("sync fails", func(t *testing.T) {
-		r, fault, _ := start(t)
+		r, fault, _ := start(t, Limit)
 		fault.Inject(faultfs.Rule{Ops: faultfs.OpSync | faultfs.OpMapFlush, Match: func(c faultfs.Call) bool { return strings.Contains(c.Name, "commitlog") }, Err: faultfs.ErrIO})
 		for range 2 { // at once, and from then on
 			remark := r.Refused(remoting.CodeServiceNotAvailable, remoting.ReqSendMessageV2, SendHeader("T", 0), []byte("m"))
@@ -126,7 +134,7 @@ func TestSendOnBadDisk(t *testing.T) {
 		fault.Clear()
 	})
 	t.Run("sync takes long", func(t *testing.T) {
-		r, fault, _ := start(t)
+		r, fault, _ := start(t, 50*time.Millisecond)
 		block := make(chan struct{})
 		rule := fault.Inject(faultfs.Rule{Ops: faultfs.OpSync | faultfs.OpMapFlush, Match: func(c faultfs.Call) bool { return strings.Contains(c.Name, "commitlog/") }, Hook: func(faultfs.Call) { <-block }})
 		resp := r.Call(remoting.ReqSendMessageV2, SendHeader("T", 0), []byte("slow"))
@@ -138,7 +146,7 @@ func TestSendOnBadDisk(t *testing.T) {
 		}
 		rule.Remove()
 		close(block)
-		r.Send("T", 0, "after")
+		stored(r, "after")
 		if got := r.Bodies("T", 0, 0); !slices.Equal(got, []string{"before", "slow", "after"}) {
 			t.Errorf("got %q", got)
 		}

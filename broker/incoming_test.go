@@ -42,6 +42,9 @@ func TestDelayOffsets(t *testing.T) {
 
 // TestDailyTotals: the sums that tools subtract from those of now.
 func TestDailyTotals(t *testing.T) {
+	if testing.Short() {
+		t.Skip("samples three days of virtual time")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(5 * time.Minute) // the bubble starts at midnight, where sends race with the sample
 		r := startRig(t)

@@ -16,6 +16,9 @@ import (
 // TestManyTopics: more topics than fit into a frame are registered, and listed
 // in pages on request.
 func TestManyTopics(t *testing.T) {
+	if testing.Short() {
+		t.Skip("registers 50 000 topics")
+	}
 	const count = 50_000
 	long := strings.Repeat("x", 100)
 	var file strings.Builder

@@ -35,6 +35,9 @@ func TestTopicsGroupsAndOffsetsComeAlong(t *testing.T) {
 }
 
 func TestSlaveRemovesTheQueuesOfADeletedTopic(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for a second or more of real time")
+	}
 	master, slave := newReplicaGroup(t).pair()
 	master.Send("T", 0, "old")
 	master.CreateTopic("Mark", 1)
@@ -46,6 +49,9 @@ func TestSlaveRemovesTheQueuesOfADeletedTopic(t *testing.T) {
 }
 
 func TestPromotedSlaveDeliversOnlyOutstandingDelayedMessages(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for a second or more of real time")
+	}
 	a, b := newReplicaGroup(t).controlledPair()
 	a.Send("T", 0, "first", "DELAY", "1")
 	b.until("the delay offset", func() bool {
@@ -61,6 +67,9 @@ func TestPromotedSlaveDeliversOnlyOutstandingDelayedMessages(t *testing.T) {
 }
 
 func TestPromotedSlaveGoesOnWithTimersAndPops(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for a second or more of real time")
+	}
 	a, b := newReplicaGroup(t).controlledPair()
 	a.Send("T", 0, "acked")
 	a.Send("T", 0, "popped")

@@ -153,6 +153,9 @@ func TestTransactionStaysOpenUntilItsCommitIsWritten(t *testing.T) {
 }
 
 func TestRolesChangeWithATransientPool(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for a second or more of real time")
+	}
 	g := newReplicaGroup(t)
 	const pooled = asControlled + " transientStorePoolEnable=true commitIntervalCommitLog=1"
 	members := []*groupMember{g.start(nil, pooled), g.start(nil, pooled)}

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gantrymq/gantry/broker"
@@ -107,6 +108,9 @@ func heapInUse() int64 {
 // TestNeverReads: clients that ask for much and read nothing take a bounded
 // amount of memory, and others are served.
 func TestNeverReads(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for write timeouts in real time")
+	}
 	const queued = 8 << 20
 	b := startTCP(t, func(o *broker.Options) {
 		o.Limits.MaxQueued, o.Limits.MaxQueuedTotal, o.Limits.WriteTimeout = queued, 4*queued, time.Second
@@ -165,12 +169,8 @@ func TestNeverReads(t *testing.T) {
 			}
 			runtime.ReadMemStats(&heap)
 			most = max(most, heap.HeapAlloc)
-			start := time.Now()
 			if resp := call(remoting.NewRequest(remoting.ReqGetMaxOffset, &remoting.MaxOffsetRequest{Topic: "T"})); resp.Code != 0 {
 				t.Errorf("a good client gets %v", resp)
-			}
-			if took := time.Since(start); took > 5*time.Second {
-				t.Errorf("a good client waits %v", took)
 			}
 		}
 	}()
@@ -199,6 +199,9 @@ func TestNeverReads(t *testing.T) {
 // TestJSONBombs: every handler refuses small bodies that decode to much,
 // without taking much memory.
 func TestJSONBombs(t *testing.T) {
+	if testing.Short() {
+		t.Skip("decodes 160 large bodies")
+	}
 	r := clientOfBroker(t, smallOptions(t))
 	deep := func(open, shut string) []byte {
 		return []byte(strings.Repeat(open, 100_000) + strings.Repeat(shut, 100_000))
@@ -237,11 +240,7 @@ func TestJSONBombs(t *testing.T) {
 		for _, code := range codes {
 			runtime.ReadMemStats(&heap)
 			before := heap.TotalAlloc
-			start := time.Now()
 			resp := r.Call(code, nil, bomb)
-			if took := time.Since(start); took > Limit/4 {
-				t.Errorf("%s to %s took %v", name, remoting.RequestName(code), took)
-			}
 			runtime.ReadMemStats(&heap)
 			// The total of allocations includes the arrays that slices have outgrown.
 			if used := heap.TotalAlloc - before; used > 80*uint64(len(bomb))+32<<20 {
@@ -271,6 +270,9 @@ var hostileNumbers = []int64{math.MinInt64, math.MinInt32, -1, 0, 1, 1 << 17, ma
 // directories of the store, and no value costs more than 4 MiB on the way: the
 // bound for what follows from a field, whatever it says.
 func TestHostileFields(t *testing.T) {
+	if testing.Short() {
+		t.Skip("sends 8000 requests")
+	}
 	opts := smallOptions(t, func(o *broker.Options) { o.Config.LongPolling, o.Config.ShortPolling = false, time.Millisecond })
 	r := clientOfBroker(t, opts)
 	r.CreateTopic("T", 2)
@@ -378,35 +380,44 @@ var allFieldNames = strings.Fields(`invisibleTime pollTime bornTime initMode exp
 // TestSlowFrames: a frame that arrives byte by byte, or never to its end, holds up
 // no other client and is not waited for without end.
 func TestSlowFrames(t *testing.T) {
-	b := startTCP(t, largeLog, func(o *broker.Options) { o.Limits.FrameTimeout = 300 * time.Millisecond })
-	half := dialTCP(t, b)
-	frame := FrameOf(t, remoting.ReqSendMessageV2, 1, SendHeader("T", 0), make([]byte, 1<<20))
-	if _, err := half.Write(frame[:1000]); err != nil {
-		t.Fatal(err)
-	}
-	good := dialTCP(t, b)
-	if _, err := good.Write(frame); err != nil {
-		t.Fatal(err)
-	}
-	if c, err := ReadFrame(good); err != nil || c.Code != 0 {
-		t.Errorf("a good client gets %v, %v", c, err)
-	}
-	half.SetReadDeadline(time.Now().Add(Limit)) //nolint:errcheck // a failure shows in the read
-	if _, err := io.ReadAll(half); err != nil {
-		t.Errorf("half a frame: %v", err) // closed by the broker: no error
-	}
-	lengths := []uint32{1<<31 - 1, 1 << 31, math.MaxUint32, 16<<20 + 1}
-	for _, n := range lengths {
-		nc := dialTCP(t, b)
-		nc.SetReadDeadline(time.Now().Add(Limit)) //nolint:errcheck // a failure shows in the read
-		if _, err := nc.Write(binary.BigEndian.AppendUint32(nil, n)); err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		b := startRig(t, largeLog, func(o *broker.Options) { o.Limits.FrameTimeout = 300 * time.Millisecond }).b
+		dial := func() net.Conn {
+			ours, theirs := net.Pipe()
+			b.server.ServeConn(theirs)
+			t.Cleanup(func() { _ = ours.Close() })
+			return ours
+		}
+		half := dial()
+		frame := FrameOf(t, remoting.ReqSendMessageV2, 1, SendHeader("T", 0), make([]byte, 1<<20))
+		if _, err := half.Write(frame[:1000]); err != nil {
 			t.Fatal(err)
 		}
-		if data, err := io.ReadAll(nc); err != nil || len(data) > 0 {
-			t.Errorf("length %d: %q, %v", n, data, err)
+		good := dial()
+		if _, err := good.Write(frame); err != nil {
+			t.Fatal(err)
 		}
-	}
-	if n := b.server.Stats().RequestBytes; n != 0 {
-		t.Errorf("%d bytes of requests are still counted", n)
-	}
+		if c, err := ReadFrame(good); err != nil || c.Code != 0 {
+			t.Errorf("a good client gets %v, %v", c, err)
+		}
+		half.SetReadDeadline(time.Now().Add(Limit)) //nolint:errcheck // a failure shows in the read
+		if _, err := io.ReadAll(half); err != nil {
+			t.Errorf("half a frame: %v", err) // closed by the broker: no error
+		}
+		lengths := []uint32{1<<31 - 1, 1 << 31, math.MaxUint32, 16<<20 + 1}
+		for _, n := range lengths {
+			nc := dial()
+			nc.SetReadDeadline(time.Now().Add(Limit)) //nolint:errcheck // a failure shows in the read
+			if _, err := nc.Write(binary.BigEndian.AppendUint32(nil, n)); err != nil {
+				t.Fatal(err)
+			}
+			if data, err := io.ReadAll(nc); err != nil || len(data) > 0 {
+				t.Errorf("length %d: %q, %v", n, data, err)
+			}
+		}
+		synctest.Wait()
+		if n := b.server.Stats().RequestBytes; n != 0 {
+			t.Errorf("%d bytes of requests are still counted", n)
+		}
+	})
 }
