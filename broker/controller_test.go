@@ -151,6 +151,9 @@ func TestControllerSettingsAreChecked(t *testing.T) {
 
 // The log of the first winner is flushed and gets no new bytes, so it shows no fault.
 func TestElectedBrokerThatCannotTakeOverIsReplaced(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for a second or more of real time")
+	}
 	for _, fault := range []string{"fails", "hangs"} {
 		t.Run(fault, func(t *testing.T) {
 			g := newReplicaGroup(t)

@@ -134,6 +134,9 @@ func consume(t *testing.T, c *client.Client, group, topic string, handler client
 }
 
 func TestPushConsumers(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for a second or more of real time")
+	}
 	t.Parallel()
 	pair := start(t)
 	c := newClient(t, pair)
@@ -249,6 +252,9 @@ func TestRebalance(t *testing.T) {
 }
 
 func TestRetryAndDeadLetters(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for a second or more of real time")
+	}
 	t.Parallel()
 	pair := start(t)
 	c := newClient(t, pair)

@@ -277,6 +277,9 @@ func TestSlaveWithSyncFlushAcknowledgesWhatIsOnItsDisk(t *testing.T) {
 }
 
 func TestReturningMasterFetchesItsLostEndAndOffsets(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for a second or more of real time")
+	}
 	for _, loss := range []string{"nothing", "end", "disk"} {
 		t.Run(loss, func(t *testing.T) {
 			g := newReplicaGroup(t)
