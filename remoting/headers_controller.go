@@ -156,6 +156,8 @@ type ReplicaHeartbeatRequest struct {
 	// InheritsSet, also Gantry's own, says that the broker, when elected, removes dead
 	// members from the in-sync set by itself, so the election can leave the set as it is.
 	InheritsSet bool
+	// Learner, also Gantry's own, says that the broker never joins the in-sync set.
+	Learner bool
 }
 
 func (h *ReplicaHeartbeatRequest) fields(v *fieldVisitor) {
@@ -170,6 +172,7 @@ func (h *ReplicaHeartbeatRequest) fields(v *fieldVisitor) {
 	v.optBool("mayLack", &h.MayLack, false)
 	v.optBool("cannotWrite", &h.CannotWrite, false)
 	v.optBool("inheritsSet", &h.InheritsSet, false)
+	v.optBool("learner", &h.Learner, false)
 }
 
 // HAInfo is the header of 906 EXCHANGE_BROKER_HA_INFO and of its answer. A request

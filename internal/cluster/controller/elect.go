@@ -13,6 +13,9 @@ import (
 // member, in the cases where the wait is limited; see mustWaitForAbsent.
 const absentMemberTimeout = 30 * time.Second
 
+// gatherTime is how long the brokers that have waited for a leader need to report to it.
+const gatherTime = time.Second
+
 // errMasterAlive is the result of a request for an election when the master stays.
 var errMasterAlive = errors.New("the master is alive")
 
@@ -21,6 +24,8 @@ type election struct {
 	*group
 	beats   *heartbeats
 	unclean bool // brokers outside the in-sync set may win
+	// newLeader is set for gatherTime after a group of controllers has elected this one.
+	newLeader bool
 }
 
 // clearMaster leaves the group without a master, in a new epoch. The in-sync set stays,
@@ -73,8 +78,7 @@ func (e election) masterAlive() bool { return e.Master != 0 && !e.beats.dead(e.b
 
 // request handles ELECT_MASTER. If designated is set, the caller wants the broker id to
 // become the master, even in place of a live one. Otherwise id is the broker that asks,
-// or negative; the first broker that asks in a new group wins, and later the best member
-// of the in-sync set does.
+// or negative, and the best member of the in-sync set wins; a new group has no set yet.
 func (e election) request(id int64, designated bool) error {
 	switch {
 	case !e.exists():
@@ -87,12 +91,28 @@ func (e election) request(id int64, designated bool) error {
 		return remoting.Errorf(remoting.CodeElectMasterFailed,
 			"%s had a master under another controller, and this one does not know which broker has all messages: name it with electMaster", e.Name)
 	case e.Epoch == 0 && e.has(id):
-		e.promote(id)
-		return nil
+		return e.promoteFirst(id)
 	case id < 0:
 		return e.promoteBest(remoting.CodeMasterNotAvailable)
 	}
 	return e.promoteBest(remoting.CodeElectMasterFailed)
+}
+
+// promoteFirst elects the first master of a group: the live broker with the longest log,
+// or the one that asks if all logs are empty. Nobody knows how many brokers will come, so
+// the election does not wait for them. A broker that brings a longer log later claims the
+// role; see package replica.
+func (e election) promoteFirst(asker int64) error {
+	withLog := slices.DeleteFunc(e.liveHeartbeats(e.ids()), func(b heartbeat) bool { return b.MaxOffset <= 0 || b.Learner })
+	switch {
+	case len(withLog) > 0:
+		e.promote(best(withLog))
+	case e.newLeader:
+		return remoting.Errorf(remoting.CodeElectMasterFailed, "the leader is new and waits a moment for a broker of %s that has a log", e.Name)
+	default:
+		e.promote(asker)
+	}
+	return nil
 }
 
 // designate promotes the broker that the caller has named. A broker that has crashed or
@@ -143,8 +163,7 @@ func (e election) masterShouldYield() bool {
 //     broker.
 //
 // A member that has not crashed holds every confirmed message, even if the offset in its
-// last heartbeat is smaller than that of a crashed one. Among the candidates the newest
-// epoch wins, then the longest log, then the smallest brokerElectionPriority.
+// last heartbeat is smaller than that of a crashed one.
 func (e election) promoteBest(code int32) error {
 	candidates := e.liveHeartbeats(e.Set)
 	intact := slices.DeleteFunc(slices.Clone(candidates), func(b heartbeat) bool { return b.MayLack })
@@ -162,10 +181,21 @@ func (e election) promoteBest(code int32) error {
 	if len(candidates) == 0 {
 		return remoting.Errorf(code, "no member of the in-sync set %v of %s is alive", e.Set, e.Name)
 	}
-	e.promote(slices.MaxFunc(candidates, func(a, b heartbeat) int {
-		return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.MaxOffset, b.MaxOffset), cmp.Compare(b.ElectionPriority, a.ElectionPriority))
-	}).BrokerID)
+	e.promote(best(candidates))
 	return nil
+}
+
+// best returns the id of the candidate with the newest epoch, then the longest log, then
+// the smallest brokerElectionPriority.
+func best(candidates []heartbeat) int64 {
+	return slices.MaxFunc(candidates, func(a, b heartbeat) int {
+		return cmp.Or(compareEnds(a, b), cmp.Compare(b.ElectionPriority, a.ElectionPriority))
+	}).BrokerID
+}
+
+// compareEnds compares how far two logs reach. A log without an epoch has 0 or -1.
+func compareEnds(a, b heartbeat) int {
+	return cmp.Or(cmp.Compare(max(a.Epoch, 0), max(b.Epoch, 0)), cmp.Compare(a.MaxOffset, b.MaxOffset))
 }
 
 // mustWaitForAbsent reports whether the election must wait for an absent member of the

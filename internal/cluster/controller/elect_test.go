@@ -176,3 +176,29 @@ func TestOlderBrokerAtTheAddressOfAnAbsentMemberEndsNoWait(t *testing.T) {
 		}
 	})
 }
+
+// replicas 3
+func TestFirstElection(t *testing.T) {
+	for name, c := range map[string]struct {
+		living    map[int64]hb
+		newLeader bool
+		want      int64
+	}{
+		"all are empty":              {living: map[int64]hb{1: {}, 2: {}, 3: {}}, want: 2},
+		"no heartbeat yet":           {want: 2},
+		"the longest log":            {living: map[int64]hb{1: {MaxOffset: 5}, 2: {}, 3: {MaxOffset: 9}}, want: 3},
+		"it has crashed":             {living: map[int64]hb{1: {MaxOffset: 9, MayLack: true}, 2: {}}, want: 1},
+		"it is Java's":               {living: map[int64]hb{1: {MaxOffset: 9, Epoch: -1}, 2: {MaxOffset: 5}}, want: 1},
+		"it is a learner's":          {living: map[int64]hb{1: {MaxOffset: 9, Learner: true}, 2: {}}, want: 2},
+		"others may be on their way": {living: map[int64]hb{2: {}}, newLeader: true},
+		"a log need not wait":        {living: map[int64]hb{2: {MaxOffset: 9}}, newLeader: true, want: 2},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			e := fourBrokers(c.living)
+			e.Master, e.Epoch, e.Set, e.newLeader = 0, 0, nil, c.newLeader
+			if err := e.request(2, false); e.Master != c.want || (err == nil) != (c.want != 0) {
+				t.Errorf("%s: want master %d, got %+v, %v", name, c.want, e.group, err)
+			}
+		})
+	}
+}

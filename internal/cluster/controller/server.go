@@ -55,6 +55,8 @@ type Server struct {
 	node     *consensus.Node[group] // by broker name
 	updateMu sync.Mutex             // held from reading a group until its change is stored
 	beats    *heartbeats
+	// notLeading is when this controller was last seen not to be the leader.
+	notLeading atomic.Pointer[time.Time]
 
 	server *remoting.Server
 	client *remoting.Client
@@ -76,6 +78,7 @@ func Start(ctx context.Context, opts Options) (*Server, error) {
 		return nil, err
 	}
 	s.options.Store(&opts)
+	s.notLeading.Store(new(time.Now()))
 	l, err := new(net.ListenConfig).Listen(ctx, "tcp", opts.Listen)
 	if err != nil {
 		return nil, err

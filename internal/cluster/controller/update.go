@@ -111,7 +111,8 @@ func (s *Server) notify(g *group) {
 }
 
 func (s *Server) election(g *group) election {
-	return election{g, s.beats, s.options.Load().ElectUnclean}
+	newLeader := len(s.peers) > 1 && time.Since(*s.notLeading.Load()) < gatherTime
+	return election{g, s.beats, s.options.Load().ElectUnclean, newLeader}
 }
 
 // watch replaces dead masters until ctx ends.
@@ -124,6 +125,8 @@ func (s *Server) watch(ctx context.Context) {
 			s.beats.prune()
 			if s.leads() {
 				s.replaceDeadMasters(ctx)
+			} else {
+				s.notLeading.Store(new(time.Now()))
 			}
 		case err := <-s.node.Failed():
 			s.failed <- err

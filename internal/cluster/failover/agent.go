@@ -38,8 +38,11 @@ type Replica interface {
 	Healthy() error
 	// MayLack reports that the log may have lost confirmed messages in a crash.
 	MayLack() bool
+	// Claims reports that this slave has a log from before controller mode that continues
+	// the master's, and should become the master.
+	Claims() bool
 
-	// SetChanged signals that Propose has something new.
+	// SetChanged signals that Propose or Claims has something new.
 	SetChanged() <-chan struct{}
 	// Propose returns the wanted in-sync set. The master waits for its members from
 	// then on, until Refused or Agreed is called.
@@ -170,6 +173,8 @@ func (a *Agent) round(ctx context.Context) error {
 		return a.askForElection(ctx)
 	case a.isMaster(v):
 		return errors.Join(a.handOver(ctx, v), a.propose(ctx))
+	case a.opts.Replica.Claims():
+		return a.claim(ctx, v)
 	}
 	return nil
 }

@@ -32,6 +32,8 @@ type world struct {
 	answers map[int32]int32 // the code of the first answer to a request; call.NoResponse: none
 
 	logEpoch int32
+	logEnd   int64
+	claims   bool
 	mayLack  bool
 	broken   error
 	wanted   []int64 // proposed once
@@ -55,7 +57,8 @@ func (w *world) BecomeMaster(_ context.Context, _ int64, epoch, _ int32, set []i
 func (w *world) BecomeSlave(_ context.Context, _ int64, epoch int32, addr string) error {
 	return w.note("slave", epoch, addr)
 }
-func (w *world) Position() (int32, int64, int64) { return w.logEpoch, 0, 0 }
+func (w *world) Position() (int32, int64, int64) { return w.logEpoch, w.logEnd, 0 }
+func (w *world) Claims() bool                    { return w.claims }
 func (w *world) Healthy() error                  { return w.broken }
 func (w *world) MayLack() bool                   { return w.mayLack }
 func (w *world) SetChanged() <-chan struct{}     { return nil }
@@ -68,6 +71,9 @@ func (w *world) Propose() (_, _ int32, set []int64, ok bool) {
 
 func (w *world) answer(addr string, req *remoting.Command) *remoting.Command {
 	w.note(addr, req.Code, req.Ext.Value("brokerId")+req.Ext.Value("appliedBrokerId"), req.Ext.Value("mayLack")+req.Ext.Value("restarted"))
+	if req.Ext.Value("inheritsSet") == "true" {
+		w.note("inherits")
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	resp := handler.Success()
@@ -158,6 +164,11 @@ func TestAgent(t *testing.T) {
 		"crashed, Java":             {world: &world{master: self, set: both, mayLack: true, java: true}, want: "leader 1004", never: "master 3 [1 2],leader 904 1 true"},
 		"crashed, Java, later":      {world: &world{master: self, set: both, mayLack: true, java: true}, want: "master 3 [1 2]", longer: javaScanTime},
 		"crashed, Java, alone":      {world: &world{master: self, set: both[:1], mayLack: true, java: true}, want: "master 3 [1]"},
+
+		// replicas 3
+		"claims":                  {world: &world{master: other, set: both, logEnd: 9, claims: true}, want: "leader 1002 1", never: "inherits"},
+		"claims, outside the set": {world: &world{master: other, set: both[1:], logEnd: 9, claims: true}, want: "slave 3 other", never: "leader 1002 1"},
+		"log with an epoch":       {world: &world{master: other, set: both, logEnd: 9, logEpoch: 3}, want: "inherits", never: "leader 1002 1"},
 	} {
 		c.run(t, memfs.New(), 6*time.Second+c.longer)
 		happened := func(event string) bool { return slices.Contains(c.events, event) }

@@ -98,10 +98,13 @@ func (a *Agent) addController(ctx context.Context, addr string) {
 func (a *Agent) beat(ctx context.Context, addr string, id int64) error {
 	h := remoting.ReplicaHeartbeatRequest{
 		ReplicaGroup: a.group, BrokerAddr: a.opts.Addr, BrokerID: id,
-		MayLack: a.opts.Replica.MayLack(), CannotWrite: a.opts.Replica.Healthy() != nil, InheritsSet: true,
+		MayLack: a.opts.Replica.MayLack(), CannotWrite: a.opts.Replica.Healthy() != nil, Learner: settings.AsyncLearner.Of(a.opts.Settings()),
 		TimeoutMillis: settings.ControllerTimeout.Of(a.opts.Settings()).Milliseconds(), ElectionPriority: settings.ElectionPriority.Of(a.opts.Settings()),
 	}
 	h.Epoch, h.MaxOffset, h.ConfirmOffset = a.opts.Replica.Position()
+	// The other members may lack a log from before controller mode. If they stayed in the
+	// set and this broker died after its election, one of them would replace that log.
+	h.InheritsSet = h.Epoch > 0 || h.MaxOffset == 0
 	ctx, cancel := context.WithTimeout(ctx, settings.ControllerTimeout.Of(a.opts.Settings()))
 	defer cancel()
 	_, err := call.Via(a.heartbeats).Call(ctx, addr, remoting.NewRequest(remoting.ReqBrokerHeartbeat, &h), nil)

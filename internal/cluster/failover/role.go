@@ -130,6 +130,20 @@ func (a *Agent) elect(ctx context.Context, id int64, designate bool) error {
 	return nil
 }
 
+// claim asks for this broker's election in place of the master. Only as a member of the
+// in-sync set is it sure to have all that the master has confirmed. Until then the error
+// makes the agent poll more often.
+func (a *Agent) claim(ctx context.Context, v view) error {
+	if !slices.Contains(v.set.Members, a.identity.id) {
+		return errors.New("this broker has a longer log than the master, and takes over once it is in the in-sync set")
+	}
+	// The last heartbeat may still say MayLack, for which the election would be refused.
+	if err := a.beat(ctx, a.leader, a.identity.id); err != nil {
+		return err
+	}
+	return a.elect(ctx, a.identity.id, true)
+}
+
 // handOver asks a Java controller to elect another member of the in-sync set if this
 // master cannot write. If no member can take over, the master stays and serves consumers.
 //

@@ -61,6 +61,7 @@ type Node struct {
 
 	queuesConfirmed atomic.Bool  // the master has confirmed every message in this slave's consume queues
 	caughtUp        atomic.Bool  // since startup, the node has caught up with a master or has been one
+	claiming        atomic.Bool  // see Claims
 	diverged        atomic.Int64 // bytes moved to diverged/
 	// diskCheck is when the running check of the disk began, or nil.
 	diskCheck atomic.Pointer[time.Time]

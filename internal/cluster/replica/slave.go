@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"strconv"
 	"time"
@@ -42,7 +43,11 @@ func (n *Node) runSlave(ctx context.Context) {
 		began := time.Now()
 		err := n.replicateOnce(ctx)
 		if ctx.Err() == nil && failures.add("", err) {
-			n.env.Logger.Warn("not replicating", "master", n.upstream.master(), "err", err)
+			level := slog.LevelWarn
+			if _, ok := errors.AsType[*unelectedLogError](err); ok {
+				level = slog.LevelError
+			}
+			n.env.Logger.Log(ctx, level, "not replicating", "master", n.upstream.master(), "err", err)
 		}
 		if time.Since(began) > probeTimeout {
 			interval = minRetry
@@ -74,6 +79,9 @@ func (n *Node) replicateOnce(ctx context.Context) error {
 	// restart or a change of role, and both break the connection. So the result of the
 	// comparison holds for as long as the connection does.
 	theirs, err := n.truncateDiverged(ctx, master.Peer)
+	if kept, ok := errors.AsType[*unelectedLogError](err); ok && kept.continues && !settings.AsyncLearner.Of(cfg.Settings) {
+		return n.claim(ctx, r, theirs.end)
+	}
 	if err != nil {
 		return err
 	}
@@ -161,6 +169,9 @@ func (n *Node) truncateDiverged(ctx context.Context, master Peer) (remoteLog, er
 	// Check again that the peer is the master. If it has restarted during the comparison,
 	// its log may lack an end that it is about to fetch from this very slave.
 	if _, err := n.masterAt(ctx, master.Addr); err != nil {
+		return theirs, err
+	}
+	if err := n.checkCut(common, theirs); err != nil {
 		return theirs, err
 	}
 	if common < endOf(n.env.Log) {

@@ -220,7 +220,7 @@ func (q *Quorum) agree(setEpoch int32, members []int64) {
 	})
 }
 
-// SetChanged is signalled when Propose may have something new. Not every time-out
+// SetChanged is signalled when Propose or Claims may have something new. Not every time-out
 // causes a signal, so Propose must also be called periodically.
 func (n *Node) SetChanged() <-chan struct{} { return n.setChanged }
 
