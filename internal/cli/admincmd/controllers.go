@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -72,14 +73,18 @@ func getSyncStateSet(f flags) action {
 	}
 }
 
-func (s *session) showSyncState(ctx context.Context, controllers, names []string) error {
+func (s *session) syncState(ctx context.Context, controllers, names []string) (state remoting.SyncStateData, err error) {
 	body, _ := json.Marshal(names) // strings always have a JSON form
 	resp, err := s.callLeader(ctx, controllers, remoting.ReqGetSyncStateData, nil, body)
-	if err != nil {
-		return err
+	if err == nil {
+		err = remoting.DecodeBody(resp.Body, &state)
 	}
-	var state remoting.SyncStateData
-	if err := remoting.DecodeBody(resp.Body, &state); err != nil || len(state.Groups) == 0 {
+	return state, err
+}
+
+func (s *session) showSyncState(ctx context.Context, controllers, names []string) error {
+	state, err := s.syncState(ctx, controllers, names)
+	if err != nil || len(state.Groups) == 0 {
 		return cmp.Or(err, admin.NotFoundf("the controllers do not know %s", strings.Join(names, ", ")))
 	}
 	for name, g := range sorted(state.Groups) {
@@ -102,17 +107,26 @@ func electMaster(f flags) action {
 	controllers, id := f.controllers(), f.offset("b,brokerId!", 0, "the id of the replica, as getSyncStateSet shows it")
 	cluster, name := f.name("c,clusterName!", "the cluster"), f.name("bn,brokerName!", "the broker")
 	return func(ctx context.Context, s *session) error {
-		resp, err := s.callLeader(ctx, *controllers, remoting.ReqElectMaster, &remoting.ElectMasterRequest{
-			ReplicaGroup: remoting.ReplicaGroup{ClusterName: *cluster, BrokerName: *name}, BrokerID: *id, DesignateElect: true,
-		}, nil)
-		if err != nil {
-			return err
-		}
-		var m remoting.MasterInfo
-		err = remoting.DecodeHeader(resp.Ext, &m)
+		m, err := s.elect(ctx, *controllers, remoting.ReplicaGroup{ClusterName: *cluster, BrokerName: *name}, *id)
 		return s.report(err, object{"clusterName": *cluster, "brokerName": *name, "masterAddress": m.MasterAddress, "masterEpoch": m.MasterEpoch, "syncStateSetEpoch": m.SyncStateSetEpoch},
 			"\n#ClusterName\t%s\n#BrokerName\t%s\n#BrokerMasterAddr\t%s\n#MasterEpoch\t%d\n#SyncStateSetEpoch\t%d\n", *cluster, *name, m.MasterAddress, m.MasterEpoch, m.SyncStateSetEpoch)
 	}
+}
+
+// elect makes a broker the master. The controllers refuse that for the present master, as
+// mqadmin expects them to; here it is a success, so that a script can repeat the command.
+func (s *session) elect(ctx context.Context, controllers []string, g remoting.ReplicaGroup, id int64) (m remoting.MasterInfo, err error) {
+	resp, err := s.callLeader(ctx, controllers, remoting.ReqElectMaster, &remoting.ElectMasterRequest{ReplicaGroup: g, BrokerID: id, DesignateElect: true}, nil)
+	if err == nil {
+		err = remoting.DecodeHeader(resp.Ext, &m)
+	}
+	if call.Code(err) == remoting.CodeMasterStillExist {
+		state, stateErr := s.syncState(ctx, controllers, []string{g.BrokerName})
+		if present := state.Groups[g.BrokerName].MasterInfo; stateErr == nil && present.MasterBrokerID == id && present.MasterAddress != "" {
+			return present, nil
+		}
+	}
+	return m, err
 }
 
 func cleanBrokerMetadata(f flags) action {

@@ -40,6 +40,9 @@ func TestControllerVerbs(t *testing.T) {
 	r.both("haStatus -b "+second, "#CommitLogMaxOffset", `"master":false`)
 	await("haStatus -c DefaultCluster", "#SlaveNum\t1")
 	r.prints("electMaster -c DefaultCluster -bn pair -b 2"+at, "#BrokerMasterAddr\t"+second+"\n#MasterEpoch\t2")
+	// replicas 20
+	r.prints("electMaster -c DefaultCluster -bn pair -b 2"+at, "#BrokerMasterAddr\t"+second+"\n#MasterEpoch\t2")
+	r.refuses("electMaster -c DefaultCluster -bn pair -b 9"+at, "no live broker")
 	await("getBrokerEpoch -b pair", "#Epoch: EpochEntry{epoch=2,")
 	r.both("updateControllerConfig -k enableElectUncleanMaster -v true"+at, "success", `"value":"true"`)
 	r.both("getControllerConfig"+at, "enableElectUncleanMaster = true", `"enableElectUncleanMaster":"true"`)
