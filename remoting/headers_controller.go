@@ -158,6 +158,8 @@ type ReplicaHeartbeatRequest struct {
 	InheritsSet bool
 	// Learner, also Gantry's own, says that the broker never joins the in-sync set.
 	Learner bool
+	// MinOffset, also Gantry's own, is where the log begins; -1: not given.
+	MinOffset int64
 }
 
 func (h *ReplicaHeartbeatRequest) fields(v *fieldVisitor) {
@@ -173,6 +175,7 @@ func (h *ReplicaHeartbeatRequest) fields(v *fieldVisitor) {
 	v.optBool("cannotWrite", &h.CannotWrite, false)
 	v.optBool("inheritsSet", &h.InheritsSet, false)
 	v.optBool("learner", &h.Learner, false)
+	v.optI64("minOffset", &h.MinOffset, -1)
 }
 
 // HAInfo is the header of 906 EXCHANGE_BROKER_HA_INFO and of its answer. A request

@@ -185,9 +185,17 @@ func (e election) promoteBest(code int32) error {
 	return nil
 }
 
-// best returns the id of the candidate with the newest epoch, then the longest log, then
-// the smallest brokerElectionPriority.
-func best(candidates []heartbeat) int64 {
+// best returns the id of the candidate with the newest epoch, then the latest end of the
+// log, then the smallest brokerElectionPriority.
+//
+// Of two logs with the same end, the one that begins later lacks messages that consumers
+// may still need, so it is left out. Java brokers do not say where their log begins.
+func best(all []heartbeat) int64 {
+	candidates := slices.DeleteFunc(slices.Clone(all), func(b heartbeat) bool {
+		return slices.ContainsFunc(all, func(other heartbeat) bool {
+			return compareEnds(other, b) == 0 && 0 <= other.MinOffset && other.MinOffset < b.MinOffset
+		})
+	})
 	return slices.MaxFunc(candidates, func(a, b heartbeat) int {
 		return cmp.Or(compareEnds(a, b), cmp.Compare(b.ElectionPriority, a.ElectionPriority))
 	}).BrokerID

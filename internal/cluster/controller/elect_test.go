@@ -202,3 +202,24 @@ func TestFirstElection(t *testing.T) {
 		})
 	}
 }
+
+// replicas 4
+func TestLogThatBeginsLaterIsNotPreferred(t *testing.T) {
+	for name, c := range map[string]struct {
+		second, third hb
+		want          int64
+	}{
+		"same end":       {hb{MinOffset: 5, MaxOffset: 9}, hb{MaxOffset: 9, ElectionPriority: 1}, 3},
+		"same range":     {hb{MinOffset: 5, MaxOffset: 9, ElectionPriority: 1}, hb{MinOffset: 5, MaxOffset: 9}, 3},
+		"later end":      {hb{MinOffset: 5, MaxOffset: 9}, hb{MaxOffset: 8}, 2},
+		"unknown, worse": {hb{MinOffset: -1, MaxOffset: 9, ElectionPriority: 1}, hb{MinOffset: 5, MaxOffset: 9}, 3},
+		"unknown, best":  {hb{MinOffset: 5, MaxOffset: 9, ElectionPriority: 1}, hb{MinOffset: -1, MaxOffset: 9}, 3},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			e := fourBrokers(map[int64]hb{2: c.second, 3: c.third})
+			if e.replaceDeadMaster(); e.Master != c.want {
+				t.Errorf("%s: want master %d, got %+v", name, c.want, e.group)
+			}
+		})
+	}
+}

@@ -34,6 +34,8 @@ type Replica interface {
 	// BecomeSlave gets "" as masterAddr while there is no master.
 	BecomeSlave(ctx context.Context, id int64, epoch int32, masterAddr string) error
 	Position() (epoch int32, end, confirm int64)
+	// LogStart returns the offset at which the log begins.
+	LogStart() int64
 	// Healthy returns an error while the log cannot be written.
 	Healthy() error
 	// MayLack reports that the log may have lost confirmed messages in a crash.

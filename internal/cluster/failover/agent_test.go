@@ -58,6 +58,7 @@ func (w *world) BecomeSlave(_ context.Context, _ int64, epoch int32, addr string
 	return w.note("slave", epoch, addr)
 }
 func (w *world) Position() (int32, int64, int64) { return w.logEpoch, w.logEnd, 0 }
+func (w *world) LogStart() int64                 { return 7 }
 func (w *world) Claims() bool                    { return w.claims }
 func (w *world) Healthy() error                  { return w.broken }
 func (w *world) MayLack() bool                   { return w.mayLack }
@@ -73,6 +74,9 @@ func (w *world) answer(addr string, req *remoting.Command) *remoting.Command {
 	w.note(addr, req.Code, req.Ext.Value("brokerId")+req.Ext.Value("appliedBrokerId"), req.Ext.Value("mayLack")+req.Ext.Value("restarted"))
 	if req.Ext.Value("inheritsSet") == "true" {
 		w.note("inherits")
+	}
+	if start := req.Ext.Value("minOffset"); start != "" {
+		w.note("begins at", start)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -143,7 +147,7 @@ func TestAgent(t *testing.T) {
 		longer      time.Duration
 	}{
 		"master":                    {world: &world{master: self, set: both}, want: "leader 1003 1 true,master 3 [1 2],leader 904 1,follower 904 1"},
-		"slave":                     {world: &world{master: other}, want: "slave 3 other"},
+		"slave":                     {world: &world{master: other}, want: "slave 3 other,begins at 7"},
 		"no master":                 {world: &world{master: master(0, "")}, want: "slave 3,leader 1002 1"},
 		"a copy has the id":         {world: &world{master: master(1, "copy")}, want: "slave 3"},
 		"an old id has the address": {world: &world{master: master(2, "self")}, want: "slave 3"},

@@ -129,6 +129,12 @@ func (n *Node) Position() (epoch int32, end, confirm int64) {
 	return n.epochs.get().upTo(at).last().Number, int64(at), min(confirm, int64(at))
 }
 
+// LogStart returns the offset at which the log begins, for the heartbeats.
+func (n *Node) LogStart() int64 {
+	first, _ := n.env.Log.Range()
+	return int64(first)
+}
+
 // Epochs returns the epochs of the log, oldest first. The caller must not change them.
 func (n *Node) Epochs() []Epoch { return n.epochs.get() }
 
