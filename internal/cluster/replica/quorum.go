@@ -39,6 +39,7 @@ type Quorum struct {
 	peakSlaves int      // the most slaves that have acknowledged the same bytes; stale connections do not raise it
 	waiters    []waiter // oldest first
 	expiry     *time.Timer
+	expiresAt  time.Time // when expiry fires, while there are waiters
 	set        *syncSet // nil in classic mode
 	// limitsReads is set on a classic master, whose consumers may read up to readLimit.
 	limitsReads bool
@@ -104,18 +105,20 @@ func (q *Quorum) Notify(end offset, done func(error)) {
 	case q.set == nil && 1+q.countLocked(func(s *slave) bool { return s.near(end) }) < cfg.Copies:
 		done(ErrNoSlave)
 	default:
-		q.waiters = append(q.waiters, waiter{end, time.Now().Add(settings.SlaveTimeout.Of(cfg.Settings)), done})
-		if len(q.waiters) == 1 {
-			q.expireInLocked(settings.SlaveTimeout.Of(cfg.Settings))
+		deadline := time.Now().Add(settings.SlaveTimeout.Of(cfg.Settings))
+		q.waiters = append(q.waiters, waiter{end, deadline, done})
+		if len(q.waiters) == 1 || deadline.Before(q.expiresAt) { // slaveTimeout may have been lowered
+			q.expireAtLocked(deadline)
 		}
 	}
 }
 
-func (q *Quorum) expireInLocked(d time.Duration) {
+func (q *Quorum) expireAtLocked(at time.Time) {
+	q.expiresAt = at
 	if q.expiry == nil {
-		q.expiry = time.AfterFunc(d, q.expire)
+		q.expiry = time.AfterFunc(time.Until(at), q.expire)
 	} else {
-		q.expiry.Reset(d)
+		q.expiry.Reset(time.Until(at))
 	}
 }
 
@@ -169,7 +172,7 @@ func (q *Quorum) expire() {
 	now := time.Now()
 	q.releaseLocked(ErrSlaveTimeout, func(w waiter) bool { return !now.Before(w.deadline) })
 	if len(q.waiters) > 0 {
-		q.expireInLocked(q.waiters[0].deadline.Sub(now))
+		q.expireAtLocked(slices.MinFunc(q.waiters, func(a, b waiter) int { return a.deadline.Compare(b.deadline) }).deadline)
 	}
 }
 

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"errors"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -77,6 +78,25 @@ func TestClassicQuorumCountsEachSlaveOnce(t *testing.T) {
 		}
 		r.end += maxGap
 		r.put(ErrNoSlave, r.ackedBy())
+	})
+}
+
+func TestEachSendTimesOutByTheTimeoutThatItBeganWith(t *testing.T) {
+	withRig(t, classic, 2, func(r *rig) {
+		r.connect(0, 0)
+		r.end = 100
+		var sends sync.WaitGroup
+		for _, timeout := range []time.Duration{time.Minute, 2 * time.Second, time.Second} {
+			r.cfg.Settings = settings.SlaveTimeout.With(r.cfg.Settings, timeout)
+			sends.Go(func() {
+				began := time.Now()
+				if err := r.Await(r.t.Context(), r.end); !errors.Is(err, ErrSlaveTimeout) || time.Since(began) != timeout {
+					r.t.Errorf("slaveTimeout %v: %v after %v", timeout, err, time.Since(began))
+				}
+			})
+			synctest.Wait()
+		}
+		sends.Wait()
 	})
 }
 
