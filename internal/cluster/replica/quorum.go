@@ -68,6 +68,9 @@ type slave struct {
 	target     offset
 	targetTime time.Time
 	keepsUp    bool // in controller mode: the slave is fast enough for the in-sync set
+	// Since dueTime, sends up to due have waited for this slave alone; see holdsUpLocked.
+	due     offset
+	dueTime time.Time
 }
 
 // waiter is a send that waits for the acks of slaves.
@@ -136,6 +139,16 @@ func (q *Quorum) countLocked(match func(*slave) bool) (n int) {
 		}
 	}
 	return n
+}
+
+// ackedByLocked returns the largest offset that n matching slaves have acknowledged, or 0.
+func (q *Quorum) ackedByLocked(n int, match func(*slave) bool) (largest offset) {
+	for _, s := range q.slaves {
+		if s.acked > largest && q.countLocked(func(o *slave) bool { return o.acked >= s.acked && match(o) }) >= n {
+			largest = s.acked
+		}
+	}
+	return largest
 }
 
 // storedLocked reports whether enough replicas have the log up to end.

@@ -77,7 +77,8 @@ func (set *syncSet) stored(cfg *Config, end offset) bool {
 }
 
 // reviewLocked recomputes which slaves keep up, the confirm offset and the wanted set. A
-// slave stops keeping up when it lags by more than haMaxTimeSlaveNotCatchup.
+// slave stops keeping up when it lags by more than haMaxTimeSlaveNotCatchup, or holds
+// up sends that would succeed without it.
 func (q *Quorum) reviewLocked(cfg *Config) {
 	set, end, now := q.set, endOf(q.log), time.Now()
 	for _, s := range q.slaves {
@@ -90,6 +91,9 @@ func (q *Quorum) reviewLocked(cfg *Config) {
 		}
 	}
 	if settings.AllAckInSyncStateSet.Of(cfg.Settings) {
+		for _, s := range q.slaves {
+			s.keepsUp = !q.holdsUpLocked(cfg, s, now) && s.keepsUp
+		}
 		q.confirmLocked()
 	}
 	if set.minAcked >= set.confirm {
@@ -112,6 +116,32 @@ func (q *Quorum) reviewLocked(cfg *Config) {
 	} else {
 		set.size.Store(int32(len(set.agreed)))
 	}
+}
+
+// holdsUpLocked reports whether a send has waited for s alone for half of slaveTimeout. The
+// other half is left for the controller to store a set without s.
+//
+// The time counts from when the other members had the message, not from when it was
+// stored. Otherwise a burst that slows all slaves alike would drop whichever is last.
+// The time is at least joinWithin, or a slave could be fast enough to join and too slow
+// to stay.
+func (q *Quorum) holdsUpLocked(cfg *Config, s *slave, now time.Time) bool {
+	stored := q.storedWithoutLocked(cfg, s)
+	if !s.keepsUp || s.acked >= min(s.due, stored) {
+		s.due, s.dueTime = stored, now
+	}
+	return now.Sub(s.dueTime) > max(settings.SlaveTimeout.Of(cfg.Settings)/2, joinWithin)
+}
+
+// storedWithoutLocked returns how far enough other members of the agreed set have the log,
+// or 0 if too few of them keep up. If the master alone is enough and has no other slave to
+// compare s with, any progress of s will do.
+func (q *Quorum) storedWithoutLocked(cfg *Config, s *slave) offset {
+	isOther := func(o *slave) bool { return o != s && o.keepsUp && slices.Contains(q.set.agreed, o.id) }
+	if cfg.Copies <= 1 && q.countLocked(isOther) == 0 {
+		return min(s.acked+1, offset(s.sent.Load()))
+	}
+	return q.ackedByLocked(max(cfg.Copies-1, 1), isOther)
 }
 
 // confirmLocked advances the confirm offset to the smallest ack offset among the agreed

@@ -111,6 +111,78 @@ func TestSlaveJoinsUnderLoadAndLeavesWhenItStandsStill(t *testing.T) {
 	})
 }
 
+// pass lets d go by as a master does: it sends the log, reviews, and has a controller that
+// agrees. each runs at every step.
+func (r *rig) pass(d time.Duration, each func()) {
+	for range d / confirmInterval {
+		time.Sleep(confirmInterval)
+		for _, s := range r.slaves {
+			s.sent.Store(int64(r.end))
+		}
+		each()
+		if epoch, set := r.propose(); set != nil {
+			r.agree(epoch+1, set)
+		}
+	}
+}
+
+// replicas 16
+func TestSlaveThatHoldsSendsUpLeavesBeforeTheyTimeOut(t *testing.T) {
+	for name, c := range map[string]struct {
+		copies, others int
+		creeps         bool
+		want           error
+	}{
+		"stopped":                  {copies: 2, others: 1},
+		"slow":                     {copies: 2, others: 1, creeps: true},
+		"the master is enough":     {copies: 1},
+		"the others are too few":   {copies: 3, others: 1, want: ErrSlaveTimeout},
+		"the master is not enough": {copies: 2, want: ErrSlaveTimeout},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withRig(t, controlled, c.copies, func(r *rig) {
+				s := r.connect(2, 0)
+				var others []*slave
+				for i := range c.others {
+					others = append(others, r.connect(int64(3+i), 0))
+				}
+				r.pass(time.Minute, func() {})
+				r.put(c.want, func() {
+					r.pass(settings.SlaveTimeout.Of(r.cfg.Settings), func() {
+						if r.ackedBy(others...)(); c.creeps {
+							r.acknowledge(s, s.acked+1)
+						}
+					})
+				})
+				if stays := slices.Contains(r.set.agreed, s.id); stays != (c.want != nil) {
+					r.t.Errorf("the set is %v", r.set.agreed)
+				}
+				if r.pass(time.Second, r.ackedBy(s)); !slices.Contains(r.set.agreed, s.id) {
+					r.t.Error("the slave has caught up and stays out")
+				}
+			})
+		})
+	}
+}
+
+// replicas 16
+func TestSetStaysOnAnIdleLogAndUnderABurst(t *testing.T) {
+	for _, copies := range []int{1, 2} {
+		withRig(t, controlled, copies, func(r *rig) {
+			a, b := r.connect(2, 0), r.connect(3, 0)
+			r.pass(time.Minute, func() {})
+			r.put(nil, func() {
+				r.pass(settings.SlaveTimeout.Of(r.cfg.Settings)*3/4, func() {})
+				r.pass(2*confirmInterval, r.ackedBy(a))
+				r.acknowledge(b, r.end)
+			})
+			if r.pass(time.Minute, func() {}); r.set.epoch != 2 {
+				r.t.Errorf("%d copies: the set has changed %d times", copies, r.set.epoch-2)
+			}
+		})
+	}
+}
+
 // Proposals arrive late or never and responses get lost. Every member of the controller's
 // set must have every message that was confirmed or shown to consumers.
 func TestEveryElectableMemberHasAllThatWasConfirmed(t *testing.T) {
