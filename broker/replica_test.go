@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -15,6 +16,7 @@ import (
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -55,12 +57,13 @@ func TestSyncMasterWaitsForASlaveByDefault(t *testing.T) {
 	if resp.Code != remoting.CodeSlaveNotAvailable || resp.Ext.Value("queueOffset") != "20" {
 		t.Errorf("without a slave: %v", resp)
 	}
-	master.Send("T", 0, "x", "WAIT", "false")
+	master.Peer.Send("T", 0, "x", "WAIT", "false")
 	master.set("inSyncReplicas", "1")
 	master.Send("T", 0, "x")
 }
 
 func TestSyncMasterShowsAMessageWhenItsSlaveHasIt(t *testing.T) {
+	tier.Full(t, "a query of the queue's end waits half a second for hidden messages")
 	master := newReplicaGroup(t).syncMaster()
 	slave := master.rawSlave(classicReport(0))
 	master.awaitSlaves(1)
@@ -75,7 +78,55 @@ func TestSyncMasterShowsAMessageWhenItsSlaveHasIt(t *testing.T) {
 	master.must(err)
 	master.awaitBodies("a")
 	master.must(slave.Close())
+	master.awaitSlaves(0)
+	if got := master.b.ops.QueueEnd(t.Context(), "T", 0); got != 1 {
+		t.Errorf("without the slave consumers see %d messages", got)
+	}
+	master.set("inSyncReplicas", "1")
 	master.awaitBodies("a", "b")
+}
+
+// replicas 15
+func TestRestartedSyncMasterShowsOnlyWhatItsSlaveHad(t *testing.T) {
+	tier.Full(t, "a query of the queue's end waits half a second for hidden messages")
+	for _, outcome := range []string{"slave returns", "slave is given up", "slave takes over"} {
+		t.Run(outcome, func(t *testing.T) {
+			g := newReplicaGroup(t)
+			master, slave := g.pair()
+			master.Send("T", 0, "confirmed")
+			slaveDisk := slave.stop()
+			master.awaitSlaves(0)
+			master.sendCode("alone")
+			hides := func(m *groupMember) {
+				t.Helper()
+				if got, end := m.Bodies("T", 0, 0), m.b.ops.QueueEnd(t.Context(), "T", 0); !slices.Equal(got, []string{"confirmed"}) || end != 1 {
+					t.Fatalf("consumers see %q, and the end %d", got, end)
+				}
+			}
+			master = g.start(g.start(master.stop(), asSyncMaster).stop(), asSyncMaster)
+			hides(master)
+			if _, err := master.b.ops.Pop(t.Context(), ops.PopRequest{Group: "CG", Topic: "T", QueueID: -1, MaxMessages: 2, Invisible: time.Hour}); !errors.Is(err, ops.ErrCatchingUp) {
+				t.Errorf("pop: %v", err)
+			}
+			switch outcome {
+			case "slave returns":
+				g.start(slaveDisk, asSlave)
+				master.awaitBodies("confirmed", "alone")
+			case "slave is given up":
+				master.set("inSyncReplicas", "1")
+				master.awaitBodies("confirmed", "alone")
+			case "slave takes over":
+				former := g.start(master.stop(), asSlave)
+				hides(former)
+				formerDisk := former.stop()
+				master = g.start(slaveDisk, asSyncMaster)
+				former = g.start(formerDisk, asSlave)
+				master.awaitSlaves(1)
+				master.Send("T", 0, "next")
+				former.awaitBodies("confirmed", "next")
+			}
+		})
+	}
 }
 
 func TestEveryKindOfWriteWaitsForTheSlave(t *testing.T) {
@@ -86,6 +137,8 @@ func TestEveryKindOfWriteWaitsForTheSlave(t *testing.T) {
 	for _, props := range [][]string{{"TRAN_MSG", "true", "PGROUP", "PG"}, nil, {"DELAY", "1"}} {
 		master.Refused(remoting.CodeFlushSlaveTimeout, remoting.ReqSendMessageV2, SendHeader("T", 0, props...), []byte("x"))
 	}
+	master.set("inSyncReplicas", "1") // shows the messages
+	master.set("inSyncReplicas", "2")
 	master.Refused(remoting.CodeFlushSlaveTimeout, remoting.ReqEndTransaction, &remoting.EndTransactionRequest{ProducerGroup: "PG", CommitOrRollback: remoting.TransactionCommit}, nil)
 	if err := master.b.ops.Ack(t.Context(), "CG", "T", master.popOne(time.Hour).Handle); !errors.Is(err, ops.ErrSlaveTimeout) {
 		t.Errorf("ack: %v", err)
@@ -109,8 +162,8 @@ func TestEveryKindOfWriteWaitsForTheSlave(t *testing.T) {
 
 func TestStrayBytesOnTheReplicationPortCountForNothing(t *testing.T) {
 	master := newReplicaGroup(t).syncMaster()
-	master.Send("T", 0, "x", "WAIT", "false")
-	master.Send("T", 0, "y", "WAIT", "false")
+	master.Peer.Send("T", 0, "x", "WAIT", "false")
+	master.Peer.Send("T", 0, "y", "WAIT", "false")
 	noise := make([]byte, 300)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
 	for name, first := range map[string][]byte{
@@ -315,6 +368,7 @@ func TestCrashedMasterOnlyServesReadsWhileItsSlaveIsAway(t *testing.T) {
 			master, slave := g.pair()
 			master.Send("T", 0, "flushed")
 			master.must(master.b.store.Sync(t.Context()))
+			master.b.replica.Reconfigured() // saves the confirm offset
 			afterPowerCut := master.snapshot()
 			master.Send("T", 0, "confirmed")
 			slaveDisk := slave.stop()

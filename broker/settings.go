@@ -184,5 +184,6 @@ func (b *Broker) putInForce(st *store.Options, cfg *Config) error {
 		return err
 	}
 	b.setConfig(cfg)
+	b.replica.Reconfigured()
 	return nil
 }

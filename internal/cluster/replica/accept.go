@@ -24,6 +24,9 @@ func (n *Node) Serve(l net.Listener) {
 	} else if n.Role().Returning {
 		n.background.run(n.finishReturn)
 	}
+	if n.protocol == classic && n.env.InGroup {
+		n.background.run(n.keepSavingReadLimit)
+	}
 	slots := make(chan struct{}, maxConnections)
 	n.background.run(func(ctx context.Context) {
 		<-ctx.Done()

@@ -52,6 +52,7 @@ type Node struct {
 	started    time.Time
 	crashed    bool // the end of the log may have been lost before this run; see loadCrash
 	epochs     epochFile
+	limitFile  limitFile
 	group      *group
 	upstream   upstream
 	setChanged chan struct{}
@@ -84,6 +85,8 @@ func New(env Env) (*Node, error) {
 			return nil, err
 		}
 	}
+	n.limitFile.env = &n.env
+	n.limitFile.load()
 	n.loadCrash()
 	n.updateCrashFile()
 	n.group, n.background = openGroup(&n.env), newTasks()
@@ -108,14 +111,20 @@ func (n *Node) Admit() (*Quorum, error) {
 	return rs.quorum, nil
 }
 
-// Readable reports whether consumers may read from this broker. After a restart or a
-// promotion in controller mode, the consume queues cover the whole log, including
-// messages that were never confirmed. A fail-over could give their queue offsets to other
-// messages, which a consumer that had read on would skip. So reads are refused until
-// those messages are confirmed.
+// Readable reports whether consumers may read all that the consume queues have. After a
+// restart or a promotion the queues cover the whole log, including messages that were
+// never confirmed. A fail-over could give their queue offsets to other messages, which a
+// consumer that had read on would skip. So reads are refused until those messages are
+// confirmed; but see ReadableBefore.
 func (n *Node) Readable() bool {
-	rs := n.state.Load()
-	return rs.Master && !rs.quorum.unconfirmed.Load() || rs.Slave && (n.protocol == classic || n.queuesConfirmed.Load()) || rs.Returning
+	switch rs := n.state.Load(); {
+	case rs.Master:
+		return !rs.quorum.unconfirmed.Load()
+	case n.protocol == controlled:
+		return rs.Slave && n.queuesConfirmed.Load()
+	default:
+		return (rs.Slave || rs.Returning) && n.limitFile.get() >= endOf(n.env.Log)
+	}
 }
 
 // Position returns the newest epoch, the end and the confirm offset of the log. They go
@@ -156,13 +165,16 @@ func (n *Node) StartMaster(ctx context.Context, askGroup bool) error {
 }
 
 func (n *Node) becomeClassicMaster(ctx context.Context) error {
+	n.limitFile.set(n.firstReadLimit)
 	if err := n.env.Broker.Promote(ctx); err != nil {
 		n.env.Broker.Demote()
 		return err
 	}
 	n.caughtUp.Store(true)
 	n.updateCrashFile()
-	n.enterRole(Role{Master: true}, newClassicQuorum(n.env.Log, n.env.Config))
+	q := newClassicQuorum(n.env.Log, n.env.Config)
+	q.resume(n.limitFile.get())
+	n.enterRole(Role{Master: true}, q)
 	return nil
 }
 
@@ -280,6 +292,7 @@ func (n *Node) Close(ctx context.Context) error {
 	for rs := n.state.Load(); rs.Master && !rs.quorum.drained() && base.Sleep(ctx, 5*time.Millisecond); {
 	}
 	n.background.stop()
+	n.saveReadLimit()
 	n.fence()
 	return n.saveCrash(n.MayLack())
 }

@@ -28,9 +28,9 @@ type quorumLog interface {
 type Quorum struct {
 	log    quorumLog
 	config func() *Config
-	// unconfirmed is set while the consume queues of a newly elected master may hold
-	// messages that not all members of the in-sync set have acknowledged. A promotion
-	// dispatches the whole log, so the confirm offset cannot hide those messages.
+	// unconfirmed is set while the consume queues of a new master may hold messages that
+	// too few slaves have acknowledged. A startup or promotion dispatches the whole log,
+	// so the confirm offset cannot hide those messages.
 	unconfirmed atomic.Bool
 
 	mu         sync.Mutex
@@ -40,10 +40,11 @@ type Quorum struct {
 	waiters    []waiter // oldest first
 	expiry     *time.Timer
 	expiresAt  time.Time // when expiry fires, while there are waiters
-	set        *syncSet // nil in classic mode
+	set        *syncSet  // nil in classic mode
 	// limitsReads is set on a classic master, whose consumers may read up to readLimit.
 	limitsReads bool
 	readLimit   offset
+	dispatched  offset // how far the log may have been dispatched before the role began
 }
 
 // newClassicQuorum returns the quorum of a master without a controller.
@@ -210,34 +211,6 @@ func (q *Quorum) update(change func()) {
 // review re-evaluates the quorum without a new ack, because time has passed and the
 // settings may have changed.
 func (q *Quorum) review() { q.update(func() {}) }
-
-// limitReadsLocked hides a message from the consumers of a classic master until enough
-// slaves have acknowledged it. If a slave took over without the message, another message
-// would get its queue offset, and a consumer that had read on would skip that one.
-//
-// Only slaves that are connected and lag less than slaveTimeout count. No controller
-// removes a dead slave in classic mode, so waiting for it would stall all consumers until
-// it returned.
-func (q *Quorum) limitReadsLocked(cfg *Config) {
-	end, now, acked := endOf(q.log), time.Now(), make([]offset, 0, 8)
-	for _, s := range q.slaves {
-		if s.acked >= s.target {
-			s.target, s.targetTime = end, now
-		}
-		if s.near(end) && now.Sub(s.targetTime) <= settings.SlaveTimeout.Of(cfg.Settings) {
-			acked = append(acked, s.acked)
-		}
-	}
-	limit := unlimited
-	if awaited := min(cfg.Copies-1, len(acked)); awaited > 0 {
-		slices.Sort(acked)
-		limit = acked[len(acked)-awaited]
-	}
-	if limit != q.readLimit {
-		q.readLimit = limit
-		q.log.Confirm(limit)
-	}
-}
 
 // add registers a new connection. In controller mode it closes an older connection of the
 // same broker id.

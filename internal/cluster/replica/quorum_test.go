@@ -109,29 +109,34 @@ func TestNothingIsConfirmedAfterTheRoleHasEnded(t *testing.T) {
 	})
 }
 
-func TestClassicMasterShowsWhatItsWorkingSlavesHave(t *testing.T) {
-	withRig(t, classic, 2, func(r *rig) {
-		shows := func(when string, want offset) {
-			if r.review(); r.visible != want {
-				r.t.Errorf("%s: visible to %d, want %d", when, r.visible, want)
-			}
-		}
+func (r *rig) shows(when string, want offset) {
+	r.t.Helper()
+	if r.review(); r.visible != want {
+		r.t.Errorf("%s: visible to %d, want %d", when, r.visible, want)
+	}
+}
+
+// replicas 15
+func TestClassicMasterShowsWhatEnoughBrokersHaveHad(t *testing.T) {
+	withRig(t, classic, 3, func(r *rig) {
 		a, b := r.connect(0, 0), r.connect(0, 0)
 		r.end = 300
 		r.acknowledge(a, 200)
 		r.acknowledge(b, 100)
-		shows("two copies", 200)
-		r.cfg.Copies = 1
-		shows("one copy", unlimited)
-		r.cfg.Copies = 3
-		shows("three copies", 100)
+		r.shows("three copies", 100)
 		r.remove(b)
-		shows("one slave is gone", 200)
-		time.Sleep(settings.SlaveTimeout.Of(r.cfg.Settings) + 1)
-		shows("the other is late", unlimited)
-		r.acknowledge(a, 300)
-		shows("it has caught up", 300)
+		r.shows("one slave is gone", 100)
+		r.cfg.Copies = 2
+		r.shows("two copies", 200)
+		time.Sleep(time.Hour)
+		r.shows("the other is late", 200)
 		r.remove(a)
-		shows("no slave", unlimited)
+		r.shows("no slave", 200)
+		r.connect(0, 0)
+		r.shows("an empty slave", 200)
+		r.cfg.Copies = 1
+		r.shows("one copy", unlimited)
+		r.cfg.Copies = 2
+		r.shows("two copies again", 300)
 	})
 }

@@ -8,7 +8,6 @@ import (
 	"io"
 	"math/rand/v2"
 	"net"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -83,36 +82,36 @@ func TestSenderGathersFrames(t *testing.T) {
 	}
 }
 
-// A limitedLog notes the limit for consumers.
-type limitedLog struct {
-	recordLog
-	visible atomic.Int64
-}
-
-func (l *limitedLog) Confirm(to offset) { l.visible.Store(int64(to)) }
+func (*recordLog) Confirm(offset) {}
 
 // A slave whose disk hangs reads nothing, but its heartbeats keep the connection open.
 // The clock is real, because a goroutine that waits for a mutex stops a fake one.
-func TestSlaveThatStopsReadingHidesNothing(t *testing.T) {
+func TestSlaveThatStopsReadingLeavesTheSet(t *testing.T) {
 	const patience = 10 * time.Second
-	log := &limitedLog{recordLog: recordLog{bytes: make([]byte, 100), ends: []offset{100}, bad: unlimited}}
-	v := settings.SlaveTimeout.With(new(settings.Values), 4*confirmInterval)
+	log := &recordLog{bytes: make([]byte, 100), ends: []offset{100}, bad: unlimited}
+	v := settings.HAMaxLag.With(new(settings.Values), 3*confirmInterval)
 	v = settings.HAHeartbeat.With(settings.HAMaxSilence.With(v, patience), patience)
-	cfg := &Config{Settings: v, Copies: 2}
+	cfg := &Config{Settings: v, Copies: 1}
+	q := newControlledQuorum(log, func() *Config { return cfg }, 1, nil)
 	ours, theirs := net.Pipe()
 	s := &sender{
-		conn: newConn(t.Context(), ours, 512, settings.HAMaxSilence.Of(cfg.Settings)), protocol: classic, log: log, config: cfg,
-		quorum: newClassicQuorum(log, func() *Config { return cfg }), slave: new(slave),
+		conn: newConn(t.Context(), ours, 512, patience), protocol: controlled, log: log, config: cfg, epochs: epochs{{1, 0}},
+		quorum: q, slave: &slave{handshake: handshake{id: 2}, keepsUp: true},
 	}
 	ended := make(chan error)
 	go func() { ended <- s.run(t.Context()) }()
 	defer func() { theirs.Close(); <-ended }()
-	if _, err := io.ReadFull(theirs, make([]byte, classicHeaderSize+1)); err != nil {
+	if _, err := io.ReadFull(theirs, make([]byte, len(controlled.appendHeader(nil, header{}))+1)); err != nil {
 		t.Fatal(err)
 	}
-	for began := time.Now(); offset(log.visible.Load()) != unlimited; time.Sleep(confirmInterval) {
-		if _, err := theirs.Write(classic.appendAck(nil, 0)); err != nil || time.Since(began) > patience {
-			t.Fatalf("consumers still stop at %d; the slave's heartbeat: %v", log.visible.Load(), err)
+	keepsUp := func() bool {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		return s.slave.keepsUp
+	}
+	for began := time.Now(); keepsUp(); time.Sleep(confirmInterval) {
+		if _, err := theirs.Write(controlled.appendAck(nil, 0)); err != nil || time.Since(began) > patience {
+			t.Fatalf("the slave still counts as keeping up; its heartbeat: %v", err)
 		}
 	}
 }

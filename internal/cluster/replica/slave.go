@@ -182,6 +182,7 @@ func (n *Node) truncateDiverged(ctx context.Context, master Peer) (remoteLog, er
 			return theirs, fmt.Errorf("set the log aside from %d: %w", common, err)
 		}
 	}
+	n.limitFile.set(noLimit) // the master has all that is left of this log
 	n.upstream.masterEnd.Store(int64(theirs.end))
 	if endOf(n.env.Log) >= theirs.end {
 		n.caughtUp.Store(true)

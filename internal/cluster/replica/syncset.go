@@ -176,10 +176,8 @@ func (q *Quorum) confirmLocked() {
 	}
 	if wasAlone {
 		// So far the master has confirmed every message alone, and consumers may have
-		// seen all of them. Limit the dispatcher first and read the end of the log again
-		// afterwards, so that set.confirm covers everything that was dispatched.
-		q.log.Confirm(endOf(q.log))
-		set.confirm = endOf(q.log)
+		// seen all of them.
+		set.confirm = q.stopDispatchingLocked()
 	}
 	set.confirm = max(set.confirm, minAcked)
 	q.log.Confirm(set.confirm)

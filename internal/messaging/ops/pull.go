@@ -215,8 +215,9 @@ func (p *pull) cancelled() bool {
 func (p *pull) read() (PullResult, error) {
 	b, req := p.b, &p.req
 	res := PullResult{TopicSysFlag: p.topicSysFlag, GroupSysFlag: p.groupSysFlag}
-	if err := b.checkCaughtUp(); err != nil {
-		return PullResult{}, err
+	confirmed, err := b.confirmedEnd(req.Topic, req.QueueID)
+	if err != nil || confirmed != allConfirmed && p.next >= confirmed {
+		return PullResult{}, ErrCatchingUp
 	}
 	p.resets = b.holds.resets.Load()
 	if target, ok := b.env.Offsets.TakeReset(req.Group, req.Topic, req.QueueID); ok {
@@ -225,7 +226,7 @@ func (p *pull) read() (PullResult, error) {
 		return res, nil
 	}
 	buf := base.GetBuffer()
-	got, err := p.get(buf)
+	got, err := p.get(buf, confirmed)
 	if len(got.Records) == 0 {
 		buf.Release()
 	} else {
@@ -258,8 +259,8 @@ func (p *pull) read() (PullResult, error) {
 	return res, nil
 }
 
-// get reads records into buf, within the bounds of a pull.
-func (p *pull) get(buf *base.Buffer) (got store.GetResult, err error) {
+// get reads records into buf, within the bounds of a pull and before the offset end.
+func (p *pull) get(buf *base.Buffer, end message.QueueOffset) (got store.GetResult, err error) {
 	b, req := p.b, &p.req
 	opts := store.GetOptions{Max: min(max(req.MaxMessages, 1), MaxPullMessages), MaxBytes: maxPullBytes, Filter: p.filter}
 	if req.MaxBytes > 0 {
@@ -271,6 +272,9 @@ func (p *pull) get(buf *base.Buffer) (got store.GetResult, err error) {
 	if err != nil {
 		return got, err
 	}
+	if got.MaxOffset > end {
+		buf.B = buf.B[:len(buf.B)-endQueueAt(&got, end)]
+	}
 	b.env.Observer.PulledTo(req.Group, req.Topic, req.QueueID, int64(got.NextOffset))
 	for _, d := range got.Damaged {
 		b.env.Log.Error("message cannot be read", "topic", req.Topic, "queueID", req.QueueID, "err", d)
@@ -279,6 +283,20 @@ func (p *pull) get(buf *base.Buffer) (got store.GetResult, err error) {
 		got.Status = store.NoMessageInQueue
 	}
 	return got, nil
+}
+
+// endQueueAt changes got as if its queue ended at end. It returns the size of the records
+// that it has removed.
+func endQueueAt(got *store.GetResult, end message.QueueOffset) (size int) {
+	got.NextOffset, got.MaxOffset = min(got.NextOffset, end), end
+	for n := len(got.Records); n > 0 && got.Records[n-1].QueueOffset >= end; n-- {
+		size += len(got.Records[n-1].Bytes)
+		got.Records = got.Records[:n-1]
+	}
+	if got.Status == store.Found && len(got.Records) == 0 {
+		got.Status = store.NoMatchedMessage
+	}
+	return size
 }
 
 // pullStatus maps the outcome of a read at an offset to that of the pull.

@@ -125,7 +125,8 @@ func (b *Broker) QueueRange(topic string, queueID int32) (first, end message.Que
 func (b *Broker) QueueEnd(ctx context.Context, topic string, queueID int32) message.QueueOffset {
 	b.awaitDispatch(ctx)
 	_, end := b.QueueRange(topic, queueID)
-	return end
+	confirmed, _ := b.confirmedEnd(topic, queueID) // after an error it is no bound
+	return min(end, confirmed)
 }
 
 // OffsetByTime is store.Store.OffsetByTime, with 0 for a queue without messages.

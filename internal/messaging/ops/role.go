@@ -3,6 +3,8 @@ package ops
 import (
 	"context"
 	"errors"
+	"math"
+	"sort"
 
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/settings"
@@ -30,6 +32,7 @@ type Replicas interface {
 	Role() replica.Role
 	Admit() (*replica.Quorum, error)
 	Readable() bool
+	ReadableBefore() message.PhysicalOffset
 }
 
 // IsMaster reports whether the broker takes writes in its replica group.
@@ -47,6 +50,30 @@ func (b *Broker) checkCaughtUp() error {
 		return ErrCatchingUp
 	}
 	return nil
+}
+
+// allConfirmed is the confirmedEnd of a queue that hides nothing.
+const allConfirmed message.QueueOffset = math.MaxInt64
+
+// confirmedEnd returns the offset from which a queue must be hidden from consumers; see
+// replica.Node.Readable. It returns ErrCatchingUp if no message is known to be confirmed.
+func (b *Broker) confirmedEnd(topic string, queueID int32) (message.QueueOffset, error) {
+	if b.checkCaughtUp() == nil {
+		return allConfirmed, nil
+	}
+	limit := b.env.Replicas.ReadableBefore()
+	if limit == 0 {
+		return allConfirmed, ErrCatchingUp
+	}
+	first, end := b.QueueRange(topic, queueID)
+	confirmed := first + message.QueueOffset(sort.Search(int(end-first), func(i int) bool {
+		at, err := b.env.Store.PhysicalOffsetOf(topic, queueID, first+message.QueueOffset(i))
+		return err != nil || at >= limit
+	}))
+	if confirmed == end {
+		return allConfirmed, nil
+	}
+	return confirmed, nil
 }
 
 // admitWrite asks the replica group whether a write that is promised to be safe may begin. The

@@ -19,6 +19,8 @@ const (
 	// MayLackName is an empty file by which a replica knows that its log may lack
 	// messages that it has acknowledged.
 	MayLackName = "config/mayLackMessages"
+	// ReadLimitName says how far the slaves of a master without a controller have confirmed its log.
+	ReadLimitName = "confirmOffsetCheckpoint"
 	// A store that has one of these files is a replica.
 	GroupName  = "config/replicas.json"
 	EpochsName = "epochFileCheckpoint"

@@ -1,0 +1,154 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/checkpoint"
+	"github.com/gantrymq/gantry/internal/vfs"
+)
+
+// saveLimitInterval is how often a classic master saves a read limit that has moved.
+const saveLimitInterval = time.Second
+
+// limitReadsLocked hides a message from the consumers of a classic master until
+// inSyncReplicas brokers have had it, however long the slaves stay away. If a slave took
+// over without the message, another message would get its queue offset, and a consumer
+// that had read on would skip that one.
+func (q *Quorum) limitReadsLocked(cfg *Config) {
+	limit := q.readLimit
+	switch {
+	case cfg.Copies <= 1:
+		limit = unlimited
+	case limit == unlimited:
+		limit = q.stopDispatchingLocked()
+	default:
+		limit = max(limit, q.ackedByLocked(cfg.Copies-1, func(*slave) bool { return true }))
+	}
+	if limit != q.readLimit {
+		q.readLimit = limit
+		q.log.Confirm(limit)
+	}
+	q.unconfirmed.Store(limit < q.dispatched)
+}
+
+// stopDispatchingLocked limits the dispatcher to the end of the log. It reads the end again
+// afterwards, so that the result covers everything that was dispatched.
+func (q *Quorum) stopDispatchingLocked() offset {
+	q.log.Confirm(endOf(q.log))
+	return endOf(q.log)
+}
+
+// resume gives a new classic master the read limit of its last run.
+func (q *Quorum) resume(limit offset) {
+	q.update(func() {
+		if limit != unlimited {
+			q.dispatched, q.readLimit = q.stopDispatchingLocked(), limit
+			q.log.Confirm(limit)
+		}
+	})
+}
+
+func (q *Quorum) currentReadLimit() offset {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.readLimit
+}
+
+// A limitFile keeps the read limit of a classic master across a restart, as a decimal
+// number. After a crash it is a little behind, which only hides more. There is no file
+// while the limit is unlimited, so a promoted slave and a directory of another program
+// show their whole log.
+type limitFile struct {
+	env      *Env
+	mu       sync.Mutex // held while the file is written
+	saved    atomic.Int64
+	failures logLimiter
+}
+
+func (f *limitFile) path() string { return filepath.Join(f.env.Dir, checkpoint.ReadLimitName) }
+
+func (f *limitFile) get() offset { return offset(f.saved.Load()) }
+
+func (f *limitFile) load() {
+	limit := uint64(unlimited)
+	data, err := vfs.ReadFile(f.env.FS, f.path(), 64)
+	if err == nil {
+		limit, err = strconv.ParseUint(strings.TrimSpace(string(data)), 10, 63)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		f.env.Logger.Warn("cannot read how far the log was confirmed; consumers may have to wait for a slave", "file", f.path(), "err", err)
+		limit = 0
+	}
+	f.saved.Store(int64(limit))
+}
+
+// set saves the result of limit. It calls limit under the lock, so that an older value
+// never replaces a newer one. An error is only logged, so that a broker with a full disk
+// still serves.
+func (f *limitFile) set(limit func() offset) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	var err error
+	switch to := limit(); {
+	case offset(f.saved.Swap(int64(to))) == to:
+	case to == unlimited:
+		err = errors.Join(f.env.FS.Remove(f.path()), f.env.FS.SyncDir(f.env.Dir))
+	default:
+		err = vfs.WriteFileAtomic(f.env.FS, f.path(), fmt.Appendln(nil, int64(to)))
+	}
+	if err != nil && f.failures.add("", err) {
+		f.env.Logger.Warn("cannot save how far the log is confirmed", "file", f.path(), "err", err)
+	}
+}
+
+func noLimit() offset { return unlimited }
+
+// firstReadLimit returns the read limit with which a classic master begins. The log may
+// have lost its end, and what is written there from now on is not confirmed.
+func (n *Node) firstReadLimit() offset {
+	if n.env.Config().Copies <= 1 {
+		return unlimited
+	}
+	return min(n.limitFile.get(), endOf(n.env.Log))
+}
+
+// Reconfigured makes a master apply changed settings at once, also while no slave is
+// connected.
+func (n *Node) Reconfigured() {
+	if rs := n.state.Load(); rs.Master {
+		rs.quorum.review()
+		n.saveReadLimit()
+	}
+}
+
+func (n *Node) saveReadLimit() {
+	if rs := n.state.Load(); rs.Master && n.protocol == classic {
+		n.limitFile.set(rs.quorum.currentReadLimit)
+	}
+}
+
+func (n *Node) keepSavingReadLimit(ctx context.Context) {
+	base.Every(ctx.Done(), saveLimitInterval, n.Reconfigured)
+}
+
+// ReadableBefore returns the position before which consumers may read although Readable is
+// false, or 0. Only a classic master knows it, from its last run.
+func (n *Node) ReadableBefore() offset {
+	switch rs := n.state.Load(); {
+	case n.protocol == controlled || rs.Role == Role{}:
+		return 0
+	case rs.Master:
+		return rs.quorum.currentReadLimit()
+	}
+	return n.limitFile.get()
+}
