@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -265,6 +266,10 @@ func (b *Broker) Collector() prometheus.Collector { return b.reporter }
 func (b *Broker) Healthy() error {
 	return b.store.Writable()
 }
+
+// Ready returns why the broker should get no clients, or nil: it is not healthy, has no
+// role in its group, or is a slave that has not caught up.
+func (b *Broker) Ready() error { return cmp.Or(b.Healthy(), b.replica.Ready()) }
 
 // Failed receives an error when a listener failed for good: the broker serves
 // no new connections on it and is to be shut down.

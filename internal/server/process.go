@@ -160,10 +160,13 @@ func (p *Process) healthy() error {
 	return nil
 }
 
-// ready returns an error unless all servers run and are healthy.
+// ready returns an error unless all servers run and the broker is ready.
 func (p *Process) ready() error {
 	if now := phase(p.phase.Load()); now != ready {
 		return errors.New(now.String())
 	}
-	return p.healthy()
+	if b := p.Servers().Broker; b != nil {
+		return b.Ready()
+	}
+	return nil
 }

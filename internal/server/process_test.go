@@ -127,3 +127,20 @@ func TestReadyWhileStarting(t *testing.T) {
 		t.Errorf("after Start: %d %q", status, body)
 	}
 }
+
+// replicas 17
+func TestBrokerWithoutAMasterIsHealthyButNotReady(t *testing.T) {
+	o := pairOptions(memfs.New())
+	o.HTTP.Listen = "127.0.0.1:0"
+	o.Broker.Config.BrokerRole, o.Broker.Config.BrokerID = broker.Slave, 1
+	p := newProcess(t, o)
+	if err := p.Start(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if status, body := get(t, p, "/readyz"); status != http.StatusServiceUnavailable || !strings.Contains(body, "no stream") {
+		t.Errorf("%d %q", status, body)
+	}
+	if status, _ := get(t, p, "/healthz"); status != http.StatusOK {
+		t.Errorf("%d", status)
+	}
+}

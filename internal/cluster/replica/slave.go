@@ -113,7 +113,9 @@ func (n *Node) replicateOnce(ctx context.Context) error {
 			}
 			n.upstream.connectedTo.Store(&haAddr)
 			n.env.Logger.Info("following the master", "addr", haAddr, "physicalOffset", r.next, "masterEnd", theirs.end)
-			return r.receive(ctx, unlimited)
+			return untilFirst(ctx, r.conn.close,
+				func(ctx context.Context) error { return r.receive(ctx, unlimited) },
+				func(ctx context.Context) error { return n.watchCatchingUp(ctx, theirs) })
 		})
 }
 

@@ -14,6 +14,7 @@ import (
 type upstream struct {
 	addr               atomic.Value           // string: the master's remoting address
 	connectedTo        atomic.Pointer[string] // the master's replication address, while connected
+	reached            atomic.Bool            // see Node.watchCatchingUp
 	masterEnd, confirm atomic.Int64
 	lastAck            atomic.Int64 // ms since 1970
 	received           meter
