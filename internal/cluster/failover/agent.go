@@ -51,6 +51,10 @@ type Replica interface {
 	Propose() (epoch, setEpoch int32, set []int64, ok bool)
 	Refused(epoch, setEpoch int32, set []int64)
 	Agreed(epoch, setEpoch int32, set []int64)
+
+	// While a master MissesSlaves, it is told the size of its group.
+	MissesSlaves() bool
+	SetGroupSize(brokers int)
 }
 
 // Options describe the broker and its controllers.
@@ -174,6 +178,7 @@ func (a *Agent) round(ctx context.Context) error {
 	case v.MasterBrokerID == 0:
 		return a.askForElection(ctx)
 	case a.isMaster(v):
+		defer a.countMembers(ctx)
 		return errors.Join(a.handOver(ctx, v), a.propose(ctx))
 	case a.opts.Replica.Claims():
 		return a.claim(ctx, v)

@@ -62,6 +62,8 @@ func (w *world) LogStart() int64                 { return 7 }
 func (w *world) Claims() bool                    { return w.claims }
 func (w *world) Healthy() error                  { return w.broken }
 func (w *world) MayLack() bool                   { return w.mayLack }
+func (w *world) MissesSlaves() bool              { return false }
+func (w *world) SetGroupSize(int)                {}
 func (w *world) SetChanged() <-chan struct{}     { return nil }
 func (w *world) Refused(_, _ int32, _ []int64)   { w.note("refused") }
 func (w *world) Agreed(_, _ int32, set []int64)  { w.note("agreed", set) }

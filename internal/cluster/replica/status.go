@@ -78,6 +78,25 @@ func (q *Quorum) describe(st *Status) {
 	}
 }
 
+// MissesSlaves reports whether this master has fewer slaves than it had.
+func (n *Node) MissesSlaves() bool {
+	rs := n.state.Load()
+	if !rs.Master {
+		return false
+	}
+	rs.quorum.mu.Lock()
+	defer rs.quorum.mu.Unlock()
+	return len(rs.quorum.slaves) < rs.quorum.peakSlaves
+}
+
+// SetGroupSize tells a master how many brokers the controller lists for the group. Slaves
+// beyond that number have been retired, and are no longer missed.
+func (n *Node) SetGroupSize(brokers int) {
+	if rs := n.state.Load(); rs.Master {
+		rs.quorum.update(func() { rs.quorum.peakSlaves = min(rs.quorum.peakSlaves, brokers-1) })
+	}
+}
+
 // A meter counts bytes by the second.
 type meter struct {
 	mu                sync.Mutex
