@@ -12,11 +12,12 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/api/grpcapi"
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/internal/rpc/nameservers"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -31,10 +32,8 @@ type Options struct {
 }
 
 const (
-	lookUpTimeout = 2 * time.Second // below the 3 s that clients give a call
-	idleLimit     = time.Minute     // of cached answers
-	// recheckTimeout is what a name server gets after another has said that a topic is absent.
-	recheckTimeout = 500 * time.Millisecond
+	lookUpTimeout = nameservers.Timeout // below the 3 s that clients give a call
+	idleLimit     = time.Minute         // of cached answers
 	// registerTime is how long brokers get to register with a name server that has
 	// restarted. Java's do so every 30 s.
 	registerTime = time.Minute
@@ -42,9 +41,9 @@ const (
 
 // A Cluster implements grpcapi.Cluster.
 type Cluster struct {
-	opts       Options
-	client     *remoting.Client
-	nameServer atomic.Int64 // index of the one that answered last
+	opts   Options
+	client *remoting.Client
+	names  *nameservers.List
 
 	masters cache[map[string]string] // under the key "": addresses by broker name, "" without a master
 	routes  cache[grpcapi.Route]
@@ -63,6 +62,7 @@ type Cluster struct {
 // gRPC server has stopped.
 func New(opts Options) *Cluster {
 	c := &Cluster{opts: opts, client: remoting.NewClient(opts.Client), pops: make(map[*grpcapi.Client]*remoting.Client)}
+	c.useNameServers(opts.NameServers)
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	c.masters.fetch, c.masters.spawn, c.masters.keep = c.fetchMasters, c.spawn, c.keepMasters
 	c.routes.fetch, c.routes.spawn, c.routes.keep = c.fetchRoute, c.spawn, c.keepRoute
@@ -75,6 +75,10 @@ func New(opts Options) *Cluster {
 		})
 	})
 	return c
+}
+
+func (c *Cluster) useNameServers(addrs []string) {
+	c.names = nameservers.New(addrs, call.Via(c.client).Within(lookUpTimeout))
 }
 
 func (c *Cluster) spawn(f func(context.Context)) { c.loops.Go(func() { f(c.ctx) }) }
@@ -180,40 +184,17 @@ func (c *Cluster) popsOf(consumer *grpcapi.Client) *remoting.Client {
 func (c *Cluster) ask(ctx context.Context, addr string, req *remoting.Command, body remoting.Body) error {
 	ctx, cancel := context.WithTimeout(ctx, lookUpTimeout)
 	defer cancel()
-	resp, err := call(ctx, c.client, addr, req)
+	resp, err := forward(ctx, c.client, addr, req)
 	if err != nil {
 		return err
 	}
 	return remoting.DecodeBody(resp.Body, body)
 }
 
-// askNameServer is ask for the first name server that has an answer. A topic is absent
-// only if none has it, because one that has just started knows no topic.
-func (c *Cluster) askNameServer(ctx context.Context, req *remoting.Command, body remoting.Body) error {
-	servers, first := c.opts.NameServers, int(c.nameServer.Load())
-	err, timeout := errors.New("no name server"), lookUpTimeout
-	var absent error
-	for i := range servers {
-		at := (first + i) % len(servers)
-		asking, cancel := context.WithTimeout(ctx, timeout)
-		err = c.ask(asking, servers[at], req, body)
-		cancel()
-		switch {
-		case err == nil:
-			c.nameServer.Store(int64(at))
-			return nil
-		case isAbsent(err) && absent == nil:
-			c.nameServer.Store(int64(at))
-			absent, timeout = err, recheckTimeout
-		}
-	}
-	return cmp.Or(absent, err)
-}
-
 func (c *Cluster) fetchMasters(ctx context.Context, _ string) (map[string]string, error) {
-	var info remoting.ClusterInfo
-	if err := c.askNameServer(ctx, remoting.NewRequest(remoting.ReqGetBrokerClusterInfo, nil), &info); err != nil {
-		return nil, err
+	info, err := c.names.Cluster(ctx, "")
+	if err != nil {
+		return nil, withKind(err)
 	}
 	if len(info.BrokerAddrTable) == 0 {
 		return nil, errors.New("the name server knows no broker") // it may just have started
@@ -272,9 +253,9 @@ func (c *Cluster) topicConfig(ctx context.Context, addr, topic string) (config r
 // fetchRoute takes the queues from a name server, and the type from the first
 // broker that tells it.
 func (c *Cluster) fetchRoute(ctx context.Context, topic string) (grpcapi.Route, error) {
-	var data remoting.TopicRouteData
-	if err := c.askNameServer(ctx, remoting.NewRequest(remoting.ReqGetRouteInfoByTopic, &remoting.RouteInfoRequest{Topic: topic}), &data); err != nil {
-		return grpcapi.Route{}, err
+	data, err := c.names.Route(ctx, topic)
+	if err != nil {
+		return grpcapi.Route{}, withKind(err)
 	}
 	route, typed := grpcapi.Route{Brokers: data.QueueDatas}, false
 	slices.SortFunc(route.Brokers, func(a, b remoting.QueueData) int { return cmp.Compare(a.BrokerName, b.BrokerName) })

@@ -184,7 +184,7 @@ func TestTopicIsAbsentOnlyIfNoNameServerHasIt(t *testing.T) {
 		{[]string{"empty", "silent"}, ops.ErrNoTopic},
 	} {
 		withMock(t, func(t *testing.T, m *mock) {
-			m.opts.NameServers = tc.servers
+			m.useNameServers(tc.servers)
 			began := time.Now()
 			route, err := m.Route(t.Context(), "T")
 			if took := time.Since(began); !errors.Is(err, tc.want) || err == nil && len(route.Brokers) != 2 || took >= lookUpTimeout {
@@ -200,12 +200,12 @@ func TestFailedLookUpIsNotRepeatedAsTheNextAnswer(t *testing.T) {
 		"group": func(m *mock) error { _, err := m.Group(m.ctx, "G"); return err },
 	} {
 		withMock(t, func(t *testing.T, m *mock) {
-			m.opts.NameServers = []string{"silent"}
+			m.useNameServers([]string{"silent"})
 			if lookUp(m) == nil {
 				t.Fatalf("%s: found without a name server", what)
 			}
 			time.Sleep(30 * time.Second)
-			m.opts.NameServers = []string{"names"}
+			m.useNameServers([]string{"names"})
 			if err := lookUp(m); err != nil {
 				t.Errorf("%s when the name server is back: %v", what, err)
 			}

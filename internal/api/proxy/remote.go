@@ -60,8 +60,8 @@ func withKind(err error) error {
 	return err
 }
 
-// call returns an answer and the error in it. The answer is nil if none came.
-func call(ctx context.Context, c *remoting.Client, addr string, req *remoting.Command) (*remoting.Command, error) {
+// forward returns an answer and the error in it. The answer is nil if none came.
+func forward(ctx context.Context, c *remoting.Client, addr string, req *remoting.Command) (*remoting.Command, error) {
 	resp, err := c.Invoke(ctx, addr, req)
 	if err != nil {
 		return nil, err
@@ -70,7 +70,7 @@ func call(ctx context.Context, c *remoting.Client, addr string, req *remoting.Co
 }
 
 func (b remote) call(ctx context.Context, req *remoting.Command) (*remoting.Command, error) {
-	return call(ctx, b.client, b.addr, req)
+	return forward(ctx, b.client, b.addr, req)
 }
 
 func (b remote) heartbeat(ctx context.Context, language remoting.Language, hb *remoting.Heartbeat) error {

@@ -17,7 +17,6 @@ import (
 	"net/netip"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/base"
@@ -90,14 +89,10 @@ type API struct {
 	polls      sync.WaitGroup // pops that wait
 }
 
-// nameServerTimeout bounds a request to one name server. Clients give up after 3 s,
-// so there is time for the next name server if one is silent.
-const nameServerTimeout = time.Second
-
 // New returns the handlers for env.
 func New(env Env) *API {
 	return &API{
-		Env: env, nameServers: nameservers.New(env.NameServers, env.Invoke.Within(nameServerTimeout)),
+		Env: env, nameServers: nameservers.New(env.NameServers, env.Invoke.Within(nameservers.Timeout)),
 		relays: make(base.Semaphore, MaxRelays), large: make(base.Semaphore, maxLarge), largeAdmin: make(base.Semaphore, 1),
 	}
 }

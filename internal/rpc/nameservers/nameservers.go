@@ -11,6 +11,7 @@
 package nameservers
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -20,6 +21,14 @@ import (
 
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/remoting"
+)
+
+const (
+	// Timeout is what a server gives one name server when it looks something up for a
+	// client. It is below the 3 s after which clients give up.
+	Timeout = 2 * time.Second
+	// recheckTimeout is what a name server gets after another has said that a topic is absent.
+	recheckTimeout = 500 * time.Millisecond
 )
 
 // ErrNone is the error of a request to an empty List.
@@ -53,28 +62,37 @@ func (l *List) Len() int { return len(l.addrs) }
 
 // first sends req to one name server after the other until accept takes a response.
 // The error joins those of all that were asked.
+//
+// If accept rejects a TOPIC_NOT_EXIST, the others are still asked, because a name server
+// that has just started knows no topic. But the topic is probably absent, so they get
+// little time, and that response is the error if none of them has the topic.
 func (l *List) first(ctx context.Context, req *remoting.Command, accept func(addr string, resp *remoting.Command) error) (*remoting.Command, error) {
 	if len(l.addrs) == 0 {
 		return nil, ErrNone
 	}
 	var errs []error
-	start := int(l.last.Load())
+	var absent error
+	invoke, start := l.invoke, int(l.last.Load())
 	for i := range l.addrs {
 		at := (start + i) % len(l.addrs)
-		resp, err := l.invoke(ctx, l.addrs[at], req)
+		resp, err := invoke(ctx, l.addrs[at], req)
 		if err == nil {
 			err = accept(l.addrs[at], resp)
 		}
-		if err == nil {
+		switch {
+		case err == nil:
 			l.last.Store(int64(at))
 			return resp, nil
+		case absent == nil && call.Code(err) == remoting.CodeTopicNotExist:
+			l.last.Store(int64(at))
+			absent, invoke = err, invoke.Within(recheckTimeout)
 		}
 		errs = append(errs, err)
 		if ctx.Err() != nil {
 			break
 		}
 	}
-	return nil, errors.Join(errs...)
+	return nil, cmp.Or(absent, errors.Join(errs...))
 }
 
 // Invoke returns the response of the first name server that is neither silent nor
@@ -114,14 +132,14 @@ func (l *List) Route(ctx context.Context, topic string) (remoting.TopicRouteData
 }
 
 // Cluster returns all brokers, from the first name server that knows the master of
-// brokerName.
+// brokerName. If brokerName is empty, any name server will do.
 func (l *List) Cluster(ctx context.Context, brokerName string) (*remoting.ClusterInfo, error) {
 	var info *remoting.ClusterInfo
 	req := ClusterRequest()
 	_, err := l.first(ctx, req, func(addr string, resp *remoting.Command) error {
 		info = new(remoting.ClusterInfo)
 		err := call.Check(addr, req, resp, info)
-		if err == nil && Master(info, brokerName) == "" {
+		if err == nil && brokerName != "" && Master(info, brokerName) == "" {
 			return errors.New(addr + " knows no master of " + brokerName)
 		}
 		return err

@@ -103,3 +103,13 @@ func TestAllWaitsForSilentServersOnlyWhileTheLoopRuns(t *testing.T) {
 		}
 	})
 }
+
+func TestAbsentTopicIsRecheckedBriefly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, _ := recorded("busy", "empty", "silent")
+		start := time.Now()
+		if _, err := l.Route(t.Context(), "T"); call.Code(err) != remoting.CodeTopicNotExist || time.Since(start) != recheckTimeout {
+			t.Errorf("%v after %v, want TOPIC_NOT_EXIST after %v", err, time.Since(start), recheckTimeout)
+		}
+	})
+}
