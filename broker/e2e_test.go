@@ -214,14 +214,11 @@ func TestRebalance(t *testing.T) {
 			runtime.Gosched() // the client has no event for it
 		}
 	}
-	first := consume(t, c, "G", "T", box.take)
+	onlyWhenNotified := func(o *client.ConsumerOptions) { o.RebalanceInterval = time.Hour }
+	first := consume(t, c, "G", "T", box.take, onlyWhenNotified)
 	shares(4, first)
-	second := consume(t, newClient(t, pair), "G", "T", box.take)
-	began := time.Now()
+	second := consume(t, newClient(t, pair), "G", "T", box.take, onlyWhenNotified)
 	shares(2, first, second)
-	if took := time.Since(began); took > 15*time.Second {
-		t.Errorf("the change took %v: nobody was notified", took)
-	}
 	var want []string
 	for i := range 40 {
 		send(t, p, "T", fmt.Sprint("m", i))

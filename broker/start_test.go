@@ -284,32 +284,33 @@ func TestShutdown(t *testing.T) {
 // TestShutdownInTime: clients that neither answer nor read do not hold it up
 // longer than the caller wants.
 func TestShutdownInTime(t *testing.T) {
-	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
-	r := startRig(t)
-	p := r.newPeer("c")
-	block := make(chan struct{})
-	p.Answer = func(*remoting.Command) *remoting.Command { <-block; return nil }
-	p.Heartbeat("G", "T")
-	asked := r.Later(remoting.ReqGetConsumerRunningInfo, &remoting.RunningInfoRequest{ConsumerGroup: "G", ClientID: "c"})
-	p.Push(remoting.ReqGetConsumerRunningInfo)
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
-	defer cancel()
-	start := time.Now()
-	if err := r.b.Shutdown(ctx); err != nil {
-		t.Error(err)
-	}
-	if took := time.Since(start); took > remotingapi.RelayTimeout/2 {
-		t.Errorf("it took %v", took)
-	}
-	Await(t, asked)
-	close(block)
-	p.Close()
-	r.Close()
-	b := openRig(t, r.b.opts)
-	if !b.store.Recovery().CleanStop {
-		t.Error("the stop was not clean")
-	}
-	stopBroker(t, b)
+	synctest.Test(t, func(t *testing.T) {
+		r := startRig(t)
+		p := r.newPeer("c")
+		block := make(chan struct{})
+		p.Answer = func(*remoting.Command) *remoting.Command { <-block; return nil }
+		p.Heartbeat("G", "T")
+		asked := r.Later(remoting.ReqGetConsumerRunningInfo, &remoting.RunningInfoRequest{ConsumerGroup: "G", ClientID: "c"})
+		p.Push(remoting.ReqGetConsumerRunningInfo)
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+		defer cancel()
+		start := time.Now()
+		if err := r.b.Shutdown(ctx); err != nil {
+			t.Error(err)
+		}
+		if took := time.Since(start); took > remotingapi.RelayTimeout/2 {
+			t.Errorf("it took %v", took)
+		}
+		Await(t, asked)
+		close(block)
+		p.Close()
+		r.Close()
+		b := openRig(t, r.b.opts)
+		if !b.store.Recovery().CleanStop {
+			t.Error("the stop was not clean")
+		}
+		stopBroker(t, b)
+	})
 }
 
 // TestRestart keeps everything: topics, groups, offsets, filters, delayed

@@ -75,6 +75,9 @@ type ConsumerOptions struct {
 	// members of a group must have the same.
 	Subscriptions map[string]Expression
 	Handler       Handler
+	// RebalanceInterval is how often queues are divided anew without a notification.
+	// 0 means 20 s.
+	RebalanceInterval time.Duration
 
 	// Broadcast gives every member all messages, instead of sharing them out.
 	// Failed messages do not come again. Offsets are kept in memory only.

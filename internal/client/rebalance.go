@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -25,7 +26,7 @@ func (cs *Consumer) keepBalance(work, handle context.Context) {
 			return
 		}
 		last = time.Now()
-		wait := rebalanceInterval
+		wait := cmp.Or(cs.opts.RebalanceInterval, rebalanceInterval)
 		if cs.rebalance(work, handle) {
 			again = rebalanceAgain
 		} else {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"flag"
 	"io"
 	"math"
 	"net"
@@ -105,6 +106,16 @@ func heapInUse() int64 {
 	return int64(m.HeapAlloc)
 }
 
+var guard = flag.Bool("guard", false, "also bound how long hostile input delays a response; wants a quiet machine")
+
+// wantPrompt fails the test, under -guard, if what began at start was slow.
+func wantPrompt(t *testing.T, what string, start time.Time) {
+	t.Helper()
+	if took := time.Since(start); *guard && took > Limit/4 {
+		t.Errorf("%s took %v", what, took)
+	}
+}
+
 // TestNeverReads: clients that ask for much and read nothing take a bounded
 // amount of memory, and others are served.
 func TestNeverReads(t *testing.T) {
@@ -169,9 +180,11 @@ func TestNeverReads(t *testing.T) {
 			}
 			runtime.ReadMemStats(&heap)
 			most = max(most, heap.HeapAlloc)
+			start := time.Now()
 			if resp := call(remoting.NewRequest(remoting.ReqGetMaxOffset, &remoting.MaxOffsetRequest{Topic: "T"})); resp.Code != 0 {
 				t.Errorf("a good client gets %v", resp)
 			}
+			wantPrompt(t, "the request of a good client", start)
 		}
 	}()
 	wg.Wait()
@@ -240,7 +253,9 @@ func TestJSONBombs(t *testing.T) {
 		for _, code := range codes {
 			runtime.ReadMemStats(&heap)
 			before := heap.TotalAlloc
+			start := time.Now()
 			resp := r.Call(code, nil, bomb)
+			wantPrompt(t, name+" to "+remoting.RequestName(code), start)
 			runtime.ReadMemStats(&heap)
 			// The total of allocations includes the arrays that slices have outgrown.
 			if used := heap.TotalAlloc - before; used > 80*uint64(len(bomb))+32<<20 {
