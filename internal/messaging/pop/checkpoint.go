@@ -91,8 +91,9 @@ func (g *groupTopic) openCheckPoint(k *checkPoint, next message.QueueOffset) err
 		rec.Next = next
 		err = g.writeCheckPoint(k, &rec, 0)
 	} else if err = g.writeCheckPoint(k, &rec, k.visibleAt()-checkPointLead); err == nil && next > 0 {
-		// The consumer offset gets a direct record of its own. In the timer it could reach the
-		// revive queue after a later reset, and recovery would undo that reset.
+		// This checkpoint is stored as a timer, and reaches the revive queue only when it is
+		// due. If it carried the new consumer offset, that could arrive after a later reset,
+		// and recovery would undo the reset. So the offset goes there now, as a progress record.
 		progressErr = g.writeQueueRecord(k.queue, reviveRecord{tag: tagProgress, Next: next})
 	}
 	if err != nil {

@@ -134,7 +134,7 @@ func (s *recoveredState) readQueue(ctx context.Context, q reviveQueue) error {
 		if err != nil {
 			return err
 		}
-		notes, err := got.Messages()
+		records, err := got.Messages()
 		if err != nil {
 			return err
 		}
@@ -144,8 +144,8 @@ func (s *recoveredState) readQueue(ctx context.Context, q reviveQueue) error {
 		for _, d := range got.Damaged {
 			s.damaged(d)
 		}
-		for i := range notes {
-			s.add(&notes[i], q, false)
+		for i := range records {
+			s.add(&records[i], q, false)
 		}
 		off = got.NextOffset
 	}

@@ -56,7 +56,7 @@ func TestKillAtEveryRecord(t *testing.T) {
 func TestReviveRecordsOfAJavaBroker(t *testing.T) {
 	// A record is its tag, the offset and the pop time.
 	for name, tc := range map[string]struct {
-		notes   string
+		records string
 		judged  int64
 		crashed bool
 		want    string
@@ -76,8 +76,8 @@ func TestReviveRecordsOfAJavaBroker(t *testing.T) {
 			withRig(t, func(r *rig) {
 				r.Stop()
 				r.send("a b c")
-				for note := range strings.SplitSeq(tc.notes, ",") {
-					w := strings.Fields(note)
+				for text := range strings.SplitSeq(tc.records, ",") {
+					w := strings.Fields(text)
 					r.put(reviveTopic, 3, fmt.Sprintf(`{"t":"T","c":"G","n":1,"so":%s,"ao":%[1]s,"pt":%s}`, w[1], w[2]), message.PropTags, w[0])
 				}
 				r.env.Offsets.Commit("G", "T", 0, 1)

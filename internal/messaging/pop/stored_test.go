@@ -13,12 +13,12 @@ import (
 
 // javaRecords stores timers about one pop as a Java broker does. A record is "ck", the number
 // of messages and the invisible time in seconds, or "ack", the offset and that time.
-func (r *rig) javaRecords(notes string) {
+func (r *rig) javaRecords(records string) {
 	popTime := r.now()
-	for i, note := range strings.Split(notes, ",") {
+	for i, text := range strings.Split(records, ",") {
 		var tag string
 		var n, seconds int64
-		must(fmt.Sscan(note, &tag, &n, &seconds))
+		must(fmt.Sscan(text, &tag, &n, &seconds))
 		due, fields := popTime+1000*seconds, fmt.Sprintf(`"ao":%d`, n)
 		if tag == tagCheckPoint {
 			due, fields = due-checkPointLead, fmt.Sprintf(`"n":%d,"it":%d`, n, 1000*seconds)
@@ -34,8 +34,8 @@ func (r *rig) javaRecords(notes string) {
 func TestJavaChangesInTheMillisecondOfThePop(t *testing.T) {
 	anyTime := []time.Duration{0, 7, 13} // seconds until the takeover: no, some and all timers are delivered
 	for name, tc := range map[string]struct {
-		notes, want string
-		after       []time.Duration
+		records, want string
+		after         []time.Duration
 	}{
 		"longer":                   {"ck 2 5,ck 1 12,ack 0 5", "a' b'", anyTime},
 		"shorter":                  {"ck 2 12,ck 1 5,ack 0 12,ack 1 12", "a'", anyTime},
@@ -52,7 +52,7 @@ func TestJavaChangesInTheMillisecondOfThePop(t *testing.T) {
 			withRig(t, func(r *rig) {
 				r.Stop()
 				r.send("a b")
-				r.javaRecords(tc.notes)
+				r.javaRecords(tc.records)
 				r.env.Offsets.Commit("G", "T", 0, 2)
 				r.pass(after * time.Second)
 				for range 5 {

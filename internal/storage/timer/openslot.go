@@ -42,7 +42,8 @@ func (h *entries) Pop() any {
 	return nil
 }
 
-// run is a piece of a chain: n units, of which the newest is at last.
+// A run is n consecutive units of a slot's chain, the linked list of its timers in the
+// timer log. last is the position of the newest of them in that log.
 type run struct {
 	last int64
 	n    int

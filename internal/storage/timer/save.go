@@ -133,7 +133,7 @@ func (s *schedule) beginSave(x snapshot, saved func(*progress)) {
 	}()
 }
 
-// saving reports whether endSave would wait.
+// saving reports whether a background save is still running.
 func (s *schedule) saving() bool { return s.saver.running != nil && len(s.saver.running) == 0 }
 
 // endSave waits for the running save, if there is one.

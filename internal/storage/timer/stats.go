@@ -30,8 +30,10 @@ type Stats struct {
 func (e *Engine) Stats() Stats {
 	now := e.env.Now()
 	st := Stats{Next: message.QueueOffset(e.published.next.Load()), DeliveredTo: e.published.deliveredTo.Load()}
-	// Read Next, then the topics, then the bounds. A timer that is being scheduled or
-	// rolled meanwhile may then be counted twice, but is never missed.
+	// A timer is either a record of the timer topic after Next, or pending in the wheel.
+	// Scheduling moves it into the wheel, and rolling back to the end of the topic. So read
+	// Next first, then the wheel's counts, then the end of the topic: a timer that moves
+	// meanwhile may be counted twice, but is never missed.
 	st.Topics = e.published.wheel.Load().topicStats()
 	b := e.env.Log.Bounds()
 	st.Next, st.End = min(max(st.Next, b.QueueFirst), b.Assigned), b.Assigned
