@@ -13,6 +13,10 @@ import (
 // member, in the cases where the wait is limited; see mustWaitForAbsent.
 const absentMemberTimeout = 30 * time.Second
 
+// unheardMasterTimeout is how long after the other brokers of its group a live master may
+// find a controller; see masterAlive.
+const unheardMasterTimeout = 5 * time.Second
+
 // gatherTime is how long the brokers that have waited for a leader need to report to it.
 const gatherTime = time.Second
 
@@ -74,7 +78,21 @@ func (e election) liveHeartbeats(ids []int64) []heartbeat {
 }
 
 // masterAlive reports whether the group has a master that is not known to be dead.
-func (e election) masterAlive() bool { return e.Master != 0 && !e.beats.dead(e.brokerKey(e.Master)) }
+//
+// The silence of a master that this controller has never heard proves nothing by itself:
+// the controller may have moved to an address that the brokers do not know. It counts only
+// when another broker of the group has been reporting here for a while.
+func (e election) masterAlive() bool {
+	master := e.brokerKey(e.Master)
+	switch {
+	case e.Master == 0:
+		return false
+	case !e.beats.dead(master):
+		return true
+	}
+	return !e.beats.heard(master) &&
+		!slices.ContainsFunc(e.liveHeartbeats(e.ids()), func(b heartbeat) bool { return time.Since(b.since) >= unheardMasterTimeout })
+}
 
 // request handles ELECT_MASTER. If designated is set, the caller wants the broker id to
 // become the master, even in place of a live one. Otherwise id is the broker that asks,

@@ -16,7 +16,7 @@ type hb = remoting.ReplicaHeartbeatRequest
 var named = remoting.ReplicaGroup{ClusterName: "c", BrokerName: "b"}
 
 // fourBrokers returns a group whose master is 1, in epoch 5, with 1 to 3 in sync.
-// The brokers in living have sent a heartbeat.
+// The brokers in living have sent a heartbeat; the master has died unless it is among them.
 func fourBrokers(living map[int64]hb) election {
 	g := &group{Cluster: "c", Name: "b", LastID: 4, Replicas: map[int64]replica{}, Master: 1, Epoch: 5, Set: []int64{1, 2, 3}, SetEpoch: 7}
 	beats := &heartbeats{last: map[brokerKey]heartbeat{}}
@@ -25,6 +25,8 @@ func fourBrokers(living map[int64]hb) election {
 		if h, ok := living[id]; ok {
 			h.ReplicaGroup, h.BrokerID, h.BrokerAddr = named, id, g.Replicas[id].Addr
 			beats.record(h, 2, nil)
+		} else if id == g.Master {
+			beats.expire(g.brokerKey(id))
 		}
 	}
 	return election{group: g, beats: beats}
@@ -74,6 +76,7 @@ func TestReplaceDeadMaster(t *testing.T) {
 			e := fourBrokers(c.living)
 			if e.unclean = c.unclean; c.started {
 				e.beats.started = time.Now()
+				delete(e.beats.last, e.brokerKey(1))
 			}
 			if c.deposed {
 				e.clearMaster()
@@ -222,4 +225,27 @@ func TestLogThatBeginsLaterIsNotPreferred(t *testing.T) {
 			}
 		})
 	}
+}
+
+// replicas 10
+func TestLeaderThatBrokersDoNotReportToKeepsTheMaster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := fourBrokers(nil)
+		e.beats = newHeartbeats()
+		wantMaster := func(when string, want int64) {
+			if e.replaceDeadMaster(); e.Master != want {
+				t.Fatalf("%s: want master %d, got %+v", when, want, e.group)
+			}
+		}
+		time.Sleep(time.Hour)
+		wantMaster("nobody is heard", 1)
+		e.beats.record(hb{ReplicaGroup: named, BrokerID: 2, BrokerAddr: "addr2"}, 2, nil)
+		wantMaster("a slave is heard first", 1)
+		time.Sleep(unheardMasterTimeout)
+		wantMaster("only the slave is heard", 2)
+
+		time.Sleep(time.Hour)
+		e.beats.prune(map[string]group{"b": *e.group})
+		wantMaster("the master was heard and is silent", 0)
+	})
 }

@@ -64,8 +64,10 @@ func (h *heartbeats) record(req remoting.ReplicaHeartbeatRequest, conn uint64, c
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	old, known := h.last[from]
-	if old.alive() && conn < old.conn {
-		return // a late heartbeat from a connection that the broker has already replaced
+	// A heartbeat on an older connection is late, or the broker knows this controller by two
+	// addresses. It counts only when the newer connection has fallen silent.
+	if old.alive() && conn < old.conn && old.expires.Sub(now) > timeout/2 {
+		return
 	}
 	if old.alive() && old.MayLack == b.MayLack {
 		b.since = old.since
@@ -86,13 +88,16 @@ func (h *heartbeats) expire(from brokerKey) {
 // not have sent it a heartbeat yet.
 func (h *heartbeats) justStarted() bool { return time.Since(h.started) < defaultHeartbeatTimeout }
 
-// prune forgets dead brokers. It keeps them while justStarted holds, because dead would
-// then take them for brokers that have not been heard yet.
-func (h *heartbeats) prune() {
+// prune forgets dead brokers. It keeps the masters of groups, and all while justStarted
+// holds, because they would be taken for brokers that have not been heard yet.
+func (h *heartbeats) prune(groups map[string]group) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if !h.justStarted() {
-		maps.DeleteFunc(h.last, func(_ brokerKey, b heartbeat) bool { return !b.alive() })
+		maps.DeleteFunc(h.last, func(from brokerKey, b heartbeat) bool {
+			g := groups[from.BrokerName]
+			return !b.alive() && from != g.brokerKey(g.Master)
+		})
 	}
 }
 
@@ -106,6 +111,14 @@ func (h *heartbeats) lookup(from brokerKey) (heartbeat, bool) {
 
 func (h *heartbeats) alive(from brokerKey) bool {
 	_, ok := h.lookup(from)
+	return ok
+}
+
+// heard reports whether a broker has reached this controller, and is not forgotten yet.
+func (h *heartbeats) heard(from brokerKey) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	_, ok := h.last[from]
 	return ok
 }
 

@@ -3,6 +3,7 @@ package controller
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
 func TestOnlyTheNewestConnectionCounts(t *testing.T) {
@@ -15,6 +16,20 @@ func TestOnlyTheNewestConnectionCounts(t *testing.T) {
 		}
 		if h.record(hb{}, 3, closed); !h.dead(brokerKey{}) {
 			t.Error("not dead although the connection has closed")
+		}
+	})
+}
+
+// A broker may know one controller by two addresses, of which one stops working.
+func TestOlderConnectionCountsWhenTheNewestIsSilent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHeartbeats()
+		h.record(hb{}, 2, nil)
+		for range 10 {
+			if time.Sleep(defaultHeartbeatTimeout / 4); !h.alive(brokerKey{}) {
+				t.Fatal("dead although heartbeats arrive")
+			}
+			h.record(hb{}, 1, nil)
 		}
 	})
 }

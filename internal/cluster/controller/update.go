@@ -122,7 +122,7 @@ func (s *Server) watch(ctx context.Context) {
 	for {
 		select {
 		case <-ticker.C:
-			s.beats.prune()
+			s.beats.prune(s.node.Local().Values)
 			if s.leads() {
 				s.replaceDeadMasters(ctx)
 			} else {

@@ -88,10 +88,14 @@ type Agent struct {
 	// that connection closes, and a request that times out closes its connection.
 	requests, heartbeats *remoting.Client
 
+	controllers struct {
+		sync.Mutex
+		addrs []string // those of opts, and the leaders and peers that they have named
+	}
+
 	// Run owns the rest.
 	identity     identity
-	controllers  []string // those of opts, and leaders that they have named
-	leader       string   // the address of the leading controller; "" if unknown
+	leader       string // the address of the leading controller; "" if unknown
 	registered   bool
 	registeredAt time.Time // of the first registration
 	role         remoting.MasterInfo

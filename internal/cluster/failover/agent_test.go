@@ -29,6 +29,7 @@ type world struct {
 	master  remoting.MasterInfo
 	set     []int64
 	java    bool
+	peers   []string        // what the leader names as peers, one after the other
 	answers map[int32]int32 // the code of the first answer to a request; call.NoResponse: none
 
 	logEpoch int32
@@ -91,7 +92,11 @@ func (w *world) answer(addr string, req *remoting.Command) *remoting.Command {
 	}
 	switch req.Code {
 	case remoting.ReqGetControllerMetadata:
-		resp.SetHeader(&remoting.ControllerMetadataResponse{LeaderAddress: "leader", IsLeader: addr == "leader"})
+		h := remoting.ControllerMetadataResponse{LeaderAddress: "leader", IsLeader: addr == "leader"}
+		if h.IsLeader && len(w.peers) > 0 {
+			h.Peers, w.peers = w.peers[0], w.peers[1:]
+		}
+		resp.SetHeader(&h)
 	case remoting.ReqGetNextBrokerID:
 		w.nextID++
 		resp.SetHeader(&remoting.NextBrokerIDResponse{NextBrokerID: w.nextID})
@@ -110,7 +115,7 @@ func (w *world) answer(addr string, req *remoting.Command) *remoting.Command {
 func (w *world) run(t *testing.T, fs vfs.FS, d time.Duration) {
 	synctest.Test(t, func(t *testing.T) {
 		servers := map[string]*remoting.Server{}
-		for _, addr := range []string{"follower", "leader"} {
+		for _, addr := range []string{"follower", "leader", "moved:1"} {
 			mux := remoting.NewMux()
 			mux.Handle(func(_ context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
 				return w.answer(addr, req), nil
@@ -170,6 +175,11 @@ func TestAgent(t *testing.T) {
 		"crashed, Java":             {world: &world{master: self, set: both, mayLack: true, java: true}, want: "leader 1004", never: "master 3 [1 2],leader 904 1 true"},
 		"crashed, Java, later":      {world: &world{master: self, set: both, mayLack: true, java: true}, want: "master 3 [1 2]", longer: javaScanTime},
 		"crashed, Java, alone":      {world: &world{master: self, set: both[:1], mayLack: true, java: true}, want: "master 3 [1]"},
+
+		// replicas 10
+		"a peer is named":     {world: &world{master: self, peers: []string{"n0:moved:1;n1:moved:1;"}}, want: "moved:1 904 1"},
+		"a peer moves":        {world: &world{master: self, peers: []string{"", "n0:moved:1;n1:moved:1;"}}, want: "moved:1 904 1", longer: peersInterval},
+		"a lone one is named": {world: &world{master: self, peers: []string{"n0:moved:1;"}}, want: "leader 904 1", never: "moved:1 904 1"},
 
 		// replicas 3
 		"claims":                  {world: &world{master: other, set: both, logEnd: 9, claims: true}, want: "leader 1002 1", never: "inherits"},

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
@@ -50,14 +49,12 @@ func (a *Agent) findLeader(ctx context.Context) error {
 	}
 	search, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
-	answers := make(chan answer, len(a.controllers))
-	for _, addr := range a.controllers {
+	controllers := a.knownControllers()
+	answers := make(chan answer, len(controllers))
+	for _, addr := range controllers {
 		a.wg.Go(func() {
-			var h remoting.ControllerMetadataResponse
-			resp, err := call.Via(a.requests).Call(search, addr, remoting.NewRequest(remoting.ReqGetControllerMetadata, nil), nil)
-			if err == nil {
-				err = remoting.DecodeHeader(resp.Ext, &h)
-			}
+			h, err := a.metadata(search, addr)
+			a.addPeers(ctx, h.Peers)
 			answers <- answer{h, addr, err}
 		})
 	}
@@ -79,20 +76,12 @@ func (a *Agent) findLeader(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// addController sends heartbeats to a controller until ctx ends. Every controller
-// gets them, so that a new leader knows at once which brokers are alive.
-func (a *Agent) addController(ctx context.Context, addr string) {
-	if slices.Contains(a.controllers, addr) {
-		return
+func (a *Agent) metadata(ctx context.Context, addr string) (h remoting.ControllerMetadataResponse, err error) {
+	resp, err := call.Via(a.requests).Call(ctx, addr, remoting.NewRequest(remoting.ReqGetControllerMetadata, nil), nil)
+	if err == nil {
+		err = remoting.DecodeHeader(resp.Ext, &h)
 	}
-	a.controllers = append(a.controllers, addr)
-	a.wg.Go(func() {
-		for base.Sleep(ctx, settings.ControllerHeartbeat.Of(a.opts.Settings())) {
-			if id := a.heartbeatID.Load(); id != 0 {
-				_ = a.beat(ctx, addr, id) // round reports a leader that does not respond
-			}
-		}
-	})
+	return h, err
 }
 
 func (a *Agent) beat(ctx context.Context, addr string, id int64) error {
