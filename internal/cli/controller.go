@@ -21,6 +21,7 @@ type controllerFlags struct {
 	on          bool
 	listen      string
 	peers, self string
+	bootstrap   bool
 }
 
 func (a *app) controller() *cobra.Command {
@@ -39,6 +40,7 @@ RocketMQ. One line on the standard output says when it is ready, and where.`,
 	fl.StringVar(&f.controller.listen, "listen", "", "the `address` to listen on (default: its own in --peers, or "+controller.DefaultListen+")")
 	fl.StringVar(&f.controller.peers, "peers", "", "all controllers of the group, `ID-HOST:PORT[;…]` (controllerDLegerPeers)")
 	fl.StringVar(&f.controller.self, "id", "", "the `ID` of this one (controllerDLegerSelfId)")
+	fl.BoolVar(&f.controller.bootstrap, "bootstrap", false, "found a new group with a majority of --peers instead of all; for the first start only (controllerBootstrap)")
 	_ = f.cmd.MarkFlagDirname("data") // the flag exists
 	f.client.addTLS(f.cmd, "connect to other controllers and to brokers by TLS")
 	f.commonFlags()
@@ -68,6 +70,7 @@ func (a *app) controllerSettings(o *serverOptions, f *serverFlags, src *settings
 	}
 	c.ConfigFile, c.Overrides = src.File, src.Overrides
 	c.Listen, c.Peers, c.SelfID = f.controller.listen, cmp.Or(f.controller.peers, c.Peers), cmp.Or(f.controller.self, c.SelfID)
+	c.Bootstrap = c.Bootstrap || f.controller.bootstrap
 	if _, _, err := splitAddress(c.Listen); c.Listen != "" && err != nil {
 		return fmt.Errorf("the controller's address %s: %w", c.Listen, err)
 	}

@@ -26,9 +26,12 @@ func TestServeWithController(t *testing.T) {
 
 func TestControllerCommand(t *testing.T) {
 	b := newServerBench(t)
-	c := b.server("controller", "--listen", "127.0.0.1:0", "--set", "controllerStorePath=/raft")
+	c := b.server("controller", "--listen", "127.0.0.1:0", "--set", "controllerStorePath=/raft", "--bootstrap")
 	if _, err := b.fs.Stat("/raft/raft.state"); err != nil || c.at.Controller == "" {
 		t.Errorf("ready with %+v, %v", c.at, err)
+	}
+	if shown := b.must(exitOK, "admin", "getControllerConfig", "-a", c.at.Controller); !strings.Contains(strings.Join(strings.Fields(shown), ""), "controllerBootstrap=true") {
+		t.Error(shown)
 	}
 	for _, flags := range []string{"--peers n0", "--peers n0-127.0.0.1:1 --id n1", "--listen 9878", "--set controllerType=jRaft"} {
 		b.must(exitUsage, strings.Fields("controller "+flags)...)

@@ -8,6 +8,8 @@ var (
 		"`--peers`: all controllers, `n0-host:port;n1-host:port`. Empty: alone.")
 	ControllerSelfID = declare(Controller, "controllerDLegerSelfId", text, "", atStart,
 		"`--id`: the id of this controller in `controllerDLegerPeers`.")
+	ControllerBootstrap = declare(Controller, "controllerBootstrap", boolean, false, atStart,
+		"`--bootstrap`: a majority of new controllers founds the group without waiting for the rest. For the first start only.")
 	_ = register(external(Controller, ControllerStorePath, path, atStart,
 		"The directory of the raft log; by default `controller` below `--data`."))
 	_ = register(external(Controller, ControllerInNamesrv, boolean, atStart,

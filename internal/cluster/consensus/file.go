@@ -38,9 +38,13 @@ type identity struct {
 	Group   string   `json:"group"`
 	Members []string `json:"members"`
 	Self    string   `json:"self"`
+	// Founding is the id of the group's founding, once the member has applied it.
+	Founding string `json:"founding,omitempty"`
 }
 
-func (n *Node[V]) identity() identity { return identity{n.opts.Group, n.opts.Members, n.opts.Self} }
+func (n *Node[V]) identity() identity {
+	return identity{n.opts.Group, n.opts.Members, n.opts.Self, n.Local().founding}
+}
 
 func (id identity) sameGroup(other identity) bool {
 	return id.Group == other.Group && slices.Equal(id.Members, other.Members)
@@ -58,6 +62,8 @@ type image struct {
 	Commit   uint64   `json:"commit"`
 	Snapshot entry    `json:"snapshot"`
 	Entries  []entry  `json:"entries"`
+	// Bootstrap is the sender's Options.Bootstrap in a response. A file does not have it.
+	Bootstrap bool `json:"bootstrap,omitempty"`
 }
 
 type entry struct {

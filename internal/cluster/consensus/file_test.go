@@ -82,8 +82,10 @@ func FuzzDecode(f *testing.F) {
 	f.Add([]byte(`{"term":2,"snapshot":{"index":1,"term":1,"data":{}},"entries":[{"index":2,"term":2}]}`))
 	f.Add([]byte(`{"from":{"group":"g","members":["a","b","c"],"self":"b"},"to":"a","messages":["CAgYAiAB"]}`))
 	n := &Node[int]{opts: options(nil, "a", three...)}
+	n.state.Store(new(State[int]))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		batch, _ := n.decodeRequest(data)
+		req, batch, _ := n.decodeRequest(data)
+		_ = new(State[int]).checkFounding(req.From.Founding, req.Revision)
 		for _, m := range batch {
 			if from := m.GetFrom(); from != 2 && from != 3 {
 				t.Errorf("accepted a message from %d", from)

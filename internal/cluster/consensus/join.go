@@ -16,12 +16,13 @@ import (
 func (n *Node[V]) join(ctx context.Context) error {
 	const logEvery = 40 // tries
 	for try := 1; ; try++ {
-		images, err := n.fetchImages(ctx)
-		if im := n.imageToJoinWith(images); im != nil {
+		images, failures := n.fetchImages(ctx)
+		im, err := n.imageToJoinWith(images)
+		if err == nil {
 			return n.saveOrWait(ctx, im)
 		}
 		if try%logEvery == 2 {
-			n.opts.Log.Warn("this member has no raft log yet and waits for the others", "err", err)
+			n.opts.Log.Warn("this member has no raft log yet and waits for the others", "err", errors.Join(err, failures))
 		}
 		if !base.Sleep(ctx, retryPause) {
 			return ctx.Err()
@@ -46,26 +47,35 @@ func (n *Node[V]) fetchImages(ctx context.Context) (images []*image, failures er
 	return images, failures
 }
 
-// imageToJoinWith returns nil if too few members have answered. A majority can found
-// a new group. Joining a group with a history takes all other members: their newest
-// log holds every entry that this member helped to commit, and their highest term is
-// the last in which it can have voted.
-func (n *Node[V]) imageToJoinWith(others []*image) *image {
-	term := uint64(firstTerm)
+// imageToJoinWith returns the image to begin with, or why the member has to wait.
+//
+// Founding a group takes all members, because an absent one may be the only one that still
+// has a history; with Bootstrap a majority is enough. Joining a group with a history takes
+// all other members: their newest log holds every entry that this member helped to commit,
+// and their highest term is the last in which it can have voted.
+func (n *Node[V]) imageToJoinWith(others []*image) (*image, error) {
+	term, bootstrap, founding := uint64(firstTerm), n.opts.Bootstrap, ""
 	for _, im := range others {
-		term = max(term, im.Term)
+		term, bootstrap = max(term, im.Term), bootstrap || im.Bootstrap
+		id := im.Owner.Founding
+		if id != "" && founding != "" && id != founding {
+			return nil, fmt.Errorf("%w; %s", errOtherFounding, foundingAdvice)
+		}
+		founding = cmp.Or(founding, id)
 	}
-	present := len(others) + 1
-	if term == firstTerm && present > len(n.opts.Members)/2 {
-		return firstImage(n.identity())
-	}
-	if present < len(n.opts.Members) {
-		return nil
+	present, all := len(others)+1, len(n.opts.Members)
+	switch {
+	case term == firstTerm && (present == all || bootstrap && present > all/2):
+		return firstImage(n.identity()), nil
+	case term == firstTerm:
+		return nil, errors.New("a new group begins when all its members run; if the absent ones have never run, --bootstrap lets a majority begin")
+	case present < all:
+		return nil, errors.New("it copies the state when all other members respond")
 	}
 	im := slices.MaxFunc(others, func(a, b *image) int {
 		return cmp.Or(cmp.Compare(a.last().Term, b.last().Term), cmp.Compare(a.last().Index, b.last().Index))
 	})
 	// The vote for itself keeps the member from voting twice in that term.
-	im.Owner, im.Term, im.Vote = n.identity(), term, n.id(n.opts.Self)
-	return im
+	im.Owner, im.Term, im.Vote, im.Bootstrap = n.identity(), term, n.id(n.opts.Self), false
+	return im, nil
 }

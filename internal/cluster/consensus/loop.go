@@ -39,7 +39,7 @@ func (n *Node[V]) run(ctx context.Context) (err error) {
 	}
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
-	for {
+	for n.fatal == nil {
 		for n.raft.HasReady() {
 			if err := n.handle(ctx, n.raft.Ready()); err != nil {
 				return err
@@ -55,6 +55,7 @@ func (n *Node[V]) run(ctx context.Context) (err error) {
 			return ctx.Err()
 		}
 	}
+	return n.fatal
 }
 
 func (n *Node[V]) startRaft(im *image) error {
@@ -86,12 +87,19 @@ func (n *Node[V]) handle(ctx context.Context, rd raft.Ready) error {
 			return err
 		}
 	}
+	// Raft does not ask for a save when only the commit index moves. Without one, the
+	// member would not know its founding after a restart.
+	if n.stored.Load().Owner.Founding != n.Local().founding {
+		if err := n.saveStorage(ctx); err != nil {
+			return err
+		}
+	}
 	n.finishReads(rd.ReadStates)
 	n.raft.Advance(rd)
 	for _, m := range rd.Messages {
 		n.post(m)
 	}
-	return n.compact()
+	return errors.Join(n.compact(), n.proposeFounding())
 }
 
 func (n *Node[V]) persist(ctx context.Context, rd raft.Ready) error {
@@ -112,6 +120,10 @@ func (n *Node[V]) persist(ctx context.Context, rd raft.Ready) error {
 	if !rd.MustSync && !hasSnapshot {
 		return nil
 	}
+	return n.saveStorage(ctx)
+}
+
+func (n *Node[V]) saveStorage(ctx context.Context) error {
 	im, err := imageOf(n.identity(), n.storage)
 	if err != nil {
 		return err

@@ -39,6 +39,9 @@ type Options struct {
 	Group   string   // members of other groups are refused
 	Members []string // the names of all members
 	Self    string   // one of Members
+	// Bootstrap lets a majority without a history found the group, although the absent
+	// members may have one. It is enough that one member of that majority has it.
+	Bootstrap bool
 	// Call passes request to Receive of a member and returns the result.
 	Call func(ctx context.Context, member string, request []byte) ([]byte, error)
 	Log  *slog.Logger
@@ -62,10 +65,12 @@ type Node[V any] struct {
 	wg       sync.WaitGroup
 
 	// The loop owns the rest.
-	raft    *raft.RawNode
-	storage *raft.MemoryStorage
-	applied uint64
-	waiting map[string]*waiter // by the random id of a read or a change
+	raft       *raft.RawNode
+	storage    *raft.MemoryStorage
+	applied    uint64
+	metForeign bool               // a member of another founding has been logged
+	fatal      error              // set by a task to stop the member
+	waiting    map[string]*waiter // by the random id of a read or a change
 }
 
 // Open locks and reads the directory, creating it if need be, and starts the member.

@@ -51,6 +51,8 @@ type testGroup struct {
 	faults map[string]*faultfs.FS
 	nodes  sync.Map // of running members
 	cutOff sync.Map
+
+	bootstrap string // the member that starts with Options.Bootstrap
 }
 
 func withGroup(t *testing.T, test func(*testGroup)) {
@@ -78,6 +80,7 @@ func (g *testGroup) isCutOff(m string) bool {
 func (g *testGroup) start(m string, disk *memfs.FS) {
 	g.disks[m], g.faults[m] = disk, faultfs.New(disk)
 	opts := options(g.faults[m], m, three...)
+	opts.Bootstrap = m == g.bootstrap
 	opts.Call = func(ctx context.Context, to string, req []byte) ([]byte, error) {
 		base.Sleep(ctx, time.Millisecond)
 		if n := g.node(to); n != nil && !g.isCutOff(m) && !g.isCutOff(to) {
@@ -231,11 +234,12 @@ func TestMemberWithAnOldFileStopsWithAdvice(t *testing.T) {
 
 func TestRequestsOfStrangersAreRefused(t *testing.T) {
 	n := &Node[int]{opts: options(nil, "a", three...)}
+	n.state.Store(new(State[int]))
 	good := `{"from":{"group":"g","members":["a","b","c"],"self":"b"},"to":"a","messages":[]}`
 	_, err := n.Receive(t.Context(), []byte(good))
 	must(t, err)
 	for old, bad := range map[string]string{`"g"`: `"h"`, `,"c"`: ``, `"self":"b"`: `"self":"a"`, `"to":"a"`: `"to":"c"`, `[]`: `["CAIYAiAB"]`} {
-		if _, err := n.decodeRequest([]byte(strings.Replace(good, old, bad, 1))); err == nil {
+		if _, _, err := n.decodeRequest([]byte(strings.Replace(good, old, bad, 1))); err == nil {
 			t.Errorf("accepted with %s in place of %s", bad, old)
 		}
 	}

@@ -7,15 +7,19 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"strings"
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// State is the map at one moment. It is shared and must not be changed.
+// State is the map at one moment. It is shared and must not be changed. Besides the
+// caller's keys, the map may have one for the id of the founding, with the zero value.
 type State[V any] struct {
 	Revision uint64       `json:"revision"` // counts the changes
 	Values   map[string]V `json:"values"`
+
+	founding string // the id in Values, or ""
 }
 
 // A change is the content of a log entry.
@@ -56,6 +60,9 @@ func (n *Node[V]) Read(ctx context.Context) (*State[V], error) {
 // the given revision. It returns nil when a majority has synced the change. After
 // errors other than ErrNotLeader and ErrConflict the change may still take effect.
 func (n *Node[V]) Put(ctx context.Context, revision uint64, key string, value *V) error {
+	if strings.HasPrefix(key, foundingPrefix) {
+		return fmt.Errorf("the name %.60q is reserved", key)
+	}
 	c := change[V]{ID: rand.Text(), Revision: revision, Key: key, Value: value}
 	data, err := json.Marshal(c)
 	if err != nil {
@@ -97,6 +104,7 @@ func (n *Node[V]) finish(id string, err error) {
 }
 
 // finishReads ends the reads that raft has confirmed and whose entries are applied.
+// Reads also wait for the id of the founding, which would conflict with the Put that follows.
 func (n *Node[V]) finishReads(confirmed []raft.ReadState) {
 	for _, r := range confirmed {
 		if w := n.waiting[string(r.RequestCtx)]; w != nil {
@@ -104,7 +112,7 @@ func (n *Node[V]) finishReads(confirmed []raft.ReadState) {
 		}
 	}
 	for id, w := range n.waiting {
-		if w.readIndex != 0 && w.readIndex <= n.applied {
+		if w.readIndex != 0 && w.readIndex <= n.applied && !n.needsFounding() {
 			n.finish(id, nil)
 		}
 	}
@@ -131,6 +139,7 @@ func (n *Node[V]) apply(e *pb.Entry) error {
 	} else {
 		next.Values[c.Key] = *c.Value
 	}
+	next.findFounding()
 	n.state.Store(next)
 	n.finish(c.ID, nil)
 	return nil
@@ -142,6 +151,7 @@ func (n *Node[V]) applySnapshot(snap *pb.Snapshot) error {
 	if err := json.Unmarshal(snap.Data, state); err != nil {
 		return fmt.Errorf("snapshot: %w", err)
 	}
+	state.findFounding()
 	n.state.Store(state)
 	n.applied = snap.GetMetadata().GetIndex()
 	return n.storage.ApplySnapshot(snap)

@@ -25,6 +25,8 @@ type request struct {
 	From     identity `json:"from"`
 	To       string   `json:"to"`
 	Messages [][]byte `json:"messages"`
+	// Revision is that of the sender's state. Releases without founding ids send none.
+	Revision uint64 `json:"revision,omitempty"`
 }
 
 // peerMessages are the kinds of messages that members send each other.
@@ -76,7 +78,8 @@ func (n *Node[V]) deliver(ctx context.Context, member string, outbox <-chan *pb.
 }
 
 func (n *Node[V]) call(ctx context.Context, member string, batch []*pb.Message) ([]byte, error) {
-	req := request{From: n.identity(), To: member}
+	revision := n.Local().Revision // read before the id, so that it is not past an id that the request lacks
+	req := request{From: n.identity(), To: member, Revision: revision}
 	for _, m := range batch {
 		data, err := proto.Marshal(m)
 		if err != nil {
@@ -95,41 +98,48 @@ func (n *Node[V]) call(ctx context.Context, member string, batch []*pb.Message) 
 
 // Receive handles what another member passed to its Options.Call.
 func (n *Node[V]) Receive(ctx context.Context, data []byte) ([]byte, error) {
-	batch, err := n.decodeRequest(data)
+	req, batch, err := n.decodeRequest(data)
 	switch {
 	case err != nil:
 		return nil, err
 	case len(batch) == 0:
-		return cmp.Or(n.stored.Load(), firstImage(n.identity())).encode()
+		im := *cmp.Or(n.stored.Load(), firstImage(n.identity()))
+		im.Bootstrap = n.opts.Bootstrap
+		return im.encode()
 	case n.stored.Load() == nil:
 		return nil, errors.New("the member has not joined yet")
 	}
-	return nil, n.inLoop(ctx, func() {
-		for _, m := range batch {
-			_ = n.raft.Step(m) // a message that raft refuses counts as lost
-		}
-	})
+	result := make(chan error, 1)
+	if err := n.inLoop(ctx, func() { result <- n.step(req, batch) }); err != nil {
+		return nil, err
+	}
+	select {
+	case err := <-result:
+		return nil, err
+	case <-n.stopped:
+		return nil, ErrNotLeader
+	}
 }
 
-func (n *Node[V]) decodeRequest(data []byte) ([]*pb.Message, error) {
+func (n *Node[V]) decodeRequest(data []byte) (request, []*pb.Message, error) {
 	var req request
 	if err := json.Unmarshal(data, &req); err != nil {
-		return nil, err
+		return request{}, nil, err
 	}
 	own := n.identity()
 	if !own.sameGroup(req.From) || req.To != own.Self || !slices.Contains(n.others(), req.From.Self) {
-		return nil, fmt.Errorf("this is %s; the request is for %.100q, from %.500s", own.describe(), req.To, req.From.describe())
+		return request{}, nil, fmt.Errorf("this is %s; the request is for %.100q, from %.500s", own.describe(), req.To, req.From.describe())
 	}
 	var batch []*pb.Message
 	for _, data := range req.Messages {
 		m := new(pb.Message)
 		if err := proto.Unmarshal(data, m); err != nil {
-			return nil, err
+			return request{}, nil, err
 		}
 		if m.GetFrom() != n.id(req.From.Self) || m.GetTerm() == 0 || !slices.Contains(peerMessages, m.GetType()) {
-			return nil, fmt.Errorf("unexpected message %v from %d", m.GetType(), m.GetFrom())
+			return request{}, nil, fmt.Errorf("unexpected message %v from %d", m.GetType(), m.GetFrom())
 		}
 		batch = append(batch, m)
 	}
-	return batch, nil
+	return req, batch, nil
 }

@@ -13,6 +13,7 @@ var _ = settings.Bind(settings.Controller, func(o *Options) []settings.Field {
 		settings.ControllerGroup.At(&o.Group),
 		settings.ControllerPeers.At(&o.Peers),
 		settings.ControllerSelfID.At(&o.SelfID),
+		settings.ControllerBootstrap.At(&o.Bootstrap),
 		settings.ControllerBlackList.At(&o.BlackList),
 		settings.ElectUnclean.At(&o.ElectUnclean),
 		settings.Not(settings.NotifyRoleChanged, &o.DisableNotify),

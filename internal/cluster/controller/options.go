@@ -27,6 +27,8 @@ type Options struct {
 	Group  string // controllerDLegerGroup; "" means DefaultControllerGroup
 	Peers  string // controllerDLegerPeers, "n0-host:port;n1-host:port"; "": alone
 	SelfID string // controllerDLegerSelfId; a controller that is alone needs none
+	// Bootstrap is controllerBootstrap; see consensus.Options.
+	Bootstrap bool
 
 	ElectUnclean  bool   // enableElectUncleanMaster
 	DisableNotify bool   // the opposite of notifyBrokerRoleChanged

@@ -66,7 +66,8 @@ type Server struct {
 }
 
 // Start opens the controller's directory and starts serving. A single controller is the
-// leader when Start returns; several elect their leader once a majority of them runs.
+// leader when Start returns; several elect their leader once a majority of them runs,
+// and for the first time once all do.
 func Start(ctx context.Context, opts Options) (*Server, error) {
 	peers, err := opts.complete()
 	if err != nil {
@@ -105,7 +106,7 @@ func (s *Server) open(opts Options) (err error) {
 		return err
 	}
 	s.client = remoting.NewClient(remoting.ClientOptions{Options: opts.Client})
-	member := consensus.Options{FS: opts.FS, Dir: opts.Dir, Group: opts.Group, Self: opts.SelfID, Call: s.callPeer, Log: s.log}
+	member := consensus.Options{FS: opts.FS, Dir: opts.Dir, Group: opts.Group, Self: opts.SelfID, Bootstrap: opts.Bootstrap, Call: s.callPeer, Log: s.log}
 	for _, p := range s.peers {
 		member.Members = append(member.Members, p.id)
 	}

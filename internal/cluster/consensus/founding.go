@@ -1,0 +1,96 @@
+package consensus
+
+import (
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+)
+
+// Raft takes entries with equal index and term to be equal. That does not hold if the same
+// members have founded their group twice, so each founding has a random id, which every
+// request carries. A leader whose state has no id proposes one. So a new group gets its id
+// with its first change, and a group of an earlier release gets one during the upgrade.
+//
+// The id is stored as a key of the map, because members of earlier releases keep nothing
+// else in their snapshots:
+//
+//	<foundingPrefix><the revision that the id was added to>-<random text>
+const foundingPrefix = "\x00founding "
+
+var errOtherFounding = errors.New("the group was founded twice, and the members have different histories")
+
+// findFounding sets s.founding from the map.
+func (s *State[V]) findFounding() {
+	for key := range s.Values {
+		if id, ok := strings.CutPrefix(key, foundingPrefix); ok {
+			s.founding = id
+		}
+	}
+}
+
+// checkFounding returns an errOtherFounding if a state with the given id and revision cannot
+// have the same history as s.
+func (s *State[V]) checkFounding(id string, revision uint64) error {
+	if id == s.founding || id == "" && mayPrecede(revision, s.founding) || s.founding == "" && mayPrecede(s.Revision, id) {
+		return nil
+	}
+	return fmt.Errorf("%w (founding %q here, %.60q there)", errOtherFounding, s.founding, id)
+}
+
+// mayPrecede reports whether a state without an id can be of the founding id. It cannot once
+// it is past the revision that the id was added to.
+func mayPrecede(revision uint64, id string) bool {
+	text, _, _ := strings.Cut(id, "-")
+	added, err := strconv.ParseUint(text, 10, 64)
+	return err == nil && revision <= added
+}
+
+// needsFounding reports whether the group still has to agree on an id. A member that is
+// alone meets no other history.
+func (n *Node[V]) needsFounding() bool { return len(n.opts.Members) > 1 && n.Local().founding == "" }
+
+// proposeFounding proposes an id if this member leads and has applied its whole log without
+// finding one.
+func (n *Node[V]) proposeFounding() error {
+	if !n.needsFounding() || n.raft.BasicStatus().RaftState != raft.StateLeader {
+		return nil
+	}
+	if last, err := n.storage.LastIndex(); err != nil || n.applied < last {
+		return err
+	}
+	revision := n.Local().Revision
+	data, err := json.Marshal(change[V]{Revision: revision, Key: fmt.Sprint(foundingPrefix, revision, "-", rand.Text()), Value: new(V)})
+	if err == nil {
+		_ = n.raft.Propose(data) // one that is dropped is proposed again
+	}
+	return err
+}
+
+// step hands the messages of another member to raft, unless that member is of another
+// founding. If it leads that founding, the majority is there, and this member stops. A
+// member that does not lead stops nobody, or one stray file could stop a healthy group.
+func (n *Node[V]) step(req request, batch []*pb.Message) error {
+	from := req.From
+	foreign := n.Local().checkFounding(from.Founding, req.Revision)
+	if foreign != nil && !n.metForeign {
+		n.opts.Log.Error("a member is refused", "member", from.Self, "err", fmt.Errorf("%w; %s", foreign, foundingAdvice))
+		n.metForeign = true
+	}
+	for _, m := range batch {
+		switch kind := m.GetType(); {
+		case foreign == nil:
+			_ = n.raft.Step(m) // a message that raft refuses counts as lost
+		case kind == pb.MsgHeartbeat, kind == pb.MsgApp, kind == pb.MsgSnap:
+			n.fatal = fmt.Errorf("%s leads, but %w; %s", from.Self, foreign, foundingAdvice)
+		}
+	}
+	return foreign
+}
+
+const foundingAdvice = "stop the members whose history does not count, move their " + fileName + " away and start all: they copy the state that is left"
