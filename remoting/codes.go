@@ -106,6 +106,7 @@ const (
 	ReqExchangeBrokerHAInfo             int32 = 906
 	ReqGetBrokerEpochCache              int32 = 1007
 	ReqGetBrokerHAStatus                int32 = 907
+	ReqGetQueueEnds                     int32 = 60100 // between Gantry's replicas; not in RocketMQ
 	ReqPopMessage                       int32 = 200050
 	ReqAckMessage                       int32 = 200051
 	ReqPeekMessage                      int32 = 200052
@@ -348,6 +349,7 @@ var requestCodes = []CodeInfo{
 	{3009, "AUTH_GET_ACL", false},
 	{3010, "AUTH_LIST_ACL", false},
 	{ReqSwitchTimerEngine, "SWITCH_TIMER_ENGINE", false},
+	{ReqGetQueueEnds, "GANTRY_GET_QUEUE_ENDS", false},
 	{ReqPopMessage, "POP_MESSAGE", false},
 	{ReqAckMessage, "ACK_MESSAGE", false},
 	{ReqPeekMessage, "PEEK_MESSAGE", false},

@@ -155,6 +155,9 @@ func (s *Store) recover(ctx context.Context) error {
 	if !s.recovery.CleanStop && !s.opts.ReadOnly && (plan.ext == nil || plan.queuesDiffer) {
 		s.queues.MarkUnsynced() // the units that replay has found may be in the page cache only
 	}
+	if err := s.loadEnds(); err != nil {
+		return err
+	}
 	if err := s.queues.CorrectMin(ctx, s.log.Min()); err != nil {
 		return err
 	}

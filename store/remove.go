@@ -65,7 +65,7 @@ func (s *Store) removeTopic(topic string) (found bool, err error) {
 	}
 	// The file comes first: a replay would bring back queues that it does not
 	// name. Queues that a crash leaves behind are removed by the next opening.
-	err = errors.Join(s.saveRemovals(), s.queues.RemoveTopic(topic))
+	err = errors.Join(s.saveRemovals(), s.queues.RemoveTopic(topic), s.saveEnds())
 	s.removalFailed = err != nil
 	return true, err
 }

@@ -24,6 +24,8 @@ type Replication struct {
 	mu      sync.Mutex       // serialises appending, cutting and changes of the role
 	partial []byte           // the beginning of the record that follows the log's end
 	copier  *dispatch.Copier // made by the first append
+	// endsUnsaved is set while the queues have ends that could not be saved.
+	endsUnsaved bool
 }
 
 var errLeading = errors.New("the store takes puts: call Follow first")

@@ -108,6 +108,10 @@ func (s *Store) cut(end dispatch.Position, asideDir string) (err error) {
 	if err := errors.Join(err, s.queues.Sync(context.Background()), s.cutRemovals(end.To)); err != nil {
 		return err
 	}
+	if err := s.saveEnds(); err != nil { // a full disk must not stop the cut that frees it
+		s.replication.endsUnsaved = true
+		s.reportWriteError("ends of queues", err)
+	}
 	if s.dispatcher.To() > end.To {
 		s.dispatcher.MoveTo(end)
 	}

@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -47,6 +48,9 @@ func (s *Store) Clean(ctx context.Context, opts CleanOptions) ([]Removal, error)
 		return nil, fmt.Errorf("clean: %w", ErrReadOnly)
 	}
 	plan, err := s.cleaner.Clean(retention.Options(opts))
+	if !opts.DryRun {
+		err = errors.Join(err, s.saveExpiredEnds())
+	}
 	var removed []Removal
 	for _, r := range plan {
 		removed = append(removed, Removal(r))

@@ -54,6 +54,8 @@ type Store struct {
 	// it, even if its own topic has no queues.
 	removalFailed bool // guarded by checkpointMu
 
+	ends endsFile
+
 	// batchTopics are those that had batch queues when the store was opened, and
 	// were not removed since.
 	batchTopics atomic.Pointer[map[string]bool]

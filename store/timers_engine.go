@@ -66,7 +66,9 @@ type timerLog struct{ s *Store }
 func (l timerLog) Bounds() timer.Bounds {
 	s := l.s
 	b := timer.Bounds{Dispatched: s.dispatcher.To(), End: s.log.End()}
-	if q := s.queues.Get(message.TimerTopic, 0); q != nil {
+	// The end that a queue without units has got from another store may still move back, and the
+	// engine would then skip the timers before it.
+	if q := s.queues.Get(message.TimerTopic, 0); q != nil && q.HasUnits() {
 		b.QueueFirst, b.QueueEnd = q.Min(), q.Max()
 	}
 	b.Assigned = b.QueueEnd

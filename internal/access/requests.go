@@ -109,6 +109,7 @@ var requests = map[int32][]rule{
 	remoting.ReqGetControllerMetadata:   {cluster(Get)},
 	remoting.ReqGetSyncStateData:        {cluster(Get)},
 	remoting.ReqGetBrokerEpochCache:     {cluster(Get)},
+	remoting.ReqGetQueueEnds:            {cluster(Get)},
 	remoting.ReqGetControllerConfig:     {cluster(Get)},
 	905:                                 {cluster(Update)}, // NOTIFY_MIN_BROKER_ID_CHANGE
 	remoting.ReqExchangeBrokerHAInfo:    {cluster(Update)},

@@ -125,6 +125,7 @@ func (a *API) Mux() *remoting.Mux {
 	handleNoOps(handle, a.Log)
 	handle(a.runtimeInfo, remoting.ReqGetBrokerRuntimeInfo)
 	handle(handler.WithHeader(a.exchangeHAInfo), remoting.ReqExchangeBrokerHAInfo)
+	handle(handler.WithHeader(a.queueEnds), remoting.ReqGetQueueEnds)
 	handle(a.epochCache, remoting.ReqGetBrokerEpochCache)
 	handle(a.haStatus, remoting.ReqGetBrokerHAStatus)
 	handle(a.roleChanged, remoting.ReqNotifyBrokerRoleChanged)

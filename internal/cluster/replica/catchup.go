@@ -211,6 +211,11 @@ func (n *Node) catchUpFrom(ctx context.Context, slave *profile, self int64) erro
 			return err
 		}
 	}
+	if empty {
+		if err := n.copyQueueEnds(ctx, theirs, theirs.first); err != nil {
+			return err
+		}
+	}
 	if theirs.end > end {
 		return n.fetch(ctx, slave, theirs, self)
 	}

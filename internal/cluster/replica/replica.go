@@ -114,6 +114,9 @@ type Broker interface {
 	// LogCut is called after a truncation. It corrects the state that refers to the
 	// removed part of the log.
 	LogCut(ctx context.Context) error
+	// CopyQueueEnds copies and saves the ends of the queues that have no record in the
+	// local log. That log begins at first, or will once it is not empty.
+	CopyQueueEnds(ctx context.Context, from QueueSource, first offset) error
 	// Mirror returns the Mirror for one connection to a master.
 	Mirror(master Peer) Mirror
 	// CatchUpConfig copies from a slave the topics and groups that this broker lacks.

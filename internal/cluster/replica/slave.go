@@ -101,6 +101,9 @@ func (n *Node) replicateOnce(ctx context.Context) error {
 	if settings.SyncFromLastFile.Of(cfg.Settings) {
 		start = theirs.end - theirs.end%offset(n.env.Log.FileSize())
 	}
+	if err := n.copyQueueEnds(ctx, theirs, start); err != nil {
+		return err
+	}
 	if err := r.request(ctx, master, theirs, start); err != nil {
 		return err
 	}

@@ -40,6 +40,8 @@ type Env struct {
 type Roles struct {
 	Env
 	stopWork func() // of a master; nil while there is none
+
+	hasQueueEnds bool // since the start, the ends of the queues were copied for the present log
 }
 
 // Promote implements replica.Broker.

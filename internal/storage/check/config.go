@@ -13,6 +13,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base/jsonscan"
 	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
+	"github.com/gantrymq/gantry/internal/storage/queueends"
 	"github.com/gantrymq/gantry/internal/storage/removals"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
 	"github.com/gantrymq/gantry/message"
@@ -24,6 +25,7 @@ type config struct {
 	haveTopics bool            // topics.json could be read
 	groups     map[string]bool // nil if subscriptionGroup.json could not be read
 	removed    removals.Table
+	ends       []queueends.End // sorted
 }
 
 // topicConfig is what is needed of one topic.
@@ -98,6 +100,8 @@ func (c *checker) readConfig() error {
 	defer s.flush()
 	c.config.topics = map[string]topicConfig{}
 	c.config.haveTopics = c.loadJSON(s, topicsFile, c.config.topicValue)
+	c.config.ends, _ = queueends.Load(c.fs, c.dir) // checkConfig reports a damaged file
+	slices.SortFunc(c.config.ends, queueends.Compare)
 	removed, _ := removals.Load(c.fs, c.dir, c.commitLogDirs()) // checkConfig reports a damaged file
 	c.config.removed = removed.Table
 	for _, name := range removed.Foreign {
@@ -262,17 +266,20 @@ func (c *checker) consumerOffset(s *sink, rel string, path []string, v jsonscan.
 	}
 }
 
-// queueEnd is the offset behind a queue's last unit, 0 without such a queue.
-func (c *checker) queueEnd(name string, id int32) int64 {
-	t := c.queues.topics[name]
-	if t == nil {
-		return 0
+// queueEnd is the offset after a queue's last unit. For a queue without units it is
+// the end that a replica has saved, or 0.
+func (c *checker) queueEnd(name string, id int32) (end int64) {
+	if t := c.queues.topics[name]; t != nil {
+		if q := c.queueFor(t, id); q != nil && q.firstPhy >= 0 {
+			return q.max
+		} else if q != nil {
+			end = q.max
+		}
 	}
-	q := c.queueFor(t, id)
-	if q == nil {
-		return 0
+	if i, ok := slices.BinarySearchFunc(c.config.ends, queueends.End{Topic: name, QueueID: id}, queueends.Compare); ok {
+		return int64(c.config.ends[i].Offset)
 	}
-	return q.max
+	return end
 }
 
 // topicExists reports whether offsets of a topic belong to something.

@@ -6,6 +6,8 @@ import (
 
 	"github.com/gantrymq/gantry/internal/storage/timer"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
 )
 
 // follower returns a store that follows r, with r's clock.
@@ -130,5 +132,28 @@ func TestStoresThatDoNotDeliver(t *testing.T) {
 		r.opts.Timers = true
 		r.open()
 		r.want("a")
+	})
+}
+
+// A Java master tells only where the timer topic ends now, not where it ended before the records
+// that are still to come.
+func TestFollowerSkipsNoTimerBeforeAnEndThatWasTooHigh(t *testing.T) {
+	run(t, func(r *rig) {
+		r.open()
+		r.send("a", time.Second)
+		r.pass(3 * time.Second)
+		r.fill(3)
+		r.jump(4 * day)
+		r.clean()
+		r.send("b", time.Hour)
+		f := r.follower()
+		f.open()
+		f.must(f.Replication().SetQueueEnds([]store.QueueEnd{{Topic: message.TimerTopic, Offset: 2}}, true))
+		f.wantPending("")
+		first, _ := r.Range()
+		f.must(f.Replication().Append(first, nil))
+		f.copyFrom(r)
+		f.lead()
+		f.wantPending("b")
 	})
 }

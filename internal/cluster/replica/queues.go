@@ -1,0 +1,34 @@
+package replica
+
+import (
+	"context"
+	"fmt"
+)
+
+// A QueueSource is a replica from which the ends of queues are copied.
+type QueueSource struct {
+	Peer
+	First offset // of its log
+	Java  bool
+}
+
+// copyQueueEnds copies the ends of the queues that have no record in the local log, which will
+// begin at start if it is empty.
+//
+// It must succeed before the first ack offset is sent. A broker that has the whole log but not
+// these ends would count as in sync, and as master give offsets that consumers have passed. Call
+// it after the topics were copied: they decide the kind of a queue, and a topic that is deleted
+// later is then noticed.
+func (n *Node) copyQueueEnds(ctx context.Context, from remoteLog, start offset) error {
+	first, end := n.env.Log.Range()
+	switch {
+	case first == end:
+		first = start
+	case first == 0:
+		return nil // the log has every record
+	}
+	if err := n.env.Broker.CopyQueueEnds(ctx, QueueSource{from.Peer, from.first, from.java}, first); err != nil {
+		return fmt.Errorf("copy the ends of the queues: %w", err)
+	}
+	return nil
+}

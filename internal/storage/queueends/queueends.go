@@ -1,0 +1,82 @@
+// Package queueends reads and writes config/queueEnds.json, which has the end of each
+// queue that has no message in the commit log:
+//
+//	{"queueEnds":[{"topic":"T","queueId":0,"offset":30},{"topic":"B","queueId":1,"offset":8,"batch":true}]}
+//
+// The next message of queue 0 of topic T gets the offset 30. The log cannot tell that, so a
+// replica that never had the expired messages knows it only from this file. An entry counts
+// only for a queue without units.
+package queueends
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"path/filepath"
+
+	"github.com/gantrymq/gantry/internal/storage/consumequeue"
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/message"
+)
+
+// Name is the path of the file below the store's directory.
+const Name = "config/queueEnds.json"
+
+// maxOffset is far above any real offset, and below those that a queue has no file name for.
+const maxOffset = 1 << 56
+
+// End is the offset that the next message of a queue gets.
+type End struct {
+	Topic   string              `json:"topic"`
+	QueueID int32               `json:"queueId"`
+	Offset  message.QueueOffset `json:"offset"`
+	Batch   bool                `json:"batch,omitempty"`
+}
+
+// Check returns an error unless a store can have the queue and its end.
+func (e End) Check() error {
+	if e.Offset <= 0 || e.Offset > maxOffset {
+		return fmt.Errorf("queue %q/%d cannot end at %d", e.Topic, e.QueueID, e.Offset)
+	}
+	return consumequeue.CheckTopic(e.Topic)
+}
+
+// Compare orders ends by topic and queue id.
+func Compare(a, b End) int {
+	return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.QueueID, b.QueueID))
+}
+
+type content struct {
+	Ends []End `json:"queueEnds"`
+}
+
+// Load reads the file, or its .bak, of the store in dir. The ends are valid, also beside an
+// error, which says what could not be read.
+func Load(fsys vfs.FS, dir string) (ends []End, err error) {
+	var invalid error
+	_, cause, err := javajson.Load(fsys, filepath.Join(dir, Name), func(c content) {
+		for _, e := range c.Ends {
+			if err := e.Check(); err != nil {
+				invalid = fmt.Errorf("%s: %w", Name, err)
+				continue
+			}
+			ends = append(ends, e)
+		}
+	})
+	return ends, errors.Join(cause, err, invalid)
+}
+
+// Save replaces the file through saver.
+func Save(saver *javajson.Saver, fsys vfs.FS, dir string, ends []End) error {
+	data, err := json.Marshal(content{append([]End{}, ends...)})
+	if err != nil {
+		return err
+	}
+	name := filepath.Join(dir, Name)
+	if err := fsys.MkdirAll(filepath.Dir(name)); err != nil {
+		return err
+	}
+	return saver.Save(fsys, name, append(data, '\n'))
+}

@@ -1,0 +1,232 @@
+package store
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/gantrymq/gantry/internal/storage/commitlog"
+	"github.com/gantrymq/gantry/internal/storage/consumequeue"
+	"github.com/gantrymq/gantry/internal/storage/derive"
+	"github.com/gantrymq/gantry/internal/storage/queueends"
+	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/message"
+)
+
+// A log that does not begin at 0 lacks the records from which the end of an idle queue
+// follows. A follower gets such ends from another store and keeps them in a file. Without
+// them it would give offsets from 0 on as a leader, and consumers would skip those messages.
+//
+// An end counts only while its queue has no unit. So it never contradicts the log: the first
+// record that arrives decides, whatever its offset.
+
+// QueueEnd is the offset that the next message of a queue gets.
+type QueueEnd struct {
+	Topic   string
+	QueueID int32
+	Offset  message.QueueOffset
+	Batch   bool
+}
+
+// endsFile is what the store knows of queueends.Name. Store.checkpointMu guards it.
+type endsFile struct {
+	saver   javajson.Saver
+	content []queueends.End
+	logMin  message.PhysicalOffset // where the log began when content was last compared with the queues
+}
+
+// QueueEnds returns what a copy of the log from first to end does not tell: for each queue
+// without a record in that part, its end when the log ended there. The result is sorted by
+// topic and queue id, and leaves out ends that are 0. It may name further queues.
+func (r *Replication) QueueEnds(ctx context.Context, first, end message.PhysicalOffset) ([]QueueEnd, error) {
+	s := r.s
+	if s.closed.Load() {
+		return nil, ErrClosed
+	}
+	ends, err := s.undispatchedEnds(ctx, first)
+	if err != nil {
+		return nil, err
+	}
+	for q := range s.queues.All() {
+		name := queueKey{q.Topic(), q.ID()}
+		_, known := ends[name]
+		if last := q.MaxPhysical(); known || first < last && last <= end {
+			continue
+		}
+		off, err := q.OffsetAt(end)
+		if err != nil {
+			return nil, err
+		}
+		if off > 0 {
+			ends[name] = QueueEnd{q.Topic(), q.ID(), off, q.Kind() == consumequeue.Batch}
+		}
+	}
+	return slices.SortedFunc(maps.Values(ends), func(a, b QueueEnd) int { return queueends.Compare(queueends.End(a), queueends.End(b)) }), nil
+}
+
+// undispatchedEnds returns the ends that follow from the records before a position which the
+// dispatcher has not reached. Waiting for it could take for ever: it may be held at the confirm
+// offset until the very follower that asks has joined.
+func (s *Store) undispatchedEnds(ctx context.Context, before message.PhysicalOffset) (map[queueKey]QueueEnd, error) {
+	s.dispatcher.Lock()
+	from, removed := s.dispatcher.To(), s.removed
+	s.dispatcher.Unlock()
+	ends := make(map[queueKey]QueueEnd)
+	if before = min(before, s.log.Confirmed()); from >= before {
+		return ends, nil
+	}
+	add := func(topic string, id int32, u derive.Unit) {
+		if u.Count > 0 && !removed.Covers(topic, u.Physical) {
+			ends[queueKey{topic, id}] = QueueEnd{topic, id, u.Next(), s.opts.IsBatchTopic(topic)}
+		}
+	}
+	_, err := s.log.Scan(ctx, from, before, commitlog.ScanOptions{}, func(v *message.View) error {
+		add(v.Topic(), v.QueueID, derive.UnitOf(v, s.format.delays, s.opts.IsBatchTopic))
+		if s.opts.LightQueues {
+			for _, l := range derive.LightUnitsOf(v) {
+				add(l.Name, l.QueueID, l.Unit)
+			}
+		}
+		return nil
+	})
+	return ends, err
+}
+
+// SetQueueEnds gives a follower's queues without units their ends, durably. With complete, such
+// queues that are not named end at 0: the leader has removed their topic. A queue that has a unit
+// is left alone, and an end that no queue can have is reported as damage and skipped.
+func (r *Replication) SetQueueEnds(ends []QueueEnd, complete bool) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	s := r.s
+	if err := s.mayChange(); err != nil {
+		return err
+	}
+	if !r.following.Load() {
+		return errLeading
+	}
+	changes := s.endsToChange(ends, complete)
+	if len(changes) == 0 && !r.endsUnsaved {
+		return nil // the usual case waits for no checkpoint
+	}
+	r.endsUnsaved = true
+	err := s.withoutDispatcher(func() error {
+		s.dispatcher.Forget()
+		if err := s.changeEnds(changes); err != nil {
+			return err
+		}
+		return s.saveEnds()
+	})
+	r.endsUnsaved = err != nil
+	return err
+}
+
+// endsToChange returns the ends that differ from those of the queues without units. With
+// complete, it adds the end 0 for each such queue that is not named.
+func (s *Store) endsToChange(ends []QueueEnd, complete bool) (changes []queueends.End) {
+	named := make(map[queueKey]bool, len(ends))
+	for _, end := range ends {
+		e := queueends.End(end)
+		if err := e.Check(); err != nil {
+			s.reportDamage(fmt.Errorf("the end of a queue at the leader: %w", err))
+			continue
+		}
+		named[queueKey{e.Topic, e.QueueID}] = true
+		if q := s.queues.Get(e.Topic, e.QueueID); q == nil || !q.HasUnits() && q.Max() != e.Offset {
+			changes = append(changes, e)
+		}
+	}
+	if !complete {
+		return changes
+	}
+	for q := range s.queues.All() {
+		if !q.HasUnits() && q.Max() > 0 && !named[queueKey{q.Topic(), q.ID()}] {
+			changes = append(changes, queueends.End{Topic: q.Topic(), QueueID: q.ID()})
+		}
+	}
+	return changes
+}
+
+// changeEnds sets the ends of queues without units. A topic whose queues all end at 0 afterwards
+// is removed, because a new topic of that name may need another kind of queues. No dispatcher runs.
+func (s *Store) changeEnds(ends []queueends.End) error {
+	cleared := make(map[string]bool)
+	for _, e := range ends {
+		kind := consumequeue.Simple
+		if e.Batch || s.opts.IsBatchTopic(e.Topic) {
+			kind = consumequeue.Batch
+		}
+		q, err := s.queues.GetOrCreate(e.Topic, e.QueueID, kind)
+		if err == nil {
+			err = q.StartAt(e.Offset)
+		}
+		if err != nil {
+			return fmt.Errorf("set the end of queue %s/%d: %w", e.Topic, e.QueueID, err)
+		}
+		if e.Offset == 0 {
+			cleared[e.Topic] = true
+		}
+	}
+	for topic := range cleared {
+		if slices.ContainsFunc(s.TopicQueues(topic), func(q QueueInfo) bool { return q.MaxOffset > 0 }) {
+			continue
+		}
+		if err := s.queues.RemoveTopic(topic); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// loadEnds gives the queues that replay has left without units their ends.
+func (s *Store) loadEnds() error {
+	ends, err := queueends.Load(s.fs, s.dir)
+	if err != nil {
+		s.warn("queues whose messages have all expired may begin at 0 again: %v", err)
+	}
+	s.ends = endsFile{saver: javajson.Saver{Damaged: err != nil}, content: ends, logMin: -1}
+	// A crash may have come between the removal of a topic and the next save. If the removal lies
+	// within the log, so do all records of a new topic of that name, and the end is the old topic's.
+	return s.changeEnds(slices.DeleteFunc(slices.Clone(ends), func(e queueends.End) bool { return s.removed.Covers(e.Topic, s.log.Min()) }))
+}
+
+// saveEnds writes the ends of the queues that have no message in the log, if they have changed.
+// A store that is no replica has no such file. The caller holds checkpointMu.
+func (s *Store) saveEnds() error {
+	if !s.opts.Follower && !s.replication.following.Load() && len(s.ends.content) == 0 {
+		return nil
+	}
+	var ends []queueends.End
+	logMin := s.log.Min()
+	for q := range s.queues.All() {
+		if end := q.Max(); end > 0 && q.MaxPhysical() <= logMin {
+			ends = append(ends, queueends.End{Topic: q.Topic(), QueueID: q.ID(), Offset: end, Batch: q.Kind() == consumequeue.Batch})
+		}
+	}
+	if !slices.Equal(ends, s.ends.content) || s.ends.saver.Damaged {
+		// A queue leaves the file because it has got a record, so no crash may lose that record.
+		if err := s.log.Flush(context.Background()); err != nil {
+			return err
+		}
+		if err := queueends.Save(&s.ends.saver, s.fs, s.dir, ends); err != nil {
+			return fmt.Errorf("save the ends of the queues: %w", err)
+		}
+	}
+	s.ends.content, s.ends.logMin = ends, logMin
+	return nil
+}
+
+// saveExpiredEnds is saveEnds after a retention pass. The queues that have expired keep their
+// last file, but a rebuild of lost queues would take an older end from the file, or none.
+func (s *Store) saveExpiredEnds() error {
+	if s.log.Min() == 0 {
+		return nil
+	}
+	s.checkpointMu.Lock()
+	defer s.checkpointMu.Unlock()
+	if s.mayChange() != nil || s.ends.logMin == s.log.Min() {
+		return nil
+	}
+	return s.saveEnds()
+}
