@@ -20,8 +20,18 @@ func (s *Store) dispatchEnv() dispatch.Env {
 }
 
 func (s *Store) newDispatcher(at dispatch.Position) *dispatch.Dispatcher {
-	events := dispatch.Events{Arrived: s.arrived, Restarted: s.opts.Events.QueueRestarted, Moved: s.opts.Events.Dispatched}
+	events := dispatch.Events{Arrived: s.arrived, Restarted: s.queueRestarted, Moved: s.opts.Events.Dispatched}
 	return dispatch.New(s.dispatchEnv(), events, at)
+}
+
+// queueRestarted announces that a follower's queue begins again at offset 0.
+func (s *Store) queueRestarted(topic string, id int32) {
+	if topic == message.TimerTopic {
+		s.timers.QueueRestarted()
+	}
+	if tell := s.opts.Events.QueueRestarted; tell != nil {
+		tell(topic, id)
+	}
 }
 
 // arrived announces readable records to scheduler, timers and Events.Arrived.

@@ -99,6 +99,7 @@ func (s *Store) cut(end dispatch.Position, asideDir string) (err error) {
 	s.dispatcher.Forget()
 	if end.To == s.log.Min() {
 		end.To, err = 0, s.queues.RemoveAll()
+		s.timers.QueueRestarted()
 	} else {
 		err = s.queues.TruncateFrom(context.Background(), end.To)
 	}

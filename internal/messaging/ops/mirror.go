@@ -97,6 +97,10 @@ func (b *Broker) DropDeletedTopic(ctx context.Context, topic string, from messag
 // and recreated the topic. The offsets belong to the deleted topic. If the slave were promoted
 // before it copied new ones, the groups would skip messages.
 func (b *Broker) QueueRestarted(topic string, queueID int32) {
+	if metadata.IsReviveTopic(topic) {
+		b.env.Offsets.DeleteTopic(topic) // there the offset 0 says that the first record is done
+		return
+	}
 	for _, group := range b.env.Offsets.Groups(topic) {
 		b.env.Offsets.Commit(group, topic, queueID, 0)
 	}

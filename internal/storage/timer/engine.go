@@ -22,6 +22,7 @@ type Engine struct {
 
 	isSlave     atomic.Bool
 	roleChanged atomic.Bool              // SetSlave has changed the role since the schedule was loaded
+	restarted   atomic.Bool              // QueueRestarted was called, and the files are not deleted yet
 	toCopy      atomic.Pointer[Range]    // the pending request of CopyForward
 	saved       atomic.Pointer[progress] // the checkpoint on stable storage; nil if there is none
 	// published is the state after the last step, which statistics read without taking
@@ -66,6 +67,11 @@ func (e *Engine) SetSlave(on bool) {
 		e.Notify()
 	}
 }
+
+// QueueRestarted tells a slave's engine that the timer topic begins again at offset 0, as it
+// does under a master that never had its expired records. The schedule is then rebuilt;
+// otherwise it would skip the new timers up to its old offset.
+func (e *Engine) QueueRestarted() { e.restarted.Store(true) }
 
 // Cut pauses the engine and calls cut, which truncates the commit log at end. The
 // schedule is loaded again afterwards, since timers and deliveries may have been removed.

@@ -135,6 +135,37 @@ func TestStoresThatDoNotDeliver(t *testing.T) {
 	})
 }
 
+// replicas 2
+func TestFollowerOfALeaderThatBeginsTheTimerTopicAgain(t *testing.T) {
+	run(t, func(r *rig) {
+		r.opts.Follower = true
+		r.open()
+		r.lead()
+		r.send("a", time.Second)
+		r.send("b", time.Second)
+		r.pass(3 * time.Second)
+		r.fill(3)
+		r.jump(4 * day)
+		r.clean()
+		leader := r.follower() // it gets the log and no ends, as a Java broker does
+		leader.open()
+		first, _ := r.Range()
+		r.must(leader.Replication().Append(first, nil))
+		leader.copyFrom(r)
+		if queues := leader.TopicQueues(message.TimerTopic); len(queues) > 0 {
+			r.t.Fatalf("the timers have not expired: %v", queues)
+		}
+		r.Replication().Follow()
+		leader.lead()
+		for _, body := range []string{"c", "d", "e"} {
+			leader.send(body, time.Hour)
+		}
+		r.copyFrom(leader)
+		r.lead()
+		r.wantPending("c d e")
+	})
+}
+
 // A Java master tells only where the timer topic ends now, not where it ended before the records
 // that are still to come.
 func TestFollowerSkipsNoTimerBeforeAnEndThatWasTooHigh(t *testing.T) {

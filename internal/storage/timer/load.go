@@ -18,6 +18,14 @@ func (e *Engine) loaded(ctx context.Context) (*schedule, error) {
 	if e.roleChanged.Swap(false) {
 		e.unload()
 	}
+	if e.restarted.Swap(false) {
+		e.unload()
+		e.saved.Store(nil)
+		if err := invalidateFiles(e.env.FS, e.env.Dir); err != nil {
+			e.restarted.Store(true)
+			return nil, err
+		}
+	}
 	var why string
 	if e.schedule == nil {
 		if e.env.Log.Bounds().QueueEnd == 0 {
