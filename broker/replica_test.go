@@ -222,7 +222,7 @@ func TestSlaveBeforeTheFirstFileGetsAllThereIs(t *testing.T) {
 	}
 	slave = g.start(disk, asSlave)
 	slave.awaitLogOf(master)
-	slave.awaitLogged("set aside")
+	slave.awaitLogged("retention has passed the log")
 }
 
 func TestDivergedEndIsSetAside(t *testing.T) {

@@ -24,6 +24,16 @@ const divergedDir = "diverged"
 // After a crash the log ends at to or behind it. If a write fails half way, the
 // store is read-only until it is opened again.
 func (r *Replication) Cut(ctx context.Context, to message.PhysicalOffset) (dir string, err error) {
+	return r.cut(ctx, to, true)
+}
+
+// Discard empties the log of a follower as Cut does, but keeps nothing.
+func (r *Replication) Discard(ctx context.Context) error {
+	_, err := r.cut(ctx, 0, false)
+	return err
+}
+
+func (r *Replication) cut(ctx context.Context, to message.PhysicalOffset, keep bool) (dir string, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.s
@@ -46,13 +56,16 @@ func (r *Replication) Cut(ctx context.Context, to message.PhysicalOffset) (dir s
 	if end.Last, end.StoreTime, err = s.log.RecordBefore(ctx, to); err != nil {
 		return "", err
 	}
-	if dir, err = s.newDivergedDir(to); err != nil {
-		return "", err
-	}
-	files := filepath.Join(dir, "commitlog")
-	if err := s.log.CopyEnd(to, files); err != nil {
-		_, _ = s.fs.Remove(files), s.fs.Remove(dir) // both are empty
-		return "", fmt.Errorf("keep the commit log from %d on in %s: %w", to, dir, err)
+	var files string
+	if keep {
+		if dir, err = s.newDivergedDir(to); err != nil {
+			return "", err
+		}
+		files = filepath.Join(dir, "commitlog")
+		if err := s.log.CopyEnd(to, files); err != nil {
+			_, _ = s.fs.Remove(files), s.fs.Remove(dir) // both are empty
+			return "", fmt.Errorf("keep the commit log from %d on in %s: %w", to, dir, err)
+		}
 	}
 	cut := func() error { return s.cut(end, files) }
 	if err := s.timers.Cut(to, func() error { return s.withoutDispatcher(cut) }); err != nil {

@@ -151,3 +151,26 @@ func catchUp(t *testing.T, what string, leader *Store, fs vfs.FS, fork, flushed 
 	ownAreKept(t, fs)
 	checkStore(t, fs)
 }
+
+// replicas 4
+func TestDiscardKeepsNothingAndSurvivesEveryCrash(t *testing.T) {
+	clock, disk := newClock(), memfs.NewCrashable(1)
+	fs := faultfs.New(disk)
+	leader, s := openForEnds(t, memfs.New(), clock, false), openForEnds(t, fs, clock, true)
+	putIdle(t, leader)
+	join(t, leader, s, 0)
+	must(t, s.Sync(t.Context()))
+	putNamed(t, leader, "later", 25)
+	expireAll(t, leader, clock)
+	images := crashImages(fs, disk, func() { must(t, s.Replication().Discard(t.Context())) })
+	for i := 0; i < len(images); i += tier.Pick(5, 1) {
+		s := openForEnds(t, images[i], clock, true)
+		must(t, s.Replication().Discard(t.Context()))
+		join(t, leader, s, leader.log.Min())
+		sameMessages(t, leader, s)
+		wantEmptyAt(t, s, idleEnds...)
+		if kept, _ := images[i].List(filepath.Join(testDir, divergedDir)); len(kept) > 0 {
+			t.Fatalf("kept %v", kept)
+		}
+	}
+}

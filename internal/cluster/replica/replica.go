@@ -77,6 +77,7 @@ type Log interface {
 	Append(at offset, p []byte) error
 	Flush(ctx context.Context) error
 	Cut(ctx context.Context, to offset) (dir string, err error)
+	Discard(ctx context.Context) error
 	Confirm(to offset)
 
 	// SyncFlush reports whether only flushed bytes count as stored.

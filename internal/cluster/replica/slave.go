@@ -78,7 +78,7 @@ func (n *Node) replicateOnce(ctx context.Context) error {
 	// Compare the logs only after connecting. The master's history can change only by a
 	// restart or a change of role, and both break the connection. So the result of the
 	// comparison holds for as long as the connection does.
-	theirs, err := n.truncateDiverged(ctx, master.Peer)
+	theirs, err := n.truncateDiverged(ctx, master, r.epochs)
 	if kept, ok := errors.AsType[*unelectedLogError](err); ok && kept.continues && !settings.AsyncLearner.Of(cfg.Settings) {
 		return n.claim(ctx, r, theirs.end)
 	}
@@ -161,8 +161,8 @@ func (n *Node) masterAt(ctx context.Context, addr string) (*profile, error) {
 }
 
 // truncateDiverged finds where the local log stops matching the master's, and moves the
-// rest of the local log to diverged/. It returns the range of the master's log.
-func (n *Node) truncateDiverged(ctx context.Context, master Peer) (remoteLog, error) {
+// rest of the local log to diverged/, unless it has expired. It returns the range of the master's log.
+func (n *Node) truncateDiverged(ctx context.Context, master *profile, theirEpochs epochs) (remoteLog, error) {
 	theirs, err := master.log(ctx)
 	if err != nil {
 		return theirs, err
@@ -180,9 +180,14 @@ func (n *Node) truncateDiverged(ctx context.Context, master Peer) (remoteLog, er
 		return theirs, err
 	}
 	if common < endOf(n.env.Log) {
-		if err := n.env.Broker.Rewind(ctx, master, common); err != nil {
+		if err := n.env.Broker.Rewind(ctx, master.Peer, common); err != nil {
 			return theirs, err
 		}
+		if err := n.dropExpired(ctx, master, theirs, theirEpochs); err != nil {
+			return theirs, err
+		}
+	}
+	if common < endOf(n.env.Log) {
 		if err := n.cut(ctx, common, theirs); err != nil {
 			return theirs, fmt.Errorf("set the log aside from %d: %w", common, err)
 		}

@@ -47,8 +47,8 @@ func (l *Log) copyFile(f *mappedfile.File, from int64, dir string) error {
 }
 
 // Cut shortens a running log to end, durably, and moves the files behind end into
-// dir. storeTime is that of the record in front of end. A log that is cut at its
-// start has no file afterwards and ends at 0.
+// dir, or deletes them if dir is empty. storeTime is that of the record in front of
+// end. A log that is cut at its start has no file afterwards and ends at 0.
 //
 // The log must be flushed, and nothing may append or remove files meanwhile. After
 // an error it has to be opened again.
@@ -61,6 +61,9 @@ func (l *Log) Cut(end message.PhysicalOffset, storeTime int64, dir string) error
 	l.setEndLocked(int64(end), storeTime) // readers stop here first
 	err := l.files.MoveBack(int64(end), func(f *mappedfile.File) error {
 		l.times.forget(f.Start())
+		if dir == "" {
+			return nil
+		}
 		if l.opts.FS.Rename(f.Path(), filepath.Join(dir, filepath.Base(f.Path()))) != nil {
 			return l.copyFile(f, 0, dir) // dir may be on another volume
 		}

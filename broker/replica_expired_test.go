@@ -1,0 +1,58 @@
+package broker
+
+import (
+	"testing"
+
+	"github.com/gantrymq/gantry/message"
+)
+
+// replicas 4
+func TestLogThatRetentionHasPassedIsNotSetAside(t *testing.T) {
+	for name, unconfirmed := range map[string]bool{"same history": false, "with a diverged end": true} {
+		t.Run(name, func(t *testing.T) {
+			g := newReplicaGroup(t)
+			a, b := g.controlledPair()
+			a.Send("T", 0, "old")
+			a.fill(2)
+			b.awaitLogOf(a)
+			b.loseMaster(2)
+			fork := a.logEnd()
+			if unconfirmed {
+				_, err := a.b.store.Put(t.Context(), &message.Message{Topic: "T", Body: []byte("only here")})
+				a.must(err)
+			}
+			end, disk := a.logEnd(), a.stop()
+			b.lead(2, 2)
+			b.fill(1)
+			b.expire()
+
+			a = g.start(disk, asControlled)
+			a.follow(1, b)
+			a.awaitEndsOf(b)
+			kept, _ := disk.List("/store/diverged")
+			if got := a.b.replica.Status().SetAside; got != end-fork || (len(kept) > 0) != unconfirmed {
+				t.Errorf("%d bytes were set aside in %v, want %d", got, kept, end-fork)
+			}
+		})
+	}
+}
+
+func TestLogThatTheMasterNeverHadIsSetAside(t *testing.T) {
+	g := newReplicaGroup(t)
+	a, b := g.controlledPair()
+	a.Send("T", 0, "confirmed")
+	b.loseMaster(2)
+	a.agree(1)
+	a.fill(2)
+	c := g.start(nil, asControlled+" syncFromLastFile=true")
+	c.follow(3, a)
+	a.agree(1, 3)
+	a.stop()
+	c.lead(3, 2)
+	end := b.logEnd()
+	b.follow(2, c)
+	b.awaitEndsOf(c)
+	if got := b.b.replica.Status().SetAside; got != end {
+		t.Errorf("%d bytes were set aside, want %d", got, end)
+	}
+}

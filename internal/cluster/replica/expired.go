@@ -1,0 +1,79 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/gantrymq/gantry/message"
+)
+
+// dropExpired deletes a log that the master's retention has passed. In diverged/ it would take
+// the space that the new copy needs, and forced cleaning would then delete that copy instead.
+//
+// The two logs have no record in common that could be compared. An end that the epochs show to be
+// of another history is still set aside. If the rest cannot be taken for expired, dropExpired
+// does nothing, and the caller sets all of it aside.
+func (n *Node) dropExpired(ctx context.Context, master *profile, theirs remoteLog, theirEpochs epochs) error {
+	first, end := n.env.Log.Range()
+	if end > theirs.first {
+		return nil
+	}
+	fork := theirEpochs.after(n.epochs.get().upTo(end - 1).last())
+	last, unreadable := lastRecord(n.env.Log, first, min(end, fork), func(r record) (bool, error) { return r.end() <= fork, nil })
+	if unreadable != nil {
+		return nil
+	}
+	if expired, err := hasExpired(ctx, last, master, theirs); !expired {
+		return err
+	}
+	if fork < end {
+		if err := n.cut(ctx, last.end(), theirs); err != nil {
+			return fmt.Errorf("set the log aside from %d: %w", last.end(), err)
+		}
+	}
+	ctx = context.WithoutCancel(ctx) // as in cut
+	if err := n.env.Log.Discard(ctx); err != nil {
+		return fmt.Errorf("delete the expired log: %w", err)
+	}
+	n.env.Logger.Warn("the master's retention has passed the log, which was deleted", "first", first, "end", end, "master", theirs.Addr, "masterFirst", theirs.first)
+	return errors.Join(n.env.Broker.LogCut(ctx), n.epochs.set(nil))
+}
+
+// after returns where the first epoch that is newer than e starts, or unlimited.
+func (l epochs) after(e Epoch) offset {
+	for _, next := range l {
+		if next.Number > e.Number {
+			return next.Start
+		}
+	}
+	return unlimited
+}
+
+// hasExpired reports whether the master's retention would have deleted r, a record before the
+// master's first file, whichever history it belongs to.
+//
+// That holds if r is older than the master's fileReservedTime. It also holds if r is older than the
+// master's first record, since retention deletes the oldest files first. But a master that has
+// joined with only the last file begins late for another reason, and r may then be the only copy of
+// a message that is still due. Every classic Java slave joins in that way.
+func hasExpired(ctx context.Context, r record, master *profile, theirs remoteLog) (bool, error) {
+	ours, invalid := message.Decode(r.bytes)
+	if invalid != nil {
+		return false, nil
+	}
+	hours, invalid := strconv.ParseUint(master.settings.Value("fileReservedTime"), 10, 32)
+	if invalid == nil && time.Since(time.UnixMilli(ours.StoreTimestamp)).Hours() >= float64(hours) {
+		return true, nil
+	}
+	isOn := func(name string) bool { return strings.EqualFold(master.settings.Value(name), "true") }
+	if isOn("syncFromLastFile") || theirs.java && !isOn("enableControllerMode") {
+		return false, nil
+	}
+	first, err := theirs.record(ctx, theirs.first)
+	oldest, invalid := message.Decode(first)
+	return invalid == nil && ours.StoreTimestamp <= oldest.StoreTimestamp, err
+}
