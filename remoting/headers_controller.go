@@ -160,6 +160,8 @@ type ReplicaHeartbeatRequest struct {
 	Learner bool
 	// MinOffset, also Gantry's own, is where the log begins; -1: not given.
 	MinOffset int64
+	// AllAck, also Gantry's own, is the broker's allAckInSyncStateSet.
+	AllAck bool
 }
 
 func (h *ReplicaHeartbeatRequest) fields(v *fieldVisitor) {
@@ -176,6 +178,7 @@ func (h *ReplicaHeartbeatRequest) fields(v *fieldVisitor) {
 	v.optBool("inheritsSet", &h.InheritsSet, false)
 	v.optBool("learner", &h.Learner, false)
 	v.optI64("minOffset", &h.MinOffset, -1)
+	v.optBool("allAck", &h.AllAck, false)
 }
 
 // HAInfo is the header of 906 EXCHANGE_BROKER_HA_INFO and of its answer. A request

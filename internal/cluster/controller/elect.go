@@ -124,7 +124,7 @@ func (e election) promoteFirst(asker int64) error {
 	withLog := slices.DeleteFunc(e.liveHeartbeats(e.ids()), func(b heartbeat) bool { return b.MaxOffset <= 0 || b.Learner })
 	switch {
 	case len(withLog) > 0:
-		e.promote(best(withLog))
+		e.promote(e.best(withLog))
 	case e.newLeader:
 		return remoting.Errorf(remoting.CodeElectMasterFailed, "the leader is new and waits a moment for a broker of %s that has a log", e.Name)
 	default:
@@ -199,7 +199,7 @@ func (e election) promoteBest(code int32) error {
 	if len(candidates) == 0 {
 		return remoting.Errorf(code, "no member of the in-sync set %v of %s is alive", e.Set, e.Name)
 	}
-	e.promote(best(candidates))
+	e.promote(e.best(candidates))
 	return nil
 }
 
@@ -208,10 +208,16 @@ func (e election) promoteBest(code int32) error {
 //
 // Of two logs with the same end, the one that begins later lacks messages that consumers
 // may still need, so it is left out. Java brokers do not say where their log begins.
-func best(all []heartbeat) int64 {
+//
+// Under load, heartbeats name different ends even for equal logs. If the master waited for
+// all members, one that has not crashed has every confirmed message, so its end is as good
+// as any.
+func (e election) best(all []heartbeat) int64 {
+	master, _ := e.beats.lookup(e.brokerKey(e.Master))
+	complete := func(b heartbeat) bool { return master.AllAck && !b.MayLack && slices.Contains(e.Set, b.BrokerID) }
 	candidates := slices.DeleteFunc(slices.Clone(all), func(b heartbeat) bool {
 		return slices.ContainsFunc(all, func(other heartbeat) bool {
-			return compareEnds(other, b) == 0 && 0 <= other.MinOffset && other.MinOffset < b.MinOffset
+			return (compareEnds(other, b) == 0 || complete(other)) && 0 <= other.MinOffset && other.MinOffset < b.MinOffset
 		})
 	})
 	return slices.MaxFunc(candidates, func(a, b heartbeat) int {

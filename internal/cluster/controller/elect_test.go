@@ -249,3 +249,23 @@ func TestLeaderThatBrokersDoNotReportToKeepsTheMaster(t *testing.T) {
 		wantMaster("the master was heard and is silent", 0)
 	})
 }
+
+// Under load, the heartbeats of members with the same end name different ones.
+func TestLogThatBeginsLaterIsNotPreferredUnderLoad(t *testing.T) {
+	for _, c := range []struct {
+		allAck, crashed bool
+		want            int64
+	}{{true, false, 3}, {false, false, 2}, {true, true, 2}} {
+		synctest.Test(t, func(t *testing.T) {
+			e := fourBrokers(map[int64]hb{
+				1: {AllAck: c.allAck, TimeoutMillis: 1},
+				2: {MinOffset: 5, MaxOffset: 9, MayLack: c.crashed, TimeoutMillis: 3600_000},
+				3: {MaxOffset: 8, MayLack: c.crashed, TimeoutMillis: 3600_000},
+			})
+			time.Sleep(absentMemberTimeout)
+			if e.replaceDeadMaster(); e.Master != c.want {
+				t.Errorf("%+v: got %+v", c, e.group)
+			}
+		})
+	}
+}

@@ -91,7 +91,7 @@ func (a *Agent) beat(ctx context.Context, addr string, id int64) error {
 		TimeoutMillis: settings.ControllerTimeout.Of(a.opts.Settings()).Milliseconds(), ElectionPriority: settings.ElectionPriority.Of(a.opts.Settings()),
 	}
 	h.Epoch, h.MaxOffset, h.ConfirmOffset = a.opts.Replica.Position()
-	h.MinOffset = a.opts.Replica.LogStart()
+	h.MinOffset, h.AllAck = a.opts.Replica.LogStart(), settings.AllAckInSyncStateSet.Of(a.opts.Settings())
 	// The other members may lack a log from before controller mode. If they stayed in the
 	// set and this broker died after its election, one of them would replace that log.
 	h.InheritsSet = h.Epoch > 0 || h.MaxOffset == 0
