@@ -19,7 +19,7 @@ type Cluster interface {
 	Route(ctx context.Context, topic string) (Route, error)
 	// Group returns the configuration of a consumer group, or ops.ErrNoGroup.
 	Group(ctx context.Context, name string) (*remoting.GroupConfig, error)
-	// Broker returns the master of that name, or ErrNoBroker.
+	// Broker returns the master of that name, or ErrNoBroker or ErrNoMaster.
 	Broker(ctx context.Context, name string) (Broker, error)
 	// Announce makes c a member of the groups in hb, at each of its heartbeats and
 	// when the groups change.
@@ -33,6 +33,11 @@ type Cluster interface {
 type Route struct {
 	Type    string // the topic's attribute message.type; "" if it has none
 	Brokers []remoting.QueueData
+	// Away names those of Brokers that have no master at present. They stay in the route,
+	// because the queue of a message group depends on all its queues.
+	Away []string
+	// Partial is set if no name server has said which other brokers have the topic.
+	Partial bool
 }
 
 // A Broker stores and hands out the messages of its queues.

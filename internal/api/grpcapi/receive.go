@@ -133,9 +133,10 @@ func (s *Server) checkReceive(ctx context.Context, c call, req *pb.ReceiveMessag
 }
 
 // locate fills in what the route and the group's configuration decide. A broker
-// that has left the route is replaced by another.
+// that has left the route is replaced by another. So is one without a master, except for
+// a push consumer, which receives at the other brokers anyway.
 func (s *Server) locate(ctx context.Context, r *receive, req *pb.ReceiveMessageRequest) error {
-	readable, err := s.readable(ctx, r.Topic)
+	route, err := s.readable(ctx, r.Topic)
 	if err != nil {
 		return err
 	}
@@ -143,7 +144,10 @@ func (s *Server) locate(ctx context.Context, r *receive, req *pb.ReceiveMessageR
 	if err != nil {
 		return err
 	}
-	asked := req.MessageQueue
+	asked, readable := req.MessageQueue, route.Brokers
+	if !req.AutoRenew {
+		readable = route.present(readable)
+	}
 	at := readable[max(0, slices.IndexFunc(readable, func(q remoting.QueueData) bool { return q.BrokerName == asked.Broker.GetName() }))]
 	r.Ordered, r.maxAttempts = group.ConsumeMessageOrderly, maxAttempts(group)
 	// Only an assignment names a queue on purpose. A simple consumer names any queue

@@ -67,7 +67,7 @@ func (s service) QueryAssignment(ctx context.Context, req *pb.QueryAssignmentReq
 		if err != nil {
 			return err
 		}
-		for _, q := range readable {
+		for _, q := range readable.Brokers {
 			broker := &pb.Broker{Name: q.BrokerName, Endpoints: c.endpoints(req.Endpoints)}
 			first, end := int32(-1), int32(0)
 			if group.ConsumeMessageOrderly {
@@ -83,17 +83,17 @@ func (s service) QueryAssignment(ctx context.Context, req *pb.QueryAssignmentReq
 	return resp, nil
 }
 
-// readable returns the brokers at which a topic can be read, at least one.
-func (s *Server) readable(ctx context.Context, topic string) ([]remoting.QueueData, error) {
+// readable returns the route of a topic with the brokers at which it can be read, at least one.
+func (s *Server) readable(ctx context.Context, topic string) (Route, error) {
 	route, err := s.opts.Cluster.Route(ctx, topic)
 	if err != nil {
-		return nil, err
+		return Route{}, err
 	}
-	brokers := route.having(readQueues)
-	if len(brokers) == 0 {
-		return nil, refuse(pb.Code_FORBIDDEN, "topic %s has no readable queue", topic)
+	route.Brokers = route.having(readQueues)
+	if len(route.Brokers) == 0 {
+		return Route{}, refuse(pb.Code_FORBIDDEN, "topic %s has no readable queue", topic)
 	}
-	return brokers, nil
+	return route, nil
 }
 
 // maxEndpointsSize bounds the endpoints of a request, which the answer repeats for
@@ -116,6 +116,17 @@ func (c call) endpoints(asked *pb.Endpoints) *pb.Endpoints {
 // having returns the brokers for which queues is not 0.
 func (r Route) having(queues func(remoting.QueueData) int32) []remoting.QueueData {
 	return slices.DeleteFunc(slices.Clone(r.Brokers), func(q remoting.QueueData) bool { return queues(q) <= 0 })
+}
+
+// present returns those of brokers that have a master, or all if none has.
+func (r Route) present(brokers []remoting.QueueData) []remoting.QueueData {
+	if len(r.Away) == 0 {
+		return brokers
+	}
+	if rest := slices.DeleteFunc(slices.Clone(brokers), func(q remoting.QueueData) bool { return slices.Contains(r.Away, q.BrokerName) }); len(rest) > 0 {
+		return rest
+	}
+	return brokers
 }
 
 func readQueues(q remoting.QueueData) int32 {

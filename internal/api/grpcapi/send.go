@@ -3,6 +3,7 @@ package grpcapi
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"sync/atomic"
 
@@ -26,7 +27,7 @@ func (s service) SendMessage(ctx context.Context, req *pb.SendMessageRequest) (*
 		if err != nil {
 			return err
 		}
-		writable, err := s.writable(ctx, topic, req.Messages)
+		writable, err := s.writable(ctx, topic, req.Messages...)
 		if err != nil {
 			return err
 		}
@@ -74,33 +75,46 @@ func (s *Server) checkSend(c call, messages []*pb.Message) (string, error) {
 	return topic, nil
 }
 
-// writable returns the brokers that take these messages of a topic, at least one.
-func (s *Server) writable(ctx context.Context, topic string, messages []*pb.Message) ([]remoting.QueueData, error) {
+// writable returns the route of a topic with the brokers that take these messages, at least one.
+func (s *Server) writable(ctx context.Context, topic string, messages ...*pb.Message) (Route, error) {
 	route, err := s.opts.Cluster.Route(ctx, topic)
 	if err != nil {
-		return nil, err
+		return Route{}, err
 	}
 	for _, m := range messages {
 		if err := route.checkType(typeOf(m.SystemProperties)); err != nil {
-			return nil, err
+			return Route{}, err
 		}
 	}
-	brokers := route.having(writeQueues)
-	if len(brokers) == 0 {
-		return nil, refuse(pb.Code_FORBIDDEN, "topic %s has no writable queue", topic)
+	route.Brokers = route.having(writeQueues)
+	if len(route.Brokers) == 0 {
+		return Route{}, refuse(pb.Code_FORBIDDEN, "topic %s has no writable queue", topic)
 	}
-	return brokers, nil
+	return route, nil
+}
+
+// chooseQueue returns the queue for a message. That of a message group does not depend on
+// which brokers have a master: in another queue the message could overtake earlier ones.
+func (s *Server) chooseQueue(in *pb.Message, writable Route) (broker string, queueID int32, err error) {
+	switch group := in.SystemProperties.GetMessageGroup(); {
+	case group == "":
+		broker, queueID = s.turns.next(in.Topic.Name, writable.present(writable.Brokers))
+	case writable.Partial:
+		err = fmt.Errorf("%w: without a name server the queue of a message group is unknown", ErrNoMaster)
+	default:
+		broker, queueID = queueOfGroup(group, writable.Brokers)
+	}
+	return broker, queueID, err
 }
 
 // send stores one message and fills in its entry.
-func (s *Server) send(ctx context.Context, c call, in *pb.Message, writable []remoting.QueueData, entry *pb.SendResultEntry) error {
+func (s *Server) send(ctx context.Context, c call, in *pb.Message, writable Route, entry *pb.SendResultEntry) error {
 	m, topic := toStored(in, c.client.RemoteAddr()), in.Topic.Name
-	var name string
-	if group := in.SystemProperties.GetMessageGroup(); group != "" {
-		name, m.QueueID = queueOfGroup(group, writable)
-	} else {
-		name, m.QueueID = s.turns.next(topic, writable)
+	name, queueID, err := s.chooseQueue(in, writable)
+	if err != nil {
+		return err
 	}
+	m.QueueID = queueID
 	broker, err := s.opts.Cluster.Broker(ctx, name)
 	if err != nil {
 		return err

@@ -21,6 +21,9 @@ import (
 var (
 	ErrNoBroker    = errors.New("no such broker")
 	ErrSyncTimeout = errors.New("the message is stored, but was not flushed in time")
+	// ErrNoMaster says that a call has not reached a working master, or has lost it before
+	// the response. The call may have had its effect.
+	ErrNoMaster = errors.New("no master serves the call at present")
 )
 
 // errorCodes maps errors to status codes. The first row that matches applies; any

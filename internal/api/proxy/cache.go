@@ -12,7 +12,9 @@ import (
 )
 
 const (
-	freshFor   = 2 * time.Second
+	freshFor = 2 * time.Second
+	// recentFor takes the place of freshFor for a caller that waits for a change.
+	recentFor  = 100 * time.Millisecond
 	maxEntries = 50_000
 )
 
@@ -52,6 +54,7 @@ type patience int
 const (
 	waitIfNone   patience = iota
 	waitIfFailed          // also if the old answer is an error and no longer fresh
+	waitIfStale           // unless the old answer is recent
 	waitAlways
 )
 
@@ -62,6 +65,21 @@ func (c *cache[T]) get(ctx context.Context, key string) (T, error) {
 // getFresh waits for a new answer. Concurrent calls share one fetch.
 func (c *cache[T]) getFresh(ctx context.Context, key string) (T, error) {
 	return c.await(ctx, key, waitAlways)
+}
+
+// getRecent is getFresh for callers that ask again and again.
+func (c *cache[T]) getRecent(ctx context.Context, key string) (T, error) {
+	return c.await(ctx, key, waitIfStale)
+}
+
+// last returns the last good answer, or the zero value. It fetches nothing.
+func (c *cache[T]) last(key string) (value T) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if e := c.entries[key]; e != nil && e.err == nil {
+		return e.value
+	}
+	return value
 }
 
 // getRetrying is get for a caller that cannot go on after an error.
@@ -95,7 +113,11 @@ func (c *cache[T]) look(key string, p patience) (*entry[T], <-chan struct{}) {
 		e = &entry[T]{err: errNotFetched}
 		c.entries[key] = e
 	}
-	old := time.Since(e.fetched) >= freshFor
+	age := time.Since(e.fetched)
+	if p == waitIfStale && age >= recentFor {
+		p = waitAlways
+	}
+	old := age >= freshFor
 	if e.fetching == nil && (old || p == waitAlways) {
 		e.fetching = make(chan struct{})
 		c.spawn(func(ctx context.Context) { c.refresh(ctx, key, e) })

@@ -4,7 +4,6 @@
 package proxy
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -46,6 +45,7 @@ type Cluster struct {
 	names  *nameservers.List
 
 	masters cache[map[string]string] // under the key "": addresses by broker name, "" without a master
+	roster  roster
 	routes  cache[grpcapi.Route]
 	groups  cache[groupAnswer]
 	members sync.Map // *grpcapi.Client to *member
@@ -65,12 +65,12 @@ func New(opts Options) *Cluster {
 	c.useNameServers(opts.NameServers)
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	c.masters.fetch, c.masters.spawn, c.masters.keep = c.fetchMasters, c.spawn, c.keepMasters
-	c.routes.fetch, c.routes.spawn, c.routes.keep = c.fetchRoute, c.spawn, c.keepRoute
+	c.routes.fetch, c.routes.spawn = c.fetchRoute, c.spawn
 	c.groups.fetch, c.groups.spawn, c.groups.keep = c.fetchGroup, c.spawn, keepGroup
 	c.spawn(func(ctx context.Context) {
 		base.Every(ctx.Done(), idleLimit, func() {
 			c.masters.forgetIdle(idleLimit)
-			c.routes.forgetIdle(idleLimit)
+			c.routes.forgetIdle(absenceTime)
 			c.groups.forgetIdle(idleLimit)
 		})
 	})
@@ -99,28 +99,8 @@ func (c *Cluster) alone(ctx context.Context) bool {
 	if !c.leads() {
 		return false
 	}
-	masters, _ := c.masters.get(ctx, "") // without a name server the local broker still serves
-	_, listed := masters[c.opts.Local.Name]
-	return len(masters) == 0 || len(masters) == 1 && listed
-}
-
-// Route implements grpcapi.Cluster.
-func (c *Cluster) Route(ctx context.Context, topic string) (grpcapi.Route, error) {
-	if !c.leads() {
-		return c.routes.getRetrying(ctx, topic)
-	}
-	local, localErr := c.opts.Local.Route(ctx, topic)
-	if localErr == nil && c.alone(ctx) {
-		return local, nil
-	}
-	route, err := c.routes.get(ctx, topic)
-	switch {
-	case err == nil && slices.ContainsFunc(route.Brokers, func(q remoting.QueueData) bool { return q.BrokerName != c.opts.Local.Name }):
-		return route, nil
-	case err != nil && localErr != nil && !c.alone(ctx):
-		return route, err
-	}
-	return local, localErr
+	_, _ = c.masters.get(ctx, "") // updates the roster; without a name server the local broker still serves
+	return !c.roster.hasOtherThan(c.opts.Local.Name)
 }
 
 // Group implements grpcapi.Cluster.
@@ -142,15 +122,18 @@ func (c *Cluster) Broker(ctx context.Context, name string) (grpcapi.Broker, erro
 
 func (c *Cluster) remote(ctx context.Context, name string) (remote, error) {
 	masters, err := c.masters.get(ctx, "")
-	if masters[name] == "" {
+	switch {
+	case masters[name] != "":
+	case c.roster.has(name):
+		masters, err = c.masters.getRecent(ctx, "")
+	default:
 		masters, err = c.masters.getFresh(ctx, "")
 	}
-	addr, known := masters[name]
-	switch {
+	switch addr := masters[name]; {
 	case addr != "":
 		return remote{cluster: c, client: c.client, pops: c.client, name: name, addr: addr}, nil
-	case known:
-		err = fmt.Errorf("broker %s has no master at the moment", name)
+	case c.roster.has(name):
+		err = fmt.Errorf("broker %s: %w", name, grpcapi.ErrNoMaster)
 	case err == nil || c.leads():
 		err = fmt.Errorf("%.127q: %w", name, grpcapi.ErrNoBroker)
 	}
@@ -203,6 +186,7 @@ func (c *Cluster) fetchMasters(ctx context.Context, _ string) (map[string]string
 	for name, b := range info.BrokerAddrTable {
 		masters[name] = b.BrokerAddrs[0]
 	}
+	c.roster.update(masters)
 	return masters, nil
 }
 
@@ -226,55 +210,9 @@ func (c *Cluster) keepMasters(ctx context.Context, _ string, last, now map[strin
 	return true
 }
 
-// keepRoute keeps a route while a name server lacks masters that still have the topic.
-// Without them message groups would map to other queues and lose their order.
-func (c *Cluster) keepRoute(ctx context.Context, topic string, last, now grpcapi.Route, kept time.Duration) (keep bool) {
-	for _, q := range last.Brokers {
-		if slices.ContainsFunc(now.Brokers, func(other remoting.QueueData) bool { return other.BrokerName == q.BrokerName }) {
-			continue
-		}
-		b, err := c.remote(ctx, q.BrokerName)
-		if err == nil {
-			_, err = c.topicConfig(ctx, b.addr, topic)
-		}
-		if err != nil {
-			return false
-		}
-		keep = kept < registerTime
-	}
-	return keep
-}
-
 func (c *Cluster) topicConfig(ctx context.Context, addr, topic string) (config remoting.TopicConfig, err error) {
 	err = c.ask(ctx, addr, remoting.NewRequest(remoting.ReqGetTopicConfig, &remoting.GetTopicConfigRequest{Topic: topic}), &config)
 	return config, err
-}
-
-// fetchRoute takes the queues from a name server, and the type from the first
-// broker that tells it.
-func (c *Cluster) fetchRoute(ctx context.Context, topic string) (grpcapi.Route, error) {
-	data, err := c.names.Route(ctx, topic)
-	if err != nil {
-		return grpcapi.Route{}, withKind(err)
-	}
-	route, typed := grpcapi.Route{Brokers: data.QueueDatas}, false
-	slices.SortFunc(route.Brokers, func(a, b remoting.QueueData) int { return cmp.Compare(a.BrokerName, b.BrokerName) })
-	var writable []remoting.QueueData
-	for _, q := range route.Brokers {
-		b, err := c.remote(ctx, q.BrokerName)
-		if err != nil {
-			continue
-		}
-		if writable = append(writable, q); !typed {
-			config, err := c.topicConfig(ctx, b.addr, topic)
-			route.Type, typed = config.Attributes["message.type"], err == nil
-		}
-	}
-	// Clients keep a route for 30 s, so one is never emptied for a fail-over.
-	if len(writable) > 0 {
-		route.Brokers = writable
-	}
-	return route, nil
 }
 
 // A groupAnswer is what the masters said about a group.

@@ -3,6 +3,7 @@ package proxy
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"sync"
 	"testing"
@@ -30,7 +31,7 @@ func TestHasDefaults(t *testing.T) {
 
 // A mockBroker has the topic T and the group G until a test changes it.
 type mockBroker struct {
-	down, unlisted, lacksTopic, ordered bool
+	down, unlisted, masterless, lacksTopic, ordered bool
 }
 
 // A mock plays the name server "names" and the brokers "a" and "b" in virtual time. The
@@ -82,6 +83,9 @@ func (m *mock) answer(addr string, code int32) (*remoting.Command, error) {
 			continue
 		}
 		info.BrokerAddrTable[name] = remoting.BrokerData{BrokerName: name, BrokerAddrs: map[int64]string{0: name}}
+		if b.masterless {
+			info.BrokerAddrTable[name] = remoting.BrokerData{BrokerName: name, BrokerAddrs: map[int64]string{1: name}}
+		}
 		if !b.lacksTopic {
 			route.QueueDatas = append(route.QueueDatas, remoting.QueueData{BrokerName: name, ReadQueueNums: 1, WriteQueueNums: 1, Perm: 6})
 		}
@@ -172,6 +176,30 @@ func TestRouteOutlastsRestartOfNameServer(t *testing.T) {
 			}
 		}
 	})
+}
+
+// replicas 14
+func TestBrokerWithoutAMasterStaysInTheRoute(t *testing.T) {
+	gone := mockBroker{unlisted: true, down: true}
+	for name, c := range map[string]struct {
+		before, outage time.Duration
+		b              mockBroker
+		want           string
+	}{
+		"only slaves are listed":         {freshFor, 2 * absenceTime, mockBroker{masterless: true}, "2 [b]"},
+		"the proxy starts in the outage": {0, freshFor, mockBroker{masterless: true}, "2 [b]"},
+		"no member is listed":            {freshFor, absenceTime / 2, gone, "2 [b]"},
+		"the broker is retired":          {freshFor, absenceTime + time.Minute, gone, "1 []"},
+	} {
+		withMock(t, func(t *testing.T, m *mock) {
+			m.become(mockBroker{}, mockBroker{}, c.before)
+			m.become(mockBroker{}, c.b, c.outage)
+			route, err := m.Route(t.Context(), "T")
+			if got := fmt.Sprint(len(route.Brokers), route.Away); got != c.want || err != nil {
+				t.Errorf("%s: brokers and those away: %s, %v; want %s", name, got, err, c.want)
+			}
+		})
+	}
 }
 
 func TestTopicIsAbsentOnlyIfNoNameServerHasIt(t *testing.T) {

@@ -1,0 +1,101 @@
+package proxy
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/gantrymq/gantry/internal/api/grpcapi"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// Route implements grpcapi.Cluster.
+func (c *Cluster) Route(ctx context.Context, topic string) (grpcapi.Route, error) {
+	if !c.leads() {
+		return c.routes.getRetrying(ctx, topic)
+	}
+	local, localErr := c.opts.Local.Route(ctx, topic)
+	if localErr == nil && c.alone(ctx) {
+		return local, nil
+	}
+	route, err := c.routes.get(ctx, topic)
+	switch {
+	case err == nil && slices.ContainsFunc(route.Brokers, func(q remoting.QueueData) bool { return q.BrokerName != c.opts.Local.Name }):
+		return route, nil
+	case err != nil && localErr != nil && !c.alone(ctx):
+		return route, err
+	}
+	local.Partial = err != nil && !isAbsent(err)
+	return local, localErr
+}
+
+// fetchRoute takes the queues from a name server, and the type from the first broker that
+// tells it.
+//
+// A name server drops a broker when its last member stops, and knows no broker after its
+// own restart. If the route followed it, message groups would map to other queues and lose
+// their order. So a broker of the last route stays until it says that it lacks the topic,
+// or is no longer expected back.
+func (c *Cluster) fetchRoute(ctx context.Context, topic string) (grpcapi.Route, error) {
+	data, err := c.names.Route(ctx, topic)
+	err = withKind(err)
+	if err != nil && !isAbsent(err) {
+		return grpcapi.Route{}, err
+	}
+	last := c.routes.last(topic)
+	route := grpcapi.Route{Type: last.Type, Brokers: data.QueueDatas}
+	for _, q := range last.Brokers {
+		listed := slices.ContainsFunc(data.QueueDatas, func(other remoting.QueueData) bool { return other.BrokerName == q.BrokerName })
+		if listed {
+			continue
+		}
+		_, err := c.topicAt(ctx, q.BrokerName, topic)
+		if isAbsent(err) || errors.Is(err, grpcapi.ErrNoBroker) {
+			continue
+		}
+		route.Brokers = append(route.Brokers, q)
+		if err != nil {
+			route.Away = append(route.Away, q.BrokerName)
+		}
+	}
+	if len(route.Brokers) == 0 {
+		return grpcapi.Route{}, err
+	}
+	slices.SortFunc(route.Brokers, func(a, b remoting.QueueData) int { return cmp.Compare(a.BrokerName, b.BrokerName) })
+	c.describe(ctx, topic, &route)
+	return route, nil
+}
+
+// describe adds to a route the brokers without a master, and the type of its topic.
+func (c *Cluster) describe(ctx context.Context, topic string, route *grpcapi.Route) {
+	typed := false
+	for _, q := range route.Brokers {
+		if slices.Contains(route.Away, q.BrokerName) {
+			continue
+		}
+		if _, err := c.Broker(ctx, q.BrokerName); err != nil {
+			route.Away = append(route.Away, q.BrokerName)
+		} else if !typed {
+			if config, err := c.topicAt(ctx, q.BrokerName, topic); err == nil {
+				route.Type, typed = config.Attributes["message.type"], true
+			}
+		}
+	}
+}
+
+// topicAt asks the master of a broker for the configuration of a topic.
+func (c *Cluster) topicAt(ctx context.Context, broker, topic string) (remoting.TopicConfig, error) {
+	if c.isLocal(broker) {
+		config, err := c.opts.Local.Ops.Topic(topic)
+		if err != nil {
+			return remoting.TopicConfig{}, err
+		}
+		return *config, nil
+	}
+	b, err := c.remote(ctx, broker)
+	if err != nil {
+		return remoting.TopicConfig{}, err
+	}
+	return c.topicConfig(ctx, b.addr, topic)
+}
