@@ -39,7 +39,7 @@ func (b *Broker) newGRPC() func(net.Conn) {
 		return nil
 	}
 	local := &grpcapi.Local{
-		Name: b.config().BrokerName, Ops: b.ops, Members: b.clients,
+		Name: b.config().BrokerName, Ops: b.ops, Members: b.clients, Controlled: b.config().EnableControllerMode,
 		Permission: func() int32 { return b.config().BrokerPermission },
 	}
 	cluster := proxy.New(proxy.Options{

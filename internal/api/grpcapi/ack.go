@@ -24,13 +24,29 @@ func (s service) AckMessage(ctx context.Context, req *pb.AckMessageRequest) (*pb
 			return refuse(pb.Code_BAD_REQUEST, "%d entries, not between 1 and %d", n, maxEntries)
 		}
 		for _, e := range req.Entries {
-			err := s.settle(ctx, group, topic, e.ReceiptHandle, func(b Broker, r Receipt) error { return b.Ack(ctx, r) })
+			err := s.settle(ctx, group, topic, e.ReceiptHandle, ackOnce(ctx))
 			resp.Entries = append(resp.Entries, &pb.AckMessageResultEntry{MessageId: e.MessageId, ReceiptHandle: e.ReceiptHandle, Status: statusOf(refuseVoid(err))})
 		}
 		return summarize(resp.Entries)
 	})
 	return resp, nil
 }
+
+// ackOnce returns the attempts of one ack. An attempt that failed in a fail-over may have
+// had its effect, so the next one succeeds although the message is no longer in flight.
+func ackOnce(ctx context.Context) func(Broker, Receipt) error {
+	tried := false
+	return func(b Broker, r Receipt) error {
+		err := b.Ack(ctx, r)
+		if tried && errors.Is(err, popwire.ErrStaleHandle) && !r.isExpired() {
+			return nil
+		}
+		tried = true
+		return err
+	}
+}
+
+func (r Receipt) isExpired() bool { return r.Handle.VisibleAt() < time.Now().UnixMilli() }
 
 // ChangeInvisibleDuration sets when a message comes again. Push consumers refuse a
 // message this way.
@@ -80,12 +96,9 @@ func (s *Server) settle(ctx context.Context, group, topic, handle string, f func
 	if err != nil {
 		return err
 	}
-	broker, err := s.opts.Cluster.Broker(ctx, r.Handle.Broker)
 	return s.leases.settle(r, func(current Receipt) error {
-		switch {
-		case err == nil:
-			return f(broker, current)
-		case errors.Is(err, ErrNoBroker) && current.Handle.VisibleAt() < time.Now().UnixMilli(): // it may never come back
+		err := s.atMaster(ctx, r.Handle.Broker, func(b Broker) error { return f(b, current) })
+		if errors.Is(err, ErrNoBroker) && current.isExpired() { // it may never come back
 			return popwire.ErrStaleHandle
 		}
 		return err

@@ -6,9 +6,12 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
+	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -83,5 +86,89 @@ func TestMessageGroupKeepsItsQueueWhileABrokerIsAway(t *testing.T) {
 		g.set(false, true)
 		equal(t, "part of the route", c.trySend(c.message("m", fifo)).Status.Code, pb.Code_INTERNAL_SERVER_ERROR)
 		c.send("without a group")
+	})
+}
+
+// electing loses the response to the first call of each outage, and then has no master for a second.
+type electing struct {
+	*Local
+	mu    sync.Mutex
+	armed bool
+	until time.Time
+}
+
+func (e *electing) arm() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.armed = true
+}
+
+func (e *electing) lose(err error) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if !e.armed {
+		return err
+	}
+	e.armed, e.until = false, time.Now().Add(time.Second)
+	return ErrNoMaster
+}
+
+func (e *electing) Broker(context.Context, string) (Broker, error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if time.Now().Before(e.until) {
+		return nil, ErrNoMaster
+	}
+	return e, nil
+}
+
+func (e *electing) Send(ctx context.Context, m *message.Message) (Sent, error) {
+	sent, err := e.Local.Send(ctx, m)
+	return sent, e.lose(err)
+}
+
+func (e *electing) Pop(ctx context.Context, req ops.PopRequest) (popwire.Result, error) {
+	if err := e.lose(nil); err != nil {
+		return popwire.Result{}, err
+	}
+	return e.Local.Pop(ctx, req)
+}
+
+func (e *electing) Ack(ctx context.Context, r Receipt) error { return e.lose(e.Local.Ack(ctx, r)) }
+
+func (e *electing) ChangeInvisible(ctx context.Context, r Receipt, d time.Duration) (popwire.Handle, error) {
+	h, err := e.Local.ChangeInvisible(ctx, r, d)
+	return h, e.lose(err)
+}
+
+func (e *electing) EndTransaction(ctx context.Context, o Outcome) error {
+	return e.lose(e.Local.EndTransaction(ctx, o))
+}
+
+// replicas 12
+func TestCallsOutlastAnElection(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig, _ *testClient) {
+		e := new(electing)
+		r.wrap = func(l *Local) Cluster { e.Local = l; return e }
+		c := r.restart()
+		e.arm()
+		c.send("m", fifo)
+		e.arm()
+		got := c.expect("m/1 m/1")
+		equal(t, "id of the repeated message", got.messages[1].SystemProperties.MessageId, "m")
+		e.arm()
+		equal(t, "change", c.change(got.handle(), time.Hour), pb.Code_OK)
+		e.arm()
+		equal(t, "ack", c.ack(got.handle()), pb.Code_OK)
+		id := c.send("half", half).TransactionId
+		e.arm()
+		equal(t, "commit", c.end(id, pb.TransactionResolution_COMMIT), pb.Code_OK)
+		c.expect("half/1")
+
+		e.arm()
+		hasty, cancel := context.WithTimeout(c.ctx, time.Second/2)
+		defer cancel()
+		c.ctx = hasty
+		equal(t, "no master within the deadline", c.trySend(c.message("late")).Status.Code, pb.Code_INTERNAL_SERVER_ERROR)
 	})
 }

@@ -1,7 +1,9 @@
 package grpcapi
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -10,6 +12,7 @@ import (
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 // Local is the Cluster and the Broker for the broker of this process.
@@ -19,6 +22,18 @@ type Local struct {
 	Members *membership.Registry
 	// Permission returns the setting brokerPermission.
 	Permission func() int32
+	// Controlled is set if a controller replaces this broker when it cannot write.
+	Controlled bool
+}
+
+// withFailOver makes an ErrNoMaster of an error after which another master takes over: the
+// role ended while the call waited for slaves, or the store takes no messages.
+func (l *Local) withFailOver(err error) error {
+	deposed := errors.Is(err, ops.ErrSlaveTimeout) && !l.Ops.IsMaster()
+	if deposed || l.Controlled && errors.Is(err, ops.NotStored(store.ServiceNotAvailable)) {
+		return fmt.Errorf("%w: %w", ErrNoMaster, err)
+	}
+	return err
 }
 
 // Route implements Cluster.
@@ -73,6 +88,9 @@ func (l *Local) Withdraw(c *Client, hb *remoting.Heartbeat) {
 // Send implements Broker.
 func (l *Local) Send(ctx context.Context, m *message.Message) (Sent, error) {
 	res, err := l.Ops.Send(ctx, &ops.SendRequest{Message: *m, MaxRetries: -1})
+	if failed := l.withFailOver(cmp.Or(err, res.Unreplicated)); errors.Is(failed, ErrNoMaster) {
+		return Sent{}, failed
+	}
 	sent := Sent{QueueOffset: res.Stored.QueueOffset, At: res.Stored.PhysicalOffset, RecallHandle: res.RecallHandle, Unsafe: res.Unreplicated}
 	if res.SyncTimedOut {
 		sent.Unsafe = ErrSyncTimeout
@@ -85,12 +103,13 @@ func (l *Local) EndTransaction(ctx context.Context, o Outcome) error {
 	_, err := l.Ops.EndTransaction(ctx, ops.EndRequest{
 		ProducerGroup: o.Topic, Topic: o.Topic, UniqKey: o.MessageID, At: o.At, QueueOffset: o.QueueOffset, Commit: o.Commit, FromCheck: o.FromCheck,
 	})
-	return err
+	return l.withFailOver(err)
 }
 
 // Recall implements Broker.
 func (l *Local) Recall(ctx context.Context, topic, handle string) (string, error) {
-	return l.Ops.Recall(ctx, ops.RecallRequest{Topic: topic, Handle: handle, ProducerGroup: topic})
+	id, err := l.Ops.Recall(ctx, ops.RecallRequest{Topic: topic, Handle: handle, ProducerGroup: topic})
+	return id, l.withFailOver(err)
 }
 
 // Pop implements Broker.
@@ -100,15 +119,16 @@ func (l *Local) Pop(ctx context.Context, req ops.PopRequest) (popwire.Result, er
 
 // Ack implements Broker.
 func (l *Local) Ack(ctx context.Context, r Receipt) error {
-	return l.Ops.Ack(ctx, r.Group, r.Topic, r.Handle)
+	return l.withFailOver(l.Ops.Ack(ctx, r.Group, r.Topic, r.Handle))
 }
 
 // ChangeInvisible implements Broker.
 func (l *Local) ChangeInvisible(ctx context.Context, r Receipt, d time.Duration) (popwire.Handle, error) {
-	return l.Ops.ChangeInvisible(ctx, r.Group, r.Topic, r.Handle, d)
+	h, err := l.Ops.ChangeInvisible(ctx, r.Group, r.Topic, r.Handle, d)
+	return h, l.withFailOver(err)
 }
 
 // DeadLetter implements Broker.
 func (l *Local) DeadLetter(ctx context.Context, r Receipt) error {
-	return l.Ops.DeadLetter(ctx, r.Group, r.Topic, r.Handle)
+	return l.withFailOver(l.Ops.DeadLetter(ctx, r.Group, r.Topic, r.Handle))
 }

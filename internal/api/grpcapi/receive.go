@@ -38,7 +38,8 @@ var errNothing = refuse(pb.Code_MESSAGE_NOT_FOUND, "no new message")
 type receive struct {
 	ops.PopRequest
 	client      *Client
-	broker      Broker
+	brokerName  string
+	broker      Broker // its master at the last pop
 	filter      *membership.Subscription
 	maxAttempts int32
 }
@@ -161,11 +162,8 @@ func (s *Server) locate(ctx context.Context, r *receive, req *pb.ReceiveMessageR
 	if l := r.client.Language(); r.Ordered && req.AutoRenew && (l == remoting.LanguageCPP || l == remoting.LanguageDotNet) {
 		r.MaxMessages = min(r.MaxMessages, 1)
 	}
-	r.broker, err = s.opts.Cluster.Broker(ctx, at.BrokerName)
-	if f, ok := r.broker.(Forwarder); ok && err == nil {
-		r.broker = f.For(r.client)
-	}
-	return err
+	r.brokerName = at.BrokerName
+	return nil
 }
 
 // pollingTime returns how long to wait for messages; asked is 0 if the client leaves
@@ -212,7 +210,7 @@ func (s *Server) poll(ctx context.Context, r *receive) ([]delivery, error) {
 		return nil, errNothing
 	}
 	for end := time.Now().Add(r.Wait); r.Wait > 0 && r.client.ctx.Err() == nil; r.Wait = time.Until(end) {
-		popped, err := r.broker.Pop(polling, r.PopRequest)
+		popped, err := s.pop(polling, r, end)
 		if err != nil && polling.Err() == nil {
 			return nil, err
 		}
@@ -229,6 +227,19 @@ func (s *Server) poll(ctx context.Context, r *receive) ([]delivery, error) {
 		}
 	}
 	return nil, errNothing
+}
+
+// pop waits until end for messages, and follows the master when that changes.
+func (s *Server) pop(ctx context.Context, r *receive, end time.Time) (popped popwire.Result, err error) {
+	err = s.atMaster(ctx, r.brokerName, func(b Broker) (err error) {
+		if f, ok := b.(Forwarder); ok {
+			b = f.For(r.client)
+		}
+		r.broker, r.Wait = b, max(time.Until(end), 0)
+		popped, err = b.Pop(ctx, r.PopRequest)
+		return err
+	})
+	return popped, err
 }
 
 // sortOut returns the messages that are for the client. It makes dead letters of

@@ -107,19 +107,28 @@ func (s *Server) chooseQueue(in *pb.Message, writable Route) (broker string, que
 	return broker, queueID, err
 }
 
-// send stores one message and fills in its entry.
+// send stores one message and fills in its entry. Each attempt chooses the queue again, so
+// a message without a message group need not wait for an election.
 func (s *Server) send(ctx context.Context, c call, in *pb.Message, writable Route, entry *pb.SendResultEntry) error {
-	m, topic := toStored(in, c.client.RemoteAddr()), in.Topic.Name
-	name, queueID, err := s.chooseQueue(in, writable)
-	if err != nil {
+	var name string
+	var sent Sent
+	topic := in.Topic.Name
+	err := s.retry(ctx, func(again bool) (err error) {
+		if again {
+			if writable, err = s.writable(ctx, topic, in); err != nil {
+				return err
+			}
+		}
+		m := toStored(in, c.client.RemoteAddr())
+		if name, m.QueueID, err = s.chooseQueue(in, writable); err != nil {
+			return err
+		}
+		broker, err := s.opts.Cluster.Broker(ctx, name)
+		if err == nil {
+			sent, err = broker.Send(ctx, &m)
+		}
 		return err
-	}
-	m.QueueID = queueID
-	broker, err := s.opts.Cluster.Broker(ctx, name)
-	if err != nil {
-		return err
-	}
-	sent, err := broker.Send(ctx, &m)
+	})
 	if err != nil {
 		return err
 	}
@@ -185,11 +194,7 @@ func (s service) EndTransaction(ctx context.Context, req *pb.EndTransactionReque
 		if !outcome.Commit && req.Resolution != pb.TransactionResolution_ROLLBACK {
 			return nil
 		}
-		broker, err := s.opts.Cluster.Broker(ctx, name)
-		if err != nil {
-			return err
-		}
-		return endTransaction(ctx, broker, outcome)
+		return s.atMaster(ctx, name, func(b Broker) error { return endTransaction(ctx, b, outcome) })
 	})}, nil
 }
 
@@ -224,13 +229,11 @@ func (s service) RecallMessage(ctx context.Context, req *pb.RecallMessageRequest
 		if err != nil {
 			return err
 		}
-		broker, err := s.opts.Cluster.Broker(ctx, handle.Broker)
-		if err != nil {
+		return s.atMaster(ctx, handle.Broker, func(b Broker) error {
+			id, err := b.Recall(ctx, topic, req.RecallHandle)
+			resp.MessageId = validText(id)
 			return err
-		}
-		id, err := broker.Recall(ctx, topic, req.RecallHandle)
-		resp.MessageId = validText(id)
-		return err
+		})
 	})
 	return resp, nil
 }

@@ -72,6 +72,9 @@ func (c *cache[T]) getRecent(ctx context.Context, key string) (T, error) {
 	return c.await(ctx, key, waitIfStale)
 }
 
+// renew fetches a new answer in the background, unless the old one is recent.
+func (c *cache[T]) renew(key string) { c.look(key, waitIfStale) }
+
 // last returns the last good answer, or the zero value. It fetches nothing.
 func (c *cache[T]) last(key string) (value T) {
 	c.mu.Lock()

@@ -50,6 +50,9 @@ type Cluster struct {
 	groups  cache[groupAnswer]
 	members sync.Map // *grpcapi.Client to *member
 
+	links    sync.Map // *remoting.Conn to *link
+	watching sync.Once
+
 	popsMu sync.Mutex
 	pops   map[*grpcapi.Client]*remoting.Client
 
@@ -131,13 +134,17 @@ func (c *Cluster) remote(ctx context.Context, name string) (remote, error) {
 	}
 	switch addr := masters[name]; {
 	case addr != "":
-		return remote{cluster: c, client: c.client, pops: c.client, name: name, addr: addr}, nil
+		return c.remoteAt(name, addr), nil
 	case c.roster.has(name):
 		err = fmt.Errorf("broker %s: %w", name, grpcapi.ErrNoMaster)
 	case err == nil || c.leads():
 		err = fmt.Errorf("%.127q: %w", name, grpcapi.ErrNoBroker)
 	}
 	return remote{}, err
+}
+
+func (c *Cluster) remoteAt(name, addr string) remote {
+	return remote{cluster: c, client: c.client, pops: c.client, name: name, addr: addr}
 }
 
 // popsOf returns the remoting client for the pops of a consumer. It closes when the
@@ -161,17 +168,6 @@ func (c *Cluster) popsOf(consumer *grpcapi.Client) *remoting.Client {
 		delete(c.pops, consumer)
 	})
 	return pops
-}
-
-// ask sends a request and decodes the body of its answer.
-func (c *Cluster) ask(ctx context.Context, addr string, req *remoting.Command, body remoting.Body) error {
-	ctx, cancel := context.WithTimeout(ctx, lookUpTimeout)
-	defer cancel()
-	resp, err := forward(ctx, c.client, addr, req)
-	if err != nil {
-		return err
-	}
-	return remoting.DecodeBody(resp.Body, body)
 }
 
 func (c *Cluster) fetchMasters(ctx context.Context, _ string) (map[string]string, error) {
@@ -202,17 +198,12 @@ func (c *Cluster) keepMasters(ctx context.Context, _ string, last, now map[strin
 	}
 	for name, addr := range last {
 		if _, listed := now[name]; !listed && addr != "" {
-			if _, err := c.topicConfig(ctx, addr, name); err != nil && !isAbsent(err) { // a broker has a topic of its name, but any answer will do
+			if _, err := c.remoteAt(name, addr).topicConfig(ctx, name); err != nil && !isAbsent(err) { // a broker has a topic of its name, but any answer will do
 				return false
 			}
 		}
 	}
 	return true
-}
-
-func (c *Cluster) topicConfig(ctx context.Context, addr, topic string) (config remoting.TopicConfig, err error) {
-	err = c.ask(ctx, addr, remoting.NewRequest(remoting.ReqGetTopicConfig, &remoting.GetTopicConfigRequest{Topic: topic}), &config)
-	return config, err
 }
 
 // A groupAnswer is what the masters said about a group.
@@ -242,7 +233,7 @@ func (c *Cluster) fetchGroup(ctx context.Context, group string) (found groupAnsw
 		asking.Go(func() {
 			var b remote
 			if b, errs[i] = c.remote(ctx, name); errs[i] == nil {
-				errs[i] = c.ask(ctx, b.addr, remoting.NewRequest(remoting.ReqGetSubscriptionGroupConfig, &remoting.GroupRequest{Group: group}), &configs[i])
+				errs[i] = b.ask(ctx, remoting.NewRequest(remoting.ReqGetSubscriptionGroupConfig, &remoting.GroupRequest{Group: group}), &configs[i])
 			}
 		})
 	}

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,6 +33,11 @@ func TestHasDefaults(t *testing.T) {
 // A mockBroker has the topic T and the group G until a test changes it.
 type mockBroker struct {
 	down, unlisted, masterless, lacksTopic, ordered bool
+	// The first master responds to nothing, or responds to sends with sendCode.
+	frozen   bool
+	sendCode int32
+	// successor is the address of a new master.
+	successor string
 }
 
 // A mock plays the name server "names" and the brokers "a" and "b" in virtual time. The
@@ -53,9 +59,13 @@ func withMock(t *testing.T, f func(*testing.T, *mock)) {
 				return nil, ctx.Err()
 			}
 			mux := remoting.NewMux()
-			mux.Handle(func(_ context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
+			mux.Handle(func(ctx context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
+				if req.Code == remoting.ReqPopMessage || m.isFrozen(addr) {
+					<-ctx.Done()
+					return nil, ctx.Err()
+				}
 				return m.answer(addr, req.Code)
-			}, remoting.ReqGetBrokerClusterInfo, remoting.ReqGetRouteInfoByTopic, remoting.ReqGetTopicConfig, remoting.ReqGetSubscriptionGroupConfig)
+			}, remoting.ReqPopMessage, remoting.ReqSendMessage, remoting.ReqGetBrokerClusterInfo, remoting.ReqGetRouteInfoByTopic, remoting.ReqGetTopicConfig, remoting.ReqGetSubscriptionGroupConfig)
 			server, err := remoting.NewServer(remoting.ServerOptions{Options: remoting.Options{Mux: mux}})
 			if err != nil {
 				return nil, err
@@ -74,6 +84,12 @@ func withMock(t *testing.T, f func(*testing.T, *mock)) {
 	})
 }
 
+func (m *mock) isFrozen(addr string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.brokers[addr] != nil && m.brokers[addr].frozen
+}
+
 func (m *mock) answer(addr string, code int32) (*remoting.Command, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -82,7 +98,7 @@ func (m *mock) answer(addr string, code int32) (*remoting.Command, error) {
 		if b.unlisted || addr == "empty" {
 			continue
 		}
-		info.BrokerAddrTable[name] = remoting.BrokerData{BrokerName: name, BrokerAddrs: map[int64]string{0: name}}
+		info.BrokerAddrTable[name] = remoting.BrokerData{BrokerName: name, BrokerAddrs: map[int64]string{0: cmp.Or(b.successor, name)}}
 		if b.masterless {
 			info.BrokerAddrTable[name] = remoting.BrokerData{BrokerName: name, BrokerAddrs: map[int64]string{1: name}}
 		}
@@ -98,6 +114,8 @@ func (m *mock) answer(addr string, code int32) (*remoting.Command, error) {
 		body = &route
 	case b != nil && b.down:
 		return nil, errors.New("down")
+	case code == remoting.ReqSendMessage:
+		return remoting.NewResponse(b.sendCode, ""), nil
 	case code == remoting.ReqGetSubscriptionGroupConfig:
 		g := remoting.NewGroupConfig("G")
 		g.ConsumeMessageOrderly = b.ordered

@@ -13,6 +13,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
+	"github.com/gantrymq/gantry/internal/rpc/remark"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
@@ -54,29 +55,47 @@ var storedUnsafely = map[int32]error{
 
 // withKind gives the error in a server's answer its kind.
 func withKind(err error) error {
+	if remark.IsSystemError(err, remark.TooFewInSync) {
+		return &ops.Error{Kind: ops.ErrTooFewInSync, Text: err.Error()}
+	}
 	if code, ok := client.Code(err); ok && errorKinds[code] != nil {
 		return &ops.Error{Kind: errorKinds[code], Text: err.Error()}
 	}
 	return err
 }
 
-// forward returns an answer and the error in it. The answer is nil if none came.
-func forward(ctx context.Context, c *remoting.Client, addr string, req *remoting.Command) (*remoting.Command, error) {
-	resp, err := c.Invoke(ctx, addr, req)
+// call returns an answer and the error in it. The answer is nil if none came.
+func (b remote) call(ctx context.Context, req *remoting.Command) (*remoting.Command, error) {
+	resp, err := b.forward(ctx, b.client, req)
 	if err != nil {
 		return nil, err
 	}
 	return resp, withKind(resp.Err())
 }
 
-func (b remote) call(ctx context.Context, req *remoting.Command) (*remoting.Command, error) {
-	return forward(ctx, b.client, b.addr, req)
+// ask sends a request of the proxy's own and decodes the body of its answer.
+func (b remote) ask(ctx context.Context, req *remoting.Command, body remoting.Body) error {
+	resp, err := b.request(ctx, req, lookUpTimeout)
+	if err != nil {
+		return err
+	}
+	return remoting.DecodeBody(resp.Body, body)
+}
+
+// topicConfigRequest asks for a topic. Each broker has one of its own name.
+func topicConfigRequest(topic string) *remoting.Command {
+	return remoting.NewRequest(remoting.ReqGetTopicConfig, &remoting.GetTopicConfigRequest{Topic: topic})
+}
+
+func (b remote) topicConfig(ctx context.Context, topic string) (config remoting.TopicConfig, err error) {
+	err = b.ask(ctx, topicConfigRequest(topic), &config)
+	return config, err
 }
 
 func (b remote) heartbeat(ctx context.Context, language remoting.Language, hb *remoting.Heartbeat) error {
 	req := remoting.NewRequest(remoting.ReqHeartBeat, nil)
 	req.Language, req.Body = language, remoting.EncodeBody(hb)
-	_, err := b.call(ctx, req)
+	_, err := b.request(ctx, req, requestTimeout)
 	return err
 }
 
@@ -134,8 +153,12 @@ func (b remote) EndTransaction(ctx context.Context, o grpcapi.Outcome) error {
 		h.CommitOrRollback = remoting.TransactionCommit
 	}
 	resp, err := b.call(ctx, remoting.NewRequest(remoting.ReqEndTransaction, &h))
-	if resp != nil && resp.Code == remoting.CodeIllegalOperation {
+	switch {
+	case resp == nil:
+	case resp.Code == remoting.CodeIllegalOperation:
 		return &ops.Error{Kind: ops.ErrBeingChecked, Text: resp.Remark}
+	case resp.Code == remoting.CodeSlaveNotAvailable: // as a slave responds
+		return b.lost(err)
 	}
 	return err
 }
@@ -164,7 +187,7 @@ func (b remote) Pop(ctx context.Context, req ops.PopRequest) (popwire.Result, er
 	}
 	ctx, cancel := context.WithTimeout(ctx, req.Wait+popSlack)
 	defer cancel()
-	resp, err := b.pops.Invoke(ctx, b.addr, remoting.NewRequest(remoting.ReqPopMessage, &h))
+	resp, err := b.forward(ctx, b.pops, remoting.NewRequest(remoting.ReqPopMessage, &h))
 	if err != nil {
 		return popwire.Result{}, err
 	}
@@ -239,7 +262,7 @@ func (b remote) DeadLetter(ctx context.Context, r grpcapi.Receipt) error {
 // such a group sends back, and stores nothing. An unknown group gets the defaults.
 func (b remote) checkKeepsDeadLetters(ctx context.Context, group string) error {
 	var g remoting.GroupConfig
-	err := b.cluster.ask(ctx, b.addr, remoting.NewRequest(remoting.ReqGetSubscriptionGroupConfig, &remoting.GroupRequest{Group: group}), &g)
+	err := b.ask(ctx, remoting.NewRequest(remoting.ReqGetSubscriptionGroupConfig, &remoting.GroupRequest{Group: group}), &g)
 	switch {
 	case isAbsent(err):
 		return nil

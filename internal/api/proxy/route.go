@@ -97,5 +97,5 @@ func (c *Cluster) topicAt(ctx context.Context, broker, topic string) (remoting.T
 	if err != nil {
 		return remoting.TopicConfig{}, err
 	}
-	return c.topicConfig(ctx, b.addr, topic)
+	return b.topicConfig(ctx, topic)
 }

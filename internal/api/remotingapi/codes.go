@@ -35,6 +35,7 @@ var errorCodes = []struct {
 	{err: membership.ErrBadSubscription, code: remoting.CodeSubscriptionParseFailed},
 	{err: ops.ErrNoSlave, code: remoting.CodeSlaveNotAvailable},
 	{err: ops.ErrSlaveTimeout, code: remoting.CodeFlushSlaveTimeout},
+	{err: ops.ErrTooFewInSync, code: remoting.CodeSystemError, remark: remark.TooFewInSync},
 	{err: ops.ErrNotMaster, code: remoting.CodeServiceNotAvailable},
 	{err: ops.ErrCatchingUp, code: remoting.CodeServiceNotAvailable},
 	{err: ops.ErrUnreadable, code: remoting.CodeServiceNotAvailable}, // a replica takes SYSTEM_ERROR for another history

@@ -14,6 +14,10 @@ import (
 // invisible time that had no effect. Only a Gantry broker sends it.
 const StaleHandle = "the receipt handle is expired or unknown"
 
+// TooFewInSync is the remark of SYSTEM_ERROR for a message that was not stored because the
+// in-sync set is smaller than minInSyncReplicas.
+const TooFewInSync = "in-sync replicas not enough"
+
 // These remarks refuse a request that has no credentials.
 const (
 	NoAccessKey = "No accessKey is configured" // with an ACL file; a Java broker adds text around it

@@ -12,6 +12,7 @@ import (
 func TestRemarksNeverChange(t *testing.T) {
 	for _, tc := range []struct{ got, want string }{
 		{StaleHandle, "the receipt handle is expired or unknown"},
+		{TooFewInSync, "in-sync replicas not enough"},
 		{NoAccessKey, "No accessKey is configured"},
 		{NoUserName, "username cannot be null."},
 		{NoProducerGroup("P"), "the producer group[P] not exist"},

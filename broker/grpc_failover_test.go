@@ -1,0 +1,57 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
+)
+
+// replicas 12
+func TestGRPCClientFollowsTheMaster(t *testing.T) {
+	tier.Full(t, "it waits for three changes of master")
+	g := newReplicaGroup(t)
+	a, b := g.controlledPair()
+	bystander := g.start(nil, asControlled) // has no role, and only forwards
+	topic, group := &pb.Resource{Name: "T"}, &pb.Resource{Name: "CG"}
+	master, slave, ids := a, b, map[*groupMember]int64{a: 1, b: 2}
+	for i, endpoint := range []*groupMember{bystander, b, b} { // b is the old master, then the new one
+		ctx, service := dialGRPC(t, endpoint.b.addr, false)
+		ctx, cancel := context.WithTimeout(ctx, remotingtest.Limit)
+		defer cancel()
+		ok := func(resp interface{ GetStatus() *pb.Status }, err error) {
+			t.Helper()
+			if resp.GetStatus().GetCode() != pb.Code_OK {
+				t.Fatal(i, resp, err)
+			}
+		}
+		stream, err := service.ReceiveMessage(ctx, &pb.ReceiveMessageRequest{
+			Group: group, MessageQueue: &pb.MessageQueue{Topic: topic}, BatchSize: 1, InvisibleDuration: durationpb.New(time.Hour), LongPollingTimeout: durationpb.New(remotingtest.Limit),
+		})
+		a.must(err)
+		a.until("a held pop", func() bool {
+			n, _ := master.b.ops.WaitingPops(ops.PopRequest{Group: "CG", Topic: "T", QueueID: -1})
+			return n > 0
+		})
+		master, slave = slave, master
+		master.lead(ids[master], int32(2+i))
+		slave.follow(ids[slave], master)
+		master.agree(1, 2)
+		ok(service.SendMessage(ctx, &pb.SendMessageRequest{Messages: []*pb.Message{
+			{Topic: topic, Body: []byte("m"), SystemProperties: &pb.SystemProperties{MessageId: fmt.Sprint("id", i)}},
+		}}))
+		ok(stream.Recv())
+		got, err := stream.Recv()
+		a.must(err)
+		ok(service.AckMessage(ctx, &pb.AckMessageRequest{Group: group, Topic: topic, Entries: []*pb.AckMessageEntry{
+			{ReceiptHandle: got.GetMessage().GetSystemProperties().GetReceiptHandle()},
+		}}))
+	}
+}

@@ -1,0 +1,63 @@
+package grpcapi
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/store"
+)
+
+const (
+	// The interval between two attempts doubles from minRetry to maxRetry.
+	minRetry, maxRetry = 10 * time.Millisecond, 100 * time.Millisecond
+	// retryMargin is what the attempts leave of a deadline, so that the client learns the error.
+	retryMargin = 200 * time.Millisecond
+	// defaultDeadline bounds the attempts of a call without a deadline.
+	defaultDeadline = 3 * time.Second
+)
+
+// failOverErrors are the errors that end when a new master has taken over.
+var failOverErrors = []error{ErrNoMaster, ops.ErrNotMaster, ops.ErrCatchingUp, ops.ErrTooFewInSync, pop.ErrStopped, store.ErrFollower}
+
+func isFailOver(err error) bool {
+	return err != nil && slices.ContainsFunc(failOverErrors, func(kind error) bool { return errors.Is(err, kind) })
+}
+
+// retry repeats attempt while it fails for lack of a master and the deadline of the call
+// leaves time. It returns the last error. again is false in the first attempt.
+//
+// The official clients repeat a failed call at once, so they use up their attempts before
+// any election is over.
+func (s *Server) retry(ctx context.Context, attempt func(again bool) error) error {
+	err := attempt(false)
+	if !isFailOver(err) {
+		return err
+	}
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		deadline = time.Now().Add(defaultDeadline)
+	}
+	for interval := minRetry; isFailOver(err); interval = min(2*interval, maxRetry) {
+		if time.Until(deadline) < interval+retryMargin || s.isStopping() || !base.Sleep(ctx, interval) {
+			break
+		}
+		err = attempt(true)
+	}
+	return err
+}
+
+// atMaster is retry for a call of the master of one broker.
+func (s *Server) atMaster(ctx context.Context, name string, f func(Broker) error) error {
+	return s.retry(ctx, func(bool) error {
+		broker, err := s.opts.Cluster.Broker(ctx, name)
+		if err != nil {
+			return err
+		}
+		return f(broker)
+	})
+}
