@@ -55,3 +55,22 @@ func TestGRPCClientFollowsTheMaster(t *testing.T) {
 		}}))
 	}
 }
+
+// replicas 14
+func TestBrokerKeepsAStoppedNeighbourInItsRoutes(t *testing.T) {
+	tier.Full(t, "it waits until a route is fetched again")
+	g := newReplicaGroup(t)
+	a, b := g.start(nil, ""), g.start(nil, "brokerName=broker-b")
+	a.CreateTopic("T", 1)
+	b.CreateTopic("T", 1)
+	routeIs := func(want string) {
+		t.Helper()
+		a.until(want, func() bool {
+			route, _ := a.b.grpc.cluster.Route(t.Context(), "T")
+			return fmt.Sprint(len(route.Brokers), route.Away) == want
+		})
+	}
+	routeIs("2 []")
+	b.stop()
+	routeIs("2 [broker-b]")
+}

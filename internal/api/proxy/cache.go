@@ -18,9 +18,9 @@ const (
 	maxEntries = 50_000
 )
 
-// A cache holds the answers of name servers or brokers. It returns an old answer at
-// once and fetches a new one in the background, and it keeps the last good one
-// while the servers cannot be reached.
+// A cache holds the answers of name servers or brokers. It returns an answer of up to
+// idleLimit at once and fetches a new one in the background, and it keeps the last good
+// one while the servers cannot be reached.
 type cache[T any] struct {
 	fetch func(ctx context.Context, key string) (T, error)
 	spawn func(func(context.Context))
@@ -117,7 +117,7 @@ func (c *cache[T]) look(key string, p patience) (*entry[T], <-chan struct{}) {
 		c.entries[key] = e
 	}
 	age := time.Since(e.fetched)
-	if p == waitIfStale && age >= recentFor {
+	if age >= idleLimit || p == waitIfStale && age >= recentFor {
 		p = waitAlways
 	}
 	old := age >= freshFor

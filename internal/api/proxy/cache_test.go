@@ -37,6 +37,8 @@ func TestCache(t *testing.T) {
 			{"refreshed", freshFor, io.EOF, 3, nil},
 			{"after a failed fetch", freshFor, ops.ErrNoTopic, 3, nil},
 			{"deleted", 0, ops.ErrNoTopic, 6, ops.ErrNoTopic},
+			{"made again", 0, nil, 7, nil},
+			{"very old", idleLimit, nil, 8, nil},
 		} {
 			time.Sleep(step.pause)
 			failure = step.failure
