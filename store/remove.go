@@ -22,11 +22,8 @@ var errRetired = errors.New("the queue was removed meanwhile")
 //
 // A concurrent put takes effect either before the removal or after it.
 func (s *Store) RemoveTopic(ctx context.Context, topic string) error {
-	if err := checkNames(topic, 0); err != nil {
+	if err := s.checkRemovable(topic); err != nil {
 		return err
-	}
-	if topic == message.ScheduleTopic || topic == message.TimerTopic && (s.opts.Timers || s.timers.HasCheckpoint()) {
-		return illegal("topic", "is where delayed messages wait")
 	}
 	if err := s.mayChange(); err != nil {
 		return err
@@ -43,6 +40,13 @@ func (s *Store) RemoveTopic(ctx context.Context, topic string) error {
 	}
 	s.opts.Logger.Info("removed the queues of a topic", "topic", topic)
 	return s.writeCheckpoint(ctx, false)
+}
+
+func (s *Store) checkRemovable(topic string) error {
+	if topic == message.ScheduleTopic || topic == message.TimerTopic && (s.opts.Timers || s.timers.HasCheckpoint()) {
+		return illegal("topic", "is where delayed messages wait")
+	}
+	return checkNames(topic, 0)
 }
 
 // removeTopic syncs beside the dispatcher, so that messages of other topics are
@@ -74,20 +78,30 @@ func (s *Store) removeTopic(topic string) (found bool, err error) {
 func (s *Store) stopDispatching(topic string) (found bool, err error) {
 	s.dispatcher.Lock()
 	defer s.dispatcher.Unlock()
-	if batch := *s.batchTopics.Load(); batch[topic] { // a new topic of this name may have simple queues
+	s.forgetBatchTopic(topic)
+	end, found, err := s.retire(topic)
+	if found {
+		s.setRemovals(removals.Table{topic: end})
+	}
+	return found, err
+}
+
+// forgetBatchTopic lets a new topic of this name have simple queues.
+func (s *Store) forgetBatchTopic(topic string) {
+	if batch := *s.batchTopics.Load(); batch[topic] {
 		batch = maps.Clone(batch)
 		delete(batch, topic)
 		s.batchTopics.Store(&batch)
 	}
-	end, found, err := s.retire(topic)
-	if found {
-		next := make(removals.Table)
-		maps.Copy(next, s.removed)
-		next[topic] = end
-		maps.DeleteFunc(next, func(_ string, end message.PhysicalOffset) bool { return end <= s.log.Min() })
-		s.removed = next
-	}
-	return found, err
+}
+
+// setRemovals changes entries of s.removed, and drops those that cover no record any more.
+func (s *Store) setRemovals(changed removals.Table) {
+	next := make(removals.Table)
+	maps.Copy(next, s.removed)
+	maps.Copy(next, changed)
+	maps.DeleteFunc(next, func(_ string, end message.PhysicalOffset) bool { return end <= s.log.Min() })
+	s.removed = next
 }
 
 // retire takes the queues of a topic away from puts. Every record of theirs is in

@@ -7,7 +7,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/gantrymq/gantry/internal/storage/commitlog"
 	"github.com/gantrymq/gantry/internal/storage/dispatch"
 	"github.com/gantrymq/gantry/message"
 )
@@ -201,16 +200,7 @@ func (r *Replication) RemoveTopic(ctx context.Context, topic string, since messa
 	if err := r.Flush(ctx); err != nil {
 		return err
 	}
-	_, err := r.s.log.Scan(ctx, max(since, r.s.log.Min()), r.s.log.End(), commitlog.ScanOptions{}, func(v *message.View) error {
-		if string(v.TopicBytes()) == topic {
-			return errEnough
-		}
-		return nil
-	})
-	switch {
-	case err == errEnough:
-		return nil
-	case err != nil:
+	if found, err := r.s.hasRecordOf(ctx, topic, since, r.s.log.End()); found || err != nil {
 		return err
 	}
 	return r.s.RemoveTopic(ctx, topic)

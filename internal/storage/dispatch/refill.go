@@ -1,0 +1,40 @@
+package dispatch
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/commitlog"
+	"github.com/gantrymq/gantry/message"
+)
+
+// Refill writes the units of some topics again, for the dispatched records from a position
+// on. The dispatcher is held, and the topics have no queues.
+func (d *Dispatcher) Refill(topics []string, from message.PhysicalOffset) error {
+	w := &d.w
+	refill := func(v *message.View) error {
+		if !slices.Contains(topics, borrow(v.TopicBytes())) {
+			return nil
+		}
+		w.read.Reset()
+		w.collect(v)
+		w.read.Items[0].Light = nil // light queues are not removed with a topic
+		_, err := w.writeQueues(w.read.Items)
+		return err
+	}
+	for from < w.at.To {
+		var writeErr error
+		end, err := w.Log.Scan(context.Background(), max(from, w.Log.Min()), w.at.To, commitlog.ScanOptions{}, func(v *message.View) error {
+			writeErr = refill(v)
+			return writeErr
+		})
+		if writeErr != nil || !errors.Is(err, base.ErrCorrupt) {
+			return err
+		}
+		w.Damage(err)
+		from = w.Log.NextRecord(end, w.at.To)
+	}
+	return nil
+}
