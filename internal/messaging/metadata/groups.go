@@ -306,6 +306,9 @@ func (g *Groups) Version() remoting.DataVersion {
 	return g.version
 }
 
+// Changes counts the changes of the table since it was opened.
+func (g *Groups) Changes() uint64 { return g.file.changes.Load() }
+
 // Table returns all groups and the version that they belong to, for 201. The
 // caller may change the map, but not what the configurations point to.
 func (g *Groups) Table() remoting.GroupConfigTable {

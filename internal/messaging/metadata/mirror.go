@@ -3,6 +3,7 @@ package metadata
 import (
 	"maps"
 	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
@@ -40,10 +41,7 @@ func (t *Topics) Mirror(from remoting.TopicConfigTable, how Copy) {
 	defer t.mu.Unlock()
 	theirs := make(map[string]*topicEntry, len(from.Topics))
 	for name, c := range from.Topics {
-		if c.TopicName = name; c.Attributes == nil {
-			c.Attributes = map[string]string{}
-		}
-		e := &topicEntry{config: c, change: t.Changes() + 1, sizedAt: from.DataVersion.Timestamp}
+		e := t.copiedEntry(name, c, from.DataVersion)
 		if e.servable() == nil && len(theirs) < MaxTopics {
 			theirs[name] = e
 		}
@@ -54,6 +52,28 @@ func (t *Topics) Mirror(from remoting.TopicConfigTable, how Copy) {
 	if mirror(&t.table, theirs, how, same, t.IsSystem) {
 		t.changedLocked()
 	}
+}
+
+// MirrorAdded takes over the topics that another replica has created since the last copy.
+// Its cost, and that of the following Commit, does not depend on the size of the table.
+func (t *Topics) MirrorAdded(from remoting.TopicConfigTable) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for name, c := range from.Topics {
+		e := t.copiedEntry(name, c, from.DataVersion)
+		old, exists := t.table.get(name)
+		if e.servable() != nil || exists && reflect.DeepEqual(old.config, e.config) || !exists && t.table.len() >= MaxTopics {
+			continue
+		}
+		t.putLocked(e)
+	}
+}
+
+func (t *Topics) copiedEntry(name string, c remoting.TopicConfig, version remoting.DataVersion) *topicEntry {
+	if c.TopicName = name; c.Attributes == nil {
+		c.Attributes = map[string]string{}
+	}
+	return &topicEntry{config: c, change: t.Changes() + 1, sizedAt: version.Timestamp}
 }
 
 // Mirror takes over the groups of another replica.
@@ -98,6 +118,58 @@ func (o *Offsets) Mirror(theirs, before OffsetTable) {
 			}
 		}
 	}
+}
+
+// Replace makes the offsets equal to those of another replica, and ends all pending resets.
+func (o *Offsets) Replace(theirs OffsetTable) {
+	o.deleteAll(func(p pair) bool { return len(theirs[p.String()]) == 0 })
+	for _, revive := range []bool{false, true} { // the revive group comes last; see shard
+		for key, queues := range theirs {
+			if topic, group, _ := strings.Cut(key, "@"); (group == ReviveGroup) == revive {
+				o.replacePair(pair{topic, group}, queues)
+			}
+		}
+	}
+}
+
+func (o *Offsets) replacePair(p pair, queues map[int32]int64) {
+	s := o.shard(p)
+	s.Lock()
+	defer s.Unlock()
+	if g := s.pairs[p]; g != nil {
+		o.resets.Add(-int64(len(g.resets)))
+		g.resets = nil
+		before := g.cost()
+		g.queues = slices.DeleteFunc(g.queues, func(q queueOffset) bool { _, ok := queues[q.id]; return !ok })
+		if freed := before - g.cost(); freed > 0 {
+			o.size.Add(-freed)
+			o.file.changes.Add(1)
+		}
+	}
+	for id, offset := range queues {
+		if offset >= 0 && validQueueID(id) {
+			o.storeLocked(s, p, s.pairs[p], id, offset)
+		}
+	}
+}
+
+// PendingResets returns the targets of the resets that no pull has taken yet.
+func (o *Offsets) PendingResets() OffsetTable {
+	if o.resets.Load() == 0 {
+		return nil
+	}
+	table := make(OffsetTable)
+	for i := range o.shards {
+		s := &o.shards[i]
+		s.RLock()
+		for p, g := range s.pairs {
+			if len(g.resets) > 0 {
+				table[p.String()] = maps.Clone(g.resets)
+			}
+		}
+		s.RUnlock()
+	}
+	return table
 }
 
 // Rewind lowers the offsets to those of another replica, and to 0 where that has none.

@@ -80,6 +80,9 @@ func holdsNothing(fsys vfs.FS, name string) bool {
 // All returns the mappings. The caller must not change the result.
 func (t *Table) All() Mappings { return t.current.Load().Mappings }
 
+// Changes returns a number that grows with every change.
+func (t *Table) Changes() int64 { return t.current.Load().Version.Counter }
+
 // Get returns the mapping of a topic, or nil if it is an ordinary one.
 func (t *Table) Get(topic string) *Mapping {
 	if t == nil {
