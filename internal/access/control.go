@@ -41,6 +41,10 @@ type Control struct {
 	changing sync.Mutex  // held from reading the files to replacing rules
 	stale    atomic.Bool // the last reload failed
 
+	group      atomic.Pointer[ReplicaGroup] // nil: the server has no replicas
+	origin     string                       // see originFile; guarded by changing
+	configured users                        // those that the settings create; guarded by changing
+
 	refusals refusals
 	peers    peers
 	decoding base.Semaphore // large bodies

@@ -51,17 +51,24 @@ func (c *Control) Handle(m *remoting.Mux, name, addr string) {
 		})
 	}
 	c.handle(m, hasUsers, "authenticationEnabled", map[int32]operation{
-		ReqCreateUser: changingUsers(createUser),
-		ReqUpdateUser: changingUsers(updateUser),
-		ReqDeleteUser: changingUsers(deleteUser),
-		ReqGetUser:    (*Control).getUser,
-		ReqListUsers:  (*Control).listUsers,
-		ReqCreateACL:  changingUsers(putACL),
-		ReqUpdateACL:  changingUsers(putACL),
-		ReqDeleteACL:  changingUsers(deleteACL),
-		ReqGetACL:     (*Control).getACL,
-		ReqListACLs:   (*Control).listACLs,
+		ReqGetUser:   (*Control).getUser,
+		ReqListUsers: (*Control).listUsers,
+		ReqGetACL:    (*Control).getACL,
+		ReqListACLs:  (*Control).listACLs,
 	})
+	for code := range userChanges {
+		c.handle(m, hasUsers, "authenticationEnabled", map[int32]operation{code: (*Control).changeUsers})
+	}
+}
+
+// userChanges has the changes of users and policies, by request code.
+var userChanges = map[int32]func(request, users) error{
+	ReqCreateUser: createUser,
+	ReqUpdateUser: updateUser,
+	ReqDeleteUser: deleteUser,
+	ReqCreateACL:  putACL,
+	ReqUpdateACL:  putACL,
+	ReqDeleteACL:  deleteACL,
 }
 
 func (c *Control) handle(m *remoting.Mux, on bool, setting string, operations map[int32]operation) {

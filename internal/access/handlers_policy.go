@@ -130,7 +130,7 @@ func deleteACL(r request, all users) error {
 	removed := u.policies.entries()
 	switch text, typ := r.cmd.Ext.Value("resource"), policyType(r.cmd.Ext.Value("policyType")); {
 	case len(removed) == 0:
-		return sentence("The acl is not exist.")
+		return repeated{"The acl is not exist."}
 	case !policyNames.has(typ):
 		return errPolicyType
 	case isBlank(text):

@@ -1,6 +1,7 @@
 package access
 
 import (
+	"context"
 	"errors"
 	"maps"
 	"slices"
@@ -44,18 +45,42 @@ func (u *user) update(r request) error {
 	return u.validate()
 }
 
-// changingUsers makes an operation of a change to users or policies.
-func changingUsers(change func(request, users) error) operation {
-	return func(c *Control, r request) (*remoting.Command, error) {
-		c.changing.Lock()
-		defer c.changing.Unlock()
-		if err := c.changeUsersLocked(func(all users) error { return change(r, all) }); err != nil {
-			return nil, asAnswer(err)
-		}
-		r.logChange()
-		return handler.Success(), nil
+// changeUsers responds to the requests in userChanges. A client that disconnects does not
+// interrupt it.
+func (c *Control) changeUsers(r request) (*remoting.Command, error) {
+	change := func(atMaster bool) error { return c.applyChange(r, atMaster) }
+	if g := c.group.Load(); g != nil {
+		return handler.Success(), (*g).ChangeUsers(context.Background(), r.cmd, change)
 	}
+	return handler.Success(), change(true)
 }
+
+// applyChange changes the users of this server. If it is not the master, they are no longer
+// the group's afterwards, so the next copy saves them before it replaces them.
+func (c *Control) applyChange(r request, atMaster bool) error {
+	c.changing.Lock()
+	defer c.changing.Unlock()
+	err := c.changeUsersLocked(func(all users) error {
+		if err := userChanges[r.cmd.Code](r, all); err != nil || atMaster {
+			return err
+		}
+		return c.setOriginLocked("")
+	})
+	if _, ok := errors.AsType[repeated](err); ok && c.origin != "" {
+		return nil
+	}
+	if err != nil {
+		return asAnswer(err)
+	}
+	r.logChange()
+	return nil
+}
+
+// repeated refuses a change that has been made already. In a replica group it counts as
+// success, because tools send each change to every member.
+type repeated struct{ sentence }
+
+func (e repeated) Unwrap() error { return e.sentence }
 
 // asAnswer gives a sentence the code NO_PERMISSION, which RocketMQ uses for invalid
 // users and policies.
@@ -98,8 +123,11 @@ func createUser(r request, all users) error {
 	if u.Type == superUser && !r.isSuper() {
 		return remoting.Errorf(remoting.CodeSystemError, "The super user can only be create by super user")
 	}
-	if _, ok := all[name]; ok {
-		return sentence("The user is existed")
+	const exists sentence = "The user is existed"
+	if old, ok := all[name]; ok && old.info(true) == u.info(true) {
+		return repeated{exists}
+	} else if ok {
+		return exists
 	}
 	all[name] = u
 	return nil

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 )
 
 // checkUsersExist refuses settings under which no request could ever pass, and warns
@@ -42,6 +43,11 @@ func (c *Control) Prepare() error {
 	wanted, err := c.configuredUsers()
 	if err != nil {
 		return err
+	}
+	c.loadOriginLocked()
+	c.configured = make(users)
+	for _, u := range slices.Backward(wanted) { // the first of a name counts
+		c.configured[u.Name] = u
 	}
 	return c.changeUsersLocked(func(all users) error {
 		for _, u := range wanted {

@@ -98,12 +98,7 @@ func (c *Control) loadUsers() error {
 		return nil
 	}
 	all := make(users)
-	err := readTable(c.env, usersFile, func(name string, u user) error {
-		if all[name] = u; u.Name != name {
-			return errors.New("username differs from the key")
-		}
-		return u.validate()
-	})
+	err := readTable(c.env, usersFile, all.add)
 	if err == nil {
 		err = readTable(c.env, aclsFile, all.attach)
 	}
@@ -115,6 +110,15 @@ func (c *Control) loadUsers() error {
 	}
 	c.setUsers(all)
 	return nil
+}
+
+// add checks a stored user and adds it.
+func (all users) add(name string, u user) error {
+	all[name] = u
+	if u.Name != name {
+		return errors.New("username differs from the key")
+	}
+	return u.validate()
 }
 
 // attach gives stored policies to their user. Those without a user are left over

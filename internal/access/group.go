@@ -1,0 +1,170 @@
+package access
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// originFile has the random name of the replica group's users, {"origin":"…"}, if the users
+// in this directory are a copy of them or were given out as such. Between tables of one
+// origin, a difference is a change that an administrator made. Otherwise it is an accident.
+const originFile = "usersOrigin.json"
+
+// A ReplicaGroup is the group of brokers that the users belong to.
+type ReplicaGroup interface {
+	// ChangeUsers gets the change that req asks for made. It calls change if that is this
+	// server's task.
+	ChangeUsers(ctx context.Context, req *remoting.Command, change func(atMaster bool) error) error
+}
+
+// SetGroup routes all changes of users and policies through g.
+func (c *Control) SetGroup(g ReplicaGroup) {
+	if c != nil {
+		c.group.Store(&g)
+	}
+}
+
+// HasGroupUsers reports whether the users are those of a replica group.
+func (c *Control) HasGroupUsers() bool {
+	c.changing.Lock()
+	defer c.changing.Unlock()
+	return c.origin != ""
+}
+
+// A userTable is all users and policies of a broker, as another member gets them.
+type userTable struct {
+	Origin string `json:"origin,omitempty"`
+	// Blank says that there are only the users that the settings create.
+	Blank bool                 `json:"blank,omitempty"`
+	Users users                `json:"users"`
+	ACLs  map[string]storedACL `json:"acls"`
+}
+
+func (c *Control) tableLocked() userTable {
+	all := c.rules.Load().users
+	return userTable{Origin: c.origin, Blank: len(all.beyond(c.configured)) == 0, Users: all, ACLs: all.acls()}
+}
+
+// parseUserTable checks a table and attaches the policies to their users.
+func parseUserTable(data []byte) (t userTable, err error) {
+	if err := decodeJSON(data, &t); err != nil {
+		return t, err
+	}
+	if len(t.Users) == 0 {
+		return t, errors.New("there is no user")
+	}
+	for name, u := range t.Users {
+		if err := t.Users.add(name, u); err != nil {
+			return t, fmt.Errorf("user %q: %w", shorten(name), err)
+		}
+	}
+	for key, acl := range t.ACLs {
+		if err := t.Users.attach(key, acl); err != nil {
+			return t, fmt.Errorf("policies of %q: %w", shorten(key), err)
+		}
+	}
+	return t, nil
+}
+
+// beyond returns the names of the users that other lacks or has in another form, sorted.
+func (all users) beyond(other users) []string {
+	own, theirs := all.acls(), other.acls()
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(name string) bool {
+		a, b, key := all[name], other[name], subjectPrefix+name
+		return a.info(true) == b.info(true) && sameJSON(own[key], theirs[key])
+	})
+}
+
+// sameJSON compares what would be saved, in which an empty list and a missing one may be alike.
+func sameJSON(a, b storedACL) bool {
+	x, _ := json.Marshal(a) // numbers and text cannot fail
+	y, _ := json.Marshal(b)
+	return bytes.Equal(x, y)
+}
+
+// An Age says how the users of another member relate to the own ones.
+type Age int
+
+const (
+	Newer  Age = iota // they replace the own ones
+	IfLost            // they count only if this broker has lost the group's users
+)
+
+// TakeUsers takes over what SealUsers returned on another member for challenge. It does
+// nothing if sealed is nil. Users that do not stem from the same group are saved to a file
+// before they are replaced.
+func (c *Control) TakeUsers(sealed []byte, challenge string, age Age) error {
+	if sealed == nil || challenge == "" {
+		return nil
+	}
+	theirs, err := c.openUsers(sealed, challenge)
+	if err != nil {
+		return fmt.Errorf("the users of another member: %w", err)
+	}
+	c.changing.Lock()
+	defer c.changing.Unlock()
+	own := c.tableLocked()
+	related := own.Origin != "" && own.Origin == theirs.Origin
+	switch {
+	case age == IfLost && (related || !own.Blank || theirs.Blank || theirs.Origin == ""):
+		return nil
+	case !related && own.Origin != "" && theirs.Blank && !own.Blank:
+		c.env.Log.Error("the master has lost the group's users, so this broker keeps its own; restart the master while this broker runs, and it fetches them")
+		return nil
+	}
+	if replaced := own.Users.beyond(theirs.Users); len(replaced) > 0 && !related {
+		name := fmt.Sprintf("users.replaced-%s.json", time.Now().UTC().Format("20060102T150405.000Z"))
+		if err := c.writeTable(name, own); err != nil {
+			return err
+		}
+		c.env.Log.Warn("users are replaced by those of the replica group", "users", replaced, "savedIn", filepath.Join(c.env.Dir, name))
+	}
+	if err := c.replaceUsersLocked(own.Users, theirs.Users); err != nil {
+		return err
+	}
+	return c.setOriginLocked(theirs.Origin)
+}
+
+// replaceUsersLocked saves next and puts it in force. A crash between the two files leaves
+// the old users with the new policies until the next copy.
+func (c *Control) replaceUsersLocked(old, next users) error {
+	if len(old) == len(next) && len(old.beyond(next)) == 0 {
+		return nil
+	}
+	if err := c.writeTable(aclsFile, next.acls()); err != nil {
+		return err
+	}
+	if err := c.writeTable(usersFile, next); err != nil {
+		return err
+	}
+	c.setUsers(next)
+	return nil
+}
+
+// loadOriginLocked reads originFile. If that fails, the users count as the broker's own.
+func (c *Control) loadOriginLocked() {
+	err := readTable(c.env, originFile, func(_, origin string) error { c.origin = origin; return nil })
+	if err != nil {
+		c.env.Log.Warn("it is unknown whether the users are those of the replica group", "err", err)
+	}
+}
+
+func (c *Control) setOriginLocked(origin string) error {
+	if origin == c.origin {
+		return nil
+	}
+	if err := c.writeTable(originFile, map[string]string{"origin": origin}); err != nil {
+		return err
+	}
+	c.origin = origin
+	return nil
+}
