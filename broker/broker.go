@@ -22,6 +22,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/messaging/registrar"
+	"github.com/gantrymq/gantry/internal/messaging/roles"
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
 	"github.com/gantrymq/gantry/internal/messaging/stats"
 	"github.com/gantrymq/gantry/internal/settings"
@@ -119,6 +120,7 @@ type Broker struct {
 	access  *access.Control // nil: off
 
 	replica    *replica.Node
+	roles      *roles.Roles
 	agent      *failover.Agent                // nil without controllers
 	replicaCfg atomic.Pointer[replica.Config] // values as the node reads them
 	peers      *remoting.Client               // for requests to other brokers, and look-ups at name servers
@@ -298,6 +300,7 @@ func (b *Broker) closeParts(ctx context.Context) error {
 	}
 	b.stopGRPC(ctx)
 	b.ops.StopHolding()
+	b.replica.StopHolding()
 	if err := b.server.Shutdown(ctx); err != nil {
 		b.log.Warn("connections closed before all was answered", "err", err)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/messaging/roles"
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
+	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/store"
 )
 
@@ -36,8 +37,8 @@ func (b *Broker) open(ctx context.Context) (err error) {
 	if err := b.openTables(); err != nil {
 		return err
 	}
-	follower := new(roles.Roles)
-	replicas, err := b.openReplica(follower) // a failure from here on has to call closeReplica
+	b.roles = new(roles.Roles)
+	replicas, err := b.openReplica(b.roles) // a failure from here on has to call closeReplica
 	if err != nil {
 		return err
 	}
@@ -45,14 +46,16 @@ func (b *Broker) open(ctx context.Context) (err error) {
 	b.ops = ops.New(ops.Env{
 		Store: b.store, StoreHost: b.storeHost, IsBatchTopic: b.hooks.isBatchTopic, Replicas: replicas, VerifyPositions: b.access != nil,
 		Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Filters: b.filters, Static: b.static, Modes: b.modes, Clients: b.clients,
-		Settings: b.values.Load, Now: b.now, Log: b.log, Observer: b.counters, Register: b.registrar.AwaitTopic,
+		Settings: b.values.Load, Now: b.now, Log: b.log, Observer: b.counters, Register: b.registrar.AwaitTopic, BeginChange: b.replica.BeginChange,
 		FindProducer: remotingapi.Checker{BrokerName: b.config().BrokerName, Clients: b.clients, Access: b.access}.FindProducer,
 	})
 	b.hooks.ops.Store(b.ops)
-	follower.Env = roles.Env{
+	b.roles.Env = roles.Env{
 		Ops: b.ops, Store: b.store, Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Modes: b.modes, Static: b.static,
 		Registrar: &b.registrar, Role: b.replica.Role, InGroup: b.inGroup, MayFollow: b.config().mayFollow(), Log: b.log,
+		Access: b.access, Relay: call.Via(b.peers).Within(relayTimeout),
 	}
+	b.access.SetGroup(b.roles)
 	if err = b.takeRole(ctx); err != nil {
 		b.clients.Close()
 		return errors.Join(err, b.closeReplica(ctx))

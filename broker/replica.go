@@ -51,7 +51,7 @@ func (b *Broker) openReplica(follower replica.Broker) (_ ops.Replicas, err error
 	if cfg.Access.InnerCredentials != "" { // a master admits the stream from where the signed requests come
 		dial = b.dialFromOwnAddress
 	}
-	b.peers = remoting.NewClient(remoting.ClientOptions{Options: b.clientOptions(), Dial: dial})
+	b.peers = remoting.NewClient(remoting.ClientOptions{Options: b.peerOptions(), Dial: dial})
 	b.replica, err = replica.New(replica.Env{
 		Log: roles.LogOf(b.store), Crashed: !b.store.Recovery().CleanStop, Shrunk: b.store.Recovery().Lost > 0,
 		InGroup: b.inGroup, FS: b.opts.FS, Dir: b.opts.Dir,

@@ -107,6 +107,8 @@ const (
 	ReqGetBrokerEpochCache              int32 = 1007
 	ReqGetBrokerHAStatus                int32 = 907
 	ReqGetQueueEnds                     int32 = 60100 // between Gantry's replicas; not in RocketMQ
+	ReqGetTablesVersion                 int32 = 60110 // likewise
+	ReqGetTableChanges                  int32 = 60111 // likewise
 	ReqPopMessage                       int32 = 200050
 	ReqAckMessage                       int32 = 200051
 	ReqPeekMessage                      int32 = 200052
@@ -350,6 +352,8 @@ var requestCodes = []CodeInfo{
 	{3010, "AUTH_LIST_ACL", false},
 	{ReqSwitchTimerEngine, "SWITCH_TIMER_ENGINE", false},
 	{ReqGetQueueEnds, "GANTRY_GET_QUEUE_ENDS", false},
+	{ReqGetTablesVersion, "GANTRY_GET_TABLES_VERSION", false},
+	{ReqGetTableChanges, "GANTRY_GET_TABLE_CHANGES", false},
 	{ReqPopMessage, "POP_MESSAGE", false},
 	{ReqAckMessage, "ACK_MESSAGE", false},
 	{ReqPeekMessage, "PEEK_MESSAGE", false},

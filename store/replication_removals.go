@@ -126,7 +126,7 @@ func (r *Replication) moveRemovalsLocked(ctx context.Context, moved removals.Tab
 			s.fail(err)
 			return err
 		}
-		return nil
+		return s.saveEnds()
 	})
 }
 
@@ -148,9 +148,7 @@ func (s *Store) dropRemovedUnits(topic string) error {
 			createdAgain = true
 			continue
 		}
-		if restarted := s.opts.Events.QueueRestarted; restarted != nil {
-			restarted(topic, q.ID())
-		}
+		s.queueRestarted(topic, q.ID())
 	}
 	if !createdAgain {
 		return s.removeQueues(topic)
@@ -159,7 +157,7 @@ func (s *Store) dropRemovedUnits(topic string) error {
 		if q.MaxPhysical() > s.removed[topic] {
 			continue
 		}
-		if err := q.TruncateTo(0); err != nil {
+		if err := errors.Join(q.TruncateTo(0), q.StartAt(0)); err != nil {
 			return err
 		}
 	}

@@ -118,6 +118,8 @@ var requests = map[int32][]rule{
 	remoting.ReqNotifyBrokerRoleChanged: {cluster(Update)},
 	remoting.ReqUpdateControllerConfig:  {cluster(Update)},
 	remoting.ReqCleanBrokerData:         {cluster(Update)},
+	remoting.ReqGetTablesVersion:        {cluster(Update)},
+	remoting.ReqGetTableChanges:         {cluster(Get)}, // users are in the response only for a super user
 	remoting.ReqControllerRaft:          {administrator},
 	remoting.ReqAlterSyncStateSet:       {administrator},
 	remoting.ReqRegisterReplica:         {administrator},

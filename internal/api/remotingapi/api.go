@@ -25,6 +25,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/messaging/roles"
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
 	"github.com/gantrymq/gantry/internal/messaging/stats"
 	"github.com/gantrymq/gantry/internal/rpc/call"
@@ -52,6 +53,7 @@ type Env struct {
 	HAAddr    string         // of the replication port
 
 	Replica *replica.Node
+	Roles   *roles.Roles
 	Agent   *failover.Agent // nil without controllers
 	// WaitsForSlaves reports whether a write can block on replication.
 	WaitsForSlaves func() bool

@@ -127,6 +127,8 @@ func (a *API) Mux() *remoting.Mux {
 	handle(handler.WithHeader(a.exchangeHAInfo), remoting.ReqExchangeBrokerHAInfo)
 	handle(handler.WithHeader(a.queueEnds), remoting.ReqGetQueueEnds)
 	handle(a.epochCache, remoting.ReqGetBrokerEpochCache)
+	handle(a.tablesVersion, remoting.ReqGetTablesVersion)
+	handle(a.tableChanges, remoting.ReqGetTableChanges)
 	handle(a.haStatus, remoting.ReqGetBrokerHAStatus)
 	handle(a.roleChanged, remoting.ReqNotifyBrokerRoleChanged)
 	return m

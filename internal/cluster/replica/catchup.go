@@ -206,7 +206,11 @@ func (n *Node) catchUpFrom(ctx context.Context, slave *profile, self int64) erro
 		// because RocketMQ 4 does not know the request.
 		_, _ = slave.Ask(ctx, remoting.ReqExchangeBrokerHAInfo, &remoting.HAInfo{MasterHAAddress: n.env.HAAddr, MasterAddress: n.env.Addr, MasterFlushOffset: int64(end)}, nil)
 	}
-	if empty || theirs.end > end {
+	tables, err := theirs.version(ctx)
+	if err != nil {
+		return err
+	}
+	if (empty || theirs.end > end) && !n.version.isAfter(tables.Version) {
 		if err := n.env.Broker.CatchUpConfig(ctx, slave.Peer); err != nil {
 			return err
 		}
@@ -217,9 +221,11 @@ func (n *Node) catchUpFrom(ctx context.Context, slave *profile, self int64) erro
 		}
 	}
 	if theirs.end > end {
-		return n.fetch(ctx, slave, theirs, self)
+		if err := n.fetch(ctx, slave, theirs, self); err != nil || endOf(n.env.Log) == end {
+			return err
+		}
 	}
-	return n.env.Broker.CatchUpProgress(ctx, slave.Peer, false)
+	return n.catchUpTables(ctx, theirs, tables.Version, theirs.end > end)
 }
 
 // fetch appends the rest of a slave's log to the local log, which must be a prefix of it.
@@ -240,8 +246,5 @@ func (n *Node) fetch(ctx context.Context, slave *profile, theirs remoteLog, self
 	if err := r.receive(ctx, theirs.end); err != nil {
 		return err
 	}
-	if err := n.env.Log.Flush(ctx); err != nil {
-		return err
-	}
-	return n.env.Broker.CatchUpProgress(ctx, slave.Peer, true)
+	return n.env.Log.Flush(ctx)
 }

@@ -53,6 +53,7 @@ type Node struct {
 	crashed    bool // the end of the log may have been lost before this run; see loadCrash
 	epochs     epochFile
 	limitFile  limitFile
+	version    versionFile
 	group      *group
 	upstream   upstream
 	setChanged chan struct{}
@@ -87,6 +88,7 @@ func New(env Env) (*Node, error) {
 	}
 	n.limitFile.env = &n.env
 	n.limitFile.load()
+	n.version.load(&n.env)
 	n.loadCrash()
 	n.updateCrashFile()
 	n.group, n.background = openGroup(&n.env), newTasks()
@@ -172,7 +174,7 @@ func (n *Node) becomeClassicMaster(ctx context.Context) error {
 	}
 	n.caughtUp.Store(true)
 	n.updateCrashFile()
-	q := newClassicQuorum(n.env.Log, n.env.Config)
+	q := newClassicQuorum(n.env.Log, n.env.Config).beginTables(n.nextVersion())
 	q.resume(n.limitFile.get())
 	n.enterRole(Role{Master: true}, q)
 	return nil
@@ -205,7 +207,7 @@ func (n *Node) BecomeMaster(ctx context.Context, id int64, epoch, setEpoch int32
 		n.env.Broker.Demote()
 		return err
 	}
-	q := newControlledQuorum(n.env.Log, n.env.Config, id, n.setChanged)
+	q := newControlledQuorum(n.env.Log, n.env.Config, id, n.setChanged).beginTables(n.nextVersion())
 	q.agree(setEpoch, set)
 	n.caughtUp.Store(true)
 	n.enterRole(role, q)

@@ -41,6 +41,7 @@ type Quorum struct {
 	expiry     *time.Timer
 	expiresAt  time.Time // when expiry fires, while there are waiters
 	set        *syncSet  // nil in classic mode
+	tables     tableAcks
 	// limitsReads is set on a classic master, whose consumers may read up to readLimit.
 	limitsReads bool
 	readLimit   offset
@@ -72,6 +73,8 @@ type slave struct {
 	// Since dueTime, sends up to due have waited for this slave alone; see holdsUpLocked.
 	due     offset
 	dueTime time.Time
+
+	acksTables bool // the slave acknowledges versions of the tables
 }
 
 // waiter is a send that waits for the acks of slaves.
@@ -206,6 +209,7 @@ func (q *Quorum) update(change func()) {
 		q.limitReadsLocked(cfg)
 	}
 	q.releaseLocked(nil, func(w waiter) bool { return q.storedLocked(cfg, w.end) })
+	q.tables.reviewed.Wake()
 }
 
 // review re-evaluates the quorum without a new ack, because time has passed and the
@@ -221,6 +225,7 @@ func (q *Quorum) add(s *slave) {
 			q.slaves = slices.Delete(q.slaves, i, i+1)
 		}
 		s.target, s.targetTime = endOf(q.log), time.Now()
+		q.claimAnnouncementLocked(s)
 		q.slaves = append(q.slaves, s)
 	})
 }
@@ -250,6 +255,8 @@ func (q *Quorum) close() {
 	defer q.mu.Unlock()
 	q.closed = true
 	q.releaseLocked(ErrSlaveTimeout, func(waiter) bool { return true })
+	q.tables.published.Wake()
+	q.tables.reviewed.Wake()
 	if q.expiry != nil {
 		q.expiry.Stop()
 	}

@@ -13,9 +13,16 @@
 //
 // A slave connects to the master's replication port and sends its ack offset: the
 // physical offset up to which it has the log. The master sends the raw bytes of the log
-// from there on, and the slave sends a new ack offset after appending them. Topics,
-// groups and consumer offsets are not in the log; the slave polls them with ordinary
-// requests (see [Mirror]).
+// from there on, and the slave sends a new ack offset after appending them.
+//
+// # The tables
+//
+// Topics, groups, consumer offsets and users are not in the log. The master gives them a new
+// version with each [Change] of an administrator. A slave waits for that version in a held
+// request, copies the tables with ordinary requests (see [ExactMirror]), and acknowledges
+// the version with its next request. A change is reported as done when the slaves that a
+// send waits for have it, and a slave joins the in-sync set only with every such change.
+// A Java broker has no versions: it polls, and is polled (see [Mirror]).
 //
 // # When a message is confirmed
 //
@@ -118,8 +125,16 @@ type Broker interface {
 	// CopyQueueEnds copies and saves the ends of the queues that have no record in the
 	// local log. That log begins at first, or will once it is not empty.
 	CopyQueueEnds(ctx context.Context, from QueueSource, first offset) error
-	// Mirror returns the Mirror for one connection to a master.
+	// Mirror and ExactMirror return the mirror for one connection to a master whose
+	// tables have no versions, or have them.
 	Mirror(master Peer) Mirror
+	ExactMirror(master Peer) ExactMirror
+	// TakeTables replaces all tables by those of a slave, whose log begins at first, and
+	// saves them.
+	TakeTables(ctx context.Context, slave Peer, first offset) error
+	// CompleteTables copies a slave's users if this broker has lost them, and with
+	// removals also the deletions of topics.
+	CompleteTables(ctx context.Context, slave Peer, removals bool) error
 	// CatchUpConfig copies from a slave the topics and groups that this broker lacks.
 	CatchUpConfig(ctx context.Context, slave Peer) error
 	// CatchUpProgress copies the offsets that consumers committed at a slave while the
@@ -136,6 +151,20 @@ type Mirror interface {
 	// FetchProgress reads the master's consumer offsets and delay offsets. The node calls
 	// apply once its own log has all that the master had written by then.
 	FetchProgress(ctx context.Context) (apply func(), err error)
+}
+
+// An ExactMirror is a Mirror that makes all tables equal to the master's. Its CopyConfig
+// copies what clients have created since the last call.
+type ExactMirror interface {
+	Mirror
+	// CopyChanges is CopyConfig with all that administrators change, but for the offsets.
+	CopyChanges(ctx context.Context) error
+	// RestoreTopics undoes the local deletions of topics that the master does not have.
+	// The master's log begins at first.
+	RestoreTopics(ctx context.Context, first offset) error
+	// Save makes the copy durable. It is complete if the progress has been applied since
+	// CopyChanges.
+	Save(ctx context.Context) (complete bool, err error)
 }
 
 // Config holds the broker's settings, and what is derived from them once.

@@ -93,10 +93,10 @@ func (n *Node) replicateOnce(ctx context.Context) error {
 		n.env.Log.Confirm(0)
 		r.queuesConfirmed, r.dispatchedTo = &n.queuesConfirmed, endOf(n.env.Log)
 	}
-	mirror := n.env.Broker.Mirror(master.Peer)
-	// Topics are copied before the log, because a topic's attributes decide which kind of
-	// consume queue its messages get. keepMirroring retries and logs a failure.
-	_ = mirror.CopyConfig(ctx)
+	tables, err := n.beginTableCopy(ctx, theirs)
+	if err != nil {
+		return err
+	}
 	start := theirs.first
 	if settings.SyncFromLastFile.Of(cfg.Settings) {
 		start = theirs.end - theirs.end%offset(n.env.Log.FileSize())
@@ -104,12 +104,14 @@ func (n *Node) replicateOnce(ctx context.Context) error {
 	if err := n.copyQueueEnds(ctx, theirs, start); err != nil {
 		return err
 	}
+	if err := tables.announce(ctx); err != nil {
+		return err
+	}
 	if err := r.request(ctx, master, theirs, start); err != nil {
 		return err
 	}
 	defer n.upstream.connectedTo.Store(nil)
-	return untilFirst(ctx, r.conn.close, r.sendHeartbeats, n.group.keepCurrent,
-		func(ctx context.Context) error { return n.keepMirroring(ctx, master.Peer, mirror) },
+	return untilFirst(ctx, r.conn.close, r.sendHeartbeats, n.group.keepCurrent, tables.run,
 		func(ctx context.Context) error {
 			if _, err := r.conn.in.Peek(1); err != nil {
 				return fmt.Errorf("%s sends nothing, and its log output may say why: %w", haAddr, err)
@@ -215,7 +217,7 @@ func (n *Node) cut(ctx context.Context, to offset, theirs remoteLog) error {
 	return errors.Join(n.env.Broker.LogCut(ctx), n.epochs.set(n.epochs.get().upTo(endOf(n.env.Log)-1)))
 }
 
-// keepMirroring copies the master's offsets, topics and groups until ctx ends. The
+// keepMirroring polls a master whose tables have no versions until ctx ends. The
 // interval grows with the time that copying topics and groups takes, so that large tables
 // do not keep the master busy.
 func (n *Node) keepMirroring(ctx context.Context, master Peer, m Mirror) error {

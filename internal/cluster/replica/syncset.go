@@ -101,7 +101,7 @@ func (q *Quorum) reviewLocked(cfg *Config) {
 	}
 	wanted := append(make([]int64, 0, 8), set.self)
 	for _, s := range q.slaves {
-		if s.keepsUp && s.acked >= set.confirm {
+		if s.keepsUp && s.acked >= set.confirm && q.mayJoinLocked(s) {
 			wanted = append(wanted, s.id)
 		}
 	}

@@ -37,9 +37,10 @@ func (b *Broker) findGroup(name string) (*remoting.GroupConfig, error) {
 
 // UpdateGroups creates or changes groups, as UpdateTopics does topics.
 func (b *Broker) UpdateGroups(groups ...remoting.GroupConfig) error {
-	if !b.IsMaster() {
-		return errChangeAtMaster
-	}
+	return b.Administer(context.Background(), func() error { return b.updateGroups(groups) })
+}
+
+func (b *Broker) updateGroups(groups []remoting.GroupConfig) error {
 	var refused error
 	for _, g := range groups {
 		if _, refused = b.env.Groups.Update(g); refused != nil {
@@ -52,9 +53,15 @@ func (b *Broker) UpdateGroups(groups ...remoting.GroupConfig) error {
 // DeleteGroup deletes a consumer group. If withOffsets is set, it also deletes the group's offsets,
 // its popped messages in flight and its POP retry topics.
 func (b *Broker) DeleteGroup(name string, withOffsets bool) error {
-	if !b.IsMaster() {
-		return errChangeAtMaster
-	}
+	ctx, before := context.Background(), b.env.Topics.Changes()
+	return b.administer(ctx, func() error { return b.deleteGroup(name, withOffsets) }, func() {
+		if now := b.env.Topics.Changes(); now != before {
+			b.env.Register(ctx, now)
+		}
+	})
+}
+
+func (b *Broker) deleteGroup(name string, withOffsets bool) error {
 	if metadata.HasOwnOffsets(name) {
 		return errOwnOffsets(name)
 	}
@@ -67,7 +74,7 @@ func (b *Broker) DeleteGroup(name string, withOffsets bool) error {
 			removed = errors.Join(removed, b.deletePopRetries(name, topic))
 		}
 		if b.env.Topics.Changes() != before {
-			b.topicsChanged(context.Background())
+			b.saveTopics()
 		}
 		b.env.Offsets.DeleteGroup(name)
 	}
@@ -76,13 +83,12 @@ func (b *Broker) DeleteGroup(name string, withOffsets bool) error {
 
 // SetReadable allows or forbids a group to pull a topic.
 func (b *Broker) SetReadable(group, topic string, readable bool) error {
-	if !b.IsMaster() {
-		return errChangeAtMaster
-	}
-	if err := b.env.Groups.SetForbidden(group, topic, remoting.PermRead, !readable); err != nil {
-		return invalidParameter(err)
-	}
-	return b.env.Groups.Save()
+	return b.Administer(context.Background(), func() error {
+		if err := b.env.Groups.SetForbidden(group, topic, remoting.PermRead, !readable); err != nil {
+			return invalidParameter(err)
+		}
+		return b.env.Groups.Save()
+	})
 }
 
 // Readable reports what SetReadable has set; the default is true.

@@ -93,6 +93,32 @@ func (b *Broker) DropDeletedTopic(ctx context.Context, topic string, from messag
 	return errors.Join(err, b.env.Offsets.Save())
 }
 
+// AddRemovals repeats, on a slave, the removals of topics that another member has made; see
+// store.Replication.AddRemovals.
+func (b *Broker) AddRemovals(ctx context.Context, theirs map[string]message.PhysicalOffset) error {
+	topics, err := b.env.Store.Replication().AddRemovals(ctx, theirs)
+	for _, topic := range topics {
+		b.holds.wakeTopic(topic)
+		b.env.Observer.QueuesRemoved(topic)
+	}
+	return err
+}
+
+// ResumeResets makes the resets pending that no pull had taken at the former master. A running
+// consumer would otherwise commit over them. The reset of a group that pops is in the log, and may
+// have been overtaken there. Call it after StartPop.
+func (b *Broker) ResumeResets(pending metadata.OffsetTable) {
+	for key, queues := range pending {
+		topic, group, _ := strings.Cut(key, "@")
+		if b.pops.Pops(group, topic) {
+			continue
+		}
+		for id, target := range queues {
+			b.env.Offsets.AssignReset(group, topic, id, target)
+		}
+	}
+}
+
 // QueueRestarted resets all consumer offsets of a queue to 0, on a slave whose master has deleted
 // and recreated the topic. The offsets belong to the deleted topic. If the slave were promoted
 // before it copied new ones, the groups would skip messages.

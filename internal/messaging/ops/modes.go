@@ -1,13 +1,23 @@
 package ops
 
 import (
+	"context"
+
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// SetMode sets whether a group pulls or pops a topic.
+// SetMode sets whether a group pulls or pops a topic. Clients set the mode at every member, so a
+// slave accepts it too, until its next copy of the master's modes.
 func (b *Broker) SetMode(m metadata.Mode) error {
+	if !b.IsMaster() {
+		return b.setMode(m)
+	}
+	return b.Administer(context.Background(), func() error { return b.setMode(m) })
+}
+
+func (b *Broker) setMode(m metadata.Mode) error {
 	switch _, known := b.env.Topics.Get(m.Topic); {
 	case IsRetryTopic(m.Topic):
 		return errorf(ErrForbidden, "retry topic is not allowed to set mode")

@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"context"
 	"errors"
 	"math"
 	"slices"
@@ -98,12 +99,18 @@ func (b *Broker) ResetOffsets(req ResetRequest) (offsets map[int32]int64, applie
 	if !b.IsMaster() {
 		return nil, false, errChangeAtMaster
 	}
-	pops := b.pops.Pops(req.Group, req.Topic)
-	applied = settings.UseServerSideResetOffset.Of(b.env.Settings()) || pops
+	applied = settings.UseServerSideResetOffset.Of(b.env.Settings()) || b.pops.Pops(req.Group, req.Topic)
 	req.Force = req.Force || applied
 	if offsets, err = b.resetTargets(req); err != nil || !applied {
 		return offsets, false, err
 	}
+	if err := b.Administer(context.Background(), func() error { return b.applyReset(req, offsets) }); err != nil {
+		return nil, false, err
+	}
+	return offsets, true, nil
+}
+
+func (b *Broker) applyReset(req ResetRequest, offsets map[int32]int64) error {
 	for id, to := range offsets {
 		if err := b.pops.Reset(req.Group, req.Topic, id, func() error {
 			if !b.env.Offsets.AssignReset(req.Group, req.Topic, id, to) {
@@ -111,14 +118,13 @@ func (b *Broker) ResetOffsets(req ResetRequest) (offsets map[int32]int64, applie
 			}
 			return nil
 		}); err != nil {
-			return nil, false, err
+			return err
 		}
 		b.holds.wakeQueue(req.Group, req.Topic, id)
 	}
-	if pops { // the acks of the reset must not survive a crash without its offsets
-		b.saveOffsets()
-	}
-	return offsets, true, nil
+	// A crash must not undo the reset, nor keep the acks of a group that pops without its offsets.
+	b.saveOffsets()
+	return nil
 }
 
 // resetTargets checks a reset and returns its offsets by queue id.
@@ -174,9 +180,10 @@ func (b *Broker) resetTarget(req ResetRequest, id int32) (message.QueueOffset, e
 // CloneOffsets copies the offsets of a group to another one, for one topic or, if
 // topic is empty, for all but retry topics.
 func (b *Broker) CloneOffsets(from, to, topic string) error {
-	if !b.IsMaster() {
-		return errChangeAtMaster
-	}
+	return b.Administer(context.Background(), func() error { return b.cloneOffsets(from, to, topic) })
+}
+
+func (b *Broker) cloneOffsets(from, to, topic string) error {
 	if err := metadata.ValidGroup(to); err != nil {
 		return invalidParameter(err)
 	}
@@ -192,6 +199,7 @@ func (b *Broker) CloneOffsets(from, to, topic string) error {
 			b.env.Offsets.Clone(from, to, t)
 		}
 	}
+	b.saveOffsets()
 	return nil
 }
 

@@ -34,6 +34,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/pop"
@@ -63,6 +64,8 @@ type Env struct {
 
 	// Replicas is nil on a broker that is always a master and waits for no slave.
 	Replicas Replicas
+	// BeginChange is that of replica.Node, or nil. A master that waits for no slave needs it too.
+	BeginChange func() (*replica.Change, error)
 
 	Settings func() *settings.Values // the current settings
 	Now      func() int64            // ms since 1970
@@ -124,6 +127,9 @@ type Broker struct {
 	pulls    base.Semaphore
 	backlogs base.Semaphore // limits the pulls that lag by more than backlogLag; acquired before pulls
 	queries  base.Semaphore
+
+	// changing is held for reading while an administrator's change is made and saved.
+	changing sync.RWMutex
 
 	holds        *holds
 	transactions *transactions

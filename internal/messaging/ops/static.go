@@ -14,9 +14,14 @@ import (
 // returns, the segments that the mapping seals no longer grow, so the caller can read their final
 // end offsets.
 func (b *Broker) UpdateStaticTopic(ctx context.Context, t remoting.TopicConfig, m *statictopic.Mapping, force bool) error {
+	if err := b.administerTopics(ctx, func() error { return b.updateStaticTopic(t, m, force) }); err != nil {
+		return err
+	}
+	return b.env.Store.WaitDispatched(ctx)
+}
+
+func (b *Broker) updateStaticTopic(t remoting.TopicConfig, m *statictopic.Mapping, force bool) error {
 	switch name := settings.BrokerName.Of(b.env.Settings()); {
-	case !b.IsMaster():
-		return errChangeAtMaster
 	case m.Broker != name || m.Topic != t.TopicName:
 		return errorf(ErrInvalid, "the mapping is for topic %.127q on %.127q, not for %.127q on %q", m.Topic, m.Broker, t.TopicName, name)
 	case !timer.Applies(m.Topic):
@@ -35,15 +40,12 @@ func (b *Broker) UpdateStaticTopic(ctx context.Context, t remoting.TopicConfig, 
 		all[m.Topic] = m
 		return b.env.Topics.Save()
 	})
-	// Update the topic a second time: name servers accept the mapping only together with a new
-	// version of the topic table.
-	if err == nil {
-		err = b.UpdateTopics(ctx, t)
-	}
 	if err != nil {
 		return err
 	}
-	return b.env.Store.WaitDispatched(ctx)
+	// Update the topic a second time: name servers accept the mapping only together with a new
+	// version of the topic table.
+	return b.updateTopics(t)
 }
 
 // sendStatic is Send for a static topic. It refuses delayed and transactional messages: they reach

@@ -24,25 +24,27 @@ func (b *Broker) Topic(name string) (*remoting.TopicConfig, error) {
 // UpdateTopics creates or changes topics; see metadata.Topics.Update. It stops at
 // the first that is refused and keeps those before it, as RocketMQ does.
 func (b *Broker) UpdateTopics(ctx context.Context, topics ...remoting.TopicConfig) error {
-	if !b.IsMaster() {
-		return errChangeAtMaster
-	}
+	return b.administerTopics(ctx, func() error { return b.updateTopics(topics...) })
+}
+
+func (b *Broker) updateTopics(topics ...remoting.TopicConfig) error {
 	var refused error
 	for _, t := range topics {
 		if _, refused = b.env.Topics.Update(t); refused != nil {
 			break
 		}
 	}
-	return errors.Join(invalidParameter(refused), b.saveAndRegister(ctx))
+	return errors.Join(invalidParameter(refused), b.env.Topics.Commit())
 }
 
 // DeleteTopic deletes a topic with its queues, consumer offsets and popped messages, so a
 // new topic of that name begins at offset 0. The messages can be found by id and key until
 // they expire.
 func (b *Broker) DeleteTopic(ctx context.Context, topic string) error {
-	if !b.IsMaster() {
-		return errChangeAtMaster
-	}
+	return b.administerTopics(ctx, func() error { return b.deleteTopic(topic) })
+}
+
+func (b *Broker) deleteTopic(topic string) error {
 	if topic == "" {
 		return errorf(ErrInvalid, "The specified topic is blank.")
 	}
@@ -59,14 +61,15 @@ func (b *Broker) DeleteTopic(ctx context.Context, topic string) error {
 	if existed {
 		b.env.Log.Info("topic deleted", "topic", topic)
 	}
-	return errors.Join(removed, b.env.Offsets.Save(), b.saveAndRegister(ctx))
+	return errors.Join(removed, b.env.Offsets.Save(), b.env.Topics.Commit())
 }
 
 // RemoveUnusedTopics removes the queues of topics that are no longer configured.
 func (b *Broker) RemoveUnusedTopics() error {
-	if !b.IsMaster() {
-		return errChangeAtMaster
-	}
+	return b.Administer(context.Background(), b.removeUnusedTopics)
+}
+
+func (b *Broker) removeUnusedTopics() error {
 	for _, topic := range b.storedTopics() {
 		// Check each topic just before its removal: removals take time, and a topic may be created
 		// meanwhile.
@@ -181,12 +184,4 @@ func (b *Broker) saveTopics() {
 func (b *Broker) topicsChanged(ctx context.Context) {
 	b.saveTopics()
 	b.env.Register(ctx, b.env.Topics.Changes())
-}
-
-// saveAndRegister is topicsChanged for an administrator's change: it returns the error of saving
-// instead of logging it.
-func (b *Broker) saveAndRegister(ctx context.Context) error {
-	err := b.env.Topics.Commit()
-	b.env.Register(ctx, b.env.Topics.Changes())
-	return err
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// mirror implements replica.Mirror.
+// mirror implements replica.Mirror, for a master that knows only RocketMQ's requests.
 type mirror struct {
 	*Roles
 	master replica.Peer
@@ -26,6 +26,8 @@ type mirror struct {
 
 // Mirror implements replica.Broker.
 func (r *Roles) Mirror(master replica.Peer) replica.Mirror {
+	r.pendingResets = nil
+	r.usersFrom.Store(new(""))
 	return &mirror{Roles: r, master: master, deleted: make(map[string]message.PhysicalOffset)}
 }
 
@@ -44,7 +46,29 @@ func (m *mirror) CopyConfig(ctx context.Context) error {
 	if m.topics = topics; m.Topics.Changes() != changes {
 		m.Registrar.Update(ctx)
 	}
-	return m.copyModes(ctx, m.master)
+	return errors.Join(m.findDeleted(ctx, end), m.copyModes(ctx, m.master))
+}
+
+// findDeleted looks for topics that the master deleted before this connection: they have
+// queues here, and neither an entry nor queues there. The entry alone does not decide,
+// because a master that has lost its topics.json still has the messages.
+func (m *mirror) findDeleted(ctx context.Context, end message.PhysicalOffset) error {
+	kept := make(map[string]bool)
+	for _, q := range m.Store.Queues() {
+		if _, ok := m.topics[q.Topic]; ok || kept[q.Topic] || q.MaxOffset == 0 || m.Topics.IsSystem(q.Topic) || message.IsLight(q.Topic) {
+			continue
+		}
+		resp, err := m.master.Ask(ctx, remoting.ReqGetMaxOffset, &remoting.MaxOffsetRequest{Topic: q.Topic, QueueID: q.QueueID, Committed: true}, nil)
+		m.deleted[q.Topic] = end
+		if err != nil || resp.Ext.Value("offset") != "0" {
+			kept[q.Topic] = true
+			delete(m.deleted, q.Topic)
+		}
+		if call.Code(err) == call.NoResponse && err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // copyModes takes over which groups pop and which pull.
@@ -114,6 +138,7 @@ func (r *Roles) Rewind(ctx context.Context, master replica.Peer, cut message.Phy
 	if err != nil {
 		return err
 	}
+	r.pendingResets = nil
 	r.Offsets.Rewind(offsets)
 	return errors.Join(r.Ops.RewindBefore(ctx, cut), r.Offsets.Save())
 }

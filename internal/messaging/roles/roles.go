@@ -2,19 +2,23 @@
 // group of replicas. It starts and stops a master's work, and copies what a master
 // keeps outside its log.
 //
-// Package replica decides the role, and calls from one goroutine at a time.
+// Package replica decides the role, and calls from one goroutine at a time. Changes and
+// ChangeUsers serve requests, and may be called concurrently.
 package roles
 
 import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 
+	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/messaging/registrar"
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
+	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/store"
 )
 
@@ -28,7 +32,10 @@ type Env struct {
 	Modes     *metadata.Modes
 	Static    *statictopic.Table
 	Registrar *registrar.Registrar
+	Access    *access.Control // nil: off
 	Role      func() replica.Role
+	// Relay sends a client's request to another member with the client's signature.
+	Relay call.Invoker
 
 	InGroup   bool // the store was opened as a follower, because there may be other replicas
 	MayFollow bool // the settings let the broker be a slave
@@ -42,6 +49,12 @@ type Roles struct {
 	stopWork func() // of a master; nil while there is none
 
 	hasQueueEnds bool // since the start, the ends of the queues were copied for the present log
+	// pendingResets are the master's resets that no pull had taken at the last copy.
+	// They take effect with a promotion.
+	pendingResets metadata.OffsetTable
+	// usersFrom is the address of the master whose users this slave has, "" if its master gives
+	// out none, and nil before the first copy.
+	usersFrom atomic.Pointer[string]
 }
 
 // Promote implements replica.Broker.
@@ -62,6 +75,8 @@ func (r *Roles) Promote(ctx context.Context) error {
 	if err := r.Ops.StartPop(ctx); err != nil {
 		return err
 	}
+	r.Ops.ResumeResets(r.pendingResets)
+	r.pendingResets = nil
 	var work sync.WaitGroup
 	working, stop := context.WithCancel(context.Background())
 	work.Go(func() { r.Ops.CheckTransactions(working) })
@@ -75,6 +90,7 @@ func (r *Roles) Demote() {
 		r.stopWork()
 		r.stopWork = nil
 	}
+	r.usersFrom.Store(nil)
 	r.Ops.StopPop()
 	r.Store.Replication().Follow()
 	r.Ops.ForgetTransactions()

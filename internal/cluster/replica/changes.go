@@ -1,0 +1,240 @@
+package replica
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/settings"
+)
+
+// announceWithin is how long after its announcement a slave may take to open the stream.
+const announceWithin = requestTimeout
+
+// tableAcks is a master's record of which slave has which version of the tables: the state
+// that administrators change and that is not in the log. Quorum.mu guards it.
+//
+// A slave announces itself with a request before it opens the stream, and from then on
+// acknowledges each version that it has saved. A connection without an announcement is that
+// of a slave that polls, such as a Java broker. Nothing is awaited from it.
+type tableAcks struct {
+	period  string // names this period as master; "" on a slave
+	version int64
+	done    int64 // the newest version that an administrator was told is safe
+	stopped bool  // the broker is shutting down
+
+	saved     map[int64]int64     // by broker id, the version that a slave has acknowledged
+	announced map[int64]time.Time // slaves that have yet to open the stream
+	polling   map[int64]bool      // in controller mode, slaves whose last connection had no announcement
+	late      map[int64]int64     // the version that a slave has held up; see dropLateLocked
+
+	published base.Broadcast // woken by a new version
+	reviewed  base.Broadcast // woken by anything that may end the wait for acks, and at intervals
+}
+
+// beginTables starts a period as master, whose tables have a version. It returns q.
+func (q *Quorum) beginTables(version int64) *Quorum {
+	t := &q.tables
+	t.period, t.version, t.done = rand.Text(), version, version
+	t.saved, t.announced, t.polling = map[int64]int64{}, map[int64]time.Time{}, map[int64]bool{}
+	t.late = map[int64]int64{}
+	return q
+}
+
+// claimAnnouncementLocked finds out whether the slave of a new connection acknowledges
+// versions. A classic connection names no id, so it takes any announcement; the classic
+// rule only counts connections of either kind.
+func (q *Quorum) claimAnnouncementLocked(s *slave) {
+	t := &q.tables
+	for id, at := range t.announced {
+		if time.Since(at) > announceWithin {
+			delete(t.announced, id)
+		} else if !s.acksTables && (q.set == nil || id == s.id) {
+			s.acksTables = true
+			delete(t.announced, id)
+		}
+	}
+	if q.set != nil && t.polling != nil {
+		t.polling[s.id] = !s.acksTables
+	}
+}
+
+// mayJoinLocked reports whether a slave's tables let it be in the in-sync set. A member has
+// every change that was reported as done, because the report waited for it. It may stay,
+// so that sends after an election do not wait for a copy of the tables.
+func (q *Quorum) mayJoinLocked(s *slave) bool {
+	t := &q.tables
+	return !s.acksTables || !t.isLate(s.id) && (t.saved[s.id] >= t.done || slices.Contains(q.set.agreed, s.id))
+}
+
+func (t *tableAcks) isLate(id int64) bool { return t.saved[id] < t.late[id] }
+
+// dropLateLocked takes the slaves that lack a version out of the wanted set until they have
+// it, if enough members remain for sends. While nothing is sent, a slave that has stopped
+// does not lag, and would otherwise fail every change until its connection times out.
+func (q *Quorum) dropLateLocked(cfg *Config, version int64) {
+	t, remaining := &q.tables, 0
+	for _, id := range q.set.wanted {
+		if q.hasVersionLocked(id, version) && slices.Contains(q.set.agreed, id) {
+			remaining++
+		}
+	}
+	if remaining < cfg.Copies {
+		return
+	}
+	for _, s := range q.slaves {
+		if !q.hasVersionLocked(s.id, version) {
+			t.late[s.id] = max(t.late[s.id], version)
+		}
+	}
+}
+
+// hasVersionLocked reports whether nothing is awaited from a broker of the in-sync set.
+func (q *Quorum) hasVersionLocked(id, version int64) bool {
+	return id == q.set.self || q.tables.polling[id] || q.tables.saved[id] >= version
+}
+
+// lackingLocked returns nil if a version is safe, and otherwise says which slaves lack it.
+// hadSlaves is false for a classic master that has never had a slave of this kind.
+func (q *Quorum) lackingLocked(cfg *Config, version int64, hadSlaves bool) error {
+	if q.set != nil {
+		return q.lackingInSetLocked(cfg, version)
+	}
+	end, acks := endOf(q.log), 0
+	if hadSlaves && 1+q.countLocked(func(s *slave) bool { return s.near(end) }) < cfg.Copies {
+		return ErrNoSlave
+	}
+	for _, saved := range q.tables.saved {
+		if saved >= version {
+			acks++
+		}
+	}
+	if needed := min(cfg.Copies-1, q.countLocked(func(s *slave) bool { return s.acksTables && s.near(end) })); acks < needed {
+		return fmt.Errorf("%d of %d slaves have saved it", acks, needed)
+	}
+	return nil
+}
+
+// lackingInSetLocked waits for the same slaves as a send: every broker that could be elected,
+// and those that are about to join, which a run of changes would otherwise keep out.
+func (q *Quorum) lackingInSetLocked(cfg *Config, version int64) error {
+	set, t := q.set, &q.tables
+	has := func(id int64) bool { return q.hasVersionLocked(id, version) }
+	lacking := slices.DeleteFunc(slices.Clone(set.agreed), has)
+	if !settings.AllAckInSyncStateSet.Of(cfg.Settings) && len(set.agreed)-len(lacking) >= cfg.Copies {
+		return nil
+	}
+	for id := range set.proposed {
+		lacking = append(lacking, id)
+	}
+	for _, s := range q.slaves {
+		if s.keepsUp && t.saved[s.id] > 0 && !t.isLate(s.id) {
+			lacking = append(lacking, s.id)
+		}
+	}
+	if lacking = slices.DeleteFunc(lacking, has); len(lacking) > 0 {
+		slices.Sort(lacking)
+		return fmt.Errorf("the brokers with the ids %v have not saved it", slices.Compact(lacking))
+	}
+	return nil
+}
+
+// awaitTables waits until a version is safe, for at most slaveTimeout. As for a send, the
+// second half of that time is for the controller to store a set without the late slaves.
+func (q *Quorum) awaitTables(ctx context.Context, version int64, hadSlaves bool) error {
+	began, timeout := time.Now(), settings.SlaveTimeout.Of(q.config().Settings)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for {
+		reviewed := q.tables.reviewed.Wait()
+		final, err := q.reportDone(version, hadSlaves, time.Since(began) > max(timeout/2, joinWithin))
+		if err == nil {
+			return nil
+		}
+		if final || ctx.Err() != nil {
+			return unreplicatedChange{err}
+		}
+		select {
+		case <-reviewed:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// reportDone records a version as done if it is safe. It does so under the lock of
+// proposals, so no slave can join between the two. final says that waiting will not help.
+func (q *Quorum) reportDone(version int64, hadSlaves, overdue bool) (final bool, err error) {
+	cfg := q.config()
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.closed {
+		return true, ErrNotMaster
+	}
+	if overdue && q.set != nil {
+		q.dropLateLocked(cfg, version)
+	}
+	if err := q.lackingLocked(cfg, version, hadSlaves); err != nil {
+		return err == ErrNoSlave || q.tables.stopped, err
+	}
+	q.tables.done = max(q.tables.done, version)
+	return true, nil
+}
+
+// unreplicatedChange is the error for a change that too few slaves have. Its kind is that
+// of a send in the same situation.
+type unreplicatedChange struct{ why error }
+
+func (e unreplicatedChange) Error() string {
+	return fmt.Sprintf("the change is stored at the master only, and a fail-over may undo it; repeat it later: %v", e.why)
+}
+
+func (e unreplicatedChange) Unwrap() error {
+	if e.why == ErrNoSlave {
+		return ErrNoSlave
+	}
+	return ErrSlaveTimeout
+}
+
+// A Change is an administrator's change of the tables. It belongs to one period as master.
+type Change struct {
+	node    *Node
+	quorum  *Quorum
+	version int64
+}
+
+// BeginChange is called before the tables are changed. It returns an ErrNotMaster unless
+// the node is the master.
+func (n *Node) BeginChange() (*Change, error) {
+	rs := n.state.Load()
+	if err := rs.CheckMaster(); err != nil {
+		return nil, err
+	}
+	return &Change{node: n, quorum: rs.quorum}, nil
+}
+
+// Publish gives the tables a new version, which makes the slaves copy them. Call it when
+// the change is saved.
+func (c *Change) Publish() (err error) {
+	c.version, err = c.node.version.advance()
+	q := c.quorum
+	q.update(func() { q.tables.version = max(q.tables.version, c.version) })
+	q.tables.published.Wake()
+	return err
+}
+
+// Await waits until every slave that a send would wait for has saved the published change.
+// Its errors are an ErrNoSlave or an ErrSlaveTimeout.
+func (c *Change) Await(ctx context.Context) error {
+	return c.quorum.awaitTables(ctx, c.version, c.node.version.isShared())
+}
+
+// StopHolding ends the requests that wait for a version or for its acks, at shutdown.
+func (n *Node) StopHolding() {
+	if q := n.state.Load().quorum; q != nil {
+		q.update(func() { q.tables.stopped = true })
+		q.tables.published.Wake()
+	}
+}

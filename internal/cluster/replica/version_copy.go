@@ -1,0 +1,132 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// A tableCopy keeps a slave's tables current for one connection to its master.
+type tableCopy struct {
+	// announce is called just before the stream is opened.
+	announce func(context.Context) error
+	// run copies until its context ends.
+	run func(context.Context) error
+}
+
+// beginTableCopy makes the first copy of the master's tables. It comes before the log,
+// because a topic's attributes decide which kind of consume queue its messages get. A
+// failure of it is left to run, which logs it and tries again.
+func (n *Node) beginTableCopy(ctx context.Context, master remoteLog) (tableCopy, error) {
+	theirs, err := master.version(ctx)
+	if err != nil {
+		return tableCopy{}, err
+	}
+	if theirs.Version == 0 {
+		m := n.env.Broker.Mirror(master.Peer)
+		if err := n.version.set(0); err != nil {
+			return tableCopy{}, err
+		}
+		_ = m.CopyConfig(ctx)
+		return tableCopy{
+			announce: func(context.Context) error { return nil },
+			run:      func(ctx context.Context) error { return n.keepMirroring(ctx, master.Peer, m) },
+		}, nil
+	}
+	if theirs.Period == "" {
+		return tableCopy{}, fmt.Errorf("%s is not the master at present", master.Addr)
+	}
+	m := n.env.Broker.ExactMirror(master.Peer)
+	_ = m.CopyChanges(ctx)
+	// Without this the slave would acknowledge messages for which it has no queue.
+	if err := m.RestoreTopics(ctx, master.first); err != nil {
+		return tableCopy{}, err
+	}
+	req := VersionRequest{Period: theirs.Period, ID: n.Role().ID}
+	return tableCopy{
+		announce: func(ctx context.Context) error {
+			first := req
+			first.Announce = true
+			return master.AskJSON(ctx, remoting.ReqGetTablesVersion, first, new(VersionResponse))
+		},
+		run: func(ctx context.Context) error { return n.followVersions(ctx, master.Peer, m, req) },
+	}, nil
+}
+
+// followVersions copies the master's tables whenever they have a new version, and what
+// clients change at intervals. Each request for the version acknowledges the last copy.
+func (n *Node) followVersions(ctx context.Context, master Peer, m ExactMirror, req VersionRequest) error {
+	var failures logLimiter
+	for ctx.Err() == nil {
+		var theirs VersionResponse
+		err := master.AskJSON(ctx, remoting.ReqGetTablesVersion, req, &theirs)
+		switch {
+		case err == nil && theirs.Period != req.Period:
+			return errors.New("the master has restarted or changed its role")
+		case err == nil:
+			err = n.copyVersion(ctx, master, m, theirs.Version, &req)
+		}
+		if err == nil || ctx.Err() != nil {
+			continue
+		}
+		if call.Code(err) != remoting.CodeServiceNotAvailable && failures.add("", err) {
+			n.env.Logger.Warn("cannot copy the master's tables", "err", err)
+		}
+		base.Sleep(ctx, mirrorInterval)
+	}
+	return ctx.Err()
+}
+
+// copyVersion makes one copy, and prepares the next request. The master had version before
+// the copy began, so the copy has at least that.
+func (n *Node) copyVersion(ctx context.Context, master Peer, m ExactMirror, version int64, next *VersionRequest) error {
+	copyConfig, began := m.CopyConfig, time.Now()
+	if version != next.Saved {
+		copyConfig = m.CopyChanges
+	}
+	configErr := copyConfig(ctx)
+	next.HoldMillis = min(max(mirrorInterval, 20*time.Since(began)), maxHold).Milliseconds()
+	if err := errors.Join(configErr, n.copyProgress(ctx, master, m)); err != nil || version == next.Saved {
+		return err
+	}
+	if complete, err := m.Save(ctx); !complete || err != nil {
+		return err
+	}
+	if err := n.version.set(version); err != nil {
+		return err
+	}
+	next.Saved = version
+	return nil
+}
+
+// catchUpTables takes from a slave what a starting master lacks outside the log. lost says
+// that the end of the log was just fetched from that slave.
+//
+// A slave with a newer version and the whole log has everything, and its tables replace the
+// local ones. The version is saved last, so a crash repeats that. A slave with an older
+// version has missed a change. Its offsets may be from before a reset or a deletion, and
+// would make consumers skip messages.
+func (n *Node) catchUpTables(ctx context.Context, slave remoteLog, version int64, lost bool) error {
+	own := n.version.get()
+	unknown := own == 0 && n.version.isShared() // the last master had no versions
+	if version > own && !unknown && slave.end >= endOf(n.env.Log) {
+		if err := n.env.Broker.TakeTables(ctx, slave.Peer, slave.first); err != nil {
+			return err
+		}
+		return n.version.set(version)
+	}
+	if version > 0 {
+		if err := n.env.Broker.CompleteTables(ctx, slave.Peer, lost || version == own); err != nil {
+			return err
+		}
+	}
+	if n.version.isAfter(version) {
+		return nil
+	}
+	return n.env.Broker.CatchUpProgress(ctx, slave.Peer, lost)
+}

@@ -1,0 +1,117 @@
+package replica
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// maxHold is the longest time for which a master holds a VersionRequest.
+const maxHold = requestTimeout / 2
+
+// A VersionRequest is the body of GANTRY_GET_TABLES_VERSION. If it names the broker's
+// present period as master, it is from a slave and has an effect. Any other only asks.
+type VersionRequest struct {
+	Period string `json:"period,omitempty"`
+	ID     int64  `json:"brokerId,omitempty"`
+	// Announce says that the slave is about to open the stream.
+	Announce bool `json:"announce,omitempty"`
+	// Saved acknowledges a version. While that is the newest, the master holds the request
+	// for up to HoldMillis.
+	Saved      int64 `json:"saved,omitempty"`
+	HoldMillis int64 `json:"holdMillis,omitempty"`
+}
+
+// A VersionResponse has the version of a broker's tables. Period is empty unless the broker
+// is the master.
+type VersionResponse struct {
+	Period  string `json:"period,omitempty"`
+	Version int64  `json:"version"`
+}
+
+// AskJSON sends one of Gantry's own requests, whose bodies are plain JSON.
+func (p Peer) AskJSON(ctx context.Context, code int32, request, response any) (err error) {
+	req := remoting.NewRequest(code, nil)
+	if req.Body, err = json.Marshal(request); err != nil {
+		return err
+	}
+	resp, err := p.invoke.Within(requestTimeout).Call(ctx, p.Addr, req, nil)
+	if err != nil {
+		return err
+	}
+	if err := json.Unmarshal(resp.Body, response); err != nil {
+		return fmt.Errorf("%s to %s: %w", remoting.RequestName(code), p.Addr, err)
+	}
+	return nil
+}
+
+// version returns the version of a peer's tables. It is the zero value for a broker that
+// has no versions. An earlier release refuses the unknown request to all but administrators.
+func (l remoteLog) version(ctx context.Context) (v VersionResponse, err error) {
+	if l.java {
+		return v, nil
+	}
+	err = l.AskJSON(ctx, remoting.ReqGetTablesVersion, VersionRequest{}, &v)
+	if code := call.Code(err); code == remoting.CodeRequestCodeNotSupported || code == remoting.CodeNoPermission {
+		return v, nil
+	}
+	return v, err
+}
+
+// TablesVersion responds to a VersionRequest.
+func (n *Node) TablesVersion(ctx context.Context, req VersionRequest) (VersionResponse, error) {
+	rs := n.state.Load()
+	if !rs.Master {
+		return VersionResponse{Version: n.version.get()}, nil
+	}
+	q := rs.quorum
+	if req.Period != q.tables.period {
+		return q.awaitVersion(ctx, 0, 0)
+	}
+	if err := n.version.share(); err != nil {
+		n.env.Logger.Warn("cannot save the version of the tables", "err", err) // a master with a full disk still needs its slaves
+	}
+	q.acknowledgeTables(req)
+	return q.awaitVersion(ctx, req.Saved, time.Duration(min(req.HoldMillis, maxHold.Milliseconds()))*time.Millisecond)
+}
+
+// acknowledgeTables records a slave's announcement or ack. An announcement voids earlier
+// acks, because the slave may have a new disk.
+func (q *Quorum) acknowledgeTables(req VersionRequest) {
+	q.update(func() {
+		t := &q.tables
+		switch saved, known := t.saved[req.ID]; {
+		case req.Announce && (known || len(t.saved) < maxConnections):
+			t.saved[req.ID], t.announced[req.ID] = 0, time.Now()
+			delete(t.polling, req.ID)
+		case known && req.Saved <= t.version:
+			t.saved[req.ID] = max(saved, req.Saved)
+		}
+	})
+}
+
+// awaitVersion returns the version when it differs from saved, or after hold.
+func (q *Quorum) awaitVersion(ctx context.Context, saved int64, hold time.Duration) (VersionResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, hold)
+	defer cancel()
+	for {
+		published := q.tables.published.Wait()
+		q.mu.Lock()
+		v, ended := VersionResponse{q.tables.period, q.tables.version}, q.closed || q.tables.stopped
+		q.mu.Unlock()
+		if ended {
+			return VersionResponse{}, ErrNotMaster
+		}
+		if v.Version != saved || ctx.Err() != nil {
+			return v, nil
+		}
+		select {
+		case <-published:
+		case <-ctx.Done():
+		}
+	}
+}

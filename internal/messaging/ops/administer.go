@@ -1,0 +1,57 @@
+package ops
+
+import (
+	"context"
+	"errors"
+
+	"github.com/gantrymq/gantry/internal/cluster/replica"
+)
+
+// Administer makes an administrator's change of state that is not in the log. It calls change,
+// which also saves, on the master only. It returns nil when the name servers know the topics, and
+// every slave that a send would wait for has saved the change too.
+func (b *Broker) Administer(ctx context.Context, change func() error) error {
+	return b.administer(ctx, change, func() {})
+}
+
+// administerTopics is Administer for a change that clients must find in their routes.
+func (b *Broker) administerTopics(ctx context.Context, change func() error) error {
+	return b.administer(ctx, change, func() { b.env.Register(ctx, b.env.Topics.Changes()) })
+}
+
+func (b *Broker) administer(ctx context.Context, change func() error, register func()) error {
+	published, err := b.publish(change)
+	if err == errChangeAtMaster {
+		return err
+	}
+	register()
+	if err != nil || published == nil {
+		return err
+	}
+	return published.Await(ctx)
+}
+
+// publish calls change and tells the slaves. It does so after an error too, because a part of the
+// change may have been made.
+func (b *Broker) publish(change func() error) (*replica.Change, error) {
+	b.changing.RLock()
+	defer b.changing.RUnlock()
+	if !b.IsMaster() {
+		return nil, errChangeAtMaster
+	}
+	if b.env.BeginChange == nil {
+		return nil, change()
+	}
+	c, err := b.env.BeginChange()
+	if err != nil {
+		return nil, errChangeAtMaster
+	}
+	err = change()
+	return c, errors.Join(err, c.Publish())
+}
+
+// AwaitChanges returns when the administrators' changes that have begun are made on this broker.
+func (b *Broker) AwaitChanges() {
+	b.changing.Lock()
+	defer b.changing.Unlock()
+}

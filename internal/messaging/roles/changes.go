@@ -1,0 +1,75 @@
+package roles
+
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/gantrymq/gantry/internal/access"
+	"github.com/gantrymq/gantry/internal/cluster/replica"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// maxAdded is the largest number of new topics that a response lists one by one.
+const maxAdded = 10_000
+
+// A ChangesRequest is the body of GANTRY_GET_TABLE_CHANGES.
+type ChangesRequest struct {
+	// OfMaster makes a broker refuse unless it is the master.
+	OfMaster bool `json:"ofMaster,omitempty"`
+	// Topics is the count of an earlier response. It asks for the topics created since.
+	Topics uint64 `json:"topics,omitempty"`
+	// Removals asks for the removed topics.
+	Removals bool `json:"removals,omitempty"`
+	// Challenge asks for the users; see access.Control.SealUsers.
+	Challenge string `json:"challenge,omitempty"`
+}
+
+// Changes says which tables of a broker have changed, and carries the state for which
+// RocketMQ has no request.
+type Changes struct {
+	// These count the changes of each table since the broker started, from 1, so that 0 is
+	// no count.
+	Topics uint64 `json:"topics"`
+	Groups uint64 `json:"groups"`
+	Static int64  `json:"static"`
+	// Added is a remoting.TopicConfigTable. It is missing if topics were not only created.
+	Added json.RawMessage `json:"added,omitempty"`
+
+	Resets   metadata.OffsetTable              `json:"resets,omitempty"`
+	Removals map[string]message.PhysicalOffset `json:"removals,omitempty"`
+	Users    []byte                            `json:"users,omitempty"`
+}
+
+// Changes responds to a ChangesRequest of another member.
+func (r *Roles) Changes(caller access.Caller, req ChangesRequest) (c Changes, err error) {
+	role := r.Role()
+	if req.OfMaster && !role.Master {
+		return c, replica.ErrNotMaster
+	}
+	c.Topics, c.Groups, c.Static = 1+r.Topics.Changes(), 1+r.Groups.Changes(), 1+r.Static.Changes()
+	c.Resets = r.Offsets.PendingResets()
+	if added, ok := r.Topics.AddedSince(req.Topics - 1); ok && req.Topics > 0 && len(added) <= maxAdded {
+		table := remoting.TopicConfigTable{Topics: make(map[string]remoting.TopicConfig), DataVersion: r.Topics.Version()}
+		for _, t := range added {
+			table.Topics[t.TopicName] = *t
+		}
+		c.Topics, c.Added = req.Topics+uint64(len(added)), remoting.EncodeBody(&table)
+	}
+	if req.Removals {
+		// The caller may have seen a table without a topic whose deletion is still running.
+		// Without the removal, a promotion would create that topic again from its queues.
+		r.Ops.AwaitChanges()
+		c.Removals = r.Store.Replication().Removals()
+	}
+	if req.Challenge != "" {
+		c.Users, err = r.Access.SealUsers(caller, req.Challenge, role.Master)
+	}
+	return c, err
+}
+
+func askChanges(ctx context.Context, from replica.Peer, req ChangesRequest) (c Changes, err error) {
+	err = from.AskJSON(ctx, remoting.ReqGetTableChanges, req, &c)
+	return c, err
+}

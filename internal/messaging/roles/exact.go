@@ -1,0 +1,196 @@
+package roles
+
+import (
+	"context"
+	"errors"
+
+	"github.com/gantrymq/gantry/internal/access"
+	"github.com/gantrymq/gantry/internal/cluster/replica"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// exactMirror implements replica.ExactMirror. The first copy takes every table whole. Later
+// ones take a table only if it has changed at the source or, by clients' heartbeats, here.
+type exactMirror struct {
+	*Roles
+	source   replica.Peer
+	ofMaster bool
+
+	theirs Changes // the counts of the last copy; zero before the first
+	// ownTopics and ownGroups are the local counts after the last copy.
+	ownTopics, ownGroups uint64
+
+	resets   metadata.OffsetTable
+	removals map[string]message.PhysicalOffset
+	progress bool // offsets were applied since CopyChanges
+}
+
+// ExactMirror implements replica.Broker.
+func (r *Roles) ExactMirror(master replica.Peer) replica.ExactMirror {
+	r.Ops.AwaitChanges() // those that began while this broker was the master
+	return &exactMirror{Roles: r, source: master, ofMaster: true}
+}
+
+func (m *exactMirror) CopyConfig(ctx context.Context) error { return m.copy(ctx, false) }
+
+func (m *exactMirror) CopyChanges(ctx context.Context) error {
+	m.progress = false
+	return m.copy(ctx, true)
+}
+
+// copy takes over topics, groups and modes, and with all also removals and users.
+func (m *exactMirror) copy(ctx context.Context, all bool) error {
+	req := ChangesRequest{OfMaster: m.ofMaster, Topics: m.theirs.Topics, Removals: all}
+	if all {
+		req.Challenge = m.Access.Challenge()
+	}
+	c, err := askChanges(ctx, m.source, req)
+	if err != nil {
+		return err
+	}
+	m.resets = c.Resets
+	var errs []error
+	if all {
+		m.removals = c.Removals
+		errs = append(errs, m.copyUsers(c.Users, req.Challenge))
+	}
+	return errors.Join(append(errs, m.copyTopics(ctx, c), m.copyGroups(ctx, c), m.copyModes(ctx, m.source))...)
+}
+
+func (m *exactMirror) copyUsers(sealed []byte, challenge string) error {
+	if err := m.Access.TakeUsers(sealed, challenge, access.Newer); err != nil {
+		return err
+	}
+	switch {
+	case !m.ofMaster:
+	case sealed == nil:
+		m.usersFrom.Store(new(""))
+	default:
+		m.usersFrom.Store(&m.source.Addr)
+	}
+	return nil
+}
+
+func (m *exactMirror) copyTopics(ctx context.Context, c Changes) (err error) {
+	before := m.Topics.Changes()
+	if _, onlyAdded := m.Topics.AddedSince(m.ownTopics); onlyAdded && c.Added != nil && c.Static == m.theirs.Static {
+		err = m.addTopics(c.Added)
+	} else {
+		err = m.replaceTopics(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	m.theirs.Topics, m.theirs.Static, m.ownTopics = c.Topics, c.Static, m.Topics.Changes()
+	if m.ofMaster && m.ownTopics != before {
+		m.Registrar.Update(ctx)
+	}
+	return nil
+}
+
+func (m *exactMirror) addTopics(added []byte) error {
+	var table remoting.TopicConfigTable
+	if err := remoting.DecodeBody(added, &table); err != nil {
+		return err
+	}
+	m.Topics.MirrorAdded(table)
+	return m.Topics.Commit()
+}
+
+// replaceTopics removes the queues of deleted topics before their entries. A promotion
+// creates a topic that has queues and no entry.
+func (m *exactMirror) replaceTopics(ctx context.Context) error {
+	topics, err := m.source.Topics(ctx)
+	if err != nil {
+		return err
+	}
+	c, err := askChanges(ctx, m.source, ChangesRequest{OfMaster: m.ofMaster, Removals: true})
+	if err != nil {
+		return err
+	}
+	m.removals = c.Removals
+	if err := m.Ops.AddRemovals(ctx, m.removals); err != nil {
+		return err
+	}
+	if err := m.Static.Mirror(&topics, false); err != nil {
+		return err
+	}
+	m.Topics.Mirror(topics, metadata.Exactly)
+	return m.Topics.Save()
+}
+
+func (m *exactMirror) copyGroups(ctx context.Context, c Changes) error {
+	if c.Groups == m.theirs.Groups && m.Groups.Changes() == m.ownGroups {
+		return nil
+	}
+	groups, err := m.source.Groups(ctx)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(m.Groups.Mirror(groups, metadata.Exactly), m.Groups.Save()); err != nil {
+		return err
+	}
+	m.theirs.Groups, m.ownGroups = c.Groups, m.Groups.Changes()
+	return nil
+}
+
+func (m *exactMirror) RestoreTopics(ctx context.Context, first message.PhysicalOffset) error {
+	c, err := askChanges(ctx, m.source, ChangesRequest{OfMaster: m.ofMaster, Removals: true})
+	if err != nil {
+		return err
+	}
+	topics, err := m.Store.Replication().UndoRemovals(ctx, c.Removals, first)
+	if len(topics) > 0 {
+		m.Log.Warn("the deletion of these topics never reached the present master, so their messages are back", "topics", topics)
+	}
+	return err
+}
+
+// FetchProgress takes the offsets as they are. A larger local one may be from before a
+// reset or a deletion. What consumers committed here while the master was away has been
+// fetched by the master, or is delivered again.
+func (m *exactMirror) FetchProgress(ctx context.Context) (apply func(), err error) {
+	offsets, delays, err := fetchProgress(ctx, m.source)
+	return func() {
+		m.Offsets.Replace(offsets)
+		m.Store.Replication().SetDelayOffsets(delays)
+		m.pendingResets, m.progress = m.resets, true
+	}, err
+}
+
+func (m *exactMirror) Save(ctx context.Context) (complete bool, err error) {
+	if err := m.Ops.AddRemovals(ctx, m.removals); err != nil {
+		return false, err
+	}
+	return m.progress, m.Offsets.Save()
+}
+
+// TakeTables implements replica.Broker.
+func (r *Roles) TakeTables(ctx context.Context, slave replica.Peer, first message.PhysicalOffset) error {
+	m := &exactMirror{Roles: r, source: slave}
+	if err := m.CopyChanges(ctx); err != nil {
+		return err
+	}
+	if err := m.RestoreTopics(ctx, first); err != nil {
+		return err
+	}
+	apply, err := m.FetchProgress(ctx)
+	if err != nil {
+		return err
+	}
+	apply()
+	_, err = m.Save(ctx)
+	return err
+}
+
+// CompleteTables implements replica.Broker.
+func (r *Roles) CompleteTables(ctx context.Context, slave replica.Peer, removals bool) error {
+	req := ChangesRequest{Removals: removals, Challenge: r.Access.Challenge()}
+	c, err := askChanges(ctx, slave, req)
+	if err != nil {
+		return err
+	}
+	return errors.Join(r.Ops.AddRemovals(ctx, c.Removals), r.Access.TakeUsers(c.Users, req.Challenge, access.IfLost))
+}

@@ -1,0 +1,36 @@
+package roles
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/gantrymq/gantry/remoting"
+)
+
+var errUsersAtMaster = errors.New("users and policies belong to the replica group, and this broker has no master now; send the change to the master")
+
+// ChangeUsers implements access.ReplicaGroup.
+//
+// Tools send a change to every member, in any order, and expect success from each. So a
+// slave passes the request on to its master, which judges it by the client's signature.
+// Under a master that gives out no users, the slave keeps its own.
+func (r *Roles) ChangeUsers(ctx context.Context, req *remoting.Command, change func(atMaster bool) error) error {
+	if r.Role().Master {
+		return r.Ops.Administer(ctx, func() error { return change(true) })
+	}
+	master := r.usersFrom.Load()
+	switch {
+	case master == nil && r.Access.HasGroupUsers():
+		return errUsersAtMaster
+	case master == nil || *master == "":
+		return change(false)
+	}
+	passed := remoting.NewRequest(req.Code, nil)
+	passed.Ext, passed.Body = req.Ext, req.Body
+	resp, err := r.Relay(ctx, *master, passed)
+	if err != nil {
+		return fmt.Errorf("pass the change on to the master at %s: %w", *master, err)
+	}
+	return resp.Err()
+}
