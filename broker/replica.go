@@ -62,6 +62,7 @@ func (b *Broker) openReplica(follower replica.Broker) (_ ops.Replicas, err error
 		_ = b.peers.Close() // it has no connection yet
 		return nil, err
 	}
+	b.store.Replication().RestoreFrom(b.replica.RecordSources)
 	if cfg.BrokerRole == SyncMaster && cfg.InSyncReplicas == 0 && !cfg.EnableControllerMode {
 		b.log.Info("SYNC_MASTER waits for a slave: inSyncReplicas is 2 unless it is set")
 	}

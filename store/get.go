@@ -342,6 +342,9 @@ func (s *Store) readUnit(v *message.View, u consumequeue.Unit, buf []byte) error
 		return base.Corruptf("consumequeue", 0, "unit claims a record of %d bytes, more than a log file holds", u.Size)
 	}
 	err := s.log.ReadSized(v, u.Physical, int(u.Size), buf, s.readCheck())
+	if err != nil && s.restored(u.Physical, err) {
+		err = s.log.ReadSized(v, u.Physical, int(u.Size), buf, s.readCheck())
+	}
 	switch {
 	case errors.Is(err, ErrNotFound) && u.Physical >= s.log.Min():
 		err = errNotYet
@@ -369,6 +372,9 @@ func (s *Store) RecordAt(at message.PhysicalOffset) ([]byte, error) {
 		return nil, ErrClosed
 	}
 	_, rec, err := s.log.ReadRecord(at, nil, s.readCheck())
+	if errors.Is(err, ErrCorrupt) {
+		s.suspect(at)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("message at %d: %w", at, err)
 	}

@@ -321,6 +321,7 @@ func (s *Store) start() {
 	if s.opts.ReadOnly {
 		return
 	}
+	s.restorer.suspects = make(chan message.PhysicalOffset, 1)
 	s.dispatching = task{ctx: ctx, group: &s.loops, loops: []func(context.Context){s.dispatcher.Run}}
 	s.delivery = task{ctx: ctx, group: &s.loops}
 	if !s.opts.NoDelay && !s.opts.NoDelivery {
@@ -330,7 +331,7 @@ func (s *Store) start() {
 	if !s.opts.Follower {
 		s.delivery.start()
 	}
-	loops := []func(context.Context){s.runCheckpoints, s.runCleaner}
+	loops := []func(context.Context){s.runCheckpoints, s.runCleaner, s.runRestorer}
 	if s.runsTimers() { // also on a follower
 		loops = append(loops, s.timers.Run)
 	}

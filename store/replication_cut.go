@@ -129,7 +129,7 @@ func (s *Store) cut(end dispatch.Position, asideDir string) (err error) {
 	if s.dispatcher.To() > end.To {
 		s.dispatcher.MoveTo(end)
 	}
-	return s.log.Cut(end.To, end.StoreTime, asideDir)
+	return s.cutLog(end.To, end.StoreTime, asideDir)
 }
 
 // withdrawCheckpoint leaves only upstream's times in the checkpoint, and none of a

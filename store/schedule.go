@@ -43,10 +43,19 @@ func (s *Store) loadScheduler() *delay.Scheduler {
 	return delay.Load(delay.Env{
 		FS: s.fs, Dir: s.dir, Queues: s.queues, Levels: s.format.delays,
 		CleanStop: s.recovery.CleanStop, Idle: s.opts.NoDelay || s.opts.NoDelivery,
-		Now: s.opts.Now, LogEnd: s.log.End, Read: s.MessageAt, StoreTime: s.storeTime,
+		Now: s.opts.Now, LogEnd: s.log.End, Read: s.readDelayed, StoreTime: s.storeTime,
 		Put: s.putDelayed, Search: s.traceDelivery, Damage: s.reportDamage,
 		Failed: func(err error) { s.reportWriteError("delivery of delayed messages", err) },
 	}, s.warn)
+}
+
+// readDelayed is MessageAt for a position from the queue of a delay level.
+func (s *Store) readDelayed(at message.PhysicalOffset) (message.Ext, error) {
+	m, err := s.MessageAt(at)
+	if s.restored(at, err) {
+		return s.MessageAt(at)
+	}
+	return m, err
 }
 
 // putDelayed appends a message whose delay is over, or the rolled copy of a timer.

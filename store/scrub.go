@@ -75,7 +75,8 @@ func (s *Store) runScrub(ctx context.Context) {
 // changes nothing: a reader would get an error for it. It reads at most
 // Options.ScrubRate bytes a second (0: as fast as it goes) and holds no lock
 // that others wait for. One pass runs at a time. The error says why the pass
-// ended early; findings are not errors.
+// ended early; findings are not errors. A replica also restores the damaged
+// records that it finds; see Replication.RestoreFrom.
 //
 // With ScrubRate set the store makes such passes by itself.
 func (s *Store) Scrub(ctx context.Context) (Scrub, error) {
@@ -182,8 +183,12 @@ func (p *scrubPass) run() error {
 			break
 		}
 		at = files[i].End
-		for _, err := range checker.LogFile(files[i].Path, int64(files[i].Start), int64(at), p.record) {
+		damage := checker.LogFile(files[i].Path, int64(files[i].Start), int64(at), p.record)
+		for _, err := range damage {
 			p.report(err)
+		}
+		if len(damage) > 0 {
+			s.restoreRange(p.ctx, files[i].Start, at)
 		}
 		p.saveFindings()
 	}

@@ -69,6 +69,7 @@ type Store struct {
 	checkpointMu sync.Mutex
 
 	replication Replication
+	restorer    restorer
 	// dispatching and delivery are started and stopped under replication.mu.
 	dispatching, delivery task
 

@@ -98,7 +98,11 @@ func (l timerLog) Positions(from message.QueueOffset, dst []message.PhysicalOffs
 }
 
 func (l timerLog) Read(at message.PhysicalOffset, buf []byte) (message.View, []byte, error) {
-	return l.s.log.ReadRecord(at, buf, l.s.readCheck())
+	v, buf, err := l.s.log.ReadRecord(at, buf, l.s.readCheck())
+	if l.s.restored(at, err) {
+		return l.s.log.ReadRecord(at, buf, l.s.readCheck())
+	}
+	return v, buf, err
 }
 
 func (l timerLog) Scan(ctx context.Context, from, to message.PhysicalOffset, visit func(*message.View) bool) (message.PhysicalOffset, error) {
@@ -108,6 +112,7 @@ func (l timerLog) Scan(ctx context.Context, from, to message.PhysicalOffset, vis
 			return from, err
 		}
 	}
+	retried := message.PhysicalOffset(-1)
 	for from = max(from, log.Min()); from < to; {
 		end, err := log.Scan(ctx, from, to, commitlog.ScanOptions{}, func(v *message.View) error {
 			if from = v.PhysicalOffset + message.PhysicalOffset(v.Size); !visit(v) {
@@ -118,6 +123,8 @@ func (l timerLog) Scan(ctx context.Context, from, to message.PhysicalOffset, vis
 		switch {
 		case errors.Is(err, errEnough):
 			return from, nil
+		case end != retried && l.s.restored(end, err):
+			from, retried = end, end
 		case errors.Is(err, ErrCorrupt):
 			l.s.reportDamage(err)
 			from = log.NextRecord(end, to)

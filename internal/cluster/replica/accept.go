@@ -98,6 +98,8 @@ func (n *Node) admit(ctx context.Context, rs *roleState, s *sender, from netip.A
 	}
 	first, end := n.env.Log.Range()
 	s.slave.acked, s.slave.start = theirs, max(theirs, first)
+	// A slave stops at a damaged record and connects again from there.
+	n.env.Log.Restore(ctx, s.slave.start)
 	switch {
 	case n.protocol == controlled && s.slave.id == rs.ID:
 		return fmt.Errorf("the peer has this broker's id %d; remove brokerIdentity from a copied directory", rs.ID)
@@ -105,6 +107,7 @@ func (n *Node) admit(ctx context.Context, rs *roleState, s *sender, from netip.A
 		return fmt.Errorf("%w: its ack offset is %d, and this log ends at %d", errAhead, theirs, end)
 	case theirs == 0 && s.slave.fromLastFile:
 		s.slave.start = end - end%offset(n.env.Log.FileSize())
+		n.env.Log.Restore(ctx, s.slave.start)
 	case theirs > first:
 		return checkSlave(ctx, n.env.Log, theirs, members)
 	case theirs > 0 && theirs < first:

@@ -60,6 +60,8 @@ type Node struct {
 	state      atomic.Pointer[roleState]
 	background *tasks
 	refusals   logLimiter
+	// silentSince has the time at which a member last let a request for a record time out, by address.
+	silentSince sync.Map
 
 	queuesConfirmed atomic.Bool  // the master has confirmed every message in this slave's consume queues
 	caughtUp        atomic.Bool  // since startup, the node has caught up with a master or has been one

@@ -85,6 +85,7 @@ type Log interface {
 	Flush(ctx context.Context) error
 	Cut(ctx context.Context, to offset) (dir string, err error)
 	Discard(ctx context.Context) error
+	Restore(ctx context.Context, at offset)
 	Confirm(to offset)
 
 	// SyncFlush reports whether only flushed bytes count as stored.

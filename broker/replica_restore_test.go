@@ -1,0 +1,45 @@
+package broker
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+)
+
+// replicas 8
+func TestDamagedRecordIsFetchedFromAnotherMember(t *testing.T) {
+	for name, c := range map[string]struct {
+		damaged string
+		meet    func(g *replicaGroup, master, former *groupMember)
+	}{
+		"consumer": {"second", func(_ *replicaGroup, master, _ *groupMember) {
+			if got := master.Bodies("T", 0, 0); !slices.Equal(got, []string{"first", "second", "third"}) {
+				master.t.Errorf("pulled %q", got)
+			}
+		}},
+		"empty member": {"second", func(g *replicaGroup, master, _ *groupMember) {
+			joining := g.start(nil, asControlled)
+			joining.follow(3, master)
+			master.agree(2, 3)
+		}},
+		"member that compares its log": {"third", func(_ *replicaGroup, master, former *groupMember) {
+			former.follow(1, master)
+			master.agree(1, 2)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			g := newReplicaGroup(t)
+			a, b := g.controlledPair()
+			for _, text := range []string{"first", "second", "third"} {
+				a.Send("T", 0, text)
+			}
+			b.awaitBodies("first", "second", "third")
+			a.loseMaster(1)
+			b.lead(2, 2)
+			damageLog(t, b.b, int64(bytes.Index(b.logBytes(), []byte(c.damaged))), '?')
+			c.meet(g, b, a)
+			b.awaitLogged("replaced a damaged record")
+			b.awaitLogOf(a)
+		})
+	}
+}

@@ -1,0 +1,53 @@
+package replica
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// silenceTimeout is how long a member that did not respond is not asked for records. A consumer
+// would otherwise wait for it at every damaged record.
+const silenceTimeout = 10 * time.Second
+
+// RecordSources returns a reader for the log of each other member of the group that is known.
+// The store replaces damaged records with theirs; see store.Replication.RestoreFrom.
+func (n *Node) RecordSources(ctx context.Context) (sources []func(context.Context, offset) []byte) {
+	addrs := slices.Collect(maps.Values(n.group.known(ctx).Members))
+	if master := n.upstream.master(); master != "" {
+		addrs = append(addrs, master)
+	}
+	for _, p := range n.env.others(slices.Values(addrs)) {
+		sources = append(sources, func(ctx context.Context, at offset) []byte { return n.askRecord(ctx, p, at) })
+	}
+	return sources
+}
+
+func (n *Node) askRecord(ctx context.Context, p Peer, at offset) []byte {
+	if since, ok := n.silentSince.Load(p.Addr); ok && time.Since(since.(time.Time)) < silenceTimeout {
+		return nil
+	}
+	asking, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	resp, err := p.Ask(asking, remoting.ReqViewMessageByID, &remoting.ViewMessageRequest{Offset: int64(at)}, nil)
+	if err == nil {
+		return resp.Body
+	}
+	if call.Code(err) == call.NoResponse && asking.Err() != nil && ctx.Err() == nil {
+		n.silentSince.Store(p.Addr, time.Now())
+	}
+	return nil
+}
+
+// known returns the view of the last lookup.
+func (g *group) known(ctx context.Context) view {
+	if !g.asking.Acquire(ctx.Done()) {
+		return view{}
+	}
+	defer g.asking.Release()
+	return g.view
+}
