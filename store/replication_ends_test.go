@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/storage/derive"
+	"github.com/gantrymq/gantry/internal/storage/queueends"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -242,5 +243,23 @@ func BenchmarkQueueEnds(b *testing.B) {
 			b.Fatal(len(got), err)
 		}
 		s.abandon()
+	}
+}
+
+func TestEndGoesWithATopicThatTheLeaderCreatesAgain(t *testing.T) {
+	clock := newClock()
+	leader, s := openForEnds(t, memfs.New(), clock, false), openForEnds(t, memfs.New(), clock, true)
+	putIdle(t, leader)
+	expireAll(t, leader, clock)
+	join(t, leader, s, leader.log.Min())
+	must(t, leader.RemoveTopic(t.Context(), "Idle"))
+	mustPut(t, leader, &message.Message{Topic: "Idle", QueueID: 1, Body: []byte("new")})
+	copyLog(t, leader, s, s.log.End(), 3000)
+	waitDispatched(t, s)
+	_, err := s.Replication().AddRemovals(t.Context(), leader.Replication().Removals())
+	must(t, err)
+	wantEmptyAt(t, s, QueueEnd{"Idle", 0, 0, false})
+	if slices.ContainsFunc(s.ends.content, func(e queueends.End) bool { return e.Topic == "Idle" }) {
+		t.Errorf("the file has %v", s.ends.content)
 	}
 }
