@@ -181,3 +181,27 @@ func TestEndsReachASlaveOfTheLastFileAndAMasterWithANewDisk(t *testing.T) {
 		t.Errorf("the next message has offset %d, want 3", got)
 	}
 }
+
+func TestUndoneDeletionBringsBackTheEndOfAnExpiredQueue(t *testing.T) {
+	a, b := newReplicaGroup(t).controlledPair()
+	a.Send("T", 0, "old")
+	a.fill(2)
+	b.awaitLogOf(a)
+	b.loseMaster(2)
+	a.set("slaveTimeout", "1")
+	a.Answered(remoting.CodeFlushSlaveTimeout, remoting.ReqDeleteTopicInBroker, "", "topic", "T")
+	b.lead(2, 2)
+	b.set("fileReservedTime", "0")
+	b.until("retention", func() bool {
+		b.must(b.b.store.Sync(t.Context()))
+		_, err := b.b.store.Clean(t.Context(), store.CleanOptions{AnyHour: true})
+		b.must(err)
+		return b.b.store.Stats().MinOffset > 0
+	})
+	a.follow(1, b)
+	b.agree(1, 2)
+	a.takeOver(1)
+	if got := a.Send("T", 0, "next").QueueOffset; got != 1 {
+		t.Errorf("the next message has offset %d, want 1", got)
+	}
+}

@@ -13,7 +13,8 @@ type QueueSource struct {
 }
 
 // copyQueueEnds copies the ends of the queues that have no record in the local log, which will
-// begin at start if it is empty.
+// begin at start if it is empty. Records before the other log's first do not count: they stay
+// removed when the deletion of their topic is undone.
 //
 // It must succeed before the first ack offset is sent. A broker that has the whole log but not
 // these ends would count as in sync, and as master give offsets that consumers have passed. Call
@@ -21,10 +22,9 @@ type QueueSource struct {
 // later is then noticed.
 func (n *Node) copyQueueEnds(ctx context.Context, from remoteLog, start offset) error {
 	first, end := n.env.Log.Range()
-	switch {
-	case first == end:
+	if first == end {
 		first = start
-	case first == 0:
+	} else if first = max(first, from.first); first == 0 {
 		return nil // the log has every record
 	}
 	if err := n.env.Broker.CopyQueueEnds(ctx, QueueSource{from.Peer, from.first, from.java}, first); err != nil {
