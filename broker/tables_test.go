@@ -328,3 +328,19 @@ func TestMasterWithAnEmptyDiskGetsDeletionsAndUsersBack(t *testing.T) {
 		m.wantUser("alice", 0)
 	}
 }
+
+func TestSlaveJoinsAlthoughTheOffsetsExceedAFrame(t *testing.T) {
+	tier.Full(t, "it copies 16 MiB of offsets")
+	g := newReplicaGroup(t)
+	a, b := g.start(nil, asControlled), g.start(nil, asControlled)
+	a.lead(1, 1)
+	topic, group := strings.Repeat("t", 127), strings.Repeat("g", 240)
+	pairs := remoting.MaxFrameSize/(len(topic)+len(group)) + 1
+	for i := range pairs {
+		a.b.offsets.Commit(name(group, i), topic, 0, 1)
+	}
+	b.join(a)
+	if got := len(b.b.offsets.Table().OffsetTable); got != pairs {
+		t.Errorf("the slave has %d offsets, want %d", got, pairs)
+	}
+}

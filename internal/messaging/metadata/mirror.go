@@ -120,6 +120,26 @@ func (o *Offsets) Mirror(theirs, before OffsetTable) {
 	}
 }
 
+// Part returns some of the offsets, for a table that is too large for one response. The first part
+// is 0, and next is 0 after the last. Parts are numbered anew when the table is opened.
+func (o *Offsets) Part(from int) (table OffsetTable, next int) {
+	table = make(OffsetTable)
+	var size int64
+	for i := max(from, 0); i < offsetShards; i++ {
+		if size > remoting.MaxFrameSize/4 {
+			return table, i
+		}
+		s := &o.shards[i]
+		s.RLock()
+		for p, g := range s.pairs {
+			table[p.String()] = g.byID()
+			size += p.cost() + g.cost()
+		}
+		s.RUnlock()
+	}
+	return table, 0
+}
+
 // Replace makes the offsets equal to those of another replica, and ends all pending resets.
 func (o *Offsets) Replace(theirs OffsetTable) {
 	o.deleteAll(func(p pair) bool { return len(theirs[p.String()]) == 0 })

@@ -24,6 +24,8 @@ type ChangesRequest struct {
 	Removals bool `json:"removals,omitempty"`
 	// Challenge asks for the users; see access.Control.SealUsers.
 	Challenge string `json:"challenge,omitempty"`
+	// Offsets asks for a part of the consumer offsets; see metadata.Offsets.Part.
+	Offsets *int `json:"offsets,omitempty"`
 }
 
 // Changes says which tables of a broker have changed, and carries the state for which
@@ -40,6 +42,9 @@ type Changes struct {
 	Resets   metadata.OffsetTable              `json:"resets,omitempty"`
 	Removals map[string]message.PhysicalOffset `json:"removals,omitempty"`
 	Users    []byte                            `json:"users,omitempty"`
+
+	Offsets     metadata.OffsetTable `json:"offsets,omitempty"`
+	NextOffsets int                  `json:"nextOffsets,omitempty"`
 }
 
 // Changes responds to a ChangesRequest of another member.
@@ -62,6 +67,9 @@ func (r *Roles) Changes(caller access.Caller, req ChangesRequest) (c Changes, er
 		// Without the removal, a promotion would create that topic again from its queues.
 		r.Ops.AwaitChanges()
 		c.Removals = r.Store.Replication().Removals()
+	}
+	if req.Offsets != nil {
+		c.Offsets, c.NextOffsets = r.Offsets.Part(*req.Offsets)
 	}
 	if req.Challenge != "" {
 		c.Users, err = r.Access.SealUsers(caller, req.Challenge, role.Master)

@@ -117,8 +117,8 @@ func (m *mirror) FetchProgress(ctx context.Context) (apply func(), err error) {
 
 // fetchProgress returns a replica's consumer offsets and its offsets by delay level.
 func fetchProgress(ctx context.Context, from replica.Peer) (metadata.OffsetTable, map[int]message.QueueOffset, error) {
-	var offsets remoting.ConsumerOffsets
-	if _, err := from.Ask(ctx, remoting.ReqGetAllConsumerOffset, nil, &offsets); err != nil {
+	offsets, err := fetchOffsets(ctx, from)
+	if err != nil {
 		return nil, nil, err
 	}
 	var delays remoting.DelayOffsets
@@ -129,7 +129,29 @@ func fetchProgress(ctx context.Context, from replica.Peer) (metadata.OffsetTable
 	for level, next := range delays.OffsetTable {
 		levels[int(level)] = message.QueueOffset(next)
 	}
-	return offsets.OffsetTable, levels, nil
+	return offsets, levels, nil
+}
+
+// fetchOffsets returns a replica's consumer offsets. RocketMQ's request fails if they exceed a
+// frame. They are then fetched in parts, because a slave without them never gets in sync.
+func fetchOffsets(ctx context.Context, from replica.Peer) (metadata.OffsetTable, error) {
+	var whole remoting.ConsumerOffsets
+	_, wholeErr := from.Ask(ctx, remoting.ReqGetAllConsumerOffset, nil, &whole)
+	if call.Code(wholeErr) != remoting.CodeSystemError {
+		return whole.OffsetTable, wholeErr
+	}
+	offsets := make(metadata.OffsetTable)
+	for part := 0; ; {
+		c, err := askChanges(ctx, from, ChangesRequest{Offsets: &part})
+		if err != nil {
+			return nil, errors.Join(wholeErr, err)
+		}
+		maps.Copy(offsets, c.Offsets)
+		if c.NextOffsets <= part {
+			return offsets, nil
+		}
+		part = c.NextOffsets
+	}
 }
 
 // Rewind implements replica.Broker.
