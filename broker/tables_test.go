@@ -344,3 +344,34 @@ func TestSlaveJoinsAlthoughTheOffsetsExceedAFrame(t *testing.T) {
 		t.Errorf("the slave has %d offsets, want %d", got, pairs)
 	}
 }
+
+// The former master's log is the longer one, so it does not take all tables from its slave.
+func TestChangeOfUsersAtAPromotedSlaveSurvivesTheWayBack(t *testing.T) {
+	g := newReplicaGroup(t)
+	const alone = asSyncMaster + " inSyncReplicas=1"
+	restart := func(m *groupMember, settings string) *groupMember {
+		m = g.start(m.stop(), settings+withInnerUser)
+		m.Peer = m.as("inner")
+		return m
+	}
+	a, b := g.startAsInner(alone), g.startAsInner(asSlave)
+	a.awaitSlaves(1)
+	a.set("inSyncReplicas", "2")
+	a.newUser("dismissed", "Topic:T Get")
+	a.Send("T", 0, "copied")
+	b.stop()
+	a.set("inSyncReplicas", "1")
+	a.Send("T", 0, "not copied")
+	a.stop()
+
+	b = restart(b, alone)
+	b.Answered(0, access.ReqDeleteUser, "", "username", "dismissed")
+	b.newUser("alice", "Topic:T Get")
+	b = restart(b, asSlave)
+	a = restart(a, alone)
+	a.awaitSlaves(1)
+	for _, m := range []*groupMember{a, b} {
+		m.wantUser("dismissed", denied)
+		m.wantUser("alice", 0)
+	}
+}

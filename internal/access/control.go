@@ -42,7 +42,7 @@ type Control struct {
 	stale    atomic.Bool // the last reload failed
 
 	group      atomic.Pointer[ReplicaGroup] // nil: the server has no replicas
-	origin     string                       // see originFile; guarded by changing
+	lineage    lineage                      // guarded by changing
 	configured users                        // those that the settings create; guarded by changing
 
 	refusals refusals

@@ -9,15 +9,25 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// originFile has the random name of the replica group's users, {"origin":"…"}, if the users
-// in this directory are a copy of them or were given out as such. Between tables of one
-// origin, a difference is a change that an administrator made. Otherwise it is an accident.
+// originFile has the lineage of the users in this directory: {"origin":"…","changed":"…"}.
 const originFile = "usersOrigin.json"
+
+// A lineage says where a table of users comes from. Between tables of one origin, what the later
+// one has otherwise is a change that an administrator made. Any other difference is an accident.
+type lineage struct {
+	// Origin is the random name of the replica group's users, if the table is a copy of them or
+	// was given out as such.
+	Origin string `json:"origin,omitempty"`
+	// Changed grows with each change, and is at least its time in ms. The version of the tables
+	// cannot stand in for it, because every start of a master advances that.
+	Changed int64 `json:"changed,omitempty,string"`
+}
 
 // A ReplicaGroup is the group of brokers that the users belong to.
 type ReplicaGroup interface {
@@ -37,12 +47,12 @@ func (c *Control) SetGroup(g ReplicaGroup) {
 func (c *Control) HasGroupUsers() bool {
 	c.changing.Lock()
 	defer c.changing.Unlock()
-	return c.origin != ""
+	return c.lineage.Origin != ""
 }
 
 // A userTable is all users and policies of a broker, as another member gets them.
 type userTable struct {
-	Origin string `json:"origin,omitempty"`
+	lineage
 	// Blank says that there are only the users that the settings create.
 	Blank bool                 `json:"blank,omitempty"`
 	Users users                `json:"users"`
@@ -51,7 +61,7 @@ type userTable struct {
 
 func (c *Control) tableLocked() userTable {
 	all := c.rules.Load().users
-	return userTable{Origin: c.origin, Blank: len(all.beyond(c.configured)) == 0, Users: all, ACLs: all.acls()}
+	return userTable{lineage: c.lineage, Blank: len(all.beyond(c.configured)) == 0, Users: all, ACLs: all.acls()}
 }
 
 // parseUserTable checks a table and attaches the policies to their users.
@@ -96,12 +106,12 @@ type Age int
 
 const (
 	Newer  Age = iota // they replace the own ones
-	IfLost            // they count only if this broker has lost the group's users
+	IfLost            // they count only if this broker has lost the group's users, or missed a change of them
 )
 
 // TakeUsers takes over what SealUsers returned on another member for challenge. It does
-// nothing if sealed is nil. Users that do not stem from the same group are saved to a file
-// before they are replaced.
+// nothing if sealed is nil. The own users are saved to a file before they are replaced,
+// unless the others are a later state of them.
 func (c *Control) TakeUsers(sealed []byte, challenge string, age Age) error {
 	if sealed == nil || challenge == "" {
 		return nil
@@ -114,14 +124,16 @@ func (c *Control) TakeUsers(sealed []byte, challenge string, age Age) error {
 	defer c.changing.Unlock()
 	own := c.tableLocked()
 	related := own.Origin != "" && own.Origin == theirs.Origin
+	missed := related && own.Changed < theirs.Changed
+	lost := !related && own.Blank && !theirs.Blank && theirs.Origin != ""
 	switch {
-	case age == IfLost && (related || !own.Blank || theirs.Blank || theirs.Origin == ""):
+	case age == IfLost && !missed && !lost:
 		return nil
 	case !related && own.Origin != "" && theirs.Blank && !own.Blank:
 		c.env.Log.Error("the master has lost the group's users, so this broker keeps its own; restart the master while this broker runs, and it fetches them")
 		return nil
 	}
-	if replaced := own.Users.beyond(theirs.Users); len(replaced) > 0 && !related {
+	if replaced := own.Users.beyond(theirs.Users); len(replaced) > 0 && (!related || own.Changed > theirs.Changed) {
 		name := fmt.Sprintf("users.replaced-%s.json", time.Now().UTC().Format("20060102T150405.000Z"))
 		if err := c.writeTable(name, own); err != nil {
 			return err
@@ -131,7 +143,7 @@ func (c *Control) TakeUsers(sealed []byte, challenge string, age Age) error {
 	if err := c.replaceUsersLocked(own.Users, theirs.Users); err != nil {
 		return err
 	}
-	return c.setOriginLocked(theirs.Origin)
+	return c.setLineageLocked(theirs.lineage)
 }
 
 // replaceUsersLocked saves next and puts it in force. A crash between the two files leaves
@@ -150,21 +162,37 @@ func (c *Control) replaceUsersLocked(old, next users) error {
 	return nil
 }
 
-// loadOriginLocked reads originFile. If that fails, the users count as the broker's own.
-func (c *Control) loadOriginLocked() {
-	err := readTable(c.env, originFile, func(_, origin string) error { c.origin = origin; return nil })
-	if err != nil {
+// loadLineageLocked reads originFile. If that fails, the users count as the broker's own. So they
+// do if their file is gone: the slaves would otherwise take that for the deletion of every user.
+func (c *Control) loadLineageLocked() error {
+	fields := make(map[string]string)
+	if err := readTable(c.env, originFile, func(name, value string) error { fields[name] = value; return nil }); err != nil {
 		c.env.Log.Warn("it is unknown whether the users are those of the replica group", "err", err)
 	}
+	changed, _ := strconv.ParseInt(fields["changed"], 10, 64) // missing before the first change
+	c.lineage = lineage{fields["origin"], changed}
+	if len(c.rules.Load().users) == 0 {
+		return c.setLineageLocked(lineage{})
+	}
+	return nil
 }
 
-func (c *Control) setOriginLocked(origin string) error {
-	if origin == c.origin {
+// noteChangeLocked updates the lineage for a change. After one that is not made at the master the
+// users are no longer the group's, so the next copy saves them before it replaces them.
+func (c *Control) noteChangeLocked(atMaster bool) error {
+	if !atMaster || c.lineage.Origin == "" {
+		return c.setLineageLocked(lineage{})
+	}
+	return c.setLineageLocked(lineage{c.lineage.Origin, max(c.lineage.Changed+1, time.Now().UnixMilli())})
+}
+
+func (c *Control) setLineageLocked(l lineage) error {
+	if l == c.lineage {
 		return nil
 	}
-	if err := c.writeTable(originFile, map[string]string{"origin": origin}); err != nil {
+	if err := c.writeTable(originFile, l); err != nil {
 		return err
 	}
-	c.origin = origin
+	c.lineage = l
 	return nil
 }

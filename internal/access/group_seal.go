@@ -34,8 +34,8 @@ func (c *Control) SealUsers(caller Caller, challenge string, asMaster bool) ([]b
 	}
 	c.changing.Lock()
 	defer c.changing.Unlock()
-	if asMaster && c.origin == "" {
-		if err := c.setOriginLocked(rand.Text()); err != nil {
+	if asMaster && c.lineage.Origin == "" {
+		if err := c.setLineageLocked(lineage{Origin: rand.Text()}); err != nil {
 			return nil, err
 		}
 	}

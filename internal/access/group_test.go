@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/gantrymq/gantry/remoting"
 )
 
 // member returns the access control of a broker with the user inner and some more.
@@ -66,6 +68,42 @@ func TestMasterWithAnEmptyDiskWipesNoUsers(t *testing.T) {
 	wantUsers(t, slave, "alice inner", 0)
 	must(t, empty.TakeUsers(sealFor(t, slave, "inner", false), "challenge", IfLost))
 	wantUsers(t, empty, "alice inner", 0)
+}
+
+func TestMasterThatHasLostItsFileOfUsersWipesNone(t *testing.T) {
+	master, slave := member(t, "alice"), member(t)
+	must(t, slave.TakeUsers(sealFor(t, master, "inner", true), "challenge", Newer))
+	must(t, os.Remove(filepath.Join(master.env.Dir, usersFile)))
+	master = restarted(t, master)
+	must(t, slave.TakeUsers(sealFor(t, master, "inner", true), "challenge", Newer))
+	wantUsers(t, slave, "alice inner", 0)
+	must(t, master.TakeUsers(sealFor(t, slave, "inner", false), "challenge", IfLost))
+	wantUsers(t, master, "alice inner", 0)
+}
+
+func TestMasterFromABackUpDestroysNoUsers(t *testing.T) {
+	old, newer, slave := member(t, "alice"), member(t), member(t)
+	must(t, newer.TakeUsers(sealFor(t, old, "inner", true), "challenge", Newer))
+	create := remoting.NewRequest(ReqCreateUser, nil)
+	create.Ext.Set("username", "bob")
+	create.Body = []byte(`{"password":"bob-secret"}`)
+	must(t, newer.applyChange(request{Caller: Caller{control: newer}, cmd: create}, true))
+	must(t, slave.TakeUsers(sealFor(t, newer, "inner", true), "challenge", Newer))
+	slave = restarted(t, slave)
+
+	must(t, slave.TakeUsers(sealFor(t, old, "inner", true), "challenge", Newer))
+	wantUsers(t, slave, "alice inner", 1)
+	must(t, newer.TakeUsers(sealFor(t, old, "inner", false), "challenge", IfLost))
+	wantUsers(t, newer, "alice bob inner", 0)
+	must(t, old.TakeUsers(sealFor(t, newer, "inner", false), "challenge", IfLost))
+	wantUsers(t, old, "alice bob inner", 0)
+}
+
+func restarted(t testing.TB, c *Control) *Control {
+	c, err := Open(c.cfg, Env{Dir: c.env.Dir})
+	must(t, err)
+	must(t, c.Prepare())
+	return c
 }
 
 func TestUsersAreForTheSuperUserWhoAsked(t *testing.T) {

@@ -55,18 +55,17 @@ func (c *Control) changeUsers(r request) (*remoting.Command, error) {
 	return handler.Success(), change(true)
 }
 
-// applyChange changes the users of this server. If it is not the master, they are no longer
-// the group's afterwards, so the next copy saves them before it replaces them.
+// applyChange changes the users of this server.
 func (c *Control) applyChange(r request, atMaster bool) error {
 	c.changing.Lock()
 	defer c.changing.Unlock()
 	err := c.changeUsersLocked(func(all users) error {
-		if err := userChanges[r.cmd.Code](r, all); err != nil || atMaster {
+		if err := userChanges[r.cmd.Code](r, all); err != nil {
 			return err
 		}
-		return c.setOriginLocked("")
+		return c.noteChangeLocked(atMaster)
 	})
-	if _, ok := errors.AsType[repeated](err); ok && c.origin != "" {
+	if _, ok := errors.AsType[repeated](err); ok && c.lineage.Origin != "" {
 		return nil
 	}
 	if err != nil {

@@ -44,7 +44,9 @@ func (c *Control) Prepare() error {
 	if err != nil {
 		return err
 	}
-	c.loadOriginLocked()
+	if err := c.loadLineageLocked(); err != nil {
+		return err
+	}
 	c.configured = make(users)
 	for _, u := range slices.Backward(wanted) { // the first of a name counts
 		c.configured[u.Name] = u
