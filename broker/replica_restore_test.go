@@ -39,6 +39,9 @@ func TestDamagedRecordIsFetchedFromAnotherMember(t *testing.T) {
 			damageLog(t, b.b, int64(bytes.Index(b.logBytes(), []byte(c.damaged))), '?')
 			c.meet(g, b, a)
 			b.awaitLogged("replaced a damaged record")
+			if b.b.store.Stats().DamagedReads == 0 {
+				t.Error("the damage is not counted, so no alert tells of it")
+			}
 			b.awaitLogOf(a)
 		})
 	}

@@ -107,6 +107,7 @@ func (s *Store) restoreRecord(ctx context.Context, at message.PhysicalOffset, so
 			s.opts.Logger.Error("cannot replace a damaged record", "physicalOffset", at, "err", err)
 			return 0
 		}
+		s.stats.damaged.Add(1) // no reader fails, but the operator has to learn of the disk
 		s.opts.Logger.Warn("replaced a damaged record with that of another replica; check the disk", "physicalOffset", at, "bytes", len(theirs))
 		return len(theirs)
 	}
