@@ -242,7 +242,7 @@ func (b *Broker) setConfig(c *Config) {
 	allowed, _ := parsePrefixes(c.HAAllowedAddresses) // Validate reports the error
 	b.cfg.Store(c)
 	b.values.Store(v)
-	b.replicaCfg.Store(&replica.Config{Settings: v, Copies: c.copies(), Allowed: allowed})
+	b.replicaCfg.Store(&replica.Config{Settings: v, Replicas: c.replicas(), Allowed: allowed})
 }
 
 // Addr is the address that clients get from the name server, host:port.

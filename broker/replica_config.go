@@ -22,8 +22,8 @@ const (
 // mayFollow reports whether the broker can be a slave.
 func (c *Config) mayFollow() bool { return c.BrokerRole == Slave || c.EnableControllerMode }
 
-// copies returns how many brokers must have a message before its sender is answered.
-func (c *Config) copies() int {
+// replicas returns how many brokers must have a message before its sender is answered.
+func (c *Config) replicas() int {
 	switch {
 	case c.EnableControllerMode:
 		return max(c.InSyncReplicas, c.MinInSyncReplicas, 1)
@@ -34,7 +34,7 @@ func (c *Config) copies() int {
 }
 
 // waitsForSlaves reports whether a send can block on replication.
-func (c *Config) waitsForSlaves() bool { return c.EnableControllerMode || c.copies() > 1 }
+func (c *Config) waitsForSlaves() bool { return c.EnableControllerMode || c.replicas() > 1 }
 
 func (c *Config) validateReplication() error {
 	if _, err := parsePrefixes(c.HAAllowedAddresses); err != nil {

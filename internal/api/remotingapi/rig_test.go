@@ -139,7 +139,7 @@ func openEdge(t testing.TB, opts broker.Options) *edge {
 	opened.Store(true)
 	role := &roles.Roles{Env: roles.Env{Ops: b.Ops, Store: b.Store, Registrar: new(registrar.Registrar), Log: b.Log}}
 	b.Replica = must(replica.New(replica.Env{
-		Log: roles.LogOf(b.Store), FS: fs, Dir: opts.Dir, Broker: role, Addr: b.Addr, Config: func() *replica.Config { return &replica.Config{Settings: b.Settings(), Copies: 1} }, Logger: b.Log,
+		Log: roles.LogOf(b.Store), FS: fs, Dir: opts.Dir, Broker: role, Addr: b.Addr, Config: func() *replica.Config { return &replica.Config{Settings: b.Settings(), Replicas: 1} }, Logger: b.Log,
 	}))
 	role.Role = b.Replica.Role
 	reporter := &stats.Reporter{Env: stats.Env{

@@ -31,10 +31,10 @@ func (a *API) sendMessage(ctx context.Context, c *remoting.Conn, cmd *remoting.C
 		return resp, nil
 	}
 	resp := a.sendResponse(&sent)
-	if !sent.AwaitsCopies() || cmd.IsOneway() {
+	if !sent.AwaitsReplicas() || cmd.IsOneway() {
 		return resp, nil
 	}
-	sent.WhenCopied(func(missing error) {
+	sent.WhenReplicated(func(missing error) {
 		if missing != nil {
 			resp.Code = errorResponse(missing).Code
 		}

@@ -36,7 +36,7 @@ var (
 // master or if a needed slave is down.
 func (n *Node) returnAsMaster(ctx context.Context) error {
 	n.crashed = n.crashed || isEmpty(n.env.Log) // it may have lost its disk
-	if isEmpty(n.env.Log) && n.env.Config().Copies > 1 {
+	if isEmpty(n.env.Log) && n.env.Config().Replicas > 1 {
 		// Write the crash marker before fetching. After a crash in the middle the log
 		// would no longer be empty, and the fetched part would be taken for the whole
 		// log.
@@ -91,7 +91,7 @@ func (n *Node) finishReturn(ctx context.Context) {
 func (n *Node) tryReturn(ctx context.Context) error {
 	cfg, v := n.env.Config(), n.group.lookup(ctx)
 	responders, err := n.catchUpFromSlaves(ctx, v, 0)
-	if err != nil || cfg.Copies <= 1 || !n.MayLack() {
+	if err != nil || cfg.Replicas <= 1 || !n.MayLack() {
 		return err
 	}
 	// A broker of another group may now have a slave's address. Nothing was fetched from
@@ -167,7 +167,7 @@ func (n *Node) checkDuplicateMaster(f *profile) error {
 // otherwise both could become master at the same moment.
 func (n *Node) checkWaitingMaster(ctx context.Context, f *profile) error {
 	cfg, waits := n.env.Config(), !f.master && f.settings.Value("brokerId") == "0"
-	if !waits || n.protocol == controlled || cfg.Copies <= 1 || !n.MayLack() || f.matches(cfg, n.env.Log.FileSize()) != nil {
+	if !waits || n.protocol == controlled || cfg.Replicas <= 1 || !n.MayLack() || f.matches(cfg, n.env.Log.FileSize()) != nil {
 		return nil
 	}
 	end := endOf(n.env.Log)

@@ -41,7 +41,7 @@ func TestMasterThatMayLackMessagesWaitsForSilentSlaves(t *testing.T) {
 					ClusterAddrTable: map[string][]string{"C": {"a"}}, BrokerAddrTable: map[string]remoting.BrokerData{"a": {BrokerAddrs: c.members}},
 				}), nil
 			})
-			env.Log, env.Crashed, env.Config().Copies = stalledLog{end: c.end}, c.crashed, 2
+			env.Log, env.Crashed, env.Config().Replicas = stalledLog{end: c.end}, c.crashed, 2
 			n := &Node{env: *env, group: openGroup(env), started: time.Now()}
 			n.loadCrash()
 			if err := n.returnAsMaster(t.Context()); !errors.Is(err, c.err) || time.Since(n.started) != c.want {
@@ -57,7 +57,7 @@ func TestMasterAtTheAddressOfASlave(t *testing.T) {
 	for wasSlave, want := range map[bool]error{false: errSlaveAway, true: nil} {
 		synctest.Test(t, func(t *testing.T) {
 			env := testEnv(func(*remoting.Command) (*remoting.Command, error) { return nil, io.EOF })
-			env.Log, env.Crashed, env.Config().Copies = stalledLog{end: 1}, true, 2
+			env.Log, env.Crashed, env.Config().Replicas = stalledLog{end: 1}, true, 2
 			if err := openGroup(env).save(view{Members: map[int64]string{0: "master", 1: env.Addr}}); err != nil {
 				t.Fatal(err)
 			}
@@ -136,7 +136,7 @@ func TestOfTwoWaitingMastersWithEqualLogsOneGoesFirst(t *testing.T) {
 			}
 			return resp, nil
 		})
-		env.Log, env.Config().Copies = oneRecordLog{stalledLog{end: 100}}, 2
+		env.Log, env.Config().Replicas = oneRecordLog{stalledLog{end: 100}}, 2
 		n := &Node{env: *env, crashed: true}
 		if _, err := n.catchUpFromSlaves(t.Context(), view{Members: map[int64]string{0: "127.0.0.1:1"}}, 0); !errors.Is(err, want) {
 			t.Errorf("beside %s: %v, want %v", other, err, want)

@@ -82,7 +82,7 @@ func (q *Quorum) dropLateLocked(cfg *Config, version int64) {
 			remaining++
 		}
 	}
-	if remaining < cfg.Copies {
+	if remaining < cfg.Replicas {
 		return
 	}
 	for _, s := range q.slaves {
@@ -104,7 +104,7 @@ func (q *Quorum) lackingLocked(cfg *Config, version int64, hadSlaves bool) error
 		return q.lackingInSetLocked(cfg, version)
 	}
 	end, acks := endOf(q.log), 0
-	if hadSlaves && 1+q.countLocked(func(s *slave) bool { return s.near(end) }) < cfg.Copies {
+	if hadSlaves && 1+q.countLocked(func(s *slave) bool { return s.near(end) }) < cfg.Replicas {
 		return ErrNoSlave
 	}
 	for _, saved := range q.tables.saved {
@@ -112,7 +112,7 @@ func (q *Quorum) lackingLocked(cfg *Config, version int64, hadSlaves bool) error
 			acks++
 		}
 	}
-	if needed := min(cfg.Copies-1, q.countLocked(func(s *slave) bool { return s.acksTables && s.near(end) })); acks < needed {
+	if needed := min(cfg.Replicas-1, q.countLocked(func(s *slave) bool { return s.acksTables && s.near(end) })); acks < needed {
 		return fmt.Errorf("%d of %d slaves have saved it", acks, needed)
 	}
 	return nil
@@ -124,7 +124,7 @@ func (q *Quorum) lackingInSetLocked(cfg *Config, version int64) error {
 	set, t := q.set, &q.tables
 	has := func(id int64) bool { return q.hasVersionLocked(id, version) }
 	lacking := slices.DeleteFunc(slices.Clone(set.agreed), has)
-	if !settings.AllAckInSyncStateSet.Of(cfg.Settings) && len(set.agreed)-len(lacking) >= cfg.Copies {
+	if !settings.AllAckInSyncStateSet.Of(cfg.Settings) && len(set.agreed)-len(lacking) >= cfg.Replicas {
 		return nil
 	}
 	for id := range set.proposed {

@@ -46,7 +46,7 @@ func TestChangeWaitsForEveryElectableBroker(t *testing.T) {
 		r.connectAcking(3, 1)
 		r.connect(4, 0) // it polls
 		r.proposes(1, 2, 3, 4)
-		r.cfg.Copies = 4 // no slave can be spared
+		r.cfg.Replicas = 4 // no slave can be spared
 		r.change(ErrSlaveTimeout, r.savedBy(2))
 		r.agree(2, []int64{1, 2, 3, 4})
 		r.change(nil, r.savedBy(2, 3))
@@ -116,7 +116,7 @@ func TestClassicChangeWaitsForAsManySlavesAsASend(t *testing.T) {
 		r.connectAcking(2, 0)
 		r.change(ErrSlaveTimeout, func() {})
 		r.change(nil, r.savedBy(2))
-		r.cfg.Copies = 1
+		r.cfg.Replicas = 1
 		r.change(nil, func() {})
 	})
 }

@@ -109,7 +109,7 @@ func (q *Quorum) Notify(end offset, done func(error)) {
 		done(ErrSlaveTimeout)
 	case q.storedLocked(cfg, end):
 		done(nil)
-	case q.set == nil && 1+q.countLocked(func(s *slave) bool { return s.near(end) }) < cfg.Copies:
+	case q.set == nil && 1+q.countLocked(func(s *slave) bool { return s.near(end) }) < cfg.Replicas:
 		done(ErrNoSlave)
 	default:
 		deadline := time.Now().Add(settings.SlaveTimeout.Of(cfg.Settings))
@@ -160,7 +160,7 @@ func (q *Quorum) storedLocked(cfg *Config, end offset) bool {
 	if q.set != nil {
 		return q.set.stored(cfg, end)
 	}
-	return 1+q.countAckedLocked(end) >= cfg.Copies
+	return 1+q.countAckedLocked(end) >= cfg.Replicas
 }
 
 // countAckedLocked counts the connections that have both carried and acknowledged the

@@ -24,7 +24,7 @@ func (r *rig) Confirm(to offset)          { r.visible = to }
 // withRig runs f under a fake clock. In controller mode the master has id 1 and is alone.
 func withRig(t *testing.T, d protocol, copies int, f func(*rig)) {
 	synctest.Test(t, func(t *testing.T) {
-		r := &rig{t: t, cfg: Config{Settings: new(settings.Values), Copies: copies}}
+		r := &rig{t: t, cfg: Config{Settings: new(settings.Values), Replicas: copies}}
 		r.Quorum = newClassicQuorum(r, func() *Config { return &r.cfg })
 		if d == controlled {
 			r.Quorum = newControlledQuorum(r, r.config, 1, nil)
@@ -104,7 +104,7 @@ func TestNothingIsConfirmedAfterTheRoleHasEnded(t *testing.T) {
 	withRig(t, classic, 2, func(r *rig) {
 		s := r.connect(0, 0)
 		r.put(ErrSlaveTimeout, func() { r.close(); r.acknowledge(s, r.end) })
-		r.cfg.Copies = 1
+		r.cfg.Replicas = 1
 		r.put(ErrSlaveTimeout, r.ackedBy(s))
 	})
 }
@@ -126,7 +126,7 @@ func TestClassicMasterShowsWhatEnoughBrokersHaveHad(t *testing.T) {
 		r.shows("three copies", 100)
 		r.remove(b)
 		r.shows("one slave is gone", 100)
-		r.cfg.Copies = 2
+		r.cfg.Replicas = 2
 		r.shows("two copies", 200)
 		time.Sleep(time.Hour)
 		r.shows("the other is late", 200)
@@ -134,9 +134,9 @@ func TestClassicMasterShowsWhatEnoughBrokersHaveHad(t *testing.T) {
 		r.shows("no slave", 200)
 		r.connect(0, 0)
 		r.shows("an empty slave", 200)
-		r.cfg.Copies = 1
+		r.cfg.Replicas = 1
 		r.shows("one copy", unlimited)
-		r.cfg.Copies = 2
+		r.cfg.Replicas = 2
 		r.shows("two copies again", 300)
 	})
 }

@@ -27,12 +27,12 @@ const saveLimitInterval = time.Second
 func (q *Quorum) limitReadsLocked(cfg *Config) {
 	limit := q.readLimit
 	switch {
-	case cfg.Copies <= 1:
+	case cfg.Replicas <= 1:
 		limit = unlimited
 	case limit == unlimited:
 		limit = q.stopDispatchingLocked()
 	default:
-		limit = max(limit, q.ackedByLocked(cfg.Copies-1, func(*slave) bool { return true }))
+		limit = max(limit, q.ackedByLocked(cfg.Replicas-1, func(*slave) bool { return true }))
 	}
 	if limit != q.readLimit {
 		q.readLimit = limit
@@ -116,7 +116,7 @@ func noLimit() offset { return unlimited }
 // firstReadLimit returns the read limit with which a classic master begins. The log may
 // have lost its end, and what is written there from now on is not confirmed.
 func (n *Node) firstReadLimit() offset {
-	if n.env.Config().Copies <= 1 {
+	if n.env.Config().Replicas <= 1 {
 		return unlimited
 	}
 	return min(n.limitFile.get(), endOf(n.env.Log))

@@ -171,7 +171,7 @@ type ExactMirror interface {
 // Config holds the broker's settings, and what is derived from them once.
 type Config struct {
 	Settings *settings.Values
-	Copies   int            // brokers that must have a message, the master included; at least minInSyncReplicas
+	Replicas int            // brokers that must have a message, the master included; at least minInSyncReplicas
 	Allowed  []netip.Prefix // haAllowedAddresses, parsed
 }
 

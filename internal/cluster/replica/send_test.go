@@ -91,7 +91,7 @@ func TestSlaveThatStopsReadingLeavesTheSet(t *testing.T) {
 	log := &recordLog{bytes: make([]byte, 100), ends: []offset{100}, bad: unlimited}
 	v := settings.HAMaxLag.With(new(settings.Values), 3*confirmInterval)
 	v = settings.HAHeartbeat.With(settings.HAMaxSilence.With(v, patience), patience)
-	cfg := &Config{Settings: v, Copies: 1}
+	cfg := &Config{Settings: v, Replicas: 1}
 	q := newControlledQuorum(log, func() *Config { return cfg }, 1, nil)
 	ours, theirs := net.Pipe()
 	s := &sender{

@@ -67,13 +67,13 @@ func newControlledQuorum(log quorumLog, config func() *Config, self int64, chang
 // stored reports whether the log up to end is confirmed: every slave that is waited for
 // has it, and so have at least inSyncReplicas members of the agreed set.
 func (set *syncSet) stored(cfg *Config, end offset) bool {
-	copies := 0
+	acks := 0
 	for _, id := range set.agreed {
 		if id == set.self || set.acked[id] >= end {
-			copies++
+			acks++
 		}
 	}
-	return end <= set.minAcked && copies >= cfg.Copies
+	return end <= set.minAcked && acks >= cfg.Replicas
 }
 
 // reviewLocked recomputes which slaves keep up, the confirm offset and the wanted set. A
@@ -138,10 +138,10 @@ func (q *Quorum) holdsUpLocked(cfg *Config, s *slave, now time.Time) bool {
 // compare s with, any progress of s will do.
 func (q *Quorum) storedWithoutLocked(cfg *Config, s *slave) offset {
 	isOther := func(o *slave) bool { return o != s && o.keepsUp && slices.Contains(q.set.agreed, o.id) }
-	if cfg.Copies <= 1 && q.countLocked(isOther) == 0 {
+	if cfg.Replicas <= 1 && q.countLocked(isOther) == 0 {
 		return min(s.acked+1, offset(s.sent.Load()))
 	}
-	return q.ackedByLocked(max(cfg.Copies-1, 1), isOther)
+	return q.ackedByLocked(max(cfg.Replicas-1, 1), isOther)
 }
 
 // confirmLocked advances the confirm offset to the smallest ack offset among the agreed
@@ -206,7 +206,7 @@ func (q *Quorum) propose() (setEpoch int32, members []int64) {
 		if slices.Equal(set.wanted, set.agreed) && len(set.proposed) == 0 {
 			return
 		}
-		if set.inherited && len(set.wanted) < q.config().Copies && time.Since(set.elected) < gatherWithin {
+		if set.inherited && len(set.wanted) < q.config().Replicas && time.Since(set.elected) < gatherWithin {
 			return // keep the other members electable for now, in case this master dies
 		}
 		setEpoch, members = set.epoch, slices.Clone(set.wanted)

@@ -79,7 +79,7 @@ func TestNewMasterGathersItsInheritedSet(t *testing.T) {
 		size     int32
 	}{
 		"no member connects":  {func(*rig) { time.Sleep(gatherWithin) }, []int64{1}, 1},
-		"one copy is enough":  {func(r *rig) { r.cfg.Copies = 1 }, []int64{1}, 1},
+		"one copy is enough":  {func(r *rig) { r.cfg.Replicas = 1 }, []int64{1}, 1},
 		"one member connects": {func(r *rig) { r.connect(3, 0) }, []int64{1, 3}, 1},
 		"all connect":         {func(r *rig) { r.connect(2, 0); r.connect(3, 0) }, nil, 3},
 	} {

@@ -111,13 +111,13 @@ func (b *Broker) replicate(ctx context.Context, put func() (store.PutResult, err
 	return res, awaitReplicas(ctx, q, &res, err)
 }
 
-// AwaitsCopies reports whether the result of BeginSend still depends on the slaves' acks; see
-// WhenCopied.
-func (r *SendResult) AwaitsCopies() bool { return r.quorum != nil }
+// AwaitsReplicas reports whether the result of BeginSend still depends on the slaves' acks; see
+// WhenReplicated.
+func (r *SendResult) AwaitsReplicas() bool { return r.quorum != nil }
 
-// WhenCopied calls done once, with the final value of Unreplicated, when the wait for the slaves'
+// WhenReplicated calls done once, with the final value of Unreplicated, when the wait for the slaves'
 // acks ends. done must not block.
-func (r *SendResult) WhenCopied(done func(error)) { r.quorum.Notify(endOf(&r.Stored), done) }
+func (r *SendResult) WhenReplicated(done func(error)) { r.quorum.Notify(endOf(&r.Stored), done) }
 
 // unreplicated returns err if it says that a stored message has too few acks from slaves, and nil
 // otherwise.

@@ -68,7 +68,7 @@ func (b *Broker) Send(ctx context.Context, req *SendRequest) (SendResult, error)
 	return sent, err
 }
 
-// BeginSend is Send without the wait for slaves; see SendResult.AwaitsCopies. A message
+// BeginSend is Send without the wait for slaves; see SendResult.AwaitsReplicas. A message
 // with the property WAIT=false never waits for them.
 func (b *Broker) BeginSend(ctx context.Context, req *SendRequest) (sent SendResult, err error) {
 	quorum, err := b.admitWrite()
