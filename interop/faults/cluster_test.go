@@ -3,10 +3,13 @@
 package faults
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -19,9 +22,10 @@ import (
 )
 
 const (
-	brokerName = "broker-a"
-	topic      = "Faults"
-	queues     = 3
+	clusterName = "DefaultCluster"
+	brokerName  = "broker-a"
+	topic       = "Faults"
+	queues      = 3
 )
 
 // A mode is a way to keep two copies of each message.
@@ -40,7 +44,8 @@ var modes = []mode{
 
 // smallFiles makes logs roll often, and keeps messages when a disk is full.
 const smallFiles = `mappedFileSizeCommitLog=262144 mappedFileSizeConsumeQueue=20000 maxMessageSize=65536
-	maxHashSlotNum=1000 maxIndexNum=4000 cleanFileForciblyEnable=false slaveReadEnable=true`
+	maxHashSlotNum=1000 maxIndexNum=4000 cleanFileForciblyEnable=false slaveReadEnable=true
+	deleteFileBatchMax=1000`
 
 // A cluster is one group of brokers with its controllers and two name servers, on a
 // bridge of its own. The test's clients reach every host.
@@ -49,6 +54,8 @@ type cluster struct {
 	mode                        mode
 	brokers, controllers, names []*host
 	client                      *remoting.Client
+
+	expired [queues][]string // the ids that retention has deleted at some broker, by offset
 }
 
 var networks atomic.Int32
@@ -67,16 +74,23 @@ func startCluster(t *testing.T, m mode, settings string) *cluster {
 		}
 		return all
 	}
-	c := &cluster{t, m, hosts(m.brokers, "broker", "10911"), hosts(m.controllers, "controller", "9878"), hosts(2, "namesrv", "9876"), newClient(t)}
+	c := &cluster{t: t, mode: m, client: newClient(t)}
+	c.brokers, c.controllers, c.names = hosts(m.brokers, "broker", "10911"), hosts(m.controllers, "controller", "9878"), hosts(2, "namesrv", "9876")
 	c.configure(settings)
 	for _, h := range c.hosts() {
 		h.start()
 	}
-	must(t, poll(patience, c.createTopic))
+	for _, name := range []string{topic, timers.topic, delayed.topic, popped.topic, idle.topic, ballast} {
+		must(t, poll(patience, func() error { return c.createTopic(name) }))
+	}
 	return c
 }
 
 func (c *cluster) hosts() []*host { return slices.Concat(c.names, c.controllers, c.brokers) }
+
+func (c *cluster) slavesOf(master *host) []*host {
+	return slices.DeleteFunc(slices.Clone(c.brokers), func(h *host) bool { return h == master })
+}
 
 func addresses(hosts []*host) string {
 	var all []string
@@ -94,6 +108,7 @@ func (c *cluster) configure(settings string) {
 	for i, h := range c.controllers {
 		h.args = append(h.args, "--peers", peers, "--id", fmt.Sprint("n", i))
 	}
+	settings += fmt.Sprint(" deleteWhen=", (time.Now().Hour()+12)%24) // files expire only on request
 	if c.mode.syncFlush {
 		settings += " flushDiskType=SYNC_FLUSH"
 	}
@@ -122,7 +137,14 @@ const requestTimeout = 3 * time.Second
 
 // ask sends a request and decodes the answer into result: a header, a body or nil.
 func ask(client *remoting.Client, addr string, code int32, h remoting.Header, body string, result any) error {
-	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
+	return askWithin(requestTimeout, client, addr, code, h, body, result)
+}
+
+func askWithin(timeout time.Duration, client *remoting.Client, addr string, code int32, h remoting.Header, body string, result any) error {
+	if addr == "" {
+		return errors.New("the route has no master")
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	req := remoting.NewRequest(code, h)
 	req.Body = []byte(body)
@@ -139,16 +161,21 @@ func ask(client *remoting.Client, addr string, code int32, h remoting.Header, bo
 	return nil
 }
 
+func updateTopic(client *remoting.Client, addr, name string, queues int32, attributes string) error {
+	return ask(client, addr, remoting.ReqUpdateAndCreateTopic, &remoting.CreateTopicRequest{
+		Topic: name, DefaultTopic: "TBW102", ReadQueueNums: queues, WriteQueueNums: queues, Perm: 6, TopicFilterType: "SINGLE_TAG", Attributes: attributes,
+	}, "", nil)
+}
+
 // createTopic returns nil once every broker has the topic.
-func (c *cluster) createTopic() error {
+func (c *cluster) createTopic(name string) error {
 	master, err := c.inSync()
 	if err != nil {
 		return err
 	}
-	h := remoting.CreateTopicRequest{Topic: topic, DefaultTopic: "TBW102", ReadQueueNums: queues, WriteQueueNums: queues, Perm: 6, TopicFilterType: "SINGLE_TAG"}
-	err = ask(c.client, master.addr, remoting.ReqUpdateAndCreateTopic, &h, "", nil)
+	err = updateTopic(c.client, master.addr, name, queues, "")
 	for _, b := range c.brokers {
-		err = errors.Join(err, ask(c.client, b.addr, remoting.ReqGetTopicConfig, &remoting.GetTopicConfigRequest{Topic: topic}, "", nil))
+		err = errors.Join(err, ask(c.client, b.addr, remoting.ReqGetTopicConfig, &remoting.GetTopicConfigRequest{Topic: name}, "", nil))
 	}
 	return err
 }
@@ -218,7 +245,7 @@ func (c *cluster) settled() (final [queues][]string, err error) {
 	}
 	for i, b := range c.brokers {
 		for q := range queues {
-			ids, err := readQueue(c.client, b.addr, q)
+			ids, err := readQueue(c.client, b.addr, q, c.expired[q])
 			if err != nil || i > 0 && !slices.Equal(ids, final[q]) {
 				return final, errors.Join(fmt.Errorf("queue %d of %s differs: %d messages, the others %d", q, b.name, len(ids), len(final[q])), err)
 			}
@@ -237,7 +264,31 @@ func (c *cluster) compareStores() {
 		must(c.t, b.end(syscall.SIGTERM))
 		run(c.t, "", os.Getenv(binaryEnv), "store", "verify", "--deep", b.data())
 		if i > 0 {
-			run(c.t, "", os.Getenv(binaryEnv), "store", "diff", c.brokers[0].data(), b.data())
+			must(c.t, c.diff(c.brokers[0], b))
 		}
 	}
+}
+
+// diff compares two stores. A master may write records of its own until it stops, and after
+// retention the logs and queues begin at different places. Then only the common part of the
+// logs must be equal; store verify has compared the queues and the index of each with its log.
+func (c *cluster) diff(a, b *host) error {
+	out, err := exec.Command(os.Getenv(binaryEnv), "store", "diff", "--json", a.data(), b.data()).Output()
+	if err == nil {
+		return nil
+	}
+	err = fmt.Errorf("store diff of %s and %s: %w\n%s", a.name, b.name, err, out)
+	var last struct {
+		Type, Part                                    string
+		Differ, MessagesOnlyFirst, MessagesOnlySecond int
+	}
+	for line := range bytes.Lines(out) {
+		if json.Unmarshal(line, &last) != nil || last.Part == "log" && last.Differ > 0 {
+			return err
+		}
+	}
+	if last.Type != "summary" || last.MessagesOnlyFirst+last.MessagesOnlySecond == 0 && c.expired[0] == nil {
+		return err
+	}
+	return nil
 }

@@ -63,6 +63,7 @@ const (
 type totals struct {
 	sync.Mutex
 	runs, acks, epochs int
+	awaited, changes   int
 	faults             map[string]int
 	recoveries         []time.Duration
 }
@@ -97,6 +98,7 @@ func TestFaults(t *testing.T) {
 		fmt.Printf("faults: in sync again after a median of %v, at most %v\n", r[len(r)/2], r[len(r)-1])
 	}
 	fmt.Printf("faults: %d messages acknowledged, none lost, all received in order by %d subscriptions, replicas equal\n", sum.acks, len(subscriptions))
+	fmt.Printf("faults: %d timers, delayed, popped and idle messages came; %d changes done, none lost, tables equal\n", sum.awaited, sum.changes)
 }
 
 func runFaults(t *testing.T, m mode, seed uint64, length time.Duration, sum *totals) {
@@ -110,14 +112,21 @@ func runFaults(t *testing.T, m mode, seed uint64, length time.Duration, sum *tot
 	}()
 	stopConsumers := n.startConsumers()
 	n.awaitHealth()
-	for begin := time.Now(); time.Since(begin) < length && !t.Failed(); {
+	for i, begin := 0, time.Now(); time.Since(begin) < length && !t.Failed(); i++ {
 		n.episode()
+		if i%8 == 0 { // not by lot, so that the shortest run has it
+			n.replaceAfterRetention()
+		}
 	}
 	_, info, _ := n.view()
 	n.finish(stopConsumers)
 	sum.Lock()
 	defer sum.Unlock()
 	sum.runs, sum.acks, sum.epochs = sum.runs+1, sum.acks+len(n.history.acks), sum.epochs+int(info.MasterEpoch)
+	sum.changes += n.history.changesDone
+	for _, acks := range n.history.awaited {
+		sum.awaited += len(acks)
+	}
 	sum.recoveries = append(sum.recoveries, n.recoveries...)
 	for name, count := range n.counts {
 		sum.faults[name] += count

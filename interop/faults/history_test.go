@@ -3,6 +3,7 @@
 package faults
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -20,14 +21,19 @@ type ack struct {
 
 // A reader is one subscription on one queue.
 type reader struct {
-	group string
-	queue int
+	topic, group string
+	queue        int
 }
 
 // A history is what the clients have seen, each in its own order.
 type history struct {
 	acks     []ack
+	awaited  map[reader][]ack // of the other topics, in which the order does not count
 	received map[reader][]string
+
+	subjects       []*subject
+	changesDone    int
+	lastChangeSent time.Time // of those that are done
 }
 
 // check returns the first broken promise. final has the ids in each queue at the end.
@@ -44,12 +50,36 @@ func (h *history) check(final [queues][]string) error {
 	}
 	for _, group := range subscriptions {
 		for q, ids := range final {
-			if err := checkReceived(h.received[reader{group, q}], ids, acked); err != nil {
+			if err := checkReceived(h.received[reader{topic, group, q}], ids, acked); err != nil {
 				return fmt.Errorf("subscription %s, queue %d: %w", group, q, err)
 			}
 		}
 	}
 	return nil
+}
+
+// checkAwaited returns an error for each reader that lacks an acknowledged message, and for
+// each queue that has given an offset twice. A consumer that pulls at the wrong moment would
+// skip the second message.
+func (h *history) checkAwaited() error {
+	var errs []error
+	for r, acks := range h.awaited {
+		for i := 1; i < len(acks); i++ {
+			if a := acks[i]; a.offset <= acks[i-1].offset {
+				errs = append(errs, fmt.Errorf("queue went back: %s, acknowledged at %s with offset %d after %d", a.id, a.answered.Format(clock), a.offset, acks[i-1].offset))
+				break
+			}
+		}
+		came := map[string]bool{}
+		for _, id := range h.received[r] {
+			came[id] = true
+		}
+		if lacking := slices.DeleteFunc(slices.Clone(acks), func(a ack) bool { return came[a.id] }); len(lacking) > 0 {
+			a := lacking[0]
+			errs = append(errs, fmt.Errorf("never came: %d of %d, first %s, acknowledged at %s with offset %d", len(lacking), len(acks), a.id, a.answered.Format(clock), a.offset))
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // checkReceived checks that each acknowledged message of a queue came, and for the first
@@ -92,9 +122,28 @@ func TestCheckFindsBrokenPromises(t *testing.T) {
 	} {
 		h := history{
 			acks:     []ack{{id: "a", offset: c.a}, {id: "b", offset: c.b}},
-			received: map[reader][]string{{steady, 0}: strings.Fields(c.final), {resuming, 0}: strings.Fields(c.received)},
+			received: map[reader][]string{{topic, steady, 0}: strings.Fields(c.final), {topic, resuming, 0}: strings.Fields(c.received)},
 		}
 		if err := h.check([queues][]string{strings.Fields(c.final)}); !strings.Contains(fmt.Sprint(err), c.want) {
+			t.Errorf("%+v: got %v", c, err)
+		}
+	}
+}
+
+func TestCheckFindsMessagesThatNeverCame(t *testing.T) {
+	for _, c := range []struct {
+		b              int // the acknowledged offset; that of a is 0
+		received, want string
+	}{
+		{1, "b x a b", "<nil>"},
+		{1, "a a", "never came: 1 of 2, first b"},
+		{0, "a b", "queue went back"},
+	} {
+		h := history{
+			awaited:  map[reader][]ack{idle: {{id: "a"}, {id: "b", offset: c.b}}},
+			received: map[reader][]string{idle: strings.Fields(c.received)},
+		}
+		if err := h.checkAwaited(); !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%+v: got %v", c, err)
 		}
 	}

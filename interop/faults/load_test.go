@@ -8,8 +8,10 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -32,6 +34,9 @@ var subscriptions = []string{steady, resuming}
 type load struct {
 	*cluster
 	stopProducers func()
+	lastID        atomic.Int64
+	// The producers of Faults hold the first for reading while they send, the others the second.
+	producing, delivering sync.RWMutex
 
 	mu      sync.Mutex
 	history history
@@ -50,16 +55,19 @@ func (c *cluster) background() (start func(func(context.Context, *remoting.Clien
 }
 
 // startLoad starts a producer for each queue that follows the route, and one for each
-// broker that ignores it, so that deposed masters keep getting messages.
+// broker that ignores it, so that deposed masters keep getting messages. It also starts the
+// producer of the other topics, and the administrator.
 func startLoad(c *cluster) *load {
 	start, stop := c.background()
-	l := &load{cluster: c, stopProducers: stop, history: history{received: map[reader][]string{}}}
+	l := &load{cluster: c, stopProducers: stop, history: history{awaited: map[reader][]ack{}, received: map[reader][]string{}}}
 	for q := range queues {
 		start(func(ctx context.Context, client *remoting.Client) { l.produce(ctx, client, q, "") })
 	}
 	for q, b := range c.brokers {
 		start(func(ctx context.Context, client *remoting.Client) { l.produce(ctx, client, q, b.addr) })
 	}
+	start(l.produceDeliveries)
+	start(l.administer)
 	return l
 }
 
@@ -67,9 +75,13 @@ func (l *load) startConsumers() (stop func()) {
 	start, stop := l.background()
 	for _, group := range subscriptions {
 		for q := range queues {
-			start(func(ctx context.Context, client *remoting.Client) { l.consume(ctx, client, reader{group, q}) })
+			start(func(ctx context.Context, client *remoting.Client) { l.consume(ctx, client, reader{topic, group, q}) })
 		}
 	}
+	for _, r := range []reader{timers, delayed, idle} {
+		start(func(ctx context.Context, client *remoting.Client) { l.consume(ctx, client, r) })
+	}
+	start(l.pop)
 	return stop
 }
 
@@ -100,20 +112,35 @@ func (l *load) produce(ctx context.Context, client *remoting.Client, queue int, 
 			}
 		}
 		a := ack{id: fmt.Sprint(producer, "/", n), producer: producer, routed: fixed == "", queue: queue, sent: time.Now()}
-		h := remoting.SendMessageRequest{
-			ProducerGroup: "faults", Topic: topic, DefaultTopic: "TBW102", DefaultTopicQueueNums: queues, QueueID: int32(queue),
-			BornTimestamp: a.sent.UnixMilli(), Properties: "KEYS\x01" + a.id + "\x02",
-		}
-		var resp remoting.SendMessageResponse
-		if ask(client, addr, remoting.ReqSendMessage, &h, a.id+strings.Repeat(" ", rand.IntN(1000)), &resp) != nil {
+		if l.sendOnce(client, addr, a) != nil {
 			addr = fixed
-			continue
 		}
-		a.offset, a.answered = int(resp.QueueOffset), time.Now()
-		l.mu.Lock()
-		l.history.acks = append(l.history.acks, a)
-		l.mu.Unlock()
 	}
+}
+
+func (l *load) sendOnce(client *remoting.Client, addr string, a ack) error {
+	l.producing.RLock()
+	defer l.producing.RUnlock()
+	offset, err := send(client, addr, topic, a.queue, property("KEYS", a.id), a.id+strings.Repeat(" ", rand.IntN(1000)))
+	if err != nil {
+		return err
+	}
+	a.offset, a.answered = offset, time.Now()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.history.acks = append(l.history.acks, a)
+	return nil
+}
+
+func property(name string, value any) string { return fmt.Sprintf("%s\x01%v\x02", name, value) }
+
+func send(client *remoting.Client, addr, topic string, queue int, properties, body string) (offset int, err error) {
+	var resp remoting.SendMessageResponse
+	err = ask(client, addr, remoting.ReqSendMessage, &remoting.SendMessageRequest{
+		ProducerGroup: "faults", Topic: topic, DefaultTopic: "TBW102", DefaultTopicQueueNums: queues, QueueID: int32(queue),
+		BornTimestamp: time.Now().UnixMilli(), Properties: properties,
+	}, body, &resp)
+	return int(resp.QueueOffset), err
 }
 
 // firstAck returns the first acknowledgement of a message that was sent by the route
@@ -137,7 +164,7 @@ func (l *load) consume(ctx context.Context, client *remoting.Client, r reader) {
 				continue
 			}
 			var committed remoting.OffsetResponse
-			h := remoting.QueryOffsetRequest{ConsumerGroup: r.group, Topic: topic, QueueID: int32(r.queue)}
+			h := remoting.QueryOffsetRequest{ConsumerGroup: r.group, Topic: r.topic, QueueID: int32(r.queue)}
 			if r.group == resuming && ask(client, addr, remoting.ReqQueryConsumerOffset, &h, "", &committed) == nil {
 				offset = committed.Offset
 			}
@@ -148,17 +175,21 @@ func (l *load) consume(ctx context.Context, client *remoting.Client, r reader) {
 			continue
 		}
 		offset = next
-		l.mu.Lock()
-		l.history.received[r] = append(l.history.received[r], ids...)
-		l.mu.Unlock()
+		l.receive(r, ids...)
 	}
+}
+
+func (l *load) receive(r reader, ids ...string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.history.received[r] = append(l.history.received[r], ids...)
 }
 
 // pull commits an offset and reads from it. Like a client, the caller goes on where
 // the broker says.
 func pull(client *remoting.Client, addr string, r reader, offset int64) (ids []string, next int64, err error) {
 	resp, err := client.Invoke(context.Background(), addr, remoting.NewRequest(remoting.ReqPullMessage, &remoting.PullMessageRequest{
-		ConsumerGroup: r.group, Topic: topic, QueueID: int32(r.queue), QueueOffset: offset, CommitOffset: offset, MaxMsgNums: 256,
+		ConsumerGroup: r.group, Topic: r.topic, QueueID: int32(r.queue), QueueOffset: offset, CommitOffset: offset, MaxMsgNums: 256,
 		SysFlag: remoting.PullSubscription | remoting.PullCommitOffset, Subscription: "*",
 	}))
 	if err != nil {
@@ -180,10 +211,11 @@ func pull(client *remoting.Client, addr string, r reader, offset int64) (ids []s
 	return ids, h.NextBeginOffset, err
 }
 
-// readQueue returns the ids of a queue's messages by offset.
-func readQueue(client *remoting.Client, addr string, queue int) (all []string, err error) {
+// readQueue returns the ids of a queue's messages by offset, beginning with the expired ones.
+func readQueue(client *remoting.Client, addr string, queue int, expired []string) ([]string, error) {
+	all := slices.Clone(expired)
 	for {
-		ids, _, err := pull(client, addr, reader{"TOOLS_CONSUMER", queue}, int64(len(all)))
+		ids, _, err := pull(client, addr, reader{topic, "TOOLS_CONSUMER", queue}, int64(len(all)))
 		if len(ids) == 0 {
 			return all, err
 		}
@@ -192,7 +224,8 @@ func readQueue(client *remoting.Client, addr string, queue int) (all []string, e
 }
 
 // awaitHealth waits until all brokers are in sync and a message has been acknowledged
-// since. It returns the master.
+// since. It returns the master. Without a controller "in sync" speaks of the log alone,
+// so it also waits for a change, which shows that the slave has the tables.
 func (l *load) awaitHealth() (master *host) {
 	l.t.Helper()
 	var since time.Time
@@ -204,25 +237,34 @@ func (l *load) awaitHealth() (master *host) {
 		if since.IsZero() {
 			since = time.Now()
 		}
-		_, err = l.firstAck(since)
+		if _, err = l.firstAck(since); err == nil && l.classic() {
+			return l.changedSince(since)
+		}
 		return err
 	}))
 	return master
+}
+
+// checkMessages checks what producers and consumers were told against the brokers, and
+// returns the queues. The producers must not be sending.
+func (l *load) checkMessages() (final [queues][]string, err error) {
+	if final, err = l.settled(); err != nil {
+		return final, err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return final, errors.Join(l.history.check(final), l.history.checkAwaited())
 }
 
 // finish ends the load and checks what the clients were told against the stores.
 func (l *load) finish(stopConsumers func()) {
 	l.awaitHealth()
 	l.stopProducers()
-	must(l.t, poll(patience, func() error {
-		final, err := l.settled()
-		if err != nil {
-			return err
-		}
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		return l.history.check(final)
-	}))
-	stopConsumers()
+	err := poll(patience, func() error {
+		_, err := l.checkMessages()
+		return err
+	})
+	stopConsumers() // one that reads from a slave keeps changing the offsets there
+	must(l.t, errors.Join(err, poll(patience, l.checkTables)))
 	l.compareStores()
 }

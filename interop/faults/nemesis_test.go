@@ -113,7 +113,7 @@ func (n *nemesis) victims() (order []*host) {
 
 // episode causes some faults and ends them.
 func (n *nemesis) episode() {
-	switch n.random.IntN(12) {
+	switch n.random.IntN(14) {
 	case 0, 1:
 		n.cutPower(pick(n, n.awaitHealth(), pick(n, n.brokers...)))
 	case 2:
@@ -122,6 +122,8 @@ func (n *nemesis) episode() {
 		n.killAll()
 	case 4:
 		n.overlapOutages(pick(n, 4*time.Second, 30*time.Second)) // longer than every time-out
+	case 5, 6:
+		n.elect(pick(n, n.slavesOf(n.awaitHealth())...))
 	default:
 		n.overlapOutages(4 * time.Second)
 		if pick(n, true, false) {
@@ -162,6 +164,24 @@ func (n *nemesis) killAll() {
 		victims[i].start()
 		n.pause(300 * time.Millisecond)
 	}
+}
+
+// elect is an operator's planned switch. The controllers refuse it while the broker is catching
+// up after a crash, or if it has just left the in-sync set.
+func (n *nemesis) elect(h *host) {
+	leader, info, err := n.view()
+	i := slices.IndexFunc(info.InSync, func(r remoting.ReplicaIdentity) bool { return r.BrokerAddress == h.addr })
+	if err != nil || i < 0 {
+		return
+	}
+	group := remoting.ReplicaGroup{ClusterName: clusterName, BrokerName: brokerName}
+	req := remoting.ElectMasterRequest{ReplicaGroup: group, BrokerID: info.InSync[i].BrokerID, DesignateElect: true}
+	err = poll(2*time.Second, func() error { return ask(n.client, leader.addr, remoting.ReqElectMaster, &req, "", nil) })
+	if err != nil {
+		n.note(h.name, "may not be elected:", err)
+		return
+	}
+	n.count("elected", h)
 }
 
 // cutPower restarts a broker of a healthy cluster without its last writes. Half of the
