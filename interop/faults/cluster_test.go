@@ -80,7 +80,7 @@ func startCluster(t *testing.T, m mode, settings string) *cluster {
 	for _, h := range c.hosts() {
 		h.start()
 	}
-	for _, name := range []string{topic, timers.topic, delayed.topic, popped.topic, idle.topic, ballast} {
+	for _, name := range []string{topic, timers.topic, delayed.topic, popped.topic, transacted.topic, idle.topic, ballast} {
 		must(t, poll(patience, func() error { return c.createTopic(name) }))
 	}
 	return c
@@ -118,7 +118,7 @@ func (c *cluster) configure(settings string) {
 			role = []string{"brokerRole=SYNC_MASTER", "brokerRole=SLAVE brokerId=1"}[i]
 		}
 		h.args = append(h.args, "--namesrv", addresses(c.names))
-		for s := range strings.FieldsSeq(smallFiles + " " + role + " " + settings + " " + *extra) {
+		for s := range strings.FieldsSeq(smallFiles + " " + quickChecks + " " + role + " " + settings + " " + *extra) {
 			h.args = append(h.args, "--set", s)
 		}
 	}

@@ -16,24 +16,27 @@ import (
 
 // Each of these topics has one reader, which must get every acknowledged message at least once.
 var (
-	timers  = reader{"Timers", steady, 0}
-	delayed = reader{"Delayed", steady, 0}
-	popped  = reader{"Popped", "popping", 0}
-	idle    = reader{"Idle", steady, 0} // gets messages only before and after retention
+	timers     = reader{"Timers", steady, 0}
+	delayed    = reader{"Delayed", steady, 0}
+	popped     = reader{"Popped", "popping", 0}
+	transacted = reader{"Transacted", steady, 0}
+	idle       = reader{"Idle", steady, 0} // gets messages only before and after retention
 )
 
 // sendTo sends a message for one of those readers.
 func (l *load) sendTo(rpc *remoting.Client, r reader, properties string) error {
-	a := ack{id: fmt.Sprint(r.topic, "/", l.lastID.Add(1))}
-	offset, err := send(rpc, l.route(rpc, false), r.topic, r.queue, properties, a.id)
-	if err != nil {
-		return err
+	id := fmt.Sprint(r.topic, "/", l.lastID.Add(1))
+	resp, err := send(rpc, l.route(rpc, false), r.topic, r.queue, properties, id)
+	if err == nil {
+		l.await(r, id, resp)
 	}
-	a.offset, a.answered = offset, time.Now()
+	return err
+}
+
+func (l *load) await(r reader, id string, resp remoting.SendMessageResponse) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.history.awaited[r] = append(l.history.awaited[r], a)
-	return nil
+	l.history.awaited[r] = append(l.history.awaited[r], ack{id: id, offset: int(resp.QueueOffset), answered: time.Now()})
 }
 
 // produceDeliveries sends the messages that the broker delivers by records of its own.

@@ -98,7 +98,7 @@ func TestFaults(t *testing.T) {
 		fmt.Printf("faults: in sync again after a median of %v, at most %v\n", r[len(r)/2], r[len(r)-1])
 	}
 	fmt.Printf("faults: %d messages acknowledged, none lost, all received in order by %d subscriptions, replicas equal\n", sum.acks, len(subscriptions))
-	fmt.Printf("faults: %d timers, delayed, popped and idle messages came; %d changes done, none lost, tables equal\n", sum.awaited, sum.changes)
+	fmt.Printf("faults: %d timers, delayed, popped, committed and idle messages came; %d changes done, none lost, tables equal\n", sum.awaited, sum.changes)
 }
 
 func runFaults(t *testing.T, m mode, seed uint64, length time.Duration, sum *totals) {

@@ -60,7 +60,7 @@ func (h *history) check(final [queues][]string) error {
 
 // checkAwaited returns an error for each reader that lacks an acknowledged message, and for
 // each queue that has given an offset twice. A consumer that pulls at the wrong moment would
-// skip the second message.
+// skip the second message. No message of a transaction that was rolled back may have come.
 func (h *history) checkAwaited() error {
 	var errs []error
 	for r, acks := range h.awaited {
@@ -73,6 +73,9 @@ func (h *history) checkAwaited() error {
 		came := map[string]bool{}
 		for _, id := range h.received[r] {
 			came[id] = true
+			if strings.HasPrefix(id, rolledBack) {
+				errs = append(errs, fmt.Errorf("came: %s", id))
+			}
 		}
 		if lacking := slices.DeleteFunc(slices.Clone(acks), func(a ack) bool { return came[a.id] }); len(lacking) > 0 {
 			a := lacking[0]
@@ -138,6 +141,7 @@ func TestCheckFindsMessagesThatNeverCame(t *testing.T) {
 		{1, "b x a b", "<nil>"},
 		{1, "a a", "never came: 1 of 2, first b"},
 		{0, "a b", "queue went back"},
+		{1, "a b rolledBack:c", "came: rolledBack:c"},
 	} {
 		h := history{
 			awaited:  map[reader][]ack{idle: {{id: "a"}, {id: "b", offset: c.b}}},

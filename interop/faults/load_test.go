@@ -56,7 +56,7 @@ func (c *cluster) background() (start func(func(context.Context, *remoting.Clien
 
 // startLoad starts a producer for each queue that follows the route, and one for each
 // broker that ignores it, so that deposed masters keep getting messages. It also starts the
-// producer of the other topics, and the administrator.
+// producers of the other topics, and the administrator.
 func startLoad(c *cluster) *load {
 	start, stop := c.background()
 	l := &load{cluster: c, stopProducers: stop, history: history{awaited: map[reader][]ack{}, received: map[reader][]string{}}}
@@ -67,6 +67,7 @@ func startLoad(c *cluster) *load {
 		start(func(ctx context.Context, client *remoting.Client) { l.produce(ctx, client, q, b.addr) })
 	}
 	start(l.produceDeliveries)
+	start(l.transact)
 	start(l.administer)
 	return l
 }
@@ -78,10 +79,11 @@ func (l *load) startConsumers() (stop func()) {
 			start(func(ctx context.Context, client *remoting.Client) { l.consume(ctx, client, reader{topic, group, q}) })
 		}
 	}
-	for _, r := range []reader{timers, delayed, idle} {
+	for _, r := range []reader{timers, delayed, transacted, idle} {
 		start(func(ctx context.Context, client *remoting.Client) { l.consume(ctx, client, r) })
 	}
 	start(l.pop)
+	start(l.answerChecks)
 	return stop
 }
 
@@ -121,11 +123,11 @@ func (l *load) produce(ctx context.Context, client *remoting.Client, queue int, 
 func (l *load) sendOnce(client *remoting.Client, addr string, a ack) error {
 	l.producing.RLock()
 	defer l.producing.RUnlock()
-	offset, err := send(client, addr, topic, a.queue, property("KEYS", a.id), a.id+strings.Repeat(" ", rand.IntN(1000)))
+	resp, err := send(client, addr, topic, a.queue, property("KEYS", a.id), a.id+strings.Repeat(" ", rand.IntN(1000)))
 	if err != nil {
 		return err
 	}
-	a.offset, a.answered = offset, time.Now()
+	a.offset, a.answered = int(resp.QueueOffset), time.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.history.acks = append(l.history.acks, a)
@@ -134,13 +136,12 @@ func (l *load) sendOnce(client *remoting.Client, addr string, a ack) error {
 
 func property(name string, value any) string { return fmt.Sprintf("%s\x01%v\x02", name, value) }
 
-func send(client *remoting.Client, addr, topic string, queue int, properties, body string) (offset int, err error) {
-	var resp remoting.SendMessageResponse
+func send(client *remoting.Client, addr, topic string, queue int, properties, body string) (resp remoting.SendMessageResponse, err error) {
 	err = ask(client, addr, remoting.ReqSendMessage, &remoting.SendMessageRequest{
-		ProducerGroup: "faults", Topic: topic, DefaultTopic: "TBW102", DefaultTopicQueueNums: queues, QueueID: int32(queue),
+		ProducerGroup: producerGroup, Topic: topic, DefaultTopic: "TBW102", DefaultTopicQueueNums: queues, QueueID: int32(queue),
 		BornTimestamp: time.Now().UnixMilli(), Properties: properties,
 	}, body, &resp)
-	return int(resp.QueueOffset), err
+	return resp, err
 }
 
 // firstAck returns the first acknowledgement of a message that was sent by the route

@@ -12,7 +12,7 @@ import (
 const ballast = "Ballast"
 
 // replaceAfterRetention gives the group a master that has never had a message of the idle
-// topic, nor a timer, a delayed or a popped one. That master must go on at the ends of those
+// topic, nor a timer, a delayed, popped or half message. That master must go on at the ends of those
 // queues, or their readers skip messages.
 func (n *nemesis) replaceAfterRetention() {
 	n.awaitHealth()

@@ -22,7 +22,7 @@ type tables struct {
 }
 
 // systemTopics have queues whether or not they are among a broker's topics.
-var systemTopics = []string{message.ScheduleTopic, message.TimerTopic, "rmq_sys_REVIVE_LOG_" + clusterName}
+var systemTopics = []string{message.ScheduleTopic, message.TimerTopic, message.HalfTopic, message.OpHalfTopic, "rmq_sys_REVIVE_LOG_" + clusterName}
 
 // readTables also reads the ends of some topics that the broker may not list.
 func (c *cluster) readTables(b *host, unlisted []string) (tables, error) {
