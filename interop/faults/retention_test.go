@@ -3,28 +3,37 @@
 package faults
 
 import (
+	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
+	"time"
 
+	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
 // ballast is a topic whose messages only fill log files.
 const ballast = "Ballast"
 
-// replaceAfterRetention gives the group a master that has never had a message of the idle
-// topic, nor a timer, a delayed, popped or half message. That master must go on at the ends of those
-// queues, or their readers skip messages.
+// replaceAfterRetention gives the group a master that has copied the log anew, because its
+// disk is new or because retention passed its log while it was away. That log has no message
+// of the idle topic, and no timer, delayed, popped or half message. The master must go on at
+// the ends of those queues, or their readers skip messages.
 func (n *nemesis) replaceAfterRetention() {
 	n.awaitHealth()
 	n.useIdleTopic()
 	n.delivering.Lock()
 	defer n.delivering.Unlock()
-	n.expire()
-	master := n.awaitHealth()
-	slave := pick(n, n.slavesOf(master)...)
-	n.loseDisk(slave)
-	n.awaitHealth()
-	if n.classic() {
+	slave := pick(n, n.slavesOf(n.awaitHealth())...)
+	if len(n.brokers) > 2 && pick(n, true, false) {
+		n.expire(slave)
+	} else {
+		n.expire(nil)
+		n.awaitHealth()
+		n.loseDisk(slave)
+	}
+	if master := n.awaitHealth(); n.classic() {
 		n.loseDisk(master)
 	} else {
 		n.elect(slave)
@@ -40,8 +49,9 @@ func (n *nemesis) useIdleTopic() {
 }
 
 // expire lets every broker delete all its log files but the last. Retention does not wait
-// for consumers, so the producers pause until the history so far has been checked.
-func (n *nemesis) expire() {
+// for consumers, so the producers pause until the history so far has been checked. If
+// away is not nil, that broker is down meanwhile.
+func (n *nemesis) expire(away *host) {
 	n.producing.Lock()
 	defer n.producing.Unlock()
 	var final [queues][]string
@@ -49,16 +59,25 @@ func (n *nemesis) expire() {
 		final, err = n.checkMessages()
 		return err
 	}))
-	for range 5 { // more than a file
-		must(n.t, poll(patience, func() error {
-			_, err := send(n.client, n.route(n.client, false), ballast, 0, "", strings.Repeat(" ", 60<<10))
-			return err
-		}))
+	if away != nil {
+		away.kill()
+		defer away.start()
+		n.count("passed by retention", away)
 	}
+	end := n.fillFile()
 	for _, b := range n.brokers {
+		if b == away {
+			continue
+		}
 		n.count("log expired", b)
 		n.insist(b, remoting.ReqUpdateBrokerConfig, nil, "fileReservedTime=0", nil)
-		n.insist(b, remoting.ReqDeleteExpiredCommitLog, nil, "", nil) // refused until the files are flushed
+		// Retention keeps the file of a timer for a moment after its delivery.
+		if err := poll(5*time.Second, func() error {
+			n.insist(b, remoting.ReqDeleteExpiredCommitLog, nil, "", nil) // refused until the files are flushed
+			return b.logBeginsAfter(end)
+		}); err != nil {
+			n.note(err)
+		}
 		n.insist(b, remoting.ReqUpdateBrokerConfig, nil, "fileReservedTime=72", nil)
 		for q := range queues {
 			var first remoting.OffsetResponse
@@ -69,6 +88,28 @@ func (n *nemesis) expire() {
 			n.expired[q] = gone
 		}
 	}
+}
+
+// fillFile sends more than a log file holds, and returns where the log ended before.
+func (n *nemesis) fillFile() (end message.PhysicalOffset) {
+	for range 5 {
+		must(n.t, poll(patience, func() error {
+			resp, err := send(n.client, n.route(n.client, false), ballast, 0, "", strings.Repeat(" ", 60<<10))
+			if err == nil && end == 0 {
+				_, end, err = message.ParseOffsetID(resp.MsgID)
+			}
+			return err
+		}))
+	}
+	return end
+}
+
+func (h *host) logBeginsAfter(position message.PhysicalOffset) error {
+	files, err := os.ReadDir(filepath.Join(h.data(), "commitlog"))
+	if len(files) > 0 && files[0].Name() <= fmt.Sprintf("%020d", position) {
+		return fmt.Errorf("%s keeps %s", h.name, files[0].Name())
+	}
+	return err
 }
 
 // insist repeats a request until it succeeds, but never after a time-out. A request that
