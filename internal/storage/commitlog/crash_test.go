@@ -158,7 +158,9 @@ func TestCrashDuringRecovery(t *testing.T) {
 		t.Run(policy.String(), func(t *testing.T) {
 			t.Parallel()
 			cuts := 0
-			for seed := range tier.Pick[int64](4, 25) {
+			// What a crash leaves also depends on the goroutine that prepares files, so a few
+			// seeds may leave nothing to cut. Go on until one does.
+			for seed := int64(0); seed < tier.Pick[int64](4, 25) || cuts == 0 && seed < 500; seed++ {
 				mem := memfs.NewCrashable(seed)
 				first := faultfs.New(mem)
 				var w workload
