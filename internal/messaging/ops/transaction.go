@@ -373,16 +373,18 @@ func (t *transactions) commit(ctx context.Context, m *message.Ext, h *half) (bef
 	if err != nil {
 		return false, err
 	}
+	// The producer may have closed its connection: its commit counts all the same.
+	searching := context.WithoutCancel(ctx)
 	if h.restored {
 		id := transactionID(m)
 		t.lockCommit(id)
 		defer t.unlockCommit(id)
-		if before, err = t.isCommitted(ctx, m, c); before || err != nil {
+		if before, err = t.isCommitted(searching, m, c); before || err != nil {
 			return before, err
 		}
 	}
 	if h.late {
-		if before, err = t.isRolledBack(ctx, m); before || err != nil {
+		if before, err = t.isRolledBack(searching, m); before || err != nil {
 			return before, err
 		}
 	}

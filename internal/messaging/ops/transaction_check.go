@@ -24,7 +24,8 @@ type Check struct {
 }
 
 // CheckTransactions checks back with the producers of overdue transactions every
-// TransactionCheckInterval, until ctx ends.
+// TransactionCheckInterval, until ctx ends. A change of role waits for it to return, so each of
+// its waits must end with ctx.
 func (b *Broker) CheckTransactions(ctx context.Context) {
 	t := b.transactions
 	for base.Sleep(ctx, settings.TransactionCheckInterval.Of(b.env.Settings())) {
@@ -55,7 +56,7 @@ func (t *transactions) checkAll(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		if err := t.check(ctx, h); err != nil {
+		if err := t.check(ctx, h); err != nil && ctx.Err() == nil {
 			t.b.env.Log.Warn("cannot check a transaction", "queueOffset", h.first, "err", err)
 		}
 	}

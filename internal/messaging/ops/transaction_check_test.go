@@ -1,6 +1,8 @@
 package ops
 
 import (
+	"math"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -132,4 +134,30 @@ func TestTransactionImmunity(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A master whose slaves are away does not dispatch the end of its log. The check of a restored
+// transaction waits for that, and a change of role waits for the check.
+func TestCheckEndsWhileTheLogIsUnconfirmed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startRig(t)
+		r.createTopic("T", 1)
+		r.begin("restored")
+		r.restart()
+		log := r.env.Store.Replication()
+		log.Confirm(log.Readable())
+		must(r.Send(t.Context(), halfOf(0, "unconfirmed")))
+		time.Sleep(10 * time.Minute)
+
+		var stopped atomic.Bool
+		go func() { r.stop(); stopped.Store(true) }()
+		time.Sleep(time.Minute)
+		if !stopped.Load() {
+			t.Error("the check still waits for the dispatcher")
+			log.Confirm(math.MaxInt64)
+			time.Sleep(time.Minute)
+		}
+		r.restart()
+		r.wantOpen(2)
+	})
 }

@@ -48,8 +48,6 @@ func (t *transactions) rollBackLate(ctx context.Context, m *message.Ext) error {
 // the time of m on. If the search fails on an open store, the result is false, because a duplicate
 // is better than a lost commit.
 func (t *transactions) hasOutcome(ctx context.Context, m *message.Ext, topic string, queueID int32, key string, match func(rec []byte) bool) (bool, error) {
-	// The producer may have closed its connection: its commit counts all the same.
-	ctx = context.WithoutCancel(ctx)
 	if err := t.waitDispatched(ctx); err != nil {
 		return false, err
 	}
@@ -66,7 +64,7 @@ func (t *transactions) hasOutcome(ctx context.Context, m *message.Ext, topic str
 	switch {
 	case errors.Is(err, errFound):
 		return true, nil
-	case errors.Is(err, store.ErrClosed):
+	case errors.Is(err, store.ErrClosed), err != nil && ctx.Err() != nil:
 		return false, err
 	case err != nil && !errors.Is(err, store.ErrNotFound):
 		t.b.env.Log.Warn("cannot tell whether a transaction had ended before: it is committed", "topic", topic, "physicalOffset", m.PhysicalOffset, "err", err)
@@ -193,7 +191,7 @@ func (b *Broker) ResumeCheck(ctx context.Context, msgID string) error {
 			return err
 		}
 	}
-	if over, err := t.isCommitted(ctx, &m, c); over || err != nil {
+	if over, err := t.isCommitted(context.WithoutCancel(ctx), &m, c); over || err != nil {
 		return err
 	}
 	copied.Topic, copied.QueueID, copied.StoreHost = message.HalfTopic, 0, b.env.StoreHost
