@@ -49,14 +49,21 @@ func (p Peer) AskJSON(ctx context.Context, code int32, request, response any) (e
 	return nil
 }
 
+// IsUnknownRequest reports whether err is the response of an earlier release to one of Gantry's
+// own requests. With access control, it refuses an unknown request to all but administrators.
+func IsUnknownRequest(err error) bool {
+	code := call.Code(err)
+	return code == remoting.CodeRequestCodeNotSupported || code == remoting.CodeNoPermission
+}
+
 // version returns the version of a peer's tables. It is the zero value for a broker that
-// has no versions. An earlier release refuses the unknown request to all but administrators.
+// has no versions.
 func (l remoteLog) version(ctx context.Context) (v VersionResponse, err error) {
 	if l.java {
 		return v, nil
 	}
 	err = l.AskJSON(ctx, remoting.ReqGetTablesVersion, VersionRequest{}, &v)
-	if code := call.Code(err); code == remoting.CodeRequestCodeNotSupported || code == remoting.CodeNoPermission {
+	if IsUnknownRequest(err) {
 		return v, nil
 	}
 	return v, err

@@ -61,8 +61,8 @@ func fetchQueueEnds(ctx context.Context, from replica.QueueSource, first, end me
 	for {
 		var page remoting.QueueEnds
 		switch _, err := from.Ask(ctx, remoting.ReqGetQueueEnds, &req, &page); {
-		case call.Code(err) == remoting.CodeRequestCodeNotSupported, call.Code(err) == remoting.CodeNoPermission:
-			return nil, errNoQueueEnds // access control leaves an unknown request to administrators
+		case replica.IsUnknownRequest(err):
+			return nil, errNoQueueEnds
 		case err != nil:
 			return nil, err
 		}
