@@ -8,6 +8,7 @@ import (
 
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -50,7 +51,7 @@ func TestHeartbeatKinds(t *testing.T) {
 			hb := p.HeartbeatOf("New", "T")
 			hb.Consumers = append(hb.Consumers, p.HeartbeatOf("U", "T").Consumers...)
 			p.OK(remoting.ReqHeartBeat, nil, remoting.EncodeBody(hb))
-			if _, err := p.Members("New"); Code(err) != remoting.CodeSystemError {
+			if _, err := p.Members("New"); call.Code(err) != remoting.CodeSystemError {
 				t.Errorf("a member of a group that may not be made: %v", err)
 			}
 			if ids, err := p.Members("U"); err != nil || len(ids) != 1 {
@@ -99,7 +100,7 @@ func TestHeartbeatKinds(t *testing.T) {
 		part("expiry", func(t *testing.T) {
 			p.Heartbeat("E", "T")
 			time.Sleep(131 * time.Second)
-			if _, err := r.Members("E"); Code(err) != remoting.CodeSystemError {
+			if _, err := r.Members("E"); call.Code(err) != remoting.CodeSystemError {
 				t.Errorf("a silent member is still there: %v", err)
 			}
 		})

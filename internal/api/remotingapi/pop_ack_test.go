@@ -10,6 +10,7 @@ import (
 
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -27,7 +28,7 @@ func TestAcksAndTheirBounds(t *testing.T) {
 		}}))
 		for _, ms := range []int64{math.MinInt64, -1, popwire.MaxInvisible.Milliseconds() + 1, math.MaxInt64} {
 			req := remoting.NewRequest(remoting.ReqChangeMessageInvisibleTime, &remoting.ChangeInvisibleTimeRequest{InvisibleTime: ms, AckMessageRequest: remoting.AckMessageRequest{ConsumerGroup: "G", Topic: "T", ExtraInfo: h.String(), Offset: 1}})
-			if err := r.Settle(req); Code(err) != remoting.CodeInvalidParameter {
+			if err := r.Settle(req); call.Code(err) != remoting.CodeInvalidParameter {
 				t.Errorf("change to %d ms: %v", ms, err)
 			}
 		}

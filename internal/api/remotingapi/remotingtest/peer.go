@@ -5,7 +5,6 @@ package remotingtest
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"io"
 	"net"
 	"sync"
@@ -193,14 +192,6 @@ func Records(t testing.TB, data []byte) (list []message.Ext) {
 		list, data = append(list, m), data[n:]
 	}
 	return list
-}
-
-// Code is the response code in an error, or -1.
-func Code(err error) int32 {
-	if e, ok := errors.AsType[*remoting.Error](err); ok {
-		return e.Code
-	}
-	return -1
 }
 
 // FrameOf encodes a request.
