@@ -8,6 +8,7 @@ import (
 
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/cluster/controller"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/remoting"
@@ -64,9 +65,7 @@ func TestFailOverUnderController(t *testing.T) {
 }
 
 func TestMasterWhoseDiskHangsIsReplaced(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for a second or more of real time")
-	}
+	tier.Full(t, "waits for a second or more of real time")
 	g := newReplicaGroup(t)
 	_, settings := startController(t)
 	settings += " brokerHeartbeatInterval=20"
@@ -90,9 +89,7 @@ func TestMasterWhoseDiskHangsIsReplaced(t *testing.T) {
 }
 
 func TestBrokersMoveToANewController(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for a second or more of real time")
-	}
+	tier.Full(t, "waits for a second or more of real time")
 	g := newReplicaGroup(t)
 	_, settings := startController(t)
 	a := g.start(nil, settings)
@@ -115,9 +112,7 @@ func TestBrokersMoveToANewController(t *testing.T) {
 }
 
 func TestRunningSlaveClaimsItsRemovedIDAgain(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for a second or more of real time")
-	}
+	tier.Full(t, "waits for a second or more of real time")
 	g := newReplicaGroup(t)
 	addr, settings := startController(t)
 	a := g.start(nil, settings)
@@ -151,9 +146,7 @@ func TestControllerSettingsAreChecked(t *testing.T) {
 
 // The log of the first winner is flushed and gets no new bytes, so it shows no fault.
 func TestElectedBrokerThatCannotTakeOverIsReplaced(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for a second or more of real time")
-	}
+	tier.Full(t, "waits for a second or more of real time")
 	for _, fault := range []string{"fails", "hangs"} {
 		t.Run(fault, func(t *testing.T) {
 			g := newReplicaGroup(t)

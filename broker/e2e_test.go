@@ -13,6 +13,7 @@ import (
 
 	"github.com/gantrymq/gantry/gantrytest"
 	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
@@ -134,9 +135,7 @@ func consume(t *testing.T, c *client.Client, group, topic string, handler client
 }
 
 func TestPushConsumers(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for a second or more of real time")
-	}
+	tier.Full(t, "waits for a second or more of real time")
 	t.Parallel()
 	pair := start(t)
 	c := newClient(t, pair)
@@ -249,9 +248,7 @@ func TestRebalance(t *testing.T) {
 }
 
 func TestRetryAndDeadLetters(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for a second or more of real time")
-	}
+	tier.Full(t, "waits for a second or more of real time")
 	t.Parallel()
 	pair := start(t)
 	c := newClient(t, pair)

@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -42,9 +43,7 @@ func TestDelayOffsets(t *testing.T) {
 
 // TestDailyTotals: the sums that tools subtract from those of now.
 func TestDailyTotals(t *testing.T) {
-	if testing.Short() {
-		t.Skip("samples three days of virtual time")
-	}
+	tier.Full(t, "samples three days of virtual time")
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(5 * time.Minute) // the bubble starts at midnight, where sends race with the sample
 		r := startRig(t)

@@ -8,6 +8,7 @@ import (
 
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/remoting"
@@ -16,9 +17,7 @@ import (
 // TestManyTopics: more topics than fit into a frame are registered, and listed
 // in pages on request.
 func TestManyTopics(t *testing.T) {
-	if testing.Short() {
-		t.Skip("registers 50 000 topics")
-	}
+	tier.Full(t, "registers 50 000 topics")
 	const count = 50_000
 	long := strings.Repeat("x", 100)
 	var file strings.Builder

@@ -9,6 +9,7 @@ import (
 
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -35,9 +36,7 @@ func TestTopicsGroupsAndOffsetsComeAlong(t *testing.T) {
 }
 
 func TestSlaveRemovesTheQueuesOfADeletedTopic(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for a second or more of real time")
-	}
+	tier.Full(t, "waits for a second or more of real time")
 	master, slave := newReplicaGroup(t).pair()
 	master.Send("T", 0, "old")
 	master.CreateTopic("Mark", 1)
@@ -49,9 +48,7 @@ func TestSlaveRemovesTheQueuesOfADeletedTopic(t *testing.T) {
 }
 
 func TestPromotedSlaveDeliversOnlyOutstandingDelayedMessages(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for a second or more of real time")
-	}
+	tier.Full(t, "waits for a second or more of real time")
 	a, b := newReplicaGroup(t).controlledPair()
 	a.Send("T", 0, "first", "DELAY", "1")
 	b.until("the delay offset", func() bool {
@@ -67,9 +64,7 @@ func TestPromotedSlaveDeliversOnlyOutstandingDelayedMessages(t *testing.T) {
 }
 
 func TestPromotedSlaveGoesOnWithTimersAndPops(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for a second or more of real time")
-	}
+	tier.Full(t, "waits for a second or more of real time")
 	a, b := newReplicaGroup(t).controlledPair()
 	a.Send("T", 0, "acked")
 	a.Send("T", 0, "popped")

@@ -330,9 +330,7 @@ func TestSlaveWithSyncFlushAcknowledgesWhatIsOnItsDisk(t *testing.T) {
 }
 
 func TestReturningMasterFetchesItsLostEndAndOffsets(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for a second or more of real time")
-	}
+	tier.Full(t, "waits for a second or more of real time")
 	for _, loss := range []string{"nothing", "end", "disk"} {
 		t.Run(loss, func(t *testing.T) {
 			g := newReplicaGroup(t)
@@ -476,9 +474,7 @@ func TestStrangerAtTheAddressOfASlaveDoesNotEndTheWait(t *testing.T) {
 
 // With access control, a client's position must be in a queue. That of a deleted topic is not.
 func TestLogsAreComparedByRecordsThatNoQueueHas(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for a second or more of real time")
-	}
+	tier.Full(t, "waits for a second or more of real time")
 	const inner = ` authenticationEnabled=true innerClientAuthenticationCredentials={"accessKey":"inner","secretKey":"inner-secret"}`
 	g := newReplicaGroup(t)
 	master := g.start(nil, asSyncMaster+" inSyncReplicas=1"+inner)
@@ -604,9 +600,7 @@ func TestCrashedMasterWithoutANameServerAsksOnlyListedSlaves(t *testing.T) {
 }
 
 func TestMasterRemembersASlaveThatRegistersAfterItHasConnected(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for a second or more of real time")
-	}
+	tier.Full(t, "waits for a second or more of real time")
 	g := newReplicaGroup(t)
 	master := g.syncMaster()
 	master.rawSlave(classicReport(0))

@@ -11,6 +11,7 @@ import (
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -153,9 +154,7 @@ func TestTransactionStaysOpenUntilItsCommitIsWritten(t *testing.T) {
 }
 
 func TestRolesChangeWithATransientPool(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for a second or more of real time")
-	}
+	tier.Full(t, "waits for a second or more of real time")
 	g := newReplicaGroup(t)
 	const pooled = asControlled + " transientStorePoolEnable=true commitIntervalCommitLog=1"
 	members := []*groupMember{g.start(nil, pooled), g.start(nil, pooled)}
