@@ -91,7 +91,7 @@ func playAccessSet(t *testing.T, set accessLine, rows []accessLine) {
 	set.prepare(r.signedPeer(r.b.credentials(), "127.0.0.1"))
 	for i, row := range rows {
 		if writeBelow(t, home, row.Files); strings.HasPrefix(row.Note, "7 s after") {
-			time.Sleep(3 * time.Second)
+			time.Sleep(3 * time.Second) // virtual time, in which the changed files are reloaded
 		}
 		got, err := r.signedPeer(access.Credentials{}, row.From).Invoke(t.Context(), row.command(t))
 		if err != nil {

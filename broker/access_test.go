@@ -394,7 +394,7 @@ func TestPropertiesCannotRedirectAMessage(t *testing.T) {
 			h.Properties = forged + wait + "\x011\x02"
 			p.OK(remoting.ReqSendMessageV2, h, []byte(wait))
 		}
-		time.Sleep(5 * time.Second)
+		time.Sleep(5 * time.Second) // virtual time, after which the delays are over
 		if mine, other := r.Bodies("Mine", 0, 0), r.b.ops.QueueEnd(t.Context(), "Payroll", 0); len(mine) != 3 || other != 0 {
 			t.Errorf("Mine has %q, Payroll %d messages", mine, other)
 		}
