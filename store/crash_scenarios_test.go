@@ -40,7 +40,7 @@ func tinyIntervals(o *Options) {
 	o.CommitInterval, o.CheckpointInterval = time.Millisecond, 2*time.Millisecond
 }
 
-// crashScenarios cover every operation that docs/crash-safety.md argues about.
+// crashScenarios cover every operation that docs/internals/crash-safety.md argues about.
 var crashScenarios = []crashScenario{
 	{name: "sync", run: (*crashWork).mixed},
 	{name: "sync without mmap", run: (*crashWork).mixed, options: func(o *Options) { o.WriteWithoutMmap = true }},

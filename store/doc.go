@@ -27,6 +27,6 @@
 // single goroutine, the dispatcher, carries records from the log to queues and
 // index in order. WaitReadable waits for it.
 //
-// A Store may be used by any number of goroutines. docs/crash-safety.md states the
+// A Store may be used by any number of goroutines. docs/internals/crash-safety.md states the
 // guarantees in a crash; ARCHITECTURE.md describes the code.
 package store

@@ -77,10 +77,10 @@ func checkNamedTests(t *testing.T, names map[string]map[string]bool, where, text
 	return len(found)
 }
 
-// TestCrashSafetyNamesTests: every numbered statement of docs/crash-safety.md
+// TestCrashSafetyNamesTests: every numbered statement of docs/internals/crash-safety.md
 // names a test, and all tests that it names exist.
 func TestCrashSafetyNamesTests(t *testing.T) {
-	data, err := os.ReadFile("../docs/crash-safety.md")
+	data, err := os.ReadFile("../docs/internals/crash-safety.md")
 	must(t, err)
 	names := testNames(t)
 	text := string(data)
@@ -107,10 +107,10 @@ func TestCrashSafetyNamesTests(t *testing.T) {
 	}
 }
 
-// TestUpstreamFaultsAreComplete: docs/upstream-faults.md has a line for each
+// TestUpstreamFaultsAreComplete: docs/internals/upstream-faults.md has a line for each
 // fault, each line names a test, and all tests that it names exist.
 func TestUpstreamFaultsAreComplete(t *testing.T) {
-	data, err := os.ReadFile("../docs/upstream-faults.md")
+	data, err := os.ReadFile("../docs/internals/upstream-faults.md")
 	must(t, err)
 	names := testNames(t)
 	listed := make(map[string]bool)

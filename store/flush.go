@@ -55,7 +55,7 @@ func (s *Store) runCheckpoints(ctx context.Context) {
 
 // writeCheckpoint syncs log, queues and index and then records in the checkpoint
 // how far they reach. Recovery relies on this order: a position is written only
-// after its data is on stable storage (docs/crash-safety.md).
+// after its data is on stable storage (docs/internals/crash-safety.md).
 func (s *Store) writeCheckpoint(ctx context.Context, clean bool) (err error) {
 	s.checkpointMu.Lock()
 	defer s.checkpointMu.Unlock()

@@ -23,7 +23,7 @@ type mutation struct {
 	also  string // instead of the store: the package of the test
 }
 
-// mutations test the tests of docs/crash-safety.md: each omits or reorders a step
+// mutations test the tests of docs/internals/crash-safety.md: each omits or reorders a step
 // of the argument, and must make a test fail.
 var mutations = []mutation{
 	{

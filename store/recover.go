@@ -15,7 +15,7 @@ import (
 )
 
 // recover brings log, queues and index into agreement (the argument stands in
-// docs/crash-safety.md, section 5). Up to the decision that the store can be
+// docs/internals/crash-safety.md, section 5). Up to the decision that the store can be
 // opened it only reads; then abort is written, and only then files change.
 //
 //  1. From where: the checkpoint's own position, when this store wrote it last
