@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -66,6 +67,9 @@ func extract(fsys vfs.FS, root, top string, r io.Reader, durable bool) error {
 			}
 			dirs = append(dirs, target)
 		case tar.TypeReg:
+			if ok, _ := path.Match("*/dledger-*/index/*", h.Name); ok {
+				continue // DLedger's own index has 160 MiB, and nothing here reads it.
+			}
 			if h.Size < 0 || h.Size > maxFileSize || h.Size > maxTotalSize-total {
 				return fmt.Errorf("%q: %d bytes are too many", h.Name, h.Size)
 			}
