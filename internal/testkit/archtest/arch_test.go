@@ -19,6 +19,10 @@ import (
 
 const module = "github.com/gantrymq/gantry"
 
+// rocksReader is the one package of the core that uses other modules, to decompress.
+// TestStoreLinksLittle keeps it out of the store.
+const rocksReader = "internal/storage/rocksread"
+
 // order lists the directories of the module. A package may import the packages of
 // its own directory and of those before it.
 var order = []string{
@@ -112,7 +116,7 @@ func TestImportsPointDown(t *testing.T) {
 		}
 		for _, path := range imports(t, file) {
 			switch to, ours := inModule(path); {
-			case !ours && inCore(pkg) && foreign(path):
+			case !ours && inCore(pkg) && foreign(path) && pkg != rocksReader:
 				t.Errorf("%s imports %s; the core may use the standard library and golang.org/x/sys only", file, path)
 			case ours && rank(to) > rank(pkg):
 				t.Errorf("%s imports %s, which comes after it", file, to)
