@@ -106,6 +106,9 @@ func (s *Store) encodeBatch(p *pendingRun, msgs []*message.Message) error {
 		case m.SysFlag.Transaction() != 0:
 			return illegal("batch", "message %d belongs to a transaction", i)
 		}
+		if s.opts.LightQueues {
+			m = withoutLightOffsets(m)
+		}
 		var props message.Reserved
 		props.Parse(m.Properties)
 		if props.Delay != "" {

@@ -17,10 +17,27 @@ var errCarriesOffsets = errors.New("the properties carry queue offsets")
 // encoded, so such puts exclude each other, and each is an append of its own.
 func (s *Store) putWithOffsets(p *pendingRun, item []PutItem) (done int) {
 	s.offsetsMu.Lock()
-	defer s.offsetsMu.Unlock()
 	p.holdsOffsets = true
 	_ = s.encode(p, item, 0) // the item has the error
+	if q := p.lightQueueInRemoval(); q != nil {
+		s.offsetsMu.Unlock() // puts to other light queues go on meanwhile
+		q.AwaitUsable()
+		return 0
+	}
+	defer s.offsetsMu.Unlock()
 	return s.append(p, item, 1)
+}
+
+// lightQueueInRemoval returns a light queue of p whose former files are being removed, or nil.
+func (p *pendingRun) lightQueueInRemoval() *dispatch.Queue {
+	for i := range p.Items {
+		for _, l := range p.Items[i].Light {
+			if !l.Queue.Usable() {
+				return l.Queue
+			}
+		}
+	}
+	return nil
 }
 
 // encodeWithOffsets adds such a message to p.
@@ -29,6 +46,9 @@ func (s *Store) encodeWithOffsets(p *pendingRun, m *message.Message, batchTopic 
 		return errCarriesOffsets
 	}
 	mm := *m
+	if names != "" && (!m.SysFlag.Queued() || !message.EntersLightQueues(m.Topic)) {
+		mm, names = *withoutLightOffsets(m), ""
+	}
 	count := int16(1)
 	tq := p.queue(m)
 	if m.SysFlag&message.InnerBatch != 0 {
@@ -46,7 +66,7 @@ func (s *Store) encodeWithOffsets(p *pendingRun, m *message.Message, batchTopic 
 		}
 	}
 	var light []dispatch.Light
-	if names != "" && m.SysFlag.Queued() && message.AllowsLightQueues(m.Topic) {
+	if names != "" {
 		var err error
 		if light, err = s.lightTargets(names, message.HashTags(m.Tags())); err != nil {
 			return err
@@ -83,7 +103,6 @@ func (s *Store) lightTargets(names string, tags message.TagsCode) ([]dispatch.Li
 		}
 		seen[name] = true
 		q := s.dispatcher.Table.Get(name, 0)
-		q.AwaitUsable()
 		targets = append(targets, dispatch.Light{Queue: q, Offset: q.Next(), Tags: tags})
 	}
 	return targets, nil

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/gantrymq/gantry/internal/storage/removals"
 	"github.com/gantrymq/gantry/message"
@@ -22,24 +23,57 @@ var errRetired = errors.New("the queue was removed meanwhile")
 //
 // A concurrent put takes effect either before the removal or after it.
 func (s *Store) RemoveTopic(ctx context.Context, topic string) error {
-	if err := s.checkRemovable(topic); err != nil {
-		return err
+	return s.RemoveTopics(ctx, []string{topic}, nil)
+}
+
+// removalBatch is the number of topics that share the syncs of a removal. It bounds the time for
+// which their puts, or a follower's appends, wait.
+const removalBatch = 4096
+
+// RemoveTopics is RemoveTopic for many topics or light queues, in batches that share their syncs.
+// An illegal name fails the call before anything is removed.
+//
+// forget, unless it is nil, gets the names of each batch when their queues are gone, and while
+// puts to them still wait. That is the time to delete consumer offsets durably, which would
+// skip the messages of a new queue. It must not call Sync, remove topics, or put to these.
+func (s *Store) RemoveTopics(ctx context.Context, topics []string, forget func(removed []string) error) error {
+	return s.removeTopics(ctx, topics, func(string) bool { return false }, forget)
+}
+
+// removeTopics leaves out the topics for which keep is true at a moment when no put runs.
+func (s *Store) removeTopics(ctx context.Context, topics []string, keep func(string) bool, forget func([]string) error) error {
+	for _, topic := range topics {
+		if err := s.checkRemovable(topic); err != nil {
+			return err
+		}
 	}
 	if err := s.mayChange(); err != nil {
 		return err
 	}
-	if err := s.log.Flush(ctx); err != nil { // shortens the flush that puts to the topic wait for
-		return fmt.Errorf("remove topic %s: %w", topic, err)
+	changed := false
+	for batch := range slices.Chunk(slices.Compact(slices.Sorted(slices.Values(topics))), removalBatch) {
+		what := describeTopics(batch)
+		if err := s.log.Flush(ctx); err != nil { // shortens the flush that puts to the topics wait for
+			return fmt.Errorf("remove topic %s: %w", what, err)
+		}
+		found, err := s.removeBatch(batch, keep, forget)
+		if err != nil {
+			return fmt.Errorf("remove topic %s: %w", what, err)
+		}
+		changed = changed || found
 	}
-	found, err := s.removeTopic(topic)
-	if err != nil {
-		return fmt.Errorf("remove topic %s: %w", topic, err)
-	}
-	if !found {
+	if !changed {
 		return nil
 	}
-	s.opts.Logger.Info("removed the queues of a topic", "topic", topic)
 	return s.writeCheckpoint(ctx, false)
+}
+
+// describeTopics names a list that may be long, for messages.
+func describeTopics(topics []string) string {
+	if len(topics) <= 3 {
+		return strings.Join(topics, ", ")
+	}
+	return fmt.Sprintf("%s and %d others", topics[0], len(topics)-1)
 }
 
 func (s *Store) checkRemovable(topic string) error {
@@ -49,19 +83,31 @@ func (s *Store) checkRemovable(topic string) error {
 	return checkNames(topic, 0)
 }
 
-// removeTopic syncs beside the dispatcher, so that messages of other topics are
-// delivered meanwhile. Puts to the topic itself wait until it returns.
-func (s *Store) removeTopic(topic string) (found bool, err error) {
+// removeBatch syncs beside the dispatcher, so that messages of other topics are
+// delivered meanwhile. Puts to the topics themselves wait until it returns.
+func (s *Store) removeBatch(topics []string, keep func(string) bool, forget func([]string) error) (changed bool, err error) {
 	s.checkpointMu.Lock() // a checkpoint must not count queues that are half removed
 	defer s.checkpointMu.Unlock()
-	found, err = s.stopDispatching(topic)
+	topics, found, err := s.stopDispatching(topics, keep)
 	if err != nil {
 		return false, err
 	}
 	defer s.dispatcher.Table.Settle()
+	changed, err = s.removeRetired(topics, found)
+	if found && err == nil {
+		s.opts.Logger.Info("removed the queues of a topic", "topic", describeTopics(topics))
+	}
+	if forget != nil && len(topics) > 0 { // the queues begin at 0 again even after an error
+		err = errors.Join(err, forget(topics))
+	}
+	return changed, err
+}
+
+// removeRetired makes a removal durable. found says that any of the topics had queues.
+func (s *Store) removeRetired(topics []string, found bool) (changed bool, err error) {
 	if !found && !s.removalFailed {
 		if s.queues.Folders.IgnoresCase() { // the topic may have claimed its name
-			return false, s.queues.RemoveTopic(topic)
+			return false, s.queues.RemoveTopic(topics...)
 		}
 		return false, nil
 	}
@@ -72,21 +118,21 @@ func (s *Store) removeTopic(topic string) (found bool, err error) {
 	}
 	// The file comes first: a replay would bring back queues that it does not
 	// name. Queues that a crash leaves behind are removed by the next opening.
-	err = errors.Join(s.saveRemovals(), s.queues.RemoveTopic(topic), s.saveEnds())
+	err = errors.Join(s.saveRemovals(), s.queues.RemoveTopic(topics...), s.saveEnds())
 	s.removalFailed = err != nil
 	return true, err
 }
 
-// stopDispatching makes the dispatcher pass over the records that a topic has so far.
-func (s *Store) stopDispatching(topic string) (found bool, err error) {
+// stopDispatching makes the dispatcher skip the records that topics have so far. It returns the
+// topics that were not kept, and whether any had queues.
+func (s *Store) stopDispatching(topics []string, keep func(string) bool) (retired []string, found bool, err error) {
 	s.dispatcher.Lock()
 	defer s.dispatcher.Unlock()
-	s.forgetBatchTopic(topic)
-	end, found, err := s.retire(topic)
-	if found {
-		s.setRemovals(removals.Table{topic: end})
+	retired, ends, err := s.retire(topics, keep)
+	if len(ends) > 0 {
+		s.setRemovals(ends)
 	}
-	return found, err
+	return retired, len(ends) > 0, err
 }
 
 // forgetBatchTopic lets a new topic of this name have simple queues.
@@ -100,22 +146,29 @@ func (s *Store) forgetBatchTopic(topic string) {
 
 // setRemovals changes entries of s.removed, and drops those that cover no record any more.
 func (s *Store) setRemovals(changed removals.Table) {
-	next := make(removals.Table)
+	next := make(removals.Table, len(s.removed)+len(changed))
 	maps.Copy(next, s.removed)
 	maps.Copy(next, changed)
 	maps.DeleteFunc(next, func(_ string, end message.PhysicalOffset) bool { return end <= s.log.Min() })
 	s.removed = next
 }
 
-// retire takes the queues of a topic away from puts. Every record of theirs is in
-// the log before end.
-func (s *Store) retire(topic string) (end message.PhysicalOffset, found bool, err error) {
+// retire takes the queues of topics away from puts. For each topic that had queues, ends has a
+// position before which all its records lie.
+func (s *Store) retire(topics []string, keep func(string) bool) (retired []string, ends removals.Table, err error) {
 	s.gate.Lock() // no put is between its offset and its record
 	defer s.gate.Unlock()
 	if s.closed.Load() {
-		return 0, false, ErrClosed
+		return nil, nil, ErrClosed
 	}
-	return s.log.End(), s.dispatcher.Table.Retire(topic), nil
+	retired, ends = slices.DeleteFunc(topics, keep), make(removals.Table)
+	for _, topic := range retired {
+		s.forgetBatchTopic(topic)
+	}
+	for topic := range s.dispatcher.Table.Retire(retired...) {
+		ends[topic] = s.log.End()
+	}
+	return retired, ends, nil
 }
 
 // saveRemovals writes the removals. The caller holds checkpointMu, or is recovery.
@@ -154,13 +207,11 @@ func (s *Store) loadRemovals(plan *recoveryPlan, end message.PhysicalOffset) {
 // recoverRemovals finishes the removals that a crash has interrupted; all
 // records are then compared with the queues.
 func (s *Store) recoverRemovals(plan *recoveryPlan) error {
-	for _, topic := range slices.Sorted(maps.Keys(s.removed)) {
-		if !s.holdsRemoved(topic) {
-			continue
-		}
-		s.repaired("topic %s was removed, its queues were not", topic)
-		if err := s.queues.RemoveTopic(topic); err != nil {
-			return fmt.Errorf("remove topic %s: %w", topic, err)
+	left := slices.DeleteFunc(slices.Sorted(maps.Keys(s.removed)), func(topic string) bool { return !s.holdsRemoved(topic) })
+	if len(left) > 0 {
+		s.repaired("topic %s was removed, its queues were not", describeTopics(left))
+		if err := s.queues.RemoveTopic(left...); err != nil {
+			return fmt.Errorf("remove topic %s: %w", describeTopics(left), err)
 		}
 		plan.replayFrom = s.log.Min()
 	}

@@ -85,7 +85,9 @@ func (s *Store) undispatchedEnds(ctx context.Context, before message.PhysicalOff
 		add(v.Topic(), v.QueueID, derive.UnitOf(v, s.format.delays, s.opts.IsBatchTopic))
 		if s.opts.LightQueues {
 			for _, l := range derive.LightUnitsOf(v) {
-				add(l.Name, l.QueueID, l.Unit)
+				if !l.Doubtful {
+					add(l.Name, l.QueueID, l.Unit)
+				}
 			}
 		}
 		return nil
@@ -168,15 +170,10 @@ func (s *Store) changeEnds(ends []queueends.End) error {
 			cleared[e.Topic] = true
 		}
 	}
-	for topic := range cleared {
-		if slices.ContainsFunc(s.TopicQueues(topic), func(q QueueInfo) bool { return q.MaxOffset > 0 }) {
-			continue
-		}
-		if err := s.queues.RemoveTopic(topic); err != nil {
-			return err
-		}
-	}
-	return nil
+	maps.DeleteFunc(cleared, func(topic string, _ bool) bool {
+		return slices.ContainsFunc(s.TopicQueues(topic), func(q QueueInfo) bool { return q.MaxOffset > 0 })
+	})
+	return s.queues.RemoveTopic(slices.Sorted(maps.Keys(cleared))...)
 }
 
 // loadEnds gives the queues that replay has left without units their ends.

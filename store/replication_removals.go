@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 
 	"github.com/gantrymq/gantry/internal/storage/commitlog"
+	"github.com/gantrymq/gantry/internal/storage/consumequeue"
+	"github.com/gantrymq/gantry/internal/storage/derive"
 	"github.com/gantrymq/gantry/internal/storage/removals"
 	"github.com/gantrymq/gantry/message"
 )
@@ -16,9 +19,14 @@ import (
 // records belong to no queue. A removal is not in the log, so a follower needs this
 // table besides.
 func (r *Replication) Removals() map[string]message.PhysicalOffset {
-	r.s.dispatcher.Lock()
-	defer r.s.dispatcher.Unlock()
-	return maps.Clone(r.s.removed)
+	return maps.Clone(r.s.currentRemovals())
+}
+
+// currentRemovals returns s.removed, which is replaced and never changed once the store is open.
+func (s *Store) currentRemovals() removals.Table {
+	s.dispatcher.Lock()
+	defer s.dispatcher.Unlock()
+	return s.removed
 }
 
 // AddRemovals makes a follower repeat the Removals of a store whose log begins with its
@@ -26,28 +34,47 @@ func (r *Replication) Removals() map[string]message.PhysicalOffset {
 // end takes effect up to that end; call again when the log has reached it. AddRemovals
 // returns the topics whose position has moved.
 func (r *Replication) AddRemovals(ctx context.Context, theirs map[string]message.PhysicalOffset) (topics []string, err error) {
-	topics, err = r.addRemovals(ctx, theirs)
-	return topics, r.checkpointAfter(ctx, topics, err)
-}
-
-func (r *Replication) addRemovals(ctx context.Context, theirs removals.Table) (topics []string, err error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	s, own, moved := r.s, r.Removals(), make(removals.Table)
-	for topic, at := range theirs {
-		if at = min(at, s.log.End()); at > max(own[topic], s.log.Min()) && s.checkRemovable(topic) == nil {
-			moved[topic] = at
+	lacking := r.s.lackingRemovals(theirs, maps.Keys(theirs))
+	for batch := range slices.Chunk(slices.Sorted(maps.Keys(lacking)), removalBatch) {
+		if err := r.s.awaitCheckpoint(); err != nil {
+			return topics, err
+		}
+		moved, err := r.addRemovals(ctx, theirs, batch)
+		topics = append(topics, moved...)
+		if err != nil {
+			return topics, err
 		}
 	}
-	topics = slices.Sorted(maps.Keys(moved))
-	return topics, r.moveRemovalsLocked(ctx, moved, s.saveRemovals, func() error { // the file comes first, as in removeTopic
-		for _, topic := range topics {
-			if err := s.dropRemovedUnits(topic); err != nil {
-				return err
-			}
+	return topics, r.checkpointAfter(ctx, topics, nil)
+}
+
+// awaitCheckpoint waits for a running checkpoint, which takes long with many queues, and reports
+// whether the store may still be changed. Waiting under Replication.mu would stop the appends.
+func (s *Store) awaitCheckpoint() error {
+	s.checkpointMu.Lock()
+	defer s.checkpointMu.Unlock()
+	return s.mayChange()
+}
+
+// lackingRemovals returns those of the named removals that would cover further records here.
+func (s *Store) lackingRemovals(theirs removals.Table, topics iter.Seq[string]) removals.Table {
+	own, lacking := s.currentRemovals(), make(removals.Table)
+	for topic := range topics {
+		if at := min(theirs[topic], s.log.End()); at > max(own[topic], s.log.Min()) && s.checkRemovable(topic) == nil {
+			lacking[topic] = at
 		}
-		return nil
-	})
+	}
+	return lacking
+}
+
+func (r *Replication) addRemovals(ctx context.Context, theirs removals.Table, batch []string) (topics []string, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	s := r.s
+	moved := s.lackingRemovals(theirs, slices.Values(batch))
+	topics = slices.Sorted(maps.Keys(moved))
+	// The file comes first, as in removeRetired.
+	return topics, r.moveRemovalsLocked(ctx, moved, s.saveRemovals, func() error { return s.dropRemovedUnits(topics) })
 }
 
 // UndoRemovals takes back the removals that a follower has beyond those of its leader,
@@ -63,25 +90,22 @@ func (r *Replication) undoRemovals(ctx context.Context, theirs removals.Table, f
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s, moved := r.s, make(removals.Table)
-	from := s.log.End()
-	for topic, at := range r.Removals() {
-		to := max(theirs[topic], first, s.log.Min())
-		if to >= at {
-			continue
-		}
-		moved[topic] = to
-		if found, err := s.hasRecordOf(ctx, topic, to, at); found || errors.Is(err, ErrCorrupt) {
-			topics, from = append(topics, topic), min(from, to)
-		} else if err != nil {
-			return nil, err
+	own, from, until := s.currentRemovals(), s.log.End(), s.log.Min()
+	for topic, at := range own {
+		if to := max(theirs[topic], first, s.log.Min()); to < at {
+			moved[topic], from, until = to, min(from, to), max(until, at)
 		}
 	}
-	slices.Sort(topics)
+	topics, err = s.topicsWithRecords(ctx, moved, own, from, until)
+	if err != nil {
+		return nil, err
+	}
 	return topics, r.moveRemovalsLocked(ctx, moved, func() error { return nil }, func() error {
-		for _, topic := range topics {
-			if err := s.removeQueues(topic); err != nil {
-				return err
-			}
+		if len(topics) == 0 {
+			return s.saveRemovals()
+		}
+		if err := s.removeQueues(topics); err != nil {
+			return err
 		}
 		if err := s.dispatcher.Refill(topics, from); err != nil {
 			return err
@@ -109,7 +133,7 @@ func (r *Replication) moveRemovalsLocked(ctx context.Context, moved removals.Tab
 	if !r.following.Load() {
 		return errLeading
 	}
-	if err := s.log.Flush(ctx); err != nil { // see removeTopic
+	if err := s.log.Flush(ctx); err != nil { // see removeRetired
 		return err
 	}
 	return s.withoutDispatcher(func() error {
@@ -139,37 +163,69 @@ func (r *Replication) checkpointAfter(ctx context.Context, topics []string, err 
 	return r.s.writeCheckpoint(ctx, false)
 }
 
-// dropRemovedUnits empties the queues of a topic that are from before its removal. The
+// dropRemovedUnits empties the queues of topics that are from before their removal. The
 // others have begun again at 0 with the first message of a new topic of that name.
-func (s *Store) dropRemovedUnits(topic string) error {
-	createdAgain := false
-	for _, q := range slices.Collect(s.queues.Topic(topic)) {
-		if q.MaxPhysical() > s.removed[topic] {
-			createdAgain = true
-			continue
+func (s *Store) dropRemovedUnits(topics []string) error {
+	var gone []string
+	for _, topic := range topics {
+		queues := slices.Collect(s.queues.Topic(topic))
+		isNew := func(q *consumequeue.Queue) bool { return q.MaxPhysical() > s.removed[topic] }
+		createdAgain := slices.ContainsFunc(queues, isNew)
+		if !createdAgain {
+			gone = append(gone, topic)
 		}
-		s.queueRestarted(topic, q.ID())
-	}
-	if !createdAgain {
-		return s.removeQueues(topic)
-	}
-	for _, q := range slices.Collect(s.queues.Topic(topic)) {
-		if q.MaxPhysical() > s.removed[topic] {
-			continue
-		}
-		if err := errors.Join(q.TruncateTo(0), q.StartAt(0)); err != nil {
-			return err
+		for _, q := range slices.DeleteFunc(queues, isNew) {
+			s.queueRestarted(topic, q.ID())
+			if !createdAgain {
+				continue
+			}
+			if err := errors.Join(q.TruncateTo(0), q.StartAt(0)); err != nil {
+				return err
+			}
 		}
 	}
-	return nil
+	return s.removeQueues(gone)
 }
 
-// removeQueues deletes the queues of a topic while neither appends nor the dispatcher run.
-func (s *Store) removeQueues(topic string) error {
-	s.forgetBatchTopic(topic)
-	s.dispatcher.Table.Retire(topic)
+// removeQueues deletes the queues of topics while neither appends nor the dispatcher run.
+func (s *Store) removeQueues(topics []string) error {
+	for _, topic := range topics {
+		s.forgetBatchTopic(topic)
+	}
+	s.dispatcher.Table.Retire(topics...)
 	defer s.dispatcher.Table.Settle()
-	return s.queues.RemoveTopic(topic)
+	return s.queues.RemoveTopic(topics...)
+}
+
+// topicsWithRecords returns the topics and light queues in starts that have a record from their
+// start to their end, sorted. It reads the log once, between from and until. If that part is
+// damaged, it returns them all.
+func (s *Store) topicsWithRecords(ctx context.Context, starts, ends removals.Table, from, until message.PhysicalOffset) ([]string, error) {
+	if len(starts) == 0 {
+		return nil, nil
+	}
+	found := make(removals.Table)
+	note := func(topic string, at message.PhysicalOffset) {
+		if start, ok := starts[topic]; ok && start <= at && at < ends[topic] {
+			found[topic] = at
+		}
+	}
+	_, err := s.log.Scan(ctx, max(from, s.log.Min()), until, commitlog.ScanOptions{}, func(v *message.View) error {
+		note(v.Topic(), v.PhysicalOffset)
+		for _, l := range derive.LightUnitsOf(v) {
+			note(l.Name, v.PhysicalOffset)
+		}
+		if len(found) == len(starts) {
+			return errEnough
+		}
+		return nil
+	})
+	if errors.Is(err, ErrCorrupt) {
+		found = starts
+	} else if err != nil && err != errEnough {
+		return nil, err
+	}
+	return slices.Sorted(maps.Keys(found)), nil
 }
 
 // hasRecordOf reports whether the log has a record of a topic between two positions.

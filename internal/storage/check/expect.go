@@ -122,7 +122,7 @@ func (x *expectations) light(v *message.View, e expectation) {
 	if err != nil {
 		return // reported with the record
 	}
-	allowed := message.AllowsLightQueues(string(v.TopicBytes()))
+	allowed := message.EntersLightQueues(string(v.TopicBytes()))
 	for i, l := range list {
 		if l.Name == "" || repeated(list[:i], l) || x.c.config.removed.Covers(l.Name, message.PhysicalOffset(e.phy)) {
 			continue

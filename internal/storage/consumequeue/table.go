@@ -10,11 +10,13 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/message"
 )
 
 // Table is all queues of one kind in a store (RocketMQ: ConsumeQueueStore). An
@@ -40,6 +42,7 @@ type Table struct {
 	mu       sync.RWMutex
 	topics   map[string]*topicEntry
 	queues   []*Queue        // by age, which is also their order in memory
+	light    int             // how many of them are light queues
 	removing map[string]bool // topics that RemoveTopic or RemoveQueue is at work on
 
 	syncing sync.Mutex // one Sync at a time: each must cover all before it
@@ -132,6 +135,23 @@ func (t *Table) addLocked(q *Queue) {
 	base.Assert(!found, "queue %s is there already", q)
 	e.queues = slices.Insert(e.queues, i, q)
 	t.queues = append(t.queues, q)
+	if q.isLight() {
+		t.light++
+	}
+}
+
+func (q *Queue) isLight() bool { return q.id == 0 && message.IsLight(q.topic) }
+
+// LightLen is the number of light queues.
+func (t *Table) LightLen() int {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.light
+}
+
+// Light returns the light queues whose names begin with prefix, in no order.
+func (t *Table) Light(prefix string) []*Queue {
+	return slices.DeleteFunc(t.snapshot(), func(q *Queue) bool { return !q.isLight() || !strings.HasPrefix(q.topic, prefix) })
 }
 
 // Len is the number of queues.

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"maps"
 	"path/filepath"
+	"slices"
 
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/message"
@@ -159,13 +161,15 @@ func (q *Queues) DeleteBefore(minPhy message.PhysicalOffset) (removed []consumeq
 	return removed, err
 }
 
-// RemoveTopic removes the queues of a topic.
-func (q *Queues) RemoveTopic(topic string) error {
-	err := q.each(func(t *consumequeue.Table) error { return t.RemoveTopic(topic) })
-	if err == nil {
+// RemoveTopic removes the queues of some distinct topics.
+func (q *Queues) RemoveTopic(topics ...string) error {
+	if err := q.each(func(t *consumequeue.Table) error { return t.RemoveTopic(topics...) }); err != nil {
+		return err
+	}
+	for _, topic := range topics {
 		q.Folders.Release(topic)
 	}
-	return err
+	return nil
 }
 
 // RemoveAll removes every queue.
@@ -174,11 +178,7 @@ func (q *Queues) RemoveAll() error {
 	for queue := range q.All() {
 		topics[queue.Topic()] = true
 	}
-	var errs []error
-	for topic := range topics {
-		errs = append(errs, q.RemoveTopic(topic))
-	}
-	return errors.Join(errs...)
+	return q.RemoveTopic(slices.Sorted(maps.Keys(topics))...)
 }
 
 // Discard closes the tables without writing anything.

@@ -41,6 +41,10 @@ type LightUnit struct {
 	Unit
 	Name    string
 	QueueID int32
+	// Doubtful marks the unit of a dead letter, a retry or another copy of a message. Older brokers
+	// gave some of these a new offset, and newer ones leave the original's offset in the record.
+	// So the unit counts only if its slot is the next one of the queue.
+	Doubtful bool
 }
 
 // LightUnitsOf returns the units of a record in light queues. Lists of names and
@@ -51,10 +55,14 @@ func LightUnitsOf(v *message.View) (units []LightUnit) {
 		return nil
 	}
 	u := Unit{Physical: v.PhysicalOffset, Size: v.Size, StoreTime: v.StoreTimestamp, Tags: v.TagsCode(nil), Count: 1}
+	doubtful := !message.EntersLightQueues(v.Topic())
 	for _, l := range named {
+		if _, _, lite := message.ParseLiteQueue(l.Name); lite && doubtful {
+			continue // the lite topic may have expired, and the slot be free again
+		}
 		if l.Offset >= 0 && utf8.ValidString(l.Name) {
 			u.Base = l.Offset
-			units = append(units, LightUnit{u, l.Name, l.QueueID(v.QueueID)})
+			units = append(units, LightUnit{u, l.Name, l.QueueID(v.QueueID), doubtful})
 		}
 	}
 	return units

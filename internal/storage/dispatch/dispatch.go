@@ -88,7 +88,7 @@ func (w *writer) collect(v *message.View) {
 	if w.LightQueues {
 		for _, l := range derive.LightUnitsOf(v) {
 			if consumequeue.CheckTopic(l.Name) == nil && !w.Removed(l.Name, it.Physical) {
-				it.Light = append(it.Light, Light{w.table.Get(l.Name, l.QueueID), l.Base, l.Tags})
+				it.Light = append(it.Light, Light{w.table.Get(l.Name, l.QueueID), l.Base, l.Tags, l.Doubtful})
 			}
 		}
 	}
@@ -153,6 +153,9 @@ func (w *writer) writeUnits(it *Item) error {
 		return err
 	}
 	for _, l := range it.Light {
+		if l.Doubtful && l.Offset != w.table.end(l.Queue) {
+			continue
+		}
 		w.unit = it.lightUnit(l)
 		if err := w.writeUnit(l.Queue, true); err != nil {
 			return err

@@ -10,17 +10,23 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// Refill writes the units of some topics again, for the dispatched records from a position
-// on. The dispatcher is held, and the topics have no queues.
+// Refill writes the units of some topics or light queues again, for the dispatched records from
+// a position on. The dispatcher is held, and the topics have no queues.
 func (d *Dispatcher) Refill(topics []string, from message.PhysicalOffset) error {
 	w := &d.w
+	wanted := base.SetOf(topics)
 	refill := func(v *message.View) error {
-		if !slices.Contains(topics, borrow(v.TopicBytes())) {
+		own := wanted[borrow(v.TopicBytes())]
+		if !own && !v.HasLightQueues() {
 			return nil
 		}
 		w.read.Reset()
 		w.collect(v)
-		w.read.Items[0].Light = nil // light queues are not removed with a topic
+		it := &w.read.Items[0]
+		if !own {
+			it.Queue = removedQueue // its unit is there
+		}
+		it.Light = slices.DeleteFunc(it.Light, func(l Light) bool { return !wanted[l.Queue.Topic] })
 		_, err := w.writeQueues(w.read.Items)
 		return err
 	}

@@ -76,6 +76,12 @@ func (r replay) place(q *Queue, u *derive.Unit, light bool) error {
 	if q.ahead == nil {
 		q.ahead = new(unitsAhead)
 	}
+	if light && u.Base == 0 && q.units.Max() > 0 && message.IsLight(q.Topic) {
+		// A Java broker or the leader has removed the queue, and this record began it again.
+		if err := q.units.TruncateTo(0); err != nil {
+			return err
+		}
+	}
 	if q.ahead.holds(q.units, u.Base, u.Simple()) {
 		return nil // the usual case: the unit survived the crash
 	}

@@ -25,9 +25,10 @@ type Item struct {
 
 // Light is the place of a record in a light queue.
 type Light struct {
-	Queue  *Queue
-	Offset message.QueueOffset
-	Tags   message.TagsCode
+	Queue    *Queue
+	Offset   message.QueueOffset
+	Tags     message.TagsCode
+	Doubtful bool // see derive.LightUnit
 }
 
 func (it *Item) end() message.PhysicalOffset {

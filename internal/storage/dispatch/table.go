@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/cpu"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/internal/storage/derive"
 	"github.com/gantrymq/gantry/message"
@@ -61,6 +62,16 @@ func (q *Queue) AwaitUsable() {
 	}
 }
 
+// Usable reports whether AwaitUsable would return at once.
+func (q *Queue) Usable() bool {
+	select {
+	case <-q.usable:
+		return true
+	default:
+		return q.usable == nil
+	}
+}
+
 type queueKey struct {
 	topic string
 	id    int32
@@ -73,9 +84,9 @@ type Table struct {
 
 	mu sync.RWMutex
 	m  map[queueKey]*Queue
-	// removing is the topic between Retire and Settle. Entries that are made
+	// removing has the topics between Retire and Settle. Entries that are made
 	// meanwhile start at offset 0.
-	removing    string
+	removing    map[string]bool
 	removalDone chan struct{}
 }
 
@@ -105,6 +116,14 @@ func (t *Table) Find(topic string, id int32) *Queue {
 	return t.m[queueKey{topic, id}]
 }
 
+// Next returns the offset of the next put to a queue, without making an entry.
+func (t *Table) Next(topic string, id int32) message.QueueOffset {
+	if q := t.Find(topic, id); q != nil {
+		return q.Next()
+	}
+	return t.end(&Queue{Topic: topic, ID: id})
+}
+
 func (t *Table) add(topic string, id int32) *Queue {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -113,7 +132,7 @@ func (t *Table) add(topic string, id int32) *Queue {
 		return q
 	}
 	q := &Queue{Topic: topic, ID: id}
-	if topic == t.removing {
+	if t.removing[topic] {
 		q.usable = t.removalDone
 	} else {
 		q.SetNext(t.end(q)) // no put has touched the queue since recovery
@@ -145,30 +164,35 @@ func (t *Table) Reset() {
 	}
 }
 
-// Retire takes the queues of a topic away from puts and dispatcher, and reports
-// whether it had any. New puts to the topic wait for Settle. The dispatcher is
-// held, and no append runs.
-func (t *Table) Retire(topic string) (found bool) {
+// Retire takes the queues of topics away from puts and dispatcher, and returns the topics
+// that had any. New puts to the topics wait for Settle. The dispatcher is held, and no
+// append runs.
+func (t *Table) Retire(topics ...string) (found map[string]bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.removing, t.removalDone = base.SetOf(topics), make(chan struct{})
+	found = make(map[string]bool)
 	for key, q := range t.m {
-		if key.topic == topic {
+		if t.removing[key.topic] {
 			q.removed.Store(true)
 			delete(t.m, key)
-			found = true
+			found[key.topic] = true
 		}
 	}
-	for q := range t.queues.Topic(topic) {
-		found = found || q.Max() > 0
+	for _, topic := range topics {
+		for q := range t.queues.Topic(topic) {
+			if q.Max() > 0 {
+				found[topic] = true
+			}
+		}
 	}
-	t.removing, t.removalDone = topic, make(chan struct{})
 	return found
 }
 
-// Settle lets puts use the retired topic again.
+// Settle lets puts use the retired topics again.
 func (t *Table) Settle() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.removing = ""
+	t.removing = nil
 	close(t.removalDone)
 }

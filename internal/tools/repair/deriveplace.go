@@ -171,6 +171,10 @@ func (d *derivation) putLight(l derive.LightUnit) error {
 		return err
 	case q.lastPhy == l.Physical: // the record names the queue twice
 		return nil
+	case l.Doubtful && l.Base != max(q.end, 0) && !q.old.has(l.Base, l.Physical):
+		return nil
+	case l.Base == 0 && q.end > 0 && message.IsLight(l.Name): // the queue was removed and began again
+		return d.place(q, &claim{Unit: l.Unit}, 0)
 	case q.end < 0:
 		if off, ok := q.old.offsetOf(l.Physical); ok {
 			l.Base = min(l.Base, off)

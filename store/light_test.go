@@ -1,0 +1,210 @@
+package store
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/testkit/tier"
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/faultfs"
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/message"
+)
+
+const liteA, liteB, plainLMQ = "%LMQ%$Talk$a", "%LMQ%$Talk$b", "%LMQ%c"
+
+func lightOptions(fsys vfs.FS, follower bool) *Options {
+	return replicaOptions(fsys, newClock(), follower).with(func(o *Options) { o.LightQueues = true })
+}
+
+func openLight(t *testing.T, fsys vfs.FS, follower bool) *Store {
+	s := mustOpen(t, lightOptions(fsys, follower))
+	t.Cleanup(func() { mustClose(t, s) })
+	return s
+}
+
+func toLight(body string, queues ...string) *message.Message {
+	return testMessage(body, message.PropInnerMultiDispatch, strings.Join(queues, ","))
+}
+
+// lightContent describes the light queues that have messages by the last letter of their names.
+func lightContent(t *testing.T, s *Store) string {
+	t.Helper()
+	waitDispatched(t, s)
+	var parts []string
+	for _, q := range s.LightQueues("") {
+		if q.MaxOffset > 0 {
+			parts = append(parts, fmt.Sprint(q.Topic[len(q.Topic)-1:], bodies(t, s, q.Topic, 0, 0)))
+		}
+	}
+	return strings.Join(parts, " ")
+}
+
+func wantLight(t *testing.T, s *Store, want string) {
+	t.Helper()
+	if got := lightContent(t, s); got != want {
+		t.Fatalf("the light queues have %q, want %q", got, want)
+	}
+}
+
+func TestLightQueuesAreListedAndExpire(t *testing.T) {
+	clock := newClock()
+	s := mustOpen(t, tinyOptions(memfs.New(), clock).with(func(o *Options) { twoSeconds(o); o.LightQueues = true }))
+	defer mustClose(t, s)
+	mustPut(t, s, toLight("0", liteB, liteA, plainLMQ))
+	clock.add(time.Second)
+	mustPut(t, s, toLight("1", liteA))
+	waitDispatched(t, s)
+	listed := s.LightQueues(message.LiteQueue("Talk", ""))
+	if want := []QueueInfo{{Topic: liteA, MaxOffset: 2}, {Topic: liteB, MaxOffset: 1}}; !slices.Equal(listed, want) || s.LightQueueCount() != 3 {
+		t.Fatalf("listed %v of %d", listed, s.LightQueueCount())
+	}
+	if ms, err := s.LastStoreTime(liteA, 0); ms != clock.now() || err != nil {
+		t.Errorf("last store time %d, %v", ms, err)
+	}
+
+	s.dispatcher.Confirm(0) // the next message is acknowledged, but not in its queue yet
+	mustPut(t, s, toLight("2", liteB))
+	var removed []string
+	must(t, s.RemoveIdleLightQueues(t.Context(), listed, func(names []string) error { removed = names; return nil }))
+	must(t, s.dispatcher.Drain(t.Context()))
+	wantLight(t, s, "b[0 2] c[0]")
+	if !slices.Equal(removed, []string{liteA}) || s.LightQueueCount() != 2 {
+		t.Errorf("removed %q, %d are left", removed, s.LightQueueCount())
+	}
+	if err := s.RemoveTopics(t.Context(), []string{liteB, "a/b"}, nil); !errors.Is(err, ErrMessageIllegal) || s.LightQueueCount() != 2 {
+		t.Errorf("an illegal name: %v, %d are left", err, s.LightQueueCount())
+	}
+
+	for range 40 {
+		mustPut(t, s, sized(1000))
+	}
+	waitDispatched(t, s)
+	clock.add(time.Hour)
+	_, err := s.Clean(t.Context(), CleanOptions{AnyHour: true})
+	must(t, err)
+	for _, name := range []string{liteA, liteB} {
+		if _, err := s.LastStoreTime(name, 0); !errors.Is(err, ErrNotFound) {
+			t.Errorf("last store time of %s: %v", name, err)
+		}
+	}
+}
+
+func TestOnlyPutsToRemovedLightQueuesWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := openLight(t, memfs.New(), false)
+		mustPut(t, s, toLight("old", liteA))
+		done := make(chan error, 1)
+		must(t, s.RemoveTopics(t.Context(), []string{liteA}, func([]string) error {
+			go func() {
+				_, err := s.Put(t.Context(), toLight("new", liteB, liteA))
+				done <- err
+			}()
+			synctest.Wait()
+			mustPut(t, s, toLight("other", liteB))
+			wantLight(t, s, "b[other]")
+			return nil
+		}))
+		must(t, <-done)
+		wantLight(t, s, "a[new] b[other new]")
+	})
+}
+
+func TestRemoveLightQueuesCrash(t *testing.T) {
+	tier.Full(t, "it crashes at every operation")
+	t.Parallel()
+	disk := memfs.NewCrashable(1)
+	s := openLight(t, disk, false)
+	mustPut(t, s, toLight("0", liteA, liteB, plainLMQ))
+	mustPut(t, s, toLight("1", liteA))
+	mustClose(t, s)
+	states := []string{"a[0 1] b[0] c[0]", "c[0]", "a[new] c[0]"}
+	for k, crashed := 0, true; crashed; k++ {
+		mem, reached := disk.CrashClone(memfs.KeepAll), 0
+		fault := faultfs.CrashAt(mem, k)
+		if s, err := Open(t.Context(), testDir, lightOptions(fault, false)); err == nil {
+			if s.RemoveTopics(t.Context(), []string{liteA, liteB}, nil) == nil {
+				reached++
+				if _, err := s.Put(t.Context(), toLight("new", liteA)); err == nil && s.Sync(t.Context()) == nil {
+					reached++
+				}
+			}
+			s.abandon()
+		}
+		crashed = fault.Crashed()
+		image := mem.CrashClone(memfs.LoseRandomPages)
+		s := openLight(t, image, false)
+		if got := lightContent(t, s); !slices.Contains(states[reached:], got) {
+			t.Fatalf("operation %d: %q, want one of %q", k, got, states[reached:])
+		}
+		mustClose(t, s)
+		checkStore(t, image)
+	}
+}
+
+func TestLightQueueThatBeganAgainAtAFollower(t *testing.T) {
+	disk := memfs.New()
+	leader, follower := openLight(t, memfs.New(), false), openLight(t, disk, true)
+	mustPut(t, leader, toLight("0", liteA, liteB))
+	mustPut(t, leader, toLight("1", liteA))
+	must(t, leader.RemoveTopics(t.Context(), []string{liteA, liteB}, nil))
+	mustPut(t, leader, toLight("new", liteA))
+	copyLog(t, leader, follower, 0, 3000)
+	wantLight(t, follower, "a[new] b[0]")
+
+	// Like a Java broker's directory, this one has no record of the removal.
+	mustClose(t, follower)
+	removeAll(t, disk, testDir+"/consumequeue")
+	follower = openLight(t, disk, true)
+	wantLight(t, follower, "a[new] b[0]")
+
+	theirs := leader.Replication().Removals()
+	_, err := follower.Replication().AddRemovals(t.Context(), theirs)
+	must(t, err)
+	wantLight(t, follower, "a[new]")
+
+	delete(theirs, liteB) // the next leader has never learnt of it
+	_, err = follower.Replication().UndoRemovals(t.Context(), theirs, 0)
+	must(t, err)
+	wantLight(t, follower, "a[new] b[0]")
+}
+
+// inherited returns a message with the properties of the first message of some light queues.
+func inherited(topic, queues, offsets string) *message.Message {
+	return toTopic(topic, "copy", message.PropInnerMultiDispatch, queues, message.PropInnerMultiQueueOffset, offsets)
+}
+
+func TestCopiesOfAMessageEnterNoLightQueue(t *testing.T) {
+	leader, follower := openLight(t, memfs.New(), false), openLight(t, memfs.New(), true)
+	mustPut(t, leader, toLight("0", liteA))
+	for _, topic := range []string{"%DLQ%g", "%RETRY%g", message.HalfTopic} {
+		mustPut(t, leader, inherited(topic, liteA+","+plainLMQ, "0,0"))
+	}
+	_, err := leader.PutBatch(t.Context(), []*message.Message{inherited("T", liteA, "0")})
+	must(t, err)
+	mustPut(t, leader, toLight("1", liteA))
+	copyLog(t, leader, follower, 0, 3000)
+	wantLight(t, leader, "a[0 1]")
+	wantLight(t, follower, "a[0 1]")
+}
+
+func TestDeadLettersOfOtherBrokers(t *testing.T) {
+	disk := memfs.New()
+	java, follower := openReplica(t, newClock(), false), openLight(t, disk, true) // the first stores properties as they are
+	first := inherited("T", liteA+","+plainLMQ, "0,0")
+	first.Body = []byte("0")
+	mustPut(t, java, first)
+	mustPut(t, java, inherited("%DLQ%g", liteA+","+plainLMQ+","+liteB, "0,0,0")) // 5.5.1 keeps the offsets
+	mustPut(t, java, inherited("%DLQ%g", plainLMQ, "1"))                         // older brokers assign new ones
+	copyLog(t, java, follower, 0, 3000)
+	wantLight(t, follower, "a[0] c[0 copy]")
+	mustClose(t, follower)
+	checkStore(t, disk)
+	removeAll(t, disk, testDir+"/consumequeue")
+	wantLight(t, openLight(t, disk, true), "a[0] c[0 copy]")
+}
