@@ -19,6 +19,8 @@ type attribute struct {
 	changeable bool     // also later than when the topic is made
 	oneOf      []string // the values; nil: an integer from min to max
 	min, max   int64
+	// check, if set, decides instead of oneOf, min and max.
+	check func(value string) error
 	// lacking says what a valid value asks for that is not built, or returns "". It may be nil.
 	lacking func(value string) string
 }
@@ -28,9 +30,8 @@ var topicAttributes = map[string]attribute{
 	"cleanup.policy": {oneOf: []string{"DELETE", "COMPACTION"}, lacking: func(value string) string {
 		return map[string]string{"COMPACTION": "topics are not compacted; their messages expire after fileReservedTime"}[value]
 	}},
-	"message.type": {changeable: true, oneOf: []string{"UNSPECIFIED", "NORMAL", "FIFO", "DELAY", "TRANSACTION", "PRIORITY", "LITE", "MIXED"}, lacking: func(value string) string {
-		return map[string]string{"PRIORITY": "messages are not delivered by priority", "LITE": "lite topics are not served"}[value]
-	}},
+	attrMessageType:    {changeable: true, oneOf: []string{"UNSPECIFIED", "NORMAL", "FIFO", "DELAY", "TRANSACTION", TypePriority, TypeLite, "MIXED"}},
+	attrLiteExpiration: {changeable: true, min: -1, max: 30 * 24 * 60},
 	"reserve.time": {changeable: true, min: -1, max: 1<<63 - 1, lacking: func(value string) string {
 		if value == "-1" {
 			return ""
@@ -40,10 +41,30 @@ var topicAttributes = map[string]attribute{
 }
 
 var groupAttributes = map[string]attribute{
-	"priority.factor": {changeable: true, min: 0, max: 100},
+	attrPriorityFactor:     {changeable: true, min: 0, max: 100},
+	attrLiteParent:         {changeable: true, check: ValidTopic},
+	attrLiteModel:          {changeable: true, oneOf: []string{"Shared", "Exclusive"}},
+	attrResetOnExclusive:   {changeable: true, check: checkBoolean},
+	attrResetOnUnsubscribe: {changeable: true, check: checkBoolean},
+	attrLiteQuota:          {changeable: true, min: -1, max: 1<<63 - 1},
+	attrLiteMaxEvents:      {changeable: true, min: 10, max: 1<<63 - 1},
+	attrLiteWildcard:       {changeable: true, check: func(string) error { return nil }},
+}
+
+func checkBoolean(value string) error {
+	if !strings.EqualFold(value, "true") && !strings.EqualFold(value, "false") {
+		return invalid(strconv.Quote(value), " is neither true nor false")
+	}
+	return nil
 }
 
 func (a attribute) verify(name, value string) error {
+	if a.check != nil {
+		if err := a.check(value); err != nil {
+			return invalid("attribute ", name, ": ", err.Error())
+		}
+		return nil
+	}
 	if a.oneOf == nil {
 		n, err := strconv.ParseInt(value, 10, 64)
 		if err != nil || n < a.min || n > a.max {

@@ -57,18 +57,18 @@ func TestAlterAttributes(t *testing.T) {
 			m{"queue.type": "BatchCQ", "cleanup.policy": "DELETE", "message.type": "MIXED", "reserve.time": "-1"}, ""},
 		{"added", m{"message.type": "FIFO"}, m{"+reserve.time": "-1"}, false, m{"message.type": "FIFO", "reserve.time": "-1"}, ""},
 		{"not built, but repeated", m{"reserve.time": "60"}, m{"+reserve.time": "60"}, false, m{"reserve.time": "60"}, ""},
-		{"not built, and removed", m{"message.type": "PRIORITY"}, m{"-message.type": ""}, false, m{}, ""},
+		{"not built, and removed", m{"reserve.time": "60"}, m{"-reserve.time": ""}, false, m{}, ""},
 		{"changed", m{"message.type": "FIFO"}, m{"+message.type": "DELAY"}, false, m{"message.type": "DELAY"}, ""},
 		{"removed", m{"message.type": "FIFO"}, m{"-message.type": ""}, false, m{}, ""},
 		{"unknown one stays", m{"future": "x"}, m{"+message.type": "DELAY"}, false, m{"future": "x", "message.type": "DELAY"}, ""},
 
-		{"unknown", nil, m{"+colour": "red"}, true, nil, `unsupported attribute "colour", known are cleanup.policy, message.type, queue.type, reserve.time`},
-		{"unknown removed", m{"colour": "red"}, m{"-colour": ""}, false, nil, `unsupported attribute "colour", known are cleanup.policy, message.type, queue.type, reserve.time`},
+		{"unknown", nil, m{"+colour": "red"}, true, nil, `unsupported attribute "colour", known are cleanup.policy, lite.topic.expiration, message.type, queue.type, reserve.time`},
+		{"unknown removed", m{"colour": "red"}, m{"-colour": ""}, false, nil, `unsupported attribute "colour", known are cleanup.policy, lite.topic.expiration, message.type, queue.type, reserve.time`},
 		{"own retention", nil, m{"+reserve.time": "60"}, true, nil, "attribute reserve.time=60 is not supported: the messages of all topics expire after fileReservedTime"},
 		{"compaction", nil, m{"+cleanup.policy": "COMPACTION"}, true, nil,
 			"attribute cleanup.policy=COMPACTION is not supported: topics are not compacted; their messages expire after fileReservedTime"},
-		{"priority", m{}, m{"+message.type": "PRIORITY"}, false, nil, "attribute message.type=PRIORITY is not supported: messages are not delivered by priority"},
-		{"lite", nil, m{"+message.type": "LITE"}, true, nil, "attribute message.type=LITE is not supported: lite topics are not served"},
+		{"priority", m{}, m{"+message.type": "PRIORITY"}, false, m{"message.type": "PRIORITY"}, ""},
+		{"lite", nil, m{"+message.type": "LITE"}, true, m{"message.type": "LITE"}, ""},
 		{"no sign", nil, m{"message.type": "FIFO"}, true, nil, `attribute "message.type" begins neither with + nor with -`},
 		{"no name", nil, m{"": "FIFO"}, true, nil, `attribute "" begins neither with + nor with -`},
 		{"both signs", m{"message.type": "FIFO"}, m{"+message.type": "DELAY", "-message.type": ""}, false, nil, "attribute message.type is given twice"},
@@ -103,13 +103,13 @@ func TestAttributesWithoutEffectAreKeptAndWarnedOf(t *testing.T) {
 		"A":{"topicName":"A","attributes":{"reserve.time":"60","message.type":"PRIORITY"}},
 		"B":{"topicName":"B","attributes":{"reserve.time":"90","cleanup.policy":"COMPACTION"}},
 		"C":{"topicName":"C","attributes":{"reserve.time":"-1","message.type":"FIFO"}}}}`)
-	writeFile(t, fsys, "subscriptionGroup.json", `{"subscriptionGroupTable":{"G":{"groupName":"G","attributes":{"lite.bind.topic":"A"}}}}`)
+	writeFile(t, fsys, "subscriptionGroup.json", `{"subscriptionGroupTable":{"G":{"groupName":"G","attributes":{"colour":"red"}}}}`)
 	s, err := openAll(fsys, likeGenuine("DefaultCluster"), log.logger())
 	if err != nil {
 		t.Fatal(err)
 	}
 	fromMaster := s.topics.Table()
-	fromMaster.Topics["D"] = topic("D", 1, func(c *remoting.TopicConfig) { c.Attributes = map[string]string{"message.type": "LITE"} })
+	fromMaster.Topics["D"] = topic("D", 1, func(c *remoting.TopicConfig) { c.Attributes = map[string]string{"cleanup.policy": "COMPACTION"} })
 	s.topics.Mirror(fromMaster, Exactly)
 	s.topics.Mirror(fromMaster, Exactly)
 
@@ -118,7 +118,7 @@ func TestAttributesWithoutEffectAreKeptAndWarnedOf(t *testing.T) {
 		got = append(got, m[1]+" "+m[2])
 	}
 	slices.Sort(got)
-	if d := cmp.Diff([]string{"cleanup.policy B", "lite.bind.topic G", "message.type A", "message.type D", `reserve.time "A B"`}, got); d != "" {
+	if d := cmp.Diff([]string{"cleanup.policy B", "cleanup.policy D", "colour G", `reserve.time "A B"`}, got); d != "" {
 		t.Errorf("warnings (-want +got)\n%s", d)
 	}
 	if c, _ := s.topics.Get("B"); c.Attributes["cleanup.policy"] != "COMPACTION" {

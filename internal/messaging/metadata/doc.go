@@ -5,6 +5,7 @@
 //	topics.json             Topics   TopicConfigManager
 //	subscriptionGroup.json  Groups   SubscriptionGroupManager
 //	consumerOffset.json     Offsets  ConsumerOffsetManager
+//	lmqConsumerOffset.json  Offsets  LmqConsumerOffsetManager
 //	consumerFilter.json     Filters  ConsumerFilterManager
 //
 // Opening a directory that a Java broker of any version left takes its state

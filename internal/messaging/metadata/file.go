@@ -28,6 +28,8 @@ type file struct {
 	missing bool
 	// beforeWrite, if set, runs between encoding the content and writing it.
 	beforeWrite func() error
+	// afterFirstWrite, if set, is part of each save until it has succeeded.
+	afterFirstWrite func() error
 
 	// changes counts the changes of the content. A change is counted after it
 	// was made, so that a content read after the counter has all it counts.
@@ -99,6 +101,12 @@ func (f *file) save(encode func() []byte) error {
 	if err := f.replaceLocked(data); err != nil {
 		s.dirExists = false
 		return fmt.Errorf("save %s: %w", f.path, err)
+	}
+	if f.afterFirstWrite != nil {
+		if err := f.afterFirstWrite(); err != nil {
+			return fmt.Errorf("save %s: %w", f.path, err)
+		}
+		f.afterFirstWrite = nil
 	}
 	s.saved = n
 	return nil

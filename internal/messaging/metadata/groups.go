@@ -38,6 +38,8 @@ type Groups struct {
 	// changed, only replaced.
 	forbidden atomic.Pointer[map[string]map[string]int32]
 
+	servesLight bool // see ServeLight
+
 	// mu serialises changes. It is not held while a file is written.
 	mu      sync.Mutex
 	version remoting.DataVersion // guarded by mu
@@ -102,12 +104,12 @@ func (g *Groups) changedLocked() {
 	g.file.changes.Add(1)
 }
 
-// Get returns the configuration of a group. It takes no lock and allocates
-// nothing.
+// Get returns the configuration of a group. It takes no lock, and allocates
+// nothing for an entry of the table.
 func (g *Groups) Get(name string) (*remoting.GroupConfig, bool) {
 	e, ok := g.table.get(name)
 	if !ok {
-		return nil, false
+		return g.getLight(name)
 	}
 	return &e.config, true
 }

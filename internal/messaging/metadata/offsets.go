@@ -3,12 +3,12 @@ package metadata
 import (
 	"cmp"
 	"hash/maphash"
-	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
 
-	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -35,6 +35,7 @@ const offsetShards = 64
 // Pending resets are not saved, but the target is an offset like others.
 type Offsets struct {
 	file   file
+	light  bool // the file is lightOffsetsFile
 	seed   maphash.Seed
 	shards [offsetShards]offsetShard
 	size   atomic.Int64 // of everything, as maxOffsetsSize counts
@@ -52,6 +53,10 @@ type Offsets struct {
 type pair struct{ topic, group string }
 
 func (p pair) String() string { return p.topic + "@" + p.group }
+
+func (p pair) valid() bool {
+	return (servable(p.topic) || ValidLightName(p.topic)) && (p.group != "" && isPlain(p.group) || isLightGroup(p.group))
+}
 
 func (p pair) cost() int64 { return int64(len(p.topic) + len(p.group) + pairCost) }
 
@@ -80,65 +85,28 @@ func (g *groupOffsets) find(id int32) (int, bool) {
 	return slices.BinarySearchFunc(g.queues, id, func(q queueOffset, id int32) int { return cmp.Compare(q.id, id) })
 }
 
-// OpenOffsets reads consumerOffset.json in dir, the directory config of a
-// store.
-func OpenOffsets(fsys vfs.FS, dir string, logger *slog.Logger) (*Offsets, error) {
-	o := &Offsets{seed: maphash.MakeSeed(), logEnd: func() int64 { return 0 }}
-	o.file.init(fsys, dir, "consumerOffset.json", logger)
-	for i := range o.shards {
-		o.shards[i].pairs = make(map[pair]*groupOffsets)
-	}
-	o.version.Timestamp = nowMillis()
-	use := func(c offsetsContent) {
-		for p, queues := range c.pairs {
-			o.shard(p).pairs[p] = &groupOffsets{queues: queues}
-		}
-		o.size.Store(c.size)
-		o.version, o.kept = c.version, c.kept
-		for _, key := range c.negative {
-			o.file.warn("negative offset is ignored, the group begins with the oldest message of that queue", "key", key)
-		}
-	}
-	if err := load(&o.file, use); err != nil {
-		return nil, err
-	}
-	if err := o.loadLight(dir, use); err != nil {
-		return nil, err
-	}
-	for _, key := range sortedKeys(o.kept.unserved) {
-		o.file.logger.Warn("offsets in the file belong to no topic and group", "file", o.file.path, "key", key)
-	}
-	return o, nil
-}
-
-// loadLight reads lmqConsumerOffset.json if there is no consumerOffset.json. A Java
-// broker with light queues keeps the offsets of ordinary topics there too. The
-// file is never written.
-func (o *Offsets) loadLight(dir string, use func(offsetsContent)) error {
-	var light file
-	light.init(o.file.fsys, dir, "lmqConsumerOffset.json", nil)
-	if !o.file.missing {
-		if _, err := light.fsys.Stat(light.path); err == nil {
-			o.file.warn("offsets of a broker with light queues are ignored in favour of this file", "ignored", light.path)
-		}
-		return nil
-	}
-	return load(&light, func(c offsetsContent) {
-		c.kept.unknown = nil // the offsets of the light queues stay in their file
-		use(c)
-		o.file.missing = false
-		o.file.warn("offsets of ordinary topics are taken over from a broker with light queues", "from", light.path)
-	})
-}
-
 // shard returns the part of the table that has p. The revive group is in the first one,
 // with which every copy begins: its offsets hide the notes about earlier pops, so the
-// other offsets in a copy must be at least as new.
-func (o *Offsets) shard(p pair) *offsetShard {
+// other offsets in a copy must be at least as new. All other groups of an LMQ share a part, so
+// that finding them does not take a walk through the offsets of all LMQs.
+func (o *Offsets) shard(p pair) *offsetShard { return &o.shards[o.shardIndex(p)] }
+
+func (o *Offsets) shardIndex(p pair) uint64 {
 	if p.group == ReviveGroup {
-		return &o.shards[0]
+		return 0
 	}
-	return &o.shards[(maphash.String(o.seed, p.topic)+31*maphash.String(o.seed, p.group))%offsetShards]
+	if message.IsLight(p.topic) {
+		p.group = ""
+	}
+	return (maphash.String(o.seed, p.topic) + 31*maphash.String(o.seed, p.group)) % offsetShards
+}
+
+// shardsOf returns the parts that can have offsets in a topic.
+func (o *Offsets) shardsOf(topic string) []offsetShard {
+	if message.IsLight(topic) {
+		return o.shards[o.shardIndex(pair{topic: topic}):][:1]
+	}
+	return o.shards[:]
 }
 
 // Committed is the result of Commit.
@@ -199,7 +167,7 @@ func (o *Offsets) storeLocked(s *offsetShard, p pair, g *groupOffsets, id int32,
 	}
 	cost := int64(queueCost)
 	if g == nil {
-		if !servable(p.topic) || p.group == "" || !isPlain(p.group) {
+		if !p.valid() {
 			return false
 		}
 		cost += p.cost()
@@ -314,18 +282,18 @@ func (o *Offsets) TakeReset(group, topic string, queueID int32) (target int64, p
 
 // Topics returns the topics in which a group has offsets, sorted.
 func (o *Offsets) Topics(group string) []string {
-	return o.names(func(p pair) (string, bool) { return p.topic, p.group == group })
+	return namesIn(o.shards[:], func(p pair) (string, bool) { return p.topic, p.group == group })
 }
 
 // Groups returns the groups that have offsets in a topic, sorted.
 func (o *Offsets) Groups(topic string) []string {
-	return o.names(func(p pair) (string, bool) { return p.group, p.topic == topic })
+	return namesIn(o.shardsOf(topic), func(p pair) (string, bool) { return p.group, p.topic == topic })
 }
 
-func (o *Offsets) names(of func(pair) (string, bool)) []string {
+func namesIn(shards []offsetShard, of func(pair) (string, bool)) []string {
 	var names []string
-	for i := range o.shards {
-		s := &o.shards[i]
+	for i := range shards {
+		s := &shards[i]
 		s.RLock()
 		for p := range s.pairs {
 			if name, ok := of(p); ok {
@@ -401,12 +369,20 @@ func (o *Offsets) DeleteGroup(group string) int {
 // DeleteTopic removes all offsets in a topic and returns of how many groups
 // there were any.
 func (o *Offsets) DeleteTopic(topic string) int {
-	return o.deleteAll(func(p pair) bool { return p.topic == topic })
+	return o.deleteIn(o.shardsOf(topic), func(p pair) bool { return p.topic == topic })
 }
 
-func (o *Offsets) deleteAll(match func(pair) bool) (n int) {
-	for i := range o.shards {
-		s := &o.shards[i]
+// DeleteTopics is DeleteTopic for many topics, in one walk through the table.
+func (o *Offsets) DeleteTopics(topics []string) int {
+	doomed := base.SetOf(topics)
+	return o.deleteAll(func(p pair) bool { return doomed[p.topic] })
+}
+
+func (o *Offsets) deleteAll(match func(pair) bool) int { return o.deleteIn(o.shards[:], match) }
+
+func (o *Offsets) deleteIn(shards []offsetShard, match func(pair) bool) (n int) {
+	for i := range shards {
+		s := &shards[i]
 		s.Lock()
 		for p := range s.pairs {
 			if match(p) && o.deleteLocked(s, p) {
@@ -453,7 +429,7 @@ func (o *Offsets) Table() *remoting.ConsumerOffsets {
 	return &remoting.ConsumerOffsets{DataVersion: &version, OffsetTable: table}
 }
 
-// Save writes consumerOffset.json if an offset changed since the last Save.
+// Save writes the file if an offset changed since the last Save.
 // Commits wait at most while a 64th of the table is copied.
 func (o *Offsets) Save() error { return o.file.save(o.encode) }
 

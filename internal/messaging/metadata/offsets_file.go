@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/base/jsonscan"
+	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -17,6 +18,11 @@ import (
 //
 // 5.x also writes groupTopicMap, which says nothing that offsetTable does not
 // say; it is dropped. 4.x has no dataVersion.
+//
+// An lmqConsumerOffset.json has a second table, for the groups whose names begin with %LMQ%. It has
+// one offset for each topic, which is that of queue 0:
+//
+//	"lmqOffsetTable":{"%LMQ%queue@%LMQ%group":12}
 type offsetsContent struct {
 	version remoting.DataVersion
 	pairs   map[pair][]queueOffset
@@ -28,14 +34,16 @@ type offsetsContent struct {
 
 // offsetsKept holds the parts of the file that are written back unchanged.
 type offsetsKept struct {
-	unknown  unknown
-	unserved map[string][]byte // entries of offsetTable whose keys are not topic@group
+	unknown       unknown
+	unserved      map[string][]byte // entries of offsetTable whose keys are not topic@group
+	unservedLight unknown           // the same of lmqOffsetTable
 }
 
 // UnmarshalJSON reads what encoding/json has found well-formed.
 func (c *offsetsContent) UnmarshalJSON(data []byte) error {
 	c.pairs, c.kept.unserved = make(map[pair][]queueOffset), make(map[string][]byte)
-	return eachMember(data, func(name string, v []byte) (err error) {
+	var light []byte
+	err := eachMember(data, func(name string, v []byte) (err error) {
 		switch name {
 		case "dataVersion":
 			c.version, err = versionOf(v)
@@ -44,12 +52,23 @@ func (c *offsetsContent) UnmarshalJSON(data []byte) error {
 			clear(c.kept.unserved)
 			c.size = 0
 			err = eachMember(v, c.entry)
+		case "lmqOffsetTable":
+			light = v
 		case "groupTopicMap":
 		default:
 			return c.kept.unknown.keep(name, v)
 		}
 		return in(name, err)
 	})
+	if err != nil || light == nil {
+		return err
+	}
+	return in("lmqOffsetTable", eachMember(light, func(key string, v []byte) error {
+		if !strings.Contains(key, "@") {
+			return c.kept.unservedLight.keep(key, v)
+		}
+		return c.entry(key, slices.Concat([]byte(`{"0":`), v, []byte("}")))
+	}))
 }
 
 func (c *offsetsContent) entry(key string, v []byte) error {
@@ -72,7 +91,10 @@ func (c *offsetsContent) entry(key string, v []byte) error {
 	}
 	// Upstream stores a commit of -1, which means that there is no offset.
 	queues = slices.DeleteFunc(queues, func(q queueOffset) bool { return q.offset < 0 })
-	p := pair{topic, group}
+	return c.set(pair{topic, group}, queues)
+}
+
+func (c *offsetsContent) set(p pair, queues []queueOffset) error {
 	if old, ok := c.pairs[p]; ok { // the last duplicate wins
 		c.size -= p.cost() + queueCost*int64(len(old))
 	}
@@ -151,8 +173,13 @@ func (o *Offsets) encode() []byte {
 	dst := make([]byte, 0, 1024+64*len(parts)+16*len(queues))
 	dst = append(dst, '{')
 	dst = remoting.AppendBody(appendName(dst, "dataVersion"), &version)
+	light := []byte{'{'}
 	dst = append(appendName(dst, "offsetTable"), '{')
 	for _, p := range parts {
+		if o.light && message.IsLight(p.group) && p.to-p.from == 1 && queues[p.from].id == 0 {
+			light = strconv.AppendInt(appendName(light, p.key), queues[p.from].offset, 10)
+			continue
+		}
 		dst = appendName(dst, p.key)
 		if p.raw != nil {
 			dst = append(dst, p.raw...)
@@ -160,8 +187,11 @@ func (o *Offsets) encode() []byte {
 		}
 		dst = appendQueueOffsets(dst, queues[p.from:p.to])
 	}
-	dst = append(dst, '}', '}')
-	return o.kept.unknown.appendTo(dst)
+	dst = append(dst, '}')
+	if o.light || len(o.kept.unservedLight) > 0 {
+		dst = append(appendName(dst, "lmqOffsetTable"), o.kept.unservedLight.appendTo(append(light, '}'))...)
+	}
+	return o.kept.unknown.appendTo(append(dst, '}'))
 }
 
 // count returns how many pairs and queues there are, roughly.

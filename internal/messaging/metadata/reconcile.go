@@ -182,7 +182,9 @@ func (t *Topics) consumers() (groups []string) {
 // only logged, because deleting a group leaves its offsets behind.
 func (g *Groups) Reconcile(topics *Topics, offsets *Offsets) {
 	// Java's offsets of broadcasting groups have a second @ in their key.
-	names := offsets.names(func(p pair) (string, bool) { return p.group, servable(p.group) && !IsSystemGroup(p.group) })
+	names := namesIn(offsets.shards[:], func(p pair) (string, bool) {
+		return p.group, servable(p.group) && !IsSystemGroup(p.group) && !message.IsLight(p.group)
+	})
 	if g.file.missing {
 		names = append(names, topics.consumers()...)
 	}

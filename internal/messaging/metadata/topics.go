@@ -34,6 +34,8 @@ type Topics struct {
 	system map[string]bool // names, not changed after opening
 	store  Store           // nil before Attach
 
+	servesLight bool // see ServeLight
+
 	// mu serialises changes. It is not held while a file is written.
 	mu      sync.Mutex
 	version remoting.DataVersion // guarded by mu
@@ -163,12 +165,12 @@ func (t *Topics) changedLocked() {
 	t.file.changes.Add(1)
 }
 
-// Get returns the configuration of a topic. It takes no lock and allocates
-// nothing.
+// Get returns the configuration of a topic. It takes no lock, and allocates
+// nothing for an entry of the table.
 func (t *Topics) Get(name string) (*remoting.TopicConfig, bool) {
 	e, ok := t.table.get(name)
 	if !ok {
-		return nil, false
+		return t.getLight(name)
 	}
 	return &e.config, true
 }
