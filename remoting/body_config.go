@@ -156,3 +156,23 @@ func (b *GroupConfigTable) members(o *object) {
 	o.raw("forbiddenTable", &b.ForbiddenTable)
 	mapOf(o, "subscriptionGroupTable", &b.Groups)
 }
+
+// DeleteTopicList is the body of 5002 DELETE_TOPIC_IN_BROKER_LIST.
+type DeleteTopicList struct {
+	Topics []string
+}
+
+func (b *DeleteTopicList) members(o *object) {
+	o.strs("topicList", &b.Topics)
+}
+
+// DeleteGroupList is the body of 5003 DELETE_SUBSCRIPTION_GROUP_LIST.
+type DeleteGroupList struct {
+	Groups      []string
+	CleanOffset bool
+}
+
+func (b *DeleteGroupList) members(o *object) {
+	o.boolean("cleanOffset", &b.CleanOffset)
+	o.strs("groupNameList", &b.Groups)
+}

@@ -106,6 +106,8 @@ const (
 	ReqExchangeBrokerHAInfo             int32 = 906
 	ReqGetBrokerEpochCache              int32 = 1007
 	ReqGetBrokerHAStatus                int32 = 907
+	ReqDeleteTopicInBrokerList          int32 = 5002
+	ReqDeleteSubscriptionGroupList      int32 = 5003
 	ReqGetQueueEnds                     int32 = 60100 // between Gantry's replicas; not in RocketMQ
 	ReqGetTablesVersion                 int32 = 60110 // likewise
 	ReqGetTableChanges                  int32 = 60111 // likewise
@@ -121,6 +123,15 @@ const (
 	ReqNotification                     int32 = 200054
 	ReqPollingInfo                      int32 = 200055
 	ReqPopRollback                      int32 = 200056
+	ReqPopLiteMessage                   int32 = 200070
+	ReqLiteSubscriptionCtl              int32 = 200071
+	ReqNotifyUnsubscribeLite            int32 = 200073
+	ReqGetBrokerLiteInfo                int32 = 200074
+	ReqGetParentTopicInfo               int32 = 200075
+	ReqGetLiteTopicInfo                 int32 = 200076
+	ReqGetLiteClientInfo                int32 = 200077
+	ReqGetLiteGroupInfo                 int32 = 200078
+	ReqTriggerLiteDispatch              int32 = 200079
 	ReqBatchAckMessage                  int32 = 200151
 )
 
@@ -160,6 +171,8 @@ const (
 	CodeNotLeaderForQueue         int32 = 501
 	CodeIllegalOperation          int32 = 604
 	CodeGoAway                    int32 = 1500
+	CodeLMQQuotaExceeded          int32 = 2017
+	CodeLiteQuotaExceeded         int32 = 2018
 )
 
 // Request codes for features that only Java's store has.
@@ -356,6 +369,8 @@ var requestCodes = []CodeInfo{
 	{3009, "AUTH_GET_ACL", false},
 	{3010, "AUTH_LIST_ACL", false},
 	{ReqSwitchTimerEngine, "SWITCH_TIMER_ENGINE", false},
+	{ReqDeleteTopicInBrokerList, "DELETE_TOPIC_IN_BROKER_LIST", false},
+	{ReqDeleteSubscriptionGroupList, "DELETE_SUBSCRIPTION_GROUP_LIST", false},
 	{ReqGetQueueEnds, "GANTRY_GET_QUEUE_ENDS", false},
 	{ReqGetTablesVersion, "GANTRY_GET_TABLES_VERSION", false},
 	{ReqGetTableChanges, "GANTRY_GET_TABLE_CHANGES", false},
@@ -371,6 +386,15 @@ var requestCodes = []CodeInfo{
 	{ReqNotification, "NOTIFICATION", false},
 	{ReqPollingInfo, "POLLING_INFO", false},
 	{ReqPopRollback, "POP_ROLLBACK", false},
+	{ReqPopLiteMessage, "POP_LITE_MESSAGE", false},
+	{ReqLiteSubscriptionCtl, "LITE_SUBSCRIPTION_CTL", false},
+	{ReqNotifyUnsubscribeLite, "NOTIFY_UNSUBSCRIBE_LITE", false},
+	{ReqGetBrokerLiteInfo, "GET_BROKER_LITE_INFO", false},
+	{ReqGetParentTopicInfo, "GET_PARENT_TOPIC_INFO", false},
+	{ReqGetLiteTopicInfo, "GET_LITE_TOPIC_INFO", false},
+	{ReqGetLiteClientInfo, "GET_LITE_CLIENT_INFO", false},
+	{ReqGetLiteGroupInfo, "GET_LITE_GROUP_INFO", false},
+	{ReqTriggerLiteDispatch, "TRIGGER_LITE_DISPATCH", false},
 	{ReqBatchAckMessage, "BATCH_ACK_MESSAGE", false},
 }
 
@@ -429,6 +453,8 @@ var responseCodes = []CodeInfo{
 	{CodeElectMasterFailed, "CONTROLLER_ELECT_MASTER_FAILED", false},
 	{CodeAlterSyncStateSetFailed, "CONTROLLER_ALTER_SYNC_STATE_SET_FAILED", false},
 	{CodeBrokerIDInvalid, "CONTROLLER_BROKER_ID_INVALID", false},
+	{CodeLMQQuotaExceeded, "LMQ_QUOTA_EXCEEDED", false},
+	{CodeLiteQuotaExceeded, "LITE_SUBSCRIPTION_QUOTA_EXCEEDED", false},
 }
 
 // RequestCodes returns the table of request codes, ordered by code.

@@ -31,6 +31,8 @@ type SearchOffsetRequest struct {
 	QueueID      int32
 	Timestamp    int64  // ms
 	BoundaryType string // lower or upper in any case; absent: lower
+	// LiteTopic, if set, makes the request apply to that lite topic of Topic.
+	LiteTopic string
 }
 
 func (h *SearchOffsetRequest) fields(v *fieldVisitor) {
@@ -38,6 +40,7 @@ func (h *SearchOffsetRequest) fields(v *fieldVisitor) {
 	v.i32("queueId", &h.QueueID)
 	v.i64("timestamp", &h.Timestamp)
 	v.optStr("boundaryType", &h.BoundaryType)
+	v.optStr("liteTopic", &h.LiteTopic)
 }
 
 // OffsetResponse answers 14, 29, 30 and 31.
@@ -170,6 +173,8 @@ type AckMessageRequest struct {
 	QueueID       int32
 	ExtraInfo     string
 	Offset        int64
+	// LiteTopic, if set, makes the request apply to that lite topic of Topic.
+	LiteTopic string
 }
 
 func (h *AckMessageRequest) fields(v *fieldVisitor) {
@@ -178,6 +183,7 @@ func (h *AckMessageRequest) fields(v *fieldVisitor) {
 	v.i32("queueId", &h.QueueID)
 	v.str("extraInfo", &h.ExtraInfo)
 	v.i64("offset", &h.Offset)
+	v.optStr("liteTopic", &h.LiteTopic)
 }
 
 // PeekMessageRequest is the header of 200052 PEEK_MESSAGE.
@@ -200,11 +206,14 @@ func (h *PeekMessageRequest) fields(v *fieldVisitor) {
 type ChangeInvisibleTimeRequest struct {
 	AckMessageRequest
 	InvisibleTime int64
+	// Suspend keeps the next delivery from counting as an attempt.
+	Suspend bool
 }
 
 func (h *ChangeInvisibleTimeRequest) fields(v *fieldVisitor) {
 	h.AckMessageRequest.fields(v)
 	v.i64("invisibleTime", &h.InvisibleTime)
+	v.optBool("suspend", &h.Suspend, false)
 }
 
 // ChangeInvisibleTimeResponse answers 200053.

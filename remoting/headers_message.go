@@ -187,6 +187,8 @@ type PullMessageRequest struct {
 	MaxMsgBytes          int32  // 0: not given
 	RequestSource        int32  // -1: not given
 	ProxyForwardClientID string
+	// LiteTopic, if set, makes the request apply to that lite topic of Topic.
+	LiteTopic string
 }
 
 func (h *PullMessageRequest) fields(v *fieldVisitor) {
@@ -204,6 +206,7 @@ func (h *PullMessageRequest) fields(v *fieldVisitor) {
 	v.optI32("maxMsgBytes", &h.MaxMsgBytes, 0)
 	v.optI32("requestSource", &h.RequestSource, -1)
 	v.optStr("proxyFrowardClientId", &h.ProxyForwardClientID) // upstream's spelling
+	v.optStr("liteTopic", &h.LiteTopic)
 }
 
 // PullMessageResponse answers 11 and 361 with codes 0, 19, 20 and 21.

@@ -90,6 +90,13 @@ var requestHeaders = map[int32]func() Header{
 	ReqPeekMessage:                     newHeader[PeekMessageRequest],
 	ReqChangeMessageInvisibleTime:      newHeader[ChangeInvisibleTimeRequest],
 	ReqNotification:                    newHeader[NotificationRequest],
+	ReqPopLiteMessage:                  newHeader[PopLiteRequest],
+	ReqNotifyUnsubscribeLite:           newHeader[UnsubscribeLiteRequest],
+	ReqGetParentTopicInfo:              newHeader[TopicRequest],
+	ReqGetLiteTopicInfo:                newHeader[LiteTopicRequest],
+	ReqGetLiteClientInfo:               newHeader[LiteClientRequest],
+	ReqGetLiteGroupInfo:                newHeader[LiteGroupRequest],
+	ReqTriggerLiteDispatch:             newHeader[LiteDispatchRequest],
 }
 
 // responseHeaders has the header of the successful answer to each request code
@@ -127,6 +134,7 @@ var responseHeaders = map[int32]func() Header{
 	ReqApplyBrokerID:                 newHeader[ReplicaGroup],
 	ReqPopMessage:                    newHeader[PopMessageResponse],
 	ReqChangeMessageInvisibleTime:    newHeader[ChangeInvisibleTimeResponse],
+	ReqPopLiteMessage:                newHeader[PopLiteResponse],
 }
 
 // RequestHeader returns an empty header for requests with code, nil if they have no
