@@ -1,5 +1,5 @@
-// Package rocksread lists the keys and values of a RocksDB database that no process has
-// open. It reads what RocketMQ's brokers write, and never changes a file.
+// Package rocksread lists the keys and values of a RocksDB database.
+// It reads what RocketMQ's brokers write, and never changes a file.
 // docs/internals/format/rocksdb.md describes the bytes.
 //
 // A scan merges the tables of a column family with the write-ahead logs. It holds the
@@ -30,7 +30,6 @@ const Default = "default"
 
 const (
 	currentFile    = "CURRENT"
-	lockFile       = "LOCK"
 	manifestPrefix = "MANIFEST-"
 	tableSuffix    = ".sst"
 	logSuffix      = ".log"
@@ -57,14 +56,9 @@ func Exists(fsys vfs.FS, dir string) (bool, error) {
 	}), err
 }
 
-// Open reads the manifest of the database in dir. If a process has the database open,
-// the error wraps base.ErrLocked.
+// Open reads the manifest of the database in dir. It takes no lock. While a broker runs, a
+// scan may fail or give an older state, so a caller that needs all keys locks the store.
 func Open(fsys vfs.FS, dir string) (*DB, error) {
-	if locked, err := fsys.Locked(filepath.Join(dir, lockFile)); err != nil {
-		return nil, err
-	} else if locked {
-		return nil, fmt.Errorf("the RocksDB database %s is %w", dir, base.ErrLocked)
-	}
 	current := filepath.Join(dir, currentFile)
 	text, err := vfs.ReadFile(fsys, current, 4096)
 	if err != nil {

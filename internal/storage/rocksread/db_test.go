@@ -1,13 +1,11 @@
 package rocksread
 
 import (
-	"errors"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/testkit/golden"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -72,16 +70,6 @@ func TestWhatACrashLeavesIsIgnored(t *testing.T) {
 		if got, err := db.list(t); err != nil || !slices.Equal(got, []string{"default 62 31\n"}) {
 			t.Errorf("%s: got %q, %v", name, got, err)
 		}
-	}
-}
-
-func TestDatabaseInUse(t *testing.T) {
-	fsys := valid().write(t)
-	lock, err := fsys.Lock(filepath.Join(testDir, lockFile))
-	must(t, err)
-	defer lock.Close()
-	if _, err := Open(fsys, testDir); !errors.Is(err, base.ErrLocked) {
-		t.Error(err)
 	}
 }
 
