@@ -3,7 +3,6 @@ package access
 import (
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 )
 
@@ -24,9 +23,8 @@ func (c *Control) checkUsersExist() error {
 	if len(c.rules.Load().users) > 0 {
 		return nil
 	}
-	rocksDB := filepath.Join(c.env.Dir, "users")
-	if _, err := c.env.FS.Stat(rocksDB); err == nil {
-		c.env.Log.Warn("a Java broker's users and policies are in RocksDB and are not read; copyUser and copyAcl fetch them from a running broker", "dir", rocksDB)
+	if java, err := c.javaUsers(); err != nil || java.Len() > 0 { // Prepare imports them
+		return err
 	}
 	if c.cfg.InitUser == "" && c.cfg.InnerCredentials == "" && !c.cfg.Migrate {
 		return errors.New(`authenticationEnabled=true and authorizationEnabled=true need a user: set initAuthenticationUser={"username":"…","password":"…"}`)
@@ -34,14 +32,18 @@ func (c *Control) checkUsersExist() error {
 	return nil
 }
 
-// Prepare creates the users that the settings ask for. Call it once the server owns
-// its directory: it reads the users again, which the last owner may have changed.
+// Prepare imports a Java broker's users and creates those that the settings ask for.
+// Call it once the server owns its directory: it reads the users again,
+// which the last owner may have changed.
 func (c *Control) Prepare() error {
 	if c == nil || !c.cfg.hasUsers() {
 		return nil
 	}
 	c.changing.Lock()
 	defer c.changing.Unlock()
+	if err := c.importJavaUsers(); err != nil {
+		return err
+	}
 	if err := c.loadUsers(); err != nil {
 		return err
 	}
