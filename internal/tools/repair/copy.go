@@ -14,6 +14,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/derive"
 	"github.com/gantrymq/gantry/internal/storage/logwalk"
 	"github.com/gantrymq/gantry/internal/storage/mappedfile"
+	"github.com/gantrymq/gantry/internal/tools/outdir"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
@@ -98,7 +99,7 @@ func (j *job) copyRest(ctx context.Context, quarantineAs string, skip []string) 
 	}
 	for _, e := range entries {
 		path := filepath.Join(j.dir, e.Name)
-		holdsLog := slices.ContainsFunc(j.logDirs, func(dir string) bool { return below(path, dir) })
+		holdsLog := slices.ContainsFunc(j.logDirs, func(dir string) bool { return outdir.Below(path, dir) })
 		switch {
 		case holdsLog, slices.Contains(stateParts, e.Name), slices.Contains(skip, e.Name):
 		case e.Name == "grpc":

@@ -12,6 +12,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/storage/commitlog"
 	"github.com/gantrymq/gantry/internal/storage/logwalk"
+	"github.com/gantrymq/gantry/internal/tools/outdir"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
@@ -63,7 +64,7 @@ func (j *job) makeStore(ctx context.Context, path string, fill func(context.Cont
 		err = j.out.finish()
 	}
 	if err != nil {
-		return errors.Join(err, removeAll(j.fs, j.out.path))
+		return errors.Join(err, outdir.RemoveAll(j.fs, j.out.path))
 	}
 	return nil
 }
@@ -78,7 +79,7 @@ func logDirs(dir string, o *store.Options) (paths, rel []string) {
 	}
 	outside := false
 	for _, p := range slices.Concat(writable, o.ReadOnlyCommitLogDirs) {
-		outside = outside || !below(dir, p) || relative(dir, p) == "."
+		outside = outside || !outdir.Below(dir, p) || relative(dir, p) == "."
 		if p = filepath.Clean(p); !slices.Contains(paths, p) {
 			paths, rel = append(paths, p), append(rel, relative(dir, p))
 		}
@@ -89,16 +90,10 @@ func logDirs(dir string, o *store.Options) (paths, rel []string) {
 	return paths, rel
 }
 
-// below reports whether path is dir or lies below it, by their names alone.
-func below(dir, path string) bool {
-	rel, err := filepath.Rel(dir, path)
-	return err == nil && filepath.IsLocal(rel)
-}
-
 // relative returns a path as reports show it: with slashes, and relative to dir
 // if it lies below.
 func relative(dir, path string) string {
-	if below(dir, path) {
+	if outdir.Below(dir, path) {
 		path, _ = filepath.Rel(dir, path)
 	}
 	return filepath.ToSlash(path)

@@ -8,11 +8,9 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/gantrymq/gantry/internal/tools/outdir"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
-
-// partialSuffix is behind the name of a directory that is being written.
-const partialSuffix = ".partial"
 
 // newDir is a store that is being made. Everything is written below
 // NEW.partial, which gets its name when it is whole and on stable storage: a
@@ -30,57 +28,19 @@ type newDir struct {
 // directory, and must not lie in the store source.
 func makeNewDir(fsys vfs.FS, source, final string) (*newDir, error) {
 	final = filepath.Clean(final)
-	d := &newDir{fs: fsys, final: final, path: final + partialSuffix, dirs: map[string]bool{}}
-	for _, path := range []string{final, d.path} {
-		if below(realPath(source), realPath(path)) {
-			return nil, fmt.Errorf("%s lies inside the store %s, which must not change", path, source)
-		}
+	d := &newDir{fs: fsys, final: final, path: final + outdir.PartialSuffix, dirs: map[string]bool{}}
+	if err := outdir.Check(fsys, final, source); err != nil {
+		return nil, err
 	}
 	if _, err := fsys.Stat(d.path); err == nil {
 		return nil, fmt.Errorf("%s: an earlier run left it, or another one is at work; remove it first: %w", d.path, fs.ErrExist)
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	e, err := fsys.Stat(final)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-	case err != nil:
+	if err := outdir.FreeName(fsys, final); err != nil {
 		return nil, err
-	case !e.IsDir():
-		return nil, fmt.Errorf("%s is not a directory: %w", final, fs.ErrExist)
-	default:
-		entries, err := fsys.List(final)
-		if err != nil {
-			return nil, err
-		}
-		if len(entries) > 0 {
-			return nil, fmt.Errorf("%s is not empty: %w", final, fs.ErrExist)
-		}
-		// The rename at the end needs the name, so a mount point fails now.
-		if err := fsys.Remove(final); err != nil {
-			return nil, fmt.Errorf("%s exists and cannot be replaced, name a directory that does not: %w", final, err)
-		}
 	}
 	return d, fsys.MkdirAll(d.path)
-}
-
-// realPath returns the absolute path of a name with symbolic links resolved, as
-// far as it exists.
-func realPath(name string) string {
-	abs, err := filepath.Abs(name)
-	if err != nil {
-		return filepath.Clean(name)
-	}
-	for head, tail := abs, ""; ; {
-		if real, err := filepath.EvalSymlinks(head); err == nil {
-			return filepath.Join(real, tail)
-		}
-		parent := filepath.Dir(head)
-		if parent == head {
-			return abs
-		}
-		head, tail = parent, filepath.Join(filepath.Base(head), tail)
-	}
 }
 
 // at is the path of a slash-separated name in the new directory.
@@ -162,34 +122,4 @@ func (d *newDir) finish() error {
 		return fmt.Errorf("%s is complete but cannot be renamed: %w", d.path, err)
 	}
 	return d.fs.SyncDir(filepath.Dir(d.final))
-}
-
-// removeAll removes a name and everything below it. What is missing is fine.
-func removeAll(fsys vfs.FS, name string) error {
-	e, err := fsys.Stat(name)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	if e.IsDir() {
-		entries, err := fsys.List(name)
-		if err != nil {
-			return err
-		}
-		for _, e := range entries {
-			if err := removeAll(fsys, filepath.Join(name, e.Name)); err != nil {
-				return err
-			}
-		}
-	}
-	err = fsys.Remove(name)
-	if err != nil && fsys.Remove(filepath.Join(name, vfs.LostAndFound)) == nil { // List leaves it out
-		err = fsys.Remove(name)
-	}
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	return err
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/commitlog"
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/internal/storage/derive"
+	"github.com/gantrymq/gantry/internal/tools/outdir"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -301,7 +302,7 @@ func (r *rebuilder) inPlace(ctx context.Context) (err error) {
 		return err
 	}
 	if err := r.replay(ctx, fresh, log, log); err != nil {
-		return errors.Join(err, removeAll(r.fs, staging))
+		return errors.Join(err, outdir.RemoveAll(r.fs, staging))
 	}
 	if err := r.swap(staging); err != nil {
 		return err
@@ -309,7 +310,7 @@ func (r *rebuilder) inPlace(ctx context.Context) (err error) {
 	if err := r.writeCheckpoint(ctx, r.dir); err != nil {
 		return err
 	}
-	if err := removeAll(r.fs, staging); err != nil {
+	if err := outdir.RemoveAll(r.fs, staging); err != nil {
 		return err
 	}
 	return r.fs.SyncDir(r.dir)
@@ -372,7 +373,7 @@ func (r *rebuilder) bringBack() error {
 			return err
 		}
 	}
-	if err := removeAll(r.fs, staging); err != nil {
+	if err := outdir.RemoveAll(r.fs, staging); err != nil {
 		return err
 	}
 	return r.fs.SyncDir(r.dir)

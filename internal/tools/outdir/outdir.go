@@ -1,0 +1,106 @@
+// Package outdir has the rules for a directory into which a tool writes a new store.
+package outdir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/gantrymq/gantry/internal/vfs"
+)
+
+// PartialSuffix follows the name of a directory that is being written.
+const PartialSuffix = ".partial"
+
+// Check fails unless out is missing or an empty directory, and lies outside the sources.
+func Check(fsys vfs.FS, out string, sources ...string) error {
+	for _, source := range sources {
+		for _, path := range []string{out, out + PartialSuffix} {
+			if Below(realPath(source), realPath(path)) {
+				return fmt.Errorf("%s lies inside the store %s, which must not change", path, source)
+			}
+		}
+	}
+	e, err := fsys.Stat(out)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err != nil:
+		return err
+	case !e.IsDir():
+		return fmt.Errorf("%s is not a directory: %w", out, fs.ErrExist)
+	}
+	entries, err := fsys.List(out)
+	if len(entries) > 0 {
+		return fmt.Errorf("%s is not empty: %w", out, fs.ErrExist)
+	}
+	return err
+}
+
+// FreeName removes the empty directory out, if there is one. The rename at the end of the
+// work needs the name, so a mount point fails now.
+func FreeName(fsys vfs.FS, out string) error {
+	if _, err := fsys.Stat(out); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err := fsys.Remove(out); err != nil {
+		return fmt.Errorf("%s exists and cannot be replaced, name a directory that does not: %w", out, err)
+	}
+	return nil
+}
+
+// Below reports whether path is dir or lies below it, by their names alone.
+func Below(dir, path string) bool {
+	rel, err := filepath.Rel(dir, path)
+	return err == nil && filepath.IsLocal(rel)
+}
+
+// realPath returns the absolute path of a name with symbolic links resolved, as
+// far as it exists.
+func realPath(name string) string {
+	abs, err := filepath.Abs(name)
+	if err != nil {
+		return filepath.Clean(name)
+	}
+	for head, tail := abs, ""; ; {
+		if real, err := filepath.EvalSymlinks(head); err == nil {
+			return filepath.Join(real, tail)
+		}
+		parent := filepath.Dir(head)
+		if parent == head {
+			return abs
+		}
+		head, tail = parent, filepath.Join(filepath.Base(head), tail)
+	}
+}
+
+// RemoveAll removes a name and everything below it. What is missing is fine.
+func RemoveAll(fsys vfs.FS, name string) error {
+	e, err := fsys.Stat(name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if e.IsDir() {
+		entries, err := fsys.List(name)
+		if err != nil {
+			return err
+		}
+		for _, e := range entries {
+			if err := RemoveAll(fsys, filepath.Join(name, e.Name)); err != nil {
+				return err
+			}
+		}
+	}
+	err = fsys.Remove(name)
+	if err != nil && fsys.Remove(filepath.Join(name, vfs.LostAndFound)) == nil { // List leaves it out
+		err = fsys.Remove(name)
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
