@@ -25,13 +25,16 @@ import (
 type derivation struct {
 	*job
 	*shape
-	log   *commitlog.Log
-	topic string // only the queues of this one; empty: of all
+	log   *commitlog.Log // nil in a Deriver
+	topic string         // only the queues of this one; empty: of all
 	// correct changes the place that a record states. When it is nil the log must
 	// not change, and such a record is dropped.
 	correct func(q queueName, u derive.Unit, reason string) error
 	// drop is told of a record that gets no unit.
 	drop func(queueName, derive.Unit)
+
+	logMin      message.PhysicalOffset
+	logFileSize int64
 
 	queues *derive.Queues // nil: they are not made
 	index  *indexer       // likewise
@@ -69,6 +72,24 @@ type offsetGap struct{ from, to message.QueueOffset }
 // first place without a valid record. step names the work in progress reports.
 // The caller calls discard at the end, also after an error.
 func (d *derivation) run(ctx context.Context, dir, step string, queues, index bool) (err error) {
+	d.logMin, d.logFileSize = d.log.Min(), d.log.FileSize()
+	if err := d.begin(ctx, dir, queues, index); err != nil {
+		return err
+	}
+	o := commitlog.ScanOptions{Check: recoveryCheck, Progress: func(done, total int64) { d.step(step, total)(done) }}
+	var failed error // of queues or index, not of the log
+	d.end, err = d.log.ScanAhead(ctx, d.log.Min(), d.log.End(), o, func(v *message.View) error {
+		failed = d.take(v)
+		return failed
+	})
+	if failed != nil || err != nil && !errors.Is(err, base.ErrCorrupt) {
+		return err
+	}
+	return d.settleAll()
+}
+
+// begin creates empty queues, an empty index or both below dir.
+func (d *derivation) begin(ctx context.Context, dir string, queues, index bool) (err error) {
 	d.states, d.last.Physical = map[queueKey]*queueState{}, -1
 	if queues {
 		o := consumequeue.Options{FS: d.fs, MaxGap: max(consumequeue.DefaultMaxGap, d.sum.DamagedBytes/minFiller)}
@@ -85,15 +106,11 @@ func (d *derivation) run(ctx context.Context, dir, step string, queues, index bo
 			return err
 		}
 	}
-	o := commitlog.ScanOptions{Check: recoveryCheck, Progress: func(done, total int64) { d.step(step, total)(done) }}
-	var failed error // of queues or index, not of the log
-	d.end, err = d.log.ScanAhead(ctx, d.log.Min(), d.log.End(), o, func(v *message.View) error {
-		failed = d.take(v)
-		return failed
-	})
-	if failed != nil || err != nil && !errors.Is(err, base.ErrCorrupt) {
-		return err
-	}
+	return nil
+}
+
+// settleAll places the records that are still held at the end of the log.
+func (d *derivation) settleAll() error {
 	for _, q := range d.sorted() {
 		if err := d.settleEnd(q); err != nil {
 			return err
@@ -169,7 +186,7 @@ func (d *derivation) finish(ctx context.Context) (checkpoint.Values, *checkpoint
 	last := d.last
 	v := checkpoint.Values{PhysicTime: last.StoreTime, LogicsTime: last.StoreTime, Confirm: max(last.Physical, 0), LogicsPhysical: d.lastQueued}
 	e := &checkpoint.Ext{DispatchedTo: d.end, FlushedTo: d.end, LastRecord: last.Physical, LastStoreTime: last.StoreTime, Clean: true}
-	if size := message.PhysicalOffset(d.log.FileSize()); last.Physical >= 0 {
+	if size := message.PhysicalOffset(d.logFileSize); last.Physical >= 0 {
 		// Opening accepts one blank record behind the last record, no more.
 		e.DispatchedTo = min(d.end, (last.Physical/size+1)*size)
 	}

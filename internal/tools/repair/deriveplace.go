@@ -234,7 +234,7 @@ func (d *derivation) fileStart(slot message.QueueOffset) message.QueueOffset {
 // simple queue's first record in the same file, so that the file stays as it was.
 func (d *derivation) carryBefore(q *queueState, first message.QueueOffset) error {
 	from := first
-	for limit := d.log.Min(); q.kind == consumequeue.Simple && from > d.fileStart(first); from-- {
+	for limit := d.logMin; q.kind == consumequeue.Simple && from > d.fileStart(first); from-- {
 		u := q.old.at(from - 1)
 		if !u.Valid() || u.End() > limit {
 			break
@@ -271,7 +271,7 @@ func (d *derivation) carryExpired(ctx context.Context, rest func(*queueState, me
 			continue
 		}
 		first := q.old.skip(q.old.firstSlot(), func(u derive.Unit) bool { return u.Simple().IsFill() })
-		end := q.old.skip(first, func(u derive.Unit) bool { return u.Valid() && u.End() <= d.log.Min() })
+		end := q.old.skip(first, func(u derive.Unit) bool { return u.Valid() && u.End() <= d.logMin })
 		if end > first {
 			from := end - 1
 			if q.kind == consumequeue.Simple {

@@ -36,6 +36,7 @@ type shape struct {
 
 // readShape reads the shape of the source; options that are set win. Files that
 // cannot be read are ignored here: verify reports them. The caller closes reader.
+// log may be nil.
 func (j *job) readShape(ctx context.Context, log *commitlog.Log) (s *shape, err error) {
 	o := &j.store
 	s = &shape{old: map[queueName]*oldQueue{}, reader: consumequeue.RawReader{Open: j.open}, isBatch: o.IsBatchTopic}
@@ -78,7 +79,7 @@ func (j *job) readShape(ctx context.Context, log *commitlog.Log) (s *shape, err 
 	s.removed = removed.Table
 	indexDir := filepath.Join(j.dir, derive.IndexDir)
 	s.geometry, _ = indexfile.Geometry{Slots: o.IndexSlots, Entries: o.IndexEntries}.Complete(j.fs, indexDir)
-	s.tags = !o.NoTagIndex && indexedTags(j.fs, indexDir, s.geometry, log)
+	s.tags = !o.NoTagIndex && (log == nil || indexedTags(j.fs, indexDir, s.geometry, log))
 	s.delays, err = message.ParseDelayLevels(cmp.Or(o.DelayLevels, message.DefaultDelayLevels))
 	return s, cmp.Or(err, ctx.Err())
 }
