@@ -1,0 +1,158 @@
+package convert
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/tools/dledger"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
+)
+
+// member is a source, and the end of its DLedger log.
+type member struct {
+	*source
+	last     dledger.Entry
+	lastFile int // the file that holds last
+}
+
+// choose returns the source to convert. Among the members of a group it is the one that Raft
+// would elect: if a majority is given, that one has every committed entry.
+func choose(ctx context.Context, sources []*source) (*source, error) {
+	if len(sources) == 1 {
+		judgeMajority(sources[0], 1)
+		return sources[0], nil
+	}
+	report := sources[0].report
+	var members []member
+	for i, s := range sources {
+		if !s.isDLedger() {
+			return nil, fmt.Errorf("%s has no DLedger log; several sources must be members of one DLedger group", s.dir)
+		}
+		if twin := slices.IndexFunc(members, func(m member) bool { return m.id() == s.id() }); twin >= 0 {
+			return nil, fmt.Errorf("%s and %s are both member %s; name each member of one group once", members[twin].dir, s.dir, s.id())
+		}
+		s.store.Progress(store.Progress{Step: "comparing the members", Done: int64(i), Total: int64(len(sources)), Unit: "members"})
+		m, err := readMember(ctx, s)
+		if err != nil {
+			return nil, adviseOtherMember(err)
+		}
+		members = append(members, m)
+		report.Members = append(report.Members, Member{s.dir, s.id(), m.last.Term, m.last.Index, s.state.Committed})
+	}
+	slices.SortStableFunc(members, func(a, b member) int {
+		return cmp.Or(cmp.Compare(b.last.Term, a.last.Term), cmp.Compare(b.last.Index, a.last.Index), cmp.Compare(b.ledIn(), a.ledIn()))
+	})
+	best := members[0]
+	report.Choice = best.advantage(members[1])
+	for _, m := range members[1:] {
+		if err := best.compare(ctx, m); err != nil {
+			return nil, err
+		}
+		best.state.Committed = max(best.state.Committed, m.state.Committed)
+	}
+	judgeMajority(best.source, len(members))
+	return best.source, nil
+}
+
+// adviseOtherMember adds the way out to an error about a damaged DLedger log.
+func adviseOtherMember(err error) error {
+	if errors.Is(err, base.ErrCorrupt) {
+		return fmt.Errorf("%w; leave this member out, and convert the others of its group", err)
+	}
+	return err
+}
+
+// readMember finds the last entry. It reads only the last file that has entries.
+func readMember(ctx context.Context, s *source) (member, error) {
+	r := s.entryReader()
+	defer r.Close()
+	for i := range slices.Backward(s.entries.files) {
+		tail, err := r.Walk(ctx, i, func(dledger.Entry, *message.View) error { return nil })
+		if err != nil || tail.Last != dledger.None {
+			return member{s, tail.Last, i}, err
+		}
+	}
+	return member{s, dledger.None, 0}, nil
+}
+
+// ledIn returns the member's last term if it voted for itself then, as a leader has, or -1.
+func (s *source) ledIn() int64 {
+	if s.state.VotedFor != s.id() {
+		return -1
+	}
+	return s.state.Term
+}
+
+// advantage says why m comes before the second best member.
+func (m member) advantage(next member) string {
+	switch {
+	case m.last.Term > next.last.Term:
+		return fmt.Sprintf("its last entry has the highest term, %d", m.last.Term)
+	case m.last.Index > next.last.Index:
+		return fmt.Sprintf("its last entry has the highest index, %d, of the highest term, %d", m.last.Index, m.last.Term)
+	case m.ledIn() > next.ledIn():
+		return fmt.Sprintf("no member has a later entry, and it voted for itself in term %d, as the leader does", m.ledIn())
+	}
+	return "no member has a later entry, and it was named first"
+}
+
+// compare checks the entries in the last file of other against m's. Raft lets two logs differ
+// only in uncommitted entries, and never in entries of the same index and term.
+func (m member) compare(ctx context.Context, other member) error {
+	if other.last == dledger.None {
+		return nil
+	}
+	ours, theirs := m.entryReader(), other.entryReader()
+	defer ours.Close()
+	defer theirs.Close()
+	dropped := 0
+	_, err := theirs.Walk(ctx, other.lastFile, func(e dledger.Entry, v *message.View) error {
+		if e.Position < m.entries.files[0].Start { // expired at m
+			return nil
+		}
+		own, ownView, err := ours.At(e.Position)
+		switch {
+		case err != nil:
+			return err
+		case own == e && (e.Empty() || bytes.Equal(v.Record(), ownView.Record())):
+			return nil
+		case e.Index <= other.state.Committed || e.Term == m.last.Term || own.Index == e.Index && own.Term == e.Term:
+			return other.corruptf(e.Position, "the members disagree: entry %d of term %d differs from %s; they are not of one group, or one is damaged; check each alone with --dry-run",
+				e.Index, e.Term, m.place(e.Position))
+		}
+		dropped++
+		return nil
+	})
+	if dropped > 0 {
+		m.report.note("Entries that only %s has are left out (%d): a later leader replaced them, so they were never acknowledged.", other.dir, dropped)
+	}
+	return err
+}
+
+// judgeMajority reports what may be missing because s was chosen among only so many members.
+func judgeMajority(s *source, given int) {
+	if !s.isDLedger() {
+		return
+	}
+	peers, _ := s.setting(settingPeers)
+	size := len(strings.FieldsFunc(peers, func(r rune) bool { return r == ';' }))
+	follower := s.state.VotedFor != "" && s.state.VotedFor != s.id()
+	switch {
+	case follower && given == 1:
+		s.report.obstacle(obstacleMinority, "%s was a follower (it voted for %s), and may lack acknowledged messages; name the other members too", s.dir, s.state.VotedFor)
+	case (s.crashed || follower) && given <= size/2:
+		s.report.obstacle(obstacleMinority, "%d of %d members are no majority, and the others may have acknowledged messages that %s lacks; name them too", given, size, s.dir)
+	case given == 1 && size != 1:
+		s.report.note("Only one member was read. Unless it was the last leader, name a majority of its group.")
+	}
+	if follower {
+		s.report.note("%s was a follower: its topics, groups and offsets are copies that lag by some seconds, so consumers may get messages again.", s.dir)
+	}
+}

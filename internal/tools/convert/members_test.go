@@ -1,0 +1,58 @@
+package convert
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
+)
+
+// Each case changes two members of a group of three that have committed a to g under n1.
+func TestMembers(t *testing.T) {
+	for _, c := range []struct {
+		name         string
+		change       func(n0, n1 *testMember)
+		chosen, more string
+		says         string // in the reason or the error
+	}{
+		{"equal logs", func(_, _ *testMember) {}, "n1", "", "voted for itself"},
+		{"longer log", func(n0, n1 *testMember) { n0.send("T", "hi"); n1.send("T", "h") }, "n0", "hi", "highest index, 8"},
+		{"term before length", func(n0, n1 *testMember) { n0.term++; n0.send("T", "h"); n1.send("T", "xyz") }, "n0", "h", "highest term, 2"},
+		{"one term, two entries", func(n0, n1 *testMember) { n0.send("T", "h"); n1.send("T", "x") }, "", "", "disagree: entry 7"},
+		{"committed entry replaced", func(n0, n1 *testMember) { n0.term++; n0.send("T", "h"); n1.send("T", "x").commit("n1") }, "", "", "disagree: entry 7"},
+		{"the only copy of a committed entry is torn", func(n0, _ *testMember) {
+			n0.send("T", "h").commit("n1").writeLog(n0.starts[7], make([]byte, 60))
+		}, "", "", "--accept lost-tail"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			mem := memfs.New()
+			n0 := newTestMember(t, mem, "n0").send("T", "abcdefg").commit("n1")
+			n1 := newTestMember(t, mem, "n1").send("T", "abcdefg").commit("n1")
+			c.change(n0, n1)
+			o := testOptions(mem, n0.dir, n1.dir)
+			o.Setting = settingsOf(map[string]string{settingPeers: "n0-a:1;n1-b:1;n2-c:1"})
+			report, err := Convert(t.Context(), o)
+			if c.chosen == "" {
+				if err == nil || !strings.Contains(err.Error(), c.says) {
+					t.Fatalf("got %v, want %q", err, c.says)
+				}
+				return
+			}
+			must(t, err)
+			if got := content(t, mem); got != "T@0:abcdefg"+c.more || report.Source[1:] != c.chosen || !strings.Contains(report.Choice, c.says) {
+				t.Errorf("%s, %+v", got, report)
+			}
+		})
+	}
+}
+
+func TestCrashedMemberNeedsMajority(t *testing.T) {
+	mem := memfs.New()
+	m := newTestMember(t, mem, "n0").send("T", "a").commit("n0")
+	m.text("abort", "")
+	o := testOptions(mem, m.dir)
+	o.Setting = settingsOf(map[string]string{settingPeers: "n0-a:1;n1-b:1;n2-c:1"})
+	if report, err := Convert(t.Context(), o); err == nil || report.Obstacles[0].Name != obstacleMinority {
+		t.Errorf("%v, %+v", err, report)
+	}
+}
