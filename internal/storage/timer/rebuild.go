@@ -110,6 +110,9 @@ func (c *rebuildCounts) count(v *message.View) bool {
 			c.duplicates[id] = t
 		}
 	}
+	if r.replaces {
+		c.duplicates[r.digest()] = duplicates{from: r.at}
+	}
 	if !r.delivery && past {
 		id := r.digest()
 		t := c.duplicates[id]

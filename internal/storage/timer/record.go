@@ -12,6 +12,10 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
+// propRollLabel marks the copies that Java's RocksDB engine makes of each pending timer,
+// every hour and without counting them.
+const propRollLabel = "TIMER_ROLL_LABEL"
+
 // maxPrecision is the longest slot that a broker can have, in ms.
 const maxPrecision = 1000
 
@@ -70,14 +74,22 @@ type record struct {
 	stored   int64
 	delivery bool
 	unsorted bool // a Java broker delivered it directly, out of slot order
+	replaces bool // a copy by Java's RocksDB engine, which replaces all earlier records of its identity
 }
 
 // parseRecord parses v if it is a timer, a cancellation or a delivery.
 func parseRecord(v *message.View) (r record, ok bool) {
 	r.delivery = string(v.TopicBytes()) != message.TimerTopic
 	if r.delivery {
-		if _, ok := v.GetProp(propDequeued); !ok {
+		if _, ok := v.GetProp(propSlot); !ok {
 			return r, false
+		}
+		// Java's RocksDB engine does not add propDequeued to a delivery, and removes the real topic.
+		if _, ok := v.GetProp(propDequeued); !ok {
+			if _, ok := v.GetProp(message.PropRealTopic); ok {
+				return r, false
+			}
+			r.unsorted = true
 		}
 	}
 	r.at, r.size, r.stored, r.born, r.bodyCRC = v.PhysicalOffset, v.Size, v.StoreTimestamp, v.BornTimestamp, v.BodyCRC
@@ -101,6 +113,8 @@ func parseRecord(v *message.View) (r record, ok bool) {
 			r.slot = parseNumber(value)
 		case propRolls:
 			r.rolls = parseNumber(value)
+		case propRollLabel:
+			r.replaces = !r.delivery
 		case propEnqueued:
 			r.unsorted = parseNumber(value) == math.MaxInt64
 		}

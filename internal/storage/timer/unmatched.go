@@ -53,8 +53,10 @@ func (o *unmatched) read(ctx context.Context, log Log, to message.PhysicalOffset
 }
 
 func (o *unmatched) add(r *record, readTime int64) {
+	// A copy by Java's RocksDB engine matches no unit. It thus expires as a mismatch, and
+	// the rebuild drops the records that it replaces.
 	id, ok := r.finishes()
-	if !ok {
+	if !ok && !r.replaces {
 		return
 	}
 	if r.delivery && !r.unsorted {
