@@ -11,10 +11,10 @@ import (
 
 // ValidLightName reports whether name can be that of an LMQ (light message queue), or of a group
 // of the same kind. These allow more characters than topics do, because rocketmq-mqtt derives them
-// from MQTT's topics and client ids. An @ would make the key of an offset ambiguous.
-func ValidLightName(name string) bool { return isLightGroup(name) && !strings.ContainsAny(name, `@/\`) }
+// from MQTT's topics and client ids.
+func ValidLightName(name string) bool { return isLightGroup(name) && !strings.ContainsAny(name, `/\`) }
 
-// isLightGroup is ValidLightName for a group, which names no directory and ends the key.
+// isLightGroup is ValidLightName for a group, which names no directory.
 func isLightGroup(name string) bool {
 	return message.IsLight(name) && len(name) <= MaxRetryTopicLength && utf8.ValidString(name) && !strings.ContainsFunc(name, unicode.IsControl)
 }

@@ -23,8 +23,8 @@ func TestLightOffsetsAreWhereJavaKeepsThem(t *testing.T) {
 	o.Commit("%LMQ%g", "T", 1, 2) // Java's table for such groups has no queue ids
 	o.Commit("G", "%LMQ%$Talk$a", 0, 3)
 	o.Commit("H", "%LMQ%$Talk$a", 0, 4)
-	if got := o.Commit("G", "%LMQ%a@b", 0, 1); got != Refused {
-		t.Errorf("a topic with an @: %v", got)
+	if got := o.Commit("G@H", "%LMQ%a@b", 0, 1); got != Refused {
+		t.Errorf("a key that would be read as another: %v", got)
 	}
 	if err := o.Save(); err != nil {
 		t.Fatal(err)
@@ -131,5 +131,24 @@ func TestLiteAttributes(t *testing.T) {
 		if _, err := update(bad); err == nil {
 			t.Errorf("%s is accepted", bad)
 		}
+	}
+}
+
+func TestOnlyChangedOffsetsAreCopied(t *testing.T) {
+	o := openOffsets(t, memfs.New())
+	table, err := ParseOffsets([]byte(`{"lmqOffsetTable":{"%LMQ%a@%LMQ%g":5},"offsetTable":{"T@G":{0:2}}}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	o.Replace(table)
+	copied := o.Changes()
+	o.Commit("%LMQ%g", "%LMQ%a", 0, 5)
+	o.Commit("G", "T", 1, 7)
+	if got, ok := o.ChangedSince(copied); !ok || !cmp.Equal(got, OffsetTable{"T@G": {0: 2, 1: 7}}) {
+		t.Errorf("changed are %v, %v", got, ok)
+	}
+	o.DeleteGroup("%LMQ%g")
+	if _, ok := o.ChangedSince(copied); ok {
+		t.Error("a deletion goes unnoticed")
 	}
 }

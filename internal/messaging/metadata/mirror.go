@@ -4,8 +4,8 @@ import (
 	"maps"
 	"reflect"
 	"slices"
-	"strings"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -111,7 +111,7 @@ func (o *Offsets) Mirror(theirs, before OffsetTable) {
 	o.deleteAll(func(p pair) bool { return before[p.String()] != nil && theirs[p.String()] == nil })
 	for _, revive := range []bool{false, true} { // the revive group comes last; see shard
 		for key, queues := range theirs {
-			topic, group, _ := strings.Cut(key, "@")
+			topic, group, _ := base.SplitOffsetKey(key)
 			if (group == ReviveGroup) != revive {
 				continue
 			}
@@ -154,9 +154,14 @@ func (o *Offsets) Part(from int) (table OffsetTable, next int) {
 // Replace makes the offsets equal to those of another replica, and ends all pending resets.
 func (o *Offsets) Replace(theirs OffsetTable) {
 	o.deleteAll(func(p pair) bool { return len(theirs[p.String()]) == 0 })
+	o.ReplaceSome(theirs)
+}
+
+// ReplaceSome is Replace for a result of ChangedSince. It leaves the other offsets alone.
+func (o *Offsets) ReplaceSome(theirs OffsetTable) {
 	for _, revive := range []bool{false, true} { // the revive group comes last; see shard
 		for key, queues := range theirs {
-			if topic, group, _ := strings.Cut(key, "@"); (group == ReviveGroup) == revive {
+			if topic, group, _ := base.SplitOffsetKey(key); (group == ReviveGroup) == revive {
 				o.replacePair(pair{topic, group}, queues)
 			}
 		}
@@ -174,7 +179,7 @@ func (o *Offsets) replacePair(p pair, queues map[int32]int64) {
 		g.queues = slices.DeleteFunc(g.queues, func(q queueOffset) bool { _, ok := queues[q.id]; return !ok })
 		if freed := before - g.cost(); freed > 0 {
 			o.size.Add(-freed)
-			o.file.changes.Add(1)
+			o.changedLocked(s, g)
 		}
 	}
 	for id, offset := range queues {
@@ -206,7 +211,7 @@ func (o *Offsets) PendingResets() OffsetTable {
 // Rewind lowers the offsets to those of another replica, and to 0 where that has none.
 func (o *Offsets) Rewind(theirs OffsetTable) {
 	for key, queues := range o.Table().OffsetTable {
-		topic, group, _ := strings.Cut(key, "@")
+		topic, group, _ := base.SplitOffsetKey(key)
 		for id := range queues {
 			o.Lower(group, topic, id, theirs[key][id])
 		}
@@ -219,4 +224,18 @@ func (o *Offsets) Lower(group, topic string, queueID int32, limit int64) {
 		o.TakeReset(group, topic, queueID) // one from an earlier role would block the commit
 		o.Commit(group, topic, queueID, limit)
 	}
+}
+
+// ParseOffsets reads a response to GET_ALL_CONSUMER_OFFSET as a file, so that the result includes
+// the table for the groups of LMQs, which a Java broker sends too.
+func ParseOffsets(body []byte) (OffsetTable, error) {
+	var c offsetsContent
+	if err := javajson.Unmarshal(body, &c); err != nil {
+		return nil, err
+	}
+	table := make(OffsetTable, len(c.pairs))
+	for p, queues := range c.pairs {
+		table[p.String()] = (&groupOffsets{queues: queues}).byID()
+	}
+	return table, nil
 }

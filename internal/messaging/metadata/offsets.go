@@ -55,6 +55,9 @@ type pair struct{ topic, group string }
 func (p pair) String() string { return p.topic + "@" + p.group }
 
 func (p pair) valid() bool {
+	if topic, _, _ := base.SplitOffsetKey(p.String()); topic != p.topic {
+		return false
+	}
 	return (servable(p.topic) || ValidLightName(p.topic)) && (p.group != "" && isPlain(p.group) || isLightGroup(p.group))
 }
 
@@ -63,6 +66,8 @@ func (p pair) cost() int64 { return int64(len(p.topic) + len(p.group) + pairCost
 type offsetShard struct {
 	sync.RWMutex
 	pairs map[pair]*groupOffsets
+	// These are Offsets.Changes after the last change and after the last deletion of an offset.
+	changedAt, deletedAt uint64
 }
 
 // groupOffsets are the offsets of a group in one topic, guarded by its shard's
@@ -71,6 +76,8 @@ type groupOffsets struct {
 	queues []queueOffset   // sorted by queue id
 	resets map[int32]int64 // pending, by queue id
 	since  int64           // the end of the commit log at the first commit; 0 if that was before the start
+
+	changedAt uint64 // Offsets.Changes after the last change
 }
 
 type queueOffset struct {
@@ -160,7 +167,7 @@ func (o *Offsets) storeLocked(s *offsetShard, p pair, g *groupOffsets, id int32,
 		if i, found = g.find(id); found {
 			if g.queues[i].offset != offset {
 				g.queues[i].offset = offset
-				o.file.changes.Add(1)
+				o.changedLocked(s, g)
 			}
 			return true
 		}
@@ -181,7 +188,7 @@ func (o *Offsets) storeLocked(s *offsetShard, p pair, g *groupOffsets, id int32,
 		s.pairs[p] = g
 	}
 	g.queues = slices.Insert(g.queues, i, queueOffset{id, offset})
-	o.file.changes.Add(1)
+	o.changedLocked(s, g)
 	return true
 }
 
@@ -205,7 +212,7 @@ func (o *Offsets) Forget(group, topic string, queueID int32) {
 		delete(s.pairs, p)
 		o.size.Add(-p.cost())
 	}
-	o.file.changes.Add(1)
+	s.deletedAt = o.file.changes.Add(1)
 }
 
 // Query returns where a group goes on in a queue: the target of a pending
@@ -356,7 +363,7 @@ func (o *Offsets) Clone(from, to, topic string) bool {
 	}
 	o.deleteLocked(s, target)
 	s.pairs[target] = c
-	o.file.changes.Add(1)
+	o.changedLocked(s, c)
 	return true
 }
 
@@ -402,7 +409,7 @@ func (o *Offsets) deleteLocked(s *offsetShard, p pair) bool {
 	delete(s.pairs, p)
 	o.size.Add(-p.cost() - g.cost())
 	o.resets.Add(-int64(len(g.resets)))
-	o.file.changes.Add(1)
+	s.deletedAt = o.file.changes.Add(1)
 	return true
 }
 

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/base/jsonscan"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -72,9 +73,7 @@ func (c *offsetsContent) UnmarshalJSON(data []byte) error {
 }
 
 func (c *offsetsContent) entry(key string, v []byte) error {
-	// No name of a topic has an @. What upstream keeps for broadcast groups has
-	// a second one, in the part behind.
-	topic, group, ok := strings.Cut(key, "@")
+	topic, group, ok := base.SplitOffsetKey(key)
 	if !ok {
 		c.kept.unserved[key] = slices.Clone(v)
 		if len(c.kept.unserved) > maxUnknown {

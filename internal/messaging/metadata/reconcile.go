@@ -256,7 +256,7 @@ func (o *Offsets) correct(p pair, g *groupOffsets, queues []Queue, crashed bool)
 		o.file.warn("consumer offset is beyond the end of its queue and is set back",
 			"topic", p.topic, "queueID", at.id, "group", p.group, "offset", at.offset, "end", q.End, "next", next)
 		g.queues[i].offset, changed = next, true
-		o.file.changes.Add(1)
+		o.changedLocked(o.shard(p), g)
 	}
 	return changed
 }

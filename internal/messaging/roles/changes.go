@@ -23,10 +23,14 @@ type ChangesRequest struct {
 	Topics uint64 `json:"topics,omitempty"`
 	// Removals asks for the removed topics.
 	Removals bool `json:"removals,omitempty"`
+	// RemovalsFrom makes that one page of them. Earlier releases respond with all.
+	RemovalsFrom *Removal `json:"removalsFrom,omitempty"`
 	// Challenge asks for the users; see access.Control.SealUsers.
 	Challenge string `json:"challenge,omitempty"`
 	// Offsets asks for a part of the consumer offsets; see metadata.Offsets.Part.
 	Offsets *int `json:"offsets,omitempty"`
+	// OffsetsSince is the OffsetChanges of an earlier response. It asks for the offsets changed since.
+	OffsetsSince uint64 `json:"offsetsSince,omitempty"`
 }
 
 // Changes says which tables of a broker have changed, and carries the state for which
@@ -34,20 +38,25 @@ type ChangesRequest struct {
 type Changes struct {
 	// These count the changes of each table since the broker started, from 1, so that 0 is
 	// no count.
-	Topics uint64 `json:"topics"`
-	Groups uint64 `json:"groups"`
-	Static int64  `json:"static"`
+	Topics        uint64 `json:"topics"`
+	Groups        uint64 `json:"groups"`
+	Static        int64  `json:"static"`
+	OffsetChanges uint64 `json:"offsetChanges,omitempty"`
 	// Added is a remoting.TopicConfigTable. It is missing if topics were not only created.
 	Added json.RawMessage `json:"added,omitempty"`
 
 	Resets   metadata.OffsetTable              `json:"resets,omitempty"`
 	Removals map[string]message.PhysicalOffset `json:"removals,omitempty"`
 	Users    []byte                            `json:"users,omitempty"`
+	// NextRemoval begins the next page of Removals, if there is one.
+	NextRemoval *Removal `json:"nextRemoval,omitempty"`
 	// Handover comes with Removals from a master that has paused.
 	Handover *membership.Handover `json:"handover,omitempty"`
 
 	Offsets     metadata.OffsetTable `json:"offsets,omitempty"`
 	NextOffsets int                  `json:"nextOffsets,omitempty"`
+	// OnlyChanged says that Offsets has what OffsetsSince asked for.
+	OnlyChanged bool `json:"onlyChanged,omitempty"`
 }
 
 // Changes responds to a ChangesRequest of another member.
@@ -70,9 +79,16 @@ func (r *Roles) Changes(caller access.Caller, req ChangesRequest) (c Changes, er
 		// Without the removal, a promotion would create that topic again from its queues.
 		r.Ops.AwaitChanges()
 		c.Removals = r.Store.Replication().Removals()
+		if req.RemovalsFrom != nil {
+			c.Removals, c.NextRemoval = pageOfRemovals(c.Removals, *req.RemovalsFrom)
+		}
 		if r.Paused() {
 			c.Handover = r.Clients.Handover()
 		}
+	}
+	c.OffsetChanges = 1 + r.Offsets.Changes()
+	if req.OffsetsSince > 0 {
+		c.Offsets, c.OnlyChanged = r.Offsets.ChangedSince(req.OffsetsSince - 1)
 	}
 	if req.Offsets != nil {
 		c.Offsets, c.NextOffsets = r.Offsets.Part(*req.Offsets)

@@ -3,6 +3,7 @@ package roles
 import (
 	"context"
 	"errors"
+	"maps"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/access"
@@ -20,8 +21,8 @@ type exactMirror struct {
 	ofMaster bool
 
 	theirs Changes // the counts of the last copy; zero before the first
-	// ownTopics and ownGroups are the local counts after the last copy.
-	ownTopics, ownGroups uint64
+	// These are the local counts after the last copy.
+	ownTopics, ownGroups, ownOffsets uint64
 
 	resets   metadata.OffsetTable
 	removals map[string]message.PhysicalOffset
@@ -46,7 +47,7 @@ func (m *exactMirror) copy(ctx context.Context, all bool) error {
 	if all {
 		req.Challenge = m.Access.Challenge()
 	}
-	c, err := askChanges(ctx, m.source, req)
+	c, err := askWithRemovals(ctx, m.source, req, m.removals)
 	if err != nil {
 		return err
 	}
@@ -109,7 +110,7 @@ func (m *exactMirror) replaceTopics(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c, err := askChanges(ctx, m.source, ChangesRequest{OfMaster: m.ofMaster, Removals: true})
+	c, err := askWithRemovals(ctx, m.source, ChangesRequest{OfMaster: m.ofMaster, Removals: true}, m.removals)
 	if err != nil {
 		return err
 	}
@@ -140,13 +141,13 @@ func (m *exactMirror) copyGroups(ctx context.Context, c Changes) error {
 }
 
 func (m *exactMirror) RestoreTopics(ctx context.Context, first message.PhysicalOffset) error {
-	c, err := askChanges(ctx, m.source, ChangesRequest{OfMaster: m.ofMaster, Removals: true})
+	c, err := askWithRemovals(ctx, m.source, ChangesRequest{OfMaster: m.ofMaster, Removals: true}, nil)
 	if err != nil {
 		return err
 	}
 	topics, err := m.Store.Replication().UndoRemovals(ctx, c.Removals, first)
 	if len(topics) > 0 {
-		m.Log.Warn("the deletion of these topics never reached the present master, so their messages are back", "topics", topics)
+		m.Log.Warn("the deletion of these topics never reached the present master, so their messages are back", "topics", topics[:min(len(topics), 100)], "count", len(topics))
 	}
 	return err
 }
@@ -155,18 +156,49 @@ func (m *exactMirror) RestoreTopics(ctx context.Context, first message.PhysicalO
 // reset or a deletion. What consumers committed here while the master was away has been
 // fetched by the master, or is delivered again.
 func (m *exactMirror) FetchProgress(ctx context.Context) (apply func(), err error) {
-	offsets, delays, err := fetchProgress(ctx, m.source)
+	c, err := m.fetchOffsets(ctx)
+	if err != nil {
+		return nil, err
+	}
+	delays, err := fetchDelays(ctx, m.source)
 	return func() {
-		m.Offsets.Replace(offsets)
+		switch {
+		case !c.OnlyChanged:
+			m.Offsets.Replace(c.Offsets)
+		case m.Offsets.Changes() == m.ownOffsets:
+			m.Offsets.ReplaceSome(c.Offsets)
+		default:
+			return // an offset has changed here meanwhile, so the next copy takes all
+		}
+		m.theirs.OffsetChanges, m.ownOffsets = c.OffsetChanges, m.Offsets.Changes()
 		m.Store.Replication().SetDelayOffsets(delays)
 		m.pendingResets, m.progress = m.resets, true
 	}, err
+}
+
+// fetchOffsets takes only the changes of a large table, such as that of many LMQs, unless the
+// local one has changed since the last copy.
+func (m *exactMirror) fetchOffsets(ctx context.Context) (c Changes, err error) {
+	if m.Offsets.IsLarge() {
+		req := ChangesRequest{OfMaster: m.ofMaster}
+		if m.Offsets.Changes() == m.ownOffsets {
+			req.OffsetsSince = m.theirs.OffsetChanges
+		}
+		c, err = askChanges(ctx, m.source, req)
+		if err != nil || c.OnlyChanged {
+			return c, err
+		}
+	}
+	c.Offsets, err = fetchOffsets(ctx, m.source)
+	return c, err
 }
 
 func (m *exactMirror) Save(ctx context.Context) (complete bool, err error) {
 	if err := m.Ops.AddRemovals(ctx, m.removals); err != nil {
 		return false, err
 	}
+	first, _ := m.Store.Range()
+	maps.DeleteFunc(m.removals, func(_ string, at message.PhysicalOffset) bool { return at <= first })
 	return m.progress, m.Offsets.Save()
 }
 
@@ -191,7 +223,7 @@ func (r *Roles) TakeTables(ctx context.Context, slave replica.Peer, first messag
 // CompleteTables implements replica.Broker.
 func (r *Roles) CompleteTables(ctx context.Context, slave replica.Peer, removals bool) error {
 	req := ChangesRequest{Removals: removals, Challenge: r.Access.Challenge()}
-	c, err := askChanges(ctx, slave, req)
+	c, err := askWithRemovals(ctx, slave, req, nil)
 	if err != nil {
 		return err
 	}

@@ -1,12 +1,13 @@
 package roles
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"maps"
-	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/call"
@@ -142,22 +143,30 @@ func fetchProgress(ctx context.Context, from replica.Peer) (metadata.OffsetTable
 	if err != nil {
 		return nil, nil, err
 	}
+	delays, err := fetchDelays(ctx, from)
+	return offsets, delays, err
+}
+
+func fetchDelays(ctx context.Context, from replica.Peer) (map[int]message.QueueOffset, error) {
 	var delays remoting.DelayOffsets
 	if _, err := from.Ask(ctx, remoting.ReqGetAllDelayOffset, nil, &delays); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	levels := make(map[int]message.QueueOffset)
 	for level, next := range delays.OffsetTable {
 		levels[int(level)] = message.QueueOffset(next)
 	}
-	return offsets, levels, nil
+	return levels, nil
 }
 
 // fetchOffsets returns a replica's consumer offsets. RocketMQ's request fails if they exceed a
 // frame. They are then fetched in parts, because a slave without them never gets in sync.
 func fetchOffsets(ctx context.Context, from replica.Peer) (metadata.OffsetTable, error) {
 	var whole remoting.ConsumerOffsets
-	_, wholeErr := from.Ask(ctx, remoting.ReqGetAllConsumerOffset, nil, &whole)
+	resp, wholeErr := from.Ask(ctx, remoting.ReqGetAllConsumerOffset, nil, &whole)
+	if wholeErr == nil && bytes.Contains(resp.Body, []byte(`"lmqOffsetTable"`)) {
+		return metadata.ParseOffsets(resp.Body)
+	}
 	if call.Code(wholeErr) != remoting.CodeSystemError {
 		return whole.OffsetTable, wholeErr
 	}
@@ -203,7 +212,7 @@ func (r *Roles) CatchUpProgress(ctx context.Context, slave replica.Peer, lost bo
 	}
 	// A Java slave keeps the offsets of topics and groups that were deleted.
 	maps.DeleteFunc(offsets, func(key string, _ map[int32]int64) bool {
-		topic, group, _ := strings.Cut(key, "@")
+		topic, group, _ := base.SplitOffsetKey(key)
 		_, hasTopic := r.Topics.Get(topic)
 		_, hasGroup := r.Groups.Get(group)
 		return !hasTopic || !hasGroup && !metadata.IsSystemGroup(group)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -142,7 +141,7 @@ func (s *survey) list(ctx context.Context) (topics []string, err error) {
 		}
 	}
 	for key, queues := range offsets {
-		topic, _, _ := strings.Cut(key, "@")
+		topic, _, _ := base.SplitOffsetKey(key)
 		for id := range queues {
 			want(topic, id)
 		}

@@ -219,9 +219,9 @@ func (c *checker) consumerOffset(s *sink, rel string, path []string, v jsonscan.
 	id := int32(0)
 	switch {
 	case path[0] == "offsetTable":
-		name, group, ok := strings.Cut(path[1], "@")
+		name, group, ok := base.SplitOffsetKey(path[1])
 		if len(path) == 2 {
-			if !ok || name == "" || group == "" || strings.Contains(group, "@") {
+			if !ok || name == "" || group == "" || strings.Contains(group, "@") && !message.IsLight(group) {
 				s.add(ruleConfigTopics, rel, int64(v.Offset), "key %s is not topic@group", quoteShort(path[1]))
 			} else if !c.topicExists(name) {
 				s.add(ruleConfigTopics, rel, int64(v.Offset), "topic %s of key %s does not exist", quoteShort(name), quoteShort(path[1]))
@@ -240,7 +240,7 @@ func (c *checker) consumerOffset(s *sink, rel string, path []string, v jsonscan.
 		}
 		topicName, id = name, int32(n)
 	case path[0] == "lmqOffsetTable" && len(path) == 2:
-		name, _, ok := strings.Cut(path[1], "@")
+		name, _, ok := base.SplitOffsetKey(path[1])
 		if !ok {
 			s.add(ruleConfigTopics, rel, int64(v.Offset), "key %s is not topic@group", quoteShort(path[1]))
 			return
