@@ -25,7 +25,7 @@ index …) written by Gantry or by Java RocketMQ 4.x and 5.x. Sizes are read off
 the files. Those that only read change nothing in it, and refuse a directory
 that a broker holds unless --live is given.`,
 		Example: "  gantry store info ./data",
-	}, a.storeInfo(), a.storeGet(), a.storeQuery(), a.storeOffset(), a.storeGrep(), a.storePut(), a.storeExport(), a.storeImport(), a.storeVerify(), a.storeDiff(), a.storeDump(), a.storeRecover(), a.storeRepair(), a.storeRebuild())
+	}, a.storeInfo(), a.storeGet(), a.storeQuery(), a.storeOffset(), a.storeGrep(), a.storePut(), a.storeExport(), a.storeImport(), a.storeVerify(), a.storeDiff(), a.storeDump(), a.storeRecover(), a.storeRepair(), a.storeRebuild(), a.storeConvert())
 }
 
 // options reads --config and --set into o, for the store in dir, and fills in
@@ -35,7 +35,15 @@ func (a *app) options(o *store.Options, dir string) error {
 	if err != nil {
 		return err
 	}
-	if err := src.Apply(settings.Target{Store: o}, dir); err != nil {
+	return a.applySettings(src, o, dir)
+}
+
+// applySettings is options for settings that have been read. It accepts any value for the names in ignored.
+func (a *app) applySettings(src *settings.Source, o *store.Options, dir string, ignored ...string) error {
+	for _, name := range ignored {
+		src.Take(name)
+	}
+	if err := src.Apply(settings.Target{Store: o}, dir, ignored...); err != nil {
 		return usagef("%v", err)
 	}
 	if err := a.refuseUnusedSet(src, "a store has no such property"); err != nil {

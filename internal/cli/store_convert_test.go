@@ -1,0 +1,40 @@
+package cli
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/gantrymq/gantry/internal/vfs"
+)
+
+func TestStoreConvert(t *testing.T) {
+	b := newBench(t)
+	b.unpack("/old", "takeover/4.9.4-dledger")
+	conf := filepath.Join(t.TempDir(), "broker.conf")
+	text := "\ufeffenableDLegerCommitLog=true\r\ndLegerSelfId=n0\r\nbrokerRole=SLAVE\r\nstorePathRootDir=/was\r\nstorePathCommitLog=/was/commitlog\r\n"
+	if err := os.WriteFile(conf, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	says := func(out string, want ...string) {
+		t.Helper()
+		for _, w := range want {
+			if !strings.Contains(out, w) {
+				t.Errorf("%q is missing in\n%s", w, out)
+			}
+		}
+	}
+	b.must(exitUsage, "store", "convert", "/old")
+	b.must(exitUsage, "store", "convert", "", "--dry-run")
+	says(b.must(0, "store", "convert", "/old", "--dry-run", "--config", conf, "--out", "/新"), "can be converted: 58 messages",
+		"Remove from broker.conf:\n  enableDLegerCommitLog\n  dLegerSelfId\n  storePathCommitLog\n", `\u65B0`, "brokerRole=ASYNC_MASTER")
+
+	if err := vfs.WriteFileAtomic(b.fs, "/old/dledger-n0/checkpoint", []byte("committedIndex=60\n")); err != nil {
+		t.Fatal(err)
+	}
+	says(b.must(exitFound, "store", "convert", "/old", "--out", "/new"), "was not converted", "lost-tail: ", "00000000000000032768@")
+	says(b.must(0, "store", "convert", "/old", "--out", "/new", "--accept", "lost-tail", "--json"), `"converted":true`, `"messages":58`, `"accepted":true`)
+	b.must(0, "store", "verify", "/new")
+	b.must(exitFailed, "store", "convert", "/old", "--out", "/new")
+}
