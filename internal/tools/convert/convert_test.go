@@ -137,6 +137,9 @@ func TestSources(t *testing.T) {
 		{name: "dispatched entry lost", obstacle: obstacleLostTail, want: all, change: func(m *testMember) {
 			m.send("T", "i").writeLog(m.starts[8]+body, []byte("?"))
 		}},
+		{name: "unknown delay levels", obstacle: obstacleDelays, want: message.ScheduleTopic + "@0:d " + all, change: func(m *testMember) {
+			m.put(message.Message{Topic: message.ScheduleTopic, Body: []byte("d"), Properties: message.NewProperties(message.PropDelay, "1")})
+		}},
 		{name: "follower", obstacle: obstacleMinority, want: all, change: func(m *testMember) { m.commit("n1") }},
 		{name: "compaction", obstacle: obstacleCompaction, want: all, change: func(m *testMember) { m.text("compaction/compactionLog/T/0/x", "") }},
 		{name: "tiered storage", obstacle: obstacleTiered, want: all, change: func(m *testMember) { m.text("tieredStore/x", "") }},

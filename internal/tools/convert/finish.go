@@ -70,9 +70,15 @@ func (c *conversion) verify(ctx context.Context, dir string) error {
 	o.Progress = func(done, total int64) {
 		c.store.Progress(store.Progress{Step: "verifying", Done: done, Total: total, Unit: "bytes"})
 	}
+	warnings := 0
 	sum, err := check.Run(ctx, o, func(f check.Finding) {
 		if f.Severity == check.Error {
 			c.report.obstacle(obstacleFindings, "the new store does not pass verification: %s", f)
+		}
+		// A follower may have messages of a topic that its copy of the table lacks.
+		if f.Severity == check.Warning && warnings < maxListed {
+			warnings++
+			c.report.note("Verification: %s.", f)
 		}
 	})
 	if err != nil {

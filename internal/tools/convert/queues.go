@@ -3,12 +3,15 @@ package convert
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"io/fs"
 	"maps"
 	"math"
 	"path/filepath"
 	"slices"
 
 	"github.com/gantrymq/gantry/internal/storage/checkpoint"
+	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/internal/storage/derive"
 	"github.com/gantrymq/gantry/internal/storage/removals"
 	"github.com/gantrymq/gantry/message"
@@ -76,6 +79,9 @@ func newQueueTracker(ctx context.Context, s *source, r *rocks) (*queueTracker, e
 	}
 	t.add(folders.queues)
 	folders.queues = nil
+	if len(t.queues) > 0 && len(s.plain.files)+len(s.entries.files) == 0 {
+		return nil, fmt.Errorf("%s has queues but no log; if the log is elsewhere, give the broker's file with --config: %w", s.dir, fs.ErrNotExist)
+	}
 	return t, nil
 }
 
@@ -136,8 +142,27 @@ func (t *queueTracker) admit(v *message.View, at message.PhysicalOffset) (offset
 		if q.next != q.old.next && count == 1 {
 			t.obstacleAt(v, "has offset %d in the log, but %d in its queue", offset, q.old.next-1)
 		}
+		if q.topic == message.ScheduleTopic {
+			err = t.compareDelay(q, v)
+		}
 	}
-	return offset, true, nil
+	return offset, true, err
+}
+
+// compareDelay checks the delay levels against the last message of a level. A record has
+// only its level, so under other levels than the broker's its new unit would be due at another time.
+func (t *queueTracker) compareDelay(q *trackedQueue, v *message.View) error {
+	raw := t.folders.raw[q.queueKey]
+	if t.store.DelayLevels != "" || raw == nil {
+		return nil
+	}
+	levels, _ := message.ParseDelayLevels(message.DefaultDelayLevels)
+	u, err := t.folders.find(raw, v.PhysicalOffset, q.old.next-1)
+	had, gets := int64(u.Tags)-v.StoreTimestamp, int64(v.TagsCode(levels.Delay))-v.StoreTimestamp
+	if u.Valid() && !consumequeue.IsExtAddress(u.Tags) && had != gets {
+		t.report.obstacle(obstacleDelays, "messages of delay level %d waited %d ms, and would wait %d; give the broker's messageDelayLevel with --config or --set", q.id+1, had, gets)
+	}
+	return err
 }
 
 func (t *queueTracker) obstacleAt(v *message.View, format string, args ...any) {
@@ -227,6 +252,9 @@ func (t *queueTracker) finish(end int64) (expired []*trackedQueue) {
 	}
 	if len(t.removed) > 0 {
 		t.report.note("Messages from before their topic was deleted stay in the log and are not delivered: %s.", listNames(slices.Collect(maps.Keys(t.removed))))
+	}
+	if t.topics[message.ScheduleTopic] != nil && t.store.DelayLevels == "" && len(t.folders.raw) == 0 {
+		t.report.note("Delayed messages get the default delay levels. If the broker had others, convert with its messageDelayLevel.")
 	}
 	if t.renumbered > 0 {
 		t.report.note("Records that stated another offset than their place in the queue now state that place (%d).", t.renumbered)

@@ -67,6 +67,7 @@ const (
 	obstacleLostTail   = "lost-tail"
 	obstacleMinority   = "minority"
 	obstacleQueues     = "queues"
+	obstacleDelays     = "delay-levels"
 	obstacleCompaction = "compaction"
 	obstacleTiered     = "tiered-storage"
 	obstacleFindings   = "findings"
