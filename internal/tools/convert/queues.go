@@ -200,6 +200,10 @@ func (t *queueTracker) hideDeleted(q *trackedQueue, v *message.View, offset mess
 func (t *queueTracker) offsetOf(q *trackedQueue, v *message.View) (offset message.QueueOffset, ok bool, err error) {
 	offset, pos := v.QueueOffset, v.PhysicalOffset
 	switch raw := t.folders.raw[q.queueKey]; {
+	case pos > q.old.last && offset == 0 && raw == nil && !t.isDLedger():
+		// After a kill the queue database lacks its latest changes, also that a topic was
+		// deleted and created again. The queue then begins again, as consumers have seen it.
+		return 0, true, nil
 	case pos > q.old.last && q.next >= 0: // not dispatched yet
 		offset = q.next
 	case pos > q.old.last:

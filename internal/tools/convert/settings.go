@@ -63,7 +63,7 @@ func (c *conversion) adviseSettings(out string) {
 	}
 	if c.isDLedger() { // DLedger has assigned id and role, whatever the file says
 		r.SetSettings = append(r.SetSettings, "brokerId=0")
-		if role, _ := c.setting("brokerRole"); role == "SLAVE" {
+		if role, _ := c.setting("brokerRole"); role != "" && role != "ASYNC_MASTER" { // a SYNC_MASTER needs a slave
 			r.SetSettings = append(r.SetSettings, "brokerRole=ASYNC_MASTER")
 		}
 		r.note("The new store is a master without replicas. Start the other members with empty stores as its slaves, under a controller for fail-over.")
