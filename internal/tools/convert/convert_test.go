@@ -115,7 +115,7 @@ func TestSources(t *testing.T) {
 			m.next["T"] = 0
 			m.send("T", "x")
 		}},
-		{name: "queue lost in a crash", want: all + " U@0:a", change: func(m *testMember) {
+		{name: "queue lost in a crash", obstacle: obstacleMinority, want: all + " U@0:a", change: func(m *testMember) {
 			remove(m.send("U", "a"), "consumequeue/T")
 			m.text("abort", "")
 		}},

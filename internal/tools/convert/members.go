@@ -20,6 +20,7 @@ type member struct {
 	*source
 	last     dledger.Entry
 	lastFile int // the file that holds last
+	votes    int
 }
 
 // choose returns the source to convert. Among the members of a group it is the one that Raft
@@ -43,11 +44,14 @@ func choose(ctx context.Context, sources []*source) (*source, error) {
 		if err != nil {
 			return nil, adviseOtherMember(err)
 		}
+		m.countVotes(sources)
 		members = append(members, m)
 		report.Members = append(report.Members, Member{s.dir, s.id(), m.last.Term, m.last.Index, s.state.Committed})
 	}
+	// Among equal logs the leader is best, because the others have only copies of its offsets.
 	slices.SortStableFunc(members, func(a, b member) int {
-		return cmp.Or(cmp.Compare(b.last.Term, a.last.Term), cmp.Compare(b.last.Index, a.last.Index), cmp.Compare(b.ledIn(), a.ledIn()))
+		return cmp.Or(cmp.Compare(b.last.Term, a.last.Term), cmp.Compare(b.last.Index, a.last.Index),
+			cmp.Compare(b.votes, a.votes), cmp.Compare(b.state.Committed, a.state.Committed))
 	})
 	best := members[0]
 	report.Choice = best.advantage(members[1])
@@ -76,18 +80,20 @@ func readMember(ctx context.Context, s *source) (member, error) {
 	for i := range slices.Backward(s.entries.files) {
 		tail, err := r.Walk(ctx, i, func(dledger.Entry, *message.View) error { return nil })
 		if err != nil || tail.Last != dledger.None {
-			return member{s, tail.Last, i}, err
+			return member{source: s, last: tail.Last, lastFile: i}, err
 		}
 	}
-	return member{s, dledger.None, 0}, nil
+	return member{source: s, last: dledger.None}, nil
 }
 
-// ledIn returns the member's last term if it voted for itself then, as a leader has, or -1.
-func (s *source) ledIn() int64 {
-	if s.state.VotedFor != s.id() {
-		return -1
+// countVotes counts the other members that voted for m in the term of its last entry, or later.
+// Its own vote says nothing: a member that starts votes for itself before it finds the leader.
+func (m *member) countVotes(all []*source) {
+	for _, s := range all {
+		if s != m.source && s.state.VotedFor == m.id() && s.state.Term >= m.last.Term {
+			m.votes++
+		}
 	}
-	return s.state.Term
 }
 
 // advantage says why m comes before the second best member.
@@ -97,8 +103,10 @@ func (m member) advantage(next member) string {
 		return fmt.Sprintf("its last entry has the highest term, %d", m.last.Term)
 	case m.last.Index > next.last.Index:
 		return fmt.Sprintf("its last entry has the highest index, %d, of the highest term, %d", m.last.Index, m.last.Term)
-	case m.ledIn() > next.ledIn():
-		return fmt.Sprintf("no member has a later entry, and it voted for itself in term %d, as the leader does", m.ledIn())
+	case m.votes > next.votes:
+		return "no member has a later entry, and it was voted leader"
+	case m.state.Committed > next.state.Committed:
+		return "no member has a later entry, and it knows of the latest commit"
 	}
 	return "no member has a later entry, and it was named first"
 }
@@ -149,6 +157,8 @@ func judgeMajority(s *source, given int) {
 		s.report.obstacle(obstacleMinority, "%s was a follower (it voted for %s), and may lack acknowledged messages; name the other members too", s.dir, s.state.VotedFor)
 	case (s.crashed || follower) && given <= size/2:
 		s.report.obstacle(obstacleMinority, "%d of %d members are no majority, and the others may have acknowledged messages that %s lacks; name them too", given, size, s.dir)
+	case s.crashed && given == 1 && size == 0:
+		s.report.obstacle(obstacleMinority, "%s has crashed, and other members may have acknowledged messages that it lacks; name them too, or show with --config that it was alone", s.dir)
 	case given == 1 && size != 1:
 		s.report.note("Only one member was read. Unless it was the last leader, name a majority of its group.")
 	}

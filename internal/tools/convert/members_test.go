@@ -15,7 +15,8 @@ func TestMembers(t *testing.T) {
 		chosen, more string
 		says         string // in the reason or the error
 	}{
-		{"equal logs", func(_, _ *testMember) {}, "n1", "", "voted for itself"},
+		{"equal logs", func(_, _ *testMember) {}, "n1", "", "voted leader"},
+		{"the leader is lost, and n0 has restarted", func(n0, n1 *testMember) { n0.commit("n0").send("T", "h"); n1.send("T", "h").commit("n2") }, "n1", "h", "latest commit"},
 		{"longer log", func(n0, n1 *testMember) { n0.send("T", "hi"); n1.send("T", "h") }, "n0", "hi", "highest index, 8"},
 		{"term before length", func(n0, n1 *testMember) { n0.term++; n0.send("T", "h"); n1.send("T", "xyz") }, "n0", "h", "highest term, 2"},
 		{"one term, two entries", func(n0, n1 *testMember) { n0.send("T", "h"); n1.send("T", "x") }, "", "", "disagree: entry 7"},
