@@ -225,6 +225,9 @@ func (t *queueTracker) offsetOf(q *trackedQueue, v *message.View) (offset messag
 			offset = u.Base
 		}
 	}
+	if q.next < 0 && t.unitBefore(q, pos, offset) {
+		t.obstacleAt(v, "with offset %d is the first in the log, but its queue has an earlier one that has not expired", offset)
+	}
 	if q.next >= 0 && offset != q.next {
 		t.obstacleAt(v, "has offset %d, but the one before it in the log has %d", offset, q.next-1)
 	}
@@ -232,6 +235,17 @@ func (t *queueTracker) offsetOf(q *trackedQueue, v *message.View) (offset messag
 		t.renumbered++
 	}
 	return offset, true, nil
+}
+
+// unitBefore reports whether the source's queue has an unexpired unit before the record at pos.
+func (t *queueTracker) unitBefore(q *trackedQueue, pos message.PhysicalOffset, offset message.QueueOffset) bool {
+	earlier := q.old.first
+	if raw := t.folders.raw[q.queueKey]; raw != nil {
+		if u := t.folders.reader.At(raw, int64(offset-1)); u.Valid() {
+			earlier = u.Physical
+		}
+	}
+	return q.old.last >= 0 && t.logMin <= earlier && earlier < pos
 }
 
 // finish reports the units for which a log that ends at end had no record, and returns the
