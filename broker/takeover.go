@@ -33,7 +33,7 @@ func (b *Broker) admitUnserved() error {
 	}
 	cfg := b.config()
 	if !cfg.AcceptUnservedState {
-		return fmt.Errorf("%s: %w: %s (%s): %s", b.opts.Dir, ErrUnservedState, report.Summary(), strings.Join(lines, "; "), unserved.Advice)
+		return fmt.Errorf("%s: %w: %s (%s): %s", b.opts.Dir, ErrUnservedState, report.Summary(), strings.Join(lines, "; "), report.Advice())
 	}
 	b.log.Warn("starting because of "+unserved.Setting, "found", report.Summary())
 	for _, line := range lines {

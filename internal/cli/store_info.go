@@ -255,7 +255,7 @@ func (a *app) infoText(info store.Info, holder string, waiting waitingState, siz
 		row("timers", "%s pending for topic %s", humanize.Comma(t.Messages), msgtext.Printable(t.Topic))
 	}
 	if len(waiting.Items) > 0 {
-		row("not served", "%s; a broker starts only with %s=true", waiting.Summary(), unserved.Setting)
+		row("not served", "%s; %s", waiting.Summary(), waiting.Advice())
 	}
 	for i, it := range waiting.Items {
 		if !all && i >= maxRows {

@@ -131,7 +131,7 @@ opened, and changes nothing. Exits with 1 when a finding has severity error.`,
 // for not taking the directory over from a RocketMQ 5 broker.
 func unservedFindings(waiting unserved.Report) []check.Finding {
 	f := check.Finding{Severity: check.Warning, Rule: "store.unserved", File: ".", Count: 1}
-	f.Meaning, f.Repair = waiting.Summary()+"; its broker refuses to start", unserved.Advice
+	f.Meaning, f.Repair = waiting.Summary()+"; its broker refuses to start", waiting.Advice()
 	var list []check.Finding
 	for _, it := range waiting.Items {
 		f.File, f.Count, f.Detail = it.File, max(it.Messages, 1), it.String()

@@ -8,10 +8,8 @@ import (
 )
 
 const (
-	noRocksDB        = "RocksDB is not supported"
 	noBanOfConsumers = "a kind of consumer cannot be shut out; consumeEnable=false shuts a group out"
 	noPauseOfTimers  = "timers cannot be paused; timerWheelEnable=false refuses new ones"
-	noContainer      = "broker containers are not supported"
 	noLookup         = "an address server is not supported; give the name servers, or one DNS name for all, in " + NameServers
 )
 
@@ -212,8 +210,8 @@ var (
 		"The same as `tls.enable`. Read by the commands."))
 	_ = register(&row{owner: Broker, name: "filterServerNums", mode: shownOnly, value: "0", reason: "filter servers are not supported"})
 
-	_ = register(only(Broker, "enableSlaveActingMaster", "false", noReplication))
-	_ = register(only(Broker, "enableRemoteEscape", "false", noReplication))
+	_ = register(only(Broker, "enableSlaveActingMaster", "false", useControllers))
+	_ = register(only(Broker, "enableRemoteEscape", "false", useControllers))
 	_ = register(only(Broker, "lockInStrictMode", "false", "queue locks are kept by the master alone"))
 	_ = register(only(Broker, "rejectPullConsumerEnable", "false", noBanOfConsumers))
 	_ = register(only(Broker, "litePullMessageEnable", "true", noBanOfConsumers))
@@ -222,14 +220,14 @@ var (
 	_ = register(only(Broker, "startAcceptSendRequestTimeStamp", "0", "sends are not put off until a time; brokerPermission=4 refuses them"))
 	_ = register(only(Broker, "enableLmqQuota", "false", "the number of light message queues cannot be limited"))
 	_ = register(only(Broker, "socksProxyConfig", "{}", "connections through a SOCKS proxy are not supported"))
-	_ = register(only(Broker, "messageStorePlugIn", "", "plug-ins such as tiered storage are not supported"))
-	_ = register(only(Broker, "configManagerVersion", "v1", noRocksDB))
-	_ = register(only(Broker, "indexRocksDBEnable", "false", noRocksDB))
-	_ = register(only(Broker, "transRocksDBEnable", "false", noRocksDB))
-	_ = register(only(Broker, "timerRocksDBEnable", "false", noRocksDB))
-	_ = register(only(Broker, "useSingleRocksDBForAllConfigs", "false", noRocksDB))
+	_ = register(only(Broker, "messageStorePlugIn", "", noPlugIns))
+	_ = register(only(Broker, "configManagerVersion", "v1", convertRocksDB))
+	_ = register(only(Broker, "indexRocksDBEnable", "false", convertRocksDB))
+	_ = register(only(Broker, "transRocksDBEnable", "false", convertRocksDB))
+	_ = register(only(Broker, "timerRocksDBEnable", "false", convertRocksDB))
+	_ = register(only(Broker, "useSingleRocksDBForAllConfigs", "false", convertRocksDB))
 	_ = register(only(Broker, "fetchNamesrvAddrByAddressServer", "false", noLookup))
-	_ = register(only(Broker, "enableBrokerContainerMode", "false", noContainer))
-	_ = register(only(Broker, "isBrokerContainer", "false", noContainer))
-	_ = register(only(Broker, "isInBrokerContainer", "false", noContainer))
+	_ = register(only(Broker, "enableBrokerContainerMode", "false", oneBrokerEach))
+	_ = register(only(Broker, "isBrokerContainer", "false", oneBrokerEach))
+	_ = register(only(Broker, "isInBrokerContainer", "false", oneBrokerEach))
 )

@@ -142,8 +142,8 @@ func storeFields(o *store.Options) []Field {
 		option("scrubRate", size[int64](0), atStart,
 			"Gantry's own. Bytes per second that are verified in the background; 0 is off.").At(&o.ScrubRate),
 
-		{row: only(Store, "storeType", "default", "consume queues in RocksDB are not supported")},
-		{row: only(Store, "enableDLegerCommitLog", "false", "DLedger commit logs are not supported")},
+		{row: only(Store, "storeType", "default", convertRocksDB)},
+		{row: only(Store, "enableDLegerCommitLog", "false", convertDLedger)},
 		{row: only(Store, "multiPathSplitter", ",", "only a comma separates paths")},
 		{row: only(Store, "brokerRole", "ASYNC_MASTER", needsBroker)},
 		{row: only(Store, "duplicationEnable", "false", noReplication)},

@@ -7,9 +7,9 @@ import (
 
 // The reasons for refusing a feature of a Java broker. Each names the way to do without it.
 const (
-	convertDLedger = `a DLedger directory must be converted by "gantry store convert" before this line is removed; "gantry can-move" lists the steps`
-	convertRocksDB = `data in RocksDB must be converted by "gantry store convert" before this line is removed; "gantry can-move" lists the steps`
-	useControllers = "a slave does not act as master; with enableControllerMode=true a controller makes it the master"
+	convertDLedger = `DLedger is not supported: run "gantry store convert" on the directory, then remove this line; "gantry can-move" lists the steps`
+	convertRocksDB = `RocksDB is not supported: run "gantry store convert" on the directory, then remove this line; "gantry can-move" lists the steps`
+	useControllers = "this kind of fail-over is not supported; with enableControllerMode=true a controller replaces a dead master"
 	noPlugIns      = "plug-ins such as tiered storage are not supported; let consumers read what only the plug-in holds, then remove this line"
 	oneBrokerEach  = `broker containers are not supported; run "gantry broker" once for each broker`
 )

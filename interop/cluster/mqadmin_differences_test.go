@@ -49,5 +49,5 @@ var ofTool = []difference{
 	{`\w+StaticTopic`, `^(The \w+ mapping data|queue \d is) .*`, "the mapping is printed, not written to files"},
 	{`topicStatus-static`, `^__syslo__.*`, "only the physical queues are shown"},
 	{`exportPopRecord`, `dryRun=\w+`, "mqadmin inverts -d"},
-	{`rocksDBConfigToJson`, `.*`, "no such verb: Gantry reads no RocksDB"},
+	{`rocksDBConfigToJson`, `.*`, "no such verb: store convert reads RocksDB"},
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-const noRocksDB = `Gantry reads no RocksDB; "gantry admin exportMetadata" gets topics and groups from a running broker`
+const noRocksDB = `"gantry store convert" turns a directory with RocksDB into one with JSON files; "gantry admin exportMetadata" gets topics and groups from a running broker`
 
 // absentVerbs has the reason and the alternative for verbs that only mqadmin has.
 var absentVerbs = map[string]string{

@@ -1,11 +1,13 @@
 package unserved
 
 import (
+	"context"
 	"path"
 	"slices"
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
+	"github.com/gantrymq/gantry/internal/storage/rocksread"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
 )
@@ -29,10 +31,20 @@ func (f *finder) findRocksDB() {
 		return e.Size > 0 && (strings.HasSuffix(e.Name, ".sst") || strings.HasSuffix(e.Name, ".log"))
 	}
 	for dir, what := range databases {
-		if slices.ContainsFunc(f.list(dir), holdsData) {
+		if slices.ContainsFunc(f.list(dir), holdsData) && !f.isEmptyDatabase(dir) {
 			f.add(Item{Kind: RocksDB, File: dir, What: what + " in RocksDB"}, 0)
 		}
 	}
+}
+
+// isEmptyDatabase reports whether a database can be read and all its keys were deleted,
+// as in kvStore after the last ack. The converter finds nothing to do there.
+func (f *finder) isEmptyDatabase(dir string) bool {
+	db, err := rocksread.Open(f.fs, f.path(dir))
+	return err == nil && !slices.ContainsFunc(db.Families(), func(family string) bool {
+		used, err := db.HasKeys(context.Background(), family)
+		return used || err != nil
+	})
 }
 
 // load reads a JSON file or its .bak. A missing or empty file holds no state.
@@ -56,7 +68,6 @@ func (f *finder) findTiered() {
 	}
 }
 
-// findStatic finds the topics whose queues and offsets are mapped across brokers.
 // findCompacted counts the messages in compaction logs, which outlive those in
 // the commit log.
 func (f *finder) findCompacted() {

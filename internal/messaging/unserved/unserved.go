@@ -12,14 +12,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
 // Setting is the broker's setting that accepts such state.
 const Setting = "acceptUnservedState"
-
-// Advice says what an operator can do about it.
-const Advice = "move the data with the Java broker first, or set " + Setting + "=true to start without serving it"
 
 // Kind is a kind of state. The values appear in JSON output.
 type Kind string
@@ -76,6 +74,15 @@ func (r Report) Summary() string {
 		return text
 	}
 	return messages(total) + " waiting in " + text
+}
+
+// Advice says what an operator can do about the state.
+func (r Report) Advice() string {
+	const accept = Setting + "=true starts without serving it"
+	if slices.ContainsFunc(r.Items, func(it Item) bool { return it.Kind == RocksDB }) {
+		return base.ConvertAdvice + "; " + accept
+	}
+	return `let consumers read the data from the Java broker first; then ` + accept + `, and "gantry can-move DIR" lists the steps`
 }
 
 // Find looks at the store in dir. fsys may be nil for the operating system.

@@ -23,7 +23,10 @@ func TestFind(t *testing.T) {
 		{name: "empty file", store: plain, file: "config/tieredStoreMetadata.json"},
 		{name: "tiered", store: plain, file: "config/tieredStoreMetadata.json", text: `{"topicMetadataTable":{"Old":{"topicId":0}}}`,
 			want: []string{"tiered storage: topic Old"}},
-		{name: "timers in RocksDB", store: plain, file: "rocksdbstore/000004.log", text: "x", want: []string{"timers, transactions or keys in RocksDB: rocksdbstore"}},
+		{name: "data file without live keys", store: plain, file: "rocksdbstore/000099.sst", text: "x"},
+		{name: "engines in RocksDB", store: "takeover/5.5.1-rocksdb-engines", want: []string{
+			"topics, groups and offsets in RocksDB: config/rdb", "popped messages in RocksDB: kvStore", "timers, transactions or keys in RocksDB: rocksdbstore",
+		}},
 		{name: "pops in RocksDB", store: plain, file: "kvStore/000012.sst", text: "x", want: []string{"popped messages in RocksDB: kvStore"}},
 		{name: "offsets in RocksDB", store: plain, file: "config/consumerOffsets/000012.sst", text: "x", want: []string{"consumer offsets in RocksDB: config/consumerOffsets"}},
 	} {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/internal/storage/logwalk"
@@ -67,7 +68,7 @@ func (c *checker) topLevel(s *sink, e vfs.Entry, has func(string) bool) {
 	case slices.Contains(knownNames, e.Name), c.isLogParent(e.Name):
 	case strings.HasPrefix(e.Name, "dledger-"):
 		c.dledger = true
-		s.put(ruleForeign, Finding{Severity: Warning, File: e.Name,
+		s.put(ruleForeign, Finding{Severity: Warning, File: e.Name, Repair: base.ConvertAdvice,
 			Meaning: "DLedger's log is not looked into: nothing here says that the messages are sound"}, "a DLedger log: the messages are in there, not in commitlog")
 	case strings.HasPrefix(strings.ToLower(e.Name), "tieredstore"):
 		s.add(ruleForeign, e.Name, 0, "tiered storage")
@@ -107,7 +108,8 @@ func (c *checker) rocksDB(s *sink) {
 	for _, e := range entries {
 		if e.IsRegular() && consumequeue.IsRocksDBFile(e.Name) {
 			c.rocksQueues = true
-			s.add(ruleForeign, consumequeue.SimpleDir+"/"+e.Name, 0, "the consume queues are in RocksDB: they are not compared with the log")
+			s.put(ruleForeign, Finding{Severity: Info, File: consumequeue.SimpleDir + "/" + e.Name, Count: 1, Repair: base.ConvertAdvice},
+				"the consume queues are in RocksDB: they are not compared with the log")
 			return
 		}
 	}

@@ -17,7 +17,7 @@ func RefuseDLedger(fsys vfs.FS, dir string) error {
 	}
 	for _, e := range entries {
 		if e.IsDir() && strings.HasPrefix(e.Name, "dledger-") {
-			return fmt.Errorf("%s: the commit log is DLedger's: %w", filepath.Join(dir, e.Name), base.ErrUnsupported)
+			return fmt.Errorf("%s: the commit log is DLedger's: %w; %s", filepath.Join(dir, e.Name), base.ErrUnsupported, base.ConvertAdvice)
 		}
 	}
 	return nil

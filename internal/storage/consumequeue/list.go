@@ -107,7 +107,7 @@ func topicNames(opt *Options, report *Report) ([]string, error) {
 	for _, e := range entries {
 		if !e.IsDir() {
 			if IsRocksDBFile(e.Name) {
-				return nil, fmt.Errorf("%w (%s)", ErrRocksDB, filepath.Join(opt.Dir, e.Name))
+				return nil, fmt.Errorf("%w (%s); %s", ErrRocksDB, filepath.Join(opt.Dir, e.Name), base.ConvertAdvice)
 			}
 			report.Foreign = append(report.Foreign, filepath.Join(opt.Dir, e.Name))
 		} else if CheckTopic(e.Name) != nil || isSuperseded(e.Name, entries) {

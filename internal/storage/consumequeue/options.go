@@ -62,8 +62,8 @@ const (
 )
 
 // ErrRocksDB is returned by OpenTable for a directory that holds the database
-// of a broker with storeType=defaultRocksDB. Its queues can be rebuilt from the
-// commit log in another directory.
+// of a broker with storeType=defaultRocksDB. Such a directory has to be converted:
+// the commit log alone does not tell the ends of expired queues.
 var ErrRocksDB = errors.New("consume queues are in a RocksDB database, which is not supported")
 
 // ErrName is returned for a topic that cannot be the name of a folder.
