@@ -155,7 +155,7 @@ found; 2 wrong usage; 3 could not run.`,
 	f.StringArrayVar(&a.set, "set", nil, "a property as `KEY=VALUE`, under RocketMQ's name; beats --config; repeatable")
 	_ = cmd.MarkPersistentFlagFilename("config", "conf", "properties") // the flag exists
 	cmd.SetHelpCommand(helpCommand())
-	return group(cmd, a.serve(), a.namesrv(), a.broker(), a.controller(), a.proxy(), a.send(), a.receive(), a.query(), a.admin(), a.store(), a.bench(), a.man(), a.version())
+	return group(cmd, a.serve(), a.namesrv(), a.broker(), a.controller(), a.proxy(), a.send(), a.receive(), a.query(), a.admin(), a.store(), a.canMove(), a.bench(), a.man(), a.version())
 }
 
 // group makes cmd the parent of others: alone it prints its help.
@@ -210,7 +210,7 @@ func arguments(cmd *cobra.Command, names ...string) {
 			return fmt.Errorf("%s is missing", strings.Trim(names[i], "[]"))
 		case i > len(names):
 			return fmt.Errorf("unexpected argument %q", args[len(names)])
-		case args[0] == "":
+		case i > 0 && args[0] == "":
 			return fmt.Errorf("%s is empty", names[0]) // an unset variable, not the current directory
 		}
 		return nil

@@ -1,0 +1,76 @@
+package moving
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/admin/admintest"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+func TestSettingsOfARunningBroker(t *testing.T) {
+	for _, tc := range []struct {
+		settings string
+		verdict  Verdict
+		text     string
+	}{
+		{"sendMessageThreadPoolNums=4 storeType=default", Yes, "gantry store verify"},
+		{"brokerRole=SYNC_MASTER aclEnable=true", Yes, innerKeys},
+		{"enableDLegerCommitLog=true brokerId=-1", AfterChanges, "wipeWritePerm"},
+		{"configManagerVersion=v2", AfterChanges, "gantry store convert"},
+		{"popConsumerKVServiceEnable=true", AfterChanges, "gantry store convert"},
+		{"enableControllerMode=true storePathEpochFile=/else/epochs", AfterChanges, "copy that file"},
+		{"deleteWhen=25", AfterChanges, "not an hour"},
+		{"enableSlaveActingMaster=true", No, "enableControllerMode=true"},
+		{"filterServerNums=1", No, "SQL filters"},
+		{"authenticationEnabled=true initAuthenticationUser=hunter2", Yes, "Java does not see"},
+		{"authenticationEnabled=true authenticationProvider=com.example.LDAP", No, "plug-ins"},
+	} {
+		values := make(map[string]string)
+		for pair := range strings.FieldsSeq(tc.settings) {
+			name, value, _ := strings.Cut(pair, "=")
+			values[name] = value
+		}
+		s := &survey{remote: true, dir: "/s", configFile: "broker.conf"}
+		s.seeMember(admin.Broker{}, values, admin.Runtime{"brokerVersionDesc": "V5_4_0"})
+		s.seeReplication()
+		s.plan()
+		got, text := Judge(s.Report), fmt.Sprint(s.Report)
+		if got != tc.verdict || !strings.Contains(text, tc.text) || strings.Contains(text, "hunter2") || s.has("version") {
+			t.Errorf("%s: %s, want %s and %q: %s", tc.settings, got, tc.verdict, tc.text, text)
+		}
+	}
+}
+
+func TestAttributes(t *testing.T) {
+	s := new(survey)
+	s.seeTables(map[string]remoting.TopicConfig{
+		"TBW102": {}, "%RETRY%g": {},
+		"A": {Attributes: map[string]string{"message.type": "FIFO", "reserve.time": "-1"}},
+		"B": {Attributes: map[string]string{"cleanup.policy": "COMPACTION"}},
+	}, map[string]remoting.GroupConfig{"TOOLS_CONSUMER": {}, "g": {Attributes: map[string]string{"new": "1"}}})
+	var got []string
+	for _, f := range s.Findings {
+		got = append(got, fmt.Sprintf("%s %s %s", f.Kind, f.Feature, f.Names))
+	}
+	if d := cmp.Diff([]string{"inUse topics [A B]", "unserved cleanup.policy [B]", "inUse fifo [A]", "inUse groups [g]", "unserved new [g]"}, got); d != "" {
+		t.Error(d)
+	}
+}
+
+func TestSilentBrokerLeavesTheVerdictOpen(t *testing.T) {
+	c := admintest.Start(t)
+	c.Cut(c.B.Addr())
+	reports, err := Cluster(t.Context(), c.Admin)
+	if err == nil || len(reports) != 2 || Judge(reports[0]) != Yes || Judge(reports...) != Unknown {
+		t.Fatalf("got %+v, %v", reports, err)
+	}
+	if topics := reports[0].Findings[1]; !slices.Equal(topics.Names, []string{"T"}) {
+		t.Errorf("got %+v", topics)
+	}
+}

@@ -1,0 +1,90 @@
+package moving
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// A feature has a name for scripts and a text for people.
+type feature struct{ name, text string }
+
+var lightQueues = feature{"lmq", "light message queues"}
+
+// byQueue has the features that a queue with messages shows, by the beginning of its topic.
+var byQueue = map[string]feature{
+	message.ScheduleTopic: {"delays", "delay levels, which retries use too"},
+	message.TimerTopic:    {"timers", "timers"},
+	message.HalfTopic:     {"transactions", "transactions"},
+	metadata.RevivePrefix: {"pop", "POP or gRPC consumers"},
+	message.LightPrefix:   lightQueues,
+}
+
+// byAttribute has the features that an attribute of a topic shows.
+var byAttribute = map[string]feature{
+	"message.type=FIFO":     {"fifo", "FIFO topics"},
+	"message.type=PRIORITY": {"priority", "priority topics"},
+	"message.type=LITE":     {"lite", "parents of lite topics"},
+	"queue.type=BatchCQ":    {"batchQueues", "batch queues"},
+}
+
+func (s *survey) use(f feature, names ...string) { s.add(InUse, f.name, f.text, names...) }
+
+// seeQueue notes that topic has had messages.
+func (s *survey) seeQueue(topic string) {
+	for prefix, f := range byQueue {
+		if strings.HasPrefix(topic, prefix) {
+			s.use(f)
+		}
+	}
+}
+
+// seeTables notes the applications' topics and groups, and judges their attributes.
+func (s *survey) seeTables(topics map[string]remoting.TopicConfig, groups map[string]remoting.GroupConfig) {
+	attributes := make(map[string]map[string]string)
+	for name, t := range topics {
+		if !s.isBrokersTopic(name) {
+			attributes[name] = t.Attributes
+		}
+	}
+	s.seeOwners(feature{"topics", "topics"}, attributes, metadata.TopicAttributeLacks)
+	clear(attributes)
+	for name, g := range groups {
+		if !metadata.IsBuiltInGroup(name) {
+			attributes[name] = g.Attributes
+		}
+	}
+	s.seeOwners(feature{"groups", "consumer groups"}, attributes, metadata.GroupAttributeLacks)
+}
+
+// isBrokersTopic reports whether a broker creates the topic by itself. Tables that are opened
+// without the names of cluster and broker have "" in their place.
+func (s *survey) isBrokersTopic(name string) bool {
+	return name == "" || metadata.IsSystemTopic(name) || name == s.settings["brokerName"] || name == s.settings["brokerClusterName"] ||
+		strings.HasSuffix(name, "_REPLY_TOPIC") || strings.HasPrefix(name, message.RetryPrefix) || strings.HasPrefix(name, message.DLQPrefix)
+}
+
+// seeOwners gets the attributes of each topic, or of each group.
+func (s *survey) seeOwners(kind feature, attributes map[string]map[string]string, lacks func(name, value string) string) {
+	if len(attributes) > 0 {
+		s.use(kind, slices.Collect(maps.Keys(attributes))...)
+	}
+	owners := make(map[string][]string)
+	for owner, all := range attributes {
+		for name, value := range all {
+			owners[name+"="+value] = append(owners[name+"="+value], owner)
+		}
+	}
+	for _, pair := range slices.Sorted(maps.Keys(owners)) {
+		name, value, _ := strings.Cut(pair, "=")
+		if why := lacks(name, value); why != "" {
+			s.add(Unserved, name, pair+" has no effect ("+why+") on these "+kind.text, owners[pair]...)
+		} else if f, ok := byAttribute[pair]; ok {
+			s.use(f, owners[pair]...)
+		}
+	}
+}
