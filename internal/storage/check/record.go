@@ -244,6 +244,9 @@ func (w *logWorker) strayCRC(pos int64, at int) {
 		"%q stands at byte %d of the properties, not at their end", message.PropCRC32, at)
 }
 
+// rocksDBHalfTopic has the half messages of a Java broker with transRocksDBEnable.
+const rocksDBHalfTopic = "RMQ_SYS_ROCKSDB_TRANS_HALF_TOPIC"
+
 // prepared checks that a commit record points at its half message.
 func (w *logWorker) prepared(pos int64) {
 	r, v := w.r, &w.View
@@ -257,7 +260,7 @@ func (w *logWorker) prepared(pos int64) {
 		r.sink.add(ruleLogPrepared, r.file, pos, "the half message should be at %d: %v", half, err)
 	case half >= r.seg.Start+pos:
 		r.sink.add(ruleLogPrepared, r.file, pos, "the half message at %d is behind its commit", half)
-	case info.topic != message.HalfTopic && info.SysFlag.Transaction() != message.TxPrepared:
+	case info.topic != message.HalfTopic && info.topic != rocksDBHalfTopic && info.SysFlag.Transaction() != message.TxPrepared:
 		r.sink.add(ruleLogPrepared, r.file, pos, "the record at %d is no half message but one of topic %q", half, info.topic)
 	}
 }
