@@ -32,18 +32,24 @@ func TestGolden(t *testing.T) {
 				settings = []string{"mappedFileSizeCommitLog=1048576", "mappedFileSizeConsumeQueue=20000"}
 			}
 			settings = append(settings, "maxHashSlotNum=500", "maxIndexNum=2000", "mappedFileSizeTimerLog=52000")
-			source, out := golden.Unpack(t, "takeover/"+name), filepath.Join(t.TempDir(), "new")
-			args := []string{source, "--out", out}
-			for _, s := range settings {
-				args = append(args, "--set", s)
+			if strings.HasSuffix(name, "-lmq") {
+				settings = append(settings, "enableLmq=true", "enableMultiDispatch=true")
 			}
-			convert(t, args...)
+			source, out := golden.Unpack(t, "takeover/"+name), filepath.Join(t.TempDir(), "new")
+			convert(t, source, "--out", out, "--config", newBroker(t, gantry, source, settings...).conf)
 			must(t, artifacts.Run(t.Context(), "", "diff", "-r", source, golden.Unpack(t, "takeover/"+name)))
 			version := java5
 			if strings.HasPrefix(name, "4.") {
 				version = java4
 			}
-			serve(t, out, version, settings, func(t *testing.T, b *broker) { compareWithList(t, b, golden.List(t, "takeover/"+name)) })
+			facts := golden.List(t, "takeover/"+name)
+			for i, l := range facts {
+				// With POP state in RocksDB the offset is where the last pop began. With checkpoints it is where it ended.
+				if name == "5.5.1-rocksdb-engines" && l.Kind == "offset" && l.Group == "workers" {
+					facts[i].Offset = 3
+				}
+			}
+			serve(t, out, version, settings, func(t *testing.T, b *broker) { compareWithList(t, b, facts) })
 		})
 	}
 }
