@@ -79,6 +79,12 @@ func (a *app) convert(ctx context.Context, o convert.Options) error {
 			ignored = append(ignored, r.Name)
 		}
 	}
+	// The file is a broker's, so it is no news that a store has no use for some of its lines.
+	for name := range src.All() {
+		if !slices.Contains(src.Overrides, name) || slices.Contains(convert.BrokerSettings, name) {
+			src.Take(name)
+		}
+	}
 	o.Setting, o.Store.ReadOnly = src.Take, true
 	if err := a.applySettings(src, &o.Store, o.Sources[0], ignored...); err != nil {
 		return err

@@ -34,7 +34,7 @@ func TestStoreConvert(t *testing.T) {
 		t.Fatal(err)
 	}
 	says(b.must(exitFound, "store", "convert", "/old", "--out", "/new"), "was not converted", "lost-tail: ", "00000000000000032768@")
-	says(b.must(0, "store", "convert", "/old", "--out", "/new", "--accept", "lost-tail", "--json"), `"converted":true`, `"messages":58`, `"accepted":true`)
+	says(b.must(0, "store", "convert", "/old", "--out", "/new", "--accept", "lost-tail", "--set", "brokerName=broker-a", "--json"), `"converted":true`, `"messages":58`, `"accepted":true`)
 	b.must(0, "store", "verify", "/new")
 	b.must(exitFailed, "store", "convert", "/old", "--out", "/new")
 }

@@ -27,6 +27,9 @@ var ObsoleteSettings = []string{
 	"indexRocksDBEnable", "indexFileWriteEnable", "indexFileReadEnable",
 }
 
+// BrokerSettings are the settings of a broker, not of its store, that a conversion reads.
+var BrokerSettings = []string{"brokerName", "brokerClusterName", "brokerRole", "enablePopBufferMerge", "timerWheelEnable"}
+
 // pathSettings would lead a broker from the new store back to the files of the source.
 var pathSettings = []string{"storePathCommitLog", "readOnlyCommitLogStorePaths", "storePathEpochFile", "storePathBrokerIdentity"}
 
@@ -45,7 +48,7 @@ func (c *conversion) adviseSettings(out string) {
 		return ok
 	}
 	// --set may give a single name. Only a file has the switches too.
-	if slices.ContainsFunc([]string{"brokerName", settingDLedger, "storeType"}, given) {
+	if given(settingDLedger) || given("storeType") {
 		r.RemoveSettings = nil
 	} else {
 		r.removeSettings(pathSettings[0])
