@@ -193,6 +193,19 @@ func TestCopiesOfAMessageEnterNoLightQueue(t *testing.T) {
 	wantLight(t, follower, "a[0 1]")
 }
 
+func TestReplayAtAFollowerBeginsAnyLightQueueAgain(t *testing.T) {
+	disk := memfs.New()
+	leader, follower := openLight(t, memfs.New(), false), openLight(t, disk, true)
+	mustPut(t, leader, toLight("0", plainLMQ))
+	mustPut(t, leader, toLight("1", plainLMQ))
+	mustRemove(t, leader, plainLMQ)
+	mustPut(t, leader, toLight("new", plainLMQ))
+	copyLog(t, leader, follower, 0, 3000)
+	mustClose(t, follower)
+	removeAll(t, disk, testDir+"/consumequeue")
+	wantLight(t, openLight(t, disk, true), "c[new]")
+}
+
 func TestDeadLettersOfOtherBrokers(t *testing.T) {
 	disk := memfs.New()
 	java, follower := openReplica(t, newClock(), false), openLight(t, disk, true) // the first stores properties as they are

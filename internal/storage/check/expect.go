@@ -223,6 +223,10 @@ func (x *expectations) flushSimple(q *queue, ch chain) {
 			q.hits[u.File]++
 			x.compare(q, e, u)
 		case e.maybe:
+		case u.Valid() && message.IsLight(q.Topic) && x.isDeadLetter(u):
+			f := Finding{Severity: Info, File: x.c.queueFile(q, u.File), Offset: u.Off, Count: 1, Repair: repairOpen,
+				Meaning: "a fault of RocketMQ 5.5: a group that has passed this offset got the dead letter instead of the message"}
+			q.note(x.c).sink.put(ruleQueueMissing, f, "queue offset %d: a dead letter in the place of the record at %d", u.Base, e.phy)
 		case u.Valid():
 			q.note(x.c).miss(missOther, e.slot, e.phy)
 		case u.Fill && u.Physical >= 0:
@@ -231,6 +235,13 @@ func (x *expectations) flushSimple(q *queue, ch chain) {
 			q.note(x.c).miss(missEmpty, e.slot, e.phy)
 		}
 	}
+}
+
+func (x *expectations) isDeadLetter(u consumequeue.Slot) bool {
+	peek := logReader{c: x.c, sink: discard()}
+	defer peek.close()
+	info, err := peek.look(int64(u.Physical))
+	return err == nil && info.isDeadLetter()
 }
 
 // search returns the slot below the record's own that may hold its unit: a broker

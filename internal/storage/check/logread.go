@@ -3,6 +3,7 @@ package check
 import (
 	"cmp"
 	"fmt"
+	"strings"
 
 	"github.com/gantrymq/gantry/internal/storage/logwalk"
 	"github.com/gantrymq/gantry/message"
@@ -21,6 +22,8 @@ type recordInfo struct {
 	topic string
 	props message.Properties
 }
+
+func (r recordInfo) isDeadLetter() bool { return strings.HasPrefix(r.topic, message.DLQPrefix) }
 
 func (l *logReader) close() {
 	l.Close()

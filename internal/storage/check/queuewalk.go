@@ -399,6 +399,9 @@ func (w *queueWalker) verifyLight(u consumequeue.Slot, info recordInfo) bool {
 	}
 	if l, id := light[i], light[i].QueueID(info.QueueID); id != w.q.ID {
 		w.add(ruleQueueOwner, u, "the record at %d belongs to queue %d of %s, offset %d", u.Physical, id, l.Name, l.Offset)
+	} else if l.Offset != u.Base && info.isDeadLetter() {
+		f := Finding{Severity: Info, Count: 1, Repair: repairNone, Meaning: "a fault of RocketMQ 5.5: consumers get that message a second time"}
+		w.put(ruleQueueOwner, f, u, "queue offset %d: the dead letter of the message at offset %d", u.Base, l.Offset)
 	} else if l.Offset != u.Base {
 		w.put(ruleQueueOwner, Finding{Severity: Warning, Count: 1}, u, "queue offset %d: the record at %d names this queue with offset %d", u.Base, u.Physical, l.Offset)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/commitlog"
@@ -21,7 +22,8 @@ type ReplayOptions struct {
 // Replay compares the records in [from, to) with queues and index, and writes what
 // they lack. It returns the position reached and the number of records.
 func Replay(ctx context.Context, env Env, from, to message.PhysicalOffset, opts ReplayOptions) (Position, int64, error) {
-	w := writer{Env: &env, placer: replay{&env}, table: newTable(env.Queues), at: Position{To: from, Last: -1}, indexedTo: -1}
+	r := replay{&env, make(map[string]bool)}
+	w := writer{Env: &env, placer: r, table: newTable(env.Queues), at: Position{To: from, Last: -1}, indexedTo: -1}
 	if env.Index != nil {
 		_, w.indexedTo = env.Index.Last()
 	}
@@ -35,6 +37,7 @@ func Replay(ctx context.Context, env Env, from, to message.PhysicalOffset, opts 
 	}
 	for from < to {
 		end, err := env.Log.ScanAhead(ctx, from, to, commitlog.ScanOptions{Progress: opts.Progress}, func(v *message.View) error {
+			r.noteDeadLetter(v)
 			if w.collect(v); len(w.read.Items) < maxRun {
 				return nil
 			}
@@ -52,7 +55,7 @@ func Replay(ctx context.Context, env Env, from, to message.PhysicalOffset, opts 
 		}
 	}
 	for _, q := range w.table.all() {
-		if err := (replay{&env}).settle(q, -1); err != nil {
+		if err := r.settle(q, -1); err != nil {
 			return w.at, records, fmt.Errorf("replay up to %d: %w", to, err)
 		}
 	}
@@ -61,7 +64,10 @@ func Replay(ctx context.Context, env Env, from, to message.PhysicalOffset, opts 
 }
 
 // replay places the units of old records, whose slots may hold anything.
-type replay struct{ *Env }
+type replay struct {
+	*Env
+	withDeadLetter map[string]bool // the light queues that a replayed dead letter names
+}
 
 func (r replay) place(q *Queue, u *derive.Unit, light bool) error {
 	if err := r.settle(q, u.Base); err != nil {
@@ -71,13 +77,12 @@ func (r replay) place(q *Queue, u *derive.Unit, light bool) error {
 	// that the records name (a PREPARED record uses up offsets, a queue named twice
 	// two). Such a queue is in order, and another unit would show the message twice.
 	if light && q.units.MaxPhysical() >= u.End() {
-		return nil
+		return r.replaceDeadLetter(q.units, *u)
 	}
 	if q.ahead == nil {
 		q.ahead = new(unitsAhead)
 	}
-	if light && u.Base == 0 && q.units.Max() > 0 && message.IsLight(q.Topic) {
-		// A Java broker or the leader has removed the queue, and this record began it again.
+	if light && u.Base == 0 && q.units.Max() > 0 && r.mayBeginAgain(q.Topic) {
 		if err := q.units.TruncateTo(0); err != nil {
 			return err
 		}
@@ -91,6 +96,42 @@ func (r replay) place(q *Queue, u *derive.Unit, light bool) error {
 		return nil
 	}
 	return r.put(q.units, *u)
+}
+
+// mayBeginAgain reports whether a second record with the offset 0 means that a Java broker or the
+// leader has removed a light queue. RocketMQ 4.9.4 counts from 0 after every start and removes nothing.
+func (r replay) mayBeginAgain(queue string) bool {
+	_, _, lite := message.ParseLiteQueue(queue)
+	return lite || message.IsLight(queue) && r.Following()
+}
+
+// replaceDeadLetter gives u its slot if an earlier dead letter has taken it. RocketMQ 5.5.1 appends
+// the dead letter of a lite topic's first message to that queue, and then drops the next unit.
+func (r replay) replaceDeadLetter(q *consumequeue.Queue, u derive.Unit) error {
+	if !r.withDeadLetter[q.Topic()] {
+		return nil
+	}
+	p, err := q.PlaceAt(u.Base)
+	if err != nil || !p.Valid() || p.Physical >= u.Physical {
+		return nil
+	}
+	v, _, err := r.Log.ReadRecord(p.Physical, nil, message.CheckOptions{})
+	if err != nil || !isDeadLetter(v.Topic()) {
+		return nil
+	}
+	return derive.Ensure(q, u, false)
+}
+
+func isDeadLetter(topic string) bool { return strings.HasPrefix(topic, message.DLQPrefix) }
+
+// noteDeadLetter fills r.withDeadLetter.
+func (r replay) noteDeadLetter(v *message.View) {
+	if r.LightQueues && isDeadLetter(borrow(v.TopicBytes())) {
+		queues, _ := v.LightQueues() // lists that do not match name no queue
+		for _, l := range queues {
+			r.withDeadLetter[l.Name] = true
+		}
+	}
 }
 
 // put writes a unit into the slot that its record states.

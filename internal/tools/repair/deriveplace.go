@@ -165,6 +165,7 @@ func (d *derivation) putLight(l derive.LightUnit) error {
 	if d.removed.Covers(l.Name, l.Physical) {
 		return nil
 	}
+	_, _, lite := message.ParseLiteQueue(l.Name)
 	q, err := d.state(l.Name, l.QueueID, false)
 	switch {
 	case q == nil:
@@ -173,7 +174,7 @@ func (d *derivation) putLight(l derive.LightUnit) error {
 		return nil
 	case l.Doubtful && l.Base != max(q.end, 0) && !q.old.has(l.Base, l.Physical):
 		return nil
-	case l.Base == 0 && q.end > 0 && message.IsLight(l.Name): // the queue was removed and began again
+	case l.Base == 0 && q.end > 0 && (lite || q.old.has(0, l.Physical)): // the queue was removed and began again
 		return d.place(q, &claim{Unit: l.Unit}, 0)
 	case q.end < 0:
 		if off, ok := q.old.offsetOf(l.Physical); ok {
