@@ -47,7 +47,7 @@ func (s *Store) runCheckpoints(ctx context.Context) {
 			t.Reset(min(time.Second, interval))
 		}
 		var err error
-		if time.Since(last) >= interval {
+		if time.Since(last)/s.checkpointSpacing() >= interval {
 			err = s.checkpointWith(ctx, false, s.queues.SyncGently)
 			last = time.Now()
 		} else {
@@ -57,6 +57,29 @@ func (s *Store) runCheckpoints(ctx context.Context) {
 			s.reportWriteError("checkpoint", err)
 		}
 	}
+}
+
+// A checkpoint syncs a file for each queue that has changed. If messages are spread over very many
+// light queues, that is nearly one sync for each message. Checkpoints then become rarer. No message
+// depends on them: a crash only replays more of the log.
+const (
+	lightQueuesPerInterval = 1000
+	maxCheckpointSpacing   = 30
+	maxSpacedLog           = 1 << 30 // bytes since the last checkpoint
+)
+
+// checkpointSpacing returns the number of CheckpointIntervals from the last checkpoint to the next.
+func (s *Store) checkpointSpacing() time.Duration {
+	n := min(s.queues.Simple.Unsynced(), s.LightQueueCount()) / lightQueuesPerInterval
+	if n <= 1 {
+		return 1
+	}
+	s.checkpointMu.Lock()
+	defer s.checkpointMu.Unlock()
+	if _, last := s.checkpoint.Load(); last == nil || s.log.End()-last.DispatchedTo >= maxSpacedLog {
+		return 1
+	}
+	return time.Duration(min(n, maxCheckpointSpacing))
 }
 
 // writeCheckpoint syncs log, queues and index and then records in the checkpoint

@@ -221,3 +221,19 @@ func TestDeadLettersOfOtherBrokers(t *testing.T) {
 	removeAll(t, disk, testDir+"/consumequeue")
 	wantLight(t, openLight(t, disk, true), "a[0] c[0 copy]")
 }
+
+func TestCheckpointsAreRarerWithManyLightQueues(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := mustOpen(t, lightOptions(memfs.New(), false).with(func(o *Options) { o.CheckpointInterval = 10 * time.Second }))
+		defer mustClose(t, s)
+		for i := range 2 * lightQueuesPerInterval {
+			mustPut(t, s, toLight("m", fmt.Sprint(plainLMQ, i)))
+		}
+		for _, wantSynced := range []bool{false, true} {
+			time.Sleep(12 * time.Second)
+			if n := s.queues.Simple.Unsynced(); (n == 0) != wantSynced {
+				t.Errorf("%d queues are not synced; want none: %v", n, wantSynced)
+			}
+		}
+	})
+}

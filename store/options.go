@@ -83,6 +83,7 @@ type Options struct {
 	SyncFlushTimeout time.Duration
 	// CheckpointInterval is the pause between checkpoints that cover queues
 	// and index too; 0 means 10 s. It bounds what opening after a crash reads.
+	// With thousands of changed light queues the pause is up to 30 times as long.
 	CheckpointInterval time.Duration
 	// ReadUnflushed lets consumers see messages under FlushSync before they
 	// are on stable storage. RocketMQ: readUnCommitted.

@@ -24,6 +24,7 @@ type pending struct {
 	bytes    int64 // of buffers that queues hold
 	head     *Queue
 	tail     *Queue
+	queued   int // from head to tail
 	unsynced []*run
 	folders  map[string]bool // with names of folders that were not synced
 	free     [len(bufferSizes)][][]byte
@@ -101,6 +102,7 @@ func (p *pending) enqueueLocked(q *Queue) {
 		return
 	}
 	q.queued = true
+	p.queued++
 	q.prev, q.next = p.tail, nil
 	if p.tail != nil {
 		p.tail.next = q
@@ -155,6 +157,7 @@ func (p *pending) removeLocked(q *Queue) {
 		p.tail = q.prev
 	}
 	q.prev, q.next, q.queued = nil, nil, false
+	p.queued--
 }
 
 func (p *pending) addUnsynced(r *run) {
@@ -176,4 +179,11 @@ func (p *pending) buffered() int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.bytes
+}
+
+// Unsynced returns a lower bound of the queues that the next Sync has to write or sync.
+func (t *Table) Unsynced() int {
+	t.pending.mu.Lock()
+	defer t.pending.mu.Unlock()
+	return max(t.pending.queued, len(t.pending.unsynced))
 }

@@ -120,7 +120,8 @@ func (q *Queue) roomLocked(n int, force bool) error {
 	if cap(q.buf)-len(q.buf) >= n {
 		return nil
 	}
-	if need := len(q.buf) + n; need > busyBuffer || need > maxBuffer && !q.t.pending.hasPlenty() {
+	// Among very many light queues, a larger buffer would evict several that are nearly empty.
+	if need := len(q.buf) + n; need > busyBuffer || (need > maxBuffer || q.isLight()) && !q.t.pending.hasPlenty() {
 		if err := q.writeOutLocked(); err != nil {
 			return err
 		}
