@@ -224,8 +224,8 @@ func TestDeadLettersOfOtherBrokers(t *testing.T) {
 
 func TestCheckpointsAreRarerWithManyLightQueues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := mustOpen(t, lightOptions(memfs.New(), false).with(func(o *Options) { o.CheckpointInterval = 10 * time.Second }))
-		defer mustClose(t, s)
+		disk := memfs.NewCrashable(1)
+		s := mustOpen(t, lightOptions(disk, false).with(func(o *Options) { o.CheckpointInterval = 10 * time.Second }))
 		for i := range 2 * lightQueuesPerInterval {
 			mustPut(t, s, toLight("m", fmt.Sprint(plainLMQ, i)))
 		}
@@ -234,6 +234,10 @@ func TestCheckpointsAreRarerWithManyLightQueues(t *testing.T) {
 			if n := s.queues.Simple.Unsynced(); (n == 0) != wantSynced {
 				t.Errorf("%d queues are not synced; want none: %v", n, wantSynced)
 			}
+		}
+		s = openLight(t, kill(s, disk).CrashClone(memfs.LoseUnsynced), false)
+		if n, replayed := s.LightQueueCount(), s.Recovery().Replayed; n != 2*lightQueuesPerInterval || replayed > 1 {
+			t.Errorf("after a power cut there are %d queues, and %d records were replayed", n, replayed)
 		}
 	})
 }

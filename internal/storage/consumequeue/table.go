@@ -306,7 +306,18 @@ func (t *Table) spread(ctx context.Context, alone time.Time, n int, f func(i int
 			return err
 		}
 	}
-	return base.Parallel(ctx, t.opt.workers, n-first, func(_, i int) error { return f(first + i) })
+	return base.Parallel(ctx, t.syncWorkers(n), n-first, func(_, i int) error { return f(first + i) })
+}
+
+// From manyFiles on, a Sync first writes all files and then syncs manySyncs of them at a time, so
+// that they share the file system's journal commits and the flushes of the disk.
+const manyFiles, manySyncs = 2000, 64
+
+func (t *Table) syncWorkers(files int) int {
+	if files >= manyFiles {
+		return max(t.opt.workers, manySyncs)
+	}
+	return t.opt.workers
 }
 
 func (t *Table) sync(ctx context.Context, alone time.Time) error {
@@ -332,6 +343,9 @@ func (t *Table) sync(ctx context.Context, alone time.Time) error {
 		if err := q.writeOut(); err != nil {
 			t.pending.enqueue(q) // step: keep-unwritten-units
 			note(err)
+		}
+		if len(qs) >= manyFiles {
+			return nil // its files are among the unsynced ones
 		}
 		return q.sync() // while its file is open
 	})
@@ -382,7 +396,7 @@ func (t *Table) TrimAll(ctx context.Context) error {
 		return err
 	}
 	qs := t.snapshot()
-	return base.Parallel(ctx, t.opt.workers, len(qs), func(_, i int) error { return qs[i].trim() })
+	return base.Parallel(ctx, t.syncWorkers(len(qs)), len(qs), func(_, i int) error { return qs[i].trim() })
 }
 
 // Discard closes the table without writing anything: what was put since the
