@@ -1,11 +1,13 @@
 package moving
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -18,7 +20,7 @@ var lightQueues = feature{"lmq", "light message queues"}
 // byQueue has the features that a queue with messages shows, by the beginning of its topic.
 var byQueue = map[string]feature{
 	message.ScheduleTopic: {"delays", "delay levels, which retries use too"},
-	message.TimerTopic:    {"timers", "timers"},
+	message.TimerTopic:    {"timers", "timers, which POP uses too"},
 	message.HalfTopic:     {"transactions", "transactions"},
 	metadata.RevivePrefix: {"pop", "POP or gRPC consumers"},
 	message.LightPrefix:   lightQueues,
@@ -64,7 +66,8 @@ func (s *survey) seeTables(topics map[string]remoting.TopicConfig, groups map[st
 // isBrokersTopic reports whether a broker creates the topic by itself. Tables that are opened
 // without the names of cluster and broker have "" in their place.
 func (s *survey) isBrokersTopic(name string) bool {
-	return name == "" || metadata.IsSystemTopic(name) || name == s.settings["brokerName"] || name == s.settings["brokerClusterName"] ||
+	cluster := cmp.Or(s.settings["brokerClusterName"], settings.ClusterName.Default())
+	return name == "" || metadata.IsSystemTopic(name) || name == s.settings["brokerName"] || name == cluster ||
 		strings.HasSuffix(name, "_REPLY_TOPIC") || strings.HasPrefix(name, message.RetryPrefix) || strings.HasPrefix(name, message.DLQPrefix)
 }
 
