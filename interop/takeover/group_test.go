@@ -122,6 +122,11 @@ func TestKilledGroup(t *testing.T) {
 			dir := t.TempDir()
 			members := newGroup(t, version, dir, 3, smallFiles...)
 			start(t, members...)
+			for _, m := range members { // without a name server, followers do not copy the leader's topics
+				_, err := m.ask(remoting.ReqUpdateAndCreateTopic, nil, "topic", loadTopic, "defaultTopic", "TBW102",
+					"readQueueNums", queues, "writeQueueNums", queues, "perm", 6, "topicFilterType", "SINGLE_TAG", "order", false)
+				must(t, err)
+			}
 			l := &load{acked: map[string]place{}}
 			ctx, stop := context.WithCancel(t.Context())
 			defer stop()

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"path/filepath"
+	"strings"
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/check"
@@ -76,7 +77,7 @@ func (c *conversion) verify(ctx context.Context, dir string) error {
 			c.report.obstacle(obstacleFindings, "the new store does not pass verification: %s", f)
 		}
 		// A follower may have messages of a topic that its copy of the table lacks.
-		if f.Severity == check.Warning && warnings < maxListed {
+		if f.Severity == check.Warning && strings.HasPrefix(f.Rule, "config.") && warnings < maxListed {
 			warnings++
 			c.report.note("Verification: %s.", f)
 		}

@@ -163,6 +163,6 @@ func judgeMajority(s *source, given int) {
 		s.report.note("Only one member was read. Unless it was the last leader, name a majority of its group.")
 	}
 	if follower {
-		s.report.note("%s was a follower: its topics, groups and offsets are copies that lag by some seconds, so consumers may get messages again.", s.dir)
+		s.report.note("%s was a follower: its topics, groups and offsets are copies that lag by some seconds, so consumers may get messages again. Create the newest topics and groups again if they are missing.", s.dir)
 	}
 }
