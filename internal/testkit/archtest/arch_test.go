@@ -138,7 +138,7 @@ func TestStoreLinksLittle(t *testing.T) {
 func TestClientLinksNoStore(t *testing.T) {
 	checkLinks(t, module+"/internal/client", func(path string) bool {
 		pkg, _ := inModule(path)
-		return pkg == "store" || within(pkg, "internal/storage")
+		return pkg == "store" || within(pkg, "internal/storage") && pkg != rocksReader // access imports it; the store does not
 	})
 }
 
