@@ -38,6 +38,7 @@ func TestCanMoveDirectory(t *testing.T) {
 		{"light queues", "4.9.8-lmq", plainConf, "yes", "inUse:lmq", ""},
 		{"damage", "4.9.8-crash-middle", plainConf, "afterChanges", "change:damage", ""},
 		{"compaction", "5.4.0-compaction", plainConf, "no", "unserved:compaction", ""},
+		{"RocksDB", "takeover/5.5.1-rocksdb", plainConf + "storeType=defaultRocksDB", "afterChanges", "change:rocksDB inUse:topics inUse:groups", "yes"},
 		{"DLedger", "takeover/4.9.4-dledger", dledgerConf + "storePathCommitLog=/s/commitlog", "afterChanges", "change:dledger inUse:topics note:offsetIds", "yes"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
