@@ -31,7 +31,7 @@ func TestRefusals(t *testing.T) {
 		"index type 2 (partitioned)":                testTable{properties: blockOf(propIndexType, "\x02\x00\x00\x00")}.database(),
 		"index without delta encoding":              testTable{properties: blockOf(propDeltaIndex, "\x00")}.database(),
 		"ingested table":                            testTable{properties: blockOf(propIngested, "")}.database(),
-		"compression type 6 (Xpress)":               testTable{compression: 6}.database(),
+		"compression type 6 (Xpress)":               testTable{data: fields(8), compression: 6}.database(),
 		"entry kind 17 (blob)":                      testTable{data: blockOf(tableKey("b", 1, 0x11), "")}.database(),
 		"keys are out of order":                     testTable{data: blockOf(tableKey("d", 1, kindPut), "", tableKey("c", 1, kindPut), "")}.database(),
 		"claims 1073741824 bytes":                   testTable{data: fields(1 << 30), compression: lz4Compression}.database(),
