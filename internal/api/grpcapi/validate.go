@@ -67,6 +67,8 @@ func checkLabels(sys *pb.SystemProperties) error {
 		return refuse(pb.Code_ILLEGAL_MESSAGE_GROUP, "the message group has %d bytes, at most %d", len(group), maxMessageGroup)
 	case hasControl(sys.GetBornHost()) || hasControl(sys.GetTraceContext()):
 		return refuse(pb.Code_BAD_REQUEST, "born host or trace context contains a control character")
+	case sys.GetPriority() < 0:
+		return refuse(pb.Code_BAD_REQUEST, "the priority is %d; the lowest is 0", sys.GetPriority())
 	case sys.GetLiteTopic() != "":
 		return refuse(pb.Code_UNSUPPORTED, "lite topics are not supported")
 	}

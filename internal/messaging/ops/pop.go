@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math/rand/v2"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -84,7 +85,7 @@ func (b *Broker) admitPop(req *PopRequest) (*pop.Request, error) {
 	case metadata.HasOwnOffsets(req.Group):
 		return nil, errOwnOffsets(req.Group)
 	}
-	_, topic, err := b.checkReadable(req.Group, req.Topic)
+	group, topic, err := b.checkReadable(req.Group, req.Topic)
 	if err != nil {
 		return nil, err
 	}
@@ -103,6 +104,9 @@ func (b *Broker) admitPop(req *PopRequest) (*pop.Request, error) {
 	if settings.LimitPopInFlight.Of(cfg) {
 		r.MaxInFlight = int(settings.MaxPopInFlight.Of(cfg))
 	}
+	if !req.Ordered && metadata.MessageType(topic) == metadata.TypePriority {
+		r.Ranking, r.RetriesFirst = drawRanking(cfg, metadata.PriorityFactor(group))
+	}
 	if req.Expression == "" {
 		return r, nil
 	}
@@ -111,6 +115,20 @@ func (b *Broker) admitPop(req *PopRequest) (*pop.Request, error) {
 		r.Filter, err = b.Filter(req.Topic, sub)
 	}
 	return r, err
+}
+
+// drawRanking decides how one pop reads a priority topic. factor is the percentage of the group's
+// pops that go by priority; the others keep low priorities from starving.
+func drawRanking(cfg *settings.Values, factor int) (_ pop.Ranking, retriesFirst bool) {
+	draw := rand.IntN(100)
+	retriesFirst = draw < settings.PriorityRetriesFirst.Of(cfg)
+	switch {
+	case draw >= factor:
+		return pop.Unranked, false
+	case settings.PriorityAscending.Of(cfg):
+		return pop.HighestFirst, retriesFirst
+	}
+	return pop.LowestFirst, retriesFirst
 }
 
 func (b *Broker) popWait(d time.Duration, watch bool) pop.Wait {

@@ -21,14 +21,26 @@ func newPopTracker(b *Broker) *pop.Tracker {
 	return pop.New(pop.Env{
 		Store: env.Store, Offsets: env.Offsets, FS: env.Store.Options().FS, Dir: env.Store.Dir(), Now: env.Now, Log: env.Log, Memory: env.Memory,
 		Cluster: settings.ClusterName.Of(cfg), Broker: settings.BrokerName.Of(cfg), Queues: b.readQueues,
-		ReviveTopics: func() []string { return env.Topics.ReviveTopics(settings.ClusterName.Of(cfg)) },
-		CreateRetry: func(topic string) error {
-			if err := env.Topics.CreatePopRetry(topic); err != nil {
-				return err
-			}
-			return env.Topics.Commit()
-		},
+		ReviveTopics:    func() []string { return env.Topics.ReviveTopics(settings.ClusterName.Of(cfg)) },
+		CreateRetry:     b.createPopRetry,
+		SeparateRetries: func() bool { return settings.SeparateRetryQueues.Of(env.Settings()) },
 	})
+}
+
+// createPopRetry implements pop.Env.CreateRetry.
+func (b *Broker) createPopRetry(name string, queues int32) error {
+	if err := b.env.Topics.CreatePopRetry(name); err != nil {
+		return err
+	}
+	if t, ok := b.env.Topics.Get(name); ok && queues > 1 {
+		wider := *t
+		wider.ReadQueueNums, wider.WriteQueueNums = queues, queues
+		wider.Attributes = nil // Update takes changes of attributes
+		if _, err := b.env.Topics.Update(wider); err != nil {
+			return err
+		}
+	}
+	return b.env.Topics.Commit()
 }
 
 func (b *Broker) readQueues(topic string) int32 {

@@ -3,8 +3,6 @@ package pop
 import (
 	"errors"
 	"fmt"
-	"iter"
-	"math/rand/v2"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -14,13 +12,8 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// Bounds of a pop.
-const (
-	maxBytes = 1 << 20 // the last message of a pop may exceed it
-	// retriesFirstEvery makes every fifth unordered pop read the retry topics first, so that a
-	// backlog in the topic does not starve the retries.
-	retriesFirstEvery = 5
-)
+// maxBytes bounds a pop. Its last message may exceed it.
+const maxBytes = 1 << 20
 
 // ErrInvisibleTime says that an invisible time is out of bounds.
 var ErrInvisibleTime = errors.New("the invisible time must be between 0 and 72 hours")
@@ -46,6 +39,9 @@ type Request struct {
 	// once, so a client can retry a pop whose response was lost.
 	Ordered bool
 	Attempt string
+	// Ranking is the order of the queues. RetriesFirst applies unless that is Unranked.
+	Ranking      Ranking
+	RetriesFirst bool
 	// MaxInFlight limits the unacknowledged messages of unordered pops in each queue.
 	MaxInFlight int
 	// Begin returns the initial offset for a queue of the topic in which the group has no consumer
@@ -126,33 +122,6 @@ func (t *Tracker) read(req *Request, read func(*popCall, *queue) error) (popwire
 	}
 	r.res.Release()
 	return r.res, err
-}
-
-// sources returns the queues that a request reads: those of the topic, or the requested one, and
-// all retry queues. It starts at a random queue of each topic, so no queue starves.
-func (g *groupTopic) sources(req *Request) iter.Seq[source] {
-	return func(yield func(source) bool) {
-		g.reads++
-		kinds := []int32{popwire.NotRetried, popwire.RetriedV1, popwire.RetriedV2}
-		if !req.Ordered && g.reads%retriesFirstEvery == 0 {
-			kinds = []int32{popwire.RetriedV2, popwire.RetriedV1, popwire.NotRetried}
-		}
-		for _, retry := range kinds {
-			n := g.tracker.env.Queues(g.topics[retry])
-			if retry == popwire.NotRetried && req.QueueID >= 0 {
-				if req.QueueID < n && !yield(source{retry, req.QueueID}) {
-					return
-				}
-				continue
-			}
-			first := rand.Int32N(max(n, 1))
-			for i := range n {
-				if !yield(source{retry, (first + i) % n}) {
-					return
-				}
-			}
-		}
-	}
 }
 
 // remaining returns how many more messages the result may take.

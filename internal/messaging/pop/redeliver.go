@@ -125,8 +125,8 @@ func (g *groupTopic) copyToRetry(k *checkPoint, off message.QueueOffset) error {
 	if m == nil {
 		return err
 	}
-	to := g.queue(source{retry: popwire.RetriedV1})
-	if err := g.prepareRetry(to); err != nil {
+	to, err := g.retryQueue(k.queue)
+	if err != nil {
 		return err
 	}
 	m.Topic, m.QueueID, m.StoreHost = to.topic, to.id, netip.AddrPort{} // the store sets its own host
@@ -147,17 +147,24 @@ func (g *groupTopic) copyToRetry(k *checkPoint, off message.QueueOffset) error {
 	return err
 }
 
-// prepareRetry makes sure that a retry topic exists and that the group has an offset in it.
-func (g *groupTopic) prepareRetry(q *queue) error {
-	if g.tracker.env.Queues(q.topic) == 0 {
-		if err := g.tracker.env.CreateRetry(q.topic); err != nil {
-			return fmt.Errorf("create topic %s: %w", q.topic, err)
+// retryQueue returns the queue for the retries of a queue. It makes sure that the retry topic has
+// it, and that the group has an offset in it.
+func (g *groupTopic) retryQueue(of *queue) (*queue, error) {
+	env := &g.tracker.env
+	id, queues := int32(0), int32(1)
+	if env.SeparateRetries() {
+		id, queues = of.id, max(env.Queues(g.topic), of.id+1)
+	}
+	q := g.queue(source{popwire.RetriedV1, id})
+	if env.Queues(q.topic) < queues {
+		if err := env.CreateRetry(q.topic, queues); err != nil {
+			return nil, fmt.Errorf("create topic %s: %w", q.topic, err)
 		}
 	}
 	if _, ok := g.committed(q); ok {
-		return nil
+		return q, nil
 	}
-	return g.commit(q, 0)
+	return q, g.commit(q, 0)
 }
 
 // copyOf reads a message and prepares it for another topic: it counts one more delivery, and

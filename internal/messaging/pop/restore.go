@@ -44,7 +44,9 @@ func (t *Tracker) Start(ctx context.Context, javaCrashed bool) error {
 		r.followCheckPoints()
 	}
 	for _, g := range r.groupTopics {
-		g.findLastCopy()
+		for id := range max(t.env.Queues(g.topics[popwire.RetriedV1]), 1) {
+			g.findLastCopy(id)
+		}
 	}
 	t.mu.Lock()
 	t.groupTopics, t.reviveQueues = r.groupTopics, slices.Collect(maps.Keys(s.reviveQueues))
@@ -170,14 +172,14 @@ func (r restorer) followCheckPoints() {
 }
 
 // findLastCopy completes a redelivery that crashed between the copy and its ack, by writing the
-// ack. redeliver acknowledges each copy before it makes the next, so only the last message of the
-// retry topic is examined. If that cannot be read, the message is redelivered twice.
-func (g *groupTopic) findLastCopy() {
-	_, end := g.tracker.queueRange(g.topics[popwire.RetriedV1], 0)
+// ack. redeliver acknowledges each copy before it makes the next, so only the last message of a
+// retry queue is examined. If that cannot be read, the message is redelivered twice.
+func (g *groupTopic) findLastCopy(id int32) {
+	_, end := g.tracker.queueRange(g.topics[popwire.RetriedV1], id)
 	if len(g.open) == 0 || end == 0 {
 		return
 	}
-	got, _ := g.tracker.env.Store.Get(g.topics[popwire.RetriedV1], 0, end-1, store.GetOptions{Filter: ownRetries{g.group}})
+	got, _ := g.tracker.env.Store.Get(g.topics[popwire.RetriedV1], id, end-1, store.GetOptions{Filter: ownRetries{g.group}})
 	copies, _ := got.Messages()
 	for _, m := range copies {
 		text, _ := m.Properties.Get(popwire.PropCopyOf)

@@ -50,11 +50,13 @@ type Env struct {
 	ReviveTopics func() []string
 	// Queues returns the number of read queues of a topic, 0 if there is no such topic.
 	Queues func(topic string) int32
-	// CreateRetry creates a retry topic with one queue, and saves it.
-	CreateRetry func(topic string) error
-	Now         func() int64 // ms since 1970
-	Log         *slog.Logger
-	Memory      *base.Budget // may be nil
+	// CreateRetry creates a retry topic with that many queues, or widens it, and saves it.
+	CreateRetry func(topic string, queues int32) error
+	// SeparateRetries reports whether a message keeps its queue id in the retry topic.
+	SeparateRetries func() bool
+	Now             func() int64 // ms since 1970
+	Log             *slog.Logger
+	Memory          *base.Budget // may be nil
 }
 
 // Tracker is the in-flight tracker. It serves pops and acks, knows which messages are

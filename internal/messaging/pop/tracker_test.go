@@ -94,8 +94,9 @@ func (r *rig) start(javaCrashed bool) {
 			n, _ := r.topics.LoadOrStore(topic, int32(0))
 			return n.(int32)
 		},
-		CreateRetry: func(topic string) error { r.topics.Store(topic, int32(1)); return nil },
-		Now:         r.now, Log: log,
+		CreateRetry:     func(topic string, n int32) error { r.topics.Store(topic, n); return nil },
+		SeparateRetries: func() bool { return false },
+		Now:             r.now, Log: log,
 	})
 	r.current.Store(r.Tracker)
 	r.want(r.Start(r.t.Context(), javaCrashed), nil)
