@@ -59,15 +59,16 @@ func (s service) ChangeInvisibleDuration(ctx context.Context, req *pb.ChangeInvi
 		if err != nil {
 			return err
 		}
+		change := Broker.ChangeInvisible
 		if req.GetSuspend() {
-			return refuse(pb.Code_UNSUPPORTED, "suspend is not supported: every redelivery counts as an attempt")
+			change = Broker.Suspend
 		}
 		d, err := invisibleTime(req.InvisibleDuration, 0)
 		if err != nil {
 			return err
 		}
 		return refuseVoid(s.settle(ctx, group, topic, req.ReceiptHandle, func(b Broker, r Receipt) (err error) {
-			if r.Handle, err = b.ChangeInvisible(ctx, r, d); err == nil {
+			if r.Handle, err = change(b, ctx, r, d); err == nil {
 				resp.ReceiptHandle = r.format()
 			}
 			return err

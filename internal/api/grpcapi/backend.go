@@ -54,6 +54,8 @@ type Broker interface {
 	Ack(ctx context.Context, r Receipt) error
 	// ChangeInvisible hides a message for d from now and returns its new handle.
 	ChangeInvisible(ctx context.Context, r Receipt, d time.Duration) (popwire.Handle, error)
+	// Suspend is ChangeInvisible, but the next delivery does not count as an attempt.
+	Suspend(ctx context.Context, r Receipt, d time.Duration) (popwire.Handle, error)
 	// Renew hides messages for d from now, and returns the handles with which they are settled
 	// from then on, also with an error. It leaves out the messages that are known to be settled.
 	Renew(ctx context.Context, held Held, d time.Duration) ([]popwire.Handle, error)

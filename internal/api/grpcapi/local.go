@@ -163,6 +163,15 @@ func (l *Local) ChangeInvisible(ctx context.Context, r Receipt, d time.Duration)
 	return h, err
 }
 
+// Suspend implements Broker.
+func (l *Local) Suspend(ctx context.Context, r Receipt, d time.Duration) (h popwire.Handle, err error) {
+	err = l.write(func() error {
+		h, err = l.Ops.Suspend(ctx, r.Group, r.Topic, r.Handle, d)
+		return err
+	})
+	return h, err
+}
+
 // Renew implements Broker.
 func (l *Local) Renew(ctx context.Context, held Held, d time.Duration) ([]popwire.Handle, error) {
 	renewed, err := l.Ops.Renew(ctx, held.Group, held.Topic, held.Handles, d)

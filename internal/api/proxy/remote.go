@@ -234,12 +234,22 @@ func (b remote) Ack(ctx context.Context, r grpcapi.Receipt) error {
 const clockSkew = 1000
 
 func (b remote) ChangeInvisible(ctx context.Context, r grpcapi.Receipt, d time.Duration) (popwire.Handle, error) {
+	return b.change(ctx, r, client.ChangeRequest(r.Group, r.Topic, r.Handle, d))
+}
+
+func (b remote) Suspend(ctx context.Context, r grpcapi.Receipt, d time.Duration) (popwire.Handle, error) {
+	req := client.ChangeRequest(r.Group, r.Topic, r.Handle, d)
+	req.Ext.Set("suspend", "true")
+	return b.change(ctx, r, req)
+}
+
+func (b remote) change(ctx context.Context, r grpcapi.Receipt, req *remoting.Command) (popwire.Handle, error) {
 	if err := b.checkHandle(ctx, r); err != nil {
 		return popwire.Handle{}, err
 	}
 	// A Java broker logs a change in the millisecond of the pop so that it reads as an ack.
 	base.Sleep(ctx, min(time.Millisecond, time.Until(time.UnixMilli(r.Handle.PopTime+clockSkew))))
-	resp, err := b.settle(ctx, client.ChangeRequest(r.Group, r.Topic, r.Handle, d))
+	resp, err := b.settle(ctx, req)
 	if err != nil {
 		return popwire.Handle{}, err
 	}

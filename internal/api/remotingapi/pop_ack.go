@@ -43,7 +43,11 @@ func (a *API) changeInvisibleTime(ctx context.Context, req *remoting.ChangeInvis
 	if err != nil {
 		return nil, err
 	}
-	h, err := a.Ops.ChangeInvisible(ctx, req.ConsumerGroup, topic, old, fromMillis(req.InvisibleTime))
+	change := a.Ops.ChangeInvisible
+	if req.Suspend {
+		change = a.Ops.Suspend
+	}
+	h, err := change(ctx, req.ConsumerGroup, topic, old, fromMillis(req.InvisibleTime))
 	resp := handler.Success()
 	if err != nil { // Java's client reads the header whatever the code
 		resp, h = errorResponse(err), old

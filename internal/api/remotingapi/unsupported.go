@@ -21,8 +21,5 @@ func refuseLite(cmd *remoting.Command) error {
 	if name := cmd.Ext.Value("liteTopic"); name != "" {
 		return remoting.Errorf(remoting.CodeInvalidParameter, "liteTopic %.64q: lite topics are not supported", name)
 	}
-	if cmd.Ext.Value("suspend") == "true" {
-		return remoting.Errorf(remoting.CodeInvalidParameter, "suspend is not supported: every redelivery counts as an attempt")
-	}
 	return nil
 }

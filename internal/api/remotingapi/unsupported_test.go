@@ -17,7 +17,6 @@ func TestFieldsOfLiteTopicsAreRefused(t *testing.T) {
 		{remoting.ReqSearchOffsetByTimestamp, "liteTopic", "a"},
 		{remoting.ReqAckMessage, "liteTopic", "a"},
 		{remoting.ReqChangeMessageInvisibleTime, "liteTopic", "a"},
-		{remoting.ReqChangeMessageInvisibleTime, "suspend", "true"},
 	} {
 		if resp := r.Answered(remoting.CodeInvalidParameter, c.code, "", c.name, c.value); !strings.HasPrefix(resp.Remark, c.name) {
 			t.Errorf("%s with %s: %v", remoting.RequestName(c.code), c.name, resp)

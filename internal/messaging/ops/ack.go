@@ -61,10 +61,23 @@ func (b *Broker) AckEach(ctx context.Context, group, topic string, handles []pop
 // ChangeInvisible makes a popped message visible after d from now, and returns its new
 // handle. Its earlier handles stay valid as long as the new one.
 func (b *Broker) ChangeInvisible(ctx context.Context, group, topic string, h popwire.Handle, d time.Duration) (popwire.Handle, error) {
+	return b.changeInvisible(ctx, group, topic, h, d, false)
+}
+
+// Suspend is ChangeInvisible without counting an attempt; see pop.Tracker.Suspend.
+func (b *Broker) Suspend(ctx context.Context, group, topic string, h popwire.Handle, d time.Duration) (popwire.Handle, error) {
+	return b.changeInvisible(ctx, group, topic, h, d, true)
+}
+
+func (b *Broker) changeInvisible(ctx context.Context, group, topic string, h popwire.Handle, d time.Duration, suspend bool) (popwire.Handle, error) {
 	if err := b.checkHandles(group, topic, h); err != nil {
 		return popwire.Handle{}, err
 	}
-	h, err := b.pops.Change(group, topic, h, d)
+	change := b.pops.Change
+	if suspend {
+		change = b.pops.Suspend
+	}
+	h, err := change(group, topic, h, d)
 	if err != nil {
 		return popwire.Handle{}, err
 	}

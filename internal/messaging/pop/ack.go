@@ -103,6 +103,16 @@ func (g *groupTopic) wasAcked(h popwire.Handle) bool {
 // Change sets the invisible time of a message in flight to d from now, and returns the new receipt
 // handle. The earlier handles of this delivery stay valid.
 func (t *Tracker) Change(group, topic string, h popwire.Handle, d time.Duration) (popwire.Handle, error) {
+	return t.change(group, topic, h, d, false)
+}
+
+// Suspend is Change for a message that is given back untried: its next delivery does not count as
+// an attempt. In a lite topic it applies to the whole batch of the message.
+func (t *Tracker) Suspend(group, topic string, h popwire.Handle, d time.Duration) (popwire.Handle, error) {
+	return t.change(group, topic, h, d, true)
+}
+
+func (t *Tracker) change(group, topic string, h popwire.Handle, d time.Duration, suspend bool) (popwire.Handle, error) {
 	if err := checkInvisible(d); err != nil {
 		return popwire.Handle{}, err
 	}
@@ -116,18 +126,18 @@ func (t *Tracker) Change(group, topic string, h popwire.Handle, d time.Duration)
 		return popwire.Handle{}, g.staleError(h)
 	}
 	if h.Ordered() {
-		return g.changeOrdered(h, g.lastRequest+d.Milliseconds())
+		return g.changeOrdered(h, g.lastRequest+d.Milliseconds(), suspend)
 	}
-	return g.change(g.checkPointOf(h), h.Offset, g.lastRequest, d.Milliseconds())
+	return g.change(g.checkPointOf(h), h.Offset, g.lastRequest, d.Milliseconds(), suspend)
 }
 
 // change moves a message from the checkpoint old to a new checkpoint of its own. As in RocketMQ, it
 // writes the new checkpoint and then an ack for the old one.
-func (g *groupTopic) change(old *checkPoint, off message.QueueOffset, now, invisible int64) (popwire.Handle, error) {
+func (g *groupTopic) change(old *checkPoint, off message.QueueOffset, now, invisible int64, suspend bool) (popwire.Handle, error) {
 	// The pop times must differ. For the first message of a pop, both checkpoints would otherwise
 	// have the same popID, and the ack of the old one would count for the new one.
 	k := g.newCheckPoint(old.queue, off, max(now, old.Time+1), invisible)
-	k.distances = []message.QueueOffset{0}
+	k.distances, k.suspended = []message.QueueOffset{0}, suspend
 	k.continueDelivery(old)
 	if err := g.openCheckPoint(k, 0); err != nil {
 		return popwire.Handle{}, err
@@ -163,7 +173,11 @@ func (t *Tracker) Copy(group, topic string, h popwire.Handle) (*message.Ext, err
 	defer g.Unlock()
 	switch {
 	case g.isInFlight(h):
-		return g.copyOf(g.queue(sourceOf(h)), h.Offset, nil)
+		m, err := g.copyOf(g.queue(sourceOf(h)), h.Offset, nil)
+		if m != nil {
+			m.ReconsumeTimes = NextAttempt(m.ReconsumeTimes)
+		}
+		return m, err
 	case g.wasAcked(h):
 		return nil, nil
 	}

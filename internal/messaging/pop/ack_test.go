@@ -165,3 +165,20 @@ func TestAckMayWaitForReadsUnderTheLock(t *testing.T) {
 		}
 	})
 }
+
+func TestSuspendCountsNoAttempt(t *testing.T) {
+	for _, req := range []Request{{}, {Ordered: true}} {
+		withRig(t, func(r *rig) {
+			r.send("a b c")
+			h := r.pop(req, "a b c")
+			must(r.Suspend("G", "T", h[0], 5*time.Second))
+			r.change(must(r.Suspend("G", "T", h[1], time.Second)), 6*time.Second) // the last change decides
+			r.save()
+			r.kill()
+			r.pass(11 * time.Second)
+			r.pop(req, "a b' c'")
+			r.pass(11 * time.Second)
+			r.pop(req, "a' b'' c''")
+		})
+	}
+}

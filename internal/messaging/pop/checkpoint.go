@@ -25,6 +25,7 @@ type checkPoint struct {
 	until      int64                 // see reviveRecord.Until
 	repeats    int32                 // see reviveRecord.Repeats
 	renewed    bool                  // see reviveRecord.Renewed
+	suspended  bool                  // see reviveRecord.Suspended
 	distances  []message.QueueOffset // the offsets of the messages, minus Start
 	numUnacked int                   // entries of queue.inFlight that point to this checkpoint
 	sharesID   bool                  // it replaced a Java checkpoint with the same popID; see storedPop
@@ -49,6 +50,14 @@ type checkPoint struct {
 }
 
 func (k *checkPoint) visibleAt() int64 { return k.Time + k.invisible }
+
+// countAttempt returns a number of earlier attempts as it is after the delivery that k tracks.
+func (k *checkPoint) countAttempt(earlier int32) int32 {
+	if k.suspended {
+		return earlier
+	}
+	return NextAttempt(earlier)
+}
 
 // unacked returns the offsets of the messages of k that are still in flight.
 func (k *checkPoint) unacked() (offsets []message.QueueOffset) {
@@ -78,7 +87,7 @@ func (k *checkPoint) handle(off message.QueueOffset) popwire.Handle {
 }
 
 func (k *checkPoint) record() reviveRecord {
-	return reviveRecord{tag: tagCheckPoint, popID: k.popID, Broker: k.broker, Invisible: k.invisible, Distances: k.distances, Since: k.since, Until: k.until, Repeats: k.repeats, Renewed: k.renewed}
+	return reviveRecord{tag: tagCheckPoint, popID: k.popID, Broker: k.broker, Invisible: k.invisible, Distances: k.distances, Since: k.since, Until: k.until, Repeats: k.repeats, Renewed: k.renewed, Suspended: k.suspended}
 }
 
 func (g *groupTopic) newCheckPoint(q *queue, start message.QueueOffset, popTime, invisible int64) *checkPoint {

@@ -59,6 +59,7 @@ type reviveRecord struct {
 	Count     int                   `json:"n"`
 	Distances []message.QueueOffset `json:"d"`
 	AckedBits int32                 `json:"bm"`
+	Suspended bool                  `json:"sp"` // the redelivery does not count as an attempt
 	// Fields of an ack or a batch ack.
 	Acked     message.QueueOffset   `json:"ao"`
 	AckedList []message.QueueOffset `json:"aol"`
@@ -97,6 +98,9 @@ func (rec *reviveRecord) appendTo(b []byte) []byte {
 		b = base.AppendInt(b, `,"ao":`, rec.AckedList[0])
 	case tagBatchAck:
 		b = append(appendList(b, `,"ao":-1,"aol":[`, rec.AckedList), ']')
+	}
+	if rec.Suspended {
+		b = append(b, `,"sp":true`...)
 	}
 	if rec.Since != 0 {
 		b = base.AppendInt(b, `,"since":`, rec.Since)
@@ -193,4 +197,6 @@ type orderedPop struct {
 	// End is Gantry's addition: the offset after what the pop read, including messages that its
 	// filter skipped.
 	End message.QueueOffset `json:"end,omitempty"`
+	// SuspendedBits is Gantry's too. It marks the messages whose next delivery is no new attempt.
+	SuspendedBits int64 `json:"suspended,omitempty"`
 }

@@ -37,7 +37,7 @@ func (g *groupTopic) readOffered(q *queue, room store.Room) (off message.QueueOf
 		return off, nil, err
 	}
 	earlier := int64(max(m.ReconsumeTimes, 0)) + int64(q.inFlight[off].repeats)
-	m.ReconsumeTimes = NextAttempt(int32(min(earlier, math.MaxInt32)))
+	m.ReconsumeTimes = q.inFlight[off].countAttempt(int32(min(earlier, math.MaxInt32)))
 	encoder := message.Encoder{MaxMessageSize: len(record)}
 	counted, err := encoder.Append(nil, &m.Message)
 	if err != nil { // the message matters more than its count
@@ -75,7 +75,7 @@ func (r *popCall) popInPlace(q *queue) error {
 		return err
 	}
 	k := r.newCheckPoint(q, off, r.res.Time, r.req.Invisible.Milliseconds())
-	k.distances, k.repeats = []message.QueueOffset{0}, NextAttempt(old.repeats)
+	k.distances, k.repeats = []message.QueueOffset{0}, old.countAttempt(old.repeats)
 	if err := r.openCheckPoint(k, 0); err != nil {
 		return err
 	}

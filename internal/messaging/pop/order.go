@@ -172,7 +172,7 @@ func (r *popCall) popOrdered(q *queue) error {
 }
 
 // countRepeats fills p.Repeats from the previous pop, last. A message that was in last counts one
-// more delivery, unless p merely repeats the attempt id of last.
+// more delivery, unless it was suspended or p merely repeats the attempt id of last.
 func (p *orderedPop) countRepeats(last *orderedPop) {
 	if last == nil {
 		return
@@ -180,7 +180,7 @@ func (p *orderedPop) countRepeats(last *orderedPop) {
 	p.Repeats = make(map[message.QueueOffset]int32)
 	for _, off := range p.unacked() {
 		n := last.Repeats[off]
-		if last.indexOf(off) >= 0 && !last.isAttempt(p.Attempt) {
+		if i := last.indexOf(off); i >= 0 && last.SuspendedBits>>i&1 == 0 && !last.isAttempt(p.Attempt) {
 			n++
 		}
 		if n > 0 {
@@ -204,12 +204,23 @@ func (g *groupTopic) ackOrdered(handles []popwire.Handle) (n int, err error) {
 
 // changeOrdered sets when a message of an ordered pop becomes visible. The new handle keeps the pop
 // time, which is what ties a handle to its ordered pop.
-func (g *groupTopic) changeOrdered(h popwire.Handle, visibleAt int64) (popwire.Handle, error) {
+func (g *groupTopic) changeOrdered(h popwire.Handle, visibleAt int64, suspend bool) (popwire.Handle, error) {
 	q := g.queue(sourceOf(h))
 	p := *q.order
 	p.VisibleAt = make(map[message.QueueOffset]int64)
 	maps.Copy(p.VisibleAt, q.order.VisibleAt)
 	p.VisibleAt[h.Offset] = visibleAt
+	switch bit := int64(1) << p.indexOf(h.Offset); {
+	case !suspend:
+		p.SuspendedBits &^= bit
+	case g.isLite():
+		p.SuspendedBits = 1<<len(p.Offsets) - 1
+		for _, off := range p.unacked() {
+			p.VisibleAt[off] = visibleAt
+		}
+	default: // the other messages may be of other message groups, and in work
+		p.SuspendedBits |= bit
+	}
 	h.Start, h.Invisible = h.Offset, max(visibleAt-h.PopTime, 0)
 	return h, g.writeOrder(q, &p)
 }

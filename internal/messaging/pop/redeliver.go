@@ -130,6 +130,7 @@ func (g *groupTopic) copyToRetry(k *checkPoint, off message.QueueOffset) error {
 		return err
 	}
 	m.Topic, m.QueueID, m.StoreHost = to.topic, to.id, netip.AddrPort{} // the store sets its own host
+	m.ReconsumeTimes = k.countAttempt(m.ReconsumeTimes)
 	plain := m.Properties
 	m.Properties = plain.Set(propOriginGroup, g.group).Set(popwire.PropCopyOf, k.handle(off).String())
 	if _, ok := plain.Get(propFirstPop); !ok || k.queue.retry == popwire.NotRetried {
@@ -167,9 +168,8 @@ func (g *groupTopic) retryQueue(of *queue) (*queue, error) {
 	return q, g.commit(q, 0)
 }
 
-// copyOf reads a message and prepares it for another topic: it counts one more delivery, and
-// removes the properties and flags that would delay or redirect the copy. The result is nil if the
-// message is expired or damaged.
+// copyOf reads a message and prepares it for another topic: it removes the properties and flags that
+// would delay or redirect the copy. The result is nil if the message is expired or damaged.
 func (g *groupTopic) copyOf(q *queue, off message.QueueOffset, room store.Room) (*message.Ext, error) {
 	record, err := g.readRecord(q, off, room)
 	if record == nil {
@@ -185,7 +185,6 @@ func (g *groupTopic) copyOf(q *queue, off message.QueueOffset, room store.Room) 
 	if m.Body == nil {
 		m.Body = []byte{}
 	}
-	m.ReconsumeTimes = NextAttempt(m.ReconsumeTimes)
 	m.SysFlag &^= message.InnerBatch | message.TxRollback
 	m.PreparedTransactionOffset = 0
 	return &m, nil

@@ -133,7 +133,7 @@ func (r restorer) restoreCheckPoint(s *storedCheckPoint) {
 	g, q := r.queue(s.groupQueue())
 	k := g.newCheckPoint(q, s.Start, s.Time, s.Invisible)
 	k.broker, k.since, k.distances = cmp.Or(s.Broker, k.broker), s.Since, s.Distances
-	k.until, k.repeats, k.renewed = s.Until, s.Repeats, s.Renewed
+	k.until, k.repeats, k.renewed, k.suspended = s.Until, s.Repeats, s.Renewed, s.Suspended
 	k.revive, k.isTimer, k.neededFrom = s.revive, s.isTimer, s.neededFrom
 	k.sharesID = r.pops[k.popID].isOpenChange(s)
 	_, end := r.tracker.queueRange(q.topic, q.id)
@@ -149,7 +149,7 @@ func (r restorer) restoreCheckPoint(s *storedCheckPoint) {
 func (g *groupTopic) separateChanges() {
 	for _, k := range slices.Clone(g.open) {
 		if k.sharesID {
-			_, _ = g.change(k, k.unacked()[0], k.Time, k.invisible) // after a failure k still redelivers the message
+			_, _ = g.change(k, k.unacked()[0], k.Time, k.invisible, k.suspended) // after a failure k still redelivers the message
 		}
 	}
 }

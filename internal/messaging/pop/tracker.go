@@ -91,6 +91,12 @@ func (t *Tracker) AckMayWait() bool { return t.lockedReads.Load() > 0 }
 // groupTopicKey names a consumer group and a topic that the group pops.
 type groupTopicKey struct{ group, topic string }
 
+// isLite reports whether the topic is the LMQ of a lite topic.
+func (k groupTopicKey) isLite() bool {
+	_, _, ok := message.ParseLiteQueue(k.topic)
+	return ok
+}
+
 // source names a queue of the topic or of one of its retry topics, by the Retry and QueueID of a
 // receipt handle.
 type source struct{ retry, id int32 }
