@@ -29,7 +29,8 @@ func TestEveryHandlerHasAnAccessRule(t *testing.T) {
 // Each request names the topic T and the group G in every way that any request does.
 func TestNoRequestPassesWithoutRights(t *testing.T) {
 	const body = `{"topic":"T","group":"G","groupName":"G","consumerGroup":"G","consumerDataSet":[{"groupName":"G"}],
-		"topicConfigList":[{"topicName":"T"}],"groupConfigList":[{"groupName":"G"}],"acks":[{"c":"G","t":"T"}]}`
+		"topicConfigList":[{"topicName":"T"}],"groupConfigList":[{"groupName":"G"}],"acks":[{"c":"G","t":"T"}],
+		"topicList":["Other","T"],"groupNameList":["other","G"],"subscriptionSet":[{"group":"other","topic":"T"}]}`
 	for model, r := range map[string]*rig{"accounts": startWithAccounts(t), "users": startWithUsers(t)} {
 		if model == "users" {
 			r.newUser("labourer", "Topic:Other All", "Group:other All")

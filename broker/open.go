@@ -89,11 +89,17 @@ func (b *Broker) openTables() (err error) {
 	if b.topics, err = metadata.OpenTopics(b.opts.FS, dir, b.topicDefaults(), b.log); err != nil {
 		return err
 	}
-	b.hooks.topics.Store(b.topics)
 	if b.groups, err = metadata.OpenGroups(b.opts.FS, dir, b.log); err != nil {
 		return err
 	}
-	if b.offsets, err = metadata.OpenOffsets(b.opts.FS, dir, b.log); err != nil {
+	openOffsets := metadata.OpenOffsets
+	if b.opts.Store.LightQueues {
+		b.topics.ServeLight()
+		b.groups.ServeLight()
+		openOffsets = metadata.OpenLightOffsets
+	}
+	b.hooks.topics.Store(b.topics)
+	if b.offsets, err = openOffsets(b.opts.FS, dir, b.log); err != nil {
 		return err
 	}
 	if b.filters, err = metadata.OpenFilters(b.opts.FS, dir, b.log); err != nil {

@@ -19,6 +19,9 @@ import (
 // requestBodies and responseBodies have the JSON body of each command, by
 // request code.
 var requestBodies = map[int32]func() Body{
+	ReqLiteSubscriptionCtl:              func() Body { return new(LiteSubscriptions) },
+	ReqDeleteTopicInBrokerList:          func() Body { return new(DeleteTopicList) },
+	ReqDeleteSubscriptionGroupList:      func() Body { return new(DeleteGroupList) },
 	ReqUpdateAndCreateTopicList:         func() Body { return new(TopicConfigList) },
 	ReqHeartBeat:                        func() Body { return new(Heartbeat) },
 	ReqLockBatchMQ:                      func() Body { return new(LockBatch) },
@@ -35,6 +38,11 @@ var requestBodies = map[int32]func() Body{
 }
 
 var responseBodies = map[int32]func() Body{
+	ReqGetBrokerLiteInfo:               func() Body { return new(BrokerLiteInfo) },
+	ReqGetParentTopicInfo:              func() Body { return new(ParentTopicInfo) },
+	ReqGetLiteTopicInfo:                func() Body { return new(LiteTopicInfo) },
+	ReqGetLiteClientInfo:               func() Body { return new(LiteClientInfo) },
+	ReqGetLiteGroupInfo:                func() Body { return new(LiteGroupInfo) },
 	ReqGetAllTopicConfig:               func() Body { return new(TopicConfigTable) },
 	ReqGetBrokerRuntimeInfo:            func() Body { return new(KVTable) },
 	ReqGetConsumerListByGroup:          func() Body { return new(ConsumerList) },

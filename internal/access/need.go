@@ -46,8 +46,12 @@ type Need struct {
 	code  int32 // of the remoting request, for a refusal; 0: none
 }
 
-// Topic returns the need for actions on a topic. A retry topic counts as its group.
+// Topic returns the need for actions on a topic. A retry topic counts as its group, and the LMQ
+// of a lite topic as its parent.
 func Topic(name string, actions Action) Need {
+	if parent, _, ok := message.ParseLiteQueue(name); ok {
+		name = parent
+	}
 	if group, ok := strings.CutPrefix(name, message.RetryPrefix); ok {
 		if actions&Pub != 0 { // consumers write their own retries
 			actions = actions&^Pub | Sub

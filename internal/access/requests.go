@@ -42,6 +42,16 @@ var requests = map[int32][]rule{
 	remoting.ReqGetAllMessageRequestMode:   {cluster(Get)},
 	remoting.ReqPopRollback:                {administrator},
 
+	// Lite topics
+	remoting.ReqPopLiteMessage:      {topic(Sub), group("consumerGroup", Sub)},
+	remoting.ReqLiteSubscriptionCtl: {body(liteSubscriptions)},
+	remoting.ReqGetBrokerLiteInfo:   {cluster(Get)},
+	remoting.ReqGetParentTopicInfo:  {topic(Get)},
+	remoting.ReqGetLiteTopicInfo:    {named(Topic, "parentTopic", Get)},
+	remoting.ReqGetLiteClientInfo:   {named(Topic, "parentTopic", Get), group("group", Get)},
+	remoting.ReqGetLiteGroupInfo:    {group("group", Get)},
+	remoting.ReqTriggerLiteDispatch: {group("group", Update)},
+
 	// Messages
 	remoting.ReqQueryMessage:           {topic(Sub | Get)},
 	remoting.ReqViewMessageByID:        {optional(Topic, "topic", Get), storedAt("offset", Get)},
@@ -54,6 +64,7 @@ var requests = map[int32][]rule{
 	remoting.ReqUpdateAndCreateTopicList:   {body(topicConfigs)},
 	remoting.ReqUpdateAndCreateStaticTopic: {topic(Create | Update)},
 	remoting.ReqDeleteTopicInBroker:        {topic(Delete)},
+	remoting.ReqDeleteTopicInBrokerList:    {body(deletedTopics)},
 	remoting.ReqSearchOffsetByTimestamp:    {topic(Get)},
 	remoting.ReqGetMaxOffset:               {topic(Get)},
 	remoting.ReqGetMinOffset:               {topic(Get)},
@@ -68,6 +79,7 @@ var requests = map[int32][]rule{
 	remoting.ReqUpdateSubscriptionGroupList:      {body(groupConfigs)},
 	remoting.ReqUpdateAndGetGroupForbidden:       {group("group", Create|Update)},
 	remoting.ReqDeleteSubscriptionGroup:          {group("groupName", Delete)},
+	remoting.ReqDeleteSubscriptionGroupList:      {body(deletedGroups)},
 	remoting.ReqGetSubscriptionGroupConfig:       {group("group", Get)},
 	remoting.ReqQueryTopicsByConsumer:            {group("group", Get)},
 	remoting.ReqGetConsumerConnectionList:        {group("consumerGroup", Get)},

@@ -226,3 +226,24 @@ func topicConfigs(b *remoting.TopicConfigList) (needs []Need) {
 	}
 	return needs
 }
+
+func liteSubscriptions(b *remoting.LiteSubscriptions) (needs []Need) {
+	for _, c := range b.Changes {
+		needs = append(needs, consuming(c.Topic, c.Group)...)
+	}
+	return needs
+}
+
+func deletedTopics(b *remoting.DeleteTopicList) (needs []Need) {
+	for _, name := range b.Topics {
+		needs = append(needs, Topic(name, Delete))
+	}
+	return needs
+}
+
+func deletedGroups(b *remoting.DeleteGroupList) (needs []Need) {
+	for _, name := range b.Groups {
+		needs = append(needs, Group(name, Delete))
+	}
+	return needs
+}

@@ -43,26 +43,42 @@ func (c *Client) Ack(ctx context.Context, addr, group, topic string, h popwire.H
 
 // DecodePop reads a broker's answer to the pop of a group. No messages are no error.
 func DecodePop(resp *remoting.Command, broker, group string) (popwire.Result, error) {
-	switch resp.Code {
-	case remoting.CodeSuccess:
-	case remoting.CodePollingTimeout, remoting.CodePullNotFound:
-		return popwire.Result{}, nil
-	case remoting.CodePollingFull:
-		return popwire.Result{}, popwire.ErrTooManyWaiting
-	default:
-		return popwire.Result{}, resp.Err()
-	}
 	var h remoting.PopMessageResponse
-	if err := remoting.DecodeHeader(resp.Ext, &h); err != nil {
-		return popwire.Result{}, err
-	}
-	records, err := splitRecords(resp.Body)
-	if err != nil {
+	records, err := poppedRecords(resp, &h)
+	if err != nil || resp.Code != remoting.CodeSuccess {
 		return popwire.Result{}, err
 	}
 	messages, err := popwire.Offsets{Starts: h.StartOffsetInfo, Repeats: h.OrderCountInfo}.
 		Decode(records, group, popwire.Handle{PopTime: h.PopTime, Invisible: h.InvisibleTime, ReviveQueue: h.ReviveQid, Broker: broker})
 	return popwire.Result{Messages: messages, Time: h.PopTime, Rest: h.RestNum}, err
+}
+
+// DecodeLitePop is DecodePop for a pop of the lite topics of parent.
+func DecodeLitePop(resp *remoting.Command, broker, parent string) (popwire.Result, error) {
+	var h remoting.PopLiteResponse
+	records, err := poppedRecords(resp, &h)
+	if err != nil {
+		return popwire.Result{}, err
+	}
+	messages, err := popwire.DecodeLite(records, parent, h.OrderCountInfo, popwire.Handle{PopTime: h.PopTime, Invisible: h.InvisibleTime, ReviveQueue: h.ReviveQid, Broker: broker})
+	return popwire.Result{Messages: messages, Time: h.PopTime}, err
+}
+
+// poppedRecords returns the records in the response to a pop. If there are any, it decodes the header.
+func poppedRecords(resp *remoting.Command, h remoting.Header) ([][]byte, error) {
+	switch resp.Code {
+	case remoting.CodeSuccess:
+	case remoting.CodePollingTimeout, remoting.CodePullNotFound:
+		return nil, nil
+	case remoting.CodePollingFull:
+		return nil, popwire.ErrTooManyWaiting
+	default:
+		return nil, resp.Err()
+	}
+	if err := remoting.DecodeHeader(resp.Ext, h); err != nil {
+		return nil, err
+	}
+	return splitRecords(resp.Body)
 }
 
 // Unpack returns a popped message inflated, or the items of an inner batch.

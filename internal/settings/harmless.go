@@ -41,8 +41,6 @@ var harmless = []struct{ names, why string }{
 		"Renewals and acknowledgements are timed by the server; consumers see no difference."},
 	{"sendLatencyEnable startDetectorEnable detectTimeout detectInterval",
 		"Sends avoid a broker without a master anyway."},
-	{"maxLite* maxSyncLiteSubscriptionRate",
-		"Lite topics are not served."},
 	{"metricLoggingExporterIntervalInMills",
 		"Metrics are not written to the log."},
 }

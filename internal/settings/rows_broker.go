@@ -218,7 +218,6 @@ var (
 	_ = register(only(Broker, "timerStopEnqueue", "false", noPauseOfTimers))
 	_ = register(only(Broker, "timerStopDequeue", "false", noPauseOfTimers))
 	_ = register(only(Broker, "startAcceptSendRequestTimeStamp", "0", "sends are not put off until a time; brokerPermission=4 refuses them"))
-	_ = register(only(Broker, "enableLmqQuota", "false", "the number of light message queues cannot be limited"))
 	_ = register(only(Broker, "socksProxyConfig", "{}", "connections through a SOCKS proxy are not supported"))
 	_ = register(only(Broker, "messageStorePlugIn", "", noPlugIns))
 	_ = register(only(Broker, "configManagerVersion", "v1", convertRocksDB))

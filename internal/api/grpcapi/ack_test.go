@@ -104,10 +104,3 @@ func TestTextsOfRocketMQ(t *testing.T) {
 		}
 	})
 }
-
-func TestSuspendIsRefused(t *testing.T) {
-	withRig(t, func(t *testing.T, _ *rig, c *testClient) {
-		req := &pb.ChangeInvisibleDurationRequest{Group: &pb.Resource{Name: "G"}, Topic: &pb.Resource{Name: "T"}, Suspend: new(true)}
-		equal(t, "code", must(c.ChangeInvisibleDuration(c.ctx, req)).Status.Code, pb.Code_UNSUPPORTED)
-	})
-}

@@ -50,6 +50,10 @@ type Broker interface {
 
 	// Pop hands out messages. Finding none within req.Wait is no error.
 	Pop(ctx context.Context, req ops.PopRequest) (popwire.Result, error)
+	// PopLite is Pop for the lite topics of a client, and SubscribeLite changes which those are.
+	// The broker calls c.Displace when another client takes one.
+	PopLite(ctx context.Context, req ops.LitePopRequest) (popwire.Result, error)
+	SubscribeLite(ctx context.Context, c *Client, sub *remoting.LiteSubscription) error
 	// Ack and the calls below return popwire.ErrStaleHandle once the invisible time is over.
 	Ack(ctx context.Context, r Receipt) error
 	// ChangeInvisible hides a message for d from now and returns its new handle.
@@ -96,6 +100,7 @@ type Outcome struct {
 // Held names messages that one pop took from one queue for a push consumer.
 type Held struct {
 	Group, Topic string
+	Lite         string // as in Receipt
 	Handles      []popwire.Handle
 }
 
@@ -103,6 +108,7 @@ type Held struct {
 type Receipt struct {
 	Group  string
 	Topic  string // as subscribed, also if Handle names its retry topic
+	Lite   string // the lite topic, if a lite pop took the message
 	Handle popwire.Handle
 	At     message.PhysicalOffset // as the client says
 }

@@ -67,7 +67,7 @@ func TestEveryCallIsChecked(t *testing.T) {
 		}
 		consume := func(c *testClient) []pb.Code {
 			_, answer := c.subscribe(0)
-			return []pb.Code{answer.Status.Code, c.assignment().Status.Code, c.receive().code, c.ack(h), c.change(h, 0), c.giveUp(h)}
+			return []pb.Code{answer.Status.Code, c.assignment().Status.Code, c.receive().code, c.ack(h), c.change(h, 0), c.giveUp(h), c.addLite("a")}
 		}
 		all := func(want pb.Code, got ...[]pb.Code) {
 			t.Helper()

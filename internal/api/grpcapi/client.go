@@ -27,6 +27,7 @@ type Client struct {
 	cancel context.CancelFunc
 
 	presence   presence
+	lite       liteState
 	from       atomic.Pointer[netip.AddrPort]
 	language   atomic.Uint32 // a remoting.Language
 	terminated atomic.Bool   // it has said that it ends

@@ -3,6 +3,7 @@ package grpcapi
 import (
 	"fmt"
 	"hash/crc32"
+	"net/url"
 	"strconv"
 	"strings"
 
@@ -16,6 +17,8 @@ import (
 //
 //	receipt handle  the eight words of POP_CK, position in the commit log, checksum
 //	transaction id  queue offset and position of the half message, broker and message id in hex, checksum
+//
+// After a lite pop the position is followed by "$" and the lite topic, escaped as in a URL.
 //
 // The checksum covers the other words, the topic and the group. It exposes a text
 // that was altered or belongs elsewhere, which RocketMQ's brokers would confirm. It
@@ -39,18 +42,24 @@ func cutLastWord(s string) (rest, word string) {
 }
 
 func (r Receipt) format() string {
-	return seal(r.Handle.String()+" "+strconv.FormatInt(int64(r.At), 10), r.Group, r.Topic)
+	text := r.Handle.String() + " " + strconv.FormatInt(int64(r.At), 10)
+	if r.Lite != "" {
+		text += "$" + url.QueryEscape(r.Lite)
+	}
+	return seal(text, r.Group, r.Topic)
 }
 
 func parseReceipt(sealed, group, topic string) (Receipt, error) {
 	text, ok := unseal(sealed, group, topic)
 	handle, position := cutLastWord(text)
+	position, escaped, _ := strings.Cut(position, "$")
+	lite, liteErr := url.QueryUnescape(escaped)
 	at, atErr := strconv.ParseInt(position, 10, 64)
 	h, err := popwire.ParseHandle(handle)
-	if !ok || atErr != nil || err != nil {
+	if !ok || liteErr != nil || atErr != nil || err != nil {
 		return Receipt{}, refuseHandle(fmt.Errorf("the receipt handle was not given out to group %s for topic %s", group, topic))
 	}
-	return Receipt{Group: group, Topic: topic, Handle: h, At: message.PhysicalOffset(at)}, nil
+	return Receipt{Group: group, Topic: topic, Lite: lite, Handle: h, At: message.PhysicalOffset(at)}, nil
 }
 
 // refuseHandle puts the name of the code into the text, where applications look for it.

@@ -78,7 +78,7 @@ func (r *rig) start() {
 	log := slog.New(slog.DiscardHandler)
 	var opened atomic.Pointer[ops.Broker]
 	st := must(store.Open(r.t.Context(), "/store", &store.Options{
-		FS: r.fs, CommitLogFileSize: 1 << 20, ConsumeQueueFileSize: 20000, IndexSlots: 100, IndexEntries: 4000, Timers: true,
+		FS: r.fs, CommitLogFileSize: 1 << 20, ConsumeQueueFileSize: 20000, IndexSlots: 100, IndexEntries: 4000, Timers: true, LightQueues: true,
 		Events: store.Events{Arrived: func(a store.Arrival) {
 			if o := opened.Load(); o != nil {
 				o.Arrived(a)
@@ -88,9 +88,10 @@ func (r *rig) start() {
 	cfg := settings.ClusterName.With(settings.BrokerName.With(new(settings.Values), "b"), "c")
 	cfg = settings.AutoCreateTopic.With(cfg, r.autoCreate)
 	topics, members := must(metadata.OpenTopics(r.fs, dir, metadata.Defaults{ClusterName: "c", BrokerName: "b", AutoCreateTopic: r.autoCreate}, log)), membership.New(membership.Options{})
+	topics.ServeLight()
 	o := ops.New(ops.Env{
 		Store: st, StoreHost: netip.MustParseAddrPort("127.0.0.1:10911"), IsBatchTopic: topics.IsBatch, Topics: topics, Clients: members,
-		Groups: must(metadata.OpenGroups(r.fs, dir, log)), Offsets: must(metadata.OpenOffsets(r.fs, dir, log)), Filters: must(metadata.OpenFilters(r.fs, dir, log)),
+		Groups: must(metadata.OpenGroups(r.fs, dir, log)), Offsets: must(metadata.OpenLightOffsets(r.fs, dir, log)), Filters: must(metadata.OpenFilters(r.fs, dir, log)),
 		Settings: func() *settings.Values { return cfg }, Now: func() int64 { return time.Now().UnixMilli() }, Log: log, Observer: unobserved{}, Memory: r.opts.Memory,
 		Register: func(context.Context, uint64) {}, Modes: metadata.OpenModes(r.fs, dir, log),
 	})

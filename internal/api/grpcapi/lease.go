@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
@@ -33,11 +34,11 @@ type leases struct {
 
 // A leaseKey names what one pop took from one queue.
 type leaseKey struct {
-	group, topic string
-	pop          popwire.Handle
+	group, topic, lite string
+	pop                popwire.Handle
 }
 
-func (r Receipt) key() leaseKey { return leaseKey{r.Group, r.Topic, r.Handle.Pop()} }
+func (r Receipt) key() leaseKey { return leaseKey{r.Group, r.Topic, r.Lite, r.Handle.Pop()} }
 
 // A lease has the messages of one leaseKey that the client has not settled through this server.
 type lease struct {
@@ -54,7 +55,8 @@ type lease struct {
 // A leased is a message of a lease. Each has its own lock, so that the acks of one pop do not
 // wait for each other's sync.
 type leased struct {
-	offset message.QueueOffset
+	offset  message.QueueOffset
+	counted *atomic.Int64 // liteState.held of its client, or nil
 
 	mu      sync.Mutex     // held across calls of the broker, and taken before leases.mu
 	handle  popwire.Handle // of the last renewal
@@ -89,7 +91,12 @@ func (ls *leases) add(c *Client, r Receipt) {
 	}
 	l.client = c
 	if m == nil {
-		l.messages = append(l.messages, &leased{offset: r.Handle.Offset, handle: r.Handle})
+		m = &leased{offset: r.Handle.Offset, handle: r.Handle}
+		if c != nil && r.Lite != "" {
+			m.counted = &c.lite.held
+			m.counted.Add(1)
+		}
+		l.messages = append(l.messages, m)
 		ls.leased++
 	}
 }
@@ -130,6 +137,9 @@ func (ls *leases) remove(l *lease, m *leased) {
 		return
 	}
 	m.removed = true
+	if m.counted != nil {
+		m.counted.Add(-1)
+	}
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	l.messages = slices.DeleteFunc(l.messages, func(other *leased) bool { return other == m })

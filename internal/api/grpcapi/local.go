@@ -149,15 +149,33 @@ func (l *Local) Pop(ctx context.Context, req ops.PopRequest) (popwire.Result, er
 	return l.Ops.Pop(ctx, req)
 }
 
+// PopLite implements Broker.
+func (l *Local) PopLite(ctx context.Context, req ops.LitePopRequest) (popwire.Result, error) {
+	return l.Ops.PopLite(ctx, req)
+}
+
+// SubscribeLite implements Broker.
+func (l *Local) SubscribeLite(ctx context.Context, c *Client, sub *remoting.LiteSubscription) error {
+	return l.write(func() error { return l.Ops.SubscribeLite(ctx, sub, c.Displace) })
+}
+
+// topicOrLite returns the name under which the broker tracks a popped message.
+func topicOrLite(topic, lite string) string {
+	if lite == "" {
+		return topic
+	}
+	return message.LiteQueue(topic, lite)
+}
+
 // Ack implements Broker.
 func (l *Local) Ack(ctx context.Context, r Receipt) error {
-	return l.write(func() error { return l.Ops.Ack(ctx, r.Group, r.Topic, r.Handle) })
+	return l.write(func() error { return l.Ops.Ack(ctx, r.Group, topicOrLite(r.Topic, r.Lite), r.Handle) })
 }
 
 // ChangeInvisible implements Broker.
 func (l *Local) ChangeInvisible(ctx context.Context, r Receipt, d time.Duration) (h popwire.Handle, err error) {
 	err = l.write(func() error {
-		h, err = l.Ops.ChangeInvisible(ctx, r.Group, r.Topic, r.Handle, d)
+		h, err = l.Ops.ChangeInvisible(ctx, r.Group, topicOrLite(r.Topic, r.Lite), r.Handle, d)
 		return err
 	})
 	return h, err
@@ -166,7 +184,7 @@ func (l *Local) ChangeInvisible(ctx context.Context, r Receipt, d time.Duration)
 // Suspend implements Broker.
 func (l *Local) Suspend(ctx context.Context, r Receipt, d time.Duration) (h popwire.Handle, err error) {
 	err = l.write(func() error {
-		h, err = l.Ops.Suspend(ctx, r.Group, r.Topic, r.Handle, d)
+		h, err = l.Ops.Suspend(ctx, r.Group, topicOrLite(r.Topic, r.Lite), r.Handle, d)
 		return err
 	})
 	return h, err
@@ -174,7 +192,7 @@ func (l *Local) Suspend(ctx context.Context, r Receipt, d time.Duration) (h popw
 
 // Renew implements Broker.
 func (l *Local) Renew(ctx context.Context, held Held, d time.Duration) ([]popwire.Handle, error) {
-	renewed, err := l.Ops.Renew(ctx, held.Group, held.Topic, held.Handles, d)
+	renewed, err := l.Ops.Renew(ctx, held.Group, topicOrLite(held.Topic, held.Lite), held.Handles, d)
 	if err != nil {
 		return held.Handles, l.withFailOver(err)
 	}
@@ -189,5 +207,5 @@ func (l *Local) HasConsumer(_ context.Context, group, id string) (bool, error) {
 
 // DeadLetter implements Broker.
 func (l *Local) DeadLetter(ctx context.Context, r Receipt) error {
-	return l.write(func() error { return l.Ops.DeadLetter(ctx, r.Group, r.Topic, r.Handle) })
+	return l.write(func() error { return l.Ops.DeadLetter(ctx, r.Group, topicOrLite(r.Topic, r.Lite), r.Handle) })
 }

@@ -35,7 +35,7 @@ var reserved = func() map[string]bool {
 		UNIQ_KEY MAX_RECONSUME_TIMES CONSUME_START_TIME POP_CK POP_CK_OFFSET 1ST_POP_TIME
 		TRAN_PREPARED_QUEUE_OFFSET DUP_INFO EXTEND_UNIQ_INFO INSTANCE_ID CORRELATION_ID REPLY_TO_CLIENT TTL
 		ARRIVE_TIME PUSH_REPLY_TIME CLUSTER MSG_TYPE INNER_MULTI_QUEUE_OFFSET __BORNHOST BORN_TIMESTAMP
-		DLQ_ORIGIN_TOPIC DLQ_ORIGIN_MESSAGE_ID __CRC32# TIMER_DELAY_MS TIMER_DELAY_SEC TIMER_DELIVER_MS
+		DLQ_ORIGIN_TOPIC DLQ_ORIGIN_MESSAGE_ID __CRC32# __LITE_TOPIC TIMER_DELAY_MS TIMER_DELAY_SEC TIMER_DELIVER_MS
 		TIMER_ENQUEUE_MS TIMER_DEQUEUE_MS TIMER_ROLL_TIMES TIMER_OUT_MS TIMER_DEL_UNIQKEY TIMER_DELAY_LEVEL`) {
 		names[name] = true
 	}
@@ -53,6 +53,8 @@ func typeOf(sys *pb.SystemProperties) pb.MessageType {
 		return pb.MessageType_FIFO
 	case sys.Priority != nil:
 		return pb.MessageType_PRIORITY
+	case sys.GetLiteTopic() != "":
+		return pb.MessageType_LITE
 	}
 	return pb.MessageType_NORMAL
 }
@@ -75,6 +77,9 @@ func toStored(in *pb.Message, from netip.AddrPort) message.Message {
 	}
 	if at := sys.DeliveryTimestamp; at != nil { // rounded up: never early
 		number(message.PropTimerDeliverMS, max(at.AsTime().Add(time.Millisecond-1).UnixMilli(), 1))
+	}
+	if name := sys.GetLiteTopic(); name != "" {
+		pairs = append(pairs, message.PropLiteTopic, name)
 	}
 	if sys.Priority != nil {
 		number(message.PropPriority, int64(*sys.Priority))
@@ -149,6 +154,8 @@ func setField(sys *pb.SystemProperties, name, value string) {
 		sys.MessageId = value
 	case message.PropShardingKey:
 		sys.MessageGroup = new(value)
+	case message.PropLiteTopic:
+		sys.LiteTopic = new(value)
 	case propTraceContext:
 		sys.TraceContext = new(value)
 	case propBornHost:

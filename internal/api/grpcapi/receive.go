@@ -41,6 +41,7 @@ type receive struct {
 	broker      Broker // its master at the last pop
 	filter      *membership.Subscription
 	maxAttempts int32
+	lite        bool       // the group consumes lite topics
 	loan        *base.Loan // for the messages that poll has found
 }
 
@@ -124,6 +125,9 @@ func (s *Server) locate(ctx context.Context, r *receive, req *pb.ReceiveMessageR
 	}
 	group, err := s.groupConfig(ctx, r.Group)
 	if err != nil {
+		return err
+	}
+	if r.lite, err = s.checkLiteReceive(r, group); err != nil {
 		return err
 	}
 	asked, readable := req.MessageQueue, route.Brokers
@@ -224,7 +228,11 @@ func (s *Server) pop(ctx context.Context, r *receive, end time.Time) (popped pop
 			b = f.For(r.client)
 		}
 		r.broker, r.Wait = b, max(time.Until(end), 0)
-		popped, err = b.Pop(ctx, r.PopRequest)
+		if r.lite {
+			popped, err = r.client.popLite(ctx, b, r.PopRequest)
+		} else {
+			popped, err = b.Pop(ctx, r.PopRequest)
+		}
 		return err
 	})
 	return popped, err
@@ -238,7 +246,7 @@ func (s *Server) sortOut(ctx context.Context, r *receive, popped []popwire.Messa
 	wanted = make([]delivery, 0, len(popped))
 	for _, p := range popped {
 		m, err := p.Decode(r.Topic)
-		given := Receipt{Group: r.Group, Topic: r.Topic, Handle: p.Handle, At: m.PhysicalOffset}
+		given := Receipt{Group: r.Group, Topic: r.Topic, Lite: p.Lite, Handle: p.Handle, At: m.PhysicalOffset}
 		switch {
 		case err != nil:
 		case !r.filter.All() && m.SysFlag&message.NeedUnwrap == 0 && !r.filter.MatchTags(m.Tags()):

@@ -79,7 +79,8 @@ func (ls *leases) due() map[string][]renewal {
 	defer ls.mu.Unlock()
 	for _, l := range ls.all {
 		r, young := renewal{lease: l, client: l.client}, l.until.Sub(l.since) <= leaseTime
-		r.endsSoon = l.until.Sub(now) < renewBefore || young && ls.leased > maxLeased/2 && now.Sub(l.since) >= time.Second
+		crowded := ls.leased > maxLeased/2 || l.client != nil && l.client.holdsTooManyLite()
+		r.endsSoon = l.until.Sub(now) < renewBefore || young && crowded && now.Sub(l.since) >= time.Second
 		r.over = l.client == nil || l.client.terminated.Load() || !now.Before(l.ends)
 		r.missed = !r.over && l.client.isGone()
 		if r.endsSoon || r.over || r.missed {
@@ -126,7 +127,7 @@ func (ls *leases) renew(ctx context.Context, r renewal) error {
 	if len(locked) == 0 {
 		return nil
 	}
-	held := Held{Group: r.group, Topic: r.topic}
+	held := Held{Group: r.group, Topic: r.topic, Lite: r.lite}
 	for _, m := range locked {
 		defer m.mu.Unlock()
 		held.Handles = append(held.Handles, m.handle)

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/gantrymq/gantry/internal/access"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -42,7 +43,7 @@ func (s service) QueryRoute(ctx context.Context, req *pb.QueryRouteRequest) (*pb
 }
 
 // QueryAssignment tells a push consumer where to receive: once at each broker, or
-// at each queue if the group is ordered. All members get the same answer.
+// at each queue if the group is ordered and no lite group. All members get the same answer.
 func (s service) QueryAssignment(ctx context.Context, req *pb.QueryAssignmentRequest) (*pb.QueryAssignmentResponse, error) {
 	resp := new(pb.QueryAssignmentResponse)
 	resp.Status = s.handle(ctx, req, func(c call) error {
@@ -66,7 +67,7 @@ func (s service) QueryAssignment(ctx context.Context, req *pb.QueryAssignmentReq
 		for _, q := range readable.Brokers {
 			broker := &pb.Broker{Name: q.BrokerName, Endpoints: c.endpoints(ctx, req.Endpoints)}
 			first, end := int32(-1), int32(0)
-			if group.ConsumeMessageOrderly {
+			if _, lite := metadata.LiteGroupOf(group); group.ConsumeMessageOrderly && !lite {
 				first, end = 0, q.ReadQueueNums
 			}
 			for id := first; id < end; id++ {
@@ -167,7 +168,7 @@ func permission(q remoting.QueueData, id int32) pb.Permission {
 	return pb.Permission_NONE
 }
 
-// acceptedTypes leaves PRIORITY out of the list of a topic without a type, because
+// acceptedTypes leaves PRIORITY and LITE out of the list of a topic without a type, because
 // clients that do not know the value refuse the whole route.
 func (r Route) acceptedTypes() []pb.MessageType {
 	if only := pb.MessageType_value[r.Type]; only != 0 {

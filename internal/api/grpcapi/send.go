@@ -1,6 +1,7 @@
 package grpcapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/rpc/sharding"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -71,6 +73,11 @@ func (s *Server) checkSend(c call, messages []*pb.Message) (string, error) {
 		if err := checkMessage(m, s.maxBodySize()); err != nil {
 			return "", err
 		}
+		if name := m.SystemProperties.GetLiteTopic(); name != "" {
+			if err := s.checkLiteName(name); err != nil {
+				return "", err
+			}
+		}
 		for queue := range strings.FieldsFuncSeq(m.UserProperties[message.PropInnerMultiDispatch], func(r rune) bool { return r == message.LightQueueSep }) {
 			if err := c.caller.Check(access.Topic(queue, access.Pub)); err != nil {
 				return "", err
@@ -98,16 +105,16 @@ func (s *Server) writable(ctx context.Context, topic string, messages ...*pb.Mes
 	return route, nil
 }
 
-// chooseQueue returns the queue for a message. That of a message group does not depend on
+// chooseQueue returns the queue for a message. That of a message group or lite topic does not depend on
 // which brokers have a master: in another queue the message could overtake earlier ones.
 func (s *Server) chooseQueue(in *pb.Message, writable Route) (broker string, queueID int32, err error) {
-	switch group := in.SystemProperties.GetMessageGroup(); {
+	switch group := cmp.Or(in.SystemProperties.GetMessageGroup(), in.SystemProperties.GetLiteTopic()); {
 	case group == "":
 		broker, queueID = s.turns.next(in.Topic.Name, writable.present(writable.Brokers))
 	case writable.Partial:
 		err = fmt.Errorf("%w: without a name server the queue of a message group is unknown", ErrNoMaster)
 	default:
-		broker, queueID = queueOfGroup(group, writable.Brokers)
+		broker, queueID = sharding.Queue(group, writable.Brokers)
 	}
 	return broker, queueID, err
 }
@@ -154,33 +161,6 @@ func (t *turns) next(topic string, writable []remoting.QueueData) (broker string
 	turn, n := t[uint8(message.JavaHash(topic))].Add(1), uint32(len(writable))
 	q := writable[turn%n]
 	return q.BrokerName, int32(turn / n % uint32(q.WriteQueueNums))
-}
-
-// queueOfGroup chooses the queue that RocketMQ's proxy chooses for a message group,
-// so that the group stays in order when one server replaces the other.
-func queueOfGroup(group string, writable []remoting.QueueData) (broker string, queueID int32) {
-	var queues int32
-	for _, q := range writable {
-		queues += q.WriteQueueNums
-	}
-	queueID = jumpHash(uint64(message.JavaHash(group)), queues)
-	for queueID >= writable[0].WriteQueueNums {
-		queueID -= writable[0].WriteQueueNums
-		writable = writable[1:]
-	}
-	return writable[0].BrokerName, queueID
-}
-
-// jumpHash is the jump consistent hash with the results of Guava's consistentHash.
-func jumpHash(key uint64, buckets int32) (bucket int32) {
-	for {
-		key = key*2862933555777941757 + 1
-		next := float64(bucket+1) / (float64(int32(key>>33)+1) / (1 << 31))
-		if next < 0 || next >= float64(buckets) {
-			return bucket
-		}
-		bucket = int32(next)
-	}
 }
 
 // EndTransaction commits or rolls back. Without a resolution the transaction stays open.

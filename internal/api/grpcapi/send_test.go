@@ -60,12 +60,7 @@ func TestTransactionEndsLate(t *testing.T) {
 }
 
 func TestQueueChoice(t *testing.T) {
-	// The values of Guava's Hashing.consistentHash(i, 100).
-	for i, want := range []int32{0, 55, 62, 8, 45, 59, 86, 97, 82, 59} {
-		equal(t, "bucket", jumpHash(uint64(i), 100), want)
-	}
 	writable := []remoting.QueueData{{BrokerName: "a", WriteQueueNums: 50}, {BrokerName: "b", WriteQueueNums: 50}}
-	equal(t, "the group with hash 1", fmt.Sprint(queueOfGroup("\x01", writable)), "b5")
 	var turns turns
 	for _, want := range []string{"b0", "a1", "b1", "a2"} {
 		equal(t, "in turn", fmt.Sprint(turns.next("T", writable)), want)

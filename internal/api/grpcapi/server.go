@@ -8,6 +8,7 @@
 package grpcapi
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -26,6 +27,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/base/certs"
 	"github.com/gantrymq/gantry/internal/base/proxied"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -37,6 +39,7 @@ type Options struct {
 	NameServers func() []string
 	// MaxBodySize returns the limit of message bodies in bytes. nil: 4 MiB.
 	MaxBodySize func() int
+	Lite        settings.LiteLimits // zero: the defaults
 	// CreateTopic, if set, is called when a client that may send to a missing topic
 	// does so, or asks for its route. It returns ops.ErrNoTopic to decline.
 	CreateTopic func(ctx context.Context, topic string, from netip.AddrPort) error
@@ -63,14 +66,15 @@ const (
 
 // A Server answers gRPC clients. Its methods may be called concurrently.
 type Server struct {
-	opts    Options
-	log     *slog.Logger
-	grpc    *grpc.Server
-	conns   connections
-	clients clients
-	handed  *handedListener
-	leases  *leases
-	turns   turns
+	opts     Options
+	log      *slog.Logger
+	grpc     *grpc.Server
+	conns    connections
+	clients  clients
+	handed   *handedListener
+	leases   *leases
+	turns    turns
+	liteAdds perSecond
 
 	refusals base.RefusalLog
 
@@ -92,6 +96,7 @@ type service struct {
 // New returns a server without a listener. The caller has to call Shutdown.
 func New(opts Options) *Server {
 	ctx, stop := context.WithCancel(context.Background())
+	opts.Lite = cmp.Or(opts.Lite, new(settings.Values).LiteLimits())
 	s := &Server{opts: opts, log: base.LoggerOrDiscard(opts.Logger), handed: newHandedListener(), stopping: ctx.Done(), stop: stop}
 	s.leases = newLeases(opts.Cluster, s.log)
 	s.conns.memory = opts.Memory

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/gantrymq/gantry/internal/access"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/messaging/pop"
 	"github.com/gantrymq/gantry/remoting"
@@ -29,14 +30,18 @@ func (s *Server) groupConfig(ctx context.Context, name string) (g *remoting.Grou
 	return g, err
 }
 
-// checkClientType refuses the kinds of clients that are not served. A lite consumer would
-// otherwise get the messages of all lite topics, as an ordinary one.
+// checkClientType refuses the kinds of clients that are not served.
 func checkClientType(t pb.ClientType) error {
 	switch t {
-	case pb.ClientType_CLIENT_TYPE_UNSPECIFIED, pb.ClientType_PRODUCER, pb.ClientType_PUSH_CONSUMER, pb.ClientType_SIMPLE_CONSUMER:
+	case pb.ClientType_CLIENT_TYPE_UNSPECIFIED, pb.ClientType_PRODUCER, pb.ClientType_PUSH_CONSUMER, pb.ClientType_SIMPLE_CONSUMER,
+		pb.ClientType_LITE_PUSH_CONSUMER, pb.ClientType_LITE_SIMPLE_CONSUMER:
 		return nil
 	}
-	return refuse(pb.Code_UNRECOGNIZED_CLIENT_TYPE, "client type %v is not supported; PRODUCER, PUSH_CONSUMER and SIMPLE_CONSUMER are", t)
+	return refuse(pb.Code_UNRECOGNIZED_CLIENT_TYPE, "client type %v is not supported; producers, push consumers and simple consumers are", t)
+}
+
+func isPush(t pb.ClientType) bool {
+	return t == pb.ClientType_PUSH_CONSUMER || t == pb.ClientType_LITE_PUSH_CONSUMER
 }
 
 // rolesOf checks the topics and the group in the settings of a client. A producer
@@ -66,7 +71,7 @@ func (c call) rolesOf(settings *pb.Settings) (r roles, err error) {
 	if err != nil {
 		return r, err
 	}
-	r.join(group, settings.GetClientType() == pb.ClientType_PUSH_CONSUMER)
+	r.join(group, isPush(settings.GetClientType()))
 	for _, entry := range consumer.Subscriptions {
 		topic, err := c.topic(entry.Topic, access.Sub)
 		if err != nil {
@@ -99,6 +104,9 @@ func (s *Server) completeSettings(ctx context.Context, own *pb.Settings) (*pb.Se
 	if group.ConsumeMessageOrderly && language == pb.Language_GOLANG {
 		// After a failure the Go client goes on with the rest of the batch.
 		*consumer.ReceiveBatchSize = 1
+	}
+	if g, ok := metadata.LiteGroupOf(group); ok {
+		consumer.LiteSubscriptionQuota, consumer.MaxLiteTopicSize = new(int32(g.Quota)), new(int32(s.opts.Lite.NameLength))
 	}
 	settings.BackoffPolicy = backoff(group, language)
 	return settings, nil

@@ -11,6 +11,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/messaging/lite"
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/messaging/pop"
@@ -47,6 +48,9 @@ var errorCodes = []struct {
 	{ops.ErrBadRecall, pb.Code_BAD_REQUEST},
 	{popwire.ErrTooManyWaiting, pb.Code_TOO_MANY_REQUESTS},
 	{pop.ErrInvisibleTime, pb.Code_ILLEGAL_INVISIBLE_TIME},
+	{ops.ErrTooManyLMQs, pb.Code_LITE_TOPIC_QUOTA_EXCEEDED},
+	{lite.ErrTooManySubscriptions, pb.Code_LITE_SUBSCRIPTION_QUOTA_EXCEEDED},
+	{lite.ErrWildcard, pb.Code_BAD_REQUEST},
 	{ops.ErrInvalid, pb.Code_BAD_REQUEST},
 	{ops.ErrIllegalMessage, pb.Code_BAD_REQUEST},
 	{ops.NotStored(store.MessageIllegal), pb.Code_BAD_REQUEST},

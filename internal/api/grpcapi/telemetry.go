@@ -177,6 +177,9 @@ func (t *telemetry) apply(ctx context.Context, cmd *pb.TelemetryCommand) error {
 	if err != nil {
 		return err
 	}
+	if err := t.server.checkLiteSettings(ctx, t.client, settings); err != nil {
+		return err
+	}
 	// The C# client names its language in the header only.
 	if language := settings.UserAgent.GetLanguage(); language != pb.Language_LANGUAGE_UNSPECIFIED {
 		t.client.setLanguage(language.String())
@@ -217,7 +220,10 @@ func (s service) Heartbeat(ctx context.Context, req *pb.HeartbeatRequest) (*pb.H
 		if t := c.client.stream(); t != nil {
 			base.Signal(t.refresh)
 		}
-		push := req.ClientType == pb.ClientType_PUSH_CONSUMER
+		if isLite(req.ClientType) {
+			c.client.lite.declared.Store(true)
+		}
+		push := isPush(req.ClientType)
 		if !push && req.ClientType != pb.ClientType_SIMPLE_CONSUMER && req.Group.GetName() == "" || req.ClientType == pb.ClientType_PRODUCER {
 			return c.client.announce()
 		}
@@ -237,6 +243,7 @@ func (s service) NotifyClientTermination(ctx context.Context, req *pb.NotifyClie
 	return &pb.NotifyClientTerminationResponse{Status: s.handle(ctx, req, func(c call) error {
 		c.client.terminated.Store(true)
 		c.client.end()
+		s.unsubscribeLite(ctx, c.client)
 		return nil
 	})}, nil
 }

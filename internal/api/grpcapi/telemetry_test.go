@@ -60,12 +60,15 @@ func TestBadTopicKeepsProducersStream(t *testing.T) {
 	})
 }
 
-// A lite consumer was served as an ordinary one.
 func TestEachClientTypeIsServedOrRefusedByName(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig, c *testClient) {
-		served := []string{"CLIENT_TYPE_UNSPECIFIED", "PRODUCER", "PUSH_CONSUMER", "SIMPLE_CONSUMER"}
+		served := []string{"CLIENT_TYPE_UNSPECIFIED", "PRODUCER", "PUSH_CONSUMER", "SIMPLE_CONSUMER", "LITE_PUSH_CONSUMER", "LITE_SIMPLE_CONSUMER"}
+		r.group("L", func(g *remoting.GroupConfig) { g.Attributes = map[string]string{"+lite.bind.topic": "T"} })
 		for n := range pb.ClientType(len(pb.ClientType_name) + 1) { // the last is of a later protocol
 			stream, group := must(c.Telemetry(c.ctx)), &pb.Resource{Name: "G"}
+			if isLite(n) {
+				group.Name = "L"
+			}
 			settings := &pb.Settings{ClientType: &n, PubSub: &pb.Settings_Subscription{Subscription: &pb.Subscription{Group: group}}}
 			must(0, stream.Send(&pb.TelemetryCommand{Command: &pb.TelemetryCommand_Settings{Settings: settings}}))
 			for _, got := range []*pb.Status{must(stream.Recv()).Status, must(c.Heartbeat(c.ctx, &pb.HeartbeatRequest{Group: group, ClientType: n})).Status} {

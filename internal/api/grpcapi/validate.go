@@ -69,8 +69,8 @@ func checkLabels(sys *pb.SystemProperties) error {
 		return refuse(pb.Code_BAD_REQUEST, "born host or trace context contains a control character")
 	case sys.GetPriority() < 0:
 		return refuse(pb.Code_BAD_REQUEST, "the priority is %d; the lowest is 0", sys.GetPriority())
-	case sys.GetLiteTopic() != "":
-		return refuse(pb.Code_UNSUPPORTED, "lite topics are not supported")
+	case sys.GetLiteTopic() != "" && (group != "" || sys.Priority != nil):
+		return refuse(pb.Code_MESSAGE_PROPERTY_CONFLICT_WITH_TYPE, "the message of a lite topic cannot have a message group or a priority")
 	}
 	return nil
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/api/grpcapi"
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/nameservers"
 	"github.com/gantrymq/gantry/remoting"
@@ -49,11 +50,12 @@ type Cluster struct {
 	large  *largeSends
 	names  *nameservers.List
 
-	masters cache[map[string]string] // under the key "": addresses by broker name, "" without a master
-	roster  roster
-	routes  cache[grpcapi.Route]
-	groups  cache[groupAnswer]
-	members sync.Map // *grpcapi.Client to *member
+	masters     cache[map[string]string] // under the key "": addresses by broker name, "" without a master
+	roster      roster
+	routes      cache[grpcapi.Route]
+	groups      cache[groupAnswer]
+	members     sync.Map // *grpcapi.Client to *member
+	liteClients sync.Map // liteClient to *grpcapi.Client
 
 	creations creations
 
@@ -73,7 +75,8 @@ type Cluster struct {
 // New returns a cluster that connects when it is first used. Call Close after the
 // gRPC server has stopped.
 func New(opts Options) *Cluster {
-	c := &Cluster{opts: opts, client: remoting.NewClient(opts.Client), pops: make(map[*grpcapi.Client]*popLine)}
+	c := &Cluster{opts: opts, pops: make(map[*grpcapi.Client]*popLine)}
+	c.client = remoting.NewClient(c.takingNotices(opts.Client))
 	c.large = newLargeSends(opts)
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	c.useNameServers(opts.NameServers)
@@ -251,5 +254,6 @@ func hasDefaults(g *remoting.GroupConfig) bool {
 	if policy["type"] == "CUSTOMIZED" {
 		delete(policy, "type")
 	}
-	return len(policy) == 0 && !g.ConsumeMessageOrderly && g.RetryMaxTimes == remoting.NewGroupConfig("").RetryMaxTimes
+	_, lite := metadata.LiteGroupOf(g)
+	return len(policy) == 0 && !lite && !g.ConsumeMessageOrderly && g.RetryMaxTimes == remoting.NewGroupConfig("").RetryMaxTimes
 }

@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/api/grpcapi"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/messaging/lite"
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
@@ -43,6 +45,9 @@ var errorKinds = map[int32]error{
 	remoting.CodeIllegalOperation:          ops.ErrInvalid,
 	remoting.CodeMessageIllegal:            ops.ErrIllegalMessage,
 	remoting.CodeNoMessage:                 ops.ErrNoSuchOffset,
+	remoting.CodeSubscriptionNotExist:      membership.ErrNotSubscribed,
+	remoting.CodeLMQQuotaExceeded:          ops.ErrTooManyLMQs,
+	remoting.CodeLiteQuotaExceeded:         lite.ErrTooManySubscriptions,
 	remoting.CodeSystemBusy:                store.ErrBusy,
 }
 
@@ -193,21 +198,31 @@ func (b remote) Pop(ctx context.Context, req ops.PopRequest) (popwire.Result, er
 	if req.FromEnd {
 		h.InitMode = 1
 	}
-	ctx, cancel := context.WithTimeout(ctx, req.Wait+popSlack)
+	return b.pop(ctx, remoting.NewRequest(remoting.ReqPopMessage, &h), req.Wait, func(resp *remoting.Command) (popwire.Result, error) {
+		return client.DecodePop(resp, b.name, req.Group)
+	})
+}
+
+// pop sends a request that waits up to wait for messages.
+func (b remote) pop(ctx context.Context, req *remoting.Command, wait time.Duration, decode func(*remoting.Command) (popwire.Result, error)) (popwire.Result, error) {
+	ctx, cancel := context.WithTimeout(ctx, wait+popSlack)
 	defer cancel()
-	resp, err := b.forwardPop(ctx, remoting.NewRequest(remoting.ReqPopMessage, &h))
+	resp, err := b.forwardPop(ctx, req)
 	if err != nil {
 		return popwire.Result{}, err
 	}
-	res, err := client.DecodePop(resp, b.name, req.Group)
+	res, err := decode(resp)
 	if err == nil && len(res.Messages) > 0 && len(resp.Body) > base.LargeRequest { // it follows the loan on which the body was read
 		res.Loan = b.cluster.opts.Client.Memory.Owe(base.Copies * int64(len(resp.Body)))
 	}
 	return res, withKind(err)
 }
 
-// settle sends a request about a popped message.
-func (b remote) settle(ctx context.Context, req *remoting.Command) (*remoting.Command, error) {
+// settle sends a request about a popped message, which is one of liteTopic unless that is empty.
+func (b remote) settle(ctx context.Context, liteTopic string, req *remoting.Command) (*remoting.Command, error) {
+	if liteTopic != "" {
+		req.Ext.Set("liteTopic", liteTopic)
+	}
 	resp, err := b.call(ctx, req)
 	switch {
 	case err == nil:
@@ -220,7 +235,7 @@ func (b remote) settle(ctx context.Context, req *remoting.Command) (*remoting.Co
 
 // Ack passes on an expired handle too: another server may have renewed it.
 func (b remote) Ack(ctx context.Context, r grpcapi.Receipt) error {
-	_, err := b.settle(ctx, client.AckRequest(r.Group, r.Topic, r.Handle))
+	_, err := b.settle(ctx, r.Lite, client.AckRequest(r.Group, r.Topic, r.Handle))
 	if err != nil {
 		return err
 	}
@@ -249,7 +264,7 @@ func (b remote) change(ctx context.Context, r grpcapi.Receipt, req *remoting.Com
 	}
 	// A Java broker logs a change in the millisecond of the pop so that it reads as an ack.
 	base.Sleep(ctx, min(time.Millisecond, time.Until(time.UnixMilli(r.Handle.PopTime+clockSkew))))
-	resp, err := b.settle(ctx, req)
+	resp, err := b.settle(ctx, r.Lite, req)
 	if err != nil {
 		return popwire.Handle{}, err
 	}
@@ -264,7 +279,7 @@ const deadLetterTime = time.Minute
 func (b remote) DeadLetter(ctx context.Context, r grpcapi.Receipt) error {
 	topic := r.Handle.StoredIn(r.Group, r.Topic)
 	m, err := b.record(ctx, topic, r.At)
-	if errors.Is(err, ops.ErrNoMessage) || err == nil && (m.Topic != topic || m.QueueID != r.Handle.QueueID || m.QueueOffset != r.Handle.Offset) {
+	if errors.Is(err, ops.ErrNoMessage) || err == nil && !isMessageOf(r, &m) {
 		return popwire.ErrStaleHandle
 	}
 	if err == nil && r.IsExpired() {
@@ -282,6 +297,19 @@ func (b remote) DeadLetter(ctx context.Context, r grpcapi.Receipt) error {
 		return err
 	}
 	return b.Ack(ctx, r)
+}
+
+// isMessageOf reports whether m is stored in the queue and at the offset that r names.
+func isMessageOf(r grpcapi.Receipt, m *message.Ext) bool {
+	topic := r.Handle.StoredIn(r.Group, r.Topic)
+	if r.Lite != "" {
+		topic = message.LiteQueue(r.Topic, r.Lite)
+		queues, _ := m.Properties.LightQueues() // a malformed list has entered no LMQ
+		if slices.Contains(queues, message.LightQueue{Name: topic, Offset: r.Handle.Offset}) {
+			return true
+		}
+	}
+	return m.Topic == topic && m.QueueID == r.Handle.QueueID && m.QueueOffset == r.Handle.Offset
 }
 
 // checkKeepsDeadLetters refuses a group without retry queues: a broker confirms what

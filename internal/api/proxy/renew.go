@@ -33,7 +33,7 @@ func (b remote) renewPop(ctx context.Context, held grpcapi.Held, pop popwire.Han
 	if b.cluster.lacksRenewals(b.addr) {
 		return nil, errNoRenewals
 	}
-	resp, err := b.settle(ctx, client.RenewRequest(held.Group, held.Topic, pop, held.Handles, d))
+	resp, err := b.settle(ctx, held.Lite, client.RenewRequest(held.Group, held.Topic, pop, held.Handles, d))
 	if code, _ := client.Code(err); code == remoting.CodeRequestCodeNotSupported || errors.Is(err, ops.ErrForbidden) { // access control may refuse what it does not know
 		b.cluster.noRenewals.Store(b.addr, time.Now())
 		return nil, errNoRenewals
@@ -54,7 +54,7 @@ func (c *Cluster) lacksRenewals(addr string) bool {
 // renewEach changes the invisible time of each message, which gives each a new handle.
 func (b remote) renewEach(ctx context.Context, held grpcapi.Held, d time.Duration) (renewed []popwire.Handle, _ error) {
 	for i, h := range held.Handles {
-		changed, err := b.ChangeInvisible(ctx, grpcapi.Receipt{Group: held.Group, Topic: held.Topic, Handle: h}, d)
+		changed, err := b.ChangeInvisible(ctx, grpcapi.Receipt{Group: held.Group, Topic: held.Topic, Lite: held.Lite, Handle: h}, d)
 		if err == nil {
 			renewed = append(renewed, changed)
 		} else if !grpcapi.IsVoid(err) {

@@ -72,13 +72,10 @@ func (a *API) decodeAck(c *remoting.Conn, cmd *remoting.Command, r *ackRun) (top
 	if err := a.Access.AdmitInRun(&r.access, c, cmd); err != nil {
 		return "", h, err
 	}
-	if err := refuseLite(cmd); err != nil {
-		return "", h, err
-	}
 	if err := remoting.DecodeHeader(cmd.Ext, &r.header); err != nil {
 		return "", h, err
 	}
-	return handleOf(&r.header)
+	return a.handleOf(&r.header)
 }
 
 func (r *ackRun) release() {

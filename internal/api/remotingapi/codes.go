@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/messaging/lite"
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/messaging/pop"
@@ -50,6 +51,9 @@ var errorCodes = []struct {
 	{err: pop.ErrInvisibleTime, code: remoting.CodeInvalidParameter},
 	{err: popwire.ErrTooManyWaiting, code: remoting.CodePollingFull},
 	{err: pop.ErrStopped, code: remoting.CodeServiceNotAvailable},
+	{err: ops.ErrTooManyLMQs, code: remoting.CodeLMQQuotaExceeded},
+	{err: lite.ErrTooManySubscriptions, code: remoting.CodeLiteQuotaExceeded},
+	{err: lite.ErrWildcard, code: remoting.CodeIllegalOperation},
 
 	{err: ops.ErrBrokerUnreadable, code: remoting.CodeNoPermission, forbiddenType: "1"},
 	{err: ops.ErrGroupDisabled, code: remoting.CodeNoPermission, forbiddenType: "2"},

@@ -29,9 +29,11 @@ var forMaster = map[int32]forward.Kind{
 	remoting.ReqBatchAckMessage:            forward.Change,
 	remoting.ReqChangeMessageInvisibleTime: forward.Change,
 	remoting.ReqRenewPop:                   forward.Change,
+	remoting.ReqLiteSubscriptionCtl:        forward.Change,
 	remoting.ReqCreateOnFirstUse:           forward.Change,
 
 	remoting.ReqPopMessage:             forward.Read,
+	remoting.ReqPopLiteMessage:         forward.Read,
 	remoting.ReqPeekMessage:            forward.Read,
 	remoting.ReqNotification:           forward.Read,
 	remoting.ReqPollingInfo:            forward.Read,

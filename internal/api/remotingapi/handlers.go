@@ -53,15 +53,15 @@ func (a *API) Mux() *remoting.Mux {
 	handle(a.timerCheckpoint, remoting.ReqGetTimerCheckPoint)
 	handle(a.timerMetrics, remoting.ReqGetTimerMetrics)
 
-	handle(withoutLite(a.pullMessage), remoting.ReqPullMessage, remoting.ReqLitePullMessage)
+	handle(a.pullMessage, remoting.ReqPullMessage, remoting.ReqLitePullMessage)
 	for code, h := range a.offsetHandlers() {
 		handle(a.orLogical(h), code)
 	}
 
 	handle(a.popMessage, remoting.ReqPopMessage)
-	handle(withoutLite(handler.WithHeader(a.ackMessage)), remoting.ReqAckMessage)
+	handle(handler.WithHeader(a.ackMessage), remoting.ReqAckMessage)
 	handle(a.adminGated(a.batchAck), remoting.ReqBatchAckMessage)
-	handle(withoutLite(handler.WithHeader(a.changeInvisibleTime)), remoting.ReqChangeMessageInvisibleTime)
+	handle(handler.WithHeader(a.changeInvisibleTime), remoting.ReqChangeMessageInvisibleTime)
 	handle(handler.WithHeader(a.renewPop), remoting.ReqRenewPop)
 	handle(a.endPops, remoting.ReqEndPops)
 	handle(handler.WithHeader(a.peekMessage), remoting.ReqPeekMessage)
@@ -71,6 +71,15 @@ func (a *API) Mux() *remoting.Mux {
 	handle(a.adminGated(handler.WithBody(a.queryAssignment)), remoting.ReqQueryAssignment)
 	handle(a.adminGated(handler.WithBody(a.setRequestMode)), remoting.ReqSetMessageRequestMode)
 	handle(a.allRequestModes, remoting.ReqGetAllMessageRequestMode)
+
+	handle(a.popLite, remoting.ReqPopLiteMessage)
+	handle(a.adminGated(a.subscribeLite), remoting.ReqLiteSubscriptionCtl)
+	handle(a.building(tableMemory, a.brokerLiteInfo), remoting.ReqGetBrokerLiteInfo)
+	handle(a.building(tableMemory, handler.WithHeader(a.parentTopicInfo)), remoting.ReqGetParentTopicInfo)
+	handle(handler.WithHeader(a.liteTopicInfo), remoting.ReqGetLiteTopicInfo)
+	handle(a.building(tableMemory, handler.WithHeader(a.liteClientInfo)), remoting.ReqGetLiteClientInfo)
+	handle(a.building(tableMemory, handler.WithHeader(a.liteGroupInfo)), remoting.ReqGetLiteGroupInfo)
+	handle(handler.WithHeader(a.triggerLiteDispatch), remoting.ReqTriggerLiteDispatch)
 
 	handle(a.heartBeat, remoting.ReqHeartBeat)
 	handle(a.unregisterClient, remoting.ReqUnregisterClient)
@@ -87,6 +96,7 @@ func (a *API) Mux() *remoting.Mux {
 	handle(a.adminGated(handler.WithBody(a.createTopics)), remoting.ReqUpdateAndCreateTopicList)
 	handle(a.adminGated(a.updateStaticTopic), remoting.ReqUpdateAndCreateStaticTopic)
 	handle(handler.WithHeader(a.deleteTopic), remoting.ReqDeleteTopicInBroker)
+	handle(a.adminGated(handler.WithBody(a.deleteTopics)), remoting.ReqDeleteTopicInBrokerList)
 	handle(a.building(tableMemory, handler.WithHeader(a.allTopics)), remoting.ReqGetAllTopicConfig)
 	handle(handler.WithHeader(a.topicConfig), remoting.ReqGetTopicConfig)
 	handle(a.systemTopics, remoting.ReqGetSystemTopicListFromBroker)
@@ -96,6 +106,7 @@ func (a *API) Mux() *remoting.Mux {
 	handle(handler.WithHeader(a.groupConfig), remoting.ReqGetSubscriptionGroupConfig)
 	handle(handler.WithHeader(a.groupForbidden), remoting.ReqUpdateAndGetGroupForbidden)
 	handle(handler.WithHeader(a.deleteGroup), remoting.ReqDeleteSubscriptionGroup)
+	handle(a.adminGated(handler.WithBody(a.deleteGroups)), remoting.ReqDeleteSubscriptionGroupList)
 	a.Access.Handle(m, settings.BrokerName.Of(a.Settings()), a.Addr())
 	handle(a.getConfig, remoting.ReqGetBrokerConfig)
 	handle(a.adminGated(a.updateConfig), remoting.ReqUpdateBrokerConfig)
@@ -143,7 +154,7 @@ func (a *API) offsetHandlers() map[int32]remoting.Handler {
 		remoting.ReqUpdateConsumerOffset:    a.updateConsumerOffset,
 		remoting.ReqGetMaxOffset:            handler.WithHeader(a.maxOffset),
 		remoting.ReqGetMinOffset:            handler.WithHeader(a.minOffset),
-		remoting.ReqSearchOffsetByTimestamp: withoutLite(handler.WithHeader(a.searchOffset)),
+		remoting.ReqSearchOffsetByTimestamp: handler.WithHeader(a.searchOffset),
 		remoting.ReqGetEarliestMsgStoreTime: handler.WithHeader(a.earliestStoreTime),
 	}
 }

@@ -67,6 +67,13 @@ func (a *API) searchOffset(_ context.Context, h *remoting.SearchOffsetRequest) (
 	if strings.EqualFold(h.BoundaryType, "upper") {
 		bound = store.Upper
 	}
+	if h.LiteTopic != "" {
+		queue, err := a.Ops.LiteQueue(h.Topic, h.LiteTopic)
+		if err != nil {
+			return nil, err
+		}
+		h.Topic, h.QueueID = queue, 0
+	}
 	off, err := a.Ops.OffsetByTime(h.Topic, h.QueueID, h.Timestamp, bound)
 	return offsetResponse(int64(off)), err
 }

@@ -80,14 +80,20 @@ func (a *API) popMessage(_ context.Context, c *remoting.Conn, cmd *remoting.Comm
 	}), nil
 }
 
+// popStatus returns the response to a pop without header and body.
+func popStatus(res *popwire.Result, err error) *remoting.Command {
+	switch {
+	case err != nil:
+		return errorResponse(err)
+	case len(res.Messages) == 0:
+		return remoting.NewResponse(remoting.CodePollingTimeout, store.NoMessageInQueue.String())
+	}
+	return remoting.NewResponse(remoting.CodeSuccess, store.Found.String())
+}
+
 // popResponse gives errors the header too: Java's client reads it after POLLING_FULL.
 func popResponse(req *remoting.PopMessageRequest, res *popwire.Result, err error) *remoting.Command {
-	resp := remoting.NewResponse(remoting.CodeSuccess, store.Found.String())
-	if err != nil {
-		resp = errorResponse(err)
-	} else if len(res.Messages) == 0 {
-		resp.Code, resp.Remark = remoting.CodePollingTimeout, store.NoMessageInQueue.String()
-	}
+	resp := popStatus(res, err)
 	body, offsets := res.Encode(req.Topic)
 	h := &remoting.PopMessageResponse{
 		PopTime: res.Time, InvisibleTime: req.InvisibleTime, RestNum: res.Rest,
@@ -124,8 +130,14 @@ func (a *API) notification(_ context.Context, c *remoting.Conn, cmd *remoting.Co
 	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
 		return nil, err
 	}
+	await := a.Ops.AwaitMessages
+	if cmd.Ext.Value("isLiteConsumer") == "true" {
+		await = func(ctx context.Context, req ops.PopRequest) (bool, error) {
+			return a.Ops.AwaitLiteMessages(ctx, ops.LitePopRequest{PopRequest: req, ClientID: cmd.Ext.Value("clientId")})
+		}
+	}
 	return a.answerOrPoll(c, cmd, a.pollTimeLeft(h.BornTime, h.PollTime), func(wait time.Duration) (*remoting.Command, bool) {
-		found, err := a.Ops.AwaitMessages(c.Context(), ops.PopRequest{
+		found, err := await(c.Context(), ops.PopRequest{
 			Group: h.ConsumerGroup, Topic: h.Topic, QueueID: h.QueueID, Wait: wait, Ordered: h.Order, AttemptID: h.AttemptID,
 			ExpressionType: cmd.Ext.Value("expType"), Expression: cmd.Ext.Value("exp"), // since RocketMQ 5.5
 		})

@@ -17,7 +17,7 @@ import (
 
 // handleOf returns the topic that was popped and the handle. As in RocketMQ, topic,
 // queue and offset are those of the header, and the handle's last word may be missing.
-func handleOf(req *remoting.AckMessageRequest) (topic string, h popwire.Handle, err error) {
+func (a *API) handleOf(req *remoting.AckMessageRequest) (topic string, h popwire.Handle, err error) {
 	if h, err = popwire.ParseHandle(req.ExtraInfo); err != nil {
 		if completed, still := popwire.ParseHandle(req.ExtraInfo + " 0"); still == nil {
 			h, err = completed, nil
@@ -25,12 +25,15 @@ func handleOf(req *remoting.AckMessageRequest) (topic string, h popwire.Handle, 
 	}
 	topic, retry := popwire.Origin(req.ConsumerGroup, req.Topic)
 	h.Retry, h.QueueID, h.Offset = cmp.Or(retry, h.Retry), req.QueueID, message.QueueOffset(req.Offset)
+	if err == nil && req.LiteTopic != "" {
+		topic, err = a.Ops.PoppedLite(req.ConsumerGroup, topic, req.LiteTopic, h)
+	}
 	return topic, h, err
 }
 
 // ackMessage answers 200051 ACK_MESSAGE.
 func (a *API) ackMessage(ctx context.Context, req *remoting.AckMessageRequest) (*remoting.Command, error) {
-	topic, h, err := handleOf(req)
+	topic, h, err := a.handleOf(req)
 	if err != nil {
 		return nil, err
 	}
@@ -39,7 +42,7 @@ func (a *API) ackMessage(ctx context.Context, req *remoting.AckMessageRequest) (
 
 // changeInvisibleTime answers 200053 CHANGE_MESSAGE_INVISIBLETIME.
 func (a *API) changeInvisibleTime(ctx context.Context, req *remoting.ChangeInvisibleTimeRequest) (*remoting.Command, error) {
-	topic, old, err := handleOf(&req.AckMessageRequest)
+	topic, old, err := a.handleOf(&req.AckMessageRequest)
 	if err != nil {
 		return nil, err
 	}

@@ -18,7 +18,13 @@ func (a *API) pullMessage(ctx context.Context, c *remoting.Conn, cmd *remoting.C
 	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
 		return nil, err
 	}
-	if m := a.mappingFor(cmd); m != nil {
+	if h.LiteTopic != "" {
+		queue, err := a.Ops.LiteQueue(h.Topic, h.LiteTopic)
+		if err != nil {
+			return nil, err
+		}
+		h.Topic, h.QueueID = queue, 0
+	} else if m := a.mappingFor(cmd); m != nil {
 		return a.pullLogical(ctx, c, cmd, &h, m)
 	}
 	return a.pullPhysical(c, cmd, &h, nil), nil

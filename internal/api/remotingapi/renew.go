@@ -10,7 +10,7 @@ import (
 
 // renewPop answers 60200 GANTRY_RENEW_POP.
 func (a *API) renewPop(ctx context.Context, req *remoting.RenewPopRequest) (*remoting.Command, error) {
-	topic, pop, err := handleOf(&req.AckMessageRequest)
+	topic, pop, err := a.handleOf(&req.AckMessageRequest)
 	if err != nil {
 		return nil, err
 	}

@@ -42,6 +42,11 @@ func (a *API) deleteTopic(ctx context.Context, h *remoting.TopicRequest) (*remot
 	return handler.Success(), a.Ops.DeleteTopic(ctx, h.Topic)
 }
 
+// deleteTopics answers 5002 DELETE_TOPIC_IN_BROKER_LIST.
+func (a *API) deleteTopics(ctx context.Context, body *remoting.DeleteTopicList) (*remoting.Command, error) {
+	return handler.Success(), a.Ops.DeleteTopic(ctx, body.Topics...)
+}
+
 // maxPage is the size in bytes above which the list of topics or groups is split
 // into pages, if the client supports pages. A frame holds little more.
 const maxPage = 8 << 20
@@ -140,6 +145,11 @@ func (a *API) groupForbidden(_ context.Context, h *remoting.GroupForbiddenReques
 // deleteGroup answers 207 DELETE_SUBSCRIPTIONGROUP.
 func (a *API) deleteGroup(_ context.Context, h *remoting.DeleteGroupRequest) (*remoting.Command, error) {
 	return handler.Success(), a.Ops.DeleteGroup(h.GroupName, h.CleanOffset)
+}
+
+// deleteGroups answers 5003 DELETE_SUBSCRIPTION_GROUP_LIST.
+func (a *API) deleteGroups(_ context.Context, body *remoting.DeleteGroupList) (*remoting.Command, error) {
+	return handler.Success(), a.Ops.DeleteGroups(body.Groups, body.CleanOffset)
 }
 
 // createOnFirstUse handles 60202 GANTRY_CREATE_ON_FIRST_USE, which a gRPC server sends for its client.

@@ -38,6 +38,9 @@ var (
 	// although it was not read.
 	ErrUnreadable = errors.New("the log cannot be read")
 
+	// ErrTooManyLMQs says that a message would create an LMQ beyond the quota.
+	ErrTooManyLMQs = errors.New("too many light message queues")
+
 	ErrForbidden = errors.New("forbidden")
 	// These say which permission forbids a pull.
 	ErrBrokerUnreadable = fmt.Errorf("the broker is not readable: %w", ErrForbidden)

@@ -50,37 +50,6 @@ func (b *Broker) updateGroups(groups []remoting.GroupConfig) error {
 	return errors.Join(invalidParameter(refused), b.env.Groups.Save())
 }
 
-// DeleteGroup deletes a consumer group. If withOffsets is set, it also deletes the group's offsets,
-// its popped messages in flight and its POP retry topics.
-func (b *Broker) DeleteGroup(name string, withOffsets bool) error {
-	ctx, before := context.Background(), b.env.Topics.Changes()
-	return b.administer(ctx, func() error { return b.deleteGroup(name, withOffsets) }, func() {
-		if now := b.env.Topics.Changes(); now != before {
-			b.env.Register(ctx, now)
-		}
-	})
-}
-
-func (b *Broker) deleteGroup(name string, withOffsets bool) error {
-	if metadata.HasOwnOffsets(name) {
-		return errOwnOffsets(name)
-	}
-	b.env.Groups.Delete(name)
-	var removed error
-	if withOffsets {
-		b.dropPops(func(group, _ string) bool { return group == name })
-		before := b.env.Topics.Changes()
-		for _, topic := range b.env.Offsets.Topics(name) {
-			removed = errors.Join(removed, b.deletePopRetries(name, topic))
-		}
-		if b.env.Topics.Changes() != before {
-			b.saveTopics()
-		}
-		b.env.Offsets.DeleteGroup(name)
-	}
-	return errors.Join(removed, b.env.Groups.Save(), b.env.Offsets.Save())
-}
-
 // SetReadable allows or forbids a group to pull a topic.
 func (b *Broker) SetReadable(group, topic string, readable bool) error {
 	return b.Administer(context.Background(), func() error {
@@ -106,7 +75,7 @@ type RetryTopics struct {
 // topic in pending. It does not wait for saving or registration.
 func (b *Broker) PrepareGroup(name string, unitMode bool, pending *RetryTopics) error {
 	g, err := b.findGroup(name)
-	if err != nil {
+	if err != nil || b.isLight(name) {
 		return err
 	}
 	topic, changed, err := b.env.Topics.CreateRetry(name, g.RetryQueueNums, g.ConsumeMessageOrderly, retryTopicFlag(unitMode))
@@ -132,7 +101,7 @@ func (b *Broker) AwaitRetryTopics(ctx context.Context, pending RetryTopics) {
 // HasLeft reports whether a group is online and subscribes to other topics only.
 // The group keeps its offsets in such a topic, but they do not count as lag.
 func (b *Broker) HasLeft(group, topic string) bool {
-	topic, _ = popwire.Origin(group, topic)
+	topic, _ = popwire.Origin(group, b.subscribedAs(group, topic))
 	g, online := b.env.Clients.Members.Group(group)
 	return online && g.Subscriptions > 0 && b.env.Clients.Members.Subscription(group, topic) == nil
 }

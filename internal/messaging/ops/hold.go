@@ -171,6 +171,9 @@ func (h *holds) resumeWoken() {
 // Arrived wakes the pulls and pops that wait for a message; see store.Events.Arrived.
 func (b *Broker) Arrived(a store.Arrival) {
 	b.pops.Arrived(a)
+	if b.light {
+		b.lites.Arrived(a.Topic)
+	}
 	h := b.holds
 	if h.count.Load() == 0 {
 		return
@@ -217,6 +220,12 @@ func (h *holds) wakeTopic(topic string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.resets.Add(1)
+	if _, _, ok := message.ParseLiteQueue(topic); ok { // thousands expire together, and each has one queue
+		for w := range h.queues[queueKey{topic: topic}] {
+			h.wakeLocked(w)
+		}
+		return
+	}
 	for k, waiting := range h.queues {
 		if k.topic == topic {
 			for w := range waiting {

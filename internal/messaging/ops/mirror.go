@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/pop"
 	"github.com/gantrymq/gantry/message"
@@ -62,6 +63,10 @@ func (b *Broker) rewindFor(m *message.Ext) {
 	if id, _ := m.Properties.Get(propOriginID); sentBack {
 		if origin, err := b.env.Store.MessageByID(id); err == nil {
 			b.env.Offsets.Lower(group, origin.Topic, origin.QueueID, int64(origin.QueueOffset))
+			light, _ := origin.Properties.LightQueues() // a malformed list has entered no LMQ
+			for _, q := range light {
+				b.env.Offsets.Lower(group, q.Name, 0, int64(q.Offset))
+			}
 		}
 	}
 }
@@ -109,7 +114,7 @@ func (b *Broker) AddRemovals(ctx context.Context, theirs map[string]message.Phys
 // have been overtaken there. Call it after StartPop.
 func (b *Broker) ResumeResets(pending metadata.OffsetTable) {
 	for key, queues := range pending {
-		topic, group, _ := strings.Cut(key, "@")
+		topic, group, _ := base.SplitOffsetKey(key)
 		if b.pops.Pops(group, topic) {
 			continue
 		}

@@ -22,7 +22,7 @@ func errOwnOffsets(group string) error {
 // ConsumerManageProcessor). If the group has none, the error is ErrNoOffset and the consumer
 // chooses where to start. zeroIfNew makes two exceptions. The result is 0 if the queue has lost no
 // message to retention and is not tooOld. Otherwise it is the queue's first offset if the group
-// consumed the topic before that message was stored.
+// consumed the topic before that message was stored, and in every LMQ.
 func (b *Broker) ConsumerOffset(group, topic string, queueID int32, zeroIfNew bool) (int64, error) {
 	if off, ok := b.env.Offsets.Query(group, topic, queueID); ok {
 		return off, nil
@@ -30,6 +30,9 @@ func (b *Broker) ConsumerOffset(group, topic string, queueID int32, zeroIfNew bo
 	// An empty queue starts at 0 too. After ErrNoOffset the client would ask for
 	// the end of the queue and skip what was stored between its two requests.
 	first, end := b.QueueRange(topic, queueID)
+	if zeroIfNew && b.isLight(topic) {
+		return int64(first), nil
+	}
 	if _, known := b.env.Topics.Get(topic); known && zeroIfNew && first <= 0 && (end == 0 || !b.tooOld(topic, queueID)) {
 		return 0, nil
 	}
@@ -110,7 +113,7 @@ func (b *Broker) ResetOffsets(req ResetRequest) (offsets map[int32]int64, applie
 	if !b.IsMaster() {
 		return nil, false, errChangeAtMaster
 	}
-	applied = settings.UseServerSideResetOffset.Of(b.env.Settings()) || b.pops.Pops(req.Group, req.Topic)
+	applied = settings.UseServerSideResetOffset.Of(b.env.Settings()) || b.pops.Pops(req.Group, req.Topic) || b.hasParent(req.Topic)
 	req.Force = req.Force || applied
 	if offsets, err = b.resetTargets(req); err != nil || !applied {
 		return offsets, false, err

@@ -10,9 +10,10 @@
 // Most operations check a request against the metadata and then call the store. A write that is
 // promised to be safe is first admitted by the replica group, and afterwards waits for the slaves'
 // acks; see [Replicas]. Sends are stored and awaited in runs, of which a single send is the
-// shortest; see [Broker.BeginSends]. Three parts keep state of their own:
+// shortest; see [Broker.BeginSends]. Four parts keep state of their own:
 //
 //   - holds has the pulls that wait for a message (long polling).
+//   - A lite.Registry has the subscriptions to lite topics, which clients repeat.
 //   - transactions has the open half messages, and checks back with their producers.
 //   - A pop.Tracker has the popped messages that are not acknowledged yet.
 //
@@ -37,6 +38,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
+	"github.com/gantrymq/gantry/internal/messaging/lite"
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/pop"
@@ -124,6 +126,7 @@ type Broker struct {
 	env        Env
 	start      time.Time
 	memory     int64 // of the machine, in bytes
+	light      bool  // the store has LMQs
 	uniqKeys   *message.UniqKeys
 	properties atomic.Pointer[brokerProperties]
 
@@ -142,6 +145,7 @@ type Broker struct {
 	// transactionsMu is held for reading while transactions is used, and for writing to replace it.
 	transactionsMu sync.RWMutex
 	pops           *pop.Tracker
+	lites          *lite.Registry
 }
 
 // New returns the operations on env. The caller then calls RestoreTransactions and
@@ -155,12 +159,16 @@ func New(env Env) *Broker {
 	}
 	o := env.Store.Options()
 	b.timerPrecision, b.timerMaxDelay = o.TimerPrecision.Milliseconds(), o.TimerMaxDelay
+	if o.LightQueues {
+		b.light, b.env.Observer = true, lightObserver{env.Observer}
+	}
 	env.Offsets.TrackLog(func() int64 {
 		_, end := env.Store.Range()
 		return int64(end)
 	})
 	b.transactions = newTransactions(b)
 	b.pops = newPopTracker(b)
+	b.lites = newLiteRegistry(b)
 	return b
 }
 

@@ -51,10 +51,15 @@ func (b *Broker) Pop(ctx context.Context, req PopRequest) (res popwire.Result, e
 	if err != nil {
 		return res, err
 	}
+	return b.poll(ctx, &req, r, func() (popwire.Result, error) { return b.popNow(ctx, r, req.FromEnd) })
+}
+
+// poll calls take until it finds messages or req.Wait is over. It waits as r, and within r.Memory.
+func (b *Broker) poll(ctx context.Context, req *PopRequest, r *pop.Request, take func() (popwire.Result, error)) (res popwire.Result, err error) {
 	wait := b.popWait(req.Wait, req.MaxMessages <= 0)
 	end := b.uptime() + cmp.Or(max(wait.For, 0), shortPatience)
 	waitErr := b.pops.Await(ctx, r, wait, func() (done, more bool) {
-		res, err = b.readWithin(ctx.Done(), &r.Memory, end, func() (popwire.Result, error) { return b.popNow(ctx, r, req.FromEnd) })
+		res, err = b.readWithin(ctx.Done(), &r.Memory, end, take)
 		if errors.Is(err, base.ErrNoMemory) {
 			err = nil
 			return true, true
@@ -92,7 +97,7 @@ func (b *Broker) admitPop(req *PopRequest) (*pop.Request, error) {
 	if req.QueueID >= topic.ReadQueueNums {
 		return nil, errorf(ErrInvalid, "queueId[%d] is illegal, topic:[%s] topicConfig.readQueueNums:[%d]", req.QueueID, req.Topic, topic.ReadQueueNums)
 	}
-	if n := len(message.RetryPrefix) + len(req.Group) + 1 + len(req.Topic); n > metadata.MaxRetryTopicLength {
+	if n := len(message.RetryPrefix) + len(req.Group) + 1 + len(req.Topic); n > metadata.MaxRetryTopicLength && !b.isLight(req.Topic) {
 		return nil, errorf(ErrInvalid, "the retry topic of this group and topic would have a name of %d bytes, the limit is %d", n, metadata.MaxRetryTopicLength)
 	}
 	r := &pop.Request{

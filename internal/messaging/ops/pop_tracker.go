@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/messaging/lite"
 	"github.com/gantrymq/gantry/internal/messaging/pop"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/settings"
@@ -23,6 +24,7 @@ func newPopTracker(b *Broker) *pop.Tracker {
 		Cluster: settings.ClusterName.Of(cfg), Broker: settings.BrokerName.Of(cfg), Queues: b.readQueues,
 		ReviveTopics:    func() []string { return env.Topics.ReviveTopics(settings.ClusterName.Of(cfg)) },
 		CreateRetry:     b.createPopRetry,
+		Unblocked:       func(group, queue string) { b.lites.Unblocked(group, queue) },
 		SeparateRetries: func() bool { return settings.SeparateRetryQueues.Of(env.Settings()) },
 	})
 }
@@ -83,7 +85,10 @@ func (b *Broker) saveOffsets() {
 }
 
 // StopPop stops serving pops and redelivering messages. Requests then get pop.ErrStopped.
-func (b *Broker) StopPop() { b.pops.Stop() }
+func (b *Broker) StopPop() {
+	b.pops.Stop()
+	b.lites.Drop(func(lite.Client) bool { return true })
+}
 
 // compactReviveLog advances the revive group's offsets before they are saved; see
 // pop.Tracker.Compact. It first waits for the dispatcher, because Compact can pass only records
@@ -120,15 +125,6 @@ func (b *Broker) dropPops(match func(group, topic string) bool) {
 	if err := b.pops.Drop(match); err != nil {
 		b.env.Log.Warn("popped messages of a deleted group or topic may be redelivered after a restart", "err", err)
 	}
-}
-
-// deletePops drops the messages in flight of a deleted topic, and deletes its POP retry topics.
-func (b *Broker) deletePops(topic string) (err error) {
-	b.dropPops(func(_, t string) bool { return t == topic })
-	for _, group := range b.env.Offsets.Groups(topic) {
-		err = errors.Join(err, b.deletePopRetries(group, topic))
-	}
-	return err
 }
 
 // deletePopRetries deletes the retry topics of a group that pops a topic, unless

@@ -162,7 +162,7 @@ func (p *pull) admit() error {
 		}
 		sub, err = membership.NewSubscription(req.Topic, req.Expression, req.ExpressionType)
 	} else {
-		sub, err = b.env.Clients.Members.ForPull(req.Group, req.Topic, req.SubVersion, group.ConsumeBroadcastEnable)
+		sub, err = b.env.Clients.Members.ForPull(req.Group, b.subscribedAs(req.Group, req.Topic), req.SubVersion, group.ConsumeBroadcastEnable)
 	}
 	if err != nil {
 		return err
@@ -191,7 +191,10 @@ func (b *Broker) checkReadable(groupName, topicName string) (*remoting.GroupConf
 	case topic.Perm&remoting.PermRead == 0:
 		return nil, nil, errorf(ErrTopicUnreadable, "the topic[%s] pulling message is forbidden", topicName)
 	}
-	return group, topic, nil
+	if b.light && b.hasParent(topicName) { // a lite topic has the permissions of its parent
+		_, _, err = b.checkReadable(groupName, parentOf(topicName))
+	}
+	return group, topic, err
 }
 
 func noTopic(name string) error {

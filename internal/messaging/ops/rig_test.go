@@ -134,9 +134,13 @@ func (r *rig) open(change ...func(*options)) {
 		ClusterName: settings.ClusterName.Of(cfg), BrokerName: settings.BrokerName.Of(cfg), AutoCreateTopic: settings.AutoCreateTopic.Of(cfg),
 		DefaultTopicQueueNums: 8, ClusterTopic: true, BrokerTopic: true,
 	}
+	openOffsets := metadata.OpenOffsets
+	if so.LightQueues {
+		openOffsets = metadata.OpenLightOffsets
+	}
 	b := New(Env{
 		Store: st, StoreHost: so.StoreHost, IsBatchTopic: so.IsBatchTopic, Topics: must(metadata.OpenTopics(fs, dir, defaults, log)),
-		Groups: must(metadata.OpenGroups(fs, dir, log)), Offsets: must(metadata.OpenOffsets(fs, dir, log)),
+		Groups: must(metadata.OpenGroups(fs, dir, log)), Offsets: must(openOffsets(fs, dir, log)),
 		Filters: must(metadata.OpenFilters(fs, dir, log)), Static: must(statictopic.Open(fs, dir, log)), Modes: metadata.OpenModes(fs, dir, log),
 		Clients: membership.New(membership.Options{}), Settings: r.cfg.Load, Now: so.Now, Log: log, Observer: unobserved{}, Memory: r.opts.memory,
 		Register: func(_ context.Context, change uint64) { r.registered.Store(change) },
@@ -151,6 +155,10 @@ func (r *rig) open(change ...func(*options)) {
 			}
 		},
 	})
+	if so.LightQueues {
+		b.env.Topics.ServeLight()
+		b.env.Groups.ServeLight()
+	}
 	r.Broker = b
 	opened.Store(b)
 
@@ -174,6 +182,8 @@ func (r *rig) open(change ...func(*options)) {
 	b.Reconcile()
 	r.want(b.RestoreTransactions(), nil)
 	r.want(b.StartPop(ctx), nil)
+	loops.Go(func() { b.ExpireLiteTopics(ctx) })
+	loops.Go(func() { b.ExpireLiteClients(ctx) })
 	loops.Go(func() { b.CheckTransactions(ctx) })
 	loops.Go(func() {
 		for base.Sleep(ctx, interval) {

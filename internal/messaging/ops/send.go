@@ -112,6 +112,11 @@ func (r *sendRun) addPhysical(ctx context.Context, req *SendRequest, o *SendOutc
 			return err
 		}
 	}
+	if b.light || len(topic.Attributes) > 0 {
+		if err := b.admitLight(m, topic); err != nil {
+			return err
+		}
+	}
 	props := m.Properties.Reserved()
 	b.addProperties(m, &props)
 	if props.Priority != "" {

@@ -37,33 +37,6 @@ func (b *Broker) updateTopics(topics ...remoting.TopicConfig) error {
 	return errors.Join(invalidParameter(refused), b.env.Topics.Commit())
 }
 
-// DeleteTopic deletes a topic with its queues, consumer offsets and popped messages, so a
-// new topic of that name begins at offset 0. The messages can be found by id and key until
-// they expire.
-func (b *Broker) DeleteTopic(ctx context.Context, topic string) error {
-	return b.administerTopics(ctx, func() error { return b.deleteTopic(topic) })
-}
-
-func (b *Broker) deleteTopic(topic string) error {
-	if topic == "" {
-		return errorf(ErrInvalid, "The specified topic is blank.")
-	}
-	if err := b.env.Static.Delete(topic); err != nil {
-		return err
-	}
-	existed, err := b.env.Topics.Delete(topic)
-	if err != nil {
-		return invalidParameter(err)
-	}
-	removed := b.deletePops(topic)
-	b.env.Offsets.DeleteTopic(topic)
-	removed = errors.Join(removed, b.removeQueues(topic))
-	if existed {
-		b.env.Log.Info("topic deleted", "topic", topic)
-	}
-	return errors.Join(removed, b.env.Offsets.Save(), b.env.Topics.Commit())
-}
-
 // RemoveUnusedTopics removes the queues of topics that are no longer configured.
 func (b *Broker) RemoveUnusedTopics() error {
 	return b.Administer(context.Background(), b.removeUnusedTopics)
@@ -73,7 +46,7 @@ func (b *Broker) removeUnusedTopics() error {
 	for _, topic := range b.storedTopics() {
 		// Check each topic just before its removal: removals take time, and a topic may be created
 		// meanwhile.
-		if !b.env.Topics.IsUnused(topic) {
+		if message.IsLight(topic) || !b.env.Topics.IsUnused(topic) { // an LMQ is never configured
 			continue
 		}
 		if err := b.removeQueues(topic); err != nil {
@@ -83,19 +56,21 @@ func (b *Broker) removeUnusedTopics() error {
 	return nil
 }
 
-// removeQueues removes the queues of a deleted topic and wakes its held pulls. It
+// removeQueues removes the queues of deleted topics and wakes their held pulls. It
 // takes no context, so a client that disconnects does not interrupt it.
-func (b *Broker) removeQueues(topic string) error {
-	if message.IsLight(topic) { // an LMQ (light message queue) is never configured
-		return nil
+func (b *Broker) removeQueues(topics ...string) error {
+	err := b.env.Store.RemoveTopics(context.Background(), topics, nil)
+	if errors.Is(err, store.ErrMessageIllegal) { // an illegal name has no queues, but the others may
+		err = nil
+		if half := len(topics) / 2; half > 0 {
+			return errors.Join(b.removeQueues(topics[:half]...), b.removeQueues(topics[half:]...))
+		}
 	}
-	err := b.env.Store.RemoveTopic(context.Background(), topic)
-	b.holds.wakeTopic(topic)
-	b.env.Observer.QueuesRemoved(topic)
-	if err != nil && !errors.Is(err, store.ErrMessageIllegal) { // an illegal name has no queues
-		return err
+	for _, topic := range topics {
+		b.holds.wakeTopic(topic)
+		b.env.Observer.QueuesRemoved(topic)
 	}
-	return nil
+	return err
 }
 
 // createForSend creates the topic that a message is for.

@@ -14,8 +14,8 @@ const (
 	// have been delivered. It allows for the rounding of Java's timers.
 	nearlyDue = checkPointLead + 2000
 	// A groupTopic with nothing in flight is dropped idleGroupTopic after its last request, or
-	// after idleNeverPopped if it never got a message. The last ordered pop of a queue is dropped
-	// idleOrder after it stopped blocking the queue.
+	// after idleNeverPopped if it never got a message or is a lite topic. The last ordered pop of
+	// a queue is dropped idleOrder after it stopped blocking the queue.
 	idleNeverPopped = 60 * 1000
 	idleGroupTopic  = 60 * 60 * 1000
 	idleOrder       = 24 * 60 * 60 * 1000
@@ -99,7 +99,7 @@ func (g *groupTopic) rewriteOrders() {
 // it is idle.
 func (g *groupTopic) dropIdle() {
 	now := g.tracker.env.Now()
-	idle := len(g.open) == 0 && (g.latestPop == 0 && now-g.lastRequest > idleNeverPopped || now-g.lastRequest > idleGroupTopic)
+	idle := len(g.open) == 0 && ((g.latestPop == 0 || g.isLite()) && now-g.lastRequest > idleNeverPopped || now-g.lastRequest > idleGroupTopic)
 	for _, q := range g.queues {
 		if p := g.lastOrdered(q); p != nil && now-p.freeAt() > idleOrder {
 			g.setOrder(q, nil)

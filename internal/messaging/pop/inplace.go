@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
@@ -15,6 +16,12 @@ import (
 // expired checkpoint until a pop of its queue moves it to a new one. The checkpoint counts the
 // deliveries, because the record cannot. Recovery needs nothing else: it restores the expired
 // checkpoint, and the copy is rejected again.
+
+// canHaveRetryTopic is false for an LMQ whose name is too long for that, or has characters that
+// no topic may have. All its messages are redelivered in place.
+func (g *groupTopic) canHaveRetryTopic() bool {
+	return !message.IsLight(g.topic) || metadata.ValidTopic(g.topics[popwire.RetriedV1]) == nil
+}
 
 // offerInPlace lets the next pop of its queue take a message that is in flight.
 func (g *groupTopic) offerInPlace(q *queue, off message.QueueOffset) {

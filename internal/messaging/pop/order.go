@@ -126,9 +126,15 @@ func (g *groupTopic) writeOrder(q *queue, p *orderedPop) error {
 	if at := p.freeAt(); at > p.Written {
 		g.setAlarm(at)
 	} else {
-		g.tracker.polls.wakeGroup(g.group, q.topic, q.id)
+		g.unblock(q)
 	}
 	return g.commit(q, p.next())
+}
+
+// unblock wakes those who wait for the end of a queue's ordered pop.
+func (g *groupTopic) unblock(q *queue) {
+	g.tracker.polls.wakeGroup(g.group, q.topic, q.id)
+	g.tracker.env.Unblocked(g.group, q.topic)
 }
 
 // popOrdered delivers messages of one queue, unless the last ordered pop still blocks it.
@@ -144,7 +150,7 @@ func (r *popCall) popOrdered(q *queue) error {
 	}
 	from, err := r.position(q)
 	last := r.lastOrdered(q)
-	if err != nil || last.blocks(r.req.Attempt, r.res.Time) {
+	if err != nil || last.blocks(r.req.Attempt, max(r.res.Time, r.lastRequest)) {
 		return err
 	}
 	records, next, err := r.get(q, from, r.remaining())

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
 	"github.com/gantrymq/gantry/message"
@@ -104,7 +104,7 @@ func (s *recoveredState) readOrders() {
 	name := filepath.Join(s.tracker.env.Dir, orderFile)
 	_, cause, err := javajson.Load(s.tracker.env.FS, name, func(o orders) {
 		for key, pops := range o.Table {
-			topic, group, _ := strings.Cut(key, "@")
+			topic, group, _ := base.SplitOffsetKey(key)
 			for id, p := range pops {
 				s.progress[groupQueue{group, topic, id}] = progress{order: p}
 			}

@@ -59,7 +59,7 @@ func (g *groupTopic) onAlarm() {
 		if at := q.order.freeAt(); at > now {
 			g.setAlarm(at)
 		} else if q.order != nil {
-			g.tracker.polls.wakeGroup(g.group, q.topic, q.id)
+			g.unblock(q)
 		}
 	}
 }
@@ -84,8 +84,8 @@ func (g *groupTopic) redeliverDue(now int64) {
 // content, that message is offered in place.
 func (g *groupTopic) redeliver(k *checkPoint) error {
 	for _, off := range k.unacked() {
-		if k.queue.offered[off] {
-			g.offerInPlace(k.queue, off) // the pop that was woken may have gone
+		if k.queue.offered[off] || !g.canHaveRetryTopic() {
+			g.offerInPlace(k.queue, off) // a pop that was woken earlier may have gone
 			continue
 		}
 		if !k.copied[off] {

@@ -3,6 +3,8 @@ package pop
 import (
 	"cmp"
 	"slices"
+
+	"github.com/gantrymq/gantry/message"
 )
 
 // Pops reports whether a group has popped a topic recently or has messages of it in flight.
@@ -25,14 +27,14 @@ func (t *Tracker) Reset(group, topic string, queueID int32, move func() error) e
 	}
 	defer g.Unlock()
 	g.resets++
-	if err := move(); err != nil || g.latestPop == 0 {
+	if err := move(); err != nil || g.latestPop == 0 && !g.isLite() {
 		return err
 	}
-	t.polls.wakeGroup(group, topic, queueID)
 	// Put the new offset into the reset record. A slave or a recovery that saw only the acks would
 	// keep the old offset and skip those messages.
 	q := g.queue(source{id: queueID})
 	to, _ := g.committed(q)
+	g.unblock(q)
 	return g.resetQueue(q, reviveRecord{tag: tagReset, Next: to, Exact: true})
 }
 
@@ -46,7 +48,8 @@ func (t *Tracker) Drop(match func(group, topic string) bool) (err error) {
 			}
 			g.resets++
 			if g.latestPop != 0 {
-				deleted := t.env.Queues(q.topic) == 0 // a new topic of that name begins at 0
+				_, end := t.queueRange(q.topic, q.id)
+				deleted := t.env.Queues(q.topic) == 0 || message.IsLight(q.topic) && end == 0 // a new topic of that name begins at 0
 				err = cmp.Or(err, g.resetQueue(q, reviveRecord{tag: tagReset, Exact: deleted}))
 			}
 		}

@@ -15,10 +15,10 @@ type Counts struct {
 	Stale              int64 // acks and changes that got ErrStaleHandle
 }
 
-// Counts returns the statistics of each group and topic that has popped messages.
+// Counts returns the statistics of each group and topic that has popped messages, except LMQs.
 func (t *Tracker) Counts() (all []Counts) {
 	t.each(func(g *groupTopic) {
-		if g.latestPop != 0 {
+		if g.latestPop != 0 && !message.IsLight(g.topic) && !message.IsLight(g.group) {
 			g.counts.Group, g.counts.Topic = g.group, g.topic
 			all = append(all, g.counts)
 		}

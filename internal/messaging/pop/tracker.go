@@ -54,9 +54,11 @@ type Env struct {
 	CreateRetry func(topic string, queues int32) error
 	// SeparateRetries reports whether a message keeps its queue id in the retry topic.
 	SeparateRetries func() bool
-	Now             func() int64 // ms since 1970
-	Log             *slog.Logger
-	Memory          *base.Budget // may be nil
+	// Unblocked says that an ordered pop no longer blocks a queue of a topic. It must not wait.
+	Unblocked func(group, topic string)
+	Now       func() int64 // ms since 1970
+	Log       *slog.Logger
+	Memory    *base.Budget // may be nil
 }
 
 // Tracker is the in-flight tracker. It serves pops and acks, knows which messages are
@@ -83,6 +85,16 @@ type Tracker struct {
 // New returns a tracker that is stopped.
 func New(env Env) *Tracker {
 	return &Tracker{env: env, journal: journal{store: env.Store, now: env.Now, own: reviveQueue{topic: metadata.RevivePrefix + env.Cluster}}}
+}
+
+// CheckStarted returns ErrStopped unless the tracker serves.
+func (t *Tracker) CheckStarted() error {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	if t.groupTopics == nil {
+		return ErrStopped
+	}
+	return nil
 }
 
 // AckMayWait reports whether an ack may now have to wait for a read of the disk.

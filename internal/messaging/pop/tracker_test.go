@@ -95,6 +95,7 @@ func (r *rig) start(javaCrashed bool) {
 			return n.(int32)
 		},
 		CreateRetry:     func(topic string, n int32) error { r.topics.Store(topic, n); return nil },
+		Unblocked:       func(_, _ string) {},
 		SeparateRetries: func() bool { return false },
 		Now:             r.now, Log: log,
 	})

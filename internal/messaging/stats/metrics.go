@@ -227,11 +227,19 @@ func consumeMode(t remoting.ConsumeType) string {
 func (c collector) lag() {
 	meter := lagMeter{Env: &c.Env, now: c.Now(), budget: lagBudget}
 	for _, group := range c.Groups.Names() {
+		sums := make(map[string]struct{ given, ready backlog }) // LMQs share a name
 		for _, name := range c.Offsets.Topics(group) {
 			if _, ok := c.Topics.Get(name); !ok || c.Topics.IsSystem(name) || c.Ops.HasLeft(group, name) {
 				continue
 			}
 			given, ready := meter.measure(group, name)
+			sum := sums[ops.CountedAs(name)]
+			sum.given.add(given)
+			sum.ready.add(ready)
+			sums[ops.CountedAs(name)] = sum
+		}
+		for name, sum := range sums {
+			given, ready := sum.given, sum.ready
 			labels := []string{name, group, yes(ops.IsRetryTopic(name)), yes(metadata.IsSystemGroup(group))}
 			c.gauge(descLag, float64(given.count+ready.count), labels...)
 			c.gauge(descInflight, float64(given.count), labels...)

@@ -99,7 +99,7 @@ func (m *Requests) first(k callKind) *histogram {
 }
 
 func mayBeHeld(code int32) bool {
-	return code == remoting.ReqPullMessage || code == remoting.ReqLitePullMessage || code == remoting.ReqPopMessage || code == remoting.ReqNotification
+	return code == remoting.ReqPullMessage || code == remoting.ReqLitePullMessage || code == remoting.ReqPopMessage || code == remoting.ReqPopLiteMessage || code == remoting.ReqNotification
 }
 
 var knownRequests = func() map[int32]bool {

@@ -15,3 +15,7 @@ const FieldReset = "gantryReset"
 // FieldWarning is Gantry's addition to a successful response: a sentence for the
 // administrator, which "gantry admin" prints.
 const FieldWarning = "gantryWarning"
+
+// FieldCanResubscribe is Gantry's addition to POP_LITE_MESSAGE. With the value "true", a broker that
+// lacks the client's set of lite topics responds with SUBSCRIPTION_NOT_EXIST, and the proxy sends it.
+const FieldCanResubscribe = "gantryCanResubscribe"

@@ -51,7 +51,7 @@ func (r *Result) joinRecords(topic string) []byte {
 	for i := range r.Messages {
 		m := &r.Messages[i]
 		record := m.Record
-		if m.Handle.Retry != NotRetried || mayHaveHandle(record) {
+		if m.Handle.Retry != NotRetried || message.IsLight(topic) || mayHaveHandle(record) {
 			record, changed = m.withHandle(topic), true
 		}
 		records, size = append(records, record), size+len(record)
@@ -72,13 +72,29 @@ func appendEntry(b []byte, h Handle, beforeQueue string) []byte {
 
 // withHandle re-encodes the record with the popped topic and with its handle in the property
 // POP_CK. A retry needs both, because it is stored under the retry topic. So does a message whose
-// sender left an old handle in POP_CK, because clients prefer that property to Offsets.
+// sender left an old handle in POP_CK, because clients prefer that property to Offsets. A message
+// of an LMQ needs the handle, because its record has the queue and offset of its own topic.
 func (m *Message) withHandle(topic string) []byte {
+	if message.IsLight(topic) && len(topic) > maxRecordTopic {
+		topic = message.LightPrefix
+	}
 	e, err := m.Decode(topic)
+	if err != nil {
+		return m.Record
+	}
 	e.Properties = e.Properties.Delete(PropCopyOf).Set(message.PropPopCheckPoint, m.Handle.String())
+	return m.encodeAs(&e)
+}
+
+// maxRecordTopic is the longest topic that every client can decode. The name of an LMQ can be
+// longer; clients replace the topic by the one that they have popped.
+const maxRecordTopic = 127
+
+// encodeAs returns the record of e, which is a changed form of m.
+func (m *Message) encodeAs(e *message.Ext) []byte {
 	encoder := message.Encoder{MaxMessageSize: len(m.Record)}
-	out, tooLong := encoder.Append(nil, &e.Message)
-	if err != nil || tooLong != nil { // clients also accept a retry as it is stored
+	out, err := encoder.Append(nil, &e.Message)
+	if err != nil { // clients also accept a retry as it is stored
 		return m.Record
 	}
 	message.Patch(out, e.QueueOffset, e.PhysicalOffset, e.StoreTimestamp)

@@ -42,14 +42,19 @@ func (r *Result) Release() {
 type Message struct {
 	Record  []byte // as in the commit log
 	Handle  Handle
-	Repeats int32 // earlier deliveries by ordered pops
+	Repeats int32  // earlier deliveries by ordered pops
+	Lite    string // the lite topic from which a lite pop took it
 }
 
 // Decode returns the message as a consumer of topic sees it: under that topic even if it is a
-// retry, and with the deliveries of ordered pops as its ReconsumeTimes.
+// retry, and with the deliveries of ordered pops as its ReconsumeTimes. After a lite pop it has
+// its offset in the lite topic.
 func (m Message) Decode(topic string) (message.Ext, error) {
 	e, err := message.Decode(m.Record)
 	e.Topic = topic
+	if m.Lite != "" {
+		e.QueueOffset, e.Properties = m.Handle.Offset, e.Properties.Set(message.PropLiteTopic, m.Lite)
+	}
 	if m.Repeats > 0 {
 		e.ReconsumeTimes = m.Repeats
 	}

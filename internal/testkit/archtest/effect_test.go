@@ -116,7 +116,7 @@ var requestBodies = map[string]string{
 // notDecided are requests that only clients receive, or whose header is another's with shorter names.
 var notDecided = []int32{
 	remoting.ReqCheckTransactionState, remoting.ReqPushReplyMessageToClient, remoting.ReqResetConsumerClientOffset, remoting.ReqGetConsumerStatusFromClient,
-	remoting.ReqSendMessageV2, remoting.ReqSendBatchMessage, remoting.ReqSendReplyMessageV2,
+	remoting.ReqSendMessageV2, remoting.ReqSendBatchMessage, remoting.ReqSendReplyMessageV2, remoting.ReqNotifyUnsubscribeLite,
 }
 
 // A requestField is a field as a peer knows it: the request, class or message, and its name there.

@@ -1,0 +1,117 @@
+package remotingapi
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
+	"github.com/gantrymq/gantry/internal/rpc/sharding"
+	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// popLite answers 200070 POP_LITE_MESSAGE.
+func (a *API) popLite(_ context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+	var h remoting.PopLiteRequest
+	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
+		return nil, err
+	}
+	left := a.pollTimeLeft(h.BornTime, h.PollTime)
+	if left < -abandonedAfter {
+		return litePopResponse(&h, &popwire.Result{}, nil), nil
+	}
+	req := ops.LitePopRequest{ClientID: h.ClientID, CanResubscribe: cmd.Ext.Value(handler.FieldCanResubscribe) == "true", PopRequest: ops.PopRequest{
+		Group: h.ConsumerGroup, Topic: h.Topic, MaxMessages: int(h.MaxMsgNum), Invisible: fromMillis(h.InvisibleTime), AttemptID: h.AttemptID,
+		ExpressionType: cmd.Ext.Value("expType"), Expression: cmd.Ext.Value("exp"), // only Gantry's proxy sends them
+		Borrower: c.Borrower(),
+	}}
+	return a.answerOrPoll(c, cmd, left, func(wait time.Duration) (*remoting.Command, bool) {
+		req.Wait = wait
+		res, err := a.Ops.PopLite(a.popsOf(c).ctx, req)
+		defer res.Release()
+		return litePopResponse(&h, &res, err), err != nil || len(res.Messages) > 0
+	}), nil
+}
+
+func litePopResponse(req *remoting.PopLiteRequest, res *popwire.Result, err error) *remoting.Command {
+	resp := popStatus(res, err)
+	h := &remoting.PopLiteResponse{PopTime: res.Time, InvisibleTime: req.InvisibleTime, ReviveQid: popwire.OrderedQueue}
+	resp.Body, h.OrderCountInfo = res.EncodeLite(req.Topic)
+	resp.SetTyped(h)
+	resp.SetLoan(res.Loan)
+	return resp
+}
+
+// subscribeLite answers 200071 LITE_SUBSCRIPTION_CTL. As in RocketMQ, it skips incomplete entries.
+func (a *API) subscribeLite(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+	var body remoting.LiteSubscriptions
+	if len(cmd.Body) > 0 {
+		if err := remoting.DecodeBody(cmd.Body, &body); err != nil {
+			return nil, err
+		}
+	}
+	if len(body.Changes) == 0 {
+		return nil, remoting.Errorf(remoting.CodeIllegalOperation, "the body has no subscriptionSet")
+	}
+	for _, sub := range body.Changes {
+		group, id := sub.Group, sub.ClientID
+		if slices.ContainsFunc([]string{group, id, sub.Topic}, func(s string) bool { return strings.TrimSpace(s) == "" }) {
+			continue
+		}
+		if err := a.Ops.SubscribeLite(ctx, &sub, func(name string) {
+			h := &remoting.UnsubscribeLiteRequest{LiteTopic: name, ConsumerGroup: group, ClientID: id}
+			_ = c.InvokeOneway(remoting.NewRequest(remoting.ReqNotifyUnsubscribeLite, h)) // it is repeated when the client sends its set
+		}); err != nil {
+			return nil, err
+		}
+	}
+	return handler.Success(), nil
+}
+
+// brokerLiteInfo answers 200074 GET_BROKER_LITE_INFO.
+func (a *API) brokerLiteInfo(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
+	return handler.BodyResponse(a.Ops.BrokerLiteInfo()), nil
+}
+
+// parentTopicInfo answers 200075 GET_PARENT_TOPIC_INFO.
+func (a *API) parentTopicInfo(_ context.Context, h *remoting.TopicRequest) (*remoting.Command, error) {
+	return bodyOrError(a.Ops.ParentTopicInfo(h.Topic))
+}
+
+// liteTopicInfo answers 200076 GET_LITE_TOPIC_INFO.
+func (a *API) liteTopicInfo(ctx context.Context, h *remoting.LiteTopicRequest) (*remoting.Command, error) {
+	info, err := a.Ops.LiteTopicInfo(h.ParentTopic, h.LiteTopic)
+	if err != nil {
+		return nil, err
+	}
+	writable := slices.DeleteFunc(a.routeOf(ctx, h.ParentTopic).QueueDatas, func(q remoting.QueueData) bool {
+		return q.Perm&remoting.PermWrite == 0 || q.WriteQueueNums <= 0
+	})
+	info.ShardingToBroker = true // unless a route names another broker
+	if len(writable) > 0 {
+		slices.SortFunc(writable, func(x, y remoting.QueueData) int { return cmp.Compare(x.BrokerName, y.BrokerName) })
+		broker, _ := sharding.Queue(h.LiteTopic, writable)
+		info.ShardingToBroker = broker == settings.BrokerName.Of(a.Settings())
+	}
+	return handler.BodyResponse(info), nil
+}
+
+// liteClientInfo answers 200077 GET_LITE_CLIENT_INFO.
+func (a *API) liteClientInfo(_ context.Context, h *remoting.LiteClientRequest) (*remoting.Command, error) {
+	return bodyOrError(a.Ops.LiteClientInfo(h.ParentTopic, h.Group, h.ClientID, h.MaxCount))
+}
+
+// liteGroupInfo answers 200078 GET_LITE_GROUP_INFO.
+func (a *API) liteGroupInfo(ctx context.Context, h *remoting.LiteGroupRequest) (*remoting.Command, error) {
+	return bodyOrError(a.Ops.LiteGroupInfo(ctx, h.Group, h.LiteTopic, h.TopK))
+}
+
+// triggerLiteDispatch answers 200079 TRIGGER_LITE_DISPATCH.
+func (a *API) triggerLiteDispatch(_ context.Context, h *remoting.LiteDispatchRequest) (*remoting.Command, error) {
+	return handler.Success(), a.Ops.RescanLite(h.Group, h.ClientID)
+}

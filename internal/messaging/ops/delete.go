@@ -1,0 +1,159 @@
+package ops
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/messaging/lite"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/message"
+)
+
+// DeleteTopic deletes topics with their queues, lite topics, consumer offsets and popped messages,
+// so a new topic of such a name begins at offset 0. The messages can be found by id and key until
+// they expire. If one name is refused, nothing is deleted.
+func (b *Broker) DeleteTopic(ctx context.Context, topics ...string) error {
+	return b.administerTopics(ctx, func() error { return b.deleteTopics(topics) })
+}
+
+func (b *Broker) deleteTopics(topics []string) error {
+	if len(topics) == 0 || slices.ContainsFunc(topics, isBlank) {
+		return errorf(ErrInvalid, "The specified topic is blank.")
+	}
+	if i := slices.IndexFunc(topics, b.env.Topics.IsSystem); i >= 0 {
+		_, refusal := b.env.Topics.Delete(topics[i])
+		return invalidParameter(refusal)
+	}
+	var err error
+	for i, topic := range topics {
+		if err = b.deleteConfig(topic); err != nil {
+			topics = topics[:i]
+			break
+		}
+	}
+	return errors.Join(err, b.deleteContents(topics), b.env.Offsets.Save(), b.env.Topics.Commit())
+}
+
+func isBlank(name string) bool { return strings.TrimSpace(name) == "" }
+
+func setOf(names []string) map[string]bool {
+	set := make(map[string]bool, len(names))
+	for _, name := range names {
+		set[name] = true
+	}
+	return set
+}
+
+func (b *Broker) deleteConfig(topic string) error {
+	if err := b.env.Static.Delete(topic); err != nil {
+		return err
+	}
+	existed, err := b.env.Topics.Delete(topic)
+	if existed {
+		b.env.Log.Info("topic deleted", "topic", topic)
+	}
+	return invalidParameter(err)
+}
+
+// deleteContents deletes all of the topics but their configurations.
+func (b *Broker) deleteContents(topics []string) (err error) {
+	deleted := setOf(topics)
+	b.dropPops(func(_, topic string) bool { return deleted[topic] })
+	var stored []string
+	for topic := range deleted {
+		for _, group := range b.env.Offsets.Groups(topic) {
+			err = errors.Join(err, b.deletePopRetries(group, topic))
+		}
+		if !message.IsLight(topic) {
+			stored = append(stored, topic)
+		}
+	}
+	b.env.Offsets.DeleteTopics(topics)
+	return errors.Join(err, b.removeQueues(stored...), b.removeLight(deleted))
+}
+
+// removeLight removes the LMQs that are among the deleted topics, or are lite topics of those.
+func (b *Broker) removeLight(deleted map[string]bool) error {
+	if b.light {
+		b.awaitDispatch(context.Background())
+	}
+	var names []string
+	for _, q := range b.env.Store.LightQueues("") {
+		if deleted[q.Topic] || deleted[parentOf(q.Topic)] {
+			names = append(names, q.Topic)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return b.env.Store.RemoveTopics(context.Background(), names, b.forgetLight)
+}
+
+// forgetLight drops what the groups know of removed LMQs. The store calls it before it lets the
+// next message create such an LMQ again, so no old offset can skip that message.
+func (b *Broker) forgetLight(names []string) error {
+	removed := setOf(names)
+	b.dropPops(func(_, topic string) bool { return removed[topic] })
+	b.env.Offsets.DeleteTopics(names)
+	for _, name := range names {
+		b.holds.wakeTopic(name)
+	}
+	return b.env.Offsets.Save()
+}
+
+// DeleteGroup is DeleteGroups for one group.
+func (b *Broker) DeleteGroup(name string, withOffsets bool) error {
+	return b.deleteGroups([]string{name}, withOffsets)
+}
+
+// DeleteGroups deletes consumer groups. If withOffsets is set, and always for a lite group, it also
+// deletes their offsets, popped messages in flight and POP retry topics. If one name is refused,
+// nothing is deleted.
+func (b *Broker) DeleteGroups(names []string, withOffsets bool) error {
+	if len(names) == 0 || slices.ContainsFunc(names, isBlank) {
+		return errorf(ErrInvalid, "The specified group is blank.")
+	}
+	return b.deleteGroups(names, withOffsets)
+}
+
+func (b *Broker) deleteGroups(names []string, withOffsets bool) error {
+	ctx, before := context.Background(), b.env.Topics.Changes()
+	return b.administer(ctx, func() error {
+		if i := slices.IndexFunc(names, metadata.HasOwnOffsets); i >= 0 {
+			return errOwnOffsets(names[i])
+		}
+		cleared := make(map[string]bool)
+		for _, name := range names {
+			if _, err := b.liteGroup(name); withOffsets || err == nil {
+				cleared[name] = true
+			}
+			b.env.Groups.Delete(name)
+		}
+		return errors.Join(b.clearGroups(cleared), b.env.Groups.Save(), b.env.Offsets.Save())
+	}, func() {
+		if now := b.env.Topics.Changes(); now != before {
+			b.env.Register(ctx, now)
+		}
+	})
+}
+
+// clearGroups deletes the progress and the lite subscriptions of groups.
+func (b *Broker) clearGroups(groups map[string]bool) (err error) {
+	b.lites.Drop(func(c lite.Client) bool { return groups[c.Group] })
+	b.dropPops(func(group, _ string) bool { return groups[group] })
+	before := b.env.Topics.Changes()
+	for name := range groups {
+		for _, topic := range b.env.Offsets.Topics(name) {
+			err = errors.Join(err, b.deletePopRetries(name, topic))
+		}
+	}
+	if b.env.Topics.Changes() != before {
+		b.saveTopics()
+	}
+	for name := range groups {
+		b.env.Offsets.DeleteGroup(name)
+	}
+	return err
+}

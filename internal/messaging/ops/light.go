@@ -1,0 +1,133 @@
+package ops
+
+import (
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// isLight reports whether a name is that of an LMQ (light message queue), or of a group for LMQs.
+// Neither has an entry in its table.
+func (b *Broker) isLight(name string) bool { return b.light && message.IsLight(name) }
+
+// errNoLight refuses the use of lite topics in a store that would never fill them.
+var errNoLight = errorf(ErrForbidden, "lite topics need enableLmq=true and enableMultiDispatch=true in broker.conf")
+
+// parentOf returns the parent if topic is the LMQ of a lite topic, and otherwise topic.
+func parentOf(topic string) string {
+	if parent, _, ok := message.ParseLiteQueue(topic); ok {
+		return parent
+	}
+	return topic
+}
+
+// hasParent reports whether queue is a lite topic of a topic that exists.
+func (b *Broker) hasParent(queue string) bool {
+	parent, _, ok := message.ParseLiteQueue(queue)
+	if ok {
+		_, ok = b.env.Topics.Get(parent)
+	}
+	return ok
+}
+
+// subscribedAs returns the name that stands for a topic in a group's heartbeats. For a lite topic
+// that is the parent, unless the group subscribes to the LMQ itself.
+func (b *Broker) subscribedAs(group, topic string) string {
+	if b.isLight(topic) && b.env.Clients.Members.Subscription(group, topic) == nil {
+		return parentOf(topic)
+	}
+	return topic
+}
+
+// liteQueue returns the LMQ of a lite topic. A separator in the name would let it reach the LMQs
+// of other topics.
+func liteQueue(parent, name string) (string, error) {
+	queue := message.LiteQueue(parent, name)
+	if name == "" || strings.ContainsAny(name, "$"+string(message.LightQueueSep)) || !metadata.ValidLightName(queue) {
+		return "", errorf(ErrInvalid, "the lite topic %.100q is empty, too long, or has an illegal character; use letters, digits, _ and -", name)
+	}
+	return queue, nil
+}
+
+// admitLight directs a message to its lite topic if it names one, and applies the quota of LMQs.
+func (b *Broker) admitLight(m *message.Message, topic *remoting.TopicConfig) error {
+	if !message.AllowsLightQueues(m.Topic) || strings.HasPrefix(m.Topic, message.DLQPrefix) {
+		return nil
+	}
+	name, _ := m.Properties.Get(message.PropLiteTopic)
+	if !b.light {
+		if name != "" && metadata.MessageType(topic) == metadata.TypeLite {
+			return errNoLight
+		}
+		return nil
+	}
+	if name != "" {
+		queue, err := liteQueue(m.Topic, name)
+		if err != nil {
+			return err
+		}
+		m.Properties = m.Properties.Set(message.PropInnerMultiDispatch, queue)
+	}
+	return b.checkLightQuota(m)
+}
+
+// checkLightQuota refuses a message that would create LMQs beyond the quota.
+func (b *Broker) checkLightQuota(m *message.Message) error {
+	cfg := b.env.Settings()
+	if !settings.LimitLMQs.Of(cfg) {
+		return nil
+	}
+	most := settings.MaxLMQs.Of(cfg)
+	room := most - b.env.Store.LightQueueCount()
+	names, _ := m.Properties.Get(message.PropInnerMultiDispatch)
+	for name := range message.Split(m.Topic+string(message.LightQueueSep)+names, message.LightQueueSep) {
+		if _, end := b.QueueRange(name, 0); end > 0 || !message.IsLight(name) {
+			continue
+		}
+		if room <= 0 {
+			return errorf(ErrTooManyLMQs, "%.255s is not created: the broker may have %d LMQs and lite topics (maxLmqConsumeQueueNum)", name, most)
+		}
+		room--
+	}
+	return nil
+}
+
+// CountedAs returns the name under which the statistics have a topic or group. There are too many
+// LMQs to count each: a lite topic counts for its parent, and all others share their prefix.
+func CountedAs(name string) string {
+	name = parentOf(name)
+	if message.IsLight(name) {
+		return message.LightPrefix
+	}
+	return name
+}
+
+// lightObserver keeps the names of LMQs out of the statistics; see CountedAs.
+type lightObserver struct{ Observer }
+
+func (o lightObserver) Sent(topic string, n, size int, ok bool) {
+	o.Observer.Sent(CountedAs(topic), n, size, ok)
+}
+
+func (o lightObserver) Received(topic string, k Kind, puts []PutSize) {
+	o.Observer.Received(CountedAs(topic), k, puts)
+}
+
+func (o lightObserver) Pulled(group, topic string, n, size int) {
+	o.Observer.Pulled(CountedAs(group), CountedAs(topic), n, size)
+}
+
+func (o lightObserver) PulledTo(group, topic string, queueID int32, next int64) {
+	if !message.IsLight(group) && !message.IsLight(topic) {
+		o.Observer.PulledTo(group, topic, queueID, next)
+	}
+}
+
+func (o lightObserver) QueuesRemoved(topic string) {
+	if !message.IsLight(topic) {
+		o.Observer.QueuesRemoved(topic)
+	}
+}
