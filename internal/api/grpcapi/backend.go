@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/messaging/lite"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
@@ -53,7 +54,7 @@ type Broker interface {
 	// PopLite is Pop for the lite topics of a client, and SubscribeLite changes which those are.
 	// The broker calls c.Displace when another client takes one.
 	PopLite(ctx context.Context, req ops.LitePopRequest) (popwire.Result, error)
-	SubscribeLite(ctx context.Context, c *Client, sub *remoting.LiteSubscription) error
+	SubscribeLite(ctx context.Context, c *Client, sub *lite.Subscription) error
 	// Ack and the calls below return popwire.ErrStaleHandle once the invisible time is over.
 	Ack(ctx context.Context, r Receipt) error
 	// ChangeInvisible hides a message for d from now and returns its new handle.

@@ -11,6 +11,7 @@ import (
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/messaging/lite"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -42,21 +43,21 @@ func checkBinding(config *remoting.GroupConfig, parent string) (metadata.LiteGro
 
 // checkLiteSettings refuses a consumer whose type or topic does not fit its group.
 func (s *Server) checkLiteSettings(ctx context.Context, c *Client, settings *pb.Settings) error {
-	consumer, lite := settings.GetSubscription(), isLite(settings.GetClientType())
+	consumer, declared := settings.GetSubscription(), isLite(settings.GetClientType())
 	if consumer == nil {
 		return nil
 	}
-	c.lite.declared.Store(lite)
+	c.lite.declared.Store(declared)
 	config, err := s.groupConfig(ctx, consumer.Group.GetName())
 	if err != nil {
 		return err
 	}
 	switch _, bound := metadata.LiteGroupOf(config); {
-	case bound && !lite:
+	case bound && !declared:
 		return refuse(pb.Code_ILLEGAL_CONSUMER_GROUP, "group %s has the attribute lite.bind.topic, so it is for lite consumers only", config.GroupName)
-	case lite && !bound:
+	case declared && !bound:
 		return refuse(pb.Code_ILLEGAL_CONSUMER_GROUP, "a lite consumer needs a group with the attribute lite.bind.topic, which %s lacks", config.GroupName)
-	case lite:
+	case declared:
 		for _, entry := range consumer.Subscriptions {
 			if _, err := checkBinding(config, entry.Topic.GetName()); err != nil {
 				return err
@@ -88,9 +89,9 @@ func (s service) SyncLiteSubscription(ctx context.Context, req *pb.SyncLiteSubsc
 		if err != nil {
 			return err
 		}
-		sub := &remoting.LiteSubscription{
+		sub := &lite.Subscription{
 			Action: req.Action.String(), ClientID: c.client.memberID(), Group: group, Topic: parent,
-			LiteTopics: req.LiteTopicSet, Offset: offsetOption(req.OffsetOption), Version: req.GetVersion(),
+			LiteTopics: req.LiteTopicSet, Offset: offsetOption(req.OffsetOption),
 		}
 		if err := s.checkLiteChange(ctx, sub); err != nil {
 			return err
@@ -99,22 +100,22 @@ func (s service) SyncLiteSubscription(ctx context.Context, req *pb.SyncLiteSubsc
 	})}, nil
 }
 
-func offsetOption(o *pb.OffsetOption) *remoting.OffsetOption {
+func offsetOption(o *pb.OffsetOption) *lite.OffsetOption {
 	switch o := o.GetOffsetType().(type) {
 	case *pb.OffsetOption_Policy_:
-		return &remoting.OffsetOption{Type: remoting.OffsetByPolicy, Value: int64(o.Policy)}
+		return &lite.OffsetOption{Type: lite.OffsetByPolicy, Value: int64(o.Policy)}
 	case *pb.OffsetOption_Offset:
-		return &remoting.OffsetOption{Type: remoting.OffsetByNumber, Value: o.Offset}
+		return &lite.OffsetOption{Type: lite.OffsetByNumber, Value: o.Offset}
 	case *pb.OffsetOption_TailN:
-		return &remoting.OffsetOption{Type: remoting.OffsetByTail, Value: o.TailN}
+		return &lite.OffsetOption{Type: lite.OffsetByTail, Value: o.TailN}
 	case *pb.OffsetOption_Timestamp:
-		return &remoting.OffsetOption{Type: remoting.OffsetByTimestamp, Value: o.Timestamp}
+		return &lite.OffsetOption{Type: lite.OffsetByTimestamp, Value: o.Timestamp}
 	}
 	return nil
 }
 
 // checkLiteChange checks sub, and takes out the names that no lite topic can have.
-func (s *Server) checkLiteChange(ctx context.Context, sub *remoting.LiteSubscription) error {
+func (s *Server) checkLiteChange(ctx context.Context, sub *lite.Subscription) error {
 	config, err := s.groupConfig(ctx, sub.Group)
 	if err != nil {
 		return err
@@ -126,7 +127,7 @@ func (s *Server) checkLiteChange(ctx context.Context, sub *remoting.LiteSubscrip
 	if n := len(sub.LiteTopics); n-quotaSlack > g.Quota {
 		return refuse(pb.Code_LITE_SUBSCRIPTION_QUOTA_EXCEEDED, "%d lite topics, but the attribute lite.sub.client.quota of group %s is %d", n, sub.Group, g.Quota)
 	}
-	if sub.Action != remoting.LitePartialAdd {
+	if sub.Action != lite.PartialAdd {
 		sub.LiteTopics = slices.DeleteFunc(sub.LiteTopics, func(name string) bool {
 			return g.Wildcard || !metadata.ValidLightName(message.LiteQueue(sub.Topic, name))
 		})
@@ -145,7 +146,7 @@ func (s *Server) checkLiteChange(ctx context.Context, sub *remoting.LiteSubscrip
 
 // tellBrokers passes a change to the brokers of the parent. A broker without a master gets the
 // whole set later, so it is waited for only if the change moves an offset.
-func (s *Server) tellBrokers(ctx context.Context, c *Client, sub *remoting.LiteSubscription) error {
+func (s *Server) tellBrokers(ctx context.Context, c *Client, sub *lite.Subscription) error {
 	route, err := s.opts.Cluster.Route(ctx, sub.Topic)
 	if err != nil {
 		return err
@@ -168,7 +169,7 @@ func (s *Server) tellBrokers(ctx context.Context, c *Client, sub *remoting.LiteS
 // falls silent are left to the brokers, since it may be calling other servers.
 func (s *Server) unsubscribeLite(ctx context.Context, c *Client) {
 	if sub := c.lite.subscriber(); sub.Group != "" {
-		sub.Action = remoting.LiteCompleteRemove
+		sub.Action = lite.CompleteRemove
 		_ = s.tellBrokers(ctx, c, &sub) // brokers forget a silent client
 	}
 }

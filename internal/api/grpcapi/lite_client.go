@@ -11,10 +11,10 @@ import (
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
+	"github.com/gantrymq/gantry/internal/messaging/lite"
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
-	"github.com/gantrymq/gantry/remoting"
 )
 
 // setValidity is how long a server trusts its copy of a client's set. Clients send the whole set
@@ -32,19 +32,19 @@ type liteState struct {
 	telling sync.RWMutex
 
 	mu     sync.Mutex
-	of     remoting.LiteSubscription // client id, group and topic of the last change
-	names  map[string]bool           // nil while there is no copy
-	sentAt time.Time                 // when the copy was begun
+	of     lite.Subscription // client id, group and topic of the last change
+	names  map[string]bool   // nil while there is no copy
+	sentAt time.Time         // when the copy was begun
 }
 
 // change calls tell, and applies sub to the copy as the client applies it to its set.
-func (l *liteState) change(sub *remoting.LiteSubscription, tell func() error) error {
+func (l *liteState) change(sub *lite.Subscription, tell func() error) error {
 	l.telling.RLock()
 	defer l.telling.RUnlock()
 	l.apply(sub) // first, because a broker may displace the client before it responds
 	err := tell()
 	// A whole set that found no master is just what the next master needs.
-	if err != nil && (sub.Action != remoting.LiteCompleteAdd || !isFailOver(err)) {
+	if err != nil && (sub.Action != lite.CompleteAdd || !isFailOver(err)) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.names = nil // the brokers may differ now, until the client sends its set again
@@ -52,20 +52,20 @@ func (l *liteState) change(sub *remoting.LiteSubscription, tell func() error) er
 	return err
 }
 
-func (l *liteState) apply(sub *remoting.LiteSubscription) {
+func (l *liteState) apply(sub *lite.Subscription) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
 	// Java's client first sends its whole set 30 s after its start, so the first change begins a copy
 	// too. That may lack names, but only a broker that has none gets it.
-	case sub.Action == remoting.LiteCompleteAdd, l.sentAt.IsZero() && sub.Action == remoting.LitePartialAdd:
+	case sub.Action == lite.CompleteAdd, l.sentAt.IsZero() && sub.Action == lite.PartialAdd:
 		l.names, l.sentAt = make(map[string]bool), time.Now()
-	case sub.Action == remoting.LiteCompleteRemove, !l.isValidLocked(sub.Group, sub.Topic):
+	case sub.Action == lite.CompleteRemove, !l.isValidLocked(sub.Group, sub.Topic):
 		l.names = nil
 	}
-	l.of = remoting.LiteSubscription{ClientID: sub.ClientID, Group: sub.Group, Topic: sub.Topic}
+	l.of = lite.Subscription{ClientID: sub.ClientID, Group: sub.Group, Topic: sub.Topic}
 	for _, name := range sub.LiteTopics {
-		if sub.Action == remoting.LitePartialRemove {
+		if sub.Action == lite.PartialRemove {
 			delete(l.names, name)
 		} else if l.names != nil {
 			l.names[name] = true
@@ -84,7 +84,7 @@ func (l *liteState) isValid(group, parent string) bool {
 }
 
 // subscriber returns a change without action and names. It is zero if the client has made none.
-func (l *liteState) subscriber() remoting.LiteSubscription {
+func (l *liteState) subscriber() lite.Subscription {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.of
@@ -97,7 +97,7 @@ func (c *Client) resubscribe(ctx context.Context, b Broker) error {
 	defer l.telling.Unlock()
 	l.mu.Lock()
 	sub, known := l.of, l.names != nil
-	sub.Action, sub.LiteTopics = remoting.LiteCompleteAdd, slices.Collect(maps.Keys(l.names))
+	sub.Action, sub.LiteTopics = lite.CompleteAdd, slices.Collect(maps.Keys(l.names))
 	l.mu.Unlock()
 	if !known {
 		return nil

@@ -76,6 +76,7 @@ func TestLitePushConsumerIsRenewed(t *testing.T) {
 		c.expect(nothing, push)
 		c.terminate()
 		other.expect("b0/2")
-		equal(t, "subscriptions", r.local.Ops.BrokerLiteInfo().Subscriptions, 2)
+		_, pairs := r.local.Ops.LiteRegistry().Len()
+		equal(t, "subscriptions", pairs, 2)
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/messaging/lite"
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
@@ -155,16 +156,16 @@ func (l *Local) PopLite(ctx context.Context, req ops.LitePopRequest) (popwire.Re
 }
 
 // SubscribeLite implements Broker.
-func (l *Local) SubscribeLite(ctx context.Context, c *Client, sub *remoting.LiteSubscription) error {
+func (l *Local) SubscribeLite(ctx context.Context, c *Client, sub *lite.Subscription) error {
 	return l.write(func() error { return l.Ops.SubscribeLite(ctx, sub, c.Displace) })
 }
 
 // topicOrLite returns the name under which the broker tracks a popped message.
-func topicOrLite(topic, lite string) string {
-	if lite == "" {
+func topicOrLite(topic, liteTopic string) string {
+	if liteTopic == "" {
 		return topic
 	}
-	return message.LiteQueue(topic, lite)
+	return message.LiteQueue(topic, liteTopic)
 }
 
 // Ack implements Broker.

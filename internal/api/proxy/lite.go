@@ -6,6 +6,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/api/grpcapi"
 	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/messaging/lite"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
@@ -31,13 +32,15 @@ func (b remote) PopLite(ctx context.Context, req ops.LitePopRequest) (popwire.Re
 	})
 }
 
-func (b remote) SubscribeLite(ctx context.Context, c *grpcapi.Client, sub *remoting.LiteSubscription) error {
+func (b remote) SubscribeLite(ctx context.Context, c *grpcapi.Client, sub *lite.Subscription) error {
 	key, clients := liteClient{sub.Group, sub.ClientID}, &b.cluster.liteClients
 	if former, _ := clients.Swap(key, c); former != c {
 		context.AfterFunc(c.Context(), func() { clients.CompareAndDelete(key, c) })
 	}
 	req := remoting.NewRequest(remoting.ReqLiteSubscriptionCtl, nil)
-	req.Body = remoting.EncodeBody(&remoting.LiteSubscriptions{Changes: []remoting.LiteSubscription{*sub}})
+	req.Body = remoting.EncodeBody(&remoting.LiteSubscriptions{Changes: []remoting.LiteSubscription{{
+		Action: sub.Action, ClientID: sub.ClientID, Group: sub.Group, Topic: sub.Topic, LiteTopics: sub.LiteTopics, Offset: (*remoting.OffsetOption)(sub.Offset),
+	}}})
 	_, err := b.call(ctx, req)
 	return err
 }

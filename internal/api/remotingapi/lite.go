@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/messaging/lite"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
@@ -63,7 +64,8 @@ func (a *API) subscribeLite(ctx context.Context, c *remoting.Conn, cmd *remoting
 		if slices.ContainsFunc([]string{group, id, sub.Topic}, func(s string) bool { return strings.TrimSpace(s) == "" }) {
 			continue
 		}
-		if err := a.Ops.SubscribeLite(ctx, &sub, func(name string) {
+		change := &lite.Subscription{Action: sub.Action, ClientID: id, Group: group, Topic: sub.Topic, LiteTopics: sub.LiteTopics, Offset: (*lite.OffsetOption)(sub.Offset)}
+		if err := a.Ops.SubscribeLite(ctx, change, func(name string) {
 			h := &remoting.UnsubscribeLiteRequest{LiteTopic: name, ConsumerGroup: group, ClientID: id}
 			_ = c.InvokeOneway(remoting.NewRequest(remoting.ReqNotifyUnsubscribeLite, h)) // it is repeated when the client sends its set
 		}); err != nil {
@@ -75,17 +77,17 @@ func (a *API) subscribeLite(ctx context.Context, c *remoting.Conn, cmd *remoting
 
 // brokerLiteInfo answers 200074 GET_BROKER_LITE_INFO.
 func (a *API) brokerLiteInfo(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
-	return handler.BodyResponse(a.Ops.BrokerLiteInfo()), nil
+	return handler.BodyResponse(a.describeBrokerLite()), nil
 }
 
 // parentTopicInfo answers 200075 GET_PARENT_TOPIC_INFO.
 func (a *API) parentTopicInfo(_ context.Context, h *remoting.TopicRequest) (*remoting.Command, error) {
-	return bodyOrError(a.Ops.ParentTopicInfo(h.Topic))
+	return bodyOrError(a.describeParentTopic(h.Topic))
 }
 
 // liteTopicInfo answers 200076 GET_LITE_TOPIC_INFO.
 func (a *API) liteTopicInfo(ctx context.Context, h *remoting.LiteTopicRequest) (*remoting.Command, error) {
-	info, err := a.Ops.LiteTopicInfo(h.ParentTopic, h.LiteTopic)
+	info, err := a.describeLiteTopic(h.ParentTopic, h.LiteTopic)
 	if err != nil {
 		return nil, err
 	}
@@ -103,12 +105,12 @@ func (a *API) liteTopicInfo(ctx context.Context, h *remoting.LiteTopicRequest) (
 
 // liteClientInfo answers 200077 GET_LITE_CLIENT_INFO.
 func (a *API) liteClientInfo(_ context.Context, h *remoting.LiteClientRequest) (*remoting.Command, error) {
-	return bodyOrError(a.Ops.LiteClientInfo(h.ParentTopic, h.Group, h.ClientID, h.MaxCount))
+	return bodyOrError(a.describeLiteClient(h.ParentTopic, h.Group, h.ClientID, h.MaxCount))
 }
 
 // liteGroupInfo answers 200078 GET_LITE_GROUP_INFO.
 func (a *API) liteGroupInfo(ctx context.Context, h *remoting.LiteGroupRequest) (*remoting.Command, error) {
-	return bodyOrError(a.Ops.LiteGroupInfo(ctx, h.Group, h.LiteTopic, h.TopK))
+	return bodyOrError(a.describeLiteGroup(ctx, h.Group, h.LiteTopic, h.TopK))
 }
 
 // triggerLiteDispatch answers 200079 TRIGGER_LITE_DISPATCH.

@@ -20,7 +20,7 @@ func newLiteRegistry(b *Broker) *lite.Registry {
 	return lite.NewRegistry(lite.Env{
 		Wake: func(c lite.Client) { b.pops.Wake(c.Group, waitName(c)) },
 		Queues: func(parent string) (names []string) {
-			for _, q := range b.liteTopics(parent) {
+			for _, q := range b.LiteTopics(parent) {
 				names = append(names, q.Topic)
 			}
 			return names
@@ -30,12 +30,13 @@ func newLiteRegistry(b *Broker) *lite.Registry {
 	})
 }
 
-func (b *Broker) liteTopics(parent string) []store.QueueInfo {
+// LiteTopics returns the LMQs of a parent, sorted. It walks all queues of the store.
+func (b *Broker) LiteTopics(parent string) []store.QueueInfo {
 	return b.env.Store.LightQueues(message.LiteQueue(parent, ""))
 }
 
-// liteParent returns the configuration of a topic that has lite topics.
-func (b *Broker) liteParent(name string) (*remoting.TopicConfig, error) {
+// LiteParent returns the configuration of a topic that has lite topics.
+func (b *Broker) LiteParent(name string) (*remoting.TopicConfig, error) {
 	t, ok := b.env.Topics.Get(name)
 	switch {
 	case !ok:
@@ -46,8 +47,8 @@ func (b *Broker) liteParent(name string) (*remoting.TopicConfig, error) {
 	return t, nil
 }
 
-// liteGroup returns the attributes of a group that consumes lite topics.
-func (b *Broker) liteGroup(name string) (metadata.LiteGroup, error) {
+// LiteGroup returns the attributes of a group that consumes lite topics.
+func (b *Broker) LiteGroup(name string) (metadata.LiteGroup, error) {
 	g, ok := b.env.Groups.Get(name)
 	if !ok {
 		return metadata.LiteGroup{}, errorf(ErrNoGroup, "subscription group [%s] does not exist", name)
@@ -59,9 +60,9 @@ func (b *Broker) liteGroup(name string) (metadata.LiteGroup, error) {
 	return attributes, nil
 }
 
-// liteClient checks that a group is bound to parent, and returns the name of its client in the registry.
-func (b *Broker) liteClient(group, parent, id string) (lite.Client, metadata.LiteGroup, error) {
-	g, err := b.liteGroup(group)
+// LiteClient checks that a group is bound to parent, and returns the name of its client in the registry.
+func (b *Broker) LiteClient(group, parent, id string) (lite.Client, metadata.LiteGroup, error) {
+	g, err := b.LiteGroup(group)
 	switch {
 	case err != nil:
 	case !b.light:
@@ -78,7 +79,7 @@ func (b *Broker) liteClient(group, parent, id string) (lite.Client, metadata.Lit
 
 // LiteQueue returns the name by which the other operations know a lite topic.
 func (b *Broker) LiteQueue(topic, liteTopic string) (string, error) {
-	if _, err := b.liteParent(topic); err != nil {
+	if _, err := b.LiteParent(topic); err != nil {
 		return "", err
 	}
 	if !b.light {
@@ -89,7 +90,7 @@ func (b *Broker) LiteQueue(topic, liteTopic string) (string, error) {
 
 // PoppedLite is LiteQueue for a request with the handle of a lite pop.
 func (b *Broker) PoppedLite(group, parent, liteTopic string, h popwire.Handle) (string, error) {
-	g, err := b.liteGroup(group)
+	g, err := b.LiteGroup(group)
 	if err != nil {
 		return "", err
 	}
@@ -102,8 +103,8 @@ func (b *Broker) PoppedLite(group, parent, liteTopic string, h popwire.Handle) (
 // SubscribeLite changes the lite topics of a client. displaced tells the client, now or later, that
 // another client of an exclusive group has one of them; it must not wait. An offset that the change
 // moves is as durable as a send.
-func (b *Broker) SubscribeLite(ctx context.Context, sub *remoting.LiteSubscription, displaced func(liteTopic string)) error {
-	c, g, err := b.liteClient(sub.Group, sub.Topic, sub.ClientID)
+func (b *Broker) SubscribeLite(ctx context.Context, sub *lite.Subscription, displaced func(liteTopic string)) error {
+	c, g, err := b.LiteClient(sub.Group, sub.Topic, sub.ClientID)
 	if err := cmp.Or(b.checkMaster(), err, b.checkLiteChange(sub, g)); err != nil || g.Wildcard {
 		return err
 	}
@@ -115,24 +116,24 @@ func (b *Broker) SubscribeLite(ctx context.Context, sub *remoting.LiteSubscripti
 		// An illegal name has no messages, and must not cost a client the rest of its set.
 		if queue, err := liteQueue(c.Parent, name); err == nil {
 			change.Queues = append(change.Queues, queue)
-		} else if sub.Action == remoting.LitePartialAdd {
+		} else if sub.Action == lite.PartialAdd {
 			return err
 		}
 	}
 	m := liteMover{b: b, group: c.Group}
 	switch sub.Action {
-	case remoting.LitePartialAdd:
+	case lite.PartialAdd:
 		if sub.Offset != nil {
 			b.awaitDispatch(ctx) // the end of a queue includes what was just sent
 		}
 		err = b.lites.Add(change, func(queue string, taken bool) error {
 			return cmp.Or(m.rewindIf(taken && g.ResetOnExclusive, queue), m.apply(sub.Offset, queue))
 		})
-	case remoting.LitePartialRemove:
+	case lite.PartialRemove:
 		err = b.lites.Remove(c, change.Queues, func(queue string) error { return m.rewindIf(g.ResetOnUnsubscribe, queue) })
-	case remoting.LiteCompleteAdd:
+	case lite.CompleteAdd:
 		err = b.lites.Replace(change)
-	case remoting.LiteCompleteRemove:
+	case lite.CompleteRemove:
 		b.lites.Drop(func(other lite.Client) bool { return other == c })
 	}
 	if err != nil || !m.moved {
@@ -141,15 +142,15 @@ func (b *Broker) SubscribeLite(ctx context.Context, sub *remoting.LiteSubscripti
 	return b.awaitPopWrites(ctx)
 }
 
-func (b *Broker) checkLiteChange(sub *remoting.LiteSubscription, g metadata.LiteGroup) error {
+func (b *Broker) checkLiteChange(sub *lite.Subscription, g metadata.LiteGroup) error {
 	switch sub.Action {
-	case remoting.LitePartialRemove, remoting.LiteCompleteRemove:
+	case lite.PartialRemove, lite.CompleteRemove:
 		return nil
-	case remoting.LitePartialAdd:
+	case lite.PartialAdd:
 		if g.Wildcard {
 			return lite.ErrWildcard
 		}
-	case remoting.LiteCompleteAdd:
+	case lite.CompleteAdd:
 	default:
 		return errorf(ErrInvalid, "action %.40q is none of PARTIAL_ADD, PARTIAL_REMOVE, COMPLETE_ADD and COMPLETE_REMOVE", sub.Action)
 	}
@@ -162,11 +163,11 @@ func (b *Broker) checkLiteChange(sub *remoting.LiteSubscription, g metadata.Lite
 	return nil
 }
 
-func isOffsetOption(o *remoting.OffsetOption) bool {
+func isOffsetOption(o *lite.OffsetOption) bool {
 	switch o.Type {
-	case remoting.OffsetByPolicy:
-		return o.Value >= remoting.OffsetPolicyLast && o.Value <= remoting.OffsetPolicyMax
-	case remoting.OffsetByNumber, remoting.OffsetByTail, remoting.OffsetByTimestamp:
+	case lite.OffsetByPolicy:
+		return o.Value >= lite.OffsetPolicyLast && o.Value <= lite.OffsetPolicyMax
+	case lite.OffsetByNumber, lite.OffsetByTail, lite.OffsetByTimestamp:
 		return o.Value >= 0
 	}
 	return false
@@ -187,24 +188,24 @@ func (m *liteMover) rewindIf(wanted bool, queue string) error {
 }
 
 // apply moves the offset as o says, which may be nil.
-func (m *liteMover) apply(o *remoting.OffsetOption, queue string) error {
+func (m *liteMover) apply(o *lite.OffsetOption, queue string) error {
 	switch {
 	case o == nil:
-	case o.Type == remoting.OffsetByNumber:
+	case o.Type == lite.OffsetByNumber:
 		return m.move(queue, o.Value)
-	case o.Type == remoting.OffsetByTail:
+	case o.Type == lite.OffsetByTail:
 		if off, ok := m.b.env.Offsets.Query(m.group, queue, 0); ok {
 			return m.move(queue, off-o.Value)
 		}
-	case o.Type == remoting.OffsetByTimestamp:
+	case o.Type == lite.OffsetByTimestamp:
 		off, err := m.b.OffsetByTime(queue, 0, o.Value, store.Lower)
 		if err != nil {
 			return err
 		}
 		return m.move(queue, int64(off))
-	case o.Value == remoting.OffsetPolicyMin:
+	case o.Value == lite.OffsetPolicyMin:
 		return m.move(queue, 0)
-	case o.Value == remoting.OffsetPolicyMax:
+	case o.Value == lite.OffsetPolicyMax:
 		return m.move(queue, math.MaxInt64)
 	}
 	return nil
@@ -224,3 +225,18 @@ func (m *liteMover) move(queue string, to int64) error {
 		return err
 	})
 }
+
+// RescanLite has a client, or all of a group if id is empty, look at all its lite topics.
+func (b *Broker) RescanLite(group, id string) error {
+	g, err := b.LiteGroup(group)
+	if err == nil {
+		b.lites.Rescan(func(c lite.Client) bool { return c.Group == group && (id == "" || c.ID == id || g.Wildcard) })
+	}
+	return err
+}
+
+// LiteRegistry returns the subscriptions, for reports.
+func (b *Broker) LiteRegistry() *lite.Registry { return b.lites }
+
+// LiteBatches returns how many batches of lite topics are not fully acknowledged.
+func (b *Broker) LiteBatches() int { return b.pops.LiteBatches() }

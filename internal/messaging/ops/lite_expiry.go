@@ -37,7 +37,7 @@ func (b *Broker) ExpireLiteTopics(ctx context.Context) {
 }
 
 func (b *Broker) liteTTL(parent string) time.Duration {
-	t, err := b.liteParent(parent)
+	t, err := b.LiteParent(parent)
 	if err != nil || metadata.LiteExpiration(t) <= 0 {
 		return 0
 	}
@@ -52,7 +52,7 @@ func (b *Broker) isUnread(parent string, q store.QueueInfo) bool {
 		groups = append(groups, c.Group)
 	}
 	return slices.ContainsFunc(groups, func(group string) bool {
-		g, err := b.liteGroup(group)
+		g, err := b.LiteGroup(group)
 		off, _ := b.env.Offsets.Query(group, q.Topic, 0)
 		return err == nil && g.Parent == parent && off < int64(q.MaxOffset)
 	})

@@ -101,8 +101,8 @@ func (b *Broker) admitLitePop(req *LitePopRequest) (*pop.Request, error) {
 
 // checkLitePop checks what may change while a pop waits.
 func (b *Broker) checkLitePop(req *LitePopRequest) (lite.Client, error) {
-	_, parentErr := b.liteParent(req.Topic)
-	c, g, err := b.liteClient(req.Group, req.Topic, req.ClientID)
+	_, parentErr := b.LiteParent(req.Topic)
+	c, g, err := b.LiteClient(req.Group, req.Topic, req.ClientID)
 	if err := cmp.Or(b.checkMaster(), b.checkCaughtUp(), b.pops.CheckStarted(), parentErr, err); err != nil {
 		return c, err
 	}

@@ -51,12 +51,12 @@ type liteConsumer struct {
 func (r *rig) liteConsumer(id, names string) *liteConsumer {
 	r.t.Helper()
 	c := &liteConsumer{r: r, req: LitePopRequest{ClientID: id, PopRequest: PopRequest{Group: "G", Topic: "T", MaxMessages: 32, Invisible: 10 * time.Second}}}
-	r.want(c.sync(remoting.LiteCompleteAdd, names, nil), nil)
+	r.want(c.sync(lite.CompleteAdd, names, nil), nil)
 	return c
 }
 
-func (c *liteConsumer) sync(action, names string, o *remoting.OffsetOption) error {
-	sub := &remoting.LiteSubscription{Action: action, ClientID: c.req.ClientID, Group: "G", Topic: "T", LiteTopics: strings.Fields(names), Offset: o}
+func (c *liteConsumer) sync(action, names string, o *lite.OffsetOption) error {
+	sub := &lite.Subscription{Action: action, ClientID: c.req.ClientID, Group: "G", Topic: "T", LiteTopics: strings.Fields(names), Offset: o}
 	return c.r.SubscribeLite(c.r.t.Context(), sub, func(name string) { c.displaced = append(c.displaced, name) })
 }
 
@@ -82,7 +82,7 @@ func (r *rig) ackLite(messages ...popwire.Message) {
 func (r *rig) wantLiteTopics(want string) {
 	r.t.Helper()
 	var got []string
-	for _, q := range r.liteTopics("T") {
+	for _, q := range r.LiteTopics("T") {
 		got = append(got, strings.TrimPrefix(q.Topic, message.LiteQueue("T", "")))
 	}
 	if strings.Join(got, " ") != want {
@@ -129,15 +129,15 @@ func TestExclusiveLiteGroup(t *testing.T) {
 			x, y := r.liteConsumer("x", "a"), r.liteConsumer("y", "")
 			r.sendLite("a0 a1")
 			r.ackLite(x.expect("a0 a1")[0])
-			r.want(y.sync(remoting.LitePartialAdd, "a", nil), nil)
-			r.want(x.sync(remoting.LiteCompleteAdd, "a", nil), nil)
+			r.want(y.sync(lite.PartialAdd, "a", nil), nil)
+			r.want(x.sync(lite.CompleteAdd, "a", nil), nil)
 			if !slices.Equal(x.displaced, []string{"a", "a"}) || y.displaced != nil {
 				r.t.Errorf("displaced: x from %v, y from %v", x.displaced, y.displaced)
 			}
 			y.expect(want)
 			r.pass(11 * time.Second)
 			x.expect("")
-			r.want(y.sync(remoting.LitePartialRemove, "a", nil), nil)
+			r.want(y.sync(lite.PartialRemove, "a", nil), nil)
 			y.expect("")
 			r.liteConsumer("z", "a").expect("a0 a1")
 		})
@@ -155,18 +155,18 @@ func TestLiteOffsetOptions(t *testing.T) {
 			value int64
 			want  string
 		}{
-			{remoting.OffsetByPolicy, remoting.OffsetPolicyMax, ""},
-			{remoting.OffsetByTail, 2, "a1 a2"},
-			{remoting.OffsetByPolicy, remoting.OffsetPolicyLast, ""},
-			{remoting.OffsetByPolicy, remoting.OffsetPolicyMin, "a0 a1 a2"},
-			{remoting.OffsetByTimestamp, r.env.Now(), "a2"},
-			{remoting.OffsetByNumber, 1, "a1 a2"},
-			{remoting.OffsetByNumber, 99, ""},
+			{lite.OffsetByPolicy, lite.OffsetPolicyMax, ""},
+			{lite.OffsetByTail, 2, "a1 a2"},
+			{lite.OffsetByPolicy, lite.OffsetPolicyLast, ""},
+			{lite.OffsetByPolicy, lite.OffsetPolicyMin, "a0 a1 a2"},
+			{lite.OffsetByTimestamp, r.env.Now(), "a2"},
+			{lite.OffsetByNumber, 1, "a1 a2"},
+			{lite.OffsetByNumber, 99, ""},
 		} {
-			r.want(c.sync(remoting.LitePartialAdd, "a", &remoting.OffsetOption{Type: o.kind, Value: o.value}), nil)
+			r.want(c.sync(lite.PartialAdd, "a", &lite.OffsetOption{Type: o.kind, Value: o.value}), nil)
 			c.expect(o.want)
 		}
-		r.want(c.sync(remoting.LitePartialAdd, "a", &remoting.OffsetOption{Type: remoting.OffsetByNumber, Value: -1}), ErrInvalid)
+		r.want(c.sync(lite.PartialAdd, "a", &lite.OffsetOption{Type: lite.OffsetByNumber, Value: -1}), ErrInvalid)
 		r.want(r.env.Store.Sync(r.t.Context()), nil)
 		r.crash(memfs.LoseUnsynced)
 		r.sendLite("a3")
@@ -235,7 +235,7 @@ func TestLiteExpiry(t *testing.T) {
 		c := r.liteConsumer("x", "a b")
 		r.sendLite("a0 a1 b0 c0")
 		r.ackLite(c.expect("a0 a1 b0")[:2]...)
-		r.want(c.sync(remoting.LitePartialRemove, "b", nil), nil)
+		r.want(c.sync(lite.PartialRemove, "b", nil), nil)
 		r.pass(50 * time.Second)
 		r.sendLite("d0")
 		r.wantLiteTopics("a b c d")
@@ -264,8 +264,9 @@ func TestDeletionOfLiteGroupAndParent(t *testing.T) {
 		r.wantBodies("T", "a2", "a3")
 		c.expect("a2 a3")
 		r.want(r.DeleteGroup("G", false), nil)
-		if left := r.env.Offsets.Topics("G"); left != nil || r.BrokerLiteInfo().Subscriptions != 0 {
-			r.t.Errorf("offsets in %v, %+v", left, r.BrokerLiteInfo())
+		_, pairs := r.lites.Len()
+		if left := r.env.Offsets.Topics("G"); left != nil || pairs != 0 {
+			r.t.Errorf("offsets in %v, %d subscriptions", left, pairs)
 		}
 	})
 }
@@ -280,10 +281,10 @@ func TestLiteRefusals(t *testing.T) {
 		r.want(send("b"), ErrTooManyLMQs)
 		r.want(send("a,%LMQ%other"), ErrInvalid)
 		c := r.liteConsumer("x", "b c")
-		r.want(c.sync(remoting.LitePartialAdd, "a", nil), lite.ErrTooManySubscriptions)
+		r.want(c.sync(lite.PartialAdd, "a", nil), lite.ErrTooManySubscriptions)
 		r.want(c.sync("ADD", "a", nil), ErrInvalid)
 		c.expect("")
-		r.want(c.sync(remoting.LiteCompleteAdd, "a b", nil), nil)
+		r.want(c.sync(lite.CompleteAdd, "a b", nil), nil)
 		r.want(r.SetReadable("G", "T", false), nil)
 		_, err := r.Pull(r.t.Context(), pullOf("%LMQ%$T$a"), nil)
 		r.want(err, ErrTopicDenied)
