@@ -70,6 +70,9 @@ func (r *Resender) retryTopic(ctx context.Context, addr, origin string) (string,
 		return "", err
 	}
 	config, classic := groups.Groups[r.group], metadata.RetryTopic(r.group)
+	if _, lite := metadata.LiteGroupOf(&config); lite {
+		return "", fmt.Errorf("lite group %q reads no retry topic; send its dead letters to their topic instead", r.group)
+	}
 	readers, err := r.a.GroupsAt(ctx, addr, classic)
 	if err != nil {
 		return "", err

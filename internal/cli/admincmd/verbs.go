@@ -48,6 +48,7 @@ var sections = []struct {
 	{"Dead letters", deadLetterVerbs},
 	{"Topics", slices.Concat(topicVerbs, staticTopicVerbs)},
 	{"Consumer groups", slices.Concat(groupVerbs, progressVerbs, offsetVerbs)},
+	{"Lite topics", liteVerbs},
 	{"Clients", clientVerbs},
 	{"Messages", slices.Concat(queryVerbs, readVerbs, sendVerbs)},
 	{"Brokers", slices.Concat(brokerVerbs, exportVerbs, tuningVerbs)},
