@@ -54,12 +54,13 @@ func startControllers(t *testing.T, k kind, count int) (*controlledGroup, []*ser
 	return g, servers
 }
 
-func (g *controlledGroup) startBroker(k kind) *server {
+func (g *controlledGroup) startBroker(k kind, flags ...string) *server {
 	b := newBroker(g.T, k, brokerConfig{namesrv: []string{g.namesrv}, set: map[string]string{
 		"enableControllerMode": "true", "controllerAddr": strings.Join(g.controllers, ";"), "allAckInSyncStateSet": "true",
 		"controllerHeartBeatTimeoutMills": "60000", "haMaxTimeSlaveNotCatchup": "60000", // a busy machine is no failure
 		"haSendHeartbeatInterval": "1000", "registerNameServerPeriod": "10000",
 	}})
+	b.argv = append(b.argv, flags...)
 	b.brokerName = "" // start must not wait for it to be the master
 	b.start(g.T)
 	return b

@@ -52,7 +52,7 @@ func grpcGoProgram(t testing.TB, name string) string {
 	t.Helper()
 	return filepath.Join(grpcInstall(t, "go", func(project, dir string) error {
 		return artifacts.Run(t.Context(), project, "go", "build", "-buildvcs=false", "-o", dir, "./...")
-	}, "go.mod", "main.go", "raw/main.go", "load/main.go"), name)
+	}, "go.mod", "main.go", "lite.go", "raw/main.go", "load/main.go"), name)
 }
 
 // grpcProgram fetches the official client of a language and returns the command

@@ -30,6 +30,7 @@ public final class Main {
         Pull.register(ALL);
         Special.register(ALL);
         Backlog.register(ALL);
+        Light.register(ALL);
     }
 
     public static void main(String[] args) throws Exception {
