@@ -105,13 +105,18 @@ func (r *rocksRig) waiting(s *store.Store) string {
 }
 
 func TestGoldenRocksDB(t *testing.T) {
-	const user = `users.json "worker"`
+	const user, forbidden = `users.json "worker"`, `subscriptionGroup.json "forbiddenTable":{"billing":{"Again":`
 	for name, want := range map[string]struct {
 		waiting string
 		files   []string // each a name and a part of its text
 	}{
-		rocksPlainStore:  {waiting: "txn-committed txn-open txn-rolledback"}, // in the ordinary half topic from the start
-		rocksEngineStore: {"pop-0 pop-2 timer-2d txn-open", []string{user, `consumerOffset.json "Orders@workers":{"0":3}`}},
+		"5.1.4-rocksdb":        {},
+		"5.2.0-rocksdb":        {},
+		"5.3.2-rocksdb-double": {"pop-0 pop-2 pop-3 pop-4", []string{user, "acls.json 10.0.0.0/8"}},
+		"5.4.0-rocksdb-killed": {"pop-0 pop-2 pop-3 pop-4 timer-2d txn-open", []string{user, forbidden}},
+		"5.5.1-rocksdb-lmq":    {"", []string{`lmqConsumerOffset.json "lmqOffsetTable":{"%LMQ%a@%LMQ%g":3}`}},
+		rocksPlainStore:        {waiting: "txn-committed txn-open txn-rolledback"}, // in the ordinary half topic from the start
+		rocksEngineStore:       {"pop-0 pop-2 timer-2d txn-open", []string{user, `consumerOffset.json "Orders@workers":{"0":3}`}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRocksRig(t, name)
