@@ -14,17 +14,14 @@ import (
 // after 30 s.
 const MaxHold = 25 * time.Second
 
-// maxWakers bounds the goroutines that resume held pulls.
-const maxWakers = MaxPulls
-
 // holds implements long polling for pulls (upstream: PullRequestHoldService). A held pull has no
 // goroutine. It stays in the set of its queue until a message arrives that may match, its deadline
-// passes, its offset is reset, its topic is deleted or the broker shuts down. One of at most
-// maxWakers goroutines then resumes it. The edges limit the number of held pulls.
+// passes, its offset is reset, its topic is deleted or the broker shuts down. The wakers
+// then resume it. The edges limit the number of held pulls.
 type holds struct {
 	store *store.Store
-	count atomic.Int64 // lets Arrived skip the lock when no pull is held
-	wg    sync.WaitGroup
+	count atomic.Int64   // lets Arrived skip the lock when no pull is held
+	wg    sync.WaitGroup // counts the pulls that wait for memory
 	// resets counts offset resets and topic deletions. One that falls between a pull's read and its
 	// add would not wake the pull, so add compares the count.
 	resets atomic.Uint64
@@ -34,10 +31,7 @@ type holds struct {
 	queues  map[queueKey]map[*hold]struct{}
 	callers map[<-chan struct{}]map[*hold]struct{} // by the Done channel of their context
 
-	woken    []*pull // woken[next:] wait to be resumed
-	next     int
-	wakers   int  // goroutines in resumeWoken
-	starting bool // one of them has not begun to run
+	wakers wakers
 }
 
 type queueKey struct {
@@ -117,8 +111,7 @@ func (h *holds) wake(w *hold) {
 
 func (h *holds) wakeLocked(w *hold) {
 	if h.takeLocked(w) {
-		h.woken = append(h.woken, w.pull)
-		h.addWakerLocked()
+		h.wakers.add(w.pull)
 	}
 }
 
@@ -127,45 +120,9 @@ func (h *holds) queue(p *pull) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if !h.closed {
-		h.woken = append(h.woken, p)
-		h.addWakerLocked()
+		h.wakers.add(p)
 	}
 	return !h.closed
-}
-
-// addWakerLocked starts a goroutine for the woken pulls, unless one is starting already. That one
-// runs when a processor is free, and then starts the next. So there are many wakers only while
-// they wait, as for a disk. More than there are processors would otherwise just compete for locks.
-func (h *holds) addWakerLocked() {
-	if h.next < len(h.woken) && !h.starting && h.wakers < maxWakers {
-		h.wakers++
-		h.starting = true
-		h.wg.Add(1)
-		go h.resumeWoken()
-	}
-}
-
-// resumeWoken resumes woken pulls until none is left.
-func (h *holds) resumeWoken() {
-	defer h.wg.Done()
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.starting = false
-	for h.next < len(h.woken) {
-		p := h.woken[h.next]
-		h.woken[h.next] = nil
-		h.next++
-		if h.next == len(h.woken) {
-			h.woken, h.next = nil, 0
-		} else if h.next > 1024 && h.next > len(h.woken)/2 {
-			h.woken, h.next = append([]*pull(nil), h.woken[h.next:]...), 0
-		}
-		h.addWakerLocked()
-		h.mu.Unlock()
-		p.resume()
-		h.mu.Lock()
-	}
-	h.wakers--
 }
 
 // Arrived wakes the pulls and pops that wait for a message; see store.Events.Arrived.
@@ -248,6 +205,7 @@ func (b *Broker) StopHolding() {
 		}
 	}
 	h.mu.Unlock()
+	h.wakers.wait()
 	h.wg.Wait()
 }
 

@@ -81,7 +81,7 @@ func TestHoldEnds(t *testing.T) {
 		dropped, kept := r.hold(ctx, "*"), r.hold(t.Context(), "*")
 		cancel()
 		r.DropPulls(ctx)
-		if h := r.holds; len(h.callers) != 1 || len(h.queues) != 1 || r.HeldPulls() != 1 || len(h.woken) != 0 {
+		if h := r.holds; len(h.callers) != 1 || len(h.queues) != 1 || r.HeldPulls() != 1 || len(h.wakers.woken) != 0 {
 			t.Errorf("left: %d callers, %d queues, %d pulls", len(h.callers), len(h.queues), r.HeldPulls())
 		}
 		r.StopHolding()
@@ -90,23 +90,6 @@ func TestHoldEnds(t *testing.T) {
 		}
 		if r.holds.add(&pull{}, 0) {
 			t.Error("a pull is held after StopHolding")
-		}
-	})
-}
-
-func TestWakersAreBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t)
-		req, release := pullOf("T"), make(chan struct{})
-		defer close(release)
-		req.Wait = time.Minute
-		for range 3 * maxWakers {
-			must(r.Pull(t.Context(), req, func(PullResult, error) { <-release }))
-		}
-		r.send("m")
-		synctest.Wait()
-		if r.holds.wakers != maxWakers {
-			t.Errorf("%d wakers, want %d", r.holds.wakers, maxWakers)
 		}
 	})
 }
@@ -204,6 +187,7 @@ func TestHoldCrowd(t *testing.T) {
 		for range 20 { // they match no filter, but wake every pull
 			r.send("m", "a", "0")
 			most = max(most, runtime.NumGoroutine())
+			time.Sleep(crowd * wakerPause)
 			synctest.Wait()
 			if n := r.HeldPulls(); n != crowd {
 				t.Fatalf("%d pulls are held, want %d", n, crowd)
