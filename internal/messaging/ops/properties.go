@@ -72,13 +72,13 @@ func setAll(p message.Properties, pairs []string) message.Properties {
 
 // addProperties adds the region, the trace switch, the cluster and, if m has none, a unique key. It
 // removes a receipt handle that a forwarded message may carry. r holds the reserved properties of m
-// and gets the new key.
-func (b *Broker) addProperties(m *message.Message, r *message.Reserved) {
+// and gets the new key. The memory of the properties comes from the end of text.
+func (b *Broker) addProperties(m *message.Message, r *message.Reserved, text *strings.Builder) {
 	add := &b.currentProperties().single
 	if r.OfBroker {
 		m.Properties = setAll(m.Properties.Delete(message.PropPopCheckPoint), add.pairs)
 	} else {
-		m.Properties = add.appendTo(new(strings.Builder), m.Properties)
+		m.Properties = add.appendTo(text, m.Properties)
 	}
 	if r.UniqKey == "" {
 		r.UniqKey = b.uniqKeys.Next(b.env.Now())

@@ -4,6 +4,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"strconv"
+	"strings"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/settings"
@@ -118,7 +119,7 @@ func (r *sendRun) addPhysical(ctx context.Context, req *SendRequest, o *SendOutc
 		}
 	}
 	props := m.Properties.Reserved()
-	b.addProperties(m, &props)
+	b.addProperties(m, &props, &r.text)
 	if props.Priority != "" {
 		applyPriority(m, &props, topic.WriteQueueNums)
 	}
@@ -217,7 +218,7 @@ func (b *Broker) Reply(ctx context.Context, req *SendRequest, push func(*message
 		m.Body = []byte{}
 	}
 	props := m.Properties.Reserved()
-	b.addProperties(m, &props)
+	b.addProperties(m, &props, new(strings.Builder))
 	pushErr := push(m)
 	if settings.StoreReplyMessage.Of(b.env.Settings()) {
 		res, err := b.replicate(ctx, func() (store.PutResult, error) { return b.put(ctx, m, messageKind(&props)) })

@@ -79,7 +79,7 @@ func (r *sendRun) addInnerBatch(m *message.Message, items []*message.Message, o 
 		}
 	}
 	props := m.Properties.Reserved()
-	r.b.addProperties(m, &props)
+	r.b.addProperties(m, &props, &r.text)
 	m.SysFlag |= message.InnerBatch | message.NeedUnwrap
 	m.Properties = m.Properties.Set(message.PropInnerNum, strconv.Itoa(len(items)))
 	o.QueueID, o.UniqKey, o.InnerBatch = m.QueueID, props.UniqKey, true

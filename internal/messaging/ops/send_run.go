@@ -2,6 +2,7 @@ package ops
 
 import (
 	"context"
+	"strings"
 	"sync"
 
 	"github.com/gantrymq/gantry/internal/settings"
@@ -18,6 +19,7 @@ func (b *Broker) BeginSends(ctx context.Context, reqs []*SendRequest) *Sends {
 	quorum, refusal := b.admitWrite()
 	s.quorum = quorum
 	r := b.newSendRun(s)
+	r.reserveText(reqs)
 	for i, req := range reqs {
 		o := &s.Outcomes[i]
 		err := refusal
@@ -52,6 +54,7 @@ type sendRun struct {
 	puts     []sendPut       // of each item
 	batches  []*batch        // hold the messages of items
 	received []PutSize
+	text     strings.Builder // holds the completed properties of the messages
 }
 
 // A sendPut is what a sendRun knows about a put besides its item.
@@ -70,7 +73,19 @@ func (b *Broker) newSendRun(s *Sends) *sendRun {
 	return r
 }
 
+// reserveText makes one allocation serve the properties of all single messages.
+func (r *sendRun) reserveText(reqs []*SendRequest) {
+	add, size := &r.b.currentProperties().single, 0
+	for _, req := range reqs {
+		if req != nil && !req.Batch {
+			size += add.sizeWith(req.Message.Properties)
+		}
+	}
+	r.text.Grow(size)
+}
+
 func (r *sendRun) release() {
+	r.text.Reset()
 	for _, unpacked := range r.batches {
 		unpacked.release()
 	}
