@@ -28,6 +28,7 @@ const (
 type outQueue struct {
 	pieces   [][]byte
 	tail     *[]byte      // from outBuffers; small frames gather here
+	filled   []*[]byte    // earlier tails, which are among pieces
 	bytes    int64        // waiting, with what is being written
 	releases []func()     // of the bodies among pieces; see Command.SetRelease
 	loans    []*base.Loan // of the bodies; see Command.SetLoan
@@ -36,13 +37,29 @@ type outQueue struct {
 // outBuffers are buffers for small frames. Idle connections have none.
 var outBuffers = sync.Pool{New: func() any { b := make([]byte, 0, minReadBuffer); return &b }}
 
-// maxKeptBuffer bounds buffers that return to the pool.
-const maxKeptBuffer = 256 << 10
+const (
+	// A tail of fullTail bytes is followed by another. One that grew to megabytes would be copied
+	// again and again under the connection's lock, and then be garbage.
+	fullTail = 96 << 10
+	// maxKeptBuffer bounds buffers that return to the pool.
+	maxKeptBuffer = 256 << 10
+)
+
+// recycle returns a buffer, which may be nil, to outBuffers.
+func recycle(b *[]byte) {
+	if b != nil && cap(*b) <= maxKeptBuffer {
+		*b = (*b)[:0]
+		outBuffers.Put(b)
+	}
+}
 
 // queueLocked appends a frame. The errors are ErrTooLarge and ErrBusy, with
 // nothing queued, and ErrSlowReader, on which the connection has to be closed.
 func (c *Conn) queueLocked(cmd *Command) error {
 	q := &c.mu.out
+	if q.tail != nil && len(*q.tail) >= fullTail {
+		q.endTail()
+	}
 	if q.tail == nil {
 		q.tail = outBuffers.Get().(*[]byte)
 	}
@@ -111,12 +128,20 @@ func withOwnBody(cmd *Command) *Command {
 
 // addLarge queues a body in place. head is the tail with the body's header appended.
 func (q *outQueue) addLarge(head, body []byte) {
-	if len(*q.tail) == 0 { // the buffer stays for small frames
-		*q.tail, head = head[:0], bytes.Clone(head)
-	} else {
-		q.tail = nil
+	*q.tail = head
+	q.endTail()
+	q.pieces = append(q.pieces, body)
+}
+
+// endTail makes the tail a piece. The limits count only the length of a piece, so the bytes of a
+// tail that is mostly empty are copied, and its buffer stays for the next frames.
+func (q *outQueue) endTail() {
+	b := *q.tail
+	if len(b) < cap(b)/3 {
+		q.pieces, *q.tail = append(q.pieces, bytes.Clone(b)), b[:0]
+		return
 	}
-	q.pieces = append(q.pieces, head, body)
+	q.pieces, q.filled, q.tail = append(q.pieces, b), append(q.filled, q.tail), nil
 }
 
 // becomeWriterLocked reports whether bytes are queued and no goroutine is writing.
@@ -140,8 +165,8 @@ func (c *Conn) writeAll() {
 	c.mu.Lock()
 	for !c.mu.closed && c.mu.out.bytes > 0 {
 		q := &c.mu.out
-		pieces, tail, releases, loans := q.pieces, q.tail, q.releases, q.loans
-		q.pieces, q.tail, q.releases, q.loans = nil, nil, nil, nil
+		pieces, tail, filled, releases, loans := q.pieces, q.tail, q.filled, q.releases, q.loans
+		*q = outQueue{bytes: q.bytes}
 		c.mu.Unlock()
 
 		if pieces == nil {
@@ -157,9 +182,9 @@ func (c *Conn) writeAll() {
 			release()
 		}
 		c.returnLoans(loans)
-		if tail != nil && cap(*tail) <= maxKeptBuffer {
-			*tail = (*tail)[:0]
-			outBuffers.Put(tail)
+		recycle(tail)
+		for _, b := range filled {
+			recycle(b)
 		}
 		if err != nil {
 			c.shut(err)

@@ -3,6 +3,9 @@ package remoting
 import (
 	"bytes"
 	"context"
+	"io"
+	"net"
+	"strings"
 	"testing"
 	"time"
 )
@@ -48,5 +51,34 @@ func TestAnswersAreReleasedAfterUse(t *testing.T) {
 	}
 	if len(seen) != n || len(released) > 0 {
 		t.Errorf("%d of %d answers were released, with %d calls too many", len(seen), n, len(released))
+	}
+}
+
+// Many small responses wait for a peer that does not read yet.
+func TestQueuedResponsesFillOneBufferAfterAnother(t *testing.T) {
+	s, err := NewServer(ServerOptions{Options: Options{Mux: NewMux()}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	serve(t, s)
+	near, far := net.Pipe()
+	c := newConn(s.ep, near)
+	var want []byte
+	for i := range 1000 {
+		resp := request(codeEcho, int32(i), strings.Repeat("x", i))
+		if err := c.queueLocked(resp); err != nil {
+			t.Fatal(err)
+		}
+		if size := cap(*c.mu.out.tail); size > maxKeptBuffer {
+			t.Fatalf("a buffer has grown to %d bytes", size)
+		}
+		want = append(want, mustFrame(resp)...)
+	}
+	go func() {
+		c.writeAll()
+		c.Close()
+	}()
+	if got, err := io.ReadAll(far); err != nil || !bytes.Equal(got, want) {
+		t.Errorf("%d bytes differ from the %d that were queued: %v", len(got), len(want), err)
 	}
 }
