@@ -182,7 +182,7 @@ type headerDecoder struct {
 	spans []fieldSpan
 	seen  uint64 // a bit per hash of the names so far
 
-	model *fieldsModel // the ext fields of an earlier send, or nil
+	model *fieldsModel // the ext fields of an earlier request, or nil
 	once  bool         // no further header will come, so no model is kept
 	// If the ext fields follow the model, spans are only the values that differ from it.
 	// Otherwise encoded has the ext fields as they stand in the header.
@@ -250,7 +250,7 @@ func (d *headerDecoder) decode(typ HeaderType, b []byte, in *inbound) error {
 		ext = append(ext, Field{text[s.start:s.mid], text[s.mid:s.end]})
 	}
 	in.cmd.Ext = ext
-	if isSend(&in.cmd) && !d.once {
+	if isRepeated(&in.cmd) && !d.once {
 		d.keepAsModel(typ, ext)
 	}
 	return nil

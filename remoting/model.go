@@ -13,8 +13,8 @@ const (
 	maxModelFields = 2 * inlineFields
 )
 
-// A fieldsModel is the ext fields of a send, both encoded and decoded. The next sends of the same
-// client differ from it in few values, such as queue, time, properties and signature. So the
+// A fieldsModel is the ext fields of a send, pull or ack, both encoded and decoded. The next ones of
+// the same client differ from it in few values, such as queue, time, properties and signature. So the
 // decoder compares their bytes with the model, and decodes only the values that differ.
 type fieldsModel struct {
 	typ     HeaderType
@@ -26,8 +26,13 @@ type fieldsModel struct {
 // A valueSource says where a value stands in encoded ext fields, with its quotes or its length.
 type valueSource struct{ from, to int }
 
-func isSend(c *Command) bool {
-	return !c.IsResponse() && (c.Code == ReqSendMessageV2 || c.Code == ReqSendBatchMessage || c.Code == ReqSendMessage)
+// isRepeated reports whether c is one of the requests that a client makes for nearly every message.
+func isRepeated(c *Command) bool {
+	switch c.Code {
+	case ReqSendMessageV2, ReqSendBatchMessage, ReqSendMessage, ReqPullMessage, ReqLitePullMessage, ReqAckMessage:
+		return !c.IsResponse()
+	}
+	return false
 }
 
 // keepAsModel makes the ext fields that have just been decoded the model.

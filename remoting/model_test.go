@@ -75,6 +75,18 @@ func TestSendsOfOneClientFollowTheModel(t *testing.T) {
 	}
 }
 
+func TestPullsAndAcksFollowTheModel(t *testing.T) {
+	for code, at := range map[int32]func(int64) Header{
+		ReqPullMessage: func(n int64) Header { return &PullMessageRequest{ConsumerGroup: "G", Topic: "T", QueueOffset: n} },
+		ReqAckMessage:  func(n int64) Header { return &AckMessageRequest{ConsumerGroup: "G", Topic: "T", Offset: n} },
+	} {
+		header := func(offset int64) string { return string(mustFrame(NewRequest(code, at(offset)))[prefixLen:]) }
+		if !checkModel(t, HeaderJSON, header(9), header(10)) {
+			t.Errorf("%s is left to the general decoder", RequestName(code))
+		}
+	}
+}
+
 // A binary header drops a field whose value is empty.
 func TestEmptiedBinaryValueIsAbsent(t *testing.T) {
 	header := func(value string) string {
