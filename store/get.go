@@ -189,6 +189,9 @@ func (s *Store) get(topic string, queueID int32, offset message.QueueOffset, opt
 		return GetResult{Status: NoMatchedLogicQueue}, nil
 	}
 	res := GetResult{MinOffset: q.Min(), MaxOffset: q.Max(), NextOffset: offset}
+	if offset >= res.MaxOffset-defaultGetMessages {
+		s.dispatcher.Followed()
+	}
 	switch {
 	case res.MaxOffset == 0:
 		res.Status, res.NextOffset = NoMessageInQueue, 0
@@ -471,6 +474,7 @@ func describeQueues(queues iter.Seq[*consumequeue.Queue]) []QueueInfo {
 // WaitReadable waits until the queue has a message at or after offset, or ctx
 // ends.
 func (s *Store) WaitReadable(ctx context.Context, topic string, queueID int32, offset message.QueueOffset) error {
+	s.dispatcher.Followed()
 	return s.waitUntil(ctx, func() bool {
 		q := s.queues.Get(topic, queueID)
 		return q != nil && q.Max() > offset

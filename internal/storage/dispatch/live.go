@@ -39,6 +39,7 @@ type Dispatcher struct {
 	confirmed atomic.Int64
 	confirms  base.Broadcast
 	hurry     chan struct{}
+	followed  atomic.Bool // Followed was called since the last round
 }
 
 // New returns a dispatcher for a log that is dispatched up to at.

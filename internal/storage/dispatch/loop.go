@@ -9,14 +9,7 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-const (
-	retryPause = 100 * time.Millisecond
-	// From busyRate records a second on, the dispatcher pauses between its rounds:
-	// waking it for each record would cost more than dispatching the record. A
-	// client that waits for each message to arrive stays below that rate.
-	busyRate  = 15_000
-	busyPause = 200 * time.Microsecond
-)
+const retryPause = 100 * time.Millisecond
 
 // Run dispatches until ctx ends. It never skips a record because a write failed:
 // it tries again, and everything behind waits.
@@ -27,13 +20,13 @@ func (d *Dispatcher) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		end := d.visibleEnd()
 		n, err := d.round(ctx, end)
-		switch busy := pace.count(n, time.Now()); {
+		switch wait := pace.after(n, d.followed.Swap(false), time.Now()); {
 		case ctx.Err() != nil:
 		case err != nil:
 			d.w.Failed("dispatch", err)
 			base.Sleep(ctx, retryPause)
-		case busy && n > 0:
-			pause.Reset(busyPause)
+		case wait > 0 && n > 0:
+			pause.Reset(wait)
 			select {
 			case <-pause.C:
 			case <-d.hurry:
@@ -46,6 +39,13 @@ func (d *Dispatcher) Run(ctx context.Context) {
 
 // Hurry ends the pause of a busy dispatcher.
 func (d *Dispatcher) Hurry() { base.Signal(d.hurry) }
+
+// Followed notes that a reader is at the end of a queue, and so may wait for the next record.
+func (d *Dispatcher) Followed() {
+	if !d.followed.Load() {
+		d.followed.Store(true)
+	}
+}
 
 // round dispatches the records before end, and returns their number.
 func (d *Dispatcher) round(ctx context.Context, end message.PhysicalOffset) (total int, err error) {
@@ -75,20 +75,4 @@ func (d *Dispatcher) awaitVisible(ctx context.Context, beyond message.PhysicalOf
 		}
 	}
 	return ctx.Err()
-}
-
-// pace measures the rate of records over at least a millisecond.
-type pace struct {
-	since   time.Time
-	records int
-	busy    bool
-}
-
-// count adds records, and reports whether the last rate has reached busyRate.
-func (p *pace) count(records int, now time.Time) bool {
-	p.records += records
-	if d := now.Sub(p.since); d >= time.Millisecond {
-		*p = pace{since: now, busy: float64(p.records) >= busyRate*d.Seconds()}
-	}
-	return p.busy
 }
