@@ -44,6 +44,22 @@ func block(fsys *faultfs.FS) (entered chan struct{}, release func()) {
 	return entered, sync.OnceFunc(func() { close(gate) })
 }
 
+func TestSyncedRunIsWrittenPositionally(t *testing.T) {
+	for mode, want := range map[FlushMode]faultfs.Op{FlushAsync: faultfs.OpMapWrite, FlushSync: faultfs.OpWrite} {
+		l, fsys, mem := startFlushLog(t, 1<<20, func(o *Options) { o.Flush = mode })
+		appendSized(t, l, 1000, 0)
+		var got faultfs.Op
+		fsys.Inject(faultfs.Rule{Ops: faultfs.OpWrite | faultfs.OpMapWrite, Count: 1, Hook: func(c faultfs.Call) { got = c.Op }})
+		_, _, err := l.Append(10_000, newPut(t, 1, sized(10_000, 1), sized(10_000, 2)))
+		if err := errors.Join(err, l.Flush(t.Context())); err != nil || got != want {
+			t.Errorf("mode %v: %v, %v; want %v", mode, got, err, want)
+		}
+		if tail := findTail(t, mem.CrashClone(memfs.LoseUnsynced), 0); tail.Records != 3 || tail.Reason != nil {
+			t.Errorf("mode %v, after a crash: %+v", mode, tail)
+		}
+	}
+}
+
 func TestWaitFlushedMeansDurable(t *testing.T) {
 	for _, mode := range writeModes {
 		for _, flush := range []FlushMode{FlushAsync, FlushSync} {

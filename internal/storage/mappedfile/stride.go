@@ -38,6 +38,16 @@ func (f *File) StageBulk(p []byte) error {
 	return f.Stage(p)
 }
 
+// ExpectFlush says that the next append, of size bytes, will be flushed at once. A flush takes its
+// pages out of the mapping, so the following append would have to fault the last one in again and
+// make all of it dirty. A large append is therefore positional, and so are the next few.
+func (f *File) ExpectFlush(size int64) {
+	const followers = 8
+	if size >= shortStride {
+		f.bulkTo.Store(f.Wrote() + size + min(followers*size, bulkLasts))
+	}
+}
+
 func (f *File) inBulk() bool { return f.Wrote() < f.bulkTo.Load() }
 
 // noteFlush records a flush of n bytes. The stride rises at once and falls slowly,
