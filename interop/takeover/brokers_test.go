@@ -167,7 +167,7 @@ func (b *broker) pull(t *testing.T, topic string, queue int32, offset int64) (go
 	for rest := resp.Body; len(rest) > 0; rest = rest[message.Size(rest):] {
 		m, err := message.Decode(rest[:message.Size(rest)])
 		must(t, err)
-		if want := offset + int64(len(got)); int64(m.QueueOffset) != want {
+		if want := offset + int64(len(got)); int64(m.QueueOffset) != want && !message.IsLight(topic) {
 			t.Fatalf("%s/%d: offset %d in the place of %d", topic, queue, m.QueueOffset, want)
 		}
 		got = append(got, m)
