@@ -65,7 +65,7 @@ func TestQueuedResponsesFillOneBufferAfterAnother(t *testing.T) {
 	c := newConn(s.ep, near)
 	var want []byte
 	for i := range 1000 {
-		resp := request(codeEcho, int32(i), strings.Repeat("x", i))
+		resp := NewResponse(CodeSuccess, strings.Repeat("x", i))
 		if err := c.queueLocked(resp); err != nil {
 			t.Fatal(err)
 		}
