@@ -110,6 +110,7 @@ func anyServer() *tls.Config { return &tls.Config{InsecureSkipVerify: true} }
 
 // anyBody names a topic and a group in the members of every request's body.
 const anyBody = `{"topic":"Orders","group":"g","groupName":"g","consumerGroup":"g","consumerDataSet":[{"groupName":"g"}],` +
+	`"topicList":["Orders"],"groupNameList":["g"],"subscriptionSet":[{"group":"g","topic":"Orders"}],` +
 	`"topicConfigList":[{"topicName":"Orders"}],"groupConfigList":[{"groupName":"g"}],"acks":[{"c":"g","t":"Orders"}]}`
 
 // newClosedCluster stores a message and creates the user ann, who has no rights.

@@ -384,9 +384,9 @@ func fullHeader(t testing.TB, code int32) remoting.Fields {
 	return fields
 }
 
-var allFieldNames = strings.Fields(`invisibleTime pollTime bornTime initMode exp expType attemptId extraInfo
+var allFieldNames = strings.Fields(`invisibleTime pollTime bornTime initMode exp expType attemptId extraInfo parentTopic liteTopic topK maxCount
 	a b c d e f g h i j l n topic group groupName consumerGroup producerGroup recallHandle defaultTopic defaultTopicQueueNums queueId sysFlag
-	bornTimestamp flag properties reconsumeTimes maxReconsumeTimes queueOffset maxMsgNums commitOffset suspendTimeoutMillis subscription subVersion
+	bornTimestamp flag properties reconsumeTimes maxReconsumeTimes queueOffset maxMsgNums maxMsgNum commitOffset suspendTimeoutMillis subscription subVersion
 	expressionType maxMsgBytes requestSource proxyFrowardClientId key maxNum beginTimestamp endTimestamp indexType lastKey offset timestamp boundaryType
 	clientID clientId clientAddr delayLevel originMsgId originTopic tranStateTableOffset commitLogOffset commitOrRollback msgId transactionId
 	readQueueNums writeQueueNums perm topicFilterType topicSysFlag groupSysFlag attributes index count srcGroup destGroup statsName statsKey topicList
