@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 func withLMQs(o *Options) { o.Store.LightQueues = true }
@@ -63,6 +65,33 @@ func TestPopOfAnLMQ(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAbandonedPopOfAnLMQDoesNotStopRetention(t *testing.T) {
+	const queue = "%LMQ%home%+"
+	synctest.Test(t, func(t *testing.T) {
+		var ahead atomic.Int64
+		r := startRig(t, withLMQs, func(o *Options) {
+			o.Now = func() int64 { return time.Now().UnixMilli() + ahead.Load() }
+			o.Store.CommitLogFileSize = 64 << 10
+		})
+		for range 3 {
+			r.Send("T", 0, string(make([]byte, 40<<10)), message.PropInnerMultiDispatch, queue)
+		}
+		ahead.Store((100 * time.Hour).Milliseconds())
+		h := PopHeader(queue, 1)
+		h.InvisibleTime, h.BornTime = 1000, 0
+		r.Pop(h)
+		for _, want := range []bool{false, true} {
+			if removed, err := r.b.store.Clean(t.Context(), store.CleanOptions{AnyHour: true}); err != nil || len(removed) > 0 != want {
+				t.Errorf("removed %+v, %v; want removals: %v", removed, err, want)
+			}
+			r.pass(3 * time.Second)
+		}
+		if got := r.Pop(h); len(got) != 1 || got[0].Handle.Offset != 2 {
+			t.Errorf("%d messages, want the one that has not expired", len(got))
+		}
+	})
 }
 
 // createLite makes T a parent, and binds the exclusive group CG to it.

@@ -23,6 +23,12 @@ func (g *groupTopic) canHaveRetryTopic() bool {
 	return !message.IsLight(g.topic) || metadata.ValidTopic(g.topics[popwire.RetriedV1]) == nil
 }
 
+// isAbandoned reports whether all messages in flight of such an LMQ wait for the next pop. They
+// expire as unread messages do: a device that never returns must not stop retention.
+func (g *groupTopic) isAbandoned(q *queue) bool {
+	return len(q.offered) == len(q.inFlight) && !g.canHaveRetryTopic()
+}
+
 // offerInPlace lets the next pop of its queue take a message that is in flight.
 func (g *groupTopic) offerInPlace(q *queue, off message.QueueOffset) {
 	if q.offered == nil {

@@ -83,8 +83,10 @@ func (g *groupTopic) redeliverDue(now int64) {
 // so that recovery does not copy the message again. If the store rejects a copy because of its
 // content, that message is offered in place.
 func (g *groupTopic) redeliver(k *checkPoint) error {
+	first, _ := g.tracker.queueRange(k.queue.topic, k.queue.id)
 	for _, off := range k.unacked() {
-		if k.queue.offered[off] || !g.canHaveRetryTopic() {
+		// An expired message is not offered. The attempt to copy it reports the loss, and the ack ends it.
+		if off >= first && (k.queue.offered[off] || !g.canHaveRetryTopic()) {
 			g.offerInPlace(k.queue, off) // a pop that was woken earlier may have gone
 			continue
 		}

@@ -264,7 +264,7 @@ func (t *Tracker) KeepFrom() (from message.PhysicalOffset, known bool) {
 	from = message.PhysicalOffset(math.MaxInt64)
 	t.each(func(g *groupTopic) {
 		for _, q := range g.queues {
-			if f := q.inFlightRange(); f.Count > 0 {
+			if f := q.inFlightRange(); f.Count > 0 && !g.isAbandoned(q) {
 				first, _ := t.queueRange(q.topic, q.id)
 				if at, err := t.env.Store.PhysicalOffsetOf(q.topic, q.id, max(f.First, first)); err == nil {
 					from = min(from, at)
