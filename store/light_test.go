@@ -227,7 +227,7 @@ func TestCheckpointsAreRarerWithManyLightQueues(t *testing.T) {
 		disk := memfs.NewCrashable(1)
 		s := mustOpen(t, lightOptions(disk, false).with(func(o *Options) { o.CheckpointInterval = 10 * time.Second }))
 		for i := range 2 * lightQueuesPerInterval {
-			mustPut(t, s, toLight("m", fmt.Sprint(plainLMQ, i)))
+			mustPut(t, s, toLight("m", plainLMQ+fmt.Sprint(i)))
 		}
 		for _, wantSynced := range []bool{false, true} {
 			time.Sleep(12 * time.Second)
