@@ -189,19 +189,35 @@ func TestRunAllocatesAndKeepsNothing(t *testing.T) {
 // When the write of a run fails, only the item that cannot be written is refused, and
 // nothing of the failed write comes back after a kill.
 func TestRunWithFailingWrite(t *testing.T) {
-	for name, cause := range map[string]error{"I/O error": faultfs.ErrIO, "no space": ErrDiskFull} {
+	for name, tt := range map[string]struct {
+		cause error
+		flush FlushMode
+		write faultfs.Op
+	}{
+		"I/O error, mapped":     {faultfs.ErrIO, FlushAsync, faultfs.OpMapWrite},
+		"no space, mapped":      {ErrDiskFull, FlushAsync, faultfs.OpMapWrite},
+		"I/O error, positional": {faultfs.ErrIO, FlushSync, faultfs.OpWrite},
+		"no space, positional":  {ErrDiskFull, FlushSync, faultfs.OpWrite},
+	} {
 		t.Run(name, func(t *testing.T) {
 			c := newSite(t, inMemory)
+			c.opts.Flush = tt.flush
 			c.fault = faultfs.New(c.fs)
 			s := c.open()
 			c.put(s, keyed(0))
-			// The first of these writes is the run, the second the large message alone.
+			// The first of these writes is the run, the second the large message alone. A write
+			// at the same place as the one before it erases that one, and succeeds.
+			last := int64(-1)
 			c.fault.Inject(faultfs.Rule{
-				Ops: faultfs.OpMapWrite, Name: c.path("commitlog/*"), Err: cause, Short: 1000, Count: 2,
-				Match: func(call faultfs.Call) bool { return call.N > 20_000 },
+				Ops: tt.write, Name: c.path("commitlog/*"), Err: tt.cause, Short: 1000, Count: 2,
+				Match: func(call faultfs.Call) bool {
+					erases := call.Off == last
+					last = call.Off
+					return call.N > 20_000 && !erases
+				},
 			})
 			items := runOf(keyed(1), keyed(2), sized(30_000), keyed(3))
-			if failed := c.putRun(s, items); !slices.Equal(failed, []int{2}) || !errors.Is(items[2].Err, cause) {
+			if failed := c.putRun(s, items); !slices.Equal(failed, []int{2}) || !errors.Is(items[2].Err, tt.cause) {
 				t.Errorf("items %v failed, the large one with %v", failed, items[2].Err)
 			}
 			c.verify(s)
