@@ -60,7 +60,7 @@ func TestQueuedResponsesFillOneBufferAfterAnother(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	serve(t, s)
+	defer s.Close()
 	near, far := net.Pipe()
 	c := newConn(s.ep, near)
 	var want []byte
