@@ -118,7 +118,9 @@ func (b *Subscription) members(o *object) {
 	o.boolean("classFilterMode", &b.ClassFilterMode)
 	o.i32s("codeSet", &b.Codes)
 	o.str("expressionType", &expressionType)
-	b.ExpressionType = cmp.Or(expressionType, ExpressionTag)
+	if o.out == nil { // several goroutines may encode one subscription
+		b.ExpressionType = cmp.Or(expressionType, ExpressionTag)
+	}
 	o.str("subString", &b.SubString)
 	o.i64("subVersion", &b.SubVersion)
 	o.strs("tagsSet", &b.Tags)
@@ -137,6 +139,8 @@ type CheckClient struct {
 	Namespace    string
 	Subscription Subscription
 }
+
+func (b *CheckClient) setDefaults() { b.Subscription.ExpressionType = ExpressionTag }
 
 func (b *CheckClient) members(o *object) {
 	o.str("clientId", &b.ClientID)

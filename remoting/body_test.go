@@ -553,3 +553,10 @@ func TestRecordedProperties(t *testing.T) {
 		t.Errorf("%d configurations recorded, want at least 10", n)
 	}
 }
+
+func TestEncodingLeavesASubscriptionUnchanged(t *testing.T) {
+	var sub Subscription
+	if EncodeBody(&sub); sub.ExpressionType != "" {
+		t.Errorf("the expression type has become %q", sub.ExpressionType)
+	}
+}
