@@ -43,9 +43,17 @@ interop_test() {
 	verbose -tags interop -timeout 20m "$@"
 }
 
+# race_test is go test -race. Go 1.26 has one context of the race detector for all timers of a
+# synctest bubble. A timer that is due at once fires on its caller's thread, so two threads can
+# use that context together, which crashes the detector (golang/go#78156). The patch gives such
+# timers the context of their processor, as timers outside a bubble have.
 race_test() {
 	need gcc:gcc gcc:libc6-dev
-	CGO_ENABLED=1 go test -vet=off -race -timeout 20m "$@"
+	patch_go runtime/time.go 2 '
+		previous ~ /var tsLocal \*timers$/ && sub(/bubble == nil/, "& || t.ts == nil") { marks++ }
+		before ~ /"unexpected racectx"/ && sub(/bubble == nil/, "& || ts == nil") { marks++ }
+		{ before = previous; previous = $0 }'
+	CGO_ENABLED=1 patched_test -race -timeout 20m "$@"
 }
 
 # faults_test runs replicas and controllers in network namespaces, under random faults.
