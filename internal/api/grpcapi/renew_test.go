@@ -77,6 +77,9 @@ func TestCallsAtAnotherServer(t *testing.T) {
 		stream, _ := first.subscribe(pb.Language_JAVA)
 		got := first.expect("acked/1 kept/1 refused/1", push).messages
 		must(0, stream.CloseSend())
+		// The first server announces the client when the stream ends. A heartbeat must follow that
+		// within streamGrace, and those of work are further apart than a real client's.
+		synctest.Wait()
 		second.work(10 * time.Minute) // the first server hears nothing
 		other.expect(nothing)
 
