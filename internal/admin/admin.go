@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/remoting"
@@ -48,7 +49,7 @@ func (e notFound) Is(target error) bool { return target == ErrNotFound }
 func (e notFound) Unwrap() error        { return e.error }
 
 // NotFoundf returns an error that matches ErrNotFound.
-func NotFoundf(format string, args ...any) error { return notFound{fmt.Errorf(format, args...)} }
+func NotFoundf(format string, args ...any) error { return notFound{phrase.Errorf(format, args...)} }
 
 // HasCode reports whether err is a server's answer with the response code.
 func HasCode(err error, code int32) bool {

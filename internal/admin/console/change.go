@@ -9,6 +9,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/admin/phrase"
 )
 
 const (
@@ -19,11 +21,11 @@ const (
 // A change is what the visitor is asked to confirm. It stays on the server, so the
 // confirmation can neither alter it nor run it twice.
 type change struct {
-	Question, Button string
+	Question, Button phrase.Phrase
 	Back             string // the address of the page that shows the effect
 	// run makes the change for the confirming visit. It says what it has done, also
 	// beside an error.
-	run func(*visit) (done string, err error)
+	run func(*visit) (done phrase.Phrase, err error)
 
 	Ticket  string
 	expires time.Time
@@ -71,9 +73,9 @@ func changing(page func(*visit)) func(*visit) {
 	return func(v *visit) {
 		switch {
 		case v.c.opts.ReadOnly:
-			v.refuse(refusal{http.StatusForbidden, "This console changes nothing: it was started with --http-readonly."})
+			v.refuse(refusef(http.StatusForbidden, "This console changes nothing: it was started with --http-readonly."))
 		case v.r.Method == http.MethodPost && !sameSecret(v.r.PostForm.Get("token"), v.Token()):
-			v.refuse(refusal{http.StatusForbidden, "The form's token is missing or from before a restart. Nothing was changed. Load the form again."})
+			v.refuse(refusef(http.StatusForbidden, "The form's token is missing or from before a restart. Nothing was changed. Load the form again."))
 		default:
 			page(v)
 		}
@@ -82,22 +84,22 @@ func changing(page func(*visit)) func(*visit) {
 
 // ask shows what c would do, with a template that ends in the button to confirm it.
 func (v *visit) ask(template, section string, c change, d data) {
-	d["Change"] = v.c.asked.add(v.user.name, c)
+	d["Question"], d["change"] = c.Question, v.c.asked.add(v.user.name, c)
 	v.render(template, section, c.Question, d)
 }
 
 func (v *visit) confirm() {
 	c, ok := v.c.asked.take(v.user.name, v.Field("ticket"))
 	if !ok {
-		v.refuse(refusal{http.StatusConflict, "This confirmation was used already or is too old. It has changed nothing now."})
+		v.refuse(refusef(http.StatusConflict, "This confirmation was used already or is too old. It has changed nothing now."))
 		return
 	}
 	done, err := c.run(v)
-	log, title := v.c.opts.Logger.With("user", v.user.name, "remote", v.r.RemoteAddr, "asked", c.Question, "done", done), "Done"
+	log, title := v.c.opts.Logger.With("user", v.user.name, "remote", v.r.RemoteAddr, "asked", c.Question.String(), "done", done.String()), phrase.Of("Done")
 	if err != nil {
 		v.fail(err)
-		log, title = log.With("err", err), "Not completed"
+		log, title = log.With("err", err), phrase.Of("Not completed")
 	}
 	log.Info("change by the console")
-	v.render("done", "", title, data{"Done": done, "Back": c.Back})
+	v.render("done", "", title, data{"Done": done, "back": c.Back})
 }

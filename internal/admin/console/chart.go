@@ -6,6 +6,8 @@ import (
 	"math"
 	"slices"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/admin/phrase"
 )
 
 // chartPoints bounds the points of a chart. A point that stands for several samples
@@ -14,29 +16,32 @@ const chartPoints = 120
 
 // A chart is a line in a box of 100 by 100.
 type chart struct {
-	Title, Path string
-	Peak, Top   float64
-	From, To    string
-	Points      []chartPoint
+	Title  phrase.Phrase `json:"title"`
+	Peak   float64       `json:"peak"`
+	Points []chartPoint  `json:"points"`
+
+	Path, From, To string  `json:"-"`
+	Top            float64 `json:"-"`
 }
 
 // A chartPoint is a strip of the box that tells its value under the pointer.
 type chartPoint struct {
-	Left, Width, Time string
-	Value             float64
+	Left, Width, Time string  `json:"-"`
+	Value             float64 `json:"value"`
+	Timestamp         int64   `json:"timestamp"`
 }
 
 type figure struct {
-	title string
+	title phrase.Phrase
 	of    func(sample) float64
 }
 
 type chartWindow struct {
-	Name    string
+	Name    phrase.Phrase
 	Minutes int64
 }
 
-var chartWindows = []chartWindow{{"15 min", 15}, {"1 h", 60}, {"6 h", 360}}
+var chartWindows = []chartWindow{{phrase.Of("%d min", 15), 15}, {phrase.Of("%d h", 1), 60}, {phrase.Of("%d h", 6), 360}}
 
 // charts draws figures for the time that the parameter "minutes" chooses.
 func (v *visit) charts(figures ...figure) data {
@@ -48,7 +53,7 @@ func (v *visit) charts(figures ...figure) data {
 			charts = append(charts, c)
 		}
 	}
-	return data{"V": v, "Charts": charts, "Windows": chartWindows, "Minutes": minutes, "Err": err}
+	return data{"v": v, "Charts": charts, "windows": chartWindows, "Minutes": minutes, "Problem": errorText(err)}
 }
 
 // draw returns the chart of a figure, with gaps where it is unknown. It needs two samples.
@@ -75,7 +80,7 @@ func draw(f figure, samples []sample) chart {
 		c.Path += fmt.Sprintf(step, x, 100-100*value/c.Top)
 		step = proceed
 		left, right := max(x-reach, 0), min(x+reach, 100)
-		c.Points = append(c.Points, chartPoint{fmt.Sprintf("%.2f", left), fmt.Sprintf("%.2f", right-left), at.Format(time.TimeOnly), value})
+		c.Points = append(c.Points, chartPoint{fmt.Sprintf("%.2f", left), fmt.Sprintf("%.2f", right-left), at.Format(time.TimeOnly), value, at.UnixMilli()})
 	}
 	return c
 }

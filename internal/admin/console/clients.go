@@ -1,27 +1,42 @@
 package console
 
 import (
+	"fmt"
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/remoting"
 )
 
 type clientRow struct {
-	remoting.Connection
-	Group, Role string
+	ID       string        `json:"clientId"`
+	Role     phrase.Phrase `json:"role"`
+	Group    string        `json:"group"`
+	Addr     string        `json:"clientAddr"`
+	Language string        `json:"language"`
+	Consumes bool          `json:"-"`
 }
 
-var consumerKinds = map[remoting.ConsumeType]string{remoting.ConsumeActively: "pull ", remoting.ConsumePassively: "push ", remoting.ConsumePop: "POP "}
+func clientRowOf(c remoting.Connection, group string, role phrase.Phrase, consumes bool) clientRow {
+	return clientRow{c.ClientID, role, group, c.ClientAddr, fmt.Sprint(c.Language), consumes}
+}
+
+var consumerKinds = map[remoting.ConsumeType]phrase.Phrase{
+	remoting.ConsumeActively: phrase.Of("pull consumer"), remoting.ConsumePassively: phrase.Of("push consumer"), remoting.ConsumePop: phrase.Of("POP consumer"),
+}
 
 func consumerRows(groups ...admin.Consumers) (rows []clientRow) {
 	for _, g := range groups {
-		role := consumerKinds[g.Type] + "consumer"
+		role, known := consumerKinds[g.Type]
+		if !known {
+			role = phrase.Of("consumer")
+		}
 		if g.Model == remoting.Broadcasting {
-			role += ", broadcasting"
+			role = phrase.Of("%s, broadcasting", role)
 		}
 		for _, c := range g.Connections {
-			rows = append(rows, clientRow{c, g.Group, role})
+			rows = append(rows, clientRowOf(c, g.Group, role, true))
 		}
 	}
 	return rows
@@ -35,11 +50,11 @@ func (v *visit) clients() {
 	v.note(err)
 	for _, p := range producers {
 		if p.Group != "CLIENT_INNER_PRODUCER" { // every Java client has one
-			rows = append(rows, clientRow{p.Connection, p.Group, "producer"})
+			rows = append(rows, clientRowOf(p.Connection, p.Group, phrase.Of("producer"), false))
 		}
 	}
-	rows, pages := pageOf(v, matching(v, rows, func(c clientRow) string {
-		return strings.Join([]string{c.ClientID, c.ClientAddr, c.Group, c.Role}, " ")
-	}))
-	v.render("clients", "Clients", "Clients", data{"Rows": rows, "Pages": pages})
+	rows = matching(v, rows, func(c clientRow) string {
+		return strings.Join([]string{c.ID, c.Addr, c.Group, c.Role.String(), v.language.say(c.Role)}, " ")
+	})
+	v.render("clients", "clients", phrase.Of("Clients"), data{"Clients": tableOf(v, "", rows)})
 }

@@ -7,6 +7,25 @@
 //
 // All pages lie directly below the root and link to each other relatively, so a
 // reverse proxy may put them under a prefix.
+//
+// # Adding a page
+//
+// A page is a method of visit with a line in routes, a template in pages/, and its
+// Chinese texts in a file of its own in zh/. A line in sections puts it into the
+// navigation. clients.go and pages/clients.html are a short example.
+//
+//   - The method reads parameters with Field, required, number and time, calls v.admin,
+//     and gives errors to need, note or fail. It ends with render or refuse.
+//   - What it passes to render is also the page's JSON (see data), whose field names
+//     scripts rely on. Pass structs that have just the fields shown, each with a JSON
+//     name. Times and durations are milliseconds.
+//   - A list goes through tableOf, which sorts and pages it. The template writes each
+//     heading as {{.By "jsonName" (t "Title")}} and ends with {{template "pages" .}}.
+//   - A template writes each text as {{t "English, with %s" .Argument}}, or with prose
+//     if it has code or a link. Go code makes a phrase.Phrase, which {{t .Phrase}} shows.
+//     {{t .Word}} also translates a string from a fixed set. A test fails for a text
+//     that is outside t or that zh/ lacks; a translation may reorder arguments with %[2]s.
+//   - A page that changes something is wrapped in changing and calls ask.
 package console
 
 import (
@@ -18,11 +37,12 @@ import (
 	"sync"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/client"
 )
 
-//go:embed pages static
+//go:embed pages static zh
 var files embed.FS
 
 // Options configure a Console.
@@ -122,7 +142,7 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.Set("Referrer-Policy", "same-origin")
 	h.Set("Cache-Control", "no-store")
 	if !c.opts.Users.Any() && !isLocalHost(r.Host, c.opts.Host) {
-		http.Error(w, "The console has no user, so it answers only as localhost or 127.0.0.1. Set consoleUser and consolePassword to use another name.", http.StatusForbidden)
+		turnAway(w, r, http.StatusForbidden, phrase.Of("The console has no user, so it answers only as localhost or 127.0.0.1. Set consoleUser and consolePassword to use another name."))
 		return
 	}
 	c.handler.ServeHTTP(w, r)

@@ -104,6 +104,16 @@ func (r *rig) giveUp(sent client.SendResult) {
 	r.logEnd()
 }
 
+// busy is orders with a message, a dead letter, a consumer and a producer.
+func (r *rig) busy() *rig {
+	r.orders()
+	r.send("one")
+	r.giveUp(r.send("two"))
+	r.call(remoting.ReqHeartBeat, nil, []byte(`{"clientID":"host@7","consumerDataSet":[{"groupName":"billing","consumeType":"CONSUME_PASSIVELY",
+		"messageModel":"CLUSTERING","subscriptionDataSet":[{"topic":"Orders","subString":"paid"}]}],"producerDataSet":[{"groupName":"shop"}]}`))
+	return r
+}
+
 type page struct {
 	*httptest.ResponseRecorder
 	r    *rig
@@ -183,11 +193,7 @@ func TestEmptyCluster(t *testing.T) {
 }
 
 func TestPagesShowTheCluster(t *testing.T) {
-	r := newRig(t, Options{}).orders()
-	r.send("one")
-	r.giveUp(r.send("two"))
-	r.call(remoting.ReqHeartBeat, nil, []byte(`{"clientID":"host@7","consumerDataSet":[{"groupName":"billing","consumeType":"CONSUME_PASSIVELY",
-		"messageModel":"CLUSTERING","subscriptionDataSet":[{"topic":"Orders","subString":"paid"}]}],"producerDataSet":[{"groupName":"shop"}]}`))
+	r := newRig(t, Options{}).busy()
 	r.get("").want(200, "Topics 1 Groups 1 Lag in messages 2 Dead letters 1", "billing 1 online Orders 2", r.pair.Addr)
 	r.get("topics").want(200, " 1 2 ", "!%DLQ%")
 	r.get("topic?name=Orders").want(200, "Messages 2", "billing 1 online")

@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
 )
@@ -16,18 +17,18 @@ func (v *visit) deadLetters() {
 	}
 	counts, err := v.admin.DeadLetterCounts(v.ctx())
 	v.need(err)
-	rows, pages := pageOf(v, matching(v, counts, func(c admin.DeadLetterCount) string { return c.Group }))
-	v.render("dead letters", "Dead letters", "Dead letters", data{"Rows": rows, "Pages": pages})
+	counts = matching(v, counts, func(c admin.DeadLetterCount) string { return c.Group })
+	v.render("dead letters", "dead-letters", phrase.Of("Dead letters"), data{"Groups": tableOf(v, "", counts)})
 }
 
 func (v *visit) deadLettersOf(group string) {
-	topic, d := metadata.DLQTopic(group), data{"List": listing{}}
+	topic, d := metadata.DLQTopic(group), data{"Group": group, "Count": int64(0), "Messages": v.listing(nil, "")}
 	if v.need(v.mayRead(topic)) {
 		if queues, err := v.admin.Queues(v.ctx(), topic); !errors.Is(err, admin.ErrNotFound) && v.need(err) {
-			d["Count"], d["List"] = contentsOf(queues).Messages, v.listByTime(topic, "")
+			d["Count"], d["Messages"] = contentsOf(queues).Messages, v.listByTime(topic, "")
 		}
 	}
-	v.render("dead letters of", "Dead letters", group, d)
+	v.render("dead letters of", "dead-letters", phrase.Verbatim(group), d)
 }
 
 // export answers with all dead letters of a group as a file.

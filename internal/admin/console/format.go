@@ -4,10 +4,12 @@ import (
 	"fmt"
 	"html/template"
 	"math"
+	"strings"
 	"time"
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -18,17 +20,15 @@ var formats = template.FuncMap{
 	"count":   humanize.Comma,
 	"int":     func(n int) string { return humanize.Comma(int64(n)) },
 	"amount":  amount,
-	"span":    span,
 	"clock":   clock,
-	"ago":     ago,
+	"list":    func(names []string) string { return shorten(strings.Join(names, ", "), 60) },
 	"text":    msgtext.Printable,
 	"percent": func(ratio float64) string { return fmt.Sprintf("%.0f %%", 100*ratio) },
 	"minus":   func(a, b int64) int64 { return a - b },
-	"limit":   func(perm int32) string { return limits[perm&(remoting.PermRead|remoting.PermWrite)] },
 	"tone":    func(event string) string { return tones[event] },
 }
 
-var limits = map[int32]string{0: "closed", remoting.PermRead: "read-only", remoting.PermWrite: "write-only"}
+var limits = map[int32]phrase.Phrase{0: phrase.Of("closed"), remoting.PermRead: phrase.Of("read-only"), remoting.PermWrite: phrase.Of("write-only")}
 
 // tones are the style classes of the events and states of a trace.
 var tones = map[string]string{
@@ -44,17 +44,28 @@ func amount(f float64) string {
 	return humanize.Commaf(math.Round(f))
 }
 
+// formats returns the functions of the templates that depend on the language.
+func (l *language) formats() template.FuncMap {
+	return template.FuncMap{
+		"t":     l.say,
+		"prose": l.prose,
+		"span":  func(ms int64) string { return l.say(span(time.Duration(ms) * time.Millisecond)) },
+		"ago":   func(ms int64) string { return l.say(ago(ms)) },
+		"limit": func(perm int32) string { return l.say(limits[perm&(remoting.PermRead|remoting.PermWrite)]) },
+	}
+}
+
 // span gives a duration in its largest unit that has at least two.
-func span(d time.Duration) string {
+func span(d time.Duration) phrase.Phrase {
 	switch {
 	case d < 2*time.Minute:
-		return fmt.Sprintf("%d s", max(d, 0)/time.Second)
+		return phrase.Of("%d s", int64(max(d, 0)/time.Second))
 	case d < 2*time.Hour:
-		return fmt.Sprintf("%d min", d/time.Minute)
+		return phrase.Of("%d min", int64(d/time.Minute))
 	case d < 48*time.Hour:
-		return fmt.Sprintf("%d h", d/time.Hour)
+		return phrase.Of("%d h", int64(d/time.Hour))
 	}
-	return fmt.Sprintf("%d days", d/(24*time.Hour))
+	return phrase.Of("%d days", int64(d/(24*time.Hour)))
 }
 
 func clock(ms int64) string {
@@ -64,20 +75,14 @@ func clock(ms int64) string {
 	return time.UnixMilli(ms).Format("2006-01-02 15:04:05.000")
 }
 
-func ago(ms int64) string {
+func ago(ms int64) phrase.Phrase {
 	if ms <= 0 {
-		return ""
+		return phrase.Phrase{}
 	}
-	return span(time.Since(time.UnixMilli(ms))) + " ago"
+	return phrase.Of("%s ago", span(time.Since(time.UnixMilli(ms))))
 }
 
-// counted returns "1 message" or "2 messages".
-func counted(n int64, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return humanize.Comma(n) + " " + noun
-}
+func countMessages(n int64) phrase.Phrase { return phrase.Count(n, "%s message", "%s messages") }
 
 // shorten cuts s behind n characters.
 func shorten(s string, n int) string {
@@ -87,4 +92,12 @@ func shorten(s string, n int) string {
 		}
 	}
 	return s
+}
+
+// errorText returns "" for nil.
+func errorText(err error) string {
+	if err == nil {
+		return ""
+	}
+	return err.Error()
 }

@@ -37,7 +37,7 @@ func (v *visit) borrow(w weight) (*base.Loan, bool) {
 	memory := v.c.opts.Memory
 	loan, err := memory.Borrow(v.ctx().Done(), as, min(n, memory.Size()/3), visitPatience)
 	if err != nil {
-		v.refuse(refusal{http.StatusServiceUnavailable, "The server is short of memory. Load the page again in a moment."})
+		v.refuse(refusef(http.StatusServiceUnavailable, "The server is short of memory. Load the page again in a moment."))
 	}
 	return loan, err == nil
 }

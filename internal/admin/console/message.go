@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/hex"
 	"encoding/json"
-	"fmt"
 	"mime"
 	"net/http"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/message"
 )
@@ -31,7 +31,7 @@ func (v *visit) findMessage() (m message.Ext, ok bool) {
 	var err error
 	if id := v.required("id"); v.OK() {
 		if m, err = v.admin.StoredMessage(v.ctx(), v.Field("topic"), id); err == nil && v.mayRead(m.Topic) != nil {
-			err = refusal{http.StatusForbidden, "You may not read the topic of this message."}
+			err = refusef(http.StatusForbidden, "You may not read the topic of this message.")
 		}
 	}
 	if err != nil || !v.OK() {
@@ -48,13 +48,35 @@ func (v *visit) message() {
 	}
 	trace, err := v.admin.TraceMessage(v.ctx(), &m, v.c.opts.TraceTopic)
 	v.note(err)
-	d := data{"M": &m, "Trace": trace, "Caveat": admin.TraceCaveat}
+	d := data{
+		"Record": recordOf(&m), "Properties": propertiesOf(&m.Message), "Topic": trace.Topic, "MsgId": trace.MsgID,
+		"Groups": tableOf(v, "", trace.Groups), "Steps": trace.Steps, "caveat": admin.TraceCaveat,
+	}
 	d["Body"], d["BodyKind"] = showBody(&m.Message, v.c.maxPlain())
 	if group, ok := strings.CutPrefix(m.Topic, message.DLQPrefix); ok {
-		d["DeadOf"] = group
+		d["DeadLetterOf"] = group
 	}
-	v.render("message", "Messages", "Message", d)
+	v.render("message", "messages", phrase.Of("Message"), d)
 }
+
+// A record is what a page shows of a stored message, apart from body and properties.
+type record struct {
+	ID             string              `json:"offsetMsgId"`
+	Topic          string              `json:"topic"`
+	QueueID        int32               `json:"queueId"`
+	QueueOffset    message.QueueOffset `json:"queueOffset"`
+	BornTimestamp  int64               `json:"bornTimestamp"`
+	BornHost       string              `json:"bornHost"`
+	StoreTimestamp int64               `json:"storeTimestamp"`
+	StoreHost      string              `json:"storeHost"`
+	ReconsumeTimes int32               `json:"reconsumeTimes"`
+}
+
+func recordOf(m *message.Ext) record {
+	return record{m.MsgID(), m.Topic, m.QueueID, m.QueueOffset, m.BornTimestamp, m.BornHost.String(), m.StoreTimestamp, m.StoreHost.String(), m.ReconsumeTimes}
+}
+
+func propertiesOf(m *message.Message) []pair { return pairsOf(m.Properties.Map()) }
 
 func (v *visit) body() {
 	if m, ok := v.findMessage(); ok {
@@ -93,23 +115,22 @@ func previewOf(m *message.Message, limit int64) string {
 }
 
 // showBody returns a body for reading, and a few words on its size and form.
-func showBody(m *message.Message, limit int64) (text, kind string) {
+func showBody(m *message.Message, limit int64) (text string, kind phrase.Phrase) {
 	body, err := plainBody(m, limit)
-	kind = humanize.IBytes(uint64(len(body)))
+	kind = phrase.Verbatim(humanize.IBytes(uint64(len(body))))
 	if err != nil {
-		kind += fmt.Sprintf(", cannot be decompressed (%v)", err)
+		kind = phrase.Of("%s, cannot be decompressed (%v)", kind, err)
 	}
-	const cut = ", only the beginning is shown"
 	var indented bytes.Buffer
 	switch {
 	case !isText(body) && len(body) > shownBinary:
-		return hex.Dump(body[:shownBinary]), kind + ", binary" + cut
+		return hex.Dump(body[:shownBinary]), phrase.Of("%s, binary, only the beginning is shown", kind)
 	case !isText(body):
-		return hex.Dump(body), kind + ", binary"
+		return hex.Dump(body), phrase.Of("%s, binary", kind)
 	case utf8.RuneCount(body) > shownText:
-		return shorten(string(body), shownText), kind + cut
+		return shorten(string(body), shownText), phrase.Of("%s, only the beginning is shown", kind)
 	case isSmallJSON(body) && json.Indent(&indented, body, "", "  ") == nil && indented.Len() <= 4*shownText:
-		return indented.String(), kind + ", JSON, indented here"
+		return indented.String(), phrase.Of("%s, JSON, indented here", kind)
 	}
 	return string(body), kind
 }

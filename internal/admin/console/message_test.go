@@ -43,7 +43,7 @@ func TestShowBody(t *testing.T) {
 		{message.Compressed, "no zlib", "no zlib", "cannot be decompressed"},
 	} {
 		text, kind := showBody(&message.Message{SysFlag: tc.flag, Body: []byte(tc.body)}, msgtext.MaxPlainBody)
-		if !strings.HasPrefix(text, tc.text) || !strings.Contains(kind, tc.kind) || len(text) > 4*shownText {
+		if !strings.HasPrefix(text, tc.text) || !strings.Contains(kind.String(), tc.kind) || len(text) > 4*shownText {
 			t.Errorf("%.20q: %.20q, %q", tc.body, text, kind)
 		}
 	}

@@ -1,12 +1,12 @@
 package console
 
 import (
-	"errors"
 	"math"
 	"slices"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -17,21 +17,27 @@ const (
 	maxSkip         = 1 << 17 // messages of one millisecond
 )
 
-// A listing is a page of messages, the newest first.
+// A listing is a page of messages. Pages follow each other by time, the newest first,
+// so the table sorts only the messages of one page.
 type listing struct {
-	Rows  []messageRow
-	Older string // the address of the next page, if there is one
+	table[messageRow]
+	Older string `json:"older"` // the address of the next page, if there is one
 }
 
 type messageRow struct {
-	ID, Topic, Origin, Tag, Keys, Body string
-	Stored                             int64
-	Queue                              int32
-	Offset                             message.QueueOffset
+	ID     string              `json:"offsetMsgId"`
+	Topic  string              `json:"topic"`
+	Origin string              `json:"originTopic"`
+	Tag    string              `json:"tag"`
+	Keys   string              `json:"keys"`
+	Body   string              `json:"bodyPreview"`
+	Stored int64               `json:"storeTimestamp"`
+	Queue  int32               `json:"queueId"`
+	Offset message.QueueOffset `json:"queueOffset"`
 }
 
 func (v *visit) messages() {
-	var list listing
+	list := v.listing(nil, "")
 	switch topic, key := v.Field("topic"), v.Field("key"); {
 	case topic == "" && key == "":
 	case topic != "" && !v.need(v.mayRead(topic)):
@@ -40,7 +46,7 @@ func (v *visit) messages() {
 	default:
 		list = v.listByTime(topic, key)
 	}
-	v.render("messages", "Messages", "Messages", data{"List": list})
+	v.render("messages", "messages", phrase.Of("Messages"), data{"Messages": list})
 }
 
 // mayRead checks the visitor's right to a topic. A request by offset id needs this
@@ -65,7 +71,7 @@ func (v *visit) listByTime(topic, key string) listing {
 		found = append(found, v.newest(topic, key, from, to, missing)...)
 	}
 	if len(found) <= messagesPerPage {
-		return listing{Rows: v.messageRows(found)}
+		return v.listing(found, "")
 	}
 	found = found[:messagesPerPage]
 	last := found[messagesPerPage-1].StoreTimestamp
@@ -73,7 +79,7 @@ func (v *visit) listByTime(topic, key string) listing {
 		skip = 0
 	}
 	skip += messagesPerPage - slices.IndexFunc(found, func(m message.Ext) bool { return m.StoreTimestamp == last })
-	return listing{v.messageRows(found), v.With("at", last, "skip", skip)}
+	return v.listing(found, v.With("at", last, "skip", skip))
 }
 
 // newest returns up to n messages, unless the visit has failed.
@@ -88,26 +94,26 @@ func (v *visit) newest(topic, key string, from, to time.Time, n int) []message.E
 	}
 	found, err := v.admin.Find(v.ctx(), topic, key, client.QueryOptions{From: from, To: to, Max: n})
 	if v.need(err) && found.Truncated {
-		v.note(errors.New("a broker may have more messages with this key in one second than it returns; search by time to see all"))
+		v.note(phrase.Errorf("a broker may have more messages with this key in one second than it returns; search by time to see all"))
 	}
 	return found.Messages
 }
 
 // listQueue lists the messages of one queue up to "offset", or up to its end.
-func (v *visit) listQueue(topic string) (list listing) {
+func (v *visit) listQueue(topic string) listing {
 	id, broker, last := int32(v.number("queue", math.MaxInt32)), v.required("broker"), v.number("offset", math.MaxInt64-1)
 	queues := v.queues(topic)
 	i := slices.IndexFunc(queues, func(q admin.Queue) bool { return q.BrokerName == broker && q.QueueID == id })
 	if i < 0 {
 		v.fail(admin.NotFoundf("Queue %d on %s was not found.", id, broker))
-		return list
+		return v.listing(nil, "")
 	}
-	q := queues[i]
+	q, older := queues[i], ""
 	if v.Field("offset") != "" {
 		q.MaxOffset = min(q.MaxOffset, last+1)
 	}
 	if first := q.MaxOffset - messagesPerPage; first > q.MinOffset {
-		q.MinOffset, list.Older = first, v.With("offset", first-1)
+		q.MinOffset, older = first, v.With("offset", first-1)
 	}
 	var found []message.Ext
 	for m, err := range v.admin.Read(v.ctx(), q, admin.Filter{}) {
@@ -116,11 +122,11 @@ func (v *visit) listQueue(topic string) (list listing) {
 		}
 	}
 	slices.Reverse(found)
-	list.Rows = v.messageRows(found)
-	return list
+	return v.listing(found, older)
 }
 
-func (v *visit) messageRows(found []message.Ext) (rows []messageRow) {
+func (v *visit) listing(found []message.Ext, older string) listing {
+	var rows []messageRow
 	for _, m := range found {
 		if v.mayRead(m.Topic) != nil {
 			continue
@@ -131,5 +137,5 @@ func (v *visit) messageRows(found []message.Ext) (rows []messageRow) {
 			Body: previewOf(&m.Message, v.c.maxPlain()), Stored: m.StoreTimestamp, Queue: m.QueueID, Offset: m.QueueOffset,
 		})
 	}
-	return rows
+	return listing{tableOf(v, "", rows), older}
 }

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -12,8 +13,8 @@ import (
 const worstGroups = 5
 
 func (v *visit) overview() {
-	d := data{"NameServers": v.admin.NameServers(), "Live": v.Field("live") != ""}
-	defer v.render("overview", "Overview", "Overview", d)
+	d := data{"NameServers": v.admin.NameServers(), "live": v.Field("live") != ""}
+	defer v.render("overview", "./", phrase.Of("Overview"), d)
 	if v.user.check(remoting.NewRequest(remoting.ReqGetBrokerRuntimeInfo, nil)) != nil {
 		d["Restricted"] = true
 		return
@@ -30,18 +31,18 @@ func (v *visit) overview() {
 	asking.Go(func() { dead, deadErr = v.admin.DeadLetterCounts(v.ctx()) })
 	brokers, err := brokerStatus(v.ctx(), v.admin)
 	asking.Wait()
-	d["Brokers"] = brokers
+	d["Brokers"] = brokerTable(v, "brokers", brokers)
 	if !v.need(err) || !v.note(topicsErr) || !v.note(groupsErr) || !v.note(deadErr) {
 		return
 	}
 	d["Topics"], d["Groups"] = len(slices.DeleteFunc(topics, isInternal)), len(groups)
 	d["Lag"] = total(groups, func(p admin.Progress) int64 { return p.Lag })
-	d["Dead"] = total(dead, func(c admin.DeadLetterCount) int64 { return c.Count })
-	d["Worst"] = v.groupRows(slices.DeleteFunc(groups[:min(len(groups), worstGroups)], func(p admin.Progress) bool { return p.Lag == 0 }))
-	d["Charts"] = v.charts(
-		figure{"Stored per second", func(s sample) float64 { return s.in }},
-		figure{"Delivered per second", func(s sample) float64 { return s.out }},
-		figure{"Lag in messages", func(s sample) float64 { return s.lag }},
+	d["DeadLetters"] = total(dead, func(c admin.DeadLetterCount) int64 { return c.Count })
+	d["MostLagging"] = v.groupTable("", slices.DeleteFunc(groups[:min(len(groups), worstGroups)], func(p admin.Progress) bool { return p.Lag == 0 }))
+	d["History"] = v.charts(
+		figure{phrase.Of("Stored per second"), func(s sample) float64 { return s.in }},
+		figure{phrase.Of("Delivered per second"), func(s sample) float64 { return s.out }},
+		figure{phrase.Of("Lag in messages"), func(s sample) float64 { return s.lag }},
 	)
 }
 

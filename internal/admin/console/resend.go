@@ -1,11 +1,11 @@
 package console
 
 import (
-	"fmt"
 	"net/url"
 	"slices"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 )
 
@@ -20,12 +20,13 @@ func (v *visit) askResend() {
 		v.refuse(nil)
 		return
 	}
-	v.ask("ask resend", "Dead letters", change{
-		Question: fmt.Sprintf("Send %s of %s again?", counted(count, "dead letter"), group), Button: "Send again",
+	letters := phrase.Count(count, "%s dead letter", "%s dead letters")
+	v.ask("ask resend", "dead-letters", change{
+		Question: phrase.Of("Send %s of %s again?", letters, group), Button: phrase.Of("Send again"),
 		Back: "dead-letters?group=" + url.QueryEscape(group),
-		run: func(v *visit) (string, error) {
+		run: func(v *visit) (phrase.Phrase, error) {
 			sent, err := v.resend(v.admin.Resender(group, toTopic), ranges)
-			return fmt.Sprintf("%d of %s sent again.", sent, counted(count, "dead letter")), err
+			return phrase.Of("%d of %s sent again.", sent, letters), err
 		},
 	}, data{"ToTopic": toTopic})
 }
@@ -55,7 +56,7 @@ func (v *visit) resend(r *admin.Resender, ranges []admin.Queue) (sent int, err e
 			}
 			v.keepWriting()
 			if _, err := r.Resend(v.ctx(), admin.DeadLetter{Ext: m, Queue: q.QueueRef}); err != nil {
-				return sent, fmt.Errorf("stopped at offset %d on %s: %w", m.QueueOffset, q.BrokerName, err)
+				return sent, phrase.Errorf("stopped at offset %d on %s: %w", m.QueueOffset, q.BrokerName, err)
 			}
 			sent++
 		}

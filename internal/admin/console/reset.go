@@ -1,27 +1,27 @@
 package console
 
 import (
-	"fmt"
 	"net/url"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/admin/phrase"
 )
 
-func (v *visit) resetForm() { v.render("reset", "Groups", "Reset offsets", data{}) }
+func (v *visit) resetForm() { v.render("reset", "groups", phrase.Of("Reset offsets"), data{}) }
 
 func (v *visit) askReset() {
 	r := admin.Reset{Group: v.required("group"), Topic: v.required("topic")}
-	var target string
+	var target phrase.Phrase
 	switch v.Field("to") {
 	case "oldest":
-		r.To, target = time.UnixMilli(0), "the oldest message"
+		r.To, target = time.UnixMilli(0), phrase.Of("the oldest message")
 	case "end":
-		target = "the end"
+		target = phrase.Of("the end")
 	case "time":
 		v.required("time")
 		r.To = v.time("time")
-		target = r.To.Format(time.DateTime + " MST")
+		target = phrase.Verbatim(r.To.Format(time.DateTime + " MST"))
 	default:
 		v.fail(invalidf("Choose where the group continues: oldest, time or end."))
 	}
@@ -35,17 +35,18 @@ func (v *visit) askReset() {
 		v.resetForm()
 		return
 	}
-	v.ask("ask reset", "Groups", change{
-		Question: fmt.Sprintf("Reset %s in %s to %s?", r.Group, r.Topic, target), Button: "Reset offsets", Back: "group?name=" + url.QueryEscape(r.Group),
-		run: func(v *visit) (string, error) {
+	v.ask("ask reset", "groups", change{
+		Question: phrase.Of("Reset %s in %s to %s?", r.Group, r.Topic, target), Button: phrase.Of("Reset offsets"),
+		Back: "group?name=" + url.QueryEscape(r.Group),
+		run: func(v *visit) (phrase.Phrase, error) {
 			moves, err := v.admin.ResetOffsets(v.ctx(), r)
-			return fmt.Sprintf("%s reset. %s", counted(int64(len(moves)), "queue"), effectOf(moves)), err
+			return phrase.Of("%s reset. %s", phrase.Count(int64(len(moves)), "%s queue", "%s queues"), effectOf(moves)), err
 		},
 	}, data{"Moves": moves, "Effect": effectOf(moves), "ToEnd": r.To.IsZero()})
 }
 
-func effectOf(moves []admin.Move) string {
+func effectOf(moves []admin.Move) phrase.Phrase {
 	again := total(moves, func(m admin.Move) int64 { return max(m.From-m.To, 0) })
 	skipped := total(moves, func(m admin.Move) int64 { return max(m.To-m.From, 0) })
-	return fmt.Sprintf("The group gets %s again and skips %s.", counted(again, "message"), counted(skipped, "message"))
+	return phrase.Of("The group gets %s again and skips %s.", countMessages(again), countMessages(skipped))
 }

@@ -2,11 +2,11 @@ package console
 
 import (
 	"errors"
-	"fmt"
 	"net/url"
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/message"
@@ -14,7 +14,7 @@ import (
 )
 
 func (v *visit) sendForm() {
-	v.render("send", "Messages", "Send a test message", data{"Body": v.r.PostForm.Get("body")})
+	v.render("send", "messages", phrase.Of("Send a test message"), data{"body": v.r.PostForm.Get("body")})
 }
 
 func (v *visit) askSend() {
@@ -24,10 +24,10 @@ func (v *visit) askSend() {
 		return
 	}
 	_, err := v.admin.Route(v.ctx(), m.Topic) // the send reports any other error
-	v.ask("ask send", "Messages", change{
-		Question: "Send this message to " + m.Topic + "?", Button: "Send", Back: "messages?topic=" + url.QueryEscape(m.Topic),
-		run: func(v *visit) (string, error) { return v.send(m) },
-	}, data{"M": m, "NewTopic": errors.Is(err, admin.ErrNotFound)})
+	v.ask("ask send", "messages", change{
+		Question: phrase.Of("Send this message to %s?", m.Topic), Button: phrase.Of("Send"), Back: "messages?topic=" + url.QueryEscape(m.Topic),
+		run: func(v *visit) (phrase.Phrase, error) { return v.send(m) },
+	}, data{"Properties": propertiesOf(m), "Body": string(m.Body), "NewTopic": errors.Is(err, admin.ErrNotFound)})
 }
 
 // typedMessage returns the message in the form, and fails the visit if it is invalid.
@@ -66,13 +66,13 @@ func (v *visit) typedMessage() *message.Message {
 	return m
 }
 
-func (v *visit) send(m *message.Message) (done string, err error) {
+func (v *visit) send(m *message.Message) (done phrase.Phrase, err error) {
 	sent, err := v.admin.Send(v.ctx(), m)
 	if err != nil {
-		return "", err
+		return done, err
 	}
 	if sent.Status != client.SendOK {
-		err = fmt.Errorf("the message is stored but not confirmed: %v", sent.Status)
+		err = phrase.Errorf("the message is stored but not confirmed: %v", sent.Status)
 	}
-	return fmt.Sprintf("Sent to %s on %s, with the id %s.", m.Topic, sent.Queue.BrokerName, sent.MsgID), err
+	return phrase.Of("Sent to %s on %s, with the id %s.", m.Topic, sent.Queue.BrokerName, sent.MsgID), err
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -29,8 +30,14 @@ func contentsOf(queues []admin.Queue) contents {
 }
 
 type topicRow struct {
-	admin.Topic
-	Contents contents
+	Name     string   `json:"topic"`
+	Perm     int32    `json:"perm"`
+	Brokers  []string `json:"brokers"`
+	Queues   int      `json:"queues"`
+	Messages int64    `json:"messages"` // -1: unknown
+	Newest   int64    `json:"lastTimestamp"`
+
+	on []admin.Broker
 }
 
 func (v *visit) topics() {
@@ -39,13 +46,35 @@ func (v *visit) topics() {
 	if v.Field("all") == "" {
 		topics = slices.DeleteFunc(topics, isInternal)
 	}
-	topics, pages := pageOf(v, matching(v, topics, func(t admin.Topic) string { return t.Name }))
-	rows, err := admin.Gather(topics, func(t admin.Topic) ([]topicRow, error) {
-		queues, err := admin.Gather(t.Brokers, func(b admin.Broker) ([]admin.Queue, error) { return v.admin.QueuesAt(v.ctx(), b.Addr, t.Name) })
-		return []topicRow{{t, contentsOf(queues)}}, err
-	})
-	v.note(err)
-	v.render("topics", "Topics", "Topics", data{"Rows": rows, "Pages": pages})
+	topics = matching(v, topics, func(t admin.Topic) string { return t.Name })
+	rows := make([]topicRow, len(topics))
+	for i, t := range topics {
+		rows[i] = topicRow{Name: t.Name, Perm: t.Perm, Queues: t.ReadQueues, on: t.Brokers}
+		for _, b := range t.Brokers {
+			rows[i].Brokers = append(rows[i].Brokers, b.Name)
+		}
+	}
+	v.render("topics", "topics", phrase.Of("Topics"), data{"Topics": lazyTableOf(v, "", rows, v.countContents, "messages", "lastTimestamp")})
+}
+
+func (v *visit) countContents(rows []topicRow) {
+	v.note(eachRow(rows, func(row *topicRow) error {
+		queues, err := admin.Gather(row.on, func(b admin.Broker) ([]admin.Queue, error) { return v.admin.QueuesAt(v.ctx(), b.Addr, row.Name) })
+		c := contentsOf(queues)
+		row.Messages, row.Newest = c.Messages, c.Newest
+		if c.Queues == 0 {
+			row.Messages = -1
+		}
+		return err
+	}))
+}
+
+type topicQueueRow struct {
+	admin.QueueRef
+	MinOffset int64 `json:"minOffset"`
+	MaxOffset int64 `json:"maxOffset"`
+	Messages  int64 `json:"messages"`
+	Newest    int64 `json:"lastTimestamp"`
 }
 
 func (v *visit) topic() {
@@ -57,8 +86,14 @@ func (v *visit) topic() {
 	}
 	groups, err := v.admin.TopicProgress(v.ctx(), name)
 	v.note(err)
-	rows, pages := pageOf(v, queues)
-	v.render("topic", "Topics", name, data{"Contents": contentsOf(queues), "Groups": v.groupRows(groups), "Rows": rows, "Pages": pages})
+	var rows []topicQueueRow
+	for _, q := range queues {
+		rows = append(rows, topicQueueRow{q.QueueRef, q.MinOffset, q.MaxOffset, q.MaxOffset - q.MinOffset, q.LastTimestamp})
+	}
+	c := contentsOf(queues)
+	v.render("topic", "topics", phrase.Verbatim(name), data{
+		"Name": name, "Messages": c.Messages, "LastTimestamp": c.Newest, "Groups": v.groupTable("groups", groups), "Queues": tableOf(v, "", rows),
+	})
 }
 
 // queues returns the queues of a topic that the visit needs, unless it has failed.

@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -65,7 +66,7 @@ func (u Users) identify(w http.ResponseWriter, r *http.Request) (user, bool) {
 		u.Refused(r, "the request has no name and password")
 	}
 	w.Header().Set("WWW-Authenticate", `Basic realm="Gantry", charset="UTF-8"`)
-	http.Error(w, "This port needs a user and a password.", http.StatusUnauthorized)
+	turnAway(w, r, http.StatusUnauthorized, phrase.Of("This port needs a user and a password."))
 	return user{}, false
 }
 

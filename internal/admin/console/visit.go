@@ -1,21 +1,19 @@
 package console
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"html/template"
 	"net/http"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/remoting"
@@ -24,6 +22,8 @@ import (
 const (
 	maxForm     = 1 << 20 // bytes
 	maxProblems = 5       // on one page
+
+	maxProblemLength = 400 // characters
 )
 
 // A visit is one request for a page. Templates get it as V.
@@ -34,8 +34,10 @@ type visit struct {
 	user  user
 	admin *admin.Admin
 
-	status   int      // of the first failure; 0: none
-	Problems []string // shown above the page
+	language *language
+
+	status   int             // of the first failure; 0: none
+	Problems []phrase.Phrase // shown above the page
 }
 
 // serve returns the handler of a page.
@@ -45,7 +47,7 @@ func (c *Console) serve(page func(*visit), holds weight) http.HandlerFunc {
 		if !ok {
 			return
 		}
-		v := &visit{c: c, w: w, r: r, user: u}
+		v := &visit{c: c, w: w, r: r, user: u, language: chooseLanguage(w, r)}
 		r.Body = http.MaxBytesReader(w, r.Body, maxForm)
 		if err := r.ParseForm(); err != nil {
 			v.refuse(invalidf("The request cannot be read: %v. In an address, write %% as %%25; a form may have %d KiB.", err, maxForm>>10))
@@ -112,25 +114,37 @@ func (v *visit) time(name string) time.Time {
 }
 
 // With returns the address of this page with some parameters changed, given as name
-// and value in turn.
+// and value in turn. The value "" removes a parameter.
 func (v *visit) With(pairs ...any) string {
 	q := v.r.URL.Query()
+	q.Del(languageKey) // the cookie has it
 	for pair := range slices.Chunk(pairs, 2) {
-		q.Set(fmt.Sprint(pair[0]), fmt.Sprint(pair[1]))
+		name, value := fmt.Sprint(pair[0]), fmt.Sprint(pair[1])
+		q.Del(name)
+		if value != "" {
+			q.Set(name, value)
+		}
 	}
 	return "?" + q.Encode()
 }
 
+// Posted reports whether the page is the response to a form, so that no link leads to it.
+func (v *visit) Posted() bool { return v.r.Method == http.MethodPost }
+
 // A refusal is an error of the visitor.
 type refusal struct {
 	status int
-	text   string
+	error
 }
 
-func (e refusal) Error() string { return e.text }
+func (e refusal) Unwrap() error { return e.error }
+
+func refusef(status int, format string, args ...any) error {
+	return refusal{status, phrase.Errorf(format, args...)}
+}
 
 func invalidf(format string, args ...any) error {
-	return refusal{http.StatusBadRequest, fmt.Sprintf(format, args...)}
+	return refusef(http.StatusBadRequest, format, args...)
 }
 
 func statusOf(err error) int {
@@ -151,8 +165,13 @@ func (v *visit) note(err error) bool {
 		return true
 	}
 	for line := range strings.SplitSeq(err.Error(), "\n") {
-		if line = shorten(line, 400); len(v.Problems) < maxProblems && !slices.Contains(v.Problems, line) {
-			v.Problems = append(v.Problems, line)
+		problem := phrase.Verbatim(shorten(line, maxProblemLength)) // what servers say stays English
+		if own, ok := errors.AsType[*phrase.Error](err); ok && own.Error() == problem.String() {
+			problem = own.Phrase
+		}
+		shown := slices.ContainsFunc(v.Problems, func(p phrase.Phrase) bool { return p.String() == problem.String() })
+		if !shown && len(v.Problems) < maxProblems {
+			v.Problems = append(v.Problems, problem)
 		}
 	}
 	return admin.Partial(err)
@@ -176,40 +195,6 @@ func (v *visit) fail(err error) {
 
 // OK reports whether the visit has not failed.
 func (v *visit) OK() bool { return v.status == 0 }
-
-// refuse answers with a page that has nothing but the problems and err, which may be nil.
-func (v *visit) refuse(err error) {
-	v.fail(err)
-	v.render("refused", "", http.StatusText(v.status), data{})
-}
-
-// data is what a template shows.
-type data map[string]any
-
-// templates are parsed on first use, which keeps them out of the server's start.
-var templates = sync.OnceValue(func() *template.Template {
-	return template.Must(template.New("").Funcs(formats).ParseFS(files, "pages/*.html"))
-})
-
-var sections = []struct{ Name, Link string }{
-	{"Overview", "./"}, {"Topics", "topics"}, {"Groups", "groups"}, {"Clients", "clients"}, {"Messages", "messages"}, {"Dead letters", "dead-letters"},
-}
-
-// render answers with a template inside the frame of all pages.
-func (v *visit) render(name, section, title string, d data) {
-	d["V"], d["Sections"], d["Section"], d["Title"], d["Now"] = v, sections, section, title, time.Now()
-	d["User"], d["Version"], d["ReadOnly"] = v.user.name, v.c.opts.Version, v.c.opts.ReadOnly
-	var page bytes.Buffer
-	for _, part := range []string{"top", name, "bottom"} {
-		if err := templates().ExecuteTemplate(&page, part, d); err != nil {
-			http.Error(v.w, err.Error(), http.StatusInternalServerError)
-			return
-		}
-	}
-	v.w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	v.w.WriteHeader(cmp.Or(v.status, http.StatusOK))
-	_, _ = page.WriteTo(v.w) // the visitor may have left
-}
 
 // keepWriting moves the server's write deadline for work that is still progressing.
 func (v *visit) keepWriting() {

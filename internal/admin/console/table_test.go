@@ -6,7 +6,11 @@ import (
 	"testing"
 )
 
-func TestPageOf(t *testing.T) {
+func TestPaging(t *testing.T) {
+	type pager struct {
+		first, last, total int
+		previous, next     string
+	}
 	for _, tc := range []struct {
 		rows, page int
 		want       pager
@@ -18,8 +22,9 @@ func TestPageOf(t *testing.T) {
 	} {
 		v := &visit{r: httptest.NewRequest("GET", fmt.Sprint("/?q=x&page=", tc.page), nil)}
 		must(0, v.r.ParseForm())
-		if rows, got := pageOf(v, make([]int, tc.rows)); got != tc.want || len(rows) != got.Last-got.First+1 {
-			t.Errorf("page %d of %d rows: %d rows, %+v", tc.page, tc.rows, len(rows), got)
+		got := tableOf(v, "", make([]pair, tc.rows))
+		if (pager{got.First, got.Last, got.Total, got.Previous, got.Next}) != tc.want || len(got.Rows) != got.Last-got.First+1 {
+			t.Errorf("page %d of %d rows: %d rows, %+v", tc.page, tc.rows, len(got.Rows), got)
 		}
 	}
 }
