@@ -147,8 +147,34 @@ func TestOnlyChangedOffsetsAreCopied(t *testing.T) {
 	if got, ok := o.ChangedSince(copied); !ok || !cmp.Equal(got, OffsetTable{"T@G": {0: 2, 1: 7}}) {
 		t.Errorf("changed are %v, %v", got, ok)
 	}
-	o.DeleteGroup("%LMQ%g")
-	if _, ok := o.ChangedSince(copied); ok {
-		t.Error("a deletion goes unnoticed")
+}
+
+func TestDeletedOffsetsAreCopiedAsChanges(t *testing.T) {
+	master, slave := openOffsets(t, memfs.New()), openOffsets(t, memfs.New())
+	for _, topic := range []string{"%LMQ%gone", "%LMQ%again", "%LMQ%forgotten", "%LMQ%kept", "T"} {
+		master.Commit("G", topic, 0, 5)
+	}
+	master.Commit("G", "T", 1, 5)
+	slave.Replace(master.Table().OffsetTable)
+	copied := master.Changes()
+	master.DeleteTopics([]string{"%LMQ%gone", "%LMQ%again"})
+	master.Commit("G", "%LMQ%again", 0, 1)
+	master.Forget("G", "%LMQ%forgotten", 0)
+	master.Forget("G", "T", 0)
+	changed, ok := master.ChangedSince(copied)
+	slave.ReplaceSome(changed)
+	if diff := cmp.Diff(master.Table().OffsetTable, slave.Table().OffsetTable); !ok || len(changed) != 4 || diff != "" {
+		t.Fatalf("changed are %v, %v; the tables differ in %s", changed, ok, diff)
+	}
+
+	for range maxDeletions {
+		master.Commit("G", "%LMQ%gone", 0, 5)
+		master.DeleteTopic("%LMQ%gone")
+	}
+	if _, ok := master.ChangedSince(copied); ok {
+		t.Error("a deletion that is no longer remembered goes unnoticed")
+	}
+	if changed, ok := master.ChangedSince(master.Changes() - 1); !ok || len(changed) != 1 {
+		t.Errorf("the last change is %v, %v", changed, ok)
 	}
 }

@@ -172,6 +172,9 @@ func (o *Offsets) replacePair(p pair, queues map[int32]int64) {
 	s := o.shard(p)
 	s.Lock()
 	defer s.Unlock()
+	if len(queues) == 0 {
+		o.deleteLocked(s, p)
+	}
 	if g := s.pairs[p]; g != nil {
 		o.resets.Add(-int64(len(g.resets)))
 		g.resets = nil

@@ -66,8 +66,10 @@ func (p pair) cost() int64 { return int64(len(p.topic) + len(p.group) + pairCost
 type offsetShard struct {
 	sync.RWMutex
 	pairs map[pair]*groupOffsets
-	// These are Offsets.Changes after the last change and after the last deletion of an offset.
-	changedAt, deletedAt uint64
+	// deleted has the latest deletions of pairs, oldest first.
+	deleted []deletion
+	// These are Offsets.Changes after the last change, and after the last deletion that deleted lacks.
+	changedAt, forgottenAt uint64
 }
 
 // groupOffsets are the offsets of a group in one topic, guarded by its shard's
@@ -209,10 +211,10 @@ func (o *Offsets) Forget(group, topic string, queueID int32) {
 	g.queues = slices.Delete(g.queues, i, i+1)
 	o.size.Add(-queueCost)
 	if len(g.queues) == 0 {
-		delete(s.pairs, p)
-		o.size.Add(-p.cost())
+		o.deleteLocked(s, p)
+	} else {
+		o.changedLocked(s, g)
 	}
-	s.deletedAt = o.file.changes.Add(1)
 }
 
 // Query returns where a group goes on in a queue: the target of a pending
@@ -409,7 +411,7 @@ func (o *Offsets) deleteLocked(s *offsetShard, p pair) bool {
 	delete(s.pairs, p)
 	o.size.Add(-p.cost() - g.cost())
 	o.resets.Add(-int64(len(g.resets)))
-	s.deletedAt = o.file.changes.Add(1)
+	o.deletedLocked(s, p)
 	return true
 }
 
