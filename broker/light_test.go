@@ -55,8 +55,12 @@ func TestPopOfAnLMQ(t *testing.T) {
 			r.Send("T", 1, "m", message.PropInnerMultiDispatch, queue)
 			h := PopHeader(queue, 32)
 			h.InvisibleTime, h.PollTime, h.BornTime = 1000, 3000, 0
+			topics := r.b.topics.Len()
 			r.Pop(h)
 			got := r.Pop(h)
+			if r.b.topics.Len() != topics {
+				t.Errorf("%s: the table of topics has grown", queue)
+			}
 			if len(got) != 1 || Records(t, got[0].Record)[0].ReconsumeTimes != 1 {
 				t.Fatalf("%s: redelivered %v", queue, got)
 			}

@@ -97,7 +97,7 @@ func (b *Broker) admitPop(req *PopRequest) (*pop.Request, error) {
 	if req.QueueID >= topic.ReadQueueNums {
 		return nil, errorf(ErrInvalid, "queueId[%d] is illegal, topic:[%s] topicConfig.readQueueNums:[%d]", req.QueueID, req.Topic, topic.ReadQueueNums)
 	}
-	if n := len(message.RetryPrefix) + len(req.Group) + 1 + len(req.Topic); n > metadata.MaxRetryTopicLength && !b.isLight(req.Topic) {
+	if n := len(message.RetryPrefix) + len(req.Group) + 1 + len(req.Topic); n > metadata.MaxRetryTopicLength && !b.isLight(req.Topic) && !b.isLight(req.Group) {
 		return nil, errorf(ErrInvalid, "the retry topic of this group and topic would have a name of %d bytes, the limit is %d", n, metadata.MaxRetryTopicLength)
 	}
 	r := &pop.Request{

@@ -146,16 +146,16 @@ func (g *groupTopic) writeCheckPoint(k *checkPoint, rec *reviveRecord, due int64
 	return nil
 }
 
-// rewriteAsTimer writes k again as a timer, with a bit for each message that is no longer in
-// flight. Recovery then no longer needs k's earlier records in the revive queue.
-func (g *groupTopic) rewriteAsTimer(k *checkPoint) error {
+// rewrite is writeCheckPoint for an open checkpoint, with a bit for each message that is no longer
+// in flight. Recovery then no longer needs k's earlier records in the revive queue.
+func (g *groupTopic) rewrite(k *checkPoint, due int64) error {
 	rec := k.record()
 	for i, d := range k.distances {
 		if k.queue.inFlight[k.Start+d] != k {
 			rec.AckedBits |= 1 << i
 		}
 	}
-	return g.writeCheckPoint(k, &rec, k.visibleAt()-checkPointLead)
+	return g.writeCheckPoint(k, &rec, due)
 }
 
 // takeOver ends the earlier checkpoints' part in the messages of k, with one ack for each of them.

@@ -21,6 +21,9 @@ const (
 	idleOrder       = 24 * 60 * 60 * 1000
 )
 
+// maxOverdueLag is how many revive records an overdue checkpoint may add to what recovery reads.
+const maxOverdueLag = 10_000
+
 // Compact compacts the revive log, which shortens what the next Start has to read. It rewrites open
 // checkpoints as timers, saves the ordered pops, and moves the revive group's offsets past the
 // records that are no longer needed. It deletes no record. It also drops the state of idle groups.
@@ -38,10 +41,16 @@ func (t *Tracker) Compact() error {
 		_, ends[q] = t.queueRange(q.topic, q.id)
 		needed[q] = ends[q]
 	}
+	// Rewriting an overdue checkpoint adds to the lag of the others, so the limit grows with their number.
+	maxLag := message.QueueOffset(maxOverdueLag + 4*t.wereOpen)
+	t.wereOpen = 0
 	t.each(func(g *groupTopic) {
-		g.watchClock()
+		if now := g.watchClock(); len(g.open) > 0 && g.awaitsOnlyPops() {
+			g.redeliverDue(now)
+		}
+		t.wereOpen += len(g.open)
 		for _, k := range g.open {
-			g.advanceNeededFrom(k, ends[k.revive])
+			g.advanceNeededFrom(k, ends[k.revive], maxLag)
 			needed[k.revive] = min(needed[k.revive], k.neededFrom)
 		}
 		g.rewriteOrders()
@@ -60,13 +69,18 @@ func (t *Tracker) Compact() error {
 // that queue. A direct checkpoint is rewritten as a timer, and a pending timer can only be
 // delivered at or after end. A checkpoint that is nearly due is left alone: its timer may already
 // lie in the queue before end, where recovery would no longer find it.
-func (g *groupTopic) advanceNeededFrom(k *checkPoint, end message.QueueOffset) {
+//
+// An overdue checkpoint, whose messages are offered in place, may stay open for days. It is written
+// to the queue again when it lags by more than maxLag records.
+func (g *groupTopic) advanceNeededFrom(k *checkPoint, end, maxLag message.QueueOffset) {
 	switch {
+	case end-k.neededFrom > maxLag && k.queue.offered[k.unacked()[0]]:
+		_ = g.rewrite(k, 0) // after a failure neededFrom stays, which is safe
 	case k.wasNearlyDue || k.visibleAt()-g.tracker.env.Now() <= nearlyDue:
 	case k.isTimer:
 		k.neededFrom = end
 	default:
-		_ = g.rewriteAsTimer(k) // after a failure neededFrom stays, which is safe
+		_ = g.rewrite(k, k.visibleAt()-checkPointLead)
 	}
 }
 

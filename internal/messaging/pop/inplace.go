@@ -1,32 +1,40 @@
 package pop
 
 import (
-	"maps"
 	"math"
-	"slices"
 
-	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
 
-// A retry topic has a longer name than its topic, so the copy of a message that nearly fills a log
-// file does not fit in one. Such a message is redelivered in place: it stays in flight under its
-// expired checkpoint until a pop of its queue moves it to a new one. The checkpoint counts the
+// A message that is redelivered in place is not copied to a retry topic. It stays in flight under
+// its expired checkpoint until a pop of its queue moves it to a new one. The checkpoint counts the
 // deliveries, because the record cannot. Recovery needs nothing else: it restores the expired
-// checkpoint, and the copy is rejected again.
+// checkpoint, and the message is offered again.
+//
+// That applies to all messages of an LMQ or of a group for LMQs, whose retry topics would fill the
+// table of topics. It also applies to a message that nearly fills a log file: a retry topic has a
+// longer name than its topic, so the copy does not fit in one.
 
-// canHaveRetryTopic is false for an LMQ whose name is too long for that, or has characters that
-// no topic may have. All its messages are redelivered in place.
-func (g *groupTopic) canHaveRetryTopic() bool {
-	return !message.IsLight(g.topic) || metadata.ValidTopic(g.topics[popwire.RetriedV1]) == nil
-}
+// isLight reports whether all messages of g are redelivered in place.
+func (k groupTopicKey) isLight() bool { return message.IsLight(k.topic) || message.IsLight(k.group) }
 
-// isAbandoned reports whether all messages in flight of such an LMQ wait for the next pop. They
+// isAbandoned reports whether all messages in flight of an LMQ wait for the next pop. They
 // expire as unread messages do: a device that never returns must not stop retention.
 func (g *groupTopic) isAbandoned(q *queue) bool {
-	return len(q.offered) == len(q.inFlight) && !g.canHaveRetryTopic()
+	return len(q.offered) == len(q.inFlight) && g.isLight()
+}
+
+// awaitsOnlyPops reports whether all queues are abandoned. Such a groupTopic needs no alarm;
+// Compact notices when its messages expire.
+func (g *groupTopic) awaitsOnlyPops() bool {
+	for _, q := range g.queues {
+		if !g.isAbandoned(q) {
+			return false
+		}
+	}
+	return true
 }
 
 // offerInPlace lets the next pop of its queue take a message that is in flight.
@@ -38,68 +46,107 @@ func (g *groupTopic) offerInPlace(q *queue, off message.QueueOffset) {
 	g.tracker.polls.wakeGroup(g.group, q.topic, q.id)
 }
 
-// readOffered returns the first message of a queue that is offered in place, with its deliveries
-// counted. The record is nil if the message has expired or is damaged.
-func (g *groupTopic) readOffered(q *queue, room store.Room) (off message.QueueOffset, record []byte, err error) {
-	off = slices.Min(slices.Collect(maps.Keys(q.offered)))
-	if record, err = g.readRecord(q, off, room); record == nil {
-		return off, nil, err
+func (q *queue) firstOffered() message.QueueOffset {
+	first := message.QueueOffset(math.MaxInt64)
+	for off := range q.offered {
+		first = min(first, off)
+	}
+	return first
+}
+
+// readOffered returns a message that is offered in place, with its deliveries counted. The record
+// is nil if the message has expired or is damaged.
+func (g *groupTopic) readOffered(q *queue, off message.QueueOffset, room store.Room) ([]byte, error) {
+	record, err := g.readRecord(q, off, room)
+	if record == nil {
+		return nil, err
 	}
 	m, err := message.Decode(record)
 	if err != nil {
-		return off, nil, err
+		return nil, err
 	}
 	earlier := int64(max(m.ReconsumeTimes, 0)) + int64(q.inFlight[off].repeats)
 	m.ReconsumeTimes = q.inFlight[off].countAttempt(int32(min(earlier, math.MaxInt32)))
 	encoder := message.Encoder{MaxMessageSize: len(record)}
 	counted, err := encoder.Append(nil, &m.Message)
 	if err != nil { // the message matters more than its count
-		return off, record, nil
+		return record, nil
 	}
 	message.Patch(counted, m.QueueOffset, m.PhysicalOffset, m.StoreTimestamp)
-	return off, counted, nil
+	return counted, nil
 }
 
-// popInPlace delivers one offered message. The pop takes nothing else from that queue, because a
-// response has one first offset for each queue.
+// popInPlace delivers offered messages of a queue, oldest first. The pop takes nothing else from
+// that queue, because a response has one first offset for each queue.
 func (r *popCall) popInPlace(q *queue) error {
 	from, _ := r.committed(q)
 	r.countRest(q, from)
-	off, record, err := r.readOffered(q, r)
-	if err != nil {
-		if r.req.Memory.Denied() { // the pop waits for memory and reads again
-			return nil
-		}
-		return err
-	}
-	old := q.inFlight[off]
-	if record == nil {
-		r.res.Skipped = true
-		return r.acknowledge(old, off)
-	}
-	if len(r.res.Messages) == 0 {
-		r.res.Time = max(r.tracker.env.Now(), r.minPopTime, old.Time+1)
-	}
-	if r.res.Time <= old.Time { // recovery takes the checkpoint with the later time
-		r.res.Rest++
+	defer func() { r.res.Rest += int64(len(q.offered)) }()
+	if r.remaining() <= 0 {
 		return nil
 	}
-	if err := r.noteShortened(old, off); err != nil {
+	taken, err := r.readOfferedBatch(q)
+	if len(taken) == 0 {
 		return err
 	}
-	k := r.newCheckPoint(q, off, r.res.Time, r.req.Invisible.Milliseconds())
-	k.distances, k.repeats = []message.QueueOffset{0}, old.countAttempt(old.repeats)
+	first := taken[0].QueueOffset
+	k := r.newCheckPoint(q, first, 0, r.req.Invisible.Milliseconds())
+	k.repeats = q.inFlight[first].nextRepeats()
+	after := r.minPopTime // recovery takes the checkpoint with the later time
+	for _, rec := range taken {
+		k.distances, after = append(k.distances, rec.QueueOffset-first), max(after, q.inFlight[rec.QueueOffset].Time+1)
+	}
+	if len(r.res.Messages) == 0 {
+		r.res.Time = max(r.tracker.env.Now(), after)
+	}
+	k.Time = r.res.Time
+	if k.Time < after {
+		return nil
+	}
+	for _, rec := range taken {
+		if err := r.noteShortened(q.inFlight[rec.QueueOffset], rec.QueueOffset); err != nil {
+			return err
+		}
+	}
 	if err := r.openCheckPoint(k, 0); err != nil {
 		return err
 	}
-	r.counts.Redelivered++
-	r.res.Rest += int64(len(q.offered))
-	r.add(popwire.Message{Record: record, Handle: k.handle(off)})
+	r.counts.Redelivered += int64(len(taken))
+	for _, rec := range taken {
+		r.add(popwire.Message{Record: rec.Bytes, Handle: k.handle(rec.QueueOffset), Unordered: r.req.Ordered})
+	}
 	return nil
 }
 
+func (k *checkPoint) nextRepeats() int32 { return k.countAttempt(k.repeats) }
+
+// readOfferedBatch reads the first offered message of a queue, and those of the following ones that
+// can share a checkpoint with it. It stops at one that is expired or damaged, and acknowledges that.
+func (r *popCall) readOfferedBatch(q *queue) (taken []store.Record, err error) {
+	defer func(before int) { r.bytes = before }(r.bytes) // Fits and remaining count the batch meanwhile
+	first := q.firstOffered()
+	repeats := q.inFlight[first].nextRepeats()
+	for off := first; off < first+popwire.MaxMessages && len(taken) < r.remaining(); off++ {
+		if !q.offered[off] || q.inFlight[off].nextRepeats() != repeats {
+			continue
+		}
+		record, err := r.readOffered(q, off, r)
+		switch {
+		case err != nil && r.req.Memory.Denied(): // the pop waits for memory and reads again
+			return taken, nil
+		case err != nil:
+			return taken, err
+		case record == nil:
+			r.res.Skipped = true
+			return taken, r.acknowledge(q.inFlight[off], off)
+		}
+		taken, r.bytes = append(taken, store.Record{QueueOffset: off, Bytes: record}), r.bytes+len(record)
+	}
+	return taken, nil
+}
+
 func (r *popCall) peekInPlace(q *queue) error {
-	_, record, err := r.readOffered(q, r)
+	record, err := r.readOffered(q, q.firstOffered(), r)
 	if err != nil && r.req.Memory.Denied() {
 		r.res.Rest++
 		return nil

@@ -137,17 +137,21 @@ func (g *groupTopic) unblock(q *queue) {
 	g.tracker.env.Unblocked(g.group, q.topic)
 }
 
+// popOrderedOrOffered is popOrdered for a group that may have popped unordered before. What is left
+// of that, in a retry queue or offered in place, is popped unordered.
+func (r *popCall) popOrderedOrOffered(q *queue) error {
+	if q.retry != popwire.NotRetried || len(q.offered) > 0 {
+		return r.pop(q)
+	}
+	return r.popOrdered(q)
+}
+
 // popOrdered delivers messages of one queue, unless the last ordered pop still blocks it.
 //
 // It starts at the first unacknowledged message and also redelivers acknowledged messages after
 // that one. If a consumer got 1, 2, 3 and acknowledged only 2, all three are delivered again;
 // otherwise 1 would take effect after 2.
-//
-// A retry queue holds messages from before the group became ordered, and is popped unordered.
 func (r *popCall) popOrdered(q *queue) error {
-	if q.retry != popwire.NotRetried {
-		return r.pop(q)
-	}
 	from, err := r.position(q)
 	last := r.lastOrdered(q)
 	if err != nil || last.blocks(r.req.Attempt, max(r.res.Time, r.lastRequest)) {

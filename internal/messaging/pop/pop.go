@@ -74,7 +74,7 @@ func (t *Tracker) Pop(req *Request) (popwire.Result, error) {
 		return popwire.Result{}, err
 	}
 	if req.Ordered {
-		return t.readHoldingLock(req, (*popCall).popOrdered)
+		return t.readHoldingLock(req, (*popCall).popOrderedOrOffered)
 	}
 	return t.read(req, (*popCall).pop)
 }
@@ -233,7 +233,7 @@ func (r *popCall) pop(q *queue) error {
 	if r.isOutdated() {
 		return errOutdated
 	}
-	if len(q.offered) > 0 && r.remaining() > 0 {
+	if len(q.offered) > 0 {
 		return r.popInPlace(q)
 	}
 	from, err := r.position(q)
@@ -272,7 +272,7 @@ func (r *popCall) pop(q *queue) error {
 }
 
 func (r *popCall) peek(q *queue) error {
-	if len(q.offered) > 0 && r.remaining() > 0 && !r.req.Ordered {
+	if len(q.offered) > 0 && r.remaining() > 0 {
 		return r.peekInPlace(q)
 	}
 	q.full = len(q.inFlight) >= r.req.MaxInFlight

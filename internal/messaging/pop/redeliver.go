@@ -52,7 +52,7 @@ func (g *groupTopic) onAlarm() {
 	g.alarmAt = 0
 	now := g.watchClock()
 	g.redeliverDue(now)
-	if len(g.open) > 0 {
+	if len(g.open) > 0 && !g.awaitsOnlyPops() {
 		g.setAlarm(g.open[0].due)
 	}
 	for _, q := range g.queues {
@@ -86,7 +86,7 @@ func (g *groupTopic) redeliver(k *checkPoint) error {
 	first, _ := g.tracker.queueRange(k.queue.topic, k.queue.id)
 	for _, off := range k.unacked() {
 		// An expired message is not offered. The attempt to copy it reports the loss, and the ack ends it.
-		if off >= first && (k.queue.offered[off] || !g.canHaveRetryTopic()) {
+		if off >= first && (k.queue.offered[off] || g.isLight()) {
 			g.offerInPlace(k.queue, off) // a pop that was woken earlier may have gone
 			continue
 		}

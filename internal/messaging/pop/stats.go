@@ -18,7 +18,7 @@ type Counts struct {
 // Counts returns the statistics of each group and topic that has popped messages, except LMQs.
 func (t *Tracker) Counts() (all []Counts) {
 	t.each(func(g *groupTopic) {
-		if g.latestPop != 0 && !message.IsLight(g.topic) && !message.IsLight(g.group) {
+		if g.latestPop != 0 && !g.isLight() {
 			g.counts.Group, g.counts.Topic = g.group, g.topic
 			all = append(all, g.counts)
 		}

@@ -72,11 +72,12 @@ type Tracker struct {
 	lockedReads   atomic.Int32 // calls that read the store under the lock of a groupTopic
 	largeCopy     sync.Mutex   // held while a large message is redelivered; taken after the lock of a groupTopic
 
-	// lifecycleMu serialises Start, Stop, Compact and KeepFrom, and guards the two fields below. It
+	// lifecycleMu serialises Start, Stop, Compact and KeepFrom, and guards the fields below. It
 	// is taken before the lock of a groupTopic.
 	lifecycleMu  sync.Mutex
 	reviveQueues []reviveQueue // all queues that may get revive records; nil while stopped
 	orderSaver   javajson.Saver
+	wereOpen     int // checkpoints, at the last Compact
 
 	mu          sync.RWMutex                  // guards groupTopics; taken after the lock of a groupTopic
 	groupTopics map[groupTopicKey]*groupTopic // nil while the tracker is stopped

@@ -51,7 +51,7 @@ func (r *Result) joinRecords(topic string) []byte {
 	for i := range r.Messages {
 		m := &r.Messages[i]
 		record := m.Record
-		if m.Handle.Retry != NotRetried || message.IsLight(topic) || mayHaveHandle(record) {
+		if m.Handle.Retry != NotRetried || m.Unordered || message.IsLight(topic) || mayHaveHandle(record) {
 			record, changed = m.withHandle(topic), true
 		}
 		records, size = append(records, record), size+len(record)
@@ -73,7 +73,8 @@ func appendEntry(b []byte, h Handle, beforeQueue string) []byte {
 // withHandle re-encodes the record with the popped topic and with its handle in the property
 // POP_CK. A retry needs both, because it is stored under the retry topic. So does a message whose
 // sender left an old handle in POP_CK, because clients prefer that property to Offsets. A message
-// of an LMQ needs the handle, because its record has the queue and offset of its own topic.
+// of an LMQ needs the handle, because its record has the queue and offset of its own topic. An
+// Unordered one needs it, because the header of the response describes an ordered pop.
 func (m *Message) withHandle(topic string) []byte {
 	if message.IsLight(topic) && len(topic) > maxRecordTopic {
 		topic = message.LightPrefix

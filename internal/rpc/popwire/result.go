@@ -44,6 +44,8 @@ type Message struct {
 	Handle  Handle
 	Repeats int32  // earlier deliveries by ordered pops
 	Lite    string // the lite topic from which a lite pop took it
+	// Unordered marks a message with a checkpoint that an ordered pop has redelivered in place.
+	Unordered bool
 }
 
 // Decode returns the message as a consumer of topic sees it: under that topic even if it is a
