@@ -116,6 +116,9 @@ const (
 	ReqRenewPop                         int32 = 60200 // from a gRPC server to a Gantry broker; not in RocketMQ
 	ReqEndPops                          int32 = 60201 // likewise
 	ReqCreateOnFirstUse                 int32 = 60202 // likewise
+	ReqListDelayed                      int32 = 60400 // from an administrator to a Gantry broker; not in RocketMQ
+	ReqListTransactions                 int32 = 60401 // likewise
+	ReqListInFlight                     int32 = 60402 // likewise
 	ReqPopMessage                       int32 = 200050
 	ReqAckMessage                       int32 = 200051
 	ReqPeekMessage                      int32 = 200052
@@ -379,6 +382,9 @@ var requestCodes = []CodeInfo{
 	{ReqRenewPop, "GANTRY_RENEW_POP", false},
 	{ReqEndPops, "GANTRY_END_POPS", false},
 	{ReqCreateOnFirstUse, "GANTRY_CREATE_ON_FIRST_USE", false},
+	{ReqListDelayed, "GANTRY_LIST_DELAYED", false},
+	{ReqListTransactions, "GANTRY_LIST_TRANSACTIONS", false},
+	{ReqListInFlight, "GANTRY_LIST_IN_FLIGHT", false},
 	{ReqPopMessage, "POP_MESSAGE", false},
 	{ReqAckMessage, "ACK_MESSAGE", false},
 	{ReqPeekMessage, "PEEK_MESSAGE", false},

@@ -83,6 +83,7 @@ func (s service) ReceiveMessage(req *pb.ReceiveMessageRequest, stream pb.Messagi
 func (s *Server) checkReceive(ctx context.Context, c call, req *pb.ReceiveMessageRequest) (_ *receive, err error) {
 	r := &receive{client: c.client, PopRequest: ops.PopRequest{QueueID: -1, FromEnd: true, MaxMessages: int(min(req.BatchSize, maxBatch)), AttemptID: req.GetAttemptId()}}
 	r.Borrower = &c.conn.borrower
+	r.Holder.ClientID = c.client.key.id
 	if r.Group, r.Topic, err = c.consumes(req.Group, req.MessageQueue.GetTopic()); err != nil {
 		return nil, err
 	}

@@ -90,6 +90,9 @@ func (a *API) Mux() *remoting.Mux {
 
 	handle(a.building(queryMemory, handler.WithHeader(a.queryMessage)), remoting.ReqQueryMessage)
 	handle(a.viewMessage, remoting.ReqViewMessageByID)
+	handle(listing(a, a.Ops.ListDelayed), remoting.ReqListDelayed)
+	handle(listing(a, a.Ops.ListTransactions), remoting.ReqListTransactions)
+	handle(listing(a, a.Ops.ListInFlight), remoting.ReqListInFlight)
 
 	handle(handler.WithHeader(a.createTopic), remoting.ReqUpdateAndCreateTopic)
 	handle(a.createOnFirstUse, remoting.ReqCreateOnFirstUse)

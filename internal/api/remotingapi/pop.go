@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/messaging/pop"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/settings"
@@ -75,6 +76,7 @@ func (a *API) popMessage(_ context.Context, c *remoting.Conn, cmd *remoting.Comm
 			Group: h.ConsumerGroup, Topic: h.Topic, QueueID: h.QueueID, MaxMessages: int(h.MaxMsgNums),
 			Invisible: fromMillis(h.InvisibleTime), Wait: wait, FromEnd: h.InitMode == initFromEnd,
 			ExpressionType: h.ExpType, Expression: h.Exp, Ordered: h.Order, AttemptID: h.AttemptID, Borrower: c.Borrower(),
+			Holder: pop.Holder{Addr: c.RemoteAddr()},
 		})
 		return popResponse(&h, &res, err), err != nil || len(res.Messages) > 0
 	}), nil

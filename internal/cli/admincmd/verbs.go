@@ -46,6 +46,7 @@ var sections = []struct {
 }{
 	{"Watching", watchVerbs},
 	{"Dead letters", deadLetterVerbs},
+	{"What waits", waitingVerbs},
 	{"Topics", slices.Concat(topicVerbs, staticTopicVerbs)},
 	{"Consumer groups", slices.Concat(groupVerbs, progressVerbs, offsetVerbs)},
 	{"Lite topics", liteVerbs},

@@ -136,6 +136,7 @@ type Broker struct {
 	pulls    base.Semaphore
 	backlogs backlogGate // entered before pulls is acquired
 	queries  base.Semaphore
+	listings base.Semaphore
 
 	// changing is held for reading while an administrator's change is made and saved.
 	changing sync.RWMutex
@@ -155,7 +156,7 @@ func New(env Env) *Broker {
 		env: env, start: time.Now(), memory: env.Store.Memory(),
 		uniqKeys: message.NewUniqKeys(env.StoreHost.Addr(), os.Getpid(), rand.Uint32(), time.Local),
 		pulls:    make(base.Semaphore, MaxPulls), backlogs: newBacklogGate(runtime.GOMAXPROCS(0)), queries: make(base.Semaphore, MaxQueries),
-		holds: newHolds(env.Store),
+		holds: newHolds(env.Store), listings: make(base.Semaphore, maxListings),
 	}
 	o := env.Store.Options()
 	b.timerPrecision, b.timerMaxDelay = o.TimerPrecision.Milliseconds(), o.TimerMaxDelay

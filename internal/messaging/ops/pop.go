@@ -41,6 +41,8 @@ type PopRequest struct {
 	AttemptID string
 	// Borrower is the consumer's connection, and may be nil.
 	Borrower *base.Borrower
+	// Holder is shown in the list of messages in flight.
+	Holder pop.Holder
 }
 
 // Pop delivers messages, and waits up to req.Wait if there are none. They are redelivered after
@@ -103,7 +105,7 @@ func (b *Broker) admitPop(req *PopRequest) (*pop.Request, error) {
 	r := &pop.Request{
 		Group: req.Group, Topic: req.Topic, QueueID: req.QueueID, Invisible: req.Invisible,
 		Max:     min(req.MaxMessages, max(settings.TransferCountInMemory.Of(cfg), 1)),
-		Ordered: req.Ordered, Attempt: req.AttemptID, MaxInFlight: maxInFlight,
+		Ordered: req.Ordered, Attempt: req.AttemptID, MaxInFlight: maxInFlight, Holder: req.Holder,
 		Memory: base.Allowance{Budget: b.env.Memory, Borrower: req.Borrower},
 	}
 	if settings.LimitPopInFlight.Of(cfg) {

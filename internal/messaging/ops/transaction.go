@@ -88,11 +88,13 @@ type half struct {
 	first       message.QueueOffset // of the original half message
 	offset      message.QueueOffset // of its latest copy
 	physical    message.PhysicalOffset
+	began       int64                 // ms: when the original was stored
 	stored      int64                 // ms: when its latest copy was stored, but not after the current time
 	due         int64                 // ms: when the next check is due
 	absentSince int64                 // ms: since when no producer has been connected; 0 if one is
 	group       unique.Handle[string] // of producers
 	topic       unique.Handle[string] // where a commit delivers it
+	checks      int32                 // how often a producer was asked
 	claimed     bool                  // a goroutine is ending, checking or copying it
 	// restored says that the message may already have been committed, so the log must be searched
 	// first. That is so after recovery, because a crash can fall between a commit and its op
@@ -177,7 +179,7 @@ func (t *transactions) track(m *message.Message, restored bool, put func() (stor
 	if !isStored(err) {
 		return err
 	}
-	h := &half{first: res.QueueOffset, group: groupOf(m), topic: realTopic(m), restored: restored}
+	h := &half{first: res.QueueOffset, began: res.StoreTimestamp, group: groupOf(m), topic: realTopic(m), restored: restored}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.openLocked(h)
@@ -239,6 +241,7 @@ func (t *transactions) putCopy(ctx context.Context, h *half, m *message.Message,
 	defer t.mu.Unlock()
 	t.unsynced = append(t.unsynced, newUnsyncedWrite(h.offset, res))
 	t.moveLocked(h, &res, due(res.StoreTimestamp))
+	h.checks = int32(checkTimes(m.Properties))
 	return res, nil
 }
 

@@ -172,12 +172,16 @@ func (r *txRecovery) applyHalf(m *message.Ext) {
 		return
 	}
 	if h == nil {
-		h = &half{first: first, group: groupOf(&m.Message), topic: realTopic(&m.Message), restored: true}
+		h = &half{first: first, group: groupOf(&m.Message), topic: realTopic(&m.Message), began: m.StoreTimestamp, restored: true}
+		if linked || isJavaCopy { // the original is not read, and may have expired
+			h.began = min(m.BornTimestamp, m.StoreTimestamp)
+		}
 		t.openLocked(h)
 		if !linked {
 			t.javaCopies.add(id, h)
 		}
 	}
+	h.checks = int32(checkTimes(m.Properties))
 	at := store.PutResult{QueueOffset: m.QueueOffset, PhysicalOffset: m.PhysicalOffset, StoreTimestamp: m.StoreTimestamp}
 	t.moveLocked(h, &at, t.due(&m.Message, m.StoreTimestamp))
 }

@@ -147,7 +147,7 @@ func (g *groupTopic) change(old *checkPoint, off message.QueueOffset, now, invis
 
 // continueDelivery gives k, which has its times, what old knows about the delivery of their messages.
 func (k *checkPoint) continueDelivery(old *checkPoint) {
-	k.since, k.repeats = cmp.Or(old.since, old.Time), old.repeats
+	k.since, k.repeats, k.holder = cmp.Or(old.since, old.Time), old.repeats, old.holder
 	if until := max(old.until, old.visibleAt()); until > k.visibleAt() {
 		k.until = until
 	}

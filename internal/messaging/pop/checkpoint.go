@@ -20,6 +20,7 @@ type checkPoint struct {
 	popID
 	queue      *queue
 	broker     string
+	holder     Holder
 	invisible  int64                 // ms
 	since      int64                 // see reviveRecord.Since
 	until      int64                 // see reviveRecord.Until

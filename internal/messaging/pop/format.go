@@ -199,4 +199,6 @@ type orderedPop struct {
 	End message.QueueOffset `json:"end,omitempty"`
 	// SuspendedBits is Gantry's too. It marks the messages whose next delivery is no new attempt.
 	SuspendedBits int64 `json:"suspended,omitempty"`
+
+	holder Holder
 }

@@ -91,7 +91,7 @@ func (r *popCall) popInPlace(q *queue) error {
 	}
 	first := taken[0].QueueOffset
 	k := r.newCheckPoint(q, first, 0, r.req.Invisible.Milliseconds())
-	k.repeats = q.inFlight[first].nextRepeats()
+	k.repeats, k.holder = q.inFlight[first].nextRepeats(), r.req.Holder
 	after := r.minPopTime // recovery takes the checkpoint with the later time
 	for _, rec := range taken {
 		k.distances, after = append(k.distances, rec.QueueOffset-first), max(after, q.inFlight[rec.QueueOffset].Time+1)

@@ -164,7 +164,7 @@ func (r *popCall) popOrdered(q *queue) error {
 	if len(records) == 0 {
 		return r.commit(q, next)
 	}
-	p := &orderedPop{Time: r.res.Time, Invisible: r.req.Invisible.Milliseconds(), Attempt: r.req.Attempt, End: next}
+	p := &orderedPop{Time: r.res.Time, Invisible: r.req.Invisible.Milliseconds(), Attempt: r.req.Attempt, End: next, holder: r.req.Holder}
 	for _, rec := range records {
 		p.append(rec.QueueOffset)
 	}

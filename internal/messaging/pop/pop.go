@@ -49,6 +49,7 @@ type Request struct {
 	Begin func(queueID int32) message.QueueOffset
 	// Memory borrows for the records. A queue whose next message it denies is skipped.
 	Memory base.Allowance
+	Holder Holder
 }
 
 // popCall is a Pop or Peek in progress. Its groupTopic is locked, except in getUnlocked and while
@@ -257,7 +258,7 @@ func (r *popCall) pop(q *queue) error {
 			r.res.Time = max(r.tracker.env.Now(), r.minPopTime)
 		}
 		k := r.newCheckPoint(q, records[0].QueueOffset, r.res.Time, r.req.Invisible.Milliseconds())
-		k.distances = make([]message.QueueOffset, len(records))
+		k.distances, k.holder = make([]message.QueueOffset, len(records)), r.req.Holder
 		for i, rec := range records {
 			k.distances[i] = rec.QueueOffset - k.Start
 		}

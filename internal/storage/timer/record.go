@@ -168,9 +168,14 @@ func (d *reader) read(at message.PhysicalOffset) (r record, ok bool, err error) 
 		}
 		err = fmt.Errorf("no record of %s with %s and %s: %w", message.TimerTopic, propSlot, message.PropRealTopic, base.ErrCorrupt)
 	}
-	if errors.Is(err, base.ErrCorrupt) || errors.Is(err, base.ErrNotFound) {
+	if isLost(err) {
 		d.env.Damage(fmt.Errorf("timer at %d lost: %w", at, err))
 		err = nil
 	}
 	return r, false, err
+}
+
+// isLost reports whether err says that a record is deleted or damaged.
+func isLost(err error) bool {
+	return errors.Is(err, base.ErrCorrupt) || errors.Is(err, base.ErrNotFound)
 }

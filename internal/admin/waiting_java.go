@@ -1,0 +1,188 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/rpc/waitwire"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+const (
+	// What is read of one system topic of a Java broker.
+	maxSystemMessages = 20_000
+	maxSystemBytes    = 64 << 20
+	// javaOpDelay is how long a Java broker may collect the ends of transactions before it stores
+	// them: transactionOpBatchInterval, and a second.
+	javaOpDelay = 4 * time.Second
+)
+
+// A systemReader reads queues of a system topic, within maxSystemMessages and maxSystemBytes.
+type systemReader struct {
+	a               *Admin
+	b               Broker
+	topic           string
+	messages, bytes int
+	cut             bool // the bounds have ended a read
+}
+
+// queue returns the part of a queue from an offset on.
+func (r *systemReader) queue(ctx context.Context, id int32, from int64) (Queue, error) {
+	q, err := r.a.QueueAt(ctx, QueueRef{r.topic, r.b.Name, id, r.b.Addr})
+	q.MinOffset = min(max(q.MinOffset, from), q.MaxOffset)
+	return q, err
+}
+
+// read visits the messages of q until visit returns false.
+func (r *systemReader) read(ctx context.Context, q Queue, visit func(*message.Ext) bool) error {
+	if r.cut {
+		return nil
+	}
+	return r.a.scan(ctx, q, Filter{}, func(m message.Ext) bool {
+		r.messages, r.bytes = r.messages+1, r.bytes+len(m.Body)
+		r.cut = r.messages > maxSystemMessages || r.bytes > maxSystemBytes
+		return !r.cut && visit(&m)
+	})
+}
+
+// readUnchecked visits the messages of a topic of transactions that the broker's checks have not passed.
+func (r *systemReader) readUnchecked(ctx context.Context, visit func(*message.Ext)) error {
+	at, err := AskHeader[remoting.OffsetResponse](ctx, r.a, r.b.Addr, remoting.ReqQueryConsumerOffset,
+		&remoting.QueryOffsetRequest{ConsumerGroup: metadata.TransactionGroup, Topic: r.topic})
+	if ignoreNotFound(err) != nil {
+		return err
+	}
+	q, err := r.queue(ctx, 0, at.Offset)
+	if err != nil {
+		return err
+	}
+	return r.read(ctx, q, func(m *message.Ext) bool {
+		visit(m)
+		return true
+	})
+}
+
+func (a *Admin) delayedOnJava(ctx context.Context, b Broker, q waitwire.Query) (waitwire.Delays, error) {
+	all, timersErr := a.timersOnJava(ctx, b, q)
+	offsets, err := a.Call(ctx, b.Addr, remoting.ReqGetAllDelayOffset, nil, nil)
+	if err != nil {
+		return all, err
+	}
+	var next remoting.DelayOffsets
+	config, err := a.Config(ctx, b.Addr, remoting.ReqGetBrokerConfig)
+	if err = cmp.Or(timersErr, err, badAnswer(b.Addr, remoting.ReqGetAllDelayOffset, remoting.DecodeBody(offsets.Body, &next))); err != nil {
+		return all, err
+	}
+	levels, err := message.ParseDelayLevels(config["messageDelayLevel"])
+	r := systemReader{a: a, b: b, topic: message.ScheduleTopic}
+	for level := 1; level <= levels.Max() && err == nil; level++ {
+		var queue Queue
+		if queue, err = r.queue(ctx, int32(level-1), next.OffsetTable[int32(level)]); err != nil {
+			break
+		}
+		var part waitwire.Delays
+		if n := queue.MaxOffset - queue.MinOffset; n > 0 && q.Topic == "" && q.Group == "" {
+			part.Total, part.Counts = n, []waitwire.DelayCount{{BrokerName: b.Name, Level: level, Count: n}}
+		}
+		err = r.read(ctx, queue, func(m *message.Ext) bool {
+			if d, ok := q.Delayed(b.Name, m, m.StoreTimestamp+levels.Delay(level)); ok {
+				part.Messages = append(part.Messages, d)
+			}
+			return len(part.Messages) < q.Limit()
+		})
+		all.Merge(part, q.Limit())
+	}
+	if r.cut {
+		all.Gaps = append(all.Gaps, gap(b, waitwire.GapSearchCut)...)
+	}
+	return all, err
+}
+
+// timersOnJava counts the timers of a broker. One of 4.x, or without the timer wheel, has none.
+func (a *Admin) timersOnJava(ctx context.Context, b Broker, q waitwire.Query) (all waitwire.Delays, err error) {
+	resp, err := a.Call(ctx, b.Addr, remoting.ReqGetTimerMetrics, nil, nil)
+	if HasCode(err, remoting.CodeRequestCodeNotSupported) || HasCode(err, remoting.CodeSystemError) {
+		return all, nil
+	} else if err != nil {
+		return all, err
+	}
+	var metrics struct {
+		TimingCount map[string]struct{ Count int64 }
+	}
+	err = json.Unmarshal(resp.Body, &metrics)
+	for topic, t := range metrics.TimingCount {
+		if t.Count > 0 && q.CoversDelayed(topic) && !metadata.IsReviveTopic(topic) {
+			all.Total, all.Gaps = all.Total+t.Count, gap(b, waitwire.GapTimers)
+			all.Counts = append(all.Counts, waitwire.DelayCount{BrokerName: b.Name, Topic: topic, Count: t.Count})
+		}
+	}
+	return all, badAnswer(b.Addr, remoting.ReqGetTimerMetrics, err)
+}
+
+// transactionsOnJava takes the half messages that no op message names for open. The op messages are
+// read last, so that a transaction which ends meanwhile does not look open.
+func (a *Admin) transactionsOnJava(ctx context.Context, b Broker, q waitwire.Query) (waitwire.Transactions, error) {
+	open := make(map[string]waitwire.Transaction) // by unique key and born time, which all copies share
+	idAt := make(map[string]string)               // by queue offset, as op messages write it
+	halves, ops := systemReader{a: a, b: b, topic: message.HalfTopic}, systemReader{a: a, b: b, topic: message.OpHalfTopic}
+	err := halves.readUnchecked(ctx, func(m *message.Ext) {
+		group, _ := m.Properties.Get(message.PropProducerGroup)
+		if topic := destination(m); q.Covers(group, topic) {
+			id := m.UniqKey() + "/" + strconv.FormatInt(m.BornTimestamp, 10)
+			idAt[strconv.FormatInt(int64(m.QueueOffset), 10)] = id
+			open[id] = waitwire.Transaction{
+				BrokerName: b.Name, Group: strings.Clone(group), Topic: strings.Clone(topic), Since: min(m.BornTimestamp, m.StoreTimestamp),
+				Checks: checksOf(m), Label: q.Label(m), At: int64(m.PhysicalOffset),
+			}
+		}
+	})
+	if err == nil && len(open) > 0 {
+		err = ops.readUnchecked(ctx, func(m *message.Ext) {
+			for offset := range strings.SplitSeq(string(m.Body), ",") {
+				delete(open, idAt[offset])
+			}
+		})
+	}
+	if err != nil || ops.cut {
+		return waitwire.Transactions{Gaps: gap(b, waitwire.GapTransactions)}, err
+	}
+	var gaps []waitwire.Gap
+	tally, settled := waitwire.NewTransactionTally(q.Limit()), time.Now().Add(-javaOpDelay).UnixMilli()
+	for _, t := range open {
+		if t.Since <= settled {
+			tally.Add(t)
+		} else {
+			gaps = gap(b, waitwire.GapYoung)
+		}
+	}
+	connected := make(map[string]bool)
+	all := tally.Result(func(t *waitwire.Transaction) {
+		if _, asked := connected[t.Group]; !asked {
+			listErr := a.Do(ctx, b.Addr, remoting.ReqGetProducerConnectionList, &remoting.ProducerGroupRequest{ProducerGroup: t.Group}, nil)
+			connected[t.Group] = listErr == nil
+			if !HasCode(listErr, remoting.CodeSystemError) { // the code for a group without members
+				err = errors.Join(err, listErr)
+			}
+		}
+		t.ProducerConnected = connected[t.Group]
+	})
+	all.Gaps = gaps
+	if halves.cut {
+		all.Gaps = append(all.Gaps, gap(b, waitwire.GapHalvesCut)...)
+	}
+	return all, err
+}
+
+// checksOf returns how often a producer was asked about a half message when this copy was stored.
+func checksOf(m *message.Ext) int32 {
+	text, _ := m.Properties.Get("TRANSACTION_CHECK_TIMES")
+	n, _ := strconv.ParseUint(text, 10, 31) // 0 for the original
+	return int32(n)
+}

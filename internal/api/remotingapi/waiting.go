@@ -1,0 +1,33 @@
+package remotingapi
+
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/waitwire"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// listingMemory covers two lists of waitwire.MaxMax entries, and their JSON.
+const listingMemory = 4 << 20
+
+// listing handles a request for what waits; see package waitwire.
+func listing[T any](a *API, list func(context.Context, waitwire.Query) (T, error)) remoting.Handler {
+	return func(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+		q, err := waitwire.ParseQuery(cmd)
+		if err != nil {
+			return nil, err
+		}
+		// list borrows for each record that it reads, so no loan may be held meanwhile.
+		found, err := list(ctx, q)
+		if err != nil {
+			return nil, err
+		}
+		return a.building(listingMemory, func(context.Context, *remoting.Conn, *remoting.Command) (_ *remoting.Command, err error) {
+			resp := handler.Success()
+			resp.Body, err = json.Marshal(found)
+			return resp, err
+		})(ctx, c, cmd)
+	}
+}

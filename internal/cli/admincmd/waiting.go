@@ -1,0 +1,135 @@
+package admincmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/rpc/waitwire"
+)
+
+var waitingVerbs = []verb{
+	{"delayed", "List the messages that wait for a timer or a delay level, the soonest first\nWith -g these are the retries of a group that pulls.", "-t Orders", listDelayed},
+	{"transactions", "List the transactions that are neither committed nor rolled back, the oldest first", "-g order-service --summary", listTransactions},
+	{"inFlight", "List the popped messages that are not acknowledged, the oldest first\nAn ordered message blocks its queue.", "-g Billing", listInFlight},
+}
+
+// waitingFlags declares the flags that the three verbs share.
+func (f flags) waitingFlags(groupUsage, summaryUsage string) (query func() waitwire.Query, summary *bool) {
+	topic, group := f.name("t,topic", "only this topic; keys are shown too"), f.name("g,group", groupUsage)
+	most := within[int32](f, "c,maxNum", waitwire.DefaultMax, 1, waitwire.MaxMax, "the number of lines")
+	return func() waitwire.Query { return waitwire.Query{Topic: *topic, Group: *group, Max: int(*most)} }, f.toggle("summary", summaryUsage)
+}
+
+// noteWaiting says what a list leaves out.
+func (s *session) noteWaiting(listed, total int64, gaps []waitwire.Gap) {
+	if listed < total {
+		s.env.Note("these are %d of %d messages; -t, -g and -c choose others", listed, total)
+	}
+	for _, g := range gaps {
+		s.env.Note("broker %q: %s", g.BrokerName, g.Reason)
+	}
+}
+
+// age formats the time since ms.
+func (s *session) age(ms int64) time.Duration {
+	return max(s.env.Now().Sub(time.UnixMilli(ms)), 0).Round(time.Second)
+}
+
+func idOf(l waitwire.Label) string { return cmp.Or(l.MsgID, l.OffsetMsgID, "-") }
+
+func listDelayed(f flags) action {
+	query, summary := f.waitingFlags("only the retries of this consumer group", "count the timers by topic, and the others by delay level")
+	return func(ctx context.Context, s *session) error {
+		all, err := s.Delayed(ctx, query())
+		if admin.Failed(err) {
+			return err
+		}
+		kind := func(level int) string {
+			if level == 0 {
+				return "timer"
+			}
+			return fmt.Sprint("level ", level)
+		}
+		t, listed := s.table("DUE", "TOPIC", "BROKER", "DELAY", "ID", "KEYS"), int64(0)
+		if *summary {
+			t = s.table("TOPIC", "BROKER", "DELAY", "COUNT")
+			for _, c := range all.Counts {
+				t.row(c, cmp.Or(c.Topic, "-"), c.BrokerName, kind(c.Level), c.Count)
+				listed += c.Count
+			}
+		} else {
+			for _, m := range all.Messages {
+				t.row(m, s.clock(m.Due, toSecond), m.Topic, m.BrokerName, kind(m.Level), idOf(m.Label), m.Keys)
+				listed++
+			}
+			if len(all.Messages) < query().Max { // the total includes recalled timers
+				listed = all.Total
+			}
+		}
+		t.print()
+		s.noteWaiting(listed, all.Total, all.Gaps)
+		return err
+	}
+}
+
+func listTransactions(f flags) action {
+	query, summary := f.waitingFlags("only this producer group", "a line for each producer group, topic and broker")
+	return func(ctx context.Context, s *session) error {
+		all, err := s.OpenTransactions(ctx, query())
+		if admin.Failed(err) {
+			return err
+		}
+		producer := map[bool]string{true: "connected", false: "none"}
+		t, listed := s.table("GROUP", "TOPIC", "BROKER", "AGE", "CHECKS", "PRODUCER", "ID", "KEYS"), int64(0)
+		if *summary {
+			t = s.table("GROUP", "TOPIC", "BROKER", "OPEN", "OLDEST", "MOST CHECKS", "PRODUCER")
+			for _, g := range all.Groups {
+				m := g.Oldest
+				t.row(g, m.Group, m.Topic, m.BrokerName, g.Count, s.age(m.Since), g.MostChecks, producer[m.ProducerConnected])
+				listed += g.Count
+			}
+		} else {
+			for _, m := range all.Messages {
+				t.row(m, m.Group, m.Topic, m.BrokerName, s.age(m.Since), m.Checks, producer[m.ProducerConnected], idOf(m.Label), m.Keys)
+				listed++
+			}
+		}
+		t.print()
+		s.noteWaiting(listed, all.Total, all.Gaps)
+		return err
+	}
+}
+
+func listInFlight(f flags) action {
+	query, summary := f.waitingFlags("only this consumer group", "a line for each queue, with its oldest message")
+	return func(ctx context.Context, s *session) error {
+		all, err := s.InFlight(ctx, query())
+		if admin.Failed(err) {
+			return err
+		}
+		headings := []string{"GROUP", "TOPIC", "BROKER", "QUEUE", "OFFSET", "AGE", "ATTEMPT", "BLOCKS", "CLIENT"}
+		cells := func(m waitwire.InFlight, more ...any) []any {
+			blocks := map[bool]string{true: "yes", false: "no"}[m.Ordered]
+			return append([]any{m.Group, cmp.Or(m.RetryTopic, m.Topic), m.BrokerName, m.QueueID, m.Offset, s.age(m.Since), m.Attempt, blocks, cmp.Or(m.ClientID, m.ClientAddr, "-")}, more...)
+		}
+		t, listed := s.table(append(headings, "REDELIVERY", "ID", "KEYS")...), int64(0)
+		if *summary {
+			t = s.table(append(headings, "IN FLIGHT", "BEHIND")...)
+			for _, q := range all.Queues {
+				t.row(q, cells(q.Oldest, q.Count, q.Behind)...)
+				listed += q.Count
+			}
+		} else {
+			for _, m := range all.Messages {
+				t.row(m, cells(m, s.clock(m.VisibleAt, toSecond), idOf(m.Label), m.Keys)...)
+				listed++
+			}
+		}
+		t.print()
+		s.noteWaiting(listed, all.Total, all.Gaps)
+		return err
+	}
+}

@@ -1,0 +1,203 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"runtime"
+
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/rpc/waitwire"
+	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
+)
+
+const (
+	// maxListings limits how many lists of what waits are made at a time.
+	maxListings = 2
+	// listingBytes is how much of the log one list may read. A record counts as leastRecordCost at least.
+	listingBytes    = 128 << 20
+	leastRecordCost = 2 << 10
+	// listingTurn is how many transactions a list examines before it lets sends have their lock.
+	listingTurn = 1024
+)
+
+// A listing reads the records for one list of what waits, within listingBytes.
+type listing struct {
+	b      *Broker
+	ctx    context.Context
+	broker string
+	query  waitwire.Query
+	left   int // bytes
+}
+
+// list waits for a turn and calls build.
+func list[T any](ctx context.Context, b *Broker, q waitwire.Query, build func(*listing) (T, error)) (none T, _ error) {
+	if !b.listings.Acquire(ctx.Done()) {
+		return none, ctx.Err()
+	}
+	defer b.listings.Release()
+	return build(&listing{b, ctx, settings.BrokerName.Of(b.env.Settings()), q, listingBytes})
+}
+
+func (l *listing) isSpent() bool { return l.left <= 0 || l.ctx.Err() != nil }
+
+// read returns a message without its body, or nil if it cannot be read or the listing is spent.
+func (l *listing) read(at message.PhysicalOffset) *message.Ext {
+	if l.isSpent() {
+		return nil
+	}
+	m, err := l.b.MessageAt(at)
+	l.left -= max(int(l.b.env.Store.SizeAt(at)), leastRecordCost)
+	if err != nil {
+		return nil
+	}
+	return &m
+}
+
+// readQueued is read for a message of a queue.
+func (l *listing) readQueued(topic string, queueID int32, off message.QueueOffset) *message.Ext {
+	at, err := l.b.env.Store.PhysicalOffsetOf(topic, queueID, off)
+	if err != nil {
+		l.left -= leastRecordCost
+		return nil
+	}
+	return l.read(at)
+}
+
+// ListDelayed lists the messages that wait for a timer or a delay level. The timers by which POP
+// keeps its own state are left out.
+func (b *Broker) ListDelayed(ctx context.Context, q waitwire.Query) (waitwire.Delays, error) {
+	return list(ctx, b, q, (*listing).delays)
+}
+
+func (l *listing) delays() (waitwire.Delays, error) {
+	var all waitwire.Delays
+	st, n := l.b.env.Store, l.query.Limit()
+	counts, soonest := waitwire.Top[waitwire.DelayCount]{N: n}, waitwire.Top[waitwire.Delayed]{N: n}
+	count := func(c waitwire.DelayCount) {
+		if c.Count > 0 {
+			all.Total += c.Count
+			counts.Add(c)
+		}
+	}
+	match := func(topic string) bool { return l.query.CoversDelayed(topic) && !metadata.IsReviveTopic(topic) }
+	for _, t := range st.Timers().Topics {
+		if match(t.Topic) {
+			count(waitwire.DelayCount{BrokerName: l.broker, Topic: t.Topic, Count: t.Pending})
+		}
+	}
+	complete, err := st.UpcomingTimers(l.ctx, n, match, func(at message.PhysicalOffset, due int64) {
+		if m := l.read(at); m != nil {
+			if d, ok := l.query.Delayed(l.broker, m, due); ok {
+				soonest.Add(d)
+			}
+		}
+	})
+	levels, _ := st.Delays()
+	for _, p := range levels {
+		first, _ := l.b.QueueRange(message.ScheduleTopic, int32(p.Level-1))
+		p.Next = max(p.Next, first)
+		if l.query.Topic == "" && l.query.Group == "" {
+			count(waitwire.DelayCount{BrokerName: l.broker, Level: p.Level, Count: int64(p.End - p.Next)})
+		}
+		l.addLevel(p, &soonest)
+	}
+	all.Counts, all.Messages = counts.Sorted(), soonest.Sorted()
+	if !complete || l.isSpent() {
+		all.Gaps = []waitwire.Gap{{BrokerName: l.broker, Reason: waitwire.GapSearchCut}}
+	}
+	return all, err
+}
+
+// addLevel adds the first messages of a delay level.
+func (l *listing) addLevel(p store.DelayProgress, soonest *waitwire.Top[waitwire.Delayed]) {
+	levels, _ := message.ParseDelayLevels(l.b.env.Store.Options().DelayLevels) // the store has validated them
+	for off, found := p.Next, 0; off < p.End && found < soonest.N && !l.isSpent(); off++ {
+		if m := l.readQueued(message.ScheduleTopic, int32(p.Level-1), off); m != nil {
+			if d, ok := l.query.Delayed(l.broker, m, m.StoreTimestamp+levels.Delay(p.Level)); ok {
+				soonest.Add(d)
+				found++
+			}
+		}
+	}
+}
+
+// ListTransactions lists the open transactions. Only a master knows them.
+func (b *Broker) ListTransactions(ctx context.Context, q waitwire.Query) (waitwire.Transactions, error) {
+	if err := b.checkMaster(); err != nil {
+		return waitwire.Transactions{}, err
+	}
+	return list(ctx, b, q, (*listing).transactions)
+}
+
+func (l *listing) transactions() (waitwire.Transactions, error) {
+	l.b.transactionsMu.RLock()
+	t := l.b.transactions
+	l.b.transactionsMu.RUnlock()
+	tally, seen := waitwire.NewTransactionTally(l.query.Limit()), 0
+	t.mu.Lock()
+	for _, h := range t.open {
+		if group, topic := h.group.Value(), h.topic.Value(); l.query.Covers(group, topic) {
+			tally.Add(waitwire.Transaction{BrokerName: l.broker, Group: group, Topic: topic, Since: h.began, Checks: h.checks, At: int64(h.physical)})
+		}
+		seen++
+		if seen%listingTurn == 0 { // a map may change between two steps of its iteration
+			t.mu.Unlock()
+			runtime.Gosched()
+			t.mu.Lock()
+		}
+	}
+	t.mu.Unlock()
+	return tally.Result(func(x *waitwire.Transaction) {
+		x.ProducerConnected = l.b.env.FindProducer(x.Group, x.Topic) != nil
+		if m := l.read(message.PhysicalOffset(x.At)); m != nil {
+			x.Label = l.query.Label(m)
+		}
+	}), nil
+}
+
+// ListInFlight lists the popped messages that are not acknowledged. Only a master knows them.
+func (b *Broker) ListInFlight(ctx context.Context, q waitwire.Query) (waitwire.Flights, error) {
+	return list(ctx, b, q, (*listing).flights)
+}
+
+func (l *listing) flights() (waitwire.Flights, error) {
+	all, err := l.b.pops.Flights(l.query)
+	clients := make(map[string]map[string]string) // by group
+	complete := func(f *waitwire.InFlight) {
+		if m := l.readQueued(cmp.Or(f.RetryTopic, f.Topic), f.QueueID, message.QueueOffset(f.Offset)); m != nil {
+			f.Label = l.query.Label(m)
+			f.Attempt = int32(min(int64(f.Attempt)+int64(max(m.ReconsumeTimes, 0)), math.MaxInt32))
+		}
+		if clients[f.Group] == nil {
+			clients[f.Group] = l.b.clientsByAddr(f.Group)
+		}
+		if f.ClientID == "" && f.ClientAddr != "" {
+			f.ClientID = clients[f.Group][f.ClientAddr]
+		}
+	}
+	for i := range all.Queues {
+		complete(&all.Queues[i].Oldest)
+	}
+	for i := range all.Messages {
+		complete(&all.Messages[i])
+	}
+	return all, err
+}
+
+// clientsByAddr returns the ids of the members of a group by their addresses. An address that
+// several members share has the id "".
+func (b *Broker) clientsByAddr(group string) map[string]string {
+	ids := make(map[string]string)
+	if members := b.env.Clients.Members.Connections(group); members != nil {
+		for _, c := range members.Connections {
+			if _, shared := ids[c.ClientAddr]; shared {
+				c.ClientID = ""
+			}
+			ids[c.ClientAddr] = c.ClientID
+		}
+	}
+	return ids
+}

@@ -1,0 +1,122 @@
+package pop
+
+import (
+	"cmp"
+	"maps"
+	"net/netip"
+	"runtime"
+	"slices"
+
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
+	"github.com/gantrymq/gantry/internal/rpc/waitwire"
+	"github.com/gantrymq/gantry/message"
+)
+
+// A Holder is the client that pops. An edge sets what it knows. It is kept in memory only.
+type Holder struct {
+	ClientID string
+	Addr     netip.AddrPort
+}
+
+// flightsTurn is how many messages Flights examines before it lets pops and acks have the lock.
+const flightsTurn = 1024
+
+// Flights lists the messages in flight. It reads no message, so they have no label, and their
+// Attempt leaves out the deliveries that their record counts.
+func (t *Tracker) Flights(query waitwire.Query) (waitwire.Flights, error) {
+	if err := t.CheckStarted(); err != nil {
+		return waitwire.Flights{}, err
+	}
+	l := flightList{queues: waitwire.Top[flightQueue]{N: query.Limit()}, messages: waitwire.Top[flight]{N: query.Limit()}}
+	t.each(func(g *groupTopic) {
+		if query.Covers(g.group, g.topic) {
+			for _, q := range slices.Collect(maps.Values(g.queues)) {
+				l.addQueue(g, q)
+			}
+		}
+	})
+	all := waitwire.Flights{Total: l.total}
+	for _, q := range l.queues.Sorted() {
+		all.Queues = append(all.Queues, waitwire.FlightQueue{Count: q.count, Behind: q.behind, Oldest: q.oldest.describe()})
+	}
+	for _, f := range l.messages.Sorted() {
+		all.Messages = append(all.Messages, f.describe())
+	}
+	return all, nil
+}
+
+// A flight is a waitwire.InFlight that is cheap to make. Only the constant fields of g and q are used.
+type flight struct {
+	g                *groupTopic
+	q                *queue
+	offset           message.QueueOffset
+	since, visibleAt int64
+	repeats          int32
+	ordered          bool
+	holder           Holder
+}
+
+func (f flight) Compare(o flight) int {
+	return cmp.Or(cmp.Compare(f.since, o.since), cmp.Compare(f.offset, o.offset), cmp.Compare(f.q.id, o.q.id))
+}
+
+func (f flight) describe() waitwire.InFlight {
+	m := waitwire.InFlight{
+		BrokerName: f.g.tracker.env.Broker, Group: f.g.group, Topic: f.g.topic, QueueID: f.q.id, Offset: int64(f.offset),
+		Since: f.since, VisibleAt: f.visibleAt, Attempt: NextAttempt(f.repeats), Ordered: f.ordered, ClientID: f.holder.ClientID,
+	}
+	if f.q.retry != popwire.NotRetried {
+		m.RetryTopic = f.q.topic
+	}
+	if f.holder.Addr.IsValid() {
+		m.ClientAddr = f.holder.Addr.String()
+	}
+	return m
+}
+
+type flightQueue struct {
+	count, behind int64
+	oldest        flight
+}
+
+func (q flightQueue) Compare(o flightQueue) int {
+	return waitwire.FlightQueue{Oldest: q.oldest.describe()}.Compare(waitwire.FlightQueue{Oldest: o.oldest.describe()})
+}
+
+type flightList struct {
+	total    int64
+	queues   waitwire.Top[flightQueue]
+	messages waitwire.Top[flight]
+}
+
+// addQueue adds the messages of a queue. g is locked, but not all the time.
+func (l *flightList) addQueue(g *groupTopic, q *queue) {
+	var sum flightQueue
+	add := func(f flight) {
+		if sum.count == 0 || !sum.oldest.ordered && f.Compare(sum.oldest) < 0 {
+			sum.oldest = f
+		}
+		sum.count++
+		l.total++
+		l.messages.Add(f)
+	}
+	next, _ := g.committed(q)
+	p := g.lastOrdered(q)
+	for _, off := range p.unacked() {
+		add(flight{g, q, off, p.Time, cmp.Or(p.VisibleAt[off], p.Time+p.Invisible), p.Repeats[off], true, p.holder})
+		next = p.end()
+	}
+	for off, k := range q.inFlight {
+		add(flight{g, q, off, cmp.Or(k.since, k.Time), k.visibleAt(), k.repeats, false, k.holder})
+		if l.total%flightsTurn == 0 { // a map may change between two steps of its iteration
+			g.Unlock()
+			runtime.Gosched()
+			g.Lock()
+		}
+	}
+	if sum.count > 0 {
+		_, end := g.tracker.queueRange(q.topic, q.id)
+		sum.behind = int64(max(end-next, 0))
+		l.queues.Add(sum)
+	}
+}

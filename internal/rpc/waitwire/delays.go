@@ -1,0 +1,74 @@
+package waitwire
+
+import (
+	"cmp"
+	"strconv"
+	"strings"
+
+	"github.com/gantrymq/gantry/message"
+)
+
+// Delays are the messages that wait for a timer or a delay level.
+type Delays struct {
+	Total    int64        `json:"total"` // the sum of all counts, also of those that are not listed
+	Counts   []DelayCount `json:"counts"`
+	Messages []Delayed    `json:"messages"`
+	Gaps     []Gap        `json:"gaps,omitempty"`
+}
+
+// A DelayCount counts the timers for a topic, or the messages of a delay level. A recalled timer
+// counts until it is due. A level is not counted by topic, so a query for one topic has no such count.
+type DelayCount struct {
+	BrokerName string `json:"brokerName"`
+	Topic      string `json:"topic,omitempty"`
+	Level      int    `json:"delayLevel,omitempty"`
+	Count      int64  `json:"count"`
+}
+
+// Compare puts the largest count first.
+func (a DelayCount) Compare(b DelayCount) int {
+	return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Level, b.Level), cmp.Compare(a.BrokerName, b.BrokerName))
+}
+
+// A Delayed is a message that waits for its time.
+type Delayed struct {
+	BrokerName string `json:"brokerName"`
+	Topic      string `json:"topic"` // where it goes
+	QueueID    int32  `json:"queueId"`
+	Level      int    `json:"delayLevel,omitempty"` // 0: it has a timer
+	Stored     int64  `json:"storeTimestamp"`
+	Due        int64  `json:"dueTimestamp"`
+	Label
+}
+
+// Compare puts the message first that is due first.
+func (a Delayed) Compare(b Delayed) int {
+	return cmp.Or(cmp.Compare(a.Due, b.Due), cmp.Compare(a.OffsetMsgID, b.OffsetMsgID))
+}
+
+// CoversDelayed reports whether q asks for the delayed messages of a topic.
+func (q Query) CoversDelayed(topic string) bool {
+	return (q.Topic == "" || topic == q.Topic) && (q.Group == "" || topic == message.RetryPrefix+q.Group)
+}
+
+// Delayed describes a record of the timer topic or of the schedule topic. It returns false if q does
+// not ask for it.
+func (q Query) Delayed(broker string, m *message.Ext, due int64) (Delayed, bool) {
+	topic, _ := m.Properties.Get(message.PropRealTopic)
+	if !q.CoversDelayed(topic) {
+		return Delayed{}, false
+	}
+	text, _ := m.Properties.Get(message.PropRealQueueID)
+	id, _ := strconv.ParseInt(text, 10, 32) // delivery reports a damaged one
+	d := Delayed{BrokerName: broker, Topic: strings.Clone(topic), QueueID: int32(id), Stored: m.StoreTimestamp, Due: due, Label: q.Label(m)}
+	if m.Topic == message.ScheduleTopic {
+		d.Level = int(m.QueueID) + 1
+	}
+	return d, true
+}
+
+// Merge adds o, and keeps n entries in each list.
+func (d *Delays) Merge(o Delays, n int) {
+	d.Total, d.Gaps = d.Total+o.Total, append(d.Gaps, o.Gaps...)
+	d.Counts, d.Messages = merge(d.Counts, o.Counts, n), merge(d.Messages, o.Messages, n)
+}

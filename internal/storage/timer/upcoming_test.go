@@ -1,0 +1,65 @@
+package timer_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/gantrymq/gantry/message"
+)
+
+func (r *rig) wantUpcoming(n int, bodies string, complete bool) {
+	r.t.Helper()
+	r.pass(0)
+	var got []string
+	all, err := r.UpcomingTimers(r.t.Context(), n, func(topic string) bool { return topic == "T" }, func(at message.PhysicalOffset, _ int64) {
+		m, err := r.MessageAt(at)
+		r.must(err)
+		got = append(got, string(m.Body))
+	})
+	r.must(err)
+	if strings.Join(got, " ") != bodies || all != complete {
+		r.t.Errorf("the first %d are %q, complete %v; want %q, %v", n, got, all, bodies, complete)
+	}
+}
+
+func TestUpcoming(t *testing.T) {
+	run(t, func(r *rig) {
+		r.opts.TimerMaxDelay = 30 * day
+		r.open()
+		r.wantUpcoming(9, "", true)
+		r.send("far", 9*day)
+		farDue := r.send("farRecalled", 8*day)
+		r.pass(time.Minute)
+		r.cancel("farRecalled", farDue) // it is rolled in a later slot than its timer
+		r.send("near", 2*day-30*time.Second)
+		r.send("b", 5700*time.Millisecond)
+		r.send("a", 5200*time.Millisecond)
+		r.cancel("recalled", r.send("recalled", 3*time.Second))
+		other := delayed("other", time.Second)
+		other.Topic = "Other"
+		r.put(other)
+
+		r.wantUpcoming(9, "a b near far", true)
+		r.wantUpcoming(3, "a b near", true)
+		r.pass(5500 * time.Millisecond) // in the middle of the slot of a and b
+		r.wantUpcoming(9, "b near far", true)
+		r.stop()
+		r.open()
+		r.pass(2 * time.Second)
+		r.wantUpcoming(9, "near far", true)
+	})
+}
+
+func TestUpcomingSaysThatFarTimersWereLeftUnread(t *testing.T) {
+	run(t, func(r *rig) {
+		r.opts.TimerMaxDelay = 30 * day
+		r.open()
+		for i := range 3 {
+			r.send(fmt.Sprint("d", 3+i), time.Duration(3+i)*day)
+		}
+		r.wantUpcoming(3, "d3 d4 d5", true)
+		r.wantUpcoming(2, "d4 d5", false)
+	})
+}
