@@ -84,3 +84,20 @@ func runs[T any](items []T, compare func(a, b T) int) [][]T {
 	}
 	return all
 }
+
+// One turns a result into the list that Gather takes.
+func One[T any](v T, err error) ([]T, error) {
+	if err != nil {
+		return nil, err
+	}
+	return []T{v}, nil
+}
+
+// Each calls do for one item after the other, also after an error, and joins the errors.
+func Each[T any](items []T, do func(T) error) error {
+	var errs []error
+	for _, item := range items {
+		errs = append(errs, do(item))
+	}
+	return errors.Join(errs...)
+}

@@ -51,7 +51,7 @@ func adminExit(err error) error {
 	if _, wrong := errors.AsType[admincmd.UsageError](err); wrong {
 		return &exitError{exitUsage, err}
 	}
-	if errors.Is(err, admin.ErrNotFound) && !admin.Partial(err) || errors.Is(err, admincmd.ErrNotNow) {
+	if errors.Is(err, admin.ErrNotFound) && !admin.Partial(err) || errors.Is(err, admin.ErrNotNow) {
 		return &exitError{exitFound, err}
 	}
 	return unanswered(err)

@@ -38,8 +38,8 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func newRig(t testing.TB, opts Options) *rig {
-	pair := admintest.StartPair(t, "messageDelayLevel=1h")
+func newRig(t testing.TB, opts Options, settings ...string) *rig {
+	pair := admintest.StartPair(t, append(settings, "messageDelayLevel=1h")...)
 	opts.TraceTopic = metadata.TraceTopic
 	opts.Client = client.Options{NameServers: []string{pair.NameServer}, Timeout: time.Minute}
 	opts.Client.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {

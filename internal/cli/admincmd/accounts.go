@@ -39,14 +39,14 @@ func updateAccount(f flags) action {
 				fields[name] = strings.TrimSpace(*value)
 			}
 		}
-		return s.changeAccess(ctx, where, "create or update plain access config to", access.ReqUpdateAccount, fields, nil)
+		return s.changeAccess(ctx, where, "create or update plain access config to", admin.AccessChange{Code: access.ReqUpdateAccount, Fields: fields})
 	}
 }
 
 func deleteAccount(f flags) action {
 	where, key := f.target(), f.name("a,accessKey!", "the account")
 	return func(ctx context.Context, s *session) error {
-		err := s.changeAccess(ctx, where, "delete plain access config account from", access.ReqDeleteAccount, extFields{"accessKey": *key}, nil)
+		err := s.changeAccess(ctx, where, "delete plain access config account from", admin.AccessChange{Code: access.ReqDeleteAccount, Fields: extFields{"accessKey": *key}})
 		if err == nil {
 			s.text("account's accesskey is:%s\n", *key)
 		}
@@ -59,7 +59,7 @@ func updateWhiteList(f flags) action {
 	file := f.name("p,aclFileFullPath", "the file on the broker (default: plain_acl.yml)")
 	return func(ctx context.Context, s *session) error {
 		fields := extFields{"globalWhiteAddrs": *list, "aclFileFullPath": *file}
-		return s.changeAccess(ctx, where, "update global white remote addresses to", access.ReqUpdateWhiteList, fields, nil)
+		return s.changeAccess(ctx, where, "update global white remote addresses to", admin.AccessChange{Code: access.ReqUpdateWhiteList, Fields: fields})
 	}
 }
 
@@ -67,7 +67,7 @@ func getAccounts(f flags) action {
 	where, mask := f.target(), f.passwordMask()
 	return func(ctx context.Context, s *session) error {
 		return s.onMasters(ctx, where, func(b admin.Broker) error {
-			list, err := askAccess[access.Accounts](ctx, s, b.Addr, access.ReqGetAccounts, nil)
+			list, err := admin.AskAccess[access.Accounts](ctx, s.Admin, b.Addr, access.ReqGetAccounts, nil)
 			if err != nil {
 				return err
 			}

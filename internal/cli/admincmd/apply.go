@@ -54,7 +54,7 @@ func apply(f flags) action {
 			if err != nil || !*nameServers || len(m.Users) == 0 {
 				return err
 			}
-			return each(s.NameServers(), func(addr string) error { return s.applyTo(ctx, addr, manifest{Users: m.Users}) })
+			return admin.Each(s.NameServers(), func(addr string) error { return s.applyTo(ctx, addr, manifest{Users: m.Users}) })
 		}
 		began, noted := time.Now(), ""
 		for {
@@ -76,7 +76,7 @@ func apply(f flags) action {
 // checkRegistered returns an error unless the target has brokers of all these names.
 func (s *session) checkRegistered(ctx context.Context, where target, names []string) error {
 	brokers, err := s.brokers(ctx, where)
-	return cmp.Or(err, each(names, func(name string) error {
+	return cmp.Or(err, admin.Each(names, func(name string) error {
 		if !slices.ContainsFunc(brokers, func(b admin.Broker) bool { return b.Name == name }) {
 			return admin.NotFoundf("broker %s has not registered", name)
 		}
@@ -91,7 +91,7 @@ func (s *session) applyTo(ctx context.Context, addr string, m manifest) error {
 		err = s.applyGroups(ctx, addr, m.Groups)
 	}
 	if err == nil {
-		err = each(m.Users, func(u wantedUser) error { return about("user", u.Name, s.applyUser(ctx, addr, u)) })
+		err = admin.Each(m.Users, func(u wantedUser) error { return about("user", u.Name, s.applyUser(ctx, addr, u)) })
 	}
 	return s.report(err, object{"addr": addr, "topics": len(m.Topics), "groups": len(m.Groups), "users": len(m.Users)},
 		"applied to %s: %d topics, %d groups, %d users\n", addr, len(m.Topics), len(m.Groups), len(m.Users))
@@ -112,10 +112,10 @@ func (s *session) applyTopics(ctx context.Context, addr string, wanted []wantedT
 	if err != nil {
 		return err
 	}
-	return each(wanted, func(w wantedTopic) error {
+	return admin.Each(wanted, func(w wantedTopic) error {
 		t, exists := table.Topics[w.Name]
 		if !exists {
-			t = remoting.TopicConfig{TopicName: w.Name, ReadQueueNums: 8, WriteQueueNums: 8, Perm: remoting.PermRead | remoting.PermWrite, TopicFilterType: "SINGLE_TAG"}
+			t = admin.NewTopicConfig(w.Name)
 		}
 		if w.Queues != nil {
 			if exists && *w.Queues < t.ReadQueueNums {
@@ -139,7 +139,7 @@ func (s *session) applyGroups(ctx context.Context, addr string, wanted []wantedG
 	if err != nil {
 		return err
 	}
-	return each(wanted, func(w wantedGroup) error {
+	return admin.Each(wanted, func(w wantedGroup) error {
 		g, exists := table.Groups[w.Name]
 		if !exists {
 			g = remoting.NewGroupConfig(w.Name)
@@ -147,7 +147,7 @@ func (s *session) applyGroups(ctx context.Context, addr string, wanted []wantedG
 		g.ConsumeMessageOrderly = *cmp.Or(w.Ordered, &g.ConsumeMessageOrderly)
 		g.RetryMaxTimes = *cmp.Or(w.RetryMaxTimes, &g.RetryMaxTimes)
 		g.Attributes = nil // a request has the changes
-		return about("group", w.Name, s.Do(ctx, addr, remoting.ReqUpdateAndCreateSubscriptionGroup, nil, wire(&g)))
+		return about("group", w.Name, s.UpdateGroup(ctx, addr, g))
 	})
 }
 
@@ -158,26 +158,26 @@ func (s *session) applyUser(ctx context.Context, addr string, w wantedUser) erro
 	if w.Super {
 		u.Type = "Super"
 	}
-	if _, err := userTable.put(ctx, s, addr, u); err != nil {
+	if _, err := putRow(ctx, s, admin.Users, addr, u); err != nil {
 		return err
 	}
 	subject, entries := "User:"+w.Name, w.entries()
 	var old *access.ACLInfo
 	var err error
 	if len(entries) > 0 {
-		old, err = aclTable.put(ctx, s, addr, access.ACLInfo{Subject: subject, Policies: []access.PolicyInfo{{Entries: entries}}})
+		old, err = putRow(ctx, s, admin.ACLs, addr, access.ACLInfo{Subject: subject, Policies: []access.PolicyInfo{{Entries: entries}}})
 	} else {
-		old, err = askAccess[*access.ACLInfo](ctx, s, addr, access.ReqGetACL, extFields{"subject": subject})
+		old, err = admin.ACLs.Get(ctx, s.Admin, addr, subject)
 	}
 	if err != nil || old == nil {
 		return err
 	}
-	return each(old.Policies, func(p access.PolicyInfo) error {
-		return each(p.Entries, func(e access.EntryInfo) error {
+	return admin.Each(old.Policies, func(p access.PolicyInfo) error {
+		return admin.Each(p.Entries, func(e access.EntryInfo) error {
 			if p.Type != "Default" && slices.ContainsFunc(entries, func(kept access.EntryInfo) bool { return kept.Resource == e.Resource }) {
 				return nil
 			}
-			return s.sendChange(ctx, addr, access.ReqDeleteACL, extFields{"subject": subject, "policyType": p.Type, "resource": e.Resource}, nil)
+			return s.sendChange(ctx, addr, admin.DeletePolicyEntry(subject, p.Type, e.Resource))
 		})
 	})
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
@@ -155,7 +154,7 @@ func (f flags) setting() setting {
 }
 
 func (s setting) body() []byte {
-	return remoting.AppendProperties(nil, remoting.Fields{{Name: *s.Key, Value: strings.TrimSpace(*s.Value)}})
+	return admin.SettingBody(*s.Key, *s.Value)
 }
 
 func updateBrokerConfig(f flags) action {
@@ -166,7 +165,7 @@ func updateBrokerConfig(f flags) action {
 			on = s.onBrokers
 		}
 		return on(ctx, where, func(b admin.Broker) error {
-			return s.report(s.Do(ctx, b.Addr, remoting.ReqUpdateBrokerConfig, nil, change.body()), b, "update broker config success, %s\n", b.Addr)
+			return s.report(s.UpdateSetting(ctx, b.Addr, *change.Key, *change.Value), b, "update broker config success, %s\n", b.Addr)
 		})
 	}
 }

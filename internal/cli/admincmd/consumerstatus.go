@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/base/jsonscan"
@@ -17,32 +16,13 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// relayTimeout bounds a question that a broker passes on to a client. Brokers wait 10 s.
-const relayTimeout = 15 * time.Second
-
-// A member is a consumer with what it says about itself.
-type member struct {
-	remoting.Connection
-	info remoting.ConsumerRunningInfo
-}
-
-func (s *session) askMembers(ctx context.Context, c admin.Consumers, stacks bool) ([]member, error) {
-	return admin.Gather(c.Connections, func(m remoting.Connection) ([]member, error) {
-		ctx, cancel := context.WithTimeout(ctx, relayTimeout)
-		defer cancel()
-		info, err := admin.Ask[remoting.ConsumerRunningInfo](ctx, s.Admin, c.Addr, remoting.ReqGetConsumerRunningInfo,
-			&remoting.RunningInfoRequest{ConsumerGroup: c.Group, ClientID: m.ClientID, JstackEnable: stacks})
-		return one(member{m, info}, err)
-	})
-}
-
 func consumerStatus(f flags) action {
 	group, id := f.group("consumerGroup"), f.name("i,clientId", "print the state of this member")
 	addr, stacks := f.address("b,brokerAddr", "ask through this broker"), f.toggle("s,jstack", "include the stacks of its threads")
 	return func(ctx context.Context, s *session) error {
 		c, listErr := s.online(ctx, *group, *addr)
 		c.Connections = slices.DeleteFunc(c.Connections, func(m remoting.Connection) bool { return *id != "" && m.ClientID != *id })
-		members, err := s.askMembers(ctx, c, *stacks)
+		members, err := s.AskMembers(ctx, c, *stacks)
 		switch err = errors.Join(listErr, err); {
 		case len(members) == 0:
 			return cmp.Or(err, admin.NotFoundf("client %q is not online in group %q", *id, *group))
@@ -50,20 +30,20 @@ func consumerStatus(f flags) action {
 			return errors.Join(err, s.saveMembers(members))
 		}
 		for _, m := range members {
-			s.row(m.object(), "%s", verbatim(s.memberText(m.info)))
+			s.row(memberObject(m), "%s", verbatim(s.memberText(m.Info)))
 		}
 		return err
 	}
 }
 
-// object lists the queues apart: the protocol uses them as keys, which is not JSON.
-func (m member) object() object {
+// memberObject lists the queues apart: the protocol uses them as keys, which is not JSON.
+func memberObject(m admin.Member) object {
 	queues := []object{}
-	for _, q := range sortedQueues(m.info.MQTable) {
-		queues = append(queues, object{"messageQueue": wire(&q), "processQueueInfo": wire(new(m.info.MQTable[q]))})
+	for _, q := range sortedQueues(m.Info.MQTable) {
+		queues = append(queues, object{"messageQueue": wire(&q), "processQueueInfo": wire(new(m.Info.MQTable[q]))})
 	}
-	m.info.MQTable, m.info.MQPopTable = nil, nil
-	return object{"clientId": m.ClientID, "version": versionName(m.Version), "runningInfo": wire(&m.info), "queues": queues}
+	m.Info.MQTable, m.Info.MQPopTable = nil, nil
+	return object{"clientId": m.ClientID, "version": versionName(m.Version), "runningInfo": wire(&m.Info), "queues": queues}
 }
 
 func sortedQueues[V any](m map[remoting.MessageQueue]V) []remoting.MessageQueue {
@@ -71,18 +51,18 @@ func sortedQueues[V any](m map[remoting.MessageQueue]V) []remoting.MessageQueue 
 }
 
 // saveMembers writes each member's state to a file and compares the members.
-func (s *session) saveMembers(members []member) error {
+func (s *session) saveMembers(members []admin.Member) error {
 	const format = "%-10v %-40s %-20s %s\n"
 	dir := fmt.Sprint(s.env.Now().UnixMilli())
 	s.text(format, "#Index", "#ClientId", "#Version", "#ConsumerRunningInfoFile")
 	for i, m := range members {
 		name := filepath.Join(dir, fileName(m.ClientID))
-		if err := writeBytes(name, s.memberText(m.info)); err != nil {
+		if err := writeBytes(name, s.memberText(m.Info)); err != nil {
 			return err
 		}
 		s.text(format, i+1, m.ClientID, versionName(m.Version), name)
 	}
-	if slices.ContainsFunc(members, func(m member) bool { return !maps.Equal(m.subscriptions(), members[0].subscriptions()) }) {
+	if slices.ContainsFunc(members, func(m admin.Member) bool { return !maps.Equal(subscriptionsOf(m), subscriptionsOf(members[0])) }) {
 		s.text("\n\nWARN: Different subscription in the same group of consumer!!!\n")
 	} else {
 		s.text("\n\nSame subscription in the same group of consumer\n\nRebalance %s\n", rebalanceVerdict(members))
@@ -90,20 +70,20 @@ func (s *session) saveMembers(members []member) error {
 	return nil
 }
 
-func (m member) subscriptions() map[string]string {
+func subscriptionsOf(m admin.Member) map[string]string {
 	byTopic := make(map[string]string)
-	for _, sub := range m.info.Subscriptions {
+	for _, sub := range m.Info.Subscriptions {
 		byTopic[sub.Topic] = sub.ExpressionType + " " + sub.SubString
 	}
 	return byTopic
 }
 
 // rebalanceVerdict says whether members that should share the queues read one twice.
-func rebalanceVerdict(members []member) string {
+func rebalanceVerdict(members []admin.Member) string {
 	taken := make(map[remoting.MessageQueue]bool)
 	for _, m := range members {
-		for q, state := range m.info.MQTable {
-			if state.Dropped || m.info.Properties["messageModel"] != remoting.Clustering.String() {
+		for q, state := range m.Info.MQTable {
+			if state.Dropped || m.Info.Properties["messageModel"] != remoting.Clustering.String() {
 				continue
 			}
 			if taken[q] {

@@ -46,12 +46,12 @@ func (s *session) eachDeadLetter(ctx context.Context, c letterChoice, do func(ad
 	if len(*c.ids) > 0 {
 		// All ids are looked up first, so a mistyped one changes nothing.
 		letters, err := admin.Gather(slices.Compact(slices.Sorted(slices.Values(*c.ids))), func(id string) ([]admin.DeadLetter, error) {
-			return one(s.DeadLetter(ctx, *c.group, id))
+			return admin.One(s.DeadLetter(ctx, *c.group, id))
 		})
 		if err != nil {
 			return err
 		}
-		return each(letters, do)
+		return admin.Each(letters, do)
 	}
 	var errs []error
 	none := admin.NotFoundf("group %q has no such dead letters", *c.group)

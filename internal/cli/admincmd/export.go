@@ -152,7 +152,7 @@ func exportMetrics(f flags) action {
 			return err
 		}
 		masters := slices.DeleteFunc(brokers, func(b admin.BrokerStatus) bool { return b.ID != 0 })
-		if err := each(masters, func(b admin.BrokerStatus) error { return r.add(ctx, s, b) }); err != nil {
+		if err := admin.Each(masters, func(b admin.BrokerStatus) error { return r.add(ctx, s, b) }); err != nil {
 			return err
 		}
 		return s.export(*dir, "metrics.json", object{"evaluateReport": r.brokers, "totalData": object{"totalTps": r.rates, "totalOneDayNum": r.counts}})

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/admin"
 )
 
 func TestBadFlags(t *testing.T) {
@@ -60,7 +62,7 @@ func FuzzText(f *testing.F) {
 		if at, err := parseMoment(text, time.UnixMilli(0)); err == nil && at.IsZero() {
 			t.Error("the time reads as not given")
 		}
-		if _, err := parseRetryPolicy([]byte(text)); err == nil && !json.Valid([]byte(text)) {
+		if _, err := admin.ParseRetryPolicy([]byte(text)); err == nil && !json.Valid([]byte(text)) {
 			t.Error("a policy that is not JSON was accepted")
 		}
 		if strings.ContainsAny(string(prettyJSON([]byte(text))), "\x1b\r") {

@@ -3,14 +3,11 @@ package admincmd
 import (
 	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"math"
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/admin"
-	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -39,7 +36,7 @@ func updateSubGroup(f flags) action {
 		notify      = f.truth("a,notifyConsumerIdsChanged", true, "tell its members when one joins or leaves")
 		attributes  = f.attributes("attributes")
 		policy      = declare(f, "p,groupRetryPolicy", "JSON", `{"type":"CUSTOMIZED"}`, "the delays of its retries", func(s string) (string, error) {
-			_, err := parseRetryPolicy([]byte(s))
+			_, err := admin.ParseRetryPolicy([]byte(s))
 			return s, err
 		})
 	)
@@ -50,7 +47,7 @@ func updateSubGroup(f flags) action {
 		g.BrokerID, g.WhichBrokerWhenConsumeSlowly = *brokerID, *slowID
 		g.NotifyConsumerIDsChanged, g.Attributes = *notify, *attributes
 		err := s.onMasters(ctx, where, func(b admin.Broker) error {
-			return s.report(s.Do(ctx, b.Addr, remoting.ReqUpdateAndCreateSubscriptionGroup, nil, wire(&g)),
+			return s.report(s.UpdateGroup(ctx, b.Addr, g),
 				object{"brokerAddr": b.Addr, "groupConfig": wire(&g)}, "create subscription group to %s success.\n", b.Addr)
 		})
 		if err == nil {
@@ -61,11 +58,11 @@ func updateSubGroup(f flags) action {
 }
 
 func groupFields(g remoting.GroupConfig) []field {
-	policy, _ := parseRetryPolicy(g.RetryPolicy) // brokers of 4.x have none; the default is shown
+	policy, _ := admin.ParseRetryPolicy(g.RetryPolicy) // brokers of 4.x have none; the default is shown
 	return []field{
 		{"groupName", g.GroupName}, {"consumeEnable", g.ConsumeEnable}, {"consumeFromMinEnable", g.ConsumeFromMinEnable},
 		{"consumeBroadcastEnable", g.ConsumeBroadcastEnable}, {"consumeMessageOrderly", g.ConsumeMessageOrderly},
-		{"retryQueueNums", g.RetryQueueNums}, {"retryMaxTimes", g.RetryMaxTimes}, {"groupRetryPolicy", policy.String()},
+		{"retryQueueNums", g.RetryQueueNums}, {"retryMaxTimes", g.RetryMaxTimes}, {"groupRetryPolicy", retryPolicyText(policy)},
 		{"brokerId", g.BrokerID}, {"whichBrokerWhenConsumeSlowly", g.WhichBrokerWhenConsumeSlowly},
 		{"notifyConsumerIdsChangedEnable", g.NotifyConsumerIDsChanged}, {"groupSysFlag", g.GroupSysFlag},
 		{"consumeTimeoutMinute", g.ConsumeTimeoutMinute}, {"subscriptionDataSet", string(g.SubscriptionDataSet)},
@@ -73,22 +70,7 @@ func groupFields(g remoting.GroupConfig) []field {
 	}
 }
 
-type retryPolicy struct {
-	Type                   string
-	ExponentialRetryPolicy *struct{ Initial, Max, Multiplier int64 }
-	CustomizedRetryPolicy  *struct{ Next []int64 }
-}
-
-func parseRetryPolicy(text []byte) (retryPolicy, error) {
-	p := retryPolicy{Type: "CUSTOMIZED"}
-	err := json.Unmarshal(text, &p)
-	if err == nil && p.Type != "CUSTOMIZED" && p.Type != "EXPONENTIAL" {
-		err = errors.New("its type is neither CUSTOMIZED nor EXPONENTIAL")
-	}
-	return p, err
-}
-
-func (p retryPolicy) String() string {
+func retryPolicyText(p admin.RetryPolicy) string {
 	exponential, customized := "null", "null"
 	if e := p.ExponentialRetryPolicy; e != nil {
 		exponential = fmt.Sprintf("ExponentialRetryPolicy{initial=%d, max=%d, multiplier=%d}", e.Initial, e.Max, e.Multiplier)
@@ -122,13 +104,14 @@ func deleteSubGroup(f flags) action {
 			if !where.single() {
 				cluster = " in cluster [" + b.Cluster + "]"
 			}
-			return s.report(s.Do(ctx, b.Addr, remoting.ReqDeleteSubscriptionGroup, &remoting.DeleteGroupRequest{GroupName: *group, CleanOffset: *offsets}, nil),
+			return s.report(s.DeleteGroupAt(ctx, b.Addr, *group, *offsets),
 				object{"group": *group, "brokerAddr": b.Addr}, "delete subscription group [%s] from broker [%s]%s success.\n", *group, b.Addr, cluster)
 		})
 		if err != nil || where.single() {
 			return err
 		}
-		return errors.Join(s.removeTopic(ctx, *where.cluster, metadata.RetryTopic(*group)), s.removeTopic(ctx, *where.cluster, metadata.DLQTopic(*group)))
+		brokers, err := s.brokers(ctx, where)
+		return cmp.Or(err, s.DeleteGroupTopics(ctx, brokers, *group))
 	}
 }
 
@@ -137,7 +120,7 @@ func getConsumerConfig(f flags) action {
 	return func(ctx context.Context, s *session) error {
 		missing := admin.NotFoundf("group %q does not exist", *group)
 		brokers, listErr := s.Brokers(ctx)
-		err := each(admin.Leaders(brokers), func(b admin.Broker) error {
+		err := admin.Each(admin.Leaders(brokers), func(b admin.Broker) error {
 			table, err := s.GroupConfigs(ctx, b.Addr) // asking for one group would create it
 			g, ok := table.Groups[*group]
 			if !ok {

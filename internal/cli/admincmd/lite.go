@@ -35,7 +35,7 @@ func askParent[T any, P interface {
 	if err != nil {
 		return err
 	}
-	return each(admin.Leaders(brokers), func(b admin.Broker) error {
+	return admin.Each(admin.Leaders(brokers), func(b admin.Broker) error {
 		info, err := admin.Ask[T, P](ctx, s.Admin, b.Addr, code, h)
 		if err == nil {
 			s.object(object{"brokerName": b.Name, "info": wire(P(&info))})
@@ -200,7 +200,7 @@ func triggerLiteDispatch(f flags) action {
 			return cmp.Or(err, admin.NotFoundf("topic %s has no broker named %q", *parent, *name))
 		}
 		s.text("Group And Topic Info: [%s] [%s]\n\n", *group, *parent)
-		return each(brokers, func(b admin.Broker) error {
+		return admin.Each(brokers, func(b admin.Broker) error {
 			err := s.Do(ctx, b.Addr, remoting.ReqTriggerLiteDispatch, &remoting.LiteDispatchRequest{Group: *group, ClientID: *client}, nil)
 			return s.report(err, object{"brokerName": b.Name, "group": *group}, "%-30s dispatched\n", b.Name)
 		})

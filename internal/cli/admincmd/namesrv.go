@@ -22,7 +22,7 @@ var nameServerVerbs = []verb{
 
 func getNamesrvConfig(flags) action {
 	return func(ctx context.Context, s *session) error {
-		return each(s.NameServers(), func(addr string) error { return s.showConfig(ctx, addr, remoting.ReqGetNamesrvConfig, addr) })
+		return admin.Each(s.NameServers(), func(addr string) error { return s.showConfig(ctx, addr, remoting.ReqGetNamesrvConfig, addr) })
 	}
 }
 
@@ -33,7 +33,7 @@ func updateNamesrvConfig(f flags) action {
 		if f.given("namesrvAddr") {
 			named = "[" + strings.Join(s.NameServers(), ", ") + "]"
 		}
-		return s.report(s.onNameServers(ctx, remoting.ReqUpdateNamesrvConfig, nil, change.body()),
+		return s.report(s.OnNameServers(ctx, remoting.ReqUpdateNamesrvConfig, nil, change.body()),
 			change, "update name server config success!%s\n%s : %s\n", named, *change.Key, *change.Value)
 	}
 }
@@ -42,7 +42,7 @@ func updateKvConfig(f flags) action {
 	space, change := f.name("s,namespace!", "the namespace"), f.setting()
 	return func(ctx context.Context, s *session) error {
 		h := &remoting.PutKVRequest{Namespace: *space, Key: *change.Key, Value: *change.Value}
-		return s.report(s.onNameServers(ctx, remoting.ReqPutKVConfig, h, nil), change, "create or update kv config to namespace success.\n")
+		return s.report(s.OnNameServers(ctx, remoting.ReqPutKVConfig, h, nil), change, "create or update kv config to namespace success.\n")
 	}
 }
 
@@ -54,7 +54,7 @@ func deleteKvConfig(f flags) action {
 }
 
 func (s *session) deleteKey(ctx context.Context, space, key string) error {
-	return s.onNameServers(ctx, remoting.ReqDeleteKVConfig, &remoting.KVRequest{Namespace: space, Key: key}, nil)
+	return s.OnNameServers(ctx, remoting.ReqDeleteKVConfig, &remoting.KVRequest{Namespace: space, Key: key}, nil)
 }
 
 func updateOrderConf(f flags) action {
@@ -63,15 +63,15 @@ func updateOrderConf(f flags) action {
 	return func(ctx context.Context, s *session) error {
 		switch *method {
 		case "get":
-			got, err := s.order(ctx, *topic)
+			got, err := s.Order(ctx, *topic)
 			return s.report(err, object{"topic": *topic, "orderConf": got}, "get orderConf success. topic=[%s], orderConf=[%s] \n", *topic, got)
 		case "delete":
-			return s.report(s.deleteKey(ctx, orderNamespace, *topic), object{"topic": *topic}, "delete orderConf success. topic=[%s]\n", *topic)
+			return s.report(s.deleteKey(ctx, admin.OrderNamespace, *topic), object{"topic": *topic}, "delete orderConf success. topic=[%s]\n", *topic)
 		}
 		if !regexp.MustCompile(`^([^:;]+:\d+(;|$))+$`).MatchString(*order) { // producers could not read the route
 			return usagef("put needs -v in the form broker-a:4;broker-b:4")
 		}
-		return s.report(s.putOrder(ctx, *topic, strings.TrimSuffix(*order, ";")),
+		return s.report(s.PutOrder(ctx, *topic, strings.TrimSuffix(*order, ";")),
 			object{"topic": *topic, "orderConf": *order}, "update orderConf success. topic=[%s], orderConf=[%s]\n", *topic, *order)
 	}
 }
@@ -81,7 +81,7 @@ func writePerm(word string, code int32) func(flags) action {
 	return func(f flags) action {
 		name := f.name("b,brokerName!", "the broker")
 		return func(ctx context.Context, s *session) error {
-			return each(s.NameServers(), func(addr string) error {
+			return admin.Each(s.NameServers(), func(addr string) error {
 				resp, err := s.Call(ctx, addr, code, &remoting.BrokerNameRequest{BrokerName: *name}, nil)
 				if err != nil {
 					s.text("%s write perm of broker[%s] in name server[%s] Failed\n", word, *name, addr)

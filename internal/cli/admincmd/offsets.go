@@ -109,7 +109,7 @@ func (s *session) resetQueue(ctx context.Context, r admin.Reset, addr string, id
 	}
 	m, err := s.ResetQueue(ctx, r, queues[i], offset, dryRun)
 	if dryRun {
-		return s.preview(one(m, err))
+		return s.preview(admin.One(m, err))
 	}
 	return s.report(err, m, "reset consumer offset to %d\n", m.To)
 }

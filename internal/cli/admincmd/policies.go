@@ -11,22 +11,17 @@ import (
 const aclExample = "-c DefaultCluster -s User:worker -r 'Topic:Ord*,Group:billing' -a Sub,Get -d Allow"
 
 var policyVerbs = []verb{
-	{"createAcl", "Allow or deny a user actions on resources", aclExample, putACL(access.ReqCreateACL, "create acl to")},
-	{"updateAcl", "Replace a user's entries for resources", aclExample, putACL(access.ReqUpdateACL, "update acl to")},
+	{"createAcl", "Allow or deny a user actions on resources", aclExample, putACL(admin.ACLs.Create, "create acl to")},
+	{"updateAcl", "Replace a user's entries for resources", aclExample, putACL(admin.ACLs.Update, "update acl to")},
 	{"deleteAcl", "Delete a user's entries for resources, or all", "-c DefaultCluster -s User:worker -r Group:billing", deleteACL},
 	{"getAcl", "Show the policies of a user", "-c DefaultCluster -s User:worker", getACL},
 	{"listAcl", "List policies", "-c DefaultCluster -r Orders", listACL},
 	{"copyAcl", "Copy policies from one broker to another\nTheir users must exist there.", "-f 127.0.0.1:10911 -t 127.0.0.1:20911", copyACL},
 }
 
-var aclTable = accessTable[access.ACLInfo]{
-	"acl", "subject", access.ReqGetACL, access.ReqListACLs, access.ReqCreateACL, access.ReqUpdateACL,
-	func(acl access.ACLInfo) string { return acl.Subject },
-}
-
 func (f flags) subject() *string { return f.name("s,subject!", "the user, as User:NAME") }
 
-func putACL(code int32, done string) func(flags) action {
+func putACL(change func(access.ACLInfo) admin.AccessChange, done string) func(flags) action {
 	return func(f flags) action {
 		var (
 			where, subject = f.target(), f.subject()
@@ -41,7 +36,7 @@ func putACL(code int32, done string) func(flags) action {
 				p.Entries = append(p.Entries, access.EntryInfo{Resource: r, Actions: *actions, Decision: *decision, SourceIPs: *sources})
 			}
 			acl := access.ACLInfo{Subject: *subject, Policies: []access.PolicyInfo{p}}
-			return s.changeAccess(ctx, where, done, code, extFields{"subject": *subject}, acl)
+			return s.changeAccess(ctx, where, done, change(acl))
 		}
 	}
 }
@@ -50,12 +45,12 @@ func deleteACL(f flags) action {
 	where, subject, resources := f.target(), f.subject(), f.list("r,resources", "the resources (default: all)")
 	return func(ctx context.Context, s *session) error {
 		remove := func(resource string) error {
-			return s.changeAccess(ctx, where, "delete acl to", access.ReqDeleteACL, extFields{"subject": *subject, "resource": resource}, nil)
+			return s.changeAccess(ctx, where, "delete acl to", admin.DeletePolicyEntry(*subject, "", resource))
 		}
 		if len(*resources) == 0 {
 			return remove("")
 		}
-		return each(*resources, remove)
+		return admin.Each(*resources, remove)
 	}
 }
 
@@ -75,7 +70,7 @@ const aclFormat = "%-16s  %-10s  %-22s  %-20s  %-24s  %-10s\n"
 
 func (s *session) showACLs(ctx context.Context, where target, subjects []string, filters extFields) error {
 	return s.onMasters(ctx, where, func(b admin.Broker) error {
-		acls, err := aclTable.read(ctx, s, b.Addr, subjects, filters)
+		acls, err := admin.ACLs.Read(ctx, s.Admin, b.Addr, subjects, filters)
 		if len(acls) > 0 {
 			s.text(aclFormat, "#Subject", "#PolicyType", "#Resource", "#Actions", "#SourceIp", "#Decision")
 		}
@@ -107,10 +102,10 @@ func copyACL(f flags) action {
 	from, to := f.fromAndTo()
 	subjects := f.list("s,subjects", "the users, as User:NAME (default: all)")
 	return func(ctx context.Context, s *session) error {
-		acls, err := aclTable.read(ctx, s, *from, *subjects, nil)
+		acls, err := admin.ACLs.Read(ctx, s.Admin, *from, *subjects, nil)
 		if err != nil {
 			return err
 		}
-		return aclTable.copy(ctx, s, acls, *from, *to)
+		return copyRows(ctx, s, admin.ACLs, acls, *from, *to)
 	}
 }

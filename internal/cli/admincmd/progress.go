@@ -85,13 +85,13 @@ func (s *session) groupProgress(p admin.Progress, readers map[remoting.MessageQu
 // queueReaders asks the members of a group for their queues. Silent members are only noted.
 func (s *session) queueReaders(ctx context.Context, group string) map[remoting.MessageQueue]string {
 	online, listErr := s.Consumers(ctx, group)
-	members, err := s.askMembers(ctx, online, false)
+	members, err := s.AskMembers(ctx, online, false)
 	if err := errors.Join(listErr, err); err != nil {
 		s.env.Note("%v", err)
 	}
 	readers := make(map[remoting.MessageQueue]string)
 	for _, m := range members {
-		for q := range m.info.MQTable {
+		for q := range m.Info.MQTable {
 			readers[q], _, _ = strings.Cut(m.ClientID, "@")
 		}
 	}
@@ -180,7 +180,7 @@ func statsAll(f flags) action {
 		if admin.Failed(listErr) {
 			return listErr
 		}
-		rows, err := admin.Gather(uses, func(u topicUse) ([]statsRow, error) { return one(s.statsOf(ctx, u)) })
+		rows, err := admin.Gather(uses, func(u topicUse) ([]statsRow, error) { return admin.One(s.statsOf(ctx, u)) })
 		s.text("%-64s  %-64s %12s %11s %11s %14s %14s\n", "#Topic", "#Consumer Group", "#Accumulation", "#InTPS", "#OutTPS", "#InMsg24Hour", "#OutMsg24Hour")
 		for _, r := range rows {
 			outTPS, outDay := fmt.Sprintf("%.2f", r.OutTPS), fmt.Sprint(r.OutDay)
@@ -197,7 +197,7 @@ func statsAll(f flags) action {
 
 func (s *session) statsOf(ctx context.Context, u topicUse) (statsRow, error) {
 	r := statsRow{Topic: u.Name, Group: u.group}
-	err := each(u.Brokers, func(b admin.Broker) error {
+	err := admin.Each(u.Brokers, func(b admin.Broker) error {
 		in, err := s.TopicTraffic(ctx, b.Addr, u.Name)
 		r.InTPS, r.InDay = r.InTPS+in.TPS, r.InDay+in.Day
 		if err != nil || u.group == "" {

@@ -104,7 +104,7 @@ func queryMsgByID(f flags) action {
 	)
 	f.ignored("u,unitName")
 	return func(ctx context.Context, s *session) error {
-		return each(*ids, func(id string) error {
+		return admin.Each(*ids, func(id string) error {
 			m, err := s.MessageByID(ctx, *topic, id)
 			switch {
 			case err != nil:
@@ -182,7 +182,7 @@ func (s *session) consumeDirectly(ctx context.Context, m *message.Ext, group, id
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, relayTimeout)
+	ctx, cancel := context.WithTimeout(ctx, admin.RelayTimeout)
 	defer cancel()
 	r, err := admin.Ask[remoting.ConsumeDirectlyResult](ctx, s.Admin, q.Addr, remoting.ReqConsumeMessageDirectly,
 		&remoting.ConsumeDirectlyRequest{ConsumerGroup: group, ClientID: id, MsgID: m.MsgID(), Topic: m.Topic})

@@ -49,7 +49,7 @@ func printMsg(f flags) action {
 	parent := f.name("l,lmqParentTopic", "-t is a light queue on the brokers of this topic")
 	return func(ctx context.Context, s *session) error {
 		queues, err := s.queuesToPrint(ctx, *topic, *parent)
-		return errors.Join(err, each(queues, func(q admin.Queue) error {
+		return errors.Join(err, admin.Each(queues, func(q admin.Queue) error {
 			s.text("minOffset=%d, maxOffset=%d, %s\n", q.MinOffset, q.MaxOffset, queueText(q.MessageQueue()))
 			unmatched := q.MinOffset < q.MaxOffset
 			for m, err := range s.Read(ctx, q, filter()) {
@@ -77,7 +77,7 @@ func (s *session) queuesToPrint(ctx context.Context, topic, parent string) ([]ad
 		return nil, err
 	}
 	return admin.Gather(brokers, func(b admin.Broker) ([]admin.Queue, error) {
-		return one(s.QueueAt(ctx, admin.QueueRef{Topic: topic, BrokerName: b.Name, Addr: b.Addr}))
+		return admin.One(s.QueueAt(ctx, admin.QueueRef{Topic: topic, BrokerName: b.Name, Addr: b.Addr}))
 	})
 }
 
@@ -132,7 +132,7 @@ func consumeMessage(f flags) action {
 		}
 		filter := period()
 		filter.Group = *group
-		return errors.Join(err, each(queues, func(q admin.Queue) error {
+		return errors.Join(err, admin.Each(queues, func(q admin.Queue) error {
 			switch from := max(q.MinOffset, *offset); {
 			case *left == 0:
 				return nil

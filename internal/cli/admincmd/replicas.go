@@ -68,7 +68,7 @@ func getBrokerEpoch(f flags) action {
 			if len(brokers) == 0 {
 				return cmp.Or(err, admin.NotFoundf("no broker is named %q", *name))
 			}
-			return each(brokers, func(b admin.Broker) error { return s.showEpochs(ctx, b.Addr) })
+			return admin.Each(brokers, func(b admin.Broker) error { return s.showEpochs(ctx, b.Addr) })
 		})
 	}
 }

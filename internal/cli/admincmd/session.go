@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"iter"
 	"maps"
@@ -112,15 +111,6 @@ func (s *session) repeat(ctx context.Context, interval time.Duration, show func(
 		}
 	}
 	return nil
-}
-
-// each calls do for all items, also after an error, and joins the errors.
-func each[T any](items []T, do func(T) error) error {
-	var errs []error
-	for _, item := range items {
-		errs = append(errs, do(item))
-	}
-	return errors.Join(errs...)
 }
 
 // sorted yields the entries of a map in the order of their keys.

@@ -104,7 +104,7 @@ func (s *session) tracks(ctx context.Context, m *message.Ext) ([]track, error) {
 			return []track{{group, "NOT_ONLINE", "CODE:206 DESC:the consumer group[" + group + "] not online"}}, nil
 		}
 		p, offsetsErr := s.GroupOffsetsAt(ctx, q.Addr, group, m.Topic)
-		return one(track{Group: group, Type: trackType(m, c, p)}, cmp.Or(err, offsetsErr))
+		return admin.One(track{Group: group, Type: trackType(m, c, p)}, cmp.Or(err, offsetsErr))
 	})
 }
 

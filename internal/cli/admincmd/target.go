@@ -3,11 +3,9 @@ package admincmd
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/gantrymq/gantry/internal/admin"
-	"github.com/gantrymq/gantry/remoting"
 )
 
 // A target is the brokers that -b or -c name. Without either it is all brokers.
@@ -65,31 +63,11 @@ func (s *session) brokers(ctx context.Context, t target) ([]admin.Broker, error)
 // onBrokers calls do for the masters and slaves of a target.
 func (s *session) onBrokers(ctx context.Context, t target, do func(admin.Broker) error) error {
 	brokers, err := s.brokers(ctx, t)
-	return cmp.Or(err, each(brokers, do))
+	return cmp.Or(err, admin.Each(brokers, do))
 }
 
 // onMasters calls do for the masters of a target. A broker without one is an error.
 func (s *session) onMasters(ctx context.Context, t target, do func(admin.Broker) error) error {
 	brokers, err := s.brokers(ctx, t)
-	return cmp.Or(err, each(admin.Leaders(brokers), func(b admin.Broker) error {
-		if b.ID != 0 {
-			return fmt.Errorf("broker %s has no master and was left out", b.Name)
-		}
-		return do(b)
-	}))
-}
-
-// onNameServers sends a request to every name server.
-func (s *session) onNameServers(ctx context.Context, code int32, h remoting.Header, body []byte) error {
-	return each(s.NameServers(), func(addr string) error { return s.Do(ctx, addr, code, h, body) })
-}
-
-// named completes a broker of which only the address is known.
-func (s *session) named(ctx context.Context, b admin.Broker) (admin.Broker, error) {
-	if b.Name != "" {
-		return b, nil
-	}
-	config, err := s.Config(ctx, b.Addr, remoting.ReqGetBrokerConfig)
-	b.Cluster, b.Name = config["brokerClusterName"], config["brokerName"]
-	return b, err
+	return cmp.Or(err, admin.OnMasters(brokers, do))
 }

@@ -129,7 +129,9 @@ func topicStatus(f flags) action {
 		if err != nil {
 			return err
 		}
-		parts, err := admin.Gather(brokers, func(b admin.Broker) ([]admin.TopicStats, error) { return one(s.TopicStatsAt(ctx, b.Addr, *topic)) })
+		parts, err := admin.Gather(brokers, func(b admin.Broker) ([]admin.TopicStats, error) {
+			return admin.One(s.TopicStatsAt(ctx, b.Addr, *topic))
+		})
 		if admin.Failed(err) {
 			return err
 		}
@@ -152,13 +154,6 @@ func topicStatus(f flags) action {
 }
 
 // one makes a single result fit for admin.Gather.
-func one[T any](v T, err error) ([]T, error) {
-	if err != nil {
-		return nil, err
-	}
-	return []T{v}, nil
-}
-
 func topicClusterList(f flags) action {
 	topic := f.topic()
 	return func(ctx context.Context, s *session) error {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -60,11 +59,16 @@ func (s *session) createTopic(ctx context.Context, where target, t remoting.Topi
 			return err
 		}
 		if t.Order && where.single() {
-			if err := s.addToOrder(ctx, b, t); err != nil {
+			named, err := s.Named(ctx, b)
+			if err == nil {
+				err = s.AddToOrder(ctx, named, t)
+			}
+			if err != nil {
 				return err
 			}
+			s.text("set broker orderConf. isOrder=true, orderConf=[%s]\n", admin.OrderEntry(named, t))
 		}
-		order = append(order, orderEntry(b, t))
+		order = append(order, admin.OrderEntry(b, t))
 		s.row(object{"brokerAddr": b.Addr, "topicConfig": wire(&t)}, "create topic to %s success.\n", b.Addr)
 		return nil
 	})
@@ -72,51 +76,12 @@ func (s *session) createTopic(ctx context.Context, where target, t remoting.Topi
 		return err
 	}
 	if t.Order && !where.single() {
-		if err := s.putOrder(ctx, t.TopicName, strings.Join(order, ";")); err != nil {
+		if err := s.PutOrder(ctx, t.TopicName, strings.Join(order, ";")); err != nil {
 			return err
 		}
 		s.text("set cluster orderConf. isOrder=true, orderConf=[%s]\n", strings.Join(order, ";"))
 	}
 	s.text("%s\n", topicText(t))
-	return nil
-}
-
-// orderNamespace holds the queues of ordered topics in the name servers, as "broker-a:4;broker-b:4".
-const orderNamespace = "ORDER_TOPIC_CONFIG"
-
-func orderEntry(b admin.Broker, t remoting.TopicConfig) string {
-	return fmt.Sprintf("%s:%d", b.Name, t.WriteQueueNums)
-}
-
-func (s *session) order(ctx context.Context, topic string) (string, error) {
-	got, err := admin.AskHeader[remoting.KVResponse](ctx, s.Admin, admin.AnyNameServer, remoting.ReqGetKVConfig, &remoting.KVRequest{Namespace: orderNamespace, Key: topic})
-	return got.Value, err
-}
-
-func (s *session) putOrder(ctx context.Context, topic, order string) error {
-	return s.onNameServers(ctx, remoting.ReqPutKVConfig, &remoting.PutKVRequest{Namespace: orderNamespace, Key: topic, Value: order}, nil)
-}
-
-// addToOrder sets the entry of one broker and leaves the others in their places.
-func (s *session) addToOrder(ctx context.Context, b admin.Broker, t remoting.TopicConfig) error {
-	b, err := s.named(ctx, b)
-	if err != nil {
-		return err
-	}
-	old, err := s.order(ctx, t.TopicName)
-	if err != nil && !errors.Is(err, admin.ErrNotFound) {
-		return err
-	}
-	entries := strings.FieldsFunc(old, func(r rune) bool { return r == ';' })
-	if i := slices.IndexFunc(entries, func(e string) bool { return strings.HasPrefix(e, b.Name+":") }); i >= 0 {
-		entries[i] = orderEntry(b, t)
-	} else {
-		entries = append(entries, orderEntry(b, t))
-	}
-	if err := s.putOrder(ctx, t.TopicName, strings.Join(entries, ";")); err != nil {
-		return err
-	}
-	s.text("set broker orderConf. isOrder=true, orderConf=[%s]\n", orderEntry(b, t))
 	return nil
 }
 
@@ -172,31 +137,24 @@ func (s *session) changePerm(ctx context.Context, b admin.Broker, t remoting.Top
 func deleteTopic(f flags) action {
 	topic, cluster := f.topic(), f.name("c,clusterName!", "the cluster")
 	return func(ctx context.Context, s *session) error {
+		brokers, err := s.brokers(ctx, inCluster(cluster))
+		if err != nil {
+			return err
+		}
 		var missing error
-		if s.lacksTopic(ctx, *cluster, *topic) { // it is deleted anyway: a name server may still list it
+		if s.lacksTopic(ctx, brokers, *topic) { // it is deleted anyway: a name server may still list it
 			missing = admin.NotFoundf("topic %q does not exist on the brokers of cluster %q", *topic, *cluster)
 		}
-		return s.report(cmp.Or(s.removeTopic(ctx, *cluster, *topic), missing), object{"topic": *topic, "clusterName": *cluster},
+		return s.report(cmp.Or(s.DeleteTopic(ctx, brokers, *topic), missing), object{"topic": *topic, "clusterName": *cluster},
 			"delete topic [%s] from cluster [%s] success.\ndelete topic [%[1]s] from NameServer success.\n", *topic, *cluster)
 	}
 }
 
 // lacksTopic reports whether all masters of a cluster say that a topic does not exist.
 // They say so of every light queue.
-func (s *session) lacksTopic(ctx context.Context, cluster, topic string) bool {
-	brokers, err := s.brokers(ctx, inCluster(&cluster))
-	return err == nil && !strings.HasPrefix(topic, message.LightPrefix) && !slices.ContainsFunc(admin.Leaders(brokers), func(b admin.Broker) bool {
+func (s *session) lacksTopic(ctx context.Context, brokers []admin.Broker, topic string) bool {
+	return !strings.HasPrefix(topic, message.LightPrefix) && !slices.ContainsFunc(admin.Leaders(brokers), func(b admin.Broker) bool {
 		_, err := s.QueuesAt(ctx, b.Addr, topic)
 		return !errors.Is(err, admin.ErrNotFound)
 	})
-}
-
-func (s *session) removeTopic(ctx context.Context, cluster, topic string) error {
-	err := s.onMasters(ctx, inCluster(&cluster), func(b admin.Broker) error {
-		return s.Do(ctx, b.Addr, remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{Topic: topic}, nil)
-	})
-	if err != nil {
-		return err
-	}
-	return s.onNameServers(ctx, remoting.ReqDeleteTopicInNamesrv, &remoting.DeleteTopicRequest{Topic: topic, ClusterName: cluster}, nil)
 }

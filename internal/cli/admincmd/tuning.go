@@ -126,7 +126,7 @@ func exportPopRecord(f flags) action {
 	where, dryRun := f.target(), f.truth("d,dryRun", false, "only list the brokers")
 	return func(ctx context.Context, s *session) error {
 		return s.onBrokers(ctx, where, func(b admin.Broker) error {
-			b, err := s.named(ctx, b)
+			b, err := s.Named(ctx, b)
 			if err == nil && !*dryRun {
 				err = s.Do(ctx, b.Addr, remoting.ReqPopRollback, nil, nil)
 			}

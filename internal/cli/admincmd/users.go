@@ -28,7 +28,7 @@ func createUser(f flags) action {
 	where, name, password, typ := f.target(), f.username(), f.name("p,password!", "its password"), f.userType()
 	return func(ctx context.Context, s *session) error {
 		u := access.UserInfo{Name: *name, Password: *password, Type: *typ}
-		return s.changeAccess(ctx, where, "create user to", access.ReqCreateUser, extFields{"username": *name}, u)
+		return s.changeAccess(ctx, where, "create user to", admin.Users.Create(u))
 	}
 }
 
@@ -38,20 +38,15 @@ func updateUser(f flags) action {
 	f.cmd.MarkFlagsOneRequired("password", "userType", "userStatus")
 	return func(ctx context.Context, s *session) error {
 		u := access.UserInfo{Name: *name, Password: *password, Type: *typ, Status: *status}
-		return s.changeAccess(ctx, where, "update user to", access.ReqUpdateUser, extFields{"username": *name}, u)
+		return s.changeAccess(ctx, where, "update user to", admin.Users.Update(u))
 	}
 }
 
 func deleteUser(f flags) action {
 	where, name := f.target(), f.username()
 	return func(ctx context.Context, s *session) error {
-		return s.changeAccess(ctx, where, "delete user to", access.ReqDeleteUser, extFields{"username": *name}, nil)
+		return s.changeAccess(ctx, where, "delete user to", admin.DeleteUser(*name))
 	}
-}
-
-var userTable = accessTable[access.UserInfo]{
-	"user", "username", access.ReqGetUser, access.ReqListUsers, access.ReqCreateUser, access.ReqUpdateUser,
-	func(u access.UserInfo) string { return u.Name },
 }
 
 func getUser(f flags) action {
@@ -71,7 +66,7 @@ func (s *session) showUsers(ctx context.Context, where target, names []string, f
 		Broker string `json:"brokerAddr"`
 	}
 	return s.onMasters(ctx, where, func(b admin.Broker) error {
-		users, err := userTable.read(ctx, s, b.Addr, names, extFields{"filter": filter})
+		users, err := admin.Users.Read(ctx, s.Admin, b.Addr, names, extFields{"filter": filter})
 		if len(users) == 0 {
 			return err
 		}
@@ -91,13 +86,13 @@ func copyUser(f flags) action {
 	from, to := f.fromAndTo()
 	names := f.list("u,usernames", "the users (default: all)")
 	return func(ctx context.Context, s *session) error {
-		users, err := userTable.read(ctx, s, *from, *names, nil)
+		users, err := admin.Users.Read(ctx, s.Admin, *from, *names, nil)
 		if err != nil {
 			return err
 		}
 		if len(users) > 0 && users[0].Password == "" {
 			return fmt.Errorf("%s shows passwords to super users only", *from)
 		}
-		return userTable.copy(ctx, s, users, *from, *to)
+		return copyRows(ctx, s, admin.Users, users, *from, *to)
 	}
 }
