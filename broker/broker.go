@@ -16,6 +16,7 @@ import (
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/api/remotingapi"
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/base/certs"
 	"github.com/gantrymq/gantry/internal/base/memlimit"
 	"github.com/gantrymq/gantry/internal/cluster/failover"
 	"github.com/gantrymq/gantry/internal/cluster/forward"
@@ -94,6 +95,8 @@ type Options struct {
 	// Control is the access control of a process with several servers; only this
 	// module can set it. nil: the broker opens and watches its own, by Config.Access.
 	Control *access.Control
+	// Certs are the files behind TLS and ClientTLS in such a process. The broker only reports when they expire.
+	Certs *certs.Source
 	// Memory is the budget of such a process for large requests and responses. nil: the
 	// broker has its own, a quarter of the setting memoryLimit or of the cgroup's limit.
 	Memory *base.Budget
@@ -158,6 +161,8 @@ type Broker struct {
 	counters  *stats.Counters
 	reporter  *stats.Reporter
 	metrics   *exporter.Source
+
+	grpcListens atomic.Pointer[net.TCPAddr] // nil: gRPC has no port of its own
 
 	stop    context.CancelFunc // of the loops
 	loops   sync.WaitGroup

@@ -70,6 +70,7 @@ func (b *Broker) serveGRPCPort() error {
 		return err
 	}
 	at, host := l.Addr().(*net.TCPAddr), b.config().Advertise
+	b.grpcListens.Store(at)
 	if !at.IP.IsUnspecified() && at.AddrPort().Addr().Unmap() != b.listens {
 		host = at.IP.String()
 	}

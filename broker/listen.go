@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"net"
 	"net/netip"
@@ -80,4 +81,20 @@ func lookUp(ctx context.Context, host string) (netip.Addr, error) {
 		return netip.Addr{}, err
 	}
 	return ips[max(slices.IndexFunc(ips, func(ip netip.Addr) bool { return ip.Unmap().Is4() }), 0)], nil
+}
+
+// openPorts returns the listeners for clients that other machines can reach, and that ask for
+// neither a signature nor a certificate.
+func (b *Broker) openPorts() (open []string) {
+	cfg, secure := b.config(), b.opts.TLS
+	if cfg.Access.ACL || cfg.Access.Authentication || b.opts.TLSRequired && secure != nil && secure.ClientAuth >= tls.RequireAnyClientCert {
+		return nil
+	}
+	if !b.listens.IsLoopback() {
+		open = append(open, netip.AddrPortFrom(b.listens, uint16(b.listenPort)).String())
+	}
+	if at := b.grpcListens.Load(); at != nil && !at.IP.IsLoopback() {
+		open = append(open, at.String())
+	}
+	return open
 }

@@ -33,7 +33,7 @@ func (b *Broker) serve(listeners ...net.Listener) (err error) {
 	b.reporter = &stats.Reporter{Env: stats.Env{
 		Counters: b.counters, Requests: requests, Connections: func() remoting.Stats { return b.server.Stats() },
 		Ops: b.ops, Store: b.store, Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Clients: b.clients, Access: b.access, Replica: b.replica,
-		FS: b.opts.FS, Dir: b.opts.Dir, Settings: b.values.Load, Started: b.start, Now: b.now,
+		FS: b.opts.FS, Dir: b.opts.Dir, Settings: b.values.Load, Started: b.start, Now: b.now, Certs: b.opts.Certs, OpenPorts: b.openPorts,
 	}}
 	b.metrics = exporter.NewSource(b.opts.Memory, nil, b.reporter)
 	b.api = remotingapi.New(remotingapi.Env{
@@ -41,7 +41,7 @@ func (b *Broker) serve(listeners ...net.Listener) (err error) {
 		Clients: b.clients, Access: b.access, Addr: b.Addr, StoreHost: b.storeHost, HAAddr: b.haAddr,
 		Replica: b.replica, Roles: b.roles, Agent: b.agent, Forwarder: b.forwarder, WaitsForSlaves: func() bool { return b.config().waitsForSlaves() },
 		Invoke: call.Via(b.peers), Resolver: b.resolver,
-		Counters: b.counters, Requests: requests, RuntimeInfo: b.reporter.RuntimeInfo, Memory: b.opts.Memory,
+		Counters: b.counters, Requests: requests, RuntimeInfo: b.reporter.RuntimeInfo, AddOwnInfo: b.reporter.AddOwnInfo, Memory: b.opts.Memory,
 		Settings: b.values.Load, ShowSettings: b.Settings, UpdateSettings: b.UpdateSettings, Now: b.now, Log: b.log,
 	})
 	opts := b.serverOptions()

@@ -105,7 +105,7 @@ func (o Options) complete() Options {
 	if o.Broker != nil {
 		b := *o.Broker
 		b.TLS, b.TLSRequired, b.Proxy, b.TrustedProxies = c.TLS, c.TLSRequired, c.Proxy, c.TrustedProxies
-		b.ClientTLS, b.Control = c.ClientTLS, o.Access
+		b.ClientTLS, b.Control, b.Certs = c.ClientTLS, o.Access, c.Certs
 		b.Memory, b.PushesMetrics = o.Memory, o.OTLP != nil
 		o.Broker = &b
 		c = c.besideBroker() // for the name server and the controller below

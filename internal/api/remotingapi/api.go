@@ -69,6 +69,7 @@ type Env struct {
 	Counters    *stats.Counters
 	Requests    *stats.Requests
 	RuntimeInfo func() map[string]string
+	AddOwnInfo  func(map[string]string)
 
 	// Settings returns the current settings.
 	Settings func() *settings.Values

@@ -119,7 +119,7 @@ func (a *API) Mux() *remoting.Mux {
 	handle(handler.WithHeader(a.consumerStatus), remoting.ReqInvokeBrokerToGetConsumerStatus)
 	handle(handler.WithHeader(a.resetOffset), remoting.ReqInvokeBrokerToResetOffset)
 
-	handle(handler.WithHeader(a.consumerConnections), remoting.ReqGetConsumerConnectionList)
+	handle(a.consumerConnections, remoting.ReqGetConsumerConnectionList)
 	handle(handler.WithHeader(a.producerConnections), remoting.ReqGetProducerConnectionList)
 	handle(a.allProducers, remoting.ReqGetAllProducerInfo)
 	handle(handler.WithHeader(a.topicStats), remoting.ReqGetTopicStatsInfo)

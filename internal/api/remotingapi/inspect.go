@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/rpc/handler"
@@ -15,12 +16,20 @@ import (
 )
 
 // consumerConnections answers 203 GET_CONSUMER_CONNECTION_LIST.
-func (a *API) consumerConnections(_ context.Context, h *remoting.ConsumerGroupRequest) (*remoting.Command, error) {
+func (a *API) consumerConnections(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+	var h remoting.ConsumerGroupRequest
+	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
+		return nil, err
+	}
 	body := a.Clients.Members.Connections(h.ConsumerGroup)
 	if body == nil {
 		return nil, remoting.Errorf(remoting.CodeConsumerNotOnline, "the consumer group[%s] not online", h.ConsumerGroup)
 	}
-	return handler.BodyResponse(body), nil
+	resp := handler.BodyResponse(body)
+	if cmd.Ext.Value(remark.WantsOwn) != "" {
+		resp.Ext.Set(remark.SubscriptionsDiffer, strconv.FormatBool(a.Clients.Members.SubscribeDifferently(h.ConsumerGroup)))
+	}
+	return resp, nil
 }
 
 // producerConnections answers 204 GET_PRODUCER_CONNECTION_LIST.

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/remark"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -17,6 +18,10 @@ func (a *API) statsData(_ context.Context, h *remoting.StatsDataRequest) (*remot
 }
 
 // runtimeInfo answers 28 GET_BROKER_RUNTIME_INFO.
-func (a *API) runtimeInfo(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
-	return handler.BodyResponse(&remoting.KVTable{Table: a.RuntimeInfo()}), nil
+func (a *API) runtimeInfo(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+	table := a.RuntimeInfo()
+	if cmd.Ext.Value(remark.WantsOwn) != "" {
+		a.AddOwnInfo(table)
+	}
+	return handler.BodyResponse(&remoting.KVTable{Table: table}), nil
 }

@@ -21,7 +21,7 @@
 //
 // A heartbeat replaces the topics of its group: new ones are added, known ones
 // replaced when their subVersion is larger, others dropped. Members of one group
-// that disagree therefore take turns, as upstream.
+// that disagree therefore take turns, as upstream. That is logged once.
 //
 // # Heartbeats without subscriptions
 //

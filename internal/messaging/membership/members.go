@@ -13,6 +13,7 @@ import (
 type Members struct {
 	lockedRoster[consumerGroup]
 	log *slog.Logger
+	now func() time.Time
 }
 
 // consumerGroup is the state of a consumer group besides its members
@@ -27,15 +28,16 @@ type consumerGroup struct {
 	cost        int64                    // of subs
 	payer       *holder[consumerGroup]   // the connection charged with cost; nil: the account only
 
-	ids    atomic.Pointer[[]string] // client ids of the members, cached; nil after a change
-	warned time.Time                // when a conflict was last logged
+	ids     atomic.Pointer[[]string] // client ids of the members, cached; nil after a change
+	warned  time.Time                // when a conflict was last logged
+	differs bool                     // that its members subscribe differently has been logged
 }
 
 // warnEvery bounds how often a group's conflicting heartbeats are logged.
 const warnEvery = time.Minute
 
 func newMembers(opts *Options) *Members {
-	ms := &Members{log: opts.Logger}
+	ms := &Members{log: opts.Logger, now: opts.now}
 	ms.mu.roster = newRoster[consumerGroup](Consumer, opts.maxBytes, opts.maxConnBytes)
 	ms.mu.left = ms.leftLocked
 	ms.mu.gone = func(g *group[consumerGroup]) { ms.payLocked(g, nil, 0) }
@@ -55,7 +57,8 @@ func (ms *Members) leftLocked(m *member[consumerGroup]) {
 // consumerBeat is the part of a heartbeat that is about one group.
 type consumerBeat struct {
 	*remoting.ConsumerData
-	subs map[string]*Subscription
+	subs  map[string]*Subscription
+	wants uint64 // the hash of subs
 }
 
 // beats prepares the subscriptions of a heartbeat, without any lock.
@@ -74,6 +77,7 @@ func beats(hb *remoting.Heartbeat) []consumerBeat {
 				b.subs[sub.Topic()] = sub
 			}
 		}
+		b.wants = hashWants(b.subs)
 	}
 	return bs
 }
@@ -141,7 +145,11 @@ func (ms *Members) heartbeat(conn Conn, c Client, hb *remoting.Heartbeat, now ti
 	}
 	for i := range bs {
 		b := &bs[i]
+		twin := ms.displacedLocked(conn, c.ID, b)
 		m, isNew, before := ms.mu.join(conn, c, b.GroupName, now)
+		if !m.hasTwin(now) {
+			m.twin = twin
+		}
 		g := m.group
 		if before != "" {
 			changes = append(changes, Change{Role: Consumer, Kind: Left, Group: g.name, ClientID: before})
@@ -159,6 +167,7 @@ func (ms *Members) heartbeat(conn Conn, c Client, hb *remoting.Heartbeat, now ti
 		var topics, words bool
 		if !hb.WithoutSub {
 			topics, words = ms.subscribeLocked(g, m.holder, b.subs)
+			ms.compareLocked(m, b.wants)
 		}
 		if topics || words {
 			changes = append(changes, Change{Role: Consumer, Kind: Subscribed, Group: g.name, ClientID: c.ID, topics: topics})

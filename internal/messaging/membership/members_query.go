@@ -118,7 +118,8 @@ func (ms *Members) Group(groupName string) (ConsumerGroup, bool) {
 	return ConsumerGroup{Type: i.kind, Model: i.model, From: i.from, Members: len(g.members), Subscriptions: len(i.subs)}, true
 }
 
-// Connections returns the body of 203, or nil if no member is online.
+// Connections returns the body of 203, or nil if no member is online. A client id that is in use
+// on two connections is listed twice, as upstream lists it.
 func (ms *Members) Connections(groupName string) *remoting.ConsumerConnection {
 	ms.mu.RLock()
 	defer ms.mu.RUnlock()
@@ -128,12 +129,16 @@ func (ms *Members) Connections(groupName string) *remoting.ConsumerConnection {
 	}
 	i := &g.info
 	b := &remoting.ConsumerConnection{
-		Connections:       make([]remoting.Connection, len(g.members)),
+		Connections:       make([]remoting.Connection, 0, len(g.members)),
 		SubscriptionTable: make(map[string]remoting.Subscription, len(i.subs)),
 		Type:              i.kind, Model: i.model, From: i.from,
 	}
-	for k, m := range g.members {
-		b.Connections[k] = m.connection()
+	now := ms.now()
+	for _, m := range g.members {
+		b.Connections = append(b.Connections, m.connection())
+		if m.hasTwin(now) {
+			b.Connections = append(b.Connections, m.twin.connection())
+		}
 	}
 	for topic, sub := range i.subs {
 		b.SubscriptionTable[topic] = sub.Data()

@@ -47,6 +47,10 @@ type member[G any] struct {
 	holder *holder[G]
 	cost   int64
 
+	// Only consumers have these.
+	wants uint64  // see hashWants; 0: not known
+	twin  *Member // of the same client id on another connection; see hasTwin
+
 	older, newer *member[G]
 }
 

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/access"
+	"github.com/gantrymq/gantry/internal/base/certs"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
@@ -37,6 +38,9 @@ type Env struct {
 	Clients *membership.Registry
 	Access  *access.Control // nil: off
 	Replica *replica.Node
+	Certs   *certs.Source // nil: the process has no certificates
+	// OpenPorts returns the listeners, host:port, that serve anybody who can reach them.
+	OpenPorts func() []string
 
 	FS  vfs.FS
 	Dir string // of the store

@@ -1,0 +1,64 @@
+package membership
+
+import (
+	"log/slog"
+	"strings"
+	"testing"
+
+	"github.com/gantrymq/gantry/remoting"
+)
+
+func TestDifferentSubscriptionsAreLoggedOnce(t *testing.T) {
+	var log strings.Builder
+	r := newRegistry(t, Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	a, b := newConn(), newConn()
+	for _, step := range []struct {
+		name   string
+		ofB    []remoting.Subscription
+		differ bool
+		lines  int
+	}{
+		{"tags in another order, and a retry topic", []remoting.Subscription{sub("T", "y||x", 2), sub("%RETRY%G", "*", 2)}, false, 0},
+		{"another tag", []remoting.Subscription{sub("T", "x", 3)}, true, 1},
+		{"yet another tag", []remoting.Subscription{sub("T", "*", 4)}, true, 1},
+		{"mended", []remoting.Subscription{sub("T", "x || y", 5)}, false, 1},
+		{"another topic", []remoting.Subscription{sub("T", "x || y", 5), sub("U", "*", 5)}, true, 2},
+	} {
+		for range 3 {
+			beat(t, r, a, consumers("a", push("G", sub("T", "x || y", 1))))
+			beat(t, r, b, consumers("b", push("G", step.ofB...)))
+		}
+		lines := strings.Count(log.String(), "subscribe differently")
+		if differ := r.Members.SubscribeDifferently("G"); differ != step.differ || lines != step.lines {
+			t.Fatalf("%s: differ %v, want %v; want %d lines in:\n%s", step.name, differ, step.differ, step.lines, &log)
+		}
+	}
+	if hangUp(r, b); r.Members.SubscribeDifferently("G") {
+		t.Error("the member that differed has left")
+	}
+}
+
+func TestOneIDOnTwoConnectionsIsListedTwice(t *testing.T) {
+	clock := newClock()
+	r := newRegistry(t, Options{now: clock.Now})
+	pulling, popping := push("G", sub("T", "*", 1)), push("P", sub("T", "*", 1))
+	popping.Type = remoting.ConsumePop
+	a, b := newConn(), newConn()
+	listed := func(when string, want int) {
+		t.Helper()
+		if got := r.Members.Connections("G").Connections; len(got) != want || len(r.Members.ClientIDs("G")) != 1 || len(r.Members.Connections("P").Connections) != 1 {
+			t.Errorf("%s: %v, want %d connections of one member", when, got, want)
+		}
+	}
+	for _, c := range []Conn{a, b, b} {
+		beat(t, r, c, consumers("same", pulling, popping))
+	}
+	listed("both speak", 2)
+	clock.add(twinExpiry)
+	beat(t, r, b, consumers("same", pulling, popping))
+	listed("the first is silent", 1)
+	beat(t, r, a, consumers("same", pulling, popping))
+	listed("the first is back", 2)
+	hangUp(r, b)
+	listed("the second has closed", 1)
+}

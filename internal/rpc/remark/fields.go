@@ -1,0 +1,17 @@
+package remark
+
+// WantsOwn is a field by which a request asks for the additions below. Without it the response is
+// RocketMQ's, so that its tools print what they always have. Java's brokers ignore the field.
+const WantsOwn = "gantryAdditions"
+
+// SubscriptionsDiffer is a field, true or false, that only Gantry adds to the response to 203
+// GET_CONSUMER_CONNECTION_LIST. It says whether the members' heartbeats select different messages.
+const SubscriptionsDiffer = "gantrySubscriptionsDiffer"
+
+// Entries that only Gantry has in the table of 28 GET_BROKER_RUNTIME_INFO.
+const (
+	OpenPorts          = "gantryOpenPorts"          // listeners without access control beyond loopback, separated by spaces
+	ReplicationStopped = "gantryReplicationStopped" // true if a slave has no master, or a master lacks a slave
+	DiskBytes          = "gantryDiskBytes"          // of which commitLogDiskRatio is the used share
+	CertificateExpiry  = "gantryCertificateExpiry_" // followed by the name of a file; ms since 1970
+)
