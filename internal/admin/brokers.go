@@ -35,7 +35,7 @@ func (a *Admin) Within(ctx context.Context, name string) (*Admin, error) {
 	if len(brokers) == 0 {
 		return nil, cmp.Or(ignoreNotFound(err), NotFoundf("no cluster or topic is named %q", name))
 	}
-	return &Admin{a.c, a.producer, brokers}, nil
+	return a.Only(brokers), nil
 }
 
 func (a *Admin) inScope(sets []remoting.BrokerData) []remoting.BrokerData {

@@ -21,8 +21,7 @@ func (a *Admin) AskMembers(ctx context.Context, c Consumers, stacks bool) ([]Mem
 	return Gather(c.Connections, func(m remoting.Connection) ([]Member, error) {
 		ctx, cancel := context.WithTimeout(ctx, RelayTimeout)
 		defer cancel()
-		info, err := Ask[remoting.ConsumerRunningInfo](ctx, a, c.Addr, remoting.ReqGetConsumerRunningInfo,
-			&remoting.RunningInfoRequest{ConsumerGroup: c.Group, ClientID: m.ClientID, JstackEnable: stacks})
+		info, err := a.RunningInfo(ctx, c.Addr, c.Group, m.ClientID, stacks)
 		return One(Member{m, info}, err)
 	})
 }

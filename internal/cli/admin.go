@@ -18,8 +18,8 @@ func (a *app) admin() *cobra.Command {
 		Short: "Administer a cluster, with the verbs and flags of mqadmin",
 		Long: `Administers brokers and name servers, Gantry's or Java's. Verbs, flags and
 output are those of mqadmin; --json prints the same facts as JSON lines.
-Exits with 1 when a topic, group or message is not there or canStop says no,
-and with 3 when a server refuses or does not answer.`,
+Exits with 1 when a topic, group or message is not there, canStop says no or
+doctor has a finding, and with 3 when a server refuses or does not answer.`,
 		PersistentPreRunE: func(*cobra.Command, []string) error {
 			if cf.timeout <= 0 {
 				return usagef("--timeout %v is not positive", cf.timeout)
@@ -50,6 +50,9 @@ and with 3 when a server refuses or does not answer.`,
 func adminExit(err error) error {
 	if _, wrong := errors.AsType[admincmd.UsageError](err); wrong {
 		return &exitError{exitUsage, err}
+	}
+	if errors.Is(err, admincmd.ErrFindings) {
+		return found()
 	}
 	if errors.Is(err, admin.ErrNotFound) && !admin.Partial(err) || errors.Is(err, admin.ErrNotNow) {
 		return &exitError{exitFound, err}

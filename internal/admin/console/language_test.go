@@ -23,7 +23,7 @@ func init() {
 
 // formatArgument has the position of the format in the functions that make a phrase.
 var formatArgument = map[string]int{
-	"phrase.Of": 0, "phrase.Errorf": 0, "phrase.Count": 2, "admin.NotFoundf": 0, "NotFoundf": 0, "invalidf": 0, "refusef": 1,
+	"phrase.Of": 0, "phrase.Errorf": 0, "phrase.Count": 2, "admin.NotFoundf": 0, "NotFoundf": 0, "invalidf": 0, "refusef": 1, "textf": 0,
 }
 
 // textsOfCode returns the formats of the phrases below internal/admin, with a place of each.

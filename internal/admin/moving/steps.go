@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"net"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/settings"
 )
 
@@ -127,7 +127,7 @@ func (s *survey) step(text string, args ...string) {
 		step.Command = "gantry"
 	}
 	for _, arg := range args {
-		step.Command += " " + shellWord(arg)
+		step.Command += " " + admin.ShellWord(arg)
 	}
 	s.Steps = append(s.Steps, step)
 }
@@ -137,16 +137,6 @@ func withConfig(file string, args ...string) []string {
 		return args
 	}
 	return append(args, "--config", file)
-}
-
-var plainWord = regexp.MustCompile(`^[\w./:,@%+-]+$`)
-
-// shellWord quotes text, which may be a remote broker's, as one word of a POSIX shell.
-func shellWord(text string) string {
-	if plainWord.MatchString(text) {
-		return text
-	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
 
 // beside names the directory that is made from dir.

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// expiryNotice is how long before its end a certificate is warned of.
-	expiryNotice = 14 * 24 * time.Hour
+	// ExpiryNotice is how long before its end a certificate is warned of.
+	ExpiryNotice = 14 * 24 * time.Hour
 	// expiryReminder is the interval between warnings of the same state.
 	expiryReminder = 24 * time.Hour
 )
@@ -53,7 +53,7 @@ func certificatesIn(data []byte) (all []*x509.Certificate) {
 // problem returns the warning that v deserves at a time, or "".
 func (v Validity) problem(now time.Time) string {
 	// A certificate that lives for days is renewed by a program, and is not always about to expire.
-	notice := min(expiryNotice, v.Until.Sub(v.From)/4)
+	notice := min(ExpiryNotice, v.Until.Sub(v.From)/4)
 	switch {
 	case now.After(v.Until):
 		return "a certificate has expired: peers that check it refuse to connect; replace the file"

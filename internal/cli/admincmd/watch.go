@@ -14,6 +14,7 @@ import (
 )
 
 var watchVerbs = []verb{
+	doctorVerb,
 	{"lag", "Show how far all groups are behind, the worst first\nLAG counts the stored messages that are not consumed; AGE is how long the oldest\nof them has waited.", "--by age", lag},
 	{"top", "Show brokers, rates and lag live, until interrupted", "-i 1", top},
 	{"tail TOPIC", "Print the last messages of a topic, then new ones as they arrive\nNo group is joined and no offset is committed.", "Orders --tag paid", tail},

@@ -77,11 +77,11 @@ func (ms *Members) SubscribeDifferently(groupName string) bool {
 }
 
 // displacedLocked returns the member that a heartbeat over conn is about to replace, if that may be
-// another process with the same client id. A gRPC client, which pops, may be announced by several
-// proxies, and during a switch one client arrives both directly and through the former master.
-func (ms *Members) displacedLocked(conn Conn, clientID string, b *consumerBeat) *Member {
-	g := ms.mu.groups[b.GroupName]
-	if g == nil || b.Type == remoting.ConsumePop {
+// another process with the same client id. During a switch, one client arrives both directly and
+// through the former master.
+func (ms *Members) displacedLocked(conn Conn, clientID, groupName string) *Member {
+	g := ms.mu.groups[groupName]
+	if g == nil {
 		return nil
 	}
 	i, found := g.find(clientID)

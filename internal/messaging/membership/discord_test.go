@@ -41,23 +41,22 @@ func TestDifferentSubscriptionsAreLoggedOnce(t *testing.T) {
 func TestOneIDOnTwoConnectionsIsListedTwice(t *testing.T) {
 	clock := newClock()
 	r := newRegistry(t, Options{now: clock.Now})
-	pulling, popping := push("G", sub("T", "*", 1)), push("P", sub("T", "*", 1))
-	popping.Type = remoting.ConsumePop
+	hb := consumers("same", push("G", sub("T", "*", 1)))
 	a, b := newConn(), newConn()
 	listed := func(when string, want int) {
 		t.Helper()
-		if got := r.Members.Connections("G").Connections; len(got) != want || len(r.Members.ClientIDs("G")) != 1 || len(r.Members.Connections("P").Connections) != 1 {
+		if got := r.Members.Connections("G").Connections; len(got) != want || len(r.Members.ClientIDs("G")) != 1 {
 			t.Errorf("%s: %v, want %d connections of one member", when, got, want)
 		}
 	}
 	for _, c := range []Conn{a, b, b} {
-		beat(t, r, c, consumers("same", pulling, popping))
+		beat(t, r, c, hb)
 	}
 	listed("both speak", 2)
 	clock.add(twinExpiry)
-	beat(t, r, b, consumers("same", pulling, popping))
+	beat(t, r, b, hb)
 	listed("the first is silent", 1)
-	beat(t, r, a, consumers("same", pulling, popping))
+	beat(t, r, a, hb)
 	listed("the first is back", 2)
 	hangUp(r, b)
 	listed("the second has closed", 1)

@@ -145,7 +145,7 @@ func (ms *Members) heartbeat(conn Conn, c Client, hb *remoting.Heartbeat, now ti
 	}
 	for i := range bs {
 		b := &bs[i]
-		twin := ms.displacedLocked(conn, c.ID, b)
+		twin := ms.displacedLocked(conn, c.ID, b.GroupName)
 		m, isNew, before := ms.mu.join(conn, c, b.GroupName, now)
 		if !m.hasTwin(now) {
 			m.twin = twin

@@ -1,0 +1,37 @@
+package doctor
+
+import (
+	"slices"
+
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+)
+
+// DeadLettersGrow is a group that has lately given up messages.
+const DeadLettersGrow Cause = "dead-letters-grow"
+
+func deadLettersGrow(e *exam) {
+	e.failed(each(e, e.groups, func(g *group) error {
+		queues := e.queuesOf(metadata.DLQTopic(g.name))
+		n, err := e.countRecent(queues...)
+		if n == 0 {
+			return err
+		}
+		var stored int64
+		for _, q := range queues {
+			stored += q.MaxOffset - q.MinOffset
+		}
+		last := slices.MaxFunc(queues, byLastMessage)
+		e.add(Finding{
+			Severity: Critical, Group: g.name,
+			Summary: textf("The dead letters of group %s grow.", g.name),
+			Evidence: []Text{
+				textf("New in the last %s: %d, the last %s ago. Stored: %d.", span(recent), n, span(e.since(last.LastTimestamp)), stored),
+				e.identify(last.QueueRef, last.MaxOffset-1),
+			},
+			Harm:     textf("The group does not get these messages again, and they expire after %s.", span(e.leader(last.BrokerName).retention())),
+			Remedy:   textf("Look at them, mend what makes the listener fail, and resend them."),
+			Commands: []string{e.command("deadLetters", "-g", g.name), e.command("resendDeadLetters", "-g", g.name, "--all")},
+		})
+		return nil
+	}), "", DeadLettersGrow)
+}

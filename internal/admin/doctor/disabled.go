@@ -1,0 +1,33 @@
+package doctor
+
+// GroupDisabled is a group with members that a broker does not let consume.
+const GroupDisabled Cause = "group-disabled"
+
+func groupDisabled(e *exam) {
+	for _, g := range e.groups {
+		f := Finding{
+			Severity: Critical, Group: g.name,
+			Summary: textf("Group %s is not allowed to consume.", g.name),
+			Harm:    textf("The broker refuses its members, and messages wait until they expire."),
+			Remedy:  textf("Enable the group."),
+		}
+		for _, s := range e.leaders {
+			c, ok := s.groups[g.name]
+			if !ok || c.ConsumeEnable || len(g.members) == 0 {
+				continue
+			}
+			f.Evidence = append(f.Evidence, textf("On %s it has consumeEnable=false. Connected members: %d.", s.Name, len(g.members)))
+			// The verb resets the settings that it is not given, apart from attributes.
+			args := []any{"-b", s.Addr, "-g", g.name, "-s", true, "-m", c.ConsumeFromMinEnable, "-d", c.ConsumeBroadcastEnable, "-o", c.ConsumeMessageOrderly,
+				"-q", c.RetryQueueNums, "-r", c.RetryMaxTimes, "-i", c.BrokerID, "-w", c.WhichBrokerWhenConsumeSlowly, "-a", c.NotifyConsumerIDsChanged}
+			if len(c.RetryPolicy) > 0 {
+				args = append(args, "-p", string(c.RetryPolicy))
+			}
+			f.Commands = append(f.Commands, e.command("updateSubGroup", args...))
+		}
+		if len(f.Evidence) > 0 {
+			g.explained = true
+			e.add(f)
+		}
+	}
+}

@@ -1,0 +1,205 @@
+// Package doctor says why consumers lag and messages are lost. It asks a cluster only what
+// package admin can ask, so it examines Java's brokers too.
+//
+// An examination looks at the cluster twice, Options.Window apart. The first look reads the tables
+// and offsets of all brokers. The second returns only to the groups that the first has made suspect,
+// so that a state which lasts can be told from a rebalance or a backlog that shrinks. Each
+// diagnosis then judges both looks, and may ask further questions of its own.
+//
+// A symptom is reported once, under its cause: a diagnosis marks the queues that it explains, and
+// later ones skip them. What could not be judged is in Report.Unchecked.
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/rpc/call"
+)
+
+// Defaults of Options.
+const (
+	// DefaultWindow is longer than the 5 s between a consumer's commits.
+	DefaultWindow   = 6 * time.Second
+	DefaultPatience = 30 * time.Second
+)
+
+const (
+	// recent is the past in which retries, dead letters and the messages of a hot queue count.
+	recent = 10 * time.Minute
+	// parallel bounds the concurrent requests to a broker. It is half of the requests that Gantry
+	// relays to clients at a time, so that two examinations do not refuse each other.
+	parallel = 8
+)
+
+// Options say how a cluster is examined. Zero fields have the defaults.
+type Options struct {
+	// Window is the time between the two looks.
+	Window time.Duration
+	// Patience is how long a message must have waited before its queue is suspect. It counts twice
+	// where a route, a lock or a long poll may still be on its way.
+	Patience time.Duration
+	// Skip has the causes that are not reported.
+	Skip []Cause
+	// Bypassed is the advertised address of a broker that the client reaches by another way.
+	Bypassed func(addr string) bool
+
+	// Tests set these.
+	memberTimeout time.Duration
+	now           func() time.Time
+	between       func() // runs in place of the Window
+}
+
+// A diagnosis looks for one cause.
+type diagnosis struct {
+	cause Cause
+	run   func(*exam)
+}
+
+// diagnoses has the causes before their symptoms.
+var diagnoses = []diagnosis{
+	{Unreachable, unreachable},
+	{NoMaster, noMaster},
+	{NameServersDiffer, nameServersDiffer},
+	{ReplicaBehind, replicaBehind},
+	{DiskFills, diskFills},
+	{CertificateExpires, certificateExpires},
+	{OpenPorts, openPorts},
+	{TopicDiffers, topicDiffers},
+	{UnreadableQueues, unreadableQueues},
+	{HotQueue, hotQueue},
+	{UnansweredTransactions, unansweredTransactions},
+	{SharedClientID, sharedClientID},
+	{SubscriptionsDiffer, subscriptionsDiffer},
+	{GroupDisabled, groupDisabled},
+	{MissingTopic, missingTopic},
+	{OffsetBeyondEnd, offsetBeyondEnd},
+	{FilterMatchesNothing, filterMatchesNothing},
+	{IdleMembers, idleMembers},
+	{UnheldQueue, unheldQueue},
+	{OrderBlocked, orderBlocked},
+	{StuckMember, stuckMember},
+	{StalledQueue, stalledQueue},
+	{GroupOffline, groupOffline},
+	{SlowGroup, slowGroup},
+	{RetriesGrow, retriesGrow},
+	{DeadLettersGrow, deadLettersGrow},
+}
+
+// Causes returns all causes that an examination looks for.
+func Causes() (all []Cause) {
+	for _, d := range diagnoses {
+		all = append(all, d.cause)
+	}
+	return all
+}
+
+// An exam is one examination. Its diagnoses run one after the other.
+type exam struct {
+	Options
+	ctx   context.Context
+	admin *admin.Admin
+	cause Cause // of the diagnosis that runs
+
+	servers []*server // ordered as admin.Brokers
+	leaders []*server // one of each name, whose tables were read
+	groups  []*group  // ordered by name
+	flights flights
+
+	mu     sync.Mutex
+	report Report
+	silent map[string]error // the client ids that have not answered in time
+}
+
+// Examine examines the cluster of a. It fails only if ctx ends or no name server lists a broker.
+func Examine(ctx context.Context, a *admin.Admin, opts Options) (Report, error) {
+	opts.Window, opts.Patience = cmp.Or(opts.Window, DefaultWindow), cmp.Or(opts.Patience, DefaultPatience)
+	opts.memberTimeout = cmp.Or(opts.memberTimeout, memberTimeout)
+	if opts.now == nil {
+		opts.now = time.Now
+	}
+	brokers, err := a.Brokers(ctx)
+	if err != nil {
+		return Report{}, err
+	}
+	if len(brokers) == 0 {
+		return Report{}, errors.New("no broker is registered with the name server; start one, or check its namesrvAddr")
+	}
+	e := &exam{Options: opts, ctx: ctx, admin: a, silent: make(map[string]error)}
+	began := time.Now()
+	e.lookAtBrokers(brokers)
+	e.lookAtGroups()
+	e.awaitSecondLook()
+	e.lookAgainAtBrokers()
+	e.lookAgainAtGroups()
+	e.lookAtFlights()
+	for _, d := range diagnoses { // a skipped one runs too, or its symptoms would be reported in its place
+		e.cause = d.cause
+		d.run(e)
+	}
+	if err := ctx.Err(); err != nil {
+		return Report{}, err
+	}
+	e.report.finish(opts.Skip)
+	e.report.Brokers, e.report.Topics, e.report.Groups = len(brokers), e.topicNames(), make(map[string][]string, len(e.groups))
+	for _, g := range e.groups {
+		e.report.Groups[g.name] = g.allTopics()
+	}
+	e.report.At, e.report.Took = opts.now(), time.Since(began)
+	return e.report, nil
+}
+
+// awaitSecondLook lets the Window pass, and reads the ends of the topics meanwhile.
+func (e *exam) awaitSecondLook() {
+	end := time.Now().Add(e.Window)
+	e.lookAtTopics()
+	if e.between != nil {
+		e.between()
+		return
+	}
+	waiting := time.Now()
+	base.Sleep(e.ctx, time.Until(end))
+	e.report.Waited = time.Since(waiting)
+}
+
+// each calls ask for all items, some at a time, and returns the first error. It gives up after a
+// request without a response, so that a server which falls silent costs one timeout. What was
+// deleted meanwhile is no error.
+func each[T any](e *exam, items []T, ask func(T) error) error {
+	var refusal error
+	var once sync.Once
+	err := base.Parallel(e.ctx, parallel, len(items), func(_, i int) error {
+		switch err := ask(items[i]); {
+		case err == nil, errors.Is(err, admin.ErrNotFound):
+		case call.Code(err) == call.NoResponse:
+			return err
+		default:
+			once.Do(func() { refusal = err })
+		}
+		return nil
+	})
+	return cmp.Or(err, refusal)
+}
+
+// atOnce calls do for all servers concurrently.
+func atOnce(servers []*server, do func(*server)) {
+	var wg sync.WaitGroup
+	for _, s := range servers {
+		wg.Go(func() { do(s) })
+	}
+	wg.Wait()
+}
+
+// only returns the items for which keep is true.
+func only[T any](items []T, keep func(T) bool) []T {
+	return slices.DeleteFunc(slices.Clone(items), func(item T) bool { return !keep(item) })
+}
+
+// since returns the time that has passed since a timestamp in ms.
+func (e *exam) since(ms int64) time.Duration { return e.now().Sub(time.UnixMilli(ms)) }

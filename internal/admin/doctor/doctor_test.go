@@ -1,0 +1,635 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/gantrymq/gantry/broker"
+	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/base/certs"
+	"github.com/gantrymq/gantry/internal/base/certs/certstest"
+	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
+	"github.com/gantrymq/gantry/internal/rpc/waitwire"
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+type options = client.ConsumerOptions
+
+// A plant brings about one cause. It returns what happens between the two looks, which may be nil.
+type plant struct {
+	cause    Cause
+	name     string
+	settings []string
+	do       func(r *rig) (between func())
+	parts    []string // of the finding
+}
+
+// hangOn returns a handler that never returns from the message at an offset.
+func hangOn(offset message.QueueOffset) client.Handler {
+	return func(ctx context.Context, m message.Ext) client.Result {
+		if m.QueueOffset == offset {
+			<-ctx.Done()
+		}
+		return client.Consumed()
+	}
+}
+
+// A tap lets a handler finish the messages below an offset that grows.
+type tap struct {
+	mu    sync.Mutex
+	limit message.QueueOffset
+	moved chan struct{}
+}
+
+func newTap() *tap { return &tap{moved: make(chan struct{})} }
+
+func (t *tap) open(limit message.QueueOffset) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	close(t.moved)
+	t.limit, t.moved = limit, make(chan struct{})
+}
+
+func (t *tap) handle(ctx context.Context, m message.Ext) client.Result {
+	for ctx.Err() == nil {
+		t.mu.Lock()
+		limit, moved := t.limit, t.moved
+		t.mu.Unlock()
+		if m.QueueOffset < limit {
+			break
+		}
+		select {
+		case <-moved:
+		case <-ctx.Done():
+		}
+	}
+	return client.Consumed()
+}
+
+// A frozenConn drops what it reads once frozen is set, as if the process had been stopped.
+type frozenConn struct {
+	net.Conn
+	frozen *atomic.Bool
+}
+
+func (c frozenConn) Read(p []byte) (n int, err error) {
+	for n, err = c.Conn.Read(p); err == nil && c.frozen.Load(); {
+		n, err = c.Conn.Read(p)
+	}
+	return n, err
+}
+
+func (r *rig) halfMessage(check func(context.Context, *message.Ext) client.TransactionState) *client.Client {
+	c := r.connect(client.Options{})
+	p := must(client.NewProducer(c, client.ProducerOptions{Group: "shop", Check: check}))(r)
+	_, _, err := p.SendInTransaction(r.Context(), &message.Message{Topic: "T", Body: []byte("x")},
+		func(context.Context, client.SendResult) client.TransactionState { return client.TransactionUnknown })
+	r.check(err)
+	return c
+}
+
+func (r *rig) awaitBrokers(n int) {
+	r.await(func() bool { return len(must(r.Brokers(r.Context()))(r)) == n })
+}
+
+func (r *rig) awaitEnd(topic string, n int64) {
+	r.await(func() bool {
+		queues, _ := r.QueuesAt(r.Context(), r.a.Addr(), topic)
+		return len(queues) > 0 && queues[0].MaxOffset >= n
+	})
+}
+
+var plants = []plant{
+	{SubscriptionsDiffer, "tags", nil, func(r *rig) func() {
+		r.join("one", options{Subscriptions: wants("T", "paid")})
+		r.join("two", options{Subscriptions: wants("T", "it's")})
+		r.send(10, "paid", 0, 1)
+		return nil
+	}, []string{`\"paid\" by one`, `\"it's\" by two`, "resetOffsetByTime -g G -t T"}},
+	{SubscriptionsDiffer, "topics", nil, func(r *rig) func() {
+		r.topic(r.a, "U", 2, 2)
+		r.join("one", options{})
+		r.join("two", options{Subscriptions: wants("U", "*")})
+		r.send(5, "a", 0, 1)
+		return nil
+	}, []string{"T is not subscribed to by two", "U is not subscribed to by one"}},
+	{SubscriptionsDiffer, "gRPC", nil, func(r *rig) func() {
+		r.joinGRPC("host@1@0@a", "G", "paid")
+		r.joinGRPC("host@2@0@a", "G", "new")
+		return nil
+	}, []string{`\"new\" by host@2@0@a`}},
+	{SharedClientID, "", nil, func(r *rig) func() {
+		r.join("same", options{})
+		r.join("same", options{})
+		return nil
+	}, []string{"The id same is connected from 127.0.0.1:"}},
+	{IdleMembers, "", nil, func(r *rig) func() {
+		members := []*client.Consumer{r.join("m1", options{}), r.join("m2", options{}), r.join("m3", options{})}
+		for i, share := range []int{1, 1, 0} {
+			r.awaitShare(members[i], share)
+		}
+		return nil
+	}, []string{"These hold no queue: m3", "-t T -r 3 -w 3 -p 6"}},
+	{UnheldQueue, "a lock that another client has kept", nil, func(r *rig) func() {
+		lock := &remoting.LockBatch{ConsumerGroup: "G", ClientID: "gone", Queues: []remoting.MessageQueue{{Topic: "T", BrokerName: "broker-a", QueueID: 1}}}
+		keep := func() {
+			r.check(r.Do(r.Context(), r.a.Addr(), remoting.ReqLockBatchMQ, nil, remoting.EncodeBody(lock)))
+		}
+		keep()
+		r.send(5, "a", 0, 1)
+		r.join("m", options{Orderly: true})
+		r.awaitState("m", 0, 5, 0)
+		return keep
+	}, []string{"Nobody holds broker-a/1. Waiting messages: 5, the oldest for ", "m holds broker-a/0"}},
+	{StuckMember, "concurrent", nil, func(r *rig) func() {
+		r.send(40, "a", 1)
+		r.join("hung one", options{Handler: hangOn(3)})
+		r.awaitState("hung one", 1, 3, 1)
+		return nil
+	}, []string{"Member hung one of group G is stuck on offset 3 of queue broker-a/1", `keys \"k3\"`, "-i 'hung one' -s", "-q 1 -s now -o 4"}},
+	{StuckMember, "orderly", nil, func(r *rig) func() {
+		r.send(5, "a", 0)
+		var entered atomic.Bool
+		r.join("m", options{Orderly: true, Handler: func(ctx context.Context, m message.Ext) client.Result {
+			entered.Store(m.QueueOffset == 2)
+			return hangOn(2)(ctx, m)
+		}})
+		r.await(entered.Load)
+		r.awaitState("m", 0, 2, 3)
+		return nil
+	}, []string{"stuck on offset 2 of queue broker-a/0"}},
+	{StuckMember, "gRPC", nil, func(r *rig) func() {
+		r.startAtZero("G", 2)
+		r.send(1, "a", 0)
+		r.joinGRPC("host@1@0@a", "G", "*").receive(1, false)
+		return nil
+	}, []string{"Member host@1@0@a of group G is stuck on offset 0", `keys \"k0\"`, "inFlight -g G -t T"}},
+	{OrderBlocked, "pull", nil, func(r *rig) func() {
+		r.send(5, "a", 0)
+		r.join("m", options{Orderly: true, Handler: func(_ context.Context, m message.Ext) client.Result {
+			if m.QueueOffset == 1 {
+				return client.Suspend(5 * time.Millisecond)
+			}
+			return client.Consumed()
+		}})
+		r.awaitState("m", 0, 1, 4)
+		lastTry := func() int64 {
+			info := must(r.RunningInfo(r.Context(), r.a.Addr(), "G", "m", false))(r)
+			return info.MQTable[remoting.MessageQueue{Topic: "T", BrokerName: "broker-a"}].LastConsumeTimestamp
+		}
+		return func() {
+			first := lastTry()
+			r.await(func() bool { return lastTry() > first })
+		}
+	}, []string{"Member m tries offset 1 again and again", `keys \"k1\"`, "-q 0 -s now -o 2"}},
+	{OrderBlocked, "POP", nil, func(r *rig) func() {
+		r.startAtZero("G", 2)
+		r.send(5, "a", 0)
+		c := r.connect(client.Options{})
+		for attempt := 1; ; attempt++ {
+			var got []popwire.Message
+			r.await(func() bool { got = r.pop(c, "G", 1, true); return len(got) > 0 })
+			if attempt == blockingAttempts {
+				return nil
+			}
+			must(r.Invoke(r.Context(), r.a.Addr(), client.ChangeRequest("G", "T", got[0].Handle, time.Millisecond)))(r)
+		}
+	}, []string{"Offset 0 has been delivered 3 times"}},
+	{StalledQueue, "a frozen member", nil, func(r *rig) func() {
+		var frozen atomic.Bool
+		c := r.connect(client.Options{ClientID: "m", Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
+			conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+			return frozenConn{conn, &frozen}, err
+		}})
+		r.awaitShare(r.joinBy(c, options{}), 2)
+		r.Cleanup(func() { frozen.Store(false) })
+		frozen.Store(true)
+		r.send(5, "a", 1)
+		r.opts.memberTimeout = 50 * time.Millisecond
+		r.await(func() bool { return r.pulled("G", 1) > 0 })
+		return nil
+	}, []string{"Member m does not answer. By the usual division it holds broker-a/1", "do not describe themselves: G"}},
+	{StalledQueue, "gRPC", nil, func(r *rig) func() {
+		r.startAtZero("G", 2)
+		r.send(5, "a", 0)
+		r.joinGRPC("host@1@0@a", "G", "*")
+		return nil
+	}, []string{"None has received a message lately. Waiting messages: 5"}},
+	{GroupOffline, "", nil, func(r *rig) func() {
+		r.startAtZero("G", 2)
+		r.send(5, "a", 0, 1)
+		return nil
+	}, []string{"Waiting messages: 10, the oldest for ", "In about 72 h"}},
+	{RetriesGrow, "", []string{"messageDelayLevel=0s 0s 0s"}, func(r *rig) func() {
+		r.send(12, "a", 0)
+		r.join("m", options{Handler: func(_ context.Context, m message.Ext) client.Result {
+			if m.ReconsumeTimes == 0 {
+				return client.Retry(1)
+			}
+			return client.Consumed()
+		}})
+		r.awaitEnd("%RETRY%G", 12)
+		r.awaitState("m", 0, 12, 0)
+		r.ahead = 0 // the member may not have got the retries yet
+		r.opts.Patience = time.Hour
+		return nil
+	}, []string{"it got 12 retries, and its topics got 12 new messages", "tail %RETRY%G"}},
+	{DeadLettersGrow, "", nil, func(r *rig) func() {
+		r.send(3, "a", 0)
+		r.join("m", options{Handler: func(context.Context, message.Ext) client.Result { return client.Retry(-1) }})
+		r.awaitEnd("%DLQ%G", 3)
+		r.awaitState("m", 0, 3, 0)
+		return nil
+	}, []string{"New in the last 10 min: 3", "resendDeadLetters -g G --all"}},
+	{SlowGroup, "pull", []string{"fileReservedTime=1"}, func(r *rig) func() {
+		r.send(300, "a", 0, 1)
+		tap := newTap()
+		r.join("m", options{Orderly: true, Handler: tap.handle})
+		r.awaitState("m", 0, 0, 300)
+		r.awaitState("m", 1, 0, 300)
+		return func() {
+			r.send(12, "a", 0, 1)
+			tap.open(3)
+			r.awaitState("m", 0, 3, 309)
+			r.awaitState("m", 1, 3, 309)
+		}
+	}, []string{"gets 4.0 messages a second, and the group consumes 1.0", "In about 7", " min its oldest messages expire", `"critical"`, "fileReservedTime -v 2"}},
+	{SlowGroup, "gRPC", nil, func(r *rig) func() {
+		r.startAtZero("G", 2)
+		r.send(150, "a", 0, 1)
+		m := r.joinGRPC("host@1@0@a", "G", "*")
+		return func() {
+			r.send(6, "a", 0, 1)
+			m.receive(3, true)
+		}
+	}, []string{"gets 2.0 messages a second, and the group consumes 0.5", "In about 96 h", `"warning"`}},
+	{FilterMatchesNothing, "tags", nil, func(r *rig) func() {
+		r.send(10, "Paid", 0, 1)
+		r.join("m", options{Subscriptions: wants("T", "paid")})
+		return nil
+	}, []string{`\"paid\" matches none of the newest 20 messages`, `tags \"Paid\"`}},
+	{FilterMatchesNothing, "SQL", nil, func(r *rig) func() {
+		r.send(10, "a", 0)
+		r.join("m", options{Subscriptions: map[string]client.Expression{"T": client.SQL("region = 'east'")}})
+		return nil
+	}, []string{"region = 'east'"}},
+	{UnansweredTransactions, "no producer", nil, func(r *rig) func() {
+		r.halfMessage(nil).Close()
+		return nil
+	}, []string{"producer group shop in T", "No producer of the group is connected"}},
+	{UnansweredTransactions, "no outcome", []string{"transactionTimeOut=1", "transactionCheckInterval=10", "transactionCheckMax=1000000"}, func(r *rig) func() {
+		var checks atomic.Int64
+		r.halfMessage(func(context.Context, *message.Ext) client.TransactionState {
+			checks.Add(1)
+			return client.TransactionUnknown
+		})
+		r.await(func() bool { return checks.Load() >= 3 })
+		return nil
+	}, []string{"times without giving an outcome"}},
+	{UnansweredTransactions, "given up", []string{"transactionTimeOut=1", "transactionCheckInterval=10", "transactionCheckMax=1"}, func(r *rig) func() {
+		r.halfMessage(func(context.Context, *message.Ext) client.TransactionState { return client.TransactionUnknown })
+		r.awaitEnd("TRANS_CHECK_MAX_TIME_TOPIC", 1)
+		r.await(func() bool { return must(r.OpenTransactions(r.Context(), waitwire.Query{}))(r).Total == 0 })
+		return nil
+	}, []string{"Given up in the last 10 min: 1", "producer group shop to T"}},
+	{HotQueue, "", nil, func(r *rig) func() {
+		r.send(270, "a", 1)
+		r.send(30, "a", 0)
+		return nil
+	}, []string{"Queue 1 of T on broker-a gets 90 % of"}},
+	{Unreachable, "nothing there", nil, func(r *rig) func() {
+		r.startBroker("broker-b", nil, fmt.Sprint("advertisedPort=", r.closedPort().Port))
+		return nil
+	}, []string{"Broker broker-b cannot be reached", `"unchecked"`}},
+	{Unreachable, "another broker", nil, func(r *rig) func() {
+		r.startBroker("broker-b", nil, fmt.Sprint("advertisedPort=", r.a.ListenPort()))
+		r.await(func() bool {
+			return slices.ContainsFunc(must(r.Brokers(r.Context()))(r), func(b admin.Broker) bool { return b.Name == "broker-b" })
+		})
+		return nil
+	}, []string{"Another broker responds there: broker-a"}},
+	{TopicDiffers, "", nil, func(r *rig) func() {
+		r.topic(r.startBroker("broker-b", nil), "T", 8, 8)
+		return nil
+	}, []string{"On broker-a: readQueueNums=2", "On broker-b: readQueueNums=8", "-t T -r 8 -w 8 -p 6"}},
+	{UnreadableQueues, "", nil, func(r *rig) func() {
+		r.topic(r.a, "T", 1, 2)
+		r.send(4, "a", 0, 1)
+		return nil
+	}, []string{"Messages out of reach: 4", "-t T -r 2 -w 2 -p 6"}},
+	{DiskFills, "soon", nil, func(r *rig) func() {
+		r.fs.SetUsage(&vfs.Usage{Total: 1e6, Used: 5e5, Free: 5e5})
+		r.send(100, "a", 0, 1)
+		return func() { r.send(1, "a", 0) }
+	}, []string{"will reach its limit of 85 % in about ", " min.", "dueTimestamp", "fileReservedTime -v 1"}},
+	{DiskFills, "now", nil, func(r *rig) func() {
+		r.fs.SetUsage(&vfs.Usage{Total: 100 << 30, Used: 87 << 30, Free: 13 << 30})
+		return nil
+	}, []string{"is above its limit of 85 %", "has 100 GiB, and 87 % are used"}},
+	{ReplicaBehind, "", nil, func(r *rig) func() {
+		r.startBroker("broker-a", nil, "brokerId=1", "brokerRole=SLAVE", "haMasterAddress="+r.closedPort().String())
+		r.awaitBrokers(2)
+		r.send(10, "a", 0)
+		return nil
+	}, []string{"has copied nothing in 6 s", "haStatus -b"}},
+	{ReplicaBehind, "gone", nil, func(r *rig) func() {
+		r.startBroker("broker-b", nil, "brokerRole=SYNC_MASTER")
+		return nil
+	}, []string{"Broker broker-b lacks a replica"}},
+	{NoMaster, "", nil, func(r *rig) func() {
+		r.startBroker("broker-b", nil, "brokerId=1", "brokerRole=SLAVE")
+		r.awaitBrokers(2)
+		return nil
+	}, []string{"Broker broker-b has no master"}},
+	{NameServersDiffer, "", nil, func(r *rig) func() {
+		both := []string{r.names, r.startNameServer()}
+		r.startBroker("broker-b", func(o *broker.Options) { o.Config.NameServers = both })
+		r.Admin = admin.New(r.connect(client.Options{NameServers: both}))
+		return nil
+	}, []string{"Broker broker-a is not registered with all", "-k namesrvAddr -v '127.0.0.1:"}},
+	{CertificateExpires, "", nil, func(r *rig) func() {
+		cert, key := certstest.WriteValid(r.TB.(*testing.T), time.Now().Add(-time.Hour), time.Now().Add(7*24*time.Hour))
+		source := must(certs.Load(certs.Files{Cert: cert, Key: key}))(r)
+		r.startBroker("broker-b", func(o *broker.Options) { o.Certs, o.TLS = source, source.Server() })
+		return nil
+	}, []string{"expires in 7 d", `"warning"`}},
+	{GroupDisabled, "", nil, func(r *rig) func() {
+		config := remoting.NewGroupConfig("G")
+		config.ConsumeEnable, config.RetryMaxTimes = false, 3
+		r.check(r.Do(r.Context(), r.a.Addr(), remoting.ReqUpdateAndCreateSubscriptionGroup, nil, remoting.EncodeBody(&config)))
+		r.send(5, "a", 0)
+		r.join("m", options{})
+		return nil
+	}, []string{"-g G -s true", "-r 3"}},
+	{MissingTopic, "", nil, func(r *rig) func() {
+		r.topic(r.a, "Orders", 1, 1)
+		r.join("m", options{Subscriptions: map[string]client.Expression{"T": {}, "Ordres": {}}})
+		return nil
+	}, []string{"subscribes to Ordres", "There is a topic Orders"}},
+	{OffsetBeyondEnd, "", nil, func(r *rig) func() {
+		r.startAtZero("G", 2)
+		r.send(2, "a", 1)
+		r.check(r.Commit(r.Context(), "G", admin.QueueRef{Topic: "T", QueueID: 1, Addr: r.a.Addr()}, 500))
+		return nil
+	}, []string{"Queue broker-a/1 ends at 2, and the group is at 500"}},
+}
+
+func (r *rig) pulled(group string, queueID int) int64 {
+	return must(r.GroupOffsetsAt(r.Context(), r.a.Addr(), group, "T"))(r).Queues[queueID].PullOffset
+}
+
+func TestEachCauseIsFoundAlone(t *testing.T) {
+	t.Parallel()
+	for _, cause := range Causes() {
+		if cause != OpenPorts && !slices.ContainsFunc(plants, func(p plant) bool { return p.cause == cause }) { // see TestOpenPorts
+			t.Errorf("%s is not planted", cause)
+		}
+	}
+	for _, p := range plants {
+		t.Run(strings.TrimSpace(string(p.cause)+" "+p.name), func(t *testing.T) {
+			t.Parallel()
+			r := newRig(t, p.settings...)
+			r.expect(r.examine(p.do(r)), p.cause, p.parts...)
+		})
+	}
+}
+
+// Each of these looks like a cause at first sight.
+func TestLookalikesAreNoFindings(t *testing.T) {
+	t.Parallel()
+	for name, do := range map[string]func(r *rig) (between func()){
+		"a backlog that shrinks, with a burst in the window": func(r *rig) func() {
+			r.send(100, "a", 0, 1)
+			tap := newTap()
+			r.join("m", options{Orderly: true, Handler: tap.handle})
+			r.awaitState("m", 0, 0, 100)
+			r.awaitState("m", 1, 0, 100)
+			return func() {
+				r.send(40, "a", 0, 1)
+				tap.open(20)
+				r.awaitState("m", 0, 20, 120)
+				r.awaitState("m", 1, 20, 120)
+			}
+		},
+		"a member that has just started on an old backlog": func(r *rig) func() {
+			r.ahead, r.opts.Patience = -time.Minute, 90*time.Second
+			r.send(5, "a", 0, 1)
+			r.join("m", options{Handler: newTap().handle})
+			return nil
+		},
+		"a rolling update with a spare member": func(r *rig) func() {
+			old := r.join("m1", options{})
+			r.join("m2", options{})
+			r.join("m3", options{})
+			return func() { r.check(old.Close()) }
+		},
+		"a subscription that is mended in the window": func(r *rig) func() {
+			r.join("m1", options{})
+			old := r.join("m2", options{Subscriptions: wants("T", "a")})
+			return func() { r.check(old.Close()) }
+		},
+		"a group that starts in the window": func(r *rig) func() {
+			r.startAtZero("G", 2)
+			r.send(5, "a", 0, 1)
+			return func() { r.join("m", options{Handler: newTap().handle}) }
+		},
+		"a group that pops without heartbeats": func(r *rig) func() {
+			r.startAtZero("G", 2)
+			r.send(20, "a", 0, 1)
+			return func() {
+				c := r.connect(client.Options{})
+				for _, m := range r.pop(c, "G", 4, false) {
+					r.check(c.Ack(r.Context(), r.a.Addr(), "G", "T", m.Handle))
+				}
+			}
+		},
+		"a group that has finished and left": func(r *rig) func() {
+			r.send(5, "a", 0, 1)
+			m := r.join("m", options{})
+			r.awaitState("m", 0, 5, 0)
+			r.awaitState("m", 1, 5, 0)
+			r.check(m.Close())
+			return nil
+		},
+		"a filter for rare messages": func(r *rig) func() {
+			r.send(50, "paid", 0, 1)
+			r.send(1, "refund", 0, 1)
+			r.join("m", options{Subscriptions: wants("T", "refund")})
+			r.awaitState("m", 0, 51, 0)
+			r.awaitState("m", 1, 51, 0)
+			return nil
+		},
+		"a transaction that has just begun": func(r *rig) func() {
+			r.ahead, r.opts.Patience = 0, time.Hour
+			r.halfMessage(nil).Close()
+			return nil
+		},
+		"keys that favour one queue a little": func(r *rig) func() {
+			r.send(210, "a", 0)
+			r.send(70, "a", 1)
+			return nil
+		},
+		"a topic on one of two brokers": func(r *rig) func() {
+			r.startBroker("broker-b", nil)
+			return nil
+		},
+		"a small disk that retention keeps free": func(r *rig) func() {
+			r.check(r.Do(r.Context(), r.a.Addr(), remoting.ReqUpdateBrokerConfig, nil, []byte("fileReservedTime=1\n")))
+			r.fs.SetUsage(&vfs.Usage{Total: 2e6, Used: 5e5, Free: 15e5})
+			r.send(100, "a", 0, 1)
+			return func() { r.send(1, "a", 0) }
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRig(t)
+			r.expectHealthy(r.examine(do(r)))
+		})
+	}
+}
+
+func TestHealthyBusyCluster(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.present.Store(true)
+	r.opts.Patience, r.ahead = time.Hour, 3*time.Hour // the members are old, and no message is, however slow the machine
+	r.topic(r.startBroker("broker-b", nil), "T", 2, 2)
+	r.topic(r.a, "Idle", 4, 4)
+	slave := r.startBroker("broker-a", nil, "brokerId=1", "brokerRole=SLAVE")
+	r.awaitBrokers(3)
+	r.startAtZero("grpc", 2)
+	r.startAtZero("pop", 2)
+	var poppers []*grpcMember
+	for i := range 5 { // more than there are queues
+		r.join(fmt.Sprint("all", i), options{Group: "broadcast", Broadcast: true})
+		poppers = append(poppers, r.joinGRPC(fmt.Sprint("host@1@", i, "@a"), "grpc", "*"))
+	}
+	for i, tags := range []string{"a || b", "b||a"} {
+		r.join(fmt.Sprint("push", i), options{Group: "push", Subscriptions: map[string]client.Expression{"T": {Text: tags}, "Idle": {}}})
+		r.join(fmt.Sprint("order", i), options{Group: "orderly", Orderly: true})
+	}
+	c := r.connect(client.Options{})
+	work := func() {
+		for range 300 {
+			must(r.sender.Send(r.Context(), &message.Message{Topic: "T", Body: []byte("x"), Properties: message.NewProperties("TAGS", "a")}))(r)
+		}
+		_, _, err := r.sender.SendInTransaction(r.Context(), &message.Message{Topic: "T", Body: []byte("x")},
+			func(context.Context, client.SendResult) client.TransactionState { return client.TransactionCommit })
+		r.check(err)
+		for _, m := range poppers {
+			m.receive(8, true)
+		}
+		for _, m := range r.pop(c, "pop", 32, false) {
+			r.check(c.Ack(r.Context(), r.a.Addr(), "pop", "T", m.Handle))
+		}
+		_, end := r.a.Store().Range()
+		r.await(func() bool { _, copied := slave.Store().Range(); return copied >= end })
+		r.await(func() bool { return must(r.OpenTransactions(r.Context(), waitwire.Query{}))(r).Total == 0 })
+	}
+	work()
+	report := r.examine(work)
+	r.expectHealthy(report)
+	if report.Brokers != 3 || len(report.Topics) != 2 || len(report.Groups) != 5 {
+		t.Errorf("examined %d brokers, %v and %v", report.Brokers, report.Topics, report.Groups)
+	}
+}
+
+func TestRefusalsAreReported(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.startBroker("broker-b", nil, "authenticationEnabled=true", `initAuthenticationUser={"username":"root","password":"12345678"}`)
+	report := r.examine(nil)
+	var causes []Cause
+	for _, u := range report.Unchecked {
+		if causes = append(causes, u.Causes...); !u.Failed || u.Broker != "broker-b" {
+			t.Errorf("%+v", u)
+		}
+	}
+	for _, cause := range Causes()[3:] { // the first three rest on the name server
+		if !slices.Contains(causes, cause) || len(report.Findings) > 0 {
+			t.Fatalf("%s is not listed as unchecked: %+v", cause, report)
+		}
+	}
+}
+
+func TestSkippedCauseHidesItsSymptoms(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.opts.Skip = []Cause{GroupDisabled}
+	r.expectHealthy(r.examine(plants[slices.IndexFunc(plants, func(p plant) bool { return p.cause == GroupDisabled })].do(r)))
+}
+
+func TestCertificateOfAHandshake(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	cert, key := certstest.WriteValid(t, time.Now().Add(-2*time.Hour), time.Now().Add(-time.Hour))
+	b := r.startBroker("broker-b", func(o *broker.Options) { o.TLS = must(certs.Load(certs.Files{Cert: cert, Key: key}))(r).Server() })
+	e := &exam{Options: Options{now: time.Now}, ctx: t.Context(), admin: r.Admin, cause: CertificateExpires}
+	e.judgeHandshake("broker-b", b.Addr())
+	r.expect(e.report, CertificateExpires, "has expired", "CN=test", `"critical"`)
+}
+
+func FuzzDiskBytes(f *testing.F) {
+	for text, want := range map[string]float64{"Total : 1.5 GiB, Free : 1.0 GiB.": 3 << 29, "Total : 1,5 GiB, Free : 1,0 GiB.": 3 << 29, "Total : NaN": 0, "": 0} {
+		if got := diskBytes(admin.Runtime{"commitLogDirCapacity": text}); got != want {
+			f.Errorf("%q: %v, want %v", text, got, want)
+		}
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		if n := diskBytes(admin.Runtime{"commitLogDirCapacity": text}); !(n >= 0) {
+			t.Errorf("%q: %v", text, n)
+		}
+	})
+}
+
+// BenchmarkLargeCluster examines 10 000 topics and 5000 groups, each with two members and a
+// backlog that is old, so that every group gets the second look. The Window is left out.
+func BenchmarkLargeCluster(b *testing.B) {
+	r := newRig(b)
+	var topics remoting.TopicConfigList
+	var groups remoting.GroupConfigList
+	for i := range 10_000 {
+		topics.Topics = append(topics.Topics, remoting.TopicConfig{TopicName: fmt.Sprint("T", i), ReadQueueNums: 4, WriteQueueNums: 4, Perm: 6, TopicFilterType: "SINGLE_TAG"})
+		groups.Groups = append(groups.Groups, remoting.NewGroupConfig(fmt.Sprint("G", i)))
+	}
+	groups.Groups = groups.Groups[:5000]
+	for part := range slices.Chunk(topics.Topics, 1000) {
+		r.check(r.Do(b.Context(), r.a.Addr(), remoting.ReqUpdateAndCreateTopicList, nil, remoting.EncodeBody(&remoting.TopicConfigList{Topics: part})))
+	}
+	for part := range slices.Chunk(groups.Groups, 1000) {
+		r.check(r.Do(b.Context(), r.a.Addr(), remoting.ReqUpdateSubscriptionGroupList, nil, remoting.EncodeBody(&remoting.GroupConfigList{Groups: part})))
+	}
+	for first := 0; first < 5000; first += 500 {
+		var hb remoting.Heartbeat
+		for i := first; i < first+500; i++ {
+			topic, group := fmt.Sprint("T", i), fmt.Sprint("G", i)
+			must(r.a.Store().Put(b.Context(), &message.Message{Topic: topic, Body: []byte("x")}))(r)
+			r.check(r.Commit(b.Context(), group, admin.QueueRef{Topic: topic, Addr: r.a.Addr()}, 0))
+			hb.Consumers = append(hb.Consumers, remoting.ConsumerData{
+				GroupName: group, Type: remoting.ConsumePassively, Model: remoting.Clustering, Subscriptions: []remoting.Subscription{{Topic: topic, SubString: "*"}},
+			})
+		}
+		for _, hb.ClientID = range []string{fmt.Sprint("a", first), fmt.Sprint("b", first)} {
+			r.check(admin.New(r.connect(client.Options{})).Do(b.Context(), r.a.Addr(), remoting.ReqHeartBeat, nil, remoting.EncodeBody(&hb)))
+		}
+	}
+	for name, patience := range map[string]time.Duration{"suspects=0": time.Hour, "suspects=5000": DefaultPatience} {
+		b.Run(name, func(b *testing.B) {
+			r.opts.Patience = patience
+			for b.Loop() {
+				b.ReportMetric(float64(len(r.examine(nil).Findings)), "findings")
+			}
+		})
+	}
+}

@@ -1,0 +1,248 @@
+package doctor
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/base/jsonscan"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// The causes that depend on what a look reads.
+var (
+	brokerCauses = []Cause{ReplicaBehind, DiskFills, CertificateExpires, OpenPorts}
+	topicCauses  = []Cause{TopicDiffers, UnreadableQueues, HotQueue, UnansweredTransactions, FilterMatchesNothing, RetriesGrow, DeadLettersGrow}
+	memberCauses = []Cause{SharedClientID, SubscriptionsDiffer, GroupDisabled, MissingTopic, FilterMatchesNothing, IdleMembers, RetriesGrow}
+	offsetCauses = []Cause{OffsetBeyondEnd, UnheldQueue, OrderBlocked, StuckMember, StalledQueue, GroupOffline, SlowGroup}
+	tableCauses  = slices.Concat(topicCauses, memberCauses, offsetCauses)
+)
+
+// A server is a registered broker, master or slave, with what it has told.
+type server struct {
+	admin.Broker
+	silence error // why it gave no response; nil if it did
+	config  map[string]string
+	runtime [2]admin.Runtime // of each look; nil if it was not read
+	at      [2]time.Time
+
+	// Only leaders have these.
+	topics map[string]remoting.TopicConfig
+	static map[string]bool
+	groups map[string]remoting.GroupConfig
+	queues map[string][]admin.Queue // by topic; see lookAtTopics
+}
+
+func (s *server) enabled(setting string) bool { return strings.EqualFold(s.config[setting], "true") }
+
+// number returns a setting, or otherwise if the broker does not show it.
+func (s *server) number(setting string, otherwise float64) float64 {
+	if n, err := strconv.ParseFloat(s.config[setting], 64); err == nil {
+		return n
+	}
+	return otherwise
+}
+
+// retention is how long the broker keeps messages.
+func (s *server) retention() time.Duration { return after(3600 * s.number("fileReservedTime", 72)) }
+
+// isImpostor reports whether another broker has responded at the address of s.
+func (s *server) isImpostor() bool {
+	return s.config["brokerName"] != "" && s.config["brokerName"] != s.Name
+}
+
+// isUserTopic reports whether applications send to a topic of s.
+func (s *server) isUserTopic(name string) bool {
+	return !metadata.IsSystemTopic(name) && name != s.Name && name != s.Cluster && name != s.Cluster+"_REPLY_TOPIC" &&
+		!strings.HasPrefix(name, message.RetryPrefix) && !strings.HasPrefix(name, message.DLQPrefix)
+}
+
+func (e *exam) lookAtBrokers(brokers []admin.Broker) {
+	for _, b := range brokers {
+		e.servers = append(e.servers, &server{Broker: b})
+	}
+	leaders := admin.Leaders(brokers)
+	atOnce(e.servers, func(s *server) {
+		var err error
+		s.config, err = e.admin.Config(e.ctx, s.Addr, remoting.ReqGetBrokerConfig)
+		if err != nil && call.Code(err) == call.NoResponse {
+			s.silence = err
+		}
+		if s.silence != nil || s.isImpostor() {
+			e.cannotTell(s.Name, textf("The broker is not reached at %s.", s.Addr), brokerCauses...)
+			if slices.Contains(leaders, s.Broker) {
+				e.cannotTell(s.Name, textf("The broker is not reached at %s.", s.Addr), tableCauses...)
+			}
+			return
+		}
+		if !e.failed(err, s.Name, brokerCauses...) {
+			e.readRuntime(s, 0)
+		}
+		if slices.Contains(leaders, s.Broker) {
+			e.failed(e.readTables(s), s.Name, tableCauses...)
+		}
+	})
+	e.leaders = only(e.servers, func(s *server) bool { return s.topics != nil })
+}
+
+func (e *exam) lookAgainAtBrokers() {
+	atOnce(only(e.servers, func(s *server) bool { return s.runtime[0] != nil }), func(s *server) { e.readRuntime(s, 1) })
+}
+
+func (e *exam) readRuntime(s *server, look int) {
+	body, _, err := admin.AskWithAdditions[remoting.KVTable](e.ctx, e.admin, s.Addr, remoting.ReqGetBrokerRuntimeInfo, nil)
+	if !e.failed(err, s.Name, brokerCauses...) {
+		s.runtime[look], s.at[look] = body.Table, e.now()
+	}
+}
+
+// described returns the servers that have told their settings and statistics.
+func (e *exam) described() []*server {
+	return only(e.servers, func(s *server) bool { return s.runtime[1] != nil })
+}
+
+func (e *exam) readTables(s *server) error {
+	topics, err := e.admin.TopicConfigs(e.ctx, s.Addr)
+	if err != nil {
+		return err
+	}
+	groups, err := e.admin.GroupConfigs(e.ctx, s.Addr)
+	if err != nil {
+		return err
+	}
+	s.topics, s.groups, s.static = topics.Topics, groups.Groups, make(map[string]bool)
+	maps.DeleteFunc(s.groups, func(name string, _ remoting.GroupConfig) bool { return metadata.IsBuiltInGroup(name) })
+	_ = jsonscan.Members(topics.MappingDetails, func(name, _ []byte) error { // most brokers send no such table
+		s.static[strings.Trim(string(name), `"`)] = true
+		return nil
+	})
+	return nil
+}
+
+// lookAtTopics reads the ends of the users' topics, of the dead letters, and of the retries of
+// the groups that are online.
+func (e *exam) lookAtTopics() {
+	wanted := map[string]bool{metadata.TransCheckMaxTimeTopic: true}
+	for _, g := range e.groups {
+		for _, name := range g.retryTopics() {
+			wanted[name] = true
+		}
+	}
+	atOnce(e.leaders, func(s *server) {
+		var mu sync.Mutex
+		s.queues = make(map[string][]admin.Queue)
+		names := only(slices.Collect(maps.Keys(s.topics)), func(name string) bool {
+			return wanted[name] || s.isUserTopic(name) || strings.HasPrefix(name, message.DLQPrefix)
+		})
+		e.failed(each(e, names, func(name string) error {
+			queues, err := e.admin.QueuesAt(e.ctx, s.Addr, name)
+			mu.Lock()
+			defer mu.Unlock()
+			s.queues[name] = queues
+			return err
+		}), s.Name, topicCauses...)
+	})
+}
+
+// retryTopics returns the names under which the retries of a group that is online may be stored.
+func (g *group) retryTopics() (names []string) {
+	if len(g.members) > 0 {
+		names = append(names, metadata.RetryTopic(g.name))
+	}
+	for _, topic := range g.topics() {
+		popped := popwire.RetryTopics(g.name, topic)
+		names = append(names, popped[:]...)
+	}
+	return names
+}
+
+// topicNames returns the users' topics in order.
+func (e *exam) topicNames() (names []string) {
+	for _, s := range e.leaders {
+		names = append(names, only(slices.Collect(maps.Keys(s.topics)), s.isUserTopic)...)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// holdersOf returns the leaders that have a topic.
+func (e *exam) holdersOf(topic string) []*server {
+	return only(e.leaders, func(s *server) bool { return s.topics[topic].TopicName != "" })
+}
+
+// queuesOf returns the queues of some topics on all leaders.
+func (e *exam) queuesOf(topics ...string) (all []admin.Queue) {
+	for _, s := range e.leaders {
+		for _, topic := range topics {
+			all = append(all, s.queues[topic]...)
+		}
+	}
+	return all
+}
+
+// leader returns the leader of a name, or an empty server.
+func (e *exam) leader(name string) *server {
+	if i := slices.IndexFunc(e.leaders, func(s *server) bool { return s.Name == name }); i >= 0 {
+		return e.leaders[i]
+	}
+	return new(server)
+}
+
+// atLeaders returns an Admin that leaves out the brokers which did not respond, so that each costs one timeout.
+func (e *exam) atLeaders() *admin.Admin {
+	var brokers []admin.Broker
+	for _, s := range e.leaders {
+		brokers = append(brokers, s.Broker)
+	}
+	return e.admin.Only(brokers)
+}
+
+// countRecent returns how many messages the queues have got within recent.
+func (e *exam) countRecent(queues ...admin.Queue) (sum int64, err error) {
+	for _, q := range queues {
+		n, err := e.admin.CountSince(e.ctx, q, e.now().Add(-recent))
+		if err != nil {
+			return 0, err
+		}
+		sum += n
+	}
+	return sum, nil
+}
+
+// messageAt returns the first message of a queue from an offset on.
+func (e *exam) messageAt(q admin.QueueRef, offset int64) (message.Ext, error) {
+	for m, err := range e.admin.Read(e.ctx, admin.Queue{QueueRef: q, MinOffset: offset, MaxOffset: offset + 1}, admin.Filter{}) {
+		return m, err
+	}
+	return message.Ext{}, admin.NotFoundf("offset %d has expired", offset)
+}
+
+// identify says which message is at an offset.
+func (e *exam) identify(q admin.QueueRef, offset int64) Text {
+	m, err := e.messageAt(q, offset)
+	if err != nil {
+		return textf("The message at offset %d cannot be read: %s", offset, err.Error())
+	}
+	keys, _ := m.Properties.Get(message.PropKeys)
+	return textf("The message at offset %d has the id %s, the tag %q and the keys %q.",
+		offset, strings.Clone(cmp.Or(m.UniqKey(), m.MsgID())), strings.Clone(m.Tags()), strings.Clone(keys))
+}
+
+// updateTopic returns the command that gives a topic of s these settings. The verb would reset
+// those that it is not given.
+func (e *exam) updateTopic(s *server, t remoting.TopicConfig, more ...any) string {
+	args := []any{"-b", s.Addr, "-t", t.TopicName, "-r", t.ReadQueueNums, "-w", t.WriteQueueNums, "-p", t.Perm}
+	if t.Order {
+		args = append(args, "-o", true)
+	}
+	return e.command("updateTopic", append(args, more...)...)
+}

@@ -1,0 +1,39 @@
+package doctor
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/admin"
+)
+
+// NoMaster is a replica group of which only slaves are registered.
+const NoMaster Cause = "no-master"
+
+func noMaster(e *exam) {
+	orphans := only(e.leaders, func(s *server) bool { return s.ID != 0 })
+	if len(orphans) == 0 {
+		return
+	}
+	again, err := e.admin.Brokers(e.ctx) // an election takes moments
+	if e.failed(err, "", NoMaster) {
+		return
+	}
+	for _, s := range orphans {
+		if slices.ContainsFunc(again, func(b admin.Broker) bool { return b.Name == s.Name && b.ID == 0 }) {
+			continue
+		}
+		f := Finding{
+			Severity: Critical, Broker: s.Name,
+			Summary:  textf("Broker %s has no master.", s.Name),
+			Evidence: []Text{textf("The name server lists only slaves, such as %s.", s.Addr)},
+			Harm:     textf("Its queues take no messages."),
+			Remedy:   textf("Start the master. Under a controller, see which replicas can be elected."),
+			Commands: []string{e.command("haStatus", "-b", s.Addr)},
+		}
+		if controller, _, _ := strings.Cut(s.config["controllerAddr"], ";"); s.enabled("enableControllerMode") {
+			f.Commands = []string{e.command("getSyncStateSet", "-a", controller, "-b", s.Name)}
+		}
+		e.add(f)
+	}
+}

@@ -1,0 +1,52 @@
+package doctor
+
+import (
+	"slices"
+	"time"
+)
+
+// GroupOffline is a group without members for which messages wait.
+const GroupOffline Cause = "group-offline"
+
+// receiveGroup is the group of "gantry receive" without --group, which nobody expects to return.
+const receiveGroup = "gantry_receive"
+
+// groupOffline also asks that nothing is delivered, because some consumers pull or pop without heartbeats.
+func groupOffline(e *exam) {
+	e.unexplained(func(g *group, q *queue) bool {
+		return len(g.members)+len(g.before.members) == 0 && g.tps == 0 && g.name != receiveGroup && q.Age >= 2*e.Patience && q.hasUndelivered() && !isRetry(q.Topic)
+	}, func(g *group, all, _ []*queue) {
+		if slices.ContainsFunc(all, (*queue).moved) {
+			return
+		}
+		topic := all[0].Topic
+		count, age := backlog(all)
+		left := e.retention(all) - age
+		f := Finding{
+			Severity: Warning, Group: g.name, Topic: topic, Due: e.now().Add(max(left, 0)).UnixMilli(),
+			Summary:  textf("Group %s has no member, and messages wait for it in %s.", g.name, topic),
+			Evidence: []Text{textf("Waiting messages: %d, the oldest for %s.", count, span(age))},
+			Harm:     expiryHarm(left),
+			Remedy:   textf("Start its consumers. If the group is no longer needed, the command deletes it with its retries and dead letters."),
+			Commands: []string{e.command("deleteSubGroup", "-c", e.leader(all[0].BrokerName).Cluster, "-g", g.name, "-r", true)},
+		}
+		g.explain(topic)
+		e.add(f)
+	})
+}
+
+// retention returns the shortest time for which the brokers of some queues keep messages.
+func (e *exam) retention(queues []*queue) time.Duration {
+	shortest := e.leader(queues[0].BrokerName).retention()
+	for _, q := range queues {
+		shortest = min(shortest, e.leader(q.BrokerName).retention())
+	}
+	return shortest
+}
+
+func expiryHarm(left time.Duration) Text {
+	if left <= 0 {
+		return textf("Its oldest messages have outlived the retention time, and are deleted unconsumed.")
+	}
+	return textf("In about %s its oldest messages expire unconsumed.", span(left))
+}

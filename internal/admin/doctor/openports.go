@@ -1,0 +1,34 @@
+package doctor
+
+import (
+	"cmp"
+	"net"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/rpc/remark"
+)
+
+// OpenPorts is a broker that listens beyond loopback and asks nobody who they are.
+const OpenPorts Cause = "open-ports"
+
+func openPorts(e *exam) {
+	for _, s := range e.described() {
+		ports, isGantry := s.runtime[1][remark.OpenPorts]
+		evidence := textf("It listens on %s, with neither authenticationEnabled nor aclEnable, and requires no client certificate.", strings.ReplaceAll(ports, " ", ", "))
+		if host := cmp.Or(s.config["bindAddress"], "0.0.0.0"); !isGantry && !isLoopback(host) && !s.enabled("aclEnable") && !s.enabled("authenticationEnabled") {
+			ports = net.JoinHostPort(host, s.config["listenPort"])
+			evidence = textf("It listens on %s, with neither authenticationEnabled nor aclEnable. It does not tell whether it requires client certificates.", ports)
+		}
+		if ports == "" {
+			continue
+		}
+		e.add(Finding{
+			Severity: Warning, Broker: s.Name,
+			Summary:  textf("Broker %s at %s is open to the network without access control.", s.Name, s.Addr),
+			Evidence: []Text{evidence},
+			Harm:     textf("Anybody who reaches the port can read, send and delete messages, and change the broker's settings."),
+			Remedy:   textf("Restart it with authenticationEnabled, authorizationEnabled and initAuthenticationUser, and create a user for each application. Or set bindAddress to 127.0.0.1."),
+			Commands: []string{e.command("createUser", "-b", s.Addr, "-u", "NAME", "-p", "PASSWORD")},
+		})
+	}
+}

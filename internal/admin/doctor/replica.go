@@ -1,0 +1,50 @@
+package doctor
+
+import (
+	"slices"
+
+	"github.com/gantrymq/gantry/internal/rpc/remark"
+)
+
+// ReplicaBehind is a slave that lacks what its master had a Window ago, or is not there at all.
+const ReplicaBehind Cause = "replica-behind"
+
+func (s *server) logEnd(look int) float64 { return s.runtime[look].Number("commitLogMaxOffset") }
+
+// replicaBehind compares a slave's log at the second look with its master's at the first. However
+// busy the master is, a slave that follows it has got that far.
+func replicaBehind(e *exam) {
+	for _, master := range only(e.described(), func(s *server) bool { return s.ID == 0 }) {
+		slaves := only(e.servers, func(s *server) bool { return s.Name == master.Name && s.ID != 0 })
+		f := Finding{
+			Severity: Warning, Broker: master.Name,
+			Summary:  textf("A replica of %s is behind its master.", master.Name),
+			Harm:     textf("What the replica lacks is lost if the master's disk fails. Sends that wait for replicas are slow or refused."),
+			Remedy:   textf("Start the slave if it is down. Otherwise its log says why it does not follow; check its disk and its way to the master's replication port."),
+			Commands: []string{e.command("haStatus", "-b", master.Addr)},
+		}
+		for _, s := range only(slaves, func(s *server) bool { return s.runtime[1] != nil && s.logEnd(1) < master.logEnd(0) }) {
+			lacks := size(master.logEnd(1) - s.logEnd(1))
+			if copied := s.logEnd(1) - s.logEnd(0); copied > 0 {
+				f.Evidence = append(f.Evidence, textf("Slave %s lacks %s. In %s it has copied %s, and the master has stored %s.",
+					s.Addr, lacks, span(s.at[1].Sub(s.at[0])), size(copied), size(master.logEnd(1)-master.logEnd(0))))
+			} else {
+				f.Severity = Critical
+				f.Evidence = append(f.Evidence, textf("Slave %s lacks %s, and has copied nothing in %s.", s.Addr, lacks, span(s.at[1].Sub(s.at[0]))))
+			}
+		}
+		if len(f.Evidence) == 0 && missesSlave(master, len(slaves)) {
+			f.Severity, f.Summary = Critical, textf("Broker %s lacks a replica.", master.Name)
+			f.Evidence = []Text{textf("The master %s has fewer slaves than it had or is configured for. Registered slaves: %d.", master.Addr, len(slaves))}
+		}
+		if len(f.Evidence) > 0 {
+			e.add(f)
+		}
+	}
+}
+
+func missesSlave(master *server, registered int) bool {
+	stopped := []string{master.runtime[0][remark.ReplicationStopped], master.runtime[1][remark.ReplicationStopped]}
+	return slices.Equal(stopped, []string{"true", "true"}) || float64(registered+1) < master.number("totalReplicas", 1) ||
+		registered == 0 && master.config["brokerRole"] == "SYNC_MASTER" && !master.enabled("enableControllerMode") && !master.enabled("enableDLegerCommitLog")
+}

@@ -1,0 +1,116 @@
+package doctor
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// SubscriptionsDiffer is a group whose members want different topics, or different messages of one.
+const SubscriptionsDiffer Cause = "subscriptions-differ"
+
+// filterOf returns the expression of a subscription in a form that is equal for equal ones.
+func filterOf(sub remoting.Subscription) string {
+	text := strings.TrimSpace(sub.SubString)
+	if sub.ExpressionType != remoting.ExpressionTag {
+		return text
+	}
+	var tags []string
+	for tag := range strings.SplitSeq(text, "||") {
+		if tag = strings.TrimSpace(tag); tag != "" {
+			tags = append(tags, tag)
+		}
+	}
+	if slices.Sort(tags); len(tags) == 0 || slices.Contains(tags, "*") {
+		return "*"
+	}
+	return strings.Join(slices.Compact(tags), " || ")
+}
+
+// byFilter returns the members that have answered at a look by their filter for a topic, which is
+// "" for those that do not subscribe to it.
+func (g *group) byFilter(topic string, look int) map[string][]string {
+	ids := make(map[string][]string)
+	for _, m := range g.members {
+		if m.info[look] == nil {
+			continue
+		}
+		var filter string
+		if i := slices.IndexFunc(m.info[look].Subscriptions, func(s remoting.Subscription) bool { return s.Topic == topic }); i >= 0 {
+			filter = filterOf(m.info[look].Subscriptions[i])
+		}
+		ids[filter] = append(ids[filter], m.ClientID)
+	}
+	return ids
+}
+
+// disputedTopics returns in order the topics about which the members disagree. Where members pop
+// or choose their queues, no queue is set aside for one that does not want the topic, so only filters count.
+func (g *group) disputedTopics(look int) []string {
+	topics := make(map[string]bool)
+	for _, m := range g.members {
+		if m.info[look] != nil {
+			for _, sub := range m.info[look].Subscriptions {
+				topics[sub.Topic] = true
+			}
+		}
+	}
+	return only(slices.Sorted(maps.Keys(topics)), func(topic string) bool {
+		ids := g.byFilter(topic, look)
+		if g.pops() || g.kind == remoting.ConsumeActively && !g.dividesQueues() {
+			delete(ids, "")
+		}
+		return len(ids) > 1 && !isRetry(topic)
+	})
+}
+
+func subscriptionsDiffer(e *exam) {
+	for _, g := range only(e.groups, func(g *group) bool { return g.watched }) {
+		f := Finding{
+			Severity: Critical, Group: g.name,
+			Summary: textf("The members of group %s subscribe differently.", g.name),
+			Harm:    textf("Each queue is read for one subscription only. Messages that the others want are skipped as if they were consumed, or wait in queues that nobody reads."),
+			Remedy:  textf("Give all members the same subscription, or each application a group of its own. Then move the group back to get what was skipped: check the time, and leave out --dry-run."),
+		}
+		topics := g.disputedTopics(1)
+		for _, topic := range topics {
+			ids := g.byFilter(topic, 1)
+			for _, filter := range slices.Sorted(maps.Keys(ids)) {
+				if filter == "" {
+					f.Evidence = append(f.Evidence, textf("%s is not subscribed to by %s.", topic, list(ids[filter])))
+				} else {
+					f.Evidence = append(f.Evidence, textf("%s is subscribed to with %q by %s.", topic, filter, list(ids[filter])))
+				}
+			}
+		}
+		if len(topics) > 0 {
+			f.Topic = topics[0]
+		} else if g.differ && g.before.differ && !g.allAnswered() && !g.pops() {
+			topics, f.Evidence = g.topics(), []Text{textf("The broker gets different subscriptions in their heartbeats; its log names two of them.")}
+		} else {
+			continue
+		}
+		for _, topic := range topics {
+			f.Commands = append(f.Commands, e.command("resetOffsetByTime", "-g", g.name, "-t", topic, "-s", g.secondStart(), "--dry-run"))
+		}
+		g.explained = true
+		e.add(f)
+	}
+}
+
+// secondStart returns, as a flag takes it, when the second oldest member started. These members
+// cannot have differed before.
+func (g *group) secondStart() any {
+	var starts []int64
+	for _, m := range g.members {
+		if m.info[1] != nil && m.property("PROP_CONSUMER_START_TIMESTAMP") > 0 {
+			starts = append(starts, m.property("PROP_CONSUMER_START_TIMESTAMP"))
+		}
+	}
+	if slices.Sort(starts); len(starts) < 2 {
+		return "-1h"
+	}
+	return starts[1]
+}

@@ -1,0 +1,61 @@
+package doctor
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+
+	"github.com/gantrymq/gantry/internal/admin/phrase"
+)
+
+// A Text is some sentences that the console can translate.
+type Text = phrase.Phrase
+
+// maxArg bounds the bytes of an argument, which may be a client's or a producer's text.
+const maxArg = 400
+
+// textf is phrase.Of with bounded arguments. They are names, numbers and units, which all languages share.
+func textf(format string, args ...any) Text {
+	if false {
+		_ = fmt.Sprintf(format, args...) // lets vet check the callers
+	}
+	for i, arg := range args {
+		if s, ok := arg.(string); ok && len(s) > maxArg {
+			args[i] = strings.ToValidUTF8(s[:maxArg], "") + "…"
+		}
+	}
+	return phrase.Of(format, args...)
+}
+
+// span rounds a duration to a unit of which it has at least two.
+func span(d time.Duration) string {
+	switch {
+	case d < 2*time.Minute:
+		return fmt.Sprintf("%d s", max(d, 0).Round(time.Second)/time.Second)
+	case d < 2*time.Hour:
+		return fmt.Sprintf("%d min", d.Round(time.Minute)/time.Minute)
+	case d < 100*time.Hour:
+		return fmt.Sprintf("%d h", d.Round(time.Hour)/time.Hour)
+	}
+	return fmt.Sprintf("%.0f d", d.Hours()/24)
+}
+
+func size(bytes float64) string { return humanize.IBytes(uint64(max(bytes, 0))) }
+
+// list joins the first few names.
+func list(names []string) string {
+	const most = 6
+	if len(names) > most {
+		names = append(slices.Clone(names[:most]), "… +"+strconv.Itoa(len(names)-most))
+	}
+	return strings.Join(names, ", ")
+}
+
+// after returns the duration of some seconds, or a century if it is longer.
+func after(seconds float64) time.Duration {
+	return time.Duration(min(max(seconds, 0), 100*365*24*3600) * float64(time.Second))
+}

@@ -1,0 +1,69 @@
+package doctor
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// TopicDiffers is a topic with different settings on the brokers of one cluster. A topic that
+// only some of them have is not reported, because topics are placed on purpose.
+const TopicDiffers Cause = "topic-differs"
+
+func messageType(t remoting.TopicConfig) string { return cmp.Or(metadata.MessageType(&t), "NORMAL") }
+
+// settingsOf returns what should be the same on all brokers.
+func settingsOf(t remoting.TopicConfig) string {
+	return fmt.Sprintf("readQueueNums=%d writeQueueNums=%d perm=%d order=%t message.type=%s", t.ReadQueueNums, t.WriteQueueNums, t.Perm, t.Order, messageType(t))
+}
+
+func topicDiffers(e *exam) {
+	for _, topic := range e.topicNames() {
+		byCluster := make(map[string][]*server)
+		for _, s := range e.holdersOf(topic) {
+			if !s.static[topic] {
+				byCluster[s.Cluster] = append(byCluster[s.Cluster], s)
+			}
+		}
+		for _, brokers := range byCluster {
+			if len(brokers) > 1 {
+				e.compareTopic(topic, brokers)
+			}
+		}
+	}
+}
+
+func (e *exam) compareTopic(topic string, brokers []*server) {
+	// The commands only add queues, since taking one away would strand its messages.
+	want := brokers[0].topics[topic]
+	for _, s := range brokers {
+		t := s.topics[topic]
+		want.ReadQueueNums, want.WriteQueueNums = max(want.ReadQueueNums, t.ReadQueueNums), max(want.WriteQueueNums, t.WriteQueueNums)
+		want.Perm, want.Order = want.Perm|t.Perm, want.Order || t.Order
+		if messageType(want) == "NORMAL" {
+			want.Attributes = t.Attributes
+		}
+	}
+	if !slices.ContainsFunc(brokers, func(s *server) bool { return settingsOf(s.topics[topic]) != settingsOf(want) }) {
+		return
+	}
+	f := Finding{
+		Severity: Warning, Topic: topic,
+		Summary: textf("Topic %s differs between the brokers of cluster %s.", topic, brokers[0].Cluster),
+		Harm:    textf("The brokers get unequal shares of its messages, and what one accepts another may refuse."),
+		Remedy:  textf("Give it the same settings everywhere, unless a broker is being drained. New queues change which queue a key is sent to."),
+	}
+	for _, s := range brokers {
+		t := s.topics[topic]
+		f.Evidence = append(f.Evidence, textf("On %s: %s.", s.Name, settingsOf(t)))
+		if messageType(t) != messageType(want) {
+			f.Commands = append(f.Commands, e.updateTopic(s, want, "-a", "+message.type="+messageType(want)))
+		} else if settingsOf(t) != settingsOf(want) {
+			f.Commands = append(f.Commands, e.updateTopic(s, want))
+		}
+	}
+	e.add(f)
+}

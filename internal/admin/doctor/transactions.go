@@ -1,0 +1,73 @@
+package doctor
+
+import (
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/rpc/waitwire"
+	"github.com/gantrymq/gantry/message"
+)
+
+// UnansweredTransactions are half messages for which no producer gives an outcome.
+const UnansweredTransactions Cause = "unanswered-transactions"
+
+// unansweredTransactions allows one check without an outcome, since the local transaction may have
+// been running then.
+func unansweredTransactions(e *exam) {
+	open, err := e.atLeaders().OpenTransactions(e.ctx, waitwire.Query{Max: waitwire.MaxMax})
+	e.failed(err, "", UnansweredTransactions)
+	for _, gap := range open.Gaps {
+		if gap.Reason != waitwire.GapYoung {
+			e.cannotTell(gap.BrokerName, textf("The broker has too many recent transactions to read them all."), UnansweredTransactions)
+		}
+	}
+	for _, g := range open.Groups {
+		t := g.Oldest
+		if e.since(t.Since) < 2*e.Patience || t.ProducerConnected && g.MostChecks < 2 {
+			continue
+		}
+		f := Finding{
+			Severity: Critical, Broker: t.BrokerName, Topic: t.Topic,
+			Summary: textf("Nobody answers for transactions of producer group %s in %s.", t.Group, t.Topic),
+			Evidence: []Text{
+				textf("Open transactions on %s: %d. The oldest has the id %s and has waited for %s.", t.BrokerName, g.Count, t.MsgID, span(e.since(t.Since))),
+				textf("No producer of the group is connected."),
+			},
+			Harm:     textf("Consumers do not get these messages, and the broker gives them up after %.0f checks.", e.leader(t.BrokerName).number("transactionCheckMax", 15)),
+			Remedy:   textf("Run a producer of this group whose transaction checker answers commit or rollback. The command lists what is open."),
+			Commands: []string{e.command("transactions", "-g", t.Group, "-t", t.Topic)},
+		}
+		if t.ProducerConnected {
+			f.Evidence[1] = textf("A producer is connected, and has been asked %d times without giving an outcome.", g.MostChecks)
+		}
+		e.add(f)
+	}
+	for _, s := range e.leaders {
+		e.failed(e.judgeGivenUp(s), s.Name, UnansweredTransactions)
+	}
+}
+
+// judgeGivenUp reports the transactions that a broker has lately stopped asking about.
+func (e *exam) judgeGivenUp(s *server) error {
+	queues := s.queues[metadata.TransCheckMaxTimeTopic]
+	n, err := e.countRecent(queues...)
+	if n == 0 {
+		return err
+	}
+	last, err := e.messageAt(queues[0].QueueRef, queues[0].MaxOffset-1)
+	if err != nil {
+		return err
+	}
+	group, _ := last.Properties.Get(message.PropProducerGroup)
+	topic, _ := last.Properties.Get(message.PropRealTopic)
+	e.add(Finding{
+		Severity: Critical, Broker: s.Name,
+		Summary: textf("Broker %s has given up transactions that nobody answered for.", s.Name),
+		Evidence: []Text{
+			textf("Given up in the last %s: %d.", span(recent), n),
+			textf("The last has the id %s, and was sent by producer group %s to %s.", last.UniqKey(), group, topic),
+		},
+		Harm:     textf("Consumers never get these messages, even if their local transactions were committed."),
+		Remedy:   textf("Mend the producer's transaction checker. The command prints the messages, so that those which were committed can be sent again."),
+		Commands: []string{e.command("printMsg", "-t", metadata.TransCheckMaxTimeTopic, "-b", "-1h")},
+	})
+	return nil
+}

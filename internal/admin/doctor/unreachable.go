@@ -1,0 +1,51 @@
+package doctor
+
+import (
+	"net"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/base/certs"
+)
+
+// Unreachable is a registered address at which the broker does not respond.
+const Unreachable Cause = "unreachable-address"
+
+func unreachable(e *exam) {
+	for _, s := range e.servers {
+		f := Finding{
+			Severity: Critical, Broker: s.Name,
+			Summary:  textf("Broker %s cannot be reached at %s, the address that clients are told.", s.Name, s.Addr),
+			Harm:     textf("Clients with this route cannot send to the broker or consume from it."),
+			Remedy:   textf("If the broker runs, open the way to it, or give it the address under which clients reach it. Run the command on its machine, with that address for HOST."),
+			Commands: []string{e.command("updateBrokerConfig", "-b", onItsMachine(s.Addr), "-k", "brokerIP1", "-v", "HOST")},
+		}
+		if s.ID != 0 {
+			f.Severity = Warning
+		}
+		switch {
+		case s.silence != nil:
+			f.Evidence = []Text{textf("A request to that address has failed: %s", certs.Diagnose(s.silence).Error())}
+		case s.isImpostor():
+			f.Evidence = []Text{textf("Another broker responds there: %s.", s.config["brokerName"])}
+		case e.Bypassed != nil && e.Bypassed(s.Addr) && !isLoopback(s.Addr):
+			e.cannotTell(s.Name, textf("Only a client's machine can tell whether %s is reachable; run gantry admin doctor there.", s.Addr), Unreachable)
+			continue
+		default:
+			continue
+		}
+		e.add(f)
+	}
+}
+
+// onItsMachine returns the loopback address with the port of addr.
+func onItsMachine(addr string) string {
+	return "127.0.0.1:" + addr[strings.LastIndexByte(addr, ':')+1:]
+}
+
+// isLoopback reports whether a host, with or without a port, can only be reached from its own machine.
+func isLoopback(addr string) bool {
+	if host, _, err := net.SplitHostPort(addr); err == nil {
+		addr = host
+	}
+	return addr == "localhost" || net.ParseIP(addr).IsLoopback()
+}

@@ -1,0 +1,82 @@
+package admin
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"net"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// Only returns an Admin that reads only from the replica groups of these brokers.
+func (a *Admin) Only(brokers []Broker) *Admin {
+	return &Admin{a.c, a.producer, append([]Broker{}, brokers...)}
+}
+
+// UsesTLS reports whether the requests of a are encrypted.
+func (a *Admin) UsesTLS() bool { return a.c.Options().TLS != nil }
+
+// AskWithAdditions is Ask for a request to whose response Gantry adds facts on demand; see
+// remark.WantsOwn. It also returns the fields of the response.
+func AskWithAdditions[T any, P interface {
+	*T
+	remoting.Body
+}](ctx context.Context, a *Admin, addr string, code int32, h remoting.Header) (body T, ext remoting.Fields, err error) {
+	req := remoting.NewRequest(code, h)
+	req.Ext.Set(remark.WantsOwn, "true")
+	resp, err := a.Invoke(ctx, addr, req)
+	if err != nil {
+		return body, nil, err
+	}
+	return body, resp.Ext, badAnswer(addr, code, remoting.DecodeBody(resp.Body, P(&body)))
+}
+
+// RunningInfo returns what a consumer says about itself, through the broker at addr.
+func (a *Admin) RunningInfo(ctx context.Context, addr, group, clientID string, stacks bool) (remoting.ConsumerRunningInfo, error) {
+	return Ask[remoting.ConsumerRunningInfo](ctx, a, addr, remoting.ReqGetConsumerRunningInfo,
+		&remoting.RunningInfoRequest{ConsumerGroup: group, ClientID: clientID, JstackEnable: stacks})
+}
+
+// Measure completes the result of OffsetsAt or GroupOffsetsAt with Age, and takes expired
+// messages out of the Lag of its queues.
+func (a *Admin) Measure(ctx context.Context, groups []Progress) error { return a.measure(ctx, groups) }
+
+// CountSince returns how many messages of q were stored since a time.
+func (a *Admin) CountSince(ctx context.Context, q Queue, t time.Time) (int64, error) {
+	if q.MinOffset >= q.MaxOffset || q.LastTimestamp < t.UnixMilli() {
+		return 0, nil
+	}
+	q, err := a.narrow(ctx, q, Filter{From: t})
+	return max(q.MaxOffset-q.MinOffset, 1), err
+}
+
+// Certificates returns the chain that the server at addr presents. The chain is not verified,
+// because it may have expired, and nothing is sent over the connection.
+func (a *Admin) Certificates(ctx context.Context, addr string) (chain []*x509.Certificate, err error) {
+	opts := a.c.Options()
+	ctx, cancel := context.WithTimeout(ctx, opts.Timeout)
+	defer cancel()
+	if opts.Dial == nil {
+		opts.Dial = new(net.Dialer).DialContext
+	}
+	conn, err := opts.Dial(ctx, "tcp", addr)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	if secured, ok := conn.(*tls.Conn); ok {
+		return secured.ConnectionState().PeerCertificates, nil
+	}
+	host, _, _ := net.SplitHostPort(addr) // it has been dialled
+	err = tls.Client(conn, &tls.Config{ServerName: host, InsecureSkipVerify: true, VerifyConnection: func(s tls.ConnectionState) error {
+		chain = s.PeerCertificates
+		return nil
+	}}).HandshakeContext(ctx)
+	if len(chain) > 0 { // the server may go on to demand a certificate of ours
+		return chain, nil
+	}
+	return nil, err
+}

@@ -1,0 +1,101 @@
+package admincmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/admin/doctor"
+)
+
+var doctorVerb = verb{"doctor", `Say why consumers lag or messages are lost, and how to mend it
+It looks at the cluster twice and changes nothing. Each finding has the evidence, the
+harm and the commands that mend it; what could not be checked is listed too.
+Exits with 1 if there is a finding, and with 3 if there is none but a server has failed to answer.`, "-g Billing", examine}
+
+// ErrFindings is the result of a verb that has printed what is wrong.
+var ErrFindings = errors.New("there are findings")
+
+func (f flags) duration(spec string, initial time.Duration, usage string) *time.Duration {
+	return declare(f, spec, "DURATION", initial, usage, func(s string) (time.Duration, error) {
+		if d, err := time.ParseDuration(s); err == nil && d > 0 && d <= 24*time.Hour {
+			return d, nil
+		}
+		return 0, errors.New("give a time of up to 24h, such as 30s")
+	})
+}
+
+func examine(f flags) action {
+	var (
+		group    = f.name("g,group", "leave out the findings about other groups")
+		topic    = f.name("t,topic", "leave out the findings about other topics")
+		skip     = f.list("skip", "causes that are not reported, such as open-ports")
+		window   = f.duration("window", doctor.DefaultWindow, "the time between the two looks")
+		patience = f.duration("patience", doctor.DefaultPatience, "how long a message may wait before its queue is suspect")
+	)
+	return func(ctx context.Context, s *session) error {
+		opts := doctor.Options{Window: *window, Patience: *patience}
+		for _, name := range *skip {
+			if !slices.Contains(doctor.Causes(), doctor.Cause(name)) {
+				return usagef("--skip: %q is none of the causes: %s", name, joinCauses(doctor.Causes()))
+			}
+			opts.Skip = append(opts.Skip, doctor.Cause(name))
+		}
+		report, err := doctor.Examine(ctx, s.Admin, opts)
+		if err == nil {
+			err = report.Narrow(*group, *topic)
+		}
+		if err != nil {
+			return err
+		}
+		s.printReport(report)
+		switch {
+		case len(report.Findings) > 0:
+			return ErrFindings
+		case slices.ContainsFunc(report.Unchecked, func(u doctor.Unchecked) bool { return u.Failed }):
+			return errors.New("the examination is incomplete, because a server has refused or failed to answer")
+		}
+		return nil
+	}
+}
+
+func (s *session) printReport(r doctor.Report) {
+	for _, f := range r.Findings {
+		s.row(f, "%s %s: %s\n", strings.ToUpper(string(f.Severity)), string(f.Cause), f.Summary.String())
+		label := "Evidence:"
+		for _, line := range f.Evidence {
+			s.text("  %-9s %s\n", label, line.String())
+			label = ""
+		}
+		s.text("  Harm:     %s\n  Remedy:   %s\n", f.Harm.String(), f.Remedy.String())
+		for _, command := range f.Commands {
+			s.text("    %s\n", command)
+		}
+		s.text("\n")
+	}
+	for _, u := range r.Unchecked {
+		where := ""
+		if u.Broker != "" {
+			where = " on " + u.Broker
+		}
+		s.row(u, "NOT CHECKED%s: %s\n  %s\n\n", where, joinCauses(u.Causes), u.Reason.String())
+	}
+	verdict := "No findings"
+	if len(r.Findings) > 0 {
+		verdict = fmt.Sprintf("Findings: %d", len(r.Findings))
+	}
+	s.row(object{
+		"findings": len(r.Findings), "brokers": r.Brokers, "topics": len(r.Topics), "groups": len(r.Groups), "tookMillis": r.Took.Milliseconds(),
+	}, "%s. Examined in %.1f s: brokers %d, topics %d, groups %d.\n", verdict, r.Took.Seconds(), r.Brokers, len(r.Topics), len(r.Groups))
+}
+
+func joinCauses(causes []doctor.Cause) string {
+	var names []string
+	for _, c := range causes {
+		names = append(names, string(c))
+	}
+	return strings.Join(names, ", ")
+}
