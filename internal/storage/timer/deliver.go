@@ -107,6 +107,7 @@ func (s *schedule) deliverOrRoll(ctx context.Context, e entry) error {
 		return err
 	}
 	m := s.view.Decode().Message
+	m.Properties = m.Properties.Delete(propRollLabel)
 	m.Properties = setNumber(setNumber(m.Properties, propEnqueued, e.written), propDequeued, s.env.Now())
 	if e.rolls {
 		m.Properties = setNumber(m.Properties, propRolls, r.rolls+1)

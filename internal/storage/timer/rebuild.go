@@ -15,11 +15,15 @@ const (
 	mismatchRebuildInterval = 6 * 3600_000
 )
 
+// allMismatches includes the copies that have been read. They count at once: a slave may take
+// over when the timer is overdue, and would deliver it once for each copy.
+func (s *schedule) allMismatches() int64 { return s.mismatches + s.unmatched.copies }
+
 // whyRebuild returns the reason why the wheel cannot be used any longer, or "".
 func (s *schedule) whyRebuild() string {
 	behind := s.clock() - s.wheel.readTime
 	switch {
-	case s.mismatches > 0 && (!s.isSlave || s.env.Now()-s.loaded > mismatchRebuildInterval):
+	case s.allMismatches() > 0 && (!s.isSlave || s.env.Now()-s.loaded > mismatchRebuildInterval):
 		return "the commit log has other deliveries or rolls than the wheel expected"
 	case s.wheel.empty():
 	case behind > Slots/2*s.env.Precision: // new slots would wrap around onto pending ones in the wheel file

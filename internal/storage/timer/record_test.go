@@ -1,6 +1,7 @@
 package timer_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -63,5 +64,55 @@ func TestRecordsOfTheRocksDBEngine(t *testing.T) {
 			r.open()
 			r.jump(day)
 		}
+	})
+}
+
+// The copies are the last records of a master that dies. Its slave takes over when the timer is overdue.
+func TestCopiesAtTheEndOfTheLog(t *testing.T) {
+	for _, restart := range []bool{false, true} {
+		run(t, func(r *rig) {
+			r.opts.NoDelay = true
+			r.open()
+			slave := r.follower()
+			slave.open()
+			begin := r.now()
+			for _, label := range [][]string{nil, {"TIMER_ROLL_LABEL", "R"}} {
+				m := msg("a", label...)
+				m.BornTimestamp = begin
+				timer.Wrap(m, begin+(3*time.Hour).Milliseconds(), 1000)
+				r.put(m)
+				slave.copyFrom(r)
+				r.pass(2 * time.Second)
+			}
+			if restart {
+				slave.stop()
+				slave.open()
+			}
+			r.jump(day)
+			slave.lead()
+			slave.pass(3 * time.Second)
+			slave.want("a")
+			if label := prop(&slave.messages("T", 0)[0], "TIMER_ROLL_LABEL"); label != "" {
+				t.Errorf("the delivery has the label %q", label)
+			}
+		})
+	}
+}
+
+// A client's property must not make its timer replace another.
+func TestSentTimersAreNoCopies(t *testing.T) {
+	run(t, func(r *rig) {
+		r.open()
+		begin := r.now()
+		for range 2 {
+			m := msg("a", "TIMER_ROLL_LABEL", "R", "TIMER_DELIVER_MS", fmt.Sprint(begin+60_000))
+			m.BornTimestamp = begin
+			r.put(m)
+		}
+		r.stop()
+		r.must(r.fs.Remove("/s/" + timer.CheckpointFile))
+		r.open()
+		r.jump(time.Hour)
+		r.want("a a")
 	})
 }

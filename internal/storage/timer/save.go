@@ -71,7 +71,7 @@ func (e *Engine) saveAndUnload() error {
 // changed reports whether a save is worth its syncs.
 func (s *schedule) changed() bool {
 	last := &s.saver.last
-	return len(s.wheel.dirty) > 0 || s.next != last.QueueOffset || s.mismatches != last.mismatches ||
+	return len(s.wheel.dirty) > 0 || s.next != last.QueueOffset || s.allMismatches() != last.mismatches ||
 		s.scanFrom() != last.scanFrom && !s.wheel.empty() || s.wheel.readTime-last.ReadTime >= idleSave
 }
 
@@ -108,7 +108,7 @@ func (s *schedule) snapshot(withMetrics bool) snapshot {
 	s.markNewest()
 	p := s.wheel.progress(s.units.end())
 	p.QueueOffset, p.MasterOffset = s.next, s.next
-	p.mismatches, p.logEnd, p.scanFrom = s.mismatches, s.knownTo(), s.scanFrom()
+	p.mismatches, p.logEnd, p.scanFrom = s.allMismatches(), s.knownTo(), s.scanFrom()
 	if s.isSlave { // a restarted slave may not have read as far as the last checkpoint yet
 		p.logEnd = max(p.logEnd, s.saver.last.logEnd)
 	}

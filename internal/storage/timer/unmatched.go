@@ -24,6 +24,9 @@ type unmatched struct {
 	readTo        message.PhysicalOffset // the commit log has been read up to here
 	logTime       int64                  // the store time at readTo
 	deliveredSlot int64                  // the slot of the last delivery that was read
+	// copies counts those of Java's RocksDB engine. Each waits in the wheel beside the record
+	// that it replaces, and only a rebuild drops that record.
+	copies int64
 }
 
 // deliveryOrRoll sums up the unmatched records for one timer identity.
@@ -53,10 +56,11 @@ func (o *unmatched) read(ctx context.Context, log Log, to message.PhysicalOffset
 }
 
 func (o *unmatched) add(r *record, readTime int64) {
-	// A copy by Java's RocksDB engine matches no unit. It thus expires as a mismatch, and
-	// the rebuild drops the records that it replaces.
+	if r.replaces {
+		o.copies++
+	}
 	id, ok := r.finishes()
-	if !ok && !r.replaces {
+	if !ok {
 		return
 	}
 	if r.delivery && !r.unsorted {
