@@ -112,8 +112,12 @@ func putACL(r request, all users) error {
 			byType[typ] = append(byType[typ], info.entry())
 		}
 	}
+	change := u.policies.put
+	if len(u.policies.entries()) == 0 { // as in Java, so that copyAcl loses no entry
+		change = u.policies.add
+	}
 	for typ, entries := range byType {
-		if err := cmp.Or(u.policies.put(typ, entries...), r.checkMayChange(entries)); err != nil {
+		if err := cmp.Or(change(typ, entries...), r.checkMayChange(entries)); err != nil {
 			return err
 		}
 	}

@@ -191,27 +191,41 @@ func (p *policies) deciding(n Need, from netip.Addr) (best *entry) {
 
 var errPolicyType = sentence("The policy type must be Custom or Default.")
 
-// put validates entries and adds them to a policy. Each replaces the entry for its resource.
-func (p *policies) put(typ int, entries ...entry) error {
+// add validates entries and appends them to a policy. Java stores a user's first policies as
+// they were sent, so a resource may have several entries. All count: a lost Deny would grant rights.
+func (p *policies) add(typ int, entries ...entry) error {
 	if !policyNames.has(typ) {
 		return errPolicyType
 	}
-	next, index := slices.Clone(p[typ]), make(map[resource]int)
-	for i, e := range next {
-		index[e.Resource] = i
-	}
+	next := slices.Clone(p[typ])
 	for _, e := range entries {
 		if err := e.compile(); err != nil {
 			return err
 		}
-		if i, ok := index[e.Resource]; ok {
-			next[i] = e
-		} else {
-			index[e.Resource] = len(next)
-			next = append(next, e)
-		}
+		next = append(next, e)
 	}
 	p[typ] = next
+	return nil
+}
+
+// put is add, except that each entry replaces the earlier ones for its resource.
+func (p *policies) put(typ int, entries ...entry) error {
+	if err := p.add(typ, entries...); err != nil {
+		return err
+	}
+	all, newest := p[typ], make(map[resource]entry)
+	for _, e := range all[len(all)-len(entries):] {
+		newest[e.Resource] = e
+	}
+	placed := make(map[resource]bool)
+	p[typ] = nil
+	for _, e := range all {
+		if replacement, ok := newest[e.Resource]; !ok {
+			p[typ] = append(p[typ], e)
+		} else if !placed[e.Resource] {
+			p[typ], placed[e.Resource] = append(p[typ], replacement), true
+		}
+	}
 	return nil
 }
 

@@ -37,7 +37,7 @@ func (info UserInfo) user(policies []PolicyInfo) (user, error) {
 		for _, e := range p.Entries {
 			entries = append(entries, e.entry())
 		}
-		err = errors.Join(err, u.policies.put(policyType(p.Type), entries...))
+		err = errors.Join(err, u.policies.add(policyType(p.Type), entries...))
 	}
 	return u, err
 }

@@ -57,7 +57,7 @@ func readDatabase[T any](ctx context.Context, fsys vfs.FS, dir string, add func(
 			err = add(string(key), value)
 		}
 		if err != nil {
-			return fmt.Errorf("%s: entry %q: %w", dir, shorten(string(key)), err)
+			return fmt.Errorf("%s: entry %q: %w; correct or delete it at the Java broker", dir, shorten(string(key)), err)
 		}
 		return nil
 	})

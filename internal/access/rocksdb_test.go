@@ -61,3 +61,29 @@ func TestJavaUsersAreReadAtTheFirstStart(t *testing.T) {
 	must(t, os.Remove(saved))
 	wantWorker("at a replica that has lost its users", start(withRoot), false)
 }
+
+// Java stores the first policy of a user as it was sent, also with several entries for one resource.
+func TestStoredEntriesForOneResourceAllCount(t *testing.T) {
+	orders := parseResource("Topic:Orders")
+	pub, sub := []int{actionNames.number("Pub")}, []int{actionNames.number("Sub")}
+	all := users{"worker": newUser("worker", "secret", normalUser)}
+	must(t, all.attach("User:worker", storedACL{Policies: []storedPolicy{{Type: customPolicy, Entries: []entry{
+		{Resource: orders, Actions: pub, Decision: deny},
+		{Resource: orders, Actions: sub, Decision: allow},
+		{Resource: parseResource("Topic:*"), Actions: pub, Decision: allow},
+	}}}}))
+	p := all["worker"].policies
+	decision := func(action Action) int {
+		if e := p.deciding(Need{kind: orders.Kind, name: orders.Name, actions: action}, local); e != nil {
+			return e.Decision
+		}
+		return 0
+	}
+	if decision(Pub) != deny || decision(Sub) != allow {
+		t.Errorf("stored: %+v", p)
+	}
+	must(t, p.put(customPolicy, entry{Resource: orders, Actions: pub, Decision: allow}))
+	if decision(Pub) != allow || decision(Sub) != 0 {
+		t.Errorf("after an update: %+v", p)
+	}
+}

@@ -129,7 +129,7 @@ func (all users) attach(key string, acl storedACL) error {
 		return nil
 	}
 	for _, p := range acl.Policies {
-		if err := u.policies.put(p.Type, p.Entries...); err != nil {
+		if err := u.policies.add(p.Type, p.Entries...); err != nil {
 			return err
 		}
 	}
