@@ -41,8 +41,9 @@ type DB struct {
 	fs  vfs.FS
 	dir string
 	manifest
-	logs   []uint64 // the numbers of the write-ahead logs, ascending
-	window int      // bytes of their entries that a scan holds at once
+	unlisted string   // a table that is newer than the manifest, if there is one
+	logs     []uint64 // the numbers of the write-ahead logs, ascending
+	window   int      // bytes of their entries that a scan holds at once
 }
 
 // Exists reports whether dir has files of a database, complete or not.
@@ -62,15 +63,16 @@ func Open(fsys vfs.FS, dir string) (*DB, error) {
 	current := filepath.Join(dir, currentFile)
 	text, err := vfs.ReadFile(fsys, current, 4096)
 	if err != nil {
-		return nil, err
+		return nil, missing(current, "it names the manifest", err)
 	}
 	name := strings.TrimSpace(string(text))
 	if _, ok := parseFileName(name, manifestPrefix, ""); !ok {
 		return nil, base.Corruptf(current, 0, "%.40q is not the name of a manifest", name)
 	}
 	db := &DB{fs: fsys, dir: dir, window: defaultWindow}
-	if db.manifest, err = readManifest(fsys, filepath.Join(dir, name)); err != nil {
-		return nil, err
+	name = filepath.Join(dir, name)
+	if db.manifest, err = readManifest(fsys, name); err != nil {
+		return nil, missing(name, currentFile+" names it", err)
 	}
 	if err := db.findLogs(); err != nil {
 		return nil, err
@@ -89,20 +91,33 @@ func (db *DB) findLogs() error {
 	if err != nil {
 		return err
 	}
-	var newer string
 	for _, e := range entries {
 		if n, ok := parseFileName(e.Name, "", logSuffix); ok {
 			db.logs = append(db.logs, n)
 		} else if n, ok := parseFileName(e.Name, "", tableSuffix); ok && n >= db.nextFile {
-			newer = e.Name
+			db.unlisted = e.Name
 		}
 	}
 	slices.Sort(db.logs)
 	switch {
 	case len(db.logs) == 0:
 		return base.Corruptf(db.dir, 0, "the write-ahead log (NUMBER%s) is missing; it holds data, not text", logSuffix)
-	case newer != "" && db.logs[0] > db.nextFile:
-		return base.Corruptf(db.file, db.end, "the manifest ends before it lists the table %s", newer)
+	case db.unlisted != "" && db.logs[0] >= db.nextFile:
+		return db.lostEnd()
+	}
+	return nil
+}
+
+func (db *DB) lostEnd() error {
+	return base.Corruptf(db.file, db.end, "the manifest ends before it lists the table %s", db.unlisted)
+}
+
+// CheckClosed fails if the manifest ends within the description of a table. Only a crash
+// leaves that, so a caller that knows of a clean stop has found damage. Open cannot tell if
+// the database was written without its write-ahead log.
+func (db *DB) CheckClosed() error {
+	if db.torn && db.unlisted != "" {
+		return db.lostEnd()
 	}
 	return nil
 }

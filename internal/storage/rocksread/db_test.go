@@ -1,11 +1,13 @@
 package rocksread
 
 import (
+	"errors"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/testkit/golden"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -101,5 +103,25 @@ func TestDamageNeverChangesTheKeys(t *testing.T) {
 			}
 		}
 		must(t, vfs.WriteFileAtomic(fsys, name, intact))
+	}
+}
+
+// A manifest that has lost whole records looks complete.
+func TestAManifestWithoutItsLastFlushIsRefused(t *testing.T) {
+	// The flush has taken the next two numbers for a new log and its table, and has deleted the old log.
+	db := valid().plus("000009.log").plus("000010.sst", testTable{}.bytes())
+	delete(db, testLog)
+	if got, err := db.list(t); !errors.Is(err, base.ErrCorrupt) {
+		t.Errorf("got %q, %v", got, err)
+	}
+}
+
+func TestMissingFilesAreDamage(t *testing.T) {
+	for _, name := range []string{currentFile, testManifest, testTableFile, testLog} {
+		db := valid()
+		delete(db, name)
+		if got, err := db.list(t); !errors.Is(err, base.ErrCorrupt) {
+			t.Errorf("without %s: got %q, %v", name, got, err)
+		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"io/fs"
 	"math/bits"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -118,4 +119,12 @@ func locate(file string, offset int64, err error) error {
 		return fmt.Errorf("%s at offset %d: %w", file, offset, err)
 	}
 	return base.Corruptf(file, offset, "%v", err)
+}
+
+// missing turns the error for a file that does not exist into damage. role says why it should.
+func missing(file, role string, err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		return base.Corruptf(file, 0, "the file is missing, and %s", role)
+	}
+	return err
 }

@@ -38,6 +38,7 @@ var otherTags = map[uint64]string{5: "compaction cursor", 7: "table of LevelDB",
 type manifest struct {
 	file     string
 	end      int64 // of its last whole record
+	torn     bool  // it ends within a record or an atomic group
 	families map[uint64]*family
 	nextFile uint64
 }
@@ -69,7 +70,7 @@ type edit struct {
 func readManifest(fsys vfs.FS, name string) (m manifest, err error) {
 	m = manifest{file: name, families: map[uint64]*family{0: {name: Default, tables: make(map[uint64]tableInfo)}}}
 	var group []edit // an atomic group counts only when it is complete
-	m.end, _, err = readRecords(fsys, name, func(record []byte, at int64) error {
+	m.end, m.torn, err = readRecords(fsys, name, func(record []byte, at int64) error {
 		e, err := parseEdit(record)
 		if err != nil {
 			return locate(name, at, err)
@@ -89,6 +90,7 @@ func readManifest(fsys vfs.FS, name string) (m manifest, err error) {
 		group = group[:0]
 		return nil
 	})
+	m.torn = m.torn || len(group) > 0
 	if err == nil && m.nextFile == 0 {
 		err = locate(name, m.end, errors.New("the manifest ends before it has described the database"))
 	}

@@ -56,7 +56,7 @@ type table struct {
 func (t *table) open(fsys vfs.FS) (ranges entries, err error) {
 	file, err := fsys.Open(t.name, vfs.ReadOnly)
 	if err != nil {
-		return nil, fmt.Errorf("a table that the manifest lists: %w", err)
+		return nil, missing(t.name, "it is a table that the manifest lists", err)
 	}
 	t.file, t.previous = file, entry{key: bytes.Clone(t.smallest.key), sequence: maxSequence}
 	metaIndex, index, err := t.readFooter()
