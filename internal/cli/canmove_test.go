@@ -39,6 +39,8 @@ func TestCanMoveDirectory(t *testing.T) {
 		{"damage", "4.9.8-crash-middle", plainConf, "afterChanges", "change:damage", ""},
 		{"compaction", "5.4.0-compaction", plainConf, "no", "unserved:compaction", ""},
 		{"RocksDB", "takeover/5.5.1-rocksdb", plainConf + "storeType=defaultRocksDB", "afterChanges", "change:rocksDB inUse:topics inUse:groups", "yes"},
+		{"RocksDB's engines", "takeover/5.5.1-rocksdb-engines", plainConf + "configManagerVersion=v2", "afterChanges",
+			"change:rocksDB inUse:timers inUse:transactions inUse:pop inUse:delays inUse:users", "yes"},
 		{"DLedger", "takeover/4.9.4-dledger", dledgerConf + "storePathCommitLog=/s/commitlog", "afterChanges", "change:dledger inUse:topics note:offsetIds", "yes"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
+	"github.com/gantrymq/gantry/internal/base/memlimit"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/tools/convert"
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
@@ -68,6 +69,12 @@ func (a *app) convert(ctx context.Context, o convert.Options) error {
 	if o.Out == "" && !o.DryRun {
 		return usagef("--out is missing: a conversion makes a new store and leaves the source as it is")
 	}
+	for _, name := range o.Accept {
+		if !slices.Contains(convert.ObstacleNames, name) {
+			return usagef("--accept %q: no obstacle has that name; there are %s", name, strings.Join(convert.ObstacleNames, ", "))
+		}
+	}
+	defer memlimit.Find(0).Apply()()
 	src, err := a.settings()
 	if err != nil {
 		return err
@@ -85,7 +92,7 @@ func (a *app) convert(ctx context.Context, o convert.Options) error {
 			src.Take(name)
 		}
 	}
-	o.Setting, o.Store.ReadOnly = src.Take, true
+	o.Setting, o.HasConfig, o.Store.ReadOnly = src.Take, src.File != "", true
 	if err := a.applySettings(src, &o.Store, o.Sources[0], ignored...); err != nil {
 		return err
 	}

@@ -40,7 +40,7 @@ func Directory(ctx context.Context, src Source) (Report, error) {
 		return Report{}, err
 	}
 	s := &survey{Report: Report{Subject: src.Dir}, dir: src.Dir, configFile: src.Settings.File, settings: src.Settings.All(), stopped: holder == ""}
-	found, view, err := convert.Preview(ctx, convert.Options{Sources: []string{s.dir}, Out: beside(s.dir), Store: src.Store, Setting: src.Settings.Take})
+	found, view, err := s.preview(ctx, src)
 	switch {
 	case errors.Is(err, store.ErrCorrupt):
 		s.add(Change, featureStore, err.Error())
@@ -65,6 +65,20 @@ func Directory(ctx context.Context, src Source) (Report, error) {
 	return s.Report, nil
 }
 
+// preview asks the converter. A running broker deletes the files of a database after a flush
+// or a compaction, which looks like damage to a reader that has just listed them. Real damage
+// is still there at the next attempt.
+func (s *survey) preview(ctx context.Context, src Source) (*convert.Report, vfs.FS, error) {
+	const attempts = 3
+	o := convert.Options{Sources: []string{s.dir}, Out: beside(s.dir), Store: src.Store, Setting: src.Settings.Take, HasConfig: s.configFile != ""}
+	for n := 1; ; n++ {
+		found, view, err := convert.Preview(ctx, o)
+		if err == nil || s.stopped || n == attempts {
+			return found, view, err
+		}
+	}
+}
+
 // seeConversion notes what the converter would have to do.
 func (s *survey) seeConversion(found *convert.Report) {
 	if len(found.Parts) == 0 {
@@ -78,6 +92,14 @@ func (s *survey) seeConversion(found *convert.Report) {
 			s.rocksDB = true
 		}
 		s.addf(Change, engine, "%s has to be converted: %s", p.Path, p.Holds)
+	}
+	for _, topic := range found.QueuedTopics {
+		s.seeQueue(topic)
+	}
+	for _, c := range found.Carried {
+		if f, ok := byCarried[c.What]; ok {
+			s.use(f)
+		}
 	}
 	for _, o := range found.Obstacles {
 		s.add(Unserved, o.Name, o.Detail)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/internal/tools/convert"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -15,15 +16,23 @@ import (
 // A feature has a name for scripts and a text for people.
 type feature struct{ name, text string }
 
-var lightQueues = feature{"lmq", "light message queues"}
+var (
+	lightQueues  = feature{"lmq", "light message queues"}
+	transactions = feature{"transactions", "transactions"}
+	pops         = feature{"pop", "POP or gRPC consumers"}
+)
+
+// byCarried has the features that the keys of a RocksDB database show.
+var byCarried = map[string]feature{convert.CarriedUser: users, convert.CarriedPop: pops}
 
 // byQueue has the features that a queue with messages shows, by the beginning of its topic.
 var byQueue = map[string]feature{
-	message.ScheduleTopic: {"delays", "delay levels, which retries use too"},
-	message.TimerTopic:    {"timers", "timers, which POP uses too"},
-	message.HalfTopic:     {"transactions", "transactions"},
-	metadata.RevivePrefix: {"pop", "POP or gRPC consumers"},
-	message.LightPrefix:   lightQueues,
+	message.ScheduleTopic:  {"delays", "delay levels, which retries use too"},
+	message.TimerTopic:     {"timers", "timers, which POP uses too"},
+	message.HalfTopic:      transactions,
+	convert.RocksHalfTopic: transactions,
+	metadata.RevivePrefix:  pops,
+	message.LightPrefix:    lightQueues,
 }
 
 // byAttribute has the features that an attribute of a topic shows.

@@ -36,6 +36,8 @@ type Options struct {
 	Store store.Options
 	// Setting returns a value of the source's broker.conf. It may be nil.
 	Setting func(name string) (value string, ok bool)
+	// HasConfig says that Setting has that whole file, so a setting that it lacks has its default.
+	HasConfig bool
 }
 
 func (o Options) withDefaults() Options {

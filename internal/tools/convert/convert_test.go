@@ -234,6 +234,7 @@ func TestSeveralDataDirectories(t *testing.T) {
 		t.Fatalf("without the setting: %v", err)
 	}
 	o.Setting = settingsOf(map[string]string{settingDLedger: "true", settingRootDir: "/was", settingDataPath: "/was/a,/b"})
+	o.HasConfig = true
 	report, err := Convert(t.Context(), o)
 	must(t, err)
 	if got := content(t, mem); got != "T@0:abcdefgh" || !slices.Equal(report.RemoveSettings, []string{settingDLedger, settingDataPath}) {
@@ -243,6 +244,7 @@ func TestSeveralDataDirectories(t *testing.T) {
 
 func TestFilesKeepTheirAge(t *testing.T) {
 	m := &testMember{tb: t, fs: vfs.OS(), dir: t.TempDir(), id: "n0", next: map[string]int64{}, noUnits: true}
+	m.text("config/delayOffset.json", `{"offsetTable":{}}`)
 	o := testOptions(m.fs, m.send("T", "ab").dir)
 	o.Out = t.TempDir()
 	_, err := Convert(t.Context(), o)

@@ -15,6 +15,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/logwalk"
 	"github.com/gantrymq/gantry/internal/storage/removals"
 	"github.com/gantrymq/gantry/internal/storage/timer"
+	"github.com/gantrymq/gantry/internal/tools/dledger"
 	"github.com/gantrymq/gantry/internal/tools/outdir"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
@@ -55,8 +56,15 @@ func (c *conversion) surveyFiles() error {
 			foreign = append(foreign, e.Name)
 		}
 	}
+	// DLedger's directory has a checkpoint and an index, as a store has.
+	if !c.isDLedger() && strings.HasPrefix(filepath.Base(c.dir), dledger.DirPrefix) && slices.Contains(foreign, "data") {
+		return fmt.Errorf("%s is only the log of a store; name the directory above it: %w", c.dir, fs.ErrNotExist)
+	}
 	if l.err == nil && !isStore {
 		return fmt.Errorf("%s is not a store; name the broker's %s: %w", c.dir, settingRootDir, fs.ErrNotExist)
+	}
+	if len(l.list(filepath.Join(c.dir, rocksConfigDir))) == 0 {
+		c.report.obstacle(obstacleMetadata, "%s has no directory %s, so topics, groups, consumer offsets and the progress of delays would be lost", c.dir, rocksConfigDir)
 	}
 	if len(foreign) > 0 {
 		c.report.note("These are no parts of an ordinary store, and are not copied: %s.", listNames(foreign))

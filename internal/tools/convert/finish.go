@@ -60,8 +60,10 @@ func (c *conversion) buildTimerWheel(ctx context.Context, dir string) error {
 	}
 	o.TimerLogFileSize = cmp.Or(o.TimerLogFileSize, logwalk.FileSize(1, files))
 	return withStore(ctx, dir, o, func(s *store.Store) error {
+		c.store.Progress(store.Progress{Step: "building the timer wheel", Total: c.report.Bytes, Unit: "bytes"})
 		// Listing waits until the wheel is built, which closing does only for a limited time.
-		return s.PendingTimers(ctx, "", func(*message.Ext) error { return nil })
+		// No timer is for this topic, so none is read again.
+		return s.PendingTimers(ctx, message.TimerTopic, func(*message.Ext) error { return nil })
 	})
 }
 

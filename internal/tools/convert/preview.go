@@ -21,6 +21,9 @@ func Preview(ctx context.Context, o Options) (*Report, vfs.FS, error) {
 		return report, view, err
 	}
 	defer c.rocks.close()
+	if report.QueuedTopics, err = c.rocks.queuedTopics(ctx); err != nil {
+		return report, view, err
+	}
 	c.fs = view
 	return report, view, c.rocks.writeConfig(ctx, c.dir)
 }

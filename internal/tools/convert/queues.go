@@ -271,7 +271,7 @@ func (t *queueTracker) finish(end int64) (expired []*trackedQueue) {
 	if len(t.removed) > 0 {
 		t.report.note("Messages from before their topic was deleted stay in the log and are not delivered: %s.", listNames(slices.Collect(maps.Keys(t.removed))))
 	}
-	if t.topics[message.ScheduleTopic] != nil && t.store.DelayLevels == "" && len(t.folders.raw) == 0 {
+	if t.topics[message.ScheduleTopic] != nil && t.store.DelayLevels == "" && !t.hasConfig && len(t.folders.raw) == 0 {
 		t.report.note("Delayed messages get the default delay levels. If the broker had others, convert with its messageDelayLevel.")
 	}
 	if t.renumbered > 0 {

@@ -30,6 +30,9 @@ type Report struct {
 	JavaLacks      []string   `json:"javaLacks,omitempty"`      // what only Gantry finds in the result
 	Notes          []string   `json:"notes,omitempty"`
 
+	// QueuedTopics are the topics with queues in RocksDB. Only Preview finds them.
+	QueuedTopics []string `json:"-"`
+
 	accept []string
 }
 
@@ -54,6 +57,12 @@ type Count struct {
 	Count int64  `json:"count"`
 }
 
+// The kinds of Count that show a feature in use.
+const (
+	CarriedUser = "user"
+	CarriedPop  = "popped message"
+)
+
 // Obstacle is something that cannot be carried over.
 type Obstacle struct {
 	Name     string `json:"name"` // for Options.Accept
@@ -72,6 +81,12 @@ const (
 	obstacleTiered     = "tiered-storage"
 	obstacleFindings   = "findings"
 )
+
+// ObstacleNames are the names that Options.Accept may have.
+var ObstacleNames = []string{
+	obstacleMinority, obstacleLostTail, obstacleQueues, obstacleDelays, obstacleCompaction, obstacleTiered,
+	obstacleUnknownData, obstacleMetadata, obstacleExpired, obstacleFindings,
+}
 
 // maxListed bounds the obstacles of one name, and the names in one note.
 const maxListed = 10

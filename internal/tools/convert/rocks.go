@@ -120,6 +120,9 @@ func (r *rocks) openDatabase(ctx context.Context, kind rocksKind) error {
 		return err
 	}
 	db, err := rocksread.Open(r.fs, dir)
+	if err == nil && !r.crashed {
+		err = db.CheckClosed()
+	}
 	if err != nil {
 		return err
 	}
@@ -143,8 +146,7 @@ func (r *rocks) readUsers(ctx context.Context) (err error) {
 	r.users, err = access.ReadJavaUsers(ctx, r.fs, filepath.Join(r.dir, rocksConfigDir))
 	// Users alone are no reason to convert, because a broker reads them at its first start.
 	if r.users.Len() > 0 && len(r.report.Parts) > 0 {
-		r.report.part(rocksUsers, "users and policies")
-		r.report.carried("user", int64(r.users.Len()))
+		r.report.carried(CarriedUser, int64(r.users.Len()))
 		r.report.javaLacks("Users and policies, which Java reads only from RocksDB: copy %s and %s from the source.", rocksUsers, rocksPolicies)
 	}
 	return err
@@ -177,8 +179,8 @@ func (r *rocks) record(v *message.View, old message.PhysicalOffset) error {
 func (r *rocks) endOfLog() error {
 	r.reportTransactions()
 	r.nameReviveTopic()
-	if r.transactions.lastEntered >= 0 {
-		r.config.ensureTopic(rocksHalfTopic, 1)
+	if r.transactions.inLog {
+		r.config.ensureTopic(RocksHalfTopic, 1)
 		r.config.ensureTopic(rocksOpTopic, 1)
 	}
 	return nil

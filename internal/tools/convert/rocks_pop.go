@@ -62,7 +62,7 @@ func (r *rocks) readPops(ctx context.Context) error {
 		count++
 		return err
 	})
-	r.report.carried("popped message", count)
+	r.report.carried(CarriedPop, count)
 	return err
 }
 

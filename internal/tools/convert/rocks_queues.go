@@ -3,6 +3,7 @@ package convert
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/storage/rocksread"
@@ -34,6 +35,18 @@ func (r *rocks) queues(ctx context.Context) (*sourceQueues, error) {
 		}
 	}
 	return newest, nil
+}
+
+// queuedTopics returns the topics that have had a message. It reads no units.
+func (r *rocks) queuedTopics(ctx context.Context) ([]string, error) {
+	q := rocksQueueReader{sourceQueues: sourceQueues{queues: make(map[queueKey]sourceQueue)}}
+	err := cmp.Or(r.scan(ctx, rocksQueues, rocksEndsFamily, q.addEnd), r.scan(ctx, rocksSeparateQueues, rocksEndsFamily, q.addEnd))
+	var topics []string
+	for key := range q.queues {
+		topics = append(topics, key.topic)
+	}
+	slices.Sort(topics)
+	return slices.Compact(topics), rocksAdvice(err)
 }
 
 // rocksQueueReader collects the first and the last unit of each queue.

@@ -18,6 +18,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/pop"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/testkit/golden"
+	"github.com/gantrymq/gantry/internal/tools/outdir"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -56,6 +57,8 @@ func (r *rocksRig) mustConvert() {
 	r.Helper()
 	if report, err := r.convert(); err != nil {
 		r.Fatalf("%v: %+v", err, report)
+	} else if notes := strings.Join(report.Notes, "\n"); strings.Contains(notes, "RMQ_SYS_ROCKSDB") {
+		r.Errorf("needless notes:\n%s", notes)
 	}
 }
 
@@ -247,6 +250,17 @@ func TestRocksStates(t *testing.T) {
 		{name: "damaged table", store: rocksEngineStore, refusal: "000010.sst: corrupt at offset 0", change: damage("consumequeue/000010.sst", flip)},
 		{name: "torn table", store: rocksEngineStore, refusal: "000011.sst: corrupt at offset 99", change: damage("kvStore/000011.sst", func(s string) string { return s[:99] })},
 		{name: "torn manifest", store: rocksEngineStore, refusal: "MANIFEST-000005: corrupt", change: damage("config/rdb/MANIFEST-000005", func(s string) string { return s[:len(s)-30] })},
+		// The queues have no write-ahead log whose number would show the loss.
+		{name: "torn manifest of the queues", store: rocksPlainStore, refusal: "corrupt at offset", change: func(r *rocksRig) {
+			damage("consumequeue/"+strings.TrimSpace(r.read("/old/consumequeue/CURRENT")), func(s string) string { return s[:len(s)-9] })(r)
+		}},
+		{name: "manifest of the queues torn by a crash", store: rocksEngineStore, waiting: "pop-0 pop-2 timer-2d txn-open", change: func(r *rocksRig) {
+			r.write("abort", "")
+			damage("consumequeue/MANIFEST-000005", func(s string) string { return s[:len(s)-9] })(r)
+		}},
+		{name: "copied without config", store: rocksEngineStore, refusal: "--accept metadata", change: func(r *rocksRig) {
+			must(r, outdir.RemoveAll(r.fs, filepath.FromSlash("/old/config")))
+		}},
 		{name: "damaged log", store: rocksPlainStore, refusal: "000901.log: corrupt at offset 0", change: func(r *rocksRig) {
 			r.set(rocksTopics, 0, strings.Repeat("T", 60), []byte("{}"))
 			damage("config/topics/000901.log", flip)(r)

@@ -11,12 +11,13 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
+// RocksHalfTopic has the half messages of the RocksDB engine.
+const RocksHalfTopic = "RMQ_SYS_ROCKSDB_TRANS_HALF_TOPIC"
+
 const (
 	rocksTransactionFamily = "trans"
 	rocksLastHalfKey       = "lastOffsetPy"
-
-	rocksHalfTopic = "RMQ_SYS_ROCKSDB_TRANS_HALF_TOPIC"
-	rocksOpTopic   = "RMQ_SYS_ROCKSDB_TRANS_OP_HALF_TOPIC"
+	rocksOpTopic           = "RMQ_SYS_ROCKSDB_TRANS_OP_HALF_TOPIC"
 
 	rocksPropHalf   = "TRANS_OFFSET" // in an op message: the position of the half message
 	rocksPropChecks = "TRANSACTION_CHECK_TIMES"
@@ -29,6 +30,7 @@ const (
 // has neither its op message nor its commit.
 type rocksTransactions struct {
 	lastEntered message.PhysicalOffset // the last half message that the database has seen
+	inLog       bool                   // the log has a record of the engine's two topics
 	// open is by position in the source, and oldOf finds that from the new position.
 	open  map[message.PhysicalOffset]rocksHalf
 	oldOf map[message.PhysicalOffset]message.PhysicalOffset
@@ -40,7 +42,7 @@ type rocksHalf struct {
 }
 
 func newRocksTransactions() rocksTransactions {
-	return rocksTransactions{-1, make(map[message.PhysicalOffset]rocksHalf), make(map[message.PhysicalOffset]message.PhysicalOffset)}
+	return rocksTransactions{lastEntered: -1, open: make(map[message.PhysicalOffset]rocksHalf), oldOf: make(map[message.PhysicalOffset]message.PhysicalOffset)}
 }
 
 func (r *rocks) readTransactions(ctx context.Context) error {
@@ -65,12 +67,14 @@ func (t *rocksTransactions) add(key, value []byte) error {
 
 func (t *rocksTransactions) record(v *message.View, old message.PhysicalOffset) {
 	switch topic := v.TopicBytes(); {
-	case string(topic) == rocksHalfTopic:
+	case string(topic) == RocksHalfTopic:
+		t.inLog = true
 		if h, listed := t.open[old]; listed || old > t.lastEntered {
 			h.at = v.PhysicalOffset
 			t.open[old], t.oldOf[h.at] = h, old
 		}
 	case string(topic) == rocksOpTopic:
+		t.inLog = true
 		text, _ := v.GetProp(rocksPropHalf)
 		if half, err := strconv.ParseInt(string(text), 10, 64); err == nil {
 			t.end(message.PhysicalOffset(half))

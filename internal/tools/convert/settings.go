@@ -47,8 +47,7 @@ func (c *conversion) adviseSettings(out string) {
 		_, ok := c.setting(name)
 		return ok
 	}
-	// --set may give a single name. Only a file has the switches too.
-	if given(settingDLedger) || given("storeType") {
+	if c.hasConfig {
 		r.RemoveSettings = nil
 	} else {
 		r.removeSettings(pathSettings[0])

@@ -22,11 +22,12 @@ const logDir = "commitlog"
 
 // source is a store that is only read.
 type source struct {
-	fs      vfs.FS
-	dir     string
-	store   store.Options
-	setting func(name string) (string, bool)
-	report  *Report
+	fs        vfs.FS
+	dir       string
+	store     store.Options
+	setting   func(name string) (string, bool)
+	hasConfig bool
+	report    *Report
 
 	// The log is plain, then entries. Either may have no files.
 	plain, entries logFiles
@@ -76,7 +77,7 @@ func openSources(o Options, report *Report) (sources []*source, err error) {
 		return nil, errors.New("no store is named")
 	}
 	for _, dir := range o.Sources {
-		s := &source{fs: o.Store.FS, dir: filepath.Clean(dir), store: o.Store, setting: o.Setting, report: report}
+		s := &source{fs: o.Store.FS, dir: filepath.Clean(dir), store: o.Store, setting: o.Setting, hasConfig: o.HasConfig, report: report}
 		if err := s.findDLedger(); err != nil {
 			return nil, err
 		}

@@ -33,7 +33,7 @@ func Check(fsys vfs.FS, out string, sources ...string) error {
 	}
 	entries, err := fsys.List(out)
 	if len(entries) > 0 {
-		return fmt.Errorf("%s is not empty: %w", out, fs.ErrExist)
+		return fmt.Errorf("%s is not empty, name a new directory: %w", out, fs.ErrExist)
 	}
 	return err
 }
