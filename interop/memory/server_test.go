@@ -17,11 +17,9 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"time"
 
-	"github.com/gantrymq/gantry/internal/base"
-	"github.com/gantrymq/gantry/internal/base/memlimit"
 	"github.com/gantrymq/gantry/internal/testkit/gantrybin"
+	"github.com/gantrymq/gantry/interop/cgroup"
 )
 
 const mib = 1 << 20
@@ -55,37 +53,6 @@ func figure(text, name string) float64 {
 	return n
 }
 
-// newCgroup makes a cgroup without swap, and returns its directory or "". It lies within the
-// test's own. Under v2 it lies beside it, since a group with processes cannot have limited ones.
-func newCgroup(t *testing.T, limit int64) string {
-	own, ok := memlimit.FindGroup(text("/proc/self/cgroup"), text("/proc/self/mountinfo"))
-	parent, files := own.Dir, []string{"memory.limit_in_bytes", "memory.swappiness"}
-	if own.V2 {
-		files = []string{"memory.max", "memory.swap.max"}
-		if own.Dir != own.Mount {
-			parent = filepath.Dir(own.Dir)
-		}
-	}
-	if !ok {
-		return ""
-	}
-	dir, err := os.MkdirTemp(parent, "gantry-test-")
-	if err == nil {
-		t.Cleanup(func() {
-			if err := os.Remove(dir); err != nil {
-				t.Error(err)
-			}
-		})
-		err = os.WriteFile(filepath.Join(dir, files[0]), strconv.AppendInt(nil, limit, 10), 0)
-	}
-	if err != nil {
-		t.Logf("no cgroup, so the limit is the setting's: %v", err)
-		return ""
-	}
-	_ = os.WriteFile(filepath.Join(dir, files[1]), []byte("0"), 0) // the kernel may have no swap
-	return dir
-}
-
 // A server is a process of the program.
 type server struct {
 	NameServer, Broker, GRPC, HTTP string
@@ -100,9 +67,8 @@ func start(t *testing.T, limit int64, args ...string) *server {
 	dir := t.TempDir()
 	args = append([]string{binary}, append(args, "--json", "--data", dir, "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--pprof")...)
 	if limit > 0 {
-		if group := newCgroup(t, limit); group != "" {
-			args = append([]string{"sh", "-c", `echo $$ >"$0/cgroup.procs" && exec "$@"`, group}, args...)
-		} else {
+		var limited bool
+		if args, limited = cgroup.Limit(t, limit, args); !limited {
 			args = append(args, "--set", fmt.Sprint("memoryLimit=", limit))
 		}
 	}
@@ -123,10 +89,7 @@ func start(t *testing.T, limit int64, args ...string) *server {
 		_ = cmd.Wait() // state has the outcome
 		s.state = cmd.ProcessState
 	}()
-	go base.Every(s.ended, 20*time.Millisecond, func() {
-		anon := int64(figure(text(fmt.Sprintf("/proc/%d/status", cmd.Process.Pid)), "RssAnon:")) << 10
-		s.peak.Store(max(s.peak.Load(), anon))
-	})
+	go cgroup.WatchPeak(cmd.Process.Pid, s.ended, &s.peak)
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill() // it may have been killed already
 		if <-s.ended; t.Failed() {

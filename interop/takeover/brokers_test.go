@@ -23,6 +23,12 @@ import (
 // gantry stands in the place of a version of RocketMQ.
 const gantry = "gantry"
 
+// logWarnings puts Java's warnings into its output, which a failed test prints.
+const logWarnings = `<configuration>
+<appender name="out" class="ch.qos.logback.core.ConsoleAppender"><encoder><pattern>%d %p %t: %m%n</pattern></encoder></appender>
+<root level="WARN"><appender-ref ref="out"/></root>
+</configuration>`
+
 // broker is a process that can be started several times on its store.
 type broker struct {
 	addr, store, conf, log string
@@ -56,7 +62,7 @@ func newBroker(t *testing.T, kind, store string, settings ...string) *broker {
 		must(t, err)
 		logback := filepath.Join(home, "conf", "logback_broker.xml")
 		must(t, os.Mkdir(filepath.Dir(logback), 0o700))
-		must(t, os.WriteFile(logback, []byte(`<configuration><root level="OFF"/></configuration>`), 0o600))
+		must(t, os.WriteFile(logback, []byte(logWarnings), 0o600))
 		b.argv = artifacts.SmallJVM(home, "-Drocketmq.home.dir="+home, "-Drmq.logback.configurationFile="+logback,
 			"-cp", filepath.Join(lib, "*"), "org.apache.rocketmq.broker.BrokerStartup", "-c", b.conf)
 		b.ready = "boot success"
@@ -164,12 +170,19 @@ func (b *broker) pull(t *testing.T, topic string, queue int32, offset int64) (go
 	if err != nil || len(resp.Body) == 0 {
 		t.Fatalf("pull %s/%d at %d: %v", topic, queue, offset, err)
 	}
-	for rest := resp.Body; len(rest) > 0; rest = rest[message.Size(rest):] {
-		m, err := message.Decode(rest[:message.Size(rest)])
-		must(t, err)
-		if want := offset + int64(len(got)); int64(m.QueueOffset) != want && !message.IsLight(topic) {
+	got = decode(t, resp.Body)
+	for i, m := range got {
+		if want := offset + int64(i); int64(m.QueueOffset) != want && !message.IsLight(topic) {
 			t.Fatalf("%s/%d: offset %d in the place of %d", topic, queue, m.QueueOffset, want)
 		}
+	}
+	return got
+}
+
+func decode(t *testing.T, records []byte) (got []message.Ext) {
+	for rest := records; len(rest) > 0; rest = rest[message.Size(rest):] {
+		m, err := message.Decode(rest[:message.Size(rest)])
+		must(t, err)
 		got = append(got, m)
 	}
 	return got

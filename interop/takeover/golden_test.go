@@ -17,6 +17,19 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
+// goldenSettings are those with which a golden store was written.
+func goldenSettings(name string) []string {
+	settings := []string{"mappedFileSizeCommitLog=16384", "mappedFileSizeConsumeQueue=2000"}
+	if strings.HasSuffix(name, "-mixed") {
+		settings = []string{"mappedFileSizeCommitLog=1048576", "mappedFileSizeConsumeQueue=20000"}
+	}
+	settings = append(settings, "maxHashSlotNum=500", "maxIndexNum=2000", "mappedFileSizeTimerLog=52000")
+	if strings.HasSuffix(name, "-lmq") {
+		settings = append(settings, "enableLmq=true", "enableMultiDispatch=true")
+	}
+	return settings
+}
+
 func TestGolden(t *testing.T) {
 	dir, err := golden.Dir()
 	must(t, err)
@@ -27,14 +40,7 @@ func TestGolden(t *testing.T) {
 	for _, list := range lists {
 		name := strings.TrimSuffix(filepath.Base(list), ".ndjson")
 		t.Run(name, func(t *testing.T) {
-			settings := []string{"mappedFileSizeCommitLog=16384", "mappedFileSizeConsumeQueue=2000"}
-			if strings.HasSuffix(name, "-mixed") {
-				settings = []string{"mappedFileSizeCommitLog=1048576", "mappedFileSizeConsumeQueue=20000"}
-			}
-			settings = append(settings, "maxHashSlotNum=500", "maxIndexNum=2000", "mappedFileSizeTimerLog=52000")
-			if strings.HasSuffix(name, "-lmq") {
-				settings = append(settings, "enableLmq=true", "enableMultiDispatch=true")
-			}
+			settings := goldenSettings(name)
 			source, out := golden.Unpack(t, "takeover/"+name), filepath.Join(t.TempDir(), "new")
 			convert(t, source, "--out", out, "--config", newBroker(t, gantry, source, settings...).conf)
 			must(t, artifacts.Run(t.Context(), "", "diff", "-r", source, golden.Unpack(t, "takeover/"+name)))

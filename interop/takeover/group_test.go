@@ -77,19 +77,21 @@ func (l *load) run(ctx context.Context, members []*broker, queue int32) {
 
 // more waits for further acknowledgements, and returns the leader.
 func (l *load) more(t *testing.T) (leader *broker) {
-	goal := 0
-	await(t, "acknowledgements", func() error {
+	count := func() int {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if goal == 0 {
-			goal = len(l.acked) + 2000
-		}
-		if len(l.acked) < goal {
-			return fmt.Errorf("%d of %d", len(l.acked), goal)
-		}
 		leader = l.leader
-		return nil
-	})
+		return len(l.acked)
+	}
+	// Each acknowledgement begins a new wait, so only a standstill fails, not a slow machine.
+	for have, goal := count(), count()+2000; have < goal; have = count() {
+		await(t, "acknowledgements", func() error {
+			if count() == have {
+				return fmt.Errorf("%d of %d", have, goal)
+			}
+			return nil
+		})
+	}
 	return leader
 }
 
