@@ -45,8 +45,8 @@ type Options struct {
 	Dir    string
 	Config Config
 	// Store are the options of the store. StoreHost, FS and Logger are the
-	// broker's to set; IsBatchTopic, Events.Arrived and Events.Delivered are
-	// called beside its own.
+	// broker's to set; IsBatchTopic, Events.Arrived, Events.Scheduled and
+	// Events.Delivered are called beside its own.
 	Store store.Options
 
 	// ConfigFile is the broker.conf that the options were read from; Load sets

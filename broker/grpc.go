@@ -58,7 +58,7 @@ func (b *Broker) newGRPC() func(net.Conn) {
 	b.grpc = grpcPart{addr: b.addr, cluster: cluster, server: grpcapi.New(grpcapi.Options{
 		Cluster: cluster.ForGRPC(b.opts.GRPCAnyMessageType), NameServers: b.givenNameServers, CreateTopic: cluster.CreateTopic,
 		Access: b.access, Memory: b.opts.Memory, Logger: b.log, Proxy: b.opts.Proxy, TrustedProxies: b.opts.TrustedProxies,
-		MaxBodySize: func() int { return b.store.Tuning().MaxMessageSize }, Lite: b.values.Load().LiteLimits(),
+		MaxBodySize: func() int { return b.store.Tuning().MaxMessageSize }, Lite: b.values.Load().LiteLimits(), Observe: b.counters.Calls.Observe,
 	})}
 	return b.grpc.server.ServeConn
 }

@@ -3,6 +3,7 @@ package broker
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
@@ -55,6 +56,12 @@ func (h *storeHooks) install(so *store.Options, counters *stats.Counters) {
 		}
 		if own.Events.QueueRestarted != nil {
 			own.Events.QueueRestarted(topic, queueID)
+		}
+	}
+	so.Events.Scheduled = func(topic string, delay time.Duration) {
+		counters.Scheduled(topic, delay)
+		if own.Events.Scheduled != nil {
+			own.Events.Scheduled(topic, delay)
 		}
 	}
 	so.Events.Delivered = func(topic string, size int) {

@@ -1,6 +1,10 @@
 package store
 
-import "github.com/gantrymq/gantry/message"
+import (
+	"time"
+
+	"github.com/gantrymq/gantry/message"
+)
 
 // Events are callbacks that report a store's work: tests wait on them instead of
 // sleeping, metrics count them. All fields are optional. A function is called on
@@ -13,6 +17,9 @@ type Events struct {
 	// QueueRestarted: on a follower, a queue begins again at offset 0, because the
 	// leader has removed its topic. The dispatcher calls it.
 	QueueRestarted func(topic string, queueID int32)
+	// Scheduled: a new timer for topic was read from the log and waits for its time,
+	// which is delay after the birth of its message. A rebuild of the timers repeats these.
+	Scheduled func(topic string, delay time.Duration)
 	// Delivered: the delay of a message for topic is over, and it was put there
 	// with a record of size bytes.
 	Delivered func(topic string, size int)

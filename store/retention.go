@@ -18,6 +18,10 @@ type CleanOptions struct {
 	AnyHour bool
 }
 
+// DiskUsedPercent returns the use of the fullest file system that the store writes to, which
+// Options.DiskCleanForciblyPercent and the other limits are compared with.
+func (s *Store) DiskUsedPercent() (float64, error) { return s.cleaner.DiskUse() }
+
 // runCleaner looks at age and disk every CleanInterval until ctx ends.
 func (s *Store) runCleaner(ctx context.Context) {
 	if s.opts.CleanInterval < 0 {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"time"
 
 	"github.com/gantrymq/gantry/internal/storage/commitlog"
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
@@ -38,6 +39,11 @@ func (s *Store) newTimerEngine(fsys vfs.FS) (*timer.Engine, error) {
 		Precision: s.opts.TimerPrecision.Milliseconds(), RollSlots: int64(s.opts.TimerRollSlots), LogFileSize: s.opts.TimerLogFileSize,
 		Now: s.opts.Now, Logger: s.opts.Logger, Damage: s.reportDamage,
 		Failed: func(err error) { s.reportWriteError("timers", err) },
+		Scheduled: func(topic string, delay int64) {
+			if s.opts.Events.Scheduled != nil && s.runsTimers() {
+				s.opts.Events.Scheduled(topic, time.Duration(delay)*time.Millisecond)
+			}
+		},
 	})
 }
 

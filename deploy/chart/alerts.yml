@@ -10,6 +10,18 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is down, or its disk is full or has failed"
           description: "/readyz says which. Free space, or check the disk and restart."
+      - alert: GantryDiskFilling
+        # Above 75 % the expired messages have gone already, so further growth is of those that should stay.
+        expr: >-
+          gantry_store_disk_used_ratio > gantry_store_disk_removal_ratio - 0.05
+          or gantry_store_disk_used_ratio > gantry_store_disk_refusal_ratio - 0.05
+          or (gantry_store_disk_used_ratio > 0.75 and predict_linear(gantry_store_disk_used_ratio[30m], 3600) > gantry_store_disk_removal_ratio)
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is {{ $value | humanizePercentage }} used"
+          description: "At 85 % by default the oldest messages are removed, read or not. Add space, or lower fileReservedTime."
       - alert: GantryStoreDamaged
         expr: increase(gantry_store_damaged_reads_total[1h]) > 0 or gantry_store_scrub_findings > 0
         labels:

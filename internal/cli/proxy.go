@@ -65,6 +65,7 @@ func (f *serverFlags) proxySettings(o *serverOptions, src *settings.Source) erro
 	o.Proxy = &server.ProxyOptions{Dir: f.data, ServerOptions: proxy.ServerOptions{
 		Listen:         net.JoinHostPort(host, strconv.Itoa(port)),
 		AnyMessageType: !own.CheckMessageType,
+		ClusterName:    cfg.ClusterName,
 		Cluster: proxy.Options{NameServers: cfg.NameServers, CheckFirstUse: func(topic string) error {
 			return ops.CheckFirstUse(topic, cfg.AutoCreateTopic, cfg.GRPCAutoCreateTopic)
 		}},

@@ -12,6 +12,7 @@ import (
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -19,9 +20,6 @@ import (
 
 // positionTimeout bounds the time in which a new group is given its beginning.
 const positionTimeout = 5 * time.Second
-
-// receiveGroup is the consumer group of the command.
-const receiveGroup = "gantry_receive"
 
 func (a *app) receive() *cobra.Command {
 	var (
@@ -123,7 +121,7 @@ Ends with Ctrl-C, after -n messages, or when --idle passes without one; exits wi
 	})
 	f := cmd.Flags()
 	cf.add(cmd)
-	f.StringVar(&group, "group", receiveGroup, "consumer group `NAME`")
+	f.StringVar(&group, "group", metadata.ReceiveGroup, "consumer group `NAME`; the default one is left out of lag, alerts and traces")
 	f.StringVar(&tag, "tag", "", "only messages with one of these tags, `\"a || b\"`")
 	f.StringVar(&sql, "sql", "", "only messages whose properties meet this SQL92 `condition`")
 	f.BoolVar(&fromEarliest, "from-earliest", false, "a new group begins with the messages that are there")

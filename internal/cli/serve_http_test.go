@@ -247,9 +247,7 @@ func TestMetrics(t *testing.T) {
 			}
 		}
 	}
-	missing := slices.DeleteFunc(slices.Sorted(maps.Keys(genuine)), func(name string) bool {
-		return strings.HasPrefix(name, "rocketmq_pop_")
-	})
+	missing := slices.Sorted(maps.Keys(genuine))
 	if d := cmp.Diff([]string{
 		"rocketmq_commit_messages_total", "rocketmq_finish_message_latency_milliseconds", "rocketmq_half_messages",
 		"rocketmq_producer_connections", "rocketmq_rollback_messages_total", "rocketmq_send_to_dlq_messages_total",

@@ -48,6 +48,9 @@ func (c serverCollector) Collect(out chan<- prometheus.Metric) {
 	if s.Broker != nil {
 		s.Broker.Collector().Collect(out)
 	}
+	if s.Proxy != nil {
+		s.Proxy.Metrics.Collect(out)
+	}
 	if s.NameServer != nil {
 		collectNames(s.NameServer.Stats(), out)
 	}

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"crypto/tls"
 	"flag"
 	"fmt"
 	"maps"
@@ -20,6 +21,7 @@ import (
 	"github.com/prometheus/common/model"
 
 	"github.com/gantrymq/gantry/internal/access"
+	"github.com/gantrymq/gantry/internal/api/proxy"
 	"github.com/gantrymq/gantry/internal/base/certs"
 	"github.com/gantrymq/gantry/internal/base/certs/certstest"
 	"github.com/gantrymq/gantry/internal/client"
@@ -51,10 +53,14 @@ var metricSections = []struct{ title, pattern, intro string }{
 	{"Consumer groups", `^rocketmq_(consumer_(lag|inflight|queueing|ready)|send_to_dlq)_|^gantry_pop_`,
 		"Lag does not count expired messages. While a group is online, it counts only the topics that the group still subscribes to, and the messages that its filter chooses.\n" +
 			"For that, a scrape reads at most 128 MiB, and in one range of a queue about 100 000 tags or 2 MiB of records; the rest is estimated from those."},
+	{"POP", `^rocketmq_pop_`,
+		"RocketMQ reads its revive topic back to find the messages that it must redeliver. Gantry decides from memory, so these have the meaning that is nearest to RocketMQ's."},
 	{"Transactions", `^rocketmq_(half|commit|rollback|finish)_|^gantry_transactions_`, ""},
-	{"Timers", `^rocketmq_tim(er|ing)_`, ""},
+	{"Timers", `^rocketmq_(timer|timing|delay)_`, ""},
 	{"Store", `^rocketmq_storage_|^gantry_store_`, ""},
-	{"Broker and clients", `^rocketmq_|^gantry_connections`, ""},
+	{"Broker and clients", `^rocketmq_|^gantry_connections`,
+		"~protocol_type~ is ~remoting~ or ~grpc~. A gRPC client counts as ~grpc~ at each Gantry broker of its topics, also behind ~gantry proxy~.\n" +
+			"The proxy exports ~rocketmq_proxy_up~, and its own clients and calls, with ~node_type~ ~proxy~ and its host name as ~node_id~."},
 	{"Replication", `^gantry_(replica|controller)_`,
 		"A master forgets a retired slave after ~cleanBrokerMetadata~ or, without a controller, at its next start."},
 	{"Name server", `^gantry_namesrv_`, ""},
@@ -134,6 +140,7 @@ func startBusyProcess(t *testing.T) *Process {
 	fs := memfs.New()
 	o := pairOptions(fs)
 	o.HTTP.Listen = "127.0.0.1:0"
+	o.Proxy = &ProxyOptions{Dir: t.TempDir(), ServerOptions: proxy.ServerOptions{Listen: "127.0.0.1:0", TLS: new(tls.Config)}}
 	o.Controller = &controller.Options{Listen: "127.0.0.1:0", Dir: "/controller", FS: fs}
 	o.Credentials = access.Credentials{AccessKey: "root", SecretKey: "secret"}
 	var err error

@@ -32,7 +32,9 @@ func TestMonitoring(t *testing.T) {
 		s.start(t)
 	}
 	rules := deployFile(t, "alerts.yml")
-	prom := startPrometheus(t, strings.Replace(rules, "> 3600", "> 1", 1), targets)
+	// The disk's alert fires on any disk with a margin of 1, but only once there is a group named disk.
+	quick := strings.NewReplacer("> 3600", "> 1", "ratio - 0.05", `ratio - 1 and on () rocketmq_consumer_lag_messages{consumer_group="disk"}`, "> 0.75", "> 1")
+	prom := startPrometheus(t, quick.Replace(rules), targets)
 	command := func(args ...string) {
 		t.Helper()
 		if out, err := exec.Command(gantryBinary(t), append(args, "--namesrv", p.namesrv)...).CombinedOutput(); err != nil {
@@ -60,6 +62,9 @@ func TestMonitoring(t *testing.T) {
 		command("send", "Orders", "--body", "later")
 	}
 	prom.await(t, `ALERTS{alertname="GantryConsumerBehind",consumer_group="billing"}`)
+
+	command("receive", "Orders", "--group", "disk", "--from-earliest", "-n", "1")
+	prom.await(t, `ALERTS{alertname="GantryDiskFilling"}`)
 
 	log, err := os.OpenFile(filepath.Join(dir, "commitlog", "00000000000000000000"), os.O_WRONLY, 0)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"strings"
+	"time"
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"google.golang.org/grpc"
@@ -38,11 +39,16 @@ type call struct {
 // error. Errors travel in the answer: clients take a gRPC error for a broken server.
 func (s *Server) handle(ctx context.Context, req proto.Message, f func(call) error) (st *pb.Status) {
 	s.calls.Add(1)
+	began := time.Now()
 	defer func() {
 		s.calls.Add(-1)
 		if p := recover(); p != nil {
 			s.log.Error("panic in a gRPC call", "panic", p, "stack", string(debug.Stack()))
 			st = statusOf(errors.New("internal error; see the server's log"))
+		}
+		if req != nil && s.opts.Observe != nil {
+			method, _ := grpc.Method(ctx)
+			s.opts.Observe(method, st.Code.String(), time.Since(began))
 		}
 	}()
 	c, err := s.identify(ctx)

@@ -11,6 +11,7 @@ import (
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
 	"github.com/gantrymq/gantry/internal/access"
+	"github.com/gantrymq/gantry/remoting"
 )
 
 // One user cannot take all the room for clients.
@@ -60,6 +61,13 @@ func (c *Client) called(from netip.AddrPort) {
 	c.presence.hear()
 	if last := c.from.Load(); last == nil || *last != from {
 		c.from.Store(new(from))
+	}
+}
+
+// EachClient visits the clients, each with the groups that it is in.
+func (s *Server) EachClient(visit func(remoting.Language, *remoting.Heartbeat)) {
+	for _, c := range s.clients.all() {
+		visit(c.Language(), new(c.heartbeat()))
 	}
 }
 

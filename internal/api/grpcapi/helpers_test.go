@@ -151,6 +151,7 @@ func (unobserved) DeadLettered(string, string)              {}
 func (unobserved) TransactionEnded(string, bool, int64)     {}
 func (unobserved) Pulled(string, string, int, int)          {}
 func (unobserved) PulledTo(string, string, int32, int64)    {}
+func (unobserved) ReviveLogCompacted(time.Duration)         {}
 func (unobserved) PutTook(time.Duration, int)               {}
 func (unobserved) GetTook(time.Duration)                    {}
 func (unobserved) QueuesRemoved(string)                     {}

@@ -95,7 +95,7 @@ func (l *Local) Announce(c *Client, hb *remoting.Heartbeat) error {
 	noWait, cancel := context.WithCancel(context.Background())
 	cancel()
 	l.Ops.AwaitRetryTopics(noWait, pending)
-	_, err := l.Members.Heartbeat(c, c.Language(), remoting.Version5_0_0, hb)
+	_, err := l.Members.HeartbeatOf(c, membership.Client{Language: c.Language(), Version: remoting.Version5_0_0, GRPC: true}, hb)
 	return err
 }
 

@@ -50,6 +50,9 @@ type Options struct {
 	Proxy remoting.ProxyMode
 	// TrustedProxies are those that may name a client's address, in a preamble or a header.
 	TrustedProxies proxied.Networks
+	// Observe, if set, is told the full method, the name of the status and the duration of each
+	// call except Telemetry.
+	Observe func(method, status string, took time.Duration)
 }
 
 // Limits of the transport.

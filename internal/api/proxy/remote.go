@@ -14,6 +14,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/lite"
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/rpc/remark"
 	"github.com/gantrymq/gantry/message"
@@ -100,6 +101,7 @@ func (b remote) topicConfig(ctx context.Context, topic string) (config remoting.
 func (b remote) heartbeat(ctx context.Context, language remoting.Language, hb *remoting.Heartbeat) error {
 	req := remoting.NewRequest(remoting.ReqHeartBeat, nil)
 	req.Language, req.Body = language, remoting.EncodeBody(hb)
+	req.Ext.Set(handler.FieldProtocol, "grpc")
 	_, err := b.request(ctx, req, requestTimeout)
 	return err
 }
@@ -198,7 +200,9 @@ func (b remote) Pop(ctx context.Context, req ops.PopRequest) (popwire.Result, er
 	if req.FromEnd {
 		h.InitMode = 1
 	}
-	return b.pop(ctx, remoting.NewRequest(remoting.ReqPopMessage, &h), req.Wait, func(resp *remoting.Command) (popwire.Result, error) {
+	cmd := remoting.NewRequest(remoting.ReqPopMessage, &h)
+	cmd.Ext.Set(handler.FieldClientID, req.Holder.ClientID)
+	return b.pop(ctx, cmd, req.Wait, func(resp *remoting.Command) (popwire.Result, error) {
 		return client.DecodePop(resp, b.name, req.Group)
 	})
 }

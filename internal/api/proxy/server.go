@@ -4,14 +4,17 @@ import (
 	"context"
 	"crypto/tls"
 	"net"
+	"os"
 
 	"github.com/gantrymq/gantry/internal/api/grpcapi"
+	"github.com/gantrymq/gantry/internal/messaging/stats"
 )
 
 // A Server is a gRPC server without a broker of its own.
 type Server struct {
-	Addr   *net.TCPAddr
-	Failed <-chan error // receives the error of a failed listener
+	Addr    *net.TCPAddr
+	Failed  <-chan error // receives the error of a failed listener
+	Metrics stats.Proxy
 
 	grpc    *grpcapi.Server
 	cluster *Cluster
@@ -19,6 +22,7 @@ type Server struct {
 
 // ServerOptions are what a Server is started with.
 type ServerOptions struct {
+	ClusterName string // labels its metrics
 	Listen      string
 	TLS         *tls.Config // served beside plain connections, unless TLSRequired
 	TLSRequired bool
@@ -38,7 +42,11 @@ func Start(o ServerOptions) (*Server, error) {
 	s := &Server{Addr: l.Addr().(*net.TCPAddr), Failed: failed, cluster: New(o.Cluster)}
 	o.GRPC.Cluster, o.GRPC.NameServers = s.cluster.ForGRPC(o.AnyMessageType), func() []string { return o.Cluster.NameServers }
 	o.GRPC.CreateTopic = s.cluster.CreateTopic
+	calls := new(stats.Calls)
+	o.GRPC.Observe = calls.Observe
 	s.grpc = grpcapi.New(o.GRPC)
+	host, _ := os.Hostname() // as RocketMQ's proxy is named; without one the label is empty
+	s.Metrics = stats.Proxy{Cluster: o.ClusterName, Name: host, Calls: calls, Clients: s.grpc.EachClient}
 	s.cluster.loops.Go(func() {
 		if err := s.grpc.Serve(l, o.TLS, o.TLSRequired); err != nil {
 			failed <- err

@@ -61,7 +61,8 @@ func (a *API) applyHeartbeat(c *remoting.Conn, cmd *remoting.Command, pending *o
 		consumers = append(consumers, cd)
 	}
 	hb.Consumers = consumers
-	to, err := a.Clients.Heartbeat(c, cmd.Language, cmd.Version, &hb)
+	client := membership.Client{Language: cmd.Language, Version: cmd.Version, GRPC: cmd.Ext.Value(handler.FieldProtocol) == "grpc"}
+	to, err := a.Clients.HeartbeatOf(c, client, &hb)
 	if err != nil {
 		return nil, err
 	}

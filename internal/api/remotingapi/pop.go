@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/ops"
@@ -76,10 +77,16 @@ func (a *API) popMessage(_ context.Context, c *remoting.Conn, cmd *remoting.Comm
 			Group: h.ConsumerGroup, Topic: h.Topic, QueueID: h.QueueID, MaxMessages: int(h.MaxMsgNums),
 			Invisible: fromMillis(h.InvisibleTime), Wait: wait, FromEnd: h.InitMode == initFromEnd,
 			ExpressionType: h.ExpType, Expression: h.Exp, Ordered: h.Order, AttemptID: h.AttemptID, Borrower: c.Borrower(),
-			Holder: pop.Holder{Addr: c.RemoteAddr()},
+			Holder: holderOf(c, cmd),
 		})
 		return popResponse(&h, &res, err), err != nil || len(res.Messages) > 0
 	}), nil
+}
+
+// holderOf returns the client of a pop. Its id is kept with each checkpoint, so a long one is cut.
+func holderOf(c *remoting.Conn, cmd *remoting.Command) pop.Holder {
+	id := cmd.Ext.Value(handler.FieldClientID)
+	return pop.Holder{Addr: c.RemoteAddr(), ClientID: strings.Clone(id[:min(len(id), 255)])}
 }
 
 // popStatus returns the response to a pop without header and body.

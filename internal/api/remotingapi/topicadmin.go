@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
@@ -18,7 +19,7 @@ func (a *API) createTopic(ctx context.Context, h *remoting.CreateTopicRequest) (
 	if err != nil {
 		return nil, err
 	}
-	return handler.Success(), a.Ops.UpdateTopics(ctx, t)
+	return handler.Success(), a.timedTopicUpdate(ctx, t)
 }
 
 func requestedTopic(h *remoting.CreateTopicRequest) (remoting.TopicConfig, error) {
@@ -34,7 +35,14 @@ func requestedTopic(h *remoting.CreateTopicRequest) (remoting.TopicConfig, error
 
 // createTopics answers 18 UPDATE_AND_CREATE_TOPIC_LIST.
 func (a *API) createTopics(ctx context.Context, body *remoting.TopicConfigList) (*remoting.Command, error) {
-	return handler.Success(), a.Ops.UpdateTopics(ctx, body.Topics...)
+	return handler.Success(), a.timedTopicUpdate(ctx, body.Topics...)
+}
+
+func (a *API) timedTopicUpdate(ctx context.Context, topics ...remoting.TopicConfig) error {
+	began := time.Now()
+	err := a.Ops.UpdateTopics(ctx, topics...)
+	a.Counters.TopicsUpdated(len(topics) == 1 && a.Topics.IsSystem(topics[0].TopicName), time.Since(began), err)
+	return err
 }
 
 // deleteTopic answers 215 DELETE_TOPIC_IN_BROKER.
@@ -102,12 +110,19 @@ func (a *API) systemTopics(context.Context, *remoting.Conn, *remoting.Command) (
 
 // updateGroup answers 200 UPDATE_AND_CREATE_SUBSCRIPTIONGROUP.
 func (a *API) updateGroup(_ context.Context, body *remoting.GroupConfig) (*remoting.Command, error) {
-	return handler.Success(), a.Ops.UpdateGroups(*body)
+	return handler.Success(), a.timedGroupUpdate(*body)
 }
 
 // updateGroups answers 225 UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST.
 func (a *API) updateGroups(_ context.Context, body *remoting.GroupConfigList) (*remoting.Command, error) {
-	return handler.Success(), a.Ops.UpdateGroups(body.Groups...)
+	return handler.Success(), a.timedGroupUpdate(body.Groups...)
+}
+
+func (a *API) timedGroupUpdate(groups ...remoting.GroupConfig) error {
+	began := time.Now()
+	err := a.Ops.UpdateGroups(groups...)
+	a.Counters.GroupsUpdated(time.Since(began), err)
+	return err
 }
 
 // allGroups answers 201 GET_ALL_SUBSCRIPTIONGROUP_CONFIG, as allTopics does.

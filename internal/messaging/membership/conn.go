@@ -27,6 +27,7 @@ type Client struct {
 	ID       string
 	Language remoting.Language
 	Version  int32 // ordinal of its MQ version
+	GRPC     bool  // it speaks gRPC, to this process or to one that represents it here
 }
 
 // A Member is a client in a group (upstream: ClientChannelInfo).

@@ -103,7 +103,7 @@ func (r *Registry) inheritConsumer(c HandedConsumer) error {
 	}
 	hb.Consumers = missing
 	conn := &absentConn{addr: c.Addr, until: r.opts.now().Add(min(c.StaysFor, absenceLimit))}
-	_, err := r.Heartbeat(conn, c.Client.Language, c.Client.Version, &hb)
+	_, err := r.HeartbeatOf(conn, c.Client, &hb)
 	return err
 }
 

@@ -127,13 +127,18 @@ func (r *Registry) Check(conn Conn, hb *remoting.Heartbeat) error {
 // removed from hb before; what is in hb must not be changed afterwards. The
 // error is a *FieldError, or base.ErrClosed if conn has been closed.
 func (r *Registry) Heartbeat(conn Conn, lang remoting.Language, version int32, hb *remoting.Heartbeat) (remoting.HeartbeatResponse, error) {
+	return r.HeartbeatOf(conn, Client{Language: lang, Version: version}, hb)
+}
+
+// HeartbeatOf is Heartbeat for a client of any protocol. Its id is taken from hb.
+func (r *Registry) HeartbeatOf(conn Conn, c Client, hb *remoting.Heartbeat) (remoting.HeartbeatResponse, error) {
 	if err := checkHeartbeat(hb); err != nil {
 		return remoting.HeartbeatResponse{}, err
 	}
 	if err := r.Producers.check(conn, hb); err != nil { // before the consumers are taken in
 		return remoting.HeartbeatResponse{}, err
 	}
-	c := Client{ID: hb.ClientID, Language: lang, Version: version}
+	c.ID = hb.ClientID
 	now := r.opts.now()
 	changes, subChanged, err := r.Members.heartbeat(conn, c, hb, now)
 	if err == nil {

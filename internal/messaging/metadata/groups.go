@@ -188,9 +188,13 @@ func HasOwnOffsets(name string) bool { return name == TransactionGroup || name =
 // IsSystemGroup reports whether a name has the prefix of the broker's own groups.
 func IsSystemGroup(name string) bool { return strings.HasPrefix(name, sysGroupPrefix) }
 
+// ReceiveGroup is the group of "gantry receive" unless another is named. It serves for looking at a
+// topic, so nobody minds its lag.
+const ReceiveGroup = "gantry_receive"
+
 // IsBuiltInGroup reports whether a group belongs to the brokers and their tools.
 func IsBuiltInGroup(name string) bool {
-	return IsSystemGroup(name) || slices.Contains(systemGroups, name)
+	return IsSystemGroup(name) || name == ReceiveGroup || slices.Contains(systemGroups, name)
 }
 
 // Bounds of JSON that is passed on. They keep the file readable.

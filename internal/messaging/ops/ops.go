@@ -109,6 +109,8 @@ type Observer interface {
 	// PutTook and GetTook report the duration of a call of the store, which may make several puts.
 	PutTook(d time.Duration, puts int)
 	GetTook(time.Duration)
+	// ReviveLogCompacted reports the duration of pop.Tracker.Compact.
+	ReviveLogCompacted(time.Duration)
 }
 
 // PutSize is what one put has stored: a message or a batch.

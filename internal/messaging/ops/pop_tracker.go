@@ -97,7 +97,10 @@ func (b *Broker) compactReviveLog() error {
 	if b.pops.LastWrite().Count > 0 {
 		b.awaitDispatch(context.Background())
 	}
-	return b.pops.Compact()
+	began := b.uptime()
+	err := b.pops.Compact()
+	b.env.Observer.ReviveLogCompacted(b.uptime() - began)
+	return err
 }
 
 // KeepFrom returns the physical offset from which retention must keep the log: that of the oldest
@@ -118,6 +121,9 @@ func (b *Broker) InFlight(group, topic string, queueID int32) pop.InFlightRange 
 
 // PopCounts returns the statistics of each group and topic that is popped.
 func (b *Broker) PopCounts() []pop.Counts { return b.pops.Counts() }
+
+// PopBacklog returns the work that the in-flight tracker has before it.
+func (b *Broker) PopBacklog() pop.Backlog { return b.pops.Backlog() }
 
 // dropPops drops the messages in flight of a deleted group or topic. A store that refuses the
 // revive records must not prevent the deletion, so a failure is only logged.

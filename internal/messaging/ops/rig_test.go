@@ -225,6 +225,7 @@ func (unobserved) TransactionEnded(string, bool, int64)  {}
 func (unobserved) Pulled(string, string, int, int)       {}
 func (unobserved) PulledTo(string, string, int32, int64) {}
 func (unobserved) QueuesRemoved(string)                  {}
+func (unobserved) ReviveLogCompacted(time.Duration)      {}
 func (unobserved) PutTook(time.Duration, int)            {}
 func (unobserved) GetTook(time.Duration)                 {}
 

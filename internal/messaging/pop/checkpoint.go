@@ -136,6 +136,7 @@ func (g *groupTopic) writeCheckPoint(k *checkPoint, rec *reviveRecord, due int64
 		_, neededFrom = g.tracker.queueRange(k.revive.topic, k.revive.id)
 	}
 	res, err := g.tracker.journal.write(k.revive, rec, due)
+	g.counts.countPut(PutCheckPoint, err)
 	if err != nil {
 		return err
 	}
@@ -232,6 +233,7 @@ func (g *groupTopic) writeAck(k *checkPoint, offsets ...message.QueueOffset) err
 		due = max(k.visibleAt(), g.tracker.env.Now()+checkPointLead)
 	}
 	_, err := g.tracker.journal.write(k.revive, &rec, due)
+	g.counts.countPut(PutAck, err)
 	return err
 }
 
@@ -247,6 +249,7 @@ func (g *groupTopic) untrack(k *checkPoint, offsets ...message.QueueOffset) {
 	k.numUnacked -= before - len(q.inFlight)
 	if k.numUnacked == 0 {
 		heap.Remove(&g.open, k.index)
+		g.counts.Closed++
 	}
 	if q.full {
 		q.full = false

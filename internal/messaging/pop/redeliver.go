@@ -144,6 +144,7 @@ func (g *groupTopic) copyToRetry(k *checkPoint, off message.QueueOffset) error {
 		m.Properties = plain.Delete(propSentBack)
 		_, err = g.tracker.journal.putNoWait(&m.Message)
 	}
+	g.counts.countPut(PutRetry, err)
 	if err == nil {
 		g.counts.Redelivered++
 	}

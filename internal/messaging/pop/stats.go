@@ -1,6 +1,7 @@
 package pop
 
 import (
+	"maps"
 	"math"
 
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
@@ -13,14 +14,18 @@ type Counts struct {
 	Group, Topic       string
 	Acked, Redelivered int64
 	Stale              int64 // acks and changes that got ErrStaleHandle
+	Closed             int64 // checkpoints whose last message has left flight
+	Stored             [putKinds]int64
+	Refused            map[Refusal]int64
 }
 
 // Counts returns the statistics of each group and topic that has popped messages, except LMQs.
 func (t *Tracker) Counts() (all []Counts) {
 	t.each(func(g *groupTopic) {
 		if g.latestPop != 0 && !g.isLight() {
-			g.counts.Group, g.counts.Topic = g.group, g.topic
-			all = append(all, g.counts)
+			n := g.counts
+			n.Group, n.Topic, n.Refused = g.group, g.topic, maps.Clone(n.Refused)
+			all = append(all, n)
 		}
 	})
 	return all

@@ -128,7 +128,7 @@ func TestManyConsumers(t *testing.T) {
 		r.pass(6 * time.Second)
 		cancel()
 		wg.Wait()
-		if got, want := r.Counts()[0], (Counts{"G", "T", messages, messages, 0}); got != want {
+		if got, want := r.Counts()[0], [...]int64{messages, messages, 0}; [...]int64{got.Acked, got.Redelivered, got.Stale} != want {
 			r.t.Errorf("got %+v, want %+v", got, want)
 		}
 	})

@@ -19,6 +19,11 @@ type Counters struct {
 	failedPuts         atomic.Int64
 	dailyTotals        dailyTotals
 	timers             timerRates
+	popScans           tally
+
+	topicUpdates, systemTopicUpdates, groupUpdates creations
+
+	Calls Calls // of the broker's gRPC server
 
 	pulled atomic.Int64 // entries in the pulled of all groups
 
@@ -39,6 +44,8 @@ type topicStats struct {
 	// commit them.
 	committed, rolledBack atomic.Int64
 	finish                tally
+
+	delays tally // of timers, in seconds
 }
 
 type groupStats struct {

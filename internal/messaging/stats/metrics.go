@@ -1,16 +1,14 @@
 package stats
 
 import (
-	"fmt"
 	"strconv"
-	"strings"
+	"unicode/utf8"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/settings"
-	"github.com/gantrymq/gantry/remoting"
 )
 
 // processors are upstream's thread pools, whose queues it shows: there are none
@@ -40,9 +38,9 @@ var (
 	descThroughputOut  = desc("throughput_out_total", "Bytes of the records delivered to consumers.", groupLabels...)
 	descMessageSize    = desc("message_size", "Size of each stored record, in bytes.", topicLabels...)
 	descDLQ            = desc("send_to_dlq_messages_total", "Messages that became dead letters of a group.", groupLabels...)
-	descLatency        = desc("rpc_latency_milliseconds", "Time from a remoting request to its response.", "protocol_type", "request_code", "response_code", "is_long_polling", "result")
-	descProducers      = desc("producer_connections", "Producers by language and version.", "language", "version", "protocol_type")
-	descConsumers      = desc("consumer_connections", "Consumers by group, language and version.", "consumer_group", "language", "version", "consume_mode", "protocol_type", "is_system")
+	descLatency        = desc("rpc_latency_milliseconds", "Time from a remoting request or a gRPC call to its response.", "protocol_type", "request_code", "response_code", "is_long_polling", "result")
+	descProducers      = desc("producer_connections", "Producers by language, version and protocol.", "language", "version", "protocol_type")
+	descConsumers      = desc("consumer_connections", "Consumers by group, language, version and protocol.", "consumer_group", "language", "version", "consume_mode", "protocol_type", "is_system")
 	descLag            = desc("consumer_lag_messages", "Messages that a group has not consumed.", lagLabels...)
 	descLagLatency     = desc("consumer_lag_latency_milliseconds", "Age of the oldest message that a group has not consumed.", lagLabels...)
 	descInflight       = desc("consumer_inflight_messages", "Messages that were delivered to a group and are not consumed yet.", lagLabels...)
@@ -67,6 +65,9 @@ var (
 	descScrubDamage  = prometheus.NewDesc("gantry_store_scrub_findings", "Damaged places that the scrub found in this pass, or in the last one.", nil, nil)
 	descReadOnly     = prometheus.NewDesc("gantry_store_read_only", "1 when a failed sync made the store read-only until a restart.", nil, nil)
 	descDiskFull     = prometheus.NewDesc("gantry_store_disk_full", "1 while messages are refused because the disk is full.", nil, nil)
+	descDiskUsed     = prometheus.NewDesc("gantry_store_disk_used_ratio", "Used share of the fullest file system that the store writes to, from 0 to 1.", nil, nil)
+	descDiskRemoval  = prometheus.NewDesc("gantry_store_disk_removal_ratio", "Used share above which the oldest messages are removed, also unread and unexpired ones; 1 if that is switched off.", nil, nil)
+	descDiskRefusal  = prometheus.NewDesc("gantry_store_disk_refusal_ratio", "Used share above which messages are refused.", nil, nil)
 	descConnections  = prometheus.NewDesc("gantry_connections", "Open remoting connections of the broker.", nil, nil)
 	descRefusedConns = prometheus.NewDesc("gantry_connections_refused_total", "Remoting connections that were closed because there were too many.", nil, nil)
 	descLostHalves   = prometheus.NewDesc("gantry_transactions_lost_total", "Half messages removed or damaged before their outcome was known.", nil, nil)
@@ -89,6 +90,8 @@ func (r *Reporter) Collect(out chan<- prometheus.Metric) {
 	c.replication()
 	c.timers()
 	r.Requests.rpc(c)
+	r.Counters.Calls.rpc(c)
+	c.creations()
 	c.gauge(descPermission, float64(settings.BrokerPermission.Of(cfg)))
 	c.gauge(descTopics, float64(r.Topics.Len()))
 	c.gauge(descGroups, float64(r.Groups.Len()))
@@ -124,6 +127,11 @@ func (c collector) plain(d *prometheus.Desc, kind prometheus.ValueType, v float6
 
 func yes(b bool) string { return strconv.FormatBool(b) }
 
+// isSystemGroup gives the label is_system, by which alerts leave a group out.
+func isSystemGroup(name string) bool {
+	return metadata.IsSystemGroup(name) || name == metadata.ReceiveGroup
+}
+
 func (c collector) traffic() {
 	topics, groups := c.Counters.snapshot()
 	for name, t := range topics {
@@ -141,12 +149,15 @@ func (c collector) traffic() {
 			c.counter(descCommitted, float64(n), name)
 			c.histogram(descFinish, &t.finish, finishBounds, name)
 		}
+		if t.delays.count.Load() > 0 && utf8.ValidString(name) { // a damaged record may name any topic
+			c.histogram(descDelays, &t.delays, delayBounds, "local", "disk", name)
+		}
 		if n := t.rolledBack.Load(); n > 0 {
 			c.counter(descRolledBack, float64(n), name)
 		}
 	}
 	for k, g := range groups {
-		labels := []string{k.topic, k.group, yes(c.Topics.IsSystem(k.topic) || metadata.IsSystemGroup(k.group))}
+		labels := []string{k.topic, k.group, yes(c.Topics.IsSystem(k.topic) || isSystemGroup(k.group))}
 		if g.gets.sum.Load() > 0 {
 			c.counter(descMessagesOut, float64(g.gets.sum.Load()), labels...)
 			c.counter(descThroughputOut, float64(g.bytes.sum.Load()), labels...)
@@ -159,68 +170,14 @@ func (c collector) traffic() {
 
 // histogram sends a histogram of a topic.
 func (c collector) histogram(d *prometheus.Desc, h *tally, bounds []float64, labels ...string) {
-	if !settings.TopicHistograms.Of(c.Settings()) {
-		return
+	if settings.TopicHistograms.Of(c.Settings()) {
+		c.tally(d, h, bounds, labels...)
 	}
+}
+
+func (c collector) tally(d *prometheus.Desc, h *tally, bounds []float64, labels ...string) {
 	labels = append(append([]string(nil), c.node...), labels...)
 	c.out <- prometheus.MustNewConstHistogram(d, uint64(h.count.Load()), float64(h.sum.Load()), h.buckets(bounds), labels...)
-}
-
-// connections counts clients by language and version.
-func (c collector) connections() {
-	type producers struct{ language, version string }
-	type consumers struct{ group, language, version, mode string }
-	made, used := make(map[producers]int), make(map[consumers]int)
-	for _, group := range c.Clients.Producers.Groups() {
-		for _, m := range c.Clients.Producers.Of(group) {
-			made[producers{strings.ToLower(m.Language.String()), versionLabel(m.Version)}]++
-		}
-	}
-	for _, group := range c.Clients.Members.Groups() {
-		g, _ := c.Clients.Members.Group(group)
-		for _, m := range c.Clients.Members.Of(group) {
-			used[consumers{group, strings.ToLower(m.Language.String()), versionLabel(m.Version), consumeMode(g.Type)}]++
-		}
-	}
-	for k, n := range made {
-		c.gauge(descProducers, float64(n), k.language, k.version, "remoting")
-	}
-	for k, n := range used {
-		c.gauge(descConsumers, float64(n), k.group, k.language, k.version, k.mode, "remoting", yes(metadata.IsSystemGroup(k.group)))
-	}
-}
-
-// versionLabel names the version number of a client (upstream: MQVersion). The set
-// of names is bounded, whatever numbers clients send.
-func versionLabel(v int32) string {
-	const v310, v331, v400, above = 46, 86, 212, 612 // the snapshots before those releases
-	name := ""
-	switch n := (v &^ 1); {
-	case v >= above:
-		return "higher_version"
-	case n >= v400:
-		n = (n - v400) / 2
-		name = fmt.Sprintf("v%d_%d_%d", 4+n/100, n/10%10, n%10)
-	case n >= v331: // their last digit begins at 1
-		n = (n - v331) / 2
-		name = fmt.Sprintf("v3_%d_%d", 3+n/9, 1+n%9)
-	case n >= v310:
-		n = (n - v310) / 2
-		name = fmt.Sprintf("v3_%d_%d", 1+n/10, n%10)
-	default:
-		return "v3_0"
-	}
-	if v%2 == 0 {
-		name += "_snapshot"
-	}
-	return name
-}
-
-func consumeMode(t remoting.ConsumeType) string {
-	if t == remoting.ConsumePassively {
-		return "push"
-	}
-	return "pull"
 }
 
 // lag tells how far groups are behind, topic by topic.
@@ -240,7 +197,7 @@ func (c collector) lag() {
 		}
 		for name, sum := range sums {
 			given, ready := sum.given, sum.ready
-			labels := []string{name, group, yes(ops.IsRetryTopic(name)), yes(metadata.IsSystemGroup(group))}
+			labels := []string{name, group, yes(ops.IsRetryTopic(name)), yes(isSystemGroup(group))}
 			c.gauge(descLag, float64(given.count+ready.count), labels...)
 			c.gauge(descInflight, float64(given.count), labels...)
 			c.gauge(descReady, float64(ready.count), labels...)
@@ -267,6 +224,7 @@ func (c collector) storage() {
 	c.plain(descScrubDamage, prometheus.GaugeValue, float64(st.Scrub.Findings))
 	c.plain(descReadOnly, prometheus.GaugeValue, oneIf(st.Failure != nil))
 	c.plain(descDiskFull, prometheus.GaugeValue, oneIf(st.DiskFull))
+	c.disk()
 	s := c.Connections()
 	c.plain(descConnections, prometheus.GaugeValue, float64(s.Conns))
 	c.plain(descRefusedConns, prometheus.CounterValue, float64(s.Refused))
@@ -276,6 +234,18 @@ func (c collector) storage() {
 	c.gauge(descWatermark, float64(s.InFlight), "all")
 	c.gauge(descWatermark, float64(s.Held), "held")
 	c.gauge(descWatermark, float64(c.Ops.HeldPulls()), "held_pull")
+}
+
+func (c collector) disk() {
+	if used, err := c.Store.DiskUsedPercent(); err == nil {
+		c.plain(descDiskUsed, prometheus.GaugeValue, used/100)
+	}
+	limits := c.Store.Tuning()
+	if limits.KeepUnexpired {
+		limits.DiskCleanForciblyPercent = 100
+	}
+	c.plain(descDiskRemoval, prometheus.GaugeValue, limits.DiskCleanForciblyPercent/100)
+	c.plain(descDiskRefusal, prometheus.GaugeValue, limits.DiskWarningPercent/100)
 }
 
 func oneIf(b bool) float64 {

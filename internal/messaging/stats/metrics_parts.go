@@ -21,7 +21,9 @@ func (c collector) pops() {
 		c.counter(descPopAcked, float64(n.Acked), n.Topic, n.Group)
 		c.counter(descPopRedelivered, float64(n.Redelivered), n.Topic, n.Group)
 		c.counter(descPopStale, float64(n.Stale), n.Topic, n.Group)
+		c.reviveRecords(n)
 	}
+	c.reviveBacklog()
 }
 
 var (

@@ -2,6 +2,7 @@ package stats
 
 import (
 	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -32,13 +33,39 @@ type callKind struct {
 }
 
 // Upper bounds of latencies, in ms, as upstream's.
-var latencyBounds = []float64{1, 3, 5, 7, 10, 100, 1000, 2000, 3000}
+var latencyBounds = [...]float64{1, 3, 5, 7, 10, 100, 1000, 2000, 3000}
 
 type histogram struct {
 	mu     sync.Mutex
 	count  uint64
 	sum    float64 // ms
-	bucket []uint64
+	bucket [len(latencyBounds)]uint64
+}
+
+// add counts n requests of the same latency.
+func (h *histogram) add(took time.Duration, n int) {
+	ms := float64(took) / float64(time.Millisecond)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.count += uint64(n)
+	h.sum += ms * float64(n)
+	for i, bound := range &latencyBounds {
+		if ms <= bound {
+			h.bucket[i] += uint64(n)
+		}
+	}
+}
+
+// send sends h as descLatency.
+func (h *histogram) send(c collector, labels ...string) {
+	h.mu.Lock()
+	buckets := make(map[float64]uint64, len(latencyBounds))
+	for i, bound := range latencyBounds {
+		buckets[bound] = h.bucket[i]
+	}
+	count, sum := h.count, h.sum
+	h.mu.Unlock()
+	c.out <- prometheus.MustNewConstHistogram(descLatency, count, sum, buckets, slices.Concat(c.node, labels)...)
 }
 
 // Observe records the latency of a request.
@@ -64,16 +91,7 @@ func (m *Requests) record(k callKind, took time.Duration, n int) {
 			return
 		}
 	}
-	ms := float64(took) / float64(time.Millisecond)
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.count += uint64(n)
-	h.sum += ms * float64(n)
-	for i, bound := range latencyBounds {
-		if ms <= bound {
-			h.bucket[i] += uint64(n)
-		}
-	}
+	h.add(took, n)
 }
 
 // first returns the histogram for calls of kind k and creates it if need be. It
@@ -89,7 +107,7 @@ func (m *Requests) first(k callKind) *histogram {
 	defer m.mu.Unlock()
 	h := m.latencies[k]
 	if h == nil {
-		h = &histogram{bucket: make([]uint64, len(latencyBounds))}
+		h = new(histogram)
 		if m.latencies == nil {
 			m.latencies = make(map[callKind]*histogram)
 		}
@@ -124,19 +142,10 @@ func (m *Requests) rpc(c collector) {
 	latencies := maps.Clone(m.latencies)
 	m.mu.RUnlock()
 	for k, h := range latencies {
-		h.mu.Lock()
-		buckets := make(map[float64]uint64, len(latencyBounds))
-		for i, bound := range latencyBounds {
-			buckets[bound] = h.bucket[i]
-		}
-		count, sum := h.count, h.sum
-		h.mu.Unlock()
 		result := "success"
 		if k.oneway {
 			result = "oneway"
 		}
-		labels := append(append([]string(nil), c.node...), "remoting",
-			strings.ToLower(remoting.RequestName(k.request)), strings.ToLower(remoting.ResponseName(k.response)), yes(k.held), result)
-		c.out <- prometheus.MustNewConstHistogram(descLatency, count, sum, buckets, labels...)
+		h.send(c, protocolRemoting, strings.ToLower(remoting.RequestName(k.request)), strings.ToLower(remoting.ResponseName(k.response)), yes(k.held), result)
 	}
 }

@@ -62,12 +62,21 @@ var (
 	descDequeueLatency = desc("timer_dequeue_latency_milliseconds", "Time by which the delivery of timers is behind.", diskLabels...)
 	descTimersWithin   = desc("timer_message_snapshot", "Timers that are due between the previous bound and this one, in seconds from now.", slices.Concat(diskLabels, []string{"timer_bound_s"})...)
 	descTiming         = desc("timing_messages", "Pending timers. A recalled one counts until its time.", timerTopicLabels...)
+	descDelays         = desc("delay_message_latency_seconds", "Delay that each timer asks for, from the birth of its message.", timerTopicLabels...)
 	descEnqueued       = desc("timer_enqueue_total", "Timers scheduled.", timerTopicLabels...)
 	descDequeued       = desc("timer_dequeue_total", "Timers delivered.", timerTopicLabels...)
 )
 
 // timerBounds are those of descTimersWithin, in seconds, as upstream's.
 var timerBounds = []int{5, 60, 300, 900, 3600, 14400, 28800, 86400}
+
+// delayBounds are those of descDelays, in seconds, as upstream's.
+var delayBounds = []float64{60, 600, 3600, 12 * 3600, 24 * 3600, 72 * 3600}
+
+// Scheduled is store.Events.Scheduled.
+func (s *Counters) Scheduled(topic string, delay time.Duration) {
+	s.topic(topic).delays.add(int64(delay/time.Second), delayBounds)
+}
 
 func (c collector) timers() {
 	const kind, medium = "local", "disk"

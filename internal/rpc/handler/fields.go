@@ -19,3 +19,10 @@ const FieldWarning = "gantryWarning"
 // FieldCanResubscribe is Gantry's addition to POP_LITE_MESSAGE. With the value "true", a broker that
 // lacks the client's set of lite topics responds with SUBSCRIPTION_NOT_EXIST, and the proxy sends it.
 const FieldCanResubscribe = "gantryCanResubscribe"
+
+// FieldProtocol is Gantry's addition to HEART_BEAT. The value "grpc" says that a gRPC server sends it
+// for one of its clients.
+const FieldProtocol = "gantryProtocol"
+
+// FieldClientID is Gantry's addition to POP_MESSAGE: the id of the gRPC client for which a server pops.
+const FieldClientID = "gantryClientId"

@@ -83,7 +83,7 @@ func (c *Cleaner) Unlock() { c.mu.Unlock() }
 func (c *Cleaner) Clean(opts Options) ([]Removal, error) {
 	c.Lock()
 	defer c.Unlock()
-	use, err := c.diskUse()
+	use, err := c.DiskUse()
 	if err != nil {
 		return nil, fmt.Errorf("disk use is not known, nothing is removed: %w", err)
 	}

@@ -6,9 +6,9 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
-// diskUse returns the used percentage of the fullest file system that the
+// DiskUse returns the used percentage of the fullest file system that the
 // store writes to.
-func (c *Cleaner) diskUse() (float64, error) {
+func (c *Cleaner) DiskUse() (float64, error) {
 	worst := 0.0
 	for _, dir := range c.env.Dirs {
 		use, err := UsedPercent(c.env.FS, dir)
@@ -32,7 +32,7 @@ func UsedPercent(fs vfs.FS, dir string) (float64, error) {
 // CheckDisk decides anew whether puts are refused for want of space. When
 // disk use is unknown the decision stands, and the next Clean reports the error.
 func (c *Cleaner) CheckDisk() {
-	if use, err := c.diskUse(); err == nil {
+	if use, err := c.DiskUse(); err == nil {
 		c.setDiskFull(use)
 	}
 }

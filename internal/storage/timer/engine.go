@@ -44,6 +44,7 @@ func New(env Env) (*Engine, error) {
 	if env.LogFileSize == 0 {
 		env.LogFileSize = existingFileSize(&env)
 	}
+	env.started = env.Now()
 	e := &Engine{env: env, wake: make(chan struct{}, 1)}
 	e.published.wheel.Store(newWheel(env.Precision))
 	p, err := readProgress(env.FS, env.Dir)

@@ -53,6 +53,11 @@ type Env struct {
 	Logger *slog.Logger
 	Damage func(error) // called when a timer is lost or its record is damaged
 	Failed func(error) // called when a read or write has failed; it will be retried
+	// Scheduled, unless nil, is called for each timer that was stored since New, with the ms from
+	// its birth to its time.
+	Scheduled func(topic string, delay int64)
+
+	started int64
 }
 
 // floor rounds a time down to the start of a slot.

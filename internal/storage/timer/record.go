@@ -131,6 +131,14 @@ func parseNumber(text string) int64 {
 	return n
 }
 
+// bornOrStored returns the born time, which is the producer's to set, unless it is missing or in the future.
+func (r *record) bornOrStored() int64 {
+	if r.born <= 0 || r.born > r.stored {
+		return r.stored
+	}
+	return r.born
+}
+
 // finishes returns the digest of the timer that r delivers or rolls. It returns false if
 // r is neither a delivery nor a roll record.
 func (r *record) finishes() (digest, bool) {

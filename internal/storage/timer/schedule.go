@@ -118,8 +118,13 @@ func (s *schedule) readQueue(ctx context.Context, limit message.PhysicalOffset, 
 // timer in the statistics.
 func (s *schedule) addNew(r *record) {
 	s.add(r)
-	if r.rolls == 0 && r.cancels == "" {
-		s.wheel.count(message.JavaHash(r.topic), TopicStats{Scheduled: 1})
+	if r.rolls > 0 || r.cancels != "" {
+		return
+	}
+	hash := message.JavaHash(r.topic)
+	s.wheel.count(hash, TopicStats{Scheduled: 1})
+	if s.env.Scheduled != nil && r.stored >= s.env.started { // r.topic is valid only until the next read
+		s.env.Scheduled(s.wheel.topics[hash].Topic, r.due(s.env.Precision)-r.bornOrStored())
 	}
 }
 
