@@ -119,6 +119,9 @@ const (
 	ReqListDelayed                      int32 = 60400 // from an administrator to a Gantry broker; not in RocketMQ
 	ReqListTransactions                 int32 = 60401 // likewise
 	ReqListInFlight                     int32 = 60402 // likewise
+	ReqSummarizeTopics                  int32 = 60500 // likewise
+	ReqSummarizeGroups                  int32 = 60501 // likewise
+	ReqTopicsWithKey                    int32 = 60502 // likewise
 	ReqPopMessage                       int32 = 200050
 	ReqAckMessage                       int32 = 200051
 	ReqPeekMessage                      int32 = 200052
@@ -385,6 +388,9 @@ var requestCodes = []CodeInfo{
 	{ReqListDelayed, "GANTRY_LIST_DELAYED", false},
 	{ReqListTransactions, "GANTRY_LIST_TRANSACTIONS", false},
 	{ReqListInFlight, "GANTRY_LIST_IN_FLIGHT", false},
+	{ReqSummarizeTopics, "GANTRY_SUMMARIZE_TOPICS", false},
+	{ReqSummarizeGroups, "GANTRY_SUMMARIZE_GROUPS", false},
+	{ReqTopicsWithKey, "GANTRY_TOPICS_WITH_KEY", false},
 	{ReqPopMessage, "POP_MESSAGE", false},
 	{ReqAckMessage, "ACK_MESSAGE", false},
 	{ReqPeekMessage, "PEEK_MESSAGE", false},

@@ -38,6 +38,9 @@ func (info EntryInfo) entry() entry {
 	return e
 }
 
+// Check returns the error with which a server would refuse the entry.
+func (info EntryInfo) Check() error { return new(info.entry()).compile() }
+
 func (e *entry) info() EntryInfo {
 	info := EntryInfo{Resource: e.Resource.String(), Decision: decisionNames[e.Decision], SourceIPs: e.Environment.SourceIPs}
 	for _, number := range e.Actions {

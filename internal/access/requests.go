@@ -106,6 +106,9 @@ var requests = map[int32][]rule{
 	remoting.ReqGetSystemTopicListFromBroker:  {cluster(Get)},
 	remoting.ReqViewBrokerStatsData:           {cluster(Get)},
 	remoting.ReqGetBrokerConsumeStats:         {cluster(Get)},
+	remoting.ReqSummarizeTopics:               {cluster(Get)},
+	remoting.ReqSummarizeGroups:               {cluster(Get)},
+	remoting.ReqTopicsWithKey:                 {administrator}, // the keys of all topics
 	remoting.ReqGetAllProducerInfo:            {cluster(Get)},
 	remoting.ReqGetTimerCheckPoint:            {cluster(Get)},
 	remoting.ReqGetTimerMetrics:               {cluster(Get)},

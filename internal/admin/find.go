@@ -38,7 +38,7 @@ func placesOn(b Broker, topics ...string) (places []place) {
 
 // Find returns the newest opts.Max messages that have text as offset id, else as key,
 // else as unique key. It includes those that wait for their time or their commit. If
-// topic is "" it searches all topics, with a request or two for each.
+// topic is "" it searches all topics, which takes a request or two for each on Java's brokers.
 func (a *Admin) Find(ctx context.Context, topic, text string, opts client.QueryOptions) (client.QueryResult, error) {
 	m, idErr := a.messageByOffsetID(ctx, topic, text)
 	if idErr == nil {
@@ -47,6 +47,9 @@ func (a *Admin) Find(ctx context.Context, topic, text string, opts client.QueryO
 	places, listErr := a.placesToSearch(ctx, topic)
 	if Failed(listErr) {
 		return client.QueryResult{}, listErr
+	}
+	if topic == "" {
+		places = a.withKey(ctx, places, text)
 	}
 	found, err := a.search(ctx, places, topic, text, opts)
 	if len(found.Messages) == 0 && !Failed(err) {

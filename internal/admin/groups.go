@@ -23,6 +23,13 @@ func (a *Admin) GroupConfigs(ctx context.Context, addr string) (table remoting.G
 	return table, err
 }
 
+// GroupConfigAt returns a group of the broker at addr; ok is false if it has none of that name.
+func (a *Admin) GroupConfigAt(ctx context.Context, addr, group string) (g remoting.GroupConfig, ok bool, err error) {
+	table, err := a.GroupConfigs(ctx, addr) // asking a Java broker for one group would create it
+	g, ok = table.Groups[group]
+	return g, ok, err
+}
+
 // fromGroupBrokers asks one broker of each name about a group. For a user whom the name
 // server does not tell all brokers, it asks those that have the group's retry topic, as
 // mqadmin does, and those that create topics. A group that pops may have no such topic.

@@ -50,20 +50,22 @@ func WorstFirst(a, b Progress) int {
 
 // Lag returns the progress of all groups but the brokers' own, the worst first.
 func (a *Admin) Lag(ctx context.Context) ([]Progress, error) {
-	parts, err := fromLeaders(ctx, a, func(b Broker) ([]Progress, error) {
-		groups, err := a.OffsetsAt(ctx, b.Addr, false)
-		if err != nil {
-			return nil, err
-		}
-		groups = slices.DeleteFunc(groups, func(p Progress) bool { return metadata.IsBuiltInGroup(p.Group) })
-		return groups, a.measure(ctx, groups)
-	})
+	parts, err := fromLeaders(ctx, a, func(b Broker) ([]Progress, error) { return a.lagAt(ctx, b) })
 	var all []Progress
 	for _, same := range runs(parts, func(a, b Progress) int { return cmp.Compare(a.Group, b.Group) }) {
 		all = append(all, sum(same[0].Group, same))
 	}
 	slices.SortFunc(all, WorstFirst)
 	return all, err
+}
+
+func (a *Admin) lagAt(ctx context.Context, b Broker) ([]Progress, error) {
+	groups, err := a.OffsetsAt(ctx, b.Addr, false)
+	if err != nil {
+		return nil, err
+	}
+	groups = slices.DeleteFunc(groups, func(p Progress) bool { return metadata.IsBuiltInGroup(p.Group) })
+	return groups, a.measure(ctx, groups)
 }
 
 // OffsetsAt returns the offsets of all groups on the broker at addr, with one request.

@@ -68,6 +68,17 @@ func (a *Admin) TopicConfigs(ctx context.Context, addr string) (table remoting.T
 	return table, err
 }
 
+// TopicConfigAt returns a topic of the broker at addr; ok is false if it has none of that name.
+func (a *Admin) TopicConfigAt(ctx context.Context, addr, topic string) (t remoting.TopicConfig, ok bool, err error) {
+	t, err = Ask[remoting.TopicConfig](ctx, a, addr, remoting.ReqGetTopicConfig, &remoting.GetTopicConfigRequest{Topic: topic})
+	if HasCode(err, remoting.CodeRequestCodeNotSupported) || HasCode(err, remoting.CodeSystemError) { // 4.x; early 5.x for a missing topic
+		table, err := a.TopicConfigs(ctx, addr)
+		t, ok = table.Topics[topic]
+		return t, ok, err
+	}
+	return t, err == nil, ignoreNotFound(err)
+}
+
 // allPages reads a table until a page is short or adds nothing. A broker whose table
 // has changed starts over with a new version.
 func allPages[T any](read func(from int32, version string) (map[string]T, remoting.DataVersion, error)) (map[string]T, remoting.DataVersion, error) {

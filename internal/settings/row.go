@@ -83,6 +83,29 @@ func findRow(match func(*row) bool) *row {
 // rowOf returns the first row with a name, or nil.
 func rowOf(name string) *row { return findRow(func(r *row) bool { return r.name == name }) }
 
+// ChangesAtRunTime reports whether a running server may take another value of a setting.
+func ChangesAtRunTime(name string) bool {
+	return findRow(func(r *row) bool { return r.name == name && r.mode == live }) != nil
+}
+
+// CheckValue returns an error for a text that is no value of a setting that changes at run time.
+// A server may refuse more, since some settings depend on others.
+func CheckValue(name, text string) error {
+	r := findRow(func(r *row) bool { return r.name == name && r.mode == live && r.stored() })
+	if r == nil {
+		return nil
+	}
+	if _, err := r.parse(text); err != nil {
+		return badValue(name, text, err)
+	}
+	return nil
+}
+
+// IsSecret reports whether the value of a setting is never shown.
+func IsSecret(name string) bool {
+	return findRow(func(r *row) bool { return r.name == name && r.secret }) != nil
+}
+
 // A Setting is a row whose values have the type T.
 type Setting[T any] struct {
 	row      *row

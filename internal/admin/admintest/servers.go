@@ -24,6 +24,11 @@ func StartPair(t testing.TB, settings ...string) Pair {
 	return Pair{names, b.Addr(), b}
 }
 
+// StartBroker adds a broker to the pair's cluster.
+func (p Pair) StartBroker(t testing.TB, name string, settings ...string) *broker.Broker {
+	return startBroker(t, p.NameServer, name, settings)
+}
+
 func startNameServer(t testing.TB) (addr string) {
 	names, err := namesrv.Start(t.Context(), namesrv.Options{Listen: "127.0.0.1:0"})
 	must(t, err)

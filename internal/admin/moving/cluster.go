@@ -10,7 +10,6 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
-	"github.com/gantrymq/gantry/internal/messaging/unserved"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -83,8 +82,7 @@ func (s *survey) seeMember(b admin.Broker, values map[string]string, runtime adm
 	if s.settings == nil {
 		s.settings = values
 	}
-	// Gantry reports a version of RocketMQ, but only Gantry has all of these settings.
-	if values[unserved.Setting] != "" && values[settings.PortInRoutes] != "" && values["aclStrictWhiteList"] != "" {
+	if admin.IsGantry(values) {
 		s.addf(InUse, "broker", "%s, which is Gantry already", describe(b))
 		return false
 	}

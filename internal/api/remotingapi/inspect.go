@@ -126,9 +126,10 @@ func (a *API) addConsumeStats(to *remoting.ConsumeStats, group, name string) {
 // brokerConsumeStats answers 317 GET_BROKER_CONSUME_STATS.
 func (a *API) brokerConsumeStats(_ context.Context, h *remoting.BrokerConsumeStatsRequest) (*remoting.Command, error) {
 	body := remoting.BrokerConsumeStats{BrokerAddr: a.Addr()}
+	topics := a.Offsets.TopicsByGroup()
 	for _, group := range a.Groups.Names() {
 		of := remoting.GroupConsumeStats{Group: group, Stats: []remoting.ConsumeStats{}}
-		for _, name := range a.Offsets.Topics(group) {
+		for _, name := range topics[group] {
 			if t, ok := a.Topics.Get(name); !ok || h.IsOrder && !t.Order || a.Ops.HasLeft(group, name) {
 				continue
 			}

@@ -2,9 +2,7 @@ package remotingapi
 
 import (
 	"context"
-	"encoding/json"
 
-	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/internal/rpc/waitwire"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -24,10 +22,8 @@ func listing[T any](a *API, list func(context.Context, waitwire.Query) (T, error
 		if err != nil {
 			return nil, err
 		}
-		return a.building(listingMemory, func(context.Context, *remoting.Conn, *remoting.Command) (_ *remoting.Command, err error) {
-			resp := handler.Success()
-			resp.Body, err = json.Marshal(found)
-			return resp, err
+		return a.building(listingMemory, func(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
+			return jsonResponse(found)
 		})(ctx, c, cmd)
 	}
 }

@@ -121,8 +121,7 @@ func getConsumerConfig(f flags) action {
 		missing := admin.NotFoundf("group %q does not exist", *group)
 		brokers, listErr := s.Brokers(ctx)
 		err := admin.Each(admin.Leaders(brokers), func(b admin.Broker) error {
-			table, err := s.GroupConfigs(ctx, b.Addr) // asking for one group would create it
-			g, ok := table.Groups[*group]
+			g, ok, err := s.GroupConfigAt(ctx, b.Addr, *group)
 			if !ok {
 				return err
 			}

@@ -174,3 +174,6 @@ func alter(known map[string]attribute, current, changes map[string]string, creat
 	}
 	return result, nil
 }
+
+// MessageTypes returns the values of a topic's attribute message.type.
+func MessageTypes() []string { return slices.Clone(topicAttributes[attrMessageType].oneOf) }

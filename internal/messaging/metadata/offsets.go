@@ -294,6 +294,19 @@ func (o *Offsets) Topics(group string) []string {
 	return namesIn(o.shards[:], func(p pair) (string, bool) { return p.topic, p.group == group })
 }
 
+// TopicsByGroup is Topics for all groups, in one walk through the table.
+func (o *Offsets) TopicsByGroup() map[string][]string {
+	all := make(map[string][]string)
+	namesIn(o.shards[:], func(p pair) (string, bool) {
+		all[p.group] = append(all[p.group], p.topic)
+		return "", false
+	})
+	for _, topics := range all {
+		slices.Sort(topics)
+	}
+	return all
+}
+
 // Groups returns the groups that have offsets in a topic, sorted.
 func (o *Offsets) Groups(topic string) []string {
 	return namesIn(o.shardsOf(topic), func(p pair) (string, bool) { return p.group, p.topic == topic })

@@ -67,6 +67,27 @@ func (b *Broker) Query(ctx context.Context, topic, key string, opts store.QueryO
 	return body, nil
 }
 
+// TopicsWithKey returns the topics that have a message with a key or a unique key. It includes
+// those whose query fails, so that a Query of them reports the error.
+func (b *Broker) TopicsWithKey(ctx context.Context, key string) (topics []string, err error) {
+	b.awaitDispatch(ctx)
+	if !b.queries.Acquire(ctx.Done()) {
+		return nil, ctx.Err()
+	}
+	defer b.queries.Release()
+	found := errors.New("the topic has the key")
+	for topic := range b.env.Topics.Table().Topics {
+		for _, unique := range []bool{false, true} {
+			err := b.env.Store.QueryRecords(ctx, topic, key, store.QueryOptions{Max: 1, UniqueKey: unique}, func([]byte) error { return found })
+			if err != nil && !errors.Is(err, store.ErrNotFound) {
+				topics = append(topics, topic)
+				break
+			}
+		}
+	}
+	return topics, ctx.Err()
+}
+
 // RecordAt returns the record at a position of the log.
 func (b *Broker) RecordAt(ctx context.Context, at message.PhysicalOffset) ([]byte, error) {
 	return b.recordAt(ctx, at, b.namedRecord)

@@ -1,0 +1,157 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/unserved"
+	"github.com/gantrymq/gantry/internal/rpc/summarywire"
+	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// IsGantry reports whether a broker with these settings is Gantry. Gantry reports a version of
+// RocketMQ, but only Gantry has all of these settings.
+func IsGantry(config map[string]string) bool {
+	return config[unserved.Setting] != "" && config[settings.PortInRoutes] != "" && config["aclStrictWhiteList"] != ""
+}
+
+// askSummary sends a request of package summarywire. ok is false if the caller has to use RocketMQ's
+// requests: the broker is Java's or an earlier Gantry, or the user may not read the whole cluster.
+// Java's brokers are not sent the request, since they log an unknown code as an error.
+func askSummary[T any](ctx context.Context, a *Admin, addr string, code int32, fields map[string]string, body any) (list []T, ok bool, err error) {
+	config, err := a.Config(ctx, addr, remoting.ReqGetBrokerConfig)
+	if err == nil && !IsGantry(config) {
+		return nil, false, nil
+	}
+	if err == nil {
+		_, err = a.CallAccess(ctx, addr, code, fields, body, &list)
+	}
+	if HasCode(err, remoting.CodeNoPermission) || HasCode(err, remoting.CodeRequestCodeNotSupported) {
+		return nil, false, nil
+	}
+	return list, true, err
+}
+
+// A GroupSummary is the progress of a group without its queues.
+type GroupSummary = summarywire.Group
+
+// Summary returns p without its queues.
+func (p Progress) Summary() GroupSummary {
+	s := GroupSummary{Name: p.Group, Lag: p.Lag, Age: p.Age.Milliseconds(), TPS: p.TPS}
+	for _, q := range p.Queues {
+		s.Topics = append(s.Topics, q.Topic)
+	}
+	s.Topics = slices.Compact(s.Topics)
+	return s
+}
+
+// GroupSummaries is Lag for callers that need no queues, and costs Gantry's brokers much less.
+// Without ages, Age may be too low. The groups are ordered by lag, the greatest first.
+func (a *Admin) GroupSummaries(ctx context.Context, ages bool) ([]GroupSummary, error) {
+	parts, err := fromLeaders(ctx, a, func(b Broker) ([]GroupSummary, error) {
+		groups, ok, err := askSummary[GroupSummary](ctx, a, b.Addr, remoting.ReqSummarizeGroups, map[string]string{summarywire.FieldAges: strconv.FormatBool(ages)}, nil)
+		if ok {
+			return slices.DeleteFunc(groups, func(g GroupSummary) bool { return metadata.IsBuiltInGroup(g.Name) }), err
+		}
+		progress, err := a.lagAt(ctx, b)
+		for _, p := range progress {
+			groups = append(groups, sum(p.Group, []Progress{p}).Summary()) // measuring has changed the queues
+		}
+		return groups, err
+	})
+	var all []GroupSummary
+	for _, same := range runs(parts, func(a, b GroupSummary) int { return cmp.Compare(a.Name, b.Name) }) {
+		g := same[0]
+		for _, part := range same[1:] {
+			g.Topics = distinct(append(g.Topics, part.Topics...), cmp.Compare)
+			g.Lag, g.Age, g.TPS = g.Lag+part.Lag, max(g.Age, part.Age), g.TPS+part.TPS
+		}
+		all = append(all, g)
+	}
+	slices.SortStableFunc(all, func(a, b GroupSummary) int { return cmp.Compare(b.Lag, a.Lag) })
+	return all, err
+}
+
+// A TopicSummary says how much of a topic is stored on the masters. Bytes is -1 if a broker does not tell.
+type TopicSummary = summarywire.Topic
+
+// TopicSummaries sums up topics on the brokers that each names. A topic that no broker reports is left out.
+func (a *Admin) TopicSummaries(ctx context.Context, topics []Topic) (map[string]TopicSummary, error) {
+	names := make(map[Broker][]string)
+	for _, t := range topics {
+		for _, b := range t.Brokers {
+			names[b] = append(names[b], t.Name)
+		}
+	}
+	parts, err := fromBrokers(slices.Collect(maps.Keys(names)), func(b Broker) ([]TopicSummary, error) {
+		return Gather(slices.Collect(slices.Chunk(names[b], summarywire.MaxTopics)), func(names []string) ([]TopicSummary, error) {
+			if list, ok, err := askSummary[TopicSummary](ctx, a, b.Addr, remoting.ReqSummarizeTopics, nil, names); ok {
+				return list, err
+			}
+			return Gather(names, func(name string) ([]TopicSummary, error) {
+				list, err := One(a.sampleTopic(ctx, b.Addr, name))
+				return list, ignoreNotFound(err)
+			})
+		})
+	})
+	all := make(map[string]TopicSummary, len(topics))
+	for _, part := range parts {
+		if t, ok := all[part.Name]; ok {
+			part.Messages, part.LastTimestamp = t.Messages+part.Messages, max(t.LastTimestamp, part.LastTimestamp)
+			if min(t.Bytes, part.Bytes) < 0 {
+				part.Bytes = -1
+			} else {
+				part.Bytes += t.Bytes
+			}
+		}
+		all[part.Name] = part
+	}
+	return all, err
+}
+
+// sampleTopic sums up a topic with RocketMQ's requests. It takes the size of a message from the
+// ends of the longest queues.
+func (a *Admin) sampleTopic(ctx context.Context, addr, topic string) (TopicSummary, error) {
+	const sampledQueues, sampledUnits = 4, 32
+	queues, err := a.QueuesAt(ctx, addr, topic)
+	t := TopicSummary{Name: topic}
+	slices.SortFunc(queues, func(a, b Queue) int { return cmp.Compare(b.MaxOffset-b.MinOffset, a.MaxOffset-a.MinOffset) })
+	var bytes, count int64
+	for i, q := range queues {
+		t.Messages, t.LastTimestamp = t.Messages+q.MaxOffset-q.MinOffset, max(t.LastTimestamp, q.LastTimestamp)
+		if i >= sampledQueues || q.MaxOffset == q.MinOffset {
+			continue
+		}
+		content, _ := Ask[remoting.QueueContent](ctx, a, addr, remoting.ReqQueryConsumeQueue, &remoting.QueryQueueRequest{
+			Topic: topic, QueueID: q.QueueID, Index: max(q.MinOffset, q.MaxOffset-sampledUnits), Count: sampledUnits,
+		}) // the counts are useful without a size
+		for _, u := range content.Units {
+			bytes, count = bytes+int64(u.PhysicSize), count+1
+		}
+	}
+	if count > 0 {
+		t.Bytes = int64(float64(bytes) * float64(t.Messages) / float64(count))
+	} else if t.Messages > 0 {
+		t.Bytes = -1
+	}
+	return t, err
+}
+
+// withKey keeps those places that may have a message with a key or a unique key.
+func (a *Admin) withKey(ctx context.Context, places []place, key string) []place {
+	kept, _ := Gather(runs(places, func(a, b place) int { return cmp.Compare(a.Addr, b.Addr) }), func(places []place) ([]place, error) {
+		topics, ok, err := askSummary[string](ctx, a, places[0].Addr, remoting.ReqTopicsWithKey, map[string]string{summarywire.FieldKey: key}, nil)
+		if !ok || err != nil { // the search reports the error
+			return places, nil
+		}
+		has := base.SetOf(topics)
+		return slices.DeleteFunc(places, func(p place) bool { return !has[p.topic] }), nil
+	})
+	return kept
+}

@@ -1,0 +1,66 @@
+package admin_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/admin/admintest"
+	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// asJava returns an Admin that cannot use Gantry's own requests.
+func asJava(t *testing.T, c *admintest.Cluster) *admin.Admin {
+	cl, err := client.New(client.Options{NameServers: c.NameServers(), Timeout: time.Minute, Check: func(req *remoting.Command) error {
+		if req.Code >= remoting.ReqSummarizeTopics {
+			return remoting.Errorf(remoting.CodeRequestCodeNotSupported, "not supported")
+		}
+		return nil
+	}})
+	c.Must(err)
+	t.Cleanup(func() { cl.Close() })
+	return admin.New(cl)
+}
+
+func TestSummariesAgreeWithRocketMQsRequests(t *testing.T) {
+	t.Parallel()
+	c := admintest.Start(t)
+	c.AddTopic("Empty", 1, 1)
+	var want admin.TopicSummary
+	var stored []message.Ext
+	for i := range 5 {
+		m := c.Put(c.A, int32(i%2), strings.Repeat("x", 1+100*i), "KEYS", fmt.Sprint("key", i))
+		stored = append(stored, m)
+		want.Bytes += int64(m.StoreSize)
+	}
+	last := c.Put(c.B, 0, "last", "UNIQ_KEY", "unique")
+	want = admin.TopicSummary{Name: "T", Messages: 6, Bytes: want.Bytes + int64(last.StoreSize), LastTimestamp: last.StoreTimestamp}
+	c.SetOffset("G", c.A, 0, 2)
+	c.SetOffset("G", c.A, 1, 1)
+	c.SetOffset("G", c.B, 1, 9)
+	topics, err := c.Topics(t.Context())
+	c.Must(err)
+	for name, a := range map[string]*admin.Admin{"Gantry": c.Admin, "Java": asJava(t, c)} {
+		got, err := a.TopicSummaries(t.Context(), append(topics, admin.Topic{Name: "Gone", Brokers: topics[0].Brokers}))
+		if _, gone := got["Gone"]; err != nil || gone || got["T"] != want || got["Empty"] != (admin.TopicSummary{Name: "Empty"}) {
+			t.Errorf("%s: got %+v, %v; want %+v", name, got, err, want)
+		}
+		before := time.Now().UnixMilli()
+		groups, err := a.GroupSummaries(t.Context(), true)
+		c.Must(err)
+		if g := groups[0]; len(groups) != 1 || g.Lag != 3 || !slices.Equal(g.Topics, []string{"T"}) ||
+			g.Age < before-stored[3].StoreTimestamp || g.Age > time.Now().UnixMilli()-stored[3].StoreTimestamp {
+			t.Errorf("%s: got %+v", name, groups)
+		}
+		for key, n := range map[string]int{"key3": 1, "unique": 1, "none": 0} {
+			if found, err := a.Find(t.Context(), "", key, client.QueryOptions{Max: 9}); err != nil || len(found.Messages) != n {
+				t.Errorf("%s finds %d messages with %s: %v", name, len(found.Messages), key, err)
+			}
+		}
+	}
+}

@@ -1,0 +1,108 @@
+package remotingapi
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/summarywire"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+func jsonResponse(body any) (resp *remoting.Command, err error) {
+	resp = handler.Success()
+	resp.Body, err = json.Marshal(body)
+	return resp, err
+}
+
+// summarizeTopics handles 60500 GANTRY_SUMMARIZE_TOPICS.
+func (a *API) summarizeTopics(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+	var names []string
+	if len(cmd.Body) > summarywire.MaxBody {
+		return nil, fmt.Errorf("the list of topics has more than %d bytes", summarywire.MaxBody)
+	}
+	if err := json.Unmarshal(cmd.Body, &names); err != nil {
+		return nil, errors.New("the body is not a JSON array of topic names")
+	}
+	slices.Sort(names)
+	var all []summarywire.Topic
+	for _, name := range slices.Compact(names) {
+		if _, ok := a.Topics.Get(name); !ok {
+			continue
+		}
+		u, err := a.Store.TopicUsage(name)
+		if err = errors.Join(err, ctx.Err()); err != nil {
+			return nil, err
+		}
+		all = append(all, summarywire.Topic{Name: name, Messages: u.Messages, Bytes: u.Bytes, LastTimestamp: u.LastStoreTime})
+	}
+	return jsonResponse(all)
+}
+
+// summarizeGroups handles 60501 GANTRY_SUMMARIZE_GROUPS.
+func (a *API) summarizeGroups(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+	var all []summarywire.Group
+	topics := a.Offsets.TopicsByGroup()
+	for _, group := range a.Groups.Names() {
+		if ctx.Err() != nil {
+			return nil, ctx.Err()
+		}
+		all = append(all, a.summarizeGroup(group, topics[group], cmd.Ext.Value(summarywire.FieldAges) == "true"))
+	}
+	return jsonResponse(all)
+}
+
+func (a *API) summarizeGroup(group string, topics []string, withAge bool) summarywire.Group {
+	g := summarywire.Group{Name: group}
+	// The message with the lowest physical offset is the oldest, so only its record is read.
+	var oldest struct {
+		topic  string
+		id     int32
+		offset message.QueueOffset
+	}
+	lowest := message.PhysicalOffset(math.MaxInt64)
+	for _, name := range topics {
+		topic, ok := a.Topics.Get(name)
+		if !ok || a.Ops.HasLeft(group, name) {
+			continue
+		}
+		g.Topics = append(g.Topics, name)
+		g.TPS += a.Counters.GetRate(group, name)
+		for id := range topic.ReadQueueNums {
+			first, end := a.Ops.QueueRange(name, id)
+			committed, _ := a.Offsets.Query(group, name, id)
+			next := message.QueueOffset(committed)
+			if popped := a.Ops.InFlight(group, name, id); popped.Count > 0 {
+				next = min(next, popped.First)
+			}
+			next = max(next, first)
+			g.Lag += int64(max(end-next, 0))
+			if !withAge || next >= end {
+				continue
+			}
+			if at, err := a.Store.PhysicalOffsetOf(name, id, next); err == nil && at < lowest {
+				lowest, oldest.topic, oldest.id, oldest.offset = at, name, id, next
+			}
+		}
+	}
+	if oldest.topic != "" {
+		if stored := a.Ops.TimeAt(oldest.topic, oldest.id, oldest.offset); stored > 0 {
+			g.Age = max(a.Now()-stored, 0)
+		}
+	}
+	return g
+}
+
+// topicsWithKey handles 60502 GANTRY_TOPICS_WITH_KEY.
+func (a *API) topicsWithKey(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+	topics, err := a.Ops.TopicsWithKey(ctx, cmd.Ext.Value(summarywire.FieldKey))
+	if err != nil {
+		return nil, err
+	}
+	return jsonResponse(topics)
+}

@@ -1,0 +1,36 @@
+// Package summarywire has the requests with which a Gantry broker reports on all its topics or
+// groups at once. RocketMQ needs a request or two for each topic and each group.
+//
+// Bodies are JSON. Times are ms since 1970.
+package summarywire
+
+// Bounds of GANTRY_SUMMARIZE_TOPICS.
+const (
+	MaxBody   = 1 << 20 // bytes
+	MaxTopics = 2000    // whose names always fit
+)
+
+// A Topic is an entry of the response to GANTRY_SUMMARIZE_TOPICS, whose body lists topic names.
+// Topics that do not exist are left out.
+type Topic struct {
+	Name          string `json:"topic"`
+	Messages      int64  `json:"messages"`
+	Bytes         int64  `json:"bytes"`         // estimated from the sizes of the newest records
+	LastTimestamp int64  `json:"lastTimestamp"` // 0: it has no messages
+}
+
+// FieldAges, if "true" in GANTRY_SUMMARIZE_GROUPS, asks for Group.Age, which needs reads of the disk.
+const FieldAges = "ages"
+
+// A Group is an entry of the response to GANTRY_SUMMARIZE_GROUPS.
+type Group struct {
+	Name   string   `json:"group"`
+	Topics []string `json:"topics"` // in which it has offsets, sorted
+	Lag    int64    `json:"lag"`    // without expired messages
+	Age    int64    `json:"ageMs"`  // of the oldest message that waits
+	TPS    float64  `json:"tps"`
+}
+
+// FieldKey is the key or unique key in GANTRY_TOPICS_WITH_KEY. The response lists the names of the
+// topics that have a message with it, or whose index cannot be read.
+const FieldKey = "key"
