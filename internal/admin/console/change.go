@@ -1,15 +1,19 @@
 package console
 
 import (
+	"cmp"
+	"context"
 	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/phrase"
 )
 
@@ -23,6 +27,10 @@ const (
 type change struct {
 	Question, Button phrase.Phrase
 	Back             string // the address of the page that shows the effect
+	Destroys         bool   // what cannot be brought back
+	cancel           string // the address for a user who does not confirm; "": Back
+	details          string // for the log, where Question does not have them
+	long             bool   // it stops when the browser leaves
 	// run makes the change for the confirming visit. It says what it has done, also
 	// beside an error.
 	run func(*visit) (done phrase.Phrase, err error)
@@ -84,6 +92,7 @@ func changing(page func(*visit)) func(*visit) {
 
 // ask shows what c would do, with a template that ends in the button to confirm it.
 func (v *visit) ask(template, section string, c change, d data) {
+	d["cancel"] = cmp.Or(c.cancel, c.Back)
 	d["Question"], d["change"] = c.Question, v.c.asked.add(v.user.name, c)
 	v.render(template, section, c.Question, d)
 }
@@ -94,12 +103,32 @@ func (v *visit) confirm() {
 		v.refuse(refusef(http.StatusConflict, "This confirmation was used already or is too old. It has changed nothing now."))
 		return
 	}
+	// A change on several brokers goes on when the browser leaves; each request has its own timeout.
+	if !c.long {
+		v.r = v.r.WithContext(context.WithoutCancel(v.ctx()))
+	}
 	done, err := c.run(v)
 	log, title := v.c.opts.Logger.With("user", v.user.name, "remote", v.r.RemoteAddr, "asked", c.Question.String(), "done", done.String()), phrase.Of("Done")
+	if c.details != "" {
+		log = log.With("details", c.details)
+	}
 	if err != nil {
 		v.fail(err)
 		log, title = log.With("err", err), phrase.Of("Not completed")
 	}
 	log.Info("change by the console")
 	v.render("done", "", title, data{"Done": done, "back": c.Back})
+}
+
+// onEach makes a change on each broker, and returns the addresses at which it succeeded.
+func onEach(brokers []admin.Broker, do func(admin.Broker) error) (changed string, err error) {
+	var addrs []string
+	err = admin.Each(brokers, func(b admin.Broker) error {
+		err := do(b)
+		if err == nil {
+			addrs = append(addrs, b.Addr)
+		}
+		return err
+	})
+	return strings.Join(addrs, ", "), err
 }

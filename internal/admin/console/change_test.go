@@ -9,7 +9,7 @@ import (
 
 func TestChangeNeedsTokenAndConfirmation(t *testing.T) {
 	r := newRig(t, Options{}).orders()
-	for _, action := range []string{"send", "reset", "resend", "confirm"} {
+	for _, action := range actions {
 		r.do("POST", action, "").want(403, "token")
 	}
 	asked := r.get("send").submit("send", "topic=Orders&body=x").want(200, "Nothing has been changed yet")
@@ -37,7 +37,7 @@ func TestReadOnly(t *testing.T) {
 			t.Errorf("%s offers a change", p.path)
 		}
 	}
-	for _, action := range []string{"send", "reset", "resend", "confirm"} {
+	for _, action := range actions {
 		r.do("POST", action, "token="+(&visit{c: r.Console}).Token()).want(403, "--http-readonly")
 	}
 }

@@ -31,7 +31,7 @@ func TestChartsOnPages(t *testing.T) {
 	r.get("").want(200, "No history yet")
 	for _, minutes := range []int64{300, 30, 20} {
 		r.history.add(time.Now().Add(-time.Duration(minutes)*time.Minute), []admin.BrokerStatus{{InTPS: 8}},
-			[]admin.Progress{{Group: "billing", Lag: minutes}, {Group: "other", Lag: 1}}, nil)
+			[]admin.GroupSummary{{Name: "billing", Lag: minutes}, {Name: "other", Lag: 1}}, nil)
 	}
 	r.get("").want(200, "Lag in messages peak 31 ")
 	r.get("?minutes=360").want(200, "Lag in messages peak 301 ", "Stored per second peak 8 ")

@@ -35,6 +35,7 @@ import (
 	"log/slog"
 	"net/http"
 	"sync"
+	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/phrase"
@@ -69,6 +70,8 @@ type Console struct {
 	asked   askedChanges
 	history history
 
+	memberPatience time.Duration // tests replace it
+
 	forTables, forMessages base.Borrower
 
 	stop     context.CancelFunc
@@ -83,7 +86,7 @@ func New(opts Options) (*Console, error) {
 	}
 	opts.Logger = base.LoggerOrDiscard(opts.Logger)
 	ctx, stop := context.WithCancel(context.Background())
-	c := &Console{opts: opts, secret: rand.Text(), stop: stop}
+	c := &Console{opts: opts, secret: rand.Text(), stop: stop, memberPatience: memberPatience}
 	c.handler = http.NewCrossOriginProtection().Handler(c.routes())
 	c.sampling.Go(func() {
 		defer own.Close()
@@ -118,6 +121,10 @@ func (c *Console) routes() http.Handler {
 		"GET /body":         (*visit).body,
 		"GET /dead-letters": (*visit).deadLetters,
 		"GET /export":       (*visit).export,
+		"GET /brokers":      (*visit).brokers,
+		"GET /broker":       (*visit).broker,
+		"GET /users":        (*visit).users,
+		"GET /user":         (*visit).userPage,
 		"GET /":             func(v *visit) { v.refuse(admin.NotFoundf("There is no such page.")) },
 
 		"GET /send":     changing((*visit).sendForm),
@@ -126,6 +133,22 @@ func (c *Console) routes() http.Handler {
 		"POST /reset":   changing((*visit).askReset),
 		"POST /resend":  changing((*visit).askResend),
 		"POST /confirm": changing((*visit).confirm),
+
+		"GET /topic-settings":  changing(topicKind.form),
+		"POST /topic-settings": changing(topicKind.ask),
+		"POST /delete-topic":   changing((*visit).askDeleteTopic),
+		"GET /group-settings":  changing(groupKind.form),
+		"POST /group-settings": changing(groupKind.ask),
+		"POST /delete-group":   changing((*visit).askDeleteGroup),
+		"GET /broker-setting":  changing((*visit).brokerSettingForm),
+		"POST /broker-setting": changing((*visit).askBrokerSetting),
+		"POST /switch":         changing((*visit).askSwitch),
+		"GET /user-settings":   changing((*visit).userForm),
+		"POST /user-settings":  changing((*visit).askUser),
+		"POST /delete-user":    changing((*visit).askDeleteUser),
+		"GET /policy":          changing((*visit).policyForm),
+		"POST /policy":         changing((*visit).askPolicy),
+		"POST /delete-policy":  changing((*visit).askDeletePolicy),
 	} {
 		mux.Handle(pattern, c.serve(page, weights[pattern]))
 	}

@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -29,6 +30,7 @@ type rig struct {
 	client *client.Client
 	admin  *admin.Admin
 	header http.Header // of each request
+	added  *sync.Map   // the addresses of further brokers
 }
 
 func must[T any](v T, err error) T {
@@ -41,19 +43,27 @@ func must[T any](v T, err error) T {
 func newRig(t testing.TB, opts Options, settings ...string) *rig {
 	pair := admintest.StartPair(t, append(settings, "messageDelayLevel=1h")...)
 	opts.TraceTopic = metadata.TraceTopic
-	opts.Client = client.Options{NameServers: []string{pair.NameServer}, Timeout: time.Minute}
+	opts.Client.NameServers, opts.Client.Timeout = []string{pair.NameServer}, time.Minute
+	added := new(sync.Map)
 	opts.Client.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
-		if addr != pair.NameServer && addr != pair.Addr {
+		if _, ok := added.Load(addr); !ok && addr != pair.NameServer && addr != pair.Addr {
 			panic("the console dials " + addr)
 		}
 		return new(net.Dialer).DialContext(ctx, network, addr)
 	}
-	r := &rig{Console: must(New(opts)), t: t, pair: pair, client: must(client.New(opts.Client)), header: http.Header{}}
+	r := &rig{Console: must(New(opts)), t: t, pair: pair, client: must(client.New(opts.Client)), header: http.Header{}, added: added}
+	r.memberPatience = time.Minute
 	r.Close() // tests write the history themselves
 	r.history.samples, r.history.brokers, r.history.err = nil, nil, nil
 	r.admin = admin.New(r.client)
 	t.Cleanup(func() { r.client.Close() })
 	return r
+}
+
+func (r *rig) addBroker(name string, settings ...string) (addr string) {
+	addr = r.pair.StartBroker(r.t, name, settings...).Addr()
+	r.added.Store(addr, true)
+	return addr
 }
 
 // cutOff makes a server unreachable for the console.
@@ -186,7 +196,7 @@ func TestEmptyCluster(t *testing.T) {
 	for path, text := range map[string]string{
 		"": "no topic yet", "topics": "No topics yet", "groups": "No consumer groups", "clients": "No client", "messages": "Name a topic",
 		"dead-letters": "No dead letters", "dead-letters?group=g": "No dead letters", "group?name=g": "does not exist",
-		"topics?q=x": "Nothing matches", "topics?all=on": "TBW102", "messages?key=k": "No message has",
+		"topics?q=x": "Nothing matches", "topics?all=on": "TBW102", "users": "without users", "messages?key=k": "No message has",
 	} {
 		r.get(path).want(200, text, "!incomplete")
 	}
@@ -198,7 +208,7 @@ func TestPagesShowTheCluster(t *testing.T) {
 	r.get("topics").want(200, " 1 2 ", "!%DLQ%")
 	r.get("topic?name=Orders").want(200, "Messages 2", "billing 1 online")
 	r.get("groups?q=order").want(200, "billing")
-	r.get("group?name=billing").want(200, "Orders paid 2", "host@7 push consumer")
+	r.get("group?name=billing").want(200, "Orders paid 2", "host@7 does not respond push consumer")
 	r.get("clients?q=SHOP").want(200, "host@7 producer shop", "!billing")
 	r.get("dead-letters").want(200, "billing 1")
 
@@ -209,6 +219,9 @@ func TestPagesShowTheCluster(t *testing.T) {
 		r.get(path).want(502, r.pair.NameServer, "!No ")
 	}
 }
+
+// actions are the addresses that take a form.
+var actions = strings.Fields("send reset resend confirm topic-settings delete-topic group-settings delete-group broker-setting switch user-settings delete-user policy delete-policy")
 
 const markup = `"'></textarea></pre></title><script>alert(1)</script>`
 
@@ -271,8 +284,12 @@ func FuzzParameters(f *testing.F) {
 	f.Add(strings.ReplaceAll("name=X&q=X&topic=X&group=X&key=X&id=X&from=X&time=X&to=time&body=X", "X", url.QueryEscape(markup)))
 	f.Add("topic=Orders&group=billing&all=1&to=end&body=x&properties=a%3Db&page=9&key=k&at=5&skip=2")
 	f.Fuzz(func(t *testing.T, query string) {
-		pages := []page{form.submit("send", query), form.submit("reset", query), form.submit("resend", query), form.submit("confirm", query)}
-		for _, path := range strings.Fields("./ topics topic groups group clients messages message body dead-letters export send reset") {
+		pages := []page{}
+		for _, action := range actions {
+			pages = append(pages, form.submit(action, query))
+		}
+		for _, path := range strings.Fields("./ topics topic groups group clients messages message body dead-letters export send reset " +
+			"brokers broker users user topic-settings group-settings broker-setting user-settings policy") {
 			pages = append(pages, r.get(path+"?"+query))
 		}
 		for _, p := range pages {

@@ -19,6 +19,8 @@ import (
 var formats = template.FuncMap{
 	"count":   humanize.Comma,
 	"int":     func(n int) string { return humanize.Comma(int64(n)) },
+	"bytes":   size,
+	"join":    func(names []string) string { return strings.Join(names, ", ") },
 	"amount":  amount,
 	"clock":   clock,
 	"list":    func(names []string) string { return shorten(strings.Join(names, ", "), 60) },
@@ -34,6 +36,14 @@ var limits = map[int32]phrase.Phrase{0: phrase.Of("closed"), remoting.PermRead: 
 var tones = map[string]string{
 	"stored": "good", "committed": "good", "consumed": "good",
 	"retry scheduled": "warn", "retried": "warn", "not consumed": "warn", "dead letter": "bad",
+}
+
+// size gives bytes for reading. A negative size is unknown.
+func size(bytes int64) string {
+	if bytes < 0 {
+		return "?"
+	}
+	return humanize.IBytes(uint64(bytes))
 }
 
 // amount rounds a rate or a count for reading.

@@ -1,10 +1,8 @@
 package console
 
 import (
-	"cmp"
 	"slices"
 	"strings"
-	"unique"
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/phrase"
@@ -27,19 +25,38 @@ type groupRow struct {
 	TPS float64 `json:"deliveredPerSecond"`
 }
 
+func summariesOf(groups []admin.Progress) (summaries []admin.GroupSummary) {
+	for _, p := range groups {
+		summaries = append(summaries, p.Summary())
+	}
+	return summaries
+}
+
 // groupTable returns the table of groups, with the number of each group's clients.
-func (v *visit) groupTable(name string, groups []admin.Progress) table[groupRow] {
+func (v *visit) groupTable(name string, groups []admin.GroupSummary) table[groupRow] {
 	rows := make([]groupRow, len(groups))
-	for i, p := range groups {
-		rows[i] = groupRow{Group: p.Group, Topics: topicsOf(p), lag: lagOf(p), TPS: p.TPS}
+	for i, g := range groups {
+		topics := slices.DeleteFunc(append([]string{}, g.Topics...), func(topic string) bool { return strings.HasPrefix(topic, message.RetryPrefix) })
+		rows[i] = groupRow{Group: g.Name, Topics: topics, lag: lag{g.Lag, g.Age}, TPS: g.TPS}
 	}
 	return lazyTableOf(v, name, rows, v.countClients, "clients")
 }
 
 func (v *visit) countClients(rows []groupRow) {
-	v.note(eachRow(rows, func(row *groupRow) error {
-		online, err := v.admin.Consumers(v.ctx(), row.Group)
-		row.Clients = len(online.Connections)
+	count := func(group string) (int, error) {
+		online, err := v.admin.Consumers(v.ctx(), group)
+		return len(online.Connections), err
+	}
+	if len(rows) > pageSize && v.mayList() {
+		all, err := v.admin.AllConsumers(v.ctx())
+		counts := make(map[string]int, len(all))
+		for _, c := range all {
+			counts[c.Group] = len(c.Connections)
+		}
+		count = func(group string) (int, error) { return counts[group], err }
+	}
+	v.note(eachRow(rows, func(row *groupRow) (err error) {
+		row.Clients, err = count(row.Group)
 		if err != nil && row.Clients == 0 {
 			row.Clients = -1
 		}
@@ -47,66 +64,31 @@ func (v *visit) countClients(rows []groupRow) {
 	}))
 }
 
-// topicsOf lists the topics of a group, without its retry topics.
-func topicsOf(p admin.Progress) []string {
-	topics := []string{}
-	for _, q := range p.Queues {
-		if !strings.HasPrefix(q.Topic, message.RetryPrefix) {
-			topics = append(topics, q.Topic)
-		}
+// clusterGroupTable is groupTable for the result of groupSummaries, which has
+// measured the ages only if the table is sorted by them.
+func (v *visit) clusterGroupTable(groups []admin.GroupSummary) table[groupRow] {
+	t := v.groupTable("", groups)
+	if v.sortsBy("", "oldestWaitsMs") {
+		return t
 	}
-	return slices.Compact(topics)
+	v.note(eachRow(t.Rows, func(row *groupRow) error {
+		if row.Lag == 0 {
+			return nil
+		}
+		p, err := v.admin.Progress(v.ctx(), row.Group, "")
+		row.Age = max(row.Age, p.Age.Milliseconds())
+		return err
+	}))
+	return t
+}
+
+func (v *visit) groupSummaries() ([]admin.GroupSummary, error) {
+	return v.admin.GroupSummaries(v.ctx(), v.sortsBy("", "oldestWaitsMs"))
 }
 
 func (v *visit) groups() {
-	groups, err := v.admin.Lag(v.ctx())
+	groups, err := v.groupSummaries()
 	v.need(err)
-	groups = matching(v, groups, func(p admin.Progress) string { return p.Group + " " + strings.Join(topicsOf(p), " ") })
-	v.render("groups", "groups", phrase.Of("Groups"), data{"Groups": v.groupTable("", groups)})
-}
-
-type subscriptionRow struct {
-	Topic  string `json:"topic"`
-	Filter string `json:"filter"`
-	lag
-}
-
-type groupQueueRow struct {
-	admin.QueueRef
-	ConsumerOffset int64 `json:"consumerOffset"`
-	BrokerOffset   int64 `json:"brokerOffset"`
-	lag
-}
-
-func (v *visit) group() {
-	name := v.required("name")
-	if !v.OK() {
-		v.refuse(nil)
-		return
-	}
-	progress, progressErr := v.admin.Progress(v.ctx(), name, "")
-	online, onlineErr := v.admin.Consumers(v.ctx(), name)
-	if !v.need(progressErr) || !v.need(onlineErr) {
-		v.refuse(nil)
-		return
-	}
-	var topics []subscriptionRow
-	for _, p := range progress.ByTopic() {
-		topic := p.Queues[0].Topic
-		topics = append(topics, subscriptionRow{topic, online.SubscriptionTable[topic].SubString, lagOf(p)})
-	}
-	var queues []groupQueueRow
-	for _, q := range progress.Queues {
-		queues = append(queues, groupQueueRow{q.QueueRef, q.ConsumerOffset, q.BrokerOffset, lag{q.Lag, q.Age.Milliseconds()}})
-	}
-	key := unique.Make(name)
-	v.render("group", "groups", phrase.Verbatim(name), data{
-		"Name": name, "Lag": progress.Lag, "OldestWaitsMs": progress.Age.Milliseconds(), "DeliveredPerSecond": progress.TPS,
-		"Topics": tableOf(v, "topics", topics), "Clients": tableOf(v, "clients", consumerRows(online)), "Queues": tableOf(v, "", queues),
-		"unused": len(queues) == 0 && len(online.Connections) == 0 && cmp.Or(progressErr, onlineErr) == nil,
-		"History": v.charts(
-			figure{phrase.Of("Lag in messages"), func(s sample) float64 { return s.group(key).lag }},
-			figure{phrase.Of("Delivered per second"), func(s sample) float64 { return s.group(key).out }},
-		),
-	})
+	groups = matching(v, groups, func(g admin.GroupSummary) string { return g.Name + " " + strings.Join(g.Topics, " ") })
+	v.render("groups", "groups", phrase.Of("Groups"), data{"Groups": v.clusterGroupTable(groups)})
 }

@@ -58,7 +58,7 @@ func (h *history) record(ctx context.Context, a *admin.Admin) {
 		}
 		began := time.Now()
 		brokers, brokersErr := brokerStatus(ctx, a)
-		groups, groupsErr := a.Lag(ctx)
+		groups, groupsErr := a.GroupSummaries(ctx, false)
 		h.add(began, brokers, groups, errors.Join(brokersErr, groupsErr))
 		pause = min(max(sampleInterval, 20*time.Since(began)), time.Minute)
 	}
@@ -74,7 +74,7 @@ func brokerStatus(ctx context.Context, a *admin.Admin) ([]admin.BrokerStatus, er
 
 func answers(b admin.BrokerStatus) bool { return b.Err == nil }
 
-func (h *history) add(at time.Time, brokers []admin.BrokerStatus, groups []admin.Progress, err error) {
+func (h *history) add(at time.Time, brokers []admin.BrokerStatus, groups []admin.GroupSummary, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	s := sample{at: at}
@@ -88,7 +88,7 @@ func (h *history) add(at time.Time, brokers []admin.BrokerStatus, groups []admin
 		switch s.lag += float64(g.Lag); {
 		case g.Lag == 0 && g.TPS == 0:
 		case len(s.groups) < sampledGroups:
-			s.groups = append(s.groups, groupSample{unique.Make(g.Group), float64(g.Lag), g.TPS})
+			s.groups = append(s.groups, groupSample{unique.Make(g.Name), float64(g.Lag), g.TPS})
 		default:
 			s.otherGroups = math.NaN()
 		}

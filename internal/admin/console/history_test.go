@@ -32,9 +32,9 @@ func TestHistory(t *testing.T) {
 		}
 	}
 
-	var groups []admin.Progress
+	var groups []admin.GroupSummary
 	for i := range sampledGroups + 1 {
-		groups = append(groups, admin.Progress{Group: fmt.Sprint(i), Lag: 2})
+		groups = append(groups, admin.GroupSummary{Name: fmt.Sprint(i), Lag: 2})
 	}
 	h.add(at.Add(historyLength+time.Second), nil, groups, nil)
 	s := h.samples[0]

@@ -6,7 +6,6 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/phrase"
-	"github.com/gantrymq/gantry/remoting"
 )
 
 // worstGroups is the number of lagging groups on the first page.
@@ -15,19 +14,19 @@ const worstGroups = 5
 func (v *visit) overview() {
 	d := data{"NameServers": v.admin.NameServers(), "live": v.Field("live") != ""}
 	defer v.render("overview", "./", phrase.Of("Overview"), d)
-	if v.user.check(remoting.NewRequest(remoting.ReqGetBrokerRuntimeInfo, nil)) != nil {
+	if !v.mayList() {
 		d["Restricted"] = true
 		return
 	}
 	var (
 		topics                        []admin.Topic
-		groups                        []admin.Progress
+		groups                        []admin.GroupSummary
 		dead                          []admin.DeadLetterCount
 		topicsErr, groupsErr, deadErr error
 		asking                        sync.WaitGroup // so that a silent broker costs one timeout
 	)
 	asking.Go(func() { topics, topicsErr = v.admin.Topics(v.ctx()) })
-	asking.Go(func() { groups, groupsErr = v.admin.Lag(v.ctx()) })
+	asking.Go(func() { groups, groupsErr = v.groupSummaries() })
 	asking.Go(func() { dead, deadErr = v.admin.DeadLetterCounts(v.ctx()) })
 	brokers, err := brokerStatus(v.ctx(), v.admin)
 	asking.Wait()
@@ -36,9 +35,9 @@ func (v *visit) overview() {
 		return
 	}
 	d["Topics"], d["Groups"] = len(slices.DeleteFunc(topics, isInternal)), len(groups)
-	d["Lag"] = total(groups, func(p admin.Progress) int64 { return p.Lag })
+	d["Lag"] = total(groups, func(p admin.GroupSummary) int64 { return p.Lag })
 	d["DeadLetters"] = total(dead, func(c admin.DeadLetterCount) int64 { return c.Count })
-	d["MostLagging"] = v.groupTable("", slices.DeleteFunc(groups[:min(len(groups), worstGroups)], func(p admin.Progress) bool { return p.Lag == 0 }))
+	d["MostLagging"] = v.clusterGroupTable(slices.DeleteFunc(groups[:min(len(groups), worstGroups)], func(p admin.GroupSummary) bool { return p.Lag == 0 }))
 	d["History"] = v.charts(
 		figure{phrase.Of("Stored per second"), func(s sample) float64 { return s.in }},
 		figure{phrase.Of("Delivered per second"), func(s sample) float64 { return s.out }},

@@ -47,6 +47,8 @@ var sections = []section{
 	{"clients", phrase.Of("Clients")},
 	{"messages", phrase.Of("Messages")},
 	{"dead-letters", phrase.Of("Dead letters")},
+	{"brokers", phrase.Of("Brokers")},
+	{"users", phrase.Of("Users")},
 }
 
 // render responds with a template inside the frame of all pages, or with d as JSON.

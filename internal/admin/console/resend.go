@@ -23,7 +23,7 @@ func (v *visit) askResend() {
 	letters := phrase.Count(count, "%s dead letter", "%s dead letters")
 	v.ask("ask resend", "dead-letters", change{
 		Question: phrase.Of("Send %s of %s again?", letters, group), Button: phrase.Of("Send again"),
-		Back: "dead-letters?group=" + url.QueryEscape(group),
+		long: true, Back: "dead-letters?group=" + url.QueryEscape(group),
 		run: func(v *visit) (phrase.Phrase, error) {
 			sent, err := v.resend(v.admin.Resender(group, toTopic), ranges)
 			return phrase.Of("%d of %s sent again.", sent, letters), err

@@ -19,15 +19,20 @@ func (v *visit) sendForm() {
 
 func (v *visit) askSend() {
 	m := v.typedMessage()
-	if !v.OK() || !v.need(v.user.check(remoting.NewRequest(remoting.ReqSendMessage, &remoting.SendMessageRequest{Topic: m.Topic}))) {
+	if !v.OK() || !v.need(v.may(remoting.ReqSendMessage, &remoting.SendMessageRequest{Topic: m.Topic}, nil)) {
 		v.sendForm()
 		return
 	}
 	_, err := v.admin.Route(v.ctx(), m.Topic) // the send reports any other error
-	v.ask("ask send", "messages", change{
+	isNew := errors.Is(err, admin.ErrNotFound)
+	c := change{
 		Question: phrase.Of("Send this message to %s?", m.Topic), Button: phrase.Of("Send"), Back: "messages?topic=" + url.QueryEscape(m.Topic),
 		run: func(v *visit) (phrase.Phrase, error) { return v.send(m) },
-	}, data{"Properties": propertiesOf(m), "Body": string(m.Body), "NewTopic": errors.Is(err, admin.ErrNotFound)})
+	}
+	if isNew {
+		c.cancel = "topics"
+	}
+	v.ask("ask send", "messages", c, data{"Properties": propertiesOf(m), "Body": string(m.Body), "NewTopic": isNew})
 }
 
 // typedMessage returns the message in the form, and fails the visit if it is invalid.

@@ -39,7 +39,7 @@ func TestTablesSortAcrossPages(t *testing.T) {
 	if got := p.all(`aria-sort="descending"><a href="([^"]*)`); !slices.Equal(got, []string{"?sort=messages"}) {
 		t.Errorf("the sorted column links to %v", got)
 	}
-	r.get("topics?sort=on").want(400, "none of brokers, lastTimestamp")
+	r.get("topics?sort=on").want(400, "none of brokers, bytes")
 }
 
 func FuzzSortRows(f *testing.F) {

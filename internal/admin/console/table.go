@@ -42,10 +42,10 @@ func tableOf[T any](v *visit, name string, rows []T) table[T] {
 	n := max(min(int(v.number("page"+t.suffix, math.MaxInt32)), pages), 1)
 	t.First, t.Last = (n-1)*pageSize+1, min(n*pageSize, len(rows))
 	t.Rows = append([]T{}, rows[t.First-1:t.Last]...)
-	if n > 1 {
+	if n > 1 && !v.Posted() {
 		t.Previous = v.With("page"+t.suffix, n-1)
 	}
-	if n < pages {
+	if n < pages && !v.Posted() {
 		t.Next = v.With("page"+t.suffix, n+1)
 	}
 	return t
@@ -54,14 +54,19 @@ func tableOf[T any](v *visit, name string, rows []T) table[T] {
 // lazyTableOf is tableOf for rows with columns that cost a request for each row. fill
 // completes the rows that are shown, or all rows if they are sorted by one of these columns.
 func lazyTableOf[T any](v *visit, name string, rows []T, fill func([]T), columns ...string) table[T] {
-	keys, _ := sortKeys(v.Field(strings.TrimSuffix("sort-"+name, "-")))
-	if slices.ContainsFunc(keys, func(key string) bool { return slices.Contains(columns, key) }) {
+	if v.sortsBy(name, columns...) {
 		fill(rows)
 		return tableOf(v, name, rows)
 	}
 	t := tableOf(v, name, rows)
 	fill(t.Rows)
 	return t
+}
+
+// sortsBy reports whether the table with a name is sorted by one of some columns.
+func (v *visit) sortsBy(name string, columns ...string) bool {
+	keys, _ := sortKeys(v.Field(strings.TrimSuffix("sort-"+name, "-")))
+	return slices.ContainsFunc(keys, func(key string) bool { return slices.Contains(columns, key) })
 }
 
 // eachRow calls fill for all rows concurrently. Its error is partial, since the rows

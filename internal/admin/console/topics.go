@@ -35,6 +35,7 @@ type topicRow struct {
 	Brokers  []string `json:"brokers"`
 	Queues   int      `json:"queues"`
 	Messages int64    `json:"messages"` // -1: unknown
+	Bytes    int64    `json:"bytes"`    // likewise
 	Newest   int64    `json:"lastTimestamp"`
 
 	on []admin.Broker
@@ -47,26 +48,28 @@ func (v *visit) topics() {
 		topics = slices.DeleteFunc(topics, isInternal)
 	}
 	topics = matching(v, topics, func(t admin.Topic) string { return t.Name })
+	slices.SortFunc(topics, func(a, b admin.Topic) int { return compareNames(a.Name, b.Name) })
 	rows := make([]topicRow, len(topics))
 	for i, t := range topics {
-		rows[i] = topicRow{Name: t.Name, Perm: t.Perm, Queues: t.ReadQueues, on: t.Brokers}
-		for _, b := range t.Brokers {
-			rows[i].Brokers = append(rows[i].Brokers, b.Name)
-		}
+		rows[i] = topicRow{Name: t.Name, Perm: t.Perm, Brokers: namesOf(t.Brokers), Queues: t.ReadQueues, on: t.Brokers}
 	}
-	v.render("topics", "topics", phrase.Of("Topics"), data{"Topics": lazyTableOf(v, "", rows, v.countContents, "messages", "lastTimestamp")})
+	v.render("topics", "topics", phrase.Of("Topics"), data{"Topics": lazyTableOf(v, "", rows, v.countContents, "messages", "bytes", "lastTimestamp")})
 }
 
 func (v *visit) countContents(rows []topicRow) {
-	v.note(eachRow(rows, func(row *topicRow) error {
-		queues, err := admin.Gather(row.on, func(b admin.Broker) ([]admin.Queue, error) { return v.admin.QueuesAt(v.ctx(), b.Addr, row.Name) })
-		c := contentsOf(queues)
-		row.Messages, row.Newest = c.Messages, c.Newest
-		if c.Queues == 0 {
-			row.Messages = -1
+	topics := make([]admin.Topic, len(rows))
+	for i, row := range rows {
+		topics[i] = admin.Topic{Name: row.Name, Brokers: row.on}
+	}
+	summaries, err := v.admin.TopicSummaries(v.ctx(), topics)
+	v.note(err)
+	for i := range rows {
+		row := &rows[i]
+		row.Messages, row.Bytes = -1, -1
+		if s, ok := summaries[row.Name]; ok {
+			row.Messages, row.Bytes, row.Newest = s.Messages, s.Bytes, s.LastTimestamp
 		}
-		return err
-	}))
+	}
 }
 
 type topicQueueRow struct {
@@ -90,9 +93,14 @@ func (v *visit) topic() {
 	for _, q := range queues {
 		rows = append(rows, topicQueueRow{q.QueueRef, q.MinOffset, q.MaxOffset, q.MaxOffset - q.MinOffset, q.LastTimestamp})
 	}
+	brokers, err := v.admin.TopicBrokers(v.ctx(), name)
+	v.note(err)
+	whole := []topicRow{{Name: name, on: brokers}}
+	v.countContents(whole)
 	c := contentsOf(queues)
 	v.render("topic", "topics", phrase.Verbatim(name), data{
-		"Name": name, "Messages": c.Messages, "LastTimestamp": c.Newest, "Groups": v.groupTable("groups", groups), "Queues": tableOf(v, "", rows),
+		"Name": name, "Messages": c.Messages, "LastTimestamp": c.Newest, "Groups": v.groupTable("groups", summariesOf(groups)), "Queues": tableOf(v, "", rows),
+		"Bytes": whole[0].Bytes, "Settings": topicKind.cards(v, brokers, name),
 	})
 }
 

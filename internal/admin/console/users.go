@@ -47,6 +47,16 @@ func (u user) check(req *remoting.Command) error {
 	return nil
 }
 
+// mayList reports whether the user may read the cluster, and not just some topics and groups.
+func (v *visit) mayList() bool { return v.may(remoting.ReqGetBrokerRuntimeInfo, nil, nil) == nil }
+
+// may checks the user's right to a request, so that a preview is refused like its change.
+func (v *visit) may(code int32, h remoting.Header, body []byte) error {
+	req := remoting.NewRequest(code, h)
+	req.Body = body
+	return v.user.check(req)
+}
+
 // identify returns the user of a request, or asks for one and returns false.
 func (u Users) identify(w http.ResponseWriter, r *http.Request) (user, bool) {
 	if !u.Any() {

@@ -1,0 +1,216 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/access"
+	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/admin/phrase"
+)
+
+var policyActions = []string{"Pub", "Sub", "Get", "List", "Create", "Update", "Delete", "All"}
+
+// askAccess asks for a change that goes to all masters and slaves of r, since each Java broker
+// keeps its own users. changeAt returns the request for one of them.
+func (v *visit) askAccess(r realm, c change, d data, changeAt func(v *visit, addr string) (admin.AccessChange, error)) {
+	c.run = func(v *visit) (done phrase.Phrase, err error) {
+		var warning string
+		changed, err := onEach(r.brokers, func(b admin.Broker) error {
+			request, err := changeAt(v, b.Addr)
+			if err != nil {
+				return err
+			}
+			said, err := v.admin.ChangeAccess(v.ctx(), b.Addr, request)
+			warning = cmp.Or(warning, said)
+			return err
+		})
+		switch {
+		case warning != "":
+			done = phrase.Of("The change is made on %s, with a warning: %s", changed, warning)
+		case changed != "":
+			done = phrase.Of("The change is made on %s.", changed)
+		}
+		return done, err
+	}
+	d["Cluster"] = r.Cluster
+	v.ask("ask access", "users", c, d)
+}
+
+// everywhere is the changeAt of a request that is the same for all brokers.
+func everywhere(c admin.AccessChange) func(*visit, string) (admin.AccessChange, error) {
+	return func(*visit, string) (admin.AccessChange, error) { return c, nil }
+}
+
+// oneOf returns a parameter that must be one of some values.
+func (v *visit) oneOf(name string, values ...string) string {
+	if !slices.Contains(values, v.Field(name)) {
+		v.fail(invalidf("%s: %q is not one of the choices.", name, v.Field(name)))
+	}
+	return v.Field(name)
+}
+
+func (v *visit) userForm() {
+	r, ok := v.realm(access.ReqUpdateUser)
+	if !ok {
+		return
+	}
+	if v.Field("name") == "" {
+		v.showUserForm(r, access.UserInfo{}, true)
+	} else if copies, _, ok := v.namedUser(r); ok {
+		v.showUserForm(r, access.UserInfo{Name: copies[0].Name, Type: copies[0].Type, Status: copies[0].Status}, false)
+	}
+}
+
+func (v *visit) showUserForm(r realm, u access.UserInfo, isNew bool) {
+	title := phrase.Of("Settings of %s", u.Name)
+	if isNew {
+		title = phrase.Of("New user")
+	}
+	v.render("user form", "users", title, data{"cluster": r.Cluster, "new": isNew, "name": u.Name, "type": u.Type, "status": u.Status})
+}
+
+func (v *visit) askUser() {
+	r, ok := v.realm(access.ReqUpdateUser)
+	if !ok {
+		return
+	}
+	isNew := v.Field("new") != ""
+	u := access.UserInfo{Name: v.required("name"), Password: v.r.PostForm.Get("password"), Type: v.oneOf("type", "Normal", "Super"), Status: v.oneOf("status", "enable", "disable")}
+	if isNew || u.Password != "" {
+		v.required("password")
+	}
+	if v.OK() {
+		copies, err := v.userRows(r, u.Name)
+		v.fail(err)
+		if isNew && len(copies) > 0 {
+			v.fail(refusef(http.StatusConflict, "%s exists on %s already.", u.Name, copies[0].Brokers[0]))
+		} else if v.OK() && !isNew && len(copies) == 0 {
+			v.fail(admin.NotFoundf("no broker has %q", u.Name))
+		}
+	}
+	if !v.OK() {
+		v.showUserForm(r, u, isNew)
+		return
+	}
+	c := change{Question: phrase.Of("Change the user %s?", u.Name), Button: phrase.Of("Change"), Back: r.link(u.Name)}
+	c.details = fmt.Sprintf("type %s, status %s, new password %t", u.Type, u.Status, u.Password != "")
+	var warnings []phrase.Phrase
+	changeAt := everywhere(admin.Users.Update(u))
+	if isNew {
+		c.Question, c.Button, c.cancel = phrase.Of("Create the user %s?", u.Name), phrase.Of("Create"), r.link("")
+	} else if u.Password != "" || u.Status == "disable" {
+		warnings = append(warnings, phrase.Of("Clients that sign with the present password are refused from then on."))
+	}
+	if u.Password != "" { // a broker that lacks the user gets it
+		changeAt = func(v *visit, addr string) (admin.AccessChange, error) {
+			request, _, err := admin.Users.Put(v.ctx(), v.admin, addr, u)
+			return request, err
+		}
+	}
+	if u.Type == "Super" {
+		warnings = append(warnings, phrase.Of("A super user may do everything, whatever its policies say."))
+	}
+	v.askAccess(r, c, data{
+		"Warnings": v.withOwnWarning(warnings, u.Name), "NewPassword": u.Password != "",
+		"Copies": []userRow{{u.Name, u.Type, u.Status, namesOf(admin.Leaders(r.brokers))}},
+	}, changeAt)
+}
+
+func (v *visit) withOwnWarning(warnings []phrase.Phrase, name string) []phrase.Phrase {
+	if v.user.rights != nil && v.user.name == name {
+		return append(warnings, phrase.Of("You are logged in as this user, and may lock yourself out."))
+	}
+	return warnings
+}
+
+func (v *visit) askDeleteUser() {
+	r, ok := v.realm(access.ReqDeleteUser)
+	if !ok {
+		return
+	}
+	copies, policies, ok := v.namedUser(r)
+	if !ok {
+		return
+	}
+	name := copies[0].Name
+	v.askAccess(r, change{Question: phrase.Of("Delete the user %s?", name), Button: phrase.Of("Delete"), Destroys: true, Back: r.link(""), cancel: r.link(name)}, data{
+		"Warnings": v.withOwnWarning([]phrase.Phrase{phrase.Of("Its policies are deleted too, and its clients are refused from then on.")}, name),
+		"Copies":   copies, "Removed": tableOf(v, "", policies),
+	}, everywhere(admin.DeleteUser(name)))
+}
+
+// namedEntry returns the user of the parameter "name", and the copies of its entry with the
+// parameters "resource" and "type". It refuses the visit unless the user may send a request with the code.
+func (v *visit) namedEntry(code int32) (r realm, user string, copies []policyRow, ok bool) {
+	if r, ok = v.realm(code); !ok {
+		return r, "", nil, false
+	}
+	_, policies, ok := v.namedUser(r)
+	return r, v.Field("name"), slices.DeleteFunc(policies, func(p policyRow) bool {
+		return p.Resource != v.Field("resource") || p.Type != cmp.Or(v.Field("type"), "Custom")
+	}), ok
+}
+
+func (v *visit) policyForm() {
+	r, user, copies, ok := v.namedEntry(access.ReqUpdateACL)
+	if ok {
+		v.showPolicyForm(r, append(copies, policyRow{User: user, Type: "Custom"})[0], len(copies) > 0)
+	}
+}
+
+func (v *visit) showPolicyForm(r realm, p policyRow, exists bool) {
+	chosen := make(map[string]bool)
+	for _, action := range p.Actions {
+		chosen[action] = true
+	}
+	v.render("policy form", "users", phrase.Of("Policy of %s", p.User), data{
+		"cluster": r.Cluster, "entry": p, "exists": exists, "actions": policyActions, "chosen": chosen, "sources": strings.Join(p.Sources, ", "),
+	})
+}
+
+func (v *visit) askPolicy() {
+	r, user, replaced, ok := v.namedEntry(access.ReqUpdateACL)
+	if !ok {
+		return
+	}
+	p := policyRow{
+		User: user, Resource: v.required("resource"), Actions: v.r.PostForm["action"], Decision: v.oneOf("decision", "Allow", "Deny"), Type: v.oneOf("type", "Custom", "Default"),
+		Sources: strings.FieldsFunc(v.Field("sources"), func(r rune) bool { return r == ',' || r == ' ' }), Brokers: namesOf(admin.Leaders(r.brokers)),
+	}
+	entry := access.EntryInfo{Resource: p.Resource, Actions: p.Actions, Decision: p.Decision, SourceIPs: p.Sources}
+	if err := entry.Check(); v.OK() && err != nil {
+		v.fail(invalidf("%v", err))
+	}
+	if !v.OK() {
+		v.showPolicyForm(r, p, len(replaced) > 0)
+		return
+	}
+	acl := access.ACLInfo{Subject: subjectPrefix + user, Policies: []access.PolicyInfo{{Type: p.Type, Entries: []access.EntryInfo{entry}}}}
+	v.askAccess(r,
+		change{Question: phrase.Of("Set the policy of %s for %s?", user, p.Resource), Button: phrase.Of("Change"), Back: r.link(user), details: fmt.Sprint(entry)},
+		data{"Warnings": v.withOwnWarning(nil, user), "Removed": tableOf(v, "", replaced), "Added": tableOf(v, "", []policyRow{p})},
+		func(v *visit, addr string) (admin.AccessChange, error) {
+			request, _, err := admin.ACLs.Put(v.ctx(), v.admin, addr, acl)
+			return request, err
+		})
+}
+
+func (v *visit) askDeletePolicy() {
+	r, user, copies, ok := v.namedEntry(access.ReqDeleteACL)
+	if !ok {
+		return
+	}
+	if len(copies) == 0 { // a request without a resource would delete all entries
+		v.refuse(admin.NotFoundf("%s has no policy for %q", user, v.Field("resource")))
+		return
+	}
+	p := copies[0]
+	v.askAccess(r,
+		change{Question: phrase.Of("Delete the policy of %s for %s?", user, p.Resource), Button: phrase.Of("Delete"), Destroys: true, Back: r.link(user)},
+		data{"Warnings": v.withOwnWarning(nil, user), "Removed": tableOf(v, "", copies)},
+		everywhere(admin.DeletePolicyEntry(subjectPrefix+user, p.Type, p.Resource)))
+}

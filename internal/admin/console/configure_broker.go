@@ -1,0 +1,158 @@
+package console
+
+import (
+	"maps"
+	"net/url"
+	"regexp"
+	"slices"
+	"strconv"
+
+	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/admin/phrase"
+	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+type configRow struct {
+	Name       string `json:"name"`
+	Value      string `json:"value"`
+	Changeable bool   `json:"changeable"`
+}
+
+// secretName matches the settings in which Java's brokers, unlike Gantry's, send secrets.
+var secretName = regexp.MustCompile(`(?i)password|secret|credential|token|accesskey|initAuthenticationUser|ExporterHeader`)
+
+func configRowOf(config map[string]string, name string) configRow {
+	row := configRow{Name: name, Value: config[name]}
+	if settings.IsSecret(name) || secretName.MatchString(name) && row.Value != "true" && row.Value != "false" {
+		if row.Value != "" {
+			row.Value = "******"
+		}
+		return row
+	}
+	// A Java broker takes any change, and applies some only at its next start.
+	row.Changeable = !admin.IsGantry(config) || settings.ChangesAtRunTime(name)
+	return row
+}
+
+func configRows(config map[string]string) (rows []configRow) {
+	for _, name := range slices.SortedFunc(maps.Keys(config), compareNames) {
+		rows = append(rows, configRowOf(config, name))
+	}
+	return rows
+}
+
+// changeableSetting returns the settings of a broker, or an error unless name is one that can be changed.
+func (v *visit) changeableSetting(b admin.Broker, name string) (map[string]string, error) {
+	config, err := v.admin.Config(v.ctx(), b.Addr, remoting.ReqGetBrokerConfig)
+	if err != nil {
+		return nil, err
+	}
+	if _, ok := config[name]; !ok {
+		return nil, admin.NotFoundf("%s has no setting %q", b.Addr, name)
+	}
+	if !configRowOf(config, name).Changeable {
+		return nil, invalidf("%s cannot be changed here. Change the configuration file of %s and restart it.", name, b.Addr)
+	}
+	return config, nil
+}
+
+func (v *visit) brokerSettingForm() {
+	b, all, ok := v.namedBroker()
+	if !ok {
+		return
+	}
+	name := v.required("name")
+	config, err := v.changeableSetting(b, name)
+	if err != nil {
+		v.refuse(err)
+		return
+	}
+	v.showBrokerSetting(b, all, config[name], []string{b.Addr})
+}
+
+func (v *visit) showBrokerSetting(b admin.Broker, all []admin.Broker, value string, chosen []string) {
+	var choices []brokerChoice
+	for _, other := range all {
+		if other.Cluster == b.Cluster {
+			choices = append(choices, brokerChoice{Broker: other, Chosen: slices.Contains(chosen, other.Addr)})
+		}
+	}
+	v.render("broker setting", "brokers", phrase.Of("Change %s", v.Field("name")), data{"value": value, "brokers": choices})
+}
+
+// settingWarnings are for the settings whose change can cost messages or stop clients.
+var settingWarnings = map[string]phrase.Phrase{
+	"fileReservedTime":            phrase.Of("Messages that are older than this many hours will be deleted, consumed or not."),
+	"diskMaxUsedSpaceRatio":       phrase.Of("When the disk is fuller than this, expired messages are deleted at once."),
+	"diskSpaceCleanForciblyRatio": phrase.Of("When the disk is fuller than this, the oldest messages are deleted before they expire."),
+	"flushDiskType":               phrase.Of("With ASYNC_FLUSH, a power cut can lose messages that were acknowledged."),
+	"brokerPermission":            phrase.Of("With a value other than 6, the broker refuses producers or consumers."),
+}
+
+func (v *visit) askBrokerSetting() {
+	b, all, ok := v.namedBroker()
+	if !ok {
+		return
+	}
+	name, value := v.required("name"), v.Field("value")
+	chosen := slices.DeleteFunc(slices.Clone(all), func(b admin.Broker) bool { return !slices.Contains(v.r.PostForm["broker"], b.Addr) })
+	v.fail(v.may(remoting.ReqUpdateBrokerConfig, nil, nil))
+	if len(chosen) == 0 || len(chosen) < len(v.r.PostForm["broker"]) {
+		v.fail(invalidf("Choose at least one broker, and only brokers that are registered."))
+	}
+	var cards []settingsCard
+	var warnings []phrase.Phrase
+	if warning, ok := settingWarnings[name]; ok {
+		warnings = append(warnings, warning)
+	}
+	for _, b := range chosen {
+		config, err := v.changeableSetting(b, name)
+		v.fail(err)
+		if !v.OK() {
+			v.showBrokerSetting(b, all, value, v.r.PostForm["broker"])
+			return
+		}
+		v.fail(checkSetting(config, name, value))
+		if !admin.IsGantry(config) {
+			warnings = append(warnings, phrase.Of("%s is a Java broker, which applies some settings only after a restart.", b.Addr))
+		}
+		cards = withCard(cards, b.Addr, []settingValue{{
+			Name: name, Value: value, Previous: new(config[name]), Label: phrase.Verbatim(name), Shown: phrase.Verbatim(value), PreviousShown: phrase.Verbatim(config[name]),
+		}})
+	}
+	if !v.OK() {
+		v.showBrokerSetting(b, all, value, v.r.PostForm["broker"])
+		return
+	}
+	v.ask("ask settings", "brokers", change{
+		Question: phrase.Of("Set %s to “%s”?", name, value), Button: phrase.Of("Change"), Back: brokerLink(b) + "&q=" + url.QueryEscape(name),
+		run: func(v *visit) (phrase.Phrase, error) {
+			changed, err := onEach(chosen, func(b admin.Broker) error { return v.admin.UpdateSetting(v.ctx(), b.Addr, name, value) })
+			if changed == "" {
+				return phrase.Phrase{}, err
+			}
+			return phrase.Of("%s is saved on %s.", name, changed), err
+		},
+	}, data{"Settings": cards, "Warnings": warnings})
+}
+
+// checkSetting refuses a value that the broker with these settings cannot use. A Java broker
+// would report success, and keep the value in its file.
+func checkSetting(config map[string]string, name, value string) error {
+	if admin.IsGantry(config) {
+		if err := settings.CheckValue(name, value); err != nil {
+			return invalidf("%v", err)
+		}
+		return nil
+	}
+	isNumber := func(text string) bool {
+		_, err := strconv.ParseInt(text, 10, 64)
+		return err == nil
+	}
+	isFlag := func(text string) bool { return text == "true" || text == "false" }
+	if old := config[name]; isNumber(old) && !isNumber(value) || isFlag(old) && !isFlag(value) {
+		return invalidf("%s: %q is not of the same kind as the present value %q.", name, value, old)
+	}
+	return nil
+}

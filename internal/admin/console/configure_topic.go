@@ -1,0 +1,90 @@
+package console
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/admin/phrase"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+const attrMessageType = "message.type"
+
+var topicKind = &kind[remoting.TopicConfig]{
+	page: "topic", section: "topics", newTitle: phrase.Of("New topic"),
+	settings: []setting[remoting.TopicConfig]{
+		numberSetting("writeQueueNums", phrase.Of("Write queues"), 0, metadata.MaxQueueNums, func(t *remoting.TopicConfig) *int32 { return &t.WriteQueueNums }).
+			withHint(phrase.Of("on each broker")),
+		numberSetting("readQueueNums", phrase.Of("Read queues"), 0, metadata.MaxQueueNums, func(t *remoting.TopicConfig) *int32 { return &t.ReadQueueNums }).
+			withHint(phrase.Of("on each broker")),
+		permSetting(),
+		messageTypeSetting(),
+		attributesSetting(attrMessageType, func(t *remoting.TopicConfig) *map[string]string { return &t.Attributes }),
+	},
+	valid: metadata.ValidTopic, defaults: admin.NewTopicConfig, read: (*admin.Admin).TopicConfigAt,
+	may: func(v *visit, t remoting.TopicConfig) error {
+		return v.may(remoting.ReqUpdateAndCreateTopic, &remoting.CreateTopicRequest{Topic: t.TopicName}, nil)
+	},
+	write: (*visit).writeTopic, warnings: (*visit).topicWarnings,
+}
+
+func permSetting() setting[remoting.TopicConfig] {
+	s := numberSetting("perm", phrase.Of("Permission"), 0, math.MaxInt32, func(t *remoting.TopicConfig) *int32 { return &t.Perm })
+	s.choices = []choice{{"6", phrase.Of("read and write")}, {"4", limits[remoting.PermRead]}, {"2", limits[remoting.PermWrite]}, {"0", limits[0]}}
+	return s
+}
+
+func messageTypeSetting() setting[remoting.TopicConfig] {
+	const unspecified = "UNSPECIFIED"
+	s := setting[remoting.TopicConfig]{
+		name: "messageType", label: phrase.Of("Message type"), hint: phrase.Of("gRPC clients may send only messages of this type"),
+		get: func(t *remoting.TopicConfig) string { return cmp.Or(t.Attributes[attrMessageType], unspecified) },
+		set: func(t *remoting.TopicConfig, text string) error {
+			attributes := make(map[string]string)
+			maps.Copy(attributes, t.Attributes)
+			attributes[attrMessageType] = text
+			t.Attributes = attributes
+			return nil
+		},
+	}
+	for _, name := range metadata.MessageTypes() {
+		s.choices = append(s.choices, choice{name, phrase.Verbatim(name)})
+	}
+	return s
+}
+
+func (v *visit) writeTopic(b admin.Broker, from, to remoting.TopicConfig) error {
+	to.Attributes = attributeChanges(from.Attributes, to.Attributes)
+	if err := v.admin.UpdateTopic(v.ctx(), b.Addr, to); err != nil || !to.Order || to.WriteQueueNums == from.WriteQueueNums {
+		return err
+	}
+	return v.admin.AddToOrder(v.ctx(), b, to)
+}
+
+func (v *visit) topicWarnings(b admin.Broker, from *remoting.TopicConfig, to remoting.TopicConfig) (warnings []phrase.Phrase) {
+	if from != nil && to.ReadQueueNums < from.ReadQueueNums {
+		queues, err := v.admin.QueuesAt(v.ctx(), b.Addr, to.TopicName)
+		v.fail(err)
+		dropped := slices.DeleteFunc(queues, func(q admin.Queue) bool { return q.QueueID < to.ReadQueueNums || q.QueueID >= from.ReadQueueNums })
+		if n := contentsOf(dropped).Messages; n > 0 {
+			warnings = append(warnings, phrase.Of("The queues that %s drops have %s, which no group can read afterwards. Lower the write queues first, and the read queues when all is consumed.", b.Name, countMessages(n)))
+		}
+	}
+	if from != nil && to.WriteQueueNums != from.WriteQueueNums {
+		warnings = append(warnings, phrase.Of("Producers that choose the queue by a key will choose other queues, so ordered messages may overtake each other."))
+	}
+	if to.WriteQueueNums > to.ReadQueueNums {
+		warnings = append(warnings, phrase.Of("With more write queues than read queues, some messages go where no group reads."))
+	}
+	if to.Perm&remoting.PermWrite == 0 || to.WriteQueueNums == 0 {
+		warnings = append(warnings, phrase.Of("Producers cannot send to the topic on %s.", b.Name))
+	}
+	if to.Perm&remoting.PermRead == 0 {
+		warnings = append(warnings, phrase.Of("Consumers cannot read the topic on %s.", b.Name))
+	}
+	return warnings
+}

@@ -1,0 +1,145 @@
+package console
+
+import (
+	"cmp"
+	"errors"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/admin/phrase"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// clustersOf returns all brokers of each cluster to which one of some brokers belongs. Topics
+// and groups are deleted from whole clusters, as "gantry admin" deletes them.
+func (v *visit) clustersOf(some []admin.Broker) (clusters [][]admin.Broker, err error) {
+	all, err := v.admin.Brokers(v.ctx())
+	for i, b := range all {
+		switch {
+		case !slices.ContainsFunc(some, func(s admin.Broker) bool { return s.Cluster == b.Cluster }):
+		case i > 0 && all[i-1].Cluster == b.Cluster:
+			clusters[len(clusters)-1] = append(clusters[len(clusters)-1], b)
+		default:
+			clusters = append(clusters, []admin.Broker{b})
+		}
+	}
+	if err == nil && len(clusters) == 0 {
+		err = refusef(http.StatusConflict, "The brokers are no longer registered. Nothing was changed.")
+	}
+	return clusters, cmp.Or(err, requireMasters(slices.Concat(clusters...)))
+}
+
+// deletion returns the change that calls remove for the clusters of some brokers.
+func deletion(name string, brokers []admin.Broker, remove func(v *visit, cluster []admin.Broker) error) change {
+	return change{Button: phrase.Of("Delete"), Destroys: true, run: func(v *visit) (done phrase.Phrase, err error) {
+		clusters, err := v.clustersOf(brokers)
+		if err == nil {
+			err = admin.Each(clusters, func(cluster []admin.Broker) error { return remove(v, cluster) })
+		}
+		if err == nil {
+			done = phrase.Of("%s is deleted.", name)
+		}
+		return done, err
+	}}
+}
+
+func (v *visit) mayDeleteTopic(name string) error {
+	return v.may(remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{Topic: name}, nil)
+}
+
+// askDeleteTopic fails if any broker does not respond, since the preview would show too little.
+func (v *visit) askDeleteTopic() {
+	name := v.required("name")
+	v.fail(v.mayDeleteTopic(name))
+	if !v.OK() {
+		v.refuse(nil)
+		return
+	}
+	brokers, err := v.admin.TopicBrokers(v.ctx(), name)
+	if err == nil {
+		_, err = v.clustersOf(brokers)
+	}
+	if err != nil {
+		v.refuse(err)
+		return
+	}
+	if isSystem, err := v.admin.SystemTopics(v.ctx(), brokers[0].Addr); err == nil && isSystem(name) { // else the broker refuses
+		v.fail(invalidf("%s is a system topic and cannot be deleted.", name))
+	}
+	sizes, err := v.admin.TopicSummaries(v.ctx(), []admin.Topic{{Name: name, Brokers: brokers}})
+	v.fail(err)
+	groups, err := v.admin.TopicProgress(v.ctx(), name)
+	v.fail(err)
+	if !v.OK() {
+		v.refuse(nil)
+		return
+	}
+	c := deletion(name, brokers, func(v *visit, cluster []admin.Broker) error { return v.admin.DeleteTopic(v.ctx(), cluster, name) })
+	c.Question, c.Back, c.cancel = phrase.Of("Delete the topic %s?", name), "topics", "topic?name="+url.QueryEscape(name)
+	v.ask("ask delete topic", "topics", c, data{
+		"Brokers": namesOf(brokers), "Messages": sizes[name].Messages, "Bytes": sizes[name].Bytes, "Groups": v.groupTable("", summariesOf(groups)),
+	})
+}
+
+func (v *visit) askDeleteGroup() {
+	name := v.required("name")
+	v.fail(cmp.Or(v.may(remoting.ReqDeleteSubscriptionGroup, &remoting.DeleteGroupRequest{GroupName: name}, nil), v.mayDeleteTopic(metadata.DLQTopic(name))))
+	if metadata.IsBuiltInGroup(name) {
+		v.fail(invalidf("%s is a system group and cannot be deleted.", name))
+	}
+	brokers := v.brokersOfGroup(name)
+	if !v.OK() {
+		v.refuse(nil)
+		return
+	}
+	progress, progressErr := v.admin.Progress(v.ctx(), name, "")
+	online, onlineErr := v.admin.Consumers(v.ctx(), name)
+	dead, deadErr := v.admin.Queues(v.ctx(), metadata.DLQTopic(name))
+	if errors.Is(deadErr, admin.ErrNotFound) {
+		deadErr = nil
+	}
+	if err := cmp.Or(progressErr, onlineErr, deadErr); err != nil {
+		v.refuse(err)
+		return
+	}
+	retries := slices.DeleteFunc(slices.Clone(progress.Queues), func(q admin.QueueProgress) bool { return !strings.HasPrefix(q.Topic, message.RetryPrefix) })
+	c := deletion(name, brokers, func(v *visit, cluster []admin.Broker) error {
+		if err := admin.OnMasters(cluster, func(b admin.Broker) error { return v.admin.DeleteGroupAt(v.ctx(), b.Addr, name, true) }); err != nil {
+			return err
+		}
+		return v.admin.DeleteGroupTopics(v.ctx(), cluster, name)
+	})
+	c.Question, c.Back, c.cancel = phrase.Of("Delete the group %s?", name), "groups", "group?name="+url.QueryEscape(name)
+	v.ask("ask delete group", "groups", c, data{
+		"Brokers": namesOf(brokers), "Lag": progress.Lag, "Retries": total(retries, func(q admin.QueueProgress) int64 { return q.Lag }),
+		"DeadLetters": contentsOf(dead).Messages, "Clients": len(online.Connections),
+	})
+}
+
+// brokersOfGroup returns the masters that have a group, unless the visit has failed.
+func (v *visit) brokersOfGroup(name string) (brokers []admin.Broker) {
+	if !v.OK() {
+		return nil
+	}
+	all, listErr := v.admin.Brokers(v.ctx())
+	present, err := groupKind.readAll(v, admin.Leaders(all), name)
+	v.fail(cmp.Or(listErr, err))
+	for _, p := range present {
+		if p.exists {
+			brokers = append(brokers, p.broker)
+		}
+	}
+	if v.OK() && len(brokers) == 0 {
+		v.fail(admin.NotFoundf("no broker has %q", name))
+	}
+	if v.OK() {
+		_, err = v.clustersOf(brokers)
+		v.fail(err)
+	}
+	return brokers
+}

@@ -1,0 +1,123 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+	"unique"
+
+	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/admin/phrase"
+)
+
+// memberPatience is how long a group's page waits for the members to name their queues.
+const memberPatience = 2 * time.Second
+
+type subscriptionRow struct {
+	Topic  string `json:"topic"`
+	Filter string `json:"filter"`
+	lag
+}
+
+type groupQueueRow struct {
+	admin.QueueRef
+	Holders        []string `json:"holders"`
+	Presumed       bool     `json:"holderPresumed"`
+	ConsumerOffset int64    `json:"consumerOffset"`
+	BrokerOffset   int64    `json:"brokerOffset"`
+	lag
+}
+
+// A memberRow is a consumer with the queues that it holds.
+type memberRow struct {
+	clientRow
+	Responds bool `json:"responds"`
+	Queues   int  `json:"queues"`
+	lag
+}
+
+func (v *visit) group() {
+	name := v.required("name")
+	if !v.OK() {
+		v.refuse(nil)
+		return
+	}
+	progress, progressErr := v.admin.Progress(v.ctx(), name, "")
+	online, onlineErr := v.admin.Consumers(v.ctx(), name)
+	if !v.need(progressErr) || !v.need(onlineErr) {
+		v.refuse(nil)
+		return
+	}
+	var topics []subscriptionRow
+	for _, p := range progress.ByTopic() {
+		topic := p.Queues[0].Topic
+		topics = append(topics, subscriptionRow{topic, online.SubscriptionTable[topic].SubString, lagOf(p)})
+	}
+	ctx, cancel := context.WithTimeout(v.ctx(), v.c.memberPatience)
+	defer cancel()
+	held := v.admin.Holdings(ctx, online, progress.Queues)
+	queues, members := holdingRows(progress, online, held)
+	var settings []settingsCard
+	if v.mayList() {
+		brokers, err := v.admin.Brokers(v.ctx())
+		v.note(err)
+		settings = groupKind.cards(v, admin.Leaders(brokers), name)
+	}
+	key := unique.Make(name)
+	v.render("group", "groups", phrase.Verbatim(name), data{
+		"Name": name, "Lag": progress.Lag, "LagBytes": v.lagBytes(progress), "OldestWaitsMs": progress.Age.Milliseconds(), "DeliveredPerSecond": progress.TPS,
+		"Topics": tableOf(v, "topics", topics), "Clients": tableOf(v, "clients", members), "Queues": tableOf(v, "", queues), "Settings": settings,
+		"QueuesShared": held.Shared, "HoldersComplete": held.Complete,
+		"unused": len(queues) == 0 && len(members) == 0 && cmp.Or(progressErr, onlineErr) == nil,
+		"History": v.charts(
+			figure{phrase.Of("Lag in messages"), func(s sample) float64 { return s.group(key).lag }},
+			figure{phrase.Of("Delivered per second"), func(s sample) float64 { return s.group(key).out }},
+		),
+	})
+}
+
+// holdingRows returns the queues with their holders, and the members with the lag of their queues.
+func holdingRows(p admin.Progress, online admin.Consumers, held admin.Holdings) (queues []groupQueueRow, members []memberRow) {
+	index := make(map[string]int)
+	for i, c := range consumerRows(online) {
+		index[c.ID] = i
+		members = append(members, memberRow{clientRow: c, Responds: !slices.Contains(held.Silent, c.ID)})
+	}
+	for _, q := range p.Queues {
+		row := groupQueueRow{QueueRef: q.QueueRef, Holders: []string{}, ConsumerOffset: q.ConsumerOffset, BrokerOffset: q.BrokerOffset, lag: lag{q.Lag, q.Age.Milliseconds()}}
+		for _, h := range held.Holders[q.MessageQueue()] {
+			row.Holders, row.Presumed = append(row.Holders, h.ClientID), h.Presumed
+			m := &members[index[h.ClientID]]
+			m.Queues, m.Lag, m.Age = m.Queues+1, m.Lag+row.Lag, max(m.Age, row.Age)
+		}
+		queues = append(queues, row)
+	}
+	return queues, members
+}
+
+// lagBytes estimates the size of the messages that wait for a group. It returns -1 if that is unknown.
+func (v *visit) lagBytes(p admin.Progress) (bytes int64) {
+	var topics []admin.Topic
+	lags := make(map[string]int64)
+	for _, part := range p.ByTopic() {
+		if part.Lag == 0 {
+			continue
+		}
+		t := admin.Topic{Name: part.Queues[0].Topic}
+		for _, q := range part.Queues {
+			t.Brokers = append(t.Brokers, admin.Broker{Name: q.BrokerName, Addr: q.Addr})
+		}
+		t.Brokers = slices.Compact(t.Brokers)
+		topics, lags[t.Name] = append(topics, t), part.Lag
+	}
+	sizes, _ := v.admin.TopicSummaries(v.ctx(), topics) // the page has reported a broker that fails
+	for topic, lag := range lags {
+		size := sizes[topic]
+		if size.Messages == 0 || size.Bytes < 0 {
+			return -1
+		}
+		bytes += int64(float64(size.Bytes) * float64(lag) / float64(size.Messages))
+	}
+	return bytes
+}
