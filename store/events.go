@@ -32,6 +32,9 @@ type Events struct {
 	Removed func(Removal)
 	// Recovered: opening has finished.
 	Recovered func(Recovery)
+	// DerivingTimers: the timers are being derived from the commit log, and done
+	// of total bytes have been read. It is called often.
+	DerivingTimers func(done, total int64)
 	// Damage: a read or a scrub (Options.ScrubRate) met bytes that violate the
 	// format or cannot be read. A read returns an error or skips them.
 	Damage func(err error)

@@ -56,6 +56,8 @@ type Env struct {
 	// Scheduled, unless nil, is called for each timer that was stored since New, with the ms from
 	// its birth to its time.
 	Scheduled func(topic string, delay int64)
+	// Deriving is told how many bytes a rebuild has read. It may be nil.
+	Deriving func(done, total int64)
 
 	started int64
 }

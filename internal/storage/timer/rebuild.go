@@ -46,7 +46,19 @@ func (s *schedule) rebuild(ctx context.Context) error {
 	}
 	c := rebuildCounts{now: s.env.Now(), duplicates: make(map[digest]duplicates), expired: b.QueueFirst > 0}
 	c.oldest, c.logTime = c.now, c.now
-	if _, err := s.env.Log.Scan(ctx, from, b.Dispatched, c.count); err != nil {
+	// Both passes go through the same part of the log.
+	span, records := int64(b.Dispatched-from), 0
+	progress := func(pass int64, at message.PhysicalOffset) {
+		if records%batchSize == 0 && s.env.Deriving != nil {
+			s.env.Deriving(pass*span+int64(at-from), 2*span)
+		}
+		records++
+	}
+	_, err = s.env.Log.Scan(ctx, from, b.Dispatched, func(v *message.View) bool {
+		progress(0, v.PhysicalOffset)
+		return c.count(v)
+	})
+	if err != nil {
 		return err
 	}
 	if err := invalidateFiles(s.env.FS, s.env.Dir); err != nil {
@@ -62,6 +74,7 @@ func (s *schedule) rebuild(ctx context.Context) error {
 	for more := true; more && err == nil; {
 		if err = ctx.Err(); err == nil {
 			more, err = s.readQueue(ctx, b.Dispatched, func(r *record) {
+				progress(1, r.at)
 				if c.pending(r) {
 					s.addNew(r)
 				}

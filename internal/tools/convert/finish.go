@@ -53,6 +53,9 @@ func (c *conversion) buildTimerWheel(ctx context.Context, dir string) error {
 	o := c.newStoreOptions()
 	o.Timers, o.NoDelay, o.NoDelivery = true, false, false
 	o.Follower = true // it schedules timers, but delivers none
+	o.Events.DerivingTimers = func(done, total int64) {
+		c.store.Progress(store.Progress{Step: "building the timer wheel", Done: done, Total: total, Unit: "bytes"})
+	}
 	l := lister{fs: c.fs}
 	files := logwalk.List([]string{filepath.Join(c.dir, timer.LogDir)}, l.list, nil)
 	if l.err != nil {
@@ -60,7 +63,6 @@ func (c *conversion) buildTimerWheel(ctx context.Context, dir string) error {
 	}
 	o.TimerLogFileSize = cmp.Or(o.TimerLogFileSize, logwalk.FileSize(1, files))
 	return withStore(ctx, dir, o, func(s *store.Store) error {
-		c.store.Progress(store.Progress{Step: "building the timer wheel", Total: c.report.Bytes, Unit: "bytes"})
 		// Listing waits until the wheel is built, which closing does only for a limited time.
 		// No timer is for this topic, so none is read again.
 		return s.PendingTimers(ctx, message.TimerTopic, func(*message.Ext) error { return nil })

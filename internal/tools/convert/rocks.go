@@ -159,7 +159,13 @@ func (r *rocks) scan(ctx context.Context, database, family string, fn func(key, 
 	if db == nil {
 		return nil
 	}
+	const progressKeys = 4096
+	progress := store.Progress{Step: fmt.Sprintf("reading %s (%s)", database, family), Unit: "keys"}
 	return db.Scan(ctx, family, func(key, value []byte) error {
+		if progress.Done%progressKeys == 0 {
+			r.store.Progress(progress)
+		}
+		progress.Done++
 		if err := fn(key, value); err != nil {
 			return fmt.Errorf("%s, column family %s, key %.200q: %w", db.Dir(), family, key, err)
 		}

@@ -203,6 +203,20 @@ func TestRocksReceiptHandlesStayValid(t *testing.T) {
 	}
 }
 
+// Each of these steps can take minutes.
+func TestEveryLongStepHasProgress(t *testing.T) {
+	r := newRocksRig(t, rocksEngineStore)
+	o, steps := testOptions(r.fs, "/old"), map[string]bool{}
+	o.Store.Progress = func(p store.Progress) { steps[p.Step] = true }
+	_, err := Convert(t.Context(), o)
+	must(t, err)
+	for _, want := range []string{"reading consumequeue (default)", "reading kvStore (popState)", "converting the log", "building the timer wheel"} {
+		if !steps[want] {
+			t.Errorf("no %q in %v", want, steps)
+		}
+	}
+}
+
 func TestRocksStates(t *testing.T) {
 	const timers, trans = 1, 2 // ids of column families
 	number := func(n int64) string { return string(bigEndian(n)) }
