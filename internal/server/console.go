@@ -40,21 +40,33 @@ func (p *Process) startConsole() error {
 		o.Logger.Info("the HTTP port has no console: it needs a loopback address, access control, or consoleUser and consolePassword", "addr", p.http.addr)
 		return nil
 	}
-	dialer := consoleDialer{o.Connections, s}
 	opts := console.Options{
-		Client: client.Options{Credentials: o.Credentials, Dial: dialer.dial, Timeout: consoleTimeout},
-		Users:  p.http.users(o), ReadOnly: o.HTTP.ReadOnly, TraceTopic: metadata.TraceTopic, Version: o.Version, Logger: o.Logger, Memory: o.Memory,
+		Client: p.ownClient(), Doctor: p.doctor.Load(),
+		Users: p.http.users(o), ReadOnly: o.HTTP.ReadOnly, TraceTopic: metadata.TraceTopic, Version: o.Version, Logger: o.Logger, Memory: o.Memory,
 	}
 	opts.Host, _, _ = net.SplitHostPort(o.HTTP.Listen) // the port listens on it
-	if n := s.NameServer; n != nil {
-		opts.Client.NameServers = []string{locally(n.Addr()).String()}
-	}
-	if b := s.Broker; b != nil {
-		opts.Client.CurrentNameServers, opts.TraceTopic = b.NameServers, o.Broker.Config.TraceTopicName
+	if s.Broker != nil {
+		opts.TraceTopic = o.Broker.Config.TraceTopicName
 	}
 	c, err := console.New(opts)
 	p.http.console.Store(c)
+	if opts.Doctor != nil {
+		opts.Doctor.Start()
+	}
 	return err
+}
+
+// ownClient says how the process reaches its cluster, with its own credentials.
+func (p *Process) ownClient() client.Options {
+	s := p.Servers()
+	opts := client.Options{Credentials: p.opts.Credentials, Dial: consoleDialer{p.opts.Connections, s}.dial, Timeout: consoleTimeout}
+	if n := s.NameServer; n != nil {
+		opts.NameServers = []string{locally(n.Addr()).String()}
+	}
+	if b := s.Broker; b != nil {
+		opts.CurrentNameServers = b.NameServers
+	}
+	return opts
 }
 
 // pages serves the console while there is one, and otherwise hands over to without.

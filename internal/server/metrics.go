@@ -44,6 +44,9 @@ func (c serverCollector) Collect(out chan<- prometheus.Metric) {
 		}
 	}
 	collectBudget(c.p.opts.Memory.Stats(), out)
+	if w := c.p.doctor.Load(); w != nil {
+		collectFindings(w, out)
+	}
 	s := c.p.Servers()
 	if s.Broker != nil {
 		s.Broker.Collector().Collect(out)

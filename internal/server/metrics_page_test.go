@@ -21,6 +21,7 @@ import (
 	"github.com/prometheus/common/model"
 
 	"github.com/gantrymq/gantry/internal/access"
+	"github.com/gantrymq/gantry/internal/admin/doctor"
 	"github.com/gantrymq/gantry/internal/api/proxy"
 	"github.com/gantrymq/gantry/internal/base/certs"
 	"github.com/gantrymq/gantry/internal/base/certs/certstest"
@@ -63,6 +64,8 @@ var metricSections = []struct{ title, pattern, intro string }{
 			"The proxy exports ~rocketmq_proxy_up~, and its own clients and calls, with ~node_type~ ~proxy~ and its host name as ~node_id~."},
 	{"Replication", `^gantry_(replica|controller)_`,
 		"A master forgets a retired slave after ~cleanBrokerMetadata~ or, without a controller, at its next start."},
+	{"Findings", `^gantry_doctor_`,
+		"A broker or name server [examines the whole cluster](../operating/doctor.md#in-the-background) from the first scrape on, so all export about the same."},
 	{"Name server", `^gantry_namesrv_`, ""},
 	{"Memory", `^gantry_memory_`, "See [the budget](../operating/memory.md#the-budget)."},
 	{"Access control and TLS", `^gantry_(access|tls)_`, "These exist where access control is on, or a certificate is given."},
@@ -84,6 +87,10 @@ const metricsPageTail = `
 func TestMetricsPage(t *testing.T) {
 	t.Parallel()
 	p, missing := startBusyProcess(t), declaredMetrics(t)
+	quick := p.newDoctor(doctor.Options{Window: time.Millisecond})
+	p.doctor.Swap(quick).Close()
+	_, err := quick.Examine(t.Context())
+	must(t, err)
 	// The broker ends transactions and schedules timers after its response, so their metrics come a little later.
 	var families map[string]*dto.MetricFamily
 	for deadline := time.Now().Add(time.Minute); len(missing) > 0; {

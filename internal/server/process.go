@@ -18,6 +18,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/gantrymq/gantry/internal/admin/doctor"
 	"github.com/gantrymq/gantry/internal/messaging/stats/exporter"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/store"
@@ -49,7 +50,8 @@ type Process struct {
 	http    *httpServer             // nil: no HTTP port
 	users   *userCopier             // nil unless a proxy has the users of the brokers
 	metrics *exporter.Source
-	pusher  *exporter.Pusher // nil: metrics are not pushed
+	doctor  atomic.Pointer[doctor.Watch] // nil until the servers run, and without a cluster
+	pusher  *exporter.Pusher             // nil: metrics are not pushed
 
 	stopWatching context.CancelFunc
 	watching     sync.WaitGroup
@@ -102,6 +104,7 @@ func (p *Process) Start(ctx context.Context) (err error) {
 		}
 		p.servers.Store(&s)
 	}
+	p.doctor.Store(p.newDoctor(doctor.Options{}))
 	if err := p.startConsole(); err != nil {
 		return err
 	}
@@ -155,6 +158,9 @@ func (p *Process) Shutdown(ctx context.Context) error {
 	p.phase.Store(int32(stopping))
 	p.stopWatching()
 	defer p.watching.Wait()
+	if w := p.doctor.Load(); w != nil { // it would take the shutdown for a finding
+		w.Close()
+	}
 	if p.pusher != nil { // the last export needs the servers
 		p.pusher.Close()
 		p.pusher = nil

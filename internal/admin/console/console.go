@@ -3,7 +3,7 @@
 //
 // Each request gets a client of its own that signs as the visitor, so the console can
 // do what the visitor could do with mqadmin, on Java's brokers too. Only the history
-// for the charts is read with the server's own credentials.
+// for the charts and the findings are read with the server's own credentials.
 //
 // All pages lie directly below the root and link to each other relatively, so a
 // reverse proxy may put them under a prefix.
@@ -38,6 +38,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/admin/doctor"
 	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/client"
@@ -58,8 +59,9 @@ type Options struct {
 	ReadOnly   bool
 	TraceTopic string
 	Version    string
-	Memory     *base.Budget // of the process; nil: visits are not bounded
-	Logger     *slog.Logger // receives a line for each change
+	Memory     *base.Budget  // of the process; nil: visits are not bounded
+	Doctor     *doctor.Watch // whose findings the pages show; may be nil
+	Logger     *slog.Logger  // receives a line for each change
 }
 
 // A Console is the handler of the pages.
@@ -120,6 +122,7 @@ func (c *Console) routes() http.Handler {
 		"GET /message":      (*visit).message,
 		"GET /body":         (*visit).body,
 		"GET /dead-letters": (*visit).deadLetters,
+		"GET /findings":     (*visit).findings,
 		"GET /export":       (*visit).export,
 		"GET /brokers":      (*visit).brokers,
 		"GET /broker":       (*visit).broker,

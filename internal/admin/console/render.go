@@ -55,6 +55,7 @@ var sections = []section{
 // section is the link of the page's entry in the navigation.
 func (v *visit) render(name, section string, title phrase.Phrase, d data) {
 	status := cmp.Or(v.status, http.StatusOK)
+	v.addFindings(name, title.String(), d)
 	if wantsJSON(v.r) {
 		writeJSON(v.w, status, v.Problems, d)
 		return

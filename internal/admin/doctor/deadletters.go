@@ -9,6 +9,9 @@ import (
 // DeadLettersGrow is a group that has lately given up messages.
 const DeadLettersGrow Cause = "dead-letters-grow"
 
+// manyDeadLetters is the number within recent that is more than an odd message.
+const manyDeadLetters = 10
+
 func deadLettersGrow(e *exam) {
 	e.failed(each(e, e.groups, func(g *group) error {
 		queues := e.queuesOf(metadata.DLQTopic(g.name))
@@ -21,8 +24,12 @@ func deadLettersGrow(e *exam) {
 			stored += q.MaxOffset - q.MinOffset
 		}
 		last := slices.MaxFunc(queues, byLastMessage)
+		severity := Warning
+		if n >= manyDeadLetters {
+			severity = Critical
+		}
 		e.add(Finding{
-			Severity: Critical, Group: g.name,
+			Severity: severity, Group: g.name, others: g.allTopics(),
 			Summary: textf("The dead letters of group %s grow.", g.name),
 			Evidence: []Text{
 				textf("New in the last %s: %d, the last %s ago. Stored: %d.", span(recent), n, span(e.since(last.LastTimestamp)), stored),

@@ -31,7 +31,8 @@ func filterMatchesNothing(e *exam) {
 	groups := make(map[selection][]*group)
 	for _, g := range only(e.groups, func(g *group) bool { return !g.explained && !g.lite }) {
 		for _, topic := range g.topics() {
-			if sub := g.subscriptions[topic]; filterOf(sub) != "*" {
+			receives := g.tps > 0 && len(g.topics()) == 1
+			if sub := g.subscriptions[topic]; filterOf(sub) != "*" && !receives {
 				s := selection{topic, client.Expression{Type: sub.ExpressionType, Text: filterOf(sub)}}
 				groups[s] = append(groups[s], g)
 			}
@@ -47,12 +48,16 @@ func (e *exam) judgeFilter(s selection, groups []*group) error {
 		return q.MaxOffset > q.MinOffset && q.QueueID < t.ReadQueueNums && t.Perm&remoting.PermRead != 0
 	})
 	var stored, tried int64
-	for _, q := range queues {
-		stored += q.MaxOffset - q.MinOffset
-		q.MinOffset = max(q.MinOffset, q.MaxOffset-max(filterReach/int64(len(queues)), 1))
-		tried += q.MaxOffset - q.MinOffset
-		for _, err := range e.admin.Read(e.ctx, q, admin.Filter{Expression: s.filter}) {
-			return err // a message matches
+	// Most filters match one of the last few messages, which are still in memory.
+	for _, reach := range []int64{sampledTags, filterReach / int64(max(len(queues), 1))} {
+		stored, tried = 0, 0
+		for _, q := range queues {
+			stored += q.MaxOffset - q.MinOffset
+			q.MinOffset = max(q.MinOffset, q.MaxOffset-max(reach, 1))
+			tried += q.MaxOffset - q.MinOffset
+			for _, err := range e.admin.Read(e.ctx, q, admin.Filter{Expression: s.filter}) {
+				return err // a message matches
+			}
 		}
 	}
 	if tried < minFiltered {

@@ -33,14 +33,16 @@ func missingTopic(e *exam) {
 			return err // the topic is new, or on a broker that did not respond
 		}
 		evidence := []Text{textf("The name server has no route for it.")}
+		var similar string
 		if slices.Contains(missing[:min(len(missing), maxGuesses)], topic) {
-			if similar := spelling.Closest(topic, names); similar != "" {
-				evidence = append(evidence, textf("There is a topic %s.", similar))
-			}
+			similar = spelling.Closest(topic, names)
+		}
+		if similar != "" {
+			evidence = append(evidence, textf("There is a topic %s.", similar))
 		}
 		for _, g := range groups[topic] {
 			e.add(Finding{
-				Severity: Warning, Group: g.name, Topic: topic, Evidence: evidence,
+				Severity: Warning, Group: g.name, Topic: topic, Evidence: evidence, others: []string{similar},
 				Summary:  textf("Group %s subscribes to %s, which does not exist.", g.name, topic),
 				Harm:     textf("The group gets nothing from this subscription."),
 				Remedy:   textf("Correct the name or the namespace in the application, or create the topic."),

@@ -40,6 +40,13 @@ type Finding struct {
 	Commands []string `json:"commands"`
 	// Due is when the harm is expected to begin, in ms since 1970; 0: no such time is known.
 	Due int64 `json:"dueTimestamp,omitempty"`
+
+	others []string // topics besides Topic of which it tells
+}
+
+// Reveals returns the topics whose names, messages or state the finding tells of.
+func (f Finding) Reveals() []string {
+	return only(append([]string{f.Topic}, f.others...), func(topic string) bool { return topic != "" })
 }
 
 // Unchecked says why some causes could not be ruled out.

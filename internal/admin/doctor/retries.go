@@ -30,7 +30,7 @@ func retriesGrow(e *exam) {
 		}
 		last := slices.MaxFunc(queues, byLastMessage)
 		e.add(Finding{
-			Severity: Warning, Group: g.name,
+			Severity: Warning, Group: g.name, others: g.topics(),
 			Summary: textf("The retries of group %s grow.", g.name),
 			Evidence: []Text{
 				textf("In the last %s it got %d retries, and its topics got %d new messages.", span(recent), retries, fresh),

@@ -95,7 +95,7 @@ func subscriptionsDiffer(e *exam) {
 		for _, topic := range topics {
 			f.Commands = append(f.Commands, e.command("resetOffsetByTime", "-g", g.name, "-t", topic, "-s", g.secondStart(), "--dry-run"))
 		}
-		g.explained = true
+		g.explained, f.others = true, topics
 		e.add(f)
 	}
 }

@@ -59,7 +59,7 @@ func (e *exam) judgeGivenUp(s *server) error {
 	group, _ := last.Properties.Get(message.PropProducerGroup)
 	topic, _ := last.Properties.Get(message.PropRealTopic)
 	e.add(Finding{
-		Severity: Critical, Broker: s.Name,
+		Severity: Critical, Broker: s.Name, others: []string{topic},
 		Summary: textf("Broker %s has given up transactions that nobody answered for.", s.Name),
 		Evidence: []Text{
 			textf("Given up in the last %s: %d.", span(recent), n),
