@@ -21,7 +21,12 @@ type Broker struct {
 
 // Brokers returns all masters and slaves, ordered by cluster, name and id.
 func (a *Admin) Brokers(ctx context.Context) ([]Broker, error) {
-	info, err := Ask[remoting.ClusterInfo](ctx, a, AnyNameServer, remoting.ReqGetBrokerClusterInfo, nil)
+	return a.BrokersAt(ctx, AnyNameServer)
+}
+
+// BrokersAt is Brokers for one name server.
+func (a *Admin) BrokersAt(ctx context.Context, addr string) ([]Broker, error) {
+	info, err := Ask[remoting.ClusterInfo](ctx, a, addr, remoting.ReqGetBrokerClusterInfo, nil)
 	return brokersOf(a.inScope(slices.Collect(maps.Values(info.BrokerAddrTable)))), err
 }
 

@@ -22,7 +22,7 @@ const urgentExpiry = 3 * 24 * time.Hour
 func certificateExpires(e *exam) {
 	atOnce(e.servers, func(s *server) {
 		r := s.runtime[1]
-		if _, isGantry := r[remark.OpenPorts]; !isGantry && (r != nil || e.admin.UsesTLS() && s.silence != nil) {
+		if !s.isGantry() && (r != nil || e.admin.UsesTLS() && s.silence != nil) {
 			e.judgeHandshake(s.Name, s.Addr)
 		}
 		for _, key := range slices.Sorted(maps.Keys(r)) {

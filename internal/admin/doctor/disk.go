@@ -33,6 +33,9 @@ func diskFills(e *exam) {
 			continue
 		}
 		deletes, refuses := s.number("diskSpaceCleanForciblyRatio", 85), s.number("diskSpaceWarningLevelRatio", 90)
+		if !s.isGantry() { // Java's brokers keep both within bounds
+			deletes, refuses = min(max(deletes, 30), 85), min(max(refuses, 35), 90)
+		}
 		f := Finding{
 			Severity: Critical, Broker: s.Name,
 			Evidence: []Text{textf("The disk of %s has %s, and %.0f %% are used. Messages are kept for %s.", s.Addr, size(total), 100*ratio, span(s.retention()))},

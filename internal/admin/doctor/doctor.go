@@ -107,9 +107,10 @@ type exam struct {
 	admin *admin.Admin
 	cause Cause // of the diagnosis that runs
 
-	servers []*server // ordered as admin.Brokers
-	leaders []*server // one of each name, whose tables were read
-	groups  []*group  // ordered by name
+	listed  map[string][]admin.Broker // by each name server that has responded
+	servers []*server                 // ordered as admin.Brokers
+	leaders []*server                 // one of each name, whose tables were read
+	groups  []*group                  // ordered by name
 	flights flights
 
 	mu     sync.Mutex
@@ -124,15 +125,15 @@ func Examine(ctx context.Context, a *admin.Admin, opts Options) (Report, error) 
 	if opts.now == nil {
 		opts.now = time.Now
 	}
-	brokers, err := a.Brokers(ctx)
+	e := &exam{Options: opts, ctx: ctx, admin: a, silent: make(map[string]error)}
+	began := time.Now()
+	brokers, err := e.lookAtNameServers()
 	if err != nil {
 		return Report{}, err
 	}
 	if len(brokers) == 0 {
 		return Report{}, errors.New("no broker is registered with the name server; start one, or check its namesrvAddr")
 	}
-	e := &exam{Options: opts, ctx: ctx, admin: a, silent: make(map[string]error)}
-	began := time.Now()
 	e.lookAtBrokers(brokers)
 	e.lookAtGroups()
 	e.awaitSecondLook()

@@ -14,6 +14,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
+	"github.com/gantrymq/gantry/internal/rpc/remark"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -55,6 +56,9 @@ func (s *server) number(setting string, otherwise float64) float64 {
 // retention is how long the broker keeps messages.
 func (s *server) retention() time.Duration { return after(3600 * s.number("fileReservedTime", 72)) }
 
+// isGantry reports whether the broker has added Gantry's own entries to its statistics.
+func (s *server) isGantry() bool { return s.runtime[1][remark.ReplicationStopped] != "" }
+
 // isImpostor reports whether another broker has responded at the address of s.
 func (s *server) isImpostor() bool {
 	return s.config["brokerName"] != "" && s.config["brokerName"] != s.Name
@@ -64,6 +68,28 @@ func (s *server) isImpostor() bool {
 func (s *server) isUserTopic(name string) bool {
 	return !metadata.IsSystemTopic(name) && name != s.Name && name != s.Cluster && name != s.Cluster+"_REPLY_TOPIC" &&
 		!strings.HasPrefix(name, message.RetryPrefix) && !strings.HasPrefix(name, message.DLQPrefix)
+}
+
+// lookAtNameServers returns the brokers that any name server lists, ordered as admin.Brokers.
+func (e *exam) lookAtNameServers() ([]admin.Broker, error) {
+	e.listed = make(map[string][]admin.Broker)
+	all, err := admin.Gather(e.admin.NameServers(), func(addr string) ([]admin.Broker, error) {
+		brokers, err := e.admin.BrokersAt(e.ctx, addr)
+		if err == nil {
+			e.mu.Lock()
+			defer e.mu.Unlock()
+			e.listed[addr] = brokers
+		}
+		return brokers, err
+	})
+	if admin.Failed(err) {
+		return nil, err
+	}
+	e.failed(err, "", NameServersDiffer)
+	slices.SortStableFunc(all, func(a, b admin.Broker) int {
+		return cmp.Or(cmp.Compare(a.Cluster, b.Cluster), cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
+	})
+	return slices.CompactFunc(all, func(a, b admin.Broker) bool { return a.Name == b.Name && a.ID == b.ID }), nil
 }
 
 func (e *exam) lookAtBrokers(brokers []admin.Broker) {

@@ -1,13 +1,12 @@
 package doctor
 
 import (
+	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
-	"github.com/gantrymq/gantry/remoting"
 )
 
 // NameServersDiffer is a broker that has registered with only some of the name servers.
@@ -16,46 +15,18 @@ const NameServersDiffer Cause = "name-servers-differ"
 // nameServersDiffer does not report a broker that has the name server in its settings. It registers
 // every 30 s, so a name server that has just started lacks it for a while.
 func nameServersDiffer(e *exam) {
-	addrs := e.admin.NameServers()
-	if len(addrs) < 2 {
-		return
-	}
-	var mu sync.Mutex
-	tables := make(map[string]map[string]remoting.BrokerData)
-	_, err := admin.Gather(addrs, func(addr string) ([]struct{}, error) {
-		info, err := admin.Ask[remoting.ClusterInfo](e.ctx, e.admin, addr, remoting.ReqGetBrokerClusterInfo, nil)
-		if err == nil {
-			mu.Lock()
-			defer mu.Unlock()
-			tables[addr] = info.BrokerAddrTable
-		}
-		return nil, err
-	})
-	e.failed(err, "", NameServersDiffer)
-	masters := make(map[string]string)
-	for _, table := range tables {
-		for name, set := range table {
-			if addr := set.BrokerAddrs[0]; addr != "" {
-				masters[name] = addr
-			}
-		}
-	}
-	for name, master := range masters {
-		lacking := only(addrs, func(addr string) bool {
-			table, answered := tables[addr]
-			return answered && table[name].BrokerName == ""
+	for _, s := range only(e.leaders, func(s *server) bool { return s.config != nil }) {
+		lacking := only(slices.Sorted(maps.Keys(e.listed)), func(addr string) bool {
+			return !slices.ContainsFunc(e.listed[addr], func(b admin.Broker) bool { return b.Name == s.Name })
 		})
 		if len(lacking) > 0 {
-			e.judgeRegistration(name, master, lacking)
+			e.judgeRegistration(s, lacking)
 		}
 	}
 }
 
-func (e *exam) judgeRegistration(name, addr string, lacking []string) {
-	config, err := e.admin.Config(e.ctx, addr, remoting.ReqGetBrokerConfig)
-	if e.failed(err, name, NameServersDiffer) {
-		return
-	}
+func (e *exam) judgeRegistration(s *server, lacking []string) {
+	name, addr, config := s.Name, s.Addr, s.config
 	has := strings.FieldsFunc(config["namesrvAddr"], func(r rune) bool { return r == ';' })
 	missing := only(lacking, func(ns string) bool {
 		given, _, _ := strings.Cut(ns, "/") // one address of a DNS name

@@ -13,9 +13,9 @@ const OpenPorts Cause = "open-ports"
 
 func openPorts(e *exam) {
 	for _, s := range e.described() {
-		ports, isGantry := s.runtime[1][remark.OpenPorts]
+		ports := s.runtime[1][remark.OpenPorts]
 		evidence := textf("It listens on %s, with neither authenticationEnabled nor aclEnable, and requires no client certificate.", strings.ReplaceAll(ports, " ", ", "))
-		if host := cmp.Or(s.config["bindAddress"], "0.0.0.0"); !isGantry && !isLoopback(host) && !s.enabled("aclEnable") && !s.enabled("authenticationEnabled") {
+		if host := cmp.Or(s.config["bindAddress"], "0.0.0.0"); !s.isGantry() && !isLoopback(host) && !s.enabled("aclEnable") && !s.enabled("authenticationEnabled") {
 			ports = net.JoinHostPort(host, s.config["listenPort"])
 			evidence = textf("It listens on %s, with neither authenticationEnabled nor aclEnable. It does not tell whether it requires client certificates.", ports)
 		}
