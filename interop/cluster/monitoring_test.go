@@ -44,7 +44,9 @@ func TestMonitoring(t *testing.T) {
 	command("send", "Orders", "--body", "first")
 	command("receive", "Orders", "--group", "billing", "--from-earliest", "-n", "1")
 	for _, metric := range regexp.MustCompile(`(gantry|rocketmq)_\w+`).FindAllString(rules, -1) {
-		prom.await(t, metric)
+		if metric != "gantry_doctor_finding_info" { // it needs a finding
+			prom.await(t, metric)
+		}
 	}
 	prom.await(t, `absent(ALERTS)`)
 
@@ -57,6 +59,10 @@ func TestMonitoring(t *testing.T) {
 	for _, panel := range dashboard.Panels {
 		prom.await(t, strings.NewReplacer("$instance", ".*", "$__rate_interval", "1m").Replace(panel.Targets[0].Expr))
 	}
+
+	command("admin", "updateTopic", "-c", defaultCluster, "-t", "Closed", "-p", "2")
+	command("send", "Closed", "--body", "unread")
+	prom.await(t, `ALERTS{alertname="GantryDoctorFinding",cause="unreadable-queues",topic="Closed"}`)
 
 	for range 40 { // some reach the queue for which the group has an offset
 		command("send", "Orders", "--body", "later")

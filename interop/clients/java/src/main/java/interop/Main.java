@@ -31,6 +31,7 @@ public final class Main {
         Special.register(ALL);
         Backlog.register(ALL);
         Light.register(ALL);
+        Doctor.register(ALL);
     }
 
     public static void main(String[] args) throws Exception {
