@@ -9,6 +9,7 @@ import (
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/doctor"
 	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -52,9 +53,20 @@ func TestFindingsAreOnThePagesThatTheyConcern(t *testing.T) {
 		}
 	}
 	r.get("topic?name=Mine").want(200, "!Findings")
+	r.get("broker?addr="+r.pair.Addr).want(200, "!Findings")
 	r.get("findings").want(200, "Not checked", "do not describe themselves")
 	r.get("group?name=billing&format=json").want(200, `"cause":"shared-client-id"`, `"total":3`, twins)
 	r.get("findings?lang=zh").want(200, "消费者组 billing 的死信在增加", "!Evidence")
+
+	for range 200 {
+		must(r.admin.SendTo(t.Context(), &message.Message{Topic: "Mine", Body: []byte("x")}, "broker-a", 0))
+	}
+	r.call(remoting.ReqUpdateAndCreateTopic, &remoting.CreateTopicRequest{
+		Topic: "Mine", ReadQueueNums: 2, WriteQueueNums: 2, Perm: remoting.PermRead | remoting.PermWrite, TopicFilterType: remoting.FilterTypeSingle,
+	}, nil)
+	r.logEnd()
+	examine()
+	r.get("broker?addr="+r.pair.Addr).want(200, "Queue 0 of Mine on broker-a gets 100 %", "!"+twins)
 }
 
 func TestFindingsFollowTheUsersRights(t *testing.T) {

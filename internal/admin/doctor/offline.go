@@ -8,13 +8,10 @@ import (
 // GroupOffline is a group without members for which messages wait.
 const GroupOffline Cause = "group-offline"
 
-// receiveGroup is the group of "gantry receive" without --group, which nobody expects to return.
-const receiveGroup = "gantry_receive"
-
 // groupOffline also asks that nothing is delivered, because some consumers pull or pop without heartbeats.
 func groupOffline(e *exam) {
 	e.unexplained(func(g *group, q *queue) bool {
-		return len(g.members)+len(g.before.members) == 0 && g.tps == 0 && g.name != receiveGroup && q.Age >= 2*e.Patience && q.hasUndelivered() && !isRetry(q.Topic)
+		return len(g.members)+len(g.before.members) == 0 && g.tps == 0 && q.Age >= 2*e.Patience && q.hasUndelivered() && !isRetry(q.Topic)
 	}, func(g *group, all, _ []*queue) {
 		if slices.ContainsFunc(all, (*queue).moved) {
 			return
