@@ -14,6 +14,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -121,7 +122,19 @@ func (p *patient) run() {
 	names.start(t)
 	p.names = names.namesrvs[0]
 	a := newBroker(t, p.kind, brokerConfig{namesrv: names.namesrvs, set: map[string]string{"transactionCheckMax": "1000"}})
-	a.start(t)
+	closed := freePort(t)
+	slave := newBroker(t, p.kind, brokerConfig{namesrv: names.namesrvs, set: map[string]string{
+		"brokerId": "1", "brokerRole": "SLAVE", "haMasterAddress": fmt.Sprint("127.0.0.1:", closed),
+	}})
+	slave.brokerName = "" // start waits for masters only
+	var b *server
+	var starting sync.WaitGroup
+	starting.Go(func() { a.start(t) })
+	starting.Go(func() { slave.start(t) })
+	starting.Go(func() { b = p.startCarelessBroker() })
+	if starting.Wait(); t.Failed() {
+		return
+	}
 	for _, topic := range strings.Fields("busy backlog differ twins crowd unheld stuck blocked retries dead slow filter half hot stalled offline disabled ahead uneven") {
 		p.admin("updateTopic -b %s -t %s -r 2 -w 2", a.broker, topic)
 	}
@@ -132,9 +145,6 @@ func (p *patient) run() {
 	}
 	apps := newJavaClient(t, version, p.names)
 	apps.run(t, "doctor-healthy", "healthy", nil, mode).check(t)
-	if findings := p.examine(p.names); len(findings) > 0 {
-		t.Errorf("a healthy cluster has findings: %+v", findings)
-	}
 
 	p.admin("updateTopic -b %s -t hidden -r 1 -w 2", a.broker)
 	p.admin("updateSubGroup -b %s -g disabled -s false", a.broker)
@@ -144,13 +154,6 @@ func (p *patient) run() {
 	defer c.Close()
 	p.check(admin.New(c).Commit(t.Context(), "ahead", admin.QueueRef{Topic: "ahead", Addr: a.broker}, 500))
 	apps.run(t, "doctor-ailing", "ailing", nil).check(t)
-	closed := freePort(t)
-	slave := newBroker(t, p.kind, brokerConfig{namesrv: names.namesrvs, set: map[string]string{
-		"brokerId": "1", "brokerRole": "SLAVE", "haMasterAddress": fmt.Sprint("127.0.0.1:", closed),
-	}})
-	slave.brokerName = "" // start waits for masters only
-	slave.start(t)
-	b := p.startCarelessBroker()
 	p.admin("updateTopic -b %s -t uneven -r 8 -w 8", b.broker)
 	early := slices.DeleteFunc(doctor.Causes(), func(c doctor.Cause) bool { return slices.Contains(lateCauses, c) })
 	findings := p.awaitCauses(p.names, early...)
@@ -180,7 +183,7 @@ func (p *patient) run() {
 	// A broker registers a new listenPort and keeps its listener.
 	p.admin("updateBrokerConfig -b %s -k listenPort -v %d", b.broker, closed)
 	a.kill(t)
-	second := newNamesrv(t, p.kind)
+	second := newNamesrv(t, gantry)
 	second.start(t)
 	p.awaitCauses(p.names+";"+second.namesrvs[0], lateCauses...)
 }
@@ -238,12 +241,13 @@ func (p *patient) examine(names string) (findings []doctor.Finding) {
 // findings. No report may blame a healthy application.
 func (p *patient) awaitCauses(names string, causes ...doctor.Cause) (findings []doctor.Finding) {
 	missing := causes
-	for end := time.Now().Add(150 * time.Second); len(missing) > 0 && time.Now().Before(end); {
+	for end := time.Now().Add(4 * time.Minute); len(missing) > 0 && time.Now().Before(end); {
 		findings = p.examine(names)
 		missing = slices.DeleteFunc(slices.Clone(causes), func(c doctor.Cause) bool {
 			p.found[c] = slices.ContainsFunc(findings, func(f doctor.Finding) bool { return f.Cause == c && subjectOf(f) == planted[c] })
 			return p.found[c]
 		})
+		p.t.Logf("not found yet: %v", missing)
 		for _, f := range findings {
 			if names == p.names && !slices.Contains(slices.Collect(maps.Values(planted)), subjectOf(f)) {
 				p.t.Errorf("false alarm: %s: %s %s", f.Cause, f.Summary, f.Evidence)

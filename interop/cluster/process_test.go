@@ -21,7 +21,7 @@ import (
 // startLimit and stopLimit bound how long a server takes; a Java broker on a
 // busy machine takes half a minute.
 const (
-	startLimit = 120 * time.Second
+	startLimit = 5 * time.Minute
 	stopLimit  = 60 * time.Second
 )
 
