@@ -30,6 +30,8 @@ type Events struct {
 	Checkpointed func(upTo message.PhysicalOffset)
 	// Removed: retention removed a file.
 	Removed func(Removal)
+	// Expired: retention or a purge has ended these messages. One call covers one pass or purge.
+	Expired func([]Expiry)
 	// Recovered: opening has finished.
 	Recovered func(Recovery)
 	// DerivingTimers: the timers are being derived from the commit log, and done
@@ -64,6 +66,14 @@ type Removal struct {
 	LastTimestamp int64  // ms; store time of its newest record
 	Reason        string // human-readable
 	Unread        bool   // it held delayed messages that were not delivered, or records from Options.KeepFrom on
+}
+
+// Expiry describes the messages that a queue has lost at its beginning.
+type Expiry struct {
+	Topic    string
+	QueueID  int32
+	From, To message.QueueOffset // the queue's first offset before and after
+	Purged   bool                // by a purge, and not with their log file
 }
 
 // Recovery is what opening a store found and did.

@@ -188,7 +188,11 @@ func (s *Store) get(topic string, queueID int32, offset message.QueueOffset, opt
 	if q == nil {
 		return GetResult{Status: NoMatchedLogicQueue}, nil
 	}
-	res := GetResult{MinOffset: q.Min(), MaxOffset: q.Max(), NextOffset: offset}
+	first, err := s.queueMin(q)
+	if err != nil {
+		return GetResult{Status: GetFailed, NextOffset: offset}, err
+	}
+	res := GetResult{MinOffset: first, MaxOffset: q.Max(), NextOffset: offset}
 	if offset >= res.MaxOffset-defaultGetMessages {
 		s.dispatcher.Followed()
 	}
@@ -206,7 +210,7 @@ func (s *Store) get(topic string, queueID int32, offset message.QueueOffset, opt
 		res.Status, res.NextOffset = OffsetOverflowBadly, res.MaxOffset
 		return res, nil
 	}
-	err := s.scanQueue(q, offset, opts, sink, &res)
+	err = s.scanQueue(q, offset, opts, sink, &res)
 	if err != nil {
 		res.Status = GetFailed
 	}
@@ -283,7 +287,7 @@ loop:
 		default:
 			err = s.readUnit(&view, p.Unit, sink.room(int(p.Size)))
 			switch {
-			case err == nil && (opts.Filter == nil || opts.Filter.MatchRecord(&view)):
+			case err == nil && !s.isPurgedRecord(&view, p.Physical) && (opts.Filter == nil || opts.Filter.MatchRecord(&view)):
 				rec := view.Record()
 				sink.keep(rec)
 				if res.Records == nil {
@@ -372,7 +376,7 @@ func (s *Store) readUnit(v *message.View, u consumequeue.Unit, buf []byte) error
 	return err
 }
 
-// MessageAt returns the message that starts at a position of the log.
+// MessageAt returns the message that starts at a position of the log, also a purged one.
 // ErrNotFound: nothing is there, or it has been deleted; ErrCorrupt: the
 // position is not that of a record, or the record is damaged.
 func (s *Store) MessageAt(at message.PhysicalOffset) (message.Ext, error) {
@@ -412,13 +416,17 @@ func (s *Store) SizeAt(at message.PhysicalOffset) int {
 }
 
 // MessageByID returns the message with an offset message id. The host in the
-// id is not compared: a store does not know all its addresses.
+// id is not compared: a store does not know all its addresses. A purged message gives ErrPurged.
 func (s *Store) MessageByID(id string) (message.Ext, error) {
 	_, at, err := message.ParseOffsetID(id)
 	if err != nil {
 		return message.Ext{}, err
 	}
-	return s.MessageAt(at)
+	m, err := s.MessageAt(at)
+	if err == nil && s.IsPurged(m.Topic, at) {
+		return message.Ext{}, fmt.Errorf("message at %d: %w", at, ErrPurged)
+	}
+	return m, err
 }
 
 // QueueRange returns the offsets of the first message of a queue and of the
@@ -428,7 +436,8 @@ func (s *Store) QueueRange(topic string, queueID int32) (minOffset, maxOffset me
 	if q == nil {
 		return 0, 0, fmt.Errorf("queue %s/%d: %w", topic, queueID, ErrNotFound)
 	}
-	return q.Min(), q.Max(), nil
+	minOffset, err = s.queueMin(q)
+	return minOffset, q.Max(), err
 }
 
 // PhysicalOffsetOf returns where the message at a queue offset lies in the
@@ -439,8 +448,12 @@ func (s *Store) PhysicalOffsetOf(topic string, queueID int32, off message.QueueO
 		return 0, fmt.Errorf("queue %s/%d: %w", topic, queueID, ErrNotFound)
 	}
 	p, err := q.PlaceAt(off)
-	if err == nil && !p.Valid() {
+	switch {
+	case err != nil:
+	case !p.Valid():
 		err = ErrNotFound
+	case p.Physical < s.purgedTo(topic):
+		err = ErrPurged
 	}
 	if err != nil {
 		return 0, fmt.Errorf("queue %s/%d offset %d: %w", topic, queueID, off, err)
@@ -457,15 +470,16 @@ type QueueInfo struct {
 }
 
 // Queues returns all queues, sorted by topic and queue id.
-func (s *Store) Queues() []QueueInfo { return describeQueues(s.queues.All()) }
+func (s *Store) Queues() []QueueInfo { return s.describeQueues(s.queues.All()) }
 
 // TopicQueues returns the queues of one topic, sorted by queue id.
-func (s *Store) TopicQueues(topic string) []QueueInfo { return describeQueues(s.queues.Topic(topic)) }
+func (s *Store) TopicQueues(topic string) []QueueInfo { return s.describeQueues(s.queues.Topic(topic)) }
 
-func describeQueues(queues iter.Seq[*consumequeue.Queue]) []QueueInfo {
+func (s *Store) describeQueues(queues iter.Seq[*consumequeue.Queue]) []QueueInfo {
 	var out []QueueInfo
 	for q := range queues {
-		out = append(out, QueueInfo{q.Topic(), q.ID(), q.Min(), q.Max(), q.Kind() == consumequeue.Batch})
+		first, _ := s.queueMin(q) // a read of the queue reports the error
+		out = append(out, QueueInfo{q.Topic(), q.ID(), first, q.Max(), q.Kind() == consumequeue.Batch})
 	}
 	sortQueues(out)
 	return out

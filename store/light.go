@@ -11,7 +11,7 @@ import (
 // LightQueues returns the light queues whose names begin with prefix, sorted by name. It reads
 // no file, but looks at every queue of the store.
 func (s *Store) LightQueues(prefix string) []QueueInfo {
-	return describeQueues(slices.Values(s.queues.Simple.Light(prefix)))
+	return s.describeQueues(slices.Values(s.queues.Simple.Light(prefix)))
 }
 
 // LightQueueCount returns the number of light queues. A new one counts once its first message
@@ -22,7 +22,7 @@ func (s *Store) LightQueueCount() int { return s.queues.Simple.LightLen() }
 // ErrNotFound if the queue has no message that has not expired.
 func (s *Store) LastStoreTime(topic string, queueID int32) (int64, error) {
 	q := s.queues.Get(topic, queueID)
-	if q == nil || q.MaxPhysical() <= s.log.Min() {
+	if q == nil || q.MaxPhysical() <= max(s.log.Min(), s.purgedTo(topic)) {
 		return 0, fmt.Errorf("newest message of %s/%d: %w", topic, queueID, ErrNotFound)
 	}
 	return s.StoreTimeAt(topic, queueID, q.Max()-1)

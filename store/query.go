@@ -27,6 +27,8 @@ type QueryOptions struct {
 	// Before, when above 0, returns only messages at smaller positions: pass
 	// the PhysicalOffset of the last message of one page to get the next.
 	Before message.PhysicalOffset
+	// WithPurged also returns purged messages, for a caller that asks whether one was ever stored.
+	WithPurged bool
 }
 
 // Query returns the messages of a topic that have a key, newest first. Each
@@ -78,7 +80,7 @@ func (s *Store) query(ctx context.Context, topic, key string, opts QueryOptions,
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if opts.Before > 0 && c.Phy >= opts.Before || seen[c.Phy] {
+		if opts.Before > 0 && c.Phy >= opts.Before || !opts.WithPurged && s.IsPurged(topic, c.Phy) || seen[c.Phy] {
 			continue
 		}
 		seen[c.Phy] = true

@@ -37,7 +37,9 @@ func (s *Store) OffsetByTime(topic string, queueID int32, ms int64, bound Bound)
 		return 0, false, fmt.Errorf("queue %s/%d: %w", topic, queueID, ErrNotFound)
 	}
 	search := timeSearch{log: s.log, check: s.readCheck(), queue: q}
-	off, found, err = search.find(ms, bound)
+	if search.from, err = s.queueMin(q); err == nil {
+		off, found, err = search.find(ms, bound)
+	}
 	if search.damage != nil {
 		s.reportDamage(fmt.Errorf("offset by time in %s/%d: %w", topic, queueID, search.damage))
 	}
@@ -53,6 +55,7 @@ type timeSearch struct {
 	log   *commitlog.Log
 	check message.CheckOptions
 	queue *consumequeue.Queue
+	from  message.QueueOffset // earlier messages are left out
 
 	damage error // the first damage that the search skipped
 }
@@ -60,7 +63,7 @@ type timeSearch struct {
 // find returns the results of OffsetByTime. It reads about log2(n) intact
 // records of n, however many have equal times.
 func (t *timeSearch) find(ms int64, bound Bound) (off message.QueueOffset, found bool, err error) {
-	lo, hi := t.queue.Min(), t.queue.Max()
+	lo, hi := max(t.from, t.queue.Min()), t.queue.Max()
 	off = lo
 	if bound == Lower {
 		off = hi

@@ -146,7 +146,7 @@ func (s *Store) recover(ctx context.Context) error {
 	if err := s.emptyMixedQueues(&plan); err != nil {
 		return err
 	}
-	if err := s.recoverRemovals(&plan); err != nil {
+	if err := errors.Join(s.recoverRemovals(&plan), s.recoverPurges(tail.End)); err != nil {
 		return err
 	}
 	if err := s.openIndex(index); err != nil {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"path/filepath"
 	"time"
 
@@ -119,7 +118,7 @@ func (s *Store) cut(end dispatch.Position, asideDir string) (err error) {
 	if s.index != nil {
 		err = errors.Join(err, s.index.TruncateFrom(end.To))
 	}
-	if err := errors.Join(err, s.queues.Sync(context.Background()), s.cutRemovals(end.To)); err != nil {
+	if err := errors.Join(err, s.queues.Sync(context.Background()), s.cutRemovals(end.To), s.cutPurges(end.To)); err != nil {
 		return err
 	}
 	if err := s.saveEnds(); err != nil { // a full disk must not stop the cut that frees it
@@ -154,14 +153,8 @@ func (s *Store) withdrawCheckpoint(end dispatch.Position) error {
 // cutRemovals keeps the removal of a topic from covering the records that will be
 // appended from end on.
 func (s *Store) cutRemovals(end message.PhysicalOffset) error {
-	next := maps.Clone(s.removed)
-	for topic, at := range next {
-		next[topic] = min(at, end)
-	}
-	if end == 0 {
-		clear(next)
-	}
-	if maps.Equal(next, s.removed) {
+	next, changed := s.removed.Until(end)
+	if !changed {
 		return nil
 	}
 	s.removed = next

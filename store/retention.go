@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/internal/storage/retention"
 	"github.com/gantrymq/gantry/message"
 )
@@ -69,12 +71,37 @@ func (s *Store) newCleaner() *retention.Cleaner {
 		Policy:     func() retention.Policy { return s.tuning.Load().retention() },
 		Dispatched: s.dispatcher.To, UnreadFrom: s.unreadFrom, TimersFrom: s.timersFrom, CopyForward: s.timers.CopyForward,
 		Checkpoint: func() error { return s.writeCheckpoint(context.Background(), false) },
+		Removing:   func() func() { return s.watchExpiry(s.queues.All(), false) },
 		Removed: func(r retention.Removal) {
 			if s.opts.Events.Removed != nil {
 				s.opts.Events.Removed(Removal(r))
 			}
 		},
 	})
+}
+
+// watchExpiry notes where queues begin. The func that it returns reports those that begin later by then.
+func (s *Store) watchExpiry(queues iter.Seq[*consumequeue.Queue], purged bool) (report func()) {
+	if s.opts.Events.Expired == nil {
+		return func() {}
+	}
+	before := make(map[*consumequeue.Queue]message.QueueOffset)
+	for q := range queues {
+		if first, err := s.queueMin(q); err == nil {
+			before[q] = first
+		}
+	}
+	return func() {
+		var expired []Expiry
+		for q, from := range before {
+			if to, err := s.queueMin(q); err == nil && to > from && s.queues.Get(q.Topic(), q.ID()) == q {
+				expired = append(expired, Expiry{q.Topic(), q.ID(), from, to, purged})
+			}
+		}
+		if len(expired) > 0 {
+			s.opts.Events.Expired(expired)
+		}
+	}
 }
 
 func (t *Tuning) retention() retention.Policy {

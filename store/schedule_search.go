@@ -25,7 +25,7 @@ func (s *Store) traceDelivery(c delay.Search) delay.Trace {
 // on. The index gives them newest first, so their positions are collected.
 func (s *Store) traceByKey(c delay.Search) delay.Trace {
 	var found []message.PhysicalOffset
-	opts := QueryOptions{UniqueKey: true, From: c.Stored, Before: c.Before, Max: traceSearch}
+	opts := QueryOptions{UniqueKey: true, From: c.Stored, Before: c.Before, Max: traceSearch, WithPurged: true}
 	err := s.QueryRecords(context.Background(), c.Topic, c.UniqKey, opts, func(rec []byte) error {
 		h, err := message.ParseHeader(rec)
 		found = append(found, h.PhysicalOffset)
@@ -48,7 +48,7 @@ func (s *Store) traceByTime(c delay.Search) delay.Trace {
 	s.dispatcher.Lock()
 	_, removed := s.removed[c.Topic]
 	s.dispatcher.Unlock()
-	if removed || err != nil {
+	if removed || s.HasPurged(c.Topic) || err != nil {
 		return delay.Unclear
 	}
 	at, _, err := s.OffsetByTime(c.Topic, int32(queueID), c.Due, Lower)

@@ -54,6 +54,9 @@ type Store struct {
 	// it, even if its own topic has no queues.
 	removalFailed bool // guarded by checkpointMu
 
+	// purged changes under the cleaner's lock; see purges.
+	purged atomic.Pointer[removals.Table]
+
 	ends endsFile
 
 	// batchTopics are those that had batch queues when the store was opened, and

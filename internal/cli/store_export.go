@@ -164,7 +164,7 @@ func (e *exporter) noteDeleted() {
 		topics = append(topics, topic.(string))
 	}
 	if slices.Sort(topics); len(topics) > 0 {
-		e.a.note("the export has messages that were deleted with their topics %q; an import brings them back", topics)
+		e.a.note("the export has messages that were deleted with their topics %q, or purged from them; an import brings them back", topics)
 	}
 }
 

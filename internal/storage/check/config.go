@@ -104,9 +104,14 @@ func (c *checker) readConfig() error {
 	slices.SortFunc(c.config.ends, queueends.Compare)
 	removed, _ := removals.Load(c.fs, c.dir, c.commitLogDirs()) // checkConfig reports a damaged file
 	c.config.removed = removed.Table
-	for _, name := range removed.Foreign {
-		s.add(ruleConfigTopics, removals.Name, 0, "the entry of topic %s does not belong to this log and is ignored", quoteShort(name))
+	purged, _ := removals.LoadPurged(c.fs, c.dir, c.commitLogDirs())
+	report := func(file string, foreign []string) {
+		for _, name := range foreign {
+			s.add(ruleConfigTopics, file, 0, "the entry of topic %s does not belong to this log and is ignored", quoteShort(name))
+		}
 	}
+	report(removals.Name, removed.Foreign)
+	report(removals.PurgedName, purged.Foreign)
 	return nil
 }
 

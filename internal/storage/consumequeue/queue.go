@@ -49,6 +49,8 @@ type Queue struct {
 	buf         []byte // the units [written, end)
 	minPhysical int64  // position of the record of slot min, -1 when unknown
 
+	lastMinFrom atomic.Pointer[minFrom]
+
 	batch      *batchOffsets // of a Batch queue
 	ext        *extension    // nil until it is first needed
 	prev, next *Queue

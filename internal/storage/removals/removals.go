@@ -6,6 +6,9 @@
 // The queues of topic T were removed when the log ended at 4711. The seal ties
 // the entry to that log, so that the file of another store hides no messages.
 // Early releases wrote no seals.
+//
+// config/purgedTopics.json has the same form, with the member "purgedTopics". The records
+// of T before that position keep their places in the queues, but no reader gets them.
 package removals
 
 import (
@@ -23,8 +26,11 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// Name is the path of the file below the store's directory.
-const Name = "config/removedTopics.json"
+// The paths of the files below the store's directory.
+const (
+	Name       = "config/removedTopics.json"
+	PurgedName = "config/purgedTopics.json"
+)
 
 // Table has for each removed topic the end of the log at the time of the removal.
 type Table map[string]message.PhysicalOffset
@@ -32,6 +38,17 @@ type Table map[string]message.PhysicalOffset
 // Covers reports whether the record of a topic at a position was removed with
 // the topic's queues.
 func (t Table) Covers(topic string, at message.PhysicalOffset) bool { return at < t[topic] }
+
+// Until returns t for a log that ends at end, and whether that changes an entry.
+func (t Table) Until(end message.PhysicalOffset) (_ Table, changed bool) {
+	cut := make(Table, len(t))
+	for topic, at := range t {
+		if end > 0 {
+			cut[topic] = min(at, end)
+		}
+	}
+	return cut, !maps.Equal(cut, t)
+}
 
 // Content is what the file says about one log.
 type Content struct {
@@ -43,10 +60,26 @@ type Content struct {
 	Foreign []string `json:"-"`
 }
 
-// Load reads the file, or its .bak, of the store in dir whose log is in logDirs.
-// The content can be used beside an error, which says what could not be read.
-func Load(fsys vfs.FS, dir string, logDirs []string) (c Content, err error) {
-	_, cause, err := javajson.Load(fsys, filepath.Join(dir, Name), func(read Content) { c = read })
+// purgedContent is Content under the names of the other file.
+type purgedContent struct {
+	Table   Table             `json:"purgedTopics"`
+	Seals   map[string]uint32 `json:"seals,omitempty"`
+	Foreign []string          `json:"-"`
+}
+
+// Load reads the removed topics of the store in dir whose log is in logDirs, from the file or its
+// .bak. The content can be used beside an error, which says what could not be read.
+func Load(fsys vfs.FS, dir string, logDirs []string) (Content, error) {
+	return load[Content](fsys, filepath.Join(dir, Name), logDirs)
+}
+
+// LoadPurged is Load for the purged topics.
+func LoadPurged(fsys vfs.FS, dir string, logDirs []string) (Content, error) {
+	return load[purgedContent](fsys, filepath.Join(dir, PurgedName), logDirs)
+}
+
+func load[F Content | purgedContent](fsys vfs.FS, name string, logDirs []string) (c Content, err error) {
+	_, cause, err := javajson.Load(fsys, name, func(read F) { c = Content(read) })
 	if err = errors.Join(cause, err); len(c.Table) == 0 {
 		return Content{}, err
 	}
@@ -69,8 +102,23 @@ func Load(fsys vfs.FS, dir string, logDirs []string) (c Content, err error) {
 	return c, err
 }
 
-// Save replaces the file. The log must be flushed up to the positions in t.
+// Save replaces the file of the removed topics. The log must be flushed up to the positions in t.
 func Save(fsys vfs.FS, dir string, logDirs []string, t Table) error {
+	return save[Content](fsys, filepath.Join(dir, Name), logDirs, t)
+}
+
+// SavePurged is Save for the purged topics.
+//
+// It saves twice, so that the .bak has the same table. If the previous one had to stand in for a
+// damaged file, it would bring messages back, or after a cut of the log hide new ones.
+func SavePurged(fsys vfs.FS, dir string, logDirs []string, t Table) (err error) {
+	for i := 0; i < 2 && err == nil; i++ {
+		err = save[purgedContent](fsys, filepath.Join(dir, PurgedName), logDirs, t)
+	}
+	return err
+}
+
+func save[F Content | purgedContent](fsys vfs.FS, name string, logDirs []string, t Table) error {
 	c := Content{Table: t, Seals: make(map[string]uint32, len(t))}
 	log := listLog(fsys, logDirs)
 	for topic, end := range t {
@@ -78,15 +126,14 @@ func Save(fsys vfs.FS, dir string, logDirs []string, t Table) error {
 			c.Seals[topic] = seal
 		}
 	}
-	data, err := json.Marshal(c)
+	data, err := json.Marshal(F(c))
 	if err != nil {
 		return err
 	}
-	name := filepath.Join(dir, Name)
 	if err := fsys.MkdirAll(filepath.Dir(name)); err != nil {
 		return err
 	}
-	_, cause, err := javajson.Load(fsys, name, func(Content) {})
+	_, cause, err := javajson.Load(fsys, name, func(F) {})
 	saver := javajson.Saver{Damaged: cause != nil || err != nil}
 	return saver.Save(fsys, name, append(data, '\n'))
 }

@@ -35,7 +35,8 @@ type Env struct {
 	UnreadFrom  func() message.PhysicalOffset          // later records go only for a full disk
 	TimersFrom  func() (message.PhysicalOffset, error) // later records stay until CopyForward has copied their timers
 	CopyForward func(timer.Range)
-	Checkpoint  func() error // makes all that was derived from the log durable
+	Checkpoint  func() error         // makes all that was derived from the log durable
+	Removing    func() (done func()) // encloses a pass that removes log files
 	Removed     func(Removal)
 }
 
@@ -96,6 +97,9 @@ func (c *Cleaner) Clean(opts Options) ([]Removal, error) {
 	}
 	if opts.DryRun {
 		return plan, nil
+	}
+	if len(plan) > 0 {
+		defer c.env.Removing()()
 	}
 	removed, err := c.removeLogFiles(plan)
 	// Queues and index follow in every pass: an earlier one may have failed half way.

@@ -25,11 +25,12 @@ func (c *Cleaner) plan(use float64, opts Options) ([]Removal, error) {
 		return nil, nil
 	}
 	files := c.env.Log.Files()
+	dispatched := c.env.Dispatched() // read first: UnreadFrom knows only records that have been dispatched
 	pending := c.env.UnreadFrom()
 	var plan []Removal
 	for i := 0; i+1 < len(files) && len(plan) < t.DeleteBatch; i++ {
 		f, next := files[i], files[i+1]
-		if c.env.Dispatched() < next.Start { // step: spare-undispatched
+		if dispatched < next.Start { // step: spare-undispatched
 			break // queues and index have not seen it yet
 		}
 		last, err := c.env.Log.NewestStoreTime(f.Start)

@@ -71,10 +71,17 @@ func Open(o Options) (*Store, error) {
 	return s, nil
 }
 
-// Removed returns the topics that were deleted, as far as the store's list can be read.
+// Removed returns the topics that were deleted or purged, as far as the store's lists can be read.
 func (s *Store) Removed() removals.Table {
 	c, _ := removals.Load(s.fs, s.dir, s.logDirs) // verify reports a damaged file
-	return c.Table
+	purged, _ := removals.LoadPurged(s.fs, s.dir, s.logDirs)
+	all := make(removals.Table)
+	for _, t := range []removals.Table{c.Table, purged.Table} {
+		for topic, at := range t {
+			all[topic] = max(all[topic], at)
+		}
+	}
+	return all
 }
 
 // Min is where the log begins.

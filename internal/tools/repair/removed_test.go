@@ -2,6 +2,7 @@ package repair
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"testing"
 
@@ -103,6 +104,30 @@ func TestRemovalBehindLostEnd(t *testing.T) {
 	d.must(err)
 	defer s.Close()
 	if queues, r := s.Queues(), s.Recovery(); len(queues) > 0 || len(r.Warnings) > 0 {
+		t.Errorf("queues %+v, warnings %q", queues, r.Warnings)
+	}
+}
+
+// The filler that replaces the first record changes what the purge's seal covers.
+func TestPurgeOutlastsARepair(t *testing.T) {
+	d := &damager{tb: t, fs: memfs.New()}
+	at := fill(t, d.fs, "/s", 5, 20)
+	o := store.Options{FS: d.fs, Now: now2024, CleanInterval: -1}
+	s, err := store.Open(t.Context(), "/s", &o)
+	d.must(err)
+	_, err = s.Purge(t.Context(), store.Purge{Topic: "Orders", Before: math.MaxInt64})
+	d.must(err)
+	d.must(s.Close())
+	d.flip("commitlog/00000000000000000000", at[0]+posBody)
+	d.flip("commitlog/00000000000000000000", at[4]+posBody)
+
+	_, err = Repair(t.Context(), Options{Dir: "/s", Out: "/n", Store: o})
+	d.must(err)
+	s, err = store.Open(t.Context(), "/n", &o)
+	d.must(err)
+	defer s.Close()
+	queues, r := s.TopicQueues("Orders"), s.Recovery()
+	if len(queues) == 0 || slices.ContainsFunc(queues, func(q store.QueueInfo) bool { return q.MinOffset < q.MaxOffset }) || len(r.Warnings) > 0 {
 		t.Errorf("queues %+v, warnings %q", queues, r.Warnings)
 	}
 }

@@ -156,14 +156,21 @@ func (r *repairer) repair(ctx context.Context) (err error) {
 	return nil
 }
 
-// resealRemovals ties the removed topics to the new log, in which a filler may
+// resealRemovals ties the removed and the purged topics to the new log, in which a filler may
 // have replaced the record that a seal covers, and which may end before a removal.
 func (r *repairer) resealRemovals() error {
+	end := message.PhysicalOffset(r.end)
+	if len(r.purged) > 0 {
+		purged, _ := r.purged.Until(end)
+		if err := removals.SavePurged(r.fs, r.out.path, r.newLogDirs(), purged); err != nil {
+			return err
+		}
+	}
 	if len(r.removed) == 0 {
 		return nil
 	}
 	for topic, at := range r.removed {
-		r.removed[topic] = min(at, message.PhysicalOffset(r.end))
+		r.removed[topic] = min(at, end)
 	}
 	return removals.Save(r.fs, r.out.path, r.newLogDirs(), r.removed)
 }

@@ -32,6 +32,7 @@ type shape struct {
 	delays   message.DelayLevels
 	isBatch  func(topic string) bool
 	removed  removals.Table
+	purged   removals.Table
 }
 
 // readShape reads the shape of the source; options that are set win. Files that
@@ -76,7 +77,8 @@ func (j *job) readShape(ctx context.Context, log *commitlog.Log) (s *shape, err 
 		s.isBatch = func(topic string) bool { return batch[topic] }
 	}
 	removed, _ := removals.Load(j.fs, j.dir, j.logDirs) // verify reports a damaged file
-	s.removed = removed.Table
+	purged, _ := removals.LoadPurged(j.fs, j.dir, j.logDirs)
+	s.removed, s.purged = removed.Table, purged.Table
 	indexDir := filepath.Join(j.dir, derive.IndexDir)
 	s.geometry, _ = indexfile.Geometry{Slots: o.IndexSlots, Entries: o.IndexEntries}.Complete(j.fs, indexDir)
 	s.tags = !o.NoTagIndex && (log == nil || indexedTags(j.fs, indexDir, s.geometry, log))
