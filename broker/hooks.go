@@ -31,7 +31,7 @@ func (h *storeHooks) install(so *store.Options, counters *stats.Counters) {
 		return t != nil && t.IsBatch(name) || own.IsBatchTopic != nil && own.IsBatchTopic(name)
 	}
 	h.isBatchTopic = so.IsBatchTopic
-	// Popped messages that are in flight are kept beyond their age.
+	// Popped messages that are in flight, and those that a group keeps unread, stay beyond their age.
 	so.KeepFrom = func() message.PhysicalOffset {
 		o := h.ops.Load()
 		switch {
@@ -62,6 +62,14 @@ func (h *storeHooks) install(so *store.Options, counters *stats.Counters) {
 		counters.Scheduled(topic, delay)
 		if own.Events.Scheduled != nil {
 			own.Events.Scheduled(topic, delay)
+		}
+	}
+	so.Events.Expired = func(ranges []store.Expiry) {
+		if o := h.ops.Load(); o != nil {
+			o.Expired(ranges)
+		}
+		if own.Events.Expired != nil {
+			own.Events.Expired(ranges)
 		}
 	}
 	so.Events.Delivered = func(topic string, size int) {

@@ -116,7 +116,8 @@ const (
 	ReqRenewPop                         int32 = 60200 // from a gRPC server to a Gantry broker; not in RocketMQ
 	ReqEndPops                          int32 = 60201 // likewise
 	ReqCreateOnFirstUse                 int32 = 60202 // likewise
-	ReqListDelayed                      int32 = 60400 // from an administrator to a Gantry broker; not in RocketMQ
+	ReqPurgeTopic                       int32 = 60300 // from an administrator to a Gantry broker; not in RocketMQ
+	ReqListDelayed                      int32 = 60400 // likewise
 	ReqListTransactions                 int32 = 60401 // likewise
 	ReqListInFlight                     int32 = 60402 // likewise
 	ReqSummarizeTopics                  int32 = 60500 // likewise
@@ -385,6 +386,7 @@ var requestCodes = []CodeInfo{
 	{ReqRenewPop, "GANTRY_RENEW_POP", false},
 	{ReqEndPops, "GANTRY_END_POPS", false},
 	{ReqCreateOnFirstUse, "GANTRY_CREATE_ON_FIRST_USE", false},
+	{ReqPurgeTopic, "GANTRY_PURGE_TOPIC", false},
 	{ReqListDelayed, "GANTRY_LIST_DELAYED", false},
 	{ReqListTransactions, "GANTRY_LIST_TRANSACTIONS", false},
 	{ReqListInFlight, "GANTRY_LIST_IN_FLIGHT", false},

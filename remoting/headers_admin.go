@@ -192,6 +192,26 @@ func (h *RunningInfoRequest) fields(v *fieldVisitor) {
 	v.optBool("jstackEnable", &h.JstackEnable, false)
 }
 
+// PurgeTopicRequest is the header of 60300 GANTRY_PURGE_TOPIC.
+type PurgeTopicRequest struct {
+	Topic  string
+	Before int64 // a store time in ms; messages from then on stay
+	DryRun bool  // only count
+}
+
+func (h *PurgeTopicRequest) fields(v *fieldVisitor) {
+	v.str("topic", &h.Topic)
+	v.i64("timestamp", &h.Before)
+	v.optBool("dryRun", &h.DryRun, false)
+}
+
+// PurgeTopicResponse is the header of the response to 60300.
+type PurgeTopicResponse struct {
+	Messages int64 // that have ended, or would end
+}
+
+func (h *PurgeTopicResponse) fields(v *fieldVisitor) { v.i64("messages", &h.Messages) }
+
 // ConsumeDirectlyRequest is the header of 309 CONSUME_MESSAGE_DIRECTLY.
 type ConsumeDirectlyRequest struct {
 	ConsumerGroup string

@@ -270,11 +270,14 @@ func (h *QueryMessageResponse) fields(v *fieldVisitor) {
 type ViewMessageRequest struct {
 	Offset int64 // in the commit log
 	Topic  string
+	// ForReplica asks a Gantry broker for the record even if it was purged. RocketMQ ignores it.
+	ForReplica bool
 }
 
 func (h *ViewMessageRequest) fields(v *fieldVisitor) {
 	v.optStr("topic", &h.Topic)
 	v.i64("offset", &h.Offset)
+	v.optBool("forReplica", &h.ForReplica, false)
 }
 
 // SendBackRequest is the header of 36 CONSUMER_SEND_MSG_BACK.

@@ -43,6 +43,7 @@ var requestHeaders = map[int32]func() Header{
 	ReqWipeWritePermOfBroker:           newHeader[BrokerNameRequest],
 	ReqDeleteSubscriptionGroup:         newHeader[DeleteGroupRequest],
 	ReqGetConsumeStats:                 newHeader[ConsumeStatsRequest],
+	ReqPurgeTopic:                      newHeader[PurgeTopicRequest],
 	ReqDeleteTopicInBroker:             newHeader[TopicRequest],
 	ReqDeleteTopicInNamesrv:            newHeader[DeleteTopicRequest],
 	ReqRegisterTopicInNamesrv:          newHeader[TopicRequest],
@@ -135,6 +136,7 @@ var responseHeaders = map[int32]func() Header{
 	ReqPopMessage:                    newHeader[PopMessageResponse],
 	ReqChangeMessageInvisibleTime:    newHeader[ChangeInvisibleTimeResponse],
 	ReqPopLiteMessage:                newHeader[PopLiteResponse],
+	ReqPurgeTopic:                    newHeader[PurgeTopicResponse],
 }
 
 // RequestHeader returns an empty header for requests with code, nil if they have no

@@ -37,6 +37,20 @@ groups:
         annotations:
           summary: "{{ $labels.consumer_group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}"
           description: "Messages expire after fileReservedTime, consumed or not. See gantry admin lag."
+      - alert: GantryUnreadMessagesLost
+        expr: increase(gantry_expired_unread_messages_total[30m]) > 0 or (gantry_expired_unread_messages_total unless gantry_expired_unread_messages_total offset 30m)
+        labels:
+          severity: warning
+        annotations:
+          summary: "Messages of {{ $labels.topic }} have ended before {{ $labels.consumer_group }} read them"
+          description: "The broker's log says how many and why. The group's attribute keep.unread makes expiry wait."
+      - alert: GantryUnreadMessagesLost
+        expr: increase(gantry_expired_unread_messages_total[30m]) > 0 or (gantry_expired_unread_messages_total unless gantry_expired_unread_messages_total offset 30m)
+        labels:
+          severity: warning
+        annotations:
+          summary: "Messages of {{ $labels.topic }} have ended before {{ $labels.consumer_group }} read them"
+          description: "The broker's log says how many and why. The group's attribute keep.unread makes expiry wait."
       - alert: GantryReplicaStopped
         expr: gantry_replica_stopped == 1
         for: 1m

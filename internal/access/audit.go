@@ -23,6 +23,7 @@ var changes = map[int32]change{
 	remoting.ReqUpdateAndCreateTopic:             {},
 	remoting.ReqUpdateAndCreateTopicList:         {names: namesIn(topicConfigs)},
 	remoting.ReqUpdateAndCreateStaticTopic:       {},
+	remoting.ReqPurgeTopic:                       {onlyIf: func(ext remoting.Fields) bool { return !isTrue("dryRun")(ext) }},
 	remoting.ReqDeleteTopicInBroker:              {},
 	remoting.ReqUpdateAndCreateSubscriptionGroup: {names: namesIn(groupConfig)},
 	remoting.ReqUpdateSubscriptionGroupList:      {names: namesIn(groupConfigs)},

@@ -66,6 +66,7 @@ var requests = map[int32][]rule{
 	remoting.ReqUpdateAndCreateTopic:       {topic(Create)},
 	remoting.ReqUpdateAndCreateTopicList:   {body(topicConfigs)},
 	remoting.ReqUpdateAndCreateStaticTopic: {topic(Create | Update)},
+	remoting.ReqPurgeTopic:                 {topic(Delete)},
 	remoting.ReqDeleteTopicInBroker:        {topic(Delete)},
 	remoting.ReqDeleteTopicInBrokerList:    {body(deletedTopics)},
 	remoting.ReqSearchOffsetByTimestamp:    {topic(Get)},

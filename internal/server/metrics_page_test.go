@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"maps"
+	"math"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -51,7 +52,7 @@ A metric of a topic or group appears with the first event that it counts. Beside
 var metricSections = []struct{ title, pattern, intro string }{
 	{"Traffic", `^rocketmq_(messages?|throughput|rpc)_`,
 		"~metricsTopicHistograms=false~ leaves out the histograms that have the label ~topic~."},
-	{"Consumer groups", `^rocketmq_(consumer_(lag|inflight|queueing|ready)|send_to_dlq)_|^gantry_pop_`,
+	{"Consumer groups", `^rocketmq_(consumer_(lag|inflight|queueing|ready)|send_to_dlq)_|^gantry_(pop|expired)_`,
 		"Lag does not count expired messages. While a group is online, it counts only the topics that the group still subscribes to, and the messages that its filter chooses.\n" +
 			"For that, a scrape reads at most 128 MiB, and in one range of a queue about 100 000 tags or 2 MiB of records; the rest is estimated from those."},
 	{"POP", `^rocketmq_pop_`,
@@ -218,6 +219,13 @@ func causeEveryEvent(t *testing.T, c *client.Client) {
 	m, err := popped.Messages[0].Decode("Orders")
 	must(t, err)
 	ask(remoting.NewRequest(remoting.ReqConsumerSendMsgBack, &remoting.SendBackRequest{Offset: int64(m.PhysicalOffset), Group: "billing", DelayLevel: -1}))
+
+	_, err = producer.Send(ctx, &message.Message{Topic: "Clicks", Body: []byte("unread")})
+	must(t, err)
+	for id := range int32(4) {
+		ask(remoting.NewRequest(remoting.ReqUpdateConsumerOffset, &remoting.UpdateOffsetRequest{ConsumerGroup: "billing", Topic: "Clicks", QueueID: id}))
+	}
+	ask(remoting.NewRequest(remoting.ReqPurgeTopic, &remoting.PurgeTopicRequest{Topic: "Clicks", Before: math.MaxInt64}))
 }
 
 // metricsPage returns docs/reference/metrics.md for the families.

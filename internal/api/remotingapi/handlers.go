@@ -98,6 +98,7 @@ func (a *API) Mux() *remoting.Mux {
 	handle(a.createOnFirstUse, remoting.ReqCreateOnFirstUse)
 	handle(a.adminGated(handler.WithBody(a.createTopics)), remoting.ReqUpdateAndCreateTopicList)
 	handle(a.adminGated(a.updateStaticTopic), remoting.ReqUpdateAndCreateStaticTopic)
+	handle(handler.WithHeader(a.purgeTopic), remoting.ReqPurgeTopic)
 	handle(handler.WithHeader(a.deleteTopic), remoting.ReqDeleteTopicInBroker)
 	handle(a.adminGated(handler.WithBody(a.deleteTopics)), remoting.ReqDeleteTopicInBrokerList)
 	handle(a.building(tableMemory, handler.WithHeader(a.allTopics)), remoting.ReqGetAllTopicConfig)

@@ -115,6 +115,7 @@ func (a *API) addConsumeStats(to *remoting.ConsumeStats, group, name string) {
 		if popped := a.Ops.InFlight(group, name, id); popped.Count > 0 {
 			o.ConsumerOffset, o.PullOffset = min(at, int64(popped.First)), max(at, int64(popped.End))
 		}
+		o.ConsumerOffset, o.PullOffset = a.Ops.FirstUnpurged(name, id, o.ConsumerOffset), a.Ops.FirstUnpurged(name, id, o.PullOffset)
 		if last := message.QueueOffset(o.ConsumerOffset - 1); last >= first && last < end {
 			o.LastTimestamp = a.Ops.TimeAt(name, id, last)
 		}

@@ -47,8 +47,10 @@ func (a *API) viewMessage(ctx context.Context, c *remoting.Conn, cmd *remoting.C
 		return nil, err
 	}
 	read := a.Ops.RecordAt
-	if a.Access != nil && a.Access.FromAdministrator(c, cmd) {
-		read = a.Ops.AnyRecordAt
+	if a.Access == nil && h.ForReplica || a.Access != nil && a.Access.FromAdministrator(c, cmd) {
+		read = func(ctx context.Context, at message.PhysicalOffset) ([]byte, error) {
+			return a.Ops.AnyRecordAt(ctx, at, h.ForReplica)
+		}
 	}
 	at := message.PhysicalOffset(h.Offset)
 	loan := a.Ops.BorrowRecord(at)

@@ -50,6 +50,14 @@ func (a *API) deleteTopic(ctx context.Context, h *remoting.TopicRequest) (*remot
 	return handler.Success(), a.Ops.DeleteTopic(ctx, h.Topic)
 }
 
+// purgeTopic answers 60300 GANTRY_PURGE_TOPIC.
+func (a *API) purgeTopic(ctx context.Context, h *remoting.PurgeTopicRequest) (*remoting.Command, error) {
+	n, err := a.Ops.PurgeTopic(ctx, h.Topic, h.Before, h.DryRun)
+	resp := handler.Success()
+	resp.SetHeader(&remoting.PurgeTopicResponse{Messages: n})
+	return resp, err
+}
+
 // deleteTopics answers 5002 DELETE_TOPIC_IN_BROKER_LIST.
 func (a *API) deleteTopics(ctx context.Context, body *remoting.DeleteTopicList) (*remoting.Command, error) {
 	return handler.Success(), a.Ops.DeleteTopic(ctx, body.Topics...)

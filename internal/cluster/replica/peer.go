@@ -162,7 +162,7 @@ func (p Peer) log(ctx context.Context) (remoteLog, error) {
 // of the peer.
 func (l remoteLog) record(ctx context.Context, at offset) ([]byte, error) {
 	for range 3 {
-		resp, err := l.Ask(ctx, remoting.ReqViewMessageByID, &remoting.ViewMessageRequest{Offset: int64(at)}, nil)
+		resp, err := l.Ask(ctx, remoting.ReqViewMessageByID, &remoting.ViewMessageRequest{Offset: int64(at), ForReplica: true}, nil)
 		switch {
 		case err == nil:
 			return resp.Body, nil

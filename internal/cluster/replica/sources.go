@@ -48,7 +48,7 @@ func (n *Node) askRecord(ctx context.Context, p Peer, at offset) []byte {
 	}
 	asking, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	resp, err := p.Ask(asking, remoting.ReqViewMessageByID, &remoting.ViewMessageRequest{Offset: int64(at)}, nil)
+	resp, err := p.Ask(asking, remoting.ReqViewMessageByID, &remoting.ViewMessageRequest{Offset: int64(at), ForReplica: true}, nil)
 	if err == nil {
 		return resp.Body
 	}

@@ -23,6 +23,8 @@ type attribute struct {
 	check func(value string) error
 	// lacking says what a valid value asks for that is not built, or returns "". It may be nil.
 	lacking func(value string) string
+	// settable limits lacking to values that another program or an earlier release has stored.
+	settable bool
 }
 
 var topicAttributes = map[string]attribute{
@@ -32,11 +34,11 @@ var topicAttributes = map[string]attribute{
 	}},
 	attrMessageType:    {changeable: true, oneOf: []string{"UNSPECIFIED", "NORMAL", "FIFO", "DELAY", "TRANSACTION", TypePriority, TypeLite, "MIXED"}},
 	attrLiteExpiration: {changeable: true, min: -1, max: 30 * 24 * 60},
-	"reserve.time": {changeable: true, min: -1, max: 1<<63 - 1, lacking: func(value string) string {
-		if value == "-1" {
+	AttrReserveTime: {changeable: true, min: -1, max: 1<<63 - 1, settable: true, lacking: func(value string) string {
+		if value == "-1" || value == "0" {
 			return ""
 		}
-		return "the messages of all topics expire after fileReservedTime"
+		return "it was set where it had no effect; one below fileReservedTime takes effect when it is set again"
 	}},
 }
 
@@ -48,6 +50,8 @@ var groupAttributes = map[string]attribute{
 	attrResetOnUnsubscribe: {changeable: true, check: checkBoolean},
 	attrLiteQuota:          {changeable: true, min: -1, max: 1<<63 - 1},
 	attrLiteMaxEvents:      {changeable: true, min: 10, max: 1<<63 - 1},
+	attrKeepUnread:         {changeable: true, check: checkBoolean},
+	attrKeepUnreadTopics:   {changeable: true, check: checkTopicList},
 	attrLiteWildcard:       {changeable: true, check: func(string) error { return nil }},
 }
 
@@ -94,7 +98,7 @@ type idleAttribute struct{ name, why string }
 // warnOfIdle logs each attribute that has no effect once, with the topics or groups that have it.
 // They stay in the file, for a Java broker.
 func warnOfIdle[E any](f *file, known map[string]attribute, entries map[string]E, attributesOf func(E) map[string]string) {
-	const named = 10
+	const named = 100
 	owners := make(map[idleAttribute][]string)
 	for owner, e := range entries {
 		for name, value := range attributesOf(e) {
@@ -167,7 +171,7 @@ func alter(known map[string]attribute, current, changes map[string]string, creat
 			return nil, err
 		}
 		// A tool may repeat what a topic of a Java broker already has.
-		if why := a.lacks(value); why != "" && current[name] != value {
+		if why := a.lacks(value); why != "" && !a.settable && current[name] != value {
 			return nil, invalid("attribute ", name, "=", value, " is not supported: ", why)
 		}
 		result[name] = value

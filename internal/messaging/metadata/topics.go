@@ -110,7 +110,14 @@ func OpenTopics(fsys vfs.FS, dir string, d Defaults, logger *slog.Logger) (*Topi
 }
 
 func (t *Topics) warnOfIdleAttributes(entries map[string]*topicEntry) {
-	warnOfIdle(&t.file, topicAttributes, entries, func(e *topicEntry) map[string]string { return e.config.Attributes })
+	warnOfIdle(&t.file, topicAttributes, entries, func(e *topicEntry) map[string]string {
+		if ReserveHours(&e.config) == 0 {
+			return e.config.Attributes
+		}
+		others := maps.Clone(e.config.Attributes)
+		delete(others, AttrReserveTime)
+		return others
+	})
 }
 
 // topics are the configurations of built-in topics.
@@ -264,6 +271,8 @@ func (t *Topics) Update(config remoting.TopicConfig) (*remoting.TopicConfig, err
 	if e.config.Attributes, err = alter(topicAttributes, current, config.Attributes, !exists); err != nil {
 		return nil, err
 	}
+	_, isSet := config.Attributes["+"+AttrReserveTime]
+	markReserveTime(&e.config, isSet || exists && ReserveHours(&old.config) > 0)
 	if !exists {
 		if err := t.claim(name); err != nil {
 			return nil, err

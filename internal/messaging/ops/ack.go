@@ -99,7 +99,8 @@ func (b *Broker) checkHandles(group, topic string, handles ...popwire.Handle) er
 				return errorf(ErrNoQueue, "queueId[%d] is illegal, topic:[%s] topicConfig.readQueueNums:[%d]", h.QueueID, stored, b.readQueues(stored))
 			}
 		}
-		if h.Offset < first || h.Offset >= end {
+		// A purge ends messages that are in flight too. Their consumers may still settle them.
+		if h.Offset < first && !b.env.Store.HasPurged(h.StoredIn(group, topic)) || h.Offset < 0 || h.Offset >= end {
 			return errorf(ErrNoSuchOffset, "offset is illegal, key:%s@%d, commit:%d, store:%d~%d", topic, h.QueueID, h.Offset, first, end)
 		}
 	}

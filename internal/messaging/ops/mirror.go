@@ -61,7 +61,8 @@ func (b *Broker) rewindFor(m *message.Ext) {
 		group, sentBack = strings.CutPrefix(topic, message.DLQPrefix)
 	}
 	if id, _ := m.Properties.Get(propOriginID); sentBack {
-		if origin, err := b.env.Store.MessageByID(id); err == nil {
+		_, at, idErr := message.ParseOffsetID(id)
+		if origin, err := b.env.Store.MessageAt(at); idErr == nil && err == nil { // the cut may undo a purge of it
 			b.env.Offsets.Lower(group, origin.Topic, origin.QueueID, int64(origin.QueueOffset))
 			light, _ := origin.Properties.LightQueues() // a malformed list has entered no LMQ
 			for _, q := range light {

@@ -149,6 +149,7 @@ type Broker struct {
 	transactionsMu sync.RWMutex
 	pops           *pop.Tracker
 	lites          *lite.Registry
+	unread         unreadCounts
 }
 
 // New returns the operations on env. The caller then calls RestoreTransactions and

@@ -104,12 +104,13 @@ func (b *Broker) compactReviveLog() error {
 }
 
 // KeepFrom returns the physical offset from which retention must keep the log: that of the oldest
-// popped message without an ack. While the tracker is stopped, any message may be in flight, so
-// everything is kept. The exception is a slave, whose tracker is always stopped.
+// popped message without an ack, or of the oldest unread one of a group with keep.unread. While the
+// tracker is stopped, any message may be in flight, so everything is kept. The exception is a slave,
+// whose tracker is always stopped.
 func (b *Broker) KeepFrom() message.PhysicalOffset {
 	from, known := b.pops.KeepFrom()
 	if known || b.env.Replicas != nil && b.env.Replicas.Role().Slave {
-		return from
+		return min(from, b.keepUnreadFrom())
 	}
 	return 0
 }

@@ -31,7 +31,7 @@ func (b *Broker) namedRecord(at message.PhysicalOffset) ([]byte, error) {
 	if err := b.makeReadable(at); err != nil {
 		return nil, err
 	}
-	rec, err := b.env.Store.RecordAt(at)
+	rec, err := b.unpurgedRecord(at)
 	if err != nil || !b.env.VerifyPositions {
 		return rec, err
 	}
@@ -49,6 +49,18 @@ func (b *Broker) namedRecord(at message.PhysicalOffset) ([]byte, error) {
 	}
 	if err != nil || queued != at {
 		return nil, fmt.Errorf("queue entry for position %d: %w", at, store.ErrNotFound)
+	}
+	return rec, nil
+}
+
+// unpurgedRecord is store.Store.RecordAt, but returns store.ErrPurged for a purged message.
+func (b *Broker) unpurgedRecord(at message.PhysicalOffset) ([]byte, error) {
+	rec, err := b.env.Store.RecordAt(at)
+	if err != nil {
+		return nil, err
+	}
+	if m, err := message.Decode(rec); err == nil && b.env.Store.IsPurged(m.Topic, at) {
+		return nil, store.ErrPurged
 	}
 	return rec, nil
 }

@@ -308,6 +308,11 @@ func (p *pull) read() (PullResult, error) {
 	if res.Status == PullOffsetMoved && !b.IsMaster() {
 		res.Status, res.Next = PullNoMatch, p.next
 	}
+	// A client that is told of a moved offset drops the queue until its next rebalance. After a
+	// purge it should go on at once.
+	if res.Status == PullOffsetMoved && got.Status == store.OffsetTooSmall && b.env.Store.HasPurged(req.Topic) {
+		res.Status = PullNoMatch
+	}
 	res.SuggestedBroker = b.suggestBroker(req.Group, got.Records)
 
 	skippedToEnd := got.Status == store.NoMatchedMessage && res.Next >= res.End

@@ -95,8 +95,15 @@ func (b *Broker) RecordAt(ctx context.Context, at message.PhysicalOffset) ([]byt
 
 // AnyRecordAt is RecordAt for a caller that may read the whole log. It also finds records that are
 // in no consume queue: those of deleted topics, and those that still wait for the slaves' acks.
-func (b *Broker) AnyRecordAt(ctx context.Context, at message.PhysicalOffset) ([]byte, error) {
-	return b.recordAt(ctx, at, b.env.Store.RecordAt)
+// It finds purged ones only for a replica, which compares or repairs its log.
+func (b *Broker) AnyRecordAt(ctx context.Context, at message.PhysicalOffset, forReplica bool) ([]byte, error) {
+	if err := b.makeReadable(at); err != nil {
+		return nil, err
+	}
+	if forReplica {
+		return b.recordAt(ctx, at, b.env.Store.RecordAt)
+	}
+	return b.recordAt(ctx, at, b.unpurgedRecord)
 }
 
 func (b *Broker) recordAt(ctx context.Context, at message.PhysicalOffset, read func(message.PhysicalOffset) ([]byte, error)) ([]byte, error) {

@@ -2,6 +2,7 @@ package ops
 
 import (
 	"context"
+	"errors"
 	"math"
 	"strconv"
 	"strings"
@@ -61,6 +62,9 @@ func (b *Broker) SendBack(ctx context.Context, req SendBackRequest) error {
 	}
 	defer b.BorrowRecord(req.At).Return()
 	old, err := b.namedMessage(req.At)
+	if errors.Is(err, store.ErrPurged) { // after a refusal the client would send its own copy
+		return nil
+	}
 	if err != nil {
 		return noMessage(err, "look message by offset failed, %d", req.At)
 	}

@@ -121,6 +121,7 @@ func (r *rig) open(change ...func(*options)) {
 			b.Arrived(a)
 		}
 	}
+	so.Events.Expired = func(ranges []store.Expiry) { opened.Load().Expired(ranges) }
 	also := so.IsBatchTopic
 	so.IsBatchTopic = func(topic string) bool {
 		b := opened.Load()
@@ -182,6 +183,7 @@ func (r *rig) open(change ...func(*options)) {
 	b.Reconcile()
 	r.want(b.RestoreTransactions(), nil)
 	r.want(b.StartPop(ctx), nil)
+	loops.Go(func() { b.ExpireTopics(ctx) })
 	loops.Go(func() { b.ExpireLiteTopics(ctx) })
 	loops.Go(func() { b.ExpireLiteClients(ctx) })
 	loops.Go(func() { b.CheckTransactions(ctx) })

@@ -30,6 +30,9 @@ func (b *Broker) UpdateTopics(ctx context.Context, topics ...remoting.TopicConfi
 func (b *Broker) updateTopics(topics ...remoting.TopicConfig) error {
 	var refused error
 	for _, t := range topics {
+		if refused = b.checkReserveTime(&t); refused != nil {
+			break
+		}
 		if _, refused = b.env.Topics.Update(t); refused != nil {
 			break
 		}

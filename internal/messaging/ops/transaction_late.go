@@ -57,7 +57,7 @@ func (t *transactions) hasOutcome(ctx context.Context, m *message.Ext, topic str
 		}
 		return nil
 	}
-	err := t.b.env.Store.QueryRecords(ctx, topic, key, store.QueryOptions{UniqueKey: topic != message.OpHalfTopic}, look)
+	err := t.b.env.Store.QueryRecords(ctx, topic, key, store.QueryOptions{UniqueKey: topic != message.OpHalfTopic, WithPurged: true}, look)
 	if errors.Is(err, store.ErrUnsupported) { // there is no index
 		err = t.scanSince(min(m.BornTimestamp, m.StoreTimestamp), topic, queueID, look)
 	}

@@ -25,6 +25,8 @@ type ChangesRequest struct {
 	Removals bool `json:"removals,omitempty"`
 	// RemovalsFrom makes that one page of them. Earlier releases respond with all.
 	RemovalsFrom *Removal `json:"removalsFrom,omitempty"`
+	// PurgesFrom asks for a page of the purged topics.
+	PurgesFrom *Removal `json:"purgesFrom,omitempty"`
 	// Challenge asks for the users; see access.Control.SealUsers.
 	Challenge string `json:"challenge,omitempty"`
 	// Offsets asks for a part of the consumer offsets; see metadata.Offsets.Part.
@@ -50,6 +52,9 @@ type Changes struct {
 	Users    []byte                            `json:"users,omitempty"`
 	// NextRemoval begins the next page of Removals, if there is one.
 	NextRemoval *Removal `json:"nextRemoval,omitempty"`
+	// Purges is missing in the response of an earlier release, which tells it from an empty table.
+	Purges    map[string]message.PhysicalOffset `json:"purges,omitzero"`
+	NextPurge *Removal                          `json:"nextPurge,omitempty"`
 	// Handover comes with Removals from a master that has paused.
 	Handover *membership.Handover `json:"handover,omitempty"`
 
@@ -85,6 +90,9 @@ func (r *Roles) Changes(caller access.Caller, req ChangesRequest) (c Changes, er
 		if r.Paused() {
 			c.Handover = r.Clients.Handover()
 		}
+	}
+	if req.PurgesFrom != nil {
+		c.Purges, c.NextPurge = pageOfRemovals(r.Store.Replication().Purges(), *req.PurgesFrom)
 	}
 	c.OffsetChanges = 1 + r.Offsets.Changes()
 	if req.OffsetsSince > 0 {

@@ -26,6 +26,7 @@ type exactMirror struct {
 
 	resets   metadata.OffsetTable
 	removals map[string]message.PhysicalOffset
+	purges   map[string]message.PhysicalOffset
 	progress bool // offsets were applied since CopyChanges
 }
 
@@ -41,7 +42,7 @@ func (m *exactMirror) CopyChanges(ctx context.Context) error {
 	return m.copy(ctx, true)
 }
 
-// copy takes over topics, groups and modes, and with all also removals and users.
+// copy takes over topics, groups and modes, and with all also removals, purges and users.
 func (m *exactMirror) copy(ctx context.Context, all bool) error {
 	req := ChangesRequest{OfMaster: m.ofMaster, Topics: m.theirs.Topics, Removals: all}
 	if all {
@@ -58,7 +59,8 @@ func (m *exactMirror) copy(ctx context.Context, all bool) error {
 	var errs []error
 	if all {
 		m.removals = c.Removals
-		errs = append(errs, m.copyUsers(c.Users, req.Challenge))
+		m.purges, err = askPurges(ctx, m.source, m.ofMaster)
+		errs = append(errs, err, m.copyUsers(c.Users, req.Challenge))
 	}
 	return errors.Join(append(errs, m.copyTopics(ctx, c), m.copyGroups(ctx, c), m.copyModes(ctx, m.source))...)
 }
@@ -149,7 +151,14 @@ func (m *exactMirror) RestoreTopics(ctx context.Context, first message.PhysicalO
 	if len(topics) > 0 {
 		m.Log.Warn("the deletion of these topics never reached the present master, so their messages are back", "topics", topics[:min(len(topics), 100)], "count", len(topics))
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	purges, err := askPurges(ctx, m.source, m.ofMaster)
+	if err != nil || purges == nil {
+		return err
+	}
+	return m.Store.Replication().UndoPurges(ctx, purges, first)
 }
 
 // FetchProgress takes the offsets as they are. A larger local one may be from before a
@@ -194,7 +203,7 @@ func (m *exactMirror) fetchOffsets(ctx context.Context) (c Changes, err error) {
 }
 
 func (m *exactMirror) Save(ctx context.Context) (complete bool, err error) {
-	if err := m.Ops.AddRemovals(ctx, m.removals); err != nil {
+	if err := errors.Join(m.Ops.AddRemovals(ctx, m.removals), m.Store.Replication().AddPurges(ctx, m.purges)); err != nil {
 		return false, err
 	}
 	first, _ := m.Store.Range()
@@ -226,6 +235,15 @@ func (r *Roles) CompleteTables(ctx context.Context, slave replica.Peer, removals
 	c, err := askWithRemovals(ctx, slave, req, nil)
 	if err != nil {
 		return err
+	}
+	if removals {
+		purges, err := askPurges(ctx, slave, false)
+		if err == nil {
+			err = r.Store.Replication().AddPurges(ctx, purges)
+		}
+		if err != nil {
+			return err
+		}
 	}
 	return errors.Join(r.Ops.AddRemovals(ctx, c.Removals), r.Access.TakeUsers(c.Users, req.Challenge, access.IfLost))
 }

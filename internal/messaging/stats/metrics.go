@@ -85,6 +85,7 @@ func (r *Reporter) Collect(out chan<- prometheus.Metric) {
 	c.connections()
 	c.lag()
 	c.pops()
+	c.unreadExpired()
 	c.storage()
 	c.access()
 	c.replication()

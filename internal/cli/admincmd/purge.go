@@ -1,0 +1,36 @@
+package admincmd
+
+import (
+	"context"
+	"math"
+
+	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+const purgeSummary = `End the messages of a topic, all or those before a time
+No reader gets them any more, whether or not a group has read them. The topic, its offsets and its groups stay.`
+
+func purgeTopic(f flags) action {
+	topic, before := f.topic(), f.moment("before", "keep the messages from this time on")
+	dryRun := f.toggle("dry-run", "only count the messages")
+	return func(ctx context.Context, s *session) error {
+		req := remoting.PurgeTopicRequest{Topic: *topic, Before: math.MaxInt64, DryRun: *dryRun}
+		if f.given("before") {
+			req.Before = before.UnixMilli()
+		}
+		outcome := "purged"
+		if req.DryRun {
+			outcome = "to be purged"
+		}
+		brokers, err := s.TopicBrokers(ctx, *topic)
+		if err != nil {
+			return err
+		}
+		return admin.OnMasters(brokers, func(b admin.Broker) error {
+			n, err := s.PurgeTopic(ctx, b.Addr, req)
+			return s.report(err, object{"topic": *topic, "brokerName": b.Name, "messages": n, "dryRun": req.DryRun},
+				"%s: messages of %s %s: %d\n", b.Name, *topic, outcome, n)
+		})
+	}
+}

@@ -1,0 +1,213 @@
+package ops
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
+)
+
+// An unreadMessage is the oldest message that a group has not consumed in a queue.
+type unreadMessage struct {
+	group, topic string
+	queueID      int32
+	offset       message.QueueOffset
+	at           message.PhysicalOffset
+}
+
+// keptUnread has the oldest unread message for which expiry waits, by the name that CountedAs gives its topic.
+type keptUnread map[string]unreadMessage
+
+// of returns the position from which the messages of a topic must stay. An LMQ that is no lite
+// topic can have messages of any topic.
+func (k keptUnread) of(topic string) message.PhysicalOffset {
+	from := message.PhysicalOffset(math.MaxInt64)
+	for _, name := range [...]string{topic, message.LightPrefix} {
+		if m, ok := k[name]; ok {
+			from = min(from, m.at)
+		}
+	}
+	return from
+}
+
+// keptUnread looks at the groups that have the attribute keep.unread.
+func (b *Broker) keptUnread() keptUnread {
+	groups := b.env.Groups.KeepingUnread()
+	if len(groups) == 0 {
+		return nil
+	}
+	readers := b.env.Offsets.Readers(func(group, topic string) bool {
+		only, keeps := groups[group]
+		origin, _ := popwire.Origin(group, topic)
+		return keeps && (len(only) == 0 || slices.Contains(only, parentOf(origin)) || slices.Contains(only, topic))
+	})
+	// These topics count although the group may have no offsets there yet.
+	for group, only := range groups {
+		bound, _ := b.LiteGroup(group) // it reads lite topics, never the queues of their parent
+		for _, topic := range append(only, message.RetryPrefix+group) {
+			if topic != bound.Parent {
+				readers[topic] = append(readers[topic], group)
+			}
+		}
+	}
+	kept := make(keptUnread)
+	for topic, groups := range readers {
+		name := CountedAs(topic)
+		for _, q := range b.env.Store.TopicQueues(topic) {
+			for _, group := range groups {
+				if m, ok := b.oldestUnread(group, q); ok {
+					if other, ok := kept[name]; !ok || m.at < other.at {
+						kept[name] = m
+					}
+				}
+			}
+		}
+	}
+	return kept
+}
+
+// oldestUnread takes a queue in which the group has no offset for unread from its beginning.
+func (b *Broker) oldestUnread(group string, q store.QueueInfo) (m unreadMessage, ok bool) {
+	// A pop moves messages from after the offset into flight, so the offset is read first.
+	committed, _ := b.env.Offsets.Query(group, q.Topic, q.QueueID)
+	next := message.QueueOffset(committed)
+	if popped := b.pops.InFlight(group, q.Topic, q.QueueID); popped.Count > 0 {
+		next = min(next, popped.First)
+	}
+	for next = max(next, q.MinOffset); next < q.MaxOffset; next++ {
+		at, err := b.env.Store.PhysicalOffsetOf(q.Topic, q.QueueID, next)
+		if !errors.Is(err, store.ErrNotFound) { // after another error the position is 0, and all stays
+			return unreadMessage{group, q.Topic, q.QueueID, next, at}, true
+		}
+	}
+	return m, false
+}
+
+// holdWarningInterval is the least time between two warnings that a group holds up expiry.
+const holdWarningInterval = time.Hour
+
+// keepUnreadFrom returns the position from which retention must keep the log for groups.
+func (b *Broker) keepUnreadFrom() message.PhysicalOffset {
+	kept := slices.Collect(maps.Values(b.keptUnread()))
+	if len(kept) == 0 {
+		return math.MaxInt64
+	}
+	m := slices.MinFunc(kept, func(x, y unreadMessage) int { return cmp.Compare(x.at, y.at) })
+	b.warnOfHold(m)
+	return m.at
+}
+
+// warnOfHold says who makes the log grow, if m is older than fileReservedTime.
+func (b *Broker) warnOfHold(m unreadMessage) {
+	u, now := &b.unread, b.env.Now()
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if now-u.warnedAt < holdWarningInterval.Milliseconds() {
+		return
+	}
+	stored := b.TimeAt(m.topic, m.queueID, m.offset)
+	if stored > 0 && (now-stored)/time.Hour.Milliseconds() >= b.reservedHours() {
+		u.warnedAt = now
+		b.env.Log.Warn("expiry waits for a group with keep.unread, so the log grows", "group", m.group, "topic", m.topic, "queueID", m.queueID,
+			"storedAt", time.UnixMilli(stored))
+	}
+}
+
+// An UnreadCount says how many messages of a topic have expired before a group read them.
+type UnreadCount struct {
+	Group, Topic string // as CountedAs gives them; both are empty for all beyond maxUnreadCounts
+	Messages     int64
+}
+
+const (
+	maxUnreadCounts = 1 << 14
+	maxUnreadLines  = 1000 // in the log, for one expiry
+)
+
+// unreadCounts is what the broker remembers about unread messages.
+type unreadCounts struct {
+	mu       sync.Mutex
+	expired  map[groupTopic]int64
+	warnedAt int64 // ms; see warnOfHold
+}
+
+type groupTopic struct{ group, topic string }
+
+// Expired logs and counts the messages that groups had not read; see store.Events.Expired. A slave
+// leaves that to its master, which serves the groups.
+func (b *Broker) Expired(ranges []store.Expiry) {
+	if !b.IsMaster() {
+		return
+	}
+	byTopic := make(map[string][]store.Expiry)
+	for _, e := range ranges {
+		byTopic[e.Topic] = append(byTopic[e.Topic], e)
+	}
+	lost := make(map[groupTopic]int64)
+	for topic, groups := range b.env.Offsets.Readers(func(_, topic string) bool { return byTopic[topic] != nil }) {
+		for _, group := range groups {
+			if _, exists := b.env.Groups.Get(group); !exists || metadata.IsSystemGroup(group) {
+				continue
+			}
+			for _, e := range byTopic[topic] {
+				next, _ := b.env.Offsets.Query(group, topic, e.QueueID)
+				if n := int64(e.To) - max(next, int64(e.From)); n > 0 {
+					lost[groupTopic{CountedAs(group), CountedAs(topic)}] += n
+				}
+			}
+		}
+	}
+	b.unread.add(lost)
+	cause := "their log file was removed"
+	if ranges[0].Purged {
+		cause = "purgeTopic or the topic's reserve.time"
+	}
+	counts := sortedCounts(lost)
+	for _, c := range counts[:min(len(counts), maxUnreadLines)] {
+		b.env.Log.Warn("messages have ended that a group has not read", "group", c.Group, "topic", c.Topic, "messages", c.Messages, "cause", cause)
+	}
+	if more := len(counts) - maxUnreadLines; more > 0 {
+		b.env.Log.Warn("further groups have lost unread messages; the metrics name them", "count", more)
+	}
+}
+
+func (u *unreadCounts) add(lost map[groupTopic]int64) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.expired == nil {
+		u.expired = make(map[groupTopic]int64)
+	}
+	for k, n := range lost {
+		if _, known := u.expired[k]; !known && len(u.expired) >= maxUnreadCounts {
+			k = groupTopic{}
+		}
+		u.expired[k] += n
+	}
+}
+
+// UnreadExpired returns what Expired has counted since the start.
+func (b *Broker) UnreadExpired() []UnreadCount {
+	b.unread.mu.Lock()
+	defer b.unread.mu.Unlock()
+	return sortedCounts(b.unread.expired)
+}
+
+// sortedCounts puts the largest first.
+func sortedCounts(m map[groupTopic]int64) []UnreadCount {
+	counts := make([]UnreadCount, 0, len(m))
+	for k, n := range m {
+		counts = append(counts, UnreadCount{k.group, k.topic, n})
+	}
+	slices.SortFunc(counts, func(x, y UnreadCount) int {
+		return cmp.Or(cmp.Compare(y.Messages, x.Messages), cmp.Compare(x.Group, y.Group), cmp.Compare(x.Topic, y.Topic))
+	})
+	return counts
+}

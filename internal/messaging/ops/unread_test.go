@@ -1,0 +1,112 @@
+package ops
+
+import (
+	"bytes"
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
+)
+
+func (r *rig) groupWith(name, changes string) {
+	r.t.Helper()
+	r.updateGroup(name, func(g *remoting.GroupConfig) { g.Attributes = must(metadata.ParseAttributes(changes)) })
+}
+
+// retentionAsks gives the store the operations' KeepFrom, as a broker does.
+func retentionAsks(r **rig) func(*options) {
+	return func(o *options) {
+		smallLog(o)
+		o.KeepFrom = func() message.PhysicalOffset { return (*r).KeepFrom() }
+	}
+}
+
+func (r *rig) clean() {
+	r.t.Helper()
+	r.dispatched()
+	must(r.env.Store.Clean(r.t.Context(), store.CleanOptions{AnyHour: true}))
+}
+
+// fillFiles sends n messages to T, each of which needs a small log file of its own.
+func (r *rig) fillFiles(n int) {
+	for range n {
+		r.send(strings.Repeat("x", 40<<10))
+	}
+}
+
+func TestExpiryWaitsForAGroupUntilTheDiskIsFull(t *testing.T) {
+	var log bytes.Buffer
+	var opened *rig
+	withClock(t, func(r *rig, pass func(time.Duration)) {
+		opened = r
+		r.groupWith("Keeps", "+keep.unread=true")
+		r.groupWith("Slow", "+keep.unread=false")
+		r.fillFiles(5)
+		r.env.Offsets.Commit("Keeps", "T", 0, 2)
+		r.env.Offsets.Commit("Slow", "T", 0, 1)
+		pass(100 * time.Hour)
+		r.clean()
+		r.wantFirst("T", 2)
+		r.restart()
+		r.clean()
+		r.wantFirst("T", 2)
+
+		r.opts.FS.(*memfs.FS).SetUsage(&vfs.Usage{Total: 100, Used: 87, Free: 13})
+		r.clean()
+		r.wantFirst("T", 4)
+		if got, want := r.UnreadExpired(), []UnreadCount{{"Keeps", "T", 2}, {"Slow", "T", 2}}; !slices.Equal(got, want) {
+			r.t.Errorf("counted %v, want %v", got, want)
+		}
+	}, retentionAsks(&opened), func(o *options) { o.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+	for _, want := range []string{"has not read\" group=Slow topic=T messages=1 ", "has not read\" group=Keeps topic=T messages=2 ", "so the log grows\" group=Keeps topic=T"} {
+		if !strings.Contains(log.String(), want) {
+			t.Errorf("the log lacks %q:\n%s", want, &log)
+		}
+	}
+}
+
+func TestReserveTimeWaitsForWhatAGroupKeeps(t *testing.T) {
+	withClock(t, func(r *rig, pass func(time.Duration)) {
+		for _, topic := range []string{"T", "Left"} {
+			r.createTopic(topic, 1, changing("+reserve.time=1"))
+			for _, body := range []string{"a", "b", "c"} {
+				r.sendTo(topic, 0, body)
+			}
+		}
+		r.groupWith("Keeps", "+keep.unread=true,+keep.unread.topics=T:NotYet")
+		r.env.Offsets.Commit("Keeps", "Left", 0, 1)
+		pass(2 * time.Hour)
+		r.wantFirst("T", 0) // the group has not started
+		r.wantFirst("Left", 3)
+
+		r.want(r.Ack(r.t.Context(), "Keeps", "T", r.popOne("Keeps", "a")), nil)
+		inFlight := r.popOne("Keeps", "b")
+		pass(0)
+		r.wantFirst("T", 1)
+		r.want(r.Ack(r.t.Context(), "Keeps", "T", inFlight), nil)
+		pass(0)
+		r.wantFirst("T", 2)
+
+		r.purge("T", 1)
+		if got, want := r.UnreadExpired(), []UnreadCount{{"Keeps", "Left", 2}, {"Keeps", "T", 1}}; !slices.Equal(got, want) {
+			r.t.Errorf("counted %v, want %v", got, want)
+		}
+	})
+}
+
+func TestKeepUnreadIsChecked(t *testing.T) {
+	r := newRig(t)
+	for changes, text := range map[string]string{"+keep.unread=yes": "neither true nor false", "+keep.unread.topics=A;B": `separate topics by ":"`} {
+		g := remoting.NewGroupConfig("G")
+		g.Attributes = must(metadata.ParseAttributes(changes))
+		refused(t, r.UpdateGroups(g), ErrInvalid, text)
+	}
+}
