@@ -47,6 +47,7 @@ type history struct {
 	received map[reader][]string
 
 	subjects       []*subject
+	purged         []purgedMessage
 	lastChangeSent time.Time // of those that are done
 }
 

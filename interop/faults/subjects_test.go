@@ -4,6 +4,7 @@ package faults
 
 import (
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"time"
 
@@ -28,7 +29,7 @@ var (
 	userKind      = &subjectKind{"user", (*load).changeUser, (*tables).user}
 )
 
-// changeTopic creates, updates, deletes or sends to a topic.
+// changeTopic creates, updates, deletes, purges or sends to a topic.
 func (l *load) changeTopic(rpc *remoting.Client, addr, name string, e entry) (what string, after entry, err error) {
 	switch lot := rand.IntN(6); {
 	case e == entry{} || lot == 0:
@@ -39,8 +40,34 @@ func (l *load) changeTopic(rpc *remoting.Client, addr, name string, e entry) (wh
 	}
 	queue := rand.IntN(queues)
 	e.offsets[queue]++
-	_, err = send(rpc, addr, name, queue, "", name)
-	return "send", e, err
+	sent, err := send(rpc, addr, name, queue, "", name)
+	if err != nil || rand.IntN(3) > 0 {
+		return "send", e, err
+	}
+	if err = ask(rpc, addr, remoting.ReqPurgeTopic, &remoting.PurgeTopicRequest{Topic: name, Before: math.MaxInt64}, "", nil); err == nil {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.history.purged = append(l.history.purged, purgedMessage{name, sent.at})
+	}
+	return "send and purge", e, err
+}
+
+// A purgedMessage is the last message of a topic before a purge that was reported as done.
+type purgedMessage struct {
+	topic string
+	at    position
+}
+
+// findLostPurge looks for a purged message that a broker with these purges would show.
+func (l *load) findLostPurge(purges map[string]position, expired position) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, m := range l.history.purged {
+		if m.at >= expired && m.at >= purges[m.topic] {
+			return fmt.Errorf("the purged message of %s at %d is back", m.topic, m.at)
+		}
+	}
+	return nil
 }
 
 func (t *tables) topic(name string) entry {

@@ -28,6 +28,8 @@ import (
 type tables struct {
 	topics    map[string]remoting.TopicConfig
 	removals  map[string]position // of deleted topics, unless their messages may have expired
+	purges    map[string]position // likewise
+	lostPurge error               // a purge that was done is not among purges
 	groups    map[string]remoting.GroupConfig
 	forbidden map[string]map[string]int32 // by group and topic
 	mappings  map[string]statictopic.Mapping
@@ -44,6 +46,7 @@ type tables struct {
 var comparisons = map[string]func(slave, master *tables) error{
 	"Topics":         func(s, m *tables) error { return firstDifference(s.topics, m.topics) },
 	"Deleted topics": func(s, m *tables) error { return firstDifference(s.removals, m.removals) },
+	"Purged topics":  func(s, m *tables) error { return errors.Join(m.lostPurge, firstDifference(s.purges, m.purges)) },
 	"Groups and forbidden topics": func(s, m *tables) error {
 		return errors.Join(firstDifference(s.groups, m.groups), firstDifference(s.forbidden, m.forbidden))
 	},
@@ -92,16 +95,19 @@ func (l *load) readTables(b *host) (*tables, error) {
 		ask(l.client, b.addr, remoting.ReqGetAllDelayOffset, nil, "", &delays),
 		ask(l.client, b.addr, remoting.ReqGetAllMessageRequestMode, nil, "", &modes),
 		ask(l.client, b.addr, remoting.ReqQuerySubscriptionByConsumer, &remoting.SubscriptionRequest{Group: filtered.group, Topic: filtered.topic}, "", &filter),
-		ask(l.client, b.addr, remoting.ReqGetTableChanges, nil, `{"removals":true}`, &changes),
+		ask(l.client, b.addr, remoting.ReqGetTableChanges, nil, `{"removals":true,"purgesFrom":{}}`, &changes),
 	); err != nil {
 		return nil, err
 	}
 	t := &tables{
-		topics: topics.Topics, removals: changes.Removals, groups: groups.Groups, modes: modes.Table, offsets: offsets.OffsetTable,
+		topics: topics.Topics, removals: changes.Removals, purges: changes.Purges, groups: groups.Groups, modes: modes.Table, offsets: offsets.OffsetTable,
 		delays: delays.OffsetTable, filters: map[string]*remoting.Subscription{filtered.group: filter.Subscription},
 	}
 	expired := l.mayExpireBefore()
-	maps.DeleteFunc(t.removals, func(_ string, at position) bool { return at <= expired })
+	for _, table := range []map[string]position{t.removals, t.purges} {
+		maps.DeleteFunc(table, func(_ string, at position) bool { return at <= expired })
+	}
+	t.lostPurge = l.findLostPurge(t.purges, expired)
 	return t, errors.Join(decodeRaw(groups.ForbiddenTable, &t.forbidden), decodeRaw(topics.MappingDetails, &t.mappings), l.readUsers(b, t), l.readEnds(b, t))
 }
 
