@@ -14,7 +14,7 @@ const (
 	// have been delivered. It allows for the rounding of Java's timers.
 	nearlyDue = checkPointLead + 2000
 	// A groupTopic with nothing in flight is dropped idleGroupTopic after its last request, or
-	// after idleNeverPopped if it never got a message or is a lite topic. The last ordered pop of
+	// after idleNeverPopped if it never got a message or is an LMQ. The last ordered pop of
 	// a queue is dropped idleOrder after it stopped blocking the queue.
 	idleNeverPopped = 60 * 1000
 	idleGroupTopic  = 60 * 60 * 1000
@@ -36,6 +36,7 @@ func (t *Tracker) Compact() error {
 	}
 	// Read the ends of the revive queues first. A record is written and applied under the lock of
 	// its groupTopic, so the state visited below reflects every record before these ends.
+	began := t.env.Now()
 	ends, needed := make(map[reviveQueue]message.QueueOffset), make(map[reviveQueue]message.QueueOffset)
 	for _, q := range t.reviveQueues {
 		_, ends[q] = t.queueRange(q.topic, q.id)
@@ -54,8 +55,9 @@ func (t *Tracker) Compact() error {
 			needed[k.revive] = min(needed[k.revive], k.neededFrom)
 		}
 		g.rewriteOrders()
-		g.dropIdle()
 	})
+	t.passed.advance(needed[t.journal.own], reviveMark{ends[t.journal.own], began})
+	t.each(func(g *groupTopic) { g.dropIdle(t.passed.before) })
 	if err := t.saveOrders(); err != nil {
 		return err
 	}
@@ -63,6 +65,28 @@ func (t *Tracker) Compact() error {
 		t.env.Offsets.Commit(metadata.ReviveGroup, q.topic, q.id, int64(first)-1)
 	}
 	return nil
+}
+
+// A reviveMark is the end of the tracker's own revive queue at some time.
+type reviveMark struct {
+	end message.QueueOffset
+	at  int64
+}
+
+// passedRecords tells by their time which revive records Compact has passed.
+type passedRecords struct {
+	before int64 // all that were written before this time
+	next   reviveMark
+}
+
+// advance notes that the records before needed are passed.
+func (p *passedRecords) advance(needed message.QueueOffset, now reviveMark) {
+	if p.next.end <= needed {
+		p.before, p.next = p.next.at, now
+	}
+	if now.end <= needed {
+		p.before = now.at
+	}
 }
 
 // advanceNeededFrom lets recovery skip as much of k's revive queue as is safe. end is the end of
@@ -110,10 +134,12 @@ func (g *groupTopic) rewriteOrders() {
 }
 
 // dropIdle drops ordered pops that expired long ago, and removes the groupTopic from the tracker if
-// it is idle.
-func (g *groupTopic) dropIdle() {
+// it is idle. One that has popped stays until Compact has passed its records, which an overdue
+// checkpoint can put off. Otherwise a reset would write no record, and recovery would undo it.
+func (g *groupTopic) dropIdle(passedBefore int64) {
 	now := g.tracker.env.Now()
-	idle := len(g.open) == 0 && ((g.latestPop == 0 || g.isLite()) && now-g.lastRequest > idleNeverPopped || now-g.lastRequest > idleGroupTopic)
+	idle := len(g.open) == 0 && ((g.latestPop == 0 || g.isLight()) && now-g.lastRequest > idleNeverPopped || now-g.lastRequest > idleGroupTopic)
+	idle = idle && (g.latestPop == 0 || g.lastRequest < passedBefore)
 	for _, q := range g.queues {
 		if p := g.lastOrdered(q); p != nil && now-p.freeAt() > idleOrder {
 			g.setOrder(q, nil)

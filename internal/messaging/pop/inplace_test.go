@@ -103,3 +103,24 @@ func TestAbandonedMessagesCostNoAlarmAndNoLongRecovery(t *testing.T) {
 		r.pop(req, "a' c'")
 	})
 }
+
+// An abandoned message keeps the later revive records within what recovery reads.
+func TestResetOfAnIdleGroupSurvivesAnAbandonedMessage(t *testing.T) {
+	withLight(t, func(r *rig, req Request) {
+		abandoned := r.pop(req, "a b c")
+		r.want(r.ack(r.pop(Request{}, "a b c")...), nil)
+		r.pass(61 * time.Minute)
+		r.save()
+		r.want(r.Reset("G", "T", 0, func() error { r.env.Offsets.Commit("G", "T", 0, 1); return nil }), nil)
+		r.save()
+		r.kill()
+		r.want(r.ack(r.pop(Request{}, "b c")...), nil)
+
+		r.want(r.Ack(req.Group, req.Topic, abandoned...), nil)
+		r.pass(2 * time.Minute)
+		r.save()
+		if r.Pops(req.Group, req.Topic) {
+			r.t.Error("the state of an idle LMQ is kept")
+		}
+	})
+}

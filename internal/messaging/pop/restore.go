@@ -21,6 +21,7 @@ func (t *Tracker) Start(ctx context.Context, javaCrashed bool) error {
 	t.lifecycleMu.Lock()
 	defer t.lifecycleMu.Unlock()
 	t.journal.restart()
+	t.passed = passedRecords{}
 	for _, topic := range t.env.ReviveTopics() {
 		t.clampReviveOffsets(topic)
 	}

@@ -78,6 +78,7 @@ type Tracker struct {
 	reviveQueues []reviveQueue // all queues that may get revive records; nil while stopped
 	orderSaver   javajson.Saver
 	wereOpen     int // checkpoints, at the last Compact
+	passed       passedRecords
 
 	mu          sync.RWMutex                  // guards groupTopics; taken after the lock of a groupTopic
 	groupTopics map[groupTopicKey]*groupTopic // nil while the tracker is stopped
