@@ -15,11 +15,12 @@ import (
 // ExpireLiteTopics removes expired lite topics while the broker is the master, until ctx ends.
 // Their subscriptions stay, so the message that creates one again is delivered at once.
 func (b *Broker) ExpireLiteTopics(ctx context.Context) {
-	expiry := lite.Expiry{TTL: b.liteTTL, LastStoreTime: b.env.Store.LastStoreTime, IsUnread: b.isUnread}
+	expiry := lite.Expiry{TTL: b.liteTTL, LastStoreTime: b.env.Store.LastStoreTime}
 	for b.light && base.Sleep(ctx, settings.LiteExpiryInterval.Of(b.env.Settings())) {
 		if b.pops.CheckStarted() != nil || b.uptime() < settings.MinLiteTTL.Of(b.env.Settings()) {
 			continue
 		}
+		expiry.IsUnread = b.unreadTest()
 		expired := expiry.Check(ctx, b.env.Store.LightQueues(""), b.env.Now())
 		if len(expired) == 0 {
 			continue
@@ -44,18 +45,22 @@ func (b *Broker) liteTTL(parent string) time.Duration {
 	return max(metadata.LiteExpiration(t), settings.MinLiteTTL.Of(b.env.Settings()))
 }
 
-// isUnread reports whether a bound group has not reached the end of a lite topic in which it has an
-// offset or a subscriber.
-func (b *Broker) isUnread(parent string, q store.QueueInfo) bool {
-	groups := b.env.Offsets.Groups(q.Topic)
-	for _, c := range b.lites.Subscribers(q.Topic) {
-		groups = append(groups, c.Group)
+// unreadTest returns a lite.Expiry.IsUnread for one check. It reports whether a bound group has not
+// reached the end of a lite topic in which it has an offset or a subscriber. It asks the few bound
+// groups, because finding the groups of an LMQ takes a walk through the offsets of many others.
+func (b *Broker) unreadTest() func(parent string, q store.QueueInfo) bool {
+	bound := make(map[string][]string)
+	return func(parent string, q store.QueueInfo) bool {
+		if _, known := bound[parent]; !known {
+			bound[parent] = b.env.Groups.BoundTo(parent)
+		}
+		subscribers := b.lites.Subscribers(q.Topic)
+		return slices.ContainsFunc(bound[parent], func(group string) bool {
+			off, reads := b.env.Offsets.Query(group, q.Topic, 0)
+			reads = reads || slices.ContainsFunc(subscribers, func(c lite.Client) bool { return c.Group == group })
+			return reads && off < int64(q.MaxOffset)
+		})
 	}
-	return slices.ContainsFunc(groups, func(group string) bool {
-		g, err := b.LiteGroup(group)
-		off, _ := b.env.Offsets.Query(group, q.Topic, 0)
-		return err == nil && g.Parent == parent && off < int64(q.MaxOffset)
-	})
 }
 
 // ExpireLiteClients forgets silent lite consumers until ctx ends. It also has wildcard groups look
