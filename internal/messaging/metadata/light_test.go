@@ -1,7 +1,9 @@
 package metadata
 
 import (
+	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -176,5 +178,19 @@ func TestDeletedOffsetsAreCopiedAsChanges(t *testing.T) {
 	}
 	if changed, ok := master.ChangedSince(master.Changes() - 1); !ok || len(changed) != 1 {
 		t.Errorf("the last change is %v, %v", changed, ok)
+	}
+}
+
+func TestLargeTableOfOffsetsIsSavedWhole(t *testing.T) {
+	o := newOffsets(memfs.New(), "/", lightOffsetsFile, nil)
+	o.light = true
+	for i := range int64(maxSortedPairs/2 + 1) {
+		queue := "%LMQ%" + strconv.FormatInt(i, 10)
+		o.Commit("G", queue, 0, i)
+		o.Commit("%LMQ%g", queue, 0, i+1)
+	}
+	got, err := ParseOffsets(o.encode())
+	if err != nil || !maps.EqualFunc(got, o.Table().OffsetTable, maps.Equal) {
+		t.Errorf("%d offsets were read back, or other ones: %v", len(got), err)
 	}
 }

@@ -142,55 +142,76 @@ func (o *Offsets) encode() []byte {
 	version := o.version
 	o.mu.Unlock()
 
-	// Under the locks offsets are only copied, into one slice that has room.
-	type part struct {
-		pair
-		key      string
-		from, to int
-		raw      []byte
-	}
-	pairs, count := o.count()
-	parts := make([]part, 0, pairs+len(o.kept.unserved))
-	queues := make([]queueOffset, 0, count)
+	pairs, queues := o.count()
+	w := offsetsWriter{separateLight: o.light, light: []byte{'{'}}
+	w.plain = append(make([]byte, 0, 1024+64*pairs+16*queues), '{')
+	w.plain = remoting.AppendBody(appendName(w.plain, "dataVersion"), &version)
+	w.plain = append(appendName(w.plain, "offsetTable"), '{')
+	var entries []offsetsEntry
+	var copied []queueOffset
 	for i := range o.shards {
+		// Under the lock offsets are only copied.
 		s := &o.shards[i]
 		s.RLock()
 		for p, g := range s.pairs {
-			from := len(queues)
-			queues = append(queues, g.queues...)
-			parts = append(parts, part{pair: p, from: from, to: len(queues)})
+			from := len(copied)
+			copied = append(copied, g.queues...)
+			entries = append(entries, offsetsEntry{pair: p, queues: copied[from:]})
 		}
 		s.RUnlock()
+		if pairs > maxSortedPairs {
+			w.write(entries)
+			entries, copied = entries[:0], copied[:0]
+		}
 	}
-	for i := range parts {
-		parts[i].key = parts[i].String()
+	for i := range entries {
+		entries[i].key = entries[i].String()
 	}
 	for key, raw := range o.kept.unserved {
-		parts = append(parts, part{key: key, raw: raw})
+		entries = append(entries, offsetsEntry{key: key, raw: raw})
 	}
-	slices.SortFunc(parts, func(a, b part) int { return cmp.Compare(a.key, b.key) })
-	dst := make([]byte, 0, 1024+64*len(parts)+16*len(queues))
-	dst = append(dst, '{')
-	dst = remoting.AppendBody(appendName(dst, "dataVersion"), &version)
-	light := []byte{'{'}
-	dst = append(appendName(dst, "offsetTable"), '{')
-	for _, p := range parts {
-		if o.light && message.IsLight(p.group) && p.to-p.from == 1 && queues[p.from].id == 0 {
-			light = strconv.AppendInt(appendName(light, p.key), queues[p.from].offset, 10)
-			continue
-		}
-		dst = appendName(dst, p.key)
-		if p.raw != nil {
-			dst = append(dst, p.raw...)
-			continue
-		}
-		dst = appendQueueOffsets(dst, queues[p.from:p.to])
-	}
-	dst = append(dst, '}')
+	slices.SortFunc(entries, func(a, b offsetsEntry) int { return cmp.Compare(a.key, b.key) })
+	w.write(entries)
+	dst := append(w.plain, '}')
 	if o.light || len(o.kept.unservedLight) > 0 {
-		dst = append(appendName(dst, "lmqOffsetTable"), o.kept.unservedLight.appendTo(append(light, '}'))...)
+		dst = append(appendName(dst, "lmqOffsetTable"), o.kept.unservedLight.appendTo(append(w.light, '}'))...)
 	}
 	return o.kept.unknown.appendTo(append(dst, '}'))
+}
+
+// maxSortedPairs is the size up to which the file is sorted, for those who read it. It is saved
+// every few seconds, and sorting would be most of the cost of a larger one.
+const maxSortedPairs = 20_000
+
+// An offsetsEntry is a member of one of the file's tables.
+type offsetsEntry struct {
+	pair
+	key    string // "" stands for that of the pair
+	queues []queueOffset
+	raw    []byte // in place of pair and queues
+}
+
+// An offsetsWriter has the two tables of the file, without their closing braces.
+type offsetsWriter struct {
+	separateLight bool
+	plain, light  []byte
+}
+
+func (w *offsetsWriter) write(entries []offsetsEntry) {
+	for _, e := range entries {
+		key := e.key
+		if key == "" && e.raw == nil {
+			key = e.String()
+		}
+		switch {
+		case e.raw != nil:
+			w.plain = append(appendName(w.plain, key), e.raw...)
+		case w.separateLight && message.IsLight(e.group) && len(e.queues) == 1 && e.queues[0].id == 0:
+			w.light = strconv.AppendInt(appendName(w.light, key), e.queues[0].offset, 10)
+		default:
+			w.plain = appendQueueOffsets(appendName(w.plain, key), e.queues)
+		}
+	}
 }
 
 // count returns how many pairs and queues there are, roughly.
