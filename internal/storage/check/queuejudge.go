@@ -72,6 +72,8 @@ func (c *checker) undispatched(f *Finding) {
 	}
 }
 
+const lightQueueMissing = "enableMultiDispatch is off, or the light queue was deleted"
+
 // judgeLost reports the records whose queue does not exist.
 func (c *checker) judgeLost(s *sink) {
 	cat := c.queues
@@ -81,7 +83,7 @@ func (c *checker) judgeLost(s *sink) {
 		return
 	}
 	if len(cat.queues) == 0 {
-		n := cat.lost.more
+		n := cat.lost.more + cat.lost.moreLight
 		for _, k := range keys {
 			n += cat.lost.list[k].n
 		}
@@ -102,7 +104,7 @@ func (c *checker) judgeLost(s *sink) {
 		switch {
 		case message.IsLight(g.topic):
 			f.Severity, f.Repair = Info, repairNone
-			f.Meaning = "enableMultiDispatch is off, or the light queue was deleted"
+			f.Meaning = lightQueueMissing
 		case c.config.haveTopics && !known && !isSystemTopic(g.topic):
 			f.Severity, f.Repair = Info, repairNone
 			f.Meaning = "the topic was deleted"
@@ -113,6 +115,10 @@ func (c *checker) judgeLost(s *sink) {
 			f.Meaning = "the queue was not on disk when the store stopped; the next start makes it again"
 		}
 		s.put(ruleQueueMissing, f, "no such queue, but %s from position %d to %d belong to it", plural(g.n, "record"), g.phy.From, g.phy.To-1)
+	}
+	if n := cat.lost.moreLight; n > 0 {
+		f := Finding{Severity: Info, File: consumequeue.SimpleDir, Count: n, Repair: repairNone, Meaning: lightQueueMissing}
+		s.put(ruleQueueMissing, f, "%s belong to further light queues that are not there", plural(n, "record"))
 	}
 	if n := cat.lost.more; n > 0 {
 		s.put(ruleQueueMissing, Finding{Severity: Error, File: consumequeue.SimpleDir, Count: n}, "%s belong to further queues that are not there", plural(n, "record"))

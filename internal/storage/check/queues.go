@@ -306,6 +306,8 @@ type ghosts struct {
 	mu   sync.Mutex
 	list map[string]*ghost // by topic, a zero byte, and id
 	more int64             // records of queues that did not fit into list
+	// moreLight is more for light queues, which take at most half of list.
+	moreLight int64
 }
 
 type ghost struct {
@@ -324,6 +326,9 @@ func (g *ghosts) add(topic string, id int32, phy int64) {
 	key := topic + "\x00" + strconv.Itoa(int(id))
 	e := g.list[key]
 	switch {
+	case e == nil && message.IsLight(topic) && len(g.list) >= maxGhosts/2:
+		g.moreLight++ // a Java broker may have let millions of lite topics expire
+		return
 	case e == nil && len(g.list) >= maxGhosts:
 		g.more++
 		return
