@@ -476,3 +476,20 @@ func (f *FS) Locked(name string) (bool, error) {
 func (f *FS) DiskUsage(dir string) (vfs.Usage, error) {
 	return get(f, Call{Op: OpDiskUsage, Name: dir}, func() (vfs.Usage, error) { return f.base.DiskUsage(dir) })
 }
+
+// OpenVolume implements vfs.OpenVolume. The sync of a volume is an OpSync with the name of its directory.
+func (f *FS) OpenVolume(dir string) vfs.Volume {
+	opened := vfs.OpenVolume(f.base, dir)
+	if opened == nil {
+		return nil
+	}
+	return volume{opened, f, dir}
+}
+
+type volume struct {
+	vfs.Volume
+	fs  *FS
+	dir string
+}
+
+func (v volume) Sync() error { return v.fs.do(Call{Op: OpSync, Name: v.dir}, v.Volume.Sync) }

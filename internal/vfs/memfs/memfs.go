@@ -426,6 +426,11 @@ func (f *FS) SyncDir(dir string) error {
 	if err != nil {
 		return pathError("sync", dir, err)
 	}
+	f.syncDirLocked(n)
+	return nil
+}
+
+func (f *FS) syncDirLocked(n *node) {
 	f.seq++
 	for _, states := range n.history {
 		for _, s := range states {
@@ -435,7 +440,43 @@ func (f *FS) SyncDir(dir string) error {
 		}
 	}
 	n.history = nil
+}
+
+// OpenVolume implements vfs.OpenVolume.
+func (f *FS) OpenVolume(dir string) vfs.Volume {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	n, err := f.findLocked(dir)
+	if err != nil {
+		return nil
+	}
+	return volume{f, n}
+}
+
+// A volume syncs only what is below its directory.
+type volume struct {
+	fs  *FS
+	dir *node
+}
+
+func (v volume) Sync() error {
+	v.fs.mu.Lock()
+	defer v.fs.mu.Unlock()
+	v.fs.syncTreeLocked(v.dir)
 	return nil
+}
+
+func (volume) Close() error { return nil }
+
+func (f *FS) syncTreeLocked(n *node) {
+	if !n.dir {
+		f.syncLocked(&n.content)
+		return
+	}
+	for _, child := range n.entries {
+		f.syncTreeLocked(child)
+	}
+	f.syncDirLocked(n)
 }
 
 // settleRename makes the other half of a directory's rename durable when the
