@@ -96,6 +96,9 @@ func (c cache) unchanged(ctx context.Context, opt *Options) ([]listedTopic, erro
 // SaveCache writes the CacheFile of a synced table of simple queues, for an opening with
 // key as Options.CacheKey. It reads the changed topics from the disk and not from memory,
 // so that the next opening notices damage that happened while the table was open.
+//
+// It reads at most 10 000 light queues. The next opening takes no longer to read the others, and
+// has no time limit, whereas a container that stops slowly is killed.
 func (t *Table) SaveCache(ctx context.Context, key uint64) (err error) {
 	opt, path := t.opt, t.opt.cachePath()
 	old := readCache(&opt)
@@ -113,7 +116,7 @@ func (t *Table) SaveCache(ctx context.Context, key uint64) (err error) {
 	if err != nil || now.Changed == 0 {
 		return err
 	}
-	topics, err := listTopics(ctx, &opt, old, new(Report))
+	topics, err := listTopics(ctx, &opt, old, 5*opt.manyFiles, new(Report))
 	if err != nil {
 		return err
 	}

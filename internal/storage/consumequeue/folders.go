@@ -51,7 +51,7 @@ func (t *Table) syncFolders(ctx context.Context) error {
 	p.mu.Lock()
 	dirs := slices.Sorted(maps.Keys(p.folders))
 	p.mu.Unlock()
-	return base.Parallel(ctx, t.syncWorkers(len(dirs)), len(dirs), func(_, i int) error {
+	return base.Parallel(ctx, t.opt.workersFor(len(dirs)), len(dirs), func(_, i int) error {
 		p.mu.Lock()
 		delete(p.folders, dirs[i])
 		p.mu.Unlock()

@@ -22,6 +22,7 @@ type handle struct {
 	// Guarded by handles.mu.
 	refs       int  // users
 	gone       bool // no longer in the table; the last user closes
+	used       bool // since the last closeUnused
 	prev, next *handle
 }
 
@@ -107,6 +108,7 @@ func (c *handles) addLocked(key fileKey, f vfs.File) *handle {
 func (c *handles) release(h *handle) {
 	c.mu.Lock()
 	h.refs--
+	h.used = true
 	var idle []vfs.File
 	switch {
 	case h.gone && h.refs == 0:
@@ -161,6 +163,21 @@ func (c *handles) dropAll(r *run) {
 			}
 		}
 		h = next
+	}
+	c.mu.Unlock()
+	c.closeFiles(idle...)
+}
+
+// closeUnused closes the files of the runs that match, unless they were used since the last call.
+func (c *handles) closeUnused(match func(*run) bool) {
+	c.mu.Lock()
+	var idle []vfs.File
+	for _, h := range c.open {
+		if !h.used && h.refs == 0 && match(h.key.r) {
+			c.removeLocked(h)
+			idle = append(idle, h.file)
+		}
+		h.used = false
 	}
 	c.mu.Unlock()
 	c.closeFiles(idle...)

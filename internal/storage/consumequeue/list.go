@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -13,6 +14,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/mappedfile"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/message"
 )
 
 // listed is a file of a queue as its directory shows it.
@@ -48,7 +50,7 @@ func (l *listedQueue) path(i int) string {
 
 // list returns all queues that have files.
 func list(ctx context.Context, opt *Options, report *Report) ([]listedQueue, error) {
-	topics, err := listTopics(ctx, opt, readCache(opt), report)
+	topics, err := listTopics(ctx, opt, readCache(opt), math.MaxInt, report)
 	if err != nil {
 		return nil, err
 	}
@@ -69,8 +71,9 @@ func list(ctx context.Context, opt *Options, report *Report) ([]listedQueue, err
 	return queues, nil
 }
 
-// listTopics walks the topic folders that c lacks, or that have changed.
-func listTopics(ctx context.Context, opt *Options, c cache, report *Report) ([]listedTopic, error) {
+// listTopics walks the topic folders that c lacks, or that have changed. It leaves out the light
+// queues among those after the first maxLight.
+func listTopics(ctx context.Context, opt *Options, c cache, maxLight int, report *Report) ([]listedTopic, error) {
 	var names []string
 	var listErr error
 	var listing sync.WaitGroup
@@ -80,13 +83,19 @@ func listTopics(ctx context.Context, opt *Options, c cache, report *Report) ([]l
 	if err := cmp.Or(listErr, err); err != nil {
 		return nil, err
 	}
-	found := make([]listedTopic, len(names))
+	found, light := make([]listedTopic, len(names)), 0
 	for i, name := range names { // both are sorted
 		for len(known) > 0 && known[0].name <= name {
 			found[i], known = known[0], known[1:]
 		}
+		if found[i].name != name && message.IsLight(name) {
+			if light >= maxLight {
+				found[i] = listedTopic{name: name}
+			}
+			light++
+		}
 	}
-	return found, base.Parallel(ctx, opt.workers, len(names), func(_, i int) (err error) {
+	return found, base.Parallel(ctx, opt.workersFor(light), len(names), func(_, i int) (err error) {
 		if found[i].name != names[i] {
 			found[i], err = listTopic(opt, names[i])
 		}

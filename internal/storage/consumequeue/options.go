@@ -1,6 +1,7 @@
 package consumequeue
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -58,6 +59,7 @@ const (
 	DefaultExtFileSize   = 48 << 20                // mappedFileSizeConsumeQueueExt
 	DefaultMaxOpenFiles  = 256
 	defaultBufferBytes   = 16 << 20
+	defaultManyFiles     = 2000
 	DefaultMaxGap        = 3_000_000
 )
 
@@ -113,7 +115,7 @@ type Options struct {
 	MaxOpenFiles int
 	// bufferBytes bounds the memory of units that were put and not yet handed
 	// to the operating system, over all queues. At the bound a Put writes out
-	// the oldest. 0 is defaultBufferBytes.
+	// the oldest. 0 is defaultBufferBytes. Each light queue adds lightBuffer.
 	bufferBytes int64
 	// MaxGap is the largest number of slots that one Put may leave empty; more
 	// is a *GapError, because the queue offset in a record may be damaged.
@@ -122,6 +124,9 @@ type Options struct {
 	// workers is the number of goroutines for opening, syncing and trimming.
 	// 0 is twice GOMAXPROCS.
 	workers int
+	// manyFiles is the number of files from which a Sync first writes all and then syncs many at a
+	// time, so that they share journal commits and flushes of the disk. 0 is defaultManyFiles.
+	manyFiles int
 	// Logger gets warnings about foreign names, sizes and gaps; nil discards.
 	Logger *slog.Logger
 	// OnGap receives the slots [from, to) that a Put left empty. It is called by the
@@ -177,8 +182,18 @@ func (o Options) withDefaults() (Options, error) {
 	if o.workers <= 0 {
 		o.workers = 2 * runtime.GOMAXPROCS(0)
 	}
+	o.manyFiles = cmp.Or(o.manyFiles, defaultManyFiles)
 	o.Logger = base.LoggerOrDiscard(o.Logger)
 	return o, nil
+}
+
+// workersFor returns the number of goroutines for work that waits for the disk once for each file.
+func (o *Options) workersFor(files int) int {
+	const many = 64
+	if files >= o.manyFiles {
+		return max(o.workers, many)
+	}
+	return o.workers
 }
 
 // Report says what OpenTable found. Paths are as they were opened.

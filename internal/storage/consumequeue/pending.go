@@ -1,13 +1,20 @@
 package consumequeue
 
-import "sync"
+import (
+	"sync"
+	"sync/atomic"
+)
 
 // bufferSizes are the sizes of the buffers for units that were put and not yet
 // written. A queue starts with the smallest, so that very many queues with a
 // few units each stay cheap.
-var bufferSizes = [...]int{160, 1024, maxBuffer, busyBuffer}
+var bufferSizes = [...]int{160, lightBuffer, 1024, maxBuffer, busyBuffer}
 
 const (
+	// lightBuffer is the size at which the buffer of a light queue is written out while memory is
+	// scarce. The limit grows by this much for each of them: among very many, a write has to open
+	// its file and often to read from the disk, and the dispatcher waits for that.
+	lightBuffer = 20 * UnitSize
 	// maxBuffer is the size at which a buffer is written out while memory is scarce.
 	maxBuffer = 4096
 	// busyBuffer is that size otherwise. It makes the system call a small part of a unit's cost.
@@ -18,7 +25,8 @@ const (
 // buffered units, oldest first, and the runs with writes that were not synced.
 // Its mutex is the innermost; nothing is called under it.
 type pending struct {
-	limit int64 // bytes of buffers
+	limit int64        // bytes of buffers
+	light atomic.Int64 // the number of light queues
 
 	mu       sync.Mutex
 	bytes    int64 // of buffers that queues hold
@@ -58,7 +66,9 @@ func (p *pending) get(q *Queue, n int, old []byte, force bool) (buf []byte, need
 	return buf, 0
 }
 
-func (p *pending) roomLocked(need int64) bool { return p.bytes == 0 || p.bytes+need <= p.limit }
+func (p *pending) roomLocked(need int64) bool {
+	return p.bytes == 0 || p.bytes+need <= p.limit+lightBuffer*p.light.Load()
+}
 
 // room reports whether there is room for need more bytes.
 func (p *pending) room(need int64) bool {

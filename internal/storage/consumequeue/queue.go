@@ -123,7 +123,7 @@ func (q *Queue) roomLocked(n int, force bool) error {
 		return nil
 	}
 	// Among very many light queues, a larger buffer would evict several that are nearly empty.
-	if need := len(q.buf) + n; need > busyBuffer || (need > maxBuffer || q.isLight()) && !q.t.pending.hasPlenty() {
+	if need := len(q.buf) + n; need > busyBuffer || (need > maxBuffer || need > lightBuffer && q.isLight()) && !q.t.pending.hasPlenty() {
 		if err := q.writeOutLocked(); err != nil {
 			return err
 		}
@@ -229,10 +229,12 @@ func (q *Queue) sync() error {
 	return ext.files.sync()
 }
 
-// trim makes everything behind the written units zero, durably.
-func (q *Queue) trim() error {
+// trim makes everything behind the written units zero, durably unless the caller syncs the volume.
+func (q *Queue) trim(callerSyncs bool) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	q.files.callerSyncs = callerSyncs
+	defer func() { q.files.callerSyncs = false }()
 	if err := q.trimLocked(); err != nil {
 		return fmt.Errorf("trim consume queue %s: %w", q, err)
 	}

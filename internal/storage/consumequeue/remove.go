@@ -61,7 +61,7 @@ func (t *Table) beginRemoval(topics []string) (gone []*Queue, err error) {
 	}
 	for _, q := range gone {
 		if q.isLight() {
-			t.light--
+			t.pending.light.Add(-1)
 		}
 	}
 	if isGone := base.SetOf(gone); len(gone) > 0 {

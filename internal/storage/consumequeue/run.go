@@ -1,6 +1,7 @@
 package consumequeue
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -36,6 +37,7 @@ type run struct {
 	// zero, files that should not be there, or a file of the wrong length. All
 	// three are put right before anything is written behind the end (trim).
 	tailUnknown bool
+	callerSyncs bool // the zeros of the running trim; see TrimAll
 }
 
 // init makes r a run without files.
@@ -165,6 +167,9 @@ func (r *run) dirtyAllLocked() {
 
 func (r *run) noteUnsyncedLocked() {
 	if !r.unsynced {
+		if r.isLight() {
+			r.q.t.volume()
+		}
 		r.unsynced = true
 		r.q.t.pending.addUnsynced(r)
 	}
@@ -272,7 +277,7 @@ func (r *run) cleanLocked(f vfs.File, n, pos int64) error {
 			return err
 		}
 	}
-	if dirty {
+	if dirty && !r.callerSyncs {
 		if err := f.Sync(); err != nil {
 			return r.q.t.fail(fmt.Errorf("sync consume queue %s: %w", r.q, err))
 		}
@@ -280,12 +285,19 @@ func (r *run) cleanLocked(f vfs.File, n, pos int64) error {
 	return nil
 }
 
+// zeros is never written.
+var zeros [16 << 10]byte
+
 // zeroTail overwrites with zeros what is not zero in [pos, end). It skips
 // holes, and does not give blocks to what is zero already.
+//
+// The first read ends with the page of pos, after which a hole begins as a rule. Reading
+// into that would fill the page cache with zeros, for each of very many queues.
 func zeroTail(f vfs.File, pos, end int64) (dirty bool, err error) {
-	const chunk = 64 << 10
-	var buf, zeros []byte
-	for pos < end {
+	const page = 4096
+	small := readBuffers.Get().(*[16 << 10]byte)
+	defer readBuffers.Put(small)
+	for buf := small[:page-pos%page]; pos < end; buf = small[:] {
 		next, err := f.NextData(pos)
 		if err != nil {
 			return dirty, err
@@ -294,17 +306,11 @@ func zeroTail(f vfs.File, pos, end int64) (dirty bool, err error) {
 			return dirty, nil
 		}
 		pos = max(pos, next)
-		if buf == nil {
-			buf = make([]byte, min(chunk, end-pos))
-		}
 		p := buf[:min(int64(len(buf)), end-pos)]
 		if err := base.ReadPadded(f, p, pos); err != nil {
 			return dirty, err
 		}
 		if lo, hi := nonZero(p); lo < hi {
-			if zeros == nil {
-				zeros = make([]byte, len(buf))
-			}
 			dirty = true
 			if _, err := f.WriteAt(zeros[:hi-lo], pos+int64(lo)); err != nil {
 				return dirty, err
@@ -342,6 +348,9 @@ func allZero(f vfs.File, pos, end int64) (bool, error) {
 // nonZero returns the smallest range that holds all bytes of p that are not
 // zero; lo == hi when there are none.
 func nonZero(p []byte) (lo, hi int) {
+	if bytes.HasPrefix(zeros[:], p) {
+		return len(p), len(p)
+	}
 	for lo < len(p) && p[lo] == 0 {
 		lo++
 	}
@@ -352,18 +361,23 @@ func nonZero(p []byte) (lo, hi int) {
 	return lo, hi
 }
 
+// takeDirty returns the files, and whether there are names, that the caller now has to sync.
+func (r *run) takeDirty() (lo, hi int64, dir bool) {
+	r.q.mu.Lock()
+	defer r.q.mu.Unlock()
+	lo, hi, dir = r.dirtyFirst, r.dirtyLast, r.dirtyDir
+	r.dirtyFirst, r.dirtyLast, r.dirtyDir, r.unsynced = 0, -1, false, false
+	if r.q.dead {
+		return 0, -1, false
+	}
+	return lo, hi, dir
+}
+
 // sync makes everything durable that was written to the run's files before the
 // call. No lock may be held. An error is final for the table.
 func (r *run) sync() error {
 	q := r.q
-	q.mu.Lock()
-	lo, hi, dir := r.dirtyFirst, r.dirtyLast, r.dirtyDir
-	r.dirtyFirst, r.dirtyLast, r.dirtyDir, r.unsynced = 0, -1, false, false
-	dead := q.dead
-	q.mu.Unlock()
-	if dead {
-		return nil
-	}
+	lo, hi, dir := r.takeDirty()
 	for n := lo; n <= hi; n++ {
 		h, err := q.t.files.acquire(r, n)
 		if errors.Is(err, fs.ErrNotExist) {

@@ -10,13 +10,11 @@ import (
 	"math"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
-	"github.com/gantrymq/gantry/message"
 )
 
 // Table is all queues of one kind in a store (RocketMQ: ConsumeQueueStore). An
@@ -42,14 +40,14 @@ type Table struct {
 	mu       sync.RWMutex
 	topics   map[string]*topicEntry
 	queues   []*Queue        // by age, which is also their order in memory
-	light    int             // how many of them are light queues
 	removing map[string]bool // topics that RemoveTopic or RemoveQueue is at work on
 
 	syncing sync.Mutex // one Sync at a time: each must cover all before it
 	relief  sync.Mutex // one goroutine at a time makes room in pending
 	closing sync.Once
 
-	backlog backlog
+	backlog    backlog
+	lazyVolume lazyVolume
 }
 
 // topicEntry is the queues of one topic by id.
@@ -136,22 +134,8 @@ func (t *Table) addLocked(q *Queue) {
 	e.queues = slices.Insert(e.queues, i, q)
 	t.queues = append(t.queues, q)
 	if q.isLight() {
-		t.light++
+		t.pending.light.Add(1)
 	}
-}
-
-func (q *Queue) isLight() bool { return q.id == 0 && message.IsLight(q.topic) }
-
-// LightLen is the number of light queues.
-func (t *Table) LightLen() int {
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	return t.light
-}
-
-// Light returns the light queues whose names begin with prefix, in no order.
-func (t *Table) Light(prefix string) []*Queue {
-	return slices.DeleteFunc(t.snapshot(), func(q *Queue) bool { return !q.isLight() || !strings.HasPrefix(q.topic, prefix) })
 }
 
 // Len is the number of queues.
@@ -306,18 +290,7 @@ func (t *Table) spread(ctx context.Context, alone time.Time, n int, f func(i int
 			return err
 		}
 	}
-	return base.Parallel(ctx, t.syncWorkers(n), n-first, func(_, i int) error { return f(first + i) })
-}
-
-// From manyFiles on, a Sync first writes all files and then syncs manySyncs of them at a time, so
-// that they share the file system's journal commits and the flushes of the disk.
-const manyFiles, manySyncs = 2000, 64
-
-func (t *Table) syncWorkers(files int) int {
-	if files >= manyFiles {
-		return max(t.opt.workers, manySyncs)
-	}
-	return t.opt.workers
+	return base.Parallel(ctx, t.opt.workersFor(n), n-first, func(_, i int) error { return f(first + i) })
 }
 
 func (t *Table) sync(ctx context.Context, alone time.Time) error {
@@ -344,7 +317,7 @@ func (t *Table) sync(ctx context.Context, alone time.Time) error {
 			t.pending.enqueue(q) // step: keep-unwritten-units
 			note(err)
 		}
-		if len(qs) >= manyFiles {
+		if len(qs) >= t.opt.manyFiles {
 			return nil // its files are among the unsynced ones
 		}
 		return q.sync() // while its file is open
@@ -356,23 +329,31 @@ func (t *Table) sync(ctx context.Context, alone time.Time) error {
 	}
 	note(err)
 	if err == nil {
-		rs := t.pending.takeUnsynced()
-		done := make([]bool, len(rs))
-		err := t.spread(ctx, alone, len(rs), func(i int) error {
-			done[i] = true
-			return rs[i].sync()
-		})
-		for i, r := range rs {
-			if !done[i] {
-				t.pending.addUnsynced(r)
-			}
-		}
-		if err == nil {
-			err = t.syncFolders(ctx)
-		}
-		note(err)
+		note(t.syncWritten(ctx, alone))
 	}
 	return errors.Join(errs...)
+}
+
+// syncWritten is the part of sync for the files and folders that were written.
+func (t *Table) syncWritten(ctx context.Context, alone time.Time) error {
+	rs, err := t.syncLight(t.pending.takeUnsynced())
+	if err != nil {
+		return err // final
+	}
+	done := make([]bool, len(rs))
+	err = t.spread(ctx, alone, len(rs), func(i int) error {
+		done[i] = true
+		return rs[i].sync()
+	})
+	for i, r := range rs {
+		if !done[i] {
+			t.pending.addUnsynced(r)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return t.syncFolders(ctx)
 }
 
 // MarkUnsynced makes the next Sync cover the files and folders of all queues, and of
@@ -396,7 +377,12 @@ func (t *Table) TrimAll(ctx context.Context) error {
 		return err
 	}
 	qs := t.snapshot()
-	return base.Parallel(ctx, t.syncWorkers(len(qs)), len(qs), func(_, i int) error { return qs[i].trim() })
+	together := t.LightLen() >= t.opt.manyFiles && t.volume() != nil
+	err := base.Parallel(ctx, t.opt.workersFor(len(qs)), len(qs), func(_, i int) error { return qs[i].trim(together && qs[i].isLight()) })
+	if err != nil || !together {
+		return err
+	}
+	return t.syncVolume() // also if nothing was changed: a killed process may have left its zeros unsynced
 }
 
 // Discard closes the table without writing anything: what was put since the
@@ -409,4 +395,5 @@ func (t *Table) release() {
 	closed := fmt.Errorf("consume queues: %w", base.ErrClosed)
 	t.failed.CompareAndSwap(nil, &closed)
 	t.files.close()
+	t.lazyVolume.close()
 }

@@ -422,7 +422,7 @@ func TestCancel(t *testing.T) {
 // The first calls run alone. The rest share the workers once that has taken too long.
 func TestSpreadWidensAfterItsTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		table, began := &Table{opt: Options{workers: 4}}, time.Now()
+		table, began := &Table{opt: Options{workers: 4, manyFiles: defaultManyFiles}}, time.Now()
 		starts := make([]time.Duration, 7)
 		err := table.spread(t.Context(), began.Add(2*time.Second), len(starts), func(i int) error {
 			starts[i] = time.Since(began) / time.Second
