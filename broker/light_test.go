@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"math"
 	"net/http/httptest"
 	"regexp"
 	"slices"
@@ -43,6 +44,38 @@ func TestPullOfAnLMQ(t *testing.T) {
 		r.newPeer("device").Heartbeat("%LMQ%g", "T")
 		if r.b.topics.Len() != topics || r.b.groups.Len() != groups {
 			t.Error("the tables have grown")
+		}
+	})
+}
+
+// rocketmq-mqtt begins a new session at the highest offset, which it may also commit, and expects
+// the response to move it to the end. It pops queue 0 for a shared subscription.
+func TestNewSessionOfMQTT(t *testing.T) {
+	const queue, device = "%LMQ%home%lamp 1%", "%LMQ%GID@@@a/b"
+	synctest.Test(t, func(t *testing.T) {
+		r := startRig(t, withLMQs)
+		pull := func(offset int64) string {
+			h := PullHeader(queue, 0, offset)
+			h.ConsumerGroup = "CID_RMQ_SYS_LMQ_PULL"
+			resp := r.Call(remoting.ReqPullMessage, h, nil)
+			if resp.Code != remoting.CodePullOffsetMoved {
+				t.Errorf("response %v", resp)
+			}
+			return resp.Ext.Value("nextBeginOffset")
+		}
+		before := pull(math.MaxInt64)
+		r.Send("T", 0, "m", message.PropInnerMultiDispatch, queue)
+		r.dispatched()
+		if after := pull(math.MaxInt64); before != "0" || after != "1" {
+			t.Errorf("the session is moved to %s, and after a message to %s", before, after)
+		}
+		if err := r.Commit(device, queue, 0, math.MaxInt64).Err(); err != nil {
+			t.Error(err)
+		}
+		h := PopHeader(queue, 32)
+		h.QueueID, h.InitMode, h.BornTime = 0, 1, 0
+		if got := r.Pop(h); len(got) != 1 {
+			t.Errorf("popped %v", got)
 		}
 	})
 }

@@ -35,7 +35,7 @@ func (s *Store) runCheckpoints(ctx context.Context) {
 	interval := s.Tuning().CheckpointInterval
 	t := time.NewTicker(min(time.Second, interval))
 	defer t.Stop()
-	last := time.Now()
+	last, tended := time.Now(), time.Now()
 	for {
 		select {
 		case <-ctx.Done():
@@ -53,6 +53,9 @@ func (s *Store) runCheckpoints(ctx context.Context) {
 		} else {
 			err = s.writeFlushedTime()
 		}
+		if time.Since(tended) >= interval {
+			err, tended = errors.Join(err, s.tendLightQueues(ctx)), time.Now()
+		}
 		if err != nil && ctx.Err() == nil {
 			s.reportWriteError("checkpoint", err)
 		}
@@ -68,9 +71,14 @@ const (
 	maxSpacedLog           = 1 << 30 // bytes since the last checkpoint
 )
 
+// wantedSpacing is checkpointSpacing without its bounds.
+func (s *Store) wantedSpacing() int {
+	return min(s.queues.Simple.Unsynced(), s.LightQueueCount()) / lightQueuesPerInterval
+}
+
 // checkpointSpacing returns the number of CheckpointIntervals from the last checkpoint to the next.
 func (s *Store) checkpointSpacing() time.Duration {
-	n := min(s.queues.Simple.Unsynced(), s.LightQueueCount()) / lightQueuesPerInterval
+	n := s.wantedSpacing()
 	if n <= 1 {
 		return 1
 	}
@@ -80,6 +88,16 @@ func (s *Store) checkpointSpacing() time.Duration {
 		return 1
 	}
 	return time.Duration(min(n, maxCheckpointSpacing))
+}
+
+// tendLightQueues closes the files of idle light queues. While checkpoints are spaced, it also
+// creates those of new ones, which a stop would have to do for minutes of them.
+func (s *Store) tendLightQueues(ctx context.Context) error {
+	s.queues.Simple.CloseIdleLight()
+	if s.checkpointSpacing() == 1 || s.failure() != nil {
+		return nil
+	}
+	return s.queues.Simple.CreateLight(ctx)
 }
 
 // writeCheckpoint syncs log, queues and index and then records in the checkpoint

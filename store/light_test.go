@@ -234,10 +234,55 @@ func TestCheckpointsAreRarerWithManyLightQueues(t *testing.T) {
 			if n := s.queues.Simple.Unsynced(); (n == 0) != wantSynced {
 				t.Errorf("%d queues are not synced; want none: %v", n, wantSynced)
 			}
+			if folders, _ := disk.List(testDir + "/consumequeue"); len(folders) < 2*lightQueuesPerInterval {
+				t.Errorf("only %d queues have files, so a stop would have to create the others", len(folders))
+			}
 		}
 		s = openLight(t, kill(s, disk).CrashClone(memfs.LoseUnsynced), false)
 		if n, replayed := s.LightQueueCount(), s.Recovery().Replayed; n != 2*lightQueuesPerInterval || replayed > 1 {
 			t.Errorf("after a power cut there are %d queues, and %d records were replayed", n, replayed)
 		}
 	})
+}
+
+func TestOpeningAfterAKillDoesNotWaitForManyLightQueues(t *testing.T) {
+	t.Parallel()
+	const queues = 2 * lightQueuesPerInterval
+	open := func(fsys vfs.FS) *Store {
+		return mustOpen(t, lightOptions(fsys, false).with(func(o *Options) { o.CheckpointInterval, o.CommitLogFileSize = time.Hour, 1<<20 }))
+	}
+	putIntoAll := func(s *Store, body string) {
+		for from := 0; from < queues; from += 100 {
+			names := make([]string, 100)
+			for i := range names {
+				names[i] = plainLMQ + fmt.Sprint(from+i)
+			}
+			mustPut(t, s, toLight(body, names...))
+		}
+		waitDispatched(t, s)
+		must(t, s.log.Flush(t.Context()))
+	}
+	disk := memfs.NewCrashable(1)
+	s := open(disk)
+	putIntoAll(s, "0")
+	must(t, s.queues.Simple.CreateLight(t.Context())) // units after the checkpoint, which opening has to erase
+	disk = kill(s, disk)
+
+	counted := faultfs.New(disk)
+	s = open(counted)
+	if n := counted.Count(faultfs.OpSync|faultfs.OpSyncDir, "").Calls; n > 50 || s.queues.Simple.Unsynced() < queues {
+		t.Errorf("opening took %d syncs, and left %d queues for later", n, s.queues.Simple.Unsynced())
+	}
+	putIntoAll(s, "1")
+	before := disk.CrashClone(memfs.LoseRandomPages)
+	must(t, s.Sync(t.Context()))
+	after := disk.CrashClone(memfs.LoseUnsynced)
+	s.abandon()
+	for _, image := range []*memfs.FS{before, after} {
+		s := open(image)
+		if got := lightContent(t, s); strings.Count(got, "[0 1]") != queues || image == after && s.Recovery().Replayed > 1 {
+			t.Errorf("after a power cut %d records were replayed, and the queues have %.200s", s.Recovery().Replayed, got)
+		}
+		s.abandon()
+	}
 }

@@ -149,6 +149,9 @@ func (s *Store) recover(ctx context.Context) error {
 	if err := errors.Join(s.recoverRemovals(&plan), s.recoverPurges(tail.End)); err != nil {
 		return err
 	}
+	if err := s.keepExpired(plan.lite, tail.End); err != nil {
+		return err
+	}
 	if err := s.openIndex(index); err != nil {
 		return err
 	}
@@ -170,7 +173,17 @@ func (s *Store) recover(ctx context.Context) error {
 	}
 	s.cleaner = s.newCleaner()
 	s.reportRecovery()
+	if s.checkpointStillHolds(plan) && s.wantedSpacing() > 1 {
+		return s.writeFlushedTime() // serving does not wait for the files of thousands of light queues
+	}
 	return s.writeCheckpoint(ctx, false)
+}
+
+// checkpointStillHolds reports whether recovery has only repeated what followed the checkpoint of a
+// running store. The store is then as it was between that checkpoint and the next.
+func (s *Store) checkpointStillHolds(plan recoveryPlan) bool {
+	ext := plan.ext
+	return ext != nil && !ext.Clean && !plan.queuesDiffer && s.recovery.Lost == 0 && plan.replayFrom == ext.DispatchedTo
 }
 
 // withdrawFingerprint gives the checkpoint a fingerprint that no queues have. Replay
@@ -184,7 +197,7 @@ func (s *Store) withdrawFingerprint() error {
 }
 
 // findTail checks the log up to its end. If all of it has to be compared with the
-// queues, the same pass fills plan.tally.
+// queues, the same pass fills plan.tally or plan.lite.
 func (s *Store) findTail(ctx context.Context, plan *recoveryPlan) (commitlog.Tail, error) {
 	opts := commitlog.ScanOptions{
 		Check:    s.recoveryCheck(),
@@ -192,6 +205,8 @@ func (s *Store) findTail(ctx context.Context, plan *recoveryPlan) (commitlog.Tai
 	}
 	if plan.ext == nil && plan.checkFrom == s.log.Min() && !s.opts.LightQueues && !s.opts.QueueExt {
 		plan.tally = dispatch.NewTally(s.format.delays, &opts)
+	} else if plan.ext == nil && s.opts.LightQueues {
+		plan.lite = newLastLiteRecords(&opts)
 	}
 	tail, err := s.log.FindTail(ctx, plan.checkFrom, opts)
 	if err == nil && s.opts.Live {
@@ -268,6 +283,7 @@ type recoveryPlan struct {
 	flushedTo   message.PhysicalOffset // the log before it was on stable storage; -1: not known
 	indexFrom   message.PhysicalOffset // the index lacks the records from here on
 	tally       *dispatch.Tally        // may be nil
+	lite        *lastLiteRecords       // may be nil
 
 	queuesDiffer    bool // from the fingerprint in ext
 	removalsDropped bool // the file of removed topics has to be written again

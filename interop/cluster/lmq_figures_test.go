@@ -17,24 +17,34 @@ import (
 
 // BenchmarkLMQs measures the broker's CPU time for a message that is sent to an LMQ, pulled and
 // committed. The LMQs take turns, which is the worst case for every cache. The first message of
-// each is measured apart, and so is the final checkpoint.
+// each is measured apart, with a kill and a stop after it.
 func BenchmarkLMQs(b *testing.B) {
 	const messages = 1_000_000
 	for _, queues := range []int{1000, 100_000} {
 		b.Run(fmt.Sprint("queues=", queues), func(b *testing.B) {
 			p := newPair(b, gantry, brokerConfig{set: withLMQs})
-			stop := func() time.Duration {
+			report := func(what string, began time.Time, cpu time.Duration) {
+				b.Logf("%s: %v, %v of CPU time", what, time.Since(began).Round(time.Millisecond), cpu.Round(time.Millisecond))
+			}
+			start := func(what string) {
+				began := time.Now()
+				p.start(b)
+				report(what, began, cpuOf(b, p.last().p.cmd.Process.Pid))
+			}
+			stop := func(what string) {
 				process, began := p.last().p, time.Now()
+				before := cpuOf(b, process.cmd.Process.Pid)
 				process.cmd.Process.Signal(os.Interrupt)
 				<-process.done // on a slow disk this exceeds stopLimit
-				b.Logf("stopped after %v: %v", time.Since(began), process.cmd.ProcessState)
-				return process.cmd.ProcessState.UserTime() + process.cmd.ProcessState.SystemTime()
+				report(what, began, process.cmd.ProcessState.UserTime()+process.cmd.ProcessState.SystemTime()-before)
 			}
 			p.start(b)
 			passThroughLMQs(b, p.broker, queues, 0, queues)
-			b.ReportMetric(float64(stop().Microseconds())/float64(queues), "cpu-µs/new-queue")
+			p.last().kill(b)
+			start("start after a kill, all queues new")
+			stop("stop, all queues new")
 
-			p.start(b)
+			start("start after a stop")
 			pid := p.last().p.cmd.Process.Pid
 			before := cpuOf(b, pid)
 			passThroughLMQs(b, p.broker, queues, queues, messages)
@@ -50,7 +60,9 @@ func BenchmarkLMQs(b *testing.B) {
 			b.ReportMetric(float64((after-before).Microseconds())/messages, "cpu-µs/msg")
 			b.ReportMetric(float64(len(handles)), "handles")
 			b.ReportMetric(float64((resident-shared)*os.Getpagesize()>>20), "MiB")
-			b.ReportMetric((stop() - after).Seconds(), "cpu-s/stop")
+			p.last().kill(b)
+			start("start after a kill, all queues changed")
+			stop("stop, all queues changed")
 		})
 	}
 }
@@ -64,11 +76,7 @@ func passThroughLMQs(b *testing.B, broker string, queues, first, count int) {
 		req.Body = body
 		ctx, cancel := context.WithTimeout(b.Context(), 50*time.Second)
 		defer cancel()
-		began := time.Now()
 		resp, err := cl.Invoke(ctx, broker, req)
-		if took := time.Since(began); took > 2*time.Second {
-			b.Logf("%s took %v", remoting.RequestName(code), took)
-		}
 		if err != nil {
 			return err
 		}
