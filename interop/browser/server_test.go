@@ -2,17 +2,20 @@ package browser
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 )
 
 // A server is a running "gantry serve".
 type server struct {
-	NameServer, Broker, Console string // from its ready line
+	NameServer, Broker, Controller, Console string // from its ready line
 
 	t      *testing.T
 	binary string
@@ -25,14 +28,20 @@ func serve(t *testing.T, args ...string) *server {
 		s.binary = filepath.Join(t.TempDir(), "gantry")
 		s.run(exec.Command("go", "build", "-C", "../..", "-o", s.binary, "./cmd/gantry"))
 	}
-	cmd := exec.CommandContext(t.Context(), s.binary, append([]string{
-		"serve", "--json", "--data", t.TempDir(), "--listen", "127.0.0.1:0", "--namesrv-listen", "127.0.0.1:0", "--http", "127.0.0.1:0",
-		"--set", "mappedFileSizeCommitLog=16MiB",
+	return s.another("serve", append([]string{"--namesrv-listen", "127.0.0.1:0", "--http", "127.0.0.1:0"}, args...)...)
+}
+
+// another starts a further server of the same binary.
+func (s *server) another(command string, args ...string) *server {
+	s = &server{t: s.t, binary: s.binary}
+	cmd := exec.CommandContext(s.t.Context(), s.binary, append([]string{
+		command, "--json", "--data", s.t.TempDir(), "--listen", "127.0.0.1:0", "--set", "mappedFileSizeCommitLog=16MiB",
 	}, args...)...)
+	cmd.Stderr = s.t.Output()
 	ready, err := cmd.StdoutPipe()
-	check(t, err)
+	check(s.t, err)
 	s.start(cmd)
-	check(t, json.NewDecoder(ready).Decode(s))
+	check(s.t, json.NewDecoder(ready).Decode(s))
 	return s
 }
 
@@ -73,4 +82,35 @@ func (s *server) createTopics(names []string) {
 	file := filepath.Join(s.t.TempDir(), "topics.json")
 	check(s.t, os.WriteFile(file, []byte("["+strings.Join(list, ",")+"]"), 0o600))
 	s.run(s.command("admin", "updateTopicList", "-b", s.Broker, "-f", file))
+}
+
+// prints checks that a verb of "gantry admin" prints a text, or does not if the text begins with "!".
+func (s *server) prints(text string, verb ...string) {
+	s.t.Helper()
+	out, err := s.command(append([]string{"admin", "--json"}, verb...)...).CombinedOutput()
+	if part, absent := strings.CutPrefix(text, "!"); err != nil || strings.Contains(string(out), part) == absent {
+		s.t.Fatalf("%v: %v, want %s:\n%s", verb, err, text, out)
+	}
+}
+
+type member struct {
+	Responds    bool
+	Queues, Lag int
+}
+
+// awaitMembers reads the JSON of a group's page until its members are as wanted.
+func (s *server) awaitMembers(group string, wanted func([]member) bool) {
+	s.t.Helper()
+	var page struct {
+		Data struct{ Clients struct{ Rows []member } }
+	}
+	for began, poll := time.Now(), time.Tick(time.Second); time.Since(began) < patience/4; <-poll {
+		resp, err := http.Get(s.Console + "group?format=json&name=" + group)
+		check(s.t, err)
+		check(s.t, errors.Join(json.NewDecoder(resp.Body).Decode(&page), resp.Body.Close()))
+		if wanted(page.Data.Clients.Rows) {
+			return
+		}
+	}
+	s.t.Fatalf("the members of %s stay %+v", group, page.Data.Clients.Rows)
 }

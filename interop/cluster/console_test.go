@@ -3,6 +3,7 @@
 package cluster
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -59,7 +60,11 @@ func TestConsoleWithJavaBroker(t *testing.T) {
 			"topics":                               {topic},
 			"topic?name=" + topic:                  {"broker-java / 0", group},
 			"groups":                               {group},
-			"group?name=" + group:                  {"push consumer"},
+			"group?name=" + group:                  {"push consumer", "Held by", "Retry policy"},
+			"topics?sort=-bytes":                   {topic, " B<"},
+			"groups?sort=-oldestWaitsMs":           {group},
+			"brokers":                              {"broker-java"},
+			"users":                                {"without users"},
 			"clients":                              {"JAVA"},
 			"messages?from=-1h&topic=" + topic:     {"failing", "second"},
 			"messages?key=second":                  {"<code>ok"},
@@ -73,4 +78,63 @@ func TestConsoleWithJavaBroker(t *testing.T) {
 			consolePage(t, base+"confirm", consolePage(t, base+change[0], form, "Nothing has been changed"), change[1])
 		}
 	}).check(t)
+}
+
+// TestConsoleAdministersJava: the console of a name server changes a Java broker.
+func TestConsoleAdministersJava(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	for _, java := range []kind{java540, java494} {
+		t.Run(fmt.Sprint(java), func(t *testing.T) {
+			addr := fmt.Sprint("127.0.0.1:", freePort(t))
+			p := newPair(t, gantry, brokerConfig{})
+			p.last().argv = append(p.last().argv, "--http", addr)
+			p.start(t)
+			newBroker(t, java, brokerConfig{name: "broker-java", namesrv: []string{p.namesrv}}).start(t)
+			base := "http://" + addr + "/"
+			token := consolePage(t, base+"send", "")
+			change := func(action, form, done string) {
+				t.Helper()
+				consolePage(t, base+"confirm", consolePage(t, base+action, form+token, "Nothing has been changed"), done)
+			}
+			change("topic-settings", "new=1&name=Made&broker=broker-java&readQueueNums=2&writeQueueNums=2", "saved on broker-java")
+			change("group-settings", "new=1&name=made&broker=broker-java&retryMaxTimes=3", "saved on broker-java")
+			change("group-settings", "name=made&broker=broker-java&consumeEnable=false", "saved on broker-java")
+			consolePage(t, base+"group?name=made&format=json", "", `"consumeEnable","value":"false"`, `"retryMaxTimes","value":"3"`)
+			change("topic-settings", "name=Made&broker=broker-java&readQueueNums=3", "saved on broker-java")
+			change("send", "topic=Made&body=x", "on broker-java")
+			consolePage(t, base+"topic?name=Made&format=json", "", `"readQueueNums","value":"3"`, `"problems":[]`)
+
+			java := javaBrokerAddr(t, base)
+			change("broker-setting", "name=fileReservedTime&value=48&addr="+java+"&broker="+java, "saved on "+java)
+			consolePage(t, base+"broker?addr="+java, "", "48 hours", "Free", "running")
+			change("delete-group", "name=made", "made is deleted")
+			change("delete-topic", "name=Made", "Made is deleted")
+			consolePage(t, base+"topics", "", "No topics yet")
+			consolePage(t, base+"groups", "", "No consumer groups yet")
+		})
+	}
+}
+
+func javaBrokerAddr(t *testing.T, console string) string {
+	resp, err := http.Get(console + "brokers?format=json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	var page struct {
+		Data struct {
+			Brokers struct {
+				Rows []struct{ BrokerName, BrokerAddr string }
+			}
+		}
+	}
+	err = json.NewDecoder(resp.Body).Decode(&page)
+	for _, b := range page.Data.Brokers.Rows {
+		if b.BrokerName == "broker-java" {
+			return b.BrokerAddr
+		}
+	}
+	t.Fatalf("the console lists no Java broker: %v", err)
+	return ""
 }
