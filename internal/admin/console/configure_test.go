@@ -3,6 +3,7 @@ package console
 import (
 	"errors"
 	"net/netip"
+	"net/url"
 	"slices"
 	"strings"
 	"testing"
@@ -121,4 +122,55 @@ func TestChangesNeedTheUsersRights(t *testing.T) {
 		r.post(action, form).want(403, "only reads", "!Nothing has been changed yet")
 	}
 	r.get("topic?name=Orders").want(200)
+}
+
+// The broker checks the rights here, which are those that the manual names.
+func TestRightsOfTheManualSuffice(t *testing.T) {
+	t.Parallel()
+	r := newGuardedRig(t, Options{Users: Users{Name: "op", Password: "p", Login: func(string, string, netip.Addr) (Rights, error) {
+		return func(*remoting.Command) error { return nil }, nil
+	}}}).busy()
+	r.login("op", "p")
+	r.post("user-settings", "new=1&name=ann&type=Normal&status=enable&password=password").confirmed(200)
+	for _, tc := range []struct{ rights, action, form string }{
+		{"Topic:Pay=Create,Get", "topic-settings", "new=1&name=Pay&broker=broker-a"},
+		{"Group:audit=Create Cluster:*=Get", "group-settings", "new=1&name=audit&broker=broker-a"},
+		{"Topic:Pay=Delete,Get", "delete-topic", "name=Pay"},
+		{"Group:billing=Delete,Get Topic:%DLQ%billing=Delete,Get Topic:Orders=Get", "delete-group", "name=billing"},
+		{"Cluster:*=Get,Update", "broker-setting", "name=fileReservedTime&value=9&addr=" + r.pair.Addr + "&broker=" + r.pair.Addr},
+	} {
+		r.login("op", "p")
+		for right := range strings.FieldsSeq(tc.rights) {
+			resource, actions, _ := strings.Cut(right, "=")
+			form := url.Values{"name": {"ann"}, "type": {"Custom"}, "decision": {"Allow"}, "resource": {resource}, "action": strings.Split(actions, ",")}
+			r.post("policy", form.Encode()).confirmed(200)
+		}
+		r.login("ann", "password")
+		r.post(tc.action, tc.form).want(200, "!incomplete").confirmed(200)
+	}
+	r.post("topic-settings", "name=Orders&broker=broker-a&perm=4").confirmed(403, "no permission")
+}
+
+// FuzzSettings checks that the form shows what it has accepted in a way that it accepts unchanged.
+func FuzzSettings(f *testing.F) {
+	f.Add(`attributes=a%3Db,+c%3Dd%3De&perm=4&messageType=FIFO&retryMaxTimes=%2B3&groupRetryPolicy={"type":"EXPONENTIAL"}`)
+	f.Fuzz(func(t *testing.T, query string) {
+		form, _ := url.ParseQuery(query)
+		checkRoundTrip(t, topicKind, form)
+		checkRoundTrip(t, groupKind, form)
+	})
+}
+
+func checkRoundTrip[T any](t *testing.T, k *kind[T], form url.Values) {
+	config, err := k.entered(k.defaults("x"), form)
+	if err != nil {
+		return
+	}
+	shown := url.Values{}
+	for _, value := range k.values(nil, &config) {
+		shown.Set(value.Name, value.Value)
+	}
+	if again, err := k.entered(k.defaults("x"), shown); err != nil || k.values(&config, &again) != nil {
+		t.Errorf("%v became %+v, %v", shown, again, err)
+	}
 }

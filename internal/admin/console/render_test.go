@@ -1,8 +1,13 @@
 package console
 
 import (
+	"cmp"
 	"encoding/json"
+	"flag"
+	"maps"
 	"net/http"
+	"os"
+	"slices"
 	"strings"
 	"testing"
 	"unicode"
@@ -31,6 +36,7 @@ func fieldsOf(value any, path string, paths map[string]bool) {
 			fieldsOf(field, strings.TrimPrefix(path+"."+name, "."), paths)
 		}
 	case []any:
+		paths[path] = true
 		for _, item := range value {
 			fieldsOf(item, path+"[]", paths)
 		}
@@ -73,4 +79,28 @@ func TestErrorsAreJSON(t *testing.T) {
 	r.get("topics").want(403, "has no user").json()
 	r.opts.Users = Users{Name: "u", Password: "p"}
 	r.get("topics").want(401, "needs a user").json()
+}
+
+var update = flag.Bool("update", false, "add the present fields to testdata/fields.txt")
+
+// Scripts rely on the names of fields, so those in testdata/fields.txt must stay.
+func TestFieldsStay(t *testing.T) {
+	t.Parallel()
+	r := newGuardedRig(t, Options{}).busy()
+	r.post("policy", "name=root&type=Custom&decision=Allow&action=Pub&resource=Topic:T").confirmed(200)
+	fields := map[string]bool{}
+	for _, p := range r.crawl() {
+		name, query, _ := strings.Cut(p.path, "?")
+		if strings.HasPrefix(p.Header().Get("Content-Type"), "text/html") {
+			fieldsOf(r.get(name+"?format=json&"+query).json().Data, cmp.Or(strings.Trim(name, "./"), "overview"), fields)
+		}
+	}
+	for _, field := range strings.Fields(string(must(os.ReadFile("testdata/fields.txt")))) {
+		if !fields[field] {
+			t.Errorf("%s is gone", field)
+		}
+	}
+	if *update && !t.Failed() {
+		must(0, os.WriteFile("testdata/fields.txt", []byte(strings.Join(slices.Sorted(maps.Keys(fields)), "\n")+"\n"), 0o644))
+	}
 }
