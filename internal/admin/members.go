@@ -7,12 +7,16 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/remoting"
 )
 
 // RelayTimeout bounds a question that a broker passes on to a client. Brokers wait 10 s.
 const RelayTimeout = 15 * time.Second
+
+// busyInterval is the interval between questions to a broker that is busy.
+const busyInterval = 50 * time.Millisecond
 
 // A Member is a consumer with what it says about itself.
 type Member struct {
@@ -25,8 +29,13 @@ func (a *Admin) AskMembers(ctx context.Context, c Consumers, stacks bool) ([]Mem
 	return Gather(c.Connections, func(m remoting.Connection) ([]Member, error) {
 		ctx, cancel := context.WithTimeout(ctx, RelayTimeout)
 		defer cancel()
-		info, err := a.RunningInfo(ctx, c.Addr, c.Group, m.ClientID, stacks)
-		return One(Member{m, info}, err)
+		for {
+			info, err := a.RunningInfo(ctx, c.Addr, c.Group, m.ClientID, stacks)
+			// A broker asks only so many clients at a time. Its refusal must not make this member look silent.
+			if !HasCode(err, remoting.CodeSystemBusy) || !base.Sleep(ctx, busyInterval) {
+				return One(Member{m, info}, err)
+			}
+		}
 	})
 }
 

@@ -27,6 +27,22 @@ func asJava(t *testing.T, c *admintest.Cluster) *admin.Admin {
 	return admin.New(cl)
 }
 
+func TestSizeOfALongQueue(t *testing.T) {
+	t.Parallel()
+	c := admintest.Start(t)
+	var want int64
+	for range 50 {
+		want += int64(c.Put(c.A, 0, "body").StoreSize)
+	}
+	brokers, err := c.TopicBrokers(t.Context(), "T")
+	c.Must(err)
+	for _, a := range []*admin.Admin{c.Admin, asJava(t, c)} {
+		if got, err := a.TopicSummaries(t.Context(), []admin.Topic{{Name: "T", Brokers: brokers}}); err != nil || got["T"].Bytes != want {
+			t.Errorf("got %+v, %v; want %d bytes", got, err, want)
+		}
+	}
+}
+
 func TestSummariesAgreeWithRocketMQsRequests(t *testing.T) {
 	t.Parallel()
 	c := admintest.Start(t)
