@@ -20,7 +20,7 @@ func jsonResponse(body any) (resp *remoting.Command, err error) {
 	return resp, err
 }
 
-// summarizeTopics handles 60500 GANTRY_SUMMARIZE_TOPICS.
+// summarizeTopics handles 60500 GANTRY_GET_TOPIC_SUMMARIES.
 func (a *API) summarizeTopics(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
 	var names []string
 	if len(cmd.Body) > summarywire.MaxBody {
@@ -44,7 +44,7 @@ func (a *API) summarizeTopics(ctx context.Context, _ *remoting.Conn, cmd *remoti
 	return jsonResponse(all)
 }
 
-// summarizeGroups handles 60501 GANTRY_SUMMARIZE_GROUPS.
+// summarizeGroups handles 60501 GANTRY_GET_GROUP_SUMMARIES.
 func (a *API) summarizeGroups(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
 	var all []summarywire.Group
 	topics := a.Offsets.TopicsByGroup()
@@ -98,7 +98,7 @@ func (a *API) summarizeGroup(group string, topics []string, withAge bool) summar
 	return g
 }
 
-// topicsWithKey handles 60502 GANTRY_TOPICS_WITH_KEY.
+// topicsWithKey handles 60502 GANTRY_LIST_TOPICS_WITH_KEY.
 func (a *API) topicsWithKey(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
 	topics, err := a.Ops.TopicsWithKey(ctx, cmd.Ext.Value(summarywire.FieldKey))
 	if err != nil {

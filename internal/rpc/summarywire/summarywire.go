@@ -4,13 +4,13 @@
 // Bodies are JSON. Times are ms since 1970.
 package summarywire
 
-// Bounds of GANTRY_SUMMARIZE_TOPICS.
+// Bounds of GANTRY_GET_TOPIC_SUMMARIES.
 const (
 	MaxBody   = 1 << 20 // bytes
 	MaxTopics = 2000    // whose names always fit
 )
 
-// A Topic is an entry of the response to GANTRY_SUMMARIZE_TOPICS, whose body lists topic names.
+// A Topic is an entry of the response to GANTRY_GET_TOPIC_SUMMARIES, whose body lists topic names.
 // Topics that do not exist are left out.
 type Topic struct {
 	Name          string `json:"topic"`
@@ -19,10 +19,10 @@ type Topic struct {
 	LastTimestamp int64  `json:"lastTimestamp"` // 0: it has no messages
 }
 
-// FieldAges, if "true" in GANTRY_SUMMARIZE_GROUPS, asks for Group.Age, which needs reads of the disk.
+// FieldAges, if "true" in GANTRY_GET_GROUP_SUMMARIES, asks for Group.Age, which needs reads of the disk.
 const FieldAges = "ages"
 
-// A Group is an entry of the response to GANTRY_SUMMARIZE_GROUPS.
+// A Group is an entry of the response to GANTRY_GET_GROUP_SUMMARIES.
 type Group struct {
 	Name   string   `json:"group"`
 	Topics []string `json:"topics"` // in which it has offsets, sorted
@@ -31,6 +31,6 @@ type Group struct {
 	TPS    float64  `json:"tps"`
 }
 
-// FieldKey is the key or unique key in GANTRY_TOPICS_WITH_KEY. The response lists the names of the
+// FieldKey is the key or unique key in GANTRY_LIST_TOPICS_WITH_KEY. The response lists the names of the
 // topics that have a message with it, or whose index cannot be read.
 const FieldKey = "key"
