@@ -123,12 +123,14 @@ func TestKilledGroup(t *testing.T) {
 		t.Run(version, func(t *testing.T) {
 			dir := t.TempDir()
 			members := newGroup(t, version, dir, 3, smallFiles...)
-			start(t, members...)
-			for _, m := range members { // without a name server, followers do not copy the leader's topics
-				_, err := m.ask(remoting.ReqUpdateAndCreateTopic, nil, "topic", loadTopic, "defaultTopic", "TBW102",
-					"readQueueNums", queues, "writeQueueNums", queues, "perm", 6, "topicFilterType", "SINGLE_TAG", "order", false)
-				must(t, err)
+			// Without a name server, followers do not copy the leader's topics. Nor can a request create
+			// the topic: a member refuses it as soon as it has become a follower.
+			topics := fmt.Appendf(nil, `{"topicConfigTable":{%[1]q:{"topicName":%[1]q,"readQueueNums":%[2]d,"writeQueueNums":%[2]d,"perm":6}}}`, loadTopic, queues)
+			for _, m := range members {
+				must(t, os.MkdirAll(filepath.Join(m.store, "config"), 0o700))
+				must(t, os.WriteFile(filepath.Join(m.store, "config", "topics.json"), topics, 0o600))
 			}
+			start(t, members...)
 			l := &load{acked: map[string]place{}}
 			ctx, stop := context.WithCancel(t.Context())
 			defer stop()
