@@ -120,6 +120,8 @@ const (
 	ReqListDelayed                      int32 = 60400 // likewise
 	ReqListTransactions                 int32 = 60401 // likewise
 	ReqListInFlight                     int32 = 60402 // likewise
+	ReqGetReads                         int32 = 60403 // likewise
+	ReqGetTransactionState              int32 = 60404 // likewise
 	ReqSummarizeTopics                  int32 = 60500 // likewise
 	ReqSummarizeGroups                  int32 = 60501 // likewise
 	ReqTopicsWithKey                    int32 = 60502 // likewise
@@ -390,6 +392,8 @@ var requestCodes = []CodeInfo{
 	{ReqListDelayed, "GANTRY_LIST_DELAYED", false},
 	{ReqListTransactions, "GANTRY_LIST_TRANSACTIONS", false},
 	{ReqListInFlight, "GANTRY_LIST_IN_FLIGHT", false},
+	{ReqGetReads, "GANTRY_GET_READS", false},
+	{ReqGetTransactionState, "GANTRY_GET_TRANSACTION_STATE", false},
 	{ReqSummarizeTopics, "GANTRY_GET_TOPIC_SUMMARIES", false},
 	{ReqSummarizeGroups, "GANTRY_GET_GROUP_SUMMARIES", false},
 	{ReqTopicsWithKey, "GANTRY_LIST_TOPICS_WITH_KEY", false},

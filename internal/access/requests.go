@@ -57,6 +57,8 @@ var requests = map[int32][]rule{
 	remoting.ReqViewMessageByID:        {optional(Topic, "topic", Get), storedAt("offset", Get)},
 	remoting.ReqConsumeMessageDirectly: {group("consumerGroup", Sub), storedAs(Sub)},
 	remoting.ReqResumeCheckHalfMessage: {storedAs(Update)},
+	remoting.ReqGetReads:               {readTopic, group("consumerGroup", Get)},
+	remoting.ReqGetTransactionState:    {storedAt("offset", Get)},
 	remoting.ReqListDelayed:            {topic(Get), optional(Group, "group", Get)},
 	remoting.ReqListTransactions:       {topic(Get)},
 	remoting.ReqListInFlight:           {topic(Get), optional(Group, "group", Get)},

@@ -114,6 +114,11 @@ func poppedTopic(r request) error {
 	return r.Check(Topic(originalTopic(r.cmd.Ext.Value("topic"), r.cmd.Ext.Value("consumerGroup")), Sub))
 }
 
+// readTopic checks the topic of a question about a group's reads.
+func readTopic(r request) error {
+	return r.Check(Topic(originalTopic(r.cmd.Ext.Value("topic"), r.cmd.Ext.Value("consumerGroup")), Get))
+}
+
 // originalTopic returns T for the POP retry topics %RETRY%group_T and %RETRY%group+T.
 func originalTopic(topic, group string) string {
 	if rest, ok := strings.CutPrefix(topic, message.RetryPrefix+group); ok && len(rest) > 1 && (rest[0] == '_' || rest[0] == '+') {

@@ -8,12 +8,13 @@ import (
 	"sync/atomic"
 
 	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// waitingTopics hold a message until it is due or committed.
-var waitingTopics = []string{message.ScheduleTopic, message.TimerTopic, message.HalfTopic}
+// waitingTopics hold a message until it is due or committed. The last has the transactions that were given up.
+var waitingTopics = []string{message.ScheduleTopic, message.TimerTopic, message.HalfTopic, metadata.TransCheckMaxTimeTopic}
 
 // destination returns the topic that m is in or waits for.
 func destination(m *message.Ext) string {

@@ -25,6 +25,8 @@ type Trace struct {
 	MsgID  string       `json:"msgId"` // the unique key, or else the offset id
 	Steps  []Step       `json:"steps"` // in the order of time
 	Groups []GroupState `json:"groups"`
+	// Transaction is nil unless the message was sent in one.
+	Transaction *TransactionState `json:"transaction,omitempty"`
 }
 
 // A TraceQuery chooses the messages to trace.
@@ -108,7 +110,10 @@ func (a *Admin) TraceMessage(ctx context.Context, m *message.Ext, traceTopic str
 	slices.SortStableFunc(t.Steps, func(a, b Step) int { return cmp.Compare(a.Timestamp, b.Timestamp) })
 	states, statesErr := a.groupStates(ctx, t.Topic, paths)
 	t.Groups = append([]GroupState{}, states...)
-	if err = joinDistinct(err, statesErr, ignoreNotFound(linesErr)); err != nil {
+	creditReports(t.Groups, t.Steps)
+	transaction, transactionErr := a.transactionOf(ctx, paths)
+	t.Transaction = transaction
+	if err = joinDistinct(err, statesErr, transactionErr, ignoreNotFound(linesErr)); err != nil {
 		return t, partialError{err}
 	}
 	return t, nil

@@ -105,7 +105,7 @@ func TestTraceOfAPullGroup(t *testing.T) {
 	_, err := r.c.Pull(ctx, client.PullRequest{Group: "G", Queue: r.sent.Queue})
 	r.ok(err)
 	r.want("stored, G delivered after 0")
-	r.ok(r.Commit(ctx, "G", r.queue(), 1))
+	r.ok(r.c.CommitOffset(ctx, "G", r.sent.Queue, 1))
 	r.want("stored, G consumed after 0")
 	r.sendBack(1)
 	r.want("stored, retry scheduled, retried, G waiting after 1")
@@ -153,7 +153,12 @@ func TestTraceKnowsSubscriptions(t *testing.T) {
 		groups = append(groups, fmt.Sprintf(`{"groupName":%q,"messageModel":"CLUSTERING","subscriptionDataSet":[{"topic":"T",%s}`, group, rest))
 	}
 	r.ok(r.Do(t.Context(), r.addr, remoting.ReqHeartBeat, nil, []byte(`{"clientID":"c","consumerDataSet":[`+strings.Join(groups, ",")+`]}`)))
-	r.want("stored, all unknown after 0, sql filtered out after 0, tagA waiting after 0, tagB filtered out after 0")
+	trace := r.want("stored, all unknown after 0, sql waiting after 0, tagA waiting after 0, tagB waiting after 0")
+	for _, g := range trace.Groups {
+		if skips := strings.Contains(g.Detail.String(), "will skip it"); skips != (g.Group == "sql" || g.Group == "tagB") {
+			t.Errorf("%s: %s", g.Group, g.Detail)
+		}
+	}
 }
 
 func TestTraceOfWaitingMessages(t *testing.T) {

@@ -50,6 +50,15 @@ func TestWhatWaits(t *testing.T) {
 				got, err := outlineWaiting(t.Context(), a)
 				return got == want && err == nil, fmt.Errorf("got %q, %v", got, err)
 			})
+			for key, want := range map[string]string{"open": "open", "committed": "committed", "undone": "rolled back"} {
+				await(t, time.Minute, key+" is "+want, func() (bool, error) {
+					traces, _, err := a.Trace(t.Context(), admin.TraceQuery{Key: key, Topic: "T", TraceTopic: "RMQ_SYS_TRACE_TOPIC", QueryOptions: goclient.QueryOptions{Max: 1}})
+					return err == nil && len(traces) == 1 && traces[0].Transaction != nil && traces[0].Transaction.State == want, fmt.Errorf("%+v, %v", traces, err)
+				})
+			}
+			if hits, _, err := a.SearchContent(t.Context(), admin.Search{Topic: "T", Text: "plain", Limits: admin.DefaultSearchLimits}); len(hits) != 1 {
+				t.Errorf("the search finds %+v, %v", hits, err)
+			}
 			if k != java494 {
 				await(t, 2*time.Minute, "a redelivery", func() (_ bool, err error) {
 					metrics[k], err = metricShapes(web)

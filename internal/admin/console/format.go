@@ -36,6 +36,7 @@ var limits = map[int32]phrase.Phrase{0: phrase.Of("closed"), remoting.PermRead: 
 var tones = map[string]string{
 	"stored": "good", "committed": "good", "consumed": "good",
 	"retry scheduled": "warn", "retried": "warn", "not consumed": "warn", "dead letter": "bad",
+	"filtered out": "warn", "passed over": "warn", "open": "warn", "rolled back": "bad", "given up": "bad",
 }
 
 // size gives bytes for reading. A negative size is unknown.

@@ -50,7 +50,7 @@ func (v *visit) message() {
 	v.note(err)
 	d := data{
 		"Record": recordOf(&m), "Properties": propertiesOf(&m.Message), "Topic": trace.Topic, "MsgId": trace.MsgID,
-		"Groups": tableOf(v, "", trace.Groups), "Steps": trace.Steps, "caveat": admin.TraceCaveat,
+		"Groups": tableOf(v, "", trace.Groups), "Steps": trace.Steps, "Transaction": trace.Transaction, "caveat": admin.TraceCaveat,
 	}
 	d["Body"], d["BodyKind"] = showBody(&m.Message, v.c.maxPlain())
 	if group, ok := strings.CutPrefix(m.Topic, message.DLQPrefix); ok {

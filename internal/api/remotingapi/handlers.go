@@ -93,6 +93,8 @@ func (a *API) Mux() *remoting.Mux {
 	handle(listing(a, a.Ops.ListDelayed), remoting.ReqListDelayed)
 	handle(listing(a, a.Ops.ListTransactions), remoting.ReqListTransactions)
 	handle(listing(a, a.Ops.ListInFlight), remoting.ReqListInFlight)
+	handle(handler.WithHeader(a.reads), remoting.ReqGetReads)
+	handle(handler.WithHeader(a.transactionState), remoting.ReqGetTransactionState)
 
 	handle(handler.WithHeader(a.createTopic), remoting.ReqUpdateAndCreateTopic)
 	handle(a.createOnFirstUse, remoting.ReqCreateOnFirstUse)

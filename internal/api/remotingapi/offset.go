@@ -43,7 +43,14 @@ func (a *API) updateConsumerOffset(_ context.Context, _ *remoting.Conn, cmd *rem
 	if cmd.Ext.Value(statictopic.FieldForget) == "true" {
 		return handler.Success(), a.Ops.ForgetOffset(h.ConsumerGroup, h.Topic, h.QueueID)
 	}
+	moved := func(int64) {}
+	if cmd.Ext.Value(handler.FieldReset) == "true" {
+		moved = a.Ops.BeginReset(h.ConsumerGroup, h.Topic, h.QueueID)
+	}
 	resetPending, err := a.Ops.CommitOffset(h.ConsumerGroup, h.Topic, h.QueueID, h.CommitOffset)
+	if err == nil && !resetPending {
+		moved(h.CommitOffset)
+	}
 	if resetPending {
 		return remoting.NewResponse(remoting.CodeSuccess, "Offset has been previously reset"), nil
 	}

@@ -3,7 +3,9 @@ package remotingapi
 import (
 	"context"
 
+	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/internal/rpc/waitwire"
+	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -26,4 +28,17 @@ func listing[T any](a *API, list func(context.Context, waitwire.Query) (T, error
 			return jsonResponse(found)
 		})(ctx, c, cmd)
 	}
+}
+
+// reads handles 60403 GANTRY_GET_READS.
+func (a *API) reads(_ context.Context, h *remoting.UpdateOffsetRequest) (*remoting.Command, error) {
+	return jsonResponse(a.Ops.Reads(h.ConsumerGroup, h.Topic, h.QueueID, message.QueueOffset(h.CommitOffset)))
+}
+
+// transactionState handles 60404 GANTRY_GET_TRANSACTION_STATE.
+func (a *API) transactionState(ctx context.Context, h *remoting.ViewMessageRequest) (*remoting.Command, error) {
+	state, err := a.Ops.TransactionState(ctx, message.PhysicalOffset(h.Offset))
+	resp := handler.Success()
+	resp.Ext.Set(waitwire.FieldState, state)
+	return resp, err
 }

@@ -51,16 +51,20 @@ func traceKey(f flags) action {
 func (s *session) printTrace(t admin.Trace) {
 	s.row(t, "message %s of topic %s\n", t.MsgID, cmp.Or(t.Topic, "(unknown)"))
 	for _, step := range t.Steps {
+		detail := step.Detail.String()
 		if step.Due > 0 {
-			step.Detail += ", due " + s.clock(step.Due, toMilli)
+			detail += ", due " + s.clock(step.Due, toMilli)
 		}
 		if step.Group != "" {
-			step.Detail = step.Group + ": " + step.Detail
+			detail = step.Group + ": " + detail
 		}
-		s.text("  %-23s  %-19s %s\n", s.clock(step.Timestamp, toMilli), step.Event, step.Detail)
+		s.text("  %-23s  %-19s %s\n", s.clock(step.Timestamp, toMilli), step.Event, detail)
+	}
+	if x := t.Transaction; x != nil {
+		s.text("  %-23s  %-19s %s\n", "transaction", x.State, x.Detail.String())
 	}
 	for _, g := range t.Groups {
-		s.text("  group %-17s  %-19s %s", g.Group, g.State, g.Detail)
+		s.text("  group %-17s  %-19s %s", g.Group, g.State, g.Detail.String())
 		if g.Retries > 0 {
 			s.text("; retries: %d", g.Retries)
 		}

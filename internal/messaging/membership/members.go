@@ -164,6 +164,9 @@ func (ms *Members) heartbeat(conn Conn, c Client, hb *remoting.Heartbeat, now ti
 			ms.log.Warn("heartbeats of a group contradict each other; the newest counts", "group", g.name, "client", c.ID, "clientBefore", before,
 				"consumeType", g.info.kind, "messageModel", g.info.model, "consumeFromWhere", g.info.from)
 		}
+		if !hb.WithoutSub {
+			m.tags = ownTagsOf(b.subs)
+		}
 		var topics, words bool
 		if !hb.WithoutSub {
 			topics, words = ms.subscribeLocked(g, m.holder, b.subs)

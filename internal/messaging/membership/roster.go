@@ -43,6 +43,7 @@ type holder[G any] struct {
 
 type member[G any] struct {
 	Member
+	tags   ownTags // of a consumer
 	group  *group[G]
 	holder *holder[G]
 	cost   int64

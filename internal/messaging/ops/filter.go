@@ -32,7 +32,7 @@ func (b *Broker) Filter(topic string, sub *membership.Subscription) (store.Filte
 	if err != nil {
 		return nil, badExpression(err)
 	}
-	return sqlFilter{expr.(*sqlfilter.Expr)}, nil
+	return sqlFilter{expr.(*sqlfilter.Expr), sub}, nil
 }
 
 // CheckExpression returns the error that a pull with this SQL92 expression, or
@@ -103,7 +103,10 @@ func anyItem(v *message.View, matches func(message.Properties) bool) bool {
 }
 
 // sqlFilter chooses messages by their properties.
-type sqlFilter struct{ expr *sqlfilter.Expr }
+type sqlFilter struct {
+	expr *sqlfilter.Expr
+	sub  *membership.Subscription
+}
 
 func (sqlFilter) MatchUnit(message.TagsCode) bool { return true }
 

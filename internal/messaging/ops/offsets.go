@@ -115,8 +115,14 @@ func (b *Broker) ResetOffsets(req ResetRequest) (offsets map[int32]int64, applie
 	}
 	applied = settings.UseServerSideResetOffset.Of(b.env.Settings()) || b.pops.Pops(req.Group, req.Topic) || b.hasParent(req.Topic)
 	req.Force = req.Force || applied
-	if offsets, err = b.resetTargets(req); err != nil || !applied {
-		return offsets, false, err
+	if offsets, err = b.resetTargets(req); err != nil {
+		return nil, false, err
+	}
+	if !applied {
+		for id, to := range offsets {
+			b.BeginReset(req.Group, req.Topic, id)(to)
+		}
+		return offsets, false, nil
 	}
 	if err := b.Administer(context.Background(), func() error { return b.applyReset(req, offsets) }); err != nil {
 		return nil, false, err
@@ -126,6 +132,7 @@ func (b *Broker) ResetOffsets(req ResetRequest) (offsets map[int32]int64, applie
 
 func (b *Broker) applyReset(req ResetRequest, offsets map[int32]int64) error {
 	for id, to := range offsets {
+		moved := b.BeginReset(req.Group, req.Topic, id)
 		if err := b.pops.Reset(req.Group, req.Topic, id, func() error {
 			if !b.env.Offsets.AssignReset(req.Group, req.Topic, id, to) {
 				return errorf(metadata.ErrFull, "cannot reset queue %d to offset %d", id, to)
@@ -134,6 +141,7 @@ func (b *Broker) applyReset(req ResetRequest, offsets map[int32]int64) error {
 		}); err != nil {
 			return err
 		}
+		moved(to)
 		b.holds.wakeQueue(req.Group, req.Topic, id)
 	}
 	// A crash must not undo the reset, nor keep the acks of a group that pops without its offsets.

@@ -42,6 +42,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/messaging/reads"
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/message"
@@ -150,6 +151,7 @@ type Broker struct {
 	pops           *pop.Tracker
 	lites          *lite.Registry
 	unread         unreadCounts
+	reads          *reads.History
 }
 
 // New returns the operations on env. The caller then calls RestoreTransactions and
@@ -171,6 +173,7 @@ func New(env Env) *Broker {
 		return int64(end)
 	})
 	b.transactions = newTransactions(b)
+	b.reads = newReadHistory(b)
 	b.pops = newPopTracker(b)
 	b.lites = newLiteRegistry(b)
 	return b

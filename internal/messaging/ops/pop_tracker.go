@@ -24,6 +24,7 @@ func newPopTracker(b *Broker) *pop.Tracker {
 		Cluster: settings.ClusterName.Of(cfg), Broker: settings.BrokerName.Of(cfg), Queues: b.readQueues,
 		ReviveTopics:    func() []string { return env.Topics.ReviveTopics(settings.ClusterName.Of(cfg)) },
 		CreateRetry:     b.createPopRetry,
+		Popped:          b.notePopped,
 		Unblocked:       func(group, queue string) { b.lites.Unblocked(group, queue) },
 		SeparateRetries: func() bool { return settings.SeparateRetryQueues.Of(env.Settings()) },
 	})
@@ -64,6 +65,7 @@ func (b *Broker) flushPopWrites(ctx context.Context) error {
 // StartPop recovers the messages in flight from the log and the consumer offsets. From then on the
 // broker serves pops and redelivers messages.
 func (b *Broker) StartPop(ctx context.Context) error {
+	b.reads.Restart() // it has just become the master
 	found := b.env.Store.Recovery()
 	// The crash of a Java broker matters only until this process has written revive records.
 	javaCrashed := found.ForeignWriter && !found.CleanStop && b.pops.LastWrite().Count == 0
@@ -87,6 +89,7 @@ func (b *Broker) saveOffsets() {
 // StopPop stops serving pops and redelivering messages. Requests then get pop.ErrStopped.
 func (b *Broker) StopPop() {
 	b.pops.Stop()
+	b.reads.Restart()
 	b.lites.Drop(func(lite.Client) bool { return true })
 }
 

@@ -8,6 +8,8 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/reads"
+	"github.com/gantrymq/gantry/internal/rpc/waitwire"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -37,7 +39,7 @@ type PullRequest struct {
 	Commit       bool
 	CommitOffset int64
 
-	Consumer netip.AddrPort // named in errors
+	Consumer netip.AddrPort // named in errors, and in the history of reads
 	Borrower *base.Borrower // its connection; may be nil
 }
 
@@ -353,6 +355,10 @@ func (p *pull) get(buf *base.Buffer, limit pullLimit, end message.QueueOffset) (
 		buf.B = buf.B[:len(buf.B)-endQueueAt(&got, end)]
 	}
 	b.env.Observer.PulledTo(req.Group, req.Topic, req.QueueID, int64(got.NextOffset))
+	if got.Status == store.Found || got.Status == store.NoMatchedMessage {
+		read := reads.Span{From: p.next, To: got.NextOffset, Consumer: req.Consumer, Read: waitwire.Read{Kind: waitwire.Pulled}}
+		b.noteRead(reads.Queue{Group: req.Group, Topic: req.Topic, ID: req.QueueID}, read, p.filter)
+	}
 	for _, d := range got.Damaged {
 		b.env.Log.Error("message cannot be read", "topic", req.Topic, "queueID", req.QueueID, "err", d)
 	}

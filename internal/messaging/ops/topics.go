@@ -69,6 +69,7 @@ func (b *Broker) removeQueues(topics ...string) error {
 			return errors.Join(b.removeQueues(topics[:half]...), b.removeQueues(topics[half:]...))
 		}
 	}
+	b.reads.DropTopics(topics)
 	for _, topic := range topics {
 		b.holds.wakeTopic(topic)
 		b.env.Observer.QueuesRemoved(topic)

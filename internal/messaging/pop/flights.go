@@ -120,3 +120,33 @@ func (l *flightList) addQueue(g *groupTopic, q *queue) {
 		l.queues.Add(sum)
 	}
 }
+
+// IsInFlight reports whether a group has popped a message of the topic stored, which may be a retry
+// topic, and has not acknowledged it.
+func (t *Tracker) IsInFlight(group, stored string, queueID int32, off message.QueueOffset) bool {
+	topic, retry := popwire.Origin(group, stored)
+	g := t.find(groupTopicKey{group, topic})
+	if g == nil {
+		return false
+	}
+	g.Lock()
+	defer g.Unlock()
+	q := g.queues[source{retry, queueID}]
+	if q == nil {
+		return false
+	}
+	p := g.lastOrdered(q)
+	i := p.indexOf(off)
+	return q.inFlight[off] != nil || i >= 0 && !p.isAcked(i)
+}
+
+// notePopped tells Env.Popped that the call has taken a range of a queue.
+func (r *popCall) notePopped(q *queue, from, to message.QueueOffset) {
+	filter := r.req.Filter
+	if q.retry != popwire.NotRetried {
+		filter = nil
+	}
+	if popped := r.tracker.env.Popped; popped != nil {
+		popped(r.group, q.topic, q.id, from, to, filter)
+	}
+}

@@ -162,6 +162,7 @@ func (r *popCall) popOrdered(q *queue) error {
 		return err
 	}
 	if len(records) == 0 {
+		r.notePopped(q, from, next)
 		return r.commit(q, next)
 	}
 	p := &orderedPop{Time: r.res.Time, Invisible: r.req.Invisible.Milliseconds(), Attempt: r.req.Attempt, End: next, holder: r.req.Holder}
@@ -172,6 +173,7 @@ func (r *popCall) popOrdered(q *queue) error {
 	if err := r.writeOrder(q, p); err != nil {
 		return err
 	}
+	r.notePopped(q, from, next)
 	r.counts.Redelivered += int64(len(p.Repeats))
 	h := popwire.Handle{Start: p.Offsets[0], PopTime: p.Time, Invisible: p.Invisible, ReviveQueue: popwire.OrderedQueue, Broker: r.tracker.env.Broker, QueueID: q.id}
 	for _, rec := range records {

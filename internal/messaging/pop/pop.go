@@ -269,6 +269,7 @@ func (r *popCall) pop(q *queue) error {
 			r.add(popwire.Message{Record: rec.Bytes, Handle: k.handle(rec.QueueOffset)})
 		}
 	}
+	r.notePopped(q, from, next)
 	return r.commit(q, next)
 }
 

@@ -54,6 +54,8 @@ type Env struct {
 	CreateRetry func(topic string, queues int32) error
 	// SeparateRetries reports whether a message keeps its queue id in the retry topic.
 	SeparateRetries func() bool
+	// Popped, unless nil, is told each range of a queue that a pop has taken or skipped. It must not wait.
+	Popped func(group, topic string, queueID int32, from, to message.QueueOffset, filter store.Filter)
 	// Unblocked says that an ordered pop no longer blocks a queue of a topic. It must not wait.
 	Unblocked func(group, topic string)
 	Now       func() int64 // ms since 1970

@@ -1,5 +1,6 @@
 // Package waitwire has the requests that list what waits on a broker: delayed messages, open
-// transactions and popped messages in flight. RocketMQ has no such requests.
+// transactions and popped messages in flight. RocketMQ has no such requests. Two more tell
+// what became of one message; see [Reads] and [FieldState].
 //
 // A request has the fields of a [Query]. Its response is [Delays], [Transactions] or [Flights] as
 // JSON. Each list in a response has at most Query.Max entries, the most urgent first, and a total

@@ -1,0 +1,86 @@
+package admin
+
+import (
+	"context"
+	"slices"
+
+	"github.com/gantrymq/gantry/internal/admin/phrase"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/rpc/waitwire"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// A TransactionState says where the transaction of a message stands.
+type TransactionState struct {
+	State  string        `json:"state"`
+	Detail phrase.Phrase `json:"detail"`
+}
+
+// stateUncommitted is for a broker that does not tell a rollback from an open transaction.
+const stateUncommitted = "not committed"
+
+var transactionDetails = map[string]phrase.Phrase{
+	waitwire.Open:       phrase.Of("its producer has given no outcome yet, so no group can see it"),
+	waitwire.Committed:  phrase.Of("it was released to its topic"),
+	waitwire.RolledBack: phrase.Of("its producer has ended it without a commit, so no group gets it"),
+	waitwire.GivenUp:    phrase.Of("no producer gave an outcome, and the broker has stopped asking; no group gets it unless it is committed late"),
+	waitwire.Unknown:    phrase.Of("no commit was found, but the broker cannot rule one out"),
+	stateUncommitted:    phrase.Of("it was rolled back or is still open; this broker does not tell which"),
+}
+
+// transactionOf returns nil for a message without a transaction. A producer that repeats a send
+// opens a second transaction, so a commit of any counts, and otherwise the newest half message.
+func (a *Admin) transactionOf(ctx context.Context, paths []path) (_ *TransactionState, err error) {
+	var newest path
+	state := ""
+	for _, p := range paths {
+		for _, r := range p.records {
+			switch {
+			case p.group != "":
+			case r.SysFlag.Transaction() == message.TxCommit:
+				state = waitwire.Committed
+			case r.Topic != message.HalfTopic && r.Topic != metadata.TransCheckMaxTimeTopic:
+			case newest.last == nil || r.StoreTimestamp >= newest.last.StoreTimestamp:
+				newest, newest.last = p, &r
+			}
+		}
+	}
+	switch {
+	case state != "":
+	case newest.last == nil:
+		return nil, nil
+	case newest.last.Topic == metadata.TransCheckMaxTimeTopic:
+		state = waitwire.GivenUp
+	default:
+		state, err = a.stateOfHalf(ctx, newest)
+	}
+	return &TransactionState{state, transactionDetails[state]}, err
+}
+
+func (a *Admin) stateOfHalf(ctx context.Context, p path) (string, error) {
+	resp, err := a.Call(ctx, p.Addr, remoting.ReqGetTransactionState, &remoting.ViewMessageRequest{Offset: int64(p.last.PhysicalOffset)}, nil)
+	if err == nil && !transactionDetails[resp.Ext.Value(waitwire.FieldState)].IsZero() {
+		return resp.Ext.Value(waitwire.FieldState), nil
+	} else if !HasCode(err, remoting.CodeRequestCodeNotSupported) {
+		return waitwire.Unknown, err
+	}
+	group, _ := p.last.Properties.Get(message.PropProducerGroup)
+	open, err := a.transactionsOnJava(ctx, p.Broker, waitwire.Query{Topic: destination(p.last), Group: group, Max: waitwire.MaxMax})
+	switch {
+	case slices.ContainsFunc(open.Messages, func(t waitwire.Transaction) bool { return t.MsgID == p.last.UniqKey() }):
+		return waitwire.Open, nil
+	case err != nil || p.unsure:
+		return waitwire.Unknown, err
+	case len(open.Gaps) > 0 || open.Total > int64(len(open.Messages)):
+		return stateUncommitted, nil
+	}
+	// It has ended. A commit may have come after its records were looked up.
+	commits, err := a.copiesAt(ctx, place{p.Broker, destination(p.last)}, p.last)
+	if err != nil {
+		return waitwire.Unknown, err
+	} else if len(commits) > 0 {
+		return waitwire.Committed, nil
+	}
+	return waitwire.RolledBack, nil
+}

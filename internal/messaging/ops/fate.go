@@ -1,0 +1,131 @@
+package ops
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/reads"
+	"github.com/gantrymq/gantry/internal/rpc/waitwire"
+	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
+)
+
+func newReadHistory(b *Broker) *reads.History {
+	return reads.New(b.env.Now, func(q reads.Queue, consumer netip.AddrPort) (string, string) {
+		return b.env.Clients.Members.MemberAt(q.Group, q.Topic, consumer)
+	})
+}
+
+// isRemembered reports whether reads of a queue go into the history. LMQs are too many for it.
+func isRemembered(q reads.Queue) bool {
+	return !message.IsLight(q.Topic) && !message.IsLight(q.Group) && !metadata.IsBuiltInGroup(q.Group)
+}
+
+// noteRead records that a group has read a range of a queue through a filter, which may be nil.
+func (b *Broker) noteRead(q reads.Queue, s reads.Span, filter store.Filter) {
+	if !isRemembered(q) {
+		return
+	}
+	switch f := filter.(type) {
+	case tagFilter:
+		s.Expression = f.sub.Data().SubString
+	case sqlFilter:
+		s.Expression, s.ExpressionType = f.sub.Data().SubString, f.sub.Data().ExpressionType
+	}
+	b.reads.Add(q, s)
+}
+
+// notePopped implements pop.Env.Popped.
+func (b *Broker) notePopped(group, topic string, queueID int32, from, to message.QueueOffset, filter store.Filter) {
+	b.noteRead(reads.Queue{Group: group, Topic: topic, ID: queueID}, reads.Span{From: from, To: to, Read: waitwire.Read{Kind: waitwire.Popped}}, filter)
+}
+
+// BeginReset is called before an administrator moves a group's offset in a queue. The caller then
+// passes the new offset to done, so that the messages in between do not look consumed.
+func (b *Broker) BeginReset(group, topic string, queueID int32) (done func(to int64)) {
+	q := reads.Queue{Group: group, Topic: topic, ID: queueID}
+	from, known := b.env.Offsets.Query(group, topic, queueID)
+	popped := b.InFlight(group, topic, queueID)
+	return func(to int64) {
+		if popped.Count > 0 { // some of this range were acknowledged, and the reset has dropped the others
+			b.noteRead(q, reads.Span{From: popped.First, To: popped.End, Read: waitwire.Read{Kind: waitwire.Unsure}}, nil)
+		}
+		if known {
+			b.noteRead(q, reads.Span{From: message.QueueOffset(from), To: message.QueueOffset(to), Read: waitwire.Read{Kind: waitwire.Reset}}, nil)
+		}
+	}
+}
+
+// Reads returns what the broker knows of a group's reads of one message.
+func (b *Broker) Reads(group, topic string, queueID int32, offset message.QueueOffset) waitwire.Reads {
+	q := reads.Queue{Group: group, Topic: topic, ID: queueID}
+	known := b.reads.Of(q, offset)
+	known.InFlight = b.pops.IsInFlight(group, topic, queueID, offset)
+	if !isRemembered(q) || !b.IsMaster() || settings.SlaveReadEnable.Of(b.env.Settings()) || b.env.Static.Get(topic) != nil {
+		known.CompleteSince = 0 // the group may have read elsewhere
+	}
+	return known
+}
+
+// TransactionState returns the state of the transaction whose half message, or a copy of it, is at
+// a position. It is one of the constants of package waitwire.
+func (b *Broker) TransactionState(ctx context.Context, at message.PhysicalOffset) (string, error) {
+	return list(ctx, b, waitwire.Query{}, func(*listing) (string, error) {
+		defer b.BorrowRecord(at).Return()
+		if err := b.checkMaster(); err != nil {
+			return "", err
+		}
+		m, err := b.namedMessage(at)
+		if err != nil || m.Topic != message.HalfTopic {
+			return "", errorf(ErrNoMessage, "there is no half message at %d", at)
+		}
+		b.transactionsMu.RLock()
+		t := b.transactions
+		b.transactionsMu.RUnlock()
+		return t.stateOf(ctx, &m)
+	})
+}
+
+// stateOf looks at memory before it searches the log, so that a transaction which ends meanwhile is
+// found in one of them. A rollback leaves nothing to search for, so it is what remains.
+func (t *transactions) stateOf(ctx context.Context, m *message.Ext) (string, error) {
+	first, linked := firstOf(m)
+	t.mu.Lock()
+	open := t.open[first] != nil || !linked && t.javaCopies.byID[transactionID(m)] != nil
+	t.mu.Unlock()
+	if err := t.waitDispatched(ctx); err != nil {
+		return "", err
+	}
+	topic := realTopic(&m.Message).Value()
+	_, searchable := t.b.env.Topics.Get(topic)
+	has := func(topic string, match func(rec []byte) bool) bool {
+		err := t.b.env.Store.QueryRecords(ctx, topic, m.UniqKey(), store.QueryOptions{UniqueKey: true}, func(rec []byte) error {
+			if match(rec) {
+				return errFound
+			}
+			return nil
+		})
+		found := errors.Is(err, errFound)
+		searchable = searchable && m.UniqKey() != "" && (found || err == nil || errors.Is(err, store.ErrNotFound))
+		return found
+	}
+	isCommit := func(rec []byte) bool { return t.isCommitOf(rec, m) }
+	isCopy := func(rec []byte) bool {
+		h, err := message.ParseHeader(rec)
+		return err == nil && h.BornTimestamp == m.BornTimestamp
+	}
+	switch {
+	case has(topic, isCommit) || has(message.TimerTopic, isCommit): // after a crash it may be open too
+		return waitwire.Committed, nil
+	case open:
+		return waitwire.Open, nil
+	case has(metadata.TransCheckMaxTimeTopic, isCopy):
+		return waitwire.GivenUp, nil
+	case !searchable:
+		return waitwire.Unknown, nil
+	}
+	return waitwire.RolledBack, nil
+}

@@ -1,0 +1,66 @@
+package reads
+
+import (
+	"fmt"
+	"net/netip"
+	"testing"
+
+	"github.com/gantrymq/gantry/internal/rpc/waitwire"
+	"github.com/gantrymq/gantry/message"
+)
+
+func newHistory() *History {
+	now := int64(0)
+	return New(func() int64 { now++; return now }, func(_ Queue, a netip.AddrPort) (string, string) { return fmt.Sprint("c", a.Port()), "" })
+}
+
+func pull(from, to message.QueueOffset, port uint16, expression string) Span {
+	return Span{from, to, netip.AddrPortFrom(netip.IPv6Loopback(), port), waitwire.Read{Kind: waitwire.Pulled, Expression: expression}}
+}
+
+func want(t *testing.T, h *History, q Queue, offset message.QueueOffset, want string) {
+	t.Helper()
+	known := h.Of(q, offset)
+	got := fmt.Sprint(known.CompleteSince)
+	for _, e := range known.Events {
+		got += " " + e.ClientID + ":" + e.Expression
+	}
+	if got != want {
+		t.Errorf("offset %d: got %q, want %q", offset, got, want)
+	}
+}
+
+func TestSpans(t *testing.T) {
+	h, q := newHistory(), Queue{"G", "T", 0}
+	for i := range message.QueueOffset(1000) {
+		h.Add(q, pull(10+i, 11+i, 1, "a"))
+	}
+	h.Add(q, pull(1005, 1020, 2, "b"))
+	want(t, h, q, 9, "1")
+	want(t, h, q, 10, "1 c1:a")
+	want(t, h, q, 1009, "1 c2:b c1:a")
+	want(t, h, q, 1020, "1")
+	if n := testing.AllocsPerRun(10, func() { h.Add(q, pull(1010, 1020, 2, "b")) }); n != 0 {
+		t.Errorf("a further read allocates %v times", n)
+	}
+	h.DropTopics([]string{"U", "T"})
+	want(t, h, q, 10, "1")
+	if h.bytes != 0 {
+		t.Errorf("%d bytes are left", h.bytes)
+	}
+}
+
+func TestWhatIsForgottenIsNotClaimed(t *testing.T) {
+	h, q := newHistory(), Queue{"G", "T", 0}
+	for i := range message.QueueOffset(maxSpans + 1) {
+		h.Add(q, pull(i, i+1, uint16(i), ""))
+	}
+	want(t, h, q, 0, "0")
+	want(t, h, q, 1, "1 c1:")
+	for id := range int32(maxBytes / queueCost) {
+		h.Add(Queue{"G", "U", id}, pull(0, 1, 1, ""))
+	}
+	if since := h.Of(Queue{}, 0).CompleteSince; h.bytes > maxBytes || since == 1 {
+		t.Errorf("%d bytes, complete since %d", h.bytes, since)
+	}
+}
