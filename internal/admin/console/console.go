@@ -106,6 +106,7 @@ func (c *Console) Close() {
 // weights has the pages that read messages.
 var weights = map[string]weight{
 	"GET /messages": previews, "GET /dead-letters": previews,
+	"GET /search": bodies, "GET /delayed": bodies, "GET /transactions": bodies, // the last two read messages of Java's brokers
 	"GET /message": bodies, "GET /body": bodies, "GET /export": bodies, "POST /resend": bodies, "POST /confirm": bodies,
 }
 
@@ -121,6 +122,10 @@ func (c *Console) routes() http.Handler {
 		"GET /messages":     (*visit).messages,
 		"GET /message":      (*visit).message,
 		"GET /body":         (*visit).body,
+		"GET /search":       (*visit).searchContent,
+		"GET /delayed":      (*visit).delayed,
+		"GET /transactions": (*visit).transactions,
+		"GET /in-flight":    (*visit).inFlight,
 		"GET /dead-letters": (*visit).deadLetters,
 		"GET /findings":     (*visit).findings,
 		"GET /export":       (*visit).export,

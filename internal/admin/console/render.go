@@ -46,6 +46,7 @@ var sections = []section{
 	{"groups", phrase.Of("Groups")},
 	{"clients", phrase.Of("Clients")},
 	{"messages", phrase.Of("Messages")},
+	{"delayed", phrase.Of("Waiting")},
 	{"dead-letters", phrase.Of("Dead letters")},
 	{"brokers", phrase.Of("Brokers")},
 	{"users", phrase.Of("Users")},

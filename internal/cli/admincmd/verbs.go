@@ -51,7 +51,7 @@ var sections = []struct {
 	{"Consumer groups", slices.Concat(groupVerbs, progressVerbs, offsetVerbs)},
 	{"Lite topics", liteVerbs},
 	{"Clients", clientVerbs},
-	{"Messages", slices.Concat(queryVerbs, readVerbs, sendVerbs)},
+	{"Messages", slices.Concat(queryVerbs, searchVerbs, readVerbs, sendVerbs)},
 	{"Brokers", slices.Concat(brokerVerbs, exportVerbs, tuningVerbs)},
 	{"Replicas and controllers", slices.Concat(replicaVerbs, controllerVerbs)},
 	{"Access control", slices.Concat(userVerbs, policyVerbs, accountVerbs)},

@@ -1,0 +1,48 @@
+package console
+
+import (
+	"net/http"
+
+	"github.com/dustin/go-humanize"
+
+	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/admin/phrase"
+)
+
+// searchContent searches within the default limits, and links to the continuation.
+func (v *visit) searchContent() {
+	d := data{"Hits": tableOf(v, "", []admin.Hit(nil)), "Progress": nil, "Continue": "", "text": v.r.Form.Get("text")}
+	if s, ok := v.requestedSearch(); ok && v.need(v.mayRead(s.Topic)) {
+		hits, progress, err := v.admin.SearchContent(v.ctx(), s)
+		if v.need(err) {
+			d["Hits"], d["Progress"], d["size"] = tableOf(v, "", hits), progress, humanize.IBytes(uint64(progress.Bytes))
+		}
+		if progress.Cursor != "" {
+			d["Continue"] = v.With("cursor", progress.Cursor, "page", "")
+		}
+	}
+	v.render("content search", "messages", phrase.Of("Search by content"), d)
+}
+
+// requestedSearch returns false if the form is empty or wrong.
+func (v *visit) requestedSearch() (s admin.Search, ok bool) {
+	if v.r.Form.Get("text") == "" {
+		return s, false
+	}
+	s = admin.Search{
+		Topic: v.required("topic"), Text: v.r.Form.Get("text"), IgnoreCase: v.Field("ignoreCase") != "",
+		Filter: admin.Filter{From: v.time("from"), To: v.time("to")}, Limits: admin.DefaultSearchLimits,
+	}
+	s.Limits.Body = v.c.maxPlain()
+	if v.OK() && !s.To.IsZero() && s.To.Before(s.From) {
+		v.fail(invalidf("The time under From is after the one under To."))
+	}
+	var err error
+	if s.Cursor, err = admin.ParseSearchCursor(v.Field("cursor")); err == nil {
+		err = s.Validate()
+	}
+	if err != nil {
+		v.fail(refusal{http.StatusBadRequest, err})
+	}
+	return s, v.OK()
+}

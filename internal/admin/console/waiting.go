@@ -1,0 +1,65 @@
+package console
+
+import (
+	"github.com/gantrymq/gantry/internal/admin/phrase"
+	"github.com/gantrymq/gantry/internal/rpc/waitwire"
+)
+
+// waitingListed is how many entries each table of what waits has, on all its pages.
+const waitingListed = 500
+
+// waitingTabs are the pages of the section.
+var waitingTabs = []section{
+	{"delayed", phrase.Of("Delayed messages")},
+	{"transactions", phrase.Of("Open transactions")},
+	{"in-flight", phrase.Of("In flight")},
+}
+
+func (v *visit) waitingQuery() waitwire.Query {
+	return waitwire.Query{Topic: v.Field("topic"), Group: v.Field("group"), Max: waitingListed}
+}
+
+// renderWaiting renders one of waitingTabs. listed is the number of messages in its table.
+func (v *visit) renderWaiting(tab section, listed int, total int64, gaps []waitwire.Gap, d data) {
+	d["Total"], d["Gaps"], d["Truncated"] = total, gaps, listed == waitingListed && total > waitingListed
+	d["tabs"], d["tab"] = waitingTabs, tab.Link
+	v.render(tab.Link, "delayed", tab.Name, d)
+}
+
+func (v *visit) delayed() {
+	all, err := v.admin.Delayed(v.ctx(), v.waitingQuery())
+	v.need(err)
+	v.renderWaiting(waitingTabs[0], len(all.Messages), all.Total, all.Gaps, data{"Counts": tableOf(v, "counts", all.Counts), "Messages": tableOf(v, "", all.Messages)})
+}
+
+type transactionGroupRow struct {
+	waitwire.Transaction       // the oldest
+	Count                int64 `json:"count"`
+	MostChecks           int32 `json:"mostChecks"`
+}
+
+func (v *visit) transactions() {
+	all, err := v.admin.OpenTransactions(v.ctx(), v.waitingQuery())
+	v.need(err)
+	var groups []transactionGroupRow
+	for _, g := range all.Groups {
+		groups = append(groups, transactionGroupRow{g.Oldest, g.Count, g.MostChecks})
+	}
+	v.renderWaiting(waitingTabs[1], len(all.Messages), all.Total, all.Gaps, data{"Groups": tableOf(v, "groups", groups), "Messages": tableOf(v, "", all.Messages)})
+}
+
+type flightQueueRow struct {
+	waitwire.InFlight       // the oldest
+	Count             int64 `json:"count"`
+	Behind            int64 `json:"behind"`
+}
+
+func (v *visit) inFlight() {
+	all, err := v.admin.InFlight(v.ctx(), v.waitingQuery())
+	v.need(err)
+	var queues []flightQueueRow
+	for _, q := range all.Queues {
+		queues = append(queues, flightQueueRow{q.Oldest, q.Count, q.Behind})
+	}
+	v.renderWaiting(waitingTabs[2], len(all.Messages), all.Total, all.Gaps, data{"Queues": tableOf(v, "queues", queues), "Messages": tableOf(v, "", all.Messages)})
+}

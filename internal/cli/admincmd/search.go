@@ -1,0 +1,61 @@
+package admincmd
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/admin"
+)
+
+var searchVerbs = []verb{
+	{"search TEXT", `Find the messages of a topic that have a text in their body or in a property
+It reads the oldest first, decompresses bodies, and stops at the first of its limits.
+It then prints a cursor with which the same command goes on.`, "Lovelace -t Orders --from -2h", searchContent},
+}
+
+func searchContent(f flags) action {
+	topic, period, limits := f.name("t,topic!", "the topic"), f.period("from", "to"), admin.DefaultSearchLimits
+	ignoreCase := f.toggle("ignore-case", "capitals and small letters are the same")
+	cursor := declare(f, "cursor", "text", nil, "go on where an earlier search has stopped", admin.ParseSearchCursor)
+	hits := within(f, "c,maxNum", int32(limits.Hits), 1, 100_000, "stop after this many hits")
+	messages := within(f, "max-messages", limits.Messages, 1, 1<<40, "stop after this many messages")
+	mebibytes := within(f, "max-mib", limits.Bytes>>20, 1, 1<<30, "stop after this many MiB of bodies")
+	seconds := within[int64](f, "max-seconds", 30, 1, 86_400, "stop after this time")
+	return func(ctx context.Context, s *session) error {
+		limits.Hits, limits.Messages, limits.Bytes, limits.Time = int(*hits), *messages, *mebibytes<<20, time.Duration(*seconds)*time.Second
+		search := admin.Search{Topic: *topic, Text: s.args[0], IgnoreCase: *ignoreCase, Filter: period(), Cursor: *cursor, Limits: limits}
+		if err := search.Validate(); err != nil {
+			return UsageError{err}
+		}
+		found, progress, err := s.SearchContent(ctx, search)
+		if admin.Failed(err) {
+			return err
+		}
+		t := s.table("STORED", "ID", "IN", "EXCERPT")
+		for _, h := range found {
+			t.row(h, s.clock(h.Stored, toSecond), h.OffsetMsgID, cmp.Or(h.Property, "body"), h.Excerpt)
+		}
+		t.print()
+		s.printSearchProgress(progress)
+		if len(found) == 0 {
+			return cmp.Or(err, admin.NotFoundf("none of the messages that were searched has this text"))
+		}
+		return err
+	}
+}
+
+func (s *session) printSearchProgress(p admin.SearchProgress) {
+	s.row(p, "\nmessages searched: %d, with %d bytes", p.Messages, p.Bytes)
+	if p.Unreadable > 0 {
+		s.text("; bodies that could not be decompressed whole: %d", p.Unreadable)
+	}
+	if p.Reached > 0 {
+		s.text("; complete up to %s", s.clock(p.Reached, toMilli))
+	}
+	if p.Cursor == "" {
+		s.text("; none is left\n")
+	} else {
+		s.text("; left: %d\nto go on, add: --cursor %s\n", p.Left, p.Cursor)
+	}
+}
