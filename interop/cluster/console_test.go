@@ -90,7 +90,12 @@ func TestConsoleAdministersJava(t *testing.T) {
 			p := newPair(t, gantry, brokerConfig{})
 			p.last().argv = append(p.last().argv, "--http", addr)
 			p.start(t)
-			newBroker(t, java, brokerConfig{name: "broker-java", namesrv: []string{p.namesrv}}).start(t)
+			const auth = "org.apache.rocketmq.auth."
+			newBroker(t, java, brokerConfig{name: "broker-java", namesrv: []string{p.namesrv}, set: map[string]string{
+				"brokerClusterName":              "Java",
+				"authenticationMetadataProvider": auth + "authentication.provider.LocalAuthenticationMetadataProvider",
+				"authorizationMetadataProvider":  auth + "authorization.provider.LocalAuthorizationMetadataProvider",
+			}}).start(t)
 			base := "http://" + addr + "/"
 			token := consolePage(t, base+"send", "")
 			change := func(action, form, done string) {
@@ -104,6 +109,19 @@ func TestConsoleAdministersJava(t *testing.T) {
 			change("topic-settings", "name=Made&broker=broker-java&readQueueNums=3", "saved on broker-java")
 			change("send", "topic=Made&body=x", "on broker-java")
 			consolePage(t, base+"topic?name=Made&format=json", "", `"readQueueNums","value":"3"`, `"problems":[]`)
+
+			if java == java540 {
+				const user = "cluster=Java&name=worker"
+				change("user-settings", user+"&new=1&type=Normal&status=enable&password=its-password", "is made on")
+				change("user-settings", user+"&type=Normal&status=disable", "is made on")
+				change("policy", user+"&type=Custom&decision=Allow&action=Pub&action=Sub&resource=Topic:Made", "is made on")
+				change("policy", user+"&type=Custom&decision=Deny&action=Get&resource=Group:made", "is made on")
+				consolePage(t, base+"users?cluster=Java", "", "disabled", "Topic:Made", "Pub, Sub", "Group:made")
+				change("delete-policy", user+"&type=Custom&resource=Group:made", "is made on")
+				consolePage(t, base+"user?format=json&"+user, "", "Topic:Made", `"total":1,`)
+				change("delete-user", user, "is made on")
+				consolePage(t, base+"users?format=json&cluster=Java", "", `"users":{"rows":[]`)
+			}
 
 			java := javaBrokerAddr(t, base)
 			change("broker-setting", "name=fileReservedTime&value=48&addr="+java+"&broker="+java, "saved on "+java)

@@ -130,7 +130,7 @@ func (v *visit) policyRows(r realm, name string) ([]policyRow, error) {
 	return rows, cmp.Or(sortRows(rows, "username,resource"), err)
 }
 
-// hasNoUsers reports whether all masters say that they run without the users of RocketMQ 5.
+// hasNoUsers reports whether all masters say that they do not authenticate the users of RocketMQ 5.
 func (v *visit) hasNoUsers(r realm) bool {
 	return !slices.ContainsFunc(admin.Leaders(r.brokers), func(b admin.Broker) bool {
 		config, err := v.admin.Config(v.ctx(), b.Addr, remoting.ReqGetBrokerConfig)
@@ -143,16 +143,13 @@ func (v *visit) users() {
 	if !ok {
 		return
 	}
-	var users []userRow
 	var policies []policyRow
-	enabled := !v.hasNoUsers(r)
-	if enabled {
-		var err error
-		users, err = v.userRows(r, "")
-		if v.need(err) {
-			policies, err = v.policyRows(r, "")
-			v.note(err)
-		}
+	// A Java broker that has a store for users lets them be prepared before authentication is turned on.
+	users, err := v.userRows(r, "")
+	enabled := !admin.Failed(err) || !v.hasNoUsers(r)
+	if enabled && v.need(err) {
+		policies, err = v.policyRows(r, "")
+		v.note(err)
 	}
 	v.render("users", "users", phrase.Of("Users"), data{
 		"Cluster": r.Cluster, "Clusters": r.clusters, "Enabled": enabled,
