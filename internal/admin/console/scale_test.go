@@ -73,12 +73,15 @@ func cpuTime() time.Duration {
 // BenchmarkPages shows each page of a large cluster. The CPU time includes the broker's.
 func BenchmarkPages(b *testing.B) {
 	r := newRig(b, Options{}, "mappedFileSizeConsumeQueue=200", "maxHashSlotNum=10000", "maxIndexNum=100000").large()
+	r.watched()()
+	id := r.send("traced").OffsetMsgID
 	for _, path := range []string{
+		"findings", "message?topic=Orders&id=" + id,
 		"./", "topics", "topics?sort=-bytes", "topic?name=topic-0", "groups", "groups?sort=-clients", "groups?sort=-oldestWaitsMs", "group?name=group-0",
 		"clients", "messages?topic=topic-0", "messages?key=key-7", "dead-letters", "dead-letters?group=group-0", "send",
 		"messages?key=none", "brokers", "broker?addr=" + r.pair.Addr, "users", "topic-settings?name=topic-0", "group-settings?name=group-0",
 	} {
-		b.Run(strings.ReplaceAll(path, "./", "overview"), func(b *testing.B) {
+		b.Run(strings.NewReplacer("./", "overview", id, "ID", r.pair.Addr, "ADDR").Replace(path), func(b *testing.B) {
 			before := cpuTime()
 			for b.Loop() {
 				if p := r.get(path); p.Code != http.StatusOK || strings.Contains(p.Body.String(), `role="alert"`) {
