@@ -76,7 +76,7 @@ func BenchmarkPages(b *testing.B) {
 	r.watched()()
 	id := r.send("traced").OffsetMsgID
 	for _, path := range []string{
-		"findings", "message?topic=Orders&id=" + id,
+		"findings", "message?topic=Orders&id=" + id, "search?topic=topic-0&text=body", "delayed", "transactions", "in-flight",
 		"./", "topics", "topics?sort=-bytes", "topic?name=topic-0", "groups", "groups?sort=-clients", "groups?sort=-oldestWaitsMs", "group?name=group-0",
 		"clients", "messages?topic=topic-0", "messages?key=key-7", "dead-letters", "dead-letters?group=group-0", "send",
 		"messages?key=none", "brokers", "broker?addr=" + r.pair.Addr, "users", "topic-settings?name=topic-0", "group-settings?name=group-0",
