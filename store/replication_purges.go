@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"maps"
+	"slices"
 
 	"github.com/gantrymq/gantry/internal/storage/removals"
 	"github.com/gantrymq/gantry/message"
@@ -28,13 +29,19 @@ func (r *Replication) AddPurges(ctx context.Context, theirs map[string]message.P
 // begins at first. They were made under an earlier leader and never reached this one, whose
 // readers still get the messages.
 func (r *Replication) UndoPurges(ctx context.Context, theirs map[string]message.PhysicalOffset, first message.PhysicalOffset) error {
-	return r.movePurges(ctx, func(own, moved removals.Table) {
+	var undone []string
+	err := r.movePurges(ctx, func(own, moved removals.Table) {
 		for topic, at := range own {
 			if to := max(theirs[topic], first); to < at {
 				moved[topic] = to
 			}
 		}
+		undone = slices.Sorted(maps.Keys(moved))
 	})
+	if err == nil && len(undone) > 0 {
+		r.s.opts.Logger.Warn("a purge never reached the present master, so its messages are back", "topic", describeTopics(undone))
+	}
+	return err
 }
 
 // movePurges gives topics the positions that choose puts into moved.

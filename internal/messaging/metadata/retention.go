@@ -66,11 +66,19 @@ func (t *Topics) ReserveTimes() map[string]int64 {
 func (g *Groups) KeepingUnread() map[string][]string {
 	all := make(map[string][]string)
 	for name, e := range g.table.all() {
-		if a := e.config.Attributes; strings.EqualFold(a[attrKeepUnread], "true") {
-			all[name] = slices.DeleteFunc(strings.Split(a[attrKeepUnreadTopics], topicSeparator), func(topic string) bool { return topic == "" })
+		if only, keeps := KeepsUnread(&e.config); keeps {
+			all[name] = only
 		}
 	}
 	return all
+}
+
+// KeepsUnread is KeepingUnread for one group.
+func KeepsUnread(g *remoting.GroupConfig) (only []string, keeps bool) {
+	if !strings.EqualFold(g.Attributes[attrKeepUnread], "true") {
+		return nil, false
+	}
+	return slices.DeleteFunc(strings.Split(g.Attributes[attrKeepUnreadTopics], topicSeparator), func(topic string) bool { return topic == "" }), true
 }
 
 func checkTopicList(value string) error {

@@ -20,9 +20,9 @@ func errOwnOffsets(group string) error {
 
 // ConsumerOffset returns the offset at which a group continues in a queue (upstream:
 // ConsumerManageProcessor). If the group has none, the error is ErrNoOffset and the consumer
-// chooses where to start. zeroIfNew makes two exceptions. The result is 0 if the queue has lost no
-// message to retention and is not tooOld. Otherwise it is the queue's first offset if the group
-// consumed the topic before that message was stored, and in every LMQ.
+// chooses where to start. With zeroIfNew the result is the queue's first offset in these cases: the
+// queue has lost no log file to retention and is not tooOld; the group consumed the topic before
+// that message was stored, or has had the topic kept for it; the queue is an LMQ.
 func (b *Broker) ConsumerOffset(group, topic string, queueID int32, zeroIfNew bool) (int64, error) {
 	if off, ok := b.env.Offsets.Query(group, topic, queueID); ok {
 		return off, nil
@@ -33,10 +33,11 @@ func (b *Broker) ConsumerOffset(group, topic string, queueID int32, zeroIfNew bo
 	if zeroIfNew && b.isLight(topic) {
 		return int64(first), nil
 	}
-	if _, known := b.env.Topics.Get(topic); known && zeroIfNew && first <= 0 && (end == 0 || !b.tooOld(topic, queueID)) {
-		return 0, nil
+	_, known := b.env.Topics.Get(topic)
+	if known && zeroIfNew && (first <= 0 || b.isPurged(topic, queueID, 0)) && (end == first || !b.tooOld(topic, queueID, first)) {
+		return int64(first), nil
 	}
-	if zeroIfNew && b.isOwed(group, topic, queueID, first) {
+	if zeroIfNew && (b.isOwed(group, topic, queueID, first) || b.keepsByName(group, topic)) {
 		return int64(first), nil
 	}
 	return 0, errorf(ErrNoOffset, "Not found, V3_0_6_SNAPSHOT maybe this group consumer boot first")
@@ -58,11 +59,11 @@ func (b *Broker) isOwed(group, topic string, queueID int32, offset message.Queue
 // tooOld reports whether the first message of a queue lies too far before the end of the log for a
 // new group to start there. As in RocketMQ 5.x there is no such limit, unless InMemoryMaxRatio was
 // lowered; then the rule of 4.9 applies.
-func (b *Broker) tooOld(topic string, queueID int32) bool {
+func (b *Broker) tooOld(topic string, queueID int32, first message.QueueOffset) bool {
 	if settings.InMemoryMaxRatio.Of(b.env.Settings()) >= settings.InMemoryMaxRatio.Default() {
 		return false
 	}
-	at, err := b.env.Store.PhysicalOffsetOf(topic, queueID, 0)
+	at, err := b.env.Store.PhysicalOffsetOf(topic, queueID, first)
 	return err != nil || !b.inMemory(at)
 }
 

@@ -150,7 +150,7 @@ type Broker struct {
 	transactionsMu sync.RWMutex
 	pops           *pop.Tracker
 	lites          *lite.Registry
-	unread         unreadCounts
+	unread         unreadState
 	reads          *reads.History
 }
 

@@ -306,14 +306,14 @@ func (p *pull) read() (PullResult, error) {
 	}
 	res.Status, res.Detail = pullStatus(got.Status, p.next), got.Status.String()
 	res.Next, res.First, res.End = got.NextOffset, got.MinOffset, got.MaxOffset
-	// A slave may lag behind its master, so it must not correct the consumer's offset.
-	if res.Status == PullOffsetMoved && !b.IsMaster() {
-		res.Status, res.Next = PullNoMatch, p.next
-	}
-	// A client that is told of a moved offset drops the queue until its next rebalance. After a
-	// purge it should go on at once.
-	if res.Status == PullOffsetMoved && got.Status == store.OffsetTooSmall && b.env.Store.HasPurged(req.Topic) {
+	switch {
+	case res.Status != PullOffsetMoved:
+	case got.Status == store.OffsetTooSmall && b.isPurged(req.Topic, req.QueueID, got.MinOffset-1):
+		// A client that is told of a moved offset drops the queue until its next rebalance. After a
+		// purge it should go on at once.
 		res.Status = PullNoMatch
+	case !b.IsMaster(): // a slave may lag behind its master, so it must not correct the consumer's offset
+		res.Status, res.Next = PullNoMatch, p.next
 	}
 	res.SuggestedBroker = b.suggestBroker(req.Group, got.Records)
 

@@ -116,6 +116,15 @@ func (b *Broker) checkReserveTime(update *remoting.TopicConfig) error {
 	return nil
 }
 
+// isPurged reports whether the log still has the message at an offset, and a purge has ended it.
+func (b *Broker) isPurged(topic string, queueID int32, offset message.QueueOffset) bool {
+	if !b.env.Store.HasPurged(topic) {
+		return false
+	}
+	_, err := b.env.Store.PhysicalOffsetOf(topic, queueID, offset)
+	return errors.Is(err, store.ErrPurged)
+}
+
 // FirstUnpurged returns offset or, if a purge has ended the message there, the first one that a
 // queue has. Offsets that only retention has passed stay as they are, as in RocketMQ.
 func (b *Broker) FirstUnpurged(topic string, queueID int32, offset int64) int64 {

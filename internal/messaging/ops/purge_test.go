@@ -63,6 +63,9 @@ func TestConsumersGoOnAfterAPurge(t *testing.T) {
 		must(r.ChangeInvisible(r.t.Context(), "P", "T", r.popOne("P", "timed out"), 10*time.Second))
 		givenUp := r.popOne("P", "given up")
 		r.purge("T", 4)
+		if got, want := r.UnreadExpired(), []UnreadCount{{"P", "T", 4}}; !slices.Equal(got, want) {
+			r.t.Errorf("counted %v, want %v", got, want)
+		}
 		r.send("new")
 		r.dispatched()
 
@@ -173,4 +176,17 @@ func TestRepeatedCommitBringsNoPurgedMessageBack(t *testing.T) {
 			r.t.Errorf("the queue has the offsets from %d to %d", first, end)
 		}
 	})
+}
+
+// A purge must not make a queue look like one whose history a new group skips.
+func TestNewGroupGetsWhatWasSentAfterAPurge(t *testing.T) {
+	r := newRig(t)
+	r.send("old")
+	r.purge("T", 1)
+	r.send("first")
+	r.send("second")
+	r.dispatched()
+	if off, err := r.ConsumerOffset("New", "T", 0, true); off != 1 || err != nil {
+		t.Errorf("it begins at %d: %v", off, err)
+	}
 }

@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
@@ -49,15 +50,7 @@ func (b *Broker) keptUnread() keptUnread {
 		origin, _ := popwire.Origin(group, topic)
 		return keeps && (len(only) == 0 || slices.Contains(only, parentOf(origin)) || slices.Contains(only, topic))
 	})
-	// These topics count although the group may have no offsets there yet.
-	for group, only := range groups {
-		bound, _ := b.LiteGroup(group) // it reads lite topics, never the queues of their parent
-		for _, topic := range append(only, message.RetryPrefix+group) {
-			if topic != bound.Parent {
-				readers[topic] = append(readers[topic], group)
-			}
-		}
-	}
+	b.addKeepers(readers, groups)
 	kept := make(keptUnread)
 	for topic, groups := range readers {
 		name := CountedAs(topic)
@@ -72,6 +65,29 @@ func (b *Broker) keptUnread() keptUnread {
 		}
 	}
 	return kept
+}
+
+// addKeepers adds groups with keep.unread to the readers of the topics that are kept for them even
+// without an offset: their retry topics, and those that they name.
+func (b *Broker) addKeepers(readers, keepers map[string][]string) {
+	for group, only := range keepers {
+		bound, _ := b.LiteGroup(group) // it reads lite topics, never the queues of their parent
+		for _, topic := range append(only, message.RetryPrefix+group) {
+			if topic != bound.Parent && !slices.Contains(readers[topic], group) {
+				readers[topic] = append(readers[topic], group)
+			}
+		}
+	}
+}
+
+// keepsByName reports whether a group names a topic in keep.unread.topics.
+func (b *Broker) keepsByName(group, topic string) bool {
+	g, ok := b.env.Groups.Get(group)
+	if !ok {
+		return false
+	}
+	only, _ := metadata.KeepsUnread(g)
+	return slices.Contains(only, topic)
 }
 
 // oldestUnread takes a queue in which the group has no offset for unread from its beginning.
@@ -96,14 +112,47 @@ const holdWarningInterval = time.Hour
 
 // keepUnreadFrom returns the position from which retention must keep the log for groups.
 func (b *Broker) keepUnreadFrom() message.PhysicalOffset {
-	kept := slices.Collect(maps.Values(b.keptUnread()))
-	if len(kept) == 0 {
-		return math.MaxInt64
+	from := message.PhysicalOffset(math.MaxInt64)
+	if kept := slices.Collect(maps.Values(b.keptUnread())); len(kept) > 0 {
+		m := slices.MinFunc(kept, func(x, y unreadMessage) int { return cmp.Compare(x.at, y.at) })
+		b.warnOfHold(m)
+		from = m.at
 	}
-	m := slices.MinFunc(kept, func(x, y unreadMessage) int { return cmp.Compare(x.at, y.at) })
-	b.warnOfHold(m)
-	return m.at
+	if theirs := b.unread.ofMaster.Load(); theirs != nil && !b.IsMaster() {
+		from = min(from, *theirs)
+	}
+	return from
 }
+
+// KeepForSlaves returns the position from which slaves must keep the log for groups with keep.unread,
+// or nil if there is no such group. A slave does not know the messages in flight, and its copy of
+// the offsets has passed them. The position may be reserveInterval old, which only keeps more.
+func (b *Broker) KeepForSlaves() *message.PhysicalOffset {
+	u, now, groups := &b.unread, b.uptime(), b.env.Groups.Changes()
+	if last := u.forSlaves.Load(); last != nil && last.groups == groups && now-last.at < reserveInterval {
+		return last.from
+	}
+	var from *message.PhysicalOffset
+	if len(b.env.Groups.KeepingUnread()) > 0 {
+		if b.pops.CheckStarted() != nil {
+			return new(message.PhysicalOffset) // any message may be in flight
+		}
+		dispatched := b.env.Store.Stats().DispatchedTo
+		from = new(min(dispatched, b.keepUnreadFrom()))
+	}
+	u.forSlaves.Store(&keptForSlaves{from, now, groups})
+	return from
+}
+
+// keptForSlaves is a result of KeepForSlaves, with the uptime and Groups.Changes of that call.
+type keptForSlaves struct {
+	from   *message.PhysicalOffset
+	at     time.Duration
+	groups uint64
+}
+
+// KeepForMaster gives a slave the result of its master's KeepForSlaves.
+func (b *Broker) KeepForMaster(from *message.PhysicalOffset) { b.unread.ofMaster.Store(from) }
 
 // warnOfHold says who makes the log grow, if m is older than fileReservedTime.
 func (b *Broker) warnOfHold(m unreadMessage) {
@@ -132,8 +181,11 @@ const (
 	maxUnreadLines  = 1000 // in the log, for one expiry
 )
 
-// unreadCounts is what the broker remembers about unread messages.
-type unreadCounts struct {
+// unreadState is what the broker remembers about unread messages.
+type unreadState struct {
+	forSlaves atomic.Pointer[keptForSlaves]
+	ofMaster  atomic.Pointer[message.PhysicalOffset]
+
 	mu       sync.Mutex
 	expired  map[groupTopic]int64
 	warnedAt int64 // ms; see warnOfHold
@@ -152,14 +204,15 @@ func (b *Broker) Expired(ranges []store.Expiry) {
 		byTopic[e.Topic] = append(byTopic[e.Topic], e)
 	}
 	lost := make(map[groupTopic]int64)
-	for topic, groups := range b.env.Offsets.Readers(func(_, topic string) bool { return byTopic[topic] != nil }) {
+	readers := b.env.Offsets.Readers(func(_, topic string) bool { return byTopic[topic] != nil })
+	b.addKeepers(readers, b.env.Groups.KeepingUnread())
+	for topic, groups := range readers {
 		for _, group := range groups {
 			if _, exists := b.env.Groups.Get(group); !exists || metadata.IsSystemGroup(group) {
 				continue
 			}
 			for _, e := range byTopic[topic] {
-				next, _ := b.env.Offsets.Query(group, topic, e.QueueID)
-				if n := int64(e.To) - max(next, int64(e.From)); n > 0 {
+				if n := b.unreadIn(group, e); n > 0 {
 					lost[groupTopic{CountedAs(group), CountedAs(topic)}] += n
 				}
 			}
@@ -179,7 +232,17 @@ func (b *Broker) Expired(ranges []store.Expiry) {
 	}
 }
 
-func (u *unreadCounts) add(lost map[groupTopic]int64) {
+// unreadIn counts the messages of e that a group has not got, or has popped and not acknowledged.
+// If e ends among those in flight, it may count acknowledged ones in their place.
+func (b *Broker) unreadIn(group string, e store.Expiry) int64 {
+	committed, _ := b.env.Offsets.Query(group, e.Topic, e.QueueID)
+	next := min(max(message.QueueOffset(committed), e.From), e.To)
+	popped := b.pops.InFlight(group, e.Topic, e.QueueID)
+	inFlight := min(message.QueueOffset(popped.Count), min(popped.End, next)-max(popped.First, e.From))
+	return int64(e.To - next + max(inFlight, 0))
+}
+
+func (u *unreadState) add(lost map[groupTopic]int64) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.expired == nil {

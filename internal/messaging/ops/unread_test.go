@@ -110,3 +110,20 @@ func TestKeepUnreadIsChecked(t *testing.T) {
 		refused(t, r.UpdateGroups(g), ErrInvalid, text)
 	}
 }
+
+func TestGroupThatHasNotStartedGetsWhatWasKeptForIt(t *testing.T) {
+	var opened *rig
+	withClock(t, func(r *rig, _ func(time.Duration)) {
+		opened = r
+		r.fillFiles(4)
+		r.groupWith("Later", "+keep.unread=true,+keep.unread.topics=T")
+		r.opts.FS.(*memfs.FS).SetUsage(&vfs.Usage{Total: 100, Used: 87, Free: 13})
+		r.clean()
+		if got, want := r.UnreadExpired(), []UnreadCount{{"Later", "T", 3}}; !slices.Equal(got, want) {
+			r.t.Errorf("counted %v, want %v", got, want)
+		}
+		if off, err := r.ConsumerOffset("Later", "T", 0, true); off != 3 || err != nil {
+			r.t.Errorf("it begins at %d: %v", off, err)
+		}
+	}, retentionAsks(&opened))
+}

@@ -209,6 +209,9 @@ func (g *groupTopic) readRecord(q *queue, off message.QueueOffset, room store.Ro
 	case got.Status == store.OffsetFoundNull:
 		return nil, fmt.Errorf("offset %d of %s/%d is not readable yet", off, q.topic, q.id)
 	}
+	if _, err := g.tracker.env.Store.PhysicalOffsetOf(q.topic, q.id, off); errors.Is(err, store.ErrPurged) {
+		return nil, nil // the purge has reported it
+	}
 	g.tracker.env.Log.Error("unacknowledged message is expired or damaged and cannot be redelivered",
 		"group", g.group, "topic", q.topic, "queueID", q.id, "queueOffset", off, "err", errors.Join(got.Damaged...))
 	return nil, nil

@@ -3,6 +3,7 @@ package pop
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -117,9 +118,10 @@ func (r restorer) restoreProgress(at groupQueue, p progress) {
 }
 
 // storedBefore reports whether the message at off exists and lies before at in the commit log.
+// A purged message counts as such, because an offset after it can skip only purged ones.
 func (r restorer) storedBefore(q *queue, off message.QueueOffset, at message.PhysicalOffset) bool {
 	stored, err := r.tracker.env.Store.PhysicalOffsetOf(q.topic, q.id, off)
-	return err == nil && stored < at
+	return err == nil && stored < at || errors.Is(err, store.ErrPurged)
 }
 
 // storedBy reports whether the message at off exists and was stored no later than time.

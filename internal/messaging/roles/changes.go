@@ -55,6 +55,8 @@ type Changes struct {
 	// Purges is missing in the response of an earlier release, which tells it from an empty table.
 	Purges    map[string]message.PhysicalOffset `json:"purges,omitzero"`
 	NextPurge *Removal                          `json:"nextPurge,omitempty"`
+	// KeepFrom is the master's ops.Broker.KeepForSlaves.
+	KeepFrom *message.PhysicalOffset `json:"keepFrom,omitempty"`
 	// Handover comes with Removals from a master that has paused.
 	Handover *membership.Handover `json:"handover,omitempty"`
 
@@ -72,6 +74,9 @@ func (r *Roles) Changes(caller access.Caller, req ChangesRequest) (c Changes, er
 	}
 	c.Topics, c.Groups, c.Static = 1+r.Topics.Changes(), 1+r.Groups.Changes(), 1+r.Static.Changes()
 	c.Resets = r.Offsets.PendingResets()
+	if req.OfMaster {
+		c.KeepFrom = r.Ops.KeepForSlaves()
+	}
 	if added, ok := r.Topics.AddedSince(req.Topics - 1); ok && req.Topics > 0 && len(added) <= maxAdded {
 		table := remoting.TopicConfigTable{Topics: make(map[string]remoting.TopicConfig), DataVersion: r.Topics.Version()}
 		for _, t := range added {

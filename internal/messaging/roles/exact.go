@@ -53,6 +53,7 @@ func (m *exactMirror) copy(ctx context.Context, all bool) error {
 		return err
 	}
 	m.resets = c.Resets
+	m.Ops.KeepForMaster(c.KeepFrom)
 	if c.Handover != nil {
 		m.handover, m.handedAt = c.Handover, time.Now()
 	}
