@@ -90,7 +90,7 @@ func (b *Broker) TransactionState(ctx context.Context, at message.PhysicalOffset
 }
 
 // stateOf looks at memory before it searches the log, so that a transaction which ends meanwhile is
-// found in one of them. A rollback leaves nothing to search for, so it is what remains.
+// found in one of them. A rollback in response to a check leaves nothing to search for, so it is what remains.
 func (t *transactions) stateOf(ctx context.Context, m *message.Ext) (string, error) {
 	first, linked := firstOf(m)
 	t.mu.Lock()
@@ -124,8 +124,23 @@ func (t *transactions) stateOf(ctx context.Context, m *message.Ext) (string, err
 		return waitwire.Open, nil
 	case has(metadata.TransCheckMaxTimeTopic, isCopy):
 		return waitwire.GivenUp, nil
-	case !searchable:
-		return waitwire.Unknown, nil
+	case searchable && !t.mayHaveLostCommit(m):
+		return waitwire.RolledBack, nil
+	}
+	if final, err := t.isRolledBack(ctx, m); !final {
+		return waitwire.Unknown, err
 	}
 	return waitwire.RolledBack, nil
+}
+
+// mayHaveLostCommit reports whether the queue of a half message has lost messages that may be newer
+// than it, as after a purge of the topic.
+func (t *transactions) mayHaveLostCommit(m *message.Ext) bool {
+	c, err := t.unwrap(m)
+	if err != nil {
+		return true
+	}
+	first, _ := t.b.QueueRange(c.Topic, c.QueueID)
+	earliest := t.b.EarliestTime(c.Topic, c.QueueID)
+	return first > 0 && (earliest < 0 || earliest >= m.StoreTimestamp)
 }

@@ -87,6 +87,26 @@ func BenchmarkPending(b *testing.B) {
 	}
 }
 
+// BenchmarkUpcoming lists the first timers of a common topic, and the last timer of all.
+func BenchmarkUpcoming(b *testing.B) {
+	s, now := openBench(b, b.TempDir(), store.Options{}), time.Now().UnixMilli()
+	defer s.Close()
+	for i := range int64(*pendingTimers) {
+		s.put(now + 3600_000 + i*7919%(40*3600_000))
+	}
+	_, err := s.Put(b.Context(), &message.Message{Topic: "Rare", Body: []byte("x"), Properties: message.NewProperties("TIMER_DELAY_SEC", "160000")})
+	s.must(err)
+	s.awaitScheduled()
+	for _, topic := range []string{"T", "Rare"} {
+		b.Run("topic="+topic, func(b *testing.B) {
+			for b.Loop() {
+				_, err := s.UpcomingTimers(b.Context(), 1000, func(t string) bool { return t == topic }, func(message.PhysicalOffset, int64) {})
+				s.must(err)
+			}
+		})
+	}
+}
+
 // BenchmarkOneSlot delivers timers that are all due at once.
 func BenchmarkOneSlot(b *testing.B) {
 	for b.Loop() {

@@ -17,6 +17,9 @@ const (
 	recordCost    = 2 << 10
 )
 
+// upcomingTime ends a search on a busy machine or a slow disk before its client gives up, in ms.
+const upcomingTime = 2000
+
 // An Upcoming is the record of a pending timer.
 type Upcoming struct {
 	At  message.PhysicalOffset
@@ -33,6 +36,7 @@ func (e *Engine) Upcoming(ctx context.Context, n int, match func(topic string) b
 		return nil, e.env.Log.Bounds().QueueEnd == 0, nil
 	}
 	l := &lookout{e: e, s: e.schedule, n: n, match: match, hashes: make(map[int32]bool), cancelled: make(cancellations)}
+	l.turnEnd, l.deadline = turnBytes, e.env.Now()+upcomingTime
 	for hash, t := range l.s.wheel.topics {
 		if t.Pending > 0 && match(t.Topic) {
 			l.hashes[hash] = true
@@ -67,6 +71,7 @@ type lookout struct {
 	cancelled cancellations
 
 	spent, turnEnd int // in bytes
+	deadline       int64
 	stopped        bool
 }
 
@@ -104,7 +109,7 @@ func (l *lookout) walk(ctx context.Context, slot int64) error {
 		}
 		pos = u.Prev
 		if l.spent >= l.turnEnd {
-			l.turnEnd, l.stopped = l.spent+turnBytes, l.spent >= upcomingBytes
+			l.turnEnd, l.stopped = l.spent+turnBytes, l.spent >= upcomingBytes || l.e.env.Now() > l.deadline
 			l.e.work.Unlock()
 			runtime.Gosched()
 			l.relock()
