@@ -143,7 +143,7 @@ func (p *patient) run() {
 		version, mode = "5.4.0", "pop"
 		p.admin("setConsumeMode -b %s -t busy -g pop -m POP -q 8", a.broker)
 	}
-	apps := newJavaClient(t, version, p.names)
+	apps := newJavaClient(t, version, p.names, "-Dcom.rocketmq.remoting.client.connect.timeout=30000")
 	apps.run(t, "doctor-healthy", "healthy", nil, mode).check(t)
 
 	p.admin("updateTopic -b %s -t hidden -r 1 -w 2", a.broker)

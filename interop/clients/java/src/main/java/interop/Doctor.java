@@ -88,10 +88,14 @@ final class Doctor {
         start(threads(member("slow", "slow", "*"), 1), m -> pause(400));
         start(member("filter", "filter", "A"), m -> true);
         start(member("disabled", "disabled", "*"), m -> true);
-        start(member("missing", "misspelt", "*"), m -> true);
+        DefaultMQPushConsumer mistaken = member("missing", "misspelt", "*");
+        mistaken.subscribe("ahead", "*"); // without any route it would speak to no broker
+        start(mistaken, m -> true);
         DefaultMQPushConsumer paused = member("stalled", "stalled", "*");
-        paused.suspend();
         start(paused, m -> true);
+        await(120, "its queues", () -> paused.getDefaultMQPushConsumerImpl().getRebalanceImpl().getProcessQueueTable().keySet().stream()
+            .filter(q -> q.getTopic().equals("stalled")).count() == 2);
+        paused.suspend();
 
         CountDownLatch got = new CountDownLatch(2);
         DefaultMQPushConsumer leaving = member("offline", "offline", "*");
@@ -114,6 +118,7 @@ final class Doctor {
 
     private DefaultMQPushConsumer member(String group, String topic, String tags) throws Exception {
         DefaultMQPushConsumer c = k.consumer(group, "c" + members++, ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
+        c.setMqClientApiTimeout(30000); // the machine may be busy
         c.subscribe(topic, tags);
         return c;
     }
