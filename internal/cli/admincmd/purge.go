@@ -9,7 +9,8 @@ import (
 )
 
 const purgeSummary = `End the messages of a topic, all or those before a time
-No reader gets them any more, whether or not a group has read them. The topic, its offsets and its groups stay.`
+No reader gets them any more, whether or not a group has read them.
+The topic, its offsets and its groups stay.`
 
 func purgeTopic(f flags) action {
 	topic, before := f.topic(), f.moment("before", "keep the messages from this time on")
