@@ -86,7 +86,9 @@ func TestFindingsFollowTheUsersRights(t *testing.T) {
 	rights["billing"] = true
 	r.get("findings").want(200, "Several clients", "!Orders", "!confidential", "!Not checked")
 	rights["Orders"] = true
-	r.get("findings").want(200, "Several clients", "cannot be read", "confidential")
+	r.get("findings").want(200, "Several clients", "cannot be read", "!confidential")
+	rights["%DLQ%billing"] = true
+	r.get("findings").want(200, "confidential")
 	rights["billing"] = false
 	r.get("").want(200, "cannot be read", "!billing")
 }

@@ -29,7 +29,7 @@ func deadLettersGrow(e *exam) {
 			severity = Critical
 		}
 		e.add(Finding{
-			Severity: severity, Group: g.name, others: g.allTopics(),
+			Severity: severity, Group: g.name, others: append(slices.Clone(g.allTopics()), metadata.DLQTopic(g.name)),
 			Summary: textf("The dead letters of group %s grow.", g.name),
 			Evidence: []Text{
 				textf("New in the last %s: %d, the last %s ago. Stored: %d.", span(recent), n, span(e.since(last.LastTimestamp)), stored),

@@ -40,7 +40,7 @@ func diskFills(e *exam) {
 			Severity: Critical, Broker: s.Name,
 			Evidence: []Text{textf("The disk of %s has %s, and %.0f %% are used. Messages are kept for %s.", s.Addr, size(total), 100*ratio, span(s.retention()))},
 			Harm:     textf("Above %.0f %% the broker deletes messages before they expire, consumed or not. Above %.0f %% it refuses sends.", deletes, refuses),
-			Remedy:   textf("Enlarge the disk, free it of other files, or keep messages for a shorter time."),
+			Remedy:   textf("Enlarge the disk, free it of other files, or keep messages for a shorter time. That deletes the older ones, consumed or not, so look at the lag first."),
 		}
 		limit := min(deletes, refuses)
 		if strings.EqualFold(s.config["cleanFileForciblyEnable"], "false") {
@@ -63,12 +63,30 @@ func diskFills(e *exam) {
 		}
 		f.Evidence = append(f.Evidence, textf("The commit log has %s and grows by %s an hour.", size(logBytes), size(3600*fastest)))
 		hours := s.retention().Hours() / 2
-		if fastest > 0 { // a fifth is left for consume queues and the index
+		if logBytes+room <= 0 { // other files fill the disk
+			hours = 0
+		} else if fastest > 0 { // a fifth is left for consume queues and the index
 			hours = min(0.8*(logBytes+room)/fastest/3600, 0.8*s.retention().Hours())
 		}
-		f.Commands = []string{e.command("updateBrokerConfig", "-b", s.Addr, "-k", "fileReservedTime", "-v", int64(max(hours, 1)))}
+		// A time that does not fit either, or that a group is behind, would only delete messages.
+		f.Commands = []string{e.command("lag")}
+		if whole := time.Duration(hours) * time.Hour; whole > e.oldestUnconsumed(s.Name) {
+			f.Commands = append(f.Commands, e.command("updateBrokerConfig", "-b", s.Addr, "-k", "fileReservedTime", "-v", int64(hours)))
+		}
 		e.add(f)
 	}
+}
+
+// oldestUnconsumed returns the age of the oldest message that a group still has to consume at a broker.
+func (e *exam) oldestUnconsumed(broker string) (age time.Duration) {
+	for _, g := range e.groups {
+		for _, q := range g.queues {
+			if q.BrokerName == broker {
+				age = max(age, q.Age)
+			}
+		}
+	}
+	return age
 }
 
 // forecast returns the time in which the log takes up room, and the rate that leads there. The

@@ -115,7 +115,7 @@ var plants = []plant{
 		r.join("two", options{Subscriptions: wants("T", "it's")})
 		r.send(10, "paid", 0, 1)
 		return nil
-	}, []string{`\"paid\" by one`, `\"it's\" by two`, "resetOffsetByTime -g G -t T"}},
+	}, []string{`\"paid\" by one`, `\"it's\" by two`, "resetOffsetByTime -g G -t T", " -f false --dry-run"}},
 	{SubscriptionsDiffer, "topics", nil, func(r *rig) func() {
 		r.topic(r.a, "U", 2, 2)
 		r.join("one", options{})
@@ -331,11 +331,16 @@ var plants = []plant{
 		r.fs.SetUsage(&vfs.Usage{Total: 1e6, Used: 5e5, Free: 5e5})
 		r.send(100, "a", 0, 1)
 		return func() { r.send(1, "a", 0) }
-	}, []string{"will reach its limit of 85 % in about ", " min.", "dueTimestamp", "fileReservedTime -v 1"}},
+	}, []string{"will reach its limit of 85 % in about ", " min.", "dueTimestamp", "not: fileReservedTime"}},
 	{DiskFills, "now", nil, func(r *rig) func() {
 		r.fs.SetUsage(&vfs.Usage{Total: 100 << 30, Used: 87 << 30, Free: 13 << 30})
 		return nil
-	}, []string{"is above its limit of 85 %", "has 100 GiB, and 87 % are used"}},
+	}, []string{"is above its limit of 85 %", "has 100 GiB, and 87 % are used", "not: fileReservedTime"}},
+	{DiskFills, "by the log", nil, func(r *rig) func() {
+		r.send(100, "a", 0, 1)
+		r.fs.SetUsage(&vfs.Usage{Total: 1e5, Used: 86e3, Free: 14e3})
+		return nil
+	}, []string{"is above its limit of 85 %", "fileReservedTime -v 36"}},
 	{ReplicaBehind, "", nil, func(r *rig) func() {
 		r.startBroker("broker-a", nil, "brokerId=1", "brokerRole=SLAVE", "haMasterAddress="+r.closedPort().String())
 		r.awaitBrokers(2)

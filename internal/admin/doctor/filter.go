@@ -86,7 +86,7 @@ func (e *exam) judgeFilter(s selection, groups []*group) error {
 			},
 			Harm:     textf("The group skips every message as if it were consumed, and shows no lag."),
 			Remedy:   textf("Correct the filter; tags are case-sensitive and separated by ||. Then move the group back to get what was skipped: check the time, and leave out --dry-run."),
-			Commands: []string{e.command("resetOffsetByTime", "-g", g.name, "-t", s.topic, "-s", "-1h", "--dry-run")},
+			Commands: []string{e.command("resetOffsetByTime", "-g", g.name, "-t", s.topic, "-s", "-1h", "-f", false, "--dry-run")},
 		})
 	}
 	return nil

@@ -270,5 +270,11 @@ func (e *exam) updateTopic(s *server, t remoting.TopicConfig, more ...any) strin
 	if t.Order {
 		args = append(args, "-o", true)
 	}
+	if t.TopicSysFlag&metadata.TopicFlagUnit != 0 {
+		args = append(args, "-u", true)
+	}
+	if t.TopicSysFlag&metadata.TopicFlagUnitSub != 0 {
+		args = append(args, "-s", true)
+	}
 	return e.command("updateTopic", append(args, more...)...)
 }

@@ -24,8 +24,11 @@ func groupOffline(e *exam) {
 			Summary:  textf("Group %s has no member, and messages wait for it in %s.", g.name, topic),
 			Evidence: []Text{textf("Waiting messages: %d, the oldest for %s.", count, span(age))},
 			Harm:     expiryHarm(left),
-			Remedy:   textf("Start its consumers. If the group is no longer needed, the command deletes it with its retries and dead letters."),
-			Commands: []string{e.command("deleteSubGroup", "-c", e.leader(all[0].BrokerName).Cluster, "-g", g.name, "-r", true)},
+			Remedy:   textf("Start its consumers. If the group is no longer needed, the second command deletes it with its offsets in all topics, its retries and its dead letters."),
+			Commands: []string{
+				e.command("consumerProgress", "-g", g.name),
+				e.command("deleteSubGroup", "-c", e.leader(all[0].BrokerName).Cluster, "-g", g.name, "-r", true),
+			},
 		}
 		g.explain(topic)
 		e.add(f)

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -273,7 +272,8 @@ func (r *rig) examine(between func()) Report {
 	return must(Examine(r.Context(), r.Admin, opts))(r)
 }
 
-// expect fails unless the report has exactly one finding, of this cause, whose text has all parts.
+// expect fails unless the report has exactly one finding, of this cause, whose text has all parts
+// but those that begin with "not: ".
 func (r *rig) expect(report Report, cause Cause, parts ...string) {
 	r.Helper()
 	var text strings.Builder
@@ -287,8 +287,10 @@ func (r *rig) expect(report Report, cause Cause, parts ...string) {
 	if f := report.Findings[0]; len(f.Evidence) == 0 || f.Harm.IsZero() || f.Remedy.IsZero() || len(f.Commands) == 0 || strings.Contains(text.String(), "%!") {
 		r.Errorf("incomplete: %s", &text)
 	}
-	if missing := slices.DeleteFunc(parts, func(part string) bool { return strings.Contains(text.String(), part) }); len(missing) > 0 {
-		r.Errorf("%q missing in %s", missing, &text)
+	for _, part := range parts {
+		if part, absent := strings.CutPrefix(part, "not: "); strings.Contains(text.String(), part) == absent {
+			r.Errorf("%q is missing or unwanted in %s", part, &text)
+		}
 	}
 	r.Log(&text)
 }

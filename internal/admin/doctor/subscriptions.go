@@ -93,7 +93,7 @@ func subscriptionsDiffer(e *exam) {
 			continue
 		}
 		for _, topic := range topics {
-			f.Commands = append(f.Commands, e.command("resetOffsetByTime", "-g", g.name, "-t", topic, "-s", g.secondStart(), "--dry-run"))
+			f.Commands = append(f.Commands, e.command("resetOffsetByTime", "-g", g.name, "-t", topic, "-s", g.secondStart(), "-f", false, "--dry-run"))
 		}
 		g.explained, f.others = true, topics
 		e.add(f)
