@@ -19,6 +19,7 @@ type Caller struct {
 	from    netip.Addr
 	proven  bool // the signature or password was right
 	exempt  bool // permissions are not checked
+	quiet   bool // see Quiet
 }
 
 // A claim is what a client presents.
@@ -166,9 +167,27 @@ func (c Caller) refusal(n Need) string {
 	return c.who.rights.refusal(c.who, n, c.from)
 }
 
+// Quiet returns a caller whose refusals are counted and logged only by their method Report. It is
+// for a page that asks what it may show.
+func (c Caller) Quiet() Caller {
+	c.quiet = true
+	return c
+}
+
+type quietRefusal struct {
+	*refusal
+	of Caller
+}
+
+// Report counts and logs the refusal.
+func (q quietRefusal) Report() { _ = q.of.control.refuse(q.reason, q.text, q.of.from) }
+
 func (c Caller) deny(text string) error {
 	if c.control == nil {
 		return &refusal{noPermission, text}
+	}
+	if c.quiet {
+		return quietRefusal{&refusal{noPermission, text}, c}
 	}
 	return c.control.refuse(noPermission, text, c.from)
 }

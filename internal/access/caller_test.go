@@ -66,6 +66,18 @@ func TestUnlistedCodeIsForSuperUsers(t *testing.T) {
 	}
 }
 
+func TestQuietRefusalCountsOnlyWhenReported(t *testing.T) {
+	c := withUser(t, newUser("ann", "pw", normalUser))
+	caller, err := c.Login("ann", "pw", local)
+	must(t, err)
+	err = caller.Quiet().Check(Topic("T", Pub))
+	before := c.Refusals()[reasonNames[noPermission]]
+	err.(interface{ Report() }).Report()
+	if after := c.Refusals()[reasonNames[noPermission]]; !errors.Is(err, ErrDenied) || before != 0 || after != 1 {
+		t.Errorf("%v was counted %d and then %d times", err, before, after)
+	}
+}
+
 func TestReplicaNeedsARecentSignatureOrAWhiteAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, err := openAccounts(t, Config{}, whiteWorker)

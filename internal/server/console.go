@@ -24,7 +24,7 @@ func (h *httpServer) users(o *Options) console.Users {
 	if o.Access != nil {
 		users.Login = func(name, password string, from netip.Addr) (console.Rights, error) {
 			caller, err := o.Access.Login(name, password, from)
-			return caller.CheckRequest, err
+			return caller.Quiet().CheckRequest, err
 		}
 	}
 	return users

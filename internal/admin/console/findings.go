@@ -47,7 +47,7 @@ func (v *visit) addFindings(page, subject string, d data) {
 // made with the server's credentials, so the user's rights are applied here.
 func (v *visit) examination(concerns func(*doctor.Report, doctor.Finding) bool, whole bool) *examination {
 	report, err := v.c.opts.Doctor.Latest()
-	allowed := func(code int32, h remoting.Header) bool { return v.user.check(remoting.NewRequest(code, h)) == nil }
+	allowed := v.user.allows
 	ofCluster := allowed(remoting.ReqGetBrokerRuntimeInfo, nil)
 	e := &examination{Findings: []doctor.Finding{}, Unchecked: []doctor.Unchecked{}, Whole: whole && ofCluster}
 	if !report.At.IsZero() {

@@ -12,7 +12,8 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// Rights returns an error for a request that a user may not send.
+// Rights returns an error for a request that a user may not send. If the error has a method
+// Report, the console calls it when it refuses the visitor, and not when it only leaves something out.
 type Rights func(*remoting.Command) error
 
 // Users are the accounts that may log in, by HTTP basic authentication. The zero
@@ -41,14 +42,23 @@ func (u user) check(req *remoting.Command) error {
 	if u.rights == nil || req.Code == remoting.ReqGetBrokerClusterInfo || req.Code == remoting.ReqGetRouteInfoByTopic {
 		return nil
 	}
-	if err := u.rights(req); err != nil {
-		return remoting.Errorf(remoting.CodeNoPermission, "%v", err)
+	err := u.rights(req)
+	if err == nil {
+		return nil
 	}
-	return nil
+	if refusal, ok := err.(interface{ Report() }); ok {
+		refusal.Report()
+	}
+	return remoting.Errorf(remoting.CodeNoPermission, "%v", err)
+}
+
+// allows reports whether the user may send a request, without counting as a refusal.
+func (u user) allows(code int32, h remoting.Header) bool {
+	return u.rights == nil || u.rights(remoting.NewRequest(code, h)) == nil
 }
 
 // mayList reports whether the user may read the cluster, and not just some topics and groups.
-func (v *visit) mayList() bool { return v.may(remoting.ReqGetBrokerRuntimeInfo, nil, nil) == nil }
+func (v *visit) mayList() bool { return v.user.allows(remoting.ReqGetBrokerRuntimeInfo, nil) }
 
 // may checks the user's right to a request, so that a preview is refused like its change.
 func (v *visit) may(code int32, h remoting.Header, body []byte) error {
