@@ -151,13 +151,59 @@ func (v *visit) namedEntry(code int32) (r realm, user string, copies []policyRow
 	}
 	_, policies, ok := v.namedUser(r)
 	return r, v.Field("name"), slices.DeleteFunc(policies, func(p policyRow) bool {
-		return p.Resource != v.Field("resource") || p.Type != cmp.Or(v.Field("type"), "Custom")
+		return resourceKey(p.Resource) != resourceKey(v.Field("resource")) || p.Type != cmp.Or(v.Field("type"), "Custom")
 	}), ok
+}
+
+// resourceKey is the same for the spellings that a broker takes as one resource.
+func resourceKey(resource string) string {
+	kind, name, ok := strings.Cut(resource, ":")
+	if !ok {
+		return resource
+	}
+	return strings.TrimPrefix(strings.ToLower(strings.TrimSpace(kind))+":"+name, "any:")
+}
+
+// severalEntries refuses to change one of the entries that a broker has for a resource, such as
+// Deny Pub and Allow Sub. An update leaves one entry for each resource, whatever it carries. To
+// delete all policies and create them anew would leave the user without them for a while, or for good.
+func severalEntries(p policyRow) error {
+	return refusef(http.StatusConflict, "%s has several entries for %s, and saving one would remove the others. Replace them all with one by gantry admin updateAcl, or delete them all here and create a new policy.", p.User, p.Resource)
+}
+
+// checkOneEntry returns an error if a broker has more than one of the copies.
+func checkOneEntry(copies []policyRow) error {
+	seen := make(map[string]bool)
+	for _, p := range copies {
+		for _, broker := range p.Brokers {
+			if seen[broker] {
+				return severalEntries(p)
+			}
+			seen[broker] = true
+		}
+	}
+	return nil
+}
+
+// countEntries returns how many entries of acl, which may be nil, have the type and resource of p.
+func countEntries(acl *access.ACLInfo, p policyRow) (n int) {
+	if acl == nil {
+		return 0
+	}
+	for _, policy := range acl.Policies {
+		for _, e := range policy.Entries {
+			if cmp.Or(policy.Type, "Custom") == p.Type && resourceKey(e.Resource) == resourceKey(p.Resource) {
+				n++
+			}
+		}
+	}
+	return n
 }
 
 func (v *visit) policyForm() {
 	r, user, copies, ok := v.namedEntry(access.ReqUpdateACL)
 	if ok {
+		v.fail(checkOneEntry(copies)) // the form is still shown, for its button that deletes
 		v.showPolicyForm(r, append(copies, policyRow{User: user, Type: "Custom"})[0], len(copies) > 0)
 	}
 }
@@ -185,6 +231,7 @@ func (v *visit) askPolicy() {
 	if err := entry.Check(); v.OK() && err != nil {
 		v.fail(invalidf("%v", err))
 	}
+	v.fail(checkOneEntry(replaced))
 	if !v.OK() {
 		v.showPolicyForm(r, p, len(replaced) > 0)
 		return
@@ -194,7 +241,10 @@ func (v *visit) askPolicy() {
 		change{Question: phrase.Of("Set the policy of %s for %s?", user, p.Resource), Button: phrase.Of("Change"), Back: r.link(user), details: fmt.Sprint(entry)},
 		data{"Warnings": v.withOwnWarning(nil, user), "Removed": tableOf(v, "", replaced), "Added": tableOf(v, "", []policyRow{p})},
 		func(v *visit, addr string) (admin.AccessChange, error) {
-			request, _, err := admin.ACLs.Put(v.ctx(), v.admin, addr, acl)
+			request, old, err := admin.ACLs.Put(v.ctx(), v.admin, addr, acl)
+			if countEntries(old, p) > 1 { // on a slave, or since the preview
+				return request, severalEntries(p)
+			}
 			return request, err
 		})
 }

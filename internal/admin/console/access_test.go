@@ -63,6 +63,25 @@ func TestUsersAndPolicies(t *testing.T) {
 	}
 }
 
+func TestSeveralEntriesForAResourceAreKept(t *testing.T) {
+	t.Parallel()
+	r := newGuardedRig(t, Options{})
+	r.post("user-settings", "new=1&name=worker&type=Normal&status=enable&password=password").confirmed(200)
+	const edit = "name=worker&type=Custom&action=Sub&action=Get&decision=Allow&resource="
+	asked := r.post("policy", edit+"Topic:Orders").want(200)
+	must(r.admin.ChangeAccess(t.Context(), r.pair.Addr, admin.ACLs.Create(access.ACLInfo{Subject: "User:worker", Policies: []access.PolicyInfo{{Entries: []access.EntryInfo{
+		{Resource: "Topic:Orders", Actions: []string{"Pub"}, Decision: "Deny"}, {Resource: "Topic:Orders", Actions: []string{"Sub"}, Decision: "Allow"},
+	}}}})))
+	asked.confirmed(409, "several entries")
+	form := r.get("policy?name=worker&resource=Topic:Orders").want(409, "several entries", "updateAcl", "Delete…")
+	r.post("policy", edit+"Topic:Orders").want(409, "several entries")
+	r.post("policy", edit+"topic:Orders").want(409, "several entries")
+	r.post("policy", edit+"Topic:orders").confirmed(200)
+	r.get("user?name=worker").want(200, "Topic:Orders Pub deny", "Topic:Orders Sub allow")
+	form.submit("delete-policy", "resource=Topic:Orders").want(200, "Pub deny", "Sub allow").confirmed(200)
+	r.post("policy", edit+"Topic:Orders").confirmed(200)
+}
+
 func TestNamesOfUsersStayText(t *testing.T) {
 	t.Parallel()
 	r := newGuardedRig(t, Options{})
