@@ -72,19 +72,49 @@ func (k *kind[T]) cards(v *visit, brokers []admin.Broker, name string) (cards []
 	return cards
 }
 
+// The prefixes of a form's hidden fields. They have the part of each setting that the user has
+// not asked for, and that is therefore not sent.
+const (
+	// shownPrefix is for brokers that have the name. The form shows one broker's copy at one time,
+	// so a value that the user has left alone would undo what is different elsewhere or later.
+	shownPrefix = "shown_"
+	// dormantPrefix is for brokers that lack the name, which get all the rest of the form.
+	dormantPrefix = "dormant_"
+)
+
 type formField struct {
 	Name, Value string
 	Label, Hint phrase.Phrase
 	Choices     []choice
+	Hidden      []pair
+}
+
+// fieldOf returns the field for a setting of config, or after a mistake the field as it was posted.
+func fieldOf[T any](v *visit, s setting[T], config *T) formField {
+	posted := func(name, otherwise string) pair {
+		if v.r.PostForm.Has(name) {
+			return pair{name, v.Field(name)}
+		}
+		return pair{name, otherwise}
+	}
+	shown := posted(shownPrefix+s.name, s.get(config))
+	f := formField{s.name, posted(s.name, shown.Value).Value, s.label, s.hint, s.choices, []pair{shown}}
+	if s.dormant != nil {
+		f.Hidden = append(f.Hidden, posted(dormantPrefix+s.name, s.dormant(config)))
+	}
+	if f.Choices != nil && !slices.ContainsFunc(f.Choices, func(c choice) bool { return c.Value == shown.Value }) {
+		f.Choices = append(slices.Clone(f.Choices), choice{shown.Value, phrase.Verbatim(shown.Value)})
+	}
+	return f
 }
 
 type brokerChoice struct {
 	admin.Broker
-	Chosen, Lacks bool
+	Chosen, Lacks, Differs bool
 }
 
 // form shows the settings of the parameter "name" for a change, or without it the defaults for a
-// new one. After a mistake it shows what the user has entered.
+// new one. They are those on the broker of the parameter "from", or on the first that has them.
 func (k *kind[T]) form(v *visit) {
 	name := v.Field("name")
 	isNew := name == "" || v.Field("new") != ""
@@ -92,7 +122,7 @@ func (k *kind[T]) form(v *visit) {
 	v.need(err)
 	brokers = admin.Leaders(brokers)
 	var present []placed[T]
-	config, title := k.defaults(name), k.newTitle
+	shown, title := placed[T]{config: k.defaults(name)}, k.newTitle
 	if !isNew {
 		present, err = k.readAll(v, brokers, name)
 		present = slices.DeleteFunc(present, func(p placed[T]) bool { return !p.exists })
@@ -100,42 +130,51 @@ func (k *kind[T]) form(v *visit) {
 			v.refuse(cmp.Or(err, admin.NotFoundf("no broker has %q", name)))
 			return
 		}
-		config, title = present[0].config, phrase.Of("Settings of %s", name)
+		i := slices.IndexFunc(present, func(p placed[T]) bool { return p.broker.Name == v.Field("from") })
+		shown, title = present[max(i, 0)], phrase.Of("Settings of %s", name)
 	}
 	var fields []formField
 	for _, s := range k.settings {
-		f := formField{s.name, s.get(&config), s.label, s.hint, s.choices}
-		if f.Choices != nil && !slices.ContainsFunc(f.Choices, func(c choice) bool { return c.Value == f.Value }) {
-			f.Choices = append(slices.Clone(f.Choices), choice{f.Value, phrase.Verbatim(f.Value)})
-		}
-		if v.r.PostForm.Has(s.name) {
-			f.Value = v.Field(s.name)
-		}
-		fields = append(fields, f)
+		fields = append(fields, fieldOf(v, s, &shown.config))
 	}
 	var choices []brokerChoice
 	for _, b := range brokers {
-		has := slices.ContainsFunc(present, func(p placed[T]) bool { return p.broker == b })
-		c := brokerChoice{b, has || isNew && b.Cluster == brokers[0].Cluster, !has && !isNew}
+		i := slices.IndexFunc(present, func(p placed[T]) bool { return p.broker == b })
+		has := i >= 0
+		c := brokerChoice{b, has || isNew && b.Cluster == brokers[0].Cluster, !has && !isNew, has && k.values(&shown.config, &present[i].config) != nil}
 		if v.Posted() {
 			c.Chosen = slices.Contains(v.r.PostForm["broker"], b.Name)
 		}
 		choices = append(choices, c)
 	}
-	v.render("configure", k.section, title, data{"action": k.page + "-settings", "new": isNew, "fields": fields, "brokers": choices})
+	v.render("configure", k.section, title, data{"action": k.page + "-settings", "new": isNew, "from": shown.broker.Name, "fields": fields, "brokers": choices})
 }
 
-// entered returns config with the values of a form. It leaves the settings that the form lacks.
-func (k *kind[T]) entered(config T, form url.Values) (T, error) {
+// entered returns the configuration of p with the values of a form. It leaves the settings that
+// the form lacks, and those that it has unchanged from its hidden fields.
+func (k *kind[T]) entered(p placed[T], form url.Values) (T, error) {
+	config, prefix := p.config, dormantPrefix
+	if p.exists {
+		prefix = shownPrefix
+	}
 	for _, s := range k.settings {
-		text := strings.TrimSpace(form.Get(s.name))
-		if !form.Has(s.name) || text == s.get(&config) {
+		before, text := s.get(&config), strings.TrimSpace(form.Get(s.name))
+		if form.Has(prefix + s.name) {
+			before = strings.TrimSpace(form.Get(prefix + s.name))
+		}
+		if !form.Has(s.name) || text == before {
 			continue
 		}
 		if s.choices != nil && !slices.ContainsFunc(s.choices, func(c choice) bool { return c.Value == text }) {
 			return config, invalidf("%s: %q is not one of the choices.", s.label, text)
 		}
-		if err := s.set(&config, text); err != nil {
+		var err error
+		if s.edit != nil {
+			err = s.edit(&config, before, text)
+		} else {
+			err = s.set(&config, text)
+		}
+		if err != nil {
 			return config, invalidf("%s: %v.", s.label, err)
 		}
 	}
@@ -164,7 +203,8 @@ func requireMasters(brokers []admin.Broker) error {
 	return nil
 }
 
-// A brokerEdit has the values of a form that differ from what a broker had at the preview.
+// A brokerEdit has the values of a form that differ from what a broker had at the preview,
+// and as the form's hidden fields what it had.
 type brokerEdit struct {
 	broker string
 	exists bool
@@ -191,7 +231,7 @@ func (k *kind[T]) ask(v *visit) {
 		edits    []brokerEdit
 	)
 	for _, p := range present {
-		to, err := k.entered(p.config, v.r.PostForm)
+		to, err := k.entered(p, v.r.PostForm)
 		v.fail(err)
 		var from *T
 		if p.exists {
@@ -204,6 +244,9 @@ func (k *kind[T]) ask(v *visit) {
 			edit := brokerEdit{p.broker.Name, p.exists, url.Values{}}
 			for _, value := range values {
 				edit.values.Set(value.Name, value.Value)
+				if value.Previous != nil {
+					edit.values.Set(shownPrefix+value.Name, *value.Previous)
+				}
 			}
 			cards, edits = withCard(cards, p.broker.Name, values), append(edits, edit)
 			warnings = append(warnings, k.warnings(v, p.broker, from, to)...)
@@ -260,7 +303,7 @@ func (k *kind[T]) applyAt(v *visit, b admin.Broker, name string, edit brokerEdit
 	if now[0].exists != edit.exists {
 		return false, refusef(http.StatusConflict, "%s was created or deleted on %s since the preview, and was left as it is.", name, b.Name)
 	}
-	to, err := k.entered(now[0].config, edit.values)
+	to, err := k.entered(now[0], edit.values)
 	if err == nil {
 		err = k.write(v, b, now[0].config, to)
 	}

@@ -1,14 +1,20 @@
 package console
 
 import (
+	"context"
 	"errors"
+	"maps"
 	"net/netip"
 	"net/url"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/gantrymq/gantry/broker"
 	"github.com/gantrymq/gantry/internal/access"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -59,6 +65,91 @@ func TestCreateAndChangeTopic(t *testing.T) {
 	asked = r.post("topic-settings", "name=Pay&broker=broker-b&perm=4").want(200, "cannot send")
 	r.post("delete-topic", "name=Pay").confirmed(200)
 	asked.confirmed(409, "since the preview")
+}
+
+// edited posts a form of settings as a browser does: with all fields, of which the user has changed some.
+func (p page) edited(action, changes string) page {
+	form := must(url.ParseQuery(changes))
+	fields := append(p.all(`<input name="(\w+" value="[^"]*)"`), p.all(`(?s)<select name="(\w+">.*?value="[^"]*)" selected`)...)
+	for _, field := range fields {
+		if name, _, _ := strings.Cut(field, `"`); !form.Has(name) {
+			form.Set(name, field[strings.LastIndex(field, `value="`)+len(`value="`):])
+		}
+	}
+	return p.submit(action, form.Encode())
+}
+
+func TestOnlyChangedSettingsAreApplied(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, Options{})
+	b, c := r.addBroker("broker-b"), r.addBroker("broker-c")
+	set := func(form string) { r.post("topic-settings", "name=Pay&"+form).confirmed(200) }
+	check := func(addr string, perm, queues int32, attributes map[string]string) {
+		t.Helper()
+		if got := r.topicConfig(addr, "Pay"); got.Perm != perm || got.ReadQueueNums != queues || !maps.Equal(got.Attributes, attributes) {
+			t.Errorf("%s has %+v", addr, got)
+		}
+	}
+	set("broker=broker-a&readQueueNums=2&writeQueueNums=2&attributes=reserve.time%3D6")
+	set("broker=broker-b&readQueueNums=4&writeQueueNums=4&perm=4&attributes=queue.type%3DSimpleCQ")
+	form := r.get("topic-settings?name=Pay").want(200, "settings on broker-a", "has other settings")
+	set("broker=broker-a&readQueueNums=3") // a colleague
+	form = form.edited("topic-settings", "messageType=FIFO").want(400, "at least one broker")
+	form.edited("topic-settings", "broker=broker-a&broker=broker-b&broker=broker-c").
+		want(200, "broker-c ends", "!broker-a ends", "!broker-b ends").confirmed(200)
+	check(r.pair.Addr, 6, 3, map[string]string{"message.type": "FIFO", "reserve.time": "6"})
+	check(b, 4, 4, map[string]string{"message.type": "FIFO", "queue.type": "SimpleCQ"})
+	check(c, 6, 2, map[string]string{"message.type": "FIFO", "reserve.time": "6"})
+
+	r.get("topic-settings?name=Pay&from=broker-b").edited("topic-settings", "broker=broker-b&perm=6").confirmed(200)
+	r.get("topic-settings?name=Pay").edited("topic-settings", "broker=broker-b&attributes=reserve.time%3D5").want(200, "broker-b ends").confirmed(200)
+	check(b, 6, 4, map[string]string{"message.type": "FIFO", "queue.type": "SimpleCQ", "reserve.time": "5"})
+}
+
+func TestOnlyChangedAttributesAreApplied(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, Options{})
+	set := func(form string) { r.post("group-settings", "name=g&broker=broker-a&"+form).confirmed(200) }
+	set("attributes=priority.factor%3D5,keep.unread.topics%3DA")
+	form := r.get("group-settings?name=g")
+	set("consumeEnable=false&attributes=priority.factor%3D6,keep.unread.topics%3DA")
+	asked := form.edited("group-settings", "broker=broker-a&attributes=priority.factor%3D5").want(200)
+	set("attributes=priority.factor%3D7,keep.unread.topics%3DA,keep.unread%3Dtrue")
+	asked.confirmed(200)
+	g, _, _ := r.admin.GroupConfigAt(t.Context(), r.pair.Addr, "g")
+	if g.ConsumeEnable || !maps.Equal(g.Attributes, map[string]string{"priority.factor": "7", "keep.unread": "true"}) {
+		t.Errorf("the broker has %+v", g)
+	}
+}
+
+func TestDormantReserveTimeIsNotSent(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, Options{})
+	o := broker.Options{Dir: t.TempDir(), Config: broker.NewConfig()}
+	o.Config.BrokerName, o.Config.ListenPort, o.Config.NameServers = "former-java", 0, []string{r.pair.NameServer}
+	o.Store.CommitLogFileSize, o.Store.ConsumeQueueFileSize, o.Store.IndexSlots, o.Store.IndexEntries = 1<<20, 2000, 100, 4000
+	must(0, os.Mkdir(filepath.Join(o.Dir, "config"), 0o700))
+	must(0, os.WriteFile(filepath.Join(o.Dir, "config", "topics.json"), []byte(`{"topicConfigTable":{"Old":{"topicName":"Old",
+		"readQueueNums":2,"writeQueueNums":2,"perm":6,"topicFilterType":"SINGLE_TAG","attributes":{"reserve.time":"6","queue.type":"SimpleCQ"}}}}`), 0o600))
+	old := must(broker.Start(t.Context(), o))
+	t.Cleanup(func() { must(0, old.Shutdown(context.Background())) })
+	r.added.Store(old.Addr(), true)
+	check := func(addr, stored string, hours int64) {
+		t.Helper()
+		if got := r.topicConfig(addr, "Old"); got.Attributes["reserve.time"] != stored || metadata.ReserveHours(&got) != hours || got.Attributes["queue.type"] == "" {
+			t.Errorf("%s has %+v", addr, got)
+		}
+	}
+	const both = "broker=broker-a&broker=former-java&"
+	r.get("topic-settings?name=Old").edited("topic-settings", both+"messageType=FIFO").want(200, "!reserve.time").confirmed(200)
+	check(old.Addr(), "6", 0)
+	check(r.pair.Addr, "", 0)
+
+	form := r.get("topic-settings?name=Old&from=former-java")
+	form.edited("topic-settings", both+"attributes=queue.type%3DSimpleCQ,reserve.time%3D-1").want(200, "! ends ")
+	form.edited("topic-settings", both+"attributes=queue.type%3DSimpleCQ,reserve.time%3D5").want(200, "broker-a ends", "former-java ends").confirmed(200)
+	check(old.Addr(), "5", 5)
+	check(r.pair.Addr, "5", 5)
 }
 
 func TestBadSettings(t *testing.T) {
@@ -162,7 +253,7 @@ func FuzzSettings(f *testing.F) {
 }
 
 func checkRoundTrip[T any](t *testing.T, k *kind[T], form url.Values) {
-	config, err := k.entered(k.defaults("x"), form)
+	config, err := k.entered(placed[T]{config: k.defaults("x"), exists: form.Has("exists")}, form)
 	if err != nil {
 		return
 	}
@@ -170,7 +261,7 @@ func checkRoundTrip[T any](t *testing.T, k *kind[T], form url.Values) {
 	for _, value := range k.values(nil, &config) {
 		shown.Set(value.Name, value.Value)
 	}
-	if again, err := k.entered(k.defaults("x"), shown); err != nil || k.values(&config, &again) != nil {
+	if again, err := k.entered(placed[T]{config: k.defaults("x")}, shown); err != nil || k.values(&config, &again) != nil {
 		t.Errorf("%v became %+v, %v", shown, again, err)
 	}
 }

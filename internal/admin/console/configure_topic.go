@@ -23,7 +23,7 @@ var topicKind = &kind[remoting.TopicConfig]{
 			withHint(phrase.Of("on each broker")),
 		permSetting(),
 		messageTypeSetting(),
-		attributesSetting(attrMessageType, func(t *remoting.TopicConfig) *map[string]string { return &t.Attributes }),
+		topicAttributesSetting(),
 	},
 	valid: metadata.ValidTopic, defaults: admin.NewTopicConfig, read: (*admin.Admin).TopicConfigAt,
 	may: func(v *visit, t remoting.TopicConfig) error {
@@ -57,6 +57,17 @@ func messageTypeSetting() setting[remoting.TopicConfig] {
 	return s
 }
 
+func topicAttributesSetting() setting[remoting.TopicConfig] {
+	s := attributesSetting(attrMessageType, func(t *remoting.TopicConfig) *map[string]string { return &t.Attributes })
+	s.dormant = func(t *remoting.TopicConfig) string {
+		if value := t.Attributes[metadata.AttrReserveTime]; metadata.HoursOf(value) > 0 && metadata.ReserveHours(t) == 0 {
+			return metadata.AttrReserveTime + "=" + value
+		}
+		return ""
+	}
+	return s
+}
+
 func (v *visit) writeTopic(b admin.Broker, from, to remoting.TopicConfig) error {
 	to.Attributes = attributeChanges(from.Attributes, to.Attributes)
 	if err := v.admin.UpdateTopic(v.ctx(), b.Addr, to); err != nil || !to.Order || to.WriteQueueNums == from.WriteQueueNums {
@@ -66,6 +77,10 @@ func (v *visit) writeTopic(b admin.Broker, from, to remoting.TopicConfig) error 
 }
 
 func (v *visit) topicWarnings(b admin.Broker, from *remoting.TopicConfig, to remoting.TopicConfig) (warnings []phrase.Phrase) {
+	reserve := to.Attributes[metadata.AttrReserveTime]
+	if metadata.HoursOf(reserve) > 0 && (from == nil || from.Attributes[metadata.AttrReserveTime] != reserve) {
+		warnings = append(warnings, phrase.Of("With reserve.time=%s, %s ends the topic's messages that are older than this many hours, consumed or not. This cannot be undone. A Java broker ignores the attribute.", reserve, b.Name))
+	}
 	if from != nil && to.ReadQueueNums < from.ReadQueueNums {
 		queues, err := v.admin.QueuesAt(v.ctx(), b.Addr, to.TopicName)
 		v.fail(err)

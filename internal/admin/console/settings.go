@@ -2,6 +2,7 @@ package console
 
 import (
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strconv"
@@ -17,6 +18,11 @@ type setting[T any] struct {
 	choices     []choice // nil: the user types the value
 	get         func(*T) string
 	set         func(*T, string) error
+	// edit, which a list has instead of set, changes the entries in which two texts differ and leaves the others.
+	edit func(t *T, before, after string) error
+	// dormant returns the entries that are stored without effect, and would get one if they were
+	// sent to another broker. It may be nil.
+	dormant func(*T) string
 }
 
 type choice struct {
@@ -68,34 +74,51 @@ func flagSetting[T any](name string, label phrase.Phrase, field func(*T) *bool) 
 
 // attributesSetting has all attributes but the one named except, which has a setting of its own.
 func attributesSetting[T any](except string, field func(*T) *map[string]string) setting[T] {
+	list := func(t *T) string {
+		var entries []string
+		for _, p := range pairsOf(*field(t)) {
+			if p.Name != except {
+				entries = append(entries, p.Name+"="+p.Value)
+			}
+		}
+		return strings.Join(entries, ", ")
+	}
+	edit := func(t *T, before, after string) error {
+		from, _ := parseAttributes(before, except) // a broker may hold what a user cannot enter
+		to, err := parseAttributes(after, except)
+		if err != nil {
+			return err
+		}
+		all := make(map[string]string)
+		maps.Copy(all, *field(t))
+		for change, value := range attributeChanges(from, to) {
+			if name, isSet := strings.CutPrefix(change, "+"); isSet {
+				all[name] = value
+			} else {
+				delete(all, change[1:])
+			}
+		}
+		*field(t) = all
+		return nil
+	}
 	return setting[T]{
 		name: "attributes", label: phrase.Of("Attributes"), hint: phrase.Of("NAME=VALUE, separated by commas"),
-		get: func(t *T) string {
-			var list []string
-			for _, p := range pairsOf(*field(t)) {
-				if p.Name != except {
-					list = append(list, p.Name+"="+p.Value)
-				}
-			}
-			return strings.Join(list, ", ")
-		},
-		set: func(t *T, text string) error {
-			all := make(map[string]string)
-			if value, ok := (*field(t))[except]; ok {
-				all[except] = value
-			}
-			for _, entry := range strings.FieldsFunc(text, func(r rune) bool { return r == ',' }) {
-				name, value, _ := strings.Cut(entry, "=")
-				name, value = strings.TrimSpace(name), strings.TrimSpace(value)
-				if name == "" || value == "" || name == except || all[name] != "" {
-					return phrase.Errorf("%q is not NAME=VALUE, or is given twice", entry)
-				}
-				all[name] = value
-			}
-			*field(t) = all
-			return nil
-		},
+		get: list, edit: edit,
 	}
+}
+
+// parseAttributes reads a list in which the name except must not occur. It returns all entries, also beside an error.
+func parseAttributes(text, except string) (all map[string]string, err error) {
+	all = make(map[string]string)
+	for _, entry := range strings.FieldsFunc(text, func(r rune) bool { return r == ',' }) {
+		name, value, _ := strings.Cut(entry, "=")
+		name, value = strings.TrimSpace(name), strings.TrimSpace(value)
+		if err == nil && (name == "" || value == "" || name == except || all[name] != "") {
+			err = phrase.Errorf("%q is not NAME=VALUE, or is given twice", entry)
+		}
+		all[name] = value
+	}
+	return all, err
 }
 
 // attributeChanges returns the attributes of a request that turns from into to.
