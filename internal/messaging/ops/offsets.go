@@ -22,7 +22,7 @@ func errOwnOffsets(group string) error {
 // ConsumerManageProcessor). If the group has none, the error is ErrNoOffset and the consumer
 // chooses where to start. With zeroIfNew the result is the queue's first offset in these cases: the
 // queue has lost no log file to retention and is not tooOld; the group consumed the topic before
-// that message was stored, or has had the topic kept for it; the queue is an LMQ.
+// that message was stored; the queue is an LMQ. It always is for a topic that was kept for the group.
 func (b *Broker) ConsumerOffset(group, topic string, queueID int32, zeroIfNew bool) (int64, error) {
 	if off, ok := b.env.Offsets.Query(group, topic, queueID); ok {
 		return off, nil
@@ -30,14 +30,14 @@ func (b *Broker) ConsumerOffset(group, topic string, queueID int32, zeroIfNew bo
 	// An empty queue starts at 0 too. After ErrNoOffset the client would ask for
 	// the end of the queue and skip what was stored between its two requests.
 	first, end := b.QueueRange(topic, queueID)
-	if zeroIfNew && b.isLight(topic) {
+	if zeroIfNew && b.isLight(topic) || b.keepsByName(group, topic) {
 		return int64(first), nil
 	}
 	_, known := b.env.Topics.Get(topic)
 	if known && zeroIfNew && (first <= 0 || b.isPurged(topic, queueID, 0)) && (end == first || !b.tooOld(topic, queueID, first)) {
 		return int64(first), nil
 	}
-	if zeroIfNew && (b.isOwed(group, topic, queueID, first) || b.keepsByName(group, topic)) {
+	if zeroIfNew && b.isOwed(group, topic, queueID, first) {
 		return int64(first), nil
 	}
 	return 0, errorf(ErrNoOffset, "Not found, V3_0_6_SNAPSHOT maybe this group consumer boot first")

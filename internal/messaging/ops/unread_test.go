@@ -122,7 +122,7 @@ func TestGroupThatHasNotStartedGetsWhatWasKeptForIt(t *testing.T) {
 		if got, want := r.UnreadExpired(), []UnreadCount{{"Later", "T", 3}}; !slices.Equal(got, want) {
 			r.t.Errorf("counted %v, want %v", got, want)
 		}
-		if off, err := r.ConsumerOffset("Later", "T", 0, true); off != 3 || err != nil {
+		if off, err := r.ConsumerOffset("Later", "T", 0, false); off != 3 || err != nil {
 			r.t.Errorf("it begins at %d: %v", off, err)
 		}
 	}, retentionAsks(&opened))
