@@ -153,6 +153,8 @@ func statusOf(err error) int {
 		return e.status
 	case admin.HasCode(err, remoting.CodeNoPermission):
 		return http.StatusForbidden
+	case admin.HasCode(err, remoting.CodeInvalidParameter):
+		return http.StatusBadRequest
 	case errors.Is(err, admin.ErrNotFound):
 		return http.StatusNotFound
 	}
