@@ -38,7 +38,7 @@ func TestDelayed(t *testing.T) {
 	c.PutDelayed(c.A, "level", "DELAY", "18")
 	for q, want := range map[waitwire.Query]string{
 		{}:                   "3 [{broker-a  18 1} {broker-a T 0 1} {broker-b T 0 1}] [] soon:T::1h0m0s level:T::2h0m0s late:T::10h0m0s",
-		{Topic: "T", Max: 1}: "2 [{broker-a T 0 1}] [] soon:T:k:1h0m0s",
+		{Topic: "T", Max: 1}: "3 [{broker-a T 0 1}] [] soon:T:k:1h0m0s",
 		{Group: "G"}:         "0 [] []",
 	} {
 		got, err := c.Delayed(t.Context(), q)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
@@ -33,6 +34,22 @@ func (s *session) noteWaiting(listed, total int64, gaps []waitwire.Gap) {
 	}
 }
 
+// checkGroup tells a misspelt consumer group from one for which nothing waits.
+func (s *session) checkGroup(ctx context.Context, group string, total int64, gaps []waitwire.Gap) error {
+	if group == "" || total > 0 || len(gaps) > 0 {
+		return nil
+	}
+	brokers, err := s.Brokers(ctx)
+	mayExist := err != nil || slices.ContainsFunc(admin.Leaders(brokers), func(b admin.Broker) bool {
+		_, ok, err := s.GroupConfigAt(ctx, b.Addr, group)
+		return ok || err != nil
+	})
+	if mayExist {
+		return nil
+	}
+	return admin.NotFoundf("group %q does not exist", group)
+}
+
 // age formats the time since ms.
 func (s *session) age(ms int64) time.Duration {
 	return max(s.env.Now().Sub(time.UnixMilli(ms)), 0).Round(time.Second)
@@ -44,6 +61,9 @@ func listDelayed(f flags) action {
 	query, summary := f.waitingFlags("only the retries of this consumer group", "count the timers by topic, and the others by delay level")
 	return func(ctx context.Context, s *session) error {
 		all, err := s.Delayed(ctx, query())
+		if err == nil {
+			err = s.checkGroup(ctx, query().Group, all.Total, all.Gaps)
+		}
 		if admin.Failed(err) {
 			return err
 		}
@@ -107,6 +127,9 @@ func listInFlight(f flags) action {
 	query, summary := f.waitingFlags("only this consumer group", "a line for each queue, with its oldest message")
 	return func(ctx context.Context, s *session) error {
 		all, err := s.InFlight(ctx, query())
+		if err == nil {
+			err = s.checkGroup(ctx, query().Group, all.Total, all.Gaps)
+		}
 		if admin.Failed(err) {
 			return err
 		}

@@ -24,6 +24,7 @@ func TestVerbsForWhatWaits(t *testing.T) {
 	r.both("inFlight", `KEYS\nG T broker-a 1 0 \S+s 1 yes \S+:\d+ \S+ \S+ popped \n$`, `"attempt":1,"ordered":true`)
 	r.both("inFlight -g G --summary", `BEHIND\nG T broker-a 1 0 \S+s 1 yes \S+ 1 1\n$`, `"behind":1`)
 
+	r.refuses("inFlight -g None", "does not exist")
 	r.refuses("inFlight -c 1001", "1000")
 	r.refuses("transactions -t None", "None")
 }

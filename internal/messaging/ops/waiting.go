@@ -96,13 +96,21 @@ func (l *listing) delays() (waitwire.Delays, error) {
 		}
 	})
 	levels, _ := st.Delays()
-	for _, p := range levels {
+	found := make([]int64, len(levels))
+	for i := range levels {
+		p := &levels[i]
 		first, _ := l.b.QueueRange(message.ScheduleTopic, int32(p.Level-1))
 		p.Next = max(p.Next, first)
-		if l.query.Topic == "" && l.query.Group == "" {
-			count(waitwire.DelayCount{BrokerName: l.broker, Level: p.Level, Count: int64(p.End - p.Next)})
+		found[i] = l.readLevel(p, int64(n), soonest.Add)
+	}
+	// A level mixes topics, so counting some takes reading the rest. That gets what the list has left of the budget.
+	for i := range levels {
+		p := &levels[i]
+		rest := int64(p.End - p.Next)
+		if l.query.Topic != "" || l.query.Group != "" {
+			rest = l.readLevel(p, rest, func(waitwire.Delayed) {})
 		}
-		l.addLevel(p, &soonest)
+		count(waitwire.DelayCount{BrokerName: l.broker, Topic: l.query.Topic, Level: p.Level, Count: found[i] + rest})
 	}
 	all.Counts, all.Messages = counts.Sorted(), soonest.Sorted()
 	if !complete || l.isSpent() {
@@ -111,17 +119,19 @@ func (l *listing) delays() (waitwire.Delays, error) {
 	return all, err
 }
 
-// addLevel adds the first messages of a delay level.
-func (l *listing) addLevel(p store.DelayProgress, soonest *waitwire.Top[waitwire.Delayed]) {
+// readLevel passes the next messages of a delay level that the query asks for to add, at most so many.
+// It advances p.Next, and returns their number.
+func (l *listing) readLevel(p *store.DelayProgress, most int64, add func(waitwire.Delayed)) (found int64) {
 	levels, _ := message.ParseDelayLevels(l.b.env.Store.Options().DelayLevels) // the store has validated them
-	for off, found := p.Next, 0; off < p.End && found < soonest.N && !l.isSpent(); off++ {
-		if m := l.readQueued(message.ScheduleTopic, int32(p.Level-1), off); m != nil {
+	for ; p.Next < p.End && found < most && !l.isSpent(); p.Next++ {
+		if m := l.readQueued(message.ScheduleTopic, int32(p.Level-1), p.Next); m != nil {
 			if d, ok := l.query.Delayed(l.broker, m, m.StoreTimestamp+levels.Delay(p.Level)); ok {
-				soonest.Add(d)
+				add(d)
 				found++
 			}
 		}
 	}
+	return found
 }
 
 // ListTransactions lists the open transactions. Only a master knows them.

@@ -17,7 +17,7 @@ type Delays struct {
 }
 
 // A DelayCount counts the timers for a topic, or the messages of a delay level. A recalled timer
-// counts until it is due. A level is not counted by topic, so a query for one topic has no such count.
+// counts until it is due. The count of a level has a topic only if the query names one.
 type DelayCount struct {
 	BrokerName string `json:"brokerName"`
 	Topic      string `json:"topic,omitempty"`
