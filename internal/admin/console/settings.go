@@ -112,7 +112,7 @@ func parseAttributes(text, except string) (all map[string]string, err error) {
 	all = make(map[string]string)
 	for _, entry := range strings.FieldsFunc(text, func(r rune) bool { return r == ',' }) {
 		name, value, _ := strings.Cut(entry, "=")
-		name, value = strings.TrimSpace(name), strings.TrimSpace(value)
+		name, value = strings.TrimPrefix(strings.TrimSpace(name), "+"), strings.TrimSpace(value) // the commands spell it +name
 		if err == nil && (name == "" || value == "" || name == except || all[name] != "") {
 			err = phrase.Errorf("%q is not NAME=VALUE, or is given twice", entry)
 		}
