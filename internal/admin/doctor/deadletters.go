@@ -35,7 +35,7 @@ func deadLettersGrow(e *exam) {
 				textf("New in the last %s: %d, the last %s ago. Stored: %d.", span(recent), n, span(e.since(last.LastTimestamp)), stored),
 				e.identify(last.QueueRef, last.MaxOffset-1),
 			},
-			Harm:     textf("The group does not get these messages again, and they expire after %s.", span(e.leader(last.BrokerName).retention())),
+			Harm:     textf("The group does not get these messages again, and they expire after %s.", span(e.leader(last.BrokerName).retentionOf(last.Topic))),
 			Remedy:   textf("Look at them, mend what makes the listener fail, and resend them."),
 			Commands: []string{e.command("deadLetters", "-g", g.name), e.command("resendDeadLetters", "-g", g.name, "--all")},
 		})

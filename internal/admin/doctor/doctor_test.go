@@ -251,19 +251,14 @@ var plants = []plant{
 		r.awaitState("m", 0, 3, 0)
 		return nil
 	}, []string{"New in the last 10 min: 3", "resendDeadLetters -g G --all"}},
-	{SlowGroup, "pull", []string{"fileReservedTime=1"}, func(r *rig) func() {
-		r.send(300, "a", 0, 1)
-		tap := newTap()
-		r.join("m", options{Orderly: true, Handler: tap.handle})
-		r.awaitState("m", 0, 0, 300)
-		r.awaitState("m", 1, 0, 300)
-		return func() {
-			r.send(12, "a", 0, 1)
-			tap.open(3)
-			r.awaitState("m", 0, 3, 309)
-			r.awaitState("m", 1, 3, 309)
-		}
-	}, []string{"gets 4.0 messages a second, and the group consumes 1.0", "In about 7", " min its oldest messages expire", `"critical"`, "fileReservedTime -v 2"}},
+	{SlowGroup, "pull", []string{"fileReservedTime=1"}, pullSlowly,
+		[]string{"gets 4.0 messages a second, and the group consumes 1.0", "In about 7", " min its oldest messages expire", `"critical"`, "fileReservedTime -v 2"}},
+	{SlowGroup, "reserve.time", nil, func(r *rig) func() {
+		t := remoting.TopicConfig{TopicName: "T", ReadQueueNums: 2, WriteQueueNums: 2, Perm: 6, TopicFilterType: remoting.FilterTypeSingle}
+		t.Attributes = map[string]string{"+reserve.time": "1"}
+		r.check(r.UpdateTopic(r.Context(), r.a.Addr(), t))
+		return pullSlowly(r)
+	}, []string{"In about 7", " min its oldest messages expire", "+reserve.time=-1", "not: fileReservedTime"}},
 	{SlowGroup, "gRPC", nil, func(r *rig) func() {
 		r.startAtZero("G", 2)
 		r.send(150, "a", 0, 1)
@@ -636,5 +631,19 @@ func BenchmarkLargeCluster(b *testing.B) {
 				b.ReportMetric(float64(len(r.examine(nil).Findings)), "findings")
 			}
 		})
+	}
+}
+
+func pullSlowly(r *rig) func() {
+	r.send(300, "a", 0, 1)
+	tap := newTap()
+	r.join("m", options{Orderly: true, Handler: tap.handle})
+	r.awaitState("m", 0, 0, 300)
+	r.awaitState("m", 1, 0, 300)
+	return func() {
+		r.send(12, "a", 0, 1)
+		tap.open(3)
+		r.awaitState("m", 0, 3, 309)
+		r.awaitState("m", 1, 3, 309)
 	}
 }

@@ -56,6 +56,15 @@ func (s *server) number(setting string, otherwise float64) float64 {
 // retention is how long the broker keeps messages.
 func (s *server) retention() time.Duration { return after(3600 * s.number("fileReservedTime", 72)) }
 
+// retentionOf is retention for one topic, whose reserve.time may be shorter.
+func (s *server) retentionOf(topic string) time.Duration {
+	t := s.topics[topic]
+	if hours := metadata.ReserveHours(&t); hours > 0 && s.isGantry() {
+		return min(s.retention(), after(3600*float64(hours)))
+	}
+	return s.retention()
+}
+
 // isGantry reports whether the broker has added Gantry's own entries to its statistics.
 func (s *server) isGantry() bool { return s.runtime[1][remark.ReplicationStopped] != "" }
 

@@ -39,7 +39,7 @@ func groupOffline(e *exam) {
 func (e *exam) retention(queues []*queue) time.Duration {
 	shortest := e.leader(queues[0].BrokerName).retention()
 	for _, q := range queues {
-		shortest = min(shortest, e.leader(q.BrokerName).retention())
+		shortest = min(shortest, e.leader(q.BrokerName).retentionOf(q.Topic))
 	}
 	return shortest
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -92,7 +93,11 @@ func (e *exam) judgeSpeed(g *group, queues []*queue) {
 		f.Severity = Critical
 	}
 	for _, s := range e.holdersOf(topic) {
-		f.Commands = append(f.Commands, e.command("updateBrokerConfig", "-b", s.Addr, "-k", "fileReservedTime", "-v", int64(max(2*s.retention().Hours(), 1))))
+		command := e.command("updateBrokerConfig", "-b", s.Addr, "-k", "fileReservedTime", "-v", int64(max(2*s.retention().Hours(), 1)))
+		if s.retentionOf(topic) < s.retention() {
+			command = e.updateTopic(s, s.topics[topic], "-a", "+"+metadata.AttrReserveTime+"=-1")
+		}
+		f.Commands = append(f.Commands, command)
 	}
 	e.add(f)
 }
