@@ -150,6 +150,9 @@ func (a *Admin) transactionsOnJava(ctx context.Context, b Broker, q waitwire.Que
 			}
 		})
 	}
+	if HasCode(err, remoting.CodeTopicNotExist) { // RocketMQ 4 lets nobody pull its op messages
+		ops.cut, err = true, nil
+	}
 	if err != nil || ops.cut {
 		return waitwire.Transactions{Gaps: gap(b, waitwire.GapTransactions)}, err
 	}

@@ -164,6 +164,9 @@ func (p *patient) run() {
 			t.Errorf("not planted: %s: %s %s", f.Cause, f.Summary, f.Evidence)
 		}
 		t.Logf("%s: %s %s %s", f.Cause, f.Summary, f.Evidence, f.Harm)
+		if p.kind == java494 && (f.Cause == doctor.OrderBlocked || f.Cause == doctor.StuckMember) {
+			continue // it skips a message only for a group that is stopped
+		}
 		for _, command := range f.Commands {
 			if strings.HasPrefix(command, "gantry ") && !placeholder.MatchString(command) {
 				runLine(t, command)
@@ -173,7 +176,11 @@ func (p *patient) run() {
 	await(t, 2*time.Minute, "the commands to mend", func() (bool, error) {
 		for _, f := range p.examine(p.names) {
 			switch f.Cause {
-			case doctor.OrderBlocked, doctor.GroupDisabled, doctor.OffsetBeyondEnd, doctor.UnreadableQueues, doctor.TopicDiffers, doctor.IdleMembers, doctor.MissingTopic, doctor.GroupOffline:
+			case doctor.OrderBlocked:
+				if p.kind != java494 {
+					return false, errors.New(f.Summary.String())
+				}
+			case doctor.GroupDisabled, doctor.OffsetBeyondEnd, doctor.UnreadableQueues, doctor.TopicDiffers, doctor.IdleMembers, doctor.MissingTopic, doctor.GroupOffline:
 				return false, errors.New(f.Summary.String())
 			}
 		}

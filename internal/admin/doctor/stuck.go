@@ -15,7 +15,13 @@ func (e *exam) isStuck(m *member, q *queue, head int64) bool {
 	state, _ := m.holds(q, 1)
 	count, _ := unfinished(state)
 	idle := state.LastConsumeTimestamp > 0 && e.since(state.LastConsumeTimestamp) >= e.Patience
-	overtaken := max(q.then.PullOffset, state.CachedMsgMaxOffset+1) - head - count
+	pulled := max(q.then.PullOffset, state.CachedMsgMaxOffset+1)
+	// RocketMQ 4 does not tell how far a group has pulled. A member that has few messages and goes
+	// on pulling is at the end of the queue.
+	if q.then.PullOffset <= q.then.ConsumerOffset && e.since(state.LastPullTimestamp) < e.Patience {
+		pulled = max(pulled, q.BrokerOffset)
+	}
+	overtaken := pulled - head - count
 	return idle && !m.isCrowded() || !m.isOrderly() && count <= m.threads() && overtaken >= max(count, m.threads())
 }
 

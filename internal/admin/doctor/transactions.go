@@ -16,7 +16,7 @@ func unansweredTransactions(e *exam) {
 	e.failed(err, "", UnansweredTransactions)
 	for _, gap := range open.Gaps {
 		if gap.Reason != waitwire.GapYoung {
-			e.cannotTell(gap.BrokerName, textf("The broker has too many recent transactions to read them all."), UnansweredTransactions)
+			e.cannotTell(gap.BrokerName, textf("The recent transactions of the broker are too many, or cannot be read."), UnansweredTransactions)
 		}
 	}
 	for _, g := range open.Groups {

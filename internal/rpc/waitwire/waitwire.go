@@ -91,7 +91,7 @@ const (
 	GapSearchCut    = "the search ended at its limit; messages that are due earlier may be missing"
 	GapTimers       = "this broker does not tell which timers are pending, only how many"
 	GapInFlight     = "this broker does not tell which messages are in flight"
-	GapTransactions = "this broker has too many recent transactions to tell which of them are open"
+	GapTransactions = "this broker does not tell which transactions are open, because those that ended lately are too many or cannot be read"
 	GapHalvesCut    = "only the oldest transactions of this broker were read"
 	GapYoung        = "this broker tells the end of a transaction some seconds late, so the youngest are left out"
 )
