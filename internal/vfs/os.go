@@ -86,7 +86,23 @@ func openRegular(name string, flag int) (*os.File, error) {
 func (osFS) Remove(name string) error { return os.Remove(name) }
 
 func (osFS) Rename(oldName, newName string) error {
-	err := renameOS(oldName, newName)
+	return renameError(oldName, newName, renameOS(oldName, newName))
+}
+
+// RenameNew makes a hard link, which is the one way that is exclusive on NFS.
+func (osFS) RenameNew(oldName, newName string) error {
+	err := os.Link(oldName, newName)
+	if err == nil {
+		_ = os.Remove(oldName)
+	} else if errors.Is(err, errors.ErrUnsupported) || errors.Is(err, syscall.EPERM) {
+		if err = renameNoReplace(oldName, newName); err != nil {
+			err = &os.LinkError{Err: fmt.Errorf("no hard link is possible, and renaming without replacing failed: %w", err)}
+		}
+	}
+	return renameError(oldName, newName, err)
+}
+
+func renameError(oldName, newName string, err error) error {
 	if le, ok := errors.AsType[*os.LinkError](err); ok {
 		// All errors of a file system are path errors.
 		err = &fs.PathError{Op: "rename", Path: oldName, Err: fmt.Errorf("to %s: %w", newName, le.Err)}

@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 )
 
-// Private returns a view of fsys whose new files only their owner can read. A file
-// system without permissions is returned as it is.
+// Private returns a view of fsys in which only their owner can read what Create and Mkdir
+// make. A file system without permissions is returned as it is.
 func Private(fsys FS) FS {
 	if system, ok := fsys.(osFS); ok {
 		return privateFS{system}
@@ -18,6 +18,8 @@ func Private(fsys FS) FS {
 type privateFS struct{ osFS }
 
 func (privateFS) Create(name string) (File, error) { return createOS(name, 0o600) }
+
+func (privateFS) Mkdir(dir string) error { return diskFull(os.Mkdir(dir, 0o700)) }
 
 // ReplaceFile replaces an operator's file, atomically and durably. Unlike
 // WriteFileAtomic it preserves permissions, owner and a symbolic link to the file.

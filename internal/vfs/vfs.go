@@ -47,6 +47,10 @@ type FS interface {
 	// Durable after SyncDir of both directories; until then a crash may leave
 	// a file under both names.
 	Rename(oldName, newName string) error
+	// RenameNew is Rename for a file that must not replace another: it fails with fs.ErrExist
+	// when newName exists, also if another machine has just made it. The file may keep its old
+	// name too, as it does when the process is killed.
+	RenameNew(oldName, newName string) error
 	// Mkdir makes a directory in an existing one. It fails with fs.ErrExist when the
 	// name exists. The name is durable after SyncDir of the parent.
 	Mkdir(dir string) error

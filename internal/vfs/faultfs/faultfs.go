@@ -433,6 +433,13 @@ func (f *FS) Rename(oldName, newName string) error {
 	})
 }
 
+// RenameNew implements vfs.FS. It counts as OpRename.
+func (f *FS) RenameNew(oldName, newName string) error {
+	return f.do(Call{Op: OpRename, Name: oldName, NewName: newName}, func() error {
+		return f.base.RenameNew(oldName, newName)
+	})
+}
+
 // Mkdir implements vfs.FS. It counts as OpMkdirAll.
 func (f *FS) Mkdir(dir string) error {
 	return f.do(Call{Op: OpMkdirAll, Name: dir}, func() error { return f.base.Mkdir(dir) })

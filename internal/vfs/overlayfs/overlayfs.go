@@ -368,6 +368,20 @@ func (f *FS) Rename(oldName, newName string) error {
 	return nil
 }
 
+// RenameNew implements vfs.FS.
+func (f *FS) RenameNew(oldName, newName string) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	err := fs.ErrExist
+	if to, bad := f.lookLocked(newName); bad != nil || to.node == nil {
+		err = f.renameLocked(oldName, newName)
+	}
+	if err != nil {
+		return pathError("rename", oldName, fmt.Errorf("to %s: %w", newName, err))
+	}
+	return nil
+}
+
 func (f *FS) renameLocked(oldName, newName string) error {
 	from, err := f.lookLocked(oldName)
 	if err != nil {

@@ -34,6 +34,7 @@ func Run(t *testing.T, newFS NewFS) {
 		{"Remove", testRemove},
 		{"RemoveOpenFile", testRemoveOpenFile},
 		{"Rename", testRename},
+		{"RenameNew", testRenameNew},
 		{"RenameOpenFile", testRenameOpenFile},
 		{"Mkdir", testMkdir},
 		{"MkdirAll", testMkdirAll},
@@ -376,6 +377,22 @@ func testRename(t *testing.T, e env) {
 	// The old name can be used for something new.
 	must(t, e.MkdirAll(e.path("d")))
 	e.wantNames(t, e.path("d"))
+}
+
+func testRenameNew(t *testing.T, e env) {
+	wantErr(t, "RenameNew of nothing", e.RenameNew(e.path("a"), e.path("b")), fs.ErrNotExist)
+	must(t, e.create(t, "a", "first").Close())
+	must(t, e.create(t, "c", "second").Close())
+	wantErr(t, "RenameNew into no directory", e.RenameNew(e.path("a"), e.path("no", "a")), fs.ErrNotExist)
+	must(t, e.RenameNew(e.path("a"), e.path("b")))
+	_, err := e.Stat(e.path("a"))
+	wantErr(t, "Stat of the old name", err, fs.ErrNotExist)
+	wantErr(t, "RenameNew over a file", e.RenameNew(e.path("c"), e.path("b")), fs.ErrExist)
+	for name, want := range map[string]string{"b": "first", "c": "second"} {
+		if got, err := vfs.ReadFile(e, e.path(name), 100); err != nil || string(got) != want {
+			t.Errorf("%s holds %q, %v; want %q", name, got, err, want)
+		}
+	}
 }
 
 func testRenameOpenFile(t *testing.T, e env) {
