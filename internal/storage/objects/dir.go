@@ -1,0 +1,339 @@
+package objects
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"iter"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/vfs"
+)
+
+const (
+	// incoming is the directory in the root where objects are written before they get their names.
+	// It is never removed, so it also tells a store from the bare mount point of its share.
+	incoming = ".incoming"
+	// leftoverAge is the age at which a file in incoming counts as left by a killed process. If its
+	// writer lives after all, or a clock is wrong, that Create fails and can be repeated.
+	leftoverAge = time.Hour
+	// folderAttempts bounds how often Create makes a folder that Delete removes again as empty.
+	folderAttempts = 100
+)
+
+// Dir returns the store in a directory, which several processes and machines may share. An object
+// is a file, and only its owner can read it. The first Create makes the directory; until then the
+// store is empty. Once the directory has been seen, its absence is an error.
+//
+// A name cannot be both an object and a folder. A call that the file system blocks does not end
+// with its context.
+func Dir(fsys vfs.FS, dir string) Store {
+	return &directory{fs: vfs.Private(fsys), root: filepath.Clean(dir)}
+}
+
+type directory struct {
+	fs   vfs.FS
+	root string
+
+	sawRoot, sawIncoming atomic.Bool
+	rootDurable          atomic.Bool
+	sweptAt              atomic.Pointer[time.Time]
+}
+
+func (d *directory) String() string { return d.root }
+
+func (d *directory) path(name string) string { return filepath.Join(d.root, filepath.FromSlash(name)) }
+
+// call runs op for the object name, if the name is legal and the store is there.
+func (d *directory) call(ctx context.Context, verb, name string, op func(path string) error) error {
+	err := cmp.Or(CheckName(name), ctx.Err())
+	if err == nil {
+		err = d.whileMounted(func() error { return op(d.path(name)) })
+	}
+	if err != nil {
+		return fmt.Errorf("%s %s in %s: %w", verb, name, d.root, err)
+	}
+	return nil
+}
+
+// whileMounted runs op, and fails if the store was away before or after. What op has not found
+// on a share that was unmounted meanwhile may well exist.
+func (d *directory) whileMounted(op func() error) error {
+	if err := d.checkMounted(); err != nil {
+		return err
+	}
+	err := op()
+	return cmp.Or(d.checkMounted(), err)
+}
+
+func (d *directory) checkMounted() error {
+	sawRoot, sawIncoming := d.sawRoot.Load(), d.sawIncoming.Load()
+	_, err := d.fs.Stat(d.path(incoming))
+	if err == nil {
+		d.sawIncoming.Store(true)
+	} else if errors.Is(err, fs.ErrNotExist) && !sawIncoming {
+		// The dot follows a symbolic link.
+		if _, err = d.fs.Stat(d.root + string(filepath.Separator) + "."); err == nil {
+			d.sawRoot.Store(true)
+		}
+	}
+	if !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if sawRoot || sawIncoming {
+		return errors.New("the directory has disappeared or was emptied; mount its file system again, or restart to begin with an empty one")
+	}
+	return nil
+}
+
+// missing reports whether err says that a path leads nowhere.
+func missing(err error) bool {
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
+}
+
+func (d *directory) Create(ctx context.Context, name string, data []byte) error {
+	return d.call(ctx, "create", name, func(path string) error {
+		if err := d.makeRoot(); err != nil {
+			return err
+		}
+		d.sweep()
+		temp := filepath.Join(d.path(incoming), rand.Text())
+		err := d.write(temp, data)
+		if err == nil {
+			err = d.publish(temp, name)
+		}
+		if err != nil {
+			_ = d.fs.Remove(temp) // or sweep does
+		}
+		if errors.Is(err, fs.ErrExist) {
+			err = d.compare(path, data)
+		}
+		if err != nil {
+			return err
+		}
+		// Also if the object was there: its writer may have been killed before this step.
+		return d.syncFolders(path)
+	})
+}
+
+// makeRoot makes the root and incoming, durably.
+func (d *directory) makeRoot() error {
+	if d.rootDurable.Load() {
+		return nil
+	}
+	parent := filepath.Dir(d.root)
+	if err := d.fs.MkdirAll(parent); err != nil {
+		return err
+	}
+	if err := cmp.Or(d.mkdir(d.root), d.mkdir(d.path(incoming))); err != nil {
+		return err
+	}
+	// A parent that this process may not read is the operator's, who has made the root too.
+	if err := d.fs.SyncDir(parent); err != nil && !errors.Is(err, fs.ErrPermission) {
+		return err
+	}
+	d.rootDurable.Store(true)
+	return nil
+}
+
+func (d *directory) mkdir(dir string) error {
+	if err := d.fs.Mkdir(dir); !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return nil
+}
+
+// sweep removes old files from incoming, at the first call and then once in leftoverAge.
+// What it cannot remove stays for the next time.
+func (d *directory) sweep() {
+	now, last := time.Now(), d.sweptAt.Load()
+	if last != nil && now.Sub(*last) < leftoverAge || !d.sweptAt.CompareAndSwap(last, &now) {
+		return
+	}
+	entries, _ := d.fs.List(d.path(incoming))
+	for _, e := range entries {
+		if now.Sub(time.UnixMilli(e.ModTime)) >= leftoverAge {
+			_ = d.fs.Remove(filepath.Join(d.path(incoming), e.Name))
+		}
+	}
+}
+
+func (d *directory) write(path string, data []byte) error {
+	f, err := d.fs.Create(path)
+	if err != nil {
+		return err
+	}
+	if _, err = f.WriteAt(data, 0); err == nil {
+		err = f.Sync()
+	}
+	return cmp.Or(err, f.Close())
+}
+
+// publish gives the file temp the object's name, and makes its folders if need be.
+func (d *directory) publish(temp, name string) error {
+	for attempt := 0; ; attempt++ {
+		err := d.fs.RenameNew(temp, d.path(name))
+		if !errors.Is(err, fs.ErrNotExist) || attempt == folderAttempts {
+			return err
+		}
+		if _, err := d.fs.Stat(temp); err != nil {
+			return err
+		}
+		for i := range name {
+			if name[i] != '/' {
+				continue
+			}
+			if err := d.mkdir(d.path(name[:i])); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return err
+			}
+		}
+	}
+}
+
+// compare returns ErrExists unless the file at path holds data.
+func (d *directory) compare(path string, data []byte) error {
+	have, err := d.read(path, 0, int64(len(data))+1)
+	if missing(err) || err == nil && !bytes.Equal(have, data) {
+		return ErrExists
+	}
+	return err
+}
+
+// syncFolders makes path, or its absence, durable. That takes every folder up to the root, because
+// another process may have made or removed any of them without having synced it yet.
+func (d *directory) syncFolders(path string) error {
+	for path != d.root {
+		path = filepath.Dir(path)
+		if err := d.fs.SyncDir(path); err != nil && !missing(err) {
+			return err
+		}
+	}
+	return nil
+}
+
+func (d *directory) Read(ctx context.Context, name string, off, n int64) (data []byte, err error) {
+	err = d.call(ctx, "read", name, func(path string) error {
+		if data, err = d.read(path, off, n); err != nil && (missing(err) || d.isFolder(path)) {
+			return ErrNotFound
+		}
+		return err
+	})
+	return data, err
+}
+
+func (d *directory) read(path string, off, n int64) ([]byte, error) {
+	if off < 0 {
+		return nil, fmt.Errorf("the offset %d is negative", off)
+	}
+	f, err := d.fs.Open(path, vfs.ReadOnly)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	size, err := f.Size()
+	if err != nil || off >= size {
+		return nil, err
+	}
+	if n < 0 || n > size-off {
+		n = size - off
+	}
+	data := make([]byte, n)
+	if _, err := io.ReadFull(io.NewSectionReader(f, off, n), data); err != nil {
+		return nil, err
+	}
+	return data, nil
+}
+
+func (d *directory) isFolder(path string) bool {
+	e, err := d.fs.Stat(path)
+	return err == nil && e.IsDir()
+}
+
+func (d *directory) Delete(ctx context.Context, name string) error {
+	return d.call(ctx, "delete", name, func(path string) error {
+		if d.isFolder(path) {
+			return nil
+		}
+		if err := d.fs.Remove(path); err != nil && !missing(err) {
+			return err
+		}
+		for dir := filepath.Dir(path); dir != d.root; dir = filepath.Dir(dir) {
+			if d.isFolder(dir) && d.fs.Remove(dir) != nil {
+				break // it is not empty
+			}
+		}
+		return d.syncFolders(path)
+	})
+}
+
+func (d *directory) List(ctx context.Context, folder, after string) iter.Seq2[Info, error] {
+	return func(yield func(Info, error) bool) {
+		var infos []Info
+		err := cmp.Or(CheckFolder(folder), ctx.Err())
+		if err == nil {
+			err = d.whileMounted(func() (err error) {
+				infos, err = d.list(d.path(folder), after, false)
+				return err
+			})
+		}
+		if err != nil {
+			yield(Info{}, fmt.Errorf("list %q in %s: %w", folder, d.root, err))
+			return
+		}
+		slices.SortFunc(infos, func(a, b Info) int { return strings.Compare(a.Name, b.Name) })
+		for _, info := range infos {
+			if !yield(info, nil) {
+				return
+			}
+		}
+	}
+}
+
+// list returns the objects of dir and the folders that have any, unsorted. With justOne it stops
+// at the first. A kill can leave a folder empty, and in a bucket such a folder does not exist.
+func (d *directory) list(dir, after string, justOne bool) ([]Info, error) {
+	entries, err := d.fs.List(dir)
+	if err != nil && !missing(err) {
+		return nil, err
+	}
+	var infos []Info
+	for _, e := range entries {
+		if justOne && len(infos) > 0 {
+			break
+		}
+		if !legalPart(e.Name) {
+			continue
+		}
+		if e.IsRegular() {
+			if e.Name > after {
+				infos = append(infos, Info{Name: e.Name, Size: e.Size})
+			}
+			continue
+		}
+		path := filepath.Join(dir, e.Name)
+		if !e.IsDir() {
+			return nil, fmt.Errorf("%s is neither a file nor a directory; replace it by one, or remove it", path)
+		}
+		if e.Name+"/" <= after {
+			continue
+		}
+		inside, err := d.list(path, "", true)
+		if err != nil {
+			return nil, err
+		}
+		if len(inside) > 0 {
+			infos = append(infos, Info{Name: e.Name + "/"})
+		}
+	}
+	return infos, nil
+}
