@@ -19,9 +19,12 @@ import (
 
 const module = "github.com/gantrymq/gantry"
 
-// rocksReader is the one package of the core that uses other modules, to decompress.
-// TestStoreLinksLittle keeps it out of the store.
-const rocksReader = "internal/storage/rocksread"
+// These packages of the core use other modules, to decompress and to speak S3.
+// TestStoreLinksLittle keeps them out of the store.
+const (
+	rocksReader = "internal/storage/rocksread"
+	s3Client    = "internal/storage/objects/s3"
+)
 
 // order lists the directories of the module. A package may import the packages of
 // its own directory and of those before it.
@@ -116,7 +119,7 @@ func TestImportsPointDown(t *testing.T) {
 		}
 		for _, path := range imports(t, file) {
 			switch to, ours := inModule(path); {
-			case !ours && inCore(pkg) && foreign(path) && pkg != rocksReader:
+			case !ours && inCore(pkg) && foreign(path) && pkg != rocksReader && pkg != s3Client:
 				t.Errorf("%s imports %s; the core may use the standard library and golang.org/x/sys only", file, path)
 			case ours && rank(to) > rank(pkg):
 				t.Errorf("%s imports %s, which comes after it", file, to)

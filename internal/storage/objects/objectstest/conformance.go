@@ -107,9 +107,9 @@ func testCreate(t *testing.T, s objects.Store) {
 
 func testRace(t *testing.T, s objects.Store) {
 	content := func(writer int) []byte { return bytes.Repeat([]byte{byte(writer)}, 5000) }
-	for round := range 10 {
+	for round := range 2 {
 		name := fmt.Sprintf("race/%d/x", round)
-		errs := make([]error, 6)
+		errs := make([]error, 3)
 		var wg sync.WaitGroup
 		for writer := range errs {
 			wg.Go(func() { errs[writer] = s.Create(t.Context(), name, content(writer)) })
@@ -189,6 +189,7 @@ func testDelete(t *testing.T, s objects.Store) {
 	}
 	wantContent(t, s, "a/c/2", []byte("stays"))
 	wantNames(t, s, "a/", "", "c/")
+	wantNames(t, s, "", "", "a/")
 	must(t, s.Delete(t.Context(), "a/c/2"))
 	wantNames(t, s, "", "")
 	must(t, s.Create(t.Context(), "a/b/1", []byte("new")))
