@@ -13,7 +13,6 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/timer"
 	"github.com/gantrymq/gantry/internal/testkit/golden"
-	"github.com/gantrymq/gantry/internal/tools/outdir"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -44,7 +43,7 @@ func TestGoldenDLedger(t *testing.T) {
 			if _, err := mem.Stat(filepath.Join(testOut, timer.WheelFile)); pending != timers || (err == nil) != (timers > 0) {
 				t.Errorf("%d pending timers, want %d; wheel: %v", pending, timers, err)
 			}
-			must(t, outdir.RemoveAll(mem, testOut))
+			must(t, vfs.RemoveAll(mem, testOut))
 			if mem.Fingerprint() != before {
 				t.Error("something beside the new store has changed")
 			}
@@ -83,7 +82,7 @@ func compareWithList(t *testing.T, s *store.Store, list []golden.Listed) {
 // Each case changes a member whose topic T has the committed messages a to h, in two files.
 func TestSources(t *testing.T) {
 	const all = "T@0:abcdefgh"
-	remove := func(m *testMember, rel string) { must(m.tb, outdir.RemoveAll(m.fs, filepath.Join(m.dir, rel))) }
+	remove := func(m *testMember, rel string) { must(m.tb, vfs.RemoveAll(m.fs, filepath.Join(m.dir, rel))) }
 	const body = 48 + 88 // in an entry
 	for _, c := range []struct {
 		name     string

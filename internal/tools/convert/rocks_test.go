@@ -18,7 +18,6 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/pop"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/testkit/golden"
-	"github.com/gantrymq/gantry/internal/tools/outdir"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -273,7 +272,7 @@ func TestRocksStates(t *testing.T) {
 			damage("consumequeue/MANIFEST-000005", func(s string) string { return s[:len(s)-9] })(r)
 		}},
 		{name: "copied without config", store: rocksEngineStore, refusal: "--accept metadata", change: func(r *rocksRig) {
-			must(r, outdir.RemoveAll(r.fs, filepath.FromSlash("/old/config")))
+			must(r, vfs.RemoveAll(r.fs, filepath.FromSlash("/old/config")))
 		}},
 		{name: "damaged log", store: rocksPlainStore, refusal: "000901.log: corrupt at offset 0", change: func(r *rocksRig) {
 			r.set(rocksTopics, 0, strings.Repeat("T", 60), []byte("{}"))

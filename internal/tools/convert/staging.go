@@ -45,9 +45,9 @@ func stage(fsys vfs.FS, out string, fill func(dir string) error) (err error) {
 		return err
 	}
 	defer func() {
-		err = errors.Join(err, outdir.RemoveAll(fsys, dir), lock.Close(), fsys.Remove(filepath.Join(partial, stagingLock)), fsys.Remove(partial))
+		err = errors.Join(err, vfs.RemoveAll(fsys, dir), lock.Close(), fsys.Remove(filepath.Join(partial, stagingLock)), fsys.Remove(partial))
 	}()
-	if err := outdir.RemoveAll(fsys, dir); err != nil {
+	if err := vfs.RemoveAll(fsys, dir); err != nil {
 		return err
 	}
 	if err := fsys.MkdirAll(dir); err != nil {

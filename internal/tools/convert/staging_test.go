@@ -41,7 +41,7 @@ func TestCrashAtEveryStep(t *testing.T) {
 			if got := content(t, after); got != stagedContent || len(config) == 0 {
 				t.Fatalf("step %d, %v: %s, %q", k, policy, got, config)
 			}
-			must(t, errors.Join(outdir.RemoveAll(after, testOut), outdir.RemoveAll(after, testOut+outdir.PartialSuffix)))
+			must(t, errors.Join(vfs.RemoveAll(after, testOut), vfs.RemoveAll(after, testOut+outdir.PartialSuffix)))
 			if after.Fingerprint() != before {
 				t.Fatalf("step %d, %v: the source has changed", k, policy)
 			}
@@ -79,7 +79,7 @@ func TestRefusals(t *testing.T) {
 		"is not empty":       func(mem *memfs.FS, _ *Options) { must(t, mem.MkdirAll("/new/x")) },
 		"is in the way":      func(mem *memfs.FS, _ *Options) { must(t, mem.MkdirAll("/new.partial/commitlog")) },
 		"several DLedger":    func(mem *memfs.FS, _ *Options) { must(t, mem.MkdirAll("/n0/dledger-n1")) },
-		"nothing to convert": func(mem *memfs.FS, _ *Options) { must(t, outdir.RemoveAll(mem, "/n0/dledger-n0")) },
+		"nothing to convert": func(mem *memfs.FS, _ *Options) { must(t, vfs.RemoveAll(mem, "/n0/dledger-n0")) },
 		"inside the store":   func(_ *memfs.FS, o *Options) { o.Out = "/n0/new" },
 		"named twice":        func(_ *memfs.FS, o *Options) { o.Sources = []string{"/n0", "/n0/"} },
 		"is not a store":     func(_ *memfs.FS, o *Options) { o.Sources = []string{"/n0/config"} },

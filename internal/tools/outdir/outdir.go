@@ -74,33 +74,3 @@ func realPath(name string) string {
 		head, tail = parent, filepath.Join(filepath.Base(head), tail)
 	}
 }
-
-// RemoveAll removes a name and everything below it. What is missing is fine.
-func RemoveAll(fsys vfs.FS, name string) error {
-	e, err := fsys.Stat(name)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	if e.IsDir() {
-		entries, err := fsys.List(name)
-		if err != nil {
-			return err
-		}
-		for _, e := range entries {
-			if err := RemoveAll(fsys, filepath.Join(name, e.Name)); err != nil {
-				return err
-			}
-		}
-	}
-	err = fsys.Remove(name)
-	if err != nil && fsys.Remove(filepath.Join(name, vfs.LostAndFound)) == nil { // List leaves it out
-		err = fsys.Remove(name)
-	}
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	return err
-}

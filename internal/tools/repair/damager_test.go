@@ -14,7 +14,6 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/check"
 	"github.com/gantrymq/gantry/internal/storage/mappedfile"
 	"github.com/gantrymq/gantry/internal/testkit/golden"
-	"github.com/gantrymq/gantry/internal/tools/outdir"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -141,7 +140,7 @@ func (d *damager) cut(rel string, n int64) {
 	d.must(f.Truncate(n))
 }
 
-func (d *damager) remove(rel string) { d.must(outdir.RemoveAll(d.fs, d.path(rel))) }
+func (d *damager) remove(rel string) { d.must(vfs.RemoveAll(d.fs, d.path(rel))) }
 
 func (d *damager) rename(from, to string) { d.must(d.fs.Rename(d.path(from), d.path(to))) }
 

@@ -64,7 +64,7 @@ func (j *job) makeStore(ctx context.Context, path string, fill func(context.Cont
 		err = j.out.finish()
 	}
 	if err != nil {
-		return errors.Join(err, outdir.RemoveAll(j.fs, j.out.path))
+		return errors.Join(err, vfs.RemoveAll(j.fs, j.out.path))
 	}
 	return nil
 }

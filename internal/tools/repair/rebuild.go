@@ -17,7 +17,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/commitlog"
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/internal/storage/derive"
-	"github.com/gantrymq/gantry/internal/tools/outdir"
+	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -302,7 +302,7 @@ func (r *rebuilder) inPlace(ctx context.Context) (err error) {
 		return err
 	}
 	if err := r.replay(ctx, fresh, log, log); err != nil {
-		return errors.Join(err, outdir.RemoveAll(r.fs, staging))
+		return errors.Join(err, vfs.RemoveAll(r.fs, staging))
 	}
 	if err := r.swap(staging); err != nil {
 		return err
@@ -310,7 +310,7 @@ func (r *rebuilder) inPlace(ctx context.Context) (err error) {
 	if err := r.writeCheckpoint(ctx, r.dir); err != nil {
 		return err
 	}
-	if err := outdir.RemoveAll(r.fs, staging); err != nil {
+	if err := vfs.RemoveAll(r.fs, staging); err != nil {
 		return err
 	}
 	return r.fs.SyncDir(r.dir)
@@ -373,7 +373,7 @@ func (r *rebuilder) bringBack() error {
 			return err
 		}
 	}
-	if err := outdir.RemoveAll(r.fs, staging); err != nil {
+	if err := vfs.RemoveAll(r.fs, staging); err != nil {
 		return err
 	}
 	return r.fs.SyncDir(r.dir)

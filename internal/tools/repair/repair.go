@@ -12,7 +12,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/derive"
 	"github.com/gantrymq/gantry/internal/storage/removals"
 	"github.com/gantrymq/gantry/internal/storage/timer"
-	"github.com/gantrymq/gantry/internal/tools/outdir"
+	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -180,7 +180,7 @@ func (r *repairer) resealRemovals() error {
 // makes everything again.
 func (r *repairer) deriveOnce(ctx context.Context) (done bool, err error) {
 	for _, dir := range derivedParts {
-		if err := outdir.RemoveAll(r.fs, r.out.at(dir)); err != nil {
+		if err := vfs.RemoveAll(r.fs, r.out.at(dir)); err != nil {
 			return false, err
 		}
 	}
