@@ -63,16 +63,12 @@ func (s *Store) query(ctx context.Context, topic, key string, opts QueryOptions,
 	if to <= 0 {
 		to = math.MaxInt64
 	}
-	text := key
-	if opts.Tag {
-		text = tagPrefix + key
-	}
 	buf := base.GetBuffer()
 	defer buf.Release()
 	var damage []error
 	seen := make(map[message.PhysicalOffset]bool)
 	found := 0
-	for c, err := range s.index.Lookup(message.IndexKeyHash(topic, text), opts.From, to) {
+	for c, err := range s.index.Lookup(opts.IndexHash(topic, key), opts.From, to) {
 		if err != nil {
 			damage = append(damage, err)
 			continue
@@ -93,7 +89,7 @@ func (s *Store) query(ctx context.Context, topic, key string, opts QueryOptions,
 			damage = append(damage, fmt.Errorf("message at %d: %w", c.Phy, err))
 			continue
 		}
-		if v.StoreTimestamp < opts.From || v.StoreTimestamp > to || string(v.TopicBytes()) != topic || !hasKey(&v, key, opts) {
+		if !opts.Matches(&v, topic, key) {
 			continue
 		}
 		if err := fn(v); err != nil {
@@ -120,6 +116,20 @@ func (s *Store) Indexed() (storeTime int64, at message.PhysicalOffset) {
 
 // tagPrefix marks tags among the keys of an index (RocketMQ 5.4.0).
 const tagPrefix = "T#"
+
+// IndexHash returns the hash under which an index has the messages of a query.
+func (o QueryOptions) IndexHash(topic, key string) int32 {
+	if o.Tag {
+		key = tagPrefix + key
+	}
+	return message.IndexKeyHash(topic, key)
+}
+
+// Matches reports whether a query asks for a record. It does not know of purges.
+func (o QueryOptions) Matches(v *message.View, topic, key string) bool {
+	return v.StoreTimestamp >= o.From && (o.To <= 0 || v.StoreTimestamp <= o.To) && (o.Before <= 0 || v.PhysicalOffset < o.Before) &&
+		string(v.TopicBytes()) == topic && hasKey(v, key, o)
+}
 
 // hasKey reports whether the record carries the key that a query asks for.
 func hasKey(v *message.View, key string, opts QueryOptions) bool {
