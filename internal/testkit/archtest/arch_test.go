@@ -19,10 +19,11 @@ import (
 
 const module = "github.com/gantrymq/gantry"
 
-// These packages of the core use other modules, to decompress and to speak S3.
+// These packages of the core use other modules, to compress and to speak S3.
 // TestStoreLinksLittle keeps them out of the store.
 const (
 	rocksReader = "internal/storage/rocksread"
+	archive     = "internal/storage/archive"
 	s3Client    = "internal/storage/objects/s3"
 )
 
@@ -119,7 +120,7 @@ func TestImportsPointDown(t *testing.T) {
 		}
 		for _, path := range imports(t, file) {
 			switch to, ours := inModule(path); {
-			case !ours && inCore(pkg) && foreign(path) && pkg != rocksReader && pkg != s3Client:
+			case !ours && inCore(pkg) && foreign(path) && pkg != rocksReader && pkg != archive && pkg != s3Client:
 				t.Errorf("%s imports %s; the core may use the standard library and golang.org/x/sys only", file, path)
 			case ours && rank(to) > rank(pkg):
 				t.Errorf("%s imports %s, which comes after it", file, to)

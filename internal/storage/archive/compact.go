@@ -1,0 +1,233 @@
+package archive
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"slices"
+
+	"github.com/gantrymq/gantry/message"
+)
+
+// Compaction says how a queue is compacted.
+type Compaction struct {
+	Limits Limits
+	// MaxKeys bounds the keys that a run has in memory. It takes at least one dirty segment.
+	MaxKeys int
+	// EmptyBefore is the store time before which records without a body go; 0 keeps them all.
+	EmptyBefore int64
+	// DirtyBefore is the store time before which a dirty record is worth a run, however large the queue is.
+	DirtyBefore int64
+}
+
+// Compacted is the outcome of a run.
+type Compacted struct {
+	Dropped     int64 // records
+	Dirty       bool  // segments are left for another run
+	OldestEmpty int64 // the store time of the first record without a body, or 0
+}
+
+// A run reads all of a queue. So in a queue of more than smallQueue segments, it waits until
+// dirty ones make up a part of it.
+const (
+	smallQueue = 4
+	dirtyPart  = 10
+)
+
+// Compact drops the records of a queue that have the key of a later one.
+func (q Queue) Compact(ctx context.Context, state State, c Compaction) (result Compacted, err error) {
+	first := max(state.First, state.Began)
+	var segments []*Segment
+	for s, err := range q.Segments(ctx, first, state.End) {
+		if err != nil {
+			return result, err
+		}
+		segments = append(segments, s)
+	}
+	if err := q.deleteReplaced(ctx, first, segments); err != nil {
+		return result, err
+	}
+	r := &run{Compaction: c, queue: q, next: first, newest: make(map[keyHash]message.QueueOffset)}
+	done := 0
+	if c.isDue(segments) {
+		if done, err = r.noteKeys(ctx, segments); err == nil {
+			err = r.rewrite(ctx, segments[:done])
+		}
+	}
+	for _, s := range segments[done:] {
+		r.result.Dirty = r.result.Dirty || s.Level == 0
+		r.noteEmpty(s.OldestEmpty)
+	}
+	return r.result, err
+}
+
+func (c *Compaction) isDue(segments []*Segment) bool {
+	var all, dirty int64
+	for _, s := range segments {
+		all += s.Size()
+		switch {
+		case s.Level > 0 && c.hasExpiredEmpty(s), s.Level == 0 && s.Seal.Time < c.DirtyBefore:
+			return true
+		case s.Level == 0:
+			dirty += s.Size()
+		}
+	}
+	return dirty > 0 && (all <= smallQueue*c.Limits.Size || dirty*dirtyPart >= all)
+}
+
+func (c *Compaction) hasExpiredEmpty(s *Segment) bool {
+	return s.OldestEmpty > 0 && s.OldestEmpty < c.EmptyBefore
+}
+
+// deleteReplaced deletes the inputs that an interrupted run has left, in ascending order.
+func (q Queue) deleteReplaced(ctx context.Context, first message.QueueOffset, inUse []*Segment) error {
+	used := make(map[segmentName]bool, len(inUse))
+	for _, s := range inUse {
+		used[segmentName{s.Start, s.Level}] = true
+	}
+	var replaced []segmentName
+	for name, err := range q.namesFrom(ctx, highestOffset) {
+		if err != nil {
+			return err
+		}
+		if !used[name] {
+			replaced = append(replaced, name)
+		}
+	}
+	for _, name := range slices.Backward(replaced) {
+		s, err := q.open(ctx, name)
+		if err == nil && slices.ContainsFunc(inUse, func(u *Segment) bool { return u.Start <= max(s.Start, first) && s.End <= u.End }) {
+			err = q.objects.Delete(ctx, s.Name())
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// A keyHash stands for a key. No producer can find two keys with the same one.
+type keyHash [16]byte
+
+// hashKey returns false for a record without a key, which always stays.
+func hashKey(v *message.View) (keyHash, bool) {
+	key, _ := v.GetProp(message.PropKeys) // as a whole, not word by word
+	sum := sha256.Sum256(key)
+	return keyHash(sum[:len(keyHash{})]), len(bytes.TrimSpace(key)) > 0
+}
+
+// A run is one compaction of a queue.
+type run struct {
+	Compaction
+	queue  Queue
+	newest map[keyHash]message.QueueOffset
+	result Compacted
+
+	next    message.QueueOffset // the records before it have been judged
+	start   message.QueueOffset // of the open segment
+	inputs  []*Segment
+	builder builder
+	changed bool // the open segment differs from its only input
+}
+
+// noteKeys notes the keys of dirty segments, and returns how many segments the run covers.
+func (r *run) noteKeys(ctx context.Context, segments []*Segment) (covered int, err error) {
+	for i, s := range segments {
+		if s.Level > 0 {
+			continue
+		}
+		if len(r.newest) > 0 && len(r.newest)+int(s.Records) > r.MaxKeys {
+			return i, nil
+		}
+		for rec, err := range s.Scan(ctx, r.next) {
+			var v message.View
+			if err == nil {
+				v, err = rec.View()
+			}
+			if err != nil {
+				return 0, err
+			}
+			if key, ok := hashKey(&v); ok {
+				r.newest[key] = rec.Offset
+			}
+		}
+	}
+	return len(segments), nil
+}
+
+func (r *run) rewrite(ctx context.Context, segments []*Segment) error {
+	r.builder.limits = r.Limits
+	for _, s := range segments {
+		var raw int64
+		for _, b := range s.Blocks {
+			raw += int64(b.RawSize)
+		}
+		if !r.builder.hasRoom(s.Size(), raw, int(s.Records)) {
+			if err := r.flush(ctx); err != nil {
+				return err
+			}
+		}
+		if err := r.filter(ctx, s); err != nil {
+			return err
+		}
+	}
+	return r.flush(ctx)
+}
+
+// filter adds the records of s that stay to the open segment.
+func (r *run) filter(ctx context.Context, s *Segment) error {
+	r.changed = len(r.inputs) > 0 || s.Level == 0
+	if len(r.inputs) == 0 {
+		r.start = r.next // s may start earlier, with records that have ended or were judged
+	}
+	r.inputs = append(r.inputs, s)
+	for rec, err := range s.Scan(ctx, r.next) {
+		var v message.View
+		if err == nil {
+			v, err = rec.View()
+		}
+		if err != nil {
+			return err
+		}
+		key, hasKey := hashKey(&v)
+		if hasKey && (r.newest[key] > rec.Offset || s.Level > 0 && v.BodyLen == 0 && v.StoreTimestamp < r.EmptyBefore) {
+			r.result.Dropped++
+			r.changed = true
+		} else if err := r.builder.add(rec); err != nil {
+			return err
+		}
+	}
+	r.next = s.End
+	return nil
+}
+
+// flush replaces the inputs by the open segment.
+func (r *run) flush(ctx context.Context) error {
+	inputs, b, q := r.inputs, &r.builder, r.queue
+	r.inputs = nil
+	defer b.reset()
+	r.noteEmpty(b.head.OldestEmpty)
+	if len(inputs) == 0 || !r.changed {
+		return nil
+	}
+	name, last := segmentName{start: r.start}, inputs[len(inputs)-1]
+	for _, s := range inputs {
+		name.level = max(name.level, s.Level+1)
+	}
+	b.head.Seal = last.Seal // its record may have been dropped
+	if err := q.objects.Create(ctx, q.folder+name.String(), b.finish(q.place, name.start, last.End)); err != nil {
+		return err
+	}
+	for _, s := range inputs {
+		if err := q.objects.Delete(ctx, s.Name()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *run) noteEmpty(ms int64) {
+	if ms > 0 && (r.result.OldestEmpty == 0 || ms < r.result.OldestEmpty) {
+		r.result.OldestEmpty = ms
+	}
+}

@@ -1,0 +1,9 @@
+// Package archive keeps the messages of queues in immutable, compressed segments in an
+// objects.Store. docs/internals/archive.md has the format and the crash argument.
+//
+// A [Generation] is the archive of one life of a topic, and a [Queue] one of its queues. They
+// keep nothing in memory, and their methods wait for the objects. A [History] joins the queues of
+// several generations. A [Cache] serves readers that must not wait.
+//
+// The store does not link this package, which needs Zstandard.
+package archive

@@ -1,0 +1,115 @@
+package archive
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/objects"
+)
+
+// DefaultDir is the archive's folder in a store directory, unless another place is set.
+const DefaultDir = "archive"
+
+const (
+	descriptionName = "topic.json"
+	formatVersion   = 1
+	idBytes         = 8
+)
+
+// ErrMissing says that a place does not have a generation.
+var ErrMissing = errors.New("the archive is missing")
+
+// A Generation is the archive of a topic from its creation to its deletion, or to the time when
+// its log took another course.
+type Generation struct {
+	Objects       objects.Store
+	Broker, Topic string
+	ID            string
+}
+
+// Description is the content of a generation's topic.json.
+type Description struct {
+	Format  int    `json:"format"`
+	Topic   string `json:"topic"`
+	Created int64  `json:"created"` // ms
+}
+
+// NewID returns the id for a new generation.
+func NewID() string {
+	var id [idBytes]byte
+	rand.Read(id[:]) //nolint:errcheck // it never fails
+	return hex.EncodeToString(id[:])
+}
+
+// IsID reports whether NewID could return s.
+func IsID(s string) bool { return len(s) == 2*idBytes && strings.Trim(s, "0123456789abcdef") == "" }
+
+// Folder returns the folder of the generation's objects.
+func (g Generation) Folder() string {
+	return objects.Escape(g.Broker) + "/" + objects.Escape(g.Topic) + "/" + g.ID + "/"
+}
+
+// Create makes the generation, without queues.
+func (g Generation) Create(ctx context.Context, now int64) error {
+	data, err := json.Marshal(Description{formatVersion, g.Topic, now})
+	if err != nil {
+		return err
+	}
+	return g.Objects.Create(ctx, g.Folder()+descriptionName, append(data, '\n'))
+}
+
+// Describe returns ErrMissing unless the generation exists.
+func (g Generation) Describe(ctx context.Context) (Description, error) {
+	name := g.Folder() + descriptionName
+	return reread(func() (d Description, err error) {
+		data, err := g.Objects.Read(ctx, name, 0, 4<<10)
+		switch {
+		case errors.Is(err, objects.ErrNotFound):
+			return d, fmt.Errorf("%w: %s does not have %s", ErrMissing, g.Objects, name)
+		case err != nil:
+			return d, err
+		}
+		if err := json.Unmarshal(data, &d); err != nil || d.Format != formatVersion {
+			return d, base.Corruptf(g.Objects.String()+"/"+name, 0, "it describes no archive of format %d", formatVersion)
+		}
+		return d, nil
+	})
+}
+
+// Queue returns one of the generation's queues, which may not have begun.
+func (g Generation) Queue(id int32) Queue {
+	folder := strconv.Itoa(int(id)) + "/"
+	return Queue{objects: g.Objects, folder: g.Folder() + folder, place: checksum([]byte(g.ID + "/" + folder))}
+}
+
+// Delete deletes the generation. After an error it can be called again.
+func (g Generation) Delete(ctx context.Context) error {
+	if err := deleteBelow(ctx, g.Objects, g.Folder(), descriptionName); err != nil {
+		return err
+	}
+	return g.Objects.Delete(ctx, g.Folder()+descriptionName)
+}
+
+// deleteBelow deletes all in a folder but the object named kept.
+func deleteBelow(ctx context.Context, store objects.Store, folder, kept string) error {
+	for o, err := range store.List(ctx, folder, "") {
+		switch {
+		case err != nil, o.Name == kept:
+		case strings.HasSuffix(o.Name, "/"):
+			err = deleteBelow(ctx, store, folder+o.Name, "")
+		default:
+			err = store.Delete(ctx, folder+o.Name)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,156 @@
+package archive
+
+import (
+	"context"
+	"encoding/binary"
+	"iter"
+	"slices"
+	"sort"
+
+	"github.com/gantrymq/gantry/internal/base"
+)
+
+// A KeyQuery asks for the records that may have a key.
+type KeyQuery struct {
+	Hash     int32 // message.IndexKeyHash
+	From, To int64 // store times, both included
+}
+
+// segmentsAtOnce is how many segments a query asks at the same time.
+const segmentsAtOnce = 8
+
+// Candidates yields the records of the blocks that the index names for a query, newest first.
+// It makes two requests for each segment within the query's times, and one for each such block.
+func (h History) Candidates(ctx context.Context, query KeyQuery) iter.Seq2[Record, error] {
+	return func(yield func(Record, error) bool) {
+		for _, p := range slices.Backward(h) {
+			if more, err := p.candidates(ctx, query, yield); err != nil {
+				yield(Record{}, err)
+				return
+			} else if !more {
+				return
+			}
+		}
+	}
+}
+
+func (p Part) candidates(ctx context.Context, query KeyQuery, yield func(Record, error) bool) (more bool, err error) {
+	if query.To < 1<<63-1 {
+		if later, _, err := p.search(ctx, ByTime, query.To+1); err != nil {
+			return false, err
+		} else if later != nil {
+			p.To = min(p.To, later.End)
+		}
+	}
+	for restarts := 0; p.From < p.To; {
+		hits, err := p.askLast(ctx, query)
+		for _, hit := range hits {
+			if err == nil && hit.segment.Start < p.To {
+				if more, err = p.yieldHit(ctx, hit, yield); err == nil && (!more || hit.isBefore(query.From)) {
+					return more, nil
+				}
+			}
+		}
+		// Compaction replaces segments. What remains of p is then listed again.
+		if err != nil {
+			if restarts++; restarts == readAttempts || !isReplaced(err) {
+				return false, err
+			}
+		}
+	}
+	return true, nil
+}
+
+// A hit is what the index of a segment says about a query.
+type hit struct {
+	segment *Segment
+	blocks  []int
+}
+
+func (h hit) isBefore(ms int64) bool {
+	return len(h.segment.Blocks) > 0 && h.segment.Blocks[0].MinTime < ms
+}
+
+// askLast asks the last few segments of p, and returns them newest first.
+func (p Part) askLast(ctx context.Context, query KeyQuery) ([]hit, error) {
+	var names []segmentName
+	for name, err := range p.Queue.namesFrom(ctx, p.To-1) {
+		if err != nil {
+			return nil, err
+		}
+		if names = append(names, name); len(names) == segmentsAtOnce || name.start <= p.From {
+			break
+		}
+	}
+	if len(names) == 0 {
+		_, err := p.Queue.Locate(ctx, p.To-1) // for its error
+		return nil, err
+	}
+	hits := make([]hit, len(names))
+	return hits, base.Parallel(ctx, len(names), len(names), func(_, i int) (err error) {
+		if hits[i].segment, err = p.Queue.open(ctx, names[i]); err == nil {
+			hits[i].blocks, err = hits[i].segment.blocksWith(ctx, query)
+		}
+		return err
+	})
+}
+
+// yieldHit yields the records of a hit that lie within p, and takes their offsets off p.
+func (p *Part) yieldHit(ctx context.Context, h hit, yield func(Record, error) bool) (more bool, err error) {
+	for _, i := range slices.Backward(h.blocks) {
+		blocks, err := h.segment.ReadBlocks(ctx, i, 0)
+		if err != nil {
+			return false, err
+		}
+		for _, r := range slices.Backward(blocks[0].After(p.From)) {
+			if r.Offset < p.To && !yield(r, nil) {
+				return false, nil
+			}
+		}
+		p.To = min(p.To, blocks[0].From)
+	}
+	p.To = min(p.To, h.segment.Start)
+	return true, nil
+}
+
+// blocksWith returns the blocks within a query's times that have its hash, in rising order.
+func (s *Segment) blocksWith(ctx context.Context, query KeyQuery) (blocks []int, err error) {
+	inTime := func(b BlockInfo) bool { return b.MinTime <= query.To && b.MaxTime >= query.From }
+	if !slices.ContainsFunc(s.Blocks, inTime) {
+		return nil, nil
+	}
+	hash := uint32(query.Hash)
+	for i := sort.Search(len(s.pages), func(i int) bool { return s.pages[i].LastHash >= hash }); i < len(s.pages); i++ {
+		keys, err := s.readPage(ctx, i)
+		if err != nil {
+			return nil, err
+		}
+		for _, k := range keys {
+			if k.Hash == hash && inTime(s.Blocks[k.Block]) {
+				blocks = append(blocks, int(k.Block))
+			}
+		}
+		if s.pages[i].LastHash > hash {
+			break
+		}
+	}
+	return blocks, nil
+}
+
+// An indexKey says that a block has a record with a hash.
+type indexKey struct{ Hash, Block uint32 }
+
+func (s *Segment) readPage(ctx context.Context, i int) ([]indexKey, error) {
+	return reread(func() ([]indexKey, error) {
+		data, err := s.read(ctx, s.pageAt(i), int64(min(s.pages[i].Size, keysPerPage*keySize)))
+		if err != nil {
+			return nil, err
+		}
+		keys := make([]indexKey, len(data)/keySize)
+		_, _ = binary.Decode(data, binary.BigEndian, keys) // they fit
+		if checksum(data) != s.pages[i].CRC || slices.ContainsFunc(keys, func(k indexKey) bool { return k.Block >= s.NumBlocks }) {
+			return nil, s.damaged(s.pageAt(i), "page %d of the index does not match its checksum or the blocks", i)
+		}
+		return keys, nil
+	})
+}
