@@ -7,6 +7,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/api/remotingapi"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
+	"github.com/gantrymq/gantry/internal/messaging/archived"
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
@@ -18,6 +19,10 @@ import (
 // open opens and locks the store, reads the files under config/, and makes the parts
 // that work on them.
 func (b *Broker) open(ctx context.Context) (err error) {
+	archive, err := b.archivePlace()
+	if err != nil {
+		return err
+	}
 	b.openPeers()
 	if err := b.openStore(ctx); err != nil {
 		return errors.Join(err, b.peers.Close())
@@ -47,6 +52,7 @@ func (b *Broker) open(ctx context.Context) (err error) {
 		Store: b.store, StoreHost: b.storeHost, IsBatchTopic: b.hooks.isBatchTopic, Replicas: replicas, VerifyPositions: b.access != nil, Memory: b.opts.Memory,
 		Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Filters: b.filters, Static: b.static, Modes: b.modes, Clients: b.clients,
 		Settings: b.values.Load, Now: b.now, Log: b.log, Observer: b.counters, Register: b.registrar.AwaitTopic, BeginChange: b.replica.BeginChange,
+		Archive: archive, HasReplicas: b.hasReplicas,
 		FindProducer: remotingapi.Checker{BrokerName: b.config().BrokerName, Clients: b.clients, Access: b.access}.FindProducer,
 	})
 	b.hooks.ops.Store(b.ops)
@@ -116,6 +122,7 @@ func (b *Broker) topicDefaults() metadata.Defaults {
 		ClusterName: cfg.ClusterName, BrokerName: cfg.BrokerName,
 		AutoCreateTopic: cfg.AutoCreateTopic, DefaultTopicQueueNums: cfg.DefaultTopicQueueNums,
 		ClusterTopic: cfg.ClusterTopic, BrokerTopic: cfg.BrokerTopic,
+		ReservedHours: func() int64 { return archived.ReservedHours(b.store) },
 	}
 	if cfg.TraceTopic {
 		d.TraceTopic = cfg.TraceTopicName

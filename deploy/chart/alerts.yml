@@ -44,13 +44,21 @@ groups:
         annotations:
           summary: "Messages of {{ $labels.topic }} have ended before {{ $labels.consumer_group }} read them"
           description: "The broker's log says how many and why. The group's attribute keep.unread makes expiry wait."
-      - alert: GantryUnreadMessagesLost
-        expr: increase(gantry_expired_unread_messages_total[30m]) > 0 or (gantry_expired_unread_messages_total unless gantry_expired_unread_messages_total offset 30m)
+      - alert: GantryArchiveFails
+        expr: increase(gantry_archive_errors_total[5m]) > 0
+        for: 10m
         labels:
           severity: warning
         annotations:
-          summary: "Messages of {{ $labels.topic }} have ended before {{ $labels.consumer_group }} read them"
-          description: "The broker's log says how many and why. The group's attribute keep.unread makes expiry wait."
+          summary: "The archive of {{ $labels.instance }} cannot be read or written"
+          description: "Its readers wait, and the commit log grows. The broker's log names the cause."
+      - alert: GantryArchiveLostMessages
+        expr: increase(gantry_archive_lost_messages_total[30m]) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "A full disk of {{ $labels.instance }} has removed messages before they were archived"
+          description: "The broker's log names the topics. Free the disk, and see why the archive is behind."
       - alert: GantryReplicaStopped
         expr: gantry_replica_stopped == 1
         for: 1m

@@ -172,6 +172,15 @@ var (
 	HAMaxLag = ofBroker("haMaxTimeSlaveNotCatchup", millis(0).orDefault(), 5*time.Second, live,
 		"Lag after which a slave leaves the in-sync set (RocketMQ: 15000). A master whose disk hangs for twice as long is replaced.")
 
+	ArchiveLocation = ofBroker("archiveLocation", text, "", atStart,
+		"Gantry's own. The directory or [bucket](../operating/buckets.md) of the [archive](../operating/archive.md). Empty: `archive/` in the store directory.")
+	Compaction = ofBroker("enableCompaction", boolean, true, live,
+		"`false`: [compaction topics](../operating/archive.md#compaction-topics) get no new messages into the archive, so those expire with the log.")
+	CompactionInterval = ofBroker("compactionScheduleInternal", millis(1), 15*time.Minute, live,
+		"How long a new message of a compaction topic waits before its queue is compacted.")
+	CompactionMemory = ofBroker("maxOffsetMapSize", number[int64](1, math.MaxInt64), 100<<20, live,
+		"The bytes of memory for the keys of one compaction, at most an eighth of `memoryLimit`. A queue with more new keys takes several runs.")
+
 	AcceptUnservedState = ofBroker("acceptUnservedState", boolean, false, atStart,
 		"Gantry's own. The broker starts although the directory has [unsupported state of RocketMQ 5](unserved.md).")
 	ExpireUnservedState = ofBroker("expireUnservedState", boolean, false, atStart,

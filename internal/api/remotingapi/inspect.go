@@ -198,13 +198,14 @@ func (a *API) groupSubscription(_ context.Context, h *remoting.SubscriptionReque
 
 // consumeQueue answers 321 QUERY_CONSUME_QUEUE with units of a queue.
 func (a *API) consumeQueue(ctx context.Context, h *remoting.QueryQueueRequest) (*remoting.Command, error) {
-	first, end, err := a.Store.QueueRange(h.Topic, h.QueueID)
+	_, end, err := a.Store.QueueRange(h.Topic, h.QueueID)
 	if errors.Is(err, store.ErrNotFound) {
 		return nil, remoting.Errorf(remoting.CodeSystemError, "%d@%s is not exist!", h.QueueID, h.Topic)
 	}
 	if err != nil {
 		return nil, err
 	}
+	first, _ := a.Ops.QueueRange(h.Topic, h.QueueID) // with the archive
 	body := remoting.QueueContent{MinQueueIndex: int64(first), MaxQueueIndex: int64(end), Units: []remoting.QueueUnit{}}
 	if s := a.Clients.Members.Subscription(h.ConsumerGroup, h.Topic); s != nil {
 		d := s.Data()

@@ -21,24 +21,22 @@ type attribute struct {
 	min, max   int64
 	// check, if set, decides instead of oneOf, min and max.
 	check func(value string) error
-	// lacking says what a valid value asks for that is not built, or returns "". It may be nil.
+	// lacking says why a value that another program or an earlier release has stored may have no
+	// effect, or returns "". It may be nil.
 	lacking func(value string) string
-	// settable limits lacking to values that another program or an earlier release has stored.
-	settable bool
 }
 
 var topicAttributes = map[string]attribute{
-	AttrQueueType: {oneOf: []string{"SimpleCQ", QueueTypeBatch}},
-	"cleanup.policy": {oneOf: []string{"DELETE", "COMPACTION"}, lacking: func(value string) string {
-		return map[string]string{"COMPACTION": "topics are not compacted; their messages expire after fileReservedTime"}[value]
-	}},
+	AttrQueueType:      {oneOf: []string{"SimpleCQ", QueueTypeBatch}},
+	attrCleanupPolicy:  {oneOf: []string{"DELETE", policyCompaction}},
+	AttrArchiveID:      {changeable: true, check: checkArchiveID},
 	attrMessageType:    {changeable: true, oneOf: []string{"UNSPECIFIED", "NORMAL", "FIFO", "DELAY", "TRANSACTION", TypePriority, TypeLite, "MIXED"}},
 	attrLiteExpiration: {changeable: true, min: -1, max: 30 * 24 * 60},
-	AttrReserveTime: {changeable: true, min: -1, max: 1<<63 - 1, settable: true, lacking: func(value string) string {
+	AttrReserveTime: {changeable: true, min: -1, max: 1<<63 - 1, lacking: func(value string) string {
 		if value == "-1" || value == "0" {
 			return ""
 		}
-		return "it was set where it had no effect; one below fileReservedTime takes effect when it is set again"
+		return "it was set where it had no effect, so one below fileReservedTime takes effect only when it is set again"
 	}},
 }
 
@@ -169,10 +167,6 @@ func alter(known map[string]attribute, current, changes map[string]string, creat
 		}
 		if err := a.verify(name, value); err != nil {
 			return nil, err
-		}
-		// A tool may repeat what a topic of a Java broker already has.
-		if why := a.lacks(value); why != "" && !a.settable && current[name] != value {
-			return nil, invalid("attribute ", name, "=", value, " is not supported: ", why)
 		}
 		result[name] = value
 	}

@@ -62,11 +62,10 @@ func TestAlterAttributes(t *testing.T) {
 		{"removed", m{"message.type": "FIFO"}, m{"-message.type": ""}, false, m{}, ""},
 		{"unknown one stays", m{"future": "x"}, m{"+message.type": "DELAY"}, false, m{"future": "x", "message.type": "DELAY"}, ""},
 
-		{"unknown", nil, m{"+colour": "red"}, true, nil, `unsupported attribute "colour", known are cleanup.policy, lite.topic.expiration, message.type, queue.type, reserve.time`},
-		{"unknown removed", m{"colour": "red"}, m{"-colour": ""}, false, nil, `unsupported attribute "colour", known are cleanup.policy, lite.topic.expiration, message.type, queue.type, reserve.time`},
+		{"unknown", nil, m{"+colour": "red"}, true, nil, `unsupported attribute "colour", known are archive.id, cleanup.policy, lite.topic.expiration, message.type, queue.type, reserve.time`},
+		{"unknown removed", m{"colour": "red"}, m{"-colour": ""}, false, nil, `unsupported attribute "colour", known are archive.id, cleanup.policy, lite.topic.expiration, message.type, queue.type, reserve.time`},
 		{"own retention", nil, m{"+reserve.time": "60"}, true, m{"reserve.time": "60"}, ""},
-		{"compaction", nil, m{"+cleanup.policy": "COMPACTION"}, true, nil,
-			"attribute cleanup.policy=COMPACTION is not supported: topics are not compacted; their messages expire after fileReservedTime"},
+		{"compaction", nil, m{"+cleanup.policy": "COMPACTION"}, true, m{"cleanup.policy": "COMPACTION"}, ""},
 		{"priority", m{}, m{"+message.type": "PRIORITY"}, false, m{"message.type": "PRIORITY"}, ""},
 		{"lite", nil, m{"+message.type": "LITE"}, true, m{"message.type": "LITE"}, ""},
 		{"no sign", nil, m{"message.type": "FIFO"}, true, nil, `attribute "message.type" begins neither with + nor with -`},
@@ -96,7 +95,7 @@ func TestAlterAttributes(t *testing.T) {
 	}
 }
 
-// A Java broker, or an earlier release, has accepted attributes that are refused now.
+// A Java broker, or an earlier release, has accepted attributes that have no effect here.
 func TestAttributesWithoutEffectAreKeptAndWarnedOf(t *testing.T) {
 	fsys, log := memfs.New(), new(logs)
 	writeFile(t, fsys, "topics.json", `{"topicConfigTable":{
@@ -104,12 +103,14 @@ func TestAttributesWithoutEffectAreKeptAndWarnedOf(t *testing.T) {
 		"B":{"topicName":"B","attributes":{"reserve.time":"90","cleanup.policy":"COMPACTION"}},
 		"C":{"topicName":"C","attributes":{"reserve.time":"-1","message.type":"FIFO"}}}}`)
 	writeFile(t, fsys, "subscriptionGroup.json", `{"subscriptionGroupTable":{"G":{"groupName":"G","attributes":{"colour":"red"}}}}`)
-	s, err := openAll(fsys, likeGenuine("DefaultCluster"), log.logger())
+	defaults := likeGenuine("DefaultCluster")
+	defaults.ReservedHours = func() int64 { return 72 }
+	s, err := openAll(fsys, defaults, log.logger())
 	if err != nil {
 		t.Fatal(err)
 	}
 	fromMaster := s.topics.Table()
-	fromMaster.Topics["D"] = topic("D", 1, func(c *remoting.TopicConfig) { c.Attributes = map[string]string{"cleanup.policy": "COMPACTION"} })
+	fromMaster.Topics["D"] = topic("D", 1, func(c *remoting.TopicConfig) { c.Attributes = map[string]string{"reserve.time": "1"} })
 	s.topics.Mirror(fromMaster, Exactly)
 	s.topics.Mirror(fromMaster, Exactly)
 
@@ -118,11 +119,11 @@ func TestAttributesWithoutEffectAreKeptAndWarnedOf(t *testing.T) {
 		got = append(got, m[1]+" "+m[2])
 	}
 	slices.Sort(got)
-	if d := cmp.Diff([]string{"cleanup.policy B", "cleanup.policy D", "colour G", `reserve.time "A B"`}, got); d != "" {
+	if d := cmp.Diff([]string{"colour G", "reserve.time A", "reserve.time D"}, got); d != "" {
 		t.Errorf("warnings (-want +got)\n%s", d)
 	}
-	if c, _ := s.topics.Get("B"); c.Attributes["cleanup.policy"] != "COMPACTION" {
-		t.Errorf("topic B has %v", c.Attributes)
+	if c, _ := s.topics.Get("A"); c.Attributes["reserve.time"] != "60" {
+		t.Errorf("topic A has %v", c.Attributes)
 	}
 }
 

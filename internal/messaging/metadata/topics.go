@@ -24,6 +24,9 @@ type Defaults struct {
 	ClusterTopic          bool   // the topic named like the cluster can be read and written
 	BrokerTopic           bool   // the same for the broker's
 	TraceTopic            string // "": none
+
+	// ReservedHours returns fileReservedTime, for warnings. It may be nil.
+	ReservedHours func() int64
 }
 
 // Topics are the topics of a broker and their configuration, the content of
@@ -34,7 +37,8 @@ type Topics struct {
 	system map[string]bool // names, not changed after opening
 	store  Store           // nil before Attach
 
-	servesLight bool // see ServeLight
+	servesLight   bool // see ServeLight
+	reservedHours func() int64
 
 	// mu serialises changes. It is not held while a file is written.
 	mu      sync.Mutex
@@ -62,7 +66,7 @@ type topicEntry struct {
 // OpenTopics reads topics.json in dir, the directory config of a store, and
 // adds the topics that every broker has.
 func OpenTopics(fsys vfs.FS, dir string, d Defaults, logger *slog.Logger) (*Topics, error) {
-	t := &Topics{system: make(map[string]bool), deleted: make(map[string]bool)}
+	t := &Topics{system: make(map[string]bool), deleted: make(map[string]bool), reservedHours: d.ReservedHours}
 	t.file.init(fsys, dir, "topics.json", logger)
 	builtIn := d.topics()
 	entries := make(map[string]*topicEntry, len(builtIn))
@@ -111,7 +115,8 @@ func OpenTopics(fsys vfs.FS, dir string, d Defaults, logger *slog.Logger) (*Topi
 
 func (t *Topics) warnOfIdleAttributes(entries map[string]*topicEntry) {
 	warnOfIdle(&t.file, topicAttributes, entries, func(e *topicEntry) map[string]string {
-		if ReserveHours(&e.config) == 0 {
+		isLong := t.reservedHours != nil && HoursOf(e.config.Attributes[AttrReserveTime]) > t.reservedHours()
+		if ReserveHours(&e.config) == 0 && !isLong {
 			return e.config.Attributes
 		}
 		others := maps.Clone(e.config.Attributes)
@@ -271,6 +276,7 @@ func (t *Topics) Update(config remoting.TopicConfig) (*remoting.TopicConfig, err
 	if e.config.Attributes, err = alter(topicAttributes, current, config.Attributes, !exists); err != nil {
 		return nil, err
 	}
+	keepArchiveID(e.config.Attributes, current)
 	_, isSet := config.Attributes["+"+AttrReserveTime]
 	markReserveTime(&e.config, isSet || exists && ReserveHours(&old.config) > 0)
 	if !exists {

@@ -133,6 +133,9 @@ func (b *Broker) DeadLetter(ctx context.Context, group, topic string, h popwire.
 	if err := b.checkHandles(group, topic, h); err != nil {
 		return err
 	}
+	if err := b.queues.Await(ctx, h.StoredIn(group, topic), h.QueueID, h.Offset); err != nil {
+		return err
+	}
 	defer b.borrowPopped(group, topic, h).Return()
 	m, err := b.pops.Copy(group, topic, h)
 	if m != nil {

@@ -26,7 +26,10 @@ func (b *Broker) deleteTopics(topics []string) error {
 		_, refusal := b.env.Topics.Delete(topics[i])
 		return invalidParameter(refusal)
 	}
-	var err error
+	err := b.queues.NoteDeletion(topics)
+	if err != nil {
+		return err
+	}
 	for i, topic := range topics {
 		if err = b.deleteConfig(topic); err != nil {
 			topics = topics[:i]

@@ -21,7 +21,7 @@ const MaxHold = 25 * time.Second
 type holds struct {
 	store *store.Store
 	count atomic.Int64   // lets Arrived skip the lock when no pull is held
-	wg    sync.WaitGroup // counts the pulls that wait for memory
+	wg    sync.WaitGroup // counts the pulls that wait for memory or the archive
 	// resets counts offset resets and topic deletions. One that falls between a pull's read and its
 	// add would not wake the pull, so add compares the count.
 	resets atomic.Uint64

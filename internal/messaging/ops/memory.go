@@ -27,7 +27,7 @@ func (b *Broker) BorrowRecord(at message.PhysicalOffset) *base.Loan {
 // MessageAt is store.Store.MessageAt within the budget, for a caller that keeps no body.
 func (b *Broker) MessageAt(at message.PhysicalOffset) (message.Ext, error) {
 	defer b.BorrowRecord(at).Return()
-	m, err := b.env.Store.MessageAt(at)
+	m, err := b.orArchived(at, "", b.env.Store.MessageAt)
 	m.Body = nil
 	return m, err
 }

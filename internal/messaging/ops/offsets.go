@@ -33,6 +33,8 @@ func (b *Broker) ConsumerOffset(group, topic string, queueID int32, zeroIfNew bo
 	if zeroIfNew && b.isLight(topic) || b.keepsByName(group, topic) {
 		return int64(first), nil
 	}
+	// The other rules go by the log, or a new group that asks for the end would get all of an archive.
+	first, _, _ = b.env.Store.QueueRange(topic, queueID)
 	_, known := b.env.Topics.Get(topic)
 	if known && zeroIfNew && (first <= 0 || b.isPurged(topic, queueID, 0)) && (end == first || !b.tooOld(topic, queueID, first)) {
 		return int64(first), nil

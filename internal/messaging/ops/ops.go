@@ -38,6 +38,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
+	"github.com/gantrymq/gantry/internal/messaging/archived"
 	"github.com/gantrymq/gantry/internal/messaging/lite"
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
@@ -45,6 +46,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/reads"
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
 	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -66,6 +68,11 @@ type Env struct {
 	Static  *statictopic.Table
 	Modes   *metadata.Modes
 	Clients *membership.Registry // read for subscriptions and queue locks
+
+	// Archive is the place of the archive; nil is a folder of the store's directory. Replicas cannot
+	// share that, and HasReplicas, unless it is nil, reports whether there are any.
+	Archive     objects.Store
+	HasReplicas func() bool
 
 	// Replicas is nil on a broker that is always a master and waits for no slave.
 	Replicas Replicas
@@ -144,6 +151,7 @@ type Broker struct {
 	// changing is held for reading while an administrator's change is made and saved.
 	changing sync.RWMutex
 
+	queues       *archived.Store // env.Store with the archive, for what consumers read
 	holds        *holds
 	transactions *transactions
 	// transactionsMu is held for reading while transactions is used, and for writing to replace it.
@@ -172,6 +180,7 @@ func New(env Env) *Broker {
 		_, end := env.Store.Range()
 		return int64(end)
 	})
+	b.queues = newArchive(b)
 	b.transactions = newTransactions(b)
 	b.reads = newReadHistory(b)
 	b.pops = newPopTracker(b)

@@ -20,7 +20,7 @@ func newPopTracker(b *Broker) *pop.Tracker {
 	// checkpoint, the messages would never be redelivered. So sync the log first.
 	env.Offsets.BeforeSave(func() error { return b.flushPopWrites(context.Background()) })
 	return pop.New(pop.Env{
-		Store: env.Store, Offsets: env.Offsets, FS: env.Store.Options().FS, Dir: env.Store.Dir(), Now: env.Now, Log: env.Log, Memory: env.Memory,
+		Store: b.queues, Offsets: env.Offsets, FS: env.Store.Options().FS, Dir: env.Store.Dir(), Now: env.Now, Log: env.Log, Memory: env.Memory,
 		Cluster: settings.ClusterName.Of(cfg), Broker: settings.BrokerName.Of(cfg), Queues: b.readQueues,
 		ReviveTopics:    func() []string { return env.Topics.ReviveTopics(settings.ClusterName.Of(cfg)) },
 		CreateRetry:     b.createPopRetry,
@@ -66,6 +66,7 @@ func (b *Broker) flushPopWrites(ctx context.Context) error {
 // broker serves pops and redelivers messages.
 func (b *Broker) StartPop(ctx context.Context) error {
 	b.reads.Restart() // it has just become the master
+	b.queues.Promoted()
 	found := b.env.Store.Recovery()
 	// The crash of a Java broker matters only until this process has written revive records.
 	javaCrashed := found.ForeignWriter && !found.CleanStop && b.pops.LastWrite().Count == 0
@@ -107,13 +108,13 @@ func (b *Broker) compactReviveLog() error {
 }
 
 // KeepFrom returns the physical offset from which retention must keep the log: that of the oldest
-// popped message without an ack, or of the oldest unread one of a group with keep.unread. While the
-// tracker is stopped, any message may be in flight, so everything is kept. The exception is a slave,
-// whose tracker is always stopped.
+// popped message without an ack, unread one of a group with keep.unread, or one that the archive
+// lacks. While the tracker is stopped, any message may be in flight, so everything is kept. The
+// exception is a slave, whose tracker is always stopped.
 func (b *Broker) KeepFrom() message.PhysicalOffset {
 	from, known := b.pops.KeepFrom()
 	if known || b.env.Replicas != nil && b.env.Replicas.Role().Slave {
-		return min(from, b.keepUnreadFrom())
+		return min(from, b.keepUnreadFrom(), b.queues.KeepFrom())
 	}
 	return 0
 }

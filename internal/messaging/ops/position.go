@@ -2,6 +2,7 @@ package ops
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -19,6 +20,23 @@ func (b *Broker) namedMessage(at message.PhysicalOffset) (message.Ext, error) {
 		return message.Ext{}, err
 	}
 	return message.Decode(rec)
+}
+
+// orArchived is read, or returns the archive's message if the log no longer has the position.
+// topic is the one that the message is believed to have, or "".
+func (b *Broker) orArchived(at message.PhysicalOffset, topic string, read func(message.PhysicalOffset) (message.Ext, error)) (message.Ext, error) {
+	m, err := read(at)
+	if !errors.Is(err, store.ErrNotFound) || errors.Is(err, store.ErrPurged) {
+		return m, err
+	}
+	rec, archiveErr := b.queues.ArchivedRecord(at, topic)
+	switch {
+	case archiveErr == nil:
+		return message.Decode(rec)
+	case archiveErr != store.ErrNotFound:
+		err = archiveErr
+	}
+	return m, err
 }
 
 // namedRecord is namedMessage for the bytes of the record.

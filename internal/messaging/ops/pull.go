@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/messaging/archived"
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/reads"
@@ -78,7 +79,8 @@ type PullResult struct {
 type pull struct {
 	b      *Broker
 	req    PullRequest
-	done   <-chan struct{} // of the caller's context
+	ctx    context.Context
+	done   <-chan struct{} // of ctx
 	later  func(PullResult, error)
 	filter store.Filter
 	memory base.Allowance
@@ -90,6 +92,7 @@ type pull struct {
 	// ofBacklog says that the pull began far before the end of its queue.
 	ofBacklog bool
 	queued    bool // by answerOrQueue, and not yet resumed
+	fetching  bool // the last read has to wait for the archive
 
 	topicSysFlag, groupSysFlag int32
 }
@@ -98,7 +101,7 @@ type pull struct {
 // allows long polling, or if they have to wait for memory, the status is PullHeld. Another goroutine
 // then passes the result to the func later, once, unless ctx has ended by then. That func must not block.
 func (b *Broker) Pull(ctx context.Context, req PullRequest, later func(PullResult, error)) (PullResult, error) {
-	p := &pull{b: b, req: req, done: ctx.Done(), later: later, next: req.Offset, memory: base.Allowance{Budget: b.env.Memory, Borrower: req.Borrower}}
+	p := &pull{b: b, req: req, ctx: ctx, done: ctx.Done(), later: later, next: req.Offset, memory: base.Allowance{Budget: b.env.Memory, Borrower: req.Borrower}}
 	if err := p.admit(); err != nil {
 		return PullResult{}, err
 	}
@@ -239,6 +242,10 @@ func (p *pull) attempt() (res PullResult, ok bool, err error) {
 	switch {
 	case len(res.Records) > 0:
 		res.Loan = p.memory.Take()
+	case err == nil && p.fetching:
+		p.memory.Take().Return()
+		res, err = p.awaitArchive()
+		return res, true, err
 	case err == nil && p.memory.Denied() && res.Next == p.next:
 		res.Status = PullNoMatch
 		res, err = p.awaitMemory(res)
@@ -287,7 +294,7 @@ func (p *pull) read() (PullResult, error) {
 	if err != nil || confirmed != allConfirmed && p.next >= confirmed {
 		return PullResult{}, ErrCatchingUp
 	}
-	p.resets = b.holds.resets.Load()
+	p.resets, p.fetching = b.holds.resets.Load(), false
 	if target, ok := b.env.Offsets.TakeReset(req.Group, req.Topic, req.QueueID); ok {
 		res.Status, res.Detail, res.Next = PullOffsetMoved, "OFFSET_RESET", message.QueueOffset(target)
 		res.First, res.End = b.QueueRange(req.Topic, req.QueueID)
@@ -301,7 +308,7 @@ func (p *pull) read() (PullResult, error) {
 	} else {
 		res.Records, res.Release = buf.B, buf.Release
 	}
-	if err != nil {
+	if err != nil || p.fetching {
 		return PullResult{}, err
 	}
 	res.Status, res.Detail = pullStatus(got.Status, p.next), got.Status.String()
@@ -346,9 +353,10 @@ func (p *pull) get(buf *base.Buffer, limit pullLimit, end message.QueueOffset) (
 	b, req := p.b, &p.req
 	opts := store.GetOptions{Max: limit.messages, MaxBytes: limit.bytes, Filter: p.filter, Room: &p.memory}
 	began := b.uptime()
-	buf.B, got, err = b.env.Store.AppendRecords(buf.B, req.Topic, req.QueueID, p.next, opts)
+	var wait archived.Wait
+	buf.B, got, wait, err = b.queues.Read(buf.B, req.Topic, req.QueueID, p.next, opts)
 	b.env.Observer.GetTook(b.uptime() - began)
-	if err != nil {
+	if p.fetching = wait != nil; err != nil || p.fetching {
 		return got, err
 	}
 	if got.MaxOffset > end {

@@ -3,13 +3,12 @@ package ops
 import (
 	"context"
 	"errors"
-	"math"
+	"fmt"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
-	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/archived"
 	"github.com/gantrymq/gantry/message"
-	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
 )
 
@@ -32,12 +31,20 @@ func (b *Broker) PurgeTopic(ctx context.Context, topic string, before int64, dry
 	waiting, cancel := context.WithTimeout(ctx, positionWait)
 	defer cancel()
 	_ = b.env.Store.WaitDispatched(waiting) // what takes longer waits for a slave, and is not acknowledged
+	// The archive comes first: if it cannot be reached, the topic keeps all of its messages.
+	if b.IsMaster() {
+		if messages, err = b.queues.PurgeArchive(ctx, topic, before, dryRun); err != nil {
+			return 0, fmt.Errorf("purge the archive of topic %s: %w", topic, err)
+		}
+	}
 	purge := store.Purge{Topic: topic, Before: before}
 	if dryRun {
-		return b.env.Store.Purgeable(ctx, purge)
+		inLog, err := b.env.Store.Purgeable(ctx, purge)
+		return messages + inLog, err
 	}
-	err = b.Administer(ctx, func() (err error) {
-		if messages, err = b.env.Store.Purge(ctx, purge); messages > 0 {
+	err = b.Administer(ctx, func() error {
+		inLog, err := b.env.Store.Purge(ctx, purge)
+		if messages += inLog; messages > 0 {
 			b.env.Log.Info("topic purged", "topic", topic, "messages", messages)
 		}
 		return err
@@ -48,19 +55,17 @@ func (b *Broker) PurgeTopic(ctx context.Context, topic string, before int64, dry
 // ExpireTopics ends the messages that are older than their topic's reserve.time while the broker
 // is the master, until ctx ends. Slaves repeat these purges, and never go by their own clocks.
 func (b *Broker) ExpireTopics(ctx context.Context) {
-	tooLong := make(map[string]bool)
 	for base.Sleep(ctx, reserveInterval) {
 		if b.pops.CheckStarted() != nil { // the messages in flight, which a group may keep, are not known
 			continue
 		}
-		if err := b.expireTopics(ctx, tooLong); err != nil && ctx.Err() == nil {
+		if err := b.expireTopics(ctx); err != nil && ctx.Err() == nil {
 			b.env.Log.Warn("the expiry of messages by reserve.time is incomplete", "err", err)
 		}
 	}
 }
 
-// expireTopics warns of each topic once that it adds to tooLong.
-func (b *Broker) expireTopics(ctx context.Context, tooLong map[string]bool) error {
+func (b *Broker) expireTopics(ctx context.Context) error {
 	topics := b.env.Topics.ReserveTimes()
 	if len(topics) == 0 {
 		return nil
@@ -69,10 +74,6 @@ func (b *Broker) expireTopics(ctx context.Context, tooLong map[string]bool) erro
 	var due []store.Purge
 	var errs []error
 	for topic, hours := range topics {
-		if hours > b.reservedHours() && !tooLong[topic] {
-			tooLong[topic] = true
-			b.env.Log.Warn("the topic's reserve.time is above fileReservedTime, after which its messages expire", "topic", topic, "hours", hours)
-		}
 		if hours >= b.reservedHours() {
 			continue
 		}
@@ -94,27 +95,7 @@ func (b *Broker) expireTopics(ctx context.Context, tooLong map[string]bool) erro
 }
 
 // reservedHours returns fileReservedTime.
-func (b *Broker) reservedHours() int64 {
-	reserved := b.env.Store.Tuning().Reserved
-	if reserved < 0 { // for ever
-		return math.MaxInt32
-	}
-	return int64(reserved / time.Hour)
-}
-
-// checkReserveTime refuses an update that asks to keep messages for longer than the log does. A
-// tool may repeat what a topic already has.
-func (b *Broker) checkReserveTime(update *remoting.TopicConfig) error {
-	value := update.Attributes["+"+metadata.AttrReserveTime]
-	if old, ok := b.env.Topics.Get(update.TopicName); ok && old.Attributes[metadata.AttrReserveTime] == value {
-		return nil
-	}
-	if most := b.reservedHours(); metadata.HoursOf(value) > most && most < math.MaxInt32 {
-		return errorf(ErrInvalid, "attribute %s=%s is not supported: no topic keeps its messages for longer than fileReservedTime, %d hours",
-			metadata.AttrReserveTime, value, most)
-	}
-	return nil
-}
+func (b *Broker) reservedHours() int64 { return archived.ReservedHours(b.env.Store) }
 
 // isPurged reports whether the log still has the message at an offset, and a purge has ended it.
 func (b *Broker) isPurged(topic string, queueID int32, offset message.QueueOffset) bool {

@@ -118,9 +118,6 @@ func TestPurgeRefusals(t *testing.T) {
 		t.Errorf("the dry run counts %d messages", n)
 	}
 	r.wantFirst("T", 0)
-	long := *must(r.Topic("T"))
-	changing("+reserve.time=73")(&long)
-	refused(t, r.UpdateTopics(t.Context(), long), ErrInvalid, "fileReservedTime, 72 hours")
 }
 
 func TestReserveTimeEndsMessagesForGood(t *testing.T) {

@@ -20,6 +20,9 @@ const (
 	MaxQueryBytes     = 8 << 20
 )
 
+// archiveQueryWait is how long a query that has found messages in the log waits for those of the archive.
+const archiveQueryWait = 2 * time.Second
+
 // dispatchWait bounds how long a query waits for the dispatcher. The wait lets a
 // client find the message that it has just sent.
 const dispatchWait = 500 * time.Millisecond
@@ -40,7 +43,6 @@ func (b *Broker) Query(ctx context.Context, topic, key string, opts store.QueryO
 	if !b.queries.Acquire(ctx.Done()) {
 		return nil, ctx.Err()
 	}
-	defer b.queries.Release()
 	opts.Max = min(max(opts.Max, 1), maxQueryMessages)
 	if opts.UniqueKey {
 		opts.Max = maxUniqueMessages
@@ -55,6 +57,10 @@ func (b *Broker) Query(ctx context.Context, topic, key string, opts store.QueryO
 		found, size = append(found, rec), size+len(rec)
 		return nil
 	})
+	b.queries.Release() // the archive has its own limit
+	if err == nil && len(found) < opts.Max && (len(found) == 0 || !opts.UniqueKey) {
+		found, err = b.addArchived(ctx, found, topic, key, opts)
+	}
 	slices.Reverse(found)
 	body := slices.Concat(found...)
 	switch {
@@ -88,9 +94,9 @@ func (b *Broker) TopicsWithKey(ctx context.Context, key string) (topics []string
 	return topics, ctx.Err()
 }
 
-// RecordAt returns the record at a position of the log.
+// RecordAt returns the record at a position of the log, also from the archive.
 func (b *Broker) RecordAt(ctx context.Context, at message.PhysicalOffset) ([]byte, error) {
-	return b.recordAt(ctx, at, b.namedRecord)
+	return b.archivedOr(ctx, at, b.namedRecord)
 }
 
 // AnyRecordAt is RecordAt for a caller that may read the whole log. It also finds records that are
@@ -103,7 +109,15 @@ func (b *Broker) AnyRecordAt(ctx context.Context, at message.PhysicalOffset, for
 	if forReplica {
 		return b.recordAt(ctx, at, b.env.Store.RecordAt)
 	}
-	return b.recordAt(ctx, at, b.unpurgedRecord)
+	return b.archivedOr(ctx, at, b.unpurgedRecord)
+}
+
+// archivedOr is recordAt, unless the archive has the record.
+func (b *Broker) archivedOr(ctx context.Context, at message.PhysicalOffset, read func(message.PhysicalOffset) ([]byte, error)) ([]byte, error) {
+	if rec, err := b.queues.ArchivedRecord(at, ""); !errors.Is(err, store.ErrNotFound) {
+		return rec, err
+	}
+	return b.recordAt(ctx, at, read)
 }
 
 func (b *Broker) recordAt(ctx context.Context, at message.PhysicalOffset, read func(message.PhysicalOffset) ([]byte, error)) ([]byte, error) {
@@ -130,19 +144,23 @@ const (
 
 // Browse returns up to n records of a queue without regard to any group.
 func (b *Broker) Browse(ctx context.Context, topic string, queueID int32, from message.QueueOffset, n int) ([]store.Record, error) {
+	first, _ := b.QueueRange(topic, queueID)
+	if err := b.queues.Await(ctx, topic, queueID, max(from, first)); err != nil {
+		return nil, err
+	}
 	if !b.queries.Acquire(ctx.Done()) {
 		return nil, ctx.Err()
 	}
 	defer b.queries.Release()
-	first, _ := b.QueueRange(topic, queueID)
-	got, err := b.env.Store.Get(topic, queueID, max(from, first), store.GetOptions{Max: min(max(n, 1), maxUnits), MaxBytes: maxUnitBytes})
+	first, _ = b.QueueRange(topic, queueID) // it may have become known only now
+	got, err := b.queues.Get(topic, queueID, max(from, first), store.GetOptions{Max: min(max(n, 1), maxUnits), MaxBytes: maxUnitBytes})
 	return got.Records, err
 }
 
 // QueueRange returns the offsets of the first message of a queue and of the next
 // one to come. Both are 0 for a queue that never had a message.
 func (b *Broker) QueueRange(topic string, queueID int32) (first, end message.QueueOffset) {
-	first, end, err := b.env.Store.QueueRange(topic, queueID)
+	first, end, err := b.queues.QueueRange(topic, queueID)
 	if err != nil {
 		return 0, 0
 	}
@@ -159,7 +177,7 @@ func (b *Broker) QueueEnd(ctx context.Context, topic string, queueID int32) mess
 
 // OffsetByTime is store.Store.OffsetByTime, with 0 for a queue without messages.
 func (b *Broker) OffsetByTime(topic string, queueID int32, ms int64, bound store.Bound) (message.QueueOffset, error) {
-	off, _, err := b.env.Store.OffsetByTime(topic, queueID, ms, bound)
+	off, err := b.queues.OffsetByTime(context.Background(), topic, queueID, ms, bound)
 	if errors.Is(err, store.ErrNotFound) {
 		return off, nil
 	}
@@ -168,13 +186,18 @@ func (b *Broker) OffsetByTime(topic string, queueID int32, ms int64, bound store
 
 // TimeAt returns the store time of a message in ms, or 0 if it cannot be read.
 func (b *Broker) TimeAt(topic string, queueID int32, off message.QueueOffset) int64 {
-	return storedQueues{b.env.Store}.StoreTime(topic, queueID, int64(off))
+	ms, err := b.queues.StoreTimeAt(topic, queueID, off)
+	if err != nil {
+		return 0
+	}
+	return ms
 }
 
 // EarliestTime returns the store time of the first message of a queue in ms, or -1.
 func (b *Broker) EarliestTime(topic string, queueID int32) int64 {
 	if first, end := b.QueueRange(topic, queueID); first < end {
-		if t, err := b.env.Store.StoreTimeAt(topic, queueID, first); err == nil {
+		_ = b.queues.Await(context.Background(), topic, queueID, first) // after an error the time is not known
+		if t, err := b.queues.StoreTimeAt(topic, queueID, first); err == nil {
 			return t
 		}
 	}

@@ -40,6 +40,7 @@ func (b *Broker) isPopRetryTopic(topic string) bool {
 type SendBackRequest struct {
 	Group string
 	At    message.PhysicalOffset
+	Topic string // as the consumer names it, which only speeds up the search in the archive
 	// DelayLevel 0 lets the delay grow with the retries. A negative one makes the
 	// message a dead letter.
 	DelayLevel int32
@@ -61,7 +62,7 @@ func (b *Broker) SendBack(ctx context.Context, req SendBackRequest) error {
 		return nil
 	}
 	defer b.BorrowRecord(req.At).Return()
-	old, err := b.namedMessage(req.At)
+	old, err := b.orArchived(req.At, req.Topic, b.namedMessage)
 	if errors.Is(err, store.ErrPurged) { // after a refusal the client would send its own copy
 		return nil
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
 	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -45,6 +46,7 @@ type options struct {
 	settings     []string      // for rig.set
 	saveInterval time.Duration // of Broker.Save
 	memory       *base.Budget
+	archive      objects.Store
 	master       bool // do all that a broker does when it becomes master
 }
 
@@ -144,6 +146,7 @@ func (r *rig) open(change ...func(*options)) {
 		Groups: must(metadata.OpenGroups(fs, dir, log)), Offsets: must(openOffsets(fs, dir, log)),
 		Filters: must(metadata.OpenFilters(fs, dir, log)), Static: must(statictopic.Open(fs, dir, log)), Modes: metadata.OpenModes(fs, dir, log),
 		Clients: membership.New(membership.Options{}), Settings: r.cfg.Load, Now: so.Now, Log: log, Observer: unobserved{}, Memory: r.opts.memory,
+		Archive:  r.opts.archive,
 		Register: func(_ context.Context, change uint64) { r.registered.Store(change) },
 		FindProducer: func(group, _ string) func(Check) error {
 			if group != "PG" || !r.producer.Load() {
@@ -184,6 +187,7 @@ func (r *rig) open(change ...func(*options)) {
 	r.want(b.RestoreTransactions(), nil)
 	r.want(b.StartPop(ctx), nil)
 	loops.Go(func() { b.ExpireTopics(ctx) })
+	loops.Go(func() { b.RunArchive(ctx) })
 	loops.Go(func() { b.ExpireLiteTopics(ctx) })
 	loops.Go(func() { b.ExpireLiteClients(ctx) })
 	loops.Go(func() { b.CheckTransactions(ctx) })

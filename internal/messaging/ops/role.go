@@ -65,7 +65,7 @@ func (b *Broker) confirmedEnd(topic string, queueID int32) (message.QueueOffset,
 	if limit == 0 {
 		return allConfirmed, ErrCatchingUp
 	}
-	first, end := b.QueueRange(topic, queueID)
+	first, end, _ := b.env.Store.QueueRange(topic, queueID) // a missing queue is empty
 	confirmed := first + message.QueueOffset(sort.Search(int(end-first), func(i int) bool {
 		at, err := b.env.Store.PhysicalOffsetOf(topic, queueID, first+message.QueueOffset(i))
 		return err != nil || at >= limit

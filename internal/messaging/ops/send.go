@@ -82,10 +82,16 @@ func (r *sendRun) addPhysical(ctx context.Context, req *SendRequest, o *SendOutc
 	if err := b.admitMessage(m, topic); err != nil {
 		return err
 	}
+	compacted := metadata.IsCompacted(topic)
+	if compacted && !req.Batch {
+		if err := checkKeyed(m); err != nil {
+			return err
+		}
+	}
 	switch most := r.maxBody; {
 	case m.QueueID < 0 && topic.WriteQueueNums <= 0:
 		return errorf(ErrInvalid, "the topic[%s] has no queue to write to", m.Topic)
-	case len(m.Body) == 0:
+	case len(m.Body) == 0 && (!compacted || req.Batch):
 		return ErrEmptyBody
 	case len(m.Body) > most:
 		return errorf(NotStored(store.MessageIllegal), "the body has %d bytes, at most %d", len(m.Body), most)
@@ -97,7 +103,7 @@ func (r *sendRun) addPhysical(ctx context.Context, req *SendRequest, o *SendOutc
 		m.SysFlag |= message.MultiTags
 	}
 	if req.Batch {
-		return r.addBatch(m, o)
+		return r.addBatch(m, o, compacted)
 	}
 	if m.Topic == r.traceTopic {
 		splitBatchKeys(m)

@@ -51,13 +51,16 @@ func (b *batch) release() {
 }
 
 // addBatch adds a body of several messages for one queue, of which all or none are stored.
-func (r *sendRun) addBatch(first *message.Message, o *SendOutcome) error {
+func (r *sendRun) addBatch(first *message.Message, o *SendOutcome, compacted bool) error {
 	if IsRetryTopic(first.Topic) {
 		return errorf(ErrIllegalMessage, "batch request does not support retry group %s", first.Topic)
 	}
 	unpacked := batches.Get().(*batch)
 	r.batches = append(r.batches, unpacked)
 	msgs, err := unpacked.split(first)
+	for i := 0; compacted && err == nil && i < len(msgs); i++ {
+		err = checkKeyed(msgs[i])
+	}
 	if err != nil {
 		return err
 	}

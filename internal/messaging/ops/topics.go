@@ -30,13 +30,14 @@ func (b *Broker) UpdateTopics(ctx context.Context, topics ...remoting.TopicConfi
 func (b *Broker) updateTopics(topics ...remoting.TopicConfig) error {
 	var refused error
 	for _, t := range topics {
-		if refused = b.checkReserveTime(&t); refused != nil {
+		if refused = b.checkArchivable(&t); refused != nil {
 			break
 		}
 		if _, refused = b.env.Topics.Update(t); refused != nil {
 			break
 		}
 	}
+	defer b.queues.TopicsChanged()
 	return errors.Join(invalidParameter(refused), b.env.Topics.Commit())
 }
 
@@ -74,7 +75,7 @@ func (b *Broker) removeQueues(topics ...string) error {
 		b.holds.wakeTopic(topic)
 		b.env.Observer.QueuesRemoved(topic)
 	}
-	return err
+	return errors.Join(err, b.queues.RemoveJavaLogs(topics))
 }
 
 // createForSend creates the topic that a message is for.

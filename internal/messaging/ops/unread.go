@@ -41,18 +41,8 @@ func (k keptUnread) of(topic string) message.PhysicalOffset {
 
 // keptUnread looks at the groups that have the attribute keep.unread.
 func (b *Broker) keptUnread() keptUnread {
-	groups := b.env.Groups.KeepingUnread()
-	if len(groups) == 0 {
-		return nil
-	}
-	readers := b.env.Offsets.Readers(func(group, topic string) bool {
-		only, keeps := groups[group]
-		origin, _ := popwire.Origin(group, topic)
-		return keeps && (len(only) == 0 || slices.Contains(only, parentOf(origin)) || slices.Contains(only, topic))
-	})
-	b.addKeepers(readers, groups)
 	kept := make(keptUnread)
-	for topic, groups := range readers {
+	for topic, groups := range b.keepers(func(string) bool { return true }) {
 		name := CountedAs(topic)
 		for _, q := range b.env.Store.TopicQueues(topic) {
 			for _, group := range groups {
@@ -65,6 +55,21 @@ func (b *Broker) keptUnread() keptUnread {
 		}
 	}
 	return kept
+}
+
+// keepers returns, by topic, the groups for which expiry waits. It may leave out topics that are not wanted.
+func (b *Broker) keepers(wanted func(topic string) bool) map[string][]string {
+	groups := b.env.Groups.KeepingUnread()
+	if len(groups) == 0 {
+		return nil
+	}
+	readers := b.env.Offsets.Readers(func(group, topic string) bool {
+		only, keeps := groups[group]
+		origin, _ := popwire.Origin(group, topic)
+		return keeps && wanted(topic) && (len(only) == 0 || slices.Contains(only, parentOf(origin)) || slices.Contains(only, topic))
+	})
+	b.addKeepers(readers, groups)
+	return readers
 }
 
 // addKeepers adds groups with keep.unread to the readers of the topics that are kept for them even
@@ -90,15 +95,19 @@ func (b *Broker) keepsByName(group, topic string) bool {
 	return slices.Contains(only, topic)
 }
 
-// oldestUnread takes a queue in which the group has no offset for unread from its beginning.
-func (b *Broker) oldestUnread(group string, q store.QueueInfo) (m unreadMessage, ok bool) {
+// unconsumed returns the first offset of a queue that a group has not consumed, or 0 if it has no offset.
+func (b *Broker) unconsumed(group, topic string, queueID int32) message.QueueOffset {
 	// A pop moves messages from after the offset into flight, so the offset is read first.
-	committed, _ := b.env.Offsets.Query(group, q.Topic, q.QueueID)
-	next := message.QueueOffset(committed)
-	if popped := b.pops.InFlight(group, q.Topic, q.QueueID); popped.Count > 0 {
-		next = min(next, popped.First)
+	committed, _ := b.env.Offsets.Query(group, topic, queueID)
+	if popped := b.pops.InFlight(group, topic, queueID); popped.Count > 0 {
+		return min(message.QueueOffset(committed), popped.First)
 	}
-	for next = max(next, q.MinOffset); next < q.MaxOffset; next++ {
+	return message.QueueOffset(committed)
+}
+
+// oldestUnread returns the first message in the log that a group has not consumed.
+func (b *Broker) oldestUnread(group string, q store.QueueInfo) (m unreadMessage, ok bool) {
+	for next := max(b.unconsumed(group, q.Topic, q.QueueID), q.MinOffset); next < q.MaxOffset; next++ {
 		at, err := b.env.Store.PhysicalOffsetOf(q.Topic, q.QueueID, next)
 		if !errors.Is(err, store.ErrNotFound) { // after another error the position is 0, and all stays
 			return unreadMessage{group, q.Topic, q.QueueID, next, at}, true
@@ -113,7 +122,11 @@ const holdWarningInterval = time.Hour
 // keepUnreadFrom returns the position from which retention must keep the log for groups.
 func (b *Broker) keepUnreadFrom() message.PhysicalOffset {
 	from := message.PhysicalOffset(math.MaxInt64)
-	if kept := slices.Collect(maps.Values(b.keptUnread())); len(kept) > 0 {
+	kept := slices.DeleteFunc(slices.Collect(maps.Values(b.keptUnread())), func(m unreadMessage) bool {
+		topic, ok := b.env.Topics.Get(m.topic)
+		return ok && b.queues.Copies(topic) // the archive keeps them
+	})
+	if len(kept) > 0 {
 		m := slices.MinFunc(kept, func(x, y unreadMessage) int { return cmp.Compare(x.at, y.at) })
 		b.warnOfHold(m)
 		from = m.at
@@ -193,10 +206,13 @@ type unreadState struct {
 
 type groupTopic struct{ group, topic string }
 
-// Expired logs and counts the messages that groups had not read; see store.Events.Expired. A slave
+// Expired implements store.Events.Expired.
+func (b *Broker) Expired(ranges []store.Expiry) { b.reportUnread(b.queues.LeftLog(ranges)) }
+
+// reportUnread logs and counts the messages that have ended before groups read them. A slave
 // leaves that to its master, which serves the groups.
-func (b *Broker) Expired(ranges []store.Expiry) {
-	if !b.IsMaster() {
+func (b *Broker) reportUnread(ranges []store.Expiry) {
+	if !b.IsMaster() || len(ranges) == 0 {
 		return
 	}
 	byTopic := make(map[string][]store.Expiry)

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/messaging/archived"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
@@ -70,7 +71,7 @@ func (g *groupTopic) redeliverDue(now int64) {
 	for i := 0; i < maxRedeliveries && len(g.open) > 0 && g.open[0].due <= now; i++ {
 		k := g.open[0]
 		if err := g.redeliver(k); k.numUnacked > 0 {
-			if err != nil && k.due == k.visibleAt() {
+			if err != nil && k.due == k.visibleAt() && !errors.Is(err, errNotYet) {
 				g.tracker.env.Log.Error("cannot redeliver popped messages, retrying every second", "group", g.group, "topic", k.Topic, "queueID", k.QueueID, "err", err)
 			}
 			k.due = now + retryAfter
@@ -197,6 +198,9 @@ func (g *groupTopic) copyOf(q *queue, off message.QueueOffset, room store.Room) 
 // may have stored any number, so a negative one counts as 0 and the highest stays.
 func NextAttempt(reconsumeTimes int32) int32 { return min(max(reconsumeTimes, 0), math.MaxInt32-1) + 1 }
 
+// errNotYet is the usual result of the first attempt to read an archived message.
+var errNotYet = errors.New("not readable yet")
+
 // readRecord reads the record of one message. If the message is expired or damaged, it logs the
 // loss and returns nil without an error.
 func (g *groupTopic) readRecord(q *queue, off message.QueueOffset, room store.Room) ([]byte, error) {
@@ -207,10 +211,11 @@ func (g *groupTopic) readRecord(q *queue, off message.QueueOffset, room store.Ro
 	case len(got.Records) > 0 && got.Records[0].QueueOffset <= off:
 		return got.Records[0].Bytes, nil
 	case got.Status == store.OffsetFoundNull:
-		return nil, fmt.Errorf("offset %d of %s/%d is not readable yet", off, q.topic, q.id)
+		return nil, fmt.Errorf("offset %d of %s/%d is %w", off, q.topic, q.id, errNotYet)
 	}
-	if _, err := g.tracker.env.Store.PhysicalOffsetOf(q.topic, q.id, off); errors.Is(err, store.ErrPurged) {
-		return nil, nil // the purge has reported it
+	// A purge and the archive's expiry have reported it. If it is still in the log, compaction has replaced it.
+	if _, err := g.tracker.env.Store.PhysicalOffsetOf(q.topic, q.id, off); errors.Is(err, store.ErrPurged) || errors.Is(err, archived.ErrArchived) || err == nil && len(got.Damaged) == 0 && got.Status != store.MessageWasRemoving {
+		return nil, nil
 	}
 	g.tracker.env.Log.Error("unacknowledged message is expired or damaged and cannot be redelivered",
 		"group", g.group, "topic", q.topic, "queueID", q.id, "queueOffset", off, "err", errors.Join(got.Damaged...))

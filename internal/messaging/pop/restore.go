@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/gantrymq/gantry/internal/messaging/archived"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
@@ -118,10 +119,11 @@ func (r restorer) restoreProgress(at groupQueue, p progress) {
 }
 
 // storedBefore reports whether the message at off exists and lies before at in the commit log.
-// A purged message counts as such, because an offset after it can skip only purged ones.
+// A purged message counts as such, because an offset after it can skip only purged ones. An archived
+// one is older than all of the log.
 func (r restorer) storedBefore(q *queue, off message.QueueOffset, at message.PhysicalOffset) bool {
 	stored, err := r.tracker.env.Store.PhysicalOffsetOf(q.topic, q.id, off)
-	return err == nil && stored < at || errors.Is(err, store.ErrPurged)
+	return err == nil && stored < at || errors.Is(err, store.ErrPurged) || errors.Is(err, archived.ErrArchived)
 }
 
 // storedBy reports whether the message at off exists and was stored no later than time.

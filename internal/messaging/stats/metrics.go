@@ -86,6 +86,7 @@ func (r *Reporter) Collect(out chan<- prometheus.Metric) {
 	c.lag()
 	c.pops()
 	c.unreadExpired()
+	c.archive()
 	c.storage()
 	c.access()
 	c.replication()

@@ -18,7 +18,7 @@ var knownNames = []string{
 	"commitlog", consumequeue.SimpleDir, consumequeue.BatchDir, consumequeue.ExtDir, "index", "checkpoint", "abort", "abort.bak", "lock",
 	"timerwheel", "timerlog", "compaction", "config", "epochFileCheckpoint", "epochFileCheckpoint.bak",
 	"brokerIdentity", "brokerIdentity-temp", "transaction", "rocksdbstore", "kvStore", "quarantine", "diverged",
-	"namesrv", "controller", "grpc", "scrub.json", // of "gantry serve" and of a scrub
+	"namesrv", "controller", "grpc", "archive", "scrub.json", // of "gantry serve" and of a scrub
 	consumequeue.CacheFile,
 }
 

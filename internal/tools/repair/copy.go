@@ -86,7 +86,7 @@ var (
 	// otherParts are all others.
 	otherParts = []string{
 		"commitlog", "scrub.json", "config", "timerwheel", "timerlog", "compaction", "epochFileCheckpoint", "epochFileCheckpoint.bak",
-		"brokerIdentity", "brokerIdentity-temp", "transaction", "rocksdbstore", "kvStore", "namesrv", "controller", "diverged",
+		"brokerIdentity", "brokerIdentity-temp", "transaction", "rocksdbstore", "kvStore", "namesrv", "controller", "diverged", "archive",
 	}
 )
 

@@ -1,0 +1,71 @@
+package archived
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/internal/storage/archive"
+)
+
+const (
+	// memoryOfKey is what a compaction needs for a key, with the slack of a growing map.
+	memoryOfKey = 64
+	// maxDirtyAge is how long a large queue waits for enough new messages to be worth a run.
+	maxDirtyAge = 24 * time.Hour
+)
+
+// compactTopics compacts the queues that are due, one after the other.
+func (s *Store) compactTopics(ctx context.Context) {
+	for _, t := range s.archivedTopics() {
+		if !t.compacts || !t.copies || !settings.Compaction.Of(s.env.Settings()) {
+			continue
+		}
+		for _, info := range s.Store.TopicQueues(t.name) {
+			q := t.queue(info.QueueID)
+			if err := q.step(ctx, q.compact); err != nil {
+				s.fail(t.name, err)
+			}
+		}
+	}
+}
+
+// compact is a step of the queue.
+func (q *queue) compact(ctx context.Context) error {
+	s, v := q.s, q.currentView()
+	now, trusted := s.trustedNow()
+	if v == nil || !q.checked || now < q.compactAt || !s.env.MayWrite() || !q.isCurrent() {
+		return nil
+	}
+	cfg := s.env.Settings()
+	c := archive.Compaction{
+		Limits: s.env.Limits, DirtyBefore: now - maxDirtyAge.Milliseconds(),
+		MaxKeys: int(min(settings.CompactionMemory.Of(cfg), s.env.Memory) / memoryOfKey),
+	}
+	// An old generation is never compacted, so a record that deletes its key must stay while one is read.
+	reserved := s.Tuning().Reserved
+	dropsEmpty := reserved >= 0 && v.own.First >= v.own.Began
+	if dropsEmpty && trusted {
+		c.EmptyBefore = now - reserved.Milliseconds()
+	}
+	result, err := q.archive.Compact(ctx, v.own, c)
+	s.cache.Forget(q.archive)
+	if err != nil {
+		return err
+	}
+	q.compactAt = math.MaxInt64 // until the next copy
+	soonest := now + settings.CompactionInterval.Of(cfg).Milliseconds()
+	switch {
+	case result.Dirty:
+		q.compactAt = soonest
+	case dropsEmpty && result.OldestEmpty > 0:
+		q.compactAt = max(result.OldestEmpty+reserved.Milliseconds()+1, soonest)
+	}
+	next := *v
+	if err := next.findFirstKept(ctx); err != nil {
+		return err
+	}
+	q.view.Store(&next)
+	return nil
+}

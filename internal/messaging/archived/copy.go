@@ -1,0 +1,233 @@
+package archived
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"math"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/internal/storage/archive"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
+)
+
+const (
+	// A copy waits until a queue has a segment's worth of messages, but no longer than this.
+	maxCopyDelay = time.Hour
+	// It does not wait when the disk is within so many percent of forced deletion.
+	diskMargin = 10
+	// A compaction topic's newest messages stay in the log alone for this long, so that consumers
+	// which keep up never need the archive.
+	compactionLag = time.Minute
+	// segmentsAtATime lets other queues have their turn.
+	segmentsAtATime = 8
+)
+
+// KeepFrom returns the position of the oldest message that has to be copied yet.
+func (s *Store) KeepFrom() message.PhysicalOffset {
+	from := message.PhysicalOffset(math.MaxInt64)
+	for _, t := range s.archivedTopics() {
+		if !t.copies || t.ids == "" && !s.env.IsMaster() { // that master may be a Java broker, which never copies
+			continue
+		}
+		for _, info := range s.Store.TopicQueues(t.name) {
+			q := t.queue(info.QueueID)
+			from = min(from, q.keepFrom(q.view.Load()))
+		}
+	}
+	return from
+}
+
+func (q *queue) keepFrom(v *view) message.PhysicalOffset {
+	next, end, _ := q.s.Store.QueueRange(q.name, q.id)
+	if v != nil && v.own.End <= end { // an archive that is ahead of the queue may be of another log
+		next = max(next, v.own.End)
+	}
+	for ; next < end; next++ {
+		if at, err := q.s.Store.PhysicalOffsetOf(q.name, q.id, next); !errors.Is(err, store.ErrNotFound) {
+			return at // after another error it is 0, and all stays
+		}
+	}
+	return math.MaxInt64
+}
+
+// LeftLog is told which messages have left the log, and returns those of them that have ended.
+func (s *Store) LeftLog(ranges []store.Expiry) (ended []store.Expiry) {
+	dropped := make(map[string]int64)
+	for _, e := range ranges {
+		if t := s.topicOf(e.Topic); t != nil && !e.Purged {
+			if v := t.queue(e.QueueID).view.Load(); v != nil {
+				e.From = max(e.From, v.own.End)
+			}
+			if t.copies && e.From < e.To && s.env.IsMaster() {
+				dropped[e.Topic] += int64(e.To - e.From)
+			}
+		}
+		if e.From < e.To {
+			ended = append(ended, e)
+		}
+	}
+	for topic, n := range dropped {
+		s.dropped.Add(n)
+		s.env.Log.Error("a full disk has removed messages that were not known to be in the archive", "topic", topic, "messages", n)
+	}
+	return ended
+}
+
+// copy copies what is due, and reports whether more is. The caller holds q.work, and has checked the queue.
+func (q *queue) copy(ctx context.Context, writers base.Semaphore) (more bool, err error) {
+	v := q.view.Load()
+	inLog, end, err := q.s.Store.QueueRange(q.name, q.id)
+	if err != nil {
+		return false, err
+	}
+	var takes func(*message.Header) bool
+	if v.own.End >= inLog {
+		if takes = q.due(v, end); takes == nil {
+			return false, nil
+		}
+	}
+	if !writers.Acquire(ctx.Done()) {
+		return false, ctx.Err()
+	}
+	defer writers.Release()
+	w := q.archive.NewWriter(v.own, q.s.env.Limits)
+	if takes == nil {
+		return true, q.copyBeforeLog(ctx, w, inLog)
+	}
+	next, segments := v.own.End, 0
+	for r, err := range q.logRecords(&next, takes) {
+		if err == nil {
+			err = q.add(ctx, w, r)
+		}
+		if err != nil {
+			return false, err
+		}
+		if w.State().End == r.Next() {
+			if segments++; segments == segmentsAtATime {
+				return true, nil
+			}
+		}
+	}
+	return false, q.flush(ctx, w, next)
+}
+
+// copyBeforeLog closes the gap between the archive and the log. Only a Java broker's compaction
+// log can have those messages.
+func (q *queue) copyBeforeLog(ctx context.Context, w *archive.Writer, inLog message.QueueOffset) error {
+	v := q.view.Load()
+	if !v.hasJava && len(v.history) == 0 {
+		return q.endBefore(ctx, inLog)
+	}
+	if v.hasJava {
+		for r, err := range q.javaRecords(v.own.End, inLog) {
+			if err == nil {
+				err = q.add(ctx, w, r)
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return q.flush(ctx, w, inLog)
+}
+
+func (q *queue) add(ctx context.Context, w *archive.Writer, r archive.Record) error {
+	if full, err := w.Add(r); err != nil || !full {
+		return err
+	}
+	return q.flush(ctx, w, r.Next())
+}
+
+// errNotMaster ends the work of a broker that was the master when it began.
+var errNotMaster = errors.Join(errReplaced, store.ErrFollower)
+
+func (q *queue) flush(ctx context.Context, w *archive.Writer, end message.QueueOffset) error {
+	// A topic that was deleted and created again has other messages at these offsets.
+	if !q.s.env.MayWrite() || q.currentView() == nil || !q.isCurrent() {
+		return errNotMaster
+	}
+	if end <= w.State().End {
+		return nil
+	}
+	if err := w.Flush(ctx, end); err != nil {
+		return err
+	}
+	q.setOwn(w.State())
+	q.compactAt = 0
+	return nil
+}
+
+// due returns which of the queue's next messages are to be copied now, or nil for none.
+func (q *queue) due(v *view, end message.QueueOffset) func(*message.Header) bool {
+	s := q.s
+	at, closed, flushed := q.keepFrom(v), s.lastFileStart(), s.Replication().Flushed()
+	if at >= flushed || at >= closed && !q.compacts {
+		return nil
+	}
+	now := s.env.Now()
+	stored, err := s.Store.StoreTimeAt(q.name, q.id, v.own.End)
+	age := time.Duration(now-stored) * time.Millisecond
+	if err != nil || age < 0 { // the message is damaged, or the clock was set back
+		age = math.MaxInt64
+	}
+	if interval := settings.CompactionInterval.Of(s.env.Settings()); q.compacts && age >= interval && stored <= now {
+		newest := now - min(interval, compactionLag).Milliseconds()
+		return func(h *message.Header) bool {
+			return h.PhysicalOffset < flushed && (h.StoreTimestamp <= newest || h.PhysicalOffset < closed)
+		}
+	}
+	if at < closed && (age >= s.copyDelay() || int64(end-v.own.End)*int64(s.SizeAt(at)) >= s.env.Limits.RawSize || s.diskIsFilling()) {
+		return func(h *message.Header) bool { return h.PhysicalOffset < min(closed, flushed) }
+	}
+	return nil
+}
+
+func (s *Store) copyDelay() time.Duration {
+	if reserved := s.Tuning().Reserved; reserved >= 0 {
+		return min(reserved/2, maxCopyDelay)
+	}
+	return maxCopyDelay
+}
+
+func (s *Store) diskIsFilling() bool {
+	used, err := s.DiskUsedPercent()
+	return err != nil || used > s.Tuning().DiskCleanForciblyPercent-diskMargin
+}
+
+// logRecords yields the records from *next on, up to the first that takes refuses, and moves *next
+// past them. A record is valid until the next one.
+func (q *queue) logRecords(next *message.QueueOffset, takes func(*message.Header) bool) iter.Seq2[archive.Record, error] {
+	return func(yield func(archive.Record, error) bool) {
+		batched := q.s.env.Topics.IsBatch(q.name)
+		for buf := []byte(nil); ; {
+			var got store.GetResult
+			var err error
+			if buf, got, err = q.s.Store.AppendRecords(buf[:0], q.name, q.id, *next, store.GetOptions{Max: 1024, MaxBytes: 1 << 20}); err != nil {
+				yield(archive.Record{}, err)
+				return
+			}
+			if got.NextOffset <= *next {
+				return
+			}
+			for _, stored := range got.Records {
+				r := archive.Record{Offset: stored.QueueOffset, Count: 1, Bytes: stored.Bytes}
+				v, err := r.View()
+				if err == nil && !takes(&v.Header) {
+					*next = max(*next, r.Offset)
+					return
+				}
+				if err == nil && batched {
+					r.Count = int32(max(v.BatchNum(), 1))
+				}
+				if !yield(r, err) {
+					return
+				}
+			}
+			*next = got.NextOffset
+		}
+	}
+}

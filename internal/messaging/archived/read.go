@@ -1,0 +1,319 @@
+package archived
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/storage/archive"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
+)
+
+// ErrArchived is the error of PhysicalOffsetOf for a message that is older than the log.
+// errors.Is(ErrArchived, store.ErrNotFound) holds.
+var ErrArchived = fmt.Errorf("the message has left the log for the archive: %w", store.ErrNotFound)
+
+// queueOf returns nil for a queue that the store alone serves.
+func (s *Store) queueOf(topic string, queueID int32) *queue {
+	t := s.topicOf(topic)
+	if t == nil || t.ids == "" && !t.compacts {
+		return nil
+	}
+	if _, _, err := s.Store.QueueRange(topic, queueID); err != nil {
+		return nil
+	}
+	return t.queue(queueID)
+}
+
+// QueueRange is that of store.Store. While the archive's extent is not known, a queue begins at 0.
+func (s *Store) QueueRange(topic string, queueID int32) (first, end message.QueueOffset, err error) {
+	first, end, err = s.Store.QueueRange(topic, queueID)
+	if q := s.queueOf(topic, queueID); q != nil && err == nil {
+		first = min(q.first(q.view.Load(), first), end)
+	}
+	return first, end, err
+}
+
+// first returns the first offset of the queue, given that of the log.
+func (q *queue) first(v *view, inLog message.QueueOffset) message.QueueOffset {
+	switch {
+	case v == nil, v.hasJava && !v.own.Begun:
+		return 0
+	case len(v.history) > 0 && q.prefersArchive(v):
+		return max(v.history[0].From, v.firstKept)
+	case len(v.history) > 0:
+		return min(max(v.history[0].From, v.firstKept), inLog)
+	case v.own.Begun && q.copies:
+		return min(v.own.End, inLog)
+	}
+	return inLog
+}
+
+// prefersArchive reports whether the archive is read even where the log has the messages.
+func (q *queue) prefersArchive(v *view) bool { return q.compacts && q.copies && v.own.Begun }
+
+// PhysicalOffsetOf is that of store.Store, with ErrArchived.
+func (s *Store) PhysicalOffsetOf(topic string, queueID int32, off message.QueueOffset) (message.PhysicalOffset, error) {
+	at, err := s.Store.PhysicalOffsetOf(topic, queueID, off)
+	if errors.Is(err, store.ErrNotFound) && s.queueOf(topic, queueID) != nil {
+		if first, _, _ := s.Store.QueueRange(topic, queueID); off < first {
+			return 0, errors.Join(err, ErrArchived)
+		}
+	}
+	return at, err
+}
+
+// Get is that of store.Store. If it would have to wait for the archive, the status is
+// OffsetFoundNull, and Env.Readable is called later.
+func (s *Store) Get(topic string, queueID int32, offset message.QueueOffset, opts store.GetOptions) (store.GetResult, error) {
+	if s.topicOf(topic) == nil {
+		return s.Store.Get(topic, queueID, offset, opts)
+	}
+	_, res, err := s.AppendRecords(nil, topic, queueID, offset, opts)
+	return res, err
+}
+
+// AppendRecords is that of store.Store, and behaves as Get does.
+func (s *Store) AppendRecords(dst []byte, topic string, queueID int32, offset message.QueueOffset, opts store.GetOptions) ([]byte, store.GetResult, error) {
+	dst, res, _, err := s.Read(dst, topic, queueID, offset, opts)
+	return dst, res, err
+}
+
+// Read is AppendRecords, and also returns what it would have to wait for.
+func (s *Store) Read(dst []byte, topic string, queueID int32, offset message.QueueOffset, opts store.GetOptions) (_ []byte, res store.GetResult, w Wait, err error) {
+	q := s.queueOf(topic, queueID)
+	if q == nil {
+		dst, res, err = s.Store.AppendRecords(dst, topic, queueID, offset, opts)
+		return dst, res, nil, err
+	}
+	r := reader{queue: q, opts: opts, dst: dst, next: offset}
+	r.opts.Max, r.opts.MaxBytes = cmp.Or(max(opts.Max, 0), defaultMessages), cmp.Or(max(opts.MaxBytes, 0), defaultBytes)
+	w, err = r.read()
+	if w != nil {
+		if q.watch(w); hasFailed(w) {
+			w, err = nil, w.Err()
+		}
+		r.res = store.GetResult{Status: store.OffsetFoundNull, NextOffset: offset}
+	}
+	if err != nil {
+		return dst, store.GetResult{Status: store.GetFailed, NextOffset: offset}, nil, fmt.Errorf("read %s at %d: %w", q, offset, err)
+	}
+	r.res.MinOffset, r.res.MaxOffset, err = s.QueueRange(topic, queueID)
+	return r.dst, r.res, w, err
+}
+
+// The limits of a read are those of store.GetOptions.
+const (
+	defaultMessages = 32
+	defaultBytes    = 256 << 10
+	maxExamined     = 800
+)
+
+// preferLogFor is how long the readers of a compaction topic stay with the log after the archive has failed.
+const preferLogFor = time.Minute
+
+// A reader is one call of Read.
+type reader struct {
+	*queue
+	opts store.GetOptions
+	next message.QueueOffset
+
+	dst []byte
+	res store.GetResult
+}
+
+func (r *reader) read() (Wait, error) {
+	for {
+		inLog, end, err := r.s.Store.QueueRange(r.name, r.id)
+		if err != nil {
+			return nil, err
+		}
+		v := r.view.Load()
+		fromLog := r.next >= inLog && (v == nil || !r.prefersArchive(v) || r.next >= min(v.own.End, end) || time.Now().UnixNano() < r.preferLogUntil.Load())
+		if fromLog || r.next >= end {
+			if ok, err := r.readLog(); ok || err != nil {
+				return nil, err
+			}
+			inLog = max(inLog, r.next+1)
+		}
+		w, again, err := r.readArchive(inLog, end)
+		if w != nil && hasFailed(w) && r.next >= inLog { // the log has more than is asked for, but no less
+			r.watch(w)
+			r.preferLogUntil.Store(time.Now().Add(preferLogFor).UnixNano())
+		} else if !again {
+			return w, err
+		}
+	}
+}
+
+// readLog returns false if the first message has left the log. The store may then have skipped some.
+func (r *reader) readLog() (ok bool, err error) {
+	st := r.s.Store
+	dst, res, err := st.AppendRecords(r.dst, r.name, r.id, r.next, r.opts)
+	if err != nil {
+		return false, err
+	}
+	if res.NextOffset > r.next {
+		start, _ := st.Range()
+		at, err := st.PhysicalOffsetOf(r.name, r.id, r.next)
+		if first, _, _ := st.QueueRange(r.name, r.id); r.next < first || err == nil && at < start {
+			return false, nil
+		}
+	}
+	r.dst, r.res = dst, res
+	return true, nil
+}
+
+// readArchive reports again if it has only passed offsets without messages.
+func (r *reader) readArchive(inLog, end message.QueueOffset) (_ Wait, again bool, err error) {
+	v := r.currentView()
+	if v == nil {
+		return r.askForView(), false, nil
+	}
+	if first := min(r.first(v, inLog), end); r.next < first {
+		if r.next = first; !r.compacts { // the offsets of a compaction topic are never too small
+			r.res = store.GetResult{Status: store.OffsetTooSmall, NextOffset: first}
+		}
+		return nil, r.compacts, nil
+	}
+	if !v.own.Begun { // the history of another broker is this one's only up to its log
+		end = inLog
+	}
+	h := v.history.Within(0, end)
+	if _, archived := h.Range(); r.next >= archived {
+		if r.copies && (v.own.Begun || v.hasJava) {
+			r.s.TopicsChanged() // a master can tell whether they are lost
+			return nil, false, errNotCopied
+		}
+		r.next = inLog
+		return nil, true, nil
+	}
+	return r.collect(h)
+}
+
+// collect takes records from the blocks that are in memory.
+func (r *reader) collect(h archive.History) (_ Wait, again bool, err error) {
+	_, end := h.Range()
+	from, examined, count := len(r.dst), 0, 0
+	var sizes []int
+	full := false
+	for !full && r.next < end {
+		b, load := r.s.cache.Block(h, r.next, r.opts.Max > 1)
+		if load != nil && examined == 0 {
+			return load, false, nil
+		} else if load != nil {
+			break
+		}
+		to := b.To
+		for _, rec := range b.After(r.next) {
+			used := len(r.dst) - from
+			full = examined >= max(maxExamined, r.opts.Max) || count > 0 && (count+int(rec.Count) > r.opts.Max || used+len(rec.Bytes) > r.opts.MaxBytes) ||
+				r.opts.Room != nil && !r.opts.Room.Fits(used+len(rec.Bytes))
+			if full {
+				to = max(r.next, rec.Offset)
+				break
+			}
+			examined++
+			if ok, err := r.matches(rec); err != nil {
+				return nil, false, err
+			} else if ok {
+				r.dst, sizes, count = append(r.dst, rec.Bytes...), append(sizes, len(rec.Bytes)), count+int(rec.Count)
+				r.res.Records = append(r.res.Records, store.Record{QueueOffset: rec.Offset})
+			}
+			if full = count >= r.opts.Max; full {
+				to = rec.Next()
+				break
+			}
+		}
+		r.next = to
+	}
+	for i, size := range sizes { // the buffer may have moved while it grew
+		r.res.Records[i].Bytes, from = r.dst[from:from+size:from+size], from+size
+	}
+	r.res.NextOffset = r.next
+	switch {
+	case count > 0:
+		r.res.Status = store.Found
+	case examined > 0:
+		r.res.Status = store.NoMatchedMessage
+	default:
+		r.res.Status = store.OffsetFoundNull
+	}
+	return nil, examined == 0 && !full, nil
+}
+
+func (r *reader) matches(rec archive.Record) (bool, error) {
+	filter := r.opts.Filter
+	if filter == nil && !r.s.HasPurged(r.name) {
+		return true, nil
+	}
+	v, err := rec.View()
+	if err != nil {
+		return false, err
+	}
+	return !r.s.isPurged(r.name, v.PhysicalOffset) && (filter == nil || filter.MatchUnit(store.AnyTags) && filter.MatchRecord(&v)), nil
+}
+
+// isPurged hides what a purge of the log has ended until the archive's mark has followed.
+func (s *Store) isPurged(topic string, at message.PhysicalOffset) bool {
+	return s.IsPurged(topic, max(at, 0))
+}
+
+// StoreTimeAt is that of store.Store. For an archived message that is not in memory it returns
+// ErrArchived, and has the time ready for a later call.
+func (s *Store) StoreTimeAt(topic string, queueID int32, off message.QueueOffset) (int64, error) {
+	if _, err := s.PhysicalOffsetOf(topic, queueID, off); !errors.Is(err, ErrArchived) {
+		return s.Store.StoreTimeAt(topic, queueID, off)
+	}
+	if q := s.queueOf(topic, queueID); q != nil {
+		if ms := q.storeTime(off); ms > 0 {
+			return ms, nil
+		}
+	}
+	return 0, ErrArchived
+}
+
+// maxTimes bounds the store times that a queue remembers. They are asked for at the groups' offsets.
+const maxTimes = 64
+
+func (q *queue) storeTime(off message.QueueOffset) int64 {
+	if v := q.view.Load(); v != nil && v.own.Seal.Time > 0 && v.own.Seal.Offset == off {
+		return v.own.Seal.Time
+	}
+	q.mu.Lock()
+	ms, asked := q.times[off]
+	if !asked {
+		if q.times == nil || len(q.times) >= maxTimes {
+			q.times = make(map[message.QueueOffset]int64)
+		}
+		q.times[off] = 0
+	}
+	q.mu.Unlock()
+	if asked {
+		return ms
+	}
+	note := func() int64 {
+		got, _ := q.s.Get(q.name, q.id, off, store.GetOptions{Max: 1}) // an error is reported to the log
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		if len(got.Records) == 0 {
+			return 0
+		}
+		h, _ := message.ParseHeader(got.Records[0].Bytes)
+		q.times[off] = h.StoreTimestamp
+		return h.StoreTimestamp
+	}
+	if ms = note(); ms == 0 {
+		q.s.start(func(ctx context.Context) {
+			if q.s.Await(ctx, q.name, q.id, off) != nil || note() == 0 {
+				q.mu.Lock()
+				defer q.mu.Unlock()
+				delete(q.times, off)
+			}
+		})
+	}
+	return ms
+}

@@ -1,0 +1,264 @@
+package archived
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/archive"
+	"github.com/gantrymq/gantry/message"
+)
+
+const (
+	passInterval = 2 * time.Second
+	// retryInterval is the pause of a queue after an error.
+	retryInterval = 5 * time.Second
+	// requestTimeout bounds a few small requests.
+	requestTimeout = time.Minute
+	// A slave reads a view this often while it keeps log files for the queue, and otherwise every viewInterval.
+	heldViewInterval = 30 * time.Second
+	viewInterval     = time.Hour
+
+	viewsAtOnce = 8
+	// memoryOfWriter is what a copy or a compaction needs for a segment.
+	memoryOfWriter = 48 << 20
+	maxWriters     = 4
+)
+
+// progress is what the background work remembers about a queue, until its view is read again.
+type progress struct {
+	checked bool // the archive continues this log, and has begun
+	swept   bool
+	oldest  int64 // the store time of the first message, or 0
+	// compactAt is when compaction looks at the queue next, in ms; 0 is at once.
+	compactAt int64
+}
+
+// Run keeps the archive up to date until ctx ends. After that it cannot be read.
+func (s *Store) Run(ctx context.Context) {
+	var compacting sync.WaitGroup
+	// A compaction may take long, and must not hold up the copies that retention waits for.
+	compacting.Go(func() { base.Every(ctx.Done(), passInterval, func() { s.compactTopics(ctx) }) })
+	p := pass{Store: s, writers: make(base.Semaphore, min(max(s.env.Memory/memoryOfWriter, 1), maxWriters))}
+	timer := time.NewTimer(0)
+	for ctx.Err() == nil {
+		select {
+		case <-ctx.Done():
+		case <-timer.C:
+		case <-s.wake:
+		}
+		for ctx.Err() == nil && p.run(ctx) {
+		}
+		timer.Reset(passInterval)
+	}
+	compacting.Wait()
+	s.startMu.Lock()
+	s.stop()
+	s.startMu.Unlock()
+	s.cache.Close()
+	s.started.Wait()
+}
+
+// A pass looks at every queue once.
+type pass struct {
+	*Store
+	writers base.Semaphore
+	pauses  sync.Map // the time.Time until which a *topic or *queue is left alone
+}
+
+// run reports whether work is left.
+func (p *pass) run(ctx context.Context) bool {
+	p.cache.ForgetIdle()
+	topics := p.archivedTopics()
+	p.topics.Range(func(name, t any) bool {
+		if !t.(*topic).isCurrent() {
+			p.topics.CompareAndDelete(name, t)
+		}
+		return true
+	})
+	p.pauses.Range(func(key, until any) bool {
+		if time.Now().After(until.(time.Time)) {
+			p.pauses.Delete(key)
+		}
+		return true
+	})
+	var more atomic.Bool
+	var queues []*queue
+	for _, t := range topics {
+		if p.env.MayWrite() && !p.try(ctx, t, t.name, func() error { return t.prepare(ctx) }) {
+			continue
+		}
+		for _, info := range p.Store.TopicQueues(t.name) {
+			queues = append(queues, t.queue(info.QueueID))
+		}
+	}
+	_ = base.Parallel(ctx, viewsAtOnce, len(queues), func(_, i int) error { // the tasks report their own errors
+		q := queues[i]
+		p.try(ctx, q, q.name, func() error {
+			return q.step(ctx, func(ctx context.Context) error {
+				left, err := q.advance(ctx, p.writers)
+				more.CompareAndSwap(false, left)
+				return err
+			})
+		})
+		return nil
+	})
+	p.try(ctx, &p.deleted, "", func() error { return p.deleteGenerations(ctx) })
+	return more.Load()
+}
+
+// errReplaced ends the work on a topic that has got another generation.
+var errReplaced = errors.New("the topic's archive has changed")
+
+// try calls f unless the work on key has just failed, and reports whether it has succeeded.
+func (p *pass) try(ctx context.Context, key any, topic string, f func() error) bool {
+	if _, paused := p.pauses.Load(key); paused {
+		return false
+	}
+	err := f()
+	switch {
+	case errors.Is(err, errReplaced):
+		p.TopicsChanged()
+	case err != nil && ctx.Err() == nil:
+		p.fail(topic, err)
+		p.pauses.Store(key, time.Now().Add(retryInterval))
+	}
+	return err == nil
+}
+
+// step calls f with q.work, unless that is held. A purge interrupts it.
+func (q *queue) step(ctx context.Context, f func(context.Context) error) error {
+	if !q.work.TryAcquire() {
+		return nil
+	}
+	defer q.work.Release()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	q.mu.Lock()
+	q.interrupt = cancel
+	q.mu.Unlock()
+	err := f(ctx)
+	if err != nil {
+		q.checked = false // the archive may have changed all the same
+	}
+	if ctx.Err() != nil {
+		return nil
+	}
+	return err
+}
+
+// prepare makes sure that the topic has a generation which this broker may write. If it begins one,
+// it returns errReplaced.
+func (t *topic) prepare(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	if t.own.ID != "" {
+		if err := t.findGeneration(ctx); err != nil {
+			return err
+		}
+		if restoredAt, err := t.s.restoredAt(); err != nil || t.created.Load() >= restoredAt {
+			return err
+		}
+	}
+	if err := t.beginGeneration(ctx); err != nil {
+		return err
+	}
+	return errReplaced
+}
+
+// advance does what is due for a queue, and reports whether more is. The caller holds q.work.
+func (q *queue) advance(ctx context.Context, writers base.Semaphore) (more bool, err error) {
+	if !q.isCurrent() {
+		return false, nil
+	}
+	if !q.s.env.MayWrite() || q.created.Load() == 0 {
+		if v := q.view.Load(); v == nil || time.Since(v.readAt) > q.viewInterval(v) {
+			_, err = q.readView(ctx)
+		}
+		return false, err
+	}
+	if err := q.check(ctx); err != nil {
+		return false, err
+	}
+	if err := q.expire(ctx); err != nil {
+		return false, err
+	}
+	if !q.swept {
+		if err := q.archive.Sweep(ctx, q.view.Load().own.First); err != nil {
+			return false, err
+		}
+		q.swept = true
+	}
+	if !q.copies {
+		return false, nil
+	}
+	return q.copy(ctx, writers)
+}
+
+func (q *queue) viewInterval(v *view) time.Duration {
+	if q.copies && q.keepFrom(v) < q.s.lastFileStart() {
+		return heldViewInterval
+	}
+	return viewInterval
+}
+
+// check makes sure that the view is that of the archive, that the archive continues this broker's
+// log, and that the queue has begun. The caller holds q.work, and has prepared the topic.
+func (q *queue) check(ctx context.Context) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	v := q.currentView()
+	if v == nil || !q.checked {
+		if v, err = q.readView(ctx); err != nil {
+			return err
+		}
+	}
+	inLog, end, err := q.s.Store.QueueRange(q.name, q.id)
+	if err != nil {
+		return err
+	}
+	if v.own.End > end || !q.checked && !q.logHas(v.own.Seal) {
+		q.s.env.Log.Warn("the archive has other messages than this log: another broker writes there, or this one has lost its last messages; it begins a new generation",
+			"topic", q.name, "queueID", q.id, "archiveEnd", v.own.End, "queueEnd", end)
+		if err := q.beginGeneration(ctx); err != nil {
+			return err
+		}
+		return errReplaced
+	}
+	if !v.own.Begun {
+		mark := archive.Mark{First: inLog, Began: inLog}
+		if first, _ := v.inherited.Range(); len(v.inherited) > 0 {
+			mark.First = min(first, inLog)
+		} else if v.hasJava && !q.s.HasPurged(q.name) {
+			mark = archive.Mark{}
+		}
+		if err := q.archive.SetMark(ctx, mark); err != nil {
+			return fmt.Errorf("begin the archive of %s: %w", q, err)
+		}
+		q.setOwn(archive.State{Begun: true, Mark: mark, End: mark.Began})
+		q.swept = true
+	}
+	q.checked = true
+	return nil
+}
+
+// logHas is false if the log has another record at the seal's offset.
+func (q *queue) logHas(seal archive.Seal) bool {
+	st := q.s.Store
+	at, err := st.PhysicalOffsetOf(q.name, q.id, seal.Offset)
+	if start, _ := st.Range(); seal.Time == 0 || seal.Position < 0 || err != nil || at < start {
+		return true
+	}
+	stored, err := st.StoreTimeAt(q.name, q.id, seal.Offset)
+	return at == seal.Position && (err != nil || stored == seal.Time)
+}
+
+// lastFileStart returns the position of the log file that is being written.
+func (s *Store) lastFileStart() message.PhysicalOffset {
+	_, end := s.Store.Range()
+	return end - end%message.PhysicalOffset(s.Replication().FileSize())
+}

@@ -1,0 +1,234 @@
+package archived
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/archive"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
+)
+
+// queuesAtOnce is how many queues a search reads at the same time.
+const queuesAtOnce = 4
+
+// search calls f within the limits of searches, and reports its error.
+func (s *Store) search(ctx context.Context, topic string, f func(ctx context.Context) error) error {
+	limited, cancel := context.WithTimeout(ctx, Patience)
+	defer cancel()
+	defer context.AfterFunc(s.ctx, cancel)()
+	err := context.DeadlineExceeded
+	if s.searches.Acquire(limited.Done()) {
+		err = f(limited)
+		s.searches.Release()
+	}
+	if err == nil {
+		return nil
+	}
+	if ctx.Err() == nil {
+		s.fail(topic, err)
+	}
+	// The cause is not wrapped: a missing segment must not pass for a missing message.
+	return fmt.Errorf("the archive %s cannot be searched: %v", s.env.Objects, err)
+}
+
+// before returns the history of the messages that have left the log.
+func (q *queue) before(ctx context.Context) (archive.History, error) {
+	inLog, _, err := q.s.Store.QueueRange(q.name, q.id)
+	if err != nil || inLog == 0 {
+		return nil, err
+	}
+	v, err := q.awaitView(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return v.history.Within(0, inLog), nil
+}
+
+// queuesOf returns the queues of a topic that may have messages which have left the log.
+func (s *Store) queuesOf(topic string) (queues []*queue) {
+	if t := s.topicOf(topic); t != nil && t.ids != "" {
+		for _, info := range s.Store.TopicQueues(topic) {
+			if info.MinOffset > 0 {
+				queues = append(queues, t.queue(info.QueueID))
+			}
+		}
+	}
+	return queues
+}
+
+// OffsetByTime is that of store.Store. It waits for the archive unless the log has an earlier message.
+func (s *Store) OffsetByTime(ctx context.Context, topic string, queueID int32, ms int64, bound store.Bound) (off message.QueueOffset, err error) {
+	off, found, err := s.Store.OffsetByTime(topic, queueID, ms, bound)
+	q := s.queueOf(topic, queueID)
+	if err != nil || q == nil {
+		return off, err
+	}
+	inLog, _, _ := s.Store.QueueRange(topic, queueID)
+	if first, _, _ := s.QueueRange(topic, queueID); first >= inLog || off > inLog || bound == store.Upper && found {
+		return max(off, first), nil
+	}
+	err = s.search(ctx, topic, func(ctx context.Context) error {
+		h, err := q.before(ctx)
+		if err != nil {
+			return err
+		}
+		first, end := h.Range()
+		if bound == store.Upper {
+			ms = min(ms, math.MaxInt64-1) + 1
+		}
+		r, found, err := h.Search(ctx, archive.ByTime, ms)
+		if err == nil && bound == store.Upper && len(h) > 0 {
+			if off = first; found {
+				end = r.Offset
+			}
+			r, found, err = h.Within(first, end).Last(ctx)
+		}
+		if found {
+			off = r.Offset
+		}
+		return err
+	})
+	return off, err
+}
+
+// A Hit is a record that a query has found.
+type Hit struct {
+	Time     int64
+	Position message.PhysicalOffset
+	Record   []byte
+}
+
+// QueryArchive returns the newest records with a key that have left the log, newest first: at
+// most opts.Max, and beyond the first one at most maxBytes.
+func (s *Store) QueryArchive(ctx context.Context, topic, key string, opts store.QueryOptions, maxBytes int) (hits []Hit, err error) {
+	queues := s.queuesOf(topic)
+	if len(queues) == 0 || key == "" {
+		return nil, nil
+	}
+	query := archive.KeyQuery{Hash: opts.IndexHash(topic, key), From: opts.From, To: math.MaxInt64}
+	if opts.To > 0 {
+		query.To = opts.To
+	}
+	var mu sync.Mutex
+	// add reports whether the result has room for the hit, and so maybe for older ones.
+	add := func(hit Hit) bool {
+		mu.Lock()
+		defer mu.Unlock()
+		i, _ := slices.BinarySearchFunc(hits, hit, func(a, b Hit) int { return cmp.Or(cmp.Compare(b.Position, a.Position), cmp.Compare(b.Time, a.Time)) })
+		hits = slices.Insert(hits, i, hit)
+		size := 0
+		for n, h := range hits {
+			if size += len(h.Record); n > 0 && (size > maxBytes || n == opts.Max) {
+				hits = slices.Delete(hits, n, len(hits))
+				break
+			}
+		}
+		return i < len(hits)
+	}
+	err = s.search(ctx, topic, func(ctx context.Context) error {
+		return base.Parallel(ctx, queuesAtOnce, len(queues), func(_, i int) error {
+			h, err := queues[i].before(ctx)
+			if err != nil {
+				return err
+			}
+			found := 0
+			for r, err := range h.Candidates(ctx, query) {
+				var v message.View
+				if err == nil {
+					v, err = r.View()
+				}
+				if err != nil {
+					return err
+				}
+				if !opts.Matches(&v, topic, key) || s.isPurged(topic, v.PhysicalOffset) {
+					continue
+				}
+				if found++; !add(Hit{v.StoreTimestamp, v.PhysicalOffset, bytes.Clone(r.Bytes)}) || found == opts.Max {
+					break
+				}
+			}
+			return nil
+		})
+	})
+	return hits, err
+}
+
+// positionPatience is how long the search for a position may take. A consumer gives up on its send-back soon.
+const positionPatience = 5 * time.Second
+
+// ArchivedRecord returns the record that had a position which the log no longer has, or
+// store.ErrNotFound. The topic named hint is searched first.
+func (s *Store) ArchivedRecord(at message.PhysicalOffset, hint string) ([]byte, error) {
+	var queues []*queue
+	if start, _ := s.Store.Range(); at >= 0 && at < start {
+		queues = s.queuesOf(hint)
+		for _, t := range s.archivedTopics() {
+			if t.name != hint {
+				queues = append(queues, s.queuesOf(t.name)...)
+			}
+		}
+	}
+	if len(queues) == 0 {
+		return nil, store.ErrNotFound
+	}
+	var record []byte
+	var topic string
+	for _, q := range queues { // as a rule, a consumer has just read it
+		if v := q.currentView(); v != nil && record == nil {
+			if r, ok := s.cache.Cached(v.history, at); ok {
+				record, topic = r.Bytes, q.name
+			}
+		}
+	}
+	if record == nil {
+		ctx, cancel := context.WithTimeout(context.Background(), positionPatience)
+		defer cancel()
+		var found sync.Once
+		errFound := errors.New("the record is found")
+		if err := s.search(ctx, hint, func(ctx context.Context) error {
+			err := base.Parallel(ctx, 2*queuesAtOnce, len(queues), func(_, i int) error {
+				r, err := queues[i].recordAt(ctx, at)
+				if r != nil {
+					found.Do(func() { record, topic = r, queues[i].name })
+					return errFound
+				}
+				return err
+			})
+			if record != nil {
+				return nil
+			}
+			return err
+		}); err != nil {
+			return nil, err
+		}
+	}
+	switch {
+	case record == nil:
+		return nil, store.ErrNotFound
+	case s.isPurged(topic, at):
+		return nil, store.ErrPurged
+	}
+	return bytes.Clone(record), nil
+}
+
+// recordAt returns nil if the queue's history has no record with this position.
+func (q *queue) recordAt(ctx context.Context, at message.PhysicalOffset) ([]byte, error) {
+	h, err := q.before(ctx)
+	if err != nil {
+		return nil, err
+	}
+	r, found, err := h.Search(ctx, archive.ByPosition, int64(at))
+	if header, _ := message.ParseHeader(r.Bytes); !found || header.PhysicalOffset != at {
+		return nil, err
+	}
+	return r.Bytes, nil
+}

@@ -1,0 +1,244 @@
+package archived
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/internal/storage/archive"
+	"github.com/gantrymq/gantry/message"
+)
+
+// A topic is what the broker knows of the archive of a topic. Another policy makes another one.
+type topic struct {
+	policy
+	s    *Store
+	name string
+	// own is the generation that the master writes; its ID is "" before there is one.
+	own       archive.Generation
+	inherited []archive.Generation // the oldest first
+
+	queues  sync.Map     // *queue by id
+	created atomic.Int64 // the time of own, once that was found
+}
+
+// topicOf returns nil for a topic that has nothing to do with the archive.
+func (s *Store) topicOf(name string) *topic {
+	config, ok := s.env.Topics.Get(name)
+	if !ok || len(config.Attributes) == 0 {
+		return nil
+	}
+	p, ok := s.policyOf(config)
+	if !ok {
+		return nil
+	}
+	known, _ := s.topics.Load(name)
+	if known != nil && known.(*topic).policy == p {
+		return known.(*topic)
+	}
+	t := &topic{policy: p, s: s, name: config.TopicName}
+	own, inherited := metadata.SplitArchiveID(p.ids)
+	t.own = s.generation(t.name, own)
+	for _, id := range slices.Backward(inherited) {
+		t.inherited = append(t.inherited, s.generation(t.name, id))
+	}
+	if known == nil {
+		known, _ = s.topics.LoadOrStore(t.name, t)
+	} else if s.topics.CompareAndSwap(name, known, t) {
+		return t
+	}
+	if known == any(t) {
+		return t
+	}
+	return s.topicOf(name)
+}
+
+func (s *Store) generation(topic, id string) archive.Generation {
+	return archive.Generation{Objects: s.env.Objects, Broker: settings.BrokerName.Of(s.env.Settings()), Topic: topic, ID: id}
+}
+
+// isCurrent reports whether the topic still has this policy.
+func (t *topic) isCurrent() bool { return t.s.topicOf(t.name) == t }
+
+// A topicList has the names of the topics with attributes that may concern the archive.
+type topicList struct {
+	mu      sync.Mutex
+	changes uint64 // Topics.Changes plus 1
+	names   []string
+}
+
+// archivedTopics returns the topics that have an archive or need one.
+func (s *Store) archivedTopics() (topics []*topic) {
+	l := &s.listed
+	l.mu.Lock()
+	if changes := s.env.Topics.Changes() + 1; changes != l.changes {
+		l.changes, l.names = changes, s.env.Topics.WithRetention()
+	}
+	names := l.names
+	l.mu.Unlock()
+	for _, name := range names {
+		if t := s.topicOf(name); t != nil {
+			topics = append(topics, t)
+		}
+	}
+	return topics
+}
+
+// A queue is one queue of a topic.
+type queue struct {
+	*topic
+	id      int32
+	archive archive.Queue // of the topic's own generation
+
+	// work is held while the view is read from the archive, and while the archive is changed.
+	work base.Semaphore
+	view atomic.Pointer[view] // nil: not known yet
+	// preferLogUntil is set when the archive of a compaction topic has failed, in ns since 1970.
+	preferLogUntil atomic.Int64
+	progress       // guarded by work
+
+	mu        sync.Mutex
+	interrupt context.CancelFunc // of the background step that holds work, or nil
+	reading   *viewRead
+	awaited   map[Wait]bool
+	times     map[message.QueueOffset]int64 // see storeTime
+}
+
+func (t *topic) queue(id int32) *queue {
+	q, ok := t.queues.Load(id)
+	if !ok {
+		q, _ = t.queues.LoadOrStore(id, &queue{topic: t, id: id, archive: t.own.Queue(id), work: make(base.Semaphore, 1)})
+	}
+	return q.(*queue)
+}
+
+func (q *queue) String() string { return fmt.Sprintf("%s/%d", q.name, q.id) }
+
+// A view is the extent of a queue's archive at some time. It is not changed.
+type view struct {
+	own       archive.State
+	inherited archive.History
+	history   archive.History // of all generations
+	// firstKept is the offset of the first record of a compaction topic, and otherwise 0.
+	firstKept message.QueueOffset
+	hasJava   bool // a Java broker has left a compaction log
+	term      uint64
+	readAt    time.Time
+}
+
+// setOwn publishes a change of the own generation. The caller holds q.work.
+func (q *queue) setOwn(own archive.State) *view {
+	v := *q.view.Load()
+	v.own, v.history = own, v.inherited.Extend(q.archive, own)
+	q.view.Store(&v)
+	return &v
+}
+
+// slaveViewAge is how long a slave serves readers from a view. Its master may have purged since.
+const slaveViewAge = 10 * time.Second
+
+// currentView returns nil if readers have to wait for a new view.
+func (q *queue) currentView() *view {
+	v := q.view.Load()
+	if v == nil || v.term != q.s.term.Load() || !q.s.env.IsMaster() && time.Since(v.readAt) > slaveViewAge {
+		return nil
+	}
+	return v
+}
+
+// readView reads the view from the archive. The caller holds q.work.
+func (q *queue) readView(ctx context.Context) (_ *view, err error) {
+	v := &view{term: q.s.term.Load()}
+	if q.own.ID != "" {
+		if err := q.findGeneration(ctx); err != nil {
+			return nil, err
+		}
+		if v.own, err = q.archive.State(ctx); err != nil {
+			return nil, err
+		}
+	}
+	for _, g := range q.inherited {
+		if v.own.Begun && v.own.First >= v.own.Began {
+			break
+		}
+		state, err := g.Queue(q.id).State(ctx)
+		if err != nil {
+			return nil, err
+		}
+		v.inherited = v.inherited.Extend(g.Queue(q.id), state)
+	}
+	v.history = v.inherited.Extend(q.archive, v.own)
+	if q.compacts {
+		files, err := q.javaFiles()
+		v.hasJava = len(files) > 0
+		if err := errors.Join(err, v.findFirstKept(ctx)); err != nil {
+			return nil, err
+		}
+	}
+	v.readAt = time.Now()
+	q.view.Store(v)
+	q.progress = progress{}
+	return v, nil
+}
+
+func (v *view) findFirstKept(ctx context.Context) error {
+	r, found, err := v.history.Search(ctx, archive.ByTime, math.MinInt64)
+	if _, v.firstKept = v.history.Range(); found {
+		v.firstKept = r.Offset
+	}
+	return err
+}
+
+// findGeneration keeps an archive that is not there from being taken for an empty one.
+func (t *topic) findGeneration(ctx context.Context) error {
+	if t.created.Load() > 0 {
+		return nil
+	}
+	if !archive.IsID(t.own.ID) {
+		return fmt.Errorf("%s=%s is no id of an archive; remove the attribute to begin a new archive", metadata.AttrArchiveID, t.ids)
+	}
+	d, err := t.own.Describe(ctx)
+	if errors.Is(err, archive.ErrMissing) {
+		return fmt.Errorf("%w; set archiveLocation to the place that has it, on all replicas, or give it up with updateTopic -a -%s", err, metadata.AttrArchiveID)
+	}
+	if err == nil {
+		t.created.Store(max(d.Created, 1))
+	}
+	return err
+}
+
+// beginGeneration gives the topic a new generation to write to. It keeps the earlier ones for reading.
+func (t *topic) beginGeneration(ctx context.Context) error {
+	s := t.s
+	if !s.naming.Acquire(ctx.Done()) {
+		return ctx.Err()
+	}
+	defer s.naming.Release()
+	if !t.isCurrent() {
+		return nil
+	}
+	restoredAt, err := s.restoredAt()
+	if err != nil {
+		return err
+	}
+	g := s.generation(t.name, archive.NewID())
+	if err := g.Create(ctx, max(s.env.Now(), restoredAt)); err != nil {
+		return err
+	}
+	ids := strings.TrimSuffix(g.ID+metadata.ArchiveIDSeparator+strings.TrimPrefix(t.ids, metadata.ArchiveIDSeparator), metadata.ArchiveIDSeparator)
+	return s.env.Administer(ctx, func() error {
+		if s.env.Topics.ReplaceArchiveID(t.name, t.ids, ids) {
+			s.env.Log.Info("archive begun", "topic", t.name, "location", g.Objects.String()+"/"+g.Folder())
+		}
+		return s.env.Topics.Commit()
+	})
+}

@@ -1,0 +1,96 @@
+package metadata
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// AttrArchiveID is the attribute in which the broker names the generations of a topic's archive:
+// the one that it writes, and then those that it only reads, the newest first.
+const (
+	AttrArchiveID      = "archive.id"
+	ArchiveIDSeparator = ":"
+)
+
+const (
+	attrCleanupPolicy = "cleanup.policy"
+	policyCompaction  = "COMPACTION"
+)
+
+// IsCompacted reports whether a topic keeps the newest message of each key.
+func IsCompacted(c *remoting.TopicConfig) bool {
+	return len(c.Attributes) > 0 && c.Attributes[attrCleanupPolicy] == policyCompaction
+}
+
+// SplitArchiveID returns the parts of a value of AttrArchiveID. own may be "".
+func SplitArchiveID(value string) (own string, inherited []string) {
+	ids := strings.Split(value, ArchiveIDSeparator)
+	return ids[0], slices.DeleteFunc(ids[1:], func(id string) bool { return checkArchiveID(id) != nil })
+}
+
+// NamesArchive reports whether a topic reads the generation with this id.
+func NamesArchive(c *remoting.TopicConfig, id string) bool {
+	return slices.Contains(strings.Split(c.Attributes[AttrArchiveID], ArchiveIDSeparator), id)
+}
+
+func checkArchiveID(value string) error {
+	for id := range strings.SplitSeq(strings.TrimPrefix(value, ArchiveIDSeparator), ArchiveIDSeparator) {
+		if _, err := strconv.ParseUint(id, 16, 64); err != nil || len(id) != 16 || id != strings.ToLower(id) {
+			return invalid(strconv.Quote(id), " is no id that gantry archive ls shows")
+		}
+	}
+	return nil
+}
+
+// keepArchiveID limits what an update does to AttrArchiveID. Tools copy attributes between brokers
+// and clusters. So an update never replaces the broker's value, and where there is none, the
+// generations that it names are only read.
+func keepArchiveID(updated, current map[string]string) {
+	switch value, ok := updated[AttrArchiveID]; {
+	case !ok:
+	case current[AttrArchiveID] != "":
+		updated[AttrArchiveID] = current[AttrArchiveID]
+	default:
+		updated[AttrArchiveID] = ArchiveIDSeparator + strings.TrimPrefix(value, ArchiveIDSeparator)
+	}
+}
+
+// ReplaceArchiveID sets a topic's AttrArchiveID if it still is old, and reports whether it was.
+func (t *Topics) ReplaceArchiveID(name, old, value string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	e, ok := t.table.get(name)
+	if ok = ok && len(e.config.Attributes) > 0 && e.config.Attributes[AttrArchiveID] == old; ok {
+		t.putLocked(e.with(func(c *remoting.TopicConfig) {
+			c.Attributes = maps.Clone(c.Attributes)
+			c.Attributes[AttrArchiveID] = value
+		}))
+	}
+	return ok
+}
+
+// WithRetention returns the topics that have an attribute about how long their messages are kept.
+func (t *Topics) WithRetention() (names []string) {
+	for name, e := range t.table.all() {
+		if a := e.config.Attributes; IsCompacted(&e.config) || a[AttrReserveTime] != "" || a[AttrArchiveID] != "" {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// Updated returns a topic with the attributes that Update would give it. old is nil for a new topic.
+// If Update would refuse the attributes, the result has none.
+func Updated(old, update *remoting.TopicConfig) *remoting.TopicConfig {
+	var current map[string]string
+	if old != nil {
+		current = old.Attributes
+	}
+	next := *update
+	next.Attributes, _ = alter(topicAttributes, current, update.Attributes, old == nil)
+	return &next
+}

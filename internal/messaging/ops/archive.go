@@ -1,0 +1,130 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/messaging/archived"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/storage/archive"
+	"github.com/gantrymq/gantry/internal/storage/objects"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
+)
+
+// The bounds of the archive's cache, which gets half of the budget's size.
+const (
+	minArchiveCache = 16 << 20
+	maxArchiveCache = 256 << 20
+)
+
+// newArchive returns the store as consumers read it.
+func newArchive(b *Broker) *archived.Store {
+	env := &b.env
+	place := env.Archive
+	if place == nil {
+		place = objects.Dir(env.Store.Options().FS, filepath.Join(env.Store.Dir(), archive.DefaultDir))
+	}
+	return archived.New(archived.Env{
+		Store: env.Store, Topics: env.Topics, Objects: place, Limits: archive.DefaultLimits, Settings: env.Settings, Now: env.Now, Log: env.Log,
+		Memory:   min(max(cmp.Or(env.Memory.Size(), math.MaxInt64)/2, minArchiveCache), maxArchiveCache),
+		IsMaster: b.IsMaster, Administer: b.Administer, KeptFrom: b.keptOffset, Expired: b.reportUnread,
+		// Until the tracker has started, the messages in flight that a group may keep are not known.
+		MayWrite: func() bool { return b.IsMaster() && b.checkCaughtUp() == nil && b.pops.CheckStarted() == nil },
+		Readable: func(topic string, queueID int32) {
+			b.pops.Arrived(store.Arrival{Topic: topic, QueueID: queueID, TagsCode: store.AnyTags})
+		},
+	})
+}
+
+// RunArchive copies, expires and compacts the archived topics until ctx ends.
+func (b *Broker) RunArchive(ctx context.Context) { b.queues.Run(ctx) }
+
+// ArchiveStatus describes the archive for the metrics.
+func (b *Broker) ArchiveStatus() archived.Status { return b.queues.Status() }
+
+// checkArchivable refuses an update that asks for an archive which would not keep its promise. A
+// tool may repeat what a topic already has.
+func (b *Broker) checkArchivable(update *remoting.TopicConfig) error {
+	old, exists := b.env.Topics.Get(update.TopicName)
+	next := metadata.Updated(old, update)
+	if !b.queues.Copies(next) || exists && b.queues.Copies(old) && metadata.MessageType(old) == metadata.MessageType(next) {
+		return nil
+	}
+	switch {
+	case metadata.MessageType(next) == metadata.TypeLite:
+		return errorf(ErrInvalid, "lite topics are not archived, so topic %s can be neither compacted nor kept for longer than fileReservedTime", update.TopicName)
+	case metadata.IsCompacted(next) && next.Attributes[metadata.AttrQueueType] == metadata.QueueTypeBatch:
+		return errorf(ErrInvalid, "a topic with batch queues cannot be compacted: a batch has one record for many keys")
+	case b.env.Archive == nil && b.env.HasReplicas != nil && b.env.HasReplicas():
+		return errorf(ErrInvalid, "topic %s needs an archive, which replicas share: set archiveLocation to a bucket or a shared directory on all of them", update.TopicName)
+	}
+	return nil
+}
+
+// errNoKey is RocketMQ's response to a message without a key for a compaction topic.
+var errNoKey = errorf(ErrIllegalMessage, "Required message key is missing")
+
+// checkKeyed checks a message for a compaction topic.
+func checkKeyed(m *message.Message) error {
+	if key, _ := m.Properties.Get(message.PropKeys); strings.TrimSpace(key) == "" {
+		return errNoKey
+	}
+	if m.Body == nil { // it deletes its key
+		m.Body = []byte{}
+	}
+	return nil
+}
+
+// keptOffset returns the first message of a queue that a group with keep.unread has not consumed.
+func (b *Broker) keptOffset(topic string, queueID int32) message.QueueOffset {
+	from := message.QueueOffset(math.MaxInt64)
+	for _, group := range b.keepers(func(name string) bool { return name == topic })[topic] {
+		from = min(from, b.unconsumed(group, topic, queueID))
+	}
+	return from
+}
+
+// awaitArchive continues a pull whose messages are being fetched. Like awaitMemory, it holds up no other pull.
+func (p *pull) awaitArchive() (PullResult, error) {
+	h := p.b.holds
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.closed {
+		return PullResult{}, store.ErrClosed
+	}
+	h.wg.Go(func() {
+		switch err := p.b.queues.Await(p.ctx, p.req.Topic, p.req.QueueID, p.next); {
+		case err == nil:
+			p.resume()
+		case !p.cancelled():
+			p.later(PullResult{}, err)
+		}
+	})
+	return PullResult{Status: PullHeld}, nil
+}
+
+// addArchived adds the archive's records with a key to those that the log has given, newest first.
+func (b *Broker) addArchived(ctx context.Context, found [][]byte, topic, key string, opts store.QueryOptions) ([][]byte, error) {
+	size := 0
+	for _, rec := range found {
+		size += len(rec)
+	}
+	if len(found) > 0 { // a slow archive must not withhold them until the client gives up
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, archiveQueryWait)
+		defer cancel()
+	}
+	hits, err := b.queues.QueryArchive(ctx, topic, key, opts, MaxQueryBytes-size)
+	for _, hit := range hits { // a record may have left the log between the two queries
+		if len(found) < opts.Max && !slices.ContainsFunc(found, func(rec []byte) bool { return slices.Equal(rec, hit.Record) }) {
+			found = append(found, hit.Record)
+		}
+	}
+	return found, err
+}

@@ -1,0 +1,120 @@
+package ops
+
+import (
+	"crypto/sha256"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
+	"github.com/gantrymq/gantry/internal/testkit/golden"
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
+)
+
+const compaction = "+cleanup.policy=COMPACTION"
+
+var compactsSoon = with("compactionScheduleInternal", "5000")
+
+// setKeys sends messages given as key=body, and waits for their compaction.
+func (r *archiveRig) setKeys(pairs ...string) {
+	for _, pair := range pairs {
+		key, body, _ := strings.Cut(pair, "=")
+		r.send(body, message.PropKeys, key, message.PropTags, "tag"+body)
+	}
+	r.want(r.env.Store.Sync(r.t.Context()), nil)
+	r.pass(12 * time.Second)
+}
+
+func TestCompactionTopicKeepsTheNewestMessageOfEachKey(t *testing.T) {
+	withArchive(t, compaction, func(r *archiveRig) {
+		start := r.env.Now()
+		r.setKeys("a=1", "b=2", "a b=3", "a=4", "c=5")
+		r.wantDrained(0, []string{"2", "3", "4", "5"})
+		r.wantFirst("T", 1)
+		r.setKeys("b=6", "c=")
+		r.wantDrained(0, []string{"3", "4", "6", ""})
+
+		away := r.bucket.Inject(objectstest.Rule{})
+		r.restart()
+		r.wantDrained(0, []string{"1", "2", "3", "4", "5", "6", ""}) // the log stands in
+		away.Remove()
+
+		r.expireLog()
+		r.pass(logTime)
+		r.crash(memfs.LoseUnsynced)
+		r.wantLogFrom("T", 7)
+		r.wantDrained(0, []string{"3", "4", "6"})
+		r.wantDrained(4, []string{"6"})
+		if first := must(r.OffsetByTime("T", 0, start, store.Lower)); first != 2 || r.found("a", store.QueryOptions{Max: 9}) != "3 4" {
+			t.Errorf("by its time the first message is %d, and the key a has %q", first, r.found("a", store.QueryOptions{Max: 9}))
+		}
+		if got := r.drain(0, func(req *PullRequest) { req.ExpressionType, req.Expression = "TAG", "tag4" }); len(got) != 1 {
+			t.Errorf("the filter has passed %v", got)
+		}
+		for _, body := range []string{"3", "4", "6"} {
+			r.popOne("P", body)
+		}
+		if res := r.pull(pullAt("T", 0, 8)); res.Status != PullOffsetMoved {
+			t.Errorf("beyond the end, a pull gets %+v", res)
+		}
+	}, compactsSoon)
+}
+
+func TestCompactionTopicRefusesMessagesWithoutAKey(t *testing.T) {
+	r := newRig(t)
+	r.createTopic("Kv", 1, changing(compaction))
+	batch := batchRequest(must(message.AppendBatchItem(batchOf(t, "keyed"), message.BatchItem{Body: []byte("keyless")})))
+	batch.Message.Topic = "Kv"
+	for _, req := range []*SendRequest{request("Kv", "m"), request("Kv", "m", message.PropKeys, " "), request("Kv", ""), batch} {
+		refused(t, errOf(r.Send(r.t.Context(), req)), ErrIllegalMessage, "Required message key is missing")
+	}
+	r.want(errOf(r.Send(r.t.Context(), request("T", "", message.PropKeys, "k"))), ErrEmptyBody)
+	r.wantBodies("Kv")
+}
+
+func TestCompactionLogOfJavaIsTakenOver(t *testing.T) {
+	const name, logs = "5.4.0-compaction", "/store/compaction/compactionLog/CompactTopic/0/"
+	manifest := golden.MustLoad(t, name)
+	for _, cutShort := range []bool{false, true} {
+		withArchive(t, "", func(r *archiveRig) {
+			r.ahead.Store(int64(40 * 365 * 24 * time.Hour)) // virtual time begins long before Java wrote this
+			r.restart(func(o *options) {
+				o.FS, o.CommitLogFileSize, o.ConsumeQueueFileSize, o.IndexSlots, o.IndexEntries = memfs.New(), 1<<20, 20000, 500, 2000
+				r.want(golden.UnpackTo(o.FS, "/store", name), nil)
+			})
+			r.expireLog()
+			fs := r.opts.FS
+			if first := "00000000000000000000"; cutShort {
+				r.want(fs.MkdirAll(logs+"compacting"), nil)
+				r.want(vfs.WriteFileAtomic(fs, logs+"compacting/"+first, must(vfs.ReadFile(fs, logs+first, 1<<20))), nil)
+				r.want(fs.Rename(logs+first, logs+first+".delete"), nil)
+			}
+			r.set("compactionScheduleInternal", "5000")
+			slow := r.bucket.Inject(objectstest.Rule{Ops: objectstest.Create, Name: "-9999", Fault: objectstest.Hang}) // compaction
+			r.restartWithFiles("topics.json", `{"topicConfigTable":{"CompactTopic":{"topicName":"CompactTopic","attributes":{"cleanup.policy":"COMPACTION"}}}}`)
+			r.pass(time.Second)
+			for _, java := range manifest.Compaction {
+				var got []message.Ext
+				for res := (PullResult{Status: PullFound}); res.Status == PullFound; got = append(got, records(res.Records)...) {
+					res = r.pull(pullAt(java.Topic, java.QueueID, res.Next))
+				}
+				if len(got) != len(java.Messages) || len(got) == 0 {
+					r.t.Fatalf("queue %d has %d messages, and had %d", java.QueueID, len(got), len(java.Messages))
+				}
+				for i, m := range java.Messages {
+					if got[i].QueueOffset != m.QueueOffset || sha256.Sum256(got[i].Body) != m.BodySHA256 || got[i].PhysicalOffset != -1 {
+						r.t.Fatalf("queue %d has %+v for offset %d", java.QueueID, got[i], m.QueueOffset)
+					}
+				}
+			}
+			slow.Remove()
+			r.want(r.DeleteTopic(r.t.Context(), "CompactTopic"), nil)
+			if _, err := fs.Stat(logs); err == nil {
+				t.Error("Java's files outlive the topic")
+			}
+		})
+	}
+}
