@@ -134,7 +134,7 @@ func run(ctx context.Context, o Options, report *Report) error {
 	if len(report.Parts) == 0 {
 		return fmt.Errorf("%s: %w", src.dir, ErrOrdinary)
 	}
-	if err := checkRoom(c.fs, o.Out, report.Bytes); err != nil {
+	if err := outdir.CheckRoom(c.fs, o.Out, report.Bytes); err != nil {
 		return err
 	}
 	if o.DryRun {
@@ -143,7 +143,7 @@ func run(ctx context.Context, o Options, report *Report) error {
 	if err := report.blocked(); err != nil {
 		return err
 	}
-	return stage(c.fs, o.Out, func(dir string) error {
+	return job.Stage(c.fs, o.Out, func(dir string) error {
 		if err := c.build(ctx, dir); err != nil {
 			return err
 		}

@@ -1,9 +1,7 @@
 package convert
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"path/filepath"
 	"slices"
 
@@ -13,74 +11,7 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
-// The names in OUT.partial. The store grows one level down, so that OUT.partial itself is no store.
-const (
-	stagedStore = "unfinished"
-	stagingLock = "convert.lock"
-)
-
-// stage lets fill write a directory, and then gives it the name out. It removes what a
-// killed conversion has left, and nothing else.
-func stage(fsys vfs.FS, out string, fill func(dir string) error) (err error) {
-	partial := out + outdir.PartialSuffix
-	dir := filepath.Join(partial, stagedStore)
-	entries, err := list(fsys, partial)
-	if err != nil {
-		return err
-	}
-	if slices.ContainsFunc(entries, func(e vfs.Entry) bool { return e.Name != stagedStore && e.Name != stagingLock }) {
-		return fmt.Errorf("%s is in the way, and no conversion has left it; move it away: %w", partial, fs.ErrExist)
-	}
-	if err := outdir.FreeName(fsys, out); err != nil {
-		return err
-	}
-	if err := fsys.MkdirAll(partial); err != nil {
-		return err
-	}
-	lock, err := fsys.Lock(filepath.Join(partial, stagingLock))
-	if errors.Is(err, base.ErrLocked) {
-		return fmt.Errorf("another conversion is writing %s: %w", partial, err)
-	}
-	if err != nil {
-		return err
-	}
-	defer func() {
-		err = errors.Join(err, vfs.RemoveAll(fsys, dir), lock.Close(), fsys.Remove(filepath.Join(partial, stagingLock)), fsys.Remove(partial))
-	}()
-	if err := vfs.RemoveAll(fsys, dir); err != nil {
-		return err
-	}
-	if err := fsys.MkdirAll(dir); err != nil {
-		return err
-	}
-	if err := fill(dir); err != nil {
-		return err
-	}
-	if err := fsys.SyncDir(dir); err != nil {
-		return err
-	}
-	if err := fsys.Rename(dir, out); err != nil {
-		return err
-	}
-	return errors.Join(fsys.SyncDir(filepath.Dir(out)), fsys.SyncDir(partial))
-}
-
-// checkRoom fails early if not even the log fits into out. What a killed conversion has
-// left of its log counts as free.
-func checkRoom(fsys vfs.FS, out string, need int64) error {
-	usage, err := fsys.DiskUsage(filepath.Dir(out))
-	if out == "" || err != nil {
-		return nil // a write will find out
-	}
-	left, _ := fsys.List(filepath.Join(out+outdir.PartialSuffix, stagedStore, logDir))
-	for _, e := range left {
-		usage.Free += e.Allocated
-	}
-	if usage.Free < need {
-		return fmt.Errorf("%s: the commit log needs about %d bytes, and %d are free: %w", out, need, usage.Free, base.ErrDiskFull)
-	}
-	return nil
-}
+var job = outdir.Job{Noun: "conversion", Lock: "convert.lock"}
 
 // sourceLocks keep brokers out of the sources.
 type sourceLocks struct {

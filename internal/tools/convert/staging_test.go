@@ -75,7 +75,7 @@ func TestRefusals(t *testing.T) {
 	}
 	for says, change := range map[string]func(*memfs.FS, *Options){
 		"stop the broker":    func(mem *memfs.FS, _ *Options) { lock(mem, "/n0", "lock") },
-		"another conversion": func(mem *memfs.FS, _ *Options) { lock(mem, "/new.partial", stagingLock) },
+		"another conversion": func(mem *memfs.FS, _ *Options) { lock(mem, "/new.partial", job.Lock) },
 		"is not empty":       func(mem *memfs.FS, _ *Options) { must(t, mem.MkdirAll("/new/x")) },
 		"is in the way":      func(mem *memfs.FS, _ *Options) { must(t, mem.MkdirAll("/new.partial/commitlog")) },
 		"several DLedger":    func(mem *memfs.FS, _ *Options) { must(t, mem.MkdirAll("/n0/dledger-n1")) },

@@ -15,12 +15,8 @@ const PartialSuffix = ".partial"
 
 // Check fails unless out is missing or an empty directory, and lies outside the sources.
 func Check(fsys vfs.FS, out string, sources ...string) error {
-	for _, source := range sources {
-		for _, path := range []string{out, out + PartialSuffix} {
-			if Below(realPath(source), realPath(path)) {
-				return fmt.Errorf("%s lies inside the store %s, which must not change", path, source)
-			}
-		}
+	if err := CheckOutside(out, sources...); err != nil {
+		return err
 	}
 	e, err := fsys.Stat(out)
 	switch {
@@ -36,6 +32,18 @@ func Check(fsys vfs.FS, out string, sources ...string) error {
 		return fmt.Errorf("%s is not empty, name a new directory: %w", out, fs.ErrExist)
 	}
 	return err
+}
+
+// CheckOutside fails if out lies in one of the sources.
+func CheckOutside(out string, sources ...string) error {
+	for _, source := range sources {
+		for _, path := range []string{out, out + PartialSuffix} {
+			if Below(realPath(source), realPath(path)) {
+				return fmt.Errorf("%s lies inside the store %s, which must not change", path, source)
+			}
+		}
+	}
+	return nil
 }
 
 // FreeName removes the empty directory out, if there is one. The rename at the end of the

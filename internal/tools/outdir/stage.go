@@ -1,0 +1,84 @@
+package outdir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/vfs"
+)
+
+// stagedStore is the name in OUT.partial under which the store grows, so that OUT.partial itself is no store.
+const stagedStore = "unfinished"
+
+// A Job is a kind of work that writes a new store.
+type Job struct {
+	Noun string // for errors
+	Lock string // the name of its lock file in OUT.partial
+}
+
+// Stage lets fill write a directory, and then gives it the name out. It removes what a
+// killed job of this kind has left, and nothing else.
+func (j Job) Stage(fsys vfs.FS, out string, fill func(dir string) error) (err error) {
+	partial := out + PartialSuffix
+	dir := filepath.Join(partial, stagedStore)
+	entries, err := fsys.List(partial)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if slices.ContainsFunc(entries, func(e vfs.Entry) bool { return e.Name != stagedStore && e.Name != j.Lock }) {
+		return fmt.Errorf("%s is in the way, and no %s has left it; move it away: %w", partial, j.Noun, fs.ErrExist)
+	}
+	if err := FreeName(fsys, out); err != nil {
+		return err
+	}
+	if err := fsys.MkdirAll(partial); err != nil {
+		return err
+	}
+	lock, err := fsys.Lock(filepath.Join(partial, j.Lock))
+	if errors.Is(err, base.ErrLocked) {
+		return fmt.Errorf("another %s is writing %s: %w", j.Noun, partial, err)
+	}
+	if err != nil {
+		return err
+	}
+	defer func() {
+		err = errors.Join(err, vfs.RemoveAll(fsys, dir), lock.Close(), fsys.Remove(filepath.Join(partial, j.Lock)), fsys.Remove(partial))
+	}()
+	if err := vfs.RemoveAll(fsys, dir); err != nil {
+		return err
+	}
+	if err := fsys.MkdirAll(dir); err != nil {
+		return err
+	}
+	if err := fill(dir); err != nil {
+		return err
+	}
+	if err := fsys.SyncDir(dir); err != nil {
+		return err
+	}
+	if err := fsys.Rename(dir, out); err != nil {
+		return err
+	}
+	return errors.Join(fsys.SyncDir(filepath.Dir(out)), fsys.SyncDir(partial))
+}
+
+// CheckRoom fails early if not even the log fits into out. What a killed job has
+// left of its log counts as free.
+func CheckRoom(fsys vfs.FS, out string, need int64) error {
+	usage, err := fsys.DiskUsage(filepath.Dir(out))
+	if out == "" || err != nil {
+		return nil // a write will find out
+	}
+	left, _ := fsys.List(filepath.Join(out+PartialSuffix, stagedStore, "commitlog"))
+	for _, e := range left {
+		usage.Free += e.Allocated
+	}
+	if usage.Free < need {
+		return fmt.Errorf("%s: the commit log needs about %d bytes, and %d are free: %w", out, need, usage.Free, base.ErrDiskFull)
+	}
+	return nil
+}
