@@ -121,8 +121,11 @@ func (r *Replication) RecordAt(from message.PhysicalOffset) (message.PhysicalOff
 }
 
 // Last returns the position of the last record in front of Readable, or -1.
-func (r *Replication) Last() (message.PhysicalOffset, error) {
-	at, _, err := r.s.log.RecordBefore(context.Background(), r.Readable())
+func (r *Replication) Last() (message.PhysicalOffset, error) { return r.LastBefore(r.Readable()) }
+
+// LastBefore is Last for an earlier result of Readable.
+func (r *Replication) LastBefore(end message.PhysicalOffset) (message.PhysicalOffset, error) {
+	at, _, err := r.s.log.RecordBefore(context.Background(), end)
 	return at, err
 }
 

@@ -4,10 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"path/filepath"
-	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -80,14 +77,9 @@ func (f *limitFile) path() string { return filepath.Join(f.env.Dir, checkpoint.R
 func (f *limitFile) get() offset { return offset(f.saved.Load()) }
 
 func (f *limitFile) load() {
-	limit := uint64(unlimited)
-	data, err := vfs.ReadFile(f.env.FS, f.path(), 64)
-	if err == nil {
-		limit, err = strconv.ParseUint(strings.TrimSpace(string(data)), 10, 63)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	limit, err := checkpoint.LoadReadLimit(f.env.FS, f.env.Dir)
+	if err != nil {
 		f.env.Logger.Warn("cannot read how far the log was confirmed; consumers may have to wait for a slave", "file", f.path(), "err", err)
-		limit = 0
 	}
 	f.saved.Store(int64(limit))
 }

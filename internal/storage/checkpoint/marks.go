@@ -5,10 +5,13 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"path/filepath"
 	"strconv"
+	"strings"
 
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/message"
 )
 
 // Names of the files in the store directory.
@@ -21,12 +24,30 @@ const (
 	MayLackName = "config/mayLackMessages"
 	// ReadLimitName says how far the slaves of a master without a controller have confirmed its log.
 	ReadLimitName = "confirmOffsetCheckpoint"
+	// RestoredName marks a store that was restored from a back-up, and must not write where its original does.
+	RestoredName = "config/restored.json"
 	// A store that has one of these files is a replica.
 	GroupName  = "config/replicas.json"
 	EpochsName = "epochFileCheckpoint"
 )
 
 const lockContent = "lock"
+
+// LoadReadLimit returns the position in ReadLimitName: the highest one if there is no such file, and 0 beside an error.
+func LoadReadLimit(fsys vfs.FS, dir string) (message.PhysicalOffset, error) {
+	data, err := vfs.ReadFile(fsys, filepath.Join(dir, ReadLimitName), 64)
+	if errors.Is(err, fs.ErrNotExist) {
+		return math.MaxInt64, nil
+	}
+	if err != nil {
+		return 0, err
+	}
+	limit, err := strconv.ParseUint(strings.TrimSpace(string(data)), 10, 63)
+	if err != nil {
+		return 0, err
+	}
+	return message.PhysicalOffset(limit), nil
+}
 
 // NoteMayLack writes MayLackName in dir.
 func NoteMayLack(fsys vfs.FS, dir string) error {

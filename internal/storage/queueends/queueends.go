@@ -68,15 +68,17 @@ func Load(fsys vfs.FS, dir string) (ends []End, err error) {
 	return ends, errors.Join(cause, err, invalid)
 }
 
+// Encode returns the content of the file.
+func Encode(ends []End) []byte {
+	data, _ := json.Marshal(content{append([]End{}, ends...)}) // it has only numbers and text
+	return append(data, '\n')
+}
+
 // Save replaces the file through saver.
 func Save(saver *javajson.Saver, fsys vfs.FS, dir string, ends []End) error {
-	data, err := json.Marshal(content{append([]End{}, ends...)})
-	if err != nil {
-		return err
-	}
 	name := filepath.Join(dir, Name)
 	if err := fsys.MkdirAll(filepath.Dir(name)); err != nil {
 		return err
 	}
-	return saver.Save(fsys, name, append(data, '\n'))
+	return saver.Save(fsys, name, Encode(ends))
 }

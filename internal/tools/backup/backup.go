@@ -1,0 +1,261 @@
+// Package backup copies a store to a directory or a bucket, and makes a store of such a copy.
+//
+// A back-up is a numbered series of copies. Each is one moment of the commit log and of the
+// files in config/, and shares with its predecessor what has not changed. [Backup.Take] adds a
+// copy from outside a broker, [Continuous] from inside. docs/internals/backup.md has the format
+// and the crash argument.
+//
+// The methods of a Backup may be called concurrently, also by several processes.
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"sort"
+	"sync"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/objects"
+	"github.com/gantrymq/gantry/store"
+)
+
+// ErrEmpty says that a place has no copy.
+var ErrEmpty = errors.New("there is no back-up")
+
+// readAttempts is how often an object is read before it counts as damaged.
+const readAttempts = 3
+
+// Backup is a back-up in some place.
+type Backup struct {
+	// Progress, unless nil, is told how far long work has come. Its calls do not overlap.
+	Progress func(store.Progress)
+
+	codec
+	objects   objects.Store
+	workers   int   // blocks in transit; each takes twice its size of memory
+	blockSize int64 // for a back-up that is still empty
+}
+
+// New returns the back-up in a place, for a process with so many bytes of memory; 0 means plenty.
+// It makes no request.
+func New(place objects.Store, memory int64) *Backup {
+	b := &Backup{codec: newCodec(), objects: place, workers: 6, blockSize: defaultBlockSize}
+	if memory > 0 {
+		b.workers = int(min(max(memory>>27, 2), 6))
+	}
+	return b
+}
+
+// String names the place.
+func (b *Backup) String() string { return b.objects.String() }
+
+// meter returns a func that adds to the progress of a step. It may be called concurrently.
+func (b *Backup) meter(step string, total int64, unit string) (add func(int64)) {
+	var mu sync.Mutex
+	p := store.Progress{Step: step, Total: total, Unit: unit}
+	return func(n int64) {
+		mu.Lock()
+		defer mu.Unlock()
+		if p.Done += n; b.Progress != nil {
+			b.Progress(p)
+		}
+	}
+}
+
+// readFrame returns the content of a frame, which has at most limit bytes. A negative size means the whole object.
+func (b *Backup) readFrame(ctx context.Context, name string, off, size, limit int64) (content []byte, err error) {
+	if size < 0 {
+		size = maxFrameSize(limit)
+	}
+	for range readAttempts {
+		var frame []byte
+		if frame, err = b.objects.Read(ctx, name, off, size); err != nil {
+			return nil, err
+		}
+		if content, err = b.decodeFrame(name, frame, limit); err == nil {
+			return content, nil
+		}
+	}
+	return nil, b.damaged(name, off, err)
+}
+
+// readPart is readFrame for a frame that a manifest names, and whose content has a known length.
+func (b *Backup) readPart(ctx context.Context, at Frame, length int64) ([]byte, error) {
+	content, err := b.readFrame(ctx, at.Object, at.Offset, at.Size, length)
+	switch {
+	case errors.Is(err, objects.ErrNotFound):
+		return nil, b.damaged(at.Object, 0, errors.New("the object is missing; it was deleted, or its copy has just been pruned"))
+	case err == nil && int64(len(content)) != length:
+		return nil, b.damaged(at.Object, at.Offset, fmt.Errorf("%d bytes instead of %d", len(content), length))
+	}
+	return content, err
+}
+
+func (b *Backup) damaged(name string, off int64, reason error) error {
+	return base.Corruptf(fmt.Sprintf("%s in %s", name, b), off, "%v", reason)
+}
+
+// Copy reads the manifest of a copy. The error wraps objects.ErrNotFound if there is none.
+func (b *Backup) Copy(ctx context.Context, number int64) (*Copy, error) {
+	name := manifestName(number)
+	data, err := b.readFrame(ctx, name, 0, -1, maxManifestSize)
+	if err != nil {
+		return nil, err
+	}
+	c, err := parseManifest(data, number)
+	if errors.Is(err, errVersion) {
+		return nil, fmt.Errorf("%s in %s: %w", name, b, err)
+	}
+	if err != nil {
+		return nil, b.damaged(name, 0, err)
+	}
+	return c, nil
+}
+
+// numbered is an object or a folder whose name begins with a number.
+type numbered struct {
+	number int64
+	name   string // from the root
+	size   int64
+}
+
+// listNumbered yields the entries of a folder from a number on, ascending. It skips other names.
+func (b *Backup) listNumbered(ctx context.Context, folder string, from int64) iter.Seq2[numbered, error] {
+	return func(yield func(numbered, error) bool) {
+		after := ""
+		if from > 0 {
+			after = formatNumber(from - 1)
+		}
+		for info, err := range b.objects.List(ctx, folder, after) {
+			n, ok := parseNumber(info.Name)
+			if (err != nil || ok && n >= from) && !yield(numbered{n, folder + info.Name, info.Size}, err) {
+				return
+			}
+		}
+	}
+}
+
+// listSharded is listNumbered for the objects in the shards of a folder.
+func (b *Backup) listSharded(ctx context.Context, folder string, from int64) iter.Seq2[numbered, error] {
+	return func(yield func(numbered, error) bool) {
+		for shard, err := range b.listNumbered(ctx, folder, from/shardSize) {
+			if err != nil {
+				yield(numbered{}, err)
+				return
+			}
+			for o, err := range b.listNumbered(ctx, shard.name, from) {
+				if !yield(o, err) || err != nil {
+					return
+				}
+			}
+		}
+	}
+}
+
+// firstFrom returns the lowest number of a copy from a number on, or ErrEmpty.
+func (b *Backup) firstFrom(ctx context.Context, from int64) (int64, error) {
+	for o, err := range b.listSharded(ctx, copiesFolder, from) {
+		return o.number, err
+	}
+	return 0, fmt.Errorf("%w in %s", ErrEmpty, b)
+}
+
+// newestNumber returns the number of the newest copy, or ErrEmpty.
+func (b *Backup) newestNumber(ctx context.Context) (newest int64, err error) {
+	var lastShard int64
+	for shard, err := range b.listNumbered(ctx, copiesFolder, 0) {
+		if err != nil {
+			return 0, err
+		}
+		lastShard = shard.number
+	}
+	// Some servers list a folder that is empty, so the shard before the last one is read too.
+	for o, err := range b.listSharded(ctx, copiesFolder, max(lastShard-1, 0)*shardSize) {
+		if err != nil {
+			return 0, err
+		}
+		newest = o.number
+	}
+	if newest == 0 {
+		return 0, fmt.Errorf("%w in %s", ErrEmpty, b)
+	}
+	return newest, nil
+}
+
+// Newest returns the newest copy, or ErrEmpty.
+func (b *Backup) Newest(ctx context.Context) (c *Copy, err error) {
+	for range readAttempts { // a writer may add a copy and prune this one
+		var number int64
+		if number, err = b.newestNumber(ctx); err != nil {
+			return nil, err
+		}
+		if c, err = b.Copy(ctx, number); !errors.Is(err, objects.ErrNotFound) {
+			break
+		}
+	}
+	return c, err
+}
+
+// bounds returns the numbers of the oldest and the newest copy, or ErrEmpty.
+func (b *Backup) bounds(ctx context.Context) (oldest, newest int64, err error) {
+	if oldest, err = b.firstFrom(ctx, 0); err != nil {
+		return 0, 0, err
+	}
+	newest, err = b.newestNumber(ctx)
+	return oldest, newest, err
+}
+
+// search returns the first number from oldest to newest whose copy satisfies ok, or newest+1.
+// Every later copy must satisfy ok too. A missing copy is taken to be pruned, and does not.
+func (b *Backup) search(ctx context.Context, oldest, newest int64, ok func(*Copy) bool) (number int64, failure error) {
+	i := sort.Search(int(newest-oldest+1), func(i int) bool {
+		if failure != nil {
+			return true
+		}
+		c, err := b.Copy(ctx, oldest+int64(i))
+		if !errors.Is(err, objects.ErrNotFound) {
+			failure = err
+		}
+		return err == nil && ok(c)
+	})
+	return oldest + int64(i), failure
+}
+
+// Copies yields all copies, oldest first. It goes on after a damaged one.
+func (b *Backup) Copies(ctx context.Context) iter.Seq2[*Copy, error] {
+	return func(yield func(*Copy, error) bool) {
+		for o, err := range b.listSharded(ctx, copiesFolder, 0) {
+			var c *Copy
+			if err == nil {
+				c, err = b.Copy(ctx, o.number)
+			}
+			if !errors.Is(err, objects.ErrNotFound) && !yield(c, err) {
+				return
+			}
+		}
+	}
+}
+
+// A Series is consecutive copies without a break. Any moment from the first to the last can be restored.
+type Series struct{ First, Last *Copy }
+
+// List returns the series of the back-up, oldest first, or ErrEmpty. It reads two copies of each.
+func (b *Backup) List(ctx context.Context) (list []Series, err error) {
+	oldest, number, err := b.bounds(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for number >= oldest {
+		var s Series
+		if s.Last, err = b.Copy(ctx, number); err != nil {
+			return nil, err
+		}
+		if s.First, err = b.Copy(ctx, max(s.Last.Since, oldest)); err != nil {
+			return nil, err
+		}
+		list, number = append([]Series{s}, list...), s.First.Number-1
+	}
+	return list, nil
+}

@@ -1,0 +1,330 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
+)
+
+const (
+	// stillAttempts is for how many attempts the back-up must have stood still before a master
+	// abandons the end of a log that another one of its epoch has written.
+	stillAttempts = 3
+	// slavePolls is after how many intervals a slave reads again how far the back-up has come.
+	slavePolls = 15
+	// maxPruneInterval is the longest time between two prunings.
+	maxPruneInterval = 10 * time.Minute
+	// repeatError is the time after which the same error is logged again.
+	repeatError = time.Minute
+)
+
+var (
+	errRoleChanged = errors.New("the broker's role has changed")
+	errUnconfirmed = errors.New("the slaves have not confirmed the end of the log")
+)
+
+// Env is what a continuous back-up gets from its broker.
+type Env struct {
+	Store  *store.Store
+	Broker string // CLUSTER/NAME
+	// Role returns whether the broker is the master, and in which epoch.
+	Role func() (master bool, epoch int32)
+	// Readable reports whether all that the store has dispatched is confirmed.
+	Readable func() bool
+	// SaveTables writes topics, groups and offsets to their files.
+	SaveTables func() error
+	// Interval is the time from one copy to the next. Keep is how long copies stay; negative is for ever.
+	Interval, Keep func() time.Duration
+	Log            *slog.Logger
+}
+
+// Continuous backs a running broker up while it is the master. Its methods may be called concurrently.
+type Continuous struct {
+	backup   *Backup
+	keepFrom atomic.Int64
+	// coveredTo is when the moment of the last copy was taken. It is nil while the broker is not the master.
+	coveredTo        atomic.Pointer[time.Time]
+	failures, breaks atomic.Int64
+
+	stop   context.CancelFunc
+	finish chan struct{} // closed to ask for a last copy
+	done   chan struct{}
+}
+
+// NewContinuous returns a back-up that keeps the whole log until it has been started.
+func NewContinuous(b *Backup) *Continuous {
+	return &Continuous{backup: b, finish: make(chan struct{}), done: make(chan struct{})}
+}
+
+// KeepFrom returns the position from which the back-up needs the log.
+func (c *Continuous) KeepFrom() message.PhysicalOffset {
+	return message.PhysicalOffset(c.keepFrom.Load())
+}
+
+// Status is what the metrics show of a continuous back-up.
+type Status struct {
+	Age      time.Duration // of the newest copy; 0 unless the broker is the master
+	Failures int64         // attempts to copy or prune
+	Breaks   int64         // copies that could not continue their predecessor
+}
+
+// Status returns the status, which is zero for nil.
+func (c *Continuous) Status() (s Status) {
+	if c == nil {
+		return s
+	}
+	if at := c.coveredTo.Load(); at != nil {
+		s.Age = time.Since(*at)
+	}
+	s.Failures, s.Breaks = c.failures.Load(), c.breaks.Load()
+	return s
+}
+
+// Start begins to copy in the background. It does not wait for the back-up's place.
+func (c *Continuous) Start(env Env) {
+	var ctx context.Context
+	ctx, c.stop = context.WithCancel(context.Background())
+	l := &loop{Continuous: c, Env: env}
+	go func() {
+		defer close(c.done)
+		l.run(ctx)
+		c.stop()
+		l.pruning.Wait()
+	}()
+}
+
+// Stop lets a master write a last copy, and ends the work. It returns after patience at the
+// latest, even if a call to a file system hangs. What is left then fails on the closed store.
+func (c *Continuous) Stop(ctx context.Context, patience time.Duration) (finished bool) {
+	close(c.finish)
+	defer c.stop()
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	select {
+	case <-c.done:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// loop is the state of the goroutine that copies.
+type loop struct {
+	*Continuous
+	Env
+	term  *term // nil unless the broker is the master
+	polls int   // intervals as a slave
+
+	failing   bool // until a copy succeeds
+	loggedAt  time.Time
+	pruning   sync.WaitGroup
+	isPruning atomic.Bool
+}
+
+// A term is one period as master.
+type term struct {
+	writer
+	copiedAt, prunedAt time.Time // zero before the first copy
+	ownHead            string    // the id of the last copy of this term
+	stillHead          string    // the head that has kept this master from forking,
+	stillFor           int       // and for how many attempts
+}
+
+func (l *loop) run(ctx context.Context) {
+	for finishing := false; ; {
+		next := time.NewTimer(l.Interval())
+		if master, epoch := l.Role(); master {
+			l.report(ctx, l.copy(ctx, epoch, !finishing))
+		} else if !finishing {
+			l.report(ctx, l.watch(ctx))
+		}
+		if finishing {
+			return
+		}
+		select {
+		case <-next.C:
+		case <-l.finish:
+			finishing = true
+		}
+	}
+}
+
+// watch lets a slave keep the log that the back-up lacks, because it may become the master.
+func (l *loop) watch(ctx context.Context) error {
+	l.term = nil
+	l.coveredTo.Store(nil)
+	if l.polls++; l.polls%slavePolls != 1 {
+		return nil
+	}
+	head, err := l.backup.Newest(ctx)
+	if err == nil {
+		l.keepFrom.Store(head.Last.Position)
+	}
+	if errors.Is(err, ErrEmpty) {
+		return nil
+	}
+	return err
+}
+
+func (l *loop) beginTerm(epoch int32) {
+	t := &term{writer: writer{Backup: l.backup, broker: l.Broker, epoch: epoch}}
+	t.mayFork = func(head *Copy) bool {
+		if t.stillFor++; head.ID != t.stillHead {
+			t.stillHead, t.stillFor = head.ID, 0
+		}
+		return t.ownHead == "" && (epoch > head.Epoch || t.stillFor >= stillAttempts)
+	}
+	l.term = t
+	l.coveredTo.Store(new(time.Now()))
+}
+
+// copy adds a copy. If another writer has taken its number, it tries once more.
+func (l *loop) copy(ctx context.Context, epoch int32, mayPrune bool) error {
+	if l.term == nil || l.term.epoch != epoch {
+		l.beginTerm(epoch)
+	}
+	added, err := l.attempt(ctx)
+	if errors.Is(err, errOvertaken) {
+		l.Log.Warn("another writer has added a copy to the back-up; two brokers must not share one", "backup", l.backup.String())
+		added, err = l.attempt(ctx)
+	}
+	if errors.Is(err, errRestored) {
+		l.keepFrom.Store(math.MaxInt64) // no copy will ever be written
+	}
+	if err != nil {
+		return err
+	}
+	c := added.Copy
+	l.keepFrom.Store(c.Last.Position)
+	if added.Before != nil && c.Since == c.Number {
+		l.breaks.Add(1)
+		l.Log.Error("the back-up has a break, and the moments in it cannot be restored", "backup", l.backup.String(),
+			"from", base.Time(added.Before.Time), "to", base.Time(c.Time), "cause", c.Break.Cause())
+	}
+	if mayPrune {
+		l.prune(ctx, c)
+	}
+	return nil
+}
+
+// Cause explains a break.
+func (b Break) Cause() string {
+	if b == Gap {
+		return "messages expired before they were copied"
+	}
+	return "the broker had lost the last messages that were copied before"
+}
+
+func (l *loop) attempt(ctx context.Context) (Added, error) {
+	t, log := l.term, l.Store.Replication()
+	if err := t.loadHead(ctx); err != nil {
+		return Added{}, err
+	}
+	if t.ownHead == "" && t.head != nil { // a restart does not make an old back-up look young
+		age := time.Duration(l.Store.Options().Now()-t.head.Time) * time.Millisecond
+		if at := time.Now().Add(-age); at.Before(*l.coveredTo.Load()) {
+			l.coveredTo.Store(&at)
+		}
+	}
+	// If the tables cannot be saved, as on a full disk, their older files are still valid.
+	_ = l.SaveTables()
+	var at time.Time
+	m, err := t.cut(ctx, l.Store, func() (int64, int64, error) {
+		at = time.Now()
+		end := log.Readable()
+		last, err := log.LastBefore(end)
+		return int64(end), int64(last), err
+	})
+	if err != nil {
+		return Added{}, err
+	}
+	if t.head != nil && t.head.ID == t.ownHead {
+		m.Ran = at.Sub(t.copiedAt).Milliseconds()
+	}
+	if err := l.awaitConfirmed(ctx, message.PhysicalOffset(m.LogEnd)); err != nil {
+		return Added{}, err
+	}
+	added, err := t.add(ctx, m, l.checkRole)
+	if err != nil {
+		return Added{}, err
+	}
+	if t.ownHead == "" {
+		l.Log.Info("backing up continuously", "backup", l.backup.String(), "copy", m.Number, "bytes", added.Bytes)
+	}
+	t.ownHead, t.copiedAt = m.ID, at
+	l.coveredTo.Store(&at)
+	return added, nil
+}
+
+// checkRole fails if the term has ended. A slave's log may be cut, and is confirmed by another master.
+func (l *loop) checkRole() error {
+	if master, epoch := l.Role(); !master || epoch != l.term.epoch {
+		return errRoleChanged
+	}
+	return nil
+}
+
+// awaitConfirmed waits until the log up to end is on stable storage, and consumers may read it.
+func (l *loop) awaitConfirmed(ctx context.Context, end message.PhysicalOffset) error {
+	if log := l.Store.Replication(); log.Flushed() < end {
+		if err := log.Flush(ctx); err != nil {
+			return fmt.Errorf("flush the commit log: %w", err)
+		}
+	}
+	began := time.Now()
+	for pause := time.Millisecond; l.Store.Stats().DispatchedTo < end || !l.Readable(); pause = min(2*pause, confirmPoll) {
+		if err := l.checkRole(); err != nil {
+			return err
+		}
+		if time.Since(began) > max(l.Interval(), time.Second) {
+			return errUnconfirmed
+		}
+		if !base.Sleep(ctx, pause) {
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// prune deletes old copies beside the copying, if it is time.
+func (l *loop) prune(ctx context.Context, newest *Copy) {
+	keep, t := l.Keep(), l.term
+	if keep < 0 || !t.prunedAt.IsZero() && time.Since(t.prunedAt) < min(keep/10, maxPruneInterval) || l.isPruning.Swap(true) {
+		return
+	}
+	t.prunedAt = time.Now()
+	l.pruning.Go(func() {
+		defer l.isPruning.Store(false)
+		// Copies that are younger than this call stay, so that the writer finds the predecessor of its next one.
+		isYoung := func(c *Copy) bool { return c.Number > newest.Number || c.Ran > newest.Ran-keep.Milliseconds() }
+		if _, err := l.backup.Prune(ctx, isYoung, false); err != nil && ctx.Err() == nil {
+			l.failures.Add(1)
+			l.Log.Error("cannot prune the back-up", "backup", l.backup.String(), "err", err)
+		}
+	})
+}
+
+func (l *loop) report(ctx context.Context, err error) {
+	switch {
+	case ctx.Err() != nil || errors.Is(err, errRoleChanged):
+	case err != nil:
+		l.failures.Add(1)
+		if !l.failing || time.Since(l.loggedAt) >= repeatError {
+			l.loggedAt = time.Now()
+			l.Log.Error("cannot back up; trying again", "backup", l.backup.String(), "err", err)
+		}
+		l.failing = true
+	case l.failing && l.term != nil:
+		l.failing = false
+		l.Log.Info("the back-up has caught up", "backup", l.backup.String())
+	}
+}

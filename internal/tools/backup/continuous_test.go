@@ -1,0 +1,326 @@
+package backup
+
+import (
+	"log/slog"
+	"math"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/message"
+)
+
+const testInterval = 4 * time.Second
+
+// A member is a store with a continuous back-up, in virtual time.
+type member struct {
+	*source
+	*Continuous
+	target *target
+	epoch  atomic.Int32 // negative: it is a slave
+	keep   atomic.Int64
+	stop   func() bool
+
+	mu     sync.Mutex
+	logged strings.Builder
+}
+
+func (m *member) Write(p []byte) (int, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.logged.Write(p)
+}
+
+func (m *member) wantLogged(text string) {
+	m.t.Helper()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !strings.Contains(m.logged.String(), text) {
+		m.t.Fatalf("%q is not in the log:\n%s", text, m.logged.String())
+	}
+}
+
+func startMember(s *source, on *target, name string, epoch int32) *member {
+	m := &member{source: s, target: targetOn(s.t, on.disk, on.disk)}
+	m.Continuous = NewContinuous(m.target.Backup)
+	m.epoch.Store(epoch)
+	m.keep.Store(-1)
+	m.Start(Env{
+		Store: s.Store, Broker: name, Log: slog.New(slog.NewTextHandler(m, nil)),
+		Role:     func() (bool, int32) { return m.epoch.Load() >= 0, m.epoch.Load() },
+		Readable: func() bool { return true }, SaveTables: func() error { return nil },
+		Interval: func() time.Duration { return testInterval }, Keep: func() time.Duration { return time.Duration(m.keep.Load()) },
+	})
+	m.stop = sync.OnceValue(func() bool { return m.Stop(s.t.Context(), time.Second) })
+	s.t.Cleanup(func() { m.stop() })
+	synctest.Wait()
+	return m
+}
+
+func intervals(n int) {
+	time.Sleep(time.Duration(n) * testInterval)
+	synctest.Wait()
+}
+
+func inBubble(t *testing.T, test func(t *testing.T, s *source, b *target)) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) { test(t, newSource(t), newTarget(t)) })
+}
+
+func TestContinuousBackupFollowsTheLog(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *source, b *target) {
+		m := startMember(s, b, "C/a", 0)
+		for range 5 {
+			s.put("T", 9)
+			intervals(1)
+			b.wantCopy(0, s.contents())
+			if st := m.Status(); st != (Status{}) {
+				t.Fatalf("status %+v", st)
+			}
+		}
+		s.put("T", 1)
+		if !m.stop() {
+			t.Error("there was no last copy")
+		}
+		b.wantCopy(0, s.contents())
+		b.wantSound()
+		if runs := b.copies()[6].Runs; len(runs) != 1 {
+			t.Errorf("one writer has made the runs %v", runs)
+		}
+	})
+}
+
+func TestEveryRequestOfAContinuousBackupFails(t *testing.T) {
+	t.Parallel()
+	for _, fault := range []objectstest.Fault{objectstest.Fail, objectstest.LoseResponse, objectstest.Damage} {
+		for n, hit := 1, true; hit; n++ {
+			synctest.Test(t, func(t *testing.T) {
+				s, b := newSource(t), newTarget(t)
+				m := startMember(s, b, "C/a", 0)
+				m.keep.Store(int64(testInterval))
+				rule := m.target.faults.Inject(objectstest.Rule{Nth: n, Count: 1, Fault: fault})
+				for range 2 {
+					s.put("T", 12)
+					intervals(1)
+				}
+				hit = rule.Hits() > 0
+				rule.Remove()
+				s.put("T", 12)
+				intervals(3)
+				b.wantSound()
+				b.wantCopy(0, s.contents())
+				b.wantNoGarbage()
+				if m.Status().Breaks > 0 || m.Status().Age > 0 {
+					t.Fatalf("fault %d at request %d: %+v", fault, n, m.Status())
+				}
+			})
+		}
+	}
+}
+
+func TestAbsentPlaceHoldsTheLogAndNothingElse(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *source, b *target) {
+		s.put("T", 40)
+		m := startMember(s, b, "C/a", 0)
+		copied := m.KeepFrom()
+		if _, end := s.Range(); copied < end-600 || copied >= end {
+			t.Errorf("it keeps the log from %d, which ends at %d", copied, end)
+		}
+		rule := m.target.faults.Inject(objectstest.Rule{})
+		s.put("T", 100)
+		intervals(10)
+		if st := m.Status(); st.Age != 10*testInterval || st.Failures != 10 || m.KeepFrom() != copied {
+			t.Errorf("status %+v, and the log is kept from %d", st, m.KeepFrom())
+		}
+		m.wantLogged("cannot back up")
+
+		s.expire() // as for a full disk
+		rule.Remove()
+		intervals(1)
+		if st := m.Status(); st.Age != 0 || st.Breaks != 1 {
+			t.Errorf("status %+v", st)
+		}
+		m.wantLogged("messages expired before they were copied")
+		b.wantCopy(0, s.contents())
+
+		m.target.faults.Inject(objectstest.Rule{Fault: objectstest.Hang})
+		intervals(1)
+		if began := time.Now(); m.stop() || time.Since(began) != time.Second {
+			t.Errorf("stopping took %v", time.Since(began))
+		}
+	})
+}
+
+func TestLongUploadGoesOnWhereItFailed(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *source, b *target) {
+		m := startMember(s, b, "C/a", 0)
+		s.put("T", 200)
+		m.target.faults.ResetCounts()
+		m.target.faults.Inject(objectstest.Rule{Ops: objectstest.Create, Name: logFolder, Nth: 30, Count: 1})
+		intervals(2)
+		c := b.copies()[1]
+		if sent, need := m.target.faults.Counts().Creates, len(c.pieces(0, c.LogEnd)); sent > need+15 {
+			t.Errorf("%d objects were sent for %d", sent, need)
+		}
+		b.wantCopy(0, s.contents())
+	})
+}
+
+func TestUnconfirmedRecordsAreNotCopied(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *source, b *target) {
+		s.put("T", 3)
+		m, confirmed := startMember(s, b, "C/a", 0), s.contents()
+		_, end := s.Range()
+		s.Replication().Confirm(end)
+		_, err := s.Put(t.Context(), &message.Message{Topic: "T", Body: []byte("unconfirmed")})
+		must(t, err)
+		s.writeTable("replicas.json", "{}")
+		taken := make(chan error)
+		go func() {
+			_, err := s.try(b)
+			taken <- err
+		}()
+		intervals(10)
+		b.wantCopy(0, confirmed)
+		m.wantLogged("have not confirmed")
+		m.stop()
+		s.Replication().Confirm(math.MaxInt64)
+		must(t, <-taken)
+		b.wantCopy(0, s.contents())
+	})
+}
+
+func TestOldCopiesGoByTheTimeThatBrokersRan(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *source, b *target) {
+		m := startMember(s, b, "C/a", 0)
+		m.keep.Store(int64(5 * testInterval))
+		for i := range 30 {
+			if s.put("T", 10); i%10 == 9 {
+				intervals(1)
+				s.expire() // the clock jumps by 100 hours
+			}
+			intervals(1)
+			if n := len(b.copies()); i >= 5 && n != 6 {
+				t.Fatalf("%d copies after %d intervals", n, i+1)
+			}
+		}
+		b.wantNoGarbage()
+		m.stop()
+		intervals(100)
+		s.clock.Add(1000 * 3600_000)
+		m = startMember(s, b, "C/a", 0)
+		m.keep.Store(int64(5 * testInterval))
+		intervals(1)
+		if n := len(b.copies()); n < 6 {
+			t.Errorf("%d copies are left after a long stop", n)
+		}
+		b.wantSound()
+	})
+}
+
+func TestNewMasterContinuesOrForks(t *testing.T) {
+	for name, lost := range map[string]int{"whole log": 0, "lost end": 12} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, s *source, b *target) {
+				old := startMember(s, b, "C/a", 1)
+				s.put("T", 40)
+				intervals(1)
+				next := startMember(s.twin(), b, "C/a", -1)
+				if next.KeepFrom() != old.KeepFrom() || next.Status().Age != 0 {
+					t.Errorf("the slave keeps the log from %d, and has %+v", next.KeepFrom(), next.Status())
+				}
+				s.put("T", lost)
+				intervals(1)
+				last, before := b.copies()[2], s.contents()
+
+				next.epoch.Store(2) // the former master does not know
+				next.put("T", 20)
+				intervals(3)
+				b.wantCopy(0, next.contents())
+				b.wantCopy(last.Number, before)
+				b.wantSound()
+				old.wantLogged("a master of epoch 2")
+				head, err := b.Newest(t.Context())
+				must(t, err)
+				if forked := head.Break == Fork; forked != (lost > 0) || head.Runs[0].Name != last.Runs[0].Name {
+					t.Errorf("the newest copy is %+v", head)
+				}
+				_, err = b.keepNewest(1)
+				must(t, err)
+				b.wantNoGarbage()
+				b.wantCopy(0, next.contents())
+			})
+		})
+	}
+}
+
+func TestMasterThatIsDeposedDuringACopyDropsIt(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *source, b *target) {
+		m := startMember(s, b, "C/a", 1)
+		s.put("T", 20)
+		rule := m.target.faults.Inject(objectstest.Rule{Ops: objectstest.Create, Fault: objectstest.Hang})
+		intervals(1)
+		m.epoch.Store(-1)
+		rule.Remove()
+		intervals(1)
+		if n := len(b.copies()); n != 1 {
+			t.Errorf("%d copies", n)
+		}
+	})
+}
+
+func TestSecondBrokerOnOnePlace(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *source, b *target) {
+		first := startMember(s, b, "C/a", 0)
+		s.put("T", 10)
+		intervals(1)
+		twin := s.twin()
+		s.put("T", 10)
+		intervals(1)
+		twin.put("T", 5)
+		time.Sleep(testInterval / 2)
+		clone := startMember(twin, b, "C/a", 0)
+		others := map[string]*member{
+			"that this store lacks":     clone,
+			"the back-up of broker C/a": startMember(s.twin(), b, "C/b", 0),
+			"another commit log":        startMember(openSource(t, memfs.New(), testStart), b, "C/a", 0),
+			"was restored":              startMember(openSource(t, b.restore(RestoreOptions{}), s.clock.Load()), b, "C/a", 0),
+		}
+		intervals(10)
+		for says, m := range others {
+			m.wantLogged(says)
+			if n := m.target.faults.Counts(); n.Creates+n.Deletes > 0 || m.Status().Age < 10*testInterval {
+				t.Errorf("%s: %+v, %+v", says, n, m.Status())
+			}
+		}
+		b.wantCopy(0, s.contents())
+
+		// When the first has gone, the clone is like a slave that an operator has made the master.
+		first.stop()
+		intervals(stillAttempts + 1)
+		b.wantCopy(0, twin.contents())
+		if clone.Status().Breaks != 1 {
+			t.Errorf("status %+v", clone.Status())
+		}
+	})
+}
+
+func TestPlaceThatWasEmptiedGetsAWholeCopy(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *source, b *target) {
+		s.put("T", 30)
+		m := startMember(s, b, "C/a", 0)
+		intervals(2)
+		for _, name := range b.names("") {
+			must(t, b.objects.Delete(t.Context(), name))
+		}
+		intervals(2)
+		m.wantLogged("has been deleted")
+		b.wantSound()
+		b.wantCopy(0, s.contents())
+	})
+}

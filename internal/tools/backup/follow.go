@@ -1,0 +1,112 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/gantrymq/gantry/internal/storage/objects"
+)
+
+// This file decides whether a store may add to a back-up. Two logs that have the same record are
+// the same up to its end, because a record contains its position, store time and host.
+
+var errRestored = errors.New("this store was restored, and never writes to a back-up from before that; name a new place")
+
+// follow makes a moment the successor of head. It returns the position up to which the two share their log.
+func (w *writer) follow(ctx context.Context, m *moment) (shared int64, err error) {
+	m.Version, m.ID, m.Time = version, randomID(), max(m.Time, m.Last.StoreTime)
+	h := w.head
+	if h == nil {
+		m.Number, m.Since, m.BlockSize = 1, 1, w.blockSize
+		return m.LogStart, nil
+	}
+	switch {
+	case m.Restored != "" && m.Restored != h.Restored:
+		return 0, fmt.Errorf("%s: %w", w, errRestored)
+	case m.Broker != "" && h.Broker != "" && m.Broker != h.Broker:
+		return 0, fmt.Errorf("%s is the back-up of broker %s, and this is %s; each broker name needs a place of its own", w, h.Broker, m.Broker)
+	case m.Epoch != 0 && m.Epoch < h.Epoch:
+		return 0, fmt.Errorf("a master of epoch %d has written to %s, and this one has epoch %d; if the controllers have lost their data, name a new place", h.Epoch, w, m.Epoch)
+	}
+	shared, why, err := w.compare(ctx, m)
+	if err != nil {
+		return 0, err
+	}
+	m.Number, m.Previous, m.BlockSize = h.Number+1, h.ID, h.BlockSize
+	m.Time, m.Ran = max(m.Time, h.Time), m.Ran+h.Ran
+	m.Broker, m.Epoch, m.Restored = cmp.Or(m.Broker, h.Broker), cmp.Or(m.Epoch, h.Epoch), h.Restored
+	if m.Since, m.Break = h.Since, h.Break; why != "" {
+		m.Since, m.Break = m.Number, why
+	}
+	if m.Last.Hash == "" { // all records have expired
+		m.Last = h.Last
+	}
+	return max(shared, m.LogStart), nil
+}
+
+// compare returns how far the moment's log is head's, and the break between the two, if any.
+func (w *writer) compare(ctx context.Context, m *moment) (shared int64, why Break, err error) {
+	h := w.head
+	foreign := fmt.Errorf("%s holds another commit log than this store has: restore it if this broker has lost its data, or name a new place", w)
+	if h.LogEnd > 0 && h.Shape.LogFileSize != m.Shape.LogFileSize {
+		return 0, "", foreign
+	}
+	continues, err := m.log.has(h.Last)
+	if err != nil {
+		return 0, "", err
+	}
+	if !continues && (h.Last.Hash == "" || h.Last.Position < m.LogStart) {
+		// There is no record to compare. The log of another broker most likely begins too early.
+		first, err := m.log.record(m.LogStart)
+		if err != nil && m.LogStart < m.LogEnd {
+			return 0, "", err
+		}
+		continues = m.LogStart == m.LogEnd || first.StoreTime >= h.Last.StoreTime
+	}
+	switch {
+	case continues && m.LogStart > h.LogEnd:
+		return m.LogStart, Gap, nil
+	case continues && m.LogEnd >= h.LogEnd:
+		return h.LogEnd, "", nil
+	}
+	ancestor, err := w.findAncestor(ctx, m.log)
+	switch {
+	case err != nil:
+		return 0, "", err
+	case ancestor == nil:
+		return 0, "", foreign
+	case w.mayFork == nil || !w.mayFork(h):
+		return 0, "", fmt.Errorf("%s has messages after position %d that this store lacks: another broker writes there, or this one is behind or has lost them; if that lasts, name a new place", w, ancestor.LogEnd)
+	case ancestor.Number < h.Since: // head's blocks may be of yet another log
+		return m.LogStart, Fork, nil
+	}
+	return min(ancestor.LogEnd, m.LogEnd), Fork, nil
+}
+
+// findAncestor returns a recent copy whose last record the log has, or nil.
+func (w *writer) findAncestor(ctx context.Context, log logFiles) (*Copy, error) {
+	oldest, err := w.firstFrom(ctx, 0)
+	if err != nil {
+		return nil, err
+	}
+	// The first copies may have no record, so the search also steps on from the oldest one.
+	var fromNewest, fromOldest []int64
+	for step := int64(1); step <= w.head.Number-oldest; step *= 2 {
+		fromNewest, fromOldest = append(fromNewest, w.head.Number-step), append(fromOldest, oldest+step-1)
+	}
+	for _, number := range append(fromNewest, fromOldest...) {
+		c, err := w.Copy(ctx, number)
+		if errors.Is(err, objects.ErrNotFound) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		if has, err := log.has(c.Last); has || err != nil {
+			return c, err
+		}
+	}
+	return nil, nil
+}

@@ -1,0 +1,288 @@
+package backup
+
+import (
+	"cmp"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/storage/logwalk"
+	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
+)
+
+// The format. Changing a value here breaks every existing back-up.
+const (
+	version = 1
+
+	copiesFolder = "copies/"
+	packsFolder  = "packs/"
+	logFolder    = "log/"
+	shardSize    = 1000
+	numberDigits = 19
+)
+
+// Sizes in bytes.
+const (
+	defaultBlockSize = 4 << 20
+	maxBlockSize     = 64 << 20
+	maxManifestSize  = 64 << 20 // enough for a run of its own for each block of 2 TiB
+	maxTableSize     = javajson.MaxSize
+	maxLogFileSize   = 1 << 40
+)
+
+var errVersion = errors.New("a later release of Gantry has written it; use that release")
+
+// A Break says why a copy does not continue the one before it.
+type Break string
+
+// The breaks.
+const (
+	Gap  Break = "gap"  // a part of the log expired before it was copied
+	Fork Break = "fork" // the broker had lost the end of the log that was copied before
+)
+
+// Copy is the manifest of a copy. Times are in ms, and positions are those of the commit log.
+type Copy struct {
+	Version  int    `json:"version"`
+	Number   int64  `json:"number"`
+	ID       string `json:"id"`
+	Previous string `json:"previous,omitempty"`
+	// Time is the moment of the copy. It never falls from one copy to the next.
+	Time int64 `json:"time"`
+	// Ran is how long brokers have been copying continuously. No change of a clock moves it.
+	Ran int64 `json:"ran"`
+	// Since is the first copy of the series, and Break says why the series has begun.
+	Since int64 `json:"since"`
+	Break Break `json:"break,omitempty"`
+
+	Broker   string `json:"broker,omitempty"` // CLUSTER/NAME, if known
+	Epoch    int32  `json:"epoch,omitempty"`
+	Restored string `json:"restored,omitempty"` // the id in the store's restoredFile
+
+	LogStart int64  `json:"logStart"`
+	LogEnd   int64  `json:"logEnd"`
+	Last     Record `json:"last,omitzero"`
+	Shape    Shape  `json:"shape"`
+
+	BlockSize int64   `json:"blockSize"`
+	Runs      []Run   `json:"runs,omitempty"`
+	Tail      []Piece `json:"tail,omitempty"`
+	Tables    []Table `json:"tables,omitempty"`
+}
+
+// Record identifies a record of a log. The zero Record stands for none.
+type Record struct {
+	Position  int64  `json:"position"`
+	StoreTime int64  `json:"storeTime"`
+	Hash      string `json:"hash"`
+}
+
+// Run is consecutive blocks in one folder.
+type Run struct {
+	Name string `json:"name"`
+	From int64  `json:"from"`
+	To   int64  `json:"to"`
+}
+
+// Frame says where a frame is. A negative Size means the whole object.
+type Frame struct {
+	Object string `json:"pack"`
+	Offset int64  `json:"offset"`
+	Size   int64  `json:"size"`
+}
+
+// Piece is a part of the log in one frame.
+type Piece struct {
+	From int64 `json:"from"`
+	To   int64 `json:"to"`
+	Frame
+}
+
+// Table is a file in config/.
+type Table struct {
+	Name    string `json:"name"`
+	Length  int64  `json:"length"`
+	SHA256  string `json:"sha256"`
+	Private bool   `json:"private,omitempty"` // not everybody may read it
+	Frame
+
+	content []byte // until it is in a pack
+}
+
+// Shape has the options that a store's derived files depend on.
+type Shape struct {
+	LogFileSize        int64  `json:"logFileSize"`
+	QueueFileSize      int64  `json:"queueFileSize,omitempty"`
+	BatchQueueFileSize int64  `json:"batchQueueFileSize,omitempty"`
+	QueueExtFileSize   int64  `json:"queueExtFileSize,omitempty"`
+	TimerLogFileSize   int64  `json:"timerLogFileSize,omitempty"`
+	IndexSlots         int32  `json:"indexSlots,omitempty"`
+	IndexEntries       int32  `json:"indexEntries,omitempty"`
+	NoIndex            bool   `json:"noIndex,omitempty"`
+	NoTagIndex         bool   `json:"noTagIndex,omitempty"`
+	QueueExt           bool   `json:"queueExt,omitempty"`
+	LightQueues        bool   `json:"lightQueues,omitempty"`
+	DelayLevels        string `json:"delayLevels,omitempty"`
+	TimerPrecision     int64  `json:"timerPrecision,omitempty"`
+	TimerRollSlots     int    `json:"timerRollSlots,omitempty"`
+}
+
+func shapeOf(o store.Options) Shape {
+	return Shape{
+		o.CommitLogFileSize, o.ConsumeQueueFileSize, o.BatchConsumeQueueFileSize, o.ConsumeQueueExtFileSize, o.TimerLogFileSize,
+		o.IndexSlots, o.IndexEntries, o.NoIndex, o.NoTagIndex, o.QueueExt, o.LightQueues, o.DelayLevels, o.TimerPrecision.Milliseconds(), o.TimerRollSlots,
+	}
+}
+
+// fill sets the options that o leaves zero.
+func (s Shape) fill(o *store.Options) {
+	o.ConsumeQueueFileSize = cmp.Or(o.ConsumeQueueFileSize, s.QueueFileSize)
+	o.BatchConsumeQueueFileSize = cmp.Or(o.BatchConsumeQueueFileSize, s.BatchQueueFileSize)
+	o.ConsumeQueueExtFileSize = cmp.Or(o.ConsumeQueueExtFileSize, s.QueueExtFileSize)
+	o.TimerLogFileSize = cmp.Or(o.TimerLogFileSize, s.TimerLogFileSize)
+	o.IndexSlots, o.IndexEntries = cmp.Or(o.IndexSlots, s.IndexSlots), cmp.Or(o.IndexEntries, s.IndexEntries)
+	o.NoIndex, o.NoTagIndex = o.NoIndex || s.NoIndex, o.NoTagIndex || s.NoTagIndex
+	o.QueueExt, o.LightQueues = o.QueueExt || s.QueueExt, o.LightQueues || s.LightQueues
+	o.DelayLevels = cmp.Or(o.DelayLevels, s.DelayLevels)
+	o.TimerPrecision = cmp.Or(o.TimerPrecision, time.Duration(s.TimerPrecision)*time.Millisecond)
+	o.TimerRollSlots = cmp.Or(o.TimerRollSlots, s.TimerRollSlots)
+}
+
+func formatNumber(n int64) string { return fmt.Sprintf("%0*d", numberDigits, n) }
+
+// numberedName matches the names that a back-up gives its objects and folders.
+var numberedName = regexp.MustCompile(`^\d{19}(-[a-z2-7]+)?/?$`)
+
+func parseNumber(name string) (int64, bool) {
+	if !numberedName.MatchString(name) {
+		return 0, false
+	}
+	n, err := strconv.ParseInt(name[:numberDigits], 10, 63)
+	return n, err == nil
+}
+
+func randomID() string { return strings.ToLower(rand.Text()[:16]) }
+
+func shardedName(folder string, number int64) string {
+	return folder + formatNumber(number/shardSize) + "/" + formatNumber(number)
+}
+
+func manifestName(number int64) string { return shardedName(copiesFolder, number) }
+func (c *Copy) packName() string       { return shardedName(packsFolder, c.Number) + "-" + c.ID }
+func (c *Copy) runName() string        { return logFolder + formatNumber(c.Number) + "-" + c.ID + "/" }
+
+// blockAt returns the range of the block that holds a position.
+func (c *Copy) blockAt(pos int64) (from, to int64) {
+	inFile := pos % c.Shape.LogFileSize
+	from = pos - inFile%c.BlockSize
+	return from, min(from+c.BlockSize, pos-inFile+c.Shape.LogFileSize)
+}
+
+// tailStart returns the end of the last whole block.
+func (c *Copy) tailStart() int64 {
+	from, _ := c.blockAt(c.LogEnd)
+	return from
+}
+
+// block returns the block of a run that holds a position.
+func (c *Copy) block(r Run, pos int64) Piece {
+	from, to := c.blockAt(pos)
+	return Piece{from, to, Frame{r.Name + formatNumber(from), 0, -1}}
+}
+
+// pieceAt returns the block or the piece of the tail that holds a position of the copy's log.
+func (c *Copy) pieceAt(pos int64) (Piece, error) {
+	for _, r := range c.Runs {
+		if r.From <= pos && pos < r.To {
+			return c.block(r, pos), nil
+		}
+	}
+	for _, p := range c.Tail {
+		if p.From <= pos && pos < p.To {
+			return p, nil
+		}
+	}
+	return Piece{}, fmt.Errorf("position %d is outside copy %d", pos, c.Number)
+}
+
+// table returns the table of a name, or nil. c may be nil.
+func (c *Copy) table(name string) *Table {
+	for i := 0; c != nil && i < len(c.Tables); i++ {
+		if c.Tables[i].Name == name {
+			return &c.Tables[i]
+		}
+	}
+	return nil
+}
+
+// encodeManifest returns the object of a copy.
+func (k codec) encodeManifest(c *Copy) []byte {
+	data, _ := json.Marshal(c) // it has only numbers and text
+	return k.appendFrame(nil, manifestName(c.Number), data)
+}
+
+func parseManifest(data []byte, number int64) (*Copy, error) {
+	c := new(Copy)
+	err := json.Unmarshal(data, c)
+	switch {
+	case c.Version > version:
+		return nil, errVersion
+	case err != nil:
+		return nil, err
+	case c.Version != version || c.Number != number || c.Since < 1 || c.Since > number:
+		return nil, fmt.Errorf("it is no manifest of copy %d", number)
+	}
+	return c, cmp.Or(c.checkLog(), c.checkTables())
+}
+
+// checkLog fails unless the runs and the tail cover the log exactly.
+func (c *Copy) checkLog() error {
+	fileSize := c.Shape.LogFileSize
+	if fileSize < message.MinRecordSize || fileSize > maxLogFileSize || c.BlockSize < message.MinRecordSize || c.BlockSize > maxBlockSize {
+		return fmt.Errorf("log files of %d bytes cannot have blocks of %d", fileSize, c.BlockSize)
+	}
+	if c.LogStart < 0 || c.LogStart%fileSize != 0 || c.LogEnd < c.LogStart || c.LogEnd >= logwalk.MaxPosition {
+		return fmt.Errorf("no log reaches from %d to %d", c.LogStart, c.LogEnd)
+	}
+	at := c.LogStart
+	for _, r := range c.Runs {
+		if from, _ := c.blockAt(r.To); r.From != at || r.To <= at || from != r.To {
+			return fmt.Errorf("the run from %d to %d does not follow %d", r.From, r.To, at)
+		}
+		at = r.To
+	}
+	if at != c.tailStart() {
+		return fmt.Errorf("the blocks end at %d instead of %d", at, c.tailStart())
+	}
+	for _, p := range c.Tail {
+		if p.From != at || p.To <= at || !p.fits(p.To-p.From) {
+			return fmt.Errorf("the piece from %d to %d does not follow %d, or has no frame", p.From, p.To, at)
+		}
+		at = p.To
+	}
+	if at != c.LogEnd {
+		return fmt.Errorf("the tail ends at %d instead of %d", at, c.LogEnd)
+	}
+	return nil
+}
+
+func (c *Copy) checkTables() error {
+	for _, t := range c.Tables {
+		if !isTableName(t.Name) || t.Length < 0 || t.Length > maxTableSize || !t.fits(t.Length) {
+			return fmt.Errorf("there can be no table %q of %d bytes", t.Name, t.Length)
+		}
+	}
+	return nil
+}
+
+// fits reports whether a frame in a pack can hold content of that length.
+func (f Frame) fits(length int64) bool {
+	return f.Offset >= 0 && f.Size >= frameHeaderSize && f.Size <= maxFrameSize(length)
+}

@@ -1,0 +1,133 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/logwalk"
+	"github.com/gantrymq/gantry/internal/storage/objects"
+	"github.com/gantrymq/gantry/message"
+)
+
+// ErrNotCovered says that a back-up does not have a moment.
+var ErrNotCovered = errors.New("the back-up does not cover that moment")
+
+// A plan says what a restore writes.
+type plan struct {
+	base  *Copy // has the tables
+	time  int64 // of the restored moment
+	spans []span
+}
+
+// A span is a part of the log, and the copy from which it is read.
+type span struct {
+	copy     *Copy
+	from, to int64
+}
+
+func planOf(c *Copy) *plan { return &plan{c, c.Time, []span{{c, c.LogStart, c.LogEnd}}} }
+
+func (p *plan) logEnd() int64 { return p.spans[len(p.spans)-1].to }
+
+func (b *Backup) plan(ctx context.Context, o RestoreOptions) (*plan, error) {
+	var c *Copy
+	var err error
+	switch {
+	case o.Time != 0:
+		return b.planTime(ctx, o.Time)
+	case o.Number != 0:
+		if c, err = b.Copy(ctx, o.Number); errors.Is(err, objects.ErrNotFound) {
+			return nil, fmt.Errorf("%w: %s has no copy %d", ErrNotCovered, b, o.Number)
+		}
+	default:
+		c, err = b.Newest(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return planOf(c), nil
+}
+
+func (c *Copy) describe() string {
+	return fmt.Sprintf("copy %d of %s", c.Number, base.Time(c.Time).Format("2006-01-02T15:04:05.000Z07:00"))
+}
+
+// planTime takes the last copy up to a time, and from later ones the records that were stored by then.
+func (b *Backup) planTime(ctx context.Context, ms int64) (*plan, error) {
+	oldest, newest, err := b.bounds(ctx)
+	if err != nil {
+		return nil, err
+	}
+	later, err := b.search(ctx, oldest, newest, func(c *Copy) bool { return c.Time > ms })
+	if err != nil {
+		return nil, err
+	}
+	c, err := b.Copy(ctx, later-1)
+	if errors.Is(err, objects.ErrNotFound) {
+		if c, err = b.Copy(ctx, later); err == nil {
+			err = fmt.Errorf("%w: it begins with %s", ErrNotCovered, c.describe())
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	p := planOf(c)
+	p.time = ms
+	for {
+		// After the clock was set back, even copies from after the time can lack records from before it.
+		number, err := b.search(ctx, c.Number+1, newest, func(next *Copy) bool { return next.Since != c.Since || next.LogEnd > c.LogEnd })
+		if err != nil {
+			return nil, err
+		}
+		var next *Copy
+		if number <= newest {
+			if next, err = b.Copy(ctx, number); err != nil {
+				return nil, err
+			}
+		}
+		if next == nil || next.Since != c.Since {
+			return p, b.checkSeriesReaches(ctx, ms, number-1, next)
+		}
+		if next.LogStart > c.LogEnd {
+			return nil, b.damaged(manifestName(number-1), 0, errors.New("the object is missing"))
+		}
+		if complete, err := b.extend(ctx, p, c.LogEnd, next); complete || err != nil {
+			return p, err
+		}
+		c = next
+	}
+}
+
+// extend adds the records of a copy from a position on that were stored by the plan's time.
+// It reports whether it has met a later one.
+func (b *Backup) extend(ctx context.Context, p *plan, from int64, c *Copy) (complete bool, err error) {
+	to := from
+	err = walk(ctx, b.logOf(ctx, c), c.Shape.LogFileSize, from, c.LogEnd, func(it logwalk.Item, v *message.View) bool {
+		if complete = v != nil && v.StoreTimestamp > p.time; !complete && v != nil {
+			to = it.To
+		}
+		return !complete
+	})
+	if !complete {
+		to = c.LogEnd
+	}
+	if to > from {
+		p.spans = append(p.spans, span{c, from, to})
+	}
+	return complete, err
+}
+
+// checkSeriesReaches fails if the last copy of a series is from before a time. next begins the next series, or is nil.
+func (b *Backup) checkSeriesReaches(ctx context.Context, ms, last int64, next *Copy) error {
+	c, err := b.Copy(ctx, last)
+	switch {
+	case err != nil || c.Time >= ms:
+		return err
+	case next == nil:
+		return fmt.Errorf("%w: it ends %v earlier, with %s", ErrNotCovered, time.Duration(ms-c.Time)*time.Millisecond, c.describe())
+	}
+	return fmt.Errorf("%w: between %s and %s, %s; restore one of the two", ErrNotCovered, c.describe(), next.describe(), next.Break.Cause())
+}

@@ -1,0 +1,147 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/objects"
+)
+
+// deleteBatch bounds the names that wait for their deletion.
+const deleteBatch = 1000
+
+// Pruned says what Prune has deleted.
+type Pruned struct {
+	Oldest                 *Copy // that is left
+	Copies, Objects, Bytes int64
+}
+
+// Prune deletes old copies, and all objects that only they or interrupted writers have left. The
+// young copies stay, and so does the last one before them, or the newest if none is young. The
+// successors of a young copy must be young. With dryRun it only counts.
+func (b *Backup) Prune(ctx context.Context, isYoung func(*Copy) bool, dryRun bool) (Pruned, error) {
+	oldest, newest, err := b.bounds(ctx)
+	if err != nil {
+		return Pruned{}, err
+	}
+	young, err := b.search(ctx, oldest, newest, isYoung)
+	if err != nil {
+		return Pruned{}, err
+	}
+	p := pruning{Backup: b, dryRun: dryRun, progress: b.meter("pruning", 0, "objects")}
+	if p.Oldest, err = b.firstSound(ctx, young-1, newest); err != nil {
+		return Pruned{}, err
+	}
+	// The manifests go first, so that every copy that exists is whole. They go one by one and
+	// oldest first: a writer relies on that to notice that it has taken a pruned number.
+	err = p.delete(ctx, 1, b.listSharded(ctx, copiesFolder, 0), p.Oldest.Number, nil)
+	if p.Pruned.Copies = p.Objects; err == nil {
+		err = p.packs(ctx)
+	}
+	if err == nil {
+		err = p.blocks(ctx)
+	}
+	return p.Pruned, err
+}
+
+// firstSound returns the first copy from a number on that its successor names, or the newest.
+// Any other was left by a writer that had slept, and does not say what later copies need.
+func (b *Backup) firstSound(ctx context.Context, from, newest int64) (*Copy, error) {
+	for {
+		number, err := b.firstFrom(ctx, from)
+		if err != nil {
+			return nil, err
+		}
+		c, err := b.Copy(ctx, number)
+		if err == nil && number >= newest {
+			return c, nil
+		}
+		var next *Copy
+		if err == nil {
+			next, err = b.Copy(ctx, number+1)
+		}
+		if err == nil && next.Previous == c.ID {
+			return c, nil
+		}
+		if err != nil && !errors.Is(err, objects.ErrNotFound) {
+			return nil, err
+		}
+		from = number + 1
+	}
+}
+
+type pruning struct {
+	*Backup
+	Pruned
+	dryRun   bool
+	progress func(int64)
+}
+
+// delete deletes the listed objects with numbers before end, except those for which keep is true.
+func (p *pruning) delete(ctx context.Context, workers int, list iter.Seq2[numbered, error], end int64, keep func(name string) bool) error {
+	var batch []string
+	flush := func() error {
+		defer func() { batch = batch[:0] }()
+		if p.dryRun {
+			return nil
+		}
+		return base.Parallel(ctx, workers, len(batch), func(_, i int) error {
+			defer p.progress(1)
+			return p.objects.Delete(ctx, batch[i])
+		})
+	}
+	for o, err := range list {
+		if err != nil {
+			return err
+		}
+		if o.number >= end {
+			break
+		}
+		if strings.HasSuffix(o.name, "/") || keep != nil && keep(o.name) {
+			continue
+		}
+		batch, p.Objects, p.Bytes = append(batch, o.name), p.Objects+1, p.Bytes+o.size
+		if len(batch) == deleteBatch {
+			if err := flush(); err != nil {
+				return err
+			}
+		}
+	}
+	return flush()
+}
+
+// packs deletes the packs up to the oldest copy that it does not name. No later copy names them either.
+func (p *pruning) packs(ctx context.Context) error {
+	return p.delete(ctx, p.workers, p.listSharded(ctx, packsFolder, 0), p.Oldest.Number+1, func(name string) bool {
+		return slices.ContainsFunc(p.Oldest.Tables, func(t Table) bool { return t.Object == name }) ||
+			slices.ContainsFunc(p.Oldest.Tail, func(piece Piece) bool { return piece.Object == name })
+	})
+}
+
+// blocks does for blocks what packs does. The last run may still grow, so it keeps those after its end.
+func (p *pruning) blocks(ctx context.Context) error {
+	const all = 1<<63 - 1
+	runs := p.Oldest.Runs
+	for folder, err := range p.listNumbered(ctx, logFolder, 0) {
+		if err != nil || folder.number > p.Oldest.Number {
+			return err
+		}
+		deleteRange := func(from, to int64) error {
+			return p.delete(ctx, p.workers, p.listNumbered(ctx, folder.name, from), to, nil)
+		}
+		i := slices.IndexFunc(runs, func(r Run) bool { return r.Name == folder.name })
+		if i < 0 {
+			err = deleteRange(0, all)
+		} else if err = deleteRange(0, runs[i].From); err == nil && i < len(runs)-1 {
+			err = deleteRange(runs[i].To, all)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,202 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"path/filepath"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/check"
+	"github.com/gantrymq/gantry/internal/storage/logwalk"
+	"github.com/gantrymq/gantry/internal/storage/mappedfile"
+	"github.com/gantrymq/gantry/internal/tools/outdir"
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/store"
+)
+
+const logDir = "commitlog"
+
+var restoreJob = outdir.Job{Noun: "restore", Lock: "restore.lock"}
+
+// RestoreOptions say what to restore. Without Time and Number it is the newest copy.
+type RestoreOptions struct {
+	Out    string // a directory that does not exist or is empty
+	Time   int64  // ms
+	Number int64
+	// Store has the file system and the clock. Its other options overrule those of the copied store.
+	Store store.Options
+}
+
+// Restored describes a restored store.
+type Restored struct {
+	Tables           *Copy // the copy from which they are
+	Time             int64 // of the moment, in ms
+	LogStart, LogEnd int64
+	Messages, Queues int64
+	// Damage lists what the verification has found. The store that was copied had it too.
+	Damage []string
+}
+
+// Restore makes a store, and verifies it. After an error or a crash there is no directory Out, unless it is complete.
+func (b *Backup) Restore(ctx context.Context, o RestoreOptions) (Restored, error) {
+	if o.Store.FS == nil {
+		o.Store.FS = vfs.OS()
+	}
+	if o.Store.Now == nil {
+		o.Store.Now = base.NewClock()
+	}
+	if o.Store.Progress == nil {
+		o.Store.Progress = func(store.Progress) {}
+	}
+	out := filepath.Clean(o.Out)
+	if err := outdir.Check(o.Store.FS, out); err != nil {
+		return Restored{}, err
+	}
+	p, err := b.plan(ctx, o)
+	if err != nil {
+		return Restored{}, err
+	}
+	if size := o.Store.CommitLogFileSize; size != 0 && size != p.base.Shape.LogFileSize {
+		return Restored{}, fmt.Errorf("mappedFileSizeCommitLog is %d, but the files of the back-up have %d bytes", size, p.base.Shape.LogFileSize)
+	}
+	r := restore{Backup: b, plan: p, fs: o.Store.FS, store: o.Store}
+	r.Restored = Restored{Tables: p.base, Time: p.time, LogStart: p.base.LogStart, LogEnd: p.logEnd()}
+	if err := outdir.CheckRoom(r.fs, out, r.LogEnd-r.LogStart); err != nil {
+		return Restored{}, err
+	}
+	err = restoreJob.Stage(r.fs, out, func(dir string) error {
+		r.dir = dir
+		for _, step := range []func(context.Context) error{r.writeTables, r.writeLog, r.followTopics, r.mark, r.derive} {
+			if err := step(ctx); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	return r.Restored, err
+}
+
+// restore is one run of Restore.
+type restore struct {
+	*Backup
+	Restored
+	plan  *plan
+	fs    vfs.FS
+	store store.Options
+	dir   string
+}
+
+// shape returns that of the last copy that is read. The first may be of a store without files.
+func (r *restore) shape() Shape { return r.plan.spans[len(r.plan.spans)-1].copy.Shape }
+
+func (r *restore) files() logFiles {
+	return logFiles{r.fs, []string{filepath.Join(r.dir, logDir)}, r.shape().LogFileSize}
+}
+
+func (r *restore) writeTables(ctx context.Context) error {
+	if err := r.fs.MkdirAll(filepath.Join(r.dir, configDir)); err != nil {
+		return err
+	}
+	for _, t := range r.Tables.Tables {
+		content, err := r.readPart(ctx, t.Frame, t.Length)
+		if err != nil {
+			return err
+		}
+		if err := r.writeTable(t.Name, content, t.Private); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *restore) writeTable(name string, content []byte, private bool) error {
+	fsys := r.fs
+	if private {
+		fsys = vfs.Private(fsys)
+	}
+	return vfs.WriteFileAtomic(fsys, filepath.Join(r.dir, configDir, name), content)
+}
+
+func (r *restore) writeLog(ctx context.Context) error {
+	log := r.files()
+	if err := r.fs.MkdirAll(log.dirs[0]); err != nil {
+		return err
+	}
+	progress := r.meter("restoring the commit log", r.LogEnd-r.LogStart, "bytes")
+	// An empty log that does not begin at 0 needs a file to say where it does.
+	for start := r.LogStart; start < r.LogEnd || start == r.LogStart && start > 0; start += log.fileSize {
+		f, err := r.fs.Create(filepath.Join(log.dirs[0], mappedfile.FileName(start)))
+		if err != nil {
+			return err
+		}
+		if err := cmp.Or(r.fillLogFile(ctx, f, start, progress), f.Close()); err != nil {
+			return err
+		}
+	}
+	return r.fs.SyncDir(log.dirs[0])
+}
+
+func (r *restore) fillLogFile(ctx context.Context, f vfs.File, start int64, progress func(int64)) error {
+	size := r.shape().LogFileSize
+	if err := f.Truncate(size); err != nil {
+		return err
+	}
+	for _, s := range r.plan.spans {
+		pieces := s.copy.pieces(max(s.from, start), min(s.to, start+size))
+		err := base.Parallel(ctx, r.workers, len(pieces), func(_, i int) error {
+			p := pieces[i]
+			content, err := r.readPart(ctx, p.Frame, p.To-p.From)
+			if err != nil {
+				return err
+			}
+			from, to := max(p.From, s.from), min(p.To, s.to)
+			content = content[from-p.From : to-p.From]
+			_, err = f.WriteAt(content[:logwalk.TrimZeros(content)], from-start)
+			progress(to - from)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return f.Sync()
+}
+
+func (r *restore) mark(context.Context) error {
+	content, err := json.Marshal(restoredMark{r.store.Now(), r.LogEnd, fmt.Sprintf("%s-%d", r.Tables.ID, r.LogEnd)})
+	if err != nil {
+		return err
+	}
+	return r.writeTable(restoredFile, append(content, '\n'), false)
+}
+
+// derive builds queues, index and timer wheel, and verifies the store.
+func (r *restore) derive(ctx context.Context) error {
+	// Opening would take damage at the end for a torn write, and cut the log there.
+	damage, err := findDamage(ctx, r.files(), r.shape().LogFileSize, r.LogStart, r.LogEnd)
+	if r.Damage = damage; err != nil || len(damage) > 0 {
+		return err
+	}
+	o := outdir.StoreOptions(r.store, r.shape().LogFileSize, r.Time)
+	r.shape().fill(&o)
+	if err := outdir.BuildTimerWheel(ctx, r.dir, o); err != nil {
+		return err
+	}
+	sum, err := outdir.Verify(ctx, r.dir, o, func(f check.Finding) {
+		if f.Severity == check.Error && len(r.Damage) < maxFindings {
+			r.Damage = append(r.Damage, f.String())
+		}
+	})
+	if err != nil {
+		return err
+	}
+	r.Messages, r.Queues = sum.Messages, sum.Queues
+	last := r.plan.base.Last
+	if has, err := r.files().has(last); err != nil || !has && last.Hash != "" && last.Position >= r.LogStart {
+		return cmp.Or(err, errors.New("the restored log lacks its last record; check the disk"))
+	}
+	return nil
+}

@@ -1,0 +1,173 @@
+package backup
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/storage/derive"
+	"github.com/gantrymq/gantry/internal/storage/logwalk"
+	"github.com/gantrymq/gantry/internal/storage/removals"
+	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/message"
+)
+
+// When a time is restored, the log goes beyond the moment of the tables. Its last records may then
+// be of a topic that was created since, or deleted and created again. With the old tables such a
+// topic would mix with the earlier one of its name, and its groups would skip the new messages.
+
+const (
+	topicsFile   = "topics.json"
+	topicsMember = "topicConfigTable"
+)
+
+// laterTopics is what the records after the tables' moment say about their topics.
+type laterTopics struct {
+	used    map[string]bool
+	renewed map[string]bool // deleted and created again
+	removed removals.Table  // where, as far as that is known
+}
+
+// followTopics adapts the tables to the records that are later than they.
+func (r *restore) followTopics(ctx context.Context) error {
+	if len(r.plan.spans) == 1 {
+		return nil
+	}
+	later := r.plan.spans[len(r.plan.spans)-1].copy
+	var theirs removals.Content
+	if err := r.parseTable(ctx, later, removalsFile, &theirs); err != nil {
+		return err
+	}
+	openOffsets := metadata.OpenOffsets
+	if r.Tables.Shape.LightQueues {
+		openOffsets = metadata.OpenLightOffsets
+	}
+	offsets, err := openOffsets(r.fs, filepath.Join(r.dir, configDir), nil)
+	if err != nil {
+		return err
+	}
+	topics, err := r.findLaterTopics(ctx, theirs.Table, offsets)
+	if err != nil {
+		return err
+	}
+	if offsets.DeleteTopics(slices.Collect(maps.Keys(topics.renewed))) > 0 {
+		if err := offsets.Save(); err != nil {
+			return err
+		}
+	}
+	if len(topics.removed) > 0 {
+		own, err := removals.Load(r.fs, r.dir, r.files().dirs)
+		if err != nil {
+			return err
+		}
+		all := make(removals.Table)
+		maps.Copy(all, own.Table)
+		maps.Copy(all, topics.removed)
+		if err := removals.Save(r.fs, r.dir, r.files().dirs, all); err != nil {
+			return err
+		}
+	}
+	return r.takeTopicEntries(ctx, later, topics)
+}
+
+// findLaterTopics reads the records after the tables' moment. removed are the removals of a later copy.
+func (r *restore) findLaterTopics(ctx context.Context, removed removals.Table, offsets *metadata.Offsets) (laterTopics, error) {
+	t := laterTopics{make(map[string]bool), make(map[string]bool), make(removals.Table)}
+	var own removals.Content
+	if err := r.parseTable(ctx, r.Tables, removalsFile, &own); err != nil {
+		return t, err
+	}
+	note := func(topic string, queueID int32, offset message.QueueOffset, at message.PhysicalOffset) {
+		t.used[topic] = true
+		// A removal that no record follows may be later than the time, and is not applied.
+		if end := removed[topic]; end > own.Table[topic] && end <= at {
+			t.renewed[topic], t.removed[topic] = true, end
+		}
+		// The later copy has only the last removal of a topic, and none from a Java broker.
+		if offset == 0 && !t.renewed[topic] {
+			for _, group := range offsets.Groups(topic) {
+				if consumed, _ := offsets.Query(group, topic, queueID); consumed > 0 {
+					t.renewed[topic] = true
+				}
+			}
+		}
+	}
+	err := walk(ctx, r.files(), r.shape().LogFileSize, r.Tables.LogEnd, r.LogEnd, func(_ logwalk.Item, v *message.View) bool {
+		if v == nil || !v.SysFlag.Queued() {
+			return true
+		}
+		note(v.Topic(), v.QueueID, v.QueueOffset, v.PhysicalOffset)
+		for _, u := range derive.LightUnitsOf(v) {
+			if !u.Doubtful {
+				note(u.Name, u.QueueID, u.Base, v.PhysicalOffset)
+			}
+		}
+		return true
+	})
+	return t, err
+}
+
+// takeTopicEntries gives new and renewed topics their entries from a later copy.
+func (r *restore) takeTopicEntries(ctx context.Context, later *Copy, topics laterTopics) error {
+	var file map[string]json.RawMessage
+	var own, theirs struct {
+		Topics map[string]json.RawMessage `json:"topicConfigTable"`
+	}
+	for _, read := range []struct {
+		from *Copy
+		into any
+	}{{r.Tables, &file}, {r.Tables, &own}, {later, &theirs}} {
+		if err := r.parseTable(ctx, read.from, topicsFile, read.into); err != nil {
+			return err
+		}
+	}
+	if own.Topics == nil {
+		file, own.Topics = make(map[string]json.RawMessage), make(map[string]json.RawMessage)
+	}
+	changed := false
+	for topic := range topics.used {
+		if entry := theirs.Topics[topic]; entry != nil && (own.Topics[topic] == nil || topics.renewed[topic]) {
+			own.Topics[topic], changed = entry, true
+		} else if topics.renewed[topic] && own.Topics[topic] != nil { // the broker rebuilds it from its queues
+			delete(own.Topics, topic)
+			changed = true
+		}
+	}
+	if !changed {
+		return nil
+	}
+	var err error
+	if file[topicsMember], err = json.Marshal(own.Topics); err != nil {
+		return err
+	}
+	content, err := json.Marshal(file)
+	if err != nil {
+		return err
+	}
+	old := r.Tables.table(topicsFile)
+	return r.writeTable(topicsFile, content, old != nil && old.Private)
+}
+
+// parseTable decodes a table of a copy into v, unless the copy lacks it. A copy has a .bak only in place of its file.
+func (r *restore) parseTable(ctx context.Context, c *Copy, name string, v any) error {
+	t := c.table(name + bakSuffix)
+	if t == nil {
+		t = c.table(name)
+	}
+	if t == nil {
+		return nil
+	}
+	content, err := r.readPart(ctx, t.Frame, t.Length)
+	if err != nil {
+		return err
+	}
+	if err := javajson.Unmarshal(base.CleanText(content), v); err != nil {
+		return fmt.Errorf("%s of copy %d: %w; restore a whole copy instead of a time", t.Name, c.Number, err)
+	}
+	return nil
+}

@@ -1,0 +1,172 @@
+package backup
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"io"
+	"io/fs"
+	"maps"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/base/jsonscan"
+	"github.com/gantrymq/gantry/internal/storage/checkpoint"
+	"github.com/gantrymq/gantry/internal/storage/queueends"
+	"github.com/gantrymq/gantry/internal/storage/removals"
+	"github.com/gantrymq/gantry/internal/storage/timer"
+	"github.com/gantrymq/gantry/internal/vfs"
+)
+
+const (
+	configDir = "config"
+	bakSuffix = ".bak"
+
+	// After strictCuts attempts to find a moment at which no table changes, only the removals have to stand still.
+	strictCuts = 4
+	maxCuts    = 20
+)
+
+var (
+	endsFile     = path.Base(queueends.Name)
+	restoredFile = path.Base(checkpoint.RestoredName)
+	removalsFile = path.Base(removals.Name)
+	// notCopied are the files that are derived anew, or belong to one member of a replica group.
+	notCopied = []string{
+		endsFile, path.Base(timer.CheckpointFile), "timermetrics",
+		path.Base(checkpoint.GroupName), path.Base(checkpoint.MayLackName), "tablesVersion.json",
+	}
+)
+
+// restoredMark is the content of restoredFile.
+type restoredMark struct {
+	RestoredAt int64 `json:"restoredAt"`
+	LogEnd     int64 `json:"logEnd"`
+	// ID is the same in all stores that were restored to one moment of one back-up.
+	ID string `json:"id"`
+}
+
+// restoredID returns the id of the restore that has made the store in dir, or "" if none has.
+func restoredID(fsys vfs.FS, dir string) (string, error) {
+	data, err := vfs.ReadFile(fsys, filepath.Join(dir, configDir, restoredFile), 1<<20)
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", nil
+	}
+	var mark restoredMark
+	if json.Unmarshal(data, &mark) != nil || mark.ID == "" {
+		mark.ID = "unknown" // a damaged mark still protects the original's back-up
+	}
+	return mark.ID, err
+}
+
+func isTableName(name string) bool {
+	return filepath.IsLocal(name) && name != "." && !strings.ContainsAny(name, "/\\\x00")
+}
+
+func newTable(name string, content []byte) Table {
+	sum := sha256.Sum256(content)
+	return Table{Name: name, Length: int64(len(content)), SHA256: hex.EncodeToString(sum[:]), content: content}
+}
+
+// cutTables returns the tables of the store in dir as they were at a moment when it called now.
+// Those that head has too keep their frames; the others have their content. head may be nil.
+func cutTables(fsys vfs.FS, dir string, head *Copy, now func() error) ([]Table, error) {
+	dir = filepath.Join(dir, configDir)
+	for attempt := range maxCuts {
+		var before, after []Table
+		removed, err := hashFile(fsys, filepath.Join(dir, removalsFile))
+		if err == nil || errors.Is(err, fs.ErrNotExist) {
+			before, err = readTables(fsys, dir, head)
+		}
+		if err == nil {
+			if err := now(); err != nil {
+				return nil, err
+			}
+			after, err = readTables(fsys, dir, &Copy{Tables: before})
+		}
+		switch first, second := hashes(before), hashes(after); {
+		case errors.Is(err, fs.ErrNotExist): // a file is being replaced
+		case err != nil:
+			return nil, err
+		case maps.Equal(first, second), attempt >= strictCuts && second[removalsFile] == removed && second[removalsFile+bakSuffix] == "":
+			return before, nil
+		}
+	}
+	return nil, errors.New("the files in " + dir + " change all the time; try again later")
+}
+
+func hashes(tables []Table) map[string]string {
+	m := make(map[string]string, len(tables))
+	for _, t := range tables {
+		m[t.Name] = t.SHA256
+	}
+	return m
+}
+
+// readTables reads the files in the directory config. It keeps in memory only those that differ from known.
+func readTables(fsys vfs.FS, dir string, known *Copy) (tables []Table, err error) {
+	entries, err := fsys.List(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	usable := make(map[string]bool) // the files that need no .bak, which comes later in the list
+	for _, e := range entries {
+		main, isBak := strings.CutSuffix(e.Name, bakSuffix)
+		ext := path.Ext(e.Name)
+		if !isFile(fsys, dir, e) || !isTableName(e.Name) || ext == ".tmp" || ext == ".damaged" || slices.Contains(notCopied, main) || isBak && usable[main] {
+			continue
+		}
+		t, changed, err := readTable(fsys, dir, e.Name, known)
+		if err != nil {
+			return nil, err
+		}
+		if changed {
+			usable[e.Name] = ext != ".json" || isJSON(t.content)
+		} else {
+			usable[e.Name] = known.table(e.Name+bakSuffix) == nil
+		}
+		t.Private = !e.IsRegular() || e.Mode.Perm()&0o004 == 0
+		tables = append(tables, t)
+	}
+	return tables, nil
+}
+
+// isFile reports whether an entry is a file, or a link to something that is no directory.
+func isFile(fsys vfs.FS, dir string, e vfs.Entry) bool {
+	if e.Mode&fs.ModeSymlink == 0 {
+		return e.IsRegular()
+	}
+	_, err := fsys.List(filepath.Join(dir, e.Name))
+	return err != nil && !errors.Is(err, fs.ErrNotExist)
+}
+
+func isJSON(content []byte) bool {
+	std, err := jsonscan.Normalize(base.CleanText(content))
+	return err == nil && len(std) > 0
+}
+
+func readTable(fsys vfs.FS, dir, name string, known *Copy) (_ Table, changed bool, err error) {
+	file := filepath.Join(dir, name)
+	if old := known.table(name); old != nil {
+		if sum, err := hashFile(fsys, file); err != nil || sum == old.SHA256 {
+			return *old, false, err
+		}
+	}
+	content, err := vfs.ReadFile(fsys, file, maxTableSize)
+	return newTable(name, content), true, err
+}
+
+func hashFile(fsys vfs.FS, name string) (string, error) {
+	f, err := fsys.Open(name, vfs.ReadOnly)
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	h := sha256.New()
+	_, err = io.Copy(h, io.NewSectionReader(f, 0, maxTableSize+1))
+	return hex.EncodeToString(h.Sum(nil)), err
+}

@@ -1,0 +1,213 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/checkpoint"
+	"github.com/gantrymq/gantry/internal/storage/derive"
+	"github.com/gantrymq/gantry/internal/storage/logwalk"
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/store"
+)
+
+const (
+	// takeAttempts bounds how often Take begins again because the broker or another writer got in its way.
+	takeAttempts = 10
+	// confirmPatience is above the longest interval between two checkpoints by default.
+	confirmPatience = 6 * time.Minute
+	confirmPoll     = 100 * time.Millisecond
+)
+
+// Taken is the result of Take.
+type Taken struct {
+	Added
+	// Notes say what the store has besides, which a restored one will lack.
+	Notes []string
+	// Damage describes the damaged records among the new ones. They were copied as they are.
+	Damage []string
+}
+
+// Take adds a copy of the store in dir, which a broker may hold. It changes nothing there.
+func (b *Backup) Take(ctx context.Context, dir string, o store.Options) (t Taken, err error) {
+	o.ReadOnly, o.Live, o.NoDelay = true, true, true
+	w := &writer{Backup: b}
+	var m *moment
+	for range takeAttempts {
+		if m, err = w.cutBeside(ctx, dir, o); err == nil {
+			t.Added, err = w.add(ctx, m, func() error { return nil })
+		}
+		if !errors.Is(err, errExpired) && !errors.Is(err, errOvertaken) && !errors.Is(err, errLogCut) {
+			break
+		}
+	}
+	if err != nil {
+		return t, err
+	}
+	t.Notes = notesOn(m.log.fs, dir)
+	if t.Damage, err = findDamage(ctx, m.log, m.log.fileSize, t.LogFrom, m.LogEnd); err != nil {
+		t.Notes = append(t.Notes, fmt.Sprintf("the new records were not checked to the end: %v", err))
+	}
+	return t, nil
+}
+
+// cutBeside takes a confirmed moment of a store from its files.
+func (w *writer) cutBeside(ctx context.Context, dir string, o store.Options) (*moment, error) {
+	if err := w.loadHead(ctx); err != nil {
+		return nil, err
+	}
+	m, err := w.cutFiles(ctx, dir, o)
+	if err != nil {
+		return nil, err
+	}
+	// Without the broker's settings, its files tell which kinds of queues it writes.
+	m.Shape.LightQueues = m.Shape.LightQueues || m.table("lmqConsumerOffset.json") != nil && m.table("consumerOffset.json") == nil
+	m.Shape.QueueExt = m.Shape.QueueExt || hasEntries(m.log.fs, filepath.Join(dir, derive.QueueExtDir))
+	return m, w.awaitConfirmed(ctx, dir, m)
+}
+
+func (w *writer) cutFiles(ctx context.Context, dir string, o store.Options) (*moment, error) {
+	s, err := store.Open(ctx, dir, &o)
+	if err != nil {
+		return nil, err
+	}
+	defer s.Close() //nolint:errcheck // only read
+	opened := s.Replication().Readable()
+	last, err := s.Replication().LastBefore(opened)
+	if err != nil {
+		return nil, err
+	}
+	// Opening may have taken long, so the end is followed in the files from there on.
+	tail := logTail{logFilesOf(s.Options()), int64(opened), int64(last)}
+	if err := tail.advance(); err != nil {
+		return nil, err
+	}
+	m, err := w.cut(ctx, s, func() (int64, int64, error) {
+		err := tail.advance()
+		return tail.end, tail.last, err
+	})
+	if err == nil && s.LightQueueCount() > 0 {
+		m.Shape.LightQueues = true
+	}
+	return m, err
+}
+
+// logTail is the end of a log that another process writes, and the position of its last record.
+type logTail struct {
+	log       logFiles
+	end, last int64
+}
+
+// advance moves on to the end of the last whole record.
+func (t *logTail) advance() error {
+	w, size := logwalk.Walker{Options: logwalk.Options{Check: logwalk.Checksums}}, t.log.fileSize
+	for {
+		start := t.end - t.end%size
+		w.Reset(&logwalk.File{Src: io.NewSectionReader(t.log, start, size), Size: size}, start, size)
+		w.Pos = t.end
+		it := w.Step()
+		for ; it.Kind == logwalk.Record; it = w.Step() {
+			t.last, t.end = it.From, it.To
+		}
+		switch {
+		case it.Kind == logwalk.Blank:
+			t.end = it.To
+		case it.Kind == logwalk.Failed && (t.end > start || !errors.Is(it.Reason, errExpired)): // the next file need not exist yet
+			return it.Reason
+		default:
+			return nil
+		}
+	}
+}
+
+// isMember reports whether the store in dir belongs to a replica group.
+func isMember(fsys vfs.FS, dir string) bool {
+	return slices.ContainsFunc([]string{checkpoint.GroupName, checkpoint.EpochsName, checkpoint.ReadLimitName}, func(name string) bool {
+		_, err := fsys.Stat(filepath.Join(dir, name))
+		return err == nil
+	})
+}
+
+func isHeld(fsys vfs.FS, dir string) bool {
+	held, _ := fsys.Locked(filepath.Join(dir, checkpoint.LockName)) // opening has reported what is wrong with the directory
+	return held
+}
+
+// awaitConfirmed returns when the broker that holds dir can no longer lose the log of a moment.
+func (w *writer) awaitConfirmed(ctx context.Context, dir string, m *moment) error {
+	fsys := m.log.fs
+	// Only the last two files can be unflushed. Windows cannot sync a file that is open for
+	// reading, and a failure costs no more than a copy that is ahead of a broker after a power cut.
+	for _, pos := range []int64{m.LogEnd - 1 - m.log.fileSize, m.LogEnd - 1} {
+		if pos >= m.LogStart {
+			_ = m.log.with(pos, vfs.File.Sync)
+		}
+	}
+	if !isMember(fsys, dir) {
+		return nil
+	}
+	waited := w.meter("waiting until the replicas have confirmed the log", 0, "polls")
+	for began := time.Now(); isHeld(fsys, dir); waited(1) {
+		confirmed, err := confirmedOnDisk(fsys, dir)
+		if err != nil || confirmed >= m.LogEnd {
+			return err
+		}
+		if time.Since(began) > confirmPatience {
+			return fmt.Errorf("the replicas have confirmed the log of %s up to %d, and it ends at %d; see whether they are running", dir, confirmed, m.LogEnd)
+		}
+		if !base.Sleep(ctx, confirmPoll) {
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// confirmedOnDisk returns how far the files of a running member show its log to be confirmed.
+// A dispatcher stops at the confirm offset. The files of a Java broker do not tell.
+func confirmedOnDisk(fsys vfs.FS, dir string) (int64, error) {
+	f, err := checkpoint.Open(fsys, filepath.Join(dir, checkpoint.FileName), base.NewClock())
+	if err != nil {
+		return 0, err
+	}
+	defer f.Close() //nolint:errcheck // only read
+	_, ext := f.Load()
+	if ext == nil {
+		return logwalk.MaxPosition, nil
+	}
+	limit, err := checkpoint.LoadReadLimit(fsys, dir)
+	return int64(min(ext.DispatchedTo, limit)), err
+}
+
+func hasEntries(fsys vfs.FS, dir string) bool {
+	entries, _ := fsys.List(dir) // what cannot be listed is not known to be there
+	return slices.ContainsFunc(entries, func(e vfs.Entry) bool { return e.Name[0] != '.' })
+}
+
+// notesOn says what a copy of the store in dir leaves out.
+func notesOn(fsys vfs.FS, dir string) (notes []string) {
+	for _, part := range []struct{ name, holds string }{
+		{"archive", "the messages that have outlived the commit log, those of compaction topics too"},
+		{"compaction/compactionLog", "the older messages of a Java broker's compaction topics"},
+	} {
+		if path := filepath.Join(dir, part.name); hasEntries(fsys, path) {
+			notes = append(notes, fmt.Sprintf("%s is not copied; it has %s", path, part.holds))
+		}
+	}
+	entries, _ := fsys.List(filepath.Join(dir, configDir))
+	for _, e := range entries {
+		if path := filepath.Join(dir, configDir, e.Name); e.Mode&fs.ModeDir != 0 && hasEntries(fsys, path) {
+			notes = append(notes, fmt.Sprintf("the directory %s is not copied; if it is a RocksDB database, convert the store first", path))
+		}
+	}
+	if isMember(fsys, dir) && !isHeld(fsys, dir) {
+		notes = append(notes, "this member of a replica group is stopped, so its last messages may never have been confirmed")
+	}
+	return notes
+}

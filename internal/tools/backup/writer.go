@@ -1,0 +1,342 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/objects"
+	"github.com/gantrymq/gantry/internal/storage/queueends"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
+)
+
+var (
+	errOvertaken = errors.New("another writer has added a copy meanwhile; if that goes on, two brokers use this back-up, and each needs its own")
+	errLogCut    = errors.New("the end of the log was cut off while it was copied")
+)
+
+// A writer adds copies to a back-up, one at a time.
+type writer struct {
+	*Backup
+	broker string
+	epoch  int32
+	// mayFork says whether a copy may abandon the end of head's log. nil means never.
+	mayFork func(head *Copy) bool
+
+	head      *Copy // the newest copy; nil if there is none
+	headKnown bool
+	// run is the run to which the writer may add blocks, up to the last one that it has uploaded.
+	// It belongs to head, or was begun for head's successor.
+	run Run
+	// ends is the table of the queues' ends for a log that begins at endsAt.
+	ends   Table
+	endsAt int64
+}
+
+// Added says what a new copy has added to a back-up.
+type Added struct {
+	Copy *Copy
+	// Before is the copy before it, or nil.
+	Before  *Copy
+	LogFrom int64 // the log from here on is new
+	Objects int64
+	Bytes   int64
+}
+
+// A moment is a copy that is not written yet.
+type moment struct {
+	Copy
+	log logFiles
+}
+
+func (w *writer) loadHead(ctx context.Context) error {
+	if w.headKnown {
+		return nil
+	}
+	head, err := w.Newest(ctx)
+	if err != nil && !errors.Is(err, ErrEmpty) {
+		return err
+	}
+	if head == nil || w.head == nil || head.ID != w.head.ID {
+		w.run = Run{} // pruning may take its blocks now
+	}
+	w.head, w.headKnown = head, true
+	return nil
+}
+
+// cut takes a moment of a store. end returns the end of its log and the position of the last record, or -1.
+func (w *writer) cut(ctx context.Context, s *store.Store, end func() (end, last int64, err error)) (*moment, error) {
+	o := s.Options()
+	m := &moment{Copy{Shape: shapeOf(o), Broker: w.broker, Epoch: w.epoch}, logFilesOf(o)}
+	var last int64
+	var err error
+	m.Tables, err = cutTables(o.FS, s.Dir(), w.head, func() (err error) {
+		m.Time = o.Now()
+		m.LogEnd, last, err = end()
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	if m.Last, err = m.log.record(last); err != nil {
+		return nil, err
+	}
+	if m.Restored, err = restoredID(o.FS, s.Dir()); err != nil {
+		return nil, err
+	}
+	first, _ := s.Range()
+	m.LogStart = int64(first)
+	// A new master may have older log than its predecessor had, which the back-up does not need.
+	if h := w.head; h != nil && h.Shape.LogFileSize == m.Shape.LogFileSize && h.LogStart <= m.LogEnd {
+		m.LogStart = max(m.LogStart, h.LogStart)
+	}
+	if err := w.findEnds(ctx, s, m.LogStart); err != nil {
+		return nil, err
+	}
+	if m.LogStart > m.LogEnd {
+		return nil, fmt.Errorf("the log at %d: %w", m.LogEnd, errExpired)
+	}
+	ends := w.ends
+	if old := w.head.table(endsFile); old != nil && old.SHA256 == ends.SHA256 {
+		ends = *old
+	}
+	m.Tables = append(m.Tables, ends)
+	return m, nil
+}
+
+// findEnds sets w.ends. The table holds as long as the log begins at start: a topic that is
+// removed later has a removal within the log, which voids its ends.
+func (w *writer) findEnds(ctx context.Context, s *store.Store, start int64) error {
+	if w.ends.Name != "" && w.endsAt == start {
+		return nil
+	}
+	at := message.PhysicalOffset(start)
+	found, err := s.Replication().QueueEnds(ctx, at, at)
+	if first, _ := s.Range(); first > at { // the queues have forgotten where they were
+		return fmt.Errorf("the log at %d: %w", start, errExpired)
+	}
+	if err != nil {
+		return err
+	}
+	ends := make([]queueends.End, len(found))
+	for i, e := range found {
+		ends[i] = queueends.End(e)
+	}
+	w.ends, w.endsAt = newTable(endsFile, queueends.Encode(ends)), start
+	return nil
+}
+
+// add writes a moment as the next copy, unless valid fails just before the manifest is written.
+func (w *writer) add(ctx context.Context, m *moment, valid func() error) (Added, error) {
+	shared, err := w.follow(ctx, m)
+	if err != nil {
+		w.headKnown = false
+		return Added{}, err
+	}
+	u := upload{writer: w, moment: m}
+	if err = u.blocks(ctx, shared); err == nil {
+		err = u.pack(ctx, shared)
+	}
+	if err == nil {
+		err = cmp.Or(valid(), m.checkLast())
+	}
+	if err == nil {
+		err = u.manifest(ctx)
+		w.headKnown = err == nil // the manifest may exist all the same
+	}
+	if errors.Is(err, objects.ErrExists) || errors.Is(err, errLogCut) {
+		w.headKnown, w.run = false, Run{}
+	}
+	if err != nil {
+		return Added{}, err
+	}
+	added := Added{&m.Copy, w.head, shared, u.objectCount.Load(), u.byteCount.Load()}
+	if w.head = &m.Copy; len(m.Runs) == 0 || m.Runs[len(m.Runs)-1].Name != w.run.Name {
+		w.run = Run{}
+	}
+	return added, nil
+}
+
+// checkLast fails if the log no longer has the moment's last record, unless that has expired.
+func (m *moment) checkLast() error {
+	if m.Last.Hash == "" {
+		return nil
+	}
+	switch now, err := m.log.record(m.Last.Position); {
+	case errors.Is(err, errExpired):
+	case err != nil:
+		return err
+	case now != m.Last:
+		return errLogCut
+	}
+	return nil
+}
+
+// An upload is one attempt to write a moment.
+type upload struct {
+	*writer
+	*moment
+	objectCount, byteCount atomic.Int64
+}
+
+func (u *upload) create(ctx context.Context, name string, data []byte) error {
+	if err := u.objects.Create(ctx, name, data); err != nil {
+		return err
+	}
+	u.objectCount.Add(1)
+	u.byteCount.Add(int64(len(data)))
+	return nil
+}
+
+// blockBuffers are a block and its frame.
+type blockBuffers struct{ content, frame []byte }
+
+var blockPool = sync.Pool{New: func() any { return new(blockBuffers) }}
+
+// read fills content with a part of the log.
+func (b *blockBuffers) read(log logFiles, from, to int64) error {
+	b.content = slices.Grow(b.content[:0], int(to-from))[:to-from]
+	b.frame = slices.Grow(b.frame[:0], int(maxFrameSize(to-from)))
+	_, err := log.ReadAt(b.content, from)
+	return err
+}
+
+// blocks sets the moment's runs: head's as far as its log is shared, and then the writer's own.
+func (u *upload) blocks(ctx context.Context, shared int64) error {
+	from, to := u.LogStart, u.tailStart()
+	if u.head != nil {
+		kept, _ := u.blockAt(shared)
+		for _, r := range u.head.Runs {
+			if r.From, r.To = max(r.From, u.LogStart), min(r.To, kept); r.From == from && r.From < r.To {
+				u.Runs, from = append(u.Runs, r), r.To
+			}
+		}
+	}
+	if from == to {
+		return nil
+	}
+	if u.run.Name == "" || from < u.run.From || from > u.run.To {
+		u.run = Run{u.runName(), from, from}
+	}
+	if err := u.extendRun(ctx, to); err != nil {
+		return err
+	}
+	if n := len(u.Runs); n > 0 && u.Runs[n-1].Name == u.run.Name {
+		u.Runs[n-1].To = to
+	} else {
+		u.Runs = append(u.Runs, Run{u.run.Name, from, to})
+	}
+	return nil
+}
+
+// extendRun uploads the blocks of the writer's run up to a position. After an error the run has
+// grown as far as it has no hole, and the next attempt goes on from there.
+func (u *upload) extendRun(ctx context.Context, to int64) error {
+	var starts []int64
+	for at := u.run.To; at < to; _, at = u.blockAt(at) {
+		starts = append(starts, at)
+	}
+	done, progress := make([]bool, len(starts)), u.meter("copying the commit log", to-u.run.To, "bytes")
+	err := base.Parallel(ctx, u.workers, len(starts), func(_, i int) error {
+		p, buf := u.block(u.run, starts[i]), blockPool.Get().(*blockBuffers)
+		if err := buf.read(u.log, p.From, p.To); err != nil {
+			return err
+		}
+		if err := u.create(ctx, p.Object, u.appendFrame(buf.frame, p.Object, buf.content)); err != nil {
+			return err // a request that has failed may still read the buffer
+		}
+		blockPool.Put(buf)
+		done[i] = true
+		progress(p.To - p.From)
+		return nil
+	})
+	for i := 0; i < len(starts) && done[i]; i++ {
+		_, u.run.To = u.blockAt(starts[i])
+	}
+	return err
+}
+
+// pack sets the moment's tail, and uploads its new piece with the tables that have changed.
+func (u *upload) pack(ctx context.Context, shared int64) error {
+	var pack []byte
+	add := func(content []byte) Frame {
+		f := Frame{Object: u.packName(), Offset: int64(len(pack))}
+		pack = u.appendFrame(pack, f.Object, content)
+		f.Size = int64(len(pack)) - f.Offset
+		return f
+	}
+	from := u.tailStart()
+	if h := u.head; h != nil && shared == h.LogEnd && h.tailStart() == from {
+		u.Tail, from = slices.Clone(h.Tail), shared
+	}
+	if from < u.LogEnd {
+		// Each piece stays at least twice as long as the next, which keeps their number small.
+		for n := len(u.Tail); n > 0 && from-u.Tail[n-1].From < 2*(u.LogEnd-from); n-- {
+			u.Tail, from = u.Tail[:n-1], u.Tail[n-1].From
+		}
+		buf := blockPool.Get().(*blockBuffers)
+		defer blockPool.Put(buf)
+		if err := buf.read(u.log, from, u.LogEnd); err != nil {
+			return err
+		}
+		u.Tail = append(u.Tail, Piece{from, u.LogEnd, add(buf.content)})
+	}
+	for i := range u.Tables {
+		if t := &u.Tables[i]; t.Object == "" {
+			t.Frame, t.content = add(t.content), nil
+		}
+	}
+	if len(pack) == 0 {
+		return nil
+	}
+	return u.create(ctx, u.packName(), pack)
+}
+
+// manifest makes the moment a copy.
+func (u *upload) manifest(ctx context.Context) error {
+	if err := cmp.Or(u.checkLog(), u.checkTables()); err != nil {
+		return fmt.Errorf("the manifest could not be read again: %w", err)
+	}
+	err := u.create(ctx, manifestName(u.Number), u.encodeManifest(&u.moment.Copy))
+	if err == nil {
+		err = u.checkNumber(ctx)
+	}
+	if errors.Is(err, objects.ErrExists) {
+		return fmt.Errorf("%w: %w", errOvertaken, err)
+	}
+	return err
+}
+
+// checkNumber fails with objects.ErrExists if the new manifest may have taken the number of a copy
+// that was pruned while this writer slept. Pruning would have deleted the predecessor first.
+func (u *upload) checkNumber(ctx context.Context) error {
+	if u.head != nil {
+		before, err := u.Backup.Copy(ctx, u.head.Number)
+		if err == nil && before.ID == u.head.ID || err != nil && !errors.Is(err, objects.ErrNotFound) {
+			return err
+		}
+	}
+	newest, err := u.newestNumber(ctx)
+	if err == nil && newest != u.Number {
+		return objects.ErrExists
+	}
+	if err != nil || u.head == nil {
+		return err
+	}
+	// The copy is the newest and has no predecessor, so somebody has emptied the place, or has
+	// pruned up to this copy in this very moment. Only in the latter case are its objects there.
+	for _, t := range u.Tables {
+		if _, err := u.readPart(ctx, t.Frame, t.Length); errors.Is(err, base.ErrCorrupt) {
+			return cmp.Or(u.objects.Delete(ctx, manifestName(u.Number)), fmt.Errorf("the back-up has been deleted, and begins anew: %w", err))
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
