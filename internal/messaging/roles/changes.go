@@ -57,6 +57,8 @@ type Changes struct {
 	NextPurge *Removal                          `json:"nextPurge,omitempty"`
 	// KeepFrom is the master's ops.Broker.KeepForSlaves.
 	KeepFrom *message.PhysicalOffset `json:"keepFrom,omitempty"`
+	// Restored comes with Removals from a broker that has the file checkpoint.RestoredName, and is its content.
+	Restored []byte `json:"restored,omitempty"`
 	// Handover comes with Removals from a master that has paused.
 	Handover *membership.Handover `json:"handover,omitempty"`
 
@@ -91,6 +93,9 @@ func (r *Roles) Changes(caller access.Caller, req ChangesRequest) (c Changes, er
 		c.Removals = r.Store.Replication().Removals()
 		if req.RemovalsFrom != nil {
 			c.Removals, c.NextRemoval = pageOfRemovals(c.Removals, *req.RemovalsFrom)
+		}
+		if c.Restored, err = r.restoredMark(); err != nil {
+			return c, err
 		}
 		if r.Paused() {
 			c.Handover = r.Clients.Handover()

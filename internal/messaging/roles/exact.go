@@ -62,6 +62,9 @@ func (m *exactMirror) copy(ctx context.Context, all bool) error {
 		m.removals = c.Removals
 		m.purges, err = askPurges(ctx, m.source, m.ofMaster)
 		errs = append(errs, err, m.copyUsers(c.Users, req.Challenge))
+		if m.ofMaster {
+			errs = append(errs, m.copyRestoredMark(c.Restored))
+		}
 	}
 	return errors.Join(append(errs, m.copyTopics(ctx, c), m.copyGroups(ctx, c), m.copyModes(ctx, m.source))...)
 }

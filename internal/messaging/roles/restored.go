@@ -1,0 +1,37 @@
+package roles
+
+import (
+	"bytes"
+	"errors"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/gantrymq/gantry/internal/storage/checkpoint"
+	"github.com/gantrymq/gantry/internal/vfs"
+)
+
+// A restored broker does not write to its original's back-up and archive. Its slaves have the same
+// log, so they need the same mark before they are promoted. Conversely, a restored directory that
+// has become a slave of the original group loses its mark.
+
+func (r *Roles) restoredPath() string { return filepath.Join(r.Store.Dir(), checkpoint.RestoredName) }
+
+// restoredMark returns the content of the mark, or nil.
+func (r *Roles) restoredMark() ([]byte, error) {
+	mark, err := vfs.ReadFile(r.Store.Options().FS, r.restoredPath(), 1<<16)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return mark, err
+}
+
+func (r *Roles) copyRestoredMark(theirs []byte) error {
+	fsys, name := r.Store.Options().FS, r.restoredPath()
+	switch own, err := r.restoredMark(); {
+	case err == nil && bytes.Equal(own, theirs):
+		return nil
+	case len(theirs) == 0:
+		return errors.Join(fsys.Remove(name), fsys.SyncDir(filepath.Dir(name)))
+	}
+	return errors.Join(fsys.MkdirAll(filepath.Dir(name)), vfs.WriteFileAtomic(fsys, name, theirs))
+}
