@@ -32,6 +32,7 @@ import (
 	"github.com/gantrymq/gantry/internal/rpc/memberaddr"
 	"github.com/gantrymq/gantry/internal/rpc/nameservers"
 	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/internal/tools/backup"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
@@ -138,6 +139,7 @@ type Broker struct {
 	static  *statictopic.Table
 	modes   *metadata.Modes
 	hooks   storeHooks
+	backup  *backup.Continuous // nil: off
 
 	clients *membership.Registry
 	access  *access.Control // nil: off
@@ -254,6 +256,9 @@ func newBroker(opts Options) (*Broker, error) {
 	if err := errors.Join(b.config().Validate(), b.serverOptions().Validate()); err != nil {
 		return nil, err
 	}
+	if err := b.openBackup(); err != nil {
+		return nil, err
+	}
 	return b, b.openAccess()
 }
 
@@ -336,5 +341,7 @@ func (b *Broker) closeParts(ctx context.Context) error {
 	b.api.Wait()
 	b.loops.Wait()
 	b.clients.Close()
-	return errors.Join(err, b.ops.Save(), b.closeReplica(ctx), b.store.Close())
+	err = errors.Join(err, b.ops.Save())
+	b.stopBackup(ctx)
+	return errors.Join(err, b.closeReplica(ctx), b.store.Close())
 }

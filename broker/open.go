@@ -77,6 +77,7 @@ func (b *Broker) openStore(ctx context.Context) (err error) {
 	if so.Now == nil {
 		so.Now = b.opts.Now
 	}
+	b.keepForBackup(&so)
 	b.hooks.install(&so, b.counters)
 	if err := b.admitUnserved(); err != nil {
 		return err

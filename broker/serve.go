@@ -34,6 +34,7 @@ func (b *Broker) serve(listeners ...net.Listener) (err error) {
 		Counters: b.counters, Requests: requests, Connections: func() remoting.Stats { return b.server.Stats() },
 		Ops: b.ops, Store: b.store, Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Clients: b.clients, Access: b.access, Replica: b.replica,
 		FS: b.opts.FS, Dir: b.opts.Dir, Settings: b.values.Load, Started: b.start, Now: b.now, Certs: b.opts.Certs, OpenPorts: b.openPorts,
+		Backup: b.backupStatus,
 	}}
 	b.metrics = exporter.NewSource(b.opts.Memory, nil, b.reporter)
 	b.api = remotingapi.New(remotingapi.Env{
@@ -58,6 +59,7 @@ func (b *Broker) serve(listeners ...net.Listener) (err error) {
 		b.replica.StartSlave(cfg.BrokerID)
 	}
 	b.startLoops()
+	b.startBackup()
 	for _, l := range listeners {
 		b.serveInBackground(func() error { return b.server.Serve(l) })
 	}

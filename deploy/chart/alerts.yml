@@ -59,6 +59,21 @@ groups:
         annotations:
           summary: "A full disk of {{ $labels.instance }} has removed messages before they were archived"
           description: "The broker's log names the topics. Free the disk, and see why the archive is behind."
+      - alert: GantryBackupBehind
+        expr: gantry_backup_age_seconds > 60
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The back-up of {{ $labels.instance }} is {{ $value | humanizeDuration }} old"
+          description: "The broker's log says why. Until the back-up has caught up, messages expire only when the disk is full."
+      - alert: GantryBackupHasBreak
+        expr: increase(gantry_backup_breaks_total[1h]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "Some moments of {{ $labels.instance }} cannot be restored"
+          description: "Messages expired before they were copied, or the broker lost some that were. See gantry store backups list."
       - alert: GantryReplicaStopped
         expr: gantry_replica_stopped == 1
         for: 1m

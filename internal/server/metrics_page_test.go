@@ -65,6 +65,7 @@ var metricSections = []struct{ title, pattern, intro string }{
 			"The proxy exports ~rocketmq_proxy_up~, and its own clients and calls, with ~node_type~ ~proxy~ and its host name as ~node_id~."},
 	{"Replication", `^gantry_(replica|controller)_`,
 		"A master forgets a retired slave after ~cleanBrokerMetadata~ or, without a controller, at its next start."},
+	{"Back-up", `^gantry_backup_`, ""},
 	{"Findings", `^gantry_doctor_`,
 		"A broker or name server [examines the whole cluster](../operating/doctor.md#in-the-background) from the first scrape on, so all export about the same."},
 	{"Name server", `^gantry_namesrv_`, ""},

@@ -90,6 +90,7 @@ func (r *Reporter) Collect(out chan<- prometheus.Metric) {
 	c.storage()
 	c.access()
 	c.replication()
+	c.backup()
 	c.timers()
 	r.Requests.rpc(c)
 	r.Counters.Calls.rpc(c)

@@ -41,6 +41,7 @@ type Env struct {
 	Certs   *certs.Source // nil: the process has no certificates
 	// OpenPorts returns the listeners, host:port, that serve anybody who can reach them.
 	OpenPorts func() []string
+	Backup    func() BackupStatus // nil: off
 
 	FS  vfs.FS
 	Dir string // of the store

@@ -1,0 +1,69 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/base/memlimit"
+	"github.com/gantrymq/gantry/internal/messaging/stats"
+	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/internal/storage/objects/place"
+	"github.com/gantrymq/gantry/internal/tools/backup"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
+)
+
+// lastCopyPatience bounds how long a shutdown waits for the back-up.
+const lastCopyPatience = 3 * time.Second
+
+// openBackup checks the place of the continuous back-up, without touching it.
+func (b *Broker) openBackup() error {
+	cfg := b.values.Load()
+	location := settings.BackupLocation.Of(cfg)
+	if location == "" {
+		return nil
+	}
+	target, err := place.Open(b.opts.FS, location)
+	if err != nil {
+		return fmt.Errorf("backupLocation: %w", err)
+	}
+	b.backup = backup.NewContinuous(backup.New(target, memlimit.Find(settings.MemoryLimit.Of(cfg)).Bytes))
+	return nil
+}
+
+// keepForBackup makes retention wait for the back-up.
+func (b *Broker) keepForBackup(so *store.Options) {
+	if own := so.KeepFrom; b.backup != nil {
+		so.KeepFrom = func() message.PhysicalOffset {
+			if own != nil {
+				return min(own(), b.backup.KeepFrom())
+			}
+			return b.backup.KeepFrom()
+		}
+	}
+}
+
+func (b *Broker) startBackup() {
+	if b.backup == nil {
+		return
+	}
+	b.backup.Start(backup.Env{
+		Store: b.store, Broker: b.config().ClusterName + "/" + b.config().BrokerName,
+		Role: func() (bool, int32) {
+			r := b.replica.Role()
+			return r.Master, r.Epoch
+		},
+		Readable: b.replica.Readable, SaveTables: b.ops.SaveOffsets, Log: b.log,
+		Interval: func() time.Duration { return settings.BackupInterval.Of(b.values.Load()) },
+		Keep:     func() time.Duration { return settings.BackupReserved.Of(b.values.Load()) },
+	})
+}
+
+func (b *Broker) stopBackup(ctx context.Context) {
+	if b.backup != nil && !b.backup.Stop(ctx, lastCopyPatience) {
+		b.log.Warn("the back-up may lack the last messages until the next start", "age", b.backup.Status().Age.Round(time.Second))
+	}
+}
+
+func (b *Broker) backupStatus() stats.BackupStatus { return stats.BackupStatus(b.backup.Status()) }

@@ -1,0 +1,236 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+
+	"github.com/gantrymq/gantry/internal/base/memlimit"
+	"github.com/gantrymq/gantry/internal/storage/objects/place"
+	"github.com/gantrymq/gantry/internal/tools/backup"
+	"github.com/gantrymq/gantry/internal/tools/msgtext"
+	"github.com/gantrymq/gantry/internal/tools/outdir"
+	"github.com/gantrymq/gantry/store"
+)
+
+// copyJSON is a copy of a back-up.
+type copyJSON struct {
+	Copy              int64        `json:"copy"`
+	Timestamp         int64        `json:"copyTimestamp"`
+	MinPhysicalOffset int64        `json:"minPhysicalOffset"`
+	MaxPhysicalOffset int64        `json:"maxPhysicalOffset"`
+	Broker            string       `json:"broker,omitempty"`
+	Break             backup.Break `json:"break,omitempty"` // between this copy and the one before it
+}
+
+func jsonCopy(c *backup.Copy) copyJSON {
+	j := copyJSON{Copy: c.Number, Timestamp: c.Time, MinPhysicalOffset: c.LogStart, MaxPhysicalOffset: c.LogEnd, Broker: c.Broker}
+	if c.Since == c.Number {
+		j.Break = c.Break
+	}
+	return j
+}
+
+type backupJSON struct {
+	Type string `json:"type"`
+	copyJSON
+	NewLogBytes    int64    `json:"newLogBytes"`
+	WrittenObjects int64    `json:"writtenObjects"`
+	WrittenBytes   int64    `json:"writtenBytes"`
+	Notes          []string `json:"notes,omitempty"`
+	Damage         []string `json:"damage,omitempty"`
+}
+
+// withBackup calls use with the back-up at a location.
+func (a *app) withBackup(location string, use func(*backup.Backup) error) error {
+	target, err := place.Open(a.fs, location)
+	if err != nil {
+		return usagef("TARGET: %v", err)
+	}
+	limit, m := memlimit.Find(0), a.meter()
+	defer limit.Apply()()
+	b := backup.New(target, limit.Bytes)
+	b.Progress = func(p store.Progress) { m.show(p.Step, p.Done, p.Total, p.Unit) }
+	return use(b)
+}
+
+// moment writes a time to the ms, in a form that --to takes.
+func (a *app) moment(ms int64) string {
+	return time.UnixMilli(ms).In(a.now().Location()).Format("2006-01-02T15:04:05.000Z07:00")
+}
+
+func bytesText(n int64) string { return humanize.IBytes(uint64(n)) }
+
+// printLine writes a line that may hold names from a back-up.
+func (a *app) printLine(format string, args ...any) error {
+	return a.printf("%s\n", msgtext.Printable(fmt.Sprintf(format, args...)))
+}
+
+func (a *app) storeBackup() *cobra.Command {
+	var out string
+	cmd := &cobra.Command{
+		Use:   "backup",
+		Short: "Copy a store to a directory or a bucket, also while its broker runs",
+		Long: `Adds a copy to the back-up at TARGET: the commit log, topics, groups, offsets and
+users as of one moment. It uploads only what is new since the last copy, and
+changes nothing in DIR. Give the broker's own file with --config, so that a
+restore knows its delay levels and where its log is.
+
+TARGET is a directory or s3://BUCKET/PREFIX, and serves one broker or one replica
+group. It holds the passwords of the broker's users. The archive is not copied.
+
+Exits with 1 when the copy was made, but has damaged records, or messages have
+expired since the last copy.`,
+		Example: "  gantry store backup ./data --out /mnt/backups/broker-a\n  gantry store backup ./data --config broker.conf --out s3://backups/broker-a",
+	}
+	arguments(cmd, "DIR")
+	cmd.RunE = run(func(ctx context.Context, args []string) error {
+		if out == "" {
+			return usagef("--out is missing: name a directory or s3://BUCKET/PREFIX")
+		}
+		o, err := a.readOptions(args[0], true)
+		if err != nil {
+			return err
+		}
+		if dir, ok := place.Directory(out); ok {
+			if err := outdir.CheckOutside(filepath.Clean(dir), slices.Concat(args, o.CommitLogDirs)...); err != nil {
+				return usagef("--out: %v", err)
+			}
+		}
+		return a.withBackup(out, func(b *backup.Backup) error {
+			t, err := b.Take(ctx, args[0], o)
+			if err != nil {
+				return failed(err)
+			}
+			return a.printTaken(b, t)
+		})
+	})
+	cmd.Flags().StringVar(&out, "out", "", "the back-up's `TARGET`: a directory or s3://BUCKET/PREFIX")
+	_ = cmd.MarkFlagDirname("out") // the flag exists
+	return cmd
+}
+
+func (a *app) printTaken(b *backup.Backup, t backup.Taken) (err error) {
+	c := jsonCopy(t.Copy)
+	if a.json {
+		err = a.printJSON(backupJSON{"summary", c, t.Copy.LogEnd - t.LogFrom, t.Objects, t.Bytes, t.Notes, t.Damage})
+	} else {
+		err = a.printLine("Copy %d of %s is in %s: %s of the log are new, and %s were written.", c.Copy, a.moment(c.Timestamp), b, bytesText(t.Copy.LogEnd-t.LogFrom), bytesText(t.Bytes))
+	}
+	for _, note := range slices.Concat(t.Notes, t.Damage) {
+		a.note("%s", note)
+	}
+	if len(t.Damage) > 0 {
+		a.note("the damage is in the copy too; see gantry store verify and repair")
+	}
+	if c.Break != "" {
+		a.note("the log from %d to %d expired before it was copied, so no moment since copy %d of %s can be restored; back up more often",
+			t.Before.LogEnd, c.MinPhysicalOffset, t.Before.Number, a.moment(t.Before.Time))
+	}
+	if c.Break != "" || len(t.Damage) > 0 {
+		return cmp.Or(err, found())
+	}
+	return err
+}
+
+type restoreJSON struct {
+	Type              string   `json:"type"`
+	Out               string   `json:"out"`
+	Timestamp         int64    `json:"restoredToTimestamp"`
+	Copy              int64    `json:"copy"` // of the tables
+	CopyTimestamp     int64    `json:"copyTimestamp"`
+	MinPhysicalOffset int64    `json:"minPhysicalOffset"`
+	MaxPhysicalOffset int64    `json:"maxPhysicalOffset"`
+	Messages          int64    `json:"messages"`
+	Queues            int64    `json:"queues"`
+	Damage            []string `json:"damage,omitempty"`
+}
+
+func (a *app) storeRestore() *cobra.Command {
+	var o backup.RestoreOptions
+	to := &timeFlag{a: a}
+	cmd := &cobra.Command{
+		Use:   "restore",
+		Short: "Make a store from a back-up, as of any moment that it covers",
+		Long: `Makes a new store from the newest copy at TARGET, and verifies it. With --to it
+has every message that was stored by then and none that was stored later, and the
+topics, groups, offsets and users of the last copy before that time.
+
+The store gets its name when it is complete; after an interruption, run the
+command again. Its broker never writes to a back-up from before the restore, so
+give it a new backupLocation.
+
+Exits with 1 when the back-up does not cover the moment or is damaged, and when
+the store was made but has damaged records.`,
+		Example: "  gantry store restore /mnt/backups/broker-a --out ./data\n  gantry store restore s3://backups/broker-a --out ./data --to \"2026-11-29 10:00:00\"",
+	}
+	arguments(cmd, "TARGET")
+	cmd.RunE = run(func(ctx context.Context, args []string) error {
+		switch {
+		case o.Out == "":
+			return usagef("--out is missing: name a directory that does not exist or is empty")
+		case to.text != "" && cmd.Flags().Changed("copy"):
+			return usagef("--to and --copy exclude each other")
+		case cmd.Flags().Changed("copy") && o.Number < 1:
+			return usagef("--copy %d: copies have numbers from 1", o.Number)
+		case to.text != "":
+			o.Time = max(to.ms, 1)
+		}
+		if dir, ok := place.Directory(args[0]); ok && outdir.CheckOutside(filepath.Clean(o.Out), dir) != nil {
+			return usagef("--out: %s lies inside the back-up", o.Out)
+		}
+		o.Store.ReadOnly = true // it accepts the settings of a broker
+		if err := a.options(&o.Store, o.Out); err != nil {
+			return err
+		}
+		return a.withBackup(args[0], func(b *backup.Backup) error {
+			r, err := b.Restore(ctx, o)
+			if errors.Is(err, store.ErrCorrupt) {
+				err = fmt.Errorf("%w\nnothing was restored; gantry store backups check says which copies are damaged, and --copy restores another", err)
+			}
+			if errors.Is(err, backup.ErrNotCovered) {
+				return &exitError{exitFound, err}
+			}
+			if err != nil {
+				return err
+			}
+			return a.printRestored(o, r)
+		})
+	})
+	cmd.Flags().StringVar(&o.Out, "out", "", "the new store, a `directory` that does not exist or is empty")
+	cmd.Flags().Var(to, "to", "the moment, a `time` (ms, RFC 3339, -2h …)")
+	cmd.Flags().Int64Var(&o.Number, "copy", 0, "the `number` of the copy to restore")
+	_ = cmd.MarkFlagDirname("out") // the flag exists
+	return cmd
+}
+
+func (a *app) printRestored(o backup.RestoreOptions, r backup.Restored) (err error) {
+	switch {
+	case a.json:
+		err = a.printJSON(restoreJSON{"summary", o.Out, r.Time, r.Tables.Number, r.Tables.Time, r.LogStart, r.LogEnd, r.Messages, r.Queues, r.Damage})
+	case len(r.Damage) > 0:
+		err = a.printLine("%s is restored as of %s, but the store that was copied had damage.", o.Out, a.moment(r.Time))
+	default:
+		err = cmp.Or(
+			a.printLine("%s is restored as of %s, and verified: %s in %s, %s.", o.Out, a.moment(r.Time), plural(r.Messages, "message"), plural(r.Queues, "queue"), bytesText(r.LogEnd-r.LogStart)),
+			a.printLine("Its topics, groups, offsets and users are those of copy %d of %s.", r.Tables.Number, a.moment(r.Tables.Time)))
+	}
+	if slices.ContainsFunc(o.Store.CommitLogDirs, func(dir string) bool { return filepath.Clean(dir) != filepath.Join(o.Out, "commitlog") }) {
+		a.note("the commit log is in %s; move it to storePathCommitLog, or remove that setting", filepath.Join(o.Out, "commitlog"))
+	}
+	for _, detail := range r.Damage {
+		a.note("%s", detail)
+	}
+	if len(r.Damage) > 0 {
+		a.note("run gantry store repair on it before you start a broker")
+		return cmp.Or(err, found())
+	}
+	return err
+}

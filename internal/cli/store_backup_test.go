@@ -1,0 +1,67 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/vfs"
+)
+
+func TestBackupAndRestore(t *testing.T) {
+	b := newBench(t)
+	says := func(code int, text string, args ...string) {
+		t.Helper()
+		if o := b.run(append([]string{"store"}, args...)...); o.code != code || !strings.Contains(o.stdout+o.stderr, text) {
+			t.Errorf("store %v: exit code %d, want %d and %q:\n%s%s", args, o.code, code, text, o.stdout, o.stderr)
+		}
+	}
+	var times []string
+	for range 3 {
+		b.store("/data", 10)
+		b.now = b.now.Add(time.Hour)
+		times = append(times, fmt.Sprint(b.now.UnixMilli()))
+		taken := jsonLines[backupJSON](t, b.must(exitOK, "store", "backup", "/data", "--out", "/backup", "--json"))[0]
+		if taken.Copy != int64(len(times)) || taken.NewLogBytes > taken.MaxPhysicalOffset/taken.Copy+200 {
+			t.Errorf("got %+v", taken)
+		}
+		b.now = b.now.Add(time.Hour)
+	}
+	says(exitOK, "copies 1 to 3", "backups", "list", "/backup")
+	says(exitOK, "copy 2, log from 0", "backups", "list", "/backup", "--all")
+	says(exitOK, "OK: 3 copies", "backups", "check", "file:///backup")
+	says(exitOK, "verified: 30 messages", "restore", "/backup", "--out", "/newest")
+	says(exitOK, "", "diff", "/data", "/newest")
+	says(exitOK, "verified: 20 messages", "restore", "/backup", "--out", "/by-time", "--to", "-3h30m")
+	says(exitOK, `"messages":10`, "restore", "/backup", "--out", "/by-number", "--copy", "1", "--json")
+	says(exitFound, "it ends 30m0s earlier", "restore", "/backup", "--out", "/x", "--to", "-30m")
+	says(exitFailed, "was restored", "backup", "/newest", "--out", "/backup")
+	says(exitOK, "Would delete 2 copies", "backups", "prune", "/backup", "--keep", "1", "--dry-run")
+	says(exitOK, "Deleted 1 copy", "backups", "prune", "/backup", "--before", times[1])
+	says(exitFound, "it begins with copy 2", "restore", "/backup", "--out", "/x", "--to", times[0])
+
+	if err := b.fs.MkdirAll("/data/archive/Orders"); err != nil {
+		t.Fatal(err)
+	}
+	says(exitOK, "archive is not copied", "backup", "/data", "--out", "/backup")
+	if err := vfs.WriteFileAtomic(b.fs, "/backup/copies/0000000000000000000/0000000000000000004", []byte("rot")); err != nil {
+		t.Fatal(err)
+	}
+	says(exitFound, "copy 4: ", "backups", "check", "/backup")
+	says(exitFound, "copy 3, log", "backups", "list", "/backup", "--all")
+	says(exitFound, "--copy restores another", "restore", "/backup", "--out", "/x")
+	says(exitOK, "verified: 30 messages", "restore", "/backup", "--out", "/x", "--copy", "3")
+
+	says(exitUsage, "--out is missing", "backup", "/data")
+	says(exitUsage, "inside the store", "backup", "/data", "--out", "/data/backup")
+	says(exitUsage, "gs: is not supported", "backup", "/data", "--out", "gs://bucket")
+	says(exitUsage, "inside the back-up", "restore", "/backup", "--out", "/backup/x")
+	says(exitUsage, "exclude each other", "restore", "/backup", "--out", "/y", "--copy", "3", "--to", "-1h")
+	says(exitUsage, "give either", "backups", "prune", "/backup")
+	says(exitFailed, "is not empty", "restore", "/backup", "--out", "/data")
+	says(exitFailed, "no such directory", "backup", "/nothing", "--out", "/other")
+	for _, args := range [][]string{{"list"}, {"list", "--all"}, {"check"}, {"prune", "--keep", "1"}} {
+		says(exitFailed, "there is no back-up in /nothing", append([]string{"backups", args[0], "/nothing"}, args[1:]...)...)
+	}
+}

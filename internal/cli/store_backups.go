@@ -1,0 +1,194 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/gantrymq/gantry/internal/tools/backup"
+	"github.com/gantrymq/gantry/store"
+)
+
+func (a *app) storeBackups() *cobra.Command {
+	return group(&cobra.Command{
+		Use:   "backups",
+		Short: "List, check and prune the copies of a back-up",
+		Long: `These commands work on the TARGET of gantry store backup, or on a broker's
+backupLocation. They may run while copies are being added.`,
+		Example: "  gantry store backups list /mnt/backups/broker-a",
+	}, a.backupsList(), a.backupsCheck(), a.backupsPrune())
+}
+
+// onBackup makes cmd a command whose argument is a back-up.
+func (a *app) onBackup(cmd *cobra.Command, use func(context.Context, *backup.Backup) error) *cobra.Command {
+	arguments(cmd, "TARGET")
+	cmd.RunE = run(func(ctx context.Context, args []string) error {
+		return a.withBackup(args[0], func(b *backup.Backup) error { return use(ctx, b) })
+	})
+	return cmd
+}
+
+type seriesJSON struct {
+	First copyJSON `json:"first"`
+	Last  copyJSON `json:"last"`
+}
+
+func (a *app) backupsList() *cobra.Command {
+	var all bool
+	cmd := a.onBackup(&cobra.Command{
+		Use:   "list",
+		Short: "Show the moments that can be restored",
+		Long: `Prints a line for each unbroken series of copies, oldest first. Any moment of a
+series can be restored. Between two series messages were not copied.`,
+		Example: "  gantry store backups list s3://backups/broker-a\n  gantry store backups list --all --json /mnt/backups/broker-a",
+	}, func(ctx context.Context, b *backup.Backup) error {
+		if all {
+			return a.listCopies(ctx, b)
+		}
+		list, err := b.List(ctx)
+		for i, s := range list {
+			if a.json {
+				err = cmp.Or(err, a.printJSON(seriesJSON{jsonCopy(s.First), jsonCopy(s.Last)}))
+				continue
+			}
+			if i > 0 {
+				err = cmp.Or(err, a.printBreak(s.First))
+			}
+			err = cmp.Or(err, a.printLine("%s to %s  copies %d to %d, the last with %s of log", a.moment(s.First.Time), a.moment(s.Last.Time),
+				s.First.Number, s.Last.Number, bytesText(s.Last.LogEnd-s.Last.LogStart)))
+		}
+		return err
+	})
+	cmd.Flags().BoolVar(&all, "all", false, "print a line for each copy")
+	return cmd
+}
+
+func (a *app) printBreak(after *backup.Copy) error {
+	return a.printLine("  break: %s", after.Break.Cause())
+}
+
+func (a *app) listCopies(ctx context.Context, b *backup.Backup) error {
+	result := fmt.Errorf("%w in %s", backup.ErrEmpty, b)
+	for c, err := range b.Copies(ctx) {
+		first := errors.Is(result, backup.ErrEmpty)
+		if first {
+			result = nil
+		}
+		switch {
+		case errors.Is(err, store.ErrCorrupt):
+			a.note("%v", err)
+			result, err = found(), nil
+		case err != nil:
+		case a.json:
+			err = a.printJSON(jsonCopy(c))
+		default:
+			if !first && c.Since == c.Number {
+				err = a.printBreak(c)
+			}
+			err = cmp.Or(err, a.printLine("%s  copy %d, log from %d to %d", a.moment(c.Time), c.Number, c.LogStart, c.LogEnd))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return result
+}
+
+type backupCheckJSON struct {
+	Type     string `json:"type"`
+	Findings int    `json:"findings"`
+	Copies   int64  `json:"copies"`
+	Bytes    int64  `json:"bytes"`
+}
+
+func (a *app) backupsCheck() *cobra.Command {
+	return a.onBackup(&cobra.Command{
+		Use:   "check",
+		Short: "Read a whole back-up and verify its checksums and records",
+		Long: `Reads every object that a copy needs, and checks it and the records in it. A
+finding names the first copy that has the damage; later ones may share it.
+Exits with 1 when there is a finding.`,
+		Example: "  gantry store backups check s3://backups/broker-a",
+	}, func(ctx context.Context, b *backup.Backup) error {
+		c, err := b.Check(ctx)
+		if err != nil {
+			return err
+		}
+		for _, f := range c.Findings {
+			if a.json {
+				err = cmp.Or(err, a.printJSON(f))
+			} else {
+				err = cmp.Or(err, a.printLine("copy %d: %s", f.Copy, f.Detail))
+			}
+		}
+		verdict := "OK"
+		if len(c.Findings) > 0 {
+			verdict, err = plural(int64(len(c.Findings)), "finding"), cmp.Or(err, found())
+		}
+		if a.json {
+			return cmp.Or(a.printJSON(backupCheckJSON{"summary", len(c.Findings), c.Copies, c.Bytes}), err)
+		}
+		return cmp.Or(a.printLine("%s: %s with %s were read.", verdict, copiesText(c.Copies), bytesText(c.Bytes)), err)
+	})
+}
+
+func copiesText(n int64) string {
+	if n == 1 {
+		return "1 copy"
+	}
+	return fmt.Sprintf("%d copies", n)
+}
+
+type pruneJSON struct {
+	Type    string   `json:"type"`
+	DryRun  bool     `json:"dryRun"`
+	Copies  int64    `json:"deletedCopies"`
+	Objects int64    `json:"deletedObjects"`
+	Bytes   int64    `json:"deletedBytes"`
+	Oldest  copyJSON `json:"oldest"`
+}
+
+func (a *app) backupsPrune() *cobra.Command {
+	var keep int64
+	var dryRun bool
+	before := &timeFlag{a: a}
+	cmd := a.onBackup(&cobra.Command{
+		Use:   "prune",
+		Short: "Delete old copies, and what only they need",
+		Long: `Deletes the copies that are not needed for any moment from --before on, or all
+but the newest --keep. The newest copy always stays. What interrupted commands
+have left is deleted too. After an interruption every copy that is left is whole.`,
+		Example: "  gantry store backups prune s3://backups/broker-a --before -168h\n  gantry store backups prune /mnt/backups/broker-a --keep 7 --dry-run",
+	}, func(ctx context.Context, b *backup.Backup) error {
+		if keep < 0 || (keep == 0) == (before.text == "") {
+			return usagef("give either --before TIME, or --keep with a number from 1 on")
+		}
+		isYoung := func(c *backup.Copy) bool { return c.Time > before.ms }
+		if keep > 0 {
+			newest, err := b.Newest(ctx)
+			if err != nil {
+				return err
+			}
+			isYoung = func(c *backup.Copy) bool { return c.Number > newest.Number-keep+1 }
+		}
+		p, err := b.Prune(ctx, isYoung, dryRun)
+		if err != nil {
+			return err
+		}
+		if a.json {
+			return a.printJSON(pruneJSON{"summary", dryRun, p.Copies, p.Objects, p.Bytes, jsonCopy(p.Oldest)})
+		}
+		verb := "Deleted"
+		if dryRun {
+			verb = "Would delete"
+		}
+		return a.printLine("%s %s: %s, %s. The oldest that stays is copy %d of %s.", verb, copiesText(p.Copies), plural(p.Objects, "object"), bytesText(p.Bytes), p.Oldest.Number, a.moment(p.Oldest.Time))
+	})
+	cmd.Flags().Var(before, "before", "moments before this `time` need not be restorable (ms, RFC 3339, -168h …)")
+	cmd.Flags().Int64Var(&keep, "keep", 0, "keep this `number` of copies")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "count, and delete nothing")
+	return cmd
+}

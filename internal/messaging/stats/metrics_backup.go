@@ -1,0 +1,29 @@
+package stats
+
+import (
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// BackupStatus is the state of the continuous back-up; see backup.Status.
+type BackupStatus struct {
+	Age              time.Duration
+	Failures, Breaks int64
+}
+
+var (
+	descBackupAge      = prometheus.NewDesc("gantry_backup_age_seconds", "Age of the newest copy of the continuous back-up; 0 on a slave, and without `backupLocation`.", nil, nil)
+	descBackupFailures = prometheus.NewDesc("gantry_backup_failures_total", "Failed attempts to add a copy to the continuous back-up, to read it or to prune it.", nil, nil)
+	descBackupBreaks   = prometheus.NewDesc("gantry_backup_breaks_total", "Copies that could not continue the one before them, because messages had expired or were lost.", nil, nil)
+)
+
+func (c collector) backup() {
+	var st BackupStatus
+	if c.Backup != nil {
+		st = c.Backup()
+	}
+	c.plain(descBackupAge, prometheus.GaugeValue, st.Age.Seconds())
+	c.plain(descBackupFailures, prometheus.CounterValue, float64(st.Failures))
+	c.plain(descBackupBreaks, prometheus.CounterValue, float64(st.Breaks))
+}
