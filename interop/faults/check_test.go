@@ -63,11 +63,11 @@ func (l *load) checkBrokers(acks []ack) error {
 		var stored [queues][]string
 		for q := range stored {
 			var err error
-			if stored[q], err = readQueue(l.client, b.addr, q); err != nil {
+			if stored[q], err = readQueue(l.client, b.addr, inspector(q)); err != nil {
 				return fmt.Errorf("%s, queue %d: %w", b.name, q, err)
 			}
 		}
-		if err := checkStored(acks, stored, l.mayExpireBefore()); err != nil {
+		if err := checkStored(acks, stored, l.mayLackBefore()); err != nil {
 			return fmt.Errorf("%s: %w", b.name, err)
 		}
 	}
@@ -91,7 +91,7 @@ func (l *load) finish(stopConsumers func()) {
 	l.awaitHealth()
 	l.stopProducers()
 	checkConsumers := l.underLock((*history).checkSubscriptions, (*history).checkAwaited)
-	err := l.eventually(func() error { return errors.Join(checkConsumers(), l.checkBrokers(l.acksSoFar())) })
+	err := l.eventually(func() error { return errors.Join(checkConsumers(), l.checkBrokers(l.acksSoFar()), l.checkKeyed()) })
 	stopConsumers() // one that reads from a slave keeps changing the offsets there
 	must(l.t, errors.Join(err, l.eventually(l.checkTables)))
 	l.compareStores(l.horizon.expired > 0)

@@ -27,6 +27,7 @@ type mode struct {
 	brokers, controllers int
 	syncFlush            bool
 	guarded              bool // the brokers have access control
+	archived             bool // the topics outlive the log
 }
 
 var modes = []mode{
@@ -36,12 +37,16 @@ var modes = []mode{
 	{name: "sync-master-and-slave", brokers: 2},
 }
 
-// modeOf gives eight seeds in a row each mode with and without access control.
+// modeOf gives eight seeds in a row each mode with and without access control. Two of
+// three seeds have an archive.
 func modeOf(seed uint64) mode {
 	n := uint64(len(modes))
 	m := modes[seed%n]
 	if m.guarded = (seed+seed/n)%2 == 0; m.guarded {
 		m.name += ",users"
+	}
+	if m.archived = seed%3 > 0; m.archived {
+		m.name += ",archive"
 	}
 	return m
 }
@@ -114,7 +119,7 @@ func (c *cluster) configure(settings string) {
 			h.args = append(h.args, "--set", serverCredentials)
 		}
 	}
-	settings = strings.Join([]string{smallFiles, quickChecks, expiryOnRequest(), settings}, " ")
+	settings = strings.Join([]string{smallFiles, quickChecks, expiryOnRequest(), c.archiveSettings(), settings}, " ")
 	if c.mode.guarded {
 		settings += " " + accessControl
 	}
@@ -142,13 +147,15 @@ func (c *cluster) prepare() error {
 	if err != nil {
 		return err
 	}
-	names := []string{topic, ballast}
+	names := []string{topic, ballast, keyed.topic}
 	for _, r := range slices.Concat(anyOrder, inOrder) {
 		names = append(names, r.topic)
 	}
 	var errs []error
 	for _, name := range names {
-		errs = append(errs, updateTopic(c.client, master.addr, name, queues, ""))
+		if ask(c.client, master.addr, remoting.ReqGetTopicConfig, &remoting.GetTopicConfigRequest{Topic: name}, "", nil) != nil { // an earlier attempt may have made it
+			errs = append(errs, updateTopic(c.client, master.addr, name, queues, c.attributesOf(name)))
+		}
 	}
 	errs = append(errs, c.createWorker(master.addr), c.createOrderedGroup(master.addr, orderedPops), c.createOrderedGroup(master.addr, fifo))
 	for _, b := range c.brokers {

@@ -45,6 +45,7 @@ type history struct {
 	acks     []ack            // of Faults
 	awaited  map[reader][]ack // of the other topics
 	received map[reader][]string
+	newest   map[int]int // the number of the last acknowledged message of Keyed, by key
 
 	subjects       []*subject
 	purged         []purgedMessage
@@ -52,7 +53,7 @@ type history struct {
 }
 
 func newHistory() history {
-	return history{awaited: map[reader][]ack{}, received: map[reader][]string{}}
+	return history{awaited: map[reader][]ack{}, received: map[reader][]string{}, newest: map[int]int{}}
 }
 
 func (h *history) add(a ack, readers []reader) {

@@ -90,7 +90,7 @@ func startLoad(c *cluster) *load {
 		producers.start(root, l.expireAt(b))
 		hearts.start(worker, subscribeAt(b))
 	}
-	producers.start(worker, l.produceDeliveries, l.transact, l.produceByGRPC)
+	producers.start(worker, l.produceDeliveries, l.transact, l.produceByGRPC, l.produceKeyed)
 	producers.start(root, l.administer)
 	hearts.start(worker, l.answerChecks)
 	return l
@@ -140,7 +140,9 @@ func (l *load) produce(queue int, fixed string, interval time.Duration) work {
 // record runs the send of a message that some readers of one topic must get, if it succeeds.
 func (l *load) record(id string, readers []reader, send func() (ack, error)) (ack, error) {
 	l.mu.Lock()
-	l.horizon.hold(id, readers...)
+	if len(readers) == 0 || l.attributesOf(readers[0].topic) != forEver { // else a reader that is behind gets it from the archive
+		l.horizon.hold(id, readers...)
+	}
 	l.mu.Unlock()
 	sent := time.Now()
 	a, err := send()

@@ -166,7 +166,7 @@ func pullRequest(r reader, offset int64) *remoting.Command {
 		ConsumerGroup: r.group, Topic: r.topic, QueueID: int32(r.queue), QueueOffset: offset, CommitOffset: offset, MaxMsgNums: 256,
 		SysFlag: remoting.PullSubscription | remoting.PullCommitOffset, Subscription: "*",
 	}
-	inspects := r == inspector(r.queue)
+	inspects := r == inspector(r.queue) || r == keyed
 	switch {
 	case r == filtered: // the broker has the filter from the heartbeats
 		h.SysFlag, h.Subscription, h.ExpressionType = remoting.PullCommitOffset, "", remoting.ExpressionSQL92
@@ -190,18 +190,18 @@ func committedOffset(rpc *remoting.Client, addr string, r reader) (int64, error)
 func inspector(queue int) reader { return reader{topic, "TOOLS_CONSUMER", queue} }
 
 // readQueue returns the ids of a queue's messages by offset, and "" for those that have expired.
-func readQueue(rpc *remoting.Client, addr string, queue int) (ids []string, err error) {
+func readQueue(rpc *remoting.Client, addr string, r reader) (ids []string, err error) {
 	grow := func(end int64) { ids = append(ids, make([]string, max(0, int(end)-len(ids)))...) }
 	for {
 		from := len(ids)
-		found, _, err := pull(rpc, addr, inspector(queue), int64(from))
+		found, _, err := pull(rpc, addr, r, int64(from))
 		for _, m := range found {
 			grow(int64(m.QueueOffset) + 1)
 			ids[m.QueueOffset] = idOf(m)
 		}
 		if err == nil && len(found) == 0 { // a slave does not send a consumer on to the first message
 			var first remoting.OffsetResponse
-			err = ask(rpc, addr, remoting.ReqGetMinOffset, &remoting.QueueRequest{Topic: topic, QueueID: int32(queue)}, "", &first)
+			err = ask(rpc, addr, remoting.ReqGetMinOffset, &remoting.QueueRequest{Topic: r.topic, QueueID: int32(r.queue)}, "", &first)
 			grow(first.Offset)
 		}
 		if err != nil || len(ids) == from {

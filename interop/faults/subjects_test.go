@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"strings"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
@@ -34,7 +35,7 @@ func (l *load) changeTopic(rpc *remoting.Client, addr, name string, e entry) (wh
 	switch lot := rand.IntN(6); {
 	case e == entry{} || lot == 0:
 		e.number, e.kind = queues+rand.Int32N(6), []string{"NORMAL", "FIFO", "MIXED"}[rand.IntN(3)]
-		return "update", e, updateTopic(rpc, addr, name, e.number, "+message.type="+e.kind)
+		return "update", e, updateTopic(rpc, addr, name, e.number, strings.TrimSuffix("+message.type="+e.kind+","+l.attributesOf(name), ","))
 	case lot <= 2:
 		return "delete", entry{}, deleteTopic(rpc, addr, name)
 	}

@@ -69,6 +69,8 @@ var comparisons = map[string]func(slave, master *tables) error{
 	"Timers, transactions, popped messages": nil,
 	// Only a master has them. plannedSwitch counts the locks that its successor got.
 	"Queue locks and consumers": nil,
+	// Members share it. checkStored and checkKeyed read it through each of them.
+	"The archive": nil,
 	// These are not copied.
 	"Settings": nil, "The member's own": nil,
 }
