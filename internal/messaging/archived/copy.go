@@ -169,7 +169,8 @@ func (q *queue) due(v *view, end message.QueueOffset) func(*message.Header) bool
 		return nil
 	}
 	now := s.env.Now()
-	stored, err := s.Store.StoreTimeAt(q.name, q.id, v.own.End)
+	inLog, _, _ := s.Store.QueueRange(q.name, q.id)
+	stored, err := s.Store.StoreTimeAt(q.name, q.id, max(v.own.End, inLog))
 	age := time.Duration(now-stored) * time.Millisecond
 	if err != nil || age < 0 { // the message is damaged, or the clock was set back
 		age = math.MaxInt64

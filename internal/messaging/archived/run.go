@@ -1,6 +1,7 @@
 package archived
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,9 +20,9 @@ const (
 	retryInterval = 5 * time.Second
 	// requestTimeout bounds a few small requests.
 	requestTimeout = time.Minute
-	// A slave reads a view this often while it keeps log files for the queue, and otherwise every viewInterval.
-	heldViewInterval = 30 * time.Second
-	viewInterval     = time.Hour
+	// A slave reads a view this often while its master's copy is due, and otherwise every viewInterval.
+	dueViewInterval = 3 * time.Second
+	viewInterval    = time.Hour
 
 	viewsAtOnce = 8
 	// memoryOfWriter is what a copy or a compaction needs for a segment.
@@ -157,7 +158,8 @@ func (t *topic) prepare(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if t.own.ID != "" {
-		if err := t.findGeneration(ctx); err != nil {
+		// If a crash lost the id, it would lose all that was copied under it.
+		if err := cmp.Or(t.findGeneration(ctx), t.s.env.Topics.Commit()); err != nil {
 			return err
 		}
 		if restoredAt, err := t.s.restoredAt(); err != nil || t.created.Load() >= restoredAt {
@@ -200,8 +202,8 @@ func (q *queue) advance(ctx context.Context, writers base.Semaphore) (more bool,
 }
 
 func (q *queue) viewInterval(v *view) time.Duration {
-	if q.copies && q.keepFrom(v) < q.s.lastFileStart() {
-		return heldViewInterval
+	if _, end, _ := q.s.Store.QueueRange(q.name, q.id); q.copies && q.due(v, end) != nil {
+		return dueViewInterval
 	}
 	return viewInterval
 }
