@@ -90,11 +90,3 @@ groups:
         annotations:
           summary: "{{ $labels.cause }}: {{ $labels.consumer_group }} {{ $labels.topic }} {{ $labels.broker }}"
           description: "Messages are being lost, held up or refused, or soon will be. gantry admin doctor has the evidence and the remedy."
-      - alert: GantryDoctorFinding
-        expr: max by (cause, broker, topic, consumer_group) (gantry_doctor_finding_info{severity="critical"})
-        for: 5m
-        labels:
-          severity: critical
-        annotations:
-          summary: "{{ $labels.cause }}: {{ $labels.consumer_group }} {{ $labels.topic }} {{ $labels.broker }}"
-          description: "Messages are being lost, held up or refused, or soon will be. gantry admin doctor has the evidence and the remedy."

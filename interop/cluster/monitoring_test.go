@@ -44,7 +44,7 @@ func TestMonitoring(t *testing.T) {
 	command("send", "Orders", "--body", "first")
 	command("receive", "Orders", "--group", "billing", "--from-earliest", "-n", "1")
 	for _, metric := range regexp.MustCompile(`(gantry|rocketmq)_\w+`).FindAllString(rules, -1) {
-		if metric != "gantry_doctor_finding_info" { // it needs a finding
+		if metric != "gantry_doctor_finding_info" && metric != "gantry_expired_unread_messages_total" { // they need a finding and a loss
 			prom.await(t, metric)
 		}
 	}
@@ -68,6 +68,13 @@ func TestMonitoring(t *testing.T) {
 		command("send", "Orders", "--body", "later")
 	}
 	prom.await(t, `ALERTS{alertname="GantryConsumerBehind",consumer_group="billing"}`)
+
+	command("admin", "updateTopic", "-c", defaultCluster, "-t", "Purged", "-r", "1", "-w", "1")
+	command("send", "Purged", "--body", "read")
+	command("receive", "Purged", "--group", "late", "--from-earliest", "-n", "1")
+	command("send", "Purged", "--body", "unread")
+	command("admin", "purgeTopic", "-t", "Purged")
+	prom.await(t, `ALERTS{alertname="GantryUnreadMessagesLost",consumer_group="late",topic="Purged"}`)
 
 	command("receive", "Orders", "--group", "disk", "--from-earliest", "-n", "1")
 	prom.await(t, `ALERTS{alertname="GantryDiskFilling"}`)
