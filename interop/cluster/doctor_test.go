@@ -156,6 +156,11 @@ func (p *patient) run() {
 	apps.run(t, "doctor-ailing", "ailing", nil).check(t)
 	p.admin("updateTopic -b %s -t uneven -r 8 -w 8", b.broker)
 	early := slices.DeleteFunc(doctor.Causes(), func(c doctor.Cause) bool { return slices.Contains(lateCauses, c) })
+	// RocketMQ 4 shows its open transactions only if none has ended since its last check, which
+	// beside the healthy producer is chance.
+	if p.kind == java494 {
+		early = slices.DeleteFunc(early, func(c doctor.Cause) bool { return c == doctor.UnansweredTransactions })
+	}
 	findings := p.awaitCauses(p.names, early...)
 
 	placeholder := regexp.MustCompile(` (HOST|GROUP|NAME) `)
@@ -163,11 +168,18 @@ func (p *patient) run() {
 		if planted[f.Cause] != subjectOf(f) {
 			t.Errorf("not planted: %s: %s %s", f.Cause, f.Summary, f.Evidence)
 		}
+		p.found[f.Cause] = true
 		t.Logf("%s: %s %s %s", f.Cause, f.Summary, f.Evidence, f.Harm)
 		if p.kind == java494 && (f.Cause == doctor.OrderBlocked || f.Cause == doctor.StuckMember) {
-			continue // it skips a message only for a group that is stopped
+			if !strings.Contains(f.Remedy.String(), "stop all members first") {
+				t.Errorf("%s: the remedy does not say that the command needs a stopped group: %s", f.Cause, f.Remedy)
+			}
+			continue
 		}
 		for _, command := range f.Commands {
+			if p.kind == java494 && (strings.Contains(command, "setConsumeMode") || strings.Contains(command, "createUser")) {
+				t.Errorf("%s: RocketMQ 4 does not have %s", f.Cause, command)
+			}
 			if strings.HasPrefix(command, "gantry ") && !placeholder.MatchString(command) {
 				runLine(t, command)
 			}
@@ -192,7 +204,11 @@ func (p *patient) run() {
 	a.kill(t)
 	second := newNamesrv(t, gantry)
 	second.start(t)
-	p.awaitCauses(p.names+";"+second.namesrvs[0], lateCauses...)
+	for _, f := range p.awaitCauses(p.names+";"+second.namesrvs[0], lateCauses...) {
+		if f.Cause == doctor.NoMaster && f.Broker == "broker-a" {
+			runLine(t, f.Commands[0])
+		}
+	}
 }
 
 // startCarelessBroker starts broker-b on all addresses, with a certificate for a week and a disk that is 87 % full.

@@ -67,7 +67,7 @@ func (e *exam) judgeHeat(t unevenTopic) error {
 	if most < hotCount || most*int64(len(t.queues)-1) < hotFactor*(total-most) {
 		return nil
 	}
-	e.add(Finding{
+	f := Finding{
 		Severity: Warning, Topic: hot.Topic, Broker: hot.BrokerName,
 		Summary: textf("Queue %d of %s on %s gets %d %% of the topic's messages.", hot.QueueID, hot.Topic, hot.BrokerName, 100*most/total),
 		Evidence: []Text{
@@ -77,6 +77,10 @@ func (e *exam) judgeHeat(t unevenTopic) error {
 		Harm:     textf("One member reads that queue, so further members do not make its group faster."),
 		Remedy:   textf("Have producers choose the queue by a key with more values. A group that needs no order can pop, which lets all its members share the queue; put its name for GROUP."),
 		Commands: []string{e.command("setConsumeMode", "-c", e.leader(hot.BrokerName).Cluster, "-t", hot.Topic, "-g", "GROUP", "-m", "POP")},
-	})
+	}
+	if e.leader(hot.BrokerName).isBefore(5, 0) { // it has no POP
+		f.Remedy, f.Commands = textf("Have producers choose the queue by a key with more values."), nil
+	}
+	e.add(f)
 	return nil
 }

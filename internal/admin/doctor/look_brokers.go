@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -67,6 +68,13 @@ func (s *server) retentionOf(topic string) time.Duration {
 
 // isGantry reports whether the broker has added Gantry's own entries to its statistics.
 func (s *server) isGantry() bool { return s.runtime[1][remark.ReplicationStopped] != "" }
+
+// isBefore reports whether the broker is a Java one of an earlier version than major.minor.
+func (s *server) isBefore(major, minor int) bool {
+	var has [2]int
+	_, err := fmt.Sscanf(s.runtime[1]["brokerVersionDesc"], "V%d_%d", &has[0], &has[1])
+	return err == nil && slices.Compare(has[:], []int{major, minor}) < 0
+}
 
 // isImpostor reports whether another broker has responded at the address of s.
 func (s *server) isImpostor() bool {

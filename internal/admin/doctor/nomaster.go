@@ -29,7 +29,7 @@ func noMaster(e *exam) {
 			Evidence: []Text{textf("The name server lists only slaves, such as %s.", s.Addr)},
 			Harm:     textf("Its queues take no messages."),
 			Remedy:   textf("Start the master. Under a controller, see which replicas can be elected."),
-			Commands: []string{e.command("haStatus", "-b", s.Addr)},
+			Commands: []string{e.showReplication(s)},
 		}
 		if controller, _, _ := strings.Cut(s.config["controllerAddr"], ";"); s.enabled("enableControllerMode") {
 			f.Commands = []string{e.command("getSyncStateSet", "-a", controller, "-b", s.Name)}

@@ -21,7 +21,7 @@ func replicaBehind(e *exam) {
 			Summary:  textf("A replica of %s is behind its master.", master.Name),
 			Harm:     textf("What the replica lacks is lost if the master's disk fails. Sends that wait for replicas are slow or refused."),
 			Remedy:   textf("Start the slave if it is down. Otherwise its log says why it does not follow; check its disk and its way to the master's replication port."),
-			Commands: []string{e.command("haStatus", "-b", master.Addr)},
+			Commands: []string{e.showReplication(master)},
 		}
 		for _, s := range only(slaves, func(s *server) bool { return s.runtime[1] != nil && s.logEnd(1) < master.logEnd(0) }) {
 			lacks := size(master.logEnd(1) - s.logEnd(1))
@@ -41,6 +41,15 @@ func replicaBehind(e *exam) {
 			e.add(f)
 		}
 	}
+}
+
+// showReplication returns the command that shows how far a broker's log has come. RocketMQ 4
+// has no haStatus.
+func (e *exam) showReplication(s *server) string {
+	if s.isBefore(5, 0) {
+		return e.command("brokerStatus", "-b", s.Addr)
+	}
+	return e.command("haStatus", "-b", s.Addr)
 }
 
 func missesSlave(master *server, registered int) bool {

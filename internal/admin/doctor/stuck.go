@@ -46,6 +46,9 @@ func stuckMember(e *exam) {
 				}
 				of[[2]string{m.ClientID, q.Topic}], findings = f, append(findings, f)
 			}
+			if e.leader(q.BrokerName).isBefore(5, 0) {
+				f.Remedy = textf("The first command shows where its listener hangs; give that call a timeout, and restart the member. The others skip a message, which the group then never gets; on RocketMQ 4, stop all members first.")
+			}
 			f.Evidence = append(f.Evidence, q.describeBacklog())
 			if len(f.Commands) <= maxIdentified {
 				f.Evidence, f.Commands = append(f.Evidence, e.identify(q.QueueRef, head)), append(f.Commands, e.skip(g, q, head))
