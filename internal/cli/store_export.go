@@ -23,11 +23,37 @@ type exportJSON struct {
 	NextPhysicalOffset int64 `json:"nextPhysicalOffset"`
 }
 
+// exportFlags say how and where an export is written.
+type exportFlags struct {
+	raw         bool
+	format, out string
+}
+
+func newExportFlags(cmd *cobra.Command) *exportFlags {
+	f := new(exportFlags)
+	rawFlag(cmd, &f.raw)
+	cmd.Flags().StringVar(&f.format, "format", msgtext.FormatJSON, "`FORMAT`: ndjson or csv")
+	cmd.Flags().StringVar(&f.out, "out", "", "`FILE` to write; default: the standard output")
+	return f
+}
+
+// check refuses an unknown format, and makes out empty for the standard output.
+func (f *exportFlags) check() error {
+	if f.out == "-" {
+		f.out = ""
+	}
+	if f.format != msgtext.FormatJSON && !f.isCSV() {
+		return usagef("--format %s is neither %s nor %s", f.format, msgtext.FormatJSON, msgtext.FormatCSV)
+	}
+	return nil
+}
+
+func (f *exportFlags) isCSV() bool { return f.format == msgtext.FormatCSV }
+
 func (a *app) storeExport() *cobra.Command {
 	var (
-		raw                 bool
-		format, out, resume string
-		from                int64
+		resume string
+		from   int64
 	)
 	cmd := &cobra.Command{
 		Use:   "export",
@@ -47,18 +73,15 @@ the exit code is then 1.`,
 			"  gantry store export ./old --raw | gantry store import ./new --keep-times",
 	}
 	arguments(cmd, "DIR")
-	f := a.filterFlags(cmd)
+	f, output := a.filterFlags(cmd), newExportFlags(cmd)
 	cmd.RunE = run(func(ctx context.Context, args []string) error {
-		if format != msgtext.FormatJSON && format != msgtext.FormatCSV {
-			return usagef("--format %s is neither %s nor %s", format, msgtext.FormatJSON, msgtext.FormatCSV)
+		if err := output.check(); err != nil {
+			return err
 		}
 		if from < 0 {
 			return usagef("--from-physical %d is negative", from)
 		}
-		if out == "-" {
-			out = ""
-		}
-		if resume != "" && (out != "" || cmd.Flags().Changed("from-physical")) {
+		if resume != "" && (output.out != "" || cmd.Flags().Changed("from-physical")) {
 			return usagef("--resume excludes --out and --from-physical: it goes on where the file ends")
 		}
 		filter, err := f.filter()
@@ -69,10 +92,10 @@ the exit code is then 1.`,
 		if err != nil {
 			return err
 		}
-		e := exporter{a: a, raw: raw, csv: format == msgtext.FormatCSV, w: a.console, next: from, whole: from == 0, removed: s.Removed()}
+		e := exporter{a: a, raw: output.raw, csv: output.isCSV(), w: a.console, next: from, whole: from == 0, removed: s.Removed()}
 		switch {
-		case out != "":
-			e.file, err = createOut(out)
+		case output.out != "":
+			e.file, err = createOut(output.out)
 		case resume != "":
 			var old msgtext.Exported
 			e.file, old, err = resumeOut(resume, e.csv)
@@ -86,9 +109,6 @@ the exit code is then 1.`,
 		}
 		return e.run(ctx, s, filter, f.scan)
 	})
-	rawFlag(cmd, &raw)
-	cmd.Flags().StringVar(&format, "format", msgtext.FormatJSON, "`FORMAT`: ndjson or csv")
-	cmd.Flags().StringVar(&out, "out", "", "`FILE` to write; default: the standard output")
 	cmd.Flags().StringVar(&resume, "resume", "", "go on with `FILE` behind its last whole line")
 	cmd.Flags().Int64Var(&from, "from-physical", 0, "begin at this `OFFSET` in the commit log")
 	return cmd
@@ -149,12 +169,16 @@ func (e *exporter) run(ctx context.Context, s *inspect.Store, filter inspect.Fil
 	case a.json:
 		err = a.printJSON(sum)
 	default:
-		err = a.printf("%s, %s written to %s\n", plural(sum.Messages, "message"), humanize.IBytes(uint64(sum.Bytes)), msgtext.Printable(e.file.name))
+		err = a.printWritten(sum.Messages, sum.Bytes, e.file.name)
 	}
 	if err == nil && res.Damaged > 0 {
 		err = found()
 	}
 	return err
+}
+
+func (a *app) printWritten(messages, bytes int64, file string) error {
+	return a.printf("%s, %s written to %s\n", plural(messages, "message"), humanize.IBytes(uint64(bytes)), msgtext.Printable(file))
 }
 
 // noteDeleted names the topics whose exported messages a broker no longer serves.
@@ -173,8 +197,12 @@ func (e *exporter) format(dst []byte, v *message.View) ([]byte, error) {
 	if e.removed.Covers(m.Topic, m.PhysicalOffset) {
 		e.deleted.Store(m.Topic, nil)
 	}
-	if e.csv {
-		return msgtext.AppendCSV(dst, &m, e.raw), nil
+	return appendExported(dst, &m, e.csv, e.raw), nil
+}
+
+func appendExported(dst []byte, m *message.Ext, csv, raw bool) []byte {
+	if csv {
+		return msgtext.AppendCSV(dst, m, raw)
 	}
-	return append(msgtext.AppendJSON(dst, &m, e.raw), '\n'), nil
+	return append(msgtext.AppendJSON(dst, m, raw), '\n')
 }

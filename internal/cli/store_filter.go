@@ -22,6 +22,15 @@ type filterFlags struct {
 }
 
 func (a *app) filterFlags(cmd *cobra.Command) *filterFlags {
+	f := a.selectionFlags(cmd)
+	cmd.Flags().BoolVar(&f.prepared, "prepared", false, "with --topic: also records of transactions that were not committed")
+	cmd.Flags().BoolVar(&f.scan, "scan", false, "read the log itself, also where queues or index lead to the messages")
+	liveFlag(cmd, &f.live)
+	return f
+}
+
+// selectionFlags adds those of them that apply to an archive too.
+func (a *app) selectionFlags(cmd *cobra.Command) *filterFlags {
 	f := &filterFlags{cmd: cmd}
 	flags := cmd.Flags()
 	flags.StringVar(&f.topic, "topic", "", "only messages of `TOPIC`")
@@ -30,9 +39,6 @@ func (a *app) filterFlags(cmd *cobra.Command) *filterFlags {
 	flags.StringArrayVar(&f.properties, "property", nil, "only messages with the property `NAME=VALUE`, or NAME with any value; repeatable")
 	flags.StringVar(&f.body, "body", "", "only messages whose body matches `REGEXP`; compressed bodies are opened")
 	f.from, f.to = a.windowFlags(cmd)
-	flags.BoolVar(&f.prepared, "prepared", false, "with --topic: also records of transactions that were not committed")
-	flags.BoolVar(&f.scan, "scan", false, "read the log itself, also where queues or index lead to the messages")
-	liveFlag(cmd, &f.live)
 	return f
 }
 

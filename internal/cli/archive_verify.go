@@ -1,0 +1,148 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/archive"
+	"github.com/gantrymq/gantry/internal/storage/check"
+)
+
+// archiveSummaryJSON is the last line of a verification.
+type archiveSummaryJSON struct {
+	Type        string `json:"type"`
+	Findings    int    `json:"findings"`
+	Errors      int    `json:"errors"`
+	Generations int    `json:"generations"`
+	Queues      int    `json:"queues"`
+	Segments    int    `json:"segments"`
+	Bytes       int64  `json:"bytes"`    // read
+	Messages    int64  `json:"messages"` // intact
+}
+
+// The rules for what a survey meets.
+const (
+	ruleDescription archive.Rule = "archive.description"
+	ruleExtent      archive.Rule = "archive.extent"
+)
+
+const putBack = "put the object back from a copy"
+
+var archiveRules = map[archive.Rule]check.Finding{
+	ruleDescription:        {Severity: check.Error, Meaning: "a broker takes the generation for missing", Repair: putBack},
+	ruleExtent:             {Severity: check.Error, Meaning: "a broker cannot tell where the queue begins and ends, so it neither serves nor continues it", Repair: putBack},
+	archive.RuleUnreadable: {Severity: check.Error, Meaning: "consumers stop at these offsets", Repair: putBack + ", or reset the groups to an offset after them"},
+	archive.RuleRecord:     {Severity: check.Error, Meaning: "the message was damaged or misplaced before it was archived", Repair: "reset the groups that fail on it to an offset after it"},
+	archive.RuleTables:     {Severity: check.Error, Meaning: "searches, expiry or compaction may go wrong in this segment", Repair: putBack},
+	archive.RuleIndex:      {Severity: check.Error, Meaning: "queries by key fail, or miss messages; consumers are not affected", Repair: putBack},
+	archive.RuleSkipped:    {Severity: check.Info, Meaning: "they were not in the log when they were copied, as after a full disk, a repair, or a Java broker's compaction"},
+	archive.RuleLeftover:   {Severity: check.Info, Meaning: "expiry or compaction was interrupted or is under way; consumers do not need the segment"},
+}
+
+func (a *app) archiveVerify() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "verify",
+		Short: "Check every segment of an archive",
+		Long: `Reads all of the archive. It checks every checksum, that the segments cover each
+queue's offsets without a hole, and that their tables and key indexes agree with
+their messages. Findings have the form of gantry store verify's. It cannot tell
+that a queue's last segments, or whole queues, were removed: compare gantry
+archive ls with the broker's offsets. Exits with 1 when a finding is an error.`,
+		Example: "  gantry archive verify ./data\n  gantry archive verify /mnt/archive --topic Orders --json",
+	}
+	f := newArchiveFlags(cmd)
+	cmd.RunE = run(func(ctx context.Context, args []string) error {
+		all, err := a.surveyArchive(ctx, args[0], f)
+		if err != nil {
+			return err
+		}
+		v := archiveVerifier{a: a, sum: archiveSummaryJSON{Type: "summary", Generations: len(all)}}
+		if err := v.run(ctx, all); err != nil {
+			if len(v.list) > 0 {
+				a.note("found before it ended:")
+				err = errors.Join(err, a.printFindings(v.list))
+			}
+			return failed(err)
+		}
+		if err := v.printVerdict(); err != nil || v.sum.Errors == 0 {
+			return err
+		}
+		return found()
+	})
+	return cmd
+}
+
+// archiveVerifier is one run of verify.
+type archiveVerifier struct {
+	a    *app
+	sum  archiveSummaryJSON
+	list []check.Finding // for people, who get the verdict first
+}
+
+func (v *archiveVerifier) run(ctx context.Context, all []*archive.Surveyed) error {
+	var total int64
+	for _, g := range all {
+		for _, q := range g.Queues {
+			total += q.Bytes
+		}
+	}
+	meter := v.a.meter()
+	for _, g := range all {
+		if g.Damage != nil {
+			v.report(g, g.Folder(), archive.Problem{Rule: ruleDescription, Err: g.Damage})
+		}
+		for _, q := range g.Queues {
+			v.sum.Queues, v.sum.Segments = v.sum.Queues+1, v.sum.Segments+q.Segments
+			report := func(p archive.Problem) { v.report(g, fmt.Sprint(g.Folder(), q.ID, "/"), p) }
+			if q.Damage != nil {
+				report(archive.Problem{Rule: ruleExtent, Err: q.Damage})
+			}
+			err := q.Verify(ctx, archive.Verification{Report: report, Progress: func(records, bytes int64) {
+				v.sum.Messages, v.sum.Bytes = v.sum.Messages+records, v.sum.Bytes+bytes
+				meter.show("verifying", v.sum.Bytes, total, "bytes")
+			}})
+			if err := errors.Join(err, v.a.writeError()); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// report turns a problem in a folder into a finding.
+func (v *archiveVerifier) report(g *archive.Surveyed, folder string, p archive.Problem) {
+	f := archiveRules[p.Rule]
+	f.Rule, f.File, f.Count, f.Detail = string(p.Rule), folder, max(p.Offsets, 1), p.Err.Error()
+	if damage, ok := errors.AsType[*base.CorruptError](p.Err); ok {
+		f.File, f.Offset = strings.TrimPrefix(damage.File, g.Objects.String()+"/"), damage.Offset
+		f.Detail = strings.Replace(f.Detail, damage.Error(), damage.Reason, 1)
+	}
+	if v.sum.Findings++; f.Severity == check.Error {
+		v.sum.Errors++
+	}
+	if v.a.json {
+		_ = v.a.printJSON(jsonFinding(f)) // run asks writeError
+	} else {
+		v.list = append(v.list, f)
+	}
+}
+
+func (v *archiveVerifier) printVerdict() error {
+	a, s := v.a, v.sum
+	if a.json {
+		return a.printJSON(s)
+	}
+	verdict := a.paint(green, "OK")
+	if s.Errors > 0 {
+		verdict = a.paint(red, plural(s.Errors, "error"))
+	}
+	err := a.printf("%s: %s in %s of %s, %s, %s read\n", verdict, plural(s.Messages, "intact message"), plural(s.Queues, "queue"),
+		plural(s.Generations, "generation"), plural(s.Segments, "segment"), humanize.IBytes(uint64(s.Bytes)))
+	return errors.Join(err, a.printFindings(v.list))
+}
