@@ -49,7 +49,7 @@ func (b *Broker) startBackup() {
 		return
 	}
 	b.backup.Start(backup.Env{
-		Store: b.store, Broker: b.config().ClusterName + "/" + b.config().BrokerName,
+		Store: b.store, InGroup: b.inGroup, Broker: b.config().ClusterName + "/" + b.config().BrokerName,
 		Role: func() (bool, int32) {
 			r := b.replica.Role()
 			return r.Master, r.Epoch

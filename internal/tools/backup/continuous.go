@@ -23,12 +23,15 @@ const (
 	slavePolls = 15
 	// maxPruneInterval is the longest time between two prunings.
 	maxPruneInterval = 10 * time.Minute
+	// damagePatience is how long copies wait for another replica to have a record that is damaged here.
+	damagePatience = time.Minute
 	// repeatError is the time after which the same error is logged again.
 	repeatError = time.Minute
 )
 
 var (
 	errRoleChanged = errors.New("the broker's role has changed")
+	errDamaged     = errors.New("the record is damaged, and is fetched from another replica")
 	errUnconfirmed = errors.New("the slaves have not confirmed the end of the log")
 )
 
@@ -36,6 +39,8 @@ var (
 type Env struct {
 	Store  *store.Store
 	Broker string // CLUSTER/NAME
+	// InGroup says that there may be other replicas.
+	InGroup bool
 	// Role returns whether the broker is the master, and in which epoch.
 	Role func() (master bool, epoch int32)
 	// Readable reports whether all that the store has dispatched is confirmed.
@@ -134,7 +139,7 @@ type loop struct {
 type term struct {
 	writer
 	copiedAt, prunedAt time.Time // zero before the first copy
-	ownHead            string    // the id of the last copy of this term
+	damagedAt          time.Time // since when damage has kept copies from being written
 	stillHead          string    // the head that has kept this master from forking,
 	stillFor           int       // and for how many attempts
 }
@@ -183,11 +188,21 @@ func (l *loop) beginTerm(epoch int32) {
 		}
 		return t.ownHead == "" && (epoch > head.Epoch || t.stillFor >= stillAttempts)
 	}
+	t.onDamage = func(ctx context.Context, at int64) error {
+		if t.damagedAt.IsZero() {
+			t.damagedAt = time.Now()
+		}
+		if !l.InGroup || time.Since(t.damagedAt) >= damagePatience {
+			return nil
+		}
+		l.Store.Replication().Restore(ctx, message.PhysicalOffset(at))
+		return fmt.Errorf("position %d of the commit log: %w", at, errDamaged)
+	}
 	l.term = t
 	l.coveredTo.Store(new(time.Now()))
 }
 
-// copy adds a copy. If another writer has taken its number, it tries once more.
+// copy adds a copy. If another writer or a damaged record was in the way, it tries once more.
 func (l *loop) copy(ctx context.Context, epoch int32, mayPrune bool) error {
 	if l.term == nil || l.term.epoch != epoch {
 		l.beginTerm(epoch)
@@ -195,6 +210,8 @@ func (l *loop) copy(ctx context.Context, epoch int32, mayPrune bool) error {
 	added, err := l.attempt(ctx)
 	if errors.Is(err, errOvertaken) {
 		l.Log.Warn("another writer has added a copy to the back-up; two brokers must not share one", "backup", l.backup.String())
+	}
+	if errors.Is(err, errOvertaken) || errors.Is(err, errDamaged) {
 		added, err = l.attempt(ctx)
 	}
 	if errors.Is(err, errRestored) {
@@ -257,10 +274,13 @@ func (l *loop) attempt(ctx context.Context) (Added, error) {
 	if err != nil {
 		return Added{}, err
 	}
-	if t.ownHead == "" {
+	for _, damage := range added.Damage {
+		l.Log.Error("the back-up has copied damaged records", "backup", l.backup.String(), "err", damage)
+	}
+	if t.copiedAt.IsZero() {
 		l.Log.Info("backing up continuously", "backup", l.backup.String(), "copy", m.Number, "bytes", added.Bytes)
 	}
-	t.ownHead, t.copiedAt = m.ID, at
+	t.copiedAt, t.damagedAt = at, time.Time{}
 	l.coveredTo.Store(&at)
 	return added, nil
 }

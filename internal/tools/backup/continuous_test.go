@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"context"
 	"log/slog"
 	"math"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
 )
 
 const testInterval = 4 * time.Second
@@ -51,7 +53,7 @@ func startMember(s *source, on *target, name string, epoch int32) *member {
 	m.epoch.Store(epoch)
 	m.keep.Store(-1)
 	m.Start(Env{
-		Store: s.Store, Broker: name, Log: slog.New(slog.NewTextHandler(m, nil)),
+		Store: s.Store, InGroup: epoch != 0, Broker: name, Log: slog.New(slog.NewTextHandler(m, nil)),
 		Role:     func() (bool, int32) { return m.epoch.Load() >= 0, m.epoch.Load() },
 		Readable: func() bool { return true }, SaveTables: func() error { return nil },
 		Interval: func() time.Duration { return testInterval }, Keep: func() time.Duration { return time.Duration(m.keep.Load()) },
@@ -322,5 +324,52 @@ func TestPlaceThatWasEmptiedGetsAWholeCopy(t *testing.T) {
 		m.wantLogged("has been deleted")
 		b.wantSound()
 		b.wantCopy(0, s.contents())
+	})
+}
+
+func TestDamageOnTheDiskReplacesNoGoodCopy(t *testing.T) {
+	t.Parallel()
+	for _, place := range []int64{2, 34, 92} { // size, position and body of a record
+		synctest.Test(t, func(t *testing.T) {
+			s, b := newSource(t), newTarget(t)
+			m := startMember(s, b, "C/a", 0)
+			for range 30 {
+				s.put("T", 1)
+				intervals(1)
+				s.flip(int64(m.KeepFrom()) + place) // the last record of the copy
+			}
+			if c, err := b.Newest(t.Context()); err != nil || c.Number != 31 || c.Since != 1 {
+				t.Fatalf("%+v, %v", c, err)
+			}
+			b.wantSound()
+		})
+	}
+}
+
+func TestDamagedRecordIsFetchedFromAReplica(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *source, b *target) {
+		m := startMember(s, b, "C/a", 1)
+		s.put("T", 20)
+		replica, want := s.twin(), s.contents()
+		s.flip(92)
+		intervals(3)
+		m.wantLogged("the record is damaged")
+		s.Replication().RestoreFrom(func(context.Context) []store.RecordSource {
+			return []store.RecordSource{func(_ context.Context, at message.PhysicalOffset) []byte {
+				_, record, _ := replica.Replication().RecordAt(at)
+				return record
+			}}
+		})
+		intervals(1)
+		b.wantCopy(0, want)
+
+		_, end := s.Range()
+		s.put("T", 3)
+		s.flip(int64(end) + 92) // the replica lacks this one
+		intervals(int(damagePatience/testInterval) + 1)
+		m.wantLogged("has copied damaged records")
+		if age := m.Status().Age; age != 0 {
+			t.Errorf("the back-up is %v behind", age)
+		}
 	})
 }

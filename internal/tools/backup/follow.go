@@ -40,7 +40,7 @@ func (w *writer) follow(ctx context.Context, m *moment) (shared int64, err error
 	if m.Since, m.Break = h.Since, h.Break; why != "" {
 		m.Since, m.Break = m.Number, why
 	}
-	if m.Last.Hash == "" { // all records have expired
+	if m.Last.Hash == "" || why == "" && m.LogEnd == h.LogEnd { // it may have expired, or been damaged since
 		m.Last = h.Last
 	}
 	return max(shared, m.LogStart), nil
@@ -57,6 +57,8 @@ func (w *writer) compare(ctx context.Context, m *moment) (shared int64, why Brea
 	if err != nil {
 		return 0, "", err
 	}
+	// The log of a master is not cut, so a record of its own last copy can differ only by damage.
+	continues = continues || h.ID == w.ownHead
 	if !continues && (h.Last.Hash == "" || h.Last.Position < m.LogStart) {
 		// There is no record to compare. The log of another broker most likely begins too early.
 		first, err := m.log.record(m.LogStart)

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/gantrymq/gantry/internal/storage/mappedfile"
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
 	"github.com/gantrymq/gantry/internal/tools/outdir"
@@ -172,6 +173,18 @@ func (s *source) expire() {
 func (s *source) writeTable(name, content string) {
 	must(s.t, s.disk.MkdirAll("/store/config"))
 	must(s.t, vfs.WriteFileAtomic(s.disk, "/store/config/"+name, []byte(content)))
+}
+
+// flip inverts a byte of the log.
+func (s *source) flip(pos int64) {
+	f, err := s.disk.Open("/store/commitlog/"+mappedfile.FileName(pos-pos%testFileSize), vfs.ReadWrite)
+	must(s.t, err)
+	defer f.Close()
+	b := []byte{0}
+	_, err = f.ReadAt(b, pos%testFileSize)
+	must(s.t, err)
+	_, err = f.WriteAt([]byte{^b[0]}, pos%testFileSize)
+	must(s.t, err)
 }
 
 func (s *source) try(b *target) (Taken, error) {

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -165,13 +166,13 @@ const maxFindings = 100
 func findDamage(ctx context.Context, log io.ReaderAt, fileSize, from, to int64) (findings []string, err error) {
 	err = walk(ctx, log, fileSize, from, to, func(it logwalk.Item, v *message.View) bool {
 		if v == nil && len(findings) < maxFindings {
-			why := it.Why()
-			if why == "" {
-				why = "no record begins there"
-			}
-			findings = append(findings, fmt.Sprintf("the store's commit log is damaged from %d to %d: %s", it.From, it.To, why))
+			findings = append(findings, describeDamage(it))
 		}
 		return true
 	})
 	return findings, err
+}
+
+func describeDamage(it logwalk.Item) string {
+	return fmt.Sprintf("the store's commit log is damaged from %d to %d: %s", it.From, it.To, cmp.Or(it.Why(), "no record begins there"))
 }

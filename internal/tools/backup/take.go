@@ -31,14 +31,12 @@ type Taken struct {
 	Added
 	// Notes say what the store has besides, which a restored one will lack.
 	Notes []string
-	// Damage describes the damaged records among the new ones. They were copied as they are.
-	Damage []string
 }
 
 // Take adds a copy of the store in dir, which a broker may hold. It changes nothing there.
 func (b *Backup) Take(ctx context.Context, dir string, o store.Options) (t Taken, err error) {
 	o.ReadOnly, o.Live, o.NoDelay = true, true, true
-	w := &writer{Backup: b}
+	w := &writer{Backup: b, onDamage: func(context.Context, int64) error { return nil }}
 	var m *moment
 	for range takeAttempts {
 		if m, err = w.cutBeside(ctx, dir, o); err == nil {
@@ -52,9 +50,6 @@ func (b *Backup) Take(ctx context.Context, dir string, o store.Options) (t Taken
 		return t, err
 	}
 	t.Notes = notesOn(m.log.fs, dir)
-	if t.Damage, err = findDamage(ctx, m.log, m.log.fileSize, t.LogFrom, m.LogEnd); err != nil {
-		t.Notes = append(t.Notes, fmt.Sprintf("the new records were not checked to the end: %v", err))
-	}
 	return t, nil
 }
 

@@ -312,10 +312,7 @@ func TestDamagedRecordIsCopiedAndReported(t *testing.T) {
 	s, b := newSource(t), newTarget(t)
 	s.put("T", 100)
 	must(t, s.Sync(t.Context()))
-	f, err := s.disk.Open("/store/commitlog/00000000000000000000", vfs.ReadWrite)
-	must(t, err)
-	_, err = f.WriteAt([]byte("rot"), 90)
-	must(t, errors.Join(err, f.Close()))
+	s.flip(90)
 	if taken := s.take(b); len(taken.Damage) != 1 {
 		t.Errorf("damage: %q", taken.Damage)
 	}

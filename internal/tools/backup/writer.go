@@ -28,12 +28,17 @@ type writer struct {
 	epoch  int32
 	// mayFork says whether a copy may abandon the end of head's log. nil means never.
 	mayFork func(head *Copy) bool
+	// onDamage is told where a new record is damaged. Unless it fails, the record is copied as it is.
+	onDamage func(ctx context.Context, at int64) error
 
 	head      *Copy // the newest copy; nil if there is none
 	headKnown bool
+	ownHead   string // the id of the last copy that this writer has added
 	// run is the run to which the writer may add blocks, up to the last one that it has uploaded.
 	// It belongs to head, or was begun for head's successor.
 	run Run
+	// boundary is the position of a record at or before the end of the last block that was uploaded.
+	boundary int64
 	// ends is the table of the queues' ends for a log that begins at endsAt.
 	ends   Table
 	endsAt int64
@@ -47,6 +52,8 @@ type Added struct {
 	LogFrom int64 // the log from here on is new
 	Objects int64
 	Bytes   int64
+	// Damage describes the damaged records among the new ones.
+	Damage []string
 }
 
 // A moment is a copy that is not written yet.
@@ -139,25 +146,29 @@ func (w *writer) add(ctx context.Context, m *moment, valid func() error) (Added,
 		w.headKnown = false
 		return Added{}, err
 	}
-	u := upload{writer: w, moment: m}
-	if err = u.blocks(ctx, shared); err == nil {
-		err = u.pack(ctx, shared)
+	u := upload{writer: w, moment: m, shared: shared}
+	if err = u.blocks(ctx); err == nil {
+		err = u.pack(ctx)
 	}
 	if err == nil {
-		err = cmp.Or(valid(), m.checkLast())
+		err = valid()
+	}
+	if err == nil && shared < m.LogEnd {
+		err = m.checkLast()
 	}
 	if err == nil {
 		err = u.manifest(ctx)
 		w.headKnown = err == nil // the manifest may exist all the same
 	}
 	if errors.Is(err, objects.ErrExists) || errors.Is(err, errLogCut) {
-		w.headKnown, w.run = false, Run{}
+		w.headKnown, w.run, w.boundary = false, Run{}, 0
 	}
 	if err != nil {
 		return Added{}, err
 	}
-	added := Added{&m.Copy, w.head, shared, u.objectCount.Load(), u.byteCount.Load()}
-	if w.head = &m.Copy; len(m.Runs) == 0 || m.Runs[len(m.Runs)-1].Name != w.run.Name {
+	added := Added{&m.Copy, w.head, shared, u.objectCount.Load(), u.byteCount.Load(), u.damage}
+	w.head, w.ownHead = &m.Copy, m.ID
+	if len(m.Runs) == 0 || m.Runs[len(m.Runs)-1].Name != w.run.Name {
 		w.run = Run{}
 	}
 	return added, nil
@@ -182,6 +193,8 @@ func (m *moment) checkLast() error {
 type upload struct {
 	*writer
 	*moment
+	shared                 int64 // head has the log up to here
+	damage                 []string
 	objectCount, byteCount atomic.Int64
 }
 
@@ -194,24 +207,11 @@ func (u *upload) create(ctx context.Context, name string, data []byte) error {
 	return nil
 }
 
-// blockBuffers are a block and its frame.
-type blockBuffers struct{ content, frame []byte }
-
-var blockPool = sync.Pool{New: func() any { return new(blockBuffers) }}
-
-// read fills content with a part of the log.
-func (b *blockBuffers) read(log logFiles, from, to int64) error {
-	b.content = slices.Grow(b.content[:0], int(to-from))[:to-from]
-	b.frame = slices.Grow(b.frame[:0], int(maxFrameSize(to-from)))
-	_, err := log.ReadAt(b.content, from)
-	return err
-}
-
 // blocks sets the moment's runs: head's as far as its log is shared, and then the writer's own.
-func (u *upload) blocks(ctx context.Context, shared int64) error {
+func (u *upload) blocks(ctx context.Context) error {
 	from, to := u.LogStart, u.tailStart()
 	if u.head != nil {
-		kept, _ := u.blockAt(shared)
+		kept, _ := u.blockAt(u.shared)
 		for _, r := range u.head.Runs {
 			if r.From, r.To = max(r.From, u.LogStart), min(r.To, kept); r.From == from && r.From < r.To {
 				u.Runs, from = append(u.Runs, r), r.To
@@ -242,13 +242,31 @@ func (u *upload) extendRun(ctx context.Context, to int64) error {
 	for at := u.run.To; at < to; _, at = u.blockAt(at) {
 		starts = append(starts, at)
 	}
+	// The blocks are read and checked in their order, and then compressed and sent side by side.
+	var reading sync.Mutex
+	var readErr error
+	var boundaries []int64 // after each block that was read
+	boundary := u.boundary
+	readNext := func(buf *blockBuffers) (i int, err error) {
+		reading.Lock()
+		defer reading.Unlock()
+		if i = len(boundaries); readErr == nil {
+			from, to := u.blockAt(starts[i])
+			boundary, readErr = u.read(ctx, buf, from, to, boundary)
+			boundaries = append(boundaries, boundary)
+		}
+		return i, readErr
+	}
 	done, progress := make([]bool, len(starts)), u.meter("copying the commit log", to-u.run.To, "bytes")
-	err := base.Parallel(ctx, u.workers, len(starts), func(_, i int) error {
-		p, buf := u.block(u.run, starts[i]), blockPool.Get().(*blockBuffers)
-		if err := buf.read(u.log, p.From, p.To); err != nil {
+	err := base.Parallel(ctx, u.workers, len(starts), func(_, _ int) error {
+		buf := blockPool.Get().(*blockBuffers)
+		i, err := readNext(buf)
+		if err != nil {
 			return err
 		}
-		if err := u.create(ctx, p.Object, u.appendFrame(buf.frame, p.Object, buf.content)); err != nil {
+		p := u.block(u.run, starts[i])
+		buf.frame = u.appendFrame(slices.Grow(buf.frame[:0], int(maxFrameSize(p.To-p.From))), p.Object, buf.content)
+		if err := u.create(ctx, p.Object, buf.frame); err != nil {
 			return err // a request that has failed may still read the buffer
 		}
 		blockPool.Put(buf)
@@ -258,12 +276,13 @@ func (u *upload) extendRun(ctx context.Context, to int64) error {
 	})
 	for i := 0; i < len(starts) && done[i]; i++ {
 		_, u.run.To = u.blockAt(starts[i])
+		u.boundary = boundaries[i]
 	}
 	return err
 }
 
 // pack sets the moment's tail, and uploads its new piece with the tables that have changed.
-func (u *upload) pack(ctx context.Context, shared int64) error {
+func (u *upload) pack(ctx context.Context) error {
 	var pack []byte
 	add := func(content []byte) Frame {
 		f := Frame{Object: u.packName(), Offset: int64(len(pack))}
@@ -272,8 +291,8 @@ func (u *upload) pack(ctx context.Context, shared int64) error {
 		return f
 	}
 	from := u.tailStart()
-	if h := u.head; h != nil && shared == h.LogEnd && h.tailStart() == from {
-		u.Tail, from = slices.Clone(h.Tail), shared
+	if h := u.head; h != nil && u.shared == h.LogEnd && h.tailStart() == from {
+		u.Tail, from = slices.Clone(h.Tail), u.shared
 	}
 	if from < u.LogEnd {
 		// Each piece stays at least twice as long as the next, which keeps their number small.
@@ -282,7 +301,11 @@ func (u *upload) pack(ctx context.Context, shared int64) error {
 		}
 		buf := blockPool.Get().(*blockBuffers)
 		defer blockPool.Put(buf)
-		if err := buf.read(u.log, from, u.LogEnd); err != nil {
+		boundary := from // a piece begins with a record, unless it is the first
+		if len(u.Tail) == 0 {
+			boundary = u.boundary
+		}
+		if _, err := u.read(ctx, buf, from, u.LogEnd, boundary); err != nil {
 			return err
 		}
 		u.Tail = append(u.Tail, Piece{from, u.LogEnd, add(buf.content)})
