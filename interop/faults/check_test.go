@@ -94,5 +94,7 @@ func (l *load) finish(stopConsumers func()) {
 	err := l.eventually(func() error { return errors.Join(checkConsumers(), l.checkBrokers(l.acksSoFar()), l.checkKeyed()) })
 	stopConsumers() // one that reads from a slave keeps changing the offsets there
 	must(l.t, errors.Join(err, l.eventually(l.checkTables)))
+	must(l.t, l.eventually(l.backupIsCurrent(time.Now())))
 	l.compareStores(l.horizon.expired > 0)
+	l.checkBackup()
 }

@@ -62,6 +62,7 @@ type cluster struct {
 	mode                         mode
 	machines, controllers, names []*host          // machines are the hosts for brokers; under controllers one is spare
 	client                       *remoting.Client // the administrator's
+	backup                       string           // the directory of the continuous back-up, which no fault touches
 	nameServerTurn               atomic.Int32
 
 	brokers []*host // the present members; only the nemesis uses them
@@ -83,7 +84,7 @@ func startCluster(t *testing.T, m mode, settings string) *cluster {
 		}
 		return all
 	}
-	c := &cluster{t: t, mode: m}
+	c := &cluster{t: t, mode: m, backup: t.TempDir()}
 	c.machines, c.controllers, c.names = hosts(m.brokers+min(m.controllers, 1), "broker", "10911"), hosts(m.controllers, "controller", "9878"), hosts(2, "namesrv", "9876")
 	c.brokers, c.client = slices.Clone(c.machines[:m.brokers]), c.newClient(root, nil)
 	c.configure(settings)
@@ -119,7 +120,7 @@ func (c *cluster) configure(settings string) {
 			h.args = append(h.args, "--set", serverCredentials)
 		}
 	}
-	settings = strings.Join([]string{smallFiles, quickChecks, expiryOnRequest(), c.archiveSettings(), settings}, " ")
+	settings = strings.Join([]string{smallFiles, quickChecks, expiryOnRequest(), c.archiveSettings(), "backupIntervalMillis=250 backupLocation=" + c.backup, settings}, " ")
 	if c.mode.guarded {
 		settings += " " + accessControl
 	}
