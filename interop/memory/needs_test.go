@@ -55,7 +55,8 @@ func TestNeeds(t *testing.T) {
 				}
 			})
 		}},
-		{name: "timer", n: 100_000, most: 60, make: func(t *testing.T, s *server, n int) {
+		// With fewer, the buffer for one second of the timer log would decide, which grows with the machine's speed.
+		{name: "timer", n: 500_000, most: 30, make: func(t *testing.T, s *server, n int) {
 			c := newClient(t, s, nil)
 			inParallel(n, func(i int) {
 				m := small
