@@ -42,6 +42,10 @@ func (h *storeHooks) install(so *store.Options, counters *stats.Counters) {
 		}
 		return o.KeepFrom()
 	}
+	so.KeepQueueEnds = func() bool {
+		o := h.ops.Load()
+		return o != nil && o.HasArchive() || own.KeepQueueEnds != nil && own.KeepQueueEnds()
+	}
 	so.Events.Arrived = func(a store.Arrival) {
 		if o := h.ops.Load(); o != nil {
 			o.Arrived(a)

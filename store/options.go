@@ -215,6 +215,10 @@ type Options struct {
 	// Its file and later ones are not removed for their age, only by forced
 	// cleaning. nil keeps none.
 	KeepFrom func() message.PhysicalOffset
+	// KeepQueueEnds, when not nil, is asked after log files have expired. If it reports true, the
+	// store saves the ends of the queues that have no message left, as a follower does. Their
+	// offsets then go on even after the consume queues are lost and rebuilt.
+	KeepQueueEnds func() bool
 
 	// --- Scrubbing ---
 

@@ -189,9 +189,10 @@ func (s *Store) loadEnds() error {
 }
 
 // saveEnds writes the ends of the queues that have no message in the log, if they have changed.
-// A store that is no replica has no such file. The caller holds checkpointMu.
+// A store that is no replica has no such file, unless it is asked to. The caller holds checkpointMu.
 func (s *Store) saveEnds() error {
-	if !s.opts.Follower && !s.replication.following.Load() && len(s.ends.content) == 0 {
+	asked := s.opts.KeepQueueEnds != nil && s.opts.KeepQueueEnds()
+	if !asked && !s.opts.Follower && !s.replication.following.Load() && len(s.ends.content) == 0 {
 		return nil
 	}
 	var ends []queueends.End

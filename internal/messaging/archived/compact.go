@@ -17,16 +17,10 @@ const (
 )
 
 // compactTopics compacts the queues that are due, one after the other.
-func (s *Store) compactTopics(ctx context.Context) {
-	for _, t := range s.archivedTopics() {
-		if !t.compacts || !t.copies || !settings.Compaction.Of(s.env.Settings()) {
-			continue
-		}
-		for _, info := range s.Store.TopicQueues(t.name) {
-			q := t.queue(info.QueueID)
-			if err := q.step(ctx, q.compact); err != nil {
-				s.fail(t.name, err)
-			}
+func (p *pass) compactTopics(ctx context.Context) {
+	for _, q := range p.writableQueues() {
+		if q.compacts && q.copies && settings.Compaction.Of(p.env.Settings()) {
+			p.try(ctx, &q.progress, q.name, func() error { return q.step(ctx, q.compact) })
 		}
 	}
 }
@@ -34,7 +28,7 @@ func (s *Store) compactTopics(ctx context.Context) {
 // compact is a step of the queue.
 func (q *queue) compact(ctx context.Context) error {
 	s, v := q.s, q.currentView()
-	now, trusted := s.trustedNow()
+	now := s.trustedNow()
 	if v == nil || !q.checked || now < q.compactAt || !s.env.MayWrite() || !q.isCurrent() {
 		return nil
 	}
@@ -46,8 +40,8 @@ func (q *queue) compact(ctx context.Context) error {
 	// An old generation is never compacted, so a record that deletes its key must stay while one is read.
 	reserved := s.Tuning().Reserved
 	dropsEmpty := reserved >= 0 && v.own.First >= v.own.Began
-	if dropsEmpty && trusted {
-		c.EmptyBefore = now - reserved.Milliseconds()
+	if dropsEmpty {
+		c.EmptyBefore, c.KeepEmptyFrom = now-reserved.Milliseconds(), s.env.KeptFrom(q.name, q.id)
 	}
 	result, err := q.archive.Compact(ctx, v.own, c)
 	s.cache.Forget(q.archive)
@@ -63,9 +57,7 @@ func (q *queue) compact(ctx context.Context) error {
 		q.compactAt = max(result.OldestEmpty+reserved.Milliseconds()+1, soonest)
 	}
 	next := *v
-	if err := next.findFirstKept(ctx); err != nil {
-		return err
-	}
+	next.findFirstKept(ctx)
 	q.view.Store(&next)
 	return nil
 }

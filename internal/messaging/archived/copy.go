@@ -10,6 +10,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/storage/archive"
+	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -33,8 +34,7 @@ func (s *Store) KeepFrom() message.PhysicalOffset {
 		if !t.copies || t.ids == "" && !s.env.IsMaster() { // that master may be a Java broker, which never copies
 			continue
 		}
-		for _, info := range s.Store.TopicQueues(t.name) {
-			q := t.queue(info.QueueID)
+		for _, q := range t.storedQueues() {
 			from = min(from, q.keepFrom(q.view.Load()))
 		}
 	}
@@ -56,25 +56,30 @@ func (q *queue) keepFrom(v *view) message.PhysicalOffset {
 
 // LeftLog is told which messages have left the log, and returns those of them that have ended.
 func (s *Store) LeftLog(ranges []store.Expiry) (ended []store.Expiry) {
-	dropped := make(map[string]int64)
 	for _, e := range ranges {
-		if t := s.topicOf(e.Topic); t != nil && !e.Purged {
-			if v := t.queue(e.QueueID).view.Load(); v != nil {
+		if t := s.topicOf(e.Topic); t != nil {
+			q := t.queue(e.QueueID)
+			if v := q.view.Load(); v != nil && !e.Purged {
 				e.From = max(e.From, v.own.End)
 			}
-			if t.copies && e.From < e.To && s.env.IsMaster() {
-				dropped[e.Topic] += int64(e.To - e.From)
+			if t.copies && !e.Purged && s.env.IsMaster() {
+				q.reportLoss(e.From, e.To)
 			}
 		}
 		if e.From < e.To {
 			ended = append(ended, e)
 		}
 	}
-	for topic, n := range dropped {
-		s.dropped.Add(n)
-		s.env.Log.Error("a full disk has removed messages that were not known to be in the archive", "topic", topic, "messages", n)
-	}
 	return ended
+}
+
+// reportLoss reports offsets that have left the log without a copy, each once.
+func (q *queue) reportLoss(from, to message.QueueOffset) {
+	if from = max(from, message.QueueOffset(q.lostTo.Load())); from < to {
+		q.lostTo.Store(int64(to))
+		q.s.dropped.Add(int64(to - from))
+		q.s.env.Log.Error("messages have left the log before they were known to be in the archive", "topic", q.name, "queueID", q.id, "queueOffset", from, "messages", to-from)
+	}
 }
 
 // copy copies what is due, and reports whether more is. The caller holds q.work, and has checked the queue.
@@ -119,7 +124,10 @@ func (q *queue) copy(ctx context.Context, writers base.Semaphore) (more bool, er
 // log can have those messages.
 func (q *queue) copyBeforeLog(ctx context.Context, w *archive.Writer, inLog message.QueueOffset) error {
 	v := q.view.Load()
-	if !v.hasJava && len(v.history) == 0 {
+	if _, err := q.s.Store.PhysicalOffsetOf(q.name, q.id, inLog-1); !v.hasJava && !q.resumed && !errors.Is(err, store.ErrPurged) {
+		q.reportLoss(v.own.End, inLog) // as a slave, this broker may have had a full disk, or have joined late
+	}
+	if !v.hasJava && len(v.history) == 0 && v.missing == nil {
 		return q.endBefore(ctx, inLog)
 	}
 	if v.hasJava {
@@ -142,8 +150,12 @@ func (q *queue) add(ctx context.Context, w *archive.Writer, r archive.Record) er
 	return q.flush(ctx, w, r.Next())
 }
 
-// errNotMaster ends the work of a broker that was the master when it began.
-var errNotMaster = errors.Join(errReplaced, store.ErrFollower)
+var (
+	// errNotMaster ends the work of a broker that was the master when it began.
+	errNotMaster = errors.Join(errReplaced, store.ErrFollower)
+	// After errOtherWriter the queue is checked again, which tells whether that one has the same log.
+	errOtherWriter = errors.New("another broker has written to this archive")
+)
 
 func (q *queue) flush(ctx context.Context, w *archive.Writer, end message.QueueOffset) error {
 	// A topic that was deleted and created again has other messages at these offsets.
@@ -153,7 +165,15 @@ func (q *queue) flush(ctx context.Context, w *archive.Writer, end message.QueueO
 	if end <= w.State().End {
 		return nil
 	}
-	if err := w.Flush(ctx, end); err != nil {
+	// The name of the next segment does not stop a second writer once compaction or expiry has freed it.
+	if now, err := q.archive.State(ctx); err != nil {
+		return err
+	} else if known := w.State(); now.End != known.End || now.Mark != known.Mark {
+		return errOtherWriter
+	}
+	if err := w.Flush(ctx, end); errors.Is(err, objects.ErrExists) {
+		return errOtherWriter
+	} else if err != nil {
 		return err
 	}
 	q.setOwn(w.State())

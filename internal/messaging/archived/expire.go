@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"math"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -23,17 +22,18 @@ const (
 // expire ends the archived messages that are older than the topic's time. The caller holds q.work.
 func (q *queue) expire(ctx context.Context) error {
 	v := q.view.Load()
-	now, trusted := q.s.trustedNow()
-	if q.hours >= forEver || len(v.history) == 0 || !trusted {
+	if q.hours >= forEver || len(v.history) == 0 {
 		return nil
 	}
-	before, slack := now-q.hours*time.Hour.Milliseconds(), expirySlack
+	before, slack := q.s.trustedNow()-q.hours*time.Hour.Milliseconds(), expirySlack
 	if q.exact {
 		slack = exactExpirySlack
 	}
 	if q.oldest > before-slack.Milliseconds() {
 		return nil
 	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
 	r, found, err := v.history.Search(ctx, archive.ByTime, before)
 	if err != nil {
 		return err
@@ -64,7 +64,6 @@ func (q *queue) endBefore(ctx context.Context, to message.QueueOffset) error {
 		return err
 	}
 	q.setOwn(own)
-	q.swept = false
 	if e := q.onlyArchived(v, to); e.From < e.To {
 		q.s.env.Expired([]store.Expiry{e})
 	}
@@ -91,9 +90,9 @@ func (s *Store) PurgeArchive(ctx context.Context, topic string, before int64, dr
 		}
 		err := t.prepare(ctx)
 		if err == nil {
-			queues := s.Store.TopicQueues(topic)
+			queues := t.storedQueues()
 			err = base.Parallel(ctx, viewsAtOnce, len(queues), func(_, i int) error {
-				n, err := t.queue(queues[i].QueueID).purge(ctx, before, dryRun)
+				n, err := queues[i].purge(ctx, before, dryRun)
 				messages.Add(n)
 				return err
 			})
@@ -148,32 +147,4 @@ func (q *queue) purge(ctx context.Context, before int64, dryRun bool) (messages 
 	}
 	e := q.onlyArchived(v, to)
 	return int64(e.To - e.From), nil
-}
-
-// A clockWatch notices that the clock was set forward. If that was a mistake, expiry would delete
-// what nothing can bring back, so it pauses.
-type clockWatch struct {
-	mu       sync.Mutex
-	last     int64 // ms
-	lookedAt time.Time
-	until    time.Time
-}
-
-const (
-	suspectJump  = time.Hour
-	suspectPause = 24 * time.Hour
-)
-
-// trustedNow returns the time in ms, and whether archived messages may expire by it.
-func (s *Store) trustedNow() (now int64, ok bool) {
-	c := &s.clock
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	now = s.env.Now()
-	if jump := now - c.last - time.Since(c.lookedAt).Milliseconds(); !c.lookedAt.IsZero() && jump > suspectJump.Milliseconds() {
-		c.until = time.Now().Add(suspectPause)
-		s.env.Log.Warn("the clock has jumped forward; archived messages do not expire for a day, or until a restart", "hours", jump/time.Hour.Milliseconds())
-	}
-	c.last, c.lookedAt = now, time.Now()
-	return now, !c.lookedAt.Before(c.until)
 }

@@ -42,8 +42,12 @@ func (q *queue) first(v *view, inLog message.QueueOffset) message.QueueOffset {
 	switch {
 	case v == nil, v.hasJava && !v.own.Begun:
 		return 0
+	case v.missing != nil:
+		return v.own.First
 	case len(v.history) > 0 && q.prefersArchive(v):
 		return max(v.history[0].From, v.firstKept)
+	case q.prefersArchive(v):
+		return v.own.End
 	case len(v.history) > 0:
 		return min(max(v.history[0].From, v.firstKept), inLog)
 	case v.own.Begun && q.copies:
@@ -183,15 +187,21 @@ func (r *reader) readArchive(inLog, end message.QueueOffset) (_ Wait, again bool
 		end = inLog
 	}
 	h := v.history.Within(0, end)
-	if _, archived := h.Range(); r.next >= archived {
-		if r.copies && (v.own.Begun || v.hasJava) {
-			r.s.TopicsChanged() // a master can tell whether they are lost
-			return nil, false, errNotCopied
-		}
+	first, archived := h.Range()
+	switch {
+	case v.missing != nil && r.next < inLog && (len(h) == 0 || r.next < first):
+		r.readerFailed(v.missing)
+		return nil, false, v.missing
+	case r.next < archived:
+		return r.collect(h)
+	case r.next < v.own.End:
+		r.next = min(v.own.End, end)
+	case r.copies && (v.own.Begun || v.hasJava):
+		return nil, false, errNotCopied
+	default:
 		r.next = inLog
-		return nil, true, nil
 	}
-	return r.collect(h)
+	return nil, true, nil
 }
 
 // collect takes records from the blocks that are in memory.

@@ -32,8 +32,7 @@ const (
 
 // progress is what the background work remembers about a queue, until its view is read again.
 type progress struct {
-	checked bool // the archive continues this log, and has begun
-	swept   bool
+	checked bool  // the archive continues this log, and has begun
 	oldest  int64 // the store time of the first message, or 0
 	// compactAt is when compaction looks at the queue next, in ms; 0 is at once.
 	compactAt int64
@@ -41,10 +40,11 @@ type progress struct {
 
 // Run keeps the archive up to date until ctx ends. After that it cannot be read.
 func (s *Store) Run(ctx context.Context) {
-	var compacting sync.WaitGroup
-	// A compaction may take long, and must not hold up the copies that retention waits for.
-	compacting.Go(func() { base.Every(ctx.Done(), passInterval, func() { s.compactTopics(ctx) }) })
-	p := pass{Store: s, writers: make(base.Semaphore, min(max(s.env.Memory/memoryOfWriter, 1), maxWriters))}
+	p := &pass{Store: s, writers: make(base.Semaphore, min(max(s.env.Memory/memoryOfWriter, 1), maxWriters))}
+	// Compactions and deletions may take long or fail, and must not hold up the copies that retention waits for.
+	var tidying sync.WaitGroup
+	tidying.Go(func() { base.Every(ctx.Done(), passInterval, func() { p.compactTopics(ctx) }) })
+	tidying.Go(func() { base.Every(ctx.Done(), passInterval, func() { p.sweep(ctx) }) })
 	timer := time.NewTimer(0)
 	for ctx.Err() == nil {
 		select {
@@ -56,7 +56,7 @@ func (s *Store) Run(ctx context.Context) {
 		}
 		timer.Reset(passInterval)
 	}
-	compacting.Wait()
+	tidying.Wait()
 	s.startMu.Lock()
 	s.stop()
 	s.startMu.Unlock()
@@ -68,7 +68,7 @@ func (s *Store) Run(ctx context.Context) {
 type pass struct {
 	*Store
 	writers base.Semaphore
-	pauses  sync.Map // the time.Time until which a *topic or *queue is left alone
+	pauses  sync.Map // the time.Time until which a piece of work is left alone
 }
 
 // run reports whether work is left.
@@ -93,9 +93,7 @@ func (p *pass) run(ctx context.Context) bool {
 		if p.env.MayWrite() && !p.try(ctx, t, t.name, func() error { return t.prepare(ctx) }) {
 			continue
 		}
-		for _, info := range p.Store.TopicQueues(t.name) {
-			queues = append(queues, t.queue(info.QueueID))
-		}
+		queues = append(queues, t.storedQueues()...)
 	}
 	_ = base.Parallel(ctx, viewsAtOnce, len(queues), func(_, i int) error { // the tasks report their own errors
 		q := queues[i]
@@ -108,8 +106,33 @@ func (p *pass) run(ctx context.Context) bool {
 		})
 		return nil
 	})
-	p.try(ctx, &p.deleted, "", func() error { return p.deleteGenerations(ctx) })
 	return more.Load()
+}
+
+// sweep deletes the objects of messages that have ended, and of deleted topics.
+func (p *pass) sweep(ctx context.Context) {
+	for _, q := range p.writableQueues() {
+		if v := q.currentView(); v != nil && v.own.First > q.sweptTo {
+			p.try(ctx, &q.sweptTo, q.name, func() error {
+				err := q.archive.Sweep(ctx, v.own.First)
+				if err == nil {
+					q.sweptTo = v.own.First
+				}
+				return err
+			})
+		}
+	}
+	p.try(ctx, &p.deleted, "", func() error { return p.deleteGenerations(ctx) })
+}
+
+// writableQueues returns the queues whose archives this broker may change.
+func (s *Store) writableQueues() (queues []*queue) {
+	for _, t := range s.archivedTopics() {
+		if t.writable.Load() && s.env.MayWrite() {
+			queues = append(queues, t.storedQueues()...)
+		}
+	}
+	return queues
 }
 
 // errReplaced ends the work on a topic that has got another generation.
@@ -158,14 +181,19 @@ func (t *topic) prepare(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if t.own.ID != "" {
-		// If a crash lost the id, it would lose all that was copied under it.
-		if err := cmp.Or(t.findGeneration(ctx), t.s.env.Topics.Commit()); err != nil {
+		restoredAt, err := t.s.restoredAt()
+		if err := cmp.Or(err, t.findGeneration(ctx)); err != nil {
 			return err
 		}
-		if restoredAt, err := t.s.restoredAt(); err != nil || t.created.Load() >= restoredAt {
+		if t.created.Load() >= restoredAt {
+			if !t.writable.Load() {
+				err = t.s.env.Topics.Commit() // if a crash lost the id, it would lose all that was copied under it
+			}
+			t.writable.Store(err == nil)
 			return err
 		}
 	}
+	t.writable.Store(false)
 	if err := t.beginGeneration(ctx); err != nil {
 		return err
 	}
@@ -177,7 +205,7 @@ func (q *queue) advance(ctx context.Context, writers base.Semaphore) (more bool,
 	if !q.isCurrent() {
 		return false, nil
 	}
-	if !q.s.env.MayWrite() || q.created.Load() == 0 {
+	if !q.s.env.MayWrite() || !q.writable.Load() {
 		if v := q.view.Load(); v == nil || time.Since(v.readAt) > q.viewInterval(v) {
 			_, err = q.readView(ctx)
 		}
@@ -186,19 +214,12 @@ func (q *queue) advance(ctx context.Context, writers base.Semaphore) (more bool,
 	if err := q.check(ctx); err != nil {
 		return false, err
 	}
-	if err := q.expire(ctx); err != nil {
-		return false, err
-	}
-	if !q.swept {
-		if err := q.archive.Sweep(ctx, q.view.Load().own.First); err != nil {
-			return false, err
+	if q.copies {
+		if more, err = q.copy(ctx, writers); more || err != nil {
+			return more, err
 		}
-		q.swept = true
 	}
-	if !q.copies {
-		return false, nil
-	}
-	return q.copy(ctx, writers)
+	return false, q.expire(ctx)
 }
 
 func (q *queue) viewInterval(v *view) time.Duration {
@@ -214,7 +235,7 @@ func (q *queue) check(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	v := q.currentView()
-	if v == nil || !q.checked {
+	if v == nil || !q.checked || q.doubted.Load() {
 		if v, err = q.readView(ctx); err != nil {
 			return err
 		}
@@ -233,7 +254,9 @@ func (q *queue) check(ctx context.Context) (err error) {
 	}
 	if !v.own.Begun {
 		mark := archive.Mark{First: inLog, Began: inLog}
-		if first, _ := v.inherited.Range(); len(v.inherited) > 0 {
+		if first, _ := v.inherited.Range(); v.missing != nil {
+			mark.First = 0
+		} else if len(v.inherited) > 0 {
 			mark.First = min(first, inLog)
 		} else if v.hasJava && !q.s.HasPurged(q.name) {
 			mark = archive.Mark{}
@@ -242,7 +265,6 @@ func (q *queue) check(ctx context.Context) (err error) {
 			return fmt.Errorf("begin the archive of %s: %w", q, err)
 		}
 		q.setOwn(archive.State{Begun: true, Mark: mark, End: mark.Began})
-		q.swept = true
 	}
 	q.checked = true
 	return nil

@@ -39,7 +39,9 @@ type Env struct {
 	Now      func() int64 // ms since 1970
 	Log      *slog.Logger
 
-	IsMaster func() bool
+	// CheckShared returns an error if the broker has replicas that cannot reach Objects.
+	CheckShared func() error
+	IsMaster    func() bool
 	// MayWrite reports whether the broker is the master, and consumers may see all of its queues.
 	MayWrite func() bool
 	// Administer makes a change of the topics, and waits for the slaves.
@@ -89,6 +91,8 @@ func New(env Env) *Store {
 		Store: env.Store, env: env, fs: env.Store.Options().FS, cache: archive.NewCache(env.Memory), wake: make(chan struct{}, 1),
 		naming: make(base.Semaphore, 1), searches: make(base.Semaphore, maxSearches),
 	}
+	s.clock.trusted, _ = env.Store.Indexed()
+	s.clock.lookedAt = time.Now()
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	return s
 }
@@ -159,6 +163,9 @@ func (s *Store) Copies(c *remoting.TopicConfig) bool {
 	p, ok := s.policyOf(c)
 	return ok && p.copies
 }
+
+// InUse reports whether any topic has an archive or needs one.
+func (s *Store) InUse() bool { return len(s.archivedTopics()) > 0 }
 
 // fail reports an error of the archive.
 func (s *Store) fail(topic string, err error) {

@@ -1,6 +1,7 @@
 package archived
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,8 +28,11 @@ type topic struct {
 	own       archive.Generation
 	inherited []archive.Generation // the oldest first
 
-	queues  sync.Map     // *queue by id
-	created atomic.Int64 // the time of own, once that was found
+	queues   sync.Map     // *queue by id
+	created  atomic.Int64 // the time of own, once that was found
+	writable atomic.Bool  // see prepare
+	// resumed says that the topic was not copied before this policy, so its archive may end before the log.
+	resumed bool
 }
 
 // topicOf returns nil for a topic that has nothing to do with the archive.
@@ -45,7 +49,7 @@ func (s *Store) topicOf(name string) *topic {
 	if known != nil && known.(*topic).policy == p {
 		return known.(*topic)
 	}
-	t := &topic{policy: p, s: s, name: config.TopicName}
+	t := &topic{policy: p, s: s, name: config.TopicName, resumed: known != nil && !known.(*topic).copies}
 	own, inherited := metadata.SplitArchiveID(p.ids)
 	t.own = s.generation(t.name, own)
 	for _, id := range slices.Backward(inherited) {
@@ -104,7 +108,12 @@ type queue struct {
 	view atomic.Pointer[view] // nil: not known yet
 	// preferLogUntil is set when the archive of a compaction topic has failed, in ns since 1970.
 	preferLogUntil atomic.Int64
-	progress       // guarded by work
+	// doubted is set when a reader has failed. Another broker may have changed an old generation.
+	doubted atomic.Bool
+	// lostTo is the offset before which the loss of messages has been reported.
+	lostTo   atomic.Int64
+	sweptTo  message.QueueOffset // only sweep uses it
+	progress                     // guarded by work
 
 	mu        sync.Mutex
 	interrupt context.CancelFunc // of the background step that holds work, or nil
@@ -121,6 +130,14 @@ func (t *topic) queue(id int32) *queue {
 	return q.(*queue)
 }
 
+// storedQueues returns those that the store has.
+func (t *topic) storedQueues() (queues []*queue) {
+	for _, info := range t.s.Store.TopicQueues(t.name) {
+		queues = append(queues, t.queue(info.QueueID))
+	}
+	return queues
+}
+
 func (q *queue) String() string { return fmt.Sprintf("%s/%d", q.name, q.id) }
 
 // A view is the extent of a queue's archive at some time. It is not changed.
@@ -130,15 +147,20 @@ type view struct {
 	history   archive.History // of all generations
 	// firstKept is the offset of the first record of a compaction topic, and otherwise 0.
 	firstKept message.QueueOffset
-	hasJava   bool // a Java broker has left a compaction log
-	term      uint64
-	readAt    time.Time
+	// missing says that a generation from which the queue may have to be read is not there.
+	missing error
+	hasJava bool // a Java broker has left a compaction log
+	term    uint64
+	readAt  time.Time
 }
 
 // setOwn publishes a change of the own generation. The caller holds q.work.
 func (q *queue) setOwn(own archive.State) *view {
 	v := *q.view.Load()
 	v.own, v.history = own, v.inherited.Extend(q.archive, own)
+	if own.First >= own.Began {
+		v.missing = nil
+	}
 	q.view.Store(&v)
 	return &v
 }
@@ -158,6 +180,7 @@ func (q *queue) currentView() *view {
 // readView reads the view from the archive. The caller holds q.work.
 func (q *queue) readView(ctx context.Context) (_ *view, err error) {
 	v := &view{term: q.s.term.Load()}
+	q.doubted.Store(false)
 	if q.own.ID != "" {
 		if err := q.findGeneration(ctx); err != nil {
 			return nil, err
@@ -170,6 +193,12 @@ func (q *queue) readView(ctx context.Context) (_ *view, err error) {
 		if v.own.Begun && v.own.First >= v.own.Began {
 			break
 		}
+		if _, err := g.Describe(ctx); errors.Is(err, archive.ErrMissing) {
+			v.missing = fmt.Errorf("%w; put it back, or give its messages up with purgeTopic --before", err)
+			continue
+		} else if err != nil {
+			return nil, err
+		}
 		state, err := g.Queue(q.id).State(ctx)
 		if err != nil {
 			return nil, err
@@ -179,10 +208,11 @@ func (q *queue) readView(ctx context.Context) (_ *view, err error) {
 	v.history = v.inherited.Extend(q.archive, v.own)
 	if q.compacts {
 		files, err := q.javaFiles()
-		v.hasJava = len(files) > 0
-		if err := errors.Join(err, v.findFirstKept(ctx)); err != nil {
+		if err != nil {
 			return nil, err
 		}
+		v.hasJava = len(files) > 0
+		v.findFirstKept(ctx)
 	}
 	v.readAt = time.Now()
 	q.view.Store(v)
@@ -190,12 +220,12 @@ func (q *queue) readView(ctx context.Context) (_ *view, err error) {
 	return v, nil
 }
 
-func (v *view) findFirstKept(ctx context.Context) error {
+// findFirstKept leaves an error to the reader who meets it, so that copies go on.
+func (v *view) findFirstKept(ctx context.Context) {
 	r, found, err := v.history.Search(ctx, archive.ByTime, math.MinInt64)
-	if _, v.firstKept = v.history.Range(); found {
+	if _, v.firstKept = v.history.Range(); found || err != nil {
 		v.firstKept = r.Offset
 	}
-	return err
 }
 
 // findGeneration keeps an archive that is not there from being taken for an empty one.
@@ -227,7 +257,7 @@ func (t *topic) beginGeneration(ctx context.Context) error {
 		return nil
 	}
 	restoredAt, err := s.restoredAt()
-	if err != nil {
+	if err := cmp.Or(err, s.env.CheckShared()); err != nil {
 		return err
 	}
 	g := s.generation(t.name, archive.NewID())

@@ -81,7 +81,7 @@ func (q *queue) watch(w Wait) {
 	}
 	q.s.start(func(ctx context.Context) {
 		if err := q.s.await(ctx, w); err != nil {
-			q.s.fail(q.name, err)
+			q.readerFailed(err)
 			base.Sleep(ctx, archive.RetryAfter)
 		}
 		q.mu.Lock()
@@ -89,6 +89,11 @@ func (q *queue) watch(w Wait) {
 		q.mu.Unlock()
 		q.s.env.Readable(q.name, q.id)
 	})
+}
+
+func (q *queue) readerFailed(err error) {
+	q.s.fail(q.name, err)
+	q.doubted.Store(true)
 }
 
 // A viewRead is a Wait for a new view.

@@ -32,8 +32,8 @@ func newArchive(b *Broker) *archived.Store {
 	}
 	return archived.New(archived.Env{
 		Store: env.Store, Topics: env.Topics, Objects: place, Limits: archive.DefaultLimits, Settings: env.Settings, Now: env.Now, Log: env.Log,
-		Memory:   min(max(cmp.Or(env.Memory.Size(), math.MaxInt64)/2, minArchiveCache), maxArchiveCache),
-		IsMaster: b.IsMaster, Administer: b.Administer, KeptFrom: b.keptOffset, Expired: b.reportUnread,
+		Memory:      min(max(cmp.Or(env.Memory.Size(), math.MaxInt64)/2, minArchiveCache), maxArchiveCache),
+		CheckShared: b.checkArchiveIsShared, IsMaster: b.IsMaster, Administer: b.Administer, KeptFrom: b.keptOffset, Expired: b.reportUnread,
 		// Until the tracker has started, the messages in flight that a group may keep are not known.
 		MayWrite: func() bool { return b.IsMaster() && b.checkCaughtUp() == nil && b.pops.CheckStarted() == nil },
 		Readable: func(topic string, queueID int32) {
@@ -44,6 +44,9 @@ func newArchive(b *Broker) *archived.Store {
 
 // RunArchive copies, expires and compacts the archived topics until ctx ends.
 func (b *Broker) RunArchive(ctx context.Context) { b.queues.Run(ctx) }
+
+// HasArchive implements store.Options.KeepQueueEnds: an archive is found by queue offsets.
+func (b *Broker) HasArchive() bool { return b.queues.InUse() }
 
 // ArchiveStatus describes the archive for the metrics.
 func (b *Broker) ArchiveStatus() archived.Status { return b.queues.Status() }
@@ -61,8 +64,13 @@ func (b *Broker) checkArchivable(update *remoting.TopicConfig) error {
 		return errorf(ErrInvalid, "lite topics are not archived, so topic %s can be neither compacted nor kept for longer than fileReservedTime", update.TopicName)
 	case metadata.IsCompacted(next) && next.Attributes[metadata.AttrQueueType] == metadata.QueueTypeBatch:
 		return errorf(ErrInvalid, "a topic with batch queues cannot be compacted: a batch has one record for many keys")
-	case b.env.Archive == nil && b.env.HasReplicas != nil && b.env.HasReplicas():
-		return errorf(ErrInvalid, "topic %s needs an archive, which replicas share: set archiveLocation to a bucket or a shared directory on all of them", update.TopicName)
+	}
+	return b.checkArchiveIsShared()
+}
+
+func (b *Broker) checkArchiveIsShared() error {
+	if b.env.Archive == nil && b.env.HasReplicas != nil && b.env.HasReplicas() {
+		return errorf(ErrInvalid, "the topic needs an archive, which replicas share: set archiveLocation to a bucket or a shared directory on all of them")
 	}
 	return nil
 }

@@ -382,9 +382,7 @@ func TestRestoredBrokerOnlyReadsTheOriginalArchive(t *testing.T) {
 		original.sendNumbers(0, 10)
 		original.expireLog()
 		before := original.objects()
-		r := original.clone(func(fs vfs.FS) {
-			original.want(vfs.WriteFileAtomic(fs, "/store/config/restored.json", fmt.Appendf(nil, `{"restoredAt":%d}`, original.env.Now())), nil)
-		})
+		r := original.restored()
 		r.sendNumbers(10, 15)
 		r.expireLog()
 		r.restart()
@@ -410,9 +408,7 @@ func TestMissingArchiveIsNotTakenForAnEmptyOne(t *testing.T) {
 		r.sendNumbers(10, 20)
 		r.expireLog()
 		r.wantLogFrom("T", 10)
-		if _, err := r.beginPull(pullAt("T", 0, 0))(); err == nil || !strings.Contains(err.Error(), "archiveLocation") {
-			t.Errorf("the pull ends with %v", err)
-		}
+		r.wantPullError(0, "archiveLocation")
 		r.createTopic("T", 1, changing("-archive.id"))
 		r.expireLog()
 		r.wantLogFrom("T", 20)

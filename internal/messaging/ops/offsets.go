@@ -33,8 +33,11 @@ func (b *Broker) ConsumerOffset(group, topic string, queueID int32, zeroIfNew bo
 	if zeroIfNew && b.isLight(topic) || b.keepsByName(group, topic) {
 		return int64(first), nil
 	}
-	// The other rules go by the log, or a new group that asks for the end would get all of an archive.
-	first, _, _ = b.env.Store.QueueRange(topic, queueID)
+	// A new group that asks for the end must not get all of an archive. Only one that is older than the log is owed any of it.
+	start, _ := b.env.Store.Range()
+	if since, ok := b.env.Offsets.ConsumesSince(group, topic); !ok || since >= int64(start) {
+		first, _, _ = b.env.Store.QueueRange(topic, queueID)
+	}
 	_, known := b.env.Topics.Get(topic)
 	if known && zeroIfNew && (first <= 0 || b.isPurged(topic, queueID, 0)) && (end == first || !b.tooOld(topic, queueID, first)) {
 		return int64(first), nil

@@ -47,6 +47,7 @@ type options struct {
 	saveInterval time.Duration // of Broker.Save
 	memory       *base.Budget
 	archive      objects.Store
+	hasReplicas  bool
 	master       bool // do all that a broker does when it becomes master
 }
 
@@ -123,6 +124,7 @@ func (r *rig) open(change ...func(*options)) {
 			b.Arrived(a)
 		}
 	}
+	so.KeepQueueEnds = func() bool { return opened.Load() != nil && opened.Load().HasArchive() }
 	so.Events.Expired = func(ranges []store.Expiry) { opened.Load().Expired(ranges) }
 	also := so.IsBatchTopic
 	so.IsBatchTopic = func(topic string) bool {
@@ -137,7 +139,7 @@ func (r *rig) open(change ...func(*options)) {
 		ClusterName: settings.ClusterName.Of(cfg), BrokerName: settings.BrokerName.Of(cfg), AutoCreateTopic: settings.AutoCreateTopic.Of(cfg),
 		DefaultTopicQueueNums: 8, ClusterTopic: true, BrokerTopic: true,
 	}
-	openOffsets := metadata.OpenOffsets
+	openOffsets, hasReplicas := metadata.OpenOffsets, r.opts.hasReplicas
 	if so.LightQueues {
 		openOffsets = metadata.OpenLightOffsets
 	}
@@ -146,7 +148,7 @@ func (r *rig) open(change ...func(*options)) {
 		Groups: must(metadata.OpenGroups(fs, dir, log)), Offsets: must(openOffsets(fs, dir, log)),
 		Filters: must(metadata.OpenFilters(fs, dir, log)), Static: must(statictopic.Open(fs, dir, log)), Modes: metadata.OpenModes(fs, dir, log),
 		Clients: membership.New(membership.Options{}), Settings: r.cfg.Load, Now: so.Now, Log: log, Observer: unobserved{}, Memory: r.opts.memory,
-		Archive:  r.opts.archive,
+		Archive: r.opts.archive, HasReplicas: func() bool { return hasReplicas },
 		Register: func(_ context.Context, change uint64) { r.registered.Store(change) },
 		FindProducer: func(group, _ string) func(Check) error {
 			if group != "PG" || !r.producer.Load() {

@@ -266,7 +266,7 @@ func TestCompactionThatFailsAtAnyStepLosesNoNewestValue(t *testing.T) {
 		v := must(all[i].View())
 		all[i] = record(all[i].Offset, keyOf(&v), "")
 	}
-	c := Compaction{Limits: Limits{Block: 600, Size: 1 << 20, RawSize: 1 << 20, Records: 45}, MaxKeys: 42, EmptyBefore: math.MaxInt64}
+	c := Compaction{Limits: Limits{Block: 600, Size: 1 << 20, RawSize: 1 << 20, Records: 45}, MaxKeys: 42, EmptyBefore: math.MaxInt64, KeepEmptyFrom: math.MaxInt64}
 	compact := func(f *fixture) error {
 		for range 10 {
 			state, err := f.State(t.Context())

@@ -16,6 +16,8 @@ type Compaction struct {
 	MaxKeys int
 	// EmptyBefore is the store time before which records without a body go; 0 keeps them all.
 	EmptyBefore int64
+	// KeepEmptyFrom is the offset from which they stay all the same.
+	KeepEmptyFrom message.QueueOffset
 	// DirtyBefore is the store time before which a dirty record is worth a run, however large the queue is.
 	DirtyBefore int64
 }
@@ -76,7 +78,7 @@ func (c *Compaction) isDue(segments []*Segment) bool {
 }
 
 func (c *Compaction) hasExpiredEmpty(s *Segment) bool {
-	return s.OldestEmpty > 0 && s.OldestEmpty < c.EmptyBefore
+	return s.OldestEmpty > 0 && s.OldestEmpty < c.EmptyBefore && s.Start < c.KeepEmptyFrom
 }
 
 // deleteReplaced deletes the inputs that an interrupted run has left, in ascending order.
@@ -190,7 +192,7 @@ func (r *run) filter(ctx context.Context, s *Segment) error {
 			return err
 		}
 		key, hasKey := hashKey(&v)
-		if hasKey && (r.newest[key] > rec.Offset || s.Level > 0 && v.BodyLen == 0 && v.StoreTimestamp < r.EmptyBefore) {
+		if hasKey && (r.newest[key] > rec.Offset || s.Level > 0 && v.BodyLen == 0 && v.StoreTimestamp < r.EmptyBefore && rec.Offset < r.KeepEmptyFrom) {
 			r.result.Dropped++
 			r.changed = true
 		} else if err := r.builder.add(rec); err != nil {

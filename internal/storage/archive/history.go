@@ -95,9 +95,6 @@ func (h History) Search(ctx context.Context, by Order, least int64) (_ Record, f
 func (p Part) search(ctx context.Context, by Order, least int64) (found *Segment, block int, err error) {
 	for lo, hi := p.From, p.To; lo < hi; {
 		mid := lo + (hi-lo)/2
-		if lo == p.From && hi == p.To { // expiry asks for the beginning
-			mid = lo
-		}
 		s, err := p.withRecords(ctx, mid, hi)
 		if err != nil {
 			return nil, 0, err

@@ -1,0 +1,197 @@
+package ops
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/storage/objects"
+	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/message"
+)
+
+func (r *archiveRig) wantPullError(from message.QueueOffset, text string) {
+	r.t.Helper()
+	if res, err := r.beginPull(pullAt("T", 0, from))(); err == nil || !strings.Contains(err.Error(), text) {
+		r.t.Fatalf("the pull ends with %+v and %v, want an error with %q", res, err, text)
+	}
+}
+
+// restored starts a broker as if a back-up of r had been restored.
+func (r *archiveRig) restored() *archiveRig {
+	return r.clone(func(fs vfs.FS) {
+		r.want(vfs.WriteFileAtomic(fs, "/store/config/restored.json", fmt.Appendf(nil, `{"restoredAt":%d}`, r.env.Now())), nil)
+	})
+}
+
+func TestCopiesGoOnWhenOtherWorkOnTheArchiveFails(t *testing.T) {
+	for name, fault := range map[string]func(*archiveRig){
+		"a segment is missing": func(r *archiveRig) {
+			i := slices.IndexFunc(r.objects(), func(name string) bool { return strings.HasSuffix(name, "9999999999999999999.seg") })
+			r.want(r.bucket.Delete(r.t.Context(), r.objects()[i]), nil)
+			r.restart()
+			r.wantPullError(0, "no segment with offset 0")
+		},
+		"deletions are refused": func(r *archiveRig) {
+			r.bucket.Inject(objectstest.Rule{Ops: objectstest.Delete})
+			r.purge("T", 20)
+		},
+		"the deletion of a topic hangs": func(r *archiveRig) {
+			r.createTopic("U", 1, changing("+reserve.time=24"))
+			r.pass(time.Second)
+			r.bucket.Inject(objectstest.Rule{Ops: objectstest.Delete, Fault: objectstest.Hang})
+			r.want(r.DeleteTopic(r.t.Context(), "U"), nil)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withArchive(t, "+reserve.time=24", func(r *archiveRig) {
+				for from := 0; from < 30; from += 10 {
+					if from == 20 {
+						fault(r)
+						r.pass(5 * time.Second)
+					}
+					r.sendNumbers(from, from+10)
+					r.expireLog()
+				}
+				r.wantLogFrom("T", 30)
+				r.wantDrained(20, numbers(20, 30))
+			})
+		})
+	}
+}
+
+func TestArchiveOutlastsARebuildOfTheQueues(t *testing.T) {
+	withArchive(t, compaction, func(r *archiveRig) {
+		r.setKeys("a=1", "b=2")
+		r.expireLog()
+		r.stop()
+		r.want(vfs.RemoveAll(r.opts.FS, "/store/consumequeue"), nil)
+		r.open()
+		r.setKeys("c=3")
+		r.wantDrained(0, []string{"1", "2", "3"})
+	}, compactsSoon)
+}
+
+func TestTwoBrokersThatCompactKeepTheirOwnMessages(t *testing.T) {
+	withArchive(t, compaction, func(a *archiveRig) {
+		a.setKeys("x=0")
+		b := a.clone(func(vfs.FS) {})
+		b.set("compactionScheduleInternal", "5000")
+		b.pass(5 * time.Second)
+		a.setKeys("a=A1", "b=A2")
+		b.setKeys("c=B1", "d=B2")
+		a.expireLog()
+		b.expireLog()
+		a.wantDrained(0, []string{"0", "A1", "A2"})
+		b.wantDrained(0, []string{"0", "B1", "B2"})
+	}, compactsSoon)
+}
+
+func TestWrongClockAtTheStartEndsNoArchivedMessage(t *testing.T) {
+	withArchive(t, "+reserve.time=8760", func(r *archiveRig) {
+		r.sendNumbers(0, 10)
+		r.expireLog()
+		r.stop()
+		r.ahead.Store(int64(10000 * time.Hour))
+		r.open()
+		r.pass(time.Minute)
+		r.wantDrained(0, numbers(0, 10))
+	})
+}
+
+func TestMissingOldGenerationIsAnErrorUntilItIsBack(t *testing.T) {
+	withArchive(t, "+reserve.time=24", func(r *archiveRig) {
+		r.sendNumbers(0, 10)
+		r.expireLog()
+		id, elsewhere := r.archiveID(), objects.Dir(memfs.New(), "/elsewhere")
+		r.createTopic("T", 1, changing("-archive.id,-reserve.time"))
+		r.sendNumbers(10, 20) // these are in no generation
+		r.expireLog()
+		r.sendNumbers(20, 25)
+		r.restart(func(o *options) { o.archive = elsewhere })
+		r.createTopic("T", 1, changing("+reserve.time=24,+archive.id="+id))
+		r.pass(5 * time.Second)
+		r.wantPullError(0, "the archive is missing")
+		for _, name := range r.objects() {
+			r.want(elsewhere.Create(r.t.Context(), name, must(r.bucket.Read(r.t.Context(), name, 0, -1))), nil)
+		}
+		r.pass(5 * time.Second)
+		r.wantDrained(0, append(numbers(0, 10), numbers(20, 25)...))
+	})
+}
+
+func TestRestoredBrokerLearnsWhatItsOriginalHasEnded(t *testing.T) {
+	for _, deleted := range []bool{false, true} {
+		withArchive(t, "+reserve.time=9999999999", func(original *archiveRig) {
+			original.sendNumbers(0, 10)
+			original.expireLog()
+			r := original.restored()
+			r.sendNumbers(10, 15)
+			r.expireLog()
+			if original.purge("T", 10); deleted {
+				r.want(original.DeleteTopic(r.t.Context(), "T"), nil)
+			}
+			r.pass(5 * time.Second)
+			r.wantPullError(0, "no segment")
+			if r.pass(5 * time.Second); deleted {
+				r.wantPullError(0, "purgeTopic")
+				must(r.PurgeTopic(r.t.Context(), "T", 1, false))
+			}
+			r.wantFirst("T", 10)
+			r.wantDrained(10, numbers(10, 15))
+		})
+	}
+}
+
+func TestGroupIsOwedTheArchiveOfAnAddedQueue(t *testing.T) {
+	withArchive(t, "+reserve.time=24", func(r *archiveRig) {
+		r.sendNumbers(0, 1)
+		r.addIdleGroup()
+		r.createTopic("T", 2)
+		r.sendTo("T", 1, "m")
+		r.expireLog()
+		if got := must(r.ConsumerOffset("Idle", "T", 1, true)); got != 0 {
+			t.Errorf("the group begins at %d", got)
+		}
+	})
+}
+
+func TestDeletionOfAKeyWaitsForAGroupThatKeepsUnread(t *testing.T) {
+	withArchive(t, compaction, func(r *archiveRig) {
+		r.groupWith("Keeps", "+keep.unread=true")
+		r.setKeys("a=1", "b=2")
+		r.commit("Keeps", "T", 0, 2)
+		r.setKeys("a=")
+		r.expireLog()
+		r.pass(logTime)
+		r.wantDrained(0, []string{"2", ""})
+		r.commit("Keeps", "T", 0, 3)
+		r.pass(logTime)
+		r.wantDrained(0, []string{"2"})
+	}, compactsSoon)
+}
+
+func TestReserveTimeEndsTheKeysOfACompactionTopic(t *testing.T) {
+	withArchive(t, compaction+",+reserve.time=1", func(r *archiveRig) {
+		r.setKeys("a=1", "b=2")
+		r.pass(2*time.Hour + time.Minute)
+		r.setKeys("c=3")
+		r.wantDrained(0, []string{"3"})
+	}, compactsSoon)
+}
+
+func TestReplicaBeginsNoArchiveOfItsOwn(t *testing.T) {
+	withArchive(t, "", func(r *archiveRig) {
+		r.sendNumbers(0, 10)
+		r.opts.archive, r.opts.hasReplicas = nil, true
+		r.restartWithFiles("topics.json", `{"topicConfigTable":{"T":{"topicName":"T","attributes":{"reserve.time":"24"}}}}`)
+		r.expireLog()
+		if r.wantLogFrom("T", 0); r.archiveID() != "" || r.ArchiveStatus().Errors == 0 {
+			t.Errorf("the archive %q has the status %+v", r.archiveID(), r.ArchiveStatus())
+		}
+	})
+}
