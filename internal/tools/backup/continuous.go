@@ -181,7 +181,7 @@ func (l *loop) watch(ctx context.Context) error {
 }
 
 func (l *loop) beginTerm(epoch int32) {
-	t := &term{writer: writer{Backup: l.backup, broker: l.Broker, epoch: epoch}}
+	t := &term{writer: writer{Backup: l.backup, broker: l.Broker, epoch: epoch, inBroker: true}}
 	t.mayFork = func(head *Copy) bool {
 		if t.stillFor++; head.ID != t.stillHead {
 			t.stillHead, t.stillFor = head.ID, 0

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"hash/crc32"
 	"runtime"
+	"slices"
 
+	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/zstd"
 )
 
@@ -14,11 +16,12 @@ import (
 // so an object under another's name counts as damaged. Integers are big-endian.
 //
 //	0        4        8        12
-//	+--------+--------+--------+------------------+
-//	| "GBK1" | length | CRC    | Zstandard frame  |
-//	+--------+--------+--------+------------------+
+//	+--------+--------+--------+--------------------+
+//	| magic  | length | CRC    | compressed content |
+//	+--------+--------+--------+--------------------+
 const (
-	frameMagic      = "GBK1"
+	zstdMagic       = "GBK1" // the content is a Zstandard frame
+	s2Magic         = "GBS1" // it is an S2 block
 	posLength       = 4
 	posCRC          = 8
 	frameHeaderSize = 12
@@ -47,22 +50,42 @@ func checksum(name string, content []byte) uint32 {
 // maxFrameSize bounds the frame of so much content.
 func maxFrameSize(length int64) int64 { return length + length/128 + 1024 }
 
+func appendHeader(dst []byte, magic, name string, content []byte) []byte {
+	dst = binary.BigEndian.AppendUint32(append(dst, magic...), uint32(len(content)))
+	return binary.BigEndian.AppendUint32(dst, checksum(name, content))
+}
+
 func (c codec) appendFrame(dst []byte, name string, content []byte) []byte {
-	dst = binary.BigEndian.AppendUint32(append(dst, frameMagic...), uint32(len(content)))
-	dst = binary.BigEndian.AppendUint32(dst, checksum(name, content))
-	return c.encoder.EncodeAll(content, dst)
+	return c.encoder.EncodeAll(content, appendHeader(dst, zstdMagic, name, content))
+}
+
+// appendQuickFrame takes a fraction of the time of appendFrame, and gives a larger frame.
+func appendQuickFrame(dst []byte, name string, content []byte) []byte {
+	dst = slices.Grow(appendHeader(dst, s2Magic, name, content), s2.MaxEncodedLen(len(content)))
+	return dst[:len(dst)+len(s2.Encode(dst[len(dst):cap(dst)], content))]
+}
+
+func (c codec) decompress(magic string, data []byte, length int64) ([]byte, error) {
+	if magic == zstdMagic {
+		return c.decoder.DecodeAll(data, make([]byte, 0, length))
+	}
+	if n, err := s2.DecodedLen(data); err != nil || int64(n) != length {
+		return nil, s2.ErrCorrupt
+	}
+	return s2.Decode(nil, data)
 }
 
 // decodeFrame returns the content of a frame of the object name, unless it has more than limit bytes.
 func (c codec) decodeFrame(name string, frame []byte, limit int64) ([]byte, error) {
-	if len(frame) < frameHeaderSize || string(frame[:posLength]) != frameMagic {
+	magic := string(frame[:min(len(frame), posLength)])
+	if len(frame) < frameHeaderSize || magic != zstdMagic && magic != s2Magic {
 		return nil, errors.New("no frame of a back-up begins here")
 	}
 	length := int64(binary.BigEndian.Uint32(frame[posLength:]))
 	if length > limit {
 		return nil, fmt.Errorf("the frame claims %d bytes, and can have %d", length, limit)
 	}
-	content, err := c.decoder.DecodeAll(frame[frameHeaderSize:], make([]byte, 0, length))
+	content, err := c.decompress(magic, frame[frameHeaderSize:], length)
 	if err != nil {
 		return nil, fmt.Errorf("the frame cannot be decompressed: %w", err)
 	}

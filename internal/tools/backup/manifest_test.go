@@ -8,20 +8,23 @@ import (
 	"testing"
 )
 
-// The first release wrote this manifest, and the frame of "content" under the name "name".
+// The first release wrote this manifest, and the frames of "content" under the name "name".
 const (
 	firstManifest = `{"version":1,"number":2,"id":"b","previous":"a","time":5,"ran":4,"since":1,"logStart":4096,"logEnd":8400,` +
 		`"last":{"position":8192,"storeTime":5,"hash":"00"},"shape":{"logFileSize":4096},"blockSize":3000,` +
 		`"runs":[{"name":"log/0000000000000000001-a/","from":4096,"to":8192}],"tail":[{"from":8192,"to":8400,"pack":"p","offset":0,"size":99}],` +
 		`"tables":[{"name":"users.json","length":2,"sha256":"00","private":true,"pack":"p","offset":99,"size":30}]}`
-	firstFrame = "47424b3100000007574923b828b52ffd0000390000636f6e74656e74"
+	firstQuickFrame = "4742533100000007574923b80718636f6e74656e74"
+	firstFrame      = "47424b3100000007574923b828b52ffd0000390000636f6e74656e74"
 )
 
 func TestFormatOfTheFirstRelease(t *testing.T) {
 	k := newCodec()
-	frame, _ := hex.DecodeString(firstFrame)
-	if got, err := k.decodeFrame("name", frame, 7); err != nil || string(got) != "content" {
-		t.Errorf("got %q, %v; a new frame is %x", got, err, k.appendFrame(nil, "name", []byte("content")))
+	for _, text := range []string{firstFrame, firstQuickFrame} {
+		frame, _ := hex.DecodeString(text)
+		if got, err := k.decodeFrame("name", frame, 7); err != nil || string(got) != "content" {
+			t.Errorf("%s: got %q, %v", text, got, err)
+		}
 	}
 	c, err := parseManifest([]byte(firstManifest), 2)
 	must(t, err)
@@ -67,13 +70,15 @@ func FuzzManifest(f *testing.F) {
 func FuzzFrame(f *testing.F) {
 	k := newCodec()
 	f.Add(k.appendFrame(nil, "name", bytes.Repeat([]byte("content"), 50)))
+	f.Add(appendQuickFrame(nil, "name", bytes.Repeat([]byte("content"), 50)))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if content, err := k.decodeFrame("name", data, 1000); err == nil && len(content) > 1000 {
 			t.Fatalf("%d bytes", len(content))
 		}
-		frame := k.appendFrame(nil, "name", data)
-		if got, err := k.decodeFrame("name", frame, int64(len(data))); err != nil || !bytes.Equal(got, data) || int64(len(frame)) > maxFrameSize(int64(len(data))) {
-			t.Fatalf("round trip through %d bytes: %v", len(frame), err)
+		for _, frame := range [][]byte{k.appendFrame(nil, "name", data), appendQuickFrame(nil, "name", data)} {
+			if got, err := k.decodeFrame("name", frame, int64(len(data))); err != nil || !bytes.Equal(got, data) || int64(len(frame)) > maxFrameSize(int64(len(data))) {
+				t.Fatalf("round trip through %d bytes: %v", len(frame), err)
+			}
 		}
 	})
 }

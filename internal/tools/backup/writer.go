@@ -21,11 +21,17 @@ var (
 	errLogCut    = errors.New("the end of the log was cut off while it was copied")
 )
 
+// busyBlocks is the number of new blocks above which a broker compresses quickly instead of well.
+// Zstandard would take more processor time than the sends, and fall behind them.
+const busyBlocks = 8
+
 // A writer adds copies to a back-up, one at a time.
 type writer struct {
 	*Backup
 	broker string
 	epoch  int32
+	// inBroker says that the writer takes its processor time from a broker.
+	inBroker bool
 	// mayFork says whether a copy may abandon the end of head's log. nil means never.
 	mayFork func(head *Copy) bool
 	// onDamage is told where a new record is damaged. Unless it fails, the record is copied as it is.
@@ -257,6 +263,10 @@ func (u *upload) extendRun(ctx context.Context, to int64) error {
 		}
 		return i, readErr
 	}
+	appendFrame := u.appendFrame
+	if u.inBroker && len(starts) > busyBlocks {
+		appendFrame = appendQuickFrame
+	}
 	done, progress := make([]bool, len(starts)), u.meter("copying the commit log", to-u.run.To, "bytes")
 	err := base.Parallel(ctx, u.workers, len(starts), func(_, _ int) error {
 		buf := blockPool.Get().(*blockBuffers)
@@ -265,7 +275,7 @@ func (u *upload) extendRun(ctx context.Context, to int64) error {
 			return err
 		}
 		p := u.block(u.run, starts[i])
-		buf.frame = u.appendFrame(slices.Grow(buf.frame[:0], int(maxFrameSize(p.To-p.From))), p.Object, buf.content)
+		buf.frame = appendFrame(slices.Grow(buf.frame[:0], int(maxFrameSize(p.To-p.From))), p.Object, buf.content)
 		if err := u.create(ctx, p.Object, buf.frame); err != nil {
 			return err // a request that has failed may still read the buffer
 		}
