@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -23,6 +24,9 @@ func (b *Broker) openBackup() error {
 	location := settings.BackupLocation.Of(cfg)
 	if location == "" {
 		return nil
+	}
+	if location == settings.ArchiveLocation.Of(cfg) {
+		return errors.New("backupLocation and archiveLocation are the same; give each a directory or a prefix of its own")
 	}
 	target, err := place.Open(b.opts.FS, location)
 	if err != nil {

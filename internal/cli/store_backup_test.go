@@ -2,11 +2,16 @@ package cli
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/gantrymq/gantry/internal/testkit/golden"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/store"
 )
 
 func TestBackupAndRestore(t *testing.T) {
@@ -64,4 +69,34 @@ func TestBackupAndRestore(t *testing.T) {
 	for _, args := range [][]string{{"list"}, {"list", "--all"}, {"check"}, {"prune", "--keep", "1"}} {
 		says(exitFailed, "there is no back-up in /nothing", append([]string{"backups", args[0], "/nothing"}, args[1:]...)...)
 	}
+}
+
+// Without any setting, the restored store has the messages and queues that opening the original shows.
+func TestBackupOfJavaStores(t *testing.T) {
+	golden.Each(t, func(t *testing.T, name string) {
+		if strings.HasSuffix(name, "multipath") || strings.HasSuffix(name, "lmqgap") {
+			t.Skip("it needs a setting, or Java's queues lack messages of the log")
+		}
+		b := newBench(t)
+		b.unpack("/java", name)
+		taken := b.run("store", "backup", "/java", "--out", "/backup")
+		restored := b.run("store", "restore", "/backup", "--out", "/restored")
+		if taken.code != exitOK || restored.code != exitOK {
+			if b.run("store", "verify", "/java").code != exitFound || taken.code > exitFound || restored.code != exitFound {
+				t.Errorf("backup: %d %s\nrestore: %d %s", taken.code, taken.stderr, restored.code, restored.stderr)
+			}
+			return
+		}
+		queues := func(dir string) []store.QueueInfo {
+			s, err := store.Open(t.Context(), dir, &store.Options{FS: b.fs, ReadOnly: true})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer s.Close()
+			return slices.DeleteFunc(s.Queues(), func(q store.QueueInfo) bool { return q.MaxOffset == 0 })
+		}
+		if diff := cmp.Diff(queues("/java"), queues("/restored")); diff != "" {
+			t.Errorf("queues (-original +restored):\n%s", diff)
+		}
+	})
 }

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -56,7 +57,8 @@ type Env struct {
 type Continuous struct {
 	backup   *Backup
 	keepFrom atomic.Int64
-	// coveredTo is when the moment of the last copy was taken. It is nil while the broker is not the master.
+	env      atomic.Pointer[Env] // nil before Start
+	// coveredTo is when the moment of the last copy was taken, or when the broker was last seen as a slave.
 	coveredTo        atomic.Pointer[time.Time]
 	failures, breaks atomic.Int64
 
@@ -87,8 +89,10 @@ func (c *Continuous) Status() (s Status) {
 	if c == nil {
 		return s
 	}
-	if at := c.coveredTo.Load(); at != nil {
-		s.Age = time.Since(*at)
+	if env := c.env.Load(); env != nil {
+		if master, _ := env.Role(); master {
+			s.Age = time.Since(*c.coveredTo.Load())
+		}
 	}
 	s.Failures, s.Breaks = c.failures.Load(), c.breaks.Load()
 	return s
@@ -98,6 +102,8 @@ func (c *Continuous) Status() (s Status) {
 func (c *Continuous) Start(env Env) {
 	var ctx context.Context
 	ctx, c.stop = context.WithCancel(context.Background())
+	c.coveredTo.Store(new(time.Now()))
+	c.env.Store(&env)
 	l := &loop{Continuous: c, Env: env}
 	go func() {
 		defer close(c.done)
@@ -108,7 +114,7 @@ func (c *Continuous) Start(env Env) {
 }
 
 // Stop lets a master write a last copy, and ends the work. It returns after patience at the
-// latest, even if a call to a file system hangs. What is left then fails on the closed store.
+// latest, even if a call to a file system hangs. No further copy begins then.
 func (c *Continuous) Stop(ctx context.Context, patience time.Duration) (finished bool) {
 	close(c.finish)
 	defer c.stop()
@@ -166,7 +172,7 @@ func (l *loop) run(ctx context.Context) {
 // watch lets a slave keep the log that the back-up lacks, because it may become the master.
 func (l *loop) watch(ctx context.Context) error {
 	l.term = nil
-	l.coveredTo.Store(nil)
+	l.coveredTo.Store(new(time.Now()))
 	if l.polls++; l.polls%slavePolls != 1 {
 		return nil
 	}
@@ -199,7 +205,6 @@ func (l *loop) beginTerm(epoch int32) {
 		return fmt.Errorf("position %d of the commit log: %w", at, errDamaged)
 	}
 	l.term = t
-	l.coveredTo.Store(new(time.Now()))
 }
 
 // copy adds a copy. If another writer or a damaged record was in the way, it tries once more.
@@ -243,7 +248,7 @@ func (b Break) Cause() string {
 
 func (l *loop) attempt(ctx context.Context) (Added, error) {
 	t, log := l.term, l.Store.Replication()
-	if err := t.loadHead(ctx); err != nil {
+	if err := cmp.Or(t.loadHead(ctx), ctx.Err()); err != nil {
 		return Added{}, err
 	}
 	if t.ownHead == "" && t.head != nil { // a restart does not make an old back-up look young
@@ -258,8 +263,8 @@ func (l *loop) attempt(ctx context.Context) (Added, error) {
 	m, err := t.cut(ctx, l.Store, func() (int64, int64, error) {
 		at = time.Now()
 		end := log.Readable()
-		last, err := log.LastBefore(end)
-		return int64(end), int64(last), err
+		last, err := lastBefore(ctx, l.Store, end)
+		return int64(end), last, err
 	})
 	if err != nil {
 		return Added{}, err

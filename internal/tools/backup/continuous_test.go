@@ -338,7 +338,8 @@ func TestDamageOnTheDiskReplacesNoGoodCopy(t *testing.T) {
 				intervals(1)
 				s.flip(int64(m.KeepFrom()) + place) // the last record of the copy
 			}
-			if c, err := b.Newest(t.Context()); err != nil || c.Number != 31 || c.Since != 1 {
+			intervals(1)
+			if c, err := b.Newest(t.Context()); err != nil || c.Number != 32 || c.Since != 1 {
 				t.Fatalf("%+v, %v", c, err)
 			}
 			b.wantSound()

@@ -87,6 +87,30 @@ func (l logFiles) has(r Record) (bool, error) {
 	return own.Hash == r.Hash, err
 }
 
+// lastBefore returns the position of the last valid record of a store before an end of its log, or -1.
+func lastBefore(ctx context.Context, s *store.Store, end message.PhysicalOffset) (int64, error) {
+	at, err := s.Replication().LastBefore(end)
+	if err == nil || errors.Is(err, store.ErrClosed) {
+		return int64(at), err
+	}
+	// There is damage near the end, which must not keep the rest from being copied.
+	log, last := logFilesOf(s.Options()), int64(-1)
+	first, _ := s.Range()
+	for from, back := int64(end), int64(1<<20); last < 0 && from > int64(first); back *= 4 {
+		from = max(int64(first), int64(end)-back)
+		err := walk(ctx, log, log.fileSize, from, int64(end), func(it logwalk.Item, v *message.View) bool {
+			if v != nil {
+				last = it.From
+			}
+			return true
+		})
+		if err != nil {
+			return 0, err
+		}
+	}
+	return last, nil
+}
+
 // copiedLog is the log of a copy. It keeps the piece that it has read last.
 type copiedLog struct {
 	copy    *Copy

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -132,12 +133,14 @@ type Shape struct {
 	DelayLevels        string `json:"delayLevels,omitempty"`
 	TimerPrecision     int64  `json:"timerPrecision,omitempty"`
 	TimerRollSlots     int    `json:"timerRollSlots,omitempty"`
+	// BatchTopics have batch queues. They are listed only for a store without topics.json.
+	BatchTopics []string `json:"batchTopics,omitempty"`
 }
 
 func shapeOf(o store.Options) Shape {
 	return Shape{
 		o.CommitLogFileSize, o.ConsumeQueueFileSize, o.BatchConsumeQueueFileSize, o.ConsumeQueueExtFileSize, o.TimerLogFileSize,
-		o.IndexSlots, o.IndexEntries, o.NoIndex, o.NoTagIndex, o.QueueExt, o.LightQueues, o.DelayLevels, o.TimerPrecision.Milliseconds(), o.TimerRollSlots,
+		o.IndexSlots, o.IndexEntries, o.NoIndex, o.NoTagIndex, o.QueueExt, o.LightQueues, o.DelayLevels, o.TimerPrecision.Milliseconds(), o.TimerRollSlots, nil,
 	}
 }
 
@@ -153,6 +156,7 @@ func (s Shape) fill(o *store.Options) {
 	o.DelayLevels = cmp.Or(o.DelayLevels, s.DelayLevels)
 	o.TimerPrecision = cmp.Or(o.TimerPrecision, time.Duration(s.TimerPrecision)*time.Millisecond)
 	o.TimerRollSlots = cmp.Or(o.TimerRollSlots, s.TimerRollSlots)
+	o.IsBatchTopic = func(topic string) bool { return slices.Contains(s.BatchTopics, topic) }
 }
 
 func formatNumber(n int64) string { return fmt.Sprintf("%0*d", numberDigits, n) }

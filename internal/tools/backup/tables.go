@@ -113,6 +113,7 @@ func readTables(fsys vfs.FS, dir string, known *Copy) (tables []Table, err error
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
+	hidden := !isOpenToAll(fsys, dir) || !isOpenToAll(fsys, filepath.Dir(dir))
 	usable := make(map[string]bool) // the files that need no .bak, which comes later in the list
 	for _, e := range entries {
 		main, isBak := strings.CutSuffix(e.Name, bakSuffix)
@@ -129,10 +130,16 @@ func readTables(fsys vfs.FS, dir string, known *Copy) (tables []Table, err error
 		} else {
 			usable[e.Name] = known.table(e.Name+bakSuffix) == nil
 		}
-		t.Private = !e.IsRegular() || e.Mode.Perm()&0o004 == 0
+		t.Private = hidden || !e.IsRegular() || e.Mode.Perm()&0o004 == 0
 		tables = append(tables, t)
 	}
 	return tables, nil
+}
+
+// isOpenToAll reports whether everybody may reach the files in a directory.
+func isOpenToAll(fsys vfs.FS, dir string) bool {
+	e, err := fsys.Stat(dir + string(filepath.Separator) + ".") // the dot follows a symbolic link
+	return err == nil && e.Mode.Perm()&0o001 != 0
 }
 
 // isFile reports whether an entry is a file, or a link to something that is no directory.

@@ -62,9 +62,6 @@ func (w *writer) cutBeside(ctx context.Context, dir string, o store.Options) (*m
 	if err != nil {
 		return nil, err
 	}
-	// Without the broker's settings, its files tell which kinds of queues it writes.
-	m.Shape.LightQueues = m.Shape.LightQueues || m.table("lmqConsumerOffset.json") != nil && m.table("consumerOffset.json") == nil
-	m.Shape.QueueExt = m.Shape.QueueExt || hasEntries(m.log.fs, filepath.Join(dir, derive.QueueExtDir))
 	return m, w.awaitConfirmed(ctx, dir, m)
 }
 
@@ -75,12 +72,12 @@ func (w *writer) cutFiles(ctx context.Context, dir string, o store.Options) (*mo
 	}
 	defer s.Close() //nolint:errcheck // only read
 	opened := s.Replication().Readable()
-	last, err := s.Replication().LastBefore(opened)
+	last, err := lastBefore(ctx, s, opened)
 	if err != nil {
 		return nil, err
 	}
 	// Opening may have taken long, so the end is followed in the files from there on.
-	tail := logTail{logFilesOf(s.Options()), int64(opened), int64(last)}
+	tail := logTail{logFilesOf(s.Options()), int64(opened), last}
 	if err := tail.advance(); err != nil {
 		return nil, err
 	}
@@ -88,10 +85,20 @@ func (w *writer) cutFiles(ctx context.Context, dir string, o store.Options) (*mo
 		err := tail.advance()
 		return tail.end, tail.last, err
 	})
-	if err == nil && s.LightQueueCount() > 0 {
-		m.Shape.LightQueues = true
+	if err != nil {
+		return nil, err
 	}
-	return m, err
+	// Without the broker's settings, the files tell which kinds of queues it writes.
+	m.Shape.LightQueues = m.Shape.LightQueues || s.LightQueueCount() > 0 || m.table("lmqConsumerOffset.json") != nil && m.table("consumerOffset.json") == nil
+	m.Shape.QueueExt = m.Shape.QueueExt || hasEntries(m.log.fs, filepath.Join(dir, derive.QueueExtDir))
+	if m.table(topicsFile) == nil {
+		for _, q := range s.Queues() {
+			if q.Batch {
+				m.Shape.BatchTopics = slices.Compact(append(m.Shape.BatchTopics, q.Topic))
+			}
+		}
+	}
+	return m, nil
 }
 
 // logTail is the end of a log that another process writes, and the position of its last record.

@@ -330,11 +330,16 @@ func TestSecretsStayPrivate(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("no permission bits")
 	}
+	t.Run("by the file", func(t *testing.T) { testSecretsStayPrivate(t, 0o755, 0o640) })
+	t.Run("by the directory", func(t *testing.T) { testSecretsStayPrivate(t, 0o700, 0o644) })
+}
+
+func testSecretsStayPrivate(t *testing.T, ofStore, ofFile os.FileMode) {
 	root := t.TempDir()
 	dir, out, place := filepath.Join(root, "store"), filepath.Join(root, "out"), filepath.Join(root, "backup")
 	must(t, outdir.WithStore(t.Context(), dir, store.Options{CommitLogFileSize: testFileSize, NoIndex: true, ConsumeQueueFileSize: 400}, func(s *store.Store) error {
 		_, err := s.Put(t.Context(), &message.Message{Topic: "T", Body: []byte("x")})
-		return errors.Join(err, os.MkdirAll(filepath.Join(dir, "config"), 0o755), os.WriteFile(filepath.Join(dir, "config", "users.json"), []byte("{}"), 0o640))
+		return errors.Join(err, os.MkdirAll(filepath.Join(dir, "config"), 0o755), os.WriteFile(filepath.Join(dir, "config", "users.json"), []byte("{}"), ofFile), os.Chmod(dir, ofStore))
 	}))
 	b := New(objects.Dir(vfs.OS(), place), 0)
 	_, err := b.Take(t.Context(), dir, store.Options{NoIndex: true})
@@ -347,4 +352,17 @@ func TestSecretsStayPrivate(t *testing.T) {
 			t.Errorf("%s: %v, %v", name, info.Mode(), err)
 		}
 	}
+}
+
+func TestLogInSeveralDirectories(t *testing.T) {
+	t.Parallel()
+	s, b := newSource(t), newTarget(t)
+	s.put("T", 100)
+	want := s.contents()
+	must(t, errors.Join(s.Close(), s.disk.MkdirAll("/old"), s.disk.Rename("/store/commitlog/00000000000000008192", "/old/00000000000000008192")))
+	_, err := b.Take(t.Context(), "/store", store.Options{FS: s.disk})
+	wantError(t, err, "00000000000000008192")
+	_, err = b.Take(t.Context(), "/store", store.Options{FS: s.disk, ReadOnlyCommitLogDirs: []string{"/old"}})
+	must(t, err)
+	b.wantCopy(0, want)
 }
