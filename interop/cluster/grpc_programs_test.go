@@ -47,12 +47,12 @@ func grpcInstall(t testing.TB, language string, fill func(project, dir string) e
 	return dir
 }
 
-// grpcGoProgram returns the path of interop, raw or load.
+// grpcGoProgram returns the path of interop, raw, load or drain.
 func grpcGoProgram(t testing.TB, name string) string {
 	t.Helper()
 	return filepath.Join(grpcInstall(t, "go", func(project, dir string) error {
 		return artifacts.Run(t.Context(), project, "go", "build", "-buildvcs=false", "-o", dir, "./...")
-	}, "go.mod", "main.go", "lite.go", "raw/main.go", "load/main.go"), name)
+	}, "go.mod", "main.go", "lite.go", "raw/main.go", "load/main.go", "drain/main.go"), name)
 }
 
 // grpcProgram fetches the official client of a language and returns the command
