@@ -213,6 +213,9 @@ func (q *queue) readView(ctx context.Context) (_ *view, err error) {
 		}
 		v.hasJava = len(files) > 0
 		v.findFirstKept(ctx)
+		// Nothing tells a slave that its master has compacted. A block that is read all the time
+		// would keep its old values, even after the message that deletes their key has ended.
+		q.s.cache.ForgetOlder(q.archive, dueViewInterval)
 	}
 	v.readAt = time.Now()
 	q.view.Store(v)

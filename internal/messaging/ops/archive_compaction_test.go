@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
 	"github.com/gantrymq/gantry/internal/testkit/golden"
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -60,6 +61,26 @@ func TestCompactionTopicKeepsTheNewestMessageOfEachKey(t *testing.T) {
 		if res := r.pull(pullAt("T", 0, 8)); res.Status != PullOffsetMoved {
 			t.Errorf("beyond the end, a pull gets %+v", res)
 		}
+	}, compactsSoon)
+}
+
+func TestSlaveThatIsReadAllTheTimeNoticesACompaction(t *testing.T) {
+	withArchive(t, compaction, func(master *archiveRig) {
+		master.setKeys("a=1", "b=2", "c=3")
+		master.send("4", message.PropKeys, "b")
+		master.want(master.env.Store.Sync(master.t.Context()), nil)
+		slave := startArchiveRig(master.t, master.bucket, with("slaveReadEnable", "true"), func(o *options) {
+			o.FS = master.opts.FS.(*memfs.FS).CrashClone(memfs.LoseUnsynced)
+			o.master, o.replicas = false, fixedRole{role: replica.Role{Slave: true}}
+		})
+		go slave.RunArchive(master.t.Context())
+		slave.pass(time.Second)
+		slave.wantDrained(0, []string{"1", "2", "3", "4"})
+		for range 30 {
+			slave.drain(0)
+			slave.pass(time.Second)
+		}
+		slave.wantDrained(0, []string{"1", "3", "4"})
 	}, compactsSoon)
 }
 

@@ -39,18 +39,19 @@ type Cache struct {
 }
 
 type cachedQueue struct {
-	blocks   []*cachedBlock
-	segments []*Segment // the latest last
+	blocks   []*cachedBlock // the latest last
+	segments []*Segment     // the latest last
 	loads    map[message.QueueOffset]*Load
 	readAt   time.Time
 }
 
 type cachedBlock struct {
 	Block
-	queue   *cachedQueue
-	element *list.Element
-	size    int64
-	visited bool
+	queue    *cachedQueue
+	element  *list.Element
+	size     int64
+	visited  bool
+	loadedAt time.Time
 }
 
 // A Load is a request for blocks.
@@ -194,7 +195,7 @@ func (c *Cache) addLocked(q *cachedQueue, b Block) {
 		return
 	}
 	const overhead = 64 // of a record or a block
-	cached := &cachedBlock{Block: b, queue: q, size: overhead}
+	cached := &cachedBlock{Block: b, queue: q, size: overhead, loadedAt: time.Now()}
 	for _, r := range b.Records {
 		cached.size += int64(len(r.Bytes)) + overhead
 	}
@@ -216,6 +217,16 @@ func (c *Cache) Forget(queue Queue) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.dropLocked(queue.folder)
+}
+
+// ForgetOlder drops the blocks of a queue that were loaded more than age ago. Loads go on, and
+// their readers get the result.
+func (c *Cache) ForgetOlder(queue Queue, age time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for q := c.queues[queue.folder]; q != nil && len(q.blocks) > 0 && time.Since(q.blocks[0].loadedAt) > age; {
+		c.evictLocked(q.blocks[0])
+	}
 }
 
 // ForgetIdle drops the queues that are not being read.
