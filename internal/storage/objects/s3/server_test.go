@@ -126,7 +126,11 @@ func (p pipes) Addr() net.Addr { return &net.TCPAddr{} }
 func inBubble(t *testing.T, parameters string, handler http.HandlerFunc, test func(*testing.T, *bucket)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		listener, server := make(pipes), &http.Server{Handler: handler}
+		listener, server := make(pipes), &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			handler(w, r)
+			// A pipe has no buffer. Without this, the client may see its write fail before it sees the response.
+			_, _ = io.Copy(io.Discard, r.Body)
+		})}
 		go server.Serve(listener)
 		synctest.Wait()
 		defer server.Close()
