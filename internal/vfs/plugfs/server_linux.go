@@ -264,10 +264,14 @@ func (n *node) Rename(_ context.Context, name string, newParent fusefs.InodeEmbe
 	if errno := n.s.mayWrite(); errno != 0 {
 		return errno
 	}
-	if flags != 0 {
-		return syscall.EINVAL
+	from, to := n.name(name), newParent.(*node).name(newName)
+	switch flags {
+	case 0:
+		return errnoOf(n.s.fsys.Rename(from, to))
+	case unix.RENAME_NOREPLACE:
+		return errnoOf(n.s.fsys.RenameNew(from, to))
 	}
-	return errnoOf(n.s.fsys.Rename(n.name(name), newParent.(*node).name(newName)))
+	return syscall.EINVAL
 }
 
 func (n *node) Readdir(context.Context) (fusefs.DirStream, syscall.Errno) {
