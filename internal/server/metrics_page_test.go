@@ -65,6 +65,7 @@ var metricSections = []struct{ title, pattern, intro string }{
 			"The proxy exports ~rocketmq_proxy_up~, and its own clients and calls, with ~node_type~ ~proxy~ and its host name as ~node_id~."},
 	{"Replication", `^gantry_(replica|controller)_`,
 		"A master forgets a retired slave after ~cleanBrokerMetadata~ or, without a controller, at its next start."},
+	{"Archive", `^gantry_archive_`, ""},
 	{"Back-up", `^gantry_backup_`, ""},
 	{"Findings", `^gantry_doctor_`,
 		"A broker or name server [examines the whole cluster](../operating/doctor.md#in-the-background) from the first scrape on, so all export about the same."},
@@ -227,6 +228,9 @@ func causeEveryEvent(t *testing.T, c *client.Client) {
 		ask(remoting.NewRequest(remoting.ReqUpdateConsumerOffset, &remoting.UpdateOffsetRequest{ConsumerGroup: "billing", Topic: "Clicks", QueueID: id}))
 	}
 	ask(remoting.NewRequest(remoting.ReqPurgeTopic, &remoting.PurgeTopicRequest{Topic: "Clicks", Before: math.MaxInt64}))
+	ask(remoting.NewRequest(remoting.ReqUpdateAndCreateTopic, &remoting.CreateTopicRequest{
+		Topic: "Invoices", ReadQueueNums: 1, WriteQueueNums: 1, Perm: 6, TopicFilterType: "SINGLE_TAG", Attributes: "+reserve.time=8760",
+	}))
 }
 
 // metricsPage returns docs/reference/metrics.md for the families.
