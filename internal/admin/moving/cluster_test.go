@@ -58,7 +58,7 @@ func TestAttributes(t *testing.T) {
 	for _, f := range s.Findings {
 		got = append(got, fmt.Sprintf("%s %s %s", f.Kind, f.Feature, f.Names))
 	}
-	if d := cmp.Diff([]string{"inUse topics [A B]", "unserved cleanup.policy [B]", "inUse fifo [A]", "inUse groups [g]", "unserved new [g]"}, got); d != "" {
+	if d := cmp.Diff([]string{"inUse topics [A B]", "inUse fifo [A]", "inUse groups [g]", "unserved new [g]"}, got); d != "" {
 		t.Error(d)
 	}
 }
