@@ -71,6 +71,8 @@ var comparisons = map[string]func(slave, master *tables) error{
 	"Queue locks and consumers": nil,
 	// Members share it. checkStored and checkKeyed read it through each of them.
 	"The archive": nil,
+	// No member is restored here. TestGroupHasOneBackup of the package broker covers it.
+	"That the store was [restored](backup.md)": nil,
 	// These are not copied.
 	"Settings": nil, "The member's own": nil,
 }
