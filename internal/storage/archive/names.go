@@ -11,8 +11,8 @@ import (
 
 // Names hold the nines' complement of numbers, so that a listing begins with the highest.
 const (
-	offsetNines uint64 = 9_999_999_999_999_999_999
-	levelNines         = 999_999_999
+	offsetNines = uint64(9_999_999_999_999_999_999)
+	levelNines  = 999_999_999
 
 	segmentSuffix = ".seg"
 	markFolder    = "first/"
