@@ -77,23 +77,34 @@ func (b *running) send(ctx context.Context, conns int, s bench.Sends) (bench.Res
 	return s.Run(ctx, producers...)
 }
 
+// consume reads the backlog as a new group.
+func (r *runner) consume(ctx context.Context, b *running, w way, longest time.Duration) (bench.Result, error) {
+	group := b.newGroup()
+	shares, err := connect(queues, func(c *wire.Conn, queue int) (bench.Share, error) {
+		consumer, err := w.consumer(b.protocol, c, group, queue)
+		return bench.Share{Consumer: consumer, Messages: r.backlogOfQueue()}, err
+	})
+	if err != nil {
+		return bench.Result{}, err
+	}
+	return bench.Consume(ctx, b.pid, longest, shares...)
+}
+
 // measureWay runs one row for at most so long.
 func (r *runner) measureWay(ctx context.Context, b *running, w way, longest time.Duration) (res bench.Result, err error) {
+	if w.consumer != nil {
+		// Some machines drop cached pages after a few idle seconds, and the row would measure the disk.
+		if _, err := r.consume(ctx, b, way{consumer: pulling(1024)}, time.Minute); err != nil {
+			return res, fmt.Errorf("%s: bring the backlog into the page cache: %w", w.mode, err)
+		}
+	}
 	// What the broker does after the last row must not count for this one.
 	bench.AwaitIdle(ctx, b.pid, time.Second)
 	if w.consumer == nil {
 		w.sends.Messages, w.sends.For = r.scaled(w.sends.Messages), longest
 		res, err = b.send(ctx, w.conns, w.sends)
 	} else {
-		var shares []bench.Share
-		group := b.newGroup()
-		shares, err = connect(queues, func(c *wire.Conn, queue int) (bench.Share, error) {
-			consumer, err := w.consumer(b.protocol, c, group, queue)
-			return bench.Share{Consumer: consumer, Messages: r.backlogOfQueue()}, err
-		})
-		if err == nil {
-			res, err = bench.Consume(ctx, b.pid, longest, shares...)
-		}
+		res, err = r.consume(ctx, b, w, longest)
 	}
 	if err != nil {
 		return res, fmt.Errorf("%s: %w", w.mode, err)
