@@ -34,8 +34,8 @@ func withBackup(t testing.TB, dir string) func(*Options) {
 func restoreTo(t testing.TB, disk vfs.FS, dir string, ms int64) {
 	t.Helper()
 	r, err := backup.New(objects.Dir(disk, "/backup"), 0).Restore(t.Context(), backup.RestoreOptions{Out: dir, Time: ms, Store: store.Options{FS: disk}})
-	if err != nil || len(r.Damage) > 0 {
-		t.Fatalf("restore: %v, %v", r.Damage, err)
+	if err != nil || len(r.Damage)+len(r.Lacks) > 0 {
+		t.Fatalf("restore: %v, %v, %v", r.Damage, r.Lacks, err)
 	}
 }
 
@@ -291,57 +291,4 @@ func TestGroupHasOneBackup(t *testing.T) {
 	c.agree(3, 4)
 	d.lead(4, 4)
 	d.awaitLogged("this store was restored")
-}
-
-func TestRestoredBrokerReadsTheArchiveAndLeavesItAlone(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		disk := memfs.New()
-		on := func(dir, archive string) func(*Options) {
-			return func(o *Options) {
-				withBackup(t, dir)(o)
-				o.FS, o.Store.CommitLogFileSize, o.Store.Reserved, o.Store.CleanInterval = disk, 4096, time.Second, -1
-				if err := o.Set("archiveLocation", archive); err != nil {
-					t.Fatal(err)
-				}
-			}
-		}
-		var sent []string
-		outliveTheLog := func(r *rig, prefix string) (all []string) {
-			for i := range 8 {
-				all = append(all, name(prefix, i)+strings.Repeat(" ", 1000))
-				r.Send("T", 0, all[i])
-			}
-			began := time.Now()
-			for before, _ := r.b.store.Range(); r.b.store.Stats().MinOffset < before+8192; time.Sleep(30 * time.Second) {
-				if _, err := r.b.store.Clean(t.Context(), store.CleanOptions{AnyHour: true}); err != nil || time.Since(began) > time.Hour {
-					t.Fatalf("the log of %s does not expire: %v", r.b.opts.Dir, err)
-				}
-			}
-			return slices.Concat(sent, all)
-		}
-		read := func(r *rig, from int) (all []string) {
-			for more := r.Bodies("T", 0, int64(from)); len(more) > 0; more = r.Bodies("T", 0, int64(from+len(all))) {
-				all = append(all, more...)
-			}
-			return all
-		}
-		r := startRig(t, on("/store", "/archive"))
-		r.CreateTopic("T", 1, func(h *remoting.CreateTopicRequest) { h.Attributes = "+reserve.time=1000" })
-		sent = outliveTheLog(r, "before")
-		restoreTo(t, disk, "/restored", 0)
-		restoreTo(t, disk, "/alone", 0)
-		back := startRig(t, on("/restored", "/archive"))
-		for broker, want := range map[*rig][]string{back: outliveTheLog(back, "restored"), r: outliveTheLog(r, "original")} {
-			if got := read(broker, 0); !slices.Equal(got, want) {
-				t.Errorf("%s has %.10q, want %.10q", broker.b.opts.Dir, got, want)
-			}
-		}
-		// The archive in the original's directory is lost with it. The topic goes on once that is given up.
-		alone := startRig(t, on("/alone", ""))
-		alone.CreateTopic("T", 1, func(h *remoting.CreateTopicRequest) { h.Attributes = "-archive.id" })
-		if want, got := outliveTheLog(alone, "alone")[7:], read(alone, 7); !slices.Equal(got, want) {
-			t.Errorf("without the archive: %.10q, want %.10q", got, want)
-		}
-	})
 }

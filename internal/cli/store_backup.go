@@ -13,6 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry/internal/base/memlimit"
+	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/storage/objects/place"
 	"github.com/gantrymq/gantry/internal/tools/backup"
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
@@ -46,6 +48,28 @@ type backupJSON struct {
 	WrittenBytes   int64    `json:"writtenBytes"`
 	Notes          []string `json:"notes,omitempty"`
 	Damage         []string `json:"damage,omitempty"`
+	Lacks          []string `json:"lacks,omitempty"`
+}
+
+// archiveOptions is options, and also returns the settings archiveLocation and brokerName, or nil and "".
+func (a *app) archiveOptions(o *store.Options, dir string) (archive objects.Store, brokerName string, err error) {
+	src, err := a.settings()
+	if err != nil {
+		return nil, "", err
+	}
+	location, err := settings.ArchiveLocation.From(src)
+	if err == nil && location != "" {
+		archive, err = place.Open(a.fs, location)
+	}
+	if err != nil {
+		return nil, "", usagef("archiveLocation: %v", err)
+	}
+	if src.Has("brokerName") {
+		if name, err := settings.BrokerName.From(src); err == nil { // it may be a variable that only the broker's host has
+			brokerName = name
+		}
+	}
+	return archive, brokerName, a.applySettings(src, o, dir)
 }
 
 // withBackup calls use with the back-up at a location.
@@ -78,16 +102,16 @@ func (a *app) storeBackup() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "backup",
 		Short: "Copy a store to a directory or a bucket, also while its broker runs",
-		Long: `Adds a copy to the back-up at TARGET: the commit log, topics, groups, offsets and
-users as of one moment. It uploads only what is new since the last copy, and
-changes nothing in DIR. Give the broker's own file with --config, so that a
-restore knows its delay levels and where its log is.
+		Long: `Adds a copy to the back-up at TARGET: the commit log, archived messages, topics,
+groups, offsets and users as of one moment. It uploads only what is new since the
+last copy, and changes nothing in DIR. Give the broker's own file with --config,
+which has its delay levels and says where its log and its archive are.
 
 TARGET is a directory or s3://BUCKET/PREFIX, and serves one broker or one replica
-group. It holds the passwords of the broker's users. The archive is not copied.
+group. It holds the passwords of the broker's users.
 
-Exits with 1 when the copy was made, but has damaged records, or messages have
-expired since the last copy.`,
+Exits with 1 when the copy was made, but has damaged records or lacks archived
+messages, or messages have expired since the last copy.`,
 		Example: "  gantry store backup ./data --out /mnt/backups/broker-a\n  gantry store backup ./data --config broker.conf --out s3://backups/broker-a",
 	}
 	arguments(cmd, "DIR")
@@ -95,7 +119,8 @@ expired since the last copy.`,
 		if out == "" {
 			return usagef("--out is missing: name a directory or s3://BUCKET/PREFIX")
 		}
-		o, err := a.readOptions(args[0], true)
+		o := store.Options{ReadOnly: true, Live: true, NoDelay: true}
+		archive, _, err := a.archiveOptions(&o, args[0])
 		if err != nil {
 			return err
 		}
@@ -105,6 +130,7 @@ expired since the last copy.`,
 			}
 		}
 		return a.withBackup(out, func(b *backup.Backup) error {
+			b.Archive = archive
 			t, err := b.Take(ctx, args[0], o)
 			if err != nil {
 				return failed(err)
@@ -120,11 +146,11 @@ expired since the last copy.`,
 func (a *app) printTaken(b *backup.Backup, t backup.Taken) (err error) {
 	c := jsonCopy(t.Copy)
 	if a.json {
-		err = a.printJSON(backupJSON{"summary", c, t.Copy.LogEnd - t.LogFrom, t.Objects, t.Bytes, t.Notes, t.Damage})
+		err = a.printJSON(backupJSON{"summary", c, t.Copy.LogEnd - t.LogFrom, t.Objects, t.Bytes, t.Notes, t.Damage, t.Lacks})
 	} else {
 		err = a.printLine("Copy %d of %s is in %s: %s of the log are new, and %s were written.", c.Copy, a.moment(c.Timestamp), b, bytesText(t.Copy.LogEnd-t.LogFrom), bytesText(t.Bytes))
 	}
-	for _, note := range slices.Concat(t.Notes, t.Damage) {
+	for _, note := range slices.Concat(t.Notes, t.Lacks, t.Damage) {
 		a.note("%s", note)
 	}
 	if len(t.Damage) > 0 {
@@ -134,7 +160,7 @@ func (a *app) printTaken(b *backup.Backup, t backup.Taken) (err error) {
 		a.note("the log from %d to %d expired before it was copied, so no moment since copy %d of %s can be restored; back up more often",
 			t.Before.LogEnd, c.MinPhysicalOffset, t.Before.Number, a.moment(t.Before.Time))
 	}
-	if c.Break != "" || len(t.Damage) > 0 {
+	if c.Break != "" || len(t.Damage) > 0 || len(t.Lacks) > 0 {
 		return cmp.Or(err, found())
 	}
 	return err
@@ -151,6 +177,9 @@ type restoreJSON struct {
 	Messages          int64    `json:"messages"`
 	Queues            int64    `json:"queues"`
 	Damage            []string `json:"damage,omitempty"`
+	ArchivedMessages  int64    `json:"archivedMessages,omitempty"`
+	Lacks             []string `json:"lacks,omitempty"`
+	SharedTopics      []string `json:"sharedTopics,omitempty"`
 }
 
 func (a *app) storeRestore() *cobra.Command {
@@ -165,10 +194,11 @@ topics, groups, offsets and users of the last copy before that time.
 
 The store gets its name when it is complete; after an interruption, run the
 command again. Its broker never writes to a back-up from before the restore, so
-give it a new backupLocation.
+give it a new backupLocation. Archived messages are written to the store's archive/,
+or to the archiveLocation of --config or --set, beside what is there.
 
 Exits with 1 when the back-up does not cover the moment or is damaged, and when
-the store was made but has damaged records.`,
+the store was made but has damaged records or lacks archived messages.`,
 		Example: "  gantry store restore /mnt/backups/broker-a --out ./data\n  gantry store restore s3://backups/broker-a --out ./data --to \"2026-11-29 10:00:00\"",
 	}
 	arguments(cmd, "TARGET")
@@ -187,10 +217,15 @@ the store was made but has damaged records.`,
 			return usagef("--out: %s lies inside the back-up", o.Out)
 		}
 		o.Store.ReadOnly = true // it accepts the settings of a broker
-		if err := a.options(&o.Store, o.Out); err != nil {
+		archive, brokerName, err := a.archiveOptions(&o.Store, o.Out)
+		if err != nil {
 			return err
 		}
+		if o.ShareArchive && archive == nil {
+			return usagef("--share-archive needs the original's archiveLocation, by --config or --set")
+		}
 		return a.withBackup(args[0], func(b *backup.Backup) error {
+			b.Archive, o.BrokerName = archive, brokerName
 			r, err := b.Restore(ctx, o)
 			if errors.Is(err, store.ErrCorrupt) {
 				err = fmt.Errorf("%w\nnothing was restored; gantry store backups check says which copies are damaged, and --copy restores another", err)
@@ -206,6 +241,7 @@ the store was made but has damaged records.`,
 	})
 	cmd.Flags().StringVar(&o.Out, "out", "", "the new store, a `directory` that does not exist or is empty")
 	cmd.Flags().Var(to, "to", "the moment, a `time` (ms, RFC 3339, -2h …)")
+	cmd.Flags().BoolVar(&o.ShareArchive, "share-archive", false, "let all but compaction topics read the original's archive, as it is now")
 	cmd.Flags().Int64Var(&o.Number, "copy", 0, "the `number` of the copy to restore")
 	_ = cmd.MarkFlagDirname("out") // the flag exists
 	return cmd
@@ -214,9 +250,11 @@ the store was made but has damaged records.`,
 func (a *app) printRestored(o backup.RestoreOptions, r backup.Restored) (err error) {
 	switch {
 	case a.json:
-		err = a.printJSON(restoreJSON{"summary", o.Out, r.Time, r.Tables.Number, r.Tables.Time, r.LogStart, r.LogEnd, r.Messages, r.Queues, r.Damage})
+		err = a.printJSON(restoreJSON{"summary", o.Out, r.Time, r.Tables.Number, r.Tables.Time, r.LogStart, r.LogEnd, r.Messages, r.Queues, r.Damage, r.Archived, r.Lacks, r.Shared})
 	case len(r.Damage) > 0:
 		err = a.printLine("%s is restored as of %s, but the store that was copied had damage.", o.Out, a.moment(r.Time))
+	case len(r.Lacks) > 0:
+		err = a.printLine("%s is restored as of %s, but copy %d lacks archived messages.", o.Out, a.moment(r.Time), r.Tables.Number)
 	default:
 		err = cmp.Or(
 			a.printLine("%s is restored as of %s, and verified: %s in %s, %s.", o.Out, a.moment(r.Time), plural(r.Messages, "message"), plural(r.Queues, "queue"), bytesText(r.LogEnd-r.LogStart)),
@@ -225,11 +263,19 @@ func (a *app) printRestored(o backup.RestoreOptions, r backup.Restored) (err err
 	if slices.ContainsFunc(o.Store.CommitLogDirs, func(dir string) bool { return filepath.Clean(dir) != filepath.Join(o.Out, "commitlog") }) {
 		a.note("the commit log is in %s; move it to storePathCommitLog, or remove that setting", filepath.Join(o.Out, "commitlog"))
 	}
-	for _, detail := range r.Damage {
+	if r.ArchiveFolder != "" {
+		a.note("%s has %s; a broker with another archiveLocation or brokerName needs them moved", r.ArchiveFolder, plural(r.Archived, "archived message"))
+	}
+	for _, topic := range r.Shared {
+		a.note("topic %s reads the original's archive, and lacks what has ended there since", topic)
+	}
+	for _, detail := range slices.Concat(r.Lacks, r.Damage) {
 		a.note("%s", detail)
 	}
 	if len(r.Damage) > 0 {
 		a.note("run gantry store repair on it before you start a broker")
+	}
+	if len(r.Damage) > 0 || len(r.Lacks) > 0 {
 		return cmp.Or(err, found())
 	}
 	return err

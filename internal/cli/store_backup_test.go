@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,8 +10,11 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/testkit/golden"
+	"github.com/gantrymq/gantry/internal/tools/outdir"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
 
@@ -46,10 +50,10 @@ func TestBackupAndRestore(t *testing.T) {
 	says(exitOK, "Deleted 1 copy", "backups", "prune", "/backup", "--before", times[1])
 	says(exitFound, "it begins with copy 2", "restore", "/backup", "--out", "/x", "--to", times[0])
 
-	if err := b.fs.MkdirAll("/data/archive/Orders"); err != nil {
+	if err := b.fs.MkdirAll("/data/config/topics/db"); err != nil {
 		t.Fatal(err)
 	}
-	says(exitOK, "archive is not copied", "backup", "/data", "--out", "/backup")
+	says(exitOK, "topics is not copied", "backup", "/data", "--out", "/backup")
 	if err := vfs.WriteFileAtomic(b.fs, "/backup/copies/0000000000000000000/0000000000000000004", []byte("rot")); err != nil {
 		t.Fatal(err)
 	}
@@ -68,6 +72,42 @@ func TestBackupAndRestore(t *testing.T) {
 	says(exitFailed, "no such directory", "backup", "/nothing", "--out", "/other")
 	for _, args := range [][]string{{"list"}, {"list", "--all"}, {"check"}, {"prune", "--keep", "1"}} {
 		says(exitFailed, "there is no back-up in /nothing", append([]string{"backups", args[0], "/nothing"}, args[1:]...)...)
+	}
+}
+
+func TestBackupHasTheArchiveOrNamesWhatItLacks(t *testing.T) {
+	b := &archiveBench{bench: newBench(t)}
+	b.objects = objects.Dir(b.fs, "/archive")
+	b.generation("Orders", oldGeneration, 0, 2)
+	o := store.Options{FS: b.fs, CommitLogFileSize: 4096, ConsumeQueueFileSize: 400, IndexSlots: 16, IndexEntries: 256}
+	b.check(outdir.WithStore(t.Context(), "/data", o, func(s *store.Store) error {
+		for range 3 { // each in a file of its own
+			_, err := s.Put(t.Context(), &message.Message{Topic: "Orders", Body: make([]byte, 3000)})
+			b.check(err)
+		}
+		return b.fs.MkdirAll("/data/config")
+	}))
+	b.check(errors.Join(b.fs.Remove("/data/commitlog/00000000000000000000"), b.fs.Remove("/data/commitlog/00000000000000004096")))
+	b.check(vfs.WriteFileAtomic(b.fs, "/data/config/topics.json", []byte(`{"topicConfigTable":{"Orders":{"topicName":"Orders","attributes":{"archive.id":"`+oldGeneration+`"}}}}`)))
+	const lacks = "topic Orders, queue 0: the copy lacks the offsets 0 to 1"
+	for _, step := range []struct {
+		args string
+		code int
+		says string
+	}{
+		{"backup /data --out /backup", exitFound, lacks},
+		{"backups check /backup", exitFound, lacks},
+		{"restore /backup --out /a", exitFound, lacks},
+		{"backup /data --out /backup --set archiveLocation=/archive", exitOK, "Copy 2"},
+		{"backups check /backup", exitOK, "OK"},
+		{"restore /backup --out /b", exitOK, "Broker-a+1 has 2 archived messages"},
+		{"restore /backup --out /c --set archiveLocation=/new --set brokerName=c", exitOK, "new/c has 2 archived messages"},
+		{"restore /backup --out /d --share-archive", exitUsage, "archiveLocation"},
+		{"restore /backup --out /d --share-archive --set archiveLocation=/archive", exitOK, "topic Orders reads the original's archive"},
+	} {
+		if o := b.run(strings.Fields("store " + step.args)...); o.code != step.code || !strings.Contains(o.stdout+o.stderr, step.says) {
+			t.Errorf("%+v: exit code %d:\n%s%s", step, o.code, o.stdout, o.stderr)
+		}
 	}
 }
 

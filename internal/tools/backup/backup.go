@@ -1,7 +1,7 @@
 // Package backup copies a store to a directory or a bucket, and makes a store of such a copy.
 //
-// A back-up is a numbered series of copies. Each is one moment of the commit log and of the
-// files in config/, and shares with its predecessor what has not changed. [Backup.Take] adds a
+// A back-up is a numbered series of copies. Each is one moment of the commit log, the archive
+// and config/, and shares with its predecessor what has not changed. [Backup.Take] adds a
 // copy from outside a broker, [Continuous] from inside. docs/internals/backup.md has the format
 // and the crash argument.
 //
@@ -31,17 +31,20 @@ const readAttempts = 3
 type Backup struct {
 	// Progress, unless nil, is told how far long work has come. Its calls do not overlap.
 	Progress func(store.Progress)
+	// Archive is the archive that Take reads and Restore writes. nil means the one in the store's directory.
+	Archive objects.Store
 
 	codec
-	objects   objects.Store
-	workers   int   // blocks in transit; each takes twice its size of memory
-	blockSize int64 // for a back-up that is still empty
+	objects     objects.Store
+	workers     int   // blocks in transit; each takes twice its size of memory
+	blockSize   int64 // for a back-up that is still empty
+	stretchSize int64 // bytes of records after which a stretch is closed
 }
 
 // New returns the back-up in a place, for a process with so many bytes of memory; 0 means plenty.
 // It makes no request.
 func New(place objects.Store, memory int64) *Backup {
-	b := &Backup{codec: newCodec(), objects: place, workers: 6, blockSize: defaultBlockSize}
+	b := &Backup{codec: newCodec(), objects: place, workers: 6, blockSize: defaultBlockSize, stretchSize: 1 << 30}
 	if memory > 0 {
 		b.workers = int(min(max(memory>>27, 2), 6))
 	}

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/internal/storage/objects"
 )
 
@@ -20,7 +22,7 @@ type Finding struct {
 // Checked is the result of Check.
 type Checked struct {
 	Copies   int64
-	Bytes    int64 // of log and tables, uncompressed
+	Bytes    int64 // of records and tables, uncompressed
 	Findings []Finding
 }
 
@@ -34,7 +36,7 @@ func (b *Backup) Check(ctx context.Context) (Checked, error) {
 	var all Checked
 	progress := b.meter("checking", newest-oldest+1, "copies")
 	err = base.Parallel(ctx, b.workers, int(newest-oldest+1), func(_, i int) error {
-		c := copyCheck{Backup: b, number: oldest + int64(i)}
+		c := copyCheck{Backup: b, number: oldest + int64(i), isNewest: oldest+int64(i) == newest}
 		err := c.run(ctx)
 		progress(1)
 		mu.Lock()
@@ -56,12 +58,13 @@ func (b *Backup) Check(ctx context.Context) (Checked, error) {
 type copyCheck struct {
 	*Backup
 	number   int64
+	isNewest bool
 	bytes    int64
 	findings []Finding
 }
 
 func (k *copyCheck) found(detail string) {
-	if len(k.findings) < maxFindings {
+	if len(k.findings) < maxFindings && !slices.Contains(k.findings, Finding{k.number, detail}) {
 		k.findings = append(k.findings, Finding{k.number, detail})
 	}
 }
@@ -103,6 +106,9 @@ func (k *copyCheck) run(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := k.archived(ctx, c, before); err != nil {
+		return err
+	}
 	if before != nil && before.Number >= c.Since {
 		return k.log(ctx, c, max(before.LogEnd, c.LogStart))
 	}
@@ -133,5 +139,37 @@ func (k *copyCheck) log(ctx context.Context, c *Copy, from int64) error {
 		}
 	}
 	k.bytes += c.LogEnd - from
+	return nil
+}
+
+// archived checks the stretches that a copy has added, and that the newest copy lacks no message.
+func (k *copyCheck) archived(ctx context.Context, c, before *Copy) error {
+	own, old := c.table(catalogFile), before.table(catalogFile)
+	if own == nil || old != nil && old.Frame == own.Frame && !k.isNewest {
+		return nil
+	}
+	cat, err := k.catalogOf(ctx, c)
+	if err != nil {
+		return k.judge(err)
+	}
+	if k.isNewest {
+		for _, lack := range cat.lacks() {
+			k.found(lack)
+		}
+	}
+	earlier, _ := k.catalogOf(ctx, before) // without it, all stretches are checked
+	all, checked := cat.stretches(), earlier.stretches()
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if _, ok := checked[name]; ok {
+			continue
+		}
+		err := k.readStretch(ctx, all[name], func(r archive.Record) error {
+			k.bytes += int64(len(r.Bytes))
+			return nil
+		})
+		if k.judge(err) != nil {
+			return err
+		}
+	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -48,6 +49,8 @@ type Env struct {
 	Readable func() bool
 	// SaveTables writes topics, groups and offsets to their files.
 	SaveTables func() error
+	// Archived returns what is known of the archive, without a request.
+	Archived func() []archive.Holding
 	// Interval is the time from one copy to the next. Keep is how long copies stay; negative is for ever.
 	Interval, Keep func() time.Duration
 	Log            *slog.Logger
@@ -58,7 +61,7 @@ type Continuous struct {
 	backup   *Backup
 	keepFrom atomic.Int64
 	env      atomic.Pointer[Env] // nil before Start
-	// coveredTo is when the moment of the last copy was taken, or when the broker was last seen as a slave.
+	// coveredTo is when the moment of the last whole copy was taken, or when the broker was last seen as a slave.
 	coveredTo        atomic.Pointer[time.Time]
 	failures, breaks atomic.Int64
 
@@ -79,7 +82,7 @@ func (c *Continuous) KeepFrom() message.PhysicalOffset {
 
 // Status is what the metrics show of a continuous back-up.
 type Status struct {
-	Age      time.Duration // of the newest copy; 0 unless the broker is the master
+	Age      time.Duration // of the newest copy that lacks no archived message; 0 unless the broker is the master
 	Failures int64         // attempts to copy or prune
 	Breaks   int64         // copies that could not continue their predecessor
 }
@@ -109,7 +112,7 @@ func (c *Continuous) Start(env Env) {
 		defer close(c.done)
 		l.run(ctx)
 		c.stop()
-		l.pruning.Wait()
+		l.background.Wait()
 	}()
 }
 
@@ -135,10 +138,10 @@ type loop struct {
 	term  *term // nil unless the broker is the master
 	polls int   // intervals as a slave
 
-	failing   bool // until a copy succeeds
-	loggedAt  time.Time
-	pruning   sync.WaitGroup
-	isPruning atomic.Bool
+	failing    bool // until a copy succeeds
+	loggedAt   time.Time
+	background sync.WaitGroup // pruning and carrying
+	isPruning  atomic.Bool
 }
 
 // A term is one period as master.
@@ -171,14 +174,14 @@ func (l *loop) run(ctx context.Context) {
 
 // watch lets a slave keep the log that the back-up lacks, because it may become the master.
 func (l *loop) watch(ctx context.Context) error {
-	l.term = nil
+	l.endTerm()
 	l.coveredTo.Store(new(time.Now()))
 	if l.polls++; l.polls%slavePolls != 1 {
 		return nil
 	}
 	head, err := l.backup.Newest(ctx)
 	if err == nil {
-		l.keepFrom.Store(head.Last.Position)
+		l.keepFrom.Store(head.neededFrom())
 	}
 	if errors.Is(err, ErrEmpty) {
 		return nil
@@ -186,7 +189,15 @@ func (l *loop) watch(ctx context.Context) error {
 	return err
 }
 
+func (l *loop) endTerm() {
+	if l.term != nil {
+		l.term.carried.abandon()
+	}
+	l.term = nil
+}
+
 func (l *loop) beginTerm(epoch int32) {
+	l.endTerm()
 	t := &term{writer: writer{Backup: l.backup, broker: l.Broker, epoch: epoch, inBroker: true}}
 	t.mayFork = func(head *Copy) bool {
 		if t.stillFor++; head.ID != t.stillHead {
@@ -207,8 +218,8 @@ func (l *loop) beginTerm(epoch int32) {
 	l.term = t
 }
 
-// copy adds a copy. If another writer or a damaged record was in the way, it tries once more.
-func (l *loop) copy(ctx context.Context, epoch int32, mayPrune bool) error {
+// copy adds a copy. If another writer, a damaged record or retention was in the way, it tries once more.
+func (l *loop) copy(ctx context.Context, epoch int32, goesOn bool) error {
 	if l.term == nil || l.term.epoch != epoch {
 		l.beginTerm(epoch)
 	}
@@ -216,7 +227,7 @@ func (l *loop) copy(ctx context.Context, epoch int32, mayPrune bool) error {
 	if errors.Is(err, errOvertaken) {
 		l.Log.Warn("another writer has added a copy to the back-up; two brokers must not share one", "backup", l.backup.String())
 	}
-	if errors.Is(err, errOvertaken) || errors.Is(err, errDamaged) {
+	if errors.Is(err, errOvertaken) || errors.Is(err, errDamaged) || errors.Is(err, errExpired) {
 		added, err = l.attempt(ctx)
 	}
 	if errors.Is(err, errRestored) {
@@ -226,13 +237,14 @@ func (l *loop) copy(ctx context.Context, epoch int32, mayPrune bool) error {
 		return err
 	}
 	c := added.Copy
-	l.keepFrom.Store(c.Last.Position)
+	l.keepFrom.Store(c.neededFrom())
 	if added.Before != nil && c.Since == c.Number {
 		l.breaks.Add(1)
 		l.Log.Error("the back-up has a break, and the moments in it cannot be restored", "backup", l.backup.String(),
 			"from", base.Time(added.Before.Time), "to", base.Time(c.Time), "cause", c.Break.Cause())
 	}
-	if mayPrune {
+	if goesOn {
+		l.carry(ctx)
 		l.prune(ctx, c)
 	}
 	return nil
@@ -260,12 +272,24 @@ func (l *loop) attempt(ctx context.Context) (Added, error) {
 	// If the tables cannot be saved, as on a full disk, their older files are still valid.
 	_ = l.SaveTables()
 	var at time.Time
+	var seen sighting
 	m, err := t.cut(ctx, l.Store, func() (int64, int64, error) {
 		at = time.Now()
+		seen = t.carried.sight(l.Store, l.Archived)
 		end := log.Readable()
 		last, err := lastBefore(ctx, l.Store, end)
 		return int64(end), last, err
 	})
+	if err != nil {
+		return Added{}, err
+	}
+	// What is in the older half of the log's full files is carried before retention has to wait for it.
+	files := (m.LogEnd - m.LogStart) / m.Shape.LogFileSize
+	failures, err := t.carried.describe(m, seen, m.LogStart+(files+1)/2*m.Shape.LogFileSize)
+	if len(failures) > 0 {
+		l.failures.Add(int64(len(failures)))
+		l.Log.Error("cannot back up archived messages; trying again", "backup", l.backup.String(), "queues", len(failures), "err", failures[0])
+	}
 	if err != nil {
 		return Added{}, err
 	}
@@ -286,8 +310,20 @@ func (l *loop) attempt(ctx context.Context) (Added, error) {
 		l.Log.Info("backing up continuously", "backup", l.backup.String(), "copy", m.Number, "bytes", added.Bytes)
 	}
 	t.copiedAt, t.damagedAt = at, time.Time{}
-	l.coveredTo.Store(&at)
+	if len(added.Lacks) == 0 {
+		l.coveredTo.Store(&at)
+	} else if at.Sub(*l.coveredTo.Load()) >= repeatError && at.Sub(l.loggedAt) >= repeatError {
+		l.loggedAt = at
+		l.Log.Warn("the back-up does not have all archived messages yet", "backup", l.backup.String(), "queues", len(added.Lacks), "first", added.Lacks[0])
+	}
 	return added, nil
+}
+
+// carry uploads the archived messages that are due, beside the copying.
+func (l *loop) carry(ctx context.Context) {
+	if work := l.term.carried.begin(ctx, l.backup); work != nil {
+		l.background.Go(work)
+	}
 }
 
 // checkRole fails if the term has ended. A slave's log may be cut, and is confirmed by another master.
@@ -327,7 +363,7 @@ func (l *loop) prune(ctx context.Context, newest *Copy) {
 		return
 	}
 	t.prunedAt = time.Now()
-	l.pruning.Go(func() {
+	l.background.Go(func() {
 		defer l.isPruning.Store(false)
 		// Copies that are younger than this call stay, so that the writer finds the predecessor of its next one.
 		isYoung := func(c *Copy) bool { return c.Number > newest.Number || c.Ran > newest.Ran-keep.Milliseconds() }

@@ -11,6 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/storage/archive"
+	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -23,10 +25,11 @@ const testInterval = 4 * time.Second
 type member struct {
 	*source
 	*Continuous
-	target *target
-	epoch  atomic.Int32 // negative: it is a slave
-	keep   atomic.Int64
-	stop   func() bool
+	target  *target
+	archive *objectstest.Faulty
+	epoch   atomic.Int32 // negative: it is a slave
+	keep    atomic.Int64
+	stop    func() bool
 
 	mu     sync.Mutex
 	logged strings.Builder
@@ -48,7 +51,7 @@ func (m *member) wantLogged(text string) {
 }
 
 func startMember(s *source, on *target, name string, epoch int32) *member {
-	m := &member{source: s, target: targetOn(s.t, on.disk, on.disk)}
+	m := &member{source: s, target: targetOn(s.t, on.disk, on.disk), archive: objectstest.Wrap(objects.Dir(s.disk, "/store/archive"))}
 	m.Continuous = NewContinuous(m.target.Backup)
 	m.epoch.Store(epoch)
 	m.keep.Store(-1)
@@ -56,6 +59,7 @@ func startMember(s *source, on *target, name string, epoch int32) *member {
 		Store: s.Store, InGroup: epoch != 0, Broker: name, Log: slog.New(slog.NewTextHandler(m, nil)),
 		Role:     func() (bool, int32) { return m.epoch.Load() >= 0, m.epoch.Load() },
 		Readable: func() bool { return true }, SaveTables: func() error { return nil },
+		Archived: func() []archive.Holding { return s.holdings(m.archive) },
 		Interval: func() time.Duration { return testInterval }, Keep: func() time.Duration { return time.Duration(m.keep.Load()) },
 	})
 	m.stop = sync.OnceValue(func() bool { return m.Stop(s.t.Context(), time.Second) })

@@ -99,6 +99,13 @@ func (b *target) wantNoGarbage() {
 		for _, t := range c.Tables {
 			named[t.Object] = true
 		}
+		cat, err := b.catalogOf(b.t.Context(), c)
+		must(b.t, err)
+		for folder := range cat.stretches() {
+			for _, name := range b.names(folder) {
+				named[name] = true
+			}
+		}
 	}
 	if left := slices.DeleteFunc(b.names(""), func(name string) bool { return named[name] }); len(left) > 0 {
 		b.t.Fatalf("no copy names %v", left)
@@ -231,8 +238,8 @@ func (b *target) tryRestore(o RestoreOptions) (*memfs.FS, Restored, error) {
 func (b *target) restore(o RestoreOptions) *memfs.FS {
 	b.t.Helper()
 	disk, r, err := b.tryRestore(o)
-	if err != nil || len(r.Damage) > 0 {
-		b.t.Fatalf("restore: %v, %v", r.Damage, err)
+	if err != nil || len(r.Damage)+len(r.Lacks) > 0 {
+		b.t.Fatalf("restore: %v, %v, %v", r.Damage, r.Lacks, err)
 	}
 	return disk
 }

@@ -25,6 +25,7 @@ const (
 	copiesFolder = "copies/"
 	packsFolder  = "packs/"
 	logFolder    = "log/"
+	queuesFolder = "queues/"
 	shardSize    = 1000
 	numberDigits = 19
 )
@@ -76,6 +77,19 @@ type Copy struct {
 	Runs      []Run   `json:"runs,omitempty"`
 	Tail      []Piece `json:"tail,omitempty"`
 	Tables    []Table `json:"tables,omitempty"`
+
+	// Carrying names the work that uploads stretches for later copies. They have its number.
+	Carrying string `json:"carrying,omitempty"`
+	// KeepFrom, unless nil, is before Last. From there on the log has messages that wait for a stretch.
+	KeepFrom *int64 `json:"keepFrom,omitempty"`
+}
+
+// neededFrom returns the position from which later copies need the broker's log.
+func (c *Copy) neededFrom() int64 {
+	if c.KeepFrom != nil {
+		return *c.KeepFrom
+	}
+	return c.Last.Position
 }
 
 // Record identifies a record of a log. The zero Record stands for none.

@@ -45,6 +45,9 @@ func (b *Backup) Prune(ctx context.Context, isYoung func(*Copy) bool, dryRun boo
 	if err == nil {
 		err = p.blocks(ctx)
 	}
+	if err == nil {
+		err = p.stretches(ctx)
+	}
 	return p.Pruned, err
 }
 
@@ -140,6 +143,35 @@ func (p *pruning) blocks(ctx context.Context) error {
 			err = deleteRange(runs[i].To, all)
 		}
 		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// stretches does for stretches what packs does. It spares those that were still being written.
+func (p *pruning) stretches(ctx context.Context) error {
+	cat, err := p.catalogOf(ctx, p.Oldest)
+	if err != nil {
+		return err
+	}
+	named := cat.stretches()
+	carrying, _ := parseNumber(p.Oldest.Carrying) // no stretch has the number 0
+	for folder, err := range p.listNumbered(ctx, queuesFolder, 0) {
+		if err != nil || folder.number > p.Oldest.Number {
+			return err
+		}
+		if _, ok := named[folder.name]; ok || folder.number == carrying || !strings.HasSuffix(folder.name, "/") {
+			continue
+		}
+		segments := func(yield func(numbered, error) bool) {
+			for o, err := range p.objects.List(ctx, folder.name, "") {
+				if !yield(numbered{folder.number, folder.name + o.Name, o.Size}, err) {
+					return
+				}
+			}
+		}
+		if err := p.delete(ctx, p.workers, segments, folder.number+1, nil); err != nil {
 			return err
 		}
 	}

@@ -26,6 +26,10 @@ type RestoreOptions struct {
 	Out    string // a directory that does not exist or is empty
 	Time   int64  // ms
 	Number int64
+	// BrokerName is the name under which the archive is written; "" means the original's.
+	BrokerName string
+	// ShareArchive leaves the archived messages of all but compaction topics in the original's archive.
+	ShareArchive bool
 	// Store has the file system and the clock. Its other options overrule those of the copied store.
 	Store store.Options
 }
@@ -38,6 +42,14 @@ type Restored struct {
 	Messages, Queues int64
 	// Damage lists what the verification has found. The store that was copied had it too.
 	Damage []string
+	// Archived counts the messages that were written to the archive. Some are in the log too.
+	Archived int64
+	// ArchiveFolder is where they are, or "" if no topic has got an archive.
+	ArchiveFolder string
+	// Lacks names the archived messages that the back-up does not have.
+	Lacks []string
+	// Shared are the topics that read the original's archive, as it is then.
+	Shared []string
 }
 
 // Restore makes a store, and verifies it. After an error or a crash there is no directory Out, unless it is complete.
@@ -62,14 +74,15 @@ func (b *Backup) Restore(ctx context.Context, o RestoreOptions) (Restored, error
 	if size := o.Store.CommitLogFileSize; size != 0 && size != p.base.Shape.LogFileSize {
 		return Restored{}, fmt.Errorf("mappedFileSizeCommitLog is %d, but the files of the back-up have %d bytes", size, p.base.Shape.LogFileSize)
 	}
-	r := restore{Backup: b, plan: p, fs: o.Store.FS, store: o.Store}
+	r := restore{Backup: b, plan: p, fs: o.Store.FS, store: o.Store, out: out, brokerName: o.BrokerName, shareArchive: o.ShareArchive}
+	r.restoredAt = max(o.Store.Now(), p.time+1) // this machine's clock may be behind the broker's
 	r.Restored = Restored{Tables: p.base, Time: p.time, LogStart: p.base.LogStart, LogEnd: p.logEnd()}
 	if err := outdir.CheckRoom(r.fs, out, r.LogEnd-r.LogStart); err != nil {
 		return Restored{}, err
 	}
 	err = restoreJob.Stage(r.fs, out, func(dir string) error {
 		r.dir = dir
-		for _, step := range []func(context.Context) error{r.writeTables, r.writeLog, r.followTopics, r.mark, r.derive} {
+		for _, step := range []func(context.Context) error{r.writeTables, r.writeLog, r.followTopics, r.writeArchive, r.mark, r.derive} {
 			if err := step(ctx); err != nil {
 				return err
 			}
@@ -83,10 +96,15 @@ func (b *Backup) Restore(ctx context.Context, o RestoreOptions) (Restored, error
 type restore struct {
 	*Backup
 	Restored
-	plan  *plan
-	fs    vfs.FS
-	store store.Options
-	dir   string
+	plan     *plan
+	fs       vfs.FS
+	store    store.Options
+	dir, out string // the store grows in dir, which is then renamed
+
+	brokerName   string
+	shareArchive bool
+	restoredAt   int64
+	newTopics    []string // their entries are from a later copy, and all their messages are in the log
 }
 
 // shape returns that of the last copy that is read. The first may be of a store without files.
@@ -101,6 +119,9 @@ func (r *restore) writeTables(ctx context.Context) error {
 		return err
 	}
 	for _, t := range r.Tables.Tables {
+		if t.Name == catalogFile {
+			continue
+		}
 		content, err := r.readPart(ctx, t.Frame, t.Length)
 		if err != nil {
 			return err
@@ -166,7 +187,7 @@ func (r *restore) fillLogFile(ctx context.Context, f vfs.File, start int64, prog
 }
 
 func (r *restore) mark(context.Context) error {
-	content, err := json.Marshal(restoredMark{r.store.Now(), r.LogEnd, fmt.Sprintf("%s-%d", r.Tables.ID, r.LogEnd)})
+	content, err := json.Marshal(restoredMark{r.restoredAt, r.LogEnd, fmt.Sprintf("%s-%d", r.Tables.ID, r.LogEnd)})
 	if err != nil {
 		return err
 	}

@@ -133,6 +133,7 @@ func (r *restore) takeTopicEntries(ctx context.Context, later *Copy, topics late
 	for topic := range topics.used {
 		if entry := theirs.Topics[topic]; entry != nil && (own.Topics[topic] == nil || topics.renewed[topic]) {
 			own.Topics[topic], changed = entry, true
+			r.newTopics = append(r.newTopics, topic)
 		} else if topics.renewed[topic] && own.Topics[topic] != nil { // the broker rebuilds it from its queues
 			delete(own.Topics, topic)
 			changed = true

@@ -37,7 +37,7 @@ var (
 	removalsFile = path.Base(removals.Name)
 	// notCopied are the files that are derived anew, or belong to one member of a replica group.
 	notCopied = []string{
-		endsFile, path.Base(timer.CheckpointFile), "timermetrics",
+		endsFile, catalogFile, "archive.json", path.Base(timer.CheckpointFile), "timermetrics",
 		path.Base(checkpoint.GroupName), path.Base(checkpoint.MayLackName), "tablesVersion.json",
 	}
 )

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/storage/derive"
 	"github.com/gantrymq/gantry/internal/storage/logwalk"
@@ -36,7 +37,7 @@ type Taken struct {
 // Take adds a copy of the store in dir, which a broker may hold. It changes nothing there.
 func (b *Backup) Take(ctx context.Context, dir string, o store.Options) (t Taken, err error) {
 	o.ReadOnly, o.Live, o.NoDelay = true, true, true
-	w := &writer{Backup: b, onDamage: func(context.Context, int64) error { return nil }}
+	w := &taker{writer: writer{Backup: b, onDamage: func(context.Context, int64) error { return nil }}}
 	var m *moment
 	for range takeAttempts {
 		if m, err = w.cutBeside(ctx, dir, o); err == nil {
@@ -49,23 +50,46 @@ func (b *Backup) Take(ctx context.Context, dir string, o store.Options) (t Taken
 	if err != nil {
 		return t, err
 	}
-	t.Notes = notesOn(m.log.fs, dir)
+	t.Notes = append(notesOn(m.log.fs, dir), w.notes...)
+	t.Objects += w.carried.objectCount.Load()
+	t.Bytes += w.carried.byteCount.Load()
 	return t, nil
 }
 
+// A taker is the writer of a command.
+type taker struct {
+	writer
+	notes []string // why archived messages could not be read
+}
+
+func (w *taker) note(err error) {
+	if len(w.notes) < maxFindings && !slices.Contains(w.notes, err.Error()) {
+		w.notes = append(w.notes, err.Error())
+	}
+}
+
 // cutBeside takes a confirmed moment of a store from its files.
-func (w *writer) cutBeside(ctx context.Context, dir string, o store.Options) (*moment, error) {
+func (w *taker) cutBeside(ctx context.Context, dir string, o store.Options) (*moment, error) {
 	if err := w.loadHead(ctx); err != nil {
 		return nil, err
 	}
-	m, err := w.cutFiles(ctx, dir, o)
-	if err != nil {
-		return nil, err
+	for round := 0; ; round++ {
+		m, err := w.cutFiles(ctx, dir, o)
+		if err != nil {
+			return nil, err
+		}
+		if len(w.carried.due) == 0 || round == takeAttempts {
+			return m, w.awaitConfirmed(ctx, dir, m)
+		}
+		// Stretches must be older than the moment. This one only shows that the store may write here.
+		if _, err := w.follow(ctx, m); err != nil {
+			return nil, err
+		}
+		w.carried.begin(ctx, w.Backup)()
 	}
-	return m, w.awaitConfirmed(ctx, dir, m)
 }
 
-func (w *writer) cutFiles(ctx context.Context, dir string, o store.Options) (*moment, error) {
+func (w *taker) cutFiles(ctx context.Context, dir string, o store.Options) (*moment, error) {
 	s, err := store.Open(ctx, dir, &o)
 	if err != nil {
 		return nil, err
@@ -76,6 +100,7 @@ func (w *writer) cutFiles(ctx context.Context, dir string, o store.Options) (*mo
 	if err != nil {
 		return nil, err
 	}
+	seen := w.carried.sight(s, func() []archive.Holding { return w.readHoldings(ctx, s) })
 	// Opening may have taken long, so the end is followed in the files from there on.
 	tail := logTail{logFilesOf(s.Options()), int64(opened), last}
 	if err := tail.advance(); err != nil {
@@ -85,6 +110,13 @@ func (w *writer) cutFiles(ctx context.Context, dir string, o store.Options) (*mo
 		err := tail.advance()
 		return tail.end, tail.last, err
 	})
+	if err != nil {
+		return nil, err
+	}
+	failures, err := w.carried.describe(m, seen, m.LogStart)
+	for _, failure := range failures {
+		w.note(failure)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -194,14 +226,6 @@ func hasEntries(fsys vfs.FS, dir string) bool {
 
 // notesOn says what a copy of the store in dir leaves out.
 func notesOn(fsys vfs.FS, dir string) (notes []string) {
-	for _, part := range []struct{ name, holds string }{
-		{"archive", "the messages that have outlived the commit log, those of compaction topics too"},
-		{"compaction/compactionLog", "the older messages of a Java broker's compaction topics"},
-	} {
-		if path := filepath.Join(dir, part.name); hasEntries(fsys, path) {
-			notes = append(notes, fmt.Sprintf("%s is not copied; it has %s", path, part.holds))
-		}
-	}
 	entries, _ := fsys.List(filepath.Join(dir, configDir))
 	for _, e := range entries {
 		if path := filepath.Join(dir, configDir, e.Name); e.Mode&fs.ModeDir != 0 && hasEntries(fsys, path) {

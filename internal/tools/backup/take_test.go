@@ -272,7 +272,7 @@ func TestWhichTablesAreCopied(t *testing.T) {
 	s.put("T", 1)
 	for name, content := range map[string]string{
 		"good.json": "{1:2}", "good.json.bak": "{}", "good.json.tmp": "{", "good.json.damaged": "{", "torn.json": "{", "torn.json.bak": "{}", "renamed.json.bak": "{}",
-		"timercheck": "x", "tablesVersion.json": "{}", "tablesVersion.json.bak": "{}", "mayLackMessages": "",
+		"timercheck": "x", "tablesVersion.json": "{}", "tablesVersion.json.bak": "{}", "mayLackMessages": "", "archive.json": "{}",
 	} {
 		s.writeTable(name, content)
 	}
@@ -286,7 +286,7 @@ func TestWhichTablesAreCopied(t *testing.T) {
 			got = append(got, table.Name)
 		}
 		wantLines(t, got, []string{"good.json", "renamed.json.bak", "torn.json", "torn.json.bak", "queueEnds.json"})
-		if len(taken.Notes) != 2 || !strings.Contains(taken.Notes[0], "archive is not copied") {
+		if len(taken.Notes) != 1 || !strings.Contains(taken.Notes[0], "topics is not copied") {
 			t.Errorf("notes: %q", taken.Notes)
 		}
 	}

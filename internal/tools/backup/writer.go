@@ -48,6 +48,8 @@ type writer struct {
 	// ends is the table of the queues' ends for a log that begins at endsAt.
 	ends   Table
 	endsAt int64
+
+	carried carried
 }
 
 // Added says what a new copy has added to a back-up.
@@ -60,6 +62,8 @@ type Added struct {
 	Bytes   int64
 	// Damage describes the damaged records among the new ones.
 	Damage []string
+	// Lacks names the archived messages that the copy does not have.
+	Lacks []string
 }
 
 // A moment is a copy that is not written yet.
@@ -78,6 +82,9 @@ func (w *writer) loadHead(ctx context.Context) error {
 	}
 	if head == nil || w.head == nil || head.ID != w.head.ID {
 		w.run = Run{} // pruning may take its blocks now
+	}
+	if err := w.carried.follow(ctx, w.Backup, head); err != nil {
+		return err
 	}
 	w.head, w.headKnown = head, true
 	return nil
@@ -172,8 +179,8 @@ func (w *writer) add(ctx context.Context, m *moment, valid func() error) (Added,
 	if err != nil {
 		return Added{}, err
 	}
-	added := Added{&m.Copy, w.head, shared, u.objectCount.Load(), u.byteCount.Load(), u.damage}
-	w.head, w.ownHead = &m.Copy, m.ID
+	added := Added{&m.Copy, w.head, shared, u.objectCount.Load(), u.byteCount.Load(), u.damage, w.carried.catalog.lacks()}
+	w.head, w.ownHead, w.carried.head = &m.Copy, m.ID, &m.Copy
 	if len(m.Runs) == 0 || m.Runs[len(m.Runs)-1].Name != w.run.Name {
 		w.run = Run{}
 	}

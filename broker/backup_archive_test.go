@@ -1,0 +1,166 @@
+package broker
+
+import (
+	"errors"
+	"math"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/storage/objects"
+	"github.com/gantrymq/gantry/internal/tools/backup"
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
+)
+
+// startWithShortLog starts a broker whose messages soon leave the log. Each setting is NAME=VALUE.
+func startWithShortLog(t *testing.T, disk vfs.FS, dir string, settings ...string) *rig {
+	return startRig(t, func(o *Options) {
+		o.Dir, o.Logger = dir, nil
+		o.FS, o.Store.CommitLogFileSize, o.Store.Reserved, o.Store.CleanInterval = disk, 4096, time.Second, -1
+		for _, setting := range append(settings, "compactionScheduleInternal=1000") {
+			name, value, _ := strings.Cut(setting, "=")
+			if err := o.Set(name, value); err != nil {
+				t.Fatal(err)
+			}
+		}
+	})
+}
+
+// outliveTheLog returns when all messages so far have left the log, and a back-up has seen that.
+func (r *rig) outliveTheLog(t *testing.T) {
+	t.Helper()
+	_, end := r.b.store.Range()
+	for range 8 {
+		r.Send("Ballast", 0, strings.Repeat(" ", 1000))
+	}
+	for began := time.Now(); r.b.store.Stats().MinOffset < end; time.Sleep(time.Second) {
+		if _, err := r.b.store.Clean(t.Context(), store.CleanOptions{AnyHour: true}); err != nil || time.Since(began) > 10*time.Minute {
+			t.Fatalf("the log of %s does not expire: %v", r.b.opts.Dir, err)
+		}
+	}
+	time.Sleep(10 * time.Second)
+}
+
+func (r *rig) wantWhole(t *testing.T, topic, want string) {
+	t.Helper()
+	if got := strings.Join(r.Bodies(topic, 0, 0), " "); got != want {
+		t.Errorf("%s has %q in topic %s, want %q", r.b.opts.Dir, got, topic, want)
+	}
+}
+
+func (r *rig) createWith(topic, attributes string) {
+	r.CreateTopic(topic, 1, func(h *remoting.CreateTopicRequest) { h.Attributes = attributes })
+}
+
+func TestRestoreUndoesWhatHappenedToTheArchive(t *testing.T) {
+	t.Parallel()
+	for how, location := range map[string]string{"all the time": "/backup", "command": ""} {
+		t.Run(how, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { testRestoreUndoesWhatHappenedToTheArchive(t, location) })
+		})
+	}
+}
+
+func testRestoreUndoesWhatHappenedToTheArchive(t *testing.T, location string) {
+	disk := memfs.New()
+	r, copies := startWithShortLog(t, disk, "/store", "backupLocation="+location), backup.New(objects.Dir(disk, "/backup"), 0)
+	moment := func() int64 {
+		r.outliveTheLog(t)
+		now := time.Now().UnixMilli()
+		if location == "" {
+			if _, err := copies.Take(t.Context(), "/store", store.Options{FS: disk}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(5 * time.Second)
+		return now
+	}
+	r.createWith("Prices", "+cleanup.policy=COMPACTION")
+	r.createWith("Purged", "+reserve.time=1000")
+	r.createWith("Deleted", "+reserve.time=1000")
+	for _, topic := range []string{"Prices", "Purged", "Deleted"} {
+		r.Send(topic, 0, "a1", "KEYS", "a")
+		r.Send(topic, 0, "b1", "KEYS", "b")
+	}
+	before := moment()
+
+	r.Send("Prices", 0, "wrong", "KEYS", "a")
+	_, err := r.b.ops.PurgeTopic(t.Context(), "Purged", math.MaxInt64, false)
+	if err := errors.Join(err, r.b.ops.DeleteTopic(t.Context(), "Deleted")); err != nil {
+		t.Fatal(err)
+	}
+	r.createWith("Deleted", "+reserve.time=1000")
+	r.Send("Deleted", 0, "new")
+	after := moment()
+	r.wantWhole(t, "Prices", "b1 wrong")
+
+	restoreTo(t, disk, "/before", before)
+	restoreTo(t, disk, "/after", after)
+	back, later := startWithShortLog(t, disk, "/before"), startWithShortLog(t, disk, "/after")
+	time.Sleep(5 * time.Second)
+	for topic, want := range map[string]string{"Prices": "b1 wrong", "Purged": "", "Deleted": "new"} {
+		back.wantWhole(t, topic, "a1 b1")
+		later.wantWhole(t, topic, want)
+		back.Send(topic, 0, "b2", "KEYS", "b")
+	}
+	// The restored archive is the broker's own.
+	back.outliveTheLog(t)
+	back.wantWhole(t, "Prices", "a1 b2")
+	back.wantWhole(t, "Purged", "a1 b1 b2")
+	for _, broker := range []*rig{back, later} {
+		if st := broker.b.ops.ArchiveStatus(); st.Errors+st.Dropped > 0 {
+			t.Errorf("%s: %+v", broker.b.opts.Dir, st)
+		}
+	}
+	// Retention has waited, so no copy in between lacks a message.
+	for c, err := range copies.Copies(t.Context()) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		restoreTo(t, disk, name("/copy", int(c.Number)), c.Time)
+	}
+}
+
+func TestRestoredBrokerSharesTheArchiveAndLeavesItAlone(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		disk := memfs.New()
+		r := startWithShortLog(t, disk, "/store", "backupLocation=/backup", "archiveLocation=/archive")
+		r.createWith("T", "+reserve.time=1000")
+		r.createWith("Prices", "+cleanup.policy=COMPACTION")
+		send := func(to *rig, key, text string) {
+			to.Send("T", 0, text)
+			to.Send("Prices", 0, text, "KEYS", key)
+			to.outliveTheLog(t)
+		}
+		send(r, "a", "before")
+		copies := backup.New(objects.Dir(disk, "/backup"), 0)
+		copies.Archive = objects.Dir(disk, "/archive")
+		slowClock := store.Options{FS: disk, Now: func() int64 { return 1000 }}
+		restored, err := copies.Restore(t.Context(), backup.RestoreOptions{Out: "/restored", ShareArchive: true, Store: slowClock})
+		if err != nil || strings.Join(restored.Shared, " ") != "T" || restored.Archived != 1 {
+			t.Fatalf("%+v, %v", restored, err)
+		}
+		back := startWithShortLog(t, disk, "/restored", "backupLocation=/second", "archiveLocation=/archive")
+		send(back, "b", "restored")
+		send(r, "a", "original")
+		back.wantWhole(t, "T", "before restored")
+		back.wantWhole(t, "Prices", "before restored")
+
+		// Its own back-up has the messages of both generations.
+		if _, err := backup.New(objects.Dir(disk, "/second"), 0).Restore(t.Context(), backup.RestoreOptions{Out: "/third", Store: slowClock}); err != nil {
+			t.Fatal(err)
+		}
+		startWithShortLog(t, disk, "/third").wantWhole(t, "T", "before restored")
+		if err := back.b.ops.DeleteTopic(t.Context(), "T", "Prices"); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		r.wantWhole(t, "T", "before original")
+		r.wantWhole(t, "Prices", "original")
+	})
+}

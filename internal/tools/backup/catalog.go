@@ -1,0 +1,142 @@
+package backup
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/storage/archive"
+	"github.com/gantrymq/gantry/internal/storage/objects"
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/message"
+)
+
+// catalogFile is the table with a copy's catalog. No store has it.
+const catalogFile = "archivedQueues.json"
+
+// A catalog says which archived messages a copy has. It is not changed once it is built.
+type catalog struct {
+	Broker string                  `json:"broker"`
+	Topics map[string]catalogTopic `json:"topics"`
+}
+
+type catalogTopic struct {
+	IDs      string                 `json:"ids"`
+	Compacts bool                   `json:"compacts,omitempty"`
+	Queues   map[int32]catalogQueue `json:"queues"`
+}
+
+type catalogQueue struct {
+	First     message.QueueOffset `json:"first"` // earlier messages have ended
+	Stretches []stretch           `json:"stretches,omitempty"`
+	Lacks     []offsets           `json:"lacks,omitempty"`
+}
+
+// offsets are those of a queue from one to before another.
+type offsets struct {
+	From message.QueueOffset `json:"from"`
+	To   message.QueueOffset `json:"to"`
+}
+
+// A stretch is a folder of segments with a part of one queue.
+type stretch struct {
+	Name string `json:"name"`
+	offsets
+}
+
+// within returns a new list of the stretches, cut to a range of offsets.
+func within(all []stretch, from, to message.QueueOffset) (cut []stretch) {
+	for _, s := range all {
+		s.offsets = offsets{max(s.From, from), min(s.To, to)}
+		if s.From < s.To {
+			cut = append(cut, s)
+		}
+	}
+	return cut
+}
+
+// gaps returns the offsets of a range that have not ended and are in no stretch.
+func (q catalogQueue) gaps(from, to message.QueueOffset) (gaps []offsets) {
+	from = max(from, q.First)
+	for _, s := range q.Stretches {
+		if end := min(s.From, to); from < end {
+			gaps = append(gaps, offsets{from, end})
+		}
+		from = max(from, s.To)
+	}
+	if from < to {
+		gaps = append(gaps, offsets{from, to})
+	}
+	return gaps
+}
+
+// precedes reports whether a topic with this archive.id is the same one, perhaps with newer generations.
+func (t catalogTopic) precedes(ids string) bool { return strings.HasSuffix(ids, t.IDs) }
+
+// lacks has a line for each queue that lacks messages.
+func (t catalogTopic) lacks(name string) (lines []string) {
+	for _, id := range slices.Sorted(maps.Keys(t.Queues)) {
+		var ranges []string
+		for _, gap := range t.Queues[id].Lacks {
+			ranges = append(ranges, fmt.Sprintf("%d to %d", gap.From, gap.To-1))
+		}
+		if len(ranges) > 0 {
+			lines = append(lines, fmt.Sprintf("topic %s, queue %d: the copy lacks the offsets %s, which are older than its log", name, id, strings.Join(ranges, ", ")))
+		}
+	}
+	return lines
+}
+
+func (c catalog) lacks() (lines []string) {
+	for _, name := range slices.Sorted(maps.Keys(c.Topics)) {
+		lines = append(lines, c.Topics[name].lacks(name)...)
+	}
+	return lines
+}
+
+// stretches returns those of all queues, by name.
+func (c catalog) stretches() map[string]stretch {
+	all := make(map[string]stretch)
+	for _, t := range c.Topics {
+		for _, q := range t.Queues {
+			for _, s := range q.Stretches {
+				all[s.Name] = s
+			}
+		}
+	}
+	return all
+}
+
+// catalogOf reads the catalog of a copy, which may be nil.
+func (b *Backup) catalogOf(ctx context.Context, c *Copy) (cat catalog, err error) {
+	t := c.table(catalogFile)
+	if t == nil {
+		return catalog{}, nil
+	}
+	content, err := b.readPart(ctx, t.Frame, t.Length)
+	if err != nil {
+		return catalog{}, err
+	}
+	if err := json.Unmarshal(content, &cat); err != nil {
+		return catalog{}, b.damaged(t.Object, t.Offset, err)
+	}
+	return cat, nil
+}
+
+// readStretch passes the records of a stretch to take.
+func (b *Backup) readStretch(ctx context.Context, s stretch, take func(archive.Record) error) error {
+	part := archive.Part{Queue: archive.QueueAt(b.objects, s.Name), From: s.From, To: s.To}
+	return part.Read(ctx, take, func(g archive.Gap) error { return b.damaged(s.Name, 0, g.Err) })
+}
+
+// archiveOf returns the archive of the store in dir.
+func (b *Backup) archiveOf(fsys vfs.FS, dir string) objects.Store {
+	if b.Archive != nil {
+		return b.Archive
+	}
+	return objects.Dir(fsys, filepath.Join(dir, archive.DefaultDir))
+}
