@@ -13,7 +13,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"sort"
 	"sync"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -211,19 +210,36 @@ func (b *Backup) bounds(ctx context.Context) (oldest, newest int64, err error) {
 }
 
 // search returns the first number from oldest to newest whose copy satisfies ok, or newest+1.
-// Every later copy must satisfy ok too. A missing copy is taken to be pruned, and does not.
-func (b *Backup) search(ctx context.Context, oldest, newest int64, ok func(*Copy) bool) (number int64, failure error) {
-	i := sort.Search(int(newest-oldest+1), func(i int) bool {
-		if failure != nil {
-			return true
+// Every later copy must satisfy ok too. A missing copy is judged by the next one: it may be lost
+// and not pruned, and then says nothing about those before it.
+func (b *Backup) search(ctx context.Context, oldest, newest int64, ok func(*Copy) bool) (number int64, err error) {
+	number = newest + 1
+	for from, to := oldest, number; from < to; {
+		middle := from + (to-from)/2
+		c, err := b.copyFrom(ctx, middle)
+		if err != nil {
+			return 0, err
 		}
-		c, err := b.Copy(ctx, oldest+int64(i))
+		if ok(c) {
+			number, to = min(number, c.Number), middle
+		} else {
+			from = c.Number + 1
+		}
+	}
+	return number, nil
+}
+
+// copyFrom returns the first copy from a number on, or ErrEmpty.
+func (b *Backup) copyFrom(ctx context.Context, number int64) (*Copy, error) {
+	for {
+		c, err := b.Copy(ctx, number)
 		if !errors.Is(err, objects.ErrNotFound) {
-			failure = err
+			return c, err
 		}
-		return err == nil && ok(c)
-	})
-	return oldest + int64(i), failure
+		if number, err = b.firstFrom(ctx, number+1); err != nil {
+			return nil, err
+		}
+	}
 }
 
 // Copies yields all copies, oldest first. It goes on after a damaged one.

@@ -66,6 +66,9 @@ func (b *Backup) planTime(ctx context.Context, ms int64) (*plan, error) {
 		return nil, err
 	}
 	c, err := b.Copy(ctx, later-1)
+	if errors.Is(err, objects.ErrNotFound) && later > oldest {
+		return nil, b.damaged(manifestName(later-1), 0, errors.New("the object is missing; it was deleted, or has just been pruned"))
+	}
 	if errors.Is(err, objects.ErrNotFound) {
 		if c, err = b.Copy(ctx, later); err == nil {
 			err = fmt.Errorf("%w: it begins with %s", ErrNotCovered, c.describe())

@@ -134,3 +134,16 @@ func TestListingDoesNotGrowWithTheCopies(t *testing.T) {
 		t.Errorf("%+v, %v", p, err)
 	}
 }
+
+func TestLostManifestCostsNoEarlierCopy(t *testing.T) {
+	t.Parallel()
+	_, b, want := history(t)
+	by := b.copies()[1].Time
+	must(t, b.objects.Delete(t.Context(), manifestName(4))) // where a bisection looks first
+	if p, err := b.Prune(t.Context(), func(c *Copy) bool { return c.Time > by }, false); err != nil || p.Oldest.Number != 2 {
+		t.Fatalf("%d copies were pruned: %v", p.Copies, err)
+	}
+	wantLines(t, contentsOn(t, b.restore(RestoreOptions{Time: by}), 0), want[2])
+	_, _, err := b.tryRestore(RestoreOptions{Time: b.copies()[2].Time - 1})
+	wantError(t, err, manifestName(4))
+}
