@@ -25,6 +25,8 @@ const (
 	slavePolls = 15
 	// maxPruneInterval is the longest time between two prunings.
 	maxPruneInterval = 10 * time.Minute
+	// maxCountedDelay bounds what the delay of a copy adds to the age of the others, so that an outage prunes none.
+	maxCountedDelay = time.Minute
 	// damagePatience is how long copies wait for another replica to have a record that is damaged here.
 	damagePatience = time.Minute
 	// repeatError is the time after which the same error is logged again.
@@ -294,7 +296,7 @@ func (l *loop) attempt(ctx context.Context) (Added, error) {
 		return Added{}, err
 	}
 	if t.head != nil && t.head.ID == t.ownHead {
-		m.Ran = at.Sub(t.copiedAt).Milliseconds()
+		m.Ran = min(at.Sub(t.copiedAt), l.Interval()+maxCountedDelay).Milliseconds()
 	}
 	if err := l.awaitConfirmed(ctx, message.PhysicalOffset(m.LogEnd)); err != nil {
 		return Added{}, err

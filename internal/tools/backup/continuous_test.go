@@ -378,3 +378,18 @@ func TestDamagedRecordIsFetchedFromAReplica(t *testing.T) {
 		}
 	})
 }
+
+func TestOutageDoesNotAgeTheCopies(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *source, b *target) {
+		m := startMember(s, b, "C/a", 0)
+		m.keep.Store(int64(100 * testInterval))
+		intervals(5)
+		away := m.target.faults.Inject(objectstest.Rule{})
+		intervals(200)
+		away.Remove()
+		intervals(2)
+		if oldest := b.copies()[0].Number; oldest != 1 {
+			t.Errorf("the copies before number %d were pruned", oldest)
+		}
+	})
+}
