@@ -165,6 +165,7 @@ func TestAbsentPlaceHoldsTheLogAndNothingElse(t *testing.T) {
 func TestLongUploadGoesOnWhereItFailed(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *source, b *target) {
 		m := startMember(s, b, "C/a", 0)
+		m.target.workers = 1 // a second one could send any number of blocks before it learns of the failure
 		s.put("T", 200)
 		m.target.faults.ResetCounts()
 		m.target.faults.Inject(objectstest.Rule{Ops: objectstest.Create, Name: logFolder, Nth: 30, Count: 1})
