@@ -151,6 +151,7 @@ type term struct {
 	writer
 	copiedAt, prunedAt time.Time // zero before the first copy
 	damagedAt          time.Time // since when damage has kept copies from being written
+	wasAhead           bool      // the time of the last copy was far after the clock's
 	stillHead          string    // the head that has kept this master from forking,
 	stillFor           int       // and for how many attempts
 }
@@ -308,6 +309,11 @@ func (l *loop) attempt(ctx context.Context) (Added, error) {
 	for _, damage := range added.Damage {
 		l.Log.Error("the back-up has copied damaged records", "backup", l.backup.String(), "err", damage)
 	}
+	isAhead := m.Time-l.Store.Options().Now() > time.Minute.Milliseconds()
+	if isAhead && !t.wasAhead {
+		l.Log.Warn("the clock has gone back; until it has caught up, copies share one time and are restored by their numbers", "backup", l.backup.String(), "copy", m.Number, "copyTime", base.Time(m.Time))
+	}
+	t.wasAhead = isAhead
 	if t.copiedAt.IsZero() {
 		l.Log.Info("backing up continuously", "backup", l.backup.String(), "copy", m.Number, "bytes", added.Bytes)
 	}

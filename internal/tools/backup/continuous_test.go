@@ -394,3 +394,14 @@ func TestOutageDoesNotAgeTheCopies(t *testing.T) {
 		}
 	})
 }
+
+func TestClockThatGoesBackIsReported(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *source, b *target) {
+		m := startMember(s, b, "C/a", 0)
+		s.clock.Add(-3600_000)
+		s.put("T", 1)
+		intervals(1)
+		m.wantLogged("the clock has gone back")
+		b.wantCopy(2, s.contents())
+	})
+}
