@@ -362,16 +362,34 @@ func TestCopiesGoOnWhileTheArchiveIsCarried(t *testing.T) {
 func TestStretchesAreForgottenAfterAnotherWritersCopy(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *source, b *target) {
 		m, k := startMember(s, b, "C/a", 0), keep(s, "DELETE")
-		k.send("a=1")
+		m.target.stretchSize = 1
+		slow := m.target.faults.Inject(objectstest.Rule{Ops: objectstest.Create, Name: queuesFolder, Nth: 2, Fault: objectstest.Hang})
+		k.send("a=1 b=1")
 		s.put("T", 40)
 		intervals(1)
 		s.take(b)
 		_, err := b.keepNewest(1) // it takes the stretch that the broker has not named yet
 		must(t, err)
 		intervals(2)
+		slow.Remove()
+		intervals(2)
 		m.wantLogged("another writer")
-		b.wantKept(0, "a=1")
+		b.wantKept(0, "a=1 b=1")
 	})
+}
+
+func TestRestoredStoreCarriesNothingToTheOldBackup(t *testing.T) {
+	t.Parallel()
+	k, b := keep(newSource(t), "DELETE"), newTarget(t)
+	k.send("a=1")
+	k.leaveLog()
+	k.take(b)
+	before := b.disk.Fingerprint()
+	_, err := openSource(t, b.restore(RestoreOptions{}), k.clock.Load()).try(b)
+	wantError(t, err, "was restored")
+	if b.disk.Fingerprint() != before {
+		t.Error("the back-up has changed")
+	}
 }
 
 // From the n-th request to the back-up or the archive on, all fail until the broker is restarted; or just that one does.
