@@ -9,8 +9,8 @@ import (
 )
 
 // ErrUnservedState is wrapped by the error of Start for a directory in which a
-// RocketMQ 5 broker left state that this broker does not serve, such as compacted
-// topics or data in RocksDB. The directory is unchanged. See
+// RocketMQ 5 broker left state that this broker does not serve, such as tiered
+// storage or data in RocksDB. The directory is unchanged. See
 // Config.AcceptUnservedState.
 var ErrUnservedState = errors.New("the directory is not taken over")
 

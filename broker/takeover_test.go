@@ -11,6 +11,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base/jsonscan"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/testkit/golden"
+	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -169,6 +170,18 @@ func javaOptions(t *testing.T, store string) Options {
 		t.Fatal(err)
 	}
 	return o
+}
+
+func TestCompactionTopicOfJavaIsServed(t *testing.T) {
+	const topics = `{"topicConfigTable":{"CompactTopic":{"topicName":"CompactTopic","attributes":{"cleanup.policy":"COMPACTION"}}}}`
+	java := javaOptions(t, "5.4.0-compaction")
+	if err := errors.Join(java.FS.MkdirAll("/store/config"), vfs.WriteFileAtomic(java.FS, "/store/config/topics.json", []byte(topics))); err != nil {
+		t.Fatal(err)
+	}
+	r := startRig(t, func(o *Options) { o.FS, o.Store = java.FS, java.Store })
+	if records, err := r.b.ops.Browse(t.Context(), "CompactTopic", 0, 0, 1); len(records) != 1 || !r.b.ops.HasArchive() {
+		t.Errorf("it has %d records: %v", len(records), err)
+	}
 }
 
 func TestUnservedStateIsRefused(t *testing.T) {

@@ -13,7 +13,7 @@ var absentVerbs = map[string]string{
 	"startMonitoring":         `"gantry admin top" and the metrics of --http show rates and lag`,
 	"addBroker":               `Gantry has no broker container; start a process with "gantry broker"`,
 	"removeBroker":            "Gantry has no broker container; stop the broker's process",
-	"dumpCompactionLog":       "Gantry has no compacted topics; use mqadmin for the files of a Java broker",
+	"dumpCompactionLog":       "use gantry archive export, or gantry store dump for the files of a Java broker",
 	"rocksDBConfigToJson":     noRocksDB,
 	"exportMetadataInRocksDB": noRocksDB,
 }

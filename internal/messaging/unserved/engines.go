@@ -68,17 +68,38 @@ func (f *finder) findTiered() {
 	}
 }
 
-// findCompacted counts the messages in compaction logs, which outlive those in
-// the commit log.
+// findCompacted counts the messages in the compaction logs that the archive would not take over,
+// because their topic's attribute is lost. Java also leaves the logs of deleted topics behind.
 func (f *finder) findCompacted() {
 	const dir = "compaction/compactionCq"
-	for _, topic := range f.list(dir) {
+	topics := f.list(dir)
+	if len(topics) == 0 || f.hasConfigInRocksDB() { // the conversion writes topics.json
+		return
+	}
+	type content struct {
+		Topics map[string]struct{ Attributes map[string]string } `json:"topicConfigTable"`
+	}
+	configs := load[content](f, "config/topics.json").Topics
+	for _, topic := range topics {
+		if c, exists := configs[topic.Name]; c.Attributes["cleanup.policy"] == "COMPACTION" || !exists && len(configs) > 0 {
+			continue
+		}
 		for _, queue := range f.list(path.Join(dir, topic.Name)) {
 			if n := f.countUnits(path.Join(dir, topic.Name, queue.Name)); n > 0 {
 				f.add(Item{Kind: Compacted, Topic: topic.Name, File: "compaction", What: "compaction log"}, n)
 			}
 		}
 	}
+}
+
+// hasConfigInRocksDB may be called after findRocksDB.
+func (f *finder) hasConfigInRocksDB() bool {
+	for it := range f.counts {
+		if it.Kind == RocksDB && path.Dir(it.File) == "config" {
+			return true
+		}
+	}
+	return false
 }
 
 // countUnits counts the units in the files of one compacted queue.

@@ -1,5 +1,5 @@
 // Package unserved finds what a RocketMQ 5 broker left in a store and Gantry does
-// not serve: compacted topics and the data of other engines. The
+// not serve: compaction logs without their topic, and the data of other engines. The
 // broker, "store verify" and "store info" all tell its [Report]. It changes nothing
 // in the directory.
 package unserved

@@ -20,6 +20,8 @@ func TestFind(t *testing.T) {
 		{name: "empty RocksDB", store: "5.5.1-crash-torn"},
 		{name: "timers and popped messages", store: "waiting/5.4.0-pop-open"},
 		{name: "compaction", store: "5.4.0-compaction", want: []string{"compaction log: 132 messages of topic CompactTopic"}},
+		{name: "compaction log of a deleted topic", store: "5.4.0-compaction", file: "config/topics.json", text: `{"topicConfigTable":{"T":{}}}`},
+		{name: "compaction with topics in RocksDB", store: "5.4.0-compaction", file: "config/topics/000012.sst", text: "x", want: []string{"topics in RocksDB: config/topics"}},
 		{name: "empty file", store: plain, file: "config/tieredStoreMetadata.json"},
 		{name: "tiered", store: plain, file: "config/tieredStoreMetadata.json", text: `{"topicMetadataTable":{"Old":{"topicId":0}}}`,
 			want: []string{"tiered storage: topic Old"}},
