@@ -15,6 +15,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -374,4 +375,36 @@ func FuzzSegmentName(f *testing.F) {
 func keyOf(v *message.View) string {
 	key, _ := v.GetProp(message.PropKeys)
 	return string(key)
+}
+
+func TestTwoCompactionsAtOnceLoseNoNewestValue(t *testing.T) {
+	all := sparse(8, 0, 60, 40)
+	// begin runs a compaction until its n-th request.
+	begin := func(f *fixture, n, records int) (finish func() (stopped bool)) {
+		q, state, own := f.Queue, f.state(), objectstest.Wrap(f.faulty)
+		hang := own.Inject(objectstest.Rule{Nth: n, Fault: objectstest.Hang})
+		c := Compaction{Limits: smallLimits, MaxKeys: 100}
+		q.objects, c.Limits.Records = own, records
+		go q.Compact(f.t.Context(), state, c) // it may fail
+		synctest.Wait()
+		return func() bool {
+			hang.Remove()
+			synctest.Wait()
+			return hang.Hits() > 0
+		}
+	}
+	for _, records := range []int{20, 45} {
+		for i, firstStopped := 1, true; firstStopped; i += tier.Pick(14, 1) {
+			for j, secondStopped := 1, true; secondStopped; j++ {
+				synctest.Test(t, func(t *testing.T) {
+					f := newFixture(t, all...)
+					first, second := begin(f, i, 20), begin(f, j, records)
+					firstStopped, secondStopped = first(), second()
+					if got, err := read(t.Context(), f.history(), 0); fmt.Sprint(newest(got)) != fmt.Sprint(newest(all)) {
+						t.Fatalf("with pauses at the requests %d and %d, the queue has %v: %v", i, j, offsets(got), err)
+					}
+				})
+			}
+		}
+	}
 }

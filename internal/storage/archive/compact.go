@@ -81,7 +81,8 @@ func (c *Compaction) hasExpiredEmpty(s *Segment) bool {
 	return s.OldestEmpty > 0 && s.OldestEmpty < c.EmptyBefore && s.Start < c.KeepEmptyFrom
 }
 
-// deleteReplaced deletes the inputs that an interrupted run has left, in ascending order.
+// deleteReplaced deletes the inputs that an interrupted run has left, in ascending order. A segment
+// without a lower level than the one in use stays: another writer may just have replaced that by it.
 func (q Queue) deleteReplaced(ctx context.Context, first message.QueueOffset, inUse []*Segment) error {
 	used := make(map[segmentName]bool, len(inUse))
 	for _, s := range inUse {
@@ -98,7 +99,7 @@ func (q Queue) deleteReplaced(ctx context.Context, first message.QueueOffset, in
 	}
 	for _, name := range slices.Backward(replaced) {
 		s, err := q.open(ctx, name)
-		if err == nil && slices.ContainsFunc(inUse, func(u *Segment) bool { return u.Start <= max(s.Start, first) && s.End <= u.End }) {
+		if err == nil && slices.ContainsFunc(inUse, func(u *Segment) bool { return s.Level < u.Level && u.Start <= max(s.Start, first) && s.End <= u.End }) {
 			err = q.objects.Delete(ctx, s.Name())
 		}
 		if err != nil {

@@ -43,14 +43,14 @@ type State struct {
 	Seal Seal
 }
 
-// State reads the extent of the queue, with four requests as a rule.
+// State reads the extent of the queue, with four requests as a rule, and up to seven if it is compacted.
 func (q Queue) State(ctx context.Context) (s State, err error) {
 	if s.Mark, s.Begun, err = q.mark(ctx); err != nil {
 		return State{}, err
 	}
 	s.End = max(s.First, s.Began)
-	// The segment with the highest start ends last, unless a former master has put a segment in
-	// the place of one that compaction had joined to its neighbours.
+	// The segment with the highest start ends last, unless a former master has copied or compacted
+	// a segment in the place of one that compaction had joined to its neighbours.
 	const examined = 4
 	n := 0
 	for name, err := range q.namesFrom(ctx, highestOffset) {
@@ -69,7 +69,7 @@ func (q Queue) State(ctx context.Context) (s State, err error) {
 				s.End, s.Seal = last.End, last.Seal
 			}
 		}
-		if n++; n == examined || name.level > 0 {
+		if n++; n == examined {
 			break
 		}
 	}
