@@ -59,7 +59,7 @@ func (q *queue) endBefore(ctx context.Context, to message.QueueOffset) error {
 		return nil
 	}
 	own := v.own
-	own.First, own.End = to, max(own.End, to)
+	own.First, own.End, own.Last = to, max(own.End, to), q.sealAt(to-1)
 	if err := q.archive.SetMark(ctx, own.Mark); err != nil {
 		return err
 	}

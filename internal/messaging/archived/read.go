@@ -57,7 +57,9 @@ func (q *queue) first(v *view, inLog message.QueueOffset) message.QueueOffset {
 }
 
 // prefersArchive reports whether the archive is read even where the log has the messages.
-func (q *queue) prefersArchive(v *view) bool { return q.compacts && q.copies && v.own.Begun }
+func (q *queue) prefersArchive(v *view) bool {
+	return q.compacts && q.copies && v.own.Begun && !v.foreign
+}
 
 // PhysicalOffsetOf is that of store.Store, with ErrArchived.
 func (s *Store) PhysicalOffsetOf(topic string, queueID int32, off message.QueueOffset) (message.PhysicalOffset, error) {
@@ -177,13 +179,16 @@ func (r *reader) readArchive(inLog, end message.QueueOffset) (_ Wait, again bool
 	if v == nil {
 		return r.askForView(), false, nil
 	}
+	if r.next >= inLog && !r.prefersArchive(v) { // the view has just changed
+		return nil, true, nil
+	}
 	if first := min(r.first(v, inLog), end); r.next < first {
 		if r.next = first; !r.compacts { // the offsets of a compaction topic are never too small
 			r.res = store.GetResult{Status: store.OffsetTooSmall, NextOffset: first}
 		}
 		return nil, r.compacts, nil
 	}
-	if !v.own.Begun { // the history of another broker is this one's only up to its log
+	if !v.own.Begun || v.foreign { // the history of another broker is this one's only up to its log
 		end = inLog
 	}
 	h := v.history.Within(0, end)

@@ -244,7 +244,7 @@ func (q *queue) check(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if v.own.End > end || !q.checked && !q.logHas(v.own.Seal) {
+	if v.own.End > end || v.foreign {
 		q.s.env.Log.Warn("the archive has other messages than this log: another broker writes there, or this one has lost its last messages; it begins a new generation",
 			"topic", q.name, "queueID", q.id, "archiveEnd", v.own.End, "queueEnd", end)
 		if err := q.beginGeneration(ctx); err != nil {
@@ -272,13 +272,18 @@ func (q *queue) check(ctx context.Context) (err error) {
 
 // logHas is false if the log has another record at the seal's offset.
 func (q *queue) logHas(seal archive.Seal) bool {
-	st := q.s.Store
-	at, err := st.PhysicalOffsetOf(q.name, q.id, seal.Offset)
-	if start, _ := st.Range(); seal.Time == 0 || seal.Position < 0 || err != nil || at < start {
-		return true
+	own := q.sealAt(seal.Offset)
+	return seal.Time == 0 || seal.Position < 0 || own.Time == 0 || own == seal
+}
+
+// sealAt returns the seal of the log's record at an offset, or none if that cannot be read.
+func (q *queue) sealAt(off message.QueueOffset) archive.Seal {
+	at, err := q.s.Store.PhysicalOffsetOf(q.name, q.id, off)
+	stored, timeErr := q.s.Store.StoreTimeAt(q.name, q.id, off)
+	if err != nil || timeErr != nil {
+		return archive.Seal{}
 	}
-	stored, err := st.StoreTimeAt(q.name, q.id, seal.Offset)
-	return at == seal.Position && (err != nil || stored == seal.Time)
+	return archive.Seal{Offset: off, Position: at, Time: stored}
 }
 
 // lastFileStart returns the position of the log file that is being written.

@@ -149,6 +149,7 @@ type view struct {
 	firstKept message.QueueOffset
 	// missing says that a generation from which the queue may have to be read is not there.
 	missing error
+	foreign bool // own is of another log, so it counts only for the offsets before this one
 	hasJava bool // a Java broker has left a compaction log
 	term    uint64
 	readAt  time.Time
@@ -188,6 +189,8 @@ func (q *queue) readView(ctx context.Context) (_ *view, err error) {
 		if v.own, err = q.archive.State(ctx); err != nil {
 			return nil, err
 		}
+		_, end, _ := q.s.Store.QueueRange(q.name, q.id)
+		v.foreign = v.own.End > end && q.s.env.IsMaster() || !q.logHas(v.own.Seal)
 	}
 	for _, g := range q.inherited {
 		if v.own.Begun && v.own.First >= v.own.Began {

@@ -195,3 +195,28 @@ func TestReplicaBeginsNoArchiveOfItsOwn(t *testing.T) {
 		}
 	})
 }
+
+// As after an asynchronous fail-over, the second broker has other messages at the same offsets.
+func TestArchiveOfAnotherLogHidesNoMessage(t *testing.T) {
+	for _, purged := range []bool{false, true} {
+		withArchive(t, compaction, func(a *archiveRig) {
+			a.setKeys("x=0")
+			b := a.clone(func(vfs.FS) {})
+			b.stop()
+			a.setKeys("a=A1", "b=A2")
+			if purged {
+				a.purge("T", 3)
+			}
+			a.stop()
+			away, readOnly := b.bucket.Inject(objectstest.Rule{}), b.bucket.Inject(objectstest.Rule{Ops: objectstest.Create})
+			b.open()
+			b.setKeys("c=B1", "d=B2")
+			for _, fault := range []*objectstest.Injection{away, readOnly} {
+				fault.Remove()
+				b.expireLog()
+				b.wantDrained(1, []string{"B1", "B2"})
+			}
+			b.wantLogFrom("T", 3)
+		}, compactsSoon)
+	}
+}

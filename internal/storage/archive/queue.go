@@ -24,8 +24,9 @@ func (q Queue) describe(name string) string { return q.objects.String() + "/" + 
 
 // A Mark says where a queue begins.
 type Mark struct {
-	First message.QueueOffset `json:"first"` // earlier messages have ended
-	Began message.QueueOffset `json:"began"` // earlier ones were not copied into this generation
+	First message.QueueOffset `json:"first"`         // earlier messages have ended
+	Began message.QueueOffset `json:"began"`         // earlier ones were not copied into this generation
+	Last  Seal                `json:"last,omitzero"` // of the record before First, if the log had it
 }
 
 type storedMark struct {
@@ -33,7 +34,13 @@ type storedMark struct {
 	CRC uint32 `json:"crc"`
 }
 
-func (m Mark) stored() storedMark { return storedMark{m, checksum(fmt.Append(nil, m.First, m.Began))} }
+func (m Mark) stored() storedMark {
+	text := fmt.Append(nil, m.First, m.Began)
+	if m.Last != (Seal{}) {
+		text = fmt.Appendf(text, " %d %d %d", m.Last.Offset, m.Last.Position, m.Last.Time)
+	}
+	return storedMark{m, checksum(text)}
+}
 
 // State is the extent of a queue.
 type State struct {
@@ -48,7 +55,7 @@ func (q Queue) State(ctx context.Context) (s State, err error) {
 	if s.Mark, s.Begun, err = q.mark(ctx); err != nil {
 		return State{}, err
 	}
-	s.End = max(s.First, s.Began)
+	s.End, s.Seal = max(s.First, s.Began), s.Last
 	// The segment with the highest start ends last, unless a former master has copied or compacted
 	// a segment in the place of one that compaction had joined to its neighbours.
 	const examined = 4

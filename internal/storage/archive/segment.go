@@ -34,9 +34,9 @@ func (r Record) View() (message.View, error) {
 
 // A Seal identifies a record, so that a writer can tell whether an archive was copied from its log.
 type Seal struct {
-	Offset   message.QueueOffset
-	Position message.PhysicalOffset
-	Time     int64 // 0: there is no record
+	Offset   message.QueueOffset    `json:"offset"`
+	Position message.PhysicalOffset `json:"position"`
+	Time     int64                  `json:"time"` // 0: there is no record
 }
 
 // Head is the fixed part of a segment.
