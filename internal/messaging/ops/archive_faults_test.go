@@ -220,3 +220,21 @@ func TestArchiveOfAnotherLogHidesNoMessage(t *testing.T) {
 		}, compactsSoon)
 	}
 }
+
+func TestArchivedMessageStaysInFlightWhileTheArchiveIsAway(t *testing.T) {
+	withArchive(t, "+reserve.time=24", func(r *archiveRig) {
+		r.sendNumbers(0, 1)
+		r.expireLog()
+		req := popOf("P", "T")
+		req.Invisible = 30 * time.Second
+		must(r.Pop(r.t.Context(), req))
+		away := r.bucket.Inject(objectstest.Rule{})
+		r.restart()
+		r.pass(2 * time.Minute)
+		r.expireLog()
+		r.restart()
+		away.Remove()
+		r.pass(10 * time.Second)
+		r.popOne("P", "0")
+	}, func(o *options) { o.Timers = true })
+}

@@ -272,11 +272,32 @@ func (t *Tracker) KeepFrom() (from message.PhysicalOffset, known bool) {
 				first, _ := t.queueRange(q.topic, q.id)
 				if at, err := t.env.Store.PhysicalOffsetOf(q.topic, q.id, max(f.First, first)); err == nil {
 					from = min(from, at)
+				} else {
+					from = min(from, g.checkPointsFrom(q))
 				}
 			}
 		}
 	})
 	return from, t.reviveQueues != nil
+}
+
+// checkPointsFrom is KeepFrom for a queue whose oldest message in flight has left the log for the
+// archive. It keeps the revive records, and the messages of later pops.
+func (g *groupTopic) checkPointsFrom(q *queue) message.PhysicalOffset {
+	from := message.PhysicalOffset(math.MaxInt64)
+	keep := func(topic string, id int32, off message.QueueOffset) {
+		first, _ := g.tracker.queueRange(topic, id)
+		if at, err := g.tracker.env.Store.PhysicalOffsetOf(topic, id, max(off, first)); err == nil {
+			from = min(from, at)
+		}
+	}
+	for _, k := range g.open {
+		if k.queue == q {
+			keep(k.revive.topic, k.revive.id, k.neededFrom)
+			keep(q.topic, q.id, k.Start)
+		}
+	}
+	return from
 }
 
 // queueRange returns the first and the end offset of a queue. A missing queue is empty.
