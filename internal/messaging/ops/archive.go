@@ -98,6 +98,15 @@ func (b *Broker) keptOffset(topic string, queueID int32) message.QueueOffset {
 	return from
 }
 
+// keepsArchived reports whether a group with keep.unread still needs a message of a topic that has
+// left the log. Any purge of the log would end that too, because it is older.
+func (b *Broker) keepsArchived(topic string) bool {
+	return slices.ContainsFunc(b.env.Store.TopicQueues(topic), func(q store.QueueInfo) bool {
+		first, _ := b.QueueRange(topic, q.QueueID)
+		return first < q.MinOffset && b.keptOffset(topic, q.QueueID) < q.MinOffset
+	})
+}
+
 // awaitArchive continues a pull whose messages are being fetched. Like awaitMemory, it holds up no other pull.
 func (p *pull) awaitArchive() (PullResult, error) {
 	h := p.b.holds

@@ -238,3 +238,24 @@ func TestArchivedMessageStaysInFlightWhileTheArchiveIsAway(t *testing.T) {
 		r.popOne("P", "0")
 	}, func(o *options) { o.Timers = true })
 }
+
+func TestShortReserveTimeWaitsForUnreadMessagesInTheArchive(t *testing.T) {
+	withArchive(t, "+reserve.time=24", func(r *archiveRig) {
+		r.sendNumbers(0, 5)
+		r.expireLog()
+		r.restart(func(o *options) { o.Reserved = 10 * time.Hour })
+		r.createTopic("T", 2, changing("+reserve.time=1"))
+		r.sendTo("T", 1, "read")
+		r.groupWith("Keeps", "+keep.unread=true")
+		r.commit("Keeps", "T", 0, 2)
+		r.commit("Keeps", "T", 1, 1)
+		r.pass(65 * time.Minute)
+		r.wantDrained(2, numbers(2, 5))
+		r.commit("Keeps", "T", 0, 5)
+		r.pass(3 * time.Minute)
+		r.wantFirst("T", 5)
+		if first, _ := r.QueueRange("T", 1); first != 1 {
+			t.Errorf("the other queue begins at %d", first)
+		}
+	})
+}

@@ -74,7 +74,7 @@ func (b *Broker) expireTopics(ctx context.Context) error {
 	var due []store.Purge
 	var errs []error
 	for topic, hours := range topics {
-		if hours >= b.reservedHours() {
+		if hours >= b.reservedHours() || b.keepsArchived(topic) {
 			continue
 		}
 		p := store.Purge{Topic: topic, Before: now - hours*time.Hour.Milliseconds(), KeepFrom: new(unread.of(topic))}
