@@ -152,7 +152,7 @@ func (s *Store) policyOf(c *remoting.TopicConfig) (p policy, ok bool) {
 	if p.compacts {
 		p.copies, p.hours = settings.Compaction.Of(s.env.Settings()), forEver
 	}
-	if asked > reserved || metadata.ReserveHours(c) > 0 {
+	if asked > reserved && !p.compacts || metadata.ReserveHours(c) > 0 {
 		p.copies, p.hours, p.exact = p.copies || asked > reserved, asked, asked < reserved
 	}
 	return p, (p.copies || p.ids != "") && !s.env.Topics.IsSystem(c.TopicName)

@@ -101,6 +101,7 @@ func TestAttributesWithoutEffectAreKeptAndWarnedOf(t *testing.T) {
 	writeFile(t, fsys, "topics.json", `{"topicConfigTable":{
 		"A":{"topicName":"A","attributes":{"reserve.time":"60","message.type":"PRIORITY"}},
 		"B":{"topicName":"B","attributes":{"reserve.time":"90","cleanup.policy":"COMPACTION"}},
+		"Long":{"topicName":"Long","attributes":{"reserve.time":"90"}},
 		"C":{"topicName":"C","attributes":{"reserve.time":"-1","message.type":"FIFO"}}}}`)
 	writeFile(t, fsys, "subscriptionGroup.json", `{"subscriptionGroupTable":{"G":{"groupName":"G","attributes":{"colour":"red"}}}}`)
 	defaults := likeGenuine("DefaultCluster")
@@ -119,7 +120,7 @@ func TestAttributesWithoutEffectAreKeptAndWarnedOf(t *testing.T) {
 		got = append(got, m[1]+" "+m[2])
 	}
 	slices.Sort(got)
-	if d := cmp.Diff([]string{"colour G", "reserve.time A", "reserve.time D"}, got); d != "" {
+	if d := cmp.Diff([]string{"colour G", `reserve.time "A B"`, "reserve.time D"}, got); d != "" {
 		t.Errorf("warnings (-want +got)\n%s", d)
 	}
 	if c, _ := s.topics.Get("A"); c.Attributes["reserve.time"] != "60" {

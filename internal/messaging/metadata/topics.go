@@ -115,7 +115,7 @@ func OpenTopics(fsys vfs.FS, dir string, d Defaults, logger *slog.Logger) (*Topi
 
 func (t *Topics) warnOfIdleAttributes(entries map[string]*topicEntry) {
 	warnOfIdle(&t.file, topicAttributes, entries, func(e *topicEntry) map[string]string {
-		isLong := t.reservedHours != nil && HoursOf(e.config.Attributes[AttrReserveTime]) > t.reservedHours()
+		isLong := t.reservedHours != nil && !IsCompacted(&e.config) && HoursOf(e.config.Attributes[AttrReserveTime]) > t.reservedHours()
 		if ReserveHours(&e.config) == 0 && !isLong {
 			return e.config.Attributes
 		}

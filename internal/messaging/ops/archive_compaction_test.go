@@ -139,3 +139,12 @@ func TestCompactionLogOfJavaIsTakenOver(t *testing.T) {
 		})
 	}
 }
+
+func TestReserveTimeThatJavaStoredEndsNoKey(t *testing.T) {
+	withArchive(t, "", func(r *archiveRig) {
+		r.restartWithFiles("topics.json", `{"topicConfigTable":{"T":{"topicName":"T","attributes":{"cleanup.policy":"COMPACTION","reserve.time":"1"}}}}`)
+		r.setKeys("a=1")
+		r.pass(2*time.Hour + time.Minute)
+		r.wantDrained(0, []string{"1"})
+	}, compactsSoon)
+}
