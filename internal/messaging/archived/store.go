@@ -164,6 +164,9 @@ func (s *Store) Copies(c *remoting.TopicConfig) bool {
 	return ok && p.copies
 }
 
+// Covers reports whether a topic has an archive or needs one.
+func (s *Store) Covers(topic string) bool { return s.topicOf(topic) != nil }
+
 // InUse reports whether any topic has an archive or needs one.
 func (s *Store) InUse() bool { return len(s.archivedTopics()) > 0 }
 

@@ -259,3 +259,16 @@ func TestShortReserveTimeWaitsForUnreadMessagesInTheArchive(t *testing.T) {
 		}
 	})
 }
+
+func TestConsumersGoOnAfterAPurgeOfTheArchive(t *testing.T) {
+	withArchive(t, "+reserve.time=24", func(r *archiveRig) {
+		r.sendNumbers(0, 5)
+		r.expireLog()
+		r.purge("T", 5)
+		if got := r.FirstUnpurged("T", 0, 1); got != 5 {
+			t.Errorf("the lag counts from %d on", got)
+		}
+		r.send("new")
+		r.wantDrained(1, []string{"new"})
+	})
+}

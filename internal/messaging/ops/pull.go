@@ -315,7 +315,7 @@ func (p *pull) read() (PullResult, error) {
 	res.Next, res.First, res.End = got.NextOffset, got.MinOffset, got.MaxOffset
 	switch {
 	case res.Status != PullOffsetMoved:
-	case got.Status == store.OffsetTooSmall && b.isPurged(req.Topic, req.QueueID, got.MinOffset-1):
+	case got.Status == store.OffsetTooSmall && (b.isPurged(req.Topic, req.QueueID, got.MinOffset-1) || b.queues.Covers(req.Topic)):
 		// A client that is told of a moved offset drops the queue until its next rebalance. After a
 		// purge it should go on at once.
 		res.Status = PullNoMatch

@@ -109,7 +109,7 @@ func (b *Broker) isPurged(topic string, queueID int32, offset message.QueueOffse
 // FirstUnpurged returns offset or, if a purge has ended the message there, the first one that a
 // queue has. Offsets that only retention has passed stay as they are, as in RocketMQ.
 func (b *Broker) FirstUnpurged(topic string, queueID int32, offset int64) int64 {
-	if offset < 0 || !b.env.Store.HasPurged(topic) {
+	if offset < 0 || !b.env.Store.HasPurged(topic) && !b.queues.Covers(topic) {
 		return offset
 	}
 	first, _ := b.QueueRange(topic, queueID)
