@@ -81,6 +81,9 @@ func (s *Store) OffsetByTime(ctx context.Context, topic string, queueID int32, m
 		if err != nil {
 			return err
 		}
+		if v := q.view.Load(); v != nil && (v.missing != nil || v.hasJava && q.copies && v.own.End < inLog) {
+			return cmp.Or(v.missing, errNotCopied) // a reset would skip those messages
+		}
 		first, end := h.Range()
 		if bound == store.Upper {
 			ms = min(ms, math.MaxInt64-1) + 1
@@ -195,18 +198,20 @@ func (s *Store) ArchivedRecord(at message.PhysicalOffset, hint string) ([]byte, 
 		var found sync.Once
 		errFound := errors.New("the record is found")
 		if err := s.search(ctx, hint, func(ctx context.Context) error {
+			errs := make([]error, len(queues)) // a queue that fails does not stop the others
 			err := base.Parallel(ctx, 2*queuesAtOnce, len(queues), func(_, i int) error {
 				r, err := queues[i].recordAt(ctx, at)
 				if r != nil {
 					found.Do(func() { record, topic = r, queues[i].name })
 					return errFound
 				}
-				return err
+				errs[i] = err
+				return nil
 			})
 			if record != nil {
 				return nil
 			}
-			return err
+			return cmp.Or(err, cmp.Or(errs...))
 		}); err != nil {
 			return nil, err
 		}

@@ -116,6 +116,9 @@ func TestMissingOldGenerationIsAnErrorUntilItIsBack(t *testing.T) {
 		r.createTopic("T", 1, changing("+reserve.time=24,+archive.id="+id))
 		r.pass(5 * time.Second)
 		r.wantPullError(0, "the archive is missing")
+		if offsets, _, err := r.ResetOffsets(ResetRequest{Group: "G", Topic: "T", QueueID: -1}); err == nil {
+			t.Errorf("a reset to the beginning moves to %v", offsets)
+		}
 		for _, name := range r.objects() {
 			r.want(elsewhere.Create(r.t.Context(), name, must(r.bucket.Read(r.t.Context(), name, 0, -1))), nil)
 		}
@@ -270,5 +273,24 @@ func TestConsumersGoOnAfterAPurgeOfTheArchive(t *testing.T) {
 		}
 		r.send("new")
 		r.wantDrained(1, []string{"new"})
+	})
+}
+
+func TestArchivedMessageIsFoundWithoutItsTopic(t *testing.T) {
+	withArchive(t, "+reserve.time=24", func(r *archiveRig) {
+		at := r.send("m", message.PropKeys, "k").PhysicalOffset
+		r.createTopic("Broken", 16, changing("+reserve.time=24"))
+		for id := range int32(16) {
+			r.sendTo("Broken", id, "other")
+		}
+		r.expireLog()
+		if topics := must(r.TopicsWithKey(r.t.Context(), "k")); !slices.Contains(topics, "T") {
+			t.Errorf("the key may be in %q", topics)
+		}
+		if m := must(r.MessageAt(at)); m.Topic != "T" {
+			t.Errorf("access control would check the topic %q", m.Topic)
+		}
+		r.bucket.Inject(objectstest.Rule{Name: "Broken"})
+		r.want(errOf(r.queues.ArchivedRecord(at, "Broken")), nil)
 	})
 }

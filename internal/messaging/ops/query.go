@@ -74,7 +74,7 @@ func (b *Broker) Query(ctx context.Context, topic, key string, opts store.QueryO
 }
 
 // TopicsWithKey returns the topics that have a message with a key or a unique key. It includes
-// those whose query fails, so that a Query of them reports the error.
+// those whose query fails, so that a Query of them reports the error, and those with an archive.
 func (b *Broker) TopicsWithKey(ctx context.Context, key string) (topics []string, err error) {
 	b.awaitDispatch(ctx)
 	if !b.queries.Acquire(ctx.Done()) {
@@ -85,7 +85,7 @@ func (b *Broker) TopicsWithKey(ctx context.Context, key string) (topics []string
 	for topic := range b.env.Topics.Table().Topics {
 		for _, unique := range []bool{false, true} {
 			err := b.env.Store.QueryRecords(ctx, topic, key, store.QueryOptions{Max: 1, UniqueKey: unique}, func([]byte) error { return found })
-			if err != nil && !errors.Is(err, store.ErrNotFound) {
+			if err != nil && !errors.Is(err, store.ErrNotFound) || b.queues.Covers(topic) {
 				topics = append(topics, topic)
 				break
 			}
