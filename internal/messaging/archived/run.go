@@ -253,13 +253,15 @@ func (q *queue) check(ctx context.Context) (err error) {
 		return errReplaced
 	}
 	if !v.own.Begun {
-		mark := archive.Mark{First: inLog, Began: inLog}
+		began := inLog
+		if v.hasJava && v.missing == nil && !q.s.HasPurged(q.name) {
+			began = min(v.inheritedEnd, inLog)
+		}
+		mark := archive.Mark{First: began, Began: began}
 		if first, _ := v.inherited.Range(); v.missing != nil {
 			mark.First = 0
 		} else if len(v.inherited) > 0 {
-			mark.First = min(first, inLog)
-		} else if v.hasJava && !q.s.HasPurged(q.name) {
-			mark = archive.Mark{}
+			mark.First = min(first, began)
 		}
 		if err := q.archive.SetMark(ctx, mark); err != nil {
 			return fmt.Errorf("begin the archive of %s: %w", q, err)

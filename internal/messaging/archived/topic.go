@@ -145,6 +145,8 @@ type view struct {
 	own       archive.State
 	inherited archive.History
 	history   archive.History // of all generations
+	// inheritedEnd is how far the newest old generation has come, also if its messages have ended.
+	inheritedEnd message.QueueOffset
 	// firstKept is the offset of the first record of a compaction topic, and otherwise 0.
 	firstKept message.QueueOffset
 	// missing says that a generation from which the queue may have to be read is not there.
@@ -207,6 +209,9 @@ func (q *queue) readView(ctx context.Context) (_ *view, err error) {
 			return nil, err
 		}
 		v.inherited = v.inherited.Extend(g.Queue(q.id), state)
+		if state.Begun {
+			v.inheritedEnd = state.End
+		}
 	}
 	v.history = v.inherited.Extend(q.archive, v.own)
 	if q.compacts {

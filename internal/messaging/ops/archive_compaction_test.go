@@ -2,6 +2,7 @@ package ops
 
 import (
 	"crypto/sha256"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -132,6 +133,12 @@ func TestCompactionLogOfJavaIsTakenOver(t *testing.T) {
 				}
 			}
 			slow.Remove()
+			must(r.PurgeTopic(r.t.Context(), "CompactTopic", r.env.Now(), false))
+			r.restartWithFiles("restored.json", fmt.Sprintf(`{"restoredAt":%d}`, r.env.Now()))
+			r.pass(time.Second)
+			if res := r.pull(pullAt("CompactTopic", 0, 0)); len(res.Records) > 0 {
+				t.Error("a new generation has brought purged messages back")
+			}
 			r.want(r.DeleteTopic(r.t.Context(), "CompactTopic"), nil)
 			if _, err := fs.Stat(logs); err == nil {
 				t.Error("Java's files outlive the topic")
