@@ -294,3 +294,17 @@ func TestArchivedMessageIsFoundWithoutItsTopic(t *testing.T) {
 		r.want(errOf(r.queues.ArchivedRecord(at, "Broken")), nil)
 	})
 }
+
+func TestArchiveOfARetryTopicIsDeletedWithItsGroup(t *testing.T) {
+	withArchive(t, "", func(r *archiveRig) {
+		r.send("m")
+		r.popRetry("P", "m")
+		r.createTopic("%RETRY%P_T", 1, changing("+reserve.time=24"))
+		r.expireLog()
+		r.want(r.DeleteGroup("P", true), nil)
+		r.pass(time.Minute)
+		if names := r.objects(); len(names) > 0 {
+			t.Errorf("the archive still has %q", names)
+		}
+	}, func(o *options) { o.Timers = true })
+}

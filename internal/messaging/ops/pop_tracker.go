@@ -147,6 +147,7 @@ func (b *Broker) deletePopRetries(group, topic string) (err error) {
 		}
 		_, pulled := b.env.Groups.Get(strings.TrimPrefix(name, message.RetryPrefix))
 		if !pulled && !slices.ContainsFunc(b.env.Offsets.Groups(name), func(g string) bool { return g != group }) {
+			err = errors.Join(err, b.queues.NoteDeletion([]string{name}))
 			_, deleted := b.env.Topics.Delete(name)
 			b.env.Offsets.DeleteTopic(name)
 			err = errors.Join(err, deleted, b.removeQueues(name))
