@@ -1,13 +1,14 @@
 package archived
 
 import (
+	"log/slog"
 	"sync"
 	"time"
 )
 
-// A clockWatch notices that the clock was set forward. If that was a mistake, expiry would delete
+// A ClockWatch notices that the clock was set forward. If that was a mistake, expiry would delete
 // what nothing can bring back. So for a day it goes by the time before the jump.
-type clockWatch struct {
+type ClockWatch struct {
 	mu       sync.Mutex
 	trusted  int64 // ms; at the start, the time of the log's newest message, or 0
 	lookedAt time.Time
@@ -20,18 +21,20 @@ const (
 )
 
 // trustedNow returns the time in ms by which archived messages expire.
-func (s *Store) trustedNow() int64 {
-	c := &s.clock
+func (s *Store) trustedNow() int64 { return s.clock.Trusted(s.env.Now(), s.env.Log) }
+
+// Trusted returns the time in ms by which messages expire, given that of the clock.
+func (c *ClockWatch) Trusted(now int64, log *slog.Logger) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	now, expected := s.env.Now(), c.trusted+time.Since(c.lookedAt).Milliseconds()
+	expected := c.trusted + time.Since(c.lookedAt).Milliseconds()
 	switch jump := now - expected; {
 	case c.trusted == 0, jump <= suspectJump.Milliseconds(), !c.since.IsZero() && time.Since(c.since) >= suspectPause:
 		c.trusted, c.lookedAt, c.since = now, time.Now(), time.Time{}
 		return now
 	case c.since.IsZero():
 		c.since = time.Now()
-		s.env.Log.Info("the clock has jumped forward, or is far ahead of the newest message; the archive's expiry leaves that time out for a day", "hours", jump/time.Hour.Milliseconds())
+		log.Info("the clock has jumped forward, or is far ahead of the newest message; expiry by reserve.time leaves that time out for a day", "hours", jump/time.Hour.Milliseconds())
 	}
 	return expected
 }

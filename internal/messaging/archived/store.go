@@ -75,7 +75,7 @@ type Store struct {
 	searches base.Semaphore
 	listed   topicList
 	deleted  deletions
-	clock    clockWatch
+	clock    ClockWatch
 	restored atomic.Pointer[int64] // see restoredAt
 
 	failures        base.RefusalLog

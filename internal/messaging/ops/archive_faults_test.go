@@ -308,3 +308,15 @@ func TestArchiveOfARetryTopicIsDeletedWithItsGroup(t *testing.T) {
 		}
 	}, func(o *options) { o.Timers = true })
 }
+
+func TestJumpOfTheClockEndsNoMessageOfAShortTopic(t *testing.T) {
+	withArchive(t, "+reserve.time=1", func(r *archiveRig) {
+		r.send("m")
+		r.pass(2 * time.Minute)
+		r.ahead.Store(int64(8 * time.Hour))
+		r.pass(2 * time.Minute)
+		r.wantFirst("T", 0)
+		r.pass(time.Hour)
+		r.wantFirst("T", 1)
+	}, func(o *options) { o.Reserved = 72 * time.Hour })
+}

@@ -55,28 +55,30 @@ func (b *Broker) PurgeTopic(ctx context.Context, topic string, before int64, dry
 // ExpireTopics ends the messages that are older than their topic's reserve.time while the broker
 // is the master, until ctx ends. Slaves repeat these purges, and never go by their own clocks.
 func (b *Broker) ExpireTopics(ctx context.Context) {
+	var clock archived.ClockWatch
 	for base.Sleep(ctx, reserveInterval) {
 		if b.pops.CheckStarted() != nil { // the messages in flight, which a group may keep, are not known
 			continue
 		}
-		if err := b.expireTopics(ctx); err != nil && ctx.Err() == nil {
+		if err := b.expireTopics(ctx, &clock); err != nil && ctx.Err() == nil {
 			b.env.Log.Warn("the expiry of messages by reserve.time is incomplete", "err", err)
 		}
 	}
 }
 
-func (b *Broker) expireTopics(ctx context.Context) error {
+func (b *Broker) expireTopics(ctx context.Context, clock *archived.ClockWatch) error {
 	topics := b.env.Topics.ReserveTimes()
 	if len(topics) == 0 {
 		return nil
 	}
-	now, unread := b.env.Now(), b.keptUnread()
+	unread := b.keptUnread()
 	var due []store.Purge
 	var errs []error
 	for topic, hours := range topics {
 		if hours >= b.reservedHours() || b.keepsArchived(topic) {
 			continue
 		}
+		now := clock.Trusted(b.env.Now(), b.env.Log)
 		p := store.Purge{Topic: topic, Before: now - hours*time.Hour.Milliseconds(), KeepFrom: new(unread.of(topic))}
 		// Asking for each topic keeps one that cannot be read from stopping the others.
 		if n, err := b.env.Store.Purgeable(ctx, p); err != nil {
