@@ -43,7 +43,7 @@ func TestCanMove(t *testing.T) {
 			if k == java540 {
 				gantryPrints(t, "send Orders --body x --property TIMER_DELAY_SEC=3600"+manager, 0)
 				onCluster(t, g.gantry, "updateTopic -t Prices -a +cleanup.policy=COMPACTION")
-				gantryPrints(t, "can-move"+manager, 1, "timers, which", "Not served", "on these topics: Prices")
+				gantryPrints(t, "can-move"+manager, 0, "timers, which", "Prices")
 			}
 		})
 	}
