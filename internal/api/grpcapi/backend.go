@@ -39,6 +39,8 @@ type Route struct {
 	Away []string
 	// Partial is set if no name server has said which other brokers have the topic.
 	Partial bool
+	// Compacted is set for a compaction topic, where a message without a body deletes its key.
+	Compacted bool
 }
 
 // A Broker stores and hands out the messages of its queues.

@@ -94,6 +94,9 @@ func (s *Server) writable(ctx context.Context, topic string, messages ...*pb.Mes
 		return Route{}, err
 	}
 	for _, m := range messages {
+		if len(m.Body) == 0 && !route.Compacted {
+			return Route{}, errEmptyBody
+		}
 		if err := route.checkType(typeOf(m.SystemProperties)); err != nil {
 			return Route{}, err
 		}

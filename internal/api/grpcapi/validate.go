@@ -18,11 +18,13 @@ const (
 	maxRecoveryTime   = time.Hour
 )
 
+var errEmptyBody = refuse(pb.Code_MESSAGE_BODY_EMPTY, "message body cannot be empty")
+
 // checkMessage checks all of a message but its topic.
 func checkMessage(m *pb.Message, maxBodySize int) error {
 	switch {
-	case len(m.Body) == 0:
-		return refuse(pb.Code_MESSAGE_BODY_EMPTY, "message body cannot be empty")
+	case len(m.Body) == 0 && len(m.SystemProperties.GetKeys()) == 0: // with a key, it depends on the topic
+		return errEmptyBody
 	case len(m.Body) > maxBodySize:
 		return refuse(pb.Code_MESSAGE_BODY_TOO_LARGE, "the body has %d bytes, at most %d (maxMessageSize)", len(m.Body), maxBodySize)
 	}

@@ -12,6 +12,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/gantrymq/gantry/remoting"
 )
 
 func TestBadMessages(t *testing.T) {
@@ -50,5 +52,17 @@ func TestBadMessages(t *testing.T) {
 		equal(t, "no body", c.trySend(c.message("")).Status.Code, pb.Code_MESSAGE_BODY_EMPTY)
 		equal(t, "no system properties", c.trySend(&pb.Message{Topic: named("T"), Body: []byte("x")}).Status.Code, pb.Code_ILLEGAL_MESSAGE_ID)
 		c.expect(nothing)
+	})
+}
+
+func TestOnlyACompactionTopicTakesAnEmptyBody(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig, c *testClient) {
+		keyed := func(sys *pb.SystemProperties) { sys.MessageId, sys.Keys = "id", []string{"k"} }
+		equal(t, "ordinary topic", c.trySend(c.message("", keyed)).Status.Code, pb.Code_MESSAGE_BODY_EMPTY)
+		r.topic("Kv", func(t *remoting.TopicConfig) { t.Attributes = map[string]string{"+cleanup.policy": "COMPACTION"} })
+		c = c.in("G", "Kv")
+		equal(t, "no key", c.trySend(c.message("m")).Status.Code, pb.Code_BAD_REQUEST)
+		c.send("", keyed)
+		equal(t, "dead letter", c.giveUp(c.expect("/1").handle()), pb.Code_OK)
 	})
 }

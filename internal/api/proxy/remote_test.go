@@ -120,3 +120,19 @@ func TestDeadLetterOfAGroupWithoutRetryQueues(t *testing.T) {
 	must(0, b.DeadLetter(ctx, r))
 	receive("Audit", message.DLQPrefix+"G")
 }
+
+func TestDeletionOfAKeyIsForwarded(t *testing.T) {
+	ctx, pair := t.Context(), gantrytest.Start(t)
+	c := proxy.New(proxy.Options{NameServers: []string{pair.NameServer}})
+	defer c.Close()
+	admin := remoting.NewClient(remoting.ClientOptions{})
+	defer admin.Close()
+	must(0, must(admin.Invoke(ctx, pair.Addr, remoting.NewRequest(remoting.ReqUpdateAndCreateTopic, &remoting.CreateTopicRequest{
+		Topic: "Kv", ReadQueueNums: 1, WriteQueueNums: 1, Perm: 6, TopicFilterType: remoting.FilterTypeSingle, Attributes: "+cleanup.policy=COMPACTION",
+	}))).Err())
+	route := must(c.Route(ctx, "Kv"))
+	deletion := &message.Message{Topic: "Kv", Properties: message.NewProperties(message.PropKeys, "k")}
+	if _, err := must(c.Broker(ctx, route.Brokers[0].BrokerName)).Send(ctx, deletion); err != nil || !route.Compacted {
+		t.Errorf("the send by the route %+v: %v", route, err)
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/gantrymq/gantry/internal/api/grpcapi"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -56,7 +57,7 @@ func (c *Cluster) fetchRoute(ctx context.Context, topic string) (grpcapi.Route, 
 		return grpcapi.Route{}, err
 	}
 	last := c.routes.last(topic)
-	route := grpcapi.Route{Type: last.Type, Brokers: data.QueueDatas}
+	route := grpcapi.Route{Type: last.Type, Compacted: last.Compacted, Brokers: data.QueueDatas}
 	for _, q := range last.Brokers {
 		listed := slices.ContainsFunc(data.QueueDatas, func(other remoting.QueueData) bool { return other.BrokerName == q.BrokerName })
 		if listed {
@@ -91,6 +92,7 @@ func (c *Cluster) describe(ctx context.Context, topic string, route *grpcapi.Rou
 		} else if !typed {
 			if config, err := c.topicAt(ctx, q.BrokerName, topic); err == nil {
 				route.Type, typed = config.Attributes["message.type"], true
+				route.Compacted = metadata.IsCompacted(&config)
 			}
 		}
 	}
