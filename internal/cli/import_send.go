@@ -45,6 +45,7 @@ var brokerProps = []string{
 
 // put sends a message. One that no sender could have sent is a lineError.
 func (r *replayer) put(ctx context.Context, m *message.Ext) error {
+	_, hasKey := m.Properties.Get(message.PropKeys)
 	switch {
 	case m.Topic == message.ScheduleTopic || m.Topic == message.TimerTopic || strings.HasPrefix(m.Topic, message.SystemPrefix) || strings.HasPrefix(m.Topic, "RMQ_SYS_"):
 		return lineError{fmt.Errorf("topic %s is a broker's own", m.Topic)}
@@ -52,7 +53,7 @@ func (r *replayer) put(ctx context.Context, m *message.Ext) error {
 		return lineError{errors.New("the message was not committed")}
 	case m.SysFlag&message.InnerBatch != 0:
 		return lineError{errors.New("a batch of a batch topic cannot be sent as one message")}
-	case len(m.Body) == 0:
+	case len(m.Body) == 0 && !hasKey: // a compaction topic takes one with a key
 		return lineError{errors.New("the body is empty, which brokers refuse")}
 	}
 	out := m.Message
@@ -62,7 +63,7 @@ func (r *replayer) put(ctx context.Context, m *message.Ext) error {
 		out.Properties = out.Properties.Delete(name)
 	}
 	err := r.send(ctx, &out)
-	if code, ok := client.Code(err); ok && code == remoting.CodeMessageIllegal {
+	if code, ok := client.Code(err); ok && (code == remoting.CodeMessageIllegal || code == remoting.CodeSystemError && len(m.Body) == 0) {
 		return lineError{err}
 	}
 	return err

@@ -61,3 +61,15 @@ func TestImportToServersUsage(t *testing.T) {
 		}
 	}
 }
+
+func TestDeletionOfAKeyIsSentAndImported(t *testing.T) {
+	s := newServerBench(t).serve()
+	s.must(exitOK, strings.Fields("admin updateTopic -c DefaultCluster -t Kv -a +cleanup.policy=COMPACTION")...)
+	s.must(exitOK, "send", "Kv", "--key", "k", "--body", "")
+	got := s.askIn(`{"topic":"Orders","properties":{"KEYS":"k"},"body":""}
+{"topic":"Kv","properties":{"KEYS":"k"},"body":""}
+`, "store", "import", "--json")
+	if sum := jsonLines[importJSON](t, got.stdout); len(sum) != 1 || sum[0] != (importJSON{Stored: 1, Refused: 1}) {
+		t.Errorf("exit code %d, %s%s", got.code, got.stdout, got.stderr)
+	}
+}

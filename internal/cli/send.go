@@ -89,7 +89,8 @@ took too long, for instance.`,
 					return failed(err)
 				}
 			}
-			if len(data) == 0 {
+			// An input that is empty by accident must not delete the key of a compaction topic.
+			if len(data) == 0 && (len(keys) == 0 || !cmd.Flags().Changed("body")) {
 				return usagef("the body is empty, which brokers refuse")
 			}
 			err = one(ctx, data)
