@@ -169,7 +169,7 @@ func (s *Store) QueryArchive(ctx context.Context, topic, key string, opts store.
 const positionPatience = 5 * time.Second
 
 // ArchivedRecord returns the record that had a position which the log no longer has, or
-// store.ErrNotFound. The topic named hint is searched first.
+// store.ErrNotFound. The topic named hint is searched first. The caller must not change the bytes.
 func (s *Store) ArchivedRecord(at message.PhysicalOffset, hint string) ([]byte, error) {
 	var queues []*queue
 	if start, _ := s.Store.Range(); at >= 0 && at < start {
@@ -222,7 +222,7 @@ func (s *Store) ArchivedRecord(at message.PhysicalOffset, hint string) ([]byte, 
 	case s.isPurged(topic, at):
 		return nil, store.ErrPurged
 	}
-	return bytes.Clone(record), nil
+	return record, nil
 }
 
 // recordAt returns nil if the queue's history has no record with this position.

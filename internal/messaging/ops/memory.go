@@ -6,6 +6,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
 )
 
 // recordCopies is how often a record is in memory while it is stored again: as it was read,
@@ -16,7 +17,10 @@ const recordCopies = 3
 // is never refused, because a commit or a send-back is not repeated. The caller must hold
 // no lock.
 func (b *Broker) BorrowRecord(at message.PhysicalOffset) *base.Loan {
-	size := b.env.Store.SizeAt(at)
+	return b.borrowCopies(b.env.Store.SizeAt(at))
+}
+
+func (b *Broker) borrowCopies(size int) *base.Loan {
 	if size <= base.LargeRequest {
 		return nil
 	}
@@ -26,19 +30,25 @@ func (b *Broker) BorrowRecord(at message.PhysicalOffset) *base.Loan {
 
 // MessageAt is store.Store.MessageAt within the budget, for a caller that keeps no body.
 func (b *Broker) MessageAt(at message.PhysicalOffset) (message.Ext, error) {
-	defer b.BorrowRecord(at).Return()
-	m, err := b.orArchived(at, "", b.env.Store.MessageAt)
+	m, loan, err := b.orArchived(at, "", b.env.Store.MessageAt)
+	defer loan.Return()
 	m.Body = nil
 	return m, err
 }
 
 // borrowPopped is BorrowRecord for the message of a handle.
 func (b *Broker) borrowPopped(group, topic string, h popwire.Handle) *base.Loan {
-	at, err := b.env.Store.PhysicalOffsetOf(h.StoredIn(group, topic), h.QueueID, h.Offset)
-	if err != nil {
-		return nil
-	}
-	return b.BorrowRecord(at)
+	var size sizeOfFirst
+	_, _ = b.queues.Get(h.StoredIn(group, topic), h.QueueID, h.Offset, store.GetOptions{Max: 1, Room: &size}) // the copy meets the error too
+	return b.borrowCopies(int(size))
+}
+
+// sizeOfFirst is a store.Room that notes the size of the first record, and ends the read before it.
+type sizeOfFirst int
+
+func (s *sizeOfFirst) Fits(bytes int) bool {
+	*s = sizeOfFirst(bytes)
+	return false
 }
 
 // shortPatience is how long a pop or peek that does not poll waits for memory.

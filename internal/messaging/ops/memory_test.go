@@ -90,3 +90,26 @@ func TestLargeMessagesAreStoredAgainOneAtATime(t *testing.T) {
 		r.want(<-done, nil)
 	})
 }
+
+func TestCopyOfALargeArchivedMessageWaitsForMemory(t *testing.T) {
+	memory := base.NewBudget(testBudget)
+	withArchive(t, "+reserve.time=24", func(r *archiveRig) {
+		at := r.send(largeBody).PhysicalOffset
+		r.expireLog()
+		r.wantLogFrom("T", 1)
+		popped := must(r.Pop(r.t.Context(), popOf("P", "T")))
+		popped.Loan.Return()
+		for name, store := range map[string]func() error{
+			"send-back":   func() error { return r.SendBack(r.t.Context(), SendBackRequest{Group: "G", At: at, DelayLevel: -1}) },
+			"dead letter": func() error { return r.DeadLetter(r.t.Context(), "P", "T", popped.Messages[0].Handle) },
+		} {
+			began, others := time.Now(), memory.Owe(testBudget)
+			time.AfterFunc(time.Second, must(memory.BorrowMore(nil, testBudget)).Return) // another copy has the reserve
+			err := store()
+			others.Return()
+			if err != nil || time.Since(began) < time.Second || memory.Stats().Lent != 0 {
+				t.Errorf("the %s has ended after %v with %v, and %+v", name, time.Since(began), err, memory.Stats())
+			}
+		}
+	}, func(o *options) { o.memory, o.CommitLogFileSize = memory, 1<<20 })
+}

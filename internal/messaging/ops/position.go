@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -23,20 +24,25 @@ func (b *Broker) namedMessage(at message.PhysicalOffset) (message.Ext, error) {
 }
 
 // orArchived is read, or returns the archive's message if the log no longer has the position.
-// topic is the one that the message is believed to have, or "".
-func (b *Broker) orArchived(at message.PhysicalOffset, topic string, read func(message.PhysicalOffset) (message.Ext, error)) (message.Ext, error) {
+// topic is the one that the message is believed to have, or "". The caller returns the loan, also
+// after an error; see BorrowRecord.
+func (b *Broker) orArchived(at message.PhysicalOffset, topic string, read func(message.PhysicalOffset) (message.Ext, error)) (message.Ext, *base.Loan, error) {
+	loan := b.BorrowRecord(at)
 	m, err := read(at)
 	if !errors.Is(err, store.ErrNotFound) || errors.Is(err, store.ErrPurged) {
-		return m, err
+		return m, loan, err
 	}
+	loan.Return()
 	rec, archiveErr := b.queues.ArchivedRecord(at, topic)
 	switch {
 	case archiveErr == nil:
-		return message.Decode(rec)
+		loan = b.borrowCopies(len(rec))
+		m, err = message.Decode(rec)
+		return m, loan, err
 	case archiveErr != store.ErrNotFound:
 		err = archiveErr
 	}
-	return m, err
+	return m, nil, err
 }
 
 // namedRecord is namedMessage for the bytes of the record.

@@ -115,7 +115,7 @@ func (b *Broker) AnyRecordAt(ctx context.Context, at message.PhysicalOffset, for
 // archivedOr is recordAt, unless the archive has the record.
 func (b *Broker) archivedOr(ctx context.Context, at message.PhysicalOffset, read func(message.PhysicalOffset) ([]byte, error)) ([]byte, error) {
 	if rec, err := b.queues.ArchivedRecord(at, ""); !errors.Is(err, store.ErrNotFound) {
-		return rec, err
+		return slices.Clone(rec), err
 	}
 	return b.recordAt(ctx, at, read)
 }

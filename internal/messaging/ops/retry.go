@@ -61,8 +61,8 @@ func (b *Broker) SendBack(ctx context.Context, req SendBackRequest) error {
 	if g.RetryQueueNums <= 0 { // the group wants no retries
 		return nil
 	}
-	defer b.BorrowRecord(req.At).Return()
-	old, err := b.orArchived(req.At, req.Topic, b.namedMessage)
+	old, loan, err := b.orArchived(req.At, req.Topic, b.namedMessage)
+	defer loan.Return()
 	if errors.Is(err, store.ErrPurged) { // after a refusal the client would send its own copy
 		return nil
 	}
