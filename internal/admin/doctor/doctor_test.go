@@ -253,12 +253,12 @@ var plants = []plant{
 	}, []string{"New in the last 10 min: 3", "resendDeadLetters -g G --all"}},
 	{SlowGroup, "pull", []string{"fileReservedTime=1"}, pullSlowly,
 		[]string{"gets 4.0 messages a second, and the group consumes 1.0", "In about 7", " min its oldest messages expire", `"critical"`, "fileReservedTime -v 2"}},
-	{SlowGroup, "reserve.time", nil, func(r *rig) func() {
-		t := remoting.TopicConfig{TopicName: "T", ReadQueueNums: 2, WriteQueueNums: 2, Perm: 6, TopicFilterType: remoting.FilterTypeSingle}
-		t.Attributes = map[string]string{"+reserve.time": "1"}
-		r.check(r.UpdateTopic(r.Context(), r.a.Addr(), t))
-		return pullSlowly(r)
-	}, []string{"In about 7", " min its oldest messages expire", "+reserve.time=-1", "not: fileReservedTime"}},
+	{SlowGroup, "archived", []string{"fileReservedTime=1"}, pullSlowlyWithReserve("720"),
+		[]string{"In about 40 d", `"warning"`, "+reserve.time=1440", "not: fileReservedTime"}},
+	{SlowGroup, "kept for ever", nil, pullSlowlyWithReserve("9999999999"),
+		[]string{"do not expire", "not: dueTimestamp", "not: reserve.time", "not: fileReservedTime"}},
+	{SlowGroup, "reserve.time", nil, pullSlowlyWithReserve("1"),
+		[]string{"In about 7", " min its oldest messages expire", "+reserve.time=-1", "not: fileReservedTime"}},
 	{SlowGroup, "gRPC", nil, func(r *rig) func() {
 		r.startAtZero("G", 2)
 		r.send(150, "a", 0, 1)
@@ -495,6 +495,26 @@ func TestLookalikesAreNoFindings(t *testing.T) {
 			r := newRig(t)
 			r.expectHealthy(r.examine(do(r)))
 		})
+	}
+}
+
+func pullSlowlyWithReserve(hours string) func(*rig) func() {
+	return func(r *rig) func() {
+		t := remoting.TopicConfig{TopicName: "T", ReadQueueNums: 2, WriteQueueNums: 2, Perm: 6, TopicFilterType: remoting.FilterTypeSingle}
+		t.Attributes = map[string]string{"+reserve.time": hours}
+		r.check(r.UpdateTopic(r.Context(), r.a.Addr(), t))
+		return pullSlowly(r)
+	}
+}
+
+func TestCompactionTopicDoesNotExpire(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	config, err := r.Admin.Config(r.Context(), r.a.Addr(), remoting.ReqGetBrokerConfig)
+	r.check(err)
+	s := server{config: config, topics: map[string]remoting.TopicConfig{"T": {Attributes: map[string]string{"cleanup.policy": "COMPACTION"}}}}
+	if got := s.retentionOf("T"); got != forEver {
+		t.Errorf("got %v", got)
 	}
 }
 

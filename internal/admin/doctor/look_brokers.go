@@ -54,14 +54,24 @@ func (s *server) number(setting string, otherwise float64) float64 {
 	return otherwise
 }
 
+// forEver is the longest time that the doctor tells apart.
+const forEver = 100 * 365 * 24 * time.Hour
+
 // retention is how long the broker keeps messages.
 func (s *server) retention() time.Duration { return after(3600 * s.number("fileReservedTime", 72)) }
 
-// retentionOf is retention for one topic, whose reserve.time may be shorter.
+// retentionOf is retention for one topic, whose reserve.time may be shorter or longer. A compaction
+// topic has no end without one.
 func (s *server) retentionOf(topic string) time.Duration {
 	t := s.topics[topic]
-	if hours := metadata.ReserveHours(&t); hours > 0 && s.isGantry() {
-		return min(s.retention(), after(3600*float64(hours)))
+	asked := after(3600 * float64(metadata.HoursOf(t.Attributes[metadata.AttrReserveTime])))
+	switch {
+	case s.isGantry() && metadata.ReserveHours(&t) > 0:
+		return asked
+	case metadata.IsCompacted(&t) && s.enabled("enableCompaction"):
+		return forEver
+	case s.isGantry(): // a dormant value only lengthens the time
+		return max(s.retention(), asked)
 	}
 	return s.retention()
 }

@@ -18,18 +18,18 @@ func groupOffline(e *exam) {
 		}
 		topic := all[0].Topic
 		count, age := backlog(all)
-		left := e.retention(all) - age
 		f := Finding{
-			Severity: Warning, Group: g.name, Topic: topic, Due: e.now().Add(max(left, 0)).UnixMilli(),
+			Severity: Warning, Group: g.name, Topic: topic,
 			Summary:  textf("Group %s has no member, and messages wait for it in %s.", g.name, topic),
 			Evidence: []Text{textf("Waiting messages: %d, the oldest for %s.", count, span(age))},
-			Harm:     expiryHarm(left),
 			Remedy:   textf("Start its consumers. If the group is no longer needed, the second command deletes it with its offsets in all topics, its retries and its dead letters."),
 			Commands: []string{
 				e.command("consumerProgress", "-g", g.name),
 				e.command("deleteSubGroup", "-c", e.leader(all[0].BrokerName).Cluster, "-g", g.name, "-r", true),
 			},
 		}
+		retention := e.retention(all)
+		f.Harm, f.Due = e.expiry(retention, retention-age)
 		g.explain(topic)
 		e.add(f)
 	})
@@ -37,16 +37,20 @@ func groupOffline(e *exam) {
 
 // retention returns the shortest time for which the brokers of some queues keep messages.
 func (e *exam) retention(queues []*queue) time.Duration {
-	shortest := e.leader(queues[0].BrokerName).retention()
+	shortest := forEver
 	for _, q := range queues {
 		shortest = min(shortest, e.leader(q.BrokerName).retentionOf(q.Topic))
 	}
 	return shortest
 }
 
-func expiryHarm(left time.Duration) Text {
-	if left <= 0 {
-		return textf("Its oldest messages have outlived the retention time, and are deleted unconsumed.")
+// expiry returns the Harm and Due of a backlog whose oldest messages have the time left.
+func (e *exam) expiry(retention, left time.Duration) (harm Text, due int64) {
+	if retention == forEver {
+		return textf("Its messages do not expire, but they are consumed later and later."), 0
 	}
-	return textf("In about %s its oldest messages expire unconsumed.", span(left))
+	if left <= 0 {
+		return textf("Its oldest messages have outlived the retention time, and are deleted unconsumed."), e.now().UnixMilli()
+	}
+	return textf("In about %s its oldest messages expire unconsumed.", span(left)), e.now().Add(left).UnixMilli()
 }

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"fmt"
 	"math"
 	"slices"
 	"time"
@@ -77,15 +78,15 @@ func (e *exam) judgeSpeed(g *group, queues []*queue) {
 	retention := e.retention(queues)
 	left := after((retention - age).Seconds() / (1 - outRate/inRate))
 	f := Finding{
-		Severity: Warning, Group: g.name, Topic: topic, Due: e.now().Add(left).UnixMilli(),
+		Severity: Warning, Group: g.name, Topic: topic,
 		Summary: textf("Group %s consumes more slowly than %s fills.", g.name, topic),
 		Evidence: []Text{
 			textf("The topic gets %.1f messages a second, and the group consumes %.1f. Members: %d. Queues: %d.", inRate, outRate, len(g.members), len(queues)),
 			textf("Waiting messages: %d, the oldest for %s.", count, span(age)),
 		},
-		Harm:   expiryHarm(left),
 		Remedy: textf("Add members or threads, or make the listener faster. Members beyond the number of queues need more queues. The commands add time by keeping messages longer, if the disk has room."),
 	}
+	f.Harm, f.Due = e.expiry(retention, left)
 	if m, worst := g.furthestBehind(queues); m != nil && len(g.members) > 1 {
 		f.Evidence = append(f.Evidence, textf("Member %s is furthest behind, with %d of them.", m.ClientID, worst))
 	}
@@ -93,13 +94,28 @@ func (e *exam) judgeSpeed(g *group, queues []*queue) {
 		f.Severity = Critical
 	}
 	for _, s := range e.holdersOf(topic) {
-		command := e.command("updateBrokerConfig", "-b", s.Addr, "-k", "fileReservedTime", "-v", int64(max(2*s.retention().Hours(), 1)))
-		if s.retentionOf(topic) < s.retention() {
-			command = e.updateTopic(s, s.topics[topic], "-a", "+"+metadata.AttrReserveTime+"=-1")
+		if s.retentionOf(topic) < forEver {
+			f.Commands = append(f.Commands, e.keepLonger(s, topic))
 		}
-		f.Commands = append(f.Commands, command)
+	}
+	if retention == forEver {
+		f.Remedy = textf("Add members or threads, or make the listener faster.")
+		f.Commands = []string{e.command("consumerProgress", "-g", g.name)}
 	}
 	e.add(f)
+}
+
+// keepLonger returns the command that makes s keep the messages of a topic for longer.
+func (e *exam) keepLonger(s *server, topic string) string {
+	t, kept := s.topics[topic], s.retentionOf(topic)
+	hours := int64(max(2*kept.Hours(), 1))
+	switch {
+	case kept < s.retention():
+		hours = -1
+	case kept == s.retention() && metadata.ReserveHours(&t) == 0:
+		return e.command("updateBrokerConfig", "-b", s.Addr, "-k", "fileReservedTime", "-v", hours)
+	}
+	return e.updateTopic(s, t, "-a", fmt.Sprintf("+%s=%d", metadata.AttrReserveTime, hours))
 }
 
 // furthestBehind returns the member for which most messages wait in the queues, and their number.

@@ -57,5 +57,5 @@ func list(names []string) string {
 
 // after returns the duration of some seconds, or a century if it is longer.
 func after(seconds float64) time.Duration {
-	return time.Duration(min(max(seconds, 0), 100*365*24*3600) * float64(time.Second))
+	return time.Duration(min(max(seconds, 0), forEver.Seconds()) * float64(time.Second))
 }
