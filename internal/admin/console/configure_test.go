@@ -152,6 +152,22 @@ func TestDormantReserveTimeIsNotSent(t *testing.T) {
 	check(r.pair.Addr, "5", 5)
 }
 
+func TestSettingsOfAnArchivedTopic(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, Options{}).orders()
+	const id, set = "0123456789abcdef", "broker=broker-a&attributes="
+	config := r.topicConfig(r.pair.Addr, "Orders")
+	config.Attributes = map[string]string{"+reserve.time": "8760", "+archive.id": id}
+	must(0, r.admin.UpdateTopic(t.Context(), r.pair.Addr, config))
+	form := r.get("topic-settings?name=Orders")
+	form.edited("topic-settings", set+"archive.id%3D"+id).want(400, "only with gantry admin")
+	form.edited("topic-settings", set+"reserve.time%3D-1").want(200, "Without reserve.time")
+	form.edited("topic-settings", set+"reserve.time%3D9000").want(200, "!Without reserve.time", "!"+id).confirmed(200)
+	if got := r.topicConfig(r.pair.Addr, "Orders"); !metadata.NamesArchive(&got, id) {
+		t.Errorf("got %+v", got)
+	}
+}
+
 func TestBadSettings(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{}).orders()

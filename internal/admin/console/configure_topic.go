@@ -59,6 +59,19 @@ func messageTypeSetting() setting[remoting.TopicConfig] {
 
 func topicAttributesSetting() setting[remoting.TopicConfig] {
 	s := attributesSetting(attrMessageType, func(t *remoting.TopicConfig) *map[string]string { return &t.Attributes })
+	// A broker sets archive.id by itself at any time, and its value is of no use to another broker.
+	list, edit := s.get, s.edit
+	s.get = func(t *remoting.TopicConfig) string {
+		shown := maps.Clone(t.Attributes)
+		delete(shown, metadata.AttrArchiveID)
+		return list(&remoting.TopicConfig{Attributes: shown})
+	}
+	s.edit = func(t *remoting.TopicConfig, before, after string) error {
+		if entered, _ := parseAttributes(after, ""); entered[metadata.AttrArchiveID] != "" { // edit reports the error
+			return phrase.Errorf("archive.id is changed only with gantry admin updateTopic")
+		}
+		return edit(t, before, after)
+	}
 	s.dormant = func(t *remoting.TopicConfig) string {
 		if value := t.Attributes[metadata.AttrReserveTime]; metadata.HoursOf(value) > 0 && metadata.ReserveHours(t) == 0 {
 			return metadata.AttrReserveTime + "=" + value
@@ -80,6 +93,11 @@ func (v *visit) topicWarnings(b admin.Broker, from *remoting.TopicConfig, to rem
 	reserve := to.Attributes[metadata.AttrReserveTime]
 	if metadata.HoursOf(reserve) > 0 && (from == nil || from.Attributes[metadata.AttrReserveTime] != reserve) {
 		warnings = append(warnings, phrase.Of("With reserve.time=%s, %s ends the topic's messages that are older than this many hours, consumed or not. This cannot be undone. A Java broker ignores the attribute.", reserve, b.Name))
+	}
+	if from != nil && from.Attributes[metadata.AttrArchiveID] != "" {
+		if metadata.HoursOf(reserve) == 0 && metadata.HoursOf(from.Attributes[metadata.AttrReserveTime]) > 0 && !metadata.IsCompacted(from) {
+			warnings = append(warnings, phrase.Of("Without reserve.time, %s ends the topic's archived messages that are older than its own retention time, consumed or not. This cannot be undone.", b.Name))
+		}
 	}
 	if from != nil && to.ReadQueueNums < from.ReadQueueNums {
 		queues, err := v.admin.QueuesAt(v.ctx(), b.Addr, to.TopicName)
