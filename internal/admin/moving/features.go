@@ -58,6 +58,10 @@ func (s *survey) seeQueue(topic string) {
 func (s *survey) seeTables(topics map[string]remoting.TopicConfig, groups map[string]remoting.GroupConfig) {
 	attributes := make(map[string]map[string]string)
 	for name, t := range topics {
+		if s.seeRetention(name, &t) {
+			t.Attributes = maps.Clone(t.Attributes)
+			delete(t.Attributes, metadata.AttrReserveTime)
+		}
 		if !s.isBrokersTopic(name) {
 			attributes[name] = t.Attributes
 		}
@@ -70,6 +74,19 @@ func (s *survey) seeTables(topics map[string]remoting.TopicConfig, groups map[st
 		}
 	}
 	s.seeOwners(feature{"groups", "consumer groups"}, attributes, metadata.GroupAttributeLacks)
+}
+
+// seeRetention notes a topic that needs the archive, and reports whether its reserve.time holds.
+func (s *survey) seeRetention(name string, t *remoting.TopicConfig) bool {
+	if metadata.IsCompacted(t) {
+		s.compacted = append(s.compacted, name)
+		return metadata.ReserveHours(t) > 0
+	}
+	asked, reserved := metadata.HoursOf(t.Attributes[metadata.AttrReserveTime]), metadata.HoursOf(cmp.Or(s.settings["fileReservedTime"], "72"))
+	if asked > reserved {
+		s.keptLonger = append(s.keptLonger, name)
+	}
+	return asked >= reserved || metadata.ReserveHours(t) > 0
 }
 
 // isBrokersTopic reports whether a broker creates the topic by itself. Tables that are opened

@@ -90,6 +90,8 @@ type survey struct {
 	dledger, rocksDB bool
 	replicated       bool
 	damaged          bool
+	compacted        []string // compaction topics
+	keptLonger       []string // other topics that Gantry archives
 	accept           []string // what the conversion has to be told to leave behind
 	remove, set      []string // edits of the settings
 }

@@ -24,16 +24,36 @@ func (s *survey) plan() {
 	if s.has(featureSettings) || s.has(featureStore) {
 		s.step("Correct the settings or files that are named above, and run this check again.")
 	}
+	s.planArchive()
 	if s.converts() {
 		s.planConversion()
 	} else {
 		s.planTakeover()
+	}
+	if len(s.compacted) > 0 {
+		s.WayBack += " Java reads a compaction topic without what Gantry has stored; with enableCompaction=false it reads what the commit log has."
+	}
+	if len(s.keptLonger) > 0 {
+		s.WayBack += " Java does not serve the messages that are only in Gantry's archive."
 	}
 	if s.has(featureUsers) {
 		s.WayBack += " Java does not see the changes of users and policies that were made under Gantry."
 		if s.converts() {
 			s.WayBack += " In the new directory, it needs copies of the old config/users and config/acls."
 		}
+	}
+}
+
+func (s *survey) planArchive() {
+	const location = "archiveLocation"
+	topics := distinct(slices.Concat(s.compacted, s.keptLonger))
+	if len(topics) == 0 {
+		return
+	}
+	s.use(feature{"archive", "topics that Gantry archives, for compaction or a long reserve.time"}, topics...)
+	if s.replicated && s.settings[location] == "" {
+		s.add(Change, location, "a replica group needs "+location+", or its commit log stops expiring, for these topics", topics...)
+		s.step("Set " + location + " to the same bucket or shared directory in the files of all members.")
 	}
 }
 
