@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 )
 
 // gantryPrints runs a command, and checks its exit code and parts of its output.
@@ -34,6 +35,9 @@ func TestCanMove(t *testing.T) {
 			g := newGuardedPair(t, k, k, nil)
 			g.start(t)
 			onCluster(t, g.gantry, append([]string{"updateTopic -t Orders", "updateSubGroup -g billing"}, accessModels[k]...)...)
+			await(t, time.Minute, "the statistics, which RocketMQ 4.9 lacks just after its start", func() (bool, error) {
+				return !g.gantry("brokerStatus", "-b", g.broker).failed(), nil
+			})
 			anonymous := " --namesrv " + g.namesrv
 			manager := anonymous + " --access-key manager --secret-key managersecret"
 			gantryPrints(t, "can-move"+anonymous, 3, "Unknown", "--access-key")
