@@ -317,6 +317,11 @@ var plants = []plant{
 		r.topic(r.startBroker("broker-b", nil), "T", 8, 8)
 		return nil
 	}, []string{"On broker-a: readQueueNums=2", "On broker-b: readQueueNums=8", "-t T -r 8 -w 8 -p 6"}},
+	{TopicDiffers, "reserve.time", nil, func(r *rig) func() {
+		r.topic(r.startBroker("broker-b", nil), "T", 2, 2)
+		r.reserve("720")
+		return nil
+	}, []string{"On broker-a: reserve.time=720", "On broker-b: reserve.time=-1", "+reserve.time=720"}},
 	{UnreadableQueues, "", nil, func(r *rig) func() {
 		r.topic(r.a, "T", 1, 2)
 		r.send(4, "a", 0, 1)
@@ -498,11 +503,16 @@ func TestLookalikesAreNoFindings(t *testing.T) {
 	}
 }
 
+// reserve sets the reserve.time of T on the first broker.
+func (r *rig) reserve(hours string) {
+	t := remoting.TopicConfig{TopicName: "T", ReadQueueNums: 2, WriteQueueNums: 2, Perm: 6, TopicFilterType: remoting.FilterTypeSingle}
+	t.Attributes = map[string]string{"+reserve.time": hours}
+	r.check(r.UpdateTopic(r.Context(), r.a.Addr(), t))
+}
+
 func pullSlowlyWithReserve(hours string) func(*rig) func() {
 	return func(r *rig) func() {
-		t := remoting.TopicConfig{TopicName: "T", ReadQueueNums: 2, WriteQueueNums: 2, Perm: 6, TopicFilterType: remoting.FilterTypeSingle}
-		t.Attributes = map[string]string{"+reserve.time": hours}
-		r.check(r.UpdateTopic(r.Context(), r.a.Addr(), t))
+		r.reserve(hours)
 		return pullSlowly(r)
 	}
 }

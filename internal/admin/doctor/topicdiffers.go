@@ -31,6 +31,7 @@ func topicDiffers(e *exam) {
 		for _, brokers := range byCluster {
 			if len(brokers) > 1 {
 				e.compareTopic(topic, brokers)
+				e.compareReserveTime(topic, brokers)
 			}
 		}
 	}
@@ -66,4 +67,32 @@ func (e *exam) compareTopic(topic string, brokers []*server) {
 		}
 	}
 	e.add(f)
+}
+
+// compareReserveTime finds a reserve.time that was set on only some of the brokers.
+func (e *exam) compareReserveTime(topic string, brokers []*server) {
+	brokers = slices.DeleteFunc(slices.Clone(brokers), func(s *server) bool { return !s.isGantry() }) // Java ignores it
+	if len(brokers) == 0 {
+		return
+	}
+	hours := func(s *server) int64 { return metadata.ReserveHours(new(s.topics[topic])) }
+	longest := slices.MaxFunc(brokers, func(a, b *server) int { return cmp.Compare(a.retentionOf(topic), b.retentionOf(topic)) })
+	f := Finding{
+		Severity: Warning, Topic: topic,
+		Summary: textf("Topic %s has different retention times on the brokers of cluster %s.", topic, longest.Cluster),
+		Harm:    textf("Some of its messages expire earlier than others."),
+		Remedy:  textf("Give it the same reserve.time everywhere. The commands choose the longest."),
+	}
+	attribute := func(s *server) string { return fmt.Sprintf("%s=%d", metadata.AttrReserveTime, cmp.Or(hours(s), -1)) }
+	for _, s := range brokers {
+		f.Evidence = append(f.Evidence, textf("On %s: %s.", s.Name, attribute(s)))
+		// Without the attribute the broker's time holds, and a command must not shorten anything.
+		lengthens := s.retentionOf(topic) < longest.retentionOf(topic) && (hours(longest) > 0 || s.retentionOf(topic) < s.retention())
+		if lengthens {
+			f.Commands = append(f.Commands, e.updateTopic(s, s.topics[topic], "-a", "+"+attribute(longest)))
+		}
+	}
+	if len(f.Commands) > 0 {
+		e.add(f)
+	}
 }
