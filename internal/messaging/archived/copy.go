@@ -167,7 +167,7 @@ func (q *queue) flush(ctx context.Context, w *archive.Writer, end message.QueueO
 		return nil
 	}
 	// The name of the next segment does not stop a second writer once compaction or expiry has freed it.
-	if now, err := q.archive.State(ctx); err != nil {
+	if now, err := q.ownState(ctx); err != nil {
 		return err
 	} else if known := w.State(); now.End != known.End || now.Mark != known.Mark {
 		return errOtherWriter
@@ -175,6 +175,9 @@ func (q *queue) flush(ctx context.Context, w *archive.Writer, end message.QueueO
 	if err := w.Flush(ctx, end); errors.Is(err, objects.ErrExists) {
 		return errOtherWriter
 	} else if err != nil {
+		return err
+	}
+	if err := q.archive.NoteEnd(ctx, end); err != nil {
 		return err
 	}
 	q.setOwn(w.State())

@@ -112,17 +112,24 @@ func (p *pass) run(ctx context.Context) bool {
 // sweep deletes the objects of messages that have ended, and of deleted topics.
 func (p *pass) sweep(ctx context.Context) {
 	for _, q := range p.writableQueues() {
-		if v := q.currentView(); v != nil && v.own.First > q.sweptTo {
-			p.try(ctx, &q.sweptTo, q.name, func() error {
-				err := q.archive.Sweep(ctx, v.own.First)
-				if err == nil {
-					q.sweptTo = v.own.First
-				}
-				return err
-			})
+		if v := q.currentView(); v != nil {
+			p.try(ctx, &q.swept, q.name, func() error { return q.sweep(ctx, v.own) })
 		}
 	}
 	p.try(ctx, &p.deleted, "", func() error { return p.deleteGenerations(ctx) })
+}
+
+func (q *queue) sweep(ctx context.Context, own archive.State) (err error) {
+	if own.First > q.swept.First {
+		err = q.archive.Sweep(ctx, own.First)
+	}
+	if err == nil && own.End > q.swept.End {
+		err = q.archive.SweepEndNotes(ctx)
+	}
+	if err == nil {
+		q.swept = own
+	}
+	return err
 }
 
 // writableQueues returns the queues whose archives this broker may change.
@@ -267,6 +274,11 @@ func (q *queue) check(ctx context.Context) (err error) {
 			return fmt.Errorf("begin the archive of %s: %w", q, err)
 		}
 		q.setOwn(archive.State{Begun: true, Mark: mark, End: mark.Began})
+	}
+	if !q.checked && v.own.End > max(v.own.First, v.own.Began) { // a crash or a restore leaves segments without a note
+		if err := q.archive.NoteEnd(ctx, v.own.End); err != nil {
+			return err
+		}
 	}
 	q.checked = true
 	return nil

@@ -112,8 +112,8 @@ type queue struct {
 	doubted atomic.Bool
 	// lostTo is the offset before which the loss of messages has been reported.
 	lostTo   atomic.Int64
-	sweptTo  message.QueueOffset // only sweep uses it
-	progress                     // guarded by work
+	swept    archive.State // only sweep uses it
+	progress               // guarded by work
 
 	mu        sync.Mutex
 	interrupt context.CancelFunc // of the background step that holds work, or nil
@@ -188,7 +188,7 @@ func (q *queue) readView(ctx context.Context) (_ *view, err error) {
 		if err := q.findGeneration(ctx); err != nil {
 			return nil, err
 		}
-		if v.own, err = q.archive.State(ctx); err != nil {
+		if v.own, err = q.ownState(ctx); err != nil {
 			return nil, err
 		}
 		_, end, _ := q.s.Store.QueueRange(q.name, q.id)
@@ -229,6 +229,15 @@ func (q *queue) readView(ctx context.Context) (_ *view, err error) {
 	q.view.Store(v)
 	q.progress = progress{}
 	return v, nil
+}
+
+// ownState reads the extent of the own generation. If its newest segments are gone, it ends where
+// the log can replace them. What is older stays a hole, at which readers get an error.
+func (q *queue) ownState(ctx context.Context) (archive.State, error) {
+	s, err := q.archive.State(ctx)
+	inLog, _, _ := q.s.Store.QueueRange(q.name, q.id)
+	s.End, s.Missing = min(max(inLog, s.End-s.Missing), s.End), 0
+	return s, err
 }
 
 // findFirstKept leaves an error to the reader who meets it, so that copies go on.

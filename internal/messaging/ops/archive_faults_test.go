@@ -103,6 +103,46 @@ func TestWrongClockAtTheStartEndsNoArchivedMessage(t *testing.T) {
 	})
 }
 
+func TestMissingNewestSegmentIsNotSkipped(t *testing.T) {
+	for _, attributes := range []string{"+reserve.time=24", compaction} {
+		withArchive(t, attributes, func(r *archiveRig) {
+			r.sendNumbers(0, 10)
+			r.expireLog()
+			putBack := r.loseNewestSegment()
+			r.sendNumbers(10, 20)
+			r.expireLog()
+			r.wantLogFrom("T", 20)
+			r.wantPullError(0, "has no segment with offset 0")
+			putBack()
+			r.pass(5 * time.Second)
+			r.wantDrained(0, numbers(0, 20))
+		})
+	}
+}
+
+func TestMissingNewestSegmentIsCopiedAgainFromTheLog(t *testing.T) {
+	withArchive(t, "+reserve.time=24", func(r *archiveRig) {
+		r.sendNumbers(0, 10)
+		r.closeLogFile()
+		r.pass(logTime)
+		r.loseNewestSegment()
+		r.expireLog()
+		r.wantLogFrom("T", 10)
+		r.wantDrained(0, numbers(0, 10))
+	})
+}
+
+// loseNewestSegment deletes it while the broker is stopped.
+func (r *archiveRig) loseNewestSegment() (putBack func()) {
+	r.stop()
+	names := r.objects()
+	name := names[slices.IndexFunc(names, func(name string) bool { return strings.HasSuffix(name, ".seg") })]
+	data := must(r.bucket.Read(r.t.Context(), name, 0, -1))
+	r.want(r.bucket.Delete(r.t.Context(), name), nil)
+	r.open()
+	return func() { r.want(r.bucket.Create(r.t.Context(), name, data), nil) }
+}
+
 func TestMissingOldGenerationIsAnErrorUntilItIsBack(t *testing.T) {
 	withArchive(t, "+reserve.time=24", func(r *archiveRig) {
 		r.sendNumbers(0, 10)

@@ -325,8 +325,8 @@ func TestArchivedMessagesEnd(t *testing.T) {
 		r.send("new")
 		r.expireLog()
 		r.wantDrained(21, []string{"new"})
-		if names := r.objects(); len(names) != 3 {
-			t.Errorf("the archive has %q, want its description, a mark and a segment", names)
+		if names := r.objects(); len(names) != 4 {
+			t.Errorf("the archive has %q, want its description, a mark, an end note and a segment", names)
 		}
 	})
 }

@@ -168,7 +168,7 @@ func TestRequestsDoNotGrowWithTheQueue(t *testing.T) {
 	f := newFixture(t, sparse(1, 0, 64*smallLimits.Records, 1000)...)
 	f.faulty.ResetCounts()
 	h := f.history()
-	if n := f.faulty.Counts().Requests(); n > 4 {
+	if n := f.faulty.Counts().Requests(); n > 5 {
 		t.Errorf("the state took %d requests", n)
 	}
 	f.faulty.ResetCounts()

@@ -16,6 +16,7 @@ const (
 
 	segmentSuffix = ".seg"
 	markFolder    = "first/"
+	endFolder     = "end/"
 	markSuffix    = ".json"
 )
 

@@ -48,12 +48,21 @@ type State struct {
 	Mark
 	End  message.QueueOffset // the next segment starts here
 	Seal Seal
+	// Missing is the number of offsets just before End whose segments are gone.
+	Missing message.QueueOffset
 }
 
-// State reads the extent of the queue, with four requests as a rule, and up to seven if it is compacted.
+// State reads the extent of the queue, with five requests as a rule, and up to eight if it is compacted.
 func (q Queue) State(ctx context.Context) (s State, err error) {
+	noted, err := q.notedEnd(ctx) // first, because it is written last
+	if err != nil {
+		return State{}, err
+	}
 	if s.Mark, s.Begun, err = q.mark(ctx); err != nil {
 		return State{}, err
+	}
+	if noted > 0 && !s.Begun {
+		return State{}, q.errNoMark()
 	}
 	s.End, s.Seal = max(s.First, s.Began), s.Last
 	// The segment with the highest start ends last, unless a former master has copied or compacted
@@ -65,7 +74,7 @@ func (q Queue) State(ctx context.Context) (s State, err error) {
 			return State{}, err
 		}
 		if !s.Begun {
-			return State{}, base.Corruptf(q.describe(markFolder), 0, "the queue has segments, but no mark")
+			return State{}, q.errNoMark()
 		}
 		if n == 0 || name.level > 0 {
 			last, err := q.open(ctx, name)
@@ -80,7 +89,14 @@ func (q Queue) State(ctx context.Context) (s State, err error) {
 			break
 		}
 	}
+	if noted > s.End {
+		s.Missing, s.End = noted-s.End, noted
+	}
 	return s, nil
+}
+
+func (q Queue) errNoMark() error {
+	return base.Corruptf(q.describe(markFolder), 0, "the queue has segments, but no mark")
 }
 
 const highestOffset message.QueueOffset = 1<<63 - 1
@@ -137,9 +153,14 @@ func (q Queue) Sweep(ctx context.Context, first message.QueueOffset) error {
 			return err
 		}
 	}
-	for o, err := range q.objects.List(ctx, q.folder+markFolder, offsetName(first-1)) {
+	return q.deleteAfter(ctx, markFolder, offsetName(first-1))
+}
+
+// deleteAfter deletes the objects of a subfolder that sort after a name.
+func (q Queue) deleteAfter(ctx context.Context, folder, name string) error {
+	for o, err := range q.objects.List(ctx, q.folder+folder, name) {
 		if err == nil {
-			err = q.objects.Delete(ctx, q.folder+markFolder+o.Name)
+			err = q.objects.Delete(ctx, q.folder+folder+o.Name)
 		}
 		if err != nil {
 			return err
