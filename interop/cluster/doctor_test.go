@@ -36,12 +36,18 @@ var planted = map[doctor.Cause]string{
 	doctor.Unreachable: "broker-b", doctor.NoMaster: "broker-a", doctor.NameServersDiffer: "broker-a",
 }
 
+// sharedCauses leaves out those that only Gantry's brokers tell. Package doctor plants them.
+func sharedCauses() []doctor.Cause {
+	own := []doctor.Cause{doctor.ArchiveFails, doctor.BackupBehind, doctor.LostUnarchived, doctor.ExpiredUnread}
+	return slices.DeleteFunc(doctor.Causes(), func(c doctor.Cause) bool { return slices.Contains(own, c) })
+}
+
 // lateCauses would hide the others, so they are planted last.
 var lateCauses = []doctor.Cause{doctor.Unreachable, doctor.NoMaster, doctor.NameServersDiffer}
 
 const inNamespace = "GANTRY_TEST_IN_NAMESPACE"
 
-// TestDoctor plants every cause with Apache's Java clients, beside healthy applications, and prints
+// TestDoctor plants the sharedCauses with Apache's Java clients, beside healthy applications, and prints
 // which are found with the default flags. It runs in namespaces of its own, because one broker
 // listens on all addresses and has a small disk.
 func TestDoctor(t *testing.T) {
@@ -79,7 +85,7 @@ func TestDoctor(t *testing.T) {
 	for _, k := range kinds {
 		table += fmt.Sprintf("  %-10s", k)
 	}
-	for _, cause := range doctor.Causes() {
+	for _, cause := range sharedCauses() {
 		table += fmt.Sprintf("\n%-26s%-10s", cause, planted[cause])
 		for _, k := range kinds {
 			table += fmt.Sprintf("  %-10s", map[bool]string{true: "found", false: "MISSED"}[found[k][cause]])
@@ -155,7 +161,7 @@ func (p *patient) run() {
 	p.check(admin.New(c).Commit(t.Context(), "ahead", admin.QueueRef{Topic: "ahead", Addr: a.broker}, 500))
 	apps.run(t, "doctor-ailing", "ailing", nil).check(t)
 	p.admin("updateTopic -b %s -t uneven -r 8 -w 8", b.broker)
-	early := slices.DeleteFunc(doctor.Causes(), func(c doctor.Cause) bool { return slices.Contains(lateCauses, c) })
+	early := slices.DeleteFunc(sharedCauses(), func(c doctor.Cause) bool { return slices.Contains(lateCauses, c) })
 	// RocketMQ 4 shows its open transactions only if none has ended since its last check, which
 	// beside the healthy producer is chance.
 	if p.kind == java494 {

@@ -341,6 +341,10 @@ var plants = []plant{
 		r.fs.SetUsage(&vfs.Usage{Total: 1e5, Used: 86e3, Free: 14e3})
 		return nil
 	}, []string{"is above its limit of 85 %", "fileReservedTime -v 36"}},
+	{ArchiveFails, "", blockedArchive, failToArchive, []string{"the archive of T", "archive verify /store/lock/archive --topic T"}},
+	{BackupBehind, "", blockedBackup, failToBackUp, []string{"broker-a fails", "backups list /store/lock/backup", `"critical"`}},
+	{LostUnarchived, "", blockedArchive, loseUnarchived, []string{"Lost on broker-a: 1,"}},
+	{ExpiredUnread, "", nil, expireUnread, []string{"of T have expired before group G", "Lost on broker-a: 1,"}},
 	{ReplicaBehind, "", nil, func(r *rig) func() {
 		r.startBroker("broker-a", nil, "brokerId=1", "brokerRole=SLAVE", "haMasterAddress="+r.closedPort().String())
 		r.awaitBrokers(2)

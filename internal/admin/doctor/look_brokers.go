@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/base/jsonscan"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/call"
@@ -22,7 +24,7 @@ import (
 
 // The causes that depend on what a look reads.
 var (
-	brokerCauses = []Cause{ReplicaBehind, DiskFills, CertificateExpires, OpenPorts}
+	brokerCauses = []Cause{ReplicaBehind, DiskFills, ArchiveFails, BackupBehind, LostUnarchived, ExpiredUnread, CertificateExpires, OpenPorts}
 	topicCauses  = []Cause{TopicDiffers, UnreadableQueues, HotQueue, UnansweredTransactions, FilterMatchesNothing, RetriesGrow, DeadLettersGrow}
 	memberCauses = []Cause{SharedClientID, SubscriptionsDiffer, GroupDisabled, MissingTopic, FilterMatchesNothing, IdleMembers, RetriesGrow}
 	offsetCauses = []Cause{OffsetBeyondEnd, UnheldQueue, OrderBlocked, StuckMember, StalledQueue, GroupOffline, SlowGroup}
@@ -156,6 +158,15 @@ func (e *exam) readRuntime(s *server, look int) {
 	if !e.failed(err, s.Name, brokerCauses...) {
 		s.runtime[look], s.at[look] = body.Table, e.now()
 	}
+}
+
+// incidents returns those in an entry of the statistics that are younger than an age.
+func (e *exam) incidents(s *server, key string, age time.Duration) []base.Incident {
+	var all []base.Incident
+	if text := s.runtime[1][key]; text == "" || e.failed(json.Unmarshal([]byte(text), &all), s.Name, e.cause) {
+		return nil
+	}
+	return only(all, func(n base.Incident) bool { return e.since(n.At) < age })
 }
 
 // described returns the servers that have told their settings and statistics.

@@ -78,8 +78,23 @@ type Store struct {
 	clock    ClockWatch
 	restored atomic.Pointer[int64] // see restoredAt
 
-	failures        base.RefusalLog
-	errors, dropped atomic.Int64
+	failures  base.RefusalLog
+	errors    atomic.Int64
+	incidents base.Incidents // of the errors
+	dropped   losses
+}
+
+// losses counts the messages that have left the log without a copy.
+type losses struct {
+	now       func() int64
+	total     atomic.Int64
+	incidents base.Incidents
+}
+
+// Add counts messages that were lost just now.
+func (l *losses) Add(messages int64) {
+	l.total.Add(messages)
+	l.incidents.Note(base.Incident{Count: messages, At: l.now()})
 }
 
 // maxSearches bounds the queries that read the archive at the same time.
@@ -89,7 +104,7 @@ const maxSearches = 4
 func New(env Env) *Store {
 	s := &Store{
 		Store: env.Store, env: env, fs: env.Store.Options().FS, cache: archive.NewCache(env.Memory), wake: make(chan struct{}, 1),
-		naming: make(base.Semaphore, 1), searches: make(base.Semaphore, maxSearches),
+		naming: make(base.Semaphore, 1), searches: make(base.Semaphore, maxSearches), dropped: losses{now: env.Now},
 	}
 	s.clock.trusted, _ = env.Store.Indexed()
 	s.clock.lookedAt = time.Now()
@@ -174,15 +189,18 @@ func (s *Store) InUse() bool { return len(s.archivedTopics()) > 0 }
 func (s *Store) fail(topic string, err error) {
 	if s.ctx.Err() == nil {
 		s.errors.Add(1)
+		s.incidents.Note(base.Incident{Topic: topic, Count: 1, At: s.env.Now(), Error: err.Error()})
 		s.failures.Note(s.env.Log, slog.LevelError, topic, "the archive cannot be used; its readers wait, and the log is kept until the disk is full", "topic", topic, "err", err)
 	}
 }
 
-// Status describes the archive for the metrics.
+// Status describes the archive for the metrics and the doctor.
 type Status struct {
 	Errors  int64 // since the start
 	Dropped int64 // messages that a full disk has removed before they were copied, since the start
 	Topics  []TopicStatus
+	// Failures and Losses are the newest of Errors and Dropped.
+	Failures, Losses []base.Incident
 }
 
 // TopicStatus counts the offsets of a topic, which are more than its messages after a compaction.
@@ -193,7 +211,7 @@ type TopicStatus struct {
 
 // Status returns what is known without a request.
 func (s *Store) Status() Status {
-	status := Status{Errors: s.errors.Load(), Dropped: s.dropped.Load()}
+	status := Status{Errors: s.errors.Load(), Dropped: s.dropped.total.Load(), Failures: s.incidents.All(), Losses: s.dropped.incidents.All()}
 	for _, t := range s.archivedTopics() {
 		counts := TopicStatus{Topic: t.name}
 		for _, info := range s.Store.TopicQueues(t.name) {

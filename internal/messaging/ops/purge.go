@@ -31,6 +31,10 @@ func (b *Broker) PurgeTopic(ctx context.Context, topic string, before int64, dry
 	waiting, cancel := context.WithTimeout(ctx, positionWait)
 	defer cancel()
 	_ = b.env.Store.WaitDispatched(waiting) // what takes longer waits for a slave, and is not acknowledged
+	if !dryRun {
+		b.unread.purging.Store(topic, true)
+		defer b.unread.purging.Delete(topic)
+	}
 	// The archive comes first: if it cannot be reached, the topic keeps all of its messages.
 	if b.IsMaster() {
 		if messages, err = b.queues.PurgeArchive(ctx, topic, before, dryRun); err != nil {

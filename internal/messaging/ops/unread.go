@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
@@ -198,6 +199,8 @@ const (
 type unreadState struct {
 	forSlaves atomic.Pointer[keptForSlaves]
 	ofMaster  atomic.Pointer[message.PhysicalOffset]
+	incidents base.Incidents
+	purging   sync.Map // has the topics that PurgeTopic is at, whose losses are no incidents
 
 	mu       sync.Mutex
 	expired  map[groupTopic]int64
@@ -240,6 +243,11 @@ func (b *Broker) reportUnread(ranges []store.Expiry) {
 		cause = "purgeTopic or the topic's reserve.time"
 	}
 	counts := sortedCounts(lost)
+	for _, c := range slices.Backward(counts) { // the last ones are remembered
+		if _, wanted := b.unread.purging.Load(c.Topic); !wanted {
+			b.unread.incidents.Note(base.Incident{Topic: c.Topic, Group: c.Group, Count: c.Messages, At: b.env.Now()})
+		}
+	}
 	for _, c := range counts[:min(len(counts), maxUnreadLines)] {
 		b.env.Log.Warn("messages have ended that a group has not read", "group", c.Group, "topic", c.Topic, "messages", c.Messages, "cause", cause)
 	}
@@ -278,6 +286,9 @@ func (b *Broker) UnreadExpired() []UnreadCount {
 	defer b.unread.mu.Unlock()
 	return sortedCounts(b.unread.expired)
 }
+
+// UnreadIncidents returns the newest losses of unread messages, apart from those by PurgeTopic.
+func (b *Broker) UnreadIncidents() []base.Incident { return b.unread.incidents.All() }
 
 // sortedCounts puts the largest first.
 func sortedCounts(m map[groupTopic]int64) []UnreadCount {

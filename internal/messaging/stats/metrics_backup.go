@@ -10,6 +10,7 @@ import (
 type BackupStatus struct {
 	Age              time.Duration
 	Failures, Breaks int64
+	Error            string
 }
 
 var (

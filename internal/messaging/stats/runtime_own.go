@@ -1,9 +1,11 @@
 package stats
 
 import (
+	"encoding/json"
 	"strconv"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/remark"
 )
 
@@ -14,9 +16,24 @@ func (r *Reporter) AddOwnInfo(table map[string]string) {
 	if u, err := r.FS.DiskUsage(r.Dir); err == nil {
 		table[remark.DiskBytes] = decimal(u.Used + u.Free)
 	}
+	if r.Backup != nil {
+		backup := r.Backup()
+		table[remark.BackupAge], table[remark.BackupError] = decimal(backup.Age.Milliseconds()), backup.Error
+	}
+	archive := r.Ops.ArchiveStatus()
+	addIncidents(table, remark.ArchiveFailures, archive.Failures)
+	addIncidents(table, remark.LostUnarchived, archive.Losses)
+	addIncidents(table, remark.ExpiredUnread, r.Ops.UnreadIncidents())
 	if r.Certs != nil {
 		for file, valid := range r.Certs.Validities() {
 			table[remark.CertificateExpiry+file] = decimal(valid.Until.UnixMilli())
 		}
+	}
+}
+
+func addIncidents(table map[string]string, key string, all []base.Incident) {
+	if len(all) > 0 {
+		text, _ := json.Marshal(all) // strings and integers cannot fail
+		table[key] = string(text)
 	}
 }

@@ -14,4 +14,11 @@ const (
 	ReplicationStopped = "gantryReplicationStopped" // true if a slave has no master, or a master lacks a slave
 	DiskBytes          = "gantryDiskBytes"          // of which commitLogDiskRatio is the used share
 	CertificateExpiry  = "gantryCertificateExpiry_" // followed by the name of a file; ms since 1970
+	BackupAge          = "gantryBackupAge"          // of the newest whole copy, in ms
+	BackupError        = "gantryBackupError"        // of the last attempt to copy
+
+	// These are JSON arrays of base.Incident, and are left out if empty.
+	ArchiveFailures = "gantryArchiveFailures"
+	LostUnarchived  = "gantryLostUnarchived"
+	ExpiredUnread   = "gantryExpiredUnread"
 )

@@ -66,6 +66,7 @@ type Continuous struct {
 	// coveredTo is when the moment of the last whole copy was taken, or when the broker was last seen as a slave.
 	coveredTo        atomic.Pointer[time.Time]
 	failures, breaks atomic.Int64
+	lastResult       atomic.Pointer[error]
 
 	stop   context.CancelFunc
 	finish chan struct{} // closed to ask for a last copy
@@ -87,6 +88,7 @@ type Status struct {
 	Age      time.Duration // of the newest copy that lacks no archived message; 0 unless the broker is the master
 	Failures int64         // attempts to copy or prune
 	Breaks   int64         // copies that could not continue their predecessor
+	Error    string        // of the last attempt to copy; empty unless the broker is the master
 }
 
 // Status returns the status, which is zero for nil.
@@ -97,6 +99,9 @@ func (c *Continuous) Status() (s Status) {
 	if env := c.env.Load(); env != nil {
 		if master, _ := env.Role(); master {
 			s.Age = time.Since(*c.coveredTo.Load())
+			if err := c.lastResult.Load(); err != nil && *err != nil {
+				s.Error = (*err).Error()
+			}
 		}
 	}
 	s.Failures, s.Breaks = c.failures.Load(), c.breaks.Load()
@@ -383,6 +388,7 @@ func (l *loop) prune(ctx context.Context, newest *Copy) {
 }
 
 func (l *loop) report(ctx context.Context, err error) {
+	l.lastResult.Store(&err)
 	switch {
 	case ctx.Err() != nil || errors.Is(err, errRoleChanged):
 	case err != nil:

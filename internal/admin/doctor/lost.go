@@ -1,0 +1,47 @@
+package doctor
+
+import (
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/rpc/remark"
+)
+
+const (
+	// LostUnarchived are messages that have left the log before they were in the archive.
+	LostUnarchived Cause = "lost-unarchived"
+	// ExpiredUnread are messages that have expired before a group read them.
+	ExpiredUnread Cause = "expired-unread"
+)
+
+func lostUnarchived(e *exam) {
+	for _, s := range e.described() {
+		for _, n := range e.incidents(s, remark.LostUnarchived, recent) {
+			e.add(Finding{
+				Severity: Critical, Broker: s.Name,
+				Summary:  textf("Messages have left the log of broker %s before they were archived.", s.Name),
+				Evidence: []Text{e.describeLoss(s, n)},
+				Harm:     textf("No consumer gets these messages any more. Only a back-up may have them."),
+				Remedy:   textf("Free the disk, and see why the archive was behind. The broker's log names the topics and offsets."),
+				Commands: []string{s.archiveCommand("ls")},
+			})
+		}
+	}
+}
+
+func expiredUnread(e *exam) {
+	for _, s := range e.described() {
+		for _, n := range e.incidents(s, remark.ExpiredUnread, recent) {
+			e.add(Finding{
+				Severity: Critical, Broker: s.Name, Topic: n.Topic, Group: n.Group,
+				Summary:  textf("Messages of %s have expired before group %s read them.", n.Topic, n.Group),
+				Evidence: []Text{e.describeLoss(s, n)},
+				Harm:     textf("No consumer gets these messages any more. Only a back-up may have them."),
+				Remedy:   textf("Keep messages for longer, or give the group the attribute keep.unread=true; a full disk overrules both. Delete the group if nobody uses it."),
+				Commands: []string{e.command("consumerProgress", "-g", n.Group)},
+			})
+		}
+	}
+}
+
+func (e *exam) describeLoss(s *server, n base.Incident) Text {
+	return textf("Lost on %s: %d, the last ones %s ago.", s.Name, n.Count, span(e.since(n.At)))
+}

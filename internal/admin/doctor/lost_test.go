@@ -1,0 +1,104 @@
+package doctor
+
+import (
+	"math"
+	"testing"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
+)
+
+// The locations are below a file.
+var (
+	blockedArchive = []string{"archiveLocation=/store/lock/archive"}
+	blockedBackup  = []string{"backupLocation=/store/lock/backup", "backupIntervalMillis=20"}
+)
+
+// tells reports whether the statistics of broker-a have an entry.
+func (r *rig) tells(key string) bool {
+	body, _, err := admin.AskWithAdditions[remoting.KVTable](r.Context(), r.Admin, r.a.Addr(), remoting.ReqGetBrokerRuntimeInfo, nil)
+	r.check(err)
+	return body.Table[key] != ""
+}
+
+// loseMessage stores two messages in queue 0 of T, and lets a full disk remove the first.
+func (r *rig) loseMessage() {
+	for range 2 {
+		must(r.a.Store().Put(r.Context(), &message.Message{Topic: "T", Body: make([]byte, 600<<10)}))(r)
+	}
+	r.check(r.a.Store().WaitDispatched(r.Context()))
+	r.fs.SetUsage(&vfs.Usage{Total: 100, Used: 87, Free: 13})
+	must(r.a.Store().Clean(r.Context(), store.CleanOptions{AnyHour: true}))(r)
+	r.fs.SetUsage(nil)
+}
+
+func failToArchive(r *rig) func() {
+	r.present.Store(true)
+	r.ahead = 0
+	r.reserve("720")
+	r.await(func() bool { return r.tells(remark.ArchiveFailures) })
+	return nil
+}
+
+func failToBackUp(r *rig) func() {
+	r.await(func() bool { return r.tells(remark.BackupError) })
+	return nil
+}
+
+func loseUnarchived(r *rig) func() {
+	r.reserve("720")
+	r.loseMessage()
+	return nil
+}
+
+func expireUnread(r *rig) func() {
+	r.startAtZero("G", 2)
+	r.loseMessage()
+	r.check(r.Commit(r.Context(), "G", admin.QueueRef{Topic: "T", Addr: r.a.Addr()}, 2))
+	return nil
+}
+
+func TestOldIncidentsAreNoFindings(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, blockedArchive...)
+	failToArchive(r)
+	expireUnread(r)
+	r.ahead = 2 * recent
+	r.expectHealthy(r.examine(nil))
+}
+
+func TestPurgeIsNoLoss(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, "backupLocation=/backup")
+	r.reserve("720")
+	r.startAtZero("G", 2)
+	r.send(3, "a", 0)
+	must(r.PurgeTopic(r.Context(), r.a.Addr(), remoting.PurgeTopicRequest{Topic: "T", Before: math.MaxInt64}))(r)
+	r.expectHealthy(r.examine(nil))
+}
+
+func TestBackupThatHasCaughtUp(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, blockedBackup...)
+	failToBackUp(r)
+	r.check(r.fs.Remove("/store/lock"))
+	r.await(func() bool { return !r.tells(remark.BackupError) })
+	r.expectHealthy(r.examine(nil))
+}
+
+func TestAgeOfABackupAllowsForItsInterval(t *testing.T) {
+	examine := func(interval string) Report {
+		s := &server{config: map[string]string{"backupIntervalMillis": interval}, runtime: [2]admin.Runtime{1: {remark.BackupAge: "300000"}}}
+		e := &exam{Options: Options{Patience: time.Minute}, servers: []*server{s}, cause: BackupBehind}
+		backupBehind(e)
+		return e.report
+	}
+	r := &rig{TB: t}
+	r.expect(examine("4000"), BackupBehind, "no whole copy for 5 min", `"warning"`)
+	r.expectHealthy(examine("600000"))
+}
