@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"math"
+	"strings"
 	"sync"
 	"time"
 
@@ -43,7 +44,8 @@ With --pop any number of members share all queues, in no order (RocketMQ 5). A m
 is acknowledged when it is printed; otherwise it comes again after --invisible.
 
 Ends with Ctrl-C, after -n messages, or when --idle passes without one; exits with
-1 when there was none.`,
+1 when there was none. A pull that a broker refuses is reported and repeated; if it
+still fails when --idle has passed, the exit code is 3.`,
 		Example: "  gantry receive Orders --group audit --tag 'new || paid'\n  gantry receive Orders --from-earliest --idle 3s --json",
 	}
 	arguments(cmd, "TOPIC")
@@ -87,7 +89,7 @@ Ends with Ctrl-C, after -n messages, or when --idle passes without one; exits wi
 			From: remoting.FromTimestamp, FromTime: began, FromStrict: true,
 			// In order, as then messages beyond the last one wanted can stay
 			// where they are.
-			Orderly: true, CloseGrace: time.Millisecond,
+			Orderly: true, CloseGrace: time.Millisecond, PullRefused: r.pullRefused,
 		}
 		if fromEarliest {
 			opts.From, opts.FromTime = remoting.FromFirstOffset, time.Time{}
@@ -116,6 +118,9 @@ Ends with Ctrl-C, after -n messages, or when --idle passes without one; exits wi
 		r.wait(ctx, idle)
 		if err := cons.Close(); err != nil && r.printed() {
 			a.note("messages that were printed may come again: %v", err)
+		}
+		if r.err == nil && (n == 0 || r.count < n) {
+			r.err = r.stillRefused(ctx, c, client.PullRequest{Group: group, Expression: expr, Max: 1})
 		}
 		return r.outcome()
 	})
@@ -237,7 +242,39 @@ type receiver struct {
 	mu    sync.Mutex
 	count int
 	ended bool
-	err   error // why a message could not be printed
+	err   error // why a message could not be read or printed
+	// refused has the offset of the last pull of each queue that a broker has refused.
+	refused map[remoting.MessageQueue]int64
+	notedAt time.Time // of the last note about one
+}
+
+func (r *receiver) pullRefused(q remoting.MessageQueue, offset int64, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.ended || strings.HasPrefix(q.Topic, message.RetryPrefix) && admin.HasCode(err, remoting.CodeTopicNotExist) {
+		return
+	}
+	if r.refused == nil {
+		r.refused = make(map[remoting.MessageQueue]int64)
+	}
+	r.refused[q] = offset
+	if time.Since(r.notedAt) >= time.Minute {
+		r.notedAt = time.Now()
+		r.a.note("%v; trying again", err)
+	}
+}
+
+// stillRefused repeats the refused pulls. The consumer cannot tell whether they have recovered,
+// because a broker holds a pull that finds nothing.
+func (r *receiver) stillRefused(ctx context.Context, c *client.Client, req client.PullRequest) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for req.Queue, req.Offset = range r.refused {
+		if _, err := c.Pull(ctx, req); err != nil && ctx.Err() == nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // handle prints a message. Those beyond the last one wanted stay in their queue.

@@ -112,3 +112,23 @@ func TestReceiveReportsAFailedLastCommit(t *testing.T) {
 		t.Errorf("exit code %d, %q", code, stderr.String())
 	}
 }
+
+func TestReceiveReportsAMissingArchive(t *testing.T) {
+	b := newServerBench(t)
+	args := []string{"--data", "/s", "--set", "mappedFileSizeCommitLog=65536"}
+	s := b.serve(args...)
+	s.must(exitOK, "admin", "updateTopic", "-c", "DefaultCluster", "-t", "Orders", "-r", "1", "-w", "1", "-a", "+reserve.time=720")
+	s.mustIn(exitOK, strings.Repeat(strings.Repeat("x", 3000)+"\n", 30), "send", "Orders", "--lines")
+	for !strings.Contains(b.run("archive", "ls", "/s", "--json").stdout, "queueId") {
+		time.Sleep(10 * time.Millisecond)
+	}
+	s.stop()
+	if err := b.fs.Remove("/s/commitlog/00000000000000000000"); err != nil {
+		t.Fatal(err)
+	}
+	s = b.serve(append(args, "--set", "archiveLocation=/elsewhere")...)
+	got := s.ask("receive", "Orders", "--group", "z", "--from-earliest", "--idle", "3s")
+	if got.code != exitFailed || got.stdout != "" || !strings.Contains(got.stderr, "archive") || strings.Count(got.stderr, "trying again") != 1 {
+		t.Errorf("%+v", got)
+	}
+}

@@ -93,6 +93,9 @@ type ConsumerOptions struct {
 	// Orderly handles the messages of a queue one after the other, with the
 	// queue locked against other members.
 	Orderly bool
+	// PullRefused, if set, is told when a broker answers a pull with an error. The pull is
+	// repeated. Calls may be concurrent.
+	PullRefused func(q remoting.MessageQueue, offset int64, err error)
 
 	// concurrency bounds the handlers that run at a time. 0 means 20.
 	concurrency int

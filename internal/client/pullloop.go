@@ -121,6 +121,8 @@ func (cs *Consumer) pullFailed(ctx context.Context, q *queue, err error) time.Du
 		return pullAgain
 	case !answered || errors.Is(err, ErrNoBroker):
 		cs.c.doubtRoute(q.mq.Topic)
+	case cs.opts.PullRefused != nil:
+		cs.opts.PullRefused(q.mq, q.next(), err)
 	}
 	cs.log.Info("pull failed", "topic", q.mq.Topic, "broker", q.mq.BrokerName, "queueId", q.mq.QueueID, "err", err)
 	return pullAgain
