@@ -75,7 +75,8 @@ func (g *Groups) KeepingUnread() map[string][]string {
 
 // KeepsUnread is KeepingUnread for one group.
 func KeepsUnread(g *remoting.GroupConfig) (only []string, keeps bool) {
-	if !strings.EqualFold(g.Attributes[attrKeepUnread], "true") {
+	said := g.Attributes[attrKeepUnread]
+	if implied := said == "" && g.Attributes[attrKeepUnreadTopics] != ""; !implied && !strings.EqualFold(said, "true") {
 		return nil, false
 	}
 	return slices.DeleteFunc(strings.Split(g.Attributes[attrKeepUnreadTopics], topicSeparator), func(topic string) bool { return topic == "" }), true

@@ -48,7 +48,7 @@ func TestExpiryWaitsForAGroupUntilTheDiskIsFull(t *testing.T) {
 	withClock(t, func(r *rig, pass func(time.Duration)) {
 		opened = r
 		r.groupWith("Keeps", "+keep.unread=true")
-		r.groupWith("Slow", "+keep.unread=false")
+		r.groupWith("Slow", "+keep.unread=false,+keep.unread.topics=T")
 		r.fillFiles(5)
 		r.env.Offsets.Commit("Keeps", "T", 0, 2)
 		r.env.Offsets.Commit("Slow", "T", 0, 1)
@@ -81,7 +81,7 @@ func TestReserveTimeWaitsForWhatAGroupKeeps(t *testing.T) {
 				r.sendTo(topic, 0, body)
 			}
 		}
-		r.groupWith("Keeps", "+keep.unread=true,+keep.unread.topics=T:NotYet")
+		r.groupWith("Keeps", "+keep.unread.topics=T:NotYet")
 		r.env.Offsets.Commit("Keeps", "Left", 0, 1)
 		pass(2 * time.Hour)
 		r.wantFirst("T", 0) // the group has not started
