@@ -364,3 +364,16 @@ func TestClientFindsServers(t *testing.T) {
 		t.Errorf("exit code %d, %s", got.code, got.stderr)
 	}
 }
+
+func TestSendKeepsACompactedKeyInOneQueue(t *testing.T) {
+	s := newServerBench(t).serve()
+	s.must(exitOK, "admin", "updateTopic", "-c", "DefaultCluster", "-t", "Prices", "-a", "+cleanup.policy=COMPACTION")
+	out := s.mustIn(exitOK, "1\n2\n", "send", "Prices", "--key", "K", "--lines") + s.must(exitOK, "send", "Prices", "--key", "K", "--body", "")
+	if strings.Count(out, " queue 3 ") != 3 { // "K".hashCode() % 8
+		t.Error(out)
+	}
+	s.must(exitOK, "admin", "updateTopic", "-c", "DefaultCluster", "-t", "Plain")
+	if out := s.mustIn(exitOK, "1\n2\n", "send", "Plain", "--key", "K", "--lines"); strings.Count(out, " offset 0 ") != 2 {
+		t.Error(out)
+	}
+}

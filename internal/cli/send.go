@@ -8,10 +8,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
 )
 
 // sendJSON says where a message is.
@@ -44,6 +47,10 @@ its end, and empty ones are passed over. A topic that does not exist is made,
 where the brokers allow that. With --lines nothing more is sent after a message
 that was refused.
 
+In a compaction topic the key chooses the queue, as Java's SelectMessageQueueByHash
+does, and --body "" deletes the key. For a user who may not read the settings of a
+topic, the key chooses the queue in any topic.
+
 Exits with 1 when a broker has the message but reports a doubt: that flushing it
 took too long, for instance.`,
 		Example: "  gantry send Orders --tag new --key order-4711 --body hello\n  gantry send Orders --delay 37m --body reminder\n  tail -f app.log | gantry send Logs --lines",
@@ -71,9 +78,13 @@ took too long, for instance.`,
 		if err != nil {
 			return usagef("--group: %v", err)
 		}
+		send := p.Send
+		if q, ok := queueOfKey(ctx, c, args[0], props); ok {
+			send = func(ctx context.Context, m *message.Message) (client.SendResult, error) { return p.SendTo(ctx, m, q) }
+		}
 		doubtful := false
 		one := func(ctx context.Context, body []byte) error {
-			res, err := p.Send(ctx, &message.Message{Topic: args[0], Properties: props, Body: body, BornTimestamp: a.now().UnixMilli()})
+			res, err := send(ctx, &message.Message{Topic: args[0], Properties: props, Body: body, BornTimestamp: a.now().UnixMilli()})
 			if err != nil {
 				return err
 			}
@@ -109,6 +120,34 @@ took too long, for instance.`,
 	f.StringVar(&body, "body", "", "`TEXT` of the body; default: the standard input")
 	f.BoolVar(&lines, "lines", false, "each line of the standard input is a message")
 	return cmd
+}
+
+// queueOfKey returns the queue for a message's keys if the topic is a compaction topic, or may be one.
+// Failures are left to the send.
+func queueOfKey(ctx context.Context, c *client.Client, topic string, props message.Properties) (q remoting.MessageQueue, ok bool) {
+	key, _ := props.Get(message.PropKeys)
+	if key == "" {
+		return q, false
+	}
+	route, err := c.Route(ctx, topic)
+	if err != nil || len(route.WriteQueues()) == 0 {
+		return q, false
+	}
+	queues := route.WriteQueues()
+	i := int(message.JavaHash(key)) % len(queues)
+	q = queues[max(i, -i)]
+	for _, broker := range route.Brokers() {
+		addr, err := route.Master(broker)
+		if err != nil {
+			continue
+		}
+		if t, exists, err := admin.New(c).TopicConfigAt(ctx, addr, topic); err == nil && exists {
+			return q, metadata.IsCompacted(&t)
+		} else if admin.HasCode(err, remoting.CodeNoPermission) {
+			return q, true
+		}
+	}
+	return q, false
 }
 
 func (a *app) sendLines(ctx context.Context, send func(context.Context, []byte) error) error {
