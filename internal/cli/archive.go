@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/storage/objects/place"
@@ -23,9 +25,11 @@ func (a *app) archive() *cobra.Command {
 		Short: "List, check and export the archive of long-lived topics",
 		Long: `The archive commands read the messages that brokers keep beyond their commit
 logs. LOCATION is a broker's archiveLocation, a directory or s3://BUCKET/PREFIX,
-or else a store directory, which stands for its folder archive. They change
-nothing, need no broker, and can run beside one. They exit with 1 when there is
-no archive that fits the flags.`,
+or else a store directory, which stands for the archiveLocation of --config or
+--set, and without one for its folder archive.
+
+They change nothing, need no broker, and can run beside one. They exit with 1
+when there is no archive that fits the flags.`,
 		Example: "  gantry archive ls ./data\n  gantry archive verify 's3://messages/archive?region=eu-central-1'",
 	}, a.archiveLs(), a.archiveVerify(), a.archiveExport())
 }
@@ -73,6 +77,9 @@ func (a *app) surveyArchive(ctx context.Context, location string, f *archiveFlag
 	if err != nil {
 		return nil, err
 	}
+	if location, err = a.archiveLocation(location); err != nil {
+		return nil, err
+	}
 	store, err := a.openArchive(location)
 	if err != nil {
 		return nil, err
@@ -91,6 +98,22 @@ func (a *app) surveyArchive(ctx context.Context, location string, f *archiveFlag
 	}
 	slices.SortStableFunc(all, func(x, y *archive.Surveyed) int { return slices.Index(only.IDs, x.ID) - slices.Index(only.IDs, y.ID) })
 	return all, nil
+}
+
+// archiveLocation replaces a store directory by the setting archiveLocation, if there is one.
+func (a *app) archiveLocation(given string) (string, error) {
+	if dir, ok := place.Directory(given); !ok || !a.isStoreDir(dir) {
+		return given, nil
+	}
+	src, err := a.settings()
+	if err != nil {
+		return "", err
+	}
+	location, err := settings.ArchiveLocation.From(src)
+	if err != nil {
+		return "", usagef("archiveLocation: %v", err)
+	}
+	return cmp.Or(location, given), nil
 }
 
 func (a *app) openArchive(location string) (objects.Store, error) {

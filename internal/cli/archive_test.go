@@ -293,3 +293,14 @@ func TestArchiveChangesBesideTheCommands(t *testing.T) {
 		}
 	}
 }
+
+func TestArchiveOfAStoreFollowsItsSettings(t *testing.T) {
+	b := newArchiveBench(t)
+	b.objects = objects.Dir(b.fs, "/far")
+	b.generation("Orders", newGeneration, 0, 1)
+	for location, want := range map[string]string{"/s": newGeneration, "/s/archive": oldGeneration} {
+		if out := b.must(exitOK, "archive", "ls", location, "--set", "archiveLocation=/far"); !strings.Contains(out, want) {
+			t.Errorf("%s: %s", location, out)
+		}
+	}
+}
