@@ -27,3 +27,11 @@ func TestAdminExitCodes(t *testing.T) {
 		}
 	}
 }
+
+func TestPurgeSaysItsTime(t *testing.T) {
+	s := newServerBench(t).serve()
+	s.must(exitOK, "admin", "updateTopic", "-c", "DefaultCluster", "-t", "Orders")
+	if got := s.ask("admin", "purgeTopic", "-t", "Orders", "--before", "20261227"); got.code != exitOK || !strings.Contains(got.stderr, "--before is 19") {
+		t.Errorf("%+v", got)
+	}
+}

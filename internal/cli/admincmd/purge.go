@@ -3,6 +3,7 @@ package admincmd
 import (
 	"context"
 	"math"
+	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/remoting"
@@ -19,6 +20,7 @@ func purgeTopic(f flags) action {
 		req := remoting.PurgeTopicRequest{Topic: *topic, Before: math.MaxInt64, DryRun: *dryRun}
 		if f.given("before") {
 			req.Before = before.UnixMilli()
+			s.env.Note("--before is %s", s.clock(req.Before, time.RFC3339))
 		}
 		outcome := "purged"
 		if req.DryRun {
