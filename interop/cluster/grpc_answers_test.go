@@ -47,6 +47,9 @@ var otherAnswers = map[string]string{
 	"acknowledge: change after ack":    "40013",
 	"acknowledge: change, bad handle":  "40013",
 
+	// Lite topics came with 5.5; this group is bound to none.
+	"the rest: sync lite subscription": "40002",
+
 	// A refused change returns the old handle.
 	"acknowledge: change to 13 h":           "40011",
 	"acknowledge: change an expired handle": "40013",
