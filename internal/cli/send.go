@@ -48,8 +48,7 @@ where the brokers allow that. With --lines nothing more is sent after a message
 that was refused.
 
 In a compaction topic the key chooses the queue, as Java's SelectMessageQueueByHash
-does, and --body "" deletes the key. For a user who may not read the settings of a
-topic, the key chooses the queue in any topic.
+does, and --body "" deletes the key. That needs the right Get on the topic.
 
 Exits with 1 when a broker has the message but reports a doubt: that flushing it
 took too long, for instance.`,
@@ -122,7 +121,7 @@ took too long, for instance.`,
 	return cmd
 }
 
-// queueOfKey returns the queue for a message's keys if the topic is a compaction topic, or may be one.
+// queueOfKey returns the queue for a message's keys if the topic is a compaction topic.
 // Failures are left to the send.
 func queueOfKey(ctx context.Context, c *client.Client, topic string, props message.Properties) (q remoting.MessageQueue, ok bool) {
 	key, _ := props.Get(message.PropKeys)
@@ -143,8 +142,6 @@ func queueOfKey(ctx context.Context, c *client.Client, topic string, props messa
 		}
 		if t, exists, err := admin.New(c).TopicConfigAt(ctx, addr, topic); err == nil && exists {
 			return q, metadata.IsCompacted(&t)
-		} else if admin.HasCode(err, remoting.CodeNoPermission) {
-			return q, true
 		}
 	}
 	return q, false
