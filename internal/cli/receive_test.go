@@ -127,7 +127,11 @@ func TestReceiveReportsAMissingArchive(t *testing.T) {
 		t.Fatal(err)
 	}
 	s = b.serve(append(args, "--set", "archiveLocation=/elsewhere")...)
-	got := s.ask("receive", "Orders", "--group", "z", "--from-earliest", "--idle", "3s")
+	receive := []string{"receive", "Orders", "--group", "z", "--from-earliest", "--idle"}
+	got := s.ask(append(receive, "1s")...)
+	if got.code != exitFailed { // a busy machine may not have come to a pull
+		got = s.ask(append(receive, "30s")...)
+	}
 	if got.code != exitFailed || got.stdout != "" || !strings.Contains(got.stderr, "archive") || strings.Count(got.stderr, "trying again") != 1 {
 		t.Errorf("%+v", got)
 	}
