@@ -38,7 +38,7 @@ func TestTopicsAndGroups(t *testing.T) {
 		b.follow("main .button").follow("[href^=group-settings]").fill("retryMaxTimes", "3").follow(primary).see("group-preview", "16 → 3").follow(primary)
 		s.prints(`"retryMaxTimes":3`, "getConsumerConfig", "-g", "billing")
 
-		hangOneMember(s, b)
+		killMembers := hangOneMember(s, b)
 		s.send("Payments", 7)
 		b.open("topics").follow(`th [href$=bytes]`).follow(`th [href$=bytes]`).see("topics-sorted").follow(firstRow).see("topic-smallest", "Payments")
 		b.open("topic?name=Orders").see("topic", "billing").follow("[href^=topic-settings]").fill("readQueueNums", "2").fill("writeQueueNums", "2")
@@ -48,16 +48,19 @@ func TestTopicsAndGroups(t *testing.T) {
 
 		b.open("topic?name=Orders").follow(destroy).see("topic-delete", "billing").follow(primary).see("done", "Orders")
 		s.prints("!Orders", "topicList")
-		b.open("group?name=billing").follow(destroy).see("group-delete").follow(primary)
+		b.open("group?name=billing").follow(destroy).see("group-delete")
+		killMembers() // a heartbeat would create the group again
+		b.follow(primary)
 		s.prints("!billing", "consumerProgress")
 	})
 }
 
 // hangOneMember stops one of two members of billing, and looks for its queues.
-func hangOneMember(s *server, b *tab) {
+func hangOneMember(s *server, b *tab) (killMembers func()) {
 	hung := s.command("receive", "Orders", "--group", "billing")
+	working := s.command(hung.Args[1:]...)
 	s.start(hung)
-	s.start(s.command("receive", "Orders", "--group", "billing"))
+	s.start(working)
 	s.awaitMembers("billing", func(members []member) bool {
 		return len(members) == 2 && min(members[0].Queues, members[1].Queues) >= 2
 	})
@@ -71,6 +74,11 @@ func hangOneMember(s *server, b *tab) {
 		return !silent.Responds && silent.Lag > 0 && other.Responds && other.Lag == 0
 	})
 	b.open("group?name=billing").see("group-hung")
+	return func() {
+		check(s.t, hung.Process.Kill())
+		check(s.t, working.Process.Kill())
+		s.awaitMembers("billing", func(members []member) bool { return len(members) == 0 })
+	}
 }
 
 func TestBrokers(t *testing.T) {
