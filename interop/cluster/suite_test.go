@@ -42,7 +42,7 @@ var classesLeftOut = map[string]string{
 	"dledger.":                          "DLedger",
 	"container.":                        "replication",
 	"grpc.":                             "gRPC",
-	"client.consumer.pop.PopPriorityIT": "priority topics",
+	"client.consumer.pop.PopPriorityIT": "changes the Java broker's settings in its memory",
 	"offset.LagCalculationIT":           "calls the Java store's own methods",
 	"offset.OffsetNotFoundIT":           "installs a hook in the Java broker",
 	"client.consumer.broadcast.Base":    "a base class without tests",

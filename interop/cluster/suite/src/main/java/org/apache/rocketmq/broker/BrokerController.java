@@ -43,7 +43,8 @@ public class BrokerController {
             "enableConsumeQueueExt", store.isEnableConsumeQueueExt(),
             "mappedFileSizeCommitLog", store.getMappedFileSizeCommitLog(),
             "maxHashSlotNum", store.getMaxHashSlotNum(),
-            "maxIndexNum", store.getMaxIndexNum()
+            "maxIndexNum", store.getMaxIndexNum(),
+            "maxTransferCountOnMessageInMemory", store.getMaxTransferCountOnMessageInMemory()
         ).forEach((name, value) -> command.add("--set=" + name + "=" + value));
         Process process = new ProcessBuilder(command).redirectError(ProcessBuilder.Redirect.INHERIT).start();
         if (process.getInputStream().read() < 0) {
