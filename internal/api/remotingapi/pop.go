@@ -92,7 +92,7 @@ func holderOf(c *remoting.Conn, cmd *remoting.Command) pop.Holder {
 // popStatus returns the response to a pop without header and body.
 func popStatus(res *popwire.Result, err error) *remoting.Command {
 	switch {
-	case err != nil:
+	case err != nil && !errors.Is(err, context.Canceled): // a pop that endPops has ended has found nothing
 		return errorResponse(err)
 	case len(res.Messages) == 0:
 		return remoting.NewResponse(remoting.CodePollingTimeout, store.NoMessageInQueue.String())
