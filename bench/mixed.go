@@ -23,7 +23,7 @@ const (
 func mixed(peer broker) action {
 	return func(ctx context.Context, r *runner) error {
 		others := diskUsed(r.dir)
-		s := setup{queues: r.mixedQueues, retention: true, space: int64(r.scaled(3 << 30))}
+		s := setup{queues: r.mixedQueues, retention: true, space: 3 * int64(r.scaled(1<<30))}
 		return r.with(ctx, peer, s, func(b *running) error {
 			followers, err := connect(1, func(c *wire.Conn, _ int) (wire.Consumer, error) {
 				return b.protocol.follower(c, b.newGroup(), r.mixedQueues)

@@ -162,7 +162,7 @@ func TestArchiveRefusals(t *testing.T) {
 func TestArchiveExport(t *testing.T) {
 	t.Parallel()
 	b := newArchiveBench(t)
-	second := func(n int) string { return fmt.Sprint(archiveBegun + 1000*n) }
+	second := func(n int) string { return fmt.Sprint(archiveBegun + 1000*int64(n)) }
 	for flags, want := range map[string][]string{
 		"": numbered("aa", 0, 60, 1), "--key k3": numbered("aa", 3, 60, 7), "--body ^aa5.": numbered("aa", 50, 60, 1), "--tag none": nil,
 		"--from " + second(17) + " --to " + second(42): numbered("aa", 17, 43, 1),

@@ -451,6 +451,6 @@ func TestArchiveRefusals(t *testing.T) {
 	refused(t, update("+cleanup.policy=COMPACTION,+queue.type=BatchCQ"), ErrInvalid, "cannot be compacted")
 	refused(t, update("+archive.id=../x"), ErrInvalid, "is no id")
 	r.env.HasReplicas = func() bool { return true }
-	refused(t, update(fmt.Sprint("+reserve.time=", math.MaxInt64)), ErrInvalid, "archiveLocation")
+	refused(t, update(fmt.Sprint("+reserve.time=", int64(math.MaxInt64))), ErrInvalid, "archiveLocation")
 	r.want(update("+reserve.time=72"), nil)
 }
