@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -291,4 +292,42 @@ func TestGroupHasOneBackup(t *testing.T) {
 	c.agree(3, 4)
 	d.lead(4, 4)
 	d.awaitLogged("this store was restored")
+}
+
+func TestCommandTakesOnlyConfirmedMessages(t *testing.T) {
+	take := func(ctx context.Context, disk vfs.FS, unconfirmed bool) error {
+		copies := backup.New(objects.Dir(memfs.New(), "/backup"), 0)
+		copies.Unconfirmed = unconfirmed
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		copies.Progress = func(p store.Progress) {
+			if strings.HasPrefix(p.Step, "waiting") {
+				cancel()
+			}
+		}
+		_, err := copies.Take(ctx, "/store", store.Options{FS: disk})
+		return err
+	}
+	for role, pair := range map[string]func(*replicaGroup) (_, _ *groupMember){asSyncMaster: (*replicaGroup).pair, asControlled: (*replicaGroup).controlledPair} {
+		t.Run(role, func(t *testing.T) {
+			g := newReplicaGroup(t)
+			master, slave := pair(g)
+			master.Send("T", 0, "confirmed")
+			slave.awaitBodies("confirmed")
+			master.must(take(t.Context(), slave.stop(), false))
+
+			master.set("slaveTimeout", "1")
+			master.sendCode("unconfirmed")
+			disk := master.stop()
+			if err := take(t.Context(), disk, false); err == nil || !strings.Contains(err.Error(), "--unconfirmed") {
+				t.Errorf("a stopped member: %v", err)
+			}
+			master.must(take(t.Context(), disk, true))
+
+			master.must(g.start(disk, role).b.store.Sync(t.Context()))
+			if err := take(t.Context(), disk, false); !errors.Is(err, context.Canceled) {
+				t.Errorf("the command has not waited for a member that has just started: %v", err)
+			}
+		})
+	}
 }

@@ -99,6 +99,7 @@ func (a *app) printLine(format string, args ...any) error {
 
 func (a *app) storeBackup() *cobra.Command {
 	var out string
+	var unconfirmed bool
 	cmd := &cobra.Command{
 		Use:   "backup",
 		Short: "Copy a store to a directory or a bucket, also while its broker runs",
@@ -130,7 +131,7 @@ messages, or messages have expired since the last copy.`,
 			}
 		}
 		return a.withBackup(out, func(b *backup.Backup) error {
-			b.Archive = archive
+			b.Archive, b.Unconfirmed = archive, unconfirmed
 			t, err := b.Take(ctx, args[0], o)
 			if err != nil {
 				return failed(err)
@@ -139,6 +140,7 @@ messages, or messages have expired since the last copy.`,
 		})
 	})
 	cmd.Flags().StringVar(&out, "out", "", "the back-up's `TARGET`: a directory or s3://BUCKET/PREFIX")
+	cmd.Flags().BoolVar(&unconfirmed, "unconfirmed", false, "also copy what a replica group has not confirmed")
 	_ = cmd.MarkFlagDirname("out") // the flag exists
 	return cmd
 }

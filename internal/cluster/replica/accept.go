@@ -25,7 +25,7 @@ func (n *Node) Serve(l net.Listener) {
 	} else if n.Role().Returning {
 		n.background.run(n.finishReturn)
 	}
-	if n.protocol == classic && n.env.InGroup {
+	if n.protocol == controlled || n.env.InGroup {
 		n.background.run(n.keepSavingReadLimit)
 	}
 	slots := make(chan struct{}, maxConnections)

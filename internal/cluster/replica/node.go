@@ -69,6 +69,7 @@ type Node struct {
 	caughtUp        atomic.Bool  // since startup, the node has caught up with a master or has been one
 	claiming        atomic.Bool  // see Claims
 	diverged        atomic.Int64 // bytes moved to diverged/
+	confirmed       atomic.Int64 // see lastConfirmed
 	// diskCheck is when the running check of the disk began, or nil.
 	diskCheck atomic.Pointer[time.Time]
 	promoting atomic.Bool // BecomeMaster is running
@@ -94,6 +95,9 @@ func New(env Env) (*Node, error) {
 	}
 	n.limitFile.env = &n.env
 	n.limitFile.load()
+	if saved := n.limitFile.get(); saved != unlimited {
+		n.confirmed.Store(int64(min(saved, endOf(env.Log))))
+	}
 	n.version.load(&n.env)
 	n.loadCrash()
 	n.updateCrashFile()
@@ -282,6 +286,7 @@ func (n *Node) enterRole(role Role, q *Quorum) *roleState {
 // fence ends the current role. It fails the sends that wait for slaves and closes the
 // replication connections. When it returns, nothing is appended or acknowledged any more.
 func (n *Node) fence() {
+	n.lastConfirmed() // remembers that of the role which ends
 	if rs := n.state.Swap(&roleState{since: time.Now()}); rs.quorum != nil {
 		rs.quorum.close()
 		rs.tasks.stop()

@@ -14,7 +14,7 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
-// saveLimitInterval is how often a classic master saves a read limit that has moved.
+// saveLimitInterval is how often a read limit that has moved is saved.
 const saveLimitInterval = time.Second
 
 // limitReadsLocked hides a message from the consumers of a classic master until
@@ -65,6 +65,9 @@ func (q *Quorum) currentReadLimit() offset {
 // number. After a crash it is a little behind, which only hides more. There is no file
 // while the limit is unlimited, so a promoted slave and a directory of another program
 // show their whole log.
+//
+// Under a controller every member keeps its confirm offset there. It is for a back-up that
+// is taken from the files, because after a start the queues cover unconfirmed messages too.
 type limitFile struct {
 	env      *Env
 	mu       sync.Mutex // held while the file is written
@@ -119,18 +122,38 @@ func (n *Node) firstReadLimit() offset {
 func (n *Node) Reconfigured() {
 	if rs := n.state.Load(); rs.Master {
 		rs.quorum.review()
-		n.saveReadLimit()
+		if n.protocol == classic {
+			n.saveReadLimit()
+		}
 	}
 }
 
 func (n *Node) saveReadLimit() {
-	if rs := n.state.Load(); rs.Master && n.protocol == classic {
+	if n.protocol == controlled {
+		n.limitFile.set(n.lastConfirmed)
+	} else if rs := n.state.Load(); rs.Master {
 		n.limitFile.set(rs.quorum.currentReadLimit)
 	}
 }
 
+// lastConfirmed returns the confirm offset of a member under a controller. Between two
+// roles, and until a new one has confirmed the queues, that of the role before still holds.
+func (n *Node) lastConfirmed() offset {
+	if rs := n.state.Load(); n.Readable() {
+		if _, _, confirm := n.Position(); rs == n.state.Load() {
+			n.confirmed.Store(confirm)
+		}
+	}
+	return min(offset(n.confirmed.Load()), endOf(n.env.Log))
+}
+
 func (n *Node) keepSavingReadLimit(ctx context.Context) {
-	base.Every(ctx.Done(), saveLimitInterval, n.Reconfigured)
+	save := n.Reconfigured
+	if n.protocol == controlled {
+		save = n.saveReadLimit
+		save()
+	}
+	base.Every(ctx.Done(), saveLimitInterval, save)
 }
 
 // ReadableBefore returns the position before which consumers may read although Readable is

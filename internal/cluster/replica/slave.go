@@ -224,7 +224,9 @@ func (n *Node) truncateDiverged(ctx context.Context, master *profile, theirEpoch
 			return theirs, fmt.Errorf("set the log aside from %d: %w", common, err)
 		}
 	}
-	n.limitFile.set(noLimit) // the master has all that is left of this log
+	if n.protocol == classic {
+		n.limitFile.set(noLimit) // the master has all that is left of this log
+	}
 	n.upstream.masterEnd.Store(int64(theirs.end))
 	if endOf(n.env.Log) >= theirs.end {
 		n.caughtUp.Store(true)

@@ -22,7 +22,7 @@ const (
 	// MayLackName is an empty file by which a replica knows that its log may lack
 	// messages that it has acknowledged.
 	MayLackName = "config/mayLackMessages"
-	// ReadLimitName says how far the slaves of a master without a controller have confirmed its log.
+	// ReadLimitName says how far the log of a SYNC_MASTER, or of a member under a controller, is confirmed.
 	ReadLimitName = "confirmOffsetCheckpoint"
 	// RestoredName marks a store that was restored from a back-up, and must not write where its original does.
 	RestoredName = "config/restored.json"

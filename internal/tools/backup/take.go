@@ -163,10 +163,12 @@ func (t *logTail) advance() error {
 
 // isMember reports whether the store in dir belongs to a replica group.
 func isMember(fsys vfs.FS, dir string) bool {
-	return slices.ContainsFunc([]string{checkpoint.GroupName, checkpoint.EpochsName, checkpoint.ReadLimitName}, func(name string) bool {
-		_, err := fsys.Stat(filepath.Join(dir, name))
-		return err == nil
-	})
+	return has(fsys, dir, checkpoint.GroupName) || has(fsys, dir, checkpoint.EpochsName) || has(fsys, dir, checkpoint.ReadLimitName)
+}
+
+func has(fsys vfs.FS, dir, name string) bool {
+	_, err := fsys.Stat(filepath.Join(dir, name))
+	return err == nil
 }
 
 func isHeld(fsys vfs.FS, dir string) bool {
@@ -184,7 +186,7 @@ func (w *writer) awaitConfirmed(ctx context.Context, dir string, m *moment) erro
 			_ = m.log.with(pos, vfs.File.Sync)
 		}
 	}
-	if !isMember(fsys, dir) {
+	if !isMember(fsys, dir) || w.Unconfirmed {
 		return nil
 	}
 	waited := w.meter("waiting until the replicas have confirmed the log", 0, "polls")
@@ -200,7 +202,14 @@ func (w *writer) awaitConfirmed(ctx context.Context, dir string, m *moment) erro
 			return ctx.Err()
 		}
 	}
-	return nil
+	// The copy cannot end at the confirm offset instead: the tables may be ahead of that, and
+	// after a crash so may acknowledged messages.
+	confirmed, err := checkpoint.LoadReadLimit(fsys, dir)
+	if err == nil && int64(confirmed) < m.LogEnd {
+		err = fmt.Errorf("%s is a stopped member of a replica group, and its log from %d to %d is not known to be confirmed; "+
+			"back up a running member, or take these messages too with --unconfirmed", dir, confirmed, m.LogEnd)
+	}
+	return err
 }
 
 // confirmedOnDisk returns how far the files of a running member show its log to be confirmed.
@@ -232,8 +241,8 @@ func notesOn(fsys vfs.FS, dir string) (notes []string) {
 			notes = append(notes, fmt.Sprintf("the directory %s is not copied; if it is a RocksDB database, convert the store first", path))
 		}
 	}
-	if isMember(fsys, dir) && !isHeld(fsys, dir) {
-		notes = append(notes, "this member of a replica group is stopped, so its last messages may never have been confirmed")
+	if has(fsys, dir, checkpoint.EpochsName) && !has(fsys, dir, checkpoint.ReadLimitName) {
+		notes = append(notes, "a Java broker or an earlier release does not save how far its log is confirmed, so the copy may have messages that a fail-over drops")
 	}
 	return notes
 }
