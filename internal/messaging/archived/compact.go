@@ -37,6 +37,10 @@ func (q *queue) compact(ctx context.Context) error {
 		Limits: s.env.Limits, DirtyBefore: now - maxDirtyAge.Milliseconds(),
 		MaxKeys: int(min(settings.CompactionMemory.Of(cfg), s.env.Memory) / memoryOfKey),
 	}
+	// A message that a fail-over may lose must not replace its key's older value, or the new master
+	// would have neither. A slave that stays away holds compaction up only as long as the log lasts.
+	logStart, _ := s.Store.Range()
+	c.DirtyFrom = new(max(s.env.Replicated(ctx), logStart))
 	// An old generation is never compacted, so a record that deletes its key must stay while one is read.
 	reserved := s.Tuning().Reserved
 	dropsEmpty := reserved >= 0 && v.own.First >= v.own.Began

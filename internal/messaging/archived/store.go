@@ -44,6 +44,8 @@ type Env struct {
 	IsMaster    func() bool
 	// MayWrite reports whether the broker is the master, and consumers may see all of its queues.
 	MayWrite func() bool
+	// Replicated returns the position from which a fail-over may lose the log.
+	Replicated func(context.Context) message.PhysicalOffset
 	// Administer makes a change of the topics, and waits for the slaves.
 	Administer func(ctx context.Context, change func() error) error
 	// KeptFrom returns the first message of a queue that expiry must wait for.

@@ -34,6 +34,12 @@ func newArchive(b *Broker) *archived.Store {
 		Store: env.Store, Topics: env.Topics, Objects: place, Limits: archive.DefaultLimits, Settings: env.Settings, Now: env.Now, Log: env.Log,
 		Memory:      min(max(cmp.Or(env.Memory.Size(), math.MaxInt64)/2, minArchiveCache), maxArchiveCache),
 		CheckShared: b.checkArchiveIsShared, IsMaster: b.IsMaster, Administer: b.Administer, KeptFrom: b.keptOffset, Expired: b.reportUnread,
+		Replicated: func(ctx context.Context) message.PhysicalOffset {
+			if env.Replicated == nil {
+				return math.MaxInt64
+			}
+			return env.Replicated(ctx)
+		},
 		// Until the tracker has started, the messages in flight that a group may keep are not known.
 		MayWrite: func() bool { return b.IsMaster() && b.checkCaughtUp() == nil && b.pops.CheckStarted() == nil },
 		Readable: func(topic string, queueID int32) {

@@ -1,9 +1,11 @@
 package ops
 
 import (
+	"context"
 	"crypto/sha256"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -63,6 +65,24 @@ func TestCompactionTopicKeepsTheNewestMessageOfEachKey(t *testing.T) {
 			t.Errorf("beyond the end, a pull gets %+v", res)
 		}
 	}, compactsSoon)
+}
+
+func TestMessageThatASlaveLacksReplacesNoValue(t *testing.T) {
+	var acked atomic.Int64
+	withArchive(t, compaction, func(r *archiveRig) {
+		r.setKeys("a=1", "a=2")
+		r.wantDrained(0, []string{"1", "2"})
+		_, end := r.env.Store.Range()
+		acked.Store(int64(end))
+		r.setKeys("a=3")
+		r.wantDrained(0, []string{"2", "3"})
+
+		r.expireLog()
+		r.pass(time.Minute)
+		r.wantDrained(0, []string{"3"})
+	}, compactsSoon, func(o *options) {
+		o.replicated = func(context.Context) message.PhysicalOffset { return message.PhysicalOffset(acked.Load()) }
+	})
 }
 
 func TestSlaveThatIsReadAllTheTimeNoticesACompaction(t *testing.T) {

@@ -47,6 +47,7 @@ type options struct {
 	saveInterval time.Duration // of Broker.Save
 	memory       *base.Budget
 	archive      objects.Store
+	replicated   func(context.Context) message.PhysicalOffset
 	hasReplicas  bool
 	replicas     Replicas
 	master       bool // do all that a broker does when it becomes master
@@ -149,7 +150,7 @@ func (r *rig) open(change ...func(*options)) {
 		Groups: must(metadata.OpenGroups(fs, dir, log)), Offsets: must(openOffsets(fs, dir, log)),
 		Filters: must(metadata.OpenFilters(fs, dir, log)), Static: must(statictopic.Open(fs, dir, log)), Modes: metadata.OpenModes(fs, dir, log),
 		Clients: membership.New(membership.Options{}), Settings: r.cfg.Load, Now: so.Now, Log: log, Observer: unobserved{}, Memory: r.opts.memory,
-		Archive: r.opts.archive, Replicas: r.opts.replicas, HasReplicas: func() bool { return hasReplicas },
+		Archive: r.opts.archive, Replicated: r.opts.replicated, Replicas: r.opts.replicas, HasReplicas: func() bool { return hasReplicas },
 		Register: func(_ context.Context, change uint64) { r.registered.Store(change) },
 		FindProducer: func(group, _ string) func(Check) error {
 			if group != "PG" || !r.producer.Load() {

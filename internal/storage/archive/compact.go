@@ -20,6 +20,8 @@ type Compaction struct {
 	KeepEmptyFrom message.QueueOffset
 	// DirtyBefore is the store time before which a dirty record is worth a run, however large the queue is.
 	DirtyBefore int64
+	// DirtyFrom, unless nil, is the position in the log from which dirty records wait for a later run.
+	DirtyFrom *message.PhysicalOffset
 }
 
 // Compacted is the outcome of a run.
@@ -51,8 +53,8 @@ func (q Queue) Compact(ctx context.Context, state State, c Compaction) (result C
 	}
 	r := &run{Compaction: c, queue: q, next: first, newest: make(map[keyHash]message.QueueOffset)}
 	done := 0
-	if c.isDue(segments) {
-		if done, err = r.noteKeys(ctx, segments); err == nil {
+	if ready := c.ready(segments); c.isDue(ready) {
+		if done, err = r.noteKeys(ctx, ready); err == nil {
 			err = r.rewrite(ctx, segments[:done])
 		}
 	}
@@ -61,6 +63,16 @@ func (q Queue) Compact(ctx context.Context, state State, c Compaction) (result C
 		r.noteEmpty(s.OldestEmpty)
 	}
 	return r.result, err
+}
+
+// ready returns the segments before the first one that has to stay dirty.
+func (c *Compaction) ready(segments []*Segment) []*Segment {
+	for i, s := range segments {
+		if c.DirtyFrom != nil && s.Level == 0 && s.Seal.Position >= *c.DirtyFrom {
+			return segments[:i]
+		}
+	}
+	return segments
 }
 
 func (c *Compaction) isDue(segments []*Segment) bool {
