@@ -17,6 +17,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
@@ -35,15 +36,15 @@ const (
 // is a file, and only its owner can read it. The first Create makes the directory; until then the
 // store is empty. Once the directory has been seen, its absence is an error.
 //
-// A name cannot be both an object and a folder. A call that the file system blocks does not end
-// with its context.
+// A name cannot be both an object and a folder.
 func Dir(fsys vfs.FS, dir string) Store {
-	return &directory{fs: vfs.Private(fsys), root: filepath.Clean(dir)}
+	return &directory{fs: vfs.Private(fsys), root: filepath.Clean(dir), calls: make(base.Semaphore, maxCalls)}
 }
 
 type directory struct {
-	fs   vfs.FS
-	root string
+	fs    vfs.FS
+	root  string
+	calls base.Semaphore // see unlessBlocked
 
 	sawRoot, sawIncoming atomic.Bool
 	rootDurable          atomic.Bool
@@ -58,7 +59,7 @@ func (d *directory) path(name string) string { return filepath.Join(d.root, file
 func (d *directory) call(ctx context.Context, verb, name string, op func(path string) error) error {
 	err := cmp.Or(CheckName(name), ctx.Err())
 	if err == nil {
-		err = d.whileMounted(func() error { return op(d.path(name)) })
+		err = d.whileMounted(ctx, func() error { return op(d.path(name)) })
 	}
 	if err != nil {
 		return fmt.Errorf("%s %s in %s: %w", verb, name, d.root, err)
@@ -67,13 +68,15 @@ func (d *directory) call(ctx context.Context, verb, name string, op func(path st
 }
 
 // whileMounted runs op, and fails if the store was away before or after. What op has not found
-// on a share that was unmounted meanwhile may well exist.
-func (d *directory) whileMounted(op func() error) error {
-	if err := d.checkMounted(); err != nil {
-		return err
-	}
-	err := op()
-	return cmp.Or(d.checkMounted(), err)
+// on a share that was unmounted meanwhile may well exist. After an error op may still be running.
+func (d *directory) whileMounted(ctx context.Context, op func() error) error {
+	return unlessBlocked(ctx, d.calls, func() error {
+		if err := d.checkMounted(); err != nil {
+			return err
+		}
+		err := op()
+		return cmp.Or(d.checkMounted(), err)
+	})
 }
 
 func (d *directory) checkMounted() error {
@@ -108,7 +111,8 @@ func (d *directory) Create(ctx context.Context, name string, data []byte) error 
 		}
 		d.sweep()
 		temp := filepath.Join(d.path(incoming), rand.Text())
-		err := d.write(temp, data)
+		// A caller that has given up may have reused data meanwhile.
+		err := cmp.Or(d.write(temp, data), ctx.Err())
 		if err == nil {
 			err = d.publish(temp, name)
 		}
@@ -221,14 +225,18 @@ func (d *directory) syncFolders(path string) error {
 	return nil
 }
 
-func (d *directory) Read(ctx context.Context, name string, off, n int64) (data []byte, err error) {
-	err = d.call(ctx, "read", name, func(path string) error {
+func (d *directory) Read(ctx context.Context, name string, off, n int64) ([]byte, error) {
+	var data []byte
+	err := d.call(ctx, "read", name, func(path string) (err error) {
 		if data, err = d.read(path, off, n); err != nil && (missing(err) || d.isFolder(path)) {
 			return ErrNotFound
 		}
 		return err
 	})
-	return data, err
+	if err != nil {
+		return nil, err
+	}
+	return data, nil
 }
 
 func (d *directory) read(path string, off, n int64) ([]byte, error) {
@@ -281,7 +289,7 @@ func (d *directory) List(ctx context.Context, folder, after string) iter.Seq2[In
 		var infos []Info
 		err := cmp.Or(CheckFolder(folder), ctx.Err())
 		if err == nil {
-			err = d.whileMounted(func() (err error) {
+			err = d.whileMounted(ctx, func() (err error) {
 				infos, err = d.list(d.path(folder), after, false)
 				return err
 			})

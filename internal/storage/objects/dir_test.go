@@ -2,6 +2,7 @@ package objects_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io/fs"
 	"os"
@@ -163,4 +164,24 @@ func TestOnlyTheOwnerCanRead(t *testing.T) {
 		}
 		return err
 	}))
+}
+
+func TestCreateThatWasGivenUpLeavesNoObject(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk, back := faultfs.New(memfs.New()), make(chan struct{})
+		disk.Inject(faultfs.Rule{Ops: faultfs.OpWrite, Hook: func(faultfs.Call) { <-back }})
+		s := objects.Dir(disk, root)
+		for range 100 {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			if err := s.Create(ctx, "a", []byte("x")); !errors.Is(err, context.DeadlineExceeded) {
+				t.Errorf("got %v", err)
+			}
+			cancel()
+		}
+		close(back)
+		synctest.Wait()
+		if names := objectstest.Walk(t, s, ""); len(names) > 0 {
+			t.Errorf("it has %q", names)
+		}
+	})
 }
