@@ -116,6 +116,7 @@ const (
 	ReqRenewPop                         int32 = 60200 // from a gRPC server to a Gantry broker; not in RocketMQ
 	ReqEndPops                          int32 = 60201 // likewise
 	ReqCreateOnFirstUse                 int32 = 60202 // likewise
+	ReqDeadLetterPopped                 int32 = 60203 // likewise
 	ReqPurgeTopic                       int32 = 60300 // from an administrator to a Gantry broker; not in RocketMQ
 	ReqListDelayed                      int32 = 60400 // likewise
 	ReqListTransactions                 int32 = 60401 // likewise
@@ -388,6 +389,7 @@ var requestCodes = []CodeInfo{
 	{ReqRenewPop, "GANTRY_RENEW_POP", false},
 	{ReqEndPops, "GANTRY_END_POPS", false},
 	{ReqCreateOnFirstUse, "GANTRY_CREATE_ON_FIRST_USE", false},
+	{ReqDeadLetterPopped, "GANTRY_DEAD_LETTER_POPPED", false},
 	{ReqPurgeTopic, "GANTRY_PURGE_TOPIC", false},
 	{ReqListDelayed, "GANTRY_LIST_DELAYED", false},
 	{ReqListTransactions, "GANTRY_LIST_TRANSACTIONS", false},

@@ -37,6 +37,7 @@ var requests = map[int32][]rule{
 	remoting.ReqBatchAckMessage:            {body(acknowledgements)},
 	remoting.ReqChangeMessageInvisibleTime: {poppedTopic, group("consumerGroup", Sub)},
 	remoting.ReqEndPops:                    {group("consumerGroup", Sub)},
+	remoting.ReqDeadLetterPopped:           {poppedTopic, group("consumerGroup", Sub)},
 	remoting.ReqRenewPop:                   {poppedTopic, group("consumerGroup", Sub)},
 	remoting.ReqPollingInfo:                {topic(Get), group("consumerGroup", Get)},
 	remoting.ReqGetAllMessageRequestMode:   {cluster(Get)},

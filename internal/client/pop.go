@@ -103,6 +103,12 @@ func AckRequest(group, topic string, h popwire.Handle) *remoting.Command {
 	return remoting.NewRequest(remoting.ReqAckMessage, new(ackHeader(group, topic, h)))
 }
 
+// DeadLetterRequest returns the request that moves a popped message to the dead letters. Only a
+// Gantry broker knows it.
+func DeadLetterRequest(group, topic string, h popwire.Handle) *remoting.Command {
+	return remoting.NewRequest(remoting.ReqDeadLetterPopped, new(ackHeader(group, topic, h)))
+}
+
 // ChangeRequest returns the request that makes a popped message visible after d.
 func ChangeRequest(group, topic string, h popwire.Handle, d time.Duration) *remoting.Command {
 	return remoting.NewRequest(remoting.ReqChangeMessageInvisibleTime,

@@ -281,6 +281,10 @@ const deadLetterTime = time.Minute
 // DeadLetter makes sure that the position is that of the handle's message, or a
 // client could have a message of any topic copied to its group.
 func (b remote) DeadLetter(ctx context.Context, r grpcapi.Receipt) error {
+	if r.At < 0 { // Gantry has taken it from a Java broker's compaction log, so only its handle names it
+		_, err := b.settle(ctx, r.Lite, client.DeadLetterRequest(r.Group, r.Topic, r.Handle))
+		return err
+	}
 	topic := r.Handle.StoredIn(r.Group, r.Topic)
 	m, err := b.record(ctx, topic, r.At)
 	if errors.Is(err, ops.ErrNoMessage) || err == nil && !isMessageOf(r, &m) {

@@ -86,6 +86,14 @@ func TestForwarding(t *testing.T) {
 	expect("dead letter from another topic", b.DeadLetter(ctx, forged), popwire.ErrStaleHandle)
 	expect("dead letter", b.DeadLetter(ctx, again), nil)
 	expect("ack", b.Ack(ctx, receive("Audit", message.DLQPrefix+"G")), nil)
+
+	unplaced := receive("H", "T")
+	unplaced.At = -1
+	forged = unplaced
+	forged.Topic = "Secret"
+	expect("dead letter without a position that was not popped", b.DeadLetter(ctx, forged), popwire.ErrStaleHandle)
+	expect("dead letter without a position", b.DeadLetter(ctx, unplaced), nil)
+	receive("Audit", message.DLQPrefix+"H")
 }
 
 func TestDeadLetterOfAGroupWithoutRetryQueues(t *testing.T) {

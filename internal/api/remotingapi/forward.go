@@ -28,6 +28,7 @@ var forMaster = map[int32]forward.Kind{
 	remoting.ReqAckMessage:                 forward.Change,
 	remoting.ReqBatchAckMessage:            forward.Change,
 	remoting.ReqChangeMessageInvisibleTime: forward.Change,
+	remoting.ReqDeadLetterPopped:           forward.Change,
 	remoting.ReqRenewPop:                   forward.Change,
 	remoting.ReqLiteSubscriptionCtl:        forward.Change,
 	remoting.ReqCreateOnFirstUse:           forward.Change,

@@ -40,6 +40,15 @@ func (a *API) ackMessage(ctx context.Context, req *remoting.AckMessageRequest) (
 	return handler.Success(), a.Ops.Ack(ctx, req.ConsumerGroup, topic, h)
 }
 
+// deadLetterPopped handles 60203 GANTRY_DEAD_LETTER_POPPED.
+func (a *API) deadLetterPopped(ctx context.Context, req *remoting.AckMessageRequest) (*remoting.Command, error) {
+	topic, h, err := a.handleOf(req)
+	if err != nil {
+		return nil, err
+	}
+	return handler.Success(), a.Ops.DeadLetter(ctx, req.ConsumerGroup, topic, h)
+}
+
 // changeInvisibleTime answers 200053 CHANGE_MESSAGE_INVISIBLETIME.
 func (a *API) changeInvisibleTime(ctx context.Context, req *remoting.ChangeInvisibleTimeRequest) (*remoting.Command, error) {
 	topic, old, err := a.handleOf(&req.AckMessageRequest)
