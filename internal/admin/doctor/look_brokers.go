@@ -66,14 +66,11 @@ func (s *server) retention() time.Duration { return after(3600 * s.number("fileR
 // topic has no end without one.
 func (s *server) retentionOf(topic string) time.Duration {
 	t := s.topics[topic]
-	asked := after(3600 * float64(metadata.HoursOf(t.Attributes[metadata.AttrReserveTime])))
-	switch {
-	case s.isGantry() && metadata.ReserveHours(&t) > 0:
-		return asked
+	switch hours := metadata.OwnHours(&t, int64(s.retention()/time.Hour)); {
+	case s.isGantry() && hours > 0:
+		return after(3600 * float64(hours))
 	case metadata.IsCompacted(&t) && s.enabled("enableCompaction"):
 		return forEver
-	case s.isGantry(): // a dormant value only lengthens the time
-		return max(s.retention(), asked)
 	}
 	return s.retention()
 }

@@ -78,15 +78,16 @@ func (s *survey) seeTables(topics map[string]remoting.TopicConfig, groups map[st
 
 // seeRetention notes a topic that needs the archive, and reports whether its reserve.time holds.
 func (s *survey) seeRetention(name string, t *remoting.TopicConfig) bool {
+	reserved := metadata.HoursOf(cmp.Or(s.settings["fileReservedTime"], "72"))
+	own := metadata.OwnHours(t, reserved)
 	if metadata.IsCompacted(t) {
 		s.compacted = append(s.compacted, name)
-		return metadata.ReserveHours(t) > 0
+		return own > 0
 	}
-	asked, reserved := metadata.HoursOf(t.Attributes[metadata.AttrReserveTime]), metadata.HoursOf(cmp.Or(s.settings["fileReservedTime"], "72"))
-	if asked > reserved {
+	if own > reserved {
 		s.keptLonger = append(s.keptLonger, name)
 	}
-	return asked >= reserved || metadata.ReserveHours(t) > 0
+	return own > 0 || metadata.HoursOf(t.Attributes[metadata.AttrReserveTime]) == reserved
 }
 
 // isBrokersTopic reports whether a broker creates the topic by itself. Tables that are opened

@@ -165,11 +165,10 @@ func (s *Store) policyOf(c *remoting.TopicConfig) (p policy, ok bool) {
 	}
 	reserved := ReservedHours(s.Store)
 	p = policy{ids: c.Attributes[metadata.AttrArchiveID], compacts: metadata.IsCompacted(c), hours: reserved}
-	asked := min(metadata.HoursOf(c.Attributes[metadata.AttrReserveTime]), forEver)
 	if p.compacts {
 		p.copies, p.hours = settings.Compaction.Of(s.env.Settings()), forEver
 	}
-	if asked > reserved && !p.compacts || metadata.ReserveHours(c) > 0 {
+	if asked := min(metadata.OwnHours(c, reserved), forEver); asked > 0 {
 		p.copies, p.hours, p.exact = p.copies || asked > reserved, asked, asked < reserved
 	}
 	return p, (p.copies || p.ids != "") && !s.env.Topics.IsSystem(c.TopicName)

@@ -33,6 +33,16 @@ func ReserveHours(c *remoting.TopicConfig) int64 {
 	return HoursOf(c.Attributes[AttrReserveTime])
 }
 
+// OwnHours returns after how many hours a topic's messages end at a broker with this
+// fileReservedTime, or 0 if its reserve.time does not say. Unlike ReserveHours it honours a value
+// that was stored without effect, if that only keeps messages for longer.
+func OwnHours(c *remoting.TopicConfig, reserved int64) int64 {
+	if asked := HoursOf(c.Attributes[AttrReserveTime]); asked > reserved && !IsCompacted(c) {
+		return asked
+	}
+	return ReserveHours(c)
+}
+
 // HoursOf returns the hours that a value of reserve.time asks for, or 0 for the broker's time.
 func HoursOf(value string) int64 {
 	hours, err := strconv.ParseInt(value, 10, 64)

@@ -115,8 +115,8 @@ func OpenTopics(fsys vfs.FS, dir string, d Defaults, logger *slog.Logger) (*Topi
 
 func (t *Topics) warnOfIdleAttributes(entries map[string]*topicEntry) {
 	warnOfIdle(&t.file, topicAttributes, entries, func(e *topicEntry) map[string]string {
-		isLong := t.reservedHours != nil && !IsCompacted(&e.config) && HoursOf(e.config.Attributes[AttrReserveTime]) > t.reservedHours()
-		if ReserveHours(&e.config) == 0 && !isLong {
+		holds := t.reservedHours != nil && OwnHours(&e.config, t.reservedHours()) > 0
+		if ReserveHours(&e.config) == 0 && !holds {
 			return e.config.Attributes
 		}
 		others := maps.Clone(e.config.Attributes)
