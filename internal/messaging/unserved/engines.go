@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
+	"github.com/gantrymq/gantry/internal/storage/derive"
 	"github.com/gantrymq/gantry/internal/storage/rocksread"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
@@ -76,10 +77,7 @@ func (f *finder) findCompacted() {
 	if len(topics) == 0 || f.hasConfigInRocksDB() { // the conversion writes topics.json
 		return
 	}
-	type content struct {
-		Topics map[string]struct{ Attributes map[string]string } `json:"topicConfigTable"`
-	}
-	configs := load[content](f, "config/topics.json").Topics
+	configs := load[derive.TopicAttributes](f, "config/topics.json").Topics
 	for _, topic := range topics {
 		if c, exists := configs[topic.Name]; c.Attributes["cleanup.policy"] == "COMPACTION" || !exists && len(configs) > 0 {
 			continue

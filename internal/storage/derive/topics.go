@@ -11,6 +11,13 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
 )
 
+// TopicAttributes is the part of config/topics.json that says how each topic is stored.
+type TopicAttributes struct {
+	Topics map[string]struct {
+		Attributes map[string]string `json:"attributes"`
+	} `json:"topicConfigTable"`
+}
+
 // BatchTopics returns the topics of the store in dir that have batch queues:
 // those with a directory of such a queue, and those that config/topics.json
 // marks. The latter are returned beside an error, too. warn is told when that
@@ -24,14 +31,9 @@ func BatchTopics(fsys vfs.FS, dir string, warn func(format string, args ...any))
 	for _, e := range entries {
 		batch[consumequeue.TopicOf(e.Name)] = e.IsDir()
 	}
-	type topics struct {
-		Table map[string]struct {
-			Attributes map[string]string `json:"attributes"`
-		} `json:"topicConfigTable"`
-	}
 	name := filepath.Join(dir, "config", "topics.json")
-	used, cause, err := javajson.Load(fsys, name, func(t topics) {
-		for topic, c := range t.Table {
+	used, cause, err := javajson.Load(fsys, name, func(t TopicAttributes) {
+		for topic, c := range t.Topics {
 			if c.Attributes["queue.type"] == "BatchCQ" {
 				batch[topic] = true
 			}

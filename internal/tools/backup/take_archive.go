@@ -10,6 +10,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/storage/archive"
+	"github.com/gantrymq/gantry/internal/storage/derive"
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
@@ -19,12 +20,7 @@ import (
 
 // archivedTopics returns the topics of the store in dir that have an archive or are compacted, by name and without queues.
 func archivedTopics(fsys vfs.FS, dir string) (all []archive.Holding, err error) {
-	type content struct {
-		Topics map[string]struct {
-			Attributes map[string]string `json:"attributes"`
-		} `json:"topicConfigTable"`
-	}
-	_, _, err = javajson.Load(fsys, filepath.Join(dir, configDir, topicsFile), func(c content) {
+	_, _, err = javajson.Load(fsys, filepath.Join(dir, configDir, topicsFile), func(c derive.TopicAttributes) {
 		for _, name := range slices.Sorted(maps.Keys(c.Topics)) {
 			config := remoting.TopicConfig{Attributes: c.Topics[name].Attributes}
 			h := archive.Holding{Topic: name, IDs: config.Attributes[metadata.AttrArchiveID], Compacts: metadata.IsCompacted(&config)}
