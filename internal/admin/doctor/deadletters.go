@@ -28,6 +28,10 @@ func deadLettersGrow(e *exam) {
 		if n >= manyDeadLetters {
 			severity = Critical
 		}
+		harm := textf("The group does not get these messages again.")
+		if kept := e.leader(last.BrokerName).retentionOf(last.Topic); kept < forEver {
+			harm = textf("The group does not get these messages again, and they expire after %s.", span(kept))
+		}
 		e.add(Finding{
 			Severity: severity, Group: g.name, others: append(slices.Clone(g.allTopics()), metadata.DLQTopic(g.name)),
 			Summary: textf("The dead letters of group %s grow.", g.name),
@@ -35,7 +39,7 @@ func deadLettersGrow(e *exam) {
 				textf("New in the last %s: %d, the last %s ago. Stored: %d.", span(recent), n, span(e.since(last.LastTimestamp)), stored),
 				e.identify(last.QueueRef, last.MaxOffset-1),
 			},
-			Harm:     textf("The group does not get these messages again, and they expire after %s.", span(e.leader(last.BrokerName).retentionOf(last.Topic))),
+			Harm:     harm,
 			Remedy:   textf("Look at them, mend what makes the listener fail, and resend them."),
 			Commands: []string{e.command("deadLetters", "-g", g.name), e.command("resendDeadLetters", "-g", g.name, "--all")},
 		})

@@ -41,7 +41,7 @@ func (c *Cleaner) plan(use float64, opts Options) ([]Removal, error) {
 		age := time.Duration(now-last) * time.Millisecond
 		switch {
 		case byAge && last > 0 && age >= t.Reserved && !r.Unread:
-			r.Reason = fmt.Sprintf("its records are %v old, kept are %v", age.Truncate(time.Second), t.Reserved)
+			r.Reason = fmt.Sprintf("its records are %v old, kept are %v", age.Truncate(time.Second), t.Reserved.Truncate(time.Millisecond))
 		case forced && int64(c.env.Log.End()-next.Start) >= t.KeepBytes:
 			r.Reason = fmt.Sprintf("the disk is %.2f %% used, the limit is %g %%", use, t.DiskCleanForciblyPercent)
 		default:
