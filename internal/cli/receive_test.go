@@ -119,8 +119,10 @@ func TestReceiveReportsAMissingArchive(t *testing.T) {
 	s := b.serve(args...)
 	s.must(exitOK, "admin", "updateTopic", "-c", "DefaultCluster", "-t", "Orders", "-r", "1", "-w", "1", "-a", "+reserve.time=720")
 	s.mustIn(exitOK, strings.Repeat(strings.Repeat("x", 3000)+"\n", 30), "send", "Orders", "--lines")
-	for !strings.Contains(b.run("archive", "ls", "/s", "--json").stdout, "queueId") {
-		time.Sleep(10 * time.Millisecond)
+	for end := time.Now().Add(patience); !strings.Contains(b.run("archive", "ls", "/s", "--json").stdout, "queueId"); time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatal("the archive has not begun")
+		}
 	}
 	s.stop()
 	if err := b.fs.Remove("/s/commitlog/00000000000000000000"); err != nil {
