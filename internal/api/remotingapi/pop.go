@@ -24,6 +24,8 @@ const (
 	// abandonedAfter behind that end takes no messages: its client has given up.
 	answerEarly    = 50 * time.Millisecond
 	abandonedAfter = 500 * time.Millisecond
+	// fetchWait is how long a peek, or a pop without a poll time, waits for the archive.
+	fetchWait = time.Second
 
 	initFromEnd = 1 // PopMessageRequest.InitMode
 )
@@ -72,15 +74,23 @@ func (a *API) popMessage(_ context.Context, c *remoting.Conn, cmd *remoting.Comm
 		resp.Remark = fmt.Sprintf("the broker[%s] pop message is timeout too much", settings.Advertise.Of(a.Settings()))
 		return resp, nil
 	}
-	return a.answerOrPoll(c, cmd, left, func(wait time.Duration) (*remoting.Command, bool) {
+	fetching := false
+	try := func(wait time.Duration) (*remoting.Command, bool) {
 		res, err := a.Ops.Pop(a.popsOf(c).ctx, ops.PopRequest{
 			Group: h.ConsumerGroup, Topic: h.Topic, QueueID: h.QueueID, MaxMessages: int(h.MaxMsgNums),
 			Invisible: fromMillis(h.InvisibleTime), Wait: wait, FromEnd: h.InitMode == initFromEnd,
 			ExpressionType: h.ExpType, Expression: h.Exp, Ordered: h.Order, AttemptID: h.AttemptID, Borrower: c.Borrower(),
 			Holder: holderOf(c, cmd),
 		})
-		return popResponse(&h, &res, err), err != nil || len(res.Messages) > 0
-	}), nil
+		found := err != nil || len(res.Messages) > 0
+		fetching = res.Fetching && !found
+		return popResponse(&h, &res, err), found
+	}
+	resp := a.answerOrPoll(c, cmd, left, try)
+	if h.PollTime <= 0 && fetching {
+		resp = a.answerOrPoll(c, cmd, fetchWait, try)
+	}
+	return resp, nil
 }
 
 // holderOf returns the client of a pop. Its id is kept with each checkpoint, so a long one is cut.
@@ -119,8 +129,8 @@ func popResponse(req *remoting.PopMessageRequest, res *popwire.Result, err error
 }
 
 // peekMessage answers 200052 PEEK_MESSAGE.
-func (a *API) peekMessage(_ context.Context, h *remoting.PeekMessageRequest) (*remoting.Command, error) {
-	res, err := a.Ops.Peek(ops.PopRequest{Group: h.ConsumerGroup, Topic: h.Topic, QueueID: h.QueueID, MaxMessages: int(h.MaxMsgNums)})
+func (a *API) peekMessage(ctx context.Context, h *remoting.PeekMessageRequest) (*remoting.Command, error) {
+	res, err := a.Ops.Peek(ctx, ops.PopRequest{Group: h.ConsumerGroup, Topic: h.Topic, QueueID: h.QueueID, MaxMessages: int(h.MaxMsgNums), Wait: fetchWait})
 	resp := remoting.NewResponse(remoting.CodeSuccess, store.Found.String())
 	if len(res.Messages) == 0 {
 		resp.Code, resp.Remark = remoting.CodePullNotFound, store.NoMessageInQueue.String()

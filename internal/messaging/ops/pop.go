@@ -199,15 +199,20 @@ func (b *Broker) popOnce(ctx context.Context, r *pop.Request, fromEnd bool) (pop
 	return res, err
 }
 
-// Peek returns messages that Pop would deliver, without handles and without taking them. The caller
-// returns the Loan of the result.
-func (b *Broker) Peek(req PopRequest) (popwire.Result, error) {
+// Peek returns messages that Pop would deliver, without handles and without taking them. It waits up
+// to req.Wait only for the archive. The caller returns the Loan of the result.
+func (b *Broker) Peek(ctx context.Context, req PopRequest) (popwire.Result, error) {
 	req.MaxMessages = min(req.MaxMessages, popwire.MaxMessages)
 	r, err := b.admitPop(&req)
 	if err != nil {
 		return popwire.Result{}, err
 	}
-	return b.readWithin(nil, &r.Memory, b.uptime()+shortPatience, func() (popwire.Result, error) { return b.pops.Peek(r) })
+	var res popwire.Result
+	waitErr := b.pops.Await(ctx, r, b.popWait(req.Wait, true), func() (done, more bool) {
+		res, err = b.readWithin(nil, &r.Memory, b.uptime()+shortPatience, func() (popwire.Result, error) { return b.pops.Peek(r) })
+		return err != nil || len(res.Messages) > 0 || !res.Fetching, false
+	})
+	return res, cmp.Or(err, waitErr)
 }
 
 // AwaitMessages waits like Pop and takes nothing. It reports whether there are

@@ -207,6 +207,7 @@ func (r *popCall) get(q *queue, from message.QueueOffset, n int) ([]store.Record
 	}
 	r.res.Rest += int64(max(got.MaxOffset-got.NextOffset, 0))
 	r.res.Skipped = r.res.Skipped || len(got.Records) == 0 && got.NextOffset > from
+	r.res.Fetching = r.res.Fetching || got.Status == store.OffsetFoundNull && !r.req.Memory.Denied()
 	return got.Records, got.NextOffset, nil
 }
 

@@ -25,6 +25,8 @@ type Result struct {
 	// Skipped says that a filter skipped messages, or that the consumer offset was moved during the
 	// pop. If Messages is empty and Rest is not 0, the caller should then pop again.
 	Skipped bool
+	// Fetching says that the next messages of a queue are on their way from the archive.
+	Fetching bool
 
 	Buffer *base.Buffer // holds the records of Messages, or is nil
 	Loan   *base.Loan   // covers the records and one copy, or is nil; Release does not return it
