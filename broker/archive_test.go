@@ -16,7 +16,7 @@ import (
 func TestCompactionWaitsForAnAsynchronousSlave(t *testing.T) {
 	g, disk := newReplicaGroup(t), memfs.New()
 	start := func(dir, role string) *groupMember {
-		o := g.options(disk, role+" archiveLocation=/archive compactionScheduleInternal=1")
+		o := g.options(disk, role+" archiveLocation=/archive compactionScheduleInternal=1 flushCommitLogLeastPages=0")
 		o.Dir = dir
 		return g.startWith(o)
 	}

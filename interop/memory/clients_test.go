@@ -98,8 +98,12 @@ func (c *client) send(ctx context.Context, m message.Message) error {
 
 // pull, pop and receive return the size of the first body of a topic.
 func (c *client) pull(ctx context.Context, topic string) (int, error) {
+	return c.pullAt(ctx, topic, 0, 0)
+}
+
+func (c *client) pullAt(ctx context.Context, topic string, queueID int32, offset int64) (int, error) {
 	return firstBody(c.invoke(ctx, pollTimeout, remoting.ReqPullMessage, &remoting.PullMessageRequest{
-		ConsumerGroup: c.name, Topic: topic, MaxMsgNums: 32, Subscription: "*", RequestSource: -1,
+		ConsumerGroup: c.name, Topic: topic, QueueID: queueID, QueueOffset: offset, MaxMsgNums: 32, Subscription: "*", RequestSource: -1,
 		SysFlag: remoting.PullSuspend | remoting.PullSubscription, SuspendTimeoutMillis: pollTime.Milliseconds(),
 	}, nil))
 }

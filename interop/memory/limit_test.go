@@ -116,6 +116,10 @@ func TestWithinTheLimit(t *testing.T) {
 			proxy.Broker = broker.Broker
 			return proxy, clients, []task{sendGRPC, receive}
 		})
+		run("archive and back-up", func(t *testing.T) (*server, int, []task) {
+			s, tasks := withArchive(t, limit)
+			return s, clients, tasks
+		})
 		run("four scrapes of 10000 topics", func(t *testing.T) (*server, int, []task) {
 			s := prepare(t, serve(t, limit))
 			fillTopics(t, s, 10_000, 1)

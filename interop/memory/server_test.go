@@ -57,6 +57,7 @@ func figure(text, name string) float64 {
 type server struct {
 	NameServer, Broker, GRPC, HTTP string
 
+	dir   string
 	ended chan struct{}
 	state *os.ProcessState // once ended is closed
 	peak  atomic.Int64     // of its anonymous memory
@@ -82,7 +83,7 @@ func start(t *testing.T, limit int64, args ...string) *server {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	s := &server{ended: make(chan struct{})}
+	s := &server{dir: dir, ended: make(chan struct{})}
 	ready, _ := bufio.NewReader(stdout).ReadBytes('\n') // decoding reports a missing line
 	go func() {
 		defer close(s.ended)

@@ -17,8 +17,12 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// queuesAtOnce is how many queues a search reads at the same time.
-const queuesAtOnce = 4
+// With enough memory so many searches run at the same time, and each reads so many queues.
+const maxSearches, maxQueuesOfSearch = 4, 8
+
+func (s *Store) queuesAtOnce() int {
+	return archive.ReadsAtOnce(s.env.Memory/int64(cap(s.searches)), maxQueuesOfSearch)
+}
 
 // search calls f within the limits of searches, and reports its error.
 func (s *Store) search(ctx context.Context, topic string, f func(ctx context.Context) error) error {
@@ -138,7 +142,7 @@ func (s *Store) QueryArchive(ctx context.Context, topic, key string, opts store.
 		return i < len(hits)
 	}
 	err = s.search(ctx, topic, func(ctx context.Context) error {
-		return base.Parallel(ctx, queuesAtOnce, len(queues), func(_, i int) error {
+		return base.Parallel(ctx, s.queuesAtOnce(), len(queues), func(_, i int) error {
 			h, err := queues[i].before(ctx)
 			if err != nil {
 				return err
@@ -199,7 +203,7 @@ func (s *Store) ArchivedRecord(at message.PhysicalOffset, hint string) ([]byte, 
 		errFound := errors.New("the record is found")
 		if err := s.search(ctx, hint, func(ctx context.Context) error {
 			errs := make([]error, len(queues)) // a queue that fails does not stop the others
-			err := base.Parallel(ctx, 2*queuesAtOnce, len(queues), func(_, i int) error {
+			err := base.Parallel(ctx, s.queuesAtOnce(), len(queues), func(_, i int) error {
 				r, err := queues[i].recordAt(ctx, at)
 				if r != nil {
 					found.Do(func() { record, topic = r, queues[i].name })
@@ -231,9 +235,6 @@ func (q *queue) recordAt(ctx context.Context, at message.PhysicalOffset) ([]byte
 	if err != nil {
 		return nil, err
 	}
-	r, found, err := h.Search(ctx, archive.ByPosition, int64(at))
-	if header, _ := message.ParseHeader(r.Bytes); !found || header.PhysicalOffset != at {
-		return nil, err
-	}
-	return r.Bytes, nil
+	r, _, err := h.RecordAt(ctx, at)
+	return r.Bytes, err
 }

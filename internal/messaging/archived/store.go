@@ -34,7 +34,7 @@ type Env struct {
 	Topics   *metadata.Topics
 	Objects  objects.Store
 	Limits   archive.Limits
-	Memory   int64 // bytes for the cache, and about as many for writing
+	Memory   int64 // bytes for the cache, and about as many each for writing and searching
 	Settings func() *settings.Values
 	Now      func() int64 // ms since 1970
 	Log      *slog.Logger
@@ -99,14 +99,11 @@ func (l *losses) Add(messages int64) {
 	l.incidents.Note(base.Incident{Count: messages, At: l.now()})
 }
 
-// maxSearches bounds the queries that read the archive at the same time.
-const maxSearches = 4
-
 // New returns a store that has not looked at the archive yet.
 func New(env Env) *Store {
 	s := &Store{
 		Store: env.Store, env: env, fs: env.Store.Options().FS, cache: archive.NewCache(env.Memory), wake: make(chan struct{}, 1),
-		naming: make(base.Semaphore, 1), searches: make(base.Semaphore, maxSearches), dropped: losses{now: env.Now},
+		naming: make(base.Semaphore, 1), searches: make(base.Semaphore, archive.ReadsAtOnce(env.Memory/2, maxSearches)), dropped: losses{now: env.Now},
 	}
 	s.clock.trusted, _ = env.Store.Indexed()
 	s.clock.lookedAt = time.Now()

@@ -138,6 +138,12 @@ func TestEveryRecordIsFoundInEveryWay(t *testing.T) {
 					t.Fatalf("from %d on, the search for offset %d found %d, %v, %v", first, off, r.Offset, found, err)
 				}
 			}
+			for _, at := range []message.PhysicalOffset{message.PhysicalOffset(off) * 500, message.PhysicalOffset(off)*500 + 1} {
+				r, found, err := h.RecordAt(t.Context(), at)
+				if err != nil || found != (len(want) > 0 && int64(want[0].Offset)*500 == int64(at)) || found && r.Offset != off {
+					t.Fatalf("from %d on, position %d has offset %d, %v, %v", first, at, r.Offset, found, err)
+				}
+			}
 			earlier := kept[:len(kept)-len(want)]
 			if r, found, err := h.Within(0, off).Last(t.Context()); err != nil || found != (len(earlier) > 0) || found && r.Offset != earlier[len(earlier)-1].Offset {
 				t.Fatalf("from %d on, the last before %d is %d, %v, %v", first, off, r.Offset, found, err)

@@ -1,7 +1,6 @@
 package archive
 
 import (
-	"cmp"
 	"container/list"
 	"context"
 	"slices"
@@ -67,9 +66,15 @@ func (l *Load) Done() <-chan struct{} { return l.done }
 // Err may be called after that.
 func (l *Load) Err() error { return l.err }
 
+// ReadsAtOnce returns how many reads of blocks fit into so much memory: at least two, and at most
+// most. A read has a span or a large message, before and after decompression.
+func ReadsAtOnce(memory int64, most int) int {
+	return int(min(max(memory/(2*maxSpan), 2), int64(most)))
+}
+
 // NewCache returns a cache of limit bytes.
 func NewCache(limit int64) *Cache {
-	c := &Cache{limit: limit, loads: make(base.Semaphore, maxLoads), queues: make(map[string]*cachedQueue)}
+	c := &Cache{limit: limit, loads: make(base.Semaphore, ReadsAtOnce(limit, maxLoads)), queues: make(map[string]*cachedQueue)}
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	return c
 }
@@ -254,13 +259,8 @@ func (c *Cache) Cached(h History, at message.PhysicalOffset) (Record, bool) {
 	for _, p := range h {
 		q := c.queues[p.Queue.folder]
 		for i := 0; q != nil && i < len(q.blocks); i++ {
-			records := q.blocks[i].After(p.From)
-			j, found := slices.BinarySearchFunc(records, at, func(r Record, at message.PhysicalOffset) int {
-				header, _ := message.ParseHeader(r.Bytes) // a record that cannot be parsed is not found
-				return cmp.Compare(header.PhysicalOffset, at)
-			})
-			if found && records[j].Offset < p.To {
-				return records[j], true
+			if r, found := p.recordAt(&q.blocks[i].Block, at); found {
+				return r, true
 			}
 		}
 	}

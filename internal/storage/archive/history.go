@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -89,6 +90,40 @@ func (h History) Search(ctx context.Context, by Order, least int64) (_ Record, f
 		}
 	}
 	return Record{}, false, nil
+}
+
+// RecordAt returns the record that had a position in the log. It reads no block that begins after it.
+func (h History) RecordAt(ctx context.Context, at message.PhysicalOffset) (_ Record, found bool, err error) {
+	for _, p := range h {
+		s, i, err := p.search(ctx, ByPosition, int64(at))
+		if err != nil {
+			return Record{}, false, err
+		}
+		if s == nil || s.Blocks[i].FirstPosition > at {
+			continue
+		}
+		blocks, err := s.ReadBlocks(ctx, i, 0)
+		if err != nil {
+			return Record{}, false, err
+		}
+		if r, found := p.recordAt(&blocks[0], at); found {
+			return r, true, nil
+		}
+	}
+	return Record{}, false, nil
+}
+
+// recordAt returns the record of a block that has a position, if it lies within p.
+func (p Part) recordAt(b *Block, at message.PhysicalOffset) (Record, bool) {
+	records := b.After(p.From)
+	i, found := slices.BinarySearchFunc(records, at, func(r Record, at message.PhysicalOffset) int {
+		header, _ := message.ParseHeader(r.Bytes) // a record that cannot be parsed is not found
+		return cmp.Compare(header.PhysicalOffset, at)
+	})
+	if !found || records[i].Offset >= p.To {
+		return Record{}, false
+	}
+	return records[i], true
 }
 
 // search returns the first block of p with a number of at least least, or a nil segment.
