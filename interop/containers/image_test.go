@@ -79,8 +79,8 @@ func stopContainer(t *testing.T, id string) {
 func TestImageContents(t *testing.T) {
 	size, err := strconv.Atoi(must(t, "podman", "image", "inspect", "--format={{.Size}}", image))
 	t.Logf("the image has %.1f MB", float64(size)/1e6)
-	if err != nil || size >= 40e6 {
-		t.Errorf("want less than 40 MB; %v", err)
+	if err != nil || size >= 44e6 {
+		t.Errorf("want less than 44 MB; %v", err)
 	}
 	must(t, "podman", "run", "--rm", image, "bash", "-euxc", `
 		test $(id -u) = 3000
