@@ -31,6 +31,9 @@ type setup struct {
 	syncFlush bool
 	retention bool  // it deletes old files all the time
 	space     int64 // bytes that it will store
+	// For Gantry alone:
+	logFileSize int64 // 0: the default
+	backup      bool  // it backs itself up all the time
 }
 
 const (
@@ -78,6 +81,12 @@ func floorCommand(ctx context.Context, r *runner, dir string, s setup) (*exec.Cm
 func gantryCommand(ctx context.Context, r *runner, dir string, s setup) (*exec.Cmd, error) {
 	conf := filepath.Join(dir, "broker.conf")
 	args := append([]string{"serve", "--data", filepath.Join(dir, "store"), "--listen", brokerAddr, "--config", conf}, strings.Fields(r.gantryFlags)...)
+	if s.logFileSize > 0 {
+		args = append(args, "--set", fmt.Sprint("mappedFileSizeCommitLog=", s.logFileSize))
+	}
+	if s.backup {
+		args = append(args, "--set", "backupLocation="+filepath.Join(dir, "backup"))
+	}
 	return exec.CommandContext(ctx, r.gantry, args...), writeFile(conf, []byte(s.conf()))
 }
 

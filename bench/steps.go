@@ -25,6 +25,7 @@ var steps = []step{
 	{"kafka", warmedUp(kafkaBroker)},
 	{"rocketmq", warmedUp(rocketMQBroker)},
 	{"sync-flush", syncFlush},
+	{"retention", retentionCost},
 	{"store", benchStore("")},
 	{"broker", ourBroker(pacedSends)},
 	{"sustained", benchStore("sustained")},
