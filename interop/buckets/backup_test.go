@@ -27,11 +27,12 @@ type backedUp struct {
 	times []int64 // the store times of its messages
 }
 
-func (b *backedUp) start(dir, location string) {
+func (b *backedUp) start(dir, location string, settings ...string) {
 	b.t.Helper()
 	o := broker.Options{Dir: dir, Config: broker.NewConfig(), Store: store.Options{CommitLogFileSize: 10 << 20, IndexSlots: 1000, IndexEntries: 100_000, DiskWarningPercent: 100}}
 	o.Config.ListenPort = 0
-	for name, value := range map[string]string{"backupLocation": location, "backupIntervalMillis": "200"} {
+	for _, setting := range append(settings, "backupLocation="+location, "backupIntervalMillis=200") {
+		name, value, _ := strings.Cut(setting, "=")
 		if err := o.Set(name, value); err != nil {
 			b.t.Fatal(err)
 		}
