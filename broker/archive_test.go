@@ -1,13 +1,16 @@
 package broker
 
 import (
+	"math"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
+	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -53,6 +56,65 @@ func TestRequestsWithoutAPollTimeGetArchivedMessages(t *testing.T) {
 		pop.BornTime = began.UnixMilli()
 		if first, second := r.Pop(pop), r.Pop(pop); len(first) != 1 || len(second) != 0 || time.Since(began) > 100*time.Millisecond {
 			t.Errorf("two pops got %d and %d messages in %v", len(first), len(second), time.Since(began))
+		}
+	})
+}
+
+// hangShare blocks the calls below /share until back is closed.
+func hangShare(disk *faultfs.FS, back <-chan struct{}) {
+	disk.Inject(faultfs.Rule{Match: func(c faultfs.Call) bool { return strings.HasPrefix(c.Name, "/share") }, Hook: func(faultfs.Call) { <-back }})
+}
+
+func TestBrokerStartsAndStopsWhileAShareHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk, back := faultfs.New(memfs.New()), make(chan struct{})
+		defer close(back)
+		onShare := []string{"archiveLocation=/share/archive", "backupLocation=/share/backup"}
+		r := startWithShortLog(t, disk, "/store", onShare...)
+		r.createWith("T", "+reserve.time=100")
+		r.Send("T", 0, "archived")
+		r.outliveTheLog(t)
+
+		hangShare(disk, back)
+		for range 2 {
+			r.Send("T", 0, "later")
+			time.Sleep(time.Minute)
+			stopBroker(t, r.b)
+			r = startWithShortLog(t, disk, "/store", onShare...)
+		}
+		if got := r.Bodies("T", 0, 1); len(got) != 2 {
+			t.Errorf("the log has %q", got)
+		}
+	})
+}
+
+func TestQueriesOfAnArchiveThatHangsDelayNobodyElse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk, back := faultfs.New(memfs.New()), make(chan struct{})
+		r := startWithShortLog(t, disk, "/store", "archiveLocation=/share/archive", "memoryLimit=256MiB")
+		r.createWith("T", "+reserve.time=100")
+		r.Send("T", 0, "archived", message.PropKeys, "k")
+		r.outliveTheLog(t)
+		r.Send("Other", 0, "in the log", message.PropKeys, "k")
+		query := func(topic string) remoting.Header {
+			return &remoting.QueryMessageRequest{Topic: topic, Key: "k", MaxNum: 1, EndTimestamp: math.MaxInt64}
+		}
+
+		hangShare(disk, back)
+		var waiting []<-chan *remoting.Command
+		for range 8 {
+			waiting = append(waiting, r.Later(remoting.ReqQueryMessage, query("T")))
+		}
+		time.Sleep(time.Second)
+		began := time.Now()
+		if r.OK(remoting.ReqQueryMessage, query("Other"), nil); time.Since(began) > time.Second {
+			t.Errorf("a query of another topic has waited for %v", time.Since(began))
+		}
+		close(back)
+		for _, response := range waiting {
+			if err := Await(t, response).Err(); err != nil {
+				t.Error(err)
+			}
 		}
 	})
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/tools/backup"
 	"github.com/gantrymq/gantry/internal/vfs"
-	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
@@ -163,28 +162,5 @@ func TestRestoredBrokerSharesTheArchiveAndLeavesItAlone(t *testing.T) {
 		time.Sleep(time.Minute)
 		r.wantWhole(t, "T", "before original")
 		r.wantWhole(t, "Prices", "original")
-	})
-}
-
-func TestBrokerStartsAndStopsWhileAShareHangs(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		disk, back := faultfs.New(memfs.New()), make(chan struct{})
-		defer close(back)
-		onShare := []string{"archiveLocation=/share/archive", "backupLocation=/share/backup"}
-		r := startWithShortLog(t, disk, "/store", onShare...)
-		r.createWith("T", "+reserve.time=100")
-		r.Send("T", 0, "archived")
-		r.outliveTheLog(t)
-
-		disk.Inject(faultfs.Rule{Match: func(c faultfs.Call) bool { return strings.HasPrefix(c.Name, "/share") }, Hook: func(faultfs.Call) { <-back }})
-		for range 2 {
-			r.Send("T", 0, "later")
-			time.Sleep(time.Minute)
-			stopBroker(t, r.b)
-			r = startWithShortLog(t, disk, "/store", onShare...)
-		}
-		if got := r.Bodies("T", 0, 1); len(got) != 2 {
-			t.Errorf("the log has %q", got)
-		}
 	})
 }

@@ -1,7 +1,9 @@
 package remotingapi
 
 import (
+	"cmp"
 	"context"
+	"math"
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
@@ -57,6 +59,28 @@ func (a *API) building(most int64, h remoting.Handler) remoting.Handler {
 		}
 		defer func() { passLoan(loan, resp, err) }()
 		return h(ctx, c, cmd)
+	}
+}
+
+// querying returns building for the queries of a topic. One that waits for the archive keeps its
+// loan meanwhile. So those of archived topics share a quarter of the budget, or a bucket that
+// hangs would hold up every large request.
+func (a *API) querying() func(remoting.Handler) remoting.Handler {
+	const most = 16
+	turns := make(base.Semaphore, min(max(cmp.Or(a.Memory.Size(), math.MaxInt64)/4/queryMemory, 1), most))
+	return func(h remoting.Handler) remoting.Handler {
+		h = a.building(queryMemory, h)
+		return func(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+			if a.Ops.IsArchived(cmd.Ext.Value("topic")) {
+				waiting, cancel := context.WithTimeout(ctx, ops.ArchivePatience)
+				defer cancel()
+				if !turns.Acquire(waiting.Done()) {
+					return remoting.NewResponse(remoting.CodeSystemBusy, "earlier queries are still waiting for the archive; try again"), nil
+				}
+				defer turns.Release()
+			}
+			return h(ctx, c, cmd)
+		}
 	}
 }
 

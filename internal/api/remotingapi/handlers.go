@@ -89,7 +89,8 @@ func (a *API) Mux() *remoting.Mux {
 	handle(a.gated(handler.WithBody(a.lockQueues)), remoting.ReqLockBatchMQ)
 	handle(a.gated(handler.WithBody(a.unlockQueues)), remoting.ReqUnlockBatchMQ)
 
-	handle(a.building(queryMemory, handler.WithHeader(a.queryMessage)), remoting.ReqQueryMessage)
+	querying := a.querying()
+	handle(querying(handler.WithHeader(a.queryMessage)), remoting.ReqQueryMessage)
 	handle(a.viewMessage, remoting.ReqViewMessageByID)
 	handle(listing(a, a.Ops.ListDelayed), remoting.ReqListDelayed)
 	handle(listing(a, a.Ops.ListTransactions), remoting.ReqListTransactions)
@@ -136,7 +137,7 @@ func (a *API) Mux() *remoting.Mux {
 	handle(handler.WithHeader(a.consumeTimeSpan), remoting.ReqQueryConsumeTimeSpan)
 	handle(handler.WithHeader(a.groupTopics), remoting.ReqQueryTopicsByConsumer)
 	handle(handler.WithHeader(a.groupSubscription), remoting.ReqQuerySubscriptionByConsumer)
-	handle(a.building(queryMemory, handler.WithHeader(a.consumeQueue)), remoting.ReqQueryConsumeQueue)
+	handle(querying(handler.WithHeader(a.consumeQueue)), remoting.ReqQueryConsumeQueue)
 	handle(a.building(tableMemory, a.allConsumerOffsets), remoting.ReqGetAllConsumerOffset)
 	handle(a.allDelayOffsets, remoting.ReqGetAllDelayOffset)
 	handle(handler.WithHeader(a.correctionOffsets), remoting.ReqQueryCorrectionOffset)

@@ -54,6 +54,12 @@ func (b *Broker) RunArchive(ctx context.Context) { b.queues.Run(ctx) }
 // HasArchive implements store.Options.KeepQueueEnds: an archive is found by queue offsets.
 func (b *Broker) HasArchive() bool { return b.queues.InUse() }
 
+// ArchivePatience is how long a request waits for the archive.
+const ArchivePatience = archived.Patience
+
+// IsArchived reports whether a read of a topic may have to wait for the archive.
+func (b *Broker) IsArchived(topic string) bool { return b.queues.Covers(topic) }
+
 // ArchiveStatus describes the archive for the metrics.
 func (b *Broker) ArchiveStatus() archived.Status { return b.queues.Status() }
 
