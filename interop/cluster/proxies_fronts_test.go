@@ -103,8 +103,19 @@ func (f *front) startProgram(t *testing.T, dir string) {
 	})
 	await(t, startLimit, f.name, func() (bool, error) {
 		conn, err := net.Dial("tcp", f.plain)
-		return err == nil && conn.Close() == nil, err
+		return err == nil && conn.Close() == nil && f.handlesStop(t), err
 	})
+}
+
+// handlesStop is false while HAProxy's master executes itself anew, when its worker serves already.
+func (f *front) handlesStop(t *testing.T) bool {
+	if f.program == "haproxy" && !strings.Contains(readText(t, f.p.log), "Loading success") {
+		return false
+	}
+	_, caught, _ := strings.Cut(readText(t, fmt.Sprintf("/proc/%d/status", f.p.cmd.Process.Pid)), "SigCgt:")
+	var signals uint64
+	_, err := fmt.Sscanf(caught, "%x", &signals)
+	return err == nil && signals&(1<<(syscall.SIGTERM-1)) != 0
 }
 
 // configuration returns that of the manual with the addresses and files of the test.
