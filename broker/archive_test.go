@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"errors"
 	"math"
 	"slices"
 	"strings"
@@ -10,20 +11,50 @@ import (
 
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
+	"github.com/gantrymq/gantry/internal/storage/objects"
+	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
+// startWithArchive starts a member whose archive is on the same disk as the stores.
+func (g *replicaGroup) startWithArchive(disk *memfs.FS, dir, role string) *groupMember {
+	o := g.options(disk, role+" archiveLocation=/archive compactionScheduleInternal=1 flushCommitLogLeastPages=0")
+	o.Dir = dir
+	return g.startWith(o)
+}
+
+func TestArchiveOutlastsChangesThatNoSlaveHas(t *testing.T) {
+	g, disk := newReplicaGroup(t), memfs.New()
+	master, slave := g.startWithArchive(disk, "/a", asSyncMaster), g.startWithArchive(disk, "/b", asSlave)
+	master.awaitMastership()
+	master.awaitSlaves(1)
+	master.createWith("T", "+reserve.time=100")
+	master.Send("T", 0, "kept")
+	master.awaitLogged("archive begun")
+	stopBroker(t, slave.b)
+	master.awaitSlaves(0)
+
+	if _, err := master.b.ops.PurgeTopic(t.Context(), "T", math.MaxInt64, false); !errors.Is(err, replica.ErrNoSlave) {
+		t.Errorf("purge: %v", err)
+	}
+	master.wantBodies("T", 0, "kept")
+	if err := master.b.ops.DeleteTopic(t.Context(), "T"); !errors.Is(err, replica.ErrNoSlave) {
+		t.Errorf("delete: %v", err)
+	}
+	master.awaitLogged("stays until the slaves")
+	if len(objectstest.Walk(t, objects.Dir(disk, "/archive"), "")) == 0 {
+		t.Error("the archive has gone")
+	}
+	g.startWithArchive(disk, "/b", asSlave)
+	master.awaitLogged("archive deleted")
+}
+
 func TestCompactionWaitsForAnAsynchronousSlave(t *testing.T) {
 	g, disk := newReplicaGroup(t), memfs.New()
-	start := func(dir, role string) *groupMember {
-		o := g.options(disk, role+" archiveLocation=/archive compactionScheduleInternal=1 flushCommitLogLeastPages=0")
-		o.Dir = dir
-		return g.startWith(o)
-	}
-	master, slave := start("/a", ""), start("/b", asSlave)
+	master, slave := g.startWithArchive(disk, "/a", ""), g.startWithArchive(disk, "/b", asSlave)
 	master.createWith("T", "+cleanup.policy=COMPACTION")
 	master.Send("T", 0, "old", message.PropKeys, "k")
 	master.until("the slave's ack", func() bool {
@@ -32,12 +63,12 @@ func TestCompactionWaitsForAnAsynchronousSlave(t *testing.T) {
 	stopBroker(t, slave.b)
 	stopBroker(t, master.b)
 
-	master = start("/a", "")
+	master = g.startWithArchive(disk, "/a", "")
 	master.Send("T", 0, "new", message.PropKeys, "k")
 	if at := master.b.replica.Replicated(t.Context()); at != 0 {
 		t.Errorf("without the slave, the log counts as replicated up to %d", at)
 	}
-	start("/b", asSlave)
+	g.startWithArchive(disk, "/b", asSlave)
 	master.until("the compaction", func() bool { return slices.Equal(master.Bodies("T", 0, 0), []string{"new"}) })
 }
 

@@ -70,6 +70,16 @@ func (q *Quorum) mayJoinLocked(s *slave) bool {
 	return !s.acksTables || !t.isLate(s.id) && (t.saved[s.id] >= t.done || slices.Contains(q.set.agreed, s.id))
 }
 
+// savedBy counts the slaves that have acknowledged a version.
+func (t *tableAcks) savedBy(version int64) (slaves int) {
+	for _, saved := range t.saved {
+		if saved >= version {
+			slaves++
+		}
+	}
+	return slaves
+}
+
 func (t *tableAcks) isLate(id int64) bool { return t.saved[id] < t.late[id] }
 
 // dropLateLocked takes the slaves that lack a version out of the wanted set until they have
@@ -103,14 +113,9 @@ func (q *Quorum) lackingLocked(cfg *Config, version int64, hadSlaves bool) error
 	if q.set != nil {
 		return q.lackingInSetLocked(cfg, version)
 	}
-	end, acks := endOf(q.log), 0
+	end, acks := endOf(q.log), q.tables.savedBy(version)
 	if hadSlaves && 1+q.countLocked(func(s *slave) bool { return s.near(end) }) < cfg.Replicas {
 		return ErrNoSlave
-	}
-	for _, saved := range q.tables.saved {
-		if saved >= version {
-			acks++
-		}
 	}
 	if needed := min(cfg.Replicas-1, q.countLocked(func(s *slave) bool { return s.acksTables && s.near(end) })); acks < needed {
 		return fmt.Errorf("%d of %d slaves have saved it", acks, needed)

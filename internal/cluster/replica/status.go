@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"context"
 	"errors"
 	"slices"
 	"sync"
@@ -90,32 +89,6 @@ func (n *Node) MissesSlaves() bool {
 	rs.quorum.mu.Lock()
 	defer rs.quorum.mu.Unlock()
 	return len(rs.quorum.slaves) < rs.quorum.peakSlaves
-}
-
-// Replicated returns the position up to which every slave that may replace this master has the
-// log. That is 0 while a known slave is away. A controller elects only a member that has all
-// confirmed messages, so there the result is no limit.
-func (n *Node) Replicated(ctx context.Context) offset {
-	rs := n.state.Load()
-	if !rs.Master {
-		return 0
-	}
-	if n.protocol == controlled {
-		return unlimited
-	}
-	slaves := 0
-	for id, addr := range n.group.known(ctx).Members {
-		if id != 0 && !n.env.isOwn(addr) {
-			slaves++
-		}
-	}
-	q := rs.quorum
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if slaves = max(slaves, q.peakSlaves, len(q.slaves)); slaves == 0 {
-		return unlimited
-	}
-	return q.ackedByLocked(slaves, func(*slave) bool { return true })
 }
 
 // A meter counts bytes by the second.

@@ -67,6 +67,13 @@ func (f *versionFile) isAfter(other VersionResponse) bool {
 	return other.Version > 0 && compareTables(other, f.current()) < 0
 }
 
+// isCopy reports whether the tables were copied from a master since this broker was one.
+func (f *versionFile) isCopy() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.now.Run == "" && f.now.Version > 0
+}
+
 func (f *versionFile) isShared() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

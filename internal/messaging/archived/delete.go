@@ -5,10 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"path/filepath"
 	"slices"
 	"sync"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -26,6 +28,7 @@ type deletions struct {
 	mu     sync.Mutex
 	loaded bool
 	list   []deletion
+	waits  base.RefusalLog
 }
 
 type deletion struct {
@@ -80,7 +83,14 @@ func (s *Store) deleteGenerations(ctx context.Context) error {
 	list, err := s.changeDeletions(slices.Clip)
 	for i := 0; i < len(list) && err == nil; i++ {
 		d := list[i]
-		if c, ok := s.env.Topics.Get(d.Topic); ok && metadata.NamesArchive(c, d.ID) { // the deletion is under way, or has failed
+		if s.isInUse(d) {
+			continue
+		}
+		if !s.env.ChangesReplicated(ctx) {
+			s.deleted.waits.Note(s.env.Log, slog.LevelInfo, d.Topic, "the archive of a deleted topic stays until the slaves have that change", "topic", d.Topic)
+			return nil
+		}
+		if s.isInUse(d) { // a former master has just got it back from its successor
 			continue
 		}
 		if err = s.env.Topics.Commit(); err == nil && archive.IsID(d.ID) {
@@ -93,6 +103,12 @@ func (s *Store) deleteGenerations(ctx context.Context) error {
 		}
 	}
 	return err
+}
+
+// isInUse is true while the deletion of the topic is under way, and if it has failed or was undone.
+func (s *Store) isInUse(d deletion) bool {
+	c, ok := s.env.Topics.Get(d.Topic)
+	return ok && metadata.NamesArchive(c, d.ID)
 }
 
 // deleteGeneration leaves a generation alone that a restored broker has from its original.

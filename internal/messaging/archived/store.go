@@ -46,6 +46,8 @@ type Env struct {
 	MayWrite func() bool
 	// Replicated returns the position from which a fail-over may lose the log.
 	Replicated func(context.Context) message.PhysicalOffset
+	// ChangesReplicated reports whether no fail-over undoes the changes of the topics so far.
+	ChangesReplicated func(context.Context) bool
 	// Administer makes a change of the topics, and waits for the slaves.
 	Administer func(ctx context.Context, change func() error) error
 	// KeptFrom returns the first message of a queue that expiry must wait for.

@@ -40,6 +40,10 @@ func newArchive(b *Broker) *archived.Store {
 			}
 			return env.Replicated(ctx)
 		},
+		ChangesReplicated: func(ctx context.Context) bool {
+			b.AwaitChanges()
+			return env.ChangesReplicated == nil || env.ChangesReplicated(ctx)
+		},
 		// Until the tracker has started, the messages in flight that a group may keep are not known.
 		MayWrite: func() bool { return b.IsMaster() && b.checkCaughtUp() == nil && b.pops.CheckStarted() == nil },
 		Readable: func(topic string, queueID int32) {

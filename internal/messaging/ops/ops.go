@@ -73,8 +73,9 @@ type Env struct {
 	// share that, and HasReplicas, unless it is nil, reports whether there are any.
 	Archive     objects.Store
 	HasReplicas func() bool
-	// Replicated is that of replica.Node, or nil.
-	Replicated func(context.Context) message.PhysicalOffset
+	// These are the methods of replica.Node, or nil.
+	ChangesReplicated func(context.Context) bool
+	Replicated        func(context.Context) message.PhysicalOffset
 
 	// Replicas is nil on a broker that is always a master and waits for no slave.
 	Replicas Replicas

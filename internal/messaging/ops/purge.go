@@ -35,6 +35,15 @@ func (b *Broker) PurgeTopic(ctx context.Context, topic string, before int64, dry
 		b.unread.purging.Store(topic, true)
 		defer b.unread.purging.Delete(topic)
 	}
+	// No fail-over undoes the archive's part of a purge. So it does not begin while the slaves cannot confirm the rest.
+	if !dryRun && b.IsMaster() && b.queues.Covers(topic) {
+		switch err := b.Administer(ctx, func() error { return nil }); {
+		case unreplicated(err) != nil:
+			return 0, errorf(unreplicated(err), "topic %s is not purged, because too few slaves respond; repeat it later", topic)
+		case err != nil:
+			return 0, err
+		}
+	}
 	// The archive comes first: if it cannot be reached, the topic keeps all of its messages.
 	if b.IsMaster() {
 		if messages, err = b.queues.PurgeArchive(ctx, topic, before, dryRun); err != nil {
