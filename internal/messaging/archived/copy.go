@@ -227,7 +227,7 @@ func (s *Store) diskIsFilling() bool {
 // past them. A record is valid until the next one.
 func (q *queue) logRecords(next *message.QueueOffset, takes func(*message.Header) bool) iter.Seq2[archive.Record, error] {
 	return func(yield func(archive.Record, error) bool) {
-		batched := q.s.env.Topics.IsBatch(q.name)
+		batched, ofJava := q.s.env.Topics.IsBatch(q.name), q.view.Load().hasJava
 		for buf := []byte(nil); ; {
 			var got store.GetResult
 			var err error
@@ -244,6 +244,9 @@ func (q *queue) logRecords(next *message.QueueOffset, takes func(*message.Header
 				if err == nil && !takes(&v.Header) {
 					*next = max(*next, r.Offset)
 					return
+				}
+				if err == nil && ofJava && !archive.HasKey(&v) { // Java takes it in a batch, and shows it to no consumer
+					continue
 				}
 				if err == nil && batched {
 					r.Count = int32(max(v.BatchNum(), 1))

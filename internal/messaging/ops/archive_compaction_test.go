@@ -117,16 +117,42 @@ func TestCompactionTopicRefusesMessagesWithoutAKey(t *testing.T) {
 	r.wantBodies("Kv")
 }
 
+const (
+	javaCompaction       = "5.4.0-compaction"
+	javaCompactionTopics = `{"topicConfigTable":{"CompactTopic":{"topicName":"CompactTopic","attributes":{"cleanup.policy":"COMPACTION"}}}}`
+)
+
+func (r *archiveRig) unpackJavaCompaction() {
+	r.ahead.Store(int64(40 * 365 * 24 * time.Hour)) // virtual time begins long before Java wrote this
+	r.restart(func(o *options) {
+		o.FS, o.CommitLogFileSize, o.ConsumeQueueFileSize, o.IndexSlots, o.IndexEntries = memfs.New(), 1<<20, 20000, 500, 2000
+		r.want(golden.UnpackTo(o.FS, "/store", javaCompaction), nil)
+	})
+}
+
+func TestMessagesWithoutAKeyThatJavaHidStayHidden(t *testing.T) {
+	withArchive(t, "", func(r *archiveRig) {
+		r.unpackJavaCompaction()
+		r.restartWithFiles("topics.json", javaCompactionTopics)
+		r.pass(time.Minute)
+		got := records(r.pull(pullAt("CompactTopic", 0, 0)).Records)
+		for _, m := range got {
+			if _, ok := m.Properties.Get(message.PropKeys); !ok {
+				t.Errorf("offset %d has no key", m.QueueOffset)
+			}
+		}
+		if len(got) == 0 {
+			t.Error("the topic is empty")
+		}
+	})
+}
+
 func TestCompactionLogOfJavaIsTakenOver(t *testing.T) {
-	const name, logs = "5.4.0-compaction", "/store/compaction/compactionLog/CompactTopic/0/"
-	manifest := golden.MustLoad(t, name)
+	const logs = "/store/compaction/compactionLog/CompactTopic/0/"
+	manifest := golden.MustLoad(t, javaCompaction)
 	for _, cutShort := range []bool{false, true} {
 		withArchive(t, "", func(r *archiveRig) {
-			r.ahead.Store(int64(40 * 365 * 24 * time.Hour)) // virtual time begins long before Java wrote this
-			r.restart(func(o *options) {
-				o.FS, o.CommitLogFileSize, o.ConsumeQueueFileSize, o.IndexSlots, o.IndexEntries = memfs.New(), 1<<20, 20000, 500, 2000
-				r.want(golden.UnpackTo(o.FS, "/store", name), nil)
-			})
+			r.unpackJavaCompaction()
 			r.expireLog()
 			fs := r.opts.FS
 			if first := "00000000000000000000"; cutShort {
@@ -136,7 +162,7 @@ func TestCompactionLogOfJavaIsTakenOver(t *testing.T) {
 			}
 			r.set("compactionScheduleInternal", "5000")
 			slow := r.bucket.Inject(objectstest.Rule{Ops: objectstest.Create, Name: "-9999", Fault: objectstest.Hang}) // compaction
-			r.restartWithFiles("topics.json", `{"topicConfigTable":{"CompactTopic":{"topicName":"CompactTopic","attributes":{"cleanup.policy":"COMPACTION"}}}}`)
+			r.restartWithFiles("topics.json", javaCompactionTopics)
 			r.pass(time.Second)
 			for _, java := range manifest.Compaction {
 				var got []message.Ext

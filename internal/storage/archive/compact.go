@@ -124,11 +124,17 @@ func (q Queue) deleteReplaced(ctx context.Context, first message.QueueOffset, in
 // A keyHash stands for a key. No producer can find two keys with the same one.
 type keyHash [16]byte
 
+// HasKey reports whether compaction finds a key in a record.
+func HasKey(v *message.View) bool {
+	key, _ := v.GetProp(message.PropKeys)
+	return len(bytes.TrimSpace(key)) > 0
+}
+
 // hashKey returns false for a record without a key, which always stays.
 func hashKey(v *message.View) (keyHash, bool) {
 	key, _ := v.GetProp(message.PropKeys) // as a whole, not word by word
 	sum := sha256.Sum256(key)
-	return keyHash(sum[:len(keyHash{})]), len(bytes.TrimSpace(key)) > 0
+	return keyHash(sum[:len(keyHash{})]), HasKey(v)
 }
 
 // A run is one compaction of a queue.
