@@ -59,6 +59,12 @@ func keepArchiveID(updated, current map[string]string) {
 	}
 }
 
+// restoresPolicy reports whether a change gives a topic its cleanup policy back together with its
+// archive. A topic that was made from its queues has lost both, and cannot be created again.
+func restoresPolicy(change string, current, changes map[string]string) bool {
+	return change == "+"+attrCleanupPolicy && changes["+"+AttrArchiveID] != "" && current[attrCleanupPolicy] == "" && current[AttrArchiveID] == ""
+}
+
 // ReplaceArchiveID sets a topic's AttrArchiveID if it still is old, and reports whether it was.
 func (t *Topics) ReplaceArchiveID(name, old, value string) bool {
 	t.mu.Lock()

@@ -159,7 +159,7 @@ func alter(known map[string]attribute, current, changes map[string]string, creat
 			return nil, invalid("attribute ", name, " is given twice")
 		case change[0] == '-' && !exists:
 			return nil, invalid("attribute ", name, " cannot be removed, it is not set")
-		case !create && !a.changeable:
+		case !create && !a.changeable && !restoresPolicy(change, current, changes):
 			return nil, invalid("attribute ", name, " can only be set when the topic is created")
 		case change[0] == '-':
 			delete(result, name)

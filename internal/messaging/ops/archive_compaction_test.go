@@ -201,3 +201,15 @@ func TestReserveTimeThatJavaStoredEndsNoKey(t *testing.T) {
 		r.wantDrained(0, []string{"1"})
 	}, compactsSoon)
 }
+
+func TestCompactionTopicOutlivesItsEntryInTopicsJSON(t *testing.T) {
+	withArchive(t, compaction, func(r *archiveRig) {
+		r.setKeys("a=1")
+		r.expireLog()
+		id := r.archiveID()
+		r.restartWithFiles("topics.json", `{"topicConfigTable":{"T":{"topicName":"T"}}}`)
+		r.createTopic("T", 1, changing(compaction+",+archive.id="+id))
+		r.setKeys("b=2", "b=3")
+		r.wantDrained(0, []string{"1", "3"})
+	}, compactsSoon)
+}
