@@ -182,6 +182,7 @@ type restoreJSON struct {
 	ArchivedMessages  int64    `json:"archivedMessages,omitempty"`
 	Lacks             []string `json:"lacks,omitempty"`
 	SharedTopics      []string `json:"sharedTopics,omitempty"`
+	Unconfigured      []string `json:"unconfiguredTopics,omitempty"`
 }
 
 func (a *app) storeRestore() *cobra.Command {
@@ -252,7 +253,7 @@ the store was made but has damaged records or lacks archived messages.`,
 func (a *app) printRestored(o backup.RestoreOptions, r backup.Restored) (err error) {
 	switch {
 	case a.json:
-		err = a.printJSON(restoreJSON{"summary", o.Out, r.Time, r.Tables.Number, r.Tables.Time, r.LogStart, r.LogEnd, r.Messages, r.Queues, r.Damage, r.Archived, r.Lacks, r.Shared})
+		err = a.printJSON(restoreJSON{"summary", o.Out, r.Time, r.Tables.Number, r.Tables.Time, r.LogStart, r.LogEnd, r.Messages, r.Queues, r.Damage, r.Archived, r.Lacks, r.Shared, r.Unconfigured})
 	case len(r.Damage) > 0:
 		err = a.printLine("%s is restored as of %s, but the store that was copied had damage.", o.Out, a.moment(r.Time))
 	case len(r.Lacks) > 0:
@@ -267,6 +268,9 @@ func (a *app) printRestored(o backup.RestoreOptions, r backup.Restored) (err err
 	}
 	if r.ArchiveFolder != "" {
 		a.note("%s has %s; a broker with another archiveLocation or brokerName needs them moved", r.ArchiveFolder, plural(r.Archived, "archived message"))
+	}
+	for _, topic := range r.Unconfigured {
+		a.note("topic %s was created and deleted between two copies; it has its messages, but default settings and no attributes", topic)
 	}
 	for _, topic := range r.Shared {
 		a.note("topic %s reads the original's archive, and lacks what has ended there since", topic)

@@ -50,6 +50,8 @@ type Restored struct {
 	Lacks []string
 	// Shared are the topics that read the original's archive, as it is then.
 	Shared []string
+	// Unconfigured are the topics that were created and deleted between two copies, so that none has their settings.
+	Unconfigured []string
 }
 
 // Restore makes a store, and verifies it. After an error or a crash there is no directory Out, unless it is complete.

@@ -109,6 +109,34 @@ func TestTopicThatIsCreatedAgainBetweenCopies(t *testing.T) {
 	}
 }
 
+func TestTopicThatIsDeletedTwiceBetweenCopies(t *testing.T) {
+	t.Parallel()
+	for _, expired := range []bool{false, true} {
+		for later := range 3 {
+			s, b := newSource(t), newTarget(t)
+			s.put("T", 6)
+			if s.put("Other", 60); expired {
+				s.expire()
+			}
+			s.writeTable("topics.json", `{"topicConfigTable":{"T":{"topicName":"T"}}}`)
+			s.take(b)
+			s.put("T", later)
+			must(t, s.RemoveTopic(t.Context(), "T"))
+			s.put("T", 1)
+			by, want := s.clock.Load(), s.contents()
+			must(t, s.RemoveTopic(t.Context(), "T"))
+			s.put("Other", 1)
+			s.writeTable("topics.json", `{"topicConfigTable":{}}`)
+			s.take(b)
+
+			disk, r, err := b.tryRestore(RestoreOptions{Time: by})
+			must(t, err)
+			wantLines(t, contentsOn(t, disk, 0), want)
+			wantLines(t, r.Unconfigured, []string{"T"})
+		}
+	}
+}
+
 func TestRestoreIsInterruptedAtEveryStep(t *testing.T) {
 	t.Parallel()
 	s, b := newSource(t), newTarget(t)

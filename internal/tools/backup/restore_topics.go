@@ -31,6 +31,8 @@ type laterTopics struct {
 	used    map[string]bool
 	renewed map[string]bool // deleted and created again
 	removed removals.Table  // where, as far as that is known
+	// deletedLater are the used topics whose last removal follows all their restored records.
+	deletedLater []string
 }
 
 // followTopics adapts the tables to the records that are later than they.
@@ -77,7 +79,7 @@ func (r *restore) followTopics(ctx context.Context) error {
 
 // findLaterTopics reads the records after the tables' moment. removed are the removals of a later copy.
 func (r *restore) findLaterTopics(ctx context.Context, removed removals.Table, offsets *metadata.Offsets) (laterTopics, error) {
-	t := laterTopics{make(map[string]bool), make(map[string]bool), make(removals.Table)}
+	t := laterTopics{used: make(map[string]bool), renewed: make(map[string]bool), removed: make(removals.Table)}
 	var own removals.Content
 	if err := r.parseTable(ctx, r.Tables, removalsFile, &own); err != nil {
 		return t, err
@@ -109,6 +111,18 @@ func (r *restore) findLaterTopics(ctx context.Context, removed removals.Table, o
 		}
 		return true
 	})
+	if err != nil {
+		return t, err
+	}
+	for topic := range t.used {
+		if removed[topic] > max(own.Table[topic], t.removed[topic]) && !message.IsLight(topic) {
+			t.deletedLater = append(t.deletedLater, topic)
+		}
+	}
+	replaced, err := r.findReplacedRemovals(ctx, t.deletedLater, own.Table)
+	for topic, at := range replaced {
+		t.renewed[topic], t.removed[topic] = true, at
+	}
 	return t, err
 }
 
@@ -137,6 +151,11 @@ func (r *restore) takeTopicEntries(ctx context.Context, later *Copy, topics late
 		} else if topics.renewed[topic] && own.Topics[topic] != nil { // the broker rebuilds it from its queues
 			delete(own.Topics, topic)
 			changed = true
+		}
+	}
+	for _, topic := range slices.Sorted(slices.Values(topics.deletedLater)) {
+		if own.Topics[topic] == nil {
+			r.Unconfigured = append(r.Unconfigured, topic)
 		}
 	}
 	if !changed {
