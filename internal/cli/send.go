@@ -48,7 +48,8 @@ where the brokers allow that. With --lines nothing more is sent after a message
 that was refused.
 
 In a compaction topic the key chooses the queue, as Java's SelectMessageQueueByHash
-does, and --body "" deletes the key. That needs the right Get on the topic.
+does, and --body "" deletes the key. For a user without the right Get on the topic,
+the key always chooses the queue.
 
 Exits with 1 when a broker has the message but reports a doubt: that flushing it
 took too long, for instance.`,
@@ -121,7 +122,7 @@ took too long, for instance.`,
 	return cmd
 }
 
-// queueOfKey returns the queue for a message's keys if the topic is a compaction topic.
+// queueOfKey returns the queue for a message's keys if the topic is a compaction topic, or may be one.
 // Failures are left to the send.
 func queueOfKey(ctx context.Context, c *client.Client, topic string, props message.Properties) (q remoting.MessageQueue, ok bool) {
 	key, _ := props.Get(message.PropKeys)
@@ -140,7 +141,10 @@ func queueOfKey(ctx context.Context, c *client.Client, topic string, props messa
 		if err != nil {
 			continue
 		}
-		if t, exists, err := admin.New(c).TopicConfigAt(ctx, addr, topic); err == nil && exists {
+		switch t, exists, err := admin.New(c).TopicConfigAt(ctx, addr, topic); {
+		case admin.HasCode(err, remoting.CodeNoPermission):
+			return q, true
+		case err == nil && exists:
 			return q, metadata.IsCompacted(&t)
 		}
 	}

@@ -60,6 +60,16 @@ func (r *running) hangUp() {
 	r.pollUntil("the reload", func() bool { return served() > before })
 }
 
+func TestSendWithoutTheRightToGetKeepsAKeyInOneQueue(t *testing.T) {
+	s := newServerBench(t).serve("--config", writeFile(t, "broker.conf", usersConf))
+	for _, verb := range []string{"updateTopic -t Prices -a +cleanup.policy=COMPACTION", "createUser -u ann -p ann-hush", "createAcl -s User:ann -r Topic:Prices -a Pub -d Allow"} {
+		s.must(exitOK, signedBy("root", "admin "+verb+" -c DefaultCluster")...)
+	}
+	if out := s.mustIn(exitOK, "1\n2\n", signedBy("ann", "send Prices --key K --lines")...); strings.Count(out, " queue 3 ") != 2 {
+		t.Error(out)
+	}
+}
+
 func TestUserVerbs(t *testing.T) {
 	b, conf := newServerBench(t), writeFile(t, "broker.conf", usersConf)
 	from, to := b.serve("--config", conf), b.serve("--config", conf, "--data", "/other")
