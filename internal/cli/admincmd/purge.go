@@ -20,7 +20,7 @@ func purgeTopic(f flags) action {
 		req := remoting.PurgeTopicRequest{Topic: *topic, Before: math.MaxInt64, DryRun: *dryRun}
 		if f.given("before") {
 			req.Before = before.UnixMilli()
-			s.env.Note("--before is %s", s.clock(req.Before, time.RFC3339))
+			s.env.Note("--before is %s", s.clock(max(req.Before, 1), time.RFC3339))
 		}
 		outcome := "purged"
 		if req.DryRun {
