@@ -12,10 +12,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/storage/archive"
+	"github.com/gantrymq/gantry/internal/storage/derive"
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/storage/objects/place"
+	"github.com/gantrymq/gantry/internal/vfs/javajson"
 )
 
 // archive is the parent of the commands that read an archive.
@@ -160,4 +163,16 @@ func (a *app) noteArchiveDamage(all []*archive.Surveyed) (damaged bool) {
 		}
 	}
 	return damaged
+}
+
+// noteArchive is for a command that has found nothing in the log of a store. "" means any topic.
+func (a *app) noteArchive(dir, topic string) {
+	_, _, _ = javajson.Load(a.fs, filepath.Join(dir, "config", "topics.json"), func(t derive.TopicAttributes) { // verify reports a damaged file
+		for name, c := range t.Topics {
+			if c.Attributes[metadata.AttrArchiveID] != "" && (topic == "" || topic == name) {
+				a.note("only the commit log was read; gantry archive export finds older messages")
+				return
+			}
+		}
+	})
 }

@@ -119,14 +119,15 @@ func TestReceiveReportsAMissingArchive(t *testing.T) {
 	s := b.serve(args...)
 	s.must(exitOK, "admin", "updateTopic", "-c", "DefaultCluster", "-t", "Orders", "-r", "1", "-w", "1", "-a", "+reserve.time=720")
 	s.mustIn(exitOK, strings.Repeat(strings.Repeat("x", 3000)+"\n", 30), "send", "Orders", "--lines")
-	for end := time.Now().Add(patience); !strings.Contains(b.run("archive", "ls", "/s", "--json").stdout, "queueId"); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("the archive has not begun")
-		}
-	}
+	s.pollUntil("the archive", func() bool { return strings.Contains(b.run("archive", "ls", "/s", "--json").stdout, "queueId") })
 	s.stop()
 	if err := b.fs.Remove("/s/commitlog/00000000000000000000"); err != nil {
 		t.Fatal(err)
+	}
+	for _, command := range []string{"get /s Orders 0 0", "query /s Orders k", "grep /s --key k"} {
+		if got := b.run(strings.Fields("store " + command)...); got.code != exitFound || !strings.Contains(got.stderr, "archive export") {
+			t.Errorf("%s: %+v", command, got)
+		}
 	}
 	s = b.serve(append(args, "--set", "archiveLocation=/elsewhere")...)
 	receive := []string{"receive", "Orders", "--group", "z", "--from-earliest", "--idle"}

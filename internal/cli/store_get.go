@@ -92,6 +92,7 @@ there, and when a message on the way is damaged.`,
 			} else {
 				a.note("queue %s/%d has no message at offset %d: it holds %d to %d", args[1], queueID, from, first, next-1)
 			}
+			a.noteArchive(args[0], args[1])
 			return found()
 		}
 		end := next

@@ -88,6 +88,7 @@ and what was passed over is told. Exits with 1 when there is no hit.`,
 			if !count {
 				a.note("no message fits, of %s", plural(res.Records, "record"))
 			}
+			a.noteArchive(args[0], "")
 			err = found()
 		}
 		return err

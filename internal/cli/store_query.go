@@ -60,6 +60,7 @@ it. Every message is read and compared: what is printed has the key. Exits with
 			return err
 		case hits == 0:
 			a.note("no message of topic %s has %q", args[1], args[2])
+			a.noteArchive(args[0], args[1])
 			return found()
 		case n > 0 && hits > n:
 			a.note("there are more; -n 0 prints all")
