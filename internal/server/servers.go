@@ -41,7 +41,11 @@ func (p *Process) startProxy(ctx context.Context, s *Servers) (err error) {
 	}
 	if o.Proxy.TLS == nil {
 		host, _, _ := net.SplitHostPort(o.Proxy.Listen) // listening reports a malformed address
-		if o.Proxy.TLS, err = grpcapi.SelfSigned(filepath.Join(o.Proxy.Dir, "grpc"), o.Logger, host); err != nil {
+		dir := o.Proxy.Dir
+		if dir != "" {
+			dir = filepath.Join(dir, "grpc")
+		}
+		if o.Proxy.TLS, err = grpcapi.SelfSigned(dir, o.Logger, host); err != nil {
 			return err
 		}
 	}
