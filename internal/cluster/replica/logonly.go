@@ -107,7 +107,7 @@ func (n *Node) copyLogOnly(ctx context.Context, r *receiver, cause error) error 
 		return fmt.Errorf("%w; the replication port %s sends no log, and the master's log output may say why: %w", cause, r.addr, err)
 	}
 	n.awaitConfirmation(r)
-	n.limitFile.set(noLimit)
+	n.dropReadLimit()
 	n.upstream.logOnly.Store(true)
 	defer n.upstream.logOnly.Store(false)
 	n.upstream.connectedTo.Store(&r.addr)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -72,6 +73,7 @@ type limitFile struct {
 	env      *Env
 	mu       sync.Mutex // held while the file is written
 	saved    atomic.Int64
+	failed   bool // the file does not have saved; guarded by mu
 	failures logLimiter
 }
 
@@ -95,18 +97,23 @@ func (f *limitFile) set(limit func() offset) {
 	defer f.mu.Unlock()
 	var err error
 	switch to := limit(); {
-	case offset(f.saved.Swap(int64(to))) == to:
+	case offset(f.saved.Swap(int64(to))) == to && !f.failed:
 	case to == unlimited:
 		err = errors.Join(f.env.FS.Remove(f.path()), f.env.FS.SyncDir(f.env.Dir))
 	default:
 		err = vfs.WriteFileAtomic(f.env.FS, f.path(), fmt.Appendln(nil, int64(to)))
 	}
-	if err != nil && f.failures.add("", err) {
+	if f.failed = err != nil && !errors.Is(err, fs.ErrNotExist); f.failed && f.failures.add("", err) {
 		f.env.Logger.Warn("cannot save how far the log is confirmed", "file", f.path(), "err", err)
 	}
 }
 
-func noLimit() offset { return unlimited }
+// dropReadLimit is for a slave whose master has all of its log.
+func (n *Node) dropReadLimit() {
+	if n.protocol == classic {
+		n.limitFile.set(func() offset { return unlimited })
+	}
+}
 
 // firstReadLimit returns the read limit with which a classic master begins. The log may
 // have lost its end, and what is written there from now on is not confirmed.

@@ -224,9 +224,7 @@ func (n *Node) truncateDiverged(ctx context.Context, master *profile, theirEpoch
 			return theirs, fmt.Errorf("set the log aside from %d: %w", common, err)
 		}
 	}
-	if n.protocol == classic {
-		n.limitFile.set(noLimit) // the master has all that is left of this log
-	}
+	n.dropReadLimit()
 	n.upstream.masterEnd.Store(int64(theirs.end))
 	if endOf(n.env.Log) >= theirs.end {
 		n.caughtUp.Store(true)

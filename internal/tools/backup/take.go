@@ -191,7 +191,8 @@ func (w *writer) awaitConfirmed(ctx context.Context, dir string, m *moment) erro
 	}
 	waited := w.meter("waiting until the replicas have confirmed the log", 0, "polls")
 	for began := time.Now(); isHeld(fsys, dir); waited(1) {
-		confirmed, err := confirmedOnDisk(fsys, dir)
+		dispatched, limit, err := confirmedOnDisk(fsys, dir)
+		confirmed := min(dispatched, limit)
 		if err != nil || confirmed >= m.LogEnd {
 			return err
 		}
@@ -204,28 +205,28 @@ func (w *writer) awaitConfirmed(ctx context.Context, dir string, m *moment) erro
 	}
 	// The copy cannot end at the confirm offset instead: the tables may be ahead of that, and
 	// after a crash so may acknowledged messages.
-	confirmed, err := checkpoint.LoadReadLimit(fsys, dir)
-	if err == nil && int64(confirmed) < m.LogEnd {
+	_, confirmed, err := confirmedOnDisk(fsys, dir)
+	if err == nil && confirmed < m.LogEnd {
 		err = fmt.Errorf("%s is a stopped member of a replica group, and its log from %d to %d is not known to be confirmed; "+
 			"back up a running member, or take these messages too with --unconfirmed", dir, confirmed, m.LogEnd)
 	}
 	return err
 }
 
-// confirmedOnDisk returns how far the files of a running member show its log to be confirmed.
-// A dispatcher stops at the confirm offset. The files of a Java broker do not tell.
-func confirmedOnDisk(fsys vfs.FS, dir string) (int64, error) {
+// confirmedOnDisk returns the two signs of how far a member's log is confirmed: its dispatcher stops
+// at the confirm offset, and it may have saved that. The files of a Java broker do not tell.
+func confirmedOnDisk(fsys vfs.FS, dir string) (dispatched, limit int64, err error) {
 	f, err := checkpoint.Open(fsys, filepath.Join(dir, checkpoint.FileName), base.NewClock())
 	if err != nil {
-		return 0, err
+		return 0, 0, err
 	}
 	defer f.Close() //nolint:errcheck // only read
 	_, ext := f.Load()
 	if ext == nil {
-		return logwalk.MaxPosition, nil
+		return logwalk.MaxPosition, logwalk.MaxPosition, nil
 	}
-	limit, err := checkpoint.LoadReadLimit(fsys, dir)
-	return int64(min(ext.DispatchedTo, limit)), err
+	saved, err := checkpoint.LoadReadLimit(fsys, dir)
+	return int64(ext.DispatchedTo), int64(saved), err
 }
 
 func hasEntries(fsys vfs.FS, dir string) bool {

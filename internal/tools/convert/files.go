@@ -30,7 +30,7 @@ const (
 var (
 	copiedParts = []string{"config"}
 	// positionalParts belong to one log, so they are copied only if no record moves.
-	positionalParts = []string{compactionDir, "epochFileCheckpoint", "epochFileCheckpoint.bak", "brokerIdentity", "brokerIdentity-temp"}
+	positionalParts = []string{compactionDir, "epochFileCheckpoint", "epochFileCheckpoint.bak", "brokerIdentity", "brokerIdentity-temp", checkpoint.ReadLimitName}
 	// replacedParts are converted or rebuilt, or describe the last run of the source.
 	replacedParts = []string{
 		logDir, derive.QueueDir, derive.BatchQueueDir, derive.QueueExtDir, derive.IndexDir, consumequeue.CacheFile, timer.WheelFile, timer.LogDir,

@@ -85,7 +85,7 @@ var (
 	stateParts = []string{checkpoint.FileName, checkpoint.AbortName, "abort.bak", checkpoint.LockName, consumequeue.CacheFile}
 	// otherParts are all others.
 	otherParts = []string{
-		"commitlog", "scrub.json", "config", "timerwheel", "timerlog", "compaction", "epochFileCheckpoint", "epochFileCheckpoint.bak",
+		"commitlog", "scrub.json", "config", "timerwheel", "timerlog", "compaction", "epochFileCheckpoint", "epochFileCheckpoint.bak", checkpoint.ReadLimitName,
 		"brokerIdentity", "brokerIdentity-temp", "transaction", "rocksdbstore", "kvStore", "namesrv", "controller", "diverged", "archive",
 	}
 )
