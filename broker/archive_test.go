@@ -65,11 +65,33 @@ func TestCompactionWaitsForAnAsynchronousSlave(t *testing.T) {
 
 	master = g.startWithArchive(disk, "/a", "")
 	master.Send("T", 0, "new", message.PropKeys, "k")
-	if at := master.b.replica.Replicated(t.Context()); at != 0 {
-		t.Errorf("without the slave, the log counts as replicated up to %d", at)
+	for range 3 { // each copy takes a pass, and compaction looks at the queue as often
+		master.until("the copy", func() bool { return master.b.ops.ArchiveStatus().Topics[0].Pending == 0 })
+		master.Send("T", 0, "new", message.PropKeys, "k")
 	}
+	master.awaitBodies("old", "new", "new", "new", "new")
 	g.startWithArchive(disk, "/b", asSlave)
 	master.until("the compaction", func() bool { return slices.Equal(master.Bodies("T", 0, 0), []string{"new"}) })
+}
+
+func TestDeletionsWaitForTheInSyncSetAlthoughSendsDoNot(t *testing.T) {
+	const role = asControlled + " allAckInSyncStateSet=false"
+	g := newReplicaGroup(t)
+	a, b := g.start(nil, role), g.start(nil, role)
+	a.lead(1, 1)
+	a.CreateTopic("T", 1)
+	b.join(a)
+	replicated := func() [2]bool {
+		return [2]bool{int64(a.b.replica.Replicated(t.Context())) >= a.logEnd(), a.b.replica.ChangesReplicated(t.Context())}
+	}
+	b.loseMaster(2)
+	a.Send("T", 0, "m")
+	a.CreateTopic("U", 1)
+	if got := replicated(); got != [2]bool{} {
+		t.Errorf("log and tables count as replicated: %v", got)
+	}
+	b.follow(2, a)
+	a.until("the slave", func() bool { return replicated() == [2]bool{true, true} })
 }
 
 func TestRequestsWithoutAPollTimeGetArchivedMessages(t *testing.T) {
