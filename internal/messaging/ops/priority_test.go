@@ -85,3 +85,20 @@ func TestPriorityFactorZeroServesLowPriorities(t *testing.T) {
 		t.Error("the low priority was never served")
 	})
 }
+
+func TestPriorityHoldsAcrossArchiveAndLog(t *testing.T) {
+	withArchive(t, "+reserve.time=24", func(r *archiveRig) {
+		r.sendByPriority("3 3")
+		r.expireLog()
+		r.sendByPriority("0 3 0")
+		var got []string
+		for range 3 {
+			for _, m := range must(r.Pop(r.t.Context(), PopRequest{Group: "G", Topic: "T", QueueID: -1, MaxMessages: 4, Invisible: time.Hour, Wait: time.Second})).Messages {
+				got = append(got, string(must(m.Decode("T")).Body))
+			}
+		}
+		if strings.Join(got, " ") != "3 3 3 0 0" {
+			t.Errorf("popped %v", got)
+		}
+	})
+}

@@ -60,6 +60,8 @@ type popCall struct {
 	res          popwire.Result
 	bytes        int
 	resetsBefore uint64
+	// outranked says that a queue has more messages that come before those of the remaining queues.
+	outranked bool
 }
 
 // errOutdated ends a popCall whose groupTopic was reset or retired, or whose consumer offset was
@@ -127,7 +129,7 @@ func (t *Tracker) read(req *Request, read func(*popCall, *queue) error) (popwire
 
 // remaining returns how many more messages the result may take.
 func (r *popCall) remaining() int {
-	if r.bytes >= maxBytes {
+	if r.bytes >= maxBytes || r.outranked {
 		return 0
 	}
 	return r.req.Max - len(r.res.Messages)
@@ -208,6 +210,8 @@ func (r *popCall) get(q *queue, from message.QueueOffset, n int) ([]store.Record
 	r.res.Rest += int64(max(got.MaxOffset-got.NextOffset, 0))
 	r.res.Skipped = r.res.Skipped || len(got.Records) == 0 && got.NextOffset > from
 	r.res.Fetching = r.res.Fetching || got.Status == store.OffsetFoundNull && !r.req.Memory.Denied()
+	// A read of the archive ends early at a block that is not in memory, and where the log begins.
+	r.outranked = r.req.Ranking != Unranked && (r.res.Fetching || len(got.Records) > 0 && len(got.Records) < n && got.NextOffset < got.MaxOffset)
 	return got.Records, got.NextOffset, nil
 }
 
