@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -52,6 +53,8 @@ type staticChange struct {
 	// configs has the brokers that get the change: those with the topic, and all in the
 	// clusters of the targets, so that clients know them before a queue moves there.
 	configs map[string]remoting.TopicConfig
+	// reserveHours is the topic's longest reserve.time, or 0. Brokers that are new to it get that.
+	reserveHours int64
 }
 
 // staticTopic asks all masters what they know of a topic.
@@ -101,6 +104,7 @@ func (t *staticChange) collect(ctx context.Context, b Broker) error {
 		return badAnswer(b.Addr, remoting.ReqGetTopicConfig, err)
 	}
 	t.configs[b.Name] = c.TopicConfig
+	t.reserveHours = max(t.reserveHours, metadata.ReserveHours(&c.TopicConfig))
 	t.Add(m, max(c.ReadQueueNums, c.WriteQueueNums))
 	return nil
 }
@@ -156,8 +160,13 @@ func (t *staticChange) apply(ctx context.Context) error {
 func (t *staticChange) send(ctx context.Context, brokers []string) error {
 	for _, name := range brokers {
 		c, n := t.configs[name], t.Physical[name]
+		attributes := ""
+		if isNew := c.TopicName == ""; isNew && t.reserveHours > 0 {
+			attributes = fmt.Sprintf("+%s=%d", metadata.AttrReserveTime, t.reserveHours)
+		}
 		if err := t.a.Do(ctx, t.masters[name], remoting.ReqUpdateAndCreateStaticTopic, &remoting.CreateTopicRequest{
 			Topic: t.Topic, DefaultTopic: "TBW102", ReadQueueNums: n, WriteQueueNums: n, Perm: c.Perm, TopicFilterType: c.TopicFilterType, TopicSysFlag: c.TopicSysFlag,
+			Attributes: attributes,
 		}, t.Mapping(name).Encode()); err != nil {
 			return unfinished(err)
 		}

@@ -30,3 +30,14 @@ func TestAdminStaticTopics(t *testing.T) {
 	s.must(exitOK, "send", "T", "--body", "m")
 	wantBodies(t, s.must(exitOK, "receive", "T", "--from-earliest", "-n", "1", "--json"), "m")
 }
+
+func TestStaticTopicTakesItsReserveTimeAlong(t *testing.T) {
+	b := newServerBench(t)
+	s := b.serve()
+	admin := func(line string) string { return s.must(exitOK, strings.Fields("admin "+line)...) }
+	admin("updateStaticTopic -c DefaultCluster -t T -qn 1")
+	admin("updateTopic -c DefaultCluster -t T -r 1 -w 1 -a +reserve.time=9999")
+	other := b.server("broker", "--data", "/other", "--listen", "127.0.0.1:0", "--namesrv", s.at.NameServer, "--set", "brokerName=broker-b")
+	admin("remappingStaticTopic -b broker-b -t T")
+	other.awaitLog("archive begun")
+}

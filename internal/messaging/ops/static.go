@@ -27,6 +27,9 @@ func (b *Broker) updateStaticTopic(t remoting.TopicConfig, m *statictopic.Mappin
 	case !timer.Applies(m.Topic):
 		return errorf(ErrInvalid, "the broker writes to topic %.127q itself, so it cannot be static", m.Topic)
 	}
+	if err := b.checkArchivable(&t); err != nil {
+		return err
+	}
 	err := b.env.Static.Change(func(all statictopic.Mappings) error {
 		if err := m.Succeed(all[m.Topic], force); err != nil {
 			return errorf(ErrInvalid, "%v", err)
