@@ -243,7 +243,7 @@ func notesOn(fsys vfs.FS, dir string) (notes []string) {
 		}
 	}
 	if has(fsys, dir, checkpoint.EpochsName) && !has(fsys, dir, checkpoint.ReadLimitName) {
-		notes = append(notes, "a Java broker or an earlier release does not save how far its log is confirmed, so the copy may have messages that a fail-over drops")
+		notes = append(notes, "the store does not say how far its log is confirmed; if it is still under a controller, the copy may have messages that a fail-over drops")
 	}
 	return notes
 }
