@@ -312,6 +312,7 @@ func TestNotifyFlushed(t *testing.T) {
 				s := c.open()
 				defer s.abandon()
 				c.put(s, keyed(0))
+				synctest.Wait() // making the next file takes a sync too
 				c.fault.Inject(faultfs.Rule{
 					Ops: faultfs.OpSync | faultfs.OpMapFlush, Name: c.path("commitlog/*"), Count: 1,
 					Err: test.fails, Hook: func(faultfs.Call) { time.Sleep(test.takes) },
