@@ -48,9 +48,15 @@ func (g *trio) elect(id int) {
 	ctx, cancel := context.WithTimeout(g.t.Context(), Limit)
 	defer cancel()
 	h := &remoting.ElectMasterRequest{ReplicaGroup: groupOf(m.b), BrokerID: int64(id), DesignateElect: true}
-	resp, err := m.b.peers.Invoke(ctx, g.controller, remoting.NewRequest(remoting.ReqElectMaster, h))
-	m.must(err)
-	m.must(resp.Err())
+	m.until("the election", func() bool {
+		resp, err := m.b.peers.Invoke(ctx, g.controller, remoting.NewRequest(remoting.ReqElectMaster, h))
+		m.must(err)
+		if strings.Contains(resp.Remark, "not in the in-sync set") { // it came late after the last election, and is joining again
+			return false
+		}
+		m.must(resp.Err())
+		return true
+	})
 	m.awaitMastership()
 	m.awaitInSync(2)
 }

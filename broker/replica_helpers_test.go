@@ -53,6 +53,8 @@ type groupMember struct {
 	*rig
 	mu     sync.Mutex
 	logged strings.Builder
+
+	patience time.Duration // of until, if that is to be longer than Limit
 }
 
 func (m *groupMember) Write(p []byte) (int, error) {
@@ -159,7 +161,7 @@ func (m *groupMember) must(err error) {
 
 func (m *groupMember) until(what string, done func() bool) {
 	m.t.Helper()
-	for deadline := time.Now().Add(Limit); !done(); time.Sleep(2 * time.Millisecond) {
+	for deadline := time.Now().Add(max(m.patience, Limit)); !done(); time.Sleep(2 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			m.t.Fatalf("waited in vain for %s", what)
 		}

@@ -339,6 +339,7 @@ func TestSlaveJoinsAlthoughTheOffsetsExceedAFrame(t *testing.T) {
 	for i := range pairs {
 		a.b.offsets.Commit(name(group, i), topic, 0, 1)
 	}
+	a.patience = 5 * Limit // under the race detector the copy takes most of Limit
 	b.join(a)
 	if got := len(b.b.offsets.Table().OffsetTable); got != pairs {
 		t.Errorf("the slave has %d offsets, want %d", got, pairs)
