@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
@@ -339,7 +340,7 @@ func TestSlaveJoinsAlthoughTheOffsetsExceedAFrame(t *testing.T) {
 	for i := range pairs {
 		a.b.offsets.Commit(name(group, i), topic, 0, 1)
 	}
-	a.patience = 5 * Limit // under the race detector the copy takes most of Limit
+	a.patience = 2 * time.Minute // the race detector makes the copy slow
 	b.join(a)
 	if got := len(b.b.offsets.Table().OffsetTable); got != pairs {
 		t.Errorf("the slave has %d offsets, want %d", got, pairs)
