@@ -125,6 +125,15 @@ func TestConsoleAdministersJava(t *testing.T) {
 
 			java := javaBrokerAddr(t, base)
 			change("broker-setting", "name=fileReservedTime&value=48&addr="+java+"&broker="+java, "saved on "+java)
+			await(t, startLimit, "Java's statistics", func() (bool, error) { // 4.9 has none in its first second
+				resp, err := http.Get(base + "broker?addr=" + java)
+				if err != nil {
+					return false, err
+				}
+				defer resp.Body.Close()
+				page, err := io.ReadAll(resp.Body)
+				return err == nil && !strings.Contains(string(page), `role="alert"`), err
+			})
 			consolePage(t, base+"broker?addr="+java, "", "48 hours", "Free", "running")
 			change("delete-group", "name=made", "made is deleted")
 			change("delete-topic", "name=Made", "Made is deleted")
