@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -21,6 +22,11 @@ func (s *Server) pauseMaster(ctx context.Context, name string, successor int64) 
 		return
 	}
 	g := groupIn(state, name)
+	ctx, cancel := context.WithTimeout(ctx, pauseTimeout)
+	defer cancel()
+	if _, known := g.Replicas[successor]; known && g.Master != 0 {
+		s.beats.awaitFirst(ctx, g.brokerKey(g.Master), g.brokerKey(successor))
+	}
 	master, alive := s.beats.lookup(g.brokerKey(g.Master))
 	if !alive || master.CannotWrite || s.election(g.clone()).request(successor, true) != nil {
 		return
@@ -30,14 +36,25 @@ func (s *Server) pauseMaster(ctx context.Context, name string, successor int64) 
 	}
 }
 
+// firstBeatTimeout is a little more than the interval of heartbeats.
+const firstBeatTimeout = 1500 * time.Millisecond
+
+// awaitFirst waits until each broker is known to be alive or dead. In a rolling restart an election
+// closely follows the controller's start, and a master that was not heard yet would get no pause.
+func (h *heartbeats) awaitFirst(ctx context.Context, brokers ...brokerKey) {
+	ctx, cancel := context.WithTimeout(ctx, firstBeatTimeout)
+	defer cancel()
+	unknown := func(b brokerKey) bool { return !h.alive(b) && !h.dead(b) }
+	for slices.ContainsFunc(brokers, unknown) && base.Sleep(ctx, 10*time.Millisecond) {
+	}
+}
+
 // pause asks the sender of a heartbeat over that heartbeat's connection. Its own address is meant
 // for clients, and may be out of a controller's reach.
 func (b heartbeat) pause(ctx context.Context, h *remoting.PauseMasterRequest) error {
 	if b.back == nil {
 		return errors.New("it is a Java broker")
 	}
-	ctx, cancel := context.WithTimeout(ctx, pauseTimeout)
-	defer cancel()
 	resp, err := b.back.Invoke(ctx, remoting.NewRequest(remoting.ReqPauseMaster, h))
 	if err != nil {
 		return err

@@ -1,6 +1,12 @@
 package controller
 
-import "testing"
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/gantrymq/gantry/remoting"
+)
 
 func TestSucceed(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -20,4 +26,25 @@ func TestSucceed(t *testing.T) {
 			t.Errorf("%s: the master is %d, want %d: %v", name, e.Master, c.want, err)
 		}
 	}
+}
+
+func TestHandOverAfterAStartWaitsForTheFirstHeartbeat(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHeartbeats()
+		wait := func(id int64) time.Duration {
+			began := time.Now()
+			h.awaitFirst(t.Context(), brokerKey{id: id})
+			return time.Since(began)
+		}
+		time.AfterFunc(time.Second, func() { h.record(remoting.ReplicaHeartbeatRequest{BrokerID: 1}, 1, nil, nil) })
+		if took := wait(1); !h.alive(brokerKey{id: 1}) || took >= firstBeatTimeout {
+			t.Errorf("the wait for a live master has ended after %v", took)
+		}
+		if took := wait(2); took != firstBeatTimeout {
+			t.Errorf("the wait for a silent master has ended after %v", took)
+		}
+		if time.Sleep(time.Minute); wait(2) > 0 {
+			t.Error("a dead master delays the election")
+		}
+	})
 }
