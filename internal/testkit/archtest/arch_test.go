@@ -30,7 +30,7 @@ const (
 // order lists the directories of the module. A package may import the packages of
 // its own directory and of those before it.
 var order = []string{
-	"internal/base", "internal/vfs", "message", "remoting", "internal/rpc", "internal/storage", "store",
+	"internal/base", "internal/vfs", "internal/vnet", "message", "remoting", "internal/rpc", "internal/storage", "store",
 	"internal/settings", "internal/access", "namesrv", "internal/cluster", "internal/messaging", "internal/tools",
 	"internal/client", "internal/api", "broker", "internal/admin", "internal/server", "gantrytest", "internal/cli",
 	"cmd", "bench", "internal/testkit", ".",
