@@ -29,19 +29,16 @@ func (b *Broker) credentials() access.Credentials { return access.Own(b.config()
 
 // clientOptions are the options of every connection to another server.
 func (b *Broker) clientOptions() remoting.Options {
-	return remoting.Options{Logger: b.log, Memory: b.opts.Memory, TLS: b.opts.ClientTLS, Sign: b.credentials().Sign}
+	return remoting.Options{Network: b.opts.Network, Logger: b.log, Memory: b.opts.Memory, TLS: b.opts.ClientTLS, Sign: b.credentials().Sign}
 }
 
 // A dialFunc is the Dial of remoting.ClientOptions.
 type dialFunc = func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// dialer adds Options.ClientTLSFor to dial, which may be nil.
+// dialer adds Options.ClientTLSFor to dial.
 func (b *Broker) dialer(dial dialFunc) dialFunc {
 	if b.opts.ClientTLS != nil || b.opts.ClientTLSFor == nil {
 		return dial
-	}
-	if dial == nil {
-		dial = new(net.Dialer).DialContext
 	}
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := dial(ctx, network, addr)

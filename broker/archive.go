@@ -15,7 +15,7 @@ func (b *Broker) archivePlace() (objects.Store, error) {
 	if location == "" {
 		return nil, nil
 	}
-	archive, err := place.Open(b.opts.FS, location)
+	archive, err := place.Open(b.opts.FS, b.opts.Network, location)
 	if err != nil {
 		return nil, fmt.Errorf("archiveLocation: %w", err)
 	}

@@ -28,7 +28,7 @@ func (b *Broker) openBackup() error {
 	if location == settings.ArchiveLocation.Of(cfg) {
 		return errors.New("backupLocation and archiveLocation are the same; give each a directory or a prefix of its own")
 	}
-	target, err := place.Open(b.opts.FS, location)
+	target, err := place.Open(b.opts.FS, b.opts.Network, location)
 	if err != nil {
 		return fmt.Errorf("backupLocation: %w", err)
 	}

@@ -34,6 +34,7 @@ import (
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/tools/backup"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
 	"github.com/prometheus/client_golang/prometheus"
@@ -102,13 +103,13 @@ type Options struct {
 	// broker has its own, a quarter of the setting memoryLimit or of the cgroup's limit.
 	Memory *base.Budget
 
-	FS     vfs.FS       // nil: the operating system; only this module can set it
-	Logger *slog.Logger // nil: discard
+	FS      vfs.FS       // nil: the operating system; only this module can set it
+	Network vnet.Network // nil: the operating system's; only this module can set it
+	Logger  *slog.Logger // nil: discard
 	// Now is the clock in ms since 1970; nil is the system's.
 	Now func() int64
 
-	// Tests set these.
-	dialNames        func(ctx context.Context, network, addr string) (net.Conn, error)
+	// Tests set this.
 	registerPatience time.Duration
 }
 
@@ -190,7 +191,7 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 		return nil, err
 	}
 	// The ports are opened first: that fails fast, and message ids contain the port.
-	main, vip, err := listen(b.config().BindAddress, b.config().ListenPort)
+	main, vip, err := listen(b.opts.Network, b.config().BindAddress, b.config().ListenPort)
 	if err != nil {
 		return nil, err
 	}
@@ -236,12 +237,12 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 
 // newBroker completes and checks the options. It writes nothing.
 func newBroker(opts Options) (*Broker, error) {
-	opts.Config = opts.Config.withDefaults()
+	opts.Config, opts.Network = opts.Config.withDefaults(), vnet.OrOS(opts.Network)
 	b := &Broker{
 		opts: opts, log: base.LoggerOrDiscard(opts.Logger), now: opts.Now, start: time.Now(), failed: make(chan error, 1),
 		counters: stats.NewCounters(),
 	}
-	b.resolver = nameservers.SystemResolver(opts.dialNames, b.log)
+	b.resolver = nameservers.NewResolver(opts.Network.LookUp, b.log)
 	if b.now == nil {
 		b.now = func() int64 { return time.Now().UnixMilli() }
 	}

@@ -97,7 +97,7 @@ func (b *Broker) listenGRPC() (net.Listener, error) {
 	if !asked && (cfg.GRPCPort < 0 || cfg.ListenPort == 0) {
 		return nil, nil
 	}
-	l, err := net.Listen("tcp", cmp.Or(b.opts.GRPCListen, net.JoinHostPort(cfg.BindAddress, strconv.Itoa(cmp.Or(cfg.GRPCPort, defaultGRPCPort)))))
+	l, err := b.opts.Network.Listen(cmp.Or(b.opts.GRPCListen, net.JoinHostPort(cfg.BindAddress, strconv.Itoa(cmp.Or(cfg.GRPCPort, defaultGRPCPort)))))
 	switch {
 	case err == nil:
 		return l, nil

@@ -100,14 +100,14 @@ func TestStoppingServerDeliversWhatItHasPopped(t *testing.T) {
 	master.CreateTopic("T", 1)
 	master.Send("T", 0, "m")
 	o := g.options(nil, "brokerName=broker-b")
-	o.dialNames = func(ctx context.Context, network, addr string) (net.Conn, error) {
+	o.Network = dialling(func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, network, addr)
 		if err != nil {
 			return nil, err
 		}
 		free, release := context.WithCancel(context.Background())
 		return &slowPopConn{Conn: conn, release: release, free: free.Done()}, nil
-	}
+	})
 	endpoint := g.startWith(o)
 	ctx, service := dialGRPC(t, endpoint.b.addr, false)
 	ctx, cancel := context.WithTimeout(ctx, remotingtest.Limit)

@@ -10,6 +10,7 @@ import (
 	"strconv"
 
 	"github.com/gantrymq/gantry/internal/cluster/localaddr"
+	"github.com/gantrymq/gantry/internal/vnet"
 )
 
 // AdvertisedHost returns the host that clients are told when a server listens on
@@ -17,26 +18,17 @@ import (
 // machine that RocketMQ would choose for brokerIP1. That is one of an interface
 // that is up; bridges such as docker0 come last, IPv4 comes before IPv6 and a
 // public address before a private one.
-func AdvertisedHost(bind string) (string, error) {
-	ip, err := netip.ParseAddr(bind)
-	if bind != "" && (err != nil || !ip.IsUnspecified()) {
-		return bind, nil
-	}
-	if ip, err = localaddr.Best(); err != nil {
-		return "", err
-	}
-	return ip.String(), nil
-}
+func AdvertisedHost(bind string) (string, error) { return localaddr.Advertised(vnet.OS(), bind) }
 
 // listen opens the port and the VIP port two below it.
-func listen(host string, port int) (main, vip net.Listener, err error) {
+func listen(n vnet.Network, host string, port int) (main, vip net.Listener, err error) {
 	const tries = 32
 	for range tries {
-		if main, err = net.Listen("tcp", net.JoinHostPort(host, strconv.Itoa(port))); err != nil {
+		if main, err = n.Listen(net.JoinHostPort(host, strconv.Itoa(port))); err != nil {
 			return nil, nil, fmt.Errorf("listen: %w", err)
 		}
 		got := main.Addr().(*net.TCPAddr).Port
-		vip, err = net.Listen("tcp", net.JoinHostPort(host, strconv.Itoa(got-2)))
+		vip, err = n.Listen(net.JoinHostPort(host, strconv.Itoa(got-2)))
 		if err == nil {
 			return main, vip, nil
 		}
@@ -58,7 +50,7 @@ func (b *Broker) resolve(ctx context.Context, a net.Addr) error {
 	if !isHost(cfg.Advertise) {
 		return noHost(cfg.Advertise)
 	}
-	ip, err := lookUp(ctx, cfg.Advertise)
+	ip, err := lookUp(ctx, b.opts.Network, cfg.Advertise)
 	if err != nil && ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -72,11 +64,11 @@ func (b *Broker) resolve(ctx context.Context, a net.Addr) error {
 }
 
 // lookUp returns an address of host: one of IPv4 if it has any, since some clients read no other.
-func lookUp(ctx context.Context, host string) (netip.Addr, error) {
+func lookUp(ctx context.Context, n vnet.Network, host string) (netip.Addr, error) {
 	if ip, err := netip.ParseAddr(host); err == nil {
 		return ip, nil
 	}
-	ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+	ips, err := n.LookUp(ctx, host)
 	if err != nil {
 		return netip.Addr{}, err
 	}

@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"net"
+	"net/netip"
 	"runtime"
 	"slices"
 	"strconv"
@@ -14,6 +15,7 @@ import (
 
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -175,4 +177,21 @@ func (r *rig) configure(settings map[string]string) (undo func()) {
 	}
 	r.b.setConfig(&next)
 	return func() { r.b.setConfig(old) }
+}
+
+// dialling returns the operating system's network with another Dial.
+func dialling(dial dialFunc) vnet.Network { return otherDial{vnet.OS(), dial} }
+
+type otherDial struct {
+	vnet.Network
+	dial dialFunc
+}
+
+func (n otherDial) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	return n.dial(ctx, network, addr)
+}
+
+func (n otherDial) LookUp(ctx context.Context, host string) ([]netip.Addr, error) {
+	ip, err := netip.ParseAddr(host)
+	return []netip.Addr{ip}, err
 }

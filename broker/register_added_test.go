@@ -52,10 +52,10 @@ func TestNewTopicCostsItsOwnBytes(t *testing.T) {
 	r := startRegistered(t, withNames(names), func(o *Options) {
 		o.registerPatience = Limit
 		o.FS, o.Config.FlushOffsetInterval, o.Config.RegisterPeriod = fsys, time.Hour, time.Minute
-		o.dialNames = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		o.Network = dialling(func(ctx context.Context, network, addr string) (net.Conn, error) {
 			c, err := new(net.Dialer).DialContext(ctx, network, addr)
 			return countedConn{c, &sent}, err
-		}
+		})
 	})
 	r.growTable()
 	client := remoting.NewClient(remoting.ClientOptions{})
@@ -83,7 +83,7 @@ func TestNewTopicCostsItsOwnBytes(t *testing.T) {
 func TestNameServerWithoutSingleTopics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		names := &fakeNames{t: t, known: make(map[string][]string)}
-		r := startRegistered(t, withNames("a"), func(o *Options) { o.dialNames = names.dial })
+		r := startRegistered(t, withNames("a"), func(o *Options) { o.Network = dialling(names.dial) })
 		r.growTable()
 		if r.Send("New", 0, "m"); !names.knows("a", "New") {
 			t.Error("the name server did not get the whole table")

@@ -104,7 +104,7 @@ func TestNameServersThatHang(t *testing.T) {
 func nameServersHang(t *testing.T, servers map[string]time.Duration) {
 	names := &fakeNames{t: t, servers: servers, known: make(map[string][]string)}
 	r := startRig(t, func(o *Options) {
-		o.dialNames = names.dial
+		o.Network = dialling(names.dial)
 		for addr := range servers {
 			o.Config.NameServers = append(o.Config.NameServers, addr)
 		}

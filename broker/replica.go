@@ -27,10 +27,10 @@ func (b *Broker) listenForReplicas() (net.Listener, error) {
 	if port == 0 && cfg.ListenPort != 0 && (cfg.BrokerRole != "" || cfg.EnableControllerMode) {
 		port = cfg.ListenPort + 1
 	}
-	l, err := net.Listen("tcp", net.JoinHostPort(host, strconv.Itoa(port)))
+	l, err := b.opts.Network.Listen(net.JoinHostPort(host, strconv.Itoa(port)))
 	if err != nil && !cfg.mayFollow() && cfg.BrokerRole != SyncMaster {
 		b.log.Warn("the replication port is taken, a free one is used", "err", err)
-		l, err = net.Listen("tcp", net.JoinHostPort(host, "0"))
+		l, err = b.opts.Network.Listen(net.JoinHostPort(host, "0"))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("listen for replicas (haListenPort): %w", err)
@@ -45,7 +45,7 @@ func (b *Broker) listenForReplicas() (net.Listener, error) {
 // openPeers makes the client for requests to other members, which connects on demand.
 func (b *Broker) openPeers() {
 	cfg := b.config()
-	dial := b.opts.dialNames
+	dial := b.opts.Network.Dial
 	if cfg.Access.InnerCredentials != "" { // a master admits the stream from where the signed requests come
 		dial = b.dialFromOwnAddress
 	}
@@ -60,7 +60,7 @@ func (b *Broker) toPeers() remoting.ClientOptions {
 
 // peerEnv has what it takes to ask other members, which the store does before there is a node.
 func (b *Broker) peerEnv() replica.Env {
-	return replica.Env{FS: b.opts.FS, Dir: b.opts.Dir, Addr: b.addr, Config: b.replicaCfg.Load, Invoke: call.Via(b.peers), Addresses: b.members, Resolver: b.resolver, Logger: b.log}
+	return replica.Env{FS: b.opts.FS, Network: b.opts.Network, Dir: b.opts.Dir, Addr: b.addr, Config: b.replicaCfg.Load, Invoke: call.Via(b.peers), Addresses: b.members, Resolver: b.resolver, Logger: b.log}
 }
 
 // openReplica makes the node, still fenced. It returns what operations need of it: nothing
@@ -69,7 +69,7 @@ func (b *Broker) openReplica(follower replica.Broker) (_ ops.Replicas, err error
 	cfg := b.config()
 	b.replica, err = replica.New(replica.Env{
 		Log: roles.LogOf(b.store), Crashed: !b.store.Recovery().CleanStop, Shrunk: b.store.Recovery().Lost > 0,
-		InGroup: b.inGroup, FS: b.opts.FS, Dir: b.opts.Dir,
+		InGroup: b.inGroup, FS: b.opts.FS, Network: b.opts.Network, Dir: b.opts.Dir,
 		Broker: follower, Addr: b.addr, HAAddr: b.haAddr(), TrustOwnHost: b.access == nil, CheckAddress: b.access.CheckReplica,
 		Config: b.replicaCfg.Load, Invoke: call.Via(b.peers), Dial: b.dialReplica, Addresses: b.members, Resolver: b.resolver, Logger: b.log,
 	})
@@ -114,12 +114,15 @@ func (b *Broker) dialReplica(ctx context.Context, network, addr string) (net.Con
 // dialFromOwnAddress connects from the address that the broker listens on, by which a master knows it.
 // That address may belong to the clients' network, so it also tries the one that the routes choose.
 func (b *Broker) dialFromOwnAddress(ctx context.Context, network, addr string) (net.Conn, error) {
-	dialers := []net.Dialer{{}}
-	if !b.listens.IsUnspecified() && !b.listens.IsLoopback() {
-		dialers = []net.Dialer{{LocalAddr: &net.TCPAddr{IP: b.listens.AsSlice()}}, {}}
+	n := b.opts.Network
+	if b.listens.IsUnspecified() || b.listens.IsLoopback() {
+		return n.Dial(ctx, network, addr)
 	}
-	conn, _, err := memberaddr.First(ctx, len(dialers), func(ctx context.Context, i int) (net.Conn, error) {
-		return dialers[i].DialContext(ctx, network, addr)
+	conn, _, err := memberaddr.First(ctx, 2, func(ctx context.Context, i int) (net.Conn, error) {
+		if i == 0 {
+			return n.DialFrom(ctx, b.listens, addr)
+		}
+		return n.Dial(ctx, network, addr)
 	})
 	return conn, err
 }

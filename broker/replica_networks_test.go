@@ -124,12 +124,12 @@ func TestMasterReachesASlaveAtTheSourceOfItsRequests(t *testing.T) {
 // withFirewall returns options with which a member reaches no request port but the name server's
 // while closed is set.
 func (g *replicaGroup) withFirewall(o Options, closed *atomic.Bool) Options {
-	o.dialNames = func(ctx context.Context, network, addr string) (net.Conn, error) {
+	o.Network = dialling(func(ctx context.Context, network, addr string) (net.Conn, error) {
 		if closed.Load() && addr != g.names {
 			return nil, syscall.EHOSTUNREACH
 		}
 		return new(net.Dialer).DialContext(ctx, network, addr)
-	}
+	})
 	return o
 }
 

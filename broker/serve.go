@@ -72,7 +72,7 @@ const zoneEnv = "ROCKETMQ_ZONE"
 func (b *Broker) startRegistrar() {
 	cfg := b.config()
 	b.registrar.Start(registrar.Env{
-		Client: remoting.ClientOptions{Options: b.clientOptions(), Dial: b.dialer(b.opts.dialNames)}, Resolver: b.resolver,
+		Client: remoting.ClientOptions{Options: b.clientOptions(), Dial: b.dialer(b.opts.Network.Dial)}, Resolver: b.resolver,
 		ClusterName: cfg.ClusterName, BrokerName: cfg.BrokerName, Addr: b.Addr, HAAddr: b.haAddr,
 		Zone:   strings.TrimSpace(cmp.Or(b.opts.Zone, os.Getenv(zoneEnv))),
 		Topics: b.topics, Static: b.static, Role: b.replica.Role, LogRange: b.store.Range, CheckMaster: b.replica.CheckDuplicateMaster,

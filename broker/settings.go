@@ -10,9 +10,11 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/gantrymq/gantry/internal/cluster/localaddr"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
 )
@@ -52,7 +54,7 @@ func (o *Options) load(src *settings.Source) (err error) {
 	}
 	// Without brokerIP1, clients are told the address that the broker listens on.
 	if _, given := src.Take("brokerIP1"); c.Advertise == "" || !given && c.Advertise == NewConfig().Advertise {
-		if c.Advertise, err = AdvertisedHost(c.BindAddress); err != nil {
+		if c.Advertise, err = localaddr.Advertised(vnet.OrOS(o.Network), c.BindAddress); err != nil {
 			return err
 		}
 	}
@@ -135,7 +137,7 @@ func (b *Broker) ReloadSettings(ctx context.Context) error {
 	b.configuring.Lock()
 	store, cfg, t := b.inForce()
 	defaults := Options{Config: NewConfig()}
-	defaults.Config.Advertise, _ = AdvertisedHost(cfg.BindAddress) // Validate refuses the lack of one
+	defaults.Config.Advertise, _ = localaddr.Advertised(b.opts.Network, cfg.BindAddress) // Validate refuses the lack of one
 	changed, err := b.keeper.Reload(t, defaults.target(), func() error {
 		cfg.Advertise = cmp.Or(cfg.Advertise, defaults.Config.Advertise)
 		if err := errors.Join(b.checkTemplate(cfg), b.checkAddresses(cfg), cfg.Validate(), store.Validate()); err != nil {

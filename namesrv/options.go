@@ -14,6 +14,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -50,8 +51,9 @@ type Options struct {
 	// Memory is the budget of such a process, on which large registrations draw. nil: none.
 	Memory *base.Budget
 
-	Logger *slog.Logger // nil: discard
-	FS     vfs.FS       // nil: the operating system
+	Logger  *slog.Logger // nil: discard
+	FS      vfs.FS       // nil: the operating system
+	Network vnet.Network // nil: the operating system's; only this module can set it
 
 	// Limits, TLS, TLSRequired, Proxy and TrustedProxies are those of
 	// remoting.ServerOptions.

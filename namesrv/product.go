@@ -46,7 +46,7 @@ func newProductEnv(opts *Options) *productEnv {
 		opts.Logger.Warn("clusterTest looks up no topics: set " + productAddrEnv + " to the name servers of production")
 		return nil
 	}
-	signed := remoting.Options{Sign: access.Own(opts.Access, nil).Sign}
+	signed := remoting.Options{Network: opts.Network, Sign: access.Own(opts.Access, nil).Sign}
 	client := remoting.NewClient(remoting.ClientOptions{Options: signed})
 	return &productEnv{nameservers.New(addrs, call.Via(client)), client, productTimeout, opts.Logger}
 }

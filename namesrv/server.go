@@ -15,6 +15,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -57,8 +58,7 @@ func Start(ctx context.Context, opts Options) (*Server, error) {
 		return nil, err
 	}
 	opts = *s.options.Load()
-	var lc net.ListenConfig
-	l, err := lc.Listen(ctx, "tcp", opts.Listen)
+	l, err := vnet.OrOS(opts.Network).Listen(opts.Listen)
 	if err != nil {
 		s.server.Close() //nolint:errcheck // it has served nothing
 		return nil, fmt.Errorf("name server: %w", err)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/base/certs"
+	"github.com/gantrymq/gantry/internal/vnet"
 )
 
 // Defaults of ClientOptions.
@@ -56,7 +57,7 @@ func NewClient(opts ClientOptions) *Client {
 	def(&opts.DialTimeout, defaultDialTimeout)
 	def(&opts.Timeout, defaultTimeout)
 	if opts.Dial == nil {
-		opts.Dial = new(net.Dialer).DialContext
+		opts.Dial = vnet.OrOS(opts.Network).Dial
 	}
 	cl := &Client{opts: opts}
 	cl.mu.conns = make(map[string]*dialled)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/vnet"
 )
 
 var (
@@ -59,6 +60,8 @@ type Options struct {
 	// Memory is the budget of the process; only this module can set it. Bodies above 64 KiB
 	// borrow from it, and the defaults of the totals in Limits follow its size. nil: none.
 	Memory *base.Budget
+	// Network is where a client connects; only this module can set it. nil: the operating system's.
+	Network vnet.Network
 	// TLS is the configuration of TLS. nil: a server closes connections
 	// that begin with a TLS handshake, a client does not use TLS.
 	TLS *tls.Config

@@ -6,6 +6,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/base/certs"
+	"github.com/gantrymq/gantry/internal/vnet"
 )
 
 // errPlain closes a connection without TLS at a server that requires it.
@@ -38,5 +39,5 @@ func (c *Conn) explain(err error) error {
 	if !c.client || c.in.frames > 0 {
 		return err
 	}
-	return certs.Unanswered(c.nc, c.in.buffered(), err)
+	return certs.Unanswered(vnet.OrOS(c.ep.opts.Network), c.nc, c.in.buffered(), err)
 }

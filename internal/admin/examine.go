@@ -60,7 +60,7 @@ func (a *Admin) Certificates(ctx context.Context, addr string) (chain []*x509.Ce
 	ctx, cancel := context.WithTimeout(ctx, opts.Timeout)
 	defer cancel()
 	if opts.Dial == nil {
-		opts.Dial = new(net.Dialer).DialContext
+		opts.Dial = opts.Network.Dial
 	}
 	conn, err := opts.Dial(ctx, "tcp", addr)
 	if err != nil {

@@ -57,7 +57,7 @@ func (a *Admin) messageByOffsetID(ctx context.Context, topic, id string) (messag
 		return message.Ext{}, NotFoundf("%q is not an offset id; name the topic to search for it as a unique key", id)
 	}
 	brokers, err := a.Brokers(ctx)
-	if !slices.ContainsFunc(brokers, func(b Broker) bool { return resolvesTo(ctx, b.Addr, host) }) {
+	if !slices.ContainsFunc(brokers, func(b Broker) bool { return a.resolvesTo(ctx, b.Addr, host) }) {
 		return message.Ext{}, cmp.Or(err, NotFoundf("no registered broker has the address %s of the message id", host))
 	}
 	m, err := a.c.ViewMessage(ctx, topic, id)
@@ -68,12 +68,12 @@ func (a *Admin) messageByOffsetID(ctx context.Context, topic, id string) (messag
 }
 
 // resolvesTo reports whether addr, which may have a host name, stands for want.
-func resolvesTo(ctx context.Context, addr string, want netip.AddrPort) bool {
+func (a *Admin) resolvesTo(ctx context.Context, addr string, want netip.AddrPort) bool {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil || port != strconv.Itoa(int(want.Port())) {
 		return false
 	}
-	ips, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host) // an unknown name matches nothing
+	ips, _ := a.c.Options().Network.LookUp(ctx, host) // an unknown name matches nothing
 	return slices.ContainsFunc(ips, func(ip netip.Addr) bool { return ip.Unmap() == want.Addr().Unmap() })
 }
 

@@ -77,7 +77,7 @@ func (a *Admin) copiesAt(ctx context.Context, p place, m *message.Ext) (copies [
 	if key := cmp.Or(m.UniqKey(), cmp.Or(slices.Collect(m.Keys())...)); key != "" {
 		found, err = a.c.QueryAt(ctx, p.Addr, p.topic, key, client.QueryOptions{Max: maxCopies, Unique: m.UniqKey() != ""})
 	}
-	if len(found.Messages) == 0 && p.topic == m.Topic && resolvesTo(ctx, p.Addr, m.StoreHost) { // m is not in the index
+	if len(found.Messages) == 0 && p.topic == m.Topic && a.resolvesTo(ctx, p.Addr, m.StoreHost) { // m is not in the index
 		found.Messages = []message.Ext{*m}
 	}
 	for _, c := range found.Messages {

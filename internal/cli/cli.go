@@ -17,6 +17,7 @@ import (
 	"github.com/gantrymq/gantry/internal/cli/admincmd"
 	"github.com/gantrymq/gantry/internal/cli/image"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/store"
 )
 
@@ -63,9 +64,10 @@ func failed(err error) error {
 // app is what all commands share. The tests replace clock and file system.
 type app struct {
 	*console
-	stdin io.Reader
-	now   func() time.Time // its zone is that of all times printed
-	fs    vfs.FS           // of store directories
+	stdin   io.Reader
+	now     func() time.Time // its zone is that of all times printed
+	fs      vfs.FS           // of store directories
+	network vnet.Network     // of servers and clients; nil: the operating system's
 
 	json    bool
 	verbose bool

@@ -19,6 +19,7 @@ import (
 	"github.com/gantrymq/gantry/internal/cli/image"
 	"github.com/gantrymq/gantry/internal/server"
 	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/internal/vnet"
 )
 
 // everywhere is the host on which servers listen in a container, whose ports are closed until they are published.
@@ -133,10 +134,12 @@ func (a *app) joinContainer(ctx context.Context, p *server.Process, o *serverOpt
 func awaitNameServer(ctx context.Context, addrs []string) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	dialer := net.Dialer{Timeout: time.Second}
 	for {
 		for _, addr := range addrs {
-			if conn, err := dialer.DialContext(ctx, "tcp", addr); err == nil {
+			dialing, stop := context.WithTimeout(ctx, time.Second)
+			conn, err := vnet.OS().Dial(dialing, "tcp", addr)
+			stop()
+			if err == nil {
 				_ = conn.Close()
 				return
 			}

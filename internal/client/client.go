@@ -68,7 +68,7 @@ func New(opts Options) (*Client, error) {
 	c := &Client{
 		opts:    opts,
 		log:     opts.Logger,
-		uniq:    message.NewUniqKeys(localIP(), os.Getpid(), rand.Uint32(), nil),
+		uniq:    message.NewUniqKeys(localIP(opts.Network), os.Getpid(), rand.Uint32(), nil),
 		sending: newLimiter(opts.maxInFlight, opts.maxInFlightBytes),
 		beatNow: make(chan struct{}, 1),
 	}
@@ -76,7 +76,7 @@ func New(opts Options) (*Client, error) {
 	c.cancel = cancel
 	if opts.CurrentNameServers == nil {
 		spawn := func(watch func(context.Context)) { c.wg.Go(func() { watch(ctx) }) }
-		c.opts.CurrentNameServers = nameservers.SystemResolver(opts.Dial, c.log).Follow(opts.NameServers, spawn)
+		c.opts.CurrentNameServers = nameservers.ResolverFor(opts.Network, opts.Dial, c.log).Follow(opts.NameServers, spawn)
 	}
 	c.servers = nameservers.Following(c.opts.CurrentNameServers, func(ctx context.Context, addr string, req *remoting.Command) (*remoting.Command, error) {
 		return c.invoke(ctx, addr, req, c.opts.Timeout)
@@ -89,6 +89,7 @@ func New(opts Options) (*Client, error) {
 	c.rc = remoting.NewClient(remoting.ClientOptions{
 		Options: remoting.Options{
 			Mux:       c.mux(),
+			Network:   opts.Network,
 			TLS:       opts.TLS,
 			OnConnect: func(*remoting.Conn) { base.Signal(c.beatNow) },
 			OnClose:   func(conn *remoting.Conn, _ error) { c.states.Delete(conn) },

@@ -16,6 +16,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -42,7 +43,9 @@ type Options struct {
 	// Timeout bounds one request to one server unless its ctx ends sooner.
 	// 0 means 3 s.
 	Timeout time.Duration
-	// Dial connects. nil: TCP.
+	// Network is where the client connects and resolves names. nil: the operating system's.
+	Network vnet.Network
+	// Dial connects. nil: by Network.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 	// TLS is the configuration of TLS; nil turns it off.
 	TLS *tls.Config
@@ -86,8 +89,9 @@ func (o Options) withDefaults() (Options, error) {
 	if o.NameServers = servers; len(o.NameServers) == 0 {
 		return o, errors.New("no name server")
 	}
+	o.Network = vnet.OrOS(o.Network)
 	if o.ClientID == "" {
-		o.ClientID = fmt.Sprintf("%s@%d#%08x", localIP(), os.Getpid(), rand.Uint32())
+		o.ClientID = fmt.Sprintf("%s@%d#%08x", localIP(o.Network), os.Getpid(), rand.Uint32())
 	}
 	o.Timeout = cmp.Or(o.Timeout, defaultTimeout)
 	o.maxInFlight = cmp.Or(o.maxInFlight, 4096)
@@ -104,21 +108,18 @@ func (o Options) withDefaults() (Options, error) {
 
 // localIP is the first address of this machine that is not a loopback one, IPv4
 // before IPv6. It is only used in ids.
-func localIP() netip.Addr {
+func localIP(n vnet.Network) netip.Addr {
 	found := netip.AddrFrom4([4]byte{127, 0, 0, 1})
-	addrs, err := net.InterfaceAddrs()
-	if err != nil {
-		return found
-	}
-	for _, a := range addrs {
-		p, err := netip.ParsePrefix(a.String())
-		if err != nil || !p.Addr().IsGlobalUnicast() {
-			continue
-		}
-		if ip := p.Addr().Unmap(); ip.Is4() {
-			return ip
-		} else if found.IsLoopback() {
-			found = ip
+	interfaces, _ := n.Interfaces() // the loopback address will do
+	for _, i := range interfaces {
+		for _, ip := range i.Addrs {
+			switch {
+			case !ip.IsGlobalUnicast():
+			case ip.Is4():
+				return ip
+			case found.IsLoopback():
+				found = ip
+			}
 		}
 	}
 	return found

@@ -12,6 +12,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base/certs"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -59,7 +60,7 @@ func (p *Process) startConsole() error {
 // ownClient says how the process reaches its cluster, with its own credentials.
 func (p *Process) ownClient() client.Options {
 	s := p.Servers()
-	opts := client.Options{Credentials: p.opts.Credentials, Dial: consoleDialer{p.opts.Connections, s}.dial, Timeout: consoleTimeout}
+	opts := client.Options{Network: p.opts.Network, Credentials: p.opts.Credentials, Dial: consoleDialer{p.opts.Network, p.opts.Connections, s}.dial, Timeout: consoleTimeout}
 	if n := s.NameServer; n != nil {
 		opts.NameServers = []string{locally(n.Addr()).String()}
 	}
@@ -83,8 +84,9 @@ func (h *httpServer) pages(without http.Handler) http.HandlerFunc {
 // A consoleDialer reaches the servers of this process where they listen, because the
 // address that clients are told may lead through a load balancer or out of a container.
 type consoleDialer struct {
-	conns Connections
-	own   Servers
+	network vnet.Network
+	conns   Connections
+	own     Servers
 }
 
 // listener returns where the server of this process listens whose clients are told addr.
@@ -107,7 +109,7 @@ func (d consoleDialer) dial(ctx context.Context, network, addr string) (net.Conn
 	if own && d.conns.TLSRequired {
 		config = d.conns.Certs.Client(false)
 	}
-	conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+	conn, err := d.network.Dial(ctx, network, addr)
 	if err != nil {
 		return nil, err
 	}

@@ -53,7 +53,7 @@ func (p *Process) HTTP() (port HTTPPort, ok bool) {
 
 func startHTTP(p *Process) (*httpServer, error) {
 	o := &p.opts
-	l, err := net.Listen("tcp", o.HTTP.Listen)
+	l, err := o.Network.Listen(o.HTTP.Listen)
 	if err != nil {
 		return nil, err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base/memlimit"
 	"github.com/gantrymq/gantry/internal/cluster/controller"
 	"github.com/gantrymq/gantry/internal/messaging/stats/exporter"
+	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/namesrv"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -36,6 +37,7 @@ type Options struct {
 	SoleController bool
 
 	// These replace the corresponding options of each server.
+	Network     vnet.Network // nil: the operating system's
 	Connections Connections
 	Access      *access.Control    // nil: the process has no shared access control
 	Credentials access.Credentials // sign the requests of controller, proxy and console
@@ -93,12 +95,13 @@ func (c Connections) besideBroker() Connections {
 func (o Options) complete() Options {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	o.Memory = memlimit.BudgetOr(o.Memory, 0)
+	o.Network = vnet.OrOS(o.Network)
 	c := o.Connections
 	if o.Proxy != nil {
 		p := *o.Proxy
 		p.TLS, p.TLSRequired, p.GRPC.Access = c.TLS, c.TLSRequired, o.Access
 		p.GRPC.Proxy, p.GRPC.TrustedProxies = c.Proxy, c.TrustedProxies
-		p.Cluster.Client.Options = remoting.Options{Logger: o.Logger, TLS: c.ClientTLS, Sign: o.Credentials.Sign}
+		p.Cluster.Client.Options = remoting.Options{Network: o.Network, Logger: o.Logger, TLS: c.ClientTLS, Sign: o.Credentials.Sign}
 		p.GRPC.Memory, p.Cluster.Client.Memory = o.Memory, o.Memory
 		o.Proxy = &p
 	}
@@ -107,6 +110,7 @@ func (o Options) complete() Options {
 		b.TLS, b.TLSRequired, b.Proxy, b.TrustedProxies = c.TLS, c.TLSRequired, c.Proxy, c.TrustedProxies
 		b.ClientTLS, b.Control, b.Certs = c.ClientTLS, o.Access, c.Certs
 		b.Memory, b.PushesMetrics = o.Memory, o.OTLP != nil
+		b.Network = o.Network
 		o.Broker = &b
 		c = c.besideBroker() // for the name server and the controller below
 	}
@@ -114,7 +118,7 @@ func (o Options) complete() Options {
 		n := *o.NameServer
 		n.TLS, n.TLSRequired, n.Proxy, n.TrustedProxies = c.TLS, c.TLSRequired, c.Proxy, c.TrustedProxies
 		n.Control = o.Access
-		n.Memory = o.Memory
+		n.Memory, n.Network = o.Memory, o.Network
 		o.NameServer = &n
 	}
 	if o.Controller != nil {
@@ -122,6 +126,7 @@ func (o Options) complete() Options {
 		s := &ctl.Server
 		s.TLS, s.TLSRequired, s.Proxy, s.TrustedProxies = c.TLS, c.TLSRequired, c.Proxy, c.TrustedProxies
 		ctl.Access, ctl.Client.TLS, ctl.Client.Sign = o.Access, c.ClientTLS, o.Credentials.Sign
+		ctl.Network = o.Network
 		o.Controller = &ctl
 	}
 	return o

@@ -109,7 +109,7 @@ func (p *Process) Start(ctx context.Context) (err error) {
 		return err
 	}
 	if o.OTLP != nil {
-		if p.pusher, err = p.metrics.Push(*o.OTLP, o.Logger); err != nil {
+		if p.pusher, err = p.metrics.Push(o.Network, *o.OTLP, o.Logger); err != nil {
 			return err
 		}
 	}

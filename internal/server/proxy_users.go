@@ -42,7 +42,7 @@ func (u *userCopier) refresh(ctx context.Context) {
 // copy takes the users of the first master of the cluster that lists them.
 func (u *userCopier) copy(ctx context.Context) error {
 	o := u.opts
-	c, err := client.New(client.Options{NameServers: o.Proxy.Cluster.NameServers, TLS: o.Connections.ClientTLS, Credentials: o.Credentials})
+	c, err := client.New(client.Options{Network: o.Network, NameServers: o.Proxy.Cluster.NameServers, TLS: o.Connections.ClientTLS, Credentials: o.Credentials})
 	if err != nil {
 		return err
 	}

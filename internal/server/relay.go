@@ -26,7 +26,7 @@ func (p *Process) startRelay(_ context.Context, s *Servers) (err error) {
 		Options:     remoting.Options{Logger: o.Logger, Memory: o.Memory, TLS: c.TLS, Admit: o.Access.Admit(nil)},
 		TLSRequired: c.TLSRequired, Proxy: c.Proxy, TrustedProxies: c.TrustedProxies,
 	}}
-	relay.Cluster.Client.Options = remoting.Options{Logger: o.Logger, Memory: o.Memory, TLS: c.ClientTLS, Sign: o.Credentials.Sign}
+	relay.Cluster.Client.Options = remoting.Options{Network: o.Network, Logger: o.Logger, Memory: o.Memory, TLS: c.ClientTLS, Sign: o.Credentials.Sign}
 	if b := s.Broker; b != nil {
 		relay.Server.GRPC, relay.Cluster.CurrentNameServers = b.ServeGRPC, b.NameServers
 		// A slave under a controller forwards to its master; any other refuses sends.

@@ -19,7 +19,7 @@ import (
 
 func openObjects(t *testing.T, location string) objects.Store {
 	t.Helper()
-	s, err := place.Open(vfs.OS(), location)
+	s, err := place.Open(vfs.OS(), nil, location)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/gantrymq/gantry/broker"
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -71,7 +72,7 @@ func (c *Cluster) dial(ctx context.Context, network, addr string) (net.Conn, err
 	if c.cut[addr] {
 		return nil, errors.New("cut off by the test")
 	}
-	conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+	conn, err := vnet.OS().Dial(ctx, network, addr)
 	if err == nil {
 		c.conns[addr] = append(c.conns[addr], conn)
 	}

@@ -96,7 +96,7 @@ func New(opts Options) *Cluster {
 func (c *Cluster) useNameServers(addrs []string) {
 	current := c.opts.CurrentNameServers
 	if current == nil {
-		current = nameservers.SystemResolver(c.opts.Client.Dial, c.opts.Client.Logger).Follow(addrs, c.spawn)
+		current = nameservers.ResolverFor(c.opts.Client.Network, c.opts.Client.Dial, c.opts.Client.Logger).Follow(addrs, c.spawn)
 	}
 	c.names = nameservers.Following(current, call.Via(c.client).Within(lookUpTimeout))
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/rpc/nameservers"
+	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -48,7 +49,7 @@ type Relay struct {
 
 // StartRelay listens and serves until Close.
 func StartRelay(o RelayOptions) (*Relay, error) {
-	l, err := net.Listen("tcp", o.Listen)
+	l, err := vnet.OrOS(o.Cluster.Client.Network).Listen(o.Listen)
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/api/grpcapi"
 	"github.com/gantrymq/gantry/internal/messaging/stats"
+	"github.com/gantrymq/gantry/internal/vnet"
 )
 
 // A Server is a gRPC server without a broker of its own.
@@ -22,8 +23,8 @@ type Server struct {
 
 // ServerOptions are what a Server is started with.
 type ServerOptions struct {
-	ClusterName string // labels its metrics
-	Listen      string
+	ClusterName string      // labels its metrics
+	Listen      string      // on the network of Cluster.Client
 	TLS         *tls.Config // served beside plain connections, unless TLSRequired
 	TLSRequired bool
 	// AnyMessageType lets a topic take messages of any type, whatever its attribute says.
@@ -34,7 +35,7 @@ type ServerOptions struct {
 
 // Start listens and serves until Shutdown.
 func Start(o ServerOptions) (*Server, error) {
-	l, err := net.Listen("tcp", o.Listen)
+	l, err := vnet.OrOS(o.Cluster.Client.Network).Listen(o.Listen)
 	if err != nil {
 		return nil, err
 	}

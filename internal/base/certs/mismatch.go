@@ -76,10 +76,16 @@ func explainHandshake(err error) error {
 	return err
 }
 
+// A Dialer is the network of a client.
+type Dialer interface {
+	Dial(ctx context.Context, network, addr string) (net.Conn, error)
+}
+
 // A silentError ends a plain connection that the server has closed without a response.
 type silentError struct {
-	addr string
-	err  error
+	network Dialer
+	addr    string
+	err     error
 }
 
 func (e *silentError) Error() string {
@@ -90,13 +96,13 @@ func (e *silentError) Unwrap() error { return e.err }
 
 // Unanswered explains the error that has ended a client's connection before any response.
 // received is what the server has sent on it.
-func Unanswered(conn net.Conn, received []byte, err error) error {
+func Unanswered(network Dialer, conn net.Conn, received []byte, err error) error {
 	_, secure := conn.(*tls.Conn)
 	switch {
 	case secure && isAlert(err): // in TLS 1.3 a server judges the certificate after the client's handshake
 		return fmt.Errorf("%w; the server wants a client certificate of its authority: give --tls-cert and --tls-key", err)
 	case !secure && (len(received) == 0 && isHangUp(err) || len(received) > 0 && received[0] == AlertRecord):
-		return &silentError{conn.RemoteAddr().String(), err}
+		return &silentError{network, conn.RemoteAddr().String(), err}
 	}
 	return err
 }
@@ -113,17 +119,18 @@ func Diagnose(err error) error {
 		return err
 	}
 	mutual := false
-	dialer := tls.Dialer{Config: &tls.Config{
+	config := &tls.Config{
 		InsecureSkipVerify: true,
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			mutual = true
 			return new(tls.Certificate), nil
 		},
-	}}
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
 	defer cancel()
-	conn, failed := dialer.DialContext(ctx, "tcp", silent.addr)
+	conn, failed := silent.network.Dial(ctx, "tcp", silent.addr)
 	if failed == nil {
+		failed = tls.Client(conn, config).HandshakeContext(ctx)
 		conn.Close() //nolint:errcheck // nothing was sent
 	}
 	const advice = "%w; %s speaks TLS: give --tls, or --tls-ca FILE for an authority of your own"

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
-	"net"
 	"strconv"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base/certs"
 	"github.com/gantrymq/gantry/internal/cli/bench/wire"
 	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -162,7 +162,7 @@ func dial(ctx context.Context, c *client.Client, route *client.Route, broker str
 	o := c.Options()
 	ctx, cancel := context.WithTimeout(ctx, o.Timeout)
 	defer cancel()
-	nc, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+	nc, err := vnet.OS().Dial(ctx, "tcp", addr)
 	if err == nil {
 		nc, err = certs.Client(ctx, nc, addr, o.TLS)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -45,8 +46,9 @@ type Options struct {
 	Server remoting.ServerOptions
 	Client remoting.Options
 
-	FS     vfs.FS       // nil: the operating system
-	Logger *slog.Logger // nil: discard
+	FS      vfs.FS       // nil: the operating system
+	Network vnet.Network // nil: the operating system's
+	Logger  *slog.Logger // nil: discard
 }
 
 // A peer is one controller of the group.

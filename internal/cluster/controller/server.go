@@ -40,6 +40,7 @@ import (
 	"github.com/gantrymq/gantry/internal/cluster/consensus"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -80,7 +81,7 @@ func Start(ctx context.Context, opts Options) (*Server, error) {
 	}
 	s.options.Store(&opts)
 	s.notLeading.Store(new(time.Now()))
-	l, err := new(net.ListenConfig).Listen(ctx, "tcp", opts.Listen)
+	l, err := vnet.OrOS(opts.Network).Listen(opts.Listen)
 	if err != nil {
 		return nil, err
 	}
@@ -100,6 +101,7 @@ func Start(ctx context.Context, opts Options) (*Server, error) {
 
 func (s *Server) open(opts Options) (err error) {
 	opts.Server.Mux, opts.Server.Logger, opts.Client.Logger = s.handlers(), s.log, s.log
+	opts.Client.Network = opts.Network
 	opts.Server.Admit = opts.Access.Admit(nil)
 	opts.Access.LogChanges(opts.Server.Mux, s.log)
 	// Heartbeats of one connection are handled in order.

@@ -4,53 +4,26 @@ package localaddr
 import (
 	"cmp"
 	"fmt"
-	"net"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/gantrymq/gantry/internal/vnet"
 )
 
-// Best returns the address of this machine that RocketMQ would choose for brokerIP1,
-// or the loopback address if there is no other.
-func Best() (netip.Addr, error) {
-	interfaces, err := localInterfaces()
+// Advertised returns the host that clients are told when a server listens on bind: bind itself
+// or, when it stands for all addresses, the address of this machine that RocketMQ would choose
+// for brokerIP1. That is the loopback address if there is no other.
+func Advertised(n vnet.Network, bind string) (string, error) {
+	ip, err := netip.ParseAddr(bind)
+	if bind != "" && (err != nil || !ip.IsUnspecified()) {
+		return bind, nil
+	}
+	interfaces, err := n.Interfaces()
 	if err != nil {
-		return netip.Addr{}, fmt.Errorf("find the address of this machine: %w", err)
+		return "", fmt.Errorf("find the address of this machine: %w", err)
 	}
-	return chooseAddress(interfaces), nil
-}
-
-// networkInterface is what the choice of an address looks at.
-type networkInterface struct {
-	name   string
-	up     bool
-	bridge bool // connects containers or virtual machines of this machine
-	addrs  []netip.Addr
-}
-
-func localInterfaces() ([]networkInterface, error) {
-	all, err := net.Interfaces()
-	if err != nil {
-		return nil, err
-	}
-	var interfaces []networkInterface
-	for _, i := range all {
-		addrs, err := i.Addrs()
-		if err != nil {
-			continue // it has gone meanwhile
-		}
-		_, err = os.Stat(filepath.Join("/sys/class/net", i.Name, "bridge")) // Linux only
-		n := networkInterface{name: i.Name, up: i.Flags&net.FlagUp != 0, bridge: err == nil || i.Flags&net.FlagPointToPoint != 0}
-		for _, a := range addrs {
-			if p, err := netip.ParsePrefix(a.String()); err == nil {
-				n.addrs = append(n.addrs, p.Addr().Unmap())
-			}
-		}
-		interfaces = append(interfaces, n)
-	}
-	return interfaces, nil
+	return chooseAddress(interfaces).String(), nil
 }
 
 // bridgeNames begin the names of interfaces that are made for containers and
@@ -59,16 +32,16 @@ var bridgeNames = []string{"docker", "br-", "virbr", "veth", "vmnet", "vboxnet",
 
 // chooseAddress returns the best address of interfaces, loopback when there is
 // no other.
-func chooseAddress(interfaces []networkInterface) netip.Addr {
+func chooseAddress(interfaces []vnet.Interface) netip.Addr {
 	type candidate struct {
 		addr netip.Addr
 		cost int
 	}
 	var found []candidate
 	for _, i := range interfaces {
-		bridge := i.bridge || slices.ContainsFunc(bridgeNames, func(prefix string) bool { return strings.HasPrefix(i.name, prefix) })
-		for _, a := range i.addrs {
-			if !i.up || a.IsLoopback() || a.IsLinkLocalUnicast() || a.IsUnspecified() || a.IsMulticast() {
+		bridge := i.Bridge || slices.ContainsFunc(bridgeNames, func(prefix string) bool { return strings.HasPrefix(i.Name, prefix) })
+		for _, a := range i.Addrs {
+			if !i.Up || a.IsLoopback() || a.IsLinkLocalUnicast() || a.IsUnspecified() || a.IsMulticast() {
 				continue
 			}
 			c := candidate{addr: a}

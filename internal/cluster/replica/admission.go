@@ -4,13 +4,13 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"net"
 	"net/netip"
 	"slices"
 
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/memberaddr"
 	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/internal/vnet"
 )
 
 // checkSource applies Env.CheckAddress to the source of a connection to the replication port. A
@@ -23,7 +23,7 @@ func (g *group) checkSource(ctx context.Context, ip netip.Addr) error {
 	}
 	// This comes first, because the check of ip logs a refusal.
 	if slices.ContainsFunc(g.introductions.all(), func(m memberaddr.Member) bool {
-		return m.From != ip && resolvesTo(ctx, memberaddr.Host(m.HAAddr), ip) && check(m.From) == nil
+		return m.From != ip && g.env.resolvesTo(ctx, memberaddr.Host(m.HAAddr), ip) && check(m.From) == nil
 	}) {
 		return nil
 	}
@@ -35,7 +35,7 @@ func (g *group) checkSource(ctx context.Context, ip netip.Addr) error {
 func (g *group) at(ctx context.Context, ip netip.Addr, master string) (members []Peer, admitted bool) {
 	v := g.lookup(ctx)
 	there := func(addr string) bool {
-		return slices.ContainsFunc(g.env.Addresses.Get(addr).Hosts(), func(host string) bool { return resolvesTo(ctx, host, ip) })
+		return slices.ContainsFunc(g.env.Addresses.Get(addr).Hosts(), func(host string) bool { return g.env.resolvesTo(ctx, host, ip) })
 	}
 	others := g.env.others(maps.Values(v.Members))
 	find := func() []Peer {
@@ -62,11 +62,11 @@ func (c *Config) allows(ip netip.Addr) bool {
 }
 
 // resolvesTo reports whether host has ip. All loopback addresses are one machine.
-func resolvesTo(ctx context.Context, host string, ip netip.Addr) bool {
+func (e *Env) resolvesTo(ctx context.Context, host string, ip netip.Addr) bool {
 	ip = ip.Unmap().WithZone("")
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	ips, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host) // an unknown host has no addresses
+	ips, _ := vnet.OrOS(e.Network).LookUp(ctx, host) // an unknown host has no addresses
 	return slices.ContainsFunc(ips, func(a netip.Addr) bool { return a.Unmap() == ip || a.IsLoopback() && ip.IsLoopback() })
 }
 
@@ -87,7 +87,7 @@ func (n *Node) CheckMember(ctx context.Context, from netip.Addr) error {
 	if err := n.group.checkSource(ctx, from); err != nil {
 		return err
 	}
-	if q := n.state.Load().quorum; q != nil && q.hasSlaveAt(from) || resolvesTo(ctx, memberaddr.Host(n.upstream.master()), from) {
+	if q := n.state.Load().quorum; q != nil && q.hasSlaveAt(from) || n.env.resolvesTo(ctx, memberaddr.Host(n.upstream.master()), from) {
 		return nil
 	}
 	_, err := n.membersAt(ctx, from)

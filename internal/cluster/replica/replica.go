@@ -63,6 +63,7 @@ import (
 	"github.com/gantrymq/gantry/internal/rpc/nameservers"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -192,7 +193,8 @@ type Env struct {
 	Shrunk  bool // the log has lost bytes that were on the disk
 	InGroup bool // there may be other replicas
 	FS      vfs.FS
-	Dir     string // of the store
+	Network vnet.Network // resolves the hosts of members; nil: the operating system's
+	Dir     string       // of the store
 	Broker  Broker
 	// Addr and HAAddr are this broker's remoting address and replication address at the
 	// start. Use own and isOwn, since they may change.

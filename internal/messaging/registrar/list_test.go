@@ -22,7 +22,7 @@ func TestRegistersWithEachAddressOfAName(t *testing.T) {
 	var answer atomic.Pointer[[]netip.Addr]
 	answer.Store(new([]netip.Addr))
 	startRigWith(t, limit, []string{"names:9876"}, func(env *Env) {
-		env.Resolver = nameservers.NewResolver(func(context.Context, string, string) ([]netip.Addr, error) { return *answer.Load(), nil }, nil)
+		env.Resolver = nameservers.NewResolver(func(context.Context, string) ([]netip.Addr, error) { return *answer.Load(), nil }, nil)
 		env.Resolver.Interval = time.Millisecond
 		env.Client.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 			if servers[addr] == "" {

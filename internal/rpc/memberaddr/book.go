@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -98,7 +99,7 @@ func (b *Book) Dial(ctx context.Context, network, addr string) (net.Conn, error)
 
 func (b *Book) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	if b.Client.Dial == nil {
-		return new(net.Dialer).DialContext(ctx, network, addr)
+		return vnet.OrOS(b.Client.Network).Dial(ctx, network, addr)
 	}
 	return b.Client.Dial(ctx, network, addr)
 }

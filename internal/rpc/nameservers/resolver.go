@@ -11,10 +11,11 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/vnet"
 )
 
-// A LookUp returns the addresses of a host, as [net.Resolver.LookupNetIP] does.
-type LookUp func(ctx context.Context, network, host string) ([]netip.Addr, error)
+// A LookUp returns the addresses of a host, as [vnet.Network] does.
+type LookUp func(ctx context.Context, host string) ([]netip.Addr, error)
 
 // A Resolver finds the name servers behind DNS names, such as that of a headless service in
 // Kubernetes. A connection to such a name reaches any one of them, but a broker has to
@@ -37,13 +38,13 @@ func NewResolver(lookUp LookUp, log *slog.Logger) *Resolver {
 	return &Resolver{Interval: 5 * time.Second, lookUp: lookUp, log: base.LoggerOrDiscard(log), hosts: make(map[string][]netip.Addr)}
 }
 
-// SystemResolver returns the resolver for a client with this Dial option. It is nil unless
-// dial is, because what a name means is then up to dial.
-func SystemResolver(dial func(ctx context.Context, network, addr string) (net.Conn, error), log *slog.Logger) *Resolver {
+// ResolverFor returns the resolver for a client with these Network and Dial options. It is nil
+// unless dial is, because what a name means is then up to dial.
+func ResolverFor(n vnet.Network, dial func(ctx context.Context, network, addr string) (net.Conn, error), log *slog.Logger) *Resolver {
 	if dial != nil {
 		return nil
 	}
-	return NewResolver(net.DefaultResolver.LookupNetIP, log)
+	return NewResolver(vnet.OrOS(n).LookUp, log)
 }
 
 // Expand replaces each name that has several addresses by one [base.Pin] for each. A name with one
@@ -109,7 +110,7 @@ func (r *Resolver) resolve(ctx context.Context, names []string) (changed bool) {
 		wg.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, Timeout)
 			defer cancel()
-			found, _ := r.lookUp(ctx, "ip", name) // connecting to the name reports the error
+			found, _ := r.lookUp(ctx, name) // connecting to the name reports the error
 			ips := oneForEachServer(found)
 			r.mu.Lock()
 			defer r.mu.Unlock()

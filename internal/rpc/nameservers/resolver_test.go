@@ -14,7 +14,7 @@ import (
 // answering returns a LookUp that has the addresses in text for every name. "" is a name
 // that does not exist, and "silent" a DNS server that does not respond.
 func answering(text *atomic.Value) LookUp {
-	return func(ctx context.Context, _, _ string) (ips []netip.Addr, err error) {
+	return func(ctx context.Context, _ string) (ips []netip.Addr, err error) {
 		switch text.Load() {
 		case "":
 			return nil, errors.New("no such host")

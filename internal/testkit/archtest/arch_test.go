@@ -213,6 +213,25 @@ func TestFilesGoThroughVFS(t *testing.T) {
 	})
 }
 
+// TestSocketsGoThroughVNet: servers and clients listen, dial and resolve through internal/vnet
+// alone, so that a test can put them on a network in memory. The image's entry point uses a
+// socket in the file system, and bench measures the kernel's network.
+func TestSocketsGoThroughVNet(t *testing.T) {
+	direct := regexp.MustCompile(`\b(net|tls)\.(Listen(Config|TCP)?|Dial\w*|Lookup\w+|(Default)?Resolver|Resolve\w+|Interface(s|Addrs))\b|\bhttp\.(Get|Post|Default(Client|Transport))\b`)
+	sources(t, func(pkg, file string) {
+		if pkg == "internal/vnet" || pkg == "internal/cli/image" || within(pkg, "bench") {
+			return
+		}
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if call := direct.Find(text); call != nil {
+			t.Errorf("%s uses %s; use vnet.Network", file, call)
+		}
+	})
+}
+
 // TestPackageComments: every package says what it is for, directly above its
 // package clause.
 func TestPackageComments(t *testing.T) {

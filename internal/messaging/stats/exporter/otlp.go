@@ -23,6 +23,7 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/vnet"
 )
 
 // exportMethod takes an ExportMetricsServiceRequest, which has the encoding of a MetricsData.
@@ -73,12 +74,16 @@ type Pusher struct {
 }
 
 // Push starts to export. It connects when there is something to send. The caller has to call Close.
-func (s *Source) Push(opts OTLPOptions, log *slog.Logger) (*Pusher, error) {
+func (s *Source) Push(network vnet.Network, opts OTLPOptions, log *slog.Logger) (*Pusher, error) {
 	security := insecure.NewCredentials()
 	if opts.Target.TLS {
 		security = credentials.NewTLS(new(tls.Config))
 	}
-	conn, err := grpc.NewClient("passthrough:///"+opts.Target.Addr, grpc.WithTransportCredentials(security))
+	options := []grpc.DialOption{grpc.WithTransportCredentials(security)}
+	if network != vnet.OS() { // with a dialer of ours, gRPC would ignore HTTPS_PROXY
+		options = append(options, grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) { return network.Dial(ctx, "tcp", addr) }))
+	}
+	conn, err := grpc.NewClient("passthrough:///"+opts.Target.Addr, options...)
 	if err != nil {
 		return nil, fmt.Errorf("OTLP collector %s: %w", opts.Target.Addr, err)
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/prometheus/client_golang/prometheus"
 	metricspb "go.opentelemetry.io/proto/otlp/metrics/v1"
 	"google.golang.org/grpc"
@@ -65,7 +66,7 @@ func linesOf(req *metricspb.MetricsData) (lines []string) {
 
 func (r *receiver) push(t *testing.T, opts OTLPOptions, c ...prometheus.Collector) *Pusher {
 	opts.Target, opts.Timeout, opts.Headers = r.target, time.Minute, []Pair{{"Token", "a:b"}}
-	p, err := NewSource(nil, nil, c...).Push(opts, nil)
+	p, err := NewSource(nil, nil, c...).Push(vnet.OS(), opts, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

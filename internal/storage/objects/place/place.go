@@ -13,6 +13,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/storage/objects/s3"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vnet"
 )
 
 // scheme matches the beginning of a URL, also with too few slashes, but not a Windows drive.
@@ -21,7 +22,7 @@ var scheme = regexp.MustCompile(`^(?i)(s3|file):|^([a-z][a-z0-9+.-]+):/`)
 // Open returns the store at a location: a path, file:///PATH, or s3://BUCKET/PREFIX?PARAMETERS.
 // It neither touches the directory nor makes a request, so it fails only for a wrong location.
 // The error does not repeat a URL, in which a user may have put a secret.
-func Open(fsys vfs.FS, location string) (objects.Store, error) {
+func Open(fsys vfs.FS, network vnet.Network, location string) (objects.Store, error) {
 	if dir, ok := Directory(location); ok {
 		return objects.Dir(fsys, dir), nil
 	}
@@ -29,7 +30,7 @@ func Open(fsys vfs.FS, location string) (objects.Store, error) {
 	case "":
 		return nil, errors.New("the location is empty; give a directory or s3://BUCKET/PREFIX")
 	case "s3":
-		return s3.Open(location)
+		return s3.Open(network, location)
 	case "file":
 		return nil, errors.New("a file URL has the form file:///PATH, with three slashes and no parameters; a plain path will do too")
 	default:

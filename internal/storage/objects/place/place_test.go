@@ -15,12 +15,12 @@ func TestOpen(t *testing.T) {
 	for location, want := range map[string]string{
 		"a/b": "a/b", "/a b/c:d": "/a b/c:d", "./s3:x": "s3:x", "12:00": "12:00", "file:///a%20b": "/a b", "file://localhost/a": "/a", "file:/a": "/a",
 	} {
-		if s, err := Open(memfs.New(), location); err != nil || s.String() != filepath.FromSlash(want) {
+		if s, err := Open(memfs.New(), nil, location); err != nil || s.String() != filepath.FromSlash(want) {
 			t.Errorf("%s: %v, %v; want %s", location, s, err, want)
 		}
 	}
 	for _, location := range []string{"", "s3:/bucket", "s3:bucket", "gs://bucket", "https://key:SECRET@host", "file://relative/a", "file:a", "file:///a?b"} {
-		if s, err := Open(memfs.New(), location); err == nil || strings.Contains(err.Error(), "SECRET") {
+		if s, err := Open(memfs.New(), nil, location); err == nil || strings.Contains(err.Error(), "SECRET") {
 			t.Errorf("%q: %v, %v; want an error", location, s, err)
 		}
 	}
@@ -29,7 +29,7 @@ func TestOpen(t *testing.T) {
 func TestOpenMakesNoRequest(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { t.Errorf("a request for %s", r.URL) }))
 	defer server.Close()
-	s, err := Open(nil, "s3://bucket/a?endpoint="+server.URL)
+	s, err := Open(nil, nil, "s3://bucket/a?endpoint="+server.URL)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -35,7 +35,7 @@ var badLocations = []string{
 
 func TestBadLocations(t *testing.T) {
 	for _, text := range badLocations {
-		if _, err := Open(text); err == nil || strings.Contains(strings.ReplaceAll(err.Error(), "AWS_SECRET", ""), "SECRET") {
+		if _, err := Open(nil, text); err == nil || strings.Contains(strings.ReplaceAll(err.Error(), "AWS_SECRET", ""), "SECRET") {
 			t.Errorf("%s: %v; want an error without the secret", text, err)
 		}
 	}

@@ -14,15 +14,18 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"net"
 	"net/http"
 	"os"
 	"sync/atomic"
+	"time"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vnet"
 )
 
 const (
@@ -47,9 +50,12 @@ type bucket struct {
 	keepsFolders atomic.Bool   // the server lists a folder for a while after its last object
 }
 
+// dialTimeout bounds connecting. The transport goes on with that after its request has ended.
+const dialTimeout = 30 * time.Second
+
 // Open returns the store at a URL of the form s3://BUCKET/PREFIX?endpoint=URL&region=REGION, which
 // docs/operating/buckets.md describes. It makes no request, and does not look for credentials yet.
-func Open(url string) (objects.Store, error) {
+func Open(network vnet.Network, url string) (objects.Store, error) {
 	l, err := parseLocation(url)
 	if err != nil {
 		return nil, err
@@ -57,6 +63,11 @@ func Open(url string) (objects.Store, error) {
 	transport, err := newTransport()
 	if err != nil {
 		return nil, err
+	}
+	transport.DialContext = func(ctx context.Context, kind, addr string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+		defer cancel()
+		return vnet.OrOS(network).Dial(ctx, kind, addr)
 	}
 	b := newBucket(l, transport)
 	if _, err := b.client(credentials.Value{}, transport); err != nil {

@@ -37,7 +37,7 @@ func TestConformance(t *testing.T) {
 				s.foldersFirst = foldersFirst
 				front := httptest.NewServer(s)
 				t.Cleanup(front.Close)
-				store, err := Open("s3://bucket/some/prefix?endpoint=" + front.URL)
+				store, err := Open(nil, "s3://bucket/some/prefix?endpoint="+front.URL)
 				must(t, err)
 				return store
 			})
@@ -236,7 +236,7 @@ func TestPrivateAuthority(t *testing.T) {
 	front.StartTLS()
 	defer front.Close()
 	create := func() error {
-		s, err := Open("s3://bucket?endpoint=" + front.Listener.Addr().String())
+		s, err := Open(nil, "s3://bucket?endpoint="+front.Listener.Addr().String())
 		must(t, err)
 		return s.Create(t.Context(), "a", []byte("x"))
 	}
