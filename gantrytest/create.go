@@ -118,7 +118,7 @@ func (u User) entries() (entries []access.EntryInfo) {
 // administer calls f with a client of the super user, and the address at which the broker listens.
 func (p *Pair) administer(what string, f func(ctx context.Context, a *admin.Admin, addr string) error) {
 	p.tb.Helper()
-	opts := client.Options{NameServers: []string{p.NameServer}, Timeout: requestTimeout}
+	opts := client.Options{NameServers: []string{p.NameServer}, Timeout: requestTimeout, Network: p.network}
 	if p.Root != nil {
 		opts.Credentials = access.Credentials{AccessKey: p.Root.Name, SecretKey: p.Root.Password}
 	}

@@ -5,54 +5,59 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/vnet/memnet"
 	"github.com/gantrymq/gantry/remoting"
 )
 
 func TestCreate(t *testing.T) {
-	p := Start(t, Options{AccessControl: true, Properties: map[string]string{"autoCreateTopicEnable": "false"}})
-	p.CreateTopic(Topic{Name: "Orders", Queues: 2, Type: FIFO})
-	p.CreateTopic(Topic{Name: "Bills"})
-	p.CreateGroup(Group{Name: "billing", FIFO: true, MaxDeliveries: 1})
-	worker := User{Name: "worker", Password: "hush", Send: []string{"Orders", "Bills"}, Receive: []string{"Orders"}, Groups: []string{"bill*"}}
-	p.CreateUser(worker)
-	as := func(u User) *admin.Admin {
-		c, err := client.New(client.Options{NameServers: []string{p.NameServer}, Credentials: access.Credentials{AccessKey: u.Name, SecretKey: u.Password}})
-		if err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		host := memnet.New().Host()
+		p := Start(t, Options{Network: host, AccessControl: true, Properties: map[string]string{"autoCreateTopicEnable": "false"}})
+		p.CreateTopic(Topic{Name: "Orders", Queues: 2, Type: FIFO})
+		p.CreateTopic(Topic{Name: "Bills"})
+		p.CreateGroup(Group{Name: "billing", FIFO: true, MaxDeliveries: 1})
+		worker := User{Name: "worker", Password: "hush", Send: []string{"Orders", "Bills"}, Receive: []string{"Orders"}, Groups: []string{"bill*"}}
+		p.CreateUser(worker)
+		as := func(u User) *admin.Admin {
+			c, err := client.New(client.Options{Network: host, NameServers: []string{p.NameServer}, Credentials: access.Credentials{AccessKey: u.Name, SecretKey: u.Password}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { c.Close() })
+			return admin.New(c)
+		}
+		a := as(worker)
+		route, routeErr := a.Route(t.Context(), "Orders")
+		topic, topicErr := admin.Ask[remoting.TopicConfig](t.Context(), a, p.Addr, remoting.ReqGetTopicConfig, &remoting.GetTopicConfigRequest{Topic: "Orders"})
+		group, groupErr := admin.Ask[remoting.GroupConfig](t.Context(), a, p.Addr, remoting.ReqGetSubscriptionGroupConfig, &remoting.GroupRequest{Group: "billing"})
+		if err := errors.Join(routeErr, topicErr, groupErr); err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { c.Close() })
-		return admin.New(c)
-	}
-	a := as(worker)
-	route, routeErr := a.Route(t.Context(), "Orders")
-	topic, topicErr := admin.Ask[remoting.TopicConfig](t.Context(), a, p.Addr, remoting.ReqGetTopicConfig, &remoting.GetTopicConfigRequest{Topic: "Orders"})
-	group, groupErr := admin.Ask[remoting.GroupConfig](t.Context(), a, p.Addr, remoting.ReqGetSubscriptionGroupConfig, &remoting.GroupRequest{Group: "billing"})
-	if err := errors.Join(routeErr, topicErr, groupErr); err != nil {
-		t.Fatal(err)
-	}
-	if got := fmt.Sprintln(route.QueueDatas[0].WriteQueueNums, topic.Attributes, group.ConsumeMessageOrderly, group.RetryMaxTimes); got != "2 map[message.type:FIFO] true 0\n" {
-		t.Errorf("queues, attributes, FIFO, retries: %s", got)
-	}
-
-	send := func(a *admin.Admin, topic string) error {
-		return a.Do(t.Context(), p.Addr, remoting.ReqSendMessage, &remoting.SendMessageRequest{ProducerGroup: "P", Topic: topic}, []byte("m"))
-	}
-	if err := errors.Join(send(a, "Orders"), send(a, "Bills"), send(as(*p.Root), "Bills")); err != nil {
-		t.Error(err)
-	}
-	for what, err := range map[string]error{
-		"no user":       send(as(User{}), "Orders"),
-		"another topic": send(a, "Other"),
-		"no right":      a.Do(t.Context(), p.Addr, remoting.ReqGetTopicConfig, &remoting.GetTopicConfigRequest{Topic: "Bills"}, nil),
-	} {
-		if !admin.HasCode(err, remoting.CodeNoPermission) {
-			t.Errorf("%s: %v", what, err)
+		if got := fmt.Sprintln(route.QueueDatas[0].WriteQueueNums, topic.Attributes, group.ConsumeMessageOrderly, group.RetryMaxTimes); got != "2 map[message.type:FIFO] true 0\n" {
+			t.Errorf("queues, attributes, FIFO, retries: %s", got)
 		}
-	}
+
+		send := func(a *admin.Admin, topic string) error {
+			return a.Do(t.Context(), p.Addr, remoting.ReqSendMessage, &remoting.SendMessageRequest{ProducerGroup: "P", Topic: topic}, []byte("m"))
+		}
+		if err := errors.Join(send(a, "Orders"), send(a, "Bills"), send(as(*p.Root), "Bills")); err != nil {
+			t.Error(err)
+		}
+		for what, err := range map[string]error{
+			"no user":       send(as(User{}), "Orders"),
+			"another topic": send(a, "Other"),
+			"no right":      a.Do(t.Context(), p.Addr, remoting.ReqGetTopicConfig, &remoting.GetTopicConfigRequest{Topic: "Bills"}, nil),
+		} {
+			if !admin.HasCode(err, remoting.CodeNoPermission) {
+				t.Errorf("%s: %v", what, err)
+			}
+		}
+	})
 }
 
 // A fatalTB panics with the message of Fatalf.
@@ -62,12 +67,14 @@ func (fatalTB) Fatalf(format string, args ...any) { panic(fmt.Sprintf(format, ar
 
 // A test with such a user would pass whatever rights its program lacks.
 func TestUserNeedsAccessControl(t *testing.T) {
-	p := Start(fatalTB{t})
-	p.CreateTopic(Topic{Name: "T"})
-	defer func() {
-		if got := fmt.Sprint(recover()); !strings.Contains(got, "Options.AccessControl") {
-			t.Errorf("the test ends with %s", got)
-		}
-	}()
-	p.CreateUser(User{Name: "worker", Password: "hush"})
+	synctest.Test(t, func(t *testing.T) {
+		p := Start(fatalTB{t}, Options{Network: memnet.New().Host()})
+		p.CreateTopic(Topic{Name: "T"})
+		defer func() {
+			if got := fmt.Sprint(recover()); !strings.Contains(got, "Options.AccessControl") {
+				t.Errorf("the test ends with %s", got)
+			}
+		}()
+		p.CreateUser(User{Name: "worker", Password: "hush"})
+	})
 }

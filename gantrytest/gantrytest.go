@@ -20,6 +20,7 @@ import (
 
 	"github.com/gantrymq/gantry/broker"
 	"github.com/gantrymq/gantry/internal/server"
+	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/namesrv"
 	"github.com/gantrymq/gantry/store"
 )
@@ -38,6 +39,8 @@ type Options struct {
 	Store store.Options
 	// Logger receives the servers' logs; nil discards them.
 	Logger *slog.Logger
+	// Network is for this module's tests. nil is the operating system's network.
+	Network vnet.Network
 }
 
 // Pair is a running name server and a broker registered with it.
@@ -51,6 +54,7 @@ type Pair struct {
 	Root *User
 
 	tb       testing.TB
+	network  vnet.Network
 	hasUsers bool
 }
 
@@ -93,14 +97,14 @@ func Start(tb testing.TB, opts ...Options) *Pair {
 	}
 	_, ownList := o.Properties["namesrvAddr"]
 	process := server.New(server.Options{
-		NameServer: &namesrv.Options{Listen: "127.0.0.1:0", Logger: o.Logger}, Broker: &bo, KeepNameServers: ownList,
+		NameServer: &namesrv.Options{Listen: "127.0.0.1:0", Logger: o.Logger}, Broker: &bo, KeepNameServers: ownList, Network: o.Network,
 	})
 	err := process.Start(tb.Context())
 	s := process.Servers()
 	if s.NameServer == nil {
 		tb.Fatalf("start a name server: %v", err)
 	}
-	p := &Pair{NameServer: s.NameServer.Addr().String(), Names: s.NameServer, Broker: s.Broker, tb: tb}
+	p := &Pair{NameServer: s.NameServer.Addr().String(), Names: s.NameServer, Broker: s.Broker, tb: tb, network: o.Network}
 	p.Root, p.hasUsers = rootOf(bo.Config.Access.InitUser), bo.Config.Access.Authentication || bo.Config.Access.Authorization
 	tb.Cleanup(p.Stop)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // TestStart: one call gives a pair that routes to itself, two pairs do not
-// disturb each other, and nothing is left running.
+// disturb each other, and nothing is left running. It has real ports, as users do.
 func TestStart(t *testing.T) {
 	before := goleak.IgnoreCurrent()
 	t.Run("pair", func(t *testing.T) {
@@ -19,7 +19,7 @@ func TestStart(t *testing.T) {
 		if a.Addr == b.Addr || a.NameServer == b.NameServer {
 			t.Fatalf("two pairs share addresses: %v, %v", a, b)
 		}
-		client := remoting.NewClient(remoting.ClientOptions{})
+		client := remoting.NewClient(remoting.ClientOptions{Timeout: requestTimeout, DialTimeout: requestTimeout})
 		defer client.Close()
 		for _, p := range []*Pair{a, b} {
 			resp, err := client.Invoke(t.Context(), p.NameServer, remoting.NewRequest(remoting.ReqGetRouteInfoByTopic, &remoting.RouteInfoRequest{Topic: "TBW102"}))
