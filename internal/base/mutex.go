@@ -32,3 +32,50 @@ func (m *Mutex) Unlock() {
 		panic("base: unlock of an unlocked Mutex")
 	}
 }
+
+// An RWMutex is to a sync.RWMutex what a Mutex is to a sync.Mutex. A writer that waits keeps
+// new readers out. The zero value is unlocked.
+type RWMutex struct {
+	writer Mutex // a reader holds it only while it enters
+
+	mu      sync.Mutex
+	readers int
+	drained chan struct{} // not nil while the writer waits for the readers
+}
+
+// Lock waits until no reader or writer has the lock.
+func (m *RWMutex) Lock() {
+	m.writer.Lock()
+	m.mu.Lock()
+	if m.readers == 0 {
+		m.mu.Unlock()
+		return
+	}
+	drained := make(chan struct{})
+	m.drained = drained
+	m.mu.Unlock()
+	<-drained
+}
+
+// Unlock undoes Lock.
+func (m *RWMutex) Unlock() { m.writer.Unlock() }
+
+// RLock waits for the writers that came before.
+func (m *RWMutex) RLock() {
+	m.writer.Lock()
+	defer m.writer.Unlock()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.readers++
+}
+
+// RUnlock undoes RLock.
+func (m *RWMutex) RUnlock() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.readers--
+	if m.readers == 0 && m.drained != nil {
+		close(m.drained)
+		m.drained = nil
+	}
+}

@@ -32,3 +32,27 @@ func TestVirtualTimePassesWhileAMutexIsAwaited(t *testing.T) {
 		}
 	})
 }
+
+func TestWriterWaitsForEarlierReadersAndKeepsLaterOnesOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var mu RWMutex
+		var holders sync.WaitGroup
+		began := time.Now()
+		hold := func(lock, unlock func(), wait time.Duration) {
+			holders.Go(func() {
+				lock()
+				defer unlock()
+				if got := time.Since(began); got != wait {
+					t.Errorf("locked after %v, want %v", got, wait)
+				}
+				time.Sleep(time.Hour)
+			})
+			synctest.Wait()
+		}
+		hold(mu.RLock, mu.RUnlock, 0)
+		hold(mu.RLock, mu.RUnlock, 0)
+		hold(mu.Lock, mu.Unlock, time.Hour)
+		hold(mu.RLock, mu.RUnlock, 2*time.Hour)
+		holders.Wait()
+	})
+}
