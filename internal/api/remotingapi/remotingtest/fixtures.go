@@ -3,7 +3,6 @@ package remotingtest
 import (
 	"context"
 	"log/slog"
-	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -40,10 +39,11 @@ func SmallStore() store.Options {
 	}
 }
 
-// WaitFor waits for a condition that something else is about to make true.
+// WaitFor waits for a condition that something else is about to make true. It sleeps
+// between two looks, so that virtual time passes.
 func WaitFor(t testing.TB, f func() bool) {
 	t.Helper()
-	for end := time.Now().Add(Limit); !f(); runtime.Gosched() {
+	for end := time.Now().Add(Limit); !f(); time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatal("it does not become true")
 		}

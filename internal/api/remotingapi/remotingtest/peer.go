@@ -211,7 +211,6 @@ func FrameOf(t testing.TB, code, opaque int32, h remoting.Header, body []byte) [
 	return frame
 }
 
-// ReadFrame reads a frame as a command.
 // ReadFrame reads and decodes one frame.
 func ReadFrame(r io.Reader) (*remoting.Command, error) {
 	head := make([]byte, 4)
