@@ -113,6 +113,9 @@ func (p *Process) handshake(from netip.Addr, to netip.AddrPort) (*conn, error) {
 	if there.drops+back.drops > 0 {
 		return nil, nil
 	}
+	if other.blocked[to.Port()] > 0 {
+		return nil, os.NewSyscallError("connect", syscall.EHOSTUNREACH)
+	}
 	l := other.listenerLocked(to)
 	if l == nil || there.rejects+back.rejects > 0 {
 		return nil, os.NewSyscallError("connect", syscall.ECONNREFUSED)

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/vnet"
@@ -27,6 +28,7 @@ type Host struct {
 	boots     int // processes of an earlier boot have ended
 	off       bool
 	readPause time.Duration
+	blocked   map[uint16]int // by port, how many calls of Block are in effect
 }
 
 // A Process is a user of a host's network, whose sockets end with it.
@@ -44,7 +46,7 @@ var _ vnet.Network = (*Process)(nil)
 func (n *Net) Host(addrs ...string) *Host {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	h := &Host{addrs: parseAll(addrs), lastPort: firstFreePort}
+	h := &Host{addrs: parseAll(addrs), lastPort: firstFreePort, blocked: map[uint16]int{}}
 	h.Process = &Process{net: n, host: h}
 	for _, ip := range h.addrs {
 		n.hosts[ip] = h
@@ -111,6 +113,18 @@ func (h *Host) ReadSlowly(pause time.Duration) (heal func()) {
 	}
 	set(pause)
 	return func() { set(0) }
+}
+
+// Block lets no new connection reach a port of the host, as a firewall does, until heal is
+// called. Those that are open go on.
+func (h *Host) Block(port int) (heal func()) {
+	change := func(sign int) {
+		h.net.mu.Lock()
+		defer h.net.mu.Unlock()
+		h.blocked[uint16(port)] += sign
+	}
+	change(1)
+	return sync.OnceFunc(func() { change(-1) })
 }
 
 func (p *Process) endedLocked() bool { return p.killed || p.boot != p.host.boots }

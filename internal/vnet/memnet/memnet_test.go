@@ -198,3 +198,15 @@ func TestConcurrentWritesKeepTheirOrder(t *testing.T) {
 		}
 	})
 }
+
+func TestBlockedPortTakesNoNewConnection(t *testing.T) {
+	withPair(t, func(p *pair) {
+		heal := p.b.Block(80)
+		p.dial("10.0.0.2:80", syscall.EHOSTUNREACH)
+		p.dial("10.0.0.2:81", syscall.ECONNREFUSED)
+		p.write(p.ours, "open")
+		p.read(p.theirs, "open", nil, 0)
+		heal()
+		p.dial("10.0.0.2:80", nil)
+	})
+}
