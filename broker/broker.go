@@ -121,7 +121,7 @@ type Broker struct {
 	cfg    atomic.Pointer[Config]
 	values atomic.Pointer[settings.Values] // cfg as the parts read it
 	// configuring is held while the configuration is changed.
-	configuring sync.Mutex
+	configuring base.Mutex
 	keeper      settings.Keeper
 	start       time.Time
 
@@ -173,7 +173,7 @@ type Broker struct {
 	failed  chan error // the first listener that failed
 
 	shutdown struct {
-		sync.Mutex
+		base.Mutex
 		done bool
 		err  error
 	}

@@ -11,6 +11,7 @@ import (
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -36,7 +37,7 @@ type Client struct {
 	asked      sync.Map      // channels for the answers to commands, by nonce
 
 	// announcing is held across Announce and Withdraw, and taken before mu.
-	announcing  sync.Mutex
+	announcing  base.Mutex
 	announced   remoting.Heartbeat
 	announcedAt time.Time
 

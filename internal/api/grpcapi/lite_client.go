@@ -11,6 +11,7 @@ import (
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/lite"
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
@@ -29,7 +30,7 @@ type liteState struct {
 
 	// telling is held for reading while brokers are told of a change, and for writing while one is
 	// given the copy, which would undo a change that overtook it.
-	telling sync.RWMutex
+	telling base.RWMutex
 
 	mu     sync.Mutex
 	of     lite.Subscription // client id, group and topic of the last change

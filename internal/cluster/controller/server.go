@@ -54,7 +54,7 @@ type Server struct {
 	addr     netip.AddrPort
 
 	node     *consensus.Node[group] // by broker name
-	updateMu sync.Mutex             // held from reading a group until its change is stored
+	updateMu base.Mutex             // held from reading a group until its change is stored
 	beats    *heartbeats
 	// notLeading is when this controller was last seen not to be the leader.
 	notLeading atomic.Pointer[time.Time]

@@ -79,7 +79,7 @@ type Node struct {
 
 	entered atomic.Int64 // requests between Enter and Leave
 
-	changing sync.Mutex // held while the role changes
+	changing base.Mutex // held while the role changes
 	newest   int32      // the largest epoch that the controller has named; guarded by changing
 	closed   bool       // guarded by changing
 }

@@ -152,7 +152,7 @@ type Broker struct {
 	listings base.Semaphore
 
 	// changing is held for reading while an administrator's change is made and saved.
-	changing sync.RWMutex
+	changing base.RWMutex
 
 	queues       *archived.Store // env.Store with the archive, for what consumers read
 	holds        *holds

@@ -85,7 +85,7 @@ type Registrar struct {
 	// of what is registered but no change of a topic.
 	brokerChanges atomic.Uint64
 
-	listing sync.Mutex // held while the list is replaced, which may wait for DNS; before mu
+	listing base.Mutex // held while the list is replaced, which may wait for DNS; before mu
 	mu      sync.Mutex // guards the rounds of all servers; not held while one runs
 	closed  bool
 	encoded struct {
