@@ -1,8 +1,10 @@
 package namesrv
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -290,7 +292,10 @@ func (t *routeTable) ownerGone(o owner) {
 	}
 	t.mu.Lock()
 	defer t.unlock()
-	for m := range t.mu.owners[o] {
+	gone := slices.SortedFunc(maps.Keys(t.mu.owners[o]), func(a, b *member) int {
+		return cmp.Or(cmp.Compare(a.broker.name, b.broker.name), cmp.Compare(a.id, b.id))
+	})
+	for _, m := range gone {
 		t.logLocked(slog.LevelInfo, "broker gone: its connection closed", "cluster", m.broker.cluster, "broker", m.broker.name, "id", m.id, "addr", m.addr)
 		t.removeMemberLocked(m)
 	}

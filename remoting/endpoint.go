@@ -112,7 +112,7 @@ type endpoint struct {
 
 	mu struct {
 		sync.Mutex
-		conns    map[*Conn]struct{}
+		conns    map[uint64]*Conn // by id
 		draining bool
 		closed   bool
 	}
@@ -133,7 +133,7 @@ func newEndpoint(opts Options) *endpoint {
 	e.clock.Store(1)
 	e.maxReadBuffers = min(maxReadBuffers, cmp.Or(opts.Memory.Size()/8, maxReadBuffers))
 	e.requests.max = e.limits.MaxRequestTotal
-	e.mu.conns = make(map[*Conn]struct{})
+	e.mu.conns = make(map[uint64]*Conn)
 	e.stop, e.swept, e.tasks = make(chan struct{}), make(chan struct{}), make(chan task)
 	go e.sweeper()
 	return e
@@ -161,14 +161,14 @@ func (e *endpoint) add(c *Conn) error {
 		e.refused.Add(1)
 		return ErrTooManyConns
 	}
-	e.mu.conns[c] = struct{}{}
+	e.mu.conns[c.id] = c
 	e.wg.Add(1)
 	return nil
 }
 
 func (e *endpoint) remove(c *Conn) {
 	e.mu.Lock()
-	delete(e.mu.conns, c)
+	delete(e.mu.conns, c.id)
 	e.mu.Unlock()
 	e.wg.Done()
 }
@@ -177,7 +177,7 @@ func (e *endpoint) all() []*Conn {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	conns := make([]*Conn, 0, len(e.mu.conns))
-	for c := range e.mu.conns {
+	for _, c := range e.mu.conns {
 		conns = append(conns, c)
 	}
 	return conns

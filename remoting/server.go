@@ -58,7 +58,7 @@ type Server struct {
 	mu struct {
 		sync.Mutex
 		closed    bool
-		listeners map[net.Listener]struct{}
+		listeners []net.Listener
 	}
 	accepting sync.WaitGroup
 }
@@ -71,7 +71,6 @@ func NewServer(opts ServerOptions) (*Server, error) {
 	}
 	s := &Server{ep: newEndpoint(opts.Options)}
 	s.ep.accept = acceptOptions{serverTLS(opts.TLS), opts.TLSRequired, opts.Proxy, opts.TrustedProxies, opts.GRPC}
-	s.mu.listeners = make(map[net.Listener]struct{})
 	return s, nil
 }
 
@@ -91,7 +90,7 @@ func (s *Server) Serve(l net.Listener) error {
 		l.Close() //nolint:errcheck // the server is closed
 		return ErrClosed
 	}
-	s.mu.listeners[l] = struct{}{}
+	s.mu.listeners = append(s.mu.listeners, l)
 	s.accepting.Add(1)
 	s.mu.Unlock()
 	defer s.accepting.Done()
@@ -130,7 +129,7 @@ func (s *Server) isClosed() bool {
 
 func (s *Server) forget(l net.Listener) {
 	s.mu.Lock()
-	delete(s.mu.listeners, l)
+	s.mu.listeners = slices.DeleteFunc(s.mu.listeners, func(other net.Listener) bool { return other == l })
 	s.mu.Unlock()
 	l.Close() //nolint:errcheck // its connections live on
 }
@@ -164,7 +163,7 @@ func (s *Server) Stats() Stats { return s.ep.stats() }
 func (s *Server) stopAccepting() {
 	s.mu.Lock()
 	s.mu.closed = true
-	for l := range s.mu.listeners {
+	for _, l := range s.mu.listeners {
 		l.Close() //nolint:errcheck // Serve ends either way
 	}
 	s.mu.Unlock()

@@ -85,15 +85,20 @@ func (s *Store) watchExpiry(queues iter.Seq[*consumequeue.Queue], purged bool) (
 	if s.opts.Events.Expired == nil {
 		return func() {}
 	}
-	before := make(map[*consumequeue.Queue]message.QueueOffset)
+	type beginning struct {
+		queue *consumequeue.Queue
+		first message.QueueOffset
+	}
+	var before []beginning
 	for q := range queues {
 		if first, err := s.queueMin(q); err == nil {
-			before[q] = first
+			before = append(before, beginning{q, first})
 		}
 	}
 	return func() {
 		var expired []Expiry
-		for q, from := range before {
+		for _, b := range before {
+			q, from := b.queue, b.first
 			if to, err := s.queueMin(q); err == nil && to > from && s.queues.Get(q.Topic(), q.ID()) == q {
 				expired = append(expired, Expiry{q.Topic(), q.ID(), from, to, purged})
 			}

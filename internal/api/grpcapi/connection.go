@@ -25,7 +25,8 @@ type connections struct {
 	waiting           atomic.Int64 // requests that wait for a loan
 
 	mu     sync.Mutex
-	open   map[*connection]bool
+	open   map[uint64]*connection // by id
+	lastID uint64
 	closed bool
 }
 
@@ -38,18 +39,19 @@ func (cs *connections) add(nc net.Conn) *connection {
 		return nil
 	}
 	if cs.open == nil {
-		cs.open = make(map[*connection]bool)
+		cs.open = make(map[uint64]*connection)
 	}
-	c := &connection{Conn: nc, owner: cs, closed: make(chan struct{})}
+	cs.lastID++
+	c := &connection{Conn: nc, id: cs.lastID, owner: cs, closed: make(chan struct{})}
 	c.remote = sync.OnceValue(func() netip.AddrPort { return addrPort(nc.RemoteAddr()) })
-	cs.open[c] = true
+	cs.open[c.id] = c
 	return c
 }
 
 func (cs *connections) all() []*connection {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	return slices.Collect(maps.Keys(cs.open))
+	return slices.Collect(maps.Values(cs.open))
 }
 
 func (cs *connections) close() {
@@ -65,6 +67,7 @@ func (cs *connections) close() {
 // connection for many clients, or a new one for each call.
 type connection struct {
 	net.Conn
+	id       uint64
 	owner    *connections
 	remote   func() netip.AddrPort // for calls only: a PROXY preamble has been read by then
 	closed   chan struct{}
@@ -92,7 +95,7 @@ func (c *connection) Close() (err error) {
 		defer close(c.closed)
 		c.account(func(b *buffers) { b.closed = true })
 		c.owner.mu.Lock()
-		delete(c.owner.open, c)
+		delete(c.owner.open, c.id)
 		c.owner.mu.Unlock()
 		err = c.Conn.Close()
 	})

@@ -11,6 +11,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/api/grpcapi"
@@ -61,7 +62,8 @@ type Cluster struct {
 
 	noRenewals sync.Map // address to the time.Time at which it refused GANTRY_RENEW_POP
 
-	links    sync.Map // *remoting.Conn to *link
+	links    sync.Map      // *remoting.Conn to *link
+	linked   atomic.Uint64 // how many links there have been
 	watching sync.Once
 
 	popsMu sync.Mutex

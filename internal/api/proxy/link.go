@@ -1,7 +1,9 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -24,6 +26,7 @@ const (
 type link struct {
 	conn         *remoting.Conn
 	broker, addr string
+	serial       uint64 // orders the links, whose keys are addresses in memory
 
 	waiting    atomic.Int32 // requests whose callers wait
 	unanswered atomic.Bool  // a caller has given up since the last response
@@ -39,7 +42,7 @@ type link struct {
 func (c *Cluster) linkOf(conn *remoting.Conn, b remote) *link {
 	l, ok := c.links.Load(conn)
 	if !ok {
-		l, _ = c.links.LoadOrStore(conn, &link{conn: conn, broker: b.name, addr: b.addr})
+		l, _ = c.links.LoadOrStore(conn, &link{conn: conn, broker: b.name, addr: b.addr, serial: c.linked.Add(1)})
 		c.watching.Do(func() { c.spawn(c.watchLinks) })
 	}
 	return l.(*link)
@@ -59,8 +62,13 @@ func (l *link) invoke(ctx context.Context, req *remoting.Command) (*remoting.Com
 // watchLinks checks all links at intervals until ctx ends.
 func (c *Cluster) watchLinks(ctx context.Context) {
 	base.Every(ctx.Done(), watchInterval, func() {
+		var links []*link
 		for _, l := range c.links.Range {
-			c.watch(l.(*link))
+			links = append(links, l.(*link))
+		}
+		slices.SortFunc(links, func(a, b *link) int { return cmp.Compare(a.serial, b.serial) })
+		for _, l := range links {
+			c.watch(l)
 		}
 	})
 }

@@ -1,9 +1,11 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/gantrymq/gantry/remoting"
@@ -64,6 +66,9 @@ func (ms *Members) handOver(now time.Time) (all []HandedConsumer) {
 			all = append(all, c)
 		}
 	}
+	slices.SortFunc(all, func(a, b HandedConsumer) int {
+		return cmp.Or(a.Addr.Compare(b.Addr), cmp.Compare(a.Client.ID, b.Client.ID))
+	})
 	return all
 }
 
@@ -132,6 +137,10 @@ func (r *Registry) expireAbsent() {
 			over = append(over, conn)
 		}
 	}
+	holders := r.Members.mu.holders
+	slices.SortFunc(over, func(a, b Conn) int {
+		return cmp.Or(a.RemoteAddr().Compare(b.RemoteAddr()), cmp.Compare(holders[a].client.ID, holders[b].client.ID))
+	})
 	r.Members.mu.RUnlock()
 	for _, conn := range over {
 		r.tell(r.Members.connClosed(conn))

@@ -28,8 +28,9 @@ type holds struct {
 
 	mu      sync.Mutex
 	closed  bool
-	queues  map[queueKey]map[*hold]struct{}
-	callers map[<-chan struct{}]map[*hold]struct{} // by the Done channel of their context
+	lastID  uint64
+	queues  map[queueKey]holdSet
+	callers map[<-chan struct{}]holdSet // by the Done channel of their context
 
 	wakers wakers
 }
@@ -39,15 +40,20 @@ type queueKey struct {
 	queueID int32
 }
 
+// holdSet has holds by their ids. With pointers as keys, the order of wake-ups would depend on
+// addresses, and a simulation could not be repeated.
+type holdSet map[uint64]*hold
+
 // hold is one pull that waits.
 type hold struct {
+	id    uint64
 	pull  *pull
 	key   queueKey
 	timer *time.Timer
 }
 
 func newHolds(st *store.Store) *holds {
-	return &holds{store: st, queues: make(map[queueKey]map[*hold]struct{}), callers: make(map[<-chan struct{}]map[*hold]struct{})}
+	return &holds{store: st, queues: make(map[queueKey]holdSet), callers: make(map[<-chan struct{}]holdSet)}
 }
 
 // add holds p until its deadline. It returns false after StopHolding and for a cancelled pull. end
@@ -60,6 +66,8 @@ func (h *holds) add(p *pull, end message.QueueOffset) bool {
 		h.mu.Unlock()
 		return false
 	}
+	h.lastID++
+	w.id = h.lastID
 	insert(h.queues, w.key, w)
 	insert(h.callers, p.done, w)
 	h.count.Add(1)
@@ -75,27 +83,27 @@ func (h *holds) add(p *pull, end message.QueueOffset) bool {
 	return true
 }
 
-func insert[K comparable](m map[K]map[*hold]struct{}, k K, w *hold) {
+func insert[K comparable](m map[K]holdSet, k K, w *hold) {
 	if m[k] == nil {
-		m[k] = make(map[*hold]struct{})
+		m[k] = make(holdSet)
 	}
-	m[k][w] = struct{}{}
+	m[k][w.id] = w
 }
 
 // takeLocked removes w from the lists and reports whether it was in them.
 func (h *holds) takeLocked(w *hold) bool {
 	waiting := h.queues[w.key]
-	if _, ok := waiting[w]; !ok {
+	if _, ok := waiting[w.id]; !ok {
 		return false
 	}
 	w.timer.Stop()
 	h.count.Add(-1)
-	delete(waiting, w)
+	delete(waiting, w.id)
 	if len(waiting) == 0 {
 		delete(h.queues, w.key)
 	}
 	of := h.callers[w.pull.done]
-	delete(of, w)
+	delete(of, w.id)
 	if len(of) == 0 {
 		delete(h.callers, w.pull.done)
 	}
@@ -137,7 +145,7 @@ func (b *Broker) Arrived(a store.Arrival) {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for w := range h.queues[queueKey{a.Topic, a.QueueID}] {
+	for _, w := range h.queues[queueKey{a.Topic, a.QueueID}] {
 		if w.pull.wants(a.QueueOffset, a.TagsCode) {
 			h.wakeLocked(w)
 		}
@@ -155,7 +163,7 @@ func (b *Broker) DropPulls(ctx context.Context) {
 	h := b.holds
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for w := range h.callers[ctx.Done()] {
+	for _, w := range h.callers[ctx.Done()] {
 		h.takeLocked(w)
 	}
 }
@@ -165,7 +173,7 @@ func (h *holds) wakeQueue(group, topic string, queueID int32) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.resets.Add(1)
-	for w := range h.queues[queueKey{topic, queueID}] {
+	for _, w := range h.queues[queueKey{topic, queueID}] {
 		if w.pull.req.Group == group {
 			h.wakeLocked(w)
 		}
@@ -178,14 +186,14 @@ func (h *holds) wakeTopic(topic string) {
 	defer h.mu.Unlock()
 	h.resets.Add(1)
 	if _, _, ok := message.ParseLiteQueue(topic); ok { // thousands expire together, and each has one queue
-		for w := range h.queues[queueKey{topic: topic}] {
+		for _, w := range h.queues[queueKey{topic: topic}] {
 			h.wakeLocked(w)
 		}
 		return
 	}
 	for k, waiting := range h.queues {
 		if k.topic == topic {
-			for w := range waiting {
+			for _, w := range waiting {
 				h.wakeLocked(w)
 			}
 		}
@@ -200,7 +208,7 @@ func (b *Broker) StopHolding() {
 	h.mu.Lock()
 	h.closed = true
 	for _, waiting := range h.queues {
-		for w := range waiting {
+		for _, w := range waiting {
 			h.wakeLocked(w)
 		}
 	}

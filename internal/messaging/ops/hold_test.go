@@ -34,7 +34,7 @@ func TestHoldMovesOn(t *testing.T) {
 		}
 		synctest.Wait()
 		results := r.hold(t.Context(), "x")
-		for w := range r.holds.queues[queueKey{"T", 0}] {
+		for _, w := range r.holds.queues[queueKey{"T", 0}] {
 			if w.pull.next != 5 {
 				t.Errorf("it would read again from %d", w.pull.next)
 			}

@@ -35,7 +35,8 @@ type longPolls struct {
 
 	mu      sync.Mutex
 	lists   map[groupQueue]*waitList
-	watched map[watched]map[*waitList]struct{}
+	watched map[watched]map[uint64]*waitList // by serial
+	opened  uint64                           // how many lists there have been
 }
 
 // watched is a queue whose new messages wake waitLists. The id anyQueue stands for all queues of
@@ -50,6 +51,7 @@ const anyQueue = -1
 // waitList has the waiting requests of one groupQueue, oldest first.
 type waitList struct {
 	groupQueue
+	serial  uint64
 	waiters []*waiter
 }
 
@@ -135,15 +137,16 @@ func (s *longPolls) enter(p groupQueue, w *waiter, wait Wait) (*waitList, error)
 
 func (s *longPolls) openLocked(p groupQueue) *waitList {
 	if s.lists == nil {
-		s.lists, s.watched = make(map[groupQueue]*waitList), make(map[watched]map[*waitList]struct{})
+		s.lists, s.watched = make(map[groupQueue]*waitList), make(map[watched]map[uint64]*waitList)
 	}
-	l := &waitList{groupQueue: p}
+	s.opened++
+	l := &waitList{groupQueue: p, serial: s.opened}
 	s.lists[p] = l
 	for _, q := range p.watches() {
 		if s.watched[q] == nil {
-			s.watched[q] = make(map[*waitList]struct{})
+			s.watched[q] = make(map[uint64]*waitList)
 		}
-		s.watched[q][l] = struct{}{}
+		s.watched[q][l.serial] = l
 	}
 	return l
 }
@@ -164,7 +167,7 @@ func (s *longPolls) leave(l *waitList, w *waiter, wakeNext bool) {
 	}
 	delete(s.lists, l.groupQueue)
 	for _, q := range l.watches() {
-		delete(s.watched[q], l)
+		delete(s.watched[q], l.serial)
 		if len(s.watched[q]) == 0 {
 			delete(s.watched, q)
 		}
@@ -199,7 +202,7 @@ func (s *longPolls) visit(topic string, id int32, fn func(*waitList)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, id := range [...]int32{anyQueue, id} {
-		for l := range s.watched[watched{topic, id}] {
+		for _, l := range s.watched[watched{topic, id}] {
 			fn(l)
 		}
 	}

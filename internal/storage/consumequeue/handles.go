@@ -172,12 +172,14 @@ func (c *handles) dropAll(r *run) {
 func (c *handles) closeUnused(match func(*run) bool) {
 	c.mu.Lock()
 	var idle []vfs.File
-	for _, h := range c.open {
+	for h := c.ring.next; h != &c.ring; {
+		next := h.next
 		if !h.used && h.refs == 0 && match(h.key.r) {
 			c.removeLocked(h)
 			idle = append(idle, h.file)
 		}
 		h.used = false
+		h = next
 	}
 	c.mu.Unlock()
 	c.closeFiles(idle...)
