@@ -27,71 +27,76 @@ func (g *replicaGroup) startWithArchive(disk *memfs.FS, dir, role string) *group
 }
 
 func TestArchiveOutlastsChangesThatNoSlaveHas(t *testing.T) {
-	g, disk := newReplicaGroup(t), memfs.New()
-	master, slave := g.startWithArchive(disk, "/a", asSyncMaster), g.startWithArchive(disk, "/b", asSlave)
-	master.awaitMastership()
-	master.awaitSlaves(1)
-	master.createWith("T", "+reserve.time=100")
-	master.Send("T", 0, "kept")
-	master.awaitLogged("archive begun")
-	stopBroker(t, slave.b)
-	master.awaitSlaves(0)
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		disk := memfs.New()
+		master, slave := g.startWithArchive(disk, "/a", asSyncMaster), g.startWithArchive(disk, "/b", asSlave)
+		master.awaitMastership()
+		master.awaitSlaves(1)
+		master.createWith("T", "+reserve.time=100")
+		master.Send("T", 0, "kept")
+		master.awaitLogged("archive begun")
+		stopBroker(t, slave.b)
+		master.awaitSlaves(0)
 
-	if _, err := master.b.ops.PurgeTopic(t.Context(), "T", math.MaxInt64, false); !errors.Is(err, replica.ErrNoSlave) {
-		t.Errorf("purge: %v", err)
-	}
-	master.wantBodies("T", 0, "kept")
-	if err := master.b.ops.DeleteTopic(t.Context(), "T"); !errors.Is(err, replica.ErrNoSlave) {
-		t.Errorf("delete: %v", err)
-	}
-	master.awaitLogged("stays until the slaves")
-	if len(objectstest.Walk(t, objects.Dir(disk, "/archive"), "")) == 0 {
-		t.Error("the archive has gone")
-	}
-	g.startWithArchive(disk, "/b", asSlave)
-	master.awaitLogged("archive deleted")
+		if _, err := master.b.ops.PurgeTopic(t.Context(), "T", math.MaxInt64, false); !errors.Is(err, replica.ErrNoSlave) {
+			t.Errorf("purge: %v", err)
+		}
+		master.wantBodies("T", 0, "kept")
+		if err := master.b.ops.DeleteTopic(t.Context(), "T"); !errors.Is(err, replica.ErrNoSlave) {
+			t.Errorf("delete: %v", err)
+		}
+		master.awaitLogged("stays until the slaves")
+		if len(objectstest.Walk(t, objects.Dir(disk, "/archive"), "")) == 0 {
+			t.Error("the archive has gone")
+		}
+		g.startWithArchive(disk, "/b", asSlave)
+		master.awaitLogged("archive deleted")
+	})
 }
 
 func TestCompactionWaitsForAnAsynchronousSlave(t *testing.T) {
-	g, disk := newReplicaGroup(t), memfs.New()
-	master, slave := g.startWithArchive(disk, "/a", ""), g.startWithArchive(disk, "/b", asSlave)
-	master.createWith("T", "+cleanup.policy=COMPACTION")
-	master.Send("T", 0, "old", message.PropKeys, "k")
-	master.until("the slave's ack", func() bool {
-		return replica.HadReplicas(disk, "/a") && int64(master.b.replica.Replicated(t.Context())) == master.logEnd()
-	})
-	stopBroker(t, slave.b)
-	stopBroker(t, master.b)
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		disk := memfs.New()
+		master, slave := g.startWithArchive(disk, "/a", ""), g.startWithArchive(disk, "/b", asSlave)
+		master.createWith("T", "+cleanup.policy=COMPACTION")
+		master.Send("T", 0, "old", message.PropKeys, "k")
+		master.until("the slave's ack", func() bool {
+			return replica.HadReplicas(disk, "/a") && int64(master.b.replica.Replicated(t.Context())) == master.logEnd()
+		})
+		stopBroker(t, slave.b)
+		stopBroker(t, master.b)
 
-	master = g.startWithArchive(disk, "/a", "")
-	master.Send("T", 0, "new", message.PropKeys, "k")
-	for range 3 { // each copy takes a pass, and compaction looks at the queue as often
-		master.until("the copy", func() bool { return master.b.ops.ArchiveStatus().Topics[0].Pending == 0 })
+		master = g.startWithArchive(disk, "/a", "")
 		master.Send("T", 0, "new", message.PropKeys, "k")
-	}
-	master.awaitBodies("old", "new", "new", "new", "new")
-	g.startWithArchive(disk, "/b", asSlave)
-	master.until("the compaction", func() bool { return slices.Equal(master.Bodies("T", 0, 0), []string{"new"}) })
+		for range 3 { // each copy takes a pass, and compaction looks at the queue as often
+			master.until("the copy", func() bool { return master.b.ops.ArchiveStatus().Topics[0].Pending == 0 })
+			master.Send("T", 0, "new", message.PropKeys, "k")
+		}
+		master.awaitBodies("old", "new", "new", "new", "new")
+		g.startWithArchive(disk, "/b", asSlave)
+		master.until("the compaction", func() bool { return slices.Equal(master.Bodies("T", 0, 0), []string{"new"}) })
+	})
 }
 
 func TestDeletionsWaitForTheInSyncSetAlthoughSendsDoNot(t *testing.T) {
-	const role = asControlled + " allAckInSyncStateSet=false"
-	g := newReplicaGroup(t)
-	a, b := g.start(nil, role), g.start(nil, role)
-	a.lead(1, 1)
-	a.CreateTopic("T", 1)
-	b.join(a)
-	replicated := func() [2]bool {
-		return [2]bool{int64(a.b.replica.Replicated(t.Context())) >= a.logEnd(), a.b.replica.ChangesReplicated(t.Context())}
-	}
-	b.loseMaster(2)
-	a.Send("T", 0, "m")
-	a.CreateTopic("U", 1)
-	if got := replicated(); got != [2]bool{} {
-		t.Errorf("log and tables count as replicated: %v", got)
-	}
-	b.follow(2, a)
-	a.until("the slave", func() bool { return replicated() == [2]bool{true, true} })
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		const role = asControlled + " allAckInSyncStateSet=false"
+		a, b := g.start(nil, role), g.start(nil, role)
+		a.lead(1, 1)
+		a.CreateTopic("T", 1)
+		b.join(a)
+		replicated := func() [2]bool {
+			return [2]bool{int64(a.b.replica.Replicated(t.Context())) >= a.logEnd(), a.b.replica.ChangesReplicated(t.Context())}
+		}
+		b.loseMaster(2)
+		a.Send("T", 0, "m")
+		a.CreateTopic("U", 1)
+		if got := replicated(); got != [2]bool{} {
+			t.Errorf("log and tables count as replicated: %v", got)
+		}
+		b.follow(2, a)
+		a.until("the slave", func() bool { return replicated() == [2]bool{true, true} })
+	})
 }
 
 func TestRequestsWithoutAPollTimeGetArchivedMessages(t *testing.T) {

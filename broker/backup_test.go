@@ -261,37 +261,39 @@ func (m *groupMember) awaitBackup() *backup.Copy {
 }
 
 func TestGroupHasOneBackup(t *testing.T) {
-	g, disk := newReplicaGroup(t), memfs.New()
-	a, b := g.startOnSharedDisk(disk, "/a"), g.startOnSharedDisk(disk, "/b")
-	a.lead(1, 1)
-	a.CreateTopic("T", 1)
-	b.follow(2, a)
-	a.agree(1, 2)
-	a.Send("T", 0, "confirmed")
-	a.awaitBackup()
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		disk := memfs.New()
+		a, b := g.startOnSharedDisk(disk, "/a"), g.startOnSharedDisk(disk, "/b")
+		a.lead(1, 1)
+		a.CreateTopic("T", 1)
+		b.follow(2, a)
+		a.agree(1, 2)
+		a.Send("T", 0, "confirmed")
+		a.awaitBackup()
 
-	b.loseMaster(2)
-	a.set("slaveTimeout", "1")
-	a.sendCode("unconfirmed")
-	a.awaitLogged("have not confirmed")
-	b.lead(2, 2)
-	b.Send("T", 0, "after the fail-over")
-	if c := b.awaitBackup(); c.Since != 1 {
-		t.Errorf("the back-up has a break: %+v", c)
-	}
-	stopBroker(t, a.b)
-	stopBroker(t, b.b)
+		b.loseMaster(2)
+		a.set("slaveTimeout", "1")
+		a.sendCode("unconfirmed")
+		a.awaitLogged("have not confirmed")
+		b.lead(2, 2)
+		b.Send("T", 0, "after the fail-over")
+		if c := b.awaitBackup(); c.Since != 1 {
+			t.Errorf("the back-up has a break: %+v", c)
+		}
+		stopBroker(t, a.b)
+		stopBroker(t, b.b)
 
-	// Neither the restored master nor a slave that has copied it writes to that back-up.
-	restoreTo(t, disk, "/c", 0)
-	c, d := g.startOnSharedDisk(disk, "/c"), g.startOnSharedDisk(disk, "/d")
-	c.lead(3, 3)
-	c.awaitBodies("confirmed", "after the fail-over")
-	c.awaitLogged("this store was restored")
-	d.follow(4, c)
-	c.agree(3, 4)
-	d.lead(4, 4)
-	d.awaitLogged("this store was restored")
+		// Neither the restored master nor a slave that has copied it writes to that back-up.
+		restoreTo(t, disk, "/c", 0)
+		c, d := g.startOnSharedDisk(disk, "/c"), g.startOnSharedDisk(disk, "/d")
+		c.lead(3, 3)
+		c.awaitBodies("confirmed", "after the fail-over")
+		c.awaitLogged("this store was restored")
+		d.follow(4, c)
+		c.agree(3, 4)
+		d.lead(4, 4)
+		d.awaitLogged("this store was restored")
+	})
 }
 
 func TestCommandTakesOnlyConfirmedMessages(t *testing.T) {
@@ -309,8 +311,7 @@ func TestCommandTakesOnlyConfirmedMessages(t *testing.T) {
 		return err
 	}
 	for role, pair := range map[string]func(*replicaGroup) (_, _ *groupMember){asSyncMaster: (*replicaGroup).pair, asControlled: (*replicaGroup).controlledPair} {
-		t.Run(role, func(t *testing.T) {
-			g := newReplicaGroup(t)
+		runWithGroup(t, role, func(t *testing.T, g *replicaGroup) {
 			master, slave := pair(g)
 			master.Send("T", 0, "confirmed")
 			slave.awaitBodies("confirmed")

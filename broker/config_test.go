@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -181,7 +182,7 @@ func TestZeroConfigMeansDefaults(t *testing.T) {
 			defaults(func(c *Config) { c.BindAddress, c.ListenPort = "", 0 }),
 		},
 	} {
-		b, err := newBroker(Options{Dir: t.TempDir(), Config: c.given})
+		b, err := newBroker(Options{Dir: "/store", Config: c.given, FS: memfs.New()})
 		if err = errors.Join(err, c.given.Validate()); err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}

@@ -4,7 +4,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -26,11 +25,9 @@ func (m *groupMember) wantNothingSetAside() {
 
 // replicas 3
 func TestLoneBrokerThatStartsLastBecomesTheMaster(t *testing.T) {
-	tier.Full(t, "waits for the polls of several brokers")
 	for _, name := range []string{"others are empty", "it has crashed", "master has an older copy"} {
-		t.Run(name, func(t *testing.T) {
-			g := newReplicaGroup(t)
-			_, settings := startController(t)
+		runWithGroup(t, name, func(t *testing.T, g *replicaGroup) {
+			_, settings := g.startController()
 			disk := g.loneStore(nil, "one")
 			var first *memfs.FS
 			if name == "master has an older copy" {
@@ -60,52 +57,53 @@ func TestLoneBrokerThatStartsLastBecomesTheMaster(t *testing.T) {
 
 // replicas 3
 func TestMasterConfirmsNothingWhileItsRoleIsClaimed(t *testing.T) {
-	g := newReplicaGroup(t)
-	lone, a := g.start(g.loneStore(nil, "one"), asControlled), g.start(nil, asControlled+" slaveTimeout=50 haMaxTimeSlaveNotCatchup=600000")
-	a.lead(1, 1)
-	a.CreateTopic("T", 1)
-	lone.follow(2, a)
-	a.agree(1, 2)
-	if code := a.sendCode("unconfirmed"); code != remoting.CodeFlushSlaveTimeout {
-		t.Errorf("the send got %d", code)
-	}
-	lone.wantNothingSetAside()
-	lone.lead(2, 2)
-	a.follow(1, lone)
-	a.awaitLogOf(lone)
-	lone.awaitBodies("one")
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		lone, a := g.start(g.loneStore(nil, "one"), asControlled), g.start(nil, asControlled+" slaveTimeout=50 haMaxTimeSlaveNotCatchup=600000")
+		a.lead(1, 1)
+		a.CreateTopic("T", 1)
+		lone.follow(2, a)
+		a.agree(1, 2)
+		if code := a.sendCode("unconfirmed"); code != remoting.CodeFlushSlaveTimeout {
+			t.Errorf("the send got %d", code)
+		}
+		lone.wantNothingSetAside()
+		lone.lead(2, 2)
+		a.follow(1, lone)
+		a.awaitLogOf(lone)
+		lone.awaitBodies("one")
+	})
 }
 
 // replicas 3
 func TestOperatorChoosesBetweenALoneBrokersLogAndTheMasters(t *testing.T) {
-	tier.Full(t, "waits for the polls of several brokers")
-	g := newReplicaGroup(t)
-	addr, settings := startController(t)
-	disk := g.loneStore(nil, "one")
-	a := g.start(nil, settings+" minInSyncReplicas=1")
-	a.awaitMastership()
-	a.CreateTopic("T", 1)
-	a.Send("T", 0, "other")
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		addr, settings := g.startController()
+		disk := g.loneStore(nil, "one")
+		a := g.start(nil, settings+" minInSyncReplicas=1")
+		a.awaitMastership()
+		a.CreateTopic("T", 1)
+		a.Send("T", 0, "other")
 
-	lone := g.start(disk, settings)
-	lone.until("a decision", func() bool {
-		return strings.Contains(lone.logText(), "cleanBrokerMetadata") || lone.b.replica.Status().SetAside > 0
-	})
-	lone.wantNothingSetAside()
-	a.awaitBodies("other")
-
-	disk = a.stop()
-	group := groupOf(lone.b)
-	command := func(code int32, h remoting.Header) {
-		lone.until(remoting.RequestName(code), func() bool {
-			resp, err := lone.b.peers.Invoke(t.Context(), addr, remoting.NewRequest(code, h))
-			return err == nil && resp.Code == remoting.CodeSuccess
+		lone := g.start(disk, settings)
+		lone.until("a decision", func() bool {
+			return strings.Contains(lone.logText(), "cleanBrokerMetadata") || lone.b.replica.Status().SetAside > 0
 		})
-	}
-	command(remoting.ReqCleanBrokerData, &remoting.CleanBrokerDataRequest{ReplicaGroup: group, BrokerIDs: "1"})
-	command(remoting.ReqElectMaster, &remoting.ElectMasterRequest{ReplicaGroup: group, BrokerID: 2, DesignateElect: true})
-	lone.awaitMastership()
-	g.start(disk, settings)
-	lone.sendTwoCopies("two")
-	lone.awaitBodies("one", "two")
+		lone.wantNothingSetAside()
+		a.awaitBodies("other")
+
+		disk = a.stop()
+		group := groupOf(lone.b)
+		command := func(code int32, h remoting.Header) {
+			lone.until(remoting.RequestName(code), func() bool {
+				resp, err := lone.b.peers.Invoke(t.Context(), addr, remoting.NewRequest(code, h))
+				return err == nil && resp.Code == remoting.CodeSuccess
+			})
+		}
+		command(remoting.ReqCleanBrokerData, &remoting.CleanBrokerDataRequest{ReplicaGroup: group, BrokerIDs: "1"})
+		command(remoting.ReqElectMaster, &remoting.ElectMasterRequest{ReplicaGroup: group, BrokerID: 2, DesignateElect: true})
+		lone.awaitMastership()
+		g.start(disk, settings)
+		lone.sendTwoCopies("two")
+		lone.awaitBodies("one", "two")
+	})
 }

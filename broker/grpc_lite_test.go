@@ -32,7 +32,9 @@ type liteClient struct {
 
 // startProxy starts what "gantry proxy" runs, and returns its address.
 func (g *replicaGroup) startProxy() string {
-	s, err := proxy.Start(proxy.ServerOptions{Listen: "127.0.0.1:0", Cluster: proxy.Options{NameServers: []string{g.names}}})
+	cluster := proxy.Options{NameServers: []string{g.names}}
+	cluster.Client.Network = g.host
+	s, err := proxy.Start(proxy.ServerOptions{Listen: "127.0.0.1:0", Cluster: cluster})
 	if err != nil {
 		g.t.Fatal(err)
 	}
@@ -40,10 +42,11 @@ func (g *replicaGroup) startProxy() string {
 	return s.Addr.String()
 }
 
-func newLiteClient(t *testing.T, addr, id string, names ...string) *liteClient {
+func (g *replicaGroup) newLiteClient(addr, id string, names ...string) *liteClient {
+	t := g.t
 	ctx, cancel := context.WithTimeout(headers.AppendToOutgoingContext(t.Context(), "x-mq-client-id", id), remotingtest.Limit)
 	t.Cleanup(cancel)
-	_, service := dialGRPC(t, addr, false)
+	_, service := dialGRPC(t, g.host, addr, false)
 	stream, err := service.Telemetry(ctx)
 	if err != nil {
 		t.Fatal(err)
@@ -109,21 +112,20 @@ func (c *liteClient) giveBack(handle string, suspend bool) {
 
 func TestLiteTopicsOverGRPC(t *testing.T) {
 	for _, endpoint := range []string{"broker", "proxy"} {
-		t.Run(endpoint, func(t *testing.T) {
-			g := newReplicaGroup(t)
+		runWithGroup(t, endpoint, func(t *testing.T, g *replicaGroup) {
 			m := g.start(nil, asLight)
 			m.createLite()
 			addr := m.b.addr
 			if endpoint == "proxy" {
 				addr = g.startProxy()
 			}
-			x := newLiteClient(t, addr, "x", "a")
+			x := g.newLiteClient(addr, "x", "a")
 			x.send("b", "a", "a", "a")
 			x.giveBack(x.expect("", "a0/1"), true)
 			x.giveBack(x.expect("", "a0/1"), false)
 			x.ok(x.ForwardMessageToDeadLetterQueue(x.ctx, &pb.ForwardMessageToDeadLetterQueueRequest{Group: liteGroup, Topic: liteParent, ReceiptHandle: x.expect("", "a0/2")}))
 			x.ack(x.expect("", "a1/1"))
-			newLiteClient(t, addr, "y", "a").expect("", "a2/1")
+			g.newLiteClient(addr, "y", "a").expect("", "a2/1")
 			if got, err := x.telemetry.Recv(); got.GetNotifyUnsubscribeLiteCommand().GetLiteTopic() != "a" {
 				t.Errorf("the displaced client got %v, %v", got, err)
 			}
@@ -136,52 +138,54 @@ func TestLiteTopicsOverGRPC(t *testing.T) {
 }
 
 func TestLiteTopicsAtTwoBrokers(t *testing.T) {
-	g := newReplicaGroup(t)
-	members := []*groupMember{g.start(nil, asLight), g.start(nil, "brokerName=broker-b"+asLight)}
-	for _, m := range members {
-		m.createLite()
-	}
-	names := strings.Fields("a b c d e f")
-	c, used := newLiteClient(t, g.startProxy(), "x", names...), make(map[*groupMember]bool)
-	for _, name := range names {
-		c.send(name, name)
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		members := []*groupMember{g.start(nil, asLight), g.start(nil, "brokerName=broker-b"+asLight)}
 		for _, m := range members {
-			resp := m.OK(remoting.ReqGetLiteTopicInfo, &remoting.LiteTopicRequest{ParentTopic: "T", LiteTopic: name}, nil)
-			if remotingtest.Body(t, resp, new(remoting.LiteTopicInfo)).ShardingToBroker {
-				used[m] = true
-				c.ack(c.expect(m.b.config().BrokerName, name+"0/1"))
-				c.ack(c.expect(m.b.config().BrokerName, name+"1/1"))
+			m.createLite()
+		}
+		names := strings.Fields("a b c d e f")
+		c, used := g.newLiteClient(g.startProxy(), "x", names...), make(map[*groupMember]bool)
+		for _, name := range names {
+			c.send(name, name)
+			for _, m := range members {
+				resp := m.OK(remoting.ReqGetLiteTopicInfo, &remoting.LiteTopicRequest{ParentTopic: "T", LiteTopic: name}, nil)
+				if remotingtest.Body(t, resp, new(remoting.LiteTopicInfo)).ShardingToBroker {
+					used[m] = true
+					c.ack(c.expect(m.b.config().BrokerName, name+"0/1"))
+					c.ack(c.expect(m.b.config().BrokerName, name+"1/1"))
+				}
 			}
 		}
-	}
-	if len(used) != 2 {
-		t.Errorf("%d brokers have lite topics", len(used))
-	}
+		if len(used) != 2 {
+			t.Errorf("%d brokers have lite topics", len(used))
+		}
+	})
 }
 
 // The client does not subscribe again, and the new master joined after all but the last message.
 func TestLiteTopicsAcrossAFailOver(t *testing.T) {
-	g := newReplicaGroup(t)
-	a := g.start(nil, asControlled+asLight)
-	a.lead(1, 1)
-	a.createLite()
-	c := newLiteClient(t, g.startProxy(), "x", "a", "b")
-	c.send("b")
-	c.ack(c.expect("", "b0/1"))
-	a.must(a.b.ops.DeleteTopic(t.Context(), message.LiteQueue("T", "b")))
-	c.send("a", "a")
-	c.ack(c.expect("", "a0/1"))
-	c.giveBack(c.expect("", "a1/1"), false)
-	held := c.expect("", "a1/2")
-	a.must(a.b.ops.Save())
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		a := g.start(nil, asControlled+asLight)
+		a.lead(1, 1)
+		a.createLite()
+		c := g.newLiteClient(g.startProxy(), "x", "a", "b")
+		c.send("b")
+		c.ack(c.expect("", "b0/1"))
+		a.must(a.b.ops.DeleteTopic(t.Context(), message.LiteQueue("T", "b")))
+		c.send("a", "a")
+		c.ack(c.expect("", "a0/1"))
+		c.giveBack(c.expect("", "a1/1"), false)
+		held := c.expect("", "a1/2")
+		a.must(a.b.ops.Save())
 
-	b := g.start(nil, asControlled+asLight)
-	b.follow(2, a)
-	a.agree(1, 2)
-	c.send("b")
-	b.lead(2, 2)
-	a.stop()
-	c.ack(c.expect("", "b0/1")) // a is still blocked
-	c.giveBack(held, false)
-	c.expect("", "a1/3")
+		b := g.start(nil, asControlled+asLight)
+		b.follow(2, a)
+		a.agree(1, 2)
+		c.send("b")
+		b.lead(2, 2)
+		a.stop()
+		c.ack(c.expect("", "b0/1")) // a is still blocked
+		c.giveBack(held, false)
+		c.expect("", "a1/3")
+	})
 }

@@ -15,17 +15,18 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	headers "google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/gantrymq/gantry/internal/api/grpcapi"
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/vnet"
+	"github.com/gantrymq/gantry/internal/vnet/memnet"
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// startWithPorts starts a broker on free ports that stops with the test.
-func startWithPorts(t *testing.T, change func(*Options)) (*Broker, error) {
-	opts := Options{Dir: "/store", Config: NewConfig(), FS: memfs.New(), Store: SmallStore()}
+// startWithPorts starts a broker on free ports of host that stops with the test.
+func startWithPorts(t *testing.T, host vnet.Network, change func(*Options)) (*Broker, error) {
+	opts := Options{Dir: "/store", Config: NewConfig(), FS: memfs.New(), Network: host, Store: SmallStore()}
 	opts.Config.ListenPort = 0
 	change(&opts)
 	b, err := Start(t.Context(), opts)
@@ -35,12 +36,13 @@ func startWithPorts(t *testing.T, change func(*Options)) (*Broker, error) {
 	return b, err
 }
 
-func dialGRPC(t *testing.T, addr string, secure bool, opts ...grpc.DialOption) (context.Context, pb.MessagingServiceClient) {
+func dialGRPC(t *testing.T, host vnet.Network, addr string, secure bool) (context.Context, pb.MessagingServiceClient) {
 	transport := insecure.NewCredentials()
 	if secure {
 		transport = credentials.NewTLS(&tls.Config{InsecureSkipVerify: true})
 	}
-	conn, err := grpc.NewClient("passthrough:///"+addr, append(opts, grpc.WithNoProxy(), grpc.WithTransportCredentials(transport))...)
+	dial := func(ctx context.Context, addr string) (net.Conn, error) { return host.Dial(ctx, "tcp", addr) }
+	conn, err := grpc.NewClient("passthrough:///"+addr, grpc.WithContextDialer(dial), grpc.WithTransportCredentials(transport))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,58 +51,61 @@ func dialGRPC(t *testing.T, addr string, secure bool, opts ...grpc.DialOption) (
 }
 
 func TestGRPCPorts(t *testing.T) {
-	own, err := grpcapi.SelfSigned("", nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for name, c := range map[string]struct {
-		change     func(*Options)
-		plain, tls pb.Code // 0: no answer
-	}{
-		"no port of its own": {func(*Options) {}, pb.Code_OK, pb.Code_OK},
-		"own port":           {func(o *Options) { o.GRPCListen = "127.0.0.1:0" }, pb.Code_OK, pb.Code_OK},
-		"TLS required":       {func(o *Options) { o.GRPCListen, o.TLS, o.TLSRequired = "127.0.0.1:0", own, true }, 0, pb.Code_OK},
-		"no new topics":      {func(o *Options) { o.Config.GRPCAutoCreateTopic = false }, pb.Code_TOPIC_NOT_FOUND, pb.Code_TOPIC_NOT_FOUND},
-		"off":                {func(o *Options) { o.Config.GRPCPort = -1 }, 0, 0},
-	} {
-		b, err := startWithPorts(t, c.change)
+	synctest.Test(t, func(t *testing.T) {
+		host := memnet.New().Host()
+		own, err := grpcapi.SelfSigned("", nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, addr := range strings.Fields(b.Addr() + " " + b.GRPCAddr()) {
-			for secure, want := range map[bool]pb.Code{false: c.plain, true: c.tls} {
-				ctx, service := dialGRPC(t, addr, secure)
-				if resp, err := service.QueryRoute(ctx, &pb.QueryRouteRequest{Topic: &pb.Resource{Name: "T"}}); resp.GetStatus().GetCode() != want {
-					t.Errorf("%s, %s, TLS %v: %v, %v; want %v", name, addr, secure, resp.GetStatus(), err, want)
+		for name, c := range map[string]struct {
+			change     func(*Options)
+			plain, tls pb.Code // 0: no answer
+		}{
+			"no port of its own": {func(*Options) {}, pb.Code_OK, pb.Code_OK},
+			"own port":           {func(o *Options) { o.GRPCListen = "127.0.0.1:0" }, pb.Code_OK, pb.Code_OK},
+			"TLS required":       {func(o *Options) { o.GRPCListen, o.TLS, o.TLSRequired = "127.0.0.1:0", own, true }, 0, pb.Code_OK},
+			"no new topics":      {func(o *Options) { o.Config.GRPCAutoCreateTopic = false }, pb.Code_TOPIC_NOT_FOUND, pb.Code_TOPIC_NOT_FOUND},
+			"off":                {func(o *Options) { o.Config.GRPCPort = -1 }, 0, 0},
+		} {
+			b, err := startWithPorts(t, host, c.change)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, addr := range strings.Fields(b.Addr() + " " + b.GRPCAddr()) {
+				for secure, want := range map[bool]pb.Code{false: c.plain, true: c.tls} {
+					ctx, service := dialGRPC(t, host, addr, secure)
+					if resp, err := service.QueryRoute(ctx, &pb.QueryRouteRequest{Topic: &pb.Resource{Name: "T"}}); resp.GetStatus().GetCode() != want {
+						t.Errorf("%s, %s, TLS %v: %v, %v; want %v", name, addr, secure, resp.GetStatus(), err, want)
+					}
 				}
 			}
 		}
-	}
+	})
 }
 
 func TestGRPCPortTaken(t *testing.T) {
-	taken, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer taken.Close()
-	if _, err := startWithPorts(t, func(o *Options) { o.Config.GRPCPort = taken.Addr().(*net.TCPAddr).Port }); err == nil || !strings.Contains(err.Error(), "grpcServerPort") {
-		t.Errorf("a port that was asked for: %v", err)
-	}
-	for range 2 { // at most one gets the default port
-		if err := startRig(t).b.serveGRPCPort(); err != nil {
-			t.Errorf("the default port: %v", err)
+	synctest.Test(t, func(t *testing.T) {
+		host := memnet.New().Host()
+		taken := freePort(t, host)
+		if _, err := startWithPorts(t, host, func(o *Options) { o.Config.GRPCPort = taken.Addr().(*net.TCPAddr).Port }); err == nil || !strings.Contains(err.Error(), "grpcServerPort") {
+			t.Errorf("a port that was asked for: %v", err)
 		}
-	}
+		for _, want := range []string{"127.0.0.1:8081", "127.0.0.1:10911"} { // only the first gets the default port
+			b := startRig(t, func(o *Options) { o.Network = host }).b
+			if err := b.serveGRPCPort(); err != nil || b.GRPCAddr() != want {
+				t.Errorf("the default port: %s, %v; want %s", b.GRPCAddr(), err, want)
+			}
+		}
+	})
 }
 
 func TestGRPCClientIsListedAndAsked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startRig(t)
 		r.CreateTopic("T", 1)
-		l := bufconn.Listen(64 << 10)
+		l := freePort(t, r.b.opts.Network)
 		r.b.serveInBackground(func() error { return r.b.server.Serve(l) })
-		ctx, service := dialGRPC(t, "memory", false, grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) { return l.Dial() }))
+		ctx, service := dialGRPC(t, r.b.opts.Network, l.Addr().String(), false)
 		ok := func(resp interface{ GetStatus() *pb.Status }, err error) {
 			t.Helper()
 			if resp.GetStatus().GetCode() != pb.Code_OK {

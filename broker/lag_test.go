@@ -37,28 +37,30 @@ func (r *rig) subscribeWith(kind, expression string) {
 }
 
 func TestLagWithoutTopicsThatWereLeft(t *testing.T) {
-	r := startRig(t, smallLog)
-	r.UpdateGroup("G", func(*remoting.GroupConfig) {})
-	for _, topic := range []string{"T", "Left", "Left"} {
-		r.Send(topic, 0, "m")
-		r.Commit("G", topic, 0, 0)
-	}
-	figures := func() [5]int64 {
-		return [5]int64{
-			r.lag(remoting.ConsumeStatsRequest{ConsumerGroup: "G"}),
-			r.lag(remoting.ConsumeStatsRequest{ConsumerGroup: "G", Topic: "Left"}),
-			r.lag(remoting.ConsumeStatsRequest{ConsumerGroup: "G", TopicList: "Left"}),
-			Body(t, r.OK(remoting.ReqGetBrokerConsumeStats, &remoting.BrokerConsumeStatsRequest{}, nil), new(remoting.BrokerConsumeStats)).TotalDiff,
-			r.consumerMetric("lag_messages"),
+	synctest.Test(t, func(t *testing.T) {
+		r := startRig(t, smallLog)
+		r.UpdateGroup("G", func(*remoting.GroupConfig) {})
+		for _, topic := range []string{"T", "Left", "Left"} {
+			r.Send(topic, 0, "m")
+			r.Commit("G", topic, 0, 0)
 		}
-	}
-	if got, want := figures(), [5]int64{3, 2, 2, 3, 3}; got != want {
-		t.Errorf("offline: %v, want %v", got, want)
-	}
-	r.newPeer("c").Heartbeat("G", "T")
-	if got, want := figures(), [5]int64{1, 0, 2, 1, 1}; got != want {
-		t.Errorf("online: %v, want %v", got, want)
-	}
+		figures := func() [5]int64 {
+			return [5]int64{
+				r.lag(remoting.ConsumeStatsRequest{ConsumerGroup: "G"}),
+				r.lag(remoting.ConsumeStatsRequest{ConsumerGroup: "G", Topic: "Left"}),
+				r.lag(remoting.ConsumeStatsRequest{ConsumerGroup: "G", TopicList: "Left"}),
+				Body(t, r.OK(remoting.ReqGetBrokerConsumeStats, &remoting.BrokerConsumeStatsRequest{}, nil), new(remoting.BrokerConsumeStats)).TotalDiff,
+				r.consumerMetric("lag_messages"),
+			}
+		}
+		if got, want := figures(), [5]int64{3, 2, 2, 3, 3}; got != want {
+			t.Errorf("offline: %v, want %v", got, want)
+		}
+		r.newPeer("c").Heartbeat("G", "T")
+		if got, want := figures(), [5]int64{1, 0, 2, 1, 1}; got != want {
+			t.Errorf("online: %v, want %v", got, want)
+		}
+	})
 }
 
 func TestLagWithFilter(t *testing.T) {

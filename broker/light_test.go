@@ -212,23 +212,25 @@ func TestLiteRequests(t *testing.T) {
 }
 
 func TestDeletionOfLists(t *testing.T) {
-	r := startRig(t)
-	for _, name := range []string{"A", "B", "C"} {
-		r.Send(name, 0, "m")
-		r.UpdateGroup(name, func(*remoting.GroupConfig) {})
-	}
-	r.Commit("A", "C", 0, 1)
-	for _, bad := range []string{`{}`, `{"topicList":["C"," "],"groupNameList":["C",""]}`, `{"topicList":["C","TBW102"]}`} {
-		r.Answered(remoting.CodeInvalidParameter, remoting.ReqDeleteTopicInBrokerList, bad)
-		r.Answered(remoting.CodeInvalidParameter, remoting.ReqDeleteSubscriptionGroupList, bad)
-	}
-	r.Answered(0, remoting.ReqDeleteTopicInBrokerList, `{"topicList":["A","B","A","absent"]}`)
-	r.Answered(0, remoting.ReqDeleteSubscriptionGroupList, `{"groupNameList":["A","B","absent"],"cleanOffset":true}`)
-	for name, want := range map[string]bool{"A": false, "B": false, "C": true} {
-		_, topic := r.b.topics.Get(name)
-		_, group := r.b.groups.Get(name)
-		if _, end := r.b.ops.QueueRange(name, 0); topic != want || group != want || end > 0 != want || r.b.offsets.Topics(name) != nil {
-			t.Errorf("%s: topic %v, group %v, end %d, offsets in %v", name, topic, group, end, r.b.offsets.Topics(name))
+	synctest.Test(t, func(t *testing.T) {
+		r := startRig(t)
+		for _, name := range []string{"A", "B", "C"} {
+			r.Send(name, 0, "m")
+			r.UpdateGroup(name, func(*remoting.GroupConfig) {})
 		}
-	}
+		r.Commit("A", "C", 0, 1)
+		for _, bad := range []string{`{}`, `{"topicList":["C"," "],"groupNameList":["C",""]}`, `{"topicList":["C","TBW102"]}`} {
+			r.Answered(remoting.CodeInvalidParameter, remoting.ReqDeleteTopicInBrokerList, bad)
+			r.Answered(remoting.CodeInvalidParameter, remoting.ReqDeleteSubscriptionGroupList, bad)
+		}
+		r.Answered(0, remoting.ReqDeleteTopicInBrokerList, `{"topicList":["A","B","A","absent"]}`)
+		r.Answered(0, remoting.ReqDeleteSubscriptionGroupList, `{"groupNameList":["A","B","absent"],"cleanOffset":true}`)
+		for name, want := range map[string]bool{"A": false, "B": false, "C": true} {
+			_, topic := r.b.topics.Get(name)
+			_, group := r.b.groups.Get(name)
+			if _, end := r.b.ops.QueueRange(name, 0); topic != want || group != want || end > 0 != want || r.b.offsets.Topics(name) != nil {
+				t.Errorf("%s: topic %v, group %v, end %d, offsets in %v", name, topic, group, end, r.b.offsets.Topics(name))
+			}
+		}
+	})
 }

@@ -2,13 +2,9 @@ package broker
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"net"
-	"net/netip"
-	"runtime"
 	"slices"
-	"strconv"
 	"testing"
 
 	"go.uber.org/goleak"
@@ -16,19 +12,15 @@ import (
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/internal/vnet"
+	"github.com/gantrymq/gantry/internal/vnet/memnet"
 	"github.com/gantrymq/gantry/remoting"
 )
 
-func TestMain(m *testing.M) {
-	// Groups of brokers mostly wait for each other, so several share a processor.
-	if err := flag.Set("test.parallel", strconv.Itoa(3*runtime.GOMAXPROCS(0))); err != nil {
-		panic(err)
-	}
-	goleak.VerifyTestMain(m)
-}
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// A rig is a broker without listeners: its connections are pipes, so that it can
-// live in a bubble of package synctest. Its files are in memory.
+// A rig is a broker without listeners: its clients connect by pipes. Its files are in
+// memory, and so is the network in which it looks for other servers. It belongs in a
+// bubble of package synctest.
 type rig struct {
 	t testing.TB
 	b *Broker
@@ -38,7 +30,7 @@ type rig struct {
 // startRig starts a broker that stops with the test. Zero options are small.
 func startRig(t testing.TB, change ...func(*Options)) *rig {
 	t.Helper()
-	opts := Options{Dir: "/store", Config: NewConfig(), FS: memfs.New(), Store: SmallStore()}
+	opts := Options{Dir: "/store", Config: NewConfig(), FS: memfs.New(), Network: memnet.New().Host(), Store: SmallStore()}
 	opts.Config.ListenPort = 10911
 	opts.Logger = PanicLog(t)
 	for _, f := range change {
@@ -179,19 +171,33 @@ func (r *rig) configure(settings map[string]string) (undo func()) {
 	return func() { r.b.setConfig(old) }
 }
 
-// dialling returns the operating system's network with another Dial.
-func dialling(dial dialFunc) vnet.Network { return otherDial{vnet.OS(), dial} }
-
-type otherDial struct {
-	vnet.Network
-	dial dialFunc
+// freePort listens on a port of the loopback address until the test ends.
+func freePort(t testing.TB, host vnet.Network) net.Listener {
+	t.Helper()
+	l, err := host.Listen("127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = l.Close() })
+	return l
 }
 
-func (n otherDial) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
-	return n.dial(ctx, network, addr)
+// serveMux serves mux on a free port until the test ends, and returns the address.
+func serveMux(t testing.TB, host vnet.Network, mux *remoting.Mux) string {
+	t.Helper()
+	server, err := remoting.NewServer(remoting.ServerOptions{Options: remoting.Options{Mux: mux}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	l := freePort(t, host)
+	go server.Serve(l) //nolint:errcheck // ends with Close
+	t.Cleanup(func() { _ = server.Close() })
+	return l.Addr().String()
 }
 
-func (n otherDial) LookUp(ctx context.Context, host string) ([]netip.Addr, error) {
-	ip, err := netip.ParseAddr(host)
-	return []netip.Addr{ip}, err
+// newClient returns a client on host, which ends with the test.
+func newClient(t testing.TB, host vnet.Network) *remoting.Client {
+	client := remoting.NewClient(remoting.ClientOptions{Options: remoting.Options{Network: host}})
+	t.Cleanup(func() { _ = client.Close() })
+	return client
 }

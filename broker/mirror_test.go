@@ -3,101 +3,106 @@ package broker
 import (
 	"bytes"
 	"errors"
-	"net"
 	"testing"
 	"time"
 
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
-	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
 func TestTopicsGroupsAndOffsetsComeAlong(t *testing.T) {
-	master, slave := newReplicaGroup(t).pair()
-	master.CreateTopic("Wide", 7)
-	group := remoting.NewGroupConfig("CG")
-	group.RetryMaxTimes = 3
-	master.must(master.b.ops.UpdateGroups(group))
-	master.must(master.b.ops.SetReadable("CG", "Wide", false))
-	master.must(master.b.modes.Replace([]byte(`{"messageRequestModeMap":{"T":{"CG":{"topic":"T","consumerGroup":"CG","mode":"POP"}}}}`)))
-	master.Send("T", 0, "a")
-	master.Commit("CG", "T", 0, 1)
-	slave.awaitOffset(1)
-	slave.until("the tables", func() bool {
-		topic, hasTopic := slave.b.topics.Get("Wide")
-		g, hasGroup := slave.b.groups.Get("CG")
-		return hasTopic && topic.ReadQueueNums == 7 && hasGroup && g.RetryMaxTimes == 3 && !slave.b.ops.Readable("CG", "Wide")
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		master, slave := g.pair()
+		master.CreateTopic("Wide", 7)
+		group := remoting.NewGroupConfig("CG")
+		group.RetryMaxTimes = 3
+		master.must(master.b.ops.UpdateGroups(group))
+		master.must(master.b.ops.SetReadable("CG", "Wide", false))
+		master.must(master.b.modes.Replace([]byte(`{"messageRequestModeMap":{"T":{"CG":{"topic":"T","consumerGroup":"CG","mode":"POP"}}}}`)))
+		master.Send("T", 0, "a")
+		master.Commit("CG", "T", 0, 1)
+		slave.awaitOffset(1)
+		slave.until("the tables", func() bool {
+			topic, hasTopic := slave.b.topics.Get("Wide")
+			g, hasGroup := slave.b.groups.Get("CG")
+			return hasTopic && topic.ReadQueueNums == 7 && hasGroup && g.RetryMaxTimes == 3 && !slave.b.ops.Readable("CG", "Wide")
+		})
+		slave.until("the consume mode", func() bool { return bytes.Contains(slave.b.modes.Encode(), []byte("POP")) })
+		master.Commit("CG", "T", 0, 0)
+		slave.awaitOffset(0)
 	})
-	slave.until("the consume mode", func() bool { return bytes.Contains(slave.b.modes.Encode(), []byte("POP")) })
-	master.Commit("CG", "T", 0, 0)
-	slave.awaitOffset(0)
 }
 
 func TestSlaveRemovesTheQueuesOfADeletedTopic(t *testing.T) {
-	tier.Full(t, "waits for a second or more of real time")
-	master, slave := newReplicaGroup(t).pair()
-	master.Send("T", 0, "old")
-	master.CreateTopic("Mark", 1)
-	slave.until("a copy after the message", func() bool { _, ok := slave.b.topics.Get("Mark"); return ok })
-	master.must(master.b.ops.DeleteTopic(t.Context(), "T"))
-	slave.until("the removal", func() bool { return len(slave.b.store.TopicQueues("T")) == 0 })
-	master.Send("T", 0, "new")
-	slave.awaitBodies("new")
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		master, slave := g.pair()
+		master.Send("T", 0, "old")
+		master.CreateTopic("Mark", 1)
+		slave.until("a copy after the message", func() bool { _, ok := slave.b.topics.Get("Mark"); return ok })
+		master.must(master.b.ops.DeleteTopic(t.Context(), "T"))
+		slave.until("the removal", func() bool { return len(slave.b.store.TopicQueues("T")) == 0 })
+		master.Send("T", 0, "new")
+		slave.awaitBodies("new")
+	})
 }
 
 func TestPromotedSlaveDeliversOnlyOutstandingDelayedMessages(t *testing.T) {
-	tier.Full(t, "waits for a second or more of real time")
-	a, b := newReplicaGroup(t).controlledPair()
-	a.Send("T", 0, "first", "DELAY", "1")
-	b.until("the delay offset", func() bool {
-		levels, _ := b.b.store.Delays()
-		return len(levels) > 0 && levels[0].Next == 1
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		a, b := g.controlledPair()
+		a.Send("T", 0, "first", "DELAY", "1")
+		b.until("the delay offset", func() bool {
+			levels, _ := b.b.store.Delays()
+			return len(levels) > 0 && levels[0].Next == 1
+		})
+		a.Send("T", 0, "second", "DELAY", "1")
+		b.lead(2, 2)
+		b.until("the second", func() bool { return len(b.Bodies("T", 0, 0)) > 1 })
+		if got := b.Bodies("T", 0, 0); got[1] != "second" {
+			t.Error(got)
+		}
 	})
-	a.Send("T", 0, "second", "DELAY", "1")
-	b.lead(2, 2)
-	b.until("the second", func() bool { return len(b.Bodies("T", 0, 0)) > 1 })
-	if got := b.Bodies("T", 0, 0); got[1] != "second" {
-		t.Error(got)
-	}
 }
 
 func TestPromotedSlaveGoesOnWithTimersAndPops(t *testing.T) {
-	tier.Full(t, "waits for a second or more of real time")
-	a, b := newReplicaGroup(t).controlledPair()
-	a.Send("T", 0, "acked")
-	a.Send("T", 0, "popped")
-	a.must(a.b.ops.Ack(t.Context(), "CG", "T", a.popOne(time.Hour).Handle))
-	held := a.popOne(time.Hour).Handle
-	b.awaitOffset(2)
-	a.Send("T", 0, "timer", "TIMER_DELAY_MS", "300")
-	b.lead(2, 2)
-	a.follow(1, b)
-	a.awaitBodies("acked", "popped", "timer")
-	for _, want := range []string{"timer", "popped"} {
-		if got := Records(t, b.popOne(time.Hour).Record)[0].Body; string(got) != want {
-			t.Fatalf("popped %q, want %q", got, want)
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		a, b := g.controlledPair()
+		a.Send("T", 0, "acked")
+		a.Send("T", 0, "popped")
+		a.must(a.b.ops.Ack(t.Context(), "CG", "T", a.popOne(time.Hour).Handle))
+		held := a.popOne(time.Hour).Handle
+		b.awaitOffset(2)
+		a.Send("T", 0, "timer", "TIMER_DELAY_MS", "300")
+		b.lead(2, 2)
+		a.follow(1, b)
+		a.awaitBodies("acked", "popped", "timer")
+		for _, want := range []string{"timer", "popped"} {
+			if got := Records(t, b.popOne(time.Hour).Record)[0].Body; string(got) != want {
+				t.Fatalf("popped %q, want %q", got, want)
+			}
+			if want == "timer" {
+				_, err := b.b.ops.ChangeInvisible(t.Context(), "CG", "T", held, 0)
+				b.must(err)
+			}
 		}
-		if want == "timer" {
-			_, err := b.b.ops.ChangeInvisible(t.Context(), "CG", "T", held, 0)
-			b.must(err)
-		}
-	}
+	})
 }
 
 func TestPromotedSlaveKeepsNoOffsetOfADeletedTopic(t *testing.T) {
-	a, b := newReplicaGroup(t).controlledPair()
-	a.Send("T", 0, "old")
-	b.b.offsets.Commit("CG", "T", 0, 1)
-	a.must(a.b.ops.DeleteTopic(t.Context(), "T"))
-	a.CreateTopic("T", 1)
-	a.Send("T", 0, "new")
-	b.loseMaster(2)
-	b.lead(2, 2)
-	if off, _ := b.b.offsets.Query("CG", "T", 0); off > 0 {
-		t.Errorf("the group is at %d and skips the new message", off)
-	}
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		a, b := g.controlledPair()
+		a.Send("T", 0, "old")
+		b.b.offsets.Commit("CG", "T", 0, 1)
+		a.must(a.b.ops.DeleteTopic(t.Context(), "T"))
+		a.CreateTopic("T", 1)
+		a.Send("T", 0, "new")
+		b.loseMaster(2)
+		b.lead(2, 2)
+		if off, _ := b.b.offsets.Query("CG", "T", 0); off > 0 {
+			t.Errorf("the group is at %d and skips the new message", off)
+		}
+	})
 }
 
 // Both histories have passed the message, each with a record of its own that brings it again.
@@ -110,8 +115,7 @@ func TestBrokerPromotedRightAfterACutSkipsNothing(t *testing.T) {
 	for name, pass := range map[string]func(*groupMember, int64){
 		"popped": func(m *groupMember, _ int64) { m.popOne(time.Hour) }, "retry": sendBack(18), "dead letter": sendBack(-1),
 	} {
-		t.Run(name, func(t *testing.T) {
-			g := newReplicaGroup(t)
+		runWithGroup(t, name, func(t *testing.T, g *replicaGroup) {
 			a := g.start(nil, "namesrvAddr=")
 			a.CreateTopic("T", 1)
 			a.Send("T", 0, "done")
@@ -125,9 +129,7 @@ func TestBrokerPromotedRightAfterACutSkipsNothing(t *testing.T) {
 				pass(m, at)
 				m.b.offsets.Commit("CG", "T", 0, 2)
 			}
-			silent, err := net.Listen("tcp", "127.0.0.1:0") // a stream that brings nothing
-			a.must(err)
-			defer silent.Close()
+			silent := freePort(t, g.host) // a stream that brings nothing
 			b.must(b.b.registrar.RegisterAll(t.Context()))
 			b.b.api.HAAddr = silent.Addr().String
 			a = g.start(a.stop(), asSlave)

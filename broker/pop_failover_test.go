@@ -51,13 +51,12 @@ func (m *groupMember) loseMaster(id int64) {
 }
 
 func TestFailOverKeepsPopsAndAcks(t *testing.T) {
-	t.Parallel()
 	for name, tc := range map[string]struct{ ordered, settled bool }{
 		"old offsets": {}, "current offsets": {settled: true},
 		"ordered, old offsets": {ordered: true}, "ordered, current offsets": {ordered: true, settled: true},
 	} {
-		t.Run(name, func(t *testing.T) {
-			a, b := newReplicaGroup(t).controlledPair()
+		runWithGroup(t, name, func(t *testing.T, g *replicaGroup) {
+			a, b := g.controlledPair()
 			for _, text := range []string{"early", "late", "never"} {
 				a.Send("T", 0, text)
 			}
@@ -87,66 +86,73 @@ func TestFailOverKeepsPopsAndAcks(t *testing.T) {
 }
 
 func TestPopThatIsCutOffComesAgain(t *testing.T) {
-	a, b := newReplicaGroup(t).controlledPair()
-	a.Send("T", 0, "acked")
-	a.must(a.ackPopped(a.wantPop(false, "acked")[0]))
-	a.Send("T", 0, "cut off")
-	b.lead(2, 2)
-	a.awaitSlaves(0)
-	lost := a.wantPop(false, "cut off")[0]
-	a.must(a.b.offsets.Save())
-	if err := b.ackPopped(lost); !errors.Is(err, popwire.ErrStaleHandle) {
-		t.Errorf("ack of a pop that the master lacks: %v", err)
-	}
-	a.follow(1, b)
-	a.awaitLogOf(b)
-	a.lead(1, 3)
-	a.wantPop(false, "cut off")
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		a, b := g.controlledPair()
+		a.Send("T", 0, "acked")
+		a.must(a.ackPopped(a.wantPop(false, "acked")[0]))
+		a.Send("T", 0, "cut off")
+		b.lead(2, 2)
+		a.awaitSlaves(0)
+		lost := a.wantPop(false, "cut off")[0]
+		a.must(a.b.offsets.Save())
+		if err := b.ackPopped(lost); !errors.Is(err, popwire.ErrStaleHandle) {
+			t.Errorf("ack of a pop that the master lacks: %v", err)
+		}
+		a.follow(1, b)
+		a.awaitLogOf(b)
+		a.lead(1, 3)
+		a.wantPop(false, "cut off")
+	})
 }
 
 func TestFailOverKeepsAResetWhoseOffsetWasNotCopied(t *testing.T) {
-	a, b := newReplicaGroup(t).controlledPair()
-	a.Send("T", 0, "a")
-	a.wantPop(false, "a")
-	_, _, err := a.b.ops.ResetOffsets(ops.ResetRequest{Group: "CG", Topic: "T"})
-	a.must(err)
-	b.awaitLogOf(a)
-	b.loseMaster(2)
-	b.b.offsets.Commit("CG", "T", 0, 1)
-	b.b.offsets.DeleteGroup(metadata.ReviveGroup)
-	b.lead(2, 2)
-	b.wantPop(false, "a")
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		a, b := g.controlledPair()
+		a.Send("T", 0, "a")
+		a.wantPop(false, "a")
+		_, _, err := a.b.ops.ResetOffsets(ops.ResetRequest{Group: "CG", Topic: "T"})
+		a.must(err)
+		b.awaitLogOf(a)
+		b.loseMaster(2)
+		b.b.offsets.Commit("CG", "T", 0, 1)
+		b.b.offsets.DeleteGroup(metadata.ReviveGroup)
+		b.lead(2, 2)
+		b.wantPop(false, "a")
+	})
 }
 
 func TestPowerCutLeavesASlaveNoOffsetWithoutItsCheckPoint(t *testing.T) {
-	g := newReplicaGroup(t)
-	a, b := g.start(nil, asControlled), g.start(nil, asControlled+" flushIntervalCommitLog=3600000")
-	a.lead(1, 1)
-	a.CreateTopic("T", 1)
-	a.Send("T", 0, "a")
-	b.follow(2, a)
-	b.awaitLogOf(a)
-	b.must(b.b.store.Replication().Flush(t.Context()))
-	a.popOne(time.Minute) // a longer time makes a timer, and timers flush the log
-	want := a.logEnd()
-	b.awaitOffset(1)
-	b.must(b.b.offsets.Save())
-	if got := g.start(b.snapshot(), asControlled).logEnd(); got < want {
-		t.Errorf("the log ends at %d, the check point at %d", got, want)
-	}
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		a, b := g.start(nil, asControlled), g.start(nil, asControlled+" flushIntervalCommitLog=3600000")
+		a.lead(1, 1)
+		a.CreateTopic("T", 1)
+		a.Send("T", 0, "a")
+		b.follow(2, a)
+		b.awaitLogOf(a)
+		b.must(b.b.store.Replication().Flush(t.Context()))
+		a.popOne(time.Minute) // a longer time makes a timer, and timers flush the log
+		want := a.logEnd()
+		b.awaitOffset(1)
+		b.must(b.b.offsets.Save())
+		if got := g.start(b.snapshot(), asControlled).logEnd(); got < want {
+			t.Errorf("the log ends at %d, the check point at %d", got, want)
+		}
+	})
 }
 
 func TestFailOverSkipsNothingOfATopicThatWasMadeAgain(t *testing.T) {
-	a, b := newReplicaGroup(t).controlledPair()
-	a.Send("T", 0, "old")
-	a.wantPop(false, "old")
-	a.must(a.b.ops.DeleteTopic(t.Context(), "T"))
-	a.CreateTopic("T", 1)
-	a.Send("T", 0, "first")
-	a.Send("T", 0, "second")
-	b.loseMaster(2)
-	b.b.offsets.Commit("CG", "T", 0, 1)
-	b.b.offsets.DeleteGroup(metadata.ReviveGroup)
-	b.lead(2, 2)
-	b.wantPop(false, "first second")
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		a, b := g.controlledPair()
+		a.Send("T", 0, "old")
+		a.wantPop(false, "old")
+		a.must(a.b.ops.DeleteTopic(t.Context(), "T"))
+		a.CreateTopic("T", 1)
+		a.Send("T", 0, "first")
+		a.Send("T", 0, "second")
+		b.loseMaster(2)
+		b.b.offsets.Commit("CG", "T", 0, 1)
+		b.b.offsets.DeleteGroup(metadata.ReviveGroup)
+		b.lead(2, 2)
+		b.wantPop(false, "first second")
+	})
 }

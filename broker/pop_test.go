@@ -57,27 +57,29 @@ func TestPopFigures(t *testing.T) {
 }
 
 func TestPoppedMessagesOutliveRetention(t *testing.T) {
-	var ahead atomic.Int64
-	r := startRig(t, func(o *Options) {
-		o.Now = func() int64 { return time.Now().UnixMilli() + ahead.Load() }
-		o.Store.CommitLogFileSize = 64 << 10
+	synctest.Test(t, func(t *testing.T) {
+		var ahead atomic.Int64
+		r := startRig(t, func(o *Options) {
+			o.Now = func() int64 { return time.Now().UnixMilli() + ahead.Load() }
+			o.Store.CommitLogFileSize = 64 << 10
+		})
+		r.CreateTopic("T", 1)
+		for range 3 {
+			r.Send("T", 0, string(make([]byte, 40<<10)))
+		}
+		ahead.Store((100 * time.Hour).Milliseconds())
+		h := PopHeader("T", 1)
+		h.InvisibleTime = time.Hour.Milliseconds()
+		held := r.Pop(h)[0].Handle
+		for _, want := range []bool{false, true} {
+			if removed, err := r.b.store.Clean(t.Context(), store.CleanOptions{AnyHour: true, DryRun: true}); err != nil || len(removed) > 0 != want {
+				t.Errorf("removed %+v, %v", removed, err)
+			}
+			if err := r.Settle(client.AckRequest("G", "T", held)); err != nil {
+				t.Fatal(err)
+			}
+		}
 	})
-	r.CreateTopic("T", 1)
-	for range 3 {
-		r.Send("T", 0, string(make([]byte, 40<<10)))
-	}
-	ahead.Store((100 * time.Hour).Milliseconds())
-	h := PopHeader("T", 1)
-	h.InvisibleTime = time.Hour.Milliseconds()
-	held := r.Pop(h)[0].Handle
-	for _, want := range []bool{false, true} {
-		if removed, err := r.b.store.Clean(t.Context(), store.CleanOptions{AnyHour: true, DryRun: true}); err != nil || len(removed) > 0 != want {
-			t.Errorf("removed %+v, %v", removed, err)
-		}
-		if err := r.Settle(client.AckRequest("G", "T", held)); err != nil {
-			t.Fatal(err)
-		}
-	}
 }
 
 // The README of the golden stores says what the Java broker left in them.

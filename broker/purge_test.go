@@ -16,8 +16,7 @@ func purgeOf(topic string) *remoting.PurgeTopicRequest {
 
 func TestPurgeOutlastsAFailOver(t *testing.T) {
 	for _, slave := range []string{"joins later", "was away", "follows"} {
-		t.Run(slave, func(t *testing.T) {
-			g := newReplicaGroup(t)
+		runWithGroup(t, slave, func(t *testing.T, g *replicaGroup) {
 			a, b := g.start(nil, asControlled), g.start(nil, asControlled)
 			a.lead(1, 1)
 			if slave != "joins later" {
@@ -52,36 +51,40 @@ func (m *groupMember) wantMessagesOfT(first int64, bodies ...string) {
 }
 
 func TestPurgeThatTheNextMasterNeverGotIsUndone(t *testing.T) {
-	a, b := newReplicaGroup(t).controlledPair()
-	a.Send("T", 0, "before")
-	b.loseMaster(2)
-	a.set("slaveTimeout", "1")
-	a.Refused(remoting.CodeFlushSlaveTimeout, remoting.ReqPurgeTopic, purgeOf("T"), nil)
-	a.wantMessagesOfT(1)
-	b.lead(2, 2)
-	b.Send("T", 0, "after")
-	a.follow(1, b)
-	b.agree(1, 2)
-	a.takeOver(1)
-	a.wantMessagesOfT(0, "before", "after")
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		a, b := g.controlledPair()
+		a.Send("T", 0, "before")
+		b.loseMaster(2)
+		a.set("slaveTimeout", "1")
+		a.Refused(remoting.CodeFlushSlaveTimeout, remoting.ReqPurgeTopic, purgeOf("T"), nil)
+		a.wantMessagesOfT(1)
+		b.lead(2, 2)
+		b.Send("T", 0, "after")
+		a.follow(1, b)
+		b.agree(1, 2)
+		a.takeOver(1)
+		a.wantMessagesOfT(0, "before", "after")
+	})
 }
 
 func TestSlaveKeepsTheMessagesInFlightOfAGroupWithKeepUnread(t *testing.T) {
-	a, b := newReplicaGroup(t).controlledPair()
-	a.Send("T", 0, "in flight")
-	a.must(a.b.store.WaitDispatched(t.Context()))
-	popped, err := a.b.ops.Pop(t.Context(), ops.PopRequest{Group: "CG", Topic: "T", QueueID: -1, MaxMessages: 1, Invisible: time.Hour})
-	if a.must(err); len(popped.Messages) != 1 {
-		t.Fatalf("popped %v", popped)
-	}
-	if from := b.b.ops.KeepFrom(); from != math.MaxInt64 {
-		t.Errorf("without the attribute the slave keeps the log from %d", from)
-	}
-	g := remoting.NewGroupConfig("CG")
-	g.Attributes = map[string]string{"+keep.unread": "true"}
-	a.must(a.b.ops.UpdateGroups(g))
-	b.wantOffset(1)
-	if from := b.b.ops.KeepFrom(); from != 0 {
-		t.Errorf("the slave keeps the log only from %d", from)
-	}
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		a, b := g.controlledPair()
+		a.Send("T", 0, "in flight")
+		a.must(a.b.store.WaitDispatched(t.Context()))
+		popped, err := a.b.ops.Pop(t.Context(), ops.PopRequest{Group: "CG", Topic: "T", QueueID: -1, MaxMessages: 1, Invisible: time.Hour})
+		if a.must(err); len(popped.Messages) != 1 {
+			t.Fatalf("popped %v", popped)
+		}
+		if from := b.b.ops.KeepFrom(); from != math.MaxInt64 {
+			t.Errorf("without the attribute the slave keeps the log from %d", from)
+		}
+		group := remoting.NewGroupConfig("CG")
+		group.Attributes = map[string]string{"+keep.unread": "true"}
+		a.must(a.b.ops.UpdateGroups(group))
+		b.wantOffset(1)
+		if from := b.b.ops.KeepFrom(); from != 0 {
+			t.Errorf("the slave keeps the log only from %d", from)
+		}
+	})
 }

@@ -1,8 +1,7 @@
 package broker
 
 import (
-	"context"
-	"net"
+	"net/netip"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -12,20 +11,10 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
-	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/internal/vnet"
+	"github.com/gantrymq/gantry/internal/vnet/memnet"
 	"github.com/gantrymq/gantry/store"
 )
-
-// countedConn adds up the bytes written.
-type countedConn struct {
-	net.Conn
-	written *atomic.Int64
-}
-
-func (c countedConn) Write(p []byte) (int, error) {
-	c.written.Add(int64(len(p)))
-	return c.Conn.Write(p)
-}
 
 // topicMakers are the requests that make a topic. Each returns its name.
 var topicMakers = map[string]func(p *Peer, name string) string{
@@ -45,45 +34,49 @@ func (r *rig) growTable() {
 }
 
 func TestNewTopicCostsItsOwnBytes(t *testing.T) {
-	const each, mostBytes = 10, 600
-	var sent atomic.Int64
-	fsys := faultfs.New(memfs.New())
-	names := startNames(t, "127.0.0.1:0").Addr().String()
-	r := startRegistered(t, withNames(names), func(o *Options) {
-		o.registerPatience = Limit
-		o.FS, o.Config.FlushOffsetInterval, o.Config.RegisterPeriod = fsys, time.Hour, time.Minute
-		o.Network = dialling(func(ctx context.Context, network, addr string) (net.Conn, error) {
-			c, err := new(net.Dialer).DialContext(ctx, network, addr)
-			return countedConn{c, &sent}, err
-		})
-	})
-	r.growTable()
-	client := remoting.NewClient(remoting.ClientOptions{})
-	defer client.Close() //nolint:errcheck // never fails
-	for by, create := range topicMakers {
-		p := r.newPeer(by)
-		sent.Store(0)
-		fsys.ResetCounts()
-		for i := range each {
-			if topic := create(p, name(by, i)); route(t, client, names, topic) == nil {
-				t.Errorf("%s has no route", topic)
+	synctest.Test(t, func(t *testing.T) {
+		const each, mostBytes = 10, 600
+		var sent atomic.Int64
+		fsys := faultfs.New(memfs.New())
+		n := memnet.New()
+		host, other := n.Host("10.0.0.1"), n.Host("10.0.0.2")
+		n.Tap = func(from, _ netip.AddrPort, data []byte) {
+			if from.Addr() == host.Addr() {
+				sent.Add(int64(len(data)))
 			}
 		}
-		if written := fsys.Count(faultfs.OpWrite, "topics.json*").Bytes; written == 0 || max(written, sent.Load()) > each*mostBytes {
-			t.Errorf("%d topics by %s: %d bytes written, %d sent", each, by, written, sent.Load())
+		names := startNames(t, other, "10.0.0.2:9876").Addr().String()
+		r := startRegistered(t, withNames(host, names), func(o *Options) {
+			o.registerPatience = Limit
+			o.FS, o.Config.FlushOffsetInterval, o.Config.RegisterPeriod = fsys, time.Hour, time.Minute
+		})
+		r.growTable()
+		client := newClient(t, other)
+		for by, create := range topicMakers {
+			p := r.newPeer(by)
+			sent.Store(0)
+			fsys.ResetCounts()
+			for i := range each {
+				if topic := create(p, name(by, i)); route(t, client, names, topic) == nil {
+					t.Errorf("%s has no route", topic)
+				}
+			}
+			if written := fsys.Count(faultfs.OpWrite, "topics.json*").Bytes; written == 0 || max(written, sent.Load()) > each*mostBytes {
+				t.Errorf("%d topics by %s: %d bytes written, %d sent", each, by, written, sent.Load())
+			}
 		}
-	}
-	r.CreateTopic("admin0", 9)
-	if got := route(t, client, names, "admin0").QueueDatas[0].ReadQueueNums; got != 9 {
-		t.Errorf("a changed topic has %d queues in its route, want 9", got)
-	}
+		r.CreateTopic("admin0", 9)
+		if got := route(t, client, names, "admin0").QueueDatas[0].ReadQueueNums; got != 9 {
+			t.Errorf("a changed topic has %d queues in its route, want 9", got)
+		}
+	})
 }
 
 // The fake name server refuses 217.
 func TestNameServerWithoutSingleTopics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		names := &fakeNames{t: t, known: make(map[string][]string)}
-		r := startRegistered(t, withNames("a"), func(o *Options) { o.Network = dialling(names.dial) })
+		names := startFakeNames(t, map[string]time.Duration{"a": 0})
+		r := startRegistered(t, names.use)
 		r.growTable()
 		if r.Send("New", 0, "m"); !names.knows("a", "New") {
 			t.Error("the name server did not get the whole table")
@@ -103,7 +96,7 @@ func TestNameServerWithoutSingleTopics(t *testing.T) {
 func BenchmarkNewTopics(b *testing.B) {
 	for _, by := range []string{"send", "heartbeat"} {
 		b.Run("by="+by, func(b *testing.B) {
-			r := startRegistered(b, withNames(startNames(b, "127.0.0.1:0").Addr().String()), func(o *Options) {
+			r := startRegistered(b, withNames(vnet.OS(), startNames(b, vnet.OS(), "127.0.0.1:0").Addr().String()), func(o *Options) {
 				o.FS, o.Dir, o.Store = nil, b.TempDir(), store.Options{}
 			})
 			var p *Peer
@@ -123,19 +116,20 @@ func BenchmarkNewTopics(b *testing.B) {
 }
 
 func TestDeposedMasterRegistersNoSingleTopic(t *testing.T) {
-	g := newReplicaGroup(t)
-	start := func() *groupMember {
-		o := g.options(nil, asControlled)
-		o.registerPatience = Limit
-		return g.startWith(o)
-	}
-	deposed, master := start(), start()
-	deposed.lead(1, 1)
-	deposed.growTable()
-	master.lead(2, 2) // the other hears nothing of it
-	master.CreateTopic("New", 16)
-	deposed.Send("New", 0, "from a producer with an old route")
-	if got := route(t, master.b.peers, g.names, "New").QueueDatas[0].ReadQueueNums; got != 16 {
-		t.Errorf("consumers are told of %d queues, and the master has 16", got)
-	}
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		start := func() *groupMember {
+			o := g.options(nil, asControlled)
+			o.registerPatience = Limit
+			return g.startWith(o)
+		}
+		deposed, master := start(), start()
+		deposed.lead(1, 1)
+		deposed.growTable()
+		master.lead(2, 2) // the other hears nothing of it
+		master.CreateTopic("New", 16)
+		deposed.Send("New", 0, "from a producer with an old route")
+		if got := route(t, master.b.peers, g.names, "New").QueueDatas[0].ReadQueueNums; got != 16 {
+			t.Errorf("consumers are told of %d queues, and the master has 16", got)
+		}
+	})
 }

@@ -2,8 +2,6 @@ package broker
 
 import (
 	"context"
-	"errors"
-	"net"
 	"slices"
 	"sync"
 	"testing"
@@ -11,18 +9,19 @@ import (
 	"time"
 
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/registrar"
+	"github.com/gantrymq/gantry/internal/vnet/memnet"
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// fakeNames are name servers in a bubble of package synctest: how long each takes
-// for an answer, by address.
+// fakeNames are name servers that take their time.
 type fakeNames struct {
-	t       testing.TB
-	servers map[string]time.Duration
+	t   testing.TB
+	use func(*Options) // gives them to a broker
 
 	mu    sync.Mutex
-	known map[string][]string // topics that were registered, by address
+	known map[string][]string // topics that were registered, by server
 }
 
 const (
@@ -30,34 +29,37 @@ const (
 	hang = 1000 * time.Hour  // accepts them and never answers
 )
 
-func (f *fakeNames) dial(_ context.Context, _, addr string) (net.Conn, error) {
-	wait := f.servers[addr]
-	if wait == down {
-		return nil, errors.New("connection refused")
+// startFakeNames starts servers, each of which takes that long for a response.
+func startFakeNames(t testing.TB, servers map[string]time.Duration) *fakeNames {
+	f := &fakeNames{t: t, known: make(map[string][]string)}
+	host := memnet.New().Host()
+	var addrs []string
+	for server, wait := range servers {
+		if wait == down {
+			addrs = append(addrs, "127.0.0.1:9876")
+		} else {
+			addrs = append(addrs, serveMux(t, host, f.mux(server, wait)))
+		}
 	}
+	f.use = withNames(host, addrs...)
+	return f
+}
+
+func (f *fakeNames) mux(server string, wait time.Duration) *remoting.Mux {
 	mux := remoting.NewMux()
 	mux.Handle(func(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
+		if !base.Sleep(ctx, wait) {
 			return nil, nil
 		}
 		if cmd.Code == remoting.ReqRegisterBroker {
-			f.learn(addr, cmd)
+			f.learn(server, cmd)
 		}
 		return remoting.NewResponse(remoting.CodeSuccess, ""), nil
 	}, remoting.ReqRegisterBroker, remoting.ReqUnregisterBroker)
-	srv, err := remoting.NewServer(remoting.ServerOptions{Options: remoting.Options{Mux: mux}})
-	if err != nil {
-		return nil, err
-	}
-	f.t.Cleanup(func() { srv.Close() }) //nolint:errcheck // never fails
-	ours, theirs := net.Pipe()
-	srv.ServeConn(theirs)
-	return ours, nil
+	return mux
 }
 
-func (f *fakeNames) learn(addr string, cmd *remoting.Command) {
+func (f *fakeNames) learn(server string, cmd *remoting.Command) {
 	body, err := remoting.DecodeRegisterBroker(cmd.Body, false, cmd.Version)
 	if err != nil {
 		f.t.Error(err)
@@ -65,16 +67,16 @@ func (f *fakeNames) learn(addr string, cmd *remoting.Command) {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.known[addr] = nil
+	f.known[server] = nil
 	for _, topic := range body.Topics.Topics {
-		f.known[addr] = append(f.known[addr], topic.TopicName)
+		f.known[server] = append(f.known[server], topic.TopicName)
 	}
 }
 
-func (f *fakeNames) knows(addr, topic string) bool {
+func (f *fakeNames) knows(server, topic string) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return slices.Contains(f.known[addr], topic)
+	return slices.Contains(f.known[server], topic)
 }
 
 // took is how long do runs, in the bubble's time: 0 when it does not wait.
@@ -102,14 +104,8 @@ func TestNameServersThatHang(t *testing.T) {
 }
 
 func nameServersHang(t *testing.T, servers map[string]time.Duration) {
-	names := &fakeNames{t: t, servers: servers, known: make(map[string][]string)}
-	r := startRig(t, func(o *Options) {
-		o.Network = dialling(names.dial)
-		for addr := range servers {
-			o.Config.NameServers = append(o.Config.NameServers, addr)
-		}
-	})
-	_ = r.b.registrar.RegisterAll(t.Context()) // as Start does; what fails is tried again
+	names := startFakeNames(t, servers)
+	r := startRegistered(t, names.use)
 	r.CreateTopic("Old", 1)
 	old := []*Peer{r.newPeer("old1"), r.newPeer("old2")}
 	for _, p := range old {
@@ -156,9 +152,9 @@ func nameServersHang(t *testing.T, servers map[string]time.Duration) {
 		t.Errorf("10 new topics took %v", d)
 	}
 	time.Sleep(time.Minute)
-	for addr, wait := range servers {
-		if wait != down && wait != hang && !names.knows(addr, "More9") {
-			t.Errorf("name server %s never learnt of a topic", addr)
+	for server, wait := range servers {
+		if wait != down && wait != hang && !names.knows(server, "More9") {
+			t.Errorf("name server %s never learnt of a topic", server)
 		}
 	}
 	if d := took(func() { stopBroker(t, r.b) }); d > registrar.Patience {

@@ -9,8 +9,7 @@ import (
 // replicas 4
 func TestLogThatRetentionHasPassedIsNotSetAside(t *testing.T) {
 	for name, unconfirmed := range map[string]bool{"same history": false, "with a diverged end": true} {
-		t.Run(name, func(t *testing.T) {
-			g := newReplicaGroup(t)
+		runWithGroup(t, name, func(t *testing.T, g *replicaGroup) {
 			a, b := g.controlledPair()
 			a.Send("T", 0, "old")
 			a.fill(2)
@@ -38,21 +37,22 @@ func TestLogThatRetentionHasPassedIsNotSetAside(t *testing.T) {
 }
 
 func TestLogThatTheMasterNeverHadIsSetAside(t *testing.T) {
-	g := newReplicaGroup(t)
-	a, b := g.controlledPair()
-	a.Send("T", 0, "confirmed")
-	b.loseMaster(2)
-	a.agree(1)
-	a.fill(2)
-	c := g.start(nil, asControlled+" syncFromLastFile=true")
-	c.follow(3, a)
-	a.agree(1, 3)
-	a.stop()
-	c.lead(3, 2)
-	end := b.logEnd()
-	b.follow(2, c)
-	b.awaitEndsOf(c)
-	if got := b.b.replica.Status().SetAside; got != end {
-		t.Errorf("%d bytes were set aside, want %d", got, end)
-	}
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		a, b := g.controlledPair()
+		a.Send("T", 0, "confirmed")
+		b.loseMaster(2)
+		a.agree(1)
+		a.fill(2)
+		c := g.start(nil, asControlled+" syncFromLastFile=true")
+		c.follow(3, a)
+		a.agree(1, 3)
+		a.stop()
+		c.lead(3, 2)
+		end := b.logEnd()
+		b.follow(2, c)
+		b.awaitEndsOf(c)
+		if got := b.b.replica.Status().SetAside; got != end {
+			t.Errorf("%d bytes were set aside, want %d", got, end)
+		}
+	})
 }

@@ -2,8 +2,6 @@ package broker
 
 import (
 	"bytes"
-	"context"
-	"crypto/rand"
 	"encoding/binary"
 	"errors"
 	"io"
@@ -15,37 +13,49 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/vnet/memnet"
 	"github.com/gantrymq/gantry/message"
-	"github.com/gantrymq/gantry/namesrv"
 	"github.com/gantrymq/gantry/remoting"
 )
 
 const replicaFileSize = 64 << 10
 
-// A replicaGroup is a name server and brokers of one name, on real ports.
+// A replicaGroup is a name server and brokers of one name. They share the loopback address
+// of one host of a network in memory.
 type replicaGroup struct {
-	t     testing.TB
+	t     *testing.T
+	net   *memnet.Net
+	host  *memnet.Host
 	names string
-	// cluster is unique, because a broker of another test may get the port of a stopped member.
-	cluster string
 }
 
-func newReplicaGroup(t testing.TB) *replicaGroup {
-	if t, ok := t.(*testing.T); ok {
-		t.Parallel()
-	}
-	names, err := namesrv.Start(t.Context(), namesrv.Options{Listen: "127.0.0.1:0"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = names.Shutdown(context.Background()) })
-	return &replicaGroup{t, names.Addr().String(), "C" + rand.Text()}
+// latency is the time that a segment takes in a group's network. Without it, a slave would have
+// a message in the instant of its send, and an election would overlap with no request.
+const latency = 100 * time.Microsecond
+
+// withGroup runs test in virtual time, with a group that has no broker yet.
+func withGroup(t *testing.T, test func(*testing.T, *replicaGroup)) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(time.UnixMilli(SendHeader("", 0).BornTimestamp))) // no message is stored before its birth
+		g := &replicaGroup{t: t, net: memnet.New()}
+		g.net.Latency = func(_, _ *memnet.Host) time.Duration { return latency }
+		g.host = g.net.Host("10.0.0.1")
+		g.names = startNames(t, g.host, "127.0.0.1:0").Addr().String()
+		test(t, g)
+	})
+}
+
+// runWithGroup is withGroup in a subtest.
+func runWithGroup(t *testing.T, name string, test func(*testing.T, *replicaGroup)) {
+	t.Run(name, func(t *testing.T) { withGroup(t, test) })
 }
 
 // A groupMember is a broker of a replicaGroup, with what it has logged.
@@ -53,8 +63,6 @@ type groupMember struct {
 	*rig
 	mu     sync.Mutex
 	logged strings.Builder
-
-	patience time.Duration // of until, if that is to be longer than Limit
 }
 
 func (m *groupMember) Write(p []byte) (int, error) {
@@ -80,10 +88,9 @@ func (g *replicaGroup) options(disk *memfs.FS, settings string) Options {
 	if disk == nil {
 		disk = memfs.NewCrashable(1)
 	}
-	o := Options{Dir: "/store", Config: NewConfig(), FS: disk, Store: SmallStore()}
+	o := Options{Dir: "/store", Config: NewConfig(), FS: disk, Network: g.host, Store: SmallStore()}
 	o.Store.CommitLogFileSize, o.Store.MaxMessageSize = replicaFileSize, replicaFileSize*3/4
 	o.Config.ListenPort, o.Config.NameServers, o.Config.SlaveTimeout = 0, []string{g.names}, Limit
-	o.Config.ClusterName = g.cluster
 	o.Config.Controllers = o.Config.NameServers // never leads, so that a test can play the controller
 	for setting := range strings.FieldsSeq(settings) {
 		name, value, _ := strings.Cut(setting, "=")
@@ -159,9 +166,14 @@ func (m *groupMember) must(err error) {
 	}
 }
 
+// until lets time pass until done is true.
 func (m *groupMember) until(what string, done func() bool) {
 	m.t.Helper()
-	for deadline := time.Now().Add(max(m.patience, Limit)); !done(); time.Sleep(2 * time.Millisecond) {
+	for deadline := time.Now().Add(Limit); ; time.Sleep(2 * time.Millisecond) {
+		synctest.Wait()
+		if done() {
+			return
+		}
 		if time.Now().After(deadline) {
 			m.t.Fatalf("waited in vain for %s", what)
 		}
@@ -236,7 +248,7 @@ func (m *groupMember) sendCode(text string, props ...string) int32 {
 // rawSlave connects to the replication port and writes first.
 func (m *groupMember) rawSlave(first []byte) net.Conn {
 	m.t.Helper()
-	c, err := net.Dial("tcp", m.b.haAddr())
+	c, err := m.b.opts.Network.Dial(m.t.Context(), "tcp", m.b.haAddr())
 	m.must(err)
 	m.t.Cleanup(func() { _ = c.Close() })
 	m.must(c.SetDeadline(time.Now().Add(Limit / 2)))

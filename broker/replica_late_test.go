@@ -10,45 +10,47 @@ import (
 
 // The new master has seen neither the messages arrive nor the consumer before.
 func TestMemberThatJoinedLateServesAnSQLFilter(t *testing.T) {
-	g := newReplicaGroup(t)
-	const withSQL = asControlled + " enablePropertyFilter=true"
-	subscribe := func(m *groupMember) {
-		consumer := m.newPeer("c")
-		hb := consumer.HeartbeatOf("CG", "T")
-		sub := &hb.Consumers[0].Subscriptions[0]
-		sub.ExpressionType, sub.SubString = remoting.ExpressionSQL92, "n > 1"
-		consumer.OK(remoting.ReqHeartBeat, nil, remoting.EncodeBody(hb))
-	}
-	a, b := g.start(nil, withSQL), g.start(nil, withSQL)
-	a.lead(1, 1)
-	subscribe(a)
-	a.Send("T", 0, "one", "n", "1")
-	a.Send("T", 0, "two", "n", "2")
-	b.join(a)
-	b.takeOver(2)
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		const withSQL = asControlled + " enablePropertyFilter=true"
+		subscribe := func(m *groupMember) {
+			consumer := m.newPeer("c")
+			hb := consumer.HeartbeatOf("CG", "T")
+			sub := &hb.Consumers[0].Subscriptions[0]
+			sub.ExpressionType, sub.SubString = remoting.ExpressionSQL92, "n > 1"
+			consumer.OK(remoting.ReqHeartBeat, nil, remoting.EncodeBody(hb))
+		}
+		a, b := g.start(nil, withSQL), g.start(nil, withSQL)
+		a.lead(1, 1)
+		subscribe(a)
+		a.Send("T", 0, "one", "n", "1")
+		a.Send("T", 0, "two", "n", "2")
+		b.join(a)
+		b.takeOver(2)
 
-	pull := PullHeader("T", 0, 0)
-	pull.SysFlag, pull.ExpressionType, pull.Subscription = 0, remoting.ExpressionSQL92, ""
-	b.Refused(remoting.CodeSubscriptionNotExist, remoting.ReqPullMessage, pull, nil)
-	subscribe(b)
-	if got := Records(t, b.OK(remoting.ReqPullMessage, pull, nil).Body); len(got) != 1 || string(got[0].Body) != "two" {
-		t.Errorf("pulled %v", got)
-	}
+		pull := PullHeader("T", 0, 0)
+		pull.SysFlag, pull.ExpressionType, pull.Subscription = 0, remoting.ExpressionSQL92, ""
+		b.Refused(remoting.CodeSubscriptionNotExist, remoting.ReqPullMessage, pull, nil)
+		subscribe(b)
+		if got := Records(t, b.OK(remoting.ReqPullMessage, pull, nil).Body); len(got) != 1 || string(got[0].Body) != "two" {
+			t.Errorf("pulled %v", got)
+		}
+	})
 }
 
 func TestMemberThatJoinedLateHasTheStaticMappings(t *testing.T) {
-	g := newReplicaGroup(t)
-	a, b := g.start(nil, asControlled), g.start(nil, asControlled)
-	a.lead(1, 1)
-	mapping, err := statictopic.ParseMapping([]byte(`{"topic":"T","bname":"broker-a","totalQueues":1,"epoch":1,
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		a, b := g.start(nil, asControlled), g.start(nil, asControlled)
+		a.lead(1, 1)
+		mapping, err := statictopic.ParseMapping([]byte(`{"topic":"T","bname":"broker-a","totalQueues":1,"epoch":1,
 		"hostedQueues":{"0":[{"bname":"broker-a","gen":1,"logicOffset":10000,"endOffset":-1}]}}`))
-	a.must(err)
-	topic := remoting.TopicConfig{TopicName: "T", ReadQueueNums: 1, WriteQueueNums: 1, Perm: remoting.PermRead | remoting.PermWrite, TopicFilterType: "SINGLE_TAG"}
-	a.must(a.b.ops.UpdateStaticTopic(t.Context(), topic, mapping, false))
-	a.Send("T", 0, "one")
-	b.join(a)
-	b.takeOver(2)
-	if sent := b.Send("T", 0, "two"); sent.QueueOffset != 10001 {
-		t.Errorf("the logical offset is %d", sent.QueueOffset)
-	}
+		a.must(err)
+		topic := remoting.TopicConfig{TopicName: "T", ReadQueueNums: 1, WriteQueueNums: 1, Perm: remoting.PermRead | remoting.PermWrite, TopicFilterType: "SINGLE_TAG"}
+		a.must(a.b.ops.UpdateStaticTopic(t.Context(), topic, mapping, false))
+		a.Send("T", 0, "one")
+		b.join(a)
+		b.takeOver(2)
+		if sent := b.Send("T", 0, "two"); sent.QueueOffset != 10001 {
+			t.Errorf("the logical offset is %d", sent.QueueOffset)
+		}
+	})
 }

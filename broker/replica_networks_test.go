@@ -3,18 +3,14 @@ package broker
 import (
 	"bytes"
 	"context"
-	"net"
 	"slices"
 	"strings"
-	"sync/atomic"
-	"syscall"
 	"testing"
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
 	"github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/rpc/memberaddr"
-	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -23,7 +19,7 @@ const behindGateway = " brokerIP1=127.0.0.9 brokerIP2=127.0.0.1"
 
 // withJavaNameServer puts a server before the group's name server that tells what Java's does.
 func (g *replicaGroup) withJavaNameServer() {
-	client, mux, names := remoting.NewClient(remoting.ClientOptions{}), remoting.NewMux(), g.names
+	client, mux, names := newClient(g.t, g.host), remoting.NewMux(), g.names
 	mux.Handle(func(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
 		req := remoting.NewRequest(cmd.Code, nil)
 		req.Ext = slices.DeleteFunc(slices.Clone(cmd.Ext), func(f remoting.Field) bool { return f.Name == memberaddr.Field })
@@ -36,21 +32,12 @@ func (g *replicaGroup) withJavaNameServer() {
 		resp.Ext, resp.Body = theirs.Ext, theirs.Body
 		return resp, nil
 	}, remoting.ReqRegisterBroker, remoting.ReqUnregisterBroker, remoting.ReqGetBrokerClusterInfo, remoting.ReqGetRouteInfoByTopic)
-	server, err := remoting.NewServer(remoting.ServerOptions{Options: remoting.Options{Mux: mux}})
-	l, listenErr := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil || listenErr != nil {
-		g.t.Fatal(err, listenErr)
-	}
-	go func() { _ = server.Serve(l) }()
-	g.t.Cleanup(func() { _, _ = server.Close(), client.Close() })
-	g.names = l.Addr().String()
+	g.names = serveMux(g.t, g.host, mux)
 }
 
 func withEachNameServer(t *testing.T, test func(*replicaGroup)) {
-	t.Parallel()
-	t.Run("Gantry's name server", func(t *testing.T) { test(newReplicaGroup(t)) })
-	t.Run("Java's name server", func(t *testing.T) {
-		g := newReplicaGroup(t)
+	runWithGroup(t, "Gantry's name server", func(_ *testing.T, g *replicaGroup) { test(g) })
+	runWithGroup(t, "Java's name server", func(_ *testing.T, g *replicaGroup) {
 		g.withJavaNameServer()
 		test(g)
 	})
@@ -86,7 +73,7 @@ func TestControlledMembersReachEachOtherAtBrokerIP2(t *testing.T) {
 		b.join(a)
 		a.Send("T", 0, "second")
 		b.wantUser("alice", 0)
-		damageLog(g.t.(*testing.T), a.b, int64(bytes.Index(a.logBytes(), []byte("first"))), '?')
+		damageLog(g.t, a.b, int64(bytes.Index(a.logBytes(), []byte("first"))), '?')
 		a.wantBodies("T", 0, "first", "second")
 
 		a.loseMaster(1)
@@ -97,45 +84,34 @@ func TestControlledMembersReachEachOtherAtBrokerIP2(t *testing.T) {
 }
 
 func TestMasterWithAnEmptyDiskReachesItsSlaveAtBrokerIP2(t *testing.T) {
-	g := newReplicaGroup(t)
-	master := g.syncMaster()
-	g.start(nil, asSlave+behindGateway)
-	master.awaitSlaves(1)
-	master.Send("T", 0, "a")
-	master.stop()
-	g.start(nil, asSyncMaster).awaitBodies("a")
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		master := g.syncMaster()
+		g.start(nil, asSlave+behindGateway)
+		master.awaitSlaves(1)
+		master.Send("T", 0, "a")
+		master.stop()
+		g.start(nil, asSyncMaster).awaitBodies("a")
+	})
 }
 
 // A slave behind NAT has no brokerIP2 that its master could use.
 func TestMasterReachesASlaveAtTheSourceOfItsRequests(t *testing.T) {
-	g := newReplicaGroup(t)
-	master := g.syncMaster()
-	slave := g.start(nil, asSlave+" brokerIP1=127.0.0.9")
-	master.awaitSlaves(1)
-	master.must(master.b.store.Sync(t.Context()))
-	afterPowerCut := master.snapshot()
-	master.Send("T", 0, "confirmed")
-	master.stop()
-	master = g.start(afterPowerCut, asSyncMaster)
-	master.awaitLogOf(slave)
-	master.awaitBodies("confirmed")
-}
-
-// withFirewall returns options with which a member reaches no request port but the name server's
-// while closed is set.
-func (g *replicaGroup) withFirewall(o Options, closed *atomic.Bool) Options {
-	o.Network = dialling(func(ctx context.Context, network, addr string) (net.Conn, error) {
-		if closed.Load() && addr != g.names {
-			return nil, syscall.EHOSTUNREACH
-		}
-		return new(net.Dialer).DialContext(ctx, network, addr)
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		master := g.syncMaster()
+		slave := g.start(nil, asSlave+" brokerIP1=127.0.0.9")
+		master.awaitSlaves(1)
+		master.must(master.b.store.Sync(t.Context()))
+		afterPowerCut := master.snapshot()
+		master.Send("T", 0, "confirmed")
+		master.stop()
+		master = g.start(afterPowerCut, asSyncMaster)
+		master.awaitLogOf(slave)
+		master.awaitBodies("confirmed")
 	})
-	return o
 }
 
 // replicas 19
 func TestSlaveThatReachesOnlyTheReplicationPortCopiesTheLog(t *testing.T) {
-	tier.Full(t, "a slave waits for a second before it copies the log alone")
 	for name, prepare := range map[string]func(g *replicaGroup, master *groupMember) Options{
 		"empty": func(g *replicaGroup, _ *groupMember) Options { return g.options(nil, asSlave) },
 		"behind": func(g *replicaGroup, master *groupMember) Options {
@@ -144,81 +120,77 @@ func TestSlaveThatReachesOnlyTheReplicationPortCopiesTheLog(t *testing.T) {
 			return g.options(slave.stop(), asSlave)
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			g := newReplicaGroup(t)
+		runWithGroup(t, name, func(t *testing.T, g *replicaGroup) {
 			master := g.start(nil, "brokerRole=ASYNC_MASTER")
 			master.Send("T", 0, "a")
 			o := prepare(g, master)
 			master.fill(2)
 			master.CreateTopic("Later", 1)
-			var closed atomic.Bool
-			closed.Store(true)
-			slave := g.startWith(g.withFirewall(o, &closed))
+			open := g.host.Block(master.b.ListenPort())
+			slave := g.startWith(o)
 			slave.awaitLogOf(master)
 			master.Send("T", 0, "b")
 			slave.awaitLogOf(master)
 			if err := slave.b.replica.Ready(); err == nil || !strings.Contains(slave.logText(), err.Error()) {
 				t.Errorf("readiness and log do not say what is missing: %v", err)
 			}
-			closed.Store(false)
+			open()
 			slave.until("the tables", func() bool { _, ok := slave.b.topics.Get("Later"); return ok && slave.b.replica.Ready() == nil })
 		})
 	}
 }
 
 func TestSlaveThatReachesOnlyTheReplicationPortAppendsToNoOtherHistory(t *testing.T) {
-	tier.Full(t, "a slave waits for a second before it copies the log alone")
-	g := newReplicaGroup(t)
-	other := g.start(nil, "namesrvAddr=")
-	other.Send("T", 0, "x")
-	before, disk := other.logBytes(), other.stop()
-	master := g.start(nil, "brokerRole=ASYNC_MASTER")
-	master.Send("T", 0, "a")
-	master.Send("T", 0, "b")
-	var closed atomic.Bool
-	closed.Store(true)
-	slave := g.startWith(g.withFirewall(g.options(disk, asSlave), &closed))
-	slave.awaitLogged("does not continue this one")
-	if !bytes.Equal(slave.logBytes(), before) {
-		t.Error("the log has changed")
-	}
-	closed.Store(false)
-	slave.awaitLogOf(master)
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		other := g.start(nil, "namesrvAddr=")
+		other.Send("T", 0, "x")
+		before, disk := other.logBytes(), other.stop()
+		master := g.start(nil, "brokerRole=ASYNC_MASTER")
+		master.Send("T", 0, "a")
+		master.Send("T", 0, "b")
+		open := g.host.Block(master.b.ListenPort())
+		slave := g.start(disk, asSlave)
+		slave.awaitLogged("does not continue this one")
+		if !bytes.Equal(slave.logBytes(), before) {
+			t.Error("the log has changed")
+		}
+		open()
+		slave.awaitLogOf(master)
+	})
 }
 
 func TestSlaveWithoutTheTablesIsNotElectable(t *testing.T) {
-	tier.Full(t, "a slave waits for a second before it copies the log alone")
-	g := newReplicaGroup(t)
-	var closed atomic.Bool
-	closed.Store(true)
-	a, b := g.start(nil, asControlled), g.startWith(g.withFirewall(g.options(nil, asControlled), &closed))
-	a.lead(1, 1)
-	a.Send("T", 0, "a")
-	b.follow(2, a)
-	b.awaitLogOf(a)
-	a.until("the ack", func() bool { st := a.b.replica.Status(); return len(st.Slaves) == 1 && st.Lag == 0 })
-	if _, _, set, ok := a.b.replica.Propose(); ok {
-		t.Errorf("the master proposes %v", set)
-	}
-	closed.Store(false)
-	a.agree(1, 2)
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		a, b := g.start(nil, asControlled), g.start(nil, asControlled)
+		open := g.host.Block(a.b.ListenPort())
+		a.lead(1, 1)
+		a.Send("T", 0, "a")
+		b.follow(2, a)
+		b.awaitLogOf(a)
+		a.until("the ack", func() bool { st := a.b.replica.Status(); return len(st.Slaves) == 1 && st.Lag == 0 })
+		if _, _, set, ok := a.b.replica.Propose(); ok {
+			t.Errorf("the master proposes %v", set)
+		}
+		open()
+		a.agree(1, 2)
+	})
 }
 
 func TestSlaveForwardsGRPCCallsToItsMasterAtBrokerIP2(t *testing.T) {
-	tier.Full(t, "it starts a group")
-	g := newReplicaGroup(t)
-	master := g.start(nil, "brokerRole=ASYNC_MASTER"+behindGateway)
-	master.CreateTopic("T", 1)
-	slave := g.start(nil, asSlave)
-	master.awaitSlaves(1)
-	ctx, service := dialGRPC(t, slave.b.addr, false)
-	ctx, cancel := context.WithTimeout(ctx, remotingtest.Limit)
-	defer cancel()
-	resp, err := service.SendMessage(ctx, &pb.SendMessageRequest{Messages: []*pb.Message{
-		{Topic: &pb.Resource{Name: "T"}, Body: []byte("m"), SystemProperties: &pb.SystemProperties{MessageId: "id"}},
-	}})
-	if resp.GetStatus().GetCode() != pb.Code_OK {
-		t.Fatal(resp, err)
-	}
-	master.awaitBodies("m")
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		master := g.start(nil, "brokerRole=ASYNC_MASTER"+behindGateway)
+		master.CreateTopic("T", 1)
+		slave := g.start(nil, asSlave)
+		master.awaitSlaves(1)
+		ctx, service := dialGRPC(t, g.host, slave.b.addr, false)
+		ctx, cancel := context.WithTimeout(ctx, remotingtest.Limit)
+		defer cancel()
+		resp, err := service.SendMessage(ctx, &pb.SendMessageRequest{Messages: []*pb.Message{
+			{Topic: &pb.Resource{Name: "T"}, Body: []byte("m"), SystemProperties: &pb.SystemProperties{MessageId: "id"}},
+		}})
+		if resp.GetStatus().GetCode() != pb.Code_OK {
+			t.Fatal(resp, err)
+		}
+		master.awaitBodies("m")
+	})
 }

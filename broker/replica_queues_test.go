@@ -3,7 +3,6 @@ package broker
 import (
 	"context"
 	"maps"
-	"net"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -12,7 +11,6 @@ import (
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/storage/check/checktest"
-	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
@@ -84,20 +82,13 @@ func (m *groupMember) front(refusal *atomic.Int32) string {
 		req.Ext, req.Body = cmd.Ext, cmd.Body
 		return m.Invoke(ctx, req)
 	}, m.b.api.Mux().Codes()...)
-	srv, err := remoting.NewServer(remoting.ServerOptions{Options: remoting.Options{Mux: mux}})
-	m.must(err)
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	m.must(err)
-	go srv.Serve(l) //nolint:errcheck // ends with Close
-	m.t.Cleanup(func() { _ = srv.Close() })
-	return l.Addr().String()
+	return serveMux(m.t, m.b.opts.Network, mux)
 }
 
 // replicas 1, 2
 func TestNewMemberGoesOnWhereExpiredQueuesEnded(t *testing.T) {
 	for name, refusal := range map[string]int32{"current master": 0, "earlier release": remoting.CodeRequestCodeNotSupported} {
-		t.Run(name, func(t *testing.T) {
-			g := newReplicaGroup(t)
+		runWithGroup(t, name, func(t *testing.T, g *replicaGroup) {
 			a, b := g.start(nil, asControlled+withLightQueues), g.start(nil, asControlled+withLightQueues)
 			a.lead(1, 1)
 			a.useEveryKindOfQueue()
@@ -145,63 +136,66 @@ func TestNewMemberGoesOnWhereExpiredQueuesEnded(t *testing.T) {
 }
 
 func TestSlaveWithoutTheEndsAcknowledgesNothingAndTriesAgain(t *testing.T) {
-	g := newReplicaGroup(t)
-	a, b := g.start(nil, asControlled), g.start(nil, asControlled)
-	a.lead(1, 1)
-	a.Send("T", 0, "old")
-	a.expire()
-	var refusal atomic.Int32
-	refusal.Store(remoting.CodeSystemError)
-	b.must(b.b.replica.BecomeSlave(t.Context(), 2, 1, a.front(&refusal)))
-	b.awaitLogged("copy the ends of the queues")
-	if slaves := a.b.replica.Status().Slaves; len(slaves) > 0 || b.logEnd() > 0 {
-		t.Errorf("the master has the slaves %v, and the slave's log ends at %d", slaves, b.logEnd())
-	}
-	refusal.Store(0)
-	b.awaitEndsOf(a)
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		a, b := g.start(nil, asControlled), g.start(nil, asControlled)
+		a.lead(1, 1)
+		a.Send("T", 0, "old")
+		a.expire()
+		var refusal atomic.Int32
+		refusal.Store(remoting.CodeSystemError)
+		b.must(b.b.replica.BecomeSlave(t.Context(), 2, 1, a.front(&refusal)))
+		b.awaitLogged("copy the ends of the queues")
+		if slaves := a.b.replica.Status().Slaves; len(slaves) > 0 || b.logEnd() > 0 {
+			t.Errorf("the master has the slaves %v, and the slave's log ends at %d", slaves, b.logEnd())
+		}
+		refusal.Store(0)
+		b.awaitEndsOf(a)
+	})
 }
 
 // replicas 1
 func TestEndsReachASlaveOfTheLastFileAndAMasterWithANewDisk(t *testing.T) {
-	tier.Full(t, "waits for a delay level")
-	g := newReplicaGroup(t)
-	master := g.start(nil, withLightQueues)
-	master.useEveryKindOfQueue()
-	master.Send("D", 0, "delayed", "DELAY", "1")
-	master.until("the delivery", func() bool { return len(master.Bodies("D", 0, 0)) > 0 })
-	master.fill(2)
-	slave := g.start(nil, asSlave+withLightQueues+" syncFromLastFile=true")
-	slave.until("the ends", func() bool {
-		return slave.logEnd() == master.logEnd() && maps.Equal(slave.queueEnds(), master.queueEnds())
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		master := g.start(nil, withLightQueues)
+		master.useEveryKindOfQueue()
+		master.Send("D", 0, "delayed", "DELAY", "1")
+		master.until("the delivery", func() bool { return len(master.Bodies("D", 0, 0)) > 0 })
+		master.fill(2)
+		slave := g.start(nil, asSlave+withLightQueues+" syncFromLastFile=true")
+		slave.until("the ends", func() bool {
+			return slave.logEnd() == master.logEnd() && maps.Equal(slave.queueEnds(), master.queueEnds())
+		})
+		master.stop()
+		master = g.start(nil, asSyncMaster+withLightQueues+" inSyncReplicas=1")
+		master.awaitEndsOf(slave)
+		if got := master.Send("T", 0, "next").QueueOffset; got != 3 {
+			t.Errorf("the next message has offset %d, want 3", got)
+		}
 	})
-	master.stop()
-	master = g.start(nil, asSyncMaster+withLightQueues+" inSyncReplicas=1")
-	master.awaitEndsOf(slave)
-	if got := master.Send("T", 0, "next").QueueOffset; got != 3 {
-		t.Errorf("the next message has offset %d, want 3", got)
-	}
 }
 
 func TestUndoneDeletionBringsBackTheEndOfAnExpiredQueue(t *testing.T) {
-	a, b := newReplicaGroup(t).controlledPair()
-	a.Send("T", 0, "old")
-	a.fill(2)
-	b.awaitLogOf(a)
-	b.loseMaster(2)
-	a.set("slaveTimeout", "1")
-	a.Answered(remoting.CodeFlushSlaveTimeout, remoting.ReqDeleteTopicInBroker, "", "topic", "T")
-	b.lead(2, 2)
-	b.set("fileReservedTime", "0")
-	b.until("retention", func() bool {
-		b.must(b.b.store.Sync(t.Context()))
-		_, err := b.b.store.Clean(t.Context(), store.CleanOptions{AnyHour: true})
-		b.must(err)
-		return b.b.store.Stats().MinOffset > 0
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		a, b := g.controlledPair()
+		a.Send("T", 0, "old")
+		a.fill(2)
+		b.awaitLogOf(a)
+		b.loseMaster(2)
+		a.set("slaveTimeout", "1")
+		a.Answered(remoting.CodeFlushSlaveTimeout, remoting.ReqDeleteTopicInBroker, "", "topic", "T")
+		b.lead(2, 2)
+		b.set("fileReservedTime", "0")
+		b.until("retention", func() bool {
+			b.must(b.b.store.Sync(t.Context()))
+			_, err := b.b.store.Clean(t.Context(), store.CleanOptions{AnyHour: true})
+			b.must(err)
+			return b.b.store.Stats().MinOffset > 0
+		})
+		a.follow(1, b)
+		b.agree(1, 2)
+		a.takeOver(1)
+		if got := a.Send("T", 0, "next").QueueOffset; got != 1 {
+			t.Errorf("the next message has offset %d, want 1", got)
+		}
 	})
-	a.follow(1, b)
-	b.agree(1, 2)
-	a.takeOver(1)
-	if got := a.Send("T", 0, "next").QueueOffset; got != 1 {
-		t.Errorf("the next message has offset %d, want 1", got)
-	}
 }

@@ -27,8 +27,7 @@ func TestDamagedRecordIsFetchedFromAnotherMember(t *testing.T) {
 			master.agree(1, 2)
 		}},
 	} {
-		t.Run(name, func(t *testing.T) {
-			g := newReplicaGroup(t)
+		runWithGroup(t, name, func(t *testing.T, g *replicaGroup) {
 			a, b := g.controlledPair()
 			for _, text := range []string{"first", "second", "third"} {
 				a.Send("T", 0, text)
@@ -48,15 +47,16 @@ func TestDamagedRecordIsFetchedFromAnotherMember(t *testing.T) {
 }
 
 func TestDamageAtStartupIsFetchedFromAnotherMember(t *testing.T) {
-	g := newReplicaGroup(t)
-	master, slave := g.pair()
-	for _, text := range []string{"first", "second", "third"} {
-		master.Send("T", 0, text)
-	}
-	restartDamaged := func(m *groupMember, settings string) *groupMember {
-		damageLog(t, m.b, int64(bytes.Index(m.logBytes(), []byte("second"))), '?')
-		return g.start(m.stop(), settings)
-	}
-	restartDamaged(slave, asSlave).awaitBodies("first", "second", "third")
-	restartDamaged(master, asSyncMaster).awaitBodies("first", "second", "third")
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		master, slave := g.pair()
+		for _, text := range []string{"first", "second", "third"} {
+			master.Send("T", 0, text)
+		}
+		restartDamaged := func(m *groupMember, settings string) *groupMember {
+			damageLog(t, m.b, int64(bytes.Index(m.logBytes(), []byte("second"))), '?')
+			return g.start(m.stop(), settings)
+		}
+		restartDamaged(slave, asSlave).awaitBodies("first", "second", "third")
+		restartDamaged(master, asSyncMaster).awaitBodies("first", "second", "third")
+	})
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"net/http/httptest"
 	"slices"
 	"strings"
@@ -15,7 +14,6 @@ import (
 
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
-	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/message"
@@ -24,72 +22,74 @@ import (
 )
 
 func TestEmptySlaveGetsEveryFileAndCatchesUpAfterRestarts(t *testing.T) {
-	g := newReplicaGroup(t)
-	master := g.start(nil, "")
-	master.fill(3)
-	slave := g.start(nil, asSlave)
-	slave.awaitLogOf(master)
-	disk := slave.stop()
-	master.fill(2)
-	slave = g.start(disk, asSlave)
-	slave.awaitLogOf(master)
-	master = g.start(master.stop(), "")
-	master.Send("T", 0, "later")
-	slave.awaitBodies("later")
-	slave.awaitLogOf(master)
-	if n := slave.b.replica.Status().SetAside; n != 0 {
-		t.Errorf("%d bytes were set aside", n)
-	}
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		master := g.start(nil, "")
+		master.fill(3)
+		slave := g.start(nil, asSlave)
+		slave.awaitLogOf(master)
+		disk := slave.stop()
+		master.fill(2)
+		slave = g.start(disk, asSlave)
+		slave.awaitLogOf(master)
+		master = g.start(master.stop(), "")
+		master.Send("T", 0, "later")
+		slave.awaitBodies("later")
+		slave.awaitLogOf(master)
+		if n := slave.b.replica.Status().SetAside; n != 0 {
+			t.Errorf("%d bytes were set aside", n)
+		}
+	})
 }
 
 func TestSyncMasterWaitsForASlaveByDefault(t *testing.T) {
-	master, slave := newReplicaGroup(t).pair()
-	for range 20 {
-		if master.Peer.Send("T", 0, "x"); slave.logEnd() != master.logEnd() {
-			t.Fatal("confirmed before the slave had it")
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		master, slave := g.pair()
+		for range 20 {
+			if master.Peer.Send("T", 0, "x"); slave.logEnd() != master.logEnd() {
+				t.Fatal("confirmed before the slave had it")
+			}
 		}
-	}
-	slave.stop()
-	master.awaitSlaves(0)
-	resp := master.Call(remoting.ReqSendMessageV2, SendHeader("T", 0), []byte("x"))
-	if resp.Code != remoting.CodeSlaveNotAvailable || resp.Ext.Value("queueOffset") != "20" {
-		t.Errorf("without a slave: %v", resp)
-	}
-	master.Peer.Send("T", 0, "x", "WAIT", "false")
-	master.set("inSyncReplicas", "1")
-	master.Send("T", 0, "x")
+		slave.stop()
+		master.awaitSlaves(0)
+		resp := master.Call(remoting.ReqSendMessageV2, SendHeader("T", 0), []byte("x"))
+		if resp.Code != remoting.CodeSlaveNotAvailable || resp.Ext.Value("queueOffset") != "20" {
+			t.Errorf("without a slave: %v", resp)
+		}
+		master.Peer.Send("T", 0, "x", "WAIT", "false")
+		master.set("inSyncReplicas", "1")
+		master.Send("T", 0, "x")
+	})
 }
 
 func TestSyncMasterShowsAMessageWhenItsSlaveHasIt(t *testing.T) {
-	tier.Full(t, "a query of the queue's end waits half a second for hidden messages")
-	master := newReplicaGroup(t).syncMaster()
-	slave := master.rawSlave(classicReport(0))
-	master.awaitSlaves(1)
-	master.Peer.Send("T", 0, "a", "WAIT", "false")
-	first := master.logEnd()
-	master.Peer.Send("T", 0, "b", "WAIT", "false")
-	for sent := int64(0); sent < master.logEnd(); {
-		at, data := master.readFrame(slave)
-		sent = at + int64(len(data))
-	}
-	_, err := slave.Write(classicReport(first + 50)) // a Java slave may report the middle of a record
-	master.must(err)
-	master.awaitBodies("a")
-	master.must(slave.Close())
-	master.awaitSlaves(0)
-	if got := master.b.ops.QueueEnd(t.Context(), "T", 0); got != 1 {
-		t.Errorf("without the slave consumers see %d messages", got)
-	}
-	master.set("inSyncReplicas", "1")
-	master.awaitBodies("a", "b")
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		master := g.syncMaster()
+		slave := master.rawSlave(classicReport(0))
+		master.awaitSlaves(1)
+		master.Peer.Send("T", 0, "a", "WAIT", "false")
+		first := master.logEnd()
+		master.Peer.Send("T", 0, "b", "WAIT", "false")
+		for sent := int64(0); sent < master.logEnd(); {
+			at, data := master.readFrame(slave)
+			sent = at + int64(len(data))
+		}
+		_, err := slave.Write(classicReport(first + 50)) // a Java slave may report the middle of a record
+		master.must(err)
+		master.awaitBodies("a")
+		master.must(slave.Close())
+		master.awaitSlaves(0)
+		if got := master.b.ops.QueueEnd(t.Context(), "T", 0); got != 1 {
+			t.Errorf("without the slave consumers see %d messages", got)
+		}
+		master.set("inSyncReplicas", "1")
+		master.awaitBodies("a", "b")
+	})
 }
 
 // replicas 15
 func TestRestartedSyncMasterShowsOnlyWhatItsSlaveHad(t *testing.T) {
-	tier.Full(t, "a query of the queue's end waits half a second for hidden messages")
 	for _, outcome := range []string{"slave returns", "slave is given up", "slave takes over"} {
-		t.Run(outcome, func(t *testing.T) {
-			g := newReplicaGroup(t)
+		runWithGroup(t, outcome, func(t *testing.T, g *replicaGroup) {
 			master, slave := g.pair()
 			master.Send("T", 0, "confirmed")
 			slaveDisk := slave.stop()
@@ -128,105 +128,111 @@ func TestRestartedSyncMasterShowsOnlyWhatItsSlaveHad(t *testing.T) {
 }
 
 func TestEveryKindOfWriteWaitsForTheSlave(t *testing.T) {
-	master := newReplicaGroup(t).syncMaster()
-	master.set("slaveTimeout", "20")
-	master.rawSlave(classicReport(0)) // never acknowledges
-	master.awaitSlaves(1)
-	for _, props := range [][]string{{"TRAN_MSG", "true", "PGROUP", "PG"}, nil, {"DELAY", "1"}} {
-		master.Refused(remoting.CodeFlushSlaveTimeout, remoting.ReqSendMessageV2, SendHeader("T", 0, props...), []byte("x"))
-	}
-	master.set("inSyncReplicas", "1") // shows the messages
-	master.set("inSyncReplicas", "2")
-	master.Refused(remoting.CodeFlushSlaveTimeout, remoting.ReqEndTransaction, &remoting.EndTransactionRequest{ProducerGroup: "PG", CommitOrRollback: remoting.TransactionCommit}, nil)
-	if err := master.b.ops.Ack(t.Context(), "CG", "T", master.popOne(time.Hour).Handle); !errors.Is(err, ops.ErrSlaveTimeout) {
-		t.Errorf("ack: %v", err)
-	}
-	timer := master.Call(remoting.ReqSendMessageV2, SendHeader("T", 0, "TIMER_DELAY_SEC", "3600"), []byte("x"))
-	if _, err := master.b.ops.Recall(t.Context(), ops.RecallRequest{Topic: "T", Handle: timer.Ext.Value("recallHandle")}); !errors.Is(err, ops.ErrSlaveTimeout) {
-		t.Errorf("recall: %v", err)
-	}
-	if sent, err := master.b.ops.Send(t.Context(), &ops.SendRequest{Message: message.Message{Topic: "T", Body: []byte("x")}}); !errors.Is(sent.Unreplicated, ops.ErrSlaveTimeout) {
-		t.Errorf("blocking send: %+v, %v", sent, err)
-	}
-	batch := SendHeader("T", 0)
-	batch.Batch = true
-	items, err := message.AppendBatchItem(nil, message.BatchItem{Body: []byte("x")})
-	master.must(err)
-	master.Refused(remoting.CodeFlushSlaveTimeout, remoting.ReqSendBatchMessage, batch, items)
-	if why := master.Refused(remoting.CodeSystemError, remoting.ReqConsumerSendMsgBack, &remoting.SendBackRequest{Group: "CG"}, nil); !strings.Contains(why, "slaves") {
-		t.Error(why)
-	}
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		master := g.syncMaster()
+		master.set("slaveTimeout", "20")
+		master.rawSlave(classicReport(0)) // never acknowledges
+		master.awaitSlaves(1)
+		for _, props := range [][]string{{"TRAN_MSG", "true", "PGROUP", "PG"}, nil, {"DELAY", "1"}} {
+			master.Refused(remoting.CodeFlushSlaveTimeout, remoting.ReqSendMessageV2, SendHeader("T", 0, props...), []byte("x"))
+		}
+		master.set("inSyncReplicas", "1") // shows the messages
+		master.set("inSyncReplicas", "2")
+		master.Refused(remoting.CodeFlushSlaveTimeout, remoting.ReqEndTransaction, &remoting.EndTransactionRequest{ProducerGroup: "PG", CommitOrRollback: remoting.TransactionCommit}, nil)
+		if err := master.b.ops.Ack(t.Context(), "CG", "T", master.popOne(time.Hour).Handle); !errors.Is(err, ops.ErrSlaveTimeout) {
+			t.Errorf("ack: %v", err)
+		}
+		timer := master.Call(remoting.ReqSendMessageV2, SendHeader("T", 0, "TIMER_DELAY_SEC", "3600"), []byte("x"))
+		if _, err := master.b.ops.Recall(t.Context(), ops.RecallRequest{Topic: "T", Handle: timer.Ext.Value("recallHandle")}); !errors.Is(err, ops.ErrSlaveTimeout) {
+			t.Errorf("recall: %v", err)
+		}
+		if sent, err := master.b.ops.Send(t.Context(), &ops.SendRequest{Message: message.Message{Topic: "T", Body: []byte("x")}}); !errors.Is(sent.Unreplicated, ops.ErrSlaveTimeout) {
+			t.Errorf("blocking send: %+v, %v", sent, err)
+		}
+		batch := SendHeader("T", 0)
+		batch.Batch = true
+		items, err := message.AppendBatchItem(nil, message.BatchItem{Body: []byte("x")})
+		master.must(err)
+		master.Refused(remoting.CodeFlushSlaveTimeout, remoting.ReqSendBatchMessage, batch, items)
+		if why := master.Refused(remoting.CodeSystemError, remoting.ReqConsumerSendMsgBack, &remoting.SendBackRequest{Group: "CG"}, nil); !strings.Contains(why, "slaves") {
+			t.Error(why)
+		}
+	})
 }
 
 func TestStrayBytesOnTheReplicationPortCountForNothing(t *testing.T) {
-	master := newReplicaGroup(t).syncMaster()
-	master.Peer.Send("T", 0, "x", "WAIT", "false")
-	master.Peer.Send("T", 0, "y", "WAIT", "false")
-	noise := make([]byte, 300)
-	_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
-	for name, first := range map[string][]byte{
-		"health check":     []byte("GET / HTTP/1.1\r\n\r\n"),
-		"random":           noise,
-		"ahead":            classicReport(master.logEnd() + 1),
-		"inside a record":  classicReport(master.logEnd() - 1),
-		"negative":         classicReport(-1),
-		"the other stream": append(classicReport(1<<32), classicReport(2)...),
-	} {
-		if n := master.awaitClosed(master.rawSlave(first)); n > 0 {
-			t.Errorf("%s was sent %d bytes", name, n)
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		master := g.syncMaster()
+		master.Peer.Send("T", 0, "x", "WAIT", "false")
+		master.Peer.Send("T", 0, "y", "WAIT", "false")
+		noise := make([]byte, 300)
+		_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
+		for name, first := range map[string][]byte{
+			"health check":     []byte("GET / HTTP/1.1\r\n\r\n"),
+			"random":           noise,
+			"ahead":            classicReport(master.logEnd() + 1),
+			"inside a record":  classicReport(master.logEnd() - 1),
+			"negative":         classicReport(-1),
+			"the other stream": append(classicReport(1<<32), classicReport(2)...),
+		} {
+			if n := master.awaitClosed(master.rawSlave(first)); n > 0 {
+				t.Errorf("%s was sent %d bytes", name, n)
+			}
 		}
-	}
-	master.awaitLogged("enableControllerMode must be the same")
-	master.awaitClosed(master.rawSlave(append(classicReport(0), classicReport(1<<40)...)))
-	master.awaitLogged("acknowledges position 1099511627776")
-	master.rawSlave(nil)
-	if code := master.sendCode("z"); code != remoting.CodeSlaveNotAvailable {
-		t.Errorf("send: code %d", code)
-	}
+		master.awaitLogged("enableControllerMode must be the same")
+		master.awaitClosed(master.rawSlave(append(classicReport(0), classicReport(1<<40)...)))
+		master.awaitLogged("acknowledges position 1099511627776")
+		master.rawSlave(nil)
+		if code := master.sendCode("z"); code != remoting.CodeSlaveNotAvailable {
+			t.Errorf("send: code %d", code)
+		}
+	})
 }
 
 func TestFramesEndAtRecordBorders(t *testing.T) {
-	master := newReplicaGroup(t).start(nil, "")
-	master.Send("F", 0, strings.Repeat("x", 40_000))
-	master.Send("F", 0, strings.Repeat("y", 20_000))
-	c := master.rawSlave(classicReport(0))
-	defer c.Close()
-	for i, want := range []int{0, 1, 1} {
-		if _, data := master.readFrame(c); len(Records(t, data)) != want {
-			t.Errorf("frame %d has %d bytes", i, len(data))
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		master := g.start(nil, "")
+		master.Send("F", 0, strings.Repeat("x", 40_000))
+		master.Send("F", 0, strings.Repeat("y", 20_000))
+		c := master.rawSlave(classicReport(0))
+		defer c.Close()
+		for i, want := range []int{0, 1, 1} {
+			if _, data := master.readFrame(c); len(Records(t, data)) != want {
+				t.Errorf("frame %d has %d bytes", i, len(data))
+			}
 		}
-	}
+	})
 }
 
 func TestSlaveBeforeTheFirstFileGetsAllThereIs(t *testing.T) {
-	g := newReplicaGroup(t)
-	master, slave := g.start(nil, ""), g.start(nil, asSlave)
-	master.Send("F", 0, "old")
-	slave.awaitLogOf(master)
-	end, disk := slave.logEnd(), slave.stop()
-	master.fill(3)
-	master.must(master.b.store.Sync(t.Context()))
-	master.set("fileReservedTime", "0")
-	master.until("retention", func() bool {
-		_, err := master.b.store.Clean(t.Context(), store.CleanOptions{AnyHour: true})
-		master.must(err)
-		return master.b.store.Stats().MinOffset > 0
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		master, slave := g.start(nil, ""), g.start(nil, asSlave)
+		master.Send("F", 0, "old")
+		slave.awaitLogOf(master)
+		end, disk := slave.logEnd(), slave.stop()
+		master.fill(3)
+		master.must(master.b.store.Sync(t.Context()))
+		master.set("fileReservedTime", "0")
+		master.until("retention", func() bool {
+			_, err := master.b.store.Clean(t.Context(), store.CleanOptions{AnyHour: true})
+			master.must(err)
+			return master.b.store.Stats().MinOffset > 0
+		})
+		master.set("fileReservedTime", "72")
+		c := master.rawSlave(classicReport(end))
+		defer c.Close()
+		if at, _ := master.readFrame(c); at != int64(master.b.store.Stats().MinOffset) {
+			t.Errorf("the stream begins at %d", at)
+		}
+		slave = g.start(disk, asSlave)
+		slave.awaitLogOf(master)
+		slave.awaitLogged("retention has passed the log")
 	})
-	master.set("fileReservedTime", "72")
-	c := master.rawSlave(classicReport(end))
-	defer c.Close()
-	if at, _ := master.readFrame(c); at != int64(master.b.store.Stats().MinOffset) {
-		t.Errorf("the stream begins at %d", at)
-	}
-	slave = g.start(disk, asSlave)
-	slave.awaitLogOf(master)
-	slave.awaitLogged("retention has passed the log")
 }
 
 func TestDivergedEndIsSetAside(t *testing.T) {
 	for name, others := range map[string][]string{"ahead": nil, "same length": {"B", "C"}, "behind": {"BB", "CC", "DD"}} {
-		t.Run(name, func(t *testing.T) {
-			g := newReplicaGroup(t)
+		runWithGroup(t, name, func(t *testing.T, g *replicaGroup) {
 			master, slave := g.pair()
 			master.fill(2)
 			master.Send("T", 0, "a")
@@ -259,15 +265,16 @@ func TestDivergedEndIsSetAside(t *testing.T) {
 
 // A Java slave does not compare. Here a broker that cannot follow stands for its port.
 func TestMasterRefusesASlaveWithAnotherHistory(t *testing.T) {
-	g := newReplicaGroup(t)
-	const stuck = " mappedFileSizeCommitLog=128KiB"
-	other := g.start(nil, stuck)
-	other.Send("T", 0, "a")
-	other = g.start(other.stop(), asSlave+stuck)
-	master := g.start(nil, "")
-	master.Send("T", 0, "b")
-	master.awaitClosed(master.rawSlave(classicReport(other.logEnd())))
-	master.awaitLogged("another history")
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		const stuck = " mappedFileSizeCommitLog=128KiB"
+		other := g.start(nil, stuck)
+		other.Send("T", 0, "a")
+		other = g.start(other.stop(), asSlave+stuck)
+		master := g.start(nil, "")
+		master.Send("T", 0, "b")
+		master.awaitClosed(master.rawSlave(classicReport(other.logEnd())))
+		master.awaitLogged("another history")
+	})
 }
 
 func TestSlaveRefusesAnUnfitMaster(t *testing.T) {
@@ -275,8 +282,7 @@ func TestSlaveRefusesAnUnfitMaster(t *testing.T) {
 		"mappedFileSizeCommitLog is 65536": "mappedFileSizeCommitLog=128KiB",
 		"belongs to another group":         "brokerClusterName=Other",
 	} {
-		t.Run(told, func(t *testing.T) {
-			g := newReplicaGroup(t)
+		runWithGroup(t, told, func(t *testing.T, g *replicaGroup) {
 			master := g.start(nil, "")
 			master.Send("T", 0, "a")
 			slave := g.start(nil, asSlave+" namesrvAddr= "+settings)
@@ -289,89 +295,80 @@ func TestSlaveRefusesAnUnfitMaster(t *testing.T) {
 }
 
 func TestFixedMasterAddressNeedsNoNameServer(t *testing.T) {
-	g := newReplicaGroup(t)
-	var master *groupMember
-	for master == nil || master.b.haPort != master.b.config().ListenPort+1 { // a neighbouring port may be taken
-		free, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		o := g.options(nil, "brokerRole=ASYNC_MASTER namesrvAddr=")
-		o.Config.ListenPort = free.Addr().(*net.TCPAddr).Port
-		_ = free.Close()
-		if master, err = g.try(o); err != nil && !strings.Contains(err.Error(), "listen") {
-			t.Fatal(err)
-		}
-	}
-	master.Send("T", 0, "a")
-	g.start(nil, asSlave+" namesrvAddr= haMasterAddress="+master.b.haAddr()).awaitBodies("a")
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		g.start(nil, "brokerRole=ASYNC_MASTER namesrvAddr= listenPort=10911").Send("T", 0, "a")
+		g.start(nil, asSlave+" namesrvAddr= haMasterAddress=127.0.0.1:10912").awaitBodies("a")
+	})
 }
 
 func TestSlaveWithSyncFlushAcknowledgesWhatIsOnItsDisk(t *testing.T) {
-	g := newReplicaGroup(t)
-	master, slave := g.syncMaster(), g.start(nil, asSlave+" flushDiskType=SYNC_FLUSH")
-	master.awaitSlaves(1)
-	for range 50 {
-		master.Peer.Send("T", 0, "a")
-		if flushed := slave.b.store.Replication().Flushed(); int64(flushed) != master.logEnd() {
-			t.Fatalf("flushed to %d of %d", flushed, master.logEnd())
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		master, slave := g.syncMaster(), g.start(nil, asSlave+" flushDiskType=SYNC_FLUSH")
+		master.awaitSlaves(1)
+		for range 50 {
+			master.Peer.Send("T", 0, "a")
+			if flushed := slave.b.store.Replication().Flushed(); int64(flushed) != master.logEnd() {
+				t.Fatalf("flushed to %d of %d", flushed, master.logEnd())
+			}
 		}
-	}
+	})
 }
 
 func TestStatusAndMetricsShowLagAndAStoppedReplica(t *testing.T) {
-	master, slave := newReplicaGroup(t).pair()
-	shows := func(m *groupMember, line string) {
-		t.Helper()
-		m.until(line, func() bool {
-			w := httptest.NewRecorder()
-			m.b.Metrics().ServeHTTP(w, httptest.NewRequest("GET", "/", nil))
-			return strings.Contains(w.Body.String(), "\ngantry_replica_"+line+"\n")
-		})
-	}
-	master.Send("T", 0, "a")
-	if st := Body(t, master.OK(remoting.ReqGetBrokerHAStatus, nil, nil), new(remoting.HAStatus)); st.InSyncSlaveNums != 1 || st.Slaves[0].SlaveAckOffset != master.logEnd() {
-		t.Errorf("master: %+v", st)
-	}
-	if st := Body(t, slave.OK(remoting.ReqGetBrokerHAStatus, nil, nil), new(remoting.HAStatus)); st.Master || st.Client.MasterAddr != master.b.haAddr() {
-		t.Errorf("slave: %+v", st)
-	}
-	shows(master, "stopped 0")
-	shows(slave, "stopped 0")
-	c := master.rawSlave(classicReport(0))
-	shows(master, "lag_bytes "+fmt.Sprint(master.logEnd()))
-	master.must(c.Close())
-	slave.stop()
-	shows(master, "stopped 1")
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		master, slave := g.pair()
+		shows := func(m *groupMember, line string) {
+			t.Helper()
+			m.until(line, func() bool {
+				w := httptest.NewRecorder()
+				m.b.Metrics().ServeHTTP(w, httptest.NewRequest("GET", "/", nil))
+				return strings.Contains(w.Body.String(), "\ngantry_replica_"+line+"\n")
+			})
+		}
+		master.Send("T", 0, "a")
+		if st := Body(t, master.OK(remoting.ReqGetBrokerHAStatus, nil, nil), new(remoting.HAStatus)); st.InSyncSlaveNums != 1 || st.Slaves[0].SlaveAckOffset != master.logEnd() {
+			t.Errorf("master: %+v", st)
+		}
+		if st := Body(t, slave.OK(remoting.ReqGetBrokerHAStatus, nil, nil), new(remoting.HAStatus)); st.Master || st.Client.MasterAddr != master.b.haAddr() {
+			t.Errorf("slave: %+v", st)
+		}
+		shows(master, "stopped 0")
+		shows(slave, "stopped 0")
+		c := master.rawSlave(classicReport(0))
+		shows(master, "lag_bytes "+fmt.Sprint(master.logEnd()))
+		master.must(c.Close())
+		slave.stop()
+		shows(master, "stopped 1")
+	})
 }
 
 // With access control, a client's position must be in a queue. That of a deleted topic is not.
 func TestLogsAreComparedByRecordsThatNoQueueHas(t *testing.T) {
-	tier.Full(t, "waits for a second or more of real time")
-	const inner = ` authenticationEnabled=true innerClientAuthenticationCredentials={"accessKey":"inner","secretKey":"inner-secret"}`
-	g := newReplicaGroup(t)
-	master := g.start(nil, asSyncMaster+" inSyncReplicas=1"+inner)
-	master.set("inSyncReplicas", "0")
-	slave := g.start(nil, asSlave+inner)
-	master.awaitSlaves(1)
-	client := master.as("inner")
-	client.Send("Gone", 0, "old")
-	master.must(master.b.store.Sync(t.Context()))
-	afterPowerCut := master.snapshot()
-	slave.until("the queue", func() bool { _, _, err := slave.b.store.QueueRange("Gone", 0); return err == nil })
-	slave.until("a copy of the topic", func() bool { _, ok := slave.b.topics.Get("Gone"); return ok })
-	master.must(master.b.ops.DeleteTopic(t.Context(), "Gone"))
-	slave.until("the queue's removal", func() bool { _, _, err := slave.b.store.QueueRange("Gone", 0); return err != nil })
-	client.Send("T", 0, "confirmed")
-	confirmed := master.logEnd()
-	master.stop()
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		const inner = ` authenticationEnabled=true innerClientAuthenticationCredentials={"accessKey":"inner","secretKey":"inner-secret"}`
+		master := g.start(nil, asSyncMaster+" inSyncReplicas=1"+inner)
+		master.set("inSyncReplicas", "0")
+		slave := g.start(nil, asSlave+inner)
+		master.awaitSlaves(1)
+		client := master.as("inner")
+		client.Send("Gone", 0, "old")
+		master.must(master.b.store.Sync(t.Context()))
+		afterPowerCut := master.snapshot()
+		slave.until("the queue", func() bool { _, _, err := slave.b.store.QueueRange("Gone", 0); return err == nil })
+		slave.until("a copy of the topic", func() bool { _, ok := slave.b.topics.Get("Gone"); return ok })
+		master.must(master.b.ops.DeleteTopic(t.Context(), "Gone"))
+		slave.until("the queue's removal", func() bool { _, _, err := slave.b.store.QueueRange("Gone", 0); return err != nil })
+		client.Send("T", 0, "confirmed")
+		confirmed := master.logEnd()
+		master.stop()
 
-	if master = g.start(afterPowerCut, asSyncMaster+inner); master.logEnd() < confirmed {
-		t.Errorf("the master has %d of %d confirmed bytes", master.logEnd(), confirmed)
-	}
-	if master.awaitSlaves(1); slave.b.replica.Status().SetAside != 0 {
-		t.Error("the slave has set confirmed messages aside")
-	}
+		if master = g.start(afterPowerCut, asSyncMaster+inner); master.logEnd() < confirmed {
+			t.Errorf("the master has %d of %d confirmed bytes", master.logEnd(), confirmed)
+		}
+		if master.awaitSlaves(1); slave.b.replica.Status().SetAside != 0 {
+			t.Error("the slave has set confirmed messages aside")
+		}
+	})
 }
 
 func TestSlaveKeepsWhatItsMasterCannotRead(t *testing.T) {
@@ -391,8 +388,7 @@ func TestSlaveKeepsWhatItsMasterCannotRead(t *testing.T) {
 			return func() { write('c') }
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			g := newReplicaGroup(t)
+		runWithGroup(t, name, func(t *testing.T, g *replicaGroup) {
 			o := g.options(nil, "")
 			disk := faultfs.New(o.FS)
 			o.FS = disk
@@ -416,17 +412,18 @@ func TestSlaveKeepsWhatItsMasterCannotRead(t *testing.T) {
 }
 
 func TestSlaveReportsARecordThatReachesBeyondTheMastersLog(t *testing.T) {
-	g := newReplicaGroup(t)
-	master := g.start(nil, "")
-	master.Send("T", 0, "intact")
-	damaged := master.logEnd()
-	master.Send("T", 0, "damaged")
-	master.Send("T", 0, "behind")
-	damageLog(t, master.b, damaged+2, 0x40) // the size grows by 16 KiB
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		master := g.start(nil, "")
+		master.Send("T", 0, "intact")
+		damaged := master.logEnd()
+		master.Send("T", 0, "damaged")
+		master.Send("T", 0, "behind")
+		damageLog(t, master.b, damaged+2, 0x40) // the size grows by 16 KiB
 
-	slave := g.start(nil, asSlave)
-	slave.awaitLogged("has a damaged size")
-	slave.awaitBodies("intact")
+		slave := g.start(nil, asSlave)
+		slave.awaitLogged("has a damaged size")
+		slave.awaitBodies("intact")
+	})
 }
 
 // The master answers for a record with a damaged magic as for a position inside a record.
@@ -436,8 +433,7 @@ func TestSlaveKeepsARecordWhoseHeadIsDamagedAtItsMaster(t *testing.T) {
 		"last record":        {before: 1},
 		"in an earlier file": {before: 1, behind: 1, files: 1},
 	} {
-		t.Run(name, func(t *testing.T) {
-			g := newReplicaGroup(t)
+		runWithGroup(t, name, func(t *testing.T, g *replicaGroup) {
 			master, slave := g.start(nil, ""), g.start(nil, asSlave)
 			for range c.before {
 				master.Send("T", 0, strings.Repeat("x", 5000))

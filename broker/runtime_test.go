@@ -39,11 +39,13 @@ func TestRuntimeInfoForExporters(t *testing.T) {
 
 // TestHAStatus compares the answer with that of RocketMQ 5.4.0.
 func TestHAStatus(t *testing.T) {
-	r := startRig(t, smallLog)
-	r.Send("T", 0, "m")
-	want := fmt.Sprintf(`{"haClientRuntimeInfo":{"lastReadTimestamp":0,"lastWriteTimestamp":0,"masterFlushOffset":0,"maxOffset":0,"transferredByteInSecond":0},`+
-		`"haConnectionInfo":[],"inSyncSlaveNums":0,"master":true,"masterCommitLogMaxOffset":%d}`, r.b.Store().Stats().EndOffset)
-	if got := string(r.OK(remoting.ReqGetBrokerHAStatus, nil, nil).Body); got != want {
-		t.Errorf("got  %s\nwant %s", got, want)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := startRig(t, smallLog)
+		r.Send("T", 0, "m")
+		want := fmt.Sprintf(`{"haClientRuntimeInfo":{"lastReadTimestamp":0,"lastWriteTimestamp":0,"masterFlushOffset":0,"maxOffset":0,"transferredByteInSecond":0},`+
+			`"haConnectionInfo":[],"inSyncSlaveNums":0,"master":true,"masterCommitLogMaxOffset":%d}`, r.b.Store().Stats().EndOffset)
+		if got := string(r.OK(remoting.ReqGetBrokerHAStatus, nil, nil).Body); got != want {
+			t.Errorf("got  %s\nwant %s", got, want)
+		}
+	})
 }

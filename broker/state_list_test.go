@@ -13,34 +13,35 @@ import (
 
 // Whoever adds a file below config/ has to decide how a replica gets its content.
 func TestEveryFileBelowConfigIsOnTheListOfState(t *testing.T) {
-	g := newReplicaGroup(t)
-	a, b := g.startAsInner(asControlled), g.startAsInner(asControlled)
-	a.lead(1, 1)
-	b.newUser("replaced")
-	b.join(a)
-	a.consumed()
-	a.Send("Gone", 0, "timer", "TIMER_DELAY_SEC", "3600")
-	a.set("slaveReadEnable", "true")
-	names := fileNamesInSources(t, "../broker", "../store", "../internal/access", "../internal/cluster", "../internal/messaging", "../internal/settings", "../internal/storage")
-	for _, m := range []*groupMember{a, b} {
-		entries, err := m.stop().List("/store/config")
-		m.must(err)
-		for _, e := range entries {
-			names = append(names, strings.TrimSuffix(e.Name, ".bak"))
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		a, b := g.startAsInner(asControlled), g.startAsInner(asControlled)
+		a.lead(1, 1)
+		b.newUser("replaced")
+		b.join(a)
+		a.consumed()
+		a.Send("Gone", 0, "timer", "TIMER_DELAY_SEC", "3600")
+		a.set("slaveReadEnable", "true")
+		names := fileNamesInSources(t, "../broker", "../store", "../internal/access", "../internal/cluster", "../internal/messaging", "../internal/settings", "../internal/storage")
+		for _, m := range []*groupMember{a, b} {
+			entries, err := m.stop().List("/store/config")
+			m.must(err)
+			for _, e := range entries {
+				names = append(names, strings.TrimSuffix(e.Name, ".bak"))
+			}
 		}
-	}
 
-	page, err := os.ReadFile("../docs/internals/replication.md")
-	a.must(err)
-	_, list, _ := strings.Cut(string(page), "\n## State outside the log\n")
-	list, _, _ = strings.Cut(list, "\n## ")
-	rows := strings.Join(regexp.MustCompile(`(?m)^\|.*`).FindAllString(list, -1), "\n")
-	for _, name := range names {
-		name = regexp.MustCompile(`\d{8}T[\d.]+Z`).ReplaceAllString(name, "TIME")
-		if !strings.Contains(rows, "`"+name+"`") {
-			t.Errorf("config/%s is on no row of \"State outside the log\" in docs/internals/replication.md", name)
+		page, err := os.ReadFile("../docs/internals/replication.md")
+		a.must(err)
+		_, list, _ := strings.Cut(string(page), "\n## State outside the log\n")
+		list, _, _ = strings.Cut(list, "\n## ")
+		rows := strings.Join(regexp.MustCompile(`(?m)^\|.*`).FindAllString(list, -1), "\n")
+		for _, name := range names {
+			name = regexp.MustCompile(`\d{8}T[\d.]+Z`).ReplaceAllString(name, "TIME")
+			if !strings.Contains(rows, "`"+name+"`") {
+				t.Errorf("config/%s is on no row of \"State outside the log\" in docs/internals/replication.md", name)
+			}
 		}
-	}
+	})
 }
 
 // fileNamesInSources returns the string literals that look like the name of a file below config/.

@@ -211,15 +211,17 @@ func TestMetrics(t *testing.T) {
 
 // TestHealthy: nil, then why not.
 func TestHealthy(t *testing.T) {
-	r := startRig(t)
-	if err := r.b.Healthy(); err != nil {
-		t.Error(err)
-	}
-	stopBroker(t, r.b)
-	if err := r.b.Healthy(); err == nil {
-		t.Error("a closed broker is healthy")
-	}
-	scrape(t, r.b) // and can still be asked
+	synctest.Test(t, func(t *testing.T) {
+		r := startRig(t)
+		if err := r.b.Healthy(); err != nil {
+			t.Error(err)
+		}
+		stopBroker(t, r.b)
+		if err := r.b.Healthy(); err == nil {
+			t.Error("a closed broker is healthy")
+		}
+		scrape(t, r.b) // and can still be asked
+	})
 }
 
 // Case: with 10 000 topics the histograms make a scrape large.

@@ -3,11 +3,9 @@ package broker
 import (
 	"context"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
@@ -78,8 +76,7 @@ func (m *groupMember) consumed() {
 // replicas 5
 func TestDeletedTopicStaysDeleted(t *testing.T) {
 	for _, slave := range []string{"joins later", "was away", "follows"} {
-		t.Run(slave, func(t *testing.T) {
-			g := newReplicaGroup(t)
+		runWithGroup(t, slave, func(t *testing.T, g *replicaGroup) {
 			a, b := g.start(nil, asControlled), g.start(nil, asControlled)
 			a.lead(1, 1)
 			if slave != "joins later" {
@@ -108,19 +105,21 @@ func TestDeletedTopicStaysDeleted(t *testing.T) {
 }
 
 func TestDeletionThatTheNextMasterNeverGotIsUndone(t *testing.T) {
-	a, b := newReplicaGroup(t).controlledPair()
-	a.Send("T", 0, "before")
-	b.loseMaster(2)
-	a.set("slaveTimeout", "1")
-	if resp := a.Call(remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{Topic: "T"}, nil); resp.Code != remoting.CodeFlushSlaveTimeout || !strings.Contains(resp.Remark, "master only") {
-		t.Fatal(resp)
-	}
-	b.lead(2, 2)
-	b.Send("T", 0, "after")
-	a.follow(1, b)
-	b.agree(1, 2)
-	a.takeOver(1)
-	a.wantBodies("T", 0, "before", "after")
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		a, b := g.controlledPair()
+		a.Send("T", 0, "before")
+		b.loseMaster(2)
+		a.set("slaveTimeout", "1")
+		if resp := a.Call(remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{Topic: "T"}, nil); resp.Code != remoting.CodeFlushSlaveTimeout || !strings.Contains(resp.Remark, "master only") {
+			t.Fatal(resp)
+		}
+		b.lead(2, 2)
+		b.Send("T", 0, "after")
+		a.follow(1, b)
+		b.agree(1, 2)
+		a.takeOver(1)
+		a.wantBodies("T", 0, "before", "after")
+	})
 }
 
 // withoutVersions returns an address at which m knows neither of Gantry's requests, like a Java broker.
@@ -133,73 +132,70 @@ func (m *groupMember) withoutVersions() string {
 	}, slices.DeleteFunc(m.b.api.Mux().Codes(), func(code int32) bool {
 		return code == remoting.ReqGetTablesVersion || code == remoting.ReqGetTableChanges
 	})...)
-	server, err := remoting.NewServer(remoting.ServerOptions{Options: remoting.Options{Mux: mux}})
-	m.must(err)
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	m.must(err)
-	go server.Serve(l) //nolint:errcheck // it ends with the test
-	m.t.Cleanup(func() { _ = server.Close() })
-	return l.Addr().String()
+	return serveMux(m.t, m.b.opts.Network, mux)
 }
 
 func TestSlaveThatPollsFindsDeletedTopicsAndIsNotAwaited(t *testing.T) {
-	tier.Full(t, "it waits for a second poll")
-	g := newReplicaGroup(t)
-	a, b := g.start(nil, asControlled), g.start(nil, asControlled)
-	a.lead(1, 1)
-	a.Send("Gone", 0, "old")
-	a.Send("Unlisted", 0, "kept")
-	a.must(a.b.ops.DeleteTopic(t.Context(), "Gone"))
-	_, err := a.b.topics.Delete("Unlisted")
-	a.must(err)
-	b.must(b.b.replica.BecomeSlave(t.Context(), 2, 1, a.withoutVersions()))
-	a.agree(1, 2)
-	a.CreateTopic("T", 1)
-	b.until("the removal", func() bool { return len(b.b.store.Replication().Removals()) > 0 })
-	b.takeOver(2)
-	b.wantNoTopic("Gone")
-	b.wantBodies("Unlisted", 0, "kept")
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		a, b := g.start(nil, asControlled), g.start(nil, asControlled)
+		a.lead(1, 1)
+		a.Send("Gone", 0, "old")
+		a.Send("Unlisted", 0, "kept")
+		a.must(a.b.ops.DeleteTopic(t.Context(), "Gone"))
+		_, err := a.b.topics.Delete("Unlisted")
+		a.must(err)
+		b.must(b.b.replica.BecomeSlave(t.Context(), 2, 1, a.withoutVersions()))
+		a.agree(1, 2)
+		a.CreateTopic("T", 1)
+		b.until("the removal", func() bool { return len(b.b.store.Replication().Removals()) > 0 })
+		b.takeOver(2)
+		b.wantNoTopic("Gone")
+		b.wantBodies("Unlisted", 0, "kept")
+	})
 }
 
 // replicas 6
 func TestChangeThatWasReportedAsDoneSurvivesAPowerCutAtTheSlave(t *testing.T) {
-	g := newReplicaGroup(t)
-	a, b := g.controlledPair()
-	group := remoting.NewGroupConfig("CG")
-	group.ConsumeMessageOrderly = true
-	a.CreateTopic("Fifo", 8, func(h *remoting.CreateTopicRequest) { h.Attributes = "+message.type=FIFO" })
-	a.must(a.b.ops.UpdateGroups(group, remoting.NewGroupConfig("Gone")))
-	a.must(a.b.ops.DeleteGroup("Gone", true))
-	a.must(a.b.ops.SetReadable("CG", "Fifo", false))
-	a.must(a.b.ops.SetMode(metadata.Mode{Group: "CG", Topic: "Fifo", Mode: remoting.ModePop}))
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		a, b := g.controlledPair()
+		group := remoting.NewGroupConfig("CG")
+		group.ConsumeMessageOrderly = true
+		a.CreateTopic("Fifo", 8, func(h *remoting.CreateTopicRequest) { h.Attributes = "+message.type=FIFO" })
+		a.must(a.b.ops.UpdateGroups(group, remoting.NewGroupConfig("Gone")))
+		a.must(a.b.ops.DeleteGroup("Gone", true))
+		a.must(a.b.ops.SetReadable("CG", "Fifo", false))
+		a.must(a.b.ops.SetMode(metadata.Mode{Group: "CG", Topic: "Fifo", Mode: remoting.ModePop}))
 
-	c := g.start(b.snapshot(), "namesrvAddr= brokerName=broker-b")
-	topic, err := c.b.ops.Topic("Fifo")
-	c.must(err)
-	copied, err := c.b.ops.Group("CG")
-	c.must(err)
-	_, gone := c.b.groups.Get("Gone")
-	got := fmt.Sprint(topic.WriteQueueNums, topic.Attributes, copied.ConsumeMessageOrderly, gone, c.b.ops.Readable("CG", "Fifo"), c.b.ops.Mode("CG", "Fifo").Mode)
-	if want := "8 map[message.type:FIFO] true false falsePOP"; got != want {
-		t.Errorf("got %s, want %s", got, want)
-	}
+		c := g.start(b.snapshot(), "namesrvAddr= brokerName=broker-b")
+		topic, err := c.b.ops.Topic("Fifo")
+		c.must(err)
+		copied, err := c.b.ops.Group("CG")
+		c.must(err)
+		_, gone := c.b.groups.Get("Gone")
+		got := fmt.Sprint(topic.WriteQueueNums, topic.Attributes, copied.ConsumeMessageOrderly, gone, c.b.ops.Readable("CG", "Fifo"), c.b.ops.Mode("CG", "Fifo").Mode)
+		if want := "8 map[message.type:FIFO] true false falsePOP"; got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	})
 }
 
 func TestNewTopicCostsNoCopyOfTheTable(t *testing.T) {
-	a, b := newReplicaGroup(t).controlledPair()
-	a.must(a.b.ops.UpdateGroups(remoting.NewGroupConfig("First")))
-	before := b.b.topics.Changes()
-	a.Send("Sent", 0, "text")
-	a.CreateTopic("Created", 1)
-	if added, ok := b.b.topics.AddedSince(before); !ok || len(added) != 2 {
-		t.Errorf("the slave has added %d topics one by one, want 2", len(added))
-	}
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		a, b := g.controlledPair()
+		a.must(a.b.ops.UpdateGroups(remoting.NewGroupConfig("First")))
+		before := b.b.topics.Changes()
+		a.Send("Sent", 0, "text")
+		a.CreateTopic("Created", 1)
+		if added, ok := b.b.topics.AddedSince(before); !ok || len(added) != 2 {
+			t.Errorf("the slave has added %d topics one by one, want 2", len(added))
+		}
+	})
 }
 
 func TestResetSurvivesAFailOver(t *testing.T) {
 	for _, slave := range []string{"was away", "follows"} {
-		t.Run(slave, func(t *testing.T) {
-			a, b := newReplicaGroup(t).controlledPair()
+		runWithGroup(t, slave, func(t *testing.T, g *replicaGroup) {
+			a, b := g.controlledPair()
 			a.consumed()
 			b.wantOffset(3)
 			if slave == "was away" {
@@ -217,23 +213,24 @@ func TestResetSurvivesAFailOver(t *testing.T) {
 }
 
 func TestStartingMasterTakesNothingFromASlaveThatMissedAChange(t *testing.T) {
-	g := newReplicaGroup(t)
-	master, slave := g.pair()
-	master.consumed()
-	slave.wantOffset(3)
-	master.CreateTopic("Gone", 1)
-	slaveDisk := slave.stop()
-	master.awaitSlaves(0)
-	if resp := master.Call(remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{Topic: "Gone"}, nil); resp.Code != remoting.CodeSlaveNotAvailable {
-		t.Error(resp)
-	}
-	master.set("inSyncReplicas", "1")
-	master.resetTo(1)
-	masterDisk := master.stop()
-	g.start(slaveDisk, asSlave)
-	master = g.start(masterDisk, asSyncMaster)
-	master.wantOffset(1)
-	master.wantNoTopic("Gone")
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		master, slave := g.pair()
+		master.consumed()
+		slave.wantOffset(3)
+		master.CreateTopic("Gone", 1)
+		slaveDisk := slave.stop()
+		master.awaitSlaves(0)
+		if resp := master.Call(remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{Topic: "Gone"}, nil); resp.Code != remoting.CodeSlaveNotAvailable {
+			t.Error(resp)
+		}
+		master.set("inSyncReplicas", "1")
+		master.resetTo(1)
+		masterDisk := master.stop()
+		g.start(slaveDisk, asSlave)
+		master = g.start(masterDisk, asSyncMaster)
+		master.wantOffset(1)
+		master.wantNoTopic("Gone")
+	})
 }
 
 const withInnerUser = ` authenticationEnabled=true authorizationEnabled=true innerClientAuthenticationCredentials={"accessKey":"inner","secretKey":"inner-secret"}`
@@ -253,127 +250,132 @@ func (m *groupMember) wantUser(name string, want int32) {
 
 // replicas 7
 func TestUsersAreTheGroups(t *testing.T) {
-	g := newReplicaGroup(t)
-	a, b := g.startAsInner(asControlled), g.startAsInner(asControlled)
-	a.lead(1, 1)
-	a.newUser("alice", "Topic:T Get")
-	a.newUser("dismissed", "Topic:T Get")
-	b.newUser("local", "Topic:T Get")
-	b.join(a)
-	b.awaitLogged("users=[local]")
-	b.wantUser("dismissed", 0)
-	b.leave(a)
-	b.Answered(remoting.CodeSystemError, access.ReqDeleteUser, "", "username", "alice")
-	a.Answered(0, access.ReqDeleteUser, "", "username", "dismissed")
-	b.join(a)
-	a.newUser("last", "Topic:T Get")
-	b.takeOver(2)
-	for name, want := range map[string]int32{"alice": 0, "last": 0, "dismissed": denied, "local": denied} {
-		b.wantUser(name, want)
-	}
-	if text := a.logText() + b.logText(); strings.Contains(text, "-secret") {
-		t.Error("a password is in the log")
-	}
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		a, b := g.startAsInner(asControlled), g.startAsInner(asControlled)
+		a.lead(1, 1)
+		a.newUser("alice", "Topic:T Get")
+		a.newUser("dismissed", "Topic:T Get")
+		b.newUser("local", "Topic:T Get")
+		b.join(a)
+		b.awaitLogged("users=[local]")
+		b.wantUser("dismissed", 0)
+		b.leave(a)
+		b.Answered(remoting.CodeSystemError, access.ReqDeleteUser, "", "username", "alice")
+		a.Answered(0, access.ReqDeleteUser, "", "username", "dismissed")
+		b.join(a)
+		a.newUser("last", "Topic:T Get")
+		b.takeOver(2)
+		for name, want := range map[string]int32{"alice": 0, "last": 0, "dismissed": denied, "local": denied} {
+			b.wantUser(name, want)
+		}
+		if text := a.logText() + b.logText(); strings.Contains(text, "-secret") {
+			t.Error("a password is in the log")
+		}
+	})
 }
 
 // mqadmin -c sends each change to every member, in any order.
 func TestChangeOfUsersMayBeSentToEveryMember(t *testing.T) {
-	g := newReplicaGroup(t)
-	a, b := g.startAsInner(asControlled), g.startAsInner(asControlled)
-	a.lead(1, 1)
-	b.join(a)
-	for i, order := range [][]*groupMember{{a, b}, {b, a}} {
-		user := name("user", i)
-		for _, m := range order {
-			m.newUser(user, "Topic:T Get")
-			a.wantUser(user, 0)
-			b.wantUser(user, 0)
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		a, b := g.startAsInner(asControlled), g.startAsInner(asControlled)
+		a.lead(1, 1)
+		b.join(a)
+		for i, order := range [][]*groupMember{{a, b}, {b, a}} {
+			user := name("user", i)
+			for _, m := range order {
+				m.newUser(user, "Topic:T Get")
+				a.wantUser(user, 0)
+				b.wantUser(user, 0)
+			}
+			for _, m := range order {
+				m.Answered(0, access.ReqDeleteACL, "", "subject", "User:"+user)
+				a.wantUser(user, denied)
+				b.wantUser(user, denied)
+			}
 		}
-		for _, m := range order {
-			m.Answered(0, access.ReqDeleteACL, "", "subject", "User:"+user)
-			a.wantUser(user, denied)
-			b.wantUser(user, denied)
-		}
-	}
-	b.Answered(denied, access.ReqCreateUser, `{"password":"another"}`, "username", "user0")
-	b.newUser("operator", "Cluster:* Update Get").Answered(remoting.CodeSystemError, access.ReqCreateUser, `{"password":"p","userType":"Super"}`, "username", "usurper")
+		b.Answered(denied, access.ReqCreateUser, `{"password":"another"}`, "username", "user0")
+		b.newUser("operator", "Cluster:* Update Get").Answered(remoting.CodeSystemError, access.ReqCreateUser, `{"password":"p","userType":"Super"}`, "username", "usurper")
+	})
 }
 
 func TestMasterWithoutAccessControlLeavesASlavesUsersAlone(t *testing.T) {
-	g := newReplicaGroup(t)
-	a, b := g.start(nil, asControlled), g.startAsInner(asControlled)
-	a.lead(1, 1)
-	b.newUser("early", "Topic:T Get")
-	b.join(a)
-	b.newUser("late", "Topic:T Get")
-	a.CreateTopic("T", 1)
-	b.wantUser("early", 0)
-	b.wantUser("late", 0)
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		a, b := g.start(nil, asControlled), g.startAsInner(asControlled)
+		a.lead(1, 1)
+		b.newUser("early", "Topic:T Get")
+		b.join(a)
+		b.newUser("late", "Topic:T Get")
+		a.CreateTopic("T", 1)
+		b.wantUser("early", 0)
+		b.wantUser("late", 0)
+	})
 }
 
 func TestMasterWithAnEmptyDiskGetsDeletionsAndUsersBack(t *testing.T) {
-	g := newReplicaGroup(t)
-	master := g.startAsInner(asSyncMaster + " inSyncReplicas=1")
-	master.set("inSyncReplicas", "2")
-	slave := g.startAsInner(asSlave)
-	master.awaitSlaves(1)
-	master.Send("Gone", 0, "old")
-	master.must(master.b.ops.DeleteTopic(t.Context(), "Gone"))
-	master.newUser("alice", "Topic:T Get")
-	master.stop()
-	master = g.startAsInner(asSyncMaster)
-	master.awaitSlaves(1)
-	master.CreateTopic("T", 1)
-	for _, m := range []*groupMember{master, slave} {
-		m.wantNoTopic("Gone")
-		m.wantUser("alice", 0)
-	}
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		master := g.startAsInner(asSyncMaster + " inSyncReplicas=1")
+		master.set("inSyncReplicas", "2")
+		slave := g.startAsInner(asSlave)
+		master.awaitSlaves(1)
+		master.Send("Gone", 0, "old")
+		master.must(master.b.ops.DeleteTopic(t.Context(), "Gone"))
+		master.newUser("alice", "Topic:T Get")
+		master.stop()
+		master = g.startAsInner(asSyncMaster)
+		master.awaitSlaves(1)
+		master.CreateTopic("T", 1)
+		for _, m := range []*groupMember{master, slave} {
+			m.wantNoTopic("Gone")
+			m.wantUser("alice", 0)
+		}
+	})
 }
 
 func TestSlaveJoinsAlthoughTheOffsetsExceedAFrame(t *testing.T) {
 	tier.Full(t, "it copies 16 MiB of offsets")
-	g := newReplicaGroup(t)
-	a, b := g.start(nil, asControlled), g.start(nil, asControlled)
-	a.lead(1, 1)
-	topic, group := strings.Repeat("t", 127), strings.Repeat("g", 240)
-	pairs := remoting.MaxFrameSize/(len(topic)+len(group)) + 1
-	for i := range pairs {
-		a.b.offsets.Commit(name(group, i), topic, 0, 1)
-	}
-	a.patience = 2 * time.Minute // the race detector makes the copy slow
-	b.join(a)
-	if got := len(b.b.offsets.Table().OffsetTable); got != pairs {
-		t.Errorf("the slave has %d offsets, want %d", got, pairs)
-	}
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		a, b := g.start(nil, asControlled), g.start(nil, asControlled)
+		a.lead(1, 1)
+		topic, group := strings.Repeat("t", 127), strings.Repeat("g", 240)
+		pairs := remoting.MaxFrameSize/(len(topic)+len(group)) + 1
+		for i := range pairs {
+			a.b.offsets.Commit(name(group, i), topic, 0, 1)
+		}
+		b.join(a)
+		if got := len(b.b.offsets.Table().OffsetTable); got != pairs {
+			t.Errorf("the slave has %d offsets, want %d", got, pairs)
+		}
+	})
 }
 
 // The former master's log is the longer one, and its tables are the older ones.
 func TestChangeOfUsersAtAPromotedSlaveSurvivesTheWayBack(t *testing.T) {
-	g := newReplicaGroup(t)
-	const alone = asSyncMaster + " inSyncReplicas=1"
-	restart := func(m *groupMember, settings string) *groupMember {
-		m = g.start(m.stop(), settings+withInnerUser)
-		m.Peer = m.as("inner")
-		return m
-	}
-	a, b := g.startAsInner(alone), g.startAsInner(asSlave)
-	a.awaitSlaves(1)
-	a.set("inSyncReplicas", "2")
-	a.newUser("dismissed", "Topic:T Get")
-	a.Send("T", 0, "copied")
-	b.stop()
-	a.set("inSyncReplicas", "1")
-	a.Send("T", 0, "not copied")
-	a.stop()
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		const alone = asSyncMaster + " inSyncReplicas=1"
+		restart := func(m *groupMember, settings string) *groupMember {
+			m = g.start(m.stop(), settings+withInnerUser)
+			m.Peer = m.as("inner")
+			return m
+		}
+		a, b := g.startAsInner(alone), g.startAsInner(asSlave)
+		a.awaitSlaves(1)
+		a.set("inSyncReplicas", "2")
+		a.newUser("dismissed", "Topic:T Get")
+		a.Send("T", 0, "copied")
+		b.stop()
+		a.set("inSyncReplicas", "1")
+		a.Send("T", 0, "not copied")
+		a.stop()
 
-	b = restart(b, alone)
-	b.Answered(0, access.ReqDeleteUser, "", "username", "dismissed")
-	b.newUser("alice", "Topic:T Get")
-	b = restart(b, asSlave)
-	a = restart(a, alone)
-	a.awaitSlaves(1)
-	for _, m := range []*groupMember{a, b} {
-		m.wantUser("dismissed", denied)
-		m.wantUser("alice", 0)
-	}
+		b = restart(b, alone)
+		b.Answered(0, access.ReqDeleteUser, "", "username", "dismissed")
+		b.newUser("alice", "Topic:T Get")
+		b = restart(b, asSlave)
+		a = restart(a, alone)
+		a.awaitSlaves(1)
+		for _, m := range []*groupMember{a, b} {
+			m.wantUser("dismissed", denied)
+			m.wantUser("alice", 0)
+		}
+	})
 }

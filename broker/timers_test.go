@@ -16,31 +16,33 @@ import (
 const timerEpoch = 1_700_000_000_000
 
 func TestTimerFigures(t *testing.T) {
-	r := startRig(t, func(o *Options) { o.Now = func() int64 { return timerEpoch } })
-	r.CreateTopic("T", 1)
-	r.Send("T", 0, "m", "TIMER_DELAY_SEC", "30")
-	r.Send("T", 0, "m", "TIMER_DELAY_SEC", "200")
-	r.restart()
-	// Listing the pending timers waits until all are counted.
-	if err := r.b.store.PendingTimers(t.Context(), "T", func(*message.Ext) error { return nil }); err != nil {
-		t.Fatal(err)
-	}
-	data := r.OK(remoting.ReqGetTimerCheckPoint, nil, nil).Body
-	if c, _ := timer.DecodeCheckpoint(data); len(data) != 56 || c.MasterOffset != 2 || c.ReadTime > timerEpoch || c.ReadTime < timerEpoch-1000 {
-		t.Errorf("checkpoint of %d bytes: %+v", len(data), c)
-	}
-	scrape := httptest.NewRecorder()
-	r.b.Metrics().ServeHTTP(scrape, httptest.NewRequest("GET", "/", nil))
-	for want, text := range map[string]string{
-		`"timingCount":{"T":{"count":2,`:    string(r.OK(remoting.ReqGetTimerMetrics, nil, nil).Body),
-		`"timerCongestNum":"2"`:             string(r.OK(remoting.ReqGetBrokerRuntimeInfo, nil, nil).Body),
-		`storage_type="local",topic="T"} 2`: scrape.Body.String(),
-		`timer_bound_s="300"} 1`:            scrape.Body.String(),
-	} {
-		if !strings.Contains(text, want) {
-			t.Errorf("%s is not in %s", want, text)
+	synctest.Test(t, func(t *testing.T) {
+		r := startRig(t, func(o *Options) { o.Now = func() int64 { return timerEpoch } })
+		r.CreateTopic("T", 1)
+		r.Send("T", 0, "m", "TIMER_DELAY_SEC", "30")
+		r.Send("T", 0, "m", "TIMER_DELAY_SEC", "200")
+		r.restart()
+		// Listing the pending timers waits until all are counted.
+		if err := r.b.store.PendingTimers(t.Context(), "T", func(*message.Ext) error { return nil }); err != nil {
+			t.Fatal(err)
 		}
-	}
+		data := r.OK(remoting.ReqGetTimerCheckPoint, nil, nil).Body
+		if c, _ := timer.DecodeCheckpoint(data); len(data) != 56 || c.MasterOffset != 2 || c.ReadTime > timerEpoch || c.ReadTime < timerEpoch-1000 {
+			t.Errorf("checkpoint of %d bytes: %+v", len(data), c)
+		}
+		scrape := httptest.NewRecorder()
+		r.b.Metrics().ServeHTTP(scrape, httptest.NewRequest("GET", "/", nil))
+		for want, text := range map[string]string{
+			`"timingCount":{"T":{"count":2,`:    string(r.OK(remoting.ReqGetTimerMetrics, nil, nil).Body),
+			`"timerCongestNum":"2"`:             string(r.OK(remoting.ReqGetBrokerRuntimeInfo, nil, nil).Body),
+			`storage_type="local",topic="T"} 2`: scrape.Body.String(),
+			`timer_bound_s="300"} 1`:            scrape.Body.String(),
+		} {
+			if !strings.Contains(text, want) {
+				t.Errorf("%s is not in %s", want, text)
+			}
+		}
+	})
 }
 
 // Switching timers off refuses new ones, but the store still delivers those that are pending.
