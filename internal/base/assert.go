@@ -16,3 +16,7 @@ func Assert(cond bool, format string, args ...any) {
 		panic("invariant: " + fmt.Sprintf(format, args...))
 	}
 }
+
+// Asserting reports whether Assert has an effect. A check that costs more than a
+// comparison asks first.
+func Asserting() bool { return checked }

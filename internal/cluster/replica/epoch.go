@@ -121,6 +121,7 @@ func (f *epochFile) set(list epochs) error {
 	if slices.Equal(list, f.get()) {
 		return nil
 	}
+	list.assertRising()
 	var lines []byte
 	for _, e := range list {
 		lines = fmt.Appendf(lines, "%d-%d\n", e.Number, e.Start)

@@ -277,6 +277,7 @@ func (n *Node) BecomeSlave(ctx context.Context, id int64, epoch int32, masterAdd
 func (n *Node) slaveQuorum() *Quorum { return &Quorum{log: n.env.Log, config: n.env.Config} }
 
 func (n *Node) enterRole(role Role, q *Quorum) *roleState {
+	n.assertEntering(role)
 	rs := &roleState{Role: role, quorum: q, tasks: newTasks(), since: time.Now()}
 	n.state.Store(rs)
 	n.promotionErr.Store(nil)

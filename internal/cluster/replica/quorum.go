@@ -217,12 +217,14 @@ func (q *Quorum) update(change func()) {
 	if q.closed {
 		return
 	}
+	before := q.marksLocked()
 	change()
 	if q.set != nil {
 		q.reviewLocked(cfg)
 	} else if q.limitsReads {
 		q.limitReadsLocked(cfg)
 	}
+	q.assertUpdateLocked(before)
 	q.releaseLocked(nil, func(w *waiter) bool { return q.advanceLocked(cfg, w) })
 	q.tables.reviewed.Wake()
 }

@@ -237,6 +237,7 @@ func (n *Node) truncateDiverged(ctx context.Context, master *profile, theirEpoch
 // the three inconsistent.
 func (n *Node) cut(ctx context.Context, to offset, theirs remoteLog) error {
 	ctx, end := context.WithoutCancel(ctx), endOf(n.env.Log)
+	base.Assert(!n.Role().Master, "a master cuts its log from %d to %d", end, to)
 	dir, err := n.env.Log.Cut(ctx, to)
 	if err != nil {
 		return err

@@ -210,6 +210,7 @@ func (q *Quorum) propose() (setEpoch int32, members []int64) {
 			return // keep the other members electable for now, in case this master dies
 		}
 		setEpoch, members = set.epoch, slices.Clone(set.wanted)
+		set.assertElectable(members)
 		for _, id := range members {
 			if !slices.Contains(set.agreed, id) {
 				set.proposed[id]++

@@ -172,6 +172,8 @@ func (q *queue) flush(ctx context.Context, w *archive.Writer, end message.QueueO
 	} else if known := w.State(); now.End != known.End || now.Mark != known.Mark {
 		return errOtherWriter
 	}
+	// The log is released up to the end of the view, so a segment must leave no gap after it.
+	base.Assert(w.State().End == q.view.Load().own.End, "a segment of %s begins at %d, not at the end of the archive", q, w.State().End)
 	if err := w.Flush(ctx, end); errors.Is(err, objects.ErrExists) {
 		return errOtherWriter
 	} else if err != nil {

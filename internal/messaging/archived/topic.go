@@ -160,10 +160,12 @@ type view struct {
 // setOwn publishes a change of the own generation. The caller holds q.work.
 func (q *queue) setOwn(own archive.State) *view {
 	v := *q.view.Load()
+	q.assertAdvances(v.own, own)
 	v.own, v.history = own, v.inherited.Extend(q.archive, own)
 	if own.First >= own.Began {
 		v.missing = nil
 	}
+	q.assertValid(&v)
 	q.view.Store(&v)
 	return &v
 }
@@ -226,6 +228,7 @@ func (q *queue) readView(ctx context.Context) (_ *view, err error) {
 		q.s.cache.ForgetOlder(q.archive, dueViewInterval)
 	}
 	v.readAt = time.Now()
+	q.assertValid(v)
 	q.view.Store(v)
 	q.progress = progress{}
 	return v, nil

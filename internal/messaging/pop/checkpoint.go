@@ -135,6 +135,7 @@ func (g *groupTopic) writeCheckPoint(k *checkPoint, rec *reviveRecord, due int64
 	if due > 0 {
 		_, neededFrom = g.tracker.queueRange(k.revive.topic, k.revive.id)
 	}
+	g.assertServing()
 	res, err := g.tracker.journal.write(k.revive, rec, due)
 	g.counts.countPut(PutCheckPoint, err)
 	if err != nil {
@@ -232,6 +233,7 @@ func (g *groupTopic) writeAck(k *checkPoint, offsets ...message.QueueOffset) err
 	if k.isTimer {
 		due = max(k.visibleAt(), g.tracker.env.Now()+checkPointLead)
 	}
+	g.assertServing()
 	_, err := g.tracker.journal.write(k.revive, &rec, due)
 	g.counts.countPut(PutAck, err)
 	return err
@@ -240,6 +242,7 @@ func (g *groupTopic) writeAck(k *checkPoint, offsets ...message.QueueOffset) err
 // untrack takes messages out of flight, in memory only. It closes k with its last message, and
 // wakes a pop that waits because the queue was at its in-flight limit.
 func (g *groupTopic) untrack(k *checkPoint, offsets ...message.QueueOffset) {
+	g.assertEnding(k, offsets)
 	q := k.queue
 	before := len(q.inFlight)
 	for _, off := range offsets {

@@ -49,6 +49,7 @@ func (t *Tracker) Compact() error {
 		if now := g.watchClock(); len(g.open) > 0 && g.awaitsOnlyPops() {
 			g.redeliverDue(now)
 		}
+		g.assertAccounts()
 		t.wereOpen += len(g.open)
 		for _, k := range g.open {
 			g.advanceNeededFrom(k, ends[k.revive], maxLag)

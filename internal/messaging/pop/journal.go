@@ -109,6 +109,7 @@ func isRejected(err error) bool {
 // queue, not about one pop.
 func (g *groupTopic) writeQueueRecord(q *queue, rec reviveRecord) error {
 	rec.popID = popID{Topic: q.topic, Group: g.group, QueueID: q.id}
+	g.assertServing()
 	_, err := g.tracker.journal.write(g.tracker.journal.own, &rec, 0)
 	return err
 }

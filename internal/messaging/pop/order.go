@@ -90,7 +90,8 @@ func (g *groupTopic) lastOrdered(q *queue) *orderedPop {
 	if q.order == nil {
 		return nil
 	}
-	if committed, _ := g.committed(q); committed < q.order.next() {
+	committed, _ := g.committed(q)
+	if committed < q.order.next() {
 		g.setOrder(q, nil)
 	} else if committed > q.order.next() {
 		p := *q.order
@@ -101,6 +102,7 @@ func (g *groupTopic) lastOrdered(q *queue) *orderedPop {
 		}
 		g.setOrder(q, &p)
 	}
+	q.assertOrderFrom(committed)
 	return q.order
 }
 

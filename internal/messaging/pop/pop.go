@@ -275,6 +275,7 @@ func (r *popCall) pop(q *queue) error {
 		}
 	}
 	r.notePopped(q, from, next)
+	q.assertInFlight(records)
 	return r.commit(q, next)
 }
 

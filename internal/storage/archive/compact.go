@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"slices"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -201,6 +202,8 @@ func (r *run) filter(ctx context.Context, s *Segment) error {
 	if len(r.inputs) == 0 {
 		r.start = r.next // s may start earlier, with records that have ended or were judged
 	}
+	// The open segment replaces its inputs, so they must leave no gap.
+	base.Assert(s.covers(r.next), "compaction has come to %d, and continues with %s", r.next, s.name)
 	r.inputs = append(r.inputs, s)
 	for rec, err := range s.Scan(ctx, r.next) {
 		var v message.View

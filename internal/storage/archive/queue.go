@@ -265,6 +265,9 @@ func (w *Writer) State() State { return w.state }
 
 // Add adds a record to the open segment, and reports whether that is full. It does not keep the bytes.
 func (w *Writer) Add(r Record) (full bool, err error) {
+	if h := &w.builder.head; h.Records > 0 && r.Offset <= h.Seal.Offset {
+		base.Assert(false, "the record at %d follows that at %d in %s", r.Offset, h.Seal.Offset, w.queue.folder)
+	}
 	err = w.builder.add(r)
 	return !w.builder.hasRoom(0, 0, 0), err
 }
@@ -276,6 +279,7 @@ func (w *Writer) Flush(ctx context.Context, end message.QueueOffset) error {
 		return nil
 	}
 	q, b := w.queue, &w.builder
+	base.Assert(b.head.Records == 0 || b.head.Seal.Offset < end, "a segment of %s ends at %d, and has a record at %d", q.folder, end, b.head.Seal.Offset)
 	if err := q.objects.Create(ctx, q.folder+segmentName{start: w.state.End}.String(), b.finish(q.place, w.state.End, end)); err != nil {
 		return err
 	}
