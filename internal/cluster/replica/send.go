@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 	"runtime"
-	"sync"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -31,7 +30,7 @@ type sender struct {
 	quorum   *Quorum
 	slave    *slave
 
-	mu       sync.Mutex // held while frames are written
+	mu       base.Mutex // held while frames are written, which a slave that does not read makes wait
 	heads    []byte
 	parts    net.Buffers
 	lastTime time.Time

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/settings"
@@ -85,33 +86,34 @@ func TestSenderGathersFrames(t *testing.T) {
 func (*recordLog) Confirm(offset) {}
 
 // A slave whose disk hangs reads nothing, but its heartbeats keep the connection open.
-// The clock is real, because a goroutine that waits for a mutex stops a fake one.
 func TestSlaveThatStopsReadingLeavesTheSet(t *testing.T) {
-	const patience = 10 * time.Second
-	log := &recordLog{bytes: make([]byte, 100), ends: []offset{100}, bad: unlimited}
-	v := settings.HAMaxLag.With(new(settings.Values), 3*confirmInterval)
-	v = settings.HAHeartbeat.With(settings.HAMaxSilence.With(v, patience), patience)
-	cfg := &Config{Settings: v, Replicas: 1}
-	q := newControlledQuorum(log, func() *Config { return cfg }, 1, nil)
-	ours, theirs := net.Pipe()
-	s := &sender{
-		conn: newConn(t.Context(), ours, 512, patience), protocol: controlled, log: log, config: cfg, epochs: epochs{{1, 0}},
-		quorum: q, slave: &slave{handshake: handshake{id: 2}, keepsUp: true},
-	}
-	ended := make(chan error)
-	go func() { ended <- s.run(t.Context()) }()
-	defer func() { theirs.Close(); <-ended }()
-	if _, err := io.ReadFull(theirs, make([]byte, len(controlled.appendHeader(nil, header{}))+1)); err != nil {
-		t.Fatal(err)
-	}
-	keepsUp := func() bool {
-		q.mu.Lock()
-		defer q.mu.Unlock()
-		return s.slave.keepsUp
-	}
-	for began := time.Now(); keepsUp(); time.Sleep(confirmInterval) {
-		if _, err := theirs.Write(controlled.appendAck(nil, 0)); err != nil || time.Since(began) > patience {
-			t.Fatalf("the slave still counts as keeping up; its heartbeat: %v", err)
+	synctest.Test(t, func(t *testing.T) {
+		const patience = 10 * time.Second
+		log := &recordLog{bytes: make([]byte, 100), ends: []offset{100}, bad: unlimited}
+		v := settings.HAMaxLag.With(new(settings.Values), 3*confirmInterval)
+		v = settings.HAHeartbeat.With(settings.HAMaxSilence.With(v, patience), patience)
+		cfg := &Config{Settings: v, Replicas: 1}
+		q := newControlledQuorum(log, func() *Config { return cfg }, 1, nil)
+		ours, theirs := net.Pipe()
+		s := &sender{
+			conn: newConn(t.Context(), ours, 512, patience), protocol: controlled, log: log, config: cfg, epochs: epochs{{1, 0}},
+			quorum: q, slave: &slave{handshake: handshake{id: 2}, keepsUp: true},
 		}
-	}
+		ended := make(chan error)
+		go func() { ended <- s.run(t.Context()) }()
+		defer func() { theirs.Close(); <-ended }()
+		if _, err := io.ReadFull(theirs, make([]byte, len(controlled.appendHeader(nil, header{}))+1)); err != nil {
+			t.Fatal(err)
+		}
+		keepsUp := func() bool {
+			q.mu.Lock()
+			defer q.mu.Unlock()
+			return s.slave.keepsUp
+		}
+		for began := time.Now(); keepsUp(); time.Sleep(confirmInterval) {
+			if _, err := theirs.Write(controlled.appendAck(nil, 0)); err != nil || time.Since(began) > patience {
+				t.Fatalf("the slave still counts as keeping up; its heartbeat: %v", err)
+			}
+		}
+	})
 }
