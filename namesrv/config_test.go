@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -66,39 +67,39 @@ func (tc *testClient) config() string {
 }
 
 func TestConfigRequests(t *testing.T) {
-	tc := startTest(t, Options{})
-	tc.register(brokerA())
-	before := tc.config()
-	_, port, _ := strings.Cut(tc.addr, ":")
-	for _, line := range []string{"listenPort=" + port, "bindAddress=127.0.0.1", "enableTopicList=true", "scanNotActiveBrokerInterval=5000", "waitSecondsForService=45"} {
-		if !strings.Contains(before, line+"\n") {
-			t.Errorf("no line %s in\n%s", line, before)
+	synctest.Test(t, func(t *testing.T) {
+		tc := startTest(t, Options{})
+		tc.register(brokerA())
+		before := tc.config()
+		_, port, _ := strings.Cut(tc.addr, ":")
+		for _, line := range []string{"listenPort=" + port, "bindAddress=127.0.0.1", "enableTopicList=true", "scanNotActiveBrokerInterval=5000", "waitSecondsForService=45"} {
+			if !strings.Contains(before, line+"\n") {
+				t.Errorf("no line %s in\n%s", line, before)
+			}
 		}
-	}
-	for _, c := range []struct {
-		name, text string
-		code       int32
-		remark     string
-	}{
-		{"empty", "", 0, ""},
-		{"unknown", "orderMessageEnable=true\nserverWorkerThreads=8", remoting.CodeSystemError, "serverWorkerThreads: unknown setting"},
-		{"misspelt", "orderMesageEnable=true", remoting.CodeSystemError, "did you mean orderMessageEnable?"},
-		{"as it is", "listenPort=" + port, 0, ""},
-		{"black list", "orderMessageEnable=true\nkvConfigPath=/x", remoting.CodeNoPermission, "black list"},
-		{"black list, not ours", "rocketmqHome=/x", remoting.CodeNoPermission, "black list"},
-		{"fixed", "orderMessageEnable=true\nlistenPort=1", remoting.CodeSystemError, "listenPort does not change"},
-		{"malformed", "supportActingMaster=true\norderMessageEnable=1", remoting.CodeSystemError, "must be true or false"},
-	} {
-		t.Run(c.name, func(t *testing.T) {
+		for _, c := range []struct {
+			name, text string
+			code       int32
+			remark     string
+		}{
+			{"empty", "", 0, ""},
+			{"unknown", "orderMessageEnable=true\nserverWorkerThreads=8", remoting.CodeSystemError, "serverWorkerThreads: unknown setting"},
+			{"misspelt", "orderMesageEnable=true", remoting.CodeSystemError, "did you mean orderMessageEnable?"},
+			{"as it is", "listenPort=" + port, 0, ""},
+			{"black list", "orderMessageEnable=true\nkvConfigPath=/x", remoting.CodeNoPermission, "black list"},
+			{"black list, not ours", "rocketmqHome=/x", remoting.CodeNoPermission, "black list"},
+			{"fixed", "orderMessageEnable=true\nlistenPort=1", remoting.CodeSystemError, "listenPort does not change"},
+			{"malformed", "supportActingMaster=true\norderMessageEnable=1", remoting.CodeSystemError, "must be true or false"},
+		} {
 			resp := tc.call(remoting.ReqUpdateNamesrvConfig, nil, []byte(c.text))
 			if resp.Code != c.code || !strings.Contains(resp.Remark, c.remark) {
-				t.Errorf("%v, want code %d with %q", resp, c.code, c.remark)
+				t.Errorf("%s: %v, want code %d with %q", c.name, resp, c.code, c.remark)
 			}
 			if diff := cmp.Diff(before, tc.config()); diff != "" {
-				t.Errorf("configuration changed (-before +after):\n%s", diff)
+				t.Errorf("%s: configuration changed (-before +after):\n%s", c.name, diff)
 			}
-		})
-	}
+		}
+	})
 }
 
 // TestConfigTakesEffect: what 318 changes shows in the next answers.
@@ -115,37 +116,41 @@ func TestConfigTakesEffect(t *testing.T) {
 		{"needWaitForService=true", remoting.ReqGetRouteInfoByTopic, &remoting.RouteInfoRequest{Topic: "T1"}, "name server not ready"},
 	} {
 		t.Run(c.property, func(t *testing.T) {
-			tc := startTest(t, Options{})
-			tc.register(brokerA())
-			tc.ok(c.code, c.h, nil)
-			tc.ok(remoting.ReqUpdateNamesrvConfig, nil, []byte(c.property))
-			wantCode(t, tc.call(c.code, c.h, nil).Err(), remoting.CodeSystemError, c.remark)
-			if got := tc.config(); !strings.Contains(got, c.property+"\n") {
-				t.Errorf("configuration\n%s", got)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				tc := startTest(t, Options{})
+				tc.register(brokerA())
+				tc.ok(c.code, c.h, nil)
+				tc.ok(remoting.ReqUpdateNamesrvConfig, nil, []byte(c.property))
+				wantCode(t, tc.call(c.code, c.h, nil).Err(), remoting.CodeSystemError, c.remark)
+				if got := tc.config(); !strings.Contains(got, c.property+"\n") {
+					t.Errorf("configuration\n%s", got)
+				}
+			})
 		})
 	}
 }
 
 // TestActingMasterTakesEffect: routes that are cached follow the property.
 func TestActingMasterTakesEffect(t *testing.T) {
-	tc := startTest(t, Options{})
-	b := brokerA().at(1, "127.0.0.1:10921")
-	b.acting = true
-	tc.register(b)
-	for _, c := range []struct {
-		value string
-		id    int64
-	}{{"false", 1}, {"true", 0}, {"false", 1}} {
-		tc.ok(remoting.ReqUpdateNamesrvConfig, nil, []byte("supportActingMaster="+c.value))
-		r, err := askRoute(t, tc, "T1")
-		if err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		tc := startTest(t, Options{})
+		b := brokerA().at(1, "127.0.0.1:10921")
+		b.acting = true
+		tc.register(b)
+		for _, c := range []struct {
+			value string
+			id    int64
+		}{{"false", 1}, {"true", 0}, {"false", 1}} {
+			tc.ok(remoting.ReqUpdateNamesrvConfig, nil, []byte("supportActingMaster="+c.value))
+			r, err := askRoute(t, tc, "T1")
+			if err != nil {
+				t.Fatal(err)
+			}
+			if diff := cmp.Diff(map[int64]string{c.id: b.addr}, r.BrokerDatas[0].BrokerAddrs); diff != "" {
+				t.Errorf("supportActingMaster=%s (-want +got):\n%s", c.value, diff)
+			}
 		}
-		if diff := cmp.Diff(map[int64]string{c.id: b.addr}, r.BrokerDatas[0].BrokerAddrs); diff != "" {
-			t.Errorf("supportActingMaster=%s (-want +got):\n%s", c.value, diff)
-		}
-	}
+	})
 }
 
 func TestChangedSettingsSurviveRestart(t *testing.T) {
@@ -160,15 +165,17 @@ func TestChangedSettingsSurviveRestart(t *testing.T) {
 	} {
 		for _, request := range []string{"orderMessageEnable=true", ""} {
 			t.Run(name, func(t *testing.T) {
-				var o Options
-				if err := configure(&o); err != nil {
-					t.Fatal(err)
-				}
-				tc := startTest(t, o)
-				tc.ok(remoting.ReqUpdateNamesrvConfig, nil, []byte(request))
-				if got := tc.config(); !strings.Contains(got, "orderMessageEnable=true\n") {
-					t.Errorf("after request %q:\n%s", request, got)
-				}
+				synctest.Test(t, func(t *testing.T) {
+					var o Options
+					if err := configure(&o); err != nil {
+						t.Fatal(err)
+					}
+					tc := startTest(t, o)
+					tc.ok(remoting.ReqUpdateNamesrvConfig, nil, []byte(request))
+					if got := tc.config(); !strings.Contains(got, "orderMessageEnable=true\n") {
+						t.Errorf("after request %q:\n%s", request, got)
+					}
+				})
 			})
 		}
 	}

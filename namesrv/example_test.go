@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"time"
 
 	"github.com/gantrymq/gantry/namesrv"
 	"github.com/gantrymq/gantry/remoting"
@@ -19,7 +20,7 @@ func Example() {
 	}
 	defer ns.Shutdown(ctx) //nolint:errcheck // the queue is already dropped
 
-	client := remoting.NewClient(remoting.ClientOptions{})
+	client := remoting.NewClient(remoting.ClientOptions{Timeout: time.Minute})
 	defer client.Close() //nolint:errcheck // never fails
 	ask := func(req *remoting.Command) *remoting.Command {
 		resp, err := client.Invoke(ctx, ns.Addr().String(), req)

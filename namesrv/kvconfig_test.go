@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -262,23 +263,25 @@ func TestKVConfigCrash(t *testing.T) {
 
 // While kvConfig.json is being synced, all that does not change it is answered.
 func TestKVConfigSlowDisk(t *testing.T) {
-	disk := faultfs.New(memfs.New())
-	tc := startTest(t, Options{Dir: kvDir, FS: disk, OrderMessageEnable: true})
-	put(t, tc.srv.kv, orderNamespace, "T1", "broker-a:1")
-	syncing, release := make(chan struct{}), make(chan struct{})
-	defer close(release)
-	disk.Inject(faultfs.Rule{Ops: faultfs.OpSync, Count: 1, Hook: func(faultfs.Call) {
-		close(syncing)
-		<-release
-	}})
-	change := remoting.NewRequest(remoting.ReqPutKVConfig, &remoting.PutKVRequest{Namespace: orderNamespace, Key: "T1", Value: "broker-a:2"})
-	if err := tc.InvokeOneway(t.Context(), tc.addr, change); err != nil {
-		t.Fatal(err)
-	}
-	<-syncing
-	tc.register(brokerA())
-	tc.ok(remoting.ReqGetKVConfig, &remoting.KVRequest{Namespace: orderNamespace, Key: "T1"}, nil)
-	if route, err := askRoute(t, tc, "T1"); err != nil || route.OrderTopicConf != "broker-a:1" {
-		t.Errorf("route %+v, %v; want the order that is on disk", route, err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		disk := faultfs.New(memfs.New())
+		tc := startTest(t, Options{Dir: kvDir, FS: disk, OrderMessageEnable: true})
+		put(t, tc.srv.kv, orderNamespace, "T1", "broker-a:1")
+		syncing, release := make(chan struct{}), make(chan struct{})
+		defer close(release)
+		disk.Inject(faultfs.Rule{Ops: faultfs.OpSync, Count: 1, Hook: func(faultfs.Call) {
+			close(syncing)
+			<-release
+		}})
+		change := remoting.NewRequest(remoting.ReqPutKVConfig, &remoting.PutKVRequest{Namespace: orderNamespace, Key: "T1", Value: "broker-a:2"})
+		if err := tc.InvokeOneway(t.Context(), tc.addr, change); err != nil {
+			t.Fatal(err)
+		}
+		<-syncing
+		tc.register(brokerA())
+		tc.ok(remoting.ReqGetKVConfig, &remoting.KVRequest{Namespace: orderNamespace, Key: "T1"}, nil)
+		if route, err := askRoute(t, tc, "T1"); err != nil || route.OrderTopicConf != "broker-a:1" {
+			t.Errorf("route %+v, %v; want the order that is on disk", route, err)
+		}
+	})
 }

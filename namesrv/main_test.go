@@ -7,27 +7,33 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/gantrymq/gantry/internal/vnet"
+	"github.com/gantrymq/gantry/internal/vnet/memnet"
 	"github.com/gantrymq/gantry/remoting"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// testClient is a server on loopback and a client of it.
+// testClient is a server on a network in memory, and a client of it.
 type testClient struct {
-	t    testing.TB
-	srv  *Server
-	addr string
+	t       testing.TB
+	srv     *Server
+	addr    string
+	network vnet.Network
 	*remoting.Client
 }
 
 func startTest(t testing.TB, opts Options) *testClient {
 	t.Helper()
 	opts.Listen = "127.0.0.1:0"
+	if opts.Network == nil {
+		opts.Network = memnet.New().Host()
+	}
 	srv, err := Start(t.Context(), opts)
 	if err != nil {
 		t.Fatal(err)
 	}
-	tc := &testClient{t: t, srv: srv, addr: srv.Addr().String(), Client: remoting.NewClient(remoting.ClientOptions{Timeout: time.Minute})}
+	tc := &testClient{t: t, srv: srv, addr: srv.Addr().String(), network: opts.Network, Client: newClient(opts.Network)}
 	t.Cleanup(func() {
 		tc.Client.Close() //nolint:errcheck // never fails
 		if err := srv.Shutdown(context.Background()); err != nil {
@@ -35,6 +41,10 @@ func startTest(t testing.TB, opts Options) *testClient {
 		}
 	})
 	return tc
+}
+
+func newClient(network vnet.Network) *remoting.Client {
+	return remoting.NewClient(remoting.ClientOptions{Options: remoting.Options{Network: network}})
 }
 
 // call sends a request and returns its answer, whatever the code.

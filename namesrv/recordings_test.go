@@ -17,6 +17,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -264,16 +265,18 @@ func TestRecordings(t *testing.T) {
 			continue
 		}
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".ndjson.gz"), func(t *testing.T) {
-			r := newReplay(t, exchanges)
-			if !strings.Contains(file, "registration") { // there the broker registers itself
-				r.infer = true
-				r.register()
-			}
-			for _, e := range exchanges {
-				r.play(e, known)
-				byCode[e.ask.Code]++
-			}
-			checkInvariants(t, r.srv.routes)
+			synctest.Test(t, func(t *testing.T) {
+				r := newReplay(t, exchanges)
+				if !strings.Contains(file, "registration") { // there the broker registers itself
+					r.infer = true
+					r.register()
+				}
+				for _, e := range exchanges {
+					r.play(e, known)
+					byCode[e.ask.Code]++
+				}
+				checkInvariants(t, r.srv.routes)
+			})
 		})
 	}
 	for _, d := range known {
@@ -480,7 +483,7 @@ func (r *replay) send(ask *frameRecord) *remoting.Command {
 	nc := r.conns[ask.Conn]
 	if nc == nil {
 		var err error
-		if nc, err = net.Dial("tcp", r.addr); err != nil {
+		if nc, err = r.network.Dial(t.Context(), "tcp", r.addr); err != nil {
 			t.Fatal(err)
 		}
 		r.conns[ask.Conn] = nc

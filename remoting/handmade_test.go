@@ -7,13 +7,15 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"path/filepath"
 	"runtime"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/gantrymq/gantry/internal/testkit/tier"
+	"github.com/gantrymq/gantry/internal/vnet"
+	"github.com/gantrymq/gantry/internal/vnet/memnet"
 )
 
 // strictServer answers every known code: it decodes the typed header, if the
@@ -41,13 +43,7 @@ func strictServer(t *testing.T) *testServer {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	go srv.Serve(l)                   //nolint:errcheck // ends with the server
-	t.Cleanup(func() { srv.Close() }) //nolint:errcheck // never fails
-	return &testServer{Server: srv, addr: l.Addr().String()}
+	return &testServer{Server: srv, port: serve(t, memnet.New().Host(), srv)}
 }
 
 // What a server that only knows the protocol does with a hand-made frame.
@@ -152,30 +148,35 @@ func handMadeCases(t *testing.T, version string) (cases []handMadeCase) {
 // connection of its own, and looks at what comes back. A well-behaved client
 // works beside all of it.
 func TestHandMadeFrames(t *testing.T) {
-	s := strictServer(t)
-	good := NewClient(ClientOptions{Timeout: patience})
-	defer good.Close() //nolint:errcheck // never fails
 	checked := 0
 	for _, version := range []string{"4.9.4", "5.4.0"} {
 		for _, c := range handMadeCases(t, version) {
 			t.Run(version+"/"+c.name, func(t *testing.T) {
-				want, ok := handMade[c.name]
-				if !ok {
-					want = wantAnswer
-				} else {
-					checked++
-				}
-				p := dialRaw(t, s.addr)
-				if c.name == "frame in two pieces" {
-					p.send(c.bytes[:9])
-					p.send(c.bytes[9:])
-				} else {
-					p.send(c.bytes)
-				}
-				p.check(want, c.bytes)
-				if resp, err := good.Invoke(context.Background(), s.addr, NewRequest(ReqGetMaxOffset, &MaxOffsetRequest{Topic: "T"})); err != nil || resp.Code != CodeSuccess {
-					t.Errorf("the good client: %v, %v", resp, err)
-				}
+				synctest.Test(t, func(t *testing.T) {
+					s := strictServer(t)
+					good := s.client(ClientOptions{})
+					defer good.Close() //nolint:errcheck // never fails
+					if _, err := good.Conn(t.Context(), s.addr); err != nil {
+						t.Fatal(err)
+					}
+					want, ok := handMade[c.name]
+					if !ok {
+						want = wantAnswer
+					} else {
+						checked++
+					}
+					p := dialRaw(t, s.port)
+					if c.name == "frame in two pieces" {
+						p.send(c.bytes[:9])
+						p.send(c.bytes[9:])
+					} else {
+						p.send(c.bytes)
+					}
+					p.check(want, c.bytes)
+					if resp, err := good.Invoke(context.Background(), s.addr, NewRequest(ReqGetMaxOffset, &MaxOffsetRequest{Topic: "T"})); err != nil || resp.Code != CodeSuccess {
+						t.Errorf("the good client: %v, %v", resp, err)
+					}
+				})
 			})
 		}
 	}
@@ -232,7 +233,7 @@ func TestMemoryOfHostileLengths(t *testing.T) {
 	// What each connection may take: its goroutines and structures, the read
 	// buffer, the memory of the part.
 	const bound = 48<<10 + growth*sent
-	s := startServer(t, ServerOptions{})
+	s := startServerOn(t, vnet.OS(), ServerOptions{})
 	header := `{"code":7001}`
 	for name, prefix := range map[string][]byte{
 		"body":          append(binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(nil, MaxFrameSize-4), uint32(len(header))), header...),
@@ -244,7 +245,7 @@ func TestMemoryOfHostileLengths(t *testing.T) {
 			before := heapInUse()
 			var peers []*rawPeer
 			for range conns {
-				p := dialRaw(t, s.addr)
+				p := dialRaw(t, s.port)
 				p.send(frame)
 				peers = append(peers, p)
 			}
@@ -270,11 +271,11 @@ func TestMemoryOfHostileLengths(t *testing.T) {
 // and is silent now.
 func TestMemoryOfIdleConnections(t *testing.T) {
 	const conns, bound = 400, 24 << 10
-	s := startServer(t, ServerOptions{})
+	s := startServerOn(t, vnet.OS(), ServerOptions{})
 	frame := mustFrame(sendRequest(HeaderJSON, 1<<10))
 	before := heapInUse()
 	for range conns {
-		p := dialRaw(t, s.addr)
+		p := dialRaw(t, s.port)
 		p.send(frame)
 		if got := p.read(); got.Code != CodeRequestCodeNotSupported {
 			t.Fatalf("got %v", got)
@@ -299,7 +300,6 @@ func heapInUse() int64 {
 // TestBombs: inputs that are small but would take much memory or time.
 func TestBombs(t *testing.T) {
 	tier.Full(t, "decodes megabytes")
-	s := strictServer(t)
 	for name, frame := range map[string][]byte{
 		"nested lists":     jsonFrame(`{"code":34,"x":` + strings.Repeat("[", 1<<20)),
 		"nested objects":   jsonFrame(`{"code":34,"extFields":{"a":` + strings.Repeat(`{"a":`, 1<<18)),
@@ -308,9 +308,11 @@ func TestBombs(t *testing.T) {
 		"many empty pairs": rawFrame(HeaderBinary, "\x00\x22\x00\x01\xdf\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x00"+binaryFields(1<<16), nil),
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := dialRaw(t, s.addr)
-			p.nc.Write(frame) //nolint:errcheck // the server may have closed already
-			p.closed()
+			synctest.Test(t, func(t *testing.T) {
+				p := dialRaw(t, strictServer(t).port)
+				p.nc.Write(frame) //nolint:errcheck // the server may have closed already
+				p.closed()
+			})
 		})
 	}
 	for name, body := range map[string]string{
@@ -321,11 +323,13 @@ func TestBombs(t *testing.T) {
 		"object as a key":    `{"consumerDataSet":` + strings.Repeat("{", 1<<20),
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := dialRaw(t, s.addr)
-			p.send(request(ReqHeartBeat, 9, body))
-			if got := p.read(); got.Opaque != 9 || got.Code != CodeSystemError || !strings.HasPrefix(got.Remark, "body: ") {
-				t.Errorf("got %v", got)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				p := dialRaw(t, strictServer(t).port)
+				p.send(request(ReqHeartBeat, 9, body))
+				if got := p.read(); got.Opaque != 9 || got.Code != CodeSystemError || !strings.HasPrefix(got.Remark, "body: ") {
+					t.Errorf("got %v", got)
+				}
+			})
 		})
 	}
 	t.Run("inflating registration", func(t *testing.T) {

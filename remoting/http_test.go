@@ -22,35 +22,37 @@ func TestWrongProtocolIsTold(t *testing.T) {
 	} {
 		for _, scheme := range []string{"http", "https"} {
 			t.Run(name+"/"+scheme, func(t *testing.T) {
-				s := startServer(t, opts)
-				post := func(protocols http.Protocols, size int) (*http.Response, string) {
-					t.Helper()
-					client := http.Client{Timeout: patience, Transport: &http.Transport{Protocols: &protocols, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
-					defer client.CloseIdleConnections()
-					resp, err := client.Post(scheme+"://"+s.addr+"/apache.rocketmq.v2.MessagingService/QueryRoute", "application/grpc", bytes.NewReader(make([]byte, size)))
-					if err != nil {
-						t.Fatal(err)
+				synctest.Test(t, func(t *testing.T) {
+					s := startServer(t, opts)
+					post := func(protocols http.Protocols, size int) (*http.Response, string) {
+						t.Helper()
+						client := http.Client{Timeout: patience, Transport: &http.Transport{DialContext: s.network.Dial, Protocols: &protocols, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
+						defer client.CloseIdleConnections()
+						resp, err := client.Post(scheme+"://"+s.addr+"/apache.rocketmq.v2.MessagingService/QueryRoute", "application/grpc", bytes.NewReader(make([]byte, size)))
+						if err != nil {
+							t.Fatal(err)
+						}
+						defer resp.Body.Close() //nolint:errcheck // only read
+						body, err := io.ReadAll(resp.Body)
+						if err != nil {
+							t.Fatal(err)
+						}
+						return resp, string(body)
 					}
-					defer resp.Body.Close() //nolint:errcheck // only read
-					body, err := io.ReadAll(resp.Body)
-					if err != nil {
-						t.Fatal(err)
+					var grpc, browser http.Protocols
+					grpc.SetHTTP2(true)
+					grpc.SetUnencryptedHTTP2(true)
+					browser.SetHTTP1(true)
+					browser.SetHTTP2(true)
+					for _, size := range []int{0, 100_000} {
+						if resp, _ := post(grpc, size); resp.Header.Get("grpc-status") != "12" || resp.Header.Get("grpc-message") != grpcNotice {
+							t.Errorf("gRPC: %s, %v", resp.Status, resp.Header)
+						}
+						if resp, body := post(browser, size); resp.StatusCode != http.StatusBadRequest || body != httpNotice {
+							t.Errorf("HTTP: %s, %q", resp.Status, body)
+						}
 					}
-					return resp, string(body)
-				}
-				var grpc, browser http.Protocols
-				grpc.SetHTTP2(true)
-				grpc.SetUnencryptedHTTP2(true)
-				browser.SetHTTP1(true)
-				browser.SetHTTP2(true)
-				for _, size := range []int{0, 100_000} {
-					if resp, _ := post(grpc, size); resp.Header.Get("grpc-status") != "12" || resp.Header.Get("grpc-message") != grpcNotice {
-						t.Errorf("gRPC: %s, %v", resp.Status, resp.Header)
-					}
-					if resp, body := post(browser, size); resp.StatusCode != http.StatusBadRequest || body != httpNotice {
-						t.Errorf("HTTP: %s, %q", resp.Status, body)
-					}
-				}
+				})
 			})
 		}
 	}

@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"testing/synctest"
+
+	"github.com/gantrymq/gantry/internal/vnet"
 )
 
 // A pull that crossed the close stalled its queue for 30 s at a Java client of 4.9.8.
@@ -24,8 +26,8 @@ func TestShutdownResetsClientsThatMissAClose(t *testing.T) {
 		{LanguageJava, CurrentVersion, io.EOF},
 		{LanguageGo, Version4_9_4, io.EOF},
 	} {
-		s := startServer(t, ServerOptions{})
-		cl := NewClient(ClientOptions{Timeout: patience})
+		s := startServerOn(t, vnet.OS(), ServerOptions{})
+		cl := s.client(ClientOptions{})
 		defer cl.Close() //nolint:errcheck // never fails
 		conn, err := cl.Conn(t.Context(), s.addr)
 		if err == nil {

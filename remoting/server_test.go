@@ -10,9 +10,13 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/gantrymq/gantry/internal/vnet"
+	"github.com/gantrymq/gantry/internal/vnet/memnet"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -32,10 +36,26 @@ const (
 	codeOnce  int32 = 7008 // inline echo
 )
 
-// A testServer listens on loopback with handlers for the codes above.
+// A port is where a server listens.
+type port struct {
+	network vnet.Network
+	addr    string
+}
+
+func (p port) dial(ctx context.Context) (net.Conn, error) {
+	return p.network.Dial(ctx, "tcp", p.addr)
+}
+
+// client returns a client on the network of the port.
+func (p port) client(opts ClientOptions) *Client {
+	opts.Network, opts.Timeout, opts.DialTimeout = p.network, patience, patience
+	return NewClient(opts)
+}
+
+// A testServer has handlers for the codes above.
 type testServer struct {
 	*Server
-	addr  string
+	port
 	gate  chan struct{}          // waited for by codeWait
 	calls atomic.Int32           // of codeWait and codeMute
 	held  chan *Command          // requests of codeHold
@@ -114,7 +134,13 @@ func newTestServer(t *testing.T, opts ServerOptions) *testServer {
 	return s
 }
 
+// startServer starts a server on a network in memory, so that it can run in virtual time.
 func startServer(t *testing.T, opts ServerOptions) *testServer {
+	t.Helper()
+	return startServerOn(t, memnet.New().Host(), opts)
+}
+
+func startServerOn(t *testing.T, network vnet.Network, opts ServerOptions) *testServer {
 	t.Helper()
 	s := newTestServer(t, opts)
 	t.Cleanup(func() {
@@ -122,14 +148,14 @@ func startServer(t *testing.T, opts ServerOptions) *testServer {
 			t.Errorf("left over: %+v", st)
 		}
 	})
-	s.addr = serve(t, s.Server)
+	s.port = serve(t, network, s.Server)
 	return s
 }
 
 // serve has s serve at an address of its own until the test ends.
-func serve(t *testing.T, s *Server) (addr string) {
+func serve(t *testing.T, network vnet.Network, s *Server) port {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := network.Listen("127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -141,7 +167,7 @@ func serve(t *testing.T, s *Server) (addr string) {
 			t.Errorf("Serve: %v", err)
 		}
 	})
-	return l.Addr().String()
+	return port{network, l.Addr().String()}
 }
 
 func receive[T any](t *testing.T, ch <-chan T, what string) T {
@@ -162,9 +188,9 @@ type rawPeer struct {
 	buf []byte
 }
 
-func dialRaw(t *testing.T, addr string) *rawPeer {
+func dialRaw(t *testing.T, to port) *rawPeer {
 	t.Helper()
-	nc, err := net.Dial("tcp", addr)
+	nc, err := to.dial(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -234,7 +260,6 @@ func mustFrame(c *Command) []byte {
 }
 
 func TestServerAnswers(t *testing.T) {
-	s := startServer(t, ServerOptions{})
 	for _, typ := range []HeaderType{HeaderJSON, HeaderBinary} {
 		t.Run(typ.String(), func(t *testing.T) {
 			for _, tt := range []struct {
@@ -250,19 +275,22 @@ func TestServerAnswers(t *testing.T) {
 				{"unknown code", Command{Code: 9999}, Command{Code: CodeRequestCodeNotSupported, Remark: " request type 9999 not supported"}},
 			} {
 				t.Run(tt.name, func(t *testing.T) {
-					p := dialRaw(t, s.addr)
-					tt.req.Header, tt.req.Opaque = typ, 4711
-					tt.want.Header, tt.want.Opaque, tt.want.Flag, tt.want.Language, tt.want.Version = typ, 4711, FlagResponse, LanguageGo, CurrentVersion
-					p.send(mustFrame(&tt.req))
-					if diff := diffCommands(&tt.want, p.read()); diff != "" {
-						t.Errorf("(-want +got):\n%s", diff)
-					}
-					// The same as oneway: no answer comes before that to what follows.
-					tt.req.Flag = FlagOneway
-					p.send(mustFrame(&tt.req), request(codeEcho, 1, ""))
-					if got := p.read(); got.Opaque != 1 {
-						t.Errorf("oneway was answered: %v", got)
-					}
+					synctest.Test(t, func(t *testing.T) {
+						s := startServer(t, ServerOptions{})
+						p := dialRaw(t, s.port)
+						tt.req.Header, tt.req.Opaque = typ, 4711
+						tt.want.Header, tt.want.Opaque, tt.want.Flag, tt.want.Language, tt.want.Version = typ, 4711, FlagResponse, LanguageGo, CurrentVersion
+						p.send(mustFrame(&tt.req))
+						if diff := diffCommands(&tt.want, p.read()); diff != "" {
+							t.Errorf("(-want +got):\n%s", diff)
+						}
+						// The same as oneway: no answer comes before that to what follows.
+						tt.req.Flag = FlagOneway
+						p.send(mustFrame(&tt.req), request(codeEcho, 1, ""))
+						if got := p.read(); got.Opaque != 1 {
+							t.Errorf("oneway was answered: %v", got)
+						}
+					})
 				})
 			}
 		})
@@ -272,37 +300,41 @@ func TestServerAnswers(t *testing.T) {
 // TestNoAnswer: a handler without result is not answered, nor is an answer without a
 // request.
 func TestNoAnswer(t *testing.T) {
-	s := startServer(t, ServerOptions{})
-	p := dialRaw(t, s.addr)
-	p.send(request(codeMute, 1, ""), mustFrame(&Command{Flag: FlagResponse, Opaque: 2, Body: make([]byte, 100_000)}), request(codeEcho, 3, ""))
-	if got := p.read(); got.Opaque != 3 {
-		t.Errorf("got %v", got)
-	}
-	if n := s.calls.Load(); n != 1 {
-		t.Errorf("%d calls", n)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		s := startServer(t, ServerOptions{})
+		p := dialRaw(t, s.port)
+		p.send(request(codeMute, 1, ""), mustFrame(&Command{Flag: FlagResponse, Opaque: 2, Body: make([]byte, 100_000)}), request(codeEcho, 3, ""))
+		if got := p.read(); got.Opaque != 3 {
+			t.Errorf("got %v", got)
+		}
+		if n := s.calls.Load(); n != 1 {
+			t.Errorf("%d calls", n)
+		}
+	})
 }
 
 // TestPipelining sends many requests at once; they run at the same time, and
 // each is answered.
 func TestPipelining(t *testing.T) {
-	const n = 200
-	s := startServer(t, ServerOptions{})
-	p := dialRaw(t, s.addr)
-	var frames [][]byte
-	for i := range int32(n) {
-		frames = append(frames, request(codeWait, i, strings.Repeat("x", int(i)*100)))
-	}
-	p.send(frames...)
-	s.waitFor(t, "all requests to run", func(st Stats) bool { return st.InFlight == n })
-	close(s.gate)
-	seen := make(map[int32]bool)
-	for range n {
-		seen[p.read().Opaque] = true
-	}
-	if len(seen) != n {
-		t.Errorf("%d different answers, want %d", len(seen), n)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		const n = 200
+		s := startServer(t, ServerOptions{})
+		p := dialRaw(t, s.port)
+		var frames [][]byte
+		for i := range int32(n) {
+			frames = append(frames, request(codeWait, i, strings.Repeat("x", int(i)*100)))
+		}
+		p.send(frames...)
+		s.waitFor(t, "all requests to run", func(st Stats) bool { return st.InFlight == n })
+		close(s.gate)
+		seen := make(map[int32]bool)
+		for range n {
+			seen[p.read().Opaque] = true
+		}
+		if len(seen) != n {
+			t.Errorf("%d different answers, want %d", len(seen), n)
+		}
+	})
 }
 
 // waitFor polls the server's Stats until the condition holds.
@@ -321,19 +353,21 @@ func (s *testServer) waitFor(t *testing.T, what string, ok func(Stats) bool) {
 
 // TestInline: pipelined requests of inline codes are answered in order.
 func TestInline(t *testing.T) {
-	s := startServer(t, ServerOptions{})
-	p := dialRaw(t, s.addr)
-	const n = 3000 // more than a read buffer
-	var frames [][]byte
-	for i := range int32(n) {
-		frames = append(frames, request(codeOnce, i, "body"))
-	}
-	go p.nc.Write(bytes.Join(frames, nil)) //nolint:errcheck // then the reads fail
-	for i := range int32(n) {
-		if got := p.read(); got.Opaque != i || string(got.Body) != "body" {
-			t.Fatalf("answer %d is %v %q", i, got, got.Body)
+	synctest.Test(t, func(t *testing.T) {
+		s := startServer(t, ServerOptions{})
+		p := dialRaw(t, s.port)
+		const n = 3000 // more than a read buffer
+		var frames [][]byte
+		for i := range int32(n) {
+			frames = append(frames, request(codeOnce, i, "body"))
 		}
-	}
+		go p.nc.Write(bytes.Join(frames, nil)) //nolint:errcheck // then the reads fail
+		for i := range int32(n) {
+			if got := p.read(); got.Opaque != i || string(got.Body) != "body" {
+				t.Fatalf("answer %d is %v %q", i, got, got.Body)
+			}
+		}
+	})
 }
 
 // TestInlineNotKeptBack: what an inline handler answered does not wait for the
@@ -352,26 +386,29 @@ func TestInlineNotKeptBack(t *testing.T) {
 		{"several", [][]byte{oneway, answer, request(codeHold, 2, ""), request(codeHold, 3, ""), answer}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			s := startServer(t, ServerOptions{})
-			p := dialRaw(t, s.addr)
-			p.send(append([][]byte{request(codeOnce, 1, "body")}, tt.next...)...)
-			if got := p.read(); got.Opaque != 1 || string(got.Body) != "body" {
-				t.Errorf("answer %v %q", got, got.Body)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				s := startServer(t, ServerOptions{})
+				p := dialRaw(t, s.port)
+				p.send(append([][]byte{request(codeOnce, 1, "body")}, tt.next...)...)
+				if got := p.read(); got.Opaque != 1 || string(got.Body) != "body" {
+					t.Errorf("answer %v %q", got, got.Body)
+				}
+			})
 		})
 	}
 }
 
-// TestFramesInPieces feeds a stream of frames in pieces of every small size.
+// TestFramesInPieces feeds a stream of frames in pieces of every small size. A socket has
+// a reader of its own.
 func TestFramesInPieces(t *testing.T) {
-	s := startServer(t, ServerOptions{})
+	s := startServerOn(t, vnet.OS(), ServerOptions{})
 	stream := bytes.Join([][]byte{
 		request(codeEcho, 1, ""), request(codeEcho, 2, strings.Repeat("b", 9000)),
 		mustFrame(&Command{Code: codeEcho, Opaque: 3, Remark: strings.Repeat("r", 6000)}), request(codeOnce, 4, "x"),
 	}, nil)
 	for _, size := range []int{1, 2, 3, 5, 7, 8, 9, 100, 4095, 4096, 4097} {
 		t.Run(fmt.Sprintf("size=%d", size), func(t *testing.T) {
-			p := dialRaw(t, s.addr)
+			p := dialRaw(t, s.port)
 			for rest := stream; len(rest) > 0; {
 				n := min(size, len(rest))
 				p.send(rest[:n])
@@ -391,141 +428,151 @@ func TestFramesInPieces(t *testing.T) {
 
 // TestLater holds requests and answers them from another goroutine.
 func TestLater(t *testing.T) {
-	s := startServer(t, ServerOptions{})
-	p := dialRaw(t, s.addr)
-	p.send(request(codeHold, 1, ""), request(codeHold, 2, ""))
-	c := receive(t, s.conns, "connection")
-	a, b := receive(t, s.held, "request"), receive(t, s.held, "request")
-	s.waitFor(t, "both to be held", func(st Stats) bool { return st.Held == 2 && st.InFlight == 0 })
-	p.send(request(codeEcho, 3, "")) // others are not in the way
-	if got := p.read(); got.Opaque != 3 {
-		t.Fatalf("got %v", got)
-	}
-	for _, req := range []*Command{b, a} {
-		if err := c.Reply(req, NewResponse(CodePullNotFound, "")); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		s := startServer(t, ServerOptions{})
+		p := dialRaw(t, s.port)
+		p.send(request(codeHold, 1, ""), request(codeHold, 2, ""))
+		c := receive(t, s.conns, "connection")
+		a, b := receive(t, s.held, "request"), receive(t, s.held, "request")
+		s.waitFor(t, "both to be held", func(st Stats) bool { return st.Held == 2 && st.InFlight == 0 })
+		p.send(request(codeEcho, 3, "")) // others are not in the way
+		if got := p.read(); got.Opaque != 3 {
+			t.Fatalf("got %v", got)
 		}
-		if got := p.read(); got.Opaque != req.Opaque || got.Code != CodePullNotFound {
-			t.Errorf("got %v, want an answer to %d", got, req.Opaque)
+		for _, req := range []*Command{b, a} {
+			if err := c.Reply(req, NewResponse(CodePullNotFound, "")); err != nil {
+				t.Fatal(err)
+			}
+			if got := p.read(); got.Opaque != req.Opaque || got.Code != CodePullNotFound {
+				t.Errorf("got %v, want an answer to %d", got, req.Opaque)
+			}
 		}
-	}
-	if err := c.Reply(a, NewResponse(CodeSuccess, "")); !errors.Is(err, ErrAnswered) {
-		t.Errorf("answered twice: %v", err)
-	}
-	if err := c.Reply(&Command{}, NewResponse(CodeSuccess, "")); !errors.Is(err, ErrAnswered) {
-		t.Errorf("a request of nobody: %v", err)
-	}
-	p.send(request(codeHold, 4, ""))
-	d := receive(t, s.held, "request")
-	p.nc.Close() //nolint:errcheck // on purpose
-	if err := receive(t, s.ended, "close"); !errors.Is(err, io.EOF) {
-		t.Errorf("closed for %v", err)
-	}
-	if err := c.Reply(d, NewResponse(CodeSuccess, "")); !errors.Is(err, ErrClosed) {
-		t.Errorf("after the close: %v", err)
-	}
+		if err := c.Reply(a, NewResponse(CodeSuccess, "")); !errors.Is(err, ErrAnswered) {
+			t.Errorf("answered twice: %v", err)
+		}
+		if err := c.Reply(&Command{}, NewResponse(CodeSuccess, "")); !errors.Is(err, ErrAnswered) {
+			t.Errorf("a request of nobody: %v", err)
+		}
+		p.send(request(codeHold, 4, ""))
+		d := receive(t, s.held, "request")
+		p.nc.Close() //nolint:errcheck // on purpose
+		if err := receive(t, s.ended, "close"); !errors.Is(err, io.EOF) {
+			t.Errorf("closed for %v", err)
+		}
+		if err := c.Reply(d, NewResponse(CodeSuccess, "")); !errors.Is(err, ErrClosed) {
+			t.Errorf("after the close: %v", err)
+		}
+	})
 }
 
 // TestReplyBeforeLater answers before the handler returns Later.
 func TestReplyBeforeLater(t *testing.T) {
-	mux := NewMux()
-	mux.Handle(func(_ context.Context, c *Conn, req *Command) (*Command, error) {
-		if err := c.Reply(req, NewResponse(CodeSuccess, "early")); err != nil {
-			t.Error(err)
+	synctest.Test(t, func(t *testing.T) {
+		mux := NewMux()
+		mux.Handle(func(_ context.Context, c *Conn, req *Command) (*Command, error) {
+			if err := c.Reply(req, NewResponse(CodeSuccess, "early")); err != nil {
+				t.Error(err)
+			}
+			return Later, nil
+		}, codeHold)
+		s, err := NewServer(ServerOptions{Options: Options{Mux: mux}})
+		if err != nil {
+			t.Fatal(err)
 		}
-		return Later, nil
-	}, codeHold)
-	s, err := NewServer(ServerOptions{Options: Options{Mux: mux}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer s.Close() //nolint:errcheck // never fails
-	theirs, ours := net.Pipe()
-	s.ServeConn(ours)
-	p := &rawPeer{t: t, nc: theirs}
-	defer theirs.Close() //nolint:errcheck // the end
-	for i := range int32(3) {
-		p.send(request(codeHold, i, ""))
-		if got := p.read(); got.Opaque != i || got.Remark != "early" {
-			t.Errorf("got %v", got)
+		defer s.Close() //nolint:errcheck // never fails
+		theirs, ours := net.Pipe()
+		s.ServeConn(ours)
+		p := &rawPeer{t: t, nc: theirs}
+		defer theirs.Close() //nolint:errcheck // the end
+		for i := range int32(3) {
+			p.send(request(codeHold, i, ""))
+			if got := p.read(); got.Opaque != i || got.Remark != "early" {
+				t.Errorf("got %v", got)
+			}
 		}
-	}
-	if st := s.Stats(); st.Held != 0 || st.InFlight != 0 {
-		t.Errorf("%+v", st)
-	}
+		if st := s.Stats(); st.Held != 0 || st.InFlight != 0 {
+			t.Errorf("%+v", st)
+		}
+	})
 }
 
 // TestTooLargeAnswer: an answer that fits into no frame is replaced.
 func TestTooLargeAnswer(t *testing.T) {
-	mux := NewMux()
-	mux.Handle(func(context.Context, *Conn, *Command) (*Command, error) {
-		resp := NewResponse(CodeSuccess, "")
-		resp.Body = make([]byte, MaxFrameSize)
-		return resp, nil
-	}, codeBig)
-	s, err := NewServer(ServerOptions{Options: Options{Mux: mux}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer s.Close() //nolint:errcheck // never fails
-	theirs, ours := net.Pipe()
-	defer theirs.Close() //nolint:errcheck // the end
-	s.ServeConn(ours)
-	p := &rawPeer{t: t, nc: theirs}
-	p.send(request(codeBig, 5, ""))
-	if got := p.read(); got.Opaque != 5 || got.Code != CodeSystemError || !strings.Contains(got.Remark, "limit") {
-		t.Errorf("got %v", got)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		mux := NewMux()
+		mux.Handle(func(context.Context, *Conn, *Command) (*Command, error) {
+			resp := NewResponse(CodeSuccess, "")
+			resp.Body = make([]byte, MaxFrameSize)
+			return resp, nil
+		}, codeBig)
+		s, err := NewServer(ServerOptions{Options: Options{Mux: mux}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.Close() //nolint:errcheck // never fails
+		theirs, ours := net.Pipe()
+		defer theirs.Close() //nolint:errcheck // the end
+		s.ServeConn(ours)
+		p := &rawPeer{t: t, nc: theirs}
+		p.send(request(codeBig, 5, ""))
+		if got := p.read(); got.Opaque != 5 || got.Code != CodeSystemError || !strings.Contains(got.Remark, "limit") {
+			t.Errorf("got %v", got)
+		}
+	})
 }
 
 // TestObserve: the observer is told of every request, once.
 func TestObserve(t *testing.T) {
-	type seen struct{ code, answer int32 }
-	got := make(chan seen, 10)
-	s := startServer(t, ServerOptions{Options: Options{
-		Observe: func(_ *Conn, req *Command, code int32, took time.Duration) {
-			if took < 0 {
-				t.Errorf("took %v", took)
+	synctest.Test(t, func(t *testing.T) {
+		type seen struct{ code, answer int32 }
+		got := make(chan seen, 10)
+		s := startServer(t, ServerOptions{Options: Options{
+			Observe: func(_ *Conn, req *Command, code int32, took time.Duration) {
+				if took < 0 {
+					t.Errorf("took %v", took)
+				}
+				got <- seen{req.Code, code}
+			},
+		}})
+		p := dialRaw(t, s.port)
+		for _, want := range []seen{{codeEcho, CodeSuccess}, {codeFail, CodeSystemError}, {9999, CodeRequestCodeNotSupported}} {
+			p.send(request(want.code, 1, ""))
+			p.read()
+			if g := receive(t, got, "observation"); g != want {
+				t.Errorf("got %v, want %v", g, want)
 			}
-			got <- seen{req.Code, code}
-		},
-	}})
-	p := dialRaw(t, s.addr)
-	for _, want := range []seen{{codeEcho, CodeSuccess}, {codeFail, CodeSystemError}, {9999, CodeRequestCodeNotSupported}} {
-		p.send(request(want.code, 1, ""))
-		p.read()
-		if g := receive(t, got, "observation"); g != want {
-			t.Errorf("got %v, want %v", g, want)
 		}
-	}
+	})
 }
 
 // TestSeveralListeners: one server answers on two ports.
 func TestSeveralListeners(t *testing.T) {
-	s := startServer(t, ServerOptions{})
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	served := make(chan error, 1)
-	go func() { served <- s.Serve(l) }()
-	for _, addr := range []string{s.addr, l.Addr().String()} {
-		p := dialRaw(t, addr)
-		p.send(request(codeEcho, 1, ""))
-		p.read()
-		c := receive(t, s.conns, "connection")
-		if got := c.LocalAddr().String(); got != addr {
-			t.Errorf("local address %s, want %s", got, addr)
+	synctest.Test(t, func(t *testing.T) {
+		s := startServer(t, ServerOptions{})
+		l, err := s.network.Listen("127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
 		}
-		if got := c.RemoteAddr().String(); got != p.nc.LocalAddr().String() {
-			t.Errorf("remote address %s, want %s", got, p.nc.LocalAddr())
+		served := make(chan error, 1)
+		go func() { served <- s.Serve(l) }()
+		for _, addr := range []string{s.addr, l.Addr().String()} {
+			p := dialRaw(t, port{s.network, addr})
+			p.send(request(codeEcho, 1, ""))
+			p.read()
+			c := receive(t, s.conns, "connection")
+			if got := c.LocalAddr().String(); got != addr {
+				t.Errorf("local address %s, want %s", got, addr)
+			}
+			if got := c.RemoteAddr().String(); got != p.nc.LocalAddr().String() {
+				t.Errorf("remote address %s, want %s", got, p.nc.LocalAddr())
+			}
 		}
-	}
-	s.Close() //nolint:errcheck // never fails
-	if err := receive(t, served, "the end of Serve"); err != nil {
-		t.Error(err)
-	}
-	if err := s.Serve(l); !errors.Is(err, ErrClosed) {
-		t.Errorf("Serve after Close: %v", err)
-	}
+		s.Close() //nolint:errcheck // never fails
+		if err := receive(t, served, "the end of Serve"); err != nil {
+			t.Error(err)
+		}
+		if err := s.Serve(l); !errors.Is(err, ErrClosed) {
+			t.Errorf("Serve after Close: %v", err)
+		}
+	})
 }

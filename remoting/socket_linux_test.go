@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/gantrymq/gantry/internal/vnet"
 )
 
 func tcpPair(t *testing.T) (ours, theirs *net.TCPConn) {
@@ -278,7 +280,7 @@ func TestConnCrowd(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := dialRaw(t, serve(t, s))
+	p := dialRaw(t, serve(t, vnet.OS(), s))
 	defer close(gate) // a handler may wait there when the test fails
 	waits := make(chan int, 100)
 	echo := request(codeEcho, 0, "")
@@ -318,8 +320,8 @@ func TestConnCrowd(t *testing.T) {
 // TestBusyThenIdle: requests are answered whether they come in crowds or alone,
 // one after the other.
 func TestBusyThenIdle(t *testing.T) {
-	s := startServer(t, ServerOptions{})
-	p := dialRaw(t, s.addr)
+	s := startServerOn(t, vnet.OS(), ServerOptions{})
+	p := dialRaw(t, s.port)
 	for round := range int32(100) {
 		crowd := 2*busyFrames + round%busyFrames
 		for i := range crowd {

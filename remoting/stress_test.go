@@ -12,13 +12,14 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/testkit/tier"
+	"github.com/gantrymq/gantry/internal/vnet"
 )
 
 // TestStress has clients do everything at once, some of them badly, while the
 // server asks them and in the end shuts down. Every call ends, every answer is
-// the right one, and nothing is left over.
+// the right one, and nothing is left over. It has real sockets, for their readers and writers.
 func TestStress(t *testing.T) {
-	s := startServer(t, ServerOptions{Options: Options{Limits: Limits{
+	s := startServerOn(t, vnet.OS(), ServerOptions{Options: Options{Limits: Limits{
 		MaxInFlight: 8, MaxHeld: 50, MaxQueued: 1 << 20, MaxQueuedTotal: 8 << 20, MaxRequestTotal: 2 << 20,
 		WriteTimeout: 300 * time.Millisecond, FrameTimeout: 2 * time.Second,
 	}}})
@@ -69,7 +70,7 @@ func TestStress(t *testing.T) {
 		}
 	})
 	for id := range 6 {
-		cl := NewClient(ClientOptions{Options: Options{Mux: mux}, Timeout: patience})
+		cl := s.client(ClientOptions{Options: Options{Mux: mux}})
 		defer cl.Close() //nolint:errcheck // never fails
 		for worker := range 4 {
 			r := rand.New(rand.NewPCG(uint64(id), uint64(worker)))

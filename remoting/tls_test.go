@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base/proxied"
@@ -56,79 +57,93 @@ func clientTLS(t *testing.T) *tls.Config {
 }
 
 func TestTLS(t *testing.T) {
-	s := startServer(t, ServerOptions{Options: Options{TLS: testTLS(t)}})
 	t.Run("one of several servers with a name", func(t *testing.T) {
-		var checked string
-		config := &tls.Config{InsecureSkipVerify: true, VerifyConnection: func(state tls.ConnectionState) error {
-			checked = state.ServerName
-			return nil
-		}}
-		cl := NewClient(ClientOptions{Options: Options{TLS: config}, Timeout: patience})
-		defer cl.Close() //nolint:errcheck // never fails
-		if _, err := cl.Invoke(t.Context(), "names/"+s.addr, &Command{Code: codeEcho}); err != nil || checked != "names" {
-			t.Fatalf("checked %q: %v", checked, err)
-		}
-		receive(t, s.conns, "connection")
+		synctest.Test(t, func(t *testing.T) {
+			s := startServer(t, ServerOptions{Options: Options{TLS: testTLS(t)}})
+			var checked string
+			config := &tls.Config{InsecureSkipVerify: true, VerifyConnection: func(state tls.ConnectionState) error {
+				checked = state.ServerName
+				return nil
+			}}
+			cl := s.client(ClientOptions{Options: Options{TLS: config}})
+			defer cl.Close() //nolint:errcheck // never fails
+			if _, err := cl.Invoke(t.Context(), "names/"+s.addr, &Command{Code: codeEcho}); err != nil || checked != "names" {
+				t.Fatalf("checked %q: %v", checked, err)
+			}
+			receive(t, s.conns, "connection")
+		})
 	})
 	t.Run("both on one port", func(t *testing.T) {
-		for _, config := range []*tls.Config{nil, clientTLS(t)} {
-			cl := NewClient(ClientOptions{Options: Options{TLS: config}, Timeout: patience})
-			defer cl.Close() //nolint:errcheck // never fails
-			for _, size := range []int{0, 100, 3 << 20} {
-				resp, err := cl.Invoke(context.Background(), s.addr, &Command{Code: codeEcho, Body: make([]byte, size)})
-				if err != nil || len(resp.Body) != size {
-					t.Errorf("TLS %v: %v", config != nil, err)
+		synctest.Test(t, func(t *testing.T) {
+			s := startServer(t, ServerOptions{Options: Options{TLS: testTLS(t)}})
+			for _, config := range []*tls.Config{nil, clientTLS(t)} {
+				cl := s.client(ClientOptions{Options: Options{TLS: config}})
+				defer cl.Close() //nolint:errcheck // never fails
+				for _, size := range []int{0, 100, 3 << 20} {
+					resp, err := cl.Invoke(context.Background(), s.addr, &Command{Code: codeEcho, Body: make([]byte, size)})
+					if err != nil || len(resp.Body) != size {
+						t.Errorf("TLS %v: %v", config != nil, err)
+					}
+				}
+				c := receive(t, s.conns, "connection")
+				if (c.TLS() != nil) != (config != nil) {
+					t.Errorf("TLS state %v", c.TLS())
 				}
 			}
-			c := receive(t, s.conns, "connection")
-			if (c.TLS() != nil) != (config != nil) {
-				t.Errorf("TLS state %v", c.TLS())
-			}
-		}
+		})
 	})
 	t.Run("shutdown says goodbye", func(t *testing.T) {
-		s := startServer(t, ServerOptions{Options: Options{TLS: testTLS(t)}})
-		nc, err := tls.Dial("tcp", s.addr, clientTLS(t))
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer nc.Close() //nolint:errcheck // the end
-		p := &rawPeer{t: t, nc: nc}
-		p.send(request(codeEcho, 1, ""))
-		p.read()
-		if err := s.Shutdown(context.Background()); err != nil {
-			t.Error(err)
-		}
-		p.closed()
+		synctest.Test(t, func(t *testing.T) {
+			s := startServer(t, ServerOptions{Options: Options{TLS: testTLS(t)}})
+			config := clientTLS(t)
+			config.ServerName = "127.0.0.1"
+			p := &rawPeer{t: t, nc: tls.Client(dialRaw(t, s.port).nc, config)}
+			p.send(request(codeEcho, 1, ""))
+			p.read()
+			if err := s.Shutdown(context.Background()); err != nil {
+				t.Error(err)
+			}
+			p.closed()
+		})
 	})
 	t.Run("unknown authority", func(t *testing.T) {
-		cl := NewClient(ClientOptions{Options: Options{TLS: &tls.Config{}}})
-		defer cl.Close() //nolint:errcheck // never fails
-		if _, err := cl.Invoke(context.Background(), s.addr, &Command{Code: codeEcho}); err == nil || !strings.Contains(err.Error(), "TLS handshake") {
-			t.Errorf("error %v", err)
-		}
+		synctest.Test(t, func(t *testing.T) {
+			s := startServer(t, ServerOptions{Options: Options{TLS: testTLS(t)}})
+			cl := s.client(ClientOptions{Options: Options{TLS: &tls.Config{}}})
+			defer cl.Close() //nolint:errcheck // never fails
+			if _, err := cl.Invoke(context.Background(), s.addr, &Command{Code: codeEcho}); err == nil || !strings.Contains(err.Error(), "TLS handshake") {
+				t.Errorf("error %v", err)
+			}
+		})
 	})
 	t.Run("garbage behind the first byte", func(t *testing.T) {
-		p := dialRaw(t, s.addr)
-		p.send([]byte("\x16 this is no handshake, however long it may be"))
-		p.closed()
+		synctest.Test(t, func(t *testing.T) {
+			s := startServer(t, ServerOptions{Options: Options{TLS: testTLS(t)}})
+			p := dialRaw(t, s.port)
+			p.send([]byte("\x16 this is no handshake, however long it may be"))
+			p.closed()
+		})
 	})
 	t.Run("required", func(t *testing.T) {
-		s := startServer(t, ServerOptions{Options: Options{TLS: testTLS(t)}, TLSRequired: true})
-		p := dialRaw(t, s.addr)
-		p.send(request(codeEcho, 1, ""))
-		p.closed()
+		synctest.Test(t, func(t *testing.T) {
+			s := startServer(t, ServerOptions{Options: Options{TLS: testTLS(t)}, TLSRequired: true})
+			p := dialRaw(t, s.port)
+			p.send(request(codeEcho, 1, ""))
+			p.closed()
+		})
 	})
 	// RocketMQ's clients accept any certificate by default, and its servers make one.
 	t.Run("not configured", func(t *testing.T) {
-		s := startServer(t, ServerOptions{})
-		for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
-			cl := NewClient(ClientOptions{Options: Options{TLS: &tls.Config{InsecureSkipVerify: true, MaxVersion: version}}, Timeout: patience})
-			defer cl.Close() //nolint:errcheck // it never fails
-			if _, err := cl.Invoke(t.Context(), s.addr, &Command{Code: codeEcho}); err != nil {
-				t.Errorf("%s: %v", tls.VersionName(version), err)
+		synctest.Test(t, func(t *testing.T) {
+			s := startServer(t, ServerOptions{})
+			for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
+				cl := s.client(ClientOptions{Options: Options{TLS: &tls.Config{InsecureSkipVerify: true, MaxVersion: version}}})
+				defer cl.Close() //nolint:errcheck // it never fails
+				if _, err := cl.Invoke(t.Context(), s.addr, &Command{Code: codeEcho}); err != nil {
+					t.Errorf("%s: %v", tls.VersionName(version), err)
+				}
 			}
-		}
+		})
 	})
 	if _, err := NewServer(ServerOptions{TLSRequired: true}); err == nil {
 		t.Error("TLS required without a configuration")
@@ -172,58 +187,68 @@ func TestProxy(t *testing.T) {
 		{"binary, other signature", "\r\n\r\n\x00\r\nQUIX\n\x21\x11\x00\x0c" + v4, "close"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			s := startServer(t, ServerOptions{Proxy: ProxyOptional, Options: Options{TLS: testTLS(t)}})
-			p := dialRaw(t, s.addr)
-			p.send([]byte(tt.preamble), request(codeEcho, 1, ""))
-			if tt.want == "close" {
-				p.closed()
-				return
-			}
-			p.read()
-			want := tt.want
-			if want == "" {
-				want = p.nc.LocalAddr().String()
-			}
-			if got := *s.last.Load(); got != want {
-				t.Errorf("remote address %s, want %s", got, want)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				s := startServer(t, ServerOptions{Proxy: ProxyOptional, Options: Options{TLS: testTLS(t)}})
+				p := dialRaw(t, s.port)
+				p.send([]byte(tt.preamble), request(codeEcho, 1, ""))
+				if tt.want == "close" {
+					p.closed()
+					return
+				}
+				p.read()
+				want := tt.want
+				if want == "" {
+					want = p.nc.LocalAddr().String()
+				}
+				if got := *s.last.Load(); got != want {
+					t.Errorf("remote address %s, want %s", got, want)
+				}
+			})
 		})
 	}
 	t.Run("before TLS", func(t *testing.T) {
-		s := startServer(t, ServerOptions{Proxy: ProxyRequired, Options: Options{TLS: testTLS(t)}, TLSRequired: true})
-		p := dialRaw(t, s.addr)
-		p.send([]byte("PROXY TCP4 192.0.2.1 198.51.100.2 56324 443\r\n"))
-		config := clientTLS(t)
-		config.ServerName = "127.0.0.1"
-		secure := &rawPeer{t: t, nc: tls.Client(p.nc, config)}
-		secure.send(request(codeEcho, 1, ""))
-		secure.read()
-		if got := *s.last.Load(); got != "192.0.2.1:56324" {
-			t.Errorf("remote address %s", got)
-		}
+		synctest.Test(t, func(t *testing.T) {
+			s := startServer(t, ServerOptions{Proxy: ProxyRequired, Options: Options{TLS: testTLS(t)}, TLSRequired: true})
+			p := dialRaw(t, s.port)
+			p.send([]byte("PROXY TCP4 192.0.2.1 198.51.100.2 56324 443\r\n"))
+			config := clientTLS(t)
+			config.ServerName = "127.0.0.1"
+			secure := &rawPeer{t: t, nc: tls.Client(p.nc, config)}
+			secure.send(request(codeEcho, 1, ""))
+			secure.read()
+			if got := *s.last.Load(); got != "192.0.2.1:56324" {
+				t.Errorf("remote address %s", got)
+			}
+		})
 	})
 	t.Run("required", func(t *testing.T) {
-		s := startServer(t, ServerOptions{Proxy: ProxyRequired})
-		p := dialRaw(t, s.addr)
-		p.send(request(codeEcho, 1, ""))
-		p.closed()
+		synctest.Test(t, func(t *testing.T) {
+			s := startServer(t, ServerOptions{Proxy: ProxyRequired})
+			p := dialRaw(t, s.port)
+			p.send(request(codeEcho, 1, ""))
+			p.closed()
+		})
 	})
 	t.Run("off", func(t *testing.T) {
-		s := startServer(t, ServerOptions{})
-		p := dialRaw(t, s.addr)
-		p.send([]byte("PROXY TCP4 192.0.2.1 198.51.100.2 56324 443\r\n"))
-		p.closed()
+		synctest.Test(t, func(t *testing.T) {
+			s := startServer(t, ServerOptions{})
+			p := dialRaw(t, s.port)
+			p.send([]byte("PROXY TCP4 192.0.2.1 198.51.100.2 56324 443\r\n"))
+			p.closed()
+		})
 	})
 	t.Run("trust", func(t *testing.T) {
-		for prefix, trusted := range map[string]bool{"127.0.0.0/8": true, "10.0.0.0/8": false} {
-			s := startServer(t, ServerOptions{Proxy: ProxyOptional, TrustedProxies: []netip.Prefix{netip.MustParsePrefix(prefix)}})
-			p := dialRaw(t, s.addr)
-			p.send([]byte("PROXY TCP4 192.0.2.1 198.51.100.2 56324 443\r\n"), request(codeEcho, 1, ""))
-			if trusted {
-				p.read()
-			} else {
-				p.closed()
+		synctest.Test(t, func(t *testing.T) {
+			for prefix, trusted := range map[string]bool{"127.0.0.0/8": true, "10.0.0.0/8": false} {
+				s := startServer(t, ServerOptions{Proxy: ProxyOptional, TrustedProxies: []netip.Prefix{netip.MustParsePrefix(prefix)}})
+				p := dialRaw(t, s.port)
+				p.send([]byte("PROXY TCP4 192.0.2.1 198.51.100.2 56324 443\r\n"), request(codeEcho, 1, ""))
+				if trusted {
+					p.read()
+				} else {
+					p.closed()
+				}
 			}
-		}
+		})
 	})
 }

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/vnet"
 )
 
 // The handler overwrites each answer when it is released. The peer reads only when
@@ -33,7 +35,7 @@ func TestAnswersAreReleasedAfterUse(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := dialRaw(t, serve(t, s))
+	p := dialRaw(t, serve(t, vnet.OS(), s))
 	for i := range int32(n) {
 		p.send(request(codeEcho, i, ""))
 		if code := receive(t, queued, "answer"); code != CodePullNotFound {
