@@ -18,6 +18,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/gantrymq/gantry/internal/vnet/memnet"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -266,62 +267,65 @@ func TestNames(t *testing.T) {
 // TestNetwork: the same over TCP with TLS, and no goroutine is left.
 func TestNetwork(t *testing.T) {
 	defer goleak.VerifyNone(t)
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, IsCA: true, BasicConstraintsValid: true,
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cert, err := x509.ParseCertificate(der)
-	if err != nil {
-		t.Fatal(err)
-	}
-	roots := x509.NewCertPool()
-	roots.AddCert(cert)
+	synctest.Test(t, func(t *testing.T) {
+		host := memnet.New().Host()
+		key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+		if err != nil {
+			t.Fatal(err)
+		}
+		template := &x509.Certificate{
+			SerialNumber: big.NewInt(1), NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
+			IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, IsCA: true, BasicConstraintsValid: true,
+		}
+		der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
+		if err != nil {
+			t.Fatal(err)
+		}
+		cert, err := x509.ParseCertificate(der)
+		if err != nil {
+			t.Fatal(err)
+		}
+		roots := x509.NewCertPool()
+		roots.AddCert(cert)
 
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	addr := l.Addr().String()
-	mux := remoting.NewMux()
-	mux.Handle(func(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
-		return body(&remoting.TopicRouteData{
-			QueueDatas:  []remoting.QueueData{{BrokerName: "a", ReadQueueNums: 1, WriteQueueNums: 1, Perm: 6}},
-			BrokerDatas: []remoting.BrokerData{{BrokerName: "a", BrokerAddrs: map[int64]string{0: addr}}},
-		}), nil
-	}, remoting.ReqGetRouteInfoByTopic)
-	mux.Handle(remoting.Handler(stored(remoting.CodeSuccess)), remoting.ReqSendMessageV2)
-	mux.Handle(remoting.Handler(always(remoting.CodeSuccess)), remoting.ReqHeartBeat, remoting.ReqUnregisterClient)
-	s, err := remoting.NewServer(remoting.ServerOptions{
-		Options: remoting.Options{Mux: mux, TLS: &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}}}, TLSRequired: true,
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		if err := s.Serve(l); err != nil {
-			t.Error(err)
+		l, err := host.Listen("127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
 		}
-	})
-	c, err := New(Options{NameServers: []string{addr}, TLS: &tls.Config{RootCAs: roots}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := newProducer(t, c, ProducerOptions{})
-	for range 10 {
-		if res, err := p.Send(t.Context(), &message.Message{Topic: "T", Body: []byte("x")}); err != nil || res.OffsetMsgID == "" {
-			t.Errorf("got %+v, %v", res, err)
+		addr := l.Addr().String()
+		mux := remoting.NewMux()
+		mux.Handle(func(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
+			return body(&remoting.TopicRouteData{
+				QueueDatas:  []remoting.QueueData{{BrokerName: "a", ReadQueueNums: 1, WriteQueueNums: 1, Perm: 6}},
+				BrokerDatas: []remoting.BrokerData{{BrokerName: "a", BrokerAddrs: map[int64]string{0: addr}}},
+			}), nil
+		}, remoting.ReqGetRouteInfoByTopic)
+		mux.Handle(remoting.Handler(stored(remoting.CodeSuccess)), remoting.ReqSendMessageV2)
+		mux.Handle(remoting.Handler(always(remoting.CodeSuccess)), remoting.ReqHeartBeat, remoting.ReqUnregisterClient)
+		s, err := remoting.NewServer(remoting.ServerOptions{
+			Options: remoting.Options{Mux: mux, TLS: &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}}}, TLSRequired: true,
+		})
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	c.Close() //nolint:errcheck // never fails
-	s.Close() //nolint:errcheck // never fails
-	wg.Wait()
+		var wg sync.WaitGroup
+		wg.Go(func() {
+			if err := s.Serve(l); err != nil {
+				t.Error(err)
+			}
+		})
+		c, err := New(Options{Network: host, NameServers: []string{addr}, TLS: &tls.Config{RootCAs: roots}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		p := newProducer(t, c, ProducerOptions{})
+		for range 10 {
+			if res, err := p.Send(t.Context(), &message.Message{Topic: "T", Body: []byte("x")}); err != nil || res.OffsetMsgID == "" {
+				t.Errorf("got %+v, %v", res, err)
+			}
+		}
+		c.Close() //nolint:errcheck // never fails
+		s.Close() //nolint:errcheck // never fails
+		wg.Wait()
+	})
 }

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -89,32 +90,34 @@ const metricsPageTail = `
 // The reference of metrics is the name, type, labels and help of each metric that a server exports.
 func TestMetricsPage(t *testing.T) {
 	t.Parallel()
-	p, missing := startBusyProcess(t), declaredMetrics(t)
-	quick := p.newDoctor(doctor.Options{Window: time.Millisecond})
-	p.doctor.Swap(quick).Close()
-	_, err := quick.Examine(t.Context())
-	must(t, err)
-	// The broker ends transactions and schedules timers after its response, so their metrics come a little later.
-	var families map[string]*dto.MetricFamily
-	for deadline := time.Now().Add(time.Minute); len(missing) > 0; {
-		if time.Now().After(deadline) {
-			t.Fatalf("%s are declared but not exported: let causeEveryEvent cause them", missing)
+	synctest.Test(t, func(t *testing.T) {
+		p, missing := startBusyProcess(t), declaredMetrics(t)
+		quick := p.newDoctor(doctor.Options{Window: time.Millisecond})
+		p.doctor.Swap(quick).Close()
+		_, err := quick.Examine(t.Context())
+		must(t, err)
+		// The broker ends transactions and schedules timers after its response, so their metrics come a little later.
+		var families map[string]*dto.MetricFamily
+		for deadline := time.Now().Add(time.Minute); len(missing) > 0; time.Sleep(scrapeInterval) {
+			if time.Now().After(deadline) {
+				t.Fatalf("%s are declared but not exported: let causeEveryEvent cause them", missing)
+			}
+			families = scrape(t, p)
+			for name := range families {
+				missing = slices.DeleteFunc(missing, func(declared string) bool { return strings.HasSuffix(name, declared) })
+			}
 		}
-		families = scrape(t, p)
-		for name := range families {
-			missing = slices.DeleteFunc(missing, func(declared string) bool { return strings.HasSuffix(name, declared) })
+		const file = "../../docs/reference/metrics.md"
+		want := metricsPage(t, families)
+		if *update {
+			must(t, os.WriteFile(file, []byte(want), 0o644))
 		}
-	}
-	const file = "../../docs/reference/metrics.md"
-	want := metricsPage(t, families)
-	if *update {
-		must(t, os.WriteFile(file, []byte(want), 0o644))
-	}
-	got, err := os.ReadFile(file)
-	must(t, err)
-	if d := cmp.Diff(want, string(got)); d != "" {
-		t.Errorf("%s is outdated; run this test with -update (-server +page):\n%s", file, d)
-	}
+		got, err := os.ReadFile(file)
+		must(t, err)
+		if d := cmp.Diff(want, string(got)); d != "" {
+			t.Errorf("%s is outdated; run this test with -update (-server +page):\n%s", file, d)
+		}
+	})
 }
 
 func must(t *testing.T, err error) {
@@ -162,7 +165,7 @@ func startBusyProcess(t *testing.T) *Process {
 	p := newProcess(t, o)
 	must(t, p.Start(t.Context()))
 
-	c, err := client.New(client.Options{NameServers: []string{p.Servers().NameServer.Addr().String()}, Credentials: o.Credentials, Timeout: time.Minute})
+	c, err := client.New(client.Options{Network: o.Network, NameServers: []string{p.Servers().NameServer.Addr().String()}, Credentials: o.Credentials, Timeout: time.Minute})
 	must(t, err)
 	t.Cleanup(func() { must(t, c.Close()) })
 	causeEveryEvent(t, c)

@@ -2,9 +2,9 @@ package server
 
 import (
 	"bytes"
-	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -17,31 +17,33 @@ import (
 
 // Case: metricsExporterType=OTLP_GRPC.
 func TestMetricsAreScrapedAndPushed(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	pushed := make(chan []byte, 1)
-	collector := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
-		var req emptypb.Empty
-		_ = stream.RecvMsg(&req) // the test then misses the metrics
-		pushed <- req.ProtoReflect().GetUnknown()
-		return stream.SendMsg(new(emptypb.Empty))
-	}))
-	go collector.Serve(l) //nolint:errcheck // the export would fail
-	defer collector.Stop()
+	synctest.Test(t, func(t *testing.T) {
+		o := pairOptions(memfs.New())
+		l, err := o.Network.Listen("127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		pushed := make(chan []byte, 1)
+		collector := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
+			var req emptypb.Empty
+			_ = stream.RecvMsg(&req) // the test then misses the metrics
+			pushed <- req.ProtoReflect().GetUnknown()
+			return stream.SendMsg(new(emptypb.Empty))
+		}))
+		go collector.Serve(l) //nolint:errcheck // the export would fail
+		defer collector.Stop()
 
-	o := pairOptions(memfs.New())
-	o.HTTP.Listen, o.Memory = "127.0.0.1:0", base.NewBudget(64<<20)
-	o.OTLP = &exporter.OTLPOptions{Target: exporter.Target{Addr: l.Addr().String()}, Interval: time.Hour, Timeout: time.Minute}
-	p := newProcess(t, o)
-	if err := p.Start(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if _, page := get(t, p, "/metrics"); !strings.Contains(page, "\ngantry_memory_budget_bytes 6.7108864e+07\n") {
-		t.Error("the page lacks the budget")
-	}
-	if err := p.Shutdown(t.Context()); err != nil || len(pushed) == 0 || !bytes.Contains(<-pushed, []byte("rocketmq_topic_number")) {
-		t.Errorf("the broker's metrics were not exported at the end: %v", err)
-	}
+		o.HTTP.Listen, o.Memory = "127.0.0.1:0", base.NewBudget(64<<20)
+		o.OTLP = &exporter.OTLPOptions{Target: exporter.Target{Addr: l.Addr().String()}, Interval: time.Hour, Timeout: time.Minute}
+		p := newProcess(t, o)
+		if err := p.Start(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if _, page := get(t, p, "/metrics"); !strings.Contains(page, "\ngantry_memory_budget_bytes 6.7108864e+07\n") {
+			t.Error("the page lacks the budget")
+		}
+		if err := p.Shutdown(t.Context()); err != nil || len(pushed) == 0 || !bytes.Contains(<-pushed, []byte("rocketmq_topic_number")) {
+			t.Errorf("the broker's metrics were not exported at the end: %v", err)
+		}
+	})
 }

@@ -3,6 +3,7 @@ package server
 import (
 	"net/netip"
 	"testing"
+	"testing/synctest"
 
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 )
@@ -16,15 +17,17 @@ func TestOwnListenerIsReachedLocally(t *testing.T) {
 }
 
 func TestBrokerRegistersWithItsOwnNameServer(t *testing.T) {
-	for keep, want := range map[bool]int{false: 1, true: 0} {
-		o := pairOptions(memfs.New())
-		o.KeepNameServers = keep
-		p := newProcess(t, o)
-		if err := p.Start(t.Context()); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		for keep, want := range map[bool]int{false: 1, true: 0} {
+			o := pairOptions(memfs.New())
+			o.KeepNameServers = keep
+			p := newProcess(t, o)
+			if err := p.Start(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			if got := p.Servers().NameServer.Stats().Members; got != want {
+				t.Errorf("KeepNameServers %v: %d brokers are registered, want %d", keep, got, want)
+			}
 		}
-		if got := p.Servers().NameServer.Stats().Members; got != want {
-			t.Errorf("KeepNameServers %v: %d brokers are registered, want %d", keep, got, want)
-		}
-	}
+	})
 }

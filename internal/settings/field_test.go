@@ -5,11 +5,12 @@ import (
 	"reflect"
 	"strings"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"github.com/gantrymq/gantry/broker"
 	"github.com/gantrymq/gantry/internal/cluster/controller"
 	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/internal/vnet/memnet"
 	"github.com/gantrymq/gantry/namesrv"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -23,29 +24,32 @@ func must(t *testing.T, err error) {
 
 // Servers without any settings show the defaults of the rows.
 func TestServersHaveTheDefaultsOfTheRows(t *testing.T) {
-	names, err := namesrv.Start(t.Context(), namesrv.Options{Listen: "127.0.0.1:0"})
-	must(t, err)
-	defer names.Shutdown(t.Context())
-	client := remoting.NewClient(remoting.ClientOptions{Timeout: time.Minute})
-	defer client.Close()
-	resp, err := client.Invoke(t.Context(), names.Addr().String(), remoting.NewRequest(remoting.ReqGetNamesrvConfig, nil))
-	must(t, err)
-	ofNames, err := remoting.ParseProperties(resp.Body)
-	must(t, err)
-	ofNames.Set("listenPort", settings.Target{NameServer: new(namesrv.Options)}.Show().Value("listenPort"))
+	synctest.Test(t, func(t *testing.T) {
+		host := memnet.New().Host()
+		names, err := namesrv.Start(t.Context(), namesrv.Options{Network: host, Listen: "127.0.0.1:0"})
+		must(t, err)
+		defer names.Shutdown(t.Context())
+		client := remoting.NewClient(remoting.ClientOptions{Options: remoting.Options{Network: host}})
+		defer client.Close()
+		resp, err := client.Invoke(t.Context(), names.Addr().String(), remoting.NewRequest(remoting.ReqGetNamesrvConfig, nil))
+		must(t, err)
+		ofNames, err := remoting.ParseProperties(resp.Body)
+		must(t, err)
+		ofNames.Set("listenPort", settings.Target{NameServer: new(namesrv.Options)}.Show().Value("listenPort"))
 
-	for owner, shown := range map[settings.Owner]remoting.Fields{
-		settings.Broker:     new(broker.Config).Properties(),
-		settings.Access:     ofNames,
-		settings.NameServer: ofNames,
-		settings.Controller: settings.Target{Controller: new(controller.Options)}.Show(),
-	} {
-		for name, want := range settings.Defaults(owner).All() {
-			if got, ok := shown.Get(name); !ok || got != want {
-				t.Errorf("%s: %s=%s, want %s", owner, name, got, want)
+		for owner, shown := range map[settings.Owner]remoting.Fields{
+			settings.Broker:     new(broker.Config).Properties(),
+			settings.Access:     ofNames,
+			settings.NameServer: ofNames,
+			settings.Controller: settings.Target{Controller: new(controller.Options)}.Show(),
+		} {
+			for name, want := range settings.Defaults(owner).All() {
+				if got, ok := shown.Get(name); !ok || got != want {
+					t.Errorf("%s: %s=%s, want %s", owner, name, got, want)
+				}
 			}
 		}
-	}
+	})
 }
 
 // A change of any field of broker.Config changes exactly one setting.

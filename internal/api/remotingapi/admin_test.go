@@ -19,149 +19,155 @@ import (
 
 // TestTopicAdmin creates, lists and deletes topics.
 func TestTopicAdmin(t *testing.T) {
-	r := startRig(t)
-	get := func(name string) *remoting.TopicConfig {
-		t.Helper()
-		resp := r.Call(remoting.ReqGetTopicConfig, &remoting.GetTopicConfigRequest{Topic: name}, nil)
-		if resp.Code != 0 {
-			if resp.Code != remoting.CodeTopicNotExist {
-				t.Errorf("%s: %v", name, resp)
+	synctest.Test(t, func(t *testing.T) {
+		r := startRig(t)
+		get := func(name string) *remoting.TopicConfig {
+			t.Helper()
+			resp := r.Call(remoting.ReqGetTopicConfig, &remoting.GetTopicConfigRequest{Topic: name}, nil)
+			if resp.Code != 0 {
+				if resp.Code != remoting.CodeTopicNotExist {
+					t.Errorf("%s: %v", name, resp)
+				}
+				return nil
 			}
-			return nil
+			return Body(t, resp, new(remoting.TopicConfig))
 		}
-		return Body(t, resp, new(remoting.TopicConfig))
-	}
-	r.CreateTopic("T", 3, func(h *remoting.CreateTopicRequest) {
-		h.Perm, h.Order, h.TopicFilterType, h.Attributes = 4, true, "MULTI_TAG", "+message.type=FIFO"
-	})
-	if got := get("T"); got == nil || got.ReadQueueNums != 3 || got.Perm != 4 || !got.Order || got.TopicFilterType != "MULTI_TAG" || got.Attributes["message.type"] != "FIFO" {
-		t.Errorf("made %+v", got)
-	}
-	for _, c := range []struct {
-		name   string
-		change func(*remoting.CreateTopicRequest)
-		code   int32
-		remark string
-	}{
-		{"system topic", func(h *remoting.CreateTopicRequest) { h.Topic = message.ScheduleTopic }, remoting.CodeInvalidParameter, "conflict with system topic"},
-		{"bad name", func(h *remoting.CreateTopicRequest) { h.Topic = "a/b" }, remoting.CodeInvalidParameter, "illegal characters"},
-		{"dots", func(h *remoting.CreateTopicRequest) { h.Topic = ".." }, remoting.CodeInvalidParameter, "illegal characters"},
-		{"no name", func(h *remoting.CreateTopicRequest) { h.Topic = "" }, remoting.CodeInvalidParameter, "blank"},
-		{"negative queues", func(h *remoting.CreateTopicRequest) { h.ReadQueueNums = -1 }, remoting.CodeInvalidParameter, "queues"},
-		{"too many queues", func(h *remoting.CreateTopicRequest) { h.WriteQueueNums = 1<<31 - 1 }, remoting.CodeInvalidParameter, "queues"},
-		{"permission", func(h *remoting.CreateTopicRequest) { h.Perm = 99 }, remoting.CodeInvalidParameter, "perm"},
-		{"attribute", func(h *remoting.CreateTopicRequest) { h.Attributes = "+colour=red" }, remoting.CodeInvalidParameter, "colour"},
-		{"no attribute", func(h *remoting.CreateTopicRequest) { h.Attributes = "red" }, remoting.CodeInvalidParameter, "neither"},
-	} {
-		h := &remoting.CreateTopicRequest{Topic: "N", DefaultTopic: "TBW102", ReadQueueNums: 1, WriteQueueNums: 1, Perm: 6, TopicFilterType: remoting.FilterTypeSingle}
-		c.change(h)
-		if remark := r.Refused(c.code, remoting.ReqUpdateAndCreateTopic, h, nil); !strings.Contains(remark, c.remark) {
-			t.Errorf("%s: %q", c.name, remark)
+		r.CreateTopic("T", 3, func(h *remoting.CreateTopicRequest) {
+			h.Perm, h.Order, h.TopicFilterType, h.Attributes = 4, true, "MULTI_TAG", "+message.type=FIFO"
+		})
+		if got := get("T"); got == nil || got.ReadQueueNums != 3 || got.Perm != 4 || !got.Order || got.TopicFilterType != "MULTI_TAG" || got.Attributes["message.type"] != "FIFO" {
+			t.Errorf("made %+v", got)
 		}
-	}
-	list := func(topics ...remoting.TopicConfig) []byte {
-		return remoting.EncodeBody(&remoting.TopicConfigList{Topics: topics})
-	}
-	topic := func(name string) remoting.TopicConfig {
-		return remoting.TopicConfig{TopicName: name, ReadQueueNums: 2, WriteQueueNums: 2, Perm: 6, TopicFilterType: remoting.FilterTypeSingle}
-	}
-	r.OK(remoting.ReqUpdateAndCreateTopicList, nil, list(topic("L1"), topic("L2")))
-	r.Refused(remoting.CodeInvalidParameter, remoting.ReqUpdateAndCreateTopicList, nil, list(topic("L3"), topic("a b"), topic("L4")))
-	for name, there := range map[string]bool{"L1": true, "L2": true, "L3": true, "L4": false} {
-		if (get(name) != nil) != there {
-			t.Errorf("%s is there: %v", name, !there)
+		for _, c := range []struct {
+			name   string
+			change func(*remoting.CreateTopicRequest)
+			code   int32
+			remark string
+		}{
+			{"system topic", func(h *remoting.CreateTopicRequest) { h.Topic = message.ScheduleTopic }, remoting.CodeInvalidParameter, "conflict with system topic"},
+			{"bad name", func(h *remoting.CreateTopicRequest) { h.Topic = "a/b" }, remoting.CodeInvalidParameter, "illegal characters"},
+			{"dots", func(h *remoting.CreateTopicRequest) { h.Topic = ".." }, remoting.CodeInvalidParameter, "illegal characters"},
+			{"no name", func(h *remoting.CreateTopicRequest) { h.Topic = "" }, remoting.CodeInvalidParameter, "blank"},
+			{"negative queues", func(h *remoting.CreateTopicRequest) { h.ReadQueueNums = -1 }, remoting.CodeInvalidParameter, "queues"},
+			{"too many queues", func(h *remoting.CreateTopicRequest) { h.WriteQueueNums = 1<<31 - 1 }, remoting.CodeInvalidParameter, "queues"},
+			{"permission", func(h *remoting.CreateTopicRequest) { h.Perm = 99 }, remoting.CodeInvalidParameter, "perm"},
+			{"attribute", func(h *remoting.CreateTopicRequest) { h.Attributes = "+colour=red" }, remoting.CodeInvalidParameter, "colour"},
+			{"no attribute", func(h *remoting.CreateTopicRequest) { h.Attributes = "red" }, remoting.CodeInvalidParameter, "neither"},
+		} {
+			h := &remoting.CreateTopicRequest{Topic: "N", DefaultTopic: "TBW102", ReadQueueNums: 1, WriteQueueNums: 1, Perm: 6, TopicFilterType: remoting.FilterTypeSingle}
+			c.change(h)
+			if remark := r.Refused(c.code, remoting.ReqUpdateAndCreateTopic, h, nil); !strings.Contains(remark, c.remark) {
+				t.Errorf("%s: %q", c.name, remark)
+			}
 		}
-	}
-	resp := r.OK(remoting.ReqGetAllTopicConfig, nil, nil)
-	all := Body(t, resp, new(remoting.TopicConfigTable)).Topics
-	if _, ok := all["T"]; !ok || resp.Ext.Value("totalTopicNum") != fmt.Sprint(len(all)) {
-		t.Errorf("all topics: %v %d", resp.Ext, len(all))
-	}
-	system := Body(t, r.OK(remoting.ReqGetSystemTopicListFromBroker, nil, nil), new(remoting.TopicList)).TopicList
-	for _, name := range []string{"TBW102", message.HalfTopic, "DefaultCluster", "broker-a"} {
-		if !slices.Contains(system, name) {
-			t.Errorf("system topics %v lack %s", system, name)
+		list := func(topics ...remoting.TopicConfig) []byte {
+			return remoting.EncodeBody(&remoting.TopicConfigList{Topics: topics})
 		}
-	}
+		topic := func(name string) remoting.TopicConfig {
+			return remoting.TopicConfig{TopicName: name, ReadQueueNums: 2, WriteQueueNums: 2, Perm: 6, TopicFilterType: remoting.FilterTypeSingle}
+		}
+		r.OK(remoting.ReqUpdateAndCreateTopicList, nil, list(topic("L1"), topic("L2")))
+		r.Refused(remoting.CodeInvalidParameter, remoting.ReqUpdateAndCreateTopicList, nil, list(topic("L3"), topic("a b"), topic("L4")))
+		for name, there := range map[string]bool{"L1": true, "L2": true, "L3": true, "L4": false} {
+			if (get(name) != nil) != there {
+				t.Errorf("%s is there: %v", name, !there)
+			}
+		}
+		resp := r.OK(remoting.ReqGetAllTopicConfig, nil, nil)
+		all := Body(t, resp, new(remoting.TopicConfigTable)).Topics
+		if _, ok := all["T"]; !ok || resp.Ext.Value("totalTopicNum") != fmt.Sprint(len(all)) {
+			t.Errorf("all topics: %v %d", resp.Ext, len(all))
+		}
+		system := Body(t, r.OK(remoting.ReqGetSystemTopicListFromBroker, nil, nil), new(remoting.TopicList)).TopicList
+		for _, name := range []string{"TBW102", message.HalfTopic, "DefaultCluster", "broker-a"} {
+			if !slices.Contains(system, name) {
+				t.Errorf("system topics %v lack %s", system, name)
+			}
+		}
 
-	// Deleting takes the offsets with it.
-	r.b.Groups.Find("G", true)
-	r.Commit("G", "L1", 0, 0)
-	r.OK(remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{Topic: "L1"}, nil)
-	if got := get("L1"); got != nil {
-		t.Errorf("deleted, but %+v", got)
-	}
-	if topics := r.b.Offsets.Topics("G"); len(topics) != 0 {
-		t.Errorf("offsets in %v", topics)
-	}
-	r.OK(remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{Topic: "L1"}, nil) // again, as upstream
-	r.Refused(remoting.CodeInvalidParameter, remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{Topic: "TBW102"}, nil)
-	r.Refused(remoting.CodeInvalidParameter, remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{}, nil)
+		// Deleting takes the offsets with it.
+		r.b.Groups.Find("G", true)
+		r.Commit("G", "L1", 0, 0)
+		r.OK(remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{Topic: "L1"}, nil)
+		if got := get("L1"); got != nil {
+			t.Errorf("deleted, but %+v", got)
+		}
+		if topics := r.b.Offsets.Topics("G"); len(topics) != 0 {
+			t.Errorf("offsets in %v", topics)
+		}
+		r.OK(remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{Topic: "L1"}, nil) // again, as upstream
+		r.Refused(remoting.CodeInvalidParameter, remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{Topic: "TBW102"}, nil)
+		r.Refused(remoting.CodeInvalidParameter, remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{}, nil)
+	})
 }
 
 // TestGroupAdmin creates, lists and deletes groups.
 func TestGroupAdmin(t *testing.T) {
-	r := startRig(t)
-	r.CreateTopic("T", 1)
-	r.UpdateGroup("G", func(g *remoting.GroupConfig) { g.RetryMaxTimes = 5 })
-	get := func(name string) (*remoting.GroupConfig, int32) {
-		t.Helper()
-		resp := r.Call(remoting.ReqGetSubscriptionGroupConfig, &remoting.GroupRequest{Group: name}, nil)
-		if resp.Code != 0 {
-			return nil, resp.Code
+	synctest.Test(t, func(t *testing.T) {
+		r := startRig(t)
+		r.CreateTopic("T", 1)
+		r.UpdateGroup("G", func(g *remoting.GroupConfig) { g.RetryMaxTimes = 5 })
+		get := func(name string) (*remoting.GroupConfig, int32) {
+			t.Helper()
+			resp := r.Call(remoting.ReqGetSubscriptionGroupConfig, &remoting.GroupRequest{Group: name}, nil)
+			if resp.Code != 0 {
+				return nil, resp.Code
+			}
+			return Body(t, resp, new(remoting.GroupConfig)), 0
 		}
-		return Body(t, resp, new(remoting.GroupConfig)), 0
-	}
-	if g, _ := get("G"); g == nil || g.RetryMaxTimes != 5 {
-		t.Errorf("made %+v", g)
-	}
-	if _, code := get("nope"); code != remoting.CodeSubscriptionGroupNotExist {
-		t.Errorf("code %d", code)
-	}
-	bad := remoting.NewGroupConfig("a/b")
-	r.Refused(remoting.CodeInvalidParameter, remoting.ReqUpdateAndCreateSubscriptionGroup, nil, remoting.EncodeBody(&bad))
-	list := &remoting.GroupConfigList{Groups: []remoting.GroupConfig{remoting.NewGroupConfig("G1"), remoting.NewGroupConfig("G2")}}
-	r.OK(remoting.ReqUpdateSubscriptionGroupList, nil, remoting.EncodeBody(list))
-	list.Groups = append(list.Groups[:1], bad, remoting.NewGroupConfig("G3"))
-	r.Refused(remoting.CodeInvalidParameter, remoting.ReqUpdateSubscriptionGroupList, nil, remoting.EncodeBody(list))
-	if _, code := get("G3"); code == 0 {
-		t.Error("the group behind the one that was refused was made")
-	}
-	resp := r.OK(remoting.ReqGetAllSubscriptionGroupConfig, nil, nil)
-	all := Body(t, resp, new(remoting.GroupConfigTable)).Groups
-	if _, ok := all["G2"]; !ok || resp.Ext.Value("totalGroupNum") != fmt.Sprint(len(all)) {
-		t.Errorf("all groups: %v %d", resp.Ext, len(all))
-	}
-	for _, clean := range []bool{false, true} {
-		r.b.Groups.Find("G", true)
-		r.Commit("G", "T", 0, 1)
-		r.OK(remoting.ReqDeleteSubscriptionGroup, &remoting.DeleteGroupRequest{GroupName: "G", CleanOffset: clean}, nil)
-		if _, code := get("G"); code == 0 {
-			t.Error("the group is still there")
+		if g, _ := get("G"); g == nil || g.RetryMaxTimes != 5 {
+			t.Errorf("made %+v", g)
 		}
-		if _, ok := r.b.Offsets.Query("G", "T", 0); ok == clean {
-			t.Errorf("cleanOffset=%v: offsets are there: %v", clean, ok)
+		if _, code := get("nope"); code != remoting.CodeSubscriptionGroupNotExist {
+			t.Errorf("code %d", code)
 		}
-	}
+		bad := remoting.NewGroupConfig("a/b")
+		r.Refused(remoting.CodeInvalidParameter, remoting.ReqUpdateAndCreateSubscriptionGroup, nil, remoting.EncodeBody(&bad))
+		list := &remoting.GroupConfigList{Groups: []remoting.GroupConfig{remoting.NewGroupConfig("G1"), remoting.NewGroupConfig("G2")}}
+		r.OK(remoting.ReqUpdateSubscriptionGroupList, nil, remoting.EncodeBody(list))
+		list.Groups = append(list.Groups[:1], bad, remoting.NewGroupConfig("G3"))
+		r.Refused(remoting.CodeInvalidParameter, remoting.ReqUpdateSubscriptionGroupList, nil, remoting.EncodeBody(list))
+		if _, code := get("G3"); code == 0 {
+			t.Error("the group behind the one that was refused was made")
+		}
+		resp := r.OK(remoting.ReqGetAllSubscriptionGroupConfig, nil, nil)
+		all := Body(t, resp, new(remoting.GroupConfigTable)).Groups
+		if _, ok := all["G2"]; !ok || resp.Ext.Value("totalGroupNum") != fmt.Sprint(len(all)) {
+			t.Errorf("all groups: %v %d", resp.Ext, len(all))
+		}
+		for _, clean := range []bool{false, true} {
+			r.b.Groups.Find("G", true)
+			r.Commit("G", "T", 0, 1)
+			r.OK(remoting.ReqDeleteSubscriptionGroup, &remoting.DeleteGroupRequest{GroupName: "G", CleanOffset: clean}, nil)
+			if _, code := get("G"); code == 0 {
+				t.Error("the group is still there")
+			}
+			if _, ok := r.b.Offsets.Query("G", "T", 0); ok == clean {
+				t.Errorf("cleanOffset=%v: offsets are there: %v", clean, ok)
+			}
+		}
+	})
 }
 
 // TestAdminOnBadDisk: a change that cannot be saved is an error.
 func TestAdminOnBadDisk(t *testing.T) {
-	fault := faultfs.New(memfs.New())
-	r := startRig(t, func(o *broker.Options) { o.FS = fault })
-	fault.Fail(faultfs.OpWrite, "*.json*", faultfs.ErrNoSpace)
-	h := &remoting.CreateTopicRequest{Topic: "T", DefaultTopic: "TBW102", ReadQueueNums: 1, WriteQueueNums: 1, Perm: 6, TopicFilterType: remoting.FilterTypeSingle}
-	r.Refused(remoting.CodeSystemError, remoting.ReqUpdateAndCreateTopic, h, nil)
-	g := remoting.NewGroupConfig("G")
-	r.Refused(remoting.CodeSystemError, remoting.ReqUpdateAndCreateSubscriptionGroup, nil, remoting.EncodeBody(&g))
-	if err := r.b.Ops.Save(); !errors.Is(err, faultfs.ErrNoSpace) {
-		t.Errorf("save: %v", err)
-	}
-	fault.Clear()
-	r.Send("T", 0, "m") // it is there, and saved when that is possible
-	if err := r.b.Ops.Save(); err != nil {
-		t.Error(err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		fault := faultfs.New(memfs.New())
+		r := startRig(t, func(o *broker.Options) { o.FS = fault })
+		fault.Fail(faultfs.OpWrite, "*.json*", faultfs.ErrNoSpace)
+		h := &remoting.CreateTopicRequest{Topic: "T", DefaultTopic: "TBW102", ReadQueueNums: 1, WriteQueueNums: 1, Perm: 6, TopicFilterType: remoting.FilterTypeSingle}
+		r.Refused(remoting.CodeSystemError, remoting.ReqUpdateAndCreateTopic, h, nil)
+		g := remoting.NewGroupConfig("G")
+		r.Refused(remoting.CodeSystemError, remoting.ReqUpdateAndCreateSubscriptionGroup, nil, remoting.EncodeBody(&g))
+		if err := r.b.Ops.Save(); !errors.Is(err, faultfs.ErrNoSpace) {
+			t.Errorf("save: %v", err)
+		}
+		fault.Clear()
+		r.Send("T", 0, "m") // it is there, and saved when that is possible
+		if err := r.b.Ops.Save(); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // TestInspect: what tools ask about topics, groups and connections.
@@ -283,15 +289,17 @@ func TestInspect(t *testing.T) {
 
 // TestCleanUnusedTopic: 316 removes the queues of a deleted topic.
 func TestCleanUnusedTopic(t *testing.T) {
-	r := startRig(t)
-	r.CreateTopic("Gone", 1)
-	r.OK(remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{Topic: "Gone"}, nil)
-	if _, err := r.b.Store.Put(t.Context(), &message.Message{Topic: "Gone", Body: []byte("m")}); err != nil {
-		t.Fatal(err)
-	}
-	r.dispatched()
-	r.OK(remoting.ReqCleanUnusedTopic, nil, nil)
-	if left := r.b.Store.Queues(); len(left) > 0 {
-		t.Errorf("queues %+v", left)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := startRig(t)
+		r.CreateTopic("Gone", 1)
+		r.OK(remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{Topic: "Gone"}, nil)
+		if _, err := r.b.Store.Put(t.Context(), &message.Message{Topic: "Gone", Body: []byte("m")}); err != nil {
+			t.Fatal(err)
+		}
+		r.dispatched()
+		r.OK(remoting.ReqCleanUnusedTopic, nil, nil)
+		if left := r.b.Store.Queues(); len(left) > 0 {
+			t.Errorf("queues %+v", left)
+		}
+	})
 }

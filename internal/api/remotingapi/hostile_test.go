@@ -20,14 +20,17 @@ import (
 	"github.com/gantrymq/gantry/broker"
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
+	"github.com/gantrymq/gantry/internal/vnet/memnet"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// startTCP starts an edge that listens on loopback.
+// startTCP starts an edge that listens on a network in memory.
 func startTCP(t testing.TB, change ...func(*broker.Options)) *edge {
 	b := openEdge(t, smallOptions(t, change...))
-	l := must(net.Listen("tcp", "127.0.0.1:0"))
+	b.opts.Network = memnet.New().Host()
+	l := must(b.opts.Network.Listen("127.0.0.1:0"))
 	b.Addr = l.Addr().String
 	served := make(chan error, 1)
 	go func() { served <- b.server.Serve(l) }()
@@ -42,7 +45,7 @@ func startTCP(t testing.TB, change ...func(*broker.Options)) *edge {
 
 func dialTCP(t testing.TB, b *edge) net.Conn {
 	t.Helper()
-	nc, err := net.Dial("tcp", b.Addr())
+	nc, err := b.opts.Network.Dial(t.Context(), "tcp", b.Addr())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,49 +55,51 @@ func dialTCP(t testing.TB, b *edge) net.Conn {
 
 // TestTooManyConnections: those beyond the bound are closed, the others work.
 func TestTooManyConnections(t *testing.T) {
-	const most = 10
-	b := startTCP(t, func(o *broker.Options) { o.Limits.MaxConns = most })
-	ping := FrameOf(t, remoting.ReqGetMaxOffset, 1, &remoting.MaxOffsetRequest{Topic: "T", Committed: true}, nil)
-	works := func(nc net.Conn) bool {
-		nc.SetDeadline(time.Now().Add(Limit)) //nolint:errcheck // a failure shows in the read
-		if _, err := nc.Write(ping); err != nil {
-			return false
+	synctest.Test(t, func(t *testing.T) {
+		const most = 10
+		b := startTCP(t, func(o *broker.Options) { o.Limits.MaxConns = most })
+		ping := FrameOf(t, remoting.ReqGetMaxOffset, 1, &remoting.MaxOffsetRequest{Topic: "T", Committed: true}, nil)
+		works := func(nc net.Conn) bool {
+			nc.SetDeadline(time.Now().Add(Limit)) //nolint:errcheck // a failure shows in the read
+			if _, err := nc.Write(ping); err != nil {
+				return false
+			}
+			_, err := ReadFrame(nc)
+			return err == nil
 		}
-		_, err := ReadFrame(nc)
-		return err == nil
-	}
-	var good []net.Conn
-	for range most {
-		good = append(good, dialTCP(t, b))
-	}
-	WaitFor(t, func() bool { return b.server.Stats().Conns == most })
-	before := heapInUse()
-	for range 30 * most {
-		nc, err := net.Dial("tcp", b.Addr())
-		if err != nil {
-			t.Fatal(err)
+		var good []net.Conn
+		for range most {
+			good = append(good, dialTCP(t, b))
 		}
-		if works(nc) {
-			t.Error("a connection beyond the bound is served")
+		WaitFor(t, func() bool { return b.server.Stats().Conns == most })
+		before := heapInUse()
+		for range 30 * most {
+			nc, err := b.opts.Network.Dial(t.Context(), "tcp", b.Addr())
+			if err != nil {
+				t.Fatal(err)
+			}
+			if works(nc) {
+				t.Error("a connection beyond the bound is served")
+			}
+			nc.Close() //nolint:errcheck // refused
 		}
-		nc.Close() //nolint:errcheck // refused
-	}
-	if grown := heapInUse() - before; grown > 30*most*1024 {
-		t.Errorf("%d refused connections leave %d KiB", 30*most, grown>>10)
-	}
-	for i, nc := range good {
-		if !works(nc) {
-			t.Errorf("connection %d does not work any more", i)
+		if grown := heapInUse() - before; grown > 30*most*1024 {
+			t.Errorf("%d refused connections leave %d KiB", 30*most, grown>>10)
 		}
-	}
-	good[0].Close() //nolint:errcheck // makes room
-	WaitFor(t, func() bool { return b.server.Stats().Conns < most })
-	if !works(dialTCP(t, b)) {
-		t.Error("there is room, but a new connection is not served")
-	}
-	if n := b.server.Stats().Refused; n < 30*most {
-		t.Errorf("%d were refused", n)
-	}
+		for i, nc := range good {
+			if !works(nc) {
+				t.Errorf("connection %d does not work any more", i)
+			}
+		}
+		good[0].Close() //nolint:errcheck // makes room
+		WaitFor(t, func() bool { return b.server.Stats().Conns < most })
+		if !works(dialTCP(t, b)) {
+			t.Error("there is room, but a new connection is not served")
+		}
+		if n := b.server.Stats().Refused; n < 30*most {
+			t.Errorf("%d were refused", n)
+		}
+	})
 }
 
 // heapInUse is what is reachable, in bytes.
@@ -119,15 +124,21 @@ func wantPrompt(t *testing.T, what string, start time.Time) {
 // TestNeverReads: clients that ask for much and read nothing take a bounded
 // amount of memory, and others are served.
 func TestNeverReads(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for write timeouts in real time")
+	tier.Full(t, "it queues hundreds of megabytes")
+	if *guard {
+		testNeverReads(t) // wantPrompt needs the real clock
+	} else {
+		synctest.Test(t, testNeverReads)
 	}
+}
+
+func testNeverReads(t *testing.T) {
 	const queued = 8 << 20
 	b := startTCP(t, func(o *broker.Options) {
 		o.Limits.MaxQueued, o.Limits.MaxQueuedTotal, o.Limits.WriteTimeout = queued, 4*queued, time.Second
 		o.Store.CommitLogFileSize = 64 << 20
 	})
-	client := remoting.NewClient(remoting.ClientOptions{Timeout: Limit})
+	client := remoting.NewClient(remoting.ClientOptions{Options: remoting.Options{Network: b.opts.Network}, Timeout: Limit})
 	defer client.Close() //nolint:errcheck // never fails
 	call := func(req *remoting.Command) *remoting.Command {
 		t.Helper()
@@ -157,8 +168,10 @@ func TestNeverReads(t *testing.T) {
 	var wg sync.WaitGroup
 	var silent []net.Conn
 	for range 20 {
-		nc := dialTCP(t, b)
-		silent = append(silent, nc)
+		silent = append(silent, dialTCP(t, b))
+	}
+	WaitFor(t, func() bool { return b.server.Stats().Conns == 1+len(silent) })
+	for _, nc := range silent {
 		wg.Go(func() {
 			for range 200 { // until it is closed, or not read any more
 				nc.SetWriteDeadline(time.Now().Add(2 * time.Second)) //nolint:errcheck // a failure shows in the write
@@ -172,11 +185,13 @@ func TestNeverReads(t *testing.T) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		for {
-			select {
-			case <-stop:
-				return
-			default:
+		for i := 1; ; i++ {
+			if i%50 == 0 { // virtual time passes only while nothing runs
+				select {
+				case <-stop:
+					return
+				case <-time.After(100 * time.Millisecond):
+				}
 			}
 			runtime.ReadMemStats(&heap)
 			most = max(most, heap.HeapAlloc)
@@ -188,6 +203,15 @@ func TestNeverReads(t *testing.T) {
 		}
 	}()
 	wg.Wait()
+	// A connection that got only SYSTEM_BUSY has nothing queued and stays open, so the
+	// silent clients ask on until each is closed.
+	WaitFor(t, func() bool {
+		for _, nc := range silent {
+			_ = nc.SetWriteDeadline(time.Now().Add(10 * time.Millisecond))
+			_, _ = nc.Write(query) // fails when the connection is closed or not read
+		}
+		return b.server.Stats().Conns == 1
+	})
 	close(stop)
 	<-done
 	// Queued answers, one beyond the bound for each connection at most; answers
@@ -198,19 +222,10 @@ func TestNeverReads(t *testing.T) {
 		t.Errorf("the heap grew by %d MiB, at most %d MiB", grown>>20, bound>>20)
 	}
 	t.Logf("the heap grew by %d MiB", grown>>20)
-	// A connection that got only SYSTEM_BUSY has nothing queued and stays open, so the
-	// silent clients ask on until each is closed.
-	WaitFor(t, func() bool {
-		for _, nc := range silent {
-			_ = nc.SetWriteDeadline(time.Now().Add(10 * time.Millisecond))
-			_, _ = nc.Write(query) // fails when the connection is closed or not read
-		}
-		return b.server.Stats().Conns == 1
-	})
 }
 
 // TestJSONBombs: every handler refuses small bodies that decode to much,
-// without taking much memory.
+// without taking much memory. The clock is real, for wantPrompt.
 func TestJSONBombs(t *testing.T) {
 	if testing.Short() {
 		t.Skip("decodes 160 large bodies")
@@ -288,62 +303,64 @@ func TestHostileFields(t *testing.T) {
 	if testing.Short() {
 		t.Skip("sends 8000 requests")
 	}
-	opts := smallOptions(t, func(o *broker.Options) { o.Config.LongPolling, o.Config.ShortPolling = false, time.Millisecond })
-	r := clientOfBroker(t, opts)
-	r.CreateTopic("T", 2)
-	r.Send("T", 0, "m", "KEYS", "k")
-	r.Heartbeat("G", "T")
-	sent := 0
-	began := heapInUse()
-	var heap runtime.MemStats
-	for _, code := range startRig(t).b.api.Mux().Codes() {
-		h := remoting.RequestHeader(code)
-		if h == nil {
-			continue
-		}
-		for i, f := range fullHeader(t, code) {
-			var values []string
-			for _, n := range hostileNumbers {
-				values = append(values, strconv.FormatInt(n, 10))
+	synctest.Test(t, func(t *testing.T) {
+		opts := smallOptions(t, func(o *broker.Options) { o.Config.LongPolling, o.Config.ShortPolling = false, time.Millisecond })
+		r := clientOfBroker(t, opts)
+		r.CreateTopic("T", 2)
+		r.Send("T", 0, "m", "KEYS", "k")
+		r.Heartbeat("G", "T")
+		sent := 0
+		began := heapInUse()
+		var heap runtime.MemStats
+		for _, code := range startRig(t).b.api.Mux().Codes() {
+			h := remoting.RequestHeader(code)
+			if h == nil {
+				continue
 			}
-			values = append(values, hostileNames...)
-			for _, v := range values {
-				req := remoting.NewRequest(code, nil)
-				req.Ext = fullHeader(t, code)
-				req.Ext[i].Value = v
-				req.Body = []byte("body")
-				if code == remoting.ReqEndTransaction && f.Name == "commitOrRollback" && v == "0" {
-					continue // not answered
+			for i, f := range fullHeader(t, code) {
+				var values []string
+				for _, n := range hostileNumbers {
+					values = append(values, strconv.FormatInt(n, 10))
 				}
-				runtime.ReadMemStats(&heap)
-				before := heap.TotalAlloc
-				ctx, cancel := context.WithTimeout(t.Context(), Limit)
-				resp, err := r.Invoke(ctx, req)
-				cancel()
-				if err != nil {
-					t.Fatalf("%s, %s=%.80q: %v", remoting.RequestName(code), f.Name, v, err)
+				values = append(values, hostileNames...)
+				for _, v := range values {
+					req := remoting.NewRequest(code, nil)
+					req.Ext = fullHeader(t, code)
+					req.Ext[i].Value = v
+					req.Body = []byte("body")
+					if code == remoting.ReqEndTransaction && f.Name == "commitOrRollback" && v == "0" {
+						continue // not answered
+					}
+					runtime.ReadMemStats(&heap)
+					before := heap.TotalAlloc
+					ctx, cancel := context.WithTimeout(t.Context(), Limit)
+					resp, err := r.Invoke(ctx, req)
+					cancel()
+					if err != nil {
+						t.Fatalf("%s, %s=%.80q: %v", remoting.RequestName(code), f.Name, v, err)
+					}
+					if runtime.ReadMemStats(&heap); heap.TotalAlloc-before > 4<<20 {
+						t.Errorf("%s, %s=%.80q took %d KiB", remoting.RequestName(code), f.Name, v, (heap.TotalAlloc-before)>>10)
+					}
+					if strings.Contains(resp.Remark, "internal error") {
+						t.Errorf("%s, %s=%.80q: %v", remoting.RequestName(code), f.Name, v, resp)
+					}
+					sent++
 				}
-				if runtime.ReadMemStats(&heap); heap.TotalAlloc-before > 4<<20 {
-					t.Errorf("%s, %s=%.80q took %d KiB", remoting.RequestName(code), f.Name, v, (heap.TotalAlloc-before)>>10)
-				}
-				if strings.Contains(resp.Remark, "internal error") {
-					t.Errorf("%s, %s=%.80q: %v", remoting.RequestName(code), f.Name, v, resp)
-				}
-				sent++
 			}
 		}
-	}
-	grown := heapInUse() - began
-	t.Logf("%d requests, which leave %d KiB", sent, grown>>10)
-	if grown > 32<<20 {
-		t.Errorf("%d requests leave %d MiB", sent, grown>>20)
-	}
-	entries, err := opts.FS.List("/")
-	if err != nil || len(entries) != 1 {
-		t.Errorf("beside the store: %v, %v", entries, err)
-	}
-	r.CreateTopic("T", 2)
-	r.Send("T", 0, "it still works")
+		grown := heapInUse() - began
+		t.Logf("%d requests, which leave %d KiB", sent, grown>>10)
+		if grown > 32<<20 {
+			t.Errorf("%d requests leave %d MiB", sent, grown>>20)
+		}
+		entries, err := opts.FS.List("/")
+		if err != nil || len(entries) != 1 {
+			t.Errorf("beside the store: %v, %v", entries, err)
+		}
+		r.CreateTopic("T", 2)
+		r.Send("T", 0, "it still works")
+	})
 }
 
 // fullHeader returns the fields of a request with good values.

@@ -72,50 +72,54 @@ func TestHeartbeat(t *testing.T) {
 // TestNotificationFirst: 40 leaves before the answer to the heartbeat that is the
 // reason for it.
 func TestNotificationFirst(t *testing.T) {
-	r := startRig(t)
-	ours, theirs := net.Pipe()
-	defer ours.Close() //nolint:errcheck // the end
-	r.b.server.ServeConn(theirs)
-	req := remoting.NewRequest(remoting.ReqHeartBeat, nil)
-	req.Body = remoting.EncodeBody(r.newPeer("a").HeartbeatOf("G", "T"))
-	frame, err := remoting.AppendFrame(nil, req)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := ours.Write(frame); err != nil {
-		t.Fatal(err)
-	}
-	for _, response := range []bool{false, true} {
-		if c, err := ReadFrame(ours); err != nil || c.IsResponse() != response {
-			t.Fatalf("got %v, %v", c, err)
+	synctest.Test(t, func(t *testing.T) {
+		r := startRig(t)
+		ours, theirs := net.Pipe()
+		defer ours.Close() //nolint:errcheck // the end
+		r.b.server.ServeConn(theirs)
+		req := remoting.NewRequest(remoting.ReqHeartBeat, nil)
+		req.Body = remoting.EncodeBody(r.newPeer("a").HeartbeatOf("G", "T"))
+		frame, err := remoting.AppendFrame(nil, req)
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
+		if _, err := ours.Write(frame); err != nil {
+			t.Fatal(err)
+		}
+		for _, response := range []bool{false, true} {
+			if c, err := ReadFrame(ours); err != nil || c.IsResponse() != response {
+				t.Fatalf("got %v, %v", c, err)
+			}
+		}
+	})
 }
 
 // TestCheckClientConfig has the broker validate a subscription.
 func TestCheckClientConfig(t *testing.T) {
-	r := startRig(t)
-	for _, c := range []struct {
-		kind, text string
-		off        bool
-		code       int32
-	}{
-		{"TAG", "a || b", false, 0}, {"", "a", false, 0}, {"tag", "a", false, 0},
-		{"SQL92", "a > 1 AND b IS NOT NULL", false, 0},
-		{"SQL92", "a > > 1", false, remoting.CodeSubscriptionParseFailed},
-		{"SQL92", "", false, remoting.CodeSubscriptionParseFailed},
-		{"XPATH", "/a", false, remoting.CodeSubscriptionParseFailed},
-		{"SQL92", "a > 1", true, remoting.CodeSystemError},
-	} {
-		undo := r.configure(map[string]string{"enablePropertyFilter": map[bool]string{false: "true", true: "false"}[c.off]})
-		resp := r.Call(remoting.ReqCheckClientConfig, nil, remoting.EncodeBody(&remoting.CheckClient{
-			ClientID: "c", Group: "G", Subscription: remoting.Subscription{Topic: "T", ExpressionType: c.kind, SubString: c.text},
-		}))
-		undo()
-		if resp.Code != c.code {
-			t.Errorf("%+v: %v", c, resp)
+	synctest.Test(t, func(t *testing.T) {
+		r := startRig(t)
+		for _, c := range []struct {
+			kind, text string
+			off        bool
+			code       int32
+		}{
+			{"TAG", "a || b", false, 0}, {"", "a", false, 0}, {"tag", "a", false, 0},
+			{"SQL92", "a > 1 AND b IS NOT NULL", false, 0},
+			{"SQL92", "a > > 1", false, remoting.CodeSubscriptionParseFailed},
+			{"SQL92", "", false, remoting.CodeSubscriptionParseFailed},
+			{"XPATH", "/a", false, remoting.CodeSubscriptionParseFailed},
+			{"SQL92", "a > 1", true, remoting.CodeSystemError},
+		} {
+			undo := r.configure(map[string]string{"enablePropertyFilter": map[bool]string{false: "true", true: "false"}[c.off]})
+			resp := r.Call(remoting.ReqCheckClientConfig, nil, remoting.EncodeBody(&remoting.CheckClient{
+				ClientID: "c", Group: "G", Subscription: remoting.Subscription{Topic: "T", ExpressionType: c.kind, SubString: c.text},
+			}))
+			undo()
+			if resp.Code != c.code {
+				t.Errorf("%+v: %v", c, resp)
+			}
 		}
-	}
+	})
 }
 
 // TestRelay: 307 and 309 reach the client and bring its answer back.
@@ -304,11 +308,13 @@ func TestReply(t *testing.T) {
 // TestOneClientIDTwice: an id that is listed twice would leave half of the queues
 // without a consumer.
 func TestOneClientIDTwice(t *testing.T) {
-	r := startRig(t)
-	r.newPeer("same").Heartbeat("G", "T")
-	r.newPeer("same").Heartbeat("G", "T")
-	resp := r.OK(remoting.ReqGetConsumerListByGroup, &remoting.ConsumerGroupRequest{ConsumerGroup: "G"}, nil)
-	if got := Body(t, resp, new(remoting.ConsumerList)).ConsumerIDs; len(got) != 1 {
-		t.Errorf("client ids %q", got)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := startRig(t)
+		r.newPeer("same").Heartbeat("G", "T")
+		r.newPeer("same").Heartbeat("G", "T")
+		resp := r.OK(remoting.ReqGetConsumerListByGroup, &remoting.ConsumerGroupRequest{ConsumerGroup: "G"}, nil)
+		if got := Body(t, resp, new(remoting.ConsumerList)).ConsumerIDs; len(got) != 1 {
+			t.Errorf("client ids %q", got)
+		}
+	})
 }

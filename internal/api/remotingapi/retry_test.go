@@ -57,21 +57,22 @@ func TestLocks(t *testing.T) {
 
 // TestSendBack: the fields of 36, and its response codes.
 func TestSendBack(t *testing.T) {
-	r := startRig(t)
-	r.CreateTopic("T", 1)
-	id := r.Send("T", 0, "m").MsgID
-	for group, change := range map[string]func(*remoting.SendBackRequest){
-		"Level": func(h *remoting.SendBackRequest) { h.DelayLevel = -1 },
-		"Most":  func(h *remoting.SendBackRequest) { h.MaxReconsumeTimes = 0 },
-	} {
-		r.OK(remoting.ReqConsumerSendMsgBack, SendBack(t, id, group, change), nil)
-		r.wantVisible("%DLQ%"+group, "m")
-	}
-	r.OK(remoting.ReqConsumerSendMsgBack, SendBack(t, id, "Unit", func(h *remoting.SendBackRequest) { h.UnitMode = true }), nil)
-	if topic, _ := r.b.Topics.Get("%RETRY%Unit"); topic.TopicSysFlag != metadata.TopicFlagUnitSub {
-		t.Errorf("retry topic %+v", topic)
-	}
-	t.Run("an old client's maximum does not count", func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startRig(t)
+		r.CreateTopic("T", 1)
+		id := r.Send("T", 0, "m").MsgID
+		for group, change := range map[string]func(*remoting.SendBackRequest){
+			"Level": func(h *remoting.SendBackRequest) { h.DelayLevel = -1 },
+			"Most":  func(h *remoting.SendBackRequest) { h.MaxReconsumeTimes = 0 },
+		} {
+			r.OK(remoting.ReqConsumerSendMsgBack, SendBack(t, id, group, change), nil)
+			r.wantVisible("%DLQ%"+group, "m")
+		}
+		r.OK(remoting.ReqConsumerSendMsgBack, SendBack(t, id, "Unit", func(h *remoting.SendBackRequest) { h.UnitMode = true }), nil)
+		if topic, _ := r.b.Topics.Get("%RETRY%Unit"); topic.TopicSysFlag != metadata.TopicFlagUnitSub {
+			t.Errorf("retry topic %+v", topic)
+		}
+		// An old client's maximum does not count.
 		req := remoting.NewRequest(remoting.ReqConsumerSendMsgBack, SendBack(t, id, "G3", func(h *remoting.SendBackRequest) { h.MaxReconsumeTimes = 0 }))
 		req.Version = remoting.Version3_4_9 - 1
 		if resp, err := r.Invoke(t.Context(), req); err != nil || resp.Code != 0 {
@@ -80,15 +81,14 @@ func TestSendBack(t *testing.T) {
 		if _, ok := r.b.Topics.Get("%DLQ%G3"); ok {
 			t.Error("it went to the dead letters")
 		}
-	})
-	t.Run("a retry that the consumer sends itself", func(t *testing.T) {
+		// The consumer sends this retry itself.
 		h := SendHeader("%RETRY%Own", 0)
 		h.ReconsumeTimes, h.MaxReconsumeTimes = 4, 3
 		r.OK(remoting.ReqSendMessageV2, h, []byte("m"))
 		r.wantVisible("%DLQ%Own", "m")
+		r.Refused(remoting.CodeSystemError, remoting.ReqConsumerSendMsgBack, SendBack(t, id, "G", func(h *remoting.SendBackRequest) { h.Offset++ }), nil)
+		r.Refused(remoting.CodeSubscriptionGroupNotExist, remoting.ReqConsumerSendMsgBack, SendBack(t, id, "a/b"), nil)
+		r.configure(map[string]string{"brokerPermission": "4"})
+		r.Refused(remoting.CodeNoPermission, remoting.ReqConsumerSendMsgBack, SendBack(t, id, "G"), nil)
 	})
-	r.Refused(remoting.CodeSystemError, remoting.ReqConsumerSendMsgBack, SendBack(t, id, "G", func(h *remoting.SendBackRequest) { h.Offset++ }), nil)
-	r.Refused(remoting.CodeSubscriptionGroupNotExist, remoting.ReqConsumerSendMsgBack, SendBack(t, id, "a/b"), nil)
-	r.configure(map[string]string{"brokerPermission": "4"})
-	r.Refused(remoting.CodeNoPermission, remoting.ReqConsumerSendMsgBack, SendBack(t, id, "G"), nil)
 }

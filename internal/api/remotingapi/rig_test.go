@@ -26,6 +26,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/stats"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/vnet/memnet"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
 )
@@ -246,16 +247,16 @@ func (r *rig) wantVisible(topic string, want ...string) {
 	}
 }
 
-// startBroker starts a whole broker on a free port, for tests that send every kind of request.
+// startBroker starts a whole broker on a network in memory, for tests that send every kind of request.
 // dial connects to it.
 func startBroker(t testing.TB, opts broker.Options) (dial func() (net.Conn, error), stop func() error) {
 	t.Helper()
-	opts.Config.ListenPort = 0
+	opts.Network, opts.Config.ListenPort = memnet.New().Host(), 0
 	b, err := broker.Start(context.Background(), opts)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return func() (net.Conn, error) { return net.Dial("tcp", b.Addr()) }, func() error {
+	return func() (net.Conn, error) { return opts.Network.Dial(context.Background(), "tcp", b.Addr()) }, func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), Limit)
 		defer cancel()
 		return b.Shutdown(ctx)

@@ -4,9 +4,12 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"log/slog"
-	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/vnet/memnet"
 )
 
 func guideFiles(cert string) Files {
@@ -45,18 +48,26 @@ func (l lines) Write(p []byte) (int, error) {
 }
 
 func TestListenerLogsWhyHandshakeFailed(t *testing.T) {
-	raw, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	server, logged := guideFiles("server.crt"), make(lines, 1)
-	server.ClientCA = "testdata/ca.crt"
-	l := Listener(raw, load(t, server).Server(), true, slog.New(slog.NewTextHandler(logged, nil)))
-	defer l.Close()
-	if conn, err := tls.Dial("tcp", l.Addr().String(), load(t, guideFiles("server-sha1.crt")).Client(true)); err == nil {
-		defer conn.Close() // under TLS 1.3 the client finishes before the server has looked at its certificate
-	}
-	if line := <-logged; !strings.Contains(line, "SHA-1") {
-		t.Errorf("logged %s", line)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC))) // the certificates are valid by then
+		network := memnet.New().Host()
+		raw, err := network.Listen("127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		server, logged := guideFiles("server.crt"), make(lines, 1)
+		server.ClientCA = "testdata/ca.crt"
+		l := Listener(raw, load(t, server).Server(), true, slog.New(slog.NewTextHandler(logged, nil)))
+		defer l.Close()
+		conn, err := network.Dial(t.Context(), "tcp", l.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		// Under TLS 1.3 the client finishes before the server has looked at its certificate.
+		_ = tls.Client(conn, load(t, guideFiles("server-sha1.crt")).Client(true)).Handshake()
+		if line := <-logged; !strings.Contains(line, "SHA-1") {
+			t.Errorf("logged %s", line)
+		}
+	})
 }

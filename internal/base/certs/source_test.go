@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base/certs/certstest"
+	"github.com/gantrymq/gantry/internal/vnet/memnet"
 )
 
 func load(t *testing.T, f Files) *Source {
@@ -25,7 +26,8 @@ func load(t *testing.T, f Files) *Source {
 // echoServer returns a func that reports whether a client gets its byte back. A silent
 // client stays connected all the time.
 func echoServer(t *testing.T, server *tls.Config, required bool) func(client *tls.Config, name string) bool {
-	raw, err := net.Listen("tcp", "127.0.0.1:0")
+	network := memnet.New().Host()
+	raw, err := network.Listen("127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,7 +40,7 @@ func echoServer(t *testing.T, server *tls.Config, required bool) func(client *tl
 		}
 	}()
 	dial := func() net.Conn {
-		c, err := net.Dial("tcp", l.Addr().String())
+		c, err := network.Dial(t.Context(), "tcp", l.Addr().String())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -60,37 +62,41 @@ func echoServer(t *testing.T, server *tls.Config, required bool) func(client *tl
 const host = "127.0.0.1"
 
 func TestServerIsVerifiedByAuthorityAndName(t *testing.T) {
-	cert, key := certstest.Write(t)
-	other, _ := certstest.Write(t)
-	server := load(t, Files{Cert: cert, Key: key})
-	echoes := echoServer(t, server.Server(), false)
-	trusting, distrusting := load(t, Files{ServerCA: cert}), load(t, Files{ServerCA: other})
-	for what, right := range map[string]bool{
-		"plain": echoes(nil, host), "trusted": echoes(trusting.Client(false), host), "other name": !echoes(trusting.Client(false), "127.0.0.2"),
-		"other authority": !echoes(distrusting.Client(false), host), "unverified": echoes(distrusting.Client(true), host),
-		"own process": echoes(server.Client(false), "127.0.0.2"),
-	} {
-		if !right {
-			t.Errorf("%s: wrong outcome", what)
+	synctest.Test(t, func(t *testing.T) {
+		cert, key := certstest.Write(t)
+		other, _ := certstest.Write(t)
+		server := load(t, Files{Cert: cert, Key: key})
+		echoes := echoServer(t, server.Server(), false)
+		trusting, distrusting := load(t, Files{ServerCA: cert}), load(t, Files{ServerCA: other})
+		for what, right := range map[string]bool{
+			"plain": echoes(nil, host), "trusted": echoes(trusting.Client(false), host), "other name": !echoes(trusting.Client(false), "127.0.0.2"),
+			"other authority": !echoes(distrusting.Client(false), host), "unverified": echoes(distrusting.Client(true), host),
+			"own process": echoes(server.Client(false), "127.0.0.2"),
+		} {
+			if !right {
+				t.Errorf("%s: wrong outcome", what)
+			}
 		}
-	}
+	})
 }
 
 func TestRemovedAuthorityEndsResumedSessionsToo(t *testing.T) {
-	cert, key := certstest.Write(t)
-	clientCert, clientKey := certstest.Write(t)
-	server := load(t, Files{Cert: cert, Key: key, ClientCA: clientCert})
-	echoes := echoServer(t, server.Server().Clone(), true)
-	client := load(t, Files{Cert: clientCert, Key: clientKey}).Client(true)
-	client.ClientSessionCache = tls.NewLRUClientSessionCache(1)
-	if !echoes(client, host) || echoes(nil, host) || echoes(load(t, Files{}).Client(true), host) {
-		t.Error("not exactly the client with the certificate is served")
-	}
-	other, _ := certstest.Write(t)
-	os.Rename(other, clientCert)
-	if _, err := server.Reload(); err != nil || echoes(client, host) {
-		t.Errorf("still served; reload: %v", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		cert, key := certstest.Write(t)
+		clientCert, clientKey := certstest.Write(t)
+		server := load(t, Files{Cert: cert, Key: key, ClientCA: clientCert})
+		echoes := echoServer(t, server.Server().Clone(), true)
+		client := load(t, Files{Cert: clientCert, Key: clientKey}).Client(true)
+		client.ClientSessionCache = tls.NewLRUClientSessionCache(1)
+		if !echoes(client, host) || echoes(nil, host) || echoes(load(t, Files{}).Client(true), host) {
+			t.Error("not exactly the client with the certificate is served")
+		}
+		other, _ := certstest.Write(t)
+		os.Rename(other, clientCert)
+		if _, err := server.Reload(); err != nil || echoes(client, host) {
+			t.Errorf("still served; reload: %v", err)
+		}
+	})
 }
 
 func TestWatchWaitsForAMatchingPair(t *testing.T) {

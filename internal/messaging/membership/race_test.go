@@ -5,12 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/vnet/memnet"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -99,89 +100,92 @@ func look(r *Registry, group, id string) {
 // TestOverRemoting: with genuine connections a client is notified before its
 // heartbeat is answered, and is out as soon as its connection closes.
 func TestOverRemoting(t *testing.T) {
-	var r *Registry
-	left := make(chan Change, 10)
-	r = newRegistry(t, Options{
-		Notify: func(c Conn, group string) {
-			cmd := remoting.NewRequest(remoting.ReqNotifyConsumerIDsChanged, &remoting.ConsumerGroupRequest{ConsumerGroup: group})
-			if err := c.(*remoting.Conn).InvokeOneway(cmd); err != nil && !errors.Is(err, remoting.ErrClosed) {
+	synctest.Test(t, func(t *testing.T) {
+		host := memnet.New().Host()
+		var r *Registry
+		left := make(chan Change, 10)
+		r = newRegistry(t, Options{
+			Notify: func(c Conn, group string) {
+				cmd := remoting.NewRequest(remoting.ReqNotifyConsumerIDsChanged, &remoting.ConsumerGroupRequest{ConsumerGroup: group})
+				if err := c.(*remoting.Conn).InvokeOneway(cmd); err != nil && !errors.Is(err, remoting.ErrClosed) {
+					t.Error(err)
+				}
+			},
+			OnChange: func(c Change) {
+				if c.Kind == Left {
+					left <- c
+				}
+			},
+		})
+		mux := remoting.NewMux()
+		mux.Handle(func(_ context.Context, c *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
+			hb := new(remoting.Heartbeat)
+			if err := remoting.DecodeBody(req.Body, hb); err != nil {
+				return nil, err
+			}
+			resp, err := r.Heartbeat(c, req.Language, req.Version, hb)
+			if err != nil {
+				return nil, err
+			}
+			cmd := remoting.NewResponse(remoting.CodeSuccess, "")
+			cmd.SetHeader(&resp)
+			return cmd, nil
+		}, remoting.ReqHeartBeat)
+		srv, err := remoting.NewServer(remoting.ServerOptions{Options: remoting.Options{
+			Mux: mux, OnClose: func(c *remoting.Conn, _ error) { r.ConnClosed(c) },
+		}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		l, err := host.Listen("127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		served := make(chan error, 1)
+		go func() { served <- srv.Serve(l) }()
+		defer func() {
+			if err := srv.Close(); err != nil {
 				t.Error(err)
 			}
-		},
-		OnChange: func(c Change) {
-			if c.Kind == Left {
-				left <- c
-			}
-		},
-	})
-	mux := remoting.NewMux()
-	mux.Handle(func(_ context.Context, c *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
-		hb := new(remoting.Heartbeat)
-		if err := remoting.DecodeBody(req.Body, hb); err != nil {
-			return nil, err
-		}
-		resp, err := r.Heartbeat(c, req.Language, req.Version, hb)
-		if err != nil {
-			return nil, err
-		}
-		cmd := remoting.NewResponse(remoting.CodeSuccess, "")
-		cmd.SetHeader(&resp)
-		return cmd, nil
-	}, remoting.ReqHeartBeat)
-	srv, err := remoting.NewServer(remoting.ServerOptions{Options: remoting.Options{
-		Mux: mux, OnClose: func(c *remoting.Conn, _ error) { r.ConnClosed(c) },
-	}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	served := make(chan error, 1)
-	go func() { served <- srv.Serve(l) }()
-	defer func() {
-		if err := srv.Close(); err != nil {
-			t.Error(err)
-		}
-		<-served
-	}()
+			<-served
+		}()
 
-	// Handlers of 40 run on the goroutine that reads, so they are done before
-	// the answer that follows is seen.
-	dial := func() (*remoting.Client, *notes) {
-		n := new(notes)
-		mux := remoting.NewMux()
-		mux.Handle(func(_ context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
-			n.mu.Lock()
-			defer n.mu.Unlock()
-			n.list = append(n.list, req.Ext.Value("consumerGroup"))
-			return nil, nil
-		}, remoting.ReqNotifyConsumerIDsChanged)
-		cl := remoting.NewClient(remoting.ClientOptions{Options: remoting.Options{Mux: mux, Inline: func(*remoting.Command) bool { return true }}})
-		t.Cleanup(func() { cl.Close() }) //nolint:errcheck // nothing can be lost
-		return cl, n
-	}
-	heartbeat := func(cl *remoting.Client, id string) {
-		t.Helper()
-		req := remoting.NewRequest(remoting.ReqHeartBeat, nil)
-		req.Body = remoting.EncodeBody(consumers(id, push("G", sub("T", "*", 1))))
-		resp, err := cl.Invoke(context.Background(), l.Addr().String(), req)
-		if err != nil || resp.Code != remoting.CodeSuccess || resp.Ext.Value("IS_SUPPORT_HEART_BEAT_V2") != "true" || resp.Ext.Value("IS_SUB_CHANGE") != "true" {
-			t.Fatalf("answer %v, %v", resp, err)
+		// Handlers of 40 run on the goroutine that reads, so they are done before
+		// the answer that follows is seen.
+		dial := func() (*remoting.Client, *notes) {
+			n := new(notes)
+			mux := remoting.NewMux()
+			mux.Handle(func(_ context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
+				n.mu.Lock()
+				defer n.mu.Unlock()
+				n.list = append(n.list, req.Ext.Value("consumerGroup"))
+				return nil, nil
+			}, remoting.ReqNotifyConsumerIDsChanged)
+			cl := remoting.NewClient(remoting.ClientOptions{Options: remoting.Options{Network: host, Mux: mux, Inline: func(*remoting.Command) bool { return true }}})
+			t.Cleanup(func() { cl.Close() }) //nolint:errcheck // nothing can be lost
+			return cl, n
 		}
-	}
-	x, toldX := dial()
-	heartbeat(x, "x")
-	equalStrings(t, "told before the answer", toldX.take(), "G")
-	y, _ := dial()
-	heartbeat(y, "y")
-	equalStrings(t, "members", r.Members.ClientIDs("G"), "x", "y")
-	if err := x.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if c := <-left; c.ClientID != "x" || c.Group != "G" {
-		t.Errorf("%+v", c)
-	}
-	equalStrings(t, "members", r.Members.ClientIDs("G"), "y")
+		heartbeat := func(cl *remoting.Client, id string) {
+			t.Helper()
+			req := remoting.NewRequest(remoting.ReqHeartBeat, nil)
+			req.Body = remoting.EncodeBody(consumers(id, push("G", sub("T", "*", 1))))
+			resp, err := cl.Invoke(context.Background(), l.Addr().String(), req)
+			if err != nil || resp.Code != remoting.CodeSuccess || resp.Ext.Value("IS_SUPPORT_HEART_BEAT_V2") != "true" || resp.Ext.Value("IS_SUB_CHANGE") != "true" {
+				t.Fatalf("answer %v, %v", resp, err)
+			}
+		}
+		x, toldX := dial()
+		heartbeat(x, "x")
+		equalStrings(t, "told before the answer", toldX.take(), "G")
+		y, _ := dial()
+		heartbeat(y, "y")
+		equalStrings(t, "members", r.Members.ClientIDs("G"), "x", "y")
+		if err := x.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if c := <-left; c.ClientID != "x" || c.Group != "G" {
+			t.Errorf("%+v", c)
+		}
+		equalStrings(t, "members", r.Members.ClientIDs("G"), "y")
+	})
 }

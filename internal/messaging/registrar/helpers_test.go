@@ -3,7 +3,6 @@ package registrar
 import (
 	"context"
 	"log/slog"
-	"net"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/vnet/memnet"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/namesrv"
 	"github.com/gantrymq/gantry/remoting"
@@ -33,12 +33,12 @@ type rig struct {
 	role       atomic.Pointer[replica.Role]
 }
 
-func startRig(t *testing.T, timeout time.Duration, nameServers ...string) *rig {
+func startRig(t *testing.T, host *memnet.Host, timeout time.Duration, nameServers ...string) *rig {
 	t.Helper()
-	return startRigWith(t, timeout, nameServers, func(*Env) {})
+	return startRigWith(t, host, timeout, nameServers, func(*Env) {})
 }
 
-func startRigWith(t *testing.T, timeout time.Duration, nameServers []string, change func(*Env)) *rig {
+func startRigWith(t *testing.T, host *memnet.Host, timeout time.Duration, nameServers []string, change func(*Env)) *rig {
 	t.Helper()
 	fsys, log := memfs.New(), slog.New(slog.DiscardHandler)
 	topics, err := metadata.OpenTopics(fsys, "/config", metadata.Defaults{ClusterName: "C", BrokerName: "b", DefaultTopicQueueNums: 1}, log)
@@ -55,6 +55,7 @@ func startRigWith(t *testing.T, timeout time.Duration, nameServers []string, cha
 	r.permission.Store(remoting.PermRead | remoting.PermWrite)
 	r.role.Store(&replica.Role{Master: true})
 	env := Env{
+		Client:      remoting.ClientOptions{Options: remoting.Options{Network: host}},
 		ClusterName: "C", BrokerName: "b", Addr: func() string { return "127.0.0.1:1" }, HAAddr: func() string { return "127.0.0.1:2" },
 		Topics: topics, Static: static, Role: func() replica.Role { return *r.role.Load() },
 		LogRange:    func() (first, end message.PhysicalOffset) { return 0, 0 },
@@ -85,9 +86,9 @@ func (r *rig) registerAll() {
 }
 
 // ask sends a request that has to succeed, on a connection of its own.
-func ask(t *testing.T, addr string, req *remoting.Command, body remoting.Body) {
+func ask(t *testing.T, host *memnet.Host, addr string, req *remoting.Command, body remoting.Body) {
 	t.Helper()
-	client := remoting.NewClient(remoting.ClientOptions{})
+	client := remoting.NewClient(remoting.ClientOptions{Options: remoting.Options{Network: host}})
 	defer client.Close()
 	if _, err := call.Via(client).Within(limit).Call(t.Context(), addr, req, body); err != nil {
 		t.Fatal(err)
@@ -103,9 +104,9 @@ func waitFor(t *testing.T, done func() bool) {
 	}
 }
 
-func startNames(t *testing.T, listen string) *namesrv.Server {
+func startNames(t *testing.T, host *memnet.Host, listen string) *namesrv.Server {
 	t.Helper()
-	s, err := namesrv.Start(t.Context(), namesrv.Options{Listen: listen})
+	s, err := namesrv.Start(t.Context(), namesrv.Options{Listen: listen, Network: host})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -120,14 +121,14 @@ func stopNames(t *testing.T, s *namesrv.Server) {
 	}
 }
 
-// serveMux serves mux on loopback until the test ends, and returns the address.
-func serveMux(t testing.TB, mux *remoting.Mux) string {
+// serveMux serves mux until the test ends, and returns the address.
+func serveMux(t testing.TB, host *memnet.Host, mux *remoting.Mux) string {
 	t.Helper()
 	srv, err := remoting.NewServer(remoting.ServerOptions{Options: remoting.Options{Mux: mux}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := host.Listen("127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,26 +5,31 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/vnet/memnet"
 	"github.com/gantrymq/gantry/remoting"
 )
 
 // TestNameServerRestarts: a broker soon comes back to a name server that was away.
 func TestNameServerRestarts(t *testing.T) {
 	t.Parallel()
-	s := startNames(t, "127.0.0.1:0")
-	addr := s.Addr().String()
-	r := startRig(t, limit, addr)
-	r.registerAll()
-	stopNames(t, s)
-	waitFor(t, r.servers()[0].failing.Load)
-	s = startNames(t, addr)
-	waitFor(t, func() bool { return s.Stats().Brokers == 1 && !r.servers()[0].failing.Load() })
-	if err := r.Stop(t.Context()); err != nil {
-		t.Error(err)
-	}
-	waitFor(t, func() bool { return s.Stats().Brokers == 0 })
+	synctest.Test(t, func(t *testing.T) {
+		host := memnet.New().Host()
+		s := startNames(t, host, "127.0.0.1:0")
+		addr := s.Addr().String()
+		r := startRig(t, host, limit, addr)
+		r.registerAll()
+		stopNames(t, s)
+		waitFor(t, r.servers()[0].failing.Load)
+		s = startNames(t, host, addr)
+		waitFor(t, func() bool { return s.Stats().Brokers == 1 && !r.servers()[0].failing.Load() })
+		if err := r.Stop(t.Context()); err != nil {
+			t.Error(err)
+		}
+		waitFor(t, func() bool { return s.Stats().Brokers == 0 })
+	})
 }
 
 // slowNames is a name server that answers registrations when it is told to.
@@ -34,7 +39,7 @@ type slowNames struct {
 	answer chan struct{}
 }
 
-func startSlowNames(t testing.TB) *slowNames {
+func startSlowNames(t testing.TB, host *memnet.Host) *slowNames {
 	t.Helper()
 	s := &slowNames{answer: make(chan struct{})}
 	mux := remoting.NewMux()
@@ -47,7 +52,7 @@ func startSlowNames(t testing.TB) *slowNames {
 			return nil, nil
 		}
 	}, remoting.ReqRegisterBroker, remoting.ReqUnregisterBroker)
-	s.addr = serveMux(t, mux)
+	s.addr = serveMux(t, host, mux)
 	return s
 }
 
@@ -55,66 +60,75 @@ func startSlowNames(t testing.TB) *slowNames {
 // for one that is down, and the slow one is tried again without a change.
 func TestSlowNameServer(t *testing.T) {
 	t.Parallel()
-	slow := startSlowNames(t)
-	r := startRig(t, 50*time.Millisecond, slow.addr, "127.0.0.1:1")
-	if err := r.RegisterAll(t.Context()); err == nil || !r.servers()[0].failing.Load() || !r.servers()[1].failing.Load() {
-		t.Fatalf("both name servers should be failing: %v", err)
-	}
-	for i := range 5 {
-		r.createTopic(fmt.Sprint("T", i))
-		r.mu.Lock()
-		if r.servers()[0].next != nil || r.servers()[0].late.Load() {
-			t.Error("a new topic has asked for a round with a failing name server")
+	synctest.Test(t, func(t *testing.T) {
+		host := memnet.New().Host()
+		slow := startSlowNames(t, host)
+		r := startRig(t, host, 50*time.Millisecond, slow.addr, "127.0.0.1:1")
+		if err := r.RegisterAll(t.Context()); err == nil || !r.servers()[0].failing.Load() || !r.servers()[1].failing.Load() {
+			t.Fatalf("both name servers should be failing: %v", err)
 		}
-		r.mu.Unlock()
-	}
-	close(slow.answer)
-	waitFor(t, func() bool { return !r.servers()[0].failing.Load() })
-	_ = r.Stop(t.Context()) // unregistering may take longer than the timeout
-	rd := r.begin(r.servers()[0])
-	if <-rd.done; rd.err == nil {
-		t.Error("a registrar that has stopped registers")
-	}
+		for i := range 5 {
+			r.createTopic(fmt.Sprint("T", i))
+			r.mu.Lock()
+			if r.servers()[0].next != nil || r.servers()[0].late.Load() {
+				t.Error("a new topic has asked for a round with a failing name server")
+			}
+			r.mu.Unlock()
+		}
+		close(slow.answer)
+		waitFor(t, func() bool { return !r.servers()[0].failing.Load() })
+		_ = r.Stop(t.Context()) // unregistering may take longer than the timeout
+		rd := r.begin(r.servers()[0])
+		if <-rd.done; rd.err == nil {
+			t.Error("a registrar that has stopped registers")
+		}
+	})
 }
 
 // TestRegistrarRounds: a change during a round is part of the next one, and any
 // number of changes share it.
 func TestRegistrarRounds(t *testing.T) {
-	slow := startSlowNames(t)
-	reg := startRig(t, limit, slow.addr)
-	s := reg.servers()[0]
-	first := reg.begin(s)
-	second, third := reg.begin(s), reg.begin(s)
-	if first == second || second != third {
-		t.Error("rounds are not shared as they should be")
-	}
-	slow.answer <- struct{}{}
-	<-first.done
-	if got := reg.begin(s); got == second {
-		t.Error("a change joins a round that may have begun before it")
-	}
-	close(slow.answer)
-	<-second.done
-	if first.err != nil || second.err != nil {
-		t.Error(first.err, second.err)
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	if err := reg.RegisterAll(ctx); err != nil && ctx.Err() == nil {
-		t.Error(err)
-	}
-	if n := slow.asked.Load(); n < 2 {
-		t.Error(fmt.Sprint(n, " registrations"))
-	}
+	synctest.Test(t, func(t *testing.T) {
+		host := memnet.New().Host()
+		slow := startSlowNames(t, host)
+		reg := startRig(t, host, limit, slow.addr)
+		s := reg.servers()[0]
+		first := reg.begin(s)
+		second, third := reg.begin(s), reg.begin(s)
+		if first == second || second != third {
+			t.Error("rounds are not shared as they should be")
+		}
+		slow.answer <- struct{}{}
+		<-first.done
+		if got := reg.begin(s); got == second {
+			t.Error("a change joins a round that may have begun before it")
+		}
+		close(slow.answer)
+		<-second.done
+		if first.err != nil || second.err != nil {
+			t.Error(first.err, second.err)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		if err := reg.RegisterAll(ctx); err != nil && ctx.Err() == nil {
+			t.Error(err)
+		}
+		if n := slow.asked.Load(); n < 2 {
+			t.Error(fmt.Sprint(n, " registrations"))
+		}
+	})
 }
 
 // TestOrderTopics: topics that a name server has an order for are marked.
 func TestOrderTopics(t *testing.T) {
-	addr := startNames(t, "127.0.0.1:0").Addr().String()
-	ask(t, addr, remoting.NewRequest(remoting.ReqPutKVConfig, &remoting.PutKVRequest{Namespace: "ORDER_TOPIC_CONFIG", Key: "T", Value: "b:4"}), nil)
-	r := startRig(t, limit, addr)
-	r.createTopic("T")
-	if topic, _ := r.env.Topics.Get("T"); !topic.Order {
-		t.Errorf("topic %+v", topic)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		host := memnet.New().Host()
+		addr := startNames(t, host, "127.0.0.1:0").Addr().String()
+		ask(t, host, addr, remoting.NewRequest(remoting.ReqPutKVConfig, &remoting.PutKVRequest{Namespace: "ORDER_TOPIC_CONFIG", Key: "T", Value: "b:4"}), nil)
+		r := startRig(t, host, limit, addr)
+		r.createTopic("T")
+		if topic, _ := r.env.Topics.Get("T"); !topic.Order {
+			t.Errorf("topic %+v", topic)
+		}
+	})
 }

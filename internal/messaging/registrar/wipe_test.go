@@ -4,14 +4,16 @@ import (
 	"context"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/gantrymq/gantry/internal/rpc/nameservers"
+	"github.com/gantrymq/gantry/internal/vnet/memnet"
 	"github.com/gantrymq/gantry/remoting"
 )
 
 // startJavaNames starts a name server for one broker that treats permissions as
 // Java's does: a new version of the topics overwrites them.
-func startJavaNames(t testing.TB) string {
+func startJavaNames(t *testing.T, host *memnet.Host) string {
 	var mu sync.Mutex
 	var version remoting.DataVersion
 	queues := map[string]*remoting.QueueData{}
@@ -45,50 +47,59 @@ func startJavaNames(t testing.TB) string {
 		return resp, nil
 	}, remoting.ReqRegisterBroker, remoting.ReqUnregisterBroker, remoting.ReqGetRouteInfoByTopic,
 		remoting.ReqWipeWritePermOfBroker, remoting.ReqAddWritePermOfBroker)
-	return serveMux(t, mux)
+	return serveMux(t, host, mux)
 }
 
 // New topics and changes of brokerPermission leave a drained broker drained.
 func TestWipedBrokerStaysWiped(t *testing.T) {
-	for kind, addr := range map[string]string{"gantry": startNames(t, "127.0.0.1:0").Addr().String(), "java": startJavaNames(t)} {
+	for kind, start := range map[string]func(*testing.T, *memnet.Host) string{
+		"gantry": func(t *testing.T, host *memnet.Host) string {
+			return startNames(t, host, "127.0.0.1:0").Addr().String()
+		},
+		"java": startJavaNames,
+	} {
 		t.Run(kind, func(t *testing.T) {
-			r := startRig(t, limit, addr)
-			r.registerAll()
-			admin := func(code int32) {
-				ask(t, addr, remoting.NewRequest(code, &remoting.BrokerNameRequest{BrokerName: "b"}), nil)
-			}
-			want := func(perm int32, topics ...string) {
-				t.Helper()
+			synctest.Test(t, func(t *testing.T) {
+				host := memnet.New().Host()
+				addr := start(t, host)
+				r := startRig(t, host, limit, addr)
 				r.registerAll()
-				for _, topic := range topics {
-					var route remoting.TopicRouteData
-					ask(t, addr, nameservers.RouteRequest(topic), &route)
-					if got := route.QueueDatas[0].Perm; got != perm {
-						t.Errorf("%s has perm %d, want %d", topic, got, perm)
+				admin := func(code int32) {
+					ask(t, host, addr, remoting.NewRequest(code, &remoting.BrokerNameRequest{BrokerName: "b"}), nil)
+				}
+				want := func(perm int32, topics ...string) {
+					t.Helper()
+					r.registerAll()
+					for _, topic := range topics {
+						var route remoting.TopicRouteData
+						ask(t, host, addr, nameservers.RouteRequest(topic), &route)
+						if got := route.QueueDatas[0].Perm; got != perm {
+							t.Errorf("%s has perm %d, want %d", topic, got, perm)
+						}
 					}
 				}
-			}
-			readOnlyAndBack := func() {
-				r.permission.Store(4)
-				r.BrokerChanged(t.Context())
+				readOnlyAndBack := func() {
+					r.permission.Store(4)
+					r.BrokerChanged(t.Context())
+					want(4, "Old")
+					r.permission.Store(6)
+					r.BrokerChanged(t.Context())
+				}
+				r.createTopic("Old")
+				readOnlyAndBack()
+				want(6, "Old")
+
+				admin(remoting.ReqWipeWritePermOfBroker)
+				r.createTopic("New")
+				r.createTopic("%RETRY%G")
+				want(4, "Old", "New", "%RETRY%G")
+				readOnlyAndBack()
 				want(4, "Old")
-				r.permission.Store(6)
-				r.BrokerChanged(t.Context())
-			}
-			r.createTopic("Old")
-			readOnlyAndBack()
-			want(6, "Old")
 
-			admin(remoting.ReqWipeWritePermOfBroker)
-			r.createTopic("New")
-			r.createTopic("%RETRY%G")
-			want(4, "Old", "New", "%RETRY%G")
-			readOnlyAndBack()
-			want(4, "Old")
-
-			admin(remoting.ReqAddWritePermOfBroker)
-			r.createTopic("Later")
-			want(6, "Old", "New", "Later")
+				admin(remoting.ReqAddWritePermOfBroker)
+				r.createTopic("Later")
+				want(6, "Old", "New", "Later")
+			})
 		})
 	}
 }

@@ -11,11 +11,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/vnet/memnet"
 	"github.com/gantrymq/gantry/remoting"
 )
 
 // startBroker returns the address of a server that says it has that brokerIP1.
-func startBroker(t *testing.T, ip1 string) string {
+func startBroker(t *testing.T, host *memnet.Host, ip1 string) string {
 	mux := remoting.NewMux()
 	mux.Handle(func(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
 		resp := remoting.NewResponse(remoting.CodeSuccess, "")
@@ -23,7 +24,7 @@ func startBroker(t *testing.T, ip1 string) string {
 		return resp, nil
 	}, remoting.ReqGetBrokerConfig)
 	server, err := remoting.NewServer(remoting.ServerOptions{Options: remoting.Options{Mux: mux}})
-	l, listenErr := net.Listen("tcp", "127.0.0.1:0")
+	l, listenErr := host.Listen("127.0.0.1:0")
 	if err != nil || listenErr != nil {
 		t.Fatal(err, listenErr)
 	}
@@ -33,31 +34,34 @@ func startBroker(t *testing.T, ip1 string) string {
 }
 
 func TestDialReachesOnlyTheMemberItself(t *testing.T) {
-	member, stranger := startBroker(t, "clients"), startBroker(t, "other")
-	for want, network := range map[string]map[string]string{
-		"servers":   {"servers:1": member},
-		"clients":   {"servers:1": stranger, "clients:1": member},
-		"192.0.2.1": {"servers:1": stranger, "192.0.2.1:1": member},
-		"":          {"servers:1": stranger, "192.0.2.1:1": stranger},
-	} {
-		var b Book
-		b.Client.Dial = func(ctx context.Context, _, addr string) (net.Conn, error) {
-			if network[addr] == "" {
-				return nil, io.EOF
+	synctest.Test(t, func(t *testing.T) {
+		host := memnet.New().Host()
+		member, stranger := startBroker(t, host, "clients"), startBroker(t, host, "other")
+		for want, network := range map[string]map[string]string{
+			"servers":   {"servers:1": member},
+			"clients":   {"servers:1": stranger, "clients:1": member},
+			"192.0.2.1": {"servers:1": stranger, "192.0.2.1:1": member},
+			"":          {"servers:1": stranger, "192.0.2.1:1": stranger},
+		} {
+			var b Book
+			b.Client.Dial = func(ctx context.Context, _, addr string) (net.Conn, error) {
+				if network[addr] == "" {
+					return nil, io.EOF
+				}
+				return host.Dial(ctx, "tcp", network[addr])
 			}
-			return new(net.Dialer).DialContext(ctx, "tcp", network[addr])
+			b.Add(Member{Addr: "clients:1", HAAddr: "servers:2"})
+			b.Add(Member{Addr: "clients:1", From: netip.MustParseAddr("192.0.2.1")})
+			got := ""
+			if conn, err := b.Dial(t.Context(), "tcp", "clients:1"); err == nil {
+				got = b.ReachedAt("clients:1")
+				_ = conn.Close()
+			}
+			if got != want {
+				t.Errorf("reached at %q, want %q", got, want)
+			}
 		}
-		b.Add(Member{Addr: "clients:1", HAAddr: "servers:2"})
-		b.Add(Member{Addr: "clients:1", From: netip.MustParseAddr("192.0.2.1")})
-		got := ""
-		if conn, err := b.Dial(t.Context(), "tcp", "clients:1"); err == nil {
-			got = b.ReachedAt("clients:1")
-			_ = conn.Close()
-		}
-		if got != want {
-			t.Errorf("reached at %q, want %q", got, want)
-		}
-	}
+	})
 }
 
 func TestFullBookForgetsTheOldestMember(t *testing.T) {

@@ -2,13 +2,13 @@ package exporter
 
 import (
 	"fmt"
-	"net"
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/vnet"
+	"github.com/gantrymq/gantry/internal/vnet/memnet"
 	"github.com/prometheus/client_golang/prometheus"
 	metricspb "go.opentelemetry.io/proto/otlp/metrics/v1"
 	"google.golang.org/grpc"
@@ -20,17 +20,19 @@ import (
 
 // A receiver is an OTLP collector that wants a token.
 type receiver struct {
+	host   *memnet.Host
 	target Target
 	down   atomic.Bool
 	got    chan []string // a line for each point of a request
 }
 
 func startReceiver(t *testing.T) *receiver {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	host := memnet.New().Host()
+	l, err := host.Listen("127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &receiver{target: Target{Addr: l.Addr().String()}, got: make(chan []string, 1)}
+	r := &receiver{host: host, target: Target{Addr: l.Addr().String()}, got: make(chan []string, 1)}
 	server := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
 		method, _ := grpc.MethodFromServerStream(stream)
 		if r.down.Load() || method != "/opentelemetry.proto.collector.metrics.v1.MetricsService/Export" ||
@@ -66,7 +68,7 @@ func linesOf(req *metricspb.MetricsData) (lines []string) {
 
 func (r *receiver) push(t *testing.T, opts OTLPOptions, c ...prometheus.Collector) *Pusher {
 	opts.Target, opts.Timeout, opts.Headers = r.target, time.Minute, []Pair{{"Token", "a:b"}}
-	p, err := NewSource(nil, nil, c...).Push(vnet.OS(), opts, nil)
+	p, err := NewSource(nil, nil, c...).Push(r.host, opts, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -75,37 +77,41 @@ func (r *receiver) push(t *testing.T, opts OTLPOptions, c ...prometheus.Collecto
 
 // Case: metricsExporterType=OTLP_GRPC.
 func TestMetricsArePushedAtIntervals(t *testing.T) {
-	r := startReceiver(t)
-	defer r.push(t, OTLPOptions{Interval: time.Millisecond}, topics(1)).Close()
-	for range 2 {
-		if got, want := <-r.got, []string{"in_total[] topic=0 2 1", "lag[milliseconds] topic=0 0 2"}; !slices.Equal(got, want) {
-			t.Errorf("got %q, want %q", got, want)
+	synctest.Test(t, func(t *testing.T) {
+		r := startReceiver(t)
+		defer r.push(t, OTLPOptions{Interval: time.Millisecond}, topics(1)).Close()
+		for range 2 {
+			if got, want := <-r.got, []string{"in_total[] topic=0 2 1", "lag[milliseconds] topic=0 0 2"}; !slices.Equal(got, want) {
+				t.Errorf("got %q, want %q", got, want)
+			}
 		}
-	}
+	})
 }
 
 func TestDeltasLoseNothingWhileTheCollectorIsAway(t *testing.T) {
-	r := startReceiver(t)
-	in := prometheus.NewCounter(prometheus.CounterOpts{Name: "in_total", ConstLabels: prometheus.Labels{"topic": "T"}})
-	size := prometheus.NewHistogram(prometheus.HistogramOpts{Name: "size", Buckets: []float64{10, 100}})
-	p := r.push(t, OTLPOptions{Interval: time.Hour, Delta: true}, in, size)
-	for _, n := range []float64{5, 50, 500} {
-		in.Inc()
-		size.Observe(n)
-		r.down.Store(n == 50)
-		if n == 500 {
-			p.Close()
-		} else if err := p.export(t.Context()); (err != nil) != r.down.Load() {
-			t.Fatalf("export after %v: %v", n, err)
+	synctest.Test(t, func(t *testing.T) {
+		r := startReceiver(t)
+		in := prometheus.NewCounter(prometheus.CounterOpts{Name: "in_total", ConstLabels: prometheus.Labels{"topic": "T"}})
+		size := prometheus.NewHistogram(prometheus.HistogramOpts{Name: "size", Buckets: []float64{10, 100}})
+		p := r.push(t, OTLPOptions{Interval: time.Hour, Delta: true}, in, size)
+		for _, n := range []float64{5, 50, 500} {
+			in.Inc()
+			size.Observe(n)
+			r.down.Store(n == 50)
+			if n == 500 {
+				p.Close()
+			} else if err := p.export(t.Context()); (err != nil) != r.down.Load() {
+				t.Fatalf("export after %v: %v", n, err)
+			}
+			want := map[float64][]string{5: {"in_total[] topic=T 1 1", "size[10 100] [1 0 0] 1 5"}, 500: {"in_total[] topic=T 1 2", "size[10 100] [0 1 1] 2 550"}}[n]
+			if want == nil {
+				continue
+			}
+			if got := <-r.got; !slices.Equal(got, want) {
+				t.Errorf("got %q, want %q", got, want)
+			}
 		}
-		want := map[float64][]string{5: {"in_total[] topic=T 1 1", "size[10 100] [1 0 0] 1 5"}, 500: {"in_total[] topic=T 1 2", "size[10 100] [0 1 1] 2 550"}}[n]
-		if want == nil {
-			continue
-		}
-		if got := <-r.got; !slices.Equal(got, want) {
-			t.Errorf("got %q, want %q", got, want)
-		}
-	}
+	})
 }
 
 func TestParseTarget(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/gantrymq/gantry/internal/storage/objects"
 )
@@ -25,7 +26,7 @@ func Run(t *testing.T, newStore func(t *testing.T) objects.Store) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			test(t, newStore(t))
+			synctest.Test(t, func(t *testing.T) { test(t, newStore(t)) })
 		})
 	}
 }

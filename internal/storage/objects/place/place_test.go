@@ -6,9 +6,11 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/vnet/memnet"
 )
 
 func TestOpen(t *testing.T) {
@@ -27,15 +29,24 @@ func TestOpen(t *testing.T) {
 }
 
 func TestOpenMakesNoRequest(t *testing.T) {
-	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { t.Errorf("a request for %s", r.URL) }))
-	defer server.Close()
-	s, err := Open(nil, nil, "s3://bucket/a?endpoint="+server.URL)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got, want := objects.Sub(s, "b/").String(), "s3://bucket/a/b?endpoint="+server.URL; got != want {
-		t.Errorf("the folder is at %s, want %s", got, want)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		host := memnet.New().Host()
+		l, err := host.Listen("127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		refuse := func(_ http.ResponseWriter, r *http.Request) { t.Errorf("a request for %s", r.URL) }
+		server := &httptest.Server{Listener: l, Config: &http.Server{Handler: http.HandlerFunc(refuse)}}
+		server.Start()
+		defer server.Close()
+		s, err := Open(nil, host, "s3://bucket/a?endpoint="+server.URL)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, want := objects.Sub(s, "b/").String(), "s3://bucket/a/b?endpoint="+server.URL; got != want {
+			t.Errorf("the folder is at %s, want %s", got, want)
+		}
+	})
 }
 
 func FuzzDirectory(f *testing.F) {

@@ -16,10 +16,13 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
+	"github.com/gantrymq/gantry/internal/vnet"
+	"github.com/gantrymq/gantry/internal/vnet/memnet"
 )
 
 func must(t *testing.T, err error) {
@@ -29,15 +32,25 @@ func must(t *testing.T, err error) {
 	}
 }
 
+// newFront returns an HTTP server that has not started, and the network in memory that it is on.
+func newFront(t *testing.T, s *server) (*httptest.Server, vnet.Network) {
+	host := memnet.New().Host()
+	l, err := host.Listen("127.0.0.1:0")
+	must(t, err)
+	front := &httptest.Server{Listener: l, Config: &http.Server{Handler: s, ErrorLog: log.New(io.Discard, "", 0)}}
+	t.Cleanup(front.Close)
+	return front, host
+}
+
 func TestConformance(t *testing.T) {
 	for name, foldersFirst := range map[string]bool{"sorted by key": false, "sorted by directory": true} {
 		t.Run(name, func(t *testing.T) {
 			objectstest.Run(t, func(t *testing.T) objects.Store {
 				s := newServer()
 				s.foldersFirst = foldersFirst
-				front := httptest.NewServer(s)
-				t.Cleanup(front.Close)
-				store, err := Open(nil, "s3://bucket/some/prefix?endpoint="+front.URL)
+				front, network := newFront(t, s)
+				front.Start()
+				store, err := Open(network, "s3://bucket/some/prefix?endpoint="+front.URL)
 				must(t, err)
 				return store
 			})
@@ -231,20 +244,20 @@ func TestCallsEndWithTheirContext(t *testing.T) {
 }
 
 func TestPrivateAuthority(t *testing.T) {
-	front := httptest.NewUnstartedServer(newServer())
-	front.Config.ErrorLog = log.New(io.Discard, "", 0)
-	front.StartTLS()
-	defer front.Close()
-	create := func() error {
-		s, err := Open(nil, "s3://bucket?endpoint="+front.Listener.Addr().String())
-		must(t, err)
-		return s.Create(t.Context(), "a", []byte("x"))
-	}
-	if err := create(); err == nil || !strings.Contains(err.Error(), "AWS_CA_BUNDLE") {
-		t.Errorf("an unknown authority: %v", err)
-	}
-	t.Setenv("AWS_CA_BUNDLE", tempFile(t, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: front.Certificate().Raw}))))
-	must(t, create())
+	synctest.Test(t, func(t *testing.T) {
+		front, network := newFront(t, newServer())
+		front.StartTLS()
+		create := func() error {
+			s, err := Open(network, "s3://bucket?endpoint="+front.Listener.Addr().String())
+			must(t, err)
+			return s.Create(t.Context(), "a", []byte("x"))
+		}
+		if err := create(); err == nil || !strings.Contains(err.Error(), "AWS_CA_BUNDLE") {
+			t.Errorf("an unknown authority: %v", err)
+		}
+		t.Setenv("AWS_CA_BUNDLE", tempFile(t, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: front.Certificate().Raw}))))
+		must(t, create())
+	})
 }
 
 func tempFile(t *testing.T, content string) string {
