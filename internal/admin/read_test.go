@@ -3,9 +3,9 @@ package admin_test
 import (
 	"context"
 	"fmt"
-	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gantrymq/gantry/broker"
@@ -24,53 +24,57 @@ func joinBodies(ms []message.Ext) (all string) {
 }
 
 func TestMessages(t *testing.T) {
-	c := admintest.Start(t)
-	c.AddTopic("T", 2, 3) // the third queue cannot be read
-	var at []time.Time
-	for i := range int32(10) {
-		m := c.Put([]*broker.Broker{c.A, c.A, c.B}[i%3], i%2, fmt.Sprint(i), message.PropTags, fmt.Sprint("tag", i/2))
-		at = append(at, m.StoreTime())
-	}
-	for _, tc := range []struct {
-		f    admin.Filter
-		n    int
-		want string
-	}{
-		{admin.Filter{}, 99, "9876543210"},
-		{admin.Filter{}, 3, "987"},
-		{admin.Filter{}, 0, ""},
-		{admin.Filter{From: at[3], To: at[6]}, 99, "6543"},
-		{admin.Filter{To: at[4]}, 1, "4"},
-		{admin.Filter{From: at[9].Add(time.Millisecond)}, 9, ""},
-		{admin.Filter{Expression: client.Tags("tag0")}, 1, "1"},
-	} {
-		if got, err := c.Messages(t.Context(), "T", tc.f, tc.n); err != nil || joinBodies(got) != tc.want {
-			t.Errorf("%+v: got %q, %v", tc, joinBodies(got), err)
+	synctest.Test(t, func(t *testing.T) {
+		c := admintest.Start(t)
+		c.AddTopic("T", 2, 3) // the third queue cannot be read
+		var at []time.Time
+		for i := range int32(10) {
+			m := c.Put([]*broker.Broker{c.A, c.A, c.B}[i%3], i%2, fmt.Sprint(i), message.PropTags, fmt.Sprint("tag", i/2))
+			at = append(at, m.StoreTime())
 		}
-	}
-	c.Cut(c.A.Addr())
-	if got, err := c.Messages(t.Context(), "T", admin.Filter{}, 9); !admin.Partial(err) || joinBodies(got) != "852" {
-		t.Errorf("one broker down: %q, %v", joinBodies(got), err)
-	}
+		for _, tc := range []struct {
+			f    admin.Filter
+			n    int
+			want string
+		}{
+			{admin.Filter{}, 99, "9876543210"},
+			{admin.Filter{}, 3, "987"},
+			{admin.Filter{}, 0, ""},
+			{admin.Filter{From: at[3], To: at[6]}, 99, "6543"},
+			{admin.Filter{To: at[4]}, 1, "4"},
+			{admin.Filter{From: at[9].Add(time.Millisecond)}, 9, ""},
+			{admin.Filter{Expression: client.Tags("tag0")}, 1, "1"},
+		} {
+			if got, err := c.Messages(t.Context(), "T", tc.f, tc.n); err != nil || joinBodies(got) != tc.want {
+				t.Errorf("%+v: got %q, %v", tc, joinBodies(got), err)
+			}
+		}
+		c.Cut(c.A.Addr())
+		if got, err := c.Messages(t.Context(), "T", admin.Filter{}, 9); !admin.Partial(err) || joinBodies(got) != "852" {
+			t.Errorf("one broker down: %q, %v", joinBodies(got), err)
+		}
+	})
 }
 
 func TestReadReportsAStuckBroker(t *testing.T) {
-	c, mux := admintest.Start(t), remoting.NewMux()
-	mux.Handle(func(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
-		resp := remoting.NewResponse(remoting.CodePullRetryImmediately, "")
-		resp.SetHeader(&remoting.PullMessageResponse{MaxOffset: 5})
-		return resp, nil
-	}, remoting.ReqPullMessage)
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	c.Must(err)
-	stuck, err := remoting.NewServer(remoting.ServerOptions{Options: remoting.Options{Mux: mux}})
-	c.Must(err)
-	go stuck.Serve(l)
-	defer stuck.Close()
-	for _, readErr := range c.Read(t.Context(), admin.Queue{QueueRef: admin.QueueRef{Topic: "T", Addr: l.Addr().String()}, MaxOffset: 5}, admin.Filter{}) {
-		err = readErr
-	}
-	if err == nil || !strings.Contains(err.Error(), "does not hand out offset 0") {
-		t.Errorf("five messages were left out with the error %v", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c, mux := admintest.Start(t), remoting.NewMux()
+		mux.Handle(func(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
+			resp := remoting.NewResponse(remoting.CodePullRetryImmediately, "")
+			resp.SetHeader(&remoting.PullMessageResponse{MaxOffset: 5})
+			return resp, nil
+		}, remoting.ReqPullMessage)
+		l, err := c.Network.Listen("127.0.0.1:0")
+		c.Must(err)
+		stuck, err := remoting.NewServer(remoting.ServerOptions{Options: remoting.Options{Mux: mux}})
+		c.Must(err)
+		go stuck.Serve(l)
+		defer stuck.Close()
+		for _, readErr := range c.Read(t.Context(), admin.Queue{QueueRef: admin.QueueRef{Topic: "T", Addr: l.Addr().String()}, MaxOffset: 5}, admin.Filter{}) {
+			err = readErr
+		}
+		if err == nil || !strings.Contains(err.Error(), "does not hand out offset 0") {
+			t.Errorf("five messages were left out with the error %v", err)
+		}
+	})
 }

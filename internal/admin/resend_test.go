@@ -2,6 +2,7 @@ package admin_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
@@ -23,55 +24,61 @@ func resendAll(t *testing.T, c *admintest.Cluster, toTopic bool) (topic string, 
 
 func TestResendReachesOnlyTheGroup(t *testing.T) {
 	t.Parallel()
-	for _, orderly := range []bool{false, true} {
-		c := admintest.Start(t)
-		c.AddTopic("%RETRY%G", 1, 1)
-		c.PutDeadLetter(c.B, "x")
-		got := c.Consume(orderly)
-		<-got // the original; an orderly member holds its locks now
-		_, err := resendAll(t, c, false)
-		c.Must(err)
-		again := <-got
-		inTopic, _ := c.Messages(t.Context(), "T", admin.Filter{}, 9)
-		counts, _ := c.DeadLetterCounts(t.Context())
-		if again != "x" || len(inTopic) != 1 || counts[0].Count != 1 {
-			t.Errorf("orderly %t: got %q, %d in the topic, dead letters %v", orderly, again, len(inTopic), counts)
+	synctest.Test(t, func(t *testing.T) {
+		for _, orderly := range []bool{false, true} {
+			c := admintest.Start(t)
+			c.AddTopic("%RETRY%G", 1, 1)
+			c.PutDeadLetter(c.B, "x")
+			got := c.Consume(orderly)
+			<-got // the original; an orderly member holds its locks now
+			_, err := resendAll(t, c, false)
+			c.Must(err)
+			again := <-got
+			inTopic, _ := c.Messages(t.Context(), "T", admin.Filter{}, 9)
+			counts, _ := c.DeadLetterCounts(t.Context())
+			if again != "x" || len(inTopic) != 1 || counts[0].Count != 1 {
+				t.Errorf("orderly %t: got %q, %d in the topic, dead letters %v", orderly, again, len(inTopic), counts)
+			}
 		}
-	}
+	})
 }
 
 func TestResendToPopGroup(t *testing.T) {
-	c := admintest.Start(t, "autoCreateSubscriptionGroup=false")
-	c.AddTopic("%RETRY%G_T", 1, 1)
-	c.PutDeadLetter(c.B, "x")
-	c.SetOffset("G", c.B, 0, 1)
-	_, err := resendAll(t, c, false)
-	c.Must(err)
-	got, err := c.Client.Pop(t.Context(), c.B.Addr(), "broker-b", &remoting.PopMessageRequest{
-		ConsumerGroup: "G", Topic: "T", QueueID: -1, MaxMsgNums: 8, InvisibleTime: 60_000, PollTime: 20_000, BornTime: time.Now().UnixMilli(),
+	synctest.Test(t, func(t *testing.T) {
+		c := admintest.Start(t, "autoCreateSubscriptionGroup=false")
+		c.AddTopic("%RETRY%G_T", 1, 1)
+		c.PutDeadLetter(c.B, "x")
+		c.SetOffset("G", c.B, 0, 1)
+		_, err := resendAll(t, c, false)
+		c.Must(err)
+		got, err := c.Client.Pop(t.Context(), c.B.Addr(), "broker-b", &remoting.PopMessageRequest{
+			ConsumerGroup: "G", Topic: "T", QueueID: -1, MaxMsgNums: 8, InvisibleTime: 60_000, PollTime: 20_000, BornTime: time.Now().UnixMilli(),
+		})
+		if err != nil || len(got.Messages) != 1 {
+			t.Errorf("popped %d messages, %v", len(got.Messages), err)
+		}
 	})
-	if err != nil || len(got.Messages) != 1 {
-		t.Errorf("popped %d messages, %v", len(got.Messages), err)
-	}
 }
 
 func TestResendWithoutRetryTopic(t *testing.T) {
-	for name, change := range map[string]func(*remoting.GroupConfig){
-		"no retry queues": func(g *remoting.GroupConfig) { g.RetryQueueNums = 0 },
-		"ordered POP":     func(g *remoting.GroupConfig) { g.ConsumeMessageOrderly = true },
-	} {
-		c := admintest.Start(t)
-		c.PutDeadLetter(c.A, "x", message.PropUniqKey, "U1", message.PropTransactionPrepared, "true", "own", "kept")
-		g := remoting.NewGroupConfig("G")
-		change(&g)
-		c.AddGroup(g)
-		if topic, err := resendAll(t, c, false); err == nil {
-			t.Errorf("%s: sent to %s, which the group does not read", name, topic)
+	synctest.Test(t, func(t *testing.T) {
+		for name, change := range map[string]func(*remoting.GroupConfig){
+			"no retry queues": func(g *remoting.GroupConfig) { g.RetryQueueNums = 0 },
+			"ordered POP":     func(g *remoting.GroupConfig) { g.ConsumeMessageOrderly = true },
+		} {
+			c := admintest.Start(t)
+			c.PutDeadLetter(c.A, "x", message.PropUniqKey, "U1", message.PropTransactionPrepared, "true", "own", "kept")
+			g := remoting.NewGroupConfig("G")
+			change(&g)
+			c.AddGroup(g)
+			if topic, err := resendAll(t, c, false); err == nil {
+				t.Errorf("%s: sent to %s, which the group does not read", name, topic)
+			}
+			_, err := resendAll(t, c, true)
+			got, _ := c.Messages(t.Context(), "T", admin.Filter{}, 9)
+			if err != nil || joinBodies(got) != "xx" || got[0].UniqKey() != "U1" || got[0].Properties.Map()["own"] != "kept" || got[0].ReconsumeTimes != 0 {
+				t.Errorf("%s: the topic has %+v, %v", name, got, err)
+			}
 		}
-		_, err := resendAll(t, c, true)
-		got, _ := c.Messages(t.Context(), "T", admin.Filter{}, 9)
-		if err != nil || joinBodies(got) != "xx" || got[0].UniqKey() != "U1" || got[0].Properties.Map()["own"] != "kept" || got[0].ReconsumeTimes != 0 {
-			t.Errorf("%s: the topic has %+v, %v", name, got, err)
-		}
-	}
+	})
 }

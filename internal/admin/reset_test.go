@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
@@ -24,53 +25,59 @@ func resetCluster(t *testing.T, serverSide bool) (*admintest.Cluster, time.Time)
 }
 
 func TestResetOffsets(t *testing.T) {
-	for _, serverSide := range []bool{true, false} {
-		for want, change := range map[string]func(*admin.Reset){
-			"[1 0 0 1]": func(*admin.Reset) {},
-			"[1 0 0 0]": func(r *admin.Reset) { r.BackOnly = true },
-			"[2 0 0 2]": func(r *admin.Reset) { r.To = time.Time{} },
-			"[0 0 0 0]": func(r *admin.Reset) { r.To = time.UnixMilli(-1) },
-		} {
-			c, middle := resetCluster(t, serverSide)
-			r := admin.Reset{Group: "G", Topic: "T", To: middle}
-			change(&r)
-			preview, err := c.PreviewReset(t.Context(), r)
-			if got := c.Offsets("G"); err != nil || got != "[2 0 0 0]" {
-				t.Fatalf("after the preview: %s, %v", got, err)
-			}
-			moves, err := c.ResetOffsets(t.Context(), r)
-			if got := c.Offsets("G"); err != nil || got != want || !slices.Equal(moves, preview) {
-				t.Errorf("on the server %t: %s, want %s, %v\nmoves   %v\npreview %v", serverSide, got, want, err, moves, preview)
+	synctest.Test(t, func(t *testing.T) {
+		for _, serverSide := range []bool{true, false} {
+			for want, change := range map[string]func(*admin.Reset){
+				"[1 0 0 1]": func(*admin.Reset) {},
+				"[1 0 0 0]": func(r *admin.Reset) { r.BackOnly = true },
+				"[2 0 0 2]": func(r *admin.Reset) { r.To = time.Time{} },
+				"[0 0 0 0]": func(r *admin.Reset) { r.To = time.UnixMilli(-1) },
+			} {
+				c, middle := resetCluster(t, serverSide)
+				r := admin.Reset{Group: "G", Topic: "T", To: middle}
+				change(&r)
+				preview, err := c.PreviewReset(t.Context(), r)
+				if got := c.Offsets("G"); err != nil || got != "[2 0 0 0]" {
+					t.Fatalf("after the preview: %s, %v", got, err)
+				}
+				moves, err := c.ResetOffsets(t.Context(), r)
+				if got := c.Offsets("G"); err != nil || got != want || !slices.Equal(moves, preview) {
+					t.Errorf("on the server %t: %s, want %s, %v\nmoves   %v\npreview %v", serverSide, got, want, err, moves, preview)
+				}
 			}
 		}
-	}
+	})
 }
 
 func TestResetChangesNothingWhenRefused(t *testing.T) {
-	c, middle := resetCluster(t, true)
-	for _, r := range []admin.Reset{{Group: "Typo", Topic: "T"}, {Group: "G", Topic: "Typo"}, {Group: "G", Topic: "T", Cluster: "Typo"}} {
-		if _, err := c.ResetOffsets(t.Context(), r); !errors.Is(err, admin.ErrNotFound) || !strings.Contains(err.Error(), "Typo") {
-			t.Errorf("%+v: %v", r, err)
+	synctest.Test(t, func(t *testing.T) {
+		c, middle := resetCluster(t, true)
+		for _, r := range []admin.Reset{{Group: "Typo", Topic: "T"}, {Group: "G", Topic: "Typo"}, {Group: "G", Topic: "T", Cluster: "Typo"}} {
+			if _, err := c.ResetOffsets(t.Context(), r); !errors.Is(err, admin.ErrNotFound) || !strings.Contains(err.Error(), "Typo") {
+				t.Errorf("%+v: %v", r, err)
+			}
 		}
-	}
-	mend := c.Cut(c.B.Addr())
-	_, err := c.ResetOffsets(t.Context(), admin.Reset{Group: "G", Topic: "T", To: middle})
-	mend()
-	if got := c.Offsets("G"); !admin.Failed(err) || got != "[2 0 0 0]" {
-		t.Errorf("one broker down: %s, %v", got, err)
-	}
+		mend := c.Cut(c.B.Addr())
+		_, err := c.ResetOffsets(t.Context(), admin.Reset{Group: "G", Topic: "T", To: middle})
+		mend()
+		if got := c.Offsets("G"); !admin.Failed(err) || got != "[2 0 0 0]" {
+			t.Errorf("one broker down: %s, %v", got, err)
+		}
+	})
 }
 
 func TestResetQueue(t *testing.T) {
-	for _, serverSide := range []bool{true, false} {
-		c, _ := resetCluster(t, serverSide)
-		queues, err := c.Queues(t.Context(), "T")
-		c.Must(err)
-		r := admin.Reset{Group: "G", Topic: "T"}
-		_, err = c.ResetQueue(t.Context(), r, queues[3], 1, false)
-		_, beyond := c.ResetQueue(t.Context(), r, queues[3], 3, false)
-		if got := c.Offsets("G"); err != nil || beyond == nil || got != "[2 0 0 1]" {
-			t.Errorf("on the server %t: %s, %v; beyond the end: %v", serverSide, got, err, beyond)
+	synctest.Test(t, func(t *testing.T) {
+		for _, serverSide := range []bool{true, false} {
+			c, _ := resetCluster(t, serverSide)
+			queues, err := c.Queues(t.Context(), "T")
+			c.Must(err)
+			r := admin.Reset{Group: "G", Topic: "T"}
+			_, err = c.ResetQueue(t.Context(), r, queues[3], 1, false)
+			_, beyond := c.ResetQueue(t.Context(), r, queues[3], 3, false)
+			if got := c.Offsets("G"); err != nil || beyond == nil || got != "[2 0 0 1]" {
+				t.Errorf("on the server %t: %s, %v; beyond the end: %v", serverSide, got, err, beyond)
+			}
 		}
-	}
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
@@ -24,87 +25,91 @@ func searchFor(text string) admin.Search {
 
 func TestSearchLooksIntoCompressedBodiesAndProperties(t *testing.T) {
 	t.Parallel()
-	c := admintest.Start(t)
-	var zipped bytes.Buffer
-	w := zlib.NewWriter(&zipped)
-	fmt.Fprint(w, strings.Repeat("-", 5000), "a.b in zlib")
-	c.Must(w.Close())
-	encoder, err := zstd.NewWriter(nil)
-	c.Must(err)
-	for _, m := range []message.Message{
-		{Body: zipped.Bytes(), SysFlag: message.SysFlag(0).WithCompression(message.CompressionZlib)},
-		{Body: encoder.EncodeAll([]byte("a.b in zstd"), nil), SysFlag: message.SysFlag(0).WithCompression(message.CompressionZstd)},
-		{Body: []byte("damaged"), SysFlag: message.SysFlag(0).WithCompression(message.CompressionZlib)},
-	} {
-		m.Topic = "T"
-		_, err := c.A.Store().Put(t.Context(), &m)
+	synctest.Test(t, func(t *testing.T) {
+		c := admintest.Start(t)
+		var zipped bytes.Buffer
+		w := zlib.NewWriter(&zipped)
+		fmt.Fprint(w, strings.Repeat("-", 5000), "a.b in zlib")
+		c.Must(w.Close())
+		encoder, err := zstd.NewWriter(nil)
 		c.Must(err)
-	}
-	c.Put(c.A, 0, "axb")
-	last := c.Put(c.B, 1, "A.B", "note", "has a.b")
-	want := func(s admin.Search, want string) {
-		t.Helper()
-		hits, progress, err := c.SearchContent(t.Context(), s)
-		c.Must(err)
-		got := fmt.Sprint(progress.Messages, progress.Unreadable, progress.Left, progress.Cursor)
-		for _, h := range hits {
-			got += "|" + h.Property + ":" + strings.ReplaceAll(h.Excerpt, "-", "")
+		for _, m := range []message.Message{
+			{Body: zipped.Bytes(), SysFlag: message.SysFlag(0).WithCompression(message.CompressionZlib)},
+			{Body: encoder.EncodeAll([]byte("a.b in zstd"), nil), SysFlag: message.SysFlag(0).WithCompression(message.CompressionZstd)},
+			{Body: []byte("damaged"), SysFlag: message.SysFlag(0).WithCompression(message.CompressionZlib)},
+		} {
+			m.Topic = "T"
+			_, err := c.A.Store().Put(t.Context(), &m)
+			c.Must(err)
 		}
-		wantText(t, got, want)
-	}
-	s := searchFor("a.b")
-	want(s, "5 1 0|:…a.b in zlib|:a.b in zstd|note:has a.b")
-	s.IgnoreCase, s.From = true, last.StoreTime()
-	want(s, "1 0 0|:A.B")
+		c.Put(c.A, 0, "axb")
+		last := c.Put(c.B, 1, "A.B", "note", "has a.b")
+		want := func(s admin.Search, want string) {
+			t.Helper()
+			hits, progress, err := c.SearchContent(t.Context(), s)
+			c.Must(err)
+			got := fmt.Sprint(progress.Messages, progress.Unreadable, progress.Left, progress.Cursor)
+			for _, h := range hits {
+				got += "|" + h.Property + ":" + strings.ReplaceAll(h.Excerpt, "-", "")
+			}
+			wantText(t, got, want)
+		}
+		s := searchFor("a.b")
+		want(s, "5 1 0|:…a.b in zlib|:a.b in zstd|note:has a.b")
+		s.IgnoreCase, s.From = true, last.StoreTime()
+		want(s, "1 0 0|:A.B")
+	})
 }
 
 func TestSearchContinuesWithoutGapsOrRepeats(t *testing.T) {
 	t.Parallel()
-	c := admintest.Start(t)
-	var all []string
-	for i := range 12 {
-		all = append(all, fmt.Sprintf("hit %02d", i))
-		if i%3 == 0 {
-			c.Put(c.B, 0, all[i])
-		} else {
-			c.Put(c.A, int32(i%2), all[i])
-		}
-	}
-	for name, limit := range map[string]func(*admin.SearchLimits){
-		"hits":     func(l *admin.SearchLimits) { l.Hits = 5 },
-		"messages": func(l *admin.SearchLimits) { l.Messages = 5 },
-		"bytes":    func(l *admin.SearchLimits) { l.Bytes = 30 },
-		"time":     func(l *admin.SearchLimits) { l.Time = -1 },
-	} {
-		s := searchFor("hit")
-		limit(&s.Limits)
-		var found []string
-		for more := true; more; more = s.Cursor != nil {
-			hits, progress, err := c.SearchContent(t.Context(), s)
-			c.Must(err)
-			for _, h := range hits {
-				found = append(found, h.Excerpt)
+	synctest.Test(t, func(t *testing.T) {
+		c := admintest.Start(t)
+		var all []string
+		for i := range 12 {
+			all = append(all, fmt.Sprintf("hit %02d", i))
+			if i%3 == 0 {
+				c.Put(c.B, 0, all[i])
+			} else {
+				c.Put(c.A, int32(i%2), all[i])
 			}
-			if len(hits) == 0 || len(hits) > 5 || progress.Left != int64(len(all)-len(found)) {
-				t.Fatalf("%s: %d hits, %+v", name, len(hits), progress)
-			}
-			s.Cursor, err = admin.ParseSearchCursor(progress.Cursor)
-			c.Must(err)
 		}
-		slices.Sort(found)
-		wantText(t, fmt.Sprint(found), fmt.Sprint(all))
-	}
+		for name, limit := range map[string]func(*admin.SearchLimits){
+			"hits":     func(l *admin.SearchLimits) { l.Hits = 5 },
+			"messages": func(l *admin.SearchLimits) { l.Messages = 5 },
+			"bytes":    func(l *admin.SearchLimits) { l.Bytes = 30 },
+			"time":     func(l *admin.SearchLimits) { l.Time = -1 },
+		} {
+			s := searchFor("hit")
+			limit(&s.Limits)
+			var found []string
+			for more := true; more; more = s.Cursor != nil {
+				hits, progress, err := c.SearchContent(t.Context(), s)
+				c.Must(err)
+				for _, h := range hits {
+					found = append(found, h.Excerpt)
+				}
+				if len(hits) == 0 || len(hits) > 5 || progress.Left != int64(len(all)-len(found)) {
+					t.Fatalf("%s: %d hits, %+v", name, len(hits), progress)
+				}
+				s.Cursor, err = admin.ParseSearchCursor(progress.Cursor)
+				c.Must(err)
+			}
+			slices.Sort(found)
+			wantText(t, fmt.Sprint(found), fmt.Sprint(all))
+		}
 
-	mend, s := c.Cut(c.B.Addr()), searchFor("hit")
-	hits, progress, err := c.SearchContent(t.Context(), s)
-	if len(hits) != 8 || !admin.Partial(err) || progress.Cursor == "" {
-		t.Fatalf("without broker-b: %d hits, %+v, %v", len(hits), progress, err)
-	}
-	mend()
-	s.Cursor, _ = admin.ParseSearchCursor(progress.Cursor)
-	if hits, _, err = admin.New(c.Connect()).SearchContent(t.Context(), s); len(hits) != 4 || err != nil {
-		t.Errorf("with it again: %d hits, %v", len(hits), err)
-	}
+		mend, s := c.Cut(c.B.Addr()), searchFor("hit")
+		hits, progress, err := c.SearchContent(t.Context(), s)
+		if len(hits) != 8 || !admin.Partial(err) || progress.Cursor == "" {
+			t.Fatalf("without broker-b: %d hits, %+v, %v", len(hits), progress, err)
+		}
+		mend()
+		s.Cursor, _ = admin.ParseSearchCursor(progress.Cursor)
+		if hits, _, err = admin.New(c.Connect()).SearchContent(t.Context(), s); len(hits) != 4 || err != nil {
+			t.Errorf("with it again: %d hits, %v", len(hits), err)
+		}
+	})
 }
 
 func FuzzParseSearchCursor(f *testing.F) {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
@@ -16,7 +17,7 @@ import (
 
 // asJava returns an Admin that cannot use Gantry's own requests.
 func asJava(t *testing.T, c *admintest.Cluster) *admin.Admin {
-	cl, err := client.New(client.Options{NameServers: c.NameServers(), Timeout: time.Minute, Check: func(req *remoting.Command) error {
+	cl, err := client.New(client.Options{Network: c.Network, NameServers: c.NameServers(), Check: func(req *remoting.Command) error {
 		if req.Code >= remoting.ReqSummarizeTopics {
 			return remoting.Errorf(remoting.CodeRequestCodeNotSupported, "not supported")
 		}
@@ -29,54 +30,56 @@ func asJava(t *testing.T, c *admintest.Cluster) *admin.Admin {
 
 func TestSizeOfALongQueue(t *testing.T) {
 	t.Parallel()
-	c := admintest.Start(t)
-	var want int64
-	for range 50 {
-		want += int64(c.Put(c.A, 0, "body").StoreSize)
-	}
-	brokers, err := c.TopicBrokers(t.Context(), "T")
-	c.Must(err)
-	for _, a := range []*admin.Admin{c.Admin, asJava(t, c)} {
-		if got, err := a.TopicSummaries(t.Context(), []admin.Topic{{Name: "T", Brokers: brokers}}); err != nil || got["T"].Bytes != want {
-			t.Errorf("got %+v, %v; want %d bytes", got, err, want)
+	synctest.Test(t, func(t *testing.T) {
+		c := admintest.Start(t)
+		var want int64
+		for range 50 {
+			want += int64(c.Put(c.A, 0, "body").StoreSize)
 		}
-	}
+		brokers, err := c.TopicBrokers(t.Context(), "T")
+		c.Must(err)
+		for _, a := range []*admin.Admin{c.Admin, asJava(t, c)} {
+			if got, err := a.TopicSummaries(t.Context(), []admin.Topic{{Name: "T", Brokers: brokers}}); err != nil || got["T"].Bytes != want {
+				t.Errorf("got %+v, %v; want %d bytes", got, err, want)
+			}
+		}
+	})
 }
 
 func TestSummariesAgreeWithRocketMQsRequests(t *testing.T) {
 	t.Parallel()
-	c := admintest.Start(t)
-	c.AddTopic("Empty", 1, 1)
-	var want admin.TopicSummary
-	var stored []message.Ext
-	for i := range 5 {
-		m := c.Put(c.A, int32(i%2), strings.Repeat("x", 1+100*i), "KEYS", fmt.Sprint("key", i))
-		stored = append(stored, m)
-		want.Bytes += int64(m.StoreSize)
-	}
-	last := c.Put(c.B, 0, "last", "UNIQ_KEY", "unique")
-	want = admin.TopicSummary{Name: "T", Messages: 6, Bytes: want.Bytes + int64(last.StoreSize), LastTimestamp: last.StoreTimestamp}
-	c.SetOffset("G", c.A, 0, 2)
-	c.SetOffset("G", c.A, 1, 1)
-	c.SetOffset("G", c.B, 1, 9)
-	topics, err := c.Topics(t.Context())
-	c.Must(err)
-	for name, a := range map[string]*admin.Admin{"Gantry": c.Admin, "Java": asJava(t, c)} {
-		got, err := a.TopicSummaries(t.Context(), append(topics, admin.Topic{Name: "Gone", Brokers: topics[0].Brokers}))
-		if _, gone := got["Gone"]; err != nil || gone || got["T"] != want || got["Empty"] != (admin.TopicSummary{Name: "Empty"}) {
-			t.Errorf("%s: got %+v, %v; want %+v", name, got, err, want)
+	synctest.Test(t, func(t *testing.T) {
+		c := admintest.Start(t)
+		c.AddTopic("Empty", 1, 1)
+		var want admin.TopicSummary
+		var stored []message.Ext
+		for i := range 5 {
+			m := c.Put(c.A, int32(i%2), strings.Repeat("x", 1+100*i), "KEYS", fmt.Sprint("key", i))
+			stored = append(stored, m)
+			want.Bytes += int64(m.StoreSize)
 		}
-		before := time.Now().UnixMilli()
-		groups, err := a.GroupSummaries(t.Context(), true)
+		last := c.Put(c.B, 0, "last", "UNIQ_KEY", "unique")
+		want = admin.TopicSummary{Name: "T", Messages: 6, Bytes: want.Bytes + int64(last.StoreSize), LastTimestamp: last.StoreTimestamp}
+		c.SetOffset("G", c.A, 0, 2)
+		c.SetOffset("G", c.A, 1, 1)
+		c.SetOffset("G", c.B, 1, 9)
+		topics, err := c.Topics(t.Context())
 		c.Must(err)
-		if g := groups[0]; len(groups) != 1 || g.Lag != 3 || !slices.Equal(g.Topics, []string{"T"}) ||
-			g.Age < before-stored[3].StoreTimestamp || g.Age > time.Now().UnixMilli()-stored[3].StoreTimestamp {
-			t.Errorf("%s: got %+v", name, groups)
-		}
-		for key, n := range map[string]int{"key3": 1, "unique": 1, "none": 0} {
-			if found, err := a.Find(t.Context(), "", key, client.QueryOptions{Max: 9}); err != nil || len(found.Messages) != n {
-				t.Errorf("%s finds %d messages with %s: %v", name, len(found.Messages), key, err)
+		for name, a := range map[string]*admin.Admin{"Gantry": c.Admin, "Java": asJava(t, c)} {
+			got, err := a.TopicSummaries(t.Context(), append(topics, admin.Topic{Name: "Gone", Brokers: topics[0].Brokers}))
+			if _, gone := got["Gone"]; err != nil || gone || got["T"] != want || got["Empty"] != (admin.TopicSummary{Name: "Empty"}) {
+				t.Errorf("%s: got %+v, %v; want %+v", name, got, err, want)
+			}
+			groups, err := a.GroupSummaries(t.Context(), true)
+			c.Must(err)
+			if g := groups[0]; len(groups) != 1 || g.Lag != 3 || !slices.Equal(g.Topics, []string{"T"}) || g.Age != time.Now().UnixMilli()-stored[3].StoreTimestamp {
+				t.Errorf("%s: got %+v", name, groups)
+			}
+			for key, n := range map[string]int{"key3": 1, "unique": 1, "none": 0} {
+				if found, err := a.Find(t.Context(), "", key, client.QueryOptions{Max: 9}); err != nil || len(found.Messages) != n {
+					t.Errorf("%s finds %d messages with %s: %v", name, len(found.Messages), key, err)
+				}
 			}
 		}
-	}
+	})
 }

@@ -4,10 +4,12 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gantrymq/gantry/gantrytest"
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/admin/admintest"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
@@ -27,9 +29,12 @@ type traced struct {
 }
 
 func newTraced(t *testing.T, props ...string) *traced {
-	pair := gantrytest.Start(t, gantrytest.Options{Properties: map[string]string{"messageDelayLevel": "1s 1d", "enablePropertyFilter": "true", "recallMessageEnable": "true"}})
+	network := admintest.NewNetwork(t)
+	pair := gantrytest.Start(t, gantrytest.Options{
+		Network: network, Properties: map[string]string{"messageDelayLevel": "1s 1d", "enablePropertyFilter": "true", "recallMessageEnable": "true"},
+	})
 	r := &traced{t: t, addr: pair.Addr}
-	c, err := client.New(client.Options{NameServers: []string{pair.NameServer}, Timeout: time.Minute})
+	c, err := client.New(client.Options{Network: network, NameServers: []string{pair.NameServer}})
 	r.ok(err)
 	t.Cleanup(func() { c.Close() })
 	r.Admin, r.c = admin.New(c), c
@@ -73,6 +78,7 @@ func (r *traced) want(want string) admin.Trace {
 			if time.Now().After(end) {
 				r.t.Fatalf("%q: got %q, want %q", q, got, want)
 			}
+			time.Sleep(50 * time.Millisecond)
 			traces, _ = r.trace(q[0], q[1], 9)
 		}
 	}
@@ -98,79 +104,87 @@ func (r *traced) sendBack(level int32) {
 
 func TestTraceOfAPullGroup(t *testing.T) {
 	t.Parallel()
-	r, ctx := newTraced(t), t.Context()
-	r.want("stored")
-	r.ok(r.Commit(ctx, "G", r.queue(), 0))
-	r.want("stored, G waiting after 0")
-	_, err := r.c.Pull(ctx, client.PullRequest{Group: "G", Queue: r.sent.Queue})
-	r.ok(err)
-	r.want("stored, G delivered after 0")
-	r.ok(r.c.CommitOffset(ctx, "G", r.sent.Queue, 1))
-	r.want("stored, G consumed after 0")
-	r.sendBack(1)
-	r.want("stored, retry scheduled, retried, G waiting after 1")
-	r.sendBack(2)
-	r.want("stored, retry scheduled, retried, retry scheduled, G retry scheduled after 1")
-	r.sendBack(-1)
-	r.want("stored, retry scheduled, retried, retry scheduled, dead letter, G dead letter after 1")
+	synctest.Test(t, func(t *testing.T) {
+		r, ctx := newTraced(t), t.Context()
+		r.want("stored")
+		r.ok(r.Commit(ctx, "G", r.queue(), 0))
+		r.want("stored, G waiting after 0")
+		_, err := r.c.Pull(ctx, client.PullRequest{Group: "G", Queue: r.sent.Queue})
+		r.ok(err)
+		r.want("stored, G delivered after 0")
+		r.ok(r.c.CommitOffset(ctx, "G", r.sent.Queue, 1))
+		r.want("stored, G consumed after 0")
+		r.sendBack(1)
+		r.want("stored, retry scheduled, retried, G waiting after 1")
+		r.sendBack(2)
+		r.want("stored, retry scheduled, retried, retry scheduled, G retry scheduled after 1")
+		r.sendBack(-1)
+		r.want("stored, retry scheduled, retried, retry scheduled, dead letter, G dead letter after 1")
 
-	newer := r.send()
-	if traces, more := r.trace("k", "", 1); len(traces) != 1 || traces[0].MsgID != newer.MsgID || !more {
-		t.Errorf("one of two: %+v, more %v", traces, more)
-	}
+		newer := r.send()
+		if traces, more := r.trace("k", "", 1); len(traces) != 1 || traces[0].MsgID != newer.MsgID || !more {
+			t.Errorf("one of two: %+v, more %v", traces, more)
+		}
+	})
 }
 
 func TestTraceOfAPopGroup(t *testing.T) {
 	t.Parallel()
-	r, ctx := newTraced(t), t.Context()
-	take := func() popwire.Handle {
-		got, err := r.c.Pop(ctx, r.addr, r.sent.Queue.BrokerName, &remoting.PopMessageRequest{
-			ConsumerGroup: "G", Topic: "T", QueueID: -1, MaxMsgNums: 1, InvisibleTime: time.Hour.Milliseconds(), PollTime: 30_000, BornTime: time.Now().UnixMilli(),
-		})
+	synctest.Test(t, func(t *testing.T) {
+		r, ctx := newTraced(t), t.Context()
+		take := func() popwire.Handle {
+			got, err := r.c.Pop(ctx, r.addr, r.sent.Queue.BrokerName, &remoting.PopMessageRequest{
+				ConsumerGroup: "G", Topic: "T", QueueID: -1, MaxMsgNums: 1, InvisibleTime: time.Hour.Milliseconds(), PollTime: 30_000, BornTime: time.Now().UnixMilli(),
+			})
+			r.ok(err)
+			return got.Messages[0].Handle
+		}
+		handle := take()
+		r.want("stored, G delivered after 0")
+		_, err := r.c.Invoke(ctx, r.addr, client.ChangeRequest("G", "T", handle, time.Millisecond))
 		r.ok(err)
-		return got.Messages[0].Handle
-	}
-	handle := take()
-	r.want("stored, G delivered after 0")
-	_, err := r.c.Invoke(ctx, r.addr, client.ChangeRequest("G", "T", handle, time.Millisecond))
-	r.ok(err)
-	r.want("stored, retried, G waiting after 1")
-	handle = take()
-	r.want("stored, retried, G delivered after 1")
-	r.ok(r.c.Ack(ctx, r.addr, "G", "T", handle))
-	r.want("stored, retried, G consumed after 1")
+		r.want("stored, retried, G waiting after 1")
+		handle = take()
+		r.want("stored, retried, G delivered after 1")
+		r.ok(r.c.Ack(ctx, r.addr, "G", "T", handle))
+		r.want("stored, retried, G consumed after 1")
+	})
 }
 
 func TestTraceKnowsSubscriptions(t *testing.T) {
-	r := newTraced(t, "TAGS", "a", "n", "1")
-	var groups []string
-	for group, rest := range map[string]string{
-		"all":  `"subString":"*"}],"messageModel":"BROADCASTING"`,
-		"sql":  `"subString":"n > 1","expressionType":"SQL92"}]`,
-		"tagA": `"subString":"a","tagsSet":["a"]}]`,
-		"tagB": `"subString":"b","tagsSet":["b"]}]`,
-	} {
-		groups = append(groups, fmt.Sprintf(`{"groupName":%q,"messageModel":"CLUSTERING","subscriptionDataSet":[{"topic":"T",%s}`, group, rest))
-	}
-	r.ok(r.Do(t.Context(), r.addr, remoting.ReqHeartBeat, nil, []byte(`{"clientID":"c","consumerDataSet":[`+strings.Join(groups, ",")+`]}`)))
-	trace := r.want("stored, all unknown after 0, sql waiting after 0, tagA waiting after 0, tagB waiting after 0")
-	for _, g := range trace.Groups {
-		if skips := strings.Contains(g.Detail.String(), "will skip it"); skips != (g.Group == "sql" || g.Group == "tagB") {
-			t.Errorf("%s: %s", g.Group, g.Detail)
+	synctest.Test(t, func(t *testing.T) {
+		r := newTraced(t, "TAGS", "a", "n", "1")
+		var groups []string
+		for group, rest := range map[string]string{
+			"all":  `"subString":"*"}],"messageModel":"BROADCASTING"`,
+			"sql":  `"subString":"n > 1","expressionType":"SQL92"}]`,
+			"tagA": `"subString":"a","tagsSet":["a"]}]`,
+			"tagB": `"subString":"b","tagsSet":["b"]}]`,
+		} {
+			groups = append(groups, fmt.Sprintf(`{"groupName":%q,"messageModel":"CLUSTERING","subscriptionDataSet":[{"topic":"T",%s}`, group, rest))
 		}
-	}
+		r.ok(r.Do(t.Context(), r.addr, remoting.ReqHeartBeat, nil, []byte(`{"clientID":"c","consumerDataSet":[`+strings.Join(groups, ",")+`]}`)))
+		trace := r.want("stored, all unknown after 0, sql waiting after 0, tagA waiting after 0, tagB waiting after 0")
+		for _, g := range trace.Groups {
+			if skips := strings.Contains(g.Detail.String(), "will skip it"); skips != (g.Group == "sql" || g.Group == "tagB") {
+				t.Errorf("%s: %s", g.Group, g.Detail)
+			}
+		}
+	})
 }
 
 func TestTraceOfWaitingMessages(t *testing.T) {
-	newTraced(t, "DELAY", "2").want("scheduled")
-	newTraced(t, "TRAN_MSG", "true", "PGROUP", "P").want("prepared")
+	synctest.Test(t, func(t *testing.T) {
+		newTraced(t, "DELAY", "2").want("scheduled")
+		newTraced(t, "TRAN_MSG", "true", "PGROUP", "P").want("prepared")
 
-	due := time.Now().Add(time.Hour).UnixMilli()
-	r := newTraced(t, "TIMER_DELIVER_MS", fmt.Sprint(due))
-	if got := r.want("scheduled").Steps[0].Due; got != due {
-		t.Errorf("due at %d, want %d", got, due)
-	}
-	handle := ops.RecallHandle{Topic: "T", Broker: r.sent.Queue.BrokerName, UniqKey: r.sent.MsgID, Due: due}
-	r.ok(r.Do(t.Context(), r.addr, remoting.ReqRecallMessage, &remoting.RecallMessageRequest{Topic: "T", RecallHandle: handle.String()}, nil))
-	r.want("scheduled, recalled")
+		due := time.Now().Add(time.Hour).UnixMilli()
+		r := newTraced(t, "TIMER_DELIVER_MS", fmt.Sprint(due))
+		if got := r.want("scheduled").Steps[0].Due; got != due {
+			t.Errorf("due at %d, want %d", got, due)
+		}
+		handle := ops.RecallHandle{Topic: "T", Broker: r.sent.Queue.BrokerName, UniqKey: r.sent.MsgID, Due: due}
+		r.ok(r.Do(t.Context(), r.addr, remoting.ReqRecallMessage, &remoting.RecallMessageRequest{Topic: "T", RecallHandle: handle.String()}, nil))
+		r.want("scheduled, recalled")
+	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin/admintest"
 	"github.com/gantrymq/gantry/internal/testkit/golden"
+	"github.com/gantrymq/gantry/internal/vnet"
 )
 
 // moveLine is any line of can-move --json.
@@ -111,7 +112,7 @@ func TestCanMoveChangesNothing(t *testing.T) {
 }
 
 func TestCanMoveCluster(t *testing.T) {
-	c := admintest.Start(t)
+	c := admintest.StartOn(t, vnet.OS())
 	lines := newBench(t).canMove("yes", "-n", c.NameServers()[0])
 	if l := lines[0]; l.Subject != "broker-a" || !strings.Contains(l.Detail, "Gantry already") {
 		t.Errorf("got %+v", lines)

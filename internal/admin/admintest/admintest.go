@@ -1,4 +1,5 @@
 // Package admintest runs a small cluster for the tests of package admin and its verbs.
+// The network is in memory, so a test starts its cluster inside a bubble of package synctest.
 package admintest
 
 import (
@@ -7,7 +8,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"runtime"
 	"sync"
 	"testing"
 	"time"
@@ -24,8 +24,9 @@ import (
 // topic T, and the group G.
 type Cluster struct {
 	*admin.Admin
-	A, B   *broker.Broker
-	Client *client.Client
+	A, B    *broker.Broker
+	Client  *client.Client
+	Network vnet.Network // of the one machine that has all servers and clients
 
 	t       testing.TB
 	namesrv string
@@ -37,8 +38,14 @@ type Cluster struct {
 // Start starts a cluster whose brokers have these settings, each "name=value".
 func Start(t testing.TB, settings ...string) *Cluster {
 	t.Helper()
-	c := &Cluster{t: t, conns: make(map[string][]net.Conn), cut: make(map[string]bool)}
-	c.namesrv = startNameServer(t)
+	return StartOn(t, NewNetwork(t), settings...)
+}
+
+// StartOn is Start on a machine that the test has already.
+func StartOn(t testing.TB, network vnet.Network, settings ...string) *Cluster {
+	t.Helper()
+	c := &Cluster{Network: network, t: t, conns: make(map[string][]net.Conn), cut: make(map[string]bool)}
+	c.namesrv = startNameServer(t, network)
 	c.A, c.B = c.StartBroker("broker-a", settings...), c.StartBroker("broker-b", settings...)
 	c.Client = c.Connect()
 	c.Admin = admin.New(c.Client)
@@ -49,7 +56,7 @@ func Start(t testing.TB, settings ...string) *Cluster {
 
 // StartBroker adds a broker to the cluster.
 func (c *Cluster) StartBroker(name string, settings ...string) *broker.Broker {
-	return startBroker(c.t, c.namesrv, name, settings)
+	return startBroker(c.t, c.Network, c.namesrv, name, settings)
 }
 
 // Must ends the test if there is an error.
@@ -60,7 +67,7 @@ func (c *Cluster) Must(err error) {
 
 // Connect returns a new client, which is closed with the test.
 func (c *Cluster) Connect() *client.Client {
-	cl, err := client.New(client.Options{NameServers: []string{c.namesrv}, Dial: c.dial, Timeout: time.Minute})
+	cl, err := client.New(client.Options{NameServers: []string{c.namesrv}, Network: c.Network, Dial: c.dial, Timeout: time.Minute})
 	c.Must(err)
 	c.t.Cleanup(func() { cl.Close() })
 	return cl
@@ -72,7 +79,7 @@ func (c *Cluster) dial(ctx context.Context, network, addr string) (net.Conn, err
 	if c.cut[addr] {
 		return nil, errors.New("cut off by the test")
 	}
-	conn, err := vnet.OS().Dial(ctx, network, addr)
+	conn, err := c.Network.Dial(ctx, network, addr)
 	if err == nil {
 		c.conns[addr] = append(c.conns[addr], conn)
 	}
@@ -120,9 +127,7 @@ func (c *Cluster) Put(b *broker.Broker, queueID int32, body string, properties .
 	c.Must(errors.Join(err, b.Store().WaitDispatched(c.t.Context())))
 	m, err := b.Store().MessageAt(res.PhysicalOffset)
 	c.Must(err)
-	for time.Now().UnixMilli() <= m.StoreTimestamp {
-		runtime.Gosched()
-	}
+	time.Sleep(time.Millisecond)
 	return m
 }
 

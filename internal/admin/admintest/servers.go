@@ -7,37 +7,50 @@ import (
 
 	"github.com/gantrymq/gantry/broker"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/vnet"
+	"github.com/gantrymq/gantry/internal/vnet/memnet"
 	"github.com/gantrymq/gantry/namesrv"
 )
+
+// NewNetwork returns a machine in memory that has only its loopback addresses. A benchmark gets
+// the operating system's network, whose cost it measures too.
+func NewNetwork(t testing.TB) vnet.Network {
+	if _, measures := t.(*testing.B); measures {
+		return vnet.OS()
+	}
+	return memnet.New().Host()
+}
 
 // A Pair is a name server with one broker and no topics. It is for the internal tests of
 // the console, which cannot use gantrytest because that package imports the console.
 type Pair struct {
 	NameServer, Addr string
 	Broker           *broker.Broker
+	Network          vnet.Network
 }
 
 // StartPair starts a pair whose broker has these settings, each "name=value".
 func StartPair(t testing.TB, settings ...string) Pair {
-	names := startNameServer(t)
-	b := startBroker(t, names, "broker-a", settings)
-	return Pair{names, b.Addr(), b}
+	network := NewNetwork(t)
+	names := startNameServer(t, network)
+	b := startBroker(t, network, names, "broker-a", settings)
+	return Pair{names, b.Addr(), b, network}
 }
 
 // StartBroker adds a broker to the pair's cluster.
 func (p Pair) StartBroker(t testing.TB, name string, settings ...string) *broker.Broker {
-	return startBroker(t, p.NameServer, name, settings)
+	return startBroker(t, p.Network, p.NameServer, name, settings)
 }
 
-func startNameServer(t testing.TB) (addr string) {
-	names, err := namesrv.Start(t.Context(), namesrv.Options{Listen: "127.0.0.1:0"})
+func startNameServer(t testing.TB, network vnet.Network) (addr string) {
+	names, err := namesrv.Start(t.Context(), namesrv.Options{Listen: "127.0.0.1:0", Network: network})
 	must(t, err)
 	t.Cleanup(func() { must(t, names.Shutdown(context.Background())) })
 	return names.Addr().String()
 }
 
-func startBroker(t testing.TB, nameServer, name string, settings []string) *broker.Broker {
-	o := broker.Options{Dir: "/" + name, FS: memfs.New(), Config: broker.NewConfig()}
+func startBroker(t testing.TB, network vnet.Network, nameServer, name string, settings []string) *broker.Broker {
+	o := broker.Options{Dir: "/" + name, FS: memfs.New(), Network: network, Config: broker.NewConfig()}
 	o.Config.BrokerName, o.Config.ListenPort, o.Config.NameServers = name, 0, []string{nameServer}
 	o.Store.CommitLogFileSize, o.Store.ConsumeQueueFileSize, o.Store.IndexSlots, o.Store.IndexEntries = 1<<20, 2000, 100, 4000
 	for _, setting := range settings {

@@ -1,7 +1,6 @@
 package admintest
 
 import (
-	"runtime"
 	"time"
 
 	"github.com/gantrymq/gantry/broker"
@@ -16,7 +15,7 @@ func (c *Cluster) PutDelayed(b *broker.Broker, id string, properties ...string) 
 	c.t.Helper()
 	m := c.Put(b, 0, id, append(properties, message.PropUniqKey, id)...)
 	for st := b.Store().Timers(); st.Next < st.End; st = b.Store().Timers() {
-		runtime.Gosched()
+		time.Sleep(time.Millisecond)
 	}
 	return m
 }

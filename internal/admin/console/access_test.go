@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/admin"
@@ -20,85 +21,91 @@ func newGuardedRig(t testing.TB, opts Options) *rig {
 
 func TestUsersAndPolicies(t *testing.T) {
 	t.Parallel()
-	var log strings.Builder
-	r := newGuardedRig(t, Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
-	stored := func() access.UserInfo { return *must(admin.Users.Get(t.Context(), r.admin, r.pair.Addr, "worker")) }
-	const user = "name=worker&type=Normal&status=enable&password=+first-password"
-	r.get("user-settings").submit("user-settings", user).want(200, "Create the user worker?", "!-password").confirmed(200, r.pair.Addr)
-	if again := r.get("user-settings").submit("user-settings", user).want(409, "exists"); strings.Contains(again.Body.String(), "first-password") {
-		t.Error("the form repeats the password")
-	}
-	r.get("user-settings?name=worker").submit("user-settings", "type=Normal&status=disable").want(200, "refused from then on").confirmed(200)
-	if got, want := stored(), (access.UserInfo{Name: "worker", Password: " first-password", Type: "Normal", Status: "disable"}); got != want {
-		t.Errorf("got %+v, want %+v", got, want)
-	}
-	r.get("user-settings?name=worker").submit("user-settings", "type=Super&status=enable&password=second-password").want(200, "may do everything").confirmed(200)
-	if got := stored(); got.Password != "second-password" || got.Type != "Super" {
-		t.Errorf("got %+v", got)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		r := newGuardedRig(t, Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		stored := func() access.UserInfo { return *must(admin.Users.Get(t.Context(), r.admin, r.pair.Addr, "worker")) }
+		const user = "name=worker&type=Normal&status=enable&password=+first-password"
+		r.get("user-settings").submit("user-settings", user).want(200, "Create the user worker?", "!-password").confirmed(200, r.pair.Addr)
+		if again := r.get("user-settings").submit("user-settings", user).want(409, "exists"); strings.Contains(again.Body.String(), "first-password") {
+			t.Error("the form repeats the password")
+		}
+		r.get("user-settings?name=worker").submit("user-settings", "type=Normal&status=disable").want(200, "refused from then on").confirmed(200)
+		if got, want := stored(), (access.UserInfo{Name: "worker", Password: " first-password", Type: "Normal", Status: "disable"}); got != want {
+			t.Errorf("got %+v, want %+v", got, want)
+		}
+		r.get("user-settings?name=worker").submit("user-settings", "type=Super&status=enable&password=second-password").want(200, "may do everything").confirmed(200)
+		if got := stored(); got.Password != "second-password" || got.Type != "Super" {
+			t.Errorf("got %+v", got)
+		}
 
-	form := r.get("policy?name=worker")
-	form.submit("policy", "resource=Orders&action=Pub&decision=Allow").want(400, "Topic:Orders")
-	form.submit("policy", "resource=Topic:Orders&decision=Allow").want(400, "actions")
-	form.submit("policy", "resource=Topic:Orders&action=Pub&action=Sub&decision=Allow&sources=10.0.0.0/8").confirmed(200)
-	form.submit("policy", "resource=Group:g&action=Sub&decision=Allow").confirmed(200)
-	r.get("users").want(200, "root super user", "worker Topic:Orders Pub, Sub allow 10.0.0.0/8 broker-a")
-	form = r.get("policy?name=worker&resource=Topic:Orders")
-	form.submit("policy", "resource=Topic:Orders&action=Get&decision=Deny").want(200, "Is removed", "Pub, Sub allow", "Get deny").confirmed(200)
-	form.submit("delete-policy", "").want(404)
-	form.submit("delete-policy", "resource=Group:g").confirmed(200)
-	r.get("user?name=worker").want(200, "Topic:Orders Get deny any", "!Group:g")
+		form := r.get("policy?name=worker")
+		form.submit("policy", "resource=Orders&action=Pub&decision=Allow").want(400, "Topic:Orders")
+		form.submit("policy", "resource=Topic:Orders&decision=Allow").want(400, "actions")
+		form.submit("policy", "resource=Topic:Orders&action=Pub&action=Sub&decision=Allow&sources=10.0.0.0/8").confirmed(200)
+		form.submit("policy", "resource=Group:g&action=Sub&decision=Allow").confirmed(200)
+		r.get("users").want(200, "root super user", "worker Topic:Orders Pub, Sub allow 10.0.0.0/8 broker-a")
+		form = r.get("policy?name=worker&resource=Topic:Orders")
+		form.submit("policy", "resource=Topic:Orders&action=Get&decision=Deny").want(200, "Is removed", "Pub, Sub allow", "Get deny").confirmed(200)
+		form.submit("delete-policy", "").want(404)
+		form.submit("delete-policy", "resource=Group:g").confirmed(200)
+		r.get("user?name=worker").want(200, "Topic:Orders Get deny any", "!Group:g")
 
-	for _, path := range []string{"users?", "user?name=worker&", "user-settings?name=worker&", "broker?q=auth&addr=" + r.pair.Addr + "&"} {
-		for _, format := range []string{"", "format=json"} {
-			if p := r.get(path + format).want(200); strings.Contains(p.Body.String(), "second-password") || strings.Contains(p.Body.String(), rootPassword) {
-				t.Errorf("%s shows a password", p.path)
+		for _, path := range []string{"users?", "user?name=worker&", "user-settings?name=worker&", "broker?q=auth&addr=" + r.pair.Addr + "&"} {
+			for _, format := range []string{"", "format=json"} {
+				if p := r.get(path + format).want(200); strings.Contains(p.Body.String(), "second-password") || strings.Contains(p.Body.String(), rootPassword) {
+					t.Errorf("%s shows a password", p.path)
+				}
 			}
 		}
-	}
-	r.post("delete-user", "name=worker").want(200, "Topic:Orders").confirmed(200)
-	r.get("users").want(200, "!worker")
-	if strings.Contains(log.String(), "-password") || !strings.Contains(log.String(), "status disable") {
-		t.Errorf("the log: %s", &log)
-	}
+		r.post("delete-user", "name=worker").want(200, "Topic:Orders").confirmed(200)
+		r.get("users").want(200, "!worker")
+		if strings.Contains(log.String(), "-password") || !strings.Contains(log.String(), "status disable") {
+			t.Errorf("the log: %s", &log)
+		}
+	})
 }
 
 func TestSeveralEntriesForAResourceAreKept(t *testing.T) {
 	t.Parallel()
-	r := newGuardedRig(t, Options{})
-	r.post("user-settings", "new=1&name=worker&type=Normal&status=enable&password=password").confirmed(200)
-	const edit = "name=worker&type=Custom&action=Sub&action=Get&decision=Allow&resource="
-	asked := r.post("policy", edit+"Topic:Orders").want(200)
-	must(r.admin.ChangeAccess(t.Context(), r.pair.Addr, admin.ACLs.Create(access.ACLInfo{Subject: "User:worker", Policies: []access.PolicyInfo{{Entries: []access.EntryInfo{
-		{Resource: "Topic:Orders", Actions: []string{"Pub"}, Decision: "Deny"}, {Resource: "Topic:Orders", Actions: []string{"Sub"}, Decision: "Allow"},
-	}}}})))
-	asked.confirmed(409, "several entries")
-	form := r.get("policy?name=worker&resource=Topic:Orders").want(409, "several entries", "updateAcl", "Delete…")
-	r.post("policy", edit+"Topic:Orders").want(409, "several entries")
-	r.post("policy", edit+"topic:Orders").want(409, "several entries")
-	r.post("policy", edit+"Topic:orders").confirmed(200)
-	r.get("user?name=worker").want(200, "Topic:Orders Pub deny", "Topic:Orders Sub allow")
-	form.submit("delete-policy", "resource=Topic:Orders").want(200, "Pub deny", "Sub allow").confirmed(200)
-	r.post("policy", edit+"Topic:Orders").confirmed(200)
+	synctest.Test(t, func(t *testing.T) {
+		r := newGuardedRig(t, Options{})
+		r.post("user-settings", "new=1&name=worker&type=Normal&status=enable&password=password").confirmed(200)
+		const edit = "name=worker&type=Custom&action=Sub&action=Get&decision=Allow&resource="
+		asked := r.post("policy", edit+"Topic:Orders").want(200)
+		must(r.admin.ChangeAccess(t.Context(), r.pair.Addr, admin.ACLs.Create(access.ACLInfo{Subject: "User:worker", Policies: []access.PolicyInfo{{Entries: []access.EntryInfo{
+			{Resource: "Topic:Orders", Actions: []string{"Pub"}, Decision: "Deny"}, {Resource: "Topic:Orders", Actions: []string{"Sub"}, Decision: "Allow"},
+		}}}})))
+		asked.confirmed(409, "several entries")
+		form := r.get("policy?name=worker&resource=Topic:Orders").want(409, "several entries", "updateAcl", "Delete…")
+		r.post("policy", edit+"Topic:Orders").want(409, "several entries")
+		r.post("policy", edit+"topic:Orders").want(409, "several entries")
+		r.post("policy", edit+"Topic:orders").confirmed(200)
+		r.get("user?name=worker").want(200, "Topic:Orders Pub deny", "Topic:Orders Sub allow")
+		form.submit("delete-policy", "resource=Topic:Orders").want(200, "Pub deny", "Sub allow").confirmed(200)
+		r.post("policy", edit+"Topic:Orders").confirmed(200)
+	})
 }
 
 func TestNamesOfUsersStayText(t *testing.T) {
 	t.Parallel()
-	r := newGuardedRig(t, Options{})
-	name := "name=" + url.QueryEscape(markup)
-	var pages []page
-	for _, change := range [][2]string{
-		{"user-settings", "&new=1&type=Normal&status=enable&password=password"},
-		{"policy", "&type=Custom&decision=Allow&action=Pub&resource=Topic:" + url.QueryEscape(markup)},
-	} {
-		asked := r.post(change[0], name+change[1]).want(200, markup)
-		pages = append(pages, asked, asked.confirmed(200))
-	}
-	r.get("users").want(200, "Topic:"+markup)
-	r.header.Set("Accept-Language", "zh")
-	for _, p := range append(append(pages, r.crawl()...), r.post("delete-user", name).want(200, markup)) {
-		if strings.Contains(p.Body.String(), "<script") {
-			t.Errorf("%s: %s", p.path, p.Body)
+	synctest.Test(t, func(t *testing.T) {
+		r := newGuardedRig(t, Options{})
+		name := "name=" + url.QueryEscape(markup)
+		var pages []page
+		for _, change := range [][2]string{
+			{"user-settings", "&new=1&type=Normal&status=enable&password=password"},
+			{"policy", "&type=Custom&decision=Allow&action=Pub&resource=Topic:" + url.QueryEscape(markup)},
+		} {
+			asked := r.post(change[0], name+change[1]).want(200, markup)
+			pages = append(pages, asked, asked.confirmed(200))
 		}
-	}
+		r.get("users").want(200, "Topic:"+markup)
+		r.header.Set("Accept-Language", "zh")
+		for _, p := range append(append(pages, r.crawl()...), r.post("delete-user", name).want(200, markup)) {
+			if strings.Contains(p.Body.String(), "<script") {
+				t.Errorf("%s: %s", p.path, p.Body)
+			}
+		}
+	})
 }

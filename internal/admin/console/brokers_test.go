@@ -2,35 +2,40 @@ package console
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/gantrymq/gantry/internal/admin"
 )
 
 func TestBrokerPage(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, Options{}, "brokerRole=ASYNC_MASTER").orders()
-	slave, page := r.addBroker("broker-a", "brokerRole=SLAVE", "brokerId=1"), "broker?addr="+r.pair.Addr
-	r.get("brokers").want(200, "broker-a master", "broker-a slave 1")
-	r.get(page+"&q=brokerName").want(200, "Commit log", "Retention 72 hours", slave+" slave running", "brokerName broker-a", "needs controllers", "!Make master", "!Change")
-	r.post("switch", "addr="+slave).want(409, "cannot take over")
-	r.get("broker?addr=127.0.0.1:1").want(404, "no registered broker") // the rig panics if it is dialled
-	r.cutOff(slave)
-	r.get(page).want(200, "incomplete", slave+" slave does not respond")
-	r.get("broker?addr="+slave).want(200, "incomplete", "!Settings")
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, Options{}, "brokerRole=ASYNC_MASTER").orders()
+		slave, page := r.addBroker("broker-a", "brokerRole=SLAVE", "brokerId=1"), "broker?addr="+r.pair.Addr
+		r.get("brokers").want(200, "broker-a master", "broker-a slave 1")
+		r.get(page+"&q=brokerName").want(200, "Commit log", "Retention 72 hours", slave+" slave running", "brokerName broker-a", "needs controllers", "!Make master", "!Change")
+		r.post("switch", "addr="+slave).want(409, "cannot take over")
+		r.get("broker?addr=127.0.0.1:1").want(404, "no registered broker") // the rig panics if it is dialled
+		r.cutOff(slave)
+		r.get(page).want(200, "incomplete", slave+" slave does not respond")
+		r.get("broker?addr="+slave).want(200, "incomplete", "!Settings")
+	})
 }
 
 func TestChangeBrokerSetting(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, Options{})
-	b := r.addBroker("broker-b")
-	form := r.get("broker-setting?name=fileReservedTime&addr=" + b).want(200)
-	form.submit("broker-setting", "value=soon&broker="+b).want(400, "fileReservedTime")
-	form.submit("broker-setting", "value=48&broker=127.0.0.1:1").want(400, "registered")
-	form.submit("broker-setting", "value=48&broker="+b).want(200, "72 → 48", "will be deleted").confirmed(200, "saved on "+b)
-	r.get("broker?addr="+b).want(200, "Retention 48 hours")
-	r.get("broker?addr="+r.pair.Addr).want(200, "Retention 72 hours")
-	r.get("broker-setting?name=brokerName&addr="+b).want(400, "restart")
-	r.get("broker-setting?name=none&addr=" + b).want(404)
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, Options{})
+		b := r.addBroker("broker-b")
+		form := r.get("broker-setting?name=fileReservedTime&addr=" + b).want(200)
+		form.submit("broker-setting", "value=soon&broker="+b).want(400, "fileReservedTime")
+		form.submit("broker-setting", "value=48&broker=127.0.0.1:1").want(400, "registered")
+		form.submit("broker-setting", "value=48&broker="+b).want(200, "72 → 48", "will be deleted").confirmed(200, "saved on "+b)
+		r.get("broker?addr="+b).want(200, "Retention 48 hours")
+		r.get("broker?addr="+r.pair.Addr).want(200, "Retention 72 hours")
+		r.get("broker-setting?name=brokerName&addr="+b).want(400, "restart")
+		r.get("broker-setting?name=none&addr=" + b).want(404)
+	})
 }
 
 func TestSettingsOfJavaBrokers(t *testing.T) {

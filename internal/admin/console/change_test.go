@@ -8,38 +8,42 @@ import (
 )
 
 func TestChangeNeedsTokenAndConfirmation(t *testing.T) {
-	r := newRig(t, Options{}).orders()
-	for _, action := range actions {
-		r.do("POST", action, "").want(403, "token")
-	}
-	asked := r.get("send").submit("send", "topic=Orders&body=x").want(200, "Nothing has been changed yet")
-	asked.submit("confirm", "token=wrong").want(403, "token")
-	asked.submit("confirm", "ticket=wrong").want(409)
-	for name, value := range map[string]string{"Origin": "http://localhost:1", "Sec-Fetch-Site": "same-site"} {
-		r.header.Set(name, value)
-		asked.submit("confirm", "").want(403, "cross-origin")
-		r.header.Del(name)
-	}
-	if r.logEnd() != 0 {
-		t.Fatal("a message was stored")
-	}
-	asked.submit("confirm", "topic=Other").want(200, "Sent to Orders")
-	asked.submit("confirm", "").want(409, "used already")
-	r.logEnd()
-	r.get("topic?name=Orders").want(200, "Messages 1")
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, Options{}).orders()
+		for _, action := range actions {
+			r.do("POST", action, "").want(403, "token")
+		}
+		asked := r.get("send").submit("send", "topic=Orders&body=x").want(200, "Nothing has been changed yet")
+		asked.submit("confirm", "token=wrong").want(403, "token")
+		asked.submit("confirm", "ticket=wrong").want(409)
+		for name, value := range map[string]string{"Origin": "http://localhost:1", "Sec-Fetch-Site": "same-site"} {
+			r.header.Set(name, value)
+			asked.submit("confirm", "").want(403, "cross-origin")
+			r.header.Del(name)
+		}
+		if r.logEnd() != 0 {
+			t.Fatal("a message was stored")
+		}
+		asked.submit("confirm", "topic=Other").want(200, "Sent to Orders")
+		asked.submit("confirm", "").want(409, "used already")
+		r.logEnd()
+		r.get("topic?name=Orders").want(200, "Messages 1")
+	})
 }
 
 func TestReadOnly(t *testing.T) {
-	r := newRig(t, Options{ReadOnly: true}).orders()
-	r.giveUp(r.send("x"))
-	for _, p := range r.crawl() {
-		if strings.Contains(p.Body.String(), `name="token"`) {
-			t.Errorf("%s offers a change", p.path)
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, Options{ReadOnly: true}).orders()
+		r.giveUp(r.send("x"))
+		for _, p := range r.crawl() {
+			if strings.Contains(p.Body.String(), `name="token"`) {
+				t.Errorf("%s offers a change", p.path)
+			}
 		}
-	}
-	for _, action := range actions {
-		r.do("POST", action, "token="+(&visit{c: r.Console}).Token()).want(403, "--http-readonly")
-	}
+		for _, action := range actions {
+			r.do("POST", action, "token="+(&visit{c: r.Console}).Token()).want(403, "--http-readonly")
+		}
+	})
 }
 
 func TestAskedChanges(t *testing.T) {

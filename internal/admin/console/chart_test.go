@@ -3,6 +3,7 @@ package console
 import (
 	"math"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
@@ -27,13 +28,15 @@ func TestDraw(t *testing.T) {
 }
 
 func TestChartsOnPages(t *testing.T) {
-	r := newRig(t, Options{}).orders()
-	r.get("").want(200, "No history yet")
-	for _, minutes := range []int64{300, 30, 20} {
-		r.history.add(time.Now().Add(-time.Duration(minutes)*time.Minute), []admin.BrokerStatus{{InTPS: 8}},
-			[]admin.GroupSummary{{Name: "billing", Lag: minutes}, {Name: "other", Lag: 1}}, nil)
-	}
-	r.get("").want(200, "Lag in messages peak 31 ")
-	r.get("?minutes=360").want(200, "Lag in messages peak 301 ", "Stored per second peak 8 ")
-	r.get("group?name=billing").want(200, "Lag in messages peak 30 ")
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, Options{}).orders()
+		r.get("").want(200, "No history yet")
+		for _, minutes := range []int64{300, 30, 20} {
+			r.history.add(time.Now().Add(-time.Duration(minutes)*time.Minute), []admin.BrokerStatus{{InTPS: 8}},
+				[]admin.GroupSummary{{Name: "billing", Lag: minutes}, {Name: "other", Lag: 1}}, nil)
+		}
+		r.get("").want(200, "Lag in messages peak 31 ")
+		r.get("?minutes=360").want(200, "Lag in messages peak 301 ", "Stored per second peak 8 ")
+		r.get("group?name=billing").want(200, "Lag in messages peak 30 ")
+	})
 }

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
@@ -43,13 +44,13 @@ func must[T any](v T, err error) T {
 func newRig(t testing.TB, opts Options, settings ...string) *rig {
 	pair := admintest.StartPair(t, append(settings, "messageDelayLevel=1h")...)
 	opts.TraceTopic = metadata.TraceTopic
-	opts.Client.NameServers, opts.Client.Timeout = []string{pair.NameServer}, time.Minute
+	opts.Client.Network, opts.Client.NameServers, opts.Client.Timeout = pair.Network, []string{pair.NameServer}, time.Minute
 	added := new(sync.Map)
 	opts.Client.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		if _, ok := added.Load(addr); !ok && addr != pair.NameServer && addr != pair.Addr {
 			panic("the console dials " + addr)
 		}
-		return new(net.Dialer).DialContext(ctx, network, addr)
+		return pair.Network.Dial(ctx, network, addr)
 	}
 	r := &rig{Console: must(New(opts)), t: t, pair: pair, client: must(client.New(opts.Client)), header: http.Header{}, added: added}
 	r.memberPatience = time.Minute
@@ -192,32 +193,36 @@ func (r *rig) crawl() (pages []page) {
 }
 
 func TestEmptyCluster(t *testing.T) {
-	r := newRig(t, Options{})
-	for path, text := range map[string]string{
-		"": "no topic yet", "topics": "No topics yet", "groups": "No consumer groups", "clients": "No client", "messages": "Name a topic",
-		"dead-letters": "No dead letters", "dead-letters?group=g": "No dead letters", "group?name=g": "does not exist",
-		"topics?q=x": "Nothing matches", "topics?all=on": "TBW102", "users": "without users", "messages?key=k": "No message has",
-	} {
-		r.get(path).want(200, text, "!incomplete")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, Options{})
+		for path, text := range map[string]string{
+			"": "no topic yet", "topics": "No topics yet", "groups": "No consumer groups", "clients": "No client", "messages": "Name a topic",
+			"dead-letters": "No dead letters", "dead-letters?group=g": "No dead letters", "group?name=g": "does not exist",
+			"topics?q=x": "Nothing matches", "topics?all=on": "TBW102", "users": "without users", "messages?key=k": "No message has",
+		} {
+			r.get(path).want(200, text, "!incomplete")
+		}
+	})
 }
 
 func TestPagesShowTheCluster(t *testing.T) {
-	r := newRig(t, Options{}).busy()
-	r.get("").want(200, "Topics 1 Groups 1 Lag in messages 2 Dead letters 1", "billing 1 online Orders 2", r.pair.Addr)
-	r.get("topics").want(200, " 1 2 ", "!%DLQ%")
-	r.get("topic?name=Orders").want(200, "Messages 2", "billing 1 online")
-	r.get("groups?q=order").want(200, "billing")
-	r.get("group?name=billing").want(200, "Orders paid 2", "host@7 does not respond push consumer")
-	r.get("clients?q=SHOP").want(200, "host@7 producer shop", "!billing")
-	r.get("dead-letters").want(200, "billing 1")
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, Options{}).busy()
+		r.get("").want(200, "Topics 1 Groups 1 Lag in messages 2 Dead letters 1", "billing 1 online Orders 2", r.pair.Addr)
+		r.get("topics").want(200, " 1 2 ", "!%DLQ%")
+		r.get("topic?name=Orders").want(200, "Messages 2", "billing 1 online")
+		r.get("groups?q=order").want(200, "billing")
+		r.get("group?name=billing").want(200, "Orders paid 2", "host@7 does not respond push consumer")
+		r.get("clients?q=SHOP").want(200, "host@7 producer shop", "!billing")
+		r.get("dead-letters").want(200, "billing 1")
 
-	r.cutOff(r.pair.Addr)
-	r.get("").want(200, "incomplete", "no figures", "!no topic yet")
-	r.cutOff(r.pair.NameServer)
-	for _, path := range []string{"", "topics", "groups", "clients", "dead-letters", "messages?topic=Orders", "group?name=billing"} {
-		r.get(path).want(502, r.pair.NameServer, "!No ")
-	}
+		r.cutOff(r.pair.Addr)
+		r.get("").want(200, "incomplete", "no figures", "!no topic yet")
+		r.cutOff(r.pair.NameServer)
+		for _, path := range []string{"", "topics", "groups", "clients", "dead-letters", "messages?topic=Orders", "group?name=billing"} {
+			r.get(path).want(502, r.pair.NameServer, "!No ")
+		}
+	})
 }
 
 // actions are the addresses that take a form.
@@ -226,26 +231,28 @@ var actions = strings.Fields("send reset resend confirm topic-settings delete-to
 const markup = `"'></textarea></pre></title><script>alert(1)</script>`
 
 func TestUsersTextStaysText(t *testing.T) {
-	r := newRig(t, Options{}).orders()
-	r.giveUp(r.send(markup, "KEYS", markup, "TAGS", markup, "UNIQ_KEY", markup, markup, markup))
-	r.call(remoting.ReqHeartBeat, nil, fmt.Appendf(nil, `{"clientID":%q,"producerDataSet":[{"groupName":"shop"}]}`, markup))
-	form := strings.ReplaceAll("topic=Orders&tag=X&keys=X&body=X", "X", url.QueryEscape(markup))
-	escaped, saved := 0, 0
-	for _, p := range append(r.crawl(), r.get("send").submit("send", form), r.get("send").submit("send", form+"&properties=bad")) {
-		switch h, source := p.Header(), p.Body.String(); {
-		case !strings.HasPrefix(h.Get("Content-Security-Policy"), "default-src 'none'") || h.Get("X-Content-Type-Options") != "nosniff":
-			t.Errorf("%s: header %v", p.path, h)
-		case strings.HasPrefix(h.Get("Content-Disposition"), "attachment") && !strings.Contains(fmt.Sprint(h), "html"):
-			saved++
-		case strings.Contains(source, "<script"):
-			t.Errorf("%s: %s", p.path, source)
-		case strings.Contains(source, "&lt;script"):
-			escaped++
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, Options{}).orders()
+		r.giveUp(r.send(markup, "KEYS", markup, "TAGS", markup, "UNIQ_KEY", markup, markup, markup))
+		r.call(remoting.ReqHeartBeat, nil, fmt.Appendf(nil, `{"clientID":%q,"producerDataSet":[{"groupName":"shop"}]}`, markup))
+		form := strings.ReplaceAll("topic=Orders&tag=X&keys=X&body=X", "X", url.QueryEscape(markup))
+		escaped, saved := 0, 0
+		for _, p := range append(r.crawl(), r.get("send").submit("send", form), r.get("send").submit("send", form+"&properties=bad")) {
+			switch h, source := p.Header(), p.Body.String(); {
+			case !strings.HasPrefix(h.Get("Content-Security-Policy"), "default-src 'none'") || h.Get("X-Content-Type-Options") != "nosniff":
+				t.Errorf("%s: header %v", p.path, h)
+			case strings.HasPrefix(h.Get("Content-Disposition"), "attachment") && !strings.Contains(fmt.Sprint(h), "html"):
+				saved++
+			case strings.Contains(source, "<script"):
+				t.Errorf("%s: %s", p.path, source)
+			case strings.Contains(source, "&lt;script"):
+				escaped++
+			}
 		}
-	}
-	if escaped < 7 || saved != 4 {
-		t.Errorf("the text was on %d pages and in %d files", escaped, saved)
-	}
+		if escaped < 7 || saved != 4 {
+			t.Errorf("the text was on %d pages and in %d files", escaped, saved)
+		}
+	})
 }
 
 var badAddresses = []struct {
@@ -270,16 +277,18 @@ var badAddresses = []struct {
 }
 
 func TestBadAddresses(t *testing.T) {
-	r := newRig(t, Options{}).orders()
-	for _, tc := range badAddresses {
-		r.get(tc.path).want(tc.status, tc.text)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, Options{}).orders()
+		for _, tc := range badAddresses {
+			r.get(tc.path).want(tc.status, tc.text)
+		}
+	})
 }
 
 // FuzzParameters checks that no parameter breaks a page or becomes markup.
 func FuzzParameters(f *testing.F) {
 	r := newRig(f, Options{})
-	r.cutOff(r.pair.NameServer) // connections for each input would use up the machine's ports
+	r.cutOff(r.pair.NameServer) // no input waits for a server, since this rig is outside a bubble
 	form := r.get("send")
 	f.Add(strings.ReplaceAll("name=X&q=X&topic=X&group=X&key=X&id=X&from=X&time=X&to=time&body=X", "X", url.QueryEscape(markup)))
 	f.Add("topic=Orders&group=billing&all=1&to=end&body=x&properties=a%3Db&page=9&key=k&at=5&skip=2")

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net/netip"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
@@ -37,58 +38,62 @@ func (r *rig) ailing() *rig {
 }
 
 func TestFindingsAreOnThePagesThatTheyConcern(t *testing.T) {
-	r := newRig(t, Options{})
-	r.get("findings").want(404)
-	examine := r.watched()
-	r.get("").want(200, "first examination is under way")
-	examine()
-	r.get("").want(200, "Nothing was found")
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, Options{})
+		r.get("findings").want(404)
+		examine := r.watched()
+		r.get("").want(200, "first examination is under way")
+		examine()
+		r.get("").want(200, "Nothing was found")
 
-	r.ailing()
-	examine()
-	const twins, hidden, dead = "Several clients of group billing", "queues that cannot be read", "dead letters of group billing grow"
-	for _, path := range []string{"", "findings", "group?name=billing", "topic?name=Orders"} {
-		if p := r.get(path).want(200, twins, hidden, dead, "gantry admin updateTopic -b", "!Nothing was found"); len(p.all(`(<[ib]>(?:twin|confidential))`)) > 0 {
-			t.Errorf("%s has a client's text as markup", path)
+		r.ailing()
+		examine()
+		const twins, hidden, dead = "Several clients of group billing", "queues that cannot be read", "dead letters of group billing grow"
+		for _, path := range []string{"", "findings", "group?name=billing", "topic?name=Orders"} {
+			if p := r.get(path).want(200, twins, hidden, dead, "gantry admin updateTopic -b", "!Nothing was found"); len(p.all(`(<[ib]>(?:twin|confidential))`)) > 0 {
+				t.Errorf("%s has a client's text as markup", path)
+			}
 		}
-	}
-	r.get("topic?name=Mine").want(200, "!Findings")
-	r.get("broker?addr="+r.pair.Addr).want(200, "!Findings")
-	r.get("findings").want(200, "Not checked", "do not describe themselves")
-	r.get("group?name=billing&format=json").want(200, `"cause":"shared-client-id"`, `"total":3`, twins)
-	r.get("findings?lang=zh").want(200, "消费者组 billing 的死信在增加", "!Evidence")
+		r.get("topic?name=Mine").want(200, "!Findings")
+		r.get("broker?addr="+r.pair.Addr).want(200, "!Findings")
+		r.get("findings").want(200, "Not checked", "do not describe themselves")
+		r.get("group?name=billing&format=json").want(200, `"cause":"shared-client-id"`, `"total":3`, twins)
+		r.get("findings?lang=zh").want(200, "消费者组 billing 的死信在增加", "!Evidence")
 
-	for range 200 {
-		must(r.admin.SendTo(t.Context(), &message.Message{Topic: "Mine", Body: []byte("x")}, "broker-a", 0))
-	}
-	r.call(remoting.ReqUpdateAndCreateTopic, &remoting.CreateTopicRequest{
-		Topic: "Mine", ReadQueueNums: 2, WriteQueueNums: 2, Perm: remoting.PermRead | remoting.PermWrite, TopicFilterType: remoting.FilterTypeSingle,
-	}, nil)
-	r.logEnd()
-	examine()
-	r.get("broker?addr="+r.pair.Addr).want(200, "Queue 0 of Mine on broker-a gets 100 %", "!"+twins)
+		for range 200 {
+			must(r.admin.SendTo(t.Context(), &message.Message{Topic: "Mine", Body: []byte("x")}, "broker-a", 0))
+		}
+		r.call(remoting.ReqUpdateAndCreateTopic, &remoting.CreateTopicRequest{
+			Topic: "Mine", ReadQueueNums: 2, WriteQueueNums: 2, Perm: remoting.PermRead | remoting.PermWrite, TopicFilterType: remoting.FilterTypeSingle,
+		}, nil)
+		r.logEnd()
+		examine()
+		r.get("broker?addr="+r.pair.Addr).want(200, "Queue 0 of Mine on broker-a gets 100 %", "!"+twins)
+	})
 }
 
 func TestFindingsFollowTheUsersRights(t *testing.T) {
-	rights := map[string]bool{}
-	r := newRig(t, Options{Users: Users{Login: func(string, string, netip.Addr) (Rights, error) {
-		return func(req *remoting.Command) error {
-			topic, group := req.Ext.Value("topic"), req.Ext.Value("consumerGroup")
-			if topic+group == "" || topic != "" && !rights[topic] || group != "" && !rights[group] {
-				return errors.New("not yours")
-			}
-			return nil
-		}, nil
-	}}}).ailing()
-	r.watched()()
-	r.login("ann", "hers")
-	r.get("findings?format=json").want(200, `"total":0`, `"unchecked":[]`)
-	rights["billing"] = true
-	r.get("findings").want(200, "Several clients", "!Orders", "!confidential", "!Not checked")
-	rights["Orders"] = true
-	r.get("findings").want(200, "Several clients", "cannot be read", "!confidential")
-	rights["%DLQ%billing"] = true
-	r.get("findings").want(200, "confidential")
-	rights["billing"] = false
-	r.get("").want(200, "cannot be read", "!billing")
+	synctest.Test(t, func(t *testing.T) {
+		rights := map[string]bool{}
+		r := newRig(t, Options{Users: Users{Login: func(string, string, netip.Addr) (Rights, error) {
+			return func(req *remoting.Command) error {
+				topic, group := req.Ext.Value("topic"), req.Ext.Value("consumerGroup")
+				if topic+group == "" || topic != "" && !rights[topic] || group != "" && !rights[group] {
+					return errors.New("not yours")
+				}
+				return nil
+			}, nil
+		}}}).ailing()
+		r.watched()()
+		r.login("ann", "hers")
+		r.get("findings?format=json").want(200, `"total":0`, `"unchecked":[]`)
+		rights["billing"] = true
+		r.get("findings").want(200, "Several clients", "!Orders", "!confidential", "!Not checked")
+		rights["Orders"] = true
+		r.get("findings").want(200, "Several clients", "cannot be read", "!confidential")
+		rights["%DLQ%billing"] = true
+		r.get("findings").want(200, "confidential")
+		rights["billing"] = false
+		r.get("").want(200, "cannot be read", "!billing")
+	})
 }

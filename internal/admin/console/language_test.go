@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 )
 
 // Texts that are only known at run time, such as the states of a trace, fail the test that shows them.
@@ -140,24 +141,28 @@ func TestChoiceOfLanguage(t *testing.T) {
 }
 
 func TestSwitchIsRemembered(t *testing.T) {
-	r := newRig(t, Options{}).orders()
-	switched := r.get("topics"+r.get("topics?q=ord").all(`hreflang="zh-CN"\s+href="([^"]*)"`)[0]).want(200, "主题", "Orders", "English")
-	r.header.Set("Cookie", strings.Split(switched.Header().Get("Set-Cookie"), ";")[0])
-	r.get("groups").want(200, "消费者组", "!Groups")
-	r.get("topic?name=None").want(404, `主题 "None" 不存在`)
-	r.get("topic?name=None&format=json").want(404, "does not exist")
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, Options{}).orders()
+		switched := r.get("topics"+r.get("topics?q=ord").all(`hreflang="zh-CN"\s+href="([^"]*)"`)[0]).want(200, "主题", "Orders", "English")
+		r.header.Set("Cookie", strings.Split(switched.Header().Get("Set-Cookie"), ";")[0])
+		r.get("groups").want(200, "消费者组", "!Groups")
+		r.get("topic?name=None").want(404, `主题 "None" 不存在`)
+		r.get("topic?name=None&format=json").want(404, "does not exist")
+	})
 }
 
 func TestPagesInChinese(t *testing.T) {
-	r := newRig(t, Options{}).busy()
-	r.header.Set("Accept-Language", "zh")
-	for _, p := range r.crawl() {
-		for _, text := range p.all(`>\s*([^<>]*[^<>\s])\s*<`) {
-			if to := chineseTexts()[text]; to != "" && to != text {
-				t.Errorf("%s shows %q in English", p.path, text)
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, Options{}).busy()
+		r.header.Set("Accept-Language", "zh")
+		for _, p := range r.crawl() {
+			for _, text := range p.all(`>\s*([^<>]*[^<>\s])\s*<`) {
+				if to := chineseTexts()[text]; to != "" && to != text {
+					t.Errorf("%s shows %q in English", p.path, text)
+				}
 			}
 		}
-	}
+	})
 }
 
 func FuzzHeaders(f *testing.F) {

@@ -2,30 +2,28 @@ package console
 
 import (
 	"net/http"
-	"runtime"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 )
 
 func TestVisitsDrawOnTheBudget(t *testing.T) {
-	memory := base.NewBudget(64 << 20)
-	r := newRig(t, Options{Memory: memory}).orders()
-	r.send(strings.Repeat("long ", 20_000))
-	others, shown := memory.Owe(64<<20), make(chan page)
-	go func() { shown <- r.get("messages?topic=Orders") }()
-	for memory.Stats().Waiting == 0 {
-		select {
-		case <-shown:
-			t.Fatal("the page was made without memory")
-		default:
-			runtime.Gosched()
+	synctest.Test(t, func(t *testing.T) {
+		memory := base.NewBudget(64 << 20)
+		r := newRig(t, Options{Memory: memory}).orders()
+		r.send(strings.Repeat("long ", 20_000))
+		others, shown := memory.Owe(64<<20), make(chan page)
+		go func() { shown <- r.get("messages?topic=Orders") }()
+		synctest.Wait()
+		if memory.Stats().Waiting == 0 {
+			t.Error("the page does not wait for memory")
 		}
-	}
-	others.Return()
-	(<-shown).want(http.StatusOK, "long long")
+		others.Return()
+		(<-shown).want(http.StatusOK, "long long")
+	})
 }
 
 func TestListKeepsOnlyThePreviewOfABody(t *testing.T) {

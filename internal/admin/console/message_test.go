@@ -4,29 +4,34 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/message"
 )
 
 func TestMessagePage(t *testing.T) {
-	r := newRig(t, Options{}).orders()
-	body := strings.Repeat("compressed by the producer ", 500)
-	sent := r.send(body, "colour", "red")
-	r.giveUp(sent)
-	r.get("message?id="+sent.OffsetMsgID).want(200, body, "colour red", "billing dead letter", "stored on")
-	if got := r.get("body?id=" + sent.OffsetMsgID).Body.String(); got != body {
-		t.Errorf("downloaded %.50q", got)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, Options{}).orders()
+		body := strings.Repeat("compressed by the producer ", 500)
+		sent := r.send(body, "colour", "red")
+		r.giveUp(sent)
+		r.get("message?id="+sent.OffsetMsgID).want(200, body, "colour red", "billing dead letter", "stored on")
+		if got := r.get("body?id=" + sent.OffsetMsgID).Body.String(); got != body {
+			t.Errorf("downloaded %.50q", got)
+		}
+	})
 }
 
 func TestMessageFromAnEarlierAddress(t *testing.T) {
-	r := newRig(t, Options{}).orders()
-	must(r.pair.Broker.Store().Put(t.Context(), &message.Message{
-		Topic: "Orders", Body: []byte("taken over"), StoreHost: netip.MustParseAddrPort("127.0.0.1:1"), Properties: message.NewProperties("UNIQ_KEY", "U"),
-	}))
-	r.logEnd()
-	r.get(r.get("messages?topic=Orders").all(`href="(message\?[^"]*)`)[0]).want(200, "taken over", "billing waiting")
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, Options{}).orders()
+		must(r.pair.Broker.Store().Put(t.Context(), &message.Message{
+			Topic: "Orders", Body: []byte("taken over"), StoreHost: netip.MustParseAddrPort("127.0.0.1:1"), Properties: message.NewProperties("UNIQ_KEY", "U"),
+		}))
+		r.logEnd()
+		r.get(r.get("messages?topic=Orders").all(`href="(message\?[^"]*)`)[0]).want(200, "taken over", "billing waiting")
+	})
 }
 
 func TestShowBody(t *testing.T) {

@@ -1,27 +1,32 @@
 package console
 
-import "testing"
+import (
+	"testing"
+	"testing/synctest"
+)
 
 func TestReset(t *testing.T) {
-	r := newRig(t, Options{}).orders()
-	r.send("a")
-	r.send("b")
-	form, lag := r.get("reset"), "2"
-	form.submit("reset", "group=billing&topic=Orders&to=time").want(400, `"time" is missing`)
-	form.submit("reset", "group=billing&topic=Orders&to=time&time=soon").want(400, "is no time")
-	form.submit("reset", "group=billing&topic=Orders").want(400, "Choose")
-	form.submit("reset", "group=none&topic=Orders&to=end").want(404, "does not exist")
-	for _, step := range []struct{ to, effect, lag string }{
-		{"end", "0 messages again and skips 2", "0"},
-		{"time&time=-1h", "2 messages again and skips 0", "2"},
-		{"time&time=0001-01-01T00:00:00Z", "0 messages again and skips 0", "2"},
-		{"end", "skips 2", "0"},
-		{"oldest", "2 messages again", "2"},
-	} {
-		preview := form.submit("reset", "group=billing&topic=Orders&to="+step.to).want(200, step.effect)
-		r.get("group?name=billing").want(200, "Lag in messages "+lag)
-		preview.submit("confirm", "").want(200, step.effect)
-		lag = step.lag
-		r.get("group?name=billing").want(200, "Lag in messages "+lag)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, Options{}).orders()
+		r.send("a")
+		r.send("b")
+		form, lag := r.get("reset"), "2"
+		form.submit("reset", "group=billing&topic=Orders&to=time").want(400, `"time" is missing`)
+		form.submit("reset", "group=billing&topic=Orders&to=time&time=soon").want(400, "is no time")
+		form.submit("reset", "group=billing&topic=Orders").want(400, "Choose")
+		form.submit("reset", "group=none&topic=Orders&to=end").want(404, "does not exist")
+		for _, step := range []struct{ to, effect, lag string }{
+			{"end", "0 messages again and skips 2", "0"},
+			{"time&time=-1h", "2 messages again and skips 0", "2"},
+			{"time&time=0001-01-01T00:00:00Z", "0 messages again and skips 0", "2"},
+			{"end", "skips 2", "0"},
+			{"oldest", "2 messages again", "2"},
+		} {
+			preview := form.submit("reset", "group=billing&topic=Orders&to="+step.to).want(200, step.effect)
+			r.get("group?name=billing").want(200, "Lag in messages "+lag)
+			preview.submit("confirm", "").want(200, step.effect)
+			lag = step.lag
+			r.get("group?name=billing").want(200, "Lag in messages "+lag)
+		}
+	})
 }

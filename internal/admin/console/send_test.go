@@ -3,25 +3,28 @@ package console
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 )
 
 func TestSend(t *testing.T) {
-	r := newRig(t, Options{})
-	form := r.get("send")
-	for fields, text := range map[string]string{
-		"topic=a+b&body=typed":            "typed",
-		"topic=T":                         "body is empty",
-		"topic=T&body=x&tag=a%02b":        "TAGS",
-		"topic=T&body=x&properties=plain": "Line 1",
-		"topic=T&body=x&keys=" + strings.Repeat("k", 1<<15): "32767 bytes",
-		"topic=T&body=" + strings.Repeat("x", maxForm):      "1024 KiB",
-	} {
-		form.submit("send", fields).want(400, text)
-	}
-	form.submit("send", "topic=New&body=+a%0D%0Ab&tag=t&keys=k&properties=p+%3D+v%0D%0A").want(200, "does not exist").submit("confirm", "").want(200)
-	m := must(r.pair.Broker.Store().MessageAt(0))
-	if p := m.Properties.Map(); string(m.Body) != " a\nb" || p["TAGS"] != "t" || p["KEYS"] != "k" || p["p"] != "v" {
-		t.Errorf("stored %+v", m)
-	}
-	form.submit("send", "topic=SCHEDULE_TOPIC_XXXX&body=x").submit("confirm", "").want(403, "Not completed", "!Sent to")
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, Options{})
+		form := r.get("send")
+		for fields, text := range map[string]string{
+			"topic=a+b&body=typed":            "typed",
+			"topic=T":                         "body is empty",
+			"topic=T&body=x&tag=a%02b":        "TAGS",
+			"topic=T&body=x&properties=plain": "Line 1",
+			"topic=T&body=x&keys=" + strings.Repeat("k", 1<<15): "32767 bytes",
+			"topic=T&body=" + strings.Repeat("x", maxForm):      "1024 KiB",
+		} {
+			form.submit("send", fields).want(400, text)
+		}
+		form.submit("send", "topic=New&body=+a%0D%0Ab&tag=t&keys=k&properties=p+%3D+v%0D%0A").want(200, "does not exist").submit("confirm", "").want(200)
+		m := must(r.pair.Broker.Store().MessageAt(0))
+		if p := m.Properties.Map(); string(m.Body) != " a\nb" || p["TAGS"] != "t" || p["KEYS"] != "k" || p["p"] != "v" {
+			t.Errorf("stored %+v", m)
+		}
+		form.submit("send", "topic=SCHEDULE_TOPIC_XXXX&body=x").submit("confirm", "").want(403, "Not completed", "!Sent to")
+	})
 }

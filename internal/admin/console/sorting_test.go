@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"testing/synctest"
 )
 
 func TestCompareNames(t *testing.T) {
@@ -19,27 +20,29 @@ func TestCompareNames(t *testing.T) {
 }
 
 func TestTablesSortAcrossPages(t *testing.T) {
-	r := newRig(t, Options{}).orders()
-	for i := range pageSize + 5 {
-		r.topic(fmt.Sprint("A", i))
-	}
-	r.send("one")
-	for query, want := range map[string][]string{
-		"sort=topic&page=2":   {"A50", "A51"},
-		"sort=-topic":         {"Orders", "A54"},
-		"sort=-messages":      {"Orders", "A0"}, // a column that is read only for the rows shown
-		"sort=-queues,topic":  {"Orders", "A54"},
-		"sort=topic&q=a&page": {"A0", "A1", "A2"},
-	} {
-		if got := r.get("topics?" + query).want(200).all(`<td><a href="topic\?name=(\w+)`); !slices.Equal(got[:len(want)], want) {
-			t.Errorf("%s: got %v, want %v first", query, got, want)
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, Options{}).orders()
+		for i := range pageSize + 5 {
+			r.topic(fmt.Sprint("A", i))
 		}
-	}
-	p := r.get("topics?sort=-messages&page=2")
-	if got := p.all(`aria-sort="descending"><a href="([^"]*)`); !slices.Equal(got, []string{"?sort=messages"}) {
-		t.Errorf("the sorted column links to %v", got)
-	}
-	r.get("topics?sort=on").want(400, "none of brokers, bytes")
+		r.send("one")
+		for query, want := range map[string][]string{
+			"sort=topic&page=2":   {"A50", "A51"},
+			"sort=-topic":         {"Orders", "A54"},
+			"sort=-messages":      {"Orders", "A0"}, // a column that is read only for the rows shown
+			"sort=-queues,topic":  {"Orders", "A54"},
+			"sort=topic&q=a&page": {"A0", "A1", "A2"},
+		} {
+			if got := r.get("topics?" + query).want(200).all(`<td><a href="topic\?name=(\w+)`); !slices.Equal(got[:len(want)], want) {
+				t.Errorf("%s: got %v, want %v first", query, got, want)
+			}
+		}
+		p := r.get("topics?sort=-messages&page=2")
+		if got := p.all(`aria-sort="descending"><a href="([^"]*)`); !slices.Equal(got, []string{"?sort=messages"}) {
+			t.Errorf("the sorted column links to %v", got)
+		}
+		r.get("topics?sort=on").want(400, "none of brokers, bytes")
+	})
 }
 
 func FuzzSortRows(f *testing.F) {

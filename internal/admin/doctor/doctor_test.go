@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gantrymq/gantry/broker"
@@ -208,7 +209,7 @@ var plants = []plant{
 	{StalledQueue, "a frozen member", nil, func(r *rig) func() {
 		var frozen atomic.Bool
 		c := r.connect(client.Options{ClientID: "m", Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
-			conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+			conn, err := r.network.Dial(ctx, network, addr)
 			return frozenConn{conn, &frozen}, err
 		}})
 		r.awaitShare(r.joinBy(c, options{}), 2)
@@ -303,7 +304,7 @@ var plants = []plant{
 		return nil
 	}, []string{"Queue 1 of T on broker-a gets 90 % of"}},
 	{Unreachable, "nothing there", nil, func(r *rig) func() {
-		r.startBroker("broker-b", nil, fmt.Sprint("advertisedPort=", r.closedPort().Port))
+		r.startBroker("broker-b", nil, "advertisedPort="+closedPort)
 		return nil
 	}, []string{"Broker broker-b cannot be reached", `"unchecked"`}},
 	{Unreachable, "another broker", nil, func(r *rig) func() {
@@ -346,7 +347,7 @@ var plants = []plant{
 	{LostUnarchived, "", blockedArchive, loseUnarchived, []string{"Lost on broker-a: 1,"}},
 	{ExpiredUnread, "", nil, expireUnread, []string{"of T have expired before group G", "Lost on broker-a: 1,"}},
 	{ReplicaBehind, "", nil, func(r *rig) func() {
-		r.startBroker("broker-a", nil, "brokerId=1", "brokerRole=SLAVE", "haMasterAddress="+r.closedPort().String())
+		r.startBroker("broker-a", nil, "brokerId=1", "brokerRole=SLAVE", "haMasterAddress=127.0.0.1:"+closedPort)
 		r.awaitBrokers(2)
 		r.send(10, "a", 0)
 		return nil
@@ -407,8 +408,10 @@ func TestEachCauseIsFoundAlone(t *testing.T) {
 	for _, p := range plants {
 		t.Run(strings.TrimSpace(string(p.cause)+" "+p.name), func(t *testing.T) {
 			t.Parallel()
-			r := newRig(t, p.settings...)
-			r.expect(r.examine(p.do(r)), p.cause, p.parts...)
+			synctest.Test(t, func(t *testing.T) {
+				r := newRig(t, p.settings...)
+				r.expect(r.examine(p.do(r)), p.cause, p.parts...)
+			})
 		})
 	}
 }
@@ -501,8 +504,10 @@ func TestLookalikesAreNoFindings(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := newRig(t)
-			r.expectHealthy(r.examine(do(r)))
+			synctest.Test(t, func(t *testing.T) {
+				r := newRig(t)
+				r.expectHealthy(r.examine(do(r)))
+			})
 		})
 	}
 }
@@ -523,94 +528,104 @@ func pullSlowlyWithReserve(hours string) func(*rig) func() {
 
 func TestCompactionTopicDoesNotExpire(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	config, err := r.Admin.Config(r.Context(), r.a.Addr(), remoting.ReqGetBrokerConfig)
-	r.check(err)
-	s := server{config: config, topics: map[string]remoting.TopicConfig{"T": {Attributes: map[string]string{"cleanup.policy": "COMPACTION"}}}}
-	if got := s.retentionOf("T"); got != forEver {
-		t.Errorf("got %v", got)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		config, err := r.Admin.Config(r.Context(), r.a.Addr(), remoting.ReqGetBrokerConfig)
+		r.check(err)
+		s := server{config: config, topics: map[string]remoting.TopicConfig{"T": {Attributes: map[string]string{"cleanup.policy": "COMPACTION"}}}}
+		if got := s.retentionOf("T"); got != forEver {
+			t.Errorf("got %v", got)
+		}
+	})
 }
 
 func TestHealthyBusyCluster(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	r.present.Store(true)
-	r.opts.Patience, r.ahead = time.Hour, 3*time.Hour // the members are old, and no message is, however slow the machine
-	r.topic(r.startBroker("broker-b", nil), "T", 2, 2)
-	r.topic(r.a, "Idle", 4, 4)
-	slave := r.startBroker("broker-a", nil, "brokerId=1", "brokerRole=SLAVE")
-	r.awaitBrokers(3)
-	r.startAtZero("grpc", 2)
-	r.startAtZero("pop", 2)
-	var poppers []*grpcMember
-	for i := range 5 { // more than there are queues
-		r.join(fmt.Sprint("all", i), options{Group: "broadcast", Broadcast: true})
-		poppers = append(poppers, r.joinGRPC(fmt.Sprint("host@1@", i, "@a"), "grpc", "*"))
-	}
-	for i, tags := range []string{"a || b", "b||a"} {
-		r.join(fmt.Sprint("push", i), options{Group: "push", Subscriptions: map[string]client.Expression{"T": {Text: tags}, "Idle": {}}})
-		r.join(fmt.Sprint("order", i), options{Group: "orderly", Orderly: true})
-	}
-	c := r.connect(client.Options{})
-	work := func() {
-		for range 300 {
-			must(r.sender.Send(r.Context(), &message.Message{Topic: "T", Body: []byte("x"), Properties: message.NewProperties("TAGS", "a")}))(r)
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.present.Store(true)
+		r.opts.Patience, r.ahead = time.Hour, 3*time.Hour // the members are old, and no message is
+		r.topic(r.startBroker("broker-b", nil), "T", 2, 2)
+		r.topic(r.a, "Idle", 4, 4)
+		slave := r.startBroker("broker-a", nil, "brokerId=1", "brokerRole=SLAVE")
+		r.awaitBrokers(3)
+		r.startAtZero("grpc", 2)
+		r.startAtZero("pop", 2)
+		var poppers []*grpcMember
+		for i := range 5 { // more than there are queues
+			r.join(fmt.Sprint("all", i), options{Group: "broadcast", Broadcast: true})
+			poppers = append(poppers, r.joinGRPC(fmt.Sprint("host@1@", i, "@a"), "grpc", "*"))
 		}
-		_, _, err := r.sender.SendInTransaction(r.Context(), &message.Message{Topic: "T", Body: []byte("x")},
-			func(context.Context, client.SendResult) client.TransactionState { return client.TransactionCommit })
-		r.check(err)
-		for _, m := range poppers {
-			m.receive(8, true)
+		for i, tags := range []string{"a || b", "b||a"} {
+			r.join(fmt.Sprint("push", i), options{Group: "push", Subscriptions: map[string]client.Expression{"T": {Text: tags}, "Idle": {}}})
+			r.join(fmt.Sprint("order", i), options{Group: "orderly", Orderly: true})
 		}
-		for _, m := range r.pop(c, "pop", 32, false) {
-			r.check(c.Ack(r.Context(), r.a.Addr(), "pop", "T", m.Handle))
+		c := r.connect(client.Options{})
+		work := func() {
+			for range 300 {
+				must(r.sender.Send(r.Context(), &message.Message{Topic: "T", Body: []byte("x"), Properties: message.NewProperties("TAGS", "a")}))(r)
+			}
+			_, _, err := r.sender.SendInTransaction(r.Context(), &message.Message{Topic: "T", Body: []byte("x")},
+				func(context.Context, client.SendResult) client.TransactionState { return client.TransactionCommit })
+			r.check(err)
+			for _, m := range poppers {
+				m.receive(8, true)
+			}
+			for _, m := range r.pop(c, "pop", 32, false) {
+				r.check(c.Ack(r.Context(), r.a.Addr(), "pop", "T", m.Handle))
+			}
+			_, end := r.a.Store().Range()
+			r.await(func() bool { _, copied := slave.Store().Range(); return copied >= end })
+			r.await(func() bool { return must(r.OpenTransactions(r.Context(), waitwire.Query{}))(r).Total == 0 })
 		}
-		_, end := r.a.Store().Range()
-		r.await(func() bool { _, copied := slave.Store().Range(); return copied >= end })
-		r.await(func() bool { return must(r.OpenTransactions(r.Context(), waitwire.Query{}))(r).Total == 0 })
-	}
-	work()
-	report := r.examine(work)
-	r.expectHealthy(report)
-	if report.Brokers != 3 || len(report.Topics) != 2 || len(report.Groups) != 5 {
-		t.Errorf("examined %d brokers, %v and %v", report.Brokers, report.Topics, report.Groups)
-	}
+		work()
+		report := r.examine(work)
+		r.expectHealthy(report)
+		if report.Brokers != 3 || len(report.Topics) != 2 || len(report.Groups) != 5 {
+			t.Errorf("examined %d brokers, %v and %v", report.Brokers, report.Topics, report.Groups)
+		}
+	})
 }
 
 func TestRefusalsAreReported(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	r.startBroker("broker-b", nil, "authenticationEnabled=true", `initAuthenticationUser={"username":"root","password":"12345678"}`)
-	report := r.examine(nil)
-	var causes []Cause
-	for _, u := range report.Unchecked {
-		if causes = append(causes, u.Causes...); !u.Failed || u.Broker != "broker-b" {
-			t.Errorf("%+v", u)
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.startBroker("broker-b", nil, "authenticationEnabled=true", `initAuthenticationUser={"username":"root","password":"12345678"}`)
+		report := r.examine(nil)
+		var causes []Cause
+		for _, u := range report.Unchecked {
+			if causes = append(causes, u.Causes...); !u.Failed || u.Broker != "broker-b" {
+				t.Errorf("%+v", u)
+			}
 		}
-	}
-	for _, cause := range Causes()[3:] { // the first three rest on the name server
-		if !slices.Contains(causes, cause) || len(report.Findings) > 0 {
-			t.Fatalf("%s is not listed as unchecked: %+v", cause, report)
+		for _, cause := range Causes()[3:] { // the first three rest on the name server
+			if !slices.Contains(causes, cause) || len(report.Findings) > 0 {
+				t.Fatalf("%s is not listed as unchecked: %+v", cause, report)
+			}
 		}
-	}
+	})
 }
 
 func TestSkippedCauseHidesItsSymptoms(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	r.opts.Skip = []Cause{GroupDisabled}
-	r.expectHealthy(r.examine(plants[slices.IndexFunc(plants, func(p plant) bool { return p.cause == GroupDisabled })].do(r)))
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.opts.Skip = []Cause{GroupDisabled}
+		r.expectHealthy(r.examine(plants[slices.IndexFunc(plants, func(p plant) bool { return p.cause == GroupDisabled })].do(r)))
+	})
 }
 
 func TestCertificateOfAHandshake(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	cert, key := certstest.WriteValid(t, time.Now().Add(-2*time.Hour), time.Now().Add(-time.Hour))
-	b := r.startBroker("broker-b", func(o *broker.Options) { o.TLS = must(certs.Load(certs.Files{Cert: cert, Key: key}))(r).Server() })
-	e := &exam{Options: Options{now: time.Now}, ctx: t.Context(), admin: r.Admin, cause: CertificateExpires}
-	e.judgeHandshake("broker-b", b.Addr())
-	r.expect(e.report, CertificateExpires, "has expired", "CN=test", `"critical"`)
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		cert, key := certstest.WriteValid(t, time.Now().Add(-2*time.Hour), time.Now().Add(-time.Hour))
+		b := r.startBroker("broker-b", func(o *broker.Options) { o.TLS = must(certs.Load(certs.Files{Cert: cert, Key: key}))(r).Server() })
+		e := &exam{Options: Options{now: time.Now}, ctx: t.Context(), admin: r.Admin, cause: CertificateExpires}
+		e.judgeHandshake("broker-b", b.Addr())
+		r.expect(e.report, CertificateExpires, "has expired", "CN=test", `"critical"`)
+	})
 }
 
 func FuzzDiskBytes(f *testing.F) {

@@ -3,6 +3,7 @@ package doctor
 import (
 	"math"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
@@ -65,30 +66,36 @@ func expireUnread(r *rig) func() {
 
 func TestOldIncidentsAreNoFindings(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, blockedArchive...)
-	failToArchive(r)
-	expireUnread(r)
-	r.ahead = 2 * recent
-	r.expectHealthy(r.examine(nil))
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, blockedArchive...)
+		failToArchive(r)
+		expireUnread(r)
+		r.ahead = 2 * recent
+		r.expectHealthy(r.examine(nil))
+	})
 }
 
 func TestPurgeIsNoLoss(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, "backupLocation=/backup")
-	r.reserve("720")
-	r.startAtZero("G", 2)
-	r.send(3, "a", 0)
-	must(r.PurgeTopic(r.Context(), r.a.Addr(), remoting.PurgeTopicRequest{Topic: "T", Before: math.MaxInt64}))(r)
-	r.expectHealthy(r.examine(nil))
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, "backupLocation=/backup")
+		r.reserve("720")
+		r.startAtZero("G", 2)
+		r.send(3, "a", 0)
+		must(r.PurgeTopic(r.Context(), r.a.Addr(), remoting.PurgeTopicRequest{Topic: "T", Before: math.MaxInt64}))(r)
+		r.expectHealthy(r.examine(nil))
+	})
 }
 
 func TestBackupThatHasCaughtUp(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, blockedBackup...)
-	failToBackUp(r)
-	r.check(r.fs.Remove("/store/lock"))
-	r.await(func() bool { return !r.tells(remark.BackupError) })
-	r.expectHealthy(r.examine(nil))
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, blockedBackup...)
+		failToBackUp(r)
+		r.check(r.fs.Remove("/store/lock"))
+		r.await(func() bool { return !r.tells(remark.BackupError) })
+		r.expectHealthy(r.examine(nil))
+	})
 }
 
 func TestAgeOfABackupAllowsForItsInterval(t *testing.T) {

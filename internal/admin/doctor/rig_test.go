@@ -19,10 +19,12 @@ import (
 
 	"github.com/gantrymq/gantry/broker"
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/admin/admintest"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/namesrv"
 	"github.com/gantrymq/gantry/remoting"
@@ -36,10 +38,11 @@ const past = 4 * time.Minute
 type rig struct {
 	testing.TB
 	*admin.Admin
-	names  string
-	a      *broker.Broker
-	fs     *memfs.FS // of a
-	sender *client.Producer
+	network vnet.Network
+	names   string
+	a       *broker.Broker
+	fs      *memfs.FS // of a
+	sender  *client.Producer
 
 	present atomic.Bool // the brokers' clock has caught up
 	// The examination's clock is ahead by this, which makes the members old.
@@ -48,7 +51,7 @@ type rig struct {
 }
 
 func newRig(t testing.TB, settings ...string) *rig {
-	r := &rig{TB: t, fs: memfs.New(), ahead: 2 * time.Minute, opts: Options{memberTimeout: time.Minute}}
+	r := &rig{TB: t, network: admintest.NewNetwork(t), fs: memfs.New(), ahead: 2 * time.Minute, opts: Options{memberTimeout: time.Minute}}
 	r.names = r.startNameServer()
 	r.a = r.startBroker("broker-a", func(o *broker.Options) { o.FS = r.fs }, settings...)
 	c := r.connect(client.Options{})
@@ -74,13 +77,13 @@ func (r *rig) check(err error) {
 }
 
 func (r *rig) startNameServer() string {
-	names := must(namesrv.Start(r.Context(), namesrv.Options{Listen: "127.0.0.1:0"}))(r)
+	names := must(namesrv.Start(r.Context(), namesrv.Options{Listen: "127.0.0.1:0", Network: r.network}))(r)
 	r.Cleanup(func() { r.check(names.Shutdown(context.Background())) })
 	return names.Addr().String()
 }
 
 func (r *rig) startBroker(name string, change func(*broker.Options), settings ...string) *broker.Broker {
-	o := broker.Options{Dir: "/store", FS: memfs.New(), Config: broker.NewConfig(), Now: func() int64 {
+	o := broker.Options{Dir: "/store", FS: memfs.New(), Network: r.network, Config: broker.NewConfig(), Now: func() int64 {
 		if r.present.Load() {
 			return time.Now().UnixMilli()
 		}
@@ -100,24 +103,14 @@ func (r *rig) startBroker(name string, change func(*broker.Options), settings ..
 	return b
 }
 
-// closedPort returns an address of 127.0.0.1 at which a listener hangs up on everybody, so that no
-// other test can take the port.
-func (r *rig) closedPort() *net.TCPAddr {
-	l := must(net.Listen("tcp", "127.0.0.1:0"))(r)
-	r.Cleanup(func() { l.Close() })
-	go func() {
-		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
-			conn.Close()
-		}
-	}()
-	return l.Addr().(*net.TCPAddr)
-}
+// closedPort is a port at which nothing listens.
+const closedPort = "9"
 
 func (r *rig) connect(o client.Options) *client.Client {
 	if o.NameServers == nil {
 		o.NameServers = []string{r.names}
 	}
-	o.Timeout = time.Minute
+	o.Network, o.Timeout = r.network, time.Minute
 	c := must(client.New(o))(r)
 	r.Cleanup(func() { c.Close() })
 	return c
@@ -200,7 +193,8 @@ type grpcMember struct {
 }
 
 func (r *rig) joinGRPC(id, group, tags string) *grpcMember {
-	conn := must(grpc.NewClient("passthrough:///"+r.a.Addr(), grpc.WithNoProxy(), grpc.WithTransportCredentials(insecure.NewCredentials())))(r)
+	dial := func(ctx context.Context, addr string) (net.Conn, error) { return r.network.Dial(ctx, "tcp", addr) }
+	conn := must(grpc.NewClient("passthrough:///"+r.a.Addr(), grpc.WithContextDialer(dial), grpc.WithTransportCredentials(insecure.NewCredentials())))(r)
 	r.Cleanup(func() { conn.Close() })
 	m := &grpcMember{
 		r, headers.AppendToOutgoingContext(r.Context(), "x-mq-client-id", id), pb.NewMessagingServiceClient(conn),

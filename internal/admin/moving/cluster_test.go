@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -64,13 +65,15 @@ func TestAttributes(t *testing.T) {
 }
 
 func TestSilentBrokerLeavesTheVerdictOpen(t *testing.T) {
-	c := admintest.Start(t)
-	c.Cut(c.B.Addr())
-	reports, err := Cluster(t.Context(), c.Admin)
-	if err == nil || len(reports) != 2 || Judge(reports[0]) != Yes || Judge(reports...) != Unknown {
-		t.Fatalf("got %+v, %v", reports, err)
-	}
-	if topics := reports[0].Findings[1]; !slices.Equal(topics.Names, []string{"T"}) {
-		t.Errorf("got %+v", topics)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := admintest.Start(t)
+		c.Cut(c.B.Addr())
+		reports, err := Cluster(t.Context(), c.Admin)
+		if err == nil || len(reports) != 2 || Judge(reports[0]) != Yes || Judge(reports...) != Unknown {
+			t.Fatalf("got %+v, %v", reports, err)
+		}
+		if topics := reports[0].Findings[1]; !slices.Equal(topics.Names, []string{"T"}) {
+			t.Errorf("got %+v", topics)
+		}
+	})
 }

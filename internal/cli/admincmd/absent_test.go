@@ -1,10 +1,15 @@
 package admincmd
 
-import "testing"
+import (
+	"testing"
+	"testing/synctest"
+)
 
 func TestAbsentVerbsSayWhatToUse(t *testing.T) {
-	r := newRig(t)
-	r.refuses("startmonitoring", "gantry admin top")
-	r.refuses("addBroker -c $A -b broker.conf", "gantry broker")
-	r.refuses("rocksDBConfigToJson -p $DIR -t topics", "exportMetadata")
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.refuses("startmonitoring", "gantry admin top")
+		r.refuses("addBroker -c $A -b broker.conf", "gantry broker")
+		r.refuses("rocksDBConfigToJson -p $DIR -t topics", "exportMetadata")
+	})
 }

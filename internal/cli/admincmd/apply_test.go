@@ -5,6 +5,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/gantrymq/gantry/internal/client"
 )
@@ -15,66 +16,72 @@ func (r *rig) write(name, text string) {
 }
 
 func TestApplyTopicsAndGroups(t *testing.T) {
-	r := newRig(t)
-	const apply = "apply -c DefaultCluster -f m.yaml"
-	r.write("m.yaml", "topics: [{name: Orders, queues: 3, type: FIFO}, {name: T}]\ngroups: [{name: Billing, ordered: true, retryMaxTimes: 0}]")
-	r.both(apply, "applied to $B: 2 topics, 1 groups", `"topics":2`)
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		const apply = "apply -c DefaultCluster -f m.yaml"
+		r.write("m.yaml", "topics: [{name: Orders, queues: 3, type: FIFO}, {name: T}]\ngroups: [{name: Billing, ordered: true, retryMaxTimes: 0}]")
+		r.both(apply, "applied to $B: 2 topics, 1 groups", `"topics":2`)
 
-	// What the file leaves out stays as it is.
-	r.prints("updateTopicPerm -c DefaultCluster -t Orders -p 4", "")
-	r.write("m.yaml", "topics: [{name: Orders, queues: 4}]\ngroups: [{name: Billing}]")
-	r.prints(apply, "")
-	for _, addr := range []string{r.A.Addr(), r.B.Addr()} {
-		topics, err := r.TopicConfigs(t.Context(), addr)
-		r.Must(err)
-		groups, err := r.GroupConfigs(t.Context(), addr)
-		r.Must(err)
-		if got := topics.Topics["Orders"]; got.ReadQueueNums != 4 || got.WriteQueueNums != 4 || got.Perm != 4 || got.Attributes["message.type"] != "FIFO" || topics.Topics["T"].ReadQueueNums != 2 {
-			t.Errorf("%s: %+v and %+v", addr, got, topics.Topics["T"])
+		// What the file leaves out stays as it is.
+		r.prints("updateTopicPerm -c DefaultCluster -t Orders -p 4", "")
+		r.write("m.yaml", "topics: [{name: Orders, queues: 4}]\ngroups: [{name: Billing}]")
+		r.prints(apply, "")
+		for _, addr := range []string{r.A.Addr(), r.B.Addr()} {
+			topics, err := r.TopicConfigs(t.Context(), addr)
+			r.Must(err)
+			groups, err := r.GroupConfigs(t.Context(), addr)
+			r.Must(err)
+			if got := topics.Topics["Orders"]; got.ReadQueueNums != 4 || got.WriteQueueNums != 4 || got.Perm != 4 || got.Attributes["message.type"] != "FIFO" || topics.Topics["T"].ReadQueueNums != 2 {
+				t.Errorf("%s: %+v and %+v", addr, got, topics.Topics["T"])
+			}
+			if got := groups.Groups["Billing"]; !got.ConsumeMessageOrderly || got.RetryMaxTimes != 0 || !got.ConsumeEnable {
+				t.Errorf("%s: %+v", addr, got)
+			}
 		}
-		if got := groups.Groups["Billing"]; !got.ConsumeMessageOrderly || got.RetryMaxTimes != 0 || !got.ConsumeEnable {
-			t.Errorf("%s: %+v", addr, got)
-		}
-	}
 
-	r.write("m.yaml", "topics: [{name: Orders, queues: 1}]")
-	r.refuses(apply+" --wait 1h", "topic Orders has 4 queues")
-	r.refuses(apply+" --brokers broker-a,broker-c", "broker-c has not registered")
+		r.write("m.yaml", "topics: [{name: Orders, queues: 1}]")
+		r.refuses(apply+" --wait 1h", "topic Orders has 4 queues")
+		r.refuses(apply+" --brokers broker-a,broker-c", "broker-c has not registered")
+	})
 }
 
 // The broker starts when apply has said that it waits.
 func TestApplyWaitsForABroker(t *testing.T) {
-	r := newRig(t)
-	r.write("m.yaml", "topics: [{name: Orders}]")
-	r.onNote = func() {
-		r.onNote = nil
-		r.StartBroker("broker-c")
-	}
-	root := r.root(io.Discard)
-	root.SetArgs(strings.Fields("admin apply -c DefaultCluster -f m.yaml --brokers broker-c --wait 2m"))
-	r.Must(root.ExecuteContext(t.Context()))
-	r.prints("topicRoute -t Orders", "broker-c")
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.write("m.yaml", "topics: [{name: Orders}]")
+		r.onNote = func() {
+			r.onNote = nil
+			r.StartBroker("broker-c")
+		}
+		root := r.root(io.Discard)
+		root.SetArgs(strings.Fields("admin apply -c DefaultCluster -f m.yaml --brokers broker-c --wait 2m"))
+		r.Must(root.ExecuteContext(t.Context()))
+		r.prints("topicRoute -t Orders", "broker-c")
+	})
 }
 
 func TestApplyUsers(t *testing.T) {
-	r := newRig(t)
-	addr := r.StartBroker("closed", "authenticationEnabled=true", "authorizationEnabled=true", `initAuthenticationUser={"username":"root","password":"secret"}`).Addr()
-	r.connect = func() (*client.Client, error) {
-		return client.New(client.Options{NameServers: r.NameServers(), Credentials: client.Credentials{AccessKey: "root", SecretKey: "secret"}})
-	}
-	apply := func(password, policies string) {
-		t.Helper()
-		r.write("password", password+"\n")
-		r.write("m.yaml", "users: [{name: worker, passwordFile: password, policies: ["+policies+"]}]")
-		r.prints("apply -f m.yaml -b "+addr, "1 users")
-		r.prints("getUser -u worker --show-passwords -b "+addr, "worker "+password+" Normal")
-	}
-	apply("first", `{resources: ["Topic:A", "Topic:B*"], actions: [Pub]}`)
-	apply("second", `{resources: ["Topic:B*"], actions: [Sub], decision: Deny}`)
-	r.prints("getAcl -s User:worker -b "+addr, `^#Subject.*\nUser:worker Custom Topic:B\* \[Sub\] null Deny *\n$`)
-	apply("second", "")
-	r.refuses("getAcl -s User:worker -b "+addr, "has no acl")
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		addr := r.StartBroker("closed", "authenticationEnabled=true", "authorizationEnabled=true", `initAuthenticationUser={"username":"root","password":"secret"}`).Addr()
+		r.connect = func() (*client.Client, error) {
+			return client.New(client.Options{Network: r.Network, NameServers: r.NameServers(), Credentials: client.Credentials{AccessKey: "root", SecretKey: "secret"}})
+		}
+		apply := func(password, policies string) {
+			t.Helper()
+			r.write("password", password+"\n")
+			r.write("m.yaml", "users: [{name: worker, passwordFile: password, policies: ["+policies+"]}]")
+			r.prints("apply -f m.yaml -b "+addr, "1 users")
+			r.prints("getUser -u worker --show-passwords -b "+addr, "worker "+password+" Normal")
+		}
+		apply("first", `{resources: ["Topic:A", "Topic:B*"], actions: [Pub]}`)
+		apply("second", `{resources: ["Topic:B*"], actions: [Sub], decision: Deny}`)
+		r.prints("getAcl -s User:worker -b "+addr, `^#Subject.*\nUser:worker Custom Topic:B\* \[Sub\] null Deny *\n$`)
+		apply("second", "")
+		r.refuses("getAcl -s User:worker -b "+addr, "has no acl")
 
-	r.write("password", " \n")
-	r.refuses("apply -f m.yaml -b "+addr, "password is empty")
+		r.write("password", " \n")
+		r.refuses("apply -f m.yaml -b "+addr, "password is empty")
+	})
 }

@@ -2,31 +2,34 @@ package admincmd
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/gantrymq/gantry/internal/client"
 )
 
 func TestClientVerbs(t *testing.T) {
-	r := newRig(t)
-	r.refuses("consumerConnection -g G", "not online")
-	r.refuses("consumerStatus -g G", "not online")
-	r.refuses("producerConnection -g P -t T", "not online")
-	_, err := client.NewProducer(r.Client, client.ProducerOptions{Group: "P"})
-	r.Must(err)
-	m := r.Put(r.A, 0, "x")
-	got := r.Consume(false)
-	<-got
-	online, err := r.Consumers(t.Context(), "G")
-	r.Must(err)
-	id := online.Connections[0].ClientID
-	r.both("consumerConnection -g G", "#Version\n"+id+" .* GO V5_\\d_\\d\n\nBelow", id)
-	r.both("producerConnection -g P -t T", "^0001 "+id+".*\n$", id)
-	r.both("producer -b $A", `group \(P\) instance`, `"producerGroup":"P"`)
-	r.both("consumerStatus -g G", "Rebalance OK", `"processQueueInfo"`)
-	r.both("consumerStatus -g G -i "+id, "T broker-a 0 ProcessQueueInfo", `"runningInfo"`)
-	r.both("consumerProgress -g G -t T -s true", "#Client IP", `"clientIp"`)
-	r.both("queryMsgById -g G -d "+id+" -i "+m.MsgID(), "CR_SUCCESS", "CR_SUCCESS")
-	if again := <-got; again != "x" {
-		t.Errorf("the consumer got %q", again)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.refuses("consumerConnection -g G", "not online")
+		r.refuses("consumerStatus -g G", "not online")
+		r.refuses("producerConnection -g P -t T", "not online")
+		_, err := client.NewProducer(r.Client, client.ProducerOptions{Group: "P"})
+		r.Must(err)
+		m := r.Put(r.A, 0, "x")
+		got := r.Consume(false)
+		<-got
+		online, err := r.Consumers(t.Context(), "G")
+		r.Must(err)
+		id := online.Connections[0].ClientID
+		r.both("consumerConnection -g G", "#Version\n"+id+" .* GO V5_\\d_\\d\n\nBelow", id)
+		r.both("producerConnection -g P -t T", "^0001 "+id+".*\n$", id)
+		r.both("producer -b $A", `group \(P\) instance`, `"producerGroup":"P"`)
+		r.both("consumerStatus -g G", "Rebalance OK", `"processQueueInfo"`)
+		r.both("consumerStatus -g G -i "+id, "T broker-a 0 ProcessQueueInfo", `"runningInfo"`)
+		r.both("consumerProgress -g G -t T -s true", "#Client IP", `"clientIp"`)
+		r.both("queryMsgById -g G -d "+id+" -i "+m.MsgID(), "CR_SUCCESS", "CR_SUCCESS")
+		if again := <-got; again != "x" {
+			t.Errorf("the consumer got %q", again)
+		}
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/doctor"
@@ -35,70 +36,76 @@ func (r *rig) findings(flags string) (causes, commands []string) {
 }
 
 func TestDoctorsCommandsMend(t *testing.T) {
-	if _, err := exec.LookPath("sh"); err != nil {
-		t.Skip(err)
-	}
-	r := newRig(t)
-	r.both(quickDoctor, `^No findings. Examined in .*: brokers 2, topics 1, groups 1.\n$`, `^{"brokers":2,"findings":0,`)
+	synctest.Test(t, func(t *testing.T) {
+		if _, err := exec.LookPath("sh"); err != nil {
+			t.Skip(err)
+		}
+		r := newRig(t)
+		r.both(quickDoctor, `^No findings. Examined in .*: brokers 2, topics 1, groups 1.\n$`, `^{"brokers":2,"findings":0,`)
 
-	r.prints("updateTopic -b $A -t T -r 1 -w 2 -a +message.type=FIFO", "success")
-	r.Put(r.A, 1, "hidden")
-	r.SetOffset("G", r.B, 0, 70)
-	off := remoting.NewGroupConfig("Off")
-	off.ConsumeEnable, off.RetryMaxTimes, off.RetryPolicy = false, 3, remoting.RawJSON(`{"type":"EXPONENTIAL"}`)
-	r.AddGroup(off)
-	r.Must(r.Do(t.Context(), r.A.Addr(), remoting.ReqHeartBeat, nil, remoting.EncodeBody(&remoting.Heartbeat{
-		ClientID: "c", Consumers: []remoting.ConsumerData{{GroupName: "Off"}},
-	})))
-	for flags, want := range map[string]string{
-		"":                              "unreadable-queues group-disabled offset-beyond-end topic-differs",
-		"-g Off":                        "group-disabled",
-		"-t T --skip unreadable-queues": "offset-beyond-end topic-differs",
-	} {
-		if causes, _ := r.findings(flags); strings.Join(causes, " ") != want {
-			t.Errorf("%q: %v, want %s", flags, causes, want)
+		r.prints("updateTopic -b $A -t T -r 1 -w 2 -a +message.type=FIFO", "success")
+		r.Put(r.A, 1, "hidden")
+		r.SetOffset("G", r.B, 0, 70)
+		off := remoting.NewGroupConfig("Off")
+		off.ConsumeEnable, off.RetryMaxTimes, off.RetryPolicy = false, 3, remoting.RawJSON(`{"type":"EXPONENTIAL"}`)
+		r.AddGroup(off)
+		r.Must(r.Do(t.Context(), r.A.Addr(), remoting.ReqHeartBeat, nil, remoting.EncodeBody(&remoting.Heartbeat{
+			ClientID: "c", Consumers: []remoting.ConsumerData{{GroupName: "Off"}},
+		})))
+		for flags, want := range map[string]string{
+			"":                              "unreadable-queues group-disabled offset-beyond-end topic-differs",
+			"-g Off":                        "group-disabled",
+			"-t T --skip unreadable-queues": "offset-beyond-end topic-differs",
+		} {
+			if causes, _ := r.findings(flags); strings.Join(causes, " ") != want {
+				t.Errorf("%q: %v, want %s", flags, causes, want)
+			}
 		}
-	}
-	_, commands := r.findings("")
-	for _, command := range commands {
-		words, err := exec.CommandContext(t.Context(), "sh", "-c", `printf '%s\n' `+command).Output()
-		r.Must(err)
-		args := strings.Split(string(words), "\n")
-		root := r.root(io.Discard)
-		root.SetArgs(args[1:slices.Index(args, "-n")]) // the rig connects by itself
-		if err := root.ExecuteContext(t.Context()); err != nil {
-			t.Errorf("%s: %v", command, err)
+		_, commands := r.findings("")
+		for _, command := range commands {
+			words, err := exec.CommandContext(t.Context(), "sh", "-c", `printf '%s\n' `+command).Output()
+			r.Must(err)
+			args := strings.Split(string(words), "\n")
+			root := r.root(io.Discard)
+			root.SetArgs(args[1:slices.Index(args, "-n")]) // the rig connects by itself
+			if err := root.ExecuteContext(t.Context()); err != nil {
+				t.Errorf("%s: %v", command, err)
+			}
 		}
-	}
-	if causes, _ := r.findings(""); len(causes) > 0 {
-		t.Errorf("after\n%s\nremain %v", strings.Join(commands, "\n"), causes)
-	}
-	r.prints("getConsumerConfig -g Off", `(?s)retryMaxTimes = 3.*EXPONENTIAL`)
+		if causes, _ := r.findings(""); len(causes) > 0 {
+			t.Errorf("after\n%s\nremain %v", strings.Join(commands, "\n"), causes)
+		}
+		r.prints("getConsumerConfig -g Off", `(?s)retryMaxTimes = 3.*EXPONENTIAL`)
+	})
 }
 
 func TestDoctorPrintsClientsTextAsText(t *testing.T) {
-	r := newRig(t)
-	for _, c := range []*client.Client{r.Connect(), r.Connect()} {
-		r.Must(admin.New(c).Do(t.Context(), r.A.Addr(), remoting.ReqHeartBeat, nil, remoting.EncodeBody(&remoting.Heartbeat{
-			ClientID: "a\x1b[2J\nb", Consumers: []remoting.ConsumerData{{GroupName: "G", Model: remoting.Clustering}},
-		})))
-	}
-	out := r.refuses(quickDoctor, ErrFindings.Error())
-	for _, part := range []string{"CRITICAL shared-client-id: Several clients", "\n  Evidence: The id a", "\n  Harm: ", "\n    gantry admin consumerConnection -g G -n ", "NOT CHECKED: ", "Findings: 1."} {
-		if !strings.Contains(out, part) || strings.Contains(out, "\x1b") || strings.Contains(out, "\nb") {
-			t.Fatalf("want %q and no control character in\n%s", part, out)
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		for _, c := range []*client.Client{r.Connect(), r.Connect()} {
+			r.Must(admin.New(c).Do(t.Context(), r.A.Addr(), remoting.ReqHeartBeat, nil, remoting.EncodeBody(&remoting.Heartbeat{
+				ClientID: "a\x1b[2J\nb", Consumers: []remoting.ConsumerData{{GroupName: "G", Model: remoting.Clustering}},
+			})))
 		}
-	}
+		out := r.refuses(quickDoctor, ErrFindings.Error())
+		for _, part := range []string{"CRITICAL shared-client-id: Several clients", "\n  Evidence: The id a", "\n  Harm: ", "\n    gantry admin consumerConnection -g G -n ", "NOT CHECKED: ", "Findings: 1."} {
+			if !strings.Contains(out, part) || strings.Contains(out, "\x1b") || strings.Contains(out, "\nb") {
+				t.Fatalf("want %q and no control character in\n%s", part, out)
+			}
+		}
+	})
 }
 
 func TestDoctorRefuses(t *testing.T) {
-	r := newRig(t)
-	r.refuses("doctor --skip hot", "none of the causes: unreachable-address")
-	r.refuses("doctor --window 0s", "such as 30s")
-	r.refuses(quickDoctor+" -g None", `group "None" does not exist`)
-	r.refuses(quickDoctor+" -t None", `topic "None" does not exist`)
-	r.StartBroker("broker-c", "authenticationEnabled=true", `initAuthenticationUser={"username":"root","password":"12345678"}`)
-	if out := r.refuses(quickDoctor, "incomplete"); !strings.Contains(out, "NOT CHECKED on broker-c: ") {
-		t.Error(out)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.refuses("doctor --skip hot", "none of the causes: unreachable-address")
+		r.refuses("doctor --window 0s", "such as 30s")
+		r.refuses(quickDoctor+" -g None", `group "None" does not exist`)
+		r.refuses(quickDoctor+" -t None", `topic "None" does not exist`)
+		r.StartBroker("broker-c", "authenticationEnabled=true", `initAuthenticationUser={"username":"root","password":"12345678"}`)
+		if out := r.refuses(quickDoctor, "incomplete"); !strings.Contains(out, "NOT CHECKED on broker-c: ") {
+			t.Error(out)
+		}
+	})
 }

@@ -5,40 +5,43 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
 )
 
 func TestBadFlags(t *testing.T) {
-	r := newRig(t)
-	for line, want := range map[string]string{
-		"topicRoute":                               `"topic" not set`,
-		"topicRoute -t T more":                     `unexpected argument "more"`,
-		"tail":                                     "TOPIC is missing",
-		"cleanUnusedTopic --cluster=":              "it is empty",
-		"updateTopic -t N":                         "brokerAddr clusterName",
-		"updateTopic -t N -b broker-a":             "give host:port",
-		"updateTopic -t N -c Typo":                 `cluster "Typo" has no brokers`,
-		"updateTopic -t N -b $A -r 4294967297":     "from 0 to 2147483647",
-		"updateTopic -t N -b $A -o yes":            "true or false",
-		"updateTopic -t N -b $A -a k=v":            "neither +name=value",
-		"updateSubGroup -g N -b $A -p {":           "JSON",
-		"setConsumeMode -g G -t T -b $A -m PUSH":   "PULL or POP",
-		"resetOffsetByTime -g G -t T -s yesterday": "is no time",
-		"resetOffsetByTime -g G -t T -s 0 -q 1":    "missing [broker]",
-		"resetOffsetByTime -g G -t T -s 0 -o 1":    "-o needs",
-		"printMsg -t T -b 2 -e 1":                  "after its end",
-		"updateOrderConf -t T -m put -v four":      "broker-a:4",
-		"sendMessage -t N -p x -i 1":               "-i needs -b",
-		"sendMsgStatus -b N":                       "does not exist",
-		"top -i 1m":                                "seconds",
-	} {
-		if out := r.refuses(line, want); out != "" {
-			t.Errorf("%s printed %q", line, out)
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		for line, want := range map[string]string{
+			"topicRoute":                               `"topic" not set`,
+			"topicRoute -t T more":                     `unexpected argument "more"`,
+			"tail":                                     "TOPIC is missing",
+			"cleanUnusedTopic --cluster=":              "it is empty",
+			"updateTopic -t N":                         "brokerAddr clusterName",
+			"updateTopic -t N -b broker-a":             "give host:port",
+			"updateTopic -t N -c Typo":                 `cluster "Typo" has no brokers`,
+			"updateTopic -t N -b $A -r 4294967297":     "from 0 to 2147483647",
+			"updateTopic -t N -b $A -o yes":            "true or false",
+			"updateTopic -t N -b $A -a k=v":            "neither +name=value",
+			"updateSubGroup -g N -b $A -p {":           "JSON",
+			"setConsumeMode -g G -t T -b $A -m PUSH":   "PULL or POP",
+			"resetOffsetByTime -g G -t T -s yesterday": "is no time",
+			"resetOffsetByTime -g G -t T -s 0 -q 1":    "missing [broker]",
+			"resetOffsetByTime -g G -t T -s 0 -o 1":    "-o needs",
+			"printMsg -t T -b 2 -e 1":                  "after its end",
+			"updateOrderConf -t T -m put -v four":      "broker-a:4",
+			"sendMessage -t N -p x -i 1":               "-i needs -b",
+			"sendMsgStatus -b N":                       "does not exist",
+			"top -i 1m":                                "seconds",
+		} {
+			if out := r.refuses(line, want); out != "" {
+				t.Errorf("%s printed %q", line, out)
+			}
 		}
-	}
-	r.refuses("topicRoute -t N", "does not exist")
+		r.refuses("topicRoute -t N", "does not exist")
+	})
 }
 
 func TestParseMoment(t *testing.T) {
@@ -75,5 +78,7 @@ func FuzzText(f *testing.F) {
 }
 
 func TestRepeatedListFlagAdds(t *testing.T) {
-	newRig(t).prints("allocateMQ -t T -i x,y -i z", `"x":.*"y":.*"z":`)
+	synctest.Test(t, func(t *testing.T) {
+		newRig(t).prints("allocateMQ -t T -i x,y -i z", `"x":.*"y":.*"z":`)
+	})
 }

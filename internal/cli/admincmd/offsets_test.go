@@ -2,33 +2,38 @@ package admincmd
 
 import (
 	"testing"
+	"testing/synctest"
 )
 
 func TestOffsetVerbs(t *testing.T) {
-	r := newLaggingRig(t)
-	for _, step := range []struct{ line, text, object, group, offsets string }{
-		{"cloneGroupOffset -s G -d H -t T", "success", `"destGroup":"H"`, "H", "[1 0 0 0]"},
-		{"resetOffsetByTime -g G -t T -s 0 --dry-run", "broker-a 0 1 0 1 0", `"previousOffset":1,"offset":0`, "G", "[1 0 0 0]"},
-		{"resetOffsetByTime -g G -t T -s now -f false", `force\[false\]`, `"offset":1`, "G", "[1 0 0 0]"},
-		{"resetOffsetByTime -g G -t T -s 0 -b $A -q 0 -o 2 -f false", "offset to 1", `"offset":1`, "G", "[1 0 0 0]"},
-		{"skipAccumulatedMessage -g G -t T", "broker-b 1 1", `"offset":2`, "G", "[2 0 0 1]"},
-		{"resetOffsetByTime -g G -t T -s 0 -b $A -q 0 -o 1", "offset to 1", `"offset":1`, "G", "[1 0 0 1]"},
-		{"resetOffsetByTime -g G -t T -s -1h", "broker-a 0 0", `"offset":0`, "G", "[0 0 0 0]"},
-	} {
-		r.both(step.line, step.text, step.object)
-		if got := r.Offsets(step.group); got != step.offsets {
-			t.Errorf("%s: offsets %s, want %s", step.line, got, step.offsets)
+	synctest.Test(t, func(t *testing.T) {
+		r := newLaggingRig(t)
+		for _, step := range []struct{ line, text, object, group, offsets string }{
+			{"cloneGroupOffset -s G -d H -t T", "success", `"destGroup":"H"`, "H", "[1 0 0 0]"},
+			{"resetOffsetByTime -g G -t T -s 0 --dry-run", "broker-a 0 1 0 1 0", `"previousOffset":1,"offset":0`, "G", "[1 0 0 0]"},
+			{"resetOffsetByTime -g G -t T -s now -f false", `force\[false\]`, `"offset":1`, "G", "[1 0 0 0]"},
+			{"resetOffsetByTime -g G -t T -s 0 -b $A -q 0 -o 2 -f false", "offset to 1", `"offset":1`, "G", "[1 0 0 0]"},
+			{"skipAccumulatedMessage -g G -t T", "broker-b 1 1", `"offset":2`, "G", "[2 0 0 1]"},
+			{"resetOffsetByTime -g G -t T -s 0 -b $A -q 0 -o 1", "offset to 1", `"offset":1`, "G", "[1 0 0 1]"},
+			{"resetOffsetByTime -g G -t T -s -1h", "broker-a 0 0", `"offset":0`, "G", "[0 0 0 0]"},
+		} {
+			r.both(step.line, step.text, step.object)
+			if got := r.Offsets(step.group); got != step.offsets {
+				t.Errorf("%s: offsets %s, want %s", step.line, got, step.offsets)
+			}
 		}
-	}
-	r.refuses("cloneGroupOffset -s Typo -d G -t T", "has no offsets")
+		r.refuses("cloneGroupOffset -s Typo -d G -t T", "has no offsets")
+	})
 }
 
 func TestCloneWithoutEffectIsRefused(t *testing.T) {
-	r := newRig(t)
-	r.Put(r.A, 0, "first")
-	r.SetOffset("G", r.A, 0, 0)
-	r.prints("cloneGroupOffset -s G -d H -t T", "success")
-	<-r.Consume(false)
-	r.refuses("cloneGroupOffset -s H -d G -t T", "is online")
-	r.refuses("cloneGroupOffset -s G -d H -t %RETRY%G", "retries of one group")
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.Put(r.A, 0, "first")
+		r.SetOffset("G", r.A, 0, 0)
+		r.prints("cloneGroupOffset -s G -d H -t T", "success")
+		<-r.Consume(false)
+		r.refuses("cloneGroupOffset -s H -d G -t T", "is online")
+		r.refuses("cloneGroupOffset -s G -d H -t %RETRY%G", "retries of one group")
+	})
 }

@@ -2,6 +2,7 @@ package admincmd
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/gantrymq/gantry/message"
 )
@@ -18,10 +19,12 @@ func newLaggingRig(t *testing.T) *rig {
 }
 
 func TestProgressVerbs(t *testing.T) {
-	r := newLaggingRig(t)
-	r.both("consumerProgress", "\nG 0 OFFLINE 0 2\n$", `"diffTotal":2`)
-	r.both("consumerProgress -g G", "(?s)T broker-a 0 2 1 1 0 .*Diff Total: 2", `"brokerOffset":2,"consumerOffset":1`)
-	r.both("brokerConsumeStats -b $A", "T G broker-a 0 2 1 1 ", `"diff":1`)
-	r.both("statsAll -t T", "\nT G 2 ", `"accumulation":2`)
-	r.refuses("consumerProgress -g Typo", "has no offsets")
+	synctest.Test(t, func(t *testing.T) {
+		r := newLaggingRig(t)
+		r.both("consumerProgress", "\nG 0 OFFLINE 0 2\n$", `"diffTotal":2`)
+		r.both("consumerProgress -g G", "(?s)T broker-a 0 2 1 1 0 .*Diff Total: 2", `"brokerOffset":2,"consumerOffset":1`)
+		r.both("brokerConsumeStats -b $A", "T G broker-a 0 2 1 1 ", `"diff":1`)
+		r.both("statsAll -t T", "\nT G 2 ", `"accumulation":2`)
+		r.refuses("consumerProgress -g Typo", "has no offsets")
+	})
 }

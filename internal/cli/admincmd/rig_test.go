@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -70,6 +71,7 @@ func (r *rig) run(line string) (string, error) {
 func (r *rig) prints(line, pattern string) string {
 	r.t.Helper()
 	out, err := r.run(line)
+	synctest.Wait() // for what the verb has set off, such as the dispatch of a message
 	if err != nil || !regexp.MustCompile(r.expand(pattern)).MatchString(regexp.MustCompile(` +`).ReplaceAllString(out, " ")) {
 		r.t.Errorf("%s: %v\n%s\nwant %s", line, err, out, pattern)
 	}

@@ -3,22 +3,25 @@ package admincmd
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/remoting"
 )
 
 func TestTop(t *testing.T) {
-	r := newLaggingRig(t)
-	r.both("top --count 2 -i 0.001", `(?s)^\d(.*broker-b 0 $B.*G T 0.0 0.0 2 ){2}`, `^(.*"lag":2.*\n){2}$`)
-	r.AddGroup(remoting.NewGroupConfig("Done"))
-	r.SetOffset("Done", r.A, 0, 2)
-	r.rows = 10
-	r.prints("top --count 1", "(?s)^\x1b.*\nG T .*and 1 more")
-	r.Cut(r.B.Addr())
-	if out := r.refuses("top --count 1", "broker-b"); !strings.Contains(out, "no answer") {
-		t.Errorf("one broker down:\n%s", out)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newLaggingRig(t)
+		r.both("top --count 2 -i 0.001", `(?s)^\d(.*broker-b 0 $B.*G T 0.0 0.0 2 ){2}`, `^(.*"lag":2.*\n){2}$`)
+		r.AddGroup(remoting.NewGroupConfig("Done"))
+		r.SetOffset("Done", r.A, 0, 2)
+		r.rows = 10
+		r.prints("top --count 1", "(?s)^\x1b.*\nG T .*and 1 more")
+		r.Cut(r.B.Addr())
+		if out := r.refuses("top --count 1", "broker-b"); !strings.Contains(out, "no answer") {
+			t.Errorf("one broker down:\n%s", out)
+		}
+	})
 }
 
 func TestMeasureRates(t *testing.T) {

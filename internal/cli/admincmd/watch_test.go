@@ -2,23 +2,28 @@ package admincmd
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/gantrymq/gantry/remoting"
 )
 
 func TestLagVerb(t *testing.T) {
-	r := newLaggingRig(t)
-	r.AddGroup(remoting.NewGroupConfig("Done"))
-	r.SetOffset("Done", r.A, 0, 2)
-	r.both("lag", "^GROUP TOPIC LAG AGE\nG T 2 \\w+s\nDone T 0 -\n$", `^{"group":"G","topic":"T","lag":2,"lagMillis":[1-9]`)
-	r.prints("lag -g Done --by age", "AGE\nDone T 0 -\n$")
-	r.refuses("lag -g Typo", "no such group")
+	synctest.Test(t, func(t *testing.T) {
+		r := newLaggingRig(t)
+		r.AddGroup(remoting.NewGroupConfig("Done"))
+		r.SetOffset("Done", r.A, 0, 2)
+		r.both("lag", "^GROUP TOPIC LAG AGE\nG T 2 \\w+s\nDone T 0 -\n$", `^{"group":"G","topic":"T","lag":2,"lagMillis":[1-9]`)
+		r.prints("lag -g Done --by age", "AGE\nDone T 0 -\n$")
+		r.refuses("lag -g Typo", "no such group")
+	})
 }
 
 func TestTail(t *testing.T) {
-	r := newLaggingRig(t)
-	r.both("tail T --last 2 --count 2", "(?s)second.*third", "^.*second.*\n.*third.*\n$")
-	r.prints("tail T --from -1h --tag red --count 1", "first")
-	r.refuses("tail Typo", "does not exist")
-	r.refuses("tail T --last 0 --tag ||", "names no tag")
+	synctest.Test(t, func(t *testing.T) {
+		r := newLaggingRig(t)
+		r.both("tail T --last 2 --count 2", "(?s)second.*third", "^.*second.*\n.*third.*\n$")
+		r.prints("tail T --from -1h --tag red --count 1", "first")
+		r.refuses("tail Typo", "does not exist")
+		r.refuses("tail T --last 0 --tag ||", "names no tag")
+	})
 }
