@@ -6,32 +6,36 @@ import (
 )
 
 func TestAdminExitCodes(t *testing.T) {
-	r := newServerBench(t).serve()
-	if got := r.b.run("admin", "topicRout", "-t", "T"); !strings.Contains(got.stderr, `did you mean "topicRoute"`) {
-		t.Errorf("a mistyped verb: %s", got.stderr)
-	}
-	for line, code := range map[string]int{
-		"TopicList": exitOK,
-		"updateKvConfig -s S -k K -v V --verbose": exitOK,
-		"topicRoute -t Missing":                   exitFound,
-		"topicRoute":                              exitUsage,
-		"topicList --timeout -1s":                 exitUsage,
-		"topicList --timeout 1ns":                 exitFailed,
-		"addBroker -b broker.conf":                exitUsage,
-		"noSuchVerb":                              exitUsage,
-		"resendDeadLetters -g G":                  exitUsage,
-		"updateTopic -c DefaultCluster -t a/b":    exitFailed,
-	} {
-		if got := r.b.run(strings.Fields("admin " + line + " -n " + r.at.NameServer)...); got.code != code {
-			t.Errorf("%s: exit code %d, want %d\n%s", line, got.code, code, got.stderr)
+	inBubble(t, func(t *testing.T) {
+		r := newDistantBench(t).serve()
+		if got := r.b.run("admin", "topicRout", "-t", "T"); !strings.Contains(got.stderr, `did you mean "topicRoute"`) {
+			t.Errorf("a mistyped verb: %s", got.stderr)
 		}
-	}
+		for line, code := range map[string]int{
+			"TopicList": exitOK,
+			"updateKvConfig -s S -k K -v V --verbose": exitOK,
+			"topicRoute -t Missing":                   exitFound,
+			"topicRoute":                              exitUsage,
+			"topicList --timeout -1s":                 exitUsage,
+			"topicList --timeout 1ns":                 exitFailed,
+			"addBroker -b broker.conf":                exitUsage,
+			"noSuchVerb":                              exitUsage,
+			"resendDeadLetters -g G":                  exitUsage,
+			"updateTopic -c DefaultCluster -t a/b":    exitFailed,
+		} {
+			if got := r.b.run(strings.Fields("admin " + line + " -n " + r.at.NameServer)...); got.code != code {
+				t.Errorf("%s: exit code %d, want %d\n%s", line, got.code, code, got.stderr)
+			}
+		}
+	})
 }
 
 func TestPurgeSaysItsTime(t *testing.T) {
-	s := newServerBench(t).serve()
-	s.must(exitOK, "admin", "updateTopic", "-c", "DefaultCluster", "-t", "Orders")
-	if got := s.ask("admin", "purgeTopic", "-t", "Orders", "--before", "20261227"); got.code != exitOK || !strings.Contains(got.stderr, "--before is 19") {
-		t.Errorf("%+v", got)
-	}
+	inBubble(t, func(t *testing.T) {
+		s := newBench(t).serve()
+		s.must(exitOK, "admin", "updateTopic", "-c", "DefaultCluster", "-t", "Orders")
+		if got := s.ask("admin", "purgeTopic", "-t", "Orders", "--before", "20261227"); got.code != exitOK || !strings.Contains(got.stderr, "--before is 19") {
+			t.Errorf("%+v", got)
+		}
+	})
 }

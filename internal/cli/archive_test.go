@@ -155,7 +155,7 @@ func TestArchiveRefusals(t *testing.T) {
 		// A disk that fails is neither damage nor an archive that is shorter.
 		broken := faultfs.New(b.fs)
 		broken.Fail(faultfs.OpRead, filepath.Base(b.segment(0)), faultfs.ErrIO)
-		(&bench{t, broken, b.now}).must(exitFailed, "archive", verb, "/s")
+		(&bench{t: t, fs: broken, now: b.now}).must(exitFailed, "archive", verb, "/s")
 	}
 }
 
@@ -284,7 +284,7 @@ func TestArchiveChangesBesideTheCommands(t *testing.T) {
 					Ops: faultfs.OpOpen, Match: func(c faultfs.Call) bool { return strings.Contains(filepath.ToSlash(c.Name), "/0/") },
 					Nth: n, Count: 1, Hook: func(faultfs.Call) { change(b, b.old.Queue(0)) },
 				})
-				got := (&bench{t, beside, b.now}).run("archive", verb, "/s")
+				got := (&bench{t: t, fs: beside, now: b.now}).run("archive", verb, "/s")
 				if got.code != exitOK || verb == "export" && slices.ContainsFunc(numbered(`"aa`, 46, 60, 1), func(body string) bool { return strings.Count(got.stdout, body+`"`) != 1 }) {
 					t.Errorf("%s with %s at %d: %d\n%s%.500s", verb, name, n, got.code, got.stderr, got.stdout)
 				}

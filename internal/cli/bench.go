@@ -22,14 +22,23 @@ func (a *app) bench() *cobra.Command {
 // runAndCleanUp is run for a command that has things to remove at its end. A closed
 // pipe becomes a write error and a closed terminal an interrupt; both would otherwise
 // kill the process.
-func runAndCleanUp(f func(context.Context) error) func(*cobra.Command, []string) error {
+func (a *app) runAndCleanUp(f func(context.Context) error) func(*cobra.Command, []string) error {
 	return run(func(ctx context.Context, _ []string) error {
-		defer outliveReaders()()
+		defer a.outliveReaders()()
 		if signal.Ignored(syscall.SIGHUP) { // under nohup
 			return f(ctx)
 		}
-		ctx, stop := signal.NotifyContext(ctx, syscall.SIGHUP)
+		hangups, stop := a.catch(syscall.SIGHUP)
 		defer stop()
+		ctx, interrupt := context.WithCancel(ctx)
+		defer interrupt()
+		go func() {
+			select {
+			case <-hangups:
+				interrupt()
+			case <-ctx.Done():
+			}
+		}()
 		return f(ctx)
 	})
 }

@@ -66,7 +66,7 @@ The last two make 20000 without --count, and delete them afterwards, also after 
 		Args: cobra.NoArgs,
 	}
 	f := cmd.Flags()
-	cmd.RunE = runAndCleanUp(func(ctx context.Context) error {
+	cmd.RunE = a.runAndCleanUp(func(ctx context.Context) error {
 		if f.Changed("dir") && (b.dir == "" || b.cf.namesrv != "") {
 			return usagef("--dir wants a directory and no --namesrv; --peer names other clusters")
 		}

@@ -38,7 +38,7 @@ was due. On a virtual machine use --warm: its host may be slow to supply memory.
 Modes:` + caseList() + "\n\nA mode with * takes long, and runs only if it is named or with --mode all.",
 		Example: "  gantry bench store --dir /mnt/disk --warm\n  gantry bench store --mode burst,sync-64 --size 4096 -n 200000",
 		Args:    cobra.NoArgs,
-		RunE:    runAndCleanUp(func(ctx context.Context) error { return a.measureStore(ctx, &b) }),
+		RunE:    a.runAndCleanUp(func(ctx context.Context) error { return a.measureStore(ctx, &b) }),
 	}
 	f := cmd.Flags()
 	f.StringVar(&b.dir, "dir", ".", "a `directory` on the disk to measure")

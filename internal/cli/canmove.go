@@ -110,7 +110,7 @@ func (a *app) canMoveDirectory(ctx context.Context, dir string) error {
 // tryBrokerSettings reads the settings, and the accounts, users and certificates that
 // they name, as "gantry broker --data dir" does with these further --set. It starts nothing.
 func (a *app) tryBrokerSettings(dir string, set []string) error {
-	trial := app{console: a.console, now: a.now, fs: overlayfs.New(a.fs), json: a.json, config: a.config, set: slices.Concat(a.set, set)}
+	trial := app{console: a.console, now: a.now, fs: overlayfs.New(a.fs), network: a.network, json: a.json, config: a.config, set: slices.Concat(a.set, set)}
 	f := &serverFlags{cmd: &cobra.Command{Use: "broker"}}
 	f.brokerFlags()
 	f.commonFlags()

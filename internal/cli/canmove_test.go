@@ -8,7 +8,6 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin/admintest"
 	"github.com/gantrymq/gantry/internal/testkit/golden"
-	"github.com/gantrymq/gantry/internal/vnet"
 )
 
 // moveLine is any line of can-move --json.
@@ -112,11 +111,14 @@ func TestCanMoveChangesNothing(t *testing.T) {
 }
 
 func TestCanMoveCluster(t *testing.T) {
-	c := admintest.StartOn(t, vnet.OS())
-	lines := newBench(t).canMove("yes", "-n", c.NameServers()[0])
-	if l := lines[0]; l.Subject != "broker-a" || !strings.Contains(l.Detail, "Gantry already") {
-		t.Errorf("got %+v", lines)
-	}
+	inBubble(t, func(t *testing.T) {
+		b := newBench(t)
+		c := admintest.StartOn(t, b.network)
+		lines := b.canMove("yes", "-n", c.NameServers()[0])
+		if l := lines[0]; l.Subject != "broker-a" || !strings.Contains(l.Detail, "Gantry already") {
+			t.Errorf("got %+v", lines)
+		}
+	})
 }
 
 func TestCanMoveBadInput(t *testing.T) {
@@ -132,17 +134,19 @@ func TestCanMoveBadInput(t *testing.T) {
 }
 
 func TestRefusalsNameTheWay(t *testing.T) {
-	b := newBench(t)
-	b.unpack("/d", "takeover/4.9.4-dledger")
-	b.unpack("/r", "takeover/5.5.1-rocksdb")
-	const serve = "serve --listen 127.0.0.1:0 --namesrv-listen 127.0.0.1:0 --data "
-	for _, line := range []string{
-		"store info /d", "store grep /d", "store verify /d", "store repair /d --out /o", serve + "/d", serve + "/d --set enableDLegerCommitLog=true",
-		"store info /r", "store verify /r", serve + "/r", serve + "/r --set storeType=defaultRocksDB", serve + "/r --set timerRocksDBEnable=true",
-	} {
-		got := b.run(strings.Fields(line)...)
-		if text := got.stdout + got.stderr; !strings.Contains(text, "gantry store convert") || !strings.Contains(text, "gantry can-move") {
-			t.Errorf("%s: %s", line, text)
+	inBubble(t, func(t *testing.T) {
+		b := newBench(t)
+		b.unpack("/d", "takeover/4.9.4-dledger")
+		b.unpack("/r", "takeover/5.5.1-rocksdb")
+		const serve = "serve --listen 127.0.0.1:0 --namesrv-listen 127.0.0.1:0 --data "
+		for _, line := range []string{
+			"store info /d", "store grep /d", "store verify /d", "store repair /d --out /o", serve + "/d", serve + "/d --set enableDLegerCommitLog=true",
+			"store info /r", "store verify /r", serve + "/r", serve + "/r --set storeType=defaultRocksDB", serve + "/r --set timerRocksDBEnable=true",
+		} {
+			got := b.run(strings.Fields(line)...)
+			if text := got.stdout + got.stderr; !strings.Contains(text, "gantry store convert") || !strings.Contains(text, "gantry can-move") {
+				t.Errorf("%s: %s", line, text)
+			}
 		}
-	}
+	})
 }

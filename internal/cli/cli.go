@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -61,13 +62,15 @@ func failed(err error) error {
 	return &exitError{exitFailed, err}
 }
 
-// app is what all commands share. The tests replace clock and file system.
+// app is what all commands share. The tests replace clock, file system, network and signals.
 type app struct {
 	*console
 	stdin   io.Reader
 	now     func() time.Time // its zone is that of all times printed
 	fs      vfs.FS           // of store directories
 	network vnet.Network     // of servers and clients; nil: the operating system's
+	// notify relays a signal to c until stop is called. nil: no signal is caught.
+	notify func(c chan<- os.Signal, s os.Signal) (stop func())
 
 	json    bool
 	verbose bool
@@ -83,11 +86,18 @@ type app struct {
 // Main runs the command line and returns the exit code. Cancelling ctx stops
 // the command cleanly: what was printed are complete lines.
 func Main(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	a := &app{console: newConsole(stdout, stderr), stdin: stdin, now: time.Now, fs: vfs.OS()}
+	a := &app{console: newConsole(stdout, stderr), stdin: stdin, now: time.Now, fs: vfs.OS(), notify: notifyOfProcess}
 	a.enterImage(args)
 	if a.disk != nil && len(args) > 1 && args[0] == imageCommand {
 		return a.image(ctx, args[1], args[2:])
 	}
+	return a.main(ctx, args)
+}
+
+// MainOn is Main for tests of other packages. Its servers and clients use this network, and
+// it catches no signal, so it can run in virtual time.
+func MainOn(ctx context.Context, network vnet.Network, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
+	a := &app{console: newConsole(stdout, stderr), stdin: stdin, now: time.Now, fs: vfs.OS(), network: network}
 	return a.main(ctx, args)
 }
 

@@ -63,7 +63,7 @@ func (a *app) connect(f *clientFlags) (*client.Client, error) {
 	if err := a.refuseUnusedSet(src, "it means nothing to this command"); err != nil {
 		return nil, err
 	}
-	o := client.Options{Timeout: f.timeout, Logger: a.logger(slog.LevelWarn)}
+	o := client.Options{Network: a.network, Timeout: f.timeout, Logger: a.logger(slog.LevelWarn)}
 	if o.TLS, err = f.tlsConfig(); err != nil {
 		return nil, err
 	}

@@ -8,12 +8,12 @@ import (
 	"log/slog"
 	"os"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/dustin/go-humanize"
 	"golang.org/x/term"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
 )
 
@@ -21,7 +21,7 @@ import (
 // interrupted command leaves complete lines, and a progress line on a terminal
 // is wiped out before anything else is written. It may be used concurrently.
 type console struct {
-	mu             sync.Mutex
+	mu             base.Mutex // is held across writes, which wait for a slow reader
 	stdout, stderr io.Writer
 	terminal       bool  // stderr is one
 	colors         bool  // results may be colored: stdout is one

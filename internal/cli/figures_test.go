@@ -16,6 +16,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -139,8 +140,8 @@ func send(t testing.TB, c *client.Client, n int) {
 // BenchmarkLongPoll is how long a message takes from the call that sends it to
 // the handler of a consumer that waits for it, through two connections.
 func BenchmarkLongPoll(b *testing.B) {
-	bench := newServerBench(b)
-	bench.fs = vfs.OS()
+	bench := newBench(b)
+	bench.fs, bench.network = vfs.OS(), vnet.OS()
 	s := bench.server("serve", "--data", filepath.Join(b.TempDir(), "data"), "--listen", "127.0.0.1:0", "--namesrv-listen", "127.0.0.1:0",
 		"--set", "defaultTopicQueueNums=1")
 	sender, receiver := newTestClient(b, s.at.NameServer), newTestClient(b, s.at.NameServer)

@@ -12,19 +12,29 @@ import (
 	"github.com/gantrymq/gantry/internal/testkit/golden"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/vnet"
+	"github.com/gantrymq/gantry/internal/vnet/memnet"
 )
 
 // testNow is a moment after the golden stores were made.
 var testNow = time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
 
-// bench is a file system and a clock for commands.
+// bench is a file system, a network and a clock for commands.
 type bench struct {
-	t   testing.TB
-	fs  vfs.FS
-	now time.Time
+	t       testing.TB
+	fs      vfs.FS
+	network vnet.Network
+	now     time.Time
 }
 
-func newBench(t testing.TB) *bench { return &bench{t: t, fs: memfs.New(), now: testNow} }
+func newBench(t testing.TB) *bench {
+	return &bench{t: t, fs: memfs.New(), network: memnet.New().Host(), now: testNow}
+}
+
+// app returns an app on the bench, whose clock runs.
+func (b *bench) app(stdout, stderr io.Writer) *app {
+	return &app{console: newConsole(stdout, stderr), stdin: strings.NewReader(""), fs: b.fs, network: b.network, now: time.Now}
+}
 
 // outcome is what a command did.
 type outcome struct {
@@ -38,10 +48,8 @@ func (b *bench) run(args ...string) outcome { return b.runIn(context.Background(
 func (b *bench) runIn(ctx context.Context, stdin string, args ...string) outcome {
 	var stdout, stderr bytes.Buffer
 	now := b.now
-	a := &app{
-		console: newConsole(&stdout, &stderr), stdin: strings.NewReader(stdin), fs: b.fs,
-		now: func() time.Time { return now },
-	}
+	a := b.app(&stdout, &stderr)
+	a.stdin, a.now = strings.NewReader(stdin), func() time.Time { return now }
 	code := a.main(ctx, args)
 	return outcome{code, stdout.String(), stderr.String()}
 }

@@ -9,7 +9,6 @@ import (
 	"io/fs"
 	"net"
 	"os"
-	"os/signal"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -104,8 +103,7 @@ func (a *app) joinContainer(ctx context.Context, p *server.Process, o *serverOpt
 	}
 	// A request to stop may come twice: from the supervisor and from a script's trap, or from
 	// mqshutdown and from the engine. The second must not cut the shutdown short.
-	repeated := make(chan os.Signal, 1)
-	signal.Notify(repeated, syscall.SIGTERM)
+	_, restore := a.catch(syscall.SIGTERM)
 	var roles []image.Role
 	for role, runs := range map[image.Role]bool{
 		image.NameServer: o.NameServer != nil, image.Broker: o.Broker != nil, image.Controller: o.Controller != nil, image.Proxy: o.Proxy != nil || o.Relay != nil,
@@ -119,11 +117,11 @@ func (a *app) joinContainer(ctx context.Context, p *server.Process, o *serverOpt
 		o.Logger.Warn("the health check and mqshutdown cannot find this server", "err", err)
 	}
 	if a.java.is(image.Broker) && o.Broker != nil {
-		awaitNameServer(ctx, o.Broker.Config.NameServers)
+		a.awaitNameServer(ctx, o.Broker.Config.NameServers)
 	}
 	return func() {
 		stop()
-		signal.Stop(repeated)
+		restore()
 	}
 }
 
@@ -131,13 +129,13 @@ func (a *app) joinContainer(ctx context.Context, p *server.Process, o *serverOpt
 //
 // Scripts start name server and broker at the same time, and take an open port of the broker
 // or its "boot success" to mean that it is registered. In RocketMQ the broker is slower.
-func awaitNameServer(ctx context.Context, addrs []string) {
+func (a *app) awaitNameServer(ctx context.Context, addrs []string) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	for {
 		for _, addr := range addrs {
 			dialing, stop := context.WithTimeout(ctx, time.Second)
-			conn, err := vnet.OS().Dial(dialing, "tcp", addr)
+			conn, err := vnet.OrOS(a.network).Dial(dialing, "tcp", addr)
 			stop()
 			if err == nil {
 				_ = conn.Close()

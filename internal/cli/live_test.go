@@ -21,6 +21,7 @@ func TestLiveBesideWriter(t *testing.T) {
 	dir := t.TempDir()
 	s, err := store.Open(t.Context(), dir, &store.Options{
 		CommitLogFileSize: 1 << 20, ConsumeQueueFileSize: 20_000, IndexSlots: 500, IndexEntries: 5000, DiskWarningPercent: 100, DiskCleanForciblyPercent: 100,
+		BusyTimeout: time.Hour,
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -2,18 +2,15 @@ package cli
 
 import (
 	"errors"
-	"os"
-	"os/signal"
 	"syscall"
 )
 
 // outliveReaders makes a write to a closed pipe an error, until restore is called. On the
 // standard output and error it would otherwise kill the process, which suits only commands
 // whose output is their work.
-func outliveReaders() (restore func()) {
-	pipe := make(chan os.Signal, 1)
-	signal.Notify(pipe, syscall.SIGPIPE)
-	return func() { signal.Stop(pipe) }
+func (a *app) outliveReaders() (restore func()) {
+	_, restore = a.catch(syscall.SIGPIPE)
+	return restore
 }
 
 // forgiveClosedPipe returns err, unless it says that the standard output has no reader. Then the

@@ -4,7 +4,6 @@ import (
 	"context"
 	"syscall"
 	"testing"
-	"time"
 )
 
 // A closedPipe calls its func at each write, and fails.
@@ -17,10 +16,12 @@ func (p closedPipe) Write([]byte) (int, error) {
 
 // In "gantry serve 2>&1 | head -1" the reader has gone before the ready line.
 func TestReadyLineNeedsNoReader(t *testing.T) {
-	ctx, stop := context.WithCancel(t.Context())
-	stderr := new(lockedBuffer)
-	a := &app{console: newConsole(closedPipe(stop), stderr), fs: newBench(t).fs, now: time.Now}
-	if code := a.main(ctx, []string{"namesrv", "--data", "/data", "--listen", "127.0.0.1:0"}); code != exitOK {
-		t.Errorf("exit code %d\n%s", code, stderr)
-	}
+	inBubble(t, func(t *testing.T) {
+		ctx, stop := context.WithCancel(t.Context())
+		stderr := new(lockedBuffer)
+		a := newBench(t).app(closedPipe(stop), stderr)
+		if code := a.main(ctx, []string{"namesrv", "--data", "/data", "--listen", "127.0.0.1:0"}); code != exitOK {
+			t.Errorf("exit code %d\n%s", code, stderr)
+		}
+	})
 }

@@ -152,7 +152,7 @@ func (p *process) cpu() time.Duration {
 	return time.Duration(user+system) * 10 * time.Millisecond
 }
 
-// TestProcess: the real program, from its start to the two signals that end it.
+// TestProcess: the real program, from its start, through a reload, to the two signals that end it.
 func TestProcess(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	args := []string{"serve", "--data", dir, "--listen", "127.0.0.1:0", "--namesrv-listen", "127.0.0.1:0"}
@@ -176,6 +176,14 @@ func TestProcess(t *testing.T) {
 		}
 		if out, code := gantry("one\ntwo\n", "send", "Orders", "--lines", "--namesrv", p.at.NameServer); code != exitOK {
 			t.Errorf("send: exit code %d, %s", code, out)
+		}
+		if err := p.cmd.Process.Signal(syscall.SIGHUP); err != nil {
+			t.Fatal(err)
+		}
+		for end := time.Now().Add(5 * time.Minute); !strings.Contains(p.stderr.String(), "SIGHUP: "); time.Sleep(5 * time.Millisecond) {
+			if time.Now().After(end) {
+				t.Fatalf("no reload after SIGHUP\n%s", p.stderr)
+			}
 		}
 		// A second one on the same directory, while the first is there.
 		if out, code := gantry("", args...); code != exitFailed || out != "" {

@@ -6,6 +6,7 @@ import (
 	"crypto/sha1"
 	"crypto/tls"
 	"encoding/hex"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -22,20 +23,21 @@ import (
 )
 
 // dialGRPC returns a connection that the caller closes. A nil config means no TLS.
-func dialGRPC(t *testing.T, addr string, config *tls.Config) *grpc.ClientConn {
+func (b *bench) dialGRPC(addr string, config *tls.Config) *grpc.ClientConn {
 	transport := insecure.NewCredentials()
 	if config != nil {
 		transport = credentials.NewTLS(config)
 	}
-	conn, err := grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(transport))
+	dial := func(ctx context.Context, addr string) (net.Conn, error) { return b.network.Dial(ctx, "tcp", addr) }
+	conn, err := grpc.NewClient("passthrough:///"+addr, grpc.WithContextDialer(dial), grpc.WithTransportCredentials(transport))
 	if err != nil {
-		t.Fatal(err)
+		b.t.Fatal(err)
 	}
 	return conn
 }
 
 // signedCall returns the context of a gRPC call of a user, or without one for "".
-func signedCall(t *testing.T, user string) context.Context {
+func signedCall(t testing.TB, user string) context.Context {
 	date := time.Now().UTC().Format("20060102T150405Z")
 	ctx := metadata.AppendToOutgoingContext(t.Context(), "x-mq-client-id", "test", "x-mq-date-time", date)
 	if user != "" {
@@ -47,15 +49,15 @@ func signedCall(t *testing.T, user string) context.Context {
 }
 
 // sendByGRPC sends an ordinary message by a signedCall, and returns the status.
-func sendByGRPC(t *testing.T, addr, user, topic string) pb.Code {
-	t.Helper()
-	conn := dialGRPC(t, addr, nil)
+func (b *bench) sendByGRPC(addr, user, topic string) pb.Code {
+	b.t.Helper()
+	conn := b.dialGRPC(addr, nil)
 	defer conn.Close()
-	resp, err := pb.NewMessagingServiceClient(conn).SendMessage(signedCall(t, user), &pb.SendMessageRequest{Messages: []*pb.Message{{
+	resp, err := pb.NewMessagingServiceClient(conn).SendMessage(signedCall(b.t, user), &pb.SendMessageRequest{Messages: []*pb.Message{{
 		Topic: &pb.Resource{Name: topic}, Body: []byte("x"), SystemProperties: &pb.SystemProperties{MessageId: "1"},
 	}}})
 	if err != nil {
-		t.Fatal(err)
+		b.t.Fatal(err)
 	}
 	return resp.Status.GetCode()
 }
@@ -78,55 +80,61 @@ const usersOfBrokers = `
 
 // With {"authenticationEnabled": true} the proxy stored a message without credentials.
 func TestProxyHasTheUsersOfTheBrokers(t *testing.T) {
-	s := newServerBench(t).serve("--config", writeFile(t, "broker.conf", usersConf+"brokerClusterName=Shop"))
-	for _, command := range []string{
-		"send Orders --body x", "send Wages --body x", "admin createUser -c Shop -u ann -p ann-hush", "admin createAcl -c Shop -s User:ann -r Topic:Orders -a Pub -d Allow",
-	} {
-		s.must(exitOK, signedBy("root", command)...)
-	}
-	proxy := s.startProxy(t.TempDir(), `"rocketMQClusterName": "Shop", "grpcThreadPoolNums": 8, "enableAclRpcHookForClusterMode": true, `+usersOfBrokers)
-	for _, tc := range []struct {
-		user, topic string
-		want        pb.Code
-	}{{"", "Orders", pb.Code_UNAUTHORIZED}, {"bob", "Orders", pb.Code_UNAUTHORIZED}, {"ann", "Wages", pb.Code_FORBIDDEN}, {"ann", "Orders", pb.Code_OK}} {
-		if got := sendByGRPC(t, proxy.at.GRPC, tc.user, tc.topic); got != tc.want {
-			t.Errorf("%+v: %v\n%s", tc, got, proxy.stderr)
+	inBubble(t, func(t *testing.T) {
+		s := newBench(t).serve("--config", writeFile(t, "broker.conf", usersConf+"brokerClusterName=Shop"))
+		for _, command := range []string{
+			"send Orders --body x", "send Wages --body x", "admin createUser -c Shop -u ann -p ann-hush", "admin createAcl -c Shop -s User:ann -r Topic:Orders -a Pub -d Allow",
+		} {
+			s.must(exitOK, signedBy("root", command)...)
 		}
-	}
+		proxy := s.startProxy(t.TempDir(), `"rocketMQClusterName": "Shop", "grpcThreadPoolNums": 8, "enableAclRpcHookForClusterMode": true, `+usersOfBrokers)
+		for _, tc := range []struct {
+			user, topic string
+			want        pb.Code
+		}{{"", "Orders", pb.Code_UNAUTHORIZED}, {"bob", "Orders", pb.Code_UNAUTHORIZED}, {"ann", "Wages", pb.Code_FORBIDDEN}, {"ann", "Orders", pb.Code_OK}} {
+			if got := s.b.sendByGRPC(proxy.at.GRPC, tc.user, tc.topic); got != tc.want {
+				t.Errorf("%+v: %v\n%s", tc, got, proxy.stderr)
+			}
+		}
+	})
 }
 
 func TestProxyFileIsHonoured(t *testing.T) {
-	dir := t.TempDir()
-	s := newServerBench(t).serve("--set", "aclEnable=true", "--set", "aclFile="+writeFile(t, "acl.yml", accountsYAML))
-	s.must(exitOK, signedBy("manager", "admin updateTopic -c DefaultCluster -t Ordered -a +message.type=FIFO")...)
-	t.Setenv("ROCKETMQ_HOME", "")
-	rewrite(t, filepath.Join(dir, "tools.yml"), "{accessKey: manager, secretKey: manager-hush}")
-	rewrite(t, filepath.Join(dir, "plain_acl.yml"), accountsYAML)
-	cert, key := certstest.Write(t)
-	members := `"enableACL": true, "enableAclRpcHookForClusterMode": true, "tlsTestModeEnable": false, ` +
-		`"tlsCertPath": "` + filepath.ToSlash(cert) + `", "tlsKeyPath": "` + filepath.ToSlash(key) + `", "enableTopicMessageTypeCheck": `
-	for check, want := range map[string]pb.Code{"true": pb.Code_MESSAGE_PROPERTY_CONFLICT_WITH_TYPE, "false": pb.Code_OK} {
-		proxy := s.startProxy(dir, members+check)
-		if got := sendByGRPC(t, proxy.at.GRPC, "manager", "Ordered"); got != want {
-			t.Errorf("enableTopicMessageTypeCheck=%s: %v, want %v\n%s", check, got, want, proxy.stderr)
+	inBubble(t, func(t *testing.T) {
+		dir := t.TempDir()
+		s := newBench(t).serve("--set", "aclEnable=true", "--set", "aclFile="+writeFile(t, "acl.yml", accountsYAML))
+		s.must(exitOK, signedBy("manager", "admin updateTopic -c DefaultCluster -t Ordered -a +message.type=FIFO")...)
+		t.Setenv("ROCKETMQ_HOME", "")
+		rewrite(t, filepath.Join(dir, "tools.yml"), "{accessKey: manager, secretKey: manager-hush}")
+		rewrite(t, filepath.Join(dir, "plain_acl.yml"), accountsYAML)
+		cert, key := certstest.Write(t)
+		members := `"enableACL": true, "enableAclRpcHookForClusterMode": true, "tlsTestModeEnable": false, ` +
+			`"tlsCertPath": "` + filepath.ToSlash(cert) + `", "tlsKeyPath": "` + filepath.ToSlash(key) + `", "enableTopicMessageTypeCheck": `
+		for check, want := range map[string]pb.Code{"true": pb.Code_MESSAGE_PROPERTY_CONFLICT_WITH_TYPE, "false": pb.Code_OK} {
+			proxy := s.startProxy(dir, members+check)
+			if got := s.b.sendByGRPC(proxy.at.GRPC, "manager", "Ordered"); got != want {
+				t.Errorf("enableTopicMessageTypeCheck=%s: %v, want %v\n%s", check, got, want, proxy.stderr)
+			}
+			if got := s.b.sendByGRPC(proxy.at.GRPC, "", "Ordered"); got != pb.Code_UNAUTHORIZED || proxy.at.TLS != "optional" {
+				t.Errorf("without a user: %v; TLS is %s", got, proxy.at.TLS)
+			}
 		}
-		if got := sendByGRPC(t, proxy.at.GRPC, "", "Ordered"); got != pb.Code_UNAUTHORIZED || proxy.at.TLS != "optional" {
-			t.Errorf("without a user: %v; TLS is %s", got, proxy.at.TLS)
-		}
-	}
+	})
 }
 
 func TestProxyFileRefused(t *testing.T) {
-	for text, want := range map[string]string{
-		`{"authenticationEnabled": true}`:          "need a user",
-		`{"authenticationEnable": true}`:           "did you mean authenticationEnabled?",
-		`{"proxyMode": "LOCAL"}`:                   "gantry broker",
-		`{"maxUserPropertySize": 32768}`:           "maxUserPropertySize=32768",
-		`{"enableAclRpcHookForClusterMode": true}`: "tools.yml",
-	} {
-		got := newServerBench(t).start("proxy", "--config", writeFile(t, "rmq-proxy.json", text), "--namesrv", "127.0.0.1:1", "--listen", "127.0.0.1:0", "--data", t.TempDir()).wait()
-		if got.code != exitUsage || !strings.Contains(got.stderr, want) {
-			t.Errorf("%s: exit code %d: %s", text, got.code, got.stderr)
+	inBubble(t, func(t *testing.T) {
+		for text, want := range map[string]string{
+			`{"authenticationEnabled": true}`:          "need a user",
+			`{"authenticationEnable": true}`:           "did you mean authenticationEnabled?",
+			`{"proxyMode": "LOCAL"}`:                   "gantry broker",
+			`{"maxUserPropertySize": 32768}`:           "maxUserPropertySize=32768",
+			`{"enableAclRpcHookForClusterMode": true}`: "tools.yml",
+		} {
+			got := newBench(t).start("proxy", "--config", writeFile(t, "rmq-proxy.json", text), "--namesrv", "127.0.0.1:1", "--listen", "127.0.0.1:0", "--data", t.TempDir()).wait()
+			if got.code != exitUsage || !strings.Contains(got.stderr, want) {
+				t.Errorf("%s: exit code %d: %s", text, got.code, got.stderr)
+			}
 		}
-	}
+	})
 }

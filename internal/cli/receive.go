@@ -5,7 +5,6 @@ import (
 	"context"
 	"math"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -239,7 +238,7 @@ type receiver struct {
 	// interrupted says that the user has had enough: nothing more is printed.
 	interrupted func() bool
 
-	mu    sync.Mutex
+	mu    base.Mutex // is held while a message is printed, and across the pulls of stillRefused
 	count int
 	ended bool
 	err   error // why a message could not be read or printed

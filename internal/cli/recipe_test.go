@@ -54,14 +54,14 @@ func followRecipe(t *testing.T) []string {
 }
 
 // handledCodes returns the codes in the tables of handlers, by kind of server.
-func handledCodes(t *testing.T) map[string][]int32 {
-	names, err := namesrv.Start(t.Context(), namesrv.Options{
-		Listen: "127.0.0.1:0", Access: access.Config{Authentication: true, InitUser: `{"username":"u","password":"p"}`},
+func (b *bench) handledCodes() map[string][]int32 {
+	names, err := namesrv.Start(b.t.Context(), namesrv.Options{
+		Network: b.network, Listen: "127.0.0.1:0", Access: access.Config{Authentication: true, InitUser: `{"username":"u","password":"p"}`},
 	})
 	if err != nil {
-		t.Fatal(err)
+		b.t.Fatal(err)
 	}
-	defer names.Shutdown(t.Context())
+	defer names.Shutdown(b.t.Context())
 	env := remotingapi.Env{Settings: func() *settings.Values { return new(settings.Values) }, Addr: func() string { return "" }}
 	return map[string][]int32{
 		"broker":      remotingapi.New(env).Mux().Codes(),
@@ -89,18 +89,20 @@ var routine = []int32{
 }
 
 func TestEveryChangeIsLoggedOrRoutine(t *testing.T) {
-	for server, all := range handledCodes(t) {
-		for _, code := range all {
-			if !onlyReads(code) && !access.IsChange(code) && !slices.Contains(routine, code) {
-				t.Errorf("%s of the %s: add it to the changes in internal/access/audit.go, or to the routine here", remoting.RequestName(code), server)
+	inBubble(t, func(t *testing.T) {
+		for server, all := range newBench(t).handledCodes() {
+			for _, code := range all {
+				if !onlyReads(code) && !access.IsChange(code) && !slices.Contains(routine, code) {
+					t.Errorf("%s of the %s: add it to the changes in internal/access/audit.go, or to the routine here", remoting.RequestName(code), server)
+				}
 			}
 		}
-	}
+	})
 }
 
 // A closedCluster is the servers that the recipe has started, seen by a stranger.
 type closedCluster struct {
-	t     *testing.T
+	*bench
 	codes map[string][]int32
 	ext   remoting.Fields // name a topic, a group and a message in the fields of every request
 }
@@ -114,7 +116,7 @@ const anyBody = `{"topic":"Orders","group":"g","groupName":"g","consumerGroup":"
 	`"topicConfigList":[{"topicName":"Orders"}],"groupConfigList":[{"groupName":"g"}],"acks":[{"c":"g","t":"Orders"}]}`
 
 // newClosedCluster stores a message and creates the user ann, who has no rights.
-func newClosedCluster(t *testing.T, s *running) closedCluster {
+func newClosedCluster(s *running) closedCluster {
 	asRoot := func(command string) []string { return signedBy("root", command, "--tls-ca", "ca.pem") }
 	var sent outcome
 	s.pollUntil("a master", func() bool {
@@ -122,7 +124,7 @@ func newClosedCluster(t *testing.T, s *running) closedCluster {
 		return sent.code == exitOK
 	})
 	s.must(exitOK, asRoot("admin createUser -c DefaultCluster -u ann -p ann-hush")...)
-	c := closedCluster{t: t, codes: handledCodes(t)}
+	c := closedCluster{bench: s.b, codes: s.b.handledCodes()}
 	for name, value := range map[string]string{
 		"topic": "Orders", "b": "Orders", "group": "g", "groupName": "g", "consumerGroup": "g", "brokerName": "broker-a",
 		"offset": "0", "commitLogOffset": "0", "msgId": "7F000001000000010000000000000000",
@@ -134,10 +136,10 @@ func newClosedCluster(t *testing.T, s *running) closedCluster {
 
 // checkRemoting sends every request that a server handles.
 func (c closedCluster) checkRemoting(server, addr string) {
-	if resp, err := invokeAs(c.t, "root", nil, addr, c.codes[server][0]); err == nil {
+	if resp, err := c.invokeAs("root", nil, addr, c.codes[server][0]); err == nil {
 		c.t.Errorf("the %s responds without TLS: %v", server, resp)
 	}
-	client := remoting.NewClient(remoting.ClientOptions{Options: remoting.Options{TLS: anyServer()}, Timeout: patience, DialTimeout: patience})
+	client := remoting.NewClient(remoting.ClientOptions{Options: remoting.Options{Network: c.network, TLS: anyServer()}})
 	defer client.Close()
 	ask := func(keys access.Credentials, code int32) *remoting.Command {
 		resp, err := client.Invoke(c.t.Context(), addr, keys.Sign(&remoting.Command{Code: code, Ext: c.ext, Body: []byte(anyBody)}))
@@ -181,7 +183,7 @@ func (c closedCluster) checkGRPC(addr string) {
 	for _, s := range service.Streams {
 		methods = append(methods, s.StreamName)
 	}
-	plain, secure := dialGRPC(c.t, addr, nil), dialGRPC(c.t, addr, anyServer())
+	plain, secure := c.dialGRPC(addr, nil), c.dialGRPC(addr, anyServer())
 	defer plain.Close()
 	defer secure.Close()
 	call := func(conn *grpc.ClientConn, method string) (*pb.Status, error) {
@@ -214,16 +216,13 @@ func (c closedCluster) checkBroker(b *running) {
 	}
 	c.checkGRPC(b.at.GRPC)
 
-	resp, err := invokeAs(c.t, "root", anyServer(), b.at.Broker, remoting.ReqGetBrokerConfig)
+	resp, err := c.invokeAs("root", anyServer(), b.at.Broker, remoting.ReqGetBrokerConfig)
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	config, _ := remoting.ParseProperties(resp.Body)
 	for _, secure := range []bool{false, true} {
-		conn, err := net.Dial("tcp", net.JoinHostPort(host, config.Value("haListenPort")))
-		if err != nil {
-			c.t.Fatal(err)
-		}
+		conn := c.dial(net.JoinHostPort(host, config.Value("haListenPort")))
 		conn.SetDeadline(time.Now().Add(patience))
 		if secure {
 			conn = tls.Client(conn, anyServer())
@@ -244,12 +243,12 @@ func (c closedCluster) checkHTTP(s *running) {
 		c.t.Errorf("the ready line says %q", got)
 	}
 	for _, path := range []string{"/", "/metrics", "/debug/pprof/"} {
-		wantPage(c.t, nil, "http://root:root-hush@"+s.at.HTTP+path, 403, "requires TLS")
-		wantPage(c.t, anyServer(), "https://"+s.at.HTTP+path, 401, "")
-		wantPage(c.t, anyServer(), "https://root:root-hush@"+s.at.HTTP+path, 200, "")
+		c.wantPage(nil, "http://root:root-hush@"+s.at.HTTP+path, 403, "requires TLS")
+		c.wantPage(anyServer(), "https://"+s.at.HTTP+path, 401, "")
+		c.wantPage(anyServer(), "https://root:root-hush@"+s.at.HTTP+path, 200, "")
 	}
-	wantPage(c.t, nil, "http://"+s.at.HTTP+"/healthz", 200, "ok")
-	wantPage(c.t, nil, "http://"+s.at.HTTP+"/readyz", 200, "ok")
+	c.wantPage(nil, "http://"+s.at.HTTP+"/healthz", 200, "ok")
+	c.wantPage(nil, "http://"+s.at.HTTP+"/readyz", 200, "ok")
 }
 
 var withHTTP = []string{"--http", "127.0.0.1:0", "--pprof"}
@@ -257,46 +256,50 @@ var withHTTP = []string{"--http", "127.0.0.1:0", "--pprof"}
 // With users and --tls-required, a stranger's wipeWritePerm stopped all producers.
 func TestRecipeClosesServe(t *testing.T) {
 	tier.Full(t, "sends every request to every port")
-	s := newServerBench(t).serve(slices.Concat(followRecipe(t), withHTTP,
-		[]string{"--controller-listen", "127.0.0.1:0", "--set", "minInSyncReplicas=1", "--grpc-listen", "127.0.0.1:0"})...)
-	c := newClosedCluster(t, s)
-	c.checkRemoting("name server", s.at.NameServer)
-	c.checkRemoting("controller", s.at.Controller)
-	c.checkBroker(s)
-	c.checkHTTP(s)
-	s.must(exitOK, signedBy("root", "send Orders --body x --tls-ca ca.pem")...)
-	for _, command := range []string{"addWritePerm -b broker-a", "deleteTopic -c DefaultCluster -t Orders", "updateControllerConfig -k notifyBrokerRoleChanged -v false -a " + s.at.Controller} {
-		s.must(exitOK, signedBy("root", "admin "+command+" --tls-ca ca.pem")...)
-	}
-	log := s.stop().stderr
-	for _, code := range []int32{remoting.ReqAddWritePermOfBroker, remoting.ReqDeleteTopicInBroker, remoting.ReqUpdateControllerConfig} {
-		if !regexp.MustCompile(`"user":"root","remote":"127.0.0.1:\d+","request":"` + remoting.RequestName(code)).MatchString(log) {
-			t.Errorf("%s is not logged", remoting.RequestName(code))
+	inBubble(t, func(t *testing.T) {
+		s := newBench(t).serve(slices.Concat(followRecipe(t), withHTTP,
+			[]string{"--controller-listen", "127.0.0.1:0", "--set", "minInSyncReplicas=1", "--grpc-listen", "127.0.0.1:0"})...)
+		c := newClosedCluster(s)
+		c.checkRemoting("name server", s.at.NameServer)
+		c.checkRemoting("controller", s.at.Controller)
+		c.checkBroker(s)
+		c.checkHTTP(s)
+		s.must(exitOK, signedBy("root", "send Orders --body x --tls-ca ca.pem")...)
+		for _, command := range []string{"addWritePerm -b broker-a", "deleteTopic -c DefaultCluster -t Orders", "updateControllerConfig -k notifyBrokerRoleChanged -v false -a " + s.at.Controller} {
+			s.must(exitOK, signedBy("root", "admin "+command+" --tls-ca ca.pem")...)
 		}
-	}
-	if strings.Contains(log, "hush") {
-		t.Errorf("a password in the log:\n%s", log)
-	}
+		log := s.stop().stderr
+		for _, code := range []int32{remoting.ReqAddWritePermOfBroker, remoting.ReqDeleteTopicInBroker, remoting.ReqUpdateControllerConfig} {
+			if !regexp.MustCompile(`"user":"root","remote":"127.0.0.1:\d+","request":"` + remoting.RequestName(code)).MatchString(log) {
+				t.Errorf("%s is not logged", remoting.RequestName(code))
+			}
+		}
+		if strings.Contains(log, "hush") {
+			t.Errorf("a password in the log:\n%s", log)
+		}
+	})
 }
 
 func TestRecipeClosesACluster(t *testing.T) {
 	tier.Full(t, "starts five servers")
-	b, recipe := newServerBench(t), followRecipe(t)
-	start := func(command, dir string, more ...string) *running {
-		return b.server(slices.Concat([]string{command, "--data", dir, "--listen", "127.0.0.1:0"}, recipe, withHTTP, more)...)
-	}
-	names, ctl := start("namesrv", "/names"), start("controller", "/controller")
-	member := slices.Concat(smallSizes, []string{
-		"--namesrv", names.at.NameServer, "--grpc-listen", "127.0.0.1:0", "--set", "enableControllerMode=true", "--set", "controllerAddr=" + ctl.at.Controller,
+	inBubble(t, func(t *testing.T) {
+		b, recipe := newBench(t), followRecipe(t)
+		start := func(command, dir string, more ...string) *running {
+			return b.server(slices.Concat([]string{command, "--data", dir, "--listen", "127.0.0.1:0"}, recipe, withHTTP, more)...)
+		}
+		names, ctl := start("namesrv", "/names"), start("controller", "/controller")
+		member := slices.Concat(smallSizes, []string{
+			"--namesrv", names.at.NameServer, "--grpc-listen", "127.0.0.1:0", "--set", "enableControllerMode=true", "--set", "controllerAddr=" + ctl.at.Controller,
+		})
+		master, proxy := start("broker", "/master", member...), start("proxy", "/proxy", "--namesrv", names.at.NameServer)
+		c := newClosedCluster(names)
+		c.checkRemoting("name server", names.at.NameServer)
+		c.checkRemoting("controller", ctl.at.Controller)
+		c.checkBroker(master)
+		c.checkGRPC(proxy.at.GRPC)
+		for _, s := range []*running{names, ctl, master, proxy} {
+			c.checkHTTP(s)
+		}
+		start("broker", "/slave", member...).pollUntil("the stream", func() bool { return strings.Contains(master.stderr.String(), "sending the log to a replica") })
 	})
-	master, proxy := start("broker", "/master", member...), start("proxy", "/proxy", "--namesrv", names.at.NameServer)
-	c := newClosedCluster(t, names)
-	c.checkRemoting("name server", names.at.NameServer)
-	c.checkRemoting("controller", ctl.at.Controller)
-	c.checkBroker(master)
-	c.checkGRPC(proxy.at.GRPC)
-	for _, s := range []*running{names, ctl, master, proxy} {
-		c.checkHTTP(s)
-	}
-	start("broker", "/slave", member...).pollUntil("the stream", func() bool { return strings.Contains(master.stderr.String(), "sending the log to a replica") })
 }

@@ -3,7 +3,6 @@ package cli
 import (
 	"crypto/tls"
 	"io"
-	"net"
 	"strings"
 	"testing"
 	"time"
@@ -25,21 +24,18 @@ func (r *running) awaitLog(texts ...string) {
 }
 
 // greet writes the first bytes of a connection, and reads until the server closes it.
-func greet(t *testing.T, addr, text string) {
-	t.Helper()
-	conn, err := net.Dial("tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+func (b *bench) greet(addr, text string) {
+	b.t.Helper()
+	conn := b.dial(addr)
 	defer conn.Close()
 	_, _ = io.WriteString(conn, text) // the log shows what has arrived
-	_ = conn.(*net.TCPConn).CloseWrite()
+	_ = conn.(interface{ CloseWrite() error }).CloseWrite()
 	_, _ = io.Copy(io.Discard, conn)
 }
 
 func TestCommandMeetsTLSPort(t *testing.T) {
 	tier.Full(t, "it runs every client command against several servers")
-	cert, key := certstest.Write(t)
+	cert, key := writeCertificate(t)
 	secure := []string{"--tls-cert", cert, "--tls-key", key}
 	for name, c := range map[string]struct {
 		server, client []string
@@ -52,49 +48,55 @@ func TestCommandMeetsTLSPort(t *testing.T) {
 		"another cause":         {[]string{"--proxy-protocol", "required"}, nil, "takes no TLS either"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newServerBench(t).serve(c.server...)
-			for _, command := range []string{"send T --body x", "receive T -n 1", "query T k", "admin topicList", "admin lag", "admin brokerStatus -b " + s.at.Broker, "bench broker"} {
-				if name == "another cause" && !strings.Contains(command, "-b ") { // the name server beside a broker needs no preamble
-					continue
+			inBubble(t, func(t *testing.T) {
+				s := newBench(t).serve(c.server...)
+				for _, command := range []string{"send T --body x", "receive T -n 1", "query T k", "admin topicList", "admin lag", "admin brokerStatus -b " + s.at.Broker, "bench broker"} {
+					if name == "another cause" && !strings.Contains(command, "-b ") { // the name server beside a broker needs no preamble
+						continue
+					}
+					if got := s.ask(append(strings.Fields(command), c.client...)...); got.code != exitFailed || !strings.Contains(got.stderr, c.want) {
+						t.Errorf("%s: exit code %d: %s", command, got.code, got.stderr)
+					}
 				}
-				if got := s.ask(append(strings.Fields(command), c.client...)...); got.code != exitFailed || !strings.Contains(got.stderr, c.want) {
-					t.Errorf("%s: exit code %d: %s", command, got.code, got.stderr)
-				}
-			}
+			})
 		})
 	}
 }
 
 func TestEveryPortLogsRefusedHandshakes(t *testing.T) {
-	cert, key := certstest.Write(t)
-	s := newServerBench(t).serve("--tls-cert", cert, "--tls-key", key, "--tls-required", "--grpc-listen", "127.0.0.1:0", "--http", "127.0.0.1:0")
-	for _, addr := range []string{s.at.NameServer, s.at.Broker, s.at.GRPC, s.at.HTTP} {
-		if _, err := tls.Dial("tcp", addr, new(tls.Config)); err == nil {
-			t.Fatal("the certificate is trusted")
+	inBubble(t, func(t *testing.T) {
+		cert, key := certstest.Write(t)
+		s := newBench(t).serve("--tls-cert", cert, "--tls-key", key, "--tls-required", "--grpc-listen", "127.0.0.1:0", "--http", "127.0.0.1:0")
+		for _, addr := range []string{s.at.NameServer, s.at.Broker, s.at.GRPC, s.at.HTTP} {
+			if tls.Client(s.b.dial(addr), &tls.Config{ServerName: "127.0.0.1"}).Handshake() == nil {
+				t.Fatal("the certificate is trusted")
+			}
+			s.b.greet(addr, "\x16\x03\x01")
+			s.awaitLog(addr+`","err":"remote error: tls: bad certificate"`, addr+`","err":"the peer closed the connection`)
 		}
-		greet(t, addr, "\x16\x03\x01")
-		s.awaitLog(addr+`","err":"remote error: tls: bad certificate"`, addr+`","err":"the peer closed the connection`)
-	}
-	for addr, text := range map[string]string{s.at.NameServer: "\x00\x00\x00\x10", s.at.Broker: "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", s.at.GRPC: "PRI "} {
-		for range 20 {
-			greet(t, addr, text)
+		for addr, text := range map[string]string{s.at.NameServer: "\x00\x00\x00\x10", s.at.Broker: "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", s.at.GRPC: "PRI "} {
+			for range 20 {
+				s.b.greet(addr, text)
+			}
+			line := addr + `","err":"no TLS, which is required"`
+			s.awaitLog(line)
+			if n := strings.Count(s.stderr.String(), line); n != 1 {
+				t.Errorf("%d times %s", n, line)
+			}
 		}
-		line := addr + `","err":"no TLS, which is required"`
-		s.awaitLog(line)
-		if n := strings.Count(s.stderr.String(), line); n != 1 {
-			t.Errorf("%d times %s", n, line)
-		}
-	}
-	wantPage(t, nil, "http://"+s.at.HTTP+"/metrics", 403, "requires TLS")
-	s.awaitLog("HTTP request refused")
+		s.b.wantPage(nil, "http://"+s.at.HTTP+"/metrics", 403, "requires TLS")
+		s.awaitLog("HTTP request refused")
+	})
 }
 
 func TestRefusalsWithoutTLSAreLogged(t *testing.T) {
-	s := newServerBench(t).serve("--http", "127.0.0.1:0", "--set", "consoleUser=op", "--set", "consolePassword=hush")
-	s.must(exitFound, "admin", "topicRoute", "-t", "Missing")
-	wantPage(t, nil, "http://op:wrong@"+s.at.HTTP+"/", 401, "needs a user")
-	if got := s.b.run("admin", "topicList", "--tls", "-n", s.at.HTTP); !strings.Contains(got.stderr, "this port does not speak TLS") {
-		t.Errorf("exit code %d: %s", got.code, got.stderr)
-	}
-	s.awaitLog(`"no route for a client","topic":"Missing"`, "not that of consoleUser and consolePassword", "this port has no certificate")
+	inBubble(t, func(t *testing.T) {
+		s := newBench(t).serve("--http", "127.0.0.1:0", "--set", "consoleUser=op", "--set", "consolePassword=hush")
+		s.must(exitFound, "admin", "topicRoute", "-t", "Missing")
+		s.b.wantPage(nil, "http://op:wrong@"+s.at.HTTP+"/", 401, "needs a user")
+		if got := s.b.run("admin", "topicList", "--tls", "-n", s.at.HTTP); !strings.Contains(got.stderr, "this port does not speak TLS") {
+			t.Errorf("exit code %d: %s", got.code, got.stderr)
+		}
+		s.awaitLog(`"no route for a client","topic":"Missing"`, "not that of consoleUser and consolePassword", "this port has no certificate")
+	})
 }

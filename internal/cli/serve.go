@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"os/signal"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -148,10 +147,9 @@ Brokers of one cluster need names of their own: --set brokerName=broker-b.`,
 // runServers runs the servers of a command until ctx ends or a listener fails.
 func (a *app) runServers(ctx context.Context, f *serverFlags, names, withBroker bool) error {
 	// SIGHUP must not end the process. One that arrives during a long recovery is served after it.
-	hangups := make(chan os.Signal, 1)
-	signal.Notify(hangups, syscall.SIGHUP)
-	defer signal.Stop(hangups)
-	defer outliveReaders()()
+	hangups, stop := a.catch(syscall.SIGHUP)
+	defer stop()
+	defer a.outliveReaders()()
 	o, err := a.serverOptions(f, names, withBroker)
 	if err != nil {
 		return failed(err)

@@ -3,32 +3,29 @@ package cli
 import (
 	"crypto/tls"
 	"io"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/base/certs"
-	"github.com/gantrymq/gantry/internal/base/certs/certstest"
 )
 
 // wantPage asks for an address, which may contain a user, and checks the answer.
-func wantPage(t *testing.T, config *tls.Config, address string, status int, text string) {
-	t.Helper()
-	c := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: config}, Timeout: patience}
-	resp, err := c.Get(address)
+func (b *bench) wantPage(config *tls.Config, address string, status int, text string) {
+	b.t.Helper()
+	resp, err := b.httpClient(config).Get(address)
 	if err != nil {
-		t.Fatal(err)
+		b.t.Fatal(err)
 	}
 	defer resp.Body.Close()
 	if page, err := io.ReadAll(resp.Body); err != nil || resp.StatusCode != status || !strings.Contains(string(page), text) {
-		t.Errorf("%s: %d, %v, want %d and %q\n%.3000s", address, resp.StatusCode, err, status, text, page)
+		b.t.Errorf("%s: %d, %v, want %d and %q\n%.3000s", address, resp.StatusCode, err, status, text, page)
 	}
 }
 
 func TestConsoleReachesItsOwnServers(t *testing.T) {
-	cert, key := certstest.Write(t)
+	cert, key := writeCertificate(t)
 	source, err := certs.Load(certs.Files{Cert: cert, Key: key})
 	if err != nil {
 		t.Fatal(err)
@@ -39,9 +36,11 @@ func TestConsoleReachesItsOwnServers(t *testing.T) {
 		"mutual TLS":           {"--tls-cert", cert, "--tls-key", key, "--tls-client-ca", cert},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newServerBench(t).serve(append(args, "--http", "127.0.0.1:0", "--http-readonly")...)
-			wantPage(t, source.Client(true), s.at.Console+"topics?all=on", 200, "TBW102")
-			wantPage(t, source.Client(true), s.at.Console+"send", 403, "--http-readonly")
+			inBubble(t, func(t *testing.T) {
+				s := newBench(t).serve(append(args, "--http", "127.0.0.1:0", "--http-readonly")...)
+				s.b.wantPage(source.Client(true), s.at.Console+"topics?all=on", 200, "TBW102")
+				s.b.wantPage(source.Client(true), s.at.Console+"send", 403, "--http-readonly")
+			})
 		})
 	}
 }
@@ -53,81 +52,91 @@ func TestConsoleUnderAccessControl(t *testing.T) {
 `
 	for name, whiteList := range map[string]string{"signed": "", "console on the white list": "globalWhiteRemoteAddresses: [127.0.0.1]\n"} {
 		t.Run(name, func(t *testing.T) {
-			file := filepath.Join(t.TempDir(), "acl.yml")
-			if err := os.WriteFile(file, []byte(whiteList+accounts), 0o600); err != nil {
-				t.Fatal(err)
-			}
-			s := newServerBench(t).serve("--http", "127.0.0.1:0", "--pprof", "--set", "aclEnable=true", "--set", "aclFile="+file,
-				"--set", "consoleUser=op", "--set", "consolePassword=hush-three")
-			for _, topic := range []string{"Orders", "Wages"} {
-				s.must(exitOK, "send", topic, "--key", "k", "--body", "body of "+topic, "--access-key", "manager", "--secret-key", "hush-one")
-			}
-			at := func(user, path string) string { return "http://" + user + s.at.HTTP + path }
-			for user, status := range map[string]int{"": 401, "manager:wrong@": 401, "visitor:hush-two@": 403, "manager:hush-one@": 200, "op:hush-three@": 200} {
-				for _, path := range []string{"/metrics", "/debug/pprof/", "/topics", "/messages?topic=Wages"} {
-					wantPage(t, nil, at(user, path), status, "")
+			inBubble(t, func(t *testing.T) {
+				file := filepath.Join(t.TempDir(), "acl.yml")
+				if err := os.WriteFile(file, []byte(whiteList+accounts), 0o600); err != nil {
+					t.Fatal(err)
 				}
-			}
-			wantPage(t, nil, at("visitor:hush-two@", "/messages?topic=Orders&key=k"), 200, "body of Orders")
-			wantPage(t, nil, at("", "/"), 401, "")
-			wantPage(t, nil, at("", "/readyz"), 200, "ok")
-			if got := s.stop(); strings.Contains(got.stdout+got.stderr, "hush") {
-				t.Errorf("a password in the output:\n%s", got.stderr)
-			}
+				s := newBench(t).serve("--http", "127.0.0.1:0", "--pprof", "--set", "aclEnable=true", "--set", "aclFile="+file,
+					"--set", "consoleUser=op", "--set", "consolePassword=hush-three")
+				for _, topic := range []string{"Orders", "Wages"} {
+					s.must(exitOK, "send", topic, "--key", "k", "--body", "body of "+topic, "--access-key", "manager", "--secret-key", "hush-one")
+				}
+				at := func(user, path string) string { return "http://" + user + s.at.HTTP + path }
+				for user, status := range map[string]int{"": 401, "manager:wrong@": 401, "visitor:hush-two@": 403, "manager:hush-one@": 200, "op:hush-three@": 200} {
+					for _, path := range []string{"/metrics", "/debug/pprof/", "/topics", "/messages?topic=Wages"} {
+						s.b.wantPage(nil, at(user, path), status, "")
+					}
+				}
+				s.b.wantPage(nil, at("visitor:hush-two@", "/messages?topic=Orders&key=k"), 200, "body of Orders")
+				s.b.wantPage(nil, at("", "/"), 401, "")
+				s.b.wantPage(nil, at("", "/readyz"), 200, "ok")
+				if got := s.stop(); strings.Contains(got.stdout+got.stderr, "hush") {
+					t.Errorf("a password in the output:\n%s", got.stderr)
+				}
+			})
 		})
 	}
 }
 
 // A user with rights to one topic and one group got 403 for that group.
 func TestUserSeesItsOwnGroup(t *testing.T) {
-	s := newServerBench(t).serve("--config", writeFile(t, "broker.conf", usersConf), "--http", "127.0.0.1:0")
-	for _, command := range []string{
-		"admin createUser -c DefaultCluster -u ann -p ann-hush", "admin createAcl -c DefaultCluster -s User:ann -r Topic:Orders,Group:billing -a Sub,Get -d Allow",
-		"send Orders --body x", "send Wages --body x",
-		"receive Orders --group billing --from-earliest -n 1", "receive Wages --group billing --from-earliest -n 1", "send Orders --body y",
-	} {
-		s.must(exitOK, signedBy("root", command)...)
-	}
-	for _, verb := range []string{"lag -g billing", "lag -t Orders", "consumerProgress -g billing"} {
-		if got := s.must(exitOK, signedBy("ann", "admin "+verb)...); !strings.Contains(got, "Orders") || strings.Contains(got, "Wages") {
-			t.Errorf("%s:\n%s", verb, got)
+	inBubble(t, func(t *testing.T) {
+		s := newBench(t).serve("--config", writeFile(t, "broker.conf", usersConf), "--http", "127.0.0.1:0")
+		for _, command := range []string{
+			"admin createUser -c DefaultCluster -u ann -p ann-hush", "admin createAcl -c DefaultCluster -s User:ann -r Topic:Orders,Group:billing -a Sub,Get -d Allow",
+			"send Orders --body x", "send Wages --body x",
+			"receive Orders --group billing --from-earliest -n 1", "receive Wages --group billing --from-earliest -n 1", "send Orders --body y",
+		} {
+			s.must(exitOK, signedBy("root", command)...)
 		}
-	}
-	if got := s.must(exitOK, signedBy("root", "admin lag -g billing")...); !strings.Contains(got, "Wages") {
-		t.Errorf("root sees:\n%s", got)
-	}
-	s.must(exitFailed, signedBy("ann", "admin lag -g other")...)
-	wantPage(t, nil, "http://ann:ann-hush@"+s.at.HTTP+"/group?name=billing", 200, "Orders")
-	wantPage(t, nil, "http://ann:ann-hush@"+s.at.HTTP+"/group?name=other", 403, "")
+		for _, verb := range []string{"lag -g billing", "lag -t Orders", "consumerProgress -g billing"} {
+			if got := s.must(exitOK, signedBy("ann", "admin "+verb)...); !strings.Contains(got, "Orders") || strings.Contains(got, "Wages") {
+				t.Errorf("%s:\n%s", verb, got)
+			}
+		}
+		if got := s.must(exitOK, signedBy("root", "admin lag -g billing")...); !strings.Contains(got, "Wages") {
+			t.Errorf("root sees:\n%s", got)
+		}
+		s.must(exitFailed, signedBy("ann", "admin lag -g other")...)
+		s.b.wantPage(nil, "http://ann:ann-hush@"+s.at.HTTP+"/group?name=billing", 200, "Orders")
+		s.b.wantPage(nil, "http://ann:ann-hush@"+s.at.HTTP+"/group?name=other", 403, "")
+	})
 }
 
 func TestConsoleOfAnOpenNameServerSignsOnlyForItsUser(t *testing.T) {
-	const inner = `innerClientAuthenticationCredentials={"accessKey":"inner","secretKey":"hush"}`
-	for status, login := range map[int][]string{403: nil, 200: {"--set", "consoleUser=op", "--set", "consolePassword=hush"}} {
-		b := newServerBench(t)
-		names := b.server(append([]string{"namesrv", "--data", "/names", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--set", inner}, login...)...)
-		b.server(append([]string{
-			"broker", "--namesrv", names.at.NameServer, "--data", "/a", "--listen", "127.0.0.1:0", "--set", "authenticationEnabled=true", "--set", inner,
-		}, smallSizes...)...)
-		wantPage(t, nil, "http://op:hush@"+names.at.HTTP+"/topics", status, "")
-	}
+	inBubble(t, func(t *testing.T) {
+		const inner = `innerClientAuthenticationCredentials={"accessKey":"inner","secretKey":"hush"}`
+		for status, login := range map[int][]string{403: nil, 200: {"--set", "consoleUser=op", "--set", "consolePassword=hush"}} {
+			b := newBench(t)
+			names := b.server(append([]string{"namesrv", "--data", "/names", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--set", inner}, login...)...)
+			b.server(append([]string{
+				"broker", "--namesrv", names.at.NameServer, "--data", "/a", "--listen", "127.0.0.1:0", "--set", "authenticationEnabled=true", "--set", inner,
+			}, smallSizes...)...)
+			b.wantPage(nil, "http://op:hush@"+names.at.HTTP+"/topics", status, "")
+		}
+	})
 }
 
 func TestConsoleSettingsRefused(t *testing.T) {
-	for text, pair := range map[string][2]string{"go together": {"", "hush"}, "colon": {"a:b", "hush"}, "not replaced": {"op", "${hush}"}} {
-		args := append([]string{"serve", "--set", "consoleUser=" + pair[0], "--set", "consolePassword=" + pair[1]}, anyPorts...)
-		got := newServerBench(t).start(args...).wait()
-		if got.code != exitUsage || !strings.Contains(got.stderr, text) || strings.Contains(got.stderr, "hush") {
-			t.Errorf("%q: exit code %d: %s", pair, got.code, got.stderr)
+	inBubble(t, func(t *testing.T) {
+		for text, pair := range map[string][2]string{"go together": {"", "hush"}, "colon": {"a:b", "hush"}, "not replaced": {"op", "${hush}"}} {
+			args := append([]string{"serve", "--set", "consoleUser=" + pair[0], "--set", "consolePassword=" + pair[1]}, anyPorts...)
+			got := newBench(t).start(args...).wait()
+			if got.code != exitUsage || !strings.Contains(got.stderr, text) || strings.Contains(got.stderr, "hush") {
+				t.Errorf("%q: exit code %d: %s", pair, got.code, got.stderr)
+			}
 		}
-	}
+	})
 }
 
 // The port in the routes leads nowhere, as a published one does inside its container.
 func TestConsoleReachesBrokerWithPublishedPort(t *testing.T) {
-	s := newServerBench(t).serve("--advertise", "127.0.0.9:1", "--http", "127.0.0.1:0")
-	if routes := s.must(exitOK, "admin", "topicRoute", "-t", "TBW102"); s.at.Broker != "127.0.0.9:1" || !strings.Contains(routes, `"127.0.0.9:1"`) {
-		t.Errorf("the broker is at %s, with the route %s", s.at.Broker, routes)
-	}
-	wantPage(t, nil, s.at.Console+"topics?all=on", 200, "TBW102")
+	inBubble(t, func(t *testing.T) {
+		s := newBench(t).serve("--advertise", "127.0.0.9:1", "--http", "127.0.0.1:0")
+		if routes := s.must(exitOK, "admin", "topicRoute", "-t", "TBW102"); s.at.Broker != "127.0.0.9:1" || !strings.Contains(routes, `"127.0.0.9:1"`) {
+			t.Errorf("the broker is at %s, with the route %s", s.at.Broker, routes)
+		}
+		s.b.wantPage(nil, s.at.Console+"topics?all=on", 200, "TBW102")
+	})
 }

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -18,7 +19,6 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 
-	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -27,8 +27,7 @@ import (
 // get asks the HTTP port of a server.
 func (r *running) get(path string) (status int, body string) {
 	r.b.t.Helper()
-	c := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: patience}
-	resp, err := c.Get("http://" + r.at.HTTP + path)
+	resp, err := r.b.httpClient(nil).Get("http://" + r.at.HTTP + path)
 	if err != nil {
 		r.b.t.Fatal(err)
 	}
@@ -44,7 +43,7 @@ func (r *running) get(path string) (status int, body string) {
 // event.
 func (r *running) until(path string, want int) (body string) {
 	r.b.t.Helper()
-	for end := time.Now().Add(patience); ; {
+	for end := time.Now().Add(patience); ; time.Sleep(5 * time.Millisecond) {
 		status, body := r.get(path)
 		if status == want {
 			return body
@@ -70,85 +69,87 @@ func TestHealth(t *testing.T) {
 		}, []string{"--set", "flushDiskType=SYNC_FLUSH"}, faultfs.ErrIO.Error()},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			b := newServerBench(t)
-			mem := b.fs.(*memfs.FS)
-			faults := faultfs.New(mem)
-			b.fs = faults
-			s := b.serve(append(tc.args, "--http", "127.0.0.1:0")...)
-			s.must(exitOK, "send", "Orders", "--body", "x")
-			for _, path := range []string{"/healthz", "/readyz"} {
-				if status, body := s.get(path); status != http.StatusOK || body != "ok\n" {
-					t.Errorf("%s: %d %q", path, status, body)
+			inBubble(t, func(t *testing.T) {
+				b := newBench(t)
+				mem := b.fs.(*memfs.FS)
+				faults := faultfs.New(mem)
+				b.fs = faults
+				s := b.serve(append(tc.args, "--http", "127.0.0.1:0")...)
+				s.must(exitOK, "send", "Orders", "--body", "x")
+				for _, path := range []string{"/healthz", "/readyz"} {
+					if status, body := s.get(path); status != http.StatusOK || body != "ok\n" {
+						t.Errorf("%s: %d %q", path, status, body)
+					}
 				}
-			}
-			tc.harm(faults, mem)
-			if got := s.ask("send", "Orders", "--body", "y"); tc.name == "read-only" && got.code == exitOK {
-				t.Errorf("sent: %q", got.stdout)
-			}
-			for _, path := range []string{"/healthz", "/readyz"} {
-				if body := s.until(path, http.StatusServiceUnavailable); !strings.Contains(body, tc.want) {
-					t.Errorf("%s: %q", path, body)
+				tc.harm(faults, mem)
+				if got := s.ask("send", "Orders", "--body", "y"); tc.name == "read-only" && got.code == exitOK {
+					t.Errorf("sent: %q", got.stdout)
 				}
-			}
-			if status, _ := s.get("/livez"); (status == http.StatusOK) != (tc.name == "disk full") {
-				t.Errorf("/livez: %d", status)
-			}
-			mem.SetUsage(nil)
-			if tc.name == "disk full" { // the only failure that is temporary
-				s.until("/healthz", http.StatusOK)
-			}
+				for _, path := range []string{"/healthz", "/readyz"} {
+					if body := s.until(path, http.StatusServiceUnavailable); !strings.Contains(body, tc.want) {
+						t.Errorf("%s: %q", path, body)
+					}
+				}
+				if status, _ := s.get("/livez"); (status == http.StatusOK) != (tc.name == "disk full") {
+					t.Errorf("/livez: %d", status)
+				}
+				mem.SetUsage(nil)
+				if tc.name == "disk full" { // the only failure that is temporary
+					s.until("/healthz", http.StatusOK)
+				}
+			})
 		})
 	}
 }
 
 func TestNamesrvHTTP(t *testing.T) {
-	s := newServerBench(t).server("namesrv", "--data", "/data", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0")
-	for _, path := range []string{"/healthz", "/readyz"} {
-		if status, body := s.get(path); status != http.StatusOK || body != "ok\n" {
-			t.Errorf("%s: %d %q", path, status, body)
+	inBubble(t, func(t *testing.T) {
+		s := newBench(t).server("namesrv", "--data", "/data", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0")
+		for _, path := range []string{"/healthz", "/readyz"} {
+			if status, body := s.get(path); status != http.StatusOK || body != "ok\n" {
+				t.Errorf("%s: %d %q", path, status, body)
+			}
 		}
-	}
-	s.must(exitFailed, "query", "Orders", "k")
-	fams := families(t, s)
-	for name, want := range map[string]float64{"gantry_namesrv_brokers": 0, "gantry_namesrv_topics": 0} {
-		if f := fams[name]; f == nil || f.GetMetric()[0].GetGauge().GetValue() != want {
-			t.Errorf("%s: %v", name, f)
+		s.must(exitFailed, "query", "Orders", "k")
+		fams := families(t, s)
+		for name, want := range map[string]float64{"gantry_namesrv_brokers": 0, "gantry_namesrv_topics": 0} {
+			if f := fams[name]; f == nil || f.GetMetric()[0].GetGauge().GetValue() != want {
+				t.Errorf("%s: %v", name, f)
+			}
 		}
-	}
-	asked := 0.0
-	for _, m := range fams["gantry_namesrv_requests_total"].GetMetric() {
-		if m.GetLabel()[0].GetValue() == "get_routeinfo_by_topic" {
-			asked = m.GetCounter().GetValue()
+		asked := 0.0
+		for _, m := range fams["gantry_namesrv_requests_total"].GetMetric() {
+			if m.GetLabel()[0].GetValue() == "get_routeinfo_by_topic" {
+				asked = m.GetCounter().GetValue()
+			}
 		}
-	}
-	if asked != 1 {
-		t.Errorf("%v requests for routes", asked)
-	}
-	if status, _ := s.get("/debug/pprof/"); status != http.StatusNotFound {
-		t.Errorf("profiles are served: %d", status)
-	}
+		if asked != 1 {
+			t.Errorf("%v requests for routes", asked)
+		}
+		if status, _ := s.get("/debug/pprof/"); status != http.StatusNotFound {
+			t.Errorf("profiles are served: %d", status)
+		}
+	})
 }
 
 // TestHTTPEnds: a client that does not read neither delays nor fails the
 // shutdown.
 func TestHTTPEnds(t *testing.T) {
-	tier.Full(t, "waits for the end of the grace time")
-	s := newServerBench(t).server("namesrv", "--data", "/data", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--pprof")
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+s.at.HTTP+"/debug/pprof/trace?seconds=60", nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	transport := &http.Transport{DisableKeepAlives: true}
-	resp, err := transport.RoundTrip(req) // the head comes at once, the trace in a minute
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	if got := s.stop(); got.code != exitOK {
-		t.Errorf("exit code %d\n%s", got.code, got.stderr)
-	}
+	inBubble(t, func(t *testing.T) {
+		s := newBench(t).server("namesrv", "--data", "/data", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--pprof")
+		// The response takes a minute.
+		if _, err := io.WriteString(s.b.dial(s.at.HTTP), "GET /debug/pprof/heap?seconds=60 HTTP/1.1\r\nHost: localhost\r\n\r\n"); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		began := time.Now()
+		if got := s.stop(); got.code != exitOK {
+			t.Errorf("exit code %d\n%s", got.code, got.stderr)
+		}
+		if took := time.Since(began); took != time.Second {
+			t.Errorf("the shutdown took %v, want the grace time of a second", took)
+		}
+	})
 }
 
 func families(t *testing.T, s *running) map[string]*dto.MetricFamily {
@@ -193,99 +194,103 @@ func upstreamMetrics(t *testing.T) map[string]upstreamMetric {
 // TestMetrics: the metrics have the names, kinds, labels and bounds of a genuine
 // broker.
 func TestMetrics(t *testing.T) {
-	b := newServerBench(t)
-	s := b.serve("--http", "127.0.0.1:0")
-	s.must(exitOK, "send", "Orders", "--body", "x", "--tag", "a", "--key", "k")
-	s.mustIn(exitOK, "a\nb\n", "send", "Orders", "--lines")
-	s.must(exitOK, "receive", "Orders", "--from-earliest", "-n", "3")
-	s.must(exitOK, "query", "Orders", "k")
-	s.must(exitFailed, "send", "Bad Topic", "--body", "x")
-	// A connected client.
-	ctx, cancel := context.WithCancel(t.Context())
-	out := &lockedBuffer{lines: make(chan string, 1)}
-	code := make(chan int, 1)
-	go func() {
-		a := &app{console: newConsole(out, io.Discard), fs: b.fs, now: time.Now}
-		code <- a.main(ctx, []string{"receive", "Orders", "--group", "watch", "--from-earliest", "--namesrv", s.at.NameServer})
-	}()
-	<-out.lines
-	fams := families(t, s)
-	cancel()
-	<-code
+	inBubble(t, func(t *testing.T) {
+		b := newBench(t)
+		s := b.serve("--http", "127.0.0.1:0")
+		s.must(exitOK, "send", "Orders", "--body", "x", "--tag", "a", "--key", "k")
+		s.mustIn(exitOK, "a\nb\n", "send", "Orders", "--lines")
+		s.must(exitOK, "receive", "Orders", "--from-earliest", "-n", "3")
+		s.must(exitOK, "query", "Orders", "k")
+		s.must(exitFailed, "send", "Bad Topic", "--body", "x")
+		// A connected client.
+		ctx, cancel := context.WithCancel(t.Context())
+		out := &lockedBuffer{lines: make(chan string, 1)}
+		code := make(chan int, 1)
+		go func() {
+			a := b.app(out, io.Discard)
+			code <- a.main(ctx, []string{"receive", "Orders", "--group", "watch", "--from-earliest", "--namesrv", s.at.NameServer})
+		}()
+		<-out.lines
+		fams := families(t, s)
+		cancel()
+		<-code
 
-	genuine := upstreamMetrics(t)
-	for name, f := range fams {
-		if !strings.HasPrefix(name, "rocketmq_") {
-			continue
+		genuine := upstreamMetrics(t)
+		for name, f := range fams {
+			if !strings.HasPrefix(name, "rocketmq_") {
+				continue
+			}
+			want, ok := genuine[name]
+			if !ok {
+				t.Errorf("%s: a genuine broker has no such metric", name)
+				continue
+			}
+			delete(genuine, name)
+			if kind := strings.ToLower(f.GetType().String()); kind != want.kind {
+				t.Errorf("%s is a %s, want a %s", name, kind, want.kind)
+			}
+			for _, m := range f.GetMetric() {
+				var got []string
+				for _, l := range m.GetLabel() {
+					got = append(got, l.GetName())
+				}
+				slices.Sort(got)
+				if d := cmp.Diff(want.labels, got); d != "" {
+					t.Errorf("labels of %s: %s", name, d)
+				}
+			}
+			if h := f.GetMetric()[0].GetHistogram(); h != nil {
+				var bounds []string
+				for _, b := range h.GetBucket() {
+					bounds = append(bounds, strconv.FormatFloat(b.GetUpperBound(), 'f', 1, 64))
+				}
+				if d := cmp.Diff(want.bounds, bounds); d != "" {
+					t.Errorf("bounds of %s: %s", name, d)
+				}
+			}
 		}
-		want, ok := genuine[name]
-		if !ok {
-			t.Errorf("%s: a genuine broker has no such metric", name)
-			continue
+		missing := slices.Sorted(maps.Keys(genuine))
+		if d := cmp.Diff([]string{
+			"rocketmq_commit_messages_total", "rocketmq_finish_message_latency_milliseconds", "rocketmq_half_messages",
+			"rocketmq_producer_connections", "rocketmq_rollback_messages_total", "rocketmq_send_to_dlq_messages_total",
+		}, missing); d != "" {
+			t.Errorf("not shown because there is nothing yet, as upstream: %s", d)
 		}
-		delete(genuine, name)
-		if kind := strings.ToLower(f.GetType().String()); kind != want.kind {
-			t.Errorf("%s is a %s, want a %s", name, kind, want.kind)
-		}
-		for _, m := range f.GetMetric() {
-			var got []string
+
+		in := 0.0
+		for _, m := range fams["rocketmq_messages_in_total"].GetMetric() {
 			for _, l := range m.GetLabel() {
-				got = append(got, l.GetName())
-			}
-			slices.Sort(got)
-			if d := cmp.Diff(want.labels, got); d != "" {
-				t.Errorf("labels of %s: %s", name, d)
+				if l.GetName() == "topic" && l.GetValue() == "Orders" {
+					in = m.GetCounter().GetValue()
+				}
 			}
 		}
-		if h := f.GetMetric()[0].GetHistogram(); h != nil {
-			var bounds []string
-			for _, b := range h.GetBucket() {
-				bounds = append(bounds, strconv.FormatFloat(b.GetUpperBound(), 'f', 1, 64))
-			}
-			if d := cmp.Diff(want.bounds, bounds); d != "" {
-				t.Errorf("bounds of %s: %s", name, d)
-			}
+		if in != 3 {
+			t.Errorf("%v messages came in", in)
 		}
-	}
-	missing := slices.Sorted(maps.Keys(genuine))
-	if d := cmp.Diff([]string{
-		"rocketmq_commit_messages_total", "rocketmq_finish_message_latency_milliseconds", "rocketmq_half_messages",
-		"rocketmq_producer_connections", "rocketmq_rollback_messages_total", "rocketmq_send_to_dlq_messages_total",
-	}, missing); d != "" {
-		t.Errorf("not shown because there is nothing yet, as upstream: %s", d)
-	}
-
-	in := 0.0
-	for _, m := range fams["rocketmq_messages_in_total"].GetMetric() {
-		for _, l := range m.GetLabel() {
-			if l.GetName() == "topic" && l.GetValue() == "Orders" {
-				in = m.GetCounter().GetValue()
+		for _, name := range []string{
+			"gantry_connections", "gantry_store_read_only", "gantry_store_disk_full", "gantry_namesrv_brokers", "go_goroutines",
+		} {
+			if fams[name] == nil {
+				t.Errorf("no %s", name)
 			}
 		}
-	}
-	if in != 3 {
-		t.Errorf("%v messages came in", in)
-	}
-	for _, name := range []string{
-		"gantry_connections", "gantry_store_read_only", "gantry_store_disk_full", "gantry_namesrv_brokers", "go_goroutines",
-	} {
-		if fams[name] == nil {
-			t.Errorf("no %s", name)
-		}
-	}
+	})
 }
 
 // TestHTTPIndex: the exporter's port lists its routes and has no console.
 func TestHTTPIndex(t *testing.T) {
-	s := newServerBench(t).serve("--set", "metricsExporterType=PROM", "--set", "metricsPromExporterPort=0", "--pprof")
-	status, page := s.get("/")
-	links := strings.Split(page, `href="`)[1:]
-	if status != http.StatusOK || len(links) != 5 {
-		t.Fatalf("%d: %s", status, page)
-	}
-	for _, link := range links {
-		path, _, _ := strings.Cut(link, `"`)
-		s.until("/"+path, http.StatusOK)
-	}
-	s.until("/topics", http.StatusNotFound)
+	inBubble(t, func(t *testing.T) {
+		s := newBench(t).serve("--set", "metricsExporterType=PROM", "--set", "metricsPromExporterPort=0", "--pprof")
+		status, page := s.get("/")
+		links := strings.Split(page, `href="`)[1:]
+		if status != http.StatusOK || len(links) != 5 {
+			t.Fatalf("%d: %s", status, page)
+		}
+		for _, link := range links {
+			path, _, _ := strings.Cut(link, `"`)
+			s.until("/"+path, http.StatusOK)
+		}
+		s.until("/topics", http.StatusNotFound)
+	})
 }

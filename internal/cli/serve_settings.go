@@ -18,8 +18,10 @@ import (
 	"github.com/gantrymq/gantry/broker"
 	"github.com/gantrymq/gantry/internal/base/certs"
 	"github.com/gantrymq/gantry/internal/base/memlimit"
+	"github.com/gantrymq/gantry/internal/cluster/localaddr"
 	"github.com/gantrymq/gantry/internal/server"
 	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/namesrv"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
@@ -70,7 +72,7 @@ func (a *app) serverOptions(f *serverFlags, names, withBroker bool) (*serverOpti
 		f.data = cmp.Or(root, f.data)
 	}
 	logger := a.serverLogger()
-	o := &serverOptions{Options: server.Options{Connections: conns, Version: version(), Logger: logger}}
+	o := &serverOptions{Options: server.Options{Network: a.network, Connections: conns, Version: version(), Logger: logger}}
 	if f.pprof {
 		o.HTTP.Profiles = map[string]http.HandlerFunc{"": pprof.Index, "profile": pprof.Profile, "trace": pprof.Trace}
 	}
@@ -197,7 +199,7 @@ func (f *serverFlags) addresses(o *serverOptions, src *settings.Source) error {
 			return usagef("--%s %s: %v", map[bool]string{true: "namesrv-listen", false: "listen"}[o.Broker != nil], o.NameServer.Listen, err)
 		}
 		if o.Broker == nil {
-			o.host, err = advertised(host)
+			o.host, err = advertised(o.Network, host)
 			return err
 		}
 	}
@@ -226,7 +228,7 @@ func (f *serverFlags) brokerAddresses(o *serverOptions, src *settings.Source) er
 			return err
 		}
 	case !ok || ip == "":
-		if c.Advertise, err = advertised(c.BindAddress); err != nil {
+		if c.Advertise, err = advertised(o.Network, c.BindAddress); err != nil {
 			return err
 		}
 	}
@@ -309,8 +311,8 @@ func checkAdvertised(host string) error {
 }
 
 // advertised is the host that clients are told when a server listens on one.
-func advertised(listen string) (string, error) {
-	host, err := broker.AdvertisedHost(listen)
+func advertised(n vnet.Network, listen string) (string, error) {
+	host, err := localaddr.Advertised(vnet.OrOS(n), listen)
 	if err != nil {
 		err = fmt.Errorf("%w; --advertise names one", err)
 	}

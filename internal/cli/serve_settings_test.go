@@ -16,15 +16,19 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base/certs/certstest"
 	"github.com/gantrymq/gantry/internal/testkit/tier"
+	"github.com/gantrymq/gantry/internal/vnet/memnet"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
 )
+
+// ownAddress is the address of the machine of serveOptions.
+const ownAddress = "10.0.0.7"
 
 // serveOptions returns what "gantry serve ARGS" would run, and its notes.
 func serveOptions(t *testing.T, args ...string) (o *serverOptions, notes string, err error) {
 	t.Helper()
 	var stdout, stderr bytes.Buffer
-	a := &app{console: newConsole(&stdout, &stderr), now: time.Now}
+	a := &app{console: newConsole(&stdout, &stderr), network: memnet.New().Host(ownAddress), now: time.Now}
 	f := &serverFlags{cmd: &cobra.Command{}}
 	f.brokerFlags()
 	f.cmd.Flags().StringVar(&f.namesrvListen, "namesrv-listen", defaultNamesrvListen, "")
@@ -52,45 +56,48 @@ func writeFile(t *testing.T, name, text string) string {
 func TestGenuineConfiguration(t *testing.T) {
 	for _, version := range []string{"4.9.4", "5.4.0"} {
 		t.Run(version, func(t *testing.T) {
-			file := filepath.Join("testdata", "brokerconf", version+".conf")
-			b := newServerBench(t)
-			s := b.server("serve", "--config", file, "--data", "/data", "--listen", "127.0.0.1:0", "--namesrv-listen", "127.0.0.1:0")
-			sent := jsonLines[sendJSON](t, s.must(exitOK, "send", "Orders", "--body", "x", "--property", "DELAY=2", "--json"))
-			if sent[0].BrokerName != "broker-a" {
-				t.Errorf("sent to %q", sent[0].BrokerName)
-			}
-			got := s.stop()
-			if got.code != exitOK {
-				t.Errorf("exit code %d\n%s", got.code, got.stderr)
-			}
-			lists := 0
-			for line := range strings.Lines(got.stderr) {
-				if list, ok := strings.CutPrefix(line, "gantry: "+file+": not used here: "); ok {
-					lists++
-					if names := strings.Split(list, ", "); !slices.IsSorted(names) || !slices.Contains(names, "sendMessageThreadPoolNums") {
-						t.Errorf("%q", names)
-					}
-					for _, used := range []string{"flushDiskType", "storePathRootDir", "brokerClusterName", "aclEnable", "brokerRole", "bindAddress", "metricsExporterType"} {
-						if strings.Contains(list, used) {
-							t.Errorf("%s is listed, and means something", used)
+			inBubble(t, func(t *testing.T) {
+				file := filepath.Join("testdata", "brokerconf", version+".conf")
+				b := newBench(t)
+				s := b.server("serve", "--config", file, "--data", "/data", "--listen", "127.0.0.1:0", "--namesrv-listen", "127.0.0.1:0")
+				sent := jsonLines[sendJSON](t, s.must(exitOK, "send", "Orders", "--body", "x", "--property", "DELAY=2", "--json"))
+				if sent[0].BrokerName != "broker-a" {
+					t.Errorf("sent to %q", sent[0].BrokerName)
+				}
+				got := s.stop()
+				if got.code != exitOK {
+					t.Errorf("exit code %d\n%s", got.code, got.stderr)
+				}
+				lists := 0
+				for line := range strings.Lines(got.stderr) {
+					if list, ok := strings.CutPrefix(line, "gantry: "+file+": not used here: "); ok {
+						lists++
+						if names := strings.Split(list, ", "); !slices.IsSorted(names) || !slices.Contains(names, "sendMessageThreadPoolNums") {
+							t.Errorf("%q", names)
+						}
+						for _, used := range []string{"flushDiskType", "storePathRootDir", "brokerClusterName", "aclEnable", "brokerRole", "bindAddress", "metricsExporterType"} {
+							if strings.Contains(list, used) {
+								t.Errorf("%s is listed, and means something", used)
+							}
 						}
 					}
 				}
-			}
-			if lists != 1 {
-				t.Errorf("%d lists in\n%s", lists, got.stderr)
-			}
-			info := jsonLines[infoJSON](t, b.must(exitOK, "store", "info", "/data", "--json"))[0]
-			if info.MappedFileSizeCommitLog != 67108864 {
-				t.Errorf("files of %d bytes", info.MappedFileSizeCommitLog)
-			}
+				if lists != 1 {
+					t.Errorf("%d lists in\n%s", lists, got.stderr)
+				}
+				info := jsonLines[infoJSON](t, b.must(exitOK, "store", "info", "/data", "--json"))[0]
+				if info.MappedFileSizeCommitLog != 67108864 {
+					t.Errorf("files of %d bytes", info.MappedFileSizeCommitLog)
+				}
+			})
 		})
 	}
 }
 
 // TestNamesrvConfiguration: a name server accepts upstream's file and lists unused names.
 func TestNamesrvConfiguration(t *testing.T) {
-	file := writeFile(t, "namesrv.conf", `rocketmqHome=/opt/rocketmq
+	inBubble(t, func(t *testing.T) {
+		file := writeFile(t, "namesrv.conf", `rocketmqHome=/opt/rocketmq
 kvConfigPath=/kv/kvConfig.json
 configBlackList=configBlackList;configStorePath;kvConfigPath
 listenPort=0
@@ -98,14 +105,15 @@ bindAddress=127.0.0.1
 orderMessageEnable=true
 serverWorkerThreads=8
 `)
-	b := newServerBench(t)
-	got := b.server("namesrv", "--config", file, "--set", "brokerName=b").stop()
-	if !strings.Contains(got.stderr, "gantry: --set: not used here: brokerName\n") {
-		t.Errorf("%s", got.stderr)
-	}
-	if want := "gantry: " + file + ": not used here: serverWorkerThreads\n"; !strings.Contains(got.stderr, want) || !strings.Contains(got.stderr, "/kv/kvConfig.json") {
-		t.Errorf("%s", got.stderr)
-	}
+		b := newBench(t)
+		got := b.server("namesrv", "--config", file, "--set", "brokerName=b").stop()
+		if !strings.Contains(got.stderr, "gantry: --set: not used here: brokerName\n") {
+			t.Errorf("%s", got.stderr)
+		}
+		if want := "gantry: " + file + ": not used here: serverWorkerThreads\n"; !strings.Contains(got.stderr, want) || !strings.Contains(got.stderr, "/kv/kvConfig.json") {
+			t.Errorf("%s", got.stderr)
+		}
+	})
 }
 
 // TestRefusedSettings: what cannot be honoured is refused by name, unless the
@@ -266,7 +274,7 @@ func TestAdvertised(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if ip, err := netip.ParseAddr(o.Broker.Config.Advertise); err != nil || ip.IsUnspecified() {
+		if o.Broker.Config.Advertise != ownAddress {
 			t.Errorf("%s: advertised %s", listen, o.Broker.Config.Advertise)
 		}
 	}
@@ -278,7 +286,7 @@ func TestAdvertised(t *testing.T) {
 
 // TestServerUsage: wrong flags are code 2.
 func TestServerUsage(t *testing.T) {
-	b := newServerBench(t)
+	b := newBench(t)
 	t.Setenv(namesrvEnv, "")
 	for _, tc := range []struct {
 		args []string

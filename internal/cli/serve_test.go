@@ -4,14 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/gantrymq/gantry/internal/base/certs/certstest"
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
@@ -19,28 +16,30 @@ import (
 
 // TestServe: serve starts, closes its store cleanly, and starts again.
 func TestServe(t *testing.T) {
-	b := newServerBench(t)
-	for i := range 3 {
-		s := b.serve()
-		if s.at.NameServer == "" || s.at.Broker == "" || s.at.Data != "/data" || s.at.HTTP != "" || s.at.ProcessID == 0 {
-			t.Fatalf("ready: %+v", s.at)
+	inBubble(t, func(t *testing.T) {
+		b := newBench(t)
+		for i := range 3 {
+			s := b.serve()
+			if s.at.NameServer == "" || s.at.Broker == "" || s.at.Data != "/data" || s.at.HTTP != "" || s.at.ProcessID == 0 {
+				t.Fatalf("ready: %+v", s.at)
+			}
+			s.must(exitOK, "send", "Orders", "--body", fmt.Sprint("message ", i), "--key", "k")
+			if got := s.stop(); got.code != exitOK || strings.Count(got.stdout, "\n") != 1 {
+				t.Fatalf("exit code %d, %q\n%s", got.code, got.stdout, got.stderr)
+			}
+			infos := jsonLines[infoJSON](t, b.must(exitOK, "store", "info", "/data", "--json"))
+			if info := infos[0]; !info.CleanStop || info.Messages != int64(i+1) || info.Replayed != 0 || info.Locked {
+				t.Fatalf("the store after stop %d: %+v", i, info)
+			}
 		}
-		s.must(exitOK, "send", "Orders", "--body", fmt.Sprint("message ", i), "--key", "k")
-		if got := s.stop(); got.code != exitOK || strings.Count(got.stdout, "\n") != 1 {
-			t.Fatalf("exit code %d, %q\n%s", got.code, got.stdout, got.stderr)
-		}
-		infos := jsonLines[infoJSON](t, b.must(exitOK, "store", "info", "/data", "--json"))
-		if info := infos[0]; !info.CleanStop || info.Messages != int64(i+1) || info.Replayed != 0 || info.Locked {
-			t.Fatalf("the store after stop %d: %+v", i, info)
-		}
-	}
-	b.must(exitOK, "store", "verify", "/data")
+		b.must(exitOK, "store", "verify", "/data")
+	})
 }
 
 // TestReadyLine: the ready line names the addresses for clients, and what protects them.
 func TestReadyLine(t *testing.T) {
 	const open = "; TLS off, authentication off, authorization off"
-	cert, key := certstest.Write(t)
+	cert, key := writeCertificate(t)
 	closed := func(args ...string) []string {
 		return slices.Concat([]string{"serve", "--tls-cert", cert, "--tls-key", key, "--config", writeFile(t, "b.conf", usersConf)}, anyPorts, args)
 	}
@@ -74,31 +73,33 @@ func TestReadyLine(t *testing.T) {
 			"gantry is ready: broker 127.0.0.1:N, data /data" + open + "; for this machine only, others need --listen and --advertise HOST\n"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			b := newServerBench(t)
-			stdout, stderr := &lockedBuffer{lines: make(chan string, 1)}, new(lockedBuffer)
-			ctx, cancel := context.WithCancel(context.Background())
-			defer cancel()
-			a := &app{console: newConsole(stdout, stderr), fs: b.fs, now: time.Now}
-			code := make(chan int, 1)
-			go func() { code <- a.main(ctx, tc.args) }()
-			var line string
-			select {
-			case line = <-stdout.lines:
-			case c := <-code:
-				t.Fatalf("exit code %d: %s", c, stderr)
-			}
-			cancel()
-			if c := <-code; c != exitOK {
-				t.Errorf("exit code %d", c)
-			}
-			if got := portNumber.ReplaceAllString(line, ":N"); got != tc.want {
-				t.Errorf("got  %swant %s", got, tc.want)
-			}
-			for line := range strings.Lines(stderr.String()) {
-				if !strings.HasPrefix(line, "time=20") {
-					t.Errorf("a line of the log without time: %s", line)
+			inBubble(t, func(t *testing.T) {
+				b := newBench(t)
+				stdout, stderr := &lockedBuffer{lines: make(chan string, 1)}, new(lockedBuffer)
+				ctx, cancel := context.WithCancel(context.Background())
+				defer cancel()
+				a := b.app(stdout, stderr)
+				code := make(chan int, 1)
+				go func() { code <- a.main(ctx, tc.args) }()
+				var line string
+				select {
+				case line = <-stdout.lines:
+				case c := <-code:
+					t.Fatalf("exit code %d: %s", c, stderr)
 				}
-			}
+				cancel()
+				if c := <-code; c != exitOK {
+					t.Errorf("exit code %d", c)
+				}
+				if got := portNumber.ReplaceAllString(line, ":N"); got != tc.want {
+					t.Errorf("got  %swant %s", got, tc.want)
+				}
+				for line := range strings.Lines(stderr.String()) {
+					if !strings.HasPrefix(line, "time=20") {
+						t.Errorf("a line of the log without time: %s", line)
+					}
+				}
+			})
 		})
 	}
 }
@@ -106,167 +107,161 @@ func TestReadyLine(t *testing.T) {
 // TestRoles: a name server and two brokers, each a process of its own, one of
 // which is found by the environment.
 func TestRoles(t *testing.T) {
-	b := newServerBench(t)
-	names := b.server("namesrv", "--data", "/names", "--listen", "127.0.0.1:0")
-	b.server(append([]string{"broker", "--namesrv", names.at.NameServer, "--data", "/a", "--listen", "127.0.0.1:0"}, smallSizes...)...)
-	t.Setenv(namesrvEnv, names.at.NameServer)
-	two := b.server(append([]string{"broker", "--set", "brokerName=broker-b", "--data", "/b", "--listen", "127.0.0.1:0"}, smallSizes...)...)
+	inBubble(t, func(t *testing.T) {
+		b := newBench(t)
+		names := b.server("namesrv", "--data", "/names", "--listen", "127.0.0.1:0")
+		b.server(append([]string{"broker", "--namesrv", names.at.NameServer, "--data", "/a", "--listen", "127.0.0.1:0"}, smallSizes...)...)
+		t.Setenv(namesrvEnv, names.at.NameServer)
+		two := b.server(append([]string{"broker", "--set", "brokerName=broker-b", "--data", "/b", "--listen", "127.0.0.1:0"}, smallSizes...)...)
 
-	// Each broker creates the topic when the producer first sends to it.
-	seen := make(map[string]bool)
-	for _, sent := range jsonLines[sendJSON](t, names.mustIn(exitOK, strings.Repeat("x\n", 16), "send", "Orders", "--lines", "--key", "k", "--json")) {
-		seen[sent.BrokerName] = true
-	}
-	if len(seen) != 2 {
-		t.Errorf("16 messages went to %v", seen)
-	}
-	if n := len(jsonLines[msgtext.Message](t, names.must(exitOK, "query", "Orders", "k", "--json"))); n != 16 {
-		t.Errorf("%d messages of both brokers", n)
-	}
-	if n := len(jsonLines[msgtext.Message](t, names.must(exitOK, "receive", "Orders", "--from-earliest", "-n", "16", "--json"))); n != 16 {
-		t.Errorf("%d messages received", n)
-	}
-	two.stop()
-	got := jsonLines[sendJSON](t, names.must(exitOK, "send", "Orders", "--body", "x", "--json")) // it has left the name server
-	if got[0].BrokerName != "broker-a" {
-		t.Errorf("sent to %s, which has stopped", got[0].BrokerName)
-	}
+		// Each broker creates the topic when the producer first sends to it.
+		seen := make(map[string]bool)
+		for _, sent := range jsonLines[sendJSON](t, names.mustIn(exitOK, strings.Repeat("x\n", 16), "send", "Orders", "--lines", "--key", "k", "--json")) {
+			seen[sent.BrokerName] = true
+		}
+		if len(seen) != 2 {
+			t.Errorf("16 messages went to %v", seen)
+		}
+		if n := len(jsonLines[msgtext.Message](t, names.must(exitOK, "query", "Orders", "k", "--json"))); n != 16 {
+			t.Errorf("%d messages of both brokers", n)
+		}
+		if n := len(jsonLines[msgtext.Message](t, names.must(exitOK, "receive", "Orders", "--from-earliest", "-n", "16", "--json"))); n != 16 {
+			t.Errorf("%d messages received", n)
+		}
+		two.stop()
+		got := jsonLines[sendJSON](t, names.must(exitOK, "send", "Orders", "--body", "x", "--json")) // it has left the name server
+		if got[0].BrokerName != "broker-a" {
+			t.Errorf("sent to %s, which has stopped", got[0].BrokerName)
+		}
+	})
 }
 
 // TestServeFails: a failed start exits with code 3 and gives advice.
 func TestServeFails(t *testing.T) {
-	b := newServerBench(t)
-	s := b.serve()
-	addr, above := takeVIPPort(t)
-	for _, tc := range []struct {
-		name string
-		args []string
-		want []string
-	}{
-		{"port of the name server", []string{"--namesrv-listen", addr},
-			[]string{"gantry: name server: listen tcp " + addr + ": bind: address already in use: another server has it: stop that one, or take another address with --listen and --namesrv-listen\n"}},
-		{"port of the broker", []string{"--data", "/other", "--listen", addr},
-			[]string{"listen tcp " + addr + ": ", "--listen"}},
-		{"VIP channel", []string{"--data", "/other", "--listen", above},
-			[]string{"VIP channel", addr, "--listen"}},
-		{"HTTP port", []string{"--data", "/other", "--http", addr}, []string{"gantry: HTTP port: listen tcp " + addr}},
-		{"gRPC port", []string{"--data", "/other", "--grpc-listen", addr}, []string{"--grpc-listen", addr}},
-		{"second broker", nil, []string{"gantry: /data is held by process ", "--data"}},
-		{"no such host", []string{"--data", "/other", "--namesrv-listen", "host.invalid:0"}, []string{"host.invalid"}},
-		{"no such configuration", []string{"--config", "/none/broker.conf"}, []string{"/none/broker.conf"}},
-		{"no such certificate", []string{"--tls-cert", "/none/cert", "--tls-key", "/none/key"}, []string{"TLS certificate", "/none/cert"}},
-	} {
-		t.Run(tc.name, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		b := newBench(t)
+		s := b.serve()
+		const addr, above = "127.0.0.1:7000", "127.0.0.1:7002" // addr is the VIP channel of above
+		if _, err := b.network.Listen(addr); err != nil {
+			t.Fatal(err)
+		}
+		for _, tc := range []struct {
+			name string
+			args []string
+			want []string
+		}{
+			{"port of the name server", []string{"--namesrv-listen", addr},
+				[]string{"gantry: name server: listen tcp " + addr + ": bind: address already in use: another server has it: stop that one, or take another address with --listen and --namesrv-listen\n"}},
+			{"port of the broker", []string{"--data", "/other", "--listen", addr},
+				[]string{"listen tcp " + addr + ": ", "--listen"}},
+			{"VIP channel", []string{"--data", "/other", "--listen", above},
+				[]string{"VIP channel", addr, "--listen"}},
+			{"HTTP port", []string{"--data", "/other", "--http", addr}, []string{"gantry: HTTP port: listen tcp " + addr}},
+			{"gRPC port", []string{"--data", "/other", "--grpc-listen", addr}, []string{"--grpc-listen", addr}},
+			{"second broker", nil, []string{"gantry: /data is held by process ", "--data"}},
+			{"no such host", []string{"--data", "/other", "--namesrv-listen", "host.invalid:0"}, []string{"host.invalid"}},
+			{"no such configuration", []string{"--config", "/none/broker.conf"}, []string{"/none/broker.conf"}},
+			{"no such certificate", []string{"--tls-cert", "/none/cert", "--tls-key", "/none/key"}, []string{"TLS certificate", "/none/cert"}},
+		} {
 			got := b.start(append(append([]string{"serve"}, anyPorts...), tc.args...)...).wait()
 			if got.code != exitFailed || got.stdout != "" {
-				t.Errorf("exit code %d, %q", got.code, got.stdout)
+				t.Errorf("%s: exit code %d, %q", tc.name, got.code, got.stdout)
 			}
 			for _, want := range tc.want {
 				if !strings.Contains(got.stderr, want) {
-					t.Errorf("%q is not in\n%s", want, got.stderr)
+					t.Errorf("%s: %q is not in\n%s", tc.name, want, got.stderr)
 				}
 			}
-		})
-	}
-	s.must(exitOK, "send", "Orders", "--body", "x") // it was not disturbed
-	if got := s.stop(); got.code != exitOK {
-		t.Errorf("exit code %d\n%s", got.code, got.stderr)
-	}
-}
-
-// takeVIPPort listens on an address, and returns it and a free one two ports above.
-func takeVIPPort(t *testing.T) (taken, free string) {
-	for range 100 {
-		upper, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
 		}
-		defer upper.Close()
-		if lower, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", upper.Addr().(*net.TCPAddr).Port-2)); err == nil {
-			t.Cleanup(func() { lower.Close() })
-			return lower.Addr().String(), upper.Addr().String()
+		s.must(exitOK, "send", "Orders", "--body", "x") // it was not disturbed
+		if got := s.stop(); got.code != exitOK {
+			t.Errorf("exit code %d\n%s", got.code, got.stderr)
 		}
-	}
-	t.Fatal("no two free ports")
-	return "", ""
+	})
 }
 
 // TestServeDamage: a store that is damaged in its middle is not opened, and the
 // text says where, and what helps.
 func TestServeDamage(t *testing.T) {
-	b := newServerBench(t)
-	s := b.serve()
-	var in strings.Builder
-	for i := range 400 { // more than a file
-		fmt.Fprintf(&in, "message %d\n", i)
-	}
-	s.mustIn(exitOK, in.String(), "send", "Orders", "--lines")
-	s.stop()
-	// The record that begins here is not the last one of its file.
-	if err := b.flip("/data/commitlog/00000000000000000000", 3); err != nil {
-		t.Fatal(err)
-	}
-	if err := b.fs.Remove("/data/checkpoint"); err != nil { // so that all is read
-		t.Fatal(err)
-	}
-	got := b.start(append([]string{"serve"}, anyPorts...)...).wait()
-	if got.code != exitFailed || got.stdout != "" {
-		t.Fatalf("exit code %d, %q", got.code, got.stdout)
-	}
-	for _, want := range []string{"commitlog/00000000000000000000", "0", "gantry store verify /data", "gantry store repair /data --out"} {
-		if !strings.Contains(got.stderr, want) {
-			t.Errorf("%q is not in\n%s", want, got.stderr)
+	inBubble(t, func(t *testing.T) {
+		b := newBench(t)
+		s := b.serve()
+		var in strings.Builder
+		for i := range 400 { // more than a file
+			fmt.Fprintf(&in, "message %d\n", i)
 		}
-	}
+		s.mustIn(exitOK, in.String(), "send", "Orders", "--lines")
+		s.stop()
+		// The record that begins here is not the last one of its file.
+		if err := b.flip("/data/commitlog/00000000000000000000", 3); err != nil {
+			t.Fatal(err)
+		}
+		if err := b.fs.Remove("/data/checkpoint"); err != nil { // so that all is read
+			t.Fatal(err)
+		}
+		got := b.start(append([]string{"serve"}, anyPorts...)...).wait()
+		if got.code != exitFailed || got.stdout != "" {
+			t.Fatalf("exit code %d, %q", got.code, got.stdout)
+		}
+		for _, want := range []string{"commitlog/00000000000000000000", "0", "gantry store verify /data", "gantry store repair /data --out"} {
+			if !strings.Contains(got.stderr, want) {
+				t.Errorf("%q is not in\n%s", want, got.stderr)
+			}
+		}
+	})
 }
 
 // TestServeDamagedConfig: the refusal does not advise repair, which cannot mend the
 // file, and the name server leaves no folder behind.
 func TestServeDamagedConfig(t *testing.T) {
-	b := newServerBench(t)
-	if err := errors.Join(b.fs.MkdirAll("/data/config"), javajson.Save(b.fs, "/data/config/topics.json", []byte("{"))); err != nil {
-		t.Fatal(err)
-	}
-	got := b.start(append([]string{"serve"}, anyPorts...)...).wait()
-	if got.code != exitFailed || !strings.Contains(got.stderr, "move both away") || strings.Contains(got.stderr, "store repair") {
-		t.Errorf("exit code %d:\n%s", got.code, got.stderr)
-	}
-	if _, err := b.fs.Stat("/data/namesrv"); err == nil {
-		t.Error("the refused start left /data/namesrv")
-	}
+	inBubble(t, func(t *testing.T) {
+		b := newBench(t)
+		if err := errors.Join(b.fs.MkdirAll("/data/config"), javajson.Save(b.fs, "/data/config/topics.json", []byte("{"))); err != nil {
+			t.Fatal(err)
+		}
+		got := b.start(append([]string{"serve"}, anyPorts...)...).wait()
+		if got.code != exitFailed || !strings.Contains(got.stderr, "move both away") || strings.Contains(got.stderr, "store repair") {
+			t.Errorf("exit code %d:\n%s", got.code, got.stderr)
+		}
+		if _, err := b.fs.Stat("/data/namesrv"); err == nil {
+			t.Error("the refused start left /data/namesrv")
+		}
+	})
 }
 
 // TestTakeover: the directory of a Java broker is served as it is.
 func TestTakeover(t *testing.T) {
 	for _, name := range []string{"4.9.4-broker-dir", "5.4.0-broker-dir"} {
 		t.Run(name, func(t *testing.T) {
-			b := newServerBench(t)
-			b.unpack("/data", name)
-			before := map[string]int64{}
-			for _, q := range jsonLines[queueJSON](t, b.must(exitOK, "store", "info", "/data", "--json")) {
-				if q.Type == "queue" {
-					before[q.Topic] += q.Count
+			inBubble(t, func(t *testing.T) {
+				b := newBench(t)
+				b.unpack("/data", name)
+				before := map[string]int64{}
+				for _, q := range jsonLines[queueJSON](t, b.must(exitOK, "store", "info", "/data", "--json")) {
+					if q.Type == "queue" {
+						before[q.Topic] += q.Count
+					}
 				}
-			}
-			s := b.server("serve", "--listen", "127.0.0.1:0", "--namesrv-listen", "127.0.0.1:0", "--data", "/data", "--set", "fileReservedTime=1000000")
-			received := 0
-			for topic, n := range before {
-				if strings.HasPrefix(topic, "%") || strings.HasPrefix(topic, "SCHEDULE") || strings.HasPrefix(topic, "RMQ_SYS") || n == 0 {
-					continue
+				s := b.server("serve", "--listen", "127.0.0.1:0", "--namesrv-listen", "127.0.0.1:0", "--data", "/data", "--set", "fileReservedTime=1000000")
+				received := 0
+				for topic, n := range before {
+					if strings.HasPrefix(topic, "%") || strings.HasPrefix(topic, "SCHEDULE") || strings.HasPrefix(topic, "RMQ_SYS") || n == 0 {
+						continue
+					}
+					out := s.must(exitOK, "receive", topic, "--from-earliest", "--group", "new", "-n", fmt.Sprint(n), "--json")
+					if got := len(jsonLines[msgtext.Message](t, out)); got != int(n) {
+						t.Errorf("%d of %d messages of %s", got, n, topic)
+					}
+					received += int(n)
 				}
-				out := s.must(exitOK, "receive", topic, "--from-earliest", "--group", "new", "-n", fmt.Sprint(n), "--json")
-				if got := len(jsonLines[msgtext.Message](t, out)); got != int(n) {
-					t.Errorf("%d of %d messages of %s", got, n, topic)
+				if received == 0 {
+					t.Errorf("no messages in %v", before)
 				}
-				received += int(n)
-			}
-			if received == 0 {
-				t.Errorf("no messages in %v", before)
-			}
-			if got := s.stop(); got.code != exitOK {
-				t.Errorf("exit code %d\n%s", got.code, got.stderr)
-			}
-			b.must(exitOK, "store", "info", "/data")
+				if got := s.stop(); got.code != exitOK {
+					t.Errorf("exit code %d\n%s", got.code, got.stderr)
+				}
+				b.must(exitOK, "store", "info", "/data")
+			})
 		})
 	}
 }
@@ -277,26 +272,28 @@ var portNumber = regexp.MustCompile(`:[0-9]{4,5}\b`)
 // TestServedStoreIsWhole: what a server leaves in its directory is known to the
 // tools, and a copy of it has all of that.
 func TestServedStoreIsWhole(t *testing.T) {
-	b := newServerBench(t)
-	s := b.serve("--set", "scrubRate=1MiB")
-	s.must(exitOK, "send", "Orders", "--body", "x", "--key", "k")
-	s.stop()
-	for _, dir := range []string{"/data/namesrv", "/data/grpc"} {
-		if err := b.fs.MkdirAll(dir); err != nil {
+	inBubble(t, func(t *testing.T) {
+		b := newBench(t)
+		s := b.serve("--set", "scrubRate=1MiB")
+		s.must(exitOK, "send", "Orders", "--body", "x", "--key", "k")
+		s.stop()
+		for _, dir := range []string{"/data/namesrv", "/data/grpc"} {
+			if err := b.fs.MkdirAll(dir); err != nil {
+				t.Fatal(err)
+			}
+		}
+		const kv = "/data/namesrv/kvConfig.json"
+		if err := vfs.WriteFileAtomic(b.fs, kv, []byte(`{"configTable":{"ns":{"k":"v"}}}`)); err != nil {
 			t.Fatal(err)
 		}
-	}
-	const kv = "/data/namesrv/kvConfig.json"
-	if err := vfs.WriteFileAtomic(b.fs, kv, []byte(`{"configTable":{"ns":{"k":"v"}}}`)); err != nil {
-		t.Fatal(err)
-	}
-	if got := b.must(exitOK, "store", "verify", "/data"); strings.Contains(got, "no release makes this") {
-		t.Errorf("%s", got)
-	}
-	if got := b.run("store", "repair", "/data", "--out", "/copy"); got.code != exitOK || strings.Contains(got.stdout+got.stderr, "not a part of a store") {
-		t.Errorf("exit code %d\n%s%s", got.code, got.stdout, got.stderr)
-	}
-	if _, err := b.fs.Stat(strings.Replace(kv, "/data", "/copy", 1)); err != nil {
-		t.Error(err)
-	}
+		if got := b.must(exitOK, "store", "verify", "/data"); strings.Contains(got, "no release makes this") {
+			t.Errorf("%s", got)
+		}
+		if got := b.run("store", "repair", "/data", "--out", "/copy"); got.code != exitOK || strings.Contains(got.stdout+got.stderr, "not a part of a store") {
+			t.Errorf("exit code %d\n%s%s", got.code, got.stdout, got.stderr)
+		}
+		if _, err := b.fs.Stat(strings.Replace(kv, "/data", "/copy", 1)); err != nil {
+			t.Error(err)
+		}
+	})
 }

@@ -23,19 +23,21 @@ func TestServingTranscripts(t *testing.T) {
 	}
 	for _, name := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(name), ".txt"), func(t *testing.T) {
-			text, err := os.ReadFile(name)
-			if err != nil {
-				t.Fatal(err)
-			}
-			p := &serving{bench: newServerBench(t)}
-			got := p.play(string(text))
-			if *update {
-				if err := os.WriteFile(name, []byte(got), 0o644); err != nil {
+			inBubble(t, func(t *testing.T) {
+				text, err := os.ReadFile(name)
+				if err != nil {
 					t.Fatal(err)
 				}
-			} else if d := cmp.Diff(string(text), got); d != "" {
-				t.Errorf("(-want +got; go test ./internal/cli -run Serving -update writes it anew)\n%s", d)
-			}
+				p := &serving{bench: newBench(t)}
+				got := p.play(string(text))
+				if *update {
+					if err := os.WriteFile(name, []byte(got), 0o644); err != nil {
+						t.Fatal(err)
+					}
+				} else if d := cmp.Diff(string(text), got); d != "" {
+					t.Errorf("(-want +got; go test ./internal/cli -run Serving -update writes it anew)\n%s", d)
+				}
+			})
 		})
 	}
 }
@@ -90,6 +92,7 @@ func (p *serving) command(line, input string) string {
 		p.setenv(namesrvEnv, p.server.at.NameServer)
 		got.stdout = p.server.stdout.String()
 	default:
+		time.Sleep(time.Millisecond) // the server does what it can
 		p.now = time.Now()
 		got = p.runIn(context.Background(), input, args[1:]...)
 	}

@@ -2,27 +2,57 @@ package cli
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/json"
+	"net"
+	"net/http"
+	"os"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"go.uber.org/goleak"
+	"github.com/gantrymq/gantry/internal/base/certs/certstest"
+	"github.com/gantrymq/gantry/internal/vnet/memnet"
 )
 
-// patience bounds every wait of a test.
+// patience bounds every wait of a test, in virtual time.
 const patience = 30 * time.Second
+
+// inBubble runs a test of servers in virtual time, which begins at testNow. The test fails if
+// a goroutine outlives it.
+func inBubble(t *testing.T, test func(t *testing.T)) {
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(testNow))
+		test(t)
+	})
+}
+
+// newDistantBench is a bench on whose network a request takes time.
+func newDistantBench(t *testing.T) *bench {
+	b, n := newBench(t), memnet.New()
+	n.Latency = func(_, _ *memnet.Host) time.Duration { return time.Millisecond }
+	b.network = n.Host()
+	return b
+}
+
+// writeCertificate writes a certificate that is valid in bubbles, for a test that opens several.
+func writeCertificate(t *testing.T) (cert, key string) {
+	return certstest.WriteValid(t, testNow.Add(-time.Hour), testNow.Add(time.Hour))
+}
 
 // running is a server command in this process.
 type running struct {
-	b      *bench
-	at     readyJSON
-	cancel context.CancelFunc
-	stdout *lockedBuffer
-	stderr *lockedBuffer
-	done   chan struct{}
-	out    outcome // valid when done is closed
+	b       *bench
+	at      readyJSON
+	cancel  context.CancelFunc
+	hangups chan<- os.Signal // valid when it is ready
+	stdout  *lockedBuffer
+	stderr  *lockedBuffer
+	done    chan struct{}
+	out     outcome // valid when done is closed
 }
 
 // lockedBuffer keeps what is written to it, and sends the first lines on: each
@@ -47,17 +77,6 @@ func (w *lockedBuffer) String() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.text.String()
-}
-
-// newServerBench is a bench with the clock of the system, as servers have it.
-// It checks for leaked goroutines once all its servers have stopped, because the
-// goroutines of two servers cannot be told apart.
-func newServerBench(t testing.TB) *bench {
-	leaks := goleak.IgnoreCurrent()
-	t.Cleanup(func() { goleak.VerifyNone(t, leaks) })
-	b := newBench(t)
-	b.now = time.Now()
-	return b
 }
 
 // anyPorts has servers listen on free ports, with a store of small files.
@@ -94,7 +113,13 @@ func (b *bench) start(args ...string) *running {
 	r := &running{
 		b: b, cancel: cancel, stdout: &lockedBuffer{lines: make(chan string, 16)}, stderr: new(lockedBuffer), done: make(chan struct{}),
 	}
-	a := &app{console: newConsole(r.stdout, r.stderr), stdin: strings.NewReader(""), fs: b.fs, now: time.Now}
+	a := b.app(r.stdout, r.stderr)
+	a.notify = func(c chan<- os.Signal, s os.Signal) (stop func()) {
+		if s == syscall.SIGHUP {
+			r.hangups = c
+		}
+		return func() {}
+	}
 	go func() {
 		defer close(r.done)
 		r.out.code = a.main(ctx, append(args, "--json"))
@@ -122,10 +147,13 @@ func (r *running) wait() outcome {
 	return r.out
 }
 
-// ask runs a client command against the server.
+// ask runs a client command against the server. A millisecond passes before and after it, so the
+// server has done what it can, and no two commands see the same time.
 func (r *running) ask(args ...string) outcome { return r.askIn("", args...) }
 
 func (r *running) askIn(stdin string, args ...string) outcome {
+	time.Sleep(time.Millisecond)
+	defer time.Sleep(time.Millisecond)
 	r.b.now = time.Now()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
@@ -145,4 +173,20 @@ func (r *running) mustIn(code int, stdin string, args ...string) string {
 		r.b.t.Fatalf("gantry %q: exit code %d, want %d\n%s%s", args, got.code, code, got.stdout, got.stderr)
 	}
 	return got.stdout
+}
+
+// dial connects to a server. The connection is closed with the test if not before.
+func (b *bench) dial(addr string) net.Conn {
+	b.t.Helper()
+	conn, err := b.network.Dial(b.t.Context(), "tcp", addr)
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	b.t.Cleanup(func() { conn.Close() })
+	return conn
+}
+
+// httpClient returns a client that keeps no connection. config may be nil.
+func (b *bench) httpClient(config *tls.Config) *http.Client {
+	return &http.Client{Transport: &http.Transport{DialContext: b.network.Dial, DisableKeepAlives: true, TLSClientConfig: config}, Timeout: patience}
 }

@@ -14,7 +14,7 @@ func TestMisspeltSettings(t *testing.T) {
 	if err != nil || o.Broker.Config.BrokerName != "b" || !strings.Contains(notes, hint) {
 		t.Errorf("serve: %q, %v", notes, err)
 	}
-	b := newServerBench(t)
+	b := newBench(t)
 	if got := b.run("store", "info", "/data", "--set", "flushdisktype=SYNC_FLUSH"); got.code != exitUsage || !strings.Contains(got.stderr, hint) {
 		t.Errorf("store info: exit code %d, %s", got.code, got.stderr)
 	}

@@ -53,33 +53,35 @@ func TestInfoTellsOfScrub(t *testing.T) {
 
 // The servers, verify and info say the same about what a Java broker left.
 func TestUnservedStateIsTold(t *testing.T) {
-	const told = "compaction log: 132 messages of topic CompactTopic"
-	b := newServerBench(t)
-	b.unpack("/data", "5.4.0-compaction")
-	serve := []string{"serve", "--listen", "127.0.0.1:0", "--namesrv-listen", "127.0.0.1:0", "--data"}
-	refused := b.run(append(serve, "/data")...)
-	if refused.code != exitFailed {
-		t.Errorf("serve: %+v", refused)
-	}
-	for name, out := range map[string]string{
-		"refusal":        refused.stderr,
-		"info":           b.must(exitOK, "store", "info", "/data"),
-		"verify":         b.must(exitOK, "store", "verify", "/data"),
-		"verify --json":  b.must(exitOK, "store", "verify", "--quick", "--json", "/data"),
-		"accepted start": b.server(append(serve, "/data", "--set", "acceptUnservedState=true")...).stop().stderr,
-	} {
-		if !strings.Contains(out, told) || !strings.Contains(out, "acceptUnservedState") || strings.HasPrefix(out, "OK") {
-			t.Errorf("%s says\n%s", name, out)
+	inBubble(t, func(t *testing.T) {
+		const told = "compaction log: 132 messages of topic CompactTopic"
+		b := newBench(t)
+		b.unpack("/data", "5.4.0-compaction")
+		serve := []string{"serve", "--listen", "127.0.0.1:0", "--namesrv-listen", "127.0.0.1:0", "--data"}
+		refused := b.run(append(serve, "/data")...)
+		if refused.code != exitFailed {
+			t.Errorf("serve: %+v", refused)
 		}
-	}
-	const item = `"unserved":[{"kind":"compaction","topic":"CompactTopic","messages":132,`
-	if out := b.must(exitOK, "store", "info", "--json", "/data"); !strings.Contains(out, item) {
-		t.Errorf("%s is not in\n%s", item, out)
-	}
+		for name, out := range map[string]string{
+			"refusal":        refused.stderr,
+			"info":           b.must(exitOK, "store", "info", "/data"),
+			"verify":         b.must(exitOK, "store", "verify", "/data"),
+			"verify --json":  b.must(exitOK, "store", "verify", "--quick", "--json", "/data"),
+			"accepted start": b.server(append(serve, "/data", "--set", "acceptUnservedState=true")...).stop().stderr,
+		} {
+			if !strings.Contains(out, told) || !strings.Contains(out, "acceptUnservedState") || strings.HasPrefix(out, "OK") {
+				t.Errorf("%s says\n%s", name, out)
+			}
+		}
+		const item = `"unserved":[{"kind":"compaction","topic":"CompactTopic","messages":132,`
+		if out := b.must(exitOK, "store", "info", "--json", "/data"); !strings.Contains(out, item) {
+			t.Errorf("%s is not in\n%s", item, out)
+		}
 
-	b.unpack("/done", "waiting/5.4.0-timer-clean")
-	out := b.run("store", "info", "/done").stdout + b.must(exitOK, "store", "verify", "/done") + b.server(append(serve, "/done")...).stop().stderr
-	if strings.Contains(out, "not serve") {
-		t.Errorf("timers are served, but:\n%s", out)
-	}
+		b.unpack("/done", "waiting/5.4.0-timer-clean")
+		out := b.run("store", "info", "/done").stdout + b.must(exitOK, "store", "verify", "/done") + b.server(append(serve, "/done")...).stop().stderr
+		if strings.Contains(out, "not serve") {
+			t.Errorf("timers are served, but:\n%s", out)
+		}
+	})
 }

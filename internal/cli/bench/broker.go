@@ -12,7 +12,6 @@ import (
 	"github.com/gantrymq/gantry/internal/base/certs"
 	"github.com/gantrymq/gantry/internal/cli/bench/wire"
 	"github.com/gantrymq/gantry/internal/client"
-	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -153,7 +152,7 @@ func (s *sender) pipelined(ctx context.Context, c *client.Client, mode string, l
 	return sends.Run(ctx, producers...)
 }
 
-// dial connects to the master of a broker with the TLS, credentials and timeout of c.
+// dial connects to the master of a broker with the network, TLS, credentials and timeout of c.
 func dial(ctx context.Context, c *client.Client, route *client.Route, broker string) (wire.Remoting, error) {
 	addr, err := route.Master(broker)
 	if err != nil {
@@ -162,7 +161,7 @@ func dial(ctx context.Context, c *client.Client, route *client.Route, broker str
 	o := c.Options()
 	ctx, cancel := context.WithTimeout(ctx, o.Timeout)
 	defer cancel()
-	nc, err := vnet.OS().Dial(ctx, "tcp", addr)
+	nc, err := o.Network.Dial(ctx, "tcp", addr)
 	if err == nil {
 		nc, err = certs.Client(ctx, nc, addr, o.TLS)
 	}
