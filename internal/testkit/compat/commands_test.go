@@ -11,7 +11,7 @@ func TestCommands(t *testing.T) {
 	for _, release := range releases {
 		for line := range strings.Lines(readFile(t, "testdata", release+".commands")) {
 			command, flags, _ := strings.Cut(line, " :")
-			help := run(t, append(strings.Fields(command)[1:], "--help")...)
+			help := newMachine().run(t, append(strings.Fields(command)[1:], "--help")...)
 			if !strings.Contains(help, "Usage:\n  "+command+" ") && !strings.Contains(help, "Usage:\n  "+command+"\n") {
 				t.Errorf("%q of %s is gone", command, release)
 			}
@@ -29,18 +29,20 @@ func TestCommands(t *testing.T) {
 // TestSettings: the servers show every setting that those of a release showed.
 func TestSettings(t *testing.T) {
 	t.Parallel()
-	s := serve(t, "--data", t.TempDir(), "--controller-listen", "127.0.0.1:0", "--set", "mappedFileSizeCommitLog=8MiB")
-	shown := map[string]string{
-		"broker":     s.ask(t, "admin", "getBrokerConfig", "-b", s.Broker),
-		"namesrv":    s.ask(t, "admin", "getNamesrvConfig"),
-		"controller": s.ask(t, "admin", "getControllerConfig", "-a", s.Controller),
-	}
-	for _, release := range releases {
-		for line := range strings.Lines(readFile(t, "testdata", release+".settings")) {
-			server, name, _ := strings.Cut(strings.TrimSpace(line), " ")
-			if !strings.Contains(shown[server], "\n"+name+" ") {
-				t.Errorf("the %s has lost the setting %s of %s", server, name, release)
+	inBubble(t, func(t *testing.T) {
+		s := newMachine().serve(t, "--data", t.TempDir(), "--controller-listen", "127.0.0.1:0", "--set", "mappedFileSizeCommitLog=8MiB")
+		shown := map[string]string{
+			"broker":     s.ask(t, "admin", "getBrokerConfig", "-b", s.Broker),
+			"namesrv":    s.ask(t, "admin", "getNamesrvConfig"),
+			"controller": s.ask(t, "admin", "getControllerConfig", "-a", s.Controller),
+		}
+		for _, release := range releases {
+			for line := range strings.Lines(readFile(t, "testdata", release+".settings")) {
+				server, name, _ := strings.Cut(strings.TrimSpace(line), " ")
+				if !strings.Contains(shown[server], "\n"+name+" ") {
+					t.Errorf("the %s has lost the setting %s of %s", server, name, release)
+				}
 			}
 		}
-	}
+	})
 }

@@ -12,9 +12,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/cli"
+	"github.com/gantrymq/gantry/internal/vnet"
+	"github.com/gantrymq/gantry/internal/vnet/memnet"
 )
 
 var releases = []string{"d561750", "03bff58"}
@@ -22,19 +25,34 @@ var releases = []string{"d561750", "03bff58"}
 // patience bounds every wait.
 const patience = 2 * time.Minute
 
+// A machine runs command lines. It has real files, and a network in memory.
+type machine struct{ network vnet.Network }
+
+func newMachine() machine { return machine{memnet.New().Host()} }
+
+// inBubble runs a test of servers in virtual time. That time begins at the present, because
+// the timers that the releases have left must be due.
+func inBubble(t *testing.T, test func(t *testing.T)) {
+	present := time.Now()
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(present))
+		test(t)
+	})
+}
+
 // try runs a command line, and returns its exit code and output.
-func try(t *testing.T, args ...string) (code int, stdout, stderr string) {
+func (m machine) try(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	var out, errs strings.Builder
-	code = cli.Main(ctx, args, strings.NewReader(""), &out, &errs)
+	code = cli.MainOn(ctx, m.network, args, strings.NewReader(""), &out, &errs)
 	return code, out.String(), errs.String()
 }
 
 // run returns the output of a command line that has to succeed.
-func run(t *testing.T, args ...string) string {
+func (m machine) run(t *testing.T, args ...string) string {
 	t.Helper()
-	code, stdout, stderr := try(t, args...)
+	code, stdout, stderr := m.try(t, args...)
 	if code != 0 {
 		t.Fatalf("gantry %q: exit code %d\n%s%s", args, code, stdout, stderr)
 	}
@@ -43,22 +61,23 @@ func run(t *testing.T, args ...string) string {
 
 // A server has the addresses of a server command's ready line.
 type server struct {
+	machine
 	NameServer, Broker, Controller string
 
 	stop func()
 }
 
 // start runs a server command until stop is called or the test ends.
-func start(t *testing.T, args ...string) server {
+func (m machine) start(t *testing.T, args ...string) server {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	ready, stdout := io.Pipe()
 	code := make(chan int, 1)
 	go func() {
 		defer stdout.Close()
-		code <- cli.Main(ctx, append(args, "--json", "--listen", "127.0.0.1:0", "--grpc-listen", "off"), strings.NewReader(""), stdout, t.Output())
+		code <- cli.MainOn(ctx, m.network, append(args, "--json", "--listen", "127.0.0.1:0", "--grpc-listen", "off"), strings.NewReader(""), stdout, t.Output())
 	}()
-	s := server{stop: sync.OnceFunc(func() {
+	s := server{machine: m, stop: sync.OnceFunc(func() {
 		cancel()
 		ready.Close()
 		if code := <-code; code != 0 {
@@ -72,15 +91,15 @@ func start(t *testing.T, args ...string) server {
 	return s
 }
 
-func serve(t *testing.T, args ...string) server {
+func (m machine) serve(t *testing.T, args ...string) server {
 	t.Helper()
-	return start(t, append([]string{"serve", "--namesrv-listen", "127.0.0.1:0"}, args...)...)
+	return m.start(t, append([]string{"serve", "--namesrv-listen", "127.0.0.1:0"}, args...)...)
 }
 
 // ask runs a client command against the server.
 func (s server) ask(t *testing.T, args ...string) string {
 	t.Helper()
-	return run(t, append(args, "--namesrv", s.NameServer)...)
+	return s.run(t, append(args, "--namesrv", s.NameServer)...)
 }
 
 func readFile(t *testing.T, path ...string) string {

@@ -32,9 +32,10 @@ func (r recorded) flags(name string, more ...string) []string {
 // the release exported. Servers may have appended more.
 func (r recorded) checkWhole(t *testing.T, name string) {
 	t.Helper()
-	run(t, "store", "verify", "--deep", r.dir(name))
+	m := newMachine()
+	m.run(t, "store", "verify", "--deep", r.dir(name))
 	want := decodeLines[map[string]any](t, readFile(t, r.dir(name)+".ndjson"))
-	got := decodeLines[map[string]any](t, run(t, "store", "export", r.dir(name)))
+	got := decodeLines[map[string]any](t, m.run(t, "store", "export", r.dir(name)))
 	if len(want) == 0 || len(got) < len(want) {
 		t.Fatalf("%s has %d messages, want %d", name, len(got), len(want))
 	}
@@ -84,22 +85,24 @@ func TestMessagesAndMetadata(t *testing.T) {
 	for _, release := range releases {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
-			r := unpack(t, release)
-			r.checkWhole(t, "single")
-			s := serve(t, r.flags("single")...)
-			s.prints(t, `"writeQueueNums":3`, "admin", "topicRoute", "-t", "Configured", "--json")
-			s.prints(t, `"retryMaxTimes":7`, "admin", "getConsumerConfig", "-g", "configured", "--json")
-			s.prints(t, "success", "admin", "updateKvConfig", "-s", "Regions", "-k", "west", "-v", "broker-b")
-			if kv := readFile(t, r.dir("single"), "namesrv", "kvConfig.json"); !strings.Contains(kv, `"east":"broker-a"`) {
-				t.Errorf("the name server has dropped a key: %s", kv)
-			}
-			if found := decodeLines[any](t, s.ask(t, "query", "Orders", "order", "--json")); len(found) != 5 {
-				t.Errorf("found %d messages by their key, want 5", len(found))
-			}
-			s.receives(t, []string{"3", "4", "5"}, "receive", "Orders", "--group", "pulling")
-			s.receives(t, []string{"delayed"}, "receive", "Delayed")
-			s.stop()
-			r.checkWhole(t, "single")
+			inBubble(t, func(t *testing.T) {
+				r := unpack(t, release)
+				r.checkWhole(t, "single")
+				s := newMachine().serve(t, r.flags("single")...)
+				s.prints(t, `"writeQueueNums":3`, "admin", "topicRoute", "-t", "Configured", "--json")
+				s.prints(t, `"retryMaxTimes":7`, "admin", "getConsumerConfig", "-g", "configured", "--json")
+				s.prints(t, "success", "admin", "updateKvConfig", "-s", "Regions", "-k", "west", "-v", "broker-b")
+				if kv := readFile(t, r.dir("single"), "namesrv", "kvConfig.json"); !strings.Contains(kv, `"east":"broker-a"`) {
+					t.Errorf("the name server has dropped a key: %s", kv)
+				}
+				if found := decodeLines[any](t, s.ask(t, "query", "Orders", "order", "--json")); len(found) != 5 {
+					t.Errorf("found %d messages by their key, want 5", len(found))
+				}
+				s.receives(t, []string{"3", "4", "5"}, "receive", "Orders", "--group", "pulling")
+				s.receives(t, []string{"delayed"}, "receive", "Delayed")
+				s.stop()
+				r.checkWhole(t, "single")
+			})
 		})
 	}
 }
@@ -107,43 +110,49 @@ func TestMessagesAndMetadata(t *testing.T) {
 // The timer and the invisible time were running when the release stopped.
 func TestTimersAndPop(t *testing.T) {
 	t.Parallel()
-	s := serve(t, unpack(t, "03bff58").flags("single")...)
-	s.receives(t, []string{"timed"}, "receive", "Timed")
-	s.receives(t, []string{"in flight"}, "receive", "Popped", "--group", "popping", "--pop")
+	inBubble(t, func(t *testing.T) {
+		s := newMachine().serve(t, unpack(t, "03bff58").flags("single")...)
+		s.receives(t, []string{"timed"}, "receive", "Timed")
+		s.receives(t, []string{"in flight"}, "receive", "Popped", "--group", "popping", "--pop")
+	})
 }
 
 func TestUsers(t *testing.T) {
 	t.Parallel()
-	s := serve(t, unpack(t, "03bff58").flags("users", "--set", "authenticationEnabled=true", "--set", "authorizationEnabled=true")...)
-	worker := []string{"--access-key", "worker", "--secret-key", "workersecret", "--namesrv", s.NameServer, "--body", "x"}
-	run(t, append([]string{"send", "Orders"}, worker...)...)
-	if _, _, stderr := try(t, append([]string{"send", "Other"}, worker...)...); !strings.Contains(stderr, "NO_PERMISSION") {
-		t.Errorf("a send without the right: got %q, want NO_PERMISSION", stderr)
-	}
+	inBubble(t, func(t *testing.T) {
+		s := newMachine().serve(t, unpack(t, "03bff58").flags("users", "--set", "authenticationEnabled=true", "--set", "authorizationEnabled=true")...)
+		worker := []string{"--access-key", "worker", "--secret-key", "workersecret", "--namesrv", s.NameServer, "--body", "x"}
+		s.run(t, append([]string{"send", "Orders"}, worker...)...)
+		if _, _, stderr := s.try(t, append([]string{"send", "Other"}, worker...)...); !strings.Contains(stderr, "NO_PERMISSION") {
+			t.Errorf("a send without the right: got %q, want NO_PERMISSION", stderr)
+		}
+	})
 }
 
 // The controller and both replicas come back, at new addresses, and keep their ids.
 func TestReplicas(t *testing.T) {
 	t.Parallel()
-	r := unpack(t, "03bff58")
-	s := serve(t, r.flags("master", "--controller-listen", "127.0.0.1:0")...)
-	slave := start(t, r.flags("slave", "broker", "--namesrv", s.NameServer, "--set", "enableControllerMode=true", "--set", "controllerAddr="+s.Controller)...)
-	// A command line offers no event to wait for.
-	deadline, tick := time.After(patience), time.Tick(50*time.Millisecond)
-	for code := -1; code != 0; {
-		var stderr string
-		code, _, stderr = try(t, "send", "Orders", "--body", "new", "--namesrv", s.NameServer)
-		select {
-		case <-tick:
-		case <-deadline:
-			t.Fatalf("no send was replicated: %s", stderr)
+	inBubble(t, func(t *testing.T) {
+		r := unpack(t, "03bff58")
+		s := newMachine().serve(t, r.flags("master", "--controller-listen", "127.0.0.1:0")...)
+		slave := s.start(t, r.flags("slave", "broker", "--namesrv", s.NameServer, "--set", "enableControllerMode=true", "--set", "controllerAddr="+s.Controller)...)
+		// A command line offers no event to wait for.
+		deadline, tick := time.After(patience), time.Tick(50*time.Millisecond)
+		for code := -1; code != 0; {
+			var stderr string
+			code, _, stderr = s.try(t, "send", "Orders", "--body", "new", "--namesrv", s.NameServer)
+			select {
+			case <-tick:
+			case <-deadline:
+				t.Fatalf("no send was replicated: %s", stderr)
+			}
 		}
-	}
-	s.prints(t, "brokerId=1", "admin", "getSyncStateSet", "-a", s.Controller, "-b", "broker-a")
-	s.prints(t, "brokerId=2", "admin", "getSyncStateSet", "-a", s.Controller, "-b", "broker-a")
-	s.receives(t, []string{"1", "2", "3", "new"}, "receive", "Orders")
-	slave.stop()
-	s.stop()
-	r.checkWhole(t, "master")
-	r.checkWhole(t, "slave")
+		s.prints(t, "brokerId=1", "admin", "getSyncStateSet", "-a", s.Controller, "-b", "broker-a")
+		s.prints(t, "brokerId=2", "admin", "getSyncStateSet", "-a", s.Controller, "-b", "broker-a")
+		s.receives(t, []string{"1", "2", "3", "new"}, "receive", "Orders")
+		slave.stop()
+		s.stop()
+		r.checkWhole(t, "master")
+		r.checkWhole(t, "slave")
+	})
 }
