@@ -12,7 +12,6 @@ import (
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
-	"github.com/gantrymq/gantry/internal/testkit/golden"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
 )
@@ -88,12 +87,12 @@ func TestPopsOfAJavaBroker(t *testing.T) {
 		"5.4.0-pop-acked": {},
 		"5.4.0-pop-open":  {{"Retried": 2}, {"Invisible": 3, "Batch": 4, "Changed": 1, "Ordered": 2, "Twice": 1}},
 	} {
-		dir := golden.Unpack(t, "waiting/"+st)
+		disk := javaOptions(t, "waiting/"+st).FS
 		synctest.Test(t, func(t *testing.T) {
 			var ahead atomic.Int64
 			ahead.Store(1798154300000 - time.Now().UnixMilli()) // a minute after the last pop
 			r := startRig(t, func(o *Options) {
-				o.Dir, o.FS, o.Store = dir, nil, store.Options{DiskWarningPercent: 100, KeepUnexpired: true}
+				o.FS, o.Store = disk, store.Options{DiskWarningPercent: 100, KeepUnexpired: true}
 				o.Now = func() int64 { return time.Now().UnixMilli() + ahead.Load() }
 			})
 			for _, want := range append(want[:], nil) {
