@@ -7,12 +7,10 @@
 // The test binary starts itself again in new network, mount and process namespaces.
 // It changes nothing in those of the host, and no server outlives it.
 //
-// A cluster has the hosts. A load is its clients, which write a history of what they were told.
-// A nemesis plays episodes of faults. At the end the history is checked against the brokers, and
-// the brokers against each other. A new feature gets a reader in anyOrder or inOrder, a
-// subjectKind, or an entry in comparisons; a new fault gets an outage or an episode.
+// Workloads, faults and checks are those of the simulator, in internal/testkit/sim. This package is
+// its world for what no simulation sees: the binary, its flags and signals, sockets, and mappings.
 //
-// A seed fixes the mode of a cluster and the sequence of its faults, not their timing
+// A seed fixes the shape of a cluster and the sequence of its faults, not their timing
 // against the servers. With -artifacts the logs of the servers are kept. With -short
 // the time of a fail-over is not measured, so that no result depends on the machine's speed.
 package faults

@@ -14,7 +14,26 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/testkit/sim"
 )
+
+// runPlan fails the test if a promise is broken. On a real machine, a time limit only ends a hang.
+func runPlan(t *testing.T, p *sim.Plan, o sim.Options) sim.Outcome {
+	p.Settings = append(p.Settings, strings.Fields(*extra)...)
+	o.Pace, o.StopLimit = 20*time.Millisecond, 2*time.Minute
+	outcome := sim.Run(newWorld(t), p, o)
+	var story strings.Builder
+	for _, line := range outcome.Story {
+		fmt.Fprintln(&story, line)
+	}
+	if outcome.Broken != "" {
+		p.Steps = p.Steps[:outcome.Steps]
+		t.Errorf("%s: %s\n%s\n-faults.seed %d draws these faults again, and the simulator can run their plan:\n%v", outcome.Broken, outcome.Failure, &story, p.Seed, p)
+	}
+	must(t, os.WriteFile(filepath.Join(t.ArtifactDir(), "faults.log"), []byte(story.String()), 0o600))
+	return outcome
+}
 
 // The time from killing the master to the next acknowledged send, with default time-outs.
 // The median decides, because a busy machine can delay any single fail-over.
@@ -24,24 +43,12 @@ func TestFailOverTime(t *testing.T) {
 		t.Skip("depends on the speed of the machine")
 	}
 	const kills, target = 20, 5 * time.Second
-	l := startLoad(startCluster(t, modes[0], ""))
-	stopConsumers := l.startConsumers()
-	var times []time.Duration
-	for range kills {
-		master := l.awaitHealth()
-		killed := time.Now()
-		master.kill()
-		dead := time.Now()
-		must(t, poll(patience, func() error {
-			a, err := l.firstAck(dead)
-			if err == nil {
-				times = append(times, a.answered.Sub(killed).Round(time.Millisecond))
-			}
-			return err
-		}))
-		master.start()
+	p := sim.DrawForKernel(12) // three brokers, without an archive
+	p.Steps = slices.Repeat([]sim.Step{{Fault: "fail-over-timed", Target: sim.Master}}, kills)
+	times := runPlan(t, p, sim.Options{DefaultTimeouts: true}).FailOvers
+	if t.Failed() {
+		return
 	}
-	l.finish(stopConsumers)
 	slices.Sort(times)
 	fmt.Printf("fail-over in %d kills: least %v, median %v, most %v\n", kills, times[0], times[kills/2], times[kills-1])
 	if times[kills/2] > target {
@@ -54,46 +61,50 @@ const (
 	runLength = 90 * time.Second
 	// checkTime is kept free at the end for the last check.
 	checkTime = 15 * time.Second
-	// shortTimeouts let faults of a few seconds cause elections and changes of the set.
-	shortTimeouts = "brokerHeartbeatInterval=400 controllerHeartBeatTimeoutMills=1500 haMaxTimeSlaveNotCatchup=1500 cleanResourceInterval=1000"
 )
 
 func TestFaults(t *testing.T) {
 	skipUnlessAsked(t)
 	first, end := cmp.Or(*firstSeed, 1+rand.Uint64N(1e9)), began.Add(*duration-checkTime)
-	sum := newTotals()
 	var started atomic.Uint64
 	var wg sync.WaitGroup
+	var mu sync.Mutex
+	var passed []sim.Outcome
 	for range *clusters {
 		wg.Go(func() {
 			for more := true; more; more = !t.Failed() && time.Until(end) > checkTime {
-				seed := first + started.Add(1) - 1
-				m := modeOf(seed)
-				t.Run(fmt.Sprintf("seed=%d,%s", seed, m.name), func(t *testing.T) {
-					runFaults(t, m, seed, min(runLength, max(checkTime, time.Until(end))), sum)
+				p := sim.DrawForKernel(first + started.Add(1) - 1)
+				t.Run(fmt.Sprintf("seed=%d,%s,%v", p.Seed, p.Shape, p.Traits), func(t *testing.T) {
+					if outcome := runPlan(t, p, sim.Options{Length: min(runLength, max(checkTime, time.Until(end)))}); !t.Failed() {
+						mu.Lock()
+						defer mu.Unlock()
+						passed = append(passed, outcome)
+					}
 				})
 			}
 		})
 	}
 	wg.Wait()
-	sum.print(first, t.Failed())
+	printTotals(passed, first)
 }
 
-func runFaults(t *testing.T, m mode, seed uint64, length time.Duration, sum *totals) {
-	n := &nemesis{load: startLoad(startCluster(t, m, shortTimeouts)), random: rand.New(rand.NewPCG(seed, 0)), counts: map[string]int{}}
-	defer func() {
-		diary := strings.Join(n.diary, "")
-		if t.Failed() {
-			t.Logf("-faults.seed %d draws these faults again:\n%s", seed, diary)
-		}
-		must(t, os.WriteFile(filepath.Join(t.ArtifactDir(), "faults.log"), []byte(diary), 0o600))
-	}()
-	stopConsumers := n.startConsumers()
-	n.awaitHealth()
-	n.play(length)
-	_, info, _ := n.view()
-	n.finish(stopConsumers)
-	if !t.Failed() {
-		sum.add(n, int(info.MasterEpoch))
+func printTotals(passed []sim.Outcome, firstSeed uint64) {
+	line := func(format string, args ...any) { fmt.Printf("faults: "+format+"\n", args...) }
+	sum := sim.Outcome{Faults: sim.Tally{}, Messages: sim.Tally{}, Changes: sim.Tally{}}
+	for _, o := range passed {
+		sum.Faults.Add(o.Faults)
+		sum.Messages.Add(o.Messages)
+		sum.Changes.Add(o.Changes)
+		sum.Recoveries = append(sum.Recoveries, o.Recoveries...)
+		sum.Expired, sum.Switches, sum.LocksKept = sum.Expired+o.Expired, sum.Switches+o.Switches, sum.LocksKept+o.LocksKept
 	}
+	if len(passed) == 0 {
+		return
+	}
+	slices.Sort(sum.Recoveries)
+	line("%d in the %d runs from seed %d that passed %v", sum.Faults.Sum(), len(passed), firstSeed, sum.Faults)
+	line("in sync again after a median of %v, at most %v", sum.Recoveries[len(sum.Recoveries)/2], slices.Max(sum.Recoveries))
+	line("retention deleted %d log files meanwhile; a queue lock survived %d of %d planned switches", sum.Expired, sum.LocksKept, sum.Switches)
+	line("%d messages acknowledged, none lost, replicas equal", sum.Messages.Sum())
+	line("%d changes done, none lost %v; state outside the log equal", sum.Changes.Sum(), sum.Changes)
 }

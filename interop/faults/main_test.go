@@ -97,17 +97,3 @@ func run(t *testing.T, stdin string, argv ...string) {
 		t.Fatalf("%s: %v\n%s%s", argv, err, stdin, out)
 	}
 }
-
-// patience bounds every wait. It is long enough for an overloaded machine.
-const patience = 2 * time.Minute
-
-const pollInterval = 100 * time.Millisecond
-
-// poll calls check until it returns nil or the time is over.
-func poll(limit time.Duration, check func() error) error {
-	for begin := time.Now(); ; time.Sleep(pollInterval) {
-		if err := check(); err == nil || time.Since(begin) > limit {
-			return err
-		}
-	}
-}

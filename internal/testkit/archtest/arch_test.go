@@ -232,6 +232,17 @@ func TestSocketsGoThroughVNet(t *testing.T) {
 	})
 }
 
+// TestModelSharesNoCode: the simulator's model can contradict the product only if it uses none of it.
+func TestModelSharesNoCode(t *testing.T) {
+	sources(t, func(pkg, file string) {
+		for _, path := range imports(t, file) {
+			if _, own := inModule(path); own && pkg == "internal/testkit/sim/model" {
+				t.Errorf("%s imports %s", file, path)
+			}
+		}
+	})
+}
+
 // TestPackageComments: every package says what it is for, directly above its
 // package clause.
 func TestPackageComments(t *testing.T) {

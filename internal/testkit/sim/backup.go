@@ -1,0 +1,187 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/storage/objects"
+	"github.com/gantrymq/gantry/internal/testkit/sim/model"
+	"github.com/gantrymq/gantry/internal/tools/backup"
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
+)
+
+// toolMemory keeps the buffers of the back-up's tools small.
+const toolMemory = 256 << 20
+
+// openBackup opens the back-up in a directory of the share.
+func (g *group) openBackup(dir string) *backup.Backup {
+	fsys, _ := g.world.Share()
+	return backup.New(objects.Dir(fsys, dir), toolMemory)
+}
+
+// sharedArchive returns nil for an archive in the store's directory.
+func (g *group) sharedArchive() objects.Store {
+	if !g.plan.has(Archive) {
+		return nil
+	}
+	fsys, _ := g.world.Share()
+	return objects.Dir(fsys, g.shared("archive"))
+}
+
+// awaitBackup waits until the continuous back-up has a copy of what the master has now, and
+// returns its time.
+func (g *group) awaitBackup() (at int64) {
+	p, err := g.sendProbe(0)
+	for err != nil {
+		g.awaitHealth()
+		p, err = g.sendProbe(0)
+	}
+	g.eventually(model.Restoring, func() error {
+		newest, err := g.openBackup(g.backup).Newest(context.Background())
+		if err != nil {
+			return err
+		}
+		if at = newest.Time; newest.LogEnd <= p.message.At || at < p.sent.Add(g.master.skew).UnixMilli() {
+			return fmt.Errorf("the newest copy of the back-up is of %s, and lacks %v", time.UnixMilli(at).Format(model.Clock), p.message)
+		}
+		return nil
+	})
+	return at
+}
+
+// moments returns some times in ms, in order, to which the back-up's last series can be restored.
+// The last is that of the newest copy. Only confirmed messages are copied and retention waits, so
+// nothing but a loss may leave a break.
+func (g *group) moments(r *rand.Rand, count int) (moments []int64) {
+	series, err := g.openBackup(g.backup).List(context.Background())
+	g.must(model.Restoring, err)
+	if len(series) > 1 && !g.hasLost && !g.hasCleanedByForce {
+		g.must(model.Restoring, fmt.Errorf("the back-up has a break before %+v", series[1].First))
+	}
+	first, last := series[len(series)-1].First.Time, series[len(series)-1].Last.Time
+	acknowledged := g.ledger.Acknowledgements(faultsTopic)
+	for range count - 1 {
+		moments = append(moments, min(max(pick(r, acknowledged...).Answered.UnixMilli(), first, g.preparedAt), last))
+	}
+	slices.Sort(moments)
+	return append(moments, last)
+}
+
+// checkBackup restores the back-up of a stopped group to some moments of the run, and to its end.
+// It prunes what is older than each.
+func (n *nemesis) checkBackup(g *group) {
+	ctx, b := context.Background(), g.openBackup(g.backup)
+	checked, err := b.Check(ctx)
+	if err == nil && len(checked.Findings) > 0 {
+		err = fmt.Errorf("the back-up is damaged: %+v", checked.Findings[0])
+	}
+	g.must(model.Restoring, err)
+	var restored volume
+	for _, by := range g.moments(n.random, 3) {
+		restored = volume{memfs.New(), "/restored"}
+		_, err := b.Prune(ctx, func(c *backup.Copy) bool { return c.Time >= by }, false)
+		g.must(model.Restoring, err)
+		result, err := b.Restore(ctx, backup.RestoreOptions{Out: restored.dir, Time: by, Store: store.Options{FS: restored.fs}})
+		if err == nil && len(result.Damage) > 0 {
+			err = fmt.Errorf("the restored store is damaged: %s", result.Damage[0])
+		}
+		g.must(model.Restoring, err)
+		g.must(model.Restoring, restored.withStore(func(s *store.Store) error {
+			return g.ledger.CheckRestored(faultsTopic, by, func(queue int, offset int64) (string, bool) { return idAt(s, queue, offset) })
+		}))
+	}
+	g.must(model.Restoring, errors.Join(restored.verify(), diff(g.master.volume(), restored, true)))
+}
+
+// idAt returns the id at an offset of Faults or "", and whether the offset is before the queue's end.
+func idAt(s *store.Store, queue int, offset int64) (id string, beforeEnd bool) {
+	_, end, _ := s.QueueRange(faultsTopic, int32(queue)) // a missing queue is empty
+	if at, err := s.PhysicalOffsetOf(faultsTopic, int32(queue), message.QueueOffset(offset)); err == nil {
+		if m, err := s.MessageAt(at); err == nil {
+			id = idOf(m)
+		}
+	}
+	return id, offset < int64(end)
+}
+
+// backUpStopped takes a back-up from the directory of a stopped master. The tool may refuse, but
+// it must not copy a message that the group has not confirmed.
+func (n *nemesis) backUpStopped(h *host) {
+	n.bounce(h, func() {
+		h.stop()
+		ctx, own, restored := context.Background(), h.volume(), volume{memfs.New(), "/restored"}
+		b := backup.New(objects.Dir(restored.fs, "/backup"), toolMemory)
+		b.Archive = n.sharedArchive()
+		if _, err := b.Take(ctx, own.dir, store.Options{FS: own.fs, ReadOnly: true, Live: true, NoDelay: true}); err != nil {
+			n.note("the back-up is refused:", err)
+			return
+		}
+		b.Archive = nil
+		_, err := b.Restore(ctx, backup.RestoreOptions{Out: restored.dir, Store: store.Options{FS: restored.fs}})
+		n.must(model.Restoring, err)
+		n.must(model.Restoring, restored.withStore(func(s *store.Store) (err error) {
+			for _, q := range s.TopicQueues(faultsTopic) {
+				id, _ := idAt(s, int(q.QueueID), int64(q.MaxOffset)-1)
+				err = errors.Join(err, n.ledger.CheckConfirmed(id, "the back-up"))
+			}
+			return err
+		}))
+	})
+}
+
+// restoreGroup loses all disks of a group, restores one member to a moment, and starts the members
+// in any order.
+func (n *nemesis) restoreGroup(*host) {
+	if n.backup == "" {
+		return
+	}
+	n.awaitBackup()
+	first := pick(n.random, n.brokers...)
+	order := slices.Clone(n.brokers)
+	n.random.Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })
+	for _, h := range n.brokers {
+		h.kill()
+		h.emptyDisk()
+	}
+	n.goBack(n.restore(first, pick(n.random, n.moments(n.random, 2)...)), func() {
+		location := filepath.Join(filepath.Dir(n.backup), fmt.Sprint("backup-", n.name, "-", n.lastID.Add(1)))
+		if n.plan.isControlled() && order[0] != first && !n.plan.tries(EmptyMemberBackup) {
+			location = ""
+		}
+		n.setBackup(location)
+		n.setMaster(first)
+		if n.plan.isControlled() {
+			n.forget(n.machines...)
+		}
+		n.epoch, n.wasPutBack = 0, true
+		for _, h := range order {
+			n.note(h.name, "starts")
+			h.start()
+			n.pause(pick(n.random, 100*time.Millisecond, 3*time.Second))
+		}
+		n.awaitHealth()
+	})
+}
+
+// restore returns the time from which the restored store may lack messages and changes.
+func (n *nemesis) restore(h *host, by int64) (since time.Time) {
+	b, own := n.openBackup(n.backup), h.volume()
+	b.Archive = n.sharedArchive()
+	o := backup.RestoreOptions{Out: own.dir, Time: by, ShareArchive: b.Archive != nil && n.chance(3), Store: store.Options{FS: own.fs}}
+	n.count(h, "to", time.UnixMilli(by).Format(model.Clock), map[bool]string{true: "with --share-archive"}[o.ShareArchive])
+	n.must(tools, vfs.RemoveAll(own.fs, own.dir))
+	result, err := b.Restore(context.Background(), o)
+	n.must(model.Restoring, err)
+	if len(result.Lacks) > 0 {
+		n.note("the restore lacks", result.Lacks)
+	}
+	return n.ledger.Earliest(min(by, result.Tables.Time))
+}

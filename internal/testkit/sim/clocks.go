@@ -1,0 +1,50 @@
+package sim
+
+import "time"
+
+// jump returns an error of a clock, in either direction and of any order of magnitude up to most.
+func (n *nemesis) jump(most time.Duration) time.Duration {
+	return (pick(n.random, most, -most) >> n.random.IntN(8)).Round(time.Millisecond)
+}
+
+func (h *host) setClock(ahead time.Duration) {
+	if h.group != nil {
+		h.group.ledger.ClockSet(ahead)
+	}
+	h.virtual().SetClock(ahead)
+}
+
+// wrongClock makes a clock wrong until the next heal.
+func wrongClock(most time.Duration) func(*nemesis, *host) {
+	return func(n *nemesis, h *host) {
+		by := n.jump(most)
+		n.impair(h, clock, func() func() {
+			n.count(h, "by", by)
+			h.setClock(by)
+			return func() { h.setClock(h.skew) }
+		})
+	}
+}
+
+// setClock makes a clock wrong for good.
+func (n *nemesis) setClock(h *host) {
+	h.skew = n.jump(20 * time.Second)
+	n.count(h, "to", h.skew)
+	h.setClock(h.skew)
+}
+
+// passHour lets a little less than an hour pass, since brokers doubt a longer jump. Far timers
+// must not come due before the last checks.
+func (n *nemesis) passHour(*host) {
+	if n.passed < farDelay/2 {
+		n.passTime(55 * time.Minute)
+		n.pause(2 * time.Second)
+	}
+}
+
+// passTime sets all clocks forward.
+func (n *nemesis) passTime(d time.Duration) {
+	n.passed += d
+	n.note(d, "pass")
+	n.world.(VirtualWorld).PassTime(d)
+}

@@ -1,0 +1,102 @@
+package sim
+
+import (
+	"context"
+	"math/rand/v2"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/testkit/sim/model"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// Each of these topics has one reader, which must get every acknowledged message at least once.
+var (
+	timers    = reader{Topic: "Timers", Group: steady}
+	delayed   = reader{Topic: "Delayed", Group: steady}
+	farTimers = reader{Topic: "FarTimers", Group: steady}
+	retried   = reader{Topic: "Retried", Group: "retrying"}
+	filtered  = reader{Topic: "Filtered", Group: "filtering"}
+	idle      = reader{Topic: "Idle", Group: steady} // its messages all expire between two uses
+)
+
+// retries is where the messages come again that the reader of Retried has sent back.
+var retries = reader{Topic: message.RetryPrefix + retried.Group, Group: retried.Group}
+
+func (g *group) newIndirect(r reader) *model.Message {
+	m := g.newMessage(r)
+	m.Indirect = true
+	return m
+}
+
+func startTimers(g *group, c *crews) {
+	c.producers.start(worker,
+		g.sendEvery(4, func() (*model.Message, string) {
+			return g.newIndirect(timers), property(message.PropTimerDelayMS, 1+rand.IntN(2000))
+		}),
+		g.sendEvery(4, func() (*model.Message, string) { return g.newIndirect(delayed), property(message.PropDelay, 1) }),
+	)
+	c.consumers.start(worker, g.consume(timers, g.accept), g.consume(delayed, g.accept))
+}
+
+// farDelay outlasts the log. After a whole day it is the same hour, in which the log does not
+// expire by itself.
+const farDelay = 24 * time.Hour
+
+func startFarTimers(g *group, c *crews) {
+	c.producers.start(worker, g.sendEvery(40, func() (*model.Message, string) {
+		m := g.newIndirect(farTimers)
+		m.Delay = farDelay
+		return m, property(message.PropTimerDelayMS, farDelay.Milliseconds())
+	}))
+	c.consumers.start(worker, g.consume(farTimers, g.accept))
+}
+
+func startIdle(g *group, c *crews) {
+	c.producers.start(worker, g.sendEvery(150, func() (*model.Message, string) { return g.newMessage(idle), "" }))
+	c.consumers.start(worker, g.consume(idle, g.accept))
+}
+
+func startFilter(g *group, c *crews) {
+	c.producers.start(worker, g.sendEvery(3, func() (*model.Message, string) {
+		m := g.newMessage(filtered)
+		if rand.IntN(2) == 0 {
+			return m, property("wanted", "yes")
+		}
+		m.ID, m.Readers, m.Indirect = model.Unwanted+m.ID, nil, true
+		return m, property("wanted", "no")
+	}))
+	c.consumers.start(worker, g.consume(filtered, g.accept))
+	g.subscribe(c.helpers, filtered, remoting.ExpressionSQL92, "wanted = 'yes'")
+}
+
+func startRetries(g *group, c *crews) {
+	c.producers.start(worker, g.sendTo(retried))
+	c.consumers.start(worker, g.consume(retried, g.acceptOrSendBack), g.consume(retries, g.acceptOrSendBack))
+	g.subscribe(c.helpers, retried, remoting.ExpressionTag, "*")
+}
+
+// subscribe sends the heartbeats that a consumer sends to every member. They give a broker the
+// SQL filter, and make it create the retry topic.
+func (g *group) subscribe(helpers *crew, r reader, kind, expression string) {
+	heartbeat := encode(&remoting.Heartbeat{ClientID: "subscriber", Consumers: []remoting.ConsumerData{{
+		GroupName: r.Group, Type: remoting.ConsumePassively, Model: remoting.Clustering,
+		Subscriptions: []remoting.Subscription{{Topic: r.Topic, ExpressionType: kind, SubString: expression, SubVersion: 1}},
+	}}})
+	for _, b := range g.machines {
+		helpers.start(worker, func(ctx context.Context, c *client) {
+			for g.rest(ctx, 15) {
+				_ = c.ask(b.Addr, remoting.ReqHeartBeat, nil, heartbeat, nil) // the next one follows
+			}
+		})
+	}
+}
+
+// acceptOrSendBack fails some first deliveries, so those must come again. Like Java's consumer,
+// it handles a message itself if the broker does not take it back.
+func (g *group) acceptOrSendBack(c *client, addr string, _ reader, m message.Ext) {
+	h := remoting.SendBackRequest{Offset: int64(m.PhysicalOffset), Group: retried.Group, DelayLevel: 1, OriginTopic: retried.Topic, MaxReconsumeTimes: -1}
+	if m.ReconsumeTimes > 0 || rand.IntN(2) == 0 || c.ask(addr, remoting.ReqConsumerSendMsgBack, &h, "", nil) != nil {
+		g.receive(retried, idOf(m))
+	}
+}

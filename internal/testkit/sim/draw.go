@@ -1,0 +1,153 @@
+package sim
+
+import (
+	"math/rand/v2"
+	"slices"
+	"strings"
+)
+
+// variations are settings that change no promise. A plan has some of them, with any of their
+// values, and an operator gives a member another value than the others have.
+var variations = []string{
+	"brokerElectionPriority=1|2|3",
+	"compactionScheduleInternal=200|3000",
+	"enableConsumeQueueExt=true|false",
+	"flushCommitLogLeastPages=0|16",
+	"flushConsumerOffsetInterval=300|20000",
+	"flushDelayOffsetInterval=500|60000",
+	"haSendHeartbeatInterval=500|2000",
+	"haTransferBatchSize=512|4096",
+	"keepDelayLevel=true|false",
+	"longPollingEnable=true|false",
+	"maxTransferCountOnMessageInMemory=4|1024",
+	"memoryLimit=67108864|268435456",
+	"messageIndexEnable=true|false",
+	"slaveReadEnable=true|false",
+	"slaveTimeout=1000|2000",
+	"useSeparateRetryQueue=true|false",
+	"writeWithoutMmap=true|false",
+}
+
+func pick[T any](r *rand.Rand, from ...T) T { return from[r.IntN(len(from))] }
+
+func drawSetting(r *rand.Rand, variation string) string {
+	name, values, _ := strings.Cut(variation, "=")
+	return name + "=" + pick(r, strings.Split(values, "|")...)
+}
+
+// stepsOfARun makes the faults of a run cost more than its start and its last checks.
+const stepsOfARun = 120
+
+// Draw returns the plan of a seed for a virtual world. It has a random subset of everything,
+// because a fault that needs one thing to happen often is hidden by all the others.
+func Draw(seed uint64, known []Known) *Plan {
+	r := rand.New(rand.NewPCG(seed, 0))
+	p := &Plan{Seed: seed, Known: known, Shape: pick(r, OneBroker, OneBroker, Pair, Pair, Pair, TwoBrokers, TwoBrokers, ThreeBrokers, ThreeBrokers, TwoGroups)}
+	with := func(t Trait, percent int, fits bool) {
+		if r.IntN(100) < percent && fits {
+			p.Traits = append(p.Traits, t)
+		}
+	}
+	with(Users, 35, true)
+	with(WithProxy, 25, true)
+	with(Archive, 55, true)
+	with(LocalArchive, 25, p.isLone() && !p.has(Archive))
+	with(Backup, 35, true)
+	with(SyncFlush, 35, true)
+	with(Async, 35, !p.isLone())
+	with(ByAge, 35, true)
+	// The test cannot follow the positions of a log that any fail-over may cut.
+	with(ByAge, 100, p.has(Async) && p.isControlled() && !p.has(ByAge))
+	for _, v := range variations {
+		if r.IntN(4) == 0 {
+			p.Settings = append(p.Settings, drawSetting(r, v))
+		}
+	}
+	for _, w := range workloads {
+		if r.IntN(100) < w.percent && (w.fits == nil || w.fits(p)) {
+			p.Workloads = append(p.Workloads, w.name)
+		}
+	}
+	p.drawSteps(r, stepsOfARun, func(f fault) bool { return r.IntN(5) < 3 })
+	return p
+}
+
+// DrawForKernel returns the plan of a seed for real processes. Such a run is slow, so it has every
+// workload and fault that fits. Eight seeds in a row give each of four kinds of group with and
+// without access control, and two of three seeds have an archive.
+func DrawForKernel(seed uint64) *Plan {
+	p := &Plan{Seed: seed, Shape: []Shape{ThreeBrokers, TwoBrokers, ThreeBrokers, Pair}[seed%4], Traits: []Trait{Backup}}
+	for _, t := range []struct {
+		Trait
+		on bool
+	}{{SyncFlush, seed%4 == 2}, {Users, (seed+seed/4)%2 == 0}, {Archive, seed%3 > 0}} {
+		if t.on {
+			p.Traits = append(p.Traits, t.Trait)
+		}
+	}
+	for _, w := range workloads {
+		if !w.virtual && (w.fits == nil || w.fits(p)) {
+			p.Workloads = append(p.Workloads, w.name)
+		}
+	}
+	p.drawSteps(rand.New(rand.NewPCG(seed, 0)), 2*stepsOfARun, func(f fault) bool { return !f.virtual })
+	// This one comes early, so that the shortest run has it.
+	early := slices.IndexFunc(p.Steps, func(s Step) bool { return s.Fault == "heal" })
+	p.Steps = slices.Insert(p.Steps, early+1, Step{Fault: "replaced-after-retention", Target: Slave})
+	return p
+}
+
+// drawSteps draws rounds of the faults that are taken. A round is one of these:
+//
+//   - An episode.
+//   - Outages that overlap each other and some events.
+//   - An absence: one member is away while things happen to the other, and may then take over.
+//     Chance alone would seldom put so much between the two ends of one outage.
+func (p *Plan) drawSteps(r *rand.Rand, steps int, taken func(fault) bool) {
+	lots := map[class][]fault{outage: {faultNamed("killed")}, event: {faultNamed("pause")}}
+	for _, f := range faults {
+		if p.allows(f) && taken(f) {
+			lots[f.class] = append(lots[f.class], slices.Repeat([]fault{f}, f.weight)...)
+		}
+	}
+	// add aims at a target if the fault can have that.
+	add := func(f fault, aim Target) {
+		s := Step{Fault: f.name, Seed: r.Uint32N(1 << 16), Target: aim}
+		if targets := slices.DeleteFunc(slices.Clone(f.targets), p.lacks); len(targets) == 0 {
+			s.Target = ""
+		} else if !slices.Contains(targets, aim) {
+			s.Target = pick(r, targets...)
+		}
+		p.Steps = append(p.Steps, s)
+	}
+	isPromotion := func(f fault) bool { return f.name == "promoted" }
+	absences := pick(r, 0, 2, 4, 6) // of ten rounds
+	for len(p.Steps) < steps {
+		switch lot := r.IntN(10); {
+		case lot >= 8 && len(lots[episode]) > 0:
+			add(pick(r, lots[episode]...), "")
+			continue
+		case lot < absences:
+			if !p.isLone() {
+				add(faultNamed(pick(r, "killed", "killed", "stopped", "isolated")), Slave)
+			}
+			if p.isControlled() && r.IntN(2) == 0 {
+				p.Steps[len(p.Steps)-1] = Step{Fault: "isolated", Target: Master, Seed: r.Uint32N(1 << 16)}
+			}
+			for range 2 + r.IntN(5) {
+				add(pick(r, slices.DeleteFunc(slices.Clone(lots[event]), isPromotion)...), Master)
+			}
+			if p.Shape == Pair && r.IntN(2) == 0 {
+				add(faultNamed("promoted"), Slave)
+			}
+		default:
+			for range pick(r, 1, 2, 3, 3, 4, 4, 5) {
+				add(pick(r, lots[outage]...), "")
+				for r.IntN(3) == 0 {
+					add(pick(r, lots[event]...), "")
+				}
+			}
+		}
+		add(faultNamed("heal"), "")
+	}
+}

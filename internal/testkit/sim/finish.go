@@ -1,0 +1,87 @@
+package sim
+
+import (
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/testkit/sim/model"
+)
+
+// finish ends the faults and the load, and checks what the clients were told against the brokers,
+// their stores and their back-ups.
+func (n *nemesis) finish() {
+	n.random = rand.New(rand.NewPCG(n.plan.Seed, 1))
+	n.recover()
+	n.note("the last checks begin")
+	for _, g := range n.groups {
+		stopCrews(g.crews.producers)
+	}
+	for _, g := range n.groups {
+		g.awaitHealth()
+		g.ledger.AtRisk(time.Time{})
+		g.deleteUnknownTopics()
+		g.eventually(model.Delivery, g.ledger.CheckDelivered)
+		g.must(model.Reports, g.checkForcedLossesReported())
+		g.checkQueues()
+		if n.plan.has(Archive) {
+			g.eventually(model.Keeping, g.checkGenerations)
+		}
+	}
+	_, isVirtual := n.world.(VirtualWorld)
+	if isVirtual {
+		n.passTime(2 * time.Minute) // the doctor remembers failures of the archive for so long
+	}
+	n.checkDoctor()
+	for _, n.group = range n.groups {
+		n.checkShrinking()
+	}
+	if n.plan.works("far-timers") && isVirtual {
+		n.passTime(farDelay + time.Minute)
+	}
+	for _, g := range n.groups {
+		g.eventually(model.Delivery, g.ledger.CheckDelivered)
+		g.checkCompacted()
+		g.checkQueues()              // the archive alone has them now
+		stopCrews(g.crews.consumers) // one that reads from a slave keeps changing the offsets there
+		g.eventually(changes, g.checkTables)
+		if g.backup != "" {
+			g.awaitBackup()
+		}
+		g.stopClients()
+		n.mu.Lock()
+		n.outcome.Messages.Add(g.ledger.Counts())
+		n.mu.Unlock()
+	}
+	for _, h := range n.controllers {
+		h.kill() // no elections while the brokers stop
+	}
+	for _, g := range n.groups {
+		g.compareStores()
+		if g.backup != "" {
+			n.checkBackup(g)
+		}
+	}
+}
+
+// deleteUnknownTopics is the remedy for topics whose deletion a snapshot or a restore may have
+// undone. Their archives are gone. A fail-over must undo a deletion wholly or not at all.
+func (g *group) deleteUnknownTopics() {
+	for _, s := range g.subjects {
+		if s.isUnknown && s.kind == topicKind && g.wasPutBack {
+			g.eventually(tools, func() error { return g.operator.deleteTopic(g.operator.master(), s.name) })
+		}
+	}
+}
+
+// checkShrinking lets all of the log expire, and waits until every member has deleted it.
+func (n *nemesis) checkShrinking() {
+	brokers := slices.Clone(n.brokers)
+	if n.plan.works("far-timers") && !n.plan.tries(TimerHoldsSlaves) {
+		brokers = []*host{n.master}
+	}
+	n.must(space, n.expireAll(patience, brokers))
+	for _, b := range n.brokers {
+		n.must(space, n.checkDiverged(b))
+	}
+}

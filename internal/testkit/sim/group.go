@@ -1,0 +1,119 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/testkit/sim/model"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// A group is the brokers of one name, with their clients and what those were told.
+type group struct {
+	*cluster
+	name         string
+	machines     []*host // under controllers one is spare
+	ledger       *model.Ledger
+	lastID       atomic.Int64
+	unreplicated atomic.Int64 // counts the sends that have waited for a slave in vain
+	// The producers of the topics beside Faults hold this for reading while they send.
+	delivering sync.RWMutex
+	// logKept is how many bytes at the end of the log stay under retention on request.
+	logKept atomic.Int64
+
+	// Only the nemesis uses these.
+	brokers    []*host // the present members
+	master     *host   // as last seen
+	operator   *client
+	crews      crews
+	spares     []*subject // see remakeTopic
+	backup     string     // the location of the continuous back-up, or ""
+	preparedAt int64      // the time of its first copy that has all that the workloads need
+	epoch      int32      // of the master when the group was last healthy
+	copiedAt   time.Time  // all members have had what was acknowledged before
+	// isFragile says that a member may have lost data since the group was last healthy.
+	isFragile         bool
+	hasLost           bool // the operator has accepted a loss
+	wasPutBack        bool // by a snapshot or a restore
+	hasCleanedByForce bool
+
+	// cluster.mu guards these.
+	subjects []*subject
+	purged   []purgedMessage
+	reports  reports
+}
+
+func (c *cluster) newGroup(name string, size size) *group {
+	g := &group{cluster: c, name: name, ledger: model.New(), reports: reports{unread: map[model.Reader]int{}}}
+	g.machines = c.newHosts(size.brokers+min(size.controllers, 1), Broker, name, 10911)
+	g.brokers, g.operator = slices.Clone(g.machines[:size.brokers]), g.newClient(root, nil)
+	g.logKept.Store(keptBytes)
+	for _, h := range g.machines {
+		h.group, h.NameServers = g, addresses(c.names)
+		h.set(c.brokerSettings() + " brokerName=" + name)
+	}
+	g.setMaster(g.brokers[0])
+	if c.plan.has(Backup) {
+		g.setBackup(c.shared("backup-" + name))
+	}
+	if c.plan.has(ByAge) {
+		g.ledger.LogHours = logHours
+	}
+	return g
+}
+
+// setMaster also gives the members of a pair their roles for the next start.
+func (g *group) setMaster(master *host) {
+	g.master = master
+	if g.plan.Shape != Pair {
+		return
+	}
+	role := "SYNC_MASTER"
+	if g.plan.has(Async) {
+		role = "ASYNC_MASTER"
+	}
+	master.set("brokerId=0 brokerRole=" + role)
+	g.slavesOf(master)[0].set("brokerId=1 brokerRole=SLAVE")
+}
+
+func (g *group) setBackup(location string) {
+	g.backup = location
+	for _, h := range g.machines {
+		h.set("backupLocation=" + location)
+	}
+}
+
+func (g *group) slavesOf(master *host) []*host {
+	return slices.DeleteFunc(slices.Clone(g.brokers), func(h *host) bool { return h == master })
+}
+
+func (g *group) replicaGroup() remoting.ReplicaGroup {
+	return remoting.ReplicaGroup{ClusterName: clusterName, BrokerName: g.name}
+}
+
+// countMembers tells the ledger whether enough members run to confirm a message. Under a
+// controller, a master that is left alone in the in-sync set confirms by itself.
+func (g *group) countMembers() {
+	up := slices.DeleteFunc(slices.Clone(g.machines), func(h *host) bool { return !h.isUp() })
+	g.ledger.SetAlone(g.plan.Shape == Pair && g.plan.isRedundant() && len(up) < 2)
+}
+
+func (g *group) newID(topic string) string { return fmt.Sprint(topic, "/", g.lastID.Add(1)) }
+
+// acceptLoss notes that the group may have gone back to a time; see [model.Ledger.AcceptLoss].
+func (g *group) acceptLoss(since time.Time, keptTo int64) {
+	g.note(g.name, "may have lost what came after", since.Format(model.Clock))
+	g.ledger.AcceptLoss(since, keptTo)
+	g.hasLost = true
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	isLost := func(t time.Time) bool { return t.UnixMilli() >= since.UnixMilli() }
+	g.purged = slices.DeleteFunc(g.purged, func(m purgedMessage) bool { return isLost(m.answered) })
+	for _, s := range g.subjects {
+		// A change that has failed may have taken effect at any time.
+		s.isUnknown = s.isUnknown || slices.ContainsFunc(s.changes, func(c change) bool { return isLost(c.answered) || !c.done })
+	}
+}

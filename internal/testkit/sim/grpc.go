@@ -1,0 +1,196 @@
+package sim
+
+import (
+	"cmp"
+	"context"
+	"crypto/hmac"
+	"crypto/sha1"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"time"
+
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/credentials/insecure"
+	headers "google.golang.org/grpc/metadata"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/gantrymq/gantry/internal/testkit/sim/model"
+)
+
+// A grpcClient has the endpoints of all brokers and of the proxy, and talks to one of them
+// whatever its role is.
+type grpcClient struct {
+	id        string
+	endpoints []*grpc.ClientConn
+	current   int
+}
+
+func (g *group) newGRPCClient(id string) *grpcClient {
+	c := &grpcClient{id: id}
+	servers := slices.Clone(g.proxies)
+	for _, other := range g.groups {
+		servers = append(servers, other.machines...)
+	}
+	reconnect := grpc.ConnectParams{Backoff: backoff.Config{BaseDelay: 10 * g.Pace, Multiplier: 1, MaxDelay: 10 * g.Pace}, MinConnectTimeout: requestTimeout}
+	dial := func(ctx context.Context, addr string) (net.Conn, error) {
+		return g.world.Network().Dial(ctx, "tcp", addr)
+	}
+	for _, h := range servers {
+		conn, err := grpc.NewClient("passthrough:///"+h.Addr, grpc.WithContextDialer(dial), grpc.WithConnectParams(reconnect), grpc.WithTransportCredentials(insecure.NewCredentials()))
+		if err != nil {
+			panic(err) // only the options can be wrong
+		}
+		c.endpoints = append(c.endpoints, conn)
+	}
+	return c
+}
+
+func (c *grpcClient) close() {
+	for _, conn := range c.endpoints {
+		conn.Close() //nolint:errcheck // it fails only when it is closed twice
+	}
+}
+
+// sign adds the headers of a call.
+func (c *grpcClient) sign(ctx context.Context) context.Context {
+	date := time.Now().UTC().Format("20060102T150405Z")
+	mac := hmac.New(sha1.New, []byte(worker.SecretKey))
+	mac.Write([]byte(date))
+	return headers.AppendToOutgoingContext(ctx, "x-mq-client-id", c.id, "x-mq-language", "GOLANG", "x-mq-date-time", date,
+		"authorization", fmt.Sprintf("MQv2-HMAC-SHA1 Credential=%s, SignedHeaders=x-mq-date-time, Signature=%X", worker.AccessKey, mac.Sum(nil)))
+}
+
+func (c *grpcClient) server() pb.MessagingServiceClient {
+	return pb.NewMessagingServiceClient(c.endpoints[c.current])
+}
+
+// call makes a signed call. After an error, and now and then without one, the client changes
+// to the next endpoint.
+func (c *grpcClient) call(f func(context.Context, pb.MessagingServiceClient) (*pb.Status, error)) error {
+	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
+	defer cancel()
+	status, err := f(c.sign(ctx), c.server())
+	if code := status.GetCode(); err == nil && code != pb.Code_OK && code != pb.Code_MESSAGE_NOT_FOUND {
+		err = fmt.Errorf("%v: %s", code, status.GetMessage())
+	}
+	if err != nil || rand.IntN(30) == 0 {
+		c.current = (c.current + 1) % len(c.endpoints)
+	}
+	return err
+}
+
+// streams is how many message groups or lite topics a producer sends to.
+const streams = 5
+
+// produceByGRPC sends to streams in turn. Each counts as a producer, whose offsets rise only if
+// the stream keeps its queue. A message that has failed is not awaited.
+func (g *group) produceByGRPC(r reader, properties func(stream *string) *pb.SystemProperties) work {
+	return func(ctx context.Context, _ *client) {
+		c := g.newGRPCClient("producer-" + r.Topic)
+		defer c.close()
+		for n := 0; g.rest(ctx, 3); n++ {
+			m := g.newIndirect(r)
+			m.Producer = streamName(n % streams)
+			g.delivering.RLock()
+			_ = g.record(m, func() (model.Place, error) { return c.send(m, properties(&m.Producer)) })
+			g.delivering.RUnlock()
+		}
+	}
+}
+
+func streamName(i int) string { return fmt.Sprint("stream", i) }
+
+func (c *grpcClient) send(m *model.Message, properties *pb.SystemProperties) (at model.Place, err error) {
+	properties.MessageId, properties.BornTimestamp = m.ID, timestamppb.Now()
+	req := &pb.SendMessageRequest{Messages: []*pb.Message{{Topic: &pb.Resource{Name: m.Topic}, Body: []byte(m.ID), SystemProperties: properties}}}
+	err = c.call(func(ctx context.Context, server pb.MessagingServiceClient) (*pb.Status, error) {
+		resp, err := server.SendMessage(ctx, req)
+		for _, entry := range resp.GetEntries() {
+			at.Offset = entry.Offset
+		}
+		return resp.GetStatus(), err
+	})
+	return at, err
+}
+
+// consumeByGRPC is a simple consumer of an ordered group. After an error it receives with the same
+// attempt id, as Apache's clients do, so that it need not wait for the invisible time. Now and
+// then it treats the last messages of a receive like a response that was lost. isReady is called
+// before each receive.
+func (g *group) consumeByGRPC(ctx context.Context, c *grpcClient, r reader, isReady func() bool) {
+	for attempt := g.newID("attempt"); g.rest(ctx, 5); {
+		if !isReady() {
+			continue
+		}
+		found, err := c.receive(r, g.name, attempt)
+		if err != nil || len(found) == 0 {
+			continue
+		}
+		handled := found
+		if rand.IntN(10) == 0 {
+			handled = found[:1+rand.IntN(len(found))]
+		}
+		for _, m := range handled {
+			g.receive(r, string(m.Body))
+		}
+		if c.ack(r, handled) == nil && len(handled) == len(found) {
+			attempt = g.newID("attempt")
+		}
+	}
+}
+
+func (c *grpcClient) receive(r reader, broker, attempt string) (found []*pb.Message, err error) {
+	req := &pb.ReceiveMessageRequest{
+		Group: &pb.Resource{Name: r.Group}, MessageQueue: &pb.MessageQueue{Topic: &pb.Resource{Name: r.Topic}, Broker: &pb.Broker{Name: broker}},
+		FilterExpression: &pb.FilterExpression{Type: pb.FilterType_TAG, Expression: "*"}, BatchSize: 32, AttemptId: &attempt,
+		InvisibleDuration: durationpb.New(10 * time.Second), LongPollingTimeout: durationpb.New(time.Second),
+	}
+	err = c.call(func(ctx context.Context, server pb.MessagingServiceClient) (status *pb.Status, err error) {
+		stream, err := server.ReceiveMessage(ctx, req)
+		for err == nil {
+			var resp *pb.ReceiveMessageResponse
+			resp, err = stream.Recv()
+			status = cmp.Or(status, resp.GetStatus())
+			if m := resp.GetMessage(); m != nil {
+				found = append(found, m)
+			}
+		}
+		if errors.Is(err, io.EOF) {
+			return status, nil
+		}
+		return nil, err
+	})
+	return found, err
+}
+
+func (c *grpcClient) ack(r reader, messages []*pb.Message) error {
+	req := &pb.AckMessageRequest{Group: &pb.Resource{Name: r.Group}, Topic: &pb.Resource{Name: r.Topic}}
+	for _, m := range messages {
+		p := m.SystemProperties
+		req.Entries = append(req.Entries, &pb.AckMessageEntry{MessageId: p.MessageId, ReceiptHandle: p.GetReceiptHandle(), LiteTopic: p.LiteTopic})
+	}
+	return c.call(func(ctx context.Context, server pb.MessagingServiceClient) (*pb.Status, error) {
+		resp, err := server.AckMessage(ctx, req)
+		return resp.GetStatus(), err
+	})
+}
+
+var fifo = reader{Topic: "GRPCFIFO", Group: "receivingInOrder"}
+
+func startFIFO(g *group, c *crews) {
+	c.producers.start(worker, g.produceByGRPC(fifo, func(stream *string) *pb.SystemProperties {
+		return &pb.SystemProperties{MessageType: pb.MessageType_FIFO, MessageGroup: stream}
+	}))
+	c.consumers.start(worker, func(ctx context.Context, _ *client) {
+		c := g.newGRPCClient("consumer")
+		defer c.close()
+		g.consumeByGRPC(ctx, c, fifo, func() bool { return true })
+	})
+}

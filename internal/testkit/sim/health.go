@@ -1,0 +1,177 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/testkit/sim/model"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// glanceTimeout keeps a look at the cluster from changing the timing of the faults.
+const glanceTimeout = 100 * time.Millisecond
+
+// view returns the leading controller and what it says of the brokers.
+func (g *group) view(timeout time.Duration) (*host, remoting.ReplicasInfo, error) {
+	errs := []error{errors.New("no controller leads")}
+	for _, h := range g.controllers {
+		if !h.isUp() || h.impaired[process] {
+			continue
+		}
+		var data remoting.SyncStateData
+		req := remoting.NewRequest(remoting.ReqGetSyncStateData, nil)
+		req.Body = []byte(`["` + g.name + `"]`)
+		err := g.operator.exchangeWithin(timeout, h.Addr, req, &data)
+		if err == nil {
+			info := data.Groups[g.name]
+			if i := slices.IndexFunc(g.brokers, func(b *host) bool { return b.Addr == info.MasterAddress }); i >= 0 {
+				g.master = g.brokers[i]
+			}
+			return h, info, nil
+		}
+		errs = append(errs, err)
+	}
+	return nil, remoting.ReplicasInfo{}, errors.Join(errs...)
+}
+
+// glance brings g.master up to date if a controller responds at once, and returns that controller.
+func (g *group) glance() (leader *host) {
+	leader, _, _ = g.view(glanceTimeout)
+	return leader
+}
+
+// inSync returns the master's epoch if all brokers follow g.master, all controllers have a leader
+// and the routes are right.
+func (g *group) inSync() (epoch int32, err error) {
+	_, info, err := g.view(requestTimeout)
+	if g.plan.isControlled() && (len(info.InSync) != len(g.brokers) || info.MasterBrokerID == 0) {
+		return 0, errors.Join(fmt.Errorf("the controller has %+v", info), err)
+	}
+	for _, h := range g.controllers {
+		var m remoting.ControllerMetadataResponse
+		if err := g.operator.ask(h.Addr, remoting.ReqGetControllerMetadata, nil, "", &m); m.LeaderID == "" {
+			return 0, errors.Join(fmt.Errorf("%s knows no leader", h.name), err)
+		}
+	}
+	if status, err := g.operator.masterStatus(g.master.Addr); err != nil || int(status.InSyncSlaveNums) < len(g.brokers)-1 {
+		return 0, errors.Join(fmt.Errorf("%s has %+v", g.master.name, status), err)
+	}
+	return info.MasterEpoch, g.checkRoutes()
+}
+
+// checkRoutes returns nil if every name server has all brokers and the right master.
+func (g *group) checkRoutes() error {
+	for _, h := range g.names {
+		var info remoting.ClusterInfo
+		err := g.operator.ask(h.Addr, remoting.ReqGetBrokerClusterInfo, nil, "", &info)
+		if addrs := info.BrokerAddrTable[g.name].BrokerAddrs; len(addrs) != len(g.brokers) || addrs[0] != g.master.Addr {
+			return errors.Join(fmt.Errorf("the master is %s, but %s has %v", g.master.Addr, h.name, addrs), err)
+		}
+	}
+	return nil
+}
+
+// masterStatus returns an error unless a broker takes itself for the master.
+func (c *client) masterStatus(addr string) (status remoting.HAStatus, err error) {
+	if err = c.ask(addr, remoting.ReqGetBrokerHAStatus, nil, "", &status); err == nil && !status.Master {
+		err = fmt.Errorf("%s is not the master", addr)
+	}
+	return status, err
+}
+
+// idsOf returns the ids that a broker has among some replicas. It gets a new id with each disk.
+func idsOf(h *host, replicas []remoting.ReplicaIdentity) (ids []int64) {
+	for _, r := range replicas {
+		if r.BrokerAddress == h.Addr {
+			ids = append(ids, r.BrokerID)
+		}
+	}
+	return ids
+}
+
+// awaitHealth waits until all brokers are in sync, and each has a new message and a new change.
+// It returns the master. The cluster must have no outage.
+func (g *group) awaitHealth() (master *host) {
+	var p *probe
+	g.eventually(healing, func() error {
+		for _, h := range g.hosts() {
+			if h.hasEnded() || !h.isUp() {
+				h.start()
+			}
+		}
+		epoch, err := g.inSync()
+		if err == nil && (p == nil || p.epoch != epoch) {
+			p, err = g.sendProbe(epoch)
+		}
+		if err != nil {
+			p = nil
+			return err
+		}
+		return g.checkProbe(p)
+	})
+	if g.plan.has(Async) && g.plan.isControlled() {
+		if p.epoch != g.epoch && g.epoch != 0 {
+			g.stopClients() // consumers may be ahead of the new master
+			g.acceptLoss(g.copiedAt, 0)
+			g.eventually(tools, g.resetOffsetsBeyondEnds)
+			g.startClients()
+		}
+		g.ledger.AtRisk(p.sent)
+	}
+	g.epoch, g.copiedAt, g.isFragile = p.epoch, p.sent, false
+	return g.master
+}
+
+// resetOffsetsBeyondEnds is the doctor's remedy for what consumers that were ahead have committed.
+func (g *group) resetOffsetsBeyondEnds() error {
+	addr := g.operator.master()
+	var offsets remoting.ConsumerOffsets
+	err := g.operator.ask(addr, remoting.ReqGetAllConsumerOffset, nil, "", &offsets)
+	for key, byQueue := range offsets.OffsetTable {
+		topic, group, _ := strings.Cut(key, "@")
+		for q, offset := range byQueue {
+			var end remoting.OffsetResponse
+			err = errors.Join(err, g.operator.ask(addr, remoting.ReqGetMaxOffset, &remoting.MaxOffsetRequest{Topic: topic, QueueID: q, Committed: true}, "", &end))
+			if err == nil && offset > end.Offset && !strings.HasPrefix(group, "CID_RMQ_SYS") {
+				err = g.operator.resetOffset(addr, reader{Topic: topic, Group: group, Queue: int(q)}, end.Offset)
+			}
+		}
+	}
+	return err
+}
+
+// A probe is a message and a change that a master has confirmed.
+type probe struct {
+	epoch   int32
+	sent    time.Time
+	message *model.Message
+	retries int32 // of the group probeGroup
+}
+
+const probeGroup = "probe"
+
+func (g *group) sendProbe(epoch int32) (*probe, error) {
+	p := &probe{epoch: epoch, sent: time.Now(), message: g.newFaultsMessage(0, "probe"), retries: int32(g.lastID.Add(1))}
+	if err := g.send(g.operator, g.master.Addr, p.message, "", 0); err != nil {
+		return nil, fmt.Errorf("a send to %s: %w", g.master.name, err)
+	}
+	return p, g.operator.updateGroup(g.master.Addr, remoting.GroupConfig{GroupName: probeGroup, RetryMaxTimes: p.retries})
+}
+
+func (g *group) checkProbe(p *probe) error {
+	for _, b := range g.slavesOf(g.master) {
+		var end remoting.OffsetResponse
+		var config remoting.GroupConfig
+		err := errors.Join(
+			g.operator.askDirectly(b.Addr, remoting.ReqGetMaxOffset, &remoting.MaxOffsetRequest{Topic: faultsTopic, Committed: true}, &end),
+			g.operator.askDirectly(b.Addr, remoting.ReqGetSubscriptionGroupConfig, &remoting.GroupRequest{Group: probeGroup}, &config),
+		)
+		if err != nil || end.Offset <= p.message.Offset || config.RetryMaxTimes != p.retries {
+			return errors.Join(fmt.Errorf("%s lacks %v, or the change after it", b.name, p.message), err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,109 @@
+package sim
+
+import (
+	"fmt"
+	"strings"
+	"time"
+)
+
+// A host is a machine with its server.
+type host struct {
+	Server
+	cluster  *cluster
+	group    *group // of a broker
+	machine  Machine
+	name, ip string
+
+	ended <-chan error // nil while it is down
+	// mayEnd says that the server has a reason to end by itself, such as a start on a full disk.
+	mayEnd   bool
+	impaired [resources]bool
+	skew     time.Duration // of its clock, for good
+	snapshot *snapshot
+}
+
+// A resource is what an outage takes from a host. Each has one outage at a time.
+type resource int
+
+const (
+	process resource = iota
+	link
+	bandwidth
+	disk
+	clock
+	share
+	resources
+)
+
+// set adds settings, separated by spaces, for the next start.
+func (h *host) set(settings string) { h.Settings = append(h.Settings, strings.Fields(settings)...) }
+
+func (h *host) virtual() VirtualMachine { return h.machine.(VirtualMachine) }
+
+func (h *host) isUp() bool { return h.ended != nil }
+
+func (h *host) start() {
+	h.mayEnd = h.impaired[disk]
+	h.setEnded(h.machine.Start(h.Server))
+}
+
+func (h *host) setEnded(ended <-chan error) {
+	h.ended = ended
+	if h.group != nil {
+		h.group.countMembers()
+	}
+}
+
+// hasEnded reports whether the server has ended by itself. It is then down, and must have had a reason.
+func (h *host) hasEnded() bool {
+	if len(h.ended) == 0 {
+		return false
+	}
+	err := <-h.ended
+	if !h.mayEnd {
+		h.cluster.must(running, fmt.Errorf("%s has ended by itself: %v", h.name, err))
+	}
+	h.cluster.note(h.name, "has ended:", err)
+	h.machine.Kill()
+	h.setEnded(nil)
+	return true
+}
+
+func (h *host) kill() {
+	h.hasEnded()
+	h.machine.Kill()
+	h.setEnded(nil)
+}
+
+// terminate sends SIGTERM, and returns the error with which the server ends.
+func (h *host) terminate() error {
+	if h.hasEnded() || !h.isUp() {
+		return nil
+	}
+	h.machine.Terminate()
+	limit := h.cluster.StopLimit
+	if h.impaired[disk] {
+		limit = patience
+	}
+	h.cluster.must(stopping, h.cluster.poll(limit, func() error {
+		if len(h.ended) == 0 {
+			return fmt.Errorf("%s does not stop within %v", h.name, limit)
+		}
+		return nil
+	}))
+	err := <-h.ended
+	h.kill()
+	return err
+}
+
+// stop is terminate during faults. A server that is still starting reports the interruption.
+func (h *host) stop() {
+	if err := h.terminate(); err != nil {
+		h.cluster.note(h.name, "ends with:", err)
+	}
+}
+
+func (h *host) emptyDisk() {
+	h.machine.EmptyDisk()
+	h.snapshot = nil
+}

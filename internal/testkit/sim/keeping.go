@@ -1,0 +1,106 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/testkit/sim/model"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// These topics keep their messages for another time than the log does.
+var (
+	keyedTopic = topic{name: "Keyed", attributes: "+cleanup.policy=COMPACTION", rules: model.Rules{Archived: true, Compacted: true}}
+	longTopic  = topic{name: "Long", attributes: "+reserve.time=4", rules: model.Rules{Archived: true, Hours: 4}}
+	shortTopic = topic{name: "Short", attributes: "+reserve.time=1", rules: model.Rules{Hours: 1}}
+	keptTopic  = topic{name: "Kept"}
+
+	keyedInOrder = reader{Topic: keyedTopic.name, Group: "followingKeys"}
+	keeper       = reader{Topic: keptTopic.name, Group: "keeping"}
+	purgedPulls  = reader{Topic: "Purged", Group: "pullingPurged"}
+	purgedPops   = reader{Topic: "Purged", Group: "poppingPurged"}
+)
+
+// startCompaction writes two queues. The first has many keys and leaves each alone for long, so
+// that newest values leave the log. The second has few, so that messages in flight are replaced.
+func startCompaction(g *group, c *crews) {
+	write := func(queue, keys int) work {
+		return g.sendEvery(4, func() (*model.Message, string) {
+			m := &model.Message{ID: g.newID(keyedTopic.name), Topic: keyedTopic.name, Queue: queue, Producer: fmt.Sprint(queue)}
+			m.Key = fmt.Sprint("key", rand.IntN(1+rand.IntN(keys)))
+			return m, property(message.PropKeys, m.Key)
+		})
+	}
+	c.producers.start(worker, write(0, 40), write(1, 2))
+	c.consumers.start(worker, g.followKeys)
+}
+
+// followKeys is an ordered consumer that now and then takes long over its messages.
+func (g *group) followKeys(ctx context.Context, c *client) {
+	for g.rest(ctx, 10) {
+		addr := c.master()
+		flights := g.popOnce(c, addr, keyedInOrder, 20*time.Second)
+		if len(flights) > 0 && rand.IntN(3) == 0 {
+			g.rest(ctx, 100)
+		}
+		for _, f := range flights {
+			if g.acknowledge(c, addr, keyedInOrder, f) != nil {
+				break
+			}
+		}
+	}
+}
+
+// startBrowsed writes a topic that has no consumer, but a reader of its history.
+func startBrowsed(t topic) func(*group, *crews) {
+	return func(g *group, c *crews) {
+		c.producers.start(worker, g.sendEvery(4, func() (*model.Message, string) {
+			return &model.Message{ID: g.newID(t.name), Topic: t.name}, ""
+		}))
+		c.consumers.start(worker, g.browse(t.name))
+	}
+}
+
+// browse reads a queue from its beginning again and again. It may get errors, but must not be
+// sent past a message that has not ended.
+func (g *group) browse(topic string) work {
+	return func(ctx context.Context, c *client) {
+		for offset := int64(0); g.rest(ctx, 10); {
+			_, next, err := g.pullChecked(c, c.master(), reader{Topic: topic, Group: inspector}, offset)
+			if err != nil || next <= offset {
+				next = 0
+			}
+			offset = next
+		}
+	}
+}
+
+func prepareKeeper(g *group, addr string) error {
+	return g.operator.updateGroup(addr, remoting.GroupConfig{GroupName: keeper.Group, Attributes: map[string]string{"+keep.unread.topics": keeper.Topic}})
+}
+
+// startKeeper has a consumer that is away for long. Only the brokers keep its messages meanwhile.
+func startKeeper(g *group, c *crews) {
+	c.producers.start(worker, g.sendTo(keeper))
+	c.consumers.start(worker, func(ctx context.Context, c *client) {
+		for g.rest(ctx, 120) {
+			awake, sleep := context.WithTimeout(ctx, 30*g.Pace)
+			g.consume(keeper, g.accept)(awake, c)
+			sleep()
+		}
+	})
+}
+
+// startPurges purges a topic while it is pulled and popped.
+func startPurges(g *group, c *crews) {
+	c.producers.start(worker, g.sendTo(purgedPulls, purgedPops))
+	c.producers.start(root, func(ctx context.Context, c *client) {
+		for g.rest(ctx, 60) {
+			_ = c.purgeTopic(c.master(), purgedPulls.Topic, time.Now().Add(-rand.N(40*g.Pace)).UnixMilli()) // the next one follows
+		}
+	})
+	c.consumers.start(worker, g.consume(purgedPulls, g.accept), g.pop(purgedPops, 8))
+}

@@ -1,0 +1,36 @@
+package sim
+
+// Known names a kind of fault that the product still has. The faults and checks that would show it
+// are switched off, unless a plan names it. When the product is mended, remove the name, and
+// its scenario stays.
+type Known string
+
+// The known faults. Each has a scenario of its name.
+const (
+	// A start without a queue's directory of the archive skips its messages, and later deletes them.
+	AbsentDirectory Known = "absent-directory"
+	// A start without an old generation of the archive ends its messages.
+	AbsentGeneration Known = "absent-generation"
+	// A copy of a broker's directory changes the archive and the back-up of its original.
+	ArchiveOwner Known = "archive-owner"
+	// A broker that goes back in time inherits an archive that was compacted beyond its log.
+	InheritedCompaction Known = "inherited-compaction"
+	// A slave deletes no log file from the first pending timer on.
+	TimerHoldsSlaves Known = "timer-holds-slaves"
+	// The empty members of a restored group take the new location of its back-up.
+	EmptyMemberBackup Known = "empty-member-backup"
+	// The ack of a message that has ended in flight is refused.
+	EndedInFlight Known = "ended-in-flight"
+	// A clock that is wrong by hours has no way back.
+	WrongClock Known = "wrong-clock"
+	// A member that lacks a part of the log takes its messages for ended.
+	MemberLacksLog Known = "member-lacks-log"
+)
+
+// AllKnown lists them.
+var AllKnown = []Known{
+	AbsentDirectory, AbsentGeneration, ArchiveOwner, InheritedCompaction, TimerHoldsSlaves, EmptyMemberBackup, EndedInFlight, WrongClock, MemberLacksLog,
+}
+
+// ParseKnown checks names of known faults.
+func ParseKnown(names []string) ([]Known, error) { return someOf(names, AllKnown) }

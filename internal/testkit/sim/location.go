@@ -1,0 +1,156 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/storage/objects"
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// impair makes the share of archive and back-up fail for one member, or for all.
+func impair(how Impairment) func(*nemesis, *host) {
+	return func(n *nemesis, _ *host) {
+		hosts := pick(n.random, n.brokers, n.brokers, []*host{n.master}, []*host{pick(n.random, n.brokers...)})
+		n.count(nil, "for", namesOf(hosts, func(h *host) string { return h.name }))
+		for _, h := range hosts {
+			n.impair(h, share, func() func() { return h.virtual().ImpairShare(how) })
+		}
+	}
+}
+
+func archiveOfBroker(g *group) []string {
+	return []string{filepath.Join(g.shared("archive"), objects.Escape(g.name))}
+}
+
+// archiveFiles returns the objects of the group's archive.
+func (g *group) archiveFiles() []string {
+	fsys, _ := g.world.Share()
+	return filesBelow(fsys, archiveOfBroker(g)[0])
+}
+
+// segments returns those of the workloads' topics.
+func (g *group) segments() []string {
+	return slices.DeleteFunc(g.archiveFiles(), func(path string) bool {
+		return !strings.HasSuffix(path, ".seg") || strings.HasPrefix(topicOfSegment(path), topicKind.name)
+	})
+}
+
+// topicOfSegment takes the name out of BROKER/TOPIC/ID/QUEUE/START.seg.
+func topicOfSegment(path string) string {
+	name, _ := objects.Unescape(filepath.Base(filepath.Dir(filepath.Dir(filepath.Dir(path))))) // a broker has escaped it
+	return name
+}
+
+func directoriesOfQueues(g *group) (dirs []string) {
+	return slices.Compact(namesOf(g.segments(), filepath.Dir))
+}
+
+// oldGenerations returns the directories of generations that the master only reads.
+func oldGenerations(g *group) (dirs []string) {
+	var table remoting.TopicConfigTable
+	_ = g.operator.ask(g.master.Addr, remoting.ReqGetAllTopicConfig, nil, "", &table) // then there is none
+	for _, dir := range slices.Compact(namesOf(directoriesOfQueues(g), filepath.Dir)) {
+		for _, t := range table.Topics {
+			if strings.Contains(t.Attributes["archive.id"], ":"+filepath.Base(dir)) {
+				dirs = append(dirs, dir)
+			}
+		}
+	}
+	return dirs
+}
+
+// checkGenerations returns an error if the archive of one of the master's topics has been deleted.
+// A broker that has once found it does not look again, and takes it for empty.
+func (g *group) checkGenerations() error {
+	var table remoting.TopicConfigTable
+	err := g.operator.ask(g.master.Addr, remoting.ReqGetAllTopicConfig, nil, "", &table)
+	fsys, _ := g.world.Share()
+	for _, name := range slices.Sorted(maps.Keys(table.Topics)) {
+		if id, _, _ := strings.Cut(table.Topics[name].Attributes["archive.id"], ":"); id != "" && err == nil {
+			if _, err = fsys.Stat(filepath.Join(archiveOfBroker(g)[0], objects.Escape(name), id, "topic.json")); err != nil {
+				err = fmt.Errorf("%s exists, and its archive does not: %w", name, err)
+			}
+		}
+	}
+	return err
+}
+
+// hide moves an object or a directory away. putBack returns the objects that have not been
+// created anew meanwhile, as a copy that arrives late does.
+func (n *nemesis) hide(path string) (putBack func()) {
+	fsys, _ := n.world.Share()
+	hidden := n.shared(fmt.Sprint("hidden-", n.name, n.lastID.Add(1)))
+	if fsys.Rename(path, hidden) != nil { // it has been deleted since it was listed
+		return func() {}
+	}
+	return func() {
+		files := filesBelow(fsys, hidden)
+		if e, err := fsys.Stat(hidden); err == nil && !e.IsDir() {
+			files = []string{hidden}
+		}
+		for _, file := range files {
+			to := path + strings.TrimPrefix(file, hidden)
+			n.must(tools, fsys.MkdirAll(filepath.Dir(to)))
+			if err := fsys.RenameNew(file, to); !errors.Is(err, fs.ErrExist) {
+				n.must(tools, err)
+			}
+		}
+		n.must(tools, vfs.RemoveAll(fsys, hidden))
+	}
+}
+
+// loseObject takes a segment out of the archive. Its readers must get errors until the operator
+// puts it back, or gives its messages up with a purge.
+func (n *nemesis) loseObject(*host) {
+	segments := n.segments()
+	if len(segments) == 0 {
+		return
+	}
+	g, path, forGood := n.group, pick(n.random, segments...), n.chance(3)
+	n.impair(n.master, share, func() func() {
+		n.count(nil, strings.TrimPrefix(path, n.shared("")), map[bool]string{true: "for good"}[forGood])
+		putBack := n.hide(path)
+		if !forGood {
+			return putBack
+		}
+		return func() {
+			n.remedies = append(n.remedies, func() { g.giveUp(topicOfSegment(path)) })
+		}
+	})
+}
+
+// giveUp purges what a topic has now.
+func (g *group) giveUp(topic string) {
+	g.note("the operator purges", topic)
+	before := time.Now().UnixMilli()
+	g.eventually(tools, func() error { return g.operator.purgeTopic(g.operator.master(), topic, before) })
+}
+
+// lateDirectory moves the archive while the group is stopped. One of some directories arrives only
+// after the start.
+func lateDirectory(candidates func(*group) []string) func(*nemesis, *host) {
+	return func(n *nemesis, _ *host) {
+		dirs := candidates(n.group)
+		if len(dirs) == 0 {
+			return
+		}
+		dir := pick(n.random, dirs...)
+		n.count(nil, strings.TrimPrefix(dir, n.shared("")))
+		for _, h := range append(n.slavesOf(n.master), n.master) {
+			h.stop()
+		}
+		putBack := n.hide(dir)
+		n.startInAnyOrder(n.brokers)
+		n.pause(10 * time.Second)
+		putBack()
+		n.note("the directory has arrived")
+	}
+}

@@ -1,0 +1,109 @@
+package sim
+
+import (
+	"errors"
+	"time"
+)
+
+// unsynced bounds the age of what ASYNC_FLUSH has not synced, on a disk without an outage.
+const unsynced = 2 * time.Second
+
+// awaitSync waits until only the last seconds are not synced, also if a disk was slow before.
+func (n *nemesis) awaitSync() { time.Sleep(2 * unsynced) }
+
+// goBack follows a fault that may have undone what groups have confirmed since a time; see
+// acceptLoss. Their clients stop until repair has returned, as the manual asks: a consumer that ran
+// on would keep an offset that the new master gives to another message.
+func goBack(groups []*group, since time.Time, keptTo int64, repair func()) {
+	for _, g := range groups {
+		g.stopClients()
+		g.acceptLoss(since, keptTo)
+	}
+	repair()
+	for _, g := range groups {
+		g.isFragile = true
+		g.startClients()
+	}
+}
+
+func (g *group) goBack(since time.Time, repair func()) { goBack([]*group{g}, since, 0, repair) }
+
+// mayLoseWithMaster reports whether h alone has some acknowledged messages, in a group that does
+// not expect a fail-over to lose them.
+func (n *nemesis) mayLoseWithMaster(h *host) bool {
+	return h == n.master && !n.plan.isRedundant() && !n.plan.isControlled()
+}
+
+// cutPower restarts a broker without its last writes. Half of the time the controllers are stopped
+// meanwhile, so that a master is back before it is missed.
+func (n *nemesis) cutPower(h *host) {
+	if n.plan.has(SyncFlush) {
+		n.bounce(h, func() { n.pullPlug(h) })
+		return
+	}
+	if h == n.master && !n.plan.isRedundant() {
+		n.awaitSync()
+		n.count(h)
+		n.pullPlug(h)
+		n.goBack(time.Now().Add(-unsynced), h.start)
+		return
+	}
+	if n.chance(2) {
+		for _, c := range n.controllers {
+			defer c.machine.Freeze()()
+		}
+	}
+	n.bounce(h, func() { n.pullPlug(h) })
+	n.isFragile = true
+}
+
+func (n *nemesis) cutAllPower(*host) {
+	if !n.plan.has(SyncFlush) {
+		n.awaitSync()
+	}
+	n.count(nil)
+	for _, h := range n.hosts() {
+		n.pullPlug(h)
+	}
+	start := func() { n.startInAnyOrder(n.hosts()) }
+	if n.plan.has(SyncFlush) {
+		start()
+		return
+	}
+	goBack(n.groups, time.Now().Add(-unsynced), 0, start)
+	n.recover()
+}
+
+func (n *nemesis) loseDisk(h *host) { n.replaceDisk(h, h.emptyDisk) }
+
+// replaceDisk restarts a server of a healthy cluster with another disk, unless it has the only
+// copy of something that the group has promised to keep. It returns when the cluster is healthy
+// again, because the loss of a second copy would be the operator's fault.
+func (n *nemesis) replaceDisk(h *host, replace func()) {
+	defer n.awaitHealth()
+	if n.mayLoseWithMaster(h) {
+		n.count(h)
+		h.kill()
+		replace()
+		n.goBack(n.copiedAt, h.start)
+		return
+	}
+	h.kill()
+	defer h.start()
+	if n.isDispensable(h) {
+		n.count(h)
+		replace()
+	}
+}
+
+// isDispensable reports whether a stopped server of a cluster that was healthy leaves the in-sync
+// set. On a slow machine the others may have left it first.
+func (n *nemesis) isDispensable(h *host) bool {
+	return !n.plan.isControlled() || n.poll(5*time.Second, func() error {
+		_, info, err := n.view(requestTimeout)
+		if len(idsOf(h, info.InSync)) > 0 {
+			return errors.New("still in the set")
+		}
+		return err
+	}) == nil
+}

@@ -1,0 +1,81 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// changeMembers adds a broker on the spare machine, or retires one if no machine is spare.
+func (n *nemesis) changeMembers(*host) {
+	spare := n.spareMachine()
+	if spare == nil {
+		n.retire(pick(n.random, n.brokers...))
+		return
+	}
+	n.count(spare, "and joins")
+	n.brokers = append(n.brokers, spare)
+	spare.start()
+	if n.chance(2) { // it takes the place of an old member at once
+		n.awaitHealth()
+		n.retire(pick(n.random, n.slavesOf(spare)...))
+	}
+}
+
+func (g *group) spareMachine() *host {
+	for _, h := range g.machines {
+		if !slices.Contains(g.brokers, h) {
+			return h
+		}
+	}
+	return nil
+}
+
+// retire stops a member of a healthy cluster for good, and makes the controllers forget it.
+func (n *nemesis) retire(h *host) {
+	h.stop()
+	if !n.isDispensable(h) {
+		h.start()
+		return
+	}
+	n.count(h, "and is retired")
+	n.brokers = slices.DeleteFunc(n.brokers, func(b *host) bool { return b == h })
+	if n.master == h {
+		n.master = n.brokers[0]
+	}
+	h.emptyDisk()
+	n.forget(h)
+}
+
+// forget is cleanBrokerMetadata for all ids that some brokers have had. That is refused until the
+// controllers miss their heartbeats.
+func (g *group) forget(hosts ...*host) {
+	g.eventually(tools, func() error {
+		leader, info, err := g.view(requestTimeout)
+		for _, h := range hosts {
+			for _, id := range idsOf(h, slices.Concat(info.NotInSync, info.InSync)) {
+				req := remoting.CleanBrokerDataRequest{ReplicaGroup: g.replicaGroup(), BrokerIDs: fmt.Sprint(id)}
+				err = errors.Join(err, g.operator.ask(leader.Addr, remoting.ReqCleanBrokerData, &req, "", nil))
+			}
+		}
+		return err
+	})
+}
+
+// fitsLastFile spares an archive, which a master without the older files would take for lost.
+func fitsLastFile(p *Plan) bool { return !p.isLone() && (!p.archives() || p.tries(MemberLacksLog)) }
+
+// joinFromLastFile gives a slave an empty disk and syncFromLastFile. The operator thereby accepts
+// that it lacks the older messages, but it must know where their queues end.
+func (n *nemesis) joinFromLastFile(h *host) {
+	if !n.plan.tries(MemberLacksLog) {
+		defer n.ledger.Excuse("syncFromLastFile")()
+	}
+	h.set("syncFromLastFile=true")
+	n.loseDisk(h)
+	h.set("syncFromLastFile=false")
+	h.stop()
+	h.start()
+}

@@ -1,0 +1,168 @@
+package sim
+
+import (
+	"context"
+	"math"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/testkit/sim/model"
+	"github.com/gantrymq/gantry/internal/tools/repair"
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
+)
+
+// reconfigure restarts a member with another value of a setting than the others have.
+func (n *nemesis) reconfigure(h *host) {
+	setting := drawSetting(n.random, pick(n.random, variations...))
+	n.bounce(h, func() {
+		h.stop()
+		h.set(setting)
+	}, "with", setting)
+}
+
+// repair stops a broker that needs no repair, and starts it from a repaired copy of its store.
+func (n *nemesis) repair(h *host) {
+	if h.impaired[disk] || n.isFragile {
+		return
+	}
+	n.bounce(h, func() {
+		h.stop()
+		fsys, dir := h.machine.Disk()
+		if len(h.logFiles()) == 0 {
+			return
+		}
+		_, err := repair.Repair(context.Background(), repair.Options{Dir: dir, Out: dir + "-repaired", Store: store.Options{FS: fsys, LightQueues: true}, Event: func(repair.Event) {}})
+		n.must(tools, err)
+		n.must(tools, vfs.RemoveAll(fsys, dir))
+		n.must(tools, fsys.Rename(dir+"-repaired", dir))
+		n.must(tools, fsys.SyncDir(filepath.Dir(dir)))
+	})
+}
+
+// loseUsers restarts a member without its files of users and policies. The others have them.
+func (n *nemesis) loseUsers(h *host) {
+	n.bounce(h, func() {
+		h.stop()
+		v := h.volume()
+		for _, path := range filesBelow(v.fs, filepath.Join(v.dir, "config")) {
+			if name := filepath.Base(path); strings.HasPrefix(name, "users.json") || strings.HasPrefix(name, "acls.json") {
+				n.must(tools, v.fs.Remove(path))
+			}
+		}
+	})
+	n.awaitHealth()
+}
+
+// A snapshot is an atomic copy of a broker's volume.
+type snapshot struct {
+	putInto func(VirtualMachine)
+	at      time.Time
+}
+
+// takeSnapshots gives a snapshot to each member of a healthy group that has none, or an old one.
+func (g *group) takeSnapshots() {
+	for _, h := range g.brokers {
+		if m, ok := h.machine.(VirtualMachine); ok && (h.snapshot == nil || time.Since(h.snapshot.at) > 15*time.Second) {
+			h.snapshot = &snapshot{m.Snapshot(), time.Now()}
+		}
+	}
+}
+
+func fitsSnapshot(p *Plan) bool {
+	return !p.isLone() || !p.has(Archive) || !p.works("compaction") || p.tries(InheritedCompaction)
+}
+
+// putSnapshotBack puts the volume of a broker back. A member gets the rest from the others.
+func (n *nemesis) putSnapshotBack(h *host) {
+	s := h.snapshot
+	n.pause(2 * time.Second)
+	n.note("the snapshot is of", s.at.Format(model.Clock))
+	if !n.plan.isLone() {
+		n.replaceDisk(h, func() { s.putInto(h.virtual()) })
+		return
+	}
+	n.count(h)
+	h.kill()
+	s.putInto(h.virtual())
+	n.wasPutBack = true
+	n.goBack(s.at, h.start)
+	n.awaitHealth()
+}
+
+// fitsCopy spares the share, on which a lone broker's copy would write as its original does.
+func fitsCopy(p *Plan) bool { return !p.isLone() || !usesShare(p) || p.tries(ArchiveOwner) }
+
+// copyOf returns a machine with a copy of a broker's directory and with its settings.
+func (n *nemesis) copyOf(h *host) *host {
+	twin := n.newHosts(1, Broker, "copy-of-"+h.name+"-", 10911)[0]
+	twin.NameServers, twin.Settings = h.NameServers, slices.Clone(h.Settings)
+	h.virtual().Snapshot()(twin.virtual())
+	return twin
+}
+
+// startCopy runs a copy of a broker beside it for a while. The copy may refuse to run.
+func (n *nemesis) startCopy(h *host) {
+	n.count(h)
+	twin := n.copyOf(h)
+	twin.start()
+	twin.mayEnd = true
+	n.pause(5 * time.Second)
+	if n.chance(2) {
+		twin.stop()
+	}
+	twin.kill()
+	n.awaitHealth()
+}
+
+// purgeAtCopy tries a purge on a copy, which runs alone and without name servers.
+func (n *nemesis) purgeAtCopy(h *host) {
+	twin := n.copyOf(h)
+	twin.NameServers = ""
+	twin.set("enableControllerMode=false brokerRole=ASYNC_MASTER inSyncReplicas=1 minInSyncReplicas=1 backupLocation=")
+	twin.start()
+	twin.mayEnd = true
+	topic := pick(n.random, faultsTopic, pick(n.random, n.topics()...).name)
+	err := n.poll(5*time.Second, func() error {
+		return n.operator.ask(twin.Addr, remoting.ReqPurgeTopic, &remoting.PurgeTopicRequest{Topic: topic, Before: math.MaxInt64}, "", nil)
+	})
+	n.count(twin, topic, "with the result", err)
+	n.pause(3 * time.Second)
+	twin.kill()
+}
+
+// fitsForce spares groups: a member that has cleaned by force lacks what the others have.
+func fitsForce(p *Plan) bool { return p.isLone() || p.tries(MemberLacksLog) }
+
+// byForce is the ledger's reason for what forced cleaning ends.
+const byForce = "forced cleaning"
+
+// cleanByForce lets the disk fill beyond the limit at which unread messages are deleted, while the
+// consumers are away. Half of the time the archive is away too.
+func (n *nemesis) cleanByForce(h *host) {
+	n.count(h)
+	stopCrews(n.crews.consumers)
+	if n.chance(2) && n.plan.has(Archive) {
+		n.impair(h, share, func() func() { return h.virtual().ImpairShare(ShareAway) })
+	}
+	n.pause(time.Second)
+	_, _ = n.sendBallast(2) // without it there is less to clean
+	done := n.ledger.Excuse(byForce)
+	n.setAtRunTime(h, "cleanFileForciblyEnable=true")
+	undo := h.machine.FillDisk(88)
+	time.Sleep(3 * time.Second)
+	undo()
+	n.setAtRunTime(h, "cleanFileForciblyEnable=false")
+	n.stopClients()
+	done()
+	n.hasCleanedByForce = true
+	n.endOutages()
+	n.startClients()
+}
+
+func (n *nemesis) setAtRunTime(h *host, setting string) {
+	n.eventually(tools, func() error { return n.operator.ask(h.Addr, remoting.ReqUpdateBrokerConfig, nil, setting, nil) })
+}

@@ -1,0 +1,187 @@
+package model
+
+import (
+	"maps"
+	"slices"
+	"time"
+)
+
+// Pulled checks the response to a pull from an offset, which tells the reader to go on at next.
+// Every acknowledged message between the two must be among those found, or have ended.
+func (l *Ledger) Pulled(r Reader, from, next int64, found []Found) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	q, got := l.queueLocked(r.Topic, r.Queue), make(map[int64]bool, len(found))
+	for _, f := range found {
+		if other, ok := q.served[f.Offset]; ok && other != f.ID && l.atRiskSince.IsZero() {
+			return violation(Offsets, l.byID[f.ID], "%v has got a message at offset %d, where readers have got %s", r, f.Offset, other)
+		}
+		q.served[f.Offset], got[f.Offset] = f.ID, true
+		if err := l.checkPlaceLocked(q, f); err != nil {
+			return err
+		}
+	}
+	if l.rules[r.Topic].Compacted {
+		return nil
+	}
+	for offset := from; offset < next; offset++ {
+		if m := q.acknowledged[offset]; m != nil && !got[offset] && l.awaitsLocked(r, m) {
+			return violation(Delivery, m, "%v is sent from offset %d to %d without an error, and skips", r, from, next)
+		}
+	}
+	return nil
+}
+
+func (l *Ledger) checkPlaceLocked(q *queue, f Found) error {
+	if m := q.acknowledged[f.Offset]; m != nil && m.ID != f.ID && !l.mayBeLostLocked(m) {
+		return violation(Offsets, m, "%s is served in place of", f.ID)
+	}
+	return nil
+}
+
+// awaitsLocked reports whether a reader has yet to get a message. One that is not among the
+// message's readers must get it for as long as it has not ended.
+func (l *Ledger) awaitsLocked(r Reader, m *Message) bool {
+	return !l.hasReceivedLocked(r, m) && !l.mayLackLocked(r.Group, m)
+}
+
+// CheckQueue checks all that a healthy member serves of a queue, in a reading that began at a time.
+func (l *Ledger) CheckQueue(topic string, queueID int, found []Found, began time.Time) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	q, got := l.queueLocked(topic, queueID), make(map[int64]bool, len(found))
+	newest := map[string]int64{} // the end of each key's last message
+	for _, f := range found {
+		got[f.Offset] = true
+		if err := l.checkPlaceLocked(q, f); err != nil {
+			return err
+		}
+		m := l.byID[f.ID]
+		if m == nil {
+			return violation(Keeping, nil, "offset %d has %.40q, which nobody has sent", f.Offset, f.ID)
+		}
+		if !m.goneAt.IsZero() && m.goneAt.Before(began) {
+			return violation(Ending, m, "a message is back that was purged or deleted at %s", m.goneAt.Format(Clock))
+		}
+		newest[m.Key] = f.Offset + 1
+	}
+	for _, offset := range slices.Sorted(maps.Keys(q.acknowledged)) {
+		switch m := q.acknowledged[offset]; {
+		case got[offset] || !m.Answered.Before(began) || l.mayLackLocked("", m):
+		case !l.rules[topic].Compacted:
+			return violation(Keeping, m, "lost")
+		case newest[m.Key] <= offset:
+			return violation(Compaction, m, "key %s has no value that is as new as", m.Key)
+		}
+	}
+	return nil
+}
+
+// CheckCompacted returns an error if a key has several of the messages found.
+func (l *Ledger) CheckCompacted(found []Found) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	older := map[string]*Message{}
+	for _, f := range found {
+		if m := l.byID[f.ID]; m != nil {
+			if older[m.Key] != nil {
+				return violation(Compaction, older[m.Key], "key %s has a newer value, and still has", m.Key)
+			}
+			older[m.Key] = m
+		}
+	}
+	return nil
+}
+
+// CheckDelivered returns an error unless every reader has got its messages that are due. An ordered
+// reader must have got them for the first time in the order of their producer.
+func (l *Ledger) CheckDelivered() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	type stream struct {
+		Reader
+		producer string
+	}
+	previous, now := map[stream]*Message{}, time.Now().UnixMilli()
+	for _, m := range l.messages {
+		if !m.Acknowledged || l.mayBeLostLocked(m) || m.Sent.Add(m.Delay).UnixMilli() > now {
+			continue
+		}
+		for _, r := range m.Readers {
+			if l.awaitsLocked(r, m) {
+				return violation(Delivery, m, "%v has never got", r)
+			}
+			if !l.Ordered[r] || !l.hasReceivedLocked(r, m) {
+				continue
+			}
+			s := stream{r, m.Producer}
+			if before := previous[s]; before != nil && l.receipts[r][m.ID] < l.receipts[r][before.ID] {
+				return violation(Order, m, "%v has got %s only after", r, before.ID)
+			}
+			previous[s] = m
+		}
+	}
+	return nil
+}
+
+// Unread counts the acknowledged messages that each reader has not got, and that nothing but
+// the excuse with this reason lets it lack.
+func (l *Ledger) Unread(reason string) map[Reader]int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	counts := map[Reader]int{}
+	for _, m := range l.messages {
+		unexcused := *m
+		unexcused.ended = ""
+		for _, r := range m.Readers {
+			if m.ended == reason && m.Acknowledged && m.Delay == 0 && l.awaitsLocked(r, &unexcused) {
+				counts[r]++
+			}
+		}
+	}
+	return counts
+}
+
+// MustKeep reports whether nothing can have ended a message.
+func (l *Ledger) MustKeep(m *Message) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return !l.mayLackLocked("", m)
+}
+
+// MayHaveEnded reports whether any message of a topic may have ended for a group.
+func (l *Ledger) MayHaveEnded(topic, group string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.ContainsFunc(l.messages, func(m *Message) bool {
+		return m.Topic == topic && (l.mayLackLocked(group, m) || !l.Keepers[group] && m.Indirect && l.expiredTo > 0)
+	})
+}
+
+// CheckRestored checks the log of a store that was restored to a time in ms. It must have the
+// messages of a topic that were acknowledged by then and had not expired, and none that was sent
+// later. idAt returns "" for an offset at which the store has no message, and whether that
+// offset is before the end of its queue.
+func (l *Ledger) CheckRestored(topic string, by int64, idAt func(queue int, offset int64) (id string, beforeEnd bool)) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, m := range l.messages {
+		if m.Topic != topic || !m.Acknowledged || l.mayBeLostLocked(m) {
+			continue
+		}
+		// No operator can allow for a clock that is wrong by more than some seconds.
+		earliest, latest := m.Sent.Add(-min(l.behind, time.Minute)).UnixMilli(), m.Answered.Add(min(l.ahead, time.Minute)).UnixMilli()
+		switch id, beforeEnd := idAt(m.Queue, m.Offset); {
+		case !beforeEnd && latest <= by:
+			return violation(Restoring, m, "restored to %d, the store lacks", by)
+		case !beforeEnd:
+		case earliest > by:
+			return violation(Restoring, m, "restored to %d, the store has the later", by)
+		case id == "" && m.ended == "" && !l.mayHaveLeftLogLocked(m):
+			return violation(Restoring, m, "restored to %d, the store begins after", by)
+		case id != "" && id != m.ID:
+			return violation(Restoring, m, "restored to %d, the store has %s in place of", by, id)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,180 @@
+package model
+
+import (
+	"maps"
+	"math"
+	"time"
+)
+
+// endings are the reasons, besides a message's own fields, for which it may be absent.
+type endings struct {
+	ahead, behind time.Duration    // the most that any broker's clock has been wrong
+	purgedBefore  map[string]int64 // the latest time of a purge, confirmed or not, in ms
+	excuse        string           // holds for all messages while it is set
+	atRiskSince   time.Time        // unless zero, later messages may be lost
+	aloneSince    time.Time        // unless zero, too few replicas have run since
+}
+
+// ClockSet notes that a broker's clock is ahead of the true one, or behind if d is negative.
+// The broker's store times, and the ages that it sees, may be wrong by so much from now on.
+func (l *Ledger) ClockSet(d time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.ahead, l.behind = max(l.ahead, d), max(l.behind, -d)
+}
+
+// storeTimesLocked bounds the time in ms that a broker has given to an acknowledged message.
+func (l *Ledger) storeTimesLocked(m *Message) (earliest, latest int64) {
+	return m.Sent.Add(-l.behind).UnixMilli(), m.Answered.Add(l.ahead).UnixMilli()
+}
+
+func (l *Ledger) isOlderLocked(m *Message, hours int64) bool {
+	stored, _ := l.storeTimesLocked(m)
+	return hours > 0 && time.Now().Add(l.ahead).UnixMilli()-stored >= hours*time.Hour.Milliseconds()
+}
+
+func (l *Ledger) mayBeLostLocked(m *Message) bool {
+	return m.lost || !l.atRiskSince.IsZero() && !m.Answered.Before(l.atRiskSince)
+}
+
+// mayHaveLeftLogLocked reports whether retention may have removed the log file of a message.
+func (l *Ledger) mayHaveLeftLogLocked(m *Message) bool {
+	return m.expired || !m.Indirect && m.At < l.expiredTo || l.isOlderLocked(m, l.LogHours)
+}
+
+// mayLackLocked reports whether a rule or an accepted loss lets a group do without a message.
+func (l *Ledger) mayLackLocked(group string, m *Message) bool {
+	stored, _ := l.storeTimesLocked(m)
+	if l.mayBeLostLocked(m) || m.ended != "" || l.excuse != "" || stored < l.purgedBefore[m.Topic] {
+		return true
+	}
+	if l.Keepers[group] || m.Delay > 0 {
+		return false
+	}
+	rules := l.rules[m.Topic]
+	return l.isOlderLocked(m, rules.Hours) || !rules.Archived && l.mayHaveLeftLogLocked(m)
+}
+
+// All is the time of a purge that ends every message.
+const All = math.MaxInt64
+
+// Purging notes a purge of the messages that were stored before a time in ms. Call confirmed
+// if it succeeds. A purge that fails may take effect later, so no message may follow a failed
+// purge of All.
+func (l *Ledger) Purging(topic string, before int64) (confirmed func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if before != All {
+		l.purgedBefore[topic] = max(l.purgedBefore[topic], before)
+	}
+	var ended []*Message
+	for _, m := range l.messages {
+		if m.Topic != topic {
+			continue
+		}
+		if before == All {
+			m.ended = "a purge"
+		}
+		if _, stored := l.storeTimesLocked(m); m.Acknowledged && !m.Indirect && stored < before && m.goneAt.IsZero() {
+			ended = append(ended, m)
+		}
+	}
+	return func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		for _, m := range ended {
+			m.goneAt = time.Now()
+		}
+	}
+}
+
+// Deleting is Purging of All for the deletion of a topic, whose queues then begin at 0 again.
+func (l *Ledger) Deleting(topic string) (confirmed func()) {
+	purged := l.Purging(topic, All)
+	return func() {
+		purged()
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		maps.DeleteFunc(l.queues, func(q queueName, _ *queue) bool { return q.topic == topic })
+		maps.DeleteFunc(l.last, func(p producerName, _ *Message) bool { return p.topic == topic })
+	}
+}
+
+// Excuse lets every message be absent that is sent until done is called, for a reason that the
+// operator has chosen. Its offset must not be given again.
+func (l *Ledger) Excuse(reason string) (done func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.excuse = reason
+	return func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.excuse = ""
+		for _, m := range l.messages {
+			if m.ended == "" {
+				m.ended = reason
+			}
+		}
+	}
+}
+
+// AtRisk says that a fail-over may lose what is acknowledged from a time on. The zero time ends that.
+func (l *Ledger) AtRisk(since time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.atRiskSince = since
+}
+
+// AcceptLoss says that the group may have gone back to a time. What was acknowledged since may
+// be lost, purges since may be undone, and offsets and positions may be given again. Messages that
+// begin before the position keptTo are known to be there still.
+func (l *Ledger) AcceptLoss(since time.Time, keptTo int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, m := range l.messages {
+		// The wall clock counts, because a restore names its moment by that.
+		isLater := m.Answered.IsZero() || m.Answered.UnixMilli() >= since.UnixMilli()
+		m.lost = m.lost || isLater && (!m.Acknowledged || m.Indirect || m.At >= keptTo)
+		if m.goneAt.UnixMilli() >= since.UnixMilli() {
+			m.goneAt = time.Time{}
+		}
+		m.expired = m.expired || !m.Indirect && m.At < l.expiredTo
+	}
+	for _, q := range l.queues {
+		clear(q.served)
+	}
+	l.confirmed, l.expiredTo = 0, 0
+}
+
+// SetAlone says whether too few members run to confirm a message.
+func (l *Ledger) SetAlone(alone bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch {
+	case !alone:
+		l.aloneSince = time.Time{}
+	case l.aloneSince.IsZero():
+		l.aloneSince = time.Now()
+	}
+}
+
+func (l *Ledger) checkConfirmedLocked(m *Message, holder string) error {
+	if m != nil && !l.aloneSince.IsZero() && m.Sent.After(l.aloneSince) {
+		return violation(Confirmation, m, "%s has got a message that no second member can have", holder)
+	}
+	return nil
+}
+
+// CheckConfirmed returns an error if something has got a message that cannot be confirmed yet.
+func (l *Ledger) CheckConfirmed(id, holder string) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.checkConfirmedLocked(l.byID[id], holder)
+}
+
+// Earliest returns the earliest true time at which a broker's clock can have shown a time in ms.
+func (l *Ledger) Earliest(shown int64) time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return time.UnixMilli(shown).Add(-l.ahead)
+}

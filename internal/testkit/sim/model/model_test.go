@@ -1,0 +1,163 @@
+package model
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+var (
+	puller  = Reader{Topic: "T", Group: "pulling"}
+	ordered = Reader{Topic: "T", Group: "ordered"}
+	keeper  = Reader{Topic: "T", Group: "keeping"}
+)
+
+// A history writes into a ledger, and remembers the first violation.
+type history struct {
+	*Ledger
+	first error
+}
+
+func (h *history) note(err error) {
+	if h.first == nil {
+		h.first = err
+	}
+}
+
+// send stores a message at 100 times its offset. Its key is the first letter of its id.
+func (h *history) send(id, producer string, offset int64, readers ...Reader) {
+	m := &Message{ID: id, Topic: "T", Producer: producer, Key: id[:1], Readers: readers}
+	h.Sending(m)
+	time.Sleep(time.Second)
+	h.note(h.Acknowledged(m, Place{offset, 100 * offset}))
+	time.Sleep(time.Second)
+}
+
+func (h *history) receive(r Reader, ids string) {
+	for id := range strings.FieldsSeq(ids) {
+		h.note(h.Received(r, id))
+	}
+	h.note(h.CheckDelivered())
+}
+
+// found reads ids by offset, separated by commas.
+func found(ids string) (all []Found) {
+	for offset, id := range strings.Split(ids, ",") {
+		if id != "" {
+			all = append(all, Found{id, int64(offset)})
+		}
+	}
+	return all
+}
+
+func (h *history) stored(ids string) { h.note(h.CheckQueue("T", 0, found(ids), time.Now())) }
+
+func (h *history) restored(by time.Time, ids string) {
+	byOffset := strings.Split(ids, ",")
+	h.note(h.CheckRestored("T", by.UnixMilli(), func(_ int, offset int64) (string, bool) {
+		if offset >= int64(len(byOffset)) {
+			return "", false
+		}
+		return byOffset[offset], true
+	}))
+}
+
+// Each case begins with a and b at the offsets 0 and 1, which the readers in its row await.
+func TestLedger(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		want    Promise
+		readers []Reader
+		then    func(h *history)
+	}{
+		{"all is there", "", nil, func(h *history) { h.stored("a,b") }},
+		{"the last is missing", Keeping, nil, func(h *history) { h.stored("a") }},
+		{"the first is missing", Keeping, nil, func(h *history) { h.stored(",b") }},
+		{"the first has expired", "", nil, func(h *history) { h.Horizon(0); h.stored(",b") }},
+		{"the second has not expired", Keeping, nil, func(h *history) { h.Horizon(0); h.stored(",") }},
+		{"a reader holds the horizon", Keeping, []Reader{puller}, func(h *history) { h.Horizon(0); h.stored(",b") }},
+		{"an archived message outlives the log", Keeping, nil, func(h *history) { h.SetRules("T", Rules{Archived: true}); h.Horizon(0); h.stored(",b") }},
+		{"two have changed places", Offsets, nil, func(h *history) { h.stored("b,a") }},
+		{"a message that nobody has sent", Keeping, nil, func(h *history) { h.stored("a,b,x") }},
+
+		{"a queue goes back", Offsets, nil, func(h *history) { h.send("d", "", 3); h.send("c", "", 2) }},
+		{"producers overtake each other", "", nil, func(h *history) { h.send("d", "", 3); h.send("c", "other", 2) }},
+		{"an offset is acknowledged twice", Offsets, nil, func(h *history) { h.send("c", "other", 1) }},
+		{"an offset is served twice", Offsets, nil, func(h *history) {
+			h.note(h.Pulled(puller, 2, 3, found(",,x")))
+			h.note(h.Pulled(puller, 2, 3, found(",,y")))
+		}},
+
+		{"repeats", "", []Reader{ordered}, func(h *history) { h.receive(ordered, "a b a b") }},
+		{"one never comes", Delivery, []Reader{puller}, func(h *history) { h.receive(puller, "a a") }},
+		{"any order", "", []Reader{puller}, func(h *history) { h.receive(puller, "b a") }},
+		{"out of order", Order, []Reader{ordered}, func(h *history) { h.receive(ordered, "b a b") }},
+		{"another producer's order", "", []Reader{ordered}, func(h *history) { h.send("c", "other", 2, ordered); h.receive(ordered, "c a b") }},
+		{"what was rolled back comes", Ending, nil, func(h *history) { h.receive(puller, Unwanted+"c") }},
+		{"a pull skips", Delivery, nil, func(h *history) { h.note(h.Pulled(puller, 0, 2, found(",b"))) }},
+		{"a pull skips what it has had", "", nil, func(h *history) { h.receive(puller, "a"); h.note(h.Pulled(puller, 0, 2, found(",b"))) }},
+
+		{"too young to end", Keeping, nil, func(h *history) { h.SetRules("T", Rules{Hours: 1}); time.Sleep(59 * time.Minute); h.stored("") }},
+		{"old enough by a wrong clock", "", nil, func(h *history) { h.SetRules("T", Rules{Hours: 1}); h.ClockSet(time.Hour); h.stored("") }},
+		{"age ends an unread message", "", []Reader{puller}, func(h *history) { h.LogHours = 1; time.Sleep(time.Hour); h.receive(puller, "") }},
+		{"but not under keep.unread", Delivery, []Reader{keeper}, func(h *history) { h.LogHours = 1; time.Sleep(time.Hour); h.receive(keeper, "") }},
+
+		{"a failed purge may work", "", []Reader{keeper}, func(h *history) { h.Purging("T", All); h.stored("a"); h.receive(keeper, "") }},
+		{"a purge spares later messages", Keeping, nil, func(h *history) { h.Purging("T", time.Now().Add(-2500*time.Millisecond).UnixMilli())(); h.stored("") }},
+		{"a purged message is back", Ending, nil, func(h *history) { h.Purging("T", All)(); time.Sleep(time.Second); h.stored("a") }},
+		{"a restore undoes a purge", "", nil, func(h *history) {
+			h.Purging("T", All)()
+			h.AcceptLoss(time.Now(), 0)
+			time.Sleep(time.Second)
+			h.stored("a")
+		}},
+		{"a topic is made again", "", nil, func(h *history) { h.Deleting("T")(); h.send("c", "", 0); h.stored("c") }},
+
+		{"a key has its newest value", "", nil, func(h *history) { h.SetRules("T", Rules{Compacted: true}); h.send("a2", "", 2); h.stored(",b,a2") }},
+		{"a key has an older value", Compaction, nil, func(h *history) { h.SetRules("T", Rules{Compacted: true}); h.send("a2", "", 2); h.stored("a,b") }},
+		{"a lost value takes the older one along", Compaction, nil, func(h *history) {
+			h.SetRules("T", Rules{Compacted: true})
+			since := time.Now()
+			h.send("a2", "", 2)
+			h.AcceptLoss(since, 0)
+			h.stored(",b")
+		}},
+		{"an older value stays", Compaction, nil, func(h *history) { h.send("a2", "", 2); h.note(h.CheckCompacted(found("a,b,a2"))) }},
+
+		{"an accepted loss", "", []Reader{puller}, func(h *history) {
+			h.AcceptLoss(time.Now().Add(-2*time.Second), 0)
+			h.send("c", "", 1)
+			h.stored("a,c")
+			h.receive(puller, "a")
+		}},
+		{"more than the accepted loss", Keeping, nil, func(h *history) { h.AcceptLoss(time.Now().Add(-2*time.Second), 0); h.stored("") }},
+		{"what the slave has is not lost", Keeping, nil, func(h *history) { h.AcceptLoss(time.Time{}, 101); h.stored("a") }},
+		{"an excuse ends", Keeping, nil, func(h *history) { h.Excuse("force")(); h.send("c", "", 2); h.stored("") }},
+		{"a lone master shows older messages", "", nil, func(h *history) { h.SetAlone(true); h.receive(puller, "b") }},
+		{"a lone master shows a new one", Confirmation, nil, func(h *history) { h.SetAlone(true); time.Sleep(1); h.send("c", "", 2); h.receive(puller, "c") }},
+
+		{"a restore is its moment", "", nil, func(h *history) { h.restored(time.Now().Add(-2500*time.Millisecond), "a") }},
+		{"a restore has a later message", Restoring, nil, func(h *history) { h.restored(time.Now().Add(-2500*time.Millisecond), "a,b") }},
+		{"a restore ends early", Restoring, nil, func(h *history) { h.restored(time.Now(), "a") }},
+		{"a restore begins late", Restoring, nil, func(h *history) { h.restored(time.Now(), ",b") }},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				h := &history{Ledger: New()}
+				h.Ordered[ordered], h.Keepers[keeper.Group] = true, true
+				h.send("a", "", 0, c.readers...)
+				h.send("b", "", 1, c.readers...)
+				c.then(h)
+				var got Promise
+				if v, ok := errors.AsType[*Violation](h.first); ok {
+					got = v.Promise
+				}
+				if got != c.want {
+					t.Errorf("got %q, want %q: %v", got, c.want, h.first)
+				}
+			})
+		})
+	}
+}

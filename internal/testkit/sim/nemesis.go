@@ -1,0 +1,145 @@
+package sim
+
+import (
+	"math/rand/v2"
+	"slices"
+	"time"
+)
+
+// A nemesis causes the faults of a cluster, and is its operator.
+type nemesis struct {
+	*group            // that the present step concerns
+	step   Step       // the present one
+	random *rand.Rand // of that step
+
+	outages []lasting
+	// remedies are what the operator does once the cluster is healthy again.
+	remedies []func()
+	passed   time.Duration // by which the clocks were set forward
+}
+
+// A lasting is an outage that has not ended.
+type lasting struct {
+	host  *host
+	takes resource
+	undo  func()
+}
+
+func (n *nemesis) chance(in int) bool { return n.random.IntN(in) == 0 }
+
+func (n *nemesis) pause(most time.Duration) {
+	time.Sleep(time.Duration(n.random.Int64N(int64(most))))
+}
+
+// count notes that the fault of the present step has hit. h may be nil.
+func (n *nemesis) count(h *host, details ...any) {
+	n.mu.Lock()
+	n.outcome.Faults[n.step.Fault]++
+	n.mu.Unlock()
+	what := []any{n.step.Fault}
+	if h != nil {
+		what = []any{h.name, n.step.Fault}
+	}
+	n.note(append(what, details...)...)
+}
+
+// play runs the steps of the plan.
+func (n *nemesis) play() {
+	n.random = rand.New(rand.NewPCG(0, 0))
+	n.recover()
+	began := time.Now()
+	for _, s := range n.plan.Steps {
+		if n.Length > 0 && time.Since(began) > n.Length {
+			break
+		}
+		n.must("", nil)
+		n.mu.Lock()
+		n.outcome.Steps++
+		n.mu.Unlock()
+		f := faultNamed(s.Fault)
+		if _, isVirtual := n.world.(VirtualWorld); !n.plan.allows(f) || n.plan.lacks(s.Target) || f.virtual && !isVirtual {
+			continue
+		}
+		n.step, n.random = s, rand.New(rand.NewPCG(uint64(s.Seed), 0))
+		if f.class == episode {
+			n.recover()
+		}
+		n.group = n.groups[int(s.Seed)%len(n.groups)]
+		f.cause(n, n.target(s.Target))
+		if f.class == outage {
+			n.pause(pick(n.random, 50*time.Millisecond, 50*time.Millisecond, time.Second))
+		}
+	}
+}
+
+func (n *nemesis) target(t Target) *host {
+	if t == "" {
+		return nil
+	}
+	leader := n.glance()
+	switch {
+	case t == Master:
+		return n.master
+	case t == Slave:
+		return pick(n.random, n.slavesOf(n.master)...)
+	case t == AnyNameServer:
+		return pick(n.random, n.names...)
+	case t == TheProxy:
+		return n.proxies[0]
+	case t == Leader && leader != nil:
+		return leader
+	}
+	return pick(n.random, n.controllers...)
+}
+
+// impair begins an outage of a host's resource, unless that has one.
+func (n *nemesis) impair(h *host, r resource, begin func() (undo func())) {
+	if !h.impaired[r] {
+		h.impaired[r] = true
+		n.outages = append(n.outages, lasting{h, r, begin()})
+	}
+}
+
+// endOutages ends them in a random order.
+func (n *nemesis) endOutages() {
+	for len(n.outages) > 0 {
+		i := n.random.IntN(len(n.outages))
+		o := n.outages[i]
+		n.outages = slices.Delete(n.outages, i, i+1)
+		o.host.impaired[o.takes] = false
+		o.undo()
+		n.note(o.host.name, "has its", resourceNames[o.takes], "back")
+		n.pause(200 * time.Millisecond)
+	}
+}
+
+var resourceNames = [resources]string{"process", "links", "bandwidth", "disk", "clock", "share"}
+
+// heal lets the outages last a little, and ends them. Most of the time the next ones then hit a
+// cluster that is still recovering.
+func (n *nemesis) heal(*host) {
+	n.pause(pick(n.random, 500*time.Millisecond, 3500*time.Millisecond))
+	n.endOutages()
+	if n.chance(3) {
+		n.recover()
+		n.pause(500 * time.Millisecond)
+	}
+}
+
+// recover ends the outages, waits until every group is healthy, and applies the remedies.
+func (n *nemesis) recover() {
+	n.endOutages()
+	for _, g := range n.groups {
+		begin := time.Now()
+		master := g.awaitHealth()
+		n.mu.Lock()
+		n.outcome.Recoveries = append(n.outcome.Recoveries, time.Since(begin).Round(time.Millisecond))
+		n.mu.Unlock()
+		n.note(g.name, "is healthy under", master.name)
+		g.takeSnapshots()
+	}
+	for _, remedy := range n.remedies {
+		remedy()
+	}
+	n.remedies = nil
+}

@@ -1,0 +1,206 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// A Plan says what a run does. Its text has a line for each field, and one for each step:
+//
+//	seed 7
+//	shape pair
+//	with archive users
+//	set slaveTimeout=2000
+//	work pulls timers
+//	killed slave 3fa1
+//	heal
+//
+// A line that begins with # is a comment.
+type Plan struct {
+	Seed      uint64 // decides what the plan leaves open: delays, and the order of goroutines
+	Shape     Shape
+	Traits    []Trait // "with"
+	Known     []Known // "known": the kinds of known faults that are switched on
+	Settings  []string
+	Workloads []string
+	Steps     []Step
+}
+
+// A Step is a fault, or something that happens between faults.
+type Step struct {
+	Fault  string
+	Target Target // "" for a fault that has none
+	Seed   uint32 // decides its details, so that they stay when other steps are dropped
+}
+
+// A Shape is the servers of a cluster, besides its two name servers.
+type Shape string
+
+// The shapes.
+const (
+	OneBroker    Shape = "one-broker"
+	Pair         Shape = "pair"          // a master and a slave, without controllers
+	TwoBrokers   Shape = "two-brokers"   // under one controller
+	ThreeBrokers Shape = "three-brokers" // under three controllers
+	TwoGroups    Shape = "two-groups"    // of two brokers, under one controller
+)
+
+type size struct{ groups, brokers, controllers int }
+
+var sizes = map[Shape]size{OneBroker: {1, 1, 0}, Pair: {1, 2, 0}, TwoBrokers: {1, 2, 1}, ThreeBrokers: {1, 3, 3}, TwoGroups: {2, 2, 1}}
+
+// A Trait is a choice of the operator that changes what is promised or checked.
+type Trait string
+
+// The traits.
+const (
+	Users        Trait = "users"         // access control is on
+	WithProxy    Trait = "proxy"         // gRPC clients also use a separate proxy
+	Archive      Trait = "archive"       // topics outlive the log, in an archive on the share
+	LocalArchive Trait = "local-archive" // or on the disk of a lone broker
+	Backup       Trait = "backup"        // the master backs up all the time
+	SyncFlush    Trait = "sync-flush"
+	Async        Trait = "async"  // a send waits for no slave
+	ByAge        Trait = "by-age" // the log expires by the clock, and not on the test's request
+)
+
+var traits = []Trait{Users, WithProxy, Archive, LocalArchive, Backup, SyncFlush, Async, ByAge}
+
+func (p *Plan) has(t Trait) bool    { return slices.Contains(p.Traits, t) }
+func (p *Plan) tries(k Known) bool  { return k == "" || slices.Contains(p.Known, k) }
+func (p *Plan) works(w string) bool { return slices.Contains(p.Workloads, w) }
+func (p *Plan) archives() bool      { return p.has(Archive) || p.has(LocalArchive) }
+func (p *Plan) isLone() bool        { return p.Shape == OneBroker }
+func (p *Plan) isControlled() bool  { return sizes[p.Shape].controllers > 0 }
+
+// isRedundant reports whether every acknowledged message has two copies.
+func (p *Plan) isRedundant() bool { return !p.isLone() && !p.has(Async) }
+
+func (s Step) String() string {
+	if s.Target == "" {
+		return fmt.Sprintf("%s %x", s.Fault, s.Seed)
+	}
+	return fmt.Sprintf("%s %s %x", s.Fault, s.Target, s.Seed)
+}
+
+func (p *Plan) String() string {
+	var text strings.Builder
+	fmt.Fprintf(&text, "seed %d\nshape %s\n", p.Seed, p.Shape)
+	writeList(&text, "with", p.Traits)
+	writeList(&text, "known", p.Known)
+	writeList(&text, "set", p.Settings)
+	writeList(&text, "work", p.Workloads)
+	for _, s := range p.Steps {
+		fmt.Fprintln(&text, s)
+	}
+	return text.String()
+}
+
+func writeList[T ~string](text *strings.Builder, name string, list []T) {
+	if len(list) > 0 {
+		fmt.Fprintln(text, name, strings.Join(namesOf(list, func(word T) string { return string(word) }), " "))
+	}
+}
+
+// ParsePlan reads the text of a plan.
+func ParsePlan(text string) (*Plan, error) {
+	p := new(Plan)
+	for i, line := range strings.Split(strings.TrimPrefix(text, "\ufeff"), "\n") {
+		if words := strings.Fields(line); len(words) > 0 && !strings.HasPrefix(words[0], "#") {
+			if err := p.parseLine(words[0], words[1:]); err != nil {
+				return nil, fmt.Errorf("line %d: %w", i+1, err)
+			}
+		}
+	}
+	if p.Shape == "" {
+		return nil, fmt.Errorf("the plan has no line such as %q", "shape "+Pair)
+	}
+	return p, nil
+}
+
+func (p *Plan) parseLine(name string, words []string) (err error) {
+	switch name {
+	case "seed":
+		p.Seed, err = strconv.ParseUint(strings.Join(words, " "), 10, 64)
+	case "shape":
+		p.Shape, err = oneOf(strings.Join(words, " "), []Shape{OneBroker, Pair, TwoBrokers, ThreeBrokers, TwoGroups})
+	case "with":
+		p.Traits, err = someOf(words, traits)
+	case "known":
+		p.Known, err = ParseKnown(words)
+	case "set":
+		p.Settings = append(p.Settings, words...)
+	case "work":
+		p.Workloads, err = someOf(words, namesOf(workloads, func(w workload) string { return w.name }))
+	default:
+		var s Step
+		s, err = parseStep(name, words)
+		p.Steps = append(p.Steps, s)
+	}
+	return err
+}
+
+// parseStep lets the seed be left out.
+func parseStep(name string, words []string) (s Step, err error) {
+	if s.Fault, err = oneOf(name, namesOf(faults, func(f fault) string { return f.name })); err != nil {
+		return s, err
+	}
+	if targets := faultNamed(name).targets; len(targets) > 0 {
+		words = append(words, "")
+		if s.Target, err = oneOf(words[0], targets); err != nil {
+			return s, fmt.Errorf("the target of %s: %w", name, err)
+		}
+		words = words[1:]
+	}
+	if text := strings.TrimSpace(strings.Join(words, " ")); text != "" {
+		seed, err := strconv.ParseUint(text, 16, 32)
+		s.Seed = uint32(seed)
+		return s, err
+	}
+	return s, nil
+}
+
+// Check returns an error if a run would leave out a step or a workload of the plan.
+func (p *Plan) Check() error {
+	for _, w := range workloads {
+		if p.works(w.name) && w.fits != nil && !w.fits(p) {
+			return fmt.Errorf("the workload %s does not fit a cluster %s with %v", w.name, p.Shape, p.Traits)
+		}
+	}
+	for _, s := range p.Steps {
+		switch f := faultNamed(s.Fault); {
+		case !p.tries(f.known):
+			return fmt.Errorf("%s needs the line %q", f.name, "known "+f.known)
+		case !p.allows(f) || p.lacks(s.Target):
+			return fmt.Errorf("%s does not fit a cluster %s with %v, these workloads and these known faults", strings.TrimSpace(f.name+" "+string(s.Target)), p.Shape, p.Traits)
+		}
+	}
+	return nil
+}
+
+func namesOf[T any](all []T, name func(T) string) (names []string) {
+	for _, one := range all {
+		names = append(names, name(one))
+	}
+	return names
+}
+
+func oneOf[T ~string](word string, all []T) (T, error) {
+	if !slices.Contains(all, T(word)) {
+		return "", fmt.Errorf("%q is none of %v", word, slices.Compact(slices.Clone(all)))
+	}
+	return T(word), nil
+}
+
+func someOf[T ~string](words []string, all []T) (some []T, err error) {
+	for _, word := range words {
+		one, err := oneOf(word, all)
+		if err != nil {
+			return nil, err
+		}
+		some = append(some, one)
+	}
+	return some, nil
+}

@@ -1,0 +1,105 @@
+package sim
+
+import (
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+)
+
+func TestPlansSurviveTheirText(t *testing.T) {
+	for seed := range uint64(200) {
+		for _, p := range []*Plan{Draw(seed, AllKnown), DrawForKernel(seed)} {
+			// As Windows saves it.
+			got, err := ParsePlan("\ufeff# a comment\r\n" + strings.ReplaceAll(p.String(), "\n", "\r\n"))
+			if err != nil || !reflect.DeepEqual(got, p) {
+				t.Fatalf("%v\n%v\nis read as\n%v", err, p, got)
+			}
+		}
+	}
+}
+
+// A fault or a workload that no seed draws would look tested.
+func TestSeedsDrawEverything(t *testing.T) {
+	drawn := map[string]bool{}
+	for seed := range uint64(300) {
+		p := Draw(seed, AllKnown)
+		for _, name := range append(namesOf(p.Steps, func(s Step) string { return s.Fault }), p.Workloads...) {
+			drawn[name] = true
+		}
+	}
+	for _, f := range faults {
+		if !drawn[f.name] && f.weight > 0 {
+			t.Errorf("no seed has the fault %s", f.name)
+		}
+	}
+	for _, w := range workloads {
+		if !drawn[w.name] {
+			t.Errorf("no seed has the workload %s", w.name)
+		}
+	}
+}
+
+func TestWrongPlans(t *testing.T) {
+	for text, want := range map[string]string{
+		"":                                 "no line such as",
+		"shape ring":                       `line 1: "ring" is none of`,
+		"shape pair\nwith tls":             `line 2: "tls" is none of`,
+		"shape pair\nkilled":               "line 2: the target of killed",
+		"shape pair\nkilled master xyz":    "line 2:",
+		"shape pair\n\nexploded master":    `line 3: "exploded" is none of`,
+		"shape one-broker\npromoted slave": "promoted slave does not fit",
+		"shape pair\nwork compaction":      "compaction does not fit",
+		"shape pair\nwith archive\ncopy-purges master": "copy-purges needs the line \"known archive-owner\"",
+	} {
+		p, err := ParsePlan(text)
+		if err == nil {
+			err = p.Check()
+		}
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got %v, want %q", text, err, want)
+		}
+	}
+}
+
+// Each known fault has a scenario that shows it, and no scenario has a step that would be left out.
+func TestScenarios(t *testing.T) {
+	files, _ := filepath.Glob("scenarios/*.txt")
+	shown := map[Known]bool{}
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		p, err := ParsePlan(string(text))
+		if err == nil {
+			err = p.Check()
+		}
+		if err != nil {
+			t.Fatalf("%s: %v", file, err)
+		}
+		for _, k := range p.Known {
+			shown[k] = true
+		}
+	}
+	for _, k := range AllKnown {
+		if !shown[k] {
+			t.Errorf("%s has no scenario", k)
+		}
+	}
+}
+
+func FuzzParsePlan(f *testing.F) {
+	f.Add(Draw(1, AllKnown).String()[:400])
+	f.Add("shape pair\nkilled slave\nheal")
+	f.Fuzz(func(t *testing.T, text string) {
+		p, err := ParsePlan(text)
+		if err != nil {
+			return
+		}
+		if again, err := ParsePlan(p.String()); err != nil || again.String() != p.String() {
+			t.Errorf("%v\n%v\nis read as\n%v", err, p, again)
+		}
+	})
+}

@@ -1,0 +1,110 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	gantry "github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
+	"github.com/gantrymq/gantry/internal/testkit/sim/model"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// A reader that pops reads all queues.
+var (
+	popped    = reader{Topic: "Popped", Group: "popping"}
+	jobs      = reader{Topic: "Jobs", Group: "working"}
+	jobsTopic = topic{name: jobs.Topic, attributes: "+message.type=PRIORITY"}
+)
+
+func startPops(g *group, c *crews) {
+	c.producers.start(worker, g.sendTo(popped))
+	c.consumers.start(worker, g.pop(popped, 4))
+}
+
+// startPriorities has a slow consumer, so that a pop has messages of several priorities.
+func startPriorities(g *group, c *crews) {
+	c.producers.start(worker, g.sendEvery(3, func() (*model.Message, string) {
+		m := g.newMessage(jobs)
+		m.Queue = rand.IntN(queues)
+		m.Producer = fmt.Sprint("priority", m.Queue)
+		return m, property(message.PropPriority, m.Queue)
+	}))
+	c.consumers.start(worker, g.pop(jobs, 12))
+}
+
+// A flight is a message that was popped.
+type flight struct {
+	popwire.Message
+	decoded message.Ext
+}
+
+// pop acknowledges what it gets. It ignores some first deliveries, so those must come again.
+func (g *group) pop(r reader, paces int) work {
+	return func(ctx context.Context, c *client) {
+		for g.rest(ctx, paces) {
+			addr := c.master()
+			flights := g.popOnce(c, addr, r, 2*time.Second)
+			if r == jobs {
+				g.fail(model.Order, checkPriorities(flights))
+			}
+			for _, f := range flights {
+				if (f.decoded.ReconsumeTimes > 0 || rand.IntN(5) > 0) && g.acknowledge(c, addr, r, f) != nil {
+					break
+				}
+			}
+		}
+	}
+}
+
+// checkPriorities returns an error unless the new messages of a pop have the highest priority first.
+func checkPriorities(flights []flight) error {
+	fresh := slices.DeleteFunc(slices.Clone(flights), func(f flight) bool { return f.decoded.ReconsumeTimes > 0 })
+	for i := 1; i < len(fresh); i++ {
+		if before, m := fresh[i-1].decoded, fresh[i].decoded; m.QueueID > before.QueueID {
+			return fmt.Errorf("a pop has %s of priority %d before %s of priority %d", idOf(before), before.QueueID, idOf(m), m.QueueID)
+		}
+	}
+	return nil
+}
+
+// popOnce returns no messages if the pop fails. As in RocketMQ, a broker whose clock is ahead takes
+// a pop for outdated, so the pop claims a later time.
+func (g *group) popOnce(c *client, addr string, r reader, invisible time.Duration) (flights []flight) {
+	resp, err := c.invokeWithin(requestTimeout, addr, remoting.NewRequest(remoting.ReqPopMessage, &remoting.PopMessageRequest{
+		ConsumerGroup: r.Group, Topic: r.Topic, QueueID: -1, MaxMsgNums: 32, InvisibleTime: invisible.Milliseconds(),
+		BornTime: time.Now().Add(farDelay).UnixMilli(), ExpType: remoting.ExpressionTag, Exp: "*", Order: slices.Contains(inOrder, r),
+	}))
+	if err != nil {
+		return nil
+	}
+	result, _ := gantry.DecodePop(resp, g.name, r.Group) // a refusal has no messages
+	for _, p := range result.Messages {
+		m, err := p.Decode(r.Topic)
+		if err != nil {
+			g.fail(model.Delivery, fmt.Errorf("%v has popped a message that cannot be decoded: %w", r, err))
+			return nil
+		}
+		flights = append(flights, flight{p, m})
+	}
+	return flights
+}
+
+// acknowledge receives a message. Its ack may fail, but not for an offset that the broker does not know.
+func (g *group) acknowledge(c *client, addr string, r reader, f flight) error {
+	g.receive(r, idOf(f.decoded))
+	err := c.exchange(addr, gantry.AckRequest(r.Group, r.Topic, f.Handle), nil)
+	if r == keyedInOrder && g.plan.tries(EndedInFlight) && call.Code(err) == remoting.CodeNoMessage && isOffsetRefused(err) {
+		g.fail(settling, fmt.Errorf("%v cannot acknowledge %s: %w", r, idOf(f.decoded), err))
+	}
+	return err
+}
+
+// isOffsetRefused tells RocketMQ's remark from that of a handle which a later pop has replaced.
+func isOffsetRefused(err error) bool { return strings.Contains(err.Error(), "offset is illegal") }

@@ -1,0 +1,194 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/internal/testkit/sim/model"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// faultsTopic is the topic that every plan has.
+const faultsTopic = "Faults"
+
+// The groups that read it differ in where they go on after an error.
+const (
+	steady   = "steady"   // keeps its offset, and reads from a slave while there is no master
+	resuming = "resuming" // asks the master for its committed offset
+)
+
+// faultsReaders returns the readers of one queue of Faults, or for -1 those of all.
+func faultsReaders(queue int) (readers []reader) {
+	for q := range queues {
+		if queue == q || queue < 0 {
+			readers = append(readers, reader{Topic: faultsTopic, Group: steady, Queue: q}, reader{Topic: faultsTopic, Group: resuming, Queue: q})
+		}
+	}
+	return readers
+}
+
+func (g *group) newFaultsMessage(queue int, producer string) *model.Message {
+	m := &model.Message{ID: g.newID(faultsTopic), Topic: faultsTopic, Queue: queue, Producer: producer}
+	if g.plan.works("pulls") {
+		m.Readers = faultsReaders(queue)
+	}
+	return m
+}
+
+// startPulls starts a producer for each queue that follows the route, and one for each broker that
+// ignores it, so that deposed masters keep getting messages.
+func startPulls(g *group, c *crews) {
+	for q := range queues {
+		c.producers.start(worker, g.produce(q, "", 2))
+	}
+	for i, b := range g.machines {
+		c.producers.start(worker, g.produce(i%queues, b.Addr, 4))
+	}
+	for _, r := range faultsReaders(-1) {
+		c.consumers.start(worker, g.consume(r, g.accept))
+	}
+}
+
+// rest waits for about so many paces. It returns false if ctx ends.
+func (c *cluster) rest(ctx context.Context, paces int) bool {
+	d := time.Duration(paces) * c.Pace
+	return base.Sleep(ctx, d/2+rand.N(d))
+}
+
+func (g *group) produce(queue int, fixed string, paces int) work {
+	return func(ctx context.Context, c *client) {
+		for g.rest(ctx, paces) {
+			addr := fixed
+			if fixed == "" {
+				addr = c.master()
+			}
+			m := g.newFaultsMessage(queue, fmt.Sprint("p", queue, "@", fixed))
+			if g.send(c, addr, m, property(message.PropKeys, m.ID), rand.IntN(1000)) != nil {
+				g.rest(ctx, paces)
+			}
+		}
+	}
+}
+
+// record runs the send of a message, and tells the ledger.
+func (g *group) record(m *model.Message, send func() (model.Place, error)) error {
+	g.ledger.Sending(m)
+	place, err := send()
+	if err != nil {
+		g.ledger.Failed(m)
+		return err
+	}
+	g.fail("", g.ledger.Acknowledged(m, place))
+	return nil
+}
+
+const producerGroup = "faults"
+
+// send sends a message once. Its body is its id and some spaces.
+func (g *group) send(c *client, addr string, m *model.Message, properties string, spaces int) error {
+	return g.record(m, func() (model.Place, error) {
+		var resp remoting.SendMessageResponse
+		err := c.ask(addr, remoting.ReqSendMessage, &remoting.SendMessageRequest{
+			ProducerGroup: producerGroup, Topic: m.Topic, DefaultTopic: "TBW102", DefaultTopicQueueNums: queues, QueueID: int32(m.Queue),
+			BornTimestamp: time.Now().UnixMilli(), Properties: properties,
+		}, m.ID+strings.Repeat(" ", spaces), &resp)
+		if call.Code(err) == remoting.CodeFlushSlaveTimeout {
+			g.unreplicated.Add(1)
+		}
+		if err != nil {
+			return model.Place{}, err
+		}
+		_, at, err := message.ParseOffsetID(resp.MsgID)
+		return model.Place{Offset: resp.QueueOffset, At: int64(at)}, err
+	})
+}
+
+// newMessage returns one for the queue of the first reader.
+func (g *group) newMessage(readers ...reader) *model.Message {
+	r := readers[0]
+	return &model.Message{ID: g.newID(r.Topic), Topic: r.Topic, Queue: r.Queue, Readers: readers}
+}
+
+// sendEvery returns a producer of a topic beside Faults. A message that fails is not awaited.
+func (g *group) sendEvery(paces int, next func() (m *model.Message, properties string)) work {
+	return func(ctx context.Context, c *client) {
+		for g.rest(ctx, paces) {
+			g.delivering.RLock()
+			m, properties := next()
+			_ = g.send(c, c.master(), m, properties, 100)
+			g.delivering.RUnlock()
+		}
+	}
+}
+
+// sendTo returns a producer of plain messages.
+func (g *group) sendTo(readers ...reader) work {
+	return g.sendEvery(4, func() (*model.Message, string) { return g.newMessage(readers...), "" })
+}
+
+// A listener gets a message that a reader has pulled from addr.
+type listener func(c *client, addr string, r reader, m message.Ext)
+
+func (g *group) accept(_ *client, _ string, r reader, m message.Ext) { g.receive(r, idOf(m)) }
+
+func (g *group) receive(r reader, id string) { g.fail("", g.ledger.Received(r, id)) }
+
+// pullChecked is a pull whose response the ledger checks.
+func (g *group) pullChecked(c *client, addr string, r reader, offset int64) (messages []message.Ext, next int64, err error) {
+	messages, next, err = c.pull(addr, r, offset)
+	if err == nil {
+		g.fail("", g.ledger.Pulled(r, offset, next, foundOf(messages)))
+	}
+	return messages, next, err
+}
+
+func foundOf(messages []message.Ext) []model.Found {
+	found := make([]model.Found, len(messages))
+	for i, m := range messages {
+		found[i] = model.Found{ID: idOf(m), Offset: int64(m.QueueOffset)}
+	}
+	return found
+}
+
+// consume is a consumer that keeps its offset, unless its group is resuming.
+func (g *group) consume(r reader, handle listener) work {
+	return func(ctx context.Context, c *client) {
+		addr, offset := "", int64(-1)
+		for more := false; more && ctx.Err() == nil || g.rest(ctx, 5); {
+			more = false
+			if master := c.master(); master != "" && master != addr {
+				addr = ""
+			}
+			var err error
+			switch {
+			case addr != "":
+			case offset < 0 || r.Group == resuming:
+				addr = c.master()
+				offset, err = c.committedOffset(addr, r)
+			case r.Group == steady:
+				addr = c.anyMember()
+			default:
+				addr = c.master()
+			}
+			if err != nil {
+				addr, offset = "", -1
+				continue
+			}
+			found, next, err := g.pullChecked(c, addr, r, offset)
+			if err != nil {
+				addr = ""
+				continue
+			}
+			offset, more = next, len(found) >= 4
+			for _, m := range found {
+				handle(c, addr, r, m)
+			}
+		}
+	}
+}

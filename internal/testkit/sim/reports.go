@@ -1,0 +1,118 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/admin/doctor"
+	gantry "github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/testkit/sim/model"
+	"github.com/gantrymq/gantry/message"
+)
+
+// reports are the losses that the brokers of a group have logged.
+type reports struct {
+	unread     map[reader]int // by topic and group, with queue 0
+	unarchived []unarchived
+	waiting    bool // messages that waited for their delivery were removed
+}
+
+// unarchived are offsets that have left the log without a copy.
+type unarchived struct {
+	topic      string
+	queue      int
+	first, end int64
+}
+
+// reported sees the warnings and errors of a broker.
+func (g *group) reported(text string, attrs map[string]slog.Value) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	number := func(name string) int64 {
+		n, _ := strconv.ParseInt(attrs[name].String(), 10, 64)
+		return n
+	}
+	switch topic := attrs["topic"].String(); text {
+	case "messages have ended that a group has not read":
+		r := reader{Topic: topic, Group: attrs["group"].String()}
+		r.Topic = strings.TrimPrefix(topic, message.RetryPrefix+r.Group+"_") // a retry of a pop counts for its topic
+		if r == retries {
+			r = retried
+		}
+		g.reports.unread[r] += int(number("messages"))
+	case "removed a file with messages that still waited for delivery":
+		g.reports.waiting = true
+	case "messages have left the log before they were known to be in the archive":
+		first := number("queueOffset")
+		g.reports.unarchived = append(g.reports.unarchived, unarchived{topic, int(number("queueID")), first, first + number("messages")})
+		g.tellLocked(time.Now(), fmt.Sprintf("%s reports as lost: %v", g.name, g.reports.unarchived[len(g.reports.unarchived)-1]))
+	}
+}
+
+// checkNotReported returns an error if a broker serves a message that was reported as lost.
+// After an accepted loss, its offset may have been given again.
+func (g *group) checkNotReported(topic string, queue int, found []model.Found) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, u := range g.reports.unarchived {
+		i := slices.IndexFunc(found, func(f model.Found) bool { return f.Offset >= u.first && f.Offset < u.end })
+		if u.topic == topic && u.queue == queue && i >= 0 && !g.hasLost {
+			return &model.Violation{Promise: model.Reports, Text: fmt.Sprintf("%s at offset %d was reported as lost, and is served", found[i].ID, found[i].Offset)}
+		}
+	}
+	return nil
+}
+
+// checkForcedLossesReported returns an error if forced cleaning has taken more messages from a group
+// than were counted for it.
+func (g *group) checkForcedLossesReported() error {
+	unread := map[reader]int{}
+	for r, n := range g.ledger.Unread(byForce) {
+		unread[reader{Topic: r.Topic, Group: r.Group}] += n
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for r, n := range unread {
+		if counted := g.reports.unread[r]; counted < n && !g.reports.waiting {
+			return fmt.Errorf("forced cleaning has taken %d messages of %s from %s, and has reported %d", n, r.Topic, r.Group, counted)
+		}
+	}
+	return nil
+}
+
+// checkDoctor waits until the doctor has no critical finding, but for losses that have happened.
+func (c *cluster) checkDoctor() {
+	o := gantry.Options{NameServers: []string{addresses(c.names)}, Network: c.world.Network()}
+	if c.plan.has(Users) {
+		o.Credentials = root
+	}
+	client, err := gantry.New(o)
+	c.must(findings, err)
+	defer client.Close()
+	c.eventually(findings, func() error {
+		report, err := doctor.Examine(context.Background(), admin.New(client), doctor.Options{Window: time.Second})
+		for _, f := range report.Findings {
+			if f.Severity == doctor.Critical && !slices.ContainsFunc(c.groups, func(g *group) bool { return g.explains(f) }) {
+				return fmt.Errorf("the doctor finds %s: %v %v", f.Cause, f.Summary, f.Evidence)
+			}
+		}
+		return err
+	})
+}
+
+// explains reports whether a finding is of a loss that the group can have had.
+func (g *group) explains(f doctor.Finding) bool {
+	switch f.Cause {
+	case doctor.ExpiredUnread:
+		return g.ledger.MayHaveEnded(f.Topic, f.Group) || strings.HasPrefix(f.Topic, message.RetryPrefix)
+	case doctor.LostUnarchived, doctor.UnansweredTransactions:
+		return g.hasCleanedByForce
+	}
+	return false
+}

@@ -1,0 +1,162 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/testkit/sim/model"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// ballast is a topic whose messages only fill log files.
+const ballast = "Ballast"
+
+// keptBytes is what stays of the log for joining members to copy and for damage to hit.
+const keptBytes = 6 * LogFileSize
+
+// keepLog changes how much of the log stays under retention on request.
+func (g *group) keepLog(bytes int64) (undo func()) {
+	before := g.logKept.Swap(bytes)
+	return func() { g.logKept.Store(before) }
+}
+
+// holdRetention keeps the log from where it begins now, and returns that position.
+func (g *group) holdRetention() (from int64, release func()) {
+	release = g.keepLog(math.MaxInt32)
+	return max(g.ledger.Horizon(math.MaxInt32), int64(g.latestLogStart())), release
+}
+
+// expireAt runs retention at a broker during all faults.
+func (g *group) expireAt(b *host) work {
+	return func(ctx context.Context, c *client) {
+		for g.rest(ctx, 8) {
+			for g.expireFile(ctx, c, b) {
+			}
+		}
+	}
+}
+
+// expireFile lets a broker delete its oldest log file, and reports whether it has.
+//
+// A request that was served late could delete a later file. So there is no time-out, the
+// connection is made first, which ties the request to the process whose files are listed, and
+// one more file stays than the horizon asks for.
+func (g *group) expireFile(ctx context.Context, c *client, b *host) bool {
+	if len(b.logFiles()) < 3 {
+		return false
+	}
+	conn, err := c.rpc.Conn(ctx, b.Addr)
+	files := b.logFiles()
+	if err != nil || len(files) < 3 || files[2] > g.ledger.Horizon(g.logKept.Load()) {
+		return false
+	}
+	resp, err := conn.Invoke(ctx, remoting.NewRequest(remoting.ReqDeleteExpiredCommitLog, nil))
+	if err != nil || resp.Err() != nil || slices.Contains(b.logFiles(), files[0]) {
+		return false
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.outcome.Expired++
+	return true
+}
+
+// sendBallast fills some log files, and returns the position of its first message.
+func (g *group) sendBallast(files int) (first int64, err error) {
+	const size = LogFileSize/3 - 200
+	for i := range 3 * files {
+		m := &model.Message{ID: g.newID(ballast), Topic: ballast, Indirect: true}
+		if err := g.send(g.operator, g.operator.master(), m, "", size); err != nil {
+			return first, err
+		}
+		if i == 0 {
+			first = m.At
+		}
+	}
+	return first, nil
+}
+
+// rollLog lets the log grow by some files, if the group takes messages. Under retention on
+// request, all that came before may then expire for a while.
+func (n *nemesis) rollLog(*host) {
+	files := pick(n.random, 2, 3, 7)
+	if _, err := n.sendBallast(files); err != nil {
+		return
+	}
+	n.note(n.name, "rolls on by", files, "log files")
+	if !n.plan.has(ByAge) && n.chance(2) {
+		defer n.keepLog(0)()
+		n.pause(2 * time.Second)
+	}
+}
+
+// expireAll makes the running brokers delete all that their logs have now, and returns why one
+// has not within a time. It sends enough for the two files that stay.
+func (n *nemesis) expireAll(limit time.Duration, brokers []*host) error {
+	var first int64
+	n.eventually(healing, func() (err error) {
+		first, err = n.sendBallast(3)
+		return err
+	})
+	defer n.keepLog(0)()
+	if n.plan.has(ByAge) {
+		n.passTime((logHours + 1) * time.Hour)
+	}
+	return n.poll(limit, func() error {
+		for _, b := range brokers {
+			if start := b.logStart(); b.isUp() && start <= first {
+				return fmt.Errorf("%s keeps its log from %d, although all before %d has expired", b.name, start, first)
+			}
+		}
+		return nil
+	})
+}
+
+// replaceAfterRetention gives the group a master that has copied the log anew, because its
+// disk is new or because retention passed its log while it was away. That log has messages of
+// Faults only. The master must go on at the ends of the other queues, or their readers skip messages.
+func (n *nemesis) replaceAfterRetention(slave *host) {
+	if n.plan.has(ByAge) && n.passed >= farDelay/2 {
+		return
+	}
+	n.useIdleTopic()
+	n.delivering.Lock()
+	defer n.delivering.Unlock()
+	n.pause(3 * time.Second)
+	staysAway := n.chance(2) && len(n.brokers) > 2
+	if n.count(slave); staysAway {
+		slave.kill()
+	}
+	// A reader that is behind, or a timer, may keep a file.
+	if err := n.expireAll(5*time.Second, n.brokers); err != nil {
+		n.note(err)
+	}
+	if staysAway {
+		slave.start()
+	} else {
+		n.awaitHealth()
+		n.loseDisk(slave)
+	}
+	if master := n.awaitHealth(); n.plan.isControlled() {
+		n.elect(slave)
+	} else {
+		n.loseDisk(master)
+	}
+	n.awaitHealth()
+	n.useIdleTopic()
+}
+
+func (g *group) useIdleTopic() {
+	if !g.works("idle-topic") {
+		return
+	}
+	for range 3 {
+		g.eventually(healing, func() error {
+			m := g.newMessage(idle)
+			m.Producer = "operator"
+			return g.send(g.operator, g.operator.master(), m, "", 0)
+		})
+	}
+}

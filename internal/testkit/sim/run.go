@@ -1,0 +1,138 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/testkit/sim/model"
+)
+
+// The promises that are not about messages.
+const (
+	running  model.Promise = "running"  // no server ends by itself
+	stopping model.Promise = "stopping" // a planned stop ends in bounded time
+	healing  model.Promise = "healing"  // after the faults a group takes messages again, in bounded time
+	reading  model.Promise = "reading"  // no queue stays blocked
+	settling model.Promise = "settling" // a message in flight can be acknowledged
+	changes  model.Promise = "changes"  // a confirmed change survives
+	replicas model.Promise = "replicas" // the members' stores are valid and equal
+	space    model.Promise = "space"    // a disk shrinks to what retention allows
+	findings model.Promise = "findings" // the doctor finds nothing critical in a healthy cluster
+	tools    model.Promise = "tools"    // what the manual tells an operator to do works
+)
+
+// Options say how a plan is run.
+type Options struct {
+	// Pace is the interval between two requests of the busiest clients, whatever the response was.
+	Pace time.Duration
+	// StopLimit bounds a planned stop.
+	StopLimit time.Duration
+	// Length, unless it is 0, is the time after which the remaining steps are left out.
+	Length time.Duration
+	// DefaultTimeouts leaves the time-outs of heartbeats and of the in-sync set as they are.
+	DefaultTimeouts bool
+}
+
+// An Outcome is what a run has done and found.
+type Outcome struct {
+	// Broken is the first promise that was broken, and Failure says how. Both are "" if the run has passed.
+	Broken  model.Promise
+	Failure string
+	// Story has the faults, the elections, and the message that went wrong, in order.
+	Story []Line
+	// Steps is how many steps have begun.
+	Steps int
+
+	Faults, Messages, Changes Tally
+	Recoveries                []time.Duration // from the end of faults until all brokers were in sync
+	FailOvers                 []time.Duration // from each death of a master until the next acknowledgement
+	Expired                   int             // log files that were deleted on request
+	Switches, LocksKept       int             // planned switches, and those after which a queue was still locked
+}
+
+// A Result is what the simulator's test binary prints of a run, as JSON.
+type Result struct {
+	Outcome
+	Trace     uint64
+	Simulated time.Duration
+	Memory    uint64 // the most bytes that the process has had
+}
+
+// errEnded unwinds the nemesis after a failure.
+var errEnded = errors.New("the run has failed")
+
+// Run starts the cluster of a plan, causes its faults while clients work, and checks the promises.
+// After a failure, servers may still run.
+func Run(w World, p *Plan, o Options) (outcome Outcome) {
+	c := newCluster(w, p, o)
+	defer func() {
+		if r := recover(); r != nil && r != errEnded {
+			panic(r)
+		}
+		c.mu.Lock()
+		outcome = c.outcome
+		c.mu.Unlock()
+		for _, g := range c.groups {
+			g.stopClients()
+			g.operator.close()
+		}
+	}()
+	for _, h := range c.hosts() {
+		h.start()
+	}
+	for _, g := range c.groups {
+		g.prepare()
+		g.startClients()
+	}
+	n := &nemesis{group: c.groups[0]}
+	n.play()
+	n.finish()
+	return outcome
+}
+
+// fail notes that a promise is broken, unless err is nil. An error of the model names its own promise.
+func (c *cluster) fail(p model.Promise, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err == nil || c.outcome.Broken != "" {
+		return
+	}
+	if v, ok := errors.AsType[*model.Violation](err); ok {
+		p = v.Promise
+		c.tellOfLocked(v.Message)
+	}
+	c.tellLocked(time.Now(), fmt.Sprintf("BROKEN: %s: %v", p, err))
+	c.outcome.Broken, c.outcome.Failure = p, err.Error()
+}
+
+// must is fail for the nemesis. It ends the run if that has failed, also by a client.
+func (c *cluster) must(p model.Promise, err error) {
+	c.fail(p, err)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.outcome.Broken != "" {
+		panic(errEnded)
+	}
+}
+
+// patience bounds every wait. It is long enough for an overloaded machine, and for all that
+// a server retries or does once a minute.
+const patience = 150 * time.Second
+
+// poll calls check until it returns nil or the time is over. On a starved machine one attempt may
+// use up all patience, so then it makes several in any case.
+func (c *cluster) poll(limit time.Duration, check func() error) error {
+	const shortest, longest, leastAttempts = 20 * time.Millisecond, 3 * time.Second, 10
+	for begin, attempts := time.Now(), 1; ; attempts++ {
+		c.must("", nil)
+		err := check()
+		if err == nil || time.Since(begin) > limit && (limit < patience || attempts >= leastAttempts) {
+			return err
+		}
+		time.Sleep(min(shortest+time.Since(begin)/4, longest))
+	}
+}
+
+// eventually ends the run unless check returns nil within patience.
+func (c *cluster) eventually(p model.Promise, check func() error) { c.must(p, c.poll(patience, check)) }

@@ -1,0 +1,176 @@
+// Run builds the simulator and runs it. docs/internals/simulator.md has examples.
+//
+// Usage:
+//
+//	go run ./internal/testkit/sim/run [flags] [search | scenarios | table [NAME...] | print]
+//
+// search runs the plans of seeds until one fails, and then drops the steps that the failure does
+// not need. scenarios runs those in the directory of that name. table measures how soon a search
+// finds each mutation and known fault. print prints a plan.
+package main
+
+import (
+	"cmp"
+	"errors"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/testkit/sim"
+)
+
+const command = "go run ./internal/testkit/sim/run"
+
+var (
+	firstSeed = flag.Uint64("seed", 0, "the first seed; 0 takes a random one, or that of -plan")
+	runs      = flag.Int("runs", 0, "end a search after so many seeds; without any limit it runs one")
+	minFaults = flag.Int("faults", 0, "end a search after so many faults")
+	maxCPU    = flag.Duration("cpu", 0, "end a search after so much CPU time; for table, 10m")
+	jobs      = flag.Int("jobs", runtime.NumCPU(), "how many runs go on at a time")
+	twice     = flag.Bool("twice", false, "run each plan twice, and fail unless the traces are equal")
+	keepGoing = flag.Bool("keep-going", false, "only list a seed that fails, and go on")
+	shrinkFor = flag.Duration("shrink", 3*time.Minute, "the most CPU time for dropping the steps that a failure does not need")
+
+	planFile = flag.String("plan", "", "run the plan in this `file`, instead of the plans of seeds")
+	keep     = flag.String("keep", "", "run only these `steps` of the plan, such as 0-3,7")
+	known    = flag.String("known", "", "switch these known `faults` on, separated by commas, or all")
+	mutant   = flag.String("mutation", "", "put the mended fault of this `name` back")
+
+	buildDir    = flag.String("dir", "", "keep the test binary in this `directory`, which saves linking it again")
+	logFile     = flag.String("log", "", "write the servers' logs of one run to this `file`")
+	wireFile    = flag.String("wire", "", "write the network's segments of one run to this `file`")
+	profileFile = flag.String("profile", "", "write a CPU profile of one run to this `file`")
+)
+
+// errFailed is returned after a failure has been printed.
+var errFailed = errors.New("FAILED")
+
+func main() {
+	flag.Parse()
+	if err := run(cmp.Or(flag.Arg(0), "search")); err != nil {
+		fmt.Fprintln(os.Stderr, "sim:", err)
+		os.Exit(1)
+	}
+}
+
+func run(verb string) error {
+	plans, err := plansOfFlags()
+	switch {
+	case err != nil:
+		return err
+	case *jobs < 1:
+		return errors.New("-jobs must be 1 or more")
+	case verb != "table" && flag.NArg() > 1:
+		return fmt.Errorf("%s takes no arguments; flags come before it", verb)
+	case verb == "print":
+		_, err := fmt.Print(plans.plan(plans.first))
+		return err
+	}
+	do := map[string]func(*simulator, source) error{"search": search, "scenarios": scenarios, "table": table}[verb]
+	if do == nil {
+		return fmt.Errorf("%q is none of search, scenarios, table and print", verb)
+	}
+	dir := *buildDir
+	if dir == "" {
+		if dir, err = os.MkdirTemp("", "gantry-sim-"); err != nil {
+			return err
+		}
+		defer os.RemoveAll(dir)
+	}
+	s, err := build(dir, plans.mutation != "" || verb == "table")
+	if err != nil {
+		return err
+	}
+	return do(s, plans)
+}
+
+// A source gives the plan of each seed.
+type source struct {
+	first    uint64
+	known    []sim.Known
+	mutation string
+	file     string
+	fixed    *sim.Plan // that of the file
+	keep     []int     // nil: all steps
+}
+
+func plansOfFlags() (s source, err error) {
+	s = source{first: *firstSeed, mutation: *mutant, file: *planFile}
+	if s.known, err = sim.ParseKnown(strings.FieldsFunc(*known, func(r rune) bool { return r == ',' })); *known == "all" {
+		s.known, err = sim.AllKnown, nil
+	}
+	if err != nil {
+		return s, fmt.Errorf("-known: %w", err)
+	}
+	if s.keep, err = parseSteps(*keep); err != nil {
+		return s, fmt.Errorf("-keep: %w", err)
+	}
+	if names := mutationNames(); s.mutation != "" && !slices.Contains(names, s.mutation) {
+		return s, fmt.Errorf("-mutation: %q is none of %v", s.mutation, names)
+	}
+	if s.file != "" {
+		if s.fixed, err = readPlan(s.file); err != nil {
+			return s, err
+		}
+		if err := s.plan(0).Check(); err != nil {
+			return s, fmt.Errorf("%s: %w", s.file, err)
+		}
+		s.first = cmp.Or(s.first, s.fixed.Seed, 1)
+	}
+	s.first = cmp.Or(s.first, 1+rand.Uint64N(1e9))
+	return s, nil
+}
+
+func readPlan(file string) (*sim.Plan, error) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	p, err := sim.ParsePlan(string(text))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	return p, nil
+}
+
+func (s source) plan(seed uint64) *sim.Plan {
+	var p sim.Plan
+	if s.fixed != nil {
+		p = *s.fixed
+		p.Seed, p.Known = seed, slices.Concat(p.Known, s.known)
+	} else {
+		p = *sim.Draw(seed, s.known)
+	}
+	if s.keep != nil {
+		all := p.Steps
+		p.Steps = nil
+		for _, i := range s.keep {
+			if i < len(all) {
+				p.Steps = append(p.Steps, all[i])
+			}
+		}
+	}
+	return &p
+}
+
+// command returns the command that runs the plan of a seed.
+func (s source) command(seed uint64) string {
+	words := []string{command, "-seed", fmt.Sprint(seed)}
+	add := func(flag, value string) {
+		if value != "" {
+			words = append(words, flag, value)
+		}
+	}
+	add("-plan", s.file)
+	add("-known", strings.ReplaceAll(strings.Trim(fmt.Sprint(s.known), "[]"), " ", ","))
+	add("-mutation", s.mutation)
+	if s.keep != nil {
+		add("-keep", formatSteps(s.keep))
+	}
+	return strings.Join(words, " ")
+}

@@ -1,0 +1,163 @@
+package main
+
+import (
+	"fmt"
+	"path"
+	"path/filepath"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/testkit/sim/seeded"
+)
+
+// mutationVariable names the mutation that a run has. One binary has them all, because a build
+// costs more than finding most of them.
+const mutationVariable = "GANTRY_MUTATION"
+
+// A mutation puts a mended fault back. In its edits, ON is true when it is chosen, and OFF otherwise.
+type mutation struct {
+	name, commit string // the commit has mended the fault
+	edits        []seeded.Edit
+}
+
+func edit(file, old, new string) seeded.Edit {
+	return seeded.Edit{File: "internal/" + file, Old: old, New: new}
+}
+
+// skip leaves out a call that returns an error.
+func skip(file, call string) seeded.Edit {
+	return edit(file, call, "func() error { if ON { return nil }; return "+call+" }()")
+}
+
+// never makes a condition false.
+func never(file, condition string) seeded.Edit {
+	return edit(file, condition, "(OFF && "+condition+")")
+}
+
+// unless leaves out a statement.
+func unless(file, statement string) seeded.Edit {
+	return edit(file, statement, "if OFF { "+statement+" }")
+}
+
+var mutations = []mutation{
+	// A member whose log has no record of a queue does not learn its end, and gives its offsets again.
+	{"queue-ends-not-copied", "3b13bebc", []seeded.Edit{
+		skip("cluster/replica/queues.go", `n.env.Broker.CopyQueueEnds(ctx, QueueSource{from.Peer, from.first, from.java}, first)`),
+	}},
+	// The same, after the member's deletion of the topic was undone.
+	{"undone-deletion-loses-queue-end", "4dd7dc3f", []seeded.Edit{
+		edit("cluster/replica/queues.go", `first = max(first, from.first); `, `first = map[bool]offset{true: first, false: max(first, from.first)}[ON]; `),
+	}},
+	// After a crash, a queue whose last messages have expired since the checkpoint ends too early.
+	{"no-checkpoint-before-retention", "a1e42c04", []seeded.Edit{edit("storage/retention/cleaner.go", `saved := false`, `saved := ON`)}},
+	// Under SYNC_FLUSH, the copy of a half message looks expired until it is flushed.
+	{"unflushed-half-message-is-lost", "e573e9ad", []seeded.Edit{
+		skip("messaging/ops/position.go", `b.makeReadable(at)`),
+		skip("messaging/ops/transaction_check.go", `t.b.makeReadable(h.physical)`),
+	}},
+	// A log that the master's retention has passed stays in diverged/ for ever.
+	{"expired-log-set-aside", "f9fcee0f", []seeded.Edit{skip("cluster/replica/slave.go", `n.dropExpired(ctx, master, theirs, theirEpochs)`)}},
+	// A stopping master cannot shrink its in-sync set, so its last sends wait for a stopped slave.
+	{"no-rounds-during-hand-over", "b98f966f", []seeded.Edit{
+		edit("cluster/failover/yield.go", `func (a *Agent) Yield(ctx context.Context) error {`, `func (a *Agent) Yield(ctx context.Context) error {
+			if ON {
+				return a.inLoop(ctx, func() error {
+					epoch, err := a.ownEpoch(ctx)
+					if err != nil || epoch == 0 {
+						return err
+					}
+					ready, err := a.opts.Replica.Pause(ctx, epoch, 0)
+					if err != nil {
+						return err
+					}
+					return a.electOneOf(ctx, epoch, ready)
+				})
+			}`),
+	}},
+	// A stop waits for the check of a transaction, which waits for slaves that are away.
+	{"check-blocks-change-of-role", "11a33bfc", []seeded.Edit{
+		edit("messaging/ops/transaction_late.go", `if err := t.waitDispatched(ctx);`, "if ON { ctx = context.WithoutCancel(ctx) }\nif err := t.waitDispatched(ctx);"),
+	}},
+	// A failed write or a repair loses the saved confirm offset, so an unconfirmed log counts as confirmed.
+	{"saved-confirm-offset-lost", "ad981159", []seeded.Edit{
+		edit("cluster/replica/readlimit.go", ` && !f.failed:`, ` && (ON || !f.failed):`),
+		edit("tools/repair/copy.go", ` checkpoint.ReadLimitName,`, ` map[bool]string{true: "none", false: checkpoint.ReadLimitName}[ON],`),
+	}},
+	// A master with older users replaces those of its slaves. The later lineage of the tables would hide that.
+	{"older-users-replace-newer", "49535f5c", []seeded.Edit{
+		never("access/group.go", `own.Changed < theirs.Changed`),
+		never("access/group.go", `own.Changed > theirs.Changed`),
+		never("access/group.go", `len(c.rules.Load().users) == 0`),
+		edit("cluster/replica/version_copy.go", `if err := n.env.Broker.TakeTables(ctx,`,
+			`ctx := context.WithValue(ctx, "own users", ON && (theirs.Version <= own.Version || unknown || slave.end < endOf(n.env.Log)))
+			if err := n.env.Broker.TakeTables(ctx,`),
+		edit("messaging/roles/exact.go", `m.resets = c.Resets`, `m.resets = c.Resets; if ctx.Value("own users") == true { c.Users = nil }`),
+	}},
+	// A SYNC_MASTER without its slave shows every message.
+	{"lone-sync-master-shows-all", "6ba8b919", []seeded.Edit{
+		edit("cluster/replica/quorum.go", `q.limitReadsLocked(cfg)`, `if OFF { q.limitReadsLocked(cfg) } else {
+			limit := unlimited
+			for _, s := range q.slaves {
+				if cfg.Replicas > 1 && s.near(endOf(q.log)) {
+					limit = min(limit, s.acked)
+				}
+			}
+			if limit != q.readLimit {
+				q.readLimit = limit
+				q.log.Confirm(limit)
+			}
+		}`),
+		edit("cluster/replica/readlimit.go", `min(n.limitFile.get(), endOf(n.env.Log))`, `map[bool]offset{true: unlimited, false: min(n.limitFile.get(), endOf(n.env.Log))}[ON]`),
+		unless("cluster/replica/readlimit.go", `n.limitFile.set(rs.quorum.currentReadLimit)`),
+	}},
+	// A master without controllers compacts a value away for one that its slave lacks.
+	{"compaction-ahead-of-slave", "3e3ccd4b", []seeded.Edit{edit("cluster/replica/replicated.go", `else if slaves > 0 {`, `else if OFF && slaves > 0 {`)}},
+	// The archive is deleted or purged for a change that no slave has.
+	{"archive-deleted-ahead-of-slaves", "ddc8f77a", []seeded.Edit{
+		never("messaging/archived/delete.go", `!s.env.ChangesReplicated(ctx)`),
+		never("messaging/ops/purge.go", `!dryRun && b.IsMaster() && b.queues.Covers(topic)`),
+	}},
+	// Compaction and deletions do not wait for electable members that sends do not wait for.
+	{"archive-ahead-of-async-set", "2e446cdf", []seeded.Edit{
+		unless("cluster/replica/replicated.go", `lowest = min(lowest, q.set.acked[id])`),
+		edit("cluster/replica/replicated.go", `!slices.ContainsFunc(q.set.electable(), func(id int64) bool { return !q.hasVersionLocked(id, q.tables.version) })`,
+			`(ON && q.lackingInSetLocked(n.env.Config(), q.tables.version) == nil || !slices.ContainsFunc(q.set.electable(), func(id int64) bool { return !q.hasVersionLocked(id, q.tables.version) }))`),
+		edit("cluster/replica/replicated.go", `(n.protocol == controlled || n.knownSlaves(`, `(ON || n.protocol == controlled || n.knownSlaves(`),
+	}},
+	// A back-up of a stopped member has messages that the group has never confirmed.
+	{"backup-takes-unconfirmed", "2022b42f", []seeded.Edit{
+		never("tools/backup/take.go", `err == nil && confirmed < m.LogEnd`),
+		unless("cluster/replica/readlimit.go", `n.limitFile.set(n.lastConfirmed)`),
+	}},
+	// A change succeeds before the slaves have polled it. The later hand-over still wakes them.
+	// The commit has also begun to copy users; that stays, or every run with users would fail at its start.
+	{"change-done-before-slaves-have-it", "958afee4", []seeded.Edit{
+		skip("cluster/replica/changes.go", `c.quorum.awaitTables(ctx, c.version, c.node.version.isShared())`),
+		edit("cluster/replica/changes.go", `return !s.acksTables || !t.isLate(`, `return ON || !s.acksTables || !t.isLate(`),
+		edit("cluster/replica/changes.go", "q.tables.published.Wake()\n\treturn err", "if OFF { q.tables.published.Wake() }\n\treturn err"),
+		edit("cluster/replica/pause.go", `final.Publish()`, "final.Publish(); if ON { rs.quorum.tables.published.Wake() }"),
+	}},
+}
+
+func mutationNames() (names []string) {
+	for _, m := range mutations {
+		names = append(names, m.name)
+	}
+	return names
+}
+
+// mutate adds the edits of all mutations to an overlay. Each package that they touch gets a file
+// that reads mutationVariable.
+func mutate(files map[string]string, root string) error {
+	for _, m := range mutations {
+		switches := strings.NewReplacer("ON", fmt.Sprintf("(chosenMutation == %q)", m.name), "OFF", fmt.Sprintf("(chosenMutation != %q)", m.name))
+		for _, e := range m.edits {
+			e.New = switches.Replace(e.New)
+			if err := seeded.Apply(files, root, []seeded.Edit{e}); err != nil {
+				return fmt.Errorf("adapt the mutation %s, which undoes %s: %w", m.name, m.commit, err)
+			}
+			dir := path.Dir(e.File)
+			files[filepath.Join(root, dir, "chosen_mutation.go")] = fmt.Sprintf("package %s\n\nimport \"os\"\n\nvar chosenMutation = os.Getenv(%q)\n", path.Base(dir), mutationVariable)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,63 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"path/filepath"
+	"strings"
+)
+
+const (
+	// A scenario runs with several seeds, since each seed means something else after a change.
+	seedsOfMended = 2
+	// That of a known fault must show it with one of so many.
+	seedsOfKnown = 12
+)
+
+// scenarios runs the failures that were mended, which must pass, and those of known faults, which must
+// fail. So nobody can mend a known fault and leave its checks switched off.
+func scenarios(s *simulator, flags source) error {
+	files, err := filepath.Glob(filepath.Join(s.root, simDir, "scenarios", "*.txt"))
+	if err != nil {
+		return err
+	}
+	failures := 0
+	for _, file := range files {
+		from := source{first: 1, file: filepath.Join(simDir, "scenarios", filepath.Base(file)), mutation: flags.mutation}
+		if from.fixed, err = readPlan(file); err != nil {
+			return err
+		}
+		if !s.runScenario(strings.TrimSuffix(filepath.Base(file), ".txt"), from) {
+			failures++
+		}
+	}
+	fmt.Printf("sim: %d passed, %d failed\n", len(files)-failures, failures)
+	if failures > 0 {
+		return errFailed
+	}
+	return nil
+}
+
+func (s *simulator) runScenario(name string, from source) (ok bool) {
+	isKnown, seeds := len(from.fixed.Known) > 0, cmp.Or(*runs, seedsOfMended)
+	if isKnown {
+		seeds = seedsOfKnown
+	}
+	for t := range s.trials(from, seeds) {
+		switch {
+		case t.failed() && isKnown:
+			fmt.Printf("ok   %s still fails: %s: %.200s\n", name, t.Broken, t.Failure)
+			return true
+		case t.failed():
+			fmt.Printf("FAIL %s: %s: %s\n", name, t.Broken, t.Failure)
+			s.explain(from, t)
+			return false
+		}
+	}
+	if isKnown {
+		fmt.Printf("FAIL %s passes with %d seeds: if the fault is mended, remove %v from known.go and from this scenario\n", name, seeds, from.fixed.Known)
+	} else {
+		fmt.Printf("ok   %s\n", name)
+	}
+	return !isKnown
+}

@@ -1,0 +1,133 @@
+package main
+
+import (
+	"fmt"
+	"iter"
+	"strings"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/testkit/sim"
+)
+
+// A trial is the run of one seed.
+type trial struct {
+	seed uint64
+	result
+}
+
+// trials runs the plans of consecutive seeds, some at a time, and yields them in order. limit, unless
+// it is 0, is the number of seeds.
+func (s *simulator) trials(from source, limit int) iter.Seq[trial] {
+	run := s.run
+	if *twice {
+		run = s.runTwice
+	}
+	return func(yield func(trial) bool) {
+		var running []chan trial
+		defer func() {
+			for _, done := range running {
+				<-done
+			}
+		}()
+		for started := 0; ; {
+			for ; len(running) < *jobs && (limit == 0 || started < limit); started++ {
+				seed, done := from.first+uint64(started), make(chan trial, 1)
+				running = append(running, done)
+				go func() { done <- trial{seed, run(from.plan(seed), from.mutation)} }()
+			}
+			if len(running) == 0 {
+				return
+			}
+			t := <-running[0]
+			running = running[1:]
+			if !yield(t) {
+				return
+			}
+		}
+	}
+}
+
+// totals are the sums over some runs.
+type totals struct {
+	runs, failures            int
+	faults, messages, changes sim.Tally
+	cpu, simulated            time.Duration
+	memory                    uint64
+}
+
+func (t *totals) add(r result) {
+	t.runs++
+	t.faults.Add(r.Faults)
+	t.messages.Add(r.Messages)
+	t.changes.Add(r.Changes)
+	t.cpu, t.simulated, t.memory = t.cpu+r.cpu, t.simulated+r.Simulated, max(t.memory, r.Memory)
+}
+
+func (t *totals) print(first uint64) {
+	fmt.Printf("sim: %d faults in %d runs from seed %d %v\n", t.faults.Sum(), t.runs, first, t.faults)
+	fmt.Printf("sim: %d messages acknowledged, %d changes confirmed\n", t.messages.Sum(), t.changes.Sum())
+	fmt.Printf("sim: %v simulated in %v of CPU, %.0f faults a CPU minute, at most %d MiB\n",
+		t.simulated.Round(time.Second), t.cpu.Round(time.Second), float64(t.faults.Sum())/t.cpu.Minutes(), t.memory>>20)
+	fmt.Printf("sim: %d passed, %d failed\n", t.runs-t.failures, t.failures)
+}
+
+func search(s *simulator, from source) error {
+	limit := *runs
+	if limit == 0 && *minFaults == 0 && *maxCPU == 0 {
+		limit = 1
+	}
+	sum := totals{faults: sim.Tally{}, messages: sim.Tally{}, changes: sim.Tally{}}
+	var failure *trial
+	for t := range s.trials(from, limit) {
+		sum.add(t.result)
+		printTrial(from, t)
+		if t.failed() {
+			sum.failures++
+		}
+		if t.failed() && !*keepGoing {
+			failure = &t
+			break
+		}
+		if *minFaults > 0 && sum.faults.Sum() >= *minFaults || *maxCPU > 0 && sum.cpu >= *maxCPU {
+			break
+		}
+	}
+	if failure != nil {
+		s.explain(from, *failure)
+	}
+	sum.print(from.first)
+	if sum.failures > 0 {
+		return errFailed
+	}
+	return nil
+}
+
+func printTrial(from source, t trial) {
+	p, verdict := from.plan(t.seed), "ok"
+	if t.failed() {
+		verdict = "FAIL"
+	}
+	fmt.Printf("%-4s seed %d: %s %v, %d faults in %v, %.1f s of CPU, trace %016x\n", verdict, t.seed, p.Shape, p.Traits, t.Faults.Sum(), t.Simulated.Round(time.Second), t.cpu.Seconds(), t.Trace)
+	if t.failed() {
+		fmt.Printf("     %s: %.400s\n", t.Broken, strings.Join(strings.Fields(t.Failure), " "))
+	}
+}
+
+// explain shortens a run that has failed, and prints its story, its plan and its command.
+func (s *simulator) explain(from source, t trial) {
+	fmt.Printf("\nThis repeats the failure:\n\n\t%s -shrink 0\n", from.command(t.seed))
+	if t.Broken != unsettled && t.Broken != hung && *logFile+*wireFile+*profileFile == "" {
+		from, t = s.shrink(from, t)
+	}
+	p := from.plan(t.seed)
+	fmt.Printf("\nThe story of %d steps:\n\n", t.Steps)
+	for _, line := range t.Story {
+		fmt.Printf("\t%v\n", line)
+	}
+	if len(t.Story) == 0 {
+		fmt.Println(t.Failure)
+	}
+	p.Steps = p.Steps[:t.Steps]
+	fmt.Printf("\nIts plan. Once the fault is mended, keep that in %s/scenarios:\n\n\t%s\n", simDir, strings.ReplaceAll(p.String(), "\n", "\n\t"))
+	fmt.Printf("This repeats the story, and writes the servers' logs:\n\n\t%s -log servers.log\n\n", from.command(t.seed))
+}

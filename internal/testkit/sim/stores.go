@@ -1,0 +1,106 @@
+package sim
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/storage/check"
+	"github.com/gantrymq/gantry/internal/testkit/sim/model"
+	"github.com/gantrymq/gantry/internal/tools/inspect"
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/store"
+)
+
+// A volume is the directory of a store that no broker uses.
+type volume struct {
+	fs  vfs.FS
+	dir string
+}
+
+func (h *host) volume() volume {
+	fsys, dir := h.machine.Disk()
+	return volume{fsys, dir}
+}
+
+func (v volume) withStore(use func(*store.Store) error) error {
+	s, err := store.Open(context.Background(), v.dir, &store.Options{FS: v.fs, ReadOnly: true})
+	if err != nil {
+		return err
+	}
+	return errors.Join(use(s), s.Close())
+}
+
+// verify is "gantry store verify --deep".
+func (v volume) verify() error {
+	var found error
+	_, err := check.Run(context.Background(), check.Options{FS: v.fs, Dir: v.dir, Level: check.Deep}, func(f check.Finding) {
+		if f.Severity >= check.Error && found == nil {
+			found = fmt.Errorf("store verify: %+v", f)
+		}
+	})
+	return errors.Join(err, found)
+}
+
+// diff is "gantry store diff". A master may write records of its own until it stops, and after
+// retention the logs and queues begin at different places. Then only the common part of the
+// logs must be equal; verify has compared the queues and the index of each with its log.
+func diff(a, b volume, onlyLogs bool) error {
+	ours, err := inspect.Open(inspect.Options{FS: a.fs, Dir: a.dir})
+	if err != nil {
+		return err
+	}
+	theirs, err := inspect.Open(inspect.Options{FS: b.fs, Dir: b.dir})
+	if err != nil {
+		return err
+	}
+	var inLog, elsewhere error
+	result, err := inspect.Diff(context.Background(), ours, theirs, inspect.DiffOptions{Report: func(d inspect.Difference) {
+		if elsewhere = fmt.Errorf("store diff: %+v", d); d.Part == inspect.PartLog && d.Differ > 0 {
+			inLog = elsewhere
+		}
+	}})
+	if onlyLogs || result.OnlyA+result.OnlyB > 0 {
+		elsewhere = nil
+	}
+	return errors.Join(err, cmp.Or(inLog, elsewhere))
+}
+
+// compareStores stops the brokers, and checks that their stores are valid and equal.
+func (g *group) compareStores() {
+	for _, b := range append(g.slavesOf(g.master), g.master) {
+		g.must(stopping, b.terminate())
+		if err := b.volume().verify(); err != nil {
+			g.must(replicas, fmt.Errorf("%s: %w", b.name, err))
+		}
+	}
+	for _, b := range g.slavesOf(g.master) {
+		if err := diff(g.master.volume(), b.volume(), g.latestLogStart() > 0); err != nil {
+			g.must(replicas, fmt.Errorf("%s and %s: %w", g.master.name, b.name, err))
+		}
+	}
+}
+
+// checkDiverged returns an error if a member has set a confirmed message aside. Nothing deletes
+// diverged/, so it must hold only what the group has not kept.
+func (g *group) checkDiverged(b *host) error {
+	v := b.volume()
+	for _, path := range filesBelow(v.fs, filepath.Join(v.dir, "diverged")) {
+		start, err := strconv.ParseInt(filepath.Base(path), 10, 64)
+		data, _ := vfs.ReadFile(v.fs, path, LogFileSize) // other files have no messages
+		if err != nil {
+			continue
+		}
+		for _, m := range g.ledger.Acknowledgements(faultsTopic) {
+			if at := m.At - start; at >= 0 && at < int64(len(data)) && bytes.Contains(data[at:min(at+200, int64(len(data)))], []byte(m.ID)) {
+				return &model.Violation{Promise: space, Text: fmt.Sprintf("%s keeps in %s the confirmed", b.name, strings.TrimPrefix(path, v.dir)), Message: m}
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,129 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/gantrymq/gantry/remoting"
+)
+
+func (n *nemesis) switchByElection(h *host) { n.plannedSwitch(func() { n.elect(h) }) }
+
+// switchBySignal restarts the master as a rolling upgrade does.
+func (n *nemesis) switchBySignal(master *host) {
+	n.plannedSwitch(func() {
+		n.count(master)
+		master.stop()
+		n.pause(time.Second)
+		master.start()
+	})
+}
+
+func fitsHungSlave(p *Plan) bool { return p.Shape == ThreeBrokers && p.isRedundant() }
+
+// switchBesideHungSlave stops the master just after one of its slaves has hung. That slave must
+// leave the in-sync set during the hand-over, so that the master's last sends still succeed.
+func (n *nemesis) switchBesideHungSlave(slave *host) {
+	// A slave gets a second at least, and with a shorter slaveTimeout nothing is left after that.
+	n.setAtRunTime(n.master, "slaveTimeout=2500")
+	time.Sleep(requestTimeout) // for the responses to earlier sends
+	n.count(slave)
+	defer slave.machine.Freeze()()
+	before := n.unreplicated.Load()
+	n.pause(500 * time.Millisecond)
+	n.master.stop()
+	if failed := n.unreplicated.Load() - before; failed > 0 {
+		n.must(stopping, fmt.Errorf("while %s has handed over, %d sends have waited for %s until they failed", n.master.name, failed, slave.name))
+	}
+	n.master.start()
+}
+
+// plannedSwitch counts whether a queue lock survives a change of master. That is no verdict,
+// because on a slow machine the hand-over may run out of time.
+func (n *nemesis) plannedSwitch(change func()) {
+	before := n.master
+	probe := reader{Topic: faultsTopic, Group: fmt.Sprint("holding", n.lastID.Add(1))}
+	held, _ := n.operator.lock(before.Addr, probe, "holder")
+	change()
+	after := n.awaitHealth()
+	if taken, err := n.operator.lock(after.Addr, probe, "rival"); held && after != before && err == nil {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.outcome.Switches++
+		if !taken {
+			n.outcome.LocksKept++
+		}
+	}
+}
+
+// elect is an operator's electMaster. The controllers refuse it while the broker is catching
+// up after a crash, or if it has just left the in-sync set.
+func (n *nemesis) elect(h *host) {
+	leader, info, _ := n.view(glanceTimeout)
+	ids := idsOf(h, info.InSync)
+	if len(ids) == 0 {
+		return
+	}
+	if err := n.poll(time.Second, func() error { return n.electID(leader, ids[0]) }); err != nil {
+		n.note(h.name, "may not be elected:", err)
+		return
+	}
+	n.count(h, "by the operator")
+}
+
+func (g *group) electID(leader *host, id int64) error {
+	req := remoting.ElectMasterRequest{ReplicaGroup: g.replicaGroup(), BrokerID: id, DesignateElect: true}
+	return g.operator.ask(leader.Addr, remoting.ReqElectMaster, &req, "", nil)
+}
+
+// promote is a takeover by hand. The master of a pair dies, its slave restarts as the master, and
+// the former master comes back as a slave.
+func (n *nemesis) promote(slave *host) {
+	if n.isFragile {
+		n.recover()
+	}
+	master := n.master
+	if files := slave.logFiles(); n.plan.has(Async) && n.plan.archives() && (len(files) == 0 || files[len(files)-1] < master.logStart()+LogFileSize) {
+		// The slave has been away for longer than the log lasts.
+		if n.works("compaction") && !n.plan.tries(InheritedCompaction) {
+			return
+		}
+	}
+	n.count(slave, "in place of", master.name)
+	n.holdDown(master)
+	n.holdDown(slave)
+	takeOver := func() {
+		n.endOutages()
+		n.setMaster(slave)
+		slave.start()
+		n.pause(time.Second)
+		master.start()
+	}
+	if n.plan.has(Async) {
+		goBack([]*group{n.group}, n.copiedAt, slave.logEnd()-largestRecord, takeOver)
+		return
+	}
+	takeOver()
+	// Until the former master has followed, only the new one has what it confirms with it.
+	n.isFragile = true
+}
+
+// holdDown kills a server, and leaves its next start to the caller.
+func (n *nemesis) holdDown(h *host) {
+	h.kill()
+	h.impaired[process] = false
+	n.outages = slices.DeleteFunc(n.outages, func(o lasting) bool { return o.host == h && o.takes == process })
+}
+
+// timeFailOver kills the master, and notes how long it takes until a send is acknowledged again.
+func (n *nemesis) timeFailOver(master *host) {
+	killed := time.Now()
+	n.count(master)
+	master.kill()
+	n.eventually(healing, func() error { return n.send(n.operator, n.operator.master(), n.newFaultsMessage(0, "probe"), "", 0) })
+	n.mu.Lock()
+	n.outcome.FailOvers = append(n.outcome.FailOvers, time.Since(killed).Round(time.Millisecond))
+	n.mu.Unlock()
+	master.start()
+}

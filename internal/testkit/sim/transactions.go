@@ -1,0 +1,68 @@
+package sim
+
+import (
+	"context"
+	"math/rand/v2"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/testkit/sim/model"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+var transacted = reader{Topic: "Transacted", Group: steady}
+
+func startTransactions(g *group, c *crews) {
+	c.producers.start(worker, g.transact)
+	c.consumers.start(worker, g.consume(transacted, g.accept))
+	c.helpers.start(worker, g.answerChecks)
+}
+
+// transact sends half messages, and ends some of them only when a broker asks.
+func (g *group) transact(ctx context.Context, c *client) {
+	half := property(message.PropTransactionPrepared, true) + property(message.PropProducerGroup, producerGroup)
+	for g.rest(ctx, 4) {
+		m := g.newIndirect(transacted)
+		if rand.IntN(3) == 0 {
+			m.ID, m.Readers = model.Unwanted+m.ID, nil
+		}
+		g.delivering.RLock()
+		addr := c.master()
+		err := g.send(c, addr, m, half+property(message.PropUniqKey, m.ID), 0)
+		g.delivering.RUnlock()
+		if err == nil && rand.IntN(2) == 0 {
+			// If this request fails, the broker asks.
+			_ = c.ask(addr, remoting.ReqEndTransaction, outcome(m.ID, m.At, m.Offset, false), "", nil)
+		}
+	}
+}
+
+func outcome(id string, position, offset int64, asked bool) *remoting.EndTransactionRequest {
+	h := &remoting.EndTransactionRequest{
+		ProducerGroup: producerGroup, CommitLogOffset: position, TranStateTableOffset: offset,
+		CommitOrRollback: remoting.TransactionCommit, FromTransactionCheck: asked, MsgID: id, TransactionID: id,
+	}
+	if strings.HasPrefix(id, model.Unwanted) {
+		h.CommitOrRollback = remoting.TransactionRollback
+	}
+	return h
+}
+
+// answerChecks keeps a member of the producer group at the master, which tells it outcomes. It
+// leaves some checks unanswered, so that transactions stay open across faults.
+func (g *group) answerChecks(ctx context.Context, _ *client) {
+	mux := remoting.NewMux()
+	mux.Handle(func(_ context.Context, c *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
+		var h remoting.CheckTransactionRequest
+		if err := remoting.DecodeHeader(req.Ext, &h); err != nil || rand.IntN(3) == 0 {
+			return nil, err
+		}
+		return nil, c.InvokeOneway(remoting.NewRequest(remoting.ReqEndTransaction, outcome(h.TransactionID, h.CommitLogOffset, h.TranStateTableOffset, true)))
+	}, remoting.ReqCheckTransactionState)
+	member := g.newClient(worker, mux)
+	defer member.close()
+	heartbeat := encode(&remoting.Heartbeat{ClientID: "checker", Producers: []remoting.ProducerData{{GroupName: producerGroup}}})
+	for g.rest(ctx, 10) {
+		_ = member.ask(member.route()[0], remoting.ReqHeartBeat, nil, heartbeat, nil) // the next one follows
+	}
+}

@@ -1,0 +1,94 @@
+package virtual
+
+import (
+	"encoding/json"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"runtime/metrics"
+	"runtime/pprof"
+	"syscall"
+	"testing"
+	"testing/cryptotest"
+	"testing/synctest"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/testkit/sim"
+	"github.com/gantrymq/gantry/internal/testkit/sim/seeded"
+)
+
+var (
+	logFile     = flag.String("log", "", "write the servers' logs to this file")
+	wireFile    = flag.String("wire", "", "write the segments of the network to this file")
+	garbage     = flag.Uint64("garbage", 192, "the MiB of garbage after which it is collected")
+	profileFile = flag.String("profile", "", "write a CPU profile to this file")
+)
+
+// TestRun runs the plan on standard input. It writes a space to standard output for each
+// simulated second, which the watchdog waits for, and then its Result.
+func TestRun(t *testing.T) {
+	if !seeded.Available() {
+		t.Skip("needs the overlay: go run ./internal/testkit/sim/run")
+	}
+	text, err := io.ReadAll(os.Stdin)
+	must(err)
+	plan, err := sim.ParsePlan(string(text))
+	must(err)
+	if profile := create(*profileFile); profile != nil {
+		must(pprof.StartCPUProfile(profile))
+	}
+	// The goroutines of killed processes never end, so neither does the bubble.
+	done, never := make(chan struct{}), make(chan struct{})
+	go func() {
+		<-done
+		pprof.StopCPUProfile()
+		syscall.Exit(0)
+	}()
+	time.Local = time.UTC
+	cryptotest.SetGlobalRandom(t, plan.Seed)
+	seeded.Start(plan.Seed)
+	synctest.Test(t, func(*testing.T) {
+		time.Sleep(time.Until(time.Date(2026, 6, 1, 0, 0, 0, 0, time.UTC)))
+		go keepHouse()
+		w, began := New(), time.Now()
+		w.Log, w.Wire = create(*logFile), create(*wireFile)
+		outcome := sim.Run(w, plan, sim.Options{Pace: 50 * time.Millisecond, StopLimit: 30 * time.Second})
+		if w.Log != nil && outcome.Broken != "" { // they show what a server waits for
+			must(pprof.Lookup("goroutine").WriteTo(w.Log, 1))
+		}
+		must(json.NewEncoder(os.Stdout).Encode(sim.Result{Outcome: outcome, Trace: w.Trace(), Simulated: time.Since(began), Memory: memory()}))
+		close(done)
+		<-never
+	})
+}
+
+func create(name string) io.Writer {
+	if name == "" {
+		return nil
+	}
+	file, err := os.Create(name)
+	must(err)
+	return file
+}
+
+// keepHouse collects garbage while all else waits, and tells the watchdog that time passes.
+func keepHouse() {
+	var live uint64
+	for tick := 0; ; tick++ {
+		time.Sleep(100 * time.Millisecond)
+		synctest.Wait()
+		if left := seeded.Collect(live + *garbage<<20); left > 0 {
+			live = left
+		}
+		if tick%10 == 0 {
+			fmt.Print(" ")
+		}
+	}
+}
+
+func memory() uint64 {
+	sample := []metrics.Sample{{Name: "/memory/classes/total:bytes"}}
+	metrics.Read(sample)
+	return sample[0].Value.Uint64()
+}

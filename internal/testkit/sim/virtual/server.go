@@ -1,0 +1,114 @@
+package virtual
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/gantrymq/gantry/broker"
+	"github.com/gantrymq/gantry/internal/access"
+	"github.com/gantrymq/gantry/internal/api/grpcapi"
+	"github.com/gantrymq/gantry/internal/api/proxy"
+	"github.com/gantrymq/gantry/internal/base/memlimit"
+	"github.com/gantrymq/gantry/internal/cluster/controller"
+	"github.com/gantrymq/gantry/internal/server"
+	"github.com/gantrymq/gantry/internal/testkit/sim"
+	"github.com/gantrymq/gantry/internal/testkit/sim/model"
+	"github.com/gantrymq/gantry/internal/vnet"
+	"github.com/gantrymq/gantry/namesrv"
+)
+
+// drainTimeout is that of the program.
+const drainTimeout = 10 * time.Second
+
+// serve does what the program does after it has read its flags.
+func (m *machine) serve(ctx context.Context, s sim.Server, network vnet.Network) error {
+	o, err := m.options(s, network)
+	if err != nil {
+		return err
+	}
+	p := server.New(o)
+	if err = p.Start(ctx); err == nil {
+		p.Watch(ctx, nil)
+		err = p.Wait(ctx)
+	}
+	drain, cancel := context.WithTimeout(context.Background(), drainTimeout)
+	defer cancel()
+	return errors.Join(err, p.Shutdown(drain))
+}
+
+func (m *machine) options(s sim.Server, network vnet.Network) (o server.Options, err error) {
+	fsys, log := m.mounts(), slog.New(&logHandler{machine: m, logged: s.Logged})
+	host, port, _ := net.SplitHostPort(s.Addr)
+	// The settings of every kind of server are among a broker's.
+	b := broker.Options{Dir: dataDir, Config: broker.NewConfig(), FS: fsys, Logger: log}
+	memory := int64(1 << 30) // and not what the machine has that runs the simulator
+	for _, setting := range append(slices.Clone(s.Settings), "namesrvAddr="+s.NameServers, "bindAddress="+host, "brokerIP1="+host, "listenPort="+port) {
+		name, value, _ := strings.Cut(setting, "=")
+		if err := b.Set(name, value); err != nil {
+			return o, fmt.Errorf("%s: %w", setting, err)
+		}
+		if name == "memoryLimit" {
+			memory, _ = strconv.ParseInt(value, 10, 64)
+		}
+	}
+	o = server.Options{Network: network, Logger: log, Memory: memlimit.BudgetOr(nil, memory)}
+	users := access.Env{Cluster: b.Config.ClusterName, FS: fsys, Log: log}
+	switch s.Kind {
+	case sim.NameServer:
+		o.NameServer = &namesrv.Options{Listen: s.Addr, Dir: dataDir, FS: fsys, Logger: log}
+	case sim.Controller:
+		o.Controller = &controller.Options{Listen: s.Addr, Dir: dataDir, Peers: s.Peers, SelfID: s.ID, FS: fsys, Logger: log}
+	case sim.Broker:
+		o.Broker, users.Dir = &b, filepath.Join(dataDir, "config")
+	case sim.Proxy:
+		o.Proxy = &server.ProxyOptions{ServerOptions: proxy.ServerOptions{
+			Listen: s.Addr, ClusterName: b.Config.ClusterName, Cluster: proxy.Options{NameServers: b.Config.NameServers}, GRPC: grpcapi.Options{Logger: log},
+		}}
+		if b.Config.Access.UsersAtBrokers() {
+			o.Proxy.UsersFrom = b.Config.ClusterName
+		}
+	}
+	o.Access, err = access.Open(b.Config.Access, users)
+	o.Credentials = access.Own(b.Config.Access, o.Access)
+	return o, err
+}
+
+// A logHandler passes the log of a server to the checks, and to the world's Log.
+type logHandler struct {
+	machine *machine
+	logged  func(slog.Record)
+	attrs   []slog.Attr
+}
+
+func (h *logHandler) Enabled(_ context.Context, level slog.Level) bool {
+	return level >= slog.LevelInfo
+}
+
+func (h *logHandler) Handle(_ context.Context, r slog.Record) error {
+	defer outside.Join().Join() // the story goes by the true clock
+	r.AddAttrs(h.attrs...)
+	h.logged(r)
+	if w := h.machine.world.Log; w != nil {
+		fmt.Fprint(w, time.Now().Format(model.Clock), " ", h.machine.name, " ", r.Level, " ", r.Message)
+		r.Attrs(func(a slog.Attr) bool {
+			fmt.Fprint(w, " ", strings.ReplaceAll(a.String(), "\n", "; "))
+			return true
+		})
+		fmt.Fprintln(w)
+	}
+	return nil
+}
+
+func (h *logHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return &logHandler{h.machine, h.logged, slices.Concat(h.attrs, attrs)}
+}
+
+func (h *logHandler) WithGroup(string) slog.Handler { return h }

@@ -1,0 +1,191 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/gantrymq/gantry/internal/access"
+	"github.com/gantrymq/gantry/internal/testkit/sim/model"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+type reader = model.Reader
+
+// A workload is the clients of one feature.
+type workload struct {
+	name    string
+	percent int              // of the plans that it fits have it
+	fits    func(*Plan) bool // nil: every plan
+	virtual bool             // it needs a VirtualWorld, or its checks wait for a minute
+	// byGRPC says that a server chooses the group for its messages, so only the first group has its topics.
+	byGRPC bool
+
+	topics  []topic
+	prepare func(g *group, master string) error // creates what it needs besides topics; may be nil
+	start   func(g *group, c *crews)
+}
+
+var workloads = []workload{
+	{name: "pulls", percent: 70, start: startPulls},
+	{name: "timers", percent: 30, topics: topicsOf(timers, delayed), start: startTimers},
+	{name: "far-timers", percent: 30, virtual: true, topics: topicsOf(farTimers), start: startFarTimers},
+	{name: "pops", percent: 30, topics: topicsOf(popped), start: startPops},
+	{name: "retries", percent: 25, topics: topicsOf(retried), start: startRetries},
+	{name: "filter", percent: 15, topics: topicsOf(filtered), start: startFilter},
+	{name: "transactions", percent: 45, topics: topicsOf(transacted), start: startTransactions},
+	{name: "idle-topic", percent: 40, topics: []topic{{name: idle.Topic}}, start: startIdle},
+	{name: "ordered-pops", percent: 25, topics: topicsOf(orderedPops), prepare: orderedGroup(orderedPops), start: startOrderedPops},
+	{name: "queue-locks", percent: 15, topics: topicsOf(locked), start: startLocks},
+	{name: "grpc-fifo", percent: 25, byGRPC: true, topics: topicsOf(fifo), prepare: orderedGroup(fifo), start: startFIFO},
+	{name: "priorities", percent: 20, topics: []topic{jobsTopic}, start: startPriorities},
+	{name: "lite-topics", percent: 20, byGRPC: true, topics: []topic{liteParent}, prepare: prepareLite, start: startLite},
+	{name: "compaction", percent: 65, fits: (*Plan).archives, topics: []topic{keyedTopic}, prepare: orderedGroup(keyedInOrder), start: startCompaction},
+	{name: "long-reserve-time", percent: 55, fits: (*Plan).archives, topics: []topic{longTopic}, start: startBrowsed(longTopic)},
+	{name: "short-reserve-time", percent: 40, fits: with(ByAge), topics: []topic{shortTopic}, start: startBrowsed(shortTopic)},
+	{name: "keep-unread", percent: 25, virtual: true, topics: []topic{keptTopic}, prepare: prepareKeeper, start: startKeeper},
+	{name: "purges", percent: 30, topics: topicsOf(purgedPulls), start: startPurges},
+	{name: "changes", percent: 50, start: func(g *group, c *crews) { c.producers.start(root, g.administer) }},
+	{name: "spare-topics", percent: 70, prepare: prepareSpareTopics, start: func(*group, *crews) {}},
+}
+
+// A topic is one that a workload needs.
+type topic struct {
+	name       string
+	attributes string
+	rules      model.Rules
+	// followsPlan says that it is kept for ever if the plan has an archive.
+	followsPlan bool
+}
+
+const forEver = "+reserve.time=9999999999"
+
+func topicsOf(readers ...reader) (topics []topic) {
+	for _, r := range readers {
+		topics = append(topics, topic{name: r.Topic, followsPlan: true})
+	}
+	return topics
+}
+
+// declare tells the ledger the rules of a topic, and returns its attributes.
+func (g *group) declare(t topic) string {
+	if t.followsPlan && g.plan.archives() {
+		t.attributes, t.rules = forEver, model.Rules{Archived: true}
+	}
+	g.ledger.SetRules(t.name, t.rules)
+	return t.attributes
+}
+
+// ownWorkloads returns those of the plan that the group has.
+func (g *group) ownWorkloads() []workload {
+	return slices.DeleteFunc(slices.Clone(workloads), func(w workload) bool {
+		return !g.plan.works(w.name) || w.byGRPC && g != g.groups[0] || w.fits != nil && !w.fits(g.plan)
+	})
+}
+
+func (g *group) works(name string) bool {
+	return slices.ContainsFunc(g.ownWorkloads(), func(w workload) bool { return w.name == name })
+}
+
+func (g *group) topics() []topic {
+	topics := []topic{{name: faultsTopic, followsPlan: true}, {name: ballast}}
+	for _, w := range g.ownWorkloads() {
+		topics = append(topics, w.topics...)
+	}
+	return topics
+}
+
+// prepare creates the topics, groups and users of the workloads.
+func (g *group) prepare() {
+	for _, r := range inOrder {
+		g.ledger.Ordered[r] = true
+	}
+	for _, r := range faultsReaders(-1) {
+		g.ledger.Ordered[r] = true
+	}
+	g.ledger.Keepers[keeper.Group] = true
+	g.eventually(healing, func() error {
+		if _, err := g.inSync(); err != nil {
+			return err
+		}
+		addr := g.master.Addr
+		errs := []error{g.createWorker(addr)}
+		for _, t := range g.topics() {
+			// An earlier attempt may have made it, and a compaction topic cannot be made twice.
+			if g.operator.ask(addr, remoting.ReqGetTopicConfig, &remoting.GetTopicConfigRequest{Topic: t.name}, "", nil) != nil {
+				errs = append(errs, g.operator.updateTopic(addr, t.name, queues, g.declare(t)))
+			}
+		}
+		for _, w := range g.ownWorkloads() {
+			if w.prepare != nil {
+				errs = append(errs, w.prepare(g, addr))
+			}
+		}
+		if err := errors.Join(errs...); err != nil {
+			return fmt.Errorf("prepare the workloads: %w", err)
+		}
+		return nil
+	})
+	g.awaitHealth()
+	if g.backup != "" {
+		g.preparedAt = g.awaitBackup()
+	}
+}
+
+// A work is the loop of one client.
+type work func(context.Context, *client)
+
+// A crew is clients that stop together.
+type crew struct {
+	group   *group
+	ctx     context.Context
+	cancel  func()
+	running sync.WaitGroup
+}
+
+// crews are the clients of a group. The helpers go on to the end: without heartbeats a broker
+// would forget a filter, and would keep copying an open transaction forward.
+type crews struct{ producers, consumers, helpers *crew }
+
+func (g *group) newCrew() *crew {
+	c := &crew{group: g}
+	c.ctx, c.cancel = context.WithCancel(context.Background())
+	return c
+}
+
+func (c *crew) start(user access.Credentials, works ...work) {
+	for _, w := range works {
+		c.running.Go(func() {
+			client := c.group.newClient(user, nil)
+			defer client.close()
+			w(c.ctx, client)
+		})
+	}
+}
+
+func stopCrews(crews ...*crew) {
+	crews = slices.DeleteFunc(crews, func(c *crew) bool { return c == nil })
+	for _, c := range crews {
+		c.cancel()
+	}
+	for _, c := range crews {
+		c.running.Wait()
+	}
+}
+
+// startClients starts the workloads. Consumers begin at the offsets that their groups have committed.
+func (g *group) startClients() {
+	g.crews = crews{g.newCrew(), g.newCrew(), g.newCrew()}
+	for _, w := range g.ownWorkloads() {
+		w.start(g, &g.crews)
+	}
+	for _, b := range g.machines {
+		if !g.plan.has(ByAge) {
+			g.crews.helpers.start(root, g.expireAt(b))
+		}
+	}
+}
+
+func (g *group) stopClients() { stopCrews(g.crews.producers, g.crews.consumers, g.crews.helpers) }

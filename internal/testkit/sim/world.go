@@ -1,0 +1,107 @@
+package sim
+
+import (
+	"log/slog"
+	"math/rand/v2"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vnet"
+)
+
+// A World has the machines of one cluster. Its methods, and those of its machines, return no
+// errors: a world that does not work ends the test.
+type World interface {
+	// NewMachine adds a machine with an empty disk, and returns its IP address.
+	NewMachine(name string) (m Machine, ip string)
+	// Network is that of the clients, which reach every machine.
+	Network() vnet.Network
+	// Share returns the directory that all machines have mounted at the same path.
+	Share() (fsys vfs.FS, dir string)
+}
+
+// A Machine runs one server at a time.
+type Machine interface {
+	// Start starts a server. The channel has room for the error with which it ends.
+	Start(Server) (ended <-chan error)
+	Terminate()
+	Freeze() (undo func())
+	// Kill returns when the server has ended, also if it had before.
+	Kill()
+	// CutPower is Kill, and loses some of what was not synced.
+	CutPower(*rand.Rand)
+
+	// Disk returns the server's data directory.
+	Disk() (fsys vfs.FS, dir string)
+	EmptyDisk()
+	FillDisk(percent int64) (undo func())
+
+	// Sever separates the machine from those with some addresses.
+	Sever(ips []string, how Severance) (undo func())
+	// Slow makes the machine's link slow or lossy.
+	Slow(*rand.Rand) (undo func())
+}
+
+// A Severance is a kind of partition.
+type Severance string
+
+// The kinds of partition, as a machine sees them.
+const (
+	BothWays   Severance = "both ways"
+	Incoming   Severance = "incoming"
+	Outgoing   Severance = "outgoing"
+	WithResets Severance = "with resets"
+)
+
+// A VirtualWorld can also do what a kernel cannot do for a test. Its machines are VirtualMachines.
+type VirtualWorld interface {
+	World
+	// PassTime sets all wall clocks forward, those of the clients too.
+	PassTime(time.Duration)
+}
+
+// A VirtualMachine is a machine of a VirtualWorld.
+type VirtualMachine interface {
+	Machine
+	// SetClock puts the machine's wall clock ahead of the true one.
+	SetClock(ahead time.Duration)
+	// ResetConnections breaks those with the machine at an address, or with the clients for "".
+	ResetConnections(ip string)
+	SlowDisk(most time.Duration) (undo func())
+	ImpairShare(Impairment) (undo func())
+	// Snapshot copies the disk atomically. The func replaces the disk of a machine without a
+	// server by that copy.
+	Snapshot() (putInto func(VirtualMachine))
+}
+
+// An Impairment is what is wrong with the share.
+type Impairment string
+
+// The impairments of the share, as a machine sees them.
+const (
+	ShareSlow Impairment = "slow"
+	ShareFull Impairment = "full"
+	ShareAway Impairment = "away"
+)
+
+// A Kind is the command that runs a server.
+type Kind string
+
+// The kinds of servers.
+const (
+	NameServer Kind = "namesrv"
+	Controller Kind = "controller"
+	Broker     Kind = "broker"
+	Proxy      Kind = "proxy"
+)
+
+// A Server is what a machine runs.
+type Server struct {
+	Kind        Kind
+	Addr        string
+	NameServers string   // of a broker or a proxy
+	Peers, ID   string   // of a controller
+	Settings    []string // as name=value; a later one overrules an earlier one
+	// Logged sees the server's log, if the world can show it.
+	Logged func(slog.Record)
+}
