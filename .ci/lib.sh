@@ -62,6 +62,9 @@ faults_test() {
 	interop_test ./interop/faults "$@"
 }
 
+# simulate runs the simulator. Its first call builds Go's library with the overlay.
+simulate() { go run ./internal/testkit/sim/run -dir "$work" "$@"; }
+
 # patch_go FILE MARKS PROGRAM changes a file of Go's library, for patched_test, by an
 # awk program. The program counts its changes in marks, which must come to MARKS.
 patch_go() {
