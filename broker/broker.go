@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/api/remotingapi"
 	"github.com/gantrymq/gantry/internal/base"
@@ -37,7 +39,6 @@ import (
 	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
-	"github.com/prometheus/client_golang/prometheus"
 )
 
 // Options are what a broker is started with.
@@ -336,6 +337,7 @@ func (b *Broker) closeParts(ctx context.Context) error {
 	if err := b.server.Shutdown(ctx); err != nil {
 		b.log.Warn("connections closed before all was answered", "err", err)
 	}
+	b.ops.AbandonCommits()
 	err := b.server.Close()
 	b.serving.Wait()
 	b.forwarder.Wait()

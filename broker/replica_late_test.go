@@ -1,10 +1,14 @@
 package broker
 
 import (
+	"math"
 	"testing"
+	"time"
 
+	"github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -52,5 +56,33 @@ func TestMemberThatJoinedLateHasTheStaticMappings(t *testing.T) {
 		if sent := b.Send("T", 0, "two"); sent.QueueOffset != 10001 {
 			t.Errorf("the logical offset is %d", sent.QueueOffset)
 		}
+	})
+}
+
+// The commit of a transaction from before the start must search the log, which the dispatcher
+// does not finish while the slave is away.
+func TestCommitThatWaitsForTheSlaveDoesNotBlockTheStop(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		master, slave := g.pair()
+		tx := master.Begin("T", "committed")
+		slaveDisk := slave.stop()
+		master = g.start(master.stop(), asSyncMaster)
+		master.sendCode("unconfirmed")
+		go master.Invoke(t.Context(), remoting.NewRequest(remoting.ReqEndTransaction, tx.End(remoting.TransactionCommit, false))) //nolint:errcheck // the stop ends it
+		time.Sleep(time.Second)
+		stopped := make(chan *memfs.FS, 1)
+		go func() { stopped <- master.stop() }()
+		time.Sleep(2 * remotingtest.Limit)
+		if len(stopped) == 0 {
+			master.b.store.Replication().Confirm(math.MaxInt64)
+			t.Fatal("the master has not stopped")
+		}
+
+		master = g.start(<-stopped, asSyncMaster)
+		g.start(slaveDisk, asSlave)
+		master.awaitSlaves(1)
+		master.wantOpen(1)
+		master.CommitTx(tx)
+		master.awaitBodies("unconfirmed", "committed")
 	})
 }

@@ -57,7 +57,7 @@ const (
 // later commit overrules it. A rollback that the producer sends on its own is final.
 type transactions struct {
 	b *Broker
-	// whileMaster is cancelled when the broker stops being master.
+	// whileMaster is cancelled when the broker stops being master, or stops.
 	whileMaster   context.Context
 	endMastership context.CancelFunc
 

@@ -67,6 +67,15 @@ func (b *Broker) RestoreTransactions() error {
 // CheckTransactions must have returned.
 func (b *Broker) ForgetTransactions() { b.replaceTransactions(newTransactions(b)) }
 
+// AbandonCommits fails the commits that wait for the dispatcher, from now on. While the slaves are
+// away it does not advance, and a commit outlasts its connection, so a stop would wait for ever.
+// Their transactions stay open, and are checked after the next start.
+func (b *Broker) AbandonCommits() {
+	b.transactionsMu.RLock()
+	defer b.transactionsMu.RUnlock()
+	b.transactions.endMastership()
+}
+
 func (b *Broker) replaceTransactions(t *transactions) {
 	b.transactions.endMastership()
 	b.transactionsMu.Lock()
