@@ -86,3 +86,20 @@ func TestCommitThatWaitsForTheSlaveDoesNotBlockTheStop(t *testing.T) {
 		master.awaitBodies("unconfirmed", "committed")
 	})
 }
+
+// A crashed broker is elected, and is slow to take over. Meanwhile another epoch begins and ends.
+func TestElectedBrokerThatFetchesALaterEpochDoesNotTakeOver(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		a, b := g.controlledPair()
+		disk := a.stop()
+		b.lead(2, 3)
+		b.Send("T", 0, "of epoch 3")
+		b.must(b.b.replica.BecomeSlave(t.Context(), 2, 4, ""))
+		a = g.start(disk, asControlled)
+		if err := a.b.replica.BecomeMaster(t.Context(), 1, 2, 200, []int64{1, 2}); err == nil || a.b.replica.Role().Master {
+			t.Errorf("it is %+v with the epochs %v: %v", a.b.replica.Role(), a.b.replica.Epochs(), err)
+		}
+		a.lead(1, 5)
+		a.awaitBodies("of epoch 3")
+	})
+}

@@ -236,6 +236,11 @@ func (n *Node) prepareEpoch(ctx context.Context, role Role) error {
 		if _, err := n.catchUpFromSlaves(ctx, n.group.lookup(ctx), role.ID); err != nil {
 			return err
 		}
+		// While this broker was catching up, the controller may have given it up and elected that
+		// slave. This master's records would then count as those of the other one's epoch.
+		if last := n.epochs.get().last().Number; last > role.Epoch {
+			return fmt.Errorf("epoch %d has begun before this broker could take over in epoch %d", last, role.Epoch)
+		}
 	}
 	// The new master may be the only member of the in-sync set. The messages that it
 	// received as a slave then depend on its disk alone, so they must be flushed.
