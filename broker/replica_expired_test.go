@@ -8,7 +8,8 @@ import (
 
 // replicas 4
 func TestLogThatRetentionHasPassedIsNotSetAside(t *testing.T) {
-	for name, unconfirmed := range map[string]bool{"same history": false, "with a diverged end": true} {
+	// A long end reaches into the files that the master still has.
+	for name, unconfirmed := range map[string]int{"same history": 0, "with a diverged end": 1, "with a long diverged end": 30} {
 		runWithGroup(t, name, func(t *testing.T, g *replicaGroup) {
 			a, b := g.controlledPair()
 			a.Send("T", 0, "old")
@@ -16,8 +17,8 @@ func TestLogThatRetentionHasPassedIsNotSetAside(t *testing.T) {
 			b.awaitLogOf(a)
 			b.loseMaster(2)
 			fork := a.logEnd()
-			if unconfirmed {
-				_, err := a.b.store.Put(t.Context(), &message.Message{Topic: "T", Body: []byte("only here")})
+			for range unconfirmed {
+				_, err := a.b.store.Put(t.Context(), &message.Message{Topic: "T", Body: make([]byte, 9000)})
 				a.must(err)
 			}
 			end, disk := a.logEnd(), a.stop()
@@ -29,7 +30,7 @@ func TestLogThatRetentionHasPassedIsNotSetAside(t *testing.T) {
 			a.follow(1, b)
 			a.awaitEndsOf(b)
 			kept, _ := disk.List("/store/diverged")
-			if got := a.b.replica.Status().SetAside; got != end-fork || (len(kept) > 0) != unconfirmed {
+			if got := a.b.replica.Status().SetAside; got != end-fork || (len(kept) > 0) != (unconfirmed > 0) {
 				t.Errorf("%d bytes were set aside in %v, want %d", got, kept, end-fork)
 			}
 		})

@@ -15,14 +15,14 @@ import (
 // the space that the new copy needs, and forced cleaning would then delete that copy instead.
 //
 // The two logs have no record in common that could be compared. An end that the epochs show to be
-// of another history is still set aside. If the rest cannot be taken for expired, dropExpired
+// of another history, which may reach into the master's log, is still set aside. If the rest cannot be taken for expired, dropExpired
 // does nothing, and the caller sets all of it aside.
 func (n *Node) dropExpired(ctx context.Context, master *profile, theirs remoteLog, theirEpochs epochs) error {
 	first, end := n.env.Log.Range()
-	if end > theirs.first {
+	fork := theirEpochs.after(n.epochs.get().upTo(end - 1).last())
+	if min(end, fork) > theirs.first {
 		return nil
 	}
-	fork := theirEpochs.after(n.epochs.get().upTo(end - 1).last())
 	last, unreadable := lastRecord(n.env.Log, first, min(end, fork), func(r record) (bool, error) { return r.end() <= fork, nil })
 	if unreadable != nil {
 		return nil
