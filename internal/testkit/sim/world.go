@@ -101,7 +101,7 @@ type Server struct {
 	Addr        string
 	NameServers string   // of a broker or a proxy
 	Peers, ID   string   // of a controller
-	Settings    []string // as name=value; a later one overrules an earlier one
+	Settings    []string // as name=value; a later one overrules an earlier one, and the list only grows from start to start
 	// Logged sees the server's log, if the world can show it.
 	Logged func(slog.Record)
 }

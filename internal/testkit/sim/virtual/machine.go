@@ -24,6 +24,7 @@ type machine struct {
 	host  *memnet.Host
 	ahead time.Duration
 	disk
+	settings readSettings
 
 	process *process // nil while none runs
 }

@@ -46,19 +46,11 @@ func (m *machine) serve(ctx context.Context, s sim.Server, network vnet.Network)
 
 func (m *machine) options(s sim.Server, network vnet.Network) (o server.Options, err error) {
 	fsys, log := m.mounts(), slog.New(&logHandler{machine: m, logged: s.Logged})
-	host, port, _ := net.SplitHostPort(s.Addr)
-	// The settings of every kind of server are among a broker's.
-	b := broker.Options{Dir: dataDir, Config: broker.NewConfig(), FS: fsys, Logger: log}
-	memory := int64(1 << 30) // and not what the machine has that runs the simulator
-	for _, setting := range append(slices.Clone(s.Settings), "namesrvAddr="+s.NameServers, "bindAddress="+host, "brokerIP1="+host, "listenPort="+port) {
-		name, value, _ := strings.Cut(setting, "=")
-		if err := b.Set(name, value); err != nil {
-			return o, fmt.Errorf("%s: %w", setting, err)
-		}
-		if name == "memoryLimit" {
-			memory, _ = strconv.ParseInt(value, 10, 64)
-		}
+	b, memory, err := m.settings.read(s)
+	if err != nil {
+		return o, err
 	}
+	b.FS, b.Logger = fsys, log
 	o = server.Options{Network: network, Logger: log, Memory: memlimit.BudgetOr(nil, memory)}
 	users := access.Env{Cluster: b.Config.ClusterName, FS: fsys, Log: log}
 	switch s.Kind {
@@ -79,6 +71,34 @@ func (m *machine) options(s sim.Server, network vnet.Network) (o server.Options,
 	o.Access, err = access.Open(b.Config.Access, users)
 	o.Credentials = access.Own(b.Config.Access, o.Access)
 	return o, err
+}
+
+// readSettings are those of a machine's last start. Reading them all again would cost twice as
+// much as the start, and a server's settings only grow.
+type readSettings struct {
+	count   int
+	options broker.Options // the settings of every kind of server are among a broker's
+	memory  int64
+}
+
+func (r *readSettings) read(s sim.Server) (_ broker.Options, memory int64, err error) {
+	host, port, _ := net.SplitHostPort(s.Addr)
+	all := append([]string{"namesrvAddr=" + s.NameServers, "bindAddress=" + host, "brokerIP1=" + host, "listenPort=" + port}, s.Settings...)
+	if r.count == 0 {
+		// The memory is not that of the machine which runs the simulator.
+		r.options, r.memory = broker.Options{Dir: dataDir, Config: broker.NewConfig()}, 1<<30
+	}
+	for _, setting := range all[r.count:] {
+		name, value, _ := strings.Cut(setting, "=")
+		if err := r.options.Set(name, value); err != nil {
+			return r.options, 0, fmt.Errorf("%s: %w", setting, err)
+		}
+		if name == "memoryLimit" {
+			r.memory, _ = strconv.ParseInt(value, 10, 64)
+		}
+	}
+	r.count = len(all)
+	return r.options, r.memory, nil
 }
 
 // A logHandler passes the log of a server to the checks, and to the world's Log.

@@ -4,12 +4,10 @@
 package virtual
 
 import (
-	"encoding/binary"
 	"fmt"
-	"hash"
 	"hash/crc32"
-	"hash/crc64"
 	"io"
+	"math/bits"
 	"math/rand/v2"
 	"net/netip"
 	"time"
@@ -38,14 +36,14 @@ type World struct {
 	machines  map[string]*machine // by address
 	processes seeded.Process
 	passed    time.Duration
-	trace     hash.Hash64
+	trace     uint64
 }
 
 var _ sim.VirtualWorld = (*World)(nil)
 
 // New returns a world without machines. Call it inside a bubble.
 func New() *World {
-	w := &World{net: memnet.New(), share: memfs.New(), machines: map[string]*machine{}, trace: crc64.New(crc64.MakeTable(crc64.ISO))}
+	w := &World{net: memnet.New(), share: memfs.New(), machines: map[string]*machine{}}
 	w.clients = w.net.Host("10.0.1.1")
 	w.net.Latency, w.net.Tap = w.latency, w.tap
 	w.net.AfterFunc = func(d time.Duration, f func()) *time.Timer {
@@ -71,18 +69,17 @@ func (w *World) latency(_, _ *memnet.Host) time.Duration {
 }
 
 func (w *World) tap(from, to netip.AddrPort, data []byte) {
-	var head [16]byte
-	binary.BigEndian.PutUint64(head[:], uint64(time.Now().UnixNano()))
-	binary.BigEndian.PutUint32(head[8:], uint32(from.Port())<<16|uint32(to.Port()))
-	binary.BigEndian.PutUint32(head[12:], crc32.ChecksumIEEE(data))
-	w.trace.Write(head[:])
+	const prime = 1099511628211 // of FNV
+	for _, word := range [...]uint64{uint64(time.Now().UnixNano()), uint64(from.Port())<<48 | uint64(to.Port())<<32 | uint64(crc32.ChecksumIEEE(data))} {
+		w.trace = bits.RotateLeft64(w.trace^word, 29) * prime
+	}
 	if w.Wire != nil {
 		fmt.Fprintf(w.Wire, "%s %s>%s %q\n", time.Now().Format("15:04:05.000000000"), from, to, data)
 	}
 }
 
 // Trace returns a hash of every byte that has crossed the network, with its time and its ports.
-func (w *World) Trace() uint64 { return w.trace.Sum64() }
+func (w *World) Trace() uint64 { return w.trace }
 
 // NewMachine implements sim.World.
 func (w *World) NewMachine(name string) (sim.Machine, string) {
