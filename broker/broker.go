@@ -323,6 +323,9 @@ func (b *Broker) Shutdown(ctx context.Context) error {
 	return b.shutdown.err
 }
 
+// commitPatience is how long a stop lets commits wait for the slaves.
+const commitPatience = 2 * time.Second
+
 // closeParts closes everything, in the order in which parts need each other.
 func (b *Broker) closeParts(ctx context.Context) error {
 	b.handOver(ctx)
@@ -330,6 +333,7 @@ func (b *Broker) closeParts(ctx context.Context) error {
 	if err := b.registrar.Stop(ctx); err != nil {
 		b.log.Info("name servers will notice by themselves", "err", err)
 	}
+	defer time.AfterFunc(commitPatience, b.ops.AbandonCommits).Stop()
 	b.stopGRPC(ctx)
 	b.ops.StopHolding()
 	b.replica.StopHolding()
@@ -337,7 +341,6 @@ func (b *Broker) closeParts(ctx context.Context) error {
 	if err := b.server.Shutdown(ctx); err != nil {
 		b.log.Warn("connections closed before all was answered", "err", err)
 	}
-	b.ops.AbandonCommits()
 	err := b.server.Close()
 	b.serving.Wait()
 	b.forwarder.Wait()

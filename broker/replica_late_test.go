@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -72,7 +71,7 @@ func TestCommitThatWaitsForTheSlaveDoesNotBlockTheStop(t *testing.T) {
 		time.Sleep(time.Second)
 		stopped := make(chan *memfs.FS, 1)
 		go func() { stopped <- master.stop() }()
-		time.Sleep(2 * remotingtest.Limit)
+		time.Sleep(commitPatience + time.Second)
 		if len(stopped) == 0 {
 			master.b.store.Replication().Confirm(math.MaxInt64)
 			t.Fatal("the master has not stopped")
