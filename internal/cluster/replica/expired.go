@@ -14,9 +14,9 @@ import (
 // dropExpired deletes a log that the master's retention has passed. In diverged/ it would take
 // the space that the new copy needs, and forced cleaning would then delete that copy instead.
 //
-// The two logs have no record in common that could be compared. An end that the epochs show to be
-// of another history, which may reach into the master's log, is still set aside. If the rest cannot be taken for expired, dropExpired
-// does nothing, and the caller sets all of it aside.
+// The caller has found no record that the two logs have in common. An end that the epochs show to
+// be of another history is still set aside; it may reach into the master's log. If the rest cannot
+// be taken for expired, dropExpired does nothing, and the caller sets all of it aside.
 func (n *Node) dropExpired(ctx context.Context, master *profile, theirs remoteLog, theirEpochs epochs) error {
 	first, end := n.env.Log.Range()
 	fork := theirEpochs.after(n.epochs.get().upTo(end - 1).last())

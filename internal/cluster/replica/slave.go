@@ -215,6 +215,8 @@ func (n *Node) truncateDiverged(ctx context.Context, master *profile, theirEpoch
 		if err := n.env.Broker.Rewind(ctx, master.Peer, common); err != nil {
 			return theirs, err
 		}
+	}
+	if first, end := n.env.Log.Range(); common <= first && common < end {
 		if err := n.dropExpired(ctx, master, theirs, theirEpochs); err != nil {
 			return theirs, err
 		}
