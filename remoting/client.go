@@ -27,7 +27,7 @@ type ClientOptions struct {
 	DialTimeout time.Duration
 	// Timeout bounds Invoke when its ctx has no deadline. 0 means 3 s.
 	Timeout time.Duration
-	// Dial connects. nil: TCP.
+	// Dial connects. nil: by Network.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 }
 

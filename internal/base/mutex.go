@@ -6,8 +6,8 @@ import "sync"
 // synctest does not see the wait for a sync.Mutex, so its clock would stop, and the holder
 // would never wake. The wait for a Mutex is a wait on a channel, which it sees.
 //
-// A Mutex is slower than a sync.Mutex: keep it off the path of a message. The zero value is
-// unlocked, and waiters get the lock in the order of their arrival.
+// A Mutex costs two operations on a channel. That is little beside a system call, and too much for
+// each message. The zero value is unlocked, and waiters get the lock in the order of their arrival.
 type Mutex struct {
 	once sync.Once
 	held Semaphore
@@ -73,6 +73,9 @@ func (m *RWMutex) RLock() {
 func (m *RWMutex) RUnlock() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if m.readers == 0 {
+		panic("base: RUnlock of an RWMutex without a reader")
+	}
 	m.readers--
 	if m.readers == 0 && m.drained != nil {
 		close(m.drained)

@@ -68,7 +68,7 @@ func New(opts Options) (*Client, error) {
 	c := &Client{
 		opts:    opts,
 		log:     opts.Logger,
-		uniq:    message.NewUniqKeys(localIP(opts.Network), os.Getpid(), rand.Uint32(), nil),
+		uniq:    message.NewUniqKeys(opts.ip, os.Getpid(), rand.Uint32(), nil),
 		sending: newLimiter(opts.maxInFlight, opts.maxInFlightBytes),
 		beatNow: make(chan struct{}, 1),
 	}

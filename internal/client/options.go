@@ -65,6 +65,7 @@ type Options struct {
 	// the limits at which a connection of package remoting refuses or closes.
 	maxInFlight      int
 	maxInFlightBytes int64
+	ip               netip.Addr // of this machine, for ids
 	// Logger receives the errors of background work; nil discards them.
 	Logger *slog.Logger
 }
@@ -90,8 +91,9 @@ func (o Options) withDefaults() (Options, error) {
 		return o, errors.New("no name server")
 	}
 	o.Network = vnet.OrOS(o.Network)
+	o.ip = localIP(o.Network)
 	if o.ClientID == "" {
-		o.ClientID = fmt.Sprintf("%s@%d#%08x", localIP(o.Network), os.Getpid(), rand.Uint32())
+		o.ClientID = fmt.Sprintf("%s@%d#%08x", o.ip, os.Getpid(), rand.Uint32())
 	}
 	o.Timeout = cmp.Or(o.Timeout, defaultTimeout)
 	o.maxInFlight = cmp.Or(o.maxInFlight, 4096)

@@ -56,7 +56,7 @@ func (p *Process) newConnLocked(addr netip.AddrPort) *conn {
 }
 
 // waitLocked waits for a change, at most until the deadline. Servers move deadlines with every
-// request, so the alarm is set only for a call that waits, and only moved forward.
+// request, so the alarm is set only for a call that waits, and is moved only to an earlier time.
 func (c *conn) waitLocked(w *waiters) {
 	if !w.deadline.IsZero() && (w.alarmAt.IsZero() || w.deadline.Before(w.alarmAt)) {
 		w.alarmAt = w.deadline
