@@ -2,6 +2,7 @@ package sim
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -32,40 +33,44 @@ func (c *client) readQueue(addr, topic string, queue int) (all []model.Found, er
 	}
 }
 
-// auditedTopics returns how many queues to read of the workloads' topics, and of the known subjects
-// that a broker has. After a deletion that has failed, a topic may be rebuilt with fewer queues.
-func (g *group) auditedTopics(b *host) (map[string]int, error) {
-	var table remoting.TopicConfigTable
-	if err := g.operator.ask(b.Addr, remoting.ReqGetAllTopicConfig, nil, "", &table); err != nil {
-		return nil, err
-	}
-	audited := map[string]int{}
+// workloadQueues returns how many queues to read of each of the workloads' topics.
+func (g *group) workloadQueues() map[string]int {
+	topics := map[string]int{}
 	for _, t := range g.topics() {
-		audited[t.name] = queues
+		topics[t.name] = queues
 	}
-	delete(audited, ballast)
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for _, s := range g.subjects {
-		if s.kind == topicKind && !s.isUnknown && len(s.changes) > 1 {
-			audited[s.name] = min(int(table.Topics[s.name].ReadQueueNums), queues)
-		}
-	}
-	return audited, nil
+	delete(topics, ballast)
+	return topics
 }
 
-// checkQueues reads every queue at every member. Each must serve the acknowledged messages that have
-// not ended, and none that must have. A slave may take some seconds to learn of a purge or a copy.
+// checkQueues is checkTopics of the workloads' topics, and of the subjects that are known. After a
+// deletion that has failed, a topic may be rebuilt with fewer queues. The administrator must have stopped.
 func (g *group) checkQueues() {
+	var table remoting.TopicConfigTable
+	g.eventually(reading, func() error { return g.operator.ask(g.master.Addr, remoting.ReqGetAllTopicConfig, nil, "", &table) })
+	topics := g.workloadQueues()
+	for _, s := range g.subjects {
+		if s.kind == topicKind && !s.isUnknown && len(s.changes) > 1 {
+			topics[s.name] = min(int(table.Topics[s.name].ReadQueueNums), queues)
+		}
+	}
+	g.checkTopics(topics)
+}
+
+// checkTopics reads some queues of each topic at every member. Each must serve the acknowledged
+// messages that have not ended, and none that must have. A read may fail for a while, and a slave
+// may take some seconds to learn of a message or a purge.
+func (g *group) checkTopics(topics map[string]int) {
 	for _, b := range g.brokers {
-		var topics map[string]int
-		g.eventually(reading, func() (err error) {
-			topics, err = g.auditedTopics(b)
-			return err
-		})
 		for _, topic := range slices.Sorted(maps.Keys(topics)) {
 			for q := range topics[topic] {
-				g.eventually(reading, func() error { return g.checkQueue(b, topic, q) })
+				g.eventually(reading, func() error {
+					err := g.checkQueue(b, topic, q)
+					if v, ok := errors.AsType[*model.Violation](err); ok && (g.plan.isLone() || v.Promise == model.Offsets || v.Promise == model.Reports) {
+						g.fail("", err)
+					}
+					return err
+				})
 			}
 		}
 	}

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -49,7 +50,8 @@ func (g *group) awaitBackup() (at int64) {
 		if err != nil {
 			return err
 		}
-		if at = newest.Time; newest.LogEnd <= p.message.At || at < p.sent.Add(g.master.skew).UnixMilli() {
+		at = newest.Time
+		if newest.LogEnd <= p.message.At || at < p.sent.Add(g.master.skew).UnixMilli() {
 			return fmt.Errorf("the newest copy of the back-up is of %s, and lacks %v", time.UnixMilli(at).Format(model.Clock), p.message)
 		}
 		return nil
@@ -101,15 +103,19 @@ func (n *nemesis) checkBackup(g *group) {
 	g.must(model.Restoring, errors.Join(restored.verify(), diff(g.master.volume(), restored, true)))
 }
 
-// idAt returns the id at an offset of Faults or "", and whether the offset is before the queue's end.
+// idAt returns the id at an offset of Faults, and whether the offset is before the queue's end. The
+// id is "" outside of the queue, and the error's text for a message that cannot be read.
 func idAt(s *store.Store, queue int, offset int64) (id string, beforeEnd bool) {
-	_, end, _ := s.QueueRange(faultsTopic, int32(queue)) // a missing queue is empty
-	if at, err := s.PhysicalOffsetOf(faultsTopic, int32(queue), message.QueueOffset(offset)); err == nil {
-		if m, err := s.MessageAt(at); err == nil {
-			id = idOf(m)
-		}
+	first, end, _ := s.QueueRange(faultsTopic, int32(queue)) // a missing queue is empty
+	if offset < int64(first) || offset >= int64(end) {
+		return "", offset < int64(end)
 	}
-	return id, offset < int64(end)
+	at, err := s.PhysicalOffsetOf(faultsTopic, int32(queue), message.QueueOffset(offset))
+	m, readErr := s.MessageAt(at)
+	if err = cmp.Or(err, readErr); err != nil {
+		return err.Error(), true
+	}
+	return idOf(m), true
 }
 
 // backUpStopped takes a back-up from the directory of a stopped master. The tool may refuse, but
@@ -167,6 +173,11 @@ func (n *nemesis) restoreGroup(*host) {
 			h.start()
 			n.pause(pick(n.random, 100*time.Millisecond, 3*time.Second))
 		}
+		// As the manual asks, nothing is sent while an empty member is the master.
+		n.eventually(healing, func() error {
+			_, err := n.operator.masterStatus(first.Addr)
+			return err
+		})
 		n.awaitHealth()
 	})
 }

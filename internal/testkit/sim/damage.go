@@ -29,7 +29,7 @@ func (n *nemesis) damageRecord(h *host) {
 	defer release()
 	// An old message may expire by its age, or be read from the archive.
 	candidates := slices.DeleteFunc(n.ledger.Acknowledgements(faultsTopic), func(m *model.Message) bool {
-		return m.At < from || !n.ledger.MustKeep(m) || time.Now().UnixMilli()-m.Sent.UnixMilli() > time.Hour.Milliseconds()/2
+		return m.At < from || !n.ledger.MustKeep(m.ID) || time.Now().UnixMilli()-m.Sent.UnixMilli() > time.Hour.Milliseconds()/2
 	})
 	if len(candidates) == 0 {
 		return

@@ -56,6 +56,7 @@ func Draw(seed uint64, known []Known) *Plan {
 	with(SyncFlush, 35, true)
 	with(Async, 35, !p.isLone())
 	with(ByAge, 35, true)
+	with(ExpireAll, 50, true)
 	// The test cannot follow the positions of a log that any fail-over may cut.
 	with(ByAge, 100, p.has(Async) && p.isControlled() && !p.has(ByAge))
 	for _, v := range variations {
@@ -64,7 +65,7 @@ func Draw(seed uint64, known []Known) *Plan {
 		}
 	}
 	for _, w := range workloads {
-		if r.IntN(100) < w.percent && (w.fits == nil || w.fits(p)) {
+		if r.IntN(100) < w.percent && w.needs.isMet(p) {
 			p.Workloads = append(p.Workloads, w.name)
 		}
 	}
@@ -86,7 +87,7 @@ func DrawForKernel(seed uint64) *Plan {
 		}
 	}
 	for _, w := range workloads {
-		if !w.virtual && (w.fits == nil || w.fits(p)) {
+		if !w.virtual && w.needs.isMet(p) {
 			p.Workloads = append(p.Workloads, w.name)
 		}
 	}

@@ -27,9 +27,9 @@ const (
 	TheProxy      Target = "proxy"
 )
 
-func (p *Plan) lacks(t Target) bool {
-	return t == Slave && p.isLone() || (t == Leader || t == AnyController) && !p.isControlled() || t == TheProxy && !p.has(WithProxy)
-}
+var targetNeeds = map[Target]need{Slave: aGroup, Leader: controllers, AnyController: controllers, TheProxy: with(WithProxy)}
+
+func (p *Plan) lacks(t Target) bool { return !targetNeeds[t].isMet(p) }
 
 // A target that is listed twice is drawn twice as often.
 var (
@@ -48,23 +48,19 @@ type fault struct {
 	targets []Target
 	cause   func(n *nemesis, h *host) // h is nil for a fault without targets
 
-	virtual bool             // it needs a VirtualWorld
-	fits    func(*Plan) bool // nil: every plan
-	known   Known            // that it would show
+	virtual bool // it needs a VirtualWorld
+	needs   need
+	known   Known // that it would show
 }
 
 func (p *Plan) allows(f fault) bool {
 	hasTarget := len(f.targets) == 0 || slices.ContainsFunc(f.targets, func(t Target) bool { return !p.lacks(t) })
-	return hasTarget && p.tries(f.known) && (f.fits == nil || f.fits(p))
+	return hasTarget && p.tries(f.known) && f.needs.isMet(p)
 }
 
 func faultNamed(name string) fault {
 	return faults[slices.IndexFunc(faults, func(f fault) bool { return f.name == name })]
 }
-
-func with(t Trait) func(*Plan) bool { return func(p *Plan) bool { return p.has(t) } }
-
-func usesShare(p *Plan) bool { return p.has(Archive) || p.has(Backup) }
 
 var faults = []fault{
 	{name: "killed", class: outage, weight: 3, targets: anyServer, cause: (*nemesis).kill},
@@ -78,17 +74,17 @@ var faults = []fault{
 	{name: "disk-nearly-full", class: outage, weight: 1, targets: anyStore, cause: fill(93)}, // a broker refuses sends above 90 %
 	{name: "disk-slow", class: outage, weight: 2, targets: anyStore, cause: (*nemesis).slowDisk, virtual: true},
 	{name: "clock-wrong", class: outage, weight: 2, targets: anyServer, cause: wrongClock(20 * time.Second), virtual: true},
-	{name: "clock-far-wrong", class: outage, weight: 1, targets: anyBroker, cause: wrongClock(30 * 24 * time.Hour), virtual: true, fits: with(ByAge), known: WrongClock},
-	{name: "location-slow", class: outage, weight: 1, cause: impair(ShareSlow), virtual: true, fits: usesShare},
-	{name: "location-full", class: outage, weight: 1, cause: impair(ShareFull), virtual: true, fits: usesShare},
-	{name: "location-away", class: outage, weight: 1, cause: impair(ShareAway), virtual: true, fits: usesShare},
-	{name: "object-lost", class: outage, weight: 1, cause: (*nemesis).loseObject, virtual: true, fits: with(Archive)},
+	{name: "clock-far-wrong", class: outage, weight: 1, targets: anyBroker, cause: wrongClock(30 * 24 * time.Hour), virtual: true, needs: with(ByAge), known: WrongClock},
+	{name: "location-slow", class: outage, weight: 1, cause: impair(ShareSlow), virtual: true, needs: aShare},
+	{name: "location-full", class: outage, weight: 1, cause: impair(ShareFull), virtual: true, needs: aShare},
+	{name: "location-away", class: outage, weight: 1, cause: impair(ShareAway), virtual: true, needs: aShare},
+	{name: "object-lost", class: outage, weight: 1, cause: (*nemesis).loseObject, virtual: true, needs: with(Archive)},
 
 	{name: "heal", class: event, cause: (*nemesis).heal},
 	{name: "pause", class: event, weight: 3, cause: func(n *nemesis, _ *host) { n.pause(4 * time.Second) }},
 	{name: "long-pause", class: event, weight: 1, cause: func(n *nemesis, _ *host) { n.pause(pick(n.random, 8*time.Second, 30*time.Second)) }},
 	{name: "log-rolls-on", class: event, weight: 5, cause: (*nemesis).rollLog},
-	{name: "hour-passes", class: event, weight: 4, cause: (*nemesis).passHour, virtual: true, fits: with(ByAge)},
+	{name: "hour-passes", class: event, weight: 4, cause: (*nemesis).passHour, virtual: true, needs: with(ByAge)},
 	{name: "clock-set", class: event, weight: 1, targets: anyServer, cause: (*nemesis).setClock, virtual: true},
 	{name: "connections-reset", class: event, weight: 2, targets: anyServer, cause: (*nemesis).resetConnections, virtual: true},
 	{name: "crashed", class: event, weight: 3, targets: anyServer, cause: (*nemesis).crash},
@@ -97,28 +93,28 @@ var faults = []fault{
 	{name: "reconfigured", class: event, weight: 1, targets: anyBroker, cause: (*nemesis).reconfigure},
 	{name: "repaired", class: event, weight: 2, targets: anyBroker, cause: (*nemesis).repair},
 	{name: "backed-up", class: event, weight: 2, targets: theMaster, cause: (*nemesis).backUpStopped},
-	{name: "elected", class: event, weight: 2, targets: aSlave, cause: (*nemesis).elect, fits: (*Plan).isControlled},
-	{name: "promoted", class: event, weight: 2, targets: aSlave, cause: (*nemesis).promote, fits: func(p *Plan) bool { return p.Shape == Pair }},
-	{name: "topic-made-again", class: event, weight: 3, cause: (*nemesis).remakeTopic, fits: func(p *Plan) bool { return p.works("spare-topics") }},
+	{name: "elected", class: event, weight: 2, targets: aSlave, cause: (*nemesis).elect, needs: controllers},
+	{name: "promoted", class: event, weight: 2, targets: aSlave, cause: (*nemesis).promote, needs: shape(Pair)},
+	{name: "topic-made-again", class: event, weight: 3, cause: (*nemesis).remakeTopic, needs: spareTopicsWork},
 
 	{name: "power-cut", class: episode, weight: 2, targets: anyBroker, cause: (*nemesis).cutPower},
 	{name: "all-lose-power", class: episode, weight: 1, cause: (*nemesis).cutAllPower, virtual: true},
-	{name: "disk-lost", class: episode, weight: 2, targets: anyStore, cause: (*nemesis).loseDisk, fits: func(p *Plan) bool { return !p.isLone() }},
-	{name: "record-damaged", class: episode, weight: 2, targets: anyBroker, cause: (*nemesis).damageRecord, fits: (*Plan).isRedundant},
-	{name: "members-change", class: episode, weight: 1, cause: (*nemesis).changeMembers, fits: (*Plan).isControlled},
-	{name: "switched-by-election", class: episode, weight: 1, targets: aSlave, cause: (*nemesis).switchByElection, fits: (*Plan).isControlled},
+	{name: "disk-lost", class: episode, weight: 2, targets: anyStore, cause: (*nemesis).loseDisk, needs: aGroup},
+	{name: "record-damaged", class: episode, weight: 2, targets: anyBroker, cause: (*nemesis).damageRecord, needs: redundancy},
+	{name: "members-change", class: episode, weight: 1, cause: (*nemesis).changeMembers, needs: controllers},
+	{name: "switched-by-election", class: episode, weight: 1, targets: aSlave, cause: (*nemesis).switchByElection, needs: controllers},
 	{name: "switched-by-signal", class: episode, weight: 1, targets: theMaster, cause: (*nemesis).switchBySignal},
-	{name: "switched-beside-hung-slave", class: episode, weight: 2, targets: aSlave, cause: (*nemesis).switchBesideHungSlave, virtual: true, fits: fitsHungSlave},
-	{name: "fail-over-timed", class: episode, targets: theMaster, cause: (*nemesis).timeFailOver, fits: func(p *Plan) bool { return p.Shape == ThreeBrokers }},
-	{name: "replaced-after-retention", class: episode, weight: 1, targets: aSlave, cause: (*nemesis).replaceAfterRetention, fits: (*Plan).isRedundant},
-	{name: "joined-from-last-file", class: episode, weight: 1, targets: aSlave, cause: (*nemesis).joinFromLastFile, virtual: true, fits: fitsLastFile},
-	{name: "snapshot-put-back", class: episode, weight: 3, targets: anyBroker, cause: (*nemesis).putSnapshotBack, virtual: true, fits: fitsSnapshot},
-	{name: "users-lost", class: episode, weight: 2, targets: anyBroker, cause: (*nemesis).loseUsers, fits: func(p *Plan) bool { return p.has(Users) && p.isRedundant() }},
-	{name: "copy-beside", class: episode, weight: 1, targets: anyBroker, cause: (*nemesis).startCopy, virtual: true, fits: fitsCopy},
-	{name: "copy-purges", class: episode, weight: 2, targets: theMaster, cause: (*nemesis).purgeAtCopy, virtual: true, fits: with(Archive), known: ArchiveOwner},
-	{name: "group-restored", class: episode, weight: 2, cause: (*nemesis).restoreGroup, virtual: true, fits: with(Backup)},
-	{name: "cleaned-by-force", class: episode, weight: 1, targets: anyBroker, cause: (*nemesis).cleanByForce, virtual: true, fits: fitsForce},
-	{name: "archive-late", class: episode, weight: 1, cause: lateDirectory(archiveOfBroker), virtual: true, fits: with(Archive)},
-	{name: "queue-directory-late", class: episode, weight: 2, cause: lateDirectory(directoriesOfQueues), virtual: true, fits: with(Archive), known: AbsentDirectory},
-	{name: "old-generation-late", class: episode, weight: 3, cause: lateDirectory(oldGenerations), virtual: true, fits: with(Archive), known: AbsentGeneration},
+	{name: "switched-beside-hung-slave", class: episode, weight: 2, targets: aSlave, cause: (*nemesis).switchBesideHungSlave, virtual: true, needs: twoSlaves},
+	{name: "fail-over-timed", class: episode, targets: theMaster, cause: (*nemesis).timeFailOver, needs: shape(ThreeBrokers)},
+	{name: "replaced-after-retention", class: episode, weight: 1, targets: aSlave, cause: (*nemesis).replaceAfterRetention, needs: redundancy},
+	{name: "joined-from-last-file", class: episode, weight: 1, targets: aSlave, cause: (*nemesis).joinFromLastFile, virtual: true, needs: forLastFile},
+	{name: "snapshot-put-back", class: episode, weight: 3, targets: anyBroker, cause: (*nemesis).putSnapshotBack, virtual: true, needs: forSnapshot},
+	{name: "users-lost", class: episode, weight: 2, targets: anyBroker, cause: (*nemesis).loseUsers, needs: usersInGroup},
+	{name: "copy-beside", class: episode, weight: 1, targets: anyBroker, cause: (*nemesis).startCopy, virtual: true, needs: forCopy},
+	{name: "copy-purges", class: episode, weight: 2, targets: theMaster, cause: (*nemesis).purgeAtCopy, virtual: true, needs: with(Archive), known: ArchiveOwner},
+	{name: "group-restored", class: episode, weight: 2, cause: (*nemesis).restoreGroup, virtual: true, needs: with(Backup)},
+	{name: "cleaned-by-force", class: episode, weight: 1, targets: anyBroker, cause: (*nemesis).cleanByForce, virtual: true, needs: forForce},
+	{name: "archive-late", class: episode, weight: 1, cause: lateDirectory(archiveOfBroker), virtual: true, needs: with(Archive)},
+	{name: "queue-directory-late", class: episode, weight: 2, cause: lateDirectory(directoriesOfQueues), virtual: true, needs: with(Archive), known: AbsentDirectory},
+	{name: "old-generation-late", class: episode, weight: 3, cause: lateDirectory(oldGenerations), virtual: true, needs: with(Archive), known: AbsentGeneration},
 }

@@ -34,7 +34,12 @@ func (n *nemesis) finish() {
 	}
 	n.checkDoctor()
 	for _, n.group = range n.groups {
-		n.checkShrinking()
+		if n.plan.has(ExpireAll) {
+			n.checkShrinking()
+		}
+		for _, b := range n.brokers {
+			n.must(space, n.checkDiverged(b))
+		}
 	}
 	if n.plan.works("far-timers") && isVirtual {
 		n.passTime(farDelay + time.Minute)
@@ -42,16 +47,12 @@ func (n *nemesis) finish() {
 	for _, g := range n.groups {
 		g.eventually(model.Delivery, g.ledger.CheckDelivered)
 		g.checkCompacted()
-		g.checkQueues()              // the archive alone has them now
 		stopCrews(g.crews.consumers) // one that reads from a slave keeps changing the offsets there
 		g.eventually(changes, g.checkTables)
 		if g.backup != "" {
 			g.awaitBackup()
 		}
 		g.stopClients()
-		n.mu.Lock()
-		n.outcome.Messages.Add(g.ledger.Counts())
-		n.mu.Unlock()
 	}
 	for _, h := range n.controllers {
 		h.kill() // no elections while the brokers stop
@@ -81,7 +82,5 @@ func (n *nemesis) checkShrinking() {
 		brokers = []*host{n.master}
 	}
 	n.must(space, n.expireAll(patience, brokers))
-	for _, b := range n.brokers {
-		n.must(space, n.checkDiverged(b))
-	}
+	n.checkQueues() // only the archive has them now
 }

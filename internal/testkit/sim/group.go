@@ -101,7 +101,7 @@ func (g *group) countMembers() {
 	g.ledger.SetAlone(g.plan.Shape == Pair && g.plan.isRedundant() && len(up) < 2)
 }
 
-func (g *group) newID(topic string) string { return fmt.Sprint(topic, "/", g.lastID.Add(1)) }
+func (g *group) newID(topic string) string { return fmt.Sprint(topic, "#", g.lastID.Add(1)) }
 
 // acceptLoss notes that the group may have gone back to a time; see [model.Ledger.AcceptLoss].
 func (g *group) acceptLoss(since time.Time, keptTo int64) {
@@ -110,6 +110,7 @@ func (g *group) acceptLoss(since time.Time, keptTo int64) {
 	g.hasLost = true
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	g.reports.unarchived = nil // their offsets may be given again
 	isLost := func(t time.Time) bool { return t.UnixMilli() >= since.UnixMilli() }
 	g.purged = slices.DeleteFunc(g.purged, func(m purgedMessage) bool { return isLost(m.answered) })
 	for _, s := range g.subjects {

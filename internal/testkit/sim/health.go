@@ -121,6 +121,9 @@ func (g *group) awaitHealth() (master *host) {
 		}
 		g.ledger.AtRisk(p.sent)
 	}
+	for _, h := range slices.Concat(g.controllers, g.brokers) {
+		h.mayEnd = false
+	}
 	g.epoch, g.copiedAt, g.isFragile = p.epoch, p.sent, false
 	return g.master
 }

@@ -16,10 +16,11 @@ type host struct {
 
 	ended <-chan error // nil while it is down
 	// mayEnd says that the server has a reason to end by itself, such as a start on a full disk.
-	mayEnd   bool
-	impaired [resources]bool
-	skew     time.Duration // of its clock, for good
-	snapshot *snapshot
+	mayEnd    bool
+	isFull    bool // its disk
+	impaired  [resources]bool
+	skew      time.Duration // of its clock, for good
+	snapshots []snapshot    // the oldest first
 }
 
 // A resource is what an outage takes from a host. Each has one outage at a time.
@@ -43,7 +44,7 @@ func (h *host) virtual() VirtualMachine { return h.machine.(VirtualMachine) }
 func (h *host) isUp() bool { return h.ended != nil }
 
 func (h *host) start() {
-	h.mayEnd = h.impaired[disk]
+	h.mayEnd = h.isFull
 	h.setEnded(h.machine.Start(h.Server))
 }
 
@@ -105,5 +106,5 @@ func (h *host) stop() {
 
 func (h *host) emptyDisk() {
 	h.machine.EmptyDisk()
-	h.snapshot = nil
+	h.snapshots = nil
 }

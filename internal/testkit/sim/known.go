@@ -1,5 +1,7 @@
 package sim
 
+import "slices"
+
 // Known names a kind of fault that the product still has. The faults and checks that would show it
 // are switched off, unless a plan names it. When the product is mended, remove the name, and
 // its scenario stays.
@@ -21,7 +23,7 @@ const (
 	EmptyMemberBackup Known = "empty-member-backup"
 	// The ack of a message that has ended in flight is refused.
 	EndedInFlight Known = "ended-in-flight"
-	// A clock that is wrong by hours has no way back.
+	// After a clock was ahead by hours, store times stay ahead, and files do not expire.
 	WrongClock Known = "wrong-clock"
 	// A member that lacks a part of the log takes its messages for ended.
 	MemberLacksLog Known = "member-lacks-log"
@@ -32,5 +34,10 @@ var AllKnown = []Known{
 	AbsentDirectory, AbsentGeneration, ArchiveOwner, InheritedCompaction, TimerHoldsSlaves, EmptyMemberBackup, EndedInFlight, WrongClock, MemberLacksLog,
 }
 
-// ParseKnown checks names of known faults.
-func ParseKnown(names []string) ([]Known, error) { return someOf(names, AllKnown) }
+// AddKnown appends known faults by their names. The name "all" stands for all of them.
+func AddKnown(list []Known, names []string) ([]Known, error) {
+	if slices.Contains(names, "all") {
+		return slices.Clone(AllKnown), nil
+	}
+	return addWords(list, names, AllKnown)
+}

@@ -116,7 +116,7 @@ func (n *nemesis) loseObject(*host) {
 	}
 	g, path, forGood := n.group, pick(n.random, segments...), n.chance(3)
 	n.impair(n.master, share, func() func() {
-		n.count(nil, strings.TrimPrefix(path, n.shared("")), map[bool]string{true: "for good"}[forGood])
+		n.count(nil, path, map[bool]string{true: "for good"}[forGood])
 		putBack := n.hide(path)
 		if !forGood {
 			return putBack
@@ -143,7 +143,7 @@ func lateDirectory(candidates func(*group) []string) func(*nemesis, *host) {
 			return
 		}
 		dir := pick(n.random, dirs...)
-		n.count(nil, strings.TrimPrefix(dir, n.shared("")))
+		n.count(nil, dir)
 		for _, h := range append(n.slavesOf(n.master), n.master) {
 			h.stop()
 		}

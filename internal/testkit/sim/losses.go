@@ -28,8 +28,8 @@ func goBack(groups []*group, since time.Time, keptTo int64, repair func()) {
 
 func (g *group) goBack(since time.Time, repair func()) { goBack([]*group{g}, since, 0, repair) }
 
-// mayLoseWithMaster reports whether h alone has some acknowledged messages, in a group that does
-// not expect a fail-over to lose them.
+// mayLoseWithMaster reports whether h is a lone broker or an ASYNC_MASTER, which may have the only
+// copy of some acknowledged messages. Under controllers, awaitHealth accepts such a loss.
 func (n *nemesis) mayLoseWithMaster(h *host) bool {
 	return h == n.master && !n.plan.isRedundant() && !n.plan.isControlled()
 }

@@ -64,12 +64,10 @@ func (g *group) forget(hosts ...*host) {
 	})
 }
 
-// fitsLastFile spares an archive, which a master without the older files would take for lost.
-func fitsLastFile(p *Plan) bool { return !p.isLone() && (!p.archives() || p.tries(MemberLacksLog)) }
-
 // joinFromLastFile gives a slave an empty disk and syncFromLastFile. The operator thereby accepts
 // that it lacks the older messages, but it must know where their queues end.
 func (n *nemesis) joinFromLastFile(h *host) {
+	n.checkTopics(n.workloadQueues()) // what is lost already must not be excused
 	if !n.plan.tries(MemberLacksLog) {
 		defer n.ledger.Excuse("syncFromLastFile")()
 	}

@@ -63,22 +63,21 @@ type snapshot struct {
 	at      time.Time
 }
 
-// takeSnapshots gives a snapshot to each member of a healthy group that has none, or an old one.
+// takeSnapshots takes one of each member of a healthy group now and then, and keeps the last few.
 func (g *group) takeSnapshots() {
+	const interval, kept = 15 * time.Second, 3
 	for _, h := range g.brokers {
-		if m, ok := h.machine.(VirtualMachine); ok && (h.snapshot == nil || time.Since(h.snapshot.at) > 15*time.Second) {
-			h.snapshot = &snapshot{m.Snapshot(), time.Now()}
+		n := len(h.snapshots)
+		if m, ok := h.machine.(VirtualMachine); ok && (n == 0 || time.Since(h.snapshots[n-1].at) > interval) {
+			h.snapshots = append(h.snapshots[max(0, n+1-kept):], snapshot{m.Snapshot(), time.Now()})
 		}
 	}
 }
 
-func fitsSnapshot(p *Plan) bool {
-	return !p.isLone() || !p.has(Archive) || !p.works("compaction") || p.tries(InheritedCompaction)
-}
-
 // putSnapshotBack puts the volume of a broker back. A member gets the rest from the others.
 func (n *nemesis) putSnapshotBack(h *host) {
-	s := h.snapshot
+	h.snapshots = h.snapshots[:1+n.random.IntN(len(h.snapshots))] // the later ones are of a history that ends
+	s := h.snapshots[len(h.snapshots)-1]
 	n.pause(2 * time.Second)
 	n.note("the snapshot is of", s.at.Format(model.Clock))
 	if !n.plan.isLone() {
@@ -92,9 +91,6 @@ func (n *nemesis) putSnapshotBack(h *host) {
 	n.goBack(s.at, h.start)
 	n.awaitHealth()
 }
-
-// fitsCopy spares the share, on which a lone broker's copy would write as its original does.
-func fitsCopy(p *Plan) bool { return !p.isLone() || !usesShare(p) || p.tries(ArchiveOwner) }
 
 // copyOf returns a machine with a copy of a broker's directory and with its settings.
 func (n *nemesis) copyOf(h *host) *host {
@@ -133,9 +129,6 @@ func (n *nemesis) purgeAtCopy(h *host) {
 	n.pause(3 * time.Second)
 	twin.kill()
 }
-
-// fitsForce spares groups: a member that has cleaned by force lacks what the others have.
-func fitsForce(p *Plan) bool { return p.isLone() || p.tries(MemberLacksLog) }
 
 // byForce is the ledger's reason for what forced cleaning ends.
 const byForce = "forced cleaning"

@@ -108,7 +108,12 @@ func fill(percent int64) func(*nemesis, *host) {
 			n.count(h)
 			// A server may refuse to start on a full disk, but one that serves must go on.
 			h.mayEnd = h.mayEnd || !n.serves(h)
-			return h.machine.FillDisk(percent)
+			h.isFull = true
+			undo := h.machine.FillDisk(percent)
+			return func() {
+				h.isFull = false
+				undo()
+			}
 		})
 	}
 }

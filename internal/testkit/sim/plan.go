@@ -1,10 +1,15 @@
 package sim
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/gantrymq/gantry/broker"
+	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 )
 
 // A Plan says what a run does. Its text has a line for each field, and one for each step:
@@ -17,12 +22,13 @@ import (
 //	killed slave 3fa1
 //	heal
 //
-// A line that begins with # is a comment.
+// A # begins a comment.
 type Plan struct {
 	Seed      uint64 // decides what the plan leaves open: delays, and the order of goroutines
 	Shape     Shape
-	Traits    []Trait // "with"
-	Known     []Known // "known": the kinds of known faults that are switched on
+	Traits    []Trait         // "with"
+	Known     []Known         // "known": the kinds of known faults that are switched on
+	Breaks    []model.Promise // "breaks": the promises of which a known fault breaks one
 	Settings  []string
 	Workloads []string
 	Steps     []Step
@@ -64,9 +70,12 @@ const (
 	SyncFlush    Trait = "sync-flush"
 	Async        Trait = "async"  // a send waits for no slave
 	ByAge        Trait = "by-age" // the log expires by the clock, and not on the test's request
+	// ExpireAll lets all of the log expire before the last checks. They then see that disks shrink and that
+	// the archive is whole, but no longer see the log that was written under faults.
+	ExpireAll Trait = "expire-all"
 )
 
-var traits = []Trait{Users, WithProxy, Archive, LocalArchive, Backup, SyncFlush, Async, ByAge}
+var traits = []Trait{Users, WithProxy, Archive, LocalArchive, Backup, SyncFlush, Async, ByAge, ExpireAll}
 
 func (p *Plan) has(t Trait) bool    { return slices.Contains(p.Traits, t) }
 func (p *Plan) tries(k Known) bool  { return k == "" || slices.Contains(p.Known, k) }
@@ -90,6 +99,7 @@ func (p *Plan) String() string {
 	fmt.Fprintf(&text, "seed %d\nshape %s\n", p.Seed, p.Shape)
 	writeList(&text, "with", p.Traits)
 	writeList(&text, "known", p.Known)
+	writeList(&text, "breaks", p.Breaks)
 	writeList(&text, "set", p.Settings)
 	writeList(&text, "work", p.Workloads)
 	for _, s := range p.Steps {
@@ -108,7 +118,8 @@ func writeList[T ~string](text *strings.Builder, name string, list []T) {
 func ParsePlan(text string) (*Plan, error) {
 	p := new(Plan)
 	for i, line := range strings.Split(strings.TrimPrefix(text, "\ufeff"), "\n") {
-		if words := strings.Fields(line); len(words) > 0 && !strings.HasPrefix(words[0], "#") {
+		line, _, _ = strings.Cut(line, "#")
+		if words := strings.Fields(line); len(words) > 0 {
 			if err := p.parseLine(words[0], words[1:]); err != nil {
 				return nil, fmt.Errorf("line %d: %w", i+1, err)
 			}
@@ -120,20 +131,28 @@ func ParsePlan(text string) (*Plan, error) {
 	return p, nil
 }
 
+// parseLine adds to the lists of earlier lines.
 func (p *Plan) parseLine(name string, words []string) (err error) {
 	switch name {
 	case "seed":
-		p.Seed, err = strconv.ParseUint(strings.Join(words, " "), 10, 64)
+		if p.Seed, err = strconv.ParseUint(strings.Join(words, " "), 10, 64); err != nil {
+			return errors.New("seed takes one decimal number")
+		}
 	case "shape":
+		if p.Shape != "" {
+			return errors.New("the plan has a shape already")
+		}
 		p.Shape, err = oneOf(strings.Join(words, " "), []Shape{OneBroker, Pair, TwoBrokers, ThreeBrokers, TwoGroups})
 	case "with":
-		p.Traits, err = someOf(words, traits)
+		p.Traits, err = addWords(p.Traits, words, traits)
 	case "known":
-		p.Known, err = ParseKnown(words)
+		p.Known, err = AddKnown(p.Known, words)
+	case "breaks":
+		p.Breaks, err = addWords(p.Breaks, words, promises)
 	case "set":
 		p.Settings = append(p.Settings, words...)
 	case "work":
-		p.Workloads, err = someOf(words, namesOf(workloads, func(w workload) string { return w.name }))
+		p.Workloads, err = addWords(p.Workloads, words, namesOf(workloads, func(w workload) string { return w.name }))
 	default:
 		var s Step
 		s, err = parseStep(name, words)
@@ -145,36 +164,51 @@ func (p *Plan) parseLine(name string, words []string) (err error) {
 // parseStep lets the seed be left out.
 func parseStep(name string, words []string) (s Step, err error) {
 	if s.Fault, err = oneOf(name, namesOf(faults, func(f fault) string { return f.name })); err != nil {
-		return s, err
+		return s, fmt.Errorf("%w, nor of seed, shape, with, known, breaks, set and work", err)
 	}
+	takes := "no target"
 	if targets := faultNamed(name).targets; len(targets) > 0 {
-		words = append(words, "")
+		words, takes = append(words, ""), "one target"
 		if s.Target, err = oneOf(words[0], targets); err != nil {
 			return s, fmt.Errorf("the target of %s: %w", name, err)
 		}
 		words = words[1:]
 	}
-	if text := strings.TrimSpace(strings.Join(words, " ")); text != "" {
-		seed, err := strconv.ParseUint(text, 16, 32)
-		s.Seed = uint32(seed)
-		return s, err
+	seed, err := strconv.ParseUint(cmp.Or(strings.TrimSpace(strings.Join(words, " ")), "0"), 16, 32)
+	if err != nil {
+		return s, fmt.Errorf("%s takes %s, and then at most a hexadecimal seed", name, takes)
 	}
+	s.Seed = uint32(seed)
 	return s, nil
 }
 
-// Check returns an error if a run would leave out a step or a workload of the plan.
+// Check returns an error if traits contradict each other, or if a run would leave out a step or a workload.
 func (p *Plan) Check() error {
+	switch {
+	case p.has(LocalArchive) && (!p.isLone() || p.has(Archive)):
+		return fmt.Errorf("%s fits only the shape %s, without %s", LocalArchive, OneBroker, Archive)
+	case p.has(Async) && p.isControlled() && !p.has(ByAge):
+		return fmt.Errorf("under controllers, %s needs %s", Async, ByAge)
+	}
+	for _, setting := range p.Settings {
+		name, value, _ := strings.Cut(setting, "=")
+		if err := new(broker.Options).Set(name, value); err != nil {
+			return fmt.Errorf("set %s: %w; a setting is written as NAME=VALUE", setting, err)
+		}
+	}
 	for _, w := range workloads {
-		if p.works(w.name) && w.fits != nil && !w.fits(p) {
-			return fmt.Errorf("the workload %s does not fit a cluster %s with %v", w.name, p.Shape, p.Traits)
+		if p.works(w.name) && !w.needs.isMet(p) {
+			return fmt.Errorf("the workload %s needs %s", w.name, w.needs.text)
 		}
 	}
 	for _, s := range p.Steps {
 		switch f := faultNamed(s.Fault); {
 		case !p.tries(f.known):
-			return fmt.Errorf("%s needs the line %q", f.name, "known "+f.known)
-		case !p.allows(f) || p.lacks(s.Target):
-			return fmt.Errorf("%s does not fit a cluster %s with %v, these workloads and these known faults", strings.TrimSpace(f.name+" "+string(s.Target)), p.Shape, p.Traits)
+			return fmt.Errorf("%s needs %q", f.name, "known "+f.known)
+		case !f.needs.isMet(p):
+			return fmt.Errorf("%s needs %s", f.name, f.needs.text)
+		case p.lacks(s.Target):
+			return fmt.Errorf("%s %s needs %s", f.name, s.Target, targetNeeds[s.Target].text)
 		}
 	}
 	return nil
@@ -194,13 +228,16 @@ func oneOf[T ~string](word string, all []T) (T, error) {
 	return T(word), nil
 }
 
-func someOf[T ~string](words []string, all []T) (some []T, err error) {
+// addWords appends the words that a list lacks. Each must be among all.
+func addWords[T ~string](list []T, words []string, all []T) ([]T, error) {
 	for _, word := range words {
 		one, err := oneOf(word, all)
 		if err != nil {
 			return nil, err
 		}
-		some = append(some, one)
+		if !slices.Contains(list, one) {
+			list = append(list, one)
+		}
 	}
-	return some, nil
+	return list, nil
 }

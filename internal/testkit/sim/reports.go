@@ -56,13 +56,12 @@ func (g *group) reported(text string, attrs map[string]slog.Value) {
 }
 
 // checkNotReported returns an error if a broker serves a message that was reported as lost.
-// After an accepted loss, its offset may have been given again.
 func (g *group) checkNotReported(topic string, queue int, found []model.Found) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, u := range g.reports.unarchived {
 		i := slices.IndexFunc(found, func(f model.Found) bool { return f.Offset >= u.first && f.Offset < u.end })
-		if u.topic == topic && u.queue == queue && i >= 0 && !g.hasLost {
+		if u.topic == topic && u.queue == queue && i >= 0 {
 			return &model.Violation{Promise: model.Reports, Text: fmt.Sprintf("%s at offset %d was reported as lost, and is served", found[i].ID, found[i].Offset)}
 		}
 	}
@@ -72,6 +71,7 @@ func (g *group) checkNotReported(topic string, queue int, found []model.Found) e
 // checkForcedLossesReported returns an error if forced cleaning has taken more messages from a group
 // than were counted for it.
 func (g *group) checkForcedLossesReported() error {
+	waiting := []reader{timers, delayed, transacted, retried} // their messages wait in the broker's own topics
 	unread := map[reader]int{}
 	for r, n := range g.ledger.Unread(byForce) {
 		unread[reader{Topic: r.Topic, Group: r.Group}] += n
@@ -79,7 +79,7 @@ func (g *group) checkForcedLossesReported() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for r, n := range unread {
-		if counted := g.reports.unread[r]; counted < n && !g.reports.waiting {
+		if counted := g.reports.unread[r]; counted < n && !(g.reports.waiting && slices.Contains(waiting, r)) {
 			return fmt.Errorf("forced cleaning has taken %d messages of %s from %s, and has reported %d", n, r.Topic, r.Group, counted)
 		}
 	}

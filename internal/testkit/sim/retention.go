@@ -125,8 +125,10 @@ func (n *nemesis) replaceAfterRetention(slave *host) {
 	n.delivering.Lock()
 	defer n.delivering.Unlock()
 	n.pause(3 * time.Second)
+	n.checkTopics(n.workloadQueues()) // before expiry excuses what a member lacks
 	staysAway := n.chance(2) && len(n.brokers) > 2
-	if n.count(slave); staysAway {
+	n.count(slave)
+	if staysAway {
 		slave.kill()
 	}
 	// A reader that is behind, or a timer, may keep a file.

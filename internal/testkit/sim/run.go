@@ -3,6 +3,7 @@ package sim
 import (
 	"errors"
 	"fmt"
+	"io"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
@@ -22,6 +23,11 @@ const (
 	tools    model.Promise = "tools"    // what the manual tells an operator to do works
 )
 
+var promises = []model.Promise{
+	model.Delivery, model.Keeping, model.Order, model.Offsets, model.Ending, model.Compaction, model.Confirmation, model.Reports, model.Restoring,
+	running, stopping, healing, reading, settling, changes, replicas, space, findings, tools,
+}
+
 // Options say how a plan is run.
 type Options struct {
 	// Pace is the interval between two requests of the busiest clients, whatever the response was.
@@ -32,6 +38,8 @@ type Options struct {
 	Length time.Duration
 	// DefaultTimeouts leaves the time-outs of heartbeats and of the in-sync set as they are.
 	DefaultTimeouts bool
+	// Log, unless nil, gets the lines of the story as they are told.
+	Log io.Writer
 }
 
 // An Outcome is what a run has done and found.
@@ -71,6 +79,9 @@ func Run(w World, p *Plan, o Options) (outcome Outcome) {
 			panic(r)
 		}
 		c.mu.Lock()
+		for _, g := range c.groups {
+			c.outcome.Messages.Add(g.ledger.Counts())
+		}
 		outcome = c.outcome
 		c.mu.Unlock()
 		for _, g := range c.groups {

@@ -61,7 +61,8 @@ func diff(a, b volume, onlyLogs bool) error {
 	}
 	var inLog, elsewhere error
 	result, err := inspect.Diff(context.Background(), ours, theirs, inspect.DiffOptions{Report: func(d inspect.Difference) {
-		if elsewhere = fmt.Errorf("store diff: %+v", d); d.Part == inspect.PartLog && d.Differ > 0 {
+		elsewhere = fmt.Errorf("store diff: %+v", d)
+		if d.Part == inspect.PartLog && d.Differ > 0 {
 			inLog = elsewhere
 		}
 	}})

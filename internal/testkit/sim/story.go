@@ -24,6 +24,9 @@ func (c *cluster) tellLocked(at time.Time, text string) {
 	if c.outcome.Broken != "" {
 		return
 	}
+	if c.Log != nil {
+		fmt.Fprintln(c.Log, Line{at, "STORY " + text})
+	}
 	i := len(c.outcome.Story)
 	for i > 0 && c.outcome.Story[i-1].At.After(at) {
 		i--

@@ -20,8 +20,6 @@ func (n *nemesis) switchBySignal(master *host) {
 	})
 }
 
-func fitsHungSlave(p *Plan) bool { return p.Shape == ThreeBrokers && p.isRedundant() }
-
 // switchBesideHungSlave stops the master just after one of its slaves has hung. That slave must
 // leave the in-sync set during the hand-over, so that the master's last sends still succeed.
 func (n *nemesis) switchBesideHungSlave(slave *host) {
@@ -121,7 +119,13 @@ func (n *nemesis) timeFailOver(master *host) {
 	killed := time.Now()
 	n.count(master)
 	master.kill()
-	n.eventually(healing, func() error { return n.send(n.operator, n.operator.master(), n.newFaultsMessage(0, "probe"), "", 0) })
+	// The intervals of poll would grow, and add to the time.
+	for n.send(n.operator, n.operator.master(), n.newFaultsMessage(0, "probe"), "", 0) != nil {
+		if time.Since(killed) > patience {
+			n.must(healing, fmt.Errorf("no send succeeds after the death of %s", master.name))
+		}
+		time.Sleep(n.Pace)
+	}
 	n.mu.Lock()
 	n.outcome.FailOvers = append(n.outcome.FailOvers, time.Since(killed).Round(time.Millisecond))
 	n.mu.Unlock()

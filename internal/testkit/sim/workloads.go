@@ -17,9 +17,9 @@ type reader = model.Reader
 // A workload is the clients of one feature.
 type workload struct {
 	name    string
-	percent int              // of the plans that it fits have it
-	fits    func(*Plan) bool // nil: every plan
-	virtual bool             // it needs a VirtualWorld, or its checks wait for a minute
+	percent int // of the plans that it fits have it
+	needs   need
+	virtual bool // it needs a VirtualWorld, or its checks wait for a minute
 	// byGRPC says that a server chooses the group for its messages, so only the first group has its topics.
 	byGRPC bool
 
@@ -42,9 +42,9 @@ var workloads = []workload{
 	{name: "grpc-fifo", percent: 25, byGRPC: true, topics: topicsOf(fifo), prepare: orderedGroup(fifo), start: startFIFO},
 	{name: "priorities", percent: 20, topics: []topic{jobsTopic}, start: startPriorities},
 	{name: "lite-topics", percent: 20, byGRPC: true, topics: []topic{liteParent}, prepare: prepareLite, start: startLite},
-	{name: "compaction", percent: 65, fits: (*Plan).archives, topics: []topic{keyedTopic}, prepare: orderedGroup(keyedInOrder), start: startCompaction},
-	{name: "long-reserve-time", percent: 55, fits: (*Plan).archives, topics: []topic{longTopic}, start: startBrowsed(longTopic)},
-	{name: "short-reserve-time", percent: 40, fits: with(ByAge), topics: []topic{shortTopic}, start: startBrowsed(shortTopic)},
+	{name: "compaction", percent: 65, needs: anArchive, topics: []topic{keyedTopic}, prepare: orderedGroup(keyedInOrder), start: startCompaction},
+	{name: "long-reserve-time", percent: 55, needs: anArchive, topics: []topic{longTopic}, start: startBrowsed(longTopic)},
+	{name: "short-reserve-time", percent: 40, needs: with(ByAge), topics: []topic{shortTopic}, start: startBrowsed(shortTopic)},
 	{name: "keep-unread", percent: 25, virtual: true, topics: []topic{keptTopic}, prepare: prepareKeeper, start: startKeeper},
 	{name: "purges", percent: 30, topics: topicsOf(purgedPulls), start: startPurges},
 	{name: "changes", percent: 50, start: func(g *group, c *crews) { c.producers.start(root, g.administer) }},
@@ -81,7 +81,7 @@ func (g *group) declare(t topic) string {
 // ownWorkloads returns those of the plan that the group has.
 func (g *group) ownWorkloads() []workload {
 	return slices.DeleteFunc(slices.Clone(workloads), func(w workload) bool {
-		return !g.plan.works(w.name) || w.byGRPC && g != g.groups[0] || w.fits != nil && !w.fits(g.plan)
+		return !g.plan.works(w.name) || w.byGRPC && g != g.groups[0] || !w.needs.isMet(g.plan)
 	})
 }
 
@@ -107,6 +107,9 @@ func (g *group) prepare() {
 	}
 	g.ledger.Keepers[keeper.Group] = true
 	g.eventually(healing, func() error {
+		for _, h := range g.hosts() {
+			h.hasEnded()
+		}
 		if _, err := g.inSync(); err != nil {
 			return err
 		}

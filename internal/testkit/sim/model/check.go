@@ -142,11 +142,12 @@ func (l *Ledger) Unread(reason string) map[Reader]int {
 	return counts
 }
 
-// MustKeep reports whether nothing can have ended a message.
-func (l *Ledger) MustKeep(m *Message) bool {
+// MustKeep reports whether a message is acknowledged, and nothing but compaction can have ended it.
+func (l *Ledger) MustKeep(id string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return !l.mayLackLocked("", m)
+	m := l.byID[id]
+	return m != nil && m.Acknowledged && !l.mayLackLocked("", m)
 }
 
 // MayHaveEnded reports whether any message of a topic may have ended for a group.

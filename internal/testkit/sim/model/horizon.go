@@ -11,7 +11,8 @@ type horizon struct {
 	holders   []*Message
 }
 
-// holdLocked leaves it to the broker to keep what it promises to keep.
+// holdLocked lets a new message hold the horizon, unless the broker itself must keep it: a far
+// timer, an archived message, or one that only groups with keep.unread await.
 func (l *Ledger) holdLocked(m *Message) {
 	m.heldAt = l.confirmed
 	if l.LogHours == 0 && m.Delay == 0 && !l.rules[m.Topic].Archived && slices.ContainsFunc(m.Readers, func(r Reader) bool { return !l.Keepers[r.Group] }) {

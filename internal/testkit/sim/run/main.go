@@ -37,7 +37,7 @@ var (
 	shrinkFor = flag.Duration("shrink", 3*time.Minute, "the most CPU time for dropping the steps that a failure does not need")
 
 	planFile = flag.String("plan", "", "run the plan in this `file`, instead of the plans of seeds")
-	keep     = flag.String("keep", "", "run only these `steps` of the plan, such as 0-3,7")
+	keep     = flag.String("keep", "", "run only these `steps` of the plan, counted from 0, such as 0-3,7 or none")
 	known    = flag.String("known", "", "switch these known `faults` on, separated by commas, or all")
 	mutant   = flag.String("mutation", "", "put the mended fault of this `name` back")
 
@@ -51,6 +51,10 @@ var (
 var errFailed = errors.New("FAILED")
 
 func main() {
+	flag.Usage = func() {
+		fmt.Fprintf(os.Stderr, "Usage: %s [flags] [search | scenarios | table [NAME...] | print]\nSee docs/internals/simulator.md.\n", command)
+		flag.PrintDefaults()
+	}
 	flag.Parse()
 	if err := run(cmp.Or(flag.Arg(0), "search")); err != nil {
 		fmt.Fprintln(os.Stderr, "sim:", err)
@@ -58,13 +62,18 @@ func main() {
 	}
 }
 
+// outputFiles returns those that the flags name.
+func outputFiles() []string {
+	return slices.DeleteFunc([]string{*logFile, *wireFile, *profileFile}, func(name string) bool { return name == "" })
+}
+
 func run(verb string) error {
 	plans, err := plansOfFlags()
 	switch {
 	case err != nil:
 		return err
-	case *jobs < 1:
-		return errors.New("-jobs must be 1 or more")
+	case *jobs < 1 || *runs < 0:
+		return errors.New("-jobs must be 1 or more, and -runs not negative")
 	case verb != "table" && flag.NArg() > 1:
 		return fmt.Errorf("%s takes no arguments; flags come before it", verb)
 	case verb == "print":
@@ -75,6 +84,11 @@ func run(verb string) error {
 	if do == nil {
 		return fmt.Errorf("%q is none of search, scenarios, table and print", verb)
 	}
+	for _, name := range outputFiles() {
+		if err := os.WriteFile(name, nil, 0o600); err != nil {
+			return err
+		}
+	}
 	dir := *buildDir
 	if dir == "" {
 		if dir, err = os.MkdirTemp("", "gantry-sim-"); err != nil {
@@ -82,6 +96,7 @@ func run(verb string) error {
 		}
 		defer os.RemoveAll(dir)
 	}
+	fmt.Fprintln(os.Stderr, "sim: building; the first time takes some minutes")
 	s, err := build(dir, plans.mutation != "" || verb == "table")
 	if err != nil {
 		return err
@@ -101,10 +116,7 @@ type source struct {
 
 func plansOfFlags() (s source, err error) {
 	s = source{first: *firstSeed, mutation: *mutant, file: *planFile}
-	if s.known, err = sim.ParseKnown(strings.FieldsFunc(*known, func(r rune) bool { return r == ',' })); *known == "all" {
-		s.known, err = sim.AllKnown, nil
-	}
-	if err != nil {
+	if s.known, err = sim.AddKnown(nil, strings.FieldsFunc(*known, func(r rune) bool { return r == ',' })); err != nil {
 		return s, fmt.Errorf("-known: %w", err)
 	}
 	if s.keep, err = parseSteps(*keep); err != nil {
@@ -123,6 +135,9 @@ func plansOfFlags() (s source, err error) {
 		s.first = cmp.Or(s.first, s.fixed.Seed, 1)
 	}
 	s.first = cmp.Or(s.first, 1+rand.Uint64N(1e9))
+	if kept := len(s.plan(s.first).Steps); kept < len(s.keep) {
+		return s, fmt.Errorf("-keep: the plan has no step %d; the first is 0", s.keep[kept])
+	}
 	return s, nil
 }
 
@@ -142,7 +157,7 @@ func (s source) plan(seed uint64) *sim.Plan {
 	var p sim.Plan
 	if s.fixed != nil {
 		p = *s.fixed
-		p.Seed, p.Known = seed, slices.Concat(p.Known, s.known)
+		p.Seed, p.Known = seed, slices.Compact(slices.Sorted(slices.Values(slices.Concat(p.Known, s.known))))
 	} else {
 		p = *sim.Draw(seed, s.known)
 	}
@@ -166,9 +181,13 @@ func (s source) command(seed uint64) string {
 			words = append(words, flag, value)
 		}
 	}
+	add("-dir", *buildDir)
 	add("-plan", s.file)
 	add("-known", strings.ReplaceAll(strings.Trim(fmt.Sprint(s.known), "[]"), " ", ","))
 	add("-mutation", s.mutation)
+	if *twice {
+		words = append(words, "-twice")
+	}
 	if s.keep != nil {
 		add("-keep", formatSteps(s.keep))
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -45,7 +46,7 @@ func (s *simulator) runScenario(name string, from source) (ok bool) {
 	}
 	for t := range s.trials(from, seeds) {
 		switch {
-		case t.failed() && isKnown:
+		case slices.Contains(from.fixed.Breaks, t.Broken):
 			fmt.Printf("ok   %s still fails: %s: %.200s\n", name, t.Broken, t.Failure)
 			return true
 		case t.failed():

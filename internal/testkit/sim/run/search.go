@@ -3,6 +3,8 @@ package main
 import (
 	"fmt"
 	"iter"
+	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -107,7 +109,7 @@ func printTrial(from source, t trial) {
 	if t.failed() {
 		verdict = "FAIL"
 	}
-	fmt.Printf("%-4s seed %d: %s %v, %d faults in %v, %.1f s of CPU, trace %016x\n", verdict, t.seed, p.Shape, p.Traits, t.Faults.Sum(), t.Simulated.Round(time.Second), t.cpu.Seconds(), t.Trace)
+	fmt.Printf("%-4s seed %d: %s %v, %d faults in %v simulated, %.1f s of CPU, trace %016x\n", verdict, t.seed, p.Shape, p.Traits, t.Faults.Sum(), t.Simulated.Round(time.Second), t.cpu.Seconds(), t.Trace)
 	if t.failed() {
 		fmt.Printf("     %s: %.400s\n", t.Broken, strings.Join(strings.Fields(t.Failure), " "))
 	}
@@ -116,11 +118,11 @@ func printTrial(from source, t trial) {
 // explain shortens a run that has failed, and prints its story, its plan and its command.
 func (s *simulator) explain(from source, t trial) {
 	fmt.Printf("\nThis repeats the failure:\n\n\t%s -shrink 0\n", from.command(t.seed))
-	if t.Broken != unsettled && t.Broken != hung && *logFile+*wireFile+*profileFile == "" {
+	if t.Broken != unsettled && t.Broken != hung && len(outputFiles()) == 0 {
 		from, t = s.shrink(from, t)
 	}
 	p := from.plan(t.seed)
-	fmt.Printf("\nThe story of %d steps:\n\n", t.Steps)
+	fmt.Printf("\nThe story of a run with %d steps that breaks the same promise:\n\n", t.Steps)
 	for _, line := range t.Story {
 		fmt.Printf("\t%v\n", line)
 	}
@@ -129,5 +131,9 @@ func (s *simulator) explain(from source, t trial) {
 	}
 	p.Steps = p.Steps[:t.Steps]
 	fmt.Printf("\nIts plan. Once the fault is mended, keep that in %s/scenarios:\n\n\t%s\n", simDir, strings.ReplaceAll(p.String(), "\n", "\n\t"))
-	fmt.Printf("This repeats the story, and writes the servers' logs:\n\n\t%s -log servers.log\n\n", from.command(t.seed))
+	if *logFile == "" {
+		fmt.Printf("This repeats the story, and writes the servers' logs:\n\n\t%s -log %s\n\n", from.command(t.seed), filepath.Join(os.TempDir(), "servers.log"))
+	} else {
+		fmt.Printf("The servers' logs are in %s.\n\n", *logFile)
+	}
 }

@@ -62,7 +62,8 @@ func formatSteps(steps []int) string {
 		for i+1 < len(steps) && steps[i+1] == steps[i]+1 {
 			i++
 		}
-		if parts = append(parts, fmt.Sprint(steps[first])); i > first {
+		parts = append(parts, fmt.Sprint(steps[first]))
+		if i > first {
 			parts[len(parts)-1] += fmt.Sprint("-", steps[i])
 		}
 	}

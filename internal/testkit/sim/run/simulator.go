@@ -16,17 +16,13 @@ import (
 
 // These failures are found from outside the process.
 const (
-	crashed   model.Promise = "crash" // a panic, or a broken invariant
+	crashed   model.Promise = "crash" // a panic, a broken invariant, or a run beyond its limits
 	hung      model.Promise = "hang"
-	tooLarge  model.Promise = "memory"
 	unsettled model.Promise = "determinism"
 )
 
-const (
-	maxMemory = 1 << 30
-	// watchdog is the real time in which a simulated second must pass. It only ends a hang.
-	watchdog = 2 * time.Minute
-)
+// watchdog is the real time in which a simulated second must pass. It only ends a hang.
+const watchdog = 2 * time.Minute
 
 // A simulator is the test binary. Each run has a process of its own.
 type simulator struct{ root, binary string }
@@ -80,11 +76,8 @@ func (s *simulator) runWith(p *sim.Plan, mutation string, flags ...string) (r re
 			r.Broken, r.Failure = crashed, head(strings.TrimSpace(stdout.output.String()+stderr.String())+"\n"+err.Error())
 		}
 	}
-	switch {
-	case err != nil:
+	if err != nil {
 		r.Steps = len(p.Steps)
-	case !r.failed() && r.Memory > maxMemory:
-		r.Broken, r.Failure = tooLarge, fmt.Sprintf("the run has needed %d MiB", r.Memory>>20)
 	}
 	return r
 }

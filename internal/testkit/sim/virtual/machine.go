@@ -52,7 +52,7 @@ func (m *machine) Start(s sim.Server) <-chan error {
 	go func() {
 		pprof.SetGoroutineLabels(pprof.WithLabels(ctx, pprof.Labels("server", fmt.Sprint(m.name, " #", p.id))))
 		err := m.serve(ctx, s, p.sockets)
-		m.logf("ends with %v", err)
+		m.logf("exits; its error: %v", err)
 		p.sockets.Kill()
 		p.id.Set(seeded.Killed)
 		ended <- err
@@ -100,7 +100,7 @@ func (m *machine) CutPower(r *rand.Rand) {
 // end stops the goroutines of the process for good, and keeps of its disk what the policy says.
 func (m *machine) end(policy memfs.Policy) {
 	if m.process != nil {
-		m.logf("is down; its disk: %v", policy)
+		m.logf("is down; what its disk keeps of unsynced writes: %v", policy)
 		m.process.id.Set(seeded.Killed)
 	}
 	m.process = nil

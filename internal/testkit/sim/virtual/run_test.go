@@ -50,10 +50,10 @@ func TestRun(t *testing.T) {
 	seeded.Start(plan.Seed)
 	synctest.Test(t, func(*testing.T) {
 		time.Sleep(time.Until(time.Date(2026, 6, 1, 0, 0, 0, 0, time.UTC)))
-		go keepHouse()
 		w, began := New(), time.Now()
 		w.Log, w.Wire = create(*logFile), create(*wireFile)
-		outcome := sim.Run(w, plan, sim.Options{Pace: 50 * time.Millisecond, StopLimit: 30 * time.Second})
+		go keepHouse(w.Log)
+		outcome := sim.Run(w, plan, sim.Options{Pace: 50 * time.Millisecond, StopLimit: 30 * time.Second, Log: w.Log})
 		if w.Log != nil && outcome.Broken != "" { // they show what a server waits for
 			must(pprof.Lookup("goroutine").WriteTo(w.Log, 1))
 		}
@@ -72,17 +72,27 @@ func create(name string) io.Writer {
 	return file
 }
 
+// A run that exceeds these waits for ever, or leaks.
+const maxSimulated, maxMemory = time.Hour, 1 << 30
+
 // keepHouse collects garbage while all else waits, and tells the watchdog that time passes.
-func keepHouse() {
+func keepHouse(log io.Writer) {
 	var live uint64
-	for tick := 0; ; tick++ {
+	for tick, began := 0, time.Now(); ; tick++ {
 		time.Sleep(100 * time.Millisecond)
 		synctest.Wait()
 		if left := seeded.Collect(live + *garbage<<20); left > 0 {
 			live = left
 		}
-		if tick%10 == 0 {
-			fmt.Print(" ")
+		if tick%10 > 0 {
+			continue
+		}
+		fmt.Print(" ")
+		if time.Since(began) > maxSimulated || memory() > maxMemory {
+			if log != nil {
+				must(pprof.Lookup("goroutine").WriteTo(log, 1))
+			}
+			panic(fmt.Sprintf("the run has taken %v and %d MiB", time.Since(began), memory()>>20))
 		}
 	}
 }
