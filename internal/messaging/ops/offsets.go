@@ -151,8 +151,7 @@ func (b *Broker) applyReset(req ResetRequest, offsets map[int32]int64) error {
 		b.holds.wakeQueue(req.Group, req.Topic, id)
 	}
 	// A crash must not undo the reset, nor keep the acks of a group that pops without its offsets.
-	b.saveOffsets()
-	return nil
+	return b.env.Offsets.Save()
 }
 
 // resetTargets checks a reset and returns its offsets by queue id.
@@ -227,8 +226,7 @@ func (b *Broker) cloneOffsets(from, to, topic string) error {
 			b.env.Offsets.Clone(from, to, t)
 		}
 	}
-	b.saveOffsets()
-	return nil
+	return b.env.Offsets.Save()
 }
 
 // CorrectionOffsets returns, by queue id, the lowest unexpired consumer offset among the groups

@@ -8,6 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/store"
 )
@@ -218,5 +220,25 @@ func TestGroupSkipsNothingInQueueThatCameLater(t *testing.T) {
 		if n := popped("New"); n != 1 {
 			t.Errorf("a new group that pops got %d messages, want the last one", n)
 		}
+	})
+}
+
+func TestChangeOfOffsetsFailsUnlessItIsSaved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := faultfs.New(memfs.New())
+		r := startRig(t, func(o *options) { o.FS = disk })
+		r.cfg.Store(settings.UseServerSideResetOffset.With(r.cfg.Load(), true))
+		r.createTopic("T", 1)
+		r.sendTo("T", 0, "m")
+		r.env.Groups.Find("G", true)
+		errFull := errors.New("the disk is full")
+		defer disk.Inject(faultfs.Rule{
+			Ops:   faultfs.OpMutating,
+			Match: func(c faultfs.Call) bool { return strings.Contains(c.Name, "consumerOffset") },
+			Err:   errFull,
+		}).Remove()
+		_, _, err := r.ResetOffsets(resetToEnd("G"))
+		r.want(err, errFull)
+		r.want(r.CloneOffsets("G", "H", "T"), errFull)
 	})
 }
