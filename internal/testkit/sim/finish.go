@@ -22,7 +22,7 @@ func (n *nemesis) finish() {
 		g.ledger.AtRisk(time.Time{})
 		g.deleteUnknownTopics()
 		g.eventually(model.Delivery, g.ledger.CheckDelivered)
-		g.must(model.Reports, g.checkForcedLossesReported())
+		g.eventually(model.Reports, g.checkForcedLossesReported)
 		g.checkQueues()
 		if n.plan.has(Archive) {
 			g.eventually(model.Keeping, g.checkGenerations)

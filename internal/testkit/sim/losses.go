@@ -2,6 +2,7 @@ package sim
 
 import (
 	"errors"
+	"fmt"
 	"time"
 )
 
@@ -85,14 +86,34 @@ func (n *nemesis) replaceDisk(h *host, replace func()) {
 		n.count(h)
 		h.kill()
 		replace()
-		n.goBack(n.copiedAt, h.start)
+		n.goBack(n.copiedAt, func() { n.startWithOtherDisk(h) })
 		return
 	}
 	h.kill()
-	defer h.start()
+	defer n.startWithOtherDisk(h)
 	if n.isDispensable(h) {
 		n.count(h)
 		replace()
+	}
+}
+
+// startWithOtherDisk starts a server whose disk was replaced. The master of a pair refuses to start
+// if its log ends before that of its slave begins, and then gets an empty store, as it asks.
+func (n *nemesis) startWithOtherDisk(h *host) {
+	h.start()
+	if h != n.master || n.plan.isControlled() {
+		return
+	}
+	h.mayEnd = true
+	n.eventually(running, func() error {
+		if h.hasEnded() || n.serves(h) {
+			return nil
+		}
+		return fmt.Errorf("%s neither serves nor has ended", h.name)
+	})
+	if !h.isUp() {
+		h.emptyDisk()
+		h.start()
 	}
 }
 
