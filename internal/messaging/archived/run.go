@@ -16,6 +16,9 @@ import (
 
 const (
 	passInterval = 2 * time.Second
+	// A pass skips a queue that a compaction holds, and the reverse. With equal intervals they
+	// could meet every time.
+	compactInterval = passInterval - 70*time.Millisecond
 	// retryInterval is the pause of a queue after an error.
 	retryInterval = 5 * time.Second
 	// requestTimeout bounds a few small requests.
@@ -43,7 +46,7 @@ func (s *Store) Run(ctx context.Context) {
 	p := &pass{Store: s, writers: make(base.Semaphore, min(max(s.env.Memory/memoryOfWriter, 1), maxWriters))}
 	// Compactions and deletions may take long or fail, and must not hold up the copies that retention waits for.
 	var tidying sync.WaitGroup
-	tidying.Go(func() { base.Every(ctx.Done(), passInterval, func() { p.compactTopics(ctx) }) })
+	tidying.Go(func() { base.Every(ctx.Done(), compactInterval, func() { p.compactTopics(ctx) }) })
 	tidying.Go(func() { base.Every(ctx.Done(), passInterval, func() { p.sweep(ctx) }) })
 	timer := time.NewTimer(0)
 	for ctx.Err() == nil {
