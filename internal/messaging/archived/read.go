@@ -162,7 +162,7 @@ func (r *reader) readLog() (ok bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if res.NextOffset > r.next {
+	if r.next < res.MaxOffset { // also without a record, or Await would end before a read can begin
 		start, _ := st.Range()
 		at, err := st.PhysicalOffsetOf(r.name, r.id, r.next)
 		if first, _, _ := st.QueueRange(r.name, r.id); r.next < first || err == nil && at < start {

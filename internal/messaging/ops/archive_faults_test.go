@@ -4,14 +4,18 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
 )
 
 func (r *archiveRig) wantPullError(from message.QueueOffset, text string) {
@@ -359,4 +363,37 @@ func TestJumpOfTheClockEndsNoMessageOfAShortTopic(t *testing.T) {
 		r.pass(time.Hour)
 		r.wantFirst("T", 1)
 	}, func(o *options) { o.Reserved = 72 * time.Hour })
+}
+
+// Retention removes the files of the log before it shortens the queues. If the wait of a pull ended
+// at once in between, the pull would spin until the archive has responded.
+func TestWaitForTheArchiveWhileRetentionRemovesTheLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := faultfs.New(memfs.New())
+		r := startArchiveRig(t, objectstest.Wrap(objects.Dir(memfs.New(), "/archive")), func(o *options) { o.FS = disk })
+		r.createTopic("T", 1, changing("+reserve.time=24"))
+		r.sendNumbers(0, 10)
+		r.closeLogFile()
+		r.sendNumbers(10, 20)
+		var reads atomic.Int32
+		disk.Inject(faultfs.Rule{
+			Ops:   faultfs.OpRemove,
+			Match: func(c faultfs.Call) bool { return strings.Contains(c.Name, "commitlog/") },
+			Hook: func(faultfs.Call) {
+				start, _ := r.env.Store.Range()
+				if first, _, _ := r.env.Store.QueueRange("T", 0); start == 0 || first > 0 {
+					return
+				}
+				reads.Add(1)
+				awaitErr := r.queues.Await(t.Context(), "T", 0, 0)
+				if _, res, _, err := r.queues.Read(nil, "T", 0, 0, store.GetOptions{}); res.Status != store.Found {
+					t.Errorf("after a wait with %v, the read has %v and %v", awaitErr, res.Status, err)
+				}
+			},
+		})
+		r.expireLog()
+		if reads.Load() == 0 {
+			t.Error("no read has met retention")
+		}
+	})
 }
