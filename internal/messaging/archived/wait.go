@@ -87,7 +87,9 @@ func (q *queue) watch(w Wait) {
 		q.mu.Lock()
 		delete(q.awaited, w)
 		q.mu.Unlock()
-		q.s.env.Readable(q.name, q.id)
+		if ctx.Err() == nil { // after Run every read fails at once, and a waiting pop would spin
+			q.s.env.Readable(q.name, q.id)
+		}
 	})
 }
 

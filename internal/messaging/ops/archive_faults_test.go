@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -394,6 +395,20 @@ func TestWaitForTheArchiveWhileRetentionRemovesTheLog(t *testing.T) {
 		r.expireLog()
 		if reads.Load() == 0 {
 			t.Error("no read has met retention")
+		}
+	})
+}
+
+func TestPopRestsAfterTheArchiveHasStopped(t *testing.T) {
+	withArchive(t, "+reserve.time=24", func(r *archiveRig) {
+		r.sendNumbers(0, 5)
+		r.expireLog()
+		ended, cancel := context.WithCancel(r.t.Context())
+		cancel()
+		r.RunArchive(ended)
+		// A pop that spins lets no time pass, and so never ends.
+		if res, err := r.Pop(r.t.Context(), popOf("P", "T")); len(res.Messages) > 0 {
+			r.t.Errorf("popped %+v, %v", res, err)
 		}
 	})
 }
