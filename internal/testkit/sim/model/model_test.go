@@ -136,7 +136,12 @@ func TestLedger(t *testing.T) {
 		{"what the slave has is not lost", Keeping, nil, func(h *history) { h.AcceptLoss(time.Time{}, 101); h.stored("a") }},
 		{"an excuse ends", Keeping, nil, func(h *history) { h.Excuse("force")(); h.send("c", "", 2); h.stored("") }},
 		{"a lone master shows older messages", "", nil, func(h *history) { h.SetAlone(true); h.receive(puller, "b") }},
-		{"a lone master shows a new one", Confirmation, nil, func(h *history) { h.SetAlone(true); time.Sleep(1); h.send("c", "", 2); h.receive(puller, "c") }},
+		{"a lone master shows a new one", Confirmation, nil, func(h *history) {
+			h.SetAlone(true)
+			time.Sleep(time.Nanosecond)
+			h.send("c", "", 2)
+			h.receive(puller, "c")
+		}},
 
 		{"a restore is its moment", "", nil, func(h *history) { h.restored(time.Now().Add(-2500*time.Millisecond), "a") }},
 		{"a restore has a later message", Restoring, nil, func(h *history) { h.restored(time.Now().Add(-2500*time.Millisecond), "a,b") }},
