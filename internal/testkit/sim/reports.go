@@ -30,6 +30,8 @@ type unarchived struct {
 	first, end int64
 }
 
+const endedInFlight = "unacknowledged message is expired or damaged and cannot be redelivered"
+
 // reported sees the warnings and errors of a broker.
 func (g *group) reported(text string, attrs map[string]slog.Value) {
 	g.mu.Lock()
@@ -39,14 +41,14 @@ func (g *group) reported(text string, attrs map[string]slog.Value) {
 		return n
 	}
 	switch topic := attrs["topic"].String(); text {
-	case "messages have ended that a group has not read":
+	case "messages have ended that a group has not read", endedInFlight:
 		r := reader{Topic: topic, Group: attrs["group"].String()}
 		r.Topic = strings.TrimPrefix(topic, message.RetryPrefix+r.Group+"_") // a retry of a pop counts for its topic
 		if r == retries {
 			r = retried
 		}
-		g.reports.unread[r] += int(number("messages"))
-	case "removed a file with messages that still waited for delivery":
+		g.reports.unread[r] += max(int(number("messages")), 1)
+	case "removed a file with messages that still waited for delivery", "cannot check a transaction":
 		g.reports.waiting = true
 	case "messages have left the log before they were known to be in the archive":
 		first := number("queueOffset")
