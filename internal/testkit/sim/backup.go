@@ -100,7 +100,7 @@ func (n *nemesis) checkBackup(g *group) {
 			return g.ledger.CheckRestored(faultsTopic, by, func(queue int, offset int64) (string, bool) { return idAt(s, queue, offset) })
 		}))
 	}
-	g.must(model.Restoring, errors.Join(restored.verify(), diff(g.master.volume(), restored, true)))
+	g.must(model.Restoring, errors.Join(restored.verify(), diff(g.master.volume(), restored, true, !n.plan.tries(StaleIndex))))
 }
 
 // idAt returns the id at an offset of Faults, and whether the offset is before the queue's end. The

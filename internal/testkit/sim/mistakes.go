@@ -17,7 +17,7 @@ import (
 
 // reconfigure restarts a member with another value of a setting than the others have.
 func (n *nemesis) reconfigure(h *host) {
-	setting := drawSetting(n.random, pick(n.random, variations...))
+	setting := n.plan.drawSetting(n.random, pick(n.random, variations...))
 	n.bounce(h, func() {
 		h.stop()
 		h.set(setting)

@@ -50,7 +50,7 @@ func (v volume) verify() error {
 // diff is "gantry store diff". A master may write records of its own until it stops, and after
 // retention the logs and queues begin at different places. Then only the common part of the
 // logs must be equal; verify has compared the queues and the index of each with its log.
-func diff(a, b volume, onlyLogs bool) error {
+func diff(a, b volume, onlyLogs, indexesAgree bool) error {
 	ours, err := inspect.Open(inspect.Options{FS: a.fs, Dir: a.dir})
 	if err != nil {
 		return err
@@ -61,6 +61,9 @@ func diff(a, b volume, onlyLogs bool) error {
 	}
 	var inLog, elsewhere error
 	result, err := inspect.Diff(context.Background(), ours, theirs, inspect.DiffOptions{Report: func(d inspect.Difference) {
+		if d.Part == inspect.PartIndex && !indexesAgree {
+			return
+		}
 		elsewhere = fmt.Errorf("store diff: %+v", d)
 		if d.Part == inspect.PartLog && d.Differ > 0 {
 			inLog = elsewhere
@@ -81,7 +84,7 @@ func (g *group) compareStores() {
 		}
 	}
 	for _, b := range g.slavesOf(g.master) {
-		if err := diff(g.master.volume(), b.volume(), g.latestLogStart() > 0); err != nil {
+		if err := diff(g.master.volume(), b.volume(), g.latestLogStart() > 0, !g.plan.tries(StaleIndex)); err != nil {
 			g.must(replicas, fmt.Errorf("%s and %s: %w", g.master.name, b.name, err))
 		}
 	}
