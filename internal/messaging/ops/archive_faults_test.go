@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -399,16 +400,30 @@ func TestWaitForTheArchiveWhileRetentionRemovesTheLog(t *testing.T) {
 	})
 }
 
+// A read of a directory cannot be cancelled, so it may outlast the archive's stop. If a pop that
+// waits for it woke itself meanwhile, no time would pass, and this test would not end.
 func TestPopRestsAfterTheArchiveHasStopped(t *testing.T) {
-	withArchive(t, "+reserve.time=24", func(r *archiveRig) {
+	synctest.Test(t, func(t *testing.T) {
+		share := faultfs.New(memfs.New())
+		r := startArchiveRig(t, objectstest.Wrap(objects.Dir(share, "/archive")))
+		r.createTopic("T", 1, changing("+reserve.time=24"))
 		r.sendNumbers(0, 5)
 		r.expireLog()
-		ended, cancel := context.WithCancel(r.t.Context())
-		cancel()
-		r.RunArchive(ended)
-		// A pop that spins lets no time pass, and so never ends.
-		if res, err := r.Pop(r.t.Context(), popOf("P", "T")); len(res.Messages) > 0 {
-			r.t.Errorf("popped %+v, %v", res, err)
+		back := make(chan struct{})
+		share.Inject(faultfs.Rule{Ops: faultfs.OpOpen, Hook: func(faultfs.Call) { <-back }})
+		stopped, stop := context.WithCancel(t.Context())
+		stop()
+		var stopping sync.WaitGroup
+		defer stopping.Wait()
+		defer close(back)
+		stopping.Go(func() {
+			time.Sleep(time.Second) // virtual time, in which the pop begins to wait
+			r.RunArchive(stopped)
+		})
+		began, req := time.Now(), popOf("P", "T")
+		res, err := r.Pop(t.Context(), req)
+		if waited := time.Since(began); err != nil || len(res.Messages) > 0 || waited < req.Wait {
+			t.Errorf("popped %+v with %v after %v", res, err, waited)
 		}
 	})
 }
