@@ -36,14 +36,20 @@ func (m *groupMember) sendTwoCopies(text string) {
 	m.Send("T", 0, text)
 }
 
+// startPairUnderController returns a master and its slave, which both have the message "one" in T.
+func (g *replicaGroup) startPairUnderController() (a, b *groupMember, settings string) {
+	_, settings = g.startController()
+	a = g.start(nil, settings)
+	a.awaitMastership()
+	a.CreateTopic("T", 1)
+	b = g.start(nil, settings)
+	a.sendTwoCopies("one")
+	return a, b, settings
+}
+
 func TestFailOverUnderController(t *testing.T) {
 	withGroup(t, func(t *testing.T, g *replicaGroup) {
-		_, settings := g.startController()
-		a := g.start(nil, settings)
-		a.awaitMastership()
-		a.CreateTopic("T", 1)
-		b := g.start(nil, settings)
-		a.sendTwoCopies("one")
+		a, b, settings := g.startPairUnderController()
 
 		twin := g.start(a.snapshot(), settings)
 		twin.awaitLogged("remove its file brokerIdentity")
@@ -89,12 +95,7 @@ func TestMasterWhoseDiskHangsIsReplaced(t *testing.T) {
 
 func TestBrokersMoveToANewController(t *testing.T) {
 	withGroup(t, func(t *testing.T, g *replicaGroup) {
-		_, settings := g.startController()
-		a := g.start(nil, settings)
-		a.awaitMastership()
-		a.CreateTopic("T", 1)
-		b := g.start(nil, settings)
-		a.sendTwoCopies("one")
+		a, b, _ := g.startPairUnderController()
 		diskB, diskA := b.stop(), a.stop()
 
 		addr, settings := g.startController()
