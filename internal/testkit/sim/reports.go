@@ -48,8 +48,10 @@ func (g *group) reported(text string, attrs map[string]slog.Value) {
 			r = retried
 		}
 		g.reports.unread[r] += max(int(number("messages")), 1)
-	case "removed a file with messages that still waited for delivery", "cannot check a transaction":
+	case "removed a file with messages that still waited for delivery":
 		g.reports.waiting = true
+	case "cannot check a transaction": // a closed connection has this text too
+		g.reports.waiting = g.reports.waiting || strings.Contains(attrs["err"].String(), "the half message is lost")
 	case "messages have left the log before they were known to be in the archive":
 		first := number("queueOffset")
 		g.reports.unarchived = append(g.reports.unarchived, unarchived{topic, int(number("queueID")), first, first + number("messages")})
