@@ -33,7 +33,7 @@ func pick[T any](r *rand.Rand, from ...T) T { return from[r.IntN(len(from))] }
 func (p *Plan) drawSetting(r *rand.Rand, variation string) string {
 	name, values, _ := strings.Cut(variation, "=")
 	if name == "messageIndexEnable" && !p.tries(StaleIndex) {
-		values = "true|true"
+		values = "true"
 	}
 	return name + "=" + pick(r, strings.Split(values, "|")...)
 }
