@@ -330,6 +330,8 @@ func (c *Conn) send(req *Command, call chan *Command) (opaque int32, err error) 
 	c.mu.Lock()
 	write := false
 	switch {
+	case c.mu.err != nil && c.mu.err != ErrClosed: // the peer may close before the request, and its reason must not get lost
+		err = fmt.Errorf("%w: %w", ErrClosed, c.mu.err)
 	case c.mu.closed || !c.mu.opened:
 		err = ErrClosed
 	case call != nil && len(c.mu.calls) >= c.ep.limits.MaxCalls:

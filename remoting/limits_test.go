@@ -193,7 +193,7 @@ func TestSlowReaderOfRequests(t *testing.T) {
 		if err := receive(t, s.ended, "close"); !errors.Is(err, ErrSlowReader) {
 			t.Errorf("closed for %v", err)
 		}
-		if err := c.InvokeOneway(&Command{Code: 40}); !errors.Is(err, ErrClosed) {
+		if err := c.InvokeOneway(&Command{Code: 40}); !errors.Is(err, ErrClosed) || !errors.Is(err, ErrSlowReader) {
 			t.Errorf("after the close: %v", err)
 		}
 	})
