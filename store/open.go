@@ -13,7 +13,6 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/storage/commitlog"
 	"github.com/gantrymq/gantry/internal/storage/derive"
-	"github.com/gantrymq/gantry/internal/storage/indexfile"
 	"github.com/gantrymq/gantry/internal/storage/mappedfile"
 	"github.com/gantrymq/gantry/internal/storage/retention"
 	"github.com/gantrymq/gantry/internal/vfs/overlayfs"
@@ -261,71 +260,6 @@ func (s *Store) warnLog(r commitlog.Report) {
 func (s *Store) logDirFull(dir string) bool {
 	use, err := retention.UsedPercent(s.fs, dir)
 	return err == nil && use > s.tuning.Load().DiskCleanForciblyPercent
-}
-
-// planIndex reads the index of a log that ends at end, and returns the position
-// from which records have to be indexed again. It changes nothing. The plan is
-// nil with NoIndex.
-func (s *Store) planIndex(ctx context.Context, ext *checkpoint.Ext, end message.PhysicalOffset) (*indexfile.Plan, message.PhysicalOffset, error) {
-	if s.opts.NoIndex {
-		return nil, math.MaxInt64, nil
-	}
-	state := indexfile.OpenState{Clean: s.recovery.CleanStop, LogMin: s.log.Min(), LogEnd: end}
-	if ext != nil {
-		trusted := indexfile.State(ext.Index)
-		state.Trusted = &trusted
-	}
-	v, _ := s.checkpoint.Load()
-	state.FlushedTime = v.IndexTime
-	geometry, err := indexfile.Geometry{Slots: s.opts.IndexSlots, Entries: s.opts.IndexEntries}.Complete(s.fs, filepath.Join(s.dir, indexDir))
-	if err != nil {
-		return nil, 0, err
-	}
-	plan, err := indexfile.Prepare(ctx, indexfile.Options{
-		FS: s.fs, Dir: filepath.Join(s.dir, indexDir),
-		Slots: geometry.Slots, Entries: geometry.Entries,
-		Now: s.opts.Now, Location: s.opts.IndexLocation, Logger: s.opts.Logger,
-		OnDamage: func(file, reason string) { s.reportDamage(fmt.Errorf("index file %s: %s", file, reason)) },
-		OnFull:   func(t int64) { s.indexFull.Store(max(t, s.indexFull.Load())) },
-		Refill:   s.refillIndex,
-		OnDegraded: func(cause error) {
-			if cause != nil {
-				s.opts.Logger.Error("the index takes no entries for the moment", "err", cause)
-			} else {
-				s.opts.Logger.Info("the index takes entries again")
-			}
-		},
-		StoreTime: func(at message.PhysicalOffset) (int64, bool) {
-			t, err := s.storeTime(at)
-			return t, err == nil
-		},
-	}, state)
-	if err != nil {
-		return nil, 0, err
-	}
-	if plan.Intact { // all entries up to the checkpoint are there
-		return plan, max(plan.ReplayFrom, ext.DispatchedTo), nil
-	}
-	return plan, plan.ReplayFrom, nil
-}
-
-// openIndex carries out the plan of planIndex.
-func (s *Store) openIndex(plan *indexfile.Plan) error {
-	if plan == nil {
-		return nil
-	}
-	index, report, err := plan.Apply()
-	if err != nil {
-		return err
-	}
-	s.index = index
-	for _, name := range report.Foreign {
-		s.warn("%s is not an index file and is ignored", name)
-	}
-	for _, r := range report.Repairs {
-		s.repaired("index file %s: %s", r.File, r.Reason)
-	}
-	return nil
 }
 
 // start begins the background work of an open store.

@@ -118,6 +118,7 @@ func (s *Store) cut(end dispatch.Position, asideDir string) (err error) {
 	if s.index != nil {
 		err = errors.Join(err, s.index.TruncateFrom(end.To))
 	}
+	s.cutUnusedIndex(context.Background(), nil, end.To)
 	if err := errors.Join(err, s.queues.Sync(context.Background()), s.cutRemovals(end.To), s.cutPurges(end.To)); err != nil {
 		return err
 	}

@@ -72,6 +72,40 @@ func TestCutAtEveryRecord(t *testing.T) {
 	}
 }
 
+// The index is switched off, the log loses its end and grows again, and the index is switched on.
+func TestUnusedIndexFollowsTheEndOfTheLog(t *testing.T) {
+	for _, how := range []string{"cut", "lost"} {
+		t.Run(how, func(t *testing.T) {
+			fs, clock := memfs.NewCrashable(1), newClock()
+			leader, s := openReplica(t, clock, false), mustOpen(t, replicaOptions(fs, clock, true))
+			fork := diverge(t, leader, s, 3)
+			files := s.log.Files()
+			mustClose(t, s)
+			if how == "lost" {
+				for _, f := range files[1:] {
+					must(t, fs.Remove(f.Path))
+				}
+			}
+			s = mustOpen(t, replicaOptions(fs, clock, true).with(func(o *Options) { o.NoIndex = true }))
+			if how == "lost" {
+				mustClose(t, s)
+				checkStore(t, fs)
+				return
+			}
+			_, err := s.Replication().Cut(t.Context(), fork)
+			must(t, err)
+			putNamed(t, leader, "more", ownMessages)
+			copyLog(t, leader, s, fork, 3000)
+			mustClose(t, s)
+
+			s = mustOpen(t, replicaOptions(fs, clock, true))
+			sameMessages(t, leader, s)
+			mustClose(t, s)
+			checkStore(t, fs)
+		})
+	}
+}
+
 func TestEmptiedFollowerBeginsAtALaterFile(t *testing.T) {
 	clock := newClock()
 	leader, s := openReplica(t, clock, false), openReplica(t, clock, true)

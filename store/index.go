@@ -1,0 +1,102 @@
+package store
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"path/filepath"
+
+	"github.com/gantrymq/gantry/internal/storage/checkpoint"
+	"github.com/gantrymq/gantry/internal/storage/indexfile"
+	"github.com/gantrymq/gantry/message"
+)
+
+// planIndex reads the index of a log that ends at end, and returns the position
+// from which records have to be indexed again. It changes nothing. The plan is
+// nil with NoIndex.
+func (s *Store) planIndex(ctx context.Context, ext *checkpoint.Ext, end message.PhysicalOffset) (*indexfile.Plan, message.PhysicalOffset, error) {
+	if s.opts.NoIndex {
+		return nil, math.MaxInt64, nil
+	}
+	return s.prepareIndex(ctx, ext, end)
+}
+
+func (s *Store) prepareIndex(ctx context.Context, ext *checkpoint.Ext, end message.PhysicalOffset) (*indexfile.Plan, message.PhysicalOffset, error) {
+	state := indexfile.OpenState{Clean: s.recovery.CleanStop, LogMin: s.log.Min(), LogEnd: end}
+	if ext != nil {
+		trusted := indexfile.State(ext.Index)
+		state.Trusted = &trusted
+	}
+	v, _ := s.checkpoint.Load()
+	state.FlushedTime = v.IndexTime
+	geometry, err := indexfile.Geometry{Slots: s.opts.IndexSlots, Entries: s.opts.IndexEntries}.Complete(s.fs, filepath.Join(s.dir, indexDir))
+	if err != nil {
+		return nil, 0, err
+	}
+	plan, err := indexfile.Prepare(ctx, indexfile.Options{
+		FS: s.fs, Dir: filepath.Join(s.dir, indexDir),
+		Slots: geometry.Slots, Entries: geometry.Entries,
+		Now: s.opts.Now, Location: s.opts.IndexLocation, Logger: s.opts.Logger,
+		OnDamage: func(file, reason string) { s.reportDamage(fmt.Errorf("index file %s: %s", file, reason)) },
+		OnFull:   func(t int64) { s.indexFull.Store(max(t, s.indexFull.Load())) },
+		Refill:   s.refillIndex,
+		OnDegraded: func(cause error) {
+			if cause != nil {
+				s.opts.Logger.Error("the index takes no entries for the moment", "err", cause)
+			} else {
+				s.opts.Logger.Info("the index takes entries again")
+			}
+		},
+		StoreTime: func(at message.PhysicalOffset) (int64, bool) {
+			t, err := s.storeTime(at)
+			return t, err == nil
+		},
+	}, state)
+	if err != nil {
+		return nil, 0, err
+	}
+	if plan.Intact { // all entries up to the checkpoint are there
+		return plan, max(plan.ReplayFrom, ext.DispatchedTo), nil
+	}
+	return plan, plan.ReplayFrom, nil
+}
+
+// openIndex carries out the plan of planIndex.
+func (s *Store) openIndex(plan *indexfile.Plan) error {
+	if plan == nil {
+		return nil
+	}
+	index, report, err := plan.Apply()
+	if err != nil {
+		return err
+	}
+	s.index = index
+	for _, name := range report.Foreign {
+		s.warn("%s is not an index file and is ignored", name)
+	}
+	for _, r := range report.Repairs {
+		s.repaired("index file %s: %s", r.File, r.Reason)
+	}
+	return nil
+}
+
+// cutUnusedIndex drops the entries from a position on, in the files of an index that was kept before
+// NoIndex was set. When the index is switched on again it continues after its last entry. If the
+// log had been cut before that entry, the keys of the messages that took the place would be missing.
+func (s *Store) cutUnusedIndex(ctx context.Context, ext *checkpoint.Ext, end message.PhysicalOffset) {
+	if !s.opts.NoIndex || s.opts.ReadOnly {
+		return
+	}
+	var index *indexfile.Index
+	plan, _, err := s.prepareIndex(ctx, ext, end)
+	if err == nil {
+		index, _, err = plan.Apply()
+	}
+	if err == nil {
+		err = index.Close()
+	}
+	if err != nil { // an index that is not used must not keep the store from working
+		s.opts.Logger.Warn("the unused index cannot be cut to the end of the log: delete its directory before you switch it on again",
+			"dir", filepath.Join(s.dir, indexDir), "err", err)
+	}
+}
