@@ -77,8 +77,8 @@ func (b *Broker) SendBack(ctx context.Context, req SendBackRequest) error {
 	if err != nil {
 		return err
 	}
-	// The copy does not wait for a sync, but it does wait for the slaves. The consumer will commit
-	// an offset past the original, so a fail-over without the copy would lose the message.
+	// The consumer will go on past the original, so a fail-over or a power cut without the copy
+	// would lose the message. The copy has WAIT=false as in RocketMQ, but is awaited as a send is.
 	res, err := b.replicate(ctx, func() (store.PutResult, error) { return b.putAgain(ctx, m) })
 	if unreplicated(err) != nil {
 		return errorf(ErrNotSentBack, "%v", err)
@@ -86,6 +86,11 @@ func (b *Broker) SendBack(ctx context.Context, req SendBackRequest) error {
 	b.env.Observer.Sent(m.Topic, res.Count, res.Size, err == nil)
 	if !isStored(err) {
 		return errorf(ErrNotSentBack, "%s: %v", store.PutStatusOf(err), err)
+	}
+	if b.env.Store.Options().Flush == store.FlushSync {
+		if err := b.env.Store.Replication().Flush(ctx); err != nil {
+			return errorf(ErrNotSentBack, "flush the copy: %v", err)
+		}
 	}
 	from, _ := m.Properties.Get(propRetryTopic)
 	b.env.Observer.SentBack(req.Group, from)

@@ -10,6 +10,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 // sendBackOf is the request for the message with an offset id.
@@ -117,6 +118,17 @@ func TestRetryOfElapsedTimer(t *testing.T) {
 		}
 	}
 	r.want(errOf(r.Send(t.Context(), sendOf("T", 0, "m", "TIMER_DELAY_SEC", "soon"))), ErrIllegalMessage)
+}
+
+func TestSendBackWaitsForTheSync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startRig(t, func(o *options) { o.Flush = store.FlushSync })
+		r.createTopic("T", 1)
+		r.sendBack(r.sendTo("T", 0, "m").Stored.MsgID(), "G", func(*SendBackRequest) {})
+		if _, end := r.env.Store.Range(); r.env.Store.Stats().FlushedOffset < end {
+			t.Error("the copy is not synced, so a power cut would lose the message")
+		}
+	})
 }
 
 // TestSendBack: special wishes and what is refused.
