@@ -196,8 +196,6 @@ func (b *Broker) uptime() time.Duration { return time.Since(b.start) }
 
 // Save writes what has changed of topics, groups, offsets and filters.
 func (b *Broker) Save() error {
-	b.transactionsMu.RLock()
-	b.transactions.saveOffsets()
-	b.transactionsMu.RUnlock()
+	b.commitTransactionOffsets()
 	return errors.Join(b.compactReviveLog(), b.SaveOffsets(), b.env.Filters.Save())
 }

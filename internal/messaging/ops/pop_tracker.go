@@ -108,13 +108,13 @@ func (b *Broker) compactReviveLog() error {
 }
 
 // KeepFrom returns the physical offset from which retention must keep the log: that of the oldest
-// popped message without an ack, unread one of a group with keep.unread, or one that the archive
-// lacks. While the tracker is stopped, any message may be in flight, so everything is kept. The
-// exception is a slave, whose tracker is always stopped.
+// popped message without an ack, open transaction, unread message of a group with keep.unread, or one
+// that the archive lacks. While the tracker is stopped, any message may be in flight, so everything
+// is kept. The exception is a slave, whose tracker is always stopped.
 func (b *Broker) KeepFrom() message.PhysicalOffset {
 	from, known := b.pops.KeepFrom()
 	if known || b.env.Replicas != nil && b.env.Replicas.Role().Slave {
-		return min(from, b.keepUnreadFrom(), b.queues.KeepFrom())
+		return min(from, b.transactionsFrom(), b.keepUnreadFrom(), b.queues.KeepFrom())
 	}
 	return 0
 }

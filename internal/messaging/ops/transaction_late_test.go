@@ -2,6 +2,7 @@ package ops
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -210,6 +211,32 @@ func TestOpenHalfOutlivesFile(t *testing.T) {
 			t.Errorf("counted %+v", s)
 		}
 	})
+}
+
+// A broker that was down for longer than its log lasts runs retention before it has moved its open
+// transactions forward.
+func TestRetentionWaitsForAnOpenTransaction(t *testing.T) {
+	r := newRig(t)
+	r.commitTx(r.begin("ended"))
+	open := r.begin("open")
+	keptFrom := func() message.PhysicalOffset {
+		if err := r.env.Store.Sync(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		return r.transactionsFrom()
+	}
+	if from := keptFrom(); from != open.At {
+		t.Errorf("the log is kept from %d, and the open transaction is at %d", from, open.At)
+	}
+	r.ForgetTransactions() // as on a slave
+	if from := keptFrom(); from != open.At {
+		t.Errorf("by the offset alone the log is kept from %d, want %d", from, open.At)
+	}
+	r.restoreTransactions()
+	r.commitTx(open)
+	if from := keptFrom(); from != math.MaxInt64 {
+		t.Errorf("after the commit the log is kept from %d", from)
+	}
 }
 
 // TestResumeCheck: an administrator has a producer asked again.

@@ -76,6 +76,25 @@ func (b *Broker) AbandonCommits() {
 	b.transactions.endMastership()
 }
 
+func (b *Broker) commitTransactionOffsets() {
+	b.transactionsMu.RLock()
+	defer b.transactionsMu.RUnlock()
+	b.transactions.saveOffsets()
+}
+
+// transactionsFrom returns the position of the first half message that recovery would read. Open
+// transactions move forward long before they expire, but not while the broker is down or cannot
+// write, so retention must wait for them. A slave knows them by its copy of the offset.
+func (b *Broker) transactionsFrom() message.PhysicalOffset {
+	b.commitTransactionOffsets()
+	first, end := b.QueueRange(message.HalfTopic, 0)
+	halves := store.QueueInfo{Topic: message.HalfTopic, MinOffset: first, MaxOffset: end}
+	if m, ok := b.oldestUnread(metadata.TransactionGroup, halves); ok {
+		return m.at
+	}
+	return math.MaxInt64
+}
+
 func (b *Broker) replaceTransactions(t *transactions) {
 	b.transactions.endMastership()
 	b.transactionsMu.Lock()
