@@ -40,12 +40,17 @@ func (g *group) sharedArchive() objects.Store {
 // awaitBackup waits until the continuous back-up has a copy of what the master has now, and
 // returns its time.
 func (g *group) awaitBackup() (at int64) {
-	p, err := g.sendProbe(0)
-	for err != nil {
-		g.awaitHealth()
-		p, err = g.sendProbe(0)
-	}
-	g.eventually(model.Restoring, func() error {
+	var p *probe
+	g.eventually(model.Restoring, func() (err error) {
+		if g.replaceForeignBackup() {
+			p = nil
+		}
+		for p == nil {
+			if p, err = g.sendProbe(0); err != nil {
+				p = nil
+				g.awaitHealth()
+			}
+		}
 		newest, err := g.openBackup(g.backup).Newest(context.Background())
 		if err != nil {
 			return err
@@ -59,13 +64,35 @@ func (g *group) awaitBackup() (at int64) {
 	return at
 }
 
+// replaceForeignBackup names a new location, as a master asks that has gone back so far that
+// the back-up has nothing in common with its log.
+func (g *group) replaceForeignBackup() bool {
+	g.mu.Lock()
+	isRefused := g.reports.foreignBackup == g.backup
+	g.mu.Unlock()
+	if !isRefused || !g.hasLost {
+		return false
+	}
+	g.note(g.name, "gets a new location for its back-up")
+	g.setBackup(g.newBackupLocation())
+	for _, h := range g.brokers {
+		h.stop()
+		g.awaitHealth()
+	}
+	return true
+}
+
+func (g *group) newBackupLocation() string {
+	return filepath.Join(filepath.Dir(g.backup), fmt.Sprint("backup-", g.name, "-", g.lastID.Add(1)))
+}
+
 // moments returns some times in ms, in order, to which the back-up's last series can be restored.
 // The last is that of the newest copy. Only confirmed messages are copied and retention waits, so
 // nothing but a loss may leave a break.
 func (g *group) moments(r *rand.Rand, count int) (moments []int64) {
 	series, err := g.openBackup(g.backup).List(context.Background())
 	g.must(model.Restoring, err)
-	if len(series) > 1 && !g.hasLost && !g.hasCleanedByForce {
+	if len(series) > 1 && !g.hasLost && !g.hasCleanedByForce() {
 		g.must(model.Restoring, fmt.Errorf("the back-up has a break before %+v", series[1].First))
 	}
 	first, last := series[len(series)-1].First.Time, series[len(series)-1].Last.Time
@@ -100,7 +127,7 @@ func (n *nemesis) checkBackup(g *group) {
 			return g.ledger.CheckRestored(faultsTopic, by, func(queue int, offset int64) (string, bool) { return idAt(s, queue, offset) })
 		}))
 	}
-	g.must(model.Restoring, errors.Join(restored.verify(), diff(g.master.volume(), restored, true, !n.plan.tries(StaleIndex))))
+	g.must(model.Restoring, errors.Join(restored.verify(), diff(g.master.volume(), restored, true, !g.hasSkippedIndex)))
 }
 
 // idAt returns the id at an offset of Faults, and whether the offset is before the queue's end. The
@@ -158,7 +185,7 @@ func (n *nemesis) restoreGroup(*host) {
 		h.emptyDisk()
 	}
 	n.goBack(n.restore(first, pick(n.random, n.moments(n.random, 2)...)), func() {
-		location := filepath.Join(filepath.Dir(n.backup), fmt.Sprint("backup-", n.name, "-", n.lastID.Add(1)))
+		location := n.newBackupLocation()
 		if n.plan.isControlled() && order[0] != first && !n.plan.tries(EmptyMemberBackup) {
 			location = ""
 		}

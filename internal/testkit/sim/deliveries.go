@@ -43,12 +43,17 @@ func startTimers(g *group, c *crews) {
 // expire by itself.
 const farDelay = 24 * time.Hour
 
+// mostFarTimers fill less than half of a log file. A broker keeps a fuller file until its timers are due.
+const mostFarTimers = 50
+
 func startFarTimers(g *group, c *crews) {
-	c.producers.start(worker, g.sendEvery(40, func() (*model.Message, string) {
-		m := g.newIndirect(farTimers)
-		m.Delay = farDelay
-		return m, property(message.PropTimerDelayMS, farDelay.Milliseconds())
-	}))
+	c.producers.start(worker, func(ctx context.Context, c *client) {
+		for g.rest(ctx, 60) && g.farTimers.Add(1) <= mostFarTimers {
+			m := g.newIndirect(farTimers)
+			m.Delay = farDelay
+			g.sendBesideFaults(c, m, property(message.PropTimerDelayMS, farDelay.Milliseconds()))
+		}
+	})
 	c.consumers.start(worker, g.consume(farTimers, g.accept))
 }
 

@@ -30,11 +30,8 @@ var variations = []string{
 
 func pick[T any](r *rand.Rand, from ...T) T { return from[r.IntN(len(from))] }
 
-func (p *Plan) drawSetting(r *rand.Rand, variation string) string {
+func drawSetting(r *rand.Rand, variation string) string {
 	name, values, _ := strings.Cut(variation, "=")
-	if name == "messageIndexEnable" && !p.tries(StaleIndex) {
-		values = "true"
-	}
 	return name + "=" + pick(r, strings.Split(values, "|")...)
 }
 
@@ -64,7 +61,7 @@ func Draw(seed uint64, known []Known) *Plan {
 	with(ByAge, 100, p.has(Async) && p.isControlled() && !p.has(ByAge))
 	for _, v := range variations {
 		if r.IntN(4) == 0 {
-			p.Settings = append(p.Settings, p.drawSetting(r, v))
+			p.Settings = append(p.Settings, drawSetting(r, v))
 		}
 	}
 	for _, w := range workloads {

@@ -18,6 +18,9 @@ func (n *nemesis) finish() {
 		stopCrews(g.crews.producers)
 	}
 	for _, g := range n.groups {
+		if g.backup != "" && g.hasLost {
+			g.awaitBackup() // it may need a new location
+		}
 		g.awaitHealth()
 		g.ledger.AtRisk(time.Time{})
 		g.deleteUnknownTopics()

@@ -18,6 +18,7 @@ type group struct {
 	machines     []*host // under controllers one is spare
 	ledger       *model.Ledger
 	lastID       atomic.Int64
+	farTimers    atomic.Int64
 	unreplicated atomic.Int64 // counts the sends that have waited for a slave in vain
 	// The producers of the topics beside Faults hold this for reading while they send.
 	delivering sync.RWMutex
@@ -35,10 +36,11 @@ type group struct {
 	epoch      int32      // of the master when the group was last healthy
 	copiedAt   time.Time  // all members have had what was acknowledged before
 	// isFragile says that a member may have lost data since the group was last healthy.
-	isFragile         bool
-	hasLost           bool // the operator has accepted a loss
-	wasPutBack        bool // by a snapshot or a restore
-	hasCleanedByForce bool
+	isFragile          bool
+	hasLost            bool                       // the operator has accepted a loss
+	wasPutBack         bool                       // by a snapshot or a restore
+	offsetsAtCleanings []remoting.ConsumerOffsets // at the start of each forced cleaning
+	hasSkippedIndex    bool                       // a member has run without an index, so the indexes may differ
 
 	// cluster.mu guards these.
 	subjects []*subject
@@ -101,12 +103,16 @@ func (g *group) countMembers() {
 	g.ledger.SetAlone(g.plan.Shape == Pair && g.plan.isRedundant() && len(up) < 2)
 }
 
+func (g *group) hasCleanedByForce() bool { return len(g.offsetsAtCleanings) > 0 }
+
 func (g *group) newID(topic string) string { return fmt.Sprint(topic, "#", g.lastID.Add(1)) }
 
 // acceptLoss notes that the group may have gone back to a time; see [model.Ledger.AcceptLoss].
 func (g *group) acceptLoss(since time.Time, keptTo int64) {
 	g.note(g.name, "may have lost what came after", since.Format(model.Clock))
 	g.ledger.AcceptLoss(since, keptTo)
+	// The copy of a message that was sent back is later than the message.
+	g.ledger.ExcuseAwaited("a lost retry", func(m *model.Message) bool { return m.Topic == retried.Topic })
 	g.hasLost = true
 	g.mu.Lock()
 	defer g.mu.Unlock()

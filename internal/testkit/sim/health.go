@@ -116,6 +116,8 @@ func (g *group) awaitHealth() (master *host) {
 		if p.epoch != g.epoch && g.epoch != 0 {
 			g.stopClients() // consumers may be ahead of the new master
 			g.acceptLoss(g.copiedAt, 0)
+			// Such a consumer skips what the new master has delivered at the offsets that it has passed.
+			g.ledger.ExcuseAwaited("a consumer that was ahead", func(m *model.Message) bool { return m.Indirect && m.Delay == 0 })
 			g.eventually(tools, g.resetOffsetsBeyondEnds)
 			g.startClients()
 		}

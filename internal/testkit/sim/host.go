@@ -37,7 +37,12 @@ const (
 )
 
 // set adds settings, separated by spaces, for the next start.
-func (h *host) set(settings string) { h.Settings = append(h.Settings, strings.Fields(settings)...) }
+func (h *host) set(settings string) {
+	h.Settings = append(h.Settings, strings.Fields(settings)...)
+	if h.group != nil && strings.Contains(settings, "messageIndexEnable=false") {
+		h.group.hasSkippedIndex = true
+	}
+}
 
 func (h *host) virtual() VirtualMachine { return h.machine.(VirtualMachine) }
 

@@ -27,13 +27,11 @@ const (
 	WrongClock Known = "wrong-clock"
 	// A member that lacks a part of the log takes its messages for ended.
 	MemberLacksLog Known = "member-lacks-log"
-	// With messageIndexEnable=false, a cut of the log leaves the entries of an earlier index.
-	StaleIndex Known = "stale-index"
 )
 
 // AllKnown lists them.
 var AllKnown = []Known{
-	AbsentDirectory, AbsentGeneration, ArchiveOwner, InheritedCompaction, TimerHoldsSlaves, EmptyMemberBackup, EndedInFlight, WrongClock, MemberLacksLog, StaleIndex,
+	AbsentDirectory, AbsentGeneration, ArchiveOwner, InheritedCompaction, TimerHoldsSlaves, EmptyMemberBackup, EndedInFlight, WrongClock, MemberLacksLog,
 }
 
 // AddKnown appends known faults by their names. The name "all" stands for all of them.

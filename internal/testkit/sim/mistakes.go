@@ -17,7 +17,7 @@ import (
 
 // reconfigure restarts a member with another value of a setting than the others have.
 func (n *nemesis) reconfigure(h *host) {
-	setting := n.plan.drawSetting(n.random, pick(n.random, variations...))
+	setting := drawSetting(n.random, pick(n.random, variations...))
 	n.bounce(h, func() {
 		h.stop()
 		h.set(setting)
@@ -143,6 +143,9 @@ func (n *nemesis) cleanByForce(h *host) {
 	}
 	n.pause(time.Second)
 	_, _ = n.sendBallast(2) // without it there is less to clean
+	var offsets remoting.ConsumerOffsets
+	n.eventually(tools, func() error { return n.operator.ask(h.Addr, remoting.ReqGetAllConsumerOffset, nil, "", &offsets) })
+	n.offsetsAtCleanings = append(n.offsetsAtCleanings, offsets)
 	done := n.ledger.Excuse(byForce)
 	n.setAtRunTime(h, "cleanFileForciblyEnable=true")
 	undo := h.machine.FillDisk(88)
@@ -151,7 +154,6 @@ func (n *nemesis) cleanByForce(h *host) {
 	n.setAtRunTime(h, "cleanFileForciblyEnable=false")
 	n.stopClients()
 	done()
-	n.hasCleanedByForce = true
 	n.endOutages()
 	n.startClients()
 }

@@ -119,12 +119,16 @@ func (g *group) newMessage(readers ...reader) *model.Message {
 func (g *group) sendEvery(paces int, next func() (m *model.Message, properties string)) work {
 	return func(ctx context.Context, c *client) {
 		for g.rest(ctx, paces) {
-			g.delivering.RLock()
 			m, properties := next()
-			_ = g.send(c, c.master(), m, properties, 100)
-			g.delivering.RUnlock()
+			g.sendBesideFaults(c, m, properties)
 		}
 	}
+}
+
+func (g *group) sendBesideFaults(c *client, m *model.Message, properties string) {
+	g.delivering.RLock()
+	defer g.delivering.RUnlock()
+	_ = g.send(c, c.master(), m, properties, 100)
 }
 
 // sendTo returns a producer of plain messages.

@@ -14,6 +14,7 @@ import (
 	gantry "github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
 )
 
 // reports are the losses that the brokers of a group have logged.
@@ -21,6 +22,8 @@ type reports struct {
 	unread     map[reader]int // by topic and group, with queue 0
 	unarchived []unarchived
 	waiting    bool // messages that waited for their delivery were removed
+	// foreignBackup is the last location that a master has refused, because it has another log.
+	foreignBackup string
 }
 
 // unarchived are offsets that have left the log without a copy.
@@ -52,6 +55,10 @@ func (g *group) reported(text string, attrs map[string]slog.Value) {
 		g.reports.waiting = true
 	case "cannot check a transaction": // a closed connection has this text too
 		g.reports.waiting = g.reports.waiting || strings.Contains(attrs["err"].String(), "the half message is lost")
+	case "cannot back up; trying again":
+		if strings.Contains(attrs["err"].String(), "holds another commit log") {
+			g.reports.foreignBackup = attrs["backup"].String()
+		}
 	case "messages have left the log before they were known to be in the archive":
 		first := number("queueOffset")
 		g.reports.unarchived = append(g.reports.unarchived, unarchived{topic, int(number("queueID")), first, first + number("messages")})
@@ -83,11 +90,26 @@ func (g *group) checkForcedLossesReported() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for r, n := range unread {
-		if counted := g.reports.unread[r]; counted < n && !(g.reports.waiting && slices.Contains(waiting, r)) {
+		if counted := g.reports.unread[r]; counted < n && g.wasKnownAtCleanings(r) && !(g.reports.waiting && slices.Contains(waiting, r)) {
 			return fmt.Errorf("forced cleaning has taken %d messages of %s from %s, and has reported %d", n, r.Topic, r.Group, counted)
 		}
 	}
 	return nil
+}
+
+// wasKnownAtCleanings reports whether a group has had offsets in all that it reads. A broker knows its
+// readers by those.
+func (g *group) wasKnownAtCleanings(r reader) bool {
+	topics := []string{r.Topic}
+	if r == lite {
+		topics = nil
+		for i := range streams {
+			topics = append(topics, message.LightPrefix+"$"+r.Topic+"$"+streamName(i))
+		}
+	}
+	return !slices.ContainsFunc(g.offsetsAtCleanings, func(o remoting.ConsumerOffsets) bool {
+		return slices.ContainsFunc(topics, func(topic string) bool { return o.OffsetTable[topic+"@"+r.Group] == nil })
+	})
 }
 
 // checkDoctor waits until the doctor has no critical finding, but for losses that have happened.
@@ -116,7 +138,7 @@ func (g *group) explains(f doctor.Finding) bool {
 	case doctor.ExpiredUnread:
 		return g.ledger.MayHaveEnded(f.Topic, f.Group) || strings.HasPrefix(f.Topic, message.RetryPrefix)
 	case doctor.LostUnarchived, doctor.UnansweredTransactions:
-		return g.hasCleanedByForce
+		return g.hasCleanedByForce()
 	}
 	return false
 }

@@ -79,15 +79,14 @@ func (g *group) sendBallast(files int) (first int64, err error) {
 }
 
 // rollLog lets the log grow by some files, if the group takes messages. Under retention on
-// request, all that came before may then expire for a while. That would end open transactions,
-// which a broker moves forward only after half of fileReservedTime.
+// request, all that came before may then expire for a while.
 func (n *nemesis) rollLog(*host) {
 	files := pick(n.random, 2, 3, 7)
 	if _, err := n.sendBallast(files); err != nil {
 		return
 	}
 	n.note(n.name, "rolls on by", files, "log files")
-	if !n.plan.has(ByAge) && n.chance(2) && !n.plan.works("transactions") {
+	if !n.plan.has(ByAge) && n.chance(2) {
 		defer n.keepLog(0)()
 		n.pause(2 * time.Second)
 	}

@@ -84,7 +84,7 @@ func (g *group) compareStores() {
 		}
 	}
 	for _, b := range g.slavesOf(g.master) {
-		if err := diff(g.master.volume(), b.volume(), g.latestLogStart() > 0, !g.plan.tries(StaleIndex)); err != nil {
+		if err := diff(g.master.volume(), b.volume(), g.latestLogStart() > 0, !g.hasSkippedIndex); err != nil {
 			g.must(replicas, fmt.Errorf("%s and %s: %w", g.master.name, b.name, err))
 		}
 	}

@@ -99,7 +99,11 @@ func (n *nemesis) promote(slave *host) {
 		master.start()
 	}
 	if n.plan.has(Async) {
-		goBack([]*group{n.group}, n.copiedAt, slave.logEnd()-largestRecord, takeOver)
+		since := n.copiedAt
+		if slave.logEnd() == 0 { // it has deleted a log that had expired at the master, and got nothing since
+			since = time.UnixMilli(0)
+		}
+		goBack([]*group{n.group}, since, slave.logEnd()-largestRecord, takeOver)
 		return
 	}
 	takeOver()

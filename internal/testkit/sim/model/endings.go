@@ -3,6 +3,7 @@ package model
 import (
 	"maps"
 	"math"
+	"slices"
 	"time"
 )
 
@@ -114,6 +115,17 @@ func (l *Ledger) Excuse(reason string) (done func()) {
 			if m.ended == "" {
 				m.ended = reason
 			}
+		}
+	}
+}
+
+// ExcuseAwaited lets those of the messages be absent that a reader still awaits, and for which match is true.
+func (l *Ledger) ExcuseAwaited(reason string, match func(*Message) bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, m := range l.messages {
+		if match(m) && slices.ContainsFunc(m.Readers, func(r Reader) bool { return l.awaitsLocked(r, m) }) {
+			m.ended = reason
 		}
 	}
 }
