@@ -35,6 +35,34 @@ func drawSetting(r *rand.Rand, variation string) string {
 	return name + "=" + pick(r, strings.Split(values, "|")...)
 }
 
+// A focus is features that work on the same state, and the faults that disturb it. A plan with a focus
+// has all of them, and few other faults. Chance alone would seldom bring so many together.
+type focus struct {
+	shapes    []Shape
+	traits    []Trait
+	workloads string
+	faults    string
+}
+
+var (
+	anyShape = []Shape{OneBroker, OneBroker, Pair, Pair, Pair, TwoBrokers, TwoBrokers, ThreeBrokers, ThreeBrokers, TwoGroups}
+	noFocus  = focus{shapes: anyShape}
+	focuses  = []focus{
+		noFocus, noFocus, noFocus, noFocus,
+		// A lone broker and its archive disagree.
+		{[]Shape{OneBroker}, []Trait{Archive}, "compaction long-reserve-time", `log-rolls-on long-pause hour-passes restarted
+			snapshot-put-back group-restored copy-purges archive-late queue-directory-late old-generation-late`},
+		// A master changes the archive while it is ahead of its slaves.
+		{[]Shape{Pair, TwoBrokers}, []Trait{Archive, Async}, "compaction spare-topics", "log-rolls-on long-pause hour-passes topic-made-again isolated"},
+		// A master has messages that are not confirmed.
+		{[]Shape{Pair}, nil, "pulls", "pause repaired backed-up crashed restarted disk-full"},
+		// Members have tables of different ages.
+		{[]Shape{Pair, Pair, TwoBrokers}, []Trait{Users}, "changes spare-topics", "users-lost snapshot-put-back disk-lost topic-made-again promoted elected"},
+	}
+)
+
+func hasWord(words, word string) bool { return slices.Contains(strings.Fields(words), word) }
+
 // stepsOfARun makes the faults of a run cost more than its start and its last checks.
 const stepsOfARun = 120
 
@@ -42,9 +70,10 @@ const stepsOfARun = 120
 // because a fault that needs one thing to happen often is hidden by all the others.
 func Draw(seed uint64, known []Known) *Plan {
 	r := rand.New(rand.NewPCG(seed, 0))
-	p := &Plan{Seed: seed, Known: known, Shape: pick(r, OneBroker, OneBroker, Pair, Pair, Pair, TwoBrokers, TwoBrokers, ThreeBrokers, ThreeBrokers, TwoGroups)}
+	focus := pick(r, focuses...)
+	p := &Plan{Seed: seed, Known: known, Shape: pick(r, focus.shapes...)}
 	with := func(t Trait, percent int, fits bool) {
-		if r.IntN(100) < percent && fits {
+		if (r.IntN(100) < percent || slices.Contains(focus.traits, t)) && fits {
 			p.Traits = append(p.Traits, t)
 		}
 	}
@@ -65,11 +94,16 @@ func Draw(seed uint64, known []Known) *Plan {
 		}
 	}
 	for _, w := range workloads {
-		if r.IntN(100) < w.percent && w.needs.isMet(p) {
+		if (r.IntN(100) < w.percent || hasWord(focus.workloads, w.name)) && w.needs.isMet(p) {
 			p.Workloads = append(p.Workloads, w.name)
 		}
 	}
-	p.drawSteps(r, stepsOfARun, func(f fault) bool { return r.IntN(5) < 3 })
+	p.drawSteps(r, stepsOfARun, func(f fault) bool {
+		if focus.faults == "" {
+			return r.IntN(5) < 3
+		}
+		return r.IntN(6) == 0 || hasWord(focus.faults, f.name)
+	})
 	return p
 }
 
@@ -122,10 +156,10 @@ func (p *Plan) drawSteps(r *rand.Rand, steps int, taken func(fault) bool) {
 		p.Steps = append(p.Steps, s)
 	}
 	isPromotion := func(f fault) bool { return f.name == "promoted" }
-	absences := pick(r, 0, 2, 4, 6) // of ten rounds
+	absences, episodes := pick(r, 0, 2, 4, 6), pick(r, 2, 2, 4) // of ten rounds
 	for len(p.Steps) < steps {
 		switch lot := r.IntN(10); {
-		case lot >= 8 && len(lots[episode]) > 0:
+		case lot >= 10-episodes && len(lots[episode]) > 0:
 			add(pick(r, lots[episode]...), "")
 			continue
 		case lot < absences:

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -90,6 +91,21 @@ func TestScenarios(t *testing.T) {
 	for _, k := range AllKnown {
 		if !shown[k] {
 			t.Errorf("%s has no scenario that says which promise it breaks", k)
+		}
+	}
+}
+
+func TestFocusesNameWhatExists(t *testing.T) {
+	for _, f := range focuses {
+		for _, name := range strings.Fields(f.faults) {
+			if !slices.ContainsFunc(faults, func(f fault) bool { return f.name == name }) {
+				t.Errorf("%s is no fault", name)
+			}
+		}
+		for _, name := range strings.Fields(f.workloads) {
+			if !slices.ContainsFunc(workloads, func(w workload) bool { return w.name == name }) {
+				t.Errorf("%s is no workload", name)
+			}
 		}
 	}
 }
