@@ -55,34 +55,6 @@ func (q *queue) keepFrom(v *view) message.PhysicalOffset {
 	return math.MaxInt64
 }
 
-// LeftLog is told which messages have left the log, and returns those of them that have ended.
-func (s *Store) LeftLog(ranges []store.Expiry) (ended []store.Expiry) {
-	for _, e := range ranges {
-		if t := s.topicOf(e.Topic); t != nil {
-			q := t.queue(e.QueueID)
-			if v := q.view.Load(); v != nil && !e.Purged {
-				e.From = max(e.From, v.own.End)
-			}
-			if t.copies && !e.Purged && s.env.IsMaster() {
-				q.reportLoss(e.From, e.To)
-			}
-		}
-		if e.From < e.To {
-			ended = append(ended, e)
-		}
-	}
-	return ended
-}
-
-// reportLoss reports offsets that have left the log without a copy, each once.
-func (q *queue) reportLoss(from, to message.QueueOffset) {
-	if from = max(from, message.QueueOffset(q.lostTo.Load())); from < to {
-		q.lostTo.Store(int64(to))
-		q.s.dropped.Add(int64(to - from))
-		q.s.env.Log.Error("messages have left the log before they were known to be in the archive", "topic", q.name, "queueID", q.id, "queueOffset", from, "messages", to-from)
-	}
-}
-
 // copy copies what is due, and reports whether more is. The caller holds q.work, and has checked the queue.
 func (q *queue) copy(ctx context.Context, writers base.Semaphore) (more bool, err error) {
 	v := q.view.Load()
@@ -100,6 +72,8 @@ func (q *queue) copy(ctx context.Context, writers base.Semaphore) (more bool, er
 		return false, ctx.Err()
 	}
 	defer writers.Release()
+	q.copying.Store(true)
+	defer q.copying.Store(false)
 	w := q.archive.NewWriter(v.own, q.s.env.Limits)
 	if takes == nil {
 		return true, q.copyBeforeLog(ctx, w, inLog)
@@ -125,11 +99,13 @@ func (q *queue) copy(ctx context.Context, writers base.Semaphore) (more bool, er
 // log can have those messages.
 func (q *queue) copyBeforeLog(ctx context.Context, w *archive.Writer, inLog message.QueueOffset) error {
 	v := q.view.Load()
+	var last archive.Seal
 	if _, err := q.s.Store.PhysicalOffsetOf(q.name, q.id, inLog-1); !v.hasJava && !q.resumed && !errors.Is(err, store.ErrPurged) {
-		q.reportLoss(v.own.End, inLog) // as a slave, this broker may have had a full disk, or have joined late
+		q.reportLateLoss(v.own.End, inLog) // before its start or as a slave, this broker may have had a full disk, or have joined late
+		last = lostSeal(inLog - 1)
 	}
 	if !v.hasJava && len(v.history) == 0 && v.missing == nil {
-		return q.endBefore(ctx, inLog)
+		return q.setMark(ctx, inLog, last)
 	}
 	if v.hasJava {
 		for r, err := range q.javaRecords(v.own.End, inLog) {
@@ -174,6 +150,7 @@ func (q *queue) flush(ctx context.Context, w *archive.Writer, end message.QueueO
 	}
 	// The log is released up to the end of the view, so a segment must leave no gap after it.
 	base.Assert(w.State().End == q.view.Load().own.End, "a segment of %s begins at %d, not at the end of the archive", q, w.State().End)
+	q.unconfirmed.Store(true)
 	if err := w.Flush(ctx, end); errors.Is(err, objects.ErrExists) {
 		return errOtherWriter
 	} else if err != nil {
@@ -183,6 +160,7 @@ func (q *queue) flush(ctx context.Context, w *archive.Writer, end message.QueueO
 		return err
 	}
 	q.setOwn(w.State())
+	q.unconfirmed.Store(false)
 	q.compactAt = 0
 	return nil
 }

@@ -54,12 +54,17 @@ func (q *queue) expire(ctx context.Context) error {
 
 // endBefore ends the archived messages before an offset. The caller holds q.work, and has checked the queue.
 func (q *queue) endBefore(ctx context.Context, to message.QueueOffset) error {
+	return q.setMark(ctx, to, q.sealAt(to-1))
+}
+
+// setMark is endBefore with the seal of the record before that offset.
+func (q *queue) setMark(ctx context.Context, to message.QueueOffset, last archive.Seal) error {
 	v := q.view.Load()
 	if to <= v.own.First {
 		return nil
 	}
 	own := v.own
-	own.First, own.End, own.Last = to, max(own.End, to), q.sealAt(to-1)
+	own.First, own.End, own.Last = to, max(own.End, to), last
 	if err := q.archive.SetMark(ctx, own.Mark); err != nil {
 		return err
 	}

@@ -182,6 +182,15 @@ func (r *reader) readArchive(inLog, end message.QueueOffset) (_ Wait, again bool
 	if r.next >= inLog && !r.prefersArchive(v) { // the view has just changed
 		return nil, true, nil
 	}
+	if !v.own.Begun || v.foreign {
+		// What a full disk has just removed is not counted yet, and the history may have other messages there.
+		if from, to := r.departure().unsettled(); r.next < to && r.s.env.IsMaster() {
+			if r.next >= from {
+				return nil, false, errNotCopied
+			}
+			inLog = from
+		}
+	}
 	if first := min(r.first(v, inLog), end); r.next < first {
 		if r.next = first; !r.compacts { // the offsets of a compaction topic are never too small
 			r.res = store.GetResult{Status: store.OffsetTooSmall, NextOffset: first}

@@ -263,7 +263,10 @@ func (q *queue) check(ctx context.Context) (err error) {
 		return errReplaced
 	}
 	if !v.own.Begun {
-		began := inLog
+		began, err := q.inheritedTo(ctx, v, inLog)
+		if err != nil {
+			return err
+		}
 		if v.hasJava && v.missing == nil && !q.s.HasPurged(q.name) {
 			began = min(v.inheritedEnd, inLog)
 		}
@@ -284,7 +287,25 @@ func (q *queue) check(ctx context.Context) (err error) {
 		}
 	}
 	q.checked = true
+	q.settle()
 	return nil
+}
+
+// isForeign reports whether the own generation of a view continues another log than this broker's.
+func (q *queue) isForeign(v *view) bool {
+	own := v.own
+	if !q.logHas(own.Seal) {
+		return true
+	}
+	if !q.s.env.IsMaster() { // a slave may lag behind the archive, or have more log than its master
+		return false
+	}
+	// An archive that ends with offsets which its writer had lost has no record to compare. If this
+	// log has a message there, that message would count as copied. Only Java's are left out on purpose.
+	endsEmpty := own.Seal.Time == 0 && own.End > max(own.First, own.Began) && !v.hasJava
+	endsWithLoss := endsEmpty || own.Seal == lostSeal(own.End-1)
+	_, end, _ := q.s.Store.QueueRange(q.name, q.id)
+	return own.End > end || endsWithLoss && q.sealAt(own.End-1).Time != 0
 }
 
 // logHas is false if the log has another record at the seal's offset.
@@ -302,6 +323,9 @@ func (q *queue) sealAt(off message.QueueOffset) archive.Seal {
 	}
 	return archive.Seal{Offset: off, Position: at, Time: stored}
 }
+
+// lostSeal stands in a mark for a record that has left the log without a copy.
+func lostSeal(off message.QueueOffset) archive.Seal { return archive.Seal{Offset: off, Position: -1} }
 
 // lastFileStart returns the position of the log file that is being written.
 func (s *Store) lastFileStart() message.PhysicalOffset {

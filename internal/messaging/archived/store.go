@@ -68,6 +68,8 @@ type Store struct {
 	topics sync.Map      // *topic by name
 	term   atomic.Uint64 // counts promotions
 	wake   chan struct{}
+	// termBegan is the end of the log at the start, or at the last promotion.
+	termBegan atomic.Int64
 
 	// ctx ends with Run, and with it the goroutines that readers have started.
 	ctx     context.Context
@@ -107,6 +109,7 @@ func New(env Env) *Store {
 		Store: env.Store, env: env, fs: env.Store.Options().FS, cache: archive.NewCache(env.Memory), wake: make(chan struct{}, 1),
 		naming: make(base.Semaphore, 1), searches: make(base.Semaphore, archive.ReadsAtOnce(env.Memory/2, maxSearches)), dropped: losses{now: env.Now},
 	}
+	s.noteTermBegins()
 	s.clock.trusted, _ = env.Store.Indexed()
 	s.clock.lookedAt = time.Now()
 	s.ctx, s.stop = context.WithCancel(context.Background())
@@ -128,9 +131,15 @@ func (s *Store) start(f func(ctx context.Context)) {
 
 // Promoted says that the broker has become the master. Another one may have changed the archive.
 func (s *Store) Promoted() {
+	s.noteTermBegins()
 	s.term.Add(1)
 	s.restored.Store(nil) // a slave gets the file from its master
 	s.TopicsChanged()
+}
+
+func (s *Store) noteTermBegins() {
+	_, end := s.Store.Range()
+	s.termBegan.Store(int64(end))
 }
 
 // TopicsChanged has Run look at the topics now.

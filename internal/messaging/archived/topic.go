@@ -33,6 +33,8 @@ type topic struct {
 	writable atomic.Bool  // see prepare
 	// resumed says that the topic was not copied before this policy, so its archive may end before the log.
 	resumed bool
+
+	departures *sync.Map // *departure by queue id
 }
 
 // topicOf returns nil for a topic that has nothing to do with the archive.
@@ -49,7 +51,13 @@ func (s *Store) topicOf(name string) *topic {
 	if known != nil && known.(*topic).policy == p {
 		return known.(*topic)
 	}
-	t := &topic{policy: p, s: s, name: config.TopicName, resumed: known != nil && !known.(*topic).copies}
+	t := &topic{policy: p, s: s, name: config.TopicName, departures: new(sync.Map)}
+	if old, ok := known.(*topic); ok {
+		t.resumed = !old.copies
+		if strings.HasSuffix(p.ids, old.ids) { // otherwise it may be another topic of that name
+			t.departures = old.departures
+		}
+	}
 	own, inherited := metadata.SplitArchiveID(p.ids)
 	t.own = s.generation(t.name, own)
 	for _, id := range slices.Backward(inherited) {
@@ -110,8 +118,11 @@ type queue struct {
 	preferLogUntil atomic.Int64
 	// doubted is set when a reader has failed. Another broker may have changed an old generation.
 	doubted atomic.Bool
-	// lostTo is the offset before which the loss of messages has been reported.
-	lostTo   atomic.Int64
+	// copying is set while a copy runs, which may have read messages that then leave the log.
+	copying atomic.Bool
+	// unconfirmed is set while the archive may have a segment that the view lacks.
+	unconfirmed atomic.Bool
+
 	swept    archive.State // only sweep uses it
 	progress               // guarded by work
 
@@ -193,8 +204,6 @@ func (q *queue) readView(ctx context.Context) (_ *view, err error) {
 		if v.own, err = q.ownState(ctx); err != nil {
 			return nil, err
 		}
-		_, end, _ := q.s.Store.QueueRange(q.name, q.id)
-		v.foreign = v.own.End > end && q.s.env.IsMaster() || !q.logHas(v.own.Seal)
 	}
 	for _, g := range q.inherited {
 		if v.own.Begun && v.own.First >= v.own.Began {
@@ -227,9 +236,11 @@ func (q *queue) readView(ctx context.Context) (_ *view, err error) {
 		// would keep its old values, even after the message that deletes their key has ended.
 		q.s.cache.ForgetOlder(q.archive, dueViewInterval)
 	}
+	v.foreign = q.own.ID != "" && q.isForeign(v)
 	v.readAt = time.Now()
 	q.assertValid(v)
 	q.view.Store(v)
+	q.unconfirmed.Store(false)
 	q.progress = progress{}
 	return v, nil
 }

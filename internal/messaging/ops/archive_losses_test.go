@@ -1,0 +1,132 @@
+package ops
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
+)
+
+// cleanByForce removes all that the log has now, as a full disk does.
+func (r *archiveRig) cleanByForce() {
+	r.closeLogFile()
+	r.opts.FS.(*memfs.FS).SetUsage(&vfs.Usage{Total: 100, Used: 86, Free: 14})
+	r.clean()
+	r.opts.FS.(*memfs.FS).SetUsage(nil)
+}
+
+// wantLost checks the number of messages that count as lost, for the archive and for the idle group.
+func (r *archiveRig) wantLost(n int64) {
+	r.t.Helper()
+	var want []UnreadCount
+	if n > 0 {
+		want = []UnreadCount{{"Idle", "T", n}}
+	}
+	if dropped, unread := r.ArchiveStatus().Dropped, r.UnreadExpired(); dropped != n || !slices.Equal(unread, want) {
+		r.t.Errorf("%d messages are lost and %v unread, want %d", dropped, unread, n)
+	}
+}
+
+func TestLossIsReportedWhenTheArchiveIsKnownToLackIt(t *testing.T) {
+	for _, restarts := range []bool{false, true} {
+		withArchive(t, "+reserve.time=24", func(r *archiveRig) {
+			r.addIdleGroup()
+			r.sendNumbers(0, 10)
+			r.closeLogFile()
+			r.pass(logTime) // these are copied, and stay in the log
+			away := r.bucket.Inject(objectstest.Rule{})
+			r.restart()
+			r.sendNumbers(10, 13)
+			r.cleanByForce()
+			r.wantLogFrom("T", 13)
+			r.wantLost(0)
+			r.log.want(t, 1, "may not be in the archive")
+			if restarts {
+				r.restart()
+			}
+			away.Remove()
+			r.pass(10 * time.Second)
+			r.wantLost(3)
+			r.wantDrained(0, numbers(0, 10))
+		})
+	}
+}
+
+func TestSegmentThatIsNotConfirmedIsNoLoss(t *testing.T) {
+	for _, fault := range []objectstest.Fault{objectstest.LoseResponse, objectstest.Hang} {
+		withArchive(t, "+reserve.time=24", func(r *archiveRig) {
+			r.addIdleGroup()
+			r.sendNumbers(0, 10)
+			r.pass(5 * time.Second)
+			writing := r.bucket.Inject(objectstest.Rule{Ops: objectstest.Create, Name: ".seg", Fault: fault})
+			r.closeLogFile()
+			for creates := r.bucket.Counts().Creates; r.bucket.Counts().Creates == creates; {
+				r.pass(time.Second)
+			}
+			r.cleanByForce()
+			r.wantLogFrom("T", 10)
+			writing.Remove()
+			r.pass(10 * time.Second)
+			r.wantLost(0)
+			r.wantDrained(0, numbers(0, 10))
+		})
+	}
+}
+
+// The second broker is a snapshot of the first one's volume.
+func TestOldGenerationDoesNotStandInForLostMessages(t *testing.T) {
+	withArchive(t, "+reserve.time=24", func(a *archiveRig) {
+		a.sendNumbers(0, 5)
+		a.pass(5 * time.Second)
+		b := a.clone(func(vfs.FS) {})
+		b.stop()
+		a.sendNumbers(5, 20)
+		a.expireLog()
+		a.stop()
+		away := b.bucket.Inject(objectstest.Rule{})
+		b.open()
+		b.addIdleGroup()
+		b.sendNumbers(105, 108)
+		b.cleanByForce()
+		full := b.bucket.Inject(objectstest.Rule{Ops: objectstest.Create})
+		away.Remove()
+		b.pass(10 * time.Second)
+		b.wantPullError(5, "not put these messages into the archive")
+		full.Remove()
+		b.pass(10 * time.Second)
+		b.sendNumbers(108, 110)
+		b.wantDrained(0, append(numbers(0, 5), numbers(108, 110)...))
+		b.wantLost(3)
+	})
+}
+
+func TestOffsetsThatAnotherLogHasLostAreCopied(t *testing.T) {
+	for _, archived := range []int{0, 5} {
+		withArchive(t, "+reserve.time=24", func(a *archiveRig) {
+			a.sendNumbers(0, archived)
+			a.expireLog()
+			a.sendNumbers(archived, 6)
+			a.pass(5 * time.Second)
+			b := a.clone(func(vfs.FS) {})
+			b.stop()
+			away := a.bucket.Inject(objectstest.Rule{})
+			a.sendNumbers(6, 8)
+			a.cleanByForce()
+			away.Remove()
+			a.pass(10 * time.Second)
+			a.stop()
+
+			// The queue has passed the end of the archive before the broker sees that.
+			away = b.bucket.Inject(objectstest.Rule{})
+			b.open()
+			b.sendNumbers(106, 110)
+			away.Remove()
+			b.expireLog()
+			b.wantLogFrom("T", 10)
+			b.wantDrained(0, append(numbers(0, 6), numbers(106, 110)...))
+		})
+	}
+}
