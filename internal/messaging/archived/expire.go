@@ -131,7 +131,7 @@ func (q *queue) purge(ctx context.Context, before int64, dryRun bool) (messages 
 	v := q.view.Load()
 	inLog, _, _ := q.s.Store.QueueRange(q.name, q.id)
 	to, _, err := q.s.Store.OffsetByTime(q.name, q.id, before, store.Lower)
-	if err == nil && to <= inLog && before < math.MaxInt64 {
+	if err == nil && to <= inLog && before < math.MaxInt64 && !q.s.logBeginsBefore(before) {
 		if v.hasJava && v.own.End < inLog {
 			return 0, errNotCopied
 		}
@@ -152,4 +152,11 @@ func (q *queue) purge(ctx context.Context, before int64, dryRun bool) (messages 
 	}
 	e := q.onlyArchived(v, to)
 	return int64(e.To - e.From), nil
+}
+
+// logBeginsBefore reports whether the log's first record is from before a store time. All that has
+// left the log is then older too, so a purge need not search the archive, which may lack a segment.
+func (s *Store) logBeginsBefore(ms int64) bool {
+	earliest, err := s.Store.EarliestTime()
+	return err == nil && earliest < ms
 }

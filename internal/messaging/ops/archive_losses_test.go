@@ -130,3 +130,17 @@ func TestOffsetsThatAnotherLogHasLostAreCopied(t *testing.T) {
 		})
 	}
 }
+
+func TestPurgeGivesUpAMissingSegment(t *testing.T) {
+	withArchive(t, "+reserve.time=24", func(r *archiveRig) {
+		r.sendNumbers(0, 10)
+		r.expireLog()
+		r.loseNewestSegment()
+		before := r.env.Now()
+		r.send("new")
+		if n := must(r.PurgeTopic(r.t.Context(), "T", before, false)); n != 10 {
+			t.Errorf("%d messages are purged", n)
+		}
+		r.wantDrained(10, []string{"new"})
+	})
+}
