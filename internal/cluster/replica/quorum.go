@@ -60,9 +60,11 @@ type slave struct {
 	addr  string
 	stop  func() // closes the connection
 	start offset // where the transfer began
-	acked offset // the slave's ack offset
-	sent  atomic.Int64
-	rate  meter
+	// joined is where the log ended when the connection was added.
+	joined offset
+	acked  offset // the slave's ack offset
+	sent   atomic.Int64
+	rate   meter
 
 	// target and targetTime measure the slave's lag in time. target is where the master's
 	// log ended at targetTime, and both are renewed whenever acked reaches target. So an
@@ -241,7 +243,8 @@ func (q *Quorum) add(s *slave) {
 			q.slaves[i].stop()
 			q.slaves = slices.Delete(q.slaves, i, i+1)
 		}
-		s.target, s.targetTime = endOf(q.log), time.Now()
+		s.joined = endOf(q.log)
+		s.target, s.targetTime = s.joined, time.Now()
 		q.claimAnnouncementLocked(s)
 		q.slaves = append(q.slaves, s)
 	})
@@ -252,10 +255,14 @@ func (q *Quorum) remove(s *slave) {
 }
 
 // acknowledge records a new ack offset of a slave.
+//
+// A slave that has lost its log acknowledges bytes again which its stale connection has acknowledged.
+// Only bytes that were written while both connections existed prove that there are two slaves.
 func (q *Quorum) acknowledge(s *slave, end offset) {
 	q.update(func() {
 		s.acked = end
-		q.peakSlaves = max(q.peakSlaves, q.countAckedLocked(end))
+		together := q.countLocked(func(o *slave) bool { return o == s && s.start < end || max(o.joined, s.joined) < end && end <= o.acked })
+		q.peakSlaves = max(q.peakSlaves, together)
 	})
 }
 

@@ -169,3 +169,19 @@ func TestRunIsConfirmedAsFarAsEachMessageIs(t *testing.T) {
 		})
 	}
 }
+
+func TestSlaveThatCopiesTheLogAgainIsNoSecondSlave(t *testing.T) {
+	withRig(t, classic, 2, func(r *rig) {
+		r.put(nil, r.ackedBy(r.connect(0, 0)))
+		again := r.connect(0, 0) // after a power cut, so the first connection is still open
+		r.acknowledge(again, r.end)
+		r.put(nil, r.ackedBy(again))
+		if r.peakSlaves != 1 {
+			r.t.Errorf("one slave counts as %d", r.peakSlaves)
+		}
+		r.put(nil, r.ackedBy(again, r.connect(0, r.end)))
+		if r.peakSlaves != 2 {
+			r.t.Errorf("two slaves count as %d", r.peakSlaves)
+		}
+	})
+}
