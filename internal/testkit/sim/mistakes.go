@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/internal/tools/repair"
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -111,6 +112,18 @@ func (n *nemesis) startCopy(h *host) {
 		twin.stop()
 	}
 	twin.kill()
+	n.awaitHealth()
+	if n.plan.Shape == Pair && h != n.master {
+		n.forgetSlaves()
+	}
+}
+
+// forgetSlaves is the manual's remedy for a master without a controller whose slave has left for good.
+func (n *nemesis) forgetSlaves() {
+	n.master.stop()
+	v := n.master.volume()
+	n.must(tools, vfs.RemoveAll(v.fs, filepath.Join(v.dir, checkpoint.GroupName)))
+	n.master.start()
 	n.awaitHealth()
 }
 
