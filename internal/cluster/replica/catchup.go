@@ -34,6 +34,9 @@ var (
 // returnAsMaster catches up from the slaves during the startup of a classic master. It
 // repeats tryReturn for up to returnTimeout, but returns at once if the group has another
 // master or if a needed slave is down.
+//
+// Only an attempt that begins after that time is the last one. A slave that falls silent in the
+// middle of an attempt uses all of the time up, and the next attempt treats it as down.
 func (n *Node) returnAsMaster(ctx context.Context) error {
 	n.crashed = n.crashed || isEmpty(n.env.Log) // it may have lost its disk
 	if isEmpty(n.env.Log) && n.env.Config().Replicas > 1 {
@@ -45,7 +48,8 @@ func (n *Node) returnAsMaster(ctx context.Context) error {
 		}
 	}
 	for {
-		switch err, late := n.tryReturn(ctx), time.Since(n.started) >= returnTimeout; {
+		late := time.Since(n.started) >= returnTimeout
+		switch err := n.tryReturn(ctx); {
 		case late && errors.Is(err, errNoSlaveKnown):
 			n.env.Logger.Warn("starting although the name servers do not respond; a slave that has more of the log will set it aside")
 			return nil

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"io"
 	"net"
@@ -142,4 +143,41 @@ func TestOfTwoWaitingMastersWithEqualLogsOneGoesFirst(t *testing.T) {
 			t.Errorf("beside %s: %v, want %v", other, err, want)
 		}
 	}
+}
+
+// slaveWith responds as a slave whose log reaches from 1024 to 2048, and whose tables have a lineage.
+func slaveWith(lineage Lineage) func(*remoting.Command) (*remoting.Command, error) {
+	return func(req *remoting.Command) (*remoting.Command, error) {
+		resp := remoting.NewResponse(remoting.CodeSuccess, "")
+		resp.Language = remoting.LanguageGo
+		switch req.Code {
+		case remoting.ReqGetBrokerConfig:
+			resp.Body = []byte("brokerClusterName=C\nbrokerName=a\nbrokerId=1\nmappedFileSizeCommitLog=1024")
+		case remoting.ReqGetBrokerRuntimeInfo:
+			resp.Body = remoting.EncodeBody(&remoting.KVTable{Table: map[string]string{"commitLogMinOffset": "1024", "commitLogMaxOffset": "2048"}})
+		case remoting.ReqGetTablesVersion:
+			resp.Body, _ = json.Marshal(VersionResponse{Lineage: lineage})
+		}
+		return resp, nil
+	}
+}
+
+func TestMasterStartsAlthoughItsSlaveFallsSilent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		env, silent := testEnv(nil), false
+		env.Log = oneRecordLog{stalledLog{end: 100}}
+		env.Invoke = func(ctx context.Context, _ string, req *remoting.Command) (*remoting.Command, error) {
+			silent = silent || req.Code == remoting.ReqGetBrokerRuntimeInfo
+			if silent {
+				<-ctx.Done()
+				return nil, ctx.Err()
+			}
+			return slaveWith(nil)(req)
+		}
+		n := fencedNode(env)
+		n.started, n.group.view.Members = time.Now(), map[int64]string{1: "192.0.2.2:1"}
+		if err := n.returnAsMaster(t.Context()); err != nil || !silent {
+			t.Errorf("%v; the slave was asked for its log: %v", err, silent)
+		}
+	})
 }
