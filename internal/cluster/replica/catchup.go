@@ -200,7 +200,7 @@ func (n *Node) catchUpFrom(ctx context.Context, slave *profile, self int64) erro
 	end, empty := endOf(n.env.Log), isEmpty(n.env.Log)
 	switch {
 	case !empty && end <= theirs.first:
-		return fmt.Errorf("its log begins at %d, after the end of this one at %d; move this store away to fetch all of it", theirs.first, end)
+		return n.checkGap(ctx, theirs)
 	case !empty && common < min(end, theirs.end):
 		n.env.Logger.Warn("a slave has another history, so nothing is taken from it", "addr", slave.Addr, "physicalOffset", common)
 		return nil
@@ -231,6 +231,26 @@ func (n *Node) catchUpFrom(ctx context.Context, slave *profile, self int64) erro
 		}
 	}
 	return n.catchUpTables(ctx, theirs, tables, theirs.end > end)
+}
+
+// checkGap returns an error for a slave whose log begins after the end of the local one, unless
+// this broker was chosen in spite of that slave. No record is left that could show whether the slave
+// has another history, or has what this broker has lost.
+//
+// It has another history if it has missed this broker's last promotion: it is a replaced master that
+// went on alone, or has followed one. And where sends wait for no slave, an intact member may be
+// elected however far it is behind, whether or not it has restarted.
+func (n *Node) checkGap(ctx context.Context, slave remoteLog) error {
+	theirs, err := slave.version(ctx)
+	if err != nil {
+		return err
+	}
+	mayLag := n.protocol == controlled && !settings.AllAckInSyncStateSet.Of(n.env.Config().Settings) && n.version.isCopy() && !n.MayLack()
+	if mayLag || theirs.Lineage.lacksRunOf(n.version.current().Lineage) {
+		n.env.Logger.Warn("a slave's log begins after the end of this one, which has replaced it, so nothing is taken from it", "addr", slave.Addr, "slaveFirst", slave.first)
+		return nil
+	}
+	return fmt.Errorf("its log begins at %d, after the end of this one at %d; move this store away to fetch all of it", slave.first, endOf(n.env.Log))
 }
 
 // fetch appends the rest of a slave's log to the local log, which must be a prefix of it.

@@ -181,3 +181,31 @@ func TestMasterStartsAlthoughItsSlaveFallsSilent(t *testing.T) {
 		}
 	})
 }
+
+func TestSlaveWhoseLogBeginsAfterTheEndOfTheMasters(t *testing.T) {
+	first, second := Step{Run: "first", Version: 1}, Step{Run: "second", Version: 2}
+	promoted := versionContent{Version: 2, Run: "second", Lineage: Lineage{first, second}}
+	copied := versionContent{Version: 1, Lineage: Lineage{first}}
+	for name, c := range map[string]struct {
+		own                      versionContent
+		theirs                   Lineage
+		protocol                 protocol
+		async, crashed, isChosen bool
+	}{
+		"replaced master":           {own: promoted, theirs: Lineage{first}, crashed: true, isChosen: true},
+		"back-up of the master":     {own: promoted, theirs: Lineage{first, second}},
+		"slave without versions":    {own: promoted},
+		"not promoted yet":          {own: copied, theirs: Lineage{first}, async: true},
+		"elected":                   {own: copied, theirs: Lineage{first}, protocol: controlled},
+		"elected, sends never wait": {own: copied, theirs: Lineage{first}, protocol: controlled, async: true, isChosen: true},
+		"the same after a crash":    {own: copied, theirs: Lineage{first}, protocol: controlled, async: true, crashed: true},
+	} {
+		env := testEnv(slaveWith(c.theirs))
+		env.Log = oneRecordLog{stalledLog{end: 100}}
+		env.Config().Settings = settings.AllAckInSyncStateSet.With(env.Config().Settings, !c.async)
+		n := &Node{env: *env, protocol: c.protocol, crashed: c.crashed, version: versionFile{now: c.own}}
+		if err := n.catchUpFrom(t.Context(), &profile{Peer: env.peer("slave")}, 0); (err == nil) != c.isChosen {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}

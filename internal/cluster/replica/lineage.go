@@ -58,6 +58,12 @@ func (l Lineage) lacksChangeOf(other Lineage) bool {
 	return false
 }
 
+// lacksRunOf reports whether these tables are known to have nothing of the last run of the other ones.
+func (l Lineage) lacksRunOf(other Lineage) bool {
+	last := other.last()
+	return len(l) > 0 && len(other) > 0 && !l.has(last) && !slices.ContainsFunc(l, func(s Step) bool { return s.Run == last.Run })
+}
+
 // compareTables returns a positive number if the tables a are newer than b, and a negative one if
 // they are older. The versions, and with them the clocks, decide only if both or neither have
 // missed something.
