@@ -142,6 +142,10 @@ func (g *group) register(req *remoting.RegisterReplicaRequest, beats *heartbeats
 		return remoting.Errorf(remoting.CodeBrokerIDInvalid,
 			"id %d of %s is in use at %s: if this store is a copy of that one, remove its file brokerIdentity", id, g.Name, old.Addr)
 	}
+	if old.Addr != req.BrokerAddress && !beats.dead(g.brokerKey(id)) {
+		// A copy that took the id now could be elected in place of its original, which still runs.
+		return remoting.Errorf(remoting.CodeBrokerIDInvalid, "id %d of %s may be in use at %s: this controller has just started, and waits for its heartbeat", id, g.Name, old.Addr)
+	}
 	g.Replicas[id] = replica{Addr: req.BrokerAddress, CheckCode: old.CheckCode}
 	if req.Restarted {
 		// The previous process's heartbeat says nothing about the log after the restart.

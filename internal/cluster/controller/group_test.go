@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -33,6 +34,9 @@ func TestRules(t *testing.T) {
 	without2 := func(r rule) rule {
 		return func(e election) error { e.Set = []int64{1}; return r(e) }
 	}
+	justStarted := func(r rule) rule {
+		return func(e election) error { e.beats.started = time.Now(); return r(e) }
+	}
 	foreign := remoting.ReplicaGroup{ClusterName: "other", BrokerName: "b"}
 	const same = "1 5 [1 2 3] 7 [1 2 3 4]"
 	for name, c := range map[string]struct {
@@ -58,6 +62,8 @@ func TestRules(t *testing.T) {
 		"unknown id":              {register(named, 9, "x", true), "2010"},
 		"copy of a living broker": {register(named, 1, "x", true), "2014"},
 		"dead broker moves":       {register(named, 4, "x", true), same},
+		"copy of an unheard one":  {justStarted(register(named, 4, "x", true)), "2014"},
+		"unheard broker restarts": {justStarted(register(named, 4, "addr4", true)), same},
 		"repeated registration":   {register(named, 1, "addr1", false), same},
 		"master restarts":         {register(named, 1, "addr1", true), "0 6 [1 2 3] 7 [1 2 3 4]"},
 		"slave asks for election": {elect(2, false), "2011"},
