@@ -180,7 +180,7 @@ func (n *Node) checkWaitingMaster(ctx context.Context, f *profile) error {
 	if err != nil || theirs.end < end || theirs.end == end && addr >= n.env.own().Addr {
 		return err
 	}
-	if common, err := commonEnd(ctx, n.env.Log, theirs); err != nil || common < end && theirs.first < end {
+	if common, err := commonEnd(ctx, n.env.Log, theirs, unlimited); err != nil || common < end && theirs.first < end {
 		return err
 	}
 	return fmt.Errorf("%w (the master at %s waits too and has all of this log; make this broker its slave)", errSlaveAway, f.Addr)
@@ -193,7 +193,7 @@ func (n *Node) catchUpFrom(ctx context.Context, slave *profile, self int64) erro
 	if err != nil {
 		return err
 	}
-	common, err := commonEnd(ctx, n.env.Log, theirs)
+	common, err := commonEnd(ctx, n.env.Log, theirs, unlimited)
 	if err != nil {
 		return err
 	}

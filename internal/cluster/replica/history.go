@@ -18,7 +18,7 @@ import (
 //
 // RocketMQ compares epochs instead in controller mode. Epochs are not reliable enough: a
 // Java master omits some from its list, and a master that has crashed can write different
-// records at the end of the same epoch.
+// records at the end of the same epoch. They only say where to compare more closely.
 
 var (
 	errAhead    = errors.New("the peer's log is ahead of the master's; if it is a slave, restart it with an empty store")
@@ -76,14 +76,25 @@ func (l remoteLog) has(ctx context.Context, r record) (bool, error) {
 
 // commonEnd returns the offset up to which log and other are identical. If they share no
 // record, it returns the first offset of log.
-func commonEnd(ctx context.Context, log Log, other remoteLog) (offset, error) {
+//
+// fork is where the epochs say that two masters have written the logs, or unlimited.
+func commonEnd(ctx context.Context, log Log, other remoteLog, fork offset) (offset, error) {
 	first, end := log.Range()
 	if err := log.Wait(ctx, end-1); err != nil { // for a flush that is under way
 		return 0, err
 	}
-	last, err := lastRecord(log, max(first, other.first), min(end, other.end), func(r record) (bool, error) { return other.has(ctx, r) })
+	from, to := max(first, other.first), min(end, other.end)
+	differs, err := other.firstDifference(ctx, log, max(from, fork), to)
+	if err != nil {
+		return 0, err
+	}
+	last, err := lastRecord(log, from, differs, func(r record) (bool, error) { return other.has(ctx, r) })
+	boundary := max(from, last.end())
+	if err == nil && boundary < to {
+		err = other.checkNotExpired(ctx, boundary)
+	}
 	if err == nil {
-		err = other.checkBoundary(ctx, log, max(first, other.first, last.end()))
+		err = other.checkBoundary(ctx, log, boundary)
 	}
 	if err != nil || last.bytes == nil {
 		return first, err
@@ -97,6 +108,38 @@ func commonEnd(ctx context.Context, log Log, other remoteLog) (offset, error) {
 		}
 	}
 	return last.end(), nil
+}
+
+// maxWalk is how many bytes firstDifference compares at most.
+const maxWalk = 1 << 20
+
+// firstDifference returns where the first record in [from, to) begins that the peer lacks, or to.
+//
+// A master's own deliveries, such as delayed messages, keep the store host of their original. Two
+// masters in a row deliver the same ones at the same offsets, and a later pair of them may even have
+// the same store time. A binary search would then overlook the difference before that pair.
+func (l remoteLog) firstDifference(ctx context.Context, log Log, from, to offset) (offset, error) {
+	for at := from; at < to && at-from < maxWalk; {
+		r, unreadable := recordFrom(log, at)
+		if unreadable != nil || r.bytes == nil || r.at >= to {
+			break
+		}
+		if same, err := l.has(ctx, r); !same {
+			return r.at, err
+		}
+		at = r.end()
+	}
+	return to, nil
+}
+
+// checkNotExpired returns an error if the peer's retention has passed boundary since l was fetched.
+// The peer then finds no record there, although the logs may not have diverged.
+func (l remoteLog) checkNotExpired(ctx context.Context, boundary offset) error {
+	now, err := l.log(ctx)
+	if err == nil && now.first > boundary {
+		return fmt.Errorf("%s has deleted its log before %d meanwhile", l.Addr, now.first)
+	}
+	return err
 }
 
 // checkBoundary returns an error if the logs only seem to diverge at boundary because the

@@ -196,7 +196,11 @@ func (n *Node) truncateDiverged(ctx context.Context, master *profile, theirEpoch
 	if err != nil {
 		return theirs, err
 	}
-	common, err := commonEnd(ctx, n.env.Log, theirs)
+	fork := unlimited
+	if own := n.epochs.get().upTo(endOf(n.env.Log) - 1); len(own) > 0 {
+		fork = theirEpochs.after(own.last())
+	}
+	common, err := commonEnd(ctx, n.env.Log, theirs, fork)
 	if err != nil {
 		return theirs, fmt.Errorf("compare the logs: %w", err)
 	}
