@@ -24,6 +24,10 @@ const suspectAgain = 10 * time.Second
 // restoreTries ends the attempts to restore on a disk that does not keep what is written.
 const restoreTries = 100
 
+// posBornTime is where the times and hosts of a record begin. Its size, magic, checksum and
+// position come before.
+const posBornTime = 40
+
 // restoreCheck is what a record must pass to count as valid, whatever readers check.
 var restoreCheck = message.CheckOptions{BodyCRC: true, PropertyCRC: true}
 
@@ -136,8 +140,9 @@ func (s *Store) fitsAt(v *message.View, at message.PhysicalOffset, record []byte
 // isCopy reports whether theirs is valid and the very record that was damaged at a position.
 //
 // A source with another history may have a valid record there too. The histories are the same if
-// the two records have the same header, with its times and checksum, or if the source also has the
-// next valid record of this log: two logs that share a record are identical up to its end.
+// the two records have the same header, with its times and checksum, or are the same from the born
+// time on. They also are if the source has the next valid record of this log: two logs that share a
+// record are identical up to its end.
 func (s *Store) isCopy(ctx context.Context, at message.PhysicalOffset, theirs []byte, source RecordSource) bool {
 	var v message.View
 	if !s.fitsAt(&v, at, theirs) {
@@ -146,6 +151,10 @@ func (s *Store) isCopy(ctx context.Context, at message.PhysicalOffset, theirs []
 	end := at + message.PhysicalOffset(len(theirs))
 	header := make([]byte, v.BodyOffset)
 	if s.log.Read(at, header) == nil && bytes.HasPrefix(theirs, header) {
+		return true
+	}
+	rest := make([]byte, len(theirs)-posBornTime)
+	if s.log.Read(at+posBornTime, rest) == nil && bytes.HasSuffix(theirs, rest) {
 		return true
 	}
 	for next := s.log.FirstRecordFrom(end); next < s.log.Confirmed(); next = s.log.FirstRecordFrom(next + 1) {

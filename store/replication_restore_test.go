@@ -144,6 +144,20 @@ func TestRestoreTakesOnlyTheSameRecord(t *testing.T) {
 	sameMessages(t, other, s)
 }
 
+func TestHeaderOfTheLastCommonRecordIsRestored(t *testing.T) {
+	own, other := openForEnds(t, memfs.New(), newClock(), false), openForEnds(t, memfs.New(), newClock(), false)
+	putNamed(t, own, "a", 3)
+	putNamed(t, other, "b", 3)
+	s := openForEnds(t, memfs.New(), newClock(), true)
+	copyLog(t, own, s, 0, 3000)
+	at := positionOf(t, s, 2)
+	spoilLog(t, s, at+35, 1)
+	restoreFrom(s, sourceOf(other), sourceOf(own))
+	s.Replication().Restore(t.Context(), at)
+	restoreFrom(s)
+	sameMessages(t, own, s)
+}
+
 func TestRestoreAtEveryCrash(t *testing.T) {
 	disk := memfs.NewCrashable(1)
 	fs := faultfs.New(disk)
