@@ -192,6 +192,7 @@ func (n *Node) becomeClassicMaster(ctx context.Context) error {
 
 // StartSlave makes a new node a classic slave.
 func (n *Node) StartSlave(id int64) {
+	n.hideReplacedLog()
 	n.enterRole(Role{Slave: true, ID: id}, n.slaveQuorum()).tasks.run(n.runSlave)
 }
 

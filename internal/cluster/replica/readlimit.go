@@ -108,6 +108,15 @@ func (f *limitFile) set(limit func() offset) {
 	}
 }
 
+// hideReplacedLog is for a classic slave that was the master. If it waited for no slave, it does not
+// know how much of its log the new master has. A consumer that read the rest here would skip the
+// messages which have got those queue offsets since. So it shows nothing until dropReadLimit.
+func (n *Node) hideReplacedLog() {
+	if n.version.isOwn() {
+		n.limitFile.saved.CompareAndSwap(int64(unlimited), 0)
+	}
+}
+
 // dropReadLimit is for a slave whose master has all of its log.
 func (n *Node) dropReadLimit() {
 	if n.protocol == classic {

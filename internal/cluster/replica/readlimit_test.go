@@ -1,11 +1,14 @@
 package replica
 
 import (
+	"io"
 	"testing"
+	"testing/synctest"
 
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/remoting"
 )
 
 // replicas 15
@@ -58,5 +61,26 @@ func TestDamagedReadLimitConfirmsNothing(t *testing.T) {
 		if got := loadLimit(mem).get(); got != 0 {
 			t.Errorf("%q: %d", text, got)
 		}
+	}
+}
+
+func TestReplacedMasterShowsNothingUntilItHasComparedItsLog(t *testing.T) {
+	for run, want := range map[string]bool{"": true, "own": false} {
+		synctest.Test(t, func(t *testing.T) {
+			env := testEnv(func(*remoting.Command) (*remoting.Command, error) { return nil, io.EOF })
+			env.Log = stalledLog{end: 100}
+			n := fencedNode(env)
+			n.limitFile.env, n.version.now.Run = env, run
+			n.limitFile.load()
+			n.StartSlave(1)
+			defer n.state.Load().tasks.stop()
+			if got := n.Readable() || n.ReadableBefore() > 0; got != want {
+				t.Errorf("run %q: readable %v", run, got)
+			}
+			n.dropReadLimit()
+			if !n.Readable() {
+				t.Errorf("run %q: not readable after the comparison", run)
+			}
+		})
 	}
 }

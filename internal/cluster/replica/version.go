@@ -74,6 +74,13 @@ func (f *versionFile) isCopy() bool {
 	return f.now.Run == "" && f.now.Version > 0
 }
 
+// isOwn reports whether this broker has copied no tables since it was the master.
+func (f *versionFile) isOwn() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.now.Run != ""
+}
+
 func (f *versionFile) isShared() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
