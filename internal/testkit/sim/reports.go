@@ -24,6 +24,8 @@ type reports struct {
 	waiting    bool // messages that waited for their delivery were removed
 	// foreignBackup is the last location that a master has refused, because it has another log.
 	foreignBackup string
+	// forkedEarly has the directories in diverged/ whose log differs from the master's from its first file on.
+	forkedEarly []string
 }
 
 // unarchived are offsets that have left the log without a copy.
@@ -55,6 +57,10 @@ func (g *group) reported(text string, attrs map[string]slog.Value) {
 		g.reports.waiting = true
 	case "cannot check a transaction": // a closed connection has this text too
 		g.reports.waiting = g.reports.waiting || strings.Contains(attrs["err"].String(), "the half message is lost")
+	case "the log has diverged from the master's, or ends before it; that part was set aside":
+		if from, first := number("physicalOffset"), number("masterFirst"); from < first && first < from+number("bytes") {
+			g.reports.forkedEarly = append(g.reports.forkedEarly, attrs["dir"].String())
+		}
 	case "cannot back up; trying again":
 		if strings.Contains(attrs["err"].String(), "holds another commit log") {
 			g.reports.foreignBackup = attrs["backup"].String()

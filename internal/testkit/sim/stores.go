@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -90,6 +91,14 @@ func (g *group) compareStores() {
 	}
 }
 
+// hasUnknownFork reports whether a file in diverged/ is of a log that was set aside as a whole after
+// a loss. A pair has no epochs, so nothing shows where before the master's first file the logs diverge.
+func (g *group) hasUnknownFork(path string) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.plan.Shape == Pair && g.hasLost && slices.Contains(g.reports.forkedEarly, filepath.Dir(filepath.Dir(path)))
+}
+
 // checkDiverged returns an error if a member has set a confirmed message aside. Nothing deletes
 // diverged/, so it must hold only what the group has not kept.
 func (g *group) checkDiverged(b *host) error {
@@ -97,7 +106,7 @@ func (g *group) checkDiverged(b *host) error {
 	for _, path := range filesBelow(v.fs, filepath.Join(v.dir, "diverged")) {
 		start, err := strconv.ParseInt(filepath.Base(path), 10, 64)
 		data, _ := vfs.ReadFile(v.fs, path, LogFileSize) // other files have no messages
-		if err != nil {
+		if err != nil || g.hasUnknownFork(path) {
 			continue
 		}
 		for _, m := range g.ledger.Acknowledgements(faultsTopic) {
