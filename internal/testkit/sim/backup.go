@@ -203,6 +203,9 @@ func (n *nemesis) restoreGroup(*host) {
 		// As the manual asks, nothing is sent while an empty member is the master.
 		n.eventually(healing, func() error {
 			_, err := n.operator.masterStatus(first.Addr)
+			if err != nil && n.plan.isControlled() {
+				n.elect(first)
+			}
 			return err
 		})
 		n.awaitHealth()
