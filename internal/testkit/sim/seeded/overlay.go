@@ -37,10 +37,11 @@ var edits = []Edit{
 	after("runtime/proc.go", "func runqput(pp *p, gp *g, next bool) {", "if sim.on && gp.bubble != nil { simPut(gp); return }"),
 	after("runtime/proc.go", "func runqget(pp *p) (gp *g, inheritTime bool) {", "if gp := simNext(); gp != nil { return gp, false }"),
 	after("runtime/proc.go", "func retake(now int64) uint32 {", "if sim.on { return 0 }"),
+	after("runtime/proc.go", "func preemptone(pp *p) bool {", "if sim.on { return false }"),
 	{"runtime/proc.go", "\tif preempted && sched.gcwaiting.Load() {", "\tif sim.on && gp.bubble != nil || preempted && sched.gcwaiting.Load() {"},
 
 	// The seed gives all other chance.
-	after("runtime/rand.go", "func rand() uint64 {", "if sim.on && getg().bubble != nil { return simRand() }"),
+	after("runtime/rand.go", "func rand() uint64 {", "if sim.on && getg().bubble != nil { return simRand() }\nif true { return simNoChance }"),
 	{"runtime/rand.go", "\tglobalRand.state.Init(*seed)", "\tclear(seed[:])\n\tglobalRand.state.Init(*seed)"},
 	{"runtime/select.go", "cheaprandn(uint32(norder + 1))", "simRandn(uint32(norder + 1))"},
 	{"runtime/time.go", "t.rand = cheaprand()", "t.rand = simRandn(1 << 31)"},
