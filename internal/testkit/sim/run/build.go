@@ -17,6 +17,9 @@ const simDir = "internal/testkit/sim"
 
 // build builds the test binary of package virtual in dir, with the overlay and the invariants.
 func build(dir string, withMutations bool) (*simulator, error) {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, err
+	}
 	root, err := golden.Root()
 	if err != nil {
 		return nil, err
