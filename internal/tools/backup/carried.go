@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"path/filepath"
 	"reflect"
 	"slices"
@@ -102,7 +103,7 @@ func (c *carried) describe(m *moment, seen sighting, dueBefore int64) (failures 
 	if start, _ := seen.store.Range(); start != seen.logStart && len(seen.holdings) > 0 {
 		return nil, fmt.Errorf("the log at %d: %w", seen.logStart, errExpired)
 	}
-	d := description{carried: c, sighting: seen, copyStart: m.LogStart, dueBefore: dueBefore, keepFrom: int64(seen.dispatched)}
+	d := description{carried: c, sighting: seen, forks: m.forks, copyStart: m.LogStart, dueBefore: dueBefore, keepFrom: int64(seen.dispatched)}
 	if c.job != nil {
 		var finished bool
 		d.uploaded, finished = c.job.takeResults(seen.results)
@@ -151,6 +152,7 @@ type description struct {
 	sighting
 	uploaded                       map[queueKey][]result
 	copyStart, dueBefore, keepFrom int64
+	forks                          bool
 	failures                       []error
 }
 
@@ -165,7 +167,10 @@ func (d *description) queue(h archive.Holding, held archive.HeldQueue) catalogQu
 	var q catalogQueue
 	if old := d.catalog.Topics[h.Topic]; old.precedes(h.IDs) {
 		q = old.Queues[held.ID]
-		if old.IDs != h.IDs { // the old generation may go on with another log
+		switch {
+		case d.forks && h.Compacts && len(within(q.Stretches, held.InLog, math.MaxInt64)) > 0:
+			q.Stretches = nil // messages of the lost log may have replaced earlier ones
+		case d.forks || old.IDs != h.IDs: // the stretches may go on with another log
 			q.Stretches = within(q.Stretches, 0, held.InLog)
 		}
 	}

@@ -234,6 +234,39 @@ func TestStretchEndsWhereANewGenerationMayDiffer(t *testing.T) {
 	b.wantKept(2, "a=1 b=own")
 }
 
+func TestForkKeepsNothingOfTheLostLog(t *testing.T) {
+	for _, policy := range []string{"DELETE", "COMPACTION"} {
+		t.Run(policy, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, s *source, b *target) {
+				k := keep(s, policy)
+				old := startMember(s, b, "C/a", 1)
+				k.send("a=1")
+				k.leaveLog()
+				k.put("T", 40)
+				intervals(3)
+				snapshot := &keptTopic{k.twin(), k.generation, k.queue}
+				snapshot.generation.Objects = objects.Dir(snapshot.disk, "/store/archive")
+				snapshot.queue = snapshot.generation.Queue(0)
+
+				k.send("a=lost")
+				if policy == "COMPACTION" {
+					k.compact()
+				}
+				k.leaveLog()
+				intervals(3)
+				old.stop()
+				snapshot.send("b=own")
+				snapshot.put("T", 80)
+				startMember(snapshot.source, b, "C/a", 2)
+				intervals(3)
+				b.wantKept(0, "a=1 b=own")
+				b.wantCopy(0, snapshot.contents())
+				b.wantSound()
+			})
+		})
+	}
+}
+
 func TestWhatACopyLacksIsNamed(t *testing.T) {
 	t.Parallel()
 	loseSegment := func(k *keptTopic, _ *target) {

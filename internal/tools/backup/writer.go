@@ -70,6 +70,8 @@ type Added struct {
 type moment struct {
 	Copy
 	log logFiles
+	// forks says that the log has lost the last record of head.
+	forks bool
 }
 
 func (w *writer) loadHead(ctx context.Context) error {
@@ -93,7 +95,7 @@ func (w *writer) loadHead(ctx context.Context) error {
 // cut takes a moment of a store. end returns the end of its log and the position of the last record, or -1.
 func (w *writer) cut(ctx context.Context, s *store.Store, end func() (end, last int64, err error)) (*moment, error) {
 	o := s.Options()
-	m := &moment{Copy{Shape: shapeOf(o), Broker: w.broker, Epoch: w.epoch}, logFilesOf(o)}
+	m := &moment{Copy: Copy{Shape: shapeOf(o), Broker: w.broker, Epoch: w.epoch}, log: logFilesOf(o)}
 	var last int64
 	var err error
 	m.Tables, err = cutTables(o.FS, s.Dir(), w.head, func() (err error) {
@@ -112,9 +114,17 @@ func (w *writer) cut(ctx context.Context, s *store.Store, end func() (end, last 
 	}
 	first, _ := s.Range()
 	m.LogStart = int64(first)
-	// A new master may have older log than its predecessor had, which the back-up does not need.
-	if h := w.head; h != nil && h.Shape.LogFileSize == m.Shape.LogFileSize && h.LogStart <= m.LogEnd {
-		m.LogStart = max(m.LogStart, h.LogStart)
+	if h := w.head; h != nil && h.Shape.LogFileSize == m.Shape.LogFileSize {
+		has, err := m.log.has(h.Last)
+		if err != nil {
+			return nil, err
+		}
+		m.forks = !has && h.ID != w.ownHead && h.Last.Hash != "" && h.Last.Position >= m.LogStart
+		// A new master may have older log than its predecessor had, which the back-up does not need.
+		// After a fork it does: the messages there were consumed, and the timers copied, only in the lost log.
+		if !m.forks && h.LogStart <= m.LogEnd {
+			m.LogStart = max(m.LogStart, h.LogStart)
+		}
 	}
 	if err := w.findEnds(ctx, s, m.LogStart); err != nil {
 		return nil, err
