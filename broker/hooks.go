@@ -42,6 +42,10 @@ func (h *storeHooks) install(so *store.Options, counters *stats.Counters) {
 		}
 		return o.KeepFrom()
 	}
+	so.IsReplicated = func(end message.PhysicalOffset) bool {
+		o := h.ops.Load()
+		return o != nil && o.IsReplicated(end) && (own.IsReplicated == nil || own.IsReplicated(end))
+	}
 	so.KeepQueueEnds = func() bool {
 		o := h.ops.Load()
 		return o != nil && o.HasArchive() || own.KeepQueueEnds != nil && own.KeepQueueEnds()

@@ -215,6 +215,9 @@ type Options struct {
 	// Its file and later ones are not removed for their age, only by forced
 	// cleaning. nil keeps none.
 	KeepFrom func() message.PhysicalOffset
+	// IsReplicated, when not nil, reports whether no fail-over cuts the log before a position. A file
+	// whose pending timers were copied to the end of the log is not removed for its age until then.
+	IsReplicated func(end message.PhysicalOffset) bool
 	// KeepQueueEnds, when not nil, is asked after log files have expired. If it reports true, the
 	// store saves the ends of the queues that have no message left, as a follower does. Their
 	// offsets then go on even after the consume queues are lost and rebuilt.

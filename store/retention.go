@@ -70,8 +70,9 @@ func (s *Store) newCleaner() *retention.Cleaner {
 		Log: s.log, Queues: s.queues, Index: s.index, Now: s.opts.Now, Logger: s.opts.Logger,
 		Policy:     func() retention.Policy { return s.tuning.Load().retention() },
 		Dispatched: s.dispatcher.To, UnreadFrom: s.unreadFrom, TimersFrom: s.timersFrom, CopyForward: s.timers.CopyForward,
-		Checkpoint: func() error { return s.writeCheckpoint(context.Background(), false) },
-		Removing:   func() func() { return s.watchExpiry(s.queues.All(), false) },
+		CopiesAreSafe: s.timerCopiesAreSafe,
+		Checkpoint:    func() error { return s.writeCheckpoint(context.Background(), false) },
+		Removing:      func() func() { return s.watchExpiry(s.queues.All(), false) },
 		Removed: func(r retention.Removal) {
 			if s.opts.Events.Removed != nil {
 				s.opts.Events.Removed(Removal(r))

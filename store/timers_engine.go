@@ -66,6 +66,11 @@ func (s *Store) timersFrom() (message.PhysicalOffset, error) {
 	return s.timers.KeepFrom()
 }
 
+func (s *Store) timerCopiesAreSafe() bool {
+	originals, copies := s.timers.Copied()
+	return originals <= s.log.Min() || s.opts.IsReplicated == nil || s.opts.IsReplicated(copies)
+}
+
 // timerLog implements timer.Log. It works while the store closes.
 type timerLog struct{ s *Store }
 

@@ -35,9 +35,11 @@ type Env struct {
 	UnreadFrom  func() message.PhysicalOffset          // later records go only for a full disk
 	TimersFrom  func() (message.PhysicalOffset, error) // later records stay until CopyForward has copied their timers
 	CopyForward func(timer.Range)
-	Checkpoint  func() error         // makes all that was derived from the log durable
-	Removing    func() (done func()) // encloses a pass that removes log files
-	Removed     func(Removal)
+	// CopiesAreSafe reports whether no fail-over undoes the copies of the timers that the log still has twice.
+	CopiesAreSafe func() bool
+	Checkpoint    func() error         // makes all that was derived from the log durable
+	Removing      func() (done func()) // encloses a pass that removes log files
+	Removed       func(Removal)
 }
 
 // Policy says which files go.

@@ -45,19 +45,24 @@ func (c *Cleaner) plan(use float64, opts Options) ([]Removal, error) {
 		case forced && int64(c.env.Log.End()-next.Start) >= t.KeepBytes:
 			r.Reason = fmt.Sprintf("the disk is %.2f %% used, the limit is %g %%", use, t.DiskCleanForciblyPercent)
 		default:
-			return c.spareTimers(plan, files, opts.DryRun)
+			return c.spareTimers(plan, files, forced, opts.DryRun)
 		}
 		plan = append(plan, r)
 	}
-	return c.spareTimers(plan, files, opts.DryRun)
+	return c.spareTimers(plan, files, forced, opts.DryRun)
 }
 
 // spareTimers ends a plan for the first of files before one that holds a pending
-// timer, and has the timers copied out of the rest.
-func (c *Cleaner) spareTimers(plan []Removal, files []commitlog.FileInfo, dryRun bool) ([]Removal, error) {
+// timer, and has the timers copied out of the rest. A fail-over may cut the copies off, and this
+// member would then lack those timers. So their originals wait for the slaves, unless the disk is full.
+func (c *Cleaner) spareTimers(plan []Removal, files []commitlog.FileInfo, forced, dryRun bool) ([]Removal, error) {
 	from, err := c.env.TimersFrom()
 	if err != nil {
 		return nil, fmt.Errorf("the oldest pending timer is not known: %w", err)
+	}
+	if len(plan) > 0 && !forced && !c.env.CopiesAreSafe() { // after TimersFrom, so that it knows of every copy
+		c.env.Logger.Info("expired commit log files stay until the other replicas have the copies of their timers", "file", plan[0].File)
+		return nil, nil
 	}
 	i := slices.IndexFunc(files[:len(plan)], func(f commitlog.FileInfo) bool { return from < f.End })
 	if i < 0 {

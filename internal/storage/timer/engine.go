@@ -25,6 +25,7 @@ type Engine struct {
 	restarted   atomic.Bool              // QueueRestarted was called, and the files are not deleted yet
 	toCopy      atomic.Pointer[Range]    // the pending request of CopyForward
 	saved       atomic.Pointer[progress] // the checkpoint on stable storage; nil if there is none
+	copied      atomic.Pointer[progress] // the first checkpoint with the copiedTo of saved
 	// published is the state after the last step, which statistics read without taking
 	// work.
 	published struct {
@@ -48,7 +49,7 @@ func New(env Env) (*Engine, error) {
 	e := &Engine{env: env, wake: make(chan struct{}, 1)}
 	e.published.wheel.Store(newWheel(env.Precision))
 	p, err := readProgress(env.FS, env.Dir)
-	e.saved.Store(p)
+	e.noteSaved(p)
 	return e, err
 }
 
@@ -81,7 +82,7 @@ func (e *Engine) Cut(end message.PhysicalOffset, cut func() error) error {
 	defer e.work.Unlock()
 	defer e.Notify()
 	e.unload()
-	e.saved.Store(nil)
+	e.noteSaved(nil)
 	e.published.next.Store(0)
 	e.published.wheel.Store(newWheel(e.env.Precision))
 	if err := Shorten(e.env.FS, e.env.Dir, end, e.env.Log.Bounds().QueueEnd); err != nil {

@@ -20,7 +20,7 @@ func (e *Engine) loaded(ctx context.Context) (*schedule, error) {
 	}
 	if e.restarted.Swap(false) {
 		e.unload()
-		e.saved.Store(nil)
+		e.noteSaved(nil)
 		if err := invalidateFiles(e.env.FS, e.env.Dir); err != nil {
 			e.restarted.Store(true)
 			return nil, err
@@ -42,7 +42,7 @@ func (e *Engine) loaded(ctx context.Context) (*schedule, error) {
 		}
 	}
 	e.unload()
-	e.saved.Store(nil)
+	e.noteSaved(nil)
 	e.env.Logger.Info("deriving the timers from the commit log", "reason", why)
 	err := e.load(ctx, func(s *schedule) error { return s.rebuild(ctx) })
 	return e.schedule, err
@@ -54,7 +54,7 @@ func (e *Engine) restore(ctx context.Context) (whyNot string, err error) {
 	if p == nil {
 		return "there is no timer checkpoint that Gantry wrote", err
 	}
-	e.saved.Store(p)
+	e.noteSaved(p)
 	err = e.load(ctx, func(s *schedule) error { return s.restore(ctx, p) })
 	if errors.Is(err, base.ErrCorrupt) {
 		e.env.Logger.Warn("the timer files cannot be used", "err", err)

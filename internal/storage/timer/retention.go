@@ -20,6 +20,23 @@ func (e *Engine) KeepFrom() (message.PhysicalOffset, error) {
 	return min(max(p.keepFrom, p.copiedTo), unscheduled), err
 }
 
+// Copied returns the position before which CopyForward has copied the pending timers, and one before
+// which the copies are. Both are 0 if it has never copied.
+func (e *Engine) Copied() (originals, copies message.PhysicalOffset) {
+	if p := e.copied.Load(); p != nil && p.copiedTo > 0 {
+		return p.copiedTo, p.logEnd
+	}
+	return 0, 0
+}
+
+// noteSaved is told of the checkpoint on stable storage, or nil if there is none.
+func (e *Engine) noteSaved(p *progress) {
+	if first := e.copied.Load(); p == nil || first == nil || first.copiedTo != p.copiedTo {
+		e.copied.Store(p)
+	}
+	e.saved.Store(p)
+}
+
 // Range is a part of the commit log.
 type Range struct{ From, To message.PhysicalOffset }
 

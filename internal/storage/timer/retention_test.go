@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
 
@@ -53,6 +54,42 @@ func TestRetentionDropsNoTimer(t *testing.T) {
 				r.wantRebuilds(0)
 				if n := r.losses.Load(); n > 0 {
 					r.t.Errorf("%d losses were reported", n)
+				}
+			})
+		})
+	}
+}
+
+func TestOriginalsWaitUntilTheCopiesAreReplicated(t *testing.T) {
+	for name, release := range map[string]func(*rig, *message.PhysicalOffset){
+		"slave has them": func(r *rig, replicated *message.PhysicalOffset) {
+			_, *replicated = r.Range()
+			r.send("later", day) // the log need not be replicated up to its end
+			r.pass(2 * time.Second)
+		},
+		"full disk": func(r *rig, _ *message.PhysicalOffset) {
+			r.fs.SetUsage(&vfs.Usage{Total: 100 << 30, Used: 95 << 30, Free: 5 << 30})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(r *rig) {
+				var replicated message.PhysicalOffset
+				r.opts.Reserved = time.Hour
+				r.opts.IsReplicated = func(end message.PhysicalOffset) bool { return end <= replicated }
+				r.open()
+				r.send("a", day)
+				r.fill(4)
+				_, replicated = r.Range()
+				r.jump(2 * time.Hour)
+				n := r.clean() + r.clean()
+				r.stop()
+				r.open()
+				if n += r.clean(); n > 0 {
+					r.t.Fatalf("%d files were removed while no slave had the copy", n)
+				}
+				release(r, &replicated)
+				if n := r.clean(); n < 3 {
+					r.t.Errorf("%d files were removed, want all but the last", n)
 				}
 			})
 		})

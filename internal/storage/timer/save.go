@@ -54,7 +54,7 @@ func (e *Engine) beginSave(withMetrics bool) {
 	// After a change of role the log may have grown by a master's records. The snapshot
 	// would claim that their deliveries are reflected in the wheel, so drop it.
 	if !e.roleChanged.Load() {
-		e.schedule.beginSave(x, e.saved.Store)
+		e.schedule.beginSave(x, e.noteSaved)
 	}
 }
 
