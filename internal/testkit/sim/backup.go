@@ -88,12 +88,15 @@ func (g *group) newBackupLocation() string {
 
 // moments returns some times in ms, in order, to which the back-up's last series can be restored.
 // The last is that of the newest copy. Only confirmed messages are copied and retention waits, so
-// nothing but a loss may leave a break.
+// nothing but a loss may leave a break, or a master that has never had the log before it.
 func (g *group) moments(r *rand.Rand, count int) (moments []int64) {
 	series, err := g.openBackup(g.backup).List(context.Background())
 	g.must(model.Restoring, err)
-	if len(series) > 1 && !g.hasLost && !g.hasCleanedByForce() {
-		g.must(model.Restoring, fmt.Errorf("the back-up has a break before %+v", series[1].First))
+	for _, s := range series[1:] {
+		hasJoinedThere := s.First.Break == backup.Gap && slices.Contains(g.joinedAt, s.First.LogStart)
+		if !hasJoinedThere && !g.hasLost && !g.hasCleanedByForce() {
+			g.must(model.Restoring, fmt.Errorf("the back-up has a break before %+v", s.First))
+		}
 	}
 	first, last := series[len(series)-1].First.Time, series[len(series)-1].Last.Time
 	acknowledged := g.ledger.Acknowledgements(faultsTopic)
@@ -186,7 +189,8 @@ func (n *nemesis) restoreGroup(*host) {
 	}
 	n.goBack(n.restore(first, pick(n.random, n.moments(n.random, 2)...)), func() {
 		location := n.newBackupLocation()
-		if n.plan.isControlled() && order[0] != first && !n.plan.tries(EmptyMemberBackup) {
+		avoidsEmptyMaster := n.plan.isControlled() && !n.plan.tries(EmptyMemberBackup)
+		if avoidsEmptyMaster && order[0] != first {
 			location = ""
 		}
 		n.setBackup(location)
@@ -195,19 +199,23 @@ func (n *nemesis) restoreGroup(*host) {
 			n.forget(n.machines...)
 		}
 		n.epoch, n.wasPutBack = 0, true
-		for _, h := range order {
-			n.note(h.name, "starts")
-			h.start()
-			n.pause(pick(n.random, 100*time.Millisecond, 3*time.Second))
-		}
-		// As the manual asks, nothing is sent while an empty member is the master.
-		n.eventually(healing, func() error {
+		isMaster := func() error {
 			_, err := n.operator.masterStatus(first.Addr)
 			if err != nil && n.plan.isControlled() {
 				n.elect(first)
 			}
 			return err
-		})
+		}
+		for _, h := range order {
+			n.note(h.name, "starts")
+			h.start()
+			if avoidsEmptyMaster && location != "" { // a member that starts later may register sooner
+				n.eventually(healing, isMaster)
+			}
+			n.pause(pick(n.random, 100*time.Millisecond, 3*time.Second))
+		}
+		// As the manual asks, nothing is sent while an empty member is the master.
+		n.eventually(healing, isMaster)
 		n.awaitHealth()
 	})
 }

@@ -40,6 +40,7 @@ type group struct {
 	hasLost            bool                       // the operator has accepted a loss
 	wasPutBack         bool                       // by a snapshot or a restore
 	offsetsAtCleanings []remoting.ConsumerOffsets // at the start of each forced cleaning
+	joinedAt           []int64                    // where the logs of members began that joined with syncFromLastFile
 	hasSkippedIndex    bool                       // a member has run without an index, so the indexes may differ
 
 	// cluster.mu guards these.

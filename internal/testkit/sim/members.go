@@ -73,6 +73,7 @@ func (n *nemesis) joinFromLastFile(h *host) {
 	}
 	h.set("syncFromLastFile=true")
 	n.loseDisk(h)
+	n.joinedAt = append(n.joinedAt, h.logStart())
 	h.set("syncFromLastFile=false")
 	h.stop()
 	h.start()

@@ -160,25 +160,26 @@ func (l *Ledger) MayHaveEnded(topic, group string) bool {
 }
 
 // CheckRestored checks the log of a store that was restored to a time in ms. It must have the
-// messages of a topic that were acknowledged by then and had not expired, and none that was sent
-// later. idAt returns "" for an offset at which the store has no message, and whether that
-// offset is before the end of its queue.
+// messages of a topic that were acknowledged by then and had not expired or been purged, and none
+// that was sent later. idAt returns "" for an offset at which the store has no message, and whether
+// that offset is before the end of its queue.
 func (l *Ledger) CheckRestored(topic string, by int64, idAt func(queue int, offset int64) (id string, beforeEnd bool)) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	// No operator can allow for a clock that is wrong by more than some seconds.
+	behind, ahead := min(l.behind, time.Minute), min(l.ahead, time.Minute)
 	for _, m := range l.messages {
 		if m.Topic != topic || !m.Acknowledged || l.mayBeLostLocked(m) {
 			continue
 		}
-		// No operator can allow for a clock that is wrong by more than some seconds.
-		earliest, latest := m.Sent.Add(-min(l.behind, time.Minute)).UnixMilli(), m.Answered.Add(min(l.ahead, time.Minute)).UnixMilli()
+		earliest, latest := m.Sent.Add(-behind).UnixMilli(), m.Answered.Add(ahead).UnixMilli()
 		switch id, beforeEnd := idAt(m.Queue, m.Offset); {
 		case !beforeEnd && latest <= by:
 			return violation(Restoring, m, "restored to %d, the store lacks", by)
 		case !beforeEnd:
 		case earliest > by:
 			return violation(Restoring, m, "restored to %d, the store has the later", by)
-		case id == "" && m.ended == "" && !l.mayHaveLeftLogLocked(m):
+		case id == "" && m.ended == "" && !l.mayHaveLeftLogLocked(m) && !l.mayBePurgedLocked(m, time.UnixMilli(by+1).Add(behind)):
 			return violation(Restoring, m, "restored to %d, the store begins after", by)
 		case id != "" && id != m.ID:
 			return violation(Restoring, m, "restored to %d, the store has %s in place of", by, id)

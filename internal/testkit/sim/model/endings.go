@@ -11,9 +11,17 @@ import (
 type endings struct {
 	ahead, behind time.Duration    // the most that any broker's clock has been wrong
 	purgedBefore  map[string]int64 // the latest time of a purge, confirmed or not, in ms
+	purges        []purge          // those of a time, confirmed or not
 	excuse        string           // holds for all messages while it is set
 	atRiskSince   time.Time        // unless zero, later messages may be lost
 	aloneSince    time.Time        // unless zero, too few replicas have run since
+}
+
+// A purge ends the messages of a topic that were stored before a time in ms.
+type purge struct {
+	topic  string
+	before int64
+	asked  time.Time
 }
 
 // ClockSet notes that a broker's clock is ahead of the true one, or behind if d is negative.
@@ -56,6 +64,12 @@ func (l *Ledger) mayLackLocked(group string, m *Message) bool {
 	return l.isOlderLocked(m, rules.Hours) || !rules.Archived && l.mayHaveLeftLogLocked(m)
 }
 
+// mayBePurgedLocked reports whether a purge that was asked for by a time can have ended a message.
+func (l *Ledger) mayBePurgedLocked(m *Message, by time.Time) bool {
+	stored, _ := l.storeTimesLocked(m)
+	return slices.ContainsFunc(l.purges, func(p purge) bool { return p.topic == m.Topic && stored < p.before && !p.asked.After(by) })
+}
+
 // All is the time of a purge that ends every message.
 const All = math.MaxInt64
 
@@ -67,6 +81,7 @@ func (l *Ledger) Purging(topic string, before int64) (confirmed func()) {
 	defer l.mu.Unlock()
 	if before != All {
 		l.purgedBefore[topic] = max(l.purgedBefore[topic], before)
+		l.purges = append(l.purges, purge{topic, before, time.Now()})
 	}
 	var ended []*Message
 	for _, m := range l.messages {

@@ -147,6 +147,11 @@ func TestLedger(t *testing.T) {
 		{"a restore has a later message", Restoring, nil, func(h *history) { h.restored(time.Now().Add(-2500*time.Millisecond), "a,b") }},
 		{"a restore ends early", Restoring, nil, func(h *history) { h.restored(time.Now(), "a") }},
 		{"a restore begins late", Restoring, nil, func(h *history) { h.restored(time.Now(), ",b") }},
+		{"a restore has an earlier purge", "", nil, func(h *history) { h.Purging("T", time.Now().UnixMilli()); h.restored(time.Now(), ",") }},
+		{"a restore has a later purge", Restoring, nil, func(h *history) {
+			h.Purging("T", time.Now().UnixMilli())
+			h.restored(time.Now().Add(-time.Second), ",b")
+		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
