@@ -180,6 +180,11 @@ func (n *nemesis) restoreGroup(*host) {
 		return
 	}
 	n.awaitBackup()
+	by := pick(n.random, n.moments(n.random, 2)...)
+	if lacks := n.lacksAt(by); len(lacks) > 0 { // as after forced cleaning, or while a new location is filled
+		n.note("no restore, since the copy lacks", lacks)
+		return
+	}
 	first := pick(n.random, n.brokers...)
 	order := slices.Clone(n.brokers)
 	n.random.Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })
@@ -187,7 +192,7 @@ func (n *nemesis) restoreGroup(*host) {
 		h.kill()
 		h.emptyDisk()
 	}
-	n.goBack(n.restore(first, pick(n.random, n.moments(n.random, 2)...)), func() {
+	n.goBack(n.restore(first, by), func() {
 		location := n.newBackupLocation()
 		avoidsEmptyMaster := n.plan.isControlled() && !n.plan.tries(EmptyMemberBackup)
 		if avoidsEmptyMaster && order[0] != first {
@@ -220,6 +225,15 @@ func (n *nemesis) restoreGroup(*host) {
 	})
 }
 
+// lacksAt returns what a restore to a time says that it lacks.
+func (g *group) lacksAt(by int64) []string {
+	b := g.openBackup(g.backup)
+	b.Archive = g.sharedArchive()
+	result, err := b.Restore(context.Background(), backup.RestoreOptions{Out: "/restored", Time: by, Store: store.Options{FS: memfs.New()}})
+	g.must(model.Restoring, err)
+	return result.Lacks
+}
+
 // restore returns the time from which the restored store may lack messages and changes.
 func (n *nemesis) restore(h *host, by int64) (since time.Time) {
 	b, own := n.openBackup(n.backup), h.volume()
@@ -229,8 +243,5 @@ func (n *nemesis) restore(h *host, by int64) (since time.Time) {
 	n.must(tools, vfs.RemoveAll(own.fs, own.dir))
 	result, err := b.Restore(context.Background(), o)
 	n.must(model.Restoring, err)
-	if len(result.Lacks) > 0 {
-		n.note("the restore lacks", result.Lacks)
-	}
 	return n.ledger.Earliest(min(by, result.Tables.Time))
 }

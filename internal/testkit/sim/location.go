@@ -130,7 +130,7 @@ func (n *nemesis) loseObject(*host) {
 // giveUp purges what a topic has now.
 func (g *group) giveUp(topic string) {
 	g.note("the operator purges", topic)
-	before := time.Now().UnixMilli()
+	before := g.ledger.LatestStoreTime() + 1
 	g.eventually(tools, func() error { return g.operator.purgeTopic(g.operator.master(), topic, before) })
 }
 

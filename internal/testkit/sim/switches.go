@@ -70,6 +70,14 @@ func (n *nemesis) elect(h *host) {
 	n.count(h, "by the operator")
 }
 
+// electBesideMaster leaves a group without a master alone. It waits for a member that has all
+// messages, and an operator who overrules that accepts a loss.
+func (n *nemesis) electBesideMaster(h *host) {
+	if _, info, err := n.view(glanceTimeout); err == nil && info.MasterAddress != "" {
+		n.elect(h)
+	}
+}
+
 func (g *group) electID(leader *host, id int64) error {
 	req := remoting.ElectMasterRequest{ReplicaGroup: g.replicaGroup(), BrokerID: id, DesignateElect: true}
 	return g.operator.ask(leader.Addr, remoting.ReqElectMaster, &req, "", nil)

@@ -32,6 +32,13 @@ func (l *Ledger) ClockSet(d time.Duration) {
 	l.ahead, l.behind = max(l.ahead, d), max(l.behind, -d)
 }
 
+// LatestStoreTime bounds the times in ms that brokers have given to messages so far.
+func (l *Ledger) LatestStoreTime() int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return time.Now().Add(l.ahead).UnixMilli()
+}
+
 // storeTimesLocked bounds the time in ms that a broker has given to an acknowledged message.
 func (l *Ledger) storeTimesLocked(m *Message) (earliest, latest int64) {
 	return m.Sent.Add(-l.behind).UnixMilli(), m.Answered.Add(l.ahead).UnixMilli()
