@@ -12,6 +12,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -39,7 +40,8 @@ func (g *group) archiveFiles() []string {
 // segments returns those of the workloads' topics.
 func (g *group) segments() []string {
 	return slices.DeleteFunc(g.archiveFiles(), func(path string) bool {
-		return !strings.HasSuffix(path, ".seg") || strings.HasPrefix(topicOfSegment(path), topicKind.name)
+		topic := topicOfSegment(path)
+		return !strings.HasSuffix(path, ".seg") || strings.HasPrefix(topic, topicKind.name) || strings.HasPrefix(topic, message.RetryPrefix)
 	})
 }
 

@@ -32,8 +32,8 @@ var workloads = []workload{
 	{name: "pulls", percent: 70, start: startPulls},
 	{name: "timers", percent: 30, topics: topicsOf(timers, delayed), start: startTimers},
 	{name: "far-timers", percent: 30, virtual: true, topics: topicsOf(farTimers), start: startFarTimers},
-	{name: "pops", percent: 30, topics: topicsOf(popped), start: startPops},
-	{name: "retries", percent: 25, topics: topicsOf(retried), start: startRetries},
+	{name: "pops", percent: 30, topics: topicsOf(popped), prepare: keepRetries(popRetries(popped)), start: startPops},
+	{name: "retries", percent: 25, topics: topicsOf(retried), prepare: keepRetries(retries.Topic), start: startRetries},
 	{name: "filter", percent: 15, topics: topicsOf(filtered), start: startFilter},
 	{name: "transactions", percent: 45, topics: topicsOf(transacted), start: startTransactions},
 	{name: "idle-topic", percent: 40, topics: []topic{{name: idle.Topic}}, start: startIdle},
@@ -46,7 +46,7 @@ var workloads = []workload{
 	{name: "long-reserve-time", percent: 55, needs: anArchive, topics: []topic{longTopic}, start: startBrowsed(longTopic)},
 	{name: "short-reserve-time", percent: 40, needs: with(ByAge), topics: []topic{shortTopic}, start: startBrowsed(shortTopic)},
 	{name: "keep-unread", percent: 25, virtual: true, topics: []topic{keptTopic}, prepare: prepareKeeper, start: startKeeper},
-	{name: "purges", percent: 30, topics: topicsOf(purgedPulls), start: startPurges},
+	{name: "purges", percent: 30, topics: topicsOf(purgedPulls), prepare: keepRetries(popRetries(purgedPops)), start: startPurges},
 	{name: "changes", percent: 50, start: func(g *group, c *crews) { c.producers.start(root, g.administer) }},
 	{name: "spare-topics", percent: 70, prepare: prepareSpareTopics, start: func(*group, *crews) {}},
 }
@@ -67,6 +67,17 @@ func topicsOf(readers ...reader) (topics []topic) {
 		topics = append(topics, topic{name: r.Topic, followsPlan: true})
 	}
 	return topics
+}
+
+// keepRetries archives a retry topic if the plan has an archive. A message that waits there
+// would otherwise expire with the log, although its own topic is kept for ever.
+func keepRetries(topic string) func(*group, string) error {
+	return func(g *group, master string) error {
+		if !g.plan.archives() {
+			return nil
+		}
+		return g.operator.updateTopic(master, topic, 1, forEver)
+	}
 }
 
 // declare tells the ledger the rules of a topic, and returns its attributes.
