@@ -18,8 +18,9 @@ import (
 type Cluster interface {
 	// Route returns the queues of a topic, sorted by broker name, or ops.ErrNoTopic.
 	Route(ctx context.Context, topic string) (Route, error)
-	// Group returns the configuration of a consumer group, or ops.ErrNoGroup.
-	Group(ctx context.Context, name string) (*remoting.GroupConfig, error)
+	// Group returns the configuration of a consumer group, or ops.ErrNoGroup. It fails if the
+	// broker of that name, unless it is "", may have another one.
+	Group(ctx context.Context, name, broker string) (*remoting.GroupConfig, error)
 	// Broker returns the master of that name, or ErrNoBroker or ErrNoMaster.
 	Broker(ctx context.Context, name string) (Broker, error)
 	// Announce makes c a member of the groups in hb, at each of its heartbeats and

@@ -200,11 +200,11 @@ type groupless struct {
 	elected time.Time
 }
 
-func (g groupless) Group(ctx context.Context, name string) (*remoting.GroupConfig, error) {
+func (g groupless) Group(ctx context.Context, name, broker string) (*remoting.GroupConfig, error) {
 	if time.Now().Before(g.elected) {
 		return nil, ErrNoMaster
 	}
-	return g.Local.Group(ctx, name)
+	return g.Local.Group(ctx, name, broker)
 }
 
 func TestReceiveWaitsForAMasterThatKnowsItsGroup(t *testing.T) {

@@ -48,7 +48,7 @@ func (s *Server) checkLiteSettings(ctx context.Context, c *Client, settings *pb.
 		return nil
 	}
 	c.lite.declared.Store(declared)
-	config, err := s.groupConfig(ctx, consumer.Group.GetName())
+	config, err := s.groupConfig(ctx, consumer.Group.GetName(), "")
 	if err != nil {
 		return err
 	}
@@ -116,7 +116,7 @@ func offsetOption(o *pb.OffsetOption) *lite.OffsetOption {
 
 // checkLiteChange checks sub, and takes out the names that no lite topic can have.
 func (s *Server) checkLiteChange(ctx context.Context, sub *lite.Subscription) error {
-	config, err := s.groupConfig(ctx, sub.Group)
+	config, err := s.groupConfig(ctx, sub.Group, "")
 	if err != nil {
 		return err
 	}

@@ -72,7 +72,7 @@ func (l *Local) CreateTopic(ctx context.Context, topic string, from netip.AddrPo
 }
 
 // Group implements Cluster.
-func (l *Local) Group(_ context.Context, name string) (*remoting.GroupConfig, error) {
+func (l *Local) Group(_ context.Context, name, _ string) (*remoting.GroupConfig, error) {
 	return l.Ops.Group(name)
 }
 

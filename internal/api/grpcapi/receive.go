@@ -124,18 +124,18 @@ func (s *Server) locate(ctx context.Context, r *receive, req *pb.ReceiveMessageR
 	if err != nil {
 		return err
 	}
-	group, err := s.groupConfig(ctx, r.Group)
+	asked, readable := req.MessageQueue, route.Brokers
+	if !req.AutoRenew {
+		readable = route.present(readable)
+	}
+	at := readable[max(0, slices.IndexFunc(readable, func(q remoting.QueueData) bool { return q.BrokerName == asked.Broker.GetName() }))]
+	group, err := s.groupConfig(ctx, r.Group, at.BrokerName)
 	if err != nil {
 		return err
 	}
 	if r.lite, err = s.checkLiteReceive(r, group); err != nil {
 		return err
 	}
-	asked, readable := req.MessageQueue, route.Brokers
-	if !req.AutoRenew {
-		readable = route.present(readable)
-	}
-	at := readable[max(0, slices.IndexFunc(readable, func(q remoting.QueueData) bool { return q.BrokerName == asked.Broker.GetName() }))]
 	r.Ordered, r.maxAttempts = group.ConsumeMessageOrderly, maxAttempts(group)
 	// Only an assignment names a queue on purpose. A simple consumer names any queue
 	// of the route and expects the messages of all.

@@ -55,7 +55,7 @@ func (s service) QueryAssignment(ctx context.Context, req *pb.QueryAssignmentReq
 		if err != nil {
 			return err
 		}
-		group, err := s.groupConfig(ctx, name)
+		group, err := s.groupConfig(ctx, name, "")
 		if err != nil {
 			return err
 		}

@@ -18,10 +18,10 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// groupConfig returns the configuration of a group, or that of a new one.
-func (s *Server) groupConfig(ctx context.Context, name string) (g *remoting.GroupConfig, err error) {
+// groupConfig returns the configuration of a group, or that of a new one. For broker see Cluster.Group.
+func (s *Server) groupConfig(ctx context.Context, name, broker string) (g *remoting.GroupConfig, err error) {
 	err = s.retry(ctx, func(bool) error {
-		g, err = s.opts.Cluster.Group(ctx, name)
+		g, err = s.opts.Cluster.Group(ctx, name, broker)
 		return err
 	})
 	if errors.Is(err, ops.ErrNoGroup) {
@@ -94,7 +94,7 @@ func (s *Server) completeSettings(ctx context.Context, own *pb.Settings) (*pb.Se
 		return settings, nil
 	}
 	consumer, language := settings.GetSubscription(), settings.UserAgent.GetLanguage()
-	group, err := s.groupConfig(ctx, consumer.Group.GetName())
+	group, err := s.groupConfig(ctx, consumer.Group.GetName(), "")
 	if err != nil {
 		return nil, err
 	}

@@ -126,11 +126,20 @@ func (c *Cluster) alone(ctx context.Context) bool {
 }
 
 // Group implements grpcapi.Cluster.
-func (c *Cluster) Group(ctx context.Context, name string) (*remoting.GroupConfig, error) {
+func (c *Cluster) Group(ctx context.Context, name, broker string) (*remoting.GroupConfig, error) {
 	if c.alone(ctx) {
-		return c.opts.Local.Group(ctx, name)
+		return c.opts.Local.Group(ctx, name, broker)
 	}
 	answer, err := c.groups.getRetrying(ctx, name)
+	if !answer.holdsFor(broker) {
+		if _, err := c.remote(ctx, broker); err != nil { // it also renews the masters
+			return nil, err
+		}
+		answer, err = c.groups.getRecent(ctx, name)
+	}
+	if !answer.holdsFor(broker) && (err == nil || isAbsent(err)) {
+		return nil, fmt.Errorf("broker %s has not said whether group %s is ordered: %w", broker, name, grpcapi.ErrNoMaster)
+	}
 	return answer.config, err
 }
 
@@ -207,6 +216,12 @@ type groupAnswer struct {
 	config   *remoting.GroupConfig // nil if none has the group
 	from     string                // the broker that gave config
 	answered []string              // brokers, also those without the group
+}
+
+// holdsFor reports whether a broker may be popped by the answer. The defaults of the others
+// do not count for one that was away, because it may be the only one that has the group as ordered.
+func (a groupAnswer) holdsFor(broker string) bool {
+	return broker == "" || a.config != nil && !hasDefaults(a.config) || slices.Contains(a.answered, broker)
 }
 
 // keepGroup keeps a changed configuration while its broker is away. The defaults of

@@ -146,7 +146,7 @@ func (m *mock) become(a, b mockBroker, d time.Duration) {
 	m.mu.Unlock()
 	for range d / freshFor {
 		_, _ = m.Route(m.ctx, "T")
-		_, _ = m.Group(m.ctx, "G")
+		_, _ = m.Group(m.ctx, "G", "")
 		time.Sleep(freshFor)
 		synctest.Wait()
 	}
@@ -165,11 +165,30 @@ func TestGroupStaysOrderedWhileItsBrokerIsAway(t *testing.T) {
 			{"it has the defaults again", mockBroker{}, false},
 		} {
 			m.become(step.a, mockBroker{}, 5*time.Minute)
-			if g, err := m.Group(t.Context(), "G"); err != nil || g.ConsumeMessageOrderly != step.ordered {
+			if g, err := m.Group(t.Context(), "G", ""); err != nil || g.ConsumeMessageOrderly != step.ordered {
 				t.Errorf("%s: ordered %v, %v", step.what, g != nil && g.ConsumeMessageOrderly, err)
 			}
 		}
 	})
+}
+
+func TestDefaultsOfOthersDoNotCountForABrokerThatWasAway(t *testing.T) {
+	for _, away := range []mockBroker{{down: true}, {masterless: true}, {down: true, unlisted: true}} {
+		withMock(t, func(t *testing.T, m *mock) {
+			m.become(away, mockBroker{}, 0)
+			if _, err := m.Group(m.ctx, "G", "b"); err != nil {
+				t.Errorf("%+v: at the other broker: %v", away, err)
+			}
+			if g, err := m.Group(m.ctx, "G", "a"); err == nil {
+				t.Errorf("%+v: the group is taken to be %+v", away, g)
+			}
+			m.become(mockBroker{ordered: true}, mockBroker{}, 0)
+			time.Sleep(recentFor)
+			if g, err := m.Group(m.ctx, "G", "a"); err != nil || !g.ConsumeMessageOrderly {
+				t.Errorf("%+v: after its return: %+v, %v", away, g, err)
+			}
+		})
+	}
 }
 
 func TestRouteOutlastsRestartOfNameServer(t *testing.T) {
@@ -252,7 +271,7 @@ func TestTopicIsAbsentOnlyIfNoNameServerHasIt(t *testing.T) {
 func TestFailedLookUpIsNotRepeatedAsTheNextAnswer(t *testing.T) {
 	for what, lookUp := range map[string]func(*mock) error{
 		"route": func(m *mock) error { _, err := m.Route(m.ctx, "T"); return err },
-		"group": func(m *mock) error { _, err := m.Group(m.ctx, "G"); return err },
+		"group": func(m *mock) error { _, err := m.Group(m.ctx, "G", ""); return err },
 	} {
 		withMock(t, func(t *testing.T, m *mock) {
 			m.useNameServers([]string{"silent"})
@@ -272,12 +291,12 @@ func TestFailedLookUpIsNotRepeatedAsTheNextAnswer(t *testing.T) {
 func TestGroupIsFetchedAgainSoonAfterAnElection(t *testing.T) {
 	withMock(t, func(t *testing.T, m *mock) {
 		m.become(mockBroker{masterless: true}, mockBroker{unlisted: true}, 0)
-		if _, err := m.Group(m.ctx, "G"); !errors.Is(err, grpcapi.ErrNoMaster) {
+		if _, err := m.Group(m.ctx, "G", ""); !errors.Is(err, grpcapi.ErrNoMaster) {
 			t.Fatalf("without a master: %v", err)
 		}
 		m.become(mockBroker{}, mockBroker{unlisted: true}, 0)
 		time.Sleep(recentFor)
-		if _, err := m.Group(m.ctx, "G"); err != nil {
+		if _, err := m.Group(m.ctx, "G", ""); err != nil {
 			t.Errorf("with a master: %v", err)
 		}
 	})

@@ -72,10 +72,10 @@ func TestForwarding(t *testing.T) {
 		}
 		return grpcapi.Receipt{Group: group, Topic: topic, Handle: res.Messages[0].Handle, At: must(res.Messages[0].Decode(topic)).PhysicalOffset}
 	}
-	_, err = c.Group(ctx, "G")
+	_, err = c.Group(ctx, "G", "")
 	expect("unknown group", err, ops.ErrNoGroup)
 	first := receive("G", "T")
-	_, err = c.Group(ctx, "G")
+	_, err = c.Group(ctx, "G", "")
 	expect("group made by the pop", err, nil)
 	must(b.ChangeInvisible(ctx, first, 0))
 	again := receive("G", "T")
