@@ -157,6 +157,7 @@ func (n *Node) resumeLaterLocked(rs *roleState, p *pause) {
 func (n *Node) resumeLocked(rs *roleState, p *pause) {
 	if !p.stopped.IsZero() {
 		p.resuming.Store(true)
+		rs.quorum.beginResuming()
 		if err := n.env.Broker.Promote(context.Background()); err != nil {
 			n.env.Logger.Error("this master cannot resume after a hand-over that failed", "err", err)
 			n.env.Broker.Demote()
@@ -165,11 +166,20 @@ func (n *Node) resumeLocked(rs *roleState, p *pause) {
 			return
 		}
 		n.promotionErr.Store(nil)
-		rs.quorum.update(func() {
-			rs.quorum.unconfirmed.Store(true)
-			rs.quorum.set.minAcked = unlimited
-		})
+		rs.quorum.endResuming()
 	}
 	rs.pause.Store(nil)
 	n.env.Logger.Warn("no successor was elected, so this master resumes")
+}
+
+// beginResuming lets the whole log be dispatched until endResuming. A promotion waits for the
+// dispatcher, and a timer that it delivers meanwhile would make it wait for a slave that may be
+// gone. No stop and no change of role could follow then.
+func (q *Quorum) beginResuming() { q.update(func() { q.set.resuming = true }) }
+
+func (q *Quorum) endResuming() {
+	q.update(func() {
+		q.unconfirmed.Store(true)
+		q.set.resuming, q.set.minAcked = false, unlimited
+	})
 }

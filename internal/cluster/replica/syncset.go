@@ -53,6 +53,8 @@ type syncSet struct {
 	// confirm is at or after the end of every confirmed message, unless minAcked is
 	// unlimited. A slave must have reached it to be proposed. It never decreases.
 	confirm offset
+	// resuming is set while a paused master is promoted again; see beginResuming.
+	resuming bool
 }
 
 // newControlledQuorum returns the quorum of a master in controller mode.
@@ -180,7 +182,11 @@ func (q *Quorum) confirmLocked() {
 		set.confirm = q.stopDispatchingLocked()
 	}
 	set.confirm = max(set.confirm, minAcked)
-	q.log.Confirm(set.confirm)
+	if set.resuming {
+		q.log.Confirm(unlimited)
+	} else {
+		q.log.Confirm(set.confirm)
+	}
 }
 
 // confirmed returns the confirm offset that the master sends to slaves and controller.

@@ -65,6 +65,24 @@ func TestUnansweredProposalOutlastsTheRefusalOfAnUnchangedSet(t *testing.T) {
 	}
 }
 
+func TestResumingMasterDispatchesWithoutItsSlave(t *testing.T) {
+	withRig(t, controlled, 1, func(r *rig) {
+		s := r.connect(2, 0)
+		r.agree(2, []int64{1, 2})
+		r.beginResuming()
+		r.end += 100 // a timer is delivered
+		if r.review(); r.visible < r.end {
+			r.t.Errorf("the promotion waits for the dispatcher, which stops at %d", r.visible)
+		}
+		if r.endResuming(); !r.unconfirmed.Load() || r.visible != r.end {
+			r.t.Errorf("consumers may read up to %d", r.visible)
+		}
+		if r.ackedBy(s)(); r.unconfirmed.Load() {
+			r.t.Error("consumers may not read what the slave has")
+		}
+	})
+}
+
 func TestShrinkingConfirmsNothingBelowTheMinimum(t *testing.T) {
 	withRig(t, controlled, 2, func(r *rig) {
 		r.agree(2, []int64{1, 2})
