@@ -111,7 +111,7 @@ func (l *Ledger) CheckDelivered() error {
 			if l.awaitsLocked(r, m) {
 				return violation(Delivery, m, "%v has never got", r)
 			}
-			if !l.Ordered[r] || !l.hasReceivedLocked(r, m) {
+			if !l.Ordered[r] || !l.hasReceivedLocked(r, m) || l.receipts[r][m.ID] == unordered {
 				continue
 			}
 			s := stream{r, m.Producer}

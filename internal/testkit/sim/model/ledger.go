@@ -104,6 +104,9 @@ func (l *Ledger) Acknowledged(m *Message, at Place) error {
 	return nil
 }
 
+// unordered stands for the number of a receipt that may come at any time.
+const unordered = -1
+
 // Received notes that a reader has got a message. Repeats are allowed.
 func (l *Ledger) Received(r Reader, id string) error {
 	l.mu.Lock()
@@ -111,10 +114,13 @@ func (l *Ledger) Received(r Reader, id string) error {
 	if l.receipts[r] == nil {
 		l.receipts[r] = map[string]int{}
 	}
+	m := l.byID[id]
 	if _, again := l.receipts[r][id]; !again {
 		l.receipts[r][id] = len(l.receipts[r])
+		if m != nil && l.mayLackLocked(r.Group, m) { // it may have expired at one member, and come from another
+			l.receipts[r][id] = unordered
+		}
 	}
-	m := l.byID[id]
 	switch {
 	case strings.HasPrefix(id, Unwanted):
 		return violation(Ending, m, "%v has got what it must not get", r)
