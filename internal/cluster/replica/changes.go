@@ -4,10 +4,12 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/rpc/memberaddr"
 	"github.com/gantrymq/gantry/internal/settings"
 )
 
@@ -26,10 +28,11 @@ type tableAcks struct {
 	done    int64 // the newest version that an administrator was told is safe
 	stopped bool  // the broker is shutting down
 
-	saved     map[int64]int64     // by broker id, the version that a slave has acknowledged
-	announced map[int64]time.Time // slaves that have yet to open the stream
-	polling   map[int64]bool      // in controller mode, slaves whose last connection had no announcement
-	late      map[int64]int64     // the version that a slave has held up; see dropLateLocked
+	saved     map[int64]int64      // by broker id, the version that a slave has acknowledged
+	announced map[int64]time.Time  // slaves that have yet to open the stream
+	claimed   map[string]time.Time // without a controller, the recent announcements by the host that has claimed them
+	polling   map[int64]bool       // in controller mode, slaves whose last connection had no announcement
+	late      map[int64]int64      // the version that a slave has held up; see dropLateLocked
 
 	published base.Broadcast // woken by a new version
 	reviewed  base.Broadcast // woken by anything that may end the wait for acks, and at intervals
@@ -40,22 +43,30 @@ func (q *Quorum) beginTables(version int64) *Quorum {
 	t := &q.tables
 	t.period, t.version, t.done = rand.Text(), version, version
 	t.saved, t.announced, t.polling = map[int64]int64{}, map[int64]time.Time{}, map[int64]bool{}
-	t.late = map[int64]int64{}
+	t.late, t.claimed = map[int64]int64{}, map[string]time.Time{}
 	return q
 }
 
 // claimAnnouncementLocked finds out whether the slave of a new connection acknowledges
 // versions. A classic connection names no id, so it takes any announcement; the classic
-// rule only counts connections of either kind.
+// rule only counts connections of either kind. That may be one which the slave has given up
+// and which arrives late, so the announcement also holds for the next ones from that host.
 func (q *Quorum) claimAnnouncementLocked(s *slave) {
-	t := &q.tables
+	t, host := &q.tables, memberaddr.Host(s.addr)
+	maps.DeleteFunc(t.claimed, func(_ string, at time.Time) bool { return time.Since(at) > announceWithin })
 	for id, at := range t.announced {
 		if time.Since(at) > announceWithin {
 			delete(t.announced, id)
 		} else if !s.acksTables && (q.set == nil || id == s.id) {
 			s.acksTables = true
 			delete(t.announced, id)
+			if q.set == nil && host != "" {
+				t.claimed[host] = at
+			}
 		}
+	}
+	if _, again := t.claimed[host]; again {
+		s.acksTables = true
 	}
 	if q.set != nil && t.polling != nil {
 		t.polling[s.id] = !s.acksTables
@@ -117,7 +128,7 @@ func (q *Quorum) lackingLocked(cfg *Config, version int64, hadSlaves bool) error
 	if hadSlaves && 1+q.countLocked(func(s *slave) bool { return s.near(end) }) < cfg.Replicas {
 		return ErrNoSlave
 	}
-	if needed := min(cfg.Replicas-1, q.countLocked(func(s *slave) bool { return s.acksTables && s.near(end) })); acks < needed {
+	if needed := min(cfg.Replicas-1, len(q.tables.saved), q.countLocked(func(s *slave) bool { return s.acksTables && s.near(end) })); acks < needed {
 		return fmt.Errorf("%d of %d slaves have saved it", acks, needed)
 	}
 	return nil

@@ -57,6 +57,23 @@ func TestChangeWaitsForEveryElectableBroker(t *testing.T) {
 	})
 }
 
+func TestConnectionThatWasGivenUpDoesNotUseUpTheAnnouncement(t *testing.T) {
+	withRig(t, classic, 2, func(r *rig) {
+		r.beginTables(1)
+		r.acknowledgeTables(VersionRequest{ID: 1, Announce: true})
+		stale, live := &slave{addr: "10.0.0.2:1000", stop: func() {}}, &slave{addr: "10.0.0.2:1001", stop: func() {}}
+		r.add(stale)
+		r.add(live)
+		r.remove(stale)
+		r.change(ErrSlaveTimeout, func() {})
+		r.change(nil, r.savedBy(1))
+
+		r.cfg.Replicas = 3
+		r.add(&slave{addr: "10.0.0.2:1002", stop: func() {}}) // a Java broker on the same host
+		r.change(nil, r.savedBy(1))
+	})
+}
+
 func TestSlaveJoinsOnlyWithTheChangesThatAreDone(t *testing.T) {
 	withRig(t, controlled, 1, func(r *rig) {
 		r.beginTables(1)
