@@ -274,6 +274,16 @@ func TestUsersAreTheGroups(t *testing.T) {
 	})
 }
 
+func TestSlaveWithoutUsersRefusesAChangeUntilItHasReachedItsMaster(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		b := g.startAsInner(asControlled)
+		if err := b.b.replica.BecomeSlave(t.Context(), 2, 1, "127.0.0.1:1"); err != nil {
+			t.Fatal(err)
+		}
+		b.Answered(remoting.CodeSystemError, access.ReqDeleteUser, "", "username", "dismissed")
+	})
+}
+
 // mqadmin -c sends each change to every member, in any order.
 func TestChangeOfUsersMayBeSentToEveryMember(t *testing.T) {
 	withGroup(t, func(t *testing.T, g *replicaGroup) {

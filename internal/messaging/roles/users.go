@@ -22,7 +22,7 @@ func (r *Roles) ChangeUsers(ctx context.Context, from netip.Addr, req *remoting.
 	}
 	master := r.usersFrom.Load()
 	switch {
-	case master == nil && r.Access.HasGroupUsers():
+	case master == nil && (r.Access.HasGroupUsers() || r.Role().Epoch > 0): // its first copy would undo the change
 		return errUsersAtMaster
 	case master == nil || *master == "":
 		return change(false)
