@@ -243,6 +243,11 @@ func (e election) mustWaitForAbsent(crashed []heartbeat) bool {
 	// (Successor). If that id is alive, the old member will not return, so do not wait
 	// for it. An existing broker that has merely moved to the address is no such proof.
 	live := e.liveHeartbeats(e.ids())
+	// A member that has not reported since another came back may have caught up meanwhile, and
+	// then has the confirmed messages that the other has lost. It counts as absent.
+	back := slices.MaxFunc(crashed, func(a, b heartbeat) int { return a.since.Compare(b.since) }).since
+	isOutdated := func(b heartbeat) bool { return b.MayLack && b.arrived.Before(back) }
+	live, crashed = slices.DeleteFunc(live, isOutdated), slices.DeleteFunc(slices.Clone(crashed), isOutdated)
 	absent := slices.ContainsFunc(e.Set, func(id int64) bool {
 		return !slices.ContainsFunc(live, func(b heartbeat) bool {
 			return b.BrokerID == id || b.BrokerID == e.Replicas[id].Successor

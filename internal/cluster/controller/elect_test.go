@@ -94,6 +94,21 @@ func TestReplaceDeadMaster(t *testing.T) {
 	}
 }
 
+func TestCrashedMasterWaitsForNewsOfAMemberThatWasCatchingUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := fourBrokers(map[int64]hb{2: {MayLack: true, MaxOffset: 1}})
+		e.Set = []int64{1, 2}
+		e.clearMaster()
+		for _, step := range []struct{ id, end, want int64 }{{1, 5, 0}, {2, 9, 2}} {
+			time.Sleep(time.Millisecond)
+			e.beats.record(hb{ReplicaGroup: named, BrokerID: step.id, BrokerAddr: e.Replicas[step.id].Addr, MayLack: true, MaxOffset: step.end}, 2, nil, nil)
+			if e.replaceDeadMaster(); e.Master != step.want {
+				t.Fatalf("after the heartbeat of %d: want master %d, got %+v", step.id, step.want, e.group)
+			}
+		}
+	})
+}
+
 func TestElectedBrokerThatDiesAtOnceIsReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := fourBrokers(map[int64]hb{2: {InheritsSet: true, MaxOffset: 9}, 3: {InheritsSet: true}})

@@ -24,6 +24,7 @@ type brokerKey struct {
 // A heartbeat is the last heartbeat of a broker, with when and how it arrived.
 type heartbeat struct {
 	remoting.ReplicaHeartbeatRequest
+	arrived time.Time
 	since   time.Time       // since when the broker has been alive with this value of MayLack
 	expires time.Time       // when the broker counts as dead without another heartbeat
 	closed  <-chan struct{} // closed when the heartbeat's connection closes
@@ -61,7 +62,7 @@ func (h *heartbeats) record(req remoting.ReplicaHeartbeatRequest, conn uint64, c
 		timeout = time.Duration(min(req.TimeoutMillis, maxHeartbeatTimeout.Milliseconds())) * time.Millisecond
 	}
 	from, now := brokerKey{req.ReplicaGroup, req.BrokerID, req.BrokerAddr}, time.Now()
-	b := heartbeat{ReplicaHeartbeatRequest: req, since: now, expires: now.Add(timeout), closed: closed, conn: conn, back: back}
+	b := heartbeat{ReplicaHeartbeatRequest: req, arrived: now, since: now, expires: now.Add(timeout), closed: closed, conn: conn, back: back}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	old, known := h.last[from]
