@@ -29,6 +29,10 @@ type QueueEnd struct {
 	Batch   bool
 }
 
+func (e QueueEnd) entry() queueends.End {
+	return queueends.End{Topic: e.Topic, QueueID: e.QueueID, Offset: e.Offset, Batch: e.Batch}
+}
+
 // endsFile is what the store knows of queueends.Name. Store.checkpointMu guards it.
 type endsFile struct {
 	saver   javajson.Saver
@@ -62,7 +66,7 @@ func (r *Replication) QueueEnds(ctx context.Context, first, end message.Physical
 			ends[name] = QueueEnd{q.Topic(), q.ID(), off, q.Kind() == consumequeue.Batch}
 		}
 	}
-	return slices.SortedFunc(maps.Values(ends), func(a, b QueueEnd) int { return queueends.Compare(queueends.End(a), queueends.End(b)) }), nil
+	return slices.SortedFunc(maps.Values(ends), func(a, b QueueEnd) int { return queueends.Compare(a.entry(), b.entry()) }), nil
 }
 
 // undispatchedEnds returns the ends that follow from the records before a position which the
@@ -129,7 +133,7 @@ func (r *Replication) SetQueueEnds(ends []QueueEnd, complete bool) error {
 func (s *Store) endsToChange(ends []QueueEnd, complete bool) (changes []queueends.End) {
 	named := make(map[queueKey]bool, len(ends))
 	for _, end := range ends {
-		e := queueends.End(end)
+		e := end.entry()
 		if err := e.Check(); err != nil {
 			s.reportDamage(fmt.Errorf("the end of a queue at the leader: %w", err))
 			continue
@@ -183,9 +187,7 @@ func (s *Store) loadEnds() error {
 		s.warn("queues whose messages have all expired may begin at 0 again: %v", err)
 	}
 	s.ends = endsFile{saver: javajson.Saver{Damaged: err != nil}, content: ends, logMin: -1}
-	// A crash may have come between the removal of a topic and the next save. If the removal lies
-	// within the log, so do all records of a new topic of that name, and the end is the old topic's.
-	return s.changeEnds(slices.DeleteFunc(slices.Clone(ends), func(e queueends.End) bool { return s.removed.Covers(e.Topic, s.log.Min()) }))
+	return s.changeEnds(slices.DeleteFunc(slices.Clone(ends), func(e queueends.End) bool { return e.IsVoid(s.removed, s.log.Min()) }))
 }
 
 // saveEnds writes the ends of the queues that have no message in the log, if they have changed.
@@ -199,7 +201,7 @@ func (s *Store) saveEnds() error {
 	logMin := s.log.Min()
 	for q := range s.queues.All() {
 		if end := q.Max(); end > 0 && q.MaxPhysical() <= logMin {
-			ends = append(ends, queueends.End{Topic: q.Topic(), QueueID: q.ID(), Offset: end, Batch: q.Kind() == consumequeue.Batch})
+			ends = append(ends, queueends.End{Topic: q.Topic(), QueueID: q.ID(), Offset: end, Batch: q.Kind() == consumequeue.Batch, Removal: s.removed[q.Topic()]})
 		}
 	}
 	if !slices.Equal(ends, s.ends.content) || s.ends.saver.Damaged {

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"path/filepath"
@@ -229,6 +230,22 @@ func TestEndGoesWithItsTopicAtEveryCrash(t *testing.T) {
 		}
 		wantEmptyAt(t, s, idleEnds[:2]...)
 	}
+}
+
+func TestEndOutlastsAnUndoneRemovalInALogThatBeginsEarlier(t *testing.T) {
+	clock, disk := newClock(), memfs.New()
+	leader, s := openForEnds(t, memfs.New(), clock, false), openForEnds(t, disk, clock, true)
+	putIdle(t, leader)
+	join(t, leader, s, 0)
+	must(t, s.Replication().Lead(t.Context()))
+	must(t, s.RemoveTopic(t.Context(), "Idle"))
+	s.Replication().Follow()
+	expireAll(t, leader, clock)
+	_, err := s.Replication().UndoRemovals(t.Context(), nil, leader.log.Min())
+	must(t, err)
+	ends, err := leader.Replication().QueueEnds(t.Context(), leader.log.Min(), s.log.End())
+	must(t, errors.Join(err, s.Replication().SetQueueEnds(ends, true), s.Close()))
+	wantEmptyAt(t, openForEnds(t, disk, clock, false), idleEnds[2])
 }
 
 func BenchmarkQueueEnds(b *testing.B) {

@@ -16,6 +16,7 @@ import (
 	"path/filepath"
 
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
+	"github.com/gantrymq/gantry/internal/storage/removals"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
 	"github.com/gantrymq/gantry/message"
@@ -33,6 +34,18 @@ type End struct {
 	QueueID int32               `json:"queueId"`
 	Offset  message.QueueOffset `json:"offset"`
 	Batch   bool                `json:"batch,omitempty"`
+	// Removal is the position of the topic's removal when the end was saved, or 0.
+	Removal message.PhysicalOffset `json:"removal,omitempty"`
+}
+
+// IsVoid reports whether the end is that of a topic which has been removed since. A crash may come
+// between a removal and the next save. If the removal lies within the log, so do all records of
+// a new topic of that name.
+//
+// But a follower that undoes a removal moves it only to where its leader's log begins, which may
+// be within its own. The ends that it gets afterwards count.
+func (e End) IsVoid(removed removals.Table, logStart message.PhysicalOffset) bool {
+	return removed.Covers(e.Topic, logStart) && e.Removal != removed[e.Topic]
 }
 
 // Check returns an error unless a store can have the queue and its end.

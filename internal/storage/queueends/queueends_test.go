@@ -22,7 +22,7 @@ func load(t *testing.T, data string) ([]End, error) {
 
 func TestLoadSkipsAndReportsImpossibleEntries(t *testing.T) {
 	got, err := load(t, `{"queueEnds":[{"topic":"../x","offset":1},{"topic":"T","offset":-1},{"topic":"B","queueId":1,"offset":8,"batch":true}]}`)
-	if want := []End{{"B", 1, 8, true}}; err == nil || !slices.Equal(got, want) {
+	if want := []End{{"B", 1, 8, true, 0}}; err == nil || !slices.Equal(got, want) {
 		t.Errorf("got %v, %v, want %v and an error", got, err, want)
 	}
 }

@@ -156,7 +156,7 @@ func (w *writer) findEnds(ctx context.Context, s *store.Store, start int64) erro
 	}
 	ends := make([]queueends.End, len(found))
 	for i, e := range found {
-		ends[i] = queueends.End(e)
+		ends[i] = queueends.End{Topic: e.Topic, QueueID: e.QueueID, Offset: e.Offset, Batch: e.Batch}
 	}
 	w.ends, w.endsAt = newTable(endsFile, queueends.Encode(ends)), start
 	return nil
