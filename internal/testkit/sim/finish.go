@@ -22,6 +22,7 @@ func (n *nemesis) finish() {
 			g.awaitBackup() // it may need a new location
 		}
 		g.awaitHealth()
+		stopCrews(g.crews.producers) // a late fail-over starts them again
 		g.ledger.AtRisk(time.Time{})
 		g.deleteUnknownTopics()
 		g.eventually(model.Delivery, g.ledger.CheckDelivered)
