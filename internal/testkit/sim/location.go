@@ -136,23 +136,26 @@ func (g *group) giveUp(topic string) {
 	g.eventually(tools, func() error { return g.operator.purgeTopic(g.operator.master(), topic, before) })
 }
 
-// lateDirectory moves the archive while the group is stopped. One of some directories arrives only
-// after the start.
+// lateDirectory moves the archive while the group is stopped. One of some directories, or all
+// of them, arrive only after the start.
 func lateDirectory(candidates func(*group) []string) func(*nemesis, *host) {
 	return func(n *nemesis, _ *host) {
 		dirs := candidates(n.group)
 		if len(dirs) == 0 {
 			return
 		}
-		dir := pick(n.random, dirs...)
-		n.count(nil, dir)
+		if n.chance(2) {
+			dirs = []string{pick(n.random, dirs...)}
+		}
+		n.count(nil, dirs)
 		for _, h := range append(n.slavesOf(n.master), n.master) {
 			h.stop()
 		}
-		putBack := n.hide(dir)
+		for _, dir := range dirs {
+			defer n.hide(dir)()
+		}
 		n.startInAnyOrder(n.brokers)
 		n.pause(10 * time.Second)
-		putBack()
-		n.note("the directory has arrived")
+		n.note("the directories arrive")
 	}
 }
