@@ -40,7 +40,7 @@ func drawSetting(r *rand.Rand, variation string) string {
 type focus struct {
 	shapes    []Shape
 	traits    []Trait
-	workloads string
+	workloads string // one with a minus sign is left out
 	faults    string
 }
 
@@ -48,10 +48,12 @@ var (
 	anyShape = []Shape{OneBroker, OneBroker, Pair, Pair, Pair, TwoBrokers, TwoBrokers, ThreeBrokers, ThreeBrokers, TwoGroups}
 	noFocus  = focus{shapes: anyShape}
 	focuses  = []focus{
-		noFocus, noFocus, noFocus, noFocus,
+		noFocus, noFocus, noFocus, noFocus, noFocus,
 		// A lone broker and its archive disagree.
 		{[]Shape{OneBroker}, []Trait{Archive}, "compaction long-reserve-time", `log-rolls-on long-pause hour-passes restarted
 			snapshot-put-back group-restored copy-purges archive-late queue-directory-late old-generation-late`},
+		// A lone broker goes back in time, and its archive gets new generations.
+		{[]Shape{OneBroker}, []Trait{Archive}, "long-reserve-time -compaction", "log-rolls-on long-pause snapshot-put-back old-generation-late"},
 		// A master changes the archive while it is ahead of its slaves.
 		{[]Shape{Pair, TwoBrokers}, []Trait{Archive, Async}, "compaction spare-topics", "log-rolls-on long-pause hour-passes topic-made-again isolated"},
 		// A master has messages that are not confirmed.
@@ -94,7 +96,7 @@ func Draw(seed uint64, known []Known) *Plan {
 		}
 	}
 	for _, w := range workloads {
-		if (r.IntN(100) < w.percent || hasWord(focus.workloads, w.name)) && w.needs.isMet(p) {
+		if (r.IntN(100) < w.percent || hasWord(focus.workloads, w.name)) && !hasWord(focus.workloads, "-"+w.name) && w.needs.isMet(p) {
 			p.Workloads = append(p.Workloads, w.name)
 		}
 	}
