@@ -3,6 +3,7 @@ package store
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"path/filepath"
 	"slices"
@@ -238,11 +239,14 @@ func TestEndOutlastsAnUndoneRemovalInALogThatBeginsEarlier(t *testing.T) {
 	putIdle(t, leader)
 	join(t, leader, s, 0)
 	must(t, s.Replication().Lead(t.Context()))
-	must(t, s.RemoveTopic(t.Context(), "Idle"))
+	mustPut(t, s, toTopic("Later", "m"))
+	must(t, errors.Join(s.RemoveTopic(t.Context(), "Idle"), s.RemoveTopic(t.Context(), "Later")))
 	s.Replication().Follow()
 	expireAll(t, leader, clock)
 	_, err := s.Replication().UndoRemovals(t.Context(), nil, leader.log.Min())
-	must(t, err)
+	if left := s.Replication().Removals(); err != nil || !maps.Equal(left, map[string]message.PhysicalOffset{"Idle": leader.log.Min()}) {
+		t.Errorf("other members would repeat the removals %v: %v", left, err)
+	}
 	ends, err := leader.Replication().QueueEnds(t.Context(), leader.log.Min(), s.log.End())
 	must(t, errors.Join(err, s.Replication().SetQueueEnds(ends, true), s.Close()))
 	wantEmptyAt(t, openForEnds(t, disk, clock, false), idleEnds[2])

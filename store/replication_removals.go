@@ -100,6 +100,9 @@ func (r *Replication) undoRemovals(ctx context.Context, theirs removals.Table, f
 	if err != nil {
 		return nil, err
 	}
+	if err := s.dropIdleRemovals(ctx, moved, theirs, first); err != nil {
+		return nil, err
+	}
 	return topics, r.moveRemovalsLocked(ctx, moved, func() error { return nil }, func() error {
 		if len(topics) == 0 {
 			return s.saveRemovals()
@@ -117,6 +120,25 @@ func (r *Replication) undoRemovals(ctx context.Context, theirs removals.Table, f
 		}
 		return s.saveRemovals()
 	})
+}
+
+// dropIdleRemovals is for the removals that move back to first, where the leader's log begins. The
+// records before that may be of an earlier topic of that name. If there are none, the removal goes
+// altogether. Other members would otherwise repeat it, and lose the ends of the topic's queues.
+func (s *Store) dropIdleRemovals(ctx context.Context, moved, theirs removals.Table, first message.PhysicalOffset) error {
+	starts := make(removals.Table)
+	for topic, to := range moved {
+		if start := max(theirs[topic], s.log.Min()); start < to {
+			starts[topic] = start
+		}
+	}
+	covering, err := s.topicsWithRecords(ctx, starts, moved, s.log.Min(), first)
+	for topic, start := range starts {
+		if _, covers := slices.BinarySearch(covering, topic); !covers {
+			moved[topic] = start
+		}
+	}
+	return err
 }
 
 // moveRemovalsLocked puts new positions into s.removed, and calls prepare and apply while the
