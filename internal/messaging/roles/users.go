@@ -21,8 +21,10 @@ func (r *Roles) ChangeUsers(ctx context.Context, from netip.Addr, req *remoting.
 		return r.Ops.Administer(ctx, func() error { return change(true) })
 	}
 	master := r.usersFrom.Load()
+	_, end := r.Store.Range()
 	switch {
-	case master == nil && (r.Access.HasGroupUsers() || r.Role().Epoch > 0): // its first copy would undo the change
+	// Only a new member takes changes before it has reached a master. Its first copy may undo them.
+	case master == nil && (r.Access.HasGroupUsers() || r.Role().Epoch > 0 || end > 0):
 		return errUsersAtMaster
 	case master == nil || *master == "":
 		return change(false)
