@@ -97,10 +97,14 @@ func (n *nemesis) replaceDisk(h *host, replace func()) {
 	}
 }
 
-// startWithOtherDisk starts a server whose disk was replaced. The master of a pair refuses to start
-// if its log ends before that of its slave begins, and then gets an empty store, as it asks.
 func (n *nemesis) startWithOtherDisk(h *host) {
 	h.start()
+	n.awaitStart(h)
+}
+
+// awaitStart is for a server that has just started. The master of a pair refuses to start if its
+// log ends before that of its slave begins, and then gets an empty store, as it asks.
+func (n *nemesis) awaitStart(h *host) {
 	if h != n.master || n.plan.isControlled() {
 		return
 	}

@@ -103,7 +103,7 @@ func TestFocusesNameWhatExists(t *testing.T) {
 			}
 		}
 		for _, name := range strings.Fields(f.workloads) {
-			if !slices.ContainsFunc(workloads, func(w workload) bool { return w.name == name }) {
+			if !slices.ContainsFunc(workloads, func(w workload) bool { return w.name == strings.TrimPrefix(name, "-") }) {
 				t.Errorf("%s is no workload", name)
 			}
 		}

@@ -111,7 +111,10 @@ func (n *nemesis) promote(slave *host) {
 		if slave.logEnd() == 0 { // it has deleted a log that had expired at the master, and got nothing since
 			since = time.UnixMilli(0)
 		}
-		goBack([]*group{n.group}, since, slave.logEnd()-largestRecord, takeOver)
+		goBack([]*group{n.group}, since, slave.logEnd()-largestRecord, func() {
+			takeOver()
+			n.awaitStart(slave)
+		})
 		return
 	}
 	takeOver()
