@@ -92,9 +92,21 @@ func (s *Store) planPurges(ctx context.Context, purges []Purge) (moved removals.
 		if more := n - counts[p.Topic]; more > 0 { // a topic may be named twice
 			moved[p.Topic], counts[p.Topic] = at, n
 			messages += more
+		} else if start := s.log.Min(); start > max(moved[p.Topic], s.purgedTo(p.Topic)) && s.endsExpired(p) {
+			moved[p.Topic] = start
 		}
 	}
 	return moved, messages, nil
+}
+
+// endsExpired reports whether a purge ends all messages that have expired here, and another replica
+// may still have them. They would be back after a fail-over, unless the purge is recorded.
+func (s *Store) endsExpired(p Purge) bool {
+	if !s.opts.Follower || p.KeepFrom != nil || !s.hasQueues(p.Topic) {
+		return false
+	}
+	stored, err := s.log.StoreTimeOfFile(s.log.Min())
+	return p.Before == math.MaxInt64 || err == nil && 0 < stored && stored < p.Before
 }
 
 func (s *Store) checkPurgeable(topic string) error {

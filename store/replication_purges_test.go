@@ -4,6 +4,9 @@ import (
 	"errors"
 	"math"
 	"testing"
+
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/message"
 )
 
 func TestFollowerRepeatsAPurgeWheneverItLearnsOfIt(t *testing.T) {
@@ -56,4 +59,25 @@ func TestPurgeThatTheLeaderLacksHidesNoMessage(t *testing.T) {
 	r.Follow()
 	must(t, r.UndoPurges(t.Context(), nil, 0))
 	wantQueues(t, s, []string{"shared", "new"})
+}
+
+func TestPurgeReachesWhatOnlyAFollowerStillHas(t *testing.T) {
+	clock, disk := newClock(), memfs.New()
+	leader, s := openForEnds(t, memfs.New(), clock, true), openForEnds(t, disk, clock, true)
+	must(t, leader.Replication().Lead(t.Context()))
+	mustPut(t, leader, toTopic("Idle", "m"))
+	putNamed(t, leader, "busy", 20)
+	join(t, leader, s, 0)
+	sent := leader.log.LastStoreTime()
+	expireAll(t, leader, clock)
+	for _, c := range []struct {
+		before int64
+		first  message.QueueOffset
+	}{{sent, 0}, {sent + 1, 1}} {
+		mustPurge(t, leader, Purge{Topic: "Idle", Before: c.before}, 0)
+		must(t, s.Replication().AddPurges(t.Context(), leader.Replication().Purges()))
+		wantRange(t, s, "Idle", c.first, 1)
+	}
+	must(t, s.Close())
+	wantRange(t, openForEnds(t, disk, clock, false), "Idle", 1, 1)
 }
