@@ -58,7 +58,7 @@ func (q *queue) first(v *view, inLog message.QueueOffset) message.QueueOffset {
 
 // prefersArchive reports whether the archive is read even where the log has the messages.
 func (q *queue) prefersArchive(v *view) bool {
-	return q.compacts && q.copies && v.own.Begun && !v.foreign
+	return q.compacts && q.copies && v.own.Begun && !v.foreign && !v.ahead
 }
 
 // PhysicalOffsetOf is that of store.Store, with ErrArchived.
@@ -197,7 +197,7 @@ func (r *reader) readArchive(inLog, end message.QueueOffset) (_ Wait, again bool
 		}
 		return nil, r.compacts, nil
 	}
-	if !v.own.Begun || v.foreign { // the history of another broker is this one's only up to its log
+	if !v.own.Begun || v.foreign || v.ahead { // the history of another broker is this one's only up to its log
 		end = inLog
 	}
 	h := v.history.Within(0, end)

@@ -163,6 +163,8 @@ type view struct {
 	// missing says that a generation from which the queue may have to be read is not there.
 	missing error
 	foreign bool // own is of another log, so it counts only for the offsets before this one
+	// ahead says that own went beyond the log, as on a slave that lags. It may turn out to be foreign.
+	ahead   bool
 	hasJava bool // a Java broker has left a compaction log
 	term    uint64
 	readAt  time.Time
@@ -236,8 +238,9 @@ func (q *queue) readView(ctx context.Context) (_ *view, err error) {
 		// would keep its old values, even after the message that deletes their key has ended.
 		q.s.cache.ForgetOlder(q.archive, dueViewInterval)
 	}
+	_, logEnd, _ := q.s.Store.QueueRange(q.name, q.id) // before the comparison, which it must not outrun
 	v.foreign = q.own.ID != "" && q.isForeign(v)
-	v.readAt = time.Now()
+	v.ahead, v.readAt = v.own.End > logEnd, time.Now()
 	q.assertValid(v)
 	q.view.Store(v)
 	q.unconfirmed.Store(false)

@@ -105,6 +105,25 @@ func TestSlaveThatIsReadAllTheTimeNoticesACompaction(t *testing.T) {
 	}, compactsSoon)
 }
 
+func TestSlaveReadsItsLogWhereItCouldNotCompareTheArchive(t *testing.T) {
+	withArchive(t, compaction, func(deposed *archiveRig) {
+		ctx := deposed.t.Context()
+		deposed.setKeys("a=1")
+		deposed.want(deposed.env.Store.Sync(ctx), nil)
+		disk := deposed.opts.FS.(*memfs.FS).CrashClone(memfs.LoseUnsynced)
+		deposed.setKeys("b=lost")
+		slave := startArchiveRig(deposed.t, deposed.bucket, with("slaveReadEnable", "true"), func(o *options) {
+			o.FS, o.master, o.replicas = disk, false, fixedRole{role: replica.Role{Slave: true}}
+		})
+		go slave.RunArchive(ctx)
+		slave.pass(time.Second)
+		slave.wantDrained(0, []string{"1"})
+		must(slave.env.Store.Put(ctx, &message.Message{Topic: "T", Body: []byte("2"), Properties: message.NewProperties(message.PropKeys, "b")}))
+		slave.pass(time.Second)
+		slave.wantDrained(0, []string{"1", "2"})
+	}, compactsSoon)
+}
+
 func TestCompactionTopicRefusesMessagesWithoutAKey(t *testing.T) {
 	r := newRig(t)
 	r.createTopic("Kv", 1, changing(compaction))
