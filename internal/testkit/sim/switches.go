@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -108,7 +109,8 @@ func (n *nemesis) promote(slave *host) {
 	}
 	if n.plan.has(Async) {
 		since := n.copiedAt
-		if slave.logEnd() == 0 { // it has deleted a log that had expired at the master, and got nothing since
+		// It has deleted a log that had expired at the master and got nothing since, or has begun to with its queues.
+		if v := slave.volume(); slave.logEnd() == 0 || len(filesBelow(v.fs, filepath.Join(v.dir, "consumequeue"))) == 0 {
 			since = time.UnixMilli(0)
 		}
 		goBack([]*group{n.group}, since, slave.logEnd()-largestRecord, func() {
