@@ -20,7 +20,8 @@ func (c *Cleaner) plan(use float64, opts Options) ([]Removal, error) {
 	}
 	now := c.env.Now()
 	byAge := t.Reserved >= 0 && (opts.AnyHour || hours[time.UnixMilli(now).Hour()] || use > t.DiskMaxUsedPercent)
-	forced := !t.KeepUnexpired && use > t.DiskCleanForciblyPercent
+	isFull := use > t.DiskCleanForciblyPercent
+	forced := isFull && !t.KeepUnexpired
 	if !byAge && !forced {
 		return nil, nil
 	}
@@ -45,22 +46,22 @@ func (c *Cleaner) plan(use float64, opts Options) ([]Removal, error) {
 		case forced && int64(c.env.Log.End()-next.Start) >= t.KeepBytes:
 			r.Reason = fmt.Sprintf("the disk is %.2f %% used, the limit is %g %%", use, t.DiskCleanForciblyPercent)
 		default:
-			return c.spareTimers(plan, files, forced, opts.DryRun)
+			return c.spareTimers(plan, files, isFull, opts.DryRun)
 		}
 		plan = append(plan, r)
 	}
-	return c.spareTimers(plan, files, forced, opts.DryRun)
+	return c.spareTimers(plan, files, isFull, opts.DryRun)
 }
 
 // spareTimers ends a plan for the first of files before one that holds a pending
 // timer, and has the timers copied out of the rest. A fail-over may cut the copies off, and this
 // member would then lack those timers. So their originals wait for the slaves, unless the disk is full.
-func (c *Cleaner) spareTimers(plan []Removal, files []commitlog.FileInfo, forced, dryRun bool) ([]Removal, error) {
+func (c *Cleaner) spareTimers(plan []Removal, files []commitlog.FileInfo, isFull, dryRun bool) ([]Removal, error) {
 	from, err := c.env.TimersFrom()
 	if err != nil {
 		return nil, fmt.Errorf("the oldest pending timer is not known: %w", err)
 	}
-	if len(plan) > 0 && !forced && !c.env.CopiesAreSafe() { // after TimersFrom, so that it knows of every copy
+	if len(plan) > 0 && !isFull && !c.env.CopiesAreSafe() { // after TimersFrom, so that it knows of every copy
 		c.env.Logger.Info("expired commit log files stay until the other replicas have the copies of their timers", "file", plan[0].File)
 		return nil, nil
 	}

@@ -74,7 +74,7 @@ func TestOriginalsWaitUntilTheCopiesAreReplicated(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(r *rig) {
 				var replicated message.PhysicalOffset
-				r.opts.Reserved = time.Hour
+				r.opts.Reserved, r.opts.KeepUnexpired = time.Hour, true
 				r.opts.IsReplicated = func(end message.PhysicalOffset) bool { return end <= replicated }
 				r.open()
 				r.send("a", day)
