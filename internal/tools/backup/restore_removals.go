@@ -45,7 +45,7 @@ func (r *restore) findReplacedRemovals(ctx context.Context, names []string, own 
 		return nil, err
 	}
 	for _, e := range ends {
-		if t := topics[e.Topic]; t != nil && e.Offset > 0 && !own.Covers(e.Topic, message.PhysicalOffset(r.LogStart)) {
+		if t := topics[e.Topic]; t != nil && e.Offset > 0 && !e.IsVoid(own, message.PhysicalOffset(r.LogStart)) {
 			t[e.QueueID] = queueSpan{first: -1}
 		}
 	}

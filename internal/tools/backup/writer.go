@@ -147,6 +147,7 @@ func (w *writer) findEnds(ctx context.Context, s *store.Store, start int64) erro
 		return nil
 	}
 	at := message.PhysicalOffset(start)
+	removed := s.Replication().Removals() // first, so that a removal in between voids the ends
 	found, err := s.Replication().QueueEnds(ctx, at, at)
 	if first, _ := s.Range(); first > at { // the queues have forgotten where they were
 		return fmt.Errorf("the log at %d: %w", start, errExpired)
@@ -156,7 +157,7 @@ func (w *writer) findEnds(ctx context.Context, s *store.Store, start int64) erro
 	}
 	ends := make([]queueends.End, len(found))
 	for i, e := range found {
-		ends[i] = queueends.End{Topic: e.Topic, QueueID: e.QueueID, Offset: e.Offset, Batch: e.Batch}
+		ends[i] = queueends.End{Topic: e.Topic, QueueID: e.QueueID, Offset: e.Offset, Batch: e.Batch, Removal: removed[e.Topic]}
 	}
 	w.ends, w.endsAt = newTable(endsFile, queueends.Encode(ends)), start
 	return nil
