@@ -132,6 +132,9 @@ func (c *Cluster) Group(ctx context.Context, name, broker string) (*remoting.Gro
 	}
 	answer, err := c.groups.getRetrying(ctx, name)
 	if !answer.holdsFor(broker) {
+		if c.isLocal(broker) { // the name servers may not list it yet
+			return c.opts.Local.Group(ctx, name, broker)
+		}
 		if _, err := c.remote(ctx, broker); err != nil { // it also renews the masters
 			return nil, err
 		}
