@@ -43,8 +43,8 @@ func (s *Store) KeepFrom() message.PhysicalOffset {
 
 func (q *queue) keepFrom(v *view) message.PhysicalOffset {
 	next, end, _ := q.s.Store.QueueRange(q.name, q.id)
-	// An archive that is ahead of the queue, or was before a promotion, may be of another log.
-	if v != nil && v.own.End <= end && !v.foreign && v.term == q.s.term.Load() {
+	// An archive that is ahead of the queue, or was when it was read, may be of another log. So may one from before a promotion.
+	if v != nil && v.own.End <= end && !v.ahead && !v.foreign && v.term == q.s.term.Load() {
 		next = max(next, v.own.End)
 	}
 	for ; next < end; next++ {

@@ -233,7 +233,7 @@ func (q *queue) advance(ctx context.Context, writers base.Semaphore) (more bool,
 }
 
 func (q *queue) viewInterval(v *view) time.Duration {
-	if _, end, _ := q.s.Store.QueueRange(q.name, q.id); q.copies && q.due(v, end) != nil {
+	if _, end, _ := q.s.Store.QueueRange(q.name, q.id); v.ahead || q.copies && q.due(v, end) != nil {
 		return dueViewInterval
 	}
 	return viewInterval

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
 	"github.com/gantrymq/gantry/internal/testkit/golden"
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -89,13 +88,7 @@ func TestSlaveThatIsReadAllTheTimeNoticesACompaction(t *testing.T) {
 	withArchive(t, compaction, func(master *archiveRig) {
 		master.setKeys("a=1", "b=2", "c=3")
 		master.send("4", message.PropKeys, "b")
-		master.want(master.env.Store.Sync(master.t.Context()), nil)
-		slave := startArchiveRig(master.t, master.bucket, with("slaveReadEnable", "true"), func(o *options) {
-			o.FS = master.opts.FS.(*memfs.FS).CrashClone(memfs.LoseUnsynced)
-			o.master, o.replicas = false, fixedRole{role: replica.Role{Slave: true}}
-		})
-		go slave.RunArchive(master.t.Context())
-		slave.pass(time.Second)
+		slave := slaveOf(master, func() {})
 		slave.wantDrained(0, []string{"1", "2", "3", "4"})
 		for range 30 {
 			slave.drain(0)
@@ -107,19 +100,10 @@ func TestSlaveThatIsReadAllTheTimeNoticesACompaction(t *testing.T) {
 
 func TestSlaveReadsItsLogWhereItCouldNotCompareTheArchive(t *testing.T) {
 	withArchive(t, compaction, func(deposed *archiveRig) {
-		ctx := deposed.t.Context()
 		deposed.setKeys("a=1")
-		deposed.want(deposed.env.Store.Sync(ctx), nil)
-		disk := deposed.opts.FS.(*memfs.FS).CrashClone(memfs.LoseUnsynced)
-		deposed.setKeys("b=lost")
-		slave := startArchiveRig(deposed.t, deposed.bucket, with("slaveReadEnable", "true"), func(o *options) {
-			o.FS, o.master, o.replicas = disk, false, fixedRole{role: replica.Role{Slave: true}}
-		})
-		go slave.RunArchive(ctx)
-		slave.pass(time.Second)
+		slave := slaveOf(deposed, func() { deposed.setKeys("b=lost") })
 		slave.wantDrained(0, []string{"1"})
-		must(slave.env.Store.Put(ctx, &message.Message{Topic: "T", Body: []byte("2"), Properties: message.NewProperties(message.PropKeys, "b")}))
-		slave.pass(time.Second)
+		slave.receives("b", "2")
 		slave.wantDrained(0, []string{"1", "2"})
 	}, compactsSoon)
 }

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -424,6 +425,55 @@ func TestPopRestsAfterTheArchiveHasStopped(t *testing.T) {
 		res, err := r.Pop(t.Context(), req)
 		if waited := time.Since(began); err != nil || len(res.Messages) > 0 || waited < req.Wait {
 			t.Errorf("popped %+v with %v after %v", res, err, waited)
+		}
+	})
+}
+
+// slaveOf starts a slave on a copy of the directory. After that the master does something alone.
+func slaveOf(master *archiveRig, alone func()) *archiveRig {
+	master.want(master.env.Store.Sync(master.t.Context()), nil)
+	disk := master.opts.FS.(*memfs.FS).CrashClone(memfs.LoseUnsynced)
+	alone()
+	slave := startArchiveRig(master.t, master.bucket, with("slaveReadEnable", "true"), func(o *options) {
+		o.FS, o.master, o.replicas = disk, false, fixedRole{role: replica.Role{Slave: true}}
+	})
+	go slave.RunArchive(master.t.Context())
+	slave.pass(time.Second)
+	return slave
+}
+
+// receives puts a message into a slave's log, as its master does.
+func (r *archiveRig) receives(key, body string) {
+	must(r.env.Store.Put(r.t.Context(), &message.Message{Topic: "T", Body: []byte(body), Properties: message.NewProperties(message.PropKeys, key)}))
+	r.want(r.env.Store.WaitDispatched(r.t.Context()), nil)
+}
+
+func TestSlaveKeepsWhatItCouldNotCompareWithTheArchive(t *testing.T) {
+	withArchive(t, "+reserve.time=24", func(deposed *archiveRig) {
+		deposed.sendNumbers(0, 1)
+		slave := slaveOf(deposed, func() {
+			deposed.sendNumbers(1, 2)
+			deposed.expireLog()
+		})
+		slave.receives("k", "another")
+		for range 2 { // before and after it has looked again
+			if from := slave.KeepFrom(); from > must(slave.env.Store.PhysicalOffsetOf("T", 0, 1)) {
+				t.Errorf("the slave keeps the log from %d", from)
+			}
+			slave.pass(10 * time.Second)
+		}
+	})
+}
+
+func TestSlaveKeepsTheCheckPointOfAnArchivedMessage(t *testing.T) {
+	withArchive(t, "+reserve.time=24", func(master *archiveRig) {
+		master.sendNumbers(0, 1)
+		master.expireLog()
+		master.wantDrained(0, numbers(0, 1))
+		_, end := master.env.Store.Range()
+		must(master.Pop(master.t.Context(), popOf("P", "T")))
+		if from := slaveOf(master, func() {}).KeepFrom(); from > end {
+			t.Errorf("the slave keeps the log from %d, after the checkpoint at %d", from, end)
 		}
 	})
 }

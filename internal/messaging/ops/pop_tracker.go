@@ -113,6 +113,9 @@ func (b *Broker) compactReviveLog() error {
 // is kept. The exception is a slave, whose tracker is always stopped.
 func (b *Broker) KeepFrom() message.PhysicalOffset {
 	from, known := b.pops.KeepFrom()
+	if !known && b.HasArchive() { // an archived message outlasts the log, and is not redelivered without its checkpoint
+		from = min(from, b.pops.RecordsFrom())
+	}
 	if known || b.env.Replicas != nil && b.env.Replicas.Role().Slave {
 		return min(from, b.transactionsFrom(), b.keepUnreadFrom(), b.queues.KeepFrom())
 	}

@@ -281,6 +281,16 @@ func (t *Tracker) KeepFrom() (from message.PhysicalOffset, known bool) {
 	return from, t.reviveQueues != nil
 }
 
+// RecordsFrom returns the physical offset of the first revive record that Start would read.
+func (t *Tracker) RecordsFrom() message.PhysicalOffset {
+	q := t.journal.own
+	if first, end := t.queueRange(q.topic, q.id); max(first, t.replayFrom(q)) < end {
+		at, _ := t.env.Store.PhysicalOffsetOf(q.topic, q.id, max(first, t.replayFrom(q))) // after an error all stays
+		return at
+	}
+	return math.MaxInt64
+}
+
 // checkPointsFrom is KeepFrom for a queue whose oldest message in flight has left the log for the
 // archive. It keeps the revive records, and the messages of later pops.
 func (g *groupTopic) checkPointsFrom(q *queue) message.PhysicalOffset {
