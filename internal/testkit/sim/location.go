@@ -136,10 +136,19 @@ func (g *group) giveUp(topic string) {
 	g.eventually(tools, func() error { return g.operator.purgeTopic(g.operator.master(), topic, before) })
 }
 
+// awaitGenerations lets a group that has gone back in time begin the new generations of its archive,
+// unless the plan has the known fault that would otherwise follow. A broker tries that every 5 s.
+func (g *group) awaitGenerations(otherwise Known) {
+	if g.hasLost && g.plan.archives() && !g.plan.tries(otherwise) {
+		time.Sleep(7 * time.Second)
+	}
+}
+
 // lateDirectory moves the archive while the group is stopped. One of some directories, or all
 // of them, arrive only after the start.
 func lateDirectory(candidates func(*group) []string) func(*nemesis, *host) {
 	return func(n *nemesis, _ *host) {
+		n.awaitGenerations(AbsentGeneration)
 		dirs := candidates(n.group)
 		if len(dirs) == 0 {
 			return

@@ -146,18 +146,13 @@ func (n *nemesis) purgeAtCopy(h *host) {
 	twin.kill()
 }
 
-// archiveRetry is the time in which a broker tries the archive again.
-const archiveRetry = 7 * time.Second
-
 // byForce is the ledger's reason for what forced cleaning ends.
 const byForce = "forced cleaning"
 
 // cleanByForce lets the disk fill beyond the limit at which unread messages are deleted, while the
 // consumers are away. Half of the time the archive is away too.
 func (n *nemesis) cleanByForce(h *host) {
-	if n.wasPutBack && !n.plan.tries(AbsentDirectory) {
-		time.Sleep(archiveRetry) // until the queues of new generations have begun
-	}
+	n.awaitGenerations(AbsentDirectory)
 	n.count(h)
 	stopCrews(n.crews.consumers)
 	if n.chance(2) && n.plan.has(Archive) {
