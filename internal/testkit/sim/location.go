@@ -132,6 +132,7 @@ func (n *nemesis) loseObject(*host) {
 // giveUp purges what a topic has now.
 func (g *group) giveUp(topic string) {
 	g.note("the operator purges", topic)
+	g.givenUp = append(g.givenUp, topic)
 	before := g.ledger.LatestStoreTime() + 1
 	g.eventually(tools, func() error { return g.operator.purgeTopic(g.operator.master(), topic, before) })
 }

@@ -19,6 +19,7 @@ func goBack(groups []*group, since time.Time, keptTo int64, repair func()) {
 	for _, g := range groups {
 		g.stopClients()
 		g.acceptLoss(since, keptTo)
+		g.givenUp, g.undone = nil, append(g.undone, g.givenUp...)
 	}
 	repair()
 	for _, g := range groups {

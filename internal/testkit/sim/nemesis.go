@@ -137,6 +137,10 @@ func (n *nemesis) recover() {
 		n.mu.Unlock()
 		n.note(g.name, "is healthy under", master.name)
 		g.takeSnapshots()
+		for _, topic := range g.undone {
+			g.giveUp(topic)
+		}
+		g.undone = nil
 	}
 	for _, remedy := range n.remedies {
 		remedy()
