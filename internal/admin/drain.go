@@ -34,8 +34,8 @@ type Drain struct {
 	// Unknown has what could not be found out. A broker with an unknown is never done.
 	Unknown []string `json:"unknown,omitempty"`
 	Done    bool     `json:"canSwitchOff"`
-	// Unstarted has, if it is done, the groups of the broker that have neither members nor offsets in
-	// the cluster. Nothing says which topics they will read, so the drain has not waited for them.
+	// Unstarted has, if it is done, the groups of the broker that have no members, and no offset anywhere
+	// in one of its topics. Nothing says whether they will read that topic, so the drain has not waited for it.
 	Unstarted []string `json:"unstartedGroups,omitempty"`
 }
 
@@ -144,7 +144,7 @@ func (a *Admin) LookAtDrain(ctx context.Context, name string, force bool) (Drain
 		d.Items, d.Done = append(d.Items, judged), d.Done && !judged.Blocks
 	}
 	if d.Done {
-		if d.Unstarted, err = a.unstartedAt(ctx, master, readers); err != nil {
+		if d.Unstarted, err = a.unstartedAt(ctx, master, others, readers); err != nil {
 			return Drain{}, err
 		}
 	}
@@ -154,21 +154,45 @@ func (a *Admin) LookAtDrain(ctx context.Context, name string, force bool) (Drain
 	return d, nil
 }
 
-// unstartedAt returns the groups of a broker that read no topic, neither there nor elsewhere.
-func (a *Admin) unstartedAt(ctx context.Context, b Broker, elsewhere drainwire.Readers) ([]string, error) {
+// unstartedAt returns the groups of a broker that have no members, and that are not known to read
+// each of its topics.
+func (a *Admin) unstartedAt(ctx context.Context, b Broker, others []Broker, elsewhere drainwire.Readers) ([]string, error) {
 	table, err := a.GroupConfigs(ctx, b.Addr)
 	if err != nil {
 		return nil, err
 	}
+	configs, err := a.TopicConfigs(ctx, b.Addr)
+	if err != nil {
+		return nil, err
+	}
+	topics, err := a.applicationsTopics(ctx, b, configs)
+	if err != nil {
+		return nil, err
+	}
 	here, _ := a.readersAmong(ctx, []Broker{b}) // a group about which the user may not ask is named too
-	for _, readers := range []drainwire.Readers{here, elsewhere} {
-		for _, groups := range readers {
-			for _, group := range groups {
-				delete(table.Groups, group)
-			}
+	groups := slices.DeleteFunc(slices.Sorted(maps.Keys(table.Groups)), func(group string) bool {
+		return metadata.IsBuiltInGroup(group) || !slices.ContainsFunc(topics, func(topic string) bool {
+			return !slices.Contains(here[topic], group) && !slices.Contains(elsewhere[topic], group)
+		})
+	})
+	for _, at := range append([]Broker{b}, others...) {
+		online, _ := a.ConsumersAt(ctx, at.Addr, groups...) // likewise
+		for _, c := range online {
+			groups = slices.DeleteFunc(groups, func(group string) bool { return group == c.Group })
 		}
 	}
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(table.Groups)), metadata.IsBuiltInGroup), nil
+	return groups, nil
+}
+
+// applicationsTopics returns in order the topics in a broker's table that are neither its own nor a group's.
+func (a *Admin) applicationsTopics(ctx context.Context, b Broker, table remoting.TopicConfigTable) ([]string, error) {
+	isSystem, err := a.SystemTopics(ctx, b.Addr)
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(table.Topics)), func(name string) bool {
+		return isSystem(name) || isOfGroup(name) || name == metadata.TransCheckMaxTimeTopic
+	}), nil
 }
 
 // neededFor returns the topics that the other brokers would not serve without a broker.
@@ -198,16 +222,13 @@ func (a *Admin) neededFor(ctx context.Context, b Broker, others []Broker) (neede
 	for _, name := range slices.Sorted(maps.Keys(sealed)) {
 		needed = append(needed, drainwire.Item{Kind: drainwire.SealedPart, Topic: name})
 	}
-	isSystem, err := a.SystemTopics(ctx, b.Addr)
+	topics, err := a.applicationsTopics(ctx, b, tables[len(others)])
 	if err != nil {
 		return nil, err
 	}
 	takesSends := func(t remoting.TopicConfig) bool { return t.Perm&remoting.PermWrite != 0 && t.WriteQueueNums > 0 }
 	own := tables[len(others)].Topics
-	for _, name := range slices.Sorted(maps.Keys(own)) {
-		if isSystem(name) || isOfGroup(name) || name == metadata.TransCheckMaxTimeTopic {
-			continue
-		}
+	for _, name := range topics {
 		if !slices.ContainsFunc(open, func(table remoting.TopicConfigTable) bool {
 			t, has := table.Topics[name]
 			return has && (takesSends(t) || !takesSends(own[name]))

@@ -161,7 +161,7 @@ func (s *session) printDrain(d admin.Drain) {
 	}
 	if len(d.Unstarted) > 0 {
 		s.text("\n")
-		s.wrapped("The drain has not waited for these groups, of which it has found no members and no offsets: %s. If one needs the messages of %s, start it before you switch that off.",
+		s.wrapped("These groups have no members: %s. The drain has waited for them only in the topics in which they have offsets. If one needs another topic of %s, start it before you switch that off.",
 			joined(d.Unstarted), d.Broker)
 	}
 }

@@ -138,6 +138,18 @@ func TestDrainNamesAGroupThatHasNeverStarted(t *testing.T) {
 		r.prints("group create later", "")
 		r.commitAtB("G", "T", 0)
 		r.drained()
-		r.both("cluster drain broker-b --wait 0", "no members and no offsets: later\\.\\s+If", `"unstartedGroups":\["later"\]`)
+		r.both("cluster drain broker-b --wait 0", "have no members: later\\.\\s+The", `"unstartedGroups":\["later"\]`)
+	})
+}
+
+func TestDrainNamesAnOfflineGroupThatHasReadOnlyAnotherTopic(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.prints("group create other", "")
+		r.prints("topic create U", "")
+		r.commitAtB("G", "T", 0)
+		r.commitAtB("G", "U", 0)
+		r.commitAtB("other", "U", 0)
+		r.drained()
+		r.both("cluster drain broker-b --wait 0", "have no members: other\\.", `"unstartedGroups":\["other"\]`)
 	})
 }
