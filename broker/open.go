@@ -13,6 +13,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/messaging/roles"
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
 )
@@ -58,6 +59,9 @@ func (b *Broker) open(ctx context.Context) (err error) {
 		FindProducer: remotingapi.Checker{BrokerName: b.config().BrokerName, Clients: b.clients, Access: b.access}.FindProducer,
 	})
 	b.hooks.ops.Store(b.ops)
+	if late := settings.SyncFromLastFile.Of(b.values.Load()); late || b.inGroup {
+		b.ops.Lifetime().AssumeLeftOut(late)
+	}
 	b.roles.Env = roles.Env{
 		Ops: b.ops, Store: b.store, Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Modes: b.modes, Versions: b.versions, Static: b.static,
 		Registrar: &b.registrar, Role: b.replica.Role, InGroup: b.inGroup, MayFollow: b.config().mayFollow(), Log: b.log,

@@ -4,11 +4,13 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -204,6 +206,86 @@ func TestMasterReportsTheTimersThatItLacks(t *testing.T) {
 			t.Errorf("giving up lists %+v, %v, and leaves %v", l, err, late.missingTopics())
 		}
 	})
+}
+
+// Earlier releases and RocketMQ keep no record.
+func TestMemberWithoutARecordLetsNoReaderSkip(t *testing.T) {
+	const record = "/store/config/leftOut.json"
+	forgetful := func(g *replicaGroup) (late, whole *memfs.FS) {
+		m, whole := g.lateMaster(nil)
+		late = m.stop()
+		m.must(late.Remove(record))
+		return late, whole
+	}
+	runWithGroup(t, "by its setting", func(t *testing.T, g *replicaGroup) {
+		disk, _ := forgetful(g)
+		late := g.start(disk, "syncFromLastFile=true")
+		late.wantBlocked()
+		_, err := late.b.ops.GiveUpArchive(t.Context(), "T", false, false)
+		late.must(err)
+		g.start(late.stop(), "syncFromLastFile=true").wantSkipped(0)
+	})
+	runWithGroup(t, "damaged", func(t *testing.T, g *replicaGroup) {
+		disk, _ := forgetful(g)
+		if err := vfs.WriteFileAtomic(disk, record, []byte(`{"from":`)); err != nil {
+			t.Fatal(err)
+		}
+		g.start(disk, "").wantBlocked()
+	})
+	runWithGroup(t, "from its master", func(t *testing.T, g *replicaGroup) {
+		disk, whole := forgetful(g)
+		a := g.start(whole, "")
+		late := g.start(disk, asSlave)
+		time.Sleep(10 * time.Second)
+		a.stop()
+		g.start(late.stop(), "").wantBlocked()
+	})
+	runWithGroup(t, "not after the messages have expired", func(t *testing.T, g *replicaGroup) {
+		disk, _ := forgetful(g)
+		g.start(disk, "syncFromLastFile=true fileReservedTime=0").wantSkipped(0)
+	})
+}
+
+// A Java master, or one of an earlier release, does not tell what waits before the last file.
+func TestMemberThatWasNotToldReportsWhatMayWait(t *testing.T) {
+	for want, prepare := range map[string]func(*groupMember){
+		"possibly delayed":      func(a *groupMember) { a.Send("T", 0, "later", "DELAY", "2") },
+		"possibly timers":       func(a *groupMember) { a.popOne(time.Hour) }, // its checkpoint is a timer
+		"possibly transactions": func(a *groupMember) { a.Send("T", 0, "half", "TRAN_MSG", "true", "PGROUP", "P") },
+		"":                      func(a *groupMember) { a.Send("T", 0, "soon", "DELAY", "1") },
+	} {
+		runWithGroup(t, want, func(t *testing.T, g *replicaGroup) {
+			start := func(settings string) *groupMember {
+				o := g.options(nil, asControlled+settings)
+				o.Store.DelayLevels = "1s 2h"
+				return g.startWith(o)
+			}
+			a, late := start(""), start(" syncFromLastFile=true")
+			a.lead(1, 1)
+			a.CreateTopic("T", 1)
+			a.UpdateGroup("CG", func(*remoting.GroupConfig) {})
+			a.Send("T", 0, "first")
+			prepare(a)
+			a.fill(2)
+			var refusal atomic.Int32
+			refusal.Store(remoting.CodeRequestCodeNotSupported)
+			late.must(late.b.replica.BecomeSlave(t.Context(), 2, 1, a.front(&refusal)))
+			a.agree(1, 2)
+			time.Sleep(20 * time.Second)
+			a.stop()
+			late.takeOver(2)
+			time.Sleep(20 * time.Second) // it passes what it lacks, and must not forget it
+			var got string
+			for _, n := range late.b.ops.Lifetime().MissingTopics() {
+				if n.Topic == lifetime.WaitingTopic {
+					got = n.Error
+				}
+			}
+			if got != want {
+				t.Errorf("the master reports %q", got)
+			}
+		})
+	}
 }
 
 func TestSlaveForgetsWhatItLeftOutWhenThatExpiresAtItsMaster(t *testing.T) {

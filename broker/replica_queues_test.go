@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -71,7 +72,7 @@ func (m *groupMember) awaitEndsOf(other *groupMember) {
 }
 
 // front returns an address at which m responds, but with the code in refusal, unless that is 0, to
-// the request for the ends of queues.
+// the request for the ends of queues. Like an earlier release, it then tells nothing of a left-out part.
 func (m *groupMember) front(refusal *atomic.Int32) string {
 	mux := remoting.NewMux()
 	mux.Handle(func(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
@@ -80,6 +81,9 @@ func (m *groupMember) front(refusal *atomic.Int32) string {
 		}
 		req := remoting.NewRequest(cmd.Code, nil)
 		req.Ext, req.Body = cmd.Ext, cmd.Body
+		if refusal.Load() != 0 && cmd.Code == remoting.ReqGetTableChanges {
+			req.Body = []byte(strings.NewReplacer(`"leftOut"`, `"unknown"`, `"waiting"`, `"unknown"`).Replace(string(cmd.Body)))
+		}
 		return m.Invoke(ctx, req)
 	}, m.b.api.Mux().Codes()...)
 	return serveMux(m.t, m.b.opts.Network, mux)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"io/fs"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -36,6 +35,8 @@ type LeftOut struct {
 	Queues map[string]map[int32]Span `json:"queues"`
 	// Waiting names what still waited in the part when this member last heard of it.
 	Waiting []Kind `json:"waiting,omitempty"`
+	// Untold says that no broker has described the part, so Waiting has what may wait in it.
+	Untold bool `json:"untold,omitempty"`
 	// Ended has the topics, sorted, whose messages in the part have expired or were given up.
 	Ended []string `json:"ended,omitempty"`
 }
@@ -60,10 +61,12 @@ func (k *Keeper) WaitingFrom() message.PhysicalOffset {
 
 // leftOutState is what a Keeper knows of the part that its log lacks.
 type leftOutState struct {
-	saving sync.Mutex // held across a write of the file
+	saving  sync.Mutex // held across a write of the file
+	damaged bool       // the file could not be read at the start
 
 	mu      sync.Mutex // held across no call
 	part    *LeftOut   // nil: the log lacks nothing
+	known   bool       // see Keeper.KnowsLeftOut
 	ended   map[string]bool
 	refused map[string]bool // the topics whose readers have got an error
 	unsaved bool
@@ -73,10 +76,13 @@ func (k *Keeper) leftOutPath() string { return filepath.Join(k.env.Store.Dir(), 
 
 func (k *Keeper) loadLeftOut() {
 	_, cause, err := javajson.Load(k.env.Store.Options().FS, k.leftOutPath(), func(p LeftOut) {
-		k.leftOut.part, k.leftOut.ended = &p, setOf(p.Ended)
+		if k.leftOut.known, k.leftOut.ended = true, setOf(p.Ended); p.From < p.To {
+			k.leftOut.part = &p
+		}
 	})
 	if err := errors.Join(cause, err); err != nil {
-		k.env.Log.Warn("readers may skip the messages that this member has left out when it joined", "file", leftOutFile, "err", err)
+		k.leftOut.damaged = true
+		k.env.Log.Warn("cannot read what this member has left out when it joined; it goes by the start of its log", "file", leftOutFile, "err", err)
 	}
 }
 
@@ -88,7 +94,7 @@ func setOf(names []string) map[string]bool {
 	return set
 }
 
-// saveLeftOut writes the file if the record has changed, or removes it.
+// saveLeftOut writes the file if the record has changed. A member that lacks nothing has an empty part.
 func (k *Keeper) saveLeftOut() (err error) {
 	l := &k.leftOut
 	l.saving.Lock()
@@ -97,18 +103,12 @@ func (k *Keeper) saveLeftOut() (err error) {
 	part, unsaved := l.recordLocked(), l.unsaved
 	l.unsaved = false
 	l.mu.Unlock()
-	fsys, name := k.env.Store.Options().FS, k.leftOutPath()
-	switch {
-	case !unsaved:
-	case part == nil:
-		if err = fsys.Remove(name); err == nil || errors.Is(err, fs.ErrNotExist) {
-			err = fsys.SyncDir(filepath.Dir(name))
-		}
-	default:
-		data, _ := json.Marshal(part) // it has only numbers and text
-		err = errors.Join(fsys.MkdirAll(filepath.Dir(name)), vfs.WriteFileAtomic(fsys, name, append(data, '\n')))
+	if !unsaved {
+		return nil
 	}
-	if err != nil {
+	fsys, name := k.env.Store.Options().FS, k.leftOutPath()
+	data, _ := json.Marshal(part) // it has only numbers and text
+	if err = errors.Join(fsys.MkdirAll(filepath.Dir(name)), vfs.WriteFileAtomic(fsys, name, append(data, '\n'))); err != nil {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.unsaved = true
@@ -116,14 +116,14 @@ func (k *Keeper) saveLeftOut() (err error) {
 	return err
 }
 
-// recordLocked returns the part with its present Ended, or nil.
-func (l *leftOutState) recordLocked() *LeftOut {
+// recordLocked returns the part with its present Ended.
+func (l *leftOutState) recordLocked() LeftOut {
 	if l.part == nil {
-		return nil
+		return LeftOut{}
 	}
 	p := *l.part
 	p.Ended = slices.Sorted(maps.Keys(l.ended))
-	return &p
+	return p
 }
 
 // LeftOut returns the part that this member's log lacks, or nil. Its Ended may be out of date.
@@ -140,12 +140,12 @@ func (k *Keeper) LeftOut() *LeftOut {
 	return part
 }
 
-// SetLeftOut durably replaces the record of a member whose log is empty. A part without bytes removes it.
+// SetLeftOut durably replaces the record of a member whose log is empty, or that has none.
 func (k *Keeper) SetLeftOut(p LeftOut) error {
 	l := &k.leftOut
 	l.mu.Lock()
-	l.unsaved = l.unsaved || l.part != nil || p.From < p.To
-	l.part, l.ended, l.refused = nil, setOf(p.Ended), nil
+	l.unsaved = l.unsaved || !l.known || l.part != nil || p.From < p.To
+	l.part, l.known, l.ended, l.refused = nil, true, setOf(p.Ended), nil
 	if p.From < p.To {
 		l.part = &p
 	}
@@ -159,12 +159,12 @@ func (k *Keeper) UpdateLeftOut(theirs LeftOut) error {
 	l.mu.Lock()
 	if own := l.part; own != nil && own.To == theirs.To {
 		next, ended := *own, len(l.ended)
-		next.From, next.Waiting = theirs.From, theirs.Waiting
+		next.From, next.Waiting, next.Untold = theirs.From, theirs.Waiting, false
 		if theirs.Queues != nil {
 			next.Queues = theirs.Queues
 		}
 		maps.Copy(l.ended, setOf(theirs.Ended))
-		l.unsaved = l.unsaved || next.From != own.From || !slices.Equal(next.Waiting, own.Waiting) || len(l.ended) > ended
+		l.unsaved = l.unsaved || own.Untold || next.From != own.From || !slices.Equal(next.Waiting, own.Waiting) || len(l.ended) > ended
 		if l.part = &next; next.From >= next.To { // the master's retention has passed the part
 			l.part = nil
 		}

@@ -212,7 +212,7 @@ func (k *Keeper) MissingTopics() (all []base.Incident) {
 		return nil
 	}
 	if kinds := k.waitingIn(p); len(kinds) > 0 {
-		all = append(all, base.Incident{Topic: WaitingTopic, At: k.env.Now(), Error: joinKinds(kinds)})
+		all = append(all, base.Incident{Topic: WaitingTopic, At: k.env.Now(), Error: p.joinKinds(kinds)})
 	}
 	blocked := k.blocked(p)
 	for _, topic := range slices.Sorted(maps.Keys(blocked)) {
@@ -235,10 +235,13 @@ func (k *Keeper) MissingTopics() (all []base.Incident) {
 	return all
 }
 
-func joinKinds(kinds []Kind) string {
+func (p *LeftOut) joinKinds(kinds []Kind) string {
 	names := make([]string, len(kinds))
 	for i, kind := range kinds {
 		names[i] = string(kind)
+	}
+	if p.Untold {
+		return "possibly " + strings.Join(names, ", ")
 	}
 	return strings.Join(names, ", ")
 }
@@ -251,7 +254,7 @@ func (k *Keeper) GiveUp(topic string, confirm bool) (ranges []archivewire.Range,
 		return nil, nil
 	}
 	if kinds := k.waitingIn(p); topic == WaitingTopic && len(kinds) > 0 {
-		ranges = append(ranges, archivewire.Range{Why: "this master has joined after messages that still waited, and does not deliver them: " + joinKinds(kinds)})
+		ranges = append(ranges, archivewire.Range{Why: "this master has joined after messages that still waited, and does not deliver them: " + p.joinKinds(kinds)})
 	}
 	readers := k.Readers(func(name string) bool { return ownerOf(name) == topic })
 	for _, r := range k.missingOf(p, topic) {
@@ -291,6 +294,9 @@ func (k *Keeper) end(p *LeftOut, topic string) {
 // forgets the part once nothing in it is left.
 func (k *Keeper) expireLeftOut() error {
 	p := k.LeftOut()
+	if p != nil {
+		k.reviewUntold(p)
+	}
 	if p == nil || !k.env.IsMaster() || !k.env.KnowsInFlight() {
 		return k.saveLeftOut()
 	}

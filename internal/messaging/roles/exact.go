@@ -8,6 +8,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
+	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -58,6 +59,9 @@ func (m *exactMirror) copy(ctx context.Context, all bool) error {
 	}
 	if part := m.Ops.Lifetime().LeftOut(); part != nil && m.ofMaster && !all && time.Since(m.leftOutAt) >= leftOutInterval {
 		req.LeftOut, m.leftOutAt = &LogRange{part.From, part.To}, time.Now()
+		if part.Untold {
+			req.LeftOut.From = lifetime.Unknown
+		}
 	}
 	c, err := askWithRemovals(ctx, m.source, req, m.removals)
 	if err != nil {

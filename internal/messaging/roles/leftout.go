@@ -12,10 +12,10 @@ import (
 // leftOutInterval is how often a slave that lacks a part of the log asks what is left of that part.
 const leftOutInterval = 3 * time.Second
 
-// noteLeftOut records what an empty log will lack, given that it begins at first. The other broker
+// noteLeftOut records what a log lacks that begins, or will begin, at first. The other broker
 // is asked even if its own log begins there, because it may have left out a part itself.
 func (r *Roles) noteLeftOut(ctx context.Context, from replica.QueueSource, first message.PhysicalOffset) error {
-	part := lifetime.LeftOut{From: from.First, To: first, Stored: time.Now().UnixMilli()}
+	part := r.Ops.Lifetime().Untold(from.First, first)
 	if first > 0 && !from.Java {
 		c, err := askChanges(ctx, from.Peer, ChangesRequest{LeftOut: &LogRange{lifetime.Unknown, first}})
 		if err != nil && !replica.IsUnknownRequest(err) {

@@ -1,0 +1,97 @@
+package lifetime
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
+)
+
+// RocketMQ and earlier releases keep no record of what a member has left out, and tell none. A
+// member that has joined under them, or that was one of them, has to assume the worst that its own
+// queues and offsets allow.
+
+// Untold returns the record of a part that no broker has described.
+func (k *Keeper) Untold(from, to message.PhysicalOffset) LeftOut {
+	stored, _ := k.env.Store.TimesAt(to) // 0 while the log is empty
+	return LeftOut{From: from, To: to, Stored: cmp.Or(stored, k.env.Now()), Waiting: slices.Clone(waitingKinds), Untold: true}
+}
+
+// KnowsLeftOut reports whether it is settled what this member's log lacks, if anything.
+func (k *Keeper) KnowsLeftOut() bool {
+	k.leftOut.mu.Lock()
+	defer k.leftOut.mu.Unlock()
+	return k.leftOut.known
+}
+
+// AssumeLeftOut gives a member a record when it starts without one. A log that begins with a message
+// which is too young for retention lacks a part if the member may have joined late. Otherwise the
+// question stays open until it copies from a master.
+func (k *Keeper) AssumeLeftOut(mayHaveJoinedLate bool) {
+	if k.KnowsLeftOut() {
+		return
+	}
+	first, end := k.env.Store.Range()
+	p := k.Untold(0, first)
+	switch {
+	case first == 0 || first == end || k.isOlder(&p, k.env.Store.Tuning().Reserved):
+		p = LeftOut{}
+	case mayHaveJoinedLate || k.leftOut.damaged:
+		p.Waiting = k.mayWait()
+		k.env.Log.Warn("this member may have left out the log before its own when it joined; as the master, it lets no reader skip those messages", "physicalOffset", first)
+	default:
+		return
+	}
+	_ = k.SetLeftOut(p) // Run tries again, and logs a failure
+}
+
+// reviewUntold brings the Waiting of an untold part up to date. Only a slave can: a master passes
+// what it lacks.
+func (k *Keeper) reviewUntold(p *LeftOut) {
+	if first, end := k.env.Store.Range(); !p.Untold || first == end { // the ends of the queues come before the log
+		return
+	}
+	next := *p
+	next.Waiting = k.mayWait()
+	l := &k.leftOut
+	if slices.Equal(next.Waiting, p.Waiting) || !k.env.IsSlave() {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.part == p {
+		l.part, l.unsaved = &next, true
+	}
+}
+
+// mayWait returns the kinds whose own queues have a message before the log that has not been passed.
+func (k *Keeper) mayWait() (kinds []Kind) {
+	note := func(kind Kind, topic string, next func(queueID int32) int64) {
+		if slices.ContainsFunc(k.env.Store.TopicQueues(topic), func(q store.QueueInfo) bool { return next(q.QueueID) < int64(q.MinOffset) }) {
+			kinds = append(kinds, kind)
+		}
+	}
+	levels, _ := k.env.Store.Delays()
+	note(Delayed, message.ScheduleTopic, func(id int32) int64 {
+		if i := slices.IndexFunc(levels, func(p store.DelayProgress) bool { return p.Level == int(id)+1 }); i >= 0 {
+			return int64(levels[i].Next)
+		}
+		return 0
+	})
+	for _, topic := range k.env.Topics.ReviveTopics("") {
+		note(InFlight, topic, func(id int32) int64 {
+			if last, ok := k.env.Offsets.Query(metadata.ReviveGroup, topic, id); ok {
+				return last + 1
+			}
+			return 0
+		})
+	}
+	note(Timers, message.TimerTopic, func(int32) int64 { return 0 }) // only its record says when a timer is due
+	note(Transactions, message.HalfTopic, func(id int32) int64 {
+		next, _ := k.env.Offsets.Query(metadata.TransactionGroup, message.HalfTopic, id)
+		return max(next, 0)
+	})
+	return slices.Compact(kinds)
+}
