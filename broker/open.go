@@ -13,6 +13,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/messaging/roles"
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
+	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
@@ -56,6 +57,7 @@ func (b *Broker) open(ctx context.Context) (err error) {
 		Settings: b.values.Load, Now: b.now, Log: b.log, Observer: b.counters, Register: b.registrar.AwaitTopic, BeginChange: b.replica.BeginChange,
 		Archive: archive, HasReplicas: b.hasReplicas, Replicated: b.replica.Replicated, ChangesReplicated: b.replica.ChangesReplicated, Slaves: b.replica.Slaves,
 		Holds: b.holdSources(), PermissionChanged: b.registrar.BrokerChanged,
+		OtherBrokers: roles.OtherBrokers{Registrar: &b.registrar, Invoke: call.Via(b.peers)},
 		FindProducer: remotingapi.Checker{BrokerName: b.config().BrokerName, Clients: b.clients, Access: b.access}.FindProducer,
 	})
 	b.hooks.ops.Store(b.ops)

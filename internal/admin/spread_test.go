@@ -236,30 +236,6 @@ func TestSpreadCopiesWhatBelongsToAGroup(t *testing.T) {
 	})
 }
 
-func TestSpreadBringsASubscriptionWithoutMember(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		c := startGrowing(t)
-		g := remoting.NewGroupConfig("G")
-		g.Attributes = map[string]string{"+subscription.conflict": "wait"}
-		c.Must(c.UpdateGroup(t.Context(), c.A.Addr(), g))
-		pop := func(b *broker.Broker, tags string) int {
-			got, err := c.Client.Pop(t.Context(), b.Addr(), "", &remoting.PopMessageRequest{
-				ConsumerGroup: "G", Topic: "T", QueueID: -1, MaxMsgNums: 32, InvisibleTime: 60_000, BornTime: time.Now().UnixMilli(), ExpType: remoting.ExpressionTag, Exp: tags,
-			})
-			c.Must(err)
-			return len(got.Messages)
-		}
-		pop(c.A, "a || b")
-		wantSpread(t, c.Admin, toB, "create G, create T?")
-		time.Sleep(2 * time.Minute)
-		c.Put(c.B, 0, "m", "TAGS", "b")
-		if old, fresh := pop(c.B, "a"), pop(c.B, "a || b"); old != 0 || fresh != 1 {
-			t.Errorf("the old member has got %d messages, and the new one %d", old, fresh)
-		}
-	})
-}
-
 func TestSpreadLeavesOutTopicsWhoseKeysWouldMove(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -19,8 +19,10 @@ func newReferee(b *Broker) *conflict.Referee {
 	members.TrackVersions(b.subscriptionWait)
 	b.versions.b = b
 	b.versions.read()
+	b.inquiries = inquiries{b: b, begun: make(chan struct{}, 1), open: make(map[groupTopic]*inquiry)}
+	b.inquiries.restart()
 	r := conflict.New(conflict.Env{
-		Wait: b.subscriptionWait, Versions: members.Versions, Filter: b.Filter, Now: b.env.Now, Log: b.env.Log,
+		Wait: b.subscriptionWait, Versions: b.inquiries.versions, Filter: b.Filter, Wake: b.wakeGroup, Now: b.env.Now, Log: b.env.Log,
 		Committed: func(q conflict.Queue) message.QueueOffset {
 			offset, _ := b.env.Offsets.Query(q.Group, q.Topic, q.ID)
 			return message.QueueOffset(offset)
@@ -29,13 +31,15 @@ func newReferee(b *Broker) *conflict.Referee {
 			_, end := b.QueueRange(q.Topic, q.ID)
 			return end
 		},
-		Wake: func(q conflict.Queue) {
-			b.holds.wakeQueue(q.Group, q.Topic, q.ID)
-			b.pops.WakeAll(q.Group, q.Topic, q.ID)
-		},
 	})
 	r.Restart(b.env.Groups.WaitingForSubscribers())
 	return r
+}
+
+// wakeGroup makes a group's long polls read a queue again.
+func (b *Broker) wakeGroup(q conflict.Queue) {
+	b.holds.wakeQueue(q.Group, q.Topic, q.ID)
+	b.pops.WakeAll(q.Group, q.Topic, q.ID)
 }
 
 // Conflicts returns the waits and skips of groups whose members subscribe differently.
@@ -153,6 +157,11 @@ func (b *Broker) AfterHeartbeat(group string) {
 	if b.subscriptionWait(group) > 0 && b.IsMaster() {
 		b.versions.saveGroup(group)
 		b.beginAddedTopics(group)
+		var topics []string
+		for _, v := range b.env.Versions.Table()[group] {
+			topics = append(topics, v.Topic)
+		}
+		b.inquiries.await(group, topics...)
 	}
 }
 

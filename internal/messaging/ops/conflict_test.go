@@ -1,11 +1,14 @@
 package ops
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/netip"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -652,4 +655,55 @@ func TestBadSubscriptionAttributes(t *testing.T) {
 			}
 		}
 	}
+}
+
+// elsewhere is one other broker, which has the subscription "a || b" of G to T.
+type elsewhere struct{ silent atomic.Bool }
+
+func (e *elsewhere) Having(context.Context, string) ([]string, error) { return []string{"other"}, nil }
+
+func (e *elsewhere) VersionsAt(context.Context, string) (metadata.VersionTable, error) {
+	if e.silent.Load() {
+		return nil, errors.New("no response")
+	}
+	return metadata.VersionTable{"G": {metadata.VersionOf(must(membership.NewSubscription("T", "a || b", remoting.ExpressionTag)).Data())}}, nil
+}
+
+func (r *rig) besideSilentBroker() *elsewhere {
+	e := new(elsewhere)
+	e.silent.Store(true)
+	r.env.OtherBrokers = e
+	go r.AskOtherBrokers(r.t.Context())
+	return e
+}
+
+func TestNothingIsSkippedUntilTheOtherBrokersHaveResponded(t *testing.T) {
+	deploying(t, func(r *rig) {
+		other := r.besideSilentBroker()
+		r.sendTags("c0 a1 b2")
+		held := r.subscriberOf("a").beginPop(20*time.Second, false)
+		time.Sleep(5 * time.Second)
+		other.silent.Store(false)
+		held("a1")
+		r.subscriberOf("a").pops("")
+		r.subscriberOf("a || b").pops("b2")
+		r.wantConflicts(0, 0)
+	})
+}
+
+func TestSkipsAreCountedWhileAnotherBrokerIsSilent(t *testing.T) {
+	deploying(t, func(r *rig) {
+		r.besideSilentBroker()
+		old := r.member("a")
+		r.sendTags("b0 a1")
+		old.pulls("T", "", 0)
+		time.Sleep(testWait + time.Second)
+		old.beat().pulls("T", "a1", 2)
+		r.wantConflicts(0, 1)
+
+		time.Sleep(testWait + inquiryInterval) // brokers that never reach each other go on
+		r.sendTags("c2 a3")
+		old.beat().pulls("T", "a3", 4)
+		r.wantConflicts(0, 1)
+	})
 }

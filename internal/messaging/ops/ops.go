@@ -83,6 +83,9 @@ type Env struct {
 	Replicated        func(context.Context) message.PhysicalOffset
 	Slaves            func(context.Context) int
 
+	// OtherBrokers may be nil. Otherwise the caller runs AskOtherBrokers.
+	OtherBrokers OtherBrokers
+
 	// Holds are the parts outside the operations that need the log beyond its age. It may be nil.
 	Holds []lifetime.Source
 
@@ -178,6 +181,7 @@ type Broker struct {
 
 	referee       *conflict.Referee
 	versions      storedVersions
+	inquiries     inquiries
 	anyGroupWaits atomic.Bool // a group with subscription.conflict=wait has been seen
 }
 

@@ -32,6 +32,7 @@ type storedVersions struct {
 // setMaster is called when the broker begins or ceases to serve as a master.
 func (s *storedVersions) setMaster(master bool) {
 	s.read()
+	s.b.inquiries.restart()
 	s.writes.Store(master)
 }
 
@@ -109,6 +110,9 @@ func (s *storedVersions) report(group string, err error) {
 func (s *storedVersions) asked(group string, sub *membership.Subscription, wait time.Duration, mayBlock bool) {
 	if s.b.env.Clients.Members.Asked(group, sub, wait) && mayBlock && len(s.b.env.Versions.Table()[group]) < metadata.ManyVersions {
 		s.saveGroup(group)
+	}
+	if mayBlock {
+		s.b.inquiries.await(group, sub.Topic())
 	}
 }
 

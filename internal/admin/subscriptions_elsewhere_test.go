@@ -1,0 +1,102 @@
+package admin_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/access"
+	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/admin/admintest"
+	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+func waitingGroup() remoting.GroupConfig {
+	g := remoting.NewGroupConfig("G")
+	g.Attributes = map[string]string{"+subscription.conflict": "wait"}
+	return g
+}
+
+// popTags returns the number of messages of T that a member of G gets without a long poll.
+func popTags(t *testing.T, c *client.Client, addr, tags string) int {
+	t.Helper()
+	got, err := c.Pop(t.Context(), addr, "", &remoting.PopMessageRequest{
+		ConsumerGroup: "G", Topic: "T", QueueID: -1, MaxMsgNums: 32, InvisibleTime: 600_000, BornTime: time.Now().UnixMilli(), ExpType: remoting.ExpressionTag, Exp: tags,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return len(got.Messages)
+}
+
+func TestNewBrokerKnowsASubscriptionWithoutMember(t *testing.T) {
+	for name, add := range map[string]func(growing){
+		"by a spread": func(c growing) { wantSpread(c.t, c.Admin, toB, "create G, create T?") },
+		"by hand": func(c growing) {
+			c.Must(c.UpdateGroup(c.t.Context(), c.B.Addr(), waitingGroup()))
+			c.topic(c.B, "T")
+			c.SetOffset("G", c.B, 0, 0)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				c := startGrowing(t)
+				c.Must(c.UpdateGroup(t.Context(), c.A.Addr(), waitingGroup()))
+				popTags(t, c.Client, c.A.Addr(), "a || b")
+				add(c)
+				time.Sleep(2 * time.Minute)
+				for _, tag := range []string{"nobody's", "a", "b"} {
+					c.Put(c.B, 0, "m", "TAGS", tag)
+				}
+				if old, fresh := popTags(t, c.Client, c.B.Addr(), "a"), popTags(t, c.Client, c.B.Addr(), "a || b"); old != 1 || fresh != 1 {
+					t.Errorf("the old member has got %d messages, and the new one %d", old, fresh)
+				}
+			})
+		})
+	}
+}
+
+func TestBrokersTellEachOtherSubscriptionsUnderAccessControl(t *testing.T) {
+	for name, c := range map[string]struct {
+		inner  []string
+		absent time.Duration // of the new member
+	}{
+		"with the servers' credentials":       {[]string{`innerClientAuthenticationCredentials={"accessKey":"root","secretKey":"12345678"}`}, 5 * time.Minute},
+		"without them, until members find it": {nil, time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				guarded := append(c.inner, "authenticationEnabled=true", "authorizationEnabled=true", `initAuthenticationUser={"username":"root","password":"12345678"}`, "memoryLimit=67108864")
+				pair := admintest.StartPair(t, guarded...)
+				root := adminWith(t, client.Options{Network: pair.Network, NameServers: []string{pair.NameServer}, Credentials: access.OnBehalfOf("root", "12345678")})
+				member, err := client.New(client.Options{Network: pair.Network, NameServers: []string{pair.NameServer}, Credentials: access.OnBehalfOf("root", "12345678")})
+				must := func(errs ...error) {
+					t.Helper()
+					for _, err := range errs {
+						if err != nil {
+							t.Fatal(err)
+						}
+					}
+				}
+				must(err)
+				defer member.Close()
+				create := func(addr string) {
+					must(root.UpdateTopic(t.Context(), addr, admin.NewTopicConfig("T")), root.UpdateGroup(t.Context(), addr, waitingGroup()))
+				}
+				create(pair.Addr)
+				popTags(t, member, pair.Addr, "a || b")
+				b := pair.StartBroker(t, "broker-b", guarded...)
+				create(b.Addr())
+				popTags(t, member, b.Addr(), "a")
+				must(root.Do(t.Context(), b.Addr(), remoting.ReqSendMessage, &remoting.SendMessageRequest{ProducerGroup: "P", Topic: "T", DefaultTopic: "TBW102", Properties: "TAGS\x01b\x02"}, []byte("m")))
+				time.Sleep(c.absent)
+				if old, fresh := popTags(t, member, b.Addr(), "a"), popTags(t, member, b.Addr(), "a || b"); old != 0 || fresh != 1 {
+					t.Errorf("the old member has got %d messages, and the new one %d", old, fresh)
+				}
+			})
+		})
+	}
+}

@@ -1,0 +1,46 @@
+package roles
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/messaging/registrar"
+	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// otherBrokerTimeout bounds a request to a broker of another name.
+const otherBrokerTimeout = 3 * time.Second
+
+// OtherBrokers implements ops.OtherBrokers.
+type OtherBrokers struct {
+	Registrar *registrar.Registrar
+	Invoke    call.Invoker
+}
+
+// Having implements ops.OtherBrokers.
+func (o OtherBrokers) Having(ctx context.Context, topic string) ([]string, error) {
+	return o.Registrar.OthersHaving(ctx, topic)
+}
+
+// VersionsAt implements ops.OtherBrokers. RocketMQ and earlier releases have no versions.
+func (o OtherBrokers) VersionsAt(ctx context.Context, addr string) (metadata.VersionTable, error) {
+	req := remoting.NewRequest(remoting.ReqGetTableChanges, nil)
+	req.Body, _ = json.Marshal(ChangesRequest{Versions: new(uint64)}) // it has only numbers and text
+	resp, err := o.Invoke.Within(otherBrokerTimeout).Call(ctx, addr, req, nil)
+	switch code := call.Code(err); {
+	case code == remoting.CodeRequestCodeNotSupported:
+		return nil, nil
+	case code == remoting.CodeNoPermission:
+		return nil, fmt.Errorf("%w; %w", err, ops.ErrNotTold)
+	case err != nil:
+		return nil, err
+	}
+	var c Changes
+	err = json.Unmarshal(resp.Body, &c)
+	return c.Versions, err
+}
