@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/storage/commitlog"
 	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/message"
@@ -85,6 +86,24 @@ func TestOffsetByTimeAcrossFiles(t *testing.T) {
 			})
 		}
 	}
+}
+
+// Retention removes a log file first, and the units of its messages afterwards.
+func TestMessageThatIsBeingRemovedHasNoStoreTime(t *testing.T) {
+	eachVariant(t, oppositeVariants, func(t *testing.T, c *site) {
+		s := c.open()
+		for len(s.log.Files()) < 3 {
+			mustPut(t, s, toTopic("TopicTest", "x"))
+		}
+		waitDispatched(t, s)
+		if _, err := s.log.RemoveFront(1, func(commitlog.FileInfo) bool { return true }); err != nil {
+			t.Fatal(err)
+		}
+		if at, err := s.StoreTimeAt("TopicTest", 0, 0); !errors.Is(err, ErrNotFound) {
+			t.Errorf("the time is %d, %v", at, err)
+		}
+		mustClose(t, s)
+	})
 }
 
 func TestOffsetByTimeInEmptyQueue(t *testing.T) {

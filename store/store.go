@@ -223,11 +223,11 @@ func (s *Store) StoreTimeAt(topic string, queueID int32, off message.QueueOffset
 	if err != nil {
 		return 0, err
 	}
-	t, err := s.storeTime(at)
+	h, err := s.log.ReadHeader(at) // retention removes a log file before the queues' units
 	if err != nil {
 		return 0, fmt.Errorf("store time of %s/%d offset %d: %w", topic, queueID, off, err)
 	}
-	return t, nil
+	return h.StoreTimestamp, nil
 }
 
 func sortQueues(q []QueueInfo) {
