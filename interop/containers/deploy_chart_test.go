@@ -20,6 +20,7 @@ func TestDeployChart(t *testing.T) {
 	t.Run("failover", c.testFailover)
 	t.Run("upgrade", c.testUpgrade)
 	t.Run("scaling", c.testScaling)
+	t.Run("growing", c.testGrowing)
 	t.Run("full", c.testFullDisks)
 	t.Run("backup", c.testBackup)
 	t.Run("closed", c.testClosed)
@@ -209,6 +210,34 @@ func (c *cluster) testScaling(t *testing.T) {
 	r.replace("gantry-broker-a-1")
 	r.awaitInSync(3)
 	l.send(t)
+	l.receiveAll(t)
+	r.wantNoFailedHooks()
+}
+
+// A second group gets a topic that the values do not name, while a client outside sends through the relay.
+func (c *cluster) testGrowing(t *testing.T) {
+	const relay = nodeIP + ":30080"
+	const values = smallValues + `
+broker: {replicas: 2, minInSyncReplicas: 1, spreadToNewGroups: true}
+external: {type: NodePort, withoutAuth: true, relay: {enabled: true, host: ` + nodeIP + `}}
+`
+	r := c.newRelease(t, "growing")
+	inside, l := r.startClient(), ledger{gantry: onHost("--namesrv", relay)}
+	r.mustInstall(values)
+	r.awaitInSync(2)
+	inside.prints(t, "topic create Later", "created", 1)
+	inside.prints(t, "group create Audit --rate 500", "created", 1)
+	l.send(t)
+
+	r.sendDuring(&l, func() error {
+		_, err := r.install(values, "broker.groups=2")
+		return err
+	})
+	inside.prints(t, "admin topicRoute -t Later -l", `\b0=gantry-broker-[ab]-\d\.`, 2)
+	inside.prints(t, "admin getConsumerConfig -g Audit", `consume\.rate\W+500`, 2)
+	l.gantry.prints(t, "admin topicRoute -t Later -l", `\b0=`+relay, 2)
+	l.sendTo(t, "broker-b")
+	l.sendByGRPC(t, relay)
 	l.receiveAll(t)
 	r.wantNoFailedHooks()
 }

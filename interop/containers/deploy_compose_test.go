@@ -5,11 +5,12 @@ package containers
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 )
 
-// A stack is a running file of deploy/compose.
+// A stack is one or more running files of deploy/compose. Spaces separate their names.
 type stack struct {
 	t          *testing.T
 	file, name string
@@ -30,7 +31,11 @@ func startStack(t *testing.T, file string, env ...string) *stack {
 
 func (s *stack) compose(args ...string) string {
 	s.t.Helper()
-	return must(s.t, "env", append(append(s.env, "docker-compose", "-p", s.name, "-f", repository+"/deploy/compose/"+s.file), args...)...)
+	line := slices.Concat(s.env, []string{"docker-compose", "-p", s.name})
+	for file := range strings.FieldsSeq(s.file) {
+		line = append(line, "-f", repository+"/deploy/compose/"+file)
+	}
+	return must(s.t, "env", append(line, args...)...)
 }
 
 func (s *stack) container(service string) string { return s.name + "_" + service + "_1" }
@@ -108,6 +113,27 @@ func TestDeployComposeCluster(t *testing.T) {
 	s.compose("up", "-d")
 	awaitInSync()
 	l.gantry = controller
+	l.send(t)
+	l.receiveAll(t)
+}
+
+func TestDeployComposeRelay(t *testing.T) {
+	skipWithoutDeploy(t)
+	const relay = "127.0.0.1:8080"
+	s := startStack(t, "cluster.yaml cluster-relay.yaml")
+	inside, outside := s.inside("controller-1", "namesrv:9876"), onHost("--namesrv", relay)
+	inside.prints(t, "admin getSyncStateSet -a controller-1:9878 -b broker-a", `\nInSyncReplica.*alive=true`, 3)
+	l := ledger{gantry: inside}
+	l.send(t)
+	l.gantry = outside
+	l.send(t)
+	l.sendByGRPC(t, relay)
+	master := inside.master(t)
+	if got := outside.master(t); got != relay || !strings.HasPrefix(master, "broker-") {
+		t.Fatalf("the routes name %s outside, and %s inside", got, master)
+	}
+
+	s.compose("kill", strings.Split(master, ":")[0])
 	l.send(t)
 	l.receiveAll(t)
 }
