@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strings"
@@ -208,13 +209,14 @@ func TestMasterReportsTheTimersThatItLacks(t *testing.T) {
 	})
 }
 
+const leftOutFile = "/store/config/leftOut.json"
+
 // Earlier releases and RocketMQ keep no record.
 func TestMemberWithoutARecordLetsNoReaderSkip(t *testing.T) {
-	const record = "/store/config/leftOut.json"
 	forgetful := func(g *replicaGroup) (late, whole *memfs.FS) {
 		m, whole := g.lateMaster(nil)
 		late = m.stop()
-		m.must(late.Remove(record))
+		m.must(late.Remove(leftOutFile))
 		return late, whole
 	}
 	runWithGroup(t, "by its setting", func(t *testing.T, g *replicaGroup) {
@@ -227,7 +229,7 @@ func TestMemberWithoutARecordLetsNoReaderSkip(t *testing.T) {
 	})
 	runWithGroup(t, "damaged", func(t *testing.T, g *replicaGroup) {
 		disk, _ := forgetful(g)
-		if err := vfs.WriteFileAtomic(disk, record, []byte(`{"from":`)); err != nil {
+		if err := vfs.WriteFileAtomic(disk, leftOutFile, []byte(`{"from":`)); err != nil {
 			t.Fatal(err)
 		}
 		g.start(disk, "").wantBlocked()
@@ -255,12 +257,12 @@ func TestMemberThatWasNotToldReportsWhatMayWait(t *testing.T) {
 		"":                      func(a *groupMember) { a.Send("T", 0, "soon", "DELAY", "1") },
 	} {
 		runWithGroup(t, want, func(t *testing.T, g *replicaGroup) {
-			start := func(settings string) *groupMember {
-				o := g.options(nil, asControlled+settings)
+			start := func(disk *memfs.FS, settings string) *groupMember {
+				o := g.options(disk, asControlled+settings)
 				o.Store.DelayLevels = "1s 2h"
 				return g.startWith(o)
 			}
-			a, late := start(""), start(" syncFromLastFile=true")
+			a, late := start(nil, ""), start(nil, " syncFromLastFile=true")
 			a.lead(1, 1)
 			a.CreateTopic("T", 1)
 			a.UpdateGroup("CG", func(*remoting.GroupConfig) {})
@@ -273,16 +275,26 @@ func TestMemberThatWasNotToldReportsWhatMayWait(t *testing.T) {
 			a.agree(1, 2)
 			time.Sleep(20 * time.Second)
 			a.stop()
-			late.takeOver(2)
-			time.Sleep(20 * time.Second) // it passes what it lacks, and must not forget it
-			var got string
-			for _, n := range late.b.ops.Lifetime().MissingTopics() {
-				if n.Topic == lifetime.WaitingTopic {
-					got = n.Error
+			forgetful, disk := late.snapshot(), late.stop()
+			reported := func(disk *memfs.FS) (kinds string) {
+				m := start(disk, " syncFromLastFile=true")
+				time.Sleep(20 * time.Second)
+				m.lead(2, 2)
+				time.Sleep(20 * time.Second) // it passes what it lacks, and must not forget it
+				for _, n := range m.b.ops.Lifetime().MissingTopics() {
+					if n.Topic == lifetime.WaitingTopic {
+						kinds = n.Error
+					}
 				}
+				m.stop()
+				return kinds
 			}
-			if got != want {
+			if got := reported(disk); got != want {
 				t.Errorf("the master reports %q", got)
+			}
+			late.must(forgetful.Remove(leftOutFile))
+			if got := reported(forgetful); got != cmp.Or(want, "possibly delayed") {
+				t.Errorf("without a record, the master reports %q", got)
 			}
 		})
 	}

@@ -87,6 +87,9 @@ func (e *exam) leftOut(s *server, n base.Incident) Finding {
 		Commands: []string{e.command("haStatus", "-b", s.Addr), e.command("giveUpArchive", "-b", s.Addr, "-t", n.Topic)},
 	}
 	if n.Topic == lifetime.WaitingTopic {
+		if strings.HasPrefix(n.Error, lifetime.Possibly) {
+			f.Severity = Warning
+		}
 		f.Topic = ""
 		f.Summary = textf("The master at %s has joined its group after messages that wait for their delivery.", s.Addr)
 		f.Evidence = []Text{textf("When it last heard of the older log, that had these holds: %s", n.Error)}

@@ -25,8 +25,7 @@ type Env struct {
 	// Sources are the other parts that may need the log.
 	Sources []Source
 
-	// A broker that changes its role is neither master nor slave.
-	IsMaster, IsSlave func() bool
+	IsMaster func() bool
 	// IsCaughtUp reports whether the broker has compared its log with that of its replica group.
 	IsCaughtUp func() bool
 	// Replicated returns the position before which no fail-over loses a message of a master.

@@ -63,7 +63,6 @@ func withRig(t *testing.T, test func(*rig)) {
 			Sources:           []Source{func() []Hold { return r.others }},
 			InFlight:          func() []Hold { return r.popped },
 			IsMaster:          func() bool { return !r.slave },
-			IsSlave:           func() bool { return r.slave },
 			IsCaughtUp:        func() bool { return !r.catchingUp },
 			KnowsInFlight:     func() bool { return !r.recovering },
 			Replicated:        func(context.Context) message.PhysicalOffset { return r.replicated },

@@ -159,12 +159,12 @@ func (k *Keeper) UpdateLeftOut(theirs LeftOut) error {
 	l.mu.Lock()
 	if own := l.part; own != nil && own.To == theirs.To {
 		next, ended := *own, len(l.ended)
-		next.From, next.Waiting, next.Untold = theirs.From, theirs.Waiting, false
+		next.From, next.Waiting, next.Untold = theirs.From, theirs.Waiting, theirs.Untold
 		if theirs.Queues != nil {
 			next.Queues = theirs.Queues
 		}
 		maps.Copy(l.ended, setOf(theirs.Ended))
-		l.unsaved = l.unsaved || own.Untold || next.From != own.From || !slices.Equal(next.Waiting, own.Waiting) || len(l.ended) > ended
+		l.unsaved = l.unsaved || next.Untold != own.Untold || next.From != own.From || !slices.Equal(next.Waiting, own.Waiting) || len(l.ended) > ended
 		if l.part = &next; next.From >= next.To { // the master's retention has passed the part
 			l.part = nil
 		}
@@ -179,7 +179,7 @@ func (k *Keeper) DescribeLeftOut(ctx context.Context, knownFrom, to message.Phys
 	first, _ := k.env.Store.Range()
 	p, own := LeftOut{From: first, To: to, Stored: k.env.Now()}, k.LeftOut()
 	if own != nil {
-		p.From, p.Waiting = min(own.From, first), k.waitingIn(own)
+		p.From, p.Waiting, p.Untold = min(own.From, first), k.waitingIn(own), own.Untold
 	}
 	if p.From >= to {
 		return LeftOut{From: to, To: to}, nil

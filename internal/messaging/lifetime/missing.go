@@ -25,6 +25,9 @@ var ErrMissing = errors.New("this master has joined its group after them; make a
 // WaitingTopic is the name under which an operator sees and gives up all that waits in a LeftOut.
 const WaitingTopic = message.TimerTopic
 
+// Possibly begins the kinds of WaitingTopic if they are only assumed.
+const Possibly = "possibly "
+
 // maxMissingTopics bounds the result of MissingTopics.
 const maxMissingTopics = 20
 
@@ -241,7 +244,7 @@ func (p *LeftOut) joinKinds(kinds []Kind) string {
 		names[i] = string(kind)
 	}
 	if p.Untold {
-		return "possibly " + strings.Join(names, ", ")
+		return Possibly + strings.Join(names, ", ")
 	}
 	return strings.Join(names, ", ")
 }
@@ -294,9 +297,6 @@ func (k *Keeper) end(p *LeftOut, topic string) {
 // forgets the part once nothing in it is left.
 func (k *Keeper) expireLeftOut() error {
 	p := k.LeftOut()
-	if p != nil {
-		k.reviewUntold(p)
-	}
 	if p == nil || !k.env.IsMaster() || !k.env.KnowsInFlight() {
 		return k.saveLeftOut()
 	}

@@ -39,46 +39,49 @@ func (k *Keeper) AssumeLeftOut(mayHaveJoinedLate bool) {
 	case first == 0 || first == end || k.isOlder(&p, k.env.Store.Tuning().Reserved):
 		p = LeftOut{}
 	case mayHaveJoinedLate || k.leftOut.damaged:
-		p.Waiting = k.mayWait()
-		k.env.Log.Warn("this member may have left out the log before its own when it joined; as the master, it lets no reader skip those messages", "physicalOffset", first)
+		p.Waiting = k.mayWait(false)
+		k.env.Log.Warn("this member has left out the log before its own when it joined, unless a full disk has removed that; as the master, it lets no reader skip those messages", "physicalOffset", first)
 	default:
 		return
 	}
 	_ = k.SetLeftOut(p) // Run tries again, and logs a failure
 }
 
-// reviewUntold brings the Waiting of an untold part up to date. Only a slave can: a master passes
-// what it lacks.
-func (k *Keeper) reviewUntold(p *LeftOut) {
-	if first, end := k.env.Store.Range(); !p.Untold || first == end { // the ends of the queues come before the log
+// ReviewUntold brings the Waiting of an untold part up to date. Call it when a slave has taken its
+// master's offsets. Its own do not count: a master passes what it lacks, and so does a start.
+func (k *Keeper) ReviewUntold() {
+	p := k.LeftOut()
+	if first, end := k.env.Store.Range(); p == nil || !p.Untold || first == end { // the ends of the queues come before the log
 		return
 	}
 	next := *p
-	next.Waiting = k.mayWait()
+	next.Waiting = k.mayWait(true)
 	l := &k.leftOut
-	if slices.Equal(next.Waiting, p.Waiting) || !k.env.IsSlave() {
-		return
-	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.part == p {
+	if l.part == p && !slices.Equal(next.Waiting, p.Waiting) {
 		l.part, l.unsaved = &next, true
 	}
 }
 
 // mayWait returns the kinds whose own queues have a message before the log that has not been passed.
-func (k *Keeper) mayWait() (kinds []Kind) {
+// Unless the delay offsets are a master's, the store may have raised them to the start of their queues.
+func (k *Keeper) mayWait(mastersDelays bool) (kinds []Kind) {
 	note := func(kind Kind, topic string, next func(queueID int32) int64) {
-		if slices.ContainsFunc(k.env.Store.TopicQueues(topic), func(q store.QueueInfo) bool { return next(q.QueueID) < int64(q.MinOffset) }) {
+		if slices.ContainsFunc(k.env.Store.TopicQueues(topic), func(q store.QueueInfo) bool { return max(next(q.QueueID), 0) < int64(q.MinOffset) }) {
 			kinds = append(kinds, kind)
 		}
 	}
 	levels, _ := k.env.Store.Delays()
 	note(Delayed, message.ScheduleTopic, func(id int32) int64 {
-		if i := slices.IndexFunc(levels, func(p store.DelayProgress) bool { return p.Level == int(id)+1 }); i >= 0 {
+		switch i := slices.IndexFunc(levels, func(p store.DelayProgress) bool { return p.Level == int(id)+1 }); {
+		case i < 0:
+			return 0
+		case mastersDelays:
 			return int64(levels[i].Next)
+		default:
+			return int64(levels[i].Next) - 1
 		}
-		return 0
 	})
 	for _, topic := range k.env.Topics.ReviveTopics("") {
 		note(InFlight, topic, func(id int32) int64 {
@@ -91,7 +94,7 @@ func (k *Keeper) mayWait() (kinds []Kind) {
 	note(Timers, message.TimerTopic, func(int32) int64 { return 0 }) // only its record says when a timer is due
 	note(Transactions, message.HalfTopic, func(id int32) int64 {
 		next, _ := k.env.Offsets.Query(metadata.TransactionGroup, message.HalfTopic, id)
-		return max(next, 0)
+		return next
 	})
 	return slices.Compact(kinds)
 }

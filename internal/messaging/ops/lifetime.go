@@ -19,7 +19,7 @@ func newKeeper(b *Broker) *lifetime.Keeper {
 			func() []lifetime.Hold { return b.transactions.Holds() },
 			func() []lifetime.Hold { return b.queues.Holds() },
 		}),
-		IsMaster: b.IsMaster, IsSlave: b.isSlave, Administer: b.Administer, CountedAs: CountedAs, InFlight: b.popHolds,
+		IsMaster: b.IsMaster, Administer: b.Administer, CountedAs: CountedAs, InFlight: b.popHolds,
 		IsCaughtUp: func() bool { return b.checkCaughtUp() == nil },
 		Replicated: func(ctx context.Context) message.PhysicalOffset {
 			if env.Replicated == nil {
@@ -60,14 +60,13 @@ func (b *Broker) IsReplicated(end message.PhysicalOffset) bool {
 // ExpireTopics ends the messages that are older than their topic's reserve.time, until ctx ends.
 func (b *Broker) ExpireTopics(ctx context.Context) { b.keeper.Run(ctx) }
 
-func (b *Broker) isSlave() bool { return b.env.Replicas != nil && b.env.Replicas.Role().Slave }
-
 // popHolds returns the holds of the messages in flight. A slave's tracker is always stopped, so
 // the slave does not wait for it. But an archived message outlasts the log, and a promoted slave
 // would not redeliver it without its POP checkpoint.
 func (b *Broker) popHolds() []lifetime.Hold {
+	isSlave := b.env.Replicas != nil && b.env.Replicas.Role().Slave
 	switch {
-	case !b.isSlave() || b.pops.CheckStarted() == nil:
+	case !isSlave || b.pops.CheckStarted() == nil:
 		return b.pops.Holds()
 	case b.HasArchive():
 		return b.pops.RecordHolds()

@@ -31,6 +31,7 @@ type exactMirror struct {
 	progress bool // offsets were applied since CopyChanges
 
 	leftOutAt time.Time // when the source was last asked about the part that this log lacks
+	describes bool      // it has responded to that
 }
 
 // ExactMirror implements replica.Broker.
@@ -59,7 +60,7 @@ func (m *exactMirror) copy(ctx context.Context, all bool) error {
 	}
 	if part := m.Ops.Lifetime().LeftOut(); part != nil && m.ofMaster && !all && time.Since(m.leftOutAt) >= leftOutInterval {
 		req.LeftOut, m.leftOutAt = &LogRange{part.From, part.To}, time.Now()
-		if part.Untold {
+		if !m.describes && part.Queues == nil {
 			req.LeftOut.From = lifetime.Unknown
 		}
 	}
@@ -76,6 +77,7 @@ func (m *exactMirror) copy(ctx context.Context, all bool) error {
 	}
 	var errs []error
 	if c.LeftOut != nil {
+		m.describes = true
 		errs = append(errs, m.Ops.Lifetime().UpdateLeftOut(*c.LeftOut))
 	}
 	if all {
@@ -222,6 +224,9 @@ func (m *exactMirror) FetchProgress(ctx context.Context) (apply func(), err erro
 		}
 		m.theirs.OffsetChanges, m.ownOffsets = c.OffsetChanges, m.Offsets.Changes()
 		m.Store.Replication().SetDelayOffsets(delays)
+		if !m.describes {
+			m.Ops.Lifetime().ReviewUntold()
+		}
 		m.pendingResets, m.progress = m.resets, true
 	}, err
 }

@@ -135,6 +135,7 @@ func (m *mirror) FetchProgress(ctx context.Context) (apply func(), err error) {
 		clear(m.deleted)
 		m.Offsets.Mirror(offsets, m.offsets)
 		m.Store.Replication().SetDelayOffsets(delays)
+		m.Ops.Lifetime().ReviewUntold()
 		m.offsets = offsets
 	}, err
 }
