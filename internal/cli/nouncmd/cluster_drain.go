@@ -161,7 +161,7 @@ func (s *session) printDrain(d admin.Drain) {
 	}
 	if len(d.Unstarted) > 0 {
 		s.text("\n")
-		s.wrapped("These groups have no members: %s. The drain has waited for them only in the topics in which they have offsets. If one needs another topic of %s, start it before you switch that off.",
+		s.wrapped("These groups have no known members: %s. The drain has waited for them only in the topics in which they have offsets. If one needs another topic of %s, start it before you switch that off.",
 			joined(d.Unstarted), d.Broker)
 	}
 }

@@ -138,7 +138,7 @@ func TestDrainNamesAGroupThatHasNeverStarted(t *testing.T) {
 		r.prints("group create later", "")
 		r.commitAtB("G", "T", 0)
 		r.drained()
-		r.both("cluster drain broker-b --wait 0", "have no members: later\\.\\s+The", `"unstartedGroups":\["later"\]`)
+		r.both("cluster drain broker-b --wait 0", "have no known members: later\\.\\s+The", `"unstartedGroups":\["later"\]`)
 	})
 }
 
@@ -150,6 +150,6 @@ func TestDrainNamesAnOfflineGroupThatHasReadOnlyAnotherTopic(t *testing.T) {
 		r.commitAtB("G", "U", 0)
 		r.commitAtB("other", "U", 0)
 		r.drained()
-		r.both("cluster drain broker-b --wait 0", "have no members: other\\.", `"unstartedGroups":\["other"\]`)
+		r.both("cluster drain broker-b --wait 0", "have no known members: other\\.", `"unstartedGroups":\["other"\]`)
 	})
 }
