@@ -31,8 +31,9 @@ func (a *API) heartBeat(ctx context.Context, c *remoting.Conn, cmd *remoting.Com
 	resp, err := a.gated(func(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
 		return a.applyHeartbeat(c, cmd, &pending)
 	})(ctx, c, cmd)
-	// The wait is outside of the gate, where it would keep other large heartbeats out.
+	// The waits are outside of the gate, where they would keep other large heartbeats out.
 	a.Ops.AwaitRetryTopics(ctx, pending)
+	a.Ops.AwaitInquiries()
 	return resp, err
 }
 

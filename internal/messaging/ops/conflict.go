@@ -19,7 +19,7 @@ func newReferee(b *Broker) *conflict.Referee {
 	members.TrackVersions(b.subscriptionWait)
 	b.versions.b = b
 	b.versions.read()
-	b.inquiries = inquiries{b: b, begun: make(chan struct{}, 1), open: make(map[groupTopic]*inquiry)}
+	b.inquiries = inquiries{b: b, begun: make(chan struct{}, 1), open: make(map[groupTopic]inquiry)}
 	b.inquiries.restart()
 	r := conflict.New(conflict.Env{
 		Wait: b.subscriptionWait, Versions: b.inquiries.versions, Filter: b.Filter, Wake: b.wakeGroup, Now: b.env.Now, Log: b.env.Log,
@@ -152,16 +152,14 @@ func (b *Broker) followGroupInPop(req *PopRequest, r *pop.Request, group *remoti
 	}
 }
 
-// AfterHeartbeat is called for each consumer group of a heartbeat.
+// AfterHeartbeat is called for each consumer group of a heartbeat. AwaitInquiries follows once.
 func (b *Broker) AfterHeartbeat(group string) {
 	if b.subscriptionWait(group) > 0 && b.IsMaster() {
 		b.versions.saveGroup(group)
 		b.beginAddedTopics(group)
-		var topics []string
 		for _, v := range b.env.Versions.Table()[group] {
-			topics = append(topics, v.Topic)
+			b.inquiries.begin(group, v.Topic)
 		}
-		b.inquiries.await(group, topics...)
 	}
 }
 

@@ -707,3 +707,16 @@ func TestSkipsAreCountedWhileAnotherBrokerIsSilent(t *testing.T) {
 		r.wantConflicts(0, 1)
 	})
 }
+
+func TestOtherBrokersAreAskedAgainAboutATopicThatIsMadeAgain(t *testing.T) {
+	deploying(t, func(r *rig) {
+		other := r.besideSilentBroker()
+		other.silent.Store(false)
+		r.subscriberOf("a").pops("")
+		r.want(r.DeleteTopic(r.t.Context(), "T"), nil)
+		r.createTopic("T", 1)
+		other.silent.Store(true)
+		r.sendTags("c0 a1")
+		r.subscriberOf("a").pops("")
+	})
+}

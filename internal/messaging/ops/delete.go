@@ -99,7 +99,7 @@ func (b *Broker) deleteConfig(topic string) error {
 // deleteContents deletes all of the topics but their configurations.
 func (b *Broker) deleteContents(topics []string) (err error) {
 	deleted := setOf(topics)
-	b.dropPops(func(_, topic string) bool { return deleted[topic] })
+	b.dropReaders(func(_, topic string) bool { return deleted[topic] })
 	var stored []string
 	for topic := range deleted {
 		for _, group := range b.env.Offsets.Groups(topic) {
@@ -134,7 +134,7 @@ func (b *Broker) removeLight(deleted map[string]bool) error {
 // next message create such an LMQ again, so no old offset can skip that message.
 func (b *Broker) forgetLight(names []string) error {
 	removed := setOf(names)
-	b.dropPops(func(_, topic string) bool { return removed[topic] })
+	b.dropReaders(func(_, topic string) bool { return removed[topic] })
 	b.env.Offsets.DeleteTopics(names)
 	for _, name := range names {
 		b.holds.wakeTopic(name)
@@ -181,7 +181,7 @@ func (b *Broker) deleteGroups(names []string, withOffsets bool) error {
 // clearGroups deletes the progress and the lite subscriptions of groups.
 func (b *Broker) clearGroups(groups map[string]bool) (err error) {
 	b.lites.Drop(func(c lite.Client) bool { return groups[c.Group] })
-	b.dropPops(func(group, _ string) bool { return groups[group] })
+	b.dropReaders(func(group, _ string) bool { return groups[group] })
 	before := b.env.Topics.Changes()
 	for name := range groups {
 		for _, topic := range b.env.Offsets.Topics(name) {
@@ -195,4 +195,10 @@ func (b *Broker) clearGroups(groups map[string]bool) (err error) {
 		b.env.Offsets.DeleteGroup(name)
 	}
 	return err
+}
+
+// dropReaders forgets what the broker keeps in memory about the reads of deleted groups or topics.
+func (b *Broker) dropReaders(match func(group, topic string) bool) {
+	b.inquiries.forget(match)
+	b.dropPops(match)
 }

@@ -111,8 +111,8 @@ func (s *storedVersions) asked(group string, sub *membership.Subscription, wait 
 	if s.b.env.Clients.Members.Asked(group, sub, wait) && mayBlock && len(s.b.env.Versions.Table()[group]) < metadata.ManyVersions {
 		s.saveGroup(group)
 	}
-	if mayBlock {
-		s.b.inquiries.await(group, sub.Topic())
+	if mayBlock && s.b.inquiries.begin(group, sub.Topic()) {
+		s.b.AwaitInquiries()
 	}
 }
 

@@ -25,13 +25,15 @@ type OtherBrokers interface {
 }
 
 // ErrNotTold says that another broker refuses to tell its subscriptions.
-var ErrNotTold = errors.New("give all brokers the same innerClientAuthenticationCredentials")
+var ErrNotTold = errors.New("with access control, give all brokers the same innerClientAuthenticationCredentials")
 
 const (
 	// inquiryInterval is the interval between two attempts of an inquiry.
 	inquiryInterval = 2 * time.Second
 	// inquiryPatience is how long a request waits for the first attempt, so that it need not end empty.
 	inquiryPatience = 250 * time.Millisecond
+	// routeRequests is the number of topics whose brokers are looked up at once.
+	routeRequests = 64
 	// maxInquiries is the number of inquiries at which the finished ones are forgotten.
 	maxInquiries = 1 << 16
 )
@@ -49,8 +51,12 @@ type inquiries struct {
 
 	mu     sync.Mutex
 	stored metadata.VersionTable // as it was at the start or the promotion
-	open   map[groupTopic]*inquiry
+	open   map[groupTopic]inquiry
 	done   map[groupTopic]bool
+	// tried is closed after the first attempt of the newest inquiry. Requests wait for that until patientUntil.
+	tried        chan struct{}
+	isUntried    bool // that attempt has not begun
+	patientUntil time.Time
 }
 
 type inquiry struct {
@@ -58,7 +64,6 @@ type inquiry struct {
 	isNew bool
 	// until is when the inquiry is given up: brokers need not be able to reach each other.
 	until time.Time
-	tried chan struct{} // closed after the first attempt
 }
 
 // restart forgets which inquiries are done.
@@ -68,52 +73,55 @@ func (in *inquiries) restart() {
 	in.stored, in.done = in.b.env.Versions.Table(), make(map[groupTopic]bool)
 }
 
-// begin returns the open inquiry about a group and a topic, or nil if it is done.
-func (in *inquiries) begin(group, topic string) *inquiry {
+// forget lets a group or a topic that is deleted and created again be asked about again.
+func (in *inquiries) forget(match func(group, topic string) bool) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	maps.DeleteFunc(in.done, func(key groupTopic, _ bool) bool { return match(key.group, key.topic) })
+}
+
+// begin opens the inquiry about a group and a topic, unless it is done. It reports whether it is open.
+func (in *inquiries) begin(group, topic string) (isOpen bool) {
 	if in.b.env.OtherBrokers == nil || in.b.readQueues(topic) == 0 || IsRetryTopic(topic) {
-		return nil
+		return false
 	}
 	key, wait := groupTopic{group, topic}, in.b.subscriptionWait(group)
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if in.done[key] || in.open[key] != nil {
-		return in.open[key]
+	if _, isOpen = in.open[key]; isOpen || in.done[key] {
+		return isOpen
 	}
-	q := &inquiry{until: time.Now().Add(conflict.Grace), tried: make(chan struct{})}
+	now := time.Now()
+	q := inquiry{until: now.Add(conflict.Grace)}
 	if !slices.ContainsFunc(in.stored[group], func(v metadata.Version) bool { return v.Topic == topic }) {
 		// A subscription without a member counts for one wait, and its last message waits for another.
-		q.isNew, q.until = true, time.Now().Add(max(2*wait, conflict.SpreadGrace))
+		q = inquiry{isNew: true, until: now.Add(max(2*wait, conflict.SpreadGrace))}
 	}
-	in.open[key] = q
+	if !in.isUntried {
+		in.tried, in.isUntried = make(chan struct{}), true
+	}
+	in.open[key], in.patientUntil = q, now.Add(inquiryPatience)
 	base.Signal(in.begun)
-	return q
+	return true
 }
 
-// await begins the inquiries about some topics, and waits briefly for their first attempts.
-func (in *inquiries) await(group string, topics ...string) {
-	var open []*inquiry
-	for _, topic := range topics {
-		if q := in.begin(group, topic); q != nil {
-			open = append(open, q)
-		}
-	}
-	if len(open) == 0 {
-		return
-	}
-	patience := time.NewTimer(inquiryPatience)
-	defer patience.Stop()
-	for _, q := range open {
+// AwaitInquiries waits briefly for the other brokers, if they have just been asked for subscriptions.
+func (b *Broker) AwaitInquiries() {
+	in := &b.inquiries
+	in.mu.Lock()
+	tried, left := in.tried, time.Until(in.patientUntil)
+	in.mu.Unlock()
+	if left > 0 {
 		select {
-		case <-q.tried:
-		case <-patience.C:
-			return
+		case <-tried:
+		case <-time.After(left):
 		}
 	}
 }
 
 // versions implements conflict.Env.Versions.
 func (in *inquiries) versions(group, topic string) membership.Versions {
-	isOpen := in.begin(group, topic) != nil // an inquiry adds its versions before it is done
+	isOpen := in.begin(group, topic) // an inquiry adds its versions before it is done
 	v := in.b.env.Clients.Members.Versions(group, topic)
 	v.Unknown = v.Unknown || isOpen
 	return v
@@ -136,10 +144,17 @@ func (b *Broker) AskOtherBrokers(ctx context.Context) {
 func (in *inquiries) attempt(ctx context.Context) (allDone bool) {
 	in.mu.Lock()
 	open := maps.Clone(in.open)
+	if in.isUntried {
+		in.isUntried = false
+		defer close(in.tried)
+	}
 	in.mu.Unlock()
-	s := survey{others: in.b.env.OtherBrokers, brokers: make(map[string][]string), tables: make(map[string]metadata.VersionTable), failed: make(map[string]error)}
+	keys := slices.SortedFunc(maps.Keys(open), func(a, b groupTopic) int {
+		return cmp.Or(cmp.Compare(a.topic, b.topic), cmp.Compare(a.group, b.group))
+	})
+	s := beginSurvey(ctx, in.b.env.OtherBrokers, keys)
 	allDone = true
-	for _, key := range slices.SortedFunc(maps.Keys(open), func(a, b groupTopic) int { return cmp.Or(cmp.Compare(a.topic, b.topic), cmp.Compare(a.group, b.group)) }) {
+	for _, key := range keys {
 		q := open[key]
 		versions, refusal, err := s.versionsOf(ctx, key)
 		if ctx.Err() != nil {
@@ -160,11 +175,6 @@ func (in *inquiries) attempt(ctx context.Context) (allDone bool) {
 		} else {
 			allDone = false
 		}
-		select {
-		case <-q.tried:
-		default:
-			close(q.tried)
-		}
 	}
 	return allDone
 }
@@ -182,24 +192,40 @@ func (in *inquiries) finish(key groupTopic) {
 	}
 }
 
-// A survey asks each server at most once, so that a silent one delays an attempt only once.
+// A survey asks each broker at most once, so that a silent one delays an attempt only once.
 type survey struct {
-	others  OtherBrokers
-	noRoute error
-	brokers map[string][]string              // by topic
-	tables  map[string]metadata.VersionTable // by address
-	failed  map[string]error                 // likewise
+	others OtherBrokers
+	topics []string                         // sorted
+	routes []route                          // of topics
+	tables map[string]metadata.VersionTable // by address
+	failed map[string]error                 // likewise
+}
+
+type route struct {
+	addrs []string
+	err   error
+}
+
+// beginSurvey looks up the brokers of the topics in keys, which are sorted by topic.
+func beginSurvey(ctx context.Context, others OtherBrokers, keys []groupTopic) *survey {
+	s := &survey{others: others, tables: make(map[string]metadata.VersionTable), failed: make(map[string]error)}
+	for _, key := range keys {
+		s.topics = append(s.topics, key.topic)
+	}
+	s.topics = slices.Compact(s.topics)
+	s.routes = make([]route, len(s.topics))
+	_ = base.Parallel(ctx, routeRequests, len(s.topics), func(_, i int) error { // it fails only with ctx
+		s.routes[i].addrs, s.routes[i].err = others.Having(ctx, s.topics[i])
+		return nil
+	})
+	return s
 }
 
 // versionsOf returns what the brokers have that respond. refusal is for those with ErrNotTold.
 func (s *survey) versionsOf(ctx context.Context, key groupTopic) (versions []metadata.Version, refusal, err error) {
-	if _, known := s.brokers[key.topic]; !known && s.noRoute == nil {
-		s.brokers[key.topic], s.noRoute = s.others.Having(ctx, key.topic)
-	}
-	if err = s.noRoute; err != nil {
-		return nil, nil, err
-	}
-	for _, addr := range s.brokers[key.topic] {
+	i, _ := slices.BinarySearch(s.topics, key.topic)
+	err = s.routes[i].err
+	for _, addr := range s.routes[i].addrs {
 		if _, asked := s.failed[addr]; !asked {
 			s.tables[addr], s.failed[addr] = s.others.VersionsAt(ctx, addr)
 		}

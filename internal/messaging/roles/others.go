@@ -35,10 +35,11 @@ func (o OtherBrokers) VersionsAt(ctx context.Context, addr string) (metadata.Ver
 	switch code := call.Code(err); {
 	case code == remoting.CodeRequestCodeNotSupported:
 		return nil, nil
-	case code == remoting.CodeNoPermission:
-		return nil, fmt.Errorf("%w; %w", err, ops.ErrNotTold)
-	case err != nil:
+	case err == nil:
+	case code == call.NoResponse, code == remoting.CodeSystemBusy, code == remoting.CodeServiceNotAvailable, code == remoting.CodeGoAway:
 		return nil, err
+	default:
+		return nil, fmt.Errorf("%w; %w", err, ops.ErrNotTold)
 	}
 	var c Changes
 	err = json.Unmarshal(resp.Body, &c)
