@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -21,8 +24,23 @@ type broker struct {
 	protocol protocol
 	promise  string // where a confirmed message is, and what else is done for it
 	jvm      bool
-	// command returns the command of a broker with its files in dir, which listens on brokerAddr.
+	servers  []server // in the order of their start; one listens on brokerAddr
+}
+
+// A server is one process of a broker.
+type server struct {
+	// command returns the command of a server with its files in dir.
 	command func(ctx context.Context, r *runner, dir string, s setup) (*exec.Cmd, error)
+	// isReady is asked until the next server, or the clients, may start.
+	isReady func(ctx context.Context, r *runner) bool
+}
+
+// listens is the isReady of a server that is ready once it accepts connections.
+func listens(addr string) func(context.Context, *runner) bool {
+	return func(context.Context, *runner) bool {
+		c, err := net.Dial("tcp", addr)
+		return err == nil && c.Close() == nil
+	}
 }
 
 // A setup is how a broker differs from its defaults.
@@ -46,12 +64,12 @@ const (
 )
 
 var (
-	floorBroker     = broker{"floor", rocketMQ{}, "in the page cache; nothing is checked", false, floorCommand}
-	gantryBroker    = broker{ourName, rocketMQ{}, "in the page cache; keys are indexed", false, gantryCommand}
-	natsBroker      = broker{"NATS 2.15.3", nats{"default"}, "in the page cache; no keys", false, natsCommand}
-	natsAsyncBroker = broker{"NATS 2.15.3 async", nats{"async"}, "only in the process's memory; no keys", false, natsCommand}
-	kafkaBroker     = broker{"Kafka 4.4.0", kafka{}, "in the page cache; no keys", true, kafkaCommand}
-	rocketMQBroker  = broker{"RocketMQ 5.4.0", rocketMQ{}, "in the page cache; keys are indexed", true, rocketMQCommand}
+	floorBroker     = broker{"floor", rocketMQ{}, "in the page cache; nothing is checked", false, []server{{floorCommand, listens(brokerAddr)}}}
+	gantryBroker    = broker{ourName, rocketMQ{}, "in the page cache; keys are indexed", false, []server{{gantryCommand, listens(brokerAddr)}}}
+	natsBroker      = broker{"NATS 2.15.3", nats{"default"}, "in the page cache; no keys", false, []server{{natsCommand, listens(brokerAddr)}}}
+	natsAsyncBroker = broker{"NATS 2.15.3 async", nats{"async"}, "only in the process's memory; no keys", false, []server{{natsCommand, listens(brokerAddr)}}}
+	kafkaBroker     = broker{"Kafka 4.4.0", kafka{}, "in the page cache; no keys", true, []server{{kafkaCommand, listens(brokerAddr)}}}
+	rocketMQBroker  = broker{"RocketMQ 5.4.0", rocketMQ{}, "in the page cache; keys are indexed", true, []server{{rocketMQCommand, listens(brokerAddr)}}}
 
 	brokers = []broker{gantryBroker, natsBroker, natsAsyncBroker, kafkaBroker, rocketMQBroker, floorBroker}
 )
@@ -81,7 +99,7 @@ func (s setup) conf() string {
 }
 
 func floorCommand(ctx context.Context, r *runner, dir string, s setup) (*exec.Cmd, error) {
-	return exec.CommandContext(ctx, r.tool("floor"), "-dir", dir, "-listen", brokerAddr, fmt.Sprint("-size=", s.space), fmt.Sprint("-queues=", s.queues)), nil
+	return exec.CommandContext(ctx, r.tool("floor"), "-dir", dir, "-listen", brokerAddr, fmt.Sprint("-size=", s.space), fmt.Sprint("-queues=", s.queues)), os.MkdirAll(dir, 0o755)
 }
 
 func gantryCommand(ctx context.Context, r *runner, dir string, s setup) (*exec.Cmd, error) {
@@ -137,69 +155,74 @@ func kafkaCommand(ctx context.Context, r *runner, dir string, _ setup) (*exec.Cm
 // A running broker has the topic.
 type running struct {
 	broker
-	pid, queues int
-	dir         string
-	groups      int // that consumers have used
+	pids   []int // of its servers
+	queues int
+	groups int // that consumers have used
 }
 
 // with runs f beside a new broker, on warm memory.
 func (r *runner) with(ctx context.Context, b broker, s setup, f func(*running) error) error {
-	return bench.InScratch(r.dir, func(dir string) error {
-		cmd, err := b.command(ctx, r, dir, s)
-		if err != nil {
+	output, err := os.Create(filepath.Join(r.dir, "output"))
+	if err != nil {
+		return err
+	}
+	defer output.Close()
+	err = bench.InScratch(r.dir, func(dir string) error {
+		var started sync.WaitGroup
+		defer started.Wait()
+		alive, end := context.WithCancel(ctx) // its end kills the servers
+		defer end()
+		run := &running{broker: b, queues: s.queues}
+		for i, server := range b.servers {
+			cmd, err := server.command(alive, r, filepath.Join(dir, strconv.Itoa(i)), s)
+			if err != nil {
+				return err
+			}
+			cmd.Stdout, cmd.Stderr = output, output
+			if err := cmd.Start(); err != nil {
+				return err
+			}
+			run.pids = append(run.pids, cmd.Process.Pid)
+			started.Go(func() {
+				_ = cmd.Wait() // it is killed
+				end()
+			})
+			for !server.isReady(alive, r) {
+				if !base.Sleep(alive, 50*time.Millisecond) {
+					return errors.New("a server has ended before it was ready")
+				}
+			}
+		}
+		if err := b.createTopic(s); err != nil {
 			return err
 		}
-		output := filepath.Join(r.dir, "output")
-		file, err := os.Create(output)
-		if err != nil {
-			return err
-		}
-		defer file.Close()
-		cmd.Stdout, cmd.Stderr = file, file
-		if err := cmd.Start(); err != nil {
-			return err
-		}
-		alive, ended := context.WithCancel(ctx)
-		go func() {
-			_ = cmd.Wait() // it is killed
-			ended()
-		}()
-		err = b.awaitTopic(alive, s)
-		if err == nil {
-			err = r.withRoom(ctx, s.space, func() error { return f(&running{broker: b, pid: cmd.Process.Pid, queues: s.queues, dir: dir}) })
-		}
-		_ = cmd.Process.Kill() // it may have ended
-		<-alive.Done()
-		if err != nil {
-			said, _ := os.ReadFile(output)
-			os.Stderr.Write(said[max(len(said)-4096, 0):])
-			return fmt.Errorf("%s: %w", b.name, err)
-		}
-		return nil
+		return r.withRoom(ctx, s.space, func() error { return f(run) })
 	})
+	if err != nil {
+		said, _ := os.ReadFile(output.Name())
+		os.Stderr.Write(said[max(len(said)-4096, 0):])
+		return fmt.Errorf("%s: %w", b.name, err)
+	}
+	return nil
 }
 
-// awaitTopic creates the topic as soon as the broker listens.
-func (b broker) awaitTopic(alive context.Context, s setup) error {
-	for base.Sleep(alive, 50*time.Millisecond) {
-		c, err := dial(brokerAddr)
-		if err != nil {
-			continue
-		}
-		defer c.Close()
-		if s.retention {
-			return b.protocol.createTopic(c, s.queues, keep)
-		}
-		return b.protocol.createTopic(c, s.queues, 0)
+func (b broker) createTopic(s setup) error {
+	c, err := dial(brokerAddr)
+	if err != nil {
+		return err
 	}
-	return errors.New("the broker has ended before it was ready")
+	defer c.Close()
+	if s.retention {
+		return b.protocol.createTopic(c, s.queues, keep)
+	}
+	return b.protocol.createTopic(c, s.queues, 0)
 }
 
 // connect makes n clients. Those before an error stay open until their broker ends.
-func connect[C any](n int, client func(c *wire.Conn, i int) (C, error)) ([]C, error) {
+func connect[C any](addr string, n int, client func(c *wire.Conn, i int) (C, error)) ([]C, error) {
 	all := make([]C, n)
 	for i := range all {
-		c, err := dial(brokerAddr)
+		c, err := dial(addr)
 		if err == nil {
 			all[i], err = client(c, i)
 		}
@@ -211,7 +234,7 @@ func connect[C any](n int, client func(c *wire.Conn, i int) (C, error)) ([]C, er
 }
 
 func (b *running) producers(n int) ([]wire.Producer, error) {
-	return connect(n, func(c *wire.Conn, _ int) (wire.Producer, error) { return b.protocol.producer(c, b.queues) })
+	return connect(brokerAddr, n, func(c *wire.Conn, _ int) (wire.Producer, error) { return b.protocol.producer(c, b.queues) })
 }
 
 func (b *running) newGroup() string {

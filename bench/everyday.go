@@ -88,7 +88,7 @@ func (l steadyLoad) measure(ctx context.Context, r *runner, peer broker) (res be
 		s.space = min(s.space, 3<<30)
 	}
 	err = r.with(ctx, peer, s, func(b *running) error {
-		followers, err := connect(1, func(c *wire.Conn, _ int) (wire.Consumer, error) {
+		followers, err := connect(brokerAddr, 1, func(c *wire.Conn, _ int) (wire.Consumer, error) {
 			return b.protocol.follower(c, b.newGroup(), l.queues, l.acks)
 		})
 		if err != nil {
@@ -97,11 +97,11 @@ func (l steadyLoad) measure(ctx context.Context, r *runner, peer broker) (res be
 		follower := bench.Follow(followers[0])
 		defer follower.Close()
 		run := func(ctx context.Context, d time.Duration) (bench.Result, error) {
-			producers, err := connect(1, func(c *wire.Conn, _ int) (wire.Producer, error) { return b.protocol.steadyProducer(c, l.queues) })
+			producers, err := connect(brokerAddr, 1, func(c *wire.Conn, _ int) (wire.Producer, error) { return b.protocol.steadyProducer(c, l.queues) })
 			if err != nil {
 				return bench.Result{}, err
 			}
-			sends := bench.Sends{Messages: math.MaxInt32, Batch: 1, InFlight: 1024, Rate: l.rate, Punctual: true, For: d, PID: b.pid}
+			sends := bench.Sends{Messages: math.MaxInt32, Batch: 1, InFlight: 1024, Rate: l.rate, Punctual: true, For: d, PIDs: b.pids}
 			return follower.Measure(ctx, sends, producers[0])
 		}
 		if _, err := run(ctx, warmUp); err != nil {

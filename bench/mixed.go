@@ -25,7 +25,7 @@ func mixed(peer broker) action {
 		others := diskUsed(r.dir)
 		s := setup{queues: r.mixedQueues, retention: true, space: 3 * int64(r.scaled(1<<30))}
 		return r.with(ctx, peer, s, func(b *running) error {
-			followers, err := connect(1, func(c *wire.Conn, _ int) (wire.Consumer, error) {
+			followers, err := connect(brokerAddr, 1, func(c *wire.Conn, _ int) (wire.Consumer, error) {
 				return b.protocol.follower(c, b.newGroup(), r.mixedQueues, false)
 			})
 			if err != nil {
@@ -38,7 +38,7 @@ func mixed(peer broker) action {
 				if err != nil {
 					return bench.Result{}, err
 				}
-				sends := bench.Sends{Messages: math.MaxInt32, Batch: 1, InFlight: 1024, Rate: rate, For: d, PID: b.pid}
+				sends := bench.Sends{Messages: math.MaxInt32, Batch: 1, InFlight: 1024, Rate: rate, For: d, PIDs: b.pids}
 				return follower.Measure(ctx, sends, producers[0])
 			}
 			warmUp := r.warmUp
@@ -55,7 +55,7 @@ func mixed(peer broker) action {
 			if r.mixedRate > 0 {
 				rate = r.mixedRate
 			}
-			bench.AwaitIdle(ctx, b.pid, time.Second)
+			bench.AwaitIdle(ctx, b.pids[0], time.Second)
 			res, err := watchingDisk(ctx, r.dir, others, func(ctx context.Context) (bench.Result, error) { return run(ctx, rate, r.mixedTime) })
 			if err != nil {
 				return err

@@ -75,21 +75,21 @@ func (b *running) send(ctx context.Context, conns int, s bench.Sends) (bench.Res
 	if err != nil {
 		return bench.Result{}, err
 	}
-	s.PID = b.pid
+	s.PIDs = b.pids
 	return s.Run(ctx, producers...)
 }
 
 // consume reads the backlog as a new group.
 func (r *runner) consume(ctx context.Context, b *running, w way, longest time.Duration) (bench.Result, error) {
 	group := b.newGroup()
-	shares, err := connect(queues, func(c *wire.Conn, queue int) (bench.Share, error) {
+	shares, err := connect(brokerAddr, queues, func(c *wire.Conn, queue int) (bench.Share, error) {
 		consumer, err := w.consumer(b.protocol, c, group, queue)
 		return bench.Share{Consumer: consumer, Messages: r.backlogOfQueue()}, err
 	})
 	if err != nil {
 		return bench.Result{}, err
 	}
-	return bench.Consume(ctx, b.pid, longest, shares...)
+	return bench.Consume(ctx, b.pids[0], longest, shares...)
 }
 
 // measureWay runs one row for at most so long.
@@ -101,7 +101,7 @@ func (r *runner) measureWay(ctx context.Context, b *running, w way, longest time
 		}
 	}
 	// What the broker does after the last row must not count for this one.
-	bench.AwaitIdle(ctx, b.pid, time.Second)
+	bench.AwaitIdle(ctx, b.pids[0], time.Second)
 	if w.consumer == nil {
 		w.sends.Messages, w.sends.For = r.scaled(w.sends.Messages), longest
 		res, err = b.send(ctx, w.conns, w.sends)

@@ -122,7 +122,7 @@ func (s *sender) single(ctx context.Context, mode string, m *message.Message) er
 
 // pipelined measures plain sends, with one connection to each master of the topic.
 func (s *sender) pipelined(ctx context.Context, c *client.Client, mode string, l Load) (Result, error) {
-	sends := Sends{Messages: l.Messages, Batch: 1, InFlight: l.Callers, Rate: l.Rate, PID: l.PID}
+	sends := Sends{Messages: l.Messages, Batch: 1, InFlight: l.Callers, Rate: l.Rate, PIDs: []int{l.PID}}
 	switch mode {
 	case "async":
 		sends.InFlight = inFlight

@@ -50,7 +50,7 @@ func (f *Follower) Close() {
 // retention has deleted before has no stamp, and so counts as later than all others.
 func (f *Follower) Measure(ctx context.Context, s Sends, p wire.Producer) (Result, error) {
 	const patience = time.Minute
-	before := usageOf(s.PID)
+	before := usageOf(s.PIDs...)
 	sent, err := s.Run(ctx, p)
 	if err != nil {
 		return Result{}, err

@@ -20,7 +20,7 @@ type Sends struct {
 	// Punctual sleeps in the kernel until a request is due. Go's timers may be a millisecond late.
 	Punctual bool
 	For      time.Duration // ends the run before all messages are sent; 0: never
-	PID      int           // of the broker; see Load
+	PIDs     []int         // of the broker's servers, whose CPU time is added up
 }
 
 const (
@@ -54,7 +54,7 @@ func (s Sends) Run(ctx context.Context, producers ...wire.Producer) (Result, err
 		}
 	}
 	var running sync.WaitGroup
-	before := usageOf(s.PID)
+	before := usageOf(s.PIDs...)
 	for _, p := range pipes {
 		p.began = before.at
 		running.Go(func() { p.run(ctx, fail) })

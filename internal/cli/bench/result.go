@@ -23,6 +23,7 @@ type Result struct {
 	Bytes     int64   `json:"bytes,omitempty"` // of their records
 	Seconds   float64 `json:"seconds"`
 	PerSecond float64 `json:"perSecond"`
+	Offered   float64 `json:"offeredPerSecond,omitempty"` // the fixed rate at which the messages were due
 
 	// A latency is that of one call, or of InARow messages if that is set.
 	InARow int     `json:"inARow,omitempty"`
@@ -58,9 +59,9 @@ func (r *Result) setLatencies(l latencies) {
 	r.P50, r.P99, r.P999, r.Max = at(50), at(99), at(99.9), at(100)
 }
 
-// usage is what a process has used up to a moment.
+// usage is what some processes have used up to a moment.
 type usage struct {
-	pid                   int // 0: unknown, only the time is read
+	pids                  []int // a 0 is an unknown process, which adds nothing
 	at                    time.Time
 	cpu                   time.Duration
 	allocations, syscalls int64
@@ -68,16 +69,19 @@ type usage struct {
 
 func ownUsage() usage { return usageOf(os.Getpid()) }
 
-func usageOf(pid int) usage {
-	u := usage{pid: pid}
-	if pid == os.Getpid() {
-		var stats runtime.MemStats
-		runtime.ReadMemStats(&stats)
-		u.allocations = int64(stats.Mallocs)
-	}
-	if pid != 0 {
-		io := fmt.Sprintf("/proc/%d/io", pid)
-		u.syscalls, u.cpu = procNumber(io, "syscr")+procNumber(io, "syscw"), CPUTime(pid)
+func usageOf(pids ...int) usage {
+	u := usage{pids: pids}
+	for _, pid := range pids {
+		if pid == os.Getpid() {
+			var stats runtime.MemStats
+			runtime.ReadMemStats(&stats)
+			u.allocations = int64(stats.Mallocs)
+		}
+		if pid != 0 {
+			io := fmt.Sprintf("/proc/%d/io", pid)
+			u.syscalls += procNumber(io, "syscr") + procNumber(io, "syscw")
+			u.cpu += CPUTime(pid)
+		}
 	}
 	u.at = time.Now()
 	return u
@@ -94,10 +98,10 @@ func AwaitIdle(ctx context.Context, pid int, patience time.Duration) {
 	}
 }
 
-// result divides what the process has used since u among the messages.
+// result divides what the processes have used since u among the messages.
 func (u usage) result(messages int) Result {
 	seconds := max(time.Since(u.at), 1).Seconds()
-	now, n := usageOf(u.pid), float64(max(messages, 1))
+	now, n := usageOf(u.pids...), float64(max(messages, 1))
 	return Result{
 		Messages: messages, Seconds: seconds, PerSecond: float64(messages) / seconds,
 		CPU:         (now.cpu - u.cpu).Seconds() * 1e6 / n,
