@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
 	"math"
 	"time"
 
@@ -24,20 +25,29 @@ type steadyLoad struct {
 	mode, about string
 	rate        float64
 	queues      int
-	acks        bool // the consumer acknowledges each message
+	acks        bool     // the consumer acknowledges each message
+	brokers     []broker // in the order of their turns; the floor is the limit of the one after it
+	connect     func(ctx context.Context, r *runner, b *running, l steadyLoad) (steadyClients, error)
 }
+
+// steadyClients are the producer and the consumer of a steadyLoad.
+type steadyClients interface {
+	// run sends for so long, and waits for the messages. With bench.ErrMissing the result is valid too.
+	run(ctx context.Context, d time.Duration) (bench.Result, error)
+	Close()
+}
+
+// loneBrokers lacks NATS's async mode, which promises less than the others.
+var loneBrokers = []broker{floorBroker, gantryBroker, natsBroker, kafkaBroker, rocketMQBroker}
 
 // steadyLoads each differ from the first in one thing.
 var steadyLoads = []steadyLoad{
-	{"everyday", "10 000 a second, 16 queues, pulls", 10_000, 16, false},
-	{"everyday-slow", "1000 a second", 1000, 16, false},
-	{"everyday-fast", "50 000 a second", 50_000, 16, false},
-	{"everyday-queues", "1000 queues", 10_000, 1000, false},
-	{"everyday-pop", "pops with acks", 10_000, 16, true},
+	{"everyday", "10 000 a second, 16 queues, pulls", 10_000, 16, false, loneBrokers, connectLean},
+	{"everyday-slow", "1000 a second", 1000, 16, false, loneBrokers, connectLean},
+	{"everyday-fast", "50 000 a second", 50_000, 16, false, loneBrokers, connectLean},
+	{"everyday-queues", "1000 queues", 10_000, 1000, false, loneBrokers, connectLean},
+	{"everyday-pop", "pops with acks", 10_000, 16, true, loneBrokers, connectLean},
 }
-
-// steadyPeers are measured in turn with Gantry and the floor. NATS's async mode promises less.
-var steadyPeers = []broker{natsBroker, kafkaBroker, rocketMQBroker}
 
 func steadySteps() (all []step) {
 	for _, l := range steadyLoads {
@@ -46,22 +56,27 @@ func steadySteps() (all []step) {
 	return all
 }
 
+func (b broker) isPeer() bool { return b.name != ourName && b.name != floorBroker.name }
+
 // inRounds gives each broker a turn in each round, so that a noisy minute does not decide between them.
+// The failure of a peer does not end the step.
 func (l steadyLoad) inRounds(ctx context.Context, r *runner) (failures error) {
 	for range r.rounds {
-		floor, floorErr := l.measure(ctx, r, floorBroker)
-		ours, err := l.measure(ctx, r, gantryBroker)
-		if err = errors.Join(floorErr, err); err != nil {
-			return err
-		}
-		ours.Limits = []bench.Result{floor}
-		r.keep(ours)
-		for _, peer := range steadyPeers {
-			if r.withoutPeers {
-				break
+		var limits []bench.Result
+		for _, b := range l.brokers {
+			if b.isPeer() && r.withoutPeers {
+				continue
 			}
-			res, err := l.measure(ctx, r, peer)
-			if failures = errors.Join(failures, err); err == nil {
+			res, err := l.measure(ctx, r, b, r.steadyTime)
+			failures = errors.Join(failures, err)
+			switch {
+			case err != nil && !b.isPeer():
+				return failures
+			case err != nil:
+			case b.name == floorBroker.name:
+				limits = []bench.Result{res}
+			default:
+				res.Limits, limits = limits, nil
 				r.keep(res)
 			}
 		}
@@ -69,50 +84,86 @@ func (l steadyLoad) inRounds(ctx context.Context, r *runner) (failures error) {
 	return failures
 }
 
-// measure starts a broker, warms it up with the load, and measures the load.
-func (l steadyLoad) measure(ctx context.Context, r *runner, peer broker) (res bench.Result, err error) {
+// measure starts a broker, warms it up with the load, and measures the load for so long.
+func (l steadyLoad) measure(ctx context.Context, r *runner, b broker, d time.Duration) (res bench.Result, err error) {
+	l.rate *= r.scale
 	warmUp := r.warmUp
-	if !peer.jvm {
+	if !b.jvm {
 		warmUp = min(warmUp, settleTime)
 	}
-	perSecond := int64(l.rate) * recordSize
-	if l.acks {
-		perSecond += perSecond / ackShare
-	}
-	others, total := diskUsed(r.dir), warmUp+r.steadyTime
-	s := setup{
-		queues: l.queues, retention: true, space: perSecond*int64(total.Seconds()+1) + 64<<20,
-		logFileSize: max(perSecond*int64(fileTime.Seconds())>>20, 8) << 20,
-	}
-	if peer.name != floorBroker.name { // the others delete
-		s.space = min(s.space, 3<<30)
-	}
-	err = r.with(ctx, peer, s, func(b *running) error {
-		followers, err := connect(brokerAddr, 1, func(c *wire.Conn, _ int) (wire.Consumer, error) {
-			return b.protocol.follower(c, b.newGroup(), l.queues, l.acks)
-		})
+	others, s := diskUsed(r.dir), l.setup(b, warmUp+d)
+	err = r.with(ctx, b, s, func(started *running) error {
+		clients, err := l.connect(ctx, r, started, l)
 		if err != nil {
 			return err
 		}
-		follower := bench.Follow(followers[0])
-		defer follower.Close()
+		defer clients.Close()
 		run := func(ctx context.Context, d time.Duration) (bench.Result, error) {
-			producers, err := connect(brokerAddr, 1, func(c *wire.Conn, _ int) (wire.Producer, error) { return b.protocol.steadyProducer(c, l.queues) })
-			if err != nil {
-				return bench.Result{}, err
+			res, err := clients.run(ctx, d)
+			// The retention of a peer that falls behind deletes messages before they are delivered.
+			if b.isPeer() && errors.Is(err, bench.ErrMissing) {
+				log.Printf("%s: %v", b.name, err)
+				return res, nil
 			}
-			sends := bench.Sends{Messages: math.MaxInt32, Batch: 1, InFlight: 1024, Rate: l.rate, Punctual: true, For: d, PIDs: b.pids}
-			return follower.Measure(ctx, sends, producers[0])
+			return res, err
 		}
 		if _, err := run(ctx, warmUp); err != nil {
 			return fmt.Errorf("warm up: %w", err)
 		}
-		res, err = watchingDisk(ctx, r.dir, others, func(ctx context.Context) (bench.Result, error) { return run(ctx, r.steadyTime) })
+		res, err = watchingDisk(ctx, r.dir, others, func(ctx context.Context) (bench.Result, error) { return run(ctx, d) })
 		return err
 	})
-	res.Name, res.Mode = peer.name, l.mode
+	res.Name, res.Mode, res.Offered = b.name, l.mode, l.rate
 	return res, err
 }
 
+// setup is for a broker that gets the load for so long.
+func (l steadyLoad) setup(b broker, d time.Duration) setup {
+	perSecond := int64(l.rate) * recordSize
+	if l.acks {
+		perSecond += perSecond / ackShare
+	}
+	s := setup{
+		queues: l.queues, retention: true, space: perSecond*int64(d.Seconds()+1) + 64<<20,
+		logFileSize: max(perSecond*int64(fileTime.Seconds())>>20, 8) << 20,
+	}
+	if b.name != floorBroker.name { // the others delete
+		s.space = min(s.space, 3<<30)
+	}
+	return s
+}
+
 // fellBehind reports whether a broker has not kept up with the rate.
-func (l steadyLoad) fellBehind(res bench.Result) bool { return res.PerSecond < 0.98*l.rate }
+func fellBehind(res bench.Result) bool { return res.PerSecond < 0.98*res.Offered }
+
+// leanClients are the benchmark's own. Each run has a new producer.
+type leanClients struct {
+	*bench.Follower
+	addr     string
+	protocol steadyProtocol
+	queues   int
+	sends    bench.Sends
+}
+
+// connectLean connects clients of the broker's own protocol.
+func connectLean(_ context.Context, _ *runner, b *running, l steadyLoad) (steadyClients, error) {
+	return newLeanClients(b, l, brokerAddr, b.protocol, 1024)
+}
+
+func newLeanClients(b *running, l steadyLoad, addr string, p steadyProtocol, inFlight int) (steadyClients, error) {
+	followers, err := connect(addr, 1, func(c *wire.Conn, _ int) (wire.Consumer, error) { return p.follower(c, b.newGroup(), l.queues, l.acks) })
+	if err != nil {
+		return nil, err
+	}
+	sends := bench.Sends{Messages: math.MaxInt32, Batch: 1, InFlight: inFlight, Rate: l.rate, Punctual: true, PIDs: b.pids}
+	return leanClients{bench.Follow(followers[0]), addr, p, l.queues, sends}, nil
+}
+
+func (c leanClients) run(ctx context.Context, d time.Duration) (bench.Result, error) {
+	producers, err := connect(c.addr, 1, func(conn *wire.Conn, _ int) (wire.Producer, error) { return c.protocol.steadyProducer(conn, c.queues) })
+	if err != nil {
+		return bench.Result{}, err
+	}
+	c.sends.For = d
+	return c.Measure(ctx, c.sends, producers[0])
+}

@@ -38,7 +38,7 @@ func main() {
 	flag.StringVar(&o.version, "version", "", "Gantry's version (set by bench/run)")
 	flag.StringVar(&o.dir, "dir", "/var/tmp", "a `directory` on the disk to measure")
 	flag.StringVar(&o.out, "out", "docs/reference", "the `directory` for performance.md and performance/")
-	flag.Float64Var(&o.scale, "scale", 1, "multiply the number of messages; 0.01 tries the steps out")
+	flag.Float64Var(&o.scale, "scale", 1, "multiply the number of messages, and the rate of an everyday load; 0.01 tries the steps out")
 	flag.DurationVar(&o.timeout, "timeout", 10*time.Minute, "the longest time for one step, besides -mixed and -everyday")
 	flag.StringVar(&o.gantry, "gantry", "", "measure this `program` instead of the one that bench/run builds; -version names it")
 	flag.StringVar(&o.gantryFlags, "gantry-flags", "", "more `flags` for gantry serve in the steps gantry, sync-flush, mixed-gantry and everyday")

@@ -20,12 +20,17 @@ type protocol interface {
 	// deletes messages of that age, unless only its settings can say so.
 	createTopic(c *wire.Conn, queues int, keep time.Duration) error
 	producer(c *wire.Conn, queues int) (wire.Producer, error)
-	// steadyProducer treats single sends as the protocol's own client does.
-	steadyProducer(c *wire.Conn, queues int) (wire.Producer, error)
 	// puller reads a queue's share of the topic from its beginning, most messages at a time.
 	puller(c *wire.Conn, group string, queue, most int) (wire.Consumer, error)
 	// popper is a puller of popSize messages at a time, which the broker would redeliver unless they were acknowledged.
 	popper(c *wire.Conn, group string, queue int) (wire.Consumer, error)
+	steadyProtocol
+}
+
+// A steadyProtocol makes the clients of an everyday load.
+type steadyProtocol interface {
+	// steadyProducer treats single sends as the protocol's own client does.
+	steadyProducer(c *wire.Conn, queues int) (wire.Producer, error)
 	// follower waits for messages in all queues, which are empty so far. With acks it is a popper.
 	follower(c *wire.Conn, group string, queues int, acks bool) (wire.Consumer, error)
 }

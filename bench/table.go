@@ -100,7 +100,7 @@ func (p *report) Everyday(columnList string) string {
 		table := tableHead("| "+l.about+" | |", columns)
 		for _, w := range rows {
 			var remark string
-			if slices.ContainsFunc(w.runs, l.fellBehind) {
+			if slices.ContainsFunc(w.runs, fellBehind) {
 				remark = " **fell behind**"
 			}
 			table += fmt.Sprintf("\n| %s |%s |", w.name, remark)

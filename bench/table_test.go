@@ -33,7 +33,7 @@ func TestTableOfBrokers(t *testing.T) {
 
 func TestTableOfEverydayLoads(t *testing.T) {
 	of := func(b broker, rate, p99 float64) bench.Result {
-		return bench.Result{Name: b.name, Mode: "everyday", PerSecond: rate, P99: p99}
+		return bench.Result{Name: b.name, Mode: "everyday", PerSecond: rate, Offered: 10_000, P99: p99}
 	}
 	p := report{Records: records{{Results: []bench.Result{
 		of(gantryBroker, 10_000, 2), of(natsBroker, 10_000, 1), of(kafkaBroker, 9000, 50),

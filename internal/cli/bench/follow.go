@@ -2,6 +2,7 @@ package bench
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -9,6 +10,9 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/cli/bench/wire"
 )
+
+// ErrMissing says that messages have not arrived in time. The Result beside it counts the others.
+var ErrMissing = errors.New("messages are missing")
 
 // A Follower receives messages while they are sent.
 type Follower struct {
@@ -18,7 +22,8 @@ type Follower struct {
 	err     error // why it has ended
 
 	mu    sync.Mutex
-	waits latencies // one for each message of the current measurement
+	began int64     // the current measurement, as a stamp
+	waits latencies // one for each of its messages
 }
 
 // Follow receives from c until Close. c must get only the messages of Measure.
@@ -27,7 +32,10 @@ func Follow(c wire.Consumer) *Follower {
 	note := func(body []byte) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		f.waits.add(c.LastRead().Sub(origin) - time.Duration(wire.StampOf(body)))
+		// A message that was missing in an earlier measurement does not count for this one.
+		if stamp := wire.StampOf(body); stamp >= f.began || stamp == 0 {
+			f.waits.add(c.LastRead().Sub(origin) - time.Duration(stamp))
+		}
 	}
 	go func() {
 		defer close(f.ended)
@@ -51,28 +59,31 @@ func (f *Follower) Close() {
 func (f *Follower) Measure(ctx context.Context, s Sends, p wire.Producer) (Result, error) {
 	const patience = time.Minute
 	before := usageOf(s.PIDs...)
+	f.mu.Lock()
+	f.began = int64(before.at.Sub(origin))
+	f.waits.Reset()
+	f.mu.Unlock()
 	sent, err := s.Run(ctx, p)
 	if err != nil {
 		return Result{}, err
 	}
 	late := time.After(patience)
-	for f.received() < sent.Messages {
+	for err == nil && f.received() < sent.Messages {
 		select {
 		case <-f.arrived:
 		case <-f.ended:
 			return Result{}, f.err
 		case <-late:
-			return Result{}, fmt.Errorf("only %d of %d messages have arrived", f.received(), sent.Messages)
+			err = fmt.Errorf("%w: only %d of %d have arrived", ErrMissing, f.received(), sent.Messages)
 		case <-ctx.Done():
 			return Result{}, context.Cause(ctx)
 		}
 	}
-	r := before.result(sent.Messages)
+	r := before.result(min(f.received(), sent.Messages))
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	r.setLatencies(f.waits)
-	f.waits.Reset()
-	return r, nil
+	return r, err
 }
 
 func (f *Follower) received() int {

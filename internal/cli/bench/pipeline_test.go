@@ -115,3 +115,30 @@ func TestStallShowsEndToEnd(t *testing.T) {
 		}
 	})
 }
+
+// A message that is too late for its own measurement does not count for the next one.
+func TestMissingMessageLeavesAResult(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		delivered := make(chan int64, 100)
+		f := Follow(lateConsumer{newSlowBroker(nil), delivered})
+		defer f.Close()
+		var held []int64
+		measure := func(holdLast bool) (Result, error) {
+			return f.Measure(t.Context(), Sends{Messages: 10, Batch: 1, InFlight: 1, Rate: 10}, newSlowBroker(func(s wire.Send) error {
+				if held = append(held, s.Stamp); !holdLast || s.First < 9 {
+					for _, stamp := range held {
+						delivered <- stamp
+					}
+					held = nil
+				}
+				return nil
+			}))
+		}
+		if got, err := measure(true); !errors.Is(err, ErrMissing) || got.Messages != 9 || got.PerSecond > 1 {
+			t.Errorf("with a missing message: %+v, %v", got, err)
+		}
+		if got, err := measure(false); err != nil || got.Messages != 10 || got.Max > 1 {
+			t.Errorf("after it: %+v, %v", got, err)
+		}
+	})
+}
