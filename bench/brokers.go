@@ -116,10 +116,21 @@ func natsCommand(ctx context.Context, r *runner, dir string, _ setup) (*exec.Cmd
 }
 
 func rocketMQCommand(ctx context.Context, r *runner, dir string, s setup) (*exec.Cmd, error) {
-	conf := filepath.Join(dir, "broker.conf")
-	text := javaBrokerConf + s.conf() + "storePathRootDir=" + filepath.Join(dir, "store") + "\n"
-	return r.java(ctx, "java-5.4.0", "2g", "org.apache.rocketmq.broker.BrokerStartup", "-c", conf), errors.Join(r.silenceJava(), writeFile(conf, []byte(text)))
+	conf, err := r.writeJavaBrokerConf(dir, s.conf())
+	return r.java(ctx, "java-5.4.0", "2g", "org.apache.rocketmq.broker.BrokerStartup", "-c", conf), err
 }
+
+// writeJavaBrokerConf writes the broker.conf of a RocketMQ with its files in dir, and with more lines.
+func (r *runner) writeJavaBrokerConf(dir, more string) (file string, err error) {
+	file = filepath.Join(dir, "broker.conf")
+	text := javaBrokerConf + more + "storePathRootDir=" + filepath.Join(dir, "store") + "\n"
+	return file, errors.Join(r.silenceJava(), writeFile(file, []byte(text)))
+}
+
+// nameServer serves a RocketMQ whose clients need routes. It is Gantry's, so that it takes next to nothing from the broker.
+var nameServer = server{func(ctx context.Context, r *runner, dir string, _ setup) (*exec.Cmd, error) {
+	return exec.CommandContext(ctx, r.tool("gantry"), "namesrv", "--data", dir, "--listen", javaNameServer), nil
+}, listens(javaNameServer)}
 
 // kafkaConf is for one process that is broker and controller. Without the two socket
 // settings, Kafka would keep the kernel from enlarging its buffers.

@@ -47,6 +47,7 @@ var steadyLoads = []steadyLoad{
 	{"everyday-fast", "50 000 a second", 50_000, 16, false, loneBrokers, connectLean},
 	{"everyday-queues", "1000 queues", 10_000, 1000, false, loneBrokers, connectLean},
 	{"everyday-pop", "pops with acks", 10_000, 16, true, loneBrokers, connectLean},
+	{"everyday-grpc", "gRPC", 10_000, 16, true, []broker{gantryGRPC, rocketMQProxy}, connectGRPC},
 }
 
 func steadySteps() (all []step) {

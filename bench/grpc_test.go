@@ -1,0 +1,137 @@
+package main
+
+import (
+	"context"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/test/bufconn"
+
+	"github.com/gantrymq/gantry/internal/cli/bench"
+	"github.com/gantrymq/gantry/internal/cli/bench/wire"
+)
+
+// A passingServer delivers each message once, in full receives, and counts the acks.
+type passingServer struct {
+	pb.UnimplementedMessagingServiceServer
+	messages chan *pb.Message
+	refusal  func() (*pb.SendMessageResponse, error)
+	mu       sync.Mutex
+	acked    map[string]int
+}
+
+var statusOK = &pb.Status{Code: pb.Code_OK}
+
+func (*passingServer) Telemetry(stream pb.MessagingService_TelemetryServer) error {
+	for {
+		cmd, err := stream.Recv()
+		if err == nil {
+			err = stream.Send(cmd)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func (s *passingServer) SendMessage(_ context.Context, req *pb.SendMessageRequest) (*pb.SendMessageResponse, error) {
+	if s.refusal != nil {
+		return s.refusal()
+	}
+	s.messages <- req.Messages[0]
+	return &pb.SendMessageResponse{Status: statusOK}, nil
+}
+
+func (s *passingServer) ReceiveMessage(req *pb.ReceiveMessageRequest, stream pb.MessagingService_ReceiveMessageServer) error {
+	err := stream.Send(&pb.ReceiveMessageResponse{Content: &pb.ReceiveMessageResponse_Status{Status: statusOK}})
+	for n := min(len(s.messages), int(req.BatchSize)); n > 0 && err == nil; n-- {
+		m := <-s.messages
+		m.Body = append(m.Body, make([]byte, 20<<10)...) // more than a frame
+		m.SystemProperties.ReceiptHandle = new(m.SystemProperties.MessageId)
+		err = stream.Send(&pb.ReceiveMessageResponse{Content: &pb.ReceiveMessageResponse_Message{Message: m}})
+	}
+	return err
+}
+
+func (s *passingServer) AckMessage(_ context.Context, req *pb.AckMessageRequest) (*pb.AckMessageResponse, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.acked[req.Entries[0].ReceiptHandle]++
+	return &pb.AckMessageResponse{Status: statusOK}, nil
+}
+
+// serve returns a func that connects to s.
+func (s *passingServer) serve(t *testing.T, window int32) func() *wire.Conn {
+	l, server := bufconn.Listen(1<<20), grpc.NewServer(grpc.StaticConnWindowSize(window))
+	pb.RegisterMessagingServiceServer(server, s)
+	go server.Serve(l)
+	t.Cleanup(server.Stop)
+	return func() *wire.Conn {
+		nc, _ := l.Dial()
+		t.Cleanup(func() { nc.Close() })
+		return wire.NewConn(nc, time.Minute)
+	}
+}
+
+func TestGRPCClientsSendReceiveAndAcknowledge(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const messages = 3 * popSize
+		s := &passingServer{messages: make(chan *pb.Message, messages), acked: make(map[string]int)}
+		connect := s.serve(t, leastWindow)
+		c, err := grpcProtocol{}.follower(connect(), "G", 1, true)
+		if err != nil {
+			t.Fatal(err)
+		}
+		p, err := grpcProtocol{}.steadyProducer(connect(), 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if sent, err := (bench.Sends{Messages: messages, Batch: 1, InFlight: 8, Rate: 1000}).Run(t.Context(), p); err != nil || sent.Messages != messages {
+			t.Fatalf("%d were sent: %v", sent.Messages, err)
+		}
+		stamps := make(map[int64]bool)
+		for range messages / popSize {
+			if err := c.Receive(func(body []byte) { stamps[wire.StampOf(body)] = len(body) == bodySize+20<<10 }); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := c.Settle(); err != nil || len(stamps) != messages || len(s.acked) != messages {
+			t.Errorf("%d were received and %d acknowledged: %v", len(stamps), len(s.acked), err)
+		}
+		for stamp, whole := range stamps {
+			if !whole {
+				t.Errorf("the body with the stamp %d has another size", stamp)
+			}
+		}
+	})
+}
+
+func TestGRPCRefusalIsAnError(t *testing.T) {
+	for want, c := range map[string]struct {
+		window   int32
+		response *pb.SendMessageResponse
+		err      error
+	}{
+		"FORBIDDEN":          {leastWindow, &pb.SendMessageResponse{Status: &pb.Status{Code: pb.Code_FORBIDDEN}}, nil},
+		"without a response": {leastWindow, nil, status.Error(codes.Internal, "broken")},
+		"grants a window":    {leastWindow / 2, nil, nil},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := &passingServer{refusal: func() (*pb.SendMessageResponse, error) { return c.response, c.err }}
+			p, err := grpcProtocol{}.steadyProducer(s.serve(t, c.window)(), 1)
+			if err == nil {
+				_, err = bench.Sends{Messages: 1, Batch: 1, InFlight: 1}.Run(t.Context(), p)
+			}
+			if err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("got %v, want %q", err, want)
+			}
+		})
+	}
+}
