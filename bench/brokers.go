@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -66,8 +67,8 @@ const (
 var (
 	floorBroker     = broker{"floor", rocketMQ{}, "in the page cache; nothing is checked", false, []server{{floorCommand, listens(brokerAddr)}}}
 	gantryBroker    = broker{ourName, rocketMQ{}, "in the page cache; keys are indexed", false, []server{{gantryCommand, listens(brokerAddr)}}}
-	natsBroker      = broker{"NATS 2.15.3", nats{"default"}, "in the page cache; no keys", false, []server{{natsCommand, listens(brokerAddr)}}}
-	natsAsyncBroker = broker{"NATS 2.15.3 async", nats{"async"}, "only in the process's memory; no keys", false, []server{{natsCommand, listens(brokerAddr)}}}
+	natsBroker      = broker{"NATS 2.15.3", nats{"default", 1}, "in the page cache; no keys", false, []server{{natsCommand, listens(brokerAddr)}}}
+	natsAsyncBroker = broker{"NATS 2.15.3 async", nats{"async", 1}, "only in the process's memory; no keys", false, []server{{natsCommand, listens(brokerAddr)}}}
 	kafkaBroker     = broker{"Kafka 4.4.0", kafka{}, "in the page cache; no keys", true, []server{{kafkaCommand, listens(brokerAddr)}}}
 	rocketMQBroker  = broker{"RocketMQ 5.4.0", rocketMQ{}, "in the page cache; keys are indexed", true, []server{{rocketMQCommand, listens(brokerAddr)}}}
 
@@ -103,8 +104,13 @@ func floorCommand(ctx context.Context, r *runner, dir string, s setup) (*exec.Cm
 }
 
 func gantryCommand(ctx context.Context, r *runner, dir string, s setup) (*exec.Cmd, error) {
+	return r.gantryServer(ctx, dir, s, "serve", "--listen", brokerAddr)
+}
+
+// gantryServer adds the store and the setup to a command of Gantry.
+func (r *runner) gantryServer(ctx context.Context, dir string, s setup, command ...string) (*exec.Cmd, error) {
 	conf := filepath.Join(dir, "broker.conf")
-	args := append([]string{"serve", "--data", filepath.Join(dir, "store"), "--listen", brokerAddr, "--config", conf}, strings.Fields(r.gantryFlags)...)
+	args := slices.Concat(command, []string{"--data", filepath.Join(dir, "store"), "--config", conf}, strings.Fields(r.gantryFlags))
 	if s.backup {
 		args = append(args, "--set", "backupLocation="+filepath.Join(dir, "backup"))
 	}

@@ -48,6 +48,7 @@ var steadyLoads = []steadyLoad{
 	{"everyday-queues", "1000 queues", 10_000, 1000, false, loneBrokers, connectLean},
 	{"everyday-pop", "pops with acks", 10_000, 16, true, loneBrokers, connectLean},
 	{"everyday-grpc", "gRPC", 10_000, 16, true, []broker{gantryGRPC, rocketMQProxy}, connectGRPC},
+	{"everyday-replicas", "three replicas", 10_000, 16, false, []broker{gantryGroup, natsCluster}, connectLean},
 }
 
 func steadySteps() (all []step) {
@@ -125,7 +126,7 @@ func (l steadyLoad) setup(b broker, d time.Duration) setup {
 		perSecond += perSecond / ackShare
 	}
 	s := setup{
-		queues: l.queues, retention: true, space: perSecond*int64(d.Seconds()+1) + 64<<20,
+		queues: l.queues, retention: true, space: perSecond*int64(d.Seconds()+1)*int64(len(b.servers)) + 64<<20,
 		logFileSize: max(perSecond*int64(fileTime.Seconds())>>20, 8) << 20,
 	}
 	if b.name != floorBroker.name { // the others delete

@@ -12,7 +12,10 @@ import (
 
 // nats is the protocol of NATS JetStream. The topic is a stream on files, and a queue is
 // one of its subjects. The connections of a group share one pull consumer.
-type nats struct{ persistMode string }
+type nats struct {
+	persistMode string
+	replicas    int
+}
 
 // A natsConn gets its responses under subjects that begin with inbox.
 type natsConn struct {
@@ -79,9 +82,14 @@ func (c natsConn) call(subject, body string) error {
 	return err
 }
 
-func (p nats) createTopic(c *wire.Conn, _ int, keep time.Duration) error {
-	return newNATSConn(c).call("STREAM.CREATE."+topic,
-		fmt.Sprintf(`{"name":%q,"subjects":["%[1]s.*"],"storage":"file","persist_mode":%q,"max_age":%d}`, topic, p.persistMode, keep))
+func (p nats) createTopic(conn *wire.Conn, _ int, keep time.Duration) error {
+	c := newNATSConn(conn)
+	err := c.call("STREAM.CREATE."+topic,
+		fmt.Sprintf(`{"name":%q,"subjects":["%[1]s.*"],"storage":"file","persist_mode":%q,"max_age":%d,"num_replicas":%d}`, topic, p.persistMode, keep, p.replicas))
+	if err != nil || p.replicas == 1 {
+		return err
+	}
+	return c.lead("STREAM", topic)
 }
 
 // A natsProducer asks for a response to the last message of a batch only.
@@ -140,8 +148,12 @@ func (p nats) popper(c *wire.Conn, group string, _ int) (wire.Consumer, error) {
 	return (&natsConsumer{natsConn: newNATSConn(c), group: group, batch: popSize, acks: true}).create()
 }
 
-func (p nats) follower(c *wire.Conn, group string, _ int, acks bool) (wire.Consumer, error) {
-	return (&natsConsumer{natsConn: newNATSConn(c), group: group, batch: 1024, ahead: 1024, acks: acks}).create()
+func (p nats) follower(conn *wire.Conn, group string, _ int, acks bool) (wire.Consumer, error) {
+	c := &natsConsumer{natsConn: newNATSConn(conn), group: group, batch: 1024, ahead: 1024, acks: acks}
+	if _, err := c.create(); err != nil || p.replicas == 1 {
+		return c, err
+	}
+	return c, c.lead("CONSUMER", topic+"."+group)
 }
 
 func (c *natsConsumer) create() (wire.Consumer, error) {

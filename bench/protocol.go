@@ -35,12 +35,15 @@ type steadyProtocol interface {
 	follower(c *wire.Conn, group string, queues int, acks bool) (wire.Consumer, error)
 }
 
-func dial(addr string) (*wire.Conn, error) {
+func dial(addr string) (*wire.Conn, error) { return dialWithin(addr, time.Minute) }
+
+// dialWithin returns a connection whose reads and writes fail after timeout.
+func dialWithin(addr string, timeout time.Duration) (*wire.Conn, error) {
 	nc, err := net.Dial("tcp", addr)
 	if err != nil {
 		return nil, err
 	}
-	return wire.NewConn(nc, time.Minute), nil
+	return wire.NewConn(nc, timeout), nil
 }
 
 func randomBody() []byte {
