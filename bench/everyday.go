@@ -27,8 +27,19 @@ type steadyLoad struct {
 	queues      int
 	acks        bool     // the consumer acknowledges each message
 	brokers     []broker // in the order of their turns; the floor is the limit of the one after it
-	connect     func(ctx context.Context, r *runner, b *running, l steadyLoad) (steadyClients, error)
+	clients     clientKind
 }
+
+type clientKind struct {
+	connect func(ctx context.Context, r *runner, b *running, l steadyLoad) (steadyClients, error)
+	jvm     bool // they need as long a warm-up as a broker in a JVM
+}
+
+var (
+	lean     = clientKind{connectLean, false}
+	leanGRPC = clientKind{connectGRPC, false}
+	ownJava  = clientKind{connectJava, true}
+)
 
 // steadyClients are the producer and the consumer of a steadyLoad.
 type steadyClients interface {
@@ -42,13 +53,14 @@ var loneBrokers = []broker{floorBroker, gantryBroker, natsBroker, kafkaBroker, r
 
 // steadyLoads each differ from the first in one thing.
 var steadyLoads = []steadyLoad{
-	{"everyday", "10 000 a second, 16 queues, pulls", 10_000, 16, false, loneBrokers, connectLean},
-	{"everyday-slow", "1000 a second", 1000, 16, false, loneBrokers, connectLean},
-	{"everyday-fast", "50 000 a second", 50_000, 16, false, loneBrokers, connectLean},
-	{"everyday-queues", "1000 queues", 10_000, 1000, false, loneBrokers, connectLean},
-	{"everyday-pop", "pops with acks", 10_000, 16, true, loneBrokers, connectLean},
-	{"everyday-grpc", "gRPC", 10_000, 16, true, []broker{gantryGRPC, rocketMQProxy}, connectGRPC},
-	{"everyday-replicas", "three replicas", 10_000, 16, false, []broker{gantryGroup, natsCluster}, connectLean},
+	{"everyday", "10 000 a second, 16 queues, pulls", 10_000, 16, false, loneBrokers, lean},
+	{"everyday-slow", "1000 a second", 1000, 16, false, loneBrokers, lean},
+	{"everyday-fast", "50 000 a second", 50_000, 16, false, loneBrokers, lean},
+	{"everyday-queues", "1000 queues", 10_000, 1000, false, loneBrokers, lean},
+	{"everyday-pop", "pops with acks", 10_000, 16, true, loneBrokers, lean},
+	{"everyday-grpc", "gRPC", 10_000, 16, true, []broker{gantryGRPC, rocketMQProxy}, leanGRPC},
+	{"everyday-replicas", "three replicas", 10_000, 16, false, []broker{gantryGroup, natsCluster}, lean},
+	{"everyday-java", "each broker's own Java client", 10_000, 16, false, []broker{gantryBroker, natsBroker, kafkaBroker, rocketMQWithRoutes}, ownJava},
 }
 
 func steadySteps() (all []step) {
@@ -90,12 +102,12 @@ func (l steadyLoad) inRounds(ctx context.Context, r *runner) (failures error) {
 func (l steadyLoad) measure(ctx context.Context, r *runner, b broker, d time.Duration) (res bench.Result, err error) {
 	l.rate *= r.scale
 	warmUp := r.warmUp
-	if !b.jvm {
+	if !b.jvm && !l.clients.jvm {
 		warmUp = min(warmUp, settleTime)
 	}
 	others, s := diskUsed(r.dir), l.setup(b, warmUp+d)
 	err = r.with(ctx, b, s, func(started *running) error {
-		clients, err := l.connect(ctx, r, started, l)
+		clients, err := l.clients.connect(ctx, r, started, l)
 		if err != nil {
 			return err
 		}

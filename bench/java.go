@@ -31,12 +31,16 @@ var javaVersion = sync.OnceValue(func() string {
 	return "no Java"
 })
 
-// java returns the command of a JVM with the classes and jars of a tool. It writes into the
+// java returns the command of a JVM with the classes and jars of some tools. It writes into the
 // step's directory only. RocketMQ logs nothing after silenceJava.
-func (r *runner) java(ctx context.Context, tool, heap string, args ...string) *exec.Cmd {
-	classes, logging := r.tool(tool), filepath.Join(r.dir, "logback.xml")
+func (r *runner) java(ctx context.Context, tools, heap string, args ...string) *exec.Cmd {
+	var classes []string
+	for tool := range strings.FieldsSeq(tools) {
+		classes = append(classes, r.tool(tool), r.tool(tool)+"/lib/*")
+	}
+	logging := filepath.Join(r.dir, "logback.xml")
 	options := []string{
-		"-Xms" + heap, "-Xmx" + heap, "-XX:+UseG1GC", "-XX:+AlwaysPreTouch", "-XX:-UsePerfData", "-cp", classes + ":" + classes + "/lib/*",
+		"-Xms" + heap, "-Xmx" + heap, "-XX:+UseG1GC", "-XX:+AlwaysPreTouch", "-XX:-UsePerfData", "-cp", strings.Join(classes, ":"),
 		"-Duser.home=" + r.dir, "-Djava.io.tmpdir=" + r.dir, "-Drocketmq.home.dir=" + r.dir,
 		"-Dlogback.configurationFile=" + logging, "-Drmq.logback.configurationFile=" + logging,
 	}
