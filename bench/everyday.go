@@ -18,6 +18,8 @@ const (
 	settleTime = keep
 	// fileTime is how long a log file of Gantry or RocketMQ lasts, so that each measurement has rolls.
 	fileTime = 5 * time.Second
+	// steadyGroup is the consumer's group, also in SteadyBench.java.
+	steadyGroup = "Bench"
 )
 
 // A steadyLoad is a producer at a fixed rate and a consumer that waits for its messages.
@@ -107,6 +109,12 @@ func (l steadyLoad) measure(ctx context.Context, r *runner, b broker, d time.Dur
 	}
 	others, s := diskUsed(r.dir), l.setup(b, warmUp+d)
 	err = r.with(ctx, b, s, func(started *running) error {
+		// A file expires as soon as it is full. A retention pass just then would delete messages that are on their way.
+		if b.name == ourName {
+			if err := r.admin(ctx, keepingUnread(steadyGroup)); err != nil {
+				return err
+			}
+		}
 		clients, err := l.clients.connect(ctx, r, started, l)
 		if err != nil {
 			return err
@@ -165,7 +173,7 @@ func connectLean(_ context.Context, _ *runner, b *running, l steadyLoad) (steady
 }
 
 func newLeanClients(b *running, l steadyLoad, addr string, p steadyProtocol, inFlight int) (steadyClients, error) {
-	followers, err := connect(addr, 1, func(c *wire.Conn, _ int) (wire.Consumer, error) { return p.follower(c, b.newGroup(), l.queues, l.acks) })
+	followers, err := connect(addr, 1, func(c *wire.Conn, _ int) (wire.Consumer, error) { return p.follower(c, steadyGroup, l.queues, l.acks) })
 	if err != nil {
 		return nil, err
 	}

@@ -20,10 +20,22 @@ func reserving(hours int) string {
 	return fmt.Sprintf("updateTopic -t %s -r %d -w %[2]d -a +reserve.time=%d", topic, queues, hours)
 }
 
+func keepingUnread(group string) string {
+	return "updateSubGroup -g " + group + " --attributes +keep.unread.topics=" + topic
+}
+
+// admin runs a command of gantry admin at the broker.
+func (r *runner) admin(ctx context.Context, command string) error {
+	if out, err := exec.CommandContext(ctx, r.gantry, strings.Fields("admin "+command+" -b "+brokerAddr)...).CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w: %s", command, err, out)
+	}
+	return nil
+}
+
 // keepings begins with the one that the others are compared with.
 var keepings = []keeping{
 	{mode: "keep-default"},
-	{mode: "keep-unread", admin: []string{reserving(6), "updateSubGroup -g Keeper --attributes +keep.unread.topics=" + topic}},
+	{mode: "keep-unread", admin: []string{reserving(6), keepingUnread("Keeper")}},
 	{mode: "keep-archive", admin: []string{reserving(8760)}},
 	{mode: "keep-backup", backup: true},
 }
@@ -39,8 +51,8 @@ func retentionCost(ctx context.Context, r *runner) error {
 			var res bench.Result
 			err := r.with(ctx, gantryBroker, s, func(b *running) (err error) {
 				for _, command := range k.admin {
-					if out, err := exec.CommandContext(ctx, r.gantry, strings.Fields("admin "+command+" -b "+brokerAddr)...).CombinedOutput(); err != nil {
-						return fmt.Errorf("%s: %w: %s", command, err, out)
+					if err := r.admin(ctx, command); err != nil {
+						return err
 					}
 				}
 				res, err = r.measureWay(ctx, b, w, 6*rowTime)
