@@ -69,7 +69,20 @@ func steadySteps() (all []step) {
 	for _, l := range steadyLoads {
 		all = append(all, step{l.mode, l.inRounds})
 	}
-	return all
+	return append(all, step{enduranceMode, endurance})
+}
+
+const enduranceMode = "endurance"
+
+// endurance gives Gantry alone the first load for a long time, to find its worst latency.
+func endurance(ctx context.Context, r *runner) error {
+	l := steadyLoads[0]
+	l.mode = enduranceMode
+	res, err := l.measure(ctx, r, gantryBroker, r.enduranceTime)
+	if err == nil {
+		r.keep(res)
+	}
+	return err
 }
 
 func (b broker) isPeer() bool { return b.name != ourName && b.name != floorBroker.name }

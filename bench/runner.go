@@ -26,7 +26,11 @@ type runner struct {
 
 // runStep gives the step its own directory, so that a killed program leaves nothing.
 func (o options) runStep(ctx context.Context, s step) record {
-	ctx, cancel := context.WithTimeout(ctx, o.timeout+o.mixedTime+time.Duration(o.rounds*len(brokers))*(o.warmUp+o.steadyTime))
+	longest := o.timeout + o.mixedTime + time.Duration(o.rounds*len(brokers))*(o.warmUp+o.steadyTime)
+	if s.name == enduranceMode {
+		longest = o.timeout + o.enduranceTime
+	}
+	ctx, cancel := context.WithTimeout(ctx, longest)
 	defer cancel()
 	r := runner{o, record{Step: s.name, Setting: o.setting(), Scale: o.scale}}
 	load, _ := os.ReadFile("/proc/loadavg")
