@@ -47,6 +47,8 @@ var (
 type steadyClients interface {
 	// run sends for so long, and waits for the messages. With bench.ErrMissing the result is valid too.
 	run(ctx context.Context, d time.Duration) (bench.Result, error)
+	// jvms returns the processes of the clients that run in a JVM.
+	jvms() []int
 	Close()
 }
 
@@ -116,11 +118,11 @@ func (l steadyLoad) inRounds(ctx context.Context, r *runner) (failures error) {
 // measure starts a broker, warms it up with the load, and measures the load for so long.
 func (l steadyLoad) measure(ctx context.Context, r *runner, b broker, d time.Duration) (res bench.Result, err error) {
 	l.rate *= r.scale
-	warmUp := r.warmUp
+	warmUpTime := r.warmUp
 	if !b.jvm && !l.clients.jvm {
-		warmUp = min(warmUp, settleTime)
+		warmUpTime = min(warmUpTime, settleTime)
 	}
-	others, s := diskUsed(r.dir), l.setup(b, warmUp+d)
+	others, s := diskUsed(r.dir), l.setup(b, warmUpTime+d)
 	err = r.with(ctx, b, s, func(started *running) error {
 		// A file expires as soon as it is full. A retention pass just then would delete messages that are on their way.
 		if b.name == ourName {
@@ -142,7 +144,12 @@ func (l steadyLoad) measure(ctx context.Context, r *runner, b broker, d time.Dur
 			}
 			return res, err
 		}
-		if _, err := run(ctx, warmUp); err != nil {
+		compiling := func() time.Duration { return compilerTime(started.pids) + compilerTime(clients.jvms()) }
+		err = warmUp(warmUpTime, compiling, func(d time.Duration) error {
+			_, err := run(ctx, d)
+			return err
+		})
+		if err != nil {
 			return fmt.Errorf("warm up: %w", err)
 		}
 		res, err = watchingDisk(ctx, r.dir, others, func(ctx context.Context) (bench.Result, error) { return run(ctx, d) })
@@ -193,6 +200,8 @@ func newLeanClients(b *running, l steadyLoad, addr string, p steadyProtocol, inF
 	sends := bench.Sends{Messages: math.MaxInt32, Batch: 1, InFlight: inFlight, Rate: l.rate, Punctual: true, PIDs: b.pids}
 	return leanClients{bench.Follow(followers[0]), addr, p, l.queues, sends}, nil
 }
+
+func (leanClients) jvms() []int { return nil }
 
 func (c leanClients) run(ctx context.Context, d time.Duration) (bench.Result, error) {
 	producers, err := connect(c.addr, 1, func(conn *wire.Conn, _ int) (wire.Producer, error) { return c.protocol.steadyProducer(conn, c.queues) })

@@ -100,6 +100,8 @@ func (c *javaClients) run(ctx context.Context, d time.Duration) (bench.Result, e
 	return res.Result, err
 }
 
+func (c *javaClients) jvms() []int { return []int{c.cmd.Process.Pid} }
+
 func (c *javaClients) kill() { _ = c.cmd.Process.Kill() } // it may have ended
 
 func (c *javaClients) Close() {

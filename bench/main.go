@@ -54,7 +54,7 @@ func main() {
 		}
 		return nil
 	})
-	flag.DurationVar(&o.warmUp, "warm-up", 40*time.Second, "the longest time for which a broker in a JVM is warmed up")
+	flag.DurationVar(&o.warmUp, "warm-up", 40*time.Second, "the time for which a JVM is warmed up; an everyday load goes on for up to three times as long while it still compiles")
 	flag.DurationVar(&o.mixedTime, "mixed", 10*time.Minute, "the time of a mixed run")
 	flag.IntVar(&o.mixedQueues, "mixed-queues", 1000, "the queues of a mixed run; fewer try it out")
 	flag.Float64Var(&o.mixedRate, "mixed-rate", 0, "messages a second in a mixed run (default: half the broker's highest rate)")
