@@ -35,12 +35,14 @@ type steadyLoad struct {
 type clientKind struct {
 	connect func(ctx context.Context, r *runner, b *running, l steadyLoad) (steadyClients, error)
 	jvm     bool // they need as long a warm-up as a broker in a JVM
+	// othersFrom is the mode that stands in for the brokers that do not speak the clients' protocol.
+	othersFrom string
 }
 
 var (
-	lean     = clientKind{connectLean, false}
-	leanGRPC = clientKind{connectGRPC, false}
-	ownJava  = clientKind{connectJava, true}
+	lean     = clientKind{connect: connectLean}
+	leanGRPC = clientKind{connect: connectGRPC, othersFrom: "everyday-pop"}
+	ownJava  = clientKind{connect: connectJava, jvm: true}
 )
 
 // steadyClients are the producer and the consumer of a steadyLoad.

@@ -98,17 +98,18 @@ func (p *report) Everyday(columnList string) string {
 			continue
 		}
 		table := tableHead("| "+l.about+" | |", columns)
-		for _, w := range rows {
-			var remark string
-			if slices.ContainsFunc(w.runs, fellBehind) {
-				remark = " **fell behind**"
-			}
-			table += fmt.Sprintf("\n| %s |%s |", w.name, remark)
-			for _, c := range columns {
-				table += w.cell(figures[c], true) + " |"
-			}
+		add := func(w row, remark string) {
+			table += w.steadyLine(remark, columns)
 			if w.kind == peer {
 				p.noteLosses(find(rows, ourName), w, columns)
+			}
+		}
+		for _, w := range rows {
+			add(w, "")
+		}
+		for _, w := range p.Records.rows(l.clients.othersFrom) {
+			if !slices.ContainsFunc(l.brokers, func(b broker) bool { return b.name == w.name }) {
+				add(w, " *own protocol*")
 			}
 		}
 		text = append(text, table)
@@ -117,4 +118,34 @@ func (p *report) Everyday(columnList string) string {
 		text = append(text, "Not measured: "+strings.Join(missing, "; ")+".")
 	}
 	return strings.Join(text, "\n\n")
+}
+
+// Endurance shows the line of Gantry's long run, or nothing.
+func (p *report) Endurance(columnList string) string {
+	w, columns := find(p.Records.rows(enduranceMode), ourName), strings.Fields(columnList)
+	if len(w.runs) == 0 {
+		return ""
+	}
+	return tableHead("| "+steadyLoads[0].about+" | |", columns) + w.steadyLine("", columns)
+}
+
+// steadyLine is the line of a broker under a steady load.
+func (w row) steadyLine(remark string, columns []string) string {
+	if slices.ContainsFunc(w.runs, fellBehind) {
+		remark += " **fell behind**"
+	}
+	line := fmt.Sprintf("\n| %s |%s |", w.name, remark)
+	for _, c := range columns {
+		line += w.cell(figures[c], true) + " |"
+	}
+	return line
+}
+
+// SteadyModes lists the modes that Everyday and Endurance show.
+func (*report) SteadyModes() string {
+	var modes []string
+	for _, s := range steadySteps() {
+		modes = append(modes, s.name)
+	}
+	return strings.Join(modes, " ")
 }

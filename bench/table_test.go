@@ -1,6 +1,8 @@
 package main
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -48,4 +50,51 @@ func TestTableOfEverydayLoads(t *testing.T) {
 	if len(p.ToPeers) != 1 || !strings.HasSuffix(p.ToPeers[0], "NATS 2.15.3: p99 3.0 ×") {
 		t.Errorf("losses: %q", p.ToPeers)
 	}
+}
+
+// Every step of a steady load reaches the page by itself.
+func TestPageShowsEverySteadyLoad(t *testing.T) {
+	pageOf := func(results ...bench.Result) string {
+		dir := t.TempDir()
+		if err := writeReport(dir, records{{Scale: 1, Results: results}}); err != nil {
+			t.Fatal(err)
+		}
+		text, _ := os.ReadFile(filepath.Join(dir, "performance.md"))
+		return string(text)
+	}
+	check := func(page string, wanted ...string) {
+		t.Helper()
+		for _, want := range wanted {
+			if !strings.Contains(page, want) {
+				t.Fatalf("%q is missing in:\n%s", want, page)
+			}
+		}
+	}
+	// rounds returns two rounds of each broker. The last broker is behind in one.
+	rounds := func(l steadyLoad) (all []bench.Result) {
+		for i, b := range l.brokers {
+			res := bench.Result{Name: b.name, Mode: l.mode, Offered: l.rate, PerSecond: l.rate, P50: 1}
+			all = append(all, res)
+			if res.P50 = 3; i == len(l.brokers)-1 {
+				res.PerSecond /= 2
+			}
+			all = append(all, res)
+		}
+		return all
+	}
+	const spread = " 2.00 ms (1.00 ms – 3.00 ms) |"
+	var withAcks []bench.Result
+	for _, l := range steadyLoads {
+		check(pageOf(rounds(l)...), "\n| "+l.about+" | | p50 |", "\n| gantry | |"+spread, "\n| "+l.brokers[len(l.brokers)-1].name+" | **fell behind** |"+spread)
+		if l.acks {
+			withAcks = append(withAcks, rounds(l)...)
+		}
+	}
+	page := pageOf(withAcks...)
+	check(page, "| Kafka 4.4.0 | *own protocol* |"+spread, "| NATS 2.15.3 | *own protocol* |", "| floor | *own protocol* |")
+	if n := strings.Count(page, "| *own protocol*"); n != 3 || strings.Contains(page, "one long run") {
+		t.Errorf("want three borrowed lines and no long run, got %d in:\n%s", n, page)
+	}
+	long := bench.Result{Name: ourName, Mode: enduranceMode, Offered: 10, PerSecond: 10, Seconds: 60, Max: 42}
+	check(pageOf(long), "one long run", "\n| gantry | | 60.0 s | | | | 42.0 ms | |\n")
 }
