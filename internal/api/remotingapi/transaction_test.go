@@ -36,6 +36,7 @@ func TestEndTransaction(t *testing.T) {
 			"The producer group wrong":                 func(h *remoting.EndTransactionRequest) { h.ProducerGroup = "other" },
 			"The transaction state table offset wrong": func(h *remoting.EndTransactionRequest) { h.TranStateTableOffset++ },
 			"Find prepared transaction message failed": func(h *remoting.EndTransactionRequest) { h.CommitLogOffset++ },
+			"has another id":                           func(h *remoting.EndTransactionRequest) { h.MsgID, h.TransactionID = a.Key, a.Key },
 			"commitOrRollback=7":                       func(h *remoting.EndTransactionRequest) { h.CommitOrRollback = 7 },
 		} {
 			h := c.End(remoting.TransactionCommit, false)
@@ -66,6 +67,27 @@ func TestEndTransaction(t *testing.T) {
 
 		r.OK(remoting.ReqDeleteTopicInBroker, &remoting.DeleteTopicRequest{Topic: "T"}, nil)
 		r.Refused(remoting.CodeTopicNotExist, remoting.ReqEndTransaction, c.End(remoting.TransactionCommit, false), nil)
+	})
+}
+
+// Apache's broker reads neither id of the request.
+func TestEndTransactionTakesOtherIDsThanTheMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startRig(t)
+		r.CreateTopic("T", 1)
+		for body, ids := range map[string]func(offsetID string) (msgID, transactionID string){
+			"none":      func(string) (string, string) { return "", "" },
+			"its own":   func(string) (string, string) { return "order-7", "7" },
+			"positions": func(offsetID string) (string, string) { return offsetID, offsetID },
+		} {
+			h := r.Begin("T", body).End(remoting.TransactionCommit, false)
+			_, offsetID := r.last(message.HalfTopic, 0)
+			h.MsgID, h.TransactionID = ids(offsetID)
+			r.OK(remoting.ReqEndTransaction, h, nil)
+			if m, _ := r.last("T", 0); string(m.Body) != body {
+				t.Errorf("with %s as ids, the last message is %q", body, m.Body)
+			}
+		}
 	})
 }
 

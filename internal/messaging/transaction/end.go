@@ -24,7 +24,7 @@ func noHalf(format string, args ...any) error { return NoHalfError(fmt.Sprintf(f
 // EndRequest commits or rolls back a transaction.
 type EndRequest struct {
 	ProducerGroup string
-	UniqKey       string // if set, the half message must have it
+	UniqKey       string // if set, the half message must not have another
 	Topic         string // if set, the half message must be for it
 	// At and QueueOffset name the half message or any copy of it.
 	At          message.PhysicalOffset
@@ -98,7 +98,7 @@ func (t *table) load(req EndRequest) (*message.Ext, error) {
 		return nil, noHalf("The producer group wrong")
 	case req.Topic != "" && req.Topic != realTopic(&m.Message).Value():
 		return nil, noHalf("the half message at %d is for another topic", req.At)
-	case req.UniqKey != "" && req.UniqKey != m.UniqKey():
+	case req.UniqKey != "" && m.UniqKey() != "" && req.UniqKey != m.UniqKey():
 		return nil, noHalf("the half message at %d has another id", req.At)
 	case m.QueueOffset != req.QueueOffset:
 		return nil, noHalf("The transaction state table offset wrong")
