@@ -80,6 +80,14 @@ func (n *nemesis) undoSlip(h *host) {
 	slip := pick(n.random, "purgeTopic", "deleteTopic", "reserve.time")
 	n.count(h, slip)
 	n.stopClients()
+	n.eventually(tools, func() error { // nothing is taken from an archive that has not begun
+		var table remoting.TopicConfigTable
+		err := n.operator.ask(master(), remoting.ReqGetAllTopicConfig, nil, "", &table)
+		if err == nil && table.Topics[name].Attributes["archive.id"] == "" {
+			err = fmt.Errorf("the archive of %s has not begun", name)
+		}
+		return err
+	})
 	n.eventually(tools, func() error {
 		switch slip {
 		case "purgeTopic":
