@@ -168,6 +168,24 @@ func TestExtensionLost(t *testing.T) {
 	must(t, table.Close())
 }
 
+// A replay that only replaces units leaves nothing in the queue's own buffer.
+func TestExtensionThatAReplayHasMadeAnewIsSynced(t *testing.T) {
+	mem := memfs.New()
+	table, _ := openTable(t, withExtension(mem), all)
+	putExts(t, queue(t, table, "T", 0), 0, 2)
+	must(t, table.Close())
+	must(t, mem.Remove(extFile(0)))
+	table, _ = openTable(t, withExtension(mem), all)
+	for k := range int64(2) {
+		_, err := table.Get("T", 0).EnsureExt(message.QueueOffset(k), unit(k), extUnit(k))
+		must(t, err)
+	}
+	must(t, table.Sync(context.Background()))
+	table = reopen(t, table, all)
+	wantExts(t, table.Get("T", 0), 0)
+	must(t, table.Close())
+}
+
 func TestExtensionDamage(t *testing.T) {
 	for name, damage := range map[string]func(tb testing.TB, fsys vfs.FS){
 		"size field":      func(tb testing.TB, fsys vfs.FS) { overwrite(tb, fsys, extFile(0), []byte{0x7f, 0xff}, 30) },

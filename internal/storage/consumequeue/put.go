@@ -327,6 +327,9 @@ func (q *Queue) putBelowLocked(p *putting) error {
 		return base.Corruptf(q.files.path(n), pos, "slot of queue offset %d holds %+v, not %+v", p.slot, old, p.unit)
 	}
 	u, err := q.withExtLocked(p)
+	if err == nil && q.ext != nil { // only a queue with buffered units of its own is written out later
+		err = q.ext.writeOut()
+	}
 	if err != nil {
 		return err
 	}
