@@ -120,7 +120,7 @@ func (g *group) moments(r *rand.Rand, count int) (moments []int64) {
 	}
 	first, last := series[len(series)-1].First.Moment(), series[len(series)-1].Last.Moment()
 	acknowledged := g.ledger.Acknowledgements(faultsTopic)
-	for range count - 1 {
+	for range min(count-1, len(acknowledged)) { // a group that has gone back may have none
 		moments = append(moments, min(max(pick(r, acknowledged...).Answered.UnixMilli(), first, g.preparedAt), last))
 	}
 	slices.Sort(moments)
