@@ -23,6 +23,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/settings"
@@ -67,6 +68,8 @@ type Coordinator struct {
 	// mu is held for reading while table is used, and for writing to replace it.
 	mu    sync.RWMutex
 	table *table
+	// abandons is set by AbandonCommits. A master whose hand-over has failed may get a new table after that.
+	abandons atomic.Bool
 }
 
 // New returns a coordinator that knows no transaction. A master calls Restore and then RunChecks.
@@ -102,6 +105,7 @@ func (c *Coordinator) Forget() { c.replace(newTable(&c.env)) }
 func (c *Coordinator) AbandonCommits() {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
+	c.abandons.Store(true)
 	c.table.endMastership()
 }
 
@@ -111,4 +115,7 @@ func (c *Coordinator) replace(t *table) {
 	defer c.mu.Unlock()
 	c.table.saveOffsets()
 	c.table = t
+	if c.abandons.Load() {
+		t.endMastership()
+	}
 }

@@ -171,3 +171,15 @@ func TestLateCommitOfLostMessage(t *testing.T) {
 		refused(t, errOf(r.End(t.Context(), x)), "Find prepared transaction message failed")
 	})
 }
+
+// A master whose hand-over fails resumes while it stops.
+func TestCommitsStayAbandonedInALaterTable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.AbandonCommits()
+		r.Forget()
+		if r.current().whileMaster.Err() == nil {
+			t.Error("a commit would wait for the slaves again")
+		}
+	})
+}
