@@ -180,10 +180,13 @@ func (q *queue) due(v *view, end message.QueueOffset) func(*message.Header) bool
 	if err != nil || age < 0 { // the message is damaged, or the clock was set back
 		age = math.MaxInt64
 	}
-	if interval := settings.CompactionInterval.Of(s.env.Settings()); q.compacts && age >= interval && stored <= now {
+	if interval := settings.CompactionInterval.Of(s.env.Settings()); q.compacts {
+		timeOf := s.Store.ExpiryTimes() // store times from a clock that was ahead would put compaction off
 		newest := now - min(interval, compactionLag).Milliseconds()
-		return func(h *message.Header) bool {
-			return h.PhysicalOffset < flushed && (h.StoreTimestamp <= newest || h.PhysicalOffset < closed)
+		if err != nil || now-timeOf(at, stored) >= interval.Milliseconds() {
+			return func(h *message.Header) bool {
+				return h.PhysicalOffset < flushed && (timeOf(h.PhysicalOffset, h.StoreTimestamp) <= newest || h.PhysicalOffset < closed)
+			}
 		}
 	}
 	if at < closed && (age >= s.copyDelay() || int64(end-v.state.End)*int64(s.SizeAt(at)) >= s.env.Limits.RawSize || s.diskIsFilling() || s.aSlaveLacks(at)) {

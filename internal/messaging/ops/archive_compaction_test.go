@@ -66,6 +66,20 @@ func TestCompactionTopicKeepsTheNewestMessageOfEachKey(t *testing.T) {
 	}, compactsSoon)
 }
 
+func TestMessagesFromAClockThatWasAheadAreCompacted(t *testing.T) {
+	withArchive(t, compaction, func(r *archiveRig) {
+		r.ahead.Store(int64(20 * time.Hour))
+		r.send("1", message.PropKeys, "a")
+		r.send("2", message.PropKeys, "a")
+		r.ahead.Store(0)
+		_, err := r.env.Store.CorrectTimes(r.t.Context())
+		r.want(err, nil)
+		r.setKeys("a=3")
+		r.pass(time.Minute)
+		r.wantDrained(0, []string{"3"})
+	}, compactsSoon)
+}
+
 func TestMessageThatASlaveLacksReplacesNoValue(t *testing.T) {
 	var acked atomic.Int64
 	withArchive(t, compaction, func(r *archiveRig) {
