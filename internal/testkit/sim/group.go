@@ -45,7 +45,7 @@ type group struct {
 	offsetsAtCleanings []remoting.ConsumerOffsets // at the start of each forced cleaning
 	givenUp            []string                   // the topics that the operator has given up for a lost object
 	hasGivenUp         bool
-	undone             []string // those of them whose purge an accepted loss may have undone
+	undone             []string // the topics in which an accepted loss may have undone a purge, or the record of a loss
 	hasSkippedIndex    bool     // a member has run without an index, so the indexes may differ
 
 	// cluster.mu guards these.
