@@ -33,8 +33,8 @@ func (s *Store) Undo(ctx context.Context, name, id string, dryRun bool) (archive
 	}
 	defer s.undoing.Release()
 	deleted := slices.DeleteFunc(s.deletions(), func(d deletion) bool {
-		own, _ := s.use(d)
-		return d.Topic != name || own || id != "" && d.ID != id || d.Config == nil || d.Ran == archive.Erased
+		_, isBack := s.use(d) // the topic may have begun a new generation since
+		return d.Topic != name || isBack || id != "" && d.ID != id || d.Config == nil || d.Ran == archive.Erased
 	})
 	if _, exists := s.env.Topics.Get(name); !exists {
 		if len(deleted) == 0 {

@@ -166,6 +166,20 @@ func TestDeletedTopicComesBackAndGoesOn(t *testing.T) {
 	})
 }
 
+func TestRestoredTopicIsNoNewerOneAfterANewGeneration(t *testing.T) {
+	withRig(t, forADay, func(r *rig) {
+		r.archiveNumbers(0, 10)
+		r.deleteTopic(false)
+		noted := r.deletions()[0]
+		r.undo()
+		r.fork()
+		r.ledger.use(func(c *ledgerContent) { c.putDeletion(noted) }) // as a promoted slave may still have it
+		if _, err := r.Undo(background, "T", "", false); !errors.Is(err, ErrNothingToUndo) {
+			t.Errorf("the error is %v", err)
+		}
+	})
+}
+
 func TestEndedSegmentsStayForTheRunningTime(t *testing.T) {
 	t.Parallel()
 	for name, slip := range slips {
