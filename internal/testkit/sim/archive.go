@@ -74,7 +74,8 @@ func (g *group) acceptLostKeys() {
 // told only of the gaps that the broker names, so all other messages must be there afterwards.
 func (n *nemesis) undoSlip(h *host) {
 	name, master := longTopic.name, func() string { return n.master.Addr }
-	if slices.Contains(n.givenUp, name) || n.isFragile {
+	// For a minute after a write that had no room, a broker erases at once.
+	if slices.Contains(n.givenUp, name) || n.isFragile || time.Since(n.shareFullUntil) <= time.Minute {
 		return
 	}
 	slip := pick(n.random, "purgeTopic", "deleteTopic", "reserve.time")

@@ -22,7 +22,14 @@ func impair(how Impairment) func(*nemesis, *host) {
 		hosts := pick(n.random, n.brokers, n.brokers, []*host{n.master}, []*host{pick(n.random, n.brokers...)})
 		n.count(nil, "for", namesOf(hosts, func(h *host) string { return h.name }))
 		for _, h := range hosts {
-			n.impair(h, share, func() func() { return h.virtual().ImpairShare(how) })
+			n.impair(h, share, func() func() {
+				mend := h.virtual().ImpairShare(how)
+				return func() {
+					if mend(); how == ShareFull {
+						n.shareFullUntil = time.Now()
+					}
+				}
+			})
 		}
 	}
 }
