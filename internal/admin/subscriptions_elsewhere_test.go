@@ -62,9 +62,11 @@ func TestBrokersTellEachOtherSubscriptionsUnderAccessControl(t *testing.T) {
 	for name, c := range map[string]struct {
 		inner  []string
 		absent time.Duration // of the new member
+		skips  int64
 	}{
-		"with the servers' credentials":       {[]string{`innerClientAuthenticationCredentials={"accessKey":"root","secretKey":"12345678"}`}, 5 * time.Minute},
-		"without them, until members find it": {nil, time.Minute},
+		"with the servers' credentials":       {[]string{`innerClientAuthenticationCredentials={"accessKey":"root","secretKey":"12345678"}`}, 5 * time.Minute, 0},
+		"without them, until members find it": {nil, time.Minute, 0},
+		"without them, it counts later skips": {nil, 5 * time.Minute, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -93,10 +95,59 @@ func TestBrokersTellEachOtherSubscriptionsUnderAccessControl(t *testing.T) {
 				popTags(t, member, b.Addr(), "a")
 				must(root.Do(t.Context(), b.Addr(), remoting.ReqSendMessage, &remoting.SendMessageRequest{ProducerGroup: "P", Topic: "T", DefaultTopic: "TBW102", Properties: "TAGS\x01b\x02"}, []byte("m")))
 				time.Sleep(c.absent)
-				if old, fresh := popTags(t, member, b.Addr(), "a"), popTags(t, member, b.Addr(), "a || b"); old != 0 || fresh != 1 {
+				if old, fresh := popTags(t, member, b.Addr(), "a"), popTags(t, member, b.Addr(), "a || b"); old != 0 || fresh != 1-int(c.skips) {
 					t.Errorf("the old member has got %d messages, and the new one %d", old, fresh)
 				}
+				wantSkips(t, root, c.skips)
 			})
 		})
+	}
+}
+
+func TestSubscriptionThatOnlyAStoppedBrokerKnows(t *testing.T) {
+	for name, then := range map[string]struct {
+		happens func(growing)
+		fresh   int
+		skips   int64
+	}{
+		"its message waits": {func(growing) { time.Sleep(9 * time.Minute) }, 1, 0},
+		"or is counted":     {func(growing) { time.Sleep(12 * time.Minute) }, 0, 1},
+		"unless the broker is given up": {func(c growing) {
+			_, err := c.Retire(c.t.Context(), "broker-a")
+			c.Must(err)
+			time.Sleep(time.Minute)
+		}, 0, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				c := startGrowing(t)
+				c.Must(c.UpdateGroup(t.Context(), c.A.Addr(), waitingGroup()))
+				popTags(t, c.Client, c.A.Addr(), "a || b")
+				c.Must(c.A.Shutdown(t.Context()))
+				c.Must(c.UpdateGroup(t.Context(), c.B.Addr(), waitingGroup()))
+				c.topic(c.B, "T")
+				c.SetOffset("G", c.B, 0, 0)
+				c.Put(c.B, 0, "m", "TAGS", "b")
+				popTags(t, c.Client, c.B.Addr(), "a")
+				then.happens(c)
+				if old, fresh := popTags(t, c.Client, c.B.Addr(), "a"), popTags(t, c.Client, c.B.Addr(), "a || b"); old != 0 || fresh != then.fresh {
+					t.Errorf("the old member has got %d messages, and the new one %d", old, fresh)
+				}
+				wantSkips(t, c.Admin, then.skips)
+			})
+		})
+	}
+}
+
+func wantSkips(t *testing.T, a *admin.Admin, want int64) {
+	t.Helper()
+	brokers, err := a.Brokers(t.Context())
+	var copies []admin.GroupCopy
+	for _, b := range brokers {
+		copies = append(copies, admin.GroupCopy{Broker: b, Config: remoting.GroupConfig{GroupName: "G", Attributes: map[string]string{"subscription.conflict": "wait"}}})
+	}
+	if got, err2 := a.GroupConflicts(t.Context(), copies); err != nil || err2 != nil || got.Skipped != want {
+		t.Errorf("the conflicts are %+v, %v, %v; want %d skips", got, err, err2, want)
 	}
 }

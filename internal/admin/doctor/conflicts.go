@@ -20,7 +20,7 @@ func subscriptionSkips(e *exam) {
 				Severity: Critical, Broker: s.Name, Topic: n.Topic, Group: n.Group,
 				Summary:  textf("Group %s has skipped messages of %s that one of its subscriptions wanted.", n.Group, n.Topic),
 				Evidence: []Text{textf("Skipped on %s: %d, the last ones %s ago.", s.Name, n.Count, span(e.since(n.At)))},
-				Harm:     textf("No member that wanted them read them within subscription.wait. They count as consumed."),
+				Harm:     textf("No member that wanted them read them within subscription.wait. They count as consumed. A broker that cannot ask the topic's other brokers for subscriptions counts every skip, and its log says so."),
 				Remedy:   textf("If the tag was dropped on purpose, nothing is to do. Otherwise give all members the same subscription, and move the group back with group seek; the broker's log names the offsets. Set subscription.wait above the time that a deployment takes."),
 				Commands: []string{e.line("group describe", n.Group)},
 			})

@@ -15,7 +15,9 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/gantrymq/gantry/gantrytest"
+	"github.com/gantrymq/gantry/internal/admin/admintest"
 	"github.com/gantrymq/gantry/internal/api/proxy"
+	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/internal/vnet/memnet"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -33,52 +35,103 @@ func deployByGRPC(t *testing.T, viaProxy bool) {
 	onHost := remoting.ClientOptions{Options: remoting.Options{Network: host}}
 	admin := remoting.NewClient(onHost)
 	defer admin.Close()
-	create := remoting.NewRequest(remoting.ReqUpdateAndCreateSubscriptionGroup, nil)
-	create.Body = []byte(`{"groupName":"G","attributes":{"+subscription.conflict":"wait"}}`)
-	must(0, must(admin.Invoke(t.Context(), pair.Addr, create)).Err())
+	createWaitingGroup(t, admin, pair.Addr)
 	endpoint := pair.Addr
 	if viaProxy {
 		server := must(proxy.Start(proxy.ServerOptions{Listen: "127.0.0.1:0", Cluster: proxy.Options{Client: onHost, NameServers: []string{pair.NameServer}}}))
 		defer server.Shutdown(context.Background())
 		endpoint = server.Addr.String()
 	}
-	connect := func(ctx context.Context, addr string) (net.Conn, error) { return host.Dial(ctx, "tcp", addr) }
-	conn := must(grpc.NewClient("passthrough:///"+endpoint, grpc.WithContextDialer(connect), grpc.WithTransportCredentials(insecure.NewCredentials())))
-	defer conn.Close()
-
-	service, topic, group := pb.NewMessagingServiceClient(conn), &pb.Resource{Name: "T"}, &pb.Resource{Name: "G"}
-	as := func(id string) context.Context {
-		return headers.AppendToOutgoingContext(t.Context(), "x-mq-client-id", id)
-	}
-	receives := func(id, tags, want string, invisible time.Duration) {
-		t.Helper()
-		stream := must(service.ReceiveMessage(as(id), &pb.ReceiveMessageRequest{
-			Group: group, MessageQueue: &pb.MessageQueue{Topic: topic, Id: -1}, FilterExpression: &pb.FilterExpression{Type: pb.FilterType_TAG, Expression: tags},
-			BatchSize: 8, InvisibleDuration: durationpb.New(invisible), LongPollingTimeout: durationpb.New(time.Second),
-		}))
-		var got []string
-		for resp, err := stream.Recv(); err == nil; resp, err = stream.Recv() {
-			if m := resp.GetMessage(); m != nil {
-				got = append(got, string(m.Body))
-			}
-		}
-		if strings.Join(got, " ") != want {
-			t.Fatalf("%s has received %q, want %q", id, got, want)
-		}
-	}
+	c := connectMembers(t, host, endpoint)
 	// This client has only asked for its assignment, so the broker has "*" for it.
-	must(service.QueryAssignment(as("unsaid"), &pb.QueryAssignmentRequest{Topic: topic, Group: group}))
-	receives("new", "a || b", "", time.Hour)
-	must(service.NotifyClientTermination(as("new"), &pb.NotifyClientTerminationRequest{Group: group}))
-	for _, word := range []string{"c0", "a1", "b2"} {
-		must(service.SendMessage(as("producer"), &pb.SendMessageRequest{Messages: []*pb.Message{
-			{Topic: topic, Body: []byte(word), SystemProperties: &pb.SystemProperties{MessageId: word, Tag: new(word[:1])}},
+	must(c.QueryAssignment(c.as("unsaid"), &pb.QueryAssignmentRequest{Topic: c.topic, Group: c.group}))
+	c.receives("new", "a || b", "", time.Hour)
+	must(c.NotifyClientTermination(c.as("new"), &pb.NotifyClientTerminationRequest{Group: c.group}))
+	c.sends("c0", "a1", "b2")
+	c.receives("old", "a", "a1", time.Hour)
+	c.receives("old", "a", "", time.Hour)
+	c.receives("restarted", "a || b", "b2", 10*time.Second)
+	time.Sleep(11 * time.Second)
+	c.receives("old", "a", "", time.Hour) // without the attribute, this would acknowledge the retry
+	c.receives("restarted", "a || b", "b2", time.Hour)
+}
+
+func TestSubscriptionThatOnlyAStoppedBrokerKnowsCountsBehindAProxy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pair := admintest.StartPair(t)
+		onHost := remoting.ClientOptions{Options: remoting.Options{Network: pair.Network}}
+		admin := remoting.NewClient(onHost)
+		defer admin.Close()
+		create := func(addr string) {
+			topic := remoting.NewRequest(remoting.ReqUpdateAndCreateTopic, &remoting.CreateTopicRequest{Topic: "T", DefaultTopic: "TBW102", ReadQueueNums: 1, WriteQueueNums: 1, Perm: 6, TopicFilterType: "SINGLE_TAG"})
+			must(0, must(admin.Invoke(t.Context(), addr, topic)).Err())
+			createWaitingGroup(t, admin, addr)
+			time.Sleep(time.Minute) // the routes
+		}
+		create(pair.Addr)
+		server := must(proxy.Start(proxy.ServerOptions{Listen: "127.0.0.1:0", Cluster: proxy.Options{Client: onHost, NameServers: []string{pair.NameServer}}}))
+		defer server.Shutdown(context.Background())
+		c := connectMembers(t, pair.Network, server.Addr.String())
+		c.receives("new", "a || b", "", time.Hour)
+		must(c.NotifyClientTermination(c.as("new"), &pb.NotifyClientTerminationRequest{Group: c.group}))
+		must(0, pair.Broker.Shutdown(t.Context()))
+
+		create(pair.StartBroker(t, "broker-b").Addr())
+		c.receives("old", "a", "", time.Hour)
+		c.sends("a0", "b1")
+		time.Sleep(5 * time.Minute)
+		c.receives("old", "a", "a0", time.Hour)
+		c.receives("old", "a", "", time.Hour)
+		c.receives("restarted", "a || b", "b1", time.Hour)
+	})
+}
+
+func createWaitingGroup(t *testing.T, admin *remoting.Client, addr string) {
+	create := remoting.NewRequest(remoting.ReqUpdateAndCreateSubscriptionGroup, nil)
+	create.Body = []byte(`{"groupName":"G","attributes":{"+subscription.conflict":"wait"}}`)
+	must(0, must(admin.Invoke(t.Context(), addr, create)).Err())
+}
+
+// deploymentClient sends to T, and receives from it as any member of G.
+type deploymentClient struct {
+	pb.MessagingServiceClient
+	t            *testing.T
+	topic, group *pb.Resource
+}
+
+func connectMembers(t *testing.T, network vnet.Network, endpoint string) deploymentClient {
+	connect := func(ctx context.Context, addr string) (net.Conn, error) { return network.Dial(ctx, "tcp", addr) }
+	conn := must(grpc.NewClient("passthrough:///"+endpoint, grpc.WithContextDialer(connect), grpc.WithTransportCredentials(insecure.NewCredentials())))
+	t.Cleanup(func() { conn.Close() })
+	return deploymentClient{pb.NewMessagingServiceClient(conn), t, &pb.Resource{Name: "T"}, &pb.Resource{Name: "G"}}
+}
+
+func (c deploymentClient) as(id string) context.Context {
+	return headers.AppendToOutgoingContext(c.t.Context(), "x-mq-client-id", id)
+}
+
+// sends sends a message for each word, which is its body and begins with its tag.
+func (c deploymentClient) sends(words ...string) {
+	for _, word := range words {
+		must(c.SendMessage(c.as("producer"), &pb.SendMessageRequest{Messages: []*pb.Message{
+			{Topic: c.topic, Body: []byte(word), SystemProperties: &pb.SystemProperties{MessageId: word, Tag: new(word[:1])}},
 		}}))
 	}
-	receives("old", "a", "a1", time.Hour)
-	receives("old", "a", "", time.Hour)
-	receives("restarted", "a || b", "b2", 10*time.Second)
-	time.Sleep(11 * time.Second)
-	receives("old", "a", "", time.Hour) // without the attribute, this would acknowledge the retry
-	receives("restarted", "a || b", "b2", time.Hour)
+}
+
+func (c deploymentClient) receives(id, tags, want string, invisible time.Duration) {
+	c.t.Helper()
+	stream := must(c.ReceiveMessage(c.as(id), &pb.ReceiveMessageRequest{
+		Group: c.group, MessageQueue: &pb.MessageQueue{Topic: c.topic, Id: -1}, FilterExpression: &pb.FilterExpression{Type: pb.FilterType_TAG, Expression: tags},
+		BatchSize: 8, InvisibleDuration: durationpb.New(invisible), LongPollingTimeout: durationpb.New(time.Second),
+	}))
+	var got []string
+	for resp, err := stream.Recv(); err == nil; resp, err = stream.Recv() {
+		if m := resp.GetMessage(); m != nil {
+			got = append(got, string(m.Body))
+		}
+	}
+	if strings.Join(got, " ") != want {
+		c.t.Fatalf("%s has received %q, want %q", id, got, want)
+	}
 }

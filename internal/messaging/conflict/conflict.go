@@ -8,7 +8,7 @@
 //   - If another version wants it, the read ends before it, and so the consumer offset does. The
 //     queue waits until a member that wants the message reads it.
 //   - If it has waited long enough, or the versions that wanted it no longer count, it is skipped
-//     and reported.
+//     and reported. So is one that a version may want which only an unreachable broker knows.
 //   - If no version has wanted it, it is skipped as in any group.
 //
 // A broker that has just started or become the master has the stored versions, but members may have

@@ -65,9 +65,13 @@ type Read struct {
 
 // wishes are the versions of one topic with their filters.
 type wishes struct {
-	others  []wish
-	unknown bool
+	others       []wish
+	unknown      bool
+	doubtedUntil time.Time
 }
+
+// isIncomplete reports whether there may be other versions than the known ones.
+func (w *wishes) isIncomplete() bool { return w.unknown || !w.doubtedUntil.IsZero() }
 
 type wish struct {
 	membership.Version
@@ -105,7 +109,7 @@ func (rd *Read) wishesOf(topic string) *wishes {
 		return w
 	}
 	versions := rd.referee.env.Versions(rd.queue.Group, topic)
-	w := &wishes{unknown: versions.Unknown}
+	w := &wishes{unknown: versions.Unknown, doubtedUntil: versions.DoubtedUntil}
 	for _, v := range versions.All {
 		if filter, err := rd.referee.env.Filter(topic, v.Subscription); err == nil { // its members get the error, and no message
 			w.others = append(w.others, wish{v, filter})
@@ -127,7 +131,7 @@ func (rd *Read) MatchUnit(tags message.TagsCode) bool {
 	if rd.source != Fresh || mayMatch(rd.asker.Filter) || rd.now.Before(rd.graceEnd) {
 		return true
 	}
-	if w := rd.wishesOf(rd.asker.Topic); w.unknown || slices.ContainsFunc(w.others, func(o wish) bool { return mayMatch(o.filter) }) {
+	if w := rd.wishesOf(rd.asker.Topic); w.isIncomplete() || slices.ContainsFunc(w.others, func(o wish) bool { return mayMatch(o.filter) }) {
 		return true
 	}
 	rd.dropped = true
@@ -155,7 +159,7 @@ func (rd *Read) MatchRecord(v *message.View) bool {
 	switch {
 	case by != nil:
 		rd.skip(v, began, by.Data().SubString)
-	case w.unknown || rd.source != Fresh && len(w.others) > 0:
+	case w.unknown || rd.source == Fresh && stored.Before(w.doubtedUntil) || rd.source != Fresh && len(w.others) > 0:
 		rd.skip(v, began, "unknown")
 	case rd.source != Fresh: // nothing is known about its topic, and a delivery loses nothing
 		return true
@@ -329,7 +333,7 @@ func (r *Referee) AnyVersion(group, topic string) (_ store.Filter, byTag, ok boo
 			all, byTag = append(all, o.filter), byTag && o.IsTag()
 		}
 	}
-	if w.unknown || slices.ContainsFunc(all, func(f store.Filter) bool { return f == nil }) {
+	if w.isIncomplete() || slices.ContainsFunc(all, func(f store.Filter) bool { return f == nil }) {
 		return nil, false, true
 	}
 	return all, byTag, len(all) > 0

@@ -27,6 +27,9 @@ type Versions struct {
 	All []Version
 	// Unknown says that there is also a member whose subscriptions are not known yet.
 	Unknown bool
+	// DoubtedUntil is zero, or says that a message stored before it may be wanted by a version that
+	// only another broker knows. Members never sets it.
+	DoubtedUntil time.Time
 }
 
 // formerKept is how long a version is remembered after it has stopped counting. A backlog may still

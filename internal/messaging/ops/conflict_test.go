@@ -1,14 +1,10 @@
 package ops
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"log/slog"
-	"net/netip"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -22,137 +18,6 @@ import (
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
-
-const testWait = time.Minute
-
-// deploying runs a test with topic T of one queue, and group G, which waits for testWait.
-func deploying(t *testing.T, test func(r *rig), change ...func(*options)) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		r := startRig(t, append([]func(*options){forDays}, change...)...)
-		r.createTopic("T", 1)
-		r.setAttributes("+subscription.conflict", "wait", "+subscription.wait", testWait.String())
-		test(r)
-	})
-}
-
-func (r *rig) setAttributes(pairs ...string) {
-	r.t.Helper()
-	r.updateGroup("G", func(g *remoting.GroupConfig) {
-		g.Attributes = make(map[string]string)
-		for i := 0; i < len(pairs); i += 2 {
-			g.Attributes[pairs[i]] = pairs[i+1]
-		}
-	})
-}
-
-// sendTags sends a message to T for each word, which is its body and begins with its tag.
-func (r *rig) sendTags(words string) {
-	for word := range strings.FieldsSeq(words) {
-		r.send(word, message.PropTags, word[:1])
-	}
-}
-
-func (r *rig) wantConflicts(waiting, skipped int64) {
-	r.t.Helper()
-	var gotWaiting, gotSkipped int64
-	for _, n := range r.Conflicts().Waits() {
-		gotWaiting += n.Count
-	}
-	for _, n := range r.Conflicts().Skipped() {
-		gotSkipped += n.N
-	}
-	if gotWaiting != waiting || gotSkipped != skipped {
-		r.t.Errorf("%d queues wait and %d messages were skipped, want %d and %d", gotWaiting, gotSkipped, waiting, skipped)
-	}
-}
-
-// A subscriber is a member of G that pulls as Java's push consumer does, or pops.
-type subscriber struct {
-	conn
-	r    *rig
-	data remoting.ConsumerData
-}
-
-func (s *subscriber) RemoteAddr() netip.AddrPort {
-	return netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), uint16(s.id))
-}
-
-// subscriberOf returns a consumer that has sent no heartbeat. An expression with "=" or " IN " is SQL.
-func (r *rig) subscriberOf(expression string, moreTopics ...string) *subscriber {
-	s := &subscriber{conn{lastConnID.Add(1)}, r, consumerOf("G", append([]string{"T", "%RETRY%G"}, moreTopics...)...)}
-	s.data.Subscriptions[0].SubString = expression
-	if strings.Contains(expression, "=") || strings.Contains(expression, " IN ") {
-		s.data.Subscriptions[0].ExpressionType = remoting.ExpressionSQL92
-	}
-	return s
-}
-
-func (r *rig) member(expression string, moreTopics ...string) *subscriber {
-	return r.subscriberOf(expression, moreTopics...).beat()
-}
-
-func (s *subscriber) beat() *subscriber {
-	s.r.want(s.r.PrepareGroup("G", false, new(RetryTopics)), nil)
-	must(s.r.env.Clients.Heartbeat(s, remoting.LanguageJava, 0, &remoting.Heartbeat{ClientID: fmt.Sprint(s.id), Consumers: []remoting.ConsumerData{s.data}}))
-	s.r.AfterHeartbeat("G")
-	return s
-}
-
-func (s *subscriber) leave() {
-	s.r.env.Clients.Unregister(s, &remoting.UnregisterClientRequest{ConsumerGroup: "G"})
-}
-
-func (s *subscriber) request(topic string, wait time.Duration) PullRequest {
-	offset, _ := s.r.env.Offsets.Query("G", topic, 0)
-	return PullRequest{Group: "G", Topic: topic, Offset: message.QueueOffset(offset), MaxMessages: 32, Wait: wait, Consumer: s.RemoteAddr(), SubVersion: s.data.Subscriptions[0].SubVersion}
-}
-
-// pulls reads a topic from the group's offset, commits, and checks the bodies and the new offset.
-func (s *subscriber) pulls(topic, want string, next message.QueueOffset) {
-	s.r.t.Helper()
-	res := s.r.pull(s.request(topic, 0))
-	s.r.commit("G", topic, 0, int64(res.Next))
-	if got := strings.Join(bodiesOf(res.Records), " "); got != want || res.Next != next {
-		s.r.t.Fatalf("%q pulled %q up to %d, want %q up to %d", s.data.Subscriptions[0].SubString, got, res.Next, want, next)
-	}
-}
-
-func (s *subscriber) popRequest(wait time.Duration, ordered bool) PopRequest {
-	sub := s.data.Subscriptions[0]
-	return PopRequest{Group: "G", Topic: "T", QueueID: -1, MaxMessages: 32, Invisible: time.Hour, Wait: wait, Ordered: ordered, ExpressionType: sub.ExpressionType, Expression: sub.SubString}
-}
-
-// beginPop starts a pop. The result waits for it, checks the first word of each body, and returns the handles.
-func (s *subscriber) beginPop(wait time.Duration, ordered bool) func(want string) []popwire.Handle {
-	done := make(chan popwire.Result, 1)
-	go func() { done <- must(s.r.Pop(s.r.t.Context(), s.popRequest(wait, ordered))) }()
-	synctest.Wait()
-	return func(want string) (handles []popwire.Handle) {
-		s.r.t.Helper()
-		var got []string
-		for _, m := range (<-done).Messages {
-			word, _, _ := strings.Cut(string(must(m.Decode("T")).Body), " ")
-			got, handles = append(got, word), append(handles, m.Handle)
-		}
-		if strings.Join(got, " ") != want {
-			s.r.t.Fatalf("%q popped %q, want %q", s.data.Subscriptions[0].SubString, got, want)
-		}
-		return handles
-	}
-}
-
-func (s *subscriber) pops(want string) []popwire.Handle {
-	s.r.t.Helper()
-	return s.beginPop(0, false)(want)
-}
-
-func (r *rig) wantElapsed(since time.Time, want time.Duration) {
-	r.t.Helper()
-	if got := time.Since(since); got < want || got > want+100*time.Millisecond {
-		r.t.Errorf("it took %v, want %v", got, want)
-	}
-}
 
 func TestQueueStopsBeforeAnotherMembersMessage(t *testing.T) {
 	for _, c := range [][2]string{{"a", "a || b"}, {"TAGS = 'a'", "TAGS IN ('a', 'b')"}, {"a", "TAGS IN ('a', 'b')"}} {
@@ -655,68 +520,4 @@ func TestBadSubscriptionAttributes(t *testing.T) {
 			}
 		}
 	}
-}
-
-// elsewhere is one other broker, which has the subscription "a || b" of G to T.
-type elsewhere struct{ silent atomic.Bool }
-
-func (e *elsewhere) Having(context.Context, string) ([]string, error) { return []string{"other"}, nil }
-
-func (e *elsewhere) VersionsAt(context.Context, string) (metadata.VersionTable, error) {
-	if e.silent.Load() {
-		return nil, errors.New("no response")
-	}
-	return metadata.VersionTable{"G": {metadata.VersionOf(must(membership.NewSubscription("T", "a || b", remoting.ExpressionTag)).Data())}}, nil
-}
-
-func (r *rig) besideSilentBroker() *elsewhere {
-	e := new(elsewhere)
-	e.silent.Store(true)
-	r.env.OtherBrokers = e
-	go r.AskOtherBrokers(r.t.Context())
-	return e
-}
-
-func TestNothingIsSkippedUntilTheOtherBrokersHaveResponded(t *testing.T) {
-	deploying(t, func(r *rig) {
-		other := r.besideSilentBroker()
-		r.sendTags("c0 a1 b2")
-		held := r.subscriberOf("a").beginPop(20*time.Second, false)
-		time.Sleep(5 * time.Second)
-		other.silent.Store(false)
-		held("a1")
-		r.subscriberOf("a").pops("")
-		r.subscriberOf("a || b").pops("b2")
-		r.wantConflicts(0, 0)
-	})
-}
-
-func TestSkipsAreCountedWhileAnotherBrokerIsSilent(t *testing.T) {
-	deploying(t, func(r *rig) {
-		r.besideSilentBroker()
-		old := r.member("a")
-		r.sendTags("b0 a1")
-		old.pulls("T", "", 0)
-		time.Sleep(testWait + time.Second)
-		old.beat().pulls("T", "a1", 2)
-		r.wantConflicts(0, 1)
-
-		time.Sleep(testWait + inquiryInterval) // brokers that never reach each other go on
-		r.sendTags("c2 a3")
-		old.beat().pulls("T", "a3", 4)
-		r.wantConflicts(0, 1)
-	})
-}
-
-func TestOtherBrokersAreAskedAgainAboutATopicThatIsMadeAgain(t *testing.T) {
-	deploying(t, func(r *rig) {
-		other := r.besideSilentBroker()
-		other.silent.Store(false)
-		r.subscriberOf("a").pops("")
-		r.want(r.DeleteTopic(r.t.Context(), "T"), nil)
-		r.createTopic("T", 1)
-		other.silent.Store(true)
-		r.sendTags("c0 a1")
-		r.subscriberOf("a").pops("")
-	})
 }

@@ -111,7 +111,10 @@ func (s *storedVersions) asked(group string, sub *membership.Subscription, wait 
 	if s.b.env.Clients.Members.Asked(group, sub, wait) && mayBlock && len(s.b.env.Versions.Table()[group]) < metadata.ManyVersions {
 		s.saveGroup(group)
 	}
-	if mayBlock && s.b.inquiries.begin(group, sub.Topic()) {
+	if !mayBlock {
+		return
+	}
+	if _, isOpen := s.b.inquiries.begin(group, sub.Topic()); isOpen {
 		s.b.AwaitInquiries()
 	}
 }

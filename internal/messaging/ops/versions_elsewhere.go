@@ -14,22 +14,33 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/conflict"
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/rpc/rosterwire"
+	"github.com/gantrymq/gantry/message"
 )
 
 // OtherBrokers are the brokers of other names, as far as groups with subscription.conflict=wait need them.
 type OtherBrokers interface {
 	// Having returns the address of one member of each broker that has a topic.
 	Having(ctx context.Context, topic string) ([]string, error)
-	// VersionsAt returns the stored subscriptions of a broker. Its error matches ErrNotTold if asking again is useless.
+	// Absent returns the brokers of which no member is registered. Its error matches ErrNoRoster if
+	// the name servers respond, but do not know that.
+	Absent(ctx context.Context) ([]rosterwire.Broker, error)
+	// VersionsAt returns the stored subscriptions of a broker. Its error matches ErrNotTold if the broker refuses.
 	VersionsAt(ctx context.Context, addr string) (metadata.VersionTable, error)
 }
 
-// ErrNotTold says that another broker refuses to tell its subscriptions.
-var ErrNotTold = errors.New("with access control, give all brokers the same innerClientAuthenticationCredentials")
+var (
+	// ErrNotTold says that another broker refuses to tell its subscriptions.
+	ErrNotTold = errors.New("with access control, give all brokers the same innerClientAuthenticationCredentials")
+	// ErrNoRoster says that only the running brokers can be asked.
+	ErrNoRoster = errors.New("the name servers do not know whether a broker is down, so a subscription that only such a broker knows does not count here; Gantry's name servers know that")
+)
 
 const (
-	// inquiryInterval is the interval between two attempts of an inquiry.
+	// inquiryInterval is the interval between two attempts while messages wait for an inquiry, and
+	// doubtInterval the one after that.
 	inquiryInterval = 2 * time.Second
+	doubtInterval   = 30 * time.Second
 	// inquiryPatience is how long a request waits for the first attempt, so that it need not end empty.
 	inquiryPatience = 250 * time.Millisecond
 	// routeRequests is the number of topics whose brokers are looked up at once.
@@ -44,6 +55,9 @@ const (
 // A broker that has just got the topic, or that was down, has not heard of a subscription whose only
 // member is away or has yet to find it. It would skip that subscription's messages uncounted. So
 // until the others have responded, the group counts as having an unknown subscription.
+//
+// A broker may stay down, or be out of reach for good. So messages wait only for a time. After that,
+// those which the unknown subscription may have wanted are skipped, but counted.
 type inquiries struct {
 	b     *Broker
 	lines base.RefusalLog
@@ -60,10 +74,13 @@ type inquiries struct {
 }
 
 type inquiry struct {
-	// isNew says that this broker had no subscription of the group to the topic.
-	isNew bool
-	// until is when the inquiry is given up: brokers need not be able to reach each other.
-	until time.Time
+	began time.Time
+	// waitsUntil is when messages stop waiting for the inquiry.
+	waitsUntil time.Time
+	// doubtsUntil is when a subscription that has not reached this broker can no longer count.
+	doubtsUntil time.Time
+	// ends are the ends of the queues soon after doubtsUntil. The inquiry is given up when the group has passed them.
+	ends []message.QueueOffset
 }
 
 // restart forgets which inquiries are done.
@@ -80,29 +97,29 @@ func (in *inquiries) forget(match func(group, topic string) bool) {
 	maps.DeleteFunc(in.done, func(key groupTopic, _ bool) bool { return match(key.group, key.topic) })
 }
 
-// begin opens the inquiry about a group and a topic, unless it is done. It reports whether it is open.
-func (in *inquiries) begin(group, topic string) (isOpen bool) {
+// begin opens the inquiry about a group and a topic, unless it is done. It returns the inquiry if it is open.
+func (in *inquiries) begin(group, topic string) (q inquiry, isOpen bool) {
 	if in.b.env.OtherBrokers == nil || in.b.readQueues(topic) == 0 || IsRetryTopic(topic) {
-		return false
+		return q, false
 	}
 	key, wait := groupTopic{group, topic}, in.b.subscriptionWait(group)
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if _, isOpen = in.open[key]; isOpen || in.done[key] {
-		return isOpen
+	if q, isOpen = in.open[key]; isOpen || in.done[key] {
+		return q, isOpen
 	}
+	// A member that runs finds this broker within SpreadGrace. One that leaves before still counts for one wait.
 	now := time.Now()
-	q := inquiry{until: now.Add(conflict.Grace)}
+	q = inquiry{began: now, waitsUntil: now.Add(conflict.Grace), doubtsUntil: now.Add(conflict.SpreadGrace + wait)}
 	if !slices.ContainsFunc(in.stored[group], func(v metadata.Version) bool { return v.Topic == topic }) {
-		// A subscription without a member counts for one wait, and its last message waits for another.
-		q = inquiry{isNew: true, until: now.Add(max(2*wait, conflict.SpreadGrace))}
+		q.waitsUntil = q.doubtsUntil // this broker knows none of the group's subscriptions to the topic
 	}
 	if !in.isUntried {
 		in.tried, in.isUntried = make(chan struct{}), true
 	}
 	in.open[key], in.patientUntil = q, now.Add(inquiryPatience)
 	base.Signal(in.begun)
-	return true
+	return q, true
 }
 
 // AwaitInquiries waits briefly for the other brokers, if they have just been asked for subscriptions.
@@ -121,27 +138,31 @@ func (b *Broker) AwaitInquiries() {
 
 // versions implements conflict.Env.Versions.
 func (in *inquiries) versions(group, topic string) membership.Versions {
-	isOpen := in.begin(group, topic) // an inquiry adds its versions before it is done
+	q, _ := in.begin(group, topic) // an inquiry adds its versions before it is done
 	v := in.b.env.Clients.Members.Versions(group, topic)
-	v.Unknown = v.Unknown || isOpen
+	v.Unknown, v.DoubtedUntil = v.Unknown || time.Now().Before(q.waitsUntil), q.doubtsUntil
 	return v
 }
 
 // AskOtherBrokers serves the inquiries of groups with subscription.conflict=wait, until ctx ends.
 func (b *Broker) AskOtherBrokers(ctx context.Context) {
+	var again <-chan time.Time
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-b.inquiries.begun:
+		case <-again:
 		}
-		for !b.inquiries.attempt(ctx) && base.Sleep(ctx, inquiryInterval) {
+		again = nil
+		if after := b.inquiries.attempt(ctx); after > 0 {
+			again = time.After(after)
 		}
 	}
 }
 
-// attempt tries each open inquiry, and reports whether all of them are done.
-func (in *inquiries) attempt(ctx context.Context) (allDone bool) {
+// attempt tries each open inquiry, and returns the time until the next attempt, or 0 if all are done.
+func (in *inquiries) attempt(ctx context.Context) (after time.Duration) {
 	in.mu.Lock()
 	open := maps.Clone(in.open)
 	if in.isUntried {
@@ -149,34 +170,74 @@ func (in *inquiries) attempt(ctx context.Context) (allDone bool) {
 		defer close(in.tried)
 	}
 	in.mu.Unlock()
+	if len(open) == 0 {
+		return 0
+	}
 	keys := slices.SortedFunc(maps.Keys(open), func(a, b groupTopic) int {
 		return cmp.Or(cmp.Compare(a.topic, b.topic), cmp.Compare(a.group, b.group))
 	})
 	s := beginSurvey(ctx, in.b.env.OtherBrokers, keys)
-	allDone = true
 	for _, key := range keys {
-		q := open[key]
 		versions, refusal, err := s.versionsOf(ctx, key)
 		if ctx.Err() != nil {
-			return false
+			return 0
 		}
-		problem := errors.Join(err, refusal, in.b.versions.remember(key.group, versions))
+		problem := errors.Join(err, refusal, s.noRoster, in.b.versions.remember(key.group, versions))
 		if problem != nil {
 			in.lines.Note(in.b.env.Log, slog.LevelWarn, key.group+" "+key.topic, "cannot learn from the topic's other brokers which subscriptions a group has", "group", key.group, "topic", key.topic, "err", problem)
 		}
 		if len(versions) > 0 {
 			in.b.versions.saveGroup(key.group)
 		}
-		if refusal != nil && q.isNew { // the members that run tell their subscriptions themselves
-			in.b.referee.Spread(key.group, key.topic)
-		}
-		if err == nil || time.Now().After(q.until) {
+		q := open[key]
+		if err == nil && refusal == nil || in.isPointless(key, &q) {
 			in.finish(key)
+			continue
+		}
+		// A refusal lasts, so it is only worth waiting for the members that run: they tell their subscriptions themselves.
+		if heard := q.began.Add(conflict.SpreadGrace); err == nil && heard.Before(q.waitsUntil) {
+			q.waitsUntil = heard
+		}
+		in.keep(key, q)
+		// One more attempt follows the end of the wait, to wake the queues.
+		if time.Now().Before(q.waitsUntil) {
+			after = inquiryInterval
 		} else {
-			allDone = false
+			after = cmp.Or(after, doubtInterval)
+			in.wake(key)
 		}
 	}
-	return allDone
+	return after
+}
+
+// isPointless reports whether the group has read all messages that a response could concern.
+func (in *inquiries) isPointless(key groupTopic, q *inquiry) bool {
+	queues := in.b.readQueues(key.topic)
+	if in.b.subscriptionWait(key.group) == 0 || queues == 0 {
+		return true
+	}
+	if time.Now().Before(q.doubtsUntil) {
+		return false
+	}
+	if q.ends == nil {
+		for id := range queues {
+			_, end := in.b.QueueRange(key.topic, id)
+			q.ends = append(q.ends, end)
+		}
+	}
+	for id, end := range q.ends[:min(len(q.ends), int(queues))] {
+		first, _ := in.b.QueueRange(key.topic, int32(id))
+		if offset, _ := in.b.env.Offsets.Query(key.group, key.topic, int32(id)); max(message.QueueOffset(offset), first) < end {
+			return false
+		}
+	}
+	return true
+}
+
+func (in *inquiries) keep(key groupTopic, q inquiry) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.open[key] = q
 }
 
 func (in *inquiries) finish(key groupTopic) {
@@ -187,58 +248,11 @@ func (in *inquiries) finish(key groupTopic) {
 	delete(in.open, key)
 	in.done[key] = true
 	in.mu.Unlock()
+	in.wake(key)
+}
+
+func (in *inquiries) wake(key groupTopic) {
 	for id := range in.b.readQueues(key.topic) {
 		in.b.wakeGroup(conflict.Queue{Group: key.group, Topic: key.topic, ID: id})
 	}
-}
-
-// A survey asks each broker at most once, so that a silent one delays an attempt only once.
-type survey struct {
-	others OtherBrokers
-	topics []string                         // sorted
-	routes []route                          // of topics
-	tables map[string]metadata.VersionTable // by address
-	failed map[string]error                 // likewise
-}
-
-type route struct {
-	addrs []string
-	err   error
-}
-
-// beginSurvey looks up the brokers of the topics in keys, which are sorted by topic.
-func beginSurvey(ctx context.Context, others OtherBrokers, keys []groupTopic) *survey {
-	s := &survey{others: others, tables: make(map[string]metadata.VersionTable), failed: make(map[string]error)}
-	for _, key := range keys {
-		s.topics = append(s.topics, key.topic)
-	}
-	s.topics = slices.Compact(s.topics)
-	s.routes = make([]route, len(s.topics))
-	_ = base.Parallel(ctx, routeRequests, len(s.topics), func(_, i int) error { // it fails only with ctx
-		s.routes[i].addrs, s.routes[i].err = others.Having(ctx, s.topics[i])
-		return nil
-	})
-	return s
-}
-
-// versionsOf returns what the brokers have that respond. refusal is for those with ErrNotTold.
-func (s *survey) versionsOf(ctx context.Context, key groupTopic) (versions []metadata.Version, refusal, err error) {
-	i, _ := slices.BinarySearch(s.topics, key.topic)
-	err = s.routes[i].err
-	for _, addr := range s.routes[i].addrs {
-		if _, asked := s.failed[addr]; !asked {
-			s.tables[addr], s.failed[addr] = s.others.VersionsAt(ctx, addr)
-		}
-		if errors.Is(s.failed[addr], ErrNotTold) {
-			refusal = s.failed[addr]
-		} else {
-			err = errors.Join(err, s.failed[addr])
-		}
-		for _, v := range s.tables[addr][key.group] {
-			if v.Topic == key.topic {
-				versions = append(versions, v)
-			}
-		}
-	}
-	return versions, refusal, err
 }

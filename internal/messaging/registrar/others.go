@@ -8,25 +8,29 @@ import (
 
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/nameservers"
+	"github.com/gantrymq/gantry/internal/rpc/rosterwire"
 	"github.com/gantrymq/gantry/remoting"
 )
+
+var errNoNameServer = errors.New("no name server responds")
+
+// inquire differs from invoke in that a request which runs out of time does not close the connection:
+// the name server would forget this broker.
+func (r *Registrar) inquire(ctx context.Context, addr string, req *remoting.Command) (*remoting.Command, error) {
+	conn, err := r.client.Conn(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	return conn.Invoke(ctx, req)
+}
 
 // OthersHaving returns an address of each broker of another name that has a topic: that of its
 // master, or else of a slave. It asks all name servers, because one may just have started.
 func (r *Registrar) OthersHaving(ctx context.Context, topic string) ([]string, error) {
-	// A request that runs out of time here must not close the connection, as r.invoke would: the
-	// name server would forget this broker.
-	var invoke call.Invoker = func(ctx context.Context, addr string, req *remoting.Command) (*remoting.Command, error) {
-		conn, err := r.client.Conn(ctx, addr)
-		if err != nil {
-			return nil, err
-		}
-		return conn.Invoke(ctx, req)
-	}
 	servers, members := r.servers(), make(map[string]map[int64]string)
 	responded := len(servers) == 0
 	for route := range call.All(ctx, r.env.Patience, servers, func(ctx context.Context, s *nameServer) (route remoting.TopicRouteData, err error) {
-		if _, err = invoke.Call(ctx, s.addr, nameservers.RouteRequest(topic), &route); call.Code(err) == remoting.CodeTopicNotExist {
+		if _, err = call.Invoker(r.inquire).Call(ctx, s.addr, nameservers.RouteRequest(topic), &route); call.Code(err) == remoting.CodeTopicNotExist {
 			err = nil
 		}
 		return route, err
@@ -39,11 +43,43 @@ func (r *Registrar) OthersHaving(ctx context.Context, topic string) ([]string, e
 		}
 	}
 	if !responded {
-		return nil, errors.New("no name server responds")
+		return nil, errNoNameServer
 	}
 	var addrs []string
 	for _, name := range slices.Sorted(maps.Keys(members)) {
 		addrs = append(addrs, members[name][slices.Min(slices.Collect(maps.Keys(members[name])))])
 	}
 	return addrs, nil
+}
+
+// OthersAbsent returns the brokers of other names that a name server remembers, and of which no member is
+// registered with any. isKnown is false if no name server that responds has a complete roster.
+func (r *Registrar) OthersAbsent(ctx context.Context) (absent []rosterwire.Broker, isKnown bool, err error) {
+	servers, running := r.servers(), map[string]bool{r.env.BrokerName: true}
+	responded, isKnown := len(servers) == 0, len(servers) == 0
+	for roster := range call.All(ctx, r.env.Patience, servers, func(ctx context.Context, s *nameServer) (*rosterwire.Roster, error) {
+		req := remoting.NewRequest(remoting.ReqGetBrokerClusterInfo, nil)
+		req.Ext.Set(rosterwire.Field, "true")
+		resp, err := call.Invoker(r.inquire).Call(ctx, s.addr, req, nil)
+		if err != nil {
+			return nil, err
+		}
+		return rosterwire.Decode(resp.Ext.Value(rosterwire.Field))
+	}) {
+		if responded = true; roster == nil {
+			continue
+		}
+		isKnown = isKnown || roster.Problem == ""
+		for _, b := range roster.Brokers {
+			if b.HasVanished() {
+				absent = append(absent, b)
+			} else {
+				running[b.Name] = true
+			}
+		}
+	}
+	if !responded {
+		return nil, false, errNoNameServer
+	}
+	return slices.DeleteFunc(absent, func(b rosterwire.Broker) bool { return running[b.Name] }), isKnown, nil
 }

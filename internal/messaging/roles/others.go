@@ -10,6 +10,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/messaging/registrar"
 	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/internal/rpc/rosterwire"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -25,6 +26,15 @@ type OtherBrokers struct {
 // Having implements ops.OtherBrokers.
 func (o OtherBrokers) Having(ctx context.Context, topic string) ([]string, error) {
 	return o.Registrar.OthersHaving(ctx, topic)
+}
+
+// Absent implements ops.OtherBrokers.
+func (o OtherBrokers) Absent(ctx context.Context) ([]rosterwire.Broker, error) {
+	absent, isKnown, err := o.Registrar.OthersAbsent(ctx)
+	if err == nil && !isKnown && len(absent) == 0 {
+		err = ops.ErrNoRoster
+	}
+	return absent, err
 }
 
 // VersionsAt implements ops.OtherBrokers. RocketMQ and earlier releases have no versions.

@@ -1,0 +1,110 @@
+package ops
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/messaging/conflict"
+	"github.com/gantrymq/gantry/internal/messaging/membership"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/rpc/rosterwire"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// elsewhere is one other broker, which has the subscription "a || b" of G to T.
+type elsewhere struct {
+	silent atomic.Bool
+	asked  atomic.Int64
+}
+
+func (e *elsewhere) Absent(context.Context) ([]rosterwire.Broker, error) { return nil, nil }
+
+func (e *elsewhere) Having(context.Context, string) ([]string, error) { return []string{"other"}, nil }
+
+func (e *elsewhere) VersionsAt(context.Context, string) (metadata.VersionTable, error) {
+	e.asked.Add(1)
+	if e.silent.Load() {
+		return nil, errors.New("no response")
+	}
+	return metadata.VersionTable{"G": {metadata.VersionOf(must(membership.NewSubscription("T", "a || b", remoting.ExpressionTag)).Data())}}, nil
+}
+
+func (r *rig) besideSilentBroker() *elsewhere {
+	e := new(elsewhere)
+	e.silent.Store(true)
+	r.env.OtherBrokers = e
+	go r.AskOtherBrokers(r.t.Context())
+	return e
+}
+
+func TestNothingIsSkippedUntilTheOtherBrokersHaveResponded(t *testing.T) {
+	deploying(t, func(r *rig) {
+		other := r.besideSilentBroker()
+		r.sendTags("c0 a1 b2")
+		held := r.subscriberOf("a").beginPop(20*time.Second, false)
+		time.Sleep(5 * time.Second)
+		other.silent.Store(false)
+		held("a1")
+		r.subscriberOf("a").pops("")
+		r.subscriberOf("a || b").pops("b2")
+		r.wantConflicts(0, 0)
+	})
+}
+
+func TestSkipsAreCountedWhileAnotherBrokerIsSilent(t *testing.T) {
+	deploying(t, func(r *rig) {
+		r.besideSilentBroker()
+		old := r.member("a")
+		r.sendTags("b0 a1")
+		old.pulls("T", "", 0)
+		time.Sleep(testWait + time.Second)
+		old.beat().pulls("T", "a1", 2)
+		r.wantConflicts(0, 1)
+
+		time.Sleep(conflict.SpreadGrace) // brokers that never reach each other go on
+		r.sendTags("c2 a3")
+		old.beat().pulls("T", "a3", 4)
+		r.wantConflicts(0, 1)
+	})
+}
+
+func TestOtherBrokersAreAskedAgainAboutATopicThatIsMadeAgain(t *testing.T) {
+	deploying(t, func(r *rig) {
+		other := r.besideSilentBroker()
+		other.silent.Store(false)
+		r.subscriberOf("a").pops("")
+		r.want(r.DeleteTopic(r.t.Context(), "T"), nil)
+		r.createTopic("T", 1)
+		other.silent.Store(true)
+		r.sendTags("c0 a1")
+		r.subscriberOf("a").pops("")
+	})
+}
+
+func TestBacklogFromTheTimeOfADoubtIsCounted(t *testing.T) {
+	deploying(t, func(r *rig) {
+		r.member("a")
+		r.restart()
+		other := r.besideSilentBroker()
+		old := r.member("a")
+		time.Sleep(conflict.Grace + time.Second)
+		r.sendTags("b0 a1")
+		old.pulls("T", "a1", 2) // a broker that knows the group's subscriptions lets nothing wait longer
+		r.wantConflicts(0, 1)
+
+		r.sendTags("b2")
+		time.Sleep(time.Hour)
+		r.sendTags("c3 a4")
+		old.beat().pulls("T", "a4", 5)
+		r.wantConflicts(0, 2)
+
+		time.Sleep(doubtInterval)
+		asked := other.asked.Load()
+		if time.Sleep(time.Hour); other.asked.Load() != asked {
+			r.t.Error("the inquiry goes on after the group has read all that it concerns")
+		}
+	})
+}

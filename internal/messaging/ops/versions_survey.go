@@ -1,0 +1,85 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/rpc/rosterwire"
+)
+
+// A survey asks each broker at most once, so that a silent one delays an attempt only once.
+type survey struct {
+	others OtherBrokers
+	topics []string                         // sorted
+	routes []route                          // of topics
+	tables map[string]metadata.VersionTable // by address
+	failed map[string]error                 // likewise
+
+	absent    []rosterwire.Broker
+	absentErr error
+	noRoster  error
+}
+
+type route struct {
+	addrs []string
+	err   error
+}
+
+// beginSurvey looks up the brokers of the topics in keys, which are sorted by topic.
+func beginSurvey(ctx context.Context, others OtherBrokers, keys []groupTopic) *survey {
+	s := &survey{others: others, tables: make(map[string]metadata.VersionTable), failed: make(map[string]error)}
+	for _, key := range keys {
+		s.topics = append(s.topics, key.topic)
+	}
+	s.topics = slices.Compact(s.topics)
+	s.routes = make([]route, len(s.topics))
+	// A broker that stops or starts meanwhile is in no route, but absent before or after.
+	s.noteAbsent(ctx)
+	defer s.noteAbsent(ctx)
+	_ = base.Parallel(ctx, routeRequests, len(s.topics), func(_, i int) error { // it fails only with ctx
+		s.routes[i].addrs, s.routes[i].err = others.Having(ctx, s.topics[i])
+		return nil
+	})
+	return s
+}
+
+func (s *survey) noteAbsent(ctx context.Context) {
+	switch absent, err := s.others.Absent(ctx); {
+	case errors.Is(err, ErrNoRoster):
+		s.noRoster = err
+	case err != nil:
+		s.absentErr = err
+	default:
+		s.absent = append(s.absent, absent...)
+	}
+}
+
+// versionsOf returns what the brokers have that respond. refusal is for those with ErrNotTold.
+func (s *survey) versionsOf(ctx context.Context, key groupTopic) (versions []metadata.Version, refusal, err error) {
+	i, _ := slices.BinarySearch(s.topics, key.topic)
+	err = cmp.Or(s.routes[i].err, s.absentErr)
+	if at := slices.IndexFunc(s.absent, func(b rosterwire.Broker) bool { return b.MayHave(key.topic) }); at >= 0 {
+		err = fmt.Errorf(`broker %[1]s is down; start it, or run "gantry cluster retire %[1]s" if it will not return`, s.absent[at].Name)
+	}
+	for _, addr := range s.routes[i].addrs {
+		if _, asked := s.failed[addr]; !asked {
+			s.tables[addr], s.failed[addr] = s.others.VersionsAt(ctx, addr)
+		}
+		if errors.Is(s.failed[addr], ErrNotTold) {
+			refusal = s.failed[addr]
+		} else {
+			err = errors.Join(err, s.failed[addr])
+		}
+		for _, v := range s.tables[addr][key.group] {
+			if v.Topic == key.topic {
+				versions = append(versions, v)
+			}
+		}
+	}
+	return versions, refusal, err
+}
