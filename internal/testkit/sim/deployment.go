@@ -26,11 +26,13 @@ const oldTags, newTags = "a", "a || b"
 func prepareDeployment(g *group, addr string) error {
 	errs := []error{keepRetries(popRetries(deployedPops))(g, addr)}
 	for _, r := range []reader{deployedPulls, deployedPops} {
-		errs = append(errs, g.operator.updateGroup(addr, remoting.GroupConfig{
-			GroupName: r.Group, RetryMaxTimes: 1e6, Attributes: map[string]string{"+subscription.conflict": "wait", "+subscription.wait": "72h"},
-		}))
+		errs = append(errs, g.operator.updateGroup(addr, waitingGroup(r.Group)))
 	}
 	return errors.Join(errs...)
+}
+
+func waitingGroup(name string) remoting.GroupConfig {
+	return remoting.GroupConfig{GroupName: name, RetryMaxTimes: 1e6, Attributes: map[string]string{"+subscription.conflict": "wait", "+subscription.wait": "72h"}}
 }
 
 // isOfDeployment reports whether a finding is the warning that these groups deserve.
@@ -84,14 +86,19 @@ type deployedMember struct {
 	id, tags string
 }
 
-func (m deployedMember) join(addr string) bool {
+func (m deployedMember) heartbeat(readers ...reader) remoting.Heartbeat {
 	hb := remoting.Heartbeat{ClientID: m.id}
-	for _, r := range []reader{deployedPulls, deployedPops} {
+	for _, r := range readers {
 		hb.Consumers = append(hb.Consumers, remoting.ConsumerData{
 			GroupName: r.Group, Type: remoting.ConsumePassively, Model: remoting.Clustering, From: remoting.FromFirstOffset,
 			Subscriptions: []remoting.Subscription{{Topic: r.Topic, ExpressionType: remoting.ExpressionTag, SubString: m.tags, SubVersion: 1}},
 		})
 	}
+	return hb
+}
+
+func (m deployedMember) join(addr string) bool {
+	hb := m.heartbeat(deployedPulls, deployedPops)
 	return m.ask(addr, remoting.ReqHeartBeat, nil, encode(&hb), nil) == nil
 }
 

@@ -66,7 +66,11 @@ func (n *nemesis) spreadTopic(master *host) {
 	n.checkSpread(r, first == nil)
 	n.eventually(tools, spread)
 	n.checkSpread(r, true)
+	n.deleteEverywhere(r)
+}
 
+// deleteEverywhere deletes the topic and the group of a reader.
+func (n *nemesis) deleteEverywhere(r reader) {
 	for _, g := range n.groups {
 		g.eventually(tools, func() error {
 			c, addr := g.operator, g.operator.master()
