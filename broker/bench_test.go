@@ -29,7 +29,7 @@ func startBench(b *testing.B) (*Broker, *remoting.Client) {
 		o.Store = store.Options{CommitLogFileSize: 256 << 20, DiskWarningPercent: 100}
 	})
 	client := remoting.NewClient(remoting.ClientOptions{Timeout: time.Minute})
-	b.Cleanup(func() { client.Close() }) //nolint:errcheck // never fails
+	b.Cleanup(func() { client.Close() })
 	return br, client
 }
 
@@ -154,7 +154,7 @@ func BenchmarkLongPoll(b *testing.B) {
 		b.Run(fmt.Sprintf("held=%d", held), func(b *testing.B) {
 			br, client := startBench(b)
 			consumer := remoting.NewClient(remoting.ClientOptions{Timeout: time.Minute})
-			defer consumer.Close() //nolint:errcheck // never fails
+			defer consumer.Close()
 			must := func(resp *remoting.Command, err error) *remoting.Command {
 				if err != nil {
 					b.Fatal(err)
@@ -167,7 +167,7 @@ func BenchmarkLongPoll(b *testing.B) {
 			for range held - 1 { // others, that want something else
 				h := HoldHeader("T", 0, 0)
 				h.Subscription = "other"
-				go client.Invoke(b.Context(), br.Addr(), remoting.NewRequest(remoting.ReqPullMessage, h)) //nolint:errcheck // it ends with the benchmark
+				go client.Invoke(b.Context(), br.Addr(), remoting.NewRequest(remoting.ReqPullMessage, h))
 			}
 			if err := br.store.WaitDispatched(b.Context()); err != nil {
 				b.Fatal(err)
@@ -284,7 +284,7 @@ func TestIdleMemory(t *testing.T) {
 	conns := make([]net.Conn, 0, *idle)
 	defer func() {
 		for _, nc := range conns {
-			nc.Close() //nolint:errcheck // the end
+			nc.Close()
 		}
 	}()
 	for i := range *idle {
@@ -340,6 +340,6 @@ func dialTCP(t testing.TB, b *Broker) net.Conn {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { nc.Close() }) //nolint:errcheck // the end
+	t.Cleanup(func() { nc.Close() })
 	return nc
 }

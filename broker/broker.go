@@ -202,8 +202,8 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 	}
 	defer func() {
 		if err != nil {
-			main.Close() //nolint:errcheck // the error that counts is err
-			vip.Close()  //nolint:errcheck
+			main.Close()
+			vip.Close()
 		}
 	}()
 	if err := b.resolve(ctx, main.Addr()); err != nil {
@@ -215,7 +215,7 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 	}
 	defer func() {
 		if err != nil {
-			ha.Close() //nolint:errcheck
+			ha.Close()
 		}
 	}()
 	if err := b.open(ctx); err != nil {

@@ -70,7 +70,7 @@ func newClient(t *testing.T, s servers) *client.Client {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { c.Close() }) //nolint:errcheck // never fails
+	t.Cleanup(func() { c.Close() })
 	return c
 }
 
@@ -249,14 +249,14 @@ func TestRebalance(t *testing.T) {
 			return !slices.ContainsFunc(want, func(s string) bool { return !slices.Contains(got, s) })
 		}
 		box.wait(t, has)
-		second.Close() //nolint:errcheck // never fails
+		second.Close()
 		shares(4, first)
 		for i := range 8 {
 			send(t, p, "T", fmt.Sprint("n", i))
 			want = append(want, fmt.Sprint("n", i))
 		}
 		box.wait(t, has)
-		first.Close() //nolint:errcheck // never fails
+		first.Close()
 		for id := range int32(4) {
 			q := remoting.MessageQueue{Topic: "T", BrokerName: "broker-a", QueueID: id}
 			high, err := c.MaxOffset(t.Context(), q)
@@ -471,8 +471,8 @@ func TestBrokerRestarts(t *testing.T) {
 		box := newInbox()
 		cs := consume(t, c, "G", "T", box.take)
 		box.want(t, want...)
-		cs.Close() //nolint:errcheck // never fails
-		c.Close()  //nolint:errcheck // never fails
+		cs.Close()
+		c.Close()
 		first.stop(t)
 		second := start(t, onDisk)
 		c = newClient(t, second)

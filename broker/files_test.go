@@ -13,7 +13,7 @@ func readFile(t testing.TB, fsys vfs.FS, name string) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer f.Close() //nolint:errcheck // only read
+	defer f.Close()
 	size, err := f.Size()
 	if err != nil {
 		t.Fatal(err)
@@ -34,7 +34,7 @@ func writeFile(t testing.TB, fsys vfs.FS, name string, data []byte) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer f.Close() //nolint:errcheck // a failure shows in Sync
+	defer f.Close()
 	if err := f.Truncate(0); err != nil {
 		t.Fatal(err)
 	}

@@ -32,7 +32,7 @@ func listen(n vnet.Network, host string, port int) (main, vip net.Listener, err 
 		if err == nil {
 			return main, vip, nil
 		}
-		main.Close() //nolint:errcheck // unused so far
+		main.Close()
 		if port != 0 {
 			return nil, nil, fmt.Errorf("listen on the VIP channel, two below port %d: %w", port, err)
 		}

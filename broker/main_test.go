@@ -190,7 +190,7 @@ func serveMux(t testing.TB, host vnet.Network, mux *remoting.Mux) string {
 		t.Fatal(err)
 	}
 	l := freePort(t, host)
-	go server.Serve(l) //nolint:errcheck // ends with Close
+	go server.Serve(l)
 	t.Cleanup(func() { _ = server.Close() })
 	return l.Addr().String()
 }

@@ -67,7 +67,7 @@ func TestCommitThatWaitsForTheSlaveDoesNotBlockTheStop(t *testing.T) {
 		slaveDisk := slave.stop()
 		master = g.start(master.stop(), asSyncMaster)
 		master.sendCode("unconfirmed")
-		go master.Invoke(t.Context(), remoting.NewRequest(remoting.ReqEndTransaction, tx.End(remoting.TransactionCommit, false))) //nolint:errcheck // the stop ends it
+		go master.Invoke(t.Context(), remoting.NewRequest(remoting.ReqEndTransaction, tx.End(remoting.TransactionCommit, false))) // The stop ends this call.
 		time.Sleep(time.Second)
 		stopped := make(chan *memfs.FS, 1)
 		go func() { stopped <- master.stop() }()

@@ -195,7 +195,7 @@ func TestListen(t *testing.T) {
 		t.Fatal(err)
 	}
 	client := remoting.NewClient(remoting.ClientOptions{Timeout: Limit, DialTimeout: Limit})
-	defer client.Close() //nolint:errcheck // never fails
+	defer client.Close()
 	for _, p := range []int{n, n - 2} {
 		resp, err := client.Invoke(t.Context(), net.JoinHostPort("127.0.0.1", strconv.Itoa(p)), remoting.NewRequest(remoting.ReqGetBrokerRuntimeInfo, nil))
 		if err != nil || resp.Code != 0 {

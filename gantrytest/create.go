@@ -124,7 +124,7 @@ func (p *Pair) administer(what string, f func(ctx context.Context, a *admin.Admi
 	}
 	c, err := client.New(opts)
 	if err == nil {
-		defer c.Close() //nolint:errcheck // it has no consumer, whose offsets could be lost
+		defer c.Close() // It has no consumer, so a failure loses no offsets.
 		err = f(p.tb.Context(), admin.New(c), netip.AddrPortFrom(p.Broker.ListensOn(), uint16(p.Broker.ListenPort())).String())
 	}
 	if err != nil {

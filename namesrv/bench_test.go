@@ -14,7 +14,7 @@ func benchTable(b *testing.B, brokers, topics int) *tableTest {
 	b.Helper()
 	tt := newTableTest(b, defaultBounds)
 	for i := range brokers {
-		tt.register(benchBroker(i, topics)) //nolint:errcheck // then there are no routes
+		tt.register(benchBroker(i, topics))
 	}
 	return tt
 }

@@ -18,10 +18,10 @@ func Example() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer ns.Shutdown(ctx) //nolint:errcheck // the queue is already dropped
+	defer ns.Shutdown(ctx)
 
 	client := remoting.NewClient(remoting.ClientOptions{Timeout: time.Minute})
-	defer client.Close() //nolint:errcheck // never fails
+	defer client.Close()
 	ask := func(req *remoting.Command) *remoting.Command {
 		resp, err := client.Invoke(ctx, ns.Addr().String(), req)
 		if err == nil {

@@ -117,14 +117,14 @@ func FuzzRequests(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer s.Shutdown(context.Background()) //nolint:errcheck // the end
+		defer s.Shutdown(context.Background())
 		dial := func(context.Context, string, string) (net.Conn, error) {
 			ours, theirs := net.Pipe()
 			s.server.ServeConn(theirs)
 			return ours, nil
 		}
 		cl := remoting.NewClient(remoting.ClientOptions{Dial: dial})
-		defer cl.Close() //nolint:errcheck // never fails
+		defer cl.Close()
 		codes := append(s.mux().Codes(), 9999)
 		src := &source{data}
 		for range 200 {
@@ -137,7 +137,7 @@ func FuzzRequests(f *testing.F) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				c.Close() //nolint:errcheck // never fails
+				c.Close()
 			}
 			req := src.request(codes)
 			resp, err := cl.Invoke(t.Context(), addr, req)

@@ -35,7 +35,7 @@ func startTest(t testing.TB, opts Options) *testClient {
 	}
 	tc := &testClient{t: t, srv: srv, addr: srv.Addr().String(), network: opts.Network, Client: newClient(opts.Network)}
 	t.Cleanup(func() {
-		tc.Client.Close() //nolint:errcheck // never fails
+		tc.Client.Close()
 		if err := srv.Shutdown(context.Background()); err != nil {
 			t.Errorf("shutdown: %v", err)
 		}

@@ -40,12 +40,12 @@ func TestProductNameServerHangs(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer hung.Close() //nolint:errcheck // never accepted anything
+		defer hung.Close()
 		product := startTest(t, Options{Network: host})
 		product.register(brokerA())
 		opts := Options{Network: host, ClusterTest: true, ProductNameServers: []string{hung.Addr().String(), product.addr}}.withDefaults()
 		p := newProductEnv(&opts)
-		defer p.client.Close() //nolint:errcheck // never fails
+		defer p.client.Close()
 
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()

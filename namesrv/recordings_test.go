@@ -70,7 +70,7 @@ func loadExchanges(t *testing.T, file string) []*exchange {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer f.Close() //nolint:errcheck // only read
+	defer f.Close()
 	z, err := gzip.NewReader(f)
 	if err != nil {
 		t.Fatal(err)
@@ -333,7 +333,7 @@ func newReplay(t *testing.T, exchanges []*exchange) *replay {
 	}
 	t.Cleanup(func() {
 		for _, nc := range r.conns {
-			nc.Close() //nolint:errcheck // the end
+			nc.Close()
 		}
 	})
 	return r
@@ -397,7 +397,7 @@ func (r *replay) prepare(e *exchange) {
 	case remoting.ReqWipeWritePermOfBroker, remoting.ReqAddWritePermOfBroker:
 		var n int
 		for _, v := range e.answer.ExtFields {
-			fmt.Sscan(v.(string), &n) //nolint:errcheck // then the answer differs
+			fmt.Sscan(v.(string), &n)
 		}
 		names := slices.Sorted(maps.Keys(r.topics))
 		for i := 0; len(names) < n; i++ {

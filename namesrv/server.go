@@ -67,7 +67,7 @@ func Start(ctx context.Context, opts Options) (*Server, error) {
 	opts = *s.options.Load()
 	l, err := vnet.OrOS(opts.Network).Listen(opts.Listen)
 	if err != nil {
-		s.server.Close() //nolint:errcheck // it has served nothing
+		s.server.Close()
 		return nil, fmt.Errorf("name server: %w", err)
 	}
 	s.setAddr(l.Addr())
@@ -184,7 +184,7 @@ func (s *Server) observe(_ *remoting.Conn, req *remoting.Command, _ int32, _ tim
 // was only hung notices.
 func (s *Server) expire() {
 	for _, o := range s.routes.expire() {
-		o.Close() //nolint:errcheck // the broker is gone
+		o.Close()
 	}
 }
 
@@ -210,7 +210,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		err := s.server.Shutdown(ctx)
 		s.shutdown.err = errors.Join(err, s.server.Close())
 		if s.product != nil {
-			s.product.client.Close() //nolint:errcheck // never fails
+			s.product.client.Close()
 		}
 		s.running.Wait()
 		s.log.Info("name server stopped", "addr", s.addr)

@@ -129,7 +129,7 @@ func TestRegisterOnClosedConnection(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.Close() //nolint:errcheck // never fails
+		c.Close()
 		h := &remoting.RegisterBrokerRequest{BrokerIdentity: remoting.BrokerIdentity{BrokerName: "b", BrokerAddr: "127.0.0.1:1", ClusterName: "C"}}
 		if _, err := tc.srv.registerBroker(c.Context(), c, remoting.NewRequest(remoting.ReqRegisterBroker, h)); err != nil {
 			t.Fatal(err)
@@ -164,7 +164,7 @@ func TestConnectionCloses(t *testing.T) {
 		gone := make(logged, 1)
 		tc := startTest(t, Options{Logger: slog.New(gone)})
 		broker := newClient(tc.network)
-		defer broker.Close() //nolint:errcheck // never fails
+		defer broker.Close()
 		(&testClient{t: t, srv: tc.srv, addr: tc.addr, Client: broker}).register(brokerA())
 		tc.register(brokerSpec{cluster: "C", name: "broker-b", addr: "127.0.0.1:1", topics: twoTopics()})
 		c, err := broker.Conn(t.Context(), tc.addr)
@@ -201,8 +201,8 @@ func TestExpiry(t *testing.T) {
 			return ours, nil
 		}
 		tc := &testClient{t: t, srv: s, addr: "pipe:1", Client: remoting.NewClient(remoting.ClientOptions{Dial: dial, Options: remoting.Options{Limits: remoting.Limits{IdleTimeout: -1}}})}
-		defer tc.Close()                       //nolint:errcheck // never fails
-		defer s.Shutdown(context.Background()) //nolint:errcheck // nothing runs any more
+		defer tc.Close()
+		defer s.Shutdown(context.Background())
 		b := brokerA()
 		b.timeout = 10 * time.Second
 		tc.register(b)
@@ -413,7 +413,7 @@ func TestStartFails(t *testing.T) {
 					t.Errorf("error %v, want %q", err, c.err)
 				}
 				if s != nil {
-					s.Shutdown(context.Background()) //nolint:errcheck // should not be
+					s.Shutdown(context.Background())
 				}
 			})
 		})
@@ -428,7 +428,7 @@ func TestShutdown(t *testing.T) {
 			t.Fatal(err)
 		}
 		cl := newClient(host)
-		defer cl.Close() //nolint:errcheck // never fails
+		defer cl.Close()
 		if _, err := cl.Invoke(t.Context(), s.Addr().String(), remoting.NewRequest(remoting.ReqGetBrokerClusterInfo, nil)); err != nil {
 			t.Fatal(err)
 		}
@@ -438,7 +438,7 @@ func TestShutdown(t *testing.T) {
 			}
 		}
 		if nc, err := host.Dial(t.Context(), "tcp", s.Addr().String()); err == nil {
-			nc.Close() //nolint:errcheck // should not be
+			nc.Close()
 			t.Error("still listens")
 		}
 	})

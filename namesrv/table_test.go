@@ -46,7 +46,7 @@ type step func(tt *tableTest)
 
 // reg registers over a connection of 5.x.
 func reg(b brokerSpec, change ...func(*registration)) step {
-	return func(tt *tableTest) { tt.register(b, change...) } //nolint:errcheck // what became of it shows
+	return func(tt *tableTest) { tt.register(b, change...) }
 }
 
 func (tt *tableTest) register(b brokerSpec, change ...func(*registration)) (remoting.RegisterBrokerResponse, error) {

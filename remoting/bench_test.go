@@ -179,16 +179,16 @@ func benchmarkEcho(b *testing.B, inline bool, conns, callers int) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	defer s.Close() //nolint:errcheck // never fails
+	defer s.Close()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		b.Fatal(err)
 	}
-	go s.Serve(l) //nolint:errcheck // ends with the server
+	go s.Serve(l)
 	var cl []*Client
 	for range conns {
 		c := NewClient(ClientOptions{Timeout: time.Minute})
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		cl = append(cl, c)
 	}
 	ctx := b.Context()

@@ -104,12 +104,12 @@ func mappingParts(infos RawJSON) (parts [][]byte, err error) {
 type partWriter struct{ w *bufio.Writer }
 
 func (w partWriter) count(n int) {
-	w.w.Write(binary.BigEndian.AppendUint32(nil, uint32(n))) //nolint:errcheck // sticky
+	w.w.Write(binary.BigEndian.AppendUint32(nil, uint32(n))) // The writer keeps its first error.
 }
 
 func (w partWriter) part(b []byte) {
 	w.count(len(b))
-	w.w.Write(b) //nolint:errcheck // sticky
+	w.w.Write(b) // The writer keeps its first error.
 }
 
 // appendLine appends the topic as it stands in a compressed registration.

@@ -168,7 +168,7 @@ func tree(b []byte) (any, error) {
 			v, err := tree(value)
 			key := string(name)
 			if name[0] == '"' {
-				key, _ = jsonscan.Text(name) //nolint:errcheck // checked by valueEnd
+				key, _ = jsonscan.Text(name) // valueEnd has checked the name.
 			}
 			m[key] = v
 			return err

@@ -24,11 +24,11 @@ func TestStuckPeersLeaveRoom(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := newTestServer(t, ServerOptions{Options: Options{Limits: Limits{MaxRequestTotal: total}}})
-				defer s.Close() //nolint:errcheck // never fails
+				defer s.Close()
 				send := func(frames []byte) {
 					near, far := net.Pipe()
 					s.ServeConn(far)
-					go near.Write(frames) //nolint:errcheck // ends with the server
+					go near.Write(frames)
 					synctest.Wait()
 				}
 				for range tc.peers {
@@ -51,7 +51,7 @@ func TestHeldRequestGivesTheTokenBack(t *testing.T) {
 		s.ep.requests.used.Add(total - total/reserveShare) // as by frames that have partly arrived
 		(&rawPeer{t: t, nc: p}).send(request(codeHold, 1, ""))
 		synctest.Wait()
-		go p.Write(request(codeEcho, 2, strings.Repeat("x", total/16))) //nolint:errcheck // ends with the server
+		go p.Write(request(codeEcho, 2, strings.Repeat("x", total/16)))
 		synctest.Wait()
 		if st := s.Stats(); st.Held != 1 || s.last.Load() == nil {
 			t.Errorf("the request waits for the held one: %+v", st)

@@ -31,7 +31,7 @@ func TestBothWays(t *testing.T) {
 			return NewResponse(CodeSuccess, ""), nil
 		}, ReqNotifyConsumerIDsChanged)
 		cl := s.client(ClientOptions{Options: Options{Mux: mux}})
-		defer cl.Close() //nolint:errcheck // never fails
+		defer cl.Close()
 		ctx := context.Background()
 		var wg sync.WaitGroup
 		for i := range 50 {
@@ -78,7 +78,7 @@ func TestCallLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startServer(t, ServerOptions{})
 		cl := s.client(ClientOptions{Options: Options{Limits: Limits{MaxCalls: 2}}})
-		defer cl.Close() //nolint:errcheck // never fails
+		defer cl.Close()
 		c, err := cl.Conn(context.Background(), s.addr)
 		if err != nil {
 			t.Fatal(err)
@@ -112,7 +112,7 @@ func TestCallsFailOnClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startServer(t, ServerOptions{})
 		cl := s.client(ClientOptions{})
-		defer cl.Close() //nolint:errcheck // never fails
+		defer cl.Close()
 		failed := make(chan error, 1)
 		go func() {
 			_, err := cl.Invoke(context.Background(), s.addr, &Command{Code: codeHold})
@@ -120,7 +120,7 @@ func TestCallsFailOnClose(t *testing.T) {
 		}()
 		receive(t, s.held, "request")
 		c := receive(t, s.conns, "connection")
-		c.Close() //nolint:errcheck // never fails
+		c.Close()
 		if err := receive(t, failed, "error"); !errors.Is(err, ErrClosed) || !errors.Is(err, io.EOF) {
 			t.Errorf("got %v", err)
 		}
@@ -140,7 +140,7 @@ func TestDialOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startServer(t, ServerOptions{})
 		cl := s.client(ClientOptions{})
-		defer cl.Close() //nolint:errcheck // never fails
+		defer cl.Close()
 		var wg sync.WaitGroup
 		for range 30 {
 			wg.Go(func() {
@@ -164,7 +164,7 @@ func TestDialErrors(t *testing.T) {
 			t.Fatal(err)
 		}
 		addr := l.Addr().String()
-		l.Close() //nolint:errcheck // its address is what counts
+		l.Close() // The test needs an address at which nothing listens.
 		cl := NewClient(ClientOptions{Options: Options{Network: host}})
 		if _, err := cl.Invoke(context.Background(), addr, &Command{Code: codeEcho}); err == nil {
 			t.Error("connected to nobody")
@@ -175,8 +175,8 @@ func TestDialErrors(t *testing.T) {
 		if n := cl.Stats().Conns; n != 0 {
 			t.Errorf("%d connections", n)
 		}
-		cl.Close() //nolint:errcheck // never fails
-		cl.Close() //nolint:errcheck // never fails
+		cl.Close()
+		cl.Close()
 		if _, err := cl.Invoke(context.Background(), addr, &Command{Code: codeEcho}); !errors.Is(err, ErrClosed) {
 			t.Errorf("after Close: %v", err)
 		}
@@ -202,7 +202,7 @@ func TestCloseWhileDialling(t *testing.T) {
 			failed <- err
 		}()
 		<-dialling
-		cl.Close() //nolint:errcheck // never fails
+		cl.Close()
 		if err := receive(t, failed, "error"); err == nil {
 			t.Error("no error")
 		}
@@ -222,7 +222,7 @@ func TestCallerGivesUpDialling(t *testing.T) {
 				return s.dial(ctx)
 			},
 		})
-		defer cl.Close() //nolint:errcheck // never fails
+		defer cl.Close()
 		ctx, cancel := context.WithCancel(context.Background())
 		cancel()
 		if _, err := cl.Invoke(ctx, "name", &Command{Code: codeEcho}); !errors.Is(err, context.Canceled) {

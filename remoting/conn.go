@@ -210,7 +210,7 @@ func (c *Conn) shut(err error) {
 	for _, call := range calls {
 		close(call)
 	}
-	c.raw.Close() //nolint:errcheck // the queue is already dropped
+	c.raw.Close()
 }
 
 // checkTime closes the connection if one of its timeouts has expired.
@@ -263,7 +263,7 @@ func (c *Conn) finishLocked() {
 	go func() {
 		defer c.ep.wg.Done()
 		if !c.prepareClose() && secure {
-			t.CloseWrite() //nolint:errcheck // the connection is closed next
+			t.CloseWrite()
 		}
 		c.shut(ErrShutdown)
 	}()

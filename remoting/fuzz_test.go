@@ -267,8 +267,8 @@ func FuzzRegisterBroker(f *testing.F) {
 		if compressed {
 			var out bytes.Buffer
 			z := zlib.NewWriter(&out)
-			z.Write(data) //nolint:errcheck // to memory
-			z.Close()     //nolint:errcheck // to memory
+			z.Write(data)
+			z.Close()
 			data = out.Bytes()
 		}
 		got, err := DecodeRegisterBroker(data, compressed, version)

@@ -154,7 +154,7 @@ func TestHandMadeFrames(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					s := strictServer(t)
 					good := s.client(ClientOptions{})
-					defer good.Close() //nolint:errcheck // never fails
+					defer good.Close()
 					if _, err := good.Conn(t.Context(), s.addr); err != nil {
 						t.Fatal(err)
 					}
@@ -259,7 +259,7 @@ func TestMemoryOfHostileLengths(t *testing.T) {
 				t.Errorf("%d bytes are charged", st.RequestBytes)
 			}
 			for _, p := range peers {
-				p.nc.Close() //nolint:errcheck // on purpose
+				p.nc.Close()
 			}
 			s.waitFor(t, "the end of all", func(st Stats) bool { return st.Conns == 0 && st.RequestBytes == 0 })
 		})
@@ -309,7 +309,7 @@ func TestBombs(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				p := dialRaw(t, strictServer(t).port)
-				p.nc.Write(frame) //nolint:errcheck // the server may have closed already
+				p.nc.Write(frame) // The server may have closed the connection already.
 				p.closed()
 			})
 		})

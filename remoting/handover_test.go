@@ -26,11 +26,11 @@ func TestHandOver(t *testing.T) {
 				if from := nc.RemoteAddr().String(); c.before != "" && from != "192.0.2.1:1234" {
 					t.Errorf("%s: from %s", name, from)
 				}
-				time.Sleep(time.Hour)                   // longer than every timeout
-				io.CopyN(nc, nc, int64(len(h2Preface))) //nolint:errcheck // the answer is compared
+				time.Sleep(time.Hour) // longer than every timeout
+				io.CopyN(nc, nc, int64(len(h2Preface)))
 			}
 			s := newTestServer(t, c.opts)
-			defer s.Close() //nolint:errcheck // never fails
+			defer s.Close()
 			if got := string(converse(s, c.before+h2Preface)); (got == h2Preface) != c.served {
 				t.Errorf("%s: answer %q", name, got)
 			}

@@ -60,7 +60,7 @@ func (c *Conn) refuseHTTP() error {
 	}
 	c.handshake.Store(c.ep.clock.Load())
 	c.noteWrongPort(reason)
-	answer() //nolint:errcheck // the connection is closed either way
+	answer() // The connection is closed even if this fails.
 	return reason
 }
 

@@ -34,7 +34,7 @@ func TestWrongProtocolIsTold(t *testing.T) {
 						if err != nil {
 							t.Fatal(err)
 						}
-						defer resp.Body.Close() //nolint:errcheck // only read
+						defer resp.Body.Close()
 						body, err := io.ReadAll(resp.Body)
 						if err != nil {
 							t.Fatal(err)
@@ -65,7 +65,7 @@ func TestWrongProtocolIsTold(t *testing.T) {
 func converse(s *testServer, data string) []byte {
 	near, far := net.Pipe()
 	s.ServeConn(far)
-	go io.WriteString(near, data) //nolint:errcheck // the server may close first
+	go io.WriteString(near, data) // The server may close the connection first.
 	answer, _ := io.ReadAll(near)
 	synctest.Wait()
 	return answer
@@ -76,7 +76,7 @@ func TestWrongProtocolIsLoggedOnceAMinute(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var log bytes.Buffer
 			s := newTestServer(t, ServerOptions{Options: Options{Logger: slog.New(slog.NewTextHandler(&log, nil))}})
-			defer s.Close() //nolint:errcheck // never fails
+			defer s.Close()
 			for range 3 {
 				converse(s, data)
 			}
@@ -97,7 +97,7 @@ func FuzzAnswerGRPC(f *testing.F) {
 	f.Fuzz(func(t *testing.T, frames string) {
 		synctest.Test(t, func(t *testing.T) {
 			s := newTestServer(t, ServerOptions{})
-			defer s.Close() //nolint:errcheck // never fails
+			defer s.Close()
 			answer := converse(s, h2Preface+frames)
 			end := 0
 			for end+h2HeadLen <= len(answer) {

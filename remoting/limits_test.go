@@ -42,7 +42,7 @@ func testHeldLimit(t *testing.T, limits Limits) {
 		if got := p.read(); got.Opaque != 11 || got.Code != CodeSuccess {
 			t.Errorf("got %v", got)
 		}
-		p.nc.Close() //nolint:errcheck // with two requests held
+		p.nc.Close() // Two requests are still held.
 		receive(t, s.ended, "close")
 		if n := s.ep.held.Load(); n != 0 {
 			t.Errorf("%d requests are held", n)
@@ -62,7 +62,7 @@ func TestBackPressure(t *testing.T) {
 			defer close(written)
 			body := strings.Repeat("x", 1<<20)
 			for i := range int32(n) {
-				p.nc.Write(request(codeWait, i, body)) //nolint:errcheck // then the answers are missing
+				p.nc.Write(request(codeWait, i, body))
 			}
 		}()
 		s.waitFor(t, "the bound", func(st Stats) bool { return st.InFlight == limit })
@@ -112,7 +112,7 @@ func TestRequestBudget(t *testing.T) {
 		for i := range 16 {
 			wg.Go(func() {
 				cl := s.client(ClientOptions{})
-				defer cl.Close() //nolint:errcheck // never fails
+				defer cl.Close()
 				size := 1 << 20
 				if i == 0 {
 					size = 6 << 20 // more than the budget: alone
@@ -311,7 +311,7 @@ func TestQueuedTotalSparesReaders(t *testing.T) {
 			t.Errorf("codes by opaque %v, want %v", got, want)
 		}
 		s.ep.queued.Add(-total)
-		s.Close() //nolint:errcheck // never fails
+		s.Close()
 		if err := receive(t, served, "the end of Serve"); err != nil {
 			t.Error(err)
 		}
@@ -330,7 +330,7 @@ func TestConnLimit(t *testing.T) {
 		if st := s.Stats(); st.Conns != 2 || st.Refused != 1 {
 			t.Errorf("%+v", st)
 		}
-		a.nc.Close() //nolint:errcheck // on purpose
+		a.nc.Close()
 		receive(t, s.ended, "close")
 		s.waitFor(t, "room", func(st Stats) bool { return st.Conns == 1 })
 		c := dialRaw(t, s.port)

@@ -22,7 +22,7 @@ func withBudget(t *testing.T, fn func(t *testing.T, s *testServer, p *rawPeer, m
 	memory := base.NewBudget(testBudget)
 	bubble(t, ServerOptions{Options: Options{Memory: memory}}, func(t *testing.T, s *testServer, p net.Conn) {
 		fn(t, s, &rawPeer{t: t, nc: p}, memory)
-		s.Close() //nolint:errcheck // never fails
+		s.Close()
 		if synctest.Wait(); memory.Stats().Lent != 0 {
 			t.Errorf("in the end: %+v", memory.Stats())
 		}
@@ -96,12 +96,12 @@ func TestLoansOfHeldRequestsAndDroppedResponsesAreReturned(t *testing.T) {
 		}
 		held := []*Command{<-s.held, <-s.held}
 		c := s.Conns()[0]
-		c.Close() //nolint:errcheck // never fails
+		c.Close()
 		for _, req := range held {
 			if len(req.Body) == 0 {
 				resp := NewResponse(CodeSuccess, "")
 				resp.SetLoan(memory.Owe(1000))
-				c.Reply(req, resp) //nolint:errcheck // it is closed
+				c.Reply(req, resp)
 			}
 		}
 	})

@@ -26,12 +26,12 @@ func TestMalformedRequestsAreLoggedAndCounted(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer s.Close() //nolint:errcheck // never fails
+		defer s.Close()
 		near, far := net.Pipe()
 		s.ServeConn(far)
 		post := func(code int32, body string) {
 			frame, _ := AppendFrame(nil, &Command{Code: code, Language: LanguageDotNet, Version: 401, Flag: FlagOneway, Body: []byte(body)})
-			near.Write(frame) //nolint:errcheck // the counts would differ
+			near.Write(frame)
 			synctest.Wait()
 		}
 		post(ReqPullMessage, "x")
@@ -39,7 +39,7 @@ func TestMalformedRequestsAreLoggedAndCounted(t *testing.T) {
 		for code := range int32(100) {
 			post(70000+code, "")
 		}
-		near.Write([]byte("\x00\x00\x00\x05\x00\x00\x00\x01{")) //nolint:errcheck // the counts would differ
+		near.Write([]byte("\x00\x00\x00\x05\x00\x00\x00\x01{"))
 		synctest.Wait()
 
 		kind := func(request string) malformed.Kind {

@@ -32,7 +32,7 @@ func TestInlineBodiesInTheReadBuffer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer s.Close() //nolint:errcheck // never fails
+	defer s.Close()
 	ours, theirs := net.Pipe()
 	s.ServeConn(ours)
 	exchange := func(from, to int) {
@@ -43,7 +43,7 @@ func TestInlineBodiesInTheReadBuffer(t *testing.T) {
 			resp.Opaque, resp.Body = int32(i), []byte(body(i))
 			want = append(want, mustFrame(resp)...)
 		}
-		go theirs.Write(requests) //nolint:errcheck // the answers would be missing
+		go theirs.Write(requests)
 		got := make([]byte, len(want))
 		if _, err := io.ReadFull(theirs, got); err != nil || !bytes.Equal(got, want) {
 			t.Fatalf("answers %d to %d differ from their requests: %v", from, to, err)
@@ -80,7 +80,7 @@ func TestInlineBodiesArePassedOnIntact(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			defer s.Close() //nolint:errcheck // never fails
+			defer s.Close()
 			connect := func() *rawPeer {
 				ours, theirs := net.Pipe()
 				s.ServeConn(ours)

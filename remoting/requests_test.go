@@ -19,7 +19,7 @@ func TestDeferredInlineRequestIsNotReused(t *testing.T) {
 				close(proceed)
 				return nil, nil
 			}
-			go c.Reply(req, nil) //nolint:errcheck // Observe shows the result
+			go c.Reply(req, nil)
 			<-observing
 			return Later, nil
 		}, codeEcho)

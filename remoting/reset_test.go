@@ -28,7 +28,7 @@ func TestShutdownResetsClientsThatMissAClose(t *testing.T) {
 	} {
 		s := startServerOn(t, vnet.OS(), ServerOptions{})
 		cl := s.client(ClientOptions{})
-		defer cl.Close() //nolint:errcheck // never fails
+		defer cl.Close()
 		conn, err := cl.Conn(t.Context(), s.addr)
 		if err == nil {
 			_, err = conn.Invoke(t.Context(), &Command{Code: codeEcho, Language: c.language, Version: c.version})
@@ -50,7 +50,7 @@ func TestShutdownRefusesARepeatedPull(t *testing.T) {
 		pull := mustFrame(&Command{Code: ReqPullMessage, Language: LanguageJava, Version: CurrentVersion})
 		p.send(pull)
 		p.read()
-		go s.Shutdown(t.Context()) //nolint:errcheck // the peer sees what it does
+		go s.Shutdown(t.Context())
 		synctest.Wait()
 		p.send(pull)
 		if resp := p.read(); resp.Code != CodeServiceNotAvailable {

@@ -49,9 +49,9 @@ func withRuns(t *testing.T, limits Limits, test func(*runRig)) {
 		ours, theirs := net.Pipe()
 		r.rawPeer = &rawPeer{t: t, nc: ours}
 		r.ServeConn(theirs)
-		defer r.Close() //nolint:errcheck // never fails
+		defer r.Close()
 		test(r)
-		ours.Close() //nolint:errcheck // never fails
+		ours.Close()
 		r.wantStats(Stats{})
 		if held := r.ep.held.Load(); held != 0 {
 			t.Errorf("%d requests are still held", held)
@@ -65,7 +65,7 @@ func (r *runRig) sendMany(from, to int32) {
 	for opaque := from; opaque <= to; opaque++ {
 		frames = append(frames, request(codeOnce, opaque, "x")...)
 	}
-	go r.nc.Write(frames) //nolint:errcheck // the answers show it
+	go r.nc.Write(frames)
 	synctest.Wait()
 }
 
@@ -162,7 +162,7 @@ func TestDeclinedRunGoesToTheHandler(t *testing.T) {
 func TestLargeBodyJoinsNoRun(t *testing.T) {
 	withRuns(t, Limits{}, func(r *runRig) {
 		large := request(codeOnce, 1, strings.Repeat("x", base.LargeRequest+1))
-		go r.nc.Write(bytes.Repeat(large, 10)) //nolint:errcheck // the read buffer grows beyond the body
+		go r.nc.Write(bytes.Repeat(large, 10)) // The read buffer grows beyond the body.
 		for range 10 {
 			r.read()
 		}
@@ -200,7 +200,7 @@ func TestRunOutlivesItsConnection(t *testing.T) {
 		r.sendMany(3, 4)
 		held, running := <-kept, <-kept
 		held.Hold()
-		r.nc.Close() //nolint:errcheck // never fails
+		r.nc.Close()
 		synctest.Wait()
 		running.Hold()
 		held.Reply(succeed)

@@ -92,7 +92,7 @@ func (s *Server) Serve(l net.Listener) error {
 	s.mu.Lock()
 	if s.mu.closed {
 		s.mu.Unlock()
-		l.Close() //nolint:errcheck // the server is closed
+		l.Close()
 		return ErrClosed
 	}
 	s.mu.listeners = append(s.mu.listeners, l)
@@ -136,7 +136,7 @@ func (s *Server) forget(l net.Listener) {
 	s.mu.Lock()
 	s.mu.listeners = slices.DeleteFunc(s.mu.listeners, func(other net.Listener) bool { return other == l })
 	s.mu.Unlock()
-	l.Close() //nolint:errcheck // its connections live on
+	l.Close() // The accepted connections stay open.
 }
 
 // ServeConn serves a connection that the caller has accepted, and returns at
@@ -170,7 +170,7 @@ func (s *Server) stopAccepting() {
 	s.mu.Lock()
 	s.mu.closed = true
 	for _, l := range s.mu.listeners {
-		l.Close() //nolint:errcheck // Serve ends either way
+		l.Close()
 	}
 	s.mu.Unlock()
 }

@@ -162,7 +162,7 @@ func serve(t *testing.T, network vnet.Network, s *Server) port {
 	served := make(chan error, 1)
 	go func() { served <- s.Serve(l) }()
 	t.Cleanup(func() {
-		s.Close() //nolint:errcheck // never fails
+		s.Close()
 		if err := receive(t, served, "the end of Serve"); err != nil {
 			t.Errorf("Serve: %v", err)
 		}
@@ -194,13 +194,13 @@ func dialRaw(t *testing.T, to port) *rawPeer {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { nc.Close() }) //nolint:errcheck // closed already, perhaps
+	t.Cleanup(func() { nc.Close() })
 	return &rawPeer{t: t, nc: nc}
 }
 
 func (p *rawPeer) send(frames ...[]byte) {
 	p.t.Helper()
-	p.nc.SetWriteDeadline(time.Now().Add(patience)) //nolint:errcheck // then the write fails
+	p.nc.SetWriteDeadline(time.Now().Add(patience))
 	if _, err := p.nc.Write(bytes.Join(frames, nil)); err != nil {
 		p.t.Fatal(err)
 	}
@@ -208,7 +208,7 @@ func (p *rawPeer) send(frames ...[]byte) {
 
 // next reads a frame, or returns why there is none.
 func (p *rawPeer) next() (*Command, error) {
-	p.nc.SetReadDeadline(time.Now().Add(patience)) //nolint:errcheck // then the read fails
+	p.nc.SetReadDeadline(time.Now().Add(patience))
 	for {
 		c, n, err := DecodeFrame(p.buf)
 		if err == nil {
@@ -361,7 +361,7 @@ func TestInline(t *testing.T) {
 		for i := range int32(n) {
 			frames = append(frames, request(codeOnce, i, "body"))
 		}
-		go p.nc.Write(bytes.Join(frames, nil)) //nolint:errcheck // then the reads fail
+		go p.nc.Write(bytes.Join(frames, nil))
 		for i := range int32(n) {
 			if got := p.read(); got.Opaque != i || string(got.Body) != "body" {
 				t.Fatalf("answer %d is %v %q", i, got, got.Body)
@@ -455,7 +455,7 @@ func TestLater(t *testing.T) {
 		}
 		p.send(request(codeHold, 4, ""))
 		d := receive(t, s.held, "request")
-		p.nc.Close() //nolint:errcheck // on purpose
+		p.nc.Close()
 		if err := receive(t, s.ended, "close"); !errors.Is(err, io.EOF) {
 			t.Errorf("closed for %v", err)
 		}
@@ -479,11 +479,11 @@ func TestReplyBeforeLater(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer s.Close() //nolint:errcheck // never fails
+		defer s.Close()
 		theirs, ours := net.Pipe()
 		s.ServeConn(ours)
 		p := &rawPeer{t: t, nc: theirs}
-		defer theirs.Close() //nolint:errcheck // the end
+		defer theirs.Close()
 		for i := range int32(3) {
 			p.send(request(codeHold, i, ""))
 			if got := p.read(); got.Opaque != i || got.Remark != "early" {
@@ -509,9 +509,9 @@ func TestTooLargeAnswer(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer s.Close() //nolint:errcheck // never fails
+		defer s.Close()
 		theirs, ours := net.Pipe()
-		defer theirs.Close() //nolint:errcheck // the end
+		defer theirs.Close()
 		s.ServeConn(ours)
 		p := &rawPeer{t: t, nc: theirs}
 		p.send(request(codeBig, 5, ""))
@@ -567,7 +567,7 @@ func TestSeveralListeners(t *testing.T) {
 				t.Errorf("remote address %s, want %s", got, p.nc.LocalAddr())
 			}
 		}
-		s.Close() //nolint:errcheck // never fails
+		s.Close()
 		if err := receive(t, served, "the end of Serve"); err != nil {
 			t.Error(err)
 		}

@@ -103,7 +103,7 @@ func (s *socket) read(p []byte, crowd bool) (n int, waited bool, err error) {
 func (s *socket) readCrowd() (none bool, err error) {
 	err = s.readAt(s.crowd)
 	if s.waited {
-		s.conn.SetReadDeadline(time.Time{}) //nolint:errcheck // if it is closed, reading fails as well
+		s.conn.SetReadDeadline(time.Time{}) // On a closed connection the next read fails too.
 	}
 	if !errors.Is(err, os.ErrDeadlineExceeded) {
 		return false, err

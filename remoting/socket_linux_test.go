@@ -21,7 +21,7 @@ func tcpPair(t *testing.T) (ours, theirs *net.TCPConn) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer l.Close() //nolint:errcheck // its connection lives on
+	defer l.Close() // The accepted connection stays open.
 	nc, err := net.Dial("tcp", l.Addr().String())
 	if err != nil {
 		t.Fatal(err)
@@ -31,8 +31,8 @@ func tcpPair(t *testing.T) (ours, theirs *net.TCPConn) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		nc.Close()    //nolint:errcheck // the end
-		other.Close() //nolint:errcheck // the end
+		nc.Close()
+		other.Close()
 	})
 	return other.(*net.TCPConn), nc.(*net.TCPConn)
 }
@@ -127,7 +127,7 @@ func TestSocketPlain(t *testing.T) {
 		write(t, theirs, 1)
 		wantRead(t, done, readResult{1, true, nil})
 	}
-	theirs.Close() //nolint:errcheck // on purpose
+	theirs.Close()
 	for _, crowd := range []bool{false, true} {
 		if r := receive(t, reading(s, crowd), "end"); r.n != 0 || r.err != io.EOF {
 			t.Errorf("crowd %v: %v at the end", crowd, r)

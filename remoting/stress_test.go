@@ -71,7 +71,7 @@ func TestStress(t *testing.T) {
 	})
 	for id := range 6 {
 		cl := s.client(ClientOptions{Options: Options{Mux: mux}})
-		defer cl.Close() //nolint:errcheck // never fails
+		defer cl.Close()
 		for worker := range 4 {
 			r := rand.New(rand.NewPCG(uint64(id), uint64(worker)))
 			codes := []int32{codeEcho, codeEcho, codeOnce, codeWait, codeHold, codeBig, codeFail, 9999}
@@ -94,7 +94,7 @@ func TestStress(t *testing.T) {
 				}
 				if r.IntN(200) == 0 { // now and then a connection ends
 					if c, err := cl.Conn(context.Background(), s.addr); err == nil {
-						c.Close() //nolint:errcheck // never fails
+						c.Close()
 					}
 				}
 			})
@@ -107,19 +107,19 @@ func TestStress(t *testing.T) {
 			if err != nil {
 				return
 			}
-			defer nc.Close()                                       //nolint:errcheck // the end
-			nc.SetDeadline(time.Now().Add(200 * time.Millisecond)) //nolint:errcheck // then it takes longer
+			defer nc.Close()
+			nc.SetDeadline(time.Now().Add(200 * time.Millisecond))
 			switch kind {
 			case 0:
 				for err == nil {
 					_, err = nc.Write(request(codeBig, 1, ""))
 				}
 			case 1:
-				nc.Write(request(codeEcho, 1, string(make([]byte, 200_000)))[:150_000]) //nolint:errcheck // whatever
-				io.Copy(io.Discard, nc)                                                 //nolint:errcheck // whatever
+				nc.Write(request(codeEcho, 1, string(make([]byte, 200_000)))[:150_000])
+				io.Copy(io.Discard, nc)
 			case 2:
-				nc.Write([]byte("GET / HTTP/1.1\r\n\r\n")) //nolint:errcheck // whatever
-				io.Copy(io.Discard, nc)                    //nolint:errcheck // whatever
+				nc.Write([]byte("GET / HTTP/1.1\r\n\r\n"))
+				io.Copy(io.Discard, nc)
 			}
 		})
 	}

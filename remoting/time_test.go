@@ -21,8 +21,8 @@ func bubble(t *testing.T, opts ServerOptions, fn func(t *testing.T, s *testServe
 		theirs, ours := net.Pipe()
 		s.ServeConn(ours)
 		fn(t, s, theirs)
-		theirs.Close() //nolint:errcheck // the end
-		s.Close()      //nolint:errcheck // never fails
+		theirs.Close()
+		s.Close()
 	})
 }
 
@@ -30,7 +30,7 @@ func bubble(t *testing.T, opts ServerOptions, fn func(t *testing.T, s *testServe
 // little later, counted from since.
 func (s *testServer) ends(t *testing.T, p net.Conn, want error, since time.Time, limit time.Duration) {
 	t.Helper()
-	p.SetReadDeadline(time.Time{}) //nolint:errcheck // then the copy fails
+	p.SetReadDeadline(time.Time{})
 	if _, err := io.Copy(io.Discard, p); err != nil && !errors.Is(err, io.ErrClosedPipe) {
 		t.Errorf("read: %v", err)
 	}

@@ -66,7 +66,7 @@ func TestTLS(t *testing.T) {
 				return nil
 			}}
 			cl := s.client(ClientOptions{Options: Options{TLS: config}})
-			defer cl.Close() //nolint:errcheck // never fails
+			defer cl.Close()
 			if _, err := cl.Invoke(t.Context(), "names/"+s.addr, &Command{Code: codeEcho}); err != nil || checked != "names" {
 				t.Fatalf("checked %q: %v", checked, err)
 			}
@@ -78,7 +78,7 @@ func TestTLS(t *testing.T) {
 			s := startServer(t, ServerOptions{Options: Options{TLS: testTLS(t)}})
 			for _, config := range []*tls.Config{nil, clientTLS(t)} {
 				cl := s.client(ClientOptions{Options: Options{TLS: config}})
-				defer cl.Close() //nolint:errcheck // never fails
+				defer cl.Close()
 				for _, size := range []int{0, 100, 3 << 20} {
 					resp, err := cl.Invoke(context.Background(), s.addr, &Command{Code: codeEcho, Body: make([]byte, size)})
 					if err != nil || len(resp.Body) != size {
@@ -110,7 +110,7 @@ func TestTLS(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := startServer(t, ServerOptions{Options: Options{TLS: testTLS(t)}})
 			cl := s.client(ClientOptions{Options: Options{TLS: &tls.Config{}}})
-			defer cl.Close() //nolint:errcheck // never fails
+			defer cl.Close()
 			if _, err := cl.Invoke(context.Background(), s.addr, &Command{Code: codeEcho}); err == nil || !strings.Contains(err.Error(), "TLS handshake") {
 				t.Errorf("error %v", err)
 			}
@@ -138,7 +138,7 @@ func TestTLS(t *testing.T) {
 			s := startServer(t, ServerOptions{})
 			for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
 				cl := s.client(ClientOptions{Options: Options{TLS: &tls.Config{InsecureSkipVerify: true, MaxVersion: version}}})
-				defer cl.Close() //nolint:errcheck // it never fails
+				defer cl.Close()
 				if _, err := cl.Invoke(t.Context(), s.addr, &Command{Code: codeEcho}); err != nil {
 					t.Errorf("%s: %v", tls.VersionName(version), err)
 				}

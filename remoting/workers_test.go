@@ -19,7 +19,7 @@ func TestIdleWorkersStayUntilTheNextSweep(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer s.Close() //nolint:errcheck // never fails
+		defer s.Close()
 		ours, theirs := net.Pipe()
 		s.ServeConn(ours)
 		if _, err := theirs.Write(bytes.Repeat(request(codeEcho, 0, ""), n)); err != nil {

@@ -102,7 +102,7 @@ func signature(mac hash.Hash, values, body []byte) string {
 func digest(mac hash.Hash, parts ...[]byte) []byte {
 	defer mac.Reset()
 	for _, p := range parts {
-		mac.Write(p) //nolint:errcheck // never fails
+		mac.Write(p)
 	}
 	return mac.Sum(nil)
 }

@@ -42,7 +42,7 @@ func (v *archiveVerifier) checkQueues(ctx context.Context, location string, all 
 					return
 				}
 				s = opened
-				defer s.Close() //nolint:errcheck // only read
+				defer s.Close()
 			}
 			if first, _, _ := s.QueueRange(g.Topic, id); first > 0 {
 				absent := fmt.Errorf("the log has this queue only from offset %d on: %w", first, g.Queue(id).ErrAbsent())

@@ -72,8 +72,8 @@ func newProcess(t testing.TB, program string, args ...string) *process {
 	}
 	t.Cleanup(func() {
 		if !p.stopped {
-			p.cmd.Process.Kill() //nolint:errcheck // the test has failed
-			p.cmd.Wait()         //nolint:errcheck
+			p.cmd.Process.Kill()
+			p.cmd.Wait()
 		}
 	})
 	line, err := bufio.NewReader(stdout).ReadString('\n')
@@ -214,7 +214,7 @@ func TestServerOutlivesReaderOfItsLog(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	defer cmd.Process.Kill() //nolint:errcheck // it has ended unless the test has failed
+	defer cmd.Process.Kill()
 	for lines := bufio.NewScanner(out); lines.Scan() && !strings.Contains(lines.Text(), `"pid"`); {
 	}
 	// The shutdown is logged.

@@ -308,7 +308,7 @@ func peakRSS(pid int) float64 {
 	}
 	_, rest, _ := strings.Cut(string(data), "VmHWM:")
 	kib := 0.0
-	fmt.Sscan(rest, &kib) //nolint:errcheck // 0 will do
+	fmt.Sscan(rest, &kib)
 	return kib / 1024
 }
 

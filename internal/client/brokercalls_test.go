@@ -55,7 +55,7 @@ func TestTransaction(t *testing.T) {
 					return test.answer(ctx, conn, req)
 				})
 				c := cl.client("c1")
-				defer c.Close() //nolint:errcheck // never fails
+				defer c.Close()
 				p := newProducer(t, c, ProducerOptions{})
 				called := false
 				res, state, err := p.SendInTransaction(t.Context(), &message.Message{Topic: "T", Body: []byte("x")},
@@ -92,7 +92,7 @@ func TestTransaction(t *testing.T) {
 func TestTransactionRefused(t *testing.T) {
 	bubble(t, func(t *testing.T, cl *cluster) {
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		p := newProducer(t, c, ProducerOptions{})
 		local := func(context.Context, SendResult) TransactionState { t.Error("called"); return TransactionCommit }
 		for _, m := range []*message.Message{
@@ -113,7 +113,7 @@ func TestTransactionCheck(t *testing.T) {
 		a := cl.brokers["a"]
 		a.topic("T", 1)
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		var asked []message.Ext
 		p := newProducer(t, c, ProducerOptions{Check: func(_ context.Context, m *message.Ext) TransactionState {
 			asked = append(asked, *m)
@@ -166,8 +166,8 @@ func TestRequestReply(t *testing.T) {
 		a.topic("T", 1)
 		a.topic("C_REPLY_TOPIC", 1)
 		asker, answerer := cl.client("asker"), cl.client("answerer")
-		defer asker.Close()    //nolint:errcheck // never fails
-		defer answerer.Close() //nolint:errcheck // never fails
+		defer asker.Close()
+		defer answerer.Close()
 		p, q := newProducer(t, asker, ProducerOptions{}), newProducer(t, answerer, ProducerOptions{})
 		// The broker hands a reply to the connection that the asker is known by.
 		cl.answer(addrA, remoting.ReqSendReplyMessageV2, func(ctx context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
@@ -229,7 +229,7 @@ func TestConsumerAnswers(t *testing.T) {
 		mq := a.mq("T", 0)
 		a.store(mq, texts("1", "2", "3")...)
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		var got collector
 		got.result = func(m message.Ext) Result {
 			if m.Topic == "T" && string(m.Body) == "fails" {
@@ -286,6 +286,6 @@ func TestConsumerAnswers(t *testing.T) {
 		if s := got.sorted(); s != "1 2 2 3 3 direct fails" {
 			t.Errorf("after a reset: got %s", s)
 		}
-		cs.Close() //nolint:errcheck // never fails
+		cs.Close()
 	})
 }

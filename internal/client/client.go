@@ -114,17 +114,17 @@ func (c *Client) Close() error {
 		c.mu.Unlock()
 		var wg sync.WaitGroup
 		for _, cs := range consumers {
-			wg.Go(func() { cs.Close() }) //nolint:errcheck // it logs what it could not do
+			wg.Go(func() { cs.Close() }) // Close logs its own errors.
 		}
 		for _, p := range producers {
-			wg.Go(func() { p.Close() }) //nolint:errcheck // likewise
+			wg.Go(func() { p.Close() })
 		}
 		wg.Wait()
 		c.mu.Lock()
 		c.mu.stopped = true
 		c.mu.Unlock()
 		c.cancel()
-		c.rc.Close() //nolint:errcheck // never fails
+		c.rc.Close()
 		c.wg.Wait()
 	})
 	return nil

@@ -46,7 +46,7 @@ func TestOptions(t *testing.T) {
 				}
 				return
 			}
-			defer c.Close() //nolint:errcheck // never fails
+			defer c.Close()
 			if test.err != "" || strings.Join(c.opts.NameServers, " ") != "a:1 b:2 [::1]:3" || !strings.Contains(c.opts.ClientID, "@") {
 				t.Errorf("name servers %q, id %s", c.opts.NameServers, c.opts.ClientID)
 			}
@@ -73,7 +73,7 @@ func TestConsumerOptions(t *testing.T) {
 			bubble(t, func(t *testing.T, cl *cluster) {
 				cl.brokers["a"].topic("T", 1)
 				c := cl.client("c1")
-				defer c.Close() //nolint:errcheck // never fails
+				defer c.Close()
 				opts := good()
 				spoil(&opts)
 				if cs, err := NewConsumer(t.Context(), c, opts); err == nil {
@@ -96,7 +96,7 @@ func TestConsumerOptions(t *testing.T) {
 		if _, err := NewProducer(c, ProducerOptions{}); err == nil {
 			t.Error("a producer without a group")
 		}
-		c.Close() //nolint:errcheck // never fails
+		c.Close()
 		if _, err := NewConsumer(t.Context(), c, good()); !errors.Is(err, ErrClosed) {
 			t.Errorf("after Close: %v", err)
 		}
@@ -128,7 +128,7 @@ func TestCloseWhileBusy(t *testing.T) {
 		}
 		var wg sync.WaitGroup
 		for range 2 { // twice at the same time
-			wg.Go(func() { c.Close() }) //nolint:errcheck // never fails
+			wg.Go(func() { c.Close() })
 		}
 		wg.Wait()
 		synctest.Wait()
@@ -166,7 +166,7 @@ func TestSignedRequests(t *testing.T) {
 		c := cl.client("c1", func(o *Options) {
 			o.Credentials = Credentials{AccessKey: "ak", SecretKey: "sk"}
 		})
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		p := newProducer(t, c, ProducerOptions{})
 		if _, err := p.Send(t.Context(), &message.Message{Topic: "T", Body: []byte("x")}); err != nil {
 			t.Fatal(err)
@@ -324,8 +324,8 @@ func TestNetwork(t *testing.T) {
 				t.Errorf("got %+v, %v", res, err)
 			}
 		}
-		c.Close() //nolint:errcheck // never fails
-		s.Close() //nolint:errcheck // never fails
+		c.Close()
+		s.Close()
 		wg.Wait()
 	})
 }

@@ -205,7 +205,7 @@ func NewConsumer(ctx context.Context, c *Client, opts ConsumerOptions) (*Consume
 		return nil, err
 	}
 	if err := cs.introduce(ctx); err != nil {
-		cs.Close() //nolint:errcheck // nothing was consumed
+		cs.Close()
 		return nil, fmt.Errorf("start consumer of group %s: %w", opts.Group, err)
 	}
 	cs.loops.Go(func() { cs.keepBalance(work, handle) })

@@ -82,7 +82,7 @@ func TestConsume(t *testing.T) {
 		a.store(a.mq("T", 0), texts("1", "2")...)
 		b.store(b.mq("T", 0), texts("3")...)
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		var got collector
 		cs := startConsumer(t, c, ConsumerOptions{Handler: got.handle, From: remoting.FromFirstOffset})
 		synctest.Wait()
@@ -102,7 +102,7 @@ func TestConsume(t *testing.T) {
 		}
 		a.store(a.mq("T", 0), texts("5")...)
 		synctest.Wait()
-		cs.Close() //nolint:errcheck // never fails
+		cs.Close()
 		for mq, want := range map[remoting.MessageQueue]int64{a.mq("T", 0): 3, a.mq("T", 1): 1} {
 			if offset, _ := a.committed("G", mq); offset != want {
 				t.Errorf("%v: committed %d at the end", mq, offset)
@@ -133,7 +133,7 @@ func TestStartOffset(t *testing.T) {
 		middle := time.Now()
 		a.store(mq, texts("3")...)
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		a.commit("known", mq, 101)
 		a.commit("never read", mq, -1)
 		tests := []struct {
@@ -184,7 +184,7 @@ func TestTopicThatComesLater(t *testing.T) {
 	bubble(t, func(t *testing.T, cl *cluster) {
 		a := cl.brokers["a"]
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		var got collector
 		startConsumer(t, c, ConsumerOptions{Handler: got.handle, From: remoting.FromFirstOffset})
 		time.Sleep(time.Minute)
@@ -207,8 +207,8 @@ func TestMembersShare(t *testing.T) {
 				a := cl.brokers["a"]
 				a.topic("T", 5)
 				c1, c2 := cl.client("c1"), cl.client("c2")
-				defer c1.Close() //nolint:errcheck // never fails
-				defer c2.Close() //nolint:errcheck // never fails
+				defer c1.Close()
+				defer c2.Close()
 				var got1, got2 collector
 				cs1 := startConsumer(t, c1, ConsumerOptions{Handler: got1.handle})
 				synctest.Wait()
@@ -233,11 +233,11 @@ func TestMembersShare(t *testing.T) {
 					t.Errorf("got %s and %s", got1.sorted(), got2.sorted())
 				}
 				if way == "closes" {
-					cs2.Close() //nolint:errcheck // never fails
+					cs2.Close()
 				} else {
 					time.Sleep(flushInterval) // what is not committed comes again
 					cl.answer(addrA, remoting.ReqUnregisterClient, silent)
-					c2.Close() //nolint:errcheck // never fails
+					c2.Close()
 				}
 				time.Sleep(time.Second)
 				if q1 := only(cs1); len(q1) != 5 {
@@ -262,7 +262,7 @@ func TestBrokerForgetsMember(t *testing.T) {
 		a := cl.brokers["a"]
 		a.topic("T", 1)
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		var got collector
 		startConsumer(t, c, ConsumerOptions{Handler: got.handle})
 		time.Sleep(time.Second)
@@ -305,7 +305,7 @@ func TestBrokerRestarts(t *testing.T) {
 		a := cl.brokers["a"]
 		a.topic("T", 2)
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		var got collector
 		startConsumer(t, c, ConsumerOptions{Handler: got.handle})
 		time.Sleep(time.Second)
@@ -333,7 +333,7 @@ func TestOffsetMoved(t *testing.T) {
 		a.store(mq, texts("50", "51")...)
 		a.commit("G", mq, 7)
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		var got collector
 		startConsumer(t, c, ConsumerOptions{Handler: got.handle})
 		time.Sleep(time.Second)
@@ -371,7 +371,7 @@ func TestTags(t *testing.T) {
 		}
 		a.store(a.mq("T", 0), tagged("a"), tagged("b"), tagged("c"), message.Message{Body: []byte("none")})
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		var got collector
 		startConsumer(t, c, ConsumerOptions{
 			Handler: got.handle, From: remoting.FromFirstOffset, Subscriptions: map[string]Expression{"T": Tags("a", "c")},
@@ -397,7 +397,7 @@ func TestCondition(t *testing.T) {
 	bubble(t, func(t *testing.T, cl *cluster) {
 		cl.brokers["a"].topic("T", 1)
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		var got collector
 		opts := ConsumerOptions{Group: "G", Handler: got.handle, Subscriptions: map[string]Expression{"T": SQL("a > 1")}}
 		cl.answer(addrA, remoting.ReqCheckClientConfig, always(remoting.CodeSubscriptionParseFailed))
@@ -451,7 +451,7 @@ func TestReplica(t *testing.T) {
 			return hangUp(ctx, conn, req)
 		})
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		var got collector
 		startConsumer(t, c, ConsumerOptions{Handler: got.handle})
 		time.Sleep(10 * time.Second)
@@ -482,7 +482,7 @@ func TestBrokerThatDoesNotHold(t *testing.T) {
 			return resp, nil
 		})
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		startConsumer(t, c, ConsumerOptions{Handler: new(collector).handle})
 		time.Sleep(10 * time.Second)
 		if n := len(cl.requests(addrA, remoting.ReqPullMessage)); n > 250 {
@@ -498,8 +498,8 @@ func TestBroadcast(t *testing.T) {
 		a := cl.brokers["a"]
 		a.topic("T", 2)
 		c1, c2 := cl.client("c1"), cl.client("c2")
-		defer c1.Close() //nolint:errcheck // never fails
-		defer c2.Close() //nolint:errcheck // never fails
+		defer c1.Close()
+		defer c2.Close()
 		var got1, got2 collector
 		got2.result = func(message.Ext) Result { return Retry(0) }
 		cs1 := startConsumer(t, c1, ConsumerOptions{Handler: got1.handle, Broadcast: true})
@@ -511,7 +511,7 @@ func TestBroadcast(t *testing.T) {
 		if got1.sorted() != "1 2" || got2.sorted() != "1 2" {
 			t.Errorf("got %s and %s", got1.sorted(), got2.sorted())
 		}
-		cs1.Close() //nolint:errcheck // never fails
+		cs1.Close()
 		for _, code := range []int32{remoting.ReqGetConsumerListByGroup, remoting.ReqUpdateConsumerOffset, remoting.ReqConsumerSendMsgBack, remoting.ReqQueryConsumerOffset} {
 			if n := len(cl.requests(addrA, code)); n != 0 {
 				t.Errorf("%d requests %s", n, remoting.RequestName(code))
@@ -531,7 +531,7 @@ func TestOffsetMovedAgainAndAgain(t *testing.T) {
 			return resp, nil
 		})
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		startConsumer(t, c, ConsumerOptions{Handler: new(collector).handle})
 		time.Sleep(10 * time.Second)
 		if n := len(cl.requests(addrA, remoting.ReqPullMessage)); n < 10 || n > 250 {

@@ -54,7 +54,7 @@ func bubble(t *testing.T, fn func(t *testing.T, cl *cluster)) {
 		cl.addBroker("b", addrB)
 		defer func() {
 			for _, s := range cl.servers {
-				s.Close() //nolint:errcheck // never fails
+				s.Close()
 			}
 		}()
 		fn(t, cl)
@@ -139,7 +139,7 @@ func silent(ctx context.Context, _ *remoting.Conn, _ *remoting.Command) (*remoti
 
 // hangUp closes the connection instead of answering.
 func hangUp(_ context.Context, conn *remoting.Conn, _ *remoting.Command) (*remoting.Command, error) {
-	conn.Close() //nolint:errcheck // never fails
+	conn.Close()
 	return nil, nil
 }
 
@@ -150,7 +150,7 @@ func (cl *cluster) refuse(addr string, refused bool) {
 	cl.mu.Unlock()
 	if refused {
 		for _, conn := range s.Conns() {
-			conn.Close() //nolint:errcheck // never fails
+			conn.Close()
 		}
 	}
 }

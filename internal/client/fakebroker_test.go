@@ -220,7 +220,6 @@ func (b *fakeBroker) heartbeat(_ context.Context, conn *remoting.Conn, req *remo
 
 func (b *fakeBroker) notify(conns []*remoting.Conn, groups []string) {
 	for i, conn := range conns {
-		//nolint:errcheck // a closed connection need not know
 		conn.InvokeOneway(remoting.NewRequest(remoting.ReqNotifyConsumerIDsChanged, &remoting.ConsumerGroupRequest{ConsumerGroup: groups[i]}))
 	}
 }

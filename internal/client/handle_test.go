@@ -21,7 +21,7 @@ func TestRetry(t *testing.T) {
 		a.topic("T", 1)
 		a.store(a.mq("T", 0), texts("retry", "level", "dead", "fine")...)
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		var got collector
 		got.result = func(m message.Ext) Result {
 			switch body := string(m.Body); {
@@ -85,7 +85,7 @@ func TestRetryBySending(t *testing.T) {
 		cl.answer(addrA, remoting.ReqConsumerSendMsgBack, always(remoting.CodeSystemError))
 		cl.answer(addrA, remoting.ReqSendMessageV2, always(remoting.CodeSystemError))
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		var got collector
 		got.result = func(m message.Ext) Result {
 			if m.ReconsumeTimes < 5 {
@@ -126,7 +126,7 @@ func TestOffsetStaysBehindUnfinished(t *testing.T) {
 		a.topic("T", 1)
 		a.store(a.mq("T", 0), texts("1", "slow", "3", "4")...)
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		gate := make(chan struct{})
 		var got collector
 		handle := func(ctx context.Context, m message.Ext) Result {
@@ -141,7 +141,7 @@ func TestOffsetStaysBehindUnfinished(t *testing.T) {
 			t.Errorf("committed %d, got %s", offset, got.sorted())
 		}
 		closed := make(chan struct{})
-		go func() { cs.Close(); close(closed) }() //nolint:errcheck // never fails
+		go func() { cs.Close(); close(closed) }()
 		synctest.Wait()
 		select {
 		case <-closed:
@@ -163,7 +163,7 @@ func TestCloseGrace(t *testing.T) {
 		a.topic("T", 1)
 		a.store(a.mq("T", 0), texts("1")...)
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		cs := startConsumer(t, c, ConsumerOptions{
 			From: remoting.FromFirstOffset, CloseGrace: 2 * time.Second,
 			Handler: func(ctx context.Context, _ message.Ext) Result {
@@ -173,7 +173,7 @@ func TestCloseGrace(t *testing.T) {
 		})
 		synctest.Wait()
 		began := time.Now()
-		cs.Close() //nolint:errcheck // never fails
+		cs.Close()
 		if took := time.Since(began); took != 2*time.Second {
 			t.Errorf("took %v", took)
 		}
@@ -198,7 +198,7 @@ func TestFlowControl(t *testing.T) {
 					a.store(a.mq("T", 0), message.Message{Body: make([]byte, 100)})
 				}
 				c := cl.client("c1")
-				defer c.Close() //nolint:errcheck // never fails
+				defer c.Close()
 				gate := make(chan struct{})
 				var got collector
 				opts.From, opts.concurrency = remoting.FromFirstOffset, 3
@@ -245,7 +245,7 @@ func TestFlushDoesNotOvertakeReset(t *testing.T) {
 			table[a.mq("T", id)] = 1
 		}
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		var handled atomic.Int32
 		wait := func(ctx context.Context, _ message.Ext) Result {
 			if handled.Add(1) > 12 {
@@ -288,8 +288,8 @@ func TestResultOfLostQueue(t *testing.T) {
 		a.topic("T", 2)
 		a.store(a.mq("T", 1), texts("1")...)
 		c1, c2 := cl.client("c1"), cl.client("c2")
-		defer c1.Close() //nolint:errcheck // never fails
-		defer c2.Close() //nolint:errcheck // never fails
+		defer c1.Close()
+		defer c2.Close()
 		gate := make(chan struct{})
 		var got collector
 		startConsumer(t, c1, ConsumerOptions{From: remoting.FromFirstOffset, Handler: func(context.Context, message.Ext) Result {

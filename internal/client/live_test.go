@@ -46,7 +46,7 @@ func live(t *testing.T) (*Client, string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { c.Close() }) //nolint:errcheck // never fails
+	t.Cleanup(func() { c.Close() })
 	return c, t.Name()[len("TestLive"):] + strconv.FormatInt(time.Now().UnixMilli()%1e9, 36)
 }
 
@@ -267,7 +267,7 @@ func TestLiveConsume(t *testing.T) {
 	if len(box2.bodies()) != 20 {
 		t.Errorf("shares of %d and %d messages", len(box1.bodies()), len(box2.bodies()))
 	}
-	cs2.Close() //nolint:errcheck // never fails
+	cs2.Close()
 	for deadline := time.Now().Add(liveLimit); share(cs1) != 4; {
 		if time.Now().After(deadline) {
 			t.Fatalf("share %v", cs1.Queues())
@@ -283,7 +283,7 @@ func TestLiveConsume(t *testing.T) {
 			t.Fatalf("got %v", both())
 		}
 	}
-	cs1.Close() //nolint:errcheck // never fails
+	cs1.Close()
 	route, err := c.Route(t.Context(), topic)
 	if err != nil {
 		t.Fatal(err)
@@ -384,7 +384,7 @@ func TestLiveOrderly(t *testing.T) {
 	// The member that has the queue leaves; the other one takes over.
 	for _, one := range cs {
 		if slices.Contains(one.Queues(), q) {
-			one.Close() //nolint:errcheck // never fails
+			one.Close()
 			break
 		}
 	}

@@ -21,7 +21,7 @@ func TestOrderly(t *testing.T) {
 		a.store(a.mq("T", 0), texts("1", "2", "3")...)
 		a.store(a.mq("T", 1), texts("other")...)
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		var got collector
 		var times []time.Duration
 		began := time.Now()
@@ -61,7 +61,7 @@ func TestOrderly(t *testing.T) {
 		if n := len(cl.requests(addrA, remoting.ReqLockBatchMQ)); n < 4 {
 			t.Errorf("%d lock requests in a minute", n)
 		}
-		cs.Close() //nolint:errcheck // never fails
+		cs.Close()
 		for _, mq := range []remoting.MessageQueue{a.mq("T", 0), a.mq("T", 1), a.mq("%RETRY%G", 0)} {
 			if holder := a.lockedBy("G", mq); holder != "" {
 				t.Errorf("%v is still locked by %s", mq, holder)
@@ -81,7 +81,7 @@ func TestOrderlyDeadLetter(t *testing.T) {
 		a.topic("T", 1)
 		a.store(a.mq("T", 0), texts("1", "2", "3")...)
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		var got collector
 		got.result = func(m message.Ext) Result {
 			switch string(m.Body) {
@@ -112,8 +112,8 @@ func TestOrderlyHandOver(t *testing.T) {
 		mq := a.mq("T", 1)
 		a.store(mq, texts("1", "2")...)
 		c1, c2 := cl.client("c1"), cl.client("c2")
-		defer c1.Close() //nolint:errcheck // never fails
-		defer c2.Close() //nolint:errcheck // never fails
+		defer c1.Close()
+		defer c2.Close()
 		gate := make(chan struct{})
 		var got1, got2 collector
 		handle1 := func(ctx context.Context, m message.Ext) Result {
@@ -147,7 +147,7 @@ func TestLockLost(t *testing.T) {
 		mq := a.mq("T", 0)
 		a.store(mq, texts("1", "2", "3", "4")...)
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		var got collector
 		got.result = func(m message.Ext) Result {
 			if string(m.Body) == "2" {
@@ -186,7 +186,7 @@ func TestLockNotRefreshed(t *testing.T) {
 		a := cl.brokers["a"]
 		a.topic("T", 1)
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		var got collector
 		startConsumer(t, c, ConsumerOptions{Handler: got.handle, Orderly: true, From: remoting.FromFirstOffset})
 		time.Sleep(5 * time.Second)
@@ -213,7 +213,7 @@ func TestNothingIsCommittedWithoutLock(t *testing.T) {
 		a := cl.brokers["a"]
 		a.topic("T", 1)
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		startConsumer(t, c, ConsumerOptions{Orderly: true, From: remoting.FromFirstOffset,
 			Handler: func(context.Context, message.Ext) Result {
 				time.Sleep(lockLife + 10*time.Second)
@@ -241,7 +241,7 @@ func TestCloseWhileLocking(t *testing.T) {
 		a := cl.brokers["a"]
 		a.topic("T", 1)
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		cs := startConsumer(t, c, ConsumerOptions{Orderly: true, Handler: new(collector).handle})
 		time.Sleep(lockInterval - time.Second)
 		cl.answer(addrA, remoting.ReqLockBatchMQ, func(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
@@ -249,7 +249,7 @@ func TestCloseWhileLocking(t *testing.T) {
 			return remoting.Later, nil
 		})
 		time.Sleep(time.Second + lockTimeout/4)
-		cs.Close() //nolint:errcheck // never fails
+		cs.Close()
 		time.Sleep(lockTimeout)
 		if holder := a.lockedBy("G", a.mq("T", 0)); holder != "" {
 			t.Errorf("locked by %s", holder)

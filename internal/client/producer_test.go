@@ -36,7 +36,7 @@ func TestSendInTurn(t *testing.T) {
 		cl.brokers["a"].topic("T", 2)
 		cl.brokers["b"].topic("T", 3)
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		p := newProducer(t, c, ProducerOptions{})
 		seen := make(map[remoting.MessageQueue]int)
 		for i := range 10 {
@@ -98,7 +98,7 @@ func TestSendTries(t *testing.T) {
 				cl.brokers["a"].topic("T", 1)
 				cl.brokers["b"].topic("T", 1)
 				c := cl.client("c1")
-				defer c.Close() //nolint:errcheck // never fails
+				defer c.Close()
 				p := newProducer(t, c, ProducerOptions{})
 				once := func(ctx context.Context, conn *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
 					if len(cl.requests(addrA, remoting.ReqSendMessageV2))+len(cl.requests(addrB, remoting.ReqSendMessageV2)) > 1 || test.first == nil {
@@ -147,7 +147,7 @@ func TestSendEndsWithContext(t *testing.T) {
 		cl.brokers["a"].topic("T", 1)
 		cl.answer(addrA, remoting.ReqSendMessageV2, silent)
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		p := newProducer(t, c, ProducerOptions{})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -170,7 +170,7 @@ func TestDeadBrokerIsPassedOver(t *testing.T) {
 		cl.brokers["b"].topic("T", 1)
 		cl.refuse(addrA, true)
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		p := newProducer(t, c, ProducerOptions{})
 		send := func() string {
 			t.Helper()
@@ -208,7 +208,7 @@ func TestUnansweredConnectionIsClosed(t *testing.T) {
 		cl.brokers["a"].topic("T", 1)
 		cl.answer(addrA, remoting.ReqGetMaxOffset, silent)
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		for range call.MaxTimeouts {
 			if dials := cl.dialled(addrA); dials > 1 {
 				t.Errorf("%d connections", dials)
@@ -256,7 +256,7 @@ func TestNewTopic(t *testing.T) {
 					cl.brokers["a"].topic(defaultTopic, test.template)
 				}
 				c := cl.client("c1")
-				defer c.Close() //nolint:errcheck // never fails
+				defer c.Close()
 				p := newProducer(t, c, ProducerOptions{})
 				seen := make(map[int32]bool)
 				for range 8 {
@@ -301,7 +301,7 @@ func TestSendAsyncIsBounded(t *testing.T) {
 			return remoting.Later, nil
 		})
 		c := cl.client("c1", func(o *Options) { o.maxInFlight, o.Timeout = 2, time.Hour })
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		p := newProducer(t, c, ProducerOptions{})
 		results := make(chan error, 10)
 		done := func(_ SendResult, err error) { results <- err }
@@ -327,7 +327,7 @@ func TestSendAsyncIsBounded(t *testing.T) {
 			t.Error(err)
 		}
 		close(gate)
-		p.Close() //nolint:errcheck // never fails
+		p.Close()
 		if len(results) != 3 {
 			t.Errorf("%d of 3 results before Close returned", len(results))
 		}
@@ -354,7 +354,7 @@ func TestSendOneway(t *testing.T) {
 		a := cl.brokers["a"]
 		a.topic("T", 1)
 		c := cl.client("c1", func(o *Options) { o.maxInFlightBytes = 4 << 10 })
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		p := newProducer(t, c, ProducerOptions{})
 		for range 100 {
 			if err := p.SendOneway(t.Context(), &message.Message{Topic: "T", Body: make([]byte, 3000)}); err != nil {
@@ -375,7 +375,7 @@ func TestSendBatch(t *testing.T) {
 		a := cl.brokers["a"]
 		a.topic("T", 1)
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		p := newProducer(t, c, ProducerOptions{})
 		var ms []*message.Message
 		for i := range 3 {
@@ -420,7 +420,7 @@ func TestSendBatch(t *testing.T) {
 // smaller, and come back plain.
 func TestCompression(t *testing.T) {
 	large, noise := bytes.Repeat([]byte("gantry "), 1000), make([]byte, 5000)
-	rand.NewChaCha8([32]byte{1}).Read(noise) //nolint:errcheck // never fails
+	rand.NewChaCha8([32]byte{1}).Read(noise)
 	small, err := deflate(large)
 	if err != nil {
 		t.Fatal(err)
@@ -443,7 +443,7 @@ func TestCompression(t *testing.T) {
 				a := cl.brokers["a"]
 				a.topic("T", 1)
 				c := cl.client("c1")
-				defer c.Close() //nolint:errcheck // never fails
+				defer c.Close()
 				p := newProducer(t, c, ProducerOptions{})
 				test.m.Topic = "T"
 				if _, err := p.Send(t.Context(), &test.m); err != nil {
@@ -467,7 +467,7 @@ func TestSendRefusedHere(t *testing.T) {
 	bubble(t, func(t *testing.T, cl *cluster) {
 		cl.brokers["a"].topic("T", 1)
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		p := newProducer(t, c, ProducerOptions{})
 		for name, m := range map[string]*message.Message{
 			"no topic":         {Body: []byte("x")},
@@ -490,7 +490,7 @@ func TestSendTo(t *testing.T) {
 		a := cl.brokers["a"]
 		a.topic("T", 4)
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		p := newProducer(t, c, ProducerOptions{})
 		for range 3 {
 			if res, err := p.SendTo(t.Context(), &message.Message{Topic: "T", Body: []byte("x")}, a.mq("T", 2)); err != nil || res.Queue != a.mq("T", 2) {
@@ -557,7 +557,7 @@ func TestTopicMoves(t *testing.T) {
 		a := cl.brokers["a"]
 		a.topic("T", 2)
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		p := newProducer(t, c, ProducerOptions{})
 		m := &message.Message{Topic: "T", Body: []byte("x")}
 		if _, err := p.Send(t.Context(), m); err != nil {

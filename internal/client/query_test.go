@@ -36,7 +36,7 @@ func TestQuery(t *testing.T) {
 		time.Sleep(time.Second)
 		b.store(b.mq("Other", 0), keyed("k", "other"))
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		tests := []struct {
 			name  string
 			key   string
@@ -90,7 +90,7 @@ func TestQueryOfOneSecond(t *testing.T) {
 			a.store(a.mq("T", 0), keyed("k", fmt.Sprint(i)))
 		}
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		res, err := c.Query(t.Context(), "T", "k", QueryOptions{})
 		if err != nil || !res.Truncated || len(res.Messages) != pageOf+1 || string(res.Messages[pageOf].Body) != "old" {
 			t.Errorf("%d messages, truncated %v, %v", len(res.Messages), res.Truncated, err)
@@ -104,7 +104,7 @@ func TestViewMessage(t *testing.T) {
 		a.topic("T", 1)
 		_, ids := a.store(a.mq("T", 0), texts("1", "2")...)
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		if m, err := c.ViewMessage(t.Context(), "", ids[1]); err != nil || string(m.Body) != "2" || m.MsgID() != ids[1] {
 			t.Errorf("got %+v, %v", m, err)
 		}
@@ -133,7 +133,7 @@ func TestOffsets(t *testing.T) {
 		time.Sleep(time.Minute)
 		a.store(mq, texts("2", "3")...)
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		ctx := t.Context()
 		check := func(what string, want int64) func(int64, error) {
 			return func(got int64, err error) {
@@ -181,7 +181,7 @@ func TestPull(t *testing.T) {
 		a.first[mq] = 10
 		a.store(mq, texts("10", "11", "12")...)
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		noMatch := func(_ context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
 			if req.Ext.Value("subscription") != "x" || req.Ext.Value("expressionType") != "TAG" || req.Ext.Value("sysFlag") != "4" {
 				return remoting.NewResponse(remoting.CodeSystemError, "bad request"), nil
@@ -266,7 +266,7 @@ func TestPullHostile(t *testing.T) {
 					return resp, nil
 				})
 				c := cl.client("c1")
-				defer c.Close() //nolint:errcheck // never fails
+				defer c.Close()
 				if res, err := c.Pull(t.Context(), PullRequest{Group: "G", Queue: a.mq("T", 0), Offset: 5}); err == nil {
 					t.Errorf("got %+v", res)
 				}

@@ -39,7 +39,7 @@ func TestNameServers(t *testing.T) {
 				cl.brokers["a"].topic("T", 1)
 				test.break_(cl)
 				c := cl.client("c1")
-				defer c.Close() //nolint:errcheck // never fails
+				defer c.Close()
 				r, err := c.Route(t.Context(), "T")
 				if (err == nil) != test.ok {
 					t.Fatalf("got %v", err)
@@ -69,7 +69,7 @@ func TestRouteRefresh(t *testing.T) {
 	bubble(t, func(t *testing.T, cl *cluster) {
 		cl.brokers["a"].topic("T", 1)
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		asked := func() int { return len(cl.requests(nsAddr, remoting.ReqGetRouteInfoByTopic)) }
 		var wg sync.WaitGroup
 		for range 20 {
@@ -116,7 +116,7 @@ func TestRouteWaitEndsWithContext(t *testing.T) {
 			return remoting.Later, nil
 		})
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		ctx, cancel := context.WithCancel(t.Context())
 		first, second := make(chan error, 1), make(chan error, 1)
 		go func() { _, err := c.Route(ctx, "T"); first <- err }()
@@ -226,7 +226,7 @@ func TestAllocate(t *testing.T) {
 		for s := range strings.SplitSeq(parts[0], " ") {
 			if broker, id, ok := strings.Cut(s, "/"); ok {
 				q := remoting.MessageQueue{Topic: "T", BrokerName: broker}
-				fmt.Sscan(id, &q.QueueID) //nolint:errcheck // then nothing is equal
+				fmt.Sscan(id, &q.QueueID)
 				queues = append(queues, q)
 			}
 		}
@@ -270,7 +270,7 @@ func TestHeartbeats(t *testing.T) {
 		cl.brokers["a"].topic("T", 1)
 		cl.brokers["a"].replicas = map[int64]string{1: addrB}
 		c := cl.client("c1")
-		defer c.Close() //nolint:errcheck // never fails
+		defer c.Close()
 		beats := func(addr string) []remoting.Heartbeat {
 			synctest.Wait()
 			var all []remoting.Heartbeat
@@ -310,7 +310,7 @@ func TestHeartbeats(t *testing.T) {
 		if got := len(beats(addrA)) - n; got != 10 {
 			t.Errorf("%d heartbeats in 10 intervals", got)
 		}
-		cl.servers[addrA].Conns()[0].Close() //nolint:errcheck // never fails
+		cl.servers[addrA].Conns()[0].Close()
 		n = len(beats(addrA))
 		if _, err := p.Send(t.Context(), &message.Message{Topic: "T", Body: []byte("x")}); err != nil {
 			t.Fatal(err)
@@ -318,7 +318,7 @@ func TestHeartbeats(t *testing.T) {
 		if got := len(beats(addrA)) - n; got != 1 {
 			t.Errorf("%d heartbeats on a new connection", got)
 		}
-		p.Close() //nolint:errcheck // never fails
+		p.Close()
 		gone := cl.requests(addrA, remoting.ReqUnregisterClient)
 		if len(gone) != 1 || gone[0].Ext.Value("producerGroup") != "P1" || gone[0].Ext.Value("clientID") != "c1" {
 			t.Errorf("unregistered by %v", gone)

@@ -129,7 +129,7 @@ func (h *httpServer) secured(c Connections, next http.Handler) http.HandlerFunc 
 
 // noteRefusal logs why a visitor of the port is not let in.
 func (h *httpServer) noteRefusal(r *http.Request, why string) {
-	host, _, _ := net.SplitHostPort(r.RemoteAddr) //nolint:errcheck // such visitors share a key
+	host, _, _ := net.SplitHostPort(r.RemoteAddr) // Requests without a host share one key.
 	h.refusals.Note(h.log, slog.LevelInfo, host+why, "HTTP request refused", "remote", r.RemoteAddr, "err", why)
 }
 
@@ -148,7 +148,7 @@ func (h *httpServer) close() {
 	ctx, cancel := context.WithTimeout(context.Background(), httpCloseTimeout)
 	defer cancel()
 	if h.server.Shutdown(ctx) != nil {
-		h.server.Close() //nolint:errcheck // nothing is left to be lost
+		h.server.Close()
 	}
 	<-h.done
 	if c := h.console.Load(); c != nil {

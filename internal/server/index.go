@@ -59,7 +59,7 @@ func (h *httpServer) admitsConsole(o *Options) bool { return h.loopback || h.use
 func (h *httpServer) index(o *Options) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Cache-Control", "no-store")
-		indexPage.Execute(w, map[string]any{ //nolint:errcheck // the visitor may have left
+		indexPage.Execute(w, map[string]any{ // A failure means that the client has left.
 			"Version": o.Version, "Profiles": len(o.HTTP.Profiles) > 0, "Wanted": o.HTTP.Console, "Starts": o.HTTP.Console && h.admitsConsole(o),
 		})
 	}

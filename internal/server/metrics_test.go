@@ -34,7 +34,7 @@ func TestMetricsAreScrapedAndPushed(t *testing.T) {
 			pushed <- req.ProtoReflect().GetUnknown()
 			return stream.SendMsg(new(emptypb.Empty))
 		}))
-		go collector.Serve(l) //nolint:errcheck // the export would fail
+		go collector.Serve(l)
 		defer collector.Stop()
 
 		o.HTTP.Listen, o.Memory = "127.0.0.1:0", base.NewBudget(64<<20)

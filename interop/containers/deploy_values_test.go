@@ -136,7 +136,7 @@ func (ns namespace) admit(t *testing.T, values string) error {
 		return err
 	}
 	// The next variant may want the same node ports.
-	defer ns.call("DELETE", ns.path("services"), nil, nil) //nolint:errcheck // that variant would fail
+	defer ns.call("DELETE", ns.path("services"), nil, nil)
 	_, err = ns.try("kubectl", "-n", ns.name, "create", "--validate=strict", "--warnings-as-errors", "-f", writeIn(t, t.TempDir(), "all.yaml", objects))
 	if err != nil {
 		return err

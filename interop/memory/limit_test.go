@@ -132,7 +132,7 @@ func TestWithinTheLimit(t *testing.T) {
 func stall(t *testing.T, s *server, n int, tasks []task) {
 	for i := range n {
 		c := newClient(t, s, func(nc net.Conn) net.Conn { return &stallingConn{Conn: nc, end: t.Context().Done()} })
-		go tasks[i%len(tasks)](t.Context(), c) //nolint:errcheck // it times out
+		go tasks[i%len(tasks)](t.Context(), c) // This call times out.
 	}
 }
 

@@ -62,7 +62,7 @@ func (c *connection) borrow(ctx context.Context, n int64, patience time.Duration
 
 // watch closes the connection if it stalls with a loan that others wait for.
 func (c *connection) watch() *base.Watch {
-	return c.owner.memory.Watch(func() { c.Close() }) //nolint:errcheck // its calls fail
+	return c.owner.memory.Watch(func() { c.Close() }) // The calls on this connection fail.
 }
 
 // buffers counts the bytes of a connection against maxBuffered.
@@ -104,7 +104,7 @@ func (cs *connections) shed() {
 	if all := cs.all(); len(all) > 0 {
 		largest := slices.MaxFunc(all, func(a, b *connection) int { return cmp.Compare(a.buffers.size(), b.buffers.size()) })
 		if cs.buffered.Load() > cs.maxBuffered() { // another goroutine may have closed one meanwhile
-			largest.Close() //nolint:errcheck // its calls fail
+			largest.Close() // The calls on this connection fail.
 		}
 	}
 }

@@ -35,7 +35,7 @@ func (cs *connections) add(nc net.Conn) *connection {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	if cs.closed || len(cs.open) >= maxConnections {
-		nc.Close() //nolint:errcheck // nothing was written
+		nc.Close()
 		return nil
 	}
 	if cs.open == nil {
@@ -62,7 +62,7 @@ func (cs *connections) close() {
 	cs.closed = true
 	cs.mu.Unlock()
 	for _, c := range cs.all() {
-		c.Close() //nolint:errcheck // the server is stopping
+		c.Close()
 	}
 }
 
@@ -163,7 +163,7 @@ func (l *handedListener) hand(c net.Conn) {
 	select {
 	case l.conns <- c:
 	case <-l.closed:
-		c.Close() //nolint:errcheck // nothing was written
+		c.Close()
 	}
 }
 

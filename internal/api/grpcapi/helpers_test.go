@@ -103,7 +103,7 @@ func (r *rig) start() {
 		r.opts.Cluster = r.wrap(r.local)
 	}
 	r.server, r.listener = New(r.opts), bufconn.Listen(64<<10)
-	go r.server.Serve(r.listener, nil, false) //nolint:errcheck // calls would fail
+	go r.server.Serve(r.listener, nil, false)
 	r.stop = func() {
 		r.server.Shutdown(context.Background())
 		o.StopHolding()

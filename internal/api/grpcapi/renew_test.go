@@ -61,7 +61,7 @@ func TestAPopIsRenewedAsAWholeAndLessOften(t *testing.T) {
 // dialSecondServer returns a client of another server for the rig's broker.
 func (r *rig) dialSecondServer(id string) *testClient {
 	second := &rig{t: r.t, server: New(r.opts), listener: bufconn.Listen(64 << 10)}
-	go second.server.Serve(second.listener, nil, false) //nolint:errcheck // calls would fail
+	go second.server.Serve(second.listener, nil, false)
 	r.t.Cleanup(func() { second.server.Shutdown(context.Background()) })
 	return second.dial(id)
 }

@@ -77,7 +77,7 @@ func TestStalledSenderLosesItsLoanWhenOthersWait(t *testing.T) {
 			nc, err := r.listener.DialContext(ctx)
 			return &stallingConn{nc, large / 2, t.Context().Done()}, err
 		}))
-		go stalled.SendMessage(stalled.ctx, &pb.SendMessageRequest{Messages: []*pb.Message{{Body: make([]byte, large)}}}) //nolint:errcheck // it never ends
+		go stalled.SendMessage(stalled.ctx, &pb.SendMessageRequest{Messages: []*pb.Message{{Body: make([]byte, large)}}}) // This call never ends.
 		time.Sleep(2 * base.StallTime)
 		synctest.Wait()
 		equal(t, "it has its loan while nobody waits", memory.Stats().Lent > large, true)

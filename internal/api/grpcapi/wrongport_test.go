@@ -16,7 +16,7 @@ func TestRemotingClientIsToldWhereToGo(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig, c *testClient) {
 		r.server.opts.NameServers = func() []string { return []string{"a:9876", "b:9876"} }
 		client := remoting.NewClient(remoting.ClientOptions{Dial: func(ctx context.Context, _, _ string) (net.Conn, error) { return r.listener.DialContext(ctx) }})
-		defer client.Close() //nolint:errcheck // never fails
+		defer client.Close()
 		for range 2 {
 			resp, err := client.Invoke(t.Context(), "proxy:8081", nameservers.RouteRequest("T"))
 			if err != nil || resp.Code != remoting.CodeRequestCodeNotSupported || !strings.HasSuffix(resp.Remark, "namesrvAddr: a:9876;b:9876") {

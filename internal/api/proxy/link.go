@@ -82,7 +82,7 @@ func (c *Cluster) watch(l *link) {
 	// A former master gets one round to respond, or requests of known outcome would be repeated.
 	replaced := waiting && c.isReplaced(l.broker, l.addr)
 	if replaced && l.replaced {
-		l.conn.Close() //nolint:errcheck // never fails
+		l.conn.Close()
 		return
 	}
 	l.replaced = replaced

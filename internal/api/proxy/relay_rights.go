@@ -149,7 +149,7 @@ func (r *Relay) checksClients(ctx context.Context, broker, addr string) (bool, e
 		}
 	}
 	client := remoting.NewClient(opts)
-	defer client.Close() //nolint:errcheck // never fails
+	defer client.Close()
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
 	config, err := client.Invoke(ctx, addr, remoting.NewRequest(remoting.ReqGetBrokerConfig, nil))

@@ -36,7 +36,7 @@ func (c *rawClient) ask(header, body string) *remoting.Command {
 	c.t.Helper()
 	frame := binary.BigEndian.AppendUint32(nil, uint32(4+len(header)+len(body)))
 	frame = binary.BigEndian.AppendUint32(frame, uint32(len(header)))
-	go c.conn.Write(append(frame, header+body...)) //nolint:errcheck // then the reading fails
+	go c.conn.Write(append(frame, header+body...))
 	for {
 		cmd, err := ReadFrame(c.conn)
 		if err != nil {

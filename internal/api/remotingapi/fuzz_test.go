@@ -44,7 +44,7 @@ func (z *fuzzed) get(t testing.TB) *remoting.Client {
 
 func (z *fuzzed) stop(t testing.TB) {
 	if z.shutdown != nil {
-		z.client.Close() //nolint:errcheck // never fails
+		z.client.Close()
 		if err := z.shutdown(); err != nil {
 			t.Error(err)
 		}

@@ -49,7 +49,7 @@ func dialTCP(t testing.TB, b *edge) net.Conn {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { nc.Close() }) //nolint:errcheck // the end
+	t.Cleanup(func() { nc.Close() })
 	return nc
 }
 
@@ -60,7 +60,7 @@ func TestTooManyConnections(t *testing.T) {
 		b := startTCP(t, func(o *broker.Options) { o.Limits.MaxConns = most })
 		ping := FrameOf(t, remoting.ReqGetMaxOffset, 1, &remoting.MaxOffsetRequest{Topic: "T", Committed: true}, nil)
 		works := func(nc net.Conn) bool {
-			nc.SetDeadline(time.Now().Add(Limit)) //nolint:errcheck // a failure shows in the read
+			nc.SetDeadline(time.Now().Add(Limit))
 			if _, err := nc.Write(ping); err != nil {
 				return false
 			}
@@ -81,7 +81,7 @@ func TestTooManyConnections(t *testing.T) {
 			if works(nc) {
 				t.Error("a connection beyond the bound is served")
 			}
-			nc.Close() //nolint:errcheck // refused
+			nc.Close()
 		}
 		if grown := heapInUse() - before; grown > 30*most*1024 {
 			t.Errorf("%d refused connections leave %d KiB", 30*most, grown>>10)
@@ -91,7 +91,7 @@ func TestTooManyConnections(t *testing.T) {
 				t.Errorf("connection %d does not work any more", i)
 			}
 		}
-		good[0].Close() //nolint:errcheck // makes room
+		good[0].Close() // This makes room for another connection.
 		WaitFor(t, func() bool { return b.server.Stats().Conns < most })
 		if !works(dialTCP(t, b)) {
 			t.Error("there is room, but a new connection is not served")
@@ -139,7 +139,7 @@ func testNeverReads(t *testing.T) {
 		o.Store.CommitLogFileSize = 64 << 20
 	})
 	client := remoting.NewClient(remoting.ClientOptions{Options: remoting.Options{Network: b.opts.Network}, Timeout: Limit})
-	defer client.Close() //nolint:errcheck // never fails
+	defer client.Close()
 	call := func(req *remoting.Command) *remoting.Command {
 		t.Helper()
 		resp, err := client.Invoke(t.Context(), b.Addr(), req)
@@ -174,7 +174,7 @@ func testNeverReads(t *testing.T) {
 	for _, nc := range silent {
 		wg.Go(func() {
 			for range 200 { // until it is closed, or not read any more
-				nc.SetWriteDeadline(time.Now().Add(2 * time.Second)) //nolint:errcheck // a failure shows in the write
+				nc.SetWriteDeadline(time.Now().Add(2 * time.Second))
 				if _, err := nc.Write(append(slices.Clone(pull), query...)); err != nil {
 					return
 				}
@@ -434,14 +434,14 @@ func TestSlowFrames(t *testing.T) {
 		if c, err := ReadFrame(good); err != nil || c.Code != 0 {
 			t.Errorf("a good client gets %v, %v", c, err)
 		}
-		half.SetReadDeadline(time.Now().Add(Limit)) //nolint:errcheck // a failure shows in the read
+		half.SetReadDeadline(time.Now().Add(Limit))
 		if _, err := io.ReadAll(half); err != nil {
 			t.Errorf("half a frame: %v", err) // closed by the broker: no error
 		}
 		lengths := []uint32{1<<31 - 1, 1 << 31, math.MaxUint32, 16<<20 + 1}
 		for _, n := range lengths {
 			nc := dial()
-			nc.SetReadDeadline(time.Now().Add(Limit)) //nolint:errcheck // a failure shows in the read
+			nc.SetReadDeadline(time.Now().Add(Limit))
 			if _, err := nc.Write(binary.BigEndian.AppendUint32(nil, n)); err != nil {
 				t.Fatal(err)
 			}

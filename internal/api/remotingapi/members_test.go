@@ -75,7 +75,7 @@ func TestNotificationFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startRig(t)
 		ours, theirs := net.Pipe()
-		defer ours.Close() //nolint:errcheck // the end
+		defer ours.Close()
 		r.b.server.ServeConn(theirs)
 		req := remoting.NewRequest(remoting.ReqHeartBeat, nil)
 		req.Body = remoting.EncodeBody(r.newPeer("a").HeartbeatOf("G", "T"))

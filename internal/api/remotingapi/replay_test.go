@@ -188,7 +188,7 @@ func dialWire(b *edge) *wire {
 }
 
 func (w *wire) close() {
-	w.nc.Close() //nolint:errcheck // the end
+	w.nc.Close()
 	<-w.done
 }
 

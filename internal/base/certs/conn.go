@@ -20,7 +20,7 @@ func Client(ctx context.Context, conn net.Conn, addr string, config *tls.Config)
 		return conn, nil
 	}
 	config = config.Clone()
-	host, _, _ := net.SplitHostPort(addr) //nolint:errcheck // the handshake reports a missing name
+	host, _, _ := net.SplitHostPort(addr) // The handshake reports a missing name.
 	expected, _ := ctx.Value(expectedName{}).(string)
 	config.ServerName = cmp.Or(config.ServerName, expected, host)
 	if verify := config.VerifyConnection; verify != nil {
@@ -31,7 +31,7 @@ func Client(ctx context.Context, conn net.Conn, addr string, config *tls.Config)
 	}
 	t := tls.Client(conn, config)
 	if err := t.HandshakeContext(ctx); err != nil {
-		conn.Close() //nolint:errcheck // the handshake's error counts
+		conn.Close()
 		return nil, fmt.Errorf("TLS handshake: %w", explainHandshake(err))
 	}
 	return t, nil
@@ -102,7 +102,7 @@ func (l *listener) run(ctx context.Context) {
 		}
 		l.running.Go(func() {
 			if opened, err := l.open(ctx, conn); err != nil || !l.deliver(accepted{conn: opened}) {
-				conn.Close() //nolint:errcheck // nothing was served on it
+				conn.Close()
 			}
 		})
 	}
@@ -120,7 +120,7 @@ func (l *listener) deliver(a accepted) bool {
 func (l *listener) open(ctx context.Context, raw net.Conn) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	keep := context.AfterFunc(ctx, func() { raw.Close() }) //nolint:errcheck // the read reports it
+	keep := context.AfterFunc(ctx, func() { raw.Close() })
 	defer keep()
 	conn := &PrefixConn{Conn: raw, Prefix: make([]byte, 1)}
 	_, err := io.ReadFull(raw, conn.Prefix)

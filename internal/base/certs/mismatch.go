@@ -39,7 +39,7 @@ func (f *FailureLog) Note(log *slog.Logger, remote, local fmt.Stringer, err erro
 	if isHangUp(err) {
 		err = fmt.Errorf("the peer closed the connection, as clients do that do not trust the certificate: %w", hangUpCause(err))
 	}
-	host, _, _ := net.SplitHostPort(remote.String()) //nolint:errcheck // such peers share a key
+	host, _, _ := net.SplitHostPort(remote.String()) // Peers without a host share one key.
 	f.refusals.Note(log, slog.LevelInfo, fmt.Sprint(host, local, err), "TLS handshake failed", "remote", remote.String(), "local", local.String(), "err", err)
 }
 
@@ -131,7 +131,7 @@ func Diagnose(err error) error {
 	conn, failed := silent.network.Dial(ctx, "tcp", silent.addr)
 	if failed == nil {
 		failed = tls.Client(conn, config).HandshakeContext(ctx)
-		conn.Close() //nolint:errcheck // nothing was sent
+		conn.Close()
 	}
 	const advice = "%w; %s speaks TLS: give --tls, or --tls-ca FILE for an authority of your own"
 	switch {

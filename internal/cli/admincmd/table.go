@@ -34,7 +34,7 @@ func (t *table) print() {
 	}
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	w.Write(t.cells) //nolint:errcheck // a Builder does not fail
-	w.Flush()        //nolint:errcheck // likewise
+	w.Write(t.cells)
+	w.Flush()
 	t.s.text("%s", verbatim(b.String()))
 }

@@ -94,7 +94,7 @@ func (s Server) check() error {
 	if err != nil {
 		return err
 	}
-	defer conn.Close() //nolint:errcheck // only read
+	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(4 * time.Second))
 	state, err := io.ReadAll(conn)
 	if err == nil && string(state) != ready {

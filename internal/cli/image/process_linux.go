@@ -39,7 +39,7 @@ func isScriptWithoutInterpreter(program string) bool {
 	if err != nil {
 		return false
 	}
-	defer f.Close() //nolint:errcheck // only read
+	defer f.Close()
 	var first [4]byte
 	n, _ := f.Read(first[:])
 	return !strings.HasPrefix(string(first[:n]), "#!") && string(first[:n]) != "\x7fELF"

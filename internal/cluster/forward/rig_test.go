@@ -133,7 +133,7 @@ func withGroup(t *testing.T, test func(*testing.T, *group)) {
 			return remoting.NewResponse(remoting.CodeSuccess, "client"), nil
 		}, remoting.ReqCheckTransactionState, remoting.ReqPushReplyMessageToClient)
 		g.client = remoting.NewClient(remoting.ClientOptions{Options: remoting.Options{Network: g.newHost(), Mux: mux}})
-		defer g.client.Close() //nolint:errcheck // never fails
+		defer g.client.Close()
 		g.conn = must(g.client.Conn(t.Context(), g.b.addr))
 		test(t, g)
 	})
@@ -183,7 +183,7 @@ func isInline(cmd *remoting.Command) bool { return cmd.Code == reqStore || cmd.C
 func (g *group) serve(host *memnet.Host, mux *remoting.Mux) (*remoting.Server, string) {
 	server := must(remoting.NewServer(remoting.ServerOptions{Options: remoting.Options{Mux: mux, Inline: isInline}}))
 	l := must(host.Listen(netip.AddrPortFrom(host.Addr(), 10911).String()))
-	go server.Serve(l) //nolint:errcheck // ends with Close
+	go server.Serve(l)
 	g.t.Cleanup(func() { _ = server.Close() })
 	return server, l.Addr().String()
 }

@@ -120,7 +120,7 @@ func (c *client) tunnelTo(duty replica.Duty) *tunnel {
 // keepOpen opens a tunnel and closes it after ctx has ended.
 func (c *client) keepOpen(ctx context.Context, t *tunnel) {
 	dialer := c.f.newDialer(c.fromMaster())
-	defer dialer.Close() //nolint:errcheck // never fails
+	defer dialer.Close()
 	opening, cancel := context.WithTimeout(ctx, replica.SwitchTime)
 	defer cancel()
 	conn, err := c.f.open(opening, dialer, t.duty, c.conn.Source(), c.consumerID())
@@ -193,7 +193,7 @@ func (f *Forwarder) Once(ctx context.Context, master string, client netip.Addr, 
 	ctx, cancel := context.WithTimeout(ctx, onceTimeout)
 	defer cancel()
 	dialer := f.newDialer(nil)
-	defer dialer.Close() //nolint:errcheck // never fails
+	defer dialer.Close()
 	conn, err := f.open(ctx, dialer, replica.Duty{Master: master}, netip.AddrPortFrom(client, 0), "")
 	if err != nil {
 		return nil, fmt.Errorf("open a tunnel: %w", err)

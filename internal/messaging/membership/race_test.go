@@ -162,7 +162,7 @@ func TestOverRemoting(t *testing.T) {
 				return nil, nil
 			}, remoting.ReqNotifyConsumerIDsChanged)
 			cl := remoting.NewClient(remoting.ClientOptions{Options: remoting.Options{Network: host, Mux: mux, Inline: func(*remoting.Command) bool { return true }}})
-			t.Cleanup(func() { cl.Close() }) //nolint:errcheck // nothing can be lost
+			t.Cleanup(func() { cl.Close() })
 			return cl, n
 		}
 		heartbeat := func(cl *remoting.Client, id string) {

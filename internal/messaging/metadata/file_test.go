@@ -35,7 +35,7 @@ func TestIdleWritesNothing(t *testing.T) {
 	}
 	changes := func() int64 { return counting.Count(faultfs.OpMutating, "*").Calls }
 	s.save(t)
-	s.topics.CreateForSend("T", "none", 1, 0, true) //nolint:errcheck // it is the point that this does nothing
+	s.topics.CreateForSend("T", "none", 1, 0, true) // This must have no effect.
 	s.topics.CreateForSend("TBW102", "", 1, 0, true)
 	s.topics.SetOrder(nil)
 	s.groups.Find("TOOLS_CONSUMER", true)

@@ -36,7 +36,7 @@ func (r *room) fill(fsys vfs.FS, path string, text []byte) bool {
 	if err != nil {
 		return false
 	}
-	defer f.Close() //nolint:errcheck // Sync reports lost writes
+	defer f.Close() // Sync reports lost writes.
 	if !r.isIn(f, len(text)) {
 		return false
 	}

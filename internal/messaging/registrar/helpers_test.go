@@ -132,7 +132,7 @@ func serveMux(t testing.TB, host *memnet.Host, mux *remoting.Mux) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	go srv.Serve(l)                   //nolint:errcheck // ends with the server
-	t.Cleanup(func() { srv.Close() }) //nolint:errcheck // never fails
+	go srv.Serve(l)
+	t.Cleanup(func() { srv.Close() })
 	return l.Addr().String()
 }

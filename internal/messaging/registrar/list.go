@@ -68,6 +68,6 @@ func (r *Registrar) leave(s *nameServer, last *round) {
 	ctx, cancel := context.WithTimeout(r.ctx, r.env.Patience)
 	defer cancel()
 	if conn, err := r.client.Conn(ctx, s.addr); err == nil {
-		conn.Close() //nolint:errcheck // never fails
+		conn.Close()
 	}
 }

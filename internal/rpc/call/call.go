@@ -31,7 +31,7 @@ func Via(client *remoting.Client) Invoker {
 		}
 		resp, err := conn.Invoke(ctx, req)
 		if remoting.IsTimeout(err) {
-			conn.Close() //nolint:errcheck // the timeout is reported
+			conn.Close()
 		}
 		return resp, err
 	}

@@ -25,7 +25,7 @@ func (w *Watchdog) Invoke(ctx, within context.Context, conn *remoting.Conn, req 
 	case err == nil:
 		w.timeouts.Store(0)
 	case within.Err() != nil && ctx.Err() == nil && w.timeouts.Add(1) >= MaxTimeouts:
-		conn.Close() //nolint:errcheck // the timeout is reported
+		conn.Close()
 		closed = true
 	}
 	return resp, closed, err

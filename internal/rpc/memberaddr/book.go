@@ -111,7 +111,7 @@ func (b *Book) identify(ctx context.Context, other, addr string) error {
 	opts := b.Client
 	opts.Dial = func(ctx context.Context, network, _ string) (net.Conn, error) { return b.dial(ctx, network, other) }
 	client := remoting.NewClient(opts)
-	defer client.Close() //nolint:errcheck // it does not fail
+	defer client.Close()
 	resp, err := call.Via(client).Call(ctx, addr, remoting.NewRequest(remoting.ReqGetBrokerConfig, nil), nil)
 	if err != nil {
 		return fmt.Errorf("at %s: %v", other, err) // a refusal there is no response of the member

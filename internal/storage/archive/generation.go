@@ -55,7 +55,7 @@ type Description struct {
 // NewID returns the id for a new generation.
 func NewID() string {
 	var id [idBytes]byte
-	rand.Read(id[:]) //nolint:errcheck // it never fails
+	rand.Read(id[:])
 	return hex.EncodeToString(id[:])
 }
 

@@ -161,7 +161,7 @@ func (l *logFiles) read(g logwalk.Segment, pos, n int64) []byte {
 	if err != nil {
 		return nil
 	}
-	defer f.Close() //nolint:errcheck // only read
+	defer f.Close()
 	b := make([]byte, min(n, g.End()-pos))
 	if got, _ := f.ReadAt(b, pos-g.Start); got < len(b) {
 		return nil

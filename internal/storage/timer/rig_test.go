@@ -44,7 +44,7 @@ func newRig(t *testing.T) *rig {
 	}
 	t.Cleanup(func() {
 		if r.Store != nil {
-			r.Close() //nolint:errcheck // tests that care call stop
+			r.Close() // A test that needs the error calls stop.
 		}
 	})
 	return r
@@ -109,7 +109,7 @@ func (r *rig) stop() {
 
 func (r *rig) crash(policy memfs.Policy) {
 	r.fs = r.fs.CrashClone(policy)
-	r.Close() //nolint:errcheck // its file system is given up
+	r.Close()
 }
 
 // msg returns a message for T/0 whose body is its unique key.

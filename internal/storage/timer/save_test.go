@@ -66,7 +66,7 @@ func TestCrashAtEveryWrite(t *testing.T) {
 				return
 			}
 			want := r.workload()
-			r.Close() //nolint:errcheck // fails after the crash
+			r.Close() // Close fails after the crash.
 			crashed = faults.Crashed()
 			stopped := r.now()
 			for _, policy := range memfs.Policies() {

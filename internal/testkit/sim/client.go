@@ -49,7 +49,7 @@ func (g *group) newClient(user access.Credentials, mux *remoting.Mux) *client {
 	return &client{rpc: remoting.NewClient(remoting.ClientOptions{Options: opts}), group: g}
 }
 
-func (c *client) close() { c.rpc.Close() } //nolint:errcheck // it never fails
+func (c *client) close() { c.rpc.Close() }
 
 // invokeWithin returns the response to a request, whatever its code is.
 func (c *client) invokeWithin(timeout time.Duration, addr string, req *remoting.Command) (*remoting.Command, error) {

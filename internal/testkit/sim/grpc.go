@@ -54,7 +54,7 @@ func (g *group) newGRPCClient(id string) *grpcClient {
 
 func (c *grpcClient) close() {
 	for _, conn := range c.endpoints {
-		conn.Close() //nolint:errcheck // it fails only when it is closed twice
+		conn.Close()
 	}
 }
 

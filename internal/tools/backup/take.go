@@ -131,7 +131,7 @@ func (w *taker) draftFromFiles(ctx context.Context, dir string, o store.Options)
 	if err != nil {
 		return nil, err
 	}
-	defer s.Close() //nolint:errcheck // only read
+	defer s.Close()
 	opened := s.Replication().Readable()
 	last, err := lastBefore(ctx, s, opened)
 	if err != nil {
@@ -257,7 +257,7 @@ func confirmedOnDisk(fsys vfs.FS, dir string) (dispatched, limit int64, err erro
 	if err != nil {
 		return 0, 0, err
 	}
-	defer f.Close() //nolint:errcheck // only read
+	defer f.Close()
 	_, ext := f.Load()
 	if ext == nil {
 		return logwalk.MaxPosition, logwalk.MaxPosition, nil

@@ -436,7 +436,7 @@ func TestSnapshot(t *testing.T) {
 			t.Errorf("a file in a directory that came later: %v", err)
 			continue
 		}
-		h.Close() //nolint:errcheck // in memory
+		h.Close()
 	}
 	put("/d/new", "theirs")
 	put("/d/sub/new", "seen: nobody has listed sub")

@@ -69,7 +69,7 @@ func Pipe(serve func(net.Conn)) func() (net.Conn, error) {
 }
 
 // Close closes the connection. It may be called twice.
-func (p *Peer) Close() { p.closed.Do(func() { p.Client.Close() }) } //nolint:errcheck // never fails
+func (p *Peer) Close() { p.closed.Do(func() { p.Client.Close() }) }
 
 // Invoke sends a request and returns its answer, whatever the code.
 func (p *Peer) Invoke(ctx context.Context, cmd *remoting.Command) (*remoting.Command, error) {
@@ -136,7 +136,7 @@ func (p *Peer) Later(code int32, h remoting.Header) <-chan *remoting.Command {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	go func() {
 		defer cancel()
-		resp, _ := p.Invoke(ctx, remoting.NewRequest(code, h)) //nolint:errcheck // a failure shows as a nil answer
+		resp, _ := p.Invoke(ctx, remoting.NewRequest(code, h)) // After a failure the response is nil.
 		done <- resp
 	}()
 	return done

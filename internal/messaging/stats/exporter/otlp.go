@@ -106,7 +106,7 @@ func (p *Pusher) Close() {
 	if !p.failing { // a collector that is away must not delay the shutdown
 		p.exportAndLog()
 	}
-	p.conn.Close() //nolint:errcheck // no call is open
+	p.conn.Close()
 }
 
 // exportAndLog logs the first failure of a series of them, and their end.

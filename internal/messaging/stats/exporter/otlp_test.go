@@ -49,7 +49,7 @@ func startReceiver(t *testing.T) *receiver {
 		}
 		return stream.SendMsg(new(emptypb.Empty))
 	}))
-	go server.Serve(l) //nolint:errcheck // exports would fail
+	go server.Serve(l)
 	t.Cleanup(server.Stop)
 	return r
 }

@@ -21,7 +21,7 @@ func Serve(t testing.TB, handler http.Handler) vnet.Network {
 		t.Fatal(err)
 	}
 	server := &http.Server{Handler: handler, ErrorLog: log.New(io.Discard, "", 0)}
-	go server.Serve(l) //nolint:errcheck // Close ends it
+	go server.Serve(l)
 	t.Cleanup(func() { server.Close() })
 	return oneServer{host, l.Addr().String()}
 }
