@@ -22,7 +22,7 @@ import (
 type OtherBrokers interface {
 	// Having returns the address of one member of each broker that has a topic.
 	Having(ctx context.Context, topic string) ([]string, error)
-	// Absent returns the brokers of which no member is registered. Its error matches ErrNoRoster if
+	// Absent returns the brokers whose master is not registered. Its error matches ErrNoRoster if
 	// the name servers respond, but do not know that.
 	Absent(ctx context.Context) ([]rosterwire.Broker, error)
 	// VersionsAt returns the stored subscriptions of a broker. Its error matches ErrNotTold if the broker refuses.

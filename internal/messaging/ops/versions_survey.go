@@ -63,8 +63,10 @@ func (s *survey) noteAbsent(ctx context.Context) {
 func (s *survey) versionsOf(ctx context.Context, key groupTopic) (versions []metadata.Version, refusal, err error) {
 	i, _ := slices.BinarySearch(s.topics, key.topic)
 	err = cmp.Or(s.routes[i].err, s.absentErr)
-	if at := slices.IndexFunc(s.absent, func(b rosterwire.Broker) bool { return b.MayHave(key.topic) }); at >= 0 {
-		err = fmt.Errorf(`broker %[1]s is down; start it, or run "gantry cluster retire %[1]s" if it will not return`, s.absent[at].Name)
+	// Only a master registers topics. So a broker whose slaves have returned first is in no route, and may have any topic.
+	mayHave := func(b rosterwire.Broker) bool { return !b.HasVanished() || b.MayHave(key.topic) }
+	if at := slices.IndexFunc(s.absent, mayHave); at >= 0 {
+		err = fmt.Errorf(`broker %[1]s has no master; start it, or run "gantry cluster retire %[1]s" if it will not return`, s.absent[at].Name)
 	}
 	for _, addr := range s.routes[i].addrs {
 		if _, asked := s.failed[addr]; !asked {

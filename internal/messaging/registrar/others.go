@@ -52,8 +52,8 @@ func (r *Registrar) OthersHaving(ctx context.Context, topic string) ([]string, e
 	return addrs, nil
 }
 
-// OthersAbsent returns the brokers of other names that a name server remembers, and of which no member is
-// registered with any. isKnown is false if no name server that responds has a complete roster.
+// OthersAbsent returns the brokers of other names that a name server remembers, and whose master is
+// registered with none. isKnown is false if no name server that responds has a complete roster.
 func (r *Registrar) OthersAbsent(ctx context.Context) (absent []rosterwire.Broker, isKnown bool, err error) {
 	servers, running := r.servers(), map[string]bool{r.env.BrokerName: true}
 	responded, isKnown := len(servers) == 0, len(servers) == 0
@@ -71,10 +71,10 @@ func (r *Registrar) OthersAbsent(ctx context.Context) (absent []rosterwire.Broke
 		}
 		isKnown = isKnown || roster.Problem == ""
 		for _, b := range roster.Brokers {
-			if b.HasVanished() {
-				absent = append(absent, b)
-			} else {
+			if slices.ContainsFunc(b.Members, func(m rosterwire.Member) bool { return m.ID == 0 && !m.IsGone() }) {
 				running[b.Name] = true
+			} else {
+				absent = append(absent, b)
 			}
 		}
 	}
