@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
 # Usage: deploy/release.sh [--only OS/ARCH]... [--no-images] [DIR]
 # Builds a release into DIR (default: dist): an archive for each system, for Linux also the
-# bare program, a .deb and an image, and SHA256SUMS. It runs on Debian or its like, with Go,
-# git, zip and dpkg-deb; the images need what deploy/image.sh needs. The same commit and Go
-# version give the same programs, archives and packages.
+# bare program, a .deb and an image, a list of components for each program and image, the Helm
+# chart, and SHA256SUMS. It runs on Debian or its like, with Go, git, zip and dpkg-deb; the
+# images need what deploy/image.sh needs. The same commit and Go version give the same bytes,
+# but for the images and their lists.
 set -euo pipefail
 umask 022
 export LC_ALL=C TZ=UTC CGO_ENABLED=0
@@ -79,6 +80,18 @@ licences() {
 	done
 }
 
+# pack DIR NAME FILE makes a .tar.gz of DIR/NAME that does not depend on the time or the user.
+pack() {
+	tar -C "$1" --sort=name --owner=0 --group=0 --numeric-owner --mode=u=rwX,go=rX --mtime="@$SOURCE_DATE_EPOCH" -c "$2" | gzip -n >"$out/$3"
+	made+=("$3")
+}
+
+# components NAME [DEBIAN] lists the components of the program that archive has built.
+components() {
+	deploy/components.sh "$tree"/gantry* "$version" "${@:2}" >"$out/$1.cdx.json"
+	made+=("$1.cdx.json")
+}
+
 # archive OS ARCH fills a directory for a system and packs it.
 archive() {
 	local name=gantry-$version-$1-$2
@@ -97,9 +110,9 @@ archive() {
 		(cd "$work" && find "$name" | sort | zip -qX -@ "$name.zip" && mv "$name.zip" "$out")
 		made+=("$name.zip")
 	else
-		tar -C "$work" --sort=name --owner=0 --group=0 --numeric-owner -c "$name" | gzip -n >"$out/$name.tar.gz"
-		made+=("$name.tar.gz")
+		pack "$work" "$name" "$name.tar.gz"
 	fi
+	components "$name"
 }
 
 # package ARCH makes a .deb of the directory that archive has filled.
@@ -129,10 +142,19 @@ package() {
 # image ARCH builds the image and saves it as a file that "docker load" reads.
 image() {
 	local tag=gantry:${version/+/-}-$1 name=gantry-$version-image-$1.tar
-	deploy/image.sh --binary "$tree/gantry" --arch "$1" --licenses "$tree/THIRD-PARTY-LICENSES" "$tag"
+	deploy/image.sh --binary "$tree/gantry" --arch "$1" --debian "$work/debian" --licenses "$tree/THIRD-PARTY-LICENSES" "$tag"
 	rm -f "$out/$name"
 	"$engine" save -o "$out/$name" "$tag"
 	made+=("$name")
+	components "${name%.tar}" "$work/debian/$1"
+}
+
+# chart packs the Helm chart as "helm package" does: in a directory of the chart's name.
+chart() {
+	mkdir "$work/chart"
+	cp -rL deploy/chart "$work/chart/gantry"
+	cp LICENSE "$work/chart/gantry"
+	pack "$work/chart" gantry "gantry-$version-chart.tgz"
 }
 
 # The program writes its own completions and manual pages.
@@ -144,6 +166,7 @@ done
 "$work/gantry" man "$work/man" >/dev/null
 
 made=()
+chart
 for target in $targets; do
 	os=${target%/*} arch=${target#*/}
 	archive "$os" "$arch"
