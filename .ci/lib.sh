@@ -16,6 +16,13 @@ fail() {
 	exit 1
 }
 
+# skip ends a part that cannot run on this machine. The part has neither passed nor failed.
+SKIPPED=77
+skip() {
+	echo "skipped: $*" >&2
+	exit $SKIPPED
+}
+
 # need installs the Debian package of each COMMAND:PACKAGE whose command is missing.
 need() {
 	local pair missing=()
@@ -97,10 +104,27 @@ patched_test() {
 	go test -vet=off -overlay "$work/overlay.json" "$@"
 }
 
-# run_parts "ALL" [PART]... calls the function part_PART for each PART, or for ALL.
+# call_part PART calls the function part_PART, which ends at its first failed command.
+# That does not work in the condition of an if, or before || or &&.
+call_part() (
+	set -e
+	"part_$1"
+)
+part_runner=call_part
+
+# result_of STATUS prints the word for the exit status of a part.
+result_of() {
+	case $1 in
+	0) echo ok ;;
+	"$SKIPPED") echo skipped ;;
+	*) echo FAILED ;;
+	esac
+}
+
+# run_parts "ALL" [PART]... calls $part_runner for each PART, or for ALL.
 # It goes on after a failure, and ends with the result and duration of each part.
 run_parts() {
-	local all=$1 part began status line summary= failed=
+	local all=$1 part began result line summary= failed= skipped=
 	shift
 	if [ "${1:-}" = --list ]; then
 		printf '%s\n' $all
@@ -113,25 +137,17 @@ run_parts() {
 	for part in ${*:-$all}; do
 		echo "== $part"
 		began=$SECONDS
-		# As the condition of an if, the part would go on after a failed command.
 		set +e
-		(
-			set -e
-			"part_$part"
-		)
-		status=$?
+		"$part_runner" "$part"
+		result=$(result_of $?)
 		set -e
-		if ((status == 0)); then
-			status=ok
-		else
-			status=FAILED
-			failed+=" $part"
-		fi
-		printf -v line '== %-10s %-6s %2dm%02ds\n' "$part" "$status" $(((SECONDS - began) / 60)) $(((SECONDS - began) % 60))
+		[ "$result" != FAILED ] || failed+=" $part"
+		[ "$result" != skipped ] || skipped+=" $part"
+		printf -v line '== %-13s %-7s %2dm%02ds\n' "$part" "$result" $(((SECONDS - began) / 60)) $(((SECONDS - began) % 60))
 		printf %s "$line"
 		summary+=$line
 	done
 	printf '\n%s' "$summary"
 	[ -z "$failed" ] || fail "failed:$failed"
-	echo "all parts passed in $((SECONDS / 60))m$((SECONDS % 60))s"
+	echo "all parts passed in $((SECONDS / 60))m$((SECONDS % 60))s${skipped:+, but these were skipped:$skipped}"
 }

@@ -104,6 +104,7 @@ func search(s *simulator, from source) error {
 	return nil
 }
 
+// printTrial prints a line for a run. .ci/results.sh sums up the seeds and faults of these lines.
 func printTrial(from source, t trial) {
 	p, verdict := from.plan(t.seed), "ok"
 	if t.failed() {
