@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -20,7 +21,19 @@ import (
 	"github.com/gantrymq/gantry/internal/vnet/memnet"
 )
 
-var releases = []string{"d561750", "03bff58"}
+// releases has the commit of each release, the oldest first. a6646012 is 0.1.0.
+var releases = []string{"d561750", "03bff58", "a6646012"}
+
+// since runs a test in virtual time with the directories of a release, and of each later one.
+func since(t *testing.T, first string, test func(t *testing.T, r recorded)) {
+	t.Parallel()
+	for _, release := range releases[slices.Index(releases, first):] {
+		t.Run(release, func(t *testing.T) {
+			t.Parallel()
+			inBubble(t, func(t *testing.T) { test(t, unpack(t, release)) })
+		})
+	}
+}
 
 // patience bounds every wait.
 const patience = 2 * time.Minute

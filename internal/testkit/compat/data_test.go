@@ -34,8 +34,14 @@ func (r recorded) checkWhole(t *testing.T, name string) {
 	t.Helper()
 	m := newMachine()
 	m.run(t, "store", "verify", "--deep", r.dir(name))
+	r.checkExport(t, name, m.run(t, "store", "export", r.dir(name)))
+}
+
+// checkExport checks that an export begins with the one that the release saved under this name.
+func (r recorded) checkExport(t *testing.T, name, export string) {
+	t.Helper()
 	want := decodeLines[map[string]any](t, readFile(t, r.dir(name)+".ndjson"))
-	got := decodeLines[map[string]any](t, m.run(t, "store", "export", r.dir(name)))
+	got := decodeLines[map[string]any](t, export)
 	if len(want) == 0 || len(got) < len(want) {
 		t.Fatalf("%s has %d messages, want %d", name, len(got), len(want))
 	}
@@ -81,46 +87,37 @@ func (s server) receives(t *testing.T, want []string, args ...string) {
 }
 
 func TestMessagesAndMetadata(t *testing.T) {
-	t.Parallel()
-	for _, release := range releases {
-		t.Run(release, func(t *testing.T) {
-			t.Parallel()
-			inBubble(t, func(t *testing.T) {
-				r := unpack(t, release)
-				r.checkWhole(t, "single")
-				s := newMachine().serve(t, r.flags("single")...)
-				s.prints(t, `"writeQueueNums":3`, "admin", "topicRoute", "-t", "Configured", "--json")
-				s.prints(t, `"retryMaxTimes":7`, "admin", "getConsumerConfig", "-g", "configured", "--json")
-				s.prints(t, "success", "admin", "updateKvConfig", "-s", "Regions", "-k", "west", "-v", "broker-b")
-				if kv := readFile(t, r.dir("single"), "namesrv", "kvConfig.json"); !strings.Contains(kv, `"east":"broker-a"`) {
-					t.Errorf("the name server has dropped a key: %s", kv)
-				}
-				if found := decodeLines[any](t, s.ask(t, "query", "Orders", "order", "--json")); len(found) != 5 {
-					t.Errorf("found %d messages by their key, want 5", len(found))
-				}
-				s.receives(t, []string{"3", "4", "5"}, "receive", "Orders", "--group", "pulling")
-				s.receives(t, []string{"delayed"}, "receive", "Delayed")
-				s.stop()
-				r.checkWhole(t, "single")
-			})
-		})
-	}
+	since(t, "d561750", func(t *testing.T, r recorded) {
+		r.checkWhole(t, "single")
+		s := newMachine().serve(t, r.flags("single")...)
+		s.prints(t, `"writeQueueNums":3`, "admin", "topicRoute", "-t", "Configured", "--json")
+		s.prints(t, `"retryMaxTimes":7`, "admin", "getConsumerConfig", "-g", "configured", "--json")
+		s.prints(t, "success", "admin", "updateKvConfig", "-s", "Regions", "-k", "west", "-v", "broker-b")
+		if kv := readFile(t, r.dir("single"), "namesrv", "kvConfig.json"); !strings.Contains(kv, `"east":"broker-a"`) {
+			t.Errorf("the name server has dropped a key: %s", kv)
+		}
+		if found := decodeLines[any](t, s.ask(t, "query", "Orders", "order", "--json")); len(found) != 5 {
+			t.Errorf("found %d messages by their key, want 5", len(found))
+		}
+		s.receives(t, []string{"3", "4", "5"}, "receive", "Orders", "--group", "pulling")
+		s.receives(t, []string{"delayed"}, "receive", "Delayed")
+		s.stop()
+		r.checkWhole(t, "single")
+	})
 }
 
 // The timer and the invisible time were running when the release stopped.
 func TestTimersAndPop(t *testing.T) {
-	t.Parallel()
-	inBubble(t, func(t *testing.T) {
-		s := newMachine().serve(t, unpack(t, "03bff58").flags("single")...)
+	since(t, "03bff58", func(t *testing.T, r recorded) {
+		s := newMachine().serve(t, r.flags("single")...)
 		s.receives(t, []string{"timed"}, "receive", "Timed")
 		s.receives(t, []string{"in flight"}, "receive", "Popped", "--group", "popping", "--pop")
 	})
 }
 
 func TestUsers(t *testing.T) {
-	t.Parallel()
-	inBubble(t, func(t *testing.T) {
-		s := newMachine().serve(t, unpack(t, "03bff58").flags("users", "--set", "authenticationEnabled=true", "--set", "authorizationEnabled=true")...)
+	since(t, "03bff58", func(t *testing.T, r recorded) {
+		s := newMachine().serve(t, r.flags("users", "--set", "authenticationEnabled=true", "--set", "authorizationEnabled=true")...)
 		worker := []string{"--access-key", "worker", "--secret-key", "workersecret", "--namesrv", s.NameServer, "--body", "x"}
 		s.run(t, append([]string{"send", "Orders"}, worker...)...)
 		if _, _, stderr := s.try(t, append([]string{"send", "Other"}, worker...)...); !strings.Contains(stderr, "NO_PERMISSION") {
@@ -131,9 +128,7 @@ func TestUsers(t *testing.T) {
 
 // The controller and both replicas come back, at new addresses, and keep their ids.
 func TestReplicas(t *testing.T) {
-	t.Parallel()
-	inBubble(t, func(t *testing.T) {
-		r := unpack(t, "03bff58")
+	since(t, "03bff58", func(t *testing.T, r recorded) {
 		s := newMachine().serve(t, r.flags("master", "--controller-listen", "127.0.0.1:0")...)
 		slave := s.start(t, r.flags("slave", "broker", "--namesrv", s.NameServer, "--set", "enableControllerMode=true", "--set", "controllerAddr="+s.Controller)...)
 		// A command line offers no event to wait for.

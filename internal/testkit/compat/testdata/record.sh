@@ -79,6 +79,30 @@ if has controller; then
 	for dir in master slave; do "$gantry" store export "$out/$dir" >"$out/$dir.ndjson"; done
 fi
 
+# The directory "archived", whose first messages are only in its archive, and its "backup".
+# The command has made the first copy of that back-up, and the broker the later ones.
+if has "store backup"; then
+	serve --data "$out/archived" $grpc --set fileReservedTime=0 --set compactionScheduleInternal=100
+	"$gantry" admin updateTopic -b "$broker" -t Kept -r 1 -w 1 -a +reserve.time=9999999999
+	"$gantry" admin updateTopic -b "$broker" -t Prices -r 1 -w 1 -a +cleanup.policy=COMPACTION
+	seq 3 | "$gantry" send Kept --lines --key kept
+	for body in replaced newest; do "$gantry" send Prices --key bicycle --body $body; done
+	"$gantry" receive Kept --group keeping --from-earliest -n 1
+	# Bodies below 4 KiB are not compressed, so these fill the first log file.
+	seq -f %04000g 70 | "$gantry" send Filler --lines >/dev/null
+	until [ ! -e "$out/archived/commitlog/00000000000000000000" ] && [ "$("$gantry" archive export "$out/archived" --topic Prices | wc -l)" = 1 ]; do
+		"$gantry" admin deleteExpiredCommitLog -b "$broker" >/dev/null
+		sleep 1
+	done
+	stop
+	"$gantry" store backup "$out/archived" --config "$out/broker.conf" --out "$out/backup"
+	serve --data "$out/archived" $grpc --set backupLocation="$out/backup"
+	"$gantry" send Kept --key kept --body 4
+	stop
+	"$gantry" store export "$out/archived" >"$out/archived.ndjson"
+	"$gantry" archive export "$out/archived" >"$out/archive.ndjson"
+fi
+
 # The directory "users".
 if has "admin createUser"; then
 	serve --data "$out/users" $grpc --set authenticationEnabled=true --set authorizationEnabled=true \
