@@ -16,9 +16,6 @@ var (
 	stallLimit  = flag.Duration("operator.stall", 0, "the longest stall of a client in a planned switch; 0 only reports it")
 )
 
-// lastRelease is the commit from which a group is upgraded.
-const lastRelease = "03bff58"
-
 // groupHosts has the machines of each group. The first are the page's.
 var groupHosts = map[string][]int{"broker-a": {1, 2, 3}, "broker-b": {5, 6, 7}}
 
@@ -124,16 +121,21 @@ func TestOperatorTurnsALoneBrokerIntoAGroup(t *testing.T) {
 // With the master first, upgraded and old brokers are each other's masters in turn.
 func TestOperatorUpgrades(t *testing.T) {
 	t.Parallel()
-	for order, version := range map[string]string{"master first": "5.4.0", "master last": "4.9.8"} {
-		t.Run(order, func(t *testing.T) {
+	for _, c := range []struct{ release, order, version string }{
+		{"a6646012", "master first", "4.9.8"}, // 0.1.0
+		{"a6646012", "master last", "5.4.0"},
+		{"03bff58", "master first", "5.4.0"},
+		{"03bff58", "master last", "4.9.8"},
+	} {
+		t.Run(c.release+", "+c.order, func(t *testing.T) {
 			o := newOperator(t)
-			o.take(releasedBinary(t, lastRelease))
-			clients := o.setUp(version, defaultBroker)
+			o.take(releasedBinary(t, c.release))
+			clients := o.setUp(c.version, defaultBroker)
 			o.elect(defaultBroker, o.host(1))
 			load := o.startLoad(clients)
 
 			brokers := o.masterFirst(defaultBroker)
-			if order == "master last" {
+			if c.order == "master last" {
 				slices.Reverse(brokers)
 			}
 			o.take(gantryBinary(t))
