@@ -1,12 +1,22 @@
-// Package gantry offers the message store under the names that it had before it
-// moved to package [store]. Every type here is an alias and every function
-// forwards, so the two packages can be mixed freely. New programs import store.
+// Package gantry is the root of Gantry, a message broker for the clients of Apache
+// RocketMQ. Gantry has RocketMQ's protocols and files, and needs no JVM.
 //
-// The other public packages are:
+// To run it, install the program in a clone of the repository, and start a name
+// server with a broker:
 //
-//	message      messages, properties and ids
-//	broker       a broker inside a program
-//	namesrv      a name server inside a program
-//	remoting     RocketMQ's wire protocol
-//	gantrytest   a name server and a broker inside a Go test
+//	go install ./cmd/gantry
+//	gantry serve
+//
+// To use it from Go, begin with the package for your job:
+//
+//   - [github.com/gantrymq/gantry/gantrytest] starts a name server and a broker inside a test.
+//   - [github.com/gantrymq/gantry/store] is the message store, without a network.
+//   - [github.com/gantrymq/gantry/broker] and [github.com/gantrymq/gantry/namesrv] run the servers inside your program.
+//   - [github.com/gantrymq/gantry/message] has messages, their properties and their ids.
+//   - [github.com/gantrymq/gantry/remoting] is RocketMQ's wire protocol.
+//
+// There is no client package. A program that sends and receives uses one of Apache's
+// Go clients. The manual is in the directory docs, and begins with start.md.
+//
+// The names in this package are aliases of those in store. New programs import store.
 package gantry
