@@ -104,7 +104,11 @@ func (p *serving) command(line, input string) string {
 	if got.code != 0 {
 		fmt.Fprintf(&out, "exit %d\n", got.code)
 	}
-	text := out.String()
+	return withoutVarying(out.String())
+}
+
+// withoutVarying replaces what differs from run to run.
+func withoutVarying(text string) string {
 	for _, r := range varying {
 		text = r.what.ReplaceAllString(text, r.by)
 	}
