@@ -19,6 +19,8 @@ var (
 	fencedCode   = regexp.MustCompile("(?ms)^ *```.*?^ *```")
 	notInAnchor  = regexp.MustCompile(`[^\pL\pN _-]`)
 
+	measuredFigure = regexp.MustCompile(`[\d.]+ (µs|ms|[kM]/s|MiB)`)
+
 	// insideName matches a test, a benchmark, a command that runs one, a Go source file, or a directory of sources.
 	insideName = regexp.MustCompile(`\b(Test|Benchmark|Fuzz)[A-Z]\w+|\bgo test .*-(run|bench|tags)\b|\.ci/\w+|\b\w+\.go\b|\b(internal|interop|testdata)/\w+`)
 	// shownName matches the names that a page gives to the reader's own code.
@@ -119,15 +121,51 @@ func TestUserPagesNameNoTestOrSource(t *testing.T) {
 // The README quotes the performance page, so a new measurement must be quoted anew.
 func TestHeadlineFiguresAreMeasured(t *testing.T) {
 	pages := manualPages(t, os.DirFS(root(t)))
-	_, section, _ := strings.Cut(pages["README.md"], "\n## Speed\n")
-	section, _, _ = strings.Cut(section, "\n## ")
-	figures := regexp.MustCompile(`[\d.]+ (µs|ms|[kM]/s|MiB)`).FindAllString(section, -1)
+	top, _, _ := strings.Cut(pages["README.md"], "\n## ")
+	figures := measuredFigure.FindAllString(top, -1)
 	if len(figures) == 0 {
-		t.Error("the README has no figures under Speed")
+		t.Error("the README has no figures before its first heading")
 	}
+	measured := measuredFigure.FindAllString(pages["docs/reference/performance.md"], -1)
 	for _, figure := range figures {
-		if !strings.Contains(pages["docs/reference/performance.md"], " "+figure) {
+		if !slices.Contains(measured, figure) {
 			t.Errorf("the README says %s, which the performance page does not: quote its present figure", figure)
+		}
+	}
+}
+
+// untranslated returns what a page and its translation have in common: blocks of code without
+// their comments, code in the text, figures, the targets of links, and the levels of headings.
+func untranslated(page string) (all []string) {
+	comment := regexp.MustCompile(`(?m) +# .*$`)
+	for _, block := range fencedCode.FindAllString(page, -1) {
+		all = append(all, comment.ReplaceAllString(block, ""))
+	}
+	text := strings.ReplaceAll(fencedCode.ReplaceAllString(page, ""), ".zh-CN.md", ".md")
+	inText := regexp.MustCompile("`[^`]+`|(?m:^#+ )|"+measuredFigure.String()+"|"+markdownLink.String()).FindAllString(text, -1)
+	slices.Sort(inText) // a sentence may have another order
+	return append(all, inText...)
+}
+
+// Only the English tutorial is run, and only the English README is compared with the measurements.
+func TestChinesePagesFollowTheEnglish(t *testing.T) {
+	pages := manualPages(t, os.DirFS(root(t)))
+	for _, name := range []string{"README", "docs/start"} {
+		if diff := cmp.Diff(untranslated(pages[name+".md"]), untranslated(pages[name+".zh-CN.md"])); diff != "" {
+			t.Errorf("%s.zh-CN.md differs from %[1]s.md (-English +Chinese):\n%[2]s", name, diff)
+		}
+	}
+}
+
+// The release takes its version from the changelog, and the chart names the image by its own.
+func TestChartHasTheVersionOfTheChangelog(t *testing.T) {
+	version := regexp.MustCompile(`(?m)^## ([\d.]+)$`).FindStringSubmatch(readText(t, "CHANGELOG.md"))
+	if version == nil {
+		t.Fatal("the changelog has no version")
+	}
+	for _, field := range []string{"version", "appVersion"} {
+		if line := field + ": " + version[1]; !strings.Contains(readText(t, "deploy/chart/Chart.yaml"), "\n"+line+"\n") {
+			t.Errorf("deploy/chart/Chart.yaml lacks the line %q", line)
 		}
 	}
 }
