@@ -22,6 +22,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base/certs/certstest"
 	"github.com/gantrymq/gantry/internal/cluster/controller"
 	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/internal/testkit/manual"
 	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/namesrv"
 	"github.com/gantrymq/gantry/remoting"
@@ -30,16 +31,19 @@ import (
 // followRecipe makes the files of the manual's recipe in a new working directory, and
 // returns the flags of its command.
 func followRecipe(t *testing.T) []string {
-	page, err := os.ReadFile("../../docs/operating/access.md")
-	if err != nil {
-		t.Fatal(err)
+	recipe := manual.Read(t, "operating/access.md#Closing every port")
+	if len(recipe) != 2 {
+		t.Fatalf("the recipe has the blocks %q", recipe)
 	}
-	recipe := regexp.MustCompile("(?s)## Closing every port.*?```properties\n(.*?)```\n```sh\ngantry serve (.*?)```").FindStringSubmatch(string(page))
-	if recipe == nil {
-		t.Fatal("the manual has no recipe")
-	}
-	cert, key := certstest.Write(t)
 	t.Chdir(t.TempDir())
+	saveSecrets(t)
+	rewrite(t, recipe[0].File, recipe[0].Text)
+	return strings.Fields(strings.TrimPrefix(recipe[1].Text, "gantry serve "))
+}
+
+// saveSecrets writes the certificate and the passwords that the recipe needs.
+func saveSecrets(t *testing.T) {
+	cert, key := certstest.Write(t)
 	for name, from := range map[string]string{"server.pem": cert, "server.key": key, "ca.pem": cert} {
 		text, err := os.ReadFile(from)
 		if err != nil {
@@ -47,10 +51,8 @@ func followRecipe(t *testing.T) []string {
 		}
 		rewrite(t, name, string(text))
 	}
-	rewrite(t, "closed.conf", recipe[1])
 	rewrite(t, "root.password", "root-hush\n")
 	rewrite(t, "servers.password", "servers-hush\n")
-	return strings.Fields(recipe[2])
 }
 
 // handledCodes returns the codes in the tables of handlers, by kind of server.

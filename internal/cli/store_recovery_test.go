@@ -3,14 +3,13 @@ package cli
 import (
 	"fmt"
 	"net/http"
-	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/storage/objects"
+	"github.com/gantrymq/gantry/internal/testkit/manual"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vnet/memnet"
 )
@@ -19,15 +18,9 @@ import (
 type groupRecovery struct{ forget, restore, forAll, forOthers, awaitMaster, list string }
 
 func readGroupRecovery(t *testing.T) groupRecovery {
-	page, err := os.ReadFile("../../docs/operating/backup.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, section, _ := strings.Cut(string(page), "## Recover a whole group")
-	section, _, _ = strings.Cut(section, "\n## ")
 	var b []string
-	for _, block := range regexp.MustCompile("(?s)```\\w+\n(.*?)```").FindAllStringSubmatch(section, -1) {
-		b = append(b, strings.TrimPrefix(strings.TrimSpace(block[1]), "gantry "))
+	for _, block := range manual.Read(t, "operating/backup.md#Recover a whole group") {
+		b = append(b, strings.TrimPrefix(strings.TrimSpace(block.Text), "gantry "))
 	}
 	if len(b) != 6 {
 		t.Fatalf("the procedure has the blocks %q", b)

@@ -27,7 +27,7 @@
 //
 //	go test -tags interop -v -parallel 10 ./interop/cluster -run TestSuite -suite
 //
-// The tests named TestOperator run the steps of docs/operating/replica-groups.md as
+// The tests named TestOperator run the manual's steps for replica groups and upgrades as
 // they are printed, while Apache's Java clients work. They need Linux, bash and the git history:
 //
 //	go test -tags interop -v -timeout 20m -parallel 4 ./interop/cluster -run TestOperator -operator

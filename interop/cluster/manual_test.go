@@ -17,55 +17,32 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/testkit/manual"
 	"github.com/gantrymq/gantry/interop/artifacts"
 )
-
-const manualPage = "../../docs/operating/replica-groups.md"
 
 // scriptLimit bounds a script; the longest waits twice for the routes of Java clients.
 const scriptLimit = 6 * time.Minute
 
-var (
-	codeBlock    = regexp.MustCompile("([^\n]*)\n+```(\\w*)\n((?s).*?)```")
-	absolutePath = regexp.MustCompile(`[\s>:'"=](/[a-z]+[/\w-]*)`)
-)
+var absolutePath = regexp.MustCompile(`[\s>:'"=](/[a-z]+[/\w-]*)`)
 
-// A printedBlock is a block of code on a page, with the last line of the text before it.
-type printedBlock struct{ intro, language, text string }
-
-func printedBlocks(page string) (blocks []printedBlock) {
-	for _, m := range codeBlock.FindAllStringSubmatch("\n"+page, -1) {
-		blocks = append(blocks, printedBlock{m[1], m[2], m[3]})
-	}
-	return blocks
-}
-
-// printedSteps returns the shell blocks of a section of the page, which must be count, so
-// that no test misses a new block.
-func printedSteps(t *testing.T, heading string, count int) (blocks []string) {
+// printedSteps returns the count blocks of commands in a section of the manual.
+func printedSteps(t *testing.T, section string, count int) []string {
 	t.Helper()
-	page, err := os.ReadFile(manualPage)
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, section, _ := strings.Cut(string(page), "\n## "+heading+"\n")
-	section, _, _ = strings.Cut(section, "\n## ")
-	for _, b := range printedBlocks(section) {
-		if b.language != "sh" {
-			continue
+	blocks := manual.Scripts(t, section, count)
+	for _, path := range absolutePath.FindAllStringSubmatch(strings.Join(blocks, ""), -1) {
+		if !slices.ContainsFunc(machineDirs, func(dir string) bool { return strings.HasPrefix(path[1], dir) }) {
+			t.Fatalf("%q names %s, which would be this machine's: add its directory to machineDirs", section, path[1])
 		}
-		blocks = append(blocks, b.text)
-		for _, path := range absolutePath.FindAllStringSubmatch(b.text, -1) {
-			if !slices.ContainsFunc(machineDirs, func(dir string) bool { return strings.HasPrefix(path[1], dir) }) {
-				t.Fatalf("%q names %s, which would be this machine's: add its directory to machineDirs", heading, path[1])
-			}
-		}
-	}
-	if len(blocks) != count {
-		t.Fatalf("%q has %d blocks of steps, and the test runs %d", heading, len(blocks), count)
 	}
 	return blocks
 }
+
+// testCommands are for the lines that the tests add to the printed ones.
+const testCommands = `
+is_master() { state | grep -q "^#MasterAddr.$1:"; }
+ids() { sed 's/.*brokerId=\([0-9]*\).*/\1/'; }
+`
 
 // remoteCommands replaces the commands that reach a machine. systemctl passes its
 // arguments to the test, and gets the exit code from there.
@@ -114,7 +91,7 @@ func (o *operator) take(binary string) {
 // run runs steps as one script, which must succeed, and returns its standard output.
 func (o *operator) run(steps ...string) string {
 	o.t.Helper()
-	script := slices.Concat([]string{remoteCommands}, printedSteps(o.t, "Before you begin", 1), []string{"set -x"}, steps)
+	script := slices.Concat([]string{remoteCommands, testCommands}, printedSteps(o.t, "operating/replica-groups.md#Before you begin", 1), []string{"set -x"}, steps)
 	ctx, cancel := context.WithTimeout(o.t.Context(), scriptLimit)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", "-c", strings.ReplaceAll(strings.Join(script, "\n"), "10.0.0.", o.network))

@@ -17,16 +17,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/testkit/manual"
 	"github.com/gantrymq/gantry/interop/artifacts"
 )
 
-// The tutorial and the pages for clients are run as a reader would follow them:
-//
-//   - A block after "save this as `NAME`:" is that file.
-//   - A block of sh installs something. It runs first, with this machine's network.
-//   - A block of console has commands after "$ ", each followed by its standard output, in which
-//     "…" stands for any text. "^C" interrupts the command before it, or at the start of a block
-//     the server. These run in a network namespace, so that the printed ports are free.
+// The tutorial and the pages for clients are run as a reader would follow them; package manual
+// describes their blocks. A block of sh installs something, so it runs first, with this machine's
+// network. The commands of console run in a network namespace, so that the printed ports are free.
 
 var runPages = flag.Bool("pages", false, "run the tutorial and the pages for clients as printed (Linux; needs root, unshare, nsenter and ip)")
 
@@ -35,9 +32,22 @@ const commandLimit = 5 * time.Minute
 
 func TestPageTutorial(t *testing.T) {
 	r := newReader(t, "start.md")
-	root, err := filepath.Abs("../..")
-	r.check(err)
-	r.install(root, "GOBIN="+r.bin)
+	r.installs = append(r.installs, manual.Scripts(t, "operating/install.md#", 1)...)
+	r.install(filepath.Dir(manual.Dir(t)), "GOBIN="+r.bin)
+	r.follow(t, r.commands)
+}
+
+func TestPageOfControllers(t *testing.T) {
+	r := newReader(t, "operating/controller.md#Try it on one machine")
+	r.check(os.Symlink(gantryBinary(t), filepath.Join(r.bin, "gantry")))
+	r.check(os.Symlink(filepath.Join(manual.Dir(t), "..", "deploy"), filepath.Join(r.dir, "deploy")))
+	r.follow(t, r.commands)
+}
+
+func TestPageOfGoLibrary(t *testing.T) {
+	r := newReader(t, "reference/go.md#The store in a program")
+	r.installs[0] = strings.Replace(r.installs[0], "PATH/OF/THE/CLONE", filepath.Dir(manual.Dir(t)), 1)
+	r.install(r.dir)
 	r.follow(t, r.commands)
 }
 
@@ -63,126 +73,106 @@ func TestPageOfClient(t *testing.T) {
 			for pair := range slices.Chunk(r.commands[1:], 2) {
 				t.Run("consumer first", func(t *testing.T) { r.consumerFirst(t, r.commands[0], pair[0], pair[1]) })
 			}
+			t.Run("users and TLS", r.followSecured)
 		})
 	}
 }
 
-// The Java page with access control: its programs are changed as the page says, and each pair
-// runs as a user with only the rights that the page names.
+// securedSection is the section of a client's page that changes its programs for a closed server.
+const securedSection = "Users and TLS"
+
+// followSecured closes a server and creates a user as the page on access control says. Then it
+// changes the programs and runs them.
 //
 // clients.md, row 21
-func TestPageOfJavaWithUsers(t *testing.T) {
-	r := newReader(t, "clients/java.md")
-	r.check(os.Symlink(gantryBinary(t), filepath.Join(r.bin, "gantry")))
-	r.install(r.dir)
-	page, err := os.ReadFile("../../docs/clients/java.md")
-	r.check(err)
-	writeProperties(t, filepath.Join(r.dir, "users.conf"), map[string]string{
-		"authenticationEnabled": "true", "authorizationEnabled": "true", "initAuthenticationUser": `{"username":"root","password":"rootsecret"}`,
-	})
+func (r *reader) followSecured(t *testing.T) {
+	s := &reader{t: t, dir: r.dir, bin: r.bin, home: r.home, files: r.files}
+	for _, b := range r.secured {
+		s.read(b)
+	}
+	if len(s.commands) == 0 {
+		t.Fatalf("the page has no commands under %q", securedSection)
+	}
+	recipe := manual.Read(t, "operating/access.md#Closing every port")
+	s.read(recipe[0])
+	s.installs = append(s.installs, manual.Scripts(t, "operating/access.md#Files for a trial", 1)...)
+	s.install(s.dir)
+
+	createUser := manual.Read(t, "operating/access.md#Users and policies (RocketMQ 5)")[0].Text
+	asRoot, _, _ := strings.Cut(createUser, "\n")
 	anything := []string{"…"}
-	commands := []printedCommand{{line: "gantry serve --config users.conf", output: anything}}
-	_, rest, _ := strings.Cut(string(page), "## The gRPC client")
-	grpc, remoting, _ := strings.Cut(rest, "## The remoting client")
-	for _, client := range []struct{ dir, section, code, place, changed string }{
-		{"grpc", grpc, "add `(\\.setCredentialProvider.*?)`", `(\.setEndpoints\(".*?"\))`, "${1}%s"},
-		{"remoting", remoting, "pass `(new .*?)`", `(new DefaultMQ\w+\(".*?")`, "${1}, %s"},
-	} {
-		_, text, _ := strings.Cut(client.section, "\nWith ")
-		code := regexp.MustCompile(client.code).FindStringSubmatch(text)
-		rights := regexp.MustCompile("the rights `(.*?)` on `(.*?)` and `(.*?)`").FindStringSubmatch(text)
-		if code == nil || rights == nil {
-			t.Fatalf("the page lacks the code or the rights for %s", client.dir)
+	commands := []manual.Command{{Line: recipe[1].Text, Output: anything}, {Line: "set -e\n" + createUser, Output: anything}}
+	for _, c := range s.commands {
+		if strings.HasPrefix(c.Line, "gantry ") {
+			c.Line = asRoot + "\n" + c.Line
 		}
-		imports := strings.Join(regexp.MustCompile(`import [\w.]+;`).FindAllString(text, -1), "\n")
-		for _, program := range []string{"Send.java", "Receive.java"} {
-			file := filepath.Join(r.dir, client.dir, program)
-			source, err := os.ReadFile(file)
-			r.check(err)
-			changed := regexp.MustCompile(client.place).ReplaceAllString(string(source), fmt.Sprintf(client.changed, strings.Replace(code[1], "NAME", client.dir, 1)))
-			r.check(os.WriteFile(file, []byte(imports+"\n"+changed), 0o600))
-		}
-		for _, verb := range []string{
-			"createUser -u " + client.dir + " -p PASSWORD",
-			fmt.Sprintf("createAcl -s User:%s -a %s -r %s,%s -d Allow", client.dir, rights[1], rights[2], rights[3]),
-		} {
-			commands = append(commands, printedCommand{line: "gantry admin " + verb + " -c DefaultCluster --access-key root --secret-key rootsecret", output: anything})
-		}
+		commands = append(commands, c)
 	}
-	r.follow(t, append(commands, r.commands[1:]...))
-}
-
-// A printedCommand is a command of a console block. Without a line it stops the server.
-type printedCommand struct {
-	line        string
-	output      []string
-	interrupted bool
-}
-
-// prints reports whether the whole output is as printed.
-func (c printedCommand) prints(output string) bool {
-	var pattern string
-	for _, line := range c.output {
-		if line == "…" {
-			pattern += `(.*\n)*`
-		} else {
-			pattern += strings.ReplaceAll(regexp.QuoteMeta(line), "…", ".*") + ` *\n`
-		}
-	}
-	return regexp.MustCompile(`^` + pattern + `$`).MatchString(output)
+	s.follow(t, commands)
 }
 
 // A reader has the files and commands of one page.
 type reader struct {
 	t              *testing.T
 	dir, bin, home string
+	files          []string
 	installs       []string
-	commands       []printedCommand
+	commands       []manual.Command
+	secured        []manual.Block // those of securedSection, which are not read yet
 }
 
-var savedAs = regexp.MustCompile("[Ss]ave this as `([^`]+)`:$")
-
-func newReader(t *testing.T, page string) *reader {
+// newReader reads a page, or one of its sections.
+func newReader(t *testing.T, name string) *reader {
 	if !*runPages {
 		t.Skip("needs -pages")
 	}
 	t.Parallel()
 	r := &reader{t: t, dir: t.TempDir(), bin: t.TempDir(), home: t.TempDir()}
-	text, err := os.ReadFile(filepath.Join("../../docs", page))
-	r.check(err)
-	for _, b := range printedBlocks(string(text)) {
-		switch name := savedAs.FindStringSubmatch(b.intro); {
-		case name != nil:
-			file := filepath.Join(r.dir, name[1])
-			r.check(os.MkdirAll(filepath.Dir(file), 0o700))
-			r.check(os.WriteFile(file, []byte(b.text), 0o600))
-		case b.language == "sh":
-			r.installs = append(r.installs, b.text)
-		case b.language == "console":
-			r.commands = append(r.commands, consoleCommands(b.text)...)
-		default:
-			t.Fatalf("the test would not run this block:\n%s", b.text)
+	for _, b := range manual.Read(t, name) {
+		if b.Section == securedSection {
+			r.secured = append(r.secured, b)
+		} else {
+			r.read(b)
 		}
+	}
+	if len(r.commands) == 0 {
+		t.Fatalf("%s has no commands", name)
 	}
 	return r
 }
 
-func consoleCommands(block string) (commands []printedCommand) {
-	for line := range strings.SplitSeq(strings.TrimSuffix(block, "\n"), "\n") {
-		if command, ok := strings.CutPrefix(line, "$ "); ok {
-			commands = append(commands, printedCommand{line: command})
-			continue
+func (r *reader) read(b manual.Block) {
+	switch {
+	case b.File != "":
+		file := filepath.Join(r.dir, b.File)
+		r.check(os.MkdirAll(filepath.Dir(file), 0o700))
+		writeText(r.t, file, b.Text)
+		r.files = append(r.files, file)
+	case b.Language == "diff":
+		for _, e := range b.Edits() {
+			r.edit(e)
 		}
-		if len(commands) == 0 {
-			commands = append(commands, printedCommand{})
-		}
-		if last := &commands[len(commands)-1]; line == "^C" {
-			last.interrupted = true
-		} else {
-			last.output = append(last.output, line)
+	case b.Language == "sh":
+		r.installs = append(r.installs, b.Text)
+	case b.Language == "console":
+		r.commands = append(r.commands, b.Commands()...)
+	default:
+		r.t.Fatalf("the test would not run this block:\n%s", b.Text)
+	}
+}
+
+// edit changes each saved file that has the old text.
+func (r *reader) edit(e manual.Edit) {
+	found := false
+	for _, file := range r.files {
+		if text := readText(r.t, file); strings.Contains(text, e.Old) {
+			writeText(r.t, file, strings.ReplaceAll(text, e.Old, e.New))
+			found = true
 		}
 	}
-	return commands
+	if !found {
+		r.t.Fatalf("no file of the page has %q", e.Old)
+	}
 }
 
 func (r *reader) check(err error) {
@@ -229,7 +219,7 @@ func (r *reader) newTerminal(t *testing.T) terminal {
 
 // A typedCommand is a printed command that runs.
 type typedCommand struct {
-	printedCommand
+	manual.Command
 	t *testing.T
 	p *process
 
@@ -237,10 +227,10 @@ type typedCommand struct {
 	stdout string
 }
 
-func (tm terminal) begin(printed printedCommand) *typedCommand {
-	c, log := &typedCommand{printedCommand: printed, t: tm.t}, filepath.Join(tm.t.TempDir(), "log")
+func (tm terminal) begin(printed manual.Command) *typedCommand {
+	c, log := &typedCommand{Command: printed, t: tm.t}, filepath.Join(tm.t.TempDir(), "log")
 	var err error
-	c.p, _, err = start(c.line, log, append(slices.Clone(tm.prefix), c.line), nil, func(line string) bool {
+	c.p, _, err = start(c.Line, log, append(slices.Clone(tm.prefix), c.Line), nil, func(line string) bool {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.stdout += line + "\n"
@@ -251,7 +241,7 @@ func (tm terminal) begin(printed printedCommand) *typedCommand {
 	}
 	tm.t.Cleanup(func() {
 		c.signal(syscall.SIGKILL)
-		logTail(tm.t, c.line, log)
+		logTail(tm.t, c.Line, log)
 	})
 	return c
 }
@@ -280,43 +270,43 @@ func (c *typedCommand) soFar() string {
 // awaitOutput returns when a command that goes on running has printed something, and that is as on the page.
 func (c *typedCommand) awaitOutput() {
 	c.t.Helper()
-	await(c.t, commandLimit, "the output of "+c.line, func() (bool, error) {
+	await(c.t, commandLimit, "the output of "+c.Line, func() (bool, error) {
 		if c.ended() {
-			c.t.Fatalf("%s has ended: %v", c.line, c.p.err)
+			c.t.Fatalf("%s has ended: %v", c.Line, c.p.err)
 		}
 		got := c.soFar()
-		return got != "" && c.prints(got), fmt.Errorf("it has printed\n%s", got)
+		return got != "" && c.Prints(got), fmt.Errorf("it has printed\n%s", got)
 	})
 }
 
 func (c *typedCommand) awaitEnd() {
 	c.t.Helper()
-	await(c.t, commandLimit, "the end of "+c.line, func() (bool, error) { return c.ended(), nil })
+	await(c.t, commandLimit, "the end of "+c.Line, func() (bool, error) { return c.ended(), nil })
 }
 
 // finish waits for the end of the command, or interrupts it, as the page says.
 func (c *typedCommand) finish() {
 	c.t.Helper()
-	if c.interrupted {
+	if c.Interrupted {
 		c.awaitOutput()
 		c.signal(syscall.SIGINT)
 	}
 	c.awaitEnd()
-	if !c.interrupted && c.p.err != nil || !c.prints(c.soFar()) {
-		c.t.Errorf("%s ends with %v and has printed\n%s\nThe page has\n%s", c.line, c.p.err, c.soFar(), strings.Join(c.output, "\n"))
+	if !c.Interrupted && c.p.err != nil || !c.Prints(c.soFar()) {
+		c.t.Errorf("%s ends with %v and has printed\n%s\nThe page has\n%s", c.Line, c.p.err, c.soFar(), strings.Join(c.Output, "\n"))
 	}
 }
 
 // follow runs commands one after the other. The server goes on beside them.
-func (r *reader) follow(t *testing.T, commands []printedCommand) {
+func (r *reader) follow(t *testing.T, commands []manual.Command) {
 	tm := r.newTerminal(t)
 	var server *typedCommand
 	for _, c := range commands {
 		switch {
-		case c.line == "":
-			server.interrupted = true
+		case c.Line == "":
+			server.Interrupted = true
 			server.finish()
-		case strings.HasPrefix(c.line, "gantry serve"):
+		case strings.HasPrefix(c.Line, "gantry serve"), strings.HasPrefix(c.Line, "deploy/cluster.sh"):
 			server = tm.begin(c)
 			server.awaitOutput()
 		default:
@@ -326,7 +316,7 @@ func (r *reader) follow(t *testing.T, commands []printedCommand) {
 }
 
 // consumerFirst starts the producer when the consumer has asked a new server for the route of its topic.
-func (r *reader) consumerFirst(t *testing.T, serve, produce, consume printedCommand) {
+func (r *reader) consumerFirst(t *testing.T, serve, produce, consume manual.Command) {
 	tm := r.newTerminal(t)
 	server := tm.begin(serve)
 	server.awaitOutput()

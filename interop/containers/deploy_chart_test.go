@@ -16,6 +16,7 @@ import (
 func TestDeployChart(t *testing.T) {
 	skipWithoutDeploy(t)
 	c := startCluster(t)
+	t.Run("printed", c.testPrintedInstall)
 	t.Run("single", c.testSingle)
 	t.Run("failover", c.testFailover)
 	t.Run("upgrade", c.testUpgrade)
@@ -31,6 +32,15 @@ const (
 	// smallValues are for tests that stop no name server and no controller.
 	smallValues = replicatedValues + "nameServer: {replicas: 1, warmUpSeconds: 0}\ncontroller: {replicas: 1}\n"
 )
+
+func (c *cluster) testPrintedInstall(t *testing.T) {
+	// All releases share a small node.
+	const small = " --set broker.resources.requests.memory=64Mi,broker.resources.requests.cpu=20m,broker.settings.mappedFileSizeCommitLog=16777216"
+	script := strings.Replace(manualScripts(t, "operating/kubernetes.md#Install", 1)[0], " --wait", " --wait"+small, 1)
+	if out := c.newRelease(t, "printed").shell(script); !strings.Contains(out, "body (5 bytes): hello") {
+		t.Errorf("the message is not received:\n%s", out)
+	}
+}
 
 func (c *cluster) testSingle(t *testing.T) {
 	const values = `

@@ -5,11 +5,12 @@ package containers
 import (
 	"fmt"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/testkit/manual"
 )
 
 // A release is the release gantry in a namespace of its own.
@@ -202,15 +203,12 @@ func (r *release) wantNoFailedHooks() {
 	}
 }
 
-// manualScripts returns the count blocks of commands below a heading of the manual, with the image under test.
-func manualScripts(t *testing.T, heading string, count int) (scripts []string) {
-	_, section, _ := strings.Cut(must(t, "cat", manual), "\n"+heading+"\n")
-	section, _, _ = strings.Cut(section, "\n## ")
-	for _, block := range regexp.MustCompile("(?s)```sh(\n.*?)```").FindAllStringSubmatch(section, -1) {
-		scripts = append(scripts, strings.NewReplacer("\n   ", "\n", "gantry:0.1.0", image).Replace(block[1]))
-	}
-	if len(scripts) != count {
-		t.Fatalf("%s has %d blocks of commands, want %d", heading, len(scripts), count)
+// manualScripts returns the count blocks of commands in a section of the manual, with the image under test.
+func manualScripts(t *testing.T, section string, count int) []string {
+	repository, tag, _ := strings.Cut(image, ":")
+	scripts := manual.Scripts(t, section, count)
+	for i := range scripts {
+		scripts[i] = strings.NewReplacer("registry.example.com/gantry:v1", image, "registry.example.com/gantry", repository, "tag=v1", "tag="+tag).Replace(scripts[i])
 	}
 	return scripts
 }

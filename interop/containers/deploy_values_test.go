@@ -9,12 +9,11 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/gantrymq/gantry/internal/testkit/manual"
 )
 
-const (
-	chart  = repository + "/deploy/chart"
-	manual = repository + "/docs/operating/kubernetes.md"
-)
+const chart = repository + "/deploy/chart"
 
 // This control plane has no node, so its hundreds of pods do not run.
 func TestDeployValues(t *testing.T) {
@@ -103,8 +102,10 @@ topics: [{name: "007"}]
 func (c *controlPlane) testAdmission(t *testing.T) {
 	c.must(t, "helm", "lint", "--strict", chart)
 	variants := []string{"{}", everything, closedValues}
-	for _, block := range regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(must(t, "cat", manual), -1) {
-		variants = append(variants, block[1])
+	for _, block := range append(manual.Read(t, "operating/kubernetes.md"), manual.Read(t, "reference/chart.md")...) {
+		if block.Language == "yaml" {
+			variants = append(variants, block.Text)
+		}
 	}
 	admitted := 0
 	for _, variant := range variants {
