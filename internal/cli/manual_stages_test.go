@@ -1,0 +1,144 @@
+package cli
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/storage/objects/s3/s3test"
+)
+
+// stages prepares the pages that need something else than openShop.
+var stages = map[string]func(r *pageReader){
+	"operating/access.md":         func(r *pageReader) { saveSecrets(r.t) },
+	"operating/admin.md":          stageAdmin,
+	"operating/archive.md":        stageArchive,
+	"operating/backup.md":         stageBackup,
+	"operating/behind-a-proxy.md": func(r *pageReader) { r.do("gantry namesrv --data names --listen 10.0.0.10:9876") },
+	"operating/buckets.md":        stageBucket,
+	"operating/contexts.md":       stageContexts,
+	"operating/controller.md":     stageControlledGroup,
+	"operating/drain.md":          stageDrain,
+	"operating/lite-topics.md": func(r *pageReader) {
+		rewrite(r.t, "broker.conf", r.printedSettings())
+		r.openShop("--config broker.conf")
+	},
+	"operating/messages.md":    func(r *pageReader) { r.placeholders = []string{" ID ", " " + r.openShop() + " "} },
+	"operating/migrating.md":   stageJavaBrokers,
+	"operating/repair.md":      stageDamage,
+	"operating/replication.md": func(r *pageReader) { r.do("gantry namesrv --data names --listen 10.0.0.9:9876") },
+	"operating/spread.md":      (*pageReader).openShopWithSecondBroker,
+	"operating/static-topics.md": func(r *pageReader) {
+		r.openShopWithSecondBroker()
+		r.before["gantry admin remapping"] = func() { time.Sleep(time.Minute) }
+	},
+	"operating/tools.md":        stageTools,
+	"reference/console-json.md": func(r *pageReader) { r.openShop("--http 127.0.0.1:8080") },
+}
+
+// openShop starts a server whose topic Orders has a message that the group billing has consumed.
+// It returns the id of that message.
+func (r *pageReader) openShop(flags ...string) (id string) {
+	sent := r.do("gantry serve "+strings.Join(flags, " "), "gantry send Orders --key order-4711 --tag paid --body 'one bicycle'")
+	r.do("gantry receive Orders --group billing --from-earliest -n 1")
+	return regexp.MustCompile(`id (\w+)`).FindStringSubmatch(sent)[1]
+}
+
+func (r *pageReader) openShopWithSecondBroker() {
+	r.openShop()
+	r.do("gantry broker --data second --listen 127.0.0.1:10921 --namesrv 127.0.0.1:9876 --set brokerName=broker-b")
+}
+
+func stageAdmin(r *pageReader) {
+	r.openShop()
+	r.before["gantry deadletter list"] = func() {
+		r.do("gantry send %DLQ%billing --body 'two helmets' --property RETRY_TOPIC=Orders")
+	}
+}
+
+func stageArchive(r *pageReader) {
+	r.openShop("--listen 0.0.0.0:10911 --advertise 10.0.0.1")
+	r.before["gantry admin restoreTopic"] = func() { r.do("gantry topic purge Orders") }
+}
+
+func stageBackup(r *pageReader) {
+	rewrite(r.t, "broker.conf", r.printedSettings())
+	r.openShop("--config broker.conf --set backupIntervalMillis=60000")
+	time.Sleep(12 * time.Minute)
+}
+
+func stageBucket(r *pageReader) {
+	s3test.Setenv(r.t)
+	bucket := s3test.New(s3test.Amazon)
+	r.network = s3test.Serve(r.t, bucket)
+	r.placeholders = []string{"s3://messages/archive?region=eu-west-1", bucket.URL()}
+}
+
+// The certificate of the tests is for 127.0.0.1, so the second cluster has that address and other ports.
+func stageContexts(r *pageReader) {
+	r.openShop()
+	saveSecrets(r.t)
+	rewrite(r.t, "closed.conf", usersConf+innerConf)
+	const secure, names = " --config closed.conf --tls-cert server.pem --tls-key server.key --tls-ca ca.pem", "127.0.0.1:9901;127.0.0.1:9902"
+	r.do(
+		"gantry namesrv --data names1 --listen 127.0.0.1:9901"+secure,
+		"gantry namesrv --data names2 --listen 127.0.0.1:9902"+secure,
+		"gantry broker --data prod --listen 127.0.0.1:10921 --namesrv "+names+secure,
+	)
+	r.placeholders = []string{"10.0.0.1:9876;10.0.0.2:9876", names}
+	r.before["gantry context add prod"] = func() { r.t.Setenv(secretKeyEnv, "root-hush") }
+}
+
+func stageControlledGroup(r *pageReader) {
+	r.do("gantry namesrv --data names --listen 0.0.0.0:9876", "gantry controller --data controller --listen 10.0.0.1:9878")
+	for n := 1; n <= 3; n++ {
+		r.do(fmt.Sprintf("gantry broker --data broker%d --listen 10.0.0.%[1]d:10911 --namesrv 127.0.0.1:9876"+
+			" --set enableControllerMode=true --set controllerAddr=10.0.0.1:9878 --set minInSyncReplicas=2", n))
+	}
+	time.Sleep(10 * time.Second)
+}
+
+func stageDrain(r *pageReader) {
+	r.openShopWithSecondBroker()
+	r.do("gantry cluster spread broker-b")
+	r.before["gantry cluster retire"] = func() { r.servers[1].stop() }
+}
+
+// A Gantry broker stands in for the running cluster. The directories are Java's.
+func stageJavaBrokers(r *pageReader) {
+	r.do("gantry namesrv --data names --listen 0.0.0.0:9876", "gantry broker --data running --listen 10.0.0.2:10921 --namesrv 10.0.0.1:9876")
+	r.unpackStore("store", "4.9.4-broker-dir")
+	rewrite(r.t, "broker.conf", plainConf)
+	// This command makes the path absolute, and the stores are in the root of a file system in memory.
+	r.placeholders = []string{"can-move store", "can-move /store"}
+	r.before["gantry store verify"] = func() { r.servers[1].stop() }
+	r.before["gantry store convert"] = func() {
+		r.servers[2].stop()
+		if err := r.fs.Rename("store", "taken-over"); err != nil {
+			r.t.Fatal(err)
+		}
+		r.unpackStore("store", "takeover/4.9.4-dledger")
+		rewrite(r.t, "broker.conf", dledgerConf)
+		rewrite(r.t, "gantry.conf", plainConf)
+	}
+}
+
+func stageDamage(r *pageReader) {
+	r.openShop()
+	r.stopServers()
+	r.unpackStore("broker", "5.4.0-crash-middle")
+	r.exits["gantry store verify broker"] = exitFound
+	r.exits["gantry store repair"] = exitFound
+}
+
+func stageTools(r *pageReader) {
+	const archived = "--set archiveLocation=/mnt/archive"
+	r.openShop(archived)
+	// A purge first archives what is only in the log.
+	r.do("gantry topic update Orders --retention 1y", "gantry topic purge Orders", "gantry admin restoreTopic -t Orders")
+	r.stopServers()
+	r.unpackStore("master", "5.4.0-basic-clean")
+	r.unpackStore("slave", "5.4.0-basic-clean")
+	r.before["gantry store import --namesrv"] = func() { r.do("gantry serve " + archived) }
+}

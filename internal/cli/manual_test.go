@@ -1,0 +1,281 @@
+package cli
+
+import (
+	"context"
+	"io"
+	"io/fs"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/gantrymq/gantry/internal/testkit/golden"
+	"github.com/gantrymq/gantry/internal/testkit/manual"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
+	"github.com/gantrymq/gantry/internal/vnet/memnet"
+)
+
+// runElsewhere has the sections whose commands need more than the program, each with the file of
+// the test that runs them. A name that ends in "#" is the part before the first section.
+var runElsewhere = map[string]string{
+	"operating/access.md#Files for a trial":                       "interop/cluster/pages_test.go",
+	"operating/backup.md#Recover a whole group":                   "internal/cli/store_recovery_test.go",
+	"operating/containers.md#":                                    "interop/containers/manual_test.go",
+	"operating/containers.md#Compose":                             "interop/containers/manual_test.go",
+	"operating/controller.md#Try it on one machine":               "interop/cluster/pages_test.go",
+	"operating/install.md#":                                       "interop/cluster/pages_test.go",
+	"operating/install.md#As a service":                           "interop/cluster/operator_test.go",
+	"operating/kubernetes.md#Install":                             "interop/containers/deploy_chart_test.go",
+	"operating/kubernetes.md#Restore a group":                     "interop/containers/deploy_backup_test.go",
+	"operating/replica-groups.md#Before you begin":                "interop/cluster/manual_test.go",
+	"operating/replica-groups.md#Set up a group":                  "interop/cluster/operator_test.go",
+	"operating/replica-groups.md#Add a replica":                   "interop/cluster/operator_test.go",
+	"operating/replica-groups.md#Retire a replica":                "interop/cluster/operator_test.go",
+	"operating/replica-groups.md#Replace a disk":                  "interop/cluster/operator_test.go",
+	"operating/replica-groups.md#Replace a controller":            "interop/cluster/operator_test.go",
+	"operating/replica-groups.md#Turn a lone broker into a group": "interop/cluster/operator_test.go",
+	"operating/upgrading.md#A replica group":                      "interop/cluster/operator_test.go",
+	"reference/go.md#The store in a program":                      "interop/cluster/pages_test.go",
+}
+
+// commandPages returns the text of the pages in these directories of the manual, by their names.
+// The page on performance is left out: its commands are the measurements themselves.
+func commandPages(t *testing.T, dirs ...string) map[string]string {
+	docs, pages := os.DirFS(manual.Dir(t)), make(map[string]string)
+	for _, dir := range dirs {
+		names, _ := fs.Glob(docs, dir+"/*.md") // the pattern is well formed
+		for _, name := range names {
+			text, err := fs.ReadFile(docs, name)
+			if err != nil {
+				t.Fatal(err)
+			}
+			pages[name] = string(text)
+		}
+	}
+	delete(pages, "reference/performance.md")
+	return pages
+}
+
+// The commands of each page run in their order, after the page's entry in stages has prepared
+// what the page takes for granted.
+func TestManualCommands(t *testing.T) {
+	tier.Full(t, "starts servers for each page")
+	for name, text := range commandPages(t, "operating", "reference", "internals/details") {
+		blocks := slices.DeleteFunc(manual.Parse(text), func(b manual.Block) bool { return runElsewhere[name+"#"+b.Section] != "" })
+		if !slices.ContainsFunc(blocks, hasCommands) {
+			continue
+		}
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				r := newPageReader(t, blocks)
+				if prepare := stages[name]; prepare != nil {
+					prepare(r)
+				} else {
+					r.openShop()
+				}
+				r.follow()
+			})
+		})
+	}
+}
+
+func hasCommands(b manual.Block) bool { return b.Language == "sh" || b.Language == "console" }
+
+func TestManualCommandsThatRunElsewhere(t *testing.T) {
+	for section, file := range runElsewhere {
+		test, err := os.ReadFile(filepath.Join("../..", file))
+		if err != nil || !strings.Contains(string(test), `"`+section+`"`) {
+			t.Errorf("%s does not read %q: %v", file, section, err)
+		}
+		if !slices.ContainsFunc(manual.Read(t, section), hasCommands) {
+			t.Errorf("%s has no commands", section)
+		}
+	}
+}
+
+// A command in a sentence is a fragment that cannot be run. Its verbs and flags must exist.
+func TestManualNamesRealCommands(t *testing.T) {
+	inSentence := regexp.MustCompile("`gantry ([^`]+)`")
+	verb := regexp.MustCompile(`^[a-z][\w-]*$`)
+	root := newBench(t).app(io.Discard, io.Discard).root()
+	for name, text := range commandPages(t, "operating", "reference", "clients", "internals/details") {
+		for _, m := range inSentence.FindAllStringSubmatch(text, -1) {
+			cmd := root
+			for word := range strings.FieldsSeq(m[1]) {
+				if flag, ok := strings.CutPrefix(word, "--"); ok && cmd.Flag(strings.Split(flag, "=")[0]) == nil {
+					t.Errorf("%s: %s has no flag %s", name, m[0], word)
+				}
+				if !cmd.HasSubCommands() || !verb.MatchString(word) {
+					continue
+				}
+				i := slices.IndexFunc(cmd.Commands(), func(sub *cobra.Command) bool { return sub.Name() == word })
+				if i < 0 {
+					t.Errorf("%s: %s has no verb %s", name, m[0], word)
+					break
+				}
+				cmd = cmd.Commands()[i]
+			}
+		}
+	}
+}
+
+// A pageReader types the commands of a page, on a machine that has all addresses of the examples.
+type pageReader struct {
+	*bench
+	t      *testing.T
+	home   string // the directory of the package
+	blocks []manual.Block
+
+	servers      []*running
+	placeholders []string          // pairs of a printed text and what the reader puts in its place
+	before       map[string]func() // what the text tells the reader to do before the command that begins so
+	exits        map[string]int    // the exit code of the command that begins so, if it is not 0
+}
+
+func newPageReader(t *testing.T, blocks []manual.Block) *pageReader {
+	home, err := os.Getwd()
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := &pageReader{bench: newBench(t), t: t, home: home, blocks: blocks, before: map[string]func(){}, exits: map[string]int{}}
+	r.network = memnet.New().Host("10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.9", "10.0.0.10", "10.0.0.11")
+	withContexts(t)
+	t.Chdir(t.TempDir())
+	return r
+}
+
+func (r *pageReader) follow() {
+	for _, b := range r.blocks {
+		switch {
+		case b.File != "":
+			rewrite(r.t, b.File, b.Text)
+		case b.Language == "sh":
+			for line := range strings.Lines(b.Text) {
+				command, _, _ := strings.Cut(line, " # ")
+				r.typePrinted(strings.TrimSpace(command))
+			}
+		case b.Language == "console":
+			for _, c := range b.Commands() {
+				if got := r.typePrinted(c.Line); !c.Prints(got) {
+					r.t.Errorf("%s has printed\n%s\nThe page has\n%s", c.Line, got, strings.Join(c.Output, "\n"))
+				}
+			}
+		}
+	}
+	if len(r.before)+len(r.exits) > 0 {
+		r.t.Errorf("the page no longer has these commands: %v %v", r.before, r.exits)
+	}
+}
+
+// typePrinted runs a line of the page, and returns its standard output.
+func (r *pageReader) typePrinted(line string) string {
+	for prefix, do := range r.before {
+		if strings.HasPrefix(line, prefix) {
+			delete(r.before, prefix)
+			do()
+		}
+	}
+	want := exitOK
+	for prefix, code := range r.exits {
+		if strings.HasPrefix(line, prefix) {
+			delete(r.exits, prefix)
+			want = code
+		}
+	}
+	got := r.shell(strings.NewReplacer(r.placeholders...).Replace(line))
+	r.t.Logf("$ %s\n%s%s", line, got.stdout, got.stderr)
+	if got.code != want {
+		r.t.Errorf("%s: exit code %d, want %d", line, got.code, want)
+	}
+	return got.stdout
+}
+
+// do runs lines that prepare a page, and returns the output of the last.
+func (r *pageReader) do(lines ...string) (stdout string) {
+	r.t.Helper()
+	for _, line := range lines {
+		got := r.shell(line)
+		if got.code != exitOK {
+			r.t.Fatalf("%s: %+v", line, got)
+		}
+		stdout = got.stdout
+	}
+	return stdout
+}
+
+var fileContent = regexp.MustCompile(`\$\(cat (\S+)\)`)
+
+// shell knows as much of a shell as the pages use. A variable stays set for the rest of the page.
+func (r *pageReader) shell(line string) outcome {
+	line = fileContent.ReplaceAllStringFunc(line, func(call string) string {
+		text, err := os.ReadFile(fileContent.FindStringSubmatch(call)[1])
+		if err != nil {
+			r.t.Fatal(err)
+		}
+		return strings.TrimSpace(string(text))
+	})
+	words, err := split(strings.TrimPrefix(line, "export "))
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	for ; len(words) > 0 && strings.Contains(words[0], "="); words = words[1:] {
+		name, value, _ := strings.Cut(words[0], "=")
+		r.t.Setenv(name, value)
+	}
+	time.Sleep(time.Second)
+	r.now = time.Now()
+	switch {
+	case len(words) == 0:
+		return outcome{}
+	case len(words) == 2 && words[0] == "curl":
+		r.wantPage(nil, "http://"+strings.TrimPrefix(words[1], "http://"), http.StatusOK, "")
+		return outcome{}
+	case words[0] != "gantry":
+		r.t.Fatalf("%s: run it in another test, and add its section to runElsewhere", line)
+	case slices.Contains([]string{"serve", "namesrv", "broker", "controller", "proxy"}, words[1]):
+		if words[1] == "serve" { // it needs the ports of the earlier one
+			r.stopServers()
+		}
+		r.servers = append(r.servers, r.server(words[1:]...))
+		return outcome{}
+	}
+	ctx, cancel := context.WithTimeout(r.t.Context(), 15*time.Minute)
+	defer cancel()
+	var stdout, stderr strings.Builder
+	code := r.app(&stdout, &stderr).main(ctx, words[1:])
+	if ctx.Err() != nil {
+		r.t.Errorf("%s does not end", line)
+	}
+	return outcome{code, stdout.String(), stderr.String()}
+}
+
+func (r *pageReader) stopServers() {
+	for _, s := range slices.Backward(r.servers) {
+		s.stop()
+	}
+	r.servers = nil
+}
+
+// unpackStore puts a store that Java has written into dir.
+func (r *pageReader) unpackStore(dir, name string) {
+	work, err := os.Getwd()
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	r.t.Chdir(r.home)
+	defer r.t.Chdir(work)
+	if err := golden.UnpackTo(r.fs, dir, name); err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+// printedSettings returns the first block of settings on the page.
+func (r *pageReader) printedSettings() string {
+	return r.blocks[slices.IndexFunc(r.blocks, func(b manual.Block) bool { return b.Language == "properties" })].Text
+}
