@@ -11,6 +11,8 @@ import (
 	"testing/fstest"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/gantrymq/gantry/internal/testkit/manual"
 )
 
 var (
@@ -92,7 +94,7 @@ func linkFaults(t *testing.T, tree fs.FS) (faults []string) {
 // insideNames returns the names of tests and sources on the pages that users read.
 func insideNames(t *testing.T, tree fs.FS) (faults []string) {
 	for page, text := range manualPages(t, tree) {
-		if forUsers := strings.HasPrefix(page, "README") || within(page, "docs") && !within(page, "docs/internals"); !forUsers {
+		if !isForUsers(page) {
 			continue
 		}
 		text = regexp.MustCompile(`(?s)<!--.*?-->`).ReplaceAllString(text, "")
@@ -182,6 +184,122 @@ func TestFaultsOfPagesAreFound(t *testing.T) {
 		"docs/a.md names TestPut", "docs/a.md names put.go",
 	}
 	if d := cmp.Diff(want, append(linkFaults(t, tree), insideNames(t, tree)...)); d != "" {
+		t.Error(d)
+	}
+}
+
+// generatedPages are written by programs. Their tables do not count as words; their prose does.
+var generatedPages = []string{"docs/reference/settings.md", "docs/reference/metrics.md", "docs/reference/performance.md"}
+
+// words counts the pages in a directory as wc -w does, so code and the bars of tables count too.
+func words(pages map[string]string, dir string) (n int) {
+	for name, text := range pages {
+		for line := range strings.Lines(text) {
+			if within(name, dir) && !(slices.Contains(generatedPages, name) && strings.HasPrefix(line, "|")) {
+				n += len(strings.Fields(line))
+			}
+		}
+	}
+	return n
+}
+
+func TestManualIsShort(t *testing.T) {
+	pages := manualPages(t, os.DirFS(root(t)))
+	for dir, limit := range map[string]int{"docs/operating": 18_000, "docs/reference": 20_000} {
+		n := words(pages, dir)
+		t.Logf("%s has %d words", dir, n)
+		if n > limit {
+			t.Errorf("%s has %d words, more than %d: move rare cases to docs/internals/details", dir, n, limit)
+		}
+	}
+}
+
+const (
+	// upgradePage is the one page that tells users about earlier releases.
+	upgradePage = "docs/operating/upgrading.md"
+	// trustPage reports on the tests. Those include the releases, and belong to a commit.
+	trustPage = "docs/trust.md"
+)
+
+var (
+	// earlierRelease matches words about Gantry's past, and the number of its first release.
+	earlierRelease = regexp.MustCompile(`(?i)\b(earlier|older|previous|former|last) (releases?|Gantry|images?|versions? of Gantry)\b|(^|[^.\d])0\.1\.0\b`)
+	// hexWord matches what may be a commit. The ids of messages are in capitals.
+	hexWord = regexp.MustCompile(`\b[0-9a-f]{7,40}\b`)
+	// indentedCode matches a block of code without a fence, outside of a list.
+	indentedCode = regexp.MustCompile(`(?m)^\n {4,}\S.*`)
+)
+
+// isForUsers reports whether users read a page.
+func isForUsers(page string) bool {
+	return strings.HasPrefix(page, "README") || within(page, "docs") && !within(page, "docs/internals")
+}
+
+// history returns the commits on the pages for users, and the words about earlier releases outside of upgradePage.
+func history(pages map[string]string) (faults []string) {
+	for page, text := range pages {
+		if !isForUsers(page) || page == trustPage {
+			continue
+		}
+		for _, word := range hexWord.FindAllString(text, -1) {
+			if strings.ContainsAny(word, "abcdef") && strings.ContainsAny(word, "0123456789") {
+				faults = append(faults, page+" names the commit "+word)
+			}
+		}
+		for _, phrase := range earlierRelease.FindAllString(text, -1) {
+			if page != upgradePage {
+				faults = append(faults, page+" speaks of "+strings.TrimSpace(phrase))
+			}
+		}
+	}
+	slices.Sort(faults)
+	return faults
+}
+
+func TestUserPagesDescribeThePresent(t *testing.T) {
+	pages := manualPages(t, os.DirFS(root(t)))
+	// This exception ends by itself when the page has a single set of figures.
+	if page := "docs/reference/performance.md"; strings.Contains(pages[page], "810ba3b") {
+		delete(pages, page)
+	}
+	for _, fault := range history(pages) {
+		t.Errorf("%s; only %s has earlier releases, by their numbers", fault, upgradePage)
+	}
+}
+
+// The tests that run the printed commands find them by the language of their blocks.
+func TestBlocksNameTheirLanguage(t *testing.T) {
+	command := regexp.MustCompile(`(?m)^(\$ )?(gantry|docker|helm|kubectl|curl|go) \w`)
+	for page, text := range manualPages(t, os.DirFS(root(t))) {
+		if !slices.Contains([]string{"docs/operating", "docs/reference", "docs/clients"}, path.Dir(page)) || slices.Contains(generatedPages, page) {
+			continue
+		}
+		for _, block := range indentedCode.FindAllString(fencedCode.ReplaceAllString(text, "code"), -1) {
+			t.Errorf("%s: put a fence with a language around%s", page, block)
+		}
+		for _, b := range manual.Parse(text) {
+			if b.Language == "" || b.Language != "sh" && b.Language != "console" && command.MatchString(b.Text) {
+				t.Errorf("%s: a block needs its language, and one with commands needs sh or console:\n%s", page, b.Text)
+			}
+		}
+	}
+}
+
+func TestWordsAndHistoryAreFound(t *testing.T) {
+	pages := map[string]string{
+		"docs/reference/settings.md": "two words\n| not | counted |\n",
+		"docs/reference/a.md":        "| a | b |\nAn earlier release, 0.1.0 at a6646012; 10.0.1.0 defaced 1048576 0A0000071267\n",
+		upgradePage:                  "0.1.0 is an earlier release, 03bff58",
+		"docs/internals/b.md":        "An earlier release, a6646012",
+	}
+	if got := words(pages, "docs/reference"); got != 17 {
+		t.Errorf("%d words, want 17", got)
+	}
+	want := []string{
+		upgradePage + " names the commit 03bff58",
+		"docs/reference/a.md names the commit a6646012", "docs/reference/a.md speaks of 0.1.0", "docs/reference/a.md speaks of earlier release",
+	}
+	if d := cmp.Diff(want, history(pages)); d != "" {
 		t.Error(d)
 	}
 }
