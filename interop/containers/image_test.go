@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -76,11 +77,25 @@ func stopContainer(t *testing.T, id string) {
 	}
 }
 
+// statedSize returns the bytes that the manual gives as the bound of the image's size.
+func statedSize(t *testing.T) int {
+	t.Helper()
+	stated := regexp.MustCompile(`less than (\d+) MB`).FindStringSubmatch(must(t, "cat", repository+"/docs/operating/containers.md"))
+	if stated == nil {
+		t.Fatal("the page on containers does not state the image's size")
+	}
+	megabytes, err := strconv.Atoi(stated[1])
+	if err != nil {
+		t.Fatal(err)
+	}
+	return megabytes * 1e6
+}
+
 func TestImageContents(t *testing.T) {
 	size, err := strconv.Atoi(must(t, "podman", "image", "inspect", "--format={{.Size}}", image))
 	t.Logf("the image has %.1f MB", float64(size)/1e6)
-	if err != nil || size >= 44e6 {
-		t.Errorf("want less than 44 MB; %v", err)
+	if bound := statedSize(t); err != nil || size >= bound {
+		t.Errorf("the manual says less than %d MB; %v", bound/1e6, err)
 	}
 	must(t, "podman", "run", "--rm", image, "bash", "-euxc", `
 		test $(id -u) = 3000
