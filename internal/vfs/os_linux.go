@@ -88,7 +88,7 @@ func (f *osFile) hidesPages() bool {
 
 // sync: fdatasync leaves out only what is not needed to read the data back,
 // that is the times. A changed length and new blocks are part of it.
-func (f *osFile) sync() error { return f.control(unix.Fdatasync) }
+func (f *osFile) sync() error { return f.control(fdatasync) }
 
 func (osFS) SyncDir(dir string) error {
 	d, err := os.OpenFile(dir, os.O_RDONLY|unix.O_DIRECTORY, 0)
@@ -96,7 +96,7 @@ func (osFS) SyncDir(dir string) error {
 		return err
 	}
 	defer d.Close()
-	err = control(d, unix.Fsync)
+	err = control(d, fsync)
 	if err == unix.EINVAL {
 		// File systems that write names at once, or cannot do more, have no
 		// fsync for directories (CIFS and some FUSE file systems).
@@ -259,7 +259,7 @@ func (m *mapping) Flush(off, n int64) error {
 	}
 	turnover.Add(n)
 	for {
-		if err := unix.Msync(b, unix.MS_SYNC); err != unix.EINTR {
+		if err := msync(b); err != unix.EINTR {
 			return m.wrap("msync", err)
 		}
 	}
@@ -271,7 +271,7 @@ func (m *mapping) Populate(off, n int64) error {
 		return nil
 	}
 	for {
-		err := unix.Madvise(b, unix.MADV_POPULATE_WRITE)
+		err := madvise(b, unix.MADV_POPULATE_WRITE)
 		switch err {
 		case unix.EINTR:
 			continue
@@ -309,7 +309,7 @@ func (m *mapping) Advise(off, n int64, a Advice) error {
 	default:
 		return m.wrap("advise", errors.New("unknown advice"))
 	}
-	err := unix.Madvise(b, advice)
+	err := madvise(b, advice)
 	if err == unix.EINVAL && (a == HugePages || a == SmallPages) {
 		return nil // a kernel without huge pages
 	}

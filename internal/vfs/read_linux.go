@@ -8,18 +8,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A goroutine in an ordinary system call keeps its P until the runtime's monitor has seen
-// it there twice, which takes about as long as a read of an SSD. A few cold readers would
-// occupy all Ps that way, and the network is polled only when a P has nothing to run. A
-// read that has to wait for the disk therefore hands its P over at once. The runtime
-// promises to keep the two functions for that: https://go.dev/issue/67401.
-
-//go:linkname entersyscallblock runtime.entersyscallblock
-func entersyscallblock()
-
-//go:linkname exitsyscall runtime.exitsyscall
-func exitsyscall()
-
 // ReadAt takes what is cached without waiting, and waits for the rest without a P.
 func (f *osFile) ReadAt(p []byte, off int64) (int, error) {
 	done := 0

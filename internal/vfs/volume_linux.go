@@ -38,7 +38,7 @@ func (v osVolume) Sync() error {
 	err := control(v.dir, unix.Syncfs)
 	if err == nil {
 		// Without a journal, ext4 writes its last metadata after syncfs has flushed the disk's cache.
-		err = control(v.dir, unix.Fsync)
+		err = control(v.dir, fsync)
 	}
 	if err != nil {
 		return diskFull(&fs.PathError{Op: "syncfs", Path: v.dir.Name(), Err: err})
