@@ -22,5 +22,9 @@ func (o *serverOptions) applyMemoryLimit() (undo func()) {
 		size := func(n int64) string { return humanize.IBytes(uint64(n)) }
 		o.Logger.Info("memory is limited", "limit", size(l.Bytes), "by", l.Source, "budget", size(l.ForBudget()))
 	}
-	return o.limit.Apply()
+	unlimit, lower := o.limit.Apply(), o.limit.RaiseHeapFloor()
+	return func() {
+		lower()
+		unlimit()
+	}
 }

@@ -9,6 +9,7 @@ package memlimit
 import (
 	"math"
 	"os"
+	"runtime"
 	"runtime/debug"
 	"sync"
 
@@ -93,4 +94,20 @@ func (l Limit) Apply() (undo func()) {
 	}
 	before := debug.SetMemoryLimit(l.ForRuntime())
 	return func() { debug.SetMemoryLimit(before) }
+}
+
+const (
+	maxHeapFloor   = 32 << 20
+	heapFloorShare = 64 // of the limit
+)
+
+// RaiseHeapFloor lets the heap grow further between two collections, until undo is called. A broker has
+// only a few MiB of live data, and so would collect several times a second, which delays messages each time.
+// The collector counts the floor as live data, but its pages are never touched. GOGC turns it off.
+func (l Limit) RaiseHeapFloor() (undo func()) {
+	if os.Getenv("GOGC") != "" {
+		return func() {}
+	}
+	floor := make([]byte, min(l.Bytes/heapFloorShare, maxHeapFloor))
+	return func() { runtime.KeepAlive(floor) }
 }
