@@ -122,6 +122,13 @@ func (s *Store) checkpointWith(ctx context.Context, clean bool, syncQueues func(
 	if err := s.failure(); err != nil {
 		return fmt.Errorf("%w: %w", ErrReadOnly, err)
 	}
+	// Queues may be gone although their removal could not be saved, as on a full disk. If a checkpoint
+	// counted the queues without them, a crash would leave records that are neither removed nor in a queue.
+	if s.removalsUnsaved {
+		if err := s.saveRemovals(); err != nil {
+			return fmt.Errorf("save the removal of topics: %w", err)
+		}
+	}
 	at, queueCount, queueHash := s.dispatcher.Snapshot() // step: take-position
 	v, old := s.checkpoint.Load()
 	if old != nil && !clean && !old.Clean && old.DispatchedTo == at.To && old.FlushedTo >= s.log.End() &&

@@ -173,7 +173,9 @@ func (s *Store) retire(topics []string, keep func(string) bool) (retired []strin
 
 // saveRemovals writes the removals. The caller holds checkpointMu, or is recovery.
 func (s *Store) saveRemovals() error {
-	return removals.Save(s.fs, s.dir, s.allLogDirs(), s.removed)
+	err := removals.Save(s.fs, s.dir, s.allLogDirs(), s.removed)
+	s.removalsUnsaved = err != nil
+	return err
 }
 
 func (s *Store) allLogDirs() []string {

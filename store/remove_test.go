@@ -388,6 +388,29 @@ func TestRemoveTopicAmongPuts(t *testing.T) {
 
 // TestRemoveTopicCrash: a removal is atomic under a crash at any operation, and
 // durable once it has returned.
+func TestCheckpointHidesNoUnsavedRemoval(t *testing.T) {
+	mem := memfs.NewCrashable(1)
+	fault := faultfs.New(mem)
+	opts := smallOptions(mem, newClock()).with(func(o *Options) { o.FS = fault })
+	s := mustOpen(t, opts)
+	mustPut(t, s, keyed(0))
+	waitDispatched(t, s)
+	if err := s.Sync(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	fault.Fail(faultfs.OpCreate, "*removedTopics.json.tmp", ErrDiskFull)
+	if s.RemoveTopic(t.Context(), "TopicTest") == nil || s.Sync(t.Context()) == nil {
+		t.Error("the removal or the checkpoint has succeeded")
+	}
+	crashed := kill(s, mem).CrashClone(memfs.LoseUnsynced)
+	s = mustOpen(t, opts.with(func(o *Options) { o.FS = crashed }))
+	if end := s.QueueEnd("TopicTest", 0); end != 1 {
+		t.Errorf("the queue ends at %d after a removal that has failed", end)
+	}
+	mustClose(t, s)
+	checkStore(t, crashed)
+}
+
 func TestRemoveTopicCrash(t *testing.T) {
 	old := []string{"old0", "old1", "old2"}
 	for k := 0; ; k++ {

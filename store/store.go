@@ -54,7 +54,8 @@ type Store struct {
 	removed removals.Table
 	// removalFailed: the last RemoveTopic may be incomplete. The next one finishes
 	// it, even if its own topic has no queues.
-	removalFailed bool // guarded by checkpointMu
+	removalFailed   bool // guarded by checkpointMu
+	removalsUnsaved bool // likewise; the last saveRemovals has failed
 
 	// purged changes under the cleaner's lock; see purges.
 	purged atomic.Pointer[removals.Table]
