@@ -67,7 +67,7 @@ func (s *Store) replaceTimer(ctx context.Context, at message.PhysicalOffset, tim
 	for _, m := range []*message.Message{&m, timer.Cancellation(m.Topic, old.UniqKey(), waitsFor)} {
 		timer.MarkRetry(m)
 		run := [1]PutItem{{Message: m}}
-		s.putRun(run[:], sentAgain)
+		s.putRun(run[:], sentAgain, loudly)
 		if err := run[0].Err; err != nil {
 			return err
 		}

@@ -23,7 +23,8 @@ type Events struct {
 	// Delivered: the delay of a message for topic is over, and it was put there
 	// with a record of size bytes.
 	Delivered func(topic string, size int)
-	// Dispatched: all messages before the offset are in their queues.
+	// Dispatched: all messages before the offset are in their queues. It follows
+	// the calls of Arrived for them, holds no lock, and may read from the store.
 	Dispatched func(upTo message.PhysicalOffset)
 	// Checkpointed: everything before the offset is on stable storage in log,
 	// queues and index, and the checkpoint says so.

@@ -440,6 +440,21 @@ func (s *Store) QueueRange(topic string, queueID int32) (minOffset, maxOffset me
 	return minOffset, q.Max(), err
 }
 
+// QueueEnd returns the offset of the next message of a queue, or 0 if there is no such queue.
+func (s *Store) QueueEnd(topic string, queueID int32) message.QueueOffset {
+	if q := s.queues.Get(topic, queueID); q != nil {
+		return q.Max()
+	}
+	return 0
+}
+
+// IsRecent reports whether a queue's messages from an offset on have all arrived since the last
+// checkpoint, so that reading them will hardly wait for the disk.
+func (s *Store) IsRecent(topic string, queueID int32, off message.QueueOffset) bool {
+	q := s.queues.Get(topic, queueID)
+	return q != nil && q.IsBuffered(off)
+}
+
 // PhysicalOffsetOf returns where the message at a queue offset lies in the
 // log. ErrNotFound: there is none.
 func (s *Store) PhysicalOffsetOf(topic string, queueID int32, off message.QueueOffset) (message.PhysicalOffset, error) {
@@ -500,7 +515,11 @@ func (s *Store) WaitReadable(ctx context.Context, topic string, queueID int32, o
 func (s *Store) WaitDispatched(ctx context.Context) error {
 	end := s.log.End()
 	s.dispatcher.Hurry()
-	return s.waitUntil(ctx, func() bool { return s.dispatcher.To() >= end })
+	err := s.waitUntil(ctx, func() bool { return s.dispatcher.To() >= end })
+	if err == nil {
+		s.dispatcher.CatchUpIndex()
+	}
+	return err
 }
 
 // waitUntil waits until done holds. It asks each time that readers are woken.

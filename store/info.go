@@ -105,6 +105,7 @@ func (s *Store) Info() (Info, error) {
 		return info, err
 	}
 	if s.index != nil {
+		s.dispatcher.CatchUpIndex()
 		for _, f := range s.index.Files() {
 			info.IndexFiles = append(info.IndexFiles, IndexFileInfo{
 				Path: f.Path, Size: f.Size, Slots: f.Geometry.Slots, Capacity: f.Geometry.Entries,

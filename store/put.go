@@ -77,6 +77,17 @@ func (s *Store) PutAgain(ctx context.Context, m *message.Message) (PutResult, er
 	return run[0].Result, run[0].Err
 }
 
+// PutAside is PutAgain for a message that no reader waits for, such as the record of an ack. It does
+// not wait for stable storage, and wakes no dispatcher: the message is readable after the next other
+// put, the next round of the flusher, or WaitDispatched.
+func (s *Store) PutAside(m *message.Message) (PutResult, error) {
+	run := [1]PutItem{{Message: m}}
+	if s.putRun(run[:], sentAgain, quietly) > 0 {
+		s.log.RequestFlush()
+	}
+	return run[0].Result, run[0].Err
+}
+
 // PutBatch stores messages of one topic and queue with consecutive offsets in
 // one piece: all of them or none. They share the store time. Delays and
 // transactions are refused. See Put for errors and waiting.
@@ -88,7 +99,7 @@ func (s *Store) PutBatch(ctx context.Context, msgs []*message.Message) (PutResul
 
 // putOne stores a run of one item, and waits for its flush.
 func (s *Store) putOne(ctx context.Context, run *[1]PutItem, from origin) {
-	if end := s.putRun(run[:], from); end > 0 {
+	if end := s.putRun(run[:], from, loudly); end > 0 {
 		run[0].Err = flushError(s.log.WaitFlushed(ctx, end)) // step: await-flush
 	}
 }

@@ -27,6 +27,7 @@ type pendingRun struct {
 	from       origin
 	maxBody    int
 	syncs      bool // the flush mode is FlushSync
+	quiet      bool // the dispatcher is not woken
 
 	singly       bool // an append has failed, so each later one takes a single put
 	holdsOffsets bool // Store.offsetsMu is held

@@ -3,6 +3,7 @@ package store
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/gantrymq/gantry/internal/storage/commitlog"
 	"github.com/gantrymq/gantry/internal/storage/mappedfile"
@@ -29,7 +30,18 @@ type PutItem struct {
 // PutRun does not wait for stable storage. It returns the end of the last item that
 // AwaitsFlush, for NotifyFlushed, or 0 if there is none.
 func (s *Store) PutRun(items []PutItem) (flushTo message.PhysicalOffset) {
-	return s.putRun(items, sent)
+	return s.putRun(items, sent, loudly)
+}
+
+// PutRunAndDispatch is PutRun for a few messages for which readers wait. It makes them readable on the
+// caller's goroutine if that needs no wait, and then calls Events.Arrived and Events.Dispatched there.
+// That spares the readers the time in which another thread wakes.
+func (s *Store) PutRunAndDispatch(items []PutItem) (flushTo message.PhysicalOffset) {
+	flushTo = s.putRun(items, sent, quietly)
+	if slices.ContainsFunc(items, func(it PutItem) bool { return it.Err == nil }) {
+		s.dispatcher.Assist()
+	}
+	return flushTo
 }
 
 // NotifyFlushed calls done once, perhaps before it returns: with nil when the log is on
@@ -54,13 +66,17 @@ const (
 // does not refuse them while they fit.
 func (o origin) isOwn() bool { return o == afterDelay || o == correction }
 
+// A put that is made quietly does not wake the dispatcher.
+const loudly, quietly = false, true
+
 // maxAppend is the size from which a run goes on in another append. It bounds the time
 // for which other puts wait, and keeps a body in the cache from its CRC to its copy.
 const maxAppend = 256 << 10
 
 // putRun is the one way into the log for all puts.
-func (s *Store) putRun(items []PutItem, from origin) (flushTo message.PhysicalOffset) {
+func (s *Store) putRun(items []PutItem, from origin, quiet bool) (flushTo message.PhysicalOffset) {
 	p := s.newPending(from)
+	p.quiet = quiet
 	for rest := items; len(rest) > 0; {
 		rest = rest[s.putSome(p, rest):]
 		p.reset()
@@ -157,11 +173,15 @@ func (s *Store) appendToLog(p *pendingRun) error {
 	case p.retired():
 		return errRetired
 	}
-	if p.from == correction {
-		_, _, err := s.log.AppendAtClock(p.puts[0].size, p)
-		return err
+	var err error
+	switch size := p.puts[0].size; {
+	case p.from == correction:
+		_, _, err = s.log.AppendAtClock(size, p)
+	case p.quiet:
+		_, _, err = s.log.AppendQuietly(size, p)
+	default:
+		_, _, err = s.log.Append(size, p)
 	}
-	_, _, err := s.log.Append(p.puts[0].size, p)
 	return err
 }
 

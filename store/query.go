@@ -68,6 +68,7 @@ func (s *Store) query(ctx context.Context, topic, key string, opts QueryOptions,
 	var damage []error
 	seen := make(map[message.PhysicalOffset]bool)
 	found := 0
+	s.dispatcher.CatchUpIndex()
 	for c, err := range s.index.Lookup(opts.IndexHash(topic, key), opts.From, to) {
 		if err != nil {
 			damage = append(damage, err)
@@ -111,6 +112,7 @@ func (s *Store) Indexed() (storeTime int64, at message.PhysicalOffset) {
 	if s.index == nil {
 		return 0, -1
 	}
+	s.dispatcher.CatchUpIndex()
 	return s.index.Last()
 }
 

@@ -34,16 +34,31 @@ type Appender interface {
 // there is no room now, base.ErrReadOnly after a failed sync, base.ErrClosed,
 // and what Fill returned.
 func (l *Log) Append(size int, a Appender) (message.PhysicalOffset, int64, error) {
-	return l.append(size, a, false)
+	return l.append(size, a, plainly)
+}
+
+// AppendQuietly is Append without waking those in WaitAnnounced. They wake with the next Announce,
+// which each other append and each round of the flusher includes.
+func (l *Log) AppendQuietly(size int, a Appender) (message.PhysicalOffset, int64, error) {
+	return l.append(size, a, quietly)
 }
 
 // AppendAtClock is Append with the clock's time, even if the last record has a later one. The store
 // times then go on from there.
 func (l *Log) AppendAtClock(size int, a Appender) (message.PhysicalOffset, int64, error) {
-	return l.append(size, a, true)
+	return l.append(size, a, atClock)
 }
 
-func (l *Log) append(size int, a Appender, mayFall bool) (message.PhysicalOffset, int64, error) {
+// An appendMode says which of the exported methods was called.
+type appendMode int8
+
+const (
+	plainly appendMode = iota
+	quietly
+	atClock
+)
+
+func (l *Log) append(size int, a Appender, mode appendMode) (message.PhysicalOffset, int64, error) {
 	if int64(size)+message.BlankSize > l.size {
 		return 0, 0, &message.RejectError{
 			Status: message.ErrMessageIllegal,
@@ -52,7 +67,7 @@ func (l *Log) append(size int, a Appender, mayFall bool) (message.PhysicalOffset
 		}
 	}
 	for {
-		phy, end, storeTime, err := l.tryAppend(size, a, mayFall)
+		phy, end, storeTime, err := l.tryAppend(size, a, mode)
 		if err == nil {
 			l.pace(int64(phy), end)
 			return phy, storeTime, nil
@@ -92,10 +107,10 @@ func (l *Log) waitBehind(end int64) error {
 }
 
 // tryAppend is Append under the append lock.
-func (l *Log) tryAppend(size int, a Appender, mayFall bool) (phy message.PhysicalOffset, end, storeTime int64, err error) {
+func (l *Log) tryAppend(size int, a Appender, mode appendMode) (phy message.PhysicalOffset, end, storeTime int64, err error) {
 	l.mu.Lock()
 	// Deferred, so that a panic in a leaves the log usable.
-	defer l.unlockAppend()
+	defer l.unlockAppend(mode)
 	now := l.opts.Now()
 	l.lockedAt.Store(now)
 	if s := state(l.state.Load()); s != stateRunning {
@@ -107,7 +122,7 @@ func (l *Log) tryAppend(size int, a Appender, mayFall bool) (phy message.Physica
 			return 0, 0, 0, err
 		}
 	}
-	if storeTime = now; !mayFall {
+	if storeTime = now; mode != atClock {
 		storeTime = max(now, l.storeTime.Load())
 	}
 	phy = message.PhysicalOffset(f.Start() + f.Wrote())
@@ -144,15 +159,17 @@ func (l *Log) advanceTimeLocked(storeTime int64) {
 	}
 }
 
-func (l *Log) unlockAppend() {
+func (l *Log) unlockAppend(mode appendMode) {
 	l.lockedAt.Store(0)
 	l.mu.Unlock()
 	if l.wakeCommitter != nil {
 		base.Signal(l.wakeCommitter)
 	}
-	// One load when there is no waiter. With FlushSync the flusher wakes them.
-	if l.confirmWaiters.armed.Load() > 0 {
-		l.confirmWaiters.reached(int64(l.Confirmed()))
+	// With FlushSync the flusher wakes them.
+	if mode == quietly {
+		l.wakeConfirmed(&l.confirmWaiters)
+	} else {
+		l.Announce()
 	}
 }
 

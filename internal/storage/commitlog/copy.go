@@ -115,7 +115,7 @@ func (l *Log) wholeRecords(p []byte, check message.CheckOptions, w CopyWatcher) 
 
 func (l *Log) appendRun(run copiedRun, w CopyWatcher) (err error) {
 	l.mu.Lock()
-	defer l.unlockAppend()
+	defer l.unlockAppend(plainly)
 	if s := state(l.state.Load()); s != stateRunning {
 		return l.stateError(s)
 	}

@@ -100,14 +100,36 @@ func (l *Log) waitFlushed(ctx context.Context, end message.PhysicalOffset, timeo
 // ctx ends before and base.ErrClosed when the log is closed. It costs appends
 // nothing while there is no waiter.
 func (l *Log) WaitConfirmed(ctx context.Context, beyond message.PhysicalOffset) error {
+	return l.waitConfirmed(ctx, &l.confirmWaiters, beyond)
+}
+
+// WaitAnnounced is WaitConfirmed, but may sleep through what AppendQuietly adds.
+func (l *Log) WaitAnnounced(ctx context.Context, beyond message.PhysicalOffset) error {
+	return l.waitConfirmed(ctx, &l.announceWaiters, beyond)
+}
+
+func (l *Log) waitConfirmed(ctx context.Context, list *waitList, beyond message.PhysicalOffset) error {
 	if l.Confirmed() > beyond {
 		return nil
 	}
-	w := l.confirmWaiters.add(int64(beyond)+1, 0)
+	w := list.add(int64(beyond)+1, 0)
 	if l.Confirmed() > beyond {
-		return l.confirmWaiters.drop(w, nil)
+		return list.drop(w, nil)
 	}
-	return l.confirmWaiters.wait(ctx, w)
+	return list.wait(ctx, w)
+}
+
+// Announce wakes all that wait for Confirmed to be where it is.
+func (l *Log) Announce() {
+	l.wakeConfirmed(&l.confirmWaiters)
+	l.wakeConfirmed(&l.announceWaiters)
+}
+
+// wakeConfirmed costs one load when there is no waiter.
+func (l *Log) wakeConfirmed(list *waitList) {
+	if list.armed.Load() > 0 {
+		list.reached(int64(l.Confirmed()))
+	}
 }
 
 // flushLoop is the flusher: the only goroutine that syncs, until Close does.
@@ -182,7 +204,7 @@ func (l *Log) flush(leastPages int) error {
 		l.flushedTime.Store(storeTime)
 	}
 	l.flushWaiters.reached(flushed)
-	l.confirmWaiters.reached(int64(l.Confirmed()))
+	l.Announce()
 	return err
 }
 
@@ -224,8 +246,8 @@ func (l *Log) commitLoop() {
 			// The bytes are still in the buffers; the next round tries again.
 			l.opts.Logger.Error("commit log: write buffered records", "err", err)
 		}
-		if now := l.Confirmed(); now > before {
-			l.confirmWaiters.reached(int64(now))
+		if l.Confirmed() > before {
+			l.Announce()
 		}
 	}
 }

@@ -68,8 +68,9 @@ type Log struct {
 
 	pacer pacer
 
-	flushWaiters   waitList // for Flushed
-	confirmWaiters waitList // for Confirmed
+	flushWaiters    waitList // for Flushed
+	confirmWaiters  waitList // for Confirmed
+	announceWaiters waitList // likewise, but AppendQuietly does not wake them
 
 	wakeFlusher   chan struct{} // capacity 1
 	wakeCommitter chan struct{} // capacity 1; nil without a transient pool
@@ -321,6 +322,7 @@ func (l *Log) Close() error {
 	closed := l.stateError(stateClosed)
 	l.flushWaiters.shut(closed)
 	l.confirmWaiters.shut(closed)
+	l.announceWaiters.shut(closed)
 	if filesErr := l.files.Close(); err == nil {
 		err = filesErr // otherwise it says the same
 	}

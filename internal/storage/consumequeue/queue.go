@@ -100,6 +100,11 @@ func (q *Queue) Max() message.QueueOffset {
 	return message.QueueOffset(q.end.Load())
 }
 
+// IsBuffered reports whether the units from an offset on have yet to be written to a file. It is false in a Batch queue.
+func (q *Queue) IsBuffered(off message.QueueOffset) bool {
+	return q.batch == nil && int64(off) >= q.written.Load()
+}
+
 // MaxPhysical is the end of the last message's record in the log, 0 when the
 // queue has none.
 func (q *Queue) MaxPhysical() message.PhysicalOffset {

@@ -5,7 +5,6 @@ package dispatch
 
 import (
 	"fmt"
-	"slices"
 	"unsafe"
 
 	"github.com/gantrymq/gantry/internal/storage/commitlog"
@@ -35,7 +34,7 @@ type Env struct {
 
 // Position says how far the log is dispatched.
 type Position struct {
-	To        message.PhysicalOffset // every record before it is in queues and index
+	To        message.PhysicalOffset // every record before it is in its queues
 	Last      message.PhysicalOffset // start of the newest of them; -1 when there is none
 	StoreTime int64                  // of that record
 }
@@ -53,6 +52,7 @@ type placer interface {
 type writer struct {
 	*Env
 	placer    placer
+	index     func(items []Item, hashes []int32)
 	table     *Table
 	at        Position
 	indexedTo message.PhysicalOffset // records up to this one have their index entries
@@ -60,7 +60,7 @@ type writer struct {
 	read     Run // what collect has taken from the log
 	appender consumequeue.Appender
 	unit     derive.Unit
-	entries  []indexfile.Record
+	entries  indexRun
 }
 
 // collect adds a record of the log to w.read.
@@ -100,48 +100,54 @@ func borrow(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b))
 // write puts records into queues and index, and moves the position. It returns
 // those that it wrote: all, or the ones before an error.
 func (w *writer) write(r Run) (written []Item, err error) {
-	if written, err = w.writeQueues(r.Items); len(written) == 0 {
-		return nil, err
-	}
-	// An index that cannot be written never holds up the queues. It catches up
-	// from the log later.
-	if w.Index != nil {
-		if err := w.Index.PutAll(w.indexRecords(written, r.Hashes)); err != nil {
-			w.Failed("index", err)
-		}
-	}
-	last := &written[len(written)-1]
-	w.at = Position{last.end(), last.Physical, last.StoreTime}
+	written, err = w.writeQueues(r.Items)
+	w.advance(written, r.Hashes)
 	return written, err
 }
 
-// indexRecords returns what the index keeps of the items, valid until the next call.
-func (w *writer) indexRecords(items []Item, hashes []int32) []indexfile.Record {
-	w.entries = slices.Grow(w.entries[:0], len(items))[:len(items)]
-	for i := range items {
-		it, e := &items[i], &w.entries[i]
-		e.Physical, e.StoreTime, e.Hashes, hashes = it.Physical, it.StoreTime, hashes[:it.Keys], hashes[it.Keys:]
+// advance passes records that are in their queues on to the index, and moves the position.
+func (w *writer) advance(written []Item, hashes []int32) {
+	if len(written) == 0 {
+		return
 	}
-	return w.entries
+	if w.Index != nil {
+		w.index(written, hashes)
+	}
+	last := &written[len(written)-1]
+	w.at = Position{last.end(), last.Physical, last.StoreTime}
+}
+
+// indexNow implements writer.index.
+func (w *writer) indexNow(items []Item, hashes []int32) {
+	w.entries.add(items, hashes)
+	w.writeIndex(&w.entries)
 }
 
 // writeQueues is the part of write for the queues.
 func (w *writer) writeQueues(items []Item) ([]Item, error) {
+	for i := 0; ; i++ {
+		if i += w.appendPlain(items[i:]); i == len(items) {
+			return items, nil
+		}
+		if err := w.writeUnits(&items[i]); err != nil {
+			return items[:i], err
+		}
+	}
+}
+
+// appendPlain writes the first items, as far as each has a plain unit for the next slot of its queue, and
+// returns their number. Such a unit needs no placer, no file and no wait.
+func (w *writer) appendPlain(items []Item) int {
 	defer w.appender.Publish()
 	for i := range items {
 		it := &items[i]
 		q := it.Queue
-		// A plain unit for the next slot of its queue needs no placer.
 		plain := it.Count == 1 && len(it.Light) == 0 && !w.QueueExt && q.units != nil && q.held == nil && !q.Removed()
-		if plain && w.appender.Append(q.units, it.Offset, consumequeue.Unit{Physical: it.Physical, Size: it.Size, Tags: it.Tags}) {
-			continue
-		}
-		w.appender.Publish()
-		if err := w.writeUnits(it); err != nil {
-			return items[:i], err
+		if !plain || !w.appender.Append(q.units, it.Offset, consumequeue.Unit{Physical: it.Physical, Size: it.Size, Tags: it.Tags}) {
+			return i
 		}
 	}
-	return items, nil
+	return len(items)
 }
 
 func (w *writer) writeUnits(it *Item) error {

@@ -17,17 +17,18 @@ import (
 
 // Events report the work of a Dispatcher. Each may be nil.
 type Events struct {
-	Arrived   func([]Item)                 // the records can be read; the dispatcher is held
-	Restarted func(topic string, id int32) // a follower's queue begins again at 0
-	Moved     func(to message.PhysicalOffset)
+	Arrived   func([]Item)                    // the records can be read; the dispatcher is held
+	Restarted func(topic string, id int32)    // a follower's queue begins again at 0
+	Moved     func(to message.PhysicalOffset) // after each Arrived, when the dispatcher is no longer held
 }
 
 // Dispatcher follows the end of the log. Puts feed it with their records, and it
 // reads the log for the rest.
 type Dispatcher struct {
-	Table  *Table
-	events Events
-	feed   feed
+	Table     *Table
+	events    Events
+	feed      feed
+	unindexed unindexed
 
 	mu sync.Mutex // held while records are dispatched; guards w
 	w  writer
@@ -45,7 +46,8 @@ type Dispatcher struct {
 // New returns a dispatcher for a log that is dispatched up to at.
 func New(env Env, events Events, at Position) *Dispatcher {
 	d := &Dispatcher{Table: newTable(env.Queues), events: events, hurry: make(chan struct{}, 1)}
-	d.w = writer{Env: &env, placer: &live{&env, events.Restarted}, table: d.Table, indexedTo: -1}
+	d.w = writer{Env: &env, placer: &live{&env, events.Restarted}, index: d.indexLater, table: d.Table, indexedTo: -1}
+	d.unindexed.due = make(chan struct{}, 1)
 	d.MoveTo(at)
 	d.Confirm(math.MaxInt64)
 	return d
@@ -54,7 +56,7 @@ func New(env Env, events Events, at Position) *Dispatcher {
 // Feed copies the records of an append. The log's append lock is held.
 func (d *Dispatcher) Feed(r *Run) { d.feed.push(r) }
 
-// To returns the position before which every record is in queues and index.
+// To returns the position before which every record is in its queues; see CatchUpIndex.
 func (d *Dispatcher) To() message.PhysicalOffset { return message.PhysicalOffset(d.to.Load()) }
 
 // SkippedBytes counts the damaged bytes that were passed over.
@@ -66,16 +68,21 @@ func (d *Dispatcher) Confirm(to message.PhysicalOffset) {
 	d.confirms.Wake()
 }
 
-// Snapshot returns the position, and the queues' fingerprint at that position.
+// Snapshot returns the position, and the queues' fingerprint at that position. The index then has
+// all records before it.
 func (d *Dispatcher) Snapshot() (at Position, queueCount, queueHash uint64) {
+	defer d.CatchUpIndex()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	queueCount, queueHash = d.w.Queues.Fingerprint()
 	return d.w.at, queueCount, queueHash
 }
 
-// Lock keeps the dispatcher between two records until Unlock.
-func (d *Dispatcher) Lock() { d.mu.Lock() }
+// Lock keeps the dispatcher between two records until Unlock. The index has all before them.
+func (d *Dispatcher) Lock() {
+	d.mu.Lock()
+	d.CatchUpIndex()
+}
 
 // Unlock undoes Lock.
 func (d *Dispatcher) Unlock() { d.mu.Unlock() }
@@ -100,6 +107,7 @@ func (d *Dispatcher) Forget() {
 func (d *Dispatcher) Drain(ctx context.Context) error {
 	d.Confirm(math.MaxInt64)
 	defer d.Progress.Wake()
+	defer d.CatchUpIndex()
 	for end := d.w.Log.End(); d.To() < end; {
 		before := d.To()
 		if _, err := d.step(ctx, d.visibleEnd()); err != nil {
@@ -123,21 +131,10 @@ func (d *Dispatcher) visibleEnd() message.PhysicalOffset {
 func (d *Dispatcher) step(ctx context.Context, limit message.PhysicalOffset) (int, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	next := d.w.at.To
-	if next >= limit {
+	if d.w.at.To >= limit {
 		return 0, nil
 	}
-	fed, n := d.feed.from(next), 0
-	for ; n < min(len(fed.Items), maxRun); n++ {
-		it := &fed.Items[n]
-		if it.Physical != next { // step: notice-hole (a blank record, or dropped items)
-			limit = min(limit, it.Physical)
-			break
-		}
-		if next = it.end(); next > limit {
-			break
-		}
-	}
+	fed, n, limit := d.nextFed(limit)
 	if n == 0 {
 		return d.readLog(ctx, limit)
 	}
@@ -146,14 +143,34 @@ func (d *Dispatcher) step(ctx context.Context, limit message.PhysicalOffset) (in
 	return n, err
 }
 
+// nextFed returns the feed, and how many of its items follow the position without a hole and end
+// before limit. If there is a hole, upTo is where the next item begins.
+func (d *Dispatcher) nextFed(limit message.PhysicalOffset) (fed *Run, n int, upTo message.PhysicalOffset) {
+	next := d.w.at.To
+	for fed = d.feed.from(next); n < min(len(fed.Items), maxRun); n++ {
+		it := &fed.Items[n]
+		if it.Physical != next { // step: notice-hole (a blank record, or dropped items)
+			return fed, n, min(limit, it.Physical)
+		}
+		if next = it.end(); next > limit {
+			break
+		}
+	}
+	return fed, n, limit
+}
+
 // publish writes records and announces those that it wrote.
 func (d *Dispatcher) publish(r Run) (int, error) {
 	written, err := d.w.write(r)
+	d.announce(written)
+	return len(written), err
+}
+
+func (d *Dispatcher) announce(written []Item) {
 	d.MoveTo(d.w.at)
 	if d.events.Arrived != nil {
 		d.events.Arrived(written)
 	}
-	return len(written), err
 }
 
 var errRunFull = errors.New("the run is full")

@@ -2,7 +2,7 @@ package dispatch
 
 import (
 	"context"
-	"math"
+	"sync"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -14,6 +14,11 @@ const retryPause = 100 * time.Millisecond
 // Run dispatches until ctx ends. It never skips a record because a write failed:
 // it tries again, and everything behind waits.
 func (d *Dispatcher) Run(ctx context.Context) {
+	var indexer sync.WaitGroup
+	defer indexer.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	indexer.Go(func() { d.runIndexer(ctx) })
 	var pace pace
 	pause := time.NewTimer(busyPause)
 	defer pause.Stop()
@@ -37,8 +42,11 @@ func (d *Dispatcher) Run(ctx context.Context) {
 	}
 }
 
-// Hurry ends the pause of a busy dispatcher.
-func (d *Dispatcher) Hurry() { base.Signal(d.hurry) }
+// Hurry ends the pause of a busy dispatcher, and wakes one that has slept through a quiet append.
+func (d *Dispatcher) Hurry() {
+	base.Signal(d.hurry)
+	d.w.Log.Announce()
+}
 
 // Followed notes that a reader is at the end of a queue, and so may wait for the next record.
 func (d *Dispatcher) Followed() {
@@ -55,24 +63,28 @@ func (d *Dispatcher) round(ctx context.Context, end message.PhysicalOffset) (tot
 			break // a failure, or a record that reaches across the end
 		}
 		total += n
-		if d.events.Moved != nil {
-			d.events.Moved(d.To())
-		}
-		d.Progress.Wake()
+		d.moved()
 	}
 	return total, err
 }
 
+func (d *Dispatcher) moved() {
+	if d.events.Moved != nil {
+		d.events.Moved(d.To())
+	}
+	d.Progress.Wake()
+}
+
 // awaitVisible waits until visibleEnd may have passed a position.
 func (d *Dispatcher) awaitVisible(ctx context.Context, beyond message.PhysicalOffset) error {
-	if err := d.w.Log.WaitConfirmed(ctx, beyond); err != nil || d.confirmed.Load() == math.MaxInt64 {
-		return err
-	}
-	if moved := d.confirms.Wait(); d.confirmed.Load() <= int64(beyond) {
-		select {
-		case <-moved:
-		case <-ctx.Done():
+	if d.confirmed.Load() <= int64(beyond) { // the log grows before a replica group confirms that
+		if moved := d.confirms.Wait(); d.confirmed.Load() <= int64(beyond) {
+			select {
+			case <-moved:
+			case <-ctx.Done():
+			}
+			return ctx.Err()
 		}
 	}
-	return ctx.Err()
+	return d.w.Log.WaitAnnounced(ctx, beyond)
 }

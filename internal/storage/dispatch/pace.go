@@ -5,9 +5,10 @@ import "time"
 // Waking the dispatcher for each record costs more than dispatching the record, so under
 // load it pauses between its rounds.
 const (
-	// It does so from busyRate records a second on. A client that waits for each message to
-	// arrive stays below that rate.
-	busyRate  = 15_000
+	// It does so from busyRate records a second on. Below that, the pause would cost waiting readers more
+	// than it saves: an idle process sleeps for a whole millisecond.
+	busyRate  = 150_000
+	busyTime  = 10 * time.Millisecond
 	busyPause = 200 * time.Microsecond
 	// When no reader has been at the end of a queue for unreadTime, a lower rate is enough.
 	// This pause is the one that RocketMQ's dispatcher always makes.
@@ -25,7 +26,7 @@ func (p *pace) after(records int, followed bool, now time.Time) time.Duration {
 	if followed {
 		p.unread = rateMeter{since: now}
 	}
-	all, unread := p.all.add(records, now, time.Millisecond), p.unread.add(records, now, unreadTime)
+	all, unread := p.all.add(records, now, busyTime), p.unread.add(records, now, unreadTime)
 	switch {
 	case unread >= unreadRate:
 		return unreadPause

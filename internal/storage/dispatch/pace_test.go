@@ -18,7 +18,8 @@ func TestPause(t *testing.T) {
 		{"a steady producer", 10_000, 1000, false, unreadPause},
 		{"a consumer reaches the end", 10_000, 1, true, 0},
 		{"it waits for each message", 10_000, 2000, true, 0},
-		{"a fast producer and a consumer", 50_000, 5000, true, busyPause},
+		{"a fast producer and a consumer", 50_000, 5000, true, 0},
+		{"a producer at full speed and a consumer", 500_000, 20_000, true, busyPause},
 		{"a slow producer", 1000, 200, false, 0},
 	} {
 		var got time.Duration
