@@ -170,6 +170,7 @@ type inbound struct {
 	unwatch func() bool // stops the return of a held request's loan at the end of the connection
 	inline  bool        // its handler runs on the reading goroutine
 	lent    bool        // the body is part of the read buffer
+	polled  bool        // see Command.MarkLongPoll
 	since   time.Duration
 	state   requestState // under conn.mu
 	fields  [inlineFields]Field
@@ -282,3 +283,13 @@ func nameHash(name []byte) uint {
 	}
 	return (uint(name[0]) + 5*uint(name[len(name)-1]) + 41*uint(len(name))) & 63
 }
+
+// MarkLongPoll notes that a deferred request has waited for messages. The goroutine that responds calls it first.
+func (c *Command) MarkLongPoll() {
+	if c.in != nil {
+		c.in.polled = true
+	}
+}
+
+// IsLongPoll tells Options.Observe whether MarkLongPoll was called.
+func (c *Command) IsLongPoll() bool { return c.in != nil && c.in.polled }

@@ -17,6 +17,8 @@ const (
 	// manyFrames frames, a busy connection waits for crowds; see socket.
 	busyFrames = 8
 	manyFrames = 24
+	// urgentReads is how long Run.MarkUrgent lasts.
+	urgentReads = 256
 	// A request counts as one more frame for each frameUnit of its body, up to maxFrameUnits.
 	frameUnit     = 8 << 10
 	maxFrameUnits = 3
@@ -44,6 +46,7 @@ type frameReader struct {
 	before  int  // of those, before the last read
 	last    int  // bytes of the last read
 	moved   int  // bytes of large parts, up to base.StallBytes
+	urgent  int  // reads that will wait for no crowd; see Run.MarkUrgent
 	inFrame bool // part of a frame has been consumed, and the rest has to come in time
 }
 
@@ -85,6 +88,9 @@ func (f *frameReader) read(p []byte, begun bool) (int, error) {
 func (f *frameReader) receive(p []byte, begun bool) (int, error) {
 	if f.sock == nil {
 		return f.src.Read(p)
+	}
+	if f.urgent > 0 {
+		f.urgent, f.frames, f.before = f.urgent-1, 0, 0
 	}
 	if f.frames-f.before >= manyFrames {
 		f.sock.sawMany(f.last)

@@ -221,6 +221,8 @@ func (c *Conn) readRequest(h frameHead, in *inbound) (err error) {
 		if deferred := c.run(in, handler, false); !deferred {
 			*in = inbound{conn: c}
 			c.spare = in
+		} else {
+			c.in.frames, c.in.before = 0, 0 // the peer sends no crowd of long polls: each follows a response
 		}
 	default:
 		c.ep.do(task{in, handler})
@@ -345,15 +347,21 @@ func (c *Conn) hold(in *inbound) {
 // the peer. The body of resp must not be changed afterwards. A oneway request is
 // finished without sending anything. Only the first answer counts; the error of
 // further ones is ErrAnswered, that on a closed connection ErrClosed.
-func (c *Conn) Reply(req, resp *Command) error {
+func (c *Conn) Reply(req, resp *Command) error { return c.reply(req, resp, true) }
+
+// QueueReply is Reply for a caller that calls Flush soon. Several responses then leave in one write,
+// and without a goroutine of their own.
+func (c *Conn) QueueReply(req, resp *Command) error { return c.reply(req, resp, false) }
+
+func (c *Conn) reply(req, resp *Command, write bool) error {
 	if req.in == nil || req.in.conn != c {
 		return ErrAnswered
 	}
 	if resp != nil && resp.release == nil {
 		resp = withOwnBody(resp)
 	}
-	write, _, err := c.settle(req.in, resp, true)
-	if write {
+	writer, _, err := c.settle(req.in, resp, write)
+	if writer {
 		go c.writeOnly()
 	}
 	return err

@@ -170,3 +170,7 @@ func (r *Run) Hold() {
 	c.ep.held.Add(int64(r.open))
 	c.mu.room.Signal()
 }
+
+// MarkUrgent says that somebody has waited for these requests. For a while, the connection then reads
+// each request at once, even if many are under way. Only ServeRun may call it, before it returns.
+func (r *Run) MarkUrgent() { r.conn.in.urgent = urgentReads }

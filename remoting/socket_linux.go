@@ -21,6 +21,9 @@ const (
 	crowdTime = 2 * time.Millisecond
 	vainCost  = 5 * crowdTime
 	maxDebt   = 6 * vainCost
+	// A crowd that has come, but only after crowdTime/slowShare, is the steady flow of a peer that has
+	// paused once. Waiting for such crowds would delay each of its requests from then on.
+	slowShare = 6
 )
 
 // A socket reads a plain TCP connection in place of net.Conn.Read, which wakes a
@@ -35,6 +38,7 @@ type socket struct {
 	conn   *net.TCPConn
 	raw    syscall.RawConn
 	reader rawio.Reader
+	writer rawio.Writer // belongs to the connection's writer
 	try    func(fd uintptr) bool
 
 	p      []byte
@@ -46,6 +50,7 @@ type socket struct {
 
 	crowd int           // bytes; 0: no waiting for crowds
 	time  time.Duration // crowdTime
+	since time.Time     // when the wait for a crowd began
 	paid  time.Time     // when the debt will be paid off
 
 	onWait func(want int) // for tests
@@ -99,14 +104,17 @@ func (s *socket) read(p []byte, crowd bool) (n int, waited bool, err error) {
 }
 
 // readCrowd reads the available bytes, or waits for a crowd. It reports whether that
-// wait timed out, after which it waits for any byte.
+// was slow or timed out, after which it waits for any byte.
 func (s *socket) readCrowd() (none bool, err error) {
 	err = s.readAt(s.crowd)
 	if s.waited {
 		s.conn.SetReadDeadline(time.Time{}) // On a closed connection the next read fails too.
 	}
 	if !errors.Is(err, os.ErrDeadlineExceeded) {
-		return false, err
+		if none = s.waited && time.Since(s.since) > s.time/slowShare; none {
+			s.crowd /= 2
+		}
+		return none, err
 	}
 	if err = s.readAt(1); !s.waited {
 		s.waitedInVain(time.Now())
@@ -148,7 +156,8 @@ func (s *socket) receive(fd uintptr) bool {
 		}
 	}
 	if s.want > 1 {
-		if s.err = s.conn.SetReadDeadline(time.Now().Add(s.time)); s.err != nil {
+		s.since = time.Now()
+		if s.err = s.conn.SetReadDeadline(s.since.Add(s.time)); s.err != nil {
 			return true
 		}
 	}
@@ -171,5 +180,5 @@ func (s *socket) tryWrite(pieces [][]byte) (n int, err error) {
 	if s == nil {
 		return 0, nil
 	}
-	return rawio.TryWrite(s.raw, pieces)
+	return s.writer.TryWrite(s.raw, pieces)
 }

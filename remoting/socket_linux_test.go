@@ -338,3 +338,23 @@ func TestBusyThenIdle(t *testing.T) {
 		}
 	}
 }
+
+// A steady producer that has paused once must not be read in crowds from then on.
+func TestSlowCrowdEndsTheWaitingForCrowds(t *testing.T) {
+	s, _, theirs, waits := crowded(t)
+	done := reading(s, true)
+	wantWait(t, waits, testCrowd)
+	write(t, theirs, testCrowd)
+	wantRead(t, done, readResult{testCrowd, false, nil})
+
+	s.onWait = func(want int) {
+		s.since = s.since.Add(-s.time / 2)
+		waits <- want
+	}
+	done = reading(s, true)
+	wantWait(t, waits, testCrowd)
+	write(t, theirs, testCrowd)
+	if wantRead(t, done, readResult{testCrowd, true, nil}); s.crowd != testCrowd/2 {
+		t.Errorf("a crowd has %d bytes now", s.crowd)
+	}
+}

@@ -160,36 +160,55 @@ func (c *Conn) writeOnly() {
 	c.writeAll()
 }
 
+// Flush writes what QueueReply has queued, as far as the socket takes it at once. It leaves the rest
+// to another goroutine, and so never waits for the peer.
+func (c *Conn) Flush() {
+	c.mu.Lock()
+	if !c.becomeWriterLocked() {
+		c.mu.Unlock()
+		return
+	}
+	c.ep.wg.Add(1)
+	out := c.takeQueuedLocked()
+	c.mu.Unlock()
+	n, err := c.in.sock.tryWrite(out.pieces)
+	if out.pieces = skipBytes(out.pieces, n); len(out.pieces) > 0 && err == nil {
+		go c.continueWrite(out, n)
+		return
+	}
+	c.endWrite(&out, err)
+	c.mu.Lock()
+	c.wroteLocked(n)
+	c.mu.writing = false
+	more := c.becomeWriterLocked()
+	c.finishLocked()
+	c.mu.Unlock()
+	if more {
+		go c.writeOnly()
+	} else {
+		c.ep.wg.Done()
+	}
+}
+
+// continueWrite is writeOnly after a Flush that has written only n bytes.
+func (c *Conn) continueWrite(out outQueue, n int) {
+	n, err := c.writePieces(out.pieces, n)
+	c.endWrite(&out, err)
+	c.wrote(n)
+	c.writeOnly()
+}
+
 // writeAll writes until nothing is queued.
 func (c *Conn) writeAll() {
 	c.mu.Lock()
 	for !c.mu.closed && c.mu.out.bytes > 0 {
-		q := &c.mu.out
-		pieces, tail, filled, releases, loans := q.pieces, q.tail, q.filled, q.releases, q.loans
-		*q = outQueue{bytes: q.bytes}
+		out := c.takeQueuedLocked()
 		c.mu.Unlock()
-
-		if pieces == nil {
-			pieces = c.onePiece[:0]
+		n, err := c.in.sock.tryWrite(out.pieces)
+		if err == nil {
+			n, err = c.writePieces(skipBytes(out.pieces, n), n)
 		}
-		if tail != nil && len(*tail) > 0 {
-			pieces = append(pieces, *tail)
-		}
-		n, err := c.writePieces(pieces)
-		c.onePiece[0] = nil
-		c.writeSince.Store(0)
-		for _, release := range releases {
-			release()
-		}
-		c.returnLoans(loans)
-		recycle(tail)
-		for _, b := range filled {
-			recycle(b)
-		}
-		if err != nil {
-			c.shut(err)
-		}
-		c.active.Store(c.ep.clock.Load())
+		c.endWrite(&out, err)
 		c.mu.Lock()
 		c.wroteLocked(n)
 	}
@@ -198,11 +217,40 @@ func (c *Conn) writeAll() {
 	c.mu.Unlock()
 }
 
-// writePieces writes pieces, several small ones at a time. It returns the bytes that it
-// has written and not yet counted.
-func (c *Conn) writePieces(pieces [][]byte) (n int, err error) {
-	n, err = c.in.sock.tryWrite(pieces)
-	pieces = skipBytes(pieces, n)
+// takeQueuedLocked gives the writer all that is queued. The tail is the last of the result's pieces.
+func (c *Conn) takeQueuedLocked() outQueue {
+	out := c.mu.out
+	c.mu.out = outQueue{bytes: out.bytes}
+	if out.pieces == nil {
+		out.pieces = c.onePiece[:0]
+	}
+	if out.tail != nil && len(*out.tail) > 0 {
+		out.pieces = append(out.pieces, *out.tail)
+	}
+	return out
+}
+
+// endWrite gives back the memory of what was written, or has failed with err.
+func (c *Conn) endWrite(out *outQueue, err error) {
+	c.onePiece[0] = nil
+	c.writeSince.Store(0)
+	for _, release := range out.releases {
+		release()
+	}
+	c.returnLoans(out.loans)
+	recycle(out.tail)
+	for _, b := range out.filled {
+		recycle(b)
+	}
+	if err != nil {
+		c.shut(err)
+	}
+	c.active.Store(c.ep.clock.Load())
+}
+
+// writePieces writes pieces, several small ones at a time. n, and its result, are the bytes that
+// were written and not yet counted.
+func (c *Conn) writePieces(pieces [][]byte, n int) (_ int, err error) {
 	for len(pieces) > 0 && err == nil {
 		c.wrote(n)
 		k, size := 0, 0

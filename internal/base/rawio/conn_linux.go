@@ -35,13 +35,26 @@ func (r *Reader) Read(fd uintptr, p []byte) (n int, err error) {
 // Waits notes that the caller is about to wait for the socket.
 func (r *Reader) Waits() { r.reads = 0 }
 
+// A Writer writes one socket. It holds the arguments and results of a write, which would be allocated otherwise.
+type Writer struct {
+	try    func(fd uintptr) bool
+	pieces [][]byte
+	n      int
+	err    error
+}
+
 // TryWrite writes what the socket takes of pieces at once.
-func TryWrite(socket syscall.RawConn, pieces [][]byte) (n int, err error) {
-	closed := socket.Write(func(fd uintptr) bool {
-		n, err = write(fd, pieces)
-		return true
-	})
-	return n, cmp.Or(closed, err)
+func (w *Writer) TryWrite(socket syscall.RawConn, pieces [][]byte) (int, error) {
+	if w.try == nil {
+		w.try = func(fd uintptr) bool {
+			w.n, w.err = write(fd, w.pieces)
+			return true
+		}
+	}
+	w.pieces, w.n, w.err = pieces, 0, nil
+	closed := socket.Write(w.try)
+	w.pieces = nil
+	return w.n, cmp.Or(closed, w.err)
 }
 
 // Wrap returns a TCP connection that reads and writes in this way, and any other as it is.
@@ -58,6 +71,8 @@ type conn struct {
 	net.Conn
 	socket syscall.RawConn
 	reader Reader // guarded by socket.Read
+	writer Writer
+	piece  [1][]byte
 }
 
 func (c *conn) Read(p []byte) (n int, err error) {
@@ -83,7 +98,9 @@ func (c *conn) Read(p []byte) (n int, err error) {
 
 // Write is for one goroutine at a time: it may take two calls.
 func (c *conn) Write(p []byte) (int, error) {
-	n, err := TryWrite(c.socket, [][]byte{p})
+	c.piece[0] = p
+	n, err := c.writer.TryWrite(c.socket, c.piece[:])
+	c.piece[0] = nil
 	if err != nil || n == len(p) {
 		return n, err
 	}
