@@ -42,12 +42,16 @@ func (j *journal) putNoWait(m *message.Message) (store.PutResult, error) {
 	if err != nil && (res.Count == 0 || !errors.Is(err, context.Canceled)) {
 		return res, err
 	}
+	j.noteWrite(res)
+	return res, nil
+}
+
+func (j *journal) noteWrite(res store.PutResult) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if res.PhysicalOffset >= j.last.PhysicalOffset {
 		j.last = res
 	}
-	return res, nil
 }
 
 // LastWrite returns the result of the tracker's newest put. Once the log is durable to the end of
@@ -81,7 +85,11 @@ func (j *journal) write(to reviveQueue, rec *reviveRecord, due int64) (store.Put
 		}
 	}
 	m.Properties = directProperties[rec.tag]
-	return j.putNoWait(m)
+	res, err := j.store.PutAside(m)
+	if err == nil {
+		j.noteWrite(res)
+	}
+	return res, err
 }
 
 // directProperties are the properties of revive records that are not timers, by tag.

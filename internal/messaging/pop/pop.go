@@ -276,6 +276,9 @@ func (r *popCall) pop(q *queue) error {
 		r.countRest(q, from)
 		return nil
 	}
+	if _, end := r.tracker.queueRange(q.topic, q.id); from == end && end > 0 { // as in most queues of a consumer that keeps up
+		return nil
+	}
 	records, next, err := r.getUnlocked(q, from, min(r.remaining(), r.req.MaxInFlight-len(q.inFlight)))
 	if now, ok := r.committed(q); !ok || now != from || r.isOutdated() {
 		return errOutdated

@@ -27,6 +27,7 @@ var ErrStopped = errors.New("this broker does not serve POP now; ask the master"
 // Store is the part of store.Store that a tracker uses.
 type Store interface {
 	PutAgain(ctx context.Context, m *message.Message) (store.PutResult, error)
+	PutAside(m *message.Message) (store.PutResult, error)
 	Get(topic string, queueID int32, offset message.QueueOffset, opts store.GetOptions) (store.GetResult, error)
 	AppendRecords(dst []byte, topic string, queueID int32, offset message.QueueOffset, opts store.GetOptions) ([]byte, store.GetResult, error)
 	TopicQueues(topic string) []store.QueueInfo

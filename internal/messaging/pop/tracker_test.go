@@ -58,6 +58,13 @@ func (s *failingStore) PutAgain(ctx context.Context, m *message.Message) (store.
 	return s.Store.PutAgain(ctx, m)
 }
 
+func (s *failingStore) PutAside(m *message.Message) (store.PutResult, error) {
+	if s.left.Add(-1) < 0 {
+		return store.PutResult{}, store.ErrDiskFull
+	}
+	return s.Store.PutAside(m)
+}
+
 func must[T any](v T, err error) T {
 	if err != nil {
 		panic(err)

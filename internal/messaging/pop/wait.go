@@ -30,8 +30,9 @@ type Wait struct {
 // covers its queue. A pop that leaves messages unread wakes the next. mu is the last lock in the
 // package's lock order.
 type longPolls struct {
-	count atomic.Int64 // lets Arrived skip the lock
-	ended atomic.Bool
+	count   atomic.Int64 // lets Arrived skip the lock
+	ended   atomic.Bool
+	wakeups atomic.Uint64
 
 	mu      sync.Mutex
 	lists   map[groupQueue]*waitList
@@ -223,6 +224,7 @@ func (s *longPolls) visit(topic string, id int32, fn func(*waitList)) {
 func (t *Tracker) Arrived(m store.Arrival) {
 	topic, tags := m.Topic, m.TagsCode // capturing m would copy it
 	t.polls.visit(topic, m.QueueID, func(l *waitList) {
+		t.polls.wakeups.Add(1)
 		if topic == l.topic {
 			l.wake(tags)
 		} else {
@@ -270,3 +272,9 @@ func (t *Tracker) Waiting(req *Request) int {
 	}
 	return 0
 }
+
+// AnyWaits reports whether a request waits for messages.
+func (t *Tracker) AnyWaits() bool { return t.polls.count.Load() > 0 }
+
+// Wakeups returns how often a message has arrived for waiting requests.
+func (t *Tracker) Wakeups() uint64 { return t.polls.wakeups.Load() }
