@@ -55,6 +55,14 @@ func (h *storeHooks) install(so *store.Options, counters *stats.Counters) {
 			own.Events.Arrived(a)
 		}
 	}
+	so.Events.Dispatched = func(upTo message.PhysicalOffset) {
+		if o := h.ops.Load(); o != nil {
+			o.Dispatched()
+		}
+		if own.Events.Dispatched != nil {
+			own.Events.Dispatched(upTo)
+		}
+	}
 	so.Events.QueueRestarted = func(topic string, queueID int32) {
 		if o := h.ops.Load(); o != nil {
 			o.QueueRestarted(topic, queueID)

@@ -28,6 +28,7 @@ import (
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
 )
@@ -82,6 +83,10 @@ func (r *rig) start() {
 		Events: store.Events{Arrived: func(a store.Arrival) {
 			if o := opened.Load(); o != nil {
 				o.Arrived(a)
+			}
+		}, Dispatched: func(message.PhysicalOffset) {
+			if o := opened.Load(); o != nil {
+				o.Dispatched()
 			}
 		}},
 	}))

@@ -54,7 +54,9 @@ func (a *API) answerOrPoll(c *remoting.Conn, cmd *remoting.Command, left time.Du
 		if a.endsWithSwitch(cmd, resp) {
 			resp = first
 		}
-		a.Requests.ReplyHeld(c, cmd, resp)
+		cmd.MarkLongPoll()
+		_ = c.QueueReply(cmd, resp) // it fails when the connection has closed
+		c.Flush()
 	})
 	return remoting.Later
 }

@@ -66,10 +66,14 @@ func (a *API) pullPhysical(c *remoting.Conn, cmd *remoting.Command, h *remoting.
 		if a.endsWithSwitch(cmd, resp) {
 			resp = pullResponse(&ops.PullResult{Status: ops.PullNothingNew, Next: offset, End: offset}, nil)
 		}
-		if resp = logical.Answer(resp); res.Prompt {
-			_ = c.Reply(cmd, resp) // it fails when the connection has closed
-		} else {
-			a.Requests.ReplyHeld(c, cmd, resp)
+		if !res.Prompt {
+			cmd.MarkLongPoll()
+		}
+		// A reply fails when the connection has closed.
+		if resp = logical.Answer(resp); res.Outbox == nil {
+			_ = c.Reply(cmd, resp)
+		} else if c.QueueReply(cmd, resp) == nil {
+			res.Outbox.Add(c)
 		}
 	})
 	if res.Status == ops.PullHeld {

@@ -76,6 +76,9 @@ func (a *API) beginRun(ctx context.Context, c *remoting.Conn, cmds []*remoting.C
 	defer d.release()
 	a.decodeRun(c, cmds, d)
 	sends := a.Ops.BeginSends(ctx, d.reqs)
+	if sends.WereAwaited {
+		run.MarkUrgent()
+	}
 	for i, req := range d.reqs {
 		if err := sends.Outcomes[i].Err; err != nil && req != nil {
 			a.noteRefused(c, cmds[i], err)

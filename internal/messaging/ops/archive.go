@@ -117,7 +117,7 @@ func (p *pull) awaitArchive() (PullResult, error) {
 	h.wg.Go(func() {
 		switch err := p.b.queues.Await(p.ctx, p.req.Topic, p.req.QueueID, p.next); {
 		case err == nil:
-			p.resume()
+			p.resume(nil)
 		case !p.cancelled():
 			p.later(PullResult{}, err)
 		}

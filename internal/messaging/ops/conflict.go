@@ -116,10 +116,14 @@ func (b *Broker) SubscriptionToPassOn(req *PullRequest) (*membership.Subscriptio
 
 // followGroup admits a held pull again if its group has begun to wait meanwhile.
 func (p *pull) followGroup() error {
-	if p.asker != nil || !p.b.anyGroupWaits.Load() || p.b.subscriptionWait(p.req.Group) == 0 {
+	if !p.hasToFollowGroup() {
 		return nil
 	}
 	return p.admit()
+}
+
+func (p *pull) hasToFollowGroup() bool {
+	return p.asker == nil && p.b.anyGroupWaits.Load() && p.b.subscriptionWait(p.req.Group) > 0
 }
 
 // beginRead makes opts those of a read by p.asker.

@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"container/heap"
 	"context"
 	"sync"
 	"sync/atomic"
@@ -15,9 +16,9 @@ import (
 const MaxHold = 25 * time.Second
 
 // holds implements long polling for pulls (upstream: PullRequestHoldService). A held pull has no
-// goroutine. It stays in the set of its queue until a message arrives that may match, its deadline
+// goroutine. It stays in the list of its queue until a message arrives that may match, its deadline
 // passes, its offset is reset, its topic is deleted or the broker shuts down. The wakers
-// then resume it. The edges limit the number of held pulls.
+// then resume it, unless it is one of the freshPulls. The edges limit the number of held pulls.
 type holds struct {
 	store *store.Store
 	count atomic.Int64   // lets Arrived skip the lock when no pull is held
@@ -28,10 +29,14 @@ type holds struct {
 
 	mu      sync.Mutex
 	closed  bool
-	lastID  uint64
-	queues  map[queueKey]holdSet
-	callers map[<-chan struct{}]holdSet // by the Done channel of their context
+	queues  map[queueKey]holdList
+	callers map[<-chan struct{}]holdList // by the Done channel of their context
+	// One timer serves all deadlines. It fires at alarm, which is at or before the earliest of them.
+	deadlines deadlines
+	timer     *time.Timer
+	alarm     time.Time // zero while the timer is not running
 
+	fresh  freshPulls
 	wakers wakers
 }
 
@@ -40,86 +45,73 @@ type queueKey struct {
 	queueID int32
 }
 
-// holdSet has holds by their ids. With pointers as keys, the order of wake-ups would depend on
-// addresses, and a simulation could not be repeated.
-type holdSet map[uint64]*hold
-
-// hold is one pull that waits.
-type hold struct {
-	id    uint64
-	pull  *pull
-	key   queueKey
-	timer *time.Timer
-}
+func (p *pull) queueKey() queueKey { return queueKey{p.req.Topic, p.req.QueueID} }
 
 func newHolds(st *store.Store) *holds {
-	return &holds{store: st, queues: make(map[queueKey]holdSet), callers: make(map[<-chan struct{}]holdSet)}
+	return &holds{store: st, queues: make(map[queueKey]holdList), callers: make(map[<-chan struct{}]holdList)}
 }
 
 // add holds p until its deadline. It returns false after StopHolding and for a cancelled pull. end
 // is the end of the queue as p read it. If a message has arrived or an offset was reset since that
 // read, p has missed its wake-up and is woken at once.
 func (h *holds) add(p *pull, end message.QueueOffset) bool {
-	w := &hold{pull: p, key: queueKey{p.req.Topic, p.req.QueueID}}
-	h.mu.Lock()
-	if h.closed || p.cancelled() {
-		h.mu.Unlock()
-		return false
-	}
-	h.lastID++
-	w.id = h.lastID
-	insert(h.queues, w.key, w)
-	insert(h.callers, p.done, w)
-	h.count.Add(1)
-	w.timer = time.AfterFunc(time.Until(p.deadline), func() { h.wake(w) })
-	if h.resets.Load() != p.resets {
-		h.wakeLocked(w)
-	}
-	h.mu.Unlock()
-
-	if _, now, err := h.store.QueueRange(w.key.topic, w.key.queueID); err == nil && now > end {
-		h.wake(w)
-	}
-	return true
-}
-
-func insert[K comparable](m map[K]holdSet, k K, w *hold) {
-	if m[k] == nil {
-		m[k] = make(holdSet)
-	}
-	m[k][w.id] = w
-}
-
-// takeLocked removes w from the lists and reports whether it was in them.
-func (h *holds) takeLocked(w *hold) bool {
-	waiting := h.queues[w.key]
-	if _, ok := waiting[w.id]; !ok {
-		return false
-	}
-	w.timer.Stop()
-	h.count.Add(-1)
-	delete(waiting, w.id)
-	if len(waiting) == 0 {
-		delete(h.queues, w.key)
-	}
-	of := h.callers[w.pull.done]
-	delete(of, w.id)
-	if len(of) == 0 {
-		delete(h.callers, w.pull.done)
-	}
-	return true
-}
-
-// wake queues w to be resumed, if it is still held.
-func (h *holds) wake(w *hold) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.wakeLocked(w)
+	if h.closed || p.cancelled() {
+		return false
+	}
+	p.hold.isHeld = true
+	link(h.queues, p.queueKey(), p, inQueue)
+	link(h.callers, p.done, p, inCaller)
+	heap.Push(&h.deadlines, p)
+	h.watchLocked()
+	h.count.Add(1)
+	if h.resets.Load() != p.resets || h.store.QueueEnd(p.req.Topic, p.req.QueueID) > end {
+		h.wakeLocked(p)
+	}
+	return true
 }
 
-func (h *holds) wakeLocked(w *hold) {
-	if h.takeLocked(w) {
-		h.wakers.add(w.pull)
+// watchLocked makes the timer fire at the earliest deadline or before.
+func (h *holds) watchLocked() {
+	if len(h.deadlines) == 0 || !h.alarm.IsZero() && !h.deadlines[0].deadline.Before(h.alarm) {
+		return
+	}
+	if h.alarm = h.deadlines[0].deadline; h.timer == nil {
+		h.timer = time.AfterFunc(time.Until(h.alarm), h.expire)
+	} else {
+		h.timer.Reset(time.Until(h.alarm))
+	}
+}
+
+// expire wakes the pulls whose deadline has come.
+func (h *holds) expire() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for now := time.Now(); len(h.deadlines) > 0 && !h.deadlines[0].deadline.After(now); {
+		h.wakeLocked(h.deadlines[0])
+	}
+	h.alarm = time.Time{}
+	h.watchLocked()
+}
+
+// takeLocked removes p from the lists and reports whether it was in them.
+func (h *holds) takeLocked(p *pull) bool {
+	if !p.hold.isHeld {
+		return false
+	}
+	p.hold.isHeld = false
+	h.count.Add(-1)
+	unlink(h.queues, p.queueKey(), p, inQueue)
+	unlink(h.callers, p.done, p, inCaller)
+	heap.Remove(&h.deadlines, p.hold.index)
+	return true
+}
+
+// wakeLocked queues p to be resumed, if it is still held.
+func (h *holds) wakeLocked(p *pull) {
+	if h.takeLocked(p) {
+		h.wakers.add(p)
 	}
 }
 
@@ -133,7 +125,7 @@ func (h *holds) queue(p *pull) bool {
 	return !h.closed
 }
 
-// Arrived wakes the pulls and pops that wait for a message; see store.Events.Arrived.
+// Arrived wakes the pulls and pops that wait for a message; see store.Events.Arrived. Dispatched must follow.
 func (b *Broker) Arrived(a store.Arrival) {
 	b.pops.Arrived(a)
 	if b.light {
@@ -145,9 +137,15 @@ func (b *Broker) Arrived(a store.Arrival) {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for _, w := range h.queues[queueKey{a.Topic, a.QueueID}] {
-		if w.pull.wants(a.QueueOffset, a.TagsCode) {
-			h.wakeLocked(w)
+	fresh := 0
+	for p := range h.queues[queueKey{a.Topic, a.QueueID}].all(inQueue) {
+		switch {
+		case !p.wants(a.QueueOffset, a.TagsCode):
+		case fresh < freshPerMessage && p.req.NoWait && a.QueueOffset-p.next <= keepUpLag && h.fresh.add(p):
+			fresh++
+			h.takeLocked(p)
+		default:
+			h.wakeLocked(p)
 		}
 	}
 }
@@ -166,8 +164,8 @@ func (b *Broker) DropPulls(ctx context.Context) {
 	h := b.holds
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for _, w := range h.callers[ctx.Done()] {
-		h.takeLocked(w)
+	for p := range h.callers[ctx.Done()].all(inCaller) {
+		h.takeLocked(p)
 	}
 }
 
@@ -176,9 +174,9 @@ func (h *holds) wakeQueue(group, topic string, queueID int32) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.resets.Add(1)
-	for _, w := range h.queues[queueKey{topic, queueID}] {
-		if w.pull.req.Group == group {
-			h.wakeLocked(w)
+	for p := range h.queues[queueKey{topic, queueID}].all(inQueue) {
+		if p.req.Group == group {
+			h.wakeLocked(p)
 		}
 	}
 }
@@ -189,15 +187,15 @@ func (h *holds) wakeTopic(topic string) {
 	defer h.mu.Unlock()
 	h.resets.Add(1)
 	if _, _, ok := message.ParseLiteQueue(topic); ok { // thousands expire together, and each has one queue
-		for _, w := range h.queues[queueKey{topic: topic}] {
-			h.wakeLocked(w)
+		for p := range h.queues[queueKey{topic: topic}].all(inQueue) {
+			h.wakeLocked(p)
 		}
 		return
 	}
 	for k, waiting := range h.queues {
 		if k.topic == topic {
-			for _, w := range waiting {
-				h.wakeLocked(w)
+			for p := range waiting.all(inQueue) {
+				h.wakeLocked(p)
 			}
 		}
 	}
@@ -211,12 +209,15 @@ func (b *Broker) StopHolding() {
 	h := b.holds
 	h.mu.Lock()
 	h.closed = true
-	for _, waiting := range h.queues {
-		for _, w := range waiting {
-			h.wakeLocked(w)
-		}
+	for len(h.deadlines) > 0 {
+		h.wakeLocked(h.deadlines[0])
+	}
+	if h.timer != nil {
+		h.timer.Stop()
 	}
 	h.mu.Unlock()
+	b.Dispatched()
+	h.fresh.wg.Wait()
 	h.wakers.wait()
 	h.wg.Wait()
 }

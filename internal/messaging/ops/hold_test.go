@@ -34,9 +34,9 @@ func TestHoldMovesOn(t *testing.T) {
 		}
 		synctest.Wait()
 		results := r.hold(t.Context(), "x")
-		for _, w := range r.holds.queues[queueKey{"T", 0}] {
-			if w.pull.next != 5 {
-				t.Errorf("it would read again from %d", w.pull.next)
+		for p := range r.holds.queues[queueKey{"T", 0}].all(inQueue) {
+			if p.next != 5 {
+				t.Errorf("it would read again from %d", p.next)
 			}
 		}
 		r.send("n", "TAGS", "x")

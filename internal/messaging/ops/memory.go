@@ -86,7 +86,7 @@ func (p *pull) awaitMemory(empty PullResult) (PullResult, error) {
 	h.wg.Go(func() {
 		switch err := p.memory.Await(p.done, base.Patience); {
 		case err == nil:
-			p.resume()
+			p.resume(nil)
 		case p.cancelled():
 		case p.req.Wait > 0: // a consumer pulls again at once, and after an error only seconds later
 			p.later(empty, nil)

@@ -72,6 +72,8 @@ type PullResult struct {
 	Loan *base.Loan
 	// Prompt says that a result that came later has only waited for its turn, because of NoWait.
 	Prompt bool
+	// Outbox may be set in a result that came later. The func later may then add its connection to it, and not write.
+	Outbox *base.Outbox
 
 	Next, First, End message.QueueOffset
 
@@ -102,6 +104,8 @@ type pull struct {
 	stopped   bool      // the last read has ended before a message for another member
 
 	topicSysFlag, groupSysFlag int32
+
+	hold hold
 }
 
 // Pull reads messages of a queue (upstream: PullMessageProcessor). If there are none and req.Wait
@@ -239,10 +243,10 @@ func (p *pull) answerOrHold() (PullResult, error) {
 }
 
 // answerOrQueue is answerOrHold without waiting. At end, the end of the queue, a read finds
-// nothing or what has just been written. Any other read is left to those that resume held pulls.
+// nothing or what has just been written. A read of older messages is left to the wakers.
 func (p *pull) answerOrQueue(end message.QueueOffset) (PullResult, error) {
-	if p.next == end && p.b.checkCaughtUp() == nil && p.b.pulls.TryAcquire() {
-		if res, ok, err := p.attempt(); ok {
+	if p.next == end || p.b.env.Store.IsRecent(p.req.Topic, p.req.QueueID, p.next) {
+		if res, ok, err := p.attemptAtOnce(); ok {
 			return res, err
 		}
 	}
@@ -251,6 +255,14 @@ func (p *pull) answerOrQueue(end message.QueueOffset) (PullResult, error) {
 		return p.answerOrHold()
 	}
 	return PullResult{Status: PullHeld}, nil
+}
+
+// attemptAtOnce is attempt, unless that would have to wait for other reads.
+func (p *pull) attemptAtOnce() (res PullResult, ok bool, err error) {
+	if p.b.checkCaughtUp() != nil || !p.b.pulls.TryAcquire() {
+		return res, false, nil
+	}
+	return p.attempt()
 }
 
 // attempt reads once, with a permit of b.pulls that it releases. It reports false if p found
@@ -280,8 +292,21 @@ func (p *pull) attempt() (res PullResult, ok bool, err error) {
 	return res, false, nil
 }
 
-// resume continues a pull that was held or queued.
-func (p *pull) resume() {
+// resumeAtOnce is resume for a goroutine that must not wait. It reports false if p has to be resumed by another.
+func (p *pull) resumeAtOnce(outbox *base.Outbox) bool {
+	if _, ok := p.b.env.Topics.Get(p.req.Topic); !ok || p.cancelled() || p.hasToFollowGroup() {
+		return false
+	}
+	res, ok, err := p.attemptAtOnce()
+	if ok && res.Status != PullHeld {
+		res.Outbox = outbox
+		p.later(res, err)
+	}
+	return ok
+}
+
+// resume continues a pull that was held or queued. outbox may be nil.
+func (p *pull) resume(outbox *base.Outbox) {
 	if p.cancelled() {
 		p.memory.Take().Return()
 		return
@@ -297,7 +322,7 @@ func (p *pull) resume() {
 		p.endTurn(nil)
 		p.later(PullResult{}, err)
 	} else if res, err := p.answerOrHold(); res.Status != PullHeld {
-		res.Prompt = prompt
+		res.Prompt, res.Outbox = prompt, outbox
 		p.later(res, err)
 	}
 }

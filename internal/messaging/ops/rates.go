@@ -135,12 +135,7 @@ func (p *pull) wake() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.resets.Add(1)
-	for _, w := range h.queues[queueKey{p.req.Topic, p.req.QueueID}] {
-		if w.pull == p {
-			h.wakeLocked(w)
-			return
-		}
-	}
+	h.wakeLocked(p)
 }
 
 // A popTurn is the claim of a pop to messages of a limited group. Turn is nil unless the pop waits for a grant.

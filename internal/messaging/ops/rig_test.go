@@ -114,6 +114,11 @@ func (r *rig) open(change ...func(*options)) {
 	if so.Now == nil {
 		so.Now = func() int64 { return time.Now().UnixMilli() }
 	}
+	so.Events.Dispatched = func(message.PhysicalOffset) {
+		if b := opened.Load(); b != nil {
+			b.Dispatched()
+		}
+	}
 	so.Events.Arrived = func(a store.Arrival) {
 		if b := opened.Load(); b != nil {
 			b.Arrived(a)

@@ -34,7 +34,13 @@ func (b *Broker) BeginSends(ctx context.Context, reqs []*SendRequest) *Sends {
 			o.fail(err)
 		}
 	}
-	r.put()
+	if len(r.items) <= maxAssisted && b.isAwaited() {
+		before := b.endedPolls()
+		r.putBy((*store.Store).PutRunAndDispatch)
+		s.WereAwaited = b.endedPolls() != before
+	} else {
+		r.put()
+	}
 	r.release()
 	s.reportSent(false, nil)
 	return s
@@ -128,7 +134,9 @@ func firstMessage(item *store.PutItem) *message.Message {
 
 // put stores the items that have been added, and fills in their outcomes. A send that must be
 // stored under a lock of its own calls it early, which keeps the order of the run.
-func (r *sendRun) put() {
+func (r *sendRun) put() { r.putBy((*store.Store).PutRun) }
+
+func (r *sendRun) putBy(putRun func(*store.Store, []store.PutItem) message.PhysicalOffset) {
 	if len(r.items) == 0 {
 		return
 	}
@@ -136,7 +144,7 @@ func (r *sendRun) put() {
 	if s.began == 0 {
 		s.began = b.uptime()
 	}
-	s.flushTo = max(s.flushTo, b.env.Store.PutRun(r.items))
+	s.flushTo = max(s.flushTo, putRun(b.env.Store, r.items))
 	for i := range r.items {
 		item, o := &r.items[i], r.puts[i].outcome
 		if item.Err != nil {

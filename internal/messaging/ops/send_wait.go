@@ -19,6 +19,8 @@ import (
 // time: WhenFlushed and WhenReplicated pass it on to their callback.
 type Sends struct {
 	Outcomes []SendOutcome // in the order of the requests
+	// WereAwaited says that a long poll has ended while the sends were stored, probably through them.
+	WereAwaited bool
 
 	b       *Broker
 	quorum  *replica.Quorum        // nil if no slave is waited for

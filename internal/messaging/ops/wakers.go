@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
 )
 
 const (
@@ -85,12 +87,18 @@ func (w *wakers) adjust() {
 }
 
 func (w *wakers) run() {
+	var outbox base.Outbox
 	for n := 1; ; n++ {
-		p := w.take()
-		if p == nil {
+		p, isLast := w.take()
+		switch {
+		case p == nil:
 			return
+		case isLast:
+			p.resume(&outbox)
+			outbox.Flush()
+		default: // the next read may wait for the disk, so another goroutine writes
+			p.resume(nil)
 		}
-		p.resume()
 		if n%wakerTurn == 0 {
 			time.Sleep(wakerPause)
 		}
@@ -98,7 +106,7 @@ func (w *wakers) run() {
 }
 
 // take returns the next pull, or nil if the calling waker has to end.
-func (w *wakers) take() *pull {
+func (w *wakers) take() (p *pull, isLast bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.next == len(w.woken) || w.running > usualWakers+w.extra {
@@ -106,13 +114,13 @@ func (w *wakers) take() *pull {
 		if w.running == 0 {
 			w.extra = 0
 		}
-		return nil
+		return nil, false
 	}
-	p := w.woken[w.next]
+	p = w.woken[w.next]
 	w.next++
 	w.resumed++
 	if w.next > len(w.woken)/2 {
 		w.woken, w.next = slices.Delete(w.woken, 0, w.next), 0
 	}
-	return p
+	return p, w.next == len(w.woken)
 }

@@ -15,15 +15,6 @@ import (
 type Requests struct {
 	mu        sync.RWMutex
 	latencies map[callKind]*histogram
-	held      sync.Map // *remoting.Command: the held requests whose response is being queued
-}
-
-// ReplyHeld responds to a request that has waited for messages. Its latency is
-// counted as that of long polling.
-func (m *Requests) ReplyHeld(c *remoting.Conn, cmd, resp *remoting.Command) {
-	m.held.Store(cmd, nil)
-	_ = c.Reply(cmd, resp) // it fails when the connection has closed
-	m.held.Delete(cmd)
 }
 
 // callKind is a kind of request with one kind of outcome.
@@ -70,10 +61,7 @@ func (h *histogram) send(c collector, labels ...string) {
 
 // Observe records the latency of a request.
 func (m *Requests) Observe(_ *remoting.Conn, req *remoting.Command, code int32, took time.Duration) {
-	k := callKind{request: req.Code, response: code, oneway: req.IsOneway()}
-	if mayBeHeld(req.Code) {
-		_, k.held = m.held.Load(req)
-	}
+	k := callKind{request: req.Code, response: code, oneway: req.IsOneway(), held: req.IsLongPoll()}
 	m.record(k, took, 1)
 }
 
@@ -114,10 +102,6 @@ func (m *Requests) first(k callKind) *histogram {
 		m.latencies[k] = h
 	}
 	return h
-}
-
-func mayBeHeld(code int32) bool {
-	return code == remoting.ReqPullMessage || code == remoting.ReqLitePullMessage || code == remoting.ReqPopMessage || code == remoting.ReqPopLiteMessage || code == remoting.ReqNotification
 }
 
 var knownRequests = func() map[int32]bool {
