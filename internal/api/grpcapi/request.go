@@ -28,6 +28,7 @@ func (s *Server) withinBudget(service grpc.ServiceDesc) *grpc.ServiceDesc {
 	service.Methods, service.Streams = slices.Clone(service.Methods), slices.Clone(service.Streams)
 	for i, m := range service.Methods {
 		service.Methods[i].Handler = func(srv any, ctx context.Context, _ func(any) error, intercept grpc.UnaryServerInterceptor) (any, error) {
+			growStack(0)
 			r := &requestReader{server: s, ctx: ctx}
 			defer r.close()
 			resp, err := m.Handler(srv, ctx, r.read, intercept)
@@ -41,6 +42,7 @@ func (s *Server) withinBudget(service grpc.ServiceDesc) *grpc.ServiceDesc {
 	}
 	for i, m := range service.Streams {
 		service.Streams[i].Handler = func(srv any, stream grpc.ServerStream) error {
+			growStack(0)
 			r := &requestReader{server: s, ctx: stream.Context()}
 			defer r.close()
 			err := m.Handler(srv, readThrough{stream, r})
@@ -52,6 +54,15 @@ func (s *Server) withinBudget(service grpc.ServiceDesc) *grpc.ServiceDesc {
 		}
 	}
 	return &service
+}
+
+// growStack makes room for a handler while the stack has few frames. Otherwise it would be copied
+// two or three times from deep within the call, which costs a tenth of the call.
+//
+//go:noinline
+func growStack(i int) byte {
+	var room [12 << 10]byte
+	return room[i]
 }
 
 type readThrough struct {
