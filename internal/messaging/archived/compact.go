@@ -17,8 +17,8 @@ const (
 )
 
 // compactTopics compacts the queues that are due, one after the other.
-func (p *pass) compactTopics(ctx context.Context) {
-	for _, q := range p.writableQueues() {
+func (p *pass) compactTopics(ctx context.Context, queues []*queue) {
+	for _, q := range queues {
 		if q.compacts && q.copies && settings.Compaction.Of(p.env.Settings()) {
 			p.try(ctx, &q.progress, q.name, func() error { return q.step(ctx, q.compact) })
 		}

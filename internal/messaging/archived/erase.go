@@ -167,11 +167,11 @@ func (q *queue) makeNotesFinal(ctx context.Context) error {
 }
 
 // sweep deletes the objects of messages that are erased, and of deleted topics.
-func (p *pass) sweep(ctx context.Context) {
+func (p *pass) sweep(ctx context.Context, queues []*queue) {
 	if p.env.IsMaster() && (p.InUse() || len(p.deletions()) > 0) {
 		p.lookAtDisk(ctx)
 	}
-	for _, q := range p.writableQueues() {
+	for _, q := range queues {
 		if v := q.currentView(); v != nil && !v.foreign && p.mayErase() {
 			p.try(ctx, &q.swept, q.name, func() error { return q.sweep(ctx, v.state) })
 		}

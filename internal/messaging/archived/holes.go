@@ -37,9 +37,10 @@ type patrol struct {
 func (p *patrol) restart() { *p = patrol{time.Now(), noOffset} }
 
 // patrolQueues examines the next segments of the queues.
-func (p *pass) patrolQueues(ctx context.Context) {
+// It returns those in which there may be more to examine.
+func (p *pass) patrolQueues(ctx context.Context, queues []*queue) (unfinished []*queue) {
 	left := patrolSegments
-	for _, q := range p.writableQueues() {
+	for i, q := range queues {
 		p.try(ctx, &q.patrol, q.name, func() error {
 			return q.step(ctx, func(ctx context.Context) error {
 				if v := q.currentView(); v == nil || !v.state.Begun || v.foreign {
@@ -52,14 +53,15 @@ func (p *pass) patrolQueues(ctx context.Context) {
 					q.patrol.before = 0
 					return nil
 				}
-				left -= patrolAtOnce
+				left, unfinished = left-patrolAtOnce, append(unfinished, q)
 				return q.patrolOn(ctx, patrolAtOnce)
 			})
 		})
 		if left <= 0 {
-			return
+			return append(unfinished, queues[i+1:]...)
 		}
 	}
+	return unfinished
 }
 
 // patrolOn examines about so many segments. The caller holds q.work.

@@ -50,9 +50,20 @@ func (s *Store) Run(ctx context.Context) {
 	p := &pass{Store: s, countedAt: time.Now()}
 	// Compactions and deletions may take long or fail, and must not hold up the copies that retention waits for.
 	var tidying sync.WaitGroup
-	tidying.Go(func() { base.Every(ctx.Done(), compactInterval, func() { p.compactTopics(ctx) }) })
-	tidying.Go(func() { base.Every(ctx.Done(), passInterval, func() { p.sweep(ctx) }) })
-	tidying.Go(func() { base.Every(ctx.Done(), patrolInterval, func() { p.patrolQueues(ctx) }) })
+	var compacted, swept, patrolled uint64
+	tidying.Go(func() {
+		base.Every(ctx.Done(), compactInterval, func() { p.compactTopics(ctx, p.dueQueues(&compacted)) })
+	})
+	tidying.Go(func() { base.Every(ctx.Done(), passInterval, func() { p.sweep(ctx, p.dueQueues(&swept)) }) })
+	tidying.Go(func() {
+		var left []*queue
+		base.Every(ctx.Done(), patrolInterval, func() {
+			if due := p.dueQueues(&patrolled); due != nil || !p.rest.isResting.Load() {
+				left = due
+			}
+			left = p.patrolQueues(ctx, left)
+		})
+	})
 	tidying.Go(func() { base.Every(ctx.Done(), passInterval, func() { s.watchClaims(ctx) }) })
 	timer := time.NewTimer(0)
 	for ctx.Err() == nil {
@@ -60,8 +71,10 @@ func (s *Store) Run(ctx context.Context) {
 		case <-ctx.Done():
 		case <-timer.C:
 		case <-s.wake:
+			p.rest.stir()
 		}
 		for ctx.Err() == nil && p.run(ctx) {
+			p.rest.stir()
 		}
 		timer.Reset(passInterval)
 	}
@@ -79,6 +92,7 @@ func (s *Store) Run(ctx context.Context) {
 // A pass looks at every queue once.
 type pass struct {
 	*Store
+	rest      rest
 	pauses    sync.Map  // the time.Time until which a piece of work is left alone
 	countedAt time.Time // up to here the running time is counted
 	namedAt   time.Time // when topics last got generations
@@ -87,7 +101,13 @@ type pass struct {
 // run reports whether work is left.
 func (p *pass) run(ctx context.Context) bool {
 	p.cache.ForgetIdle()
+	p.try(ctx, &p.countedAt, "", func() error { return p.countRunningTime(ctx) })
 	topics := p.archivedTopics()
+	if len(topics) > 0 && p.skipsQueues() {
+		p.prepareTopics(ctx, topics[:1]) // this keeps the claim to the archive alive
+		p.saveChangedLedger()
+		return false
+	}
 	p.topics.Range(func(name, t any) bool {
 		if !t.(*topic).isCurrent() {
 			p.topics.CompareAndDelete(name, t)
@@ -100,7 +120,6 @@ func (p *pass) run(ctx context.Context) bool {
 		}
 		return true
 	})
-	p.try(ctx, &p.countedAt, "", func() error { return p.countRunningTime(ctx) })
 	var more atomic.Bool
 	queues := p.prepareTopics(ctx, topics)
 	_ = base.Parallel(ctx, viewsAtOnce, len(queues), func(_, i int) error { // the tasks report their own errors
@@ -119,6 +138,7 @@ func (p *pass) run(ctx context.Context) bool {
 		p.wantsHelp.Store(p.env.IsMaster())
 	}
 	p.tidyLedger(topics)
+	p.rest.endRound(len(queues))
 	return more.Load()
 }
 
@@ -195,6 +215,9 @@ func (p *pass) try(ctx context.Context, key any, topic string, f func() error) b
 		return false
 	}
 	err := f()
+	if err != nil {
+		p.rest.stir()
+	}
 	switch {
 	case errors.Is(err, errReplaced):
 		p.TopicsChanged()

@@ -1,0 +1,41 @@
+package archived
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/gantrymq/gantry/message"
+)
+
+func TestPassesSkipManyQueuesUntilTheLogRolls(t *testing.T) {
+	withRig(t, forADay, func(r *rig) {
+		const queues = 1000
+		for id := range int32(queues) {
+			must(r.Store.Store.Put(background, &message.Message{Topic: "T", QueueID: id, Body: fmt.Append(nil, id)}))
+		}
+		r.check(r.Store.Store.WaitDispatched(background))
+		p := &pass{Store: r.Store}
+		wantSkip := func(when string, want bool) {
+			t.Helper()
+			if p.skipsQueues() != want {
+				t.Fatalf("%s, the pass skips the queues: %v", when, !want)
+			}
+			if !want {
+				p.rest.endRound(queues)
+			}
+		}
+		wantSkip("at first", false)
+		time.Sleep(restAfter)
+		wantSkip("when nothing has happened", true)
+		time.Sleep(queues*restPerQueue - restAfter)
+		wantSkip("when a round is due", false)
+		wantSkip("after that round", true)
+		r.closeLogFile()
+		wantSkip("after a roll", false)
+		time.Sleep(restAfter)
+		wantSkip("later", true)
+		r.change("T", "+reserve.time=48")
+		wantSkip("after a change of the topic", false)
+	})
+}
