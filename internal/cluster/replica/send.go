@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"fmt"
+	"iter"
 	"net"
 	"runtime"
 	"time"
@@ -15,6 +16,8 @@ const (
 	// confirmInterval is how often a sender checks whether an idle slave needs a
 	// heartbeat or a new confirm offset, and whether the slave lags.
 	confirmInterval = 50 * time.Millisecond
+	// When the slave has had all of the log for restAfter, the checks come only every restInterval.
+	restAfter, restInterval = 3 * time.Second, time.Second
 	// sendBuffer is how many bytes of the log one write sends to a slave that lags.
 	sendBuffer = 256 << 10
 )
@@ -136,8 +139,24 @@ func (s *sender) write(frames ...[]byte) error {
 	return err
 }
 
+// checks yields every confirmInterval until ctx ends, and more rarely while the log stands still.
+func (s *sender) checks(ctx context.Context) iter.Seq[struct{}] {
+	return func(yield func(struct{}) bool) {
+		end, since := endOf(s.log), time.Now()
+		for base.Sleep(ctx, confirmInterval) && yield(struct{}{}) {
+			if now := endOf(s.log); now != end || !s.quorum.drained() {
+				end, since = now, time.Now()
+			} else if time.Since(since) >= restAfter {
+				resting, cancel := context.WithTimeout(ctx, min(restInterval, settings.HAHeartbeat.Of(s.config.Settings)/4)-confirmInterval)
+				_ = s.log.Wait(resting, end) // sendLog reports a closed log
+				cancel()
+			}
+		}
+	}
+}
+
 func (s *sender) sendHeartbeats(ctx context.Context) error {
-	for base.Sleep(ctx, confirmInterval) {
+	for range s.checks(ctx) {
 		s.mu.Lock()
 		idle := time.Since(s.lastTime) >= settings.HAHeartbeat.Of(s.config.Settings)
 		due := idle || s.protocol == controlled && s.lastHead.confirm != s.quorum.confirmed()
@@ -155,7 +174,7 @@ func (s *sender) sendHeartbeats(ctx context.Context) error {
 // stopped acknowledging. sendHeartbeats cannot do this: it takes s.mu, which a blocked
 // write holds for as long as the slave reads nothing.
 func (s *sender) keepReviewing(ctx context.Context) error {
-	for base.Sleep(ctx, confirmInterval) {
+	for range s.checks(ctx) {
 		s.quorum.review()
 	}
 	return ctx.Err()
