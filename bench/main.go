@@ -24,10 +24,9 @@ type options struct {
 	timeout                  time.Duration
 
 	gantry, gantryFlags string
-	rounds, mixedQueues int
+	rounds              int
 	rows                []way
-	warmUp, mixedTime   time.Duration
-	mixedRate           float64
+	warmUp              time.Duration
 	steadyTime          time.Duration
 	enduranceTime       time.Duration
 	withoutPeers        bool
@@ -40,9 +39,9 @@ func main() {
 	flag.StringVar(&o.dir, "dir", "/var/tmp", "a `directory` on the disk to measure")
 	flag.StringVar(&o.out, "out", "docs/reference", "the `directory` for performance.md and performance/")
 	flag.Float64Var(&o.scale, "scale", 1, "multiply the number of messages, and the rate of an everyday load; 0.01 tries the steps out")
-	flag.DurationVar(&o.timeout, "timeout", 10*time.Minute, "the longest time for one step, besides -mixed, -everyday and -endurance")
+	flag.DurationVar(&o.timeout, "timeout", 10*time.Minute, "the longest time for one step, besides -everyday and -endurance")
 	flag.StringVar(&o.gantry, "gantry", "", "measure this `program` instead of the one that bench/run builds; -version names it")
-	flag.StringVar(&o.gantryFlags, "gantry-flags", "", "more `flags` for gantry serve in the steps gantry, sync-flush, mixed-gantry, everyday and endurance")
+	flag.StringVar(&o.gantryFlags, "gantry-flags", "", "more `flags` for gantry serve in the steps gantry, sync-flush, everyday and endurance")
 	flag.IntVar(&o.rounds, "rounds", 3, "repetitions in the tables of brokers")
 	flag.Func("rows", "measure only these `rows` of the table of brokers: send-1,send-conns,send-64,send-1024,send-batch,pull,pull-1024,pop", func(list string) error {
 		for mode := range strings.SplitSeq(list, ",") {
@@ -55,9 +54,6 @@ func main() {
 		return nil
 	})
 	flag.DurationVar(&o.warmUp, "warm-up", 40*time.Second, "the time for which a JVM is warmed up; an everyday load goes on for up to three times as long while it still compiles")
-	flag.DurationVar(&o.mixedTime, "mixed", 10*time.Minute, "the time of a mixed run")
-	flag.IntVar(&o.mixedQueues, "mixed-queues", 1000, "the queues of a mixed run; fewer try it out")
-	flag.Float64Var(&o.mixedRate, "mixed-rate", 0, "messages a second in a mixed run (default: half the broker's highest rate)")
 	flag.DurationVar(&o.steadyTime, "everyday", time.Minute, "the time for which an everyday load is measured in each round")
 	flag.DurationVar(&o.enduranceTime, "endurance", time.Hour, "the time of the step endurance, in which Gantry alone gets the everyday load")
 	flag.BoolVar(&o.withoutPeers, "no-peers", false, "measure everyday loads at Gantry and the floor only")
@@ -67,8 +63,8 @@ func main() {
 		flag.PrintDefaults()
 	}
 	flag.Parse()
-	if o.rounds < 1 || o.mixedQueues < 1 || o.warmUp <= 0 || o.mixedTime <= 0 || o.steadyTime <= 0 || o.enduranceTime <= 0 {
-		log.Fatal("-rounds, -warm-up, -everyday, -endurance, -mixed and -mixed-queues must be above 0")
+	if o.rounds < 1 || o.warmUp <= 0 || o.steadyTime <= 0 || o.enduranceTime <= 0 {
+		log.Fatal("-rounds, -warm-up, -everyday and -endurance must be above 0")
 	}
 	o.gantry = cmp.Or(o.gantry, filepath.Join(o.tools, "gantry"))
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

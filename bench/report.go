@@ -5,6 +5,7 @@ import (
 	_ "embed"
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"text/template"
@@ -19,6 +20,7 @@ var page string
 var figures = map[string]bench.Figure{
 	"rate": bench.Rate, "throughput": bench.Throughput, "time": bench.Time, "cpu": bench.CPU, "memory": bench.Memory,
 	"p50": bench.P50, "p99": bench.P99, "p999": bench.P999, "max": bench.Longest, "growth": bench.Growth,
+	"pause":   {Name: "longest pause of the client", Of: func(r bench.Result) float64 { return r.Pause * 1e3 }, Format: bench.Longest.Format},
 	"count":   {Name: "count", Of: func(r bench.Result) float64 { return float64(r.Messages) }, Format: format("%.0f")},
 	"share":   {Name: "rate to limit", Of: toLimit(bench.Rate), Format: func(v float64) string { return fmt.Sprintf("%.0f %%", 100*v) }},
 	"cpuTo":   {Name: "CPU to limit", Of: toLimit(bench.CPU), Format: format("%.1f ×")},
@@ -150,12 +152,16 @@ func (p *report) Plot(name, title, modes, column string) (string, error) {
 	return fmt.Sprintf("![%s](%s)", title, file), writeFile(filepath.Join(p.dir, file), barChart(title, p.Records.rows(modes), figures[column]))
 }
 
+// ourVersion matches the commit in a setting. The results keep it, and the manual names none.
+var ourVersion = regexp.MustCompile(`Gantry [^,]*, `)
+
 // Settings returns the different settings in which some modes were measured.
 func (p *report) Settings(modes string) (all []string) {
 	for _, r := range p.Records {
 		if len(records{r}.rows(modes)) == 0 {
 			continue
 		}
+		r.Setting = ourVersion.ReplaceAllString(r.Setting, "")
 		if r.Scale < 1 {
 			r.Setting += fmt.Sprintf(". **A trial at scale %v: its figures say nothing about speed**", r.Scale)
 		}

@@ -26,7 +26,7 @@ type runner struct {
 
 // runStep gives the step its own directory, so that a killed program leaves nothing.
 func (o options) runStep(ctx context.Context, s step) record {
-	longest := o.timeout + o.mixedTime + time.Duration(o.rounds*len(brokers))*(mostWarmUps*o.warmUp+o.steadyTime)
+	longest := o.timeout + time.Duration(o.rounds*len(brokers))*(mostWarmUps*o.warmUp+o.steadyTime)
 	if s.name == enduranceMode {
 		longest = o.timeout + o.enduranceTime
 	}

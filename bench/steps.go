@@ -41,11 +41,6 @@ var steps = slices.Concat([]step{
 	{"java-broker", javaBroker("5.4.0", forTheJIT, pacedSends, create("topics", 500), create("groups", 500))},
 	{"store-2", benchStore(repeated)},
 	{"store-3", benchStore(repeated)},
-	{"mixed-gantry", mixed(gantryBroker)},
-	{"mixed-nats", mixed(natsBroker)},
-	{"mixed-nats-async", mixed(natsAsyncBroker)},
-	{"mixed-kafka", mixed(kafkaBroker)},
-	{"mixed-rocketmq", mixed(rocketMQBroker)},
 }, steadySteps(), []step{{"queues", benchStore("open-queues")}})
 
 const repeated = "burst,size-64,size-256,writers-4,writers-16,batch-32,sync-1,sync-64,sync-1024"

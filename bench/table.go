@@ -12,7 +12,7 @@ import (
 func promiseOf(mode, name string) string {
 	_, isWay := wayOf(mode)
 	i := slices.IndexFunc(brokers, func(b broker) bool { return b.name == name })
-	if i < 0 || !isWay && mode != "mixed" {
+	if i < 0 || !isWay {
 		return ""
 	}
 	return brokers[i].promise
@@ -66,25 +66,6 @@ func times(v float64) string {
 		return ""
 	}
 	return fmt.Sprintf(" **%.2f ×**", v)
-}
-
-// Mixed shows a line for each broker that had a mixed run.
-func (p *report) Mixed(columnList string) string {
-	rows, columns := p.Records.rows("mixed"), strings.Fields(columnList)
-	if len(rows) == 0 {
-		return "Not measured."
-	}
-	text := tableHead("| | a confirmed message is |", columns)
-	for _, w := range rows {
-		text += fmt.Sprintf("\n| %s | %s |", w.name, promiseOf(w.mode, w.name))
-		for _, c := range columns {
-			text += w.cell(figures[c], false) + " |"
-		}
-		if w.kind == peer {
-			p.noteLosses(find(rows, ourName), w, columns)
-		}
-	}
-	return text
 }
 
 // Everyday shows a table for each steady load that was measured, with the range of its rounds.

@@ -96,5 +96,5 @@ func TestPageShowsEverySteadyLoad(t *testing.T) {
 		t.Errorf("want three borrowed lines and no long run, got %d in:\n%s", n, page)
 	}
 	long := bench.Result{Name: ourName, Mode: enduranceMode, Offered: 10, PerSecond: 10, Seconds: 60, Max: 42}
-	check(pageOf(long), "one long run", "\n| gantry | | 60.0 s | | | | 42.0 ms | |\n")
+	check(pageOf(long), "one long run", "\n| gantry | | 60.0 s | | | | 42.0 ms | | |\n")
 }

@@ -83,6 +83,7 @@ func (f *Follower) Measure(ctx context.Context, s Sends, p wire.Producer) (Resul
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	r.setLatencies(f.waits)
+	r.Pause = sent.Pause
 	return r, err
 }
 

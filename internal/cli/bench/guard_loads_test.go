@@ -105,6 +105,28 @@ func (r round) broker(t *testing.T) {
 	runtime.GC()
 	r["broker pop"], err = Consume(t.Context(), os.Getpid(), 0, Share{popper, n / storeQueues})
 	must(t, err)
+	r["broker delivery"] = deliver(t, pair)
+}
+
+// deliver sends at a rate at which each message finds a waiting pull, and travels alone. It includes lean clients.
+func deliver(t *testing.T, pair *gantrytest.Pair) Result {
+	const topic = "Delivered"
+	pair.CreateTopic(gantrytest.Topic{Name: topic, Queues: 2})
+	connect := func() wire.Remoting {
+		conn, err := net.Dial("tcp", pair.Addr)
+		must(t, err)
+		return wire.Remoting{Conn: wire.NewConn(conn, time.Minute), Group: group, Topic: topic}
+	}
+	follower := Follow(connect().Puller([]wire.Position{{Queue: 0}, {Queue: 1}}, batchSize, true))
+	defer follower.Close()
+	var res Result
+	for _, messages := range []int{50, 250} { // the first warm up
+		var err error
+		sends := Sends{Messages: messages, Batch: 1, InFlight: 16, Rate: 500, PIDs: []int{os.Getpid()}}
+		res, err = follower.Measure(t.Context(), sends, connect().Producer([]int32{0, 1}, make([]byte, guardCase.Size)))
+		must(t, err)
+	}
+	return res
 }
 
 // exchange reads so many answers after each write, and returns their bytes in all.

@@ -60,11 +60,12 @@ func (s Sends) Run(ctx context.Context, producers ...wire.Producer) (Result, err
 		running.Go(func() { p.run(ctx, fail) })
 	}
 	running.Wait()
-	sent := 0
+	sent, pause := 0, time.Duration(0)
 	for _, p := range pipes {
-		sent += p.confirmed
+		sent, pause = sent+p.confirmed, max(pause, p.pause)
 	}
 	r := before.result(sent)
+	r.Pause = float64(pause) / float64(time.Millisecond)
 	r.setLatencies(waits)
 	return r, context.Cause(ctx)
 }
@@ -98,6 +99,7 @@ type pipeline struct {
 	began  time.Time
 	stride int
 	out    []byte
+	pause  time.Duration // see Result.Pause
 
 	mu        *sync.Mutex // shared by the pipelines of a run, and never held across I/O
 	waits     latencies
@@ -145,7 +147,10 @@ func (p *pipeline) run(ctx context.Context, fail func(error)) {
 		case ended && idle:
 			return
 		case room && !ended && p.Punctual:
-			sleepExactly(time.Until(due))
+			if d := time.Until(due); d > 0 {
+				sleepExactly(d)
+				p.pause = max(p.pause, time.Since(due))
+			}
 			continue
 		case room && !ended:
 			timer.Reset(time.Until(due))

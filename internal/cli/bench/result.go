@@ -31,6 +31,8 @@ type Result struct {
 	P99    float64 `json:"p99Ms,omitempty"`
 	P999   float64 `json:"p999Ms,omitempty"`
 	Max    float64 `json:"maxMs,omitempty"`
+	// Pause is the longest time by which a punctual client itself has woken too late: the machine stood still.
+	Pause float64 `json:"pauseMs,omitempty"`
 	// Growth is the time of the last tenth of the calls over that of the first.
 	Growth float64 `json:"growth,omitempty"`
 

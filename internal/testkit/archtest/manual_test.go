@@ -258,10 +258,6 @@ func history(pages map[string]string) (faults []string) {
 
 func TestUserPagesDescribeThePresent(t *testing.T) {
 	pages := manualPages(t, os.DirFS(root(t)))
-	// This exception ends by itself when the page has a single set of figures.
-	if page := "docs/reference/performance.md"; strings.Contains(pages[page], "810ba3b") {
-		delete(pages, page)
-	}
 	for _, fault := range history(pages) {
 		t.Errorf("%s; only %s has earlier releases, by their numbers", fault, upgradePage)
 	}
