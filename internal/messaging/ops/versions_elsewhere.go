@@ -67,6 +67,7 @@ type inquiries struct {
 	stored metadata.VersionTable // as it was at the start or the promotion
 	open   map[groupTopic]inquiry
 	done   map[groupTopic]bool
+	serial uint64
 	// tried is closed after the first attempt of the newest inquiry. Requests wait for that until patientUntil.
 	tried        chan struct{}
 	isUntried    bool // that attempt has not begun
@@ -74,7 +75,8 @@ type inquiries struct {
 }
 
 type inquiry struct {
-	began time.Time
+	serial uint64 // tells it from an earlier inquiry about the same group and topic
+	began  time.Time
 	// waitsUntil is when messages stop waiting for the inquiry.
 	waitsUntil time.Time
 	// doubtsUntil is when a subscription that has not reached this broker can no longer count.
@@ -83,11 +85,12 @@ type inquiry struct {
 	ends []message.QueueOffset
 }
 
-// restart forgets which inquiries are done.
+// restart forgets all inquiries.
 func (in *inquiries) restart() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.stored, in.done = in.b.env.Versions.Table(), make(map[groupTopic]bool)
+	clear(in.open)
 }
 
 // forget lets a group or a topic that is deleted and created again be asked about again.
@@ -95,6 +98,7 @@ func (in *inquiries) forget(match func(group, topic string) bool) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	maps.DeleteFunc(in.done, func(key groupTopic, _ bool) bool { return match(key.group, key.topic) })
+	maps.DeleteFunc(in.open, func(key groupTopic, _ inquiry) bool { return match(key.group, key.topic) })
 }
 
 // begin opens the inquiry about a group and a topic, unless it is done. It returns the inquiry if it is open.
@@ -110,7 +114,8 @@ func (in *inquiries) begin(group, topic string) (q inquiry, isOpen bool) {
 	}
 	// A member that runs finds this broker within SpreadGrace. One that leaves before still counts for one wait.
 	now := time.Now()
-	q = inquiry{began: now, waitsUntil: now.Add(conflict.Grace), doubtsUntil: now.Add(conflict.SpreadGrace + wait)}
+	in.serial++
+	q = inquiry{serial: in.serial, began: now, waitsUntil: now.Add(conflict.Grace), doubtsUntil: now.Add(conflict.SpreadGrace + wait)}
 	if !slices.ContainsFunc(in.stored[group], func(v metadata.Version) bool { return v.Topic == topic }) {
 		q.waitsUntil = q.doubtsUntil // this broker knows none of the group's subscriptions to the topic
 	}
@@ -190,8 +195,10 @@ func (in *inquiries) attempt(ctx context.Context) (after time.Duration) {
 			in.b.versions.saveGroup(key.group)
 		}
 		q := open[key]
-		if err == nil && refusal == nil || in.isPointless(key, &q) {
-			in.finish(key)
+		// A group that no longer waits, or a topic that is gone, is asked about again when it returns.
+		concerns := in.b.subscriptionWait(key.group) > 0 && in.b.readQueues(key.topic) > 0
+		if !concerns || err == nil && refusal == nil || in.isPointless(key, &q) {
+			in.finish(key, q, concerns)
 			continue
 		}
 		// A refusal lasts, so it is only worth waiting for the members that run: they tell their subscriptions themselves.
@@ -213,9 +220,6 @@ func (in *inquiries) attempt(ctx context.Context) (after time.Duration) {
 // isPointless reports whether the group has read all messages that a response could concern.
 func (in *inquiries) isPointless(key groupTopic, q *inquiry) bool {
 	queues := in.b.readQueues(key.topic)
-	if in.b.subscriptionWait(key.group) == 0 || queues == 0 {
-		return true
-	}
 	if time.Now().Before(q.doubtsUntil) {
 		return false
 	}
@@ -237,16 +241,20 @@ func (in *inquiries) isPointless(key groupTopic, q *inquiry) bool {
 func (in *inquiries) keep(key groupTopic, q inquiry) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	in.open[key] = q
+	if in.open[key].serial == q.serial {
+		in.open[key] = q
+	}
 }
 
-func (in *inquiries) finish(key groupTopic) {
+func (in *inquiries) finish(key groupTopic, q inquiry, isDone bool) {
 	in.mu.Lock()
 	if len(in.done) >= maxInquiries {
 		clear(in.done)
 	}
-	delete(in.open, key)
-	in.done[key] = true
+	if in.open[key].serial == q.serial {
+		delete(in.open, key)
+		in.done[key] = isDone
+	}
 	in.mu.Unlock()
 	in.wake(key)
 }

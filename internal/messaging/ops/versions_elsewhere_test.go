@@ -108,3 +108,22 @@ func TestBacklogFromTheTimeOfADoubtIsCounted(t *testing.T) {
 		}
 	})
 }
+
+func TestInquiryWithoutAResponseIsNotDone(t *testing.T) {
+	for name, steps := range map[string][2]func(*rig){
+		"the topic is made again": {func(r *rig) { r.want(r.DeleteTopic(r.t.Context(), "T"), nil) }, func(r *rig) { r.createTopic("T", 1) }},
+		"the group waits again":   {func(r *rig) { r.setAttributes("-subscription.conflict", "") }, func(r *rig) { r.setAttributes("+subscription.conflict", "wait") }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			deploying(t, func(r *rig) {
+				r.besideSilentBroker()
+				r.subscriberOf("a").pops("")
+				steps[0](r)
+				time.Sleep(time.Hour)
+				steps[1](r)
+				r.sendTags("b0 a1")
+				r.subscriberOf("a").pops("")
+			})
+		})
+	}
+}

@@ -66,7 +66,7 @@ func (s *survey) versionsOf(ctx context.Context, key groupTopic) (versions []met
 	// Only a master registers topics. So a broker whose slaves have returned first is in no route, and may have any topic.
 	mayHave := func(b rosterwire.Broker) bool { return !b.HasVanished() || b.MayHave(key.topic) }
 	if at := slices.IndexFunc(s.absent, mayHave); at >= 0 {
-		err = fmt.Errorf(`broker %[1]s has no master; start it, or run "gantry cluster retire %[1]s" if it will not return`, s.absent[at].Name)
+		err = fmt.Errorf(`broker %[1]s has no master; start it, or if it will not return, stop its slaves and run "gantry cluster retire %[1]s"`, s.absent[at].Name)
 	}
 	for _, addr := range s.routes[i].addrs {
 		if _, asked := s.failed[addr]; !asked {
