@@ -45,7 +45,7 @@ func (p *pass) countRunningTime(ctx context.Context) error {
 		p.unsavedRan.Store(0)
 		return nil
 	}
-	if !isWithin(p.waitedAt.Load(), requestTimeout) || p.unsavedRan.Add(elapsed.Milliseconds()) < ranInterval.Milliseconds() {
+	if !isWithin(p.waitedAt.Load(), requestTimeout+maxRest) || p.unsavedRan.Add(elapsed.Milliseconds()) < ranInterval.Milliseconds() {
 		return nil
 	}
 	return p.publishLedger(ctx, p.addRan)

@@ -48,7 +48,7 @@ func (p *pass) skipsQueues() bool {
 		r.seen = now
 		r.stir()
 	}
-	skips := time.Since(*r.stirredAt.Load()) >= restAfter && time.Now().Before(r.nextRound) && !p.diskIsFilling()
+	skips := time.Since(*r.stirredAt.Load()) >= restAfter && time.Now().Before(r.nextRound) && !p.wantsHelp.Load() && !p.isFull() && !p.diskIsFilling()
 	r.isResting.Store(skips)
 	return skips
 }

@@ -15,7 +15,7 @@ func TestPassesSkipManyQueuesUntilTheLogRolls(t *testing.T) {
 			must(r.Store.Store.Put(background, &message.Message{Topic: "T", QueueID: id, Body: fmt.Append(nil, id)}))
 		}
 		r.check(r.Store.Store.WaitDispatched(background))
-		p := &pass{Store: r.Store}
+		p := &pass{Store: &Store{Store: r.Store.Store, env: r.env}} // beside the rig's own passes
 		wantSkip := func(when string, want bool) {
 			t.Helper()
 			if p.skipsQueues() != want {

@@ -92,7 +92,6 @@ func (s *Store) Run(ctx context.Context) {
 // A pass looks at every queue once.
 type pass struct {
 	*Store
-	rest      rest
 	pauses    sync.Map  // the time.Time until which a piece of work is left alone
 	countedAt time.Time // up to here the running time is counted
 	namedAt   time.Time // when topics last got generations

@@ -100,6 +100,7 @@ type Store struct {
 	unsavedRan    atomic.Int64              // ms of running time that the ledger lacks
 	waitedAt      atomic.Pointer[time.Time] // when something last waited for the running time
 	diskIsFull    atomic.Bool
+	rest          rest
 	refusedAt     atomic.Pointer[time.Time] // when the place last had no room for a write
 	deletionWaits base.RefusalLog
 

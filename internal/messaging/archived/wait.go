@@ -98,6 +98,7 @@ func (q *queue) readerFailed(err error) {
 	q.s.fail(q.name, q.explain(err))
 	q.missed.Store(errors.Is(err, objects.ErrNotFound))
 	q.doubted.Store(true)
+	q.s.rest.stir()
 }
 
 // A viewRead is a Wait for a new view.
