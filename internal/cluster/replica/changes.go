@@ -164,9 +164,12 @@ func (q *Quorum) awaitTables(ctx context.Context, version int64, hadSlaves bool)
 	began, timeout := time.Now(), settings.SlaveTimeout.Of(q.config().Settings)
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	patience := max(timeout/2, joinWithin)
+	overdue := time.AfterFunc(patience+confirmInterval, q.review) // the senders of an idle master review rarely
+	defer overdue.Stop()
 	for {
 		reviewed := q.tables.reviewed.Wait()
-		final, err := q.reportDone(version, hadSlaves, time.Since(began) > max(timeout/2, joinWithin))
+		final, err := q.reportDone(version, hadSlaves, time.Since(began) > patience)
 		if err == nil {
 			return nil
 		}
