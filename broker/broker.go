@@ -49,7 +49,7 @@ type Options struct {
 	Dir    string
 	Config Config
 	// Store are the options of the store. StoreHost, FS and Logger are the
-	// broker's to set; IsBatchTopic, Events.Arrived, Events.Dispatched, Events.Scheduled and
+	// broker's to set; IsBatchTopic, Events.Arrived, Events.AfterArrivals, Events.Scheduled and
 	// Events.Delivered are called beside its own.
 	Store store.Options
 

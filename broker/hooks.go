@@ -55,12 +55,12 @@ func (h *storeHooks) install(so *store.Options, counters *stats.Counters) {
 			own.Events.Arrived(a)
 		}
 	}
-	so.Events.Dispatched = func(upTo message.PhysicalOffset) {
+	so.Events.AfterArrivals = func() {
 		if o := h.ops.Load(); o != nil {
-			o.Dispatched()
+			o.AfterArrivals()
 		}
-		if own.Events.Dispatched != nil {
-			own.Events.Dispatched(upTo)
+		if own.Events.AfterArrivals != nil {
+			own.Events.AfterArrivals()
 		}
 	}
 	so.Events.QueueRestarted = func(topic string, queueID int32) {

@@ -20,7 +20,7 @@ func (s *Store) dispatchEnv() dispatch.Env {
 }
 
 func (s *Store) newDispatcher(at dispatch.Position) *dispatch.Dispatcher {
-	events := dispatch.Events{Arrived: s.arrived, Restarted: s.queueRestarted, Moved: s.opts.Events.Dispatched}
+	events := dispatch.Events{Arrived: s.arrived, Restarted: s.queueRestarted, Moved: s.opts.Events.Dispatched, Released: s.opts.Events.AfterArrivals}
 	return dispatch.New(s.dispatchEnv(), events, at)
 }
 

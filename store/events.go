@@ -14,6 +14,9 @@ type Events struct {
 	// Arrived: a message can be read at this queue and offset. The broker
 	// wakes waiting consumers.
 	Arrived func(Arrival)
+	// AfterArrivals follows one or more calls of Arrived on the same goroutine. Unlike the other
+	// functions it may read messages from the store. Several goroutines may call it at once.
+	AfterArrivals func()
 	// QueueRestarted: on a follower, a queue begins again at offset 0, because the
 	// leader has removed its topic. The dispatcher calls it.
 	QueueRestarted func(topic string, queueID int32)
@@ -23,8 +26,7 @@ type Events struct {
 	// Delivered: the delay of a message for topic is over, and it was put there
 	// with a record of size bytes.
 	Delivered func(topic string, size int)
-	// Dispatched: all messages before the offset are in their queues. It follows
-	// the calls of Arrived for them, holds no lock, and may read from the store.
+	// Dispatched: all messages before the offset are in their queues.
 	Dispatched func(upTo message.PhysicalOffset)
 	// Checkpointed: everything before the offset is on stable storage in log,
 	// queues and index, and the checkpoint says so.

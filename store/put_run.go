@@ -34,7 +34,7 @@ func (s *Store) PutRun(items []PutItem) (flushTo message.PhysicalOffset) {
 }
 
 // PutRunAndDispatch is PutRun for a few messages for which readers wait. It makes them readable on the
-// caller's goroutine if that needs no wait, and then calls Events.Arrived and Events.Dispatched there.
+// caller's goroutine if that needs no wait, and then calls Events.Arrived and Events.AfterArrivals there.
 // That spares the readers the time in which another thread wakes.
 func (s *Store) PutRunAndDispatch(items []PutItem) (flushTo message.PhysicalOffset) {
 	flushTo = s.putRun(items, sent, quietly)

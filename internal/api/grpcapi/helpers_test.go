@@ -28,7 +28,6 @@ import (
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
-	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
 )
@@ -84,9 +83,9 @@ func (r *rig) start() {
 			if o := opened.Load(); o != nil {
 				o.Arrived(a)
 			}
-		}, Dispatched: func(message.PhysicalOffset) {
+		}, AfterArrivals: func() {
 			if o := opened.Load(); o != nil {
-				o.Dispatched()
+				o.AfterArrivals()
 			}
 		}},
 	}))

@@ -28,7 +28,6 @@ import (
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/internal/vnet/memnet"
-	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
 )
@@ -120,9 +119,9 @@ func openEdge(t testing.TB, opts broker.Options) *edge {
 	so.StoreHost, so.FS, so.Logger, so.Now, so.Timers = b.StoreHost, fs, b.Log, b.Now, true
 	so.IsBatchTopic = func(topic string) bool { return opened.Load() && b.Topics.IsBatch(topic) }
 	so.Events.Delivered = b.Counters.Delivered
-	so.Events.Dispatched = func(message.PhysicalOffset) {
+	so.Events.AfterArrivals = func() {
 		if opened.Load() {
-			b.Ops.Dispatched()
+			b.Ops.AfterArrivals()
 		}
 	}
 	so.Events.Arrived = func(a store.Arrival) {

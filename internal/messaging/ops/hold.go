@@ -125,7 +125,7 @@ func (h *holds) queue(p *pull) bool {
 	return !h.closed
 }
 
-// Arrived wakes the pulls and pops that wait for a message; see store.Events.Arrived. Dispatched must follow.
+// Arrived wakes the pulls and pops that wait for a message; see store.Events.Arrived. AfterArrivals must follow.
 func (b *Broker) Arrived(a store.Arrival) {
 	b.pops.Arrived(a)
 	if b.light {
@@ -216,7 +216,7 @@ func (b *Broker) StopHolding() {
 		h.timer.Stop()
 	}
 	h.mu.Unlock()
-	b.Dispatched()
+	b.AfterArrivals()
 	h.fresh.wg.Wait()
 	h.wakers.wait()
 	h.wg.Wait()

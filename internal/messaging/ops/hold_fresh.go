@@ -43,7 +43,7 @@ func (f *freshPulls) add(p *pull) bool {
 	return true
 }
 
-// A delivery is pooled memory for Dispatched.
+// A delivery is pooled memory for AfterArrivals.
 type delivery struct {
 	pulls  []*pull
 	outbox base.Outbox
@@ -51,8 +51,8 @@ type delivery struct {
 
 var deliveries = sync.Pool{New: func() any { return new(delivery) }}
 
-// Dispatched resumes the pulls for which Arrived has found fresh messages; see store.Events.Dispatched.
-func (b *Broker) Dispatched() {
+// AfterArrivals resumes the pulls for which Arrived has found fresh messages; see store.Events.AfterArrivals.
+func (b *Broker) AfterArrivals() {
 	h := b.holds
 	if h.fresh.waiting.Load() == 0 {
 		return
@@ -62,7 +62,9 @@ func (b *Broker) Dispatched() {
 	d.pulls, h.fresh.pulls = h.fresh.pulls, d.pulls
 	h.fresh.waiting.Store(0)
 	h.mu.Unlock()
-	defer h.fresh.wg.Add(-len(d.pulls))
+	if n := len(d.pulls); n > 0 { // another goroutine may have taken them
+		defer h.fresh.wg.Add(-n)
+	}
 	for _, p := range d.pulls {
 		if !p.resumeAtOnce(&d.outbox) {
 			h.wakers.add(p)

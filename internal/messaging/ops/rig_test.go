@@ -114,9 +114,9 @@ func (r *rig) open(change ...func(*options)) {
 	if so.Now == nil {
 		so.Now = func() int64 { return time.Now().UnixMilli() }
 	}
-	so.Events.Dispatched = func(message.PhysicalOffset) {
+	so.Events.AfterArrivals = func() {
 		if b := opened.Load(); b != nil {
-			b.Dispatched()
+			b.AfterArrivals()
 		}
 	}
 	so.Events.Arrived = func(a store.Arrival) {

@@ -4,7 +4,7 @@ package dispatch
 // thread for a few records takes longer than dispatching them. Assist waits for no lock and writes no
 // file: what would need that is left to Run.
 func (d *Dispatcher) Assist() {
-	moved := d.unindexed.count.Load() < maxUnindexed-maxRun && d.mu.TryLock() && d.assistAndUnlock()
+	moved := d.unindexed.count.Load() < maxUnindexed/2 && d.mu.TryLock() && d.assistAndUnlock()
 	if d.To() < d.w.Log.Confirmed() {
 		d.w.Log.Announce()
 	}

@@ -11,6 +11,16 @@ func (r *rig) appendAndAssist() {
 	r.Assist()
 }
 
+// The broker resumes woken pulls in Released. After a promotion, Drain may be the last to dispatch.
+func TestDrainReleasesWhatHasArrived(t *testing.T) {
+	r, released := newRig(t, 1<<20), 0
+	r.events.Released = func() { released = r.arrived }
+	r.append(3)
+	if must(t, r.Drain(t.Context())); released != 3 {
+		t.Errorf("%d of %d records are released", released, r.arrived)
+	}
+}
+
 func TestAssistLeavesToRunWhatWouldWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 1<<20)

@@ -19,7 +19,8 @@ import (
 type Events struct {
 	Arrived   func([]Item)                    // the records can be read; the dispatcher is held
 	Restarted func(topic string, id int32)    // a follower's queue begins again at 0
-	Moved     func(to message.PhysicalOffset) // after each Arrived, when the dispatcher is no longer held
+	Moved     func(to message.PhysicalOffset) // never called concurrently
+	Released  func()                          // after each Arrived, when the dispatcher is no longer held
 }
 
 // Dispatcher follows the end of the log. Puts feed it with their records, and it
@@ -34,6 +35,7 @@ type Dispatcher struct {
 	w  writer
 
 	to       atomic.Int64   // = w.at.To
+	moving   sync.Mutex     // held while Events.Moved runs
 	Progress base.Broadcast // woken when To has moved
 	skipped  atomic.Int64
 
@@ -110,7 +112,8 @@ func (d *Dispatcher) Drain(ctx context.Context) error {
 	defer d.CatchUpIndex()
 	for end := d.w.Log.End(); d.To() < end; {
 		before := d.To()
-		if _, err := d.step(ctx, d.visibleEnd()); err != nil {
+		_, err := d.step(ctx, d.visibleEnd())
+		if d.released(); err != nil {
 			return fmt.Errorf("dispatch the last records: %w", err)
 		}
 		if d.To() == before && before < end {

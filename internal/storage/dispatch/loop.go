@@ -69,10 +69,19 @@ func (d *Dispatcher) round(ctx context.Context, end message.PhysicalOffset) (tot
 }
 
 func (d *Dispatcher) moved() {
+	d.released()
 	if d.events.Moved != nil {
+		d.moving.Lock()
+		defer d.moving.Unlock()
 		d.events.Moved(d.To())
 	}
 	d.Progress.Wake()
+}
+
+func (d *Dispatcher) released() {
+	if d.events.Released != nil {
+		d.events.Released()
+	}
 }
 
 // awaitVisible waits until visibleEnd may have passed a position.

@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	// indexAtOnce is the number of records at which the indexer is woken.
-	indexAtOnce = 512
+	// indexAtOnce is the number of records and keys at which the indexer is woken.
+	indexAtOnce = 1 << 11
 	// maxUnindexed is the number at which the dispatcher waits for it.
-	maxUnindexed = 1 << 15
+	maxUnindexed = 1 << 16
 )
 
 // unindexed holds the records that are in their queues and not yet in the index.
@@ -22,7 +22,7 @@ const (
 // no delivery should wait for that. So a goroutine of its own writes them, many at once. Whoever needs
 // the index to be complete calls CatchUpIndex first.
 type unindexed struct {
-	count atomic.Int32
+	count atomic.Int32  // of the records and keys in filling
 	due   chan struct{} // of capacity 1
 
 	writing sync.Mutex // comes after Dispatcher.mu, and guards taken
@@ -61,7 +61,10 @@ func (e *Env) writeIndex(r *indexRun) {
 			e.Failed("index", err)
 		}
 	}
-	r.records, r.hashes = r.records[:0], r.hashes[:0]
+	clear(r.records) // they may point into memory that hashes has outgrown
+	if r.records, r.hashes = r.records[:0], r.hashes[:0]; cap(r.hashes) > 2*maxUnindexed {
+		r.hashes = nil
+	}
 }
 
 // indexLater implements writer.index. The dispatcher is held.
@@ -69,7 +72,8 @@ func (d *Dispatcher) indexLater(items []Item, hashes []int32) {
 	u := &d.unindexed
 	u.mu.Lock()
 	u.filling.add(items, hashes)
-	n := u.count.Add(int32(len(items)))
+	n := int32(len(u.filling.records) + len(u.filling.hashes))
+	u.count.Store(n)
 	u.mu.Unlock()
 	if n >= maxUnindexed {
 		d.CatchUpIndex()
