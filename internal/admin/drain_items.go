@@ -88,7 +88,7 @@ func (i *DrainItem) describe(broker string) {
 			advise(phrase.Of("The last message of delay level %d is due in %v. Leave the broker running until then.", i.Level, wait))
 		} else if wait > farTimer {
 			advise(phrase.Of("The next timer of %s is due in %v. Leave the broker running until its last one, or have the application send these messages again and recall them here.", i.Topic, wait),
-				"gantry admin delayed -t "+topic)
+				"gantry admin delayed -t "+topic, "gantry admin delayed") // the first leaves out a broker on which the topic is deleted
 		}
 	case drainwire.Transactions:
 		i.What = phrase.Of("open transactions")
@@ -118,7 +118,7 @@ func (i *DrainItem) describe(broker string) {
 		}
 	case drainwire.Archive:
 		i.What = phrase.Of("archive")
-		advise(phrase.Of("Only this broker serves these kept messages of %s. Copy what is still needed, then leave them behind with --force.", i.Topic))
+		advise(phrase.Of("Only this broker serves these kept messages of %s. Export what is still needed from the archive and from the store, which has the newest ones. Then leave them behind with --force.", i.Topic))
 	case drainwire.Broadcast:
 		i.What = phrase.Of("broadcast")
 		advise(phrase.Of("The members of group %s keep their own offsets in %s. See that they have caught up, then use --force.", i.Group, i.Topic))
