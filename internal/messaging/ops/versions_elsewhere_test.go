@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/conflict"
@@ -102,6 +103,7 @@ func TestBacklogFromTheTimeOfADoubtIsCounted(t *testing.T) {
 		r.wantConflicts(0, 2)
 
 		time.Sleep(doubtInterval)
+		synctest.Wait() // the last attempt may be due at this very moment
 		asked := other.asked.Load()
 		if time.Sleep(time.Hour); other.asked.Load() != asked {
 			r.t.Error("the inquiry goes on after the group has read all that it concerns")
