@@ -36,6 +36,13 @@ func BenchmarkIdleArchive(b *testing.B) {
 	}
 	put("Other", 0, logFile*3/4) // it closes the log file
 	time.Sleep(45 * time.Second) // for the copies, and until the archive rests
+	var copies int64
+	for _, topic := range br.ops.ArchiveStatus().Topics {
+		copies += topic.Archived
+	}
+	if copies != topics*queues {
+		b.Fatalf("the archive has %d of %d messages", copies, topics*queues)
+	}
 	cpu := cpuTime()
 	for b.Loop() {
 		time.Sleep(time.Minute)
