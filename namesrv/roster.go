@@ -32,6 +32,7 @@ const (
 type rosterFile struct {
 	fsys     vfs.FS
 	path     string // "": no file
+	began    int64  // see rosterwire.Roster
 	unread   string // why the file was not read at the start
 	unsaved  atomic.Pointer[string]
 	failures base.RefusalLog
@@ -45,15 +46,20 @@ type rosterFile struct {
 
 type rosterContent struct {
 	Brokers []rosterEntry `json:"brokers"`
+	Began   int64         `json:"beganTimestamp,omitempty"`
 }
 
 func (s *Server) loadRoster(fsys vfs.FS, dir string) {
+	f := &s.roster
+	f.began = s.routes.now().UnixMilli()
 	if dir == "" {
 		return
 	}
-	f := &s.roster
 	f.fsys, f.path = fsys, filepath.Join(dir, rosterFileName)
-	_, cause, err := javajson.Load(fsys, f.path, func(c rosterContent) { s.routes.restoreRoster(c.Brokers) })
+	_, cause, err := javajson.Load(fsys, f.path, func(c rosterContent) {
+		f.began = c.Began
+		s.routes.restoreRoster(c.Brokers)
+	})
 	f.mu.saver.Damaged = cause != nil || err != nil
 	if err != nil {
 		f.unread = fmt.Sprintf("%s could not be read at its start", rosterFileName)
@@ -91,7 +97,7 @@ func (s *Server) saveRoster() error {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	data, _ := json.Marshal(rosterContent{s.routes.rosterEntries(true)}) // strings and integers cannot fail
+	data, _ := json.Marshal(rosterContent{s.routes.rosterEntries(true), f.began}) // strings and integers cannot fail
 	if bytes.Equal(data, f.mu.saved) {
 		return nil
 	}
@@ -108,7 +114,7 @@ func (s *Server) saveRoster() error {
 
 // describeRoster returns the value of rosterwire.Field.
 func (s *Server) describeRoster() string {
-	r := rosterwire.Roster{Now: s.routes.now().UnixMilli(), Brokers: []rosterwire.Broker{}, Problem: s.roster.unread}
+	r := rosterwire.Roster{Now: s.routes.now().UnixMilli(), Brokers: []rosterwire.Broker{}, Began: s.roster.began, Problem: s.roster.unread}
 	if problem := s.roster.unsaved.Load(); problem != nil {
 		r.Problem = *problem
 	}

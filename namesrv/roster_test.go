@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/rpc/rosterwire"
@@ -87,6 +88,33 @@ func TestRosterIsBounded(t *testing.T) {
 	if b := r.Brokers[0]; b.TopicCount != 100 || len(b.Topics) == 0 || len(b.Topics) == 100 || !b.MayHave(topics[99]) {
 		t.Errorf("%d of %d topics", len(b.Topics), b.TopicCount)
 	}
+}
+
+func TestRosterTellsWhenItBegan(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fsys := memfs.New()
+		ageAfterStart := func(dir string) time.Duration {
+			s, err := newServer(Options{FS: fsys, Dir: dir})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer s.server.Close()
+			time.Sleep(time.Minute)
+			r, err := rosterwire.Decode(s.describeRoster())
+			if err != nil || s.saveRoster() != nil {
+				t.Fatal("the roster cannot be read or saved:", err)
+			}
+			return r.Age(r.Began)
+		}
+		for i, start := range []struct {
+			dir  string
+			want time.Duration
+		}{{"/names", time.Minute}, {"/names", 2 * time.Minute}, {"/empty", time.Minute}, {"", time.Minute}} {
+			if got := ageAfterStart(start.dir); got != start.want {
+				t.Errorf("start %d: the roster began %v ago, want %v", i, got, start.want)
+			}
+		}
+	})
 }
 
 func FuzzRosterFile(f *testing.F) {

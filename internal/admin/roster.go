@@ -25,8 +25,7 @@ type Listing struct {
 }
 
 func (a *Admin) listingAt(ctx context.Context, addr string, additions bool) (Listing, error) {
-	req := remoting.NewRequest(remoting.ReqGetBrokerClusterInfo, nil)
-	req.Ext.Set(rosterwire.Field, "true")
+	req := rosterwire.Request()
 	if additions {
 		req.Ext.Set(remark.WantsOwn, "true")
 	}

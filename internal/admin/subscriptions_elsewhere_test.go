@@ -1,6 +1,8 @@
 package admin_test
 
 import (
+	"errors"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -135,6 +137,33 @@ func TestSubscriptionThatOnlyAStoppedBrokerKnows(t *testing.T) {
 					t.Errorf("the old member has got %d messages, and the new one %d", old, fresh)
 				}
 				wantSkips(t, c.Admin, then.skips)
+			})
+		})
+	}
+}
+
+// A name server that has lost its directory knows nothing of a broker that has been down since.
+func TestBrokerWarnsOfARosterThatIsYoungerThanASubscription(t *testing.T) {
+	for age, warns := range map[time.Duration]bool{11 * time.Minute: true, 12 * time.Minute: false} {
+		t.Run(age.String(), func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				pair := admintest.StartPair(t)
+				time.Sleep(age)
+				var log strings.Builder
+				b := pair.StartLoggingBroker(t, "broker-b", &log)
+				opts := client.Options{Network: pair.Network, NameServers: []string{pair.NameServer}}
+				a := adminWith(t, opts)
+				member, err := client.New(opts)
+				if err = errors.Join(err, a.UpdateTopic(t.Context(), b.Addr(), admin.NewTopicConfig("T")), a.UpdateGroup(t.Context(), b.Addr(), waitingGroup())); err != nil {
+					t.Fatal(err)
+				}
+				defer member.Close()
+				popTags(t, member, b.Addr(), "a")
+				synctest.Wait()
+				if strings.Contains(log.String(), "know only the brokers of the last "+age.String()) != warns {
+					t.Errorf("want a warning: %t; the log is:\n%s", warns, &log)
+				}
 			})
 		})
 	}

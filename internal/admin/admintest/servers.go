@@ -2,6 +2,8 @@ package admintest
 
 import (
 	"context"
+	"io"
+	"log/slog"
 	"strings"
 	"testing"
 
@@ -42,6 +44,13 @@ func (p Pair) StartBroker(t testing.TB, name string, settings ...string) *broker
 	return startBroker(t, p.Network, p.NameServer, name, settings)
 }
 
+// StartLoggingBroker is StartBroker for a broker that writes its warnings to log.
+func (p Pair) StartLoggingBroker(t testing.TB, name string, log io.Writer) *broker.Broker {
+	return startBroker(t, p.Network, p.NameServer, name, nil, func(o *broker.Options) {
+		o.Logger = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	})
+}
+
 func startNameServer(t testing.TB, network vnet.Network) (addr string) {
 	names, err := namesrv.Start(t.Context(), namesrv.Options{Listen: "127.0.0.1:0", Network: network})
 	must(t, err)
@@ -49,13 +58,16 @@ func startNameServer(t testing.TB, network vnet.Network) (addr string) {
 	return names.Addr().String()
 }
 
-func startBroker(t testing.TB, network vnet.Network, nameServer, name string, settings []string) *broker.Broker {
+func startBroker(t testing.TB, network vnet.Network, nameServer, name string, settings []string, changes ...func(*broker.Options)) *broker.Broker {
 	o := broker.Options{Dir: "/" + name, FS: memfs.New(), Network: network, Config: broker.NewConfig()}
 	o.Config.BrokerName, o.Config.ListenPort, o.Config.NameServers = name, 0, []string{nameServer}
 	o.Store.CommitLogFileSize, o.Store.ConsumeQueueFileSize, o.Store.IndexSlots, o.Store.IndexEntries = 1<<20, 2000, 100, 4000
 	for _, setting := range settings {
 		name, value, _ := strings.Cut(setting, "=")
 		must(t, o.Set(name, value))
+	}
+	for _, change := range changes {
+		change(&o)
 	}
 	b, err := broker.Start(t.Context(), o)
 	must(t, err)

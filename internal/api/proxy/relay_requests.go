@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base/malformed"
-	"github.com/gantrymq/gantry/internal/rpc/nameservers"
 	"github.com/gantrymq/gantry/internal/rpc/rosterwire"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -121,9 +120,7 @@ func (r *Relay) onlyBroker(ctx context.Context) (string, error) {
 // fetchExpected returns the brokers that a name server lists or has lost within absenceTime. A relay
 // that has just started has not seen those leave. Java's name servers do not tell them.
 func (r *Relay) fetchExpected(ctx context.Context, _ string) (names []string, err error) {
-	req := nameservers.ClusterRequest()
-	req.Ext.Set(rosterwire.Field, "true")
-	resp, err := r.cluster.names.Invoke(ctx, req)
+	resp, err := r.cluster.names.Invoke(ctx, rosterwire.Request())
 	if err != nil {
 		return nil, err
 	}

@@ -22,19 +22,15 @@ import (
 type OtherBrokers interface {
 	// Having returns the address of one member of each broker that has a topic.
 	Having(ctx context.Context, topic string) ([]string, error)
-	// Absent returns the brokers whose master is not registered. Its error matches ErrNoRoster if
-	// the name servers respond, but do not know that.
-	Absent(ctx context.Context) ([]rosterwire.Broker, error)
+	// Absent returns the brokers whose master is not registered. The name servers know nothing of
+	// one that has been down for longer than memory.
+	Absent(ctx context.Context) (absent []rosterwire.Broker, memory time.Duration, err error)
 	// VersionsAt returns the stored subscriptions of a broker. Its error matches ErrNotTold if the broker refuses.
 	VersionsAt(ctx context.Context, addr string) (metadata.VersionTable, error)
 }
 
-var (
-	// ErrNotTold says that another broker refuses to tell its subscriptions.
-	ErrNotTold = errors.New("with access control, give all brokers the same innerClientAuthenticationCredentials")
-	// ErrNoRoster says that only the running brokers can be asked.
-	ErrNoRoster = errors.New("the name servers do not know whether a broker is down, so a subscription that only such a broker knows does not count here; Gantry's name servers know that")
-)
+// ErrNotTold says that another broker refuses to tell its subscriptions.
+var ErrNotTold = errors.New("with access control, give all brokers the same innerClientAuthenticationCredentials")
 
 const (
 	// inquiryInterval is the interval between two attempts while messages wait for an inquiry, and
@@ -187,7 +183,8 @@ func (in *inquiries) attempt(ctx context.Context) (after time.Duration) {
 		if ctx.Err() != nil {
 			return 0
 		}
-		problem := errors.Join(err, refusal, s.noRoster, in.b.versions.remember(key.group, versions))
+		wait := in.b.subscriptionWait(key.group)
+		problem := errors.Join(err, refusal, s.checkMemory(wait), in.b.versions.remember(key.group, versions))
 		if problem != nil {
 			in.lines.Note(in.b.env.Log, slog.LevelWarn, key.group+" "+key.topic, "cannot learn from the topic's other brokers which subscriptions a group has", "group", key.group, "topic", key.topic, "err", problem)
 		}
@@ -196,7 +193,7 @@ func (in *inquiries) attempt(ctx context.Context) (after time.Duration) {
 		}
 		q := open[key]
 		// A group that no longer waits, or a topic that is gone, is asked about again when it returns.
-		concerns := in.b.subscriptionWait(key.group) > 0 && in.b.readQueues(key.topic) > 0
+		concerns := wait > 0 && in.b.readQueues(key.topic) > 0
 		if !concerns || err == nil && refusal == nil || in.isPointless(key, &q) {
 			in.finish(key, q, concerns)
 			continue

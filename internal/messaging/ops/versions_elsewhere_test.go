@@ -21,7 +21,9 @@ type elsewhere struct {
 	asked  atomic.Int64
 }
 
-func (e *elsewhere) Absent(context.Context) ([]rosterwire.Broker, error) { return nil, nil }
+func (e *elsewhere) Absent(context.Context) ([]rosterwire.Broker, time.Duration, error) {
+	return nil, time.Hour, nil
+}
 
 func (e *elsewhere) Having(context.Context, string) ([]string, error) { return []string{"other"}, nil }
 

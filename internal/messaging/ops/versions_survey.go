@@ -5,9 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
+	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/messaging/conflict"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/rosterwire"
 )
@@ -22,7 +25,7 @@ type survey struct {
 
 	absent    []rosterwire.Broker
 	absentErr error
-	noRoster  error
+	memory    time.Duration // see OtherBrokers.Absent
 }
 
 type route struct {
@@ -32,7 +35,7 @@ type route struct {
 
 // beginSurvey looks up the brokers of the topics in keys, which are sorted by topic.
 func beginSurvey(ctx context.Context, others OtherBrokers, keys []groupTopic) *survey {
-	s := &survey{others: others, tables: make(map[string]metadata.VersionTable), failed: make(map[string]error)}
+	s := &survey{others: others, memory: math.MaxInt64, tables: make(map[string]metadata.VersionTable), failed: make(map[string]error)}
 	for _, key := range keys {
 		s.topics = append(s.topics, key.topic)
 	}
@@ -49,14 +52,26 @@ func beginSurvey(ctx context.Context, others OtherBrokers, keys []groupTopic) *s
 }
 
 func (s *survey) noteAbsent(ctx context.Context) {
-	switch absent, err := s.others.Absent(ctx); {
-	case errors.Is(err, ErrNoRoster):
-		s.noRoster = err
-	case err != nil:
+	absent, memory, err := s.others.Absent(ctx)
+	if err != nil {
 		s.absentErr = err
-	default:
-		s.absent = append(s.absent, absent...)
+		return
 	}
+	s.absent, s.memory = append(s.absent, absent...), min(s.memory, memory)
+}
+
+// checkMemory fails if a broker of which the name servers know nothing may have a subscription that
+// still counts. Name servers that have lost their directories look like those of a new cluster, so
+// this is only worth a warning: no message waits for it, and none is counted.
+func (s *survey) checkMemory(wait time.Duration) error {
+	const consequence = "if a broker with this topic is down, a subscription that only it knows does not count here"
+	switch {
+	case s.memory == 0:
+		return fmt.Errorf("the name servers have no roster of brokers: %s", consequence)
+	case s.memory < conflict.SpreadGrace+wait:
+		return fmt.Errorf("the name servers know only the brokers of the last %v: %s", s.memory.Round(time.Second), consequence)
+	}
+	return nil
 }
 
 // versionsOf returns what the brokers have that respond. refusal is for those with ErrNotTold.

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"math"
 	"slices"
+	"time"
 
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/nameservers"
@@ -53,14 +55,16 @@ func (r *Registrar) OthersHaving(ctx context.Context, topic string) ([]string, e
 }
 
 // OthersAbsent returns the brokers of other names that a name server remembers, and whose master is
-// registered with none. isKnown is false if no name server that responds has a complete roster.
-func (r *Registrar) OthersAbsent(ctx context.Context) (absent []rosterwire.Broker, isKnown bool, err error) {
+// registered with none. A broker may be missing if it has been down for longer than memory, which is
+// 0 if no name server that responds has a sound roster.
+func (r *Registrar) OthersAbsent(ctx context.Context) (absent []rosterwire.Broker, memory time.Duration, err error) {
 	servers, running := r.servers(), map[string]bool{r.env.BrokerName: true}
-	responded, isKnown := len(servers) == 0, len(servers) == 0
+	if len(servers) == 0 {
+		return nil, math.MaxInt64, nil
+	}
+	responded := false
 	for roster := range call.All(ctx, r.env.Patience, servers, func(ctx context.Context, s *nameServer) (*rosterwire.Roster, error) {
-		req := remoting.NewRequest(remoting.ReqGetBrokerClusterInfo, nil)
-		req.Ext.Set(rosterwire.Field, "true")
-		resp, err := call.Invoker(r.inquire).Call(ctx, s.addr, req, nil)
+		resp, err := call.Invoker(r.inquire).Call(ctx, s.addr, rosterwire.Request(), nil)
 		if err != nil {
 			return nil, err
 		}
@@ -69,7 +73,9 @@ func (r *Registrar) OthersAbsent(ctx context.Context) (absent []rosterwire.Broke
 		if responded = true; roster == nil {
 			continue
 		}
-		isKnown = isKnown || roster.Problem == ""
+		if roster.Problem == "" {
+			memory = max(memory, roster.Age(roster.Began))
+		}
 		for _, b := range roster.Brokers {
 			if slices.ContainsFunc(b.Members, func(m rosterwire.Member) bool { return m.ID == 0 && !m.IsGone() }) {
 				running[b.Name] = true
@@ -79,7 +85,7 @@ func (r *Registrar) OthersAbsent(ctx context.Context) (absent []rosterwire.Broke
 		}
 	}
 	if !responded {
-		return nil, false, errNoNameServer
+		return nil, 0, errNoNameServer
 	}
-	return slices.DeleteFunc(absent, func(b rosterwire.Broker) bool { return running[b.Name] }), isKnown, nil
+	return slices.DeleteFunc(absent, func(b rosterwire.Broker) bool { return running[b.Name] }), memory, nil
 }

@@ -29,12 +29,8 @@ func (o OtherBrokers) Having(ctx context.Context, topic string) ([]string, error
 }
 
 // Absent implements ops.OtherBrokers.
-func (o OtherBrokers) Absent(ctx context.Context) ([]rosterwire.Broker, error) {
-	absent, isKnown, err := o.Registrar.OthersAbsent(ctx)
-	if err == nil && !isKnown && len(absent) == 0 {
-		err = ops.ErrNoRoster
-	}
-	return absent, err
+func (o OtherBrokers) Absent(ctx context.Context) ([]rosterwire.Broker, time.Duration, error) {
+	return o.Registrar.OthersAbsent(ctx)
 }
 
 // VersionsAt implements ops.OtherBrokers. RocketMQ and earlier releases have no versions.

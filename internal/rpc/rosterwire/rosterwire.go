@@ -69,6 +69,9 @@ func (b Broker) MayHave(topic string) bool {
 type Roster struct {
 	Now     int64    `json:"timestamp"`
 	Brokers []Broker `json:"brokers"`
+	// Began is when the name server last started without a roster. A broker that has been down since
+	// then is missing from it. It is 0 for a roster of an earlier release.
+	Began int64 `json:"beganTimestamp,omitempty"`
 	// Problem says why brokers may be missing from the roster, now or after a restart.
 	Problem string `json:"problem,omitempty"`
 }
@@ -80,6 +83,13 @@ func (r *Roster) Age(ms int64) time.Duration { return time.Duration(r.Now-ms) * 
 func (r *Roster) Encode() string {
 	text, _ := json.Marshal(r) // strings and integers cannot fail
 	return string(text)
+}
+
+// Request returns a request for the registered brokers and the roster.
+func Request() *remoting.Command {
+	req := remoting.NewRequest(remoting.ReqGetBrokerClusterInfo, nil)
+	req.Ext.Set(Field, "true")
+	return req
 }
 
 // Decode reads the value of Field. It returns nil for "", which is a name server without a roster.
