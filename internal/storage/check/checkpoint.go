@@ -71,12 +71,7 @@ func (c *checker) checkCheckpoint() error {
 // checkpointExt compares Gantry's own fields with the log, if they are there
 // and up to date.
 func (c *checker) checkpointExt(s *sink, file string) {
-	f, err := checkpoint.Open(tolerant{c.fs, c, c.sink()}, filepath.Join(c.dir, file), nil)
-	if err != nil {
-		return // reading it before has reported that
-	}
-	defer f.Close()
-	_, ext := f.Load()
+	ext := c.loadCheckpointExt(file)
 	if ext == nil {
 		return
 	}
@@ -87,6 +82,17 @@ func (c *checker) checkpointExt(s *sink, file string) {
 	if ext.DispatchedTo > end {
 		s.add(ruleCheckpointValues, file, checkpoint.ExtStart, "queues and index were complete up to %d, but the log ends at %d", ext.DispatchedTo, end)
 	}
+}
+
+// loadCheckpointExt returns Gantry's own fields of the checkpoint, or nil.
+func (c *checker) loadCheckpointExt(file string) *checkpoint.Ext {
+	f, err := checkpoint.Open(tolerant{c.fs, c, c.sink()}, filepath.Join(c.dir, file), nil)
+	if err != nil {
+		return nil // checkCheckpoint reports that
+	}
+	defer f.Close()
+	_, ext := f.Load()
+	return ext
 }
 
 // newest returns the latest store time of a record, also of one that was being

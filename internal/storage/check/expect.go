@@ -229,6 +229,7 @@ func (x *expectations) flushSimple(q *queue, ch chain) {
 			q.note(x.c).sink.put(ruleQueueMissing, f, "queue offset %d: a dead letter in the place of the record at %d", u.Base, e.phy)
 		case u.Valid():
 			q.note(x.c).miss(missOther, e.slot, e.phy)
+			q.note(x.c).noteOvershot(e, u)
 		case u.Fill && u.Physical >= 0:
 			q.note(x.c).miss(missFill, e.slot, e.phy)
 		default:

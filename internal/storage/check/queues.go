@@ -28,8 +28,8 @@ type catalog struct {
 	lost     ghosts
 	units    atomic.Int64
 	inLogGap atomic.Int64 // units that point where no file of the log is
-	// lostUnits are these, and those that lead into damage or behind the end of
-	// the log.
+	// lostUnits are these, those that lead into damage, and those that point beyond
+	// the end of the log and whose record is not in it.
 	lostUnits atomic.Int64
 }
 
@@ -75,6 +75,9 @@ type queueNotes struct {
 	movedAt int64
 	shift   int64 // by how many slots the last of them was moved
 	extLost bool  // the missing extension has been reported
+
+	ahead    unitCount // units that point beyond the end of the log
+	overshot []overshot
 
 	delay              int64 // of a schedule queue, in ms, if it is not the default
 	hasDelay, oddDelay bool  // delay is set; a unit with another one has been reported

@@ -41,6 +41,7 @@ func (c *checker) walkQueues() error {
 		cat.end = max(cat.end, q.lastEnd)
 	}
 	for _, q := range cat.queues {
+		c.judgeAhead(q)
 		c.judgeMissing(q)
 		if q.notes != nil {
 			q.notes.sink.flush()
@@ -95,16 +96,18 @@ type queueWalker struct {
 	fills unitCount // fill units that mark lost messages
 }
 
-// unitCount counts units and remembers the first.
+// unitCount counts units and remembers the first, and the queue offset of the last.
 type unitCount struct {
 	n     int64
 	first consumequeue.Slot
+	last  message.QueueOffset
 }
 
 func (c *unitCount) add(u consumequeue.Slot) {
 	if c.n++; c.n == 1 {
 		c.first = u
 	}
+	c.last = u.Base
 }
 
 // add reports a finding about a unit, with its queue offset.
@@ -275,15 +278,8 @@ func (w *queueWalker) valid(u consumequeue.Slot) {
 // summarize reports what is counted over the whole queue.
 func (w *queueWalker) summarize() {
 	c, q := w.c, w.q
-	if n := w.ahead.n; n > 0 {
-		f := Finding{Severity: Info, Count: n}
-		if !c.live {
-			c.queues.lostUnits.Add(n)
-			if f.Severity = Error; c.abort {
-				f.Severity = Warning
-			}
-		}
-		w.put(ruleQueueAhead, f, w.ahead.first, "%s from here on behind the end of the log at %d", plural(n, "unit"), c.log.end)
+	if w.ahead.n > 0 {
+		q.note(c).ahead = w.ahead
 	}
 	if n := w.fills.n; n > 0 {
 		f := Finding{Severity: Info, Count: n, Repair: repairNone, Meaning: "these messages were lost before; a Java consumer skips the rest of the log file there"}

@@ -3,6 +3,7 @@ package check
 import (
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/internal/storage/logwalk"
+	"github.com/gantrymq/gantry/message"
 )
 
 // quickFile looks at the first record of a file only, and takes it for full.
@@ -31,7 +32,8 @@ func (w *queueWalker) quick() {
 	file, n := w.units.Tail(q.RawQueue)
 	read := func(i int64) consumequeue.Slot { return w.units.In(q.RawQueue, file, i) }
 	live := consumequeue.Search(0, n, func(i int64) bool { return !read(i).Fill && int64(read(i).Physical) >= c.log.end })
-	w.ahead = unitCount{n - live, read(live)}
+	w.ahead = unitCount{n: n - live, first: read(live)}
+	w.ahead.last = w.ahead.first.Base + message.QueueOffset(w.ahead.n-1)
 	q.max = q.Files[file].Start/q.unitSize() + live
 	c.queues.units.Add(n)
 	if u := read(max(live-1, 0)); live > 0 && u.Valid() {
