@@ -342,3 +342,18 @@ func (r *Route) pick(last string, avoided []string) (remoting.MessageQueue, erro
 	}
 	return best, nil
 }
+
+// notAt returns q, or else the next queue for writing, whose master has none of these addresses.
+func (r *Route) notAt(addrs []string, q remoting.MessageQueue) (_ remoting.MessageQueue, ok bool) {
+	if len(addrs) == 0 {
+		return q, true
+	}
+	first := max(slices.Index(r.write, q), 0)
+	for i := range r.write {
+		q = r.write[(first+i)%len(r.write)]
+		if addr, _ := r.Master(q.BrokerName); !slices.Contains(addrs, addr) { // the try reports a missing master
+			return q, true
+		}
+	}
+	return q, false
+}

@@ -574,3 +574,25 @@ func TestTopicMoves(t *testing.T) {
 		}
 	})
 }
+
+func TestBrokerThatDeniesASendIsNotAskedAgain(t *testing.T) {
+	for _, brokers := range [][]string{{"a"}, {"a", "b"}} {
+		bubble(t, func(t *testing.T, cl *cluster) {
+			for _, name := range brokers {
+				cl.brokers[name].topic("T", 2)
+				cl.answer(cl.brokers[name].addr, remoting.ReqSendMessageV2, always(remoting.CodeNoPermission))
+			}
+			c := cl.client("c1")
+			defer c.Close()
+			res, err := newProducer(t, c, ProducerOptions{}).Send(t.Context(), &message.Message{Topic: "T", Body: []byte("x")})
+			if res.Tries != len(brokers) || !hasCode(err, remoting.CodeNoPermission) {
+				t.Errorf("%v: %+v, %v", brokers, res, err)
+			}
+			for _, name := range brokers {
+				if n := len(cl.requests(cl.brokers[name].addr, remoting.ReqSendMessageV2)); n != 1 {
+					t.Errorf("%v: %d tries at %s", brokers, n, name)
+				}
+			}
+		})
+	}
+}

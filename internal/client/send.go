@@ -154,11 +154,16 @@ func (p *Producer) send(ctx context.Context, out *outgoing) (SendResult, error) 
 func (p *Producer) sendAcquired(ctx context.Context, out *outgoing) (SendResult, error) {
 	var last error
 	var broker string
+	var denied []string // the addresses that have responded with NO_PERMISSION
 	tries := 0
 	for tries <= sendRetries {
 		route, q, err := p.pick(ctx, out.header.Topic, broker)
 		if err != nil {
 			last = errors.Join(last, err)
+			break
+		}
+		q, ok := route.notAt(denied, q)
+		if !ok {
 			break
 		}
 		broker = q.BrokerName
@@ -171,6 +176,11 @@ func (p *Producer) sendAcquired(ctx context.Context, out *outgoing) (SendResult,
 		last = err
 		if !retriable(ctx, err) {
 			break
+		}
+		// Another broker may take what a draining or read-only one denies. The same one would deny it again.
+		if hasCode(err, remoting.CodeNoPermission) {
+			addr, _ := route.Master(broker) // it has just responded
+			denied = append(denied, addr)
 		}
 	}
 	if tries > 1 {
