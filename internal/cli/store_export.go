@@ -92,7 +92,7 @@ the exit code is then 1.`,
 		if err != nil {
 			return err
 		}
-		e := exporter{a: a, raw: output.raw, csv: output.isCSV(), w: a.console, next: from, whole: from == 0, removed: s.Removed()}
+		e := exporter{a: a, raw: output.raw, csv: output.isCSV(), w: a.console, next: from, whole: from == 0, removed: s.Removed(), archived: a.archiveIDs(args[0])}
 		switch {
 		case output.out != "":
 			e.file, err = createOut(output.out)
@@ -124,7 +124,8 @@ type exporter struct {
 	next     int64    // where it goes on
 	bytes    int64
 	removed  removals.Table
-	deleted  sync.Map // its keys are the topics of which removed messages were exported
+	archived map[string]string // the archive ids of topics
+	deleted  sync.Map          // its keys are the topics of which removed messages were exported
 }
 
 func (e *exporter) run(ctx context.Context, s *inspect.Store, filter inspect.Filter, logOnly bool) error {
@@ -181,11 +182,20 @@ func (a *app) printWritten(messages, bytes int64, file string) error {
 	return a.printf("%s, %s written to %s\n", plural(messages, "message"), humanize.IBytes(uint64(bytes)), msgtext.Printable(file))
 }
 
-// noteDeleted names the topics whose exported messages a broker no longer serves.
+// noteDeleted names the topics whose exported messages a broker no longer serves from its log. An undo
+// changes only the archive, so the store cannot tell whether those of an archived topic are back.
 func (e *exporter) noteDeleted() {
-	var topics []string
-	for topic := range e.deleted.Range {
-		topics = append(topics, topic.(string))
+	var topics, archived []string
+	for key := range e.deleted.Range {
+		if topic := key.(string); e.archived[topic] != "" {
+			archived = append(archived, topic)
+		} else {
+			topics = append(topics, topic)
+		}
+	}
+	if slices.Sort(archived); len(archived) > 0 {
+		e.a.note("the export has messages from before a purge or deletion of the archived topics %q; if restoreTopic has undone that, "+
+			"the broker serves them from the archive; otherwise an import brings them back", archived)
 	}
 	if slices.Sort(topics); len(topics) > 0 {
 		e.a.note("the export has messages that were deleted with their topics %q, or purged from them; an import brings them back", topics)

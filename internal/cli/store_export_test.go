@@ -3,6 +3,7 @@ package cli
 import (
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestExportNamesDeletedTopics(t *testing.T) {
@@ -18,6 +19,25 @@ func TestExportNamesDeletedTopics(t *testing.T) {
 			if got.code != exitOK || got.stdout == "" || strings.Contains(got.stderr, `deleted with their topics ["Orders"]`) != want {
 				t.Errorf("%s: %+v", body, got)
 			}
+		}
+	})
+}
+
+func TestExportDoesNotClaimThatAnUndonePurgeHolds(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		b := newBench(t)
+		s := b.serve()
+		s.must(exitOK, "topic", "create", "Kept", "--retention", "365d")
+		time.Sleep(3 * time.Second)
+		for _, topic := range []string{"Kept", "Plain"} {
+			s.must(exitOK, "send", topic, "--body", "x")
+			s.must(exitOK, "topic", "purge", topic, "--force")
+		}
+		s.must(exitOK, "admin", "restoreTopic", "-t", "Kept")
+		s.stop()
+		got := b.run("store", "export", "/data")
+		if got.code != exitOK || !strings.Contains(got.stderr, `their topics ["Plain"], or purged`) || !strings.Contains(got.stderr, `["Kept"]; if restoreTopic has undone that`) {
+			t.Errorf("%+v", got)
 		}
 	})
 }
