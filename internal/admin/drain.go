@@ -141,6 +141,9 @@ func (a *Admin) LookAtDrain(ctx context.Context, name string, force bool) (Drain
 	d.Done = d.Draining && len(d.Unknown) == 0
 	for _, item := range append(own.Items, needed...) {
 		judged := judgeDrainItem(item, name, own.Mode, force)
+		if judged.Blocks && item.Kind == drainwire.KeyedTopic && item.Why == "ordered" {
+			judged.nameOrderedReaders(a.orderedReadersAt(ctx, master, item.Topic))
+		}
 		d.Items, d.Done = append(d.Items, judged), d.Done && !judged.Blocks
 	}
 	if d.Done {
@@ -153,6 +156,34 @@ func (a *Admin) LookAtDrain(ctx context.Context, name string, force bool) (Drain
 	})
 	return d, nil
 }
+
+// orderedReadersAt returns the groups because of which a broker takes a topic for ordered: those that
+// are configured so, or have an orderly member. It returns none if the topic itself is ordered. The names
+// only explain an item, so what cannot be found out is left out.
+func (a *Admin) orderedReadersAt(ctx context.Context, b Broker, topic string) []string {
+	if t, exists, _ := a.TopicConfigAt(ctx, b.Addr, topic); !exists || isOrdered(&t) {
+		return nil
+	}
+	groups, _ := a.readersAt(ctx, b, topic)
+	table, _ := a.GroupConfigs(ctx, b.Addr)
+	online, _ := a.ConsumersAt(ctx, b.Addr, groups...)
+	orderly, _ := Gather(online, func(c Consumers) ([]string, error) {
+		asked := c.Connections[:min(len(c.Connections), maxMembersAsked)]
+		if slices.ContainsFunc(asked, func(member remoting.Connection) bool {
+			info, _ := a.RunningInfo(ctx, b.Addr, c.Group, member.ClientID, false)
+			return IsOrderly(&info)
+		}) {
+			return []string{c.Group}, nil
+		}
+		return nil, nil
+	})
+	return slices.DeleteFunc(groups, func(group string) bool {
+		return !table.Groups[group].ConsumeMessageOrderly && !slices.Contains(orderly, group)
+	})
+}
+
+// maxMembersAsked bounds the members of a group that are asked whether they are orderly. As a rule they are alike.
+const maxMembersAsked = 4
 
 // unstartedAt returns the groups of a broker that have no members, and that are not known to read
 // each of its topics.

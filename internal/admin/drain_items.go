@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"strings"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin/phrase"
@@ -129,6 +130,14 @@ func (i *DrainItem) describe(broker string) {
 	case drainwire.GRPCClients:
 		i.What = phrase.Of("gRPC clients")
 		advise(phrase.Of("This broker is the endpoint of gRPC clients. See that they have another before it is switched off."))
+	}
+}
+
+// nameOrderedReaders adds to the remedy of an ordered topic the groups that make it one.
+func (i *DrainItem) nameOrderedReaders(groups []string) {
+	if len(groups) > 0 {
+		i.Remedy = phrase.Of("%s counts as ordered because these groups read it in order: %s. If that is only a running gantry receive, end it and repeat the drain. %s",
+			i.Topic, strings.Join(groups, ", "), i.Remedy)
 	}
 }
 

@@ -52,6 +52,11 @@ func (a *Admin) RunningInfo(ctx context.Context, addr, group, clientID string, s
 		&remoting.RunningInfoRequest{ConsumerGroup: group, ClientID: clientID, JstackEnable: stacks})
 }
 
+// IsOrderly reports whether a consumer says that it locks its queues and consumes them in order.
+func IsOrderly(info *remoting.ConsumerRunningInfo) bool {
+	return info.Properties["PROP_CONSUMEORDERLY"] == "true"
+}
+
 // Measure sets Lag and Age in the queues of a result of Offsets or GroupOffsetsAt, which until then
 // have the distance to the end of the queue as their Lag.
 func (a *Admin) Measure(ctx context.Context, groups []Progress) error { return a.measure(ctx, groups) }

@@ -46,7 +46,7 @@ func (m *member) property(name string) int64 {
 	return n
 }
 
-func (m *member) isOrderly() bool { return m.info[1].Properties["PROP_CONSUMEORDERLY"] == "true" }
+func (m *member) isOrderly() bool { return admin.IsOrderly(m.info[1]) }
 
 // holds returns the member's state of a queue at a look, if the queue was its own.
 func (m *member) holds(q *queue, look int) (remoting.ProcessQueueInfo, bool) {

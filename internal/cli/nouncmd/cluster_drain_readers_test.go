@@ -2,6 +2,7 @@ package nouncmd
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
@@ -152,4 +153,29 @@ func TestDrainNamesAnOfflineGroupThatHasReadOnlyAnotherTopic(t *testing.T) {
 		r.drained()
 		r.both("cluster drain broker-b --wait 0", "have no known members: other\\.", `"unstartedGroups":\["other"\]`)
 	})
+}
+
+func TestDrainNamesTheGroupThatMakesATopicOrdered(t *testing.T) {
+	for name, c := range map[string]struct {
+		setup func(r *rig)
+		want  string
+	}{
+		"configured":     {func(r *rig) { r.prints("group update G --ordered", "") }, "T counts as ordered because these groups read it in order: G."},
+		"orderly member": {func(r *rig) { r.Consume(true) }, "T counts as ordered because these groups read it in order: G."},
+		"type":           {func(r *rig) { r.Consume(true); r.prints("topic update T --type fifo --force", "") }, "T - - The keys of T"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withRig(t, func(r *rig) {
+				r.prints("group create bystander", "")
+				r.commitAtB("bystander", "T", 0)
+				r.commitAtB("G", "T", 0)
+				c.setup(r)
+				time.Sleep(time.Second)
+				out := r.refuses("cluster drain broker-b", "nothing was changed")
+				if !strings.Contains(strings.Join(strings.Fields(out), " "), c.want) {
+					r.t.Errorf("%swant %s", out, c.want)
+				}
+			})
+		})
+	}
 }
