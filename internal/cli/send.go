@@ -27,6 +27,8 @@ type sendJSON struct {
 	MsgID       string `json:"msgId"`       // unique key
 	OffsetMsgID string `json:"offsetMsgId"` // offset id
 	Status      string `json:"status"`
+	// RecallHandle is that of a timer.
+	RecallHandle string `json:"recallHandle,omitempty"`
 }
 
 // sendGroup is the producer group of the command.
@@ -51,6 +53,9 @@ that was refused.
 In a compaction topic the key chooses the queue, as Java's SelectMessageQueueByHash
 does, and --body "" deletes the key. For a user without the right Get on the topic,
 the key always chooses the queue.
+
+With --delay or --at it also prints a recall handle, with which gantry message
+recall cancels the timer.
 
 Exits with 1 when a broker has the message but reports a doubt: that flushing it
 took too long, for instance.`,
@@ -206,7 +211,11 @@ func splitLines() bufio.SplitFunc {
 
 func (a *app) printSent(topic string, res client.SendResult) error {
 	if a.json {
-		return a.printJSON(sendJSON{topic, res.Queue.BrokerName, res.Queue.QueueID, res.QueueOffset, res.MsgID, res.OffsetMsgID, res.Status.String()})
+		return a.printJSON(sendJSON{topic, res.Queue.BrokerName, res.Queue.QueueID, res.QueueOffset, res.MsgID, res.OffsetMsgID, res.Status.String(), res.RecallHandle})
 	}
-	return a.printf("%s %s queue %d offset %d  %s  id %s\n", msgtext.Printable(topic), res.Queue.BrokerName, res.Queue.QueueID, res.QueueOffset, res.Status, res.OffsetMsgID)
+	recall := ""
+	if res.RecallHandle != "" {
+		recall = "  recall handle " + msgtext.Printable(res.RecallHandle)
+	}
+	return a.printf("%s %s queue %d offset %d  %s  id %s%s\n", msgtext.Printable(topic), res.Queue.BrokerName, res.Queue.QueueID, res.QueueOffset, res.Status, res.OffsetMsgID, recall)
 }

@@ -3,6 +3,9 @@ package cli
 import (
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/messaging/ops"
 )
 
 func TestSendTimers(t *testing.T) {
@@ -32,5 +35,44 @@ func TestSendTimers(t *testing.T) {
 			}
 		}
 		wantBodies(t, s.must(exitOK, "receive", "Orders", "--from-earliest", "-n", "2", "--json"), "soon", "at once")
+	})
+}
+
+func TestRecallOfATimer(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		s := newBench(t).serve()
+		send := func(body string, flags ...string) string {
+			return s.must(exitOK, append([]string{"send", "Orders", "--body", body}, flags...)...)
+		}
+		if out := send("plain") + send("level", "--property", "DELAY=1", "--json"); strings.Contains(out, "recall") {
+			t.Errorf("a handle without a timer: %s", out)
+		}
+		_, printed, _ := strings.Cut(strings.TrimSpace(send("first", "--delay", "1m")), "  recall handle ")
+		handleOf := func(body string) string {
+			return jsonLines[map[string]any](t, send(body, "--delay", "1m", "--json"))[0]["recallHandle"].(string)
+		}
+		if out := s.must(exitOK, "message", "recall", printed); !strings.Contains(out, "of Orders is recalled") {
+			t.Error(out)
+		}
+		s.must(exitOK, "message", "recall", printed) // it may be repeated
+		if out := s.must(exitOK, "message", "recall", handleOf("second"), "--json"); !strings.Contains(out, `"topic":"Orders"`) {
+			t.Error(out)
+		}
+		late := handleOf("kept")
+		time.Sleep(2 * time.Minute)
+		for _, tc := range []struct {
+			handle string
+			code   int
+			says   string
+		}{
+			{late, exitFailed, "is due already"},
+			{"7F000001489D60E53B93796933170000", exitUsage, "no recall handle"},
+			{ops.RecallHandle{Topic: "Orders", Broker: "gone", UniqKey: "U", Due: 1}.String(), exitFound, `"gone"`},
+		} {
+			if got := s.ask("message", "recall", tc.handle); got.code != tc.code || !strings.Contains(got.stderr, tc.says) {
+				t.Errorf("%s: %+v, want exit code %d and %q", tc.handle, got, tc.code, tc.says)
+			}
+		}
+		wantBodies(t, s.must(exitOK, "receive", "Orders", "--from-earliest", "--idle", "5s", "--json"), "plain", "level", "kept")
 	})
 }

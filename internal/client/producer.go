@@ -144,6 +144,8 @@ type SendResult struct {
 	QueueOffset   int64
 	TransactionID string
 	Region        string
+	// RecallHandle cancels a timer. It is "" for other messages.
+	RecallHandle string
 	// Tries is how many brokers were asked.
 	Tries int
 }

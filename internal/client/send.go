@@ -249,7 +249,7 @@ func (p *Producer) try(ctx context.Context, route *Route, out *outgoing, q remot
 	q.QueueID = h.QueueID
 	return SendResult{
 		Status: status, MsgID: out.msgID, OffsetMsgID: h.MsgID, Queue: q, QueueOffset: h.QueueOffset,
-		TransactionID: h.TransactionID, Region: h.MsgRegion,
+		TransactionID: h.TransactionID, Region: h.MsgRegion, RecallHandle: h.RecallHandle,
 	}, nil
 }
 

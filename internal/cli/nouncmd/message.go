@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -11,13 +12,18 @@ import (
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
 )
 
-const exampleID = "7F000001489D60E53B93796933170000"
+const (
+	exampleID     = "7F000001489D60E53B93796933170000"
+	exampleHandle = "djEgT3JkZXJzIGJyb2tlci1hIDE3OTYwNDM2MDAwMDEgN0YwMDAw"
+)
 
-var messageNoun = noun{name: "message", aliases: []string{"msg"}, summary: "Find, trace and redeliver single messages", verbs: []verb{
+var messageNoun = noun{name: "message", aliases: []string{"msg"}, summary: "Find, trace, redeliver and recall single messages", verbs: []verb{
 	{"get ID", "Show a message\nID is the id that its producer got, or its offset id.", exampleID + " --topic Orders", messageGet},
 	{"search [KEY]", `Find messages by key, tag, time or text
 With a key it asks the brokers' index, in all topics unless --topic names one. With --text
@@ -30,6 +36,9 @@ stand for ID. The clients need not trace; if they do, their reports are shown to
 The message goes through the group's retry topic, so no other group gets it and no offset
 moves. It arrives out of its order. It may be in its topic, in the archive or a dead letter.`,
 		exampleID + " --group billing --topic Orders", messageRedeliver},
+	{"recall HANDLE", `Cancel a timer before it is due
+HANDLE is the recall handle that gantry send has printed, or that the producer got. A recall
+may be repeated.`, exampleHandle, messageRecall},
 }}
 
 func (f flags) topicOfMessage() *string {
@@ -244,6 +253,25 @@ func messageRedeliver(f flags) action {
 		if !r.Caveat.IsZero() {
 			s.env.Note("%s", r.Caveat)
 		}
+		return nil
+	}
+}
+
+func messageRecall(flags) action {
+	return func(ctx context.Context, s *session) error {
+		h, err := ops.ParseRecallHandle(s.args[0])
+		if err != nil {
+			return usagef("%q is no recall handle; gantry send prints one with --delay or --at", s.args[0])
+		}
+		err = s.Recall(ctx, h.Topic, h.Broker, s.args[0])
+		if admin.HasCode(err, remoting.CodeIllegalOperation) && h.Due <= s.env.Now().UnixMilli() {
+			return fmt.Errorf("the timer for %s is due already: %w", s.clock(h.Due), err)
+		}
+		if err != nil {
+			return err
+		}
+		s.row(object{"msgId": h.UniqKey, "topic": h.Topic, "brokerName": h.Broker},
+			"message %s of %s is recalled; it was due at %s\n", h.UniqKey, h.Topic, s.clock(h.Due))
 		return nil
 	}
 }
