@@ -282,7 +282,8 @@ func judgeReplicas(group []Server, listings []Listing) []Server {
 				s.Detail = strings.TrimPrefix(s.Detail+", "+humanize.IBytes(uint64(behind))+" behind", ", ")
 			}
 		}
-		if total, _ := strconv.Atoi(master.config["totalReplicas"]); len(group) < total || len(group) == 1 && master.missesSlave(listings) {
+		stopped := len(group) == 1 && master.runtime[remark.ReplicationStopped] == "true" && !master.worksWithoutRetired(listings)
+		if MissesSlave(master.config, master.runtime, len(group)-1, stopped) {
 			missing.Role, missing.Detail = "slave", "its master lacks a replica"
 		}
 	}
@@ -292,12 +293,26 @@ func judgeReplicas(group []Server, listings []Listing) []Server {
 	return group
 }
 
-// missesSlave reports whether a master without slaves should have one. Without controllers it misses
-// a retired slave until its next start, which only matters if its sends wait for that slave.
-func (s Server) missesSlave(listings []Listing) bool {
+// MissesSlave reports whether a master has fewer slaves than it had or is configured for. stopped says
+// that it has lost one, as Gantry tells by remark.ReplicationStopped. Java's broker does not tell, so
+// its SYNC_MASTER is taken to need a slave.
+func MissesSlave(config map[string]string, runtime Runtime, slaves int, stopped bool) bool {
+	total, _ := strconv.Atoi(config["totalReplicas"])
+	isJava := runtime[remark.ReplicationStopped] == ""
+	return stopped || slaves+1 < total || slaves == 0 && isJava && IsSyncMaster(config)
+}
+
+// IsSyncMaster reports whether a broker has the fixed role SYNC_MASTER.
+func IsSyncMaster(config map[string]string) bool {
+	return config["brokerRole"] == "SYNC_MASTER" && !hasControllers(config) && !strings.EqualFold(config["enableDLegerCommitLog"], "true")
+}
+
+// worksWithoutRetired reports whether a master has had a slave retired, and its sends wait for none.
+// Without controllers it misses that slave until its next start.
+func (s Server) worksWithoutRetired(listings []Listing) bool {
 	inSync, _ := strconv.Atoi(s.config["inSyncReplicas"])
 	least, _ := strconv.Atoi(s.config["minInSyncReplicas"])
-	waits := max(inSync, least) > 1 || s.config["brokerRole"] == "SYNC_MASTER" && !hasControllers(s.config) && inSync != 1
+	waits := max(inSync, least) > 1 || IsSyncMaster(s.config) && inSync != 1
 	running := time.Since(time.UnixMilli(int64(s.runtime.Number("bootTimestamp"))))
-	return s.runtime[remark.ReplicationStopped] == "true" && (waits || !HasRetiredMember(listings, s.Name, running))
+	return !waits && HasRetiredMember(listings, s.Name, running)
 }

@@ -59,8 +59,9 @@ func (e *exam) judgeMembers(master *server, slaves int, f Finding) bool {
 	works := float64(slaves+1) >= needed && !(slaves == 0 && master.waitsForSlave())
 	// A master without controllers misses a retired slave until its next start.
 	accepted := works && (len(gone) > 0 || e.hasRetiredReplica(master) && float64(slaves+1) >= master.number("totalReplicas", 1))
+	stopped := master.runtime[0][remark.ReplicationStopped] == "true" && master.runtime[1][remark.ReplicationStopped] == "true"
 	switch {
-	case overdue, len(f.Evidence) == 0 && missesSlave(master, slaves) && !accepted:
+	case overdue, len(f.Evidence) == 0 && admin.MissesSlave(master.config, master.runtime[1], slaves, stopped) && !accepted:
 		f.Severity = Critical
 	case len(gone) == 0 || f.Severity != Note:
 		return false
@@ -121,17 +122,7 @@ func (e *exam) showReplication(s *server) string {
 	return e.command("haStatus", "-b", s.Addr)
 }
 
-func missesSlave(master *server, registered int) bool {
-	stopped := []string{master.runtime[0][remark.ReplicationStopped], master.runtime[1][remark.ReplicationStopped]}
-	return slices.Equal(stopped, []string{"true", "true"}) || float64(registered+1) < master.number("totalReplicas", 1) ||
-		registered == 0 && master.isSyncMaster() && !master.isGantry() // Gantry's tells by ReplicationStopped
-}
-
-func (s *server) isSyncMaster() bool {
-	return s.config["brokerRole"] == "SYNC_MASTER" && !s.enabled("enableControllerMode") && !s.enabled("enableDLegerCommitLog")
-}
-
 // waitsForSlave reports whether a master hides its messages until a slave has them. Only Gantry's does.
 func (s *server) waitsForSlave() bool {
-	return s.isGantry() && s.isSyncMaster() && s.number("inSyncReplicas", 0) != 1
+	return s.isGantry() && admin.IsSyncMaster(s.config) && s.number("inSyncReplicas", 0) != 1
 }
