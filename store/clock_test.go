@@ -238,7 +238,7 @@ func TestDamageAtACorrectionCutsNoLaterMessage(t *testing.T) {
 	log[at+4] ^= 0xFF
 	must(t, errors.Join(fs.Remove(name), writeNew(fs, name, log)))
 	_, err = Open(t.Context(), testDir, o)
-	holds(t, err, "3 valid records follow")
+	holds(t, err, "followed by 3 valid records")
 }
 
 func TestCorrectionThatWaitsForTheSlavesIsKnownToRecovery(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/storage/commitlog"
 	"github.com/gantrymq/gantry/internal/storage/dispatch"
@@ -405,19 +406,19 @@ func (s *Store) judgeTail(tail commitlog.Tail, plan recoveryPlan) (quarantine bo
 		return true, nil
 	}
 	if s.opts.Damage == QuarantineDamage {
-		s.repaired("damage at %d; %d valid records behind it were set aside", tail.End, tail.ValidBehind)
+		s.repaired("damage at %d; it was set aside with %s behind it", tail.End, base.Plural(tail.ValidBehind, "valid record"))
 		return true, nil
 	}
 	if s.opts.ReadOnly {
-		s.warn("damage at %d, %d valid records behind it; the store must be repaired before it can be written: %v", tail.End, tail.ValidBehind, tail.Reason)
+		s.warn("damage at %d, %s behind it; the store must be repaired before it can be written: %v", tail.End, base.Plural(tail.ValidBehind, "valid record"), tail.Reason)
 		return false, nil
 	}
 	var corrupt *CorruptError
 	if !errors.As(tail.Reason, &corrupt) {
 		corrupt = &CorruptError{File: s.opts.CommitLogDirs[0], Offset: int64(tail.End), Reason: "the log ends", Err: tail.Reason}
 	}
-	return false, fmt.Errorf("damage in the middle of the commit log, %d valid records follow, the first at %d; repair the store, or open it with QuarantineDamage to set them aside: %w",
-		tail.ValidBehind, tail.FirstBehind, corrupt)
+	return false, fmt.Errorf("damage in the middle of the commit log, followed by %s, the first at %d; repair the store, or open it with QuarantineDamage to set them aside: %w",
+		base.Plural(tail.ValidBehind, "valid record"), tail.FirstBehind, corrupt)
 }
 
 // lookBehind moves the end of a read-only log behind its last valid record, so

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 )
 
@@ -23,10 +24,7 @@ type Stake struct {
 }
 
 func (s Stake) String() string {
-	count := fmt.Sprintf("%d messages", s.Messages)
-	if s.Messages == 1 {
-		count = "1 message"
-	}
+	count := base.Plural(s.Messages, "message")
 	switch {
 	case s.Err != nil && s.Messages == 0:
 		count = "an unknown number of messages"

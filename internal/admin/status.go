@@ -12,6 +12,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/remark"
 	"github.com/gantrymq/gantry/remoting"
@@ -134,7 +135,7 @@ func (a *Admin) nameServerStatus(ctx context.Context) (names []Server, registere
 			v.Detail = fmt.Sprintf("brokers: %d", len(v.listing.Brokers))
 		}
 		if v.State == Up && len(v.listing.Brokers) < len(registered) {
-			v.State, v.Detail = Degraded, fmt.Sprintf("it knows %d of %d brokers", len(v.listing.Brokers), len(registered))
+			v.State, v.Detail = Degraded, fmt.Sprintf("it knows %d of %s", len(v.listing.Brokers), base.Plural(len(registered), "broker"))
 		}
 		names = append(names, v.Server)
 	}

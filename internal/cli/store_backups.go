@@ -132,15 +132,8 @@ Exits with 1 when there is a finding.`,
 		if a.json {
 			return cmp.Or(a.printJSON(backupCheckJSON{"summary", len(c.Findings), c.Points, c.Bytes}), err)
 		}
-		return cmp.Or(a.printLine("%s: %s with %s were read.", verdict, copiesText(c.Points), bytesText(c.Bytes)), err)
+		return cmp.Or(a.printLine("%s: %s with %s were read.", verdict, plural(c.Points, "copy"), bytesText(c.Bytes)), err)
 	})
-}
-
-func copiesText(n int64) string {
-	if n == 1 {
-		return "1 copy"
-	}
-	return fmt.Sprintf("%d copies", n)
 }
 
 type pruneJSON struct {
@@ -207,7 +200,7 @@ gone back to an older log. This command lifts that hold.`,
 		if dryRun {
 			verb = "Would delete"
 		}
-		return a.printLine("%s %s: %s, %s. The oldest that stays is copy %d of %s.", verb, copiesText(p.Points), plural(p.Objects, "object"), size, p.Oldest.Number, a.moment(p.Oldest.Moment()))
+		return a.printLine("%s %s: %s, %s. The oldest that stays is copy %d of %s.", verb, plural(p.Points, "copy"), plural(p.Objects, "object"), size, p.Oldest.Number, a.moment(p.Oldest.Moment()))
 	})
 	cmd.Flags().Var(before, "before", "moments before this `time` need not be restorable (ms, RFC 3339, -168h …)")
 	cmd.Flags().Int64Var(&keep, "keep", 0, "keep this `number` of copies")

@@ -115,8 +115,8 @@ func (a *app) printDiff(res inspect.DiffResult, list []inspect.Difference) error
 		}
 		return a.printJSON(diffJSON{"summary", res.Differences, res.LogBytes, res.Queues, res.Units, res.IndexEntries, res.OnlyA, res.OnlyB})
 	}
-	compared := fmt.Sprintf("%s of log, %s with %s, %s index entries in both", humanize.IBytes(uint64(res.LogBytes)),
-		plural(res.Queues, "queue"), plural(res.Units, "unit"), humanize.Comma(res.IndexEntries))
+	compared := fmt.Sprintf("%s of log, %s with %s, %s in both", humanize.IBytes(uint64(res.LogBytes)),
+		plural(res.Queues, "queue"), plural(res.Units, "unit"), plural(res.IndexEntries, "index entry"))
 	if res.Differences == 0 {
 		return a.printf("%s: %s\n", a.paint(green, "equal"), compared)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/unserved"
 	"github.com/gantrymq/gantry/internal/tools/inspect"
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
@@ -249,7 +250,7 @@ func (a *app) infoText(info store.Info, holder string, waiting waitingState, siz
 	}
 	for i, t := range waiting.timers {
 		if !all && i >= maxRows {
-			row("timers", "for %s more topics; --all shows them", humanize.Comma(int64(len(waiting.timers)-i)))
+			row("timers", "for %s; --all shows them", plural(len(waiting.timers)-i, "more topic"))
 			break
 		}
 		row("timers", "%s pending for topic %s", humanize.Comma(t.Messages), msgtext.Printable(t.Topic))
@@ -279,7 +280,7 @@ func (a *app) infoText(info store.Info, holder string, waiting waitingState, siz
 		row("config", "%s", strings.Join(info.ConfigFiles, " "))
 	}
 	if r := info.Recovery; !r.CleanStop {
-		row("recovery", "%d records replayed, %d bytes behind the end of the log dropped (in memory)", r.Replayed, r.Truncated)
+		row("recovery", "%s replayed, %s behind the end of the log dropped (in memory)", base.Plural(r.Replayed, "record"), base.Plural(r.Truncated, "byte"))
 	}
 	if info.Recovery.TailReason != "" {
 		row("the log ends at", "%s", info.Recovery.TailReason)
@@ -373,8 +374,5 @@ func (a *app) fit(text string, used int) string {
 
 // plural is "1 file", "2,000 files".
 func plural[T int | int64](n T, what string) string {
-	if n != 1 {
-		what += "s"
-	}
-	return humanize.Comma(int64(n)) + " " + what
+	return humanize.Comma(int64(n)) + " " + base.Noun(n, what)
 }

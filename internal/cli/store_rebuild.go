@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
@@ -87,8 +86,8 @@ func (a *app) printRebuild(out string, s repair.RebuildSummary, p *eventPrinter)
 	if a.json {
 		return a.printJSON(rebuildJSON{"summary", out, s.Messages, s.Queues, s.Units, s.IndexFiles, s.IndexEntries, s.Misplaced, int64(s.MinOffset), int64(s.EndOffset)})
 	}
-	text := fmt.Sprintf("From %s in the log: %s in %s, %s index entries in %s; the store is %s.\n", plural(s.Messages, "message"),
-		plural(s.Units, "unit"), plural(s.Queues, "queue"), humanize.Comma(s.IndexEntries), plural(int64(s.IndexFiles), "file"), out)
+	text := fmt.Sprintf("From %s in the log: %s in %s, %s in %s; the store is %s.\n", plural(s.Messages, "message"),
+		plural(s.Units, "unit"), plural(s.Queues, "queue"), plural(s.IndexEntries, "index entry"), plural(int64(s.IndexFiles), "file"), out)
 	if s.Misplaced > 0 {
 		text = fmt.Sprintf("%s got no unit. %s", plural(s.Misplaced, "record"), text)
 	}

@@ -229,8 +229,8 @@ func (a *app) printVerdict(s check.Summary, list []check.Finding, quick bool) er
 	if quick {
 		messages = "at a quick look, which does not count messages" // of the last file only
 	}
-	read := fmt.Sprintf("%s, %s, %s index entries, %s, %s read", messages, plural(s.Units, "queue unit"),
-		humanize.Comma(s.IndexEntries), plural(s.Files, "file"), humanize.IBytes(uint64(s.Bytes)))
+	read := fmt.Sprintf("%s, %s, %s, %s, %s read", messages, plural(s.Units, "queue unit"),
+		plural(s.IndexEntries, "index entry"), plural(s.Files, "file"), humanize.IBytes(uint64(s.Bytes)))
 	if s.Errors+s.Warnings == 0 {
 		if err := a.printf("%s: %s\n", a.paint(green, "OK"), read); err != nil {
 			return err

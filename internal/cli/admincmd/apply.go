@@ -116,7 +116,7 @@ func (s *session) applyTo(ctx context.Context, b admin.Broker, m manifest) error
 		err = admin.Each(m.Users, func(u wantedUser) error { return about("user", u.Name, s.applyUser(ctx, addr, u)) })
 	}
 	return s.report(err, object{"addr": addr, "topics": len(m.Topics), "groups": len(m.Groups), "users": len(m.Users)},
-		"applied to %s: %d topics, %d groups, %d users\n", addr, len(m.Topics), len(m.Groups), len(m.Users))
+		"applied to %s: %s, %s, %s\n", addr, base.Plural(len(m.Topics), "topic"), base.Plural(len(m.Groups), "group"), base.Plural(len(m.Users), "user"))
 }
 
 func about(kind, name string, err error) error {

@@ -23,7 +23,7 @@ func TestApplyTopicsAndGroups(t *testing.T) {
 		r := newRig(t)
 		const apply = "apply -c DefaultCluster -f m.yaml"
 		r.write("m.yaml", "topics: [{name: Orders, queues: 3, type: FIFO}, {name: T}]\ngroups: [{name: Billing, ordered: true, retryMaxTimes: 0}]")
-		r.both(apply, "applied to $B: 2 topics, 1 groups", `"topics":2`)
+		r.both(apply, "applied to $B: 2 topics, 1 group,", `"topics":2`)
 
 		// What the file leaves out stays as it is.
 		r.prints("updateTopicPerm -c DefaultCluster -t Orders -p 4", "")
@@ -147,7 +147,7 @@ func TestApplyUsers(t *testing.T) {
 			t.Helper()
 			r.write("password", password+"\n")
 			r.write("m.yaml", "users: [{name: worker, passwordFile: password, policies: ["+policies+"]}]")
-			r.prints("apply -f m.yaml -b "+addr, "1 users")
+			r.prints("apply -f m.yaml -b "+addr, `1 user\n`)
 			r.prints("getUser -u worker --show-passwords -b "+addr, "worker "+password+" Normal")
 		}
 		apply("first", `{resources: ["Topic:A", "Topic:B*"], actions: [Pub]}`)

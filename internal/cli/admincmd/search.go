@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/base"
 )
 
 var searchVerbs = []verb{
@@ -46,7 +47,7 @@ func searchContent(f flags) action {
 }
 
 func (s *session) printSearchProgress(p admin.SearchProgress) {
-	s.row(p, "\nmessages searched: %d, with %d bytes", p.Messages, p.Bytes)
+	s.row(p, "\nmessages searched: %d, with %s", p.Messages, base.Plural(p.Bytes, "byte"))
 	if p.Unreadable > 0 {
 		s.text("; bodies that could not be decompressed whole: %d", p.Unreadable)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/waitwire"
 )
 
@@ -27,7 +28,7 @@ func (f flags) waitingFlags(groupUsage, summaryUsage string) (query func() waitw
 // noteWaiting says what a list leaves out.
 func (s *session) noteWaiting(listed, total int64, gaps []waitwire.Gap) {
 	if listed < total {
-		s.env.Note("these are %d of %d messages; -t, -g and -c choose others", listed, total)
+		s.env.Note("these are %d of %s; -t, -g and -c choose others", listed, base.Plural(total, "message"))
 	}
 	for _, g := range gaps {
 		s.env.Note("broker %q: %s", g.BrokerName, g.Reason)

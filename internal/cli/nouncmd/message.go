@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
@@ -158,7 +159,7 @@ func (s *session) searchText(ctx context.Context, search admin.Search) error {
 		return err
 	}
 	if len(hits) == 0 {
-		err = cmp.Or(err, admin.NotFoundf("none of the %d messages that were searched has this text", progress.Messages))
+		err = cmp.Or(err, admin.NotFoundf("no message has this text (%s searched)", base.Plural(progress.Messages, "message")))
 	} else {
 		out := s.table("ID", "STORED", "IN", "EXCERPT")
 		for _, h := range hits {

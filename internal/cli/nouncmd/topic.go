@@ -44,8 +44,8 @@ func topicUpdate(f flags) action {
 		err := update(ctx, s)
 		if _, wrong := errors.AsType[UsageError](err); wrong && strings.Contains(err.Error(), metadata.AttrCleanupPolicy) {
 			queues, _ := s.Queues(ctx, s.args[0]) // the count only illustrates the refusal
-			return usagef("%v, also with --force: compaction keeps only the newest message of each key, and %s has %d messages; create another topic",
-				err, s.args[0], messagesIn(queues))
+			return usagef("%v, also with --force: compaction keeps only the newest message of each key, and %s has %s; create another topic",
+				err, s.args[0], base.Plural(messagesIn(queues), "message"))
 		}
 		return err
 	}

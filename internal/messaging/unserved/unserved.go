@@ -52,10 +52,7 @@ func (it Item) String() string {
 }
 
 func messages(n int64) string {
-	if n == 1 {
-		return "1 message"
-	}
-	return fmt.Sprintf("%d messages", n)
+	return base.Plural(n, "message")
 }
 
 // Report is the state that a store holds. Without items there is none.

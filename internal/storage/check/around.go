@@ -142,5 +142,5 @@ func (c *checker) checkEmpty(s *sink) {
 	if units == 0 && n == 0 {
 		return
 	}
-	s.add(ruleEmpty, c.show(c.log.dirs[0]), 0, "no log files, but %d files of consume queues and %d of the index", units, n)
+	s.add(ruleEmpty, c.show(c.log.dirs[0]), 0, "no log files, but %s of consume queues and %d of the index", base.Plural(units, "file"), n)
 }

@@ -223,6 +223,6 @@ func (c *checker) indexAheadOf() {
 			cur.close()
 		}
 		s.put(ruleIndexAhead, Finding{Severity: sev, File: f.file, Offset: indexfile.PosEndPhy, Count: max(n, 1)},
-			"%d entries at and behind the end of the log at %d, up to %d", n, end, f.hdr.EndPhy)
+			"%s at and behind the end of the log at %d, up to %d", base.Plural(n, "entry"), end, f.hdr.EndPhy)
 	}
 }

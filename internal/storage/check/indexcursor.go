@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/indexfile"
 	"github.com/gantrymq/gantry/message"
 )
@@ -72,7 +73,7 @@ func (ic *indexCursor) record(w *logWorker, pos int64) {
 		}
 		w.r.notIndexed++
 		if ic.c.o.Level == Deep {
-			ic.s.add(ruleIndexMissing, w.r.file, pos, "%d of %d keys of the record do not lead to it", missing, ic.keys.required)
+			ic.s.add(ruleIndexMissing, w.r.file, pos, "the record is not found by %d of its %s", missing, base.Plural(ic.keys.required, "key"))
 		}
 	}
 }

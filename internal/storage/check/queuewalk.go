@@ -289,11 +289,11 @@ func (w *queueWalker) summarize() {
 	case q.expired == 0 || q.lastPhy >= c.log.min:
 	case c.newer:
 		w.s.put(ruleQueueExpired, Finding{Severity: Info, File: c.show(q.Dir), Count: q.expired},
-			"all %d units point below the start of the log at %d; the queue goes on at offset %d", q.expired, c.log.min, q.max)
+			"the whole queue (%s) points below the start of the log at %d; it goes on at offset %d", plural(q.expired, "unit"), c.log.min, q.max)
 	default:
 		w.s.put(ruleQueueExpired, Finding{Severity: Warning, File: c.show(q.Dir), Count: q.expired,
 			Meaning: "a broker of 4.9 answers a read at the queue's start with foreign bytes or an error; 5.x and Gantry know that the queue is empty"},
-			"all %d units point below the start of the log at %d", q.expired, c.log.min)
+			"the whole queue (%s) points below the start of the log at %d", plural(q.expired, "unit"), c.log.min)
 	}
 }
 

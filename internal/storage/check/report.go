@@ -5,6 +5,8 @@ import (
 	"strings"
 	"sync"
 	"unicode"
+
+	"github.com/gantrymq/gantry/internal/base"
 )
 
 const (
@@ -106,7 +108,7 @@ func (r *reporter) finish() {
 		}
 		r.report(Finding{
 			Severity: st.worst, Rule: st.rule.name, File: st.file, Count: st.held,
-			Detail:  fmt.Sprintf("%d more places, the last in this file", st.held),
+			Detail:  fmt.Sprintf("%s, the last in this file", base.Plural(st.held, "more place")),
 			Meaning: st.rule.meaning, Repair: st.rule.repair,
 		})
 	}
@@ -236,7 +238,7 @@ func (s *sink) flush() {
 		if g := s.groups[key]; last[key] == i && g.more > 0 {
 			s.rep.emit(k.rule, Finding{
 				Severity: g.worst, Rule: k.rule.name, File: k.f.File, Offset: g.last, Count: g.more,
-				Detail:  fmt.Sprintf("%d more places in this file, the last one here", g.more),
+				Detail:  fmt.Sprintf("%s in this file, the last one here", base.Plural(g.more, "more place")),
 				Meaning: k.f.Meaning, Repair: k.f.Repair,
 			})
 		}

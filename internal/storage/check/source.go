@@ -2,11 +2,11 @@ package check
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"path/filepath"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/logwalk"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
@@ -163,8 +163,5 @@ func (c *checker) slurp(s *sink, path string, limit int64, r *rule) (data []byte
 
 // plural is for texts: 1 record, 2 records.
 func plural(n int64, what string) string {
-	if n == 1 {
-		return fmt.Sprintf("%d %s", n, what)
-	}
-	return fmt.Sprintf("%d %ss", n, what)
+	return base.Plural(n, what)
 }

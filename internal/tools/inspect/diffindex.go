@@ -6,6 +6,7 @@ import (
 	"hash/maphash"
 	"iter"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/indexfile"
 )
 
@@ -25,13 +26,13 @@ func (d *differ) index() (err error) {
 		default:
 			d.res.IndexEntries += a.count
 			if *a != *b {
-				x.first(a.phy, "the message at %d has %d keys in the first index, %d in the second, or others", a.phy, a.count, b.count)
+				x.first(a.phy, "the message at %d has %s in the first index, %d in the second, or others", a.phy, base.Plural(a.count, "key"), b.count)
 				x.Differ++
 			}
 		}
 	}
 	if err == nil && x.Detail != "" {
-		x.Detail += fmt.Sprintf("; %d entries only in the first, %d only in the second, %d messages differ", x.OnlyA, x.OnlyB, x.Differ)
+		x.Detail += fmt.Sprintf("; %s only in the first, %d only in the second, %s with other entries", base.Plural(x.OnlyA, "entry"), x.OnlyB, base.Plural(x.Differ, "message"))
 		d.report(x)
 	}
 	return err

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 )
 
@@ -63,11 +64,11 @@ func (d *differ) queue(qa, qb *queue) (err error) {
 	case err != nil || x.Detail == "":
 		return err
 	case qa == nil:
-		x.Detail = fmt.Sprintf("the queue is only in the second: %d units", x.OnlyB)
+		x.Detail = fmt.Sprintf("the queue is only in the second: %s", base.Plural(x.OnlyB, "unit"))
 	case qb == nil:
-		x.Detail = fmt.Sprintf("the queue is only in the first: %d units", x.OnlyA)
+		x.Detail = fmt.Sprintf("the queue is only in the first: %s", base.Plural(x.OnlyA, "unit"))
 	default:
-		x.Detail += fmt.Sprintf("; %d units only in the first, %d only in the second, %d differ", x.OnlyA, x.OnlyB, x.Differ)
+		x.Detail += fmt.Sprintf("; %s only in the first, %d only in the second, %d different", base.Plural(x.OnlyA, "unit"), x.OnlyB, x.Differ)
 	}
 	d.report(x)
 	return nil

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -157,10 +158,10 @@ func (c *CSV) Parse(record []byte) (m message.Ext, err error) {
 	}
 	n := min(len(cells), len(c.columns))
 	if slices.ContainsFunc(c.columns[n:], func(c column) bool { return c.name != "" }) {
-		return m, fmt.Errorf("%d cells in %d columns", len(cells), len(c.columns))
+		return m, fmt.Errorf("%s in %s", base.Plural(len(cells), "cell"), base.Plural(len(c.columns), "column"))
 	}
 	if slices.ContainsFunc(cells[n:], func(c cell) bool { return strings.TrimSpace(c.text) != "" }) {
-		return m, fmt.Errorf("%d cells in %d columns: put quotes around a cell that contains %q", len(cells), len(c.columns), c.separator)
+		return m, fmt.Errorf("%d cells in %s: put quotes around a cell that contains %q", len(cells), base.Plural(len(c.columns), "column"), c.separator)
 	}
 	var j Message
 	for i, col := range c.columns[:n] {

@@ -10,6 +10,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -26,7 +27,7 @@ func Text(m message.Ext, raw bool, loc *time.Location) string {
 		format string
 		v      int64
 	}{
-		{"  sysFlag %#x", int64(m.SysFlag)}, {"  flag %d", int64(m.Flag)}, {"  reconsumed %d times", int64(m.ReconsumeTimes)},
+		{"  sysFlag %#x", int64(m.SysFlag)}, {"  flag %d", int64(m.Flag)}, {"  reconsumed %d " + base.Noun(m.ReconsumeTimes, "time"), int64(m.ReconsumeTimes)},
 		{"  prepared at %d", int64(m.PreparedTransactionOffset)},
 	} {
 		if f.v != 0 {
@@ -38,13 +39,13 @@ func Text(m message.Ext, raw bool, loc *time.Location) string {
 	for _, name := range slices.Sorted(maps.Keys(props)) {
 		fmt.Fprintf(&b, "  %s: %s\n", Printable(name), Printable(props[name]))
 	}
-	body, size := m.Body, fmt.Sprintf("%d bytes", len(m.Body))
+	body, size := m.Body, base.Plural(len(m.Body), "byte")
 	if c := m.SysFlag.CompressionType(); c != message.CompressionNone {
 		var stored bool
 		if body, stored = plainBody(m.Body, m.SysFlag, raw); stored {
 			size += fmt.Sprintf(" compressed with %v", c)
 		} else {
-			size = fmt.Sprintf("%d bytes, stored as %s compressed with %v", len(body), size, c)
+			size = fmt.Sprintf("%s, stored as %s compressed with %v", base.Plural(len(body), "byte"), size, c)
 		}
 	}
 	fmt.Fprintf(&b, "  body (%s): %s\n", size, bodyText(body))
