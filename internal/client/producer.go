@@ -313,9 +313,9 @@ func (c *Client) avoided() []string {
 	return names
 }
 
-// pick returns the next queue to send to: not of the broker that the try before
-// failed on, and none that is avoided, unless all are.
-func (r *Route) pick(last string, avoided []string) (remoting.MessageQueue, error) {
+// pick returns the next queue to send to: not of a broker that has denied the send, nor of the
+// one that the try before failed on, and none that is avoided, unless all are.
+func (r *Route) pick(last string, avoided []string, denied denials) (remoting.MessageQueue, error) {
 	if len(r.write) == 0 {
 		for _, broker := range r.Brokers() {
 			if _, err := r.Master(broker); err != nil {
@@ -325,7 +325,7 @@ func (r *Route) pick(last string, avoided []string) (remoting.MessageQueue, erro
 		return remoting.MessageQueue{}, fmt.Errorf("send to topic %s: %w", r.Topic, ErrNoQueue)
 	}
 	first := int(r.next.Add(1) % uint32(len(r.write)))
-	best, penalty := r.write[first], 3
+	best, penalty := r.write[first], 7
 	for i := range r.write {
 		q := r.write[(first+i)%len(r.write)]
 		n := 0
@@ -334,6 +334,9 @@ func (r *Route) pick(last string, avoided []string) (remoting.MessageQueue, erro
 		}
 		if q.BrokerName == last {
 			n += 2
+		}
+		if denied.cover(r, q.BrokerName) {
+			n += 4
 		}
 		if n == 0 {
 			return q, nil
@@ -345,17 +348,16 @@ func (r *Route) pick(last string, avoided []string) (remoting.MessageQueue, erro
 	return best, nil
 }
 
-// notAt returns q, or else the next queue for writing, whose master has none of these addresses.
-func (r *Route) notAt(addrs []string, q remoting.MessageQueue) (_ remoting.MessageQueue, ok bool) {
-	if len(addrs) == 0 {
-		return q, true
+// denials has, for each broker that has responded to a send with NO_PERMISSION, the address of its
+// master. The name alone would rule out a new master, and the address alone all brokers behind a relay.
+type denials map[string]string
+
+// cover reports whether the master that a route has for a broker has denied the send.
+func (d denials) cover(r *Route, broker string) bool {
+	denier, ok := d[broker]
+	if !ok {
+		return false
 	}
-	first := max(slices.Index(r.write, q), 0)
-	for i := range r.write {
-		q = r.write[(first+i)%len(r.write)]
-		if addr, _ := r.Master(q.BrokerName); !slices.Contains(addrs, addr) { // the try reports a missing master
-			return q, true
-		}
-	}
-	return q, false
+	addr, _ := r.Master(broker) // a try reports a missing master
+	return addr == denier
 }

@@ -510,6 +510,25 @@ func TestSendTo(t *testing.T) {
 	})
 }
 
+func TestDenialCoversOneMasterOfOneBroker(t *testing.T) {
+	r, err := newRoute("T", remoting.TopicRouteData{
+		BrokerDatas: []remoting.BrokerData{
+			{BrokerName: "a", BrokerAddrs: map[int64]string{0: "relay:1"}}, {BrokerName: "b", BrokerAddrs: map[int64]string{0: "relay:1"}},
+		},
+		QueueDatas: []remoting.QueueData{{BrokerName: "a", WriteQueueNums: 1, Perm: 6}, {BrokerName: "b", WriteQueueNums: 1, Perm: 6}},
+	}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for denier, want := range map[string]string{"relay:1": "b", "old-master:1": "a"} {
+		for range 2 {
+			if q, err := r.pick("b", nil, denials{"a": denier}); err != nil || q.BrokerName != want {
+				t.Errorf("after a denial of a at %s: %v, %v; want %s", denier, q, err, want)
+			}
+		}
+	}
+}
+
 // TestPick: not the broker of the try before, and none that failed lately, as
 // long as there are others.
 func TestPick(t *testing.T) {
@@ -537,7 +556,7 @@ func TestPick(t *testing.T) {
 	} {
 		var got []string
 		for range 6 {
-			q, err := r.pick(test.last, test.avoided)
+			q, err := r.pick(test.last, test.avoided, nil)
 			if err != nil {
 				t.Fatal(err)
 			}

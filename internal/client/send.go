@@ -90,7 +90,7 @@ func (p *Producer) SendOneway(ctx context.Context, m *message.Message) error {
 	if err := p.waitWritten(ctx, out.size()); err != nil {
 		return err
 	}
-	route, q, err := p.pick(ctx, out.header.Topic, "")
+	route, q, err := p.pick(ctx, out.header.Topic, "", nil)
 	if err != nil {
 		return err
 	}
@@ -154,16 +154,15 @@ func (p *Producer) send(ctx context.Context, out *outgoing) (SendResult, error) 
 func (p *Producer) sendAcquired(ctx context.Context, out *outgoing) (SendResult, error) {
 	var last error
 	var broker string
-	var denied []string // the addresses that have responded with NO_PERMISSION
+	denied := denials{}
 	tries := 0
 	for tries <= sendRetries {
-		route, q, err := p.pick(ctx, out.header.Topic, broker)
+		route, q, err := p.pick(ctx, out.header.Topic, broker, denied)
 		if err != nil {
 			last = errors.Join(last, err)
 			break
 		}
-		q, ok := route.notAt(denied, q)
-		if !ok {
+		if denied.cover(route, q.BrokerName) {
 			break
 		}
 		broker = q.BrokerName
@@ -179,8 +178,7 @@ func (p *Producer) sendAcquired(ctx context.Context, out *outgoing) (SendResult,
 		}
 		// Another broker may take what a draining or read-only one denies. The same one would deny it again.
 		if hasCode(err, remoting.CodeNoPermission) {
-			addr, _ := route.Master(broker) // it has just responded
-			denied = append(denied, addr)
+			denied[broker], _ = route.Master(broker) // it has just responded
 		}
 	}
 	if tries > 1 {
@@ -190,9 +188,9 @@ func (p *Producer) sendAcquired(ctx context.Context, out *outgoing) (SendResult,
 }
 
 // pick returns the queue for the next try; see Route.pick.
-func (p *Producer) pick(ctx context.Context, topic, lastBroker string) (route *Route, q remoting.MessageQueue, err error) {
+func (p *Producer) pick(ctx context.Context, topic, lastBroker string, denied denials) (route *Route, q remoting.MessageQueue, err error) {
 	if route, err = p.c.publishRoute(ctx, topic); err == nil {
-		q, err = route.pick(lastBroker, p.c.avoided())
+		q, err = route.pick(lastBroker, p.c.avoided(), denied)
 	}
 	if err != nil {
 		p.tellNameServer(ctx, topic, err)
