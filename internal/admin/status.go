@@ -284,7 +284,7 @@ func judgeReplicas(group []Server, listings []Listing) []Server {
 			}
 		}
 		stopped := len(group) == 1 && master.runtime[remark.ReplicationStopped] == "true" && !master.worksWithoutRetired(listings)
-		if MissesSlave(master.config, master.runtime, len(group)-1, stopped) {
+		if MissesSlave(master.config, len(group)-1, stopped) {
 			missing.Role, missing.Detail = "slave", "its master lacks a replica"
 		}
 	}
@@ -295,12 +295,10 @@ func judgeReplicas(group []Server, listings []Listing) []Server {
 }
 
 // MissesSlave reports whether a master has fewer slaves than it had or is configured for. stopped says
-// that it has lost one, as Gantry tells by remark.ReplicationStopped. Java's broker does not tell, so
-// its SYNC_MASTER is taken to need a slave.
-func MissesSlave(config map[string]string, runtime Runtime, slaves int, stopped bool) bool {
+// that it has lost one, as Gantry tells by remark.ReplicationStopped.
+func MissesSlave(config map[string]string, slaves int, stopped bool) bool {
 	total, _ := strconv.Atoi(config["totalReplicas"])
-	isJava := runtime[remark.ReplicationStopped] == ""
-	return stopped || slaves+1 < total || slaves == 0 && isJava && IsSyncMaster(config)
+	return stopped || slaves+1 < total
 }
 
 // IsSyncMaster reports whether a broker has the fixed role SYNC_MASTER.

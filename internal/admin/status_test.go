@@ -18,7 +18,7 @@ func TestStatusOfAMasterWithoutSlaves(t *testing.T) {
 		"totalReplicas":      {config{"totalReplicas": "2"}, "false", true},
 		"needs none":         {config{"brokerRole": "SYNC_MASTER", "inSyncReplicas": "1"}, "false", false},
 		"Java":               {config{"brokerRole": "ASYNC_MASTER"}, "", false},
-		"Java's SYNC_MASTER": {config{"brokerRole": "SYNC_MASTER"}, "", true},
+		"Java's SYNC_MASTER": {config{"brokerRole": "SYNC_MASTER"}, "", false}, // it works without a slave
 		"Java's DLedger":     {config{"brokerRole": "SYNC_MASTER", "enableDLegerCommitLog": "true"}, "", false},
 	} {
 		master := Server{Role: "master", State: Up, config: c.config, runtime: Runtime{remark.ReplicationStopped: c.stopped}}

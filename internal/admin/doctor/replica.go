@@ -60,8 +60,10 @@ func (e *exam) judgeMembers(master *server, slaves int, f Finding) bool {
 	// A master without controllers misses a retired slave until its next start.
 	accepted := works && (len(gone) > 0 || e.hasRetiredReplica(master) && float64(slaves+1) >= master.number("totalReplicas", 1))
 	stopped := master.runtime[0][remark.ReplicationStopped] == "true" && master.runtime[1][remark.ReplicationStopped] == "true"
+	// Java's broker does not tell that it has lost a slave, but a SYNC_MASTER is meant to have one.
+	stopped = stopped || slaves == 0 && !master.isGantry() && admin.IsSyncMaster(master.config)
 	switch {
-	case overdue, len(f.Evidence) == 0 && admin.MissesSlave(master.config, master.runtime[1], slaves, stopped) && !accepted:
+	case overdue, len(f.Evidence) == 0 && admin.MissesSlave(master.config, slaves, stopped) && !accepted:
 		f.Severity = Critical
 	case len(gone) == 0 || f.Severity != Note:
 		return false
