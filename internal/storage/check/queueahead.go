@@ -15,7 +15,7 @@ type overshot struct {
 const maxOvershot = 1024
 
 func (n *queueNotes) noteOvershot(e *expectation, u consumequeue.Slot) {
-	if int64(u.Physical) > e.phy && len(n.overshot) < maxOvershot {
+	if int64(u.Physical) > e.phy && u.Size == e.size && len(n.overshot) < maxOvershot {
 		n.overshot = append(n.overshot, overshot{e.phy, u})
 	}
 }
@@ -37,7 +37,11 @@ func (c *checker) judgeAhead(q *queue) {
 		c.queues.lostUnits.Add(ahead.n - misdirected.n)
 	}
 	if n := ahead.n - misdirected.n; n > 0 {
-		report(Finding{Severity: severity, Count: n}, ahead.first, "%s from here on behind the end of the log at %d")
+		format := "%s from here on behind the end of the log at %d"
+		if misdirected.n > 0 {
+			format = "%s whose record is lost, among those from here on behind the end of the log at %d"
+		}
+		report(Finding{Severity: severity, Count: n}, ahead.first, format)
 	}
 	if misdirected.n > 0 {
 		f := Finding{Severity: severity, Count: misdirected.n, Repair: repairQueues,
@@ -50,8 +54,8 @@ func (c *checker) judgeAhead(q *queue) {
 // queue's first unit is among them.
 //
 // A record with the unit's queue offset is not proof enough, because it may be of a deleted topic of
-// the same name. So the record must also follow the queue's first one, or something must rule out a
-// cut: a later unit that points into the log, or the checkpoint.
+// the same name, or have a unit in another slot. So the record must also follow all that the queue leads
+// to, or something must rule out a cut: a later unit that points into the log, or the checkpoint.
 func (c *checker) misdirected(q *queue) (units unitCount) {
 	ahead, firstPhy := q.notes.ahead, q.firstPhy
 	endsAsStopped := len(q.notes.overshot) > 0 && c.logEndsAsStopped()
@@ -59,7 +63,7 @@ func (c *checker) misdirected(q *queue) (units unitCount) {
 	for _, o := range q.notes.overshot {
 		slot := int64(o.unit.Base)
 		isAhead := int64(o.unit.Physical) >= c.log.end && ahead.first.Base <= o.unit.Base && o.unit.Base <= ahead.last
-		isOwn := o.record > firstPhy || slot < q.max || endsAsStopped
+		isOwn := o.record > max(firstPhy, q.lastPhy) || slot < q.max || endsAsStopped
 		if !isAhead || !isOwn || seen[slot] || !c.log.isIntact(o.record) {
 			continue
 		}

@@ -29,6 +29,12 @@ func TestUnitAheadOfTheLogIsLostOnlyWithoutItsRecord(t *testing.T) {
 		"last unit":         {func(d *damager) { misdirect(d, d.units(queue)-1) }, 0, 1},
 		"cut log":           {func(d *damager) { cutOff(d, d.units(queue)) }, 1, 0},
 		"both":              {func(d *damager) { cutOff(d, d.units(queue)); misdirect(d, 2) }, 1, 1},
+		"another size": {func(d *damager) { // the offset was given twice, and the second record is cut off
+			last := d.units(queue) - 1
+			u := d.getUnit(queue, last)
+			u.Physical, u.Size = message.PhysicalOffset(d.phy), u.Size+1
+			d.setUnit(queue, last, u)
+		}, 1, 0},
 		"damaged record too": {func(d *damager) {
 			d.flip("commitlog/"+segmentName(0), int64(d.getUnit(queue, 0).Physical)+atBody)
 			misdirect(d, 0)
