@@ -57,7 +57,7 @@ func (s *Server) loadRoster(fsys vfs.FS, dir string) {
 	}
 	f.fsys, f.path = fsys, filepath.Join(dir, rosterFileName)
 	_, cause, err := javajson.Load(fsys, f.path, func(c rosterContent) {
-		f.began = c.Began
+		f.began = min(f.began, c.Began) // the clock may have been ahead
 		s.routes.restoreRoster(c.Brokers)
 	})
 	f.mu.saver.Damaged = cause != nil || err != nil
