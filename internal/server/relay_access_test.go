@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
@@ -60,6 +61,7 @@ func TestNoClientInheritsTheRelaysAddress(t *testing.T) {
 				signed := s.client(outsideIP, ann)
 				sent, err := s.producer(signed).Send(s.t.Context(), text("signed"))
 				s.must(err)
+				synctest.Wait() // the response to a send may precede its dispatch
 				got, err := signed.Pull(s.t.Context(), client.PullRequest{Group: "G", Queue: sent.Queue, Offset: sent.QueueOffset})
 				s.must(err)
 				if from := got.Messages[0].BornHost.Addr().String(); (from == outsideIP) != c.believed {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
@@ -374,6 +375,7 @@ func TestLargeMessagesThroughTheRelayUnderAMemoryLimit(t *testing.T) {
 			})
 		}
 		senders.Wait()
+		synctest.Wait() // for the dispatch
 		got, err := s.client(outsideIP, ann).Pull(s.t.Context(), client.PullRequest{Group: "G", Queue: queueAt("a"), Offset: 7})
 		if err != nil || len(got.Messages) != 1 || !bytes.Equal(got.Messages[0].Body, body) {
 			t.Errorf("%d messages, %v", len(got.Messages), err)
