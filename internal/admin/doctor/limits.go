@@ -83,7 +83,7 @@ func rateLimited(e *exam) {
 		for _, q := range held {
 			arrived += q.then.BrokerOffset - q.BrokerOffset
 		}
-		f.Evidence = append(f.Evidence, textf("These queues get %.1f messages a second.", float64(arrived)/g.at[1].Sub(g.at[0]).Seconds()))
+		f.Evidence = append(f.Evidence, textf("Producers add %.1f messages a second to these queues.", float64(arrived)/g.at[1].Sub(g.at[0]).Seconds()))
 		f.Commands = []string{e.inCluster(e.leader(held[0].BrokerName).Cluster, "group update", g.name, "--rate", min(max(2*highest, 1), metadata.MaxRate))}
 		return f
 	})
