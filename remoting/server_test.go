@@ -307,6 +307,7 @@ func TestNoAnswer(t *testing.T) {
 		if got := p.read(); got.Opaque != 3 {
 			t.Errorf("got %v", got)
 		}
+		synctest.Wait() // the echo may have overtaken the first request
 		if n := s.calls.Load(); n != 1 {
 			t.Errorf("%d calls", n)
 		}
