@@ -170,10 +170,13 @@ func TestKilledWhileAFileIsMade(t *testing.T) {
 				c.fault = faultfs.New(c.fs)
 				c.fault.Inject(faultfs.Rule{Ops: faultfs.OpSyncDir, Name: c.path("commitlog"), Nth: nth, Count: 1, Hook: func(faultfs.Call) { c.fault.Crash() }})
 				s := c.open()
+				var failed []*message.Message
 				for i := 0; !c.fault.Crashed() && i < 100; i++ {
 					m := keyed(1000 + i)
 					if res, err := s.Put(context.Background(), m); err == nil {
 						c.note(res, m)
+					} else {
+						failed = append(failed, m)
 					}
 				}
 				s.abandon()
@@ -193,6 +196,9 @@ func TestKilledWhileAFileIsMade(t *testing.T) {
 				s.abandon()
 				c.fs, c.fault = left, nil
 				s = c.open()
+				for _, m := range failed {
+					c.noteIfStored(s, m)
+				}
 				c.verify(s)
 				mustClose(t, s)
 			})

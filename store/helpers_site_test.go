@@ -364,6 +364,21 @@ func (c *site) note(res PutResult, msgs ...*message.Message) {
 	}
 }
 
+// noteIfStored adds a message with a key of its own to c.acked if the store has it. A put
+// that a crash has failed may have reached the log before.
+func (c *site) noteIfStored(s *Store, m *message.Message) {
+	c.t.Helper()
+	waitDispatched(c.t, s)
+	found, err := s.Query(context.Background(), m.Topic, slices.Collect(m.Properties.Keys())[0], QueryOptions{})
+	must(c.t, err)
+	if len(found) == 0 {
+		return
+	}
+	f := found[0]
+	c.acked = append(c.acked, entry{m.Topic, m.QueueID, f.QueueOffset, f.PhysicalOffset, int(f.StoreSize), f.StoreTimestamp, string(m.Body), m.Properties})
+	slices.SortFunc(c.acked, func(a, b entry) int { return int(a.physical - b.physical) })
+}
+
 // forget removes the entries from c.acked for which gone is true.
 func (c *site) forget(gone func(entry) bool) {
 	c.acked = slices.DeleteFunc(c.acked, gone)
