@@ -35,11 +35,18 @@ func (a *Admin) WeighTopicDeletion(ctx context.Context, brokers []Broker, topic 
 		}
 	}
 	// A Java broker tells only some of its delayed messages, so an error is no reason to refuse.
-	delayed, _ := a.Delayed(ctx, waitwire.Query{Topic: topic, Max: 1})
+	// Max also bounds the counts, of which each broker has one for its timers and one for each level.
+	delayed, _ := a.Delayed(ctx, waitwire.Query{Topic: topic, Max: waitwire.MaxMax})
 	for _, c := range delayed.Counts {
-		if i := slices.IndexFunc(brokers, func(b Broker) bool { return b.Name == c.BrokerName }); i >= 0 && c.Topic == topic {
-			stakes.add(brokers[i], "deleting topic "+topic+" would leave {} with a delay and no topic", tally{c.Count, c.Count, nil})
+		i := slices.IndexFunc(brokers, func(b Broker) bool { return b.Name == c.BrokerName })
+		if i < 0 || c.Topic != topic || c.AllRecalled {
+			continue
 		}
+		harm := "deleting topic " + topic + " would leave {} with a delay and no topic"
+		if c.Level == 0 {
+			harm += `; the count includes recalled ones, and "gantry admin delayed -t ` + ShellWord(topic) + `" lists those that still wait`
+		}
+		stakes.add(brokers[i], harm, tally{c.Count, c.Count, nil})
 	}
 	return stakes, nil
 }

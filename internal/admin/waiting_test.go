@@ -39,8 +39,8 @@ func TestDelayed(t *testing.T) {
 		c.PutDelayed(c.B, "soon", "TIMER_DELAY_SEC", "3600", "KEYS", "k")
 		c.PutDelayed(c.A, "level", "DELAY", "18")
 		for q, want := range map[waitwire.Query]string{
-			{}:                   "3 [{broker-a  18 1} {broker-a T 0 1} {broker-b T 0 1}] [] soon:T::1h0m0s level:T::2h0m0s late:T::10h0m0s",
-			{Topic: "T", Max: 1}: "3 [{broker-a T 0 1}] [] soon:T:k:1h0m0s",
+			{}:                   "3 [{broker-a  18 1 false} {broker-a T 0 1 false} {broker-b T 0 1 false}] [] soon:T::1h0m0s level:T::2h0m0s late:T::10h0m0s",
+			{Topic: "T", Max: 1}: "3 [{broker-a T 0 1 false}] [] soon:T:k:1h0m0s",
 			{Group: "G"}:         "0 [] []",
 		} {
 			got, err := c.Delayed(t.Context(), q)
@@ -49,7 +49,7 @@ func TestDelayed(t *testing.T) {
 		}
 		got, err := admin.DelayedOnJava(c.Admin, t.Context(), admin.Broker{Name: "broker-a", Addr: c.A.Addr()}, waitwire.Query{})
 		c.Must(err)
-		wantText(t, outlineDelays(got), "2 [{broker-a  18 1} {broker-a T 0 1}] [{broker-a "+waitwire.GapTimers+"}] level:T::2h0m0s")
+		wantText(t, outlineDelays(got), "2 [{broker-a  18 1 false} {broker-a T 0 1 false}] [{broker-a "+waitwire.GapTimers+"}] level:T::2h0m0s")
 	})
 }
 

@@ -3,6 +3,7 @@ package nouncmd
 import (
 	"fmt"
 	"net/netip"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -286,6 +287,24 @@ func TestTopicDeleteMindsWhatIsStillToCome(t *testing.T) {
 		r.Must(r.A.Store().WaitDispatched(r.t.Context()))
 		r.guarded("topic delete T", "1 message with a delay")
 	})
+}
+
+func TestTopicDeleteIgnoresTimersOnceAllAreRecalled(t *testing.T) {
+	for _, delay := range []time.Duration{time.Hour, 60 * time.Hour} {
+		withRig(t, func(r *rig) {
+			due := strconv.FormatInt(time.Now().Add(delay).UnixMilli(), 10)
+			for _, key := range []string{"first", "second"} {
+				r.PutDelayed(r.A, key, "TIMER_DELIVER_MS", due)
+			}
+			r.PutDelayed(r.B, "third", "TIMER_DELIVER_MS", due)
+			r.PutDelayed(r.A, "recall", "TIMER_DELIVER_MS", due, "TIMER_DEL_UNIQKEY", "T+first")
+			r.refuses("topic delete T", "3 messages with a delay and no topic; the count includes recalled ones")
+			r.PutDelayed(r.A, "recall", "TIMER_DELIVER_MS", due, "TIMER_DEL_UNIQKEY", "T+second")
+			r.refuses("topic delete T", "1 message with a delay")
+			r.PutDelayed(r.B, "recall", "TIMER_DELIVER_MS", due, "TIMER_DEL_UNIQKEY", "T+third")
+			r.prints("topic delete T", "deleted from broker-a, broker-b")
+		})
+	}
 }
 
 func TestTopicPurge(t *testing.T) {

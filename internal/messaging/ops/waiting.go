@@ -80,18 +80,22 @@ func (l *listing) delays() (waitwire.Delays, error) {
 		}
 	}
 	match := func(topic string) bool { return l.query.CoversDelayed(topic) && !metadata.IsReviveTopic(topic) }
-	for _, t := range st.Timers().Topics {
-		if match(t.Topic) {
-			count(waitwire.DelayCount{BrokerName: l.broker, Topic: t.Topic, Count: t.Pending})
-		}
-	}
+	timers, anyWaits := st.Timers(), false
 	complete, err := st.UpcomingTimers(l.ctx, n, match, func(at message.PhysicalOffset, due int64) {
+		anyWaits = true
 		if m := l.read(at); m != nil {
 			if d, ok := l.query.Delayed(l.broker, m, due); ok {
 				soonest.Add(d)
 			}
 		}
 	})
+	// The search skips recalled timers. It does not see those that the store has yet to count.
+	allRecalled := err == nil && complete && !anyWaits && timers.Next >= timers.End
+	for _, t := range timers.Topics {
+		if match(t.Topic) {
+			count(waitwire.DelayCount{BrokerName: l.broker, Topic: t.Topic, Count: t.Pending, AllRecalled: allRecalled})
+		}
+	}
 	levels, _ := st.Delays()
 	found := make([]int64, len(levels))
 	for i := range levels {

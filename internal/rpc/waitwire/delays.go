@@ -23,6 +23,8 @@ type DelayCount struct {
 	Topic      string `json:"topic,omitempty"`
 	Level      int    `json:"delayLevel,omitempty"`
 	Count      int64  `json:"count"`
+	// AllRecalled says that none of these timers will be delivered. A broker sets it only if it is sure.
+	AllRecalled bool `json:"allRecalled,omitempty"`
 }
 
 // Compare puts the largest count first.
