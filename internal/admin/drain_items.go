@@ -74,7 +74,7 @@ func (i *DrainItem) describe(broker string) {
 		if i.Paused {
 			advise(phrase.Of("Group %s is paused, so it does not read %s. Resume it.", i.Group, i.Topic), "gantry group resume "+group)
 		} else if i.Abandoned {
-			advise(phrase.Of("No member of group %s reads %s, so the group may be abandoned. Start a member, skip these messages, or delete the group.", i.Group, i.Topic),
+			advise(phrase.Of("No member of group %s reads %s now. Start its consumer. Only if nobody needs these messages any more, skip them or delete the group.", i.Group, i.Topic),
 				"gantry group seek "+group+" --topic "+topic+" --to latest --broker "+broker+" --force", "gantry group delete "+group+" --force")
 		}
 	case drainwire.NoReader:

@@ -144,7 +144,7 @@ func TestDrainNamesWhatWouldWaitForEver(t *testing.T) {
 		r.SetOffset("G", r.A, 0, 0) // the group has never been at broker-b
 		r.PutDelayed(r.B, "far", "TIMER_DELIVER_MS", strconv.FormatInt(time.Now().Add(48*time.Hour).UnixMilli(), 10))
 		began := time.Now()
-		out := r.notYet("cluster drain broker-b --force", `lag T G 1 .*group G reads T, so the group may be abandoned.*The next timer of T is due in 4[78]h`)
+		out := r.notYet("cluster drain broker-b --force", `lag T G 1 .*group G reads T now\. Start its consumer\. Only if nobody needs.*The next timer of T is due in 4[78]h`)
 		if took := time.Since(began); took > time.Minute {
 			r.t.Errorf("it has waited for %v", took)
 		}
