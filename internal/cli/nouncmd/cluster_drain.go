@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/rpc/drainwire"
 )
 
 const drainSummary = `Take a broker out of the cluster, and wait until it can be switched off
@@ -99,7 +100,12 @@ func (s *session) previewDrain(ctx context.Context, name string, force bool) err
 	if d.Done {
 		s.text("\n%s\n", d.Verdict().String())
 	}
-	return d.PreviewErr()
+	err = d.PreviewErr()
+	if err == nil && !d.Draining {
+		s.text("\n")
+		s.wrapped("A drain would turn the producers of %s to the other brokers, refuse its sends after %v, and wait until no message is left to deliver there.", name, drainwire.Grace)
+	}
+	return err
 }
 
 // drainProgress returns what notes the changes of a drain after its first state.

@@ -54,7 +54,7 @@ func (r *rig) wantPermOfB(topic string, want int32) {
 
 func TestDrainWithdrawsTheRouteAndRefusesAfterTheGrace(t *testing.T) {
 	withRig(t, func(r *rig) {
-		r.prints("cluster drain broker-b --dry-run", "is not draining")
+		r.prints("cluster drain broker-b --dry-run", `(?s)is not draining.*A drain would turn the producers of broker-b .*35s`)
 		r.wantPermOfB("T", 6)
 		r.notYet("cluster drain broker-b --wait 0", "has been draining since .* sends, for 37s more")
 		r.wantPermOfB("T", 4)
