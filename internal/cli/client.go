@@ -108,7 +108,7 @@ func (a *app) connect(given *clientFlags) (*client.Client, error) {
 // unanswered is failed for an error of a client.
 func unanswered(err error) error {
 	if access.AsksForCredentials(err) {
-		err = fmt.Errorf("%w; give --access-key and --secret-key, or --credentials", err)
+		err = fmt.Errorf("the server asks for credentials; give --access-key and --secret-key, or --credentials (%w)", err)
 	}
 	err = certs.Diagnose(err)
 	if errors.Is(err, syscall.ECONNREFUSED) {

@@ -217,6 +217,8 @@ func eventText(e repair.Event) string {
 		return fmt.Sprintf("lost %s: %s", subject, cmp.Or(now, "nothing stands there"))
 	case "behind":
 		return fmt.Sprintf("lost %s: behind the end of the log", subject)
+	case "leftOut":
+		return fmt.Sprintf("left out %s: %s", at, e.Reason)
 	case "corrected", "misplaced":
 		return fmt.Sprintf("%s %s, position %d: %s", e.Type, subject, e.CommitLogOffset, e.Reason)
 	}

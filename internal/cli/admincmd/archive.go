@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/archivewire"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -54,12 +55,12 @@ func restoreTopic(f flags) action {
 }
 
 func (s *session) showRestored(b admin.Broker, topic string, r archivewire.Restored, dryRun bool) {
-	outcome := "back"
+	outcome := "restored"
 	if dryRun {
-		outcome = "to come back"
+		outcome = "would be restored"
 	}
 	s.row(object{"topic": topic, "brokerName": b.Name, "brokerAddr": b.Addr, "dryRun": dryRun, "restored": r},
-		"%s: offsets of %s %s: %d\n", cmp.Or(b.Name, b.Addr), topic, outcome, countOffsets(r.Back))
+		"%s: %s of %s %s\n", cmp.Or(b.Name, b.Addr), base.Plural(countOffsets(r.Back), "queue offset"), topic, outcome)
 	if r.DeletedTimestamp > 0 {
 		s.text("  the topic was deleted at %s\n", s.clock(r.DeletedTimestamp, time.RFC3339))
 	}

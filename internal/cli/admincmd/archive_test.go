@@ -15,12 +15,12 @@ func TestRestoreTopic(t *testing.T) {
 		r.Put(r.A, 0, "b")
 		r.refuses("restoreTopic -t T", "nothing to bring back")
 		r.prints("purgeTopic -t T", `purged: 2\n`)
-		r.both("restoreTopic -t T --dry-run", `^broker-a: offsets of T to come back: 2\n *queue 0, offsets 0 to 1: to come back\n$`, `"back":\[{"queueId":0,"from":0,"to":2}\]`)
-		r.prints("restoreTopic -t T", `^broker-a: offsets of T back: 2\n`)
+		r.both("restoreTopic -t T --dry-run", `^broker-a: 2 queue offsets of T would be restored\n *queue 0, offsets 0 to 1: would be restored\n$`, `"back":\[{"queueId":0,"from":0,"to":2}\]`)
+		r.prints("restoreTopic -t T", `^broker-a: 2 queue offsets of T restored\n`)
 		r.prints("consumerProgress -g G -t T", `Diff Total: 2\n`)
 
 		r.prints("deleteTopic -c DefaultCluster -t T", `success`)
-		r.prints("restoreTopic -c DefaultCluster -t T", `^broker-a: offsets of T back: 2\n *the topic was deleted at .*\n.*\nbroker-b: offsets of T back: 0\n`)
+		r.prints("restoreTopic -c DefaultCluster -t T", `^broker-a: 2 queue offsets of T restored\n *the topic was deleted at .*\n.*\nbroker-b: 0 queue offsets of T restored\n`)
 		r.prints("purgeTopic -t T --erase", `purged: 2\n`)
 		r.refuses("restoreTopic -t T", "nothing to bring back")
 
