@@ -43,16 +43,12 @@ type Item struct {
 func (it Item) String() string {
 	text := it.What + ": "
 	if it.Messages > 0 {
-		text += messages(it.Messages) + " of "
+		text += base.Plural(it.Messages, "message") + " of "
 	}
 	if it.Topic == "" {
 		return text + it.File
 	}
 	return text + "topic " + it.Topic
-}
-
-func messages(n int64) string {
-	return base.Plural(n, "message")
 }
 
 // Report is the state that a store holds. Without items there is none.
@@ -70,7 +66,7 @@ func (r Report) Summary() string {
 	if total == 0 {
 		return text
 	}
-	return messages(total) + " waiting in " + text
+	return base.Plural(total, "message") + " waiting in " + text
 }
 
 // Advice says what an operator can do about the state.
