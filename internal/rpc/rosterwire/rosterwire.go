@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base/malformed"
+	"github.com/gantrymq/gantry/internal/rpc/nameservers"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -87,7 +88,7 @@ func (r *Roster) Encode() string {
 
 // Request returns a request for the registered brokers and the roster.
 func Request() *remoting.Command {
-	req := remoting.NewRequest(remoting.ReqGetBrokerClusterInfo, nil)
+	req := nameservers.ClusterRequest()
 	req.Ext.Set(Field, "true")
 	return req
 }
