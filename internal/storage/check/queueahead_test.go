@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -63,5 +64,55 @@ func TestUnitAheadOfTheLogIsLostOnlyWithoutItsRecord(t *testing.T) {
 				t.Errorf("%d lost, %d intact, %d errors, %v; want %d lost, %d intact", sum.Lost, intact, sum.Errors, err, c.lost, c.intact)
 			}
 		})
+	}
+}
+
+func TestDamagedFirstUnitIsNoSignOfADeletedQueue(t *testing.T) {
+	const queue = "TopicB/1"
+	for name, damage := range map[string]func(d *damager, u *consumequeue.Unit){
+		"inside its record":     func(_ *damager, u *consumequeue.Unit) { u.Physical++ },
+		"at the next record":    func(_ *damager, u *consumequeue.Unit) { u.Physical = u.End() },
+		"at a later own record": func(d *damager, u *consumequeue.Unit) { u.Physical = d.getUnit(queue, 2).Physical },
+		"beyond the log, with another size": func(_ *damager, u *consumequeue.Unit) {
+			u.Physical, u.Size = u.Physical+1<<40, u.Size+1
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := &damager{builder: newBuilder(t, memfs.New(), "/s")}
+			d.small()
+			u := d.getUnit(queue, 0)
+			damage(d, &u)
+			d.setUnit(queue, 0, u)
+			var missing int64
+			_, err := Run(t.Context(), Options{FS: d.fs, Dir: "/s"}, func(f Finding) {
+				if f.Rule == ruleQueueMissing.name && f.Severity == Error {
+					missing += f.Count
+				}
+				if strings.Contains(f.Meaning, "deleted") {
+					t.Errorf("%v: %s", f, f.Meaning)
+				}
+			})
+			if err != nil || missing != 1 {
+				t.Errorf("%d records without a unit, %v; want 1", missing, err)
+			}
+		})
+	}
+}
+
+func TestRecordsBeforeTheFirstUnitAreOfADeletedQueue(t *testing.T) {
+	b := newBuilder(t, memfs.New(), "/s")
+	b.put(msg("T", 0, "old", "a", 20))
+	b.queues["T/0"].units = nil
+	b.put(msg("T", 0, "new", "a", 20))
+	b.put(msg("T", 0, "newer", "a", 20))
+	b.close()
+	var older int64
+	sum, err := Run(t.Context(), Options{FS: b.fs, Dir: "/s"}, func(f Finding) {
+		if strings.Contains(f.Meaning, "deleted") {
+			older += f.Count
+		}
+	})
+	if err != nil || older != 1 || sum.Errors != 0 {
+		t.Errorf("%d records of a deleted queue, %d errors, %v; want 1 and no error", older, sum.Errors, err)
 	}
 }

@@ -36,9 +36,9 @@ func (c *checker) judgeMissing(q *queue) {
 			offsets = "queue offset " + itoa(m.from)
 		}
 		tail := m.kind == missEmpty && m.from >= q.max
-		// The queue's units are all newer: the records are from before it was
-		// deleted and made anew.
-		older := q.firstPhy >= 0 && m.phy.To-1 < q.firstPhy && m.from >= q.start
+		// Records before the queue's first unit are from before the queue was deleted and
+		// created again. A first unit with a damaged position proves nothing of the kind.
+		older := m.phy.To-1 < q.firstPhy && m.from >= q.start && !c.isFirstUnitDamaged(q)
 		switch {
 		case tail && m.phy.From >= c.queues.end:
 			c.undispatched(&f)
@@ -62,6 +62,12 @@ func (c *checker) judgeMissing(q *queue) {
 			s.put(ruleQueueMissing, f, "%s: no unit for %s from position %d on; the queue ends at offset %d", offsets, plural(m.n, "record"), m.phy.From, q.max)
 		}
 	}
+}
+
+// isFirstUnitDamaged reports whether the first unit of a queue points at something other than its
+// record, or beyond the end of the log although a later unit points into the log.
+func (c *checker) isFirstUnitDamaged(q *queue) bool {
+	return q.firstIsOff || q.firstPhy >= c.log.end && q.lastPhy >= 0
 }
 
 // undispatched makes f a finding about records behind the last unit of all queues.

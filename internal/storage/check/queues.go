@@ -65,6 +65,7 @@ type queue struct {
 	lastPhy    int64 // of the last live unit, -1
 	lastEnd    int64 // end of that unit's record
 	expired    int64 // units below the log
+	firstIsOff bool  // the position of the first unit is not that of its record
 }
 
 // queueNotes holds what comparing the records with a queue has found.

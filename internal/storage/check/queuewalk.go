@@ -344,6 +344,10 @@ func (w *queueWalker) verify(u consumequeue.Slot) {
 		w.put(ruleQueuePointer, Finding{Severity: Error, Count: 1, Repair: repairLog, Meaning: meaning}, u,
 			"queue offset %d: the record at %d is damaged%s", u.Base, phy, why)
 	}
+	notItsRecord := func(r *rule, format string, args ...any) {
+		q.firstIsOff = q.firstIsOff || phy == q.firstPhy
+		w.add(r, u, format, args...)
+	}
 	info, err := w.peek.look(phy)
 	if err != nil {
 		switch {
@@ -351,7 +355,7 @@ func (w *queueWalker) verify(u consumequeue.Slot) {
 		case c.log.isDamaged(phy):
 			lost("the message is lost", ": "+err.Error())
 		default:
-			w.add(ruleQueuePointer, u, "no record at %d: %v", phy, err)
+			notItsRecord(ruleQueuePointer, "no record at %d: %v", phy, err)
 		}
 		return
 	}
@@ -365,18 +369,18 @@ func (w *queueWalker) verify(u consumequeue.Slot) {
 	own := info.topic == q.Topic && info.QueueID == q.ID
 	switch {
 	case !info.SysFlag.Queued():
-		w.add(ruleQueueTransaction, u, "the record at %d is a prepared or rolled back message", phy)
+		notItsRecord(ruleQueueTransaction, "the record at %d is a prepared or rolled back message", phy)
 	case own && offset == u.Base:
 		if c.log.isDamaged(phy) {
 			lost("the message is lost or damaged", "")
 		}
 	case w.verifyLight(u, info):
 	case own:
-		w.add(ruleQueueOwner, u, "the record at %d has offset %d", phy, offset)
+		notItsRecord(ruleQueueOwner, "the record at %d has offset %d", phy, offset)
 	case message.IsLight(q.Topic) && zeroed(string(info.props)):
 		c.log.traces.add(phy, func(t *trace) { t.places = append(t.places, fmt.Sprintf("%s offset %d", q.Topic, u.Base)) })
 	default:
-		w.add(ruleQueueOwner, u, "the record at %d belongs to %s/%d, offset %d", phy, info.topic, info.QueueID, offset)
+		notItsRecord(ruleQueueOwner, "the record at %d belongs to %s/%d, offset %d", phy, info.topic, info.QueueID, offset)
 		if home := c.queues.topics[info.topic].find(info.QueueID, consumequeue.Simple); home != nil {
 			if there := w.units.At(home.RawQueue, int64(offset)); there.Valid() && there.Physical == u.Physical {
 				w.s.add(ruleQueueShared, c.queueFile(q, u.File), u.Off, "the record at %d is also in queue %s/%d, which it belongs to", phy, info.topic, info.QueueID)
