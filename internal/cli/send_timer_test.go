@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -74,5 +75,66 @@ func TestRecallOfATimer(t *testing.T) {
 			}
 		}
 		wantBodies(t, s.must(exitOK, "receive", "Orders", "--from-earliest", "--idle", "5s", "--json"), "plain", "level", "kept")
+	})
+}
+
+func TestRecallNeedsTheRightToPublish(t *testing.T) {
+	for _, via := range []string{"name server", "relay"} {
+		t.Run(via, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				withContexts(t)
+				b := newBench(t)
+				at := b.serve(append([]string{"--relay-listen", "127.0.0.1:0"}, guarded...)...).at
+				b.says(exitOK, "context add root --access-key root --secret-key hush -n "+at.NameServer)
+				b.says(exitOK, "send Orders --body plain")
+				for user, rights := range map[string]string{"shop": "Orders --actions pub", "reader": "Orders --group g --actions sub", "other": "Bills --actions pub"} {
+					b.says(exitOK, "user create "+user+" --password secret")
+					b.says(exitOK, "user allow "+user+" --topic "+rights)
+				}
+				addr := map[string]string{"name server": at.NameServer, "relay": at.Relay}[via]
+				as := func(user string) string { return " --namesrv " + addr + " --secret-key secret --access-key " + user }
+				recallOf := func(body string) string {
+					sent := b.says(exitOK, "send Orders --delay 1m --json --body "+body+as("shop"))
+					return "message recall " + jsonLines[map[string]any](t, sent)[0]["recallHandle"].(string)
+				}
+				b.says(exitOK, recallOf("recalled")+as("shop"), "of Orders is recalled")
+				kept := recallOf("kept")
+				b.says(exitFailed, kept+as("reader"), "permission", "reader", "Orders", "!is recalled")
+				b.says(exitFailed, kept+as("other"), "permission", "other", "Orders", "!is recalled")
+				time.Sleep(2 * time.Minute)
+				b.says(exitFailed, kept+as("shop"), "is due already")
+				wantBodies(t, b.says(exitOK, "receive Orders --from-earliest --idle 5s --json"), "plain", "kept")
+			})
+		})
+	}
+}
+
+// A relay tells one address for all brokers, so the recall must name the broker that has the timer.
+func TestRecallThroughTheRelay(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		b := newBench(t)
+		at := b.serve("--relay-listen", "127.0.0.1:0").at
+		b.server("broker", "--data", "/other", "--listen", "127.0.0.1:0", "--namesrv", at.NameServer, "--set", "brokerName=broker-b")
+		b.says(exitOK, "topic create Orders --queues 1 -n "+at.NameServer)
+		relay := " --namesrv " + at.Relay
+		send := strings.Fields("send Orders --lines --delay 1m --json" + relay)
+		recalled, kept := map[string]bool{}, []string{}
+		for i, sent := range jsonLines[map[string]any](t, b.mustIn(exitOK, "0\n1\n2\n3\n", send...)) {
+			h, err := ops.ParseRecallHandle(sent["recallHandle"].(string))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if recalled[h.Broker] {
+				kept = append(kept, strconv.Itoa(i))
+				continue
+			}
+			recalled[h.Broker] = true
+			b.says(exitOK, "message recall "+h.String()+relay, "of Orders is recalled")
+		}
+		if len(recalled) != 2 {
+			t.Fatalf("only %v have timers", recalled)
+		}
+		time.Sleep(2 * time.Minute)
+		wantBodies(t, b.says(exitOK, "receive Orders --from-earliest --idle 5s --json --namesrv "+at.NameServer), kept...)
 	})
 }
