@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/rpc/rosterwire"
+	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/remoting"
@@ -90,31 +91,51 @@ func TestRosterIsBounded(t *testing.T) {
 	}
 }
 
+// rosterAgeAfterAMinute runs a name server for a minute, saves its roster, and returns the age that it tells.
+func rosterAgeAfterAMinute(t *testing.T, fsys vfs.FS, dir string) time.Duration {
+	t.Helper()
+	s, err := newServer(Options{FS: fsys, Dir: dir})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.server.Close()
+	time.Sleep(time.Minute)
+	r, err := rosterwire.Decode(s.describeRoster())
+	if err != nil || s.saveRoster() != nil {
+		t.Fatal("the roster cannot be read or saved:", err)
+	}
+	return r.Age(r.Began)
+}
+
 func TestRosterTellsWhenItBegan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fsys := memfs.New()
-		ageAfterStart := func(dir string) time.Duration {
-			s, err := newServer(Options{FS: fsys, Dir: dir})
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer s.server.Close()
-			time.Sleep(time.Minute)
-			r, err := rosterwire.Decode(s.describeRoster())
-			if err != nil || s.saveRoster() != nil {
-				t.Fatal("the roster cannot be read or saved:", err)
-			}
-			return r.Age(r.Began)
-		}
 		for i, start := range []struct {
 			dir  string
 			want time.Duration
 		}{{"/names", time.Minute}, {"/names", 2 * time.Minute}, {"/empty", time.Minute}, {"", time.Minute}} {
-			if got := ageAfterStart(start.dir); got != start.want {
+			if got := rosterAgeAfterAMinute(t, fsys, start.dir); got != start.want {
 				t.Errorf("start %d: the roster began %v ago, want %v", i, got, start.want)
 			}
 		}
 	})
+}
+
+func TestRosterDoesNotBeginInTheFuture(t *testing.T) {
+	fsys := memfs.New()
+	// Each bubble's clock begins at the same time, so a new bubble sets the clock back.
+	for i, start := range []struct{ at, want time.Duration }{
+		{24 * time.Hour, time.Minute},
+		{0, time.Minute},
+		{time.Hour, time.Hour + time.Minute}, // the correction was saved
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			time.Sleep(start.at)
+			if got := rosterAgeAfterAMinute(t, fsys, "/names"); got != start.want {
+				t.Errorf("start %d: the roster began %v ago, want %v", i, got, start.want)
+			}
+		})
+	}
 }
 
 func FuzzRosterFile(f *testing.F) {
