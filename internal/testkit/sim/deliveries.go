@@ -38,8 +38,29 @@ func startTimers(g *group, c *crews) {
 			m := g.newIndirect(delayed)
 			return m, property(message.PropDelay, 1) + property(message.PropUniqKey, m.ID)
 		}),
+		g.recallTimers,
 	)
 	c.consumers.start(worker, g.consume(timers, g.accept), g.consume(delayed, g.accept))
+}
+
+// recallTimers sends timers, and recalls each some seconds before it is due, so that faults come between.
+func (g *group) recallTimers(ctx context.Context, c *client) {
+	for g.rest(ctx, 10) {
+		m, delay := g.newIndirect(timers), 4*time.Second+rand.N(6*time.Second)
+		m.Producer = "recalling"
+		m.Once = false // it has a unique key, so a correction of store times that is interrupted may repeat it
+		g.delivering.RLock()
+		sent, err := g.sendForResponse(c, c.master(), m, property(message.PropTimerDelayMS, delay.Milliseconds())+property(message.PropUniqKey, m.ID), 100)
+		g.delivering.RUnlock()
+		if err != nil || !g.rest(ctx, 10) {
+			continue
+		}
+		h := remoting.RecallMessageRequest{ProducerGroup: producerGroup, Topic: m.Topic, RecallHandle: sent.RecallHandle}
+		confirmed := g.ledger.Recalling(m, delay)
+		if c.ask(c.master(), remoting.ReqRecallMessage, &h, "", nil) == nil {
+			confirmed()
+		}
+	}
 }
 
 // farDelay outlasts the log. After a whole day it is the same hour, in which the log does not

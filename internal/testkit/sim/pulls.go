@@ -92,8 +92,13 @@ const producerGroup = "faults"
 
 // send sends a message once. Its body is its id and some spaces.
 func (g *group) send(c *client, addr string, m *model.Message, properties string, spaces int) error {
-	return g.record(m, func() (model.Place, error) {
-		var resp remoting.SendMessageResponse
+	_, err := g.sendForResponse(c, addr, m, properties, spaces)
+	return err
+}
+
+// sendForResponse is send for a caller that needs the response.
+func (g *group) sendForResponse(c *client, addr string, m *model.Message, properties string, spaces int) (resp remoting.SendMessageResponse, err error) {
+	err = g.record(m, func() (model.Place, error) {
 		err := c.ask(addr, remoting.ReqSendMessage, &remoting.SendMessageRequest{
 			ProducerGroup: producerGroup, Topic: m.Topic, DefaultTopic: "TBW102", DefaultTopicQueueNums: queues, QueueID: int32(m.Queue),
 			BornTimestamp: time.Now().UnixMilli(), Properties: properties,
@@ -107,6 +112,7 @@ func (g *group) send(c *client, addr string, m *model.Message, properties string
 		_, at, err := message.ParseOffsetID(resp.MsgID)
 		return model.Place{Offset: resp.QueueOffset, At: int64(at)}, err
 	})
+	return resp, err
 }
 
 // newMessage returns one for the queue of the first reader.

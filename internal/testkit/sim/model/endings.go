@@ -59,7 +59,11 @@ func (l *Ledger) isOlderLocked(m *Message, hours int64) bool {
 }
 
 func (l *Ledger) mayBeLostLocked(m *Message) bool {
-	return m.lost || !l.atRiskSince.IsZero() && !m.Answered.Before(l.atRiskSince)
+	return m.lost || l.isAtRiskLocked(m.Answered)
+}
+
+func (l *Ledger) isAtRiskLocked(confirmed time.Time) bool {
+	return !l.atRiskSince.IsZero() && !confirmed.Before(l.atRiskSince)
 }
 
 // mayHaveLeftLogLocked reports whether retention may have removed the log file of a message.
@@ -204,6 +208,7 @@ func (l *Ledger) AcceptLoss(since time.Time, keptTo int64) {
 		if l.isLeftOutLocked(m) { // the group may have gone back to a log that does not know of it
 			m.ended = cmp.Or(m.ended, byJoining)
 		}
+		m.recall.acceptLoss(since)
 		m.seenAt = 0
 		if m.goneAt.UnixMilli() >= since.UnixMilli() {
 			m.goneAt = time.Time{}

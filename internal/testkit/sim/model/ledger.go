@@ -126,6 +126,8 @@ func (l *Ledger) Received(r Reader, id string) error {
 		return violation(Ending, m, "%v has got what it must not get", r)
 	case m == nil:
 		return violation(Delivery, nil, "%v has got %.40q, which nobody has sent", r, id)
+	case l.isRecalledLocked(m):
+		return violation(Ending, m, "%v has got a timer whose recall was confirmed at %s", r, m.recall.confirmed.Format(Clock))
 	}
 	return l.checkConfirmedLocked(m, r.String())
 }

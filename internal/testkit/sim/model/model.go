@@ -21,7 +21,7 @@ const (
 	Order        Promise = "order"        // ordered readers get messages in order
 	Offsets      Promise = "offsets"      // no queue offset is given twice
 	Repeats      Promise = "repeats"      // a timer enters its queue once
-	Ending       Promise = "ending"       // what was purged, deleted, rolled back or filtered does not come
+	Ending       Promise = "ending"       // what was purged, deleted, rolled back, recalled or filtered does not come
 	Compaction   Promise = "compaction"   // a key has its newest value
 	Confirmation Promise = "confirmation" // nobody gets a message that only one replica has
 	Reports      Promise = "reports"      // a loss is reported, and what is reported as lost is lost
@@ -91,6 +91,7 @@ type Message struct {
 	lost    bool      // the operator has accepted that it may be lost, and its offset given again
 	seenAt  int64     // one more than the offset at which a reader has found it
 	goneAt  time.Time // of the confirmed purge or deletion after which it must not be served
+	recall  *recall   // nil unless the producer has tried one
 }
 
 // A Place is where a message was stored.

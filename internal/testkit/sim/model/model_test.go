@@ -55,6 +55,11 @@ func (h *history) joinAfterA() {
 	h.Joining()(200, nil)
 }
 
+// recallB recalls b, which was sent two seconds ago.
+func (h *history) recallB(delay time.Duration) (confirmed func()) {
+	return h.Recalling(h.byID["b"], delay)
+}
+
 // found reads ids by offset, separated by commas.
 func found(ids string) (all []Found) {
 	for offset, id := range strings.Split(ids, ",") {
@@ -105,6 +110,20 @@ func TestLedger(t *testing.T) {
 
 		{"a timer is read twice", "", nil, func(h *history) { h.Sending(&Message{ID: "t", Once: true}); h.stored("a,b,t"); h.stored("a,b,t") }},
 		{"a timer is delivered twice", Repeats, nil, func(h *history) { h.Sending(&Message{ID: "t", Once: true}); h.stored("a,b,t,t") }},
+
+		{"a recalled timer comes", Ending, nil, func(h *history) { h.recallB(time.Minute)(); h.receive(puller, "b") }},
+		{"a recall spares other timers", Delivery, []Reader{puller}, func(h *history) { h.recallB(time.Minute)(); h.receive(puller, "") }},
+		{"a failed recall may work", "", []Reader{puller}, func(h *history) { h.recallB(time.Minute); h.receive(puller, "a") }},
+		{"a failed recall may not work", "", nil, func(h *history) { h.recallB(time.Minute); h.receive(puller, "b") }},
+		{"a recall is confirmed late", "", nil, func(h *history) { h.recallB(2 * time.Second)(); h.receive(puller, "b") }},
+		{"a recall is late by a wrong clock", "", nil, func(h *history) { h.ClockSet(time.Minute); h.recallB(time.Minute)(); h.receive(puller, "b") }},
+		{"a recall is at risk", "", nil, func(h *history) { h.AtRisk(time.Now()); h.recallB(time.Minute)(); h.receive(puller, "b") }},
+		{"a recall is lost", "", nil, func(h *history) { h.recallB(time.Minute)(); h.AcceptLoss(time.Now(), 0); h.receive(puller, "b") }},
+		{"a recall is older than the loss", Ending, nil, func(h *history) {
+			h.recallB(time.Minute)()
+			h.AcceptLoss(time.Now().Add(time.Second), 0)
+			h.receive(puller, "b")
+		}},
 
 		{"repeats", "", []Reader{ordered}, func(h *history) { h.receive(ordered, "a b a b") }},
 		{"one never comes", Delivery, []Reader{puller}, func(h *history) { h.receive(puller, "a a") }},
