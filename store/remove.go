@@ -144,12 +144,20 @@ func (s *Store) forgetBatchTopic(topic string) {
 	}
 }
 
-// setRemovals changes entries of s.removed, and drops those that cover no record any more.
+// expiredRemovalsKept is the number of removals that outlast their records. A follower may have the
+// log past a removal before it has asked for the table. If the entry were gone by then, the follower
+// would keep the old topic's queues, and as a leader go on from their ends.
+const expiredRemovalsKept = 256
+
+// setRemovals changes entries of s.removed, and drops the oldest of those that cover no record any more.
 func (s *Store) setRemovals(changed removals.Table) {
-	next := make(removals.Table, len(s.removed)+len(changed))
-	maps.Copy(next, s.removed)
-	maps.Copy(next, changed)
-	maps.DeleteFunc(next, func(_ string, end message.PhysicalOffset) bool { return end <= s.log.Min() })
+	first := s.log.Min()
+	next := s.removed.WithoutExpired(first, expiredRemovalsKept)
+	for topic, end := range changed {
+		if next[topic] = end; end <= first { // it is undone
+			delete(next, topic)
+		}
+	}
 	s.removed = next
 }
 

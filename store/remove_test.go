@@ -112,9 +112,8 @@ func TestRemovedTopicStaysRemoved(t *testing.T) {
 	mustClose(t, s)
 }
 
-// TestRemovalOutlivesItsRecords: an entry of removedTopics.json is dropped when
-// its records have expired. An entry beyond the end of the log does not hide new
-// records.
+// TestRemovalOutlivesItsRecords: an entry of removedTopics.json stays when its records
+// have expired. An entry beyond the end of the log does not hide new records.
 func TestRemovalOutlivesItsRecords(t *testing.T) {
 	mem := memfs.NewCrashable(1)
 	clock := newClock()
@@ -133,7 +132,7 @@ func TestRemovalOutlivesItsRecords(t *testing.T) {
 		t.Fatalf("%d files removed, %v", len(gone), err)
 	}
 	mustRemove(t, s, "Other")
-	if len(s.removed) != 1 {
+	if len(s.removed) != 2 {
 		t.Errorf("noted: %v", s.removed)
 	}
 	mustClose(t, s)

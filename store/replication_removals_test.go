@@ -43,6 +43,25 @@ func recreatingLeader(t testing.TB) *Store {
 	return leader
 }
 
+func TestFollowerLearnsOfARemovalWhoseRecordsHaveExpiredAtItsLeader(t *testing.T) {
+	clock := newClock()
+	leader, follower := openReplica(t, clock, false), openReplica(t, newClock(), true)
+	putInQueue(t, leader, 1, "old")
+	must(t, leader.RemoveTopic(t.Context(), "TopicTest"))
+	putNamed(t, leader, "new", 12)
+	mustPut(t, leader, toTopic("Other", "m"))
+	copyLog(t, leader, follower, 0, 3000)
+	waitDispatched(t, follower)
+	expireAll(t, leader, clock)
+	must(t, leader.RemoveTopic(t.Context(), "Other"))
+
+	_, err := follower.Replication().AddRemovals(t.Context(), leader.Replication().Removals())
+	must(t, err)
+	if _, end, _ := follower.QueueRange("TopicTest", 1); end != 0 {
+		t.Errorf("the queue of the removed topic ends at %d", end)
+	}
+}
+
 // replicas 5
 func TestFollowerRepeatsARemovalWheneverItLearnsOfIt(t *testing.T) {
 	for _, when := range []string{"before the log", "before dispatching", "after dispatching"} {

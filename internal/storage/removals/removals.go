@@ -12,6 +12,7 @@
 package removals
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -48,6 +49,23 @@ func (t Table) Until(end message.PhysicalOffset) (_ Table, changed bool) {
 		}
 	}
 	return cut, !maps.Equal(cut, t)
+}
+
+// WithoutExpired returns a copy of t that has only the newest n of the entries which cover no
+// record of a log that begins at first.
+func (t Table) WithoutExpired(first message.PhysicalOffset, n int) Table {
+	kept := make(Table, len(t))
+	var expired []string
+	for topic, at := range t {
+		if kept[topic] = at; at <= first {
+			expired = append(expired, topic)
+		}
+	}
+	slices.SortFunc(expired, func(a, b string) int { return cmp.Or(cmp.Compare(t[b], t[a]), cmp.Compare(a, b)) })
+	for _, topic := range expired[min(n, len(expired)):] {
+		delete(kept, topic)
+	}
+	return kept
 }
 
 // Content is what the file says about one log.

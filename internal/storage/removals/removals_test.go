@@ -2,6 +2,7 @@ package removals
 
 import (
 	"errors"
+	"maps"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -91,4 +92,11 @@ func FuzzLoad(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestOnlyTheNewestExpiredEntriesStay(t *testing.T) {
+	table := Table{"oldest": 10, "older": 20, "expired": 100, "live": 101}
+	if got, want := table.WithoutExpired(100, 2), (Table{"older": 20, "expired": 100, "live": 101}); !maps.Equal(got, want) || len(table) != 4 {
+		t.Errorf("got %v from %v, want %v", got, table, want)
+	}
 }
