@@ -200,13 +200,28 @@ func (s *schedule) moveRestOfSlot() (closed bool, err error) {
 	for ; len(o.entries) > 0; heap.Pop(&o.entries) {
 		e := o.entries[0]
 		s.uncount(e)
-		r, ok, err := s.read(e.at)
-		if err != nil {
+		if err := s.moveEntry(o, e); err != nil {
 			return false, err
-		}
-		if ok && !o.cancelled.has(e.target) {
-			s.add(&r)
 		}
 	}
 	return true, nil
+}
+
+// moveEntry schedules an entry of o again, unless it is cancelled. One that lies after its
+// cancellation moves together with it, because finish has yet to repeat that; see cancelAgain.
+func (s *schedule) moveEntry(o *openSlot, e entry) error {
+	records := []message.PhysicalOffset{e.at}
+	if at, cancelled := o.cancelled[e.target]; cancelled && at >= e.at {
+		return nil
+	} else if cancelled {
+		records = []message.PhysicalOffset{at, e.at}
+	}
+	for _, at := range records {
+		r, ok, err := s.read(at)
+		if !ok {
+			return err
+		}
+		s.add(&r)
+	}
+	return nil
 }

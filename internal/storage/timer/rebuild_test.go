@@ -162,6 +162,37 @@ func TestRebuildAfterTheLastTimerWasCancelled(t *testing.T) {
 	})
 }
 
+// A stop moves the rest of a slot to the next one.
+func TestRebuildAfterAStopWithinTheSlotOfACancelledTimer(t *testing.T) {
+	run(t, func(r *rig) {
+		r.open()
+		second := r.now()/1000*1000 + (3*day - time.Minute).Milliseconds()
+		sendFor := func(key string, ms int64) int64 {
+			return r.send(key, time.Duration(second+ms-r.now())*time.Millisecond)
+		}
+		due := sendFor("x", 900)
+		r.jump(day + time.Hour)
+		r.cancel("x", due)
+		r.fill(2)
+		r.jump(day) // x is rolled
+		sendFor("a", 100)
+		r.setClock(second - 5000)
+		r.pass(5500 * time.Millisecond)
+		r.want("a")
+		r.stop()
+		r.open()
+		r.jump(day + 2*time.Hour)
+		if r.clean() == 0 {
+			r.t.Fatal("nothing has expired")
+		}
+		r.stop()
+		r.must(r.fs.Remove("/s/" + timer.CheckpointFile))
+		r.open()
+		r.pass(time.Second)
+		r.want("a")
+	})
+}
+
 // A message that another broker's timer delivered may keep its properties when it is sent here.
 func TestRebuildKeepsARolledTimerBehindAForeignDelivery(t *testing.T) {
 	run(t, func(r *rig) {
