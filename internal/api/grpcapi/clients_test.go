@@ -1,6 +1,7 @@
 package grpcapi
 
 import (
+	"io"
 	"strconv"
 	"testing"
 	"testing/synctest"
@@ -69,4 +70,21 @@ func TestOneUserCannotTakeAllRoom(t *testing.T) {
 		c.terminate()
 		equal(t, "after one has ended", r.dial("next").beat(), pb.Code_OK)
 	})
+}
+
+func TestTerminatedClientClosesItsStreamItself(t *testing.T) {
+	for closes, want := range map[bool]time.Duration{true: time.Second, false: closeGrace} {
+		withRig(t, func(t *testing.T, r *rig, c *testClient) {
+			stream, _ := c.subscribe(pb.Language_NODE_JS)
+			began := time.Now()
+			c.terminate()
+			equal(t, "members", r.members("G"), "")
+			if closes {
+				time.AfterFunc(time.Second, func() { _ = stream.CloseSend() })
+			}
+			_, err := stream.Recv()
+			equal(t, "end", err, io.EOF)
+			equal(t, "time until the end", time.Since(began), want)
+		})
+	}
 }

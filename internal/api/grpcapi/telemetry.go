@@ -3,6 +3,7 @@ package grpcapi
 import (
 	"context"
 	"slices"
+	"time"
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"google.golang.org/grpc/codes"
@@ -19,6 +20,8 @@ const (
 	// Commands that wait for a stream take at most maxQueuedSize bytes, counting
 	// commandCost for each besides its encoded size.
 	maxQueuedSize, commandCost = 32 << 20, 1 << 10
+	// closeGrace is how long the stream of a client stays open after its termination.
+	closeGrace = 30 * time.Second
 )
 
 // A telemetry is the stream on which a client sends its settings and takes commands.
@@ -107,10 +110,28 @@ func (t *telemetry) run(ctx context.Context) (err error) {
 		case <-t.refresh:
 			_ = t.sendSettings(ctx) // the next heartbeat tries again
 		case <-t.client.ctx.Done():
+			if t.client.terminated.Load() {
+				t.awaitClose(incoming)
+			}
 			return nil
 		}
 	}
 	return err
+}
+
+// awaitClose leaves it to a client that has said that it ends to close its stream. If the server
+// ended the stream first, the Node.js client would open another, and its process would never exit.
+func (t *telemetry) awaitClose(incoming <-chan *pb.TelemetryCommand) {
+	limit := time.After(closeGrace)
+	for open := true; open; {
+		select {
+		case _, open = <-incoming:
+		case <-limit:
+			return
+		case <-t.server.stopping:
+			return
+		}
+	}
 }
 
 func (t *telemetry) read(ctx context.Context, incoming chan<- *pb.TelemetryCommand) {
