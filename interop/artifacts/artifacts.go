@@ -95,9 +95,15 @@ func Java(ctx context.Context, name, project, version, release string) (string, 
 	return classes + string(os.PathListSeparator) + jars, nil
 }
 
+// making has a *sync.Mutex for each directory, so that parallel tests fill it once.
+var making sync.Map
+
 // Made returns when dir exists. It is filled under another name first, so that
 // a directory of that name is complete, also when several processes make it.
 func Made(dir string, fill func(dir string) error) error {
+	turn, _ := making.LoadOrStore(dir, new(sync.Mutex))
+	turn.(*sync.Mutex).Lock()
+	defer turn.(*sync.Mutex).Unlock()
 	if _, err := os.Stat(dir); err == nil {
 		return nil
 	}

@@ -86,12 +86,17 @@ func (o *operator) startLoad(opts steadyOptions) *steadyLoad {
 	return l
 }
 
+// coldClient is held while a client starts, which takes a whole core.
+var coldClient sync.Mutex
+
 // startProgram returns when a program has sent a message. On a busy machine a cold client
 // exceeds its own time-outs while it starts, and the program ends; it has sent nothing then.
 func (l *steadyLoad) startProgram(name, classPath string, args ...string) {
 	l.t.Helper()
 	home := filepath.Join(l.t.ArtifactDir(), name) // the clients write their logs below it
 	argv := artifacts.SmallJVM(home, append([]string{"-Djava.io.tmpdir=" + l.t.TempDir(), "-cp", classPath, "interop.Steady"}, args...)...)
+	coldClient.Lock()
+	defer coldClient.Unlock()
 	var err error
 	for range 3 {
 		p, stdin, startErr := start(name+" client", home+".log", argv, nil, l.record)
