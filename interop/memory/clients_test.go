@@ -9,6 +9,7 @@ import (
 	"io"
 	"math"
 	"net"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -73,6 +74,10 @@ func (c *client) invoke(ctx context.Context, timeout time.Duration, code int32, 
 	switch resp.Code {
 	case remoting.CodeSystemBusy, remoting.CodePullRetryImmediately, remoting.CodePollingTimeout:
 		return nil, errRefused
+	case remoting.CodeServiceNotAvailable:
+		if strings.HasSuffix(resp.Remark, context.DeadlineExceeded.Error()) { // the broker's own limit for a search of the archive
+			return nil, errLost
+		}
 	}
 	return resp, resp.Err()
 }
