@@ -8,6 +8,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
+	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
 
@@ -217,6 +218,34 @@ func TestMasterReportsNoLossThatASlaveMayMend(t *testing.T) {
 		r.want(numbers(0, 10), numbers(15, 20))
 		if r.Status().Dropped != 5 || len(r.objects("wanted")) > 0 {
 			t.Errorf("the status is %+v, with the notes %q", r.Status(), r.objects("notes/"))
+		}
+	})
+}
+
+// Slaves look only for the notes of the newest generation.
+func TestMasterAsksItsSlavesInTheGenerationThatAnotherQueueBegins(t *testing.T) {
+	withRig(t, forADay, func(r *rig) {
+		sendToOtherQueue := func() { must(r.Put(background, &message.Message{Topic: "T", QueueID: 1, Body: []byte("m")})) }
+		sendToOtherQueue()
+		r.archiveNumbers(0, 10)
+		earlier := r.copyOfDirectory()
+		earlier.hasReplicas = true
+		sendToOtherQueue()
+		r.expireLog()
+		r.stop()
+
+		bucket := r.bucket.(*objectstest.Faulty)
+		away := bucket.Inject(objectstest.Rule{})
+		earlier.open()
+		earlier.send(10, 15)
+		earlier.cleanByForce()
+		earlier.stop()
+		away.Remove()
+		earlier.open()
+		earlier.pass(time.Minute)
+		ids, notes := earlier.generationIDs(), earlier.objects("wanted_10_15")
+		if len(ids) != 2 || len(notes) != 1 || !strings.Contains(notes[0], ids[0]) {
+			t.Errorf("the generations are %v, and the notes %q", ids, notes)
 		}
 	})
 }

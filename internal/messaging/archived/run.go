@@ -291,8 +291,14 @@ func (q *queue) advance(ctx context.Context) (more bool, err error) {
 	if !q.s.env.MayWrite() || !q.writable.Load() {
 		return false, q.follow(ctx)
 	}
+	wasChecked := q.checked
 	if err := q.check(ctx); err != nil {
 		return false, err
+	}
+	// In this pass another queue may show that the topic needs a new generation. Slaves fill no hole
+	// of an old one, and would delete the only copy of its messages. So a hole waits for the next pass.
+	if inLog, _, _ := q.s.Store.QueueRange(q.name, q.id); !wasChecked && q.copies && q.view.Load().state.End < inLog {
+		return true, nil
 	}
 	if err := q.erase(ctx); err != nil { // first, because a copy may need the room
 		return false, err
