@@ -158,14 +158,20 @@ func isUnstorable(err error) bool {
 // prepareStop brings the schedule into a state that a Java broker can resume from. A
 // slave first drops the units whose delivery or roll records it has read. This applies to
 // a master too, because a broker makes its store a slave when it shuts down.
-func (s *schedule) prepareStop(ctx context.Context) (err error) {
-	for next := int64(atOnce); s.isSlave && next == atOnce; {
-		s.horizon = s.clock()
-		if next, err = s.deliver(ctx); err != nil {
-			return err
-		}
+func (s *schedule) prepareStop(ctx context.Context) error {
+	if err := s.dropDue(ctx); err != nil {
+		return err
 	}
-	_, err = s.closePartialSlot()
+	_, err := s.closePartialSlot()
+	return err
+}
+
+// dropDue makes a slave drop all units that are finished by the time of its log.
+func (s *schedule) dropDue(ctx context.Context) (err error) {
+	for next := int64(atOnce); s.isSlave && next == atOnce && err == nil; {
+		s.horizon = s.clock()
+		next, err = s.deliver(ctx)
+	}
 	return err
 }
 

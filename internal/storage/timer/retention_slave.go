@@ -30,6 +30,11 @@ func (e *Engine) followCopies(ctx context.Context, r Range) error {
 		if err != nil || !e.schedule.isSlave {
 			return err
 		}
+		// Cancelled timers are back in the wheel. After the next load, this slave has no clock until a
+		// record arrives, and they would keep an idle log for ever.
+		if err := e.schedule.dropDue(ctx); err != nil {
+			return err
+		}
 	}
 	s := e.schedule
 	pendingFrom, dropped, err := s.dropOriginals(ctx)

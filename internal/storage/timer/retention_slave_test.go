@@ -229,3 +229,32 @@ func TestSuccessorFreesTheFileOfATimerThatAWrongClockHasDelivered(t *testing.T) 
 		f.stop()
 	})
 }
+
+// Another roll window makes the follower rebuild, and no record follows.
+func TestIdleFollowerFreesTheFileOfACancelledTimerAfterARebuild(t *testing.T) {
+	run(t, func(r *rig) {
+		r.opts.TimerRollSlots = 3600
+		f := r.pair(func(*rig) {})
+		r.cancel("x", r.send("x", time.Minute))
+		r.send("b", day)
+		r.send("a", 70*time.Minute)
+		r.fill(4)
+		f.copyFrom(r)
+		for _, d := range []time.Duration{31 * time.Minute, time.Minute, time.Hour, time.Minute} {
+			r.jump(d)
+			r.put(&message.Message{Topic: "Filler", Body: []byte("x")})
+			r.clean()
+			f.copyFrom(r)
+		}
+		f.rebuilds.Store(0)
+		f.clean()
+		f.clean()
+		f.wantRebuilds(1)
+		if r.first() == 0 || f.first() != r.first() {
+			r.t.Errorf("the logs begin at %d and %d", r.first(), f.first())
+		}
+		f.lead()
+		r.jump(day)
+		f.want("a b")
+	})
+}
