@@ -99,8 +99,21 @@ func startPurges(g *group, c *crews) {
 	c.producers.start(worker, g.sendTo(purgedPulls, purgedPops))
 	c.producers.start(root, func(ctx context.Context, c *client) {
 		for g.rest(ctx, 60) {
-			_ = c.purgeTopic(c.master(), purgedPulls.Topic, time.Now().Add(-rand.N(40*g.Pace)).UnixMilli()) // the next one follows
+			before := time.Now().Add(-rand.N(40 * g.Pace)).UnixMilli()
+			if failed := g.failedPurge.Load(); c.purgeTopic(c.master(), purgedPulls.Topic, before) != nil {
+				g.failedPurge.Store(max(failed, before))
+			} else if before >= failed {
+				g.failedPurge.Store(0)
+			}
 		}
 	})
 	c.consumers.start(worker, g.consume(purgedPulls, g.accept), g.pop(purgedPops, 8))
+}
+
+// repeatFailedPurge is the manual's remedy. On a full share, a purge may delete its segments and then fail.
+func (g *group) repeatFailedPurge() error {
+	if before := g.failedPurge.Load(); before != 0 {
+		return g.operator.purgeTopic(g.operator.master(), purgedPulls.Topic, before)
+	}
+	return nil
 }
