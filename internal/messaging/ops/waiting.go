@@ -89,8 +89,8 @@ func (l *listing) delays() (waitwire.Delays, error) {
 			}
 		}
 	})
-	// The search skips recalled timers. It does not see those that the store has yet to count.
-	allRecalled := err == nil && complete && !anyWaits && timers.Next >= timers.End
+	// The search skips recalled timers. It does not see those that the store has yet to count, or has rolled meanwhile.
+	allRecalled := err == nil && complete && !anyWaits && timers.Next >= st.Timers().End
 	for _, t := range timers.Topics {
 		if match(t.Topic) {
 			count(waitwire.DelayCount{BrokerName: l.broker, Topic: t.Topic, Count: t.Pending, AllRecalled: allRecalled})

@@ -50,7 +50,7 @@ func (e *Engine) Upcoming(ctx context.Context, n int, match func(topic string) b
 			break
 		}
 	}
-	return l.result(), !l.stopped && (l.near >= n || l.far <= n), err
+	return l.result(), !l.stopped && (l.near >= n || l.far <= n && !l.leftOut), err
 }
 
 // A lookout is a call of Upcoming in progress.
@@ -73,6 +73,7 @@ type lookout struct {
 	spent, turnEnd int // in bytes
 	deadline       int64
 	stopped        bool
+	leftOut        bool // timers of the slot that is being delivered are not in found
 }
 
 // slots returns the times of the slots that have units, in order.
@@ -156,8 +157,13 @@ func (l *lookout) examine(u Unit) error {
 func (l *lookout) takeRest(o *openSlot) {
 	l.found = slices.DeleteFunc(l.found, func(e entry) bool { return !e.rolls && e.due <= o.time+l.s.env.Precision })
 	l.near = 0 // all earlier slots are delivered
+	l.leftOut = len(o.runs) > 0
 	for _, e := range o.entries {
-		if l.near < l.n && l.hashes[e.topicHash] && !e.rolls && !o.cancelled.has(e.target) {
+		switch {
+		case l.near >= l.n || !l.hashes[e.topicHash] || o.cancelled.has(e.target):
+		case e.rolls: // the entry has the time of its roll, and not the timer's
+			l.leftOut = true
+		default:
 			l.add(e)
 		}
 	}

@@ -63,3 +63,20 @@ func TestUpcomingSaysThatFarTimersWereLeftUnread(t *testing.T) {
 		r.wantUpcoming(2, "d4 d5", false)
 	})
 }
+
+func TestUpcomingSaysThatATimerIsAboutToBeRolled(t *testing.T) {
+	run(t, func(r *rig) {
+		r.opts.TimerMaxDelay = 30 * day
+		r.open()
+		r.pass(time.Duration(1900-r.now()%1000) * time.Millisecond) // it is rolled late in its second
+		r.send("far", 9*day)
+		r.pass(time.Minute)
+		r.send("near", 2*day-time.Minute-800*time.Millisecond)
+		r.setClock(r.now() + (2*day - time.Minute - 5*time.Second).Milliseconds())
+		r.pass(4600 * time.Millisecond)
+		r.want("near")
+		r.wantUpcoming(9, "", false)
+		r.pass(2 * time.Second)
+		r.wantUpcoming(9, "far", true)
+	})
+}
