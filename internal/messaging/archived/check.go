@@ -78,11 +78,21 @@ func (t *topic) uncheckedFrom() (at message.PhysicalOffset, unchecked bool) {
 	return at, unchecked
 }
 
-// isCompared reports whether this master has found that the archive of every queue continues its log.
+// continuesLog reports whether this master has looked at the archive of every queue, and none is of another log.
+func (t *topic) continuesLog() bool {
+	return t.writable.Load() && t.isCurrent() && !t.anyView(func(v *view) bool { return v.foreign || v.ahead })
+}
+
+// isCompared is continuesLog for an archive of which no queue is absent.
 func (t *topic) isCompared() bool {
-	return t.writable.Load() && t.isCurrent() && !slices.ContainsFunc(t.storedQueues(), func(q *queue) bool {
+	return t.continuesLog() && !t.anyView(func(v *view) bool { return v.absent != nil })
+}
+
+// anyView reports whether a queue has no current view, or one for which f is true.
+func (t *topic) anyView(f func(*view) bool) bool {
+	return slices.ContainsFunc(t.storedQueues(), func(q *queue) bool {
 		v := q.currentView()
-		return v == nil || v.foreign || v.ahead || v.absent != nil
+		return v == nil || f(v)
 	})
 }
 

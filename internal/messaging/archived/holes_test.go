@@ -241,7 +241,10 @@ func TestMasterAsksItsSlavesInTheGenerationThatAnotherQueueBegins(t *testing.T) 
 		earlier.cleanByForce()
 		earlier.stop()
 		away.Remove()
+		late := bucket.Inject(objectstest.Rule{Name: "/1/"}) // the other queue is compared last
 		earlier.open()
+		earlier.pass(10 * time.Second)
+		late.Remove()
 		earlier.pass(time.Minute)
 		ids, notes := earlier.generationIDs(), earlier.objects("wanted_10_15")
 		if len(ids) != 2 || len(notes) != 1 || !strings.Contains(notes[0], ids[0]) {

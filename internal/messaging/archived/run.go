@@ -295,15 +295,15 @@ func (q *queue) advance(ctx context.Context) (more bool, err error) {
 	if err := q.check(ctx); err != nil {
 		return false, err
 	}
-	// In this pass another queue may show that the topic needs a new generation. Slaves fill no hole
-	// of an old one, and would delete the only copy of its messages. So a hole waits for the next pass.
-	if inLog, _, _ := q.s.Store.QueueRange(q.name, q.id); !wasChecked && q.copies && q.view.Load().state.End < inLog {
-		return true, nil
-	}
 	if err := q.erase(ctx); err != nil { // first, because a copy may need the room
 		return false, err
 	}
 	if q.copies {
+		// Another queue may yet show that the topic needs a new generation. Slaves fill no hole of an
+		// old one, and would delete the only copy of its messages. So a new hole waits for all queues.
+		if inLog, _, _ := q.s.Store.QueueRange(q.name, q.id); q.view.Load().state.End < inLog && !q.continuesLog() {
+			return !wasChecked, nil // as a rule, this pass compares them
+		}
 		if more, err = q.copy(ctx); more || err != nil {
 			return more, err
 		}
