@@ -92,7 +92,9 @@ func (r *Replication) undoRemovals(ctx context.Context, theirs removals.Table, f
 	s, moved := r.s, make(removals.Table)
 	own, from, until := s.currentRemovals(), s.log.End(), s.log.Min()
 	for topic, at := range own {
-		if to := max(theirs[topic], first, s.log.Min()); to < at {
+		// An entry goes also if its records have expired here, or the leader would repeat it one day.
+		if max(theirs[topic], first) < at {
+			to := max(theirs[topic], first, s.log.Min())
 			moved[topic], from, until = to, min(from, to), max(until, at)
 		}
 	}

@@ -62,6 +62,23 @@ func TestFollowerLearnsOfARemovalWhoseRecordsHaveExpiredAtItsLeader(t *testing.T
 	}
 }
 
+func TestFollowerDropsAnExpiredRemovalThatItsLeaderNeverHad(t *testing.T) {
+	clock := newClock()
+	s := openReplica(t, clock, false)
+	putInQueue(t, s, 0, "old")
+	must(t, s.RemoveTopic(t.Context(), "TopicTest"))
+	putNamed(t, s, "new", 12)
+	expireAll(t, s, clock)
+	r := s.Replication()
+	r.Follow()
+	if _, err := r.UndoRemovals(t.Context(), nil, s.log.Min()); err != nil || len(r.Removals()) != 1 {
+		t.Fatalf("a leader whose log has expired too leaves the removals %v: %v", r.Removals(), err)
+	}
+	if _, err := r.UndoRemovals(t.Context(), nil, 0); err != nil || len(r.Removals()) != 0 {
+		t.Errorf("a leader with the whole log leaves the removals %v: %v", r.Removals(), err)
+	}
+}
+
 // replicas 5
 func TestFollowerRepeatsARemovalWheneverItLearnsOfIt(t *testing.T) {
 	for _, when := range []string{"before the log", "before dispatching", "after dispatching"} {

@@ -46,7 +46,7 @@ func (s *Store) traceByKey(c delay.Search) delay.Trace {
 func (s *Store) traceByTime(c delay.Search) delay.Trace {
 	queueID, err := strconv.ParseInt(c.QueueID, 10, 32)
 	s.dispatcher.Lock()
-	_, removed := s.removed[c.Topic]
+	removed := s.removed.Covers(c.Topic, s.log.Min())
 	s.dispatcher.Unlock()
 	if removed || s.HasPurged(c.Topic) || err != nil {
 		return delay.Unclear
