@@ -107,6 +107,25 @@ func TestCallLimit(t *testing.T) {
 	})
 }
 
+func TestCallWithAnEndedContextIsNotSent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startServer(t, ServerOptions{})
+		cl := s.client(ClientOptions{})
+		defer cl.Close()
+		ctx, cancel := context.WithCancel(context.Background())
+		c, err := cl.Conn(ctx, s.addr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		cancel()
+		_, err = c.Invoke(ctx, &Command{Code: codeHold})
+		synctest.Wait()
+		if !errors.Is(err, context.Canceled) || len(s.held) > 0 {
+			t.Errorf("got %v, and the server has %d requests", err, len(s.held))
+		}
+	})
+}
+
 // TestCallsFailOnClose: calls end when their connection does.
 func TestCallsFailOnClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

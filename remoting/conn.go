@@ -272,7 +272,11 @@ func (c *Conn) finishLocked() {
 // Invoke sends a request and waits for its answer, or until ctx ends or the
 // connection closes. An answer with a code that is not success is no error
 // here; see Command.Err. req may be used again, also at the same time.
+// If ctx has already ended, nothing is sent.
 func (c *Conn) Invoke(ctx context.Context, req *Command) (*Command, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, c.callError(req.Code, err)
+	}
 	call, err := c.Begin(req)
 	if err != nil {
 		return nil, err
@@ -301,13 +305,17 @@ func (call Call) Wait(ctx context.Context) (*Command, error) {
 	select {
 	case resp, ok := <-call.response:
 		if !ok {
-			return nil, fmt.Errorf("%s to %s: %w: %w", RequestName(call.code), c.RemoteAddr(), ErrClosed, context.Cause(c.ctx))
+			return nil, c.callError(call.code, fmt.Errorf("%w: %w", ErrClosed, context.Cause(c.ctx)))
 		}
 		return resp, nil
 	case <-ctx.Done():
 		c.forget(call.opaque)
-		return nil, fmt.Errorf("%s to %s: %w", RequestName(call.code), c.RemoteAddr(), ctx.Err())
+		return nil, c.callError(call.code, ctx.Err())
 	}
+}
+
+func (c *Conn) callError(code int32, err error) error {
+	return fmt.Errorf("%s to %s: %w", RequestName(code), c.RemoteAddr(), err)
 }
 
 // InvokeOneway sends a request that is not answered. It does not wait for the
