@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/testkit/tier"
+	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -102,6 +104,30 @@ func TestDeletedTopicStaysDeleted(t *testing.T) {
 			b.wantBodies("Again", 1)
 		})
 	}
+}
+
+func TestSlaveRepeatsADeletionThatHasLeftItsLog(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		a, b := g.controlledPair()
+		a.Send("Gone", 0, "old")
+		a.CreateTopic("F", 1)
+		b.leave(a)
+		a.must(a.b.ops.DeleteTopic(t.Context(), "Gone"))
+		deletedAt := a.logEnd()
+		a.fill(2)
+		for b.logEnd() < a.logEnd() { // it gets the log, and no table
+			at := message.PhysicalOffset(b.logEnd())
+			p, err := a.b.store.Replication().Read(at, make([]byte, 1<<20))
+			a.must(errors.Join(err, b.b.store.Replication().Append(at, p)))
+		}
+		b.b.store.Replication().Confirm(message.PhysicalOffset(b.logEnd()))
+		b.set("fileReservedTime", "0")
+		b.must(b.b.store.Sync(t.Context()))
+		b.expireTo(deletedAt)
+		b.join(a)
+		b.takeOver(2)
+		b.wantNoTopic("Gone")
+	})
 }
 
 func TestDeletionThatTheNextMasterNeverGotIsUndone(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/access"
@@ -155,11 +156,31 @@ func (m *exactMirror) replaceTopics(ctx context.Context) error {
 	if err := errors.Join(m.copyLedger(c), m.Ops.AddRemovals(ctx, m.removals)); err != nil {
 		return err
 	}
+	if err := m.dropExpiredTopics(ctx, topics); err != nil {
+		return err
+	}
 	if err := m.Static.Mirror(&topics, false); err != nil {
 		return err
 	}
 	m.Topics.Mirror(topics, metadata.Exactly)
 	return m.Topics.Save()
+}
+
+// dropExpiredTopics removes the queues of the topics whose deletion has left this log before it
+// was copied. The store ignores such a removal, because it may be one that no master has kept.
+// Only the absence of the topic shows that it counts.
+func (m *exactMirror) dropExpiredTopics(ctx context.Context, theirs remoting.TopicConfigTable) error {
+	first, _ := m.Store.Range()
+	for _, name := range slices.Sorted(maps.Keys(m.removals)) {
+		_, isListed := m.Topics.Get(name)
+		_, stays := theirs.Topics[name]
+		if m.ofMaster && m.removals[name] <= first && isListed && !stays && len(m.Store.TopicQueues(name)) > 0 {
+			if err := m.Ops.DropDeletedTopic(ctx, name, first); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 func (m *exactMirror) copyGroupsAndVersions(ctx context.Context, c Changes) error {
