@@ -92,6 +92,11 @@ func (q *queue) reachLog(ctx context.Context) error {
 	if err != nil || !q.copies || v.state.End >= inLog {
 		return err
 	}
+	// Another queue may yet show that the topic needs a new generation. That would begin at the
+	// departure, without what has been copied after it; see inheritedTo.
+	if !q.continuesLog() {
+		return errNotCompared
+	}
 	if seal := v.state.Seal; v.hasJava && (seal.Time == 0 || seal.Position < 0) {
 		to := inLog
 		if departed := q.departures(); len(departed) > 0 {
@@ -125,8 +130,9 @@ func (q *queue) reachLog(ctx context.Context) error {
 
 var (
 	// errNotMaster ends the work of a broker that was the master when it began.
-	errNotMaster = errors.Join(errReplaced, store.ErrFollower)
-	errLeftLog   = errors.New("the messages have left the log while they were copied")
+	errNotMaster   = errors.Join(errReplaced, store.ErrFollower)
+	errLeftLog     = errors.New("the messages have left the log while they were copied")
+	errNotCompared = errors.New("the archive of some queues has not been compared with the log yet; try again in a few seconds")
 	// After errOtherWriter the queue is checked again, which tells whether that one has the same log.
 	errOtherWriter = errors.New("another broker has written to this archive")
 )

@@ -203,6 +203,9 @@ func (q *queue) beginIn(ctx context.Context, g archive.Generation) error {
 	if err == nil && overtaken {
 		err = next.AddNote(ctx, archive.Note{Kind: archive.Overtaken, To: mark.Began})
 	}
+	if err == nil {
+		err = q.askSlavesAgain(ctx, next, old, mark)
+	}
 	if err != nil {
 		return err
 	}
@@ -222,7 +225,16 @@ func (q *queue) inheritedTo(ctx context.Context, old archive.Inheritance, inLog 
 	}
 	from := departed[0].From
 	since, _ := q.uncheckedFrom()
-	r, found, err := old.History.Within(from, to).Search(ctx, archive.ByPosition, int64(since))
+	// A hole would end the search, and cut off the messages after it that both logs had.
+	history := old.History.Within(from, to)
+	holes, err := findHoles(ctx, history, q.inheritedRequests(old))
+	if err != nil {
+		return 0, err
+	}
+	for _, h := range holes {
+		history = history.Without(h.From, h.To)
+	}
+	r, found, err := history.Search(ctx, archive.ByPosition, int64(since))
 	switch {
 	case archive.IsDamage(err): // damage must not stop the copies
 		return from, nil

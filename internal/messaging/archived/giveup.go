@@ -149,7 +149,8 @@ func (q *queue) findAllHoles(ctx context.Context, deadline time.Time) error {
 	if err := q.check(ctx); err != nil {
 		return err
 	}
-	if err := q.reachLog(ctx); err != nil {
+	// The other queues may be waiting for this very request. A hole that is not noted yet is not given up.
+	if err := q.reachLog(ctx); err != nil && err != errNotCompared {
 		return err
 	}
 	for q.patrol.before > 0 && time.Now().Before(deadline) {

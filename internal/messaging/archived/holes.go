@@ -111,6 +111,14 @@ func merged(all []archive.Gap) (joined []archive.Gap) {
 	return joined
 }
 
+// rangesOf returns the offsets of some notes, in their order.
+func rangesOf(notes archive.Notes) (ranges []archive.Gap) {
+	for _, n := range notes {
+		ranges = append(ranges, archive.Gap{From: n.From, To: n.To})
+	}
+	return merged(ranges)
+}
+
 func overlaps(holes []archive.Gap, from, to message.QueueOffset) bool {
 	return slices.ContainsFunc(holes, func(h archive.Gap) bool { return h.From < to && from < h.To })
 }
@@ -130,10 +138,7 @@ func findHoles(ctx context.Context, h archive.History, ranges []archive.Gap) (ho
 // repair closes the holes that it can, and reports the others. The caller holds q.work, and has checked the queue.
 func (q *queue) repair(ctx context.Context) error {
 	v := q.view.Load()
-	suspects := slices.Concat(q.knownHoles(), v.history.Absences(), q.unseen)
-	for _, n := range v.suspects() {
-		suspects = append(suspects, archive.Gap{From: n.From, To: n.To})
-	}
+	suspects := slices.Concat(q.knownHoles(), v.history.Absences(), q.unseen, rangesOf(suspectNotes(v.state)))
 	departed := slices.DeleteFunc(q.departures(), func(d departure) bool { return d.From >= v.state.End })
 	for _, d := range departed {
 		suspects = append(suspects, archive.Gap{From: d.From, To: d.To})
@@ -180,6 +185,44 @@ func (q *queue) askSlaves(ctx context.Context, from, to message.QueueOffset) err
 	return q.addNote(ctx, archive.Note{Kind: archive.Wanted, From: from, To: to})
 }
 
+// inheritedRequests returns the offsets for which slaves are asked in the generations that the topic names.
+func (q *queue) inheritedRequests(old archive.Inheritance) []archive.Gap {
+	for _, g := range slices.Backward(q.lineage()) {
+		if state, begun := old.States[g.ID]; begun { // it has repeated those of the older ones
+			return rangesOf(suspectNotes(state))
+		}
+	}
+	return nil
+}
+
+// askSlavesAgain repeats those requests in a new generation. Slaves look only at the notes of the
+// newest, and would otherwise delete the only copy of the messages.
+func (q *queue) askSlavesAgain(ctx context.Context, next archive.Queue, old archive.Inheritance, mark archive.Mark) error {
+	if old.Borrowed { // the broker from which this one was restored has slaves of its own
+		return nil
+	}
+	for _, r := range q.inheritedRequests(old) {
+		if from, to := max(r.From, mark.First), min(r.To, mark.Began); from < to {
+			if err := next.AddNote(ctx, archive.Note{Kind: archive.Wanted, From: from, To: to, Claim: q.s.standing().claim}); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// closable returns the parts of a hole that may be closed without an operator. In an old
+// generation, those are only the wanted offsets: all else was there once, and may be put back.
+func (q *queue) closable(v *view, hole archive.Gap) (parts archive.History) {
+	for _, w := range rangesOf(v.state.Notes.Of(archive.Wanted)) {
+		parts = append(parts, v.history.Within(w.From, min(w.To, v.state.Began))...)
+	}
+	for _, absent := range parts.Absences() {
+		parts = parts.Without(absent.From, absent.To)
+	}
+	return append(parts, archive.Part{Queue: q.archive, From: v.state.Began, To: noOffset}).Within(hole.From, hole.To)
+}
+
 // closeDeparted gives up the offsets of holes that this broker has seen end.
 func (q *queue) closeDeparted(ctx context.Context, holes []archive.Gap, departed []departure) error {
 	for _, d := range departed {
@@ -192,9 +235,8 @@ func (q *queue) closeDeparted(ctx context.Context, holes []archive.Gap, departed
 			q.s.env.Log.Warn("readers skip messages that have ended in the log without a copy in the archive", "topic", q.name, "queueID", q.id, "queueOffset", d.From, "messages", d.To-d.From)
 		}
 		for _, h := range holes {
-			// An old generation that is missing has what it had. Its messages did not end here.
-			if from, to := max(h.From, d.From, q.view.Load().state.Began), min(h.To, d.To); from < to {
-				if err := q.lose(ctx, from, to, report); err != nil {
+			for _, p := range q.closable(q.view.Load(), h).Within(d.From, d.To) {
+				if err := q.lose(ctx, p.From, p.To, report); err != nil {
 					return err
 				}
 			}
@@ -221,13 +263,17 @@ func (q *queue) lose(ctx context.Context, from, to message.QueueOffset, report f
 // refill copies from the log what it has of some holes.
 func (q *queue) refill(ctx context.Context, holes []archive.Gap) error {
 	v := q.view.Load()
+	var parts archive.History
 	for _, h := range holes {
+		parts = append(parts, q.closable(v, h)...)
+	}
+	for _, p := range parts {
 		inLog, end, err := q.s.Store.QueueRange(q.name, q.id)
-		from, to := max(h.From, inLog, v.state.Began), min(h.To, end)
+		from, to := max(p.From, inLog), min(p.To, end)
 		if err != nil || from >= to {
 			continue
 		}
-		w := q.archive.NewWriter(archive.State{End: from}, q.s.env.Limits)
+		w := p.Queue.NewWriter(archive.State{End: from}, q.s.env.Limits)
 		if _, err := q.copyRecords(ctx, w, q.flushedBefore(to), math.MaxInt, func(ctx context.Context, w *archive.Writer, end message.QueueOffset) error {
 			if !q.isCurrent() || v.term != q.s.term.Load() {
 				return errReplaced
@@ -246,24 +292,23 @@ func (q *queue) refill(ctx context.Context, holes []archive.Gap) error {
 
 // helpMaster copies the offsets that a slave has and its master wants. The caller holds q.work.
 func (q *queue) helpMaster(ctx context.Context, v *view) error {
-	var wanted []archive.Gap
-	for _, n := range v.state.Notes.Of(archive.Wanted) {
-		wanted = append(wanted, archive.Gap{From: n.From, To: n.To})
-	}
+	notes := v.state.Notes.Of(archive.Wanted)
+	wanted := rangesOf(notes)
 	q.forgetDepartures(v, func(d departure) bool { return overlaps(wanted, d.From, d.To) })
 	// A slave that does not know the writer of a note has not followed that master, and may have another log.
-	if v.wanted == noOffset || v.foreign || v.ahead || len(wanted) < len(v.suspects()) {
+	if v.wanted == noOffset || v.foreign || v.ahead || len(notes) < len(suspectNotes(v.state)) {
 		return nil
 	}
 	state := v.state // it ends before the wanted offsets if no segment follows them
 	for _, w := range wanted {
 		state.End = max(state.End, w.To)
 	}
-	holes, err := findHoles(ctx, q.historyOf(v, state).Without(0, v.wanted), merged(wanted))
+	holes, err := findHoles(ctx, q.historyOf(v, state).Without(0, v.wanted), wanted)
 	if err == nil {
 		err = q.refill(ctx, holes)
 	}
-	if err == nil {
+	// The log stays while an old generation is absent that has to be filled.
+	if err == nil && !slices.ContainsFunc(v.history.Absences(), func(a archive.Gap) bool { return overlaps(holes, a.From, a.To) }) {
 		q.changeView(func(v *view) { v.wanted = noOffset })
 	}
 	return err

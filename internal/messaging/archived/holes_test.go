@@ -1,6 +1,7 @@
 package archived
 
 import (
+	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
+	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -243,12 +245,84 @@ func TestMasterAsksItsSlavesInTheGenerationThatAnotherQueueBegins(t *testing.T) 
 		away.Remove()
 		late := bucket.Inject(objectstest.Rule{Name: "/1/"}) // the other queue is compared last
 		earlier.open()
-		earlier.pass(10 * time.Second)
+		earlier.send(15, 20)
+		earlier.expireLog()
+		earlier.wantLogFrom(15)
 		late.Remove()
 		earlier.pass(time.Minute)
-		ids, notes := earlier.generationIDs(), earlier.objects("wanted_10_15")
-		if len(ids) != 2 || len(notes) != 1 || !strings.Contains(notes[0], ids[0]) {
-			t.Errorf("the generations are %v, and the notes %q", ids, notes)
+		if ids := earlier.generationIDs(); len(ids) != 2 || len(earlier.objects(ids[0]+"/0/notes/wanted_10_15")) != 1 {
+			t.Errorf("the generations are %v, and the notes %q", ids, earlier.objects("notes/"))
+		}
+	})
+}
+
+// withInheritedHole runs f for a master whose full disk has taken the offsets 10 to 14, and whose
+// topic has then got two more generations. A slave that has been away has those offsets.
+func withInheritedHole(t *testing.T, f func(master *rig, startSlave func() *rig)) {
+	withRig(t, forADay, func(r *rig) {
+		r.hasReplicas = true
+		r.archiveNumbers(0, 10)
+		away := r.bucket.(*objectstest.Faulty).Inject(objectstest.Rule{})
+		r.send(10, 15)
+		r.closeLogFile()
+		slave := r.copyOfDirectory()
+		r.cleanByForce()
+		away.Remove()
+		r.archiveNumbers(15, 17) // so few that a search meets the hole
+		r.fork()
+		r.fork()
+		r.pass(time.Minute)
+		r.wantError(numbers(0, 10), "offset 10")
+		f(r, func() *rig {
+			r.stop()
+			for _, name := range []string{"/store/config/topics.json", path.Join("/store", ledgerFile)} {
+				r.check(vfs.WriteFileAtomic(slave.disk, name, must(vfs.ReadFile(r.disk, name, 1<<20))))
+			}
+			r.open()
+			slave.isSlave, slave.hasReplicas = true, true
+			slave.open()
+			slave.send(15, 17) // as its master has
+			slave.restart()
+			return slave
+		})
+	})
+}
+
+func TestSlaveFillsAHoleOfAnOldGeneration(t *testing.T) {
+	withInheritedHole(t, func(r *rig, startSlave func() *rig) {
+		slave := startSlave()
+		slave.expireLog()
+		r.want(numbers(0, 17))
+		if s := r.Status(); s.Dropped > 0 || len(s.Holes) > 0 || len(r.objects(r.generationIDs()[0]+"/0/notes/wanted")) > 0 {
+			t.Errorf("the status is %+v, with the notes %q", s, r.objects("notes/"))
+		}
+		slave.wantLogFrom(17)
+	})
+}
+
+func TestSlaveKeepsWhatAnAbsentOldGenerationLacks(t *testing.T) {
+	withInheritedHole(t, func(r *rig, startSlave func() *rig) {
+		oldest := r.generationIDs()[2]
+		putBack := r.takeAway(r.objects(oldest + "/"))
+		slave := startSlave()
+		slave.expireLog()
+		if slave.wantLogFrom(10); len(r.objects(oldest+"/")) > 0 {
+			t.Errorf("the slave has written %q", r.objects(oldest+"/"))
+		}
+		putBack()
+		slave.expireLog()
+		r.want(numbers(0, 17))
+	})
+}
+
+func TestHoleOfAnOldGenerationIsLostWhenNoSlaveHasIt(t *testing.T) {
+	withInheritedHole(t, func(r *rig, _ func() *rig) {
+		start, _ := r.Range()
+		r.NoteSlaveLog("slave", start)
+		r.pass(10 * time.Second)
+		r.want(numbers(0, 10), numbers(15, 17))
+		if lost := r.Status().Dropped; lost != 5 {
+			t.Errorf("%d messages count as lost", lost)
 		}
 	})
 }

@@ -311,8 +311,9 @@ func (r *rig) takeAway(names []string) (putBack func()) {
 // generationIDs returns the topic's generations, the newest first.
 func (r *rig) generationIDs() []string { return strings.Split(r.topicOf("T").ids, ":") }
 
-// fork gives T a second generation, as an asynchronous fail-over does.
+// fork gives T another generation, as an asynchronous fail-over does.
 func (r *rig) fork() {
+	before := len(r.generationIDs())
 	r.stop()
 	earlier := r.disk.CrashClone(memfs.LoseUnsynced)
 	r.open()
@@ -323,7 +324,7 @@ func (r *rig) fork() {
 	r.disk, r.fs = earlier, earlier
 	r.check(vfs.WriteFileAtomic(earlier, path.Join("/store", ledgerFile), ledger))
 	r.open()
-	if r.pass(5 * time.Second); len(r.generationIDs()) != 2 {
+	if r.pass(5 * time.Second); len(r.generationIDs()) != before+1 {
 		r.t.Fatalf("the generations are %v: %+v", r.generationIDs(), r.Status())
 	}
 }

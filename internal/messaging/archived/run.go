@@ -299,12 +299,9 @@ func (q *queue) advance(ctx context.Context) (more bool, err error) {
 		return false, err
 	}
 	if q.copies {
-		// Another queue may yet show that the topic needs a new generation. Slaves fill no hole of an
-		// old one, and would delete the only copy of its messages. So a new hole waits for all queues.
-		if inLog, _, _ := q.s.Store.QueueRange(q.name, q.id); q.view.Load().state.End < inLog && !q.continuesLog() {
+		if more, err = q.copy(ctx); err == errNotCompared {
 			return !wasChecked, nil // as a rule, this pass compares them
-		}
-		if more, err = q.copy(ctx); more || err != nil {
+		} else if more || err != nil {
 			return more, err
 		}
 	}

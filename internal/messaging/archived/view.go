@@ -46,10 +46,10 @@ const noOffset message.QueueOffset = math.MaxInt64
 // isRestored reports whether a message is back that a purge of the log has ended.
 func (v *view) isRestored(off message.QueueOffset) bool { return off < v.old.RestoredTo(v.state) }
 
-// suspects returns the notes whose offsets may have no segment. A note of another writer does not
+// suspectNotes returns the notes whose offsets may have no segment. A note of another writer does not
 // count, so what that writer has skipped is missing for this broker.
-func (v *view) suspects() archive.Notes {
-	return slices.Concat(v.state.Notes.Of(archive.Wanted), v.state.Strangers.Of(archive.Wanted, archive.Lost, archive.Purged, archive.Expired))
+func suspectNotes(s archive.State) archive.Notes {
+	return slices.Concat(s.Notes.Of(archive.Wanted), s.Strangers.Of(archive.Wanted, archive.Lost, archive.Purged, archive.Expired))
 }
 
 // historyOf returns what readers would get with another state of the generation.
@@ -147,7 +147,7 @@ func (q *queue) readView(ctx context.Context) (_ *view, err error) {
 	if err := q.findOvertaken(ctx, v, inLog); err != nil {
 		return nil, err
 	}
-	for _, n := range v.suspects() {
+	for _, n := range suspectNotes(v.state) {
 		if from := max(n.From, inLog, v.state.First); from < n.To {
 			v.wanted = min(v.wanted, from)
 		}
