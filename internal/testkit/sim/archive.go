@@ -75,7 +75,7 @@ func (g *group) acceptLostKeys() {
 func (n *nemesis) undoSlip(h *host) {
 	name, master := longTopic.name, func() string { return n.master.Addr }
 	// For a minute after a write that had no room, a broker erases at once.
-	if slices.Contains(n.givenUp, name) || n.isFragile || time.Since(n.shareFullUntil) <= time.Minute {
+	if slices.Contains(n.givenUp, name) || n.isFragile || time.Since(n.archiveFullUntil) <= time.Minute {
 		return
 	}
 	slip := pick(n.random, "purgeTopic", "deleteTopic", "reserve.time")

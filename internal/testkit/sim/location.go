@@ -26,7 +26,7 @@ func impair(how Impairment) func(*nemesis, *host) {
 				mend := h.virtual().ImpairShare(how)
 				return func() {
 					if mend(); how == ShareFull {
-						n.shareFullUntil = time.Now()
+						n.archiveFullUntil = time.Now()
 					}
 				}
 			})

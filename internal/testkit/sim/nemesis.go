@@ -16,8 +16,8 @@ type nemesis struct {
 	// remedies are what the operator does once the cluster is healthy again.
 	remedies []func()
 	passed   time.Duration // by which the clocks were set forward
-	// shareFullUntil is when the share last got room again.
-	shareFullUntil time.Time
+	// archiveFullUntil is when the place of the archive last got room again.
+	archiveFullUntil time.Time
 }
 
 // A lasting is an outage that has not ended.

@@ -112,7 +112,9 @@ func fill(percent int64) func(*nemesis, *host) {
 			undo := h.machine.FillDisk(percent)
 			return func() {
 				h.isFull = false
-				undo()
+				if undo(); n.plan.has(LocalArchive) {
+					n.archiveFullUntil = time.Now()
+				}
 			}
 		})
 	}
