@@ -60,7 +60,7 @@ func TestConsoleWithJavaBroker(t *testing.T) {
 			"topics":                               {topic},
 			"topic?name=" + topic:                  {"broker-java / 0", group},
 			"groups":                               {group},
-			"group?name=" + group:                  {"push consumer", "Retry policy"},
+			"group?name=" + group:                  {"push consumer", "Retry delays"},
 			"topics?sort=-bytes":                   {topic, " B<"},
 			"groups?sort=-oldestWaitsMs":           {group},
 			"brokers":                              {"broker-java"},

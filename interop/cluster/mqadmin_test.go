@@ -221,7 +221,7 @@ func (s *adminSite) ownVerbs() {
 	s.until("", "updateSubGroup", "-c", defaultCluster, "-g", "G_late")
 	s.until("", "skipAccumulatedMessage", "-g", "G_late", "-t", "T_admin")
 	s.until("SEND_OK", "sendMessage", "-t", "T_admin", "-p", "=last", "-k", "lastkey")
-	s.until(`"lag":1,"lagMillis":[1-9]\d{0,5}}`, "lag", "-g", "G_late", "--json")
+	s.until(`"lag":1,"lagMillis":[1-9]\d{0,5},"incomplete":false}`, "lag", "-g", "G_late", "--json")
 	s.until(`G_late +T_admin`, "top", "--count", "1")
 	s.until("=last", "tail", "T_admin", "--last", "1", "--count", "1")
 
