@@ -85,7 +85,7 @@ func TestBrokers(t *testing.T) {
 	common := []string{"--set", "haListenPort=0", "--set", "minInSyncReplicas=1"}
 	inBothLanguages(t, append(common, "--controller", "--controller-listen", "127.0.0.1:0"), func(s *server, b *tab) {
 		slave := s.another("broker", append(common, "--namesrv", s.NameServer, "--set", "enableControllerMode=true", "--set", "controllerAddr="+s.Controller)...)
-		b.await("broker?q=Reserved&addr="+s.Broker, "…").see("broker", slave.Broker) // the button of the switch
+		b.awaitElement("broker?q=Reserved&addr="+s.Broker, "[action=switch] button").see("broker", slave.Broker)
 		b.follow("[href$=fileReservedTime]").fill("value", "48").see("broker-setting").follow(primary).see("broker-setting-preview", "72 → 48").follow(primary)
 		s.prints(`"fileReservedTime":"48"`, "getBrokerConfig", "-b", s.Broker)
 

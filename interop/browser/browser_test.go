@@ -93,6 +93,15 @@ func (b *tab) await(path, text string) *tab {
 	return b
 }
 
+// awaitElement loads a page until it has an element.
+func (b *tab) awaitElement(path string, element chromedp.CSS) *tab {
+	has := fmt.Sprintf("!!document.querySelector(%q)", element)
+	for poll := time.Tick(time.Second); !run(b.open(path), chromedp.Evaluate[bool](has)); {
+		<-poll
+	}
+	return b
+}
+
 // faults is the format of a script that lists what is wrong with a page.
 const faults = `[
 	document.documentElement.scrollWidth > innerWidth && "is wider than the window",
