@@ -118,6 +118,7 @@ func TestRegister(t *testing.T) {
 		}
 		stopBroker(t, r.b)
 		want("TBW102", -1)
+		synctest.Wait() // a request may be counted after its response is written
 		if n := a.Stats().Requests[remoting.ReqUnregisterBroker]; n != 1 {
 			t.Errorf("%d farewells", n)
 		}

@@ -451,6 +451,7 @@ func TestStats(t *testing.T) {
 		tc.ok(remoting.ReqPutKVConfig, &remoting.PutKVRequest{Namespace: "NS", Key: "k", Value: "v"}, nil)
 		tc.ok(remoting.ReqGetBrokerClusterInfo, nil, nil)
 		wantCode(t, tc.call(9999, nil, nil).Err(), remoting.CodeRequestCodeNotSupported, " request type 9999 not supported")
+		synctest.Wait() // a request may be counted after its response is written
 		got := tc.srv.Stats()
 		requests := map[int32]uint64{}
 		for code, n := range got.Requests {
