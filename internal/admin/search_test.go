@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"compress/zlib"
 	"fmt"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -25,6 +26,8 @@ func searchFor(text string) admin.Search {
 
 func TestSearchLooksIntoCompressedBodiesAndProperties(t *testing.T) {
 	t.Parallel()
+	// A pooled decoder has a channel of this bubble, and would crash the next one. Two collections empty the pool.
+	t.Cleanup(func() { runtime.GC(); runtime.GC() })
 	synctest.Test(t, func(t *testing.T) {
 		c := admintest.Start(t)
 		var zipped bytes.Buffer
