@@ -106,6 +106,7 @@ func TestFailedSyncIsFinal(t *testing.T) {
 				if err := l.WaitFlushed(t.Context(), phy+1000); err != nil {
 					t.Fatal(err)
 				}
+				synctest.Wait() // otherwise the sync of the next file, which is being made, may get the fault
 				fsys.Inject(faultfs.Rule{Ops: opSyncs, Count: 1, Err: faultfs.ErrIO})
 				phy = appendSized(t, l, 1000, 1)
 				var group sync.WaitGroup
