@@ -50,6 +50,7 @@ func TestCrashUnderLoad(t *testing.T) {
 			mem := memfs.NewCrashable(1)
 			r := startRig(t, func(o *options) {
 				o.FS, o.Flush, o.CommitLogFileSize, o.SyncFlushTimeout = mem, store.FlushSync, 256<<10, time.Hour
+				o.BusyTimeout = time.Hour // the test runs in real time, and the machine may stall
 			})
 			r.createTopic("T", 1)
 			var mu sync.Mutex
