@@ -138,12 +138,16 @@ func (b *Broker) singles(f *family, more func(*request) []variation) (all []vari
 	return all
 }
 
+func (v variation) conflictsWith(w variation) bool {
+	return v.path == w.path || v.how == overridden && w.how == reversed || v.how == reversed && w.how == overridden
+}
+
 // combine draws up to four variations from pool, each at another place, for any request of f.
 func combine(random *rand.Rand, f *family, pool []variation) variant {
 	v := variant{family: f, recorded: f.requests[random.IntN(len(f.requests))]}
 	for range 2 + random.IntN(3) {
 		next := pool[random.IntN(len(pool))]
-		if !slices.ContainsFunc(v.variations, func(have variation) bool { return have.path == next.path }) {
+		if !slices.ContainsFunc(v.variations, next.conflictsWith) {
 			v.variations = append(v.variations, next)
 		}
 	}

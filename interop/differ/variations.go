@@ -123,6 +123,9 @@ const (
 	repeated = "in two spellings"
 	// contradicted is the variation that Gantry must refuse.
 	contradicted = "in two spellings with different values"
+	// These two are never combined: the other value would come last, and count.
+	overridden = "twice, first with another value"
+	reversed   = "members in reverse"
 )
 
 var changes = []change{
@@ -137,7 +140,7 @@ var changes = []change{
 	{"name after an underscore", isInJSON, respelled(func(s string) string { return "_" + s })},
 	{"name after is", func(p place) bool { return isInJSON(p) && p.isBoolean() }, respelled(func(s string) string { return "is" + capital(s) })},
 	{"twice", anywhere, func(p place) { p.insert(1, p.clone()) }},
-	{"twice, first with another value", func(p place) bool { return isMember(p) && isScalar(p) }, func(p place) { p.insert(0, other(p)) }},
+	{overridden, func(p place) bool { return isMember(p) && isScalar(p) }, func(p place) { p.insert(0, other(p)) }},
 	{repeated, isInJSON, func(p place) {
 		c := p.clone()
 		c.spelling = capital(p.name)
@@ -198,7 +201,7 @@ var syntaxes = map[string]syntax{
 	"names without quotes":    {bareNames: true},
 	"spare commas":            {spareComma: true},
 	"raw control characters":  {rawControls: true},
-	"members in reverse":      {reversed: true},
+	reversed:                  {reversed: true},
 }
 
 var inBinary = variation{"encoding", "binary", func(r *request) { r.binary = true }}
