@@ -130,7 +130,8 @@ func (c *comparison) family(t *testing.T, f *family) {
 	}
 
 	// A careless client works with some broker, so a combination has only variations that leave
-	// the effect at that broker as it is.
+	// the effect as it is, at that broker and at Gantry. Otherwise Gantry could follow one of Apache's
+	// brokers in one variation and the other in the next, and so differ from both.
 	harmless := make([][]variation, len(brokers)-1)
 	for _, v := range gantry.singles(f, func(*request) []variation { return nil }) {
 		all, same := check(v)
@@ -139,7 +140,7 @@ func (c *comparison) family(t *testing.T, f *family) {
 			continue
 		}
 		for i, theirs := range all[1:] {
-			if same && theirs.accepted && theirs.sameEffect(plain[v.recorded]) {
+			if same && theirs.accepted && theirs.sameEffect(plain[v.recorded]) && all[0].sameEffect(theirs) {
 				harmless[i] = append(harmless[i], v.variations...)
 			}
 		}
