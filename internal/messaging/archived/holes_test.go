@@ -250,8 +250,9 @@ func TestMasterAsksItsSlavesInTheGenerationThatAnotherQueueBegins(t *testing.T) 
 		earlier.wantLogFrom(15)
 		late.Remove()
 		earlier.pass(time.Minute)
-		if ids := earlier.generationIDs(); len(ids) != 2 || len(earlier.objects(ids[0]+"/0/notes/wanted_10_15")) != 1 {
-			t.Errorf("the generations are %v, and the notes %q", ids, earlier.objects("notes/"))
+		ids, notes := earlier.generationIDs(), earlier.objects("wanted_10_15")
+		if len(ids) != 2 || len(notes) != 1 || !strings.Contains(notes[0], ids[0]) {
+			t.Errorf("the generations are %v, and the notes %q", ids, notes)
 		}
 	})
 }
