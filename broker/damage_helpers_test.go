@@ -2,19 +2,21 @@ package broker
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
-// damageLog overwrites one byte of a broker's first log file.
+// damageLog overwrites one byte of a broker's log.
 func damageLog(t *testing.T, b *Broker, at int64, value byte) {
 	t.Helper()
-	f, err := b.opts.FS.Open("/store/commitlog/00000000000000000000", vfs.ReadWrite)
+	inFile := at % b.store.Replication().FileSize()
+	f, err := b.opts.FS.Open(fmt.Sprintf("/store/commitlog/%020d", at-inFile), vfs.ReadWrite)
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = f.WriteAt([]byte{value}, at)
+	_, err = f.WriteAt([]byte{value}, inFile)
 	if err := errors.Join(err, f.Close()); err != nil {
 		t.Fatal(err)
 	}

@@ -124,6 +124,7 @@ func TestSlaveRepeatsADeletionThatHasLeftItsLog(t *testing.T) {
 		b.set("fileReservedTime", "0")
 		b.must(b.b.store.Sync(t.Context()))
 		b.expireTo(deletedAt)
+		damageLog(t, b.b, int64(b.b.store.Stats().MinOffset)+4, 0) // the rest of the log need not be read
 		b.join(a)
 		b.takeOver(2)
 		b.wantNoTopic("Gone")

@@ -13,6 +13,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 // exactMirror implements replica.ExactMirror. The first copy takes every table whole. Later
@@ -174,13 +175,30 @@ func (m *exactMirror) dropExpiredTopics(ctx context.Context, theirs remoting.Top
 	for _, name := range slices.Sorted(maps.Keys(m.removals)) {
 		_, isListed := m.Topics.Get(name)
 		_, stays := theirs.Topics[name]
-		if m.ofMaster && m.removals[name] <= first && isListed && !stays && len(m.Store.TopicQueues(name)) > 0 {
-			if err := m.Ops.DropDeletedTopic(ctx, name, first); err != nil {
+		if !m.ofMaster || m.removals[name] > first || !isListed || stays {
+			continue
+		}
+		// A message in the log is of a later topic of this name. Appends wait while the log is
+		// searched for one, so the queues answer for all that has been dispatched.
+		dispatched := m.Store.Stats().DispatchedTo
+		queues := m.Store.TopicQueues(name)
+		if len(queues) > 0 && !slices.ContainsFunc(queues, func(q store.QueueInfo) bool { return !m.hasExpired(q, first) }) {
+			if err := m.Ops.DropDeletedTopic(ctx, name, dispatched); err != nil {
 				return err
 			}
 		}
 	}
 	return nil
+}
+
+// hasExpired reports whether a queue has no message in a log that begins at first. Its first offset
+// alone does not tell, because that moves after the log's.
+func (m *exactMirror) hasExpired(q store.QueueInfo, first message.PhysicalOffset) bool {
+	if last, err := m.Store.PhysicalOffsetOf(q.Topic, q.QueueID, q.MaxOffset-1); err == nil {
+		return last < first
+	}
+	from, to, _ := m.Store.QueueRange(q.Topic, q.QueueID)
+	return from >= to
 }
 
 func (m *exactMirror) copyGroupsAndVersions(ctx context.Context, c Changes) error {
